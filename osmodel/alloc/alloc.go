@@ -144,7 +144,7 @@ type ledger struct {
 
 func newLedger() ledger { return ledger{map[int64]Block{}, map[int64]bool{}} }
 
-func (l ledger) grant(address int64, b Block) {
+func (l ledger) markUsed(address int64, b Block) {
 	b.Used = true
 	l.used[address] = b
 	delete(l.freed, address)
@@ -170,8 +170,8 @@ func (l ledger) blocks(holes []Block) []Block {
 	return all
 }
 
-// check returns the error of a request that can never be met: limit is the size of the largest block.
-func check(size, limit int64) error {
+// checkSize returns the error of a request that can never be met: limit is the size of the largest block.
+func checkSize(size, limit int64) error {
 	switch {
 	case size <= 0:
 		return ErrZeroSize

@@ -30,7 +30,7 @@ func newBuddy(size int64) *buddySystem {
 
 // Allocate takes the smallest free block that is large enough, and halves it as long as the request fits.
 func (b *buddySystem) Allocate(size int64) (Grant, error) {
-	if err := check(size, b.limit); err != nil {
+	if err := checkSize(size, b.limit); err != nil {
 		return Grant{}, err
 	}
 
@@ -48,10 +48,10 @@ func (b *buddySystem) Allocate(size int64) (Grant, error) {
 	for k > order {
 		k--
 		g.Splits = append(g.Splits, 1<<k)
-		b.insert(k, g.Address+1<<k)
+		b.insertFree(k, g.Address+1<<k)
 	}
 
-	b.grant(g.Address, Block{Start: g.Address, Size: g.Block, Requested: size})
+	b.markUsed(g.Address, Block{Start: g.Address, Size: g.Block, Requested: size})
 	return g, nil
 }
 
@@ -73,11 +73,11 @@ func (b *buddySystem) Free(address int64) (int64, error) {
 		address = min(address, buddy)
 	}
 
-	b.insert(k, address)
+	b.insertFree(k, address)
 	return used.Size, nil
 }
 
-func (b *buddySystem) insert(order int, address int64) {
+func (b *buddySystem) insertFree(order int, address int64) {
 	i, _ := slices.BinarySearch(b.free[order], address)
 	b.free[order] = slices.Insert(b.free[order], i, address)
 }

@@ -51,8 +51,8 @@ func NewFit(n Name, regions []int64, o Options) (*Fit, error) {
 	return f, nil
 }
 
-// place returns the begin of a request in hole h and the units that it takes, or false if it does not fit.
-func (f *Fit) place(h Block, size int64) (start, need int64, ok bool) {
+// placeInHole returns the begin of a request in hole h and the units that it takes, or false if it does not fit.
+func (f *Fit) placeInHole(h Block, size int64) (start, need int64, ok bool) {
 	align := f.o.Align
 	address := (h.Start + f.o.Header + align - 1) / align * align
 	start = address - f.o.Header
@@ -60,8 +60,8 @@ func (f *Fit) place(h Block, size int64) (start, need int64, ok bool) {
 	return start, need, start+need <= h.End()
 }
 
-// choose returns the index of the hole that the policy takes, or -1 if none is large enough.
-func (f *Fit) choose(size int64) int {
+// chooseHole returns the index of the hole that the policy takes, or -1 if none is large enough.
+func (f *Fit) chooseHole(size int64) int {
 	chosen := -1
 	for k := range f.holes {
 		i := k
@@ -71,7 +71,7 @@ func (f *Fit) choose(size int64) int {
 			})
 			i = (first + k) % len(f.holes)
 		}
-		if _, _, ok := f.place(f.holes[i], size); !ok {
+		if _, _, ok := f.placeInHole(f.holes[i], size); !ok {
 			continue
 		}
 		switch {
@@ -92,17 +92,17 @@ func (f *Fit) Allocate(size int64) (Grant, error) {
 	for _, r := range f.regions {
 		limit = max(limit, r.Size-f.o.Header)
 	}
-	if err := check(size, limit); err != nil {
+	if err := checkSize(size, limit); err != nil {
 		return Grant{}, err
 	}
 
-	i := f.choose(size)
+	i := f.chooseHole(size)
 	if i < 0 {
 		return Grant{}, ErrNoSpace
 	}
 
 	h := f.holes[i]
-	start, need, _ := f.place(h, size)
+	start, need, _ := f.placeInHole(h, size)
 	var rest []Block
 	if start > h.Start {
 		rest = append(rest, Block{Start: h.Start, Size: start - h.Start})
@@ -113,7 +113,7 @@ func (f *Fit) Allocate(size int64) (Grant, error) {
 	f.holes = slices.Replace(f.holes, i, i+1, rest...)
 
 	f.rover = start + need
-	f.grant(start+f.o.Header, Block{Start: start, Size: need, Requested: size})
+	f.markUsed(start+f.o.Header, Block{Start: start, Size: need, Requested: size})
 	return Grant{Address: start + f.o.Header, Hole: h.Size, Block: need}, nil
 }
 
@@ -166,7 +166,7 @@ func (f *Fit) Compact() []Move {
 				continue
 			}
 			// Sizes are multiples of the alignment, so the block that follows is aligned too.
-			start, _, _ := f.place(Block{Start: at, Size: r.End() - at}, b.Requested)
+			start, _, _ := f.placeInHole(Block{Start: at, Size: r.End() - at}, b.Requested)
 			if start > at {
 				f.holes = append(f.holes, Block{Start: at, Size: start - at})
 			}

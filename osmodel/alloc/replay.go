@@ -55,8 +55,8 @@ func ReadTrace(r io.Reader) ([]Op, error) {
 		return ops, nil
 	}
 	text = spacedUnit.ReplaceAllString(text, "$1$2") // only now, because K may be the name in the next column
-	if lines := allocations(text); lines != nil {
-		return opsOf(trace.Table{Lines: lines})
+	if lines := implicitAllocations(text); lines != nil {
+		return parseOps(trace.Table{Lines: lines})
 	}
 	return readOps(text)
 }
@@ -66,15 +66,15 @@ var sizeList = trace.List{
 	Item:  regexp.MustCompile(`(?i)^([1-9]\d*|\d+\.\d+)([kmgt](i?b)?|b|bytes)?$`),
 }
 
-// allocations returns the requests of a trace without verbs, or nil if text is none.
-func allocations(text string) (all []trace.Line) {
+// implicitAllocations returns the requests of a trace without verbs, or nil if text is none.
+func implicitAllocations(text string) (all []trace.Line) {
 	add := func(l trace.Line, name, size string) {
 		all = append(all, trace.Line{Number: l.Number, Words: []string{"allocate", name, size}})
 	}
 
 	lines := sizeList.Read(text)
 	if len(lines) == 1 || slices.ContainsFunc(lines, func(l trace.Line) bool { return len(l.Words) != 2 }) {
-		if numbered(lines) {
+		if areNumberedRows(lines) {
 			return nil
 		}
 		for _, l := range lines {
@@ -99,8 +99,8 @@ func allocations(text string) (all []trace.Line) {
 	return all
 }
 
-// numbered reports whether lines are rows of a table, whose first words count from 1.
-func numbered(lines []trace.Line) bool {
+// areNumberedRows reports whether lines are rows of a table, whose first words count from 1.
+func areNumberedRows(lines []trace.Line) bool {
 	for i, l := range lines {
 		if l.Word(0) != fmt.Sprint(i+1) {
 			return false
@@ -119,10 +119,10 @@ func readOps(text string) ([]Op, error) {
 	if err != nil {
 		return nil, err
 	}
-	return opsOf(t)
+	return parseOps(t)
 }
 
-func opsOf(t trace.Table) (_ []Op, err error) {
+func parseOps(t trace.Table) (_ []Op, err error) {
 	lines := t.Lines
 	headed := t.Header.Words != nil
 	if len(lines) == 0 {
@@ -265,8 +265,8 @@ func (r *Replay) Do(op Op) Step {
 // Failed returns how many requests failed, and how many of them failed although enough memory was free in all.
 func (r *Replay) Failed() (all, fragmented int) { return r.stats.failed, r.stats.fragmented }
 
-// header returns the units between the start of a block and the address that its user knows.
-func (r *Replay) header() int64 {
+// headerSize returns the units between the start of a block and the address that its user knows.
+func (r *Replay) headerSize() int64 {
 	if f, ok := r.a.(*Fit); ok {
 		return f.o.Header
 	}
@@ -285,7 +285,7 @@ func (r *Replay) Blocks() []Named {
 	for _, b := range r.a.Blocks() {
 		n := Named{Block: b}
 		if b.Used {
-			n.Name = r.owner[b.Start+r.header()]
+			n.Name = r.owner[b.Start+r.headerSize()]
 		}
 		named = append(named, n)
 	}

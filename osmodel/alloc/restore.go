@@ -27,16 +27,16 @@ func Restore(n Name, size int64, used []Block, rover int64) (Allocator, error) {
 
 	switch a := a.(type) {
 	case *Fit:
-		a.holes = gaps(used, size)
+		a.holes = holesBetween(used, size)
 		a.rover = rover
 		for _, b := range used {
-			a.grant(b.Start, b)
+			a.markUsed(b.Start, b)
 		}
 	case *tlsfAllocator:
 		a.restore(used)
 	case *buddySystem:
 		for _, b := range used {
-			if !a.take(b) {
+			if !a.allocateExact(b) {
 				return nil, ErrBadAddress
 			}
 		}
@@ -52,8 +52,8 @@ func Rover(a Allocator) int64 {
 	return 0
 }
 
-// gaps returns the holes between blocks, which must be in order.
-func gaps(used []Block, size int64) (holes []Block) {
+// holesBetween returns the holes between blocks, which must be in order.
+func holesBetween(used []Block, size int64) (holes []Block) {
 	at := int64(0)
 	for _, b := range append(slices.Clone(used), Block{Start: size}) {
 		if b.Start > at {
@@ -68,7 +68,7 @@ func gaps(used []Block, size int64) (holes []Block) {
 func (t *tlsfAllocator) restore(used []Block) {
 	t.remove(t.pieces[0])
 	t.pieces = map[int64]*linkedBlock{}
-	all := append(slices.Clone(used), gaps(used, t.size)...)
+	all := append(slices.Clone(used), holesBetween(used, t.size)...)
 	slices.SortFunc(all, func(a, b Block) int { return cmp.Compare(a.Start, b.Start) })
 
 	var below *linkedBlock
@@ -81,15 +81,15 @@ func (t *tlsfAllocator) restore(used []Block) {
 		below = p
 		if b.Requested > 0 {
 			p.Used = true
-			t.grant(b.Start, b)
+			t.markUsed(b.Start, b)
 		} else {
 			t.insert(p)
 		}
 	}
 }
 
-// take splits free blocks until one of them is b, and allocates it.
-func (b *buddySystem) take(used Block) bool {
+// allocateExact splits free blocks until one of them is b, and allocates it.
+func (b *buddySystem) allocateExact(used Block) bool {
 	order := bits.Len64(uint64(used.Size)) - 1
 	if used.Size != 1<<order || used.Start&(used.Size-1) != 0 {
 		return false
@@ -105,9 +105,9 @@ func (b *buddySystem) take(used Block) bool {
 		for k > order {
 			k--
 			half := used.Start &^ (1<<k - 1)
-			b.insert(k, half^1<<k)
+			b.insertFree(k, half^1<<k)
 		}
-		b.grant(used.Start, used)
+		b.markUsed(used.Start, used)
 		return true
 	}
 	return false

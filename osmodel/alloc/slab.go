@@ -52,7 +52,7 @@ func (s *Slab) Lists() (full, partial, empty int) {
 
 // Allocate takes an object. A smaller size is served too; the rest of the object is internal fragmentation.
 func (s *Slab) Allocate(size int64) (Grant, error) {
-	if err := check(size, s.object); err != nil {
+	if err := checkSize(size, s.object); err != nil {
 		return Grant{}, err
 	}
 
@@ -80,7 +80,7 @@ func (s *Slab) Allocate(size int64) (Grant, error) {
 	sl.count++
 
 	at := sl.start + int64(k)*s.object
-	s.grant(at, Block{Start: at, Size: s.object, Requested: size})
+	s.markUsed(at, Block{Start: at, Size: s.object, Requested: size})
 	return Grant{Address: at, Hole: s.object, Block: s.object}, nil
 }
 

@@ -32,8 +32,8 @@ func newTLSF(size int64) *tlsfAllocator {
 	return t
 }
 
-// class returns the list for blocks of a size. Sizes below 16 have a list each, in row 0.
-func class(size int64) (f, s int) {
+// sizeClass returns the list for blocks of a size. Sizes below 16 have a list each, in row 0.
+func sizeClass(size int64) (f, s int) {
 	if size < 16 {
 		return 0, int(size)
 	}
@@ -51,7 +51,7 @@ func roundUp(size int64) int64 {
 }
 
 func (t *tlsfAllocator) insert(p *linkedBlock) {
-	f, s := class(p.Size)
+	f, s := sizeClass(p.Size)
 	p.Used = false
 	p.prev = nil
 	p.next = t.lists[f][s]
@@ -64,7 +64,7 @@ func (t *tlsfAllocator) insert(p *linkedBlock) {
 }
 
 func (t *tlsfAllocator) remove(p *linkedBlock) {
-	f, s := class(p.Size)
+	f, s := sizeClass(p.Size)
 	if p.next != nil {
 		p.next.prev = p.prev
 	}
@@ -83,9 +83,9 @@ func (t *tlsfAllocator) remove(p *linkedBlock) {
 	p.next = nil
 }
 
-// find returns a free piece from the lists at or above the class of size.
-func (t *tlsfAllocator) find(size int64) *linkedBlock {
-	f, s := class(roundUp(size))
+// findFree returns a free piece from the lists at or above the class of size.
+func (t *tlsfAllocator) findFree(size int64) *linkedBlock {
+	f, s := sizeClass(roundUp(size))
 	if row := t.second[f] >> s << s; row != 0 {
 		return t.lists[f][bits.TrailingZeros16(row)]
 	}
@@ -99,10 +99,10 @@ func (t *tlsfAllocator) find(size int64) *linkedBlock {
 
 // Allocate implements Allocator.
 func (t *tlsfAllocator) Allocate(size int64) (Grant, error) {
-	if err := check(size, t.size); err != nil {
+	if err := checkSize(size, t.size); err != nil {
 		return Grant{}, err
 	}
-	p := t.find(size)
+	p := t.findFree(size)
 	if p == nil {
 		return Grant{}, ErrNoSpace
 	}
@@ -121,7 +121,7 @@ func (t *tlsfAllocator) Allocate(size int64) (Grant, error) {
 	}
 
 	p.Used = true
-	t.grant(p.Start, Block{Start: p.Start, Size: size, Requested: size})
+	t.markUsed(p.Start, Block{Start: p.Start, Size: size, Requested: size})
 	return Grant{Address: p.Start, Hole: hole, Block: size}, nil
 }
 
@@ -135,11 +135,11 @@ func (t *tlsfAllocator) Free(address int64) (int64, error) {
 	p := t.pieces[address]
 	if o := p.above; o != nil && !o.Used {
 		t.remove(o)
-		t.join(p, o)
+		t.merge(p, o)
 	}
 	if o := p.below; o != nil && !o.Used {
 		t.remove(o)
-		t.join(o, p)
+		t.merge(o, p)
 		p = o
 	}
 
@@ -147,8 +147,8 @@ func (t *tlsfAllocator) Free(address int64) (int64, error) {
 	return b.Size, nil
 }
 
-// join joins low and the piece right above it.
-func (t *tlsfAllocator) join(low, high *linkedBlock) {
+// merge joins low and the piece right above it.
+func (t *tlsfAllocator) merge(low, high *linkedBlock) {
 	delete(t.pieces, high.Start)
 	low.Size += high.Size
 	low.above = high.above

@@ -89,22 +89,24 @@ type Bank struct {
 
 // New makes a bank with total units of each type.
 func New(total []int64) (*Bank, error) {
-	if len(total) == 0 || len(total) > MaxTypes || !all(total, func(n int64) bool { return n >= 0 && n <= MaxUnits }) {
+	if len(total) == 0 || len(total) > MaxTypes || !allSatisfy(total, func(n int64) bool {
+		return n >= 0 && n <= MaxUnits
+	}) {
 		return nil, ErrShape
 	}
 	return &Bank{total: slices.Clone(total), available: slices.Clone(total)}, nil
 }
 
-// shaped reports whether v has a valid number for each type.
-func (b *Bank) shaped(v []int64) bool {
-	return len(v) == len(b.total) && all(v, func(n int64) bool { return n >= 0 && n <= MaxUnits })
+// isValidVector reports whether v has a valid number for each type.
+func (b *Bank) isValidVector(v []int64) bool {
+	return len(v) == len(b.total) && allSatisfy(v, func(n int64) bool { return n >= 0 && n <= MaxUnits })
 }
 
-func (b *Bank) find(id string) int {
+func (b *Bank) processIndex(id string) int {
 	return slices.IndexFunc(b.processes, func(p Process) bool { return p.ID == id })
 }
 
-func (b *Bank) waits(id string) int {
+func (b *Bank) waitingIndex(id string) int {
 	return slices.IndexFunc(b.waiting, func(r Request) bool { return r.ID == id })
 }
 
@@ -112,9 +114,9 @@ func (b *Bank) waits(id string) int {
 // first allocation may make the state unsafe: then nothing is granted until it is safe again.
 func (b *Bank) Register(id string, claim, allocated []int64) error {
 	switch {
-	case !b.shaped(claim) || !b.shaped(allocated):
+	case !b.isValidVector(claim) || !b.isValidVector(allocated):
 		return ErrShape
-	case b.find(id) >= 0:
+	case b.processIndex(id) >= 0:
 		return ErrKnown
 	case len(b.processes) == MaxProcesses:
 		return ErrTooMany
@@ -131,13 +133,13 @@ func (b *Bank) Register(id string, claim, allocated []int64) error {
 // Request asks for more units. ErrNeed means that they exceed the claim. A process whose request waits cannot request
 // more until it is granted or cancelled.
 func (b *Bank) Request(id string, want []int64) (Outcome, error) {
-	i := b.find(id)
+	i := b.processIndex(id)
 	switch {
 	case i < 0:
 		return 0, ErrUnknown
-	case !b.shaped(want):
+	case !b.isValidVector(want):
 		return 0, ErrShape
-	case b.waits(id) >= 0:
+	case b.waitingIndex(id) >= 0:
 		return 0, ErrWaiting
 	case !atMost(want, b.processes[i].Need()):
 		return 0, ErrNeed
@@ -147,23 +149,23 @@ func (b *Bank) Request(id string, want []int64) (Outcome, error) {
 	case b.mustQueue(i, len(b.waiting)):
 		b.waiting = append(b.waiting, Request{ID: id, Want: slices.Clone(want)})
 		return Waits, nil
-	case !b.try(i, want):
+	case !b.grantIfSafe(i, want):
 		return Denied, nil
 	}
 
-	b.overtook(i, want, len(b.waiting))
+	b.countOvertake(i, want, len(b.waiting))
 	return Granted, nil
 }
 
 // mustQueue reports whether process i may not overtake the first n waiting requests.
 func (b *Bank) mustQueue(i, n int) bool {
-	return zero(b.processes[i].Allocated) && slices.ContainsFunc(b.waiting[:n], func(r Request) bool {
+	return isZero(b.processes[i].Allocated) && slices.ContainsFunc(b.waiting[:n], func(r Request) bool {
 		return r.Overtaken >= MaxOvertakes
 	})
 }
 
-// overtook counts a grant to a process that held nothing, against the first n waiting requests.
-func (b *Bank) overtook(i int, want []int64, n int) {
+// countOvertake counts a grant to a process that held nothing, against the first n waiting requests.
+func (b *Bank) countOvertake(i int, want []int64, n int) {
 	if slices.Equal(b.processes[i].Allocated, want) {
 		for k := range n {
 			b.waiting[k].Overtaken++
@@ -171,8 +173,8 @@ func (b *Bank) overtook(i int, want []int64, n int) {
 	}
 }
 
-// try grants want to process i if the state stays safe.
-func (b *Bank) try(i int, want []int64) bool {
+// grantIfSafe grants want to process i if the state stays safe.
+func (b *Bank) grantIfSafe(i int, want []int64) bool {
 	p := &b.processes[i]
 	available, allocated := b.available, p.Allocated
 	b.available = minus(available, want)
@@ -187,55 +189,55 @@ func (b *Bank) try(i int, want []int64) bool {
 
 // Release gives back units. It returns the waiting requests that this grants, in order.
 func (b *Bank) Release(id string, give []int64) ([]Request, error) {
-	i := b.find(id)
+	i := b.processIndex(id)
 	switch {
 	case i < 0:
 		return nil, ErrUnknown
-	case !b.shaped(give):
+	case !b.isValidVector(give):
 		return nil, ErrShape
 	case !atMost(give, b.processes[i].Allocated):
 		return nil, ErrNotHeld
 	}
 	b.processes[i].Allocated = minus(b.processes[i].Allocated, give)
 	b.available = plus(b.available, give)
-	return b.wake(), nil
+	return b.grantWaiting(), nil
 }
 
 // Exit releases everything that a process holds, and removes the process and its waiting request. It returns the
 // waiting requests that this grants.
 func (b *Bank) Exit(id string) ([]Request, error) {
-	i := b.find(id)
+	i := b.processIndex(id)
 	if i < 0 {
 		return nil, ErrUnknown
 	}
 	b.available = plus(b.available, b.processes[i].Allocated)
 	b.processes = slices.Delete(b.processes, i, i+1)
-	if w := b.waits(id); w >= 0 {
+	if w := b.waitingIndex(id); w >= 0 {
 		b.waiting = slices.Delete(b.waiting, w, w+1)
 	}
-	return b.wake(), nil
+	return b.grantWaiting(), nil
 }
 
 // Cancel removes a waiting request. It returns the waiting requests that this grants: the cancelled one may have held
 // them up.
 func (b *Bank) Cancel(id string) ([]Request, error) {
-	w := b.waits(id)
+	w := b.waitingIndex(id)
 	if w < 0 {
 		return nil, ErrUnknown
 	}
 	b.waiting = slices.Delete(b.waiting, w, w+1)
-	return b.wake(), nil
+	return b.grantWaiting(), nil
 }
 
-// wake examines the waiting requests in order, and starts again after each grant.
-func (b *Bank) wake() (granted []Request) {
+// grantWaiting examines the waiting requests in order, and starts again after each grant.
+func (b *Bank) grantWaiting() (granted []Request) {
 	for k := 0; k < len(b.waiting); k++ {
 		r := b.waiting[k]
-		i := b.find(r.ID)
-		if !atMost(r.Want, b.available) || b.mustQueue(i, k) || !b.try(i, r.Want) {
+		i := b.processIndex(r.ID)
+		if !atMost(r.Want, b.available) || b.mustQueue(i, k) || !b.grantIfSafe(i, r.Want) {
 			continue
 		}
-		b.overtook(i, r.Want, k)
+		b.countOvertake(i, r.Want, k)
 		b.waiting = slices.Delete(b.waiting, k, k+1)
 		granted = append(granted, r)
 		k = -1
@@ -260,8 +262,8 @@ func (b *Bank) Check(finish func(id string, work []int64)) bool {
 	for progress := true; progress; {
 		progress = false
 		for i, p := range b.processes {
-			if !done[i] && fits(p, work) {
-				add(work, p.Allocated)
+			if !done[i] && canFinish(p, work) {
+				addInto(work, p.Allocated)
 				done[i] = true
 				progress = true
 				finish(p.ID, work)
@@ -274,8 +276,8 @@ func (b *Bank) Check(finish func(id string, work []int64)) bool {
 // Pretend returns a copy of the bank in which a process has got want, safe or not: the state that Request checks. It
 // returns nil if the process is unknown, or if want exceeds its need or the available units.
 func (b *Bank) Pretend(id string, want []int64) *Bank {
-	i := b.find(id)
-	if i < 0 || !b.shaped(want) || !atMost(want, b.processes[i].Need()) || !atMost(want, b.available) {
+	i := b.processIndex(id)
+	if i < 0 || !b.isValidVector(want) || !atMost(want, b.processes[i].Need()) || !atMost(want, b.available) {
 		return nil
 	}
 	c := b.Clone()
@@ -290,17 +292,17 @@ func (b *Bank) Verify(order []string) error {
 	work := slices.Clone(b.available)
 	seen := map[string]bool{}
 	for _, id := range order {
-		i := b.find(id)
+		i := b.processIndex(id)
 		switch {
 		case i < 0:
 			return fmt.Errorf("%w: %s", ErrUnknown, id)
 		case seen[id]:
 			return fmt.Errorf("banker: %s is in the sequence twice", id)
-		case !fits(b.processes[i], work):
+		case !canFinish(b.processes[i], work):
 			return fmt.Errorf("banker: %s needs %v, and %v is available by then", id, b.processes[i].Need(), work)
 		}
 		seen[id] = true
-		add(work, b.processes[i].Allocated)
+		addInto(work, b.processes[i].Allocated)
 	}
 
 	if len(order) != len(b.processes) {
@@ -327,8 +329,8 @@ func (b *Bank) Processes() []Process {
 	return ps
 }
 
-// fits reports whether work covers the need of p.
-func fits(p Process, work []int64) bool {
+// canFinish reports whether work covers the need of p.
+func canFinish(p Process, work []int64) bool {
 	for k := range work {
 		if p.Max[k]-p.Allocated[k] > work[k] {
 			return false
@@ -346,13 +348,13 @@ func atMost(a, b []int64) bool {
 	return true
 }
 
-func all(v []int64, good func(int64) bool) bool {
+func allSatisfy(v []int64, good func(int64) bool) bool {
 	return !slices.ContainsFunc(v, func(n int64) bool { return !good(n) })
 }
 
-func zero(v []int64) bool { return all(v, func(n int64) bool { return n == 0 }) }
+func isZero(v []int64) bool { return allSatisfy(v, func(n int64) bool { return n == 0 }) }
 
-func add(to, v []int64) {
+func addInto(to, v []int64) {
 	for k := range v {
 		to[k] += v[k]
 	}
@@ -360,7 +362,7 @@ func add(to, v []int64) {
 
 func plus(a, b []int64) []int64 {
 	sum := slices.Clone(a)
-	add(sum, b)
+	addInto(sum, b)
 	return sum
 }
 

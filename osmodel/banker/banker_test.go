@@ -97,7 +97,7 @@ func TestSafeStaysSafe(t *testing.T) {
 			}
 			held := slices.Clone(b.available)
 			for _, p := range b.processes {
-				add(held, p.Allocated)
+				addInto(held, p.Allocated)
 				if !atMost(p.Allocated, p.Max) {
 					t.Fatalf("seed %d: %+v", s, p)
 				}
@@ -274,7 +274,7 @@ func FuzzReadTrace(f *testing.F) {
 		for _, op := range p.Ops {
 			b.Do(op)
 		}
-		if !all(b.available, func(n int64) bool { return n >= 0 }) {
+		if !allSatisfy(b.available, func(n int64) bool { return n >= 0 }) {
 			t.Fatal(b.available)
 		}
 	})

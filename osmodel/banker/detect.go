@@ -20,7 +20,7 @@ func Detect(available []int64, holders []Holder) (deadlocked, finished []string)
 	work := slices.Clone(available)
 	done := make([]bool, len(holders))
 	for i, h := range holders {
-		if zero(h.Allocated) {
+		if isZero(h.Allocated) {
 			done[i] = true
 			finished = append(finished, h.ID)
 		}
@@ -30,7 +30,7 @@ func Detect(available []int64, holders []Holder) (deadlocked, finished []string)
 		progress = false
 		for i, h := range holders {
 			if !done[i] && atMost(h.Request, work) {
-				add(work, h.Allocated)
+				addInto(work, h.Allocated)
 				done[i] = true
 				progress = true
 				finished = append(finished, h.ID)
@@ -59,19 +59,19 @@ func Recover(available []int64, holders []Holder) (victims []string) {
 
 		worst := -1
 		for i, h := range rest {
-			if slices.Contains(deadlocked, h.ID) && (worst < 0 || sooner(h, rest[worst])) {
+			if slices.Contains(deadlocked, h.ID) && (worst < 0 || isBetterVictim(h, rest[worst])) {
 				worst = i
 			}
 		}
 
 		victims = append(victims, rest[worst].ID)
-		add(work, rest[worst].Allocated)
+		addInto(work, rest[worst].Allocated)
 		rest = slices.Delete(rest, worst, worst+1)
 	}
 }
 
-// sooner reports whether a is a better victim than b.
-func sooner(a, b Holder) bool {
+// isBetterVictim reports whether a is a better victim than b.
+func isBetterVictim(a, b Holder) bool {
 	return cmp.Or(cmp.Compare(a.Priority, b.Priority), cmp.Compare(b.Started, a.Started),
 		cmp.Compare(sum(a.Allocated), sum(b.Allocated))) < 0
 }

@@ -157,7 +157,7 @@ func TestG21_Detection_OSC_8_7_2(t *testing.T) {
 		if !atMost(h.Request, work) {
 			t.Errorf("%s wants %v of %v", h.ID, h.Request, work)
 		}
-		add(work, h.Allocated)
+		addInto(work, h.Allocated)
 	}
 }
 

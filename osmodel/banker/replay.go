@@ -45,7 +45,7 @@ func ReadTrace(r io.Reader) (Problem, error) {
 		return Problem{}, err
 	}
 
-	p, wrong := problemOf(lines)
+	p, wrong := parseProblem(lines)
 	if wrong == nil {
 		return p, nil
 	}
@@ -57,13 +57,13 @@ func ReadTrace(r io.Reader) (Problem, error) {
 	if lines == nil {
 		return Problem{}, wrong
 	}
-	return problemOf(lines)
+	return parseProblem(lines)
 }
 
-func problemOf(lines []trace.Line) (p Problem, err error) {
+func parseProblem(lines []trace.Line) (p Problem, err error) {
 	for _, l := range lines {
 		verb := strings.ToLower(l.Words[0])
-		rest := lists(l.Words[1:])
+		rest := splitAtCommas(l.Words[1:])
 		if (verb == "total") != (p.Total == nil) {
 			return Problem{}, l.Errorf("the total of each type comes first, and once")
 		}
@@ -72,14 +72,14 @@ func problemOf(lines []trace.Line) (p Problem, err error) {
 			if len(rest) == 0 || len(rest) > MaxTypes {
 				return Problem{}, l.Errorf("%d types of resources, want 1 to %d", len(rest), MaxTypes)
 			}
-			p.Total, err = numbers(l, rest, len(rest))
+			p.Total, err = parseVector(l, rest, len(rest))
 			if err != nil {
 				return Problem{}, err
 			}
 			continue
 		}
 
-		op, err := operation(l, verb, rest, len(p.Total))
+		op, err := parseOp(l, verb, rest, len(p.Total))
 		if err != nil {
 			return Problem{}, err
 		}
@@ -92,8 +92,8 @@ func problemOf(lines []trace.Line) (p Problem, err error) {
 	return p, nil
 }
 
-// lists cuts words at their commas: people also write vectors as 7,5,3.
-func lists(words []string) (cut []string) {
+// splitAtCommas cuts words at their commas: people also write vectors as 7,5,3.
+func splitAtCommas(words []string) (cut []string) {
 	for _, w := range words {
 		if strings.ContainsFunc(w, unicode.IsLetter) {
 			cut = append(cut, w)
@@ -104,7 +104,7 @@ func lists(words []string) (cut []string) {
 	return cut
 }
 
-func operation(l trace.Line, verb string, rest []string, m int) (op Op, err error) {
+func parseOp(l trace.Line, verb string, rest []string, m int) (op Op, err error) {
 	op.Verb = verb
 	if len(rest) == 0 {
 		return op, l.Errorf("want process, request, release or exit, and an ID")
@@ -120,22 +120,22 @@ func operation(l trace.Line, verb string, rest []string, m int) (op Op, err erro
 		if len(rest) != 2*m+2 || !strings.EqualFold(rest[0], "max") || !strings.EqualFold(rest[m+1], "allocated") {
 			return op, l.Errorf("want process ID max and %d numbers, allocated and %d numbers", m, m)
 		}
-		op.Max, err = numbers(l, rest[1:m+1], m)
+		op.Max, err = parseVector(l, rest[1:m+1], m)
 		if err != nil {
 			return op, err
 		}
-		op.Allocated, err = numbers(l, rest[m+2:], m)
+		op.Allocated, err = parseVector(l, rest[m+2:], m)
 	case "request", "release":
-		op.Amount, err = numbers(l, rest, m)
+		op.Amount, err = parseVector(l, rest, m)
 	case "exit":
-		_, err = numbers(l, rest, 0)
+		_, err = parseVector(l, rest, 0)
 	default:
 		err = l.Errorf("%q is none of process, request, release, exit", verb)
 	}
 	return op, err
 }
 
-func numbers(l trace.Line, words []string, m int) ([]int64, error) {
+func parseVector(l trace.Line, words []string, m int) ([]int64, error) {
 	if len(words) != m {
 		return nil, l.Errorf("%d numbers, want %d", len(words), m)
 	}

@@ -18,13 +18,13 @@ func Restore(total []int64, processes []Process, waiting []Request) (*Bank, erro
 	}
 
 	for _, r := range waiting {
-		i := b.find(r.ID)
+		i := b.processIndex(r.ID)
 		switch {
 		case i < 0:
 			return nil, ErrUnknown
-		case !b.shaped(r.Want):
+		case !b.isValidVector(r.Want):
 			return nil, ErrShape
-		case b.waits(r.ID) >= 0:
+		case b.waitingIndex(r.ID) >= 0:
 			return nil, ErrWaiting
 		case !atMost(r.Want, b.processes[i].Need()):
 			return nil, ErrNeed

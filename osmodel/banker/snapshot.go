@@ -28,13 +28,13 @@ func ReadSnapshot(r io.Reader) (Snapshot, error) {
 	if err != nil {
 		return Snapshot{}, err
 	}
-	return snapshotOf(lines)
+	return parseSnapshot(lines)
 }
 
-func snapshotOf(lines []trace.Line) (Snapshot, error) {
+func parseSnapshot(lines []trace.Line) (Snapshot, error) {
 	var s Snapshot
 	for _, l := range lines { // all totals first, because the lines may have any order
-		if err := s.resource(l); err != nil {
+		if err := s.addResource(l); err != nil {
 			return s, err
 		}
 	}
@@ -44,7 +44,7 @@ func snapshotOf(lines []trace.Line) (Snapshot, error) {
 		if l.Words[1] == "has" {
 			continue
 		}
-		if err := s.fact(l); err != nil {
+		if err := s.addFact(l); err != nil {
 			return s, err
 		}
 	}
@@ -55,8 +55,8 @@ func snapshotOf(lines []trace.Line) (Snapshot, error) {
 	return s, nil
 }
 
-// resource adds the resource of a line, and sets its total if the line has it.
-func (s *Snapshot) resource(l trace.Line) error {
+// addResource adds the resource of a line, and sets its total if the line has it.
+func (s *Snapshot) addResource(l trace.Line) error {
 	if len(l.Words) < 3 || len(l.Words) > 4 || !slices.Contains([]string{"has", "holds", "wants"}, l.Words[1]) ||
 		(l.Words[1] == "has" && len(l.Words) != 3) {
 		return l.Errorf("want RESOURCE has N, PROCESS holds RESOURCE [N] or PROCESS wants RESOURCE [N]")
@@ -89,8 +89,8 @@ func (s *Snapshot) resource(l trace.Line) error {
 	return err
 }
 
-// fact adds a line that says that a process holds or wants something.
-func (s *Snapshot) fact(l trace.Line) error {
+// addFact adds a line that says that a process holds or wants something.
+func (s *Snapshot) addFact(l trace.Line) error {
 	if _, err := l.Name(l.Words[0], "PROCESS"); err != nil {
 		return err
 	}
@@ -136,15 +136,15 @@ func (s Snapshot) Analyse() (deadlocked, behind, finish []string) {
 	work := slices.Clone(s.Available)
 	var waiting []Holder // they hold nothing: they block no other process, but may wait for ever
 	for _, h := range s.Holders {
-		if zero(h.Allocated) {
+		if isZero(h.Allocated) {
 			waiting = append(waiting, h)
 		}
 	}
 
 	for _, id := range done {
 		i := slices.IndexFunc(s.Holders, func(h Holder) bool { return h.ID == id })
-		if !zero(s.Holders[i].Allocated) {
-			add(work, s.Holders[i].Allocated)
+		if !isZero(s.Holders[i].Allocated) {
+			addInto(work, s.Holders[i].Allocated)
 			finish = append(finish, id)
 		}
 	}

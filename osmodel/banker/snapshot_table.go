@@ -22,24 +22,24 @@ func TableFacts(text string) ([]trace.Line, error) {
 		return nil, err
 	}
 
-	lines, err := t.lines(func(l trace.Line, allocated []int64) ([]int64, error) {
-		return cell(l, amountColumn, allocated) // there are no claims, but each row needs a request
+	lines, err := t.traceLines(func(l trace.Line, allocated []int64) ([]int64, error) {
+		return parseVectorCell(l, amountColumn, allocated) // there are no claims, but each row needs a request
 	})
 	if err != nil {
 		return nil, err
 	}
 
-	facts, err := t.facts(lines)
+	facts, err := t.toFacts(lines)
 	if err != nil {
 		return nil, err
 	}
-	_, err = snapshotOf(facts)
+	_, err = parseSnapshot(facts)
 	return facts, err
 }
 
-// facts converts the trace that t stands for.
-func (t processTable) facts(lines []trace.Line) (facts []trace.Line, err error) {
-	p, err := problemOf(lines)
+// toFacts converts the trace that t stands for.
+func (t processTable) toFacts(lines []trace.Line) (facts []trace.Line, err error) {
+	p, err := parseProblem(lines)
 	if err != nil {
 		return nil, err
 	}
@@ -62,7 +62,7 @@ func (t processTable) facts(lines []trace.Line) (facts []trace.Line, err error) 
 			known[op.ID] = true
 			verb = "holds"
 			units = op.Allocated
-			if zero(units) { // it still belongs to the answer
+			if isZero(units) { // it still belongs to the answer
 				say(l, op.ID, verb, names[0], "0")
 			}
 		case op.Verb != "request" || !known[op.ID]:

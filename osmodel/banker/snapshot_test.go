@@ -91,7 +91,7 @@ func TestSnapshotsAreSettled(t *testing.T) {
 			if !atMost(h.Request, work) {
 				t.Fatalf("seed %d: %s cannot finish\n%s", n, id, text)
 			}
-			add(work, h.Allocated)
+			addInto(work, h.Allocated)
 		}
 		for _, id := range slices.Concat(deadlocked, behind) {
 			if h := s.Holders[slices.Index(want, id)]; atMost(h.Request, work) {

@@ -49,8 +49,8 @@ func isVerb(word string) bool {
 
 func verbOf(word string) string { return strings.TrimRight(strings.ToLower(word), ":") }
 
-// elements returns the numbers in a cell, such as "7 5 3" or "(7, 5, 3)".
-func elements(cell string) []string {
+// splitVector returns the numbers in a cell, such as "7 5 3" or "(7, 5, 3)".
+func splitVector(cell string) []string {
 	return strings.FieldsFunc(cell, func(r rune) bool { return strings.ContainsRune(" \t,()[]<>=", r) })
 }
 
@@ -66,7 +66,7 @@ func readTable(text string) (t processTable, err error) {
 	if t.Header.Word(verbColumn) != "" {
 		return t, err
 	}
-	if text, t.beside, err = separate(text); err != nil {
+	if text, t.beside, err = extractVerbLines(text); err != nil {
 		return t, err
 	}
 
@@ -102,21 +102,21 @@ func tableLines(text string) ([]trace.Line, error) {
 	case h.Word(maxColumn)+h.Word(needColumn) == "":
 		return nil, h.Missing(form.Columns[maxColumn])
 	}
-	return t.lines(claimOf)
+	return t.traceLines(claimOf)
 }
 
-// lines returns the trace that t stands for. claim returns the claim in a row.
-func (t processTable) lines(claim func(trace.Line, []int64) ([]int64, error)) ([]trace.Line, error) {
+// traceLines returns the trace that t stands for. claim returns the claim in a row.
+func (t processTable) traceLines(claim func(trace.Line, []int64) ([]int64, error)) ([]trace.Line, error) {
 	s := traceBuilder{claim: claim}
 	for _, l := range t.Lines {
-		if err := s.row(l); err != nil {
+		if err := s.addRow(l); err != nil {
 			return nil, err
 		}
 	}
 
 	s.lines = append(s.lines, s.requests...)
 	for _, l := range t.beside {
-		s.add(l, verbOf(l.Words[0]), strings.Join(l.Words[1:], " "))
+		s.addLine(l, verbOf(l.Words[0]), strings.Join(l.Words[1:], " "))
 	}
 	total, err := s.totalLine(t.Header)
 	return append([]trace.Line{total}, s.lines...), err
@@ -124,19 +124,19 @@ func (t processTable) lines(claim func(trace.Line, []int64) ([]int64, error)) ([
 
 // vectorWords returns the elements of all vectors in a row.
 func vectorWords(l trace.Line) []string {
-	return elements(strings.Join(l.Words[min(maxColumn, len(l.Words)):], " "))
+	return splitVector(strings.Join(l.Words[min(maxColumn, len(l.Words)):], " "))
 }
 
 func hasNumber(l trace.Line) bool {
 	return slices.ContainsFunc(vectorWords(l), func(w string) bool { return w[0] >= '0' && w[0] <= '9' })
 }
 
-// separate takes the lines that begin with a verb out of text. The other lines keep their numbers.
-func separate(text string) (rest string, taken []trace.Line, err error) {
+// extractVerbLines takes the lines that begin with a verb out of text. The other lines keep their numbers.
+func extractVerbLines(text string) (rest string, taken []trace.Line, err error) {
 	lines, err := trace.Lines(strings.NewReader(text))
 	texts := strings.Split(text, "\n")
 	for _, l := range lines {
-		l.Words = elements(strings.Join(l.Words, " "))
+		l.Words = splitVector(strings.Join(l.Words, " "))
 		if len(l.Words) == 0 {
 			continue
 		}
@@ -163,9 +163,9 @@ type traceBuilder struct {
 	again            error      // about a second total
 }
 
-// add adds a line that is not a process.
-func (b *traceBuilder) add(l trace.Line, verb, rest string) {
-	words := elements(rest)
+// addLine adds a line that is not a process.
+func (b *traceBuilder) addLine(l trace.Line, verb, rest string) {
+	words := splitVector(rest)
 	to := map[string]*trace.Line{"total": &b.total, "available": &b.available}[verb]
 	switch {
 	case to == nil:
@@ -178,16 +178,16 @@ func (b *traceBuilder) add(l trace.Line, verb, rest string) {
 	}
 }
 
-// row adds a row of the table.
-func (b *traceBuilder) row(l trace.Line) error {
-	b.add(l, "total", l.Word(totalColumn))
-	b.add(l, "available", l.Word(availableColumn))
+// addRow adds a row of the table.
+func (b *traceBuilder) addRow(l trace.Line) error {
+	b.addLine(l, "total", l.Word(totalColumn))
+	b.addLine(l, "available", l.Word(availableColumn))
 
 	id := l.Word(idColumn)
-	amount := elements(l.Word(amountColumn))
+	amount := splitVector(l.Word(amountColumn))
 	switch verb := verbOf(l.Word(verbColumn)); verb {
 	case "total", "available":
-		b.add(l, verb, cmp.Or(l.Word(amountColumn), l.Word(maxColumn), l.Word(allocatedColumn)))
+		b.addLine(l, verb, cmp.Or(l.Word(amountColumn), l.Word(maxColumn), l.Word(allocatedColumn)))
 		return nil
 	case "", "process":
 	default:
@@ -199,7 +199,7 @@ func (b *traceBuilder) row(l trace.Line) error {
 		return nil // the row has only the total or what is available
 	}
 
-	allocated, err := cell(l, allocatedColumn, nil)
+	allocated, err := parseVectorCell(l, allocatedColumn, nil)
 	if err != nil {
 		return err
 	}
@@ -219,7 +219,7 @@ func (b *traceBuilder) row(l trace.Line) error {
 	}
 
 	b.lines = append(b.lines, trace.Line{Number: l.Number, Words: slices.Concat([]string{"process", id, "max"},
-		wordsOf(claim), []string{"allocated"}, wordsOf(allocated))})
+		formatVector(claim), []string{"allocated"}, formatVector(allocated))})
 	if len(amount) > 0 {
 		b.requests = append(b.requests, trace.Line{Number: l.Number, Words: append([]string{"request", id}, amount...)})
 	}
@@ -229,18 +229,18 @@ func (b *traceBuilder) row(l trace.Line) error {
 // claimOf returns Max, or else Allocation + Need.
 func claimOf(l trace.Line, allocated []int64) ([]int64, error) {
 	if l.Word(maxColumn) != "" || l.Word(needColumn) == "" {
-		return cell(l, maxColumn, allocated)
+		return parseVectorCell(l, maxColumn, allocated)
 	}
-	need, err := cell(l, needColumn, allocated)
+	need, err := parseVectorCell(l, needColumn, allocated)
 	if err != nil {
 		return nil, err
 	}
 	return plus(need, allocated), nil
 }
 
-// cell returns the vector in a column. It must be as long as like, unless like is nil.
-func cell(l trace.Line, column int, like []int64) ([]int64, error) {
-	words, name := elements(l.Word(column)), form.Columns[column].Names[0]
+// parseVectorCell returns the vector in a column. It must be as long as like, unless like is nil.
+func parseVectorCell(l trace.Line, column int, like []int64) ([]int64, error) {
+	words, name := splitVector(l.Word(column)), form.Columns[column].Names[0]
 	switch {
 	case len(words) == 0:
 		return nil, l.Errorf("%s is missing", name)
@@ -249,7 +249,7 @@ func cell(l trace.Line, column int, like []int64) ([]int64, error) {
 	case slices.ContainsFunc(words, packed.MatchString):
 		return nil, l.Errorf("%s %s can be one number or several: put spaces between them", name, l.Word(column))
 	}
-	return numbers(l, words, len(words))
+	return parseVector(l, words, len(words))
 }
 
 // totalLine returns the first line of the trace. The total is given, or is what is available and allocated.
@@ -264,22 +264,22 @@ func (b *traceBuilder) totalLine(header trace.Line) (trace.Line, error) {
 		if b.allocated == nil {
 			b.allocated = make([]int64, len(b.available.Words))
 		}
-		available, err := numbers(b.available, b.available.Words, len(b.allocated))
+		available, err := parseVector(b.available, b.available.Words, len(b.allocated))
 		if err != nil {
 			return total, err
 		}
 
 		sum := plus(available, b.allocated)
-		if given, _ := numbers(total, total.Words, len(sum)); total.Words != nil && !slices.Equal(given, sum) {
+		if given, _ := parseVector(total, total.Words, len(sum)); total.Words != nil && !slices.Equal(given, sum) {
 			return total, total.Errorf("the total is not available plus allocated, %v: delete one of the two", sum)
 		}
-		total = trace.Line{Number: b.available.Number, Words: wordsOf(sum)}
+		total = trace.Line{Number: b.available.Number, Words: formatVector(sum)}
 	}
 	total.Words = append([]string{"total"}, total.Words...)
 	return total, nil
 }
 
-func wordsOf(v []int64) (words []string) {
+func formatVector(v []int64) (words []string) {
 	for _, n := range v {
 		words = append(words, strconv.FormatInt(n, 10))
 	}

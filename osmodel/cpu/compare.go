@@ -78,7 +78,7 @@ func (c Comparison) WriteTable(w io.Writer) error {
 // SVG draws a row for each CPU under each discipline, above one axis of time. It leaves out slices that are too short
 // to be seen.
 func (c Comparison) SVG(title string) *draw.Picture {
-	cpus := c.cpus()
+	cpus := c.cpuCount()
 	bottom := float64(top + row*len(c.Entries)*cpus)
 	p := &draw.Picture{Width: left + chart + 110, Height: bottom + 40}
 	p.Text(left, 28, "start", 15, draw.Ink, title)
@@ -105,18 +105,18 @@ func (c Comparison) SVG(title string) *draw.Picture {
 		for _, s := range e.Result.Gantt {
 			if x(s.End) >= drawn[s.CPU]+0.5 {
 				drawn[s.CPU] = x(s.End)
-				s.box(p, x, y+float64(row*s.CPU), rows, true)
+				s.drawBox(p, x, y+float64(row*s.CPU), rows, true)
 			}
 		}
 		p.Text(left+chart+10, y+18, "start", 12, draw.Ink, fmt.Sprintf("%.4g", e.Result.Mean.Waiting))
 	}
 
-	axis(p, []Span{{Start: start, End: end}}, c.Entries[0].Result.Decimals, x, bottom)
+	drawAxis(p, []Span{{Start: start, End: end}}, c.Entries[0].Result.Decimals, x, bottom)
 	return p
 }
 
-// cpus returns the number of CPUs in the charts, 0 if nothing ran.
-func (c Comparison) cpus() (n int) {
+// cpuCount returns the number of CPUs in the charts, 0 if nothing ran.
+func (c Comparison) cpuCount() (n int) {
 	for _, e := range c.Entries {
 		for _, s := range e.Result.Gantt {
 			n = max(n, s.CPU+1)
@@ -138,7 +138,7 @@ func (c Comparison) WriteRows(w io.Writer, width int, mark func(process int) byt
 	}
 
 	for _, e := range c.Entries {
-		rows := make([][]byte, c.cpus())
+		rows := make([][]byte, c.cpuCount())
 		for i := range rows {
 			rows[i] = bytes.Repeat([]byte("."), width)
 		}

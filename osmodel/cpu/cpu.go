@@ -103,9 +103,11 @@ const (
 var ErrTooLong = errors.New("cpu: the schedule has too many slices, take a longer quantum")
 
 // Simulate runs processes to completion. Equal arguments give equal results.
-func Simulate(processes []Process, o Options) (Result, error) { return schedule(processes, o, nil) }
+func Simulate(processes []Process, o Options) (Result, error) {
+	return runSimulation(processes, o, nil)
+}
 
-func schedule(processes []Process, o Options, see func(Moment) bool) (Result, error) {
+func runSimulation(processes []Process, o Options, see func(Moment) bool) (Result, error) {
 	if err := Validate(processes, o); err != nil {
 		return Result{}, err
 	}
@@ -114,7 +116,7 @@ func schedule(processes []Process, o Options, see func(Moment) bool) (Result, er
 		return Result{}, err
 	}
 
-	m := newMachine(processes, o, q)
+	m := newSimulator(processes, o, q)
 	m.see = see
 	for m.left > 0 {
 		m.decisions++

@@ -47,7 +47,7 @@ const (
 // SVG draws a row for each process, in the order of the trace, above one axis of time. A thin line goes from the
 // arrival of a process to its completion. Where no box covers the line, the process waits.
 func (r Result) SVG(title string) *draw.Picture {
-	left := r.margin()
+	left := r.labelMargin()
 	bottom := float64(top + row*(len(r.Processes)+1))
 	p := &draw.Picture{Width: left + chart + 40, Height: bottom + 80}
 	p.Text(left, 28, "start", 15, draw.Ink, title)
@@ -58,7 +58,7 @@ func (r Result) SVG(title string) *draw.Picture {
 	start := r.Gantt[0].Start
 	span := float64(max(r.Makespan, 1))
 	x := func(t int64) float64 { return left + float64(t-start)/span*chart }
-	axis(p, r.Gantt, r.Decimals, x, bottom)
+	drawAxis(p, r.Gantt, r.Decimals, x, bottom)
 	p.Text(left-8, top+18, "end", 12, draw.Faint, "CPU")
 
 	rows := map[string]int{}
@@ -71,12 +71,12 @@ func (r Result) SVG(title string) *draw.Picture {
 
 	for _, s := range r.Away[:min(len(r.Away), drawnMax)] {
 		p.Box(x(s.Start), float64(top+row*(rows[s.ID]+1)+7), x(s.End)-x(s.Start), row-14, draw.Empty,
-			within("I/O", x(s.End)-x(s.Start)))
+			labelIfFits("I/O", x(s.End)-x(s.Start)))
 	}
 	for _, s := range r.Gantt[:min(len(r.Gantt), drawnMax)] {
-		s.box(p, x, top, rows, false)
+		s.drawBox(p, x, top, rows, false)
 		if s.Kind == Run {
-			s.box(p, x, float64(top+row*(rows[s.ID]+1)), rows, true)
+			s.drawBox(p, x, float64(top+row*(rows[s.ID]+1)), rows, true)
 		}
 	}
 
@@ -91,8 +91,8 @@ func (r Result) SVG(title string) *draw.Picture {
 	return p
 }
 
-// margin returns the width of the names of the processes.
-func (r Result) margin() float64 {
+// labelMargin returns the width of the names of the processes.
+func (r Result) labelMargin() float64 {
 	longest := 0
 	for _, t := range r.Processes {
 		longest = max(longest, utf8.RuneCountInString(t.ID))
@@ -100,8 +100,8 @@ func (r Result) margin() float64 {
 	return max(left, min(240, float64(7*longest+24)))
 }
 
-// box draws s in the row at y, in the colour of its process.
-func (s Span) box(p *draw.Picture, x func(int64) float64, y float64, rows map[string]int, named bool) {
+// drawBox draws s in the row at y, in the colour of its process.
+func (s Span) drawBox(p *draw.Picture, x func(int64) float64, y float64, rows map[string]int, named bool) {
 	w := max(x(s.End)-x(s.Start), 0.5)
 	fill := draw.Ink
 	label := ""
@@ -115,11 +115,11 @@ func (s Span) box(p *draw.Picture, x func(int64) float64, y float64, rows map[st
 		fill = draw.Empty
 		label = "idle"
 	}
-	p.Box(x(s.Start), y+4, w, row-8, fill, within(label, w))
+	p.Box(x(s.Start), y+4, w, row-8, fill, labelIfFits(label, w))
 }
 
-// within returns words if they fit into w pixels, otherwise "": row and colour name the process too.
-func within(words string, w float64) string {
+// labelIfFits returns words if they fit into w pixels, otherwise "": row and colour name the process too.
+func labelIfFits(words string, w float64) string {
 	if float64(7*utf8.RuneCountInString(words)+4) > w {
 		return ""
 	}
@@ -138,8 +138,8 @@ func (r Result) legend() string {
 	return words
 }
 
-// axis draws the times at which slices meet, as many as are readable.
-func axis(p *draw.Picture, gantt []Span, d Decimals, x func(int64) float64, bottom float64) {
+// drawAxis draws the times at which slices meet, as many as are readable.
+func drawAxis(p *draw.Picture, gantt []Span, d Decimals, x func(int64) float64, bottom float64) {
 	lastText := -1e9
 	lastLine := -1e9
 	at := func(t int64) {

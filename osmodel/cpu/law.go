@@ -3,14 +3,14 @@ package cpu
 // firstGuess is the prediction for the first burst of a process.
 const firstGuess = 10
 
-func average(alpha, tau, burst float64) float64 { return alpha*burst + (1-alpha)*tau }
+func exponentialAverage(alpha, tau, burst float64) float64 { return alpha*burst + (1-alpha)*tau }
 
 // Predictions returns the exponential averages tau(n+1) = alpha t(n) + (1-alpha) tau(n). The first is tau0, the guess
 // for the first burst; one more follows after every burst.
 func Predictions(alpha, tau0 float64, bursts []float64) []float64 {
 	taus := []float64{tau0}
 	for _, b := range bursts {
-		tau0 = average(alpha, tau0, b)
+		tau0 = exponentialAverage(alpha, tau0, b)
 		taus = append(taus, tau0)
 	}
 	return taus

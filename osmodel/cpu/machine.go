@@ -69,7 +69,7 @@ func (h *eventHeap) Pop() any {
 	return e
 }
 
-func newMachine(processes []Process, o Options, q *discipline.Queue) *simulator {
+func newSimulator(processes []Process, o Options, q *discipline.Queue) *simulator {
 	m := &simulator{o: o, q: q, left: len(processes), cores: slices.Repeat([]core{{running: -1, last: -1, span: -1}},
 		max(o.CPUs, 1))}
 	m.all = make([]simProcess, len(processes))
@@ -93,7 +93,7 @@ func newMachine(processes []Process, o Options, q *discipline.Queue) *simulator 
 // step handles the events of this instant, makes the decisions, and moves to the next event.
 func (m *simulator) step() {
 	for len(m.events) > 0 && m.events[0].at <= m.now {
-		m.wake(heap.Pop(&m.events).(readyEvent).task)
+		m.makeReady(heap.Pop(&m.events).(readyEvent).task)
 	}
 
 	for _, idle := range []bool{true, false} { // idle CPUs first: no process is preempted while a CPU is free
@@ -103,17 +103,17 @@ func (m *simulator) step() {
 				continue
 			}
 			c.decided = m.decisions
-			m.giveUp(c)
+			m.releaseCPU(c)
 			if c.running < 0 {
 				m.dispatch(c)
 			}
 		}
 	}
 
-	m.pass()
+	m.advanceTime()
 }
 
-func (m *simulator) wake(i int) {
+func (m *simulator) makeReady(i int) {
 	t := &m.all[i]
 	burst := t.rest
 	if m.o.Predict {
@@ -121,15 +121,15 @@ func (m *simulator) wake(i int) {
 	}
 	m.q.Push(m.now, discipline.Item{ID: t.ID, Seq: i, Arrival: t.Arrival, Burst: burst, Priority: t.Priority})
 	if t.ready {
-		m.note("%s is back from I/O", t.ID)
+		m.traceEvent("%s is back from I/O", t.ID)
 	} else {
-		m.note("%s arrives", t.ID)
+		m.traceEvent("%s arrives", t.ID)
 	}
 	t.ready = true
 }
 
-// giveUp takes the CPU from the running process if its burst or slice is over, or if a better process waits.
-func (m *simulator) giveUp(c *core) {
+// releaseCPU takes the CPU from the running process if its burst or slice is over, or if a better process waits.
+func (m *simulator) releaseCPU(c *core) {
 	if c.running < 0 {
 		return
 	}
@@ -149,30 +149,30 @@ func (m *simulator) giveUp(c *core) {
 		}
 		m.left--
 		t.done = true
-		m.note("%s is done", t.ID)
+		m.traceEvent("%s is done", t.ID)
 
 	case t.rest == 0:
 		c.running = -1
 		m.q.Leave(m.now, t.ID, true)
-		t.tau = average(0.5, t.tau, float64(t.Bursts[t.burst]))
+		t.tau = exponentialAverage(0.5, t.tau, float64(t.Bursts[t.burst]))
 		back := m.now + t.Bursts[t.burst+1]
 		m.r.Away = append(m.r.Away, Span{ID: t.ID, Kind: IO, Start: m.now, End: back})
 		heap.Push(&m.events, readyEvent{back, i})
 		t.burst += 2
 		t.rest = t.Bursts[t.burst]
-		m.note("%s waits for I/O", t.ID)
+		m.traceEvent("%s waits for I/O", t.ID)
 
 	case c.sliceEnd > 0 && m.now >= c.sliceEnd:
 		c.running = -1
 		m.q.Return(m.now, t.ID)
 		if m.q.Len() > 1 {
-			m.note("the slice of %s is over", t.ID)
+			m.traceEvent("the slice of %s is over", t.ID)
 		}
 
 	case m.q.Preempts(m.now, t.ID):
 		c.running = -1
 		m.q.Return(m.now, t.ID)
-		m.note("%s is preempted", t.ID)
+		m.traceEvent("%s is preempted", t.ID)
 	}
 }
 
@@ -187,12 +187,12 @@ func (m *simulator) dispatch(c *core) {
 	if c.last >= 0 && c.last != i {
 		m.r.Switches++
 		if m.o.SwitchCost > 0 {
-			m.span(c, Switch, "", m.o.SwitchCost)
+			m.appendSpan(c, Switch, "", m.o.SwitchCost)
 			m.now += m.o.SwitchCost
 		}
 	}
-	if c.last != i || m.idled(c) {
-		m.noteRun(i)
+	if c.last != i || m.wasIdle(c) {
+		m.traceRun(i)
 	}
 
 	c.running = i
@@ -203,12 +203,12 @@ func (m *simulator) dispatch(c *core) {
 	}
 }
 
-func (m *simulator) idled(c *core) bool {
+func (m *simulator) wasIdle(c *core) bool {
 	return c.span < 0 || m.r.Gantt[c.span].Kind != Run
 }
 
-// pass moves the time to the next event.
-func (m *simulator) pass() {
+// advanceTime moves the time to the next event.
+func (m *simulator) advanceTime() {
 	next := int64(-1)
 	sooner := func(at int64) {
 		if next < 0 || at < next {
@@ -239,7 +239,7 @@ func (m *simulator) pass() {
 		return
 	}
 	for i := range m.cores {
-		m.run(&m.cores[i], ticks)
+		m.runCore(&m.cores[i], ticks)
 	}
 
 	m.now = next
@@ -250,10 +250,10 @@ func (m *simulator) pass() {
 	}
 }
 
-// run lets c continue its activity for some ticks.
-func (m *simulator) run(c *core, ticks int64) {
+// runCore lets c continue its activity for some ticks.
+func (m *simulator) runCore(c *core, ticks int64) {
 	if c.running < 0 {
-		m.span(c, Idle, "", ticks)
+		m.appendSpan(c, Idle, "", ticks)
 		return
 	}
 	t := &m.all[c.running]
@@ -261,12 +261,12 @@ func (m *simulator) run(c *core, ticks int64) {
 		t.started = true
 		m.r.Processes[c.running].Response = m.now - t.Arrival
 	}
-	m.span(c, Run, t.ID, ticks)
+	m.appendSpan(c, Run, t.ID, ticks)
 	t.rest -= ticks
 }
 
-// span appends an activity to the chart. It joins a neighbour with the same activity.
-func (m *simulator) span(c *core, k Kind, id string, ticks int64) {
+// appendSpan appends an activity to the chart. It joins a neighbour with the same activity.
+func (m *simulator) appendSpan(c *core, k Kind, id string, ticks int64) {
 	if k == Run {
 		m.r.Busy += ticks
 	}
@@ -280,19 +280,19 @@ func (m *simulator) span(c *core, k Kind, id string, ticks int64) {
 	m.r.Gantt = append(m.r.Gantt, Span{id, k, m.now, m.now + ticks, c.number})
 }
 
-func (m *simulator) note(format string, args ...any) {
+func (m *simulator) traceEvent(format string, args ...any) {
 	if m.o.Trace || m.see != nil {
-		m.record(fmt.Sprintf(format, args...), m.cores[0].running)
+		m.recordStep(fmt.Sprintf(format, args...), m.cores[0].running)
 	}
 }
 
-func (m *simulator) noteRun(i int) {
+func (m *simulator) traceRun(i int) {
 	if m.o.Trace || m.see != nil {
-		m.record(m.all[i].ID+" runs", i)
+		m.recordStep(m.all[i].ID+" runs", i)
 	}
 }
 
-func (m *simulator) record(event string, running int) {
+func (m *simulator) recordStep(event string, running int) {
 	s := Step{Time: m.now, Event: event}
 	if running >= 0 {
 		s.Running = m.all[running].ID
@@ -304,7 +304,7 @@ func (m *simulator) record(event string, running int) {
 	if m.o.Trace {
 		m.r.Steps = append(m.r.Steps, s)
 	}
-	if m.see != nil && !m.see(m.moment(s)) {
+	if m.see != nil && !m.see(m.snapshot(s)) {
 		m.see = nil
 	}
 }

@@ -47,7 +47,7 @@ func ReadTraceNotes(r io.Reader) (processes []Process, notes []string, err error
 	if err != nil {
 		return nil, nil, err
 	}
-	processes, err = processesOf(t.Lines, 0)
+	processes, err = parseProcesses(t.Lines, 0)
 	return processes, t.Notes, err
 }
 
@@ -97,7 +97,7 @@ func readProblem(text string, least Decimals) (Problem, error) {
 			p.Decimals = max(p.Decimals, Decimals(len(places)))
 		}
 	}
-	p.Processes, err = processesOf(t.Lines, p.Decimals)
+	p.Processes, err = parseProcesses(t.Lines, p.Decimals)
 	return p, err
 }
 
@@ -115,8 +115,8 @@ func cutFraction(word string) (whole, places string) {
 	return "0" + m[1], strings.TrimRight(m[2], "0")
 }
 
-// ticks reads a time of at least low ticks.
-func (d Decimals) ticks(l trace.Line, word, what string, low int64) (int64, error) {
+// parseTicks reads a time of at least low ticks.
+func (d Decimals) parseTicks(l trace.Line, word, what string, low int64) (int64, error) {
 	whole, places := cutFraction(word)
 	switch {
 	case thousand.MatchString(word):
@@ -140,7 +140,7 @@ func readTable(r io.Reader) (trace.Table, error) {
 	return t, err
 }
 
-func processesOf(lines []trace.Line, d Decimals) ([]Process, error) {
+func parseProcesses(lines []trace.Line, d Decimals) ([]Process, error) {
 	if len(lines) == 0 {
 		return nil, trace.Errorf("no process in it: a line is ID ARRIVAL BURST [PRIORITY]")
 	}
@@ -148,7 +148,7 @@ func processesOf(lines []trace.Line, d Decimals) ([]Process, error) {
 	processes := make([]Process, 0, len(lines))
 	seen := map[string]bool{}
 	for _, l := range lines {
-		p, err := process(l, d)
+		p, err := parseProcess(l, d)
 		if err != nil {
 			return nil, err
 		}
@@ -161,7 +161,7 @@ func processesOf(lines []trace.Line, d Decimals) ([]Process, error) {
 	return processes, nil
 }
 
-func process(l trace.Line, d Decimals) (p Process, err error) {
+func parseProcess(l trace.Line, d Decimals) (p Process, err error) {
 	if len(l.Words) < 3 || len(l.Words) > 4 {
 		return p, l.Errorf("%d words, want ID ARRIVAL BURST [PRIORITY]", len(l.Words))
 	}
@@ -170,7 +170,7 @@ func process(l trace.Line, d Decimals) (p Process, err error) {
 	if err != nil {
 		return p, err
 	}
-	p.Arrival, err = d.ticks(l, l.Words[1], "ARRIVAL", 0)
+	p.Arrival, err = d.parseTicks(l, l.Words[1], "ARRIVAL", 0)
 	if err != nil {
 		return p, err
 	}
@@ -184,7 +184,7 @@ func process(l trace.Line, d Decimals) (p Process, err error) {
 	}
 
 	for _, word := range bursts {
-		b, err := d.ticks(l, word, "BURST", 1)
+		b, err := d.parseTicks(l, word, "BURST", 1)
 		if err != nil {
 			return p, err
 		}

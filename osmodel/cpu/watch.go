@@ -36,10 +36,10 @@ func Watch(processes []Process, o Options, see func(Moment) bool) (Result, error
 	if o.CPUs > 1 {
 		return Result{}, errors.New("cpu: only one CPU can be watched")
 	}
-	return schedule(processes, o, see)
+	return runSimulation(processes, o, see)
 }
 
-func (m *simulator) moment(s Step) Moment {
+func (m *simulator) snapshot(s Step) Moment {
 	standings := m.q.Standings(m.now)
 	ready := map[string]bool{}
 	for _, id := range s.Ready {

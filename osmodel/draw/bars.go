@@ -35,7 +35,7 @@ func BarsOnAxis(w io.Writer, bars []Bar, width int, place func(int64) string) er
 	full := float64(width) / float64(max(1, bars[len(bars)-1].End-bars[0].Start))
 	scale := full
 	for try := 20; try >= 0; try-- { // shrink the bars if all of them then fit into one row
-		if s := full * float64(try) / 20; row(bars, s, 0, place, nil) <= width {
+		if s := full * float64(try) / 20; drawRow(bars, s, 0, place, nil) <= width {
 			scale = s
 			break
 		}
@@ -43,15 +43,15 @@ func BarsOnAxis(w io.Writer, bars []Bar, width int, place func(int64) string) er
 
 	var b strings.Builder
 	for rest := bars; len(rest) > 0; {
-		n := row(rest, scale, width, place, &b)
+		n := drawRow(rest, scale, width, place, &b)
 		rest = rest[n:]
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
 }
 
-// row draws bars up to width columns into b and returns their number. Without b it returns the columns of all bars.
-func row(bars []Bar, scale float64, width int, place func(int64) string, b *strings.Builder) int {
+// drawRow draws bars up to width columns into b and returns their number. Without b it returns the columns of all bars.
+func drawRow(bars []Bar, scale float64, width int, place func(int64) string, b *strings.Builder) int {
 	line := "|"
 	places := place(bars[0].Start)
 	n := 0

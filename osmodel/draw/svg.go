@@ -41,8 +41,8 @@ func Colour(k int) string {
 // thinner border, which would cover it otherwise.
 func (p *Picture) Box(x, y, w, h float64, fill, words string) {
 	fmt.Fprintf(&p.shapes, `<rect x="%s" y="%s" width="%s" height="%s" fill="%s" stroke="%s" stroke-width="%s"/>`+"\n",
-		num(x), num(y), num(w), num(h), fill, Ink, num(min(1, w/4)))
-	if words = fit(words, w); words != "" {
+		formatNumber(x), formatNumber(y), formatNumber(w), formatNumber(h), fill, Ink, formatNumber(min(1, w/4)))
+	if words = fitText(words, w); words != "" {
 		p.Text(x+w/2, y+h/2+4, "middle", 12, Ink, words)
 	}
 }
@@ -51,21 +51,22 @@ func (p *Picture) Box(x, y, w, h float64, fill, words string) {
 func (p *Picture) Text(x, y float64, anchor string, size int, colour, words string) {
 	fmt.Fprintf(&p.shapes,
 		`<text x="%s" y="%s" text-anchor="%s" font-family="sans-serif" font-size="%d" fill="%s">%s</text>`+"\n",
-		num(x), num(y), anchor, size, colour, escape(words))
+		formatNumber(x), formatNumber(y), anchor, size, colour, escape(words))
 }
 
 // Label writes words on a small white ground with its middle at (x, y), for example on a line.
 func (p *Picture) Label(x, y float64, words string) {
 	w := float64(7*utf8.RuneCountInString(words) + 4)
-	fmt.Fprintf(&p.shapes, `<rect x="%s" y="%s" width="%s" height="14" fill="#ffffff"/>`+"\n", num(x-w/2), num(y-7),
-		num(w))
+	fmt.Fprintf(&p.shapes, `<rect x="%s" y="%s" width="%s" height="14" fill="#ffffff"/>`+"\n", formatNumber(x-w/2),
+		formatNumber(y-7),
+		formatNumber(w))
 	p.Text(x, y+4, "middle", 12, Ink, words)
 }
 
 // Line draws a straight line.
 func (p *Picture) Line(x1, y1, x2, y2 float64, colour string, width float64) {
 	fmt.Fprintf(&p.shapes, `<line x1="%s" y1="%s" x2="%s" y2="%s" stroke="%s" stroke-width="%s"/>`+"\n",
-		num(x1), num(y1), num(x2), num(y2), colour, num(width))
+		formatNumber(x1), formatNumber(y1), formatNumber(x2), formatNumber(y2), colour, formatNumber(width))
 }
 
 // Arrow draws a line with a head at its end.
@@ -73,17 +74,19 @@ func (p *Picture) Arrow(x1, y1, x2, y2 float64, colour string, width float64) {
 	p.Line(x1, y1, x2, y2, colour, width)
 	a := math.Atan2(y2-y1, x2-x1)
 	head := func(turn float64) string {
-		return num(x2-10*math.Cos(a+turn)) + "," + num(y2-10*math.Sin(a+turn))
+		return formatNumber(x2-10*math.Cos(a+turn)) + "," + formatNumber(y2-10*math.Sin(a+turn))
 	}
-	fmt.Fprintf(&p.shapes, `<polygon points="%s,%s %s %s" fill="%s"/>`+"\n", num(x2), num(y2), head(0.4), head(-0.4),
+	fmt.Fprintf(&p.shapes, `<polygon points="%s,%s %s %s" fill="%s"/>`+"\n", formatNumber(x2), formatNumber(y2),
+		head(0.4), head(-0.4),
 		colour)
 }
 
 // Circle draws a disc with words in its middle.
 func (p *Picture) Circle(x, y, r float64, fill, words string) {
-	fmt.Fprintf(&p.shapes, `<circle cx="%s" cy="%s" r="%s" fill="%s" stroke="%s" stroke-width="1"/>`+"\n", num(x),
-		num(y), num(r), fill, Ink)
-	if words = fit(words, 2*r); words != "" {
+	fmt.Fprintf(&p.shapes, `<circle cx="%s" cy="%s" r="%s" fill="%s" stroke="%s" stroke-width="1"/>`+"\n",
+		formatNumber(x),
+		formatNumber(y), formatNumber(r), fill, Ink)
+	if words = fitText(words, 2*r); words != "" {
 		p.Text(x, y+4, "middle", 12, Ink, words)
 	}
 }
@@ -93,16 +96,16 @@ func (p *Picture) WriteTo(w io.Writer) (int64, error) {
 	n, err := fmt.Fprintf(w, `<svg xmlns="http://www.w3.org/2000/svg" width="%s" height="%s" viewBox="0 0 %s %s">
 <rect width="100%%" height="100%%" fill="#ffffff"/>
 %s</svg>
-`, num(p.Width), num(p.Height), num(p.Width), num(p.Height), p.shapes.String())
+`, formatNumber(p.Width), formatNumber(p.Height), formatNumber(p.Width), formatNumber(p.Height), p.shapes.String())
 	return int64(n), err
 }
 
 // Short cuts words to about width pixels of 12 pixel letters, with an ellipsis if there is room. It returns "" if no
 // letter fits.
-func Short(words string, width float64) string { return fit(words, width) }
+func Short(words string, width float64) string { return fitText(words, width) }
 
-// fit is Short.
-func fit(words string, width float64) string {
+// fitText is Short.
+func fitText(words string, width float64) string {
 	runes := []rune(words)
 	if room := int((width - 4) / 7); room < len(runes) {
 		if room < 1 {
@@ -116,7 +119,7 @@ func fit(words string, width float64) string {
 	return words
 }
 
-func num(f float64) string {
+func formatNumber(f float64) string {
 	return strings.TrimSuffix(strings.TrimRight(fmt.Sprintf("%.2f", f), "0"), ".")
 }
 

@@ -34,7 +34,7 @@ func TestWordsFitTheirBox(t *testing.T) {
 		width float64
 		want  string
 	}{{"P1", 40, "P1"}, {"P1", 5, ""}, {"P123", 19, "P1"}, {"editor", 30, "ed…"}, {"", 100, ""}} {
-		if got := fit(c.words, c.width); got != c.want {
+		if got := fitText(c.words, c.width); got != c.want {
 			t.Errorf("%q in %v: %q, want %q", c.words, c.width, got, c.want)
 		}
 	}

@@ -96,7 +96,7 @@ func Generate(kind string, seed uint64) string {
 			at += r.IntN(4)
 		}
 	case "mem":
-		memory(&b, r)
+		generateMemory(&b, r)
 	case "paging":
 		pages := 4 + r.IntN(4)
 		for i := range 16 {
@@ -107,18 +107,18 @@ func Generate(kind string, seed uint64) string {
 		}
 		b.WriteByte('\n')
 	case "banker":
-		bank(&b, r)
+		generateBanker(&b, r)
 	case "deadlock":
-		graph(&b, r)
+		generateDeadlock(&b, r)
 	case "ipc-monitor":
-		monitor(&b, r)
+		generateMonitor(&b, r)
 	case "ipc-posix", "ipc-sysv":
-		queue(&b, r, kind == "ipc-sysv")
+		generateQueue(&b, r, kind == "ipc-sysv")
 	}
 	return b.String()
 }
 
-func memory(b *strings.Builder, r *rand.Rand) {
+func generateMemory(b *strings.Builder, r *rand.Rand) {
 	var held []string
 	for i := range 10 {
 		if len(held) > 2 && r.IntN(5) < 2 {
@@ -133,8 +133,8 @@ func memory(b *strings.Builder, r *rand.Rand) {
 	}
 }
 
-// bank makes a safe state and a few requests. It hands out resources along a safe sequence.
-func bank(b *strings.Builder, r *rand.Rand) {
+// generateBanker makes a safe state and a few requests. It hands out resources along a safe sequence.
+func generateBanker(b *strings.Builder, r *rand.Rand) {
 	const n, m = 4, 3
 	var claim, held [n][m]int
 	total := [m]int{}
@@ -152,9 +152,9 @@ func bank(b *strings.Builder, r *rand.Rand) {
 		total[k] += most
 	}
 
-	fmt.Fprintf(b, "total %s\n", words(total[:]))
+	fmt.Fprintf(b, "total %s\n", formatVector(total[:]))
 	for i := range n {
-		fmt.Fprintf(b, "process P%d max %s allocated %s\n", i, words(claim[i][:]), words(held[i][:]))
+		fmt.Fprintf(b, "process P%d max %s allocated %s\n", i, formatVector(claim[i][:]), formatVector(held[i][:]))
 	}
 
 	for range 4 {
@@ -163,14 +163,14 @@ func bank(b *strings.Builder, r *rand.Rand) {
 		for k := range m {
 			want[k] = r.IntN(claim[i][k] - held[i][k] + 1)
 		}
-		fmt.Fprintf(b, "request P%d %s\n", i, words(want[:]))
+		fmt.Fprintf(b, "request P%d %s\n", i, formatVector(want[:]))
 	}
 }
 
-func words(v []int) string { return strings.Trim(fmt.Sprint(v), "[]") }
+func formatVector(v []int) string { return strings.Trim(fmt.Sprint(v), "[]") }
 
-// monitor makes the calls of a few processes that enter a monitor and wait for conditions or signal them.
-func monitor(b *strings.Builder, r *rand.Rand) {
+// generateMonitor makes the calls of a few processes that enter a monitor and wait for conditions or signal them.
+func generateMonitor(b *strings.Builder, r *rand.Rand) {
 	inside := ""
 	left := []string{"A", "B", "C", "D"}
 	for range 12 {
@@ -193,8 +193,8 @@ func monitor(b *strings.Builder, r *rand.Rand) {
 	}
 }
 
-// queue makes calls of senders and receivers. The number of a message is its priority or type.
-func queue(b *strings.Builder, r *rand.Rand, types bool) {
+// generateQueue makes calls of senders and receivers. The number of a message is its priority or type.
+func generateQueue(b *strings.Builder, r *rand.Rand, types bool) {
 	for i := range 6 {
 		fmt.Fprintf(b, "S%d send m%d %d\n", i+1, i+1, 1+r.IntN(4))
 	}
@@ -207,7 +207,7 @@ func queue(b *strings.Builder, r *rand.Rand, types bool) {
 	}
 }
 
-func graph(b *strings.Builder, r *rand.Rand) {
+func generateDeadlock(b *strings.Builder, r *rand.Rand) {
 	n := 4 + r.IntN(3)
 	for i := range n {
 		if r.IntN(5) > 0 {

@@ -21,9 +21,9 @@ func Philosophers(n, rounds int, ordered bool) *Stage {
 		}
 		s.actors = append(s.actors, &runningActor{Actor: Actor{
 			Name: fmt.Sprintf("P%d", i+1),
-			Script: repeat(rounds, s.wait(forks[first], fork(first)), s.wait(forks[second], fork(second)),
-				s.act(func(who string) { s.Say("%s eats", who) }), s.post(forks[second], fork(second)),
-				s.post(forks[first], fork(first))),
+			Script: repeat(rounds, s.waitLine(forks[first], fork(first)), s.waitLine(forks[second], fork(second)),
+				s.actionLine(func(who string) { s.Say("%s eats", who) }), s.postLine(forks[second], fork(second)),
+				s.postLine(forks[first], fork(first))),
 		}})
 	}
 	return s
@@ -40,13 +40,13 @@ func Buffer(makers, goods, places int, wrong bool) *Stage {
 	s := &Stage{}
 	var shelf []string
 	made := 0
-	put := s.act(func(who string) {
+	put := s.actionLine(func(who string) {
 		made++
 		shelf = append(shelf, fmt.Sprintf("%d", made))
 		s.Say("%s puts %d", who, made)
 	})
 
-	first, second := s.wait(free, "a free place"), s.wait(lock, "the lock")
+	first, second := s.waitLine(free, "a free place"), s.waitLine(lock, "the lock")
 	if wrong {
 		first, second = second, first
 	}
@@ -54,16 +54,17 @@ func Buffer(makers, goods, places int, wrong bool) *Stage {
 	for i := range makers {
 		s.actors = append(s.actors, &runningActor{Actor: Actor{
 			Name:   fmt.Sprintf("maker%d", i+1),
-			Script: repeat(goods, first, second, put, s.post(lock, "the lock"), s.post(full, "a full place")),
+			Script: repeat(goods, first, second, put, s.postLine(lock, "the lock"), s.postLine(full, "a full place")),
 		}})
 	}
 
 	s.actors = append(s.actors, &runningActor{Actor: Actor{
 		Name: "consumer",
-		Script: repeat(goods*makers, s.wait(full, "a full place"), s.wait(lock, "the lock"), s.act(func(who string) {
-			s.Say("%s takes %s", who, shelf[0])
-			shelf = shelf[1:]
-		}), s.post(lock, "the lock"), s.post(free, "a free place")),
+		Script: repeat(goods*makers, s.waitLine(full, "a full place"), s.waitLine(lock, "the lock"),
+			s.actionLine(func(who string) {
+				s.Say("%s takes %s", who, shelf[0])
+				shelf = shelf[1:]
+			}), s.postLine(lock, "the lock"), s.postLine(free, "a free place")),
 	}})
 	return s
 }
@@ -95,14 +96,14 @@ func ReadersWriters(readers, writers, rounds int, p Preference, upgrades bool) *
 	for i := range readers {
 		s.actors = append(s.actors, &runningActor{Actor: Actor{
 			Name: fmt.Sprintf("reader%d", i+1),
-			Script: repeat(rounds, ask(lock.Read, "the lock to read"), s.act(func(who string) {
+			Script: repeat(rounds, ask(lock.Read, "the lock to read"), s.actionLine(func(who string) {
 				s.Say("%s reads %d", who, text)
 			}), release),
 		}})
 	}
 
 	for i := range writers {
-		write := []Line{s.act(func(who string) { text++; s.Say("%s writes %d", who, text) }), release}
+		write := []Line{s.actionLine(func(who string) { text++; s.Say("%s writes %d", who, text) }), release}
 		script := append([]Line{ask(lock.Write, "the lock to write")}, write...)
 		if upgrades {
 			script = append([]Line{ask(lock.Read, "the lock to read"), ask(lock.Upgrade, "to write as well")}, write...)
@@ -124,16 +125,16 @@ func Barber(customers, chairs int, wrong bool) *Stage {
 	seated := 0
 	s := &Stage{}
 
-	first, second := s.wait(waiting, "a customer"), s.wait(lock, "the lock")
+	first, second := s.waitLine(waiting, "a customer"), s.waitLine(lock, "the lock")
 	if wrong {
 		first, second = second, first
 	}
 	s.actors = append(s.actors, &runningActor{Actor: Actor{
 		Name: "barber",
-		Script: []Line{first, second, s.act(func(string) {
+		Script: []Line{first, second, s.actionLine(func(string) {
 			seated--
 			s.doing = "calls the next one"
-		}), s.post(ready, "a haircut"), s.post(lock, "the lock")},
+		}), s.postLine(ready, "a haircut"), s.postLine(lock, "the lock")},
 		Endless: true,
 	}})
 
@@ -151,10 +152,10 @@ func Barber(customers, chairs int, wrong bool) *Stage {
 			return Goes, wakes
 		}
 		me.Script = []Line{
-			s.wait(lock, "the lock"), away, s.act(func(string) { seated++; s.doing = "sits down" }),
-			s.post(waiting, "the barber a sign"),
-			s.post(lock, "the lock"), s.wait(ready, "a haircut"),
-			s.act(func(who string) { s.Say("%s is served", who) }),
+			s.waitLine(lock, "the lock"), away, s.actionLine(func(string) { seated++; s.doing = "sits down" }),
+			s.postLine(waiting, "the barber a sign"),
+			s.postLine(lock, "the lock"), s.waitLine(ready, "a haircut"),
+			s.actionLine(func(who string) { s.Say("%s is served", who) }),
 		}
 	}
 	return s

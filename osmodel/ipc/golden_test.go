@@ -90,7 +90,7 @@ func TestG35_Semaphore_sem_overview(t *testing.T) {
 		}
 	}
 	wakes, err := s.Post()
-	if err != nil || !slices.Equal(names(wakes), []string{"c"}) || s.Value() != 0 {
+	if err != nil || !slices.Equal(wokenNames(wakes), []string{"c"}) || s.Value() != 0 {
 		t.Errorf("%v, %v, value %d", wakes, err, s.Value())
 	}
 	wantError(t, s.TryWait(), ErrAgain)

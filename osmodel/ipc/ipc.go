@@ -44,8 +44,8 @@ type Message struct {
 	Type     int64 // System V: above 0
 }
 
-// names returns the callers that were woken.
-func names(ws []Wake) (who []string) {
+// wokenNames returns the callers that were woken.
+func wokenNames(ws []Wake) (who []string) {
 	for _, w := range ws {
 		who = append(who, w.Who)
 	}

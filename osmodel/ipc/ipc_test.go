@@ -40,7 +40,7 @@ func TestBlockedSendersAndReceivers(t *testing.T) {
 	_, _, _, err = q.Send("s4", Message{})
 	wantError(t, err, ErrWaiting)
 	m, wakes, err := q.TryReceive(8)
-	if string(m.Body) != "2" || err != nil || !slices.Equal(names(wakes), []string{"s3"}) {
+	if string(m.Body) != "2" || err != nil || !slices.Equal(wokenNames(wakes), []string{"s3"}) {
 		t.Errorf("%s %v %v", m.Body, wakes, err)
 	}
 	if wakes := q.Expire("s4"); len(wakes) != 1 || wakes[0].Err != ErrTimedOut || q.Expire("s4") != nil {
@@ -109,7 +109,7 @@ func TestTypedQueueWaitsAndWakes(t *testing.T) {
 	wantError(t, err, ErrSize)
 	// truncated; this makes room for the message of s2, for which r2 waits
 	m, _, wakes, err := q.Receive("r1", 1, 2, true, true)
-	if string(m.Body) != "ab" || err != nil || !slices.Equal(names(wakes), []string{"s2", "r2"}) ||
+	if string(m.Body) != "ab" || err != nil || !slices.Equal(wokenNames(wakes), []string{"s2", "r2"}) ||
 		string(wakes[1].Message.Body) != "de" {
 		t.Errorf("%s %v %v", m.Body, wakes, err)
 	}
@@ -234,7 +234,7 @@ func TestSemaphoreSets(t *testing.T) {
 		t.Error(blocked, err)
 	}
 	_, wakes, err := s.Op("b", []SetOp{{1, 1, false}}, false)
-	if err != nil || !slices.Equal(names(wakes), []string{"a", "z"}) { // a takes both, then z finds two zeros
+	if err != nil || !slices.Equal(wokenNames(wakes), []string{"a", "z"}) { // a takes both, then z finds two zeros
 		t.Errorf("%v %v", wakes, err)
 	}
 	s.Exit("a") // this undoes its operations
@@ -273,7 +273,7 @@ func TestMesaMonitor(t *testing.T) {
 	enter(t, m, "b", true)
 	_, err = m.Enter("b")
 	wantError(t, err, ErrWaiting)
-	if wakes, err := m.Wait("a", "full"); err != nil || !slices.Equal(names(wakes), []string{"b"}) {
+	if wakes, err := m.Wait("a", "full"); err != nil || !slices.Equal(wokenNames(wakes), []string{"b"}) {
 		t.Error(wakes, err)
 	}
 	enter(t, m, "c", true)
@@ -281,10 +281,10 @@ func TestMesaMonitor(t *testing.T) {
 	if blocked || len(wakes) != 0 || err != nil || m.Inside() != "b" {
 		t.Error("the signaller goes on", blocked, wakes, err)
 	}
-	if wakes, err := m.Leave("b"); err != nil || !slices.Equal(names(wakes), []string{"c"}) {
+	if wakes, err := m.Leave("b"); err != nil || !slices.Equal(wokenNames(wakes), []string{"c"}) {
 		t.Error("c was there before a came back", wakes, err)
 	}
-	if wakes, err := m.Leave("c"); err != nil || !slices.Equal(names(wakes), []string{"a"}) {
+	if wakes, err := m.Leave("c"); err != nil || !slices.Equal(wokenNames(wakes), []string{"a"}) {
 		t.Error(wakes, err)
 	}
 	_, err = m.Leave("b")
@@ -302,10 +302,10 @@ func TestHoareMonitor(t *testing.T) {
 	enter(t, m, "b", false)
 	enter(t, m, "c", true)
 	blocked, wakes, err := m.Signal("b", "full")
-	if !blocked || err != nil || !slices.Equal(names(wakes), []string{"a"}) || m.Inside() != "a" {
+	if !blocked || err != nil || !slices.Equal(wokenNames(wakes), []string{"a"}) || m.Inside() != "a" {
 		t.Error("the signalled one runs at once", blocked, wakes, err)
 	}
-	if wakes, err := m.Leave("a"); err != nil || !slices.Equal(names(wakes), []string{"b"}) {
+	if wakes, err := m.Leave("a"); err != nil || !slices.Equal(wokenNames(wakes), []string{"b"}) {
 		t.Error("the signaller goes before those at the door", wakes, err)
 	}
 	wantError(t, m.Broadcast("b", "full"), ErrInvalid)
@@ -404,7 +404,7 @@ func TestPreferences(t *testing.T) {
 		for _, who := range []string{"r1", "r2", "w", "r2"} {
 			wakes, err := l.Release(who)
 			if err == nil {
-				order = append(order, names(wakes)...)
+				order = append(order, wokenNames(wakes)...)
 			}
 		}
 		if got := strings.Join(order, " "); got != "r1 "+want {

@@ -29,7 +29,7 @@ func NewMonitor(how Discipline) *Monitor {
 // Inside returns the caller in the monitor, "" if it is free.
 func (m *Monitor) Inside() string { return m.inside }
 
-func (m *Monitor) waits(who string) bool {
+func (m *Monitor) isWaiting(who string) bool {
 	if slices.Contains(m.entry, who) || slices.Contains(m.urgent, who) {
 		return true
 	}
@@ -46,7 +46,7 @@ func (m *Monitor) Enter(who string) (blocked bool, err error) {
 	switch {
 	case m.inside == who:
 		return false, ErrDeadlock
-	case m.waits(who):
+	case m.isWaiting(who):
 		return false, ErrWaiting
 	case m.inside == "":
 		m.inside = who
@@ -61,10 +61,10 @@ func (m *Monitor) Leave(who string) ([]Wake, error) {
 	if m.inside != who {
 		return nil, ErrNotOwner
 	}
-	return m.admit(), nil
+	return m.admitNext(), nil
 }
 
-func (m *Monitor) admit() []Wake {
+func (m *Monitor) admitNext() []Wake {
 	switch {
 	case len(m.urgent) > 0:
 		m.inside = m.urgent[len(m.urgent)-1]
@@ -86,7 +86,7 @@ func (m *Monitor) Wait(who, condition string) ([]Wake, error) {
 		return nil, ErrNotOwner
 	}
 	m.conditions[condition] = append(m.conditions[condition], who)
-	return m.admit(), nil
+	return m.admitNext(), nil
 }
 
 // Signal ends the wait of one caller for condition; if there is none it does nothing. With Hoare the signaller then

@@ -36,7 +36,7 @@ func NewQueue(messages, bytes int) (*Queue, error) {
 // Len returns the number of messages in the queue.
 func (q *Queue) Len() int { return len(q.messages) }
 
-func (q *Queue) valid(m Message) error {
+func (q *Queue) validate(m Message) error {
 	switch {
 	case m.Priority < 0 || m.Priority > MaxPriority:
 		return ErrInvalid
@@ -49,7 +49,7 @@ func (q *Queue) valid(m Message) error {
 // TrySend puts m into the queue. The error is ErrAgain if the queue is full. It returns either the receiver that waited
 // for the message, or the caller to notify.
 func (q *Queue) TrySend(m Message) (wakes []Wake, notify string, err error) {
-	if err := q.valid(m); err != nil {
+	if err := q.validate(m); err != nil {
 		return nil, "", err
 	}
 	if len(q.messages) == q.maxMessages {

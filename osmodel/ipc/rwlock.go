@@ -39,15 +39,15 @@ func (l *RWLock) Holders() (readers []string, writer string) {
 func (l *RWLock) holds(who string) bool { return l.writer == who || slices.Contains(l.readers, who) }
 
 // Read takes the lock to read, or waits.
-func (l *RWLock) Read(who string) (blocked bool, err error) { return l.ask(who, read) }
+func (l *RWLock) Read(who string) (blocked bool, err error) { return l.acquire(who, read) }
 
 // Write takes the lock to write, or waits.
-func (l *RWLock) Write(who string) (blocked bool, err error) { return l.ask(who, write) }
+func (l *RWLock) Write(who string) (blocked bool, err error) { return l.acquire(who, write) }
 
 // Upgrade turns a reader into a writer without releasing the lock. Two upgrades wait for each other for ever.
-func (l *RWLock) Upgrade(who string) (blocked bool, err error) { return l.ask(who, upgrade) }
+func (l *RWLock) Upgrade(who string) (blocked bool, err error) { return l.acquire(who, upgrade) }
 
-func (l *RWLock) ask(who string, want lockMode) (blocked bool, err error) {
+func (l *RWLock) acquire(who string, want lockMode) (blocked bool, err error) {
 	switch {
 	case l.waiting.has(who):
 		return false, ErrWaiting
@@ -57,7 +57,7 @@ func (l *RWLock) ask(who string, want lockMode) (blocked bool, err error) {
 		return false, ErrDeadlock
 	}
 	l.waiting = append(l.waiting, waiter[lockMode]{who, want})
-	return !slices.Contains(names(l.settle()), who), nil
+	return !slices.Contains(wokenNames(l.grantWaiting()), who), nil
 }
 
 // Release releases the lock. It returns the callers that get it next.
@@ -72,13 +72,13 @@ func (l *RWLock) Release(who string) ([]Wake, error) {
 	default:
 		l.readers = slices.DeleteFunc(l.readers, func(r string) bool { return r == who })
 	}
-	return l.settle(), nil
+	return l.grantWaiting(), nil
 }
 
-// settle gives the lock to waiting callers, in the order of the preference.
-func (l *RWLock) settle() (wakes []Wake) {
+// grantWaiting gives the lock to waiting callers, in the order of the preference.
+func (l *RWLock) grantWaiting() (wakes []Wake) {
 	for {
-		i := l.next()
+		i := l.nextGrantable()
 		if i < 0 {
 			return wakes
 		}
@@ -97,8 +97,8 @@ func (l *RWLock) settle() (wakes []Wake) {
 	}
 }
 
-// can reports whether w can have the lock now.
-func (l *RWLock) can(w waiter[lockMode]) bool {
+// canGrant reports whether w can have the lock now.
+func (l *RWLock) canGrant(w waiter[lockMode]) bool {
 	switch w.want {
 	case read:
 		return l.writer == ""
@@ -108,10 +108,11 @@ func (l *RWLock) can(w waiter[lockMode]) bool {
 	return l.writer == "" && len(l.readers) == 0
 }
 
-// next returns the index of the next waiting caller that gets the lock, or -1. An upgrade comes before all others.
-func (l *RWLock) next() int {
+// nextGrantable returns the index of the next waiting caller that gets the lock, or -1. An upgrade comes before all
+// others.
+func (l *RWLock) nextGrantable() int {
 	if i := slices.IndexFunc(l.waiting, func(w waiter[lockMode]) bool {
-		return w.want == upgrade && l.can(w)
+		return w.want == upgrade && l.canGrant(w)
 	}); i >= 0 {
 		return i
 	}
@@ -133,7 +134,7 @@ func (l *RWLock) next() int {
 	}
 
 	for _, i := range order {
-		if i >= 0 && l.can(l.waiting[i]) {
+		if i >= 0 && l.canGrant(l.waiting[i]) {
 			return i
 		}
 	}

@@ -32,8 +32,8 @@ func NewSet(n int) (*Set, error) {
 // Values returns all values.
 func (s *Set) Values() []int { return slices.Clone(s.values) }
 
-// try carries out the whole vector if it can be done now.
-func (s *Set) try(who string, ops []SetOp) (bool, error) {
+// tryApply carries out the whole vector if it can be done now.
+func (s *Set) tryApply(who string, ops []SetOp) (bool, error) {
 	next := slices.Clone(s.values)
 	for _, op := range ops {
 		switch {
@@ -70,12 +70,12 @@ func (s *Set) Op(who string, ops []SetOp, noWait bool) (blocked bool, wakes []Wa
 		return false, nil, ErrInvalid
 	}
 
-	done, err := s.try(who, ops)
+	done, err := s.tryApply(who, ops)
 	switch {
 	case err != nil:
 		return false, nil, err
 	case done:
-		return false, s.settle(), nil
+		return false, s.serveWaiting(), nil
 	case noWait:
 		return false, nil, ErrAgain
 	}
@@ -83,12 +83,12 @@ func (s *Set) Op(who string, ops []SetOp, noWait bool) (blocked bool, wakes []Wa
 	return true, nil, nil
 }
 
-// settle carries out waiting vectors as long as one can be done. A caller whose vector overflows is woken with the
-// error.
-func (s *Set) settle() (wakes []Wake) {
+// serveWaiting carries out waiting vectors as long as one can be done. A caller whose vector overflows is woken with
+// the error.
+func (s *Set) serveWaiting() (wakes []Wake) {
 	for i := 0; i < len(s.waiting); i++ {
 		w := s.waiting[i]
-		done, err := s.try(w.who, w.want)
+		done, err := s.tryApply(w.who, w.want)
 		if !done && err == nil {
 			continue
 		}
@@ -111,7 +111,7 @@ func (s *Set) SetValue(number, value int) ([]Wake, error) {
 	for _, u := range s.undo {
 		u[number] = 0
 	}
-	return s.settle(), nil
+	return s.serveWaiting(), nil
 }
 
 // Exit ends who. Its wait ends without a wake, and its operations with Undo are undone, while values stay between 0 and
@@ -125,7 +125,7 @@ func (s *Set) Exit(who string) []Wake {
 		s.values[i] = min(max(0, s.values[i]+d), MaxSetValue)
 	}
 	delete(s.undo, who)
-	return s.settle()
+	return s.serveWaiting()
 }
 
 // Remove deletes the set and ends all waits with ErrRemoved.

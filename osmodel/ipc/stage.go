@@ -74,7 +74,7 @@ func (s *Stage) Say(format string, args ...any) {
 func (s *Stage) Play(random *rand.Rand, limit int) (o Outcome) {
 	turn := 0
 	for o.Lines < limit {
-		ready := s.ready()
+		ready := s.readyActors()
 		if len(ready) == 0 {
 			break
 		}
@@ -83,13 +83,13 @@ func (s *Stage) Play(random *rand.Rand, limit int) (o Outcome) {
 		if random != nil {
 			k = ready[random.IntN(len(ready))]
 		} else {
-			for !s.can(k) {
+			for !s.canRun(k) {
 				k = (k + 1) % len(s.actors)
 			}
 		}
 
 		turn = k + 1
-		s.line(s.actors[k])
+		s.playLine(s.actors[k])
 		o.Lines++
 	}
 
@@ -106,24 +106,24 @@ func (s *Stage) Play(random *rand.Rand, limit int) (o Outcome) {
 	return o
 }
 
-func (s *Stage) can(k int) bool {
+func (s *Stage) canRun(k int) bool {
 	p := s.actors[k]
 	return !p.blocked && p.at < len(p.Script)
 }
 
-func (s *Stage) ready() (ks []int) {
+func (s *Stage) readyActors() (ks []int) {
 	for k := range s.actors {
-		if s.can(k) {
+		if s.canRun(k) {
 			ks = append(ks, k)
 		}
 	}
 	return ks
 }
 
-func (s *Stage) line(p *runningActor) {
+func (s *Stage) playLine(p *runningActor) {
 	s.doing = ""
 	next, wakes := p.Script[p.at](p.Name)
-	s.Moves = append(s.Moves, Move{p.Name, strings.TrimPrefix(s.doing, p.Name+" "), next != Goes, names(wakes)})
+	s.Moves = append(s.Moves, Move{p.Name, strings.TrimPrefix(s.doing, p.Name+" "), next != Goes, wokenNames(wakes)})
 
 	if next != Again {
 		p.at++
@@ -150,8 +150,8 @@ func repeat(n int, lines ...Line) (script []Line) {
 	return script
 }
 
-// wait returns a line that waits for a semaphore. The name of the semaphore appears in the moves.
-func (s *Stage) wait(sem *Semaphore, name string) Line {
+// waitLine returns a line that waits for a semaphore. The name of the semaphore appears in the moves.
+func (s *Stage) waitLine(sem *Semaphore, name string) Line {
 	return func(who string) (Next, []Wake) {
 		s.doing = "wants " + name
 		if blocked, _ := sem.Wait(who); blocked {
@@ -162,8 +162,8 @@ func (s *Stage) wait(sem *Semaphore, name string) Line {
 	}
 }
 
-// post returns a line that posts to a semaphore.
-func (s *Stage) post(sem *Semaphore, name string) Line {
+// postLine returns a line that posts to a semaphore.
+func (s *Stage) postLine(sem *Semaphore, name string) Line {
 	return func(string) (Next, []Wake) {
 		s.doing = "gives " + name
 		wakes, _ := sem.Post()
@@ -171,8 +171,8 @@ func (s *Stage) post(sem *Semaphore, name string) Line {
 	}
 }
 
-// act returns a line that only calls do.
-func (s *Stage) act(do func(who string)) Line {
+// actionLine returns a line that only calls do.
+func (s *Stage) actionLine(do func(who string)) Line {
 	return func(who string) (Next, []Wake) {
 		do(who)
 		return Goes, nil

@@ -35,8 +35,8 @@ func NewTypedQueue(bytes int) (*TypedQueue, error) {
 // Len returns the number of messages in the queue.
 func (q *TypedQueue) Len() int { return len(q.messages) }
 
-// full reports whether m has no room. The number of messages is limited too, because empty ones take no bytes.
-func (q *TypedQueue) full(m Message) bool {
+// isFullFor reports whether m has no room. The number of messages is limited too, because empty ones take no bytes.
+func (q *TypedQueue) isFullFor(m Message) bool {
 	return q.used+len(m.Body) > q.capacity || len(q.messages) >= q.capacity
 }
 
@@ -53,24 +53,24 @@ func (q *TypedQueue) Send(who string, m Message, noWait bool) (blocked bool, wak
 
 	m.Body = slices.Clone(m.Body)
 	switch {
-	case q.full(m) && noWait:
+	case q.isFullFor(m) && noWait:
 		return false, nil, ErrAgain
-	case q.full(m):
+	case q.isFullFor(m):
 		q.senders = append(q.senders, waiter[Message]{who, m})
 		return true, nil, nil
 	}
-	q.put(m)
-	return false, q.settle(), nil
+	q.enqueue(m)
+	return false, q.serveWaiting(), nil
 }
 
-func (q *TypedQueue) put(m Message) {
+func (q *TypedQueue) enqueue(m Message) {
 	q.messages = append(q.messages, m)
 	q.used += len(m.Body)
 }
 
-// choose returns the index of the message that kind selects, or -1. Kind 0 selects the first message, above 0 the first
-// of that type, below 0 the first of the lowest type up to -kind.
-func (q *TypedQueue) choose(kind int64) int {
+// selectMessage returns the index of the message that kind selects, or -1. Kind 0 selects the first message, above 0
+// the first of that type, below 0 the first of the lowest type up to -kind.
+func (q *TypedQueue) selectMessage(kind int64) int {
 	best := -1
 	for i, m := range q.messages {
 		switch {
@@ -83,9 +83,9 @@ func (q *TypedQueue) choose(kind int64) int {
 	return best
 }
 
-// take removes the selected message. With ErrSize the message stays in the queue.
-func (q *TypedQueue) take(s receiveRequest) (Message, error) {
-	i := q.choose(s.kind)
+// dequeue removes the selected message. With ErrSize the message stays in the queue.
+func (q *TypedQueue) dequeue(s receiveRequest) (Message, error) {
+	i := q.selectMessage(s.kind)
 	if i < 0 {
 		return Message{}, ErrNoMsg
 	}
@@ -113,7 +113,7 @@ func (q *TypedQueue) Receive(who string, kind int64, buffer int, truncate, noWai
 	}
 
 	s := receiveRequest{kind, buffer, truncate}
-	m, err = q.take(s)
+	m, err = q.dequeue(s)
 	if err == ErrNoMsg && !noWait {
 		q.receivers = append(q.receivers, waiter[receiveRequest]{who, s})
 		return Message{}, true, nil, nil
@@ -121,22 +121,22 @@ func (q *TypedQueue) Receive(who string, kind int64, buffer int, truncate, noWai
 	if err != nil {
 		return Message{}, false, nil, err
 	}
-	return m, false, q.settle(), nil
+	return m, false, q.serveWaiting(), nil
 }
 
-// settle serves waiting senders and receivers as long as one can be served.
-func (q *TypedQueue) settle() (wakes []Wake) {
+// serveWaiting serves waiting senders and receivers as long as one can be served.
+func (q *TypedQueue) serveWaiting() (wakes []Wake) {
 	for again := true; again; {
 		again = false
-		for len(q.senders) > 0 && !q.full(q.senders[0].want) {
-			q.put(q.senders[0].want)
+		for len(q.senders) > 0 && !q.isFullFor(q.senders[0].want) {
+			q.enqueue(q.senders[0].want)
 			wakes = append(wakes, Wake{Who: q.senders[0].who})
 			q.senders = q.senders[1:]
 			again = true
 		}
 
 		for i := 0; i < len(q.receivers); i++ {
-			m, err := q.take(q.receivers[i].want)
+			m, err := q.dequeue(q.receivers[i].want)
 			if err == ErrNoMsg {
 				continue
 			}

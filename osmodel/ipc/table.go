@@ -57,7 +57,7 @@ func readLines(r io.Reader, object string) ([]trace.Line, error) {
 		if t.Header.Words == nil {
 			continue
 		}
-		rest, err := arguments(t.Header, l, object)
+		rest, err := rowArguments(t.Header, l, object)
 		if err != nil {
 			return nil, err
 		}
@@ -66,8 +66,8 @@ func readLines(r io.Reader, object string) ([]trace.Line, error) {
 	return t.Lines, nil
 }
 
-// arguments returns the words after the verb of a row.
-func arguments(header, l trace.Line, object string) ([]string, error) {
+// rowArguments returns the words after the verb of a row.
+func rowArguments(header, l trace.Line, object string) ([]string, error) {
 	text, number := l.Word(textColumn), l.Word(numberColumn)
 	words := []string{text, number}
 	switch verb := strings.TrimPrefix(l.Word(verbColumn), "try-"); verb {

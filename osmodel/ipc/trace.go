@@ -58,11 +58,11 @@ func ReadTrace(r io.Reader, object string) ([]Call, error) {
 		rest := l.Words[2:]
 		switch {
 		case object == MonitorObject && !c.Try:
-			err = c.monitor(l, rest)
+			err = c.parseMonitorArgs(l, rest)
 		case c.Verb == "send":
-			err = c.send(l, rest, object)
+			err = c.parseSendArgs(l, rest, object)
 		case c.Verb == "receive":
-			err = c.receive(l, rest, object)
+			err = c.parseReceiveArgs(l, rest, object)
 		case len(rest) > 0 || c.Try || !strings.Contains(want, "WHO "+c.Verb):
 			err = l.Errorf("want %s", want)
 		}
@@ -74,7 +74,7 @@ func ReadTrace(r io.Reader, object string) ([]Call, error) {
 	return calls, nil
 }
 
-func (c *Call) monitor(l trace.Line, rest []string) (err error) {
+func (c *Call) parseMonitorArgs(l trace.Line, rest []string) (err error) {
 	conditions := map[string]int{"enter": 0, "leave": 0, "wait": 1, "signal": 1, "broadcast": 1}
 	if n, known := conditions[c.Verb]; !known || n != len(rest) {
 		return l.Errorf("want %s", shapes[MonitorObject])
@@ -85,7 +85,7 @@ func (c *Call) monitor(l trace.Line, rest []string) (err error) {
 	return err
 }
 
-func (c *Call) send(l trace.Line, rest []string, object string) (err error) {
+func (c *Call) parseSendArgs(l trace.Line, rest []string, object string) (err error) {
 	if len(rest) < 1 || len(rest) > 2 || (len(rest) == 1 && object == SystemVObject) {
 		return l.Errorf("want %s", shapes[object])
 	}
@@ -97,7 +97,7 @@ func (c *Call) send(l trace.Line, rest []string, object string) (err error) {
 	return err
 }
 
-func (c *Call) receive(l trace.Line, rest []string, object string) (err error) {
+func (c *Call) parseReceiveArgs(l trace.Line, rest []string, object string) (err error) {
 	if object == SystemVObject && len(rest) > 0 {
 		c.Number, err = l.Number64(rest[0], "TYPE", -trace.MaxNumber)
 		if err != nil {

@@ -93,7 +93,7 @@ func (s *Store) Commit(t Txn) (Outcome, error) {
 		s.bytes = size
 		return Outcome{}, ErrFull
 	}
-	s.note(o.Events)
+	s.recordRevision(o.Events)
 	return o, nil
 }
 
@@ -106,12 +106,12 @@ func (s *Store) Drop(lease uint64) []Event {
 		}
 	}
 	o := Run(s, t, s.revision+1)
-	s.note(o.Events)
+	s.recordRevision(o.Events)
 	return o.Events
 }
 
-// note adds events as the next revision.
-func (s *Store) note(events []Event) {
+// recordRevision adds events as the next revision.
+func (s *Store) recordRevision(events []Event) {
 	if len(events) == 0 {
 		return
 	}

@@ -21,7 +21,7 @@ type Frame struct {
 	Next       int  // opt: the index of the next reference to the page; -1: there is none
 }
 
-func memoryOf(p replacementPolicy, pages []int64, dirty []bool) Memory {
+func snapshotMemory(p replacementPolicy, pages []int64, dirty []bool) Memory {
 	m := Memory{Frames: make([]Frame, len(pages))}
 	for f, page := range pages {
 		m.Frames[f] = Frame{Page: page, Dirty: dirty[f]}

@@ -46,10 +46,10 @@ const (
 
 // replacementPolicy is a replacement policy. Frames are numbered from 0.
 type replacementPolicy interface {
-	hit(i, frame int)              // reference i found its page in frame
-	fill(i, frame int, page int64) // reference i brought page into frame, which was free or the last victim
-	victim(i int) int              // all frames are in use: returns the one that reference i takes
-	describe(m *Memory)            // adds what the policy remembers
+	onHit(i, frame int)              // reference i found its page in frame
+	onFill(i, frame int, page int64) // reference i brought page into frame, which was free or the last victim
+	chooseVictim(i int) int          // all frames are in use: returns the one that reference i takes
+	describe(m *Memory)              // adds what the policy remembers
 }
 
 // Step is the result of a reference.
@@ -117,17 +117,17 @@ func Watch(refs []Ref, frames int, n Name, see func(Step, Memory) bool) (Result,
 		switch {
 		case present:
 			r.Hits++
-			p.hit(i, f)
+			p.onHit(i, f)
 		case len(inFrame) < frames:
 			r.Faults++
 			s.Fault = true
 			f = len(inFrame)
 			inFrame = append(inFrame, ref.Page)
 			dirty = append(dirty, false)
-			p.fill(i, f, ref.Page)
+			p.onFill(i, f, ref.Page)
 		default:
 			r.Faults++
-			f = p.victim(i)
+			f = p.chooseVictim(i)
 			s.Fault = true
 			s.Replaced = true
 			s.Evicted = inFrame[f]
@@ -138,14 +138,14 @@ func Watch(refs []Ref, frames int, n Name, see func(Step, Memory) bool) (Result,
 			delete(where, inFrame[f])
 			inFrame[f] = ref.Page
 			dirty[f] = false
-			p.fill(i, f, ref.Page)
+			p.onFill(i, f, ref.Page)
 		}
 
 		where[ref.Page] = f
 		dirty[f] = dirty[f] || ref.Write
 		s.Frame = f
 		r.Steps[i] = s
-		if see != nil && !see(s, memoryOf(p, inFrame, dirty)) {
+		if see != nil && !see(s, snapshotMemory(p, inFrame, dirty)) {
 			see = nil
 		}
 	}

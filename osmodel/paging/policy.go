@@ -29,11 +29,11 @@ func newPolicy(n Name, refs []Ref, frames int) (replacementPolicy, error) {
 // victims follow each other in the order of the frames.
 type fifoPolicy struct{ next, frames int }
 
-func (p *fifoPolicy) hit(int, int) {}
+func (p *fifoPolicy) onHit(int, int) {}
 
-func (p *fifoPolicy) fill(_, frame int, _ int64) { p.frames = max(p.frames, frame+1) }
+func (p *fifoPolicy) onFill(_, frame int, _ int64) { p.frames = max(p.frames, frame+1) }
 
-func (p *fifoPolicy) victim(int) int {
+func (p *fifoPolicy) chooseVictim(int) int {
 	f := p.next
 	p.next = (p.next + 1) % p.frames
 	return f
@@ -45,16 +45,16 @@ type lruPolicy struct {
 	at    []*list.Element
 }
 
-func (p *lruPolicy) hit(_, frame int) { p.order.MoveToBack(p.at[frame]) }
+func (p *lruPolicy) onHit(_, frame int) { p.order.MoveToBack(p.at[frame]) }
 
-func (p *lruPolicy) fill(_, frame int, _ int64) {
+func (p *lruPolicy) onFill(_, frame int, _ int64) {
 	if frame == len(p.at) {
 		p.at = append(p.at, nil)
 	}
 	p.at[frame] = p.order.PushBack(frame)
 }
 
-func (p *lruPolicy) victim(int) int { return p.order.Remove(p.order.Front()).(int) }
+func (p *lruPolicy) chooseVictim(int) int { return p.order.Remove(p.order.Front()).(int) }
 
 // clockPolicy gives a second chance to pages that were used since the hand last passed.
 type clockPolicy struct {
@@ -62,9 +62,9 @@ type clockPolicy struct {
 	hand, frames int
 }
 
-func (p *clockPolicy) hit(_, frame int) { p.used[frame] = true }
+func (p *clockPolicy) onHit(_, frame int) { p.used[frame] = true }
 
-func (p *clockPolicy) fill(_, frame int, _ int64) {
+func (p *clockPolicy) onFill(_, frame int, _ int64) {
 	if frame == len(p.used) {
 		p.used = append(p.used, true)
 	}
@@ -72,7 +72,7 @@ func (p *clockPolicy) fill(_, frame int, _ int64) {
 	p.hand = (frame + 1) % p.frames
 }
 
-func (p *clockPolicy) victim(int) int {
+func (p *clockPolicy) chooseVictim(int) int {
 	for p.used[p.hand] {
 		p.used[p.hand] = false
 		p.hand = (p.hand + 1) % p.frames
@@ -87,9 +87,9 @@ type secondChancePolicy struct {
 	used  []bool
 }
 
-func (p *secondChancePolicy) hit(_, frame int) { p.used[frame] = true }
+func (p *secondChancePolicy) onHit(_, frame int) { p.used[frame] = true }
 
-func (p *secondChancePolicy) fill(_, frame int, _ int64) {
+func (p *secondChancePolicy) onFill(_, frame int, _ int64) {
 	if frame == len(p.used) {
 		p.used = append(p.used, true)
 	}
@@ -97,7 +97,7 @@ func (p *secondChancePolicy) fill(_, frame int, _ int64) {
 	p.queue = append(p.queue, frame)
 }
 
-func (p *secondChancePolicy) victim(int) int {
+func (p *secondChancePolicy) chooseVictim(int) int {
 	for {
 		f := p.queue[0]
 		p.queue = p.queue[1:]
@@ -145,8 +145,8 @@ func (h *frameHeap) set(frame, first, second int) {
 	heap.Push(h, frameRank{frame, h.version[frame], first, second})
 }
 
-// take removes the frame with the smallest rank.
-func (h *frameHeap) take() int {
+// popFrame removes the frame with the smallest rank.
+func (h *frameHeap) popFrame() int {
 	for {
 		if r := heap.Pop(h).(frameRank); r.version == h.version[r.frame] {
 			return r.frame
@@ -174,9 +174,9 @@ func newOPT(refs []Ref) *optPolicy {
 	return p
 }
 
-func (p *optPolicy) hit(i, frame int)           { p.ranks.set(frame, -p.next[i], frame) }
-func (p *optPolicy) fill(i, frame int, _ int64) { p.ranks.set(frame, -p.next[i], frame) }
-func (p *optPolicy) victim(int) int             { return p.ranks.take() }
+func (p *optPolicy) onHit(i, frame int)           { p.ranks.set(frame, -p.next[i], frame) }
+func (p *optPolicy) onFill(i, frame int, _ int64) { p.ranks.set(frame, -p.next[i], frame) }
+func (p *optPolicy) chooseVictim(int) int         { return p.ranks.popFrame() }
 
 // lfuPolicy replaces the page with the fewest uses since it came in.
 type lfuPolicy struct {
@@ -184,12 +184,12 @@ type lfuPolicy struct {
 	ranks frameHeap
 }
 
-func (p *lfuPolicy) hit(i, frame int) {
+func (p *lfuPolicy) onHit(i, frame int) {
 	p.uses[frame]++
 	p.ranks.set(frame, p.uses[frame], i)
 }
 
-func (p *lfuPolicy) fill(i, frame int, _ int64) {
+func (p *lfuPolicy) onFill(i, frame int, _ int64) {
 	if frame == len(p.uses) {
 		p.uses = append(p.uses, 0)
 	}
@@ -197,4 +197,4 @@ func (p *lfuPolicy) fill(i, frame int, _ int64) {
 	p.ranks.set(frame, 1, i)
 }
 
-func (p *lfuPolicy) victim(int) int { return p.ranks.take() }
+func (p *lfuPolicy) chooseVictim(int) int { return p.ranks.popFrame() }

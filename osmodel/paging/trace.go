@@ -22,8 +22,8 @@ var form = trace.Form{Columns: []trace.Column{
 	{Names: []string{"write"}, Optional: true, Also: []string{"is write", "writes", "w", "dirty", "modified"}},
 }}
 
-// reference returns a row of a table as the word of a list.
-func reference(l trace.Line) string {
+// referenceWord returns a row of a table as the word of a list.
+func referenceWord(l trace.Line) string {
 	among := func(word, list string) bool { return slices.Contains(strings.Fields(list), strings.ToLower(word)) }
 	if l.Words[0] == "" {
 		return ""
@@ -51,7 +51,7 @@ func ReadTraceNotes(r io.Reader) (refs []Ref, notes []string, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	refs, err = refsOf(lines, pageNumber)
+	refs, err = parseRefs(lines, parsePageNumber)
 	return refs, notes, err
 }
 
@@ -75,18 +75,18 @@ func ReadProblem(r io.Reader) (p Problem, err error) {
 		first.Words = strings.Split(first.Words[0], "")
 		p.Notes = append(p.Notes,
 			fmt.Sprintf("line %d has no separators, so each character is read as a page", first.Number))
-	} else if i := slices.IndexFunc(lines, hasPadded); i >= 0 {
+	} else if i := slices.IndexFunc(lines, hasZeroPaddedWord); i >= 0 {
 		p.Notes = append(p.Notes, fmt.Sprintf("line %d: a number that begins with 0 is read as one page; "+
 			"if it is several, put spaces between them", lines[i].Number))
 	}
 
 	if !pageName.MatchString(lines[0].Word(0)) {
-		p.Refs, err = refsOf(lines, pageNumber)
+		p.Refs, err = parseRefs(lines, parsePageNumber)
 		return p, err
 	}
 
 	numbers := map[string]int64{}
-	p.Refs, err = refsOf(lines, func(l trace.Line, name string) (int64, error) {
+	p.Refs, err = parseRefs(lines, func(l trace.Line, name string) (int64, error) {
 		unlike := len(p.Labels) > 0 && (len(name) == 1) != (len(p.Labels[0]) == 1) // Q1 above letters is no page
 		if unlike || !pageName.MatchString(name) {
 			return 0, l.Errorf("page %q is no name like %s: use only letters or only numbers", name, p.Labels[0])
@@ -116,7 +116,7 @@ var (
 	}
 )
 
-func hasPadded(l trace.Line) bool { return slices.ContainsFunc(l.Words, padded.MatchString) }
+func hasZeroPaddedWord(l trace.Line) bool { return slices.ContainsFunc(l.Words, padded.MatchString) }
 
 // readLines returns the references of a table, a list or a sentence. There is at least one line.
 func readLines(r io.Reader) (_ []trace.Line, notes []string, _ error) {
@@ -128,10 +128,10 @@ func readLines(r io.Reader) (_ []trace.Line, notes []string, _ error) {
 	t, err := form.ReadTable(strings.NewReader(text))
 	if err == nil && t.Header.Words != nil {
 		for i, l := range t.Lines {
-			t.Lines[i].Words = []string{reference(l)}
+			t.Lines[i].Words = []string{referenceWord(l)}
 		}
 	} else if lines := sentence.Read(text); lines != nil {
-		_, wrong := refsOf(t.Lines, pageNumber)
+		_, wrong := parseRefs(t.Lines, parsePageNumber)
 		titled := len(t.Lines) > 0 && wrong == nil && len(lines[0].Words) == 1 // such as "p" above numbers
 		if !titled && (err == nil || t.Header.Number >= lines[0].Number) {
 			return lines, tableNotes(t), nil
@@ -158,9 +158,9 @@ func tableNotes(t trace.Table) []string {
 		"to read only one, name it page"}
 }
 
-func pageNumber(l trace.Line, word string) (int64, error) { return l.Number64(word, "page", 0) }
+func parsePageNumber(l trace.Line, word string) (int64, error) { return l.Number64(word, "page", 0) }
 
-func refsOf(lines []trace.Line, pageOf func(trace.Line, string) (int64, error)) (refs []Ref, err error) {
+func parseRefs(lines []trace.Line, pageOf func(trace.Line, string) (int64, error)) (refs []Ref, err error) {
 	for _, l := range lines {
 		for _, word := range l.Words {
 			var ref Ref

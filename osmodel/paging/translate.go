@@ -80,7 +80,7 @@ func (s *Space) Map(page, frame int64) error {
 		return ErrAddress
 	}
 
-	s.forget(page)
+	s.evictFromTLB(page)
 	t := s.root
 	at := s.indices(page)
 	for _, i := range at[:len(at)-1] {
@@ -106,7 +106,7 @@ const MaxAddress = 1<<62 - 1
 
 // Unmap removes page from the tables and the TLB. It does nothing if the page is not mapped.
 func (s *Space) Unmap(page int64) {
-	s.forget(page)
+	s.evictFromTLB(page)
 	t := s.root
 	at := s.indices(page)
 	for _, i := range at[:len(at)-1] {
@@ -120,7 +120,7 @@ func (s *Space) Unmap(page int64) {
 // Tables returns the number of page tables, with the root. Levels save tables in a sparse space.
 func (s *Space) Tables() int { return s.tables }
 
-func (s *Space) forget(page int64) {
+func (s *Space) evictFromTLB(page int64) {
 	for i, e := range s.tlb {
 		if e.page == page {
 			s.tlb = append(s.tlb[:i], s.tlb[i+1:]...)

@@ -163,7 +163,7 @@ func (t *Table) add(parent *Process, node, name string) (*Process, error) {
 // Fork makes a NEW child of parent, in its group, and on its node unless node is given. A child of init starts a group
 // of its own.
 func (t *Table) Fork(parent PID, node, name string) (PID, error) {
-	p, err := t.living(parent)
+	p, err := t.findAlive(parent)
 	if err != nil {
 		return 0, err
 	}
@@ -194,7 +194,7 @@ func (t *Table) Find(pid PID) (Process, error) {
 	return c, nil
 }
 
-func (t *Table) living(pid PID) (*Process, error) {
+func (t *Table) findAlive(pid PID) (*Process, error) {
 	p := t.procs[pid]
 	switch {
 	case p == nil:
@@ -210,7 +210,7 @@ func (t *Table) isInit(p *Process) bool { return t.inits[p.Node] == p.PID }
 // Move changes a state: NEW -> READY -> RUNNING -> READY or WAITING, WAITING -> READY. A stopped process cannot become
 // RUNNING.
 func (t *Table) Move(pid PID, to State) error {
-	p, err := t.living(pid)
+	p, err := t.findAlive(pid)
 	switch {
 	case err != nil:
 		return err
@@ -225,19 +225,19 @@ func (t *Table) Move(pid PID, to State) error {
 
 // Exit ends a process with a status. It is a ZOMBIE until its parent waits for it, and its children go to init.
 func (t *Table) Exit(pid PID, status int) error {
-	p, err := t.living(pid)
+	p, err := t.findAlive(pid)
 	switch {
 	case err != nil:
 		return err
 	case t.isInit(p):
 		return ErrInit
 	}
-	t.end(p, status)
+	t.makeZombie(p, status)
 	return nil
 }
 
-// end makes a living process a zombie, and reaps it if its parent is init.
-func (t *Table) end(p *Process, status int) {
+// makeZombie makes a living process a zombie, and reaps it if its parent is init.
+func (t *Table) makeZombie(p *Process, status int) {
 	p.State = Zombie
 	p.Status = status
 	p.Stopped = false
@@ -268,7 +268,7 @@ func (t *Table) reap(parent, p *Process) {
 // Wait takes the exit status of a child that has ended. Child 0 means any child, the first-born of them. ErrNoChild
 // means that none has ended yet.
 func (t *Table) Wait(parent, child PID) (PID, int, error) {
-	p, err := t.living(parent)
+	p, err := t.findAlive(parent)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -286,7 +286,7 @@ func (t *Table) Wait(parent, child PID) (PID, int, error) {
 
 // SetGroup moves a process into the group of another. If group is pid it starts a new group.
 func (t *Table) SetGroup(pid, group PID) error {
-	p, err := t.living(pid)
+	p, err := t.findAlive(pid)
 	if err != nil {
 		return err
 	}
@@ -302,7 +302,7 @@ func (t *Table) SetGroup(pid, group PID) error {
 
 // Terminate ends a process and all its living descendants, children before parents. It returns them in that order.
 func (t *Table) Terminate(pid PID) ([]PID, error) {
-	p, err := t.living(pid)
+	p, err := t.findAlive(pid)
 	switch {
 	case err != nil:
 		return nil, err
@@ -317,7 +317,7 @@ func (t *Table) Terminate(pid PID) ([]PID, error) {
 			down(t.procs[id])
 		}
 		if p.Alive() {
-			t.end(p, StatusKill)
+			t.makeZombie(p, StatusKill)
 			ended = append(ended, p.PID)
 		}
 	}
@@ -334,7 +334,7 @@ func (t *Table) RemoveNode(node string) ([]PID, error) {
 
 	delete(t.inits, node)
 	var gone []PID
-	for _, id := range t.pids() {
+	for _, id := range t.sortedPIDs() {
 		if p := t.procs[id]; p.Node == node && p.State != Terminated {
 			gone = append(gone, id)
 		}
@@ -379,7 +379,7 @@ func (t *Table) adopt(p *Process) {
 
 // Group returns the living members of a group by number.
 func (t *Table) Group(group PID) (members []PID) {
-	for _, id := range t.pids() {
+	for _, id := range t.sortedPIDs() {
 		if p := t.procs[id]; p.Group == group && p.Alive() {
 			members = append(members, id)
 		}
@@ -390,7 +390,7 @@ func (t *Table) Group(group PID) (members []PID) {
 // List returns all known processes by number.
 func (t *Table) List() []Process {
 	list := make([]Process, 0, len(t.procs))
-	for _, id := range t.pids() {
+	for _, id := range t.sortedPIDs() {
 		p, err := t.Find(id)
 		if err == nil {
 			list = append(list, p)
@@ -399,4 +399,4 @@ func (t *Table) List() []Process {
 	return list
 }
 
-func (t *Table) pids() []PID { return slices.Sorted(maps.Keys(t.procs)) }
+func (t *Table) sortedPIDs() []PID { return slices.Sorted(maps.Keys(t.procs)) }

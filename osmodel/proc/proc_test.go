@@ -286,7 +286,7 @@ func TestRandomHistoriesKeepTheTreeConsistent(t *testing.T) {
 			}
 		}
 		for range 300 {
-			ids := w.pids()
+			ids := w.sortedPIDs()
 			id := ids[r.IntN(len(ids))]
 			node := nodes[r.IntN(len(nodes))]
 			switch r.IntN(12) {
@@ -316,7 +316,7 @@ func TestRandomHistoriesKeepTheTreeConsistent(t *testing.T) {
 			if err := w.check(); err != nil {
 				t.Fatalf("seed %d: %v", s, err)
 			}
-			if len(w.pids()) == 0 {
+			if len(w.sortedPIDs()) == 0 {
 				break
 			}
 		}

@@ -6,7 +6,7 @@ import (
 
 // Catch sets whether the program of pid handles TERM itself.
 func (t *Table) Catch(pid PID, catches bool) error {
-	p, err := t.living(pid)
+	p, err := t.findAlive(pid)
 	if err == nil {
 		p.Catches = catches
 	}
@@ -15,7 +15,7 @@ func (t *Table) Catch(pid PID, catches bool) error {
 
 // Take gives the program of pid its oldest pending signal. It returns false if there is none or the process is stopped.
 func (t *Table) Take(pid PID) (Signal, bool) {
-	p, err := t.living(pid)
+	p, err := t.findAlive(pid)
 	if err != nil || p.Stopped || len(p.Pending) == 0 {
 		return "", false
 	}
@@ -27,7 +27,7 @@ func (t *Table) Take(pid PID) (Signal, bool) {
 // Signal sends s to a process, without its children: see Terminate. A stopped process handles TERM after CONT, and KILL
 // at once.
 func (t *Table) Signal(pid PID, s Signal) error {
-	p, err := t.living(pid)
+	p, err := t.findAlive(pid)
 	switch {
 	case err != nil:
 		return err
@@ -48,7 +48,7 @@ func (t *Table) deliver(p *Process, s Signal) error {
 	case Cont:
 		p.Stopped = false
 		if slices.Contains(p.Pending, Term) && !p.Catches {
-			t.end(p, StatusTerm)
+			t.makeZombie(p, StatusTerm)
 		}
 
 	case Term:
@@ -58,11 +58,11 @@ func (t *Table) deliver(p *Process, s Signal) error {
 				p.Pending = append(p.Pending, Term)
 			}
 		default:
-			t.end(p, StatusTerm)
+			t.makeZombie(p, StatusTerm)
 		}
 
 	case Kill:
-		t.end(p, StatusKill)
+		t.makeZombie(p, StatusKill)
 	default:
 		return ErrSignal
 	}
@@ -76,7 +76,7 @@ func (t *Table) SignalGroup(group PID, s Signal) ([]PID, error) {
 		return nil, ErrNoProcess
 	}
 	for _, id := range members {
-		p, err := t.living(id)
+		p, err := t.findAlive(id)
 		if err != nil || t.isInit(p) {
 			continue
 		}

@@ -35,7 +35,7 @@ func (t *Table) WriteTree(w io.Writer) error {
 		}
 	}
 
-	for _, id := range t.pids() {
+	for _, id := range t.sortedPIDs() {
 		if p := t.procs[id]; p.Parent == 0 && p.State != Terminated {
 			draw(p, "", "")
 		}

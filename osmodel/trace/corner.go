@@ -14,9 +14,9 @@ func (ci columnIndex) fillCorner(cells []string, indent int, below []rawRow, sep
 		return cells, indent
 	}
 
-	h := ci.locate(cells)
+	h := ci.locateColumns(cells)
 	name := ci.columns[k].Names[:1]
-	if h.at[k] != nil || h.columns() == 0 {
+	if h.at[k] != nil || h.columnCount() == 0 {
 		return cells, indent
 	}
 	if cells[0] == "" {
@@ -26,12 +26,12 @@ func (ci columnIndex) fillCorner(cells []string, indent int, below []rawRow, sep
 		return cells, indent
 	}
 
-	last := split(below[len(below)-1].text, sep)
+	last := splitWords(below[len(below)-1].text, sep)
 	fits := len(last) == len(cells)+1
 	if slices.ContainsFunc(ci.columns, func(c Column) bool { return c.Vector }) { // such rows differ in width
 		first, _ := ci.find(cells[0])
 		named := len(last) > 0 && strings.ContainsFunc(last[0], unicode.IsLetter)
-		fits = h.columns() > 1 && ci.columns[first.column].Vector && (named || indent > 0)
+		fits = h.columnCount() > 1 && ci.columns[first.column].Vector && (named || indent > 0)
 	}
 
 	if !fits {

@@ -49,7 +49,7 @@ func Facts(r io.Reader, verbs ...string) ([]Line, error) {
 		// The fact "process holds R" looks like such a header without its last column.
 		wide, err := byProcess.ReadTable(strings.NewReader(text))
 		if h := wide.Header; h.Word(1) != "" && h.Word(2) != "" {
-			return factsOf(wide.Lines), err
+			return factsFromRows(wide.Lines), err
 		}
 	}
 
@@ -58,7 +58,7 @@ func Facts(r io.Reader, verbs ...string) ([]Line, error) {
 			l.Words[1] = strings.ToLower(l.Words[1])
 		}
 		if t.Header.Words != nil && l.Word(1) == "has" { // its two words may be in any of the three columns
-			if w := slices.DeleteFunc([]string{l.Word(0), l.Word(2), l.Word(3)}, blank); len(w) == 2 {
+			if w := slices.DeleteFunc([]string{l.Word(0), l.Word(2), l.Word(3)}, isBlankCell); len(w) == 2 {
 				t.Lines[i].Words = []string{w[0], "has", w[1]}
 			}
 		}
@@ -66,17 +66,17 @@ func Facts(r io.Reader, verbs ...string) ([]Line, error) {
 	return t.Lines, err
 }
 
-// blank reports whether a cell says that there is nothing.
-func blank(cell string) bool {
+// isBlankCell reports whether a cell says that there is nothing.
+func isBlankCell(cell string) bool {
 	return strings.Trim(cell, "-–—") == "" || strings.EqualFold(cell, "none")
 }
 
-// factsOf returns the facts in the rows of byProcess.
-func factsOf(rows []Line) (facts []Line) {
+// factsFromRows returns the facts in the rows of byProcess.
+func factsFromRows(rows []Line) (facts []Line) {
 	for _, l := range rows {
 		for i, verb := range []string{"holds", "wants"} {
 			list := strings.FieldsFunc(l.Word(i+1), func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
-			for _, resource := range slices.DeleteFunc(list, blank) {
+			for _, resource := range slices.DeleteFunc(list, isBlankCell) {
 				facts = append(facts, Line{l.Number, []string{l.Words[0], verb, resource}})
 			}
 		}

@@ -69,31 +69,31 @@ func (f Form) ReadTable(r io.Reader) (t Table, err error) {
 		return t, err
 	}
 
-	rows, sep, err := rowsOf(text)
+	rows, sep, err := splitRows(text)
 	if err != nil {
 		return t, err
 	}
 
 	switch h, i := f.findHeader(rows, sep); {
 	case i < 0:
-		titles := f.titles(rows, sep)
-		t.Lines, err = f.list(rows[titles:], sep)
-		t.Notes = f.notePlaces(rows[:titles], rows[titles:], t.Lines)
+		titles := f.countTitles(rows, sep)
+		t.Lines, err = f.readList(rows[titles:], sep)
+		t.Notes = f.columnOrderNotes(rows[:titles], rows[titles:], t.Lines)
 		return t, err
 	case h.missing >= 0:
 		return Table{Header: f.headerLine(h, rows[i])}, Line{Number: rows[i].number}.Missing(f.Columns[h.missing])
 	case len(h.cells) > 1:
 		below := h.takeUnits(rows[i+1:])
-		t.Notes = f.guess(h, rows[i].number, below)
-		t.Notes = append(t.Notes, f.noteIgnored(h, rows[i].number)...)
+		t.Notes = f.guessColumnsByPlace(h, rows[i].number, below)
+		t.Notes = append(t.Notes, f.ignoredColumnNotes(h, rows[i].number)...)
 		t.Header = f.headerLine(h, rows[i])
-		t.Lines, err = f.table(rows[:i], h, below)
+		t.Lines, err = f.readRows(rows[:i], h, below)
 		return t, err
 	default: // over a list: its lines may have any number of words
 		rows = h.takeUnits(rows[i+1:])
 	}
 
-	t.Lines, err = f.list(rows, sep)
+	t.Lines, err = f.readList(rows, sep)
 	return t, err
 }
 
@@ -107,8 +107,8 @@ func (f Form) headerLine(h headerLayout, r rawRow) Line {
 	return l
 }
 
-// list returns the words of rows without a header.
-func (f Form) list(rows []rawRow, sep rune) ([]Line, error) {
+// readList returns the words of rows without a header.
+func (f Form) readList(rows []rawRow, sep rune) ([]Line, error) {
 	if len(rows) > 1 && !slices.ContainsFunc(rows, func(r rawRow) bool { return !Decimal(r.text) }) {
 		return nil, Line{Number: rows[0].number}.Errorf("%s can be one number or two: write it without a comma",
 			rows[0].text)
@@ -116,13 +116,14 @@ func (f Form) list(rows []rawRow, sep rune) ([]Line, error) {
 
 	var lines []Line
 	for i, row := range rows {
-		words := split(row.text, sep)
+		words := splitWords(row.text, sep)
 		if len(words) == 0 {
 			continue
 		}
 		l := Line{row.number, words}
-		if saved := len(cut(row.text, space)) == 1; saved && i > 0 && i == len(rows)-1 && len(f.Columns) > 0 {
-			if err := l.sums(); err != nil {
+		if saved := len(cutOutsideQuotes(row.text, space)) == 1; saved && i > 0 && i == len(rows)-1 &&
+			len(f.Columns) > 0 {
+			if err := l.rejectSumRow(); err != nil {
 				return nil, err
 			}
 		}
@@ -139,9 +140,9 @@ type rawRow struct {
 	last   bool // an empty line follows
 }
 
-// rowsOf returns the lines that are not empty. The separator is that of a first line like "sep=;", which spreadsheets
-// write, or 0. Fences of code in Markdown are skipped, and its tables are read.
-func rowsOf(text string) (rows []rawRow, sep rune, err error) {
+// splitRows returns the lines that are not empty. The separator is that of a first line like "sep=;", which
+// spreadsheets write, or 0. Fences of code in Markdown are skipped, and its tables are read.
+func splitRows(text string) (rows []rawRow, sep rune, err error) {
 	number := 0
 	for line := range strings.SplitSeq(text, "\n") {
 		number++
@@ -182,10 +183,10 @@ var numberSign = regexp.MustCompile(`^([^#\d]*\pL) ?#("?[,;]"?\pL)`)
 // cellError is the text after '#' that a spreadsheet writes for a failed formula.
 var cellError = regexp.MustCompile(`^(N/A|REF!|VALUE!|DIV/0!|NAME\?|NUM!|NULL!)`)
 
-// titles returns how many of the first rows are titles. If data can have no digits, an empty line ends the titles.
-func (f Form) titles(rows []rawRow, sep rune) int {
+// countTitles returns how many of the first rows are titles. If data can have no digits, an empty line ends the titles.
+func (f Form) countTitles(rows []rawRow, sep rune) int {
 	for i, r := range rows {
-		switch words := split(r.text, sep); {
+		switch words := splitWords(r.text, sep); {
 		case strings.ContainsFunc(r.text, unicode.IsDigit):
 			if f.Data == nil {
 				return i
@@ -200,18 +201,19 @@ func (f Form) titles(rows []rawRow, sep rune) int {
 	return 0
 }
 
-// sums returns an error if l is a row of sums, which people add below a table.
-func (l Line) sums() error {
+// rejectSumRow returns an error if l is a row of sums, which people add below a table.
+func (l Line) rejectSumRow() error {
 	if len(l.Words) > 0 && slices.Contains([]string{"total", "sum", "average", "mean"}, strings.ToLower(l.Words[0])) {
 		return l.Errorf("%s is a row of sums below the data: delete it", l.Words[0])
 	}
 	return nil
 }
 
-// table returns the rows below a header, with their words in the order of the columns.
-func (f Form) table(above []rawRow, h headerLayout, below []rawRow) (lines []Line, err error) {
+// readRows returns the rows below a header, with their words in the order of the columns.
+func (f Form) readRows(above []rawRow, h headerLayout, below []rawRow) (lines []Line, err error) {
 	for _, r := range above {
-		if words := split(r.text, 0); len(words) >= 3 && strings.ContainsFunc(words[len(words)-1], unicode.IsDigit) &&
+		if words := splitWords(r.text, 0); len(words) >= 3 &&
+			strings.ContainsFunc(words[len(words)-1], unicode.IsDigit) &&
 			strings.ContainsFunc(words[len(words)-2], unicode.IsDigit) {
 			return nil, Line{Number: r.number}.Errorf("data above the header: begin a title with #")
 		}
@@ -224,7 +226,7 @@ func (f Form) table(above []rawRow, h headerLayout, below []rawRow) (lines []Lin
 			return nil, l.Errorf("%d words, and the header has %d", len(cells), len(h.cells))
 		}
 		all := Line{r.number, cells}
-		if err := all.sums(); err != nil && (f.Data == nil || !f.Data(cells)) {
+		if err := all.rejectSumRow(); err != nil && (f.Data == nil || !f.Data(cells)) {
 			return nil, err
 		}
 
@@ -232,7 +234,7 @@ func (f Form) table(above []rawRow, h headerLayout, below []rawRow) (lines []Lin
 			var parts []string
 			for _, i := range at {
 				if cell := all.Word(i); len(at) > 1 { // the cell is one element of a vector
-					parts = append(parts, ungrouped(cell))
+					parts = append(parts, ungroupDigits(cell))
 				} else {
 					parts = append(parts, cell)
 				}

@@ -94,11 +94,11 @@ func TestWordsOfALine(t *testing.T) {
 		"process P0 max 7,5 2":     {"process", "P0", "max", "7,5", "2"},
 		`"Process 1";"0";"24";;; `: {"Process 1", "0", "24"},
 	} {
-		got := split(line, 0)
+		got := splitWords(line, 0)
 		if !slices.Equal(got, want) {
 			t.Errorf("%s: %q, want %q", line, got, want)
 		}
-		if again := split(Line{Words: got}.String(), 0); !slices.Equal(again, got) {
+		if again := splitWords(Line{Words: got}.String(), 0); !slices.Equal(again, got) {
 			t.Errorf("%s: %q, and read again %q", line, got, again)
 		}
 	}

@@ -29,8 +29,8 @@ type headerLayout struct {
 	literal bool // all columns that are not Optional have one of their Names, and there is no digit
 }
 
-// grade says how sure it is that a row is the header.
-func (h headerLayout) grade() int {
+// confidence says how sure it is that a row is the header.
+func (h headerLayout) confidence() int {
 	switch {
 	case h.literal:
 		return 2
@@ -46,8 +46,8 @@ func (h headerLayout) fitsRows(below []rawRow) bool {
 	return len(below) > 0 && strings.ContainsRune(below[0].text, h.sep) && len(h.cells) > 1 && len(h.cells) >= h.width
 }
 
-// inPlace reports whether all named columns stand where they stand without a header.
-func (h headerLayout) inPlace() bool {
+// isInDefaultOrder reports whether all named columns stand where they stand without a header.
+func (h headerLayout) isInDefaultOrder() bool {
 	for k, at := range h.at {
 		if len(at) > 0 && at[0] != k {
 			return false
@@ -58,9 +58,9 @@ func (h headerLayout) inPlace() bool {
 
 // cellsOf returns the cells of a row. Tabs at its start are empty cells, if there is room for them.
 func (h headerLayout) cellsOf(r rawRow) []string {
-	cells := split(r.text, h.sep)
+	cells := splitWords(r.text, h.sep)
 	if len(cells) == 1 && len(h.cells) > 1 && h.named == len(h.cells) { // the rows may have another separator
-		return split(r.text, 0)
+		return splitWords(r.text, 0)
 	}
 	if empty := r.indent - h.indent; h.sep == '\t' && empty > 0 && empty+len(cells) <= len(h.cells) {
 		return append(make([]string, empty), cells...)
@@ -74,10 +74,11 @@ func (f Form) findHeader(rows []rawRow, sep rune) (best headerLayout, index int)
 	if len(f.Columns) == 0 {
 		return best, index
 	}
-	n := namesOf(f.Columns)
+	n := newColumnIndex(f.Columns)
 	for i, r := range rows[:min(len(rows), headerWithin)] {
-		h, ok := n.header(r, rows[i+1:], sep)
-		if ok && !f.isTitleOrData(h) && !f.standsApart(h, rows[i:], sep) && (index < 0 || h.grade() > best.grade()) {
+		h, ok := n.parseHeader(r, rows[i+1:], sep)
+		if ok && !f.isTitleOrData(h) && !f.isSeparateTitle(h, rows[i:], sep) &&
+			(index < 0 || h.confidence() > best.confidence()) {
 			best = h
 			index = i
 		}
@@ -85,8 +86,8 @@ func (f Form) findHeader(rows []rawRow, sep rune) (best headerLayout, index int)
 	return best, index
 }
 
-// header returns the best way to read top as a header of the rows below it.
-func (ci columnIndex) header(top rawRow, below []rawRow, sep rune) (best headerLayout, ok bool) {
+// parseHeader returns the best way to read top as a header of the rows below it.
+func (ci columnIndex) parseHeader(top rawRow, below []rawRow, sep rune) (best headerLayout, ok bool) {
 	text := top.text
 	if len(text) > headerBytes {
 		return best, false
@@ -100,20 +101,20 @@ func (ci columnIndex) header(top rawRow, below []rawRow, sep rune) (best headerL
 			break
 		}
 
-		cells := split(text, s)
+		cells := splitWords(text, s)
 		if slices.ContainsFunc(cells, numeric.MatchString) {
 			continue
 		}
 		ways := [][]string{cells}
 		if s == space {
-			ways = [][]string{join(cells, func(name string) bool {
-				return ci.literal(name) >= 0
-			}), join(cells, ci.known)}
+			ways = [][]string{joinNames(cells, func(name string) bool {
+				return ci.literalColumn(name) >= 0
+			}), joinNames(cells, ci.isKnown)}
 		}
 
 		for _, cells := range ways {
 			cells, indent := ci.fillCorner(cells, top.indent, below, s)
-			h := ci.locate(cells)
+			h := ci.locateColumns(cells)
 			if h.named+h.ignored == 0 {
 				continue
 			}
@@ -122,22 +123,22 @@ func (ci columnIndex) header(top rawRow, below []rawRow, sep rune) (best headerL
 			for _, r := range below[:min(len(below), headerWithin)] {
 				h.width = max(h.width, len(h.cellsOf(rawRow{text: r.text})))
 			}
-			if s == '\t' && slices.Contains(cells, "") && alignedByHand(h, below) {
+			if s == '\t' && slices.Contains(cells, "") && isAlignedByHand(h, below) {
 				continue
 			}
 
 			width := h.width
 			if s == '\t' && indent > 0 && width == indent+len(cells) { // the first columns have no name
-				h = ci.locate(append(make([]string, indent), cells...))
+				h = ci.locateColumns(append(make([]string, indent), cells...))
 				indent = 0
 				h.width = width
 			}
 
-			h = ci.widen(h, s)
+			h = ci.widenVectors(h, s)
 			h.sep = s
 			h.indent = indent
 			h.literal = h.literal && !strings.ContainsFunc(text, unicode.IsDigit)
-			if !ok || cmp.Or(min(h.grade(), 1)-min(best.grade(), 1), h.columns()-best.columns(),
+			if !ok || cmp.Or(min(h.confidence(), 1)-min(best.confidence(), 1), h.columnCount()-best.columnCount(),
 				fit(h)-fit(best)) > 0 {
 				best = h
 				ok = true
@@ -147,25 +148,25 @@ func (ci columnIndex) header(top rawRow, below []rawRow, sep rune) (best headerL
 	return best, ok
 }
 
-// alignedByHand reports whether the tabs of a header with empty cells are white space. In a saved sheet, the column
+// isAlignedByHand reports whether the tabs of a header with empty cells are white space. In a saved sheet, the column
 // below an empty cell has values, such as the numbers of the rows, in rows as wide as the header.
-func alignedByHand(h headerLayout, below []rawRow) bool {
+func isAlignedByHand(h headerLayout, below []rawRow) bool {
 	if slices.ContainsFunc(h.at, func(at []int) bool { return len(at) > 1 }) {
 		return false
 	}
-	return len(below) == 0 || h.width != len(h.cells) || slices.Contains(split(below[0].text, '\t'), "")
+	return len(below) == 0 || h.width != len(h.cells) || slices.Contains(splitWords(below[0].text, '\t'), "")
 }
 
-// columns returns how many columns the header has found.
-func (h headerLayout) columns() (n int) {
+// columnCount returns how many columns the header has found.
+func (h headerLayout) columnCount() (n int) {
 	for _, at := range h.at {
 		n += min(1, len(at))
 	}
 	return n
 }
 
-// locate finds the columns among the cells of a header.
-func (ci columnIndex) locate(cells []string) headerLayout {
+// locateColumns finds the columns among the cells of a header.
+func (ci columnIndex) locateColumns(cells []string) headerLayout {
 	h := headerLayout{cells: cells, at: make([][]int, len(ci.columns)), missing: -1, literal: true}
 	ranks := make([]int, len(ci.columns))
 	elements := make([]string, len(cells))
@@ -179,7 +180,7 @@ func (ci columnIndex) locate(cells []string) headerLayout {
 		}
 		vector = -1
 		if !ok {
-			if ci.known(cell) {
+			if ci.isKnown(cell) {
 				h.ignored++
 			}
 			continue
@@ -198,7 +199,7 @@ func (ci columnIndex) locate(cells []string) headerLayout {
 	}
 
 	for k, c := range ci.columns {
-		inOrder(h.at[k], elements)
+		sortVectorCells(h.at[k], elements)
 		if !c.Optional && (h.at[k] == nil || ranks[k] > 0) {
 			h.literal = false
 		}
@@ -212,9 +213,9 @@ func (ci columnIndex) locate(cells []string) headerLayout {
 // counted matches elements with an order of their own: A, B, C or R1, R2.
 var counted = regexp.MustCompile(`^(\pL|(\pL+ )?\d+)$`)
 
-// inOrder sorts the cells of a Vector, so that all vectors have their elements in one order: the counted one, or else
-// that of the first mention.
-func inOrder(at []int, elements []string) {
+// sortVectorCells sorts the cells of a Vector, so that all vectors have their elements in one order: the counted one,
+// or else that of the first mention.
+func sortVectorCells(at []int, elements []string) {
 	own := !slices.ContainsFunc(at, func(i int) bool { return !counted.MatchString(elements[i]) })
 	slices.SortStableFunc(at, func(i, j int) int {
 		a, b := elements[i], elements[j]
@@ -225,9 +226,9 @@ func inOrder(at []int, elements []string) {
 	})
 }
 
-// widen lets Vector columns span the cells by which the rows are wider than the header. Between spaces, all vectors
-// share them evenly. Otherwise they belong to the last column, whose empty cells were dropped.
-func (ci columnIndex) widen(h headerLayout, sep rune) headerLayout {
+// widenVectors lets Vector columns span the cells by which the rows are wider than the header. Between spaces, all
+// vectors share them evenly. Otherwise they belong to the last column, whose empty cells were dropped.
+func (ci columnIndex) widenVectors(h headerLayout, sep rune) headerLayout {
 	isVector := func(cell string) bool { m, ok := ci.find(cell); return ok && ci.columns[m.column].Vector }
 	vectors := 0
 	for _, cell := range h.cells {
@@ -253,7 +254,7 @@ func (ci columnIndex) widen(h headerLayout, sep rune) headerLayout {
 		}
 	}
 
-	wide := ci.locate(cells)
+	wide := ci.locateColumns(cells)
 	wide.width = h.width
 	return wide
 }
@@ -270,13 +271,13 @@ func (f Form) isTitleOrData(h headerLayout) bool {
 	switch {
 	case h.literal:
 		return prose && narrow
-	case prose, narrow && onlyColumns && h.inPlace(), h.sep == space && unknown && len(h.cells) != h.width:
+	case prose, narrow && onlyColumns && h.isInDefaultOrder(), h.sep == space && unknown && len(h.cells) != h.width:
 		return true
 	case h.missing < 0:
 		return false
 	case f.Data != nil && f.Data(h.cells) && !onlyColumns: // such as "thread holds lock"
 		return true
-	case len(h.cells) == 1 && f.required() == 1: // any word over a list
+	case len(h.cells) == 1 && f.requiredColumns() == 1: // any word over a list
 		return true
 	case h.sep == space:
 		return len(h.cells) != h.width || (unknown && h.named < 2)
@@ -284,21 +285,21 @@ func (f Form) isTitleOrData(h headerLayout) bool {
 		return !onlyColumns
 	}
 	// A header in another language may share one name, as in "PID;Ankunft;Dauer". Its columns count by position.
-	return h.named == 1 && h.ignored == 0 && h.inPlace() && len(h.cells) >= f.required()
+	return h.named == 1 && h.ignored == 0 && h.isInDefaultOrder() && len(h.cells) >= f.requiredColumns()
 }
 
-// standsApart reports whether the first of rows, with header h that does not fit, is a title: an empty line and a plain
-// line of data follow it.
-func (f Form) standsApart(h headerLayout, rows []rawRow, sep rune) bool {
+// isSeparateTitle reports whether the first of rows, with header h that does not fit, is a title: an empty line and a
+// plain line of data follow it.
+func (f Form) isSeparateTitle(h headerLayout, rows []rawRow, sep rune) bool {
 	if f.Data == nil || h.literal || !rows[0].last || len(rows) == 1 || (h.missing < 0 && len(h.cells) >= h.width) {
 		return false
 	}
-	words := split(rows[1].text, sep)
+	words := splitWords(rows[1].text, sep)
 	return len(words) > 0 && f.Data(words)
 }
 
-// required returns the number of words that a line has at least if there is no header.
-func (f Form) required() (n int) {
+// requiredColumns returns the number of words that a line has at least if there is no header.
+func (f Form) requiredColumns() (n int) {
 	for _, c := range f.Columns {
 		if !c.Optional {
 			n++
@@ -307,17 +308,18 @@ func (f Form) required() (n int) {
 	return n
 }
 
-// guess gives a missing column whose Default is a number the cell at its place, if all other columns are at theirs and
-// that cell has an unknown name above numbers. The column would otherwise be lost without a word. It returns a note
-// for each guess.
-func (f Form) guess(h headerLayout, line int, below []rawRow) (notes []string) {
-	if !h.inPlace() || len(h.cells) > len(f.Columns) {
+// guessColumnsByPlace gives a missing column whose Default is a number the cell at its place, if all other columns are
+// at theirs and that cell has an unknown name above numbers. The column would otherwise be lost without a word. It
+// returns a note for each guess.
+func (f Form) guessColumnsByPlace(h headerLayout, line int, below []rawRow) (notes []string) {
+	if !h.isInDefaultOrder() || len(h.cells) > len(f.Columns) {
 		return nil
 	}
 
-	n := namesOf(f.Columns)
+	n := newColumnIndex(f.Columns)
 	for k, c := range f.Columns[:len(h.cells)] {
-		if h.at[k] != nil || !numeric.MatchString(c.Default) || (n.known(h.cells[k]) && key(h.cells[k]) != "time") {
+		if h.at[k] != nil || !numeric.MatchString(c.Default) ||
+			(n.isKnown(h.cells[k]) && nameKey(h.cells[k]) != "time") {
 			continue
 		}
 		if slices.ContainsFunc(below, func(r rawRow) bool {

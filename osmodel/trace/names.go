@@ -36,8 +36,8 @@ func nameWords(name string) []string {
 	return words
 }
 
-// key is the same for all spellings of a name.
-func key(name string) string {
+// nameKey is the same for all spellings of a name.
+func nameKey(name string) string {
 	words := nameWords(name)
 	whole := strings.Join(words, "")
 	k := strings.Join(slices.DeleteFunc(words, func(w string) bool { return slices.Contains(fillers, w) }), "")
@@ -59,11 +59,11 @@ type columnIndex struct {
 	byKey   map[string]columnMatch
 }
 
-func namesOf(columns []Column) columnIndex {
+func newColumnIndex(columns []Column) columnIndex {
 	n := columnIndex{columns, map[string]columnMatch{}}
 	add := func(name string, m columnMatch) {
-		if old, ok := n.byKey[key(name)]; !ok || m.rank < old.rank {
-			n.byKey[key(name)] = m
+		if old, ok := n.byKey[nameKey(name)]; !ok || m.rank < old.rank {
+			n.byKey[nameKey(name)] = m
 		}
 	}
 	for k, c := range columns {
@@ -77,8 +77,8 @@ func namesOf(columns []Column) columnIndex {
 	return n
 }
 
-// literal returns the column that has name among its Names, or -1.
-func (ci columnIndex) literal(name string) int {
+// literalColumn returns the column that has name among its Names, or -1.
+func (ci columnIndex) literalColumn(name string) int {
 	name = strings.Join(strings.FieldsFunc(strings.ToLower(name), func(r rune) bool {
 		return r == '_' || r == '-' || unicode.IsSpace(r)
 	}), " ")
@@ -87,17 +87,17 @@ func (ci columnIndex) literal(name string) int {
 
 // find returns the column of a name. A literal name has rank 0.
 func (ci columnIndex) find(name string) (columnMatch, bool) {
-	if k := ci.literal(name); k >= 0 {
+	if k := ci.literalColumn(name); k >= 0 {
 		return columnMatch{column: k}, true
 	}
-	if m, ok := ci.byKey[key(name)]; ok {
+	if m, ok := ci.byKey[nameKey(name)]; ok {
 		return m, true
 	}
 	words := nameWords(name)
 	for i := 1; i < min(len(words), 4); i++ {
 		before, after := strings.Join(words[:i], " "), strings.Join(words[i:], " ")
 		for _, parts := range [][2]string{{before, after}, {after, before}} {
-			if m, ok := ci.byKey[key(parts[0])]; ok && ci.columns[m.column].Vector {
+			if m, ok := ci.byKey[nameKey(parts[0])]; ok && ci.columns[m.column].Vector {
 				m.element = parts[1]
 				return m, true
 			}
@@ -106,15 +106,15 @@ func (ci columnIndex) find(name string) (columnMatch, bool) {
 	return columnMatch{}, false
 }
 
-// known reports whether name is that of a column, or a usual one of those that are ignored.
-func (ci columnIndex) known(name string) bool {
-	_, ok := ci.byKey[key(name)]
-	return ok || slices.Contains(others, key(name))
+// isKnown reports whether name is that of a column, or a usual one of those that are ignored.
+func (ci columnIndex) isKnown(name string) bool {
+	_, ok := ci.byKey[nameKey(name)]
+	return ok || slices.Contains(others, nameKey(name))
 }
 
-// join joins neighbouring words that form one name, such as "arrival time". A unit in brackets belongs to the name
+// joinNames joins neighbouring words that form one name, such as "arrival time". A unit in brackets belongs to the name
 // before it.
-func join(words []string, isName func(string) bool) (joined []string) {
+func joinNames(words []string, isName func(string) bool) (joined []string) {
 	for len(words) > 0 {
 		n := min(3, len(words))
 		for n > 1 && !isName(strings.Join(words[:n], " ")) {

@@ -6,13 +6,13 @@ import (
 	"strings"
 )
 
-// notePlaces says how the columns of a table without a known header are read. The plain form of a trace, with spaces
-// and no line above it, is no guess and gets no note.
-func (f Form) notePlaces(titles []rawRow, rows []rawRow, lines []Line) []string {
+// columnOrderNotes says how the columns of a table without a known header are read. The plain form of a trace, with
+// spaces and no line above it, is no guess and gets no note.
+func (f Form) columnOrderNotes(titles []rawRow, rows []rawRow, lines []Line) []string {
 	if len(f.Columns) == 0 || len(lines) == 0 {
 		return nil
 	}
-	if len(titles) == 0 && !savedAsCells(rows[0]) {
+	if len(titles) == 0 && !hasCellSeparators(rows[0]) {
 		return nil
 	}
 
@@ -32,13 +32,13 @@ func (f Form) notePlaces(titles []rawRow, rows []rawRow, lines []Line) []string 
 	return []string{fmt.Sprintf("%s, so the columns are read as %s", why, strings.Join(names, ", "))}
 }
 
-// savedAsCells reports whether a row has the separators of a spreadsheet.
-func savedAsCells(r rawRow) bool {
-	return strings.ContainsAny(r.text, "\t;") || commas(cut(r.text, space))
+// hasCellSeparators reports whether a row has the separators of a spreadsheet.
+func hasCellSeparators(r rawRow) bool {
+	return strings.ContainsAny(r.text, "\t;") || isCommaSeparated(cutOutsideQuotes(r.text, space))
 }
 
-// noteIgnored names the cells of a header that are ignored although they might mean a column that is missing.
-func (f Form) noteIgnored(h headerLayout, line int) (notes []string) {
+// ignoredColumnNotes names the cells of a header that are ignored although they might mean a column that is missing.
+func (f Form) ignoredColumnNotes(h headerLayout, line int) (notes []string) {
 	var missing []string
 	for k, c := range f.Columns {
 		if h.at[k] == nil {
@@ -49,11 +49,11 @@ func (f Form) noteIgnored(h headerLayout, line int) (notes []string) {
 		return nil
 	}
 
-	n := namesOf(f.Columns)
+	n := newColumnIndex(f.Columns)
 	for i, cell := range h.cells {
 		used := slices.ContainsFunc(h.at, func(at []int) bool { return slices.Contains(at, i) })
 		nameless := cell == "" || strings.HasPrefix(cell, "Unnamed: ") // as pandas saves it
-		if used || nameless || n.known(cell) || len(notes) == ignoredNotesMax {
+		if used || nameless || n.isKnown(cell) || len(notes) == ignoredNotesMax {
 			continue
 		}
 		notes = append(notes, fmt.Sprintf("line %d: column %q is ignored; if it is the %s, name it so", line, cell,

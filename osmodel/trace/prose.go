@@ -87,17 +87,17 @@ func (f List) Read(text string) []Line {
 	if lines[0].Number == labelled && len(lines[0].Words) == 1 && len(lines) > 1 { // "Pages: 8" is their number
 		return nil
 	}
-	if slices.ContainsFunc(lines, func(l Line) bool { return f.others(l) > 0 }) {
+	if slices.ContainsFunc(lines, func(l Line) bool { return f.countNonItems(l) > 0 }) {
 		return nil
 	}
 	return lines
 }
 
 func (f List) isTitle(l Line) bool {
-	return 2*f.others(l) > len(l.Words) && !strings.ContainsFunc(l.String(), unicode.IsDigit)
+	return 2*f.countNonItems(l) > len(l.Words) && !strings.ContainsFunc(l.String(), unicode.IsDigit)
 }
 
-// others counts the words of l that are no items.
-func (f List) others(l Line) int {
+// countNonItems counts the words of l that are no items.
+func (f List) countNonItems(l Line) int {
 	return len(slices.DeleteFunc(slices.Clone(l.Words), f.Item.MatchString))
 }

@@ -57,16 +57,16 @@ var (
 
 // Decimal reports whether a word is a whole number with a decimal comma, such as "3,0".
 func Decimal(word string) bool {
-	return strings.Contains(word, ",") && whole.MatchString(ungrouped(word))
+	return strings.Contains(word, ",") && whole.MatchString(ungroupDigits(word))
 }
 
 // Number64 reads a whole number from low to MaxNumber. It accepts the forms of spreadsheets, such as 3.0, 3,0,
 // 1 200 and 2.4E+01. Errors name the number with what.
 func (l Line) Number64(word, what string, low int64) (int64, error) {
-	word = ungrouped(word)
+	word = ungroupDigits(word)
 	n, err := strconv.ParseInt(word, 10, 64)
 	if err != nil {
-		n, err = spreadsheet(word)
+		n, err = parseSpreadsheetInt(word)
 	}
 
 	switch {
@@ -84,8 +84,8 @@ func (l Line) Number64(word, what string, low int64) (int64, error) {
 	return n, nil
 }
 
-// spreadsheet reads a whole number that was written as a decimal fraction or with an exponent.
-func spreadsheet(word string) (int64, error) {
+// parseSpreadsheetInt reads a whole number that was written as a decimal fraction or with an exponent.
+func parseSpreadsheetInt(word string) (int64, error) {
 	if m := whole.FindStringSubmatch(word); m != nil {
 		return strconv.ParseInt(m[1], 10, 64)
 	}

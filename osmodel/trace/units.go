@@ -36,8 +36,8 @@ func PlainSize(word string) string {
 	return strconv.FormatFloat(n, 'f', 0, 64)
 }
 
-// ungrouped removes the spaces between the thousands of a number. Other words stay as they are.
-func ungrouped(word string) string {
+// ungroupDigits removes the spaces between the thousands of a number. Other words stay as they are.
+func ungroupDigits(word string) string {
 	if strings.ContainsFunc(word, unicode.IsSpace) && spaced.MatchString(word) {
 		return strings.Join(strings.Fields(word), "")
 	}
@@ -58,7 +58,7 @@ func (h headerLayout) takeUnits(below []rawRow) []rawRow {
 	}
 
 	next := h.cellsOf(below[1])
-	if !slices.ContainsFunc(next, func(cell string) bool { return numeric.MatchString(ungrouped(cell)) }) {
+	if !slices.ContainsFunc(next, func(cell string) bool { return numeric.MatchString(ungroupDigits(cell)) }) {
 		return below
 	}
 

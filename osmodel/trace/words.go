@@ -9,31 +9,33 @@ import (
 // space separates words by white space. 0 lets each line choose its separator.
 const space = ' '
 
-// split returns the words of a line. They are separated by white space, or by sep if it is given.
+// splitWords returns the words of a line. They are separated by white space, or by sep if it is given.
 //
 // Without sep, semicolons separate words if the line has any. Commas separate words if the line has no white space, or
 // has it only beside commas, as in "P1, 0, 24". Otherwise they are parts of words, as in "P1 0 3,10,2". Words between
 // separators may be empty and may contain spaces. Empty words at the end are dropped, because spreadsheets fill up
 // short rows. Words may be in double quotes. In a line without separators, quotes belong to the word, unless all words
 // have them or the word contains a space.
-func split(line string, sep rune) []string {
-	bySpace := cut(line, space)
+func splitWords(line string, sep rune) []string {
+	bySpace := cutOutsideQuotes(line, space)
 	switch {
-	case sep == 0 && slices.ContainsFunc(bySpace, func(w string) bool { return strings.Contains(bare(w), ";") }):
+	case sep == 0 && slices.ContainsFunc(bySpace, func(w string) bool {
+		return strings.Contains(withoutQuoted(w), ";")
+	}):
 		sep = ';'
-	case sep == 0 && commas(bySpace):
+	case sep == 0 && isCommaSeparated(bySpace):
 		sep = ','
 	}
 	words := bySpace
-	all := !slices.ContainsFunc(bySpace, func(w string) bool { return !quoted(w) })
+	all := !slices.ContainsFunc(bySpace, func(w string) bool { return !isQuoted(w) })
 	if sep != 0 && sep != space {
-		words = cut(line, sep)
+		words = cutOutsideQuotes(line, sep)
 		all = true
 	}
 
 	for i, w := range words {
 		w = strings.TrimSpace(w)
-		if quoted(w) && (all || strings.ContainsFunc(w, unicode.IsSpace)) {
+		if isQuoted(w) && (all || strings.ContainsFunc(w, unicode.IsSpace)) {
 			w = strings.TrimSpace(strings.ReplaceAll(w[1:len(w)-1], `""`, `"`))
 		}
 		words[i] = w
@@ -43,13 +45,13 @@ func split(line string, sep rune) []string {
 		words = words[:len(words)-1]
 	}
 	if len(words) == 1 && sep != space && strings.ContainsFunc(words[0], unicode.IsSpace) {
-		return split(words[0], space) // a spreadsheet has saved a line of text as one cell
+		return splitWords(words[0], space) // a spreadsheet has saved a line of text as one cell
 	}
 	return words
 }
 
-// cut divides a line at each sep, or at white space of any length, but not within double quotes.
-func cut(line string, sep rune) []string {
+// cutOutsideQuotes divides a line at each sep, or at white space of any length, but not within double quotes.
+func cutOutsideQuotes(line string, sep rune) []string {
 	quoted := false
 	at := func(r rune) bool {
 		if r == '"' {
@@ -75,18 +77,18 @@ func cut(line string, sep rune) []string {
 	return append(words, line[begin:])
 }
 
-// commas reports whether commas separate the words of a line that was divided at white space.
-func commas(words []string) bool {
+// isCommaSeparated reports whether commas separate the words of a line that was divided at white space.
+func isCommaSeparated(words []string) bool {
 	if len(words) == 1 {
-		return strings.Contains(bare(words[0]), ",")
+		return strings.Contains(withoutQuoted(words[0]), ",")
 	}
 	return slices.ContainsFunc(words, func(w string) bool {
 		return strings.HasPrefix(w, ",") || strings.HasSuffix(w, ",")
 	})
 }
 
-// bare returns a word without its quoted parts.
-func bare(word string) string {
+// withoutQuoted returns a word without its quoted parts.
+func withoutQuoted(word string) string {
 	parts := strings.Split(word, `"`)
 	if len(parts)%2 == 0 {
 		return word
@@ -98,7 +100,7 @@ func bare(word string) string {
 	return b.String()
 }
 
-func quoted(word string) bool {
+func isQuoted(word string) bool {
 	return len(word) > 1 && strings.HasPrefix(word, `"`) && strings.HasSuffix(word, `"`)
 }
 

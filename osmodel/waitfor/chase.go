@@ -44,10 +44,10 @@ func (s *Sites) Stop(process string) { delete(s.waits, process) }
 // Chase starts a new question of initiator, and returns the probes that it sends: none if it does not wait.
 func (s *Sites) Chase(initiator string) []Probe {
 	s.dependent[initiator] = map[string]Probe{}
-	return s.send(initiator, initiator)
+	return s.sendProbes(initiator, initiator)
 }
 
-func (s *Sites) send(initiator, from string) []Probe {
+func (s *Sites) sendProbes(initiator, from string) []Probe {
 	var probes []Probe
 	for _, w := range s.waits[from] {
 		probes = append(probes, Probe{initiator, from, w.on, w.epoch})
@@ -75,7 +75,7 @@ func (s *Sites) Deliver() (p Probe, ok bool) {
 		s.declared = append(s.declared, p.Initiator)
 		return p, true
 	}
-	s.send(p.Initiator, p.To)
+	s.sendProbes(p.Initiator, p.To)
 	return p, true
 }
 

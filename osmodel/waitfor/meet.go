@@ -38,7 +38,7 @@ func (g *Graph) WatchPrevention(rule func(requester, holder Stamp) Verdict, see 
 	for _, p := range g.processes {
 		for _, r := range g.wants[p] {
 			if !slices.Contains(m.RolledBack, p) && m.holder[r] != p {
-				m.meet(p, r)
+				m.decideRequest(p, r)
 			}
 		}
 	}
@@ -63,15 +63,15 @@ type preventionRun struct {
 	again     []Edge // waits for a released resource that have yet to meet its new holder
 }
 
-// show calls see with the last meeting. A process that was rolled back holds and wants nothing.
-func (pr *preventionRun) show() {
+// notifyObserver calls see with the last meeting. A process that was rolled back holds and wants nothing.
+func (pr *preventionRun) notifyObserver() {
 	if pr.see == nil {
 		return
 	}
 
 	g := NewGraph()
 	for _, p := range pr.processes {
-		g.meet(p)
+		g.addProcess(p)
 	}
 	for _, r := range pr.held {
 		if h, held := pr.holder[r]; held && !slices.Contains(pr.RolledBack, h) {
@@ -89,13 +89,13 @@ func (pr *preventionRun) show() {
 	}
 }
 
-// meet decides the request of process for resource.
-func (pr *preventionRun) meet(process, resource string) {
+// decideRequest decides the request of process for resource.
+func (pr *preventionRun) decideRequest(process, resource string) {
 	h, held := pr.holder[resource]
 	if !held {
 		pr.Meetings = append(pr.Meetings, Meeting{Process: process, Resource: resource})
-		pr.take(process, resource)
-		pr.show()
+		pr.acquire(process, resource)
+		pr.notifyObserver()
 		return
 	}
 
@@ -104,7 +104,7 @@ func (pr *preventionRun) meet(process, resource string) {
 	switch v {
 	case Wait:
 		pr.waits = append(pr.waits, Edge{From: process, Over: resource})
-		pr.show()
+		pr.notifyObserver()
 	case Die:
 		pr.rollback(process)
 	case Wound:
@@ -114,7 +114,7 @@ func (pr *preventionRun) meet(process, resource string) {
 	}
 }
 
-func (pr *preventionRun) take(process, resource string) {
+func (pr *preventionRun) acquire(process, resource string) {
 	pr.holder[resource] = process
 	if !slices.Contains(pr.held, resource) {
 		pr.held = append(pr.held, resource)
@@ -125,17 +125,17 @@ func (pr *preventionRun) take(process, resource string) {
 func (pr *preventionRun) rollback(process string) {
 	pr.RolledBack = append(pr.RolledBack, process)
 	pr.waits = slices.DeleteFunc(pr.waits, func(w Edge) bool { return w.From == process })
-	pr.show()
+	pr.notifyObserver()
 	for _, r := range slices.Clone(pr.held) {
 		if pr.holder[r] == process {
 			delete(pr.holder, r)
-			pr.pass(r)
+			pr.handOver(r)
 		}
 	}
 }
 
-// pass gives a free resource to the first process that waits for it. The others meet the new holder.
-func (pr *preventionRun) pass(resource string) {
+// handOver gives a free resource to the first process that waits for it. The others meet the new holder.
+func (pr *preventionRun) handOver(resource string) {
 	var line []Edge
 	pr.waits = slices.DeleteFunc(pr.waits, func(w Edge) bool {
 		if w.Over == resource {
@@ -148,7 +148,7 @@ func (pr *preventionRun) pass(resource string) {
 	for _, w := range line {
 		pr.again = slices.DeleteFunc(pr.again, func(o Edge) bool { return o == w })
 		if !slices.Contains(pr.RolledBack, w.From) {
-			pr.meet(w.From, resource)
+			pr.decideRequest(w.From, resource)
 		}
 	}
 }

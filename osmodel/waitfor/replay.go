@@ -126,7 +126,7 @@ func (g *Graph) SVG(title string) *draw.Picture {
 			colour = draw.Alarm
 		}
 		if e.From == e.To {
-			itself(p, (a[0]-cx)/radius, (a[1]-cy)/radius, a, r, colour, e.Over)
+			drawSelfWait(p, (a[0]-cx)/radius, (a[1]-cy)/radius, a, r, colour, e.Over)
 			continue
 		}
 
@@ -158,8 +158,8 @@ func (g *Graph) SVG(title string) *draw.Picture {
 	return p
 }
 
-// itself writes outside the circle that the process at at waits for itself. (ux, uy) points outwards.
-func itself(p *draw.Picture, ux, uy float64, at [2]float64, r float64, colour, over string) {
+// drawSelfWait writes outside the circle that the process at at waits for itself. (ux, uy) points outwards.
+func drawSelfWait(p *draw.Picture, ux, uy float64, at [2]float64, r float64, colour, over string) {
 	anchor := "middle"
 	if ux > 0.3 {
 		anchor = "start"

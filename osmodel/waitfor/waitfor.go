@@ -24,7 +24,7 @@ type Report struct {
 // Analyse finds the deadlocked processes. It ignores edges from or to unknown processes.
 func Analyse(processes []string, edges []Edge) (r Report) {
 	g := newDigraph(processes, edges)
-	group, size := g.groups()
+	group, size := g.components()
 	cyclic := make([]bool, len(processes)) // on a cycle
 	for i := range processes {
 		cyclic[i] = size[group[i]] > 1 || slices.Contains(g.out[i], i)
@@ -38,7 +38,7 @@ func Analyse(processes []string, edges []Edge) (r Report) {
 			r.Deadlocked = append(r.Deadlocked, id)
 			if !shown[group[i]] {
 				shown[group[i]] = true
-				r.Cycles = append(r.Cycles, g.cycle(processes, i))
+				r.Cycles = append(r.Cycles, g.shortestCycle(processes, i))
 			}
 		case behind[i]:
 			r.BlockedBehind = append(r.BlockedBehind, id)
@@ -85,9 +85,9 @@ func newDigraph(processes []string, edges []Edge) digraph {
 	return g
 }
 
-// groups numbers the strongly connected components and counts their members, by the two depth-first searches of
+// components numbers the strongly connected components and counts their members, by the two depth-first searches of
 // Kosaraju.
-func (g digraph) groups() (group []int, size []int) {
+func (g digraph) components() (group []int, size []int) {
 	const white, grey, black = 0, 1, 2
 	n := len(g.out)
 	colour := make([]byte, n)
@@ -170,8 +170,8 @@ func (g digraph) reaching(marked []bool) []bool {
 	return seen
 }
 
-// cycle returns a shortest cycle through start, which must be on one. It begins with start.
-func (g digraph) cycle(names []string, start int) []string {
+// shortestCycle returns a shortest cycle through start, which must be on one. It begins with start.
+func (g digraph) shortestCycle(names []string, start int) []string {
 	from := map[int]int{}
 	queue := []int{start}
 	for len(queue) > 0 {
@@ -211,7 +211,7 @@ func NewGraph() *Graph {
 		wants: map[string][]string{}}
 }
 
-func (g *Graph) meet(process string) {
+func (g *Graph) addProcess(process string) {
 	if !g.known[process] {
 		g.known[process] = true
 		g.processes = append(g.processes, process)
@@ -223,7 +223,7 @@ func (g *Graph) Holds(process, resource string) error {
 	if h, held := g.holder[resource]; held && h != process {
 		return fmt.Errorf("waitfor: %s is held by %s already", resource, h)
 	} else if !held {
-		g.meet(process)
+		g.addProcess(process)
 		g.holder[resource] = process
 		g.holds[process] = append(g.holds[process], resource)
 	}
@@ -232,7 +232,7 @@ func (g *Graph) Holds(process, resource string) error {
 
 // Wants records that process waits for resource. A process that wants a resource that it holds is deadlocked alone.
 func (g *Graph) Wants(process, resource string) {
-	g.meet(process)
+	g.addProcess(process)
 	if !slices.Contains(g.wants[process], resource) {
 		g.wants[process] = append(g.wants[process], resource)
 	}

@@ -71,12 +71,12 @@ type policyRule interface {
 	pick(now int64, waiting []*queueEntry) int // index of the next item to run
 	// its longest slice; 0: to the end of its burst
 	slice(now int64, e *queueEntry, waiting []*queueEntry) int64
-	preempts(now int64, waiting []*queueEntry, running *queueEntry) bool // whether running must give up the CPU
+	shouldPreempt(now int64, waiting []*queueEntry, running *queueEntry) bool // whether running must give up the CPU
 	// e became ready: for the first time, or again after a wait
 	join(e *queueEntry, others func(func(*queueEntry) bool), again bool)
 	charge(e *queueEntry, ticks int64) // e ran
 	// when preempts or advance may change although nothing happens; 0: never
-	next(now int64, waiting []*queueEntry) int64
+	nextChange(now int64, waiting []*queueEntry) int64
 	advance(now int64, everyone func(yield func(*queueEntry) bool)) // the time is now
 }
 
@@ -91,8 +91,8 @@ type queueEntry struct {
 	vruntime int64 // cfs, eevdf: in units of 1/vUnit ticks
 }
 
-// before is the order of equal items.
-func (e *queueEntry) before(o *queueEntry) bool {
+// arrivedBefore is the order of equal items.
+func (e *queueEntry) arrivedBefore(o *queueEntry) bool {
 	if e.Arrival != o.Arrival {
 		return e.Arrival < o.Arrival
 	}
@@ -138,13 +138,13 @@ func newRule(o *Options) (policyRule, error) {
 	case RR:
 		return roundRobinRule{quantum: quantum}, nil
 	case MLFQ:
-		return newFeedback(quantum, o.Levels, o.Allotment, o.Boost), nil
+		return newMLFQRule(quantum, o.Levels, o.Allotment, o.Boost), nil
 	case Lottery:
-		return newDraw(quantum, o.Seed), nil
+		return newLotteryRule(quantum, o.Seed), nil
 	case Stride:
 		return &strideRule{quantum: quantum}, nil
 	case CFS:
-		return newFair(o.Latency, o.Granularity, o.Quantum), nil
+		return newCFSRule(o.Latency, o.Granularity, o.Quantum), nil
 	case EEVDF:
 		return eevdfRule{request: quantum}, nil
 	}
@@ -167,8 +167,8 @@ func Validate(n Name, it Item) error {
 // Push makes it ready. The item is new, or comes back after Leave with again. A second Push of a known item does
 // nothing.
 func (q *Queue) Push(now int64, it Item) {
-	q.rule.advance(now, q.everyone)
-	if q.find(it.ID) >= 0 || q.running[it.ID] != nil {
+	q.rule.advance(now, q.allEntries)
+	if q.waitingIndex(it.ID) >= 0 || q.running[it.ID] != nil {
 		return
 	}
 
@@ -182,14 +182,14 @@ func (q *Queue) Push(now int64, it Item) {
 
 	e.since = now
 	e.raised = 0
-	q.rule.join(e, q.present, again)
+	q.rule.join(e, q.activeEntries, again)
 	q.waiting = append(q.waiting, e)
 }
 
 // Pop takes the next item to run, and its longest slice; 0 means to the end of its burst. The item runs until Return or
 // Leave. Several items may run at once.
 func (q *Queue) Pop(now int64) (it Item, slice int64, ok bool) {
-	q.rule.advance(now, q.everyone)
+	q.rule.advance(now, q.allEntries)
 	if len(q.waiting) == 0 {
 		return Item{}, 0, false
 	}
@@ -206,12 +206,12 @@ func (q *Queue) Charge(now int64, id string, ticks int64) {
 		e.Burst = max(0, e.Burst-ticks)
 		q.rule.charge(e, ticks)
 	}
-	q.rule.advance(now, q.everyone)
+	q.rule.advance(now, q.allEntries)
 }
 
 // Return puts the running item id behind the waiting ones, because its slice is over or it was preempted.
 func (q *Queue) Return(now int64, id string) {
-	q.rule.advance(now, q.everyone)
+	q.rule.advance(now, q.allEntries)
 	if e := q.running[id]; e != nil {
 		delete(q.running, id)
 		e.since = now
@@ -222,7 +222,7 @@ func (q *Queue) Return(now int64, id string) {
 
 // Leave ends the burst of the running item id. With again, the item will be pushed once more after a wait.
 func (q *Queue) Leave(now int64, id string, again bool) {
-	q.rule.advance(now, q.everyone)
+	q.rule.advance(now, q.allEntries)
 	if e := q.running[id]; e != nil {
 		delete(q.running, id)
 		if again {
@@ -233,7 +233,7 @@ func (q *Queue) Leave(now int64, id string, again bool) {
 
 // Remove forgets item id in any state. It reports whether the item was known.
 func (q *Queue) Remove(id string) bool {
-	i := q.find(id)
+	i := q.waitingIndex(id)
 	known := i >= 0 || q.running[id] != nil || q.away[id] != nil
 	if i >= 0 {
 		q.waiting = slices.Delete(q.waiting, i, i+1)
@@ -245,14 +245,14 @@ func (q *Queue) Remove(id string) bool {
 
 // Preempts reports whether the running item id must give up the CPU to a waiting one.
 func (q *Queue) Preempts(now int64, id string) bool {
-	q.rule.advance(now, q.everyone)
+	q.rule.advance(now, q.allEntries)
 	e := q.running[id]
-	return e != nil && len(q.waiting) > 0 && q.rule.preempts(now, q.waiting, e)
+	return e != nil && len(q.waiting) > 0 && q.rule.shouldPreempt(now, q.waiting, e)
 }
 
 // Next returns the next instant after now at which Preempts may change or the queue must be called, although nothing
 // happens; 0 if there is none.
-func (q *Queue) Next(now int64) int64 { return q.rule.next(now, q.waiting) }
+func (q *Queue) Next(now int64) int64 { return q.rule.nextChange(now, q.waiting) }
 
 // Len returns the number of waiting items.
 func (q *Queue) Len() int { return len(q.waiting) }
@@ -268,7 +268,7 @@ func (q *Queue) Waiting() []Item {
 
 // Level returns the feedback level of item id, 0 for the top and for other disciplines.
 func (q *Queue) Level(id string) int {
-	for e := range q.everyone {
+	for e := range q.allEntries {
 		if e.ID == id {
 			return e.level
 		}
@@ -276,13 +276,13 @@ func (q *Queue) Level(id string) int {
 	return 0
 }
 
-func (q *Queue) find(id string) int {
+func (q *Queue) waitingIndex(id string) int {
 	return slices.IndexFunc(q.waiting, func(e *queueEntry) bool { return e.ID == id })
 }
 
-// present yields the items that want the CPU: waiting and running. The order of the running ones is undefined, so only
-// sums and minima may use it.
-func (q *Queue) present(yield func(*queueEntry) bool) {
+// activeEntries yields the items that want the CPU: waiting and running. The order of the running ones is undefined, so
+// only sums and minima may use it.
+func (q *Queue) activeEntries(yield func(*queueEntry) bool) {
 	for _, e := range q.waiting {
 		if !yield(e) {
 			return
@@ -295,10 +295,10 @@ func (q *Queue) present(yield func(*queueEntry) bool) {
 	}
 }
 
-// everyone also yields the items that are away.
-func (q *Queue) everyone(yield func(*queueEntry) bool) {
+// allEntries also yields the items that are away.
+func (q *Queue) allEntries(yield func(*queueEntry) bool) {
 	more := true
-	for e := range q.present {
+	for e := range q.activeEntries {
 		if more = yield(e); !more {
 			return
 		}

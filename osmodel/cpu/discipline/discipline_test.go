@@ -128,12 +128,12 @@ func TestInvalidOptions(t *testing.T) {
 // Virtual time does not overflow in the longest allowed run.
 func TestVirtualTimeDoesNotOverflow(t *testing.T) {
 	e := &queueEntry{Item: Item{Priority: maxNice}}
-	if v := virtual(e, 1_000_000_000_000); v <= 0 || v > 1<<62 {
+	if v := virtualTime(e, 1_000_000_000_000); v <= 0 || v > 1<<62 {
 		t.Errorf("%d", v)
 	}
 	a := &queueEntry{vruntime: 1 << 62, Item: Item{Priority: minNice}}
 	b := &queueEntry{Item: Item{Priority: minNice}}
-	if m, ok := mean(slices.Values([]*queueEntry{a, b})); !ok || m != 1<<61 {
+	if m, ok := meanVruntime(slices.Values([]*queueEntry{a, b})); !ok || m != 1<<61 {
 		t.Errorf("%d %v", m, ok)
 	}
 }
@@ -148,7 +148,7 @@ func TestAnItemIsAlwaysEligible(t *testing.T) {
 			es[i] = &queueEntry{vruntime: r.Int64N(1 << r.IntN(60)), Item: Item{Priority: r.IntN(40) - 20}}
 			low = min(low, es[i].vruntime)
 		}
-		if m, _ := mean(slices.Values(es)); m < low {
+		if m, _ := meanVruntime(slices.Values(es)); m < low {
 			t.Fatalf("mean %d below %d", m, low)
 		}
 	}

@@ -36,8 +36,8 @@ func Slice(latency float64, weight, total int64) float64 {
 // charged at most 10^12 ticks.
 const vUnit = 1 << 15
 
-// virtual converts ticks of real time to the virtual time of an item. It passes more slowly for heavier items.
-func virtual(e *queueEntry, ticks int64) int64 {
+// virtualTime converts ticks of real time to the virtual time of an item. It passes more slowly for heavier items.
+func virtualTime(e *queueEntry, ticks int64) int64 {
 	w := Weight(e.Priority)
 	return ticks/w*1024*vUnit + ticks%w*1024*vUnit/w
 }
@@ -51,7 +51,7 @@ type cfsRule struct {
 	floor                       *int64 // the least virtual run time; it never falls
 }
 
-func newFair(latency, granularity, fixed int64) cfsRule {
+func newCFSRule(latency, granularity, fixed int64) cfsRule {
 	latency = cmp.Or(latency, 48)
 	if granularity == 0 {
 		granularity = min(6, latency)
@@ -60,11 +60,11 @@ func newFair(latency, granularity, fixed int64) cfsRule {
 }
 
 func (r cfsRule) pick(_ int64, waiting []*queueEntry) int {
-	i := least(waiting, func(a, b *queueEntry) bool {
+	i := minIndex(waiting, func(a, b *queueEntry) bool {
 		if a.vruntime != b.vruntime {
 			return a.vruntime < b.vruntime
 		}
-		return a.before(b)
+		return a.arrivedBefore(b)
 	})
 	*r.floor = max(*r.floor, waiting[i].vruntime)
 	return i
@@ -86,7 +86,7 @@ func (r cfsRule) join(e *queueEntry, _ func(func(*queueEntry) bool), _ bool) {
 	e.vruntime = max(e.vruntime, *r.floor)
 }
 
-func (r cfsRule) charge(e *queueEntry, ticks int64) { e.vruntime += virtual(e, ticks) }
+func (r cfsRule) charge(e *queueEntry, ticks int64) { e.vruntime += virtualTime(e, ticks) }
 
 // eevdfRule is a discipline like EEVDF. An item is eligible if it had at most its share, that is, if its virtual run
 // time is at most the weighted mean. Among these, the earliest virtual deadline runs: virtual run time +
@@ -96,9 +96,9 @@ type eevdfRule struct {
 	request int64
 }
 
-// mean returns the weighted mean of virtual run times, rounded down, and false if there are no items. Its sums have 128
-// bits, so the order of the items does not matter.
-func mean(items func(func(*queueEntry) bool)) (int64, bool) {
+// meanVruntime returns the weighted mean of virtual run times, rounded down, and false if there are no items. Its sums
+// have 128 bits, so the order of the items does not matter.
+func meanVruntime(items func(func(*queueEntry) bool)) (int64, bool) {
 	var low int64 = math.MaxInt64
 	for e := range items {
 		low = min(low, e.vruntime)
@@ -122,33 +122,33 @@ func mean(items func(func(*queueEntry) bool)) (int64, bool) {
 }
 
 func (r eevdfRule) pick(_ int64, waiting []*queueEntry) int {
-	v, _ := mean(slices.Values(waiting))
+	v, _ := meanVruntime(slices.Values(waiting))
 	best := -1
 	for i, e := range waiting {
 		if e.vruntime > v {
 			continue
 		}
-		if best < 0 || r.earlier(e, waiting[best]) {
+		if best < 0 || r.hasEarlierDeadline(e, waiting[best]) {
 			best = i
 		}
 	}
 	return max(best, 0)
 }
 
-func (r eevdfRule) earlier(a, b *queueEntry) bool {
-	da, db := a.vruntime+virtual(a, r.request), b.vruntime+virtual(b, r.request)
+func (r eevdfRule) hasEarlierDeadline(a, b *queueEntry) bool {
+	da, db := a.vruntime+virtualTime(a, r.request), b.vruntime+virtualTime(b, r.request)
 	if da != db {
 		return da < db
 	}
-	return a.before(b)
+	return a.arrivedBefore(b)
 }
 
 func (r eevdfRule) slice(int64, *queueEntry, []*queueEntry) int64 { return r.request }
 
 func (r eevdfRule) join(e *queueEntry, others func(func(*queueEntry) bool), _ bool) {
-	if v, ok := mean(others); ok {
+	if v, ok := meanVruntime(others); ok {
 		e.vruntime = v
 	}
 }
 
-func (r eevdfRule) charge(e *queueEntry, ticks int64) { e.vruntime += virtual(e, ticks) }
+func (r eevdfRule) charge(e *queueEntry, ticks int64) { e.vruntime += virtualTime(e, ticks) }

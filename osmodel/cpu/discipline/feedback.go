@@ -12,21 +12,21 @@ type mlfqRule struct {
 	boosts                    *int64 // number of boosts so far
 }
 
-func newFeedback(quantum int64, levels int, allotment, boost int64) mlfqRule {
+func newMLFQRule(quantum int64, levels int, allotment, boost int64) mlfqRule {
 	levels = cmp.Or(levels, 3)
 	allotment = cmp.Or(allotment, quantum)
 	return mlfqRule{quantum: quantum, allotment: allotment, boost: boost, levels: levels, boosts: new(int64)}
 }
 
 func (r mlfqRule) pick(_ int64, waiting []*queueEntry) int {
-	return least(waiting, func(a, b *queueEntry) bool { return a.level < b.level })
+	return minIndex(waiting, func(a, b *queueEntry) bool { return a.level < b.level })
 }
 
 func (r mlfqRule) slice(_ int64, e *queueEntry, _ []*queueEntry) int64 {
 	return min(r.quantum, r.allotment-e.used)
 }
 
-func (r mlfqRule) preempts(now int64, waiting []*queueEntry, running *queueEntry) bool {
+func (r mlfqRule) shouldPreempt(now int64, waiting []*queueEntry, running *queueEntry) bool {
 	return waiting[r.pick(now, waiting)].level < running.level
 }
 
@@ -38,7 +38,7 @@ func (r mlfqRule) charge(e *queueEntry, ticks int64) {
 	}
 }
 
-func (r mlfqRule) next(now int64, _ []*queueEntry) int64 {
+func (r mlfqRule) nextChange(now int64, _ []*queueEntry) int64 {
 	if r.boost == 0 {
 		return 0
 	}

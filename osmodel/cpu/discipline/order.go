@@ -5,14 +5,14 @@ type fcfsRule struct{}
 
 func (fcfsRule) pick(int64, []*queueEntry) int                        { return 0 }
 func (fcfsRule) slice(int64, *queueEntry, []*queueEntry) int64        { return 0 }
-func (fcfsRule) preempts(int64, []*queueEntry, *queueEntry) bool      { return false }
+func (fcfsRule) shouldPreempt(int64, []*queueEntry, *queueEntry) bool { return false }
 func (fcfsRule) join(*queueEntry, func(func(*queueEntry) bool), bool) {}
 func (fcfsRule) charge(*queueEntry, int64)                            {}
-func (fcfsRule) next(int64, []*queueEntry) int64                      { return 0 }
+func (fcfsRule) nextChange(int64, []*queueEntry) int64                { return 0 }
 func (fcfsRule) advance(int64, func(func(*queueEntry) bool))          {}
 
-// least returns the index of the smallest item, the first one of equals.
-func least(waiting []*queueEntry, less func(a, b *queueEntry) bool) int {
+// minIndex returns the index of the smallest item, the first one of equals.
+func minIndex(waiting []*queueEntry, less func(a, b *queueEntry) bool) int {
 	best := 0
 	for i, e := range waiting {
 		if less(e, waiting[best]) {
@@ -37,15 +37,15 @@ type shortestJobRule struct {
 }
 
 func (shortestJobRule) pick(_ int64, waiting []*queueEntry) int {
-	return least(waiting, func(a, b *queueEntry) bool {
+	return minIndex(waiting, func(a, b *queueEntry) bool {
 		if a.Burst != b.Burst {
 			return a.Burst < b.Burst
 		}
-		return a.before(b)
+		return a.arrivedBefore(b)
 	})
 }
 
-func (r shortestJobRule) preempts(now int64, waiting []*queueEntry, running *queueEntry) bool {
+func (r shortestJobRule) shouldPreempt(now int64, waiting []*queueEntry, running *queueEntry) bool {
 	return r.preemptive && waiting[r.pick(now, waiting)].Burst < running.Burst
 }
 
@@ -70,12 +70,12 @@ func (r priorityRule) rank(now int64, e *queueEntry) int64 {
 }
 
 func (r priorityRule) pick(now int64, waiting []*queueEntry) int {
-	return least(waiting, func(a, b *queueEntry) bool {
+	return minIndex(waiting, func(a, b *queueEntry) bool {
 		ra, rb := r.rank(now, a), r.rank(now, b)
 		if ra != rb {
 			return ra > rb
 		}
-		return r.quantum == 0 && a.before(b) // with a quantum, equals run in the order of entry
+		return r.quantum == 0 && a.arrivedBefore(b) // with a quantum, equals run in the order of entry
 	})
 }
 
@@ -86,7 +86,7 @@ func (r priorityRule) slice(now int64, e *queueEntry, _ []*queueEntry) int64 {
 	return r.quantum
 }
 
-func (r priorityRule) preempts(now int64, waiting []*queueEntry, running *queueEntry) bool {
+func (r priorityRule) shouldPreempt(now int64, waiting []*queueEntry, running *queueEntry) bool {
 	if !r.preemptive {
 		return false
 	}
@@ -97,7 +97,7 @@ func (r priorityRule) preempts(now int64, waiting []*queueEntry, running *queueE
 	return r.rank(now, waiting[r.pick(now, waiting)]) > mine+int64(running.raised)
 }
 
-func (r priorityRule) next(now int64, waiting []*queueEntry) int64 {
+func (r priorityRule) nextChange(now int64, waiting []*queueEntry) int64 {
 	if !r.preemptive || r.aging == 0 {
 		return 0
 	}

@@ -15,7 +15,7 @@ type lotteryRule struct {
 	random  *rand.Rand
 }
 
-func newDraw(quantum int64, seed uint64) lotteryRule {
+func newLotteryRule(quantum int64, seed uint64) lotteryRule {
 	return lotteryRule{quantum: quantum, random: rand.New(rand.NewPCG(seed, 0x10773e))}
 }
 
@@ -48,11 +48,11 @@ type strideRule struct {
 func stride(e *queueEntry) int64 { return strideOne / tickets(e) }
 
 func (r *strideRule) pick(_ int64, waiting []*queueEntry) int {
-	i := least(waiting, func(a, b *queueEntry) bool {
+	i := minIndex(waiting, func(a, b *queueEntry) bool {
 		if a.pass != b.pass {
 			return a.pass < b.pass
 		}
-		return a.before(b)
+		return a.arrivedBefore(b)
 	})
 	r.global = max(r.global, waiting[i].pass)
 	return i

@@ -9,7 +9,7 @@ type Standing struct {
 // Standings returns the standing of all items, by their IDs.
 func (q *Queue) Standings(now int64) map[string]Standing {
 	all := map[string]Standing{}
-	for e := range q.everyone {
+	for e := range q.allEntries {
 		all[e.ID] = q.standing(now, e)
 	}
 	return all
