@@ -288,7 +288,7 @@ func (d *devCluster) prepareData(i int) error {
 	if d.trust == nil {
 		return nil
 	}
-	return d.trust.Admit(d.data(i))
+	return d.trust.ServeDir(d.data(i))
 }
 
 // needsPassphrase reports whether a peer is locked and no key file opens it.

@@ -244,7 +244,7 @@ func prepareStart(
 			"bytes", cfg.Capacity)
 	}
 
-	if err := cgroup.Settle("memory", "pids"); err != nil { // before there are other processes
+	if err := cgroup.MoveIntoChild("memory", "pids"); err != nil { // before there are other processes
 		log.Warn("tasks may get no control groups", "err", err)
 	}
 	return key, nil

@@ -35,9 +35,9 @@ const tasksPerSlot = 8
 // terminalsMax is the number of tasks with a terminal that one peer may run.
 const terminalsMax = 32
 
-// Peers returns the peers that may run tasks, each with its capacity and its number of running tasks. r is the daemon's
-// answer to the question plane.AskWork, which lists the peers' gossiped reports and all running attempts.
-func Peers(r plane.Reply) (peers []Candidate) {
+// Candidates returns the peers that may run tasks, each with its capacity and its number of running tasks. r is the
+// daemon's answer to the question plane.AskWork, which lists the peers' gossiped reports and all running attempts.
+func Candidates(r plane.Reply) (peers []Candidate) {
 	running := map[string]uint64{}
 	terminals := map[string]uint64{}
 	for _, a := range r.Attempts {
@@ -103,8 +103,10 @@ func (c *Candidate) AddTask(t plane.Ready) {
 	}
 }
 
-// load returns the load per CPU slot that c would have with one more task. 1000 means one fully used CPU.
-func (c *Candidate) load() uint64 { return ((c.Running+1)*1000 + c.OtherLoad) / max(c.Slots, 1) }
+// loadWithTask returns the load per CPU slot that c would have with one more task. 1000 means one fully used CPU.
+func (c *Candidate) loadWithTask() uint64 {
+	return ((c.Running+1)*1000 + c.OtherLoad) / max(c.Slots, 1)
+}
 
 // Assignment says which peer should run a task. Why explains the choice to users.
 type Assignment struct {
@@ -138,7 +140,7 @@ func Plan(
 			slices.ContainsFunc(peers, func(p Candidate) bool { return !p.Refuses(t) })
 	}
 
-	waiting := newQueues(tasks, turns)
+	waiting := newFairQueues(tasks, turns)
 	for t := waiting.next(fits); t != nil; t = waiting.next(fits) {
 		// The task fits, so at least one peer accepts it.
 		best := -1
@@ -148,7 +150,7 @@ func Plan(
 				continue
 			}
 			able++
-			if best < 0 || better(&peers[i], &peers[best], t) {
+			if best < 0 || suitsBetter(&peers[i], &peers[best], t) {
 				best = i
 			}
 		}
@@ -158,7 +160,7 @@ func Plan(
 		}
 
 		p := &peers[best]
-		plan = append(plan, Assignment{t.ID, p.Peer, why(p, t, able)})
+		plan = append(plan, Assignment{t.ID, p.Peer, explainChoice(p, t, able)})
 		p.AddTask(*t)
 	}
 	return plan
@@ -169,12 +171,12 @@ func Plan(
 // equal, the peer that stores more of the task's input wins.
 const loadStep = 250
 
-// better reports whether the first peer (a) suits the task better than the second (b). If load and input are equal, a
-// hash of the peer's name and the task's id decides. The hash spreads tasks over equal peers, and is the same on every
-// machine.
-func better(a, b *Candidate, t *plane.Ready) bool {
-	la := a.load()
-	lb := b.load()
+// suitsBetter reports whether the first peer (a) suits the task better than the second (b). If load and input are
+// equal, a hash of the peer's name and the task's id decides. The hash spreads tasks over equal peers, and is the same
+// on every machine.
+func suitsBetter(a, b *Candidate, t *plane.Ready) bool {
+	la := a.loadWithTask()
+	lb := b.loadWithTask()
 	if la/loadStep == lb/loadStep {
 		if sa, sb := t.Share(a.Peer), t.Share(b.Peer); sa != sb {
 			return sa > sb
@@ -204,7 +206,7 @@ func tieBreak(peer string, task uint64) uint64 {
 	return rand.NewPCG(task, h.Sum64()).Uint64()
 }
 
-func why(p *Candidate, t *plane.Ready, able int) string {
+func explainChoice(p *Candidate, t *plane.Ready, able int) string {
 	if able == 1 {
 		return "the only peer that can run it"
 	}

@@ -22,7 +22,7 @@ type fairQueues struct {
 	members map[string]*ownerQueue
 }
 
-func newQueues(tasks []plane.Ready, turns []plane.Task) *fairQueues {
+func newFairQueues(tasks []plane.Ready, turns []plane.Task) *fairQueues {
 	all := &fairQueues{tasks: tasks, members: map[string]*ownerQueue{}}
 	for i := range tasks {
 		q := &all.others
@@ -53,7 +53,7 @@ func (all *fairQueues) next(fits func(plane.Ready) bool) *plane.Ready {
 	var first *ownerQueue
 	earliest := len(all.tasks) // of any member
 	for _, q := range all.members {
-		if !all.advance(q, fits) {
+		if !all.skipToFitting(q, fits) {
 			continue
 		}
 		earliest = min(earliest, q.waiting[0])
@@ -62,7 +62,7 @@ func (all *fairQueues) next(fits func(plane.Ready) bool) *plane.Ready {
 		}
 	}
 
-	if q := &all.others; all.advance(q, fits) && q.waiting[0] < earliest {
+	if q := &all.others; all.skipToFitting(q, fits) && q.waiting[0] < earliest {
 		first = q
 	}
 	if first == nil {
@@ -77,8 +77,8 @@ func (all *fairQueues) next(fits func(plane.Ready) bool) *plane.Ready {
 	return t
 }
 
-// advance drops the tasks before the first one that fits, and reports whether there is one.
-func (all *fairQueues) advance(q *ownerQueue, fits func(plane.Ready) bool) bool {
+// skipToFitting drops the tasks before the first one that fits, and reports whether there is one.
+func (all *fairQueues) skipToFitting(q *ownerQueue, fits func(plane.Ready) bool) bool {
 	at := slices.IndexFunc(q.waiting, func(i int) bool { return fits(all.tasks[i]) })
 	if at < 0 {
 		q.waiting = nil

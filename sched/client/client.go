@@ -82,7 +82,7 @@ func (c *Client) Close() error { return c.conn.Close() }
 // Ask sends a message and decodes its answer, unless that is nil. A refusal is an *Error. Other errors end the
 // connection, and so does an end of ctx while the client waits.
 func (c *Client) Ask(ctx context.Context, kind string, f Fields, answer any) error {
-	text, err := c.message(kind, f)
+	text, err := c.encodeMessage(kind, f)
 	if err != nil {
 		return err
 	}
@@ -95,23 +95,23 @@ func (c *Client) Ask(ctx context.Context, kind string, f Fields, answer any) err
 	}
 
 	if len(text) > firstMax && !c.known {
-		login, err := c.message("GET_MEM", Fields{"key": "login"}) // any small message shows the token
+		login, err := c.encodeMessage("GET_MEM", Fields{"key": "login"}) // any small message shows the token
 		if err == nil {
-			_, err = c.accepted(ctx, login)
+			_, err = c.roundTrip(ctx, login)
 		}
 		if err != nil {
 			return err
 		}
 	}
 
-	said, err := c.accepted(ctx, text)
+	said, err := c.roundTrip(ctx, text)
 	if err != nil || answer == nil {
 		return err
 	}
 	return json.Unmarshal(said, answer)
 }
 
-func (c *Client) message(kind string, f Fields) ([]byte, error) {
+func (c *Client) encodeMessage(kind string, f Fields) ([]byte, error) {
 	m := maps.Clone(f)
 	if m == nil {
 		m = Fields{}
@@ -121,8 +121,8 @@ func (c *Client) message(kind string, f Fields) ([]byte, error) {
 	return json.Marshal(m)
 }
 
-// accepted sends a message and returns its answer. A refusal is an *Error. The caller has the turn.
-func (c *Client) accepted(ctx context.Context, text []byte) ([]byte, error) {
+// roundTrip sends a message and returns its answer. A refusal is an *Error. The caller has the turn.
+func (c *Client) roundTrip(ctx context.Context, text []byte) ([]byte, error) {
 	if c.lost != nil {
 		return nil, c.lost
 	}

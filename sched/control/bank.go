@@ -66,25 +66,25 @@ type bankHandler struct {
 	sessions *sessionRenewer
 }
 
-func (b *bankHandler) routes(mux *http.ServeMux) {
-	handle(mux, "bank/resource", b.resource)
+func (b *bankHandler) registerRoutes(mux *http.ServeMux) {
+	handle(mux, "bank/resource", b.setResource)
 	handle(mux, "bank/register", b.register)
 	handle(mux, "bank/request", b.request)
 	handle(mux, "bank/release", b.release)
 	handle(mux, "bank/state", b.state)
 }
 
-// amounts returns the amounts of m, sorted by resource.
-func amounts(m map[string]int64) (as []plane.Amount) {
+// sortedAmounts returns the amounts of m, sorted by resource.
+func sortedAmounts(m map[string]int64) (as []plane.Amount) {
 	for _, name := range slices.Sorted(maps.Keys(m)) {
 		as = append(as, plane.Amount{Resource: name, N: m[name]})
 	}
 	return as
 }
 
-// resource sets how many units there are.
-func (b *bankHandler) resource(ctx context.Context, a BankAsk) (BankState, error) {
-	for _, x := range amounts(a.Amounts) {
+// setResource sets how many units there are.
+func (b *bankHandler) setResource(ctx context.Context, a BankAsk) (BankState, error) {
+	for _, x := range sortedAmounts(a.Amounts) {
 		if _, err := b.log.propose(ctx, &plane.SetResource{Name: x.Resource, Total: x.N}); err != nil {
 			return BankState{}, err
 		}
@@ -93,12 +93,12 @@ func (b *bankHandler) resource(ctx context.Context, a BankAsk) (BankState, error
 }
 
 func (b *bankHandler) register(ctx context.Context, a BankAsk) (BankDone, error) {
-	op := &plane.Register{Name: a.Process, Claim: amounts(a.Amounts)}
+	op := &plane.Register{Name: a.Process, Claim: sortedAmounts(a.Amounts)}
 	if a.Hold != nil {
-		open, cancel := withinOrDefault(ctx, 0)
+		open, cancel := withTimeoutOrDefault(ctx, 0)
 		defer cancel()
 		var err error
-		op.Session, _, err = b.sessions.session(open, *a.Hold)
+		op.Session, _, err = b.sessions.sessionFor(open, *a.Hold)
 		if err != nil {
 			return BankDone{}, err
 		}
@@ -111,7 +111,7 @@ func (b *bankHandler) register(ctx context.Context, a BankAsk) (BankDone, error)
 // request asks for more units and waits until they are available.
 func (b *bankHandler) request(ctx context.Context, a BankAsk) (BankDone, error) {
 	doc := BankDone{Schema: Schema, Process: a.Process, Outcome: "granted"}
-	res, err := b.log.propose(ctx, &plane.RequestUnits{Name: a.Process, Want: amounts(a.Amounts), Try: a.Try})
+	res, err := b.log.propose(ctx, &plane.RequestUnits{Name: a.Process, Want: sortedAmounts(a.Amounts), Try: a.Try})
 	if err != nil {
 		return doc, err
 	}
@@ -122,20 +122,20 @@ func (b *bankHandler) request(ctx context.Context, a BankAsk) (BankDone, error) 
 			"granting it to %s would be unsafe: there may be no order in which all can finish", a.Process)
 		return doc, fault.Advise(err, "ask again when others have released something; dfsctl bank safe")
 	case plane.Waits:
-		bound, cancel := within(ctx, a.Timeout)
+		bound, cancel := withClientTimeout(ctx, a.Timeout)
 		defer cancel()
-		err = b.await(bound, a.Process)
+		err = b.awaitGrant(bound, a.Process)
 	}
 
 	if err == nil || (!outcomeUnknown(err) && fault.KindOf(err) != fault.Canceled) {
 		return doc, err
 	}
-	return doc, b.giveUp(ctx, a.Process, err)
+	return doc, b.cancelRequest(ctx, a.Process, err)
 }
 
-// await returns when the request of process no longer waits, that is when it was granted.
-func (b *bankHandler) await(ctx context.Context, process string) error {
-	return b.topics.until(ctx, plane.TopicBank, func(ctx context.Context) (bool, error) {
+// awaitGrant returns when the request of process no longer waits, that is when it was granted.
+func (b *bankHandler) awaitGrant(ctx context.Context, process string) error {
+	return b.topics.waitUntil(ctx, plane.TopicBank, func(ctx context.Context) (bool, error) {
 		r, _, err := b.log.Ask(ctx, plane.Ask{What: plane.AskBank}, false)
 		if err != nil {
 			return false, err
@@ -147,8 +147,9 @@ func (b *bankHandler) await(ctx context.Context, process string) error {
 	})
 }
 
-// giveUp cancels a request that failed with why. If no request waits any more it was granted, and giveUp returns nil.
-func (b *bankHandler) giveUp(ctx context.Context, process string, why error) error {
+// cancelRequest cancels a request that failed with why. If no request waits any more it was granted, and cancelRequest
+// returns nil.
+func (b *bankHandler) cancelRequest(ctx context.Context, process string, why error) error {
 	bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), endWithin)
 	defer cancel()
 	res, err := b.log.proposeUntilKnown(bound, &plane.CancelRequest{Name: process})
@@ -163,7 +164,7 @@ func (b *bankHandler) giveUp(ctx context.Context, process string, why error) err
 }
 
 func (b *bankHandler) release(ctx context.Context, a BankAsk) (BankDone, error) {
-	res, err := b.log.propose(ctx, &plane.ReleaseUnits{Name: a.Process, Give: amounts(a.Amounts), All: a.All})
+	res, err := b.log.propose(ctx, &plane.ReleaseUnits{Name: a.Process, Give: sortedAmounts(a.Amounts), All: a.All})
 	return BankDone{Schema: Schema, Process: a.Process, Outcome: "done", Granted: res.Names}, err
 }
 

@@ -36,7 +36,7 @@ type deadlockHandler struct {
 	audit *auditLog
 }
 
-func (d *deadlockHandler) routes(mux *http.ServeMux) {
+func (d *deadlockHandler) registerRoutes(mux *http.ServeMux) {
 	handle(mux, "deadlock/check", d.check)
 	handle(mux, "deadlock/graph", d.graph)
 	handle(mux, "plane/resume", d.resume)

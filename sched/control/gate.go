@@ -46,7 +46,7 @@ type Gate struct {
 // is created if it is missing. Mount returns where the drive is mounted, "" if it is not.
 func (s *Service) NewGate(data string, open bool, mount func() string) (*Gate, error) {
 	g := &Gate{
-		data: data, members: membersOf(data), messages: messagesOf(s, data, open, mount),
+		data: data, members: adminLister(data), messages: newMessageHandlers(s, data, open, mount),
 		large:   make(chan struct{}, largeAtOnce),
 		callers: newCallerTable(s),
 	}
@@ -79,52 +79,53 @@ func (g *Gate) Serve(ctx context.Context, l net.Listener) error {
 			return fault.WrapKind("plane protocol", fault.Other, err)
 		}
 
-		c, out := in.enter(conn)
+		c, out := in.add(conn)
 		if out != nil {
 			out.conn.Close() // this ends its talk
 		}
 		if c == nil {
-			_ = write(conn, refusal(nil, fault.New("plane", fault.Busy, "%d clients are connected", gateConns)), false)
+			_ = writeAnswer(conn, errorAnswer(nil,
+				fault.New("plane", fault.Busy, "%d clients are connected", gateConns)), false)
 			conn.Close()
 			continue
 		}
 
 		conns.Go(func() {
-			defer in.leave(c)
-			g.talk(ctx, conn, func() { in.markAdmitted(c) })
+			defer in.remove(c)
+			g.serveConn(ctx, conn, func() { in.markAdmitted(c) })
 		})
 	}
 }
 
-// talk answers the messages of one client in order. It calls known when the client has been admitted.
-func (g *Gate) talk(ctx context.Context, raw net.Conn, known func()) {
-	ctx, cancel := context.WithCancel(as(ctx, protocolIdentity(g.data)))
+// serveConn answers the messages of one client in order. It calls known when the client has been admitted.
+func (g *Gate) serveConn(ctx context.Context, raw net.Conn, known func()) {
+	ctx, cancel := context.WithCancel(withIdentity(ctx, protocolIdentity(g.data)))
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { raw.Close() })
 	defer stop()
 	defer raw.Close()
 
-	conn, who, err := g.greet(ctx, raw)
+	conn, who, err := g.handshake(ctx, raw)
 	if conn == nil {
 		return
 	}
 	defer conn.Close()
 	if err != nil {
-		_ = write(conn, refusal(nil, err), false) // the client may have gone
+		_ = writeAnswer(conn, errorAnswer(nil, err), false) // the client may have gone
 		return
 	}
 
 	in := bufio.NewReader(conn)
 	box := &messageReader{conn: conn, in: in, large: g.large}
 	own := map[string]string{}
-	from := g.callers.enter(raw.RemoteAddr().String(), raw.LocalAddr().String())
-	defer from.leave()
+	from := g.callers.newConnState(raw.RemoteAddr().String(), raw.LocalAddr().String())
+	defer from.disconnect()
 
 	for {
-		x, err := box.read(who.known || !who.peer.IsZero(), from.holds())
+		x, err := box.read(who.known || !who.peer.IsZero(), from.holdsGrants())
 		if err != nil {
 			if fault.KindOf(err) != fault.Other {
-				_ = write(conn, refusal(nil, err), box.plain) // the client may have gone
+				_ = writeAnswer(conn, errorAnswer(nil, err), box.plain) // the client may have gone
 			}
 			return
 		}
@@ -136,16 +137,16 @@ func (g *Gate) talk(ctx context.Context, raw net.Conn, known func()) {
 		}
 		if err == nil {
 			known()
-			answer, err = g.answerWhile(ctx, box, f)
+			answer, err = g.answerUntilClosed(ctx, box, f)
 		}
 		if err != nil {
-			answer = refusal(x.m, err)
+			answer = errorAnswer(x.m, err)
 		}
 
 		if id, there := x.m["request_id"]; there {
 			answer["request_id"] = id
 		}
-		err = write(conn, answer, box.plain)
+		err = writeAnswer(conn, answer, box.plain)
 		if f.written != nil {
 			f.written(err == nil)
 		}
@@ -159,8 +160,8 @@ func (g *Gate) talk(ctx context.Context, raw net.Conn, known func()) {
 // or grant is given to a client that has gone.
 var waiting = []string{"CPU_TASK", "CPU_BATCH", "RECEIVE_MESSAGE", "WAIT_SEMAPHORE", "REQUEST_RESOURCE", "WAIT_PROCESS"}
 
-// answerWhile is answer. It ends early if the client closes its connection.
-func (g *Gate) answerWhile(ctx context.Context, box *messageReader, f *messageFields) (map[string]any, error) {
+// answerUntilClosed is answer. It ends early if the client closes its connection.
+func (g *Gate) answerUntilClosed(ctx context.Context, box *messageReader, f *messageFields) (map[string]any, error) {
 	if !slices.Contains(waiting, f.kind()) || len(box.next) > 0 {
 		return g.answer(ctx, f)
 	}
@@ -172,7 +173,7 @@ func (g *Gate) answerWhile(ctx context.Context, box *messageReader, f *messageFi
 	left := false
 	go func() {
 		defer close(heard)
-		if box.gone(ctx) { // otherwise the client has sent its next message
+		if box.awaitClose(ctx) { // otherwise the client has sent its next message
 			left = ctx.Err() == nil
 			cancel()
 		}
@@ -201,7 +202,7 @@ func (f *messageFields) kind() string {
 func (g *Gate) answer(ctx context.Context, f *messageFields) (map[string]any, error) {
 	do := g.messages[f.kind()]
 	if do == nil {
-		return nil, g.unknown(f)
+		return nil, g.unknownTypeError(f)
 	}
 	answer, err := do(ctx, f)
 	if f.err != nil {
@@ -210,12 +211,12 @@ func (g *Gate) answer(ctx context.Context, f *messageFields) (map[string]any, er
 	return answer, err
 }
 
-// unknown is the error of a message without a known type.
-func (g *Gate) unknown(f *messageFields) error {
+// unknownTypeError is the error of a message without a known type.
+func (g *Gate) unknownTypeError(f *messageFields) error {
 	all := strings.Join(slices.Sorted(maps.Keys(g.messages)), ", ")
 	if f.m["type"] == nil {
 		return fault.New("plane", fault.Unsupported, "the message has no type: one of %s", all)
 	}
 	return fault.New("plane", fault.Unsupported, "no type of message is called %s: there are %s",
-		brief(f.m["type"]), all)
+		abbreviate(f.m["type"]), all)
 }

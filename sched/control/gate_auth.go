@@ -30,9 +30,9 @@ type clientAuth struct {
 	member time.Time      // when peer was last known to be an admin
 }
 
-// greet identifies a client, with or without TLS, and returns the connection to use. If it returns a connection and an
-// error, the error is the answer for the client.
-func (g *Gate) greet(ctx context.Context, raw net.Conn) (net.Conn, *clientAuth, error) {
+// handshake identifies a client, with or without TLS, and returns the connection to use. If it returns a connection and
+// an error, the error is the answer for the client.
+func (g *Gate) handshake(ctx context.Context, raw net.Conn) (net.Conn, *clientAuth, error) {
 	who := &clientAuth{known: g.token == ""}
 	in := bufio.NewReader(raw)
 	raw.SetReadDeadline(time.Now().Add(idleGate))
@@ -65,7 +65,7 @@ func (g *Gate) greet(ctx context.Context, raw net.Conn) (net.Conn, *clientAuth, 
 	if chain := secure.ConnectionState().PeerCertificates; len(chain) > 0 && !who.known {
 		who.peer, err = self.Verify(chain)
 		if err == nil {
-			err = g.recheck(ctx, who)
+			err = g.checkAdmin(ctx, who)
 		}
 	}
 	return secure, who, err
@@ -91,11 +91,11 @@ func (g *Gate) admit(ctx context.Context, who *clientAuth, m map[string]any) err
 	if who.peer.IsZero() {
 		return fault.New("plane", fault.Permission, tokenMessage)
 	}
-	return g.recheck(ctx, who)
+	return g.checkAdmin(ctx, who)
 }
 
-// recheck returns an error if the peer is not a member, or no longer one.
-func (g *Gate) recheck(ctx context.Context, who *clientAuth) error {
+// checkAdmin returns an error if the peer is not a member, or no longer one.
+func (g *Gate) checkAdmin(ctx context.Context, who *clientAuth) error {
 	if time.Since(who.member) < memberFor {
 		return nil
 	}
@@ -111,9 +111,9 @@ func (g *Gate) recheck(ctx context.Context, who *clientAuth) error {
 	return nil
 }
 
-// membersOf returns a function that asks the daemon of a data directory for the members with the role admin. Clients
+// adminLister returns a function that asks the daemon of a data directory for the members with the role admin. Clients
 // of the protocol read and write files as the daemon's user, which may be root.
-func membersOf(data string) func(context.Context) ([]cluster.PeerID, error) {
+func adminLister(data string) func(context.Context) ([]cluster.PeerID, error) {
 	daemon := admin.NewClient(data)
 	return func(ctx context.Context) (ids []cluster.PeerID, err error) {
 		ctx, cancel := context.WithTimeout(ctx, greetWithin)

@@ -18,7 +18,7 @@ const pauseAfter = 50 * time.Millisecond
 func (p *processHandler) showWaiting(ctx context.Context, find func(plane.Process) bool) (done func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	paused := make(chan uint64, 1)
-	go func() { paused <- p.pause(ctx, find) }()
+	go func() { paused <- p.markWaiting(ctx, find) }()
 	return func() {
 		cancel()
 		if pid := <-paused; pid != 0 {
@@ -27,9 +27,9 @@ func (p *processHandler) showWaiting(ctx context.Context, find func(plane.Proces
 	}
 }
 
-// pause waits for pauseAfter, marks the process as WAITING, and returns its pid. It returns 0 if it has marked no
+// markWaiting waits for pauseAfter, marks the process as WAITING, and returns its pid. It returns 0 if it has marked no
 // process.
-func (p *processHandler) pause(ctx context.Context, find func(plane.Process) bool) uint64 {
+func (p *processHandler) markWaiting(ctx context.Context, find func(plane.Process) bool) uint64 {
 	if !clock.Sleep(ctx, pauseAfter) {
 		return 0
 	}

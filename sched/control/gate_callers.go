@@ -53,9 +53,9 @@ func newCallerTable(s *Service) *callerTable {
 	return &callerTable{log: s.log, sessions: s.sessions, processes: s.processes, named: map[string]*callerState{}}
 }
 
-// enter returns the state for a new connection. from is the client's address, and addr is the gate's. The caller must
-// call leave when the connection ends.
-func (v *callerTable) enter(from, addr string) *connState {
+// newConnState returns the state for a new connection. from is the client's address, and addr is the gate's. The caller
+// must call leave when the connection ends.
+func (v *callerTable) newConnState(from, addr string) *connState {
 	return &connState{
 		all: v, self: &callerState{name: v.log.Self() + "/" + from, opening: newCtxMutex()}, addr: addr,
 		named: map[string]*callerState{}, subscribed: map[string]bool{},
@@ -101,14 +101,14 @@ func (x *connState) session(ctx context.Context, name string) (uint64, error) {
 		return p.session, nil
 	}
 
-	ctx, cancel := withinOrDefault(ctx, 0)
+	ctx, cancel := withTimeoutOrDefault(ctx, 0)
 	defer cancel()
 	if p == x.self {
-		p.session, _, err = x.all.sessions.session(ctx, Hold{PID: os.Getpid(), Owner: p.name})
+		p.session, _, err = x.all.sessions.sessionFor(ctx, Hold{PID: os.Getpid(), Owner: p.name})
 		return p.session, err
 	}
 
-	p.session, err = x.all.find(ctx, name)
+	p.session, err = x.all.findNamedSession(ctx, name)
 	if err != nil {
 		return 0, err
 	}
@@ -116,8 +116,8 @@ func (x *connState) session(ctx context.Context, name string) (uint64, error) {
 	return p.session, nil
 }
 
-// find returns the session of a named process: that of its earlier connections, or a new one.
-func (v *callerTable) find(ctx context.Context, name string) (uint64, error) {
+// findNamedSession returns the session of a named process: that of its earlier connections, or a new one.
+func (v *callerTable) findNamedSession(ctx context.Context, name string) (uint64, error) {
 	r, _, err := v.log.Ask(ctx, plane.Ask{What: plane.AskSessions}, true)
 	if err != nil {
 		return 0, err
@@ -137,12 +137,12 @@ func (v *callerTable) find(ctx context.Context, name string) (uint64, error) {
 	return res.ID, err
 }
 
-// holds reports whether closing the connection could end a grant, a claim or a subscription.
-func (x *connState) holds() bool { return x.self.session != 0 || len(x.named) > 0 }
+// holdsGrants reports whether closing the connection could end a grant, a claim or a subscription.
+func (x *connState) holdsGrants() bool { return x.self.session != 0 || len(x.named) > 0 }
 
-// leave is called when the connection ends. It releases the grants of the unnamed caller. A named process keeps its
-// grants for namedTTL after its last connection.
-func (x *connState) leave() {
+// disconnect is called when the connection ends. It releases the grants of the unnamed caller. A named process keeps
+// its grants for namedTTL after its last connection.
+func (x *connState) disconnect() {
 	x.all.mu.Lock()
 	for name, p := range x.named {
 		p.conns--
@@ -184,9 +184,9 @@ func (f *messageFields) hold(ctx context.Context, caller string) (Hold, error) {
 	return Hold{session: id}, fault.Wrap(fmt.Sprintf("session of %s", caller), err)
 }
 
-// waits shows the caller as WAITING, if the process table has a process with the caller's pid or name. Call done when
-// the wait is over.
-func (f *messageFields) waits(ctx context.Context, caller string) (done func()) {
+// showWaiting shows the caller as WAITING, if the process table has a process with the caller's pid or name. Call done
+// when the wait is over.
+func (f *messageFields) showWaiting(ctx context.Context, caller string) (done func()) {
 	if caller == f.from.self.name {
 		return func() {}
 	}

@@ -138,7 +138,7 @@ func answerer(t *testing.T, answer map[string]any) string {
 		defer conn.Close()
 		box := &messageReader{conn: conn, in: bufio.NewReader(conn), large: make(chan struct{}, 1)}
 		if _, err := box.read(true, false); err == nil {
-			_ = write(conn, answer, false) // the client checks it
+			_ = writeAnswer(conn, answer, false) // the client checks it
 		}
 	}()
 	return l.Addr().String()

@@ -18,9 +18,9 @@ type connEntry struct {
 	admitted bool // it was admitted
 }
 
-// enter adds a connection and returns its entry as in. If another connection had to make room, enter returns that one
+// add adds a connection and returns its entry as in. If another connection had to make room, enter returns that one
 // as out, and the caller must close it. Both results are nil if the table is full of admitted connections.
-func (c *connTable) enter(conn net.Conn) (in, out *connEntry) {
+func (c *connTable) add(conn net.Conn) (in, out *connEntry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.all) >= gateConns {
@@ -43,8 +43,8 @@ func (c *connTable) markAdmitted(x *connEntry) {
 	x.admitted = true
 }
 
-// leave removes x if it is still there.
-func (c *connTable) leave(x *connEntry) {
+// remove removes x if it is still there.
+func (c *connTable) remove(x *connEntry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if i := slices.Index(c.all, x); i >= 0 {

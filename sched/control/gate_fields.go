@@ -33,7 +33,7 @@ func field[T any](f *messageFields, name string, need bool) (v T) {
 	}
 	v, ok := x.(T)
 	if !ok {
-		f.fail("the field %s is of the wrong type: %s is not %s", name, brief(x), typeNames[fmt.Sprintf("%T", v)])
+		f.fail("the field %s is of the wrong type: %s is not %s", name, abbreviate(x), typeNames[fmt.Sprintf("%T", v)])
 	}
 	return v
 }
@@ -42,8 +42,8 @@ var typeNames = map[string]string{
 	"string": "a text", "bool": "true or false", "json.Number": "a number", "[]interface {}": "an array",
 }
 
-// brief returns a value for an error.
-func brief(v any) string {
+// abbreviate returns a value for an error.
+func abbreviate(v any) string {
 	b, _ := json.Marshal(v) // it was parsed from JSON
 	if text := []rune(string(b)); len(text) > 60 {
 		return string(text[:57]) + "..."
@@ -59,8 +59,8 @@ func (f *messageFields) fail(format string, args ...any) {
 
 func (f *messageFields) text(name string) string { return field[string](f, name, true) }
 
-// one returns the first of several fields that is there: they are names for the same thing.
-func (f *messageFields) one(names ...string) string {
+// firstText returns the first of several fields that is there: they are names for the same thing.
+func (f *messageFields) firstText(names ...string) string {
 	for _, name := range names {
 		if f.m[name] != nil {
 			return f.text(name)
@@ -78,8 +78,8 @@ func (f *messageFields) choice(name string, of ...string) string {
 	return v
 }
 
-// yes returns a boolean field, or usual if it is missing.
-func (f *messageFields) yes(name string, usual bool) bool {
+// boolean returns a boolean field, or usual if it is missing.
+func (f *messageFields) boolean(name string, usual bool) bool {
 	if f.m[name] == nil {
 		return usual
 	}
@@ -99,8 +99,8 @@ func (f *messageFields) number(name string, usual float64) float64 {
 	return n
 }
 
-// whole returns a whole number from 0 on, or usual if it is missing.
-func (f *messageFields) whole(name string, usual uint64) uint64 {
+// unsigned returns a whole number from 0 on, or usual if it is missing.
+func (f *messageFields) unsigned(name string, usual uint64) uint64 {
 	n := f.integer(name, int64(usual))
 	if n < 0 {
 		f.fail("the field %s is a whole number from 0 on, not %d", name, n)
@@ -128,14 +128,14 @@ func (f *messageFields) integer(name string, usual int64) int64 {
 // pid returns the number of a process, which must not be missing.
 func (f *messageFields) pid() uint64 {
 	field[json.Number](f, "pid", true)
-	return f.whole("pid", 0)
+	return f.unsigned("pid", 0)
 }
 
 // seconds returns a time, 0 if it is missing.
 func (f *messageFields) seconds(name string) time.Duration {
 	n := f.number(name, 0)
 	if most := plane.TTLMax.Seconds(); n < 0 || n > most {
-		f.fail("the field %s is a number of seconds from 0 to %.0f, not %s", name, most, brief(f.m[name]))
+		f.fail("the field %s is a number of seconds from 0 to %.0f, not %s", name, most, abbreviate(f.m[name]))
 	}
 	return time.Duration(n * float64(time.Second))
 }
@@ -167,13 +167,13 @@ func (f *messageFields) raw(name string) json.RawMessage {
 	}
 	var as map[string]json.RawMessage
 	if len(f.body) > 0 && json.Unmarshal(f.body, &as) == nil {
-		return compact(as[name])
+		return compactJSON(as[name])
 	}
-	return compact(v)
+	return compactJSON(v)
 }
 
-// compact returns a value as JSON without white space.
-func compact(v any) json.RawMessage {
+// compactJSON returns a value as JSON without white space.
+func compactJSON(v any) json.RawMessage {
 	var text strings.Builder
 	e := json.NewEncoder(&text)
 	e.SetEscapeHTML(false)

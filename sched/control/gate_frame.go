@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// write writes an answer: a frame, or a line to a client that sends plain text.
-func write(conn net.Conn, answer map[string]any, plain bool) error {
+// writeAnswer writes an answer: a frame, or a line to a client that sends plain text.
+func writeAnswer(conn net.Conn, answer map[string]any, plain bool) error {
 	var text bytes.Buffer
 	if !plain {
 		text.Write(make([]byte, 4))

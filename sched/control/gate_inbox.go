@@ -78,7 +78,7 @@ func (r *messageReader) read(known, holds bool) (clientMessage, error) {
 	if err != nil {
 		return clientMessage{}, err
 	}
-	all := parse(body)
+	all := parseMessages(body)
 	r.next = all[1:]
 	return all[0], nil
 }
@@ -93,9 +93,9 @@ func (r *messageReader) readFrame(most int64) ([]byte, error) {
 	size := int64(binary.BigEndian.Uint32(head[:]))
 	switch reversed := binary.LittleEndian.Uint32(head[:]); {
 	case size > frameMax, size > most && reversed <= unauthenticatedMax: // probably no length, or a reversed one
-		return nil, fault.Advise(tooLong(size, most), lengthAbout)
+		return nil, fault.Advise(tooLongError(size, most), lengthAbout)
 	case size > most:
-		return nil, tooLong(size, most)
+		return nil, tooLongError(size, most)
 	}
 
 	if size > askMax {
@@ -105,8 +105,8 @@ func (r *messageReader) readFrame(most int64) ([]byte, error) {
 	return r.readBody(size)
 }
 
-// tooLong is the error of a message of size bytes.
-func tooLong(size, most int64) error {
+// tooLongError is the error of a message of size bytes.
+func tooLongError(size, most int64) error {
 	err := fault.New("plane", fault.TooBig, "a message of %d bytes, at most %d", size, most)
 	if most == unauthenticatedMax && size <= frameMax {
 		err = fault.Advise(err, "send the token in a small message first")
@@ -130,7 +130,7 @@ func (r *messageReader) readBody(size int64) (body []byte, err error) {
 // readText reads the next object of a text. The text may break it over lines, or have several on one. Text that is no
 // object ends the connection: so no web page can send messages inside an HTTP request.
 func (r *messageReader) readText(most int) (clientMessage, error) {
-	if err := r.skip(); err != nil {
+	if err := r.skipSeparators(); err != nil {
 		return clientMessage{}, fault.WrapKind("plane", fault.Other, err)
 	}
 
@@ -151,15 +151,15 @@ func (r *messageReader) readText(most int) (clientMessage, error) {
 		return clientMessage{}, fault.Advise(fault.New("plane", fault.Unsupported, "%v", err),
 			"send JSON objects as text, or in frames: "+lengthAbout)
 	case errors.Is(err, errTooLong):
-		return clientMessage{}, tooLong(int64(most)+1, int64(most))
+		return clientMessage{}, tooLongError(int64(most)+1, int64(most))
 	case err != nil:
 		return clientMessage{}, fault.WrapKind("plane", fault.Other, err)
 	}
-	return parse(body)[0], nil
+	return parseMessages(body)[0], nil
 }
 
-// skip skips what may stand between the objects of a text.
-func (r *messageReader) skip() error {
+// skipSeparators skips what may stand between the objects of a text.
+func (r *messageReader) skipSeparators() error {
 	for {
 		next, err := r.in.Peek(1)
 		if err != nil {
@@ -171,14 +171,14 @@ func (r *messageReader) skip() error {
 			if next, err = r.in.Peek(size); err != nil || !bytes.Equal(next, byteOrderMark) {
 				return err
 			}
-		} else if !space(next[0]) {
+		} else if !isSpace(next[0]) {
 			return nil
 		}
 		r.in.Discard(size) // it was peeked at
 	}
 }
 
-func space(c byte) bool { return c == ' ' || c == '\t' || c == '\r' || c == '\n' }
+func isSpace(c byte) bool { return c == ' ' || c == '\t' || c == '\r' || c == '\n' }
 
 var (
 	errNoObject = errors.New(`the message is not a JSON object: it begins with {`)
@@ -226,8 +226,8 @@ func readObject(in io.ByteReader, limit int, part func()) (body []byte, err erro
 	}
 }
 
-// parse returns the objects in the body of a frame, at least one. Mostly it is one.
-func parse(body []byte) (all []clientMessage) {
+// parseMessages returns the objects in the body of a frame, at least one. Mostly it is one.
+func parseMessages(body []byte) (all []clientMessage) {
 	body = bytes.TrimPrefix(body, byteOrderMark)
 	if !utf8.Valid(body) {
 		return []clientMessage{{bad: fault.New("plane", fault.Unsupported, "the message is not UTF-8")}}
@@ -243,7 +243,7 @@ func parse(body []byte) (all []clientMessage) {
 		case err == io.EOF && len(all) > 0:
 			return all
 		case err != nil || m == nil:
-			return []clientMessage{{bad: noObject(err)}}
+			return []clientMessage{{bad: notObjectError(err)}}
 		}
 
 		x := clientMessage{m: m}
@@ -254,7 +254,7 @@ func parse(body []byte) (all []clientMessage) {
 	}
 }
 
-func noObject(err error) error {
+func notObjectError(err error) error {
 	const what = "the message is not a JSON object"
 	var syntax *json.SyntaxError
 	switch {
@@ -268,23 +268,23 @@ func noObject(err error) error {
 	return fault.New("plane", fault.Unsupported, what)
 }
 
-// object returns a JSON object, nil if body is something else.
-func object(body []byte) map[string]any {
-	if all := parse(body); len(all) == 1 {
+// parseObject returns a JSON object, nil if body is something else.
+func parseObject(body []byte) map[string]any {
+	if all := parseMessages(body); len(all) == 1 {
 		return all[0].m
 	}
 	return nil
 }
 
-// gone waits until the client sends its next message or closes its connection, and reports whether it has closed the
-// connection. gone also returns when ctx ends. A client that sends text may close only its sending half, and still read
-// the answers. To find out whether it does, gone writes a space now and then, which JSON parsers ignore.
-func (r *messageReader) gone(ctx context.Context) bool {
+// awaitClose waits until the client sends its next message or closes its connection, and reports whether it has closed
+// the connection. awaitClose also returns when ctx ends. A client that sends text may close only its sending half, and
+// still read the answers. To find out whether it does, gone writes a space now and then, which JSON parsers ignore.
+func (r *messageReader) awaitClose(ctx context.Context) bool {
 	if !r.plain {
 		_, err := r.in.Peek(1)
 		return err != nil
 	}
-	if err := r.skip(); err != io.EOF {
+	if err := r.skipSeparators(); err != io.EOF {
 		return err != nil
 	}
 

@@ -31,7 +31,7 @@ func heardAll(t testing.TB, text []byte) (all []string, err error) {
 			all = append(all, fault.KindOf(x.bad).String())
 			continue
 		}
-		all = append(all, string(compact(x.m)))
+		all = append(all, string(compactJSON(x.m)))
 	}
 }
 
@@ -128,8 +128,8 @@ func FuzzMessages(f *testing.F) {
 			if err := d.Decode(&m); err != nil || !bytes.Equal(bytes.ToValidUTF8(text, nil), text) {
 				return // the inbox goes on after a wrong object
 			}
-			if i >= len(got) || got[i] != string(compact(m)) {
-				t.Fatalf("object %d of %q is %s, got %q", i, text, compact(m), got)
+			if i >= len(got) || got[i] != string(compactJSON(m)) {
+				t.Fatalf("object %d of %q is %s, got %q", i, text, compactJSON(m), got)
 			}
 		}
 	})

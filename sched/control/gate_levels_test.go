@@ -53,7 +53,7 @@ func TestAmongEarlierVersions(t *testing.T) {
 		{`{"type": "CPU_TASK", "program": "x", "wait": false}`, `"state":"pending"`},
 	} {
 		answer, err := g.answer(ctx, heardBy(g, x.message))
-		said := string(compact(answer))
+		said := string(compactJSON(answer))
 		if err != nil {
 			said = err.Error()
 		}

@@ -7,12 +7,12 @@ import (
 	"dfs/net/fault"
 )
 
-// refusal is the answer to a message that failed.
-func refusal(m map[string]any, err error) map[string]any {
+// errorAnswer is the answer to a message that failed.
+func errorAnswer(m map[string]any, err error) map[string]any {
 	f := messageFields{m: m}
 	a := map[string]any{
 		"type": "ERROR", "error": fault.Text(err), "kind": fault.KindOf(err).String(),
-		"next": cmp.Or(asMessage(fault.NextStep(err)), nextStep(f.kind(), fault.KindOf(err))),
+		"next": cmp.Or(commandToMessage(fault.NextStep(err)), defaultNextStep(f.kind(), fault.KindOf(err))),
 	}
 	if kind, there := m["type"]; there {
 		a["of"] = kind
@@ -39,8 +39,8 @@ var commands = []struct{ command, message string }{
 	{"dfsctl queue list", "LIST_QUEUES"}, {"dfsctl proc tree", "PROCESS_TREE"}, {"dfsctl proc list", "PROCESS_TREE"},
 }
 
-// asMessage returns a next step that names a message in place of the command at its end, if there is one.
-func asMessage(next string) string {
+// commandToMessage returns a next step that names a message in place of the command at its end, if there is one.
+func commandToMessage(next string) string {
 	for _, c := range commands {
 		if before, _, there := strings.Cut(next, c.command); there {
 			return before + c.message
@@ -49,8 +49,8 @@ func asMessage(next string) string {
 	return next
 }
 
-// nextStep returns what to do after an error that does not say it.
-func nextStep(of string, kind fault.Kind) string {
+// defaultNextStep returns what to do after an error that does not say it.
+func defaultNextStep(of string, kind fault.Kind) string {
 	switch kind {
 	case fault.Invalid:
 		return "correct the field, as docs/json-protocol.md explains it at " + cmp.Or(of, "its type")

@@ -34,8 +34,8 @@ func clientName(x TaskInfo) string {
 	return x.Name
 }
 
-// remember notes the id of a task that was submitted on this connection with a name.
-func (f *messageFields) remember(name, id string) {
+// rememberTask notes the id of a task that was submitted on this connection with a name.
+func (f *messageFields) rememberTask(name, id string) {
 	if len(f.own) >= ownMax {
 		clear(f.own) // taskNameIndex.find still finds them in the log
 	}
@@ -44,8 +44,8 @@ func (f *messageFields) remember(name, id string) {
 	}
 }
 
-// named puts the task_id of the client into an answer.
-func (f *messageFields) named(answer map[string]any) map[string]any {
+// withTaskID puts the task_id of the client into an answer.
+func (f *messageFields) withTaskID(answer map[string]any) map[string]any {
 	if id := f.m["task_id"]; id != nil {
 		answer["task_id"] = id
 	}
@@ -74,7 +74,7 @@ func (n *taskNameIndex) find(ctx context.Context, name string) (uint64, error) {
 
 	ids := map[string]uint64{}
 	next := n.next
-	err := n.tasks.each(ctx, next, func(t plane.Task) {
+	err := n.tasks.forEachTask(ctx, next, func(t plane.Task) {
 		next = t.ID + 1
 		if x := n.tasks.describe(t); t.Owner == protocolUser && x.Name != unnamed {
 			ids[x.Name] = t.ID

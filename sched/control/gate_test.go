@@ -36,7 +36,7 @@ func TestSlowSendersAreDisconnected(t *testing.T) {
 		t.Run(x.what, func(t *testing.T) {
 			clocktest.Run(t, func(t *testing.T) {
 				here, there := net.Pipe()
-				go d.talk(t.Context(), here, func() { t.Error("it was admitted") })
+				go d.serveConn(t.Context(), here, func() { t.Error("it was admitted") })
 				began := time.Now()
 				var sender sync.WaitGroup
 				defer sender.Wait()

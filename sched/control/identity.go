@@ -10,8 +10,8 @@ import (
 
 type identityKey struct{}
 
-// as returns a context in which submitted tasks run as the user id.
-func as(ctx context.Context, id *plane.Identity) context.Context {
+// withIdentity returns a context in which submitted tasks run as the user id.
+func withIdentity(ctx context.Context, id *plane.Identity) context.Context {
 	return context.WithValue(ctx, identityKey{}, id)
 }
 
@@ -25,7 +25,7 @@ func identityOf(ctx context.Context) *plane.Identity {
 // submitted tasks run as that user.
 func Caller(ctx context.Context, conn net.Conn) context.Context {
 	if id := callerOf(conn); id != nil {
-		return as(ctx, id)
+		return withIdentity(ctx, id)
 	}
 	return localrpc.WithAccount(ctx, conn)
 }

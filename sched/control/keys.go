@@ -24,7 +24,7 @@ type Entry struct {
 
 func entryOf(e kv.Entry) Entry {
 	return Entry{
-		Key: e.Key, Text: TextOf(shown(e.Value)), Created: e.Created, Modified: e.Modified, Version: e.Version,
+		Key: e.Key, Text: TextOf(stripTextMark(e.Value)), Created: e.Created, Modified: e.Modified, Version: e.Version,
 		Lease: e.Lease,
 	}
 }
@@ -58,16 +58,16 @@ type kvHandler struct {
 	sessions *sessionRenewer
 }
 
-func (k *kvHandler) routes(mux *http.ServeMux) {
+func (k *kvHandler) registerRoutes(mux *http.ServeMux) {
 	handle(mux, "kv/get", k.get)
 	handle(mux, "kv/list", k.list)
 	handle(mux, "kv/watch", k.watch)
 	handle(mux, "kv/txn", k.txn)
 }
 
-// ask asks the cluster, or the peer that q names.
-func (k *kvHandler) ask(ctx context.Context, q KVAsk, a plane.Ask) (Entries, plane.Reply, error) {
-	ctx, cancel := withinOrDefault(ctx, q.Timeout)
+// query asks the cluster, or the peer that q names.
+func (k *kvHandler) query(ctx context.Context, q KVAsk, a plane.Ask) (Entries, plane.Reply, error) {
+	ctx, cancel := withTimeoutOrDefault(ctx, q.Timeout)
 	defer cancel()
 
 	var r plane.Reply
@@ -90,12 +90,12 @@ func (k *kvHandler) ask(ctx context.Context, q KVAsk, a plane.Ask) (Entries, pla
 }
 
 func (k *kvHandler) get(ctx context.Context, q KVAsk) (Entries, error) {
-	doc, _, err := k.ask(ctx, q, plane.Ask{What: plane.AskEntry, Name: q.Key})
+	doc, _, err := k.query(ctx, q, plane.Ask{What: plane.AskEntry, Name: q.Key})
 	return doc, err
 }
 
 func (k *kvHandler) list(ctx context.Context, q KVAsk) (Entries, error) {
-	doc, _, err := k.ask(ctx, q, plane.Ask{What: plane.AskList, Name: q.Prefix, After: q.After, Limit: q.Limit})
+	doc, _, err := k.query(ctx, q, plane.Ask{What: plane.AskList, Name: q.Prefix, After: q.After, Limit: q.Limit})
 	return doc, err
 }
 
@@ -108,19 +108,19 @@ func (k *kvHandler) watch(ctx context.Context, q KVAsk) (doc Entries, err error)
 
 	next := q.From
 	if next == 0 {
-		now, _, err := k.ask(ctx, KVAsk{}, plane.Ask{What: plane.AskList, Limit: 1})
+		now, _, err := k.query(ctx, KVAsk{}, plane.Ask{What: plane.AskList, Limit: 1})
 		if err != nil {
 			return doc, err
 		}
 		next = now.Revision + 1
 	}
 
-	bound, cancel := within(ctx, q.Timeout)
+	bound, cancel := withClientTimeout(ctx, q.Timeout)
 	defer cancel()
-	err = k.topics.until(bound, plane.TopicKeys, func(ctx context.Context) (bool, error) {
+	err = k.topics.waitUntil(bound, plane.TopicKeys, func(ctx context.Context) (bool, error) {
 		for {
 			var r plane.Reply
-			doc, r, err = k.ask(ctx, KVAsk{Stale: true}, plane.Ask{What: plane.AskSince, From: next})
+			doc, r, err = k.query(ctx, KVAsk{Stale: true}, plane.Ask{What: plane.AskSince, From: next})
 			if err != nil || len(r.Events) == 0 {
 				return false, err
 			}

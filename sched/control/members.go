@@ -94,8 +94,8 @@ func memberOf(ctx context.Context) string {
 	return owner
 }
 
-// visible reports whether the caller may know of a task.
-func visible(ctx context.Context, t *plane.Task) bool {
+// isVisible reports whether the caller may know of a task.
+func isVisible(ctx context.Context, t *plane.Task) bool {
 	member := memberOf(ctx)
 	return member == "" || member == t.Owner
 }
@@ -107,14 +107,14 @@ type memberState struct{ link.State }
 // Ask implements link.State.
 func (l memberState) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, time.Duration, error) {
 	r, age, err := l.State.Ask(ctx, a, fresh)
-	if err == nil && a.What == plane.AskTask && !visible(ctx, &r.Tasks[0]) {
+	if err == nil && a.What == plane.AskTask && !isVisible(ctx, &r.Tasks[0]) {
 		return plane.Reply{}, 0, fault.New("task", fault.NotExist, "%d", a.Number)
 	}
 	return r, age, err
 }
 
-// restrict returns a member's request without the choices that members do not have.
-func (s *taskSubmitter) restrict(ctx context.Context, a TaskAsk) (TaskAsk, error) {
+// restrictForMember returns a member's request without the choices that members do not have.
+func (s *taskSubmitter) restrictForMember(ctx context.Context, a TaskAsk) (TaskAsk, error) {
 	switch {
 	case s.readable == nil:
 		return a, fault.New("task submit", fault.Refused, "this peer runs no tasks")
@@ -131,7 +131,7 @@ func (s *taskSubmitter) restrict(ctx context.Context, a TaskAsk) (TaskAsk, error
 		a.Parent = 0
 	}
 	if a.Key != "" {
-		a.Key = hex.EncodeToString(scoped(a.Owner, a.Key))
+		a.Key = hex.EncodeToString(scopedKey(a.Owner, a.Key))
 	}
 
 	for _, name := range a.Inputs {
@@ -145,17 +145,17 @@ func (s *taskSubmitter) restrict(ctx context.Context, a TaskAsk) (TaskAsk, error
 	return a, nil
 }
 
-// separate keeps a member's task from sharing results and run times with the tasks of others.
-func separate(x *plane.Spec, member string) {
+// scopeToMember keeps a member's task from sharing results and run times with the tasks of others.
+func scopeToMember(x *plane.Spec, member string) {
 	if len(x.Same) > 0 {
-		x.Same = scoped(member, string(x.Same))
+		x.Same = scopedKey(member, string(x.Same))
 	}
 	for i, hash := range x.Like {
-		x.Like[i] = binary.BigEndian.Uint64(scoped(member, fmt.Sprint(hash)))
+		x.Like[i] = binary.BigEndian.Uint64(scopedKey(member, fmt.Sprint(hash)))
 	}
 }
 
-func scoped(member, key string) []byte {
+func scopedKey(member, key string) []byte {
 	sum := digest(member, key)
 	return sum[:]
 }
@@ -168,7 +168,7 @@ func (p *processHandler) listOwn(ctx context.Context, _ struct{}) (ProcessList, 
 	}
 
 	own := map[string]bool{}
-	err = p.tasks.each(ctx, 0, func(t plane.Task) { own[taskID(t.ID)] = true })
+	err = p.tasks.forEachTask(ctx, 0, func(t plane.Task) { own[taskID(t.ID)] = true })
 	doc.Processes = slices.DeleteFunc(doc.Processes, func(x ProcessInfo) bool { return !own[x.Task] })
 
 	doc.Tree = ""

@@ -63,7 +63,7 @@ type Arenas struct {
 // memoryHandler serves simulated memories.
 type memoryHandler struct{ log stateClient }
 
-func (m *memoryHandler) routes(mux *http.ServeMux) {
+func (m *memoryHandler) registerRoutes(mux *http.ServeMux) {
 	handleOp(m.log, mux, "mem/create", func(a ArenaAsk) (plane.Op, string) {
 		return &plane.CreateArena{Name: a.Name, Fit: a.Fit, Size: a.Size}, a.Name
 	})
@@ -87,11 +87,11 @@ func (m *memoryHandler) allocate(ctx context.Context, a ArenaAsk) (Allocated, er
 			"dfsctl mem show %s; dfsctl mem compact %s", a.Name, a.Name)
 	}
 	return Allocated{Schema: Schema, Name: a.Name, Block: a.Block, Address: res.Count, Size: a.Size},
-		aboutSize(a.Name, err)
+		adviseOnSize(a.Name, err)
 }
 
-// aboutSize adds the next step to the error of a request that is larger than the whole memory.
-func aboutSize(memory string, err error) error {
+// adviseOnSize adds the next step to the error of a request that is larger than the whole memory.
+func adviseOnSize(memory string, err error) error {
 	if fault.KindOf(err) != fault.TooBig {
 		return err
 	}

@@ -13,12 +13,12 @@ type messageHandler func(context.Context, *messageFields) (map[string]any, error
 // protocolUser is the user whose quota counts everything that clients of the JSON protocol submit and set.
 const protocolUser = "protocol"
 
-// messagesOf returns the messages of the package comment by their type.
-func messagesOf(s *Service, data string, open bool, mount func() string) map[string]messageHandler {
+// newMessageHandlers returns the messages of the package comment by their type.
+func newMessageHandlers(s *Service, data string, open bool, mount func() string) map[string]messageHandler {
 	daemon := admin.NewClient(data)
 	all := map[string]messageHandler{}
 	for _, group := range []interface {
-		messages() map[string]messageHandler
+		handlers() map[string]messageHandler
 	}{
 		&taskMessages{log: s.log, submitter: s.submitter, tasks: s.tasks, outputs: s.outputs,
 			names: taskNameIndex{tasks: s.tasks}},
@@ -27,7 +27,7 @@ func messagesOf(s *Service, data string, open bool, mount func() string) map[str
 		bankMessages{s.log, s.bank, s.deadlocks}, memoryMessages{s.log, s.memories}, queueMessages{s.log, s.queues},
 		semaphoreMessages{s.log, s.semaphores}, presenceMessages{s.log, s.keys},
 	} {
-		maps.Copy(all, group.messages())
+		maps.Copy(all, group.handlers())
 	}
 	return all
 }

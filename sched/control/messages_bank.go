@@ -15,7 +15,7 @@ type bankMessages struct {
 	deadlocks *deadlockHandler
 }
 
-func (b bankMessages) messages() map[string]messageHandler {
+func (b bankMessages) handlers() map[string]messageHandler {
 	return map[string]messageHandler{
 		"REQUEST_RESOURCE": b.request, "RELEASE_RESOURCE": b.release, "SET_RESOURCE": b.set, "LIST_RESOURCES": b.list,
 		"DEADLOCK_CHECK": b.check,
@@ -27,9 +27,9 @@ func (b bankMessages) messages() map[string]messageHandler {
 func (b bankMessages) request(ctx context.Context, f *messageFields) (map[string]any, error) {
 	process := f.caller()
 	resource := f.text("resource")
-	amount := int64(f.whole("amount", 1))
+	amount := int64(f.unsigned("amount", 1))
 	a := BankAsk{
-		Process: process, Amounts: map[string]int64{resource: amount}, Try: !f.yes("wait", false),
+		Process: process, Amounts: map[string]int64{resource: amount}, Try: !f.boolean("wait", false),
 		Timeout: f.seconds("timeout"),
 	}
 	claim := BankAsk{Process: process, Amounts: claimOf(f, resource, amount)}
@@ -38,7 +38,7 @@ func (b bankMessages) request(ctx context.Context, f *messageFields) (map[string
 	}
 
 	if !a.Try {
-		defer f.waits(ctx, process)()
+		defer f.showWaiting(ctx, process)()
 	}
 
 	doc, err := b.bank.request(ctx, a)
@@ -71,12 +71,12 @@ func (b bankMessages) request(ctx context.Context, f *messageFields) (map[string
 func claimOf(f *messageFields, resource string, amount int64) map[string]int64 {
 	each, ok := f.m["max"].(map[string]any)
 	if !ok {
-		return map[string]int64{resource: int64(f.whole("max", uint64(amount)))}
+		return map[string]int64{resource: int64(f.unsigned("max", uint64(amount)))}
 	}
 	claim := map[string]int64{resource: amount}
 	for name, n := range each {
 		one := messageFields{m: map[string]any{"max." + name: n}}
-		claim[name] = int64(one.whole("max."+name, 0))
+		claim[name] = int64(one.unsigned("max."+name, 0))
 		f.err = cmp.Or(f.err, one.err)
 	}
 	return claim
@@ -85,7 +85,7 @@ func claimOf(f *messageFields, resource string, amount int64) map[string]int64 {
 func (b bankMessages) release(ctx context.Context, f *messageFields) (map[string]any, error) {
 	a := BankAsk{Process: f.caller()}
 	if resource := field[string](f, "resource", false); resource != "" {
-		a.Amounts = map[string]int64{resource: int64(f.whole("amount", 1))}
+		a.Amounts = map[string]int64{resource: int64(f.unsigned("amount", 1))}
 	} else {
 		a.All = true
 	}
@@ -97,7 +97,7 @@ func (b bankMessages) release(ctx context.Context, f *messageFields) (map[string
 }
 
 func (b bankMessages) set(ctx context.Context, f *messageFields) (map[string]any, error) {
-	op := &plane.SetResource{Name: f.text("resource"), Total: int64(f.whole("total", 1))}
+	op := &plane.SetResource{Name: f.text("resource"), Total: int64(f.unsigned("total", 1))}
 	if f.err != nil {
 		return nil, f.err
 	}

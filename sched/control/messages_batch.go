@@ -18,7 +18,7 @@ func (t *taskMessages) batch(ctx context.Context, f *messageFields) (map[string]
 	if f.err == nil {
 		_ = json.Unmarshal(f.raw("tasks"), &all) // it is an array
 	}
-	wait := f.yes("wait", true)
+	wait := f.boolean("wait", true)
 	if len(all) == 0 || len(all) > plane.TasksAtOnce {
 		f.fail("the field tasks has %d tasks: 1 to %d can be submitted at once", len(all), plane.TasksAtOnce)
 	}
@@ -29,10 +29,10 @@ func (t *taskMessages) batch(ctx context.Context, f *messageFields) (map[string]
 	var b Batch
 	var each []*messageFields
 	for i, text := range all {
-		x := parse(text)[0]
+		x := parseMessages(text)[0]
 		one := &messageFields{m: x.m, body: x.body, own: f.own, from: f.from, err: x.bad}
 		if x.bad == nil {
-			b.Tasks = append(b.Tasks, BatchTask{TaskAsk: t.askOf(one)})
+			b.Tasks = append(b.Tasks, BatchTask{TaskAsk: t.taskRequest(one)})
 		}
 		if one.m["peer"] != nil {
 			one.fail("the field peer is for CPU_TASK alone")
@@ -50,37 +50,38 @@ func (t *taskMessages) batch(ctx context.Context, f *messageFields) (map[string]
 
 	results := []map[string]any{}
 	for i, id := range doc.IDs {
-		each[i].remember(b.Tasks[i].Name, id)
+		each[i].rememberTask(b.Tasks[i].Name, id)
 		if !wait {
-			results = append(results, each[i].named(pending(id)))
+			results = append(results, each[i].withTaskID(pendingAnswer(id)))
 			continue
 		}
 
 		x, err := t.tasks.wait(ctx, TaskName{ID: id})
 		if err != nil {
 			for _, id := range slices.Backward(doc.IDs[i:]) { // so that none gets the slot of a cancelled one
-				t.cancel(ctx, id)
+				t.cancelAbandoned(ctx, id)
 			}
 			return nil, err
 		}
-		results = append(results, each[i].named(t.resultOf(ctx, x)))
+		results = append(results, each[i].withTaskID(t.resultAnswer(ctx, x)))
 	}
 	return map[string]any{"type": "CPU_BATCH", "results": results}, nil
 }
 
-// end cancels a task, and answers when it no longer runs.
-func (t *taskMessages) end(ctx context.Context, f *messageFields) (map[string]any, error) {
-	x, err := t.find(ctx, f)
+// cancelTask cancels a task, and answers when it no longer runs.
+func (t *taskMessages) cancelTask(ctx context.Context, f *messageFields) (map[string]any, error) {
+	x, err := t.findTask(ctx, f)
 	if err == nil {
 		x, err = t.tasks.cancel(ctx, TaskName{ID: x.ID})
 	}
-	return f.named(map[string]any{"type": "CPU_CANCEL", "task_id": clientName(x), "id": x.ID, "state": x.State}), err
+	return f.withTaskID(map[string]any{"type": "CPU_CANCEL", "task_id": clientName(x), "id": x.ID, "state": x.State}),
+		err
 }
 
 // history lists tasks that have ended, the newest last.
 func (t *taskMessages) history(ctx context.Context, f *messageFields) (map[string]any, error) {
 	a := TaskFilter{
-		Limit: f.whole("limit", 100), State: f.choice("state", "done", "failed", "cancelled"),
+		Limit: f.unsigned("limit", 100), State: f.choice("state", "done", "failed", "cancelled"),
 		Owner: field[string](f, "owner", false),
 	}
 	if f.err != nil {
@@ -90,7 +91,7 @@ func (t *taskMessages) history(ctx context.Context, f *messageFields) (map[strin
 	doc, err := t.tasks.history(ctx, a)
 	all := []map[string]any{}
 	for _, x := range doc.Tasks {
-		one := summary(x)
+		one := taskSummary(x)
 		one["name"] = x.Name
 		one["owner"] = x.Owner
 		one["submitted"] = x.Submitted

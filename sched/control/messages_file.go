@@ -23,13 +23,13 @@ type fileMessages struct {
 	open   bool // clients need no token
 }
 
-func (d fileMessages) messages() map[string]messageHandler {
+func (d fileMessages) handlers() map[string]messageHandler {
 	return map[string]messageHandler{"PUT_FILE": d.put, "GET_FILE": d.get}
 }
 
 // fileName returns the path of a message within the drive.
 func fileName(f *messageFields) (string, error) {
-	name := strings.TrimPrefix(path.Clean("/"+f.one("path", "filename")), "/")
+	name := strings.TrimPrefix(path.Clean("/"+f.firstText("path", "filename")), "/")
 	if f.err != nil {
 		return "", f.err
 	}
@@ -48,26 +48,26 @@ func fileError(name string, err error) error {
 	case errors.Is(err, fs.ErrNotExist):
 		return fault.New("plane file", fault.NotExist, "%s", name)
 	case errors.Is(err, fs.ErrPermission), oserr.Is(err, syscall.EROFS):
-		return notPermitted(name, err)
+		return permissionError(name, err)
 	case oserr.Is(err, syscall.ENOSPC, syscall.EDQUOT):
-		return noRoom(name, err)
+		return noRoomError(name, err)
 	case oserr.Is(err, syscall.EIO, syscall.ENOTCONN, syscall.ETIMEDOUT, syscall.EHOSTUNREACH):
 		return fault.New("plane file", fault.Unreachable, "%s: %v", name, err)
 	}
 	return fault.New("plane file", fault.Invalid, "%s: %v", name, err)
 }
 
-func notPermitted(name string, cause error) error {
+func permissionError(name string, cause error) error {
 	err := fault.New("plane file", fault.Permission, "%s: %v", name, cause)
 	return fault.Advise(err, "use a path for which the daemon's user has the right")
 }
 
-func noRoom(name string, cause error) error {
+func noRoomError(name string, cause error) error {
 	err := fault.New("plane file", fault.Quota, "%s: %v", name, cause)
 	return fault.Advise(err, "delete files, or see dfsctl status")
 }
 
-func tooBigToGet(name string, size int64) error {
+func tooBigError(name string, size int64) error {
 	return fault.New("plane file", fault.TooBig,
 		"%s has %d bytes, at most %d fit into a message: read it on a mount", name, size, FileMax)
 }
@@ -158,7 +158,7 @@ func getMounted(mount, name string) ([]byte, error) {
 		return nil, fault.New("plane file", fault.Invalid, "%s is not a regular file", name)
 	}
 	if info.Size() > FileMax {
-		return nil, tooBigToGet(name, info.Size())
+		return nil, tooBigError(name, info.Size())
 	}
 
 	data, err := root.ReadFile(name)

@@ -45,7 +45,7 @@ func (d fileMessages) getUnmounted(ctx context.Context, name string) (data []byt
 	ask := admin.FileAsk{Path: admin.Path("/" + name), CheckRights: true}
 	err = d.daemon.FetchFile(ctx, ask, func(file admin.FileEntry, content io.Reader) (err error) {
 		if file.Size > FileMax {
-			return tooBigToGet(name, file.Size)
+			return tooBigError(name, file.Size)
 		}
 		data, err = io.ReadAll(content)
 		return err
@@ -63,9 +63,9 @@ func daemonFileError(name string, err error) error {
 	case fault.NotExist:
 		return fault.New("plane file", fault.NotExist, "%s", name)
 	case fault.NoSpace, fault.Quota:
-		return noRoom(name, err)
+		return noRoomError(name, err)
 	case fault.ReadOnly:
-		return notPermitted(name, err)
+		return permissionError(name, err)
 	case fault.IsDir, fault.NotDir, fault.NameTooLong, fault.Refused, fault.Other:
 		return fault.New("plane file", fault.Invalid, "%s: %v", name, err)
 	}

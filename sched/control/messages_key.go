@@ -11,7 +11,7 @@ import (
 // keyMessages reads and writes the shared memory.
 type keyMessages struct{ log stateClient }
 
-func (k keyMessages) messages() map[string]messageHandler {
+func (k keyMessages) handlers() map[string]messageHandler {
 	return map[string]messageHandler{"SET_MEM": k.set, "GET_MEM": k.get}
 }
 
@@ -21,7 +21,7 @@ func (k keyMessages) set(ctx context.Context, f *messageFields) (map[string]any,
 	if f.err != nil {
 		return nil, f.err
 	}
-	set := kv.Txn{Then: []kv.Step{{Do: kv.Set, Key: name, Value: stored(v)}}}
+	set := kv.Txn{Then: []kv.Step{{Do: kv.Set, Key: name, Value: encodeValue(v)}}}
 	res, err := k.log.propose(ctx, &plane.Commit{User: protocolUser, Txn: set})
 	return map[string]any{"type": "MEM_RESPONSE", "key": name, "revision": res.Revision}, err
 }
@@ -37,7 +37,7 @@ func (k keyMessages) get(ctx context.Context, f *messageFields) (map[string]any,
 		return answer, nil
 	}
 	if err == nil {
-		answerValue(answer, "value", r.Entries[0].Value)
+		setAnswerValue(answer, "value", r.Entries[0].Value)
 	}
 	return answer, err
 }

@@ -23,7 +23,7 @@ type memoryMessages struct {
 	memories *memoryHandler
 }
 
-func (m memoryMessages) messages() map[string]messageHandler {
+func (m memoryMessages) handlers() map[string]messageHandler {
 	return map[string]messageHandler{"ALLOCATE_MEMORY": m.allocate, "FREE_MEMORY": m.free}
 }
 
@@ -31,8 +31,8 @@ func memoryName(f *messageFields) string {
 	return cmp.Or(field[string](f, "memory", false), defaultMemory)
 }
 
-// strategy returns the strategy that a message asks for, "" for that of the memory. "best_fit" is "best".
-func strategy(f *messageFields) string {
+// strategyField returns the strategy that a message asks for, "" for that of the memory. "best_fit" is "best".
+func strategyField(f *messageFields) string {
 	text := field[string](f, "strategy", false)
 	if text == "" {
 		return ""
@@ -50,9 +50,9 @@ func strategy(f *messageFields) string {
 // allocate allocates in a simulated memory. It creates the memory if there is none.
 func (m memoryMessages) allocate(ctx context.Context, f *messageFields) (map[string]any, error) {
 	op := &plane.Place{
-		Arena: memoryName(f), Process: f.id("process"), Size: int64(f.whole("size", 0)), Fit: strategy(f),
+		Arena: memoryName(f), Process: f.id("process"), Size: int64(f.unsigned("size", 0)), Fit: strategyField(f),
 	}
-	units := int64(f.whole("units", defaultUnits))
+	units := int64(f.unsigned("units", defaultUnits))
 	create := &plane.CreateArena{Name: op.Arena, Fit: cmp.Or(op.Fit, "first"), Size: units}
 	if f.err != nil {
 		return nil, f.err
@@ -65,7 +65,7 @@ func (m memoryMessages) allocate(ctx context.Context, f *messageFields) (map[str
 		}
 	}
 	if err != nil {
-		return nil, aboutSize(op.Arena, err)
+		return nil, adviseOnSize(op.Arena, err)
 	}
 
 	doc, err := m.memories.show(ctx, ArenaAsk{Name: op.Arena})
@@ -99,7 +99,7 @@ func (m memoryMessages) place(ctx context.Context, op *plane.Place) (plane.Resul
 func (m memoryMessages) free(ctx context.Context, f *messageFields) (map[string]any, error) {
 	a := ArenaAsk{Name: memoryName(f), Block: f.id("process")}
 	if f.m["address"] != nil {
-		at := int64(f.whole("address", 0))
+		at := int64(f.unsigned("address", 0))
 		a.Address = &at
 	}
 	if f.err != nil {

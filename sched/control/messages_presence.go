@@ -23,7 +23,7 @@ type presenceMessages struct {
 	keys *kvHandler
 }
 
-func (p presenceMessages) messages() map[string]messageHandler {
+func (p presenceMessages) handlers() map[string]messageHandler {
 	return map[string]messageHandler{
 		"REGISTER": p.register, "UPDATE_LOAD": p.updateLoad, "UNREGISTER": p.unregister, "REQUEST_CPU": p.requestCPU,
 	}
@@ -36,8 +36,8 @@ func (p presenceMessages) register(ctx context.Context, f *messageFields) (map[s
 	if f.err != nil {
 		return nil, f.err
 	}
-	_, err := p.present(ctx, name, f.m)
-	return presence(f, name), err
+	_, err := p.storePresence(ctx, name, f.m)
+	return presenceAnswer(f, name), err
 }
 
 // updateLoad is register, but fields that the message does not name keep their values.
@@ -57,22 +57,22 @@ func (p presenceMessages) updateLoad(ctx context.Context, f *messageFields) (map
 		}
 
 		about := maps.Clone(f.m)
-		if old := object(before.Value); old != nil {
+		if old := parseObject(before.Value); old != nil {
 			delete(about, "type")
 			maps.Copy(old, about)
 			about = old
 		}
 
 		unchanged := kv.Condition{Key: registered + name, Field: kv.Modified, Number: before.Modified}
-		done, err := p.present(ctx, name, about, unchanged)
+		done, err := p.storePresence(ctx, name, about, unchanged)
 		if done || err != nil {
-			return presence(f, name), err
+			return presenceAnswer(f, name), err
 		}
 	}
 }
 
-// present stores a program's report about itself if the conditions hold. It reports whether they did.
-func (p presenceMessages) present(ctx context.Context, name string, about map[string]any,
+// storePresence stores a program's report about itself if the conditions hold. It reports whether they did.
+func (p presenceMessages) storePresence(ctx context.Context, name string, about map[string]any,
 	conditions ...kv.Condition) (bool, error) {
 	about = maps.Clone(about)
 	delete(about, "token")
@@ -89,7 +89,7 @@ func (p presenceMessages) present(ctx context.Context, name string, about map[st
 	return err == nil && res.KV.Held, err
 }
 
-func presence(f *messageFields, name string) map[string]any {
+func presenceAnswer(f *messageFields, name string) map[string]any {
 	return map[string]any{"type": f.kind(), "name": name, "seconds": registeredFor.Seconds()}
 }
 
@@ -111,7 +111,7 @@ func (p presenceMessages) requestCPU(ctx context.Context, f *messageFields) (map
 	}
 
 	answer := map[string]any{"type": "CPU_RESPONSE", "peer": nil, "address": f.from.addr}
-	if plan := assign.Plan([]plane.Ready{{Runtime: "auto"}}, assign.Peers(r), nil); len(plan) > 0 {
+	if plan := assign.Plan([]plane.Ready{{Runtime: "auto"}}, assign.Candidates(r), nil); len(plan) > 0 {
 		answer["peer"] = plan[0].Peer
 		answer["reason"] = plan[0].Why
 	}
@@ -119,7 +119,7 @@ func (p presenceMessages) requestCPU(ctx context.Context, f *messageFields) (map
 	doc, err := p.keys.list(ctx, KVAsk{Prefix: registered})
 	others := []any{}
 	for _, e := range doc.Entries {
-		others = append(others, valueOf(e.Raw()))
+		others = append(others, decodeValue(e.Raw()))
 	}
 	answer["registered"] = others
 	return answer, err

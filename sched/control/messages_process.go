@@ -9,10 +9,10 @@ import (
 // processMessages shows and changes the process table.
 type processMessages struct{ processes *processHandler }
 
-func (p processMessages) messages() map[string]messageHandler {
+func (p processMessages) handlers() map[string]messageHandler {
 	return map[string]messageHandler{
 		"CREATE_PROCESS": func(ctx context.Context, f *messageFields) (map[string]any, error) {
-			return p.change(ctx, f, plane.ProcessCreate, ProcessAsk{Name: f.text("name"), PID: f.whole("parent", 0)})
+			return p.change(ctx, f, plane.ProcessCreate, ProcessAsk{Name: f.text("name"), PID: f.unsigned("parent", 0)})
 		},
 		"TERMINATE_PROCESS": func(ctx context.Context, f *messageFields) (map[string]any, error) {
 			return p.change(ctx, f, plane.ProcessTerminate, ProcessAsk{PID: f.pid()})
@@ -44,7 +44,7 @@ func (p processMessages) signal(ctx context.Context, f *messageFields) (map[stri
 }
 
 func (p processMessages) wait(ctx context.Context, f *messageFields) (map[string]any, error) {
-	a := ProcessAsk{PID: f.pid(), Other: f.whole("child", 0), Timeout: f.seconds("timeout")}
+	a := ProcessAsk{PID: f.pid(), Other: f.unsigned("child", 0), Timeout: f.seconds("timeout")}
 	if f.err != nil {
 		return nil, f.err
 	}

@@ -16,7 +16,7 @@ type queueMessages struct {
 	queues *queueHandler
 }
 
-func (q queueMessages) messages() map[string]messageHandler {
+func (q queueMessages) handlers() map[string]messageHandler {
 	return map[string]messageHandler{
 		"CREATE_QUEUE": q.create, "SEND_MESSAGE": q.send, "RECEIVE_MESSAGE": q.receive, "LIST_QUEUES": q.list,
 	}
@@ -24,7 +24,7 @@ func (q queueMessages) messages() map[string]messageHandler {
 
 func (q queueMessages) create(ctx context.Context, f *messageFields) (map[string]any, error) {
 	name := f.text("name")
-	most := f.whole("max", 0)
+	most := f.unsigned("max", 0)
 	if f.err != nil {
 		return nil, f.err
 	}
@@ -47,8 +47,8 @@ func queueOf(f *messageFields) (name string, own bool) {
 	return name, false
 }
 
-// mailbox makes the queue of a receiver if it is missing.
-func (q queueMessages) mailbox(ctx context.Context, name string) error {
+// ensureMailbox makes the queue of a receiver if it is missing.
+func (q queueMessages) ensureMailbox(ctx context.Context, name string) error {
 	_, err := q.log.askFresh(ctx, plane.Ask{What: plane.AskReady, Name: name})
 	if fault.KindOf(err) == fault.NotExist {
 		_, err = q.log.propose(ctx, &plane.CreateQueue{Name: name})
@@ -58,7 +58,7 @@ func (q queueMessages) mailbox(ctx context.Context, name string) error {
 
 func (q queueMessages) send(ctx context.Context, f *messageFields) (map[string]any, error) {
 	name, own := queueOf(f)
-	body := stored(f.value("message"))
+	body := encodeValue(f.value("message"))
 	if f.err != nil {
 		return nil, f.err
 	}
@@ -67,7 +67,7 @@ func (q queueMessages) send(ctx context.Context, f *messageFields) (map[string]a
 		return q.broadcast(ctx, name, own, body)
 	}
 	if own {
-		if err := q.mailbox(ctx, name); err != nil {
+		if err := q.ensureMailbox(ctx, name); err != nil {
 			return nil, err
 		}
 	}
@@ -116,7 +116,7 @@ func (q queueMessages) receive(ctx context.Context, f *messageFields) (map[strin
 	}
 
 	if own {
-		if err := q.mailbox(ctx, name); err != nil {
+		if err := q.ensureMailbox(ctx, name); err != nil {
 			return nil, err
 		}
 	}
@@ -134,7 +134,7 @@ func (q queueMessages) receive(ctx context.Context, f *messageFields) (map[strin
 		switch {
 		case timeout > 0:
 			a.Timeout = timeout
-			done := f.waits(ctx, caller)
+			done := f.showWaiting(ctx, caller)
 			m, err = q.queues.receive(ctx, a)
 			done()
 		case first && f.m["process"] != nil: // it may have copies since an earlier connection
@@ -150,7 +150,7 @@ func (q queueMessages) receive(ctx context.Context, f *messageFields) (map[strin
 		return nil, err
 	}
 
-	answerValue(answer, "message", m.stored)
+	setAnswerValue(answer, "message", m.stored)
 	answer["number"] = m.Number
 	f.written = func(ok bool) {
 		settle := &plane.Settle{Name: name, Receipt: m.Receipt, How: plane.Back}

@@ -13,7 +13,7 @@ type semaphoreMessages struct {
 	semaphores *semaphoreHandler
 }
 
-func (s semaphoreMessages) messages() map[string]messageHandler {
+func (s semaphoreMessages) handlers() map[string]messageHandler {
 	return map[string]messageHandler{
 		"CREATE_SEMAPHORE": s.create, "WAIT_SEMAPHORE": s.wait, "SIGNAL_SEMAPHORE": s.signal, "LIST_SEMAPHORES": s.list,
 	}
@@ -21,7 +21,8 @@ func (s semaphoreMessages) messages() map[string]messageHandler {
 
 // create makes a semaphore. If it is there it stays as it is, because signals may have changed its permits.
 func (s semaphoreMessages) create(ctx context.Context, f *messageFields) (map[string]any, error) {
-	op := &plane.CreateSemaphore{Name: f.text("name"), Permits: f.whole("value", 1), Binary: f.yes("binary", false)}
+	op := &plane.CreateSemaphore{Name: f.text("name"), Permits: f.unsigned("value", 1),
+		Binary: f.boolean("binary", false)}
 	if f.err != nil {
 		return nil, f.err
 	}
@@ -35,7 +36,7 @@ func (s semaphoreMessages) create(ctx context.Context, f *messageFields) (map[st
 
 // wait waits for a permit. The grant is given back if the answer cannot be written.
 func (s semaphoreMessages) wait(ctx context.Context, f *messageFields) (map[string]any, error) {
-	a := SemaphoreAsk{Name: f.text("name"), Timeout: f.seconds("timeout"), Consume: !f.yes("undo", true)}
+	a := SemaphoreAsk{Name: f.text("name"), Timeout: f.seconds("timeout"), Consume: !f.boolean("undo", true)}
 	caller := f.caller()
 	var err error
 	a.Hold, err = f.hold(ctx, caller)
@@ -43,7 +44,7 @@ func (s semaphoreMessages) wait(ctx context.Context, f *messageFields) (map[stri
 		return nil, err
 	}
 
-	done := f.waits(ctx, caller)
+	done := f.showWaiting(ctx, caller)
 	grant, err := s.semaphores.wait(ctx, a)
 	done()
 	if err != nil {
@@ -65,7 +66,7 @@ func (s semaphoreMessages) wait(ctx context.Context, f *messageFields) (map[stri
 // signal gives back a grant, or else the newest grant of the caller. A caller that has none adds a permit.
 func (s semaphoreMessages) signal(ctx context.Context, f *messageFields) (map[string]any, error) {
 	name := f.text("name")
-	grant := f.whole("grant", 0)
+	grant := f.unsigned("grant", 0)
 	caller := f.caller()
 	if f.err != nil {
 		return nil, f.err
@@ -90,7 +91,7 @@ func (s semaphoreMessages) signalAs(ctx context.Context, name, caller string) (i
 			return 0, err
 		}
 
-		op := &plane.Signal{Name: name, Token: info.signalled(caller)}
+		op := &plane.Signal{Name: name, Token: info.grantToRelease(caller)}
 		if op.Token == 0 && info.Binary && info.Permits > 0 {
 			return int64(info.Free), nil
 		}
@@ -105,9 +106,9 @@ func (s semaphoreMessages) signalAs(ctx context.Context, name, caller string) (i
 	}
 }
 
-// signalled returns the grant that a signal of a caller gives back, 0 if it adds a permit. A binary semaphore has one
-// permit and no owner, so that a signal of anybody frees it.
-func (s *SemaphoreInfo) signalled(caller string) (grant uint64) {
+// grantToRelease returns the grant that a signal of a caller gives back, 0 if it adds a permit. A binary semaphore has
+// one permit and no owner, so that a signal of anybody frees it.
+func (s *SemaphoreInfo) grantToRelease(caller string) (grant uint64) {
 	for _, h := range s.Holders {
 		if h.Process == caller {
 			grant = max(grant, h.Token)

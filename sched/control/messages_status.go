@@ -12,12 +12,12 @@ type statusMessages struct {
 	daemon   *admin.Client
 }
 
-func (s statusMessages) messages() map[string]messageHandler {
+func (s statusMessages) handlers() map[string]messageHandler {
 	return map[string]messageHandler{"STATUS": s.status}
 }
 
 func (s statusMessages) status(ctx context.Context, f *messageFields) (map[string]any, error) {
-	doc, err := s.schedule.queue(ctx, struct{}{})
+	doc, err := s.schedule.runQueue(ctx, struct{}{})
 	if err != nil {
 		return nil, err
 	}

@@ -22,18 +22,19 @@ type taskMessages struct {
 	names     taskNameIndex
 }
 
-func (t *taskMessages) messages() map[string]messageHandler {
+func (t *taskMessages) handlers() map[string]messageHandler {
 	return map[string]messageHandler{
-		"CPU_TASK": t.submit, "CPU_BATCH": t.batch, "CPU_RESULT": t.result, "CPU_CANCEL": t.end, "HISTORY": t.history,
+		"CPU_TASK": t.submit, "CPU_BATCH": t.batch, "CPU_RESULT": t.result, "CPU_CANCEL": t.cancelTask,
+		"HISTORY": t.history,
 	}
 }
 
-// askOf returns the task of a CPU_TASK.
-func (t *taskMessages) askOf(f *messageFields) TaskAsk {
+// taskRequest returns the task of a CPU_TASK.
+func (t *taskMessages) taskRequest(f *messageFields) TaskAsk {
 	a := TaskAsk{
 		Name: f.taskName(), Program: []byte(f.text("program")), Function: field[string](f, "function", false),
-		Args: f.raw("args"), Confidential: f.yes("confidential", false), Priority: f.integer("priority", 0),
-		Retries: f.whole("max_retries", 0), Timeout: f.seconds("timeout"), Owner: protocolUser,
+		Args: f.raw("args"), Confidential: f.boolean("confidential", false), Priority: f.integer("priority", 0),
+		Retries: f.unsigned("max_retries", 0), Timeout: f.seconds("timeout"), Owner: protocolUser,
 		Runtime: field[string](f, "runtime", false),
 	}
 	if a.Timeout > time.Minute {
@@ -41,7 +42,7 @@ func (t *taskMessages) askOf(f *messageFields) TaskAsk {
 	}
 	field[[]any](f, "args", false) // ignored without a function
 	if f.m["cached"] != nil {
-		cached := f.yes("cached", true)
+		cached := f.boolean("cached", true)
 		a.Cached = &cached
 	}
 	return a
@@ -49,8 +50,8 @@ func (t *taskMessages) askOf(f *messageFields) TaskAsk {
 
 // submit runs a program. It answers when the program has ended, or at once if the client does not wait.
 func (t *taskMessages) submit(ctx context.Context, f *messageFields) (map[string]any, error) {
-	a := t.askOf(f)
-	wait := f.yes("wait", true)
+	a := t.taskRequest(f)
+	wait := f.boolean("wait", true)
 	peer := field[string](f, "peer", false)
 	if f.err != nil {
 		return nil, f.err
@@ -62,17 +63,17 @@ func (t *taskMessages) submit(ctx context.Context, f *messageFields) (map[string
 	}
 
 	id := doc.IDs[0]
-	f.remember(a.Name, id)
+	f.rememberTask(a.Name, id)
 	if !wait {
-		return f.named(pending(id)), nil
+		return f.withTaskID(pendingAnswer(id)), nil
 	}
 
 	x, err := t.tasks.wait(ctx, TaskName{ID: id})
 	if err != nil {
-		t.cancel(ctx, id)
+		t.cancelAbandoned(ctx, id)
 		return nil, err
 	}
-	return f.named(t.resultOf(ctx, x)), nil
+	return f.withTaskID(t.resultAnswer(ctx, x)), nil
 }
 
 // submitTo submits a task to a peer, "" for any.
@@ -90,9 +91,9 @@ func (t *taskMessages) submitTo(ctx context.Context, a TaskAsk, peer string) (Su
 		return Submitted{}, err
 	}
 
-	languages := t.submitter.chooser()
+	languages := t.submitter.newLanguageChooser()
 	languages.onlyPeer = peer
-	op, err := t.submitter.op(ctx, a, languages)
+	op, err := t.submitter.buildSubmitOp(ctx, a, languages)
 	if err != nil {
 		return Submitted{}, err
 	}
@@ -101,13 +102,13 @@ func (t *taskMessages) submitTo(ctx context.Context, a TaskAsk, peer string) (Su
 	return Submitted{Schema: Schema, IDs: []string{taskID(res.ID)}}, err
 }
 
-// pending is the answer for a task that was just submitted.
-func pending(id string) map[string]any {
+// pendingAnswer is the answer for a task that was just submitted.
+func pendingAnswer(id string) map[string]any {
 	return map[string]any{"type": "CPU_RESULT", "task_id": id, "id": id, "state": "pending"}
 }
 
-// cancel cancels the task of a client that has gone.
-func (t *taskMessages) cancel(ctx context.Context, id string) {
+// cancelAbandoned cancels the task of a client that has gone.
+func (t *taskMessages) cancelAbandoned(ctx context.Context, id string) {
 	bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), endWithin)
 	defer cancel()
 	if _, err := t.tasks.cancel(bound, TaskName{ID: id, Now: true}); err != nil {
@@ -117,21 +118,21 @@ func (t *taskMessages) cancel(ctx context.Context, id string) {
 
 // result answers with the state of a task, and its result if it has ended.
 func (t *taskMessages) result(ctx context.Context, f *messageFields) (map[string]any, error) {
-	x, err := t.find(ctx, f)
+	x, err := t.findTask(ctx, f)
 	if err != nil {
 		return nil, err
 	}
-	return f.named(t.resultOf(ctx, x)), nil
+	return f.withTaskID(t.resultAnswer(ctx, x)), nil
 }
 
-func (t *taskMessages) resultOf(ctx context.Context, x TaskInfo) map[string]any {
-	a := summary(x)
+func (t *taskMessages) resultAnswer(ctx context.Context, x TaskInfo) map[string]any {
+	a := taskSummary(x)
 	a["type"] = "CPU_RESULT"
 	if x.ExitCode == nil || (len(x.Result) > 0 && string(x.Result) != "null") {
 		return a
 	}
 
-	output, errors := t.printed(ctx, x.ID)
+	output, errors := t.readOutput(ctx, x.ID)
 	if len(x.Result) == 0 || (output != nil && output != "") { // a function that returned nothing may print nothing
 		a["output"] = output
 	}
@@ -141,8 +142,8 @@ func (t *taskMessages) resultOf(ctx context.Context, x TaskInfo) map[string]any 
 	return a
 }
 
-// summary returns the fields of a CPU_RESULT, except for what the program printed.
-func summary(x TaskInfo) map[string]any {
+// taskSummary returns the fields of a CPU_RESULT, except for what the program printed.
+func taskSummary(x TaskInfo) map[string]any {
 	a := map[string]any{
 		"task_id": clientName(x), "id": x.ID, "state": x.State, "result": x.Result, "error": nil,
 		"exit_code": x.ExitCode, "peer": x.Peer, "attempt": x.Attempt,
@@ -166,12 +167,12 @@ func summary(x TaskInfo) map[string]any {
 
 const printedMax = 1 << 20
 
-// printed returns the first printedMax bytes that a task that has ended wrote to standard output, nil if they are not
-// available, and the same of standard error.
-func (t *taskMessages) printed(ctx context.Context, id string) (output any, errors string) {
+// readOutput returns the first printedMax bytes that a task that has ended wrote to standard output, nil if they are
+// not available, and the same of standard error.
+func (t *taskMessages) readOutput(ctx context.Context, id string) (output any, errors string) {
 	var out, errs []byte
 	for ask := (OutputAsk{ID: id, Now: true}); len(out) < printedMax; {
-		doc, err := t.outputs.next(ctx, ask)
+		doc, err := t.outputs.nextOutput(ctx, ask)
 		if err != nil || doc.Missing != "" {
 			return nil, ""
 		}
@@ -192,13 +193,13 @@ func (t *taskMessages) printed(ctx context.Context, id string) (output any, erro
 	return text(out), text(errs)
 }
 
-// find returns the task that a message refers to. The field "id" is the cluster's id of the task. The field "task_id"
-// is the client's own name for it; if no task has that name, it is read as an id. Several tasks may have the same name.
-// A task of this connection is then preferred, and otherwise the newest. The error is fault.NotExist, or fault.Conflict
-// if task_id is the name of one task and the id of another.
-func (t *taskMessages) find(ctx context.Context, f *messageFields) (TaskInfo, error) {
+// findTask returns the task that a message refers to. The field "id" is the cluster's id of the task. The field
+// "task_id" is the client's own name for it; if no task has that name, it is read as an id. Several tasks may have the
+// same name. A task of this connection is then preferred, and otherwise the newest. The error is fault.NotExist, or
+// fault.Conflict if task_id is the name of one task and the id of another.
+func (t *taskMessages) findTask(ctx context.Context, f *messageFields) (TaskInfo, error) {
 	if f.m["id"] != nil {
-		return t.exactly(ctx, f, f.id("id"))
+		return t.taskByID(ctx, f, f.id("id"))
 	}
 	id := f.id("task_id")
 	if f.err != nil {
@@ -207,7 +208,7 @@ func (t *taskMessages) find(ctx context.Context, f *messageFields) (TaskInfo, er
 
 	name := f.taskName()
 	if own := f.own[name]; own != "" {
-		return t.exactly(ctx, f, own)
+		return t.taskByID(ctx, f, own)
 	}
 
 	named, err := t.names.find(ctx, name)
@@ -215,19 +216,19 @@ func (t *taskMessages) find(ctx context.Context, f *messageFields) (TaskInfo, er
 	case err != nil:
 		return TaskInfo{}, err
 	case named == 0:
-		return t.exactly(ctx, f, id)
+		return t.taskByID(ctx, f, id)
 	case f.m["client"] == nil && id != taskID(named):
-		if _, err := t.exactly(ctx, f, id); err == nil {
+		if _, err := t.taskByID(ctx, f, id); err == nil {
 			err = fault.New("task", fault.Conflict, "%s is the id of one task, and a client's name for task %d", id,
 				named)
 			return TaskInfo{}, fault.Advise(err, "ask by the field id")
 		}
 	}
-	return t.exactly(ctx, f, taskID(named))
+	return t.taskByID(ctx, f, taskID(named))
 }
 
-// exactly returns the task with this whole id. The error is of kind fault.NotExist.
-func (t *taskMessages) exactly(ctx context.Context, f *messageFields, id string) (TaskInfo, error) {
+// taskByID returns the task with this whole id. The error is of kind fault.NotExist.
+func (t *taskMessages) taskByID(ctx context.Context, f *messageFields, id string) (TaskInfo, error) {
 	n, err := strconv.ParseUint(id, 10, 64)
 	if err != nil || f.err != nil {
 		return TaskInfo{}, cmp.Or(f.err, fault.New("task", fault.NotExist, "%s", id))
@@ -236,5 +237,5 @@ func (t *taskMessages) exactly(ctx context.Context, f *messageFields, id string)
 	if err != nil {
 		return TaskInfo{}, err
 	}
-	return t.tasks.describe(first(r.Tasks)), nil
+	return t.tasks.describe(firstTask(r.Tasks)), nil
 }

@@ -52,7 +52,7 @@ func TestResultsOfTasks(t *testing.T) {
 		if errors := answer["stderr"] == "careful"; errors != output {
 			t.Errorf("%+v: standard error is %v", x.ending, answer["stderr"])
 		}
-		if got := string(compact(answer)); !strings.Contains(got, x.want) || output != x.output ||
+		if got := string(compactJSON(answer)); !strings.Contains(got, x.want) || output != x.output ||
 			answer["task_id"] != "t" {
 			t.Errorf("%+v: %s, want %s", x.ending, got, x.want)
 		}

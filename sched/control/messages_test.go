@@ -17,8 +17,8 @@ import (
 
 // heardBy returns the fields of a message from a connection of its own.
 func heardBy(g *Gate, text string) *messageFields {
-	x := parse([]byte(text))[0]
-	return &messageFields{m: x.m, body: x.body, err: x.bad, from: g.callers.enter("test", "gate:9000")}
+	x := parseMessages([]byte(text))[0]
+	return &messageFields{m: x.m, body: x.body, err: x.bad, from: g.callers.newConnState("test", "gate:9000")}
 }
 
 func owned(f *messageFields, own map[string]string) *messageFields {
@@ -39,7 +39,7 @@ func TestProtocolHasAQuota(t *testing.T) {
 	}
 	for _, m := range []map[string]any{{"type": "SET_MEM", "key": "k", "value": 1.0},
 		{"type": "REGISTER", "name": "n"}} {
-		f := &messageFields{m: m, from: g.callers.enter("test", "")}
+		f := &messageFields{m: m, from: g.callers.newConnState("test", "")}
 		if _, err := g.answer(t.Context(), f); fault.KindOf(err) != fault.Quota {
 			t.Errorf("%v: %v", m, err)
 		}
@@ -65,7 +65,7 @@ func TestClientsThatHaveGoneGetNothing(t *testing.T) {
 		`{"type": "WAIT_SEMAPHORE", "name": "s", "hold": 3600}`} {
 		here, there := net.Pipe()
 		there.Close()
-		answer, err := g.answerWhile(t.Context(), &messageReader{conn: here, in: bufio.NewReader(here)},
+		answer, err := g.answerUntilClosed(t.Context(), &messageReader{conn: here, in: bufio.NewReader(here)},
 			heardBy(g, text))
 		if err == nil && (answer["message"] != nil || answer["grant"] != nil) {
 			t.Errorf("%s: %v", text, answer)
@@ -85,8 +85,8 @@ func TestErrorsOfFiles(t *testing.T) {
 		syscall.ENOSPC: fault.Quota, syscall.EIO: fault.Unreachable, syscall.EROFS: fault.Permission,
 		syscall.EACCES: fault.Permission, syscall.ENOENT: fault.NotExist, syscall.ENAMETOOLONG: fault.Invalid,
 	} {
-		a := refusal(map[string]any{"type": "PUT_FILE"}, fileError("f", &os.LinkError{Old: "/mount/f", Err: errno}))
-		if said := string(compact(a)); a["kind"] != kind.String() || strings.Contains(said, "token") ||
+		a := errorAnswer(map[string]any{"type": "PUT_FILE"}, fileError("f", &os.LinkError{Old: "/mount/f", Err: errno}))
+		if said := string(compactJSON(a)); a["kind"] != kind.String() || strings.Contains(said, "token") ||
 			strings.Contains(said, "/mount") {
 			t.Errorf("%v: %s", errno, said)
 		}
@@ -218,7 +218,7 @@ func TestUnwrittenAnswersAreTakenBack(t *testing.T) {
 		ended := make(chan struct{})
 		go func() {
 			defer close(ended)
-			g.talk(t.Context(), &deaf{here, shut}, func() {})
+			g.serveConn(t.Context(), &deaf{here, shut}, func() {})
 		}()
 		if _, err := there.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(text))), text...)); err != nil {
 			t.Error(err)
@@ -229,7 +229,7 @@ func TestUnwrittenAnswersAreTakenBack(t *testing.T) {
 			if _, err := io.ReadFull(there, b); err != nil {
 				t.Error(err)
 			}
-			answer = object(b)
+			answer = parseObject(b)
 		}
 		there.Close()
 		<-ended

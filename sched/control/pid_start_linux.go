@@ -6,10 +6,10 @@ import (
 	"os"
 )
 
-// started returns the start time of a process, which tells it from earlier and later ones with the same pid. A process
-// that has ended, or is a zombie, has "gone". The first process starts at the same time after every boot, so the boot's
-// id goes with it.
-func started(pid int) string {
+// processStartStamp returns the start time of a process, which tells it from earlier and later ones with the same pid.
+// A process that has ended, or is a zombie, has "gone". The first process starts at the same time after every boot, so
+// the boot's id goes with it.
+func processStartStamp(pid int) string {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return "gone"

@@ -8,8 +8,8 @@ import (
 	"syscall"
 )
 
-// started returns whether a process lives. On this system it cannot tell a later process with the same pid.
-func started(pid int) string {
+// processStartStamp returns whether a process lives. On this system it cannot tell a later process with the same pid.
+func processStartStamp(pid int) string {
 	p, err := os.FindProcess(pid)
 	if err != nil {
 		return "gone"

@@ -67,11 +67,11 @@ type processHandler struct {
 
 // taskWaiter waits until the state of a task is as wanted, and lists tasks. *tasks does.
 type taskWaiter interface {
-	until(ctx context.Context, id uint64, wanted func(plane.TaskState) bool) (plane.Task, error)
-	each(ctx context.Context, from uint64, fn func(plane.Task)) error
+	awaitState(ctx context.Context, id uint64, wanted func(plane.TaskState) bool) (plane.Task, error)
+	forEachTask(ctx context.Context, from uint64, fn func(plane.Task)) error
 }
 
-func (p *processHandler) routes(mux *http.ServeMux) {
+func (p *processHandler) registerRoutes(mux *http.ServeMux) {
 	for verb, do := range map[string]uint8{
 		"create": plane.ProcessCreate, "terminate": plane.ProcessTerminate, "join": plane.ProcessGroup,
 		"exit": plane.ProcessExit,
@@ -116,7 +116,7 @@ func (p *processHandler) change(ctx context.Context, do uint8, a ProcessAsk) (Pr
 		return doc, err
 	}
 
-	bound, cancel := withinOrDefault(ctx, a.Timeout)
+	bound, cancel := withTimeoutOrDefault(ctx, a.Timeout)
 	defer cancel()
 	r, err := p.log.askFresh(bound, plane.Ask{What: plane.AskProcesses})
 	r.Processes = slices.DeleteFunc(r.Processes, func(x plane.Process) bool {
@@ -128,7 +128,7 @@ func (p *processHandler) change(ctx context.Context, do uint8, a ProcessAsk) (Pr
 	}
 	for _, x := range r.Processes {
 		if err == nil {
-			_, err = p.tasks.until(bound, x.Task, func(t plane.TaskState) bool { return t != plane.TaskRunning })
+			_, err = p.tasks.awaitState(bound, x.Task, func(t plane.TaskState) bool { return t != plane.TaskRunning })
 		}
 	}
 	return doc, err
@@ -136,13 +136,13 @@ func (p *processHandler) change(ctx context.Context, do uint8, a ProcessAsk) (Pr
 
 // wait waits until a child has ended, and takes its status.
 func (p *processHandler) wait(ctx context.Context, a ProcessAsk) (doc ProcessDone, err error) {
-	bound, cancel := within(ctx, a.Timeout)
+	bound, cancel := withClientTimeout(ctx, a.Timeout)
 	defer cancel()
 
 	asked := false
-	err = p.topics.until(bound, plane.TopicProcesses, func(ctx context.Context) (bool, error) {
+	err = p.topics.waitUntil(bound, plane.TopicProcesses, func(ctx context.Context) (bool, error) {
 		r, _, err := p.log.Ask(ctx, plane.Ask{What: plane.AskProcesses}, false)
-		if err != nil || (asked && !mayWait(r.Processes, a)) {
+		if err != nil || (asked && !waitWouldEnd(r.Processes, a)) {
 			return false, err
 		}
 		asked = true
@@ -157,8 +157,8 @@ func (p *processHandler) wait(ctx context.Context, a ProcessAsk) (doc ProcessDon
 	return doc, err
 }
 
-// mayWait reports whether a wait would end now: a child has ended, or an error says why none will.
-func mayWait(all []plane.Process, a ProcessAsk) bool {
+// waitWouldEnd reports whether a wait would end now: a child has ended, or an error says why none will.
+func waitWouldEnd(all []plane.Process, a ProcessAsk) bool {
 	i := slices.IndexFunc(all, func(x plane.Process) bool { return uint64(x.PID) == a.PID && x.Alive() })
 	if i < 0 || (a.Other != 0 && !slices.Contains(all[i].Children, proc.PID(a.Other))) {
 		return true
@@ -189,12 +189,12 @@ func (p *processHandler) list(ctx context.Context, _ struct{}) (ProcessList, err
 		return doc, err
 	}
 
-	pending, err := p.pending(ctx)
+	pending, err := p.pendingTasks(ctx)
 	if err != nil {
 		return doc, err
 	}
 
-	r.Processes = withoutDead(withPending(r.Processes, pending), p.deadPeers(ctx))
+	r.Processes = markDeadRoots(withPending(r.Processes, pending), p.deadPeers(ctx))
 	for _, x := range r.Processes {
 		doc.Processes = append(doc.Processes, processInfo(x))
 	}

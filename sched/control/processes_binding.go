@@ -17,12 +17,12 @@ import (
 
 const unbindEvery = 30 * time.Second // interval of checks whether the machine's session is still needed
 
-func (p *processHandler) machine() Hold { return Hold{PID: 1, Owner: "machine"} }
+func (p *processHandler) machineHold() Hold { return Hold{PID: 1, Owner: "machine"} }
 
-// session returns the session of the machine, 0 if nothing is bound to it.
-func (p *processHandler) session() uint64 {
-	hold := p.machine()
-	return p.sessions.of(home(p.log.Self(), hold.PID, hold.Owner))
+// machineSession returns the session of the machine, 0 if nothing is bound to it.
+func (p *processHandler) machineSession() uint64 {
+	hold := p.machineHold()
+	return p.sessions.sessionOfHome(sessionHome(p.log.Self(), hold.PID, hold.Owner))
 }
 
 // bind binds this peer's created processes to the machine's session. It fails if a member's version is too old.
@@ -31,11 +31,11 @@ func (p *processHandler) bind(ctx context.Context) {
 		return
 	}
 	defer p.binding.unlock()
-	if p.session() != 0 {
+	if p.machineSession() != 0 {
 		return
 	}
 
-	id, _, err := p.sessions.session(ctx, p.machine())
+	id, _, err := p.sessions.sessionFor(ctx, p.machineHold())
 	if err == nil {
 		_, err = p.log.propose(ctx, &plane.Processes{Do: plane.ProcessBind, Other: id, Node: p.log.Self()})
 	}
@@ -70,14 +70,14 @@ func (p *processHandler) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-			p.tidy(ctx)
+			p.unbindIfUnused(ctx)
 		}
 	}
 }
 
-// tidy closes the session of the machine if no process that "dfsctl proc create" added on this peer is alive.
-func (p *processHandler) tidy(ctx context.Context) {
-	if p.session() == 0 || p.binding.lock(ctx) != nil {
+// unbindIfUnused closes the session of the machine if no process that "dfsctl proc create" added on this peer is alive.
+func (p *processHandler) unbindIfUnused(ctx context.Context) {
+	if p.machineSession() == 0 || p.binding.lock(ctx) != nil {
 		return
 	}
 	defer p.binding.unlock()
@@ -85,7 +85,7 @@ func (p *processHandler) tidy(ctx context.Context) {
 	if err == nil && !slices.ContainsFunc(r.Processes, func(x plane.Process) bool {
 		return x.Node == p.log.Self() && x.Parent != 0 && x.Task == 0 && x.Alive()
 	}) {
-		p.unbind(p.session())
+		p.unbind(p.machineSession())
 	}
 }
 
@@ -115,9 +115,9 @@ func (p *processHandler) deadPeers(ctx context.Context) (names []string) {
 	return names
 }
 
-// withoutDead shows the root process of a dead peer as terminated, once all other processes of that peer have ended.
+// markDeadRoots shows the root process of a dead peer as terminated, once all other processes of that peer have ended.
 // The stored table keeps the root process, because the peer may come back.
-func withoutDead(all []plane.Process, dead []string) []plane.Process {
+func markDeadRoots(all []plane.Process, dead []string) []plane.Process {
 	for i := range all {
 		x := &all[i]
 		left := func(o plane.Process) bool { return o.Node == x.Node && o.Parent != 0 && o.Alive() }

@@ -69,12 +69,12 @@ func TestProcessesOfADeadMachine(t *testing.T) {
 	l := newLog(t)
 	s := serve(t, l)
 	made := must[ProcessDone](t)(s.processes.change(t.Context(), plane.ProcessCreate, ProcessAsk{Name: "ann"}))
-	id := s.processes.session()
+	id := s.processes.machineSession()
 	if id == 0 {
 		t.Fatal("there is no session")
 	}
-	s.processes.tidy(t.Context())
-	if s.processes.session() != id {
+	s.processes.unbindIfUnused(t.Context())
+	if s.processes.machineSession() != id {
 		t.Error("the session has ended before the process")
 	}
 	do(t, l, &plane.Close{Session: id}) // the machine was silent for too long
@@ -84,30 +84,30 @@ func TestProcessesOfADeadMachine(t *testing.T) {
 	}
 	s.sessions.renew(t.Context())
 	must[ProcessDone](t)(s.processes.change(t.Context(), plane.ProcessCreate, ProcessAsk{Name: "bob"}))
-	again := s.processes.session()
+	again := s.processes.machineSession()
 	if again == 0 || again == id {
 		t.Error("the new process is not bound")
 	}
 	all := must[ProcessList](t)(s.processes.list(t.Context(), struct{}{}))
 	must[ProcessDone](t)(s.processes.change(t.Context(), plane.ProcessTerminate,
 		ProcessAsk{PID: all.Processes[len(all.Processes)-1].PID}))
-	s.processes.tidy(t.Context())
-	if s.processes.session() != 0 {
+	s.processes.unbindIfUnused(t.Context())
+	if s.processes.machineSession() != 0 {
 		t.Error("nothing needs the session")
 	}
-	if mine, alive := livesIn(home("host-a", 1, "machine"), "host-a"); !mine || !alive {
+	if mine, alive := checkHome(sessionHome("host-a", 1, "machine"), "host-a"); !mine || !alive {
 		t.Error("this machine does not run: ", os.Getpid())
 	}
 }
 
 // Sessions of one process, however many, cost one look at it.
 func TestSessionsOfOneProcess(t *testing.T) {
-	s := newSessions(stateClient{State: newLog(t)})
+	s := newSessionRenewer(stateClient{State: newLog(t)})
 	for i := range 1000 {
-		s.open[home("host-a", os.Getpid(), fmt.Sprint("client ", i))] = uint64(i)
+		s.open[sessionHome("host-a", os.Getpid(), fmt.Sprint("client ", i))] = uint64(i)
 	}
 	looks := 0
-	s.started = func(pid int) string { looks++; return started(pid) }
+	s.started = func(pid int) string { looks++; return processStartStamp(pid) }
 	s.closeEnded(t.Context())
 	if looks != 1 || len(s.open) != 1000 {
 		t.Errorf("%d looks, %d sessions are left", looks, len(s.open))

@@ -99,16 +99,16 @@ func outcomeUnknown(err error) bool {
 	return errors.Is(err, fault.Unreachable) || errors.Is(err, fault.Timeout)
 }
 
-// within limits ctx to the time that the client gives; 0 means no limit.
-func within(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+// withClientTimeout limits ctx to the time that the client gives; 0 means no limit.
+func withClientTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	if d > 0 {
 		return context.WithTimeout(ctx, d)
 	}
 	return context.WithCancel(ctx)
 }
 
-// withinOrDefault is like within, but 0 means opWithin.
-func withinOrDefault(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+// withTimeoutOrDefault is like within, but 0 means opWithin.
+func withTimeoutOrDefault(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	if d <= 0 {
 		d = opWithin
 	}

@@ -84,7 +84,7 @@ type queueHandler struct {
 	lines    *waitLines // of receivers, by queue
 }
 
-func (q *queueHandler) routes(mux *http.ServeMux) {
+func (q *queueHandler) registerRoutes(mux *http.ServeMux) {
 	handleOp(q.log, mux, "queue/create", func(a QueueAsk) (plane.Op, string) {
 		return &plane.CreateQueue{
 			Name: a.Name, MessagesMax: a.Messages, Visible: int64(a.Visible), TriesMax: a.Tries, Dead: a.Dead,
@@ -114,7 +114,7 @@ func (q *queueHandler) delete(ctx context.Context, a QueueAsk) (Done, error) {
 
 func (q *queueHandler) send(ctx context.Context, a QueueAsk) (doc Sent, err error) {
 	op := &plane.Send{Name: a.Name, Body: a.Body, Key: a.Key}
-	bound, cancel := withinOrDefault(ctx, a.Timeout)
+	bound, cancel := withTimeoutOrDefault(ctx, a.Timeout)
 	defer cancel()
 	var res plane.Result
 	if a.Key != "" { // the key makes a repetition harmless
@@ -133,15 +133,15 @@ func (q *queueHandler) broadcast(ctx context.Context, a QueueAsk) (Sent, error) 
 // receive waits for a message. A message that was received for a client that has gone is given back at once.
 func (q *queueHandler) receive(ctx context.Context, a QueueAsk) (Message, error) {
 	op := &plane.Receive{Name: a.Name, Session: a.session, Visible: int64(a.Visible), Own: a.Subscribe}
-	if (a.Subscribe || a.senderKnown()) && a.Hold == nil {
+	if (a.Subscribe || a.isSenderKnown()) && a.Hold == nil {
 		return Message{}, fault.New("queue receive", fault.Invalid,
 			"a subscription, or a wait for a named sender, needs the process that it belongs to")
 	}
 
 	if a.Hold != nil {
-		open, cancel := withinOrDefault(ctx, 0)
+		open, cancel := withTimeoutOrDefault(ctx, 0)
 		defer cancel()
-		id, _, err := q.sessions.session(open, *a.Hold)
+		id, _, err := q.sessions.sessionFor(open, *a.Hold)
 		if err != nil {
 			return Message{}, err
 		}
@@ -155,12 +155,12 @@ func (q *queueHandler) receive(ctx context.Context, a QueueAsk) (Message, error)
 
 	res, err := q.log.propose(ctx, op)
 	if err == nil && res.Outcome == plane.Empty && a.Timeout >= 0 {
-		bound, cancel := within(ctx, a.Timeout)
+		bound, cancel := withClientTimeout(ctx, a.Timeout)
 		defer cancel()
-		if a.senderKnown() {
+		if a.isSenderKnown() {
 			res, err = q.awaitFrom(bound, op, a.From)
 		} else {
-			res, err = q.await(bound, op)
+			res, err = q.awaitMessage(bound, op)
 		}
 	}
 
@@ -180,8 +180,8 @@ func (q *queueHandler) receive(ctx context.Context, a QueueAsk) (Message, error)
 	return m, nil
 }
 
-// senderKnown reports whether the wait-for graph can show for whom the receiver waits.
-func (a QueueAsk) senderKnown() bool { return len(a.From) > 0 || a.Lent }
+// isSenderKnown reports whether the wait-for graph can show for whom the receiver waits.
+func (a QueueAsk) isSenderKnown() bool { return len(a.From) > 0 || a.Lent }
 
 // awaitFrom is await. Meanwhile the wait-for graph shows that the receiver waits for one of the given senders.
 func (q *queueHandler) awaitFrom(ctx context.Context, op *plane.Receive, from []string) (plane.Result, error) {
@@ -189,7 +189,7 @@ func (q *queueHandler) awaitFrom(ctx context.Context, op *plane.Receive, from []
 	_, err := q.log.proposeUntilKnown(ctx, &listen)
 	var res plane.Result
 	if err == nil {
-		res, err = q.await(ctx, op)
+		res, err = q.awaitMessage(ctx, op)
 	}
 	if err != nil { // otherwise the delivery has removed it from the graph
 		listen.Stop = true
@@ -198,31 +198,31 @@ func (q *queueHandler) awaitFrom(ctx context.Context, op *plane.Receive, from []
 	return res, err
 }
 
-// await waits for a message. Many calls on this peer may wait for the same queue, and only one of them can get the next
-// message. So they form a line, and only the first in the line tries to receive. Meanwhile the others watch only for
-// their own copies of broadcasts.
-func (q *queueHandler) await(ctx context.Context, op *plane.Receive) (plane.Result, error) {
+// awaitMessage waits for a message. Many calls on this peer may wait for the same queue, and only one of them can get
+// the next message. So they form a line, and only the first in the line tries to receive. Meanwhile the others watch
+// only for their own copies of broadcasts.
+func (q *queueHandler) awaitMessage(ctx context.Context, op *plane.Receive) (plane.Result, error) {
 	if op.Own {
-		return q.awaitOn(ctx, plane.TopicCopies(op.Session), op)
+		return q.awaitOnTopic(ctx, plane.TopicCopies(op.Session), op)
 	}
 
 	first, leave := q.lines.join(op.Name)
 	defer leave()
-	copies, off := q.topics.on(plane.TopicCopies(op.Session))
+	copies, off := q.topics.subscribe(plane.TopicCopies(op.Session))
 	defer off()
 
 	for {
 		if op.Session != 0 {
 			own := *op
 			own.Own = true
-			if res, received, err := q.take(ctx, &own); received || (err != nil && !outcomeUnknown(err)) {
+			if res, received, err := q.tryReceive(ctx, &own); received || (err != nil && !outcomeUnknown(err)) {
 				return res, err
 			}
 		}
 		select {
 		case first <- struct{}{}:
 			defer first.unlock()
-			return q.awaitOn(ctx, plane.TopicQueue(op.Name), op)
+			return q.awaitOnTopic(ctx, plane.TopicQueue(op.Name), op)
 		case <-copies:
 		case <-ctx.Done():
 			return plane.Result{}, waitError(ctx)
@@ -230,17 +230,19 @@ func (q *queueHandler) await(ctx context.Context, op *plane.Receive) (plane.Resu
 	}
 }
 
-// awaitOn waits for a message. It tries to receive one whenever topic has changed.
-func (q *queueHandler) awaitOn(ctx context.Context, topic string, op *plane.Receive) (res plane.Result, err error) {
-	err = q.topics.until(ctx, topic, func(ctx context.Context) (received bool, err error) {
-		res, received, err = q.take(ctx, op)
+// awaitOnTopic waits for a message. It tries to receive one whenever topic has changed.
+func (q *queueHandler) awaitOnTopic(
+	ctx context.Context, topic string, op *plane.Receive,
+) (res plane.Result, err error) {
+	err = q.topics.waitUntil(ctx, topic, func(ctx context.Context) (received bool, err error) {
+		res, received, err = q.tryReceive(ctx, op)
 		return received, err
 	})
 	return res, err
 }
 
-// take receives a message if there is one. It proposes an op only then.
-func (q *queueHandler) take(ctx context.Context, op *plane.Receive) (res plane.Result, received bool, err error) {
+// tryReceive receives a message if there is one. It proposes an op only then.
+func (q *queueHandler) tryReceive(ctx context.Context, op *plane.Receive) (res plane.Result, received bool, err error) {
 	ask := plane.Ask{What: plane.AskReady, Name: op.Name, Number: op.Session, Variant: op.Own}
 	r, _, err := q.log.Ask(ctx, ask, false)
 	if err != nil || !r.Ready {
@@ -287,7 +289,7 @@ func queueInfo(q plane.Queue) QueueInfo {
 
 func messageOf(m plane.Message) Message {
 	return Message{
-		Number: m.Number, Receipt: m.Receipt, Text: TextOf(shown(m.Body)), Sent: time.Unix(0, m.Sent).UTC(),
+		Number: m.Number, Receipt: m.Receipt, Text: TextOf(stripTextMark(m.Body)), Sent: time.Unix(0, m.Sent).UTC(),
 		Tries: m.Tries,
 		Key:   m.Key, From: m.From, stored: m.Body,
 	}

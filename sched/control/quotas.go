@@ -50,7 +50,7 @@ type quotaHandler struct {
 	audit *auditLog
 }
 
-func (q *quotaHandler) routes(mux *http.ServeMux) {
+func (q *quotaHandler) registerRoutes(mux *http.ServeMux) {
 	handle(mux, "quota/set", q.set)
 	handle(mux, "quota/get", q.get)
 	handle(mux, "quota/list", q.list)

@@ -22,7 +22,7 @@ func TestQuotasAreRecorded(t *testing.T) {
 	var did acts
 	s := serve(t, newLog(t))
 	s.audit.acts = &did
-	ctx := as(t.Context(), &plane.Identity{UID: 4242})
+	ctx := withIdentity(t.Context(), &plane.Identity{UID: 4242})
 	limits := map[string]*QuotaLimit{"tasks": {Most: 5, Within: time.Hour}, "keys": nil}
 	if _, err := s.quotas.set(ctx, QuotaAsk{Account: "user:ann", Limits: limits}); err != nil {
 		t.Fatal(err)
@@ -42,10 +42,10 @@ func TestSchedulingIsRecorded(t *testing.T) {
 	var did acts
 	s := serve(t, newLog(t))
 	s.audit.acts = &did
-	ctx := as(t.Context(), &plane.Identity{UID: 4242})
+	ctx := withIdentity(t.Context(), &plane.Identity{UID: 4242})
 	_, set := s.schedule.setDiscipline(ctx, DisciplineAsk{Discipline: "sjf"})
 	_, unknown := s.schedule.setDiscipline(ctx, DisciplineAsk{Discipline: "none"})
-	_, cache := s.schedule.setResults(ctx, Results{Most: 5, Fresh: time.Hour})
+	_, cache := s.schedule.setResultCache(ctx, Results{Most: 5, Fresh: time.Hour})
 	_, resume := s.deadlocks.resume(ctx, struct{}{})
 	want := acts{
 		{Who: "4242", What: "sched discipline set sjf", Result: admin.Done},

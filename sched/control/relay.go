@@ -44,7 +44,7 @@ func askRemote[A, D any](ctx context.Context, log stateClient, peer, verb string
 // error too.
 func checkNotConfidential(ctx context.Context, log stateClient, op string, task uint64) error {
 	r, _, err := log.Ask(ctx, plane.Ask{What: plane.AskTask, Number: task}, false)
-	if err == nil && first(r.Tasks).Private != "" {
+	if err == nil && firstTask(r.Tasks).Private != "" {
 		err = fault.New(op, fault.Refused, "task %d is confidential", task)
 	}
 	return err

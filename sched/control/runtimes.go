@@ -22,11 +22,11 @@ type runtimeCache struct {
 	workers []plane.Report
 }
 
-// runtime returns the runtime to store in the task, so that only peers with that runtime take the task. It may be that
-// no peer has the runtime. If the submitter chose it against the program's type (--runtime), the result is normally an
-// error. If the runtime follows from the program's type, the result is "auto": any peer may then take the task, and
-// fails it with an explanation.
-func (o *runtimeCache) runtime(ctx context.Context, a TaskAsk) (string, error) {
+// runtimeToStore returns the runtime to store in the task, so that only peers with that runtime take the task. It may
+// be that no peer has the runtime. If the submitter chose it against the program's type (--runtime), the result is
+// normally an error. If the runtime follows from the program's type, the result is "auto": any peer may then take the
+// task, and fails it with an explanation.
+func (o *runtimeCache) runtimeToStore(ctx context.Context, a TaskAsk) (string, error) {
 	need := neededRuntime(a)
 	if need == "auto" {
 		return need, nil

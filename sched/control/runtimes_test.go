@@ -15,7 +15,7 @@ func TestCommandsGoToPeersThatRunThem(t *testing.T) {
 	runtime := func(a TaskAsk) string {
 		t.Helper()
 		s := serve(t, windows)
-		op, err := s.submitter.op(t.Context(), a, s.submitter.chooser())
+		op, err := s.submitter.buildSubmitOp(t.Context(), a, s.submitter.newLanguageChooser())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -59,16 +59,16 @@ type scheduleHandler struct {
 	audit *auditLog
 }
 
-func (s *scheduleHandler) routes(mux *http.ServeMux) {
+func (s *scheduleHandler) registerRoutes(mux *http.ServeMux) {
 	handle(mux, "sched/get", func(ctx context.Context, _ struct{}) (Discipline, error) {
 		r, err := s.log.askFresh(ctx, plane.Ask{What: plane.AskWork})
 		q := r.Schedule
 		return Discipline{Schema, q.Discipline, time.Duration(q.Quantum), time.Duration(q.Aging)}, err
 	})
 	handle(mux, "sched/set", s.setDiscipline)
-	handle(mux, "sched/queue", s.queue)
-	handle(mux, "cache/get", s.results)
-	handle(mux, "cache/set", s.setResults)
+	handle(mux, "sched/queue", s.runQueue)
+	handle(mux, "cache/get", s.resultCache)
+	handle(mux, "cache/set", s.setResultCache)
 }
 
 func (s *scheduleHandler) setDiscipline(ctx context.Context, a DisciplineAsk) (Done, error) {
@@ -82,22 +82,22 @@ func (s *scheduleHandler) setDiscipline(ctx context.Context, a DisciplineAsk) (D
 	}
 }
 
-func (s *scheduleHandler) setResults(ctx context.Context, a Results) (Results, error) {
+func (s *scheduleHandler) setResultCache(ctx context.Context, a Results) (Results, error) {
 	_, err := s.log.propose(ctx, &plane.SetResults{Most: a.Most, Fresh: int64(a.Fresh)})
 	s.audit.record(ctx, fmt.Sprintf("sched cache set --entries %d --keep %v", a.Most, a.Fresh), "", err)
 	if err != nil {
 		return Results{}, err
 	}
-	return s.results(ctx, struct{}{})
+	return s.resultCache(ctx, struct{}{})
 }
 
-func (s *scheduleHandler) results(ctx context.Context, _ struct{}) (Results, error) {
+func (s *scheduleHandler) resultCache(ctx context.Context, _ struct{}) (Results, error) {
 	r, err := s.log.askFresh(ctx, plane.Ask{What: plane.AskEnded, Limit: 1})
 	q := r.Schedule
 	return Results{Schema: Schema, Most: q.Results, Fresh: time.Duration(q.Fresh), Hits: q.Hits, Misses: q.Misses}, err
 }
 
-func (s *scheduleHandler) queue(ctx context.Context, _ struct{}) (RunQueue, error) {
+func (s *scheduleHandler) runQueue(ctx context.Context, _ struct{}) (RunQueue, error) {
 	r, err := s.log.askFresh(ctx, plane.Ask{What: plane.AskWork})
 	doc := RunQueue{
 		Schema: Schema, Discipline: r.Schedule.Discipline, Pending: r.Schedule.Pending, Running: r.Schedule.Running,

@@ -69,7 +69,7 @@ type semaphoreHandler struct {
 	reads    *readCoalescer // of those who wait
 }
 
-func (s *semaphoreHandler) routes(mux *http.ServeMux) {
+func (s *semaphoreHandler) registerRoutes(mux *http.ServeMux) {
 	handleOp(s.log, mux, "sem/create", func(a SemaphoreAsk) (plane.Op, string) {
 		return &plane.CreateSemaphore{Name: a.Name, Permits: a.Permits, Binary: a.Binary}, a.Name
 	})
@@ -89,8 +89,8 @@ func (s *semaphoreHandler) wait(ctx context.Context, a SemaphoreAsk) (Grant, err
 		g.Process = processName(s.log.Self(), a.Hold.PID)
 	}
 
-	open, cancel := withinOrDefault(ctx, 0)
-	id, renewed, err := s.sessions.session(open, a.Hold)
+	open, cancel := withTimeoutOrDefault(ctx, 0)
+	id, renewed, err := s.sessions.sessionFor(open, a.Hold)
 	cancel()
 	if err != nil {
 		return g, err
@@ -100,12 +100,12 @@ func (s *semaphoreHandler) wait(ctx context.Context, a SemaphoreAsk) (Grant, err
 	op := &plane.Wait{
 		Name: a.Name, Session: id, Ask: rand.Uint64(), Permits: max(a.Permits, 1), Try: a.Try, Avoid: a.Avoid,
 	}
-	bound, cancel := within(ctx, a.Timeout)
+	bound, cancel := withClientTimeout(ctx, a.Timeout)
 	defer cancel()
 	var pending bool
-	g.Token, pending, err = s.grant(bound, op)
+	g.Token, pending, err = s.awaitGrant(bound, op)
 	if ctx.Err() != nil || (err != nil && (pending || outcomeUnknown(err) || fault.KindOf(err) == fault.Canceled)) {
-		g.Token, err = s.giveUp(ctx, op, err)
+		g.Token, err = s.cancelWait(ctx, op, err)
 	}
 
 	if err == nil && a.Consume {
@@ -145,14 +145,14 @@ func (s *semaphoreHandler) consume(ctx context.Context, op *plane.Wait, token ui
 	return nil
 }
 
-// grant returns the token once the wait is granted. Pending means that the op may still be carried out.
-func (s *semaphoreHandler) grant(ctx context.Context, op *plane.Wait) (token uint64, pending bool, err error) {
+// awaitGrant returns the token once the wait is granted. Pending means that the op may still be carried out.
+func (s *semaphoreHandler) awaitGrant(ctx context.Context, op *plane.Wait) (token uint64, pending bool, err error) {
 	res, pending, err := s.log.proposeRepeatedly(ctx, op)
 	if err != nil || res.Outcome != plane.Waits {
 		return res.ID, pending, err
 	}
 
-	err = s.topics.until(ctx, plane.TopicSemaphore(op.Name), func(ctx context.Context) (bool, error) {
+	err = s.topics.waitUntil(ctx, plane.TopicSemaphore(op.Name), func(ctx context.Context) (bool, error) {
 		ask := plane.Ask{What: plane.AskSemaphore, Name: op.Name}
 		r, err := s.reads.ask(ctx, plane.TopicSemaphore(op.Name), ask)
 		if err != nil {
@@ -171,9 +171,9 @@ func (s *semaphoreHandler) grant(ctx context.Context, op *plane.Wait) (token uin
 	return token, pending, err
 }
 
-// giveUp cancels a wait that has failed with the error why. The wait may have been granted in the meantime. In that
+// cancelWait cancels a wait that has failed with the error why. The wait may have been granted in the meantime. In that
 // case a client that is still connected gets the grant; otherwise the grant is given back.
-func (s *semaphoreHandler) giveUp(ctx context.Context, op *plane.Wait, why error) (uint64, error) {
+func (s *semaphoreHandler) cancelWait(ctx context.Context, op *plane.Wait, why error) (uint64, error) {
 	bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), endWithin)
 	defer cancel()
 	res, err := s.log.proposeUntilKnown(bound, &plane.CancelWait{Name: op.Name, Session: op.Session, Ask: op.Ask})

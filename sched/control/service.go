@@ -47,11 +47,11 @@ func New(daemon link.State, logger *slog.Logger) *Service {
 	}
 
 	l := stateClient{memberState{accountingState{daemon}}, logger}
-	s := &Service{log: l, topics: newTopics(), sessions: newSessions(l), audit: &auditLog{logger: logger}}
+	s := &Service{log: l, topics: newTopicWatcher(), sessions: newSessionRenewer(l), audit: &auditLog{logger: logger}}
 
 	s.keys = &kvHandler{l, s.topics, s.sessions}
-	s.semaphores = &semaphoreHandler{l, s.topics, s.sessions, newSharedReads(l)}
-	s.queues = &queueHandler{l, s.topics, s.sessions, newLines()}
+	s.semaphores = &semaphoreHandler{l, s.topics, s.sessions, newReadCoalescer(l)}
+	s.queues = &queueHandler{l, s.topics, s.sessions, newWaitLines()}
 	s.bank = &bankHandler{l, s.topics, s.sessions}
 	s.memories = &memoryHandler{l}
 	s.deadlocks = &deadlockHandler{l, s.audit}
@@ -104,7 +104,7 @@ func (s *Service) Run(ctx context.Context) error {
 	var loops sync.WaitGroup
 	loops.Go(func() { s.sessions.run(ctx) })
 	loops.Go(func() { s.processes.run(ctx) })
-	loops.Go(func() { s.tasks.forgetSecrets(ctx, secretsEvery) })
+	loops.Go(func() { s.tasks.sweepSecrets(ctx, secretsEvery) })
 	loops.Go(func() { s.topics.run(ctx, s.log) })
 	loops.Wait()
 	return nil
@@ -112,10 +112,10 @@ func (s *Service) Run(ctx context.Context) error {
 
 // Register adds the verbs to mux, each as POST /v1/NOUN/VERB.
 func (s *Service) Register(mux *http.ServeMux) {
-	for _, part := range []interface{ routes(*http.ServeMux) }{
+	for _, part := range []interface{ registerRoutes(*http.ServeMux) }{
 		s.keys, s.semaphores, s.queues, s.bank, s.memories, s.deadlocks, s.processes, s.schedule, s.quotas,
 		s.submitter, s.tasks, s.outputs, s.feeder, s.signals,
 	} {
-		part.routes(mux)
+		part.registerRoutes(mux)
 	}
 }

@@ -113,7 +113,7 @@ func TestGivingUpAWait(t *testing.T) {
 		t.Fatal(err)
 	}
 	do(t, l, &plane.Signal{Name: "s", Token: first.Token})
-	l.Lose(2) // the op is carried out, its answer is lost, and it is repeated
+	l.LoseAnswers(2) // the op is carried out, its answer is lost, and it is repeated
 	g := must[Grant](t)(s.semaphores.wait(t.Context(), SemaphoreAsk{Name: "s", Hold: Hold{PID: os.Getpid()}}))
 	info, _ := s.semaphores.info(t.Context(), SemaphoreAsk{Name: "s"})
 	if len(info.Holders) != 1 || info.Holders[0].Token != g.Token {

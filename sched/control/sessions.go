@@ -41,8 +41,8 @@ type sessionRenewer struct {
 	extra map[uint64]struct{} // further sessions that are renewed
 }
 
-func newSessions(log stateClient) *sessionRenewer {
-	return &sessionRenewer{log: log, started: started, added: make(chan struct{}, 1),
+func newSessionRenewer(log stateClient) *sessionRenewer {
+	return &sessionRenewer{log: log, started: processStartStamp, added: make(chan struct{}, 1),
 		open: map[string]uint64{}, extra: map[uint64]struct{}{}}
 }
 
@@ -68,8 +68,8 @@ func (s *sessionRenewer) forget(id uint64) {
 	maps.DeleteFunc(s.open, func(_ string, open uint64) bool { return open == id })
 }
 
-// of returns the open session of a home, 0 if there is none.
-func (s *sessionRenewer) of(home string) uint64 {
+// sessionOfHome returns the open session of a home, 0 if there is none.
+func (s *sessionRenewer) sessionOfHome(home string) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.open[home]
@@ -93,20 +93,20 @@ func (s *sessionRenewer) isRenewed(id uint64) bool {
 // processName names a process that has no name of its own.
 func processName(peer string, pid int) string { return fmt.Sprintf("%s/%d", peer, pid) }
 
-// home identifies a process of this machine and the owner that it acts for. It contains the start time, because pids
-// are used again. Homes are stored with the sessions, so that a restarted sidecar finds the processes to watch.
-func home(peer string, pid int, owner string) string {
-	return fmt.Sprintf("%s %d %s %s", peer, pid, started(pid), owner)
+// sessionHome identifies a process of this machine and the owner that it acts for. It contains the start time, because
+// pids are used again. Homes are stored with the sessions, so that a restarted sidecar finds the processes to watch.
+func sessionHome(peer string, pid int, owner string) string {
+	return fmt.Sprintf("%s %d %s %s", peer, pid, processStartStamp(pid), owner)
 }
 
-// livesIn reports whether home belongs to peer, and whether its process lives.
-func livesIn(home, peer string) (mine, alive bool) {
-	pid, start, mine := processOf(home, peer)
-	return mine, mine && started(pid) == start
+// checkHome reports whether home belongs to peer, and whether its process lives.
+func checkHome(home, peer string) (mine, alive bool) {
+	pid, start, mine := parseHome(home, peer)
+	return mine, mine && processStartStamp(pid) == start
 }
 
-// processOf returns the number and the start time of the process in a home, if it belongs to peer.
-func processOf(home, peer string) (pid int, start string, mine bool) {
+// parseHome returns the number and the start time of the process in a home, if it belongs to peer.
+func parseHome(home, peer string) (pid int, start string, mine bool) {
 	rest, mine := strings.CutPrefix(home, peer+" ")
 	if !mine {
 		return 0, "", false
@@ -115,9 +115,9 @@ func processOf(home, peer string) (pid int, start string, mine bool) {
 	return pid, start, n == 2
 }
 
-// session returns a session for h. If h names a process, the session is reused and is renewed while the process lives;
-// renewed is then true. If h has only a TTL, the session is new and is never renewed.
-func (s *sessionRenewer) session(ctx context.Context, h Hold) (id uint64, renewed bool, err error) {
+// sessionFor returns a session for h. If h names a process, the session is reused and is renewed while the process
+// lives; renewed is then true. If h has only a TTL, the session is new and is never renewed.
+func (s *sessionRenewer) sessionFor(ctx context.Context, h Hold) (id uint64, renewed bool, err error) {
 	if h.session != 0 {
 		return h.session, true, nil
 	}
@@ -132,7 +132,7 @@ func (s *sessionRenewer) session(ctx context.Context, h Hold) (id uint64, renewe
 	if owner == "" {
 		owner = processName(peer, h.PID)
 	}
-	home := home(peer, h.PID, owner)
+	home := sessionHome(peer, h.PID, owner)
 
 	s.mu.Lock()
 	id, ok := s.open[home]
@@ -208,7 +208,7 @@ func (s *sessionRenewer) adopt(ctx context.Context) bool {
 		if _, known := s.open[x.Home]; known || x.Home == "" {
 			continue
 		}
-		if mine, _ := livesIn(x.Home, peer); mine {
+		if mine, _ := checkHome(x.Home, peer); mine {
 			s.open[x.Home] = x.ID
 		}
 	}
@@ -224,7 +224,7 @@ func (s *sessionRenewer) closeEnded(ctx context.Context) {
 
 	now := map[int]string{} // read each start time once, because one process may have a thousand sessions
 	for home, id := range open {
-		pid, start, mine := processOf(home, peer)
+		pid, start, mine := parseHome(home, peer)
 		if _, known := now[pid]; !known {
 			now[pid] = s.started(pid)
 		}

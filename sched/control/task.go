@@ -127,15 +127,15 @@ type Tasks struct {
 
 func taskID(id uint64) string { return strconv.FormatUint(id, 10) }
 
-func first(ts []plane.Task) (t plane.Task) {
+func firstTask(ts []plane.Task) (t plane.Task) {
 	if len(ts) > 0 {
 		t = ts[0]
 	}
 	return t
 }
 
-// describe converts a stored task to its JSON form.
-func describe(t plane.Task) TaskInfo {
+// describeTask converts a stored task to its JSON form.
+func describeTask(t plane.Task) TaskInfo {
 	options, _ := t.RunOptions()
 	doc := TaskInfo{
 		ID: taskID(t.ID), Name: t.Name, Function: t.Function, Command: t.Command, State: t.State.String(),
@@ -172,8 +172,8 @@ func describe(t plane.Task) TaskInfo {
 	return doc
 }
 
-// aboutTask adds a next step to an error that has none.
-func aboutTask(id uint64, err error) error {
+// adviseTaskInfo adds a next step to an error that has none.
+func adviseTaskInfo(id uint64, err error) error {
 	if err == nil || fault.NextStep(err) != "" {
 		return err
 	}

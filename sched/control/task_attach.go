@@ -29,7 +29,7 @@ func (t *taskHandler) attach(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
-	start := started(a.PID)
+	start := processStartStamp(a.PID)
 	w.WriteHeader(http.StatusContinue)
 	<-r.Context().Done()
 	t.cancelIfKilled(r.Context(), a, start)
@@ -41,10 +41,10 @@ func (t *taskHandler) attach(w http.ResponseWriter, r *http.Request) {
 func (t *taskHandler) cancelIfKilled(ctx context.Context, a Attach, start string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), endWithin)
 	defer cancel()
-	if doc, err := t.endedNow(ctx, a.IDs, false); err == nil && len(doc.Tasks) == len(a.IDs) {
+	if doc, err := t.listEnded(ctx, a.IDs, false); err == nil && len(doc.Tasks) == len(a.IDs) {
 		return
 	}
-	for late := time.Now().Add(diesWithin); started(a.PID) == start; {
+	for late := time.Now().Add(diesWithin); processStartStamp(a.PID) == start; {
 		if time.Now().After(late) || !clock.Sleep(ctx, diesLook) {
 			return
 		}

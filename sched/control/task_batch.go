@@ -37,7 +37,7 @@ type batchOp struct {
 // batch submits tasks in order. If one of them is invalid, none is submitted.
 func (s *taskSubmitter) batch(ctx context.Context, b Batch) (Submitted, error) {
 	all := Submitted{Schema: Schema, IDs: []string{}}
-	ops, err := s.submissions(ctx, b)
+	ops, err := s.buildBatchOps(ctx, b)
 	if err != nil {
 		return all, err
 	}
@@ -48,7 +48,7 @@ func (s *taskSubmitter) batch(ctx context.Context, b Batch) (Submitted, error) {
 		if op.confidential {
 			propose = s.proposeConfidential
 		}
-		doc, err := s.tasks.unlessClosed(ctx, op.Submit, propose)
+		doc, err := s.tasks.submitUnlessClosed(ctx, op.Submit, propose)
 		all.IDs = append(all.IDs, doc.IDs...)
 		if err != nil {
 			if n := len(all.IDs); n > 0 {
@@ -61,16 +61,16 @@ func (s *taskSubmitter) batch(ctx context.Context, b Batch) (Submitted, error) {
 	return all, nil
 }
 
-// submissions returns the ops for a batch. Neighbours with the same program and owner share an op.
-func (s *taskSubmitter) submissions(ctx context.Context, b Batch) (ops []batchOp, err error) {
+// buildBatchOps returns the ops for a batch. Neighbours with the same program and owner share an op.
+func (s *taskSubmitter) buildBatchOps(ctx context.Context, b Batch) (ops []batchOp, err error) {
 	count := 0
-	languages := s.chooser()
+	languages := s.newLanguageChooser()
 	for i, t := range b.Tasks {
 		if t.File != "" && len(t.Program) == 0 {
 			t.Program = b.Programs[t.File]
 		}
 
-		op, err := s.op(ctx, t.TaskAsk, languages)
+		op, err := s.buildSubmitOp(ctx, t.TaskAsk, languages)
 		if err != nil {
 			return nil, fault.Wrap(fmt.Sprintf("task %d of the batch", i+1), err)
 		}
@@ -83,7 +83,7 @@ func (s *taskSubmitter) submissions(ctx context.Context, b Batch) (ops []batchOp
 			Submit: op, confidential: t.Confidential, alone: t.Confidential || t.Array != nil || t.Key != "",
 			size: len(plane.Encode(&plane.Submit{Tasks: op.Tasks})),
 		}
-		if n := len(ops); n > 0 && ops[n-1].takes(&next) {
+		if n := len(ops); n > 0 && ops[n-1].canMerge(&next) {
 			ops[n-1].Tasks = append(ops[n-1].Tasks, op.Tasks...)
 			ops[n-1].size += next.size
 			continue
@@ -94,8 +94,8 @@ func (s *taskSubmitter) submissions(ctx context.Context, b Batch) (ops []batchOp
 	return ops, nil
 }
 
-// takes reports whether the tasks of x can join those of o.
-func (o *batchOp) takes(x *batchOp) bool {
+// canMerge reports whether the tasks of x can join those of o.
+func (o *batchOp) canMerge(x *batchOp) bool {
 	return !o.alone && !x.alone && bytes.Equal(o.Program, x.Program) && o.Owner == x.Owner &&
 		len(o.Tasks) < plane.TasksAtOnce && o.size+x.size <= batchBytes
 }

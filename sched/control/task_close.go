@@ -20,7 +20,7 @@ type batchKey struct {
 	name   plane.BatchName
 }
 
-func batchOf(owner string, x *plane.Spec) batchKey {
+func batchKeyOf(owner string, x *plane.Spec) batchKey {
 	if !plane.IsMember(owner) {
 		owner = ""
 	}
@@ -61,16 +61,16 @@ func (t *taskHandler) closeBatch(ctx context.Context, a TaskName) (Done, error) 
 func (t *taskHandler) closeHere(ctx context.Context, a TaskName) (Done, error) {
 	x, err := t.find(ctx, a.ID)
 	if err == nil {
-		t.closed.add(batchOf(x.Owner, t.specOf(x)))
+		t.closed.add(batchKeyOf(x.Owner, t.specOf(x)))
 	}
 	return Done{Schema: Schema}, err
 }
 
-// unlessClosed calls propose, or returns fault.Stale if the batch of op is closed. If the batch is closed meanwhile, it
-// cancels the new tasks.
-func (t *taskHandler) unlessClosed(ctx context.Context, op *plane.Submit,
+// submitUnlessClosed calls propose, or returns fault.Stale if the batch of op is closed. If the batch is closed
+// meanwhile, it cancels the new tasks.
+func (t *taskHandler) submitUnlessClosed(ctx context.Context, op *plane.Submit,
 	propose func(context.Context, *plane.Submit) (Submitted, error)) (Submitted, error) {
-	key := batchOf(op.Owner, &op.Tasks[0])
+	key := batchKeyOf(op.Owner, &op.Tasks[0])
 	if t.closed.has(key) {
 		return Submitted{}, fault.New("task batch", fault.Stale, "it was cancelled")
 	}

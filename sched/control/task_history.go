@@ -22,7 +22,7 @@ type TaskFilter struct {
 
 const historyDefault = 1_000
 
-func (f *TaskFilter) selects(x *TaskInfo) bool {
+func (f *TaskFilter) matches(x *TaskInfo) bool {
 	return (f.State == "" || f.State == x.State) && (f.Owner == "" || f.Owner == x.Owner) &&
 		(f.Peer == "" || f.Peer == x.Peer) && (f.Name == "" || f.Name == x.Name)
 }
@@ -43,7 +43,7 @@ func (t *taskHandler) history(ctx context.Context, f TaskFilter) (Tasks, error) 
 		}
 
 		for _, ended := range slices.Backward(r.Tasks) {
-			if x := t.describe(ended); len(doc.Tasks) < most && visible(ctx, &ended) && f.selects(&x) {
+			if x := t.describe(ended); len(doc.Tasks) < most && isVisible(ctx, &ended) && f.matches(&x) {
 				if f.Brief {
 					x.Result = nil
 					x.Error = ""

@@ -54,7 +54,7 @@ func (h *Host) Close() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), endWithin)
 	defer cancel()
-	if id, _, err := h.s.sessions.session(ctx, h.hold); err == nil {
+	if id, _, err := h.s.sessions.sessionFor(ctx, h.hold); err == nil {
 		h.s.log.cleanUp(&plane.Close{Session: id})
 	}
 }
@@ -74,14 +74,14 @@ func (h *Host) Call(ctx context.Context, name string, args json.RawMessage) (jso
 	if err := json.Unmarshal(args, &a); err != nil {
 		return nil, fault.New(name, fault.Invalid, "%v", err)
 	}
-	answer, err := h.call(ctx, name, a)
+	answer, err := h.dispatch(ctx, name, a)
 	if err != nil {
 		return nil, err
 	}
 	return json.Marshal(answer)
 }
 
-func (h *Host) call(ctx context.Context, name string, a hostCallArgs) (any, error) {
+func (h *Host) dispatch(ctx context.Context, name string, a hostCallArgs) (any, error) {
 	if owner := h.job.Task.Owner; plane.IsMember(owner) {
 		if name != "checkpoint" && name != "spawn" {
 			return nil, notForMembers(name)
@@ -97,11 +97,11 @@ func (h *Host) call(ctx context.Context, name string, a hostCallArgs) (any, erro
 	case "kv.get", "kv.set", "kv.cas", "kv.delete", "kv.list":
 		return h.kv(ctx, name, a)
 	case "queue.send":
-		doc, err := h.s.queues.send(ctx, QueueAsk{Name: a.Queue, Body: plain(a.Message)})
+		doc, err := h.s.queues.send(ctx, QueueAsk{Name: a.Queue, Body: unquoteJSON(a.Message)})
 		return doc.Number, err
 	case "queue.receive":
 		h.held = true
-		m, err := h.s.queues.receive(ctx, QueueAsk{Name: a.Queue, Timeout: a.patience(), Hold: &h.hold})
+		m, err := h.s.queues.receive(ctx, QueueAsk{Name: a.Queue, Timeout: a.waitTimeout(), Hold: &h.hold})
 		if fault.KindOf(err) == fault.Timeout {
 			return nil, nil
 		}
@@ -112,7 +112,7 @@ func (h *Host) call(ctx context.Context, name string, a hostCallArgs) (any, erro
 	case "sem.wait":
 		h.held = true
 		g, err := h.s.semaphores.wait(ctx, SemaphoreAsk{
-			Name: a.Name, Permits: a.Count, Hold: h.hold, Timeout: a.patience(),
+			Name: a.Name, Permits: a.Count, Hold: h.hold, Timeout: a.waitTimeout(),
 			Try: a.Timeout != nil && *a.Timeout <= 0, Consume: a.Consume,
 		})
 		if a.Timeout != nil && (fault.KindOf(err) == fault.Timeout || fault.KindOf(err) == fault.Refused) {
@@ -140,8 +140,8 @@ func (h *Host) call(ctx context.Context, name string, a hostCallArgs) (any, erro
 	return nil, fault.New("call", fault.Unsupported, "there is no %s", name)
 }
 
-// patience converts Timeout for QueueAsk and SemaphoreAsk: 0 means no limit, and below 0 means no waiting.
-func (a hostCallArgs) patience() time.Duration {
+// waitTimeout converts Timeout for QueueAsk and SemaphoreAsk: 0 means no limit, and below 0 means no waiting.
+func (a hostCallArgs) waitTimeout() time.Duration {
 	if a.Timeout == nil {
 		return 0
 	}
@@ -171,20 +171,20 @@ func (h *Host) kv(ctx context.Context, name string, a hostCallArgs) (any, error)
 		}
 		return found, err
 	case "kv.set":
-		op.Then = []kv.Step{{Do: kv.Set, Key: a.Key, Value: plain(a.Value)}}
+		op.Then = []kv.Step{{Do: kv.Set, Key: a.Key, Value: unquoteJSON(a.Value)}}
 	case "kv.delete":
 		op.Then = []kv.Step{{Do: kv.Delete, Key: a.Key}}
 	case "kv.cas":
-		is := kv.Condition{Key: a.Key, Field: kv.Value, Value: plain(a.Old)}
+		is := kv.Condition{Key: a.Key, Field: kv.Value, Value: unquoteJSON(a.Old)}
 		if len(a.Old) == 0 || string(a.Old) == "null" {
 			is.Value = nil
 			is.Absent = true
 		}
 		op.If = []kv.Condition{is}
-		op.Then = []kv.Step{{Do: kv.Set, Key: a.Key, Value: plain(a.New)}}
+		op.Then = []kv.Step{{Do: kv.Set, Key: a.Key, Value: unquoteJSON(a.New)}}
 	}
 
-	if err := h.s.keys.asStored(ctx, op.If); err != nil {
+	if err := h.s.keys.matchStoredText(ctx, op.If); err != nil {
 		return nil, err
 	}
 
@@ -207,7 +207,7 @@ func (h *Host) spawn(ctx context.Context, a hostCallArgs) (any, error) {
 	}
 
 	orders, _ := t.RunOptions()
-	languages := h.s.submitter.chooser()
+	languages := h.s.submitter.newLanguageChooser()
 	if a.Program == "" {
 		languages.inherited = &taskLanguage{t.PlainRuntime(), orders.WhyStarlark}
 	} else {
@@ -219,7 +219,7 @@ func (h *Host) spawn(ctx context.Context, a hostCallArgs) (any, error) {
 	ask.Grace = orders.Grace
 	ask.Env = plane.RunOptions{Umask: orders.Umask, Script: orders.Script}.Variables(nil)
 	ctx = h.s.withTrust(ctx, h.job.Trusted)
-	doc, err := h.s.submitter.submitWith(as(ctx, orders.As), ask, languages)
+	doc, err := h.s.submitter.submitWith(withIdentity(ctx, orders.As), ask, languages)
 	if err != nil {
 		return nil, err
 	}

@@ -10,8 +10,9 @@ import (
 	"dfs/sched/plane"
 )
 
-// inputs looks up the input files of a task, and the peers that hold their blocks. Later attempts reuse the answer.
-func (s *taskSubmitter) inputs(ctx context.Context, a TaskAsk) (all []plane.Input, err error) {
+// lookUpInputs looks up the input files of a task, and the peers that hold their blocks. Later attempts reuse the
+// answer.
+func (s *taskSubmitter) lookUpInputs(ctx context.Context, a TaskAsk) (all []plane.Input, err error) {
 	if len(a.Inputs) > 0 && a.Mount == "" {
 		return nil, fault.New("task input", fault.Invalid,
 			"a task with inputs needs the path where the drive is mounted")
@@ -26,20 +27,20 @@ func (s *taskSubmitter) inputs(ctx context.Context, a TaskAsk) (all []plane.Inpu
 	return all, nil
 }
 
-// readDirs returns the directories that the sandbox must show so that the task can read its inputs. For an input file,
+// inputDirs returns the directories that the sandbox must show so that the task can read its inputs. For an input file,
 // that is the file's parent. Directories inside the working directory are left out.
-func readDirs(a TaskAsk, inputs []plane.Input) (dirs []string) {
+func inputDirs(a TaskAsk, inputs []plane.Input) (dirs []string) {
 	for i, name := range a.Inputs {
 		if !inputs[i].Dir {
 			name = path.Dir(name)
 		}
-		if !inDir(name, a.Dir) && !slices.Contains(dirs, name) {
+		if !isInDir(name, a.Dir) && !slices.Contains(dirs, name) {
 			dirs = append(dirs, name)
 		}
 	}
 	return dirs
 }
 
-func inDir(name, dir string) bool {
+func isInDir(name, dir string) bool {
 	return dir != "" && (name == dir || strings.HasPrefix(name, strings.TrimSuffix(dir, "/")+"/"))
 }

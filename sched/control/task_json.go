@@ -26,13 +26,13 @@ type taskRequestJSON struct {
 	Env     bytetext.Words `json:"env,omitempty"`
 }
 
-func (a TaskAsk) json() taskRequestJSON {
+func (a TaskAsk) toJSON() taskRequestJSON {
 	return taskRequestJSON{taskRequestFields(a), bytetext.Text(a.Name), a.Command, bytetext.Text(a.Dir),
 		bytetext.Text(a.Mount),
 		bytetext.Text(a.Out), a.Inputs, a.Env}
 }
 
-func (j taskRequestJSON) ask() TaskAsk {
+func (j taskRequestJSON) toRequest() TaskAsk {
 	a := TaskAsk(j.taskRequestFields)
 	a.Name = string(j.Name)
 	a.Dir = string(j.Dir)
@@ -44,21 +44,21 @@ func (j taskRequestJSON) ask() TaskAsk {
 	return a
 }
 
-// strictly decodes b, in which every field must be known.
-func strictly(b []byte, v any) error {
+// decodeStrictly decodes b, in which every field must be known.
+func decodeStrictly(b []byte, v any) error {
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.DisallowUnknownFields()
 	return d.Decode(v)
 }
 
 // MarshalJSON implements json.Marshaler.
-func (a TaskAsk) MarshalJSON() ([]byte, error) { return json.Marshal(a.json()) }
+func (a TaskAsk) MarshalJSON() ([]byte, error) { return json.Marshal(a.toJSON()) }
 
 // UnmarshalJSON implements json.Unmarshaler.
 func (a *TaskAsk) UnmarshalJSON(b []byte) error {
-	j := a.json()
-	err := strictly(b, &j)
-	*a = j.ask()
+	j := a.toJSON()
+	err := decodeStrictly(b, &j)
+	*a = j.toRequest()
 	return err
 }
 
@@ -69,14 +69,14 @@ type batchTaskJSON struct {
 
 // MarshalJSON implements json.Marshaler.
 func (t BatchTask) MarshalJSON() ([]byte, error) {
-	return json.Marshal(batchTaskJSON{t.json(), bytetext.Text(t.File)})
+	return json.Marshal(batchTaskJSON{t.toJSON(), bytetext.Text(t.File)})
 }
 
 // UnmarshalJSON implements json.Unmarshaler.
 func (t *BatchTask) UnmarshalJSON(b []byte) error {
-	j := batchTaskJSON{t.json(), bytetext.Text(t.File)}
-	err := strictly(b, &j)
-	t.TaskAsk = j.ask()
+	j := batchTaskJSON{t.toJSON(), bytetext.Text(t.File)}
+	err := decodeStrictly(b, &j)
+	t.TaskAsk = j.toRequest()
 	t.File = string(j.File)
 	return err
 }

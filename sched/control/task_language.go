@@ -30,7 +30,7 @@ type languageChooser struct {
 	peers   map[string]string // names of members, by the spelling in the request
 }
 
-func (s *taskSubmitter) chooser() *languageChooser {
+func (s *taskSubmitter) newLanguageChooser() *languageChooser {
 	return &languageChooser{taskSubmitter: s, names: map[string]string{}, peers: map[string]string{}}
 }
 
@@ -49,59 +49,59 @@ func (c *languageChooser) choose(ctx context.Context, a TaskAsk) (taskLanguage, 
 	}
 
 	if !mayBePython(a) {
-		return c.byType(ctx, a)
+		return c.chooseByType(ctx, a)
 	}
 
-	if err := c.askMembers(ctx); err != nil {
+	if err := c.loadMembers(ctx); err != nil {
 		return taskLanguage{}, err
 	}
 	if c.members.Ready {
-		return c.forScript(ctx, a)
+		return c.chooseForScript(ctx, a)
 	}
 	if a.Runtime == plane.Python { // some members know only the older name
 		a.Runtime = "native"
 	}
-	return c.byType(ctx, a)
+	return c.chooseByType(ctx, a)
 }
 
-// byType returns the language of a task without a look at its source.
-func (c *languageChooser) byType(ctx context.Context, a TaskAsk) (taskLanguage, error) {
-	if need := neededRuntime(a); c.runtimeFor(ctx, need) != need {
+// chooseByType returns the language of a task without a look at its source.
+func (c *languageChooser) chooseByType(ctx context.Context, a TaskAsk) (taskLanguage, error) {
+	if need := neededRuntime(a); c.trustedRuntime(ctx, need) != need {
 		return taskLanguage{runtime: need}, nil
 	}
-	runtime, err := c.runtimes.runtime(ctx, a)
+	runtime, err := c.runtimes.runtimeToStore(ctx, a)
 	return taskLanguage{runtime: runtime}, err
 }
 
-// forScript chooses between python3 and Starlark.
-func (c *languageChooser) forScript(ctx context.Context, a TaskAsk) (taskLanguage, error) {
+// chooseForScript chooses between python3 and Starlark.
+func (c *languageChooser) chooseForScript(ctx context.Context, a TaskAsk) (taskLanguage, error) {
 	open := a.Runtime == "auto" && a.Columns == 0 // Starlark cannot use a terminal
 	if open {
 		// In the JSON protocol, the name is a task_id and not that of a file.
 		if a.Owner != protocolUser && strings.EqualFold(path.Ext(a.Name), ".star") {
 			return taskLanguage{runtime: "starlark"}, nil
 		}
-		if name := c.nameIn(a.Program); name != "" {
+		if name := c.starlarkNameIn(a.Program); name != "" {
 			return taskLanguage{"starlark", "it uses " + name + ", which Python lacks"}, nil
 		}
 	}
 
 	switch {
-	case c.someoneRuns(a, c.runtimeFor(ctx, plane.Python)):
+	case c.anyMemberRuns(a, c.trustedRuntime(ctx, plane.Python)):
 		return taskLanguage{runtime: plane.Python}, nil
 	case a.Runtime == plane.Python:
-		return taskLanguage{}, c.noPython(a)
+		return taskLanguage{}, c.noPythonError(a)
 	case !open:
-		return c.byType(ctx, a)
-	case !c.someoneRuns(a, "starlark"): // the task has to wait in either language
+		return c.chooseByType(ctx, a)
+	case !c.anyMemberRuns(a, "starlark"): // the task has to wait in either language
 		return taskLanguage{runtime: plane.Python}, nil
 	}
 	return taskLanguage{"starlark", plane.NoPython}, nil
 }
 
-// noPython returns the error for a task that demands python3 in vain.
-func (c *languageChooser) noPython(a TaskAsk) error {
-	if c.someoneRuns(a, plane.Python+plane.ForTrusting) {
+// noPythonError returns the error for a task that demands python3 in vain.
+func (c *languageChooser) noPythonError(a TaskAsk) error {
+	if c.anyMemberRuns(a, plane.Python+plane.ForTrusting) {
 		return fault.New("task submit", fault.Unsupported, "%s; %s", plane.NoPython, plane.OnlyForOwnTasks)
 	}
 	return fault.New("task submit", fault.Unsupported, plane.NoPython)
@@ -125,8 +125,8 @@ func mayBePython(a TaskAsk) bool {
 	return !forWindows && neededRuntime(TaskAsk{Program: a.Program}) == "auto"
 }
 
-// nameIn returns a name that makes program Starlark, or "".
-func (c *languageChooser) nameIn(program []byte) string {
+// starlarkNameIn returns a name that makes program Starlark, or "".
+func (c *languageChooser) starlarkNameIn(program []byte) string {
 	name, known := c.names[string(program)]
 	if !known && c.starlarkName != nil {
 		name = c.starlarkName(program)
@@ -135,8 +135,8 @@ func (c *languageChooser) nameIn(program []byte) string {
 	return name
 }
 
-// askMembers sets c.members.
-func (c *languageChooser) askMembers(ctx context.Context) error {
+// loadMembers sets c.members.
+func (c *languageChooser) loadMembers(ctx context.Context) error {
 	if c.members != nil {
 		return nil
 	}
@@ -160,8 +160,8 @@ func (c *languageChooser) askMembers(ctx context.Context) error {
 	return nil
 }
 
-// someoneRuns reports whether some member, awake or not, could run a task with this runtime.
-func (c *languageChooser) someoneRuns(a TaskAsk, runtime string) bool {
+// anyMemberRuns reports whether some member, awake or not, could run a task with this runtime.
+func (c *languageChooser) anyMemberRuns(a TaskAsk, runtime string) bool {
 	only := cmp.Or(c.onlyPeer, a.Peer)
 	if a.Confidential {
 		only = c.log.Self()

@@ -47,7 +47,7 @@ func TestOnlyEligibleMembersDecideTheLanguage(t *testing.T) {
 		{TaskAsk{Name: "a.star", Runtime: "Python"}, "", python},
 		{TaskAsk{Runtime: "python3"}, "server", refused},
 	} {
-		languages := s.submitter.chooser()
+		languages := s.submitter.newLanguageChooser()
 		languages.onlyPeer = x.peer
 		x.ask.Program = []byte("x = 1")
 		if got, err := languages.choose(t.Context(), x.ask); got != x.want || (err != nil) != (x.want == refused) {

@@ -70,19 +70,19 @@ type taskFinder interface {
 	describe(plane.Task) TaskInfo
 }
 
-func (o *outputHandler) routes(mux *http.ServeMux) {
-	handle(mux, "task/output", o.next)
+func (o *outputHandler) registerRoutes(mux *http.ServeMux) {
+	handle(mux, "task/output", o.nextOutput)
 	handle(mux, link.SidecarVerb+"output", func(ctx context.Context, a remoteOutputRequest) (remoteOutput, error) {
 		if err := checkNotConfidential(ctx, o.log, "task output", a.Task); err != nil {
 			return remoteOutput{}, err
 		}
-		return o.local(ctx, a)
+		return o.readLocal(ctx, a)
 	})
 }
 
-// local returns output of an attempt that runs or ran on this peer. If there is no new output, it waits for some, but
-// for only half of outputWithin, so that the asking sidecar notices changes of the task.
-func (o *outputHandler) local(ctx context.Context, a remoteOutputRequest) (doc remoteOutput, err error) {
+// readLocal returns output of an attempt that runs or ran on this peer. If there is no new output, it waits for some,
+// but for only half of outputWithin, so that the asking sidecar notices changes of the task.
+func (o *outputHandler) readLocal(ctx context.Context, a remoteOutputRequest) (doc remoteOutput, err error) {
 	if o.attempts == nil {
 		return doc, fault.New("task output", fault.NotExist, "this peer runs no tasks")
 	}
@@ -96,12 +96,12 @@ func (o *outputHandler) local(ctx context.Context, a remoteOutputRequest) (doc r
 	return doc, err
 }
 
-// next serves "task/output". It returns the output that follows position a.From. If there is no such output yet, it
-// waits for up to ten seconds (outputWithin). The client repeats the request, with From set to the Next field of the
+// nextOutput serves "task/output". It returns the output that follows position a.From. If there is no such output yet,
+// it waits for up to ten seconds (outputWithin). The client repeats the request, with From set to the Next field of the
 // previous answer. The last answer has the field Task, which says how the task ended. By then the client has the whole
 // output of the newest attempt.
-func (o *outputHandler) next(ctx context.Context, a OutputAsk) (doc Output, err error) {
-	t, err := o.task(ctx, a)
+func (o *outputHandler) nextOutput(ctx context.Context, a OutputAsk) (doc Output, err error) {
+	t, err := o.findTask(ctx, a)
 	if err != nil {
 		return doc, err
 	}
@@ -114,7 +114,7 @@ func (o *outputHandler) next(ctx context.Context, a OutputAsk) (doc Output, err 
 
 	bound, cancel := context.WithTimeout(ctx, outputWithin)
 	defer cancel()
-	err = o.topics.until(bound, plane.TopicTask(t.ID), func(bound context.Context) (bool, error) {
+	err = o.topics.waitUntil(bound, plane.TopicTask(t.ID), func(bound context.Context) (bool, error) {
 		for {
 			r, _, err := o.log.Ask(bound, plane.Ask{What: plane.AskTask, Number: t.ID}, false)
 			if err != nil {
@@ -140,10 +140,10 @@ func (o *outputHandler) next(ctx context.Context, a OutputAsk) (doc Output, err 
 	return doc, err
 }
 
-// task returns the task that the request names. A task that was submitted a moment ago may still be missing from this
-// peer's copy of the state. So the lookup normally catches up with the leader first (o.tasks.find). But if the request
-// names an attempt, an earlier answer has already found the task, and the cheaper local read is tried first.
-func (o *outputHandler) task(ctx context.Context, a OutputAsk) (plane.Task, error) {
+// findTask returns the task that the request names. A task that was submitted a moment ago may still be missing from
+// this peer's copy of the state. So the lookup normally catches up with the leader first (o.tasks.find). But if the
+// request names an attempt, an earlier answer has already found the task, and the cheaper local read is tried first.
+func (o *outputHandler) findTask(ctx context.Context, a OutputAsk) (plane.Task, error) {
 	if id, err := strconv.ParseUint(a.ID, 10, 64); err == nil && a.Attempt > 0 {
 		if r, _, err := o.log.Ask(ctx, plane.Ask{What: plane.AskTask, Number: id}, false); err == nil {
 			return r.Tasks[0], nil
@@ -185,7 +185,7 @@ func (o *outputHandler) fetch(
 	}
 
 	ask := remoteOutputRequest{Task: cmp.Or(t.ResultFrom, t.ID), Attempt: t.Attempt, From: doc.Next, Now: a.Now}
-	reply, err := askRemote(ctx, o.log, t.Peer, "output", ask, o.local)
+	reply, err := askRemote(ctx, o.log, t.Peer, "output", ask, o.readLocal)
 	switch {
 	case err == nil:
 		doc.Next = reply.Next

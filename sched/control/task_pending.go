@@ -16,13 +16,13 @@ const (
 	pendingMax = 1_000 // pending tasks in the list of processes
 )
 
-// pending returns the oldest pending tasks.
-func (p *processHandler) pending(ctx context.Context) (all []plane.Task, err error) {
+// pendingTasks returns the oldest pending tasks.
+func (p *processHandler) pendingTasks(ctx context.Context) (all []plane.Task, err error) {
 	r, err := p.log.askFresh(ctx, plane.Ask{What: plane.AskWork})
 	if err != nil || r.Schedule.Pending == 0 {
 		return nil, err // most often, and this saves reading all tasks that have ended
 	}
-	err = p.tasks.each(ctx, 0, func(t plane.Task) {
+	err = p.tasks.forEachTask(ctx, 0, func(t plane.Task) {
 		if t.State == plane.TaskPending && len(all) < pendingMax {
 			all = append(all, t)
 		}

@@ -11,9 +11,9 @@ import (
 	"dfs/sched/plane"
 )
 
-// reasons explains why a task is pending. It lists the tasks and resources that the task waits for. For each peer, it
-// also lists why the peer cannot run the task.
-func (t *taskHandler) reasons(ctx context.Context, x plane.Task) ([]string, error) {
+// pendingReasons explains why a task is pending. It lists the tasks and resources that the task waits for. For each
+// peer, it also lists why the peer cannot run the task.
+func (t *taskHandler) pendingReasons(ctx context.Context, x plane.Task) ([]string, error) {
 	reasons, err := t.prerequisites(ctx, x)
 	if err != nil {
 		return nil, err
@@ -30,7 +30,7 @@ func (t *taskHandler) reasons(ctx context.Context, x plane.Task) ([]string, erro
 		able = "it could run it"
 	}
 
-	peers := assign.Peers(r)
+	peers := assign.Candidates(r)
 	if x.ChosenPeer() != "" {
 		peers = slices.DeleteFunc(peers, func(p assign.Candidate) bool { return p.Peer != x.OnlyPeer })
 		if len(peers) == 0 {
@@ -66,8 +66,8 @@ func (t *taskHandler) prerequisites(ctx context.Context, x plane.Task) (reasons 
 			if err != nil && fault.KindOf(err) != fault.NotExist { // a task that the log has forgotten ended long ago
 				return nil, err
 			}
-			if err == nil && first(r.Tasks).State != plane.TaskDone {
-				reasons = append(reasons, fmt.Sprintf("it follows task %d, which is %s", id, first(r.Tasks).State))
+			if err == nil && firstTask(r.Tasks).State != plane.TaskDone {
+				reasons = append(reasons, fmt.Sprintf("it follows task %d, which is %s", id, firstTask(r.Tasks).State))
 			}
 		}
 	}

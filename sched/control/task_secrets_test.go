@@ -15,7 +15,7 @@ func TestSecretOutlivesALostAnswer(t *testing.T) {
 	s := New(l, nil)
 	s.Work(worker.New(worker.Options{Daemon: l, Dir: t.TempDir()}))
 	ask := TaskAsk{Command: []string{"true"}, Confidential: true, Key: "k"}
-	l.Lose(1)
+	l.LoseAnswers(1)
 	doc := must[Submitted](t)(s.submitter.submit(t.Context(), ask))
 	again := must[Submitted](t)(s.submitter.submit(t.Context(), ask))
 	info := must[TaskInfo](t)(s.tasks.info(t.Context(), TaskName{ID: doc.IDs[0]}))
@@ -36,7 +36,7 @@ func TestSecretsAreForgotten(t *testing.T) {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		s.tasks.forgetSecrets(ctx, time.Millisecond)
+		s.tasks.sweepSecrets(ctx, time.Millisecond)
 	}()
 	for {
 		if _, err := s.tasks.secrets.Secret(gone); err != nil {

@@ -55,8 +55,8 @@ type Ended struct {
 	Running   int        `json:"running"`
 }
 
-// lookup returns the tasks with these ids that the caller can see, in the order of their submission.
-func (t *taskHandler) lookup(ctx context.Context, texts []string, fresh bool) (found []plane.Task, err error) {
+// tasksByIDs returns the tasks with these ids that the caller can see, in the order of their submission.
+func (t *taskHandler) tasksByIDs(ctx context.Context, texts []string, fresh bool) (found []plane.Task, err error) {
 	var ids []uint64
 	for _, text := range texts {
 		if id, err := strconv.ParseUint(text, 10, 64); err == nil {
@@ -75,7 +75,7 @@ func (t *taskHandler) lookup(ctx context.Context, texts []string, fresh bool) (f
 			return found, err
 		}
 		for _, x := range r.Tasks {
-			if _, wanted := slices.BinarySearch(ids, x.ID); wanted && visible(ctx, &x) {
+			if _, wanted := slices.BinarySearch(ids, x.ID); wanted && isVisible(ctx, &x) {
 				found = append(found, x)
 			}
 		}
@@ -86,17 +86,17 @@ func (t *taskHandler) lookup(ctx context.Context, texts []string, fresh bool) (f
 	return found, nil
 }
 
-// endedOf serves "task/ended". It waits a short time for the end of any of the tasks.
-func (t *taskHandler) endedOf(ctx context.Context, a TaskSet) (Ended, error) {
-	changed, off := t.topics.on(plane.TopicTasks)
+// awaitAnyEnded serves "task/ended". It waits a short time for the end of any of the tasks.
+func (t *taskHandler) awaitAnyEnded(ctx context.Context, a TaskSet) (Ended, error) {
+	changed, off := t.topics.subscribe(plane.TopicTasks)
 	defer off()
 	bound, cancel := context.WithTimeout(ctx, endedWithin)
 	defer cancel()
 
 	for {
-		doc, err := t.endedNow(ctx, a.IDs, false)
+		doc, err := t.listEnded(ctx, a.IDs, false)
 		if len(doc.Forgotten) > 0 { // or this replica lags
-			doc, err = t.endedNow(ctx, a.IDs, true)
+			doc, err = t.listEnded(ctx, a.IDs, true)
 		}
 		if err != nil || len(doc.Tasks)+len(doc.Forgotten) > 0 ||
 			!clock.Sleep(bound, time.Duration(len(a.IDs))*lookupPause) || !clock.Await(bound, changed) {
@@ -105,9 +105,9 @@ func (t *taskHandler) endedOf(ctx context.Context, a TaskSet) (Ended, error) {
 	}
 }
 
-func (t *taskHandler) endedNow(ctx context.Context, ids []string, fresh bool) (Ended, error) {
+func (t *taskHandler) listEnded(ctx context.Context, ids []string, fresh bool) (Ended, error) {
 	doc := Ended{Schema: Schema, Tasks: []TaskInfo{}}
-	found, err := t.lookup(ctx, ids, fresh)
+	found, err := t.tasksByIDs(ctx, ids, fresh)
 	if err != nil {
 		return doc, err
 	}
@@ -133,12 +133,12 @@ func (t *taskHandler) siblings(ctx context.Context, a TaskName) (Siblings, error
 		return doc, err
 	}
 
-	wanted := batchOf(one.Owner, t.specOf(one))
+	wanted := batchKeyOf(one.Owner, t.specOf(one))
 	done := map[uint64]bool{}
-	err = t.each(ctx, 0, func(x plane.Task) {
+	err = t.forEachTask(ctx, 0, func(x plane.Task) {
 		done[x.ID] = x.State == plane.TaskDone
 		spec := t.specOf(x)
-		if batchOf(x.Owner, spec) != wanted || (wanted.name.Size == 0 && x.Batch != one.Batch) {
+		if batchKeyOf(x.Owner, spec) != wanted || (wanted.name.Size == 0 && x.Batch != one.Batch) {
 			return
 		}
 		sibling := Sibling{ID: taskID(x.ID), State: x.State.String(), Input: bytetext.Text(inputOf(spec))}
@@ -173,7 +173,7 @@ func inputOf(x *plane.Spec) string {
 
 // cancelAll serves "task/cancel-all". It returns when the cancellation is in the log.
 func (t *taskHandler) cancelAll(ctx context.Context, a TaskSet) (Done, error) {
-	found, err := t.lookup(ctx, a.IDs, true)
+	found, err := t.tasksByIDs(ctx, a.IDs, true)
 	if err != nil {
 		return Done{}, err
 	}

@@ -45,11 +45,11 @@ func TestCancelAll(t *testing.T) {
 		stranger := asMember(t.Context(), plane.MemberOwner(1000))
 		must[Done](t)(s.tasks.cancelAll(stranger, TaskSet{IDs: ids}))
 		must[Done](t)(s.tasks.cancelAll(t.Context(), TaskSet{IDs: ids[:c.tasks]}))
-		doc := must[Ended](t)(s.tasks.endedOf(t.Context(), TaskSet{IDs: append(ids, "1")}))
+		doc := must[Ended](t)(s.tasks.awaitAnyEnded(t.Context(), TaskSet{IDs: append(ids, "1")}))
 		if len(doc.Tasks) != c.tasks || len(doc.Forgotten) != 1 || l.ops.Load() != int64(c.ops) {
 			t.Errorf("%+v: %d ended by %d ops, %q forgotten", c, len(doc.Tasks), l.ops.Load(), doc.Forgotten)
 		}
-		if doc = must[Ended](t)(s.tasks.endedOf(stranger, TaskSet{IDs: ids})); len(doc.Tasks) > 0 {
+		if doc = must[Ended](t)(s.tasks.awaitAnyEnded(stranger, TaskSet{IDs: ids})); len(doc.Tasks) > 0 {
 			t.Errorf("a member sees %d tasks of others", len(doc.Tasks))
 		}
 	}
@@ -66,11 +66,13 @@ func TestClosedBatchGetsNoMoreTasks(t *testing.T) {
 	if _, err := s.tasks.closeBatch(asMember(ctx, plane.MemberOwner(1000)), one); err == nil {
 		t.Error("a member has closed the batch of another")
 	}
-	op := must[*plane.Submit](t)(s.submitter.op(ctx, part(1).Tasks[0].TaskAsk, s.submitter.chooser()))
-	late := must[Submitted](t)(s.tasks.unlessClosed(ctx, op, func(context.Context, *plane.Submit) (Submitted, error) {
-		must[Done](t)(s.tasks.closeBatch(ctx, one))
-		return s.submitter.propose(ctx, op)
-	}))
+	op := must[*plane.Submit](t)(s.submitter.buildSubmitOp(ctx, part(1).Tasks[0].TaskAsk,
+		s.submitter.newLanguageChooser()))
+	late := must[Submitted](t)(s.tasks.submitUnlessClosed(ctx, op,
+		func(context.Context, *plane.Submit) (Submitted, error) {
+			must[Done](t)(s.tasks.closeBatch(ctx, one))
+			return s.submitter.propose(ctx, op)
+		}))
 	if x := must[plane.Task](t)(s.tasks.find(ctx, late.IDs[0])); x.State != plane.TaskCancelled {
 		t.Errorf("a part that was under way is %s", x.State)
 	}

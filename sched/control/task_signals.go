@@ -26,9 +26,11 @@ type remoteSignalRequest struct {
 	Grace *time.Duration `json:"grace_ns,omitempty"` // the task must end, and is killed after that time
 }
 
-func (s *signalSender) routes(mux *http.ServeMux) { handle(mux, link.SidecarVerb+"signal", s.local) }
+func (s *signalSender) registerRoutes(mux *http.ServeMux) {
+	handle(mux, link.SidecarVerb+"signal", s.deliverLocal)
+}
 
-func (s *signalSender) local(ctx context.Context, a remoteSignalRequest) (Done, error) {
+func (s *signalSender) deliverLocal(ctx context.Context, a remoteSignalRequest) (Done, error) {
 	if s.attempts == nil {
 		return Done{}, fault.New("signal", fault.NotExist, "this peer runs no tasks")
 	}
@@ -37,18 +39,18 @@ func (s *signalSender) local(ctx context.Context, a remoteSignalRequest) (Done, 
 
 // send delivers a signal to a task.
 func (s *signalSender) send(ctx context.Context, task uint64, name string) error {
-	return s.ask(ctx, remoteSignalRequest{Task: task, Name: name})
+	return s.deliver(ctx, remoteSignalRequest{Task: task, Name: name})
 }
 
 // setGrace tells a task's peer how long the task may take to end. If that fails, the task is still cancelled through
 // the log, but with its own grace.
 func (s *signalSender) setGrace(ctx context.Context, task uint64, grace time.Duration) {
-	if err := s.ask(ctx, remoteSignalRequest{Task: task, Name: string(proc.Term), Grace: &grace}); err != nil {
+	if err := s.deliver(ctx, remoteSignalRequest{Task: task, Name: string(proc.Term), Grace: &grace}); err != nil {
 		s.log.logger.Debug("cannot limit the end of a task", "task", task, "err", err)
 	}
 }
 
-func (s *signalSender) ask(ctx context.Context, a remoteSignalRequest) error {
+func (s *signalSender) deliver(ctx context.Context, a remoteSignalRequest) error {
 	bound, cancel := context.WithTimeout(ctx, endWithin)
 	defer cancel()
 	r, err := s.log.askFresh(bound, plane.Ask{What: plane.AskTask, Number: a.Task})
@@ -56,11 +58,11 @@ func (s *signalSender) ask(ctx context.Context, a remoteSignalRequest) error {
 		return err
 	}
 
-	t := first(r.Tasks)
+	t := firstTask(r.Tasks)
 	if t.State != plane.TaskRunning {
-		return aboutTask(t.ID, fault.New("signal", fault.Conflict, "task %d is %s", t.ID, t.State))
+		return adviseTaskInfo(t.ID, fault.New("signal", fault.Conflict, "task %d is %s", t.ID, t.State))
 	}
-	_, err = askRemote(bound, s.log, t.Peer, "signal", a, s.local)
+	_, err = askRemote(bound, s.log, t.Peer, "signal", a, s.deliverLocal)
 	return err
 }
 
@@ -90,7 +92,7 @@ func (p *processHandler) signal(ctx context.Context, a ProcessAsk, group bool) (
 		return p.change(ctx, do, a)
 	}
 
-	members, err := p.members(ctx, a.PID, group)
+	members, err := p.signalTargets(ctx, a.PID, group)
 	doc := ProcessDone{Schema: Schema, PID: a.PID}
 	for _, x := range members {
 		if err == nil {
@@ -103,8 +105,8 @@ func (p *processHandler) signal(ctx context.Context, a ProcessAsk, group bool) (
 	return doc, err
 }
 
-// members returns the living process pid, or those of the group pid.
-func (p *processHandler) members(ctx context.Context, pid uint64, group bool) (found []plane.Process, err error) {
+// signalTargets returns the living process pid, or those of the group pid.
+func (p *processHandler) signalTargets(ctx context.Context, pid uint64, group bool) (found []plane.Process, err error) {
 	r, err := p.log.askFresh(ctx, plane.Ask{What: plane.AskProcesses})
 	for _, x := range r.Processes {
 		if x.Alive() && ((uint64(x.PID) == pid && !group) || (uint64(x.Group) == pid && group)) {

@@ -49,8 +49,8 @@ func (p *PeerStats) add(t plane.Task, x TaskInfo) {
 	p.Turnaround += x.Turnaround
 }
 
-// mean turns sums into averages.
-func (p *PeerStats) mean() {
+// toAverages turns sums into averages.
+func (p *PeerStats) toAverages() {
 	if n := float64(p.Tasks); n > 0 {
 		p.Succeeded = p.Succeeded / n
 		p.Waiting = p.Waiting / n
@@ -84,9 +84,9 @@ func (t *taskHandler) stats(ctx context.Context, _ struct{}) (TaskStats, error) 
 		doc.Peers[i].add(ended, x)
 	}
 
-	doc.All.mean()
+	doc.All.toAverages()
 	for i := range doc.Peers {
-		doc.Peers[i].mean()
+		doc.Peers[i].toAverages()
 	}
 	return doc, err
 }

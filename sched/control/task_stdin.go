@@ -41,18 +41,18 @@ type stdinFeeder struct {
 	trust    *trust.Client
 }
 
-func (f *stdinFeeder) routes(mux *http.ServeMux) {
+func (f *stdinFeeder) registerRoutes(mux *http.ServeMux) {
 	handle(mux, "task/feed", f.feed)
 	handle(mux, link.SidecarVerb+"feed", func(ctx context.Context, a remoteFeedRequest) (int64, error) {
 		if err := checkNotConfidential(ctx, f.log, "task feed", a.Task); err != nil {
 			return 0, err
 		}
-		return f.local(ctx, a)
+		return f.feedLocal(ctx, a)
 	})
 }
 
-// local gives a part to a task that runs on this peer.
-func (f *stdinFeeder) local(ctx context.Context, a remoteFeedRequest) (int64, error) {
+// feedLocal gives a part to a task that runs on this peer.
+func (f *stdinFeeder) feedLocal(ctx context.Context, a remoteFeedRequest) (int64, error) {
 	if f.attempts == nil {
 		return 0, fault.New("task feed", fault.NotExist, "this peer runs no tasks")
 	}
@@ -82,7 +82,7 @@ func (f *stdinFeeder) feed(ctx context.Context, a FeedAsk) (doc Fed, err error) 
 
 	bound, cancel := context.WithTimeout(ctx, outputWithin)
 	defer cancel()
-	err = f.topics.until(bound, plane.TopicTask(id), func(bound context.Context) (bool, error) {
+	err = f.topics.waitUntil(bound, plane.TopicTask(id), func(bound context.Context) (bool, error) {
 		for {
 			r, _, err := f.log.Ask(bound, plane.Ask{What: plane.AskTask, Number: id}, false)
 			if err != nil {
@@ -96,7 +96,7 @@ func (f *stdinFeeder) feed(ctx context.Context, a FeedAsk) (doc Fed, err error) 
 			}
 
 			// The transfer may outlast bound. The daemon ends it if no bytes move.
-			next, err := askRemote(ctx, f.log, t.Peer, "feed", remoteFeedRequest{t.ID, a.Food}, f.local)
+			next, err := askRemote(ctx, f.log, t.Peer, "feed", remoteFeedRequest{t.ID, a.Food}, f.feedLocal)
 			switch fault.KindOf(err) {
 			case fault.NotExist, fault.Unreachable, fault.Timeout: // the task is starting, or its peer is not reachable
 				if !clock.Sleep(bound, retrySoon) {

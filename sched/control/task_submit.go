@@ -30,18 +30,18 @@ type taskSubmitter struct {
 	starlarkName func(program []byte) string // see Service.UseStarlark; may be nil
 }
 
-func (s *taskSubmitter) routes(mux *http.ServeMux) {
+func (s *taskSubmitter) registerRoutes(mux *http.ServeMux) {
 	handle(mux, "task/submit", s.submit)
 	handleUpTo(mux, "task/batch", batchMax, s.batch)
 }
 
 // submit serves "task/submit". It creates one task, or an array: several tasks that differ only in their index.
 func (s *taskSubmitter) submit(ctx context.Context, a TaskAsk) (Submitted, error) {
-	return s.submitWith(ctx, a, s.chooser())
+	return s.submitWith(ctx, a, s.newLanguageChooser())
 }
 
 func (s *taskSubmitter) submitWith(ctx context.Context, a TaskAsk, languages *languageChooser) (Submitted, error) {
-	op, err := s.op(ctx, a, languages)
+	op, err := s.buildSubmitOp(ctx, a, languages)
 	if err != nil {
 		return Submitted{}, err
 	}
@@ -58,11 +58,13 @@ func (s *taskSubmitter) submitWith(ctx context.Context, a TaskAsk, languages *la
 	return doc, err
 }
 
-// op builds the Submit op for one task or for an array of tasks, and checks that the op is valid.
-func (s *taskSubmitter) op(ctx context.Context, a TaskAsk, languages *languageChooser) (op *plane.Submit, err error) {
+// buildSubmitOp builds the Submit op for one task or for an array of tasks, and checks that the op is valid.
+func (s *taskSubmitter) buildSubmitOp(
+	ctx context.Context, a TaskAsk, languages *languageChooser,
+) (op *plane.Submit, err error) {
 	member := memberOf(ctx)
 	if member != "" {
-		if a, err = s.restrict(ctx, a); err != nil {
+		if a, err = s.restrictForMember(ctx, a); err != nil {
 			return nil, err
 		}
 	}
@@ -72,12 +74,12 @@ func (s *taskSubmitter) op(ctx context.Context, a TaskAsk, languages *languageCh
 		return nil, err
 	}
 
-	spec, err := s.spec(ctx, a, languages)
+	spec, err := s.buildSpec(ctx, a, languages)
 	if err != nil {
 		return nil, err
 	}
 	if member != "" {
-		separate(&spec, member)
+		scopeToMember(&spec, member)
 	}
 
 	op = &plane.Submit{Owner: a.Owner, Key: a.Key, Program: a.Program, Tasks: []plane.Spec{spec}}
@@ -101,9 +103,9 @@ func (s *taskSubmitter) op(ctx context.Context, a TaskAsk, languages *languageCh
 	return op, plane.Check(op)
 }
 
-// spec translates a request into a plane.Spec. For that it asks the daemon which peers store the task's input files,
-// and looks up the tasks that the new task must wait for (--after).
-func (s *taskSubmitter) spec(ctx context.Context, a TaskAsk, languages *languageChooser) (plane.Spec, error) {
+// buildSpec translates a request into a plane.Spec. For that it asks the daemon which peers store the task's input
+// files, and looks up the tasks that the new task must wait for (--after).
+func (s *taskSubmitter) buildSpec(ctx context.Context, a TaskAsk, languages *languageChooser) (plane.Spec, error) {
 	chosen, err := languages.choose(ctx, a)
 	if err != nil {
 		return plane.Spec{}, err
@@ -118,13 +120,13 @@ func (s *taskSubmitter) spec(ctx context.Context, a TaskAsk, languages *language
 	options.Peer = a.Peer
 
 	x := plane.Spec{
-		Name: a.Name, Runtime: s.runtimeFor(ctx, a.Runtime), Function: a.Function, Args: a.Args, Command: a.Command,
+		Name: a.Name, Runtime: s.trustedRuntime(ctx, a.Runtime), Function: a.Function, Args: a.Args, Command: a.Command,
 		Dir: a.Dir, Mount: a.Mount, Out: a.Out,
 		Env:      options.Variables(a.Env),
 		Priority: a.Priority, Estimate: int64(a.Estimate), Retries: a.Retries, Timeout: int64(a.Timeout),
 		CPU: int64(a.CPU), Memory: a.Memory, Output: a.Output, Network: a.Network, Once: a.Once || a.Fed,
 		Fed: a.Fed, Columns: uint64(a.Columns), Rows: uint64(a.Rows), Home: s.log.Self(), Parent: a.Parent,
-		Claims: amounts(a.Claims), Like: similarityHashes(a), TrustCache: a.Cached != nil && *a.Cached,
+		Claims: sortedAmounts(a.Claims), Like: similarityHashes(a), TrustCache: a.Cached != nil && *a.Cached,
 	}
 
 	if a.Fed && (a.Retries > 0 || a.Array != nil) {
@@ -135,9 +137,9 @@ func (s *taskSubmitter) spec(ctx context.Context, a TaskAsk, languages *language
 	if x.Name == "" && len(a.Command) > 0 {
 		x.Name = a.Command[0]
 	}
-	x.Name = cmp.Or(printable(x.Name), "program")
+	x.Name = cmp.Or(printableName(x.Name), "program")
 
-	inputs, err := s.inputs(ctx, a)
+	inputs, err := s.lookUpInputs(ctx, a)
 	if err != nil {
 		return x, err
 	}
@@ -148,7 +150,7 @@ func (s *taskSubmitter) spec(ctx context.Context, a TaskAsk, languages *language
 	x.Mount = plane.SeenAs(x.Mount)
 
 	x.Near, x.Input = plane.Nearest(inputs)
-	x.Reads = readDirs(a, inputs)
+	x.Reads = inputDirs(a, inputs)
 	x.Same, err = cacheKey(a, options, inputs)
 	if err != nil {
 		return x, err
@@ -164,8 +166,8 @@ func (s *taskSubmitter) spec(ctx context.Context, a TaskAsk, languages *language
 	return x, nil
 }
 
-// printable replaces unprintable characters in name by U+FFFD. If name is too long, printable keeps its end.
-func printable(name string) string {
+// printableName replaces unprintable characters in name by U+FFFD. If name is too long, printable keeps its end.
+func printableName(name string) string {
 	name = strings.Map(func(r rune) rune {
 		if frozen.IsPrint(r) {
 			return r
@@ -183,9 +185,9 @@ func printable(name string) string {
 // and a second try could create them twice. So propose tries again only if op has an idempotency key: the state
 // remembers such keys, and creates no tasks for a key that it has seen before.
 func (s *taskSubmitter) propose(ctx context.Context, op *plane.Submit) (doc Submitted, err error) {
-	bound, cancel := withinOrDefault(ctx, 0)
+	bound, cancel := withTimeoutOrDefault(ctx, 0)
 	defer cancel()
-	res, err := recordOrigin(bound, op, func() (plane.Result, error) {
+	res, err := proposeAndMark(bound, op, func() (plane.Result, error) {
 		if op.Key != "" {
 			return s.log.proposeUntilKnown(bound, op)
 		}
@@ -255,7 +257,7 @@ func (s *taskSubmitter) proposeConfidential(ctx context.Context, op *plane.Submi
 		// first task in the state refers to the secret that was just saved.
 		var r plane.Reply
 		r, err = s.log.askFresh(ctx, plane.Ask{What: plane.AskTask, Number: doc.first})
-		doc.Again = err == nil && first(r.Tasks).Private != names[0]
+		doc.Again = err == nil && firstTask(r.Tasks).Private != names[0]
 	}
 
 	if doc.Again || (err != nil && !outcomeUnknown(err)) { // this request has created no tasks

@@ -31,16 +31,16 @@ func trustOf(ctx context.Context) *trust.Client {
 	return registry
 }
 
-// runtimeFor adds plane.ForTrusting to a runtime that this peer has only because it trusts the caller.
-func (s *taskSubmitter) runtimeFor(ctx context.Context, runtime string) string {
+// trustedRuntime adds plane.ForTrusting to a runtime that this peer has only because it trusts the caller.
+func (s *taskSubmitter) trustedRuntime(ctx context.Context, runtime string) string {
 	if trustOf(ctx) != nil && s.abilities()&plane.RuntimesOf(runtime+plane.ForTrusting) != 0 {
 		return runtime + plane.ForTrusting
 	}
 	return runtime
 }
 
-// recordOrigin calls propose, and marks the new tasks of op if their submitter is trusted.
-func recordOrigin(ctx context.Context, op *plane.Submit,
+// proposeAndMark calls propose, and marks the new tasks of op if their submitter is trusted.
+func proposeAndMark(ctx context.Context, op *plane.Submit,
 	propose func() (plane.Result, error)) (res plane.Result, err error) {
 	registry := trustOf(ctx)
 	if registry == nil {
@@ -51,12 +51,12 @@ func recordOrigin(ctx context.Context, op *plane.Submit,
 		if res, err = propose(); err != nil || res.Outcome == plane.Repeat { // anybody may have used the key
 			return nil, err
 		}
-		return trust.OfTasks(res.ID, op.Program, op.Tasks...), nil
+		return trust.TaskMarks(res.ID, op.Program, op.Tasks...), nil
 	})
 	return res, err
 }
 
-func (a remoteFeedRequest) mark() trust.Mark { return trust.OfInput(a.Task, a.From, a.Data, a.End) }
+func (a remoteFeedRequest) mark() trust.Mark { return trust.InputMark(a.Task, a.From, a.Data, a.End) }
 
 // checkOrigin refuses the input of others for a trusted task, which may be a shell.
 func (f *stdinFeeder) checkOrigin(ctx context.Context, a remoteFeedRequest) error {
@@ -72,7 +72,7 @@ func (f *stdinFeeder) checkOrigin(ctx context.Context, a remoteFeedRequest) erro
 		return err
 	}
 
-	trusted, err := f.trust.Has(ctx, trust.OfTasks(a.Task, r.Program, r.Tasks[0].Spec)[0])
+	trusted, err := f.trust.Has(ctx, trust.TaskMarks(a.Task, r.Program, r.Tasks[0].Spec)[0])
 	if trusted {
 		return fault.New("task feed", fault.Permission, "task %d takes input only from the user of dfsd dev", a.Task)
 	}

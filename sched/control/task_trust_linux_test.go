@@ -17,7 +17,7 @@ func TestOnlyTheOwnersTasksAreTrusted(t *testing.T) {
 	registry := trust.NewRegistry()
 	data := t.TempDir()
 	defer registry.Close()
-	if err := registry.Admit(data); err != nil {
+	if err := registry.ServeDir(data); err != nil {
 		t.Fatal(err)
 	}
 	cluster := linktest.New(t)
@@ -34,7 +34,7 @@ func TestOnlyTheOwnersTasksAreTrusted(t *testing.T) {
 	check := func(what string, id uint64, want bool) plane.Task {
 		t.Helper()
 		r := must[plane.Reply](t)(s.log.askFresh(t.Context(), plane.AskTaskWithProgram(id)))
-		if must[bool](t)(s.trust.Has(t.Context(), trust.OfTasks(id, r.Program, r.Tasks[0].Spec)[0])) != want {
+		if must[bool](t)(s.trust.Has(t.Context(), trust.TaskMarks(id, r.Program, r.Tasks[0].Spec)[0])) != want {
 			t.Errorf("%s: trusted is not %t", what, want)
 		}
 		return r.Tasks[0]

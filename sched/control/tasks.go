@@ -31,7 +31,7 @@ type secretStore interface {
 	SecretsOlderThan(age time.Duration) (names []string)
 }
 
-func (t *taskHandler) routes(mux *http.ServeMux) {
+func (t *taskHandler) registerRoutes(mux *http.ServeMux) {
 	handle(mux, "task/info", t.info)
 	handle(mux, "task/list", t.list)
 	handle(mux, "task/history", t.history)
@@ -42,7 +42,7 @@ func (t *taskHandler) routes(mux *http.ServeMux) {
 	handle(mux, "task/retry", t.retry)
 	handle(mux, "task/move", t.move)
 	handle(mux, "task/siblings", t.siblings)
-	handle(mux, "task/ended", t.endedOf)
+	handle(mux, "task/ended", t.awaitAnyEnded)
 	handle(mux, "task/cancel-all", t.cancelAll)
 	handle(mux, "task/close-batch", t.closeBatch)
 	handle(mux, link.SidecarVerb+"close-batch", t.closeHere)
@@ -58,11 +58,11 @@ func (t *taskHandler) find(ctx context.Context, text string) (plane.Task, error)
 
 	r, err := t.log.askFresh(ctx, plane.Ask{What: plane.AskTask, Number: id})
 	if err == nil || fault.KindOf(err) != fault.NotExist {
-		return first(r.Tasks), err
+		return firstTask(r.Tasks), err
 	}
 
 	var found []plane.Task
-	if err := t.each(ctx, 0, func(x plane.Task) {
+	if err := t.forEachTask(ctx, 0, func(x plane.Task) {
 		if strings.HasPrefix(taskID(x.ID), text) {
 			found = append(found, x)
 		}
@@ -79,15 +79,15 @@ func (t *taskHandler) find(ctx context.Context, text string) (plane.Task, error)
 	return plane.Task{}, fault.New("task", fault.Invalid, "%s begins the ids of %d tasks", text, len(found))
 }
 
-// each calls fn with all tasks that the caller can see, from the given id on.
-func (t *taskHandler) each(ctx context.Context, from uint64, fn func(plane.Task)) error {
+// forEachTask calls fn with all tasks that the caller can see, from the given id on.
+func (t *taskHandler) forEachTask(ctx context.Context, from uint64, fn func(plane.Task)) error {
 	for {
 		r, err := t.log.askFresh(ctx, plane.Ask{What: plane.AskTasks, From: from})
 		if err != nil {
 			return err
 		}
 		for _, x := range r.Tasks {
-			if visible(ctx, &x) {
+			if isVisible(ctx, &x) {
 				fn(x)
 			}
 			from = x.ID + 1
@@ -113,11 +113,11 @@ func (t *taskHandler) describe(x plane.Task) TaskInfo {
 			}
 		}
 	}
-	return describe(x)
+	return describeTask(x)
 }
 
-// document is like describe, but also sets Schema, as a top-level answer needs.
-func (t *taskHandler) document(x plane.Task) TaskInfo {
+// describeWithSchema is like describe, but also sets Schema, as a top-level answer needs.
+func (t *taskHandler) describeWithSchema(x plane.Task) TaskInfo {
 	doc := t.describe(x)
 	doc.Schema = Schema
 	return doc
@@ -128,9 +128,9 @@ func (t *taskHandler) info(ctx context.Context, a TaskName) (TaskInfo, error) {
 	if err != nil {
 		return TaskInfo{}, err
 	}
-	doc := t.document(x)
+	doc := t.describeWithSchema(x)
 	if x.State == plane.TaskPending {
-		doc.Reasons, err = t.reasons(ctx, x)
+		doc.Reasons, err = t.pendingReasons(ctx, x)
 	}
 	return doc, err
 }
@@ -138,7 +138,7 @@ func (t *taskHandler) info(ctx context.Context, a TaskName) (TaskInfo, error) {
 // list returns the tasks that have not ended, the oldest first.
 func (t *taskHandler) list(ctx context.Context, a TaskPage) (Tasks, error) {
 	doc := Tasks{Schema: Schema, Tasks: []TaskInfo{}}
-	err := t.each(ctx, 0, func(x plane.Task) {
+	err := t.forEachTask(ctx, 0, func(x plane.Task) {
 		switch {
 		case x.State.Ended():
 		case a.Limit > 0 && uint64(len(doc.Tasks)) == a.Limit:
@@ -152,38 +152,38 @@ func (t *taskHandler) list(ctx context.Context, a TaskPage) (Tasks, error) {
 
 // wait returns a task once it has ended.
 func (t *taskHandler) wait(ctx context.Context, a TaskName) (TaskInfo, error) {
-	bound, cancel := within(ctx, a.Timeout)
+	bound, cancel := withClientTimeout(ctx, a.Timeout)
 	defer cancel()
 
 	id, err := strconv.ParseUint(a.ID, 10, 64)
 	var x plane.Task
 	if err == nil {
-		x, err = t.ended(bound, id)
+		x, err = t.awaitEnded(bound, id)
 	}
 	if err != nil && bound.Err() == nil { // a.ID may be a prefix, or this replica may not know the task yet
 		if x, err = t.find(ctx, a.ID); err != nil {
 			return TaskInfo{}, err
 		}
-		x, err = t.ended(bound, x.ID)
+		x, err = t.awaitEnded(bound, x.ID)
 	}
 
 	if fault.KindOf(err) == fault.Timeout {
 		err = fault.Advise(fault.New("task wait", fault.Timeout, "%s has not ended", a.ID), "dfsctl task why %s", a.ID)
 	}
-	return t.document(x), err
+	return t.describeWithSchema(x), err
 }
 
-// ended waits until a task has ended, and returns it. It reads the local replica, so that waiting clients cost the
+// awaitEnded waits until a task has ended, and returns it. It reads the local replica, so that waiting clients cost the
 // cluster nothing. But a user may have run "dfsctl task retry" a moment ago, while the replica still shows the old
 // failure. So if the first read shows a failed or cancelled task, ended reads again with a quorum.
-func (t *taskHandler) ended(ctx context.Context, id uint64) (x plane.Task, err error) {
+func (t *taskHandler) awaitEnded(ctx context.Context, id uint64) (x plane.Task, err error) {
 	var failed error // error of the first read; after errors of later reads, ended keeps waiting
 	again := false
-	err = t.topics.until(ctx, plane.TopicTask(id), func(ctx context.Context) (bool, error) {
+	err = t.topics.waitUntil(ctx, plane.TopicTask(id), func(ctx context.Context) (bool, error) {
 		r, _, err := t.log.Ask(ctx, plane.Ask{What: plane.AskTask, Number: id}, false)
-		if x = first(r.Tasks); err == nil && x.State.Ended() && x.State != plane.TaskDone && !again {
+		if x = firstTask(r.Tasks); err == nil && x.State.Ended() && x.State != plane.TaskDone && !again {
 			r, err = t.log.askFresh(ctx, plane.Ask{What: plane.AskTask, Number: id})
-			x = first(r.Tasks)
+			x = firstTask(r.Tasks)
 		}
 		if err != nil && !again {
 			failed = err
@@ -195,13 +195,13 @@ func (t *taskHandler) ended(ctx context.Context, id uint64) (x plane.Task, err e
 	return x, cmp.Or(failed, err)
 }
 
-// until waits until wanted accepts the state of a task, and returns the task.
-func (t *taskHandler) until(
+// awaitState waits until wanted accepts the state of a task, and returns the task.
+func (t *taskHandler) awaitState(
 	ctx context.Context, id uint64, wanted func(plane.TaskState) bool,
 ) (x plane.Task, err error) {
-	err = t.topics.until(ctx, plane.TopicTask(id), func(ctx context.Context) (bool, error) {
+	err = t.topics.waitUntil(ctx, plane.TopicTask(id), func(ctx context.Context) (bool, error) {
 		r, _, err := t.log.Ask(ctx, plane.Ask{What: plane.AskTask, Number: id}, false)
-		x = first(r.Tasks)
+		x = firstTask(r.Tasks)
 		return err == nil && wanted(x.State), err
 	})
 	return x, err
@@ -221,7 +221,7 @@ func (t *taskHandler) cancel(ctx context.Context, a TaskName) (TaskInfo, error) 
 		patience = max(patience, *a.Grace+opWithin)
 	}
 
-	bound, cancel := withinOrDefault(ctx, patience)
+	bound, cancel := withTimeoutOrDefault(ctx, patience)
 	defer cancel()
 	res, err := t.log.proposeUntilKnown(bound, &plane.Cancel{ID: x.ID})
 	if err != nil {
@@ -229,29 +229,29 @@ func (t *taskHandler) cancel(ctx context.Context, a TaskName) (TaskInfo, error) 
 	}
 
 	if x.State.Ended() {
-		return TaskInfo{}, hadEnded(x)
+		return TaskInfo{}, alreadyEndedError(x)
 	}
 	if a.Now {
-		return t.document(x), nil
+		return t.describeWithSchema(x), nil
 	}
 
-	x, err = t.until(bound, x.ID, plane.TaskState.Ended)
+	x, err = t.awaitState(bound, x.ID, plane.TaskState.Ended)
 	// Repeat means that the task ended after find, or that an earlier try of this op cancelled it.
 	if err == nil && res.Outcome == plane.Repeat && x.State != plane.TaskCancelled {
-		err = hadEnded(x)
+		err = alreadyEndedError(x)
 	}
-	return t.document(x), err
+	return t.describeWithSchema(x), err
 }
 
-func hadEnded(x plane.Task) error {
-	return aboutTask(x.ID, fault.New("task cancel", fault.Conflict, "%d had ended: %s", x.ID, x.State))
+func alreadyEndedError(x plane.Task) error {
+	return adviseTaskInfo(x.ID, fault.New("task cancel", fault.Conflict, "%d had ended: %s", x.ID, x.State))
 }
 
 func (t *taskHandler) retry(ctx context.Context, a TaskName) (Done, error) {
 	x, err := t.find(ctx, a.ID)
 	if err == nil {
 		_, err = t.log.propose(ctx, &plane.Retry{ID: x.ID})
-		err = aboutTask(x.ID, err)
+		err = adviseTaskInfo(x.ID, err)
 	}
 	return Done{Schema: Schema, Name: taskID(x.ID)}, err
 }
@@ -264,7 +264,7 @@ func (t *taskHandler) move(ctx context.Context, a TaskMove) (Done, error) {
 	x, err := t.find(ctx, a.ID)
 	if err == nil {
 		_, err = t.log.propose(ctx, &plane.Move{ID: x.ID, Peer: peer})
-		err = aboutTask(x.ID, err)
+		err = adviseTaskInfo(x.ID, err)
 	}
 	return Done{Schema: Schema, Name: taskID(x.ID)}, err
 }

@@ -18,20 +18,20 @@ type topicWatcher struct {
 	waiting map[string]map[chan struct{}]struct{} // by topic
 }
 
-func newTopics() *topicWatcher {
+func newTopicWatcher() *topicWatcher {
 	return &topicWatcher{waiting: map[string]map[chan struct{}]struct{}{}}
 }
 
 // run follows the changes of the state until ctx ends.
 func (t *topicWatcher) run(ctx context.Context, daemon link.State) {
 	for ctx.Err() == nil {
-		_ = daemon.Follow(ctx, t.changed) // a new stream first wakes all waiters, so no change is missed
+		_ = daemon.Follow(ctx, t.notify) // a new stream first wakes all waiters, so no change is missed
 		clock.Sleep(ctx, followAgain)
 	}
 }
 
-// on returns a channel that receives a value whenever topic changes, and a function that unsubscribes.
-func (t *topicWatcher) on(topic string) (<-chan struct{}, func()) {
+// subscribe returns a channel that receives a value whenever topic changes, and a function that unsubscribes.
+func (t *topicWatcher) subscribe(topic string) (<-chan struct{}, func()) {
 	ch := make(chan struct{}, 1)
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -49,8 +49,8 @@ func (t *topicWatcher) on(topic string) (<-chan struct{}, func()) {
 	}
 }
 
-// changed wakes the calls that wait for one of names; nil wakes all.
-func (t *topicWatcher) changed(names []string) {
+// notify wakes the calls that wait for one of names; nil wakes all.
+func (t *topicWatcher) notify(names []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if names == nil {
@@ -69,12 +69,12 @@ func (t *topicWatcher) wakeLocked(topic string) {
 	}
 }
 
-// until calls look once and after every change of topic, until look is done or fails. It keeps waiting while the daemon
-// cannot be reached. The error is of kind fault.Timeout if the time limit of ctx has passed.
-func (t *topicWatcher) until(
+// waitUntil calls look once and after every change of topic, until look is done or fails. It keeps waiting while the
+// daemon cannot be reached. The error is of kind fault.Timeout if the time limit of ctx has passed.
+func (t *topicWatcher) waitUntil(
 	ctx context.Context, topic string, look func(context.Context) (done bool, err error),
 ) error {
-	changed, off := t.on(topic)
+	changed, off := t.subscribe(topic)
 	defer off()
 	for {
 		done, err := look(ctx)

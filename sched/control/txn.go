@@ -58,12 +58,12 @@ type Committed struct {
 }
 
 func (k *kvHandler) txn(ctx context.Context, q KVTxn) (doc Committed, err error) {
-	op, err := q.op()
+	op, err := q.toOp()
 	if err != nil {
 		return doc, err
 	}
 
-	bound, cancel := withinOrDefault(ctx, q.Timeout)
+	bound, cancel := withTimeoutOrDefault(ctx, q.Timeout)
 	defer cancel()
 	doc.Schema = Schema
 	if q.Peer != nil {
@@ -71,10 +71,10 @@ func (k *kvHandler) txn(ctx context.Context, q KVTxn) (doc Committed, err error)
 			return doc, fault.New("kv", fault.Unsupported, "the memory of a single peer has no leases")
 		}
 		res, err := k.log.ProposeAt(bound, *q.Peer, op)
-		return doc.with(res), err
+		return doc.withResult(res), err
 	}
 
-	if err := k.asStored(bound, op.If); err != nil {
+	if err := k.matchStoredText(bound, op.If); err != nil {
 		return doc, err
 	}
 
@@ -95,7 +95,7 @@ func (k *kvHandler) txn(ctx context.Context, q KVTxn) (doc Committed, err error)
 		k.log.cleanUp(&plane.Close{Session: doc.Lease}) // no key is bound to it
 		doc.Lease = 0
 	}
-	return doc.with(res), err
+	return doc.withResult(res), err
 }
 
 // lease returns the lease to which a transaction binds its new values; 0: none.
@@ -107,12 +107,12 @@ func (k *kvHandler) lease(ctx context.Context, q KVTxn) (uint64, error) {
 	if q.Hold != nil {
 		h = *q.Hold
 	}
-	id, _, err := k.sessions.session(ctx, h)
+	id, _, err := k.sessions.sessionFor(ctx, h)
 	return id, err
 }
 
-// with returns c with the result of the op filled in.
-func (c Committed) with(res plane.Result) Committed {
+// withResult returns c with the result of the op filled in.
+func (c Committed) withResult(res plane.Result) Committed {
 	c.Revision = res.Revision
 	c.Found = []*Entry{}
 	if res.KV == nil {
@@ -138,8 +138,8 @@ var (
 	actionNames   = map[string]kv.Action{"get": kv.Get, "set": kv.Set, "delete": kv.Delete}
 )
 
-// op translates the names of a transaction.
-func (q KVTxn) op() (op *plane.Commit, err error) {
+// toOp translates the names of a transaction.
+func (q KVTxn) toOp() (op *plane.Commit, err error) {
 	op = &plane.Commit{User: q.Owner}
 	for _, c := range q.If {
 		field, known := fieldNames[c.Field]

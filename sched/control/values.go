@@ -17,17 +17,17 @@ import (
 // interfaces remove the mark.
 const textMark = "\t\r\t\r"
 
-// stored returns the bytes for a JSON value of a client of the JSON protocol.
-func stored(v json.RawMessage) []byte {
-	b := plain(v)
+// encodeValue returns the bytes for a JSON value of a client of the JSON protocol.
+func encodeValue(v json.RawMessage) []byte {
+	b := unquoteJSON(v)
 	if len(v) > 0 && v[0] == '"' && json.Valid(b) {
 		b = append(b, textMark...)
 	}
 	return b
 }
 
-// plain returns the bytes of a JSON string, and any other JSON value as it is.
-func plain(v json.RawMessage) []byte {
+// unquoteJSON returns the bytes of a JSON string, and any other JSON value as it is.
+func unquoteJSON(v json.RawMessage) []byte {
 	var s string
 	if json.Unmarshal(v, &s) == nil && string(v) != "null" {
 		return []byte(s)
@@ -35,32 +35,33 @@ func plain(v json.RawMessage) []byte {
 	return v
 }
 
-// shown returns stored bytes without the mark of a text.
-func shown(b []byte) []byte {
+// stripTextMark returns stored bytes without the mark of a text.
+func stripTextMark(b []byte) []byte {
 	if text, ok := bytes.CutSuffix(b, []byte(textMark)); ok && json.Valid(text) {
 		return text
 	}
 	return b
 }
 
-// valueOf is the inverse of stored.
-func valueOf(b []byte) any {
-	if text := shown(b); len(text) < len(b) || !json.Valid(b) {
+// decodeValue is the inverse of stored.
+func decodeValue(b []byte) any {
+	if text := stripTextMark(b); len(text) < len(b) || !json.Valid(b) {
 		return string(text)
 	}
 	return json.RawMessage(b)
 }
 
-// answerValue puts stored bytes into an answer. JSON cannot carry those that are no UTF-8, so base64 has them as well.
-func answerValue(answer map[string]any, name string, b []byte) {
-	answer[name] = valueOf(b)
+// setAnswerValue puts stored bytes into an answer. JSON cannot carry those that are no UTF-8, so base64 has them as
+// well.
+func setAnswerValue(answer map[string]any, name string, b []byte) {
+	answer[name] = decodeValue(b)
 	if !utf8.Valid(b) {
 		answer[name+"_base64"] = b
 	}
 }
 
-// asStored changes conditions on values that are marked texts: they hold if the text is equal.
-func (k *kvHandler) asStored(ctx context.Context, conditions []kv.Condition) error {
+// matchStoredText changes conditions on values that are marked texts: they hold if the text is equal.
+func (k *kvHandler) matchStoredText(ctx context.Context, conditions []kv.Condition) error {
 	for i, c := range conditions {
 		if c.Field != kv.Value || c.Absent || !json.Valid(c.Value) {
 			continue
@@ -72,7 +73,7 @@ func (k *kvHandler) asStored(ctx context.Context, conditions []kv.Condition) err
 		if err != nil {
 			return err
 		}
-		if is := r.Entries[0].Value; len(shown(is)) < len(is) {
+		if is := r.Entries[0].Value; len(stripTextMark(is)) < len(is) {
 			conditions[i].Value = append(bytes.Clone(c.Value), textMark...)
 		}
 	}

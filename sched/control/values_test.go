@@ -15,7 +15,7 @@ func TestValuesKeepTheirType(t *testing.T) {
 	g := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
 	says := func(text string) string {
 		t.Helper()
-		return string(compact(must[map[string]any](t)(g.answer(t.Context(), heardBy(g, text)))))
+		return string(compactJSON(must[map[string]any](t)(g.answer(t.Context(), heardBy(g, text)))))
 	}
 	says(`{"type": "CREATE_QUEUE", "name": "q"}`)
 	for _, v := range []string{
@@ -62,7 +62,8 @@ func TestValuesOfEarlierVersions(t *testing.T) {
 		set := kv.Txn{Then: []kv.Step{{Do: kv.Set, Key: "k", Value: []byte(b)}}}
 		must[plane.Result](t)(s.log.propose(t.Context(), &plane.Commit{Txn: set}))
 		answer := must[map[string]any](t)(g.answer(t.Context(), heardBy(g, `{"type": "GET_MEM", "key": "k"}`)))
-		if got := compact(answer["value"]); !same1(got, json.RawMessage(want)) { // compilers differ in their escapes
+		// compilers differ in their escapes
+		if got := compactJSON(answer["value"]); !same1(got, json.RawMessage(want)) {
 			t.Errorf("%q is %s, want %s", b, got, want)
 		}
 	}
@@ -73,12 +74,12 @@ func FuzzValues(f *testing.F) {
 		f.Add([]byte(v))
 	}
 	f.Fuzz(func(t *testing.T, v []byte) {
-		all := parse([]byte(`{"v":` + string(v) + `}`))
+		all := parseMessages([]byte(`{"v":` + string(v) + `}`))
 		if len(all) != 1 || all[0].bad != nil {
 			t.Skip()
 		}
 		in := (&messageFields{m: all[0].m, body: all[0].body}).raw("v")
-		if out := compact(valueOf(stored(in))); !same1(in, out) {
+		if out := compactJSON(decodeValue(encodeValue(in))); !same1(in, out) {
 			t.Errorf("%s came back as %s", in, out)
 		}
 	})

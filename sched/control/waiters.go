@@ -21,7 +21,7 @@ type waitLine struct {
 	members int
 }
 
-func newLines() *waitLines { return &waitLines{all: map[string]*waitLine{}} }
+func newWaitLines() *waitLines { return &waitLines{all: map[string]*waitLine{}} }
 
 // join returns the line with a name. The caller must leave it.
 func (l *waitLines) join(name string) (its ctxMutex, leave func()) {
@@ -59,7 +59,7 @@ type sharedRead struct {
 	err          error
 }
 
-func newSharedReads(log stateClient) *readCoalescer {
+func newReadCoalescer(log stateClient) *readCoalescer {
 	return &readCoalescer{log: log, last: map[string]*sharedRead{}}
 }
 

@@ -51,7 +51,7 @@ func TestManyWaitForMessages(t *testing.T) {
 // Calls with the same question share an answer that is newer than each of them.
 func TestQuestionsAreShared(t *testing.T) {
 	l := newLog(t)
-	q := newSharedReads(stateClient{State: l})
+	q := newReadCoalescer(stateClient{State: l})
 	do(t, l, &plane.CreateSemaphore{Name: "s"})
 	var wg sync.WaitGroup
 	for i := range 200 {

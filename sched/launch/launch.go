@@ -36,7 +36,7 @@ var _ worker.Launcher = (*Launcher)(nil)
 // New returns a Launcher that runs programs with r. Their calls to the control plane are served by s, which New
 // also teaches to recognise Starlark.
 func New(r *runner.Runner, s *control.Service) *Launcher {
-	s.UseStarlark(script.OwnName)
+	s.UseStarlark(script.StarlarkOnlyName)
 	return &Launcher{runner: r, service: s}
 }
 
@@ -92,7 +92,7 @@ func (s *Launcher) Start(ctx context.Context, j worker.Job) (worker.Process, err
 	job := runner.Job{
 		ID: j.ID, User: t.Owner, Runtime: t.PlainRuntime(), Trusted: j.Trusted, Command: t.Command,
 		Code:  runner.Code{Name: t.Name, Program: j.Program, Function: t.Function, Args: t.Args, Restored: j.Restored},
-		View:  view(j, env, options.As),
+		View:  sandboxView(j, env, options.As),
 		Grace: options.Grace, Network: t.Network, Host: host,
 		Limits: runner.Limits{Time: time.Duration(t.Timeout), CPU: time.Duration(t.CPU), Memory: t.Memory,
 			Output: t.Output},
@@ -145,8 +145,9 @@ func (s *Launcher) needsTrust(j worker.Job, runtime string) bool {
 	return !j.Trusted && slices.Contains(s.Runtimes(), runtime+plane.ForTrusting)
 }
 
-// view returns the directories and environment variables that the job's program sees, and the user as whom it runs.
-func view(j worker.Job, env []string, as *plane.Identity) runner.View {
+// sandboxView returns the directories and environment variables that the job's program sees, and the user as whom it
+// runs.
+func sandboxView(j worker.Job, env []string, as *plane.Identity) runner.View {
 	t := j.Task
 	v := runner.View{Env: append([]string{"DFS_PEER=" + t.Peer}, env...), As: (*runner.Identity)(as),
 		Hostname: hostname(t.Peer, t.Token), Serial: t.Token}

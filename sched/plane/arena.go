@@ -80,7 +80,7 @@ func (o *CreateArena) apply(m *stateMutator) (Result, error) {
 
 	c := m.counters()
 	if c.Arenas >= ArenasMax {
-		return Result{}, overLimit("memory", ArenasMax, "memories")
+		return Result{}, limitError("memory", ArenasMax, "memories")
 	}
 
 	c.Arenas++

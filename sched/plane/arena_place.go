@@ -42,19 +42,19 @@ func (o *Place) apply(m *stateMutator) (Result, error) {
 	return a.allocate(m, o.Process, o.Size, o.Fit)
 }
 
-// divided reports whether memories with this strategy divide themselves in a way of their own. The others only choose
-// among the same holes.
-func divided(fit string) bool { return fit == string(alloc.Buddy) || fit == string(alloc.TLSF) }
+// hasOwnLayout reports whether memories with this strategy divide themselves in a way of their own. The others only
+// choose among the same holes.
+func hasOwnLayout(fit string) bool { return fit == string(alloc.Buddy) || fit == string(alloc.TLSF) }
 
 // allocate allocates a block and stores a. Fit is another strategy than that of a, or "".
 func (a *Arena) allocate(m *stateMutator, name string, size int64, fit string) (Result, error) {
 	if len(a.Blocks) >= BlocksMax {
-		return Result{}, overLimit("memory", BlocksMax, "blocks in one memory")
+		return Result{}, limitError("memory", BlocksMax, "blocks in one memory")
 	}
 
 	by := *a
 	if fit != "" && fit != a.Fit {
-		if divided(a.Fit) || divided(fit) {
+		if hasOwnLayout(a.Fit) || hasOwnLayout(fit) {
 			return Result{}, fault.New("memory", fault.Refused, "%s is divided by %s, so %s cannot choose in it",
 				a.Name,
 				a.Fit, fit)

@@ -220,15 +220,15 @@ func (v View) answerKeys(a Ask) (r Reply, err error) {
 		r.Entries = []kv.Entry{e}
 	case AskList:
 		r.Entries, err = v.List(a.Name, a.After, a.limit()+1)
-		r.Entries, r.More = cut(r.Entries, a.limit(), func(e kv.Entry) int { return len(e.Key) + len(e.Value) })
+		r.Entries, r.More = limitList(r.Entries, a.limit(), func(e kv.Entry) int { return len(e.Key) + len(e.Value) })
 	default:
 		r.Events, err = v.Since(a.From, a.limit())
 	}
 	return r, err
 }
 
-// cut limits a list by number and bytes, but keeps one item at least. It reports whether the list was longer.
-func cut[T any](all []T, limit int, size func(T) int) ([]T, bool) {
+// limitList limits a list by number and bytes, but keeps one item at least. It reports whether the list was longer.
+func limitList[T any](all []T, limit int, size func(T) int) ([]T, bool) {
 	sum := 0
 	for i, e := range all {
 		sum += size(e)
@@ -260,13 +260,13 @@ func (v View) answerQueue(a Ask) (r Reply, err error) {
 	if err != nil {
 		return r, err
 	}
-	r.Messages, r.More = cut(r.Messages, a.limit(), size)
+	r.Messages, r.More = limitList(r.Messages, a.limit(), size)
 
 	r.InFlight, err = v.InFlight(q, a.limit())
 	if err != nil {
 		return r, err
 	}
-	r.InFlight, _ = cut(r.InFlight, a.limit(), size)
+	r.InFlight, _ = limitList(r.InFlight, a.limit(), size)
 	return r, nil
 }
 

@@ -38,20 +38,20 @@ func (o *Take) check() error {
 }
 
 func (o *Take) apply(m *stateMutator) (Result, error) {
-	if _, err := m.session(o.Session); err != nil {
+	if _, err := m.loadSession(o.Session); err != nil {
 		return Result{}, err
 	}
 
-	s := m.schedule()
-	ps := m.processes()
+	s := m.loadSchedule()
+	ps := m.loadProcesses()
 	res := Result{Tokens: make([]uint64, len(o.IDs))}
 	for i, id := range o.IDs {
 		var t Task
-		if !m.load(key(keyTask, id), &t) || t.State != TaskPending || t.Waits != ForPeer || !t.runsOn(o.Peer) ||
-			!m.claim(&t) {
+		if !m.load(key(keyTask, id), &t) || t.State != TaskPending || t.Waits != ForPeer || !t.mayRunOn(o.Peer) ||
+			!m.takeClaims(&t) {
 			continue
 		}
-		if err := m.own(o.Session, keyTask, idName(id)); err != nil {
+		if err := m.addOwned(o.Session, keyTask, idName(id)); err != nil {
 			return Result{}, err
 		}
 
@@ -60,7 +60,7 @@ func (o *Take) apply(m *stateMutator) (Result, error) {
 		s.Running++
 
 		t.State = TaskRunning
-		t.Token = m.token()
+		t.Token = m.nextToken()
 		t.Session = o.Session
 		t.Peer = o.Peer
 		t.Why = o.Why[i]
@@ -90,7 +90,7 @@ func idName(id uint64) string { return string(binary.BigEndian.AppendUint64(nil,
 func (m *stateMutator) saveAttempt(t *Task) {
 	m.save(key(keyAttempt, t.ID), &Attempt{ID: t.ID, Token: t.Token, Session: t.Session, Peer: t.Peer,
 		Terminal: t.HasTerminal(), Cancelled: t.Cancelled || t.Moving, Stopped: t.Stopped})
-	m.topic(TopicTasks)
+	m.notifyTopic(TopicTasks)
 }
 
 // Finish reports the end of an attempt. If the attempt succeeded, the task is done. Otherwise the task is cancelled,
@@ -112,17 +112,17 @@ func (o *Finish) fields(f *wire.FieldCodec) {
 func (*Finish) check() error { return nil }
 
 func (o *Finish) apply(m *stateMutator) (Result, error) {
-	s := m.schedule()
-	if err := o.record(m, s); err != nil {
+	s := m.loadSchedule()
+	if err := o.recordEnd(m, s); err != nil {
 		return Result{}, err
 	}
 	m.saveSchedule(s)
 	return Result{ID: o.ID}, nil
 }
 
-// record stores the end of the attempt, and moves the task to its next state. It updates the counts of tasks in s,
+// recordEnd stores the end of the attempt, and moves the task to its next state. It updates the counts of tasks in s,
 // which the caller must save. If record returns an error, it has changed nothing.
-func (o *Finish) record(m *stateMutator, s *Schedule) error {
+func (o *Finish) recordEnd(m *stateMutator, s *Schedule) error {
 	t, err := m.runningTask(o.ID, o.Token)
 	if err != nil {
 		return err
@@ -139,9 +139,9 @@ func (o *Finish) record(m *stateMutator, s *Schedule) error {
 	case o.OK():
 		m.recordRunTime(s, &t)
 		m.cacheResult(s, &t)
-		m.end(s, &t, TaskDone)
+		m.endTask(s, &t, TaskDone)
 	case t.Cancelled:
-		m.end(s, &t, TaskCancelled)
+		m.endTask(s, &t, TaskCancelled)
 	case t.Moving || o.GiveBack:
 		if o.GiveBack {
 			t.Attempt--
@@ -156,21 +156,21 @@ func (o *Finish) record(m *stateMutator, s *Schedule) error {
 		t.State = TaskPending
 		t.Waits = ForBackoff
 		s.Pending++
-		m.arm(Alarm{ID: t.ID, After: int64(backoff(t.Failures))})
+		m.arm(Alarm{ID: t.ID, After: int64(retryBackoff(t.Failures))})
 		m.saveTask(&t)
 	default:
-		m.end(s, &t, TaskFailed)
+		m.endTask(s, &t, TaskFailed)
 	}
 	return nil
 }
 
-// backoff returns the pause before the next attempt of a task that has failed the given number of times.
-func backoff(failures uint64) time.Duration {
+// retryBackoff returns the pause before the next attempt of a task that has failed the given number of times.
+func retryBackoff(failures uint64) time.Duration {
 	return min(backoffFirst<<min(failures-1, 10), backoffMax)
 }
 
 // Backoff returns the pause between the last failed attempt of t and the next.
-func (t *Task) Backoff() time.Duration { return backoff(max(t.Failures, 1)) }
+func (t *Task) Backoff() time.Duration { return retryBackoff(max(t.Failures, 1)) }
 
 // runningTask returns a task if its running attempt has this token. Otherwise the error is of kind fault.Stale.
 func (m *stateMutator) runningTask(id, token uint64) (Task, error) {
@@ -184,24 +184,24 @@ func (m *stateMutator) runningTask(id, token uint64) (Task, error) {
 // endAttempt removes the running attempt of t, and gives the resources that the attempt has claimed back to the bank.
 // The caller must set the next state of t, and save t.
 func (m *stateMutator) endAttempt(s *Schedule, t *Task) {
-	m.disown(t.Session, keyTask, idName(t.ID))
+	m.removeOwned(t.Session, keyTask, idName(t.ID))
 	m.delete(key(keyAttempt, t.ID))
 	m.endProcessOf(t)
-	m.unclaim(t)
+	m.releaseClaims(t)
 	s.Running--
 	t.Token = 0
 	t.Session = 0
 	t.Ended = m.c.Time
-	m.topic(TopicTasks)
+	m.notifyTopic(TopicTasks)
 }
 
-// taskAlarm is called when the alarm with this id expires. It does nothing unless the id belongs to a task.
-func (m *stateMutator) taskAlarm(id uint64) {
+// onTaskAlarm is called when the alarm with this id expires. It does nothing unless the id belongs to a task.
+func (m *stateMutator) onTaskAlarm(id uint64) {
 	var t Task
 	if !m.load(key(keyTask, id), &t) {
 		return
 	}
-	s := m.schedule()
+	s := m.loadSchedule()
 	if t.State.Ended() {
 		// So many tasks waited for this one (--after) that a single op could not handle them all. Handle the next ones.
 		m.updateDependents(s, &t)
@@ -222,8 +222,8 @@ func (m *stateMutator) loseTask(id uint64) {
 		panic(fmt.Sprintf("task %d is held and does not run", id))
 	}
 
-	s := m.schedule()
-	if !m.excused(t.Session) {
+	s := m.loadSchedule()
+	if !m.isExcused(t.Session) {
 		t.Lost++
 	}
 
@@ -235,9 +235,9 @@ func (m *stateMutator) loseTask(id uint64) {
 	t.Ending = Ending{Cause: "lost", Error: t.Peer + " was gone before it had ended"}
 	switch {
 	case t.Cancelled:
-		m.end(s, &t, TaskCancelled)
+		m.endTask(s, &t, TaskCancelled)
 	case t.Once, t.Lost >= LostMax:
-		m.end(s, &t, TaskFailed)
+		m.endTask(s, &t, TaskFailed)
 	default:
 		t.State = TaskPending
 		t.Moving = false
@@ -258,7 +258,7 @@ func (o *Cancel) fields(f *wire.FieldCodec) { wire.Uints(f, &o.ID) }
 func (*Cancel) check() error                { return nil }
 
 func (o *Cancel) apply(m *stateMutator) (Result, error) {
-	t, err := m.task(o.ID)
+	t, err := m.loadTask(o.ID)
 	if err != nil {
 		return Result{}, err
 	}
@@ -272,9 +272,9 @@ func (o *Cancel) apply(m *stateMutator) (Result, error) {
 		return Result{Outcome: Waits}, nil
 	}
 
-	s := m.schedule()
+	s := m.loadSchedule()
 	m.removePending(s, &t)
-	m.end(s, &t, TaskCancelled)
+	m.endTask(s, &t, TaskCancelled)
 	m.saveSchedule(s)
 	return Result{}, nil
 }
@@ -313,7 +313,7 @@ func (o *Move) fields(f *wire.FieldCodec) {
 func (o *Move) check() error { return checkName("task move", o.Peer) }
 
 func (o *Move) apply(m *stateMutator) (Result, error) {
-	t, err := m.task(o.ID)
+	t, err := m.loadTask(o.ID)
 	switch {
 	case err != nil:
 		return Result{}, err
@@ -331,7 +331,7 @@ func (o *Move) apply(m *stateMutator) (Result, error) {
 	if t.State == TaskPending && t.Waits == ForPeer {
 		m.removeReady(&t)
 		t.OnlyPeer = o.Peer
-		m.makeReady(m.schedule(), &t)
+		m.makeReady(m.loadSchedule(), &t)
 	} else {
 		t.OnlyPeer = o.Peer
 	}
@@ -351,7 +351,7 @@ func (o *Retry) fields(f *wire.FieldCodec) { wire.Uints(f, &o.ID) }
 func (*Retry) check() error                { return nil }
 
 func (o *Retry) apply(m *stateMutator) (Result, error) {
-	t, err := m.task(o.ID)
+	t, err := m.loadTask(o.ID)
 	if err != nil {
 		return Result{}, err
 	}
@@ -359,9 +359,9 @@ func (o *Retry) apply(m *stateMutator) (Result, error) {
 		return Result{}, fault.New("task retry", fault.Conflict, "%d is %s", o.ID, t.State)
 	}
 
-	s := m.schedule()
+	s := m.loadSchedule()
 	if s.Pending+s.Running >= TasksMax {
-		return Result{}, overLimit("task retry", TasksMax, "tasks that have not ended")
+		return Result{}, limitError("task retry", TasksMax, "tasks that have not ended")
 	}
 
 	var b Batch
@@ -416,6 +416,6 @@ func (o *Keep) apply(m *stateMutator) (Result, error) {
 	if _, err := m.runningTask(o.ID, o.Token); err != nil {
 		return Result{}, err
 	}
-	m.put(key(keyCheckpoint, o.ID), o.State)
+	m.putRaw(key(keyCheckpoint, o.ID), o.State)
 	return Result{ID: o.ID}, nil
 }

@@ -38,21 +38,21 @@ type BankWait struct {
 
 func (b *Bank) fields(f *wire.FieldCodec) {
 	wire.List(f, &b.Types, ResourcesMax, func(s *string) { wire.String(f, s, NameMax) })
-	amounts(f, &b.Total)
+	unitCountFields(f, &b.Total)
 	wire.List(f, &b.Processes, BankersMax, func(p *Banker) {
 		wire.String(f, &p.Name, NameMax)
 		wire.Uints(f, &p.Session)
-		amounts(f, &p.Claim)
-		amounts(f, &p.Allocated)
+		unitCountFields(f, &p.Claim)
+		unitCountFields(f, &p.Allocated)
 	})
 	wire.List(f, &b.Waiting, BankersMax, func(w *BankWait) {
 		wire.String(f, &w.Name, NameMax)
-		amounts(f, &w.Want)
+		unitCountFields(f, &w.Want)
 		wire.Uints(f, &w.Overtaken)
 	})
 }
 
-func amounts(f *wire.FieldCodec, v *[]int64) {
+func unitCountFields(f *wire.FieldCodec, v *[]int64) {
 	wire.List(f, v, ResourcesMax, func(v *int64) { wire.Ints(f, v) })
 }
 
@@ -75,15 +75,15 @@ type Amount struct {
 	N        int64
 }
 
-func amountList(f *wire.FieldCodec, v *[]Amount) {
+func amountFields(f *wire.FieldCodec, v *[]Amount) {
 	wire.List(f, v, ResourcesMax, func(a *Amount) {
 		wire.String(f, &a.Resource, NameMax)
 		wire.Ints(f, &a.N)
 	})
 }
 
-// vector returns the amounts as a number for each resource. Its error is of kind fault.NotExist.
-func (b *Bank) vector(as []Amount) ([]int64, error) {
+// unitVector returns the amounts as a number for each resource. Its error is of kind fault.NotExist.
+func (b *Bank) unitVector(as []Amount) ([]int64, error) {
 	v := make([]int64, len(b.Types))
 	for _, a := range as {
 		i := slices.Index(b.Types, a.Resource)
@@ -121,21 +121,21 @@ func (o *SetResource) apply(m *stateMutator) (Result, error) {
 			return Result{}, err
 		}
 		if len(b.Types) >= ResourcesMax {
-			return Result{}, overLimit("bank", ResourcesMax, "resources")
+			return Result{}, limitError("bank", ResourcesMax, "resources")
 		}
 		i = len(b.Types)
-		b.grow(o.Name)
+		b.addResource(o.Name)
 	}
 
 	b.Total[i] = o.Total
 	if _, err := b.Model(); err != nil {
 		return Result{}, fault.New("bank", fault.Conflict, "%d %s is less than is claimed or held", o.Total, o.Name)
 	}
-	return m.bankResult(b, nil)
+	return m.saveBank(b, nil)
 }
 
-// grow adds a resource without claims.
-func (b *Bank) grow(name string) {
+// addResource adds a resource without claims.
+func (b *Bank) addResource(name string) {
 	b.Types = append(b.Types, name)
 	b.Total = append(b.Total, 0)
 	for i := range b.Processes {
@@ -159,7 +159,7 @@ type Register struct {
 func (o *Register) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Name, NameMax+1)
 	wire.Uints(f, &o.Session)
-	amountList(f, &o.Claim)
+	amountFields(f, &o.Claim)
 }
 
 func (o *Register) check() error {
@@ -173,23 +173,23 @@ func checkBank(name string, as []Amount) error {
 		}
 	}
 	if len(as) > ResourcesMax {
-		return overLimit("bank", ResourcesMax, "resources")
+		return limitError("bank", ResourcesMax, "resources")
 	}
 	return checkReference("bank", name)
 }
 
 func (o *Register) apply(m *stateMutator) (Result, error) {
 	b := m.bank()
-	claim, err := b.vector(o.Claim)
+	claim, err := b.unitVector(o.Claim)
 	if err != nil {
 		return Result{}, err
 	}
 
 	if len(b.Processes) >= BankersMax {
-		return Result{}, overLimit("bank", BankersMax, "processes")
+		return Result{}, limitError("bank", BankersMax, "processes")
 	}
 	if o.Session != 0 {
-		if err := m.own(o.Session, keyBank, o.Name); err != nil {
+		if err := m.addOwned(o.Session, keyBank, o.Name); err != nil {
 			return Result{}, err
 		}
 	}
@@ -199,7 +199,7 @@ func (o *Register) apply(m *stateMutator) (Result, error) {
 	if _, err := b.Model(); err != nil {
 		return Result{}, bankError(o.Name, err)
 	}
-	return m.bankResult(b, nil)
+	return m.saveBank(b, nil)
 }
 
 // RequestUnits requests more units. Result: Outcome is Done, Waits or Denied. With Try, a request that would wait is
@@ -212,7 +212,7 @@ type RequestUnits struct {
 
 func (o *RequestUnits) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Name, NameMax+1)
-	amountList(f, &o.Want)
+	amountFields(f, &o.Want)
 	wire.Bools(f, &o.Try)
 }
 
@@ -220,7 +220,7 @@ func (o *RequestUnits) check() error { return checkBank(o.Name, o.Want) }
 
 func (o *RequestUnits) apply(m *stateMutator) (Result, error) {
 	b := m.bank()
-	want, err := b.vector(o.Want)
+	want, err := b.unitVector(o.Want)
 	if err != nil {
 		return Result{}, err
 	}
@@ -238,8 +238,8 @@ func (o *RequestUnits) apply(m *stateMutator) (Result, error) {
 		return Result{}, fault.New("bank", fault.Refused, "%s would have to wait", o.Name)
 	}
 
-	b.take(model)
-	res, err := m.bankResult(b, nil)
+	b.setFromModel(model)
+	res, err := m.saveBank(b, nil)
 	switch outcome {
 	case banker.Waits:
 		res.Outcome = Waits
@@ -259,7 +259,7 @@ type ReleaseUnits struct {
 
 func (o *ReleaseUnits) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Name, NameMax+1)
-	amountList(f, &o.Give)
+	amountFields(f, &o.Give)
 	wire.Bools(f, &o.All)
 }
 
@@ -267,7 +267,7 @@ func (o *ReleaseUnits) check() error { return checkBank(o.Name, o.Give) }
 
 func (o *ReleaseUnits) apply(m *stateMutator) (Result, error) {
 	b := m.bank()
-	give, err := b.vector(o.Give)
+	give, err := b.unitVector(o.Give)
 	if err != nil {
 		return Result{}, err
 	}
@@ -288,10 +288,10 @@ func (o *ReleaseUnits) apply(m *stateMutator) (Result, error) {
 	}
 
 	if o.All {
-		m.disown(b.session(o.Name), keyBank, o.Name)
+		m.removeOwned(b.sessionOf(o.Name), keyBank, o.Name)
 	}
-	b.take(model)
-	return m.bankResult(b, granted)
+	b.setFromModel(model)
+	return m.saveBank(b, granted)
 }
 
 // CancelRequest cancels a waiting request. Result: Outcome is Done, or Empty if there was none: it may have been
@@ -312,8 +312,8 @@ func (o *CancelRequest) apply(m *stateMutator) (Result, error) {
 	if err != nil {
 		return Result{Outcome: Empty}, nil
 	}
-	b.take(model)
-	return m.bankResult(b, granted)
+	b.setFromModel(model)
+	return m.saveBank(b, granted)
 }
 
 // leaveBank removes a process whose session has ended.
@@ -326,9 +326,9 @@ func (m *stateMutator) leaveBank(name string) {
 	}
 
 	if _, err := model.Exit(name); err == nil {
-		b.take(model)
+		b.setFromModel(model)
 		m.save(key(keyBank), b)
-		m.topic(TopicBank)
+		m.notifyTopic(TopicBank)
 	}
 }
 
@@ -338,9 +338,9 @@ func (m *stateMutator) bank() *Bank {
 	return &b
 }
 
-func (m *stateMutator) bankResult(b *Bank, granted []banker.Request) (Result, error) {
+func (m *stateMutator) saveBank(b *Bank, granted []banker.Request) (Result, error) {
 	m.save(key(keyBank), b)
-	m.topic(TopicBank)
+	m.notifyTopic(TopicBank)
 	var res Result
 	for _, r := range granted {
 		res.Names = append(res.Names, r.ID)
@@ -348,7 +348,7 @@ func (m *stateMutator) bankResult(b *Bank, granted []banker.Request) (Result, er
 	return res, nil
 }
 
-func (b *Bank) session(name string) uint64 {
+func (b *Bank) sessionOf(name string) uint64 {
 	for _, p := range b.Processes {
 		if p.Name == name {
 			return p.Session
@@ -357,11 +357,11 @@ func (b *Bank) session(name string) uint64 {
 	return 0
 }
 
-// take stores the state of the model.
-func (b *Bank) take(model *banker.Bank) {
+// setFromModel stores the state of the model.
+func (b *Bank) setFromModel(model *banker.Bank) {
 	var ps []Banker
 	for _, p := range model.Processes() {
-		ps = append(ps, Banker{Name: p.ID, Session: b.session(p.ID), Claim: p.Max, Allocated: p.Allocated})
+		ps = append(ps, Banker{Name: p.ID, Session: b.sessionOf(p.ID), Claim: p.Max, Allocated: p.Allocated})
 	}
 
 	b.Processes = ps

@@ -20,8 +20,8 @@ func encode(m encodable) []byte { return wire.AppendFields(nil, m.fields) }
 
 func decode(b []byte, m encodable) error { return wire.ReadFields(b, m.fields) }
 
-// optional is a value that may be missing.
-func optional[T any](f *wire.FieldCodec, v **T, one func(*T)) {
+// optionalField is a value that may be missing.
+func optionalField[T any](f *wire.FieldCodec, v **T, one func(*T)) {
 	there := *v != nil
 	wire.Bools(f, &there)
 	if there && *v == nil {
@@ -95,7 +95,7 @@ var verbs = []func() Op{
 }
 
 // Encode returns the body of a proposal: the tag of the part, the number of the op, and its fields.
-func Encode(op Op) []byte { return append([]byte{state.TagPlane, verbOf(op)}, encode(op)...) }
+func Encode(op Op) []byte { return append([]byte{state.TagPlane, opNumber(op)}, encode(op)...) }
 
 // Decode is the inverse of Encode. It also finds errors that do not depend on the state. Errors are of kind
 // fault.Invalid or fault.TooBig.
@@ -123,7 +123,7 @@ func decodeOp(b []byte) (Op, error) {
 	return op, op.check()
 }
 
-func verbOf(op Op) byte {
+func opNumber(op Op) byte {
 	kind := reflect.TypeOf(op)
 	if n, known := numbers.Load(kind); known {
 		return n.(byte)
@@ -135,12 +135,12 @@ func verbOf(op Op) byte {
 			return byte(n)
 		}
 	}
-	panic("plane: an op without a number: " + nameOf(op))
+	panic("plane: an op without a number: " + opName(op))
 }
 
-var numbers sync.Map // caches verbOf by reflect.Type
+var numbers sync.Map // caches opNumber by reflect.Type
 
-func nameOf(op Op) string { return strings.TrimPrefix(fmt.Sprintf("%T", op), "*plane.") }
+func opName(op Op) string { return strings.TrimPrefix(fmt.Sprintf("%T", op), "*plane.") }
 
 // Grows reports whether op may add something lasting to the state. Other ops end something, or change little.
 func Grows(op Op) bool {

@@ -86,28 +86,29 @@ type Deadlock struct {
 // that can go on is assumed to finish and give back what it holds (the matrix algorithm of osmodel/banker, on a sparse
 // matrix). Cycles are searched among the others.
 func (g *Graph) Check() (d Deadlock) {
-	stuck, free := g.stuck()
-	d.Deadlocked, d.Cycles = g.cycles(stuck)
+	stuck, free := g.findStuck()
+	d.Deadlocked, d.Cycles = g.findCycles(stuck)
 	if len(d.Deadlocked) == 0 {
 		return d
 	}
 
-	d.Victims = g.victims(stuck)
+	d.Victims = g.chooseVictims(stuck)
 	for _, p := range g.processes {
-		if p.lacks(free) && !slices.Contains(d.Deadlocked, p.name) {
+		if p.wantsMoreThan(free) && !slices.Contains(d.Deadlocked, p.name) {
 			d.BlockedBehind = append(d.BlockedBehind, p.name)
 		}
 	}
 	return d
 }
 
-// lacks reports whether a process wants more than is free.
-func (p *graphProcess) lacks(free []int64) bool {
+// wantsMoreThan reports whether a process wants more than is free.
+func (p *graphProcess) wantsMoreThan(free []int64) bool {
 	return slices.ContainsFunc(p.wants, func(w resourceUnits) bool { return w.n > free[w.resource] })
 }
 
-// stuck returns the processes that hold something and can never go on, and the free units after all others have ended.
-func (g *Graph) stuck() (left []int, free []int64) {
+// findStuck returns the processes that hold something and can never go on, and the free units after all others have
+// ended.
+func (g *Graph) findStuck() (left []int, free []int64) {
 	free = slices.Clone(g.free)
 	for i, p := range g.processes {
 		if len(p.holds) > 0 {
@@ -119,7 +120,7 @@ func (g *Graph) stuck() (left []int, free []int64) {
 		n := len(left)
 		left = slices.DeleteFunc(left, func(i int) bool {
 			p := &g.processes[i]
-			if p.lacks(free) {
+			if p.wantsMoreThan(free) {
 				return false
 			}
 			for _, h := range p.holds {
@@ -133,15 +134,15 @@ func (g *Graph) stuck() (left []int, free []int64) {
 	}
 }
 
-// cycles returns the stuck processes that are on a cycle, and the cycles.
-func (g *Graph) cycles(stuck []int) (on []string, circles [][]string) {
-	r := waitfor.Analyse(g.names(stuck), g.edges(stuck))
+// findCycles returns the stuck processes that are on a cycle, and the cycles.
+func (g *Graph) findCycles(stuck []int) (on []string, circles [][]string) {
+	r := waitfor.Analyse(g.namesOf(stuck), g.edgesAmong(stuck))
 	return r.Deadlocked, r.Cycles
 }
 
-// edges returns the waits among some processes. A process waits for all that hold a resource of which it wants too
+// edgesAmong returns the waits among some processes. A process waits for all that hold a resource of which it wants too
 // much.
-func (g *Graph) edges(among []int) (edges []waitfor.Edge) {
+func (g *Graph) edgesAmong(among []int) (edges []waitfor.Edge) {
 	holders := map[int][]int{}
 	for _, i := range among {
 		for _, h := range g.processes[i].holds {
@@ -164,15 +165,15 @@ func (g *Graph) edges(among []int) (edges []waitfor.Edge) {
 	return edges
 }
 
-func (g *Graph) names(of []int) (names []string) {
+func (g *Graph) namesOf(of []int) (names []string) {
 	for _, i := range of {
 		names = append(names, g.processes[i].name)
 	}
 	return names
 }
 
-// victims asks the model which of the stuck processes to end.
-func (g *Graph) victims(stuck []int) []string {
+// chooseVictims asks the model which of the stuck processes to end.
+func (g *Graph) chooseVictims(stuck []int) []string {
 	column := map[int]int{} // only resources that are wanted matter
 	var free []int64
 	for _, i := range stuck {
@@ -220,7 +221,7 @@ func (g *Graph) Edges() []waitfor.Edge {
 	for i := range all {
 		all[i] = i
 	}
-	return g.edges(all)
+	return g.edgesAmong(all)
 }
 
 // DOT writes the graph in the language of Graphviz. Processes are ellipses, resources are boxes. Deadlocked processes
@@ -237,21 +238,22 @@ func (g *Graph) DOT() string {
 		} else if slices.Contains(d.BlockedBehind, p.name) {
 			colour = "orange"
 		}
-		fmt.Fprintf(&b, "  %s [label=%s, color=%s];\n", quoted("p:"+p.name), quoted(p.name), colour)
+		fmt.Fprintf(&b, "  %s [label=%s, color=%s];\n", quoteDOT("p:"+p.name), quoteDOT(p.name), colour)
 	}
 
 	for _, r := range g.resources {
-		fmt.Fprintf(&b, "  %s [label=%s, shape=box];\n", quoted("r:"+r), quoted(r))
+		fmt.Fprintf(&b, "  %s [label=%s, shape=box];\n", quoteDOT("r:"+r), quoteDOT(r))
 	}
 
 	for _, p := range g.processes {
 		for _, h := range p.holds {
-			fmt.Fprintf(&b, "  %s -> %s [label=\"%d\"];\n", quoted("r:"+g.resources[h.resource]), quoted("p:"+p.name),
+			fmt.Fprintf(&b, "  %s -> %s [label=\"%d\"];\n", quoteDOT("r:"+g.resources[h.resource]),
+				quoteDOT("p:"+p.name),
 				h.n)
 		}
 		for _, w := range p.wants {
-			fmt.Fprintf(&b, "  %s -> %s [label=\"%d\", style=dashed];\n", quoted("p:"+p.name),
-				quoted("r:"+g.resources[w.resource]), w.n)
+			fmt.Fprintf(&b, "  %s -> %s [label=\"%d\", style=dashed];\n", quoteDOT("p:"+p.name),
+				quoteDOT("r:"+g.resources[w.resource]), w.n)
 		}
 	}
 
@@ -259,7 +261,7 @@ func (g *Graph) DOT() string {
 	return b.String()
 }
 
-func quoted(s string) string {
+func quoteDOT(s string) string {
 	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(s) + `"`
 }
 
@@ -289,7 +291,7 @@ func (g *Graph) addListener(l Listener, process string) {
 
 func (g *Graph) addBank(b Bank, owner func(uint64) string) {
 	process := func(p string) (string, uint64) {
-		if s := b.session(p); s != 0 && owner(s) != "" {
+		if s := b.sessionOf(p); s != 0 && owner(s) != "" {
 			return owner(s), s
 		}
 		return p, 0
@@ -322,14 +324,14 @@ func (m *stateMutator) cycleOf(session uint64) []string {
 		return nil
 	}
 
-	s, err := m.session(session)
+	s, err := m.loadSession(session)
 	if err != nil {
 		return nil
 	}
 
 	g := r.Graph()
-	stuck, _ := g.stuck()
-	_, circles := g.cycles(stuck)
+	stuck, _ := g.findStuck()
+	_, circles := g.findCycles(stuck)
 	for _, c := range circles {
 		if slices.Contains(c, s.Process()) {
 			return c

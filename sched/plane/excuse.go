@@ -23,13 +23,13 @@ func (*Excuse) check() error                { return nil }
 func (*Excuse) level() uint32               { return level.Everyday }
 
 func (o *Excuse) apply(m *stateMutator) (Result, error) {
-	if _, err := m.session(o.Session); err != nil {
+	if _, err := m.loadSession(o.Session); err != nil {
 		return Result{}, err
 	}
 	m.save(key(keyExcused, o.Session), o)
 	return Result{}, nil
 }
 
-func (m *stateMutator) excused(session uint64) bool {
+func (m *stateMutator) isExcused(session uint64) bool {
 	return m.load(key(keyExcused, session), &Excuse{})
 }

@@ -104,7 +104,7 @@ func (s *Spec) RunOptions() (o RunOptions, env []string) { return SplitOptions(s
 func SplitOptions(variables []string) (o RunOptions, env []string) {
 	for _, v := range variables {
 		if text, ok := strings.CutPrefix(v, optionAs); ok {
-			o.As = identity(text)
+			o.As = parseIdentity(text)
 		} else if text, ok := strings.CutPrefix(v, optionPeer); ok && len(text) <= OwnerMax {
 			o.Peer = text
 		} else if text, ok := strings.CutPrefix(v, optionGrace); ok {
@@ -128,8 +128,8 @@ func SplitOptions(variables []string) (o RunOptions, env []string) {
 	return o, env
 }
 
-// identity parses UID:GID:GROUP:... If text is malformed, identity returns the user nobody.
-func identity(text string) *Identity {
+// parseIdentity parses UID:GID:GROUP:... If text is malformed, identity returns the user nobody.
+func parseIdentity(text string) *Identity {
 	var numbers []uint32
 	for f := range strings.SplitSeq(text, ":") {
 		n, err := strconv.ParseUint(f, 10, 32)

@@ -81,7 +81,7 @@ func (o *Commit) fields(f *wire.FieldCodec) {
 
 func (o *Commit) check() error {
 	if len(o.If) > StepsMax || len(o.Then) > StepsMax || len(o.Else) > StepsMax || len(o.Fences) > StepsMax {
-		return overLimit("kv", StepsMax, "conditions and steps of a transaction")
+		return limitError("kv", StepsMax, "conditions and steps of a transaction")
 	}
 
 	for _, c := range o.If {
@@ -120,7 +120,7 @@ func (o *Commit) apply(m *stateMutator) (Result, error) {
 
 	t := o.Txn
 	for _, fence := range o.Fences {
-		if !m.holds(fence.Semaphore, fence.Token) {
+		if !m.isGrantValid(fence.Semaphore, fence.Token) {
 			// this never holds
 			t = kv.Txn{If: []kv.Condition{{Key: "\x00", Field: kv.Version, Number: ^uint64(0)}}, Else: o.Else}
 		}
@@ -141,20 +141,20 @@ func (o *Commit) apply(m *stateMutator) (Result, error) {
 		return Result{}, err
 	}
 	if c.Keys > KeysMax && c.Keys > before.Keys {
-		return Result{}, overLimit("kv", KeysMax, "keys")
+		return Result{}, limitError("kv", KeysMax, "keys")
 	}
 	if c.KeyBytes > KeyBytes && c.KeyBytes > before.KeyBytes {
-		return Result{}, overLimit("kv", KeyBytes, "bytes of keys and values")
+		return Result{}, limitError("kv", KeyBytes, "bytes of keys and values")
 	}
 
-	m.record(out.Events)
+	m.recordRevision(out.Events)
 	out.Events = nil
-	out.Found = shown(t, out)
+	out.Found = answerEntries(t, out)
 	return Result{KV: &out, Revision: c.Revision}, nil
 }
 
-// shown returns the entries for the answer. Only entries that a step asked for have their values.
-func shown(t kv.Txn, o kv.Outcome) []*kv.Entry {
+// answerEntries returns the entries for the answer. Only entries that a step asked for have their values.
+func answerEntries(t kv.Txn, o kv.Outcome) []*kv.Entry {
 	steps := t.Then
 	if !o.Held {
 		steps = t.Else
@@ -191,34 +191,34 @@ func (x *kvMemory) load(k string) (e ownedEntry, ok bool) {
 func (x *kvMemory) Store(e kv.Entry) {
 	old, there := x.load(e.Key)
 	if there {
-		x.count(old, -1)
+		x.addUsage(old, -1)
 		if old.Lease != 0 && old.Lease != e.Lease {
-			x.m.disown(old.Lease, keyEntry, e.Key)
+			x.m.removeOwned(old.Lease, keyEntry, e.Key)
 		}
 	}
 
 	if e.Lease != 0 {
-		if err := x.m.own(e.Lease, keyEntry, e.Key); err != nil && x.refused == nil {
+		if err := x.m.addOwned(e.Lease, keyEntry, e.Key); err != nil && x.refused == nil {
 			x.refused = err
 		}
 	}
 
 	now := ownedEntry{kvEntry(e), x.user, x.peer}
-	x.count(now, 1)
+	x.addUsage(now, 1)
 	x.m.save(key(keyEntry, e.Key), &now)
 }
 
 // Remove implements kv.Memory.
 func (x *kvMemory) Remove(e kv.Entry) {
 	if e.Lease != 0 {
-		x.m.disown(e.Lease, keyEntry, e.Key)
+		x.m.removeOwned(e.Lease, keyEntry, e.Key)
 	}
 	old, _ := x.load(e.Key)
-	x.count(old, -1)
+	x.addUsage(old, -1)
 	x.m.delete(key(keyEntry, e.Key))
 }
 
-func (x *kvMemory) count(e ownedEntry, sign int) {
+func (x *kvMemory) addUsage(e ownedEntry, sign int) {
 	size := uint64(sign * (len(e.Key) + len(e.Value)))
 	c := x.m.counters()
 	c.Keys += uint64(sign)
@@ -240,11 +240,11 @@ func (m *stateMutator) dropKeys(keys []string) {
 			events = append(events, kv.Deletion(e, m.counters().Revision+1))
 		}
 	}
-	m.record(events)
+	m.recordRevision(events)
 }
 
-// record adds events as the next revision, and removes the oldest ones above the limit.
-func (m *stateMutator) record(events []kv.Event) {
+// recordRevision adds events as the next revision, and removes the oldest ones above the limit.
+func (m *stateMutator) recordRevision(events []kv.Event) {
 	if len(events) == 0 {
 		return
 	}
@@ -253,12 +253,12 @@ func (m *stateMutator) record(events []kv.Event) {
 	c.Revision++
 	for i, e := range events {
 		b := encode((*kvEvent)(&e))
-		m.put(key(keyEvent, c.Revision, uint64(i)), b)
+		m.putRaw(key(keyEvent, c.Revision, uint64(i)), b)
 		c.Events++
 		c.EventLen += uint64(len(b))
 	}
 
-	m.topic(TopicKeys)
+	m.notifyTopic(TopicKeys)
 	for m.err == nil && (c.Events > HistoryMax || c.EventLen > HistoryLen) {
 		m.forgetRevision()
 	}
@@ -268,7 +268,7 @@ func (m *stateMutator) record(events []kv.Event) {
 func (m *stateMutator) forgetRevision() {
 	c := m.counters()
 	oldest := c.Compacted + 1
-	ks, vs := m.keys(key(keyEvent, oldest), nil, OwnedMax)
+	ks, vs := m.scanKeys(key(keyEvent, oldest), nil, OwnedMax)
 	for i, k := range ks {
 		m.delete(k)
 		c.Events--

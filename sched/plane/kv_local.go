@@ -37,7 +37,7 @@ func (l *Local) Do(o *Commit) (Result, error) {
 	}
 
 	out.Events = nil
-	out.Found = shown(o.Txn, out)
+	out.Found = answerEntries(o.Txn, out)
 	return Result{KV: &out, Revision: l.store.Revision()}, nil
 }
 
@@ -55,7 +55,7 @@ func (l *Local) Answer(a Ask) (r Reply, err error) {
 		}
 		r.Entries = []kv.Entry{e}
 	case AskList:
-		r.Entries, r.More = cut(l.store.List(a.Name, a.After, a.limit()+1), a.limit(), func(e kv.Entry) int {
+		r.Entries, r.More = limitList(l.store.List(a.Name, a.After, a.limit()+1), a.limit(), func(e kv.Entry) int {
 			return len(e.Key) + len(e.Value)
 		})
 	case AskSince:

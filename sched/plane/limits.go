@@ -110,6 +110,6 @@ func checkTTL(what string, ttl int64) error {
 	return nil
 }
 
-func overLimit(what string, limit int, of string) error {
+func limitError(what string, limit int, of string) error {
 	return fault.New(what, fault.Quota, "at most %d %s", limit, of)
 }

@@ -111,14 +111,14 @@ func (m *stateMutator) finish() {
 	}
 }
 
-// token returns a number that is higher than all earlier tokens, and at least the log index.
-func (m *stateMutator) token() uint64 {
+// nextToken returns a number that is higher than all earlier tokens, and at least the log index.
+func (m *stateMutator) nextToken() uint64 {
 	c := m.counters()
 	c.Last = max(c.Last+1, m.c.Index)
 	return c.Last
 }
 
-func (m *stateMutator) topic(t string) {
+func (m *stateMutator) notifyTopic(t string) {
 	if !slices.Contains(m.ch.Topics, t) {
 		m.ch.Topics = append(m.ch.Topics, t)
 	}
@@ -131,14 +131,14 @@ func (m *stateMutator) fail(err error) {
 }
 
 func (m *stateMutator) load(k []byte, r encodable) bool {
-	ok, err := load(m.tx, k, r)
+	ok, err := loadRecord(m.tx, k, r)
 	if err != nil {
 		m.fail(err)
 	}
 	return ok && err == nil
 }
 
-func load(tx stateReader, k []byte, r encodable) (bool, error) {
+func loadRecord(tx stateReader, k []byte, r encodable) (bool, error) {
 	b, ok, err := tx.Get(k)
 	if err != nil || !ok {
 		return false, err
@@ -149,9 +149,9 @@ func load(tx stateReader, k []byte, r encodable) (bool, error) {
 	return true, nil
 }
 
-func (m *stateMutator) save(k []byte, r encodable) { m.put(k, encode(r)) }
+func (m *stateMutator) save(k []byte, r encodable) { m.putRaw(k, encode(r)) }
 
-func (m *stateMutator) put(k, v []byte) {
+func (m *stateMutator) putRaw(k, v []byte) {
 	if len(v) > valueMax {
 		m.fail(fault.New("plane", fault.TooBig, "one record of more than %d bytes", valueMax))
 		return
@@ -169,8 +169,8 @@ func (m *stateMutator) delete(k []byte) {
 	}
 }
 
-// keys returns at most limit keys below prefix, starting at from (nil: at the first), with their values.
-func (m *stateMutator) keys(prefix, from []byte, limit int) (ks, vs [][]byte) {
+// scanKeys returns at most limit keys below prefix, starting at from (nil: at the first), with their values.
+func (m *stateMutator) scanKeys(prefix, from []byte, limit int) (ks, vs [][]byte) {
 	err := m.tx.Scan(prefix, from, func(k, v []byte) bool {
 		if len(ks) == limit {
 			return false
@@ -201,7 +201,7 @@ func (a *Alarm) fields(f *wire.FieldCodec) {
 }
 
 func (m *stateMutator) arm(a Alarm) {
-	a.Stamp = m.token()
+	a.Stamp = m.nextToken()
 	m.save(key(keyAlarm, a.ID), &a)
 	m.ch.Disarmed = slices.DeleteFunc(m.ch.Disarmed, func(id uint64) bool { return id == a.ID })
 	m.ch.Armed = append(m.ch.Armed, a)
@@ -228,16 +228,16 @@ func (o *Ring) apply(m *stateMutator) (Result, error) {
 		return Result{}, nil
 	}
 	if a.Queue != "" {
-		m.requeue(a.Queue, a.ID)
+		m.requeueMessage(a.Queue, a.ID)
 	} else {
 		m.endSession(a.ID)
-		m.taskAlarm(a.ID)
+		m.onTaskAlarm(a.ID)
 	}
 	return Result{ID: a.ID}, nil
 }
 
-// reached reports whether the cluster has reached a format level.
-func (m *stateMutator) reached(format uint32) bool {
+// hasLevel reports whether the cluster has reached a format level.
+func (m *stateMutator) hasLevel(format uint32) bool {
 	now, _ := state.NewView(m.tx).Level() // an error of the store stops the replica anyway
 	return now >= format
 }

@@ -25,9 +25,9 @@ const (
 	withRoot    = "+root"    // root's task uses the drive
 )
 
-// needs returns Ready.Runtime. Each value has its own list of ready tasks, so tasks that no peer accepts hide no
-// others.
-func (t *Task) needs() string {
+// requiredRuntime returns Ready.Runtime. Each value has its own list of ready tasks, so tasks that no peer accepts hide
+// no others.
+func (t *Task) requiredRuntime() string {
 	switch {
 	case t.needsRoot():
 		return t.Runtime + withRoot

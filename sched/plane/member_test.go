@@ -26,7 +26,7 @@ func TestMembersTasksNeedTheirLevel(t *testing.T) {
 	s := Submit{Owner: MemberOwner(1000), Program: []byte("x"), Tasks: []Spec{program("a")}}
 	for _, op := range []Op{&s, &SubmitTo{s, "host-a"}, &SubmitAll{All: []Submit{s}}} {
 		if got := (Part{}).LevelOf(Encode(op)[1:]); got != level.Programs {
-			t.Errorf("%s: level %d", nameOf(op), got)
+			t.Errorf("%s: level %d", opName(op), got)
 		}
 	}
 }

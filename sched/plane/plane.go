@@ -105,12 +105,12 @@ func (p Part) Apply(tx state.Tx, c state.ProposalContext, body []byte) ([]byte, 
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := permit(c.Role, op); err != nil {
+	if err := checkPermission(c.Role, op); err != nil {
 		return nil, nil, err
 	}
 
 	if _, ok := op.(*Resume); !ok {
-		if why, stopped, err := stoppedWhy(tx); err != nil || stopped {
+		if why, stopped, err := stopReason(tx); err != nil || stopped {
 			return nil, nil, errors.Join(err, stoppedError(why))
 		}
 	}
@@ -162,7 +162,7 @@ const (
 // keep that record: the changes of an op that returns an error are undone. So the proposer of op learns of the stop
 // from the field Result.Stopped.
 func (p Part) stop(tx state.Tx, op Op, bug *state.PanicError) ([]byte, any, error) {
-	why := nameOf(op) + ": " + bug.Error()
+	why := opName(op) + ": " + bug.Error()
 	why = why[:min(len(why), whyMax)]
 	if p.Log != nil {
 		p.Log.Error("the control plane's state has stopped: a bug", "why", why, "stack", string(bug.Stack))
@@ -173,7 +173,7 @@ func (p Part) stop(tx state.Tx, op Op, bug *state.PanicError) ([]byte, any, erro
 	return encode(&Result{Stopped: why}), &Change{Topics: []string{TopicPlane}}, nil
 }
 
-func stoppedWhy(tx stateReader) (string, bool, error) {
+func stopReason(tx stateReader) (string, bool, error) {
 	b, ok, err := tx.Get(stoppedKey)
 	return string(b), ok, err
 }
@@ -190,6 +190,6 @@ func (*Resume) fields(*wire.FieldCodec) {}
 func (*Resume) check() error            { return nil }
 func (*Resume) apply(m *stateMutator) (Result, error) {
 	m.delete(stoppedKey)
-	m.topic(TopicPlane)
+	m.notifyTopic(TopicPlane)
 	return Result{}, nil
 }

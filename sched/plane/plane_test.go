@@ -152,7 +152,7 @@ func TestTheSharedMemoryIsTheModel(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		want.Events, want.Found = nil, shown(x, want)
+		want.Events, want.Found = nil, answerEntries(x, want)
 		got := w.ok(&Commit{Txn: x})
 		if !bytes.Equal(encode(&Result{KV: &want}), encode(&Result{KV: got.KV})) || got.Revision != model.Revision() {
 			t.Fatalf("%+v, want %+v", got.KV, want)
@@ -173,7 +173,7 @@ func TestTheSharedMemoryIsTheModel(t *testing.T) {
 type broken struct{ Resume }
 
 func (*broken) apply(m *stateMutator) (Result, error) {
-	m.put(key(keyEntry, "half"), nil)
+	m.putRaw(key(keyEntry, "half"), nil)
 	panic("a bug")
 }
 
@@ -299,8 +299,8 @@ func TestTheGraphIsTheModel(t *testing.T) {
 			}
 		}
 		want, _ := banker.Detect(free, holders)
-		stuck, _ := g.stuck()
-		got := g.names(stuck)
+		stuck, _ := g.findStuck()
+		got := g.namesOf(stuck)
 		slices.Sort(got)
 		if !slices.Equal(got, want) {
 			t.Fatalf("%v, want %v", got, want)

@@ -62,11 +62,11 @@ type processTable struct {
 	ended  bool                  // a death is to be saved
 }
 
-func (m *stateMutator) processes() *processTable {
+func (m *stateMutator) loadProcesses() *processTable {
 	const usual = 2 * ProcessesKept
 	ps := &processTable{tasks: make(map[proc.PID]uint64, usual), stored: make(map[proc.PID]*Process, usual)}
 	all := make([]proc.Process, 0, usual)
-	if err := each(m.tx, key(keyProcess), nil, unbounded, func(p *Process) bool {
+	if err := forEachRecord(m.tx, key(keyProcess), nil, unbounded, func(p *Process) bool {
 		all = append(all, p.Process)
 		ps.tasks[p.PID] = p.Task
 		ps.stored[p.PID] = p
@@ -107,11 +107,11 @@ func (m *stateMutator) saveProcesses(ps *processTable) {
 		m.delete(key(keyProcess, uint64(pid)))
 	}
 
-	m.topic(TopicProcesses)
+	m.notifyTopic(TopicProcesses)
 }
 
-// init returns the first process of a peer.
-func (pt *processTable) init(node string) (proc.PID, error) {
+// initProcess returns the first process of a peer.
+func (pt *processTable) initProcess(node string) (proc.PID, error) {
 	if pid := pt.Init(node); pid != 0 {
 		return pid, nil
 	}
@@ -121,7 +121,7 @@ func (pt *processTable) init(node string) (proc.PID, error) {
 // addProcessOf adds a process for the new attempt of t, unless the table is full. Its parent is the process that
 // spawned t, or else the peer's init process. The caller must save pt if pt.added is set.
 func (pt *processTable) addProcessOf(t *Task) {
-	parent, err := pt.init(t.Peer)
+	parent, err := pt.initProcess(t.Peer)
 	if err != nil {
 		t.PID = 0
 		return
@@ -152,7 +152,7 @@ func (m *stateMutator) endProcessOf(t *Task) {
 		m.table.ended = m.table.Exit(proc.PID(t.PID), int(t.ExitCode)) == nil || m.table.ended
 		return
 	}
-	ps := m.processes()
+	ps := m.loadProcesses()
 	if ps.Exit(proc.PID(t.PID), int(t.ExitCode)) == nil {
 		m.saveProcesses(ps)
 	}
@@ -213,8 +213,8 @@ func (o *Processes) check() error {
 }
 
 func (o *Processes) apply(m *stateMutator) (Result, error) {
-	ps := m.processes()
-	res, err := o.do(m, ps)
+	ps := m.loadProcesses()
+	res, err := o.applyToTable(m, ps)
 	if err != nil {
 		return Result{}, processError(o.PID, err)
 	}
@@ -222,7 +222,7 @@ func (o *Processes) apply(m *stateMutator) (Result, error) {
 	return res, nil
 }
 
-func (o *Processes) do(m *stateMutator, ps *processTable) (res Result, err error) {
+func (o *Processes) applyToTable(m *stateMutator, ps *processTable) (res Result, err error) {
 	pid := proc.PID(o.PID)
 	signal := proc.Signal(o.Signal)
 	var hit []proc.PID
@@ -246,13 +246,13 @@ func (o *Processes) do(m *stateMutator, ps *processTable) (res Result, err error
 		}
 		err = ps.Exit(pid, int(o.Status))
 	case ProcessPause:
-		err = pause(ps.Table, pid, o.Status != 0)
+		err = setWaiting(ps.Table, pid, o.Status != 0)
 	case ProcessBind:
 		if o.Status != 0 {
-			m.disown(o.Other, keyProcess, o.Node)
+			m.removeOwned(o.Other, keyProcess, o.Node)
 			return res, nil
 		}
-		return res, m.own(o.Other, keyProcess, o.Node)
+		return res, m.addOwned(o.Other, keyProcess, o.Node)
 	case ProcessWait:
 		child, status, err := ps.Wait(pid, proc.PID(o.Other))
 		if errors.Is(err, proc.ErrNoChild) {
@@ -272,8 +272,8 @@ func (o *Processes) do(m *stateMutator, ps *processTable) (res Result, err error
 	return res, err
 }
 
-// pause moves a process from RUNNING to WAITING, or back. Nothing happens if it is there.
-func pause(ps *proc.Table, pid proc.PID, waits bool) error {
+// setWaiting moves a process from RUNNING to WAITING, or back. Nothing happens if it is there.
+func setWaiting(ps *proc.Table, pid proc.PID, waits bool) error {
 	p, err := ps.Find(pid)
 	switch {
 	case err != nil:
@@ -293,7 +293,7 @@ func pause(ps *proc.Table, pid proc.PID, waits bool) error {
 
 // loseNode ends the processes of a peer that are not tasks, because the machine has failed or restarted.
 func (m *stateMutator) loseNode(node string) {
-	ps := m.processes()
+	ps := m.loadProcesses()
 	left := false
 	for _, p := range ps.List() {
 		if p.Node == node && p.Alive() && p.Parent != 0 {
@@ -313,7 +313,7 @@ func (m *stateMutator) loseNode(node string) {
 
 func (o *Processes) create(ps *processTable) (Result, error) {
 	parent := proc.PID(o.PID)
-	init, err := ps.init(o.Node)
+	init, err := ps.initProcess(o.Node)
 	if err != nil {
 		return Result{}, err
 	}
@@ -365,7 +365,10 @@ func processError(pid uint64, err error) error {
 
 // Processes returns the process table by number.
 func (v View) Processes() (all []Process, err error) {
-	err = each(v.r, key(keyProcess), nil, unbounded, func(p *Process) bool { all = append(all, *p); return true })
+	err = forEachRecord(v.r, key(keyProcess), nil, unbounded, func(p *Process) bool {
+		all = append(all, *p)
+		return true
+	})
 	return all, err
 }
 

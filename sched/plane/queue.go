@@ -93,7 +93,7 @@ func (o *CreateQueue) fields(f *wire.FieldCodec) {
 
 func (o *CreateQueue) check() error {
 	if o.MessagesMax > MessagesMax {
-		return overLimit("queue", MessagesMax, "messages in one queue")
+		return limitError("queue", MessagesMax, "messages in one queue")
 	}
 	if (o.TriesMax > 0) != (o.Dead != "") {
 		return fault.New("queue", fault.Invalid,
@@ -124,13 +124,13 @@ func (o *CreateQueue) apply(m *stateMutator) (Result, error) {
 
 	if c := m.counters(); !there {
 		if c.Queues >= QueuesMax {
-			return Result{}, overLimit("queue", QueuesMax, "queues")
+			return Result{}, limitError("queue", QueuesMax, "queues")
 		}
 		c.Queues++
 	}
 
 	if o.Dead != "" {
-		if _, err := m.queue(o.Dead); err != nil {
+		if _, err := m.loadQueue(o.Dead); err != nil {
 			return Result{}, err
 		}
 	}
@@ -144,7 +144,7 @@ func (o *CreateQueue) apply(m *stateMutator) (Result, error) {
 	}
 	q.Visible = o.Visible
 	if q.Visible == 0 {
-		q.Visible = ttl(VisibleDefault)
+		q.Visible = nanos(VisibleDefault)
 	}
 
 	m.saveQueue(&q)
@@ -169,7 +169,7 @@ func (o *DeleteQueue) fields(f *wire.FieldCodec) {
 func (o *DeleteQueue) check() error { return checkReference("queue", o.Name) }
 
 func (o *DeleteQueue) apply(m *stateMutator) (Result, error) {
-	q, err := m.queue(o.Name)
+	q, err := m.loadQueue(o.Name)
 	if err != nil {
 		return Result{}, err
 	}
@@ -180,7 +180,7 @@ func (o *DeleteQueue) apply(m *stateMutator) (Result, error) {
 	q.Ending = true
 	left := deletedAtOnce
 	for _, kind := range []byte{keyMessage, keyFlight, keyRepeat, keyRepeated} {
-		ks, vs := m.keys(key(kind, o.Name, end), nil, left)
+		ks, vs := m.scanKeys(key(kind, o.Name, end), nil, left)
 		left -= len(ks)
 		for i, k := range ks {
 			m.delete(k)
@@ -190,14 +190,14 @@ func (o *DeleteQueue) apply(m *stateMutator) (Result, error) {
 		}
 	}
 
-	m.topic(TopicQueue(o.Name))
+	m.notifyTopic(TopicQueue(o.Name))
 	if left == 0 {
 		m.saveQueue(&q)
 		return Result{Outcome: More}, nil
 	}
 
 	for _, s := range q.Subscribers {
-		m.disown(s, keyQueue, o.Name)
+		m.removeOwned(s, keyQueue, o.Name)
 	}
 	m.counters().Queues--
 	m.delete(key(keyQueue, o.Name))
@@ -207,12 +207,12 @@ func (o *DeleteQueue) apply(m *stateMutator) (Result, error) {
 // clearInFlight disarms the alarm of a received message, and removes the message from the session that holds it. b is
 // the encoded message.
 func (m *stateMutator) clearInFlight(queue string, b []byte) {
-	msg := m.message(b)
+	msg := m.decodeMessage(b)
 	m.disarm(msg.Receipt)
-	m.disown(msg.Holder, keyFlight, flightName(queue, msg.Receipt))
+	m.removeOwned(msg.Holder, keyFlight, flightName(queue, msg.Receipt))
 }
 
-func (m *stateMutator) queue(name string) (q Queue, err error) {
+func (m *stateMutator) loadQueue(name string) (q Queue, err error) {
 	if !m.load(key(keyQueue, name), &q) {
 		return q, fault.New("queue", fault.NotExist, "%s", name)
 	}

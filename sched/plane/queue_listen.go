@@ -53,7 +53,7 @@ func (o *Listen) fields(f *wire.FieldCodec) {
 
 func (o *Listen) check() error {
 	if len(o.From) > SendersMax {
-		return overLimit("queue", SendersMax, "senders that are waited for")
+		return limitError("queue", SendersMax, "senders that are waited for")
 	}
 	for _, name := range o.From {
 		if err := checkName("queue", name); err != nil {
@@ -66,7 +66,7 @@ func (o *Listen) check() error {
 func (o *Listen) apply(m *stateMutator) (Result, error) {
 	if o.Stop {
 		if invalid := checkName("queue", o.Name); invalid != nil {
-			if _, err := m.queue(o.Name); err != nil {
+			if _, err := m.loadQueue(o.Name); err != nil {
 				return Result{}, invalid // earlier releases refuse the op, so it must change nothing
 			}
 		}
@@ -79,11 +79,11 @@ func (o *Listen) apply(m *stateMutator) (Result, error) {
 		return Result{}, nil
 	}
 
-	if _, err := m.queue(o.Name); err != nil {
+	if _, err := m.loadQueue(o.Name); err != nil {
 		return Result{}, err
 	}
 
-	s, err := m.session(o.Session)
+	s, err := m.loadSession(o.Session)
 	if err != nil {
 		return Result{}, err
 	}
@@ -91,7 +91,7 @@ func (o *Listen) apply(m *stateMutator) (Result, error) {
 		return Result{}, fault.New("queue", fault.Stale, "the wait for a message of %s was taken back", o.Name)
 	}
 
-	if err := m.own(o.Session, keyListener, o.Name); err != nil {
+	if err := m.addOwned(o.Session, keyListener, o.Name); err != nil {
 		return Result{}, err
 	}
 	m.save(key(keyListener, o.Name, end, o.Session), &Listener{Queue: o.Name, Session: o.Session, Ask: o.Ask,
@@ -101,13 +101,16 @@ func (o *Listen) apply(m *stateMutator) (Result, error) {
 
 // endListen ends the wait of a session for a message, if there is one.
 func (m *stateMutator) endListen(queue string, session uint64) {
-	m.disown(session, keyListener, queue)
+	m.removeOwned(session, keyListener, queue)
 	m.delete(key(keyListener, queue, end, session))
 }
 
 // listeners returns the sessions that wait for named senders, with everything that may end their wait.
 func (v View) listeners(sessions []Session) (all []Listener, err error) {
-	err = each(v.r, key(keyListener), nil, replyMax, func(l *Listener) bool { all = append(all, *l); return true })
+	err = forEachRecord(v.r, key(keyListener), nil, replyMax, func(l *Listener) bool {
+		all = append(all, *l)
+		return true
+	})
 	for i := range all {
 		if err == nil {
 			err = v.addHolders(&all[i], sessions)
@@ -120,7 +123,7 @@ func (v View) listeners(sessions []Session) (all []Listener, err error) {
 // session holds comes back by itself.
 func (v View) addHolders(l *Listener, sessions []Session) error {
 	var q Queue
-	there, err := load(v.r, key(keyQueue, l.Queue), &q)
+	there, err := loadRecord(v.r, key(keyQueue, l.Queue), &q)
 	if err != nil {
 		return err
 	}

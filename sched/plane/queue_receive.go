@@ -36,23 +36,23 @@ func (o *Receive) check() error {
 }
 
 func (o *Receive) apply(m *stateMutator) (Result, error) {
-	q, err := m.queue(o.Name)
+	q, err := m.loadQueue(o.Name)
 	if err != nil {
 		return Result{}, err
 	}
 
-	k, msg, ok := m.next(&q, o)
+	k, msg, ok := m.nextMessage(&q, o)
 	if !ok {
 		return Result{Outcome: Empty}, nil
 	}
 
 	m.delete(k)
-	msg.Receipt = m.token()
+	msg.Receipt = m.nextToken()
 	msg.Holder = o.Session
 	msg.Tries++
 	if o.Session != 0 {
 		m.endListen(o.Name, o.Session)
-		if err := m.own(o.Session, keyFlight, flightName(o.Name, msg.Receipt)); err != nil {
+		if err := m.addOwned(o.Session, keyFlight, flightName(o.Name, msg.Receipt)); err != nil {
 			return Result{}, err
 		}
 	}
@@ -67,11 +67,11 @@ func (o *Receive) apply(m *stateMutator) (Result, error) {
 	return Result{ID: msg.Receipt, Message: &msg}, nil
 }
 
-// next returns the first message that may be received, and its key.
-func (m *stateMutator) next(q *Queue, o *Receive) (k []byte, msg Message, ok bool) {
+// nextMessage returns the first message that may be received, and its key.
+func (m *stateMutator) nextMessage(q *Queue, o *Receive) (k []byte, msg Message, ok bool) {
 	if o.Session != 0 && slices.Contains(q.Subscribers, o.Session) {
-		if ks, vs := m.keys(key(keyMessage, q.Name, end, o.Session), nil, 1); len(ks) > 0 {
-			return ks[0], m.message(vs[0]), true
+		if ks, vs := m.scanKeys(key(keyMessage, q.Name, end, o.Session), nil, 1); len(ks) > 0 {
+			return ks[0], m.decodeMessage(vs[0]), true
 		}
 	}
 	if o.Own {
@@ -79,17 +79,17 @@ func (m *stateMutator) next(q *Queue, o *Receive) (k []byte, msg Message, ok boo
 	}
 
 	any := key(keyMessage, q.Name, end, uint64(0))
-	ks, vs := m.keys(any, key(keyMessage, q.Name, end, uint64(0), q.Low), 1)
+	ks, vs := m.scanKeys(any, key(keyMessage, q.Name, end, uint64(0), q.Low), 1)
 	if len(ks) == 0 {
 		return nil, msg, false
 	}
-	msg = m.message(vs[0])
+	msg = m.decodeMessage(vs[0])
 	q.Low = msg.Number + 1
 	return ks[0], msg, true
 }
 
-// message decodes a stored message.
-func (m *stateMutator) message(b []byte) (msg Message) {
+// decodeMessage decodes a stored message.
+func (m *stateMutator) decodeMessage(b []byte) (msg Message) {
 	if err := decode(b, &msg); err != nil {
 		m.fail(fault.WrapKind("plane read", fault.Corrupt, err))
 	}
@@ -130,7 +130,7 @@ func (o *Settle) check() error {
 }
 
 func (o *Settle) apply(m *stateMutator) (Result, error) {
-	q, err := m.queue(o.Name)
+	q, err := m.loadQueue(o.Name)
 	if err != nil {
 		return Result{}, err
 	}
@@ -147,11 +147,11 @@ func (o *Settle) apply(m *stateMutator) (Result, error) {
 		after := cmp.Or(o.Visible, q.Visible)
 		m.arm(Alarm{ID: o.Receipt, After: after, Queue: o.Name})
 	case Back:
-		m.requeue(o.Name, o.Receipt)
+		m.requeueMessage(o.Name, o.Receipt)
 	default:
 		m.delete(k)
 		m.disarm(o.Receipt)
-		m.disown(msg.Holder, keyFlight, flightName(o.Name, o.Receipt))
+		m.removeOwned(msg.Holder, keyFlight, flightName(o.Name, o.Receipt))
 		q.InFlight--
 		q.Bytes -= uint64(len(msg.Body))
 		m.saveQueue(&q)
@@ -159,18 +159,18 @@ func (o *Settle) apply(m *stateMutator) (Result, error) {
 	return Result{ID: msg.Number}, nil
 }
 
-// requeue makes a received message ready again, at its old place, or makes it a dead letter.
-func (m *stateMutator) requeue(name string, receipt uint64) {
+// requeueMessage makes a received message ready again, at its old place, or makes it a dead letter.
+func (m *stateMutator) requeueMessage(name string, receipt uint64) {
 	var msg Message
 	k := key(keyFlight, name, end, receipt)
-	q, err := m.queue(name)
+	q, err := m.loadQueue(name)
 	if err != nil || !m.load(k, &msg) {
 		return
 	}
 
 	m.delete(k)
 	m.disarm(receipt)
-	m.disown(msg.Holder, keyFlight, flightName(name, receipt))
+	m.removeOwned(msg.Holder, keyFlight, flightName(name, receipt))
 	q.InFlight--
 	q.Bytes -= uint64(len(msg.Body))
 	msg.Receipt = 0
@@ -180,41 +180,41 @@ func (m *stateMutator) requeue(name string, receipt uint64) {
 		m.saveQueue(&q) // its only receiver has gone
 		return
 	}
-	if q.TriesMax > 0 && msg.Tries >= q.TriesMax && m.deadLetter(q.Dead, msg, name) {
+	if q.TriesMax > 0 && msg.Tries >= q.TriesMax && m.moveToDeadLetters(q.Dead, msg, name) {
 		m.saveQueue(&q)
 		return
 	}
-	m.ready(&q, msg)
+	m.storeReady(&q, msg)
 	m.saveQueue(&q)
 }
 
-// deadLetter makes a message a dead letter. If that queue is missing or full, the message stays where it is.
-func (m *stateMutator) deadLetter(dead string, msg Message, from string) bool {
-	q, err := m.queue(dead)
-	if err != nil || q.room(len(msg.Body), 1) != nil {
+// moveToDeadLetters makes a message a dead letter. If that queue is missing or full, the message stays where it is.
+func (m *stateMutator) moveToDeadLetters(dead string, msg Message, from string) bool {
+	q, err := m.loadQueue(dead)
+	if err != nil || q.checkRoom(len(msg.Body), 1) != nil {
 		return false
 	}
 
-	msg.Number = m.token()
+	msg.Number = m.nextToken()
 	msg.From = from
 	msg.Tries = 0
 	msg.For = 0
 
-	m.ready(&q, msg)
+	m.storeReady(&q, msg)
 	q.Sent++
 	m.saveQueue(&q)
 	return true
 }
 
-// ready stores a message as ready.
-func (m *stateMutator) ready(q *Queue, msg Message) {
+// storeReady stores a message as ready.
+func (m *stateMutator) storeReady(q *Queue, msg Message) {
 	m.save(key(keyMessage, q.Name, end, msg.For, msg.Number), &msg)
 	q.Ready++
 	q.Bytes += uint64(len(msg.Body))
 	if msg.For == 0 {
 		q.Low = min(q.Low, msg.Number)
 	} else {
-		m.topic(TopicCopies(msg.For))
+		m.notifyTopic(TopicCopies(msg.For))
 	}
-	m.topic(TopicQueue(q.Name))
+	m.notifyTopic(TopicQueue(q.Name))
 }

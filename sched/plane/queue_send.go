@@ -35,7 +35,7 @@ func (o *Send) check() error {
 }
 
 func (o *Send) apply(m *stateMutator) (Result, error) {
-	q, err := m.queue(o.Name)
+	q, err := m.loadQueue(o.Name)
 	if err != nil {
 		return Result{}, err
 	}
@@ -44,22 +44,22 @@ func (o *Send) apply(m *stateMutator) (Result, error) {
 	if o.Key != "" && m.load(key(keyRepeat, o.Name, end, o.Key), &old) {
 		return Result{ID: old.Number, Outcome: Repeat}, nil
 	}
-	if err := q.room(len(o.Body), 1); err != nil {
+	if err := q.checkRoom(len(o.Body), 1); err != nil {
 		return Result{}, err
 	}
 
-	msg := Message{Number: m.token(), Body: o.Body, Sent: m.c.Time, Key: o.Key}
-	m.ready(&q, msg)
+	msg := Message{Number: m.nextToken(), Body: o.Body, Sent: m.c.Time, Key: o.Key}
+	m.storeReady(&q, msg)
 	q.Sent++
 	if o.Key != "" {
-		m.remember(&q, o.Key, msg.Number)
+		m.rememberKey(&q, o.Key, msg.Number)
 	}
 	m.saveQueue(&q)
 	return Result{ID: msg.Number}, nil
 }
 
-// room returns an error if so many bytes and messages do not fit.
-func (q *Queue) room(bytes, n int) error {
+// checkRoom returns an error if so many bytes and messages do not fit.
+func (q *Queue) checkRoom(bytes, n int) error {
 	if q.Ending {
 		return fault.New("queue", fault.Conflict, "%s is being deleted", q.Name)
 	}
@@ -72,10 +72,10 @@ func (q *Queue) room(bytes, n int) error {
 	return nil
 }
 
-// remember stores an idempotency key, and removes the oldest one above the limit.
-func (m *stateMutator) remember(q *Queue, k string, number uint64) {
+// rememberKey stores an idempotency key, and removes the oldest one above the limit.
+func (m *stateMutator) rememberKey(q *Queue, k string, number uint64) {
 	m.save(key(keyRepeat, q.Name, end, k), &Message{Number: number})
-	m.put(key(keyRepeated, q.Name, end, number), []byte(k))
+	m.putRaw(key(keyRepeated, q.Name, end, number), []byte(k))
 	q.Repeats++
 	if q.Repeats == 1 {
 		q.FirstRepeat = number
@@ -84,7 +84,7 @@ func (m *stateMutator) remember(q *Queue, k string, number uint64) {
 		return
 	}
 
-	ks, vs := m.keys(key(keyRepeated, q.Name, end), key(keyRepeated, q.Name, end, q.FirstRepeat), 2)
+	ks, vs := m.scanKeys(key(keyRepeated, q.Name, end), key(keyRepeated, q.Name, end, q.FirstRepeat), 2)
 	if len(ks) < 2 {
 		return
 	}
@@ -108,15 +108,15 @@ func (o *Broadcast) fields(f *wire.FieldCodec) {
 func (o *Broadcast) check() error { return (&Send{Name: o.Name, Body: o.Body}).check() }
 
 func (o *Broadcast) apply(m *stateMutator) (Result, error) {
-	q, err := m.queue(o.Name)
+	q, err := m.loadQueue(o.Name)
 	if err != nil {
 		return Result{}, err
 	}
-	if err := q.room(len(o.Body), len(q.Subscribers)); err != nil {
+	if err := q.checkRoom(len(o.Body), len(q.Subscribers)); err != nil {
 		return Result{}, err
 	}
 	for _, s := range q.Subscribers {
-		m.ready(&q, Message{Number: m.token(), Body: o.Body, Sent: m.c.Time, For: s})
+		m.storeReady(&q, Message{Number: m.nextToken(), Body: o.Body, Sent: m.c.Time, For: s})
 		q.Sent++
 	}
 	m.saveQueue(&q)
@@ -137,14 +137,14 @@ func (o *Subscribe) fields(f *wire.FieldCodec) {
 func (o *Subscribe) check() error { return checkReference("queue", o.Name) }
 
 func (o *Subscribe) apply(m *stateMutator) (Result, error) {
-	q, err := m.queue(o.Name)
+	q, err := m.loadQueue(o.Name)
 	if err != nil || slices.Contains(q.Subscribers, o.Session) {
 		return Result{}, err
 	}
 	if len(q.Subscribers) >= SubscribersMax {
-		return Result{}, overLimit("queue", SubscribersMax, "subscribers of one queue")
+		return Result{}, limitError("queue", SubscribersMax, "subscribers of one queue")
 	}
-	if err := m.own(o.Session, keyQueue, o.Name); err != nil {
+	if err := m.addOwned(o.Session, keyQueue, o.Name); err != nil {
 		return Result{}, err
 	}
 	q.Subscribers = append(q.Subscribers, o.Session)
@@ -154,16 +154,16 @@ func (o *Subscribe) apply(m *stateMutator) (Result, error) {
 
 // unsubscribe ends the subscription of a session, and removes the copies that only it could receive.
 func (m *stateMutator) unsubscribe(name string, session uint64) {
-	q, err := m.queue(name)
+	q, err := m.loadQueue(name)
 	if err != nil {
 		return
 	}
 	q.Subscribers = slices.DeleteFunc(q.Subscribers, func(s uint64) bool { return s == session })
-	ks, vs := m.keys(key(keyMessage, name, end, session), nil, deletedAtOnce)
+	ks, vs := m.scanKeys(key(keyMessage, name, end, session), nil, deletedAtOnce)
 	for i, k := range ks {
 		m.delete(k)
 		q.Ready--
-		q.Bytes -= uint64(len(m.message(vs[i]).Body))
+		q.Bytes -= uint64(len(m.decodeMessage(vs[i]).Body))
 	}
 	m.saveQueue(&q)
 }

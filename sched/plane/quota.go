@@ -115,7 +115,7 @@ func (o *SetQuota) check() error {
 		}
 	}
 
-	all := append(o.things(), o.Lift...)
+	all := append(o.limitedThings(), o.Lift...)
 	for i, of := range all {
 		if (of != OfTasks && of != OfKeys && of != OfBytes) || slices.Contains(all[:i], of) {
 			return fault.New("quota", fault.Invalid, "%q: each of %s, %s and %s once", of, OfTasks, OfKeys, OfBytes)
@@ -124,7 +124,7 @@ func (o *SetQuota) check() error {
 	return checkName("quota", name)
 }
 
-func (o *SetQuota) things() (of []string) {
+func (o *SetQuota) limitedThings() (of []string) {
 	for _, l := range o.Limits {
 		of = append(of, l.Of)
 	}
@@ -133,7 +133,7 @@ func (o *SetQuota) things() (of []string) {
 
 func (o *SetQuota) apply(m *stateMutator) (Result, error) {
 	a := m.account(o.Account)
-	gone := append(o.things(), o.Lift...)
+	gone := append(o.limitedThings(), o.Lift...)
 	a.Limits = slices.DeleteFunc(a.Limits, func(l Limit) bool { return slices.Contains(gone, l.Of) })
 	a.Limits = append(a.Limits, o.Limits...)
 	slices.SortFunc(a.Limits, func(x, y Limit) int { return strings.Compare(x.Of, y.Of) })
@@ -179,7 +179,7 @@ func (m *stateMutator) saveAccounts() {
 
 // forgetAccount removes an account that only has an outdated count of tasks. fault.Quota: there is none.
 func (m *stateMutator) forgetAccount() {
-	_, vs := m.keys(key(keyAccount), nil, AccountsMax)
+	_, vs := m.scanKeys(key(keyAccount), nil, AccountsMax)
 	for _, v := range vs {
 		var a Account
 		if err := decode(v, &a); err != nil || len(a.Limits) > 0 || a.Keys > 0 || m.accounts[a.Name] != nil {
@@ -191,7 +191,7 @@ func (m *stateMutator) forgetAccount() {
 			return
 		}
 	}
-	m.fail(overLimit("quota", AccountsMax, "users and peers that have something"))
+	m.fail(limitError("quota", AccountsMax, "users and peers that have something"))
 }
 
 func (m *stateMutator) limitOf(a *Account, of string) (Limit, bool) {
@@ -217,7 +217,8 @@ func (m *stateMutator) chargeTasks(user, peer string, tasks uint64) error {
 
 		if a.Tasks+tasks > l.Most {
 			left := time.Duration(a.Since + l.Within - m.c.Time).Round(time.Second)
-			return overQuota(a, l, "at most %d within %v, and it has submitted %d; the count begins anew in %v", l.Most,
+			return quotaError(a, l, "at most %d within %v, and it has submitted %d; the count begins anew in %v",
+				l.Most,
 				time.Duration(l.Within), a.Tasks, left)
 		}
 		a.Tasks += tasks
@@ -238,7 +239,7 @@ func (m *stateMutator) checkMemory(before []Account) error {
 				continue
 			}
 			if l, ok := m.limitOf(a, x.of); ok && x.has > l.Most {
-				return overQuota(a, l, "at most %d, and this would make %d", l.Most, x.has)
+				return quotaError(a, l, "at most %d, and this would make %d", l.Most, x.has)
 			}
 		}
 	}
@@ -259,12 +260,15 @@ func accountsOf(user, peer string) (names []string) {
 // QuotaOp begins the op of a quota error. The account and the limited thing follow.
 const QuotaOp = "quota "
 
-func overQuota(a *Account, l Limit, format string, args ...any) error {
+func quotaError(a *Account, l Limit, format string, args ...any) error {
 	return fault.New(QuotaOp+a.Name+" "+l.Of, fault.Quota, format, args...)
 }
 
 // Accounts returns all accounts by name.
 func (v View) Accounts() (all []Account, err error) {
-	err = each(v.r, key(keyAccount), nil, AccountsMax, func(a *Account) bool { all = append(all, *a); return true })
+	err = forEachRecord(v.r, key(keyAccount), nil, AccountsMax, func(a *Account) bool {
+		all = append(all, *a)
+		return true
+	})
 	return all, err
 }

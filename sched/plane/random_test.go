@@ -58,8 +58,8 @@ func randomOp(rng *rand.Rand, w *world) Op {
 	n := rng.Uint64N(3)
 	a := alarm()
 	ops := []Op{
-		&Open{TTL: ttl(time.Second), Owner: name()}, &Renew{Sessions: []uint64{session(), session()}},
-		&Prolong{Session: session(), TTL: ttl(time.Minute)},
+		&Open{TTL: nanos(time.Second), Owner: name()}, &Renew{Sessions: []uint64{session(), session()}},
+		&Prolong{Session: session(), TTL: nanos(time.Minute)},
 		&Ring{ID: a.ID, Stamp: a.Stamp},
 		set(name(), fmt.Sprint(n)), &Commit{Txn: kv.Txn{Then: []kv.Step{{Do: kv.Set, Key: name(), Lease: session()},
 			{Do: kv.Delete, Key: name()}}},

@@ -39,12 +39,12 @@ func (r *Result) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &r.ID)
 	wire.Byte(f, &r.Outcome)
 	wire.Uints(f, &r.Revision)
-	optional(f, &r.KV, func(o *kv.Outcome) {
+	optionalField(f, &r.KV, func(o *kv.Outcome) {
 		wire.Bools(f, &o.Held)
 		wire.List(f, &o.Found, StepsMax,
-			func(e **kv.Entry) { optional(f, e, func(e *kv.Entry) { (*kvEntry)(e).fields(f) }) })
+			func(e **kv.Entry) { optionalField(f, e, func(e *kv.Entry) { (*kvEntry)(e).fields(f) }) })
 	})
-	optional(f, &r.Message, func(m *Message) { m.fields(f) })
+	optionalField(f, &r.Message, func(m *Message) { m.fields(f) })
 	wire.List(f, &r.Gone, renewedMax, func(v *uint64) { wire.Uints(f, v) })
 	wire.Ints(f, &r.Count)
 	wire.List(f, &r.Names, HoldersMax, func(s *string) { wire.String(f, s, NameMax) })

@@ -51,9 +51,9 @@ func (m *stateMutator) cacheResult(s *Schedule, t *Task) {
 		s.cached++
 	}
 
-	x := cachedResult{Task: t.ID, At: m.c.Time, Number: m.token()}
+	x := cachedResult{Task: t.ID, At: m.c.Time, Number: m.nextToken()}
 	m.save(key(keyCached, string(t.Same)), &x)
-	m.put(key(keyCachedOrder, x.Number), t.Same)
+	m.putRaw(key(keyCachedOrder, x.Number), t.Same)
 	m.pruneResults(s)
 }
 
@@ -62,7 +62,7 @@ func (m *stateMutator) pruneResults(s *Schedule) {
 	if s.cached <= s.Results {
 		return
 	}
-	ks, sames := m.keys(key(keyCachedOrder), nil, int(s.cached-s.Results))
+	ks, sames := m.scanKeys(key(keyCachedOrder), nil, int(s.cached-s.Results))
 	for i, k := range ks {
 		m.delete(k)
 		m.delete(key(keyCached, string(sames[i])))
@@ -80,7 +80,7 @@ func (m *stateMutator) reuseResult(s *Schedule, t *Task) bool {
 
 	var x cachedResult
 	var was Task
-	if !m.load(key(keyCached, string(t.Same)), &x) || !m.fresh(x, s) || !m.load(key(keyTask, x.Task), &was) ||
+	if !m.load(key(keyCached, string(t.Same)), &x) || !m.isFresh(x, s) || !m.load(key(keyTask, x.Task), &was) ||
 		(!t.TrustCache && !was.Repeatable) {
 		s.Misses++
 		return false
@@ -98,12 +98,12 @@ func (m *stateMutator) reuseResult(s *Schedule, t *Task) bool {
 	return true
 }
 
-// fresh reports whether a result is young enough. Since level.Safety, one that was stored by a wrong clock is not.
-func (m *stateMutator) fresh(x cachedResult, s *Schedule) bool {
+// isFresh reports whether a result is young enough. Since level.Safety, one that was stored by a wrong clock is not.
+func (m *stateMutator) isFresh(x cachedResult, s *Schedule) bool {
 	if !clock.IsFarAhead(time.Unix(0, x.At), time.Unix(0, m.c.Time)) {
 		return m.c.Time-x.At < s.Fresh
 	}
-	return !m.reached(level.Safety)
+	return !m.hasLevel(level.Safety)
 }
 
 // SetResults sets how many results can be used again, and for how long. With 0 results every task runs.
@@ -125,7 +125,7 @@ func (o *SetResults) check() error {
 }
 
 func (o *SetResults) apply(m *stateMutator) (Result, error) {
-	s := m.schedule()
+	s := m.loadSchedule()
 	s.Results = o.Most
 	s.Fresh = o.Fresh
 	m.pruneResults(s)

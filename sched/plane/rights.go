@@ -10,8 +10,8 @@ import (
 // nobody is the user and the group that root of a machine without the role admin becomes.
 const nobody = 65534
 
-// permit returns an error unless a member with this role may propose op.
-func permit(role cluster.Role, op Op) error {
+// checkPermission returns an error unless a member with this role may propose op.
+func checkPermission(role cluster.Role, op Op) error {
 	switch {
 	case role == cluster.Admin:
 		return nil
@@ -25,15 +25,15 @@ func permit(role cluster.Role, op Op) error {
 	}
 
 	for _, s := range specsOf(op) {
-		if o, _ := s.RunOptions(); !o.As.plain() {
+		if o, _ := s.RunOptions(); !o.As.isUnprivileged() {
 			return fault.New("plane", fault.Permission, "tasks of this machine never run as root")
 		}
 	}
 	return nil
 }
 
-// plain reports whether a user is known and has none of root's rights.
-func (i *Identity) plain() bool {
+// isUnprivileged reports whether a user is known and has none of root's rights.
+func (i *Identity) isUnprivileged() bool {
 	return i != nil && i.UID != 0 && i.GID != 0 && !slices.Contains(i.Groups, 0)
 }
 
@@ -41,7 +41,7 @@ func (i *Identity) plain() bool {
 func Squash(op Op) {
 	for _, s := range specsOf(op) {
 		o, env := s.RunOptions()
-		if o.As.plain() {
+		if o.As.isUnprivileged() {
 			continue
 		}
 

@@ -31,13 +31,13 @@ func TestWhatRolesMayPropose(t *testing.T) {
 		for role, want := range map[cluster.Role]fault.Kind{
 			cluster.Admin: ok, cluster.User: x.want, cluster.Reader: fault.ReadOnly, cluster.Reader + 1: fault.ReadOnly,
 		} {
-			if err := permit(role, x.op); (want == ok && err != nil) || (want != ok && !errors.Is(err, want)) {
-				t.Errorf("%s by %v: %v, want %v", nameOf(x.op), role, err, want)
+			if err := checkPermission(role, x.op); (want == ok && err != nil) || (want != ok && !errors.Is(err, want)) {
+				t.Errorf("%s by %v: %v, want %v", opName(x.op), role, err, want)
 			}
 		}
 		Squash(x.op)
-		if err := permit(cluster.User, x.op); err != nil && len(specsOf(x.op)) > 0 {
-			t.Errorf("%s after Squash: %v", nameOf(x.op), err)
+		if err := checkPermission(cluster.User, x.op); err != nil && len(specsOf(x.op)) > 0 {
+			t.Errorf("%s after Squash: %v", opName(x.op), err)
 		}
 	}
 }

@@ -89,13 +89,13 @@ func (s *Schedule) rankOf(t *Task) uint64 {
 
 // Ready returns the fields of t that sched/assign needs.
 func (t *Task) Ready() Ready {
-	return Ready{ID: t.ID, Runtime: t.needs(), Memory: t.Memory, Estimate: t.Expected, OnlyPeer: t.onlyPeer(),
+	return Ready{ID: t.ID, Runtime: t.requiredRuntime(), Memory: t.Memory, Estimate: t.Expected, OnlyPeer: t.onlyPeer(),
 		Claims: t.Claims, Input: t.Input, Near: t.Near, Terminal: t.HasTerminal()}
 }
 
 // readyLists returns the name of the list in which t waits while it is ready, and that name below level.Everyday.
 func (t *Task) readyLists() (list, earlier string) {
-	needs := t.needs()
+	needs := t.requiredRuntime()
 	if only := t.onlyPeer(); only != "" {
 		return "@" + only + " " + needs, "@" + only
 	}
@@ -116,7 +116,7 @@ func (m *stateMutator) makeReady(s *Schedule, t *Task) {
 	r := t.Ready()
 
 	list, earlier := t.readyLists()
-	if list != earlier && !m.reached(level.Everyday) {
+	if list != earlier && !m.hasLevel(level.Everyday) {
 		list = earlier
 		if t.needsRoot() {
 			r.Runtime = t.Runtime
@@ -124,19 +124,19 @@ func (m *stateMutator) makeReady(s *Schedule, t *Task) {
 	}
 
 	m.save(t.readyKey(list), &r)
-	m.topic(TopicTasks)
+	m.notifyTopic(TopicTasks)
 }
 
 // removeReady removes t from the index of ready tasks, which it may have entered at an earlier level.
 func (m *stateMutator) removeReady(t *Task) {
 	list, earlier := t.readyLists()
 	m.delete(t.readyKey(earlier))
-	if list != earlier && m.reached(level.Everyday) {
+	if list != earlier && m.hasLevel(level.Everyday) {
 		m.delete(t.readyKey(list))
 	}
 }
 
-func (m *stateMutator) schedule() *Schedule {
+func (m *stateMutator) loadSchedule() *Schedule {
 	s := defaultSchedule()
 	m.load(key(keySchedule), &s)
 	return &s
@@ -170,7 +170,7 @@ func (o *SetDiscipline) check() error {
 }
 
 func (o *SetDiscipline) apply(m *stateMutator) (Result, error) {
-	s := m.schedule()
+	s := m.loadSchedule()
 	next := defaultSchedule()
 	next.Discipline = o.Discipline
 	if o.Quantum > 0 {
@@ -189,12 +189,12 @@ func (o *SetDiscipline) apply(m *stateMutator) (Result, error) {
 		changed = false
 	}
 
-	if s.oldest < s.order && m.reorder(s) {
+	if s.oldest < s.order && m.reorderReady(s) {
 		s.oldest = s.order
 	}
 
 	m.saveSchedule(s)
-	m.topic(TopicTasks)
+	m.notifyTopic(TopicTasks)
 	if changed || s.oldest < s.order {
 		return Result{Outcome: More}, nil
 	}
@@ -203,9 +203,9 @@ func (o *SetDiscipline) apply(m *stateMutator) (Result, error) {
 
 const reorderedAtOnce = 1_000
 
-// reorder moves some ready tasks to the new order. It reports whether they were the last.
-func (m *stateMutator) reorder(s *Schedule) bool {
-	ks, _ := m.keys(key(keyReady, s.oldest), nil, reorderedAtOnce)
+// reorderReady moves some ready tasks to the new order. It reports whether they were the last.
+func (m *stateMutator) reorderReady(s *Schedule) bool {
+	ks, _ := m.scanKeys(key(keyReady, s.oldest), nil, reorderedAtOnce)
 	size := 0
 	for _, k := range ks {
 		if size > askedBytes {
@@ -219,7 +219,7 @@ func (m *stateMutator) reorder(s *Schedule) bool {
 		m.removeReady(&t)
 		m.makeReady(s, &t)
 		b := encode(&t)
-		m.put(key(keyTask, t.ID), b)
+		m.putRaw(key(keyTask, t.ID), b)
 		size += len(b)
 	}
 	return len(ks) < reorderedAtOnce

@@ -85,7 +85,7 @@ func (o *CreateSemaphore) apply(m *stateMutator) (Result, error) {
 
 	c := m.counters()
 	if c.Semaphores >= SemaphoresMax {
-		return Result{}, overLimit("semaphore", SemaphoresMax, "semaphores")
+		return Result{}, limitError("semaphore", SemaphoresMax, "semaphores")
 	}
 	c.Semaphores++
 	m.saveSemaphore(&Semaphore{Name: o.Name, Permits: o.Permits, Binary: o.Binary})
@@ -106,7 +106,7 @@ func (o *DeleteSemaphore) fields(f *wire.FieldCodec) {
 func (o *DeleteSemaphore) check() error { return checkReference("semaphore", o.Name) }
 
 func (o *DeleteSemaphore) apply(m *stateMutator) (Result, error) {
-	s, err := m.semaphore(o.Name)
+	s, err := m.loadSemaphore(o.Name)
 	if err != nil {
 		return Result{}, err
 	}
@@ -116,11 +116,11 @@ func (o *DeleteSemaphore) apply(m *stateMutator) (Result, error) {
 	}
 
 	for _, c := range slices.Concat(s.Holders, s.Waiters) {
-		m.disown(c.Session, keySemaphore, o.Name)
+		m.removeOwned(c.Session, keySemaphore, o.Name)
 	}
 	m.counters().Semaphores--
 	m.delete(key(keySemaphore, o.Name))
-	m.topic(TopicSemaphore(o.Name))
+	m.notifyTopic(TopicSemaphore(o.Name))
 	return Result{}, nil
 }
 
@@ -152,19 +152,19 @@ func (o *Wait) check() error {
 }
 
 func (o *Wait) apply(m *stateMutator) (Result, error) {
-	s, err := m.semaphore(o.Name)
+	s, err := m.loadSemaphore(o.Name)
 	if err != nil {
 		return Result{}, err
 	}
 
-	if i := find(s.Holders, o.Session, o.Ask); i >= 0 {
+	if i := findClaimant(s.Holders, o.Session, o.Ask); i >= 0 {
 		return Result{ID: s.Holders[i].Token}, nil
 	}
-	if find(s.Waiters, o.Session, o.Ask) >= 0 {
+	if findClaimant(s.Waiters, o.Session, o.Ask) >= 0 {
 		return Result{Outcome: Waits}, nil
 	}
 
-	session, err := m.session(o.Session)
+	session, err := m.loadSession(o.Session)
 	if err != nil {
 		return Result{}, err
 	}
@@ -177,7 +177,7 @@ func (o *Wait) apply(m *stateMutator) (Result, error) {
 			o.Permits)
 	}
 	if len(s.Holders) >= HoldersMax || len(s.Waiters) >= HoldersMax {
-		return Result{}, overLimit("semaphore", HoldersMax, "who hold one semaphore, and as many who wait")
+		return Result{}, limitError("semaphore", HoldersMax, "who hold one semaphore, and as many who wait")
 	}
 
 	free := len(s.Waiters) == 0 && o.Permits <= s.Free()
@@ -186,15 +186,15 @@ func (o *Wait) apply(m *stateMutator) (Result, error) {
 			len(s.Waiters))
 	}
 
-	if err := m.own(o.Session, keySemaphore, o.Name); err != nil {
+	if err := m.addOwned(o.Session, keySemaphore, o.Name); err != nil {
 		return Result{}, err
 	}
 
 	// Every request joins the queue first, so it cannot overtake earlier waiters.
 	s.Waiters = append(s.Waiters, Claimant{Session: o.Session, Ask: o.Ask, Permits: o.Permits})
-	m.admit(&s)
+	m.admitWaiters(&s)
 	m.saveSemaphore(&s)
-	if i := find(s.Holders, o.Session, o.Ask); i >= 0 {
+	if i := findClaimant(s.Holders, o.Session, o.Ask); i >= 0 {
 		return Result{ID: s.Holders[i].Token}, nil
 	}
 
@@ -222,18 +222,18 @@ func (o *CancelWait) fields(f *wire.FieldCodec) {
 func (o *CancelWait) check() error { return checkReference("semaphore", o.Name) }
 
 func (o *CancelWait) apply(m *stateMutator) (Result, error) {
-	s, err := m.semaphore(o.Name)
+	s, err := m.loadSemaphore(o.Name)
 	if err != nil {
 		return Result{}, err
 	}
-	if i := find(s.Holders, o.Session, o.Ask); i >= 0 {
+	if i := findClaimant(s.Holders, o.Session, o.Ask); i >= 0 {
 		return Result{ID: s.Holders[i].Token}, nil
 	}
 
 	m.recordCancelledWait(o.Session, o.Ask)
-	if i := find(s.Waiters, o.Session, o.Ask); i >= 0 {
+	if i := findClaimant(s.Waiters, o.Session, o.Ask); i >= 0 {
 		s.Waiters = slices.Delete(s.Waiters, i, i+1)
-		m.settle(&s, o.Session)
+		m.settleSemaphore(&s, o.Session)
 	}
 	return Result{Outcome: Waits}, nil
 }
@@ -260,7 +260,7 @@ func (o *Signal) check() error {
 }
 
 func (o *Signal) apply(m *stateMutator) (Result, error) {
-	s, err := m.semaphore(o.Name)
+	s, err := m.loadSemaphore(o.Name)
 	if err != nil {
 		return Result{}, err
 	}
@@ -271,7 +271,7 @@ func (o *Signal) apply(m *stateMutator) (Result, error) {
 				s.Permits)
 		}
 		s.Permits += o.Permits
-		m.settle(&s, 0)
+		m.settleSemaphore(&s, 0)
 		return Result{Count: int64(s.Free())}, nil
 	}
 	i := slices.IndexFunc(s.Holders, func(c Claimant) bool { return c.Token == o.Token })
@@ -281,7 +281,7 @@ func (o *Signal) apply(m *stateMutator) (Result, error) {
 
 	session := s.Holders[i].Session
 	s.Holders = slices.Delete(s.Holders, i, i+1)
-	m.settle(&s, session)
+	m.settleSemaphore(&s, session)
 	return Result{Count: int64(s.Free())}, nil
 }
 
@@ -301,7 +301,7 @@ func (*UseUp) level() uint32  { return level.Callers }
 func (o *UseUp) check() error { return checkReference("semaphore", o.Name) }
 
 func (o *UseUp) apply(m *stateMutator) (Result, error) {
-	s, err := m.semaphore(o.Name)
+	s, err := m.loadSemaphore(o.Name)
 	if err != nil {
 		return Result{}, err
 	}
@@ -313,11 +313,11 @@ func (o *UseUp) apply(m *stateMutator) (Result, error) {
 	c := s.Holders[i]
 	s.Permits -= c.Permits
 	s.Holders = slices.Delete(s.Holders, i, i+1)
-	m.settle(&s, c.Session)
+	m.settleSemaphore(&s, c.Session)
 	return Result{Count: int64(s.Free())}, nil
 }
 
-func (m *stateMutator) semaphore(name string) (s Semaphore, err error) {
+func (m *stateMutator) loadSemaphore(name string) (s Semaphore, err error) {
 	if !m.load(key(keySemaphore, name), &s) {
 		return s, fault.New("semaphore", fault.NotExist, "%s", name)
 	}
@@ -325,52 +325,52 @@ func (m *stateMutator) semaphore(name string) (s Semaphore, err error) {
 }
 
 func (m *stateMutator) saveSemaphore(s *Semaphore) {
-	s.assert()
+	s.assertValid()
 	m.save(key(keySemaphore, s.Name), s)
 }
 
-// settle updates the semaphore after a change of holders or waiters. The session may have nothing left there.
-func (m *stateMutator) settle(s *Semaphore, session uint64) {
-	m.admit(s)
+// settleSemaphore updates the semaphore after a change of holders or waiters. The session may have nothing left there.
+func (m *stateMutator) settleSemaphore(s *Semaphore, session uint64) {
+	m.admitWaiters(s)
 	if !slices.ContainsFunc(slices.Concat(s.Holders, s.Waiters), func(c Claimant) bool {
 		return c.Session == session
 	}) {
-		m.disown(session, keySemaphore, s.Name)
+		m.removeOwned(session, keySemaphore, s.Name)
 	}
 	m.saveSemaphore(s)
 }
 
-// admit grants free permits to waiting sessions in order.
-func (m *stateMutator) admit(s *Semaphore) {
+// admitWaiters grants free permits to waiting sessions in order.
+func (m *stateMutator) admitWaiters(s *Semaphore) {
 	for len(s.Waiters) > 0 && s.Waiters[0].Permits <= s.Free() && len(s.Holders) < HoldersMax {
 		c := s.Waiters[0]
-		c.Token = m.token()
+		c.Token = m.nextToken()
 		s.Waiters = slices.Delete(s.Waiters, 0, 1)
 		s.Holders = append(s.Holders, c)
 	}
-	m.topic(TopicSemaphore(s.Name))
+	m.notifyTopic(TopicSemaphore(s.Name))
 }
 
 // leaveSemaphore removes a session from a semaphore.
 func (m *stateMutator) leaveSemaphore(name string, session uint64) {
-	s, err := m.semaphore(name)
+	s, err := m.loadSemaphore(name)
 	if err != nil {
 		return
 	}
 	its := func(c Claimant) bool { return c.Session == session }
 	s.Holders = slices.DeleteFunc(s.Holders, its)
 	s.Waiters = slices.DeleteFunc(s.Waiters, its)
-	m.settle(&s, session)
+	m.settleSemaphore(&s, session)
 }
 
-// holds reports whether the grant with a token is still valid.
-func (m *stateMutator) holds(name string, token uint64) bool {
-	s, err := m.semaphore(name)
+// isGrantValid reports whether the grant with a token is still valid.
+func (m *stateMutator) isGrantValid(name string, token uint64) bool {
+	s, err := m.loadSemaphore(name)
 	return err == nil && token != 0 && slices.ContainsFunc(s.Holders, func(c Claimant) bool { return c.Token == token })
 }
 
-// assert panics if more permits are held than exist. That would be a bug in this package.
-func (s *Semaphore) assert() {
+// assertValid panics if more permits are held than exist. That would be a bug in this package.
+func (s *Semaphore) assertValid() {
 	held := uint64(0)
 	for _, h := range s.Holders {
 		held += h.Permits
@@ -380,6 +380,6 @@ func (s *Semaphore) assert() {
 	}
 }
 
-func find(cs []Claimant, session, ask uint64) int {
+func findClaimant(cs []Claimant, session, ask uint64) int {
 	return slices.IndexFunc(cs, func(c Claimant) bool { return c.Session == session && c.Ask == ask })
 }

@@ -64,10 +64,10 @@ func (o *Open) check() error {
 func (o *Open) apply(m *stateMutator) (Result, error) {
 	c := m.counters()
 	if c.Sessions >= SessionsMax {
-		return Result{}, overLimit("session", SessionsMax, "sessions")
+		return Result{}, limitError("session", SessionsMax, "sessions")
 	}
 	c.Sessions++
-	s := Session{ID: m.token(), TTL: o.TTL, Owner: o.Owner, Home: o.Home}
+	s := Session{ID: m.nextToken(), TTL: o.TTL, Owner: o.Owner, Home: o.Home}
 	m.save(key(keySession, s.ID), &s)
 	m.arm(Alarm{ID: s.ID, After: s.TTL})
 	return Result{ID: s.ID}, nil
@@ -105,9 +105,9 @@ func (o *Close) apply(m *stateMutator) (Result, error) {
 	return Result{}, nil
 }
 
-// session returns a session, or fault.Stale if the session has ended. (fault.Ended is reserved for sessions of
+// loadSession returns a session, or fault.Stale if the session has ended. (fault.Ended is reserved for sessions of
 // daemons.)
-func (m *stateMutator) session(id uint64) (Session, error) {
+func (m *stateMutator) loadSession(id uint64) (Session, error) {
 	var s Session
 	if !m.load(key(keySession, id), &s) {
 		return s, fault.New("plane", fault.Stale, "session %d has ended", id)
@@ -126,9 +126,9 @@ func (m *stateMutator) recordCancelledWait(id, ask uint64) {
 	m.save(key(keySession, id), &s)
 }
 
-// own notes that a session holds something. Its errors are of kind fault.Stale or fault.Quota.
-func (m *stateMutator) own(id uint64, kind byte, name string) error {
-	s, err := m.session(id)
+// addOwned notes that a session holds something. Its errors are of kind fault.Stale or fault.Quota.
+func (m *stateMutator) addOwned(id uint64, kind byte, name string) error {
+	s, err := m.loadSession(id)
 	if err != nil {
 		return err
 	}
@@ -138,17 +138,17 @@ func (m *stateMutator) own(id uint64, kind byte, name string) error {
 		return err
 	}
 	if s.Owned >= OwnedMax {
-		return overLimit("session", OwnedMax, "things of one session")
+		return limitError("session", OwnedMax, "things of one session")
 	}
 
 	s.Owned++
 	m.save(key(keySession, id), &s)
-	m.put(k, nil)
+	m.putRaw(k, nil)
 	return nil
 }
 
-// disown is the opposite of own. Nothing happens if the session has ended, or does not hold this.
-func (m *stateMutator) disown(id uint64, kind byte, name string) {
+// removeOwned is the opposite of own. Nothing happens if the session has ended, or does not hold this.
+func (m *stateMutator) removeOwned(id uint64, kind byte, name string) {
 	k := key(keyOwned, id, kind, name)
 	_, ok, err := m.tx.Get(k)
 	if err != nil {
@@ -172,7 +172,7 @@ func (m *stateMutator) endSession(id uint64) {
 	}
 
 	prefix := key(keyOwned, id)
-	ks, _ := m.keys(prefix, nil, OwnedMax)
+	ks, _ := m.scanKeys(prefix, nil, OwnedMax)
 	m.delete(key(keySession, id))
 	m.disarm(id)
 	m.counters().Sessions--
@@ -187,7 +187,7 @@ func (m *stateMutator) endSession(id uint64) {
 			m.leaveSemaphore(name, id)
 		case keyFlight:
 			n := len(name) - 9
-			m.requeue(name[:n], binary.BigEndian.Uint64([]byte(name[n+1:])))
+			m.requeueMessage(name[:n], binary.BigEndian.Uint64([]byte(name[n+1:])))
 		case keyQueue:
 			m.unsubscribe(name, id)
 		case keyListener:
@@ -201,12 +201,12 @@ func (m *stateMutator) endSession(id uint64) {
 		}
 	}
 
-	if m.excused(id) {
+	if m.isExcused(id) {
 		m.delete(key(keyExcused, id))
 	}
 	m.dropKeys(bound)
 	slices.Sort(m.ch.Topics)
 }
 
-// ttl returns a time in the form that ops have.
-func ttl(d time.Duration) int64 { return int64(d) }
+// nanos returns a time in the form that ops have.
+func nanos(d time.Duration) int64 { return int64(d) }

@@ -70,7 +70,7 @@ func (o *Submit) check() error {
 }
 
 func (o *Submit) apply(m *stateMutator) (Result, error) {
-	s := m.schedule()
+	s := m.loadSchedule()
 	if o.Key != "" {
 		var b Batch
 		if m.load(key(keySubmitted, o.Key), &b) {
@@ -85,16 +85,16 @@ func (o *Submit) apply(m *stateMutator) (Result, error) {
 		return Result{}, err
 	}
 	if s.Pending+s.Running+uint64(len(o.Tasks)) > TasksMax {
-		return Result{}, overLimit("task submit", TasksMax, "tasks that have not ended")
+		return Result{}, limitError("task submit", TasksMax, "tasks that have not ended")
 	}
 
 	b := Batch{Key: o.Key, AtOnce: o.AtOnce}
 	// A task that reuses the cached result of an earlier task never runs, and is ended by this op. Such tasks are
 	// collected here, and ended after all ids have been given out. Ending a task draws a number from the counter that
-	// also yields the ids (m.token), so doing it earlier would leave a gap in the ids.
+	// also yields the ids (m.nextToken), so doing it earlier would leave a gap in the ids.
 	var reused []Task
 	for i := range o.Tasks {
-		t := Task{ID: m.token(), Owner: o.Owner, Spec: o.Tasks[i], Submitted: m.c.Time, OnlyPeer: o.onlyPeer}
+		t := Task{ID: m.nextToken(), Owner: o.Owner, Spec: o.Tasks[i], Submitted: m.c.Time, OnlyPeer: o.onlyPeer}
 		if m.waitsForItsPeer(&t) {
 			t.OnlyPeer = t.ChosenPeer()
 		}
@@ -123,18 +123,18 @@ func (o *Submit) apply(m *stateMutator) (Result, error) {
 
 	m.save(key(keyBatch, b.First), &b)
 	if len(o.Program) > 0 {
-		m.put(key(keyProgram, b.First), o.Program)
+		m.putRaw(key(keyProgram, b.First), o.Program)
 	}
 	if b.Key != "" {
 		m.save(key(keySubmitted, b.Key), &b)
 	}
 
 	for i := range reused {
-		m.end(s, &reused[i], TaskDone)
+		m.endTask(s, &reused[i], TaskDone)
 	}
 
 	m.saveSchedule(s)
-	m.topic(TopicTasks)
+	m.notifyTopic(TopicTasks)
 	return Result{ID: b.First, Count: int64(b.Size)}, nil
 }
 
@@ -173,7 +173,7 @@ func (s *Spec) ChosenPeer() string {
 // waitsForItsPeer reports whether t keeps its OnlyPeer after a lost attempt and a Retry. Below level.Everyday, the
 // option is an ordinary variable.
 func (m *stateMutator) waitsForItsPeer(t *Task) bool {
-	return t.ChosenPeer() != "" && m.reached(level.Everyday)
+	return t.ChosenPeer() != "" && m.hasLevel(level.Everyday)
 }
 
 // checkClaims returns an error if a task claims an unknown resource, or more than the total of a resource.
@@ -183,7 +183,7 @@ func (m *stateMutator) checkClaims(specs []Spec) error {
 			continue
 		}
 		b := m.bank()
-		want, err := b.vector(specs[i].Claims)
+		want, err := b.unitVector(specs[i].Claims)
 		if err != nil {
 			return fault.Advise(err, "dfsctl bank resource NAME=NUMBER")
 		}
@@ -203,7 +203,7 @@ func (m *stateMutator) awaitDependencies(t *Task) error {
 	slices.Sort(t.After)
 	t.After = slices.Compact(t.After)
 	for _, id := range t.After {
-		before, err := m.task(id)
+		before, err := m.loadTask(id)
 		switch {
 		case err != nil:
 			return err
@@ -212,7 +212,7 @@ func (m *stateMutator) awaitDependencies(t *Task) error {
 		case before.State.Ended():
 			return fault.New("task submit", fault.Refused, "task %d, which it follows, has %s", id, before.State)
 		}
-		m.put(key(keyDependent, id, t.ID), nil)
+		m.putRaw(key(keyDependent, id, t.ID), nil)
 		t.Waits = ForDependency
 	}
 	return nil
@@ -223,15 +223,15 @@ func (m *stateMutator) awaitDependencies(t *Task) error {
 func (m *stateMutator) admitTask(s *Schedule, b *Batch, t *Task) {
 	if b.AtOnce > 0 && b.Active >= b.AtOnce {
 		t.Waits = ForArray
-		m.put(key(keyParked, b.First, t.ID), nil)
+		m.putRaw(key(keyParked, b.First, t.ID), nil)
 		return
 	}
 	b.Active++
 	m.makeReady(s, t)
 }
 
-// task loads the task with this id. If there is no such task, the error is of kind fault.NotExist.
-func (m *stateMutator) task(id uint64) (t Task, err error) {
+// loadTask loads the task with this id. If there is no such task, the error is of kind fault.NotExist.
+func (m *stateMutator) loadTask(id uint64) (t Task, err error) {
 	if !m.load(key(keyTask, id), &t) {
 		return t, fault.New("task", fault.NotExist, "%d", id)
 	}
@@ -240,5 +240,5 @@ func (m *stateMutator) task(id uint64) (t Task, err error) {
 
 func (m *stateMutator) saveTask(t *Task) {
 	m.save(key(keyTask, t.ID), t)
-	m.topic(TopicTask(t.ID))
+	m.notifyTopic(TopicTask(t.ID))
 }

@@ -160,7 +160,7 @@ func (s *Spec) fields(f *wire.FieldCodec) {
 	wire.String(f, &s.Home, OwnerMax)
 	wire.String(f, &s.Private, NameMax)
 	wire.List(f, &s.After, AfterMax, func(v *uint64) { wire.Uints(f, v) })
-	amountList(f, &s.Claims)
+	amountFields(f, &s.Claims)
 	wire.Uints(f, &s.Index)
 	wire.Uints(f, &s.Parent)
 	wire.OwnBytes(f, &s.Same, sameMax)
@@ -168,7 +168,7 @@ func (s *Spec) fields(f *wire.FieldCodec) {
 	wire.List(f, &s.Like, likeMax, func(v *uint64) { wire.Uints(f, v) })
 
 	wire.Uints(f, &s.Input)
-	peerBlocksList(f, &s.Near)
+	peerBlocksFields(f, &s.Near)
 }
 
 // check returns an error if s is invalid. It makes only the checks that need no access to the replicated state.
@@ -365,9 +365,9 @@ func (r *Ready) fields(f *wire.FieldCodec) {
 	wire.Ints(f, &r.Memory)
 	wire.Ints(f, &r.Estimate)
 	wire.String(f, &r.OnlyPeer, OwnerMax)
-	amountList(f, &r.Claims)
+	amountFields(f, &r.Claims)
 	wire.Uints(f, &r.Input)
-	peerBlocksList(f, &r.Near)
+	peerBlocksFields(f, &r.Near)
 	wire.Bools(f, &r.Terminal)
 }
 
@@ -386,7 +386,7 @@ func (t *Task) onlyPeer() string {
 	return t.OnlyPeer
 }
 
-func (t *Task) runsOn(peer string) bool { return t.onlyPeer() == "" || t.onlyPeer() == peer }
+func (t *Task) mayRunOn(peer string) bool { return t.onlyPeer() == "" || t.onlyPeer() == peer }
 
 // Attempt is a running attempt.
 type Attempt struct {

@@ -9,15 +9,15 @@ import (
 // bankName returns the name of a task in the bank.
 func bankName(id uint64) string { return fmt.Sprintf("task %d", id) }
 
-// claim takes all of t's claims from the bank, or none. Granting free units to a task is always safe in the sense of
-// Banker's algorithm: the task asks for nothing more, so it can always finish and return them.
-func (m *stateMutator) claim(t *Task) bool {
+// takeClaims takes all of t's claims from the bank, or none. Granting free units to a task is always safe in the sense
+// of Banker's algorithm: the task asks for nothing more, so it can always finish and return them.
+func (m *stateMutator) takeClaims(t *Task) bool {
 	if len(t.Claims) == 0 {
 		return true
 	}
 
 	b := m.bank()
-	want, err := b.vector(t.Claims)
+	want, err := b.unitVector(t.Claims)
 	if err != nil || len(b.Processes) >= BankersMax {
 		return false
 	}
@@ -33,14 +33,14 @@ func (m *stateMutator) claim(t *Task) bool {
 		return false
 	}
 
-	b.take(model)
+	b.setFromModel(model)
 	m.save(key(keyBank), b)
-	m.topic(TopicBank)
+	m.notifyTopic(TopicBank)
 	return true
 }
 
-// unclaim gives the claims of t back.
-func (m *stateMutator) unclaim(t *Task) {
+// releaseClaims gives the claims of t back.
+func (m *stateMutator) releaseClaims(t *Task) {
 	if len(t.Claims) > 0 {
 		m.leaveBank(bankName(t.ID))
 	}

@@ -18,10 +18,10 @@ func (*FinishAll) level() uint32 { return level.TaskBatches }
 func (*FinishAll) check() error  { return nil }
 
 func (o *FinishAll) apply(m *stateMutator) (res Result, err error) {
-	s := m.schedule()
-	m.table = m.processes()
+	s := m.loadSchedule()
+	m.table = m.loadProcesses()
 	for i := range o.Ends {
-		switch err := o.Ends[i].record(m, s); {
+		switch err := o.Ends[i].recordEnd(m, s); {
 		case fault.KindOf(err) == fault.Stale:
 			res.Gone = append(res.Gone, o.Ends[i].ID)
 		case err != nil:
@@ -91,9 +91,9 @@ func (o *CancelAll) apply(m *stateMutator) (Result, error) {
 			return Result{}, err
 		}
 	}
-	s := m.schedule()
+	s := m.loadSchedule()
 	m.pruneEnded(s)
 	m.saveSchedule(s)
-	m.topic(TopicTasks)
+	m.notifyTopic(TopicTasks)
 	return Result{}, nil
 }

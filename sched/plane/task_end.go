@@ -5,13 +5,13 @@ import (
 	"fmt"
 )
 
-// end gives a task its final state. It then admits the next task of the array, and makes the dependents of t ready or
-// cancels them. The dependents are the tasks that name t in After (dfsctl run --after).
-func (m *stateMutator) end(s *Schedule, t *Task, how TaskState) {
+// endTask gives a task its final state. It then admits the next task of the array, and makes the dependents of t ready
+// or cancels them. The dependents are the tasks that name t in After (dfsctl run --after).
+func (m *stateMutator) endTask(s *Schedule, t *Task, how TaskState) {
 	active := t.Waits == ForPeer || t.Waits == ForBackoff
 	t.State = how
 	t.Waits = ForPeer
-	t.end = m.token()
+	t.end = m.nextToken()
 	switch how {
 	case TaskDone:
 		s.Done++
@@ -22,14 +22,14 @@ func (m *stateMutator) end(s *Schedule, t *Task, how TaskState) {
 	}
 
 	m.delete(key(keyCheckpoint, t.ID))
-	m.put(key(keyEnded, t.end, t.ID), nil)
+	m.putRaw(key(keyEnded, t.end, t.ID), nil)
 	m.saveTask(t)
 	s.Remembered++
 
 	if active {
-		m.nextOfBatch(s, t.Batch)
+		m.admitNextOfBatch(s, t.Batch)
 	}
-	if ks, _ := m.keys(key(keyDependent, t.ID), nil, 1); len(ks) > 0 {
+	if ks, _ := m.scanKeys(key(keyDependent, t.ID), nil, 1); len(ks) > 0 {
 		m.updateDependents(s, t)
 	}
 	if !m.pruneLater {
@@ -37,14 +37,14 @@ func (m *stateMutator) end(s *Schedule, t *Task, how TaskState) {
 	}
 }
 
-// nextOfBatch lets another task of a batch start in place of one that has ended.
-func (m *stateMutator) nextOfBatch(s *Schedule, batch uint64) {
+// admitNextOfBatch lets another task of a batch start in place of one that has ended.
+func (m *stateMutator) admitNextOfBatch(s *Schedule, batch uint64) {
 	var b Batch
 	if !m.load(key(keyBatch, batch), &b) {
 		return
 	}
 	b.Active--
-	if ks, _ := m.keys(key(keyParked, batch), nil, 1); len(ks) > 0 {
+	if ks, _ := m.scanKeys(key(keyParked, batch), nil, 1); len(ks) > 0 {
 		m.delete(ks[0])
 		var t Task
 		m.load(key(keyTask, lastID(ks[0])), &t)
@@ -73,7 +73,7 @@ func (m *stateMutator) updateDependents(s *Schedule, t *Task) {
 		return
 	}
 
-	ks, _ := m.keys(key(keyDependent, t.ID), nil, dependentsAtOnce)
+	ks, _ := m.scanKeys(key(keyDependent, t.ID), nil, dependentsAtOnce)
 	for _, k := range ks {
 		m.delete(k)
 		var f Task
@@ -93,7 +93,7 @@ func (m *stateMutator) updateDependent(s *Schedule, t, f *Task) {
 	if t.State != TaskDone {
 		m.removePending(s, f)
 		f.Ending = Ending{Cause: "cancelled", Error: fmt.Sprintf("task %d, which it follows, has %s", t.ID, t.State)}
-		m.end(s, f, TaskCancelled)
+		m.endTask(s, f, TaskCancelled)
 		return
 	}
 	if m.hasOpenDependency(f) {
@@ -123,7 +123,7 @@ func (m *stateMutator) pruneEnded(s *Schedule) {
 		return
 	}
 
-	ks, _ := m.keys(key(keyEnded), nil, int(s.Remembered-TasksRemembered))
+	ks, _ := m.scanKeys(key(keyEnded), nil, int(s.Remembered-TasksRemembered))
 	for _, k := range ks {
 		var t Task
 		m.load(key(keyTask, lastID(k)), &t)

@@ -35,14 +35,14 @@ func (m *stateMutator) expectedRunTime(t *Task) int64 {
 		return t.Estimate
 	}
 	for _, hash := range t.Like {
-		if h := m.runTime(hash); h.Hash == hash {
+		if h := m.loadRunTime(hash); h.Hash == hash {
 			return h.Takes
 		}
 	}
 	return 0
 }
 
-func (m *stateMutator) runTime(hash uint64) (h runTimeEstimate) {
+func (m *stateMutator) loadRunTime(hash uint64) (h runTimeEstimate) {
 	m.load(key(keyRunTime, hash%runTimePlaces), &h)
 	return h
 }
@@ -55,7 +55,7 @@ func (m *stateMutator) recordRunTime(s *Schedule, t *Task) {
 		took = t.Used
 	}
 	for _, hash := range t.Like {
-		h := m.runTime(hash)
+		h := m.loadRunTime(hash)
 		if h.Hash != hash {
 			h = runTimeEstimate{hash, took}
 		}

@@ -20,7 +20,7 @@ func (i *Input) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &i.Written)
 	wire.Bools(f, &i.Dir)
 	wire.Uints(f, &i.Blocks)
-	peerBlocksList(f, &i.Near)
+	peerBlocksFields(f, &i.Near)
 }
 
 // PeerBlocks is the number of blocks that a peer holds.
@@ -29,7 +29,7 @@ type PeerBlocks struct {
 	Blocks uint64
 }
 
-func peerBlocksList(f *wire.FieldCodec, v *[]PeerBlocks) {
+func peerBlocksFields(f *wire.FieldCodec, v *[]PeerBlocks) {
 	wire.List(f, v, replyMax, func(h *PeerBlocks) {
 		wire.String(f, &h.Peer, OwnerMax)
 		wire.Uints(f, &h.Blocks)

@@ -113,8 +113,8 @@ func TestRetriesBackOff(t *testing.T) {
 	}
 	w.ok(&Retry{ID: id})
 	w.ok(ended(id, w.take(s, id), 0))
-	if backoff(1) != time.Second || backoff(3) != 4*time.Second || backoff(100) != time.Minute {
-		t.Error(backoff(1), backoff(3), backoff(100))
+	if retryBackoff(1) != time.Second || retryBackoff(3) != 4*time.Second || retryBackoff(100) != time.Minute {
+		t.Error(retryBackoff(1), retryBackoff(3), retryBackoff(100))
 	}
 }
 
@@ -401,7 +401,7 @@ func BenchmarkTask(b *testing.B) {
 		}
 		return r
 	}
-	s := do(&Open{TTL: ttl(time.Minute)}).ID
+	s := do(&Open{TTL: nanos(time.Minute)}).ID
 	b.ReportAllocs()
 	for b.Loop() {
 		id := do(&Submit{Program: []byte("x"), Tasks: []Spec{program("a")}}).ID

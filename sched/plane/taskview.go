@@ -29,7 +29,7 @@ func (v View) answerTasks(a Ask) (r Reply, err error) {
 	case AskTasks:
 		r.Tasks, err = v.Tasks(a.From, a.limit()+1)
 		if err == nil {
-			r.Tasks, r.More = cut(r.Tasks, a.limit(), taskSize)
+			r.Tasks, r.More = limitList(r.Tasks, a.limit(), taskSize)
 		}
 	case AskEnded:
 		r.Tasks, r.More, err = v.Ended(a.From, a.limit())
@@ -53,18 +53,21 @@ func taskSize(t Task) int { return len(t.Args) + len(t.Result) + len(t.Error) + 
 // Schedule returns the discipline and the counts of tasks.
 func (v View) Schedule() (Schedule, error) {
 	s := defaultSchedule()
-	_, err := load(v.r, key(keySchedule), &s)
+	_, err := loadRecord(v.r, key(keySchedule), &s)
 	return s, err
 }
 
 // Task returns a task. Its error is of kind fault.NotExist.
 func (v View) Task(id uint64) (t Task, err error) {
-	return t, must(v.r, key(keyTask, id), &t, "task")
+	return t, loadExisting(v.r, key(keyTask, id), &t, "task")
 }
 
 // Tasks returns at most limit tasks whose id is at least the given one, in the order of their submission.
 func (v View) Tasks(from uint64, limit int) (all []Task, err error) {
-	err = each(v.r, key(keyTask), key(keyTask, from), limit, func(t *Task) bool { all = append(all, *t); return true })
+	err = forEachRecord(v.r, key(keyTask), key(keyTask, from), limit, func(t *Task) bool {
+		all = append(all, *t)
+		return true
+	})
 	return all, err
 }
 
@@ -161,6 +164,9 @@ func (v View) Work(behind bool) (all []Ready, more bool, err error) {
 
 // Attempts returns the running attempts by id.
 func (v View) Attempts() (all []Attempt, err error) {
-	err = each(v.r, key(keyAttempt), nil, TasksMax, func(a *Attempt) bool { all = append(all, *a); return true })
+	err = forEachRecord(v.r, key(keyAttempt), nil, TasksMax, func(a *Attempt) bool {
+		all = append(all, *a)
+		return true
+	})
 	return all, err
 }

@@ -14,7 +14,7 @@ const keyTurn = 'K'
 
 // noteTurn records that an attempt of t has begun.
 func (m *stateMutator) noteTurn(t *Task) {
-	if IsMember(t.Owner) && m.reached(level.Everyday) {
+	if IsMember(t.Owner) && m.hasLevel(level.Everyday) {
 		m.save(key(keyTurn, OwnerName(t.Owner)), new(countRecord(t.Token)))
 	}
 }
@@ -35,7 +35,7 @@ func (v View) membersTurns(work []Ready, attempts []Attempt) (all []Task, err er
 
 	for _, member := range slices.Sorted(maps.Keys(waiting)) {
 		var last countRecord
-		if _, err := load(v.r, key(keyTurn, member), &last); err != nil {
+		if _, err := loadRecord(v.r, key(keyTurn, member), &last); err != nil {
 			return nil, err
 		}
 		all = append(all, Task{Owner: memberMark + member, Token: uint64(last)})

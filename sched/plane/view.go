@@ -14,12 +14,12 @@ type View struct{ r stateReader }
 func NewView(r stateReader) View { return View{r} }
 
 // Stopped reports whether the plane has stopped, and why.
-func (v View) Stopped() (why string, stopped bool, err error) { return stoppedWhy(v.r) }
+func (v View) Stopped() (why string, stopped bool, err error) { return stopReason(v.r) }
 
 // Get returns an entry of the shared memory.
 func (v View) Get(k string) (e kv.Entry, ok bool, err error) {
 	var o ownedEntry
-	ok, err = load(v.r, key(keyEntry, k), &o)
+	ok, err = loadRecord(v.r, key(keyEntry, k), &o)
 	return kv.Entry(o.kvEntry), ok, err
 }
 
@@ -29,7 +29,7 @@ func (v View) List(prefix, after string, limit int) (es []kv.Entry, err error) {
 	if after != "" {
 		from = append(from, 0)
 	}
-	err = each(v.r, key(keyEntry, prefix), from, limit, func(e *ownedEntry) bool {
+	err = forEachRecord(v.r, key(keyEntry, prefix), from, limit, func(e *ownedEntry) bool {
 		es = append(es, kv.Entry(e.kvEntry))
 		return true
 	})
@@ -55,7 +55,7 @@ func (v View) Since(from uint64, limit int) (es []kv.Event, err error) {
 
 	size := 0
 	full := false
-	err = each(v.r, key(keyEvent), key(keyEvent, from), unbounded, func(e *kvEvent) bool {
+	err = forEachRecord(v.r, key(keyEvent), key(keyEvent, from), unbounded, func(e *kvEvent) bool {
 		if full = full || (len(es) > 0 && e.Modified != es[len(es)-1].Modified &&
 			(len(es) >= limit || size > askedBytes)); full {
 			return false
@@ -69,29 +69,32 @@ func (v View) Since(from uint64, limit int) (es []kv.Event, err error) {
 
 // Session returns a session. Its error is of kind fault.NotExist.
 func (v View) Session(id uint64) (s Session, err error) {
-	return s, must(v.r, key(keySession, id), &s, "session")
+	return s, loadExisting(v.r, key(keySession, id), &s, "session")
 }
 
 // Sessions returns all sessions, oldest first.
 func (v View) Sessions() (all []Session, err error) {
-	err = each(v.r, key(keySession), nil, SessionsMax, func(s *Session) bool { all = append(all, *s); return true })
+	err = forEachRecord(v.r, key(keySession), nil, SessionsMax, func(s *Session) bool {
+		all = append(all, *s)
+		return true
+	})
 	return all, err
 }
 
 // Alarms returns all alarms by id.
 func (v View) Alarms() (all []Alarm, err error) {
-	err = each(v.r, key(keyAlarm), nil, unbounded, func(a *Alarm) bool { all = append(all, *a); return true })
+	err = forEachRecord(v.r, key(keyAlarm), nil, unbounded, func(a *Alarm) bool { all = append(all, *a); return true })
 	return all, err
 }
 
 // Semaphore returns a semaphore. Its error is of kind fault.NotExist.
 func (v View) Semaphore(name string) (s Semaphore, err error) {
-	return s, must(v.r, key(keySemaphore, name), &s, "semaphore "+name)
+	return s, loadExisting(v.r, key(keySemaphore, name), &s, "semaphore "+name)
 }
 
 // Semaphores returns all semaphores by name.
 func (v View) Semaphores() (all []Semaphore, err error) {
-	err = each(v.r, key(keySemaphore), nil, SemaphoresMax, func(s *Semaphore) bool {
+	err = forEachRecord(v.r, key(keySemaphore), nil, SemaphoresMax, func(s *Semaphore) bool {
 		all = append(all, *s)
 		return true
 	})
@@ -100,19 +103,19 @@ func (v View) Semaphores() (all []Semaphore, err error) {
 
 // Queue returns a queue. Its error is of kind fault.NotExist.
 func (v View) Queue(name string) (q Queue, err error) {
-	return q, must(v.r, key(keyQueue, name), &q, "queue "+name)
+	return q, loadExisting(v.r, key(keyQueue, name), &q, "queue "+name)
 }
 
 // Queues returns all queues by name.
 func (v View) Queues() (all []Queue, err error) {
-	err = each(v.r, key(keyQueue), nil, QueuesMax, func(q *Queue) bool { all = append(all, *q); return true })
+	err = forEachRecord(v.r, key(keyQueue), nil, QueuesMax, func(q *Queue) bool { all = append(all, *q); return true })
 	return all, err
 }
 
 // Ready returns at most limit messages of a queue that any session may receive, in order.
 func (v View) Ready(q Queue, limit int) (all []Message, err error) {
 	prefix := key(keyMessage, q.Name, end, uint64(0))
-	err = each(v.r, prefix, binary.BigEndian.AppendUint64(prefix[:len(prefix):len(prefix)], q.Low), limit,
+	err = forEachRecord(v.r, prefix, binary.BigEndian.AppendUint64(prefix[:len(prefix):len(prefix)], q.Low), limit,
 		func(m *Message) bool {
 			all = append(all, *m)
 			return true
@@ -122,7 +125,7 @@ func (v View) Ready(q Queue, limit int) (all []Message, err error) {
 
 // InFlight returns at most limit received messages of a queue that are not settled.
 func (v View) InFlight(q Queue, limit int) (all []Message, err error) {
-	err = each(v.r, key(keyFlight, q.Name, end), nil, limit, func(m *Message) bool {
+	err = forEachRecord(v.r, key(keyFlight, q.Name, end), nil, limit, func(m *Message) bool {
 		all = append(all, *m)
 		return true
 	})
@@ -131,7 +134,7 @@ func (v View) InFlight(q Queue, limit int) (all []Message, err error) {
 
 // HasCopy reports whether a session can receive a copy of a broadcast.
 func (v View) HasCopy(queue string, session uint64) (has bool, err error) {
-	err = each(v.r, key(keyMessage, queue, end, session), nil, 1, func(*Message) bool {
+	err = forEachRecord(v.r, key(keyMessage, queue, end, session), nil, 1, func(*Message) bool {
 		has = session != 0
 		return true
 	})
@@ -140,31 +143,31 @@ func (v View) HasCopy(queue string, session uint64) (has bool, err error) {
 
 // Bank returns the bank.
 func (v View) Bank() (b Bank, err error) {
-	_, err = load(v.r, key(keyBank), &b)
+	_, err = loadRecord(v.r, key(keyBank), &b)
 	return b, err
 }
 
 // Arena returns a simulated memory. Its error is of kind fault.NotExist.
 func (v View) Arena(name string) (a Arena, err error) {
-	return a, must(v.r, key(keyArena, name), &a, "memory "+name)
+	return a, loadExisting(v.r, key(keyArena, name), &a, "memory "+name)
 }
 
 // Arenas returns all simulated memories by name.
 func (v View) Arenas() (all []Arena, err error) {
-	err = each(v.r, key(keyArena), nil, ArenasMax, func(a *Arena) bool { all = append(all, *a); return true })
+	err = forEachRecord(v.r, key(keyArena), nil, ArenasMax, func(a *Arena) bool { all = append(all, *a); return true })
 	return all, err
 }
 
 func (v View) counters() (c stateCounters, err error) {
-	_, err = load(v.r, countersKey, &c)
+	_, err = loadRecord(v.r, countersKey, &c)
 	return c, err
 }
 
 const unbounded = 1 << 30
 
-// each decodes at most limit values of the keys below prefix, starting at from (nil: at the first), until fn returns
-// false.
-func each[T any, P interface {
+// forEachRecord decodes at most limit values of the keys below prefix, starting at from (nil: at the first), until fn
+// returns false.
+func forEachRecord[T any, P interface {
 	*T
 	encodable
 }](r stateReader, prefix, from []byte, limit int, fn func(P) bool) error {
@@ -188,8 +191,8 @@ func each[T any, P interface {
 	return bad
 }
 
-func must(r stateReader, k []byte, m encodable, what string) error {
-	ok, err := load(r, k, m)
+func loadExisting(r stateReader, k []byte, m encodable, what string) error {
+	ok, err := loadRecord(r, k, m)
 	if err == nil && !ok {
 		err = fault.New("plane", fault.NotExist, "%s", what)
 	}

@@ -79,7 +79,7 @@ func (w *world) ok(op Op) Result {
 	w.t.Helper()
 	r, err := w.do(op)
 	if err != nil {
-		w.t.Fatalf("%s: %v", nameOf(op), err)
+		w.t.Fatalf("%s: %v", opName(op), err)
 	}
 	return r
 }
@@ -87,13 +87,13 @@ func (w *world) ok(op Op) Result {
 func (w *world) fails(kind fault.Kind, op Op) {
 	w.t.Helper()
 	if r, err := w.do(op); !errors.Is(err, kind) {
-		w.t.Fatalf("%s: %+v, %v; want %v", nameOf(op), r, err, kind)
+		w.t.Fatalf("%s: %+v, %v; want %v", opName(op), r, err, kind)
 	}
 }
 
 func (w *world) session(owner string) uint64 {
 	w.t.Helper()
-	return w.ok(&Open{TTL: ttl(time.Minute), Owner: owner}).ID
+	return w.ok(&Open{TTL: nanos(time.Minute), Owner: owner}).ID
 }
 
 // ring lets the time of an alarm end.

@@ -12,8 +12,8 @@ import (
 	"dfs/sched/runner/jail"
 )
 
-// judgeTrusted finds out how trusted jobs run on a machine whose sandbox may be incomplete. It returns Ability.Trusted.
-func (r *Runner) judgeTrusted() string {
+// probeTrusted finds out how trusted jobs run on a machine whose sandbox may be incomplete. It returns Ability.Trusted.
+func (r *Runner) probeTrusted() string {
 	if runtime.GOOS != "linux" {
 		return ""
 	}
@@ -36,8 +36,8 @@ func (r *Runner) Bare() bool { return r.bare }
 // attemptDir is the directory of an attempt without namespaces. It replaces the private /tmp and /run.
 type attemptDir string
 
-// newOwnDir makes the directory, and changes s to use it.
-func newOwnDir(s *jail.Spec) (attemptDir, error) {
+// newAttemptDir makes the directory, and changes s to use it.
+func newAttemptDir(s *jail.Spec) (attemptDir, error) {
 	parent, err := filepath.Abs(os.TempDir())
 	if err != nil {
 		return "", err

@@ -21,11 +21,11 @@ func (p *Process) serveCalls(c *protocol.Conn) (protocol.DoneReport, error) {
 		case m.Done != nil:
 			return *m.Done, nil
 		case m.Output != nil && m.Output.Error:
-			p.write(p.job.Stderr, m.Output.Bytes)
+			p.writeOutput(p.job.Stderr, m.Output.Bytes)
 		case m.Output != nil:
-			p.write(p.job.Stdout, m.Output.Bytes)
+			p.writeOutput(p.job.Stdout, m.Output.Bytes)
 		case m.Call != nil:
-			answer := p.answer(m.Call)
+			answer := p.answerCall(m.Call)
 			answer.ID = m.Call.ID
 			if err := c.Write(protocol.Message{Answer: &answer}); err != nil {
 				return protocol.DoneReport{}, err
@@ -37,12 +37,12 @@ func (p *Process) serveCalls(c *protocol.Conn) (protocol.DoneReport, error) {
 	}
 }
 
-func (p *Process) answer(call *protocol.HostCall) protocol.CallAnswer {
+func (p *Process) answerCall(call *protocol.HostCall) protocol.CallAnswer {
 	var result json.RawMessage
 	err := errors.New("this task has no control plane")
 	switch {
 	case call.Name == protocol.Input:
-		result, err = p.input()
+		result, err = p.readInput()
 	case protocol.Calls[call.Name] == nil:
 		err = fmt.Errorf("there is no call %q", call.Name)
 	case p.job.Host != nil:
@@ -54,8 +54,8 @@ func (p *Process) answer(call *protocol.HostCall) protocol.CallAnswer {
 	return protocol.CallAnswer{Result: result}
 }
 
-// input reads standard input for a program in a worker. A blocked read does not keep the attempt from ending.
-func (p *Process) input() (json.RawMessage, error) {
+// readInput reads standard input for a program in a worker. A blocked read does not keep the attempt from ending.
+func (p *Process) readInput() (json.RawMessage, error) {
 	if p.job.Stdin == nil {
 		return json.RawMessage(`""`), nil
 	}
@@ -82,8 +82,8 @@ func (p *Process) input() (json.RawMessage, error) {
 	}
 }
 
-// outcome returns the outcome that a program reports.
-func (p *Process) outcome(d protocol.DoneReport) Outcome {
+// outcomeOf returns the outcome that a program reports.
+func (p *Process) outcomeOf(d protocol.DoneReport) Outcome {
 	out := Outcome{ExitCode: d.ExitCode, Result: d.Result, Err: d.Err}
 	switch d.End {
 	case protocol.Steps:

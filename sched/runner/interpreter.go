@@ -22,8 +22,8 @@ type workerOutcome struct {
 	tryPython bool // the program failed without any effect, so python3 may try it
 }
 
-// inWorker runs the program of p in a worker.
-func (r *Runner) inWorker(p *Process, runtime string) workerOutcome {
+// runInWorker runs the program of p in a worker.
+func (r *Runner) runInWorker(p *Process, runtime string) workerOutcome {
 	j := &p.job
 	rights := j.As.String()
 	if j.Umask != nil {
@@ -35,7 +35,7 @@ func (r *Runner) inWorker(p *Process, runtime string) workerOutcome {
 		return workerOutcome{Outcome: Outcome{Cause: Refused, ExitCode: 1, Err: fault.Text(err), Runtime: runtime}}
 	}
 
-	w.begin(p)
+	w.beginTask(p)
 	order := j.runMessage()
 	order.Runtime = runtime
 	order.Env = j.Env
@@ -53,26 +53,26 @@ func (r *Runner) inWorker(p *Process, runtime string) workerOutcome {
 		<-w.exited
 	}
 
-	whole := w.end(p)
-	out := p.outcome(done)
+	whole := w.endTask(p)
+	out := p.outcomeOf(done)
 	if err != nil {
-		out = w.whyDied(err)
+		out = w.deathOutcome(err)
 	}
 
 	if whole && out.Cause == Exited && w.tasks < tasksMax {
-		r.pool.give(w)
+		r.pool.put(w)
 	} else {
 		w.quit()
 	}
 	if whole && out.Cause == Refused && w.tasks > 1 {
 		// A reused worker cannot open directories that were replaced since its start, for example by a new mount. Try
 		// again with another worker.
-		return r.inWorker(p, runtime)
+		return r.runInWorker(p, runtime)
 	}
 
 	out.Runtime = runtime
 	out.Repeatable = done.Same && out.Cause == Exited
-	out.MemoryPeak = max(done.Peak, w.peak())
+	out.MemoryPeak = max(done.Peak, w.peakMemory())
 	return workerOutcome{out, done.End == protocol.Syntax || done.Pure}
 }
 
@@ -95,7 +95,7 @@ type workerProcess struct {
 	orphan func() // called if the worker dies; cancels the task's pending call
 }
 
-func startInterpreter(binary string) (*workerProcess, error) {
+func startWorker(binary string) (*workerProcess, error) {
 	inside, to, err := os.Pipe()
 	if err != nil {
 		return nil, err
@@ -136,17 +136,17 @@ func startInterpreter(binary string) (*workerProcess, error) {
 	return w, nil
 }
 
-func (w *workerProcess) begin(p *Process) {
+func (w *workerProcess) beginTask(p *Process) {
 	w.tasks++
-	w.cpuThen = w.clock()
+	w.cpuThen = w.totalCPU()
 	w.mu.Lock()
 	w.orphan = p.hangUp
 	w.mu.Unlock()
 	p.attach(w)
 }
 
-// end separates p from the worker. It reports whether the worker can run another program.
-func (w *workerProcess) end(p *Process) bool {
+// endTask separates p from the worker. It reports whether the worker can run another program.
+func (w *workerProcess) endTask(p *Process) bool {
 	w.mu.Lock()
 	w.orphan = nil
 	w.mu.Unlock()
@@ -170,10 +170,10 @@ func (w *workerProcess) Freeze() error       { return w.limits.Freeze() }
 func (w *workerProcess) Thaw() error         { return w.limits.Thaw() }
 func (w *workerProcess) Signal(string) error { return errNoSignals }
 func (w *workerProcess) Kill()               { w.cmd.Process.Kill() }
-func (w *workerProcess) CPU() time.Duration  { return w.clock() - w.cpuThen }
+func (w *workerProcess) CPU() time.Duration  { return w.totalCPU() - w.cpuThen }
 
-// clock returns the CPU time of the worker since its start.
-func (w *workerProcess) clock() time.Duration {
+// totalCPU returns the CPU time of the worker since its start.
+func (w *workerProcess) totalCPU() time.Duration {
 	if d, err := w.limits.CPU(); err == nil {
 		return d
 	}
@@ -181,7 +181,7 @@ func (w *workerProcess) clock() time.Duration {
 	return w.cmd.ProcessState.UserTime() + w.cmd.ProcessState.SystemTime()
 }
 
-func (w *workerProcess) peak() int64 {
+func (w *workerProcess) peakMemory() int64 {
 	select {
 	case <-w.exited:
 		return jail.Peak(w.cmd.ProcessState)
@@ -194,16 +194,16 @@ func (w *workerProcess) peak() int64 {
 // by SIGSEGV.
 var outOfMemoryTexts = []string{"out of memory", "cannot allocate memory", "failed to allocate", "SIGSEGV"}
 
-// whyDied returns the reason why a worker died, or was killed, before its program ended.
-func (w *workerProcess) whyDied(err error) Outcome {
-	if broken, ok := protocolError(err); ok {
+// deathOutcome returns the reason why a worker died, or was killed, before its program ended.
+func (w *workerProcess) deathOutcome(err error) Outcome {
+	if broken, ok := protocolErrorOutcome(err); ok {
 		return broken
 	}
 
 	text := w.stderr.String()
 	code := w.cmd.ProcessState.ExitCode()
 	if slices.ContainsFunc(outOfMemoryTexts, func(word string) bool { return strings.Contains(text, word) }) {
-		return outOfMemory(w.key.memory)
+		return outOfMemoryOutcome(w.key.memory)
 	}
 	if code < 0 {
 		return Outcome{Cause: Crashed, ExitCode: 137, Err: killedOutside}
@@ -214,13 +214,13 @@ func (w *workerProcess) whyDied(err error) Outcome {
 
 const killedOutside = "killed from outside, as the system does where it runs out of memory"
 
-func outOfMemory(limit int64) Outcome {
+func outOfMemoryOutcome(limit int64) Outcome {
 	return Outcome{Cause: OutOfMemory, ExitCode: 137,
 		Err: fmt.Sprintf("needs more than %d MiB of memory: --memory gives it more", limit>>20)}
 }
 
-// protocolError returns the outcome of a program that broke the protocol.
-func protocolError(err error) (Outcome, bool) {
+// protocolErrorOutcome returns the outcome of a program that broke the protocol.
+func protocolErrorOutcome(err error) (Outcome, bool) {
 	switch {
 	case errors.Is(err, fault.TooBig):
 		return Outcome{Cause: TooMuchOutput, ExitCode: 1,

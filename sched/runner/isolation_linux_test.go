@@ -284,7 +284,7 @@ func TestOrdinaryUser(t *testing.T) {
 		return
 	}
 	j := Job{Command: []string{"sh", "-c", "id -u; touch /usr/x"}}
-	if missing := r.missing(Native); missing != "" {
+	if missing := r.missingReason(Native); missing != "" {
 		if !strings.Contains(missing, "dfsd ") {
 			t.Error(missing)
 		}

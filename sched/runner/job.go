@@ -20,7 +20,7 @@ import (
 
 // Runtimes.
 const (
-	Auto     = "auto"     // by the type of the program; for a script without an interpreter line, see Runner.auto
+	Auto     = "auto"     // by the type of the program; for a script without an interpreter line, see Runner.runAuto
 	Starlark = "starlark" // see package sched/runner/script
 	Native   = "native"   // a command, or a python3 program
 	Wasm     = "wasm"     // a module for WASI
@@ -93,23 +93,23 @@ var DefaultLimits = Limits{
 // limitGrace is the time that a program has to end after TERM.
 const limitGrace = 10 * time.Second
 
-func (l Limits) or(d Limits) Limits {
+func (l Limits) withDefaults(d Limits) Limits {
 	return Limits{
-		Time: first(l.Time, d.Time), CPU: first(l.CPU, d.CPU), Steps: first(l.Steps, d.Steps),
-		Memory: first(l.Memory, d.Memory), Output: first(l.Output, d.Output),
-		Processes: first(l.Processes, d.Processes),
+		Time: firstNonZero(l.Time, d.Time), CPU: firstNonZero(l.CPU, d.CPU), Steps: firstNonZero(l.Steps, d.Steps),
+		Memory: firstNonZero(l.Memory, d.Memory), Output: firstNonZero(l.Output, d.Output),
+		Processes: firstNonZero(l.Processes, d.Processes),
 	}
 }
 
-func first[T int | int64 | uint64 | time.Duration](a, b T) T {
+func firstNonZero[T int | int64 | uint64 | time.Duration](a, b T) T {
 	if a != 0 {
 		return a
 	}
 	return b
 }
 
-// readable returns a size with the largest unit of which it is a multiple.
-func readable(size int64) string {
+// formatSize returns a size with the largest unit of which it is a multiple.
+func formatSize(size int64) string {
 	for _, u := range []struct {
 		bytes int64
 		name  string
@@ -129,12 +129,12 @@ func (j *Job) runMessage() *protocol.RunRequest {
 // programMax is small enough that the program, encoded as base64, fits into protocol.ToProgramMax.
 const programMax = 64 << 20
 
-// complete fills in the defaults of j. It returns fault.Invalid or fault.TooBig if no machine could run the job.
-func (j Job) complete(d Limits) (Job, error) {
+// withDefaults fills in the defaults of j. It returns fault.Invalid or fault.TooBig if no machine could run the job.
+func (j Job) withDefaults(d Limits) (Job, error) {
 	const op = "runner"
-	j.Limits = j.Limits.or(d.or(DefaultLimits))
+	j.Limits = j.Limits.withDefaults(d.withDefaults(DefaultLimits))
 	l := j.Limits
-	j.Grace = first(j.Grace, limitGrace)
+	j.Grace = firstNonZero(j.Grace, limitGrace)
 	if os.Getuid() != 0 || (j.As != nil && j.As.UID == 0) {
 		j.As = nil
 	}

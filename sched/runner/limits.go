@@ -11,9 +11,9 @@ import (
 // lastOutputMax is the number of bytes at the end of a program's output that are searched for signs of a limit.
 const lastOutputMax = 4 << 10
 
-// nameLimits adds the limits that a failed program has met to its error, each with its remedy. The kernel counts only
-// some refusals, and a failing program often removes its temporary files. So its last words count as a sign, too.
-func nameLimits(out *Outcome, spec *jail.Spec, end jail.ExitInfo, lastOutput string) {
+// explainLimits adds the limits that a failed program has met to its error, each with its remedy. The kernel counts
+// only some refusals, and a failing program often removes its temporary files. So its last words count as a sign, too.
+func explainLimits(out *Outcome, spec *jail.Spec, end jail.ExitInfo, lastOutput string) {
 	words := strings.ToLower(lastOutput + out.Err)
 	said := func(signs ...string) bool {
 		return slices.ContainsFunc(signs, func(sign string) bool { return strings.Contains(words, sign) })
@@ -29,9 +29,9 @@ func nameLimits(out *Outcome, spec *jail.Spec, end jail.ExitInfo, lastOutput str
 	switch {
 	case end.RlimitOnly && said("memoryerror", "cannot allocate", "out of memory", "bad_alloc", "start new thread"):
 		add("without control groups, each process may reserve %s of memory, with the stacks of its threads: "+
-			"--memory gives it more", readable(spec.Memory))
+			"--memory gives it more", formatSize(spec.Memory))
 	case out.Cause == OutOfMemory && !end.OutOfMemory:
-		add("%s", outOfMemory(spec.Memory).Err)
+		add("%s", outOfMemoryOutcome(spec.Memory).Err)
 	}
 
 	if end.OutOfProcesses || (end.RlimitOnly && said("cannot fork", "fork: retry")) {
@@ -40,7 +40,7 @@ func nameLimits(out *Outcome, spec *jail.Spec, end jail.ExitInfo, lastOutput str
 	}
 	if end.ScratchFull || (end.HadScratch && said("no space left on device")) {
 		add("a task's /tmp holds at most %s, half of its memory: --memory gives it more, "+
-			"and --env TMPDIR=DIR puts temporary files into a directory of the drive", readable(spec.Scratch))
+			"and --env TMPDIR=DIR puts temporary files into a directory of the drive", formatSize(spec.Scratch))
 	}
 	if said("too many open files") {
 		add("a process of a task may have %d open files: ulimit -n %d in the task allows more",

@@ -48,8 +48,8 @@ func isExecutable(program []byte) bool {
 		bytes.HasPrefix(program, []byte("MZ"))
 }
 
-// native runs a command, a program with an interpreter line, or python3 in a sandbox.
-func (r *Runner) native(p *Process) Outcome {
+// runNative runs a command, a program with an interpreter line, or python3 in a sandbox.
+func (r *Runner) runNative(p *Process) Outcome {
 	j := &p.job
 	refused := func(why string) Outcome { return Outcome{Cause: Refused, ExitCode: 1, Err: why, Runtime: Native} }
 
@@ -62,12 +62,12 @@ func (r *Runner) native(p *Process) Outcome {
 		spec.Further = r.o.Further()
 	}
 
-	spec.Name = fileName(j.Name)
+	spec.Name = safeFileName(j.Name)
 	spec.Program = j.Program
 	home := "/tmp"
 	copied := jail.ProgramPath(spec.Name)
 	if j.Trusted && r.bare && j.As == nil {
-		own, err := newOwnDir(&spec)
+		own, err := newAttemptDir(&spec)
 		if err != nil {
 			return refused(fault.Text(err))
 		}
@@ -89,7 +89,7 @@ func (r *Runner) native(p *Process) Outcome {
 		spec.Argv = append(argv, j.Command...)
 		spec.Env = append(spec.Env, env...)
 	case r.python == "":
-		return refused(r.missing(Python))
+		return refused(r.missingReason(Python))
 	default:
 		spec.Talk = true
 		spec.Argv = append(pythonCommand([]string{r.python, "-B"}, true, copied, j.Path), j.Command...)
@@ -103,7 +103,7 @@ func (r *Runner) native(p *Process) Outcome {
 	}
 
 	box, err := jail.Start(r.o.Binary, spec, pipes)
-	s.started()
+	s.closeTheirs()
 	if err != nil {
 		return refused(fault.Text(err))
 	}
@@ -112,7 +112,7 @@ func (r *Runner) native(p *Process) Outcome {
 	var done *protocol.DoneReport
 	if conn != nil {
 		go func() { box.Wait(); p.hangUp() }() // ends a call whose program has gone
-		if done, err = p.python(conn); err != nil && !errors.Is(err, io.EOF) {
+		if done, err = p.talkToPython(conn); err != nil && !errors.Is(err, io.EOF) {
 			box.Kill()
 		}
 	}
@@ -127,7 +127,7 @@ func (r *Runner) native(p *Process) Outcome {
 			"--memory gives them more", j.Limits.Memory>>20)
 	}
 	if out.ExitCode != 0 && out.Cause != Refused {
-		nameLimits(&out, &spec, end, string(p.lastOutput))
+		explainLimits(&out, &spec, end, string(p.lastOutput))
 	}
 
 	if spec.Bare != "" && string(spec.Dir) == home {
@@ -138,7 +138,7 @@ func (r *Runner) native(p *Process) Outcome {
 			"to keep them, start it from a directory of the drive")
 	}
 
-	if broken, ok := protocolError(err); ok {
+	if broken, ok := protocolErrorOutcome(err); ok {
 		out = broken
 	}
 	out.Runtime = Native
@@ -164,18 +164,18 @@ func sandboxOutcome(p *Process, end jail.ExitInfo, done *protocol.DoneReport) Ou
 	case end.Refused != "":
 		return Outcome{Cause: Refused, ExitCode: max(end.Code, 1), Err: end.Refused}
 	case end.OutOfMemory && end.Code != 0:
-		return outOfMemory(p.job.Limits.Memory)
+		return outOfMemoryOutcome(p.job.Limits.Memory)
 	case end.Code < 0:
 		return Outcome{Cause: Crashed, ExitCode: 137, Err: killedOutside}
 	case done != nil:
-		return p.outcome(*done)
+		return p.outcomeOf(*done)
 	}
 	return Outcome{ExitCode: end.Code}
 }
 
-// python talks with a python3 program until it ends. It returns nil if the program ended without a report, for example
-// by os._exit.
-func (p *Process) python(conn *protocol.Conn) (*protocol.DoneReport, error) {
+// talkToPython talks with a python3 program until it ends. It returns nil if the program ended without a report, for
+// example by os._exit.
+func (p *Process) talkToPython(conn *protocol.Conn) (*protocol.DoneReport, error) {
 	order := p.job.runMessage()
 	// the program is a file of the sandbox
 	order.Program = nil
@@ -195,7 +195,7 @@ func (p *Process) python(conn *protocol.Conn) (*protocol.DoneReport, error) {
 	return &done, nil
 }
 
-func fileName(name string) string {
+func safeFileName(name string) string {
 	name = strings.ReplaceAll(path.Base(name), "\x00", "")
 	if name == "." || name == ".." || name == "/" || name == "" || len(name) > 255 {
 		return "program"

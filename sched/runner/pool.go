@@ -35,19 +35,19 @@ type workerPool struct {
 	idle    []*workerProcess // the longest idle one first
 }
 
-func newPool(o Options) *workerPool { return &workerPool{o: o, wake: make(chan struct{}, 1)} }
+func newWorkerPool(o Options) *workerPool { return &workerPool{o: o, wake: make(chan struct{}, 1)} }
 
 // run keeps new workers ready, and ends those that are idle for too long, until ctx ends.
 func (p *workerPool) run(ctx context.Context) {
 	var look <-chan time.Time // nil while no used worker is idle
 	for ctx.Err() == nil {
-		for p.fresh() < p.o.Warm && ctx.Err() == nil {
-			w, err := startInterpreter(p.o.Binary)
+		for p.unusedCount() < p.o.Warm && ctx.Err() == nil {
+			w, err := startWorker(p.o.Binary)
 			if err != nil {
 				p.o.Log.Warn("cannot start a worker in advance", "err", err)
 				break
 			}
-			p.give(w)
+			p.put(w)
 		}
 
 		select {
@@ -55,7 +55,7 @@ func (p *workerPool) run(ctx context.Context) {
 		case <-p.wake:
 		case <-look:
 			look = nil
-			p.expire(time.Now())
+			p.quitExpired(time.Now())
 		}
 		if look == nil && p.watchUsed() {
 			look = time.After(idleTime / 4)
@@ -71,7 +71,7 @@ func (p *workerPool) watchUsed() bool {
 	return p.watched
 }
 
-func (p *workerPool) fresh() int {
+func (p *workerPool) unusedCount() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	n := 0
@@ -86,7 +86,7 @@ func (p *workerPool) fresh() int {
 // take returns a worker that was last used for k, or a new one.
 func (p *workerPool) take(k workerKey) (*workerProcess, error) {
 	for {
-		w, err := p.choose(k)
+		w, err := p.pickOrStart(k)
 		if err != nil {
 			return nil, err
 		}
@@ -99,7 +99,7 @@ func (p *workerPool) take(k workerKey) (*workerProcess, error) {
 	}
 }
 
-func (p *workerPool) choose(k workerKey) (*workerProcess, error) {
+func (p *workerPool) pickOrStart(k workerKey) (*workerProcess, error) {
 	p.mu.Lock()
 	best := -1
 	for i, w := range p.idle {
@@ -122,7 +122,7 @@ func (p *workerPool) choose(k workerKey) (*workerProcess, error) {
 	clock.Wake(p.wake)
 	if w == nil {
 		var err error
-		if w, err = startInterpreter(p.o.Binary); err != nil {
+		if w, err = startWorker(p.o.Binary); err != nil {
 			return nil, err
 		}
 	}
@@ -130,8 +130,8 @@ func (p *workerPool) choose(k workerKey) (*workerProcess, error) {
 	return w, nil
 }
 
-// give returns a worker to the pool. If too many are idle, the longest idle one is ended.
-func (p *workerPool) give(w *workerProcess) {
+// put returns a worker to the pool. If too many are idle, the longest idle one is ended.
+func (p *workerPool) put(w *workerProcess) {
 	w.since = time.Now()
 	p.mu.Lock()
 	var surplus *workerProcess
@@ -154,7 +154,7 @@ func (p *workerPool) give(w *workerProcess) {
 	}
 }
 
-func (p *workerPool) expire(now time.Time) {
+func (p *workerPool) quitExpired(now time.Time) {
 	p.mu.Lock()
 	var old, kept []*workerProcess
 	for _, w := range p.idle {

@@ -69,10 +69,10 @@ func newProcess(ctx context.Context, j Job) *Process {
 
 // run calls begin, which runs the program. Meanwhile run enforces the time limits.
 func (p *Process) run(begin runFunc) Outcome {
-	stop := context.AfterFunc(p.ctx, func() { p.end(Killed, "cancelled") })
+	stop := context.AfterFunc(p.ctx, func() { p.kill(Killed, "cancelled") })
 	watched := make(chan struct{})
 	over := make(chan struct{})
-	go func() { defer close(watched); p.watch(over) }()
+	go func() { defer close(watched); p.watchLimits(over) }()
 
 	out := begin(p)
 	stop()
@@ -118,7 +118,7 @@ func (p *Process) Wait() Outcome {
 // Kill ends the attempt and returns when none of its processes is left. This takes less than a second, unless a process
 // is stuck in a system call.
 func (p *Process) Kill() {
-	p.end(Killed, "killed")
+	p.kill(Killed, "killed")
 	<-p.done
 }
 
@@ -160,7 +160,7 @@ func (p *Process) Signal(s Signal) error {
 	case CONT:
 		return p.Thaw()
 	case KILL:
-		p.end(Killed, "killed")
+		p.kill(Killed, "killed")
 		return nil
 	}
 
@@ -172,7 +172,7 @@ func (p *Process) Signal(s Signal) error {
 	p.mu.Unlock()
 
 	if err == errNoSignals {
-		p.end(Killed, "ended by SIG"+s.String())
+		p.kill(Killed, "ended by SIG"+s.String())
 		return nil
 	}
 	return fault.Wrap("runner signal", err)
@@ -196,11 +196,11 @@ func (p *Process) stop(cause Cause, why string, grace time.Duration) {
 
 	deaf := p.body == nil || grace <= 0 || p.body.Signal(TERM.String()) != nil
 	if !deaf {
-		p.asked = &termRequest{cause, why, time.Now().Add(grace), time.AfterFunc(grace, func() { p.end(cause, why) })}
+		p.asked = &termRequest{cause, why, time.Now().Add(grace), time.AfterFunc(grace, func() { p.kill(cause, why) })}
 	}
 	p.mu.Unlock()
 	if deaf {
-		p.end(cause, why)
+		p.kill(cause, why)
 	}
 }
 
@@ -235,8 +235,8 @@ func (p *Process) cpuLocked() time.Duration {
 	return p.spent + p.body.CPU()
 }
 
-// end kills the attempt. Only the first cause counts.
-func (p *Process) end(cause Cause, why string) {
+// kill kills the attempt. Only the first cause counts.
+func (p *Process) kill(cause Cause, why string) {
 	p.mu.Lock()
 	if p.cause == Exited {
 		p.cause = cause
@@ -275,15 +275,15 @@ func (p *Process) detach() bool {
 	return p.cause == Exited
 }
 
-// watch ends the attempt at its limits of time.
-func (p *Process) watch(over <-chan struct{}) {
+// watchLimits ends the attempt at its limits of time.
+func (p *Process) watchLimits(over <-chan struct{}) {
 	for {
 		p.mu.Lock()
 		ran := p.ran
 		if !p.frozen {
 			ran += time.Since(p.since)
 		}
-		wait, cause := due(p.job.Limits, ran, p.cpuLocked(), p.frozen)
+		wait, cause := checkLimits(p.job.Limits, ran, p.cpuLocked(), p.frozen)
 		p.mu.Unlock()
 
 		switch cause {
@@ -292,7 +292,7 @@ func (p *Process) watch(over <-chan struct{}) {
 				p.job.Grace)
 			return
 		case OutOfCPU:
-			p.end(cause, fmt.Sprintf("used %v of CPU time: --cpu gives it more", p.job.Limits.CPU))
+			p.kill(cause, fmt.Sprintf("used %v of CPU time: --cpu gives it more", p.job.Limits.CPU))
 			return
 		}
 
@@ -311,8 +311,9 @@ func (p *Process) watch(over <-chan struct{}) {
 // lookMin keeps the last checks before a limit of CPU time from becoming a busy loop.
 const lookMin = 5 * time.Millisecond
 
-// due returns the cause if a time limit is exceeded. Otherwise it returns Exited, and the time until the next check.
-func due(l Limits, ran, cpu time.Duration, frozen bool) (time.Duration, Cause) {
+// checkLimits returns the cause if a time limit is exceeded. Otherwise it returns Exited, and the time until the next
+// check.
+func checkLimits(l Limits, ran, cpu time.Duration, frozen bool) (time.Duration, Cause) {
 	switch {
 	case cpu >= l.CPU:
 		return 0, OutOfCPU
@@ -324,8 +325,8 @@ func due(l Limits, ran, cpu time.Duration, frozen bool) (time.Duration, Cause) {
 	return min(l.Time-ran, max(lookMin, (l.CPU-cpu)/time.Duration(runtime.NumCPU()))), Exited
 }
 
-// write passes output of the program on, up to the limit.
-func (p *Process) write(w io.Writer, b []byte) {
+// writeOutput passes output of the program on, up to the limit.
+func (p *Process) writeOutput(w io.Writer, b []byte) {
 	p.mu.Lock()
 	room := p.job.Limits.Output - p.output
 	if int64(len(b)) < room {
@@ -341,6 +342,6 @@ func (p *Process) write(w io.Writer, b []byte) {
 		w.Write(b[:room]) // errors of a reader that has gone do not matter
 	}
 	if room < int64(len(b)) {
-		p.end(TooMuchOutput, "wrote more than "+readable(p.job.Limits.Output)+": --output allows more")
+		p.kill(TooMuchOutput, "wrote more than "+formatSize(p.job.Limits.Output)+": --output allows more")
 	}
 }

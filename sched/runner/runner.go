@@ -73,12 +73,12 @@ func New(o Options) (*Runner, error) {
 
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	o.Warm = cmp.Or(o.Warm, 2)
-	r := &Runner{o: o, pool: newPool(o), running: map[string]*Process{}}
+	r := &Runner{o: o, pool: newWorkerPool(o), running: map[string]*Process{}}
 
 	worker := jail.WorkerMissing()
 	sandbox := jail.SandboxMissing(o.Binary, o.Weaker)
 	if sandbox.Problem != "" || o.Weaker {
-		r.trusted = r.judgeTrusted()
+		r.trusted = r.probeTrusted()
 	}
 
 	python := Ability{Runtime: Python}
@@ -111,7 +111,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	r.mu.Unlock()
 
 	for _, p := range left {
-		p.end(Killed, "the runner ended")
+		p.kill(Killed, "the runner ended")
 	}
 	r.ended.Wait()
 	r.pool.close()
@@ -123,13 +123,15 @@ func (r *Runner) Abilities() []Ability { return r.abilities }
 
 // WholeSandbox reports whether programs get every layer of the sandbox of Linux.
 func (r *Runner) WholeSandbox() bool {
-	return runtime.GOOS == "linux" && r.missing(Native) == "" && r.trusted == ""
+	return runtime.GOOS == "linux" && r.missingReason(Native) == "" && r.trusted == ""
 }
 
 // PythonMissing says why this machine runs no python3 programs, with the remedy; "" if it does.
-func (r *Runner) PythonMissing() string { return cmp.Or(r.missing(Python), r.missing(Native)) }
+func (r *Runner) PythonMissing() string {
+	return cmp.Or(r.missingReason(Python), r.missingReason(Native))
+}
 
-func (r *Runner) missing(runtime string) string {
+func (r *Runner) missingReason(runtime string) string {
 	for _, a := range r.abilities {
 		if a.Runtime == runtime {
 			return prereq.MissingPart{Problem: a.Missing, Fix: a.Fix}.String()
@@ -146,12 +148,12 @@ func (r *Runner) missing(runtime string) string {
 // down.
 func (r *Runner) Start(ctx context.Context, j Job) (*Process, error) {
 	j.Weaker = j.Weaker || r.o.Weaker || j.Trusted
-	j, err := j.complete(r.o.Limits)
+	j, err := j.withDefaults(r.o.Limits)
 	if err != nil {
 		return nil, err
 	}
 
-	begin, err := r.begin(j)
+	begin, err := r.chooseRunFunc(j)
 	if err != nil {
 		return nil, err
 	}
@@ -182,52 +184,53 @@ func (r *Runner) Start(ctx context.Context, j Job) (*Process, error) {
 // runFunc runs the program of p to its end.
 type runFunc func(p *Process) Outcome
 
-// begin chooses the runtime for j, and returns the function that will run the program. It starts nothing. It returns an
-// error if this machine lacks that runtime.
-func (r *Runner) begin(j Job) (runFunc, error) {
+// chooseRunFunc chooses the runtime for j, and returns the function that will run the program. It starts nothing. It
+// returns an error if this machine lacks that runtime.
+func (r *Runner) chooseRunFunc(j Job) (runFunc, error) {
 	name := j.Runtime
-	run := r.auto
+	run := r.runAuto
 	switch j.Runtime {
 	case Auto:
 		switch {
 		case j.Program == nil || j.Terminal != nil || isExecutable(j.Program):
 			name = Native
-			run = r.native
-		case wasm.Is(j.Program):
+			run = r.runNative
+		case wasm.IsModule(j.Program):
 			name = Wasm
-			run = r.inWorkerAs(Wasm)
+			run = r.workerRunFunc(Wasm)
 		default:
 			name = Starlark
 		}
 	case Starlark, Wasm:
-		run = r.inWorkerAs(j.Runtime)
+		run = r.workerRunFunc(j.Runtime)
 	case Native, Python:
 		name = Native
-		run = r.native
+		run = r.runNative
 	default:
 		return nil, fault.New("runner", fault.Invalid, "runtime %q: auto, python3, starlark, native or wasm",
 			j.Runtime)
 	}
 
-	if missing := r.missing(name); missing != "" && !(name == Native && j.Weaker) {
+	if missing := r.missingReason(name); missing != "" && !(name == Native && j.Weaker) {
 		return nil, fault.New("runner", fault.Unsupported, "%s: %s", name, missing)
 	}
 	return run, nil
 }
 
-func (r *Runner) inWorkerAs(name string) runFunc {
-	return func(p *Process) Outcome { return r.inWorker(p, name).Outcome }
+func (r *Runner) workerRunFunc(name string) runFunc {
+	return func(p *Process) Outcome { return r.runInWorker(p, name).Outcome }
 }
 
-// auto runs a script that was submitted below level.NoSurprises, and so has no language. It must give the answer that
-// the older peers of the cluster give. They try Starlark, and then python3 if the script has failed without any effect.
-func (r *Runner) auto(p *Process) Outcome {
-	first := r.inWorker(p, Starlark)
+// runAuto runs a script that was submitted below level.NoSurprises, and so has no language. It must give the answer
+// that the older peers of the cluster give. They try Starlark, and then python3 if the script has failed without any
+// effect.
+func (r *Runner) runAuto(p *Process) Outcome {
+	first := r.runInWorker(p, Starlark)
 	if !first.tryPython || first.Cause != Exited || p.ctx.Err() != nil {
 		return first.Outcome
 	}
 
-	second := r.native(p)
+	second := r.runNative(p)
 	if second.Cause == Refused {
 		first.Err += "\n(python3 could not try: " + second.Err + ")"
 		first.LackedRuntime = true

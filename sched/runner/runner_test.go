@@ -56,7 +56,7 @@ func wholeSandboxed(t testing.TB) *Runner {
 	t.Helper()
 	r := sandboxed(t)
 	if !r.WholeSandbox() {
-		testenv.Lacks(t, testenv.WholeSandbox, r.missing(Native))
+		testenv.Lacks(t, testenv.WholeSandbox, r.missingReason(Native))
 	}
 	return r
 }
@@ -222,7 +222,7 @@ func TestExitCodeAndOutput(t *testing.T) {
 func TestReadableSizes(t *testing.T) {
 	for size, want := range map[int64]string{0: "0 bytes", 1000: "1000 bytes", 3 << 10: "3 KiB", 64 << 20: "64 MiB",
 		1 << 40: "1024 GiB"} {
-		if got := readable(size); got != want {
+		if got := formatSize(size); got != want {
 			t.Errorf("%d: %s, want %s", size, got, want)
 		}
 	}
@@ -328,16 +328,16 @@ func TestFreeze(t *testing.T) {
 
 func TestFrozenTimeDoesNotCount(t *testing.T) {
 	l := Limits{Time: time.Second, CPU: time.Minute}
-	if wait, cause := due(l, 2*time.Second, 0, true); cause != Exited || wait < time.Minute {
+	if wait, cause := checkLimits(l, 2*time.Second, 0, true); cause != Exited || wait < time.Minute {
 		t.Error(wait, cause)
 	}
-	if wait, cause := due(l, 400*time.Millisecond, 0, false); cause != Exited || wait != 600*time.Millisecond {
+	if wait, cause := checkLimits(l, 400*time.Millisecond, 0, false); cause != Exited || wait != 600*time.Millisecond {
 		t.Error(wait, cause)
 	}
-	if _, cause := due(l, time.Second, 0, false); cause != TimedOut {
+	if _, cause := checkLimits(l, time.Second, 0, false); cause != TimedOut {
 		t.Error(cause)
 	}
-	if _, cause := due(l, 0, time.Minute, true); cause != OutOfCPU {
+	if _, cause := checkLimits(l, 0, time.Minute, true); cause != OutOfCPU {
 		t.Error(cause)
 	}
 }

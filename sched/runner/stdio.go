@@ -42,7 +42,7 @@ func (s *sandboxStdio) open(talks bool) (jail.Pipes, *protocol.Conn, error) {
 
 	j := &s.p.job
 	if j.Terminal != nil {
-		t, err := s.terminal(*j.Terminal)
+		t, err := s.openTerminal(*j.Terminal)
 		p.Stdin = t
 		p.Stdout = t
 		p.Stderr = t
@@ -50,25 +50,25 @@ func (s *sandboxStdio) open(talks bool) (jail.Pipes, *protocol.Conn, error) {
 	}
 
 	var err error
-	p.Stdin, err = s.input(j.Stdin)
+	p.Stdin, err = s.inputPipe(j.Stdin)
 	if err != nil {
 		return p, nil, err
 	}
 
-	p.Stdout, err = s.output(j.Stdout)
+	p.Stdout, err = s.outputPipe(j.Stdout)
 	if err != nil {
 		return p, nil, err
 	}
 
 	p.Stderr = p.Stdout
-	if !same(j.Stderr, j.Stdout) {
-		p.Stderr, err = s.output(j.Stderr)
+	if !sameWriter(j.Stderr, j.Stdout) {
+		p.Stderr, err = s.outputPipe(j.Stderr)
 	}
 	return p, conn, err
 }
 
-// terminal makes a terminal between the program and the reader and writer of the job.
-func (s *sandboxStdio) terminal(size Size) (*os.File, error) {
+// openTerminal makes a terminal between the program and the reader and writer of the job.
+func (s *sandboxStdio) openTerminal(size Size) (*os.File, error) {
 	ours, theirs, err := openTerminal(size)
 	if err != nil {
 		return nil, err
@@ -80,19 +80,19 @@ func (s *sandboxStdio) terminal(size Size) (*os.File, error) {
 	if in := s.p.job.Stdin; in != nil {
 		go io.Copy(ours, in) // a blocked read outlives the attempt
 	}
-	s.pass(ours, s.p.job.Stdout)
+	s.copyOutput(ours, s.p.job.Stdout)
 	return theirs, nil
 }
 
-// same reports whether two writers are equal. Equal ones share a pipe, so that their lines stay in order. Writers that
-// are not comparable count as different.
-func same(a, b io.Writer) bool {
+// sameWriter reports whether two writers are equal. Equal ones share a pipe, so that their lines stay in order. Writers
+// that are not comparable count as different.
+func sameWriter(a, b io.Writer) bool {
 	defer func() { recover() }()
 	return a == b
 }
 
-// input copies r to the program until either ends. A blocked read outlives the attempt.
-func (s *sandboxStdio) input(r io.Reader) (*os.File, error) {
+// inputPipe copies r to the program until either ends. A blocked read outlives the attempt.
+func (s *sandboxStdio) inputPipe(r io.Reader) (*os.File, error) {
 	if r == nil {
 		null, err := os.Open(os.DevNull)
 		s.theirs = append(s.theirs, null)
@@ -111,26 +111,26 @@ func (s *sandboxStdio) input(r io.Reader) (*os.File, error) {
 	return inside, nil
 }
 
-// output copies the output of the program to w, up to the limit.
-func (s *sandboxStdio) output(w io.Writer) (*os.File, error) {
+// outputPipe copies the output of the program to w, up to the limit.
+func (s *sandboxStdio) outputPipe(w io.Writer) (*os.File, error) {
 	from, outside, err := os.Pipe()
 	if err != nil {
 		return nil, err
 	}
 	s.theirs = append(s.theirs, outside)
 	s.ours = append(s.ours, from)
-	s.pass(from, w)
+	s.copyOutput(from, w)
 	return outside, nil
 }
 
-// pass copies until the program's end of the given file is closed.
-func (s *sandboxStdio) pass(from *os.File, w io.Writer) {
+// copyOutput copies until the program's end of the given file is closed.
+func (s *sandboxStdio) copyOutput(from *os.File, w io.Writer) {
 	s.copying.Go(func() {
 		b := make([]byte, 32<<10)
 		for {
 			n, err := from.Read(b)
 			if n > 0 {
-				s.p.write(w, b[:n])
+				s.p.writeOutput(w, b[:n])
 			}
 			if err != nil {
 				return
@@ -139,8 +139,8 @@ func (s *sandboxStdio) pass(from *os.File, w io.Writer) {
 	})
 }
 
-// started closes this process's copies of the program's pipe ends.
-func (s *sandboxStdio) started() {
+// closeTheirs closes this process's copies of the program's pipe ends.
+func (s *sandboxStdio) closeTheirs() {
 	for _, f := range s.theirs {
 		f.Close()
 	}
@@ -151,7 +151,7 @@ func (s *sandboxStdio) started() {
 func (s *sandboxStdio) drain() { s.copying.Wait() }
 
 func (s *sandboxStdio) close() {
-	s.started()
+	s.closeTheirs()
 	s.drain()
 	for _, f := range s.ours {
 		f.Close()

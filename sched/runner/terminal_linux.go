@@ -18,7 +18,7 @@ func openTerminal(size Size) (ours, theirs *os.File, err error) {
 	}
 
 	var number int
-	err = control(ours, func(fd int) (err error) {
+	err = withFD(ours, func(fd int) (err error) {
 		if err = unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0); err == nil {
 			number, err = unix.IoctlGetInt(fd, unix.TIOCGPTN)
 		}
@@ -40,13 +40,13 @@ func openTerminal(size Size) (ours, theirs *os.File, err error) {
 
 // resizeTerminal changes the size of a terminal, which the kernel tells its program.
 func resizeTerminal(ours *os.File, size Size) error {
-	return control(ours, func(fd int) error {
+	return withFD(ours, func(fd int) error {
 		return unix.IoctlSetWinsize(fd, unix.TIOCSWINSZ, &unix.Winsize{Col: size.Columns, Row: size.Rows})
 	})
 }
 
-// control calls do with the descriptor of f. It does not use Fd, after which closing f would no longer end a read.
-func control(f *os.File, do func(fd int) error) error {
+// withFD calls do with the descriptor of f. It does not use Fd, after which closing f would no longer end a read.
+func withFD(f *os.File, do func(fd int) error) error {
 	raw, err := f.SyscallConn()
 	if err != nil {
 		return err

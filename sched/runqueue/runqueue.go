@@ -115,8 +115,9 @@ func (q *Queue) Pop() (id string, slice time.Duration, ok bool) {
 	return it.ID, time.Duration(ticks) * q.o.Tick, ok
 }
 
-// Ran notes how long the running task id had the CPU since Pop or the last Ran. A part of a tick counts as a whole one.
-func (q *Queue) Ran(id string, d time.Duration) {
+// Charge notes how long the running task id had the CPU since Pop or the last Charge. A part of a tick counts as a
+// whole one.
+func (q *Queue) Charge(id string, d time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if e := q.tasks[id]; e != nil && e.running {
@@ -186,7 +187,7 @@ func (q *Queue) Switch(o discipline.Options) error {
 
 	// Running tasks pass through the new queue first. It is empty then, so each is popped at once.
 	now := q.nowLocked()
-	for _, e := range q.orderLocked() {
+	for _, e := range q.bySubmissionLocked() {
 		if e.running {
 			next.Push(now, e.Item)
 			next.Pop(now)
@@ -202,7 +203,7 @@ func (q *Queue) Switch(o discipline.Options) error {
 	return nil
 }
 
-// orderLocked returns the tasks in order of submission.
-func (q *Queue) orderLocked() []*taskEntry {
+// bySubmissionLocked returns the tasks in order of submission.
+func (q *Queue) bySubmissionLocked() []*taskEntry {
 	return slices.SortedFunc(maps.Values(q.tasks), func(a, b *taskEntry) int { return a.Seq - b.Seq })
 }

@@ -85,7 +85,7 @@ func drive(t *testing.T, o discipline.Options, ps []cpu.Process) (chart []string
 		c.now = start.Add(time.Duration(now) * time.Millisecond)
 		if running != "" {
 			left[running]--
-			q.Ran(running, time.Millisecond)
+			q.Charge(running, time.Millisecond)
 		}
 		for _, p := range ps {
 			if p.Arrival == now {
@@ -154,7 +154,7 @@ func TestRoundRobinOfRealTasks(t *testing.T) {
 		}
 		order = append(order, id)
 		c.now = c.now.Add(slice)
-		q.Ran(id, slice)
+		q.Charge(id, slice)
 		q.Return(id)
 	}
 	if got := strings.Join(order, ""); got != "abcab" {
@@ -188,7 +188,7 @@ func TestTheDisciplineChangesLive(t *testing.T) {
 		t.Error("c does not preempt a, which was running during the change")
 	}
 	c.now = c.now.Add(time.Millisecond)
-	q.Ran("a", time.Millisecond)
+	q.Charge("a", time.Millisecond)
 	q.Return("a")
 	if id, _, _ := q.Pop(); id != "c" || q.Len() != 2 {
 		t.Error(id, q.Waiting())
@@ -253,7 +253,7 @@ func TestManyWorkers(t *testing.T) {
 					return // the other workers finish their tasks
 				}
 				take(id)
-				q.Ran(id, slice)
+				q.Charge(id, slice)
 				if give(id) {
 					q.Done(id)
 				} else {

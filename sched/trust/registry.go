@@ -42,8 +42,8 @@ func (r *Registry) Close() {
 	r.serving.Wait()
 }
 
-// Admit serves the sidecars that start in a data directory from now on.
-func (r *Registry) Admit(data string) error {
+// ServeDir serves the sidecars that start in a data directory from now on.
+func (r *Registry) ServeDir(data string) error {
 	l, err := localrpc.Listen(data, socketName)
 	if err != nil {
 		return err
@@ -92,7 +92,7 @@ func (r *Registry) serve(conn net.Conn) {
 			r.lend(q.Marks[0], 1)
 			defer r.lend(q.Marks[0], -1)
 		case q.Verb == ask && len(q.Marks) == 1:
-			answer = r.await(q.Marks[0])
+			answer = r.awaitMark(q.Marks[0])
 		default:
 			return
 		}
@@ -136,9 +136,9 @@ func (r *Registry) lend(m Mark, change int) {
 	}
 }
 
-// await reports whether there is a mark. A peer may take a task before its submitter has heard the id, so a refusal
+// awaitMark reports whether there is a mark. A peer may take a task before its submitter has heard the id, so a refusal
 // waits for the submissions that are under way.
-func (r *Registry) await(m Mark) bool {
+func (r *Registry) awaitMark(m Mark) bool {
 	r.mu.Lock()
 	underWay := slices.Collect(maps.Keys(r.announced))
 	r.mu.Unlock()

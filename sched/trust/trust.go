@@ -20,9 +20,9 @@ const socketName = "dev.sock"
 // Mark is the digest of something that the user has sent.
 type Mark [sha256.Size]byte
 
-// OfTasks returns the marks of tasks with consecutive ids, as the log has them. They cover the work too, because a
+// TaskMarks returns the marks of tasks with consecutive ids, as the log has them. They cover the work too, because a
 // recovered cluster may give out an id again.
-func OfTasks(first uint64, program []byte, specs ...plane.Spec) (marks []Mark) {
+func TaskMarks(first uint64, program []byte, specs ...plane.Spec) (marks []Mark) {
 	sum := sha256.Sum256(program)
 	for i, s := range specs {
 		s.After = nil // the log sorts it
@@ -32,8 +32,8 @@ func OfTasks(first uint64, program []byte, specs ...plane.Spec) (marks []Mark) {
 	return marks
 }
 
-// OfInput returns the mark of a part of a task's standard input.
-func OfInput(task uint64, from int64, data []byte, end bool) Mark {
+// InputMark returns the mark of a part of a task's standard input.
+func InputMark(task uint64, from int64, data []byte, end bool) Mark {
 	return sha256.Sum256(fmt.Appendf(nil, "input %d %d %t %s", task, from, end, data))
 }
 

@@ -49,12 +49,12 @@ func (w *Worker) reconcile(ctx context.Context, listed []plane.Attempt, upToDate
 		}
 		known[a.Token] = true
 		if w.attempts[a.Token] == nil {
-			w.beginLocked(ctx, a)
+			w.startAttemptLocked(ctx, a)
 		}
 		if a.Cancelled {
-			w.endLocked(w.attempts[a.Token])
+			w.endAttemptLocked(w.attempts[a.Token])
 		}
-		w.turns.freeze(jobID(a.ID, a.Token), a.Stopped && !a.Cancelled)
+		w.turns.setStopped(jobID(a.ID, a.Token), a.Stopped && !a.Cancelled)
 	}
 
 	for token, a := range w.attempts {
@@ -72,7 +72,7 @@ func (w *Worker) reconcile(ctx context.Context, listed []plane.Attempt, upToDate
 	return true
 }
 
-func (w *Worker) beginLocked(ctx context.Context, x plane.Attempt) {
+func (w *Worker) startAttemptLocked(ctx context.Context, x plane.Attempt) {
 	a := &localAttempt{Attempt: x, done: make(chan struct{})}
 
 	// The end of the worker's context must not kill the program at once: at shutdown, Worker.Run sends it SIGTERM
@@ -86,8 +86,8 @@ func (w *Worker) beginLocked(ctx context.Context, x plane.Attempt) {
 		defer w.requestStep()
 		defer close(a.done)
 		defer a.abandon()
-		op := w.run(program, a)
-		if w.givesBack(a) && !op.OK() {
+		op := w.runAttempt(program, a)
+		if w.isGivingBack(a) && !op.OK() {
 			// The worker has stopped the program itself, for a shutdown or a drain, so a Finish op would wrongly report
 			// a failure.
 			a.reporting.Store(true)
@@ -95,18 +95,18 @@ func (w *Worker) beginLocked(ctx context.Context, x plane.Attempt) {
 			return
 		}
 		a.reporting.Store(true)
-		w.finish(ctx, op)
+		w.reportFinish(ctx, op)
 	})
 }
 
 func jobID(task, token uint64) string { return fmt.Sprintf("%d.%d", task, token) }
 
-// run waits for a slot, runs the program of an attempt to its end, and returns the op that reports the end.
-func (w *Worker) run(ctx context.Context, a *localAttempt) *plane.Finish {
+// runAttempt waits for a slot, runs the program of an attempt to its end, and returns the op that reports the end.
+func (w *Worker) runAttempt(ctx context.Context, a *localAttempt) *plane.Finish {
 	op := &plane.Finish{ID: a.ID, Token: a.Token}
 	r, err := w.readTask(ctx, a.ID)
 	if err != nil {
-		return refused(op, err)
+		return markRefused(op, err)
 	}
 
 	j := Job{ID: jobID(a.ID, a.Token), Task: r.Tasks[0], Program: r.Program, Restored: r.Checkpoint, Mount: w.o.Mount()}
@@ -121,28 +121,28 @@ func (w *Worker) run(ctx context.Context, a *localAttempt) *plane.Finish {
 	}
 
 	if w.o.Trust != nil {
-		j.Trusted, err = w.o.Trust.Has(ctx, trust.OfTasks(a.ID, j.Program, j.Task.Spec)[0])
+		j.Trusted, err = w.o.Trust.Has(ctx, trust.TaskMarks(a.ID, j.Program, j.Task.Spec)[0])
 		if err != nil {
-			return w.redact(private, refused(op, err))
+			return w.redact(private, markRefused(op, err))
 		}
 	}
 
 	if private != "" {
 		if err := w.loadSecret(&j); err != nil {
-			return refused(op, err)
+			return markRefused(op, err)
 		}
 	}
 	if err := w.checkMember(&j.Task); err != nil {
-		return w.redact(private, refused(op, err))
+		return w.redact(private, markRefused(op, err))
 	}
 
 	options, env := j.Task.RunOptions()
 	options.As = options.As.Renumbered(w.o.IDs.Users.Here, w.o.IDs.Groups.Here)
 	j.Task.Env = options.Variables(env)
 
-	turn, err := w.turns.join(ctx, j.ID, j.Task)
+	turn, err := w.turns.awaitSlot(ctx, j.ID, j.Task)
 	if err != nil {
-		return refused(op, err)
+		return markRefused(op, err)
 	}
 	defer w.turns.leave(j.ID)
 	if turn.gaveUp {
@@ -156,37 +156,37 @@ func (w *Worker) run(ctx context.Context, a *localAttempt) *plane.Finish {
 	j.Output = w.outputs.create(a.ID, j.Task.Attempt)
 	defer j.Output.Close()
 	if j.Task.Fed {
-		feed, done := w.feed(a.ID, func() { w.end(a) })
+		feed, done := w.openFeed(a.ID, func() { w.endAttempt(a) })
 		defer done()
 		j.Feed = feed
 	}
 
 	if err := w.prepareOutDir(&j, a.Token); err != nil {
-		return w.redact(private, refused(op, fault.Wrap(w.o.Daemon.Self(), err)))
+		return w.redact(private, markRefused(op, fault.Wrap(w.o.Daemon.Self(), err)))
 	}
 
 	// If the session is about to expire, another peer may soon take the task, so wait for a renewal before starting the
 	// program. The wait fails only if ctx has ended. That needs no check, because Start kills a program whose context
 	// has ended.
 	w.awaitSession(ctx, a.Session)
-	if !w.launch(a, &j.Task) {
-		return refused(op, context.Canceled)
+	if !w.markLaunched(a, &j.Task) {
+		return markRefused(op, context.Canceled)
 	}
 
 	began := w.clock()
 	p, err := w.o.Launcher.Start(ctx, j)
 	if err != nil {
-		return w.redact(private, refused(op, fault.Wrap(w.o.Daemon.Self(), err)))
+		return w.redact(private, markRefused(op, fault.Wrap(w.o.Daemon.Self(), err)))
 	}
 
-	turn.started(p)
+	turn.setProcess(p)
 	w.mu.Lock()
 	if a.grace == nil && options.Grace != 0 {
 		a.grace = &options.Grace
 	}
 	a.proc = p
 	if a.ending { // a request to stop came while Start was running, when there was no process to signal yet
-		w.stopLocked(a)
+		w.stopProgramLocked(a)
 	}
 	w.mu.Unlock()
 
@@ -207,12 +207,12 @@ func (w *Worker) run(ctx context.Context, a *localAttempt) *plane.Finish {
 		w.recordDuration(time.Duration(op.Ran))
 	}
 
-	w.publish(ctx, a, &j, op)
+	w.publishOutDir(ctx, a, &j, op)
 	return w.redact(private, op)
 }
 
-// launch notes that the program of an attempt starts now. It returns false if the attempt is being given back.
-func (w *Worker) launch(a *localAttempt, t *plane.Task) bool {
+// markLaunched notes that the program of an attempt starts now. It returns false if the attempt is being given back.
+func (w *Worker) markLaunched(a *localAttempt, t *plane.Task) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if a.giveBack {
@@ -241,8 +241,8 @@ func (w *Worker) readTask(ctx context.Context, id uint64) (plane.Reply, error) {
 
 const refusedCause = "refused" // the value of Ending.Cause for an attempt whose program never started
 
-// refused fills op with the result of an attempt whose program could not start.
-func refused(op *plane.Finish, err error) *plane.Finish {
+// markRefused fills op with the result of an attempt whose program could not start.
+func markRefused(op *plane.Finish, err error) *plane.Finish {
 	op.NoRetry = true
 	op.Ending = plane.Ending{Cause: refusedCause, ExitCode: 126, Error: truncate(fault.Text(err), plane.ErrorMax)}
 	return op
@@ -250,9 +250,9 @@ func refused(op *plane.Finish, err error) *plane.Finish {
 
 func truncate(s string, limit int) string { return s[:min(len(s), limit)] }
 
-// finish proposes op, and retries until the op is applied or ctx ends. One error is final: fault.Stale means that op
-// has an old fencing token, because the state no longer lists this attempt. The attempt's result is then discarded.
-func (w *Worker) finish(ctx context.Context, op *plane.Finish) {
+// reportFinish proposes op, and retries until the op is applied or ctx ends. One error is final: fault.Stale means that
+// op has an old fencing token, because the state no longer lists this attempt. The attempt's result is then discarded.
+func (w *Worker) reportFinish(ctx context.Context, op *plane.Finish) {
 	op.Error = truncate(op.Error, plane.ErrorMax)
 	if len(op.Result) > plane.ResultMax {
 		op.Result = nil

@@ -43,7 +43,7 @@ type slotState struct {
 	gaveUp  bool // the attempt has stopped waiting for its first turn
 }
 
-func newTurns() *slotScheduler {
+func newSlotScheduler() *slotScheduler {
 	q, err := runqueue.New(runqueue.Options{})
 	if err != nil {
 		panic(err) // the zero value is valid
@@ -80,12 +80,12 @@ func (ss *slotScheduler) notifyLocked() {
 	ss.changed.Send()
 }
 
-// join queues an attempt for a slot. It returns when the attempt may start, or when ctx has ended.
+// awaitSlot queues an attempt for a slot. It returns when the attempt may start, or when ctx has ended.
 //
 // This peer may have taken the task in advance, and the task before it may turn out to be long. Without time slices,
 // the new attempt would wait for that task's end, although another peer may be idle. So in that case join waits at most
 // giveBackAfter. Then it sets slotState.gaveUp, and the caller gives the task back to the cluster.
-func (ss *slotScheduler) join(ctx context.Context, id string, x plane.Task) (*slotState, error) {
+func (ss *slotScheduler) awaitSlot(ctx context.Context, id string, x plane.Task) (*slotState, error) {
 	e := &slotState{begin: make(chan struct{}), done: make(chan struct{})}
 	ss.mu.Lock()
 	e.halted = ss.halted
@@ -148,8 +148,8 @@ func (ss *slotScheduler) leave(id string) {
 	delete(ss.all, id)
 }
 
-// freeze freezes an attempt even during its turns, or lets it continue.
-func (ss *slotScheduler) freeze(id string, frozen bool) {
+// setStopped freezes an attempt even during its turns, or lets it continue.
+func (ss *slotScheduler) setStopped(id string, frozen bool) {
 	ss.mu.Lock()
 	e := ss.all[id]
 	ss.mu.Unlock()
@@ -177,10 +177,10 @@ func (ss *slotScheduler) letFinish(id string) {
 }
 
 // halt freezes all attempts and waits until they are frozen. New attempts are frozen too, until resumeAll or resetHalt.
-func (ss *slotScheduler) halt() { ss.haltAll(true) }
+func (ss *slotScheduler) halt() { ss.setHalted(true) }
 
 // resumeAll undoes halt.
-func (ss *slotScheduler) resumeAll() { ss.haltAll(false) }
+func (ss *slotScheduler) resumeAll() { ss.setHalted(false) }
 
 // resetHalt is called when the session is lost. New attempts may run again. The attempts that halt has frozen stay
 // frozen, because they are being killed.
@@ -190,7 +190,7 @@ func (ss *slotScheduler) resetHalt() {
 	ss.halted = false
 }
 
-func (ss *slotScheduler) haltAll(halted bool) {
+func (ss *slotScheduler) setHalted(halted bool) {
 	ss.mu.Lock()
 	if ss.halted == halted {
 		ss.mu.Unlock()
@@ -230,7 +230,7 @@ func (ss *slotScheduler) runSlot(ctx context.Context) {
 		}
 		e.resume()
 		if ss.awaitTurnEnd(ctx, id, e, slice) {
-			ss.q.Ran(id, e.suspend())
+			ss.q.Charge(id, e.suspend())
 			ss.q.Return(id)
 		}
 	}
@@ -284,8 +284,8 @@ func (e *slotState) setFrozenBy(reason *bool, still bool) {
 	}
 }
 
-// started sets the process of an attempt.
-func (e *slotState) started(p Process) {
+// setProcess sets the process of an attempt.
+func (e *slotState) setProcess(p Process) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.proc = p

@@ -15,8 +15,8 @@ const needDriveMax = 10_000
 // drive. So such a peer looks up each task before taking it, and remembers the answer here.
 type driveTaskSet map[uint64]bool
 
-// without returns the tasks of work that are not in u.
-func (u driveTaskSet) without(work []plane.Ready) []plane.Ready {
+// filterOut returns the tasks of work that are not in u.
+func (u driveTaskSet) filterOut(work []plane.Ready) []plane.Ready {
 	if len(u) == 0 {
 		return work
 	}

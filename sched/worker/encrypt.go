@@ -32,9 +32,9 @@ const (
 	encryptRetryAfter = time.Minute // after a failure
 )
 
-// encryptOlder waits until the peer encrypts, and then encrypts the output and the secrets that were stored before.
+// encryptOldFiles waits until the peer encrypts, and then encrypts the output and the secrets that were stored before.
 // When nothing plain is left, it creates link.EncryptedFile and returns.
-func (w *Worker) encryptOlder(ctx context.Context) {
+func (w *Worker) encryptOldFiles(ctx context.Context) {
 	done := filepath.Join(w.o.Dir, link.EncryptedFile)
 	if _, err := os.Stat(done); err == nil {
 		return
@@ -74,7 +74,7 @@ func (o *outputStore) encryptAll(ctx context.Context, cipher *crypt.LocalCipher)
 		if ctx.Err() != nil {
 			return left, ctx.Err()
 		}
-		running, ferr := o.encrypt(e.Name(), cipher)
+		running, ferr := o.encryptFile(e.Name(), cipher)
 		if running {
 			left++
 		}
@@ -85,8 +85,8 @@ func (o *outputStore) encryptAll(ctx context.Context, cipher *crypt.LocalCipher)
 	return left, errors.Join(err, disk.Dir(o.dir).Sync())
 }
 
-// encrypt converts a file that begins with a plain piece, unless its attempt is still running.
-func (o *outputStore) encrypt(name string, cipher *crypt.LocalCipher) (running bool, err error) {
+// encryptFile converts a file that begins with a plain piece, unless its attempt is still running.
+func (o *outputStore) encryptFile(name string, cipher *crypt.LocalCipher) (running bool, err error) {
 	o.mu.Lock()
 	running = o.live[name] != nil
 	o.mu.Unlock()
@@ -117,7 +117,7 @@ func (o *outputStore) encrypt(name string, cipher *crypt.LocalCipher) (running b
 	}
 	defer os.Remove(fresh)
 
-	if err := errors.Join(convert(f, old, name, cipher), f.Sync(), f.Close(), old.Close()); err != nil {
+	if err := errors.Join(encryptChunks(f, old, name, cipher), f.Sync(), f.Close(), old.Close()); err != nil {
 		return false, err
 	}
 	if err := os.Chtimes(fresh, info.ModTime(), info.ModTime()); err != nil { // the oldest files are pruned first
@@ -135,7 +135,7 @@ func firstByte(f io.ReaderAt) (byte, error) {
 	return b[0], nil
 }
 
-func convert(to io.Writer, from io.ReaderAt, name string, cipher *crypt.LocalCipher) error {
+func encryptChunks(to io.Writer, from io.ReaderAt, name string, cipher *crypt.LocalCipher) error {
 	plain := make([]byte, chunkBytes)
 	sealed := []byte{convertedMark}
 	for chunk := int64(0); ; chunk++ {

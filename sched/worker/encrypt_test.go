@@ -82,7 +82,7 @@ func TestOlderTasksAreEncrypted(t *testing.T) {
 	write(running, Stderr, []byte("a new text"))
 	must(running.Close())
 	before = append(before, reads(3))
-	w.encryptOlder(t.Context())
+	w.encryptOldFiles(t.Context())
 	if _, err := os.Stat(filepath.Join(dir, link.EncryptedFile)); err != nil || plainFiles() != 0 {
 		t.Errorf("%d plain files, %v", plainFiles(), err)
 	}

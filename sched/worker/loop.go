@@ -45,8 +45,8 @@ func (w *Worker) watchTasks(ctx context.Context) {
 	}
 }
 
-// work is the work loop. It reports this peer's capacity every second, and rests while there are no tasks.
-func (w *Worker) work(ctx context.Context) {
+// workLoop is the work loop. It reports this peer's capacity every second, and rests while there are no tasks.
+func (w *Worker) workLoop(ctx context.Context) {
 	for !w.closeOldSessions(ctx) {
 		if ctx.Err() != nil {
 			return
@@ -55,14 +55,14 @@ func (w *Worker) work(ctx context.Context) {
 	}
 
 	w.reportCapacity(ctx)
-	for w.workUntilUnused(ctx); ctx.Err() == nil; w.workUntilUnused(ctx) {
-		w.rest(ctx)
+	for w.workUntilIdle(ctx); ctx.Err() == nil; w.workUntilIdle(ctx) {
+		w.sleepUntilChange(ctx)
 	}
 }
 
-// workUntilUnused calls w.step whenever the list of tasks changes, or requestStep asks for it. While there are tasks,
+// workUntilIdle calls w.step whenever the list of tasks changes, or requestStep asks for it. While there are tasks,
 // it also calls w.step every second, because a change in the peers' loads can change which peer should take a task.
-func (w *Worker) workUntilUnused(ctx context.Context) {
+func (w *Worker) workUntilIdle(ctx context.Context) {
 	tick := clock.NewTicker(ctx, reportEvery)
 	defer tick.Stop()
 	for quiet, began := 0, w.clock(); ; {
@@ -116,10 +116,10 @@ func (w *Worker) awaitRoom(ctx context.Context) {
 func (w *Worker) reportCapacity(ctx context.Context) {
 	bound, cancel := context.WithTimeout(ctx, reportEvery)
 	defer cancel()
-	_ = w.o.Daemon.ReportCapacity(bound, w.report()) // no retry: the next report follows in a second
+	_ = w.o.Daemon.ReportCapacity(bound, w.capacityReport()) // no retry: the next report follows in a second
 }
 
-func (w *Worker) report() plane.Report {
+func (w *Worker) capacityReport() plane.Report {
 	return plane.Report{
 		Slots: uint64(w.o.Slots), Capacity: w.capacity(), OtherLoad: w.meter.OtherLoad(w.cpuTime()),
 		Memory: machine.MemoryFree(), Runtimes: w.Abilities(), Gate: w.o.Gate(),
@@ -182,7 +182,7 @@ func (w *Worker) step(ctx context.Context, upToDate bool) error {
 		return nil
 	}
 
-	mine, hasRoom := w.plan(r, self)
+	mine, hasRoom := w.tasksToTake(r, self)
 	// The answer above may list only the first ready tasks; r.More says so. These may all need more memory than this
 	// peer has, while a later task would fit. So if this peer has room but got no task, it asks for the whole list.
 	// That is expensive, so it happens at most once in fullReadEvery.
@@ -194,7 +194,7 @@ func (w *Worker) step(ctx context.Context, upToDate bool) error {
 		if r, _, err = w.o.Daemon.Ask(bound, plane.AskAllWork(), upToDate); err != nil {
 			return err
 		}
-		mine, _ = w.plan(r, self)
+		mine, _ = w.tasksToTake(r, self)
 	}
 
 	if mine, err = w.dropDriveTasks(bound, mine); err != nil {
@@ -234,18 +234,19 @@ func (w *Worker) isIdle() bool {
 	return len(w.attempts) == 0
 }
 
-// plan returns the tasks that this peer should take. First, these are the tasks that assign.Plan assigns to this peer.
-// Second, this peer steps in for tasks that were assigned to another peer, which has not taken them in time. (That peer
-// may be dead, or may have computed a different plan.) hasRoom reports whether this peer could accept even more tasks.
-func (w *Worker) plan(r plane.Reply, self string) (mine []assign.Assignment, hasRoom bool) {
+// tasksToTake returns the tasks that this peer should take. First, these are the tasks that assign.Plan assigns to this
+// peer. Second, this peer steps in for tasks that were assigned to another peer, which has not taken them in time.
+// (That peer may be dead, or may have computed a different plan.) hasRoom reports whether this peer could accept even
+// more tasks.
+func (w *Worker) tasksToTake(r plane.Reply, self string) (mine []assign.Assignment, hasRoom bool) {
 	now := w.clock()
-	r.Work = w.needDrive.without(r.Work)
+	r.Work = w.needDrive.filterOut(r.Work)
 	ready := map[uint64]plane.Ready{}
 	for _, t := range r.Work {
 		ready[t.ID] = t
 	}
 
-	peers := assign.Peers(r)
+	peers := assign.Candidates(r)
 	plan := assign.Plan(r.Work, peers, r.Bank.Free(), r.Tasks...)
 	me := slices.IndexFunc(peers, func(p assign.Candidate) bool { return p.Peer == self })
 	if me < 0 {
@@ -255,7 +256,7 @@ func (w *Worker) plan(r plane.Reply, self string) (mine []assign.Assignment, has
 	waiting := map[uint64]time.Duration{}
 	next := time.Duration(0)
 	for _, c := range plan {
-		if w.missingRuntime.avoids(c.Task, now) {
+		if w.missingRuntime.shouldAvoid(c.Task, now) {
 			continue
 		}
 		if c.Peer == self {

@@ -35,8 +35,8 @@ func (t *missingRuntimeTasks) recordFirst(task uint64, now time.Duration) bool {
 	return true
 }
 
-// avoids reports whether this peer leaves a task to others for now.
-func (t *missingRuntimeTasks) avoids(task uint64, now time.Duration) bool {
+// shouldAvoid reports whether this peer leaves a task to others for now.
+func (t *missingRuntimeTasks) shouldAvoid(task uint64, now time.Duration) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	since, known := t.since[task]

@@ -68,7 +68,7 @@ func outputName(task, attempt uint64) string { return fmt.Sprintf("%d.%d", task,
 func (o *outputStore) create(task, attempt uint64) *Output {
 	name := outputName(task, attempt)
 	out := &Output{name: name}
-	out.create = func() (*os.File, *crypt.LocalCipher, error) { return o.file(name) }
+	out.create = func() (*os.File, *crypt.LocalCipher, error) { return o.createFile(name) }
 	out.done = func(silent bool) {
 		if silent {
 			o.empty.add(name)
@@ -84,7 +84,7 @@ func (o *outputStore) create(task, attempt uint64) *Output {
 	return out
 }
 
-func (o *outputStore) file(name string) (*os.File, *crypt.LocalCipher, error) {
+func (o *outputStore) createFile(name string) (*os.File, *crypt.LocalCipher, error) {
 	cipher, err := o.cipher(context.Background()) // cipher has its own time limit
 	if err != nil {
 		return nil, nil, err
@@ -248,7 +248,7 @@ func (w *Worker) Read(ctx context.Context, task, attempt uint64, from int64) (ps
 			live.mu.Unlock()
 		}
 
-		ps, next, err = w.outputs.read(name, from)
+		ps, next, err = w.outputs.readPieces(name, from)
 		if errors.Is(err, fs.ErrNotExist) && (live != nil || w.outputs.empty.has(name)) {
 			err = nil // nothing was written yet
 		} else if errors.Is(err, fs.ErrNotExist) {
@@ -265,8 +265,8 @@ func (w *Worker) Read(ctx context.Context, task, attempt uint64, from int64) (ps
 	}
 }
 
-// read reads whole pieces. It leaves out a last piece that is not complete yet.
-func (o *outputStore) read(name string, from int64) (ps []Piece, next int64, err error) {
+// readPieces reads whole pieces. It leaves out a last piece that is not complete yet.
+func (o *outputStore) readPieces(name string, from int64) (ps []Piece, next int64, err error) {
 	path := filepath.Join(o.dir, name)
 	f, err := os.Open(path)
 	if err != nil {

@@ -69,9 +69,9 @@ func makeAttemptDir(j *Job, mount string, token uint64) error {
 	return fault.WrapKind("task output", fault.Other, errors.Join(err, os.Mkdir(filepath.Join(mount, j.Out), mode)))
 }
 
-// publish moves the files of a successful attempt into the output directory, and removes the files of a failed attempt.
-// If the session may have expired, publish moves nothing, because another peer may already run the task.
-func (w *Worker) publish(ctx context.Context, a *localAttempt, j *Job, op *plane.Finish) {
+// publishOutDir moves the files of a successful attempt into the output directory, and removes the files of a failed
+// attempt. If the session may have expired, publish moves nothing, because another peer may already run the task.
+func (w *Worker) publishOutDir(ctx context.Context, a *localAttempt, j *Job, op *plane.Finish) {
 	if j.Out == "" {
 		return
 	}
@@ -87,7 +87,7 @@ func (w *Worker) publish(ctx context.Context, a *localAttempt, j *Job, op *plane
 		}
 	}
 	if err != nil {
-		refused(op, fault.Wrap("publish "+j.Task.Out, err))
+		markRefused(op, fault.Wrap("publish "+j.Task.Out, err))
 		op.NoRetry = false
 	}
 	if err := j.asOwner(func(mount string) error { return os.RemoveAll(filepath.Join(mount, j.Out)) }); err != nil {

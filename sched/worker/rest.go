@@ -13,11 +13,11 @@ const restAfter = 3
 // Changed tells the worker that the result of Options.Mount or Options.Gate may have changed.
 func (w *Worker) Changed() { clock.Wake(w.changed) }
 
-// rest sleeps until something has changed. Meanwhile the daemon keeps this peer's report valid.
-func (w *Worker) rest(ctx context.Context) {
+// sleepUntilChange sleeps until something has changed. Meanwhile the daemon keeps this peer's report valid.
+func (w *Worker) sleepUntilChange(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	over := make(chan struct{})
-	report := w.report()
+	report := w.capacityReport()
 	go func() {
 		defer close(over)
 		_ = w.o.Rest(ctx, report) // after an error the work loop reports every second again

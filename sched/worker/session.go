@@ -129,7 +129,7 @@ func (w *Worker) proposeRenewal(ctx context.Context, id uint64) (res plane.Resul
 	}()
 
 	for {
-		next, ok := w.restrain(id)
+		next, ok := w.enforceExpiry(id)
 		if !ok {
 			cancel()
 			<-answered
@@ -143,10 +143,10 @@ func (w *Worker) proposeRenewal(ctx context.Context, id uint64) (res plane.Resul
 	}
 }
 
-// restrain freezes the attempts when the session has less than freezeMargin left. When no time is left, it kills those
-// that other peers may now run. The others stay frozen, because only the log knows whether the session has expired.
-// restrain returns the time of its next call, or false if the session must be given up.
-func (w *Worker) restrain(id uint64) (next time.Duration, held bool) {
+// enforceExpiry freezes the attempts when the session has less than freezeMargin left. When no time is left, it kills
+// those that other peers may now run. The others stay frozen, because only the log knows whether the session has
+// expired. enforceExpiry returns the time of its next call, or false if the session must be given up.
+func (w *Worker) enforceExpiry(id uint64) (next time.Duration, held bool) {
 	w.mu.Lock()
 	end := w.renewed + sessionTTL + w.extra
 	closed := w.session != id

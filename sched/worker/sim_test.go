@@ -454,7 +454,7 @@ func play(t *testing.T, seed uint64) {
 			time.Sleep(time.Duration(r.IntN(15_000)) * time.Millisecond)
 			h.start()
 		case 2:
-			h.log.Lose(1 + r.IntN(3))
+			h.log.LoseAnswers(1 + r.IntN(3))
 		default:
 			s := sleep(time.Duration(r.IntN(30_000)) * time.Millisecond)
 			s.Retries = uint64(r.IntN(2))

@@ -92,9 +92,9 @@ func (f *Feed) Read(b []byte) (int, error) {
 	}
 }
 
-// take waits for room in the buffer, appends x, and returns the position of the next part. If ctx ends first, take
-// appends nothing.
-func (f *Feed) take(ctx context.Context, x StdinChunk) (next int64, err error) {
+// appendChunk waits for room in the buffer, appends x, and returns the position of the next part. If ctx ends first,
+// take appends nothing.
+func (f *Feed) appendChunk(ctx context.Context, x StdinChunk) (next int64, err error) {
 	for {
 		f.mu.Lock()
 		if !f.closed {
@@ -103,7 +103,7 @@ func (f *Feed) take(ctx context.Context, x StdinChunk) (next int64, err error) {
 		room := len(f.data) < feedRoom || f.closed
 		changed := f.changed.C()
 		if room {
-			next, err = f.takeLocked(x)
+			next, err = f.appendChunkLocked(x)
 		} else {
 			next = f.next
 		}
@@ -118,7 +118,7 @@ func (f *Feed) take(ctx context.Context, x StdinChunk) (next int64, err error) {
 	}
 }
 
-func (f *Feed) takeLocked(x StdinChunk) (int64, error) {
+func (f *Feed) appendChunkLocked(x StdinChunk) (int64, error) {
 	if x.From > f.next {
 		return f.next, fault.New("task input", fault.Invalid, "it goes on at %d, not at %d", f.next, x.From)
 	}
@@ -168,12 +168,12 @@ func (w *Worker) Feed(ctx context.Context, task uint64, x StdinChunk) (next int6
 	if f == nil {
 		return 0, fault.New("task input", fault.NotExist, "task %d takes none here", task)
 	}
-	return f.take(ctx, x)
+	return f.appendChunk(ctx, x)
 }
 
-// feed opens the standard input of a task, and returns a function that closes it. end is called if the submitter stops
-// sending.
-func (w *Worker) feed(task uint64, end func()) (*Feed, func()) {
+// openFeed opens the standard input of a task, and returns a function that closes it. end is called if the submitter
+// stops sending.
+func (w *Worker) openFeed(task uint64, end func()) (*Feed, func()) {
 	f := newFeed(end)
 	w.mu.Lock()
 	defer w.mu.Unlock()

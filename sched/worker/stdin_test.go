@@ -20,22 +20,23 @@ func TestFeedIsReadOnceAndWhole(t *testing.T) {
 			for next := int64(0); next < int64(len(sent)); {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				food := StdinChunk{From: next, Data: sent[next:min(next+1000, int64(len(sent)))]}
-				f.take(ctx, food)
-				at, err := f.take(ctx, food)
+				f.appendChunk(ctx, food)
+				at, err := f.appendChunk(ctx, food)
 				cancel()
 				if err != nil {
 					t.Error(err)
 				}
 				next = at
 			}
-			f.take(t.Context(), StdinChunk{From: int64(len(sent)), End: true})
+			f.appendChunk(t.Context(), StdinChunk{From: int64(len(sent)), End: true})
 		}()
 		time.Sleep(10 * time.Second)
 		got, err := io.ReadAll(f)
 		if err != nil || !bytes.Equal(got, sent) {
 			t.Errorf("%d bytes of %d, %v", len(got), len(sent), err)
 		}
-		if _, err := f.take(t.Context(), StdinChunk{From: int64(len(sent)) + 1}); fault.KindOf(err) != fault.Invalid {
+		if _, err := f.appendChunk(t.Context(),
+			StdinChunk{From: int64(len(sent)) + 1}); fault.KindOf(err) != fault.Invalid {
 			t.Error(err)
 		}
 		f.close()
@@ -50,7 +51,7 @@ func TestFeedEndsWithoutItsSubmitter(t *testing.T) {
 		f := newFeed(end)
 		for range 5 {
 			time.Sleep(feedWithin / 2)
-			if _, err := f.take(ctx, StdinChunk{}); err != nil || ctx.Err() != nil || f.Lost() != "" {
+			if _, err := f.appendChunk(ctx, StdinChunk{}); err != nil || ctx.Err() != nil || f.Lost() != "" {
 				t.Fatal(err, ctx.Err())
 			}
 		}

@@ -12,8 +12,9 @@ import (
 // stopGrace is the default time between TERM and KILL.
 const stopGrace = 10 * time.Second
 
-// endLocked ends an attempt. A program that has not started is cancelled. A running program is stopped by stopLocked.
-func (w *Worker) endLocked(a *localAttempt) {
+// endAttemptLocked ends an attempt. A program that has not started is cancelled. A running program is stopped by
+// stopProgramLocked.
+func (w *Worker) endAttemptLocked(a *localAttempt) {
 	if a.ending {
 		return
 	}
@@ -22,17 +23,17 @@ func (w *Worker) endLocked(a *localAttempt) {
 		a.cancel()
 		return
 	}
-	w.stopLocked(a)
+	w.stopProgramLocked(a)
 }
 
-func (w *Worker) end(a *localAttempt) {
+func (w *Worker) endAttempt(a *localAttempt) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.endLocked(a)
+	w.endAttemptLocked(a)
 }
 
-// stopLocked sends TERM to the program of an attempt. From now on the program runs even without a slot.
-func (w *Worker) stopLocked(a *localAttempt) {
+// stopProgramLocked sends TERM to the program of an attempt. From now on the program runs even without a slot.
+func (w *Worker) stopProgramLocked(a *localAttempt) {
 	grace := stopGrace
 	if a.grace != nil {
 		grace = *a.grace
@@ -54,7 +55,7 @@ func (w *Worker) endAllLocked(evenOnce bool) {
 	for _, a := range w.attempts {
 		if !a.isDone() && (evenOnce || !a.once) {
 			a.giveBack = true
-			w.endLocked(a)
+			w.endAttemptLocked(a)
 		}
 	}
 }
@@ -85,7 +86,7 @@ func (w *Worker) endIfDrained(ctx context.Context, drained bool) bool {
 	return drained || back
 }
 
-func (w *Worker) givesBack(a *localAttempt) bool {
+func (w *Worker) isGivingBack(a *localAttempt) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return a.giveBack
@@ -129,7 +130,7 @@ func (w *Worker) Signal(_ context.Context, task uint64, name string, grace *time
 		if grace != nil {
 			a.grace = grace
 			a.ending = true
-			w.stopLocked(a)
+			w.stopProgramLocked(a)
 			return nil
 		}
 		if p, ok := a.proc.(Signaler); ok {

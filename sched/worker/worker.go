@@ -163,7 +163,7 @@ type Worker struct {
 	attempts     map[uint64]*localAttempt // by fencing token; an attempt stays until the state no longer lists it
 	feeds        map[uint64]*Feed         // by task id: the standard input of running tasks
 
-	// Only the work loop (Worker.work) uses the following fields, so they need no lock.
+	// Only the work loop (Worker.workLoop) uses the following fields, so they need no lock.
 	unused         bool                     // the last step found no ready task, and no attempt on this peer
 	full           bool                     // this peer has no room for more tasks
 	stepTimer      *time.Timer              // calls requestStep; nil if no step is scheduled
@@ -197,7 +197,7 @@ func New(o Options) *Worker {
 
 	return &Worker{o: o, clock: clock.Boot, wake: make(chan struct{}, 1),
 		tasksChanged: make(chan struct{}, 1), changed: make(chan struct{}, 1), opened: make(chan struct{}, 1),
-		turns: newTurns(),
+		turns: newSlotScheduler(),
 		outputs: outputStore{dir: filepath.Join(o.Dir, "output"), cipher: o.Cipher,
 			empty: emptyOutputList{most: emptyOutputsMax}},
 		attempts: map[uint64]*localAttempt{}, feeds: map[uint64]*Feed{}, needDrive: driveTaskSet{}}
@@ -213,7 +213,7 @@ func (w *Worker) Run(ctx context.Context) error {
 
 	var all sync.WaitGroup
 	all.Go(func() { w.watchTasks(ctx) })
-	all.Go(func() { w.encryptOlder(ctx) })
+	all.Go(func() { w.encryptOldFiles(ctx) })
 
 	// The session is still renewed after ctx has ended. Otherwise it could expire, and another peer could start a task
 	// whose program is still shutting down on this machine.
@@ -229,7 +229,7 @@ func (w *Worker) Run(ctx context.Context) error {
 		cpus.Go(func() { w.turns.runSlot(slots) })
 	}
 
-	w.work(ctx)
+	w.workLoop(ctx)
 	all.Wait()
 
 	w.endAll()

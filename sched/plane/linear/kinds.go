@@ -58,7 +58,7 @@ var Memory = Workload{
 
 func (r *historyRun) useMemory(c *testClient) {
 	op := keyCall{do: []string{"get", "get", "set", "cas"}[c.rng.IntN(4)], key: fmt.Sprint(r.name, c.rng.IntN(3)),
-		old: c.seen, new: r.text()}
+		old: c.seen, new: r.uniqueText()}
 
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
@@ -114,12 +114,12 @@ var Semaphores = Workload{
 }
 
 func (r *historyRun) useSemaphore(c *testClient) {
-	session, err := r.surely(&plane.Open{TTL: int64(time.Hour)})
+	session, err := r.proposeUntilKnown(&plane.Open{TTL: int64(time.Hour)})
 	if err != nil {
 		r.t.Error(err)
 		return
 	}
-	defer r.surely(&plane.Close{Session: session.ID})
+	defer r.proposeUntilKnown(&plane.Close{Session: session.ID})
 
 	r.mu.Lock()
 	before := r.token // the newest token that was granted before this call
@@ -131,7 +131,7 @@ func (r *historyRun) useSemaphore(c *testClient) {
 	res, err := c.peer.Propose(ctx, op)
 	cancel()
 	if isUnknown(err) {
-		res, err = r.surely(&plane.CancelWait{Name: r.name, Session: session.ID, Ask: op.Ask})
+		res, err = r.proposeUntilKnown(&plane.CancelWait{Name: r.name, Session: session.ID, Ask: op.Ask})
 		if err == nil && res.Outcome == plane.Waits {
 			return // it was not granted, and never will be
 		}
@@ -145,16 +145,17 @@ func (r *historyRun) useSemaphore(c *testClient) {
 		return
 	}
 
-	r.granted(res.ID, before)
+	r.checkToken(res.ID, before)
 	time.Sleep(time.Duration(c.rng.IntN(300)) * time.Millisecond)
 	call = time.Now()
-	if _, err := r.surely(&plane.Signal{Name: r.name, Token: res.ID}); err != nil && !errors.Is(err, fault.Stale) {
+	if _, err := r.proposeUntilKnown(&plane.Signal{Name: r.name, Token: res.ID}); err != nil &&
+		!errors.Is(err, fault.Stale) {
 		r.t.Error(err) // a first try may have given it back
 	}
 	r.add(c.name, false, call, true)
 }
 
-func (r *historyRun) granted(token, before uint64) {
+func (r *historyRun) checkToken(token, before uint64) {
 	if token <= before {
 		r.t.Errorf("token %d after %d", token, before)
 	}
@@ -196,7 +197,7 @@ func (r *historyRun) useQueue(c *testClient) {
 		return
 	}
 
-	session, err := r.surely(&plane.Open{TTL: int64(time.Hour)})
+	session, err := r.proposeUntilKnown(&plane.Open{TTL: int64(time.Hour)})
 	if err != nil {
 		r.t.Error(err)
 		return
@@ -222,16 +223,17 @@ func (r *historyRun) useQueue(c *testClient) {
 	}
 
 	r.add(c.name, "", call, string(res.Message.Body))
-	if _, err := r.surely(&plane.Settle{Name: r.name, Receipt: res.ID}); err != nil && !errors.Is(err, fault.Stale) {
+	if _, err := r.proposeUntilKnown(&plane.Settle{Name: r.name, Receipt: res.ID}); err != nil &&
+		!errors.Is(err, fault.Stale) {
 		r.t.Error(err)
 	}
 }
 
 func (r *historyRun) send(c *testClient) {
-	text := r.text()
+	text := r.uniqueText()
 	call := time.Now()
 	// it counts once, however often it is repeated
-	if _, err := r.surely(&plane.Send{Name: r.name, Body: []byte(text), Key: text}); err != nil {
+	if _, err := r.proposeUntilKnown(&plane.Send{Name: r.name, Body: []byte(text), Key: text}); err != nil {
 		r.t.Error(err)
 		return
 	}

@@ -66,7 +66,7 @@ type testClient struct {
 func (w Workload) Run(ctx context.Context, t testing.TB, peers []PlanePeer, seed uint64) []porcupine.Operation {
 	r := &historyRun{t: t, name: fmt.Sprintf("%s-%x", w.Name, seed), peers: peers, unknown: map[uint64]unknownReceive{}}
 	if w.setup != nil {
-		if _, err := r.surely(w.setup(r.name)); err != nil {
+		if _, err := r.proposeUntilKnown(w.setup(r.name)); err != nil {
 			t.Error(err)
 			return nil
 		}
@@ -119,8 +119,8 @@ func (r *historyRun) newName() int {
 	return r.names
 }
 
-// text returns a text that was not written before.
-func (r *historyRun) text() string {
+// uniqueText returns a text that was not written before.
+func (r *historyRun) uniqueText() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.texts++
@@ -129,25 +129,25 @@ func (r *historyRun) text() string {
 
 // add adds an operation that was answered now.
 func (r *historyRun) add(client int, in any, call time.Time, out any) {
-	r.note(client, in, call, out, int64(time.Since(r.began)))
+	r.addOperation(client, in, call, out, int64(time.Since(r.began)))
 }
 
 // addUnknown adds an operation without an answer: it may take effect at any time after its call. Its client counts as
 // still waiting, so the caller continues with another name.
 func (r *historyRun) addUnknown(c *testClient, in any, call time.Time, out any) {
-	r.note(c.name, in, call, out, math.MaxInt64)
+	r.addOperation(c.name, in, call, out, math.MaxInt64)
 	c.name = r.newName()
 }
 
-func (r *historyRun) note(client int, in any, call time.Time, out any, back int64) {
+func (r *historyRun) addOperation(client int, in any, call time.Time, out any, back int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.ops = append(r.ops, porcupine.Operation{ClientId: client, Input: in, Call: int64(call.Sub(r.began)), Output: out,
 		Return: back})
 }
 
-// surely proposes on one peer after the other until the outcome is known.
-func (r *historyRun) surely(op plane.Op) (res plane.Result, err error) {
+// proposeUntilKnown proposes on one peer after the other until the outcome is known.
+func (r *historyRun) proposeUntilKnown(op plane.Op) (res plane.Result, err error) {
 	for i := range 1000 {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		res, err = r.peers[i%len(r.peers)].Propose(ctx, op)

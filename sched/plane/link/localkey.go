@@ -68,10 +68,10 @@ func (c *Cipher) Local(ctx context.Context) (*crypt.LocalCipher, error) {
 
 	ctx, cancel := context.WithTimeout(ctx, keyWithin)
 	defer cancel()
-	k, err := c.r.localKey(ctx)
+	k, err := c.r.fetchLocalKey(ctx)
 	for local == nil && errors.Is(err, fault.Unreachable) && ctx.Err() == nil {
 		clock.Sleep(ctx, keyAgain)
-		k, err = c.r.localKey(ctx)
+		k, err = c.r.fetchLocalKey(ctx)
 	}
 
 	if errors.Is(err, fault.Unreachable) && local != nil {
@@ -95,8 +95,8 @@ func (c *Cipher) Local(ctx context.Context) (*crypt.LocalCipher, error) {
 	return local, nil
 }
 
-// localKey asks for the key. A daemon of an earlier version has none.
-func (r *Remote) localKey(ctx context.Context) (k localKeyAnswer, err error) {
+// fetchLocalKey asks for the key. A daemon of an earlier version has none.
+func (r *Remote) fetchLocalKey(ctx context.Context) (k localKeyAnswer, err error) {
 	resp, err := r.rpc.Send(ctx, "plane", http.MethodGet, keyPath, nil)
 	if err != nil {
 		return k, err

@@ -25,12 +25,12 @@ func (m *Meter) Restart() {
 	m.own = 0
 }
 
-func (m *Meter) due() bool { return m.at == 0 || clock.Boot()-m.at >= meterMin }
+func (m *Meter) isDue() bool { return m.at == 0 || clock.Boot()-m.at >= meterMin }
 
 // OtherLoad returns the CPU load that did not come from tasks since the last reading, in thousandths of a CPU. own is
 // the CPU time that the running tasks have used so far.
 func (m *Meter) OtherLoad(own time.Duration) uint64 {
-	if !m.due() {
+	if !m.isDue() {
 		return m.load
 	}
 

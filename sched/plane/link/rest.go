@@ -75,7 +75,7 @@ func (l *LastReport) Get() plane.Report {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
-	case l.resting > 0 && l.meter.due():
+	case l.resting > 0 && l.meter.isDue():
 		l.report.OtherLoad = l.meter.OtherLoad(0)
 		l.report.Memory = machine.MemoryFree()
 	case l.resting == 0 && clock.Boot()-l.at > ReportTTL:

@@ -86,7 +86,7 @@ func Serve(l Daemon) http.Handler {
 	mux.HandleFunc("GET /self", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, l.Self()) })
 	mux.HandleFunc("GET /news", func(w http.ResponseWriter, r *http.Request) {
 		localrpc.ClearDeadline(w)
-		news(w, r, l)
+		streamChanges(w, r, l)
 	})
 	if h, ok := l.(Holder); ok {
 		serveKey(mux, h)
@@ -111,8 +111,8 @@ type changeNotice struct {
 	Topics []string `json:"topics,omitempty"`
 }
 
-// news streams changes until the follower has gone.
-func news(w http.ResponseWriter, r *http.Request, l Daemon) {
+// streamChanges streams changes until the follower has gone.
+func streamChanges(w http.ResponseWriter, r *http.Request, l Daemon) {
 	told := make(chan changeNotice)
 	ended := make(chan struct{})
 	go func() { // it ends with the context of the request

@@ -36,8 +36,8 @@ func Path(self []byte, controller, root, mount string) string {
 	return mount
 }
 
-// unified returns the directory of this process's own group in version 2, "" if there is none.
-func unified() string {
+// unifiedDir returns the directory of this process's own group in version 2, "" if there is none.
+func unifiedDir() string {
 	self, _ := os.ReadFile("/proc/self/cgroup")
 	mounts, _ := mountinfo.Read(mountinfo.Self)
 	for _, m := range mounts {
@@ -48,10 +48,10 @@ func unified() string {
 	return ""
 }
 
-// Settle moves this process into a child of its group, if it is the only one there and the group has the controllers.
-// So it changes nothing for a process that was started in a terminal.
-func Settle(controllers ...string) error {
-	dir := unified()
+// MoveIntoChild moves this process into a child of its group, if it is the only one there and the group has the
+// controllers. So it changes nothing for a process that was started in a terminal.
+func MoveIntoChild(controllers ...string) error {
+	dir := unifiedDir()
 	if dir == "" {
 		return nil
 	}

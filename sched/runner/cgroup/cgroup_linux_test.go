@@ -22,16 +22,16 @@ func TestMain(m *testing.M) {
 		os.Exit(m.Run())
 	}
 	os.Stdin.Read(make([]byte, 1))
-	if err := Settle(); err != nil {
+	if err := MoveIntoChild(); err != nil {
 		fmt.Println(err)
 	}
-	fmt.Println(filepath.Base(unified()))
+	fmt.Println(filepath.Base(unifiedDir()))
 	os.Exit(0)
 }
 
 // A process that is alone in its group moves into a child. One that has company stays.
 func TestSettle(t *testing.T) {
-	top := unified()
+	top := unifiedDir()
 	if top == "" {
 		testenv.Lacks(t, testenv.UnifiedGroups, "none is mounted")
 	}

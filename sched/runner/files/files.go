@@ -95,7 +95,7 @@ func (t *BindTree) Find(name string) (RootedPath, error) {
 
 	best := -1
 	for i, m := range t.mounts {
-		if within(name, m.Inside) && (best < 0 || len(m.Inside) > len(t.mounts[best].Inside)) {
+		if isWithin(name, m.Inside) && (best < 0 || len(m.Inside) > len(t.mounts[best].Inside)) {
 			best = i
 		}
 	}
@@ -109,8 +109,8 @@ func (t *BindTree) Find(name string) (RootedPath, error) {
 	return RootedPath{m.root, rel, m.Writable}, nil
 }
 
-// Change is Find for a name that will be written. The error is fs.ErrPermission if the bind is read-only.
-func (t *BindTree) Change(name string) (RootedPath, error) {
+// FindWritable is Find for a name that will be written. The error is fs.ErrPermission if the bind is read-only.
+func (t *BindTree) FindWritable(name string) (RootedPath, error) {
 	p, err := t.Find(name)
 	if err == nil && !p.Writable {
 		err = &fs.PathError{Op: "write", Path: name, Err: fs.ErrPermission}
@@ -118,6 +118,6 @@ func (t *BindTree) Change(name string) (RootedPath, error) {
 	return p, err
 }
 
-func within(name, dir string) bool {
+func isWithin(name, dir string) bool {
 	return name == dir || strings.HasPrefix(name, strings.TrimSuffix(dir, "/")+"/")
 }

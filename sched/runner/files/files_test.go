@@ -35,10 +35,10 @@ func TestNamesStayInside(t *testing.T) {
 			t.Errorf("%q holds %q, %v; want %q", name, got, err, want)
 		}
 	}
-	if _, err := tree.Change("/drive/a"); !errors.Is(err, fs.ErrPermission) {
+	if _, err := tree.FindWritable("/drive/a"); !errors.Is(err, fs.ErrPermission) {
 		t.Errorf("a read-only bind: %v", err)
 	}
-	if _, err := tree.Change("new"); err != nil {
+	if _, err := tree.FindWritable("new"); err != nil {
 		t.Error(err)
 	}
 	os.Symlink("/", filepath.Join(outer, "root"))

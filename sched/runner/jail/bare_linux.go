@@ -16,31 +16,31 @@ import (
 // bareScript is script for a bare sandbox.
 func (s *Spec) bareScript(abi int) *syscallScript {
 	t := newScript()
-	t.program = t.cell(-1)
-	t.connector = t.cell(-1)
+	t.program = t.newCell(-1)
+	t.connector = t.newCell(-1)
 	t.listener = -1
 
-	t.doing("prepare the first process")
+	t.describe("prepare the first process")
 	t.call(unix.SYS_SETSID)
-	t.call(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, t.put(bytesOf(^uint64(0))), 0, 8)
+	t.call(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, t.putBytes(bytesOf(^uint64(0))), 0, 8)
 	t.call(unix.SYS_PRCTL, unix.PR_SET_CHILD_SUBREAPER, 1)
 	t.call(unix.SYS_PRCTL, unix.PR_SET_PDEATHSIG, int(unix.SIGCONT)) // if frozen, it must see the runner's end
 	t.signals = t.watchChildren()
 
-	t.doing("list its processes in /proc")
+	t.describe("list its processes in /proc")
 	t.children = t.call(unix.SYS_OPENAT, cwd, "/proc/thread-self/children", unix.O_CLOEXEC).result()
 	rules := t.newRuleset(abi)
 	s.allowBare(rules)
 
-	t.doing("start a process")
+	t.describe("start a process")
 	fork := t.call(unix.SYS_CLONE, int(unix.SIGCHLD))
 	fork.into(t.program)
 	t.call(unix.SYS_PRCTL, unix.PR_SET_PDEATHSIG, int(unix.SIGKILL))
 	t.prepareProgram(s)
 
-	t.doing("its working directory", string(s.Dir))
+	t.describe("its working directory", string(s.Dir))
 	t.call(unix.SYS_CHDIR, string(s.Dir))
-	t.doing("give up new privileges")
+	t.describe("give up new privileges")
 	t.call(unix.SYS_PRCTL, unix.PR_SET_NO_NEW_PRIVS, 1)
 	rules.enforce()
 
@@ -48,8 +48,8 @@ func (s *Spec) bareScript(abi int) *syscallScript {
 		t.call(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, 0, t.putFilter(p)).tolerate()
 	}
 
-	t.execute(s.Argv, environment(s.Env))
-	fork.succeedsToHere()
+	t.execute(s.Argv, dedupeEnv(s.Env))
+	fork.onSuccessJumpHere()
 	t.measure = uint32(len(t.list))
 	t.call(stopStep)
 	return t
@@ -84,7 +84,7 @@ func (s *Spec) allowBare(rules landlockRuleset) {
 
 // bareFilter allows all sockets, because nothing tells the program's own from those of the machine.
 var bareFilter = sync.OnceValues(func() ([]unix.SockFilter, error) {
-	return kernelProgram(append(sandboxCalls(true), call{nr: unix.SYS_SOCKET}, call{nr: unix.SYS_CONNECT}))
+	return kernelFilter(append(sandboxCalls(true), call{nr: unix.SYS_SOCKET}, call{nr: unix.SYS_CONNECT}))
 })
 
 // killBare makes the first process kill all others. If it were killed itself, they would go on.
@@ -102,7 +102,7 @@ func (b *Sandbox) killBare() {
 //go:norace
 func killChildren(list uintptr) {
 	for text := &first.numbers; ; {
-		n, errno := raw(unix.SYS_PREAD64, list, uintptr(unsafe.Pointer(text)), unsafe.Sizeof(*text), 0)
+		n, errno := rawSyscall(unix.SYS_PREAD64, list, uintptr(unsafe.Pointer(text)), unsafe.Sizeof(*text), 0)
 		if errno != 0 {
 			return
 		}
@@ -112,13 +112,13 @@ func killChildren(list uintptr) {
 			if text[i] != ' ' {
 				pid = 10*pid + uintptr(text[i]-'0')
 			} else if pid != 0 {
-				raw(unix.SYS_KILL, -pid, uintptr(unix.SIGKILL), 0, 0) // its group, if it has made one
-				raw(unix.SYS_KILL, pid, uintptr(unix.SIGKILL), 0, 0)
+				rawSyscall(unix.SYS_KILL, -pid, uintptr(unix.SIGKILL), 0, 0) // its group, if it has made one
+				rawSyscall(unix.SYS_KILL, pid, uintptr(unix.SIGKILL), 0, 0)
 				pid = 0
 			}
 		}
 
-		if _, errno := raw(unix.SYS_WAIT4, ^uintptr(0), 0, unix.WALL, 0); errno == unix.ECHILD {
+		if _, errno := rawSyscall(unix.SYS_WAIT4, ^uintptr(0), 0, unix.WALL, 0); errno == unix.ECHILD {
 			return
 		}
 	}

@@ -41,52 +41,52 @@ func findHierarchy(self, table []byte) cgroupHierarchy {
 		switch options := strings.Split(m.FSOptions, ","); {
 		case m.Type == "cgroup2":
 			own := cgroup.Path(self, "", root, mount)
-			if dir := withControllers(own, mount); dir != "" {
+			if dir := findControllerDir(own, mount); dir != "" {
 				return cgroupHierarchy{unified: dir, controllers: true}
 			}
-			h.unified = writable(own)
+			h.unified = dirIfWritable(own)
 		case m.Type == "cgroup" && slices.Contains(options, "memory"):
-			h.memory = writable(cgroup.Path(self, "memory", root, mount))
+			h.memory = dirIfWritable(cgroup.Path(self, "memory", root, mount))
 		case m.Type == "cgroup" && slices.Contains(options, "pids"):
-			h.pids = writable(cgroup.Path(self, "pids", root, mount))
+			h.pids = dirIfWritable(cgroup.Path(self, "pids", root, mount))
 		}
 	}
 	return h
 }
 
-// withControllers goes up from dir to the first group in which we can make a child with both controllers. A group that
-// has processes cannot have such children, so it is seldom our own.
-func withControllers(dir, top string) string {
+// findControllerDir goes up from dir to the first group in which we can make a child with both controllers. A group
+// that has processes cannot have such children, so it is seldom our own.
+func findControllerDir(dir, top string) string {
 	for ; len(dir) >= len(top); dir = filepath.Dir(dir) {
 		control := filepath.Join(dir, "cgroup.subtree_control")
 		on, _ := os.ReadFile(control)
-		if !hasBoth(on) {
-			if all, _ := os.ReadFile(filepath.Join(dir, "cgroup.controllers")); !hasBoth(all) ||
+		if !hasMemoryAndPids(on) {
+			if all, _ := os.ReadFile(filepath.Join(dir, "cgroup.controllers")); !hasMemoryAndPids(all) ||
 				os.WriteFile(control, []byte("+memory +pids"), 0) != nil {
 				continue
 			}
 		}
-		if writable(dir) != "" {
+		if dirIfWritable(dir) != "" {
 			return dir
 		}
 	}
 	return ""
 }
 
-func hasBoth(controllers []byte) bool {
+func hasMemoryAndPids(controllers []byte) bool {
 	f := strings.Fields(string(controllers))
 	return slices.Contains(f, "memory") && slices.Contains(f, "pids")
 }
 
-func writable(dir string) string {
+func dirIfWritable(dir string) string {
 	if unix.Access(dir, unix.W_OK) != nil || unix.Access(filepath.Join(dir, "cgroup.procs"), unix.W_OK) != nil {
 		return ""
 	}
 	return dir
 }
 
-// bounds reports whether groups can limit memory and processes.
-func (h cgroupHierarchy) bounds() bool { return h.controllers || (h.memory != "" && h.pids != "") }
+// canLimit reports whether groups can limit memory and processes.
+func (h cgroupHierarchy) canLimit() bool { return h.controllers || (h.memory != "" && h.pids != "") }
 
 // processShare returns a quarter of the processes that the machine and the groups above ours allow, but at least 128.
 // The daemon is under the same limits, and dies if it gets no thread.
@@ -98,7 +98,7 @@ func (h cgroupHierarchy) processShare() int {
 
 	lowest := int64(math.MaxInt32)
 	for _, file := range files {
-		if limit := field(file, ""); limit > 0 {
+		if limit := readNumber(file, ""); limit > 0 {
 			lowest = min(lowest, limit)
 		}
 	}
@@ -107,8 +107,8 @@ func (h cgroupHierarchy) processShare() int {
 
 const groupPrefix = "dfs-task."
 
-// sweep removes the groups of killed runners. Groups with processes stay.
-func (h cgroupHierarchy) sweep() {
+// removeStaleGroups removes the groups of killed runners. Groups with processes stay.
+func (h cgroupHierarchy) removeStaleGroups() {
 	for _, dir := range []string{h.unified, h.memory, h.pids} {
 		old, _ := filepath.Glob(filepath.Join(dir, groupPrefix+"*"))
 		for _, g := range old {
@@ -129,14 +129,14 @@ type controlGroup struct {
 
 var groups atomic.Int64
 
-// make makes a group with a limit of memory in bytes and of processes.
-func (h cgroupHierarchy) make(memory int64, processes int) (*controlGroup, error) {
+// newGroup makes a group with a limit of memory in bytes and of processes.
+func (h cgroupHierarchy) newGroup(memory int64, processes int) (*controlGroup, error) {
 	// This is enough for process 1 to greet the runner, but not for a program. The runner can neither reap a process
 	// that dies before its greeting, nor tell why it died.
 	memory = max(memory, 128<<10)
 
 	name := fmt.Sprintf("%s%d.%d", groupPrefix, os.Getpid(), groups.Add(1))
-	g := &controlGroup{bounded: h.bounds()}
+	g := &controlGroup{bounded: h.canLimit()}
 
 	var errs []error
 	dir := func(parent string) string {
@@ -178,8 +178,8 @@ func (g *controlGroup) dirs() []string {
 	return slices.DeleteFunc([]string{g.unified, g.memory, g.pids}, func(d string) bool { return d == "" })
 }
 
-// open returns the descriptors by which a process begins in the group, or joins it: see request.
-func (g *controlGroup) open() (fds []int, err error) {
+// openJoinFDs returns the descriptors by which a process begins in the group, or joins it: see request.
+func (g *controlGroup) openJoinFDs() (fds []int, err error) {
 	for _, dir := range g.dirs() {
 		name := dir + "/tasks"
 		flags := unix.O_WRONLY
@@ -196,9 +196,9 @@ func (g *controlGroup) open() (fds []int, err error) {
 	return fds, nil
 }
 
-// add adds a process that could not begin in the group of version 2. That can take 10 ms, during which no process of
-// the machine can start a thread.
-func (g *controlGroup) add(pid int) error {
+// addProcess adds a process that could not begin in the group of version 2. That can take 10 ms, during which no
+// process of the machine can start a thread.
+func (g *controlGroup) addProcess(pid int) error {
 	if g.unified == "" {
 		return nil
 	}
@@ -253,32 +253,32 @@ func (g *controlGroup) thaw() error {
 }
 
 func (g *controlGroup) cpu() time.Duration {
-	return time.Duration(field(filepath.Join(g.unified, "cpu.stat"), "usage_usec")) * time.Microsecond
+	return time.Duration(readNumber(filepath.Join(g.unified, "cpu.stat"), "usage_usec")) * time.Microsecond
 }
 
 // memoryPeak returns a number of bytes.
 func (g *controlGroup) memoryPeak() int64 {
 	if g.memory != "" {
-		return field(filepath.Join(g.memory, "memory.max_usage_in_bytes"), "")
+		return readNumber(filepath.Join(g.memory, "memory.max_usage_in_bytes"), "")
 	}
-	return field(filepath.Join(g.unified, "memory.peak"), "")
+	return readNumber(filepath.Join(g.unified, "memory.peak"), "")
 }
 
 // outOfMemory reports whether the kernel has killed a process at the limit of memory.
 func (g *controlGroup) outOfMemory() bool {
 	if g.memory != "" {
-		return field(filepath.Join(g.memory, "memory.oom_control"), "oom_kill") > 0
+		return readNumber(filepath.Join(g.memory, "memory.oom_control"), "oom_kill") > 0
 	}
-	return field(filepath.Join(g.unified, "memory.events"), "oom_kill") > 0
+	return readNumber(filepath.Join(g.unified, "memory.events"), "oom_kill") > 0
 }
 
 // outOfProcesses reports whether the kernel has refused a process or a thread at the limit.
 func (g *controlGroup) outOfProcesses() bool {
-	return g.bounded && field(filepath.Join(cmp.Or(g.pids, g.unified), "pids.events"), "max") > 0
+	return g.bounded && readNumber(filepath.Join(cmp.Or(g.pids, g.unified), "pids.events"), "max") > 0
 }
 
-// field returns the number after name in a file of the kernel, or the only number in it; 0 if it is missing.
-func field(file, name string) int64 {
+// readNumber returns the number after name in a file of the kernel, or the only number in it; 0 if it is missing.
+func readNumber(file, name string) int64 {
 	fd, err := unix.Open(file, unix.O_CLOEXEC, 0)
 	if err != nil {
 		return 0

@@ -63,8 +63,8 @@ func TestWhereGroupsGo(t *testing.T) {
 		if got != c.want {
 			t.Errorf("%s: %+v, want %+v", c.name, got, c.want)
 		}
-		if got.bounds() != (c.name != "none") {
-			t.Errorf("%s: bounds %v", c.name, got.bounds())
+		if got.canLimit() != (c.name != "none") {
+			t.Errorf("%s: bounds %v", c.name, got.canLimit())
 		}
 	}
 	if text, _ := os.ReadFile(v2 + "/user.slice/free/cgroup.subtree_control"); string(text) != "+memory +pids" {
@@ -122,7 +122,7 @@ func TestSandboxWithoutItsGroup(t *testing.T) {
 // A runner in a container sees the groups of the machine, but not their runners, and removes one that is still empty.
 func TestARemovedGroupIsMadeAgain(t *testing.T) {
 	h := ours()
-	if !h.bounds() {
+	if !h.canLimit() {
 		testenv.Lacks(t, testenv.ControlGroups, prereq.Groups(localMachine{}))
 	}
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)

@@ -105,7 +105,7 @@ func (c *connectProxy) connect(n *seccompNotif) error {
 		return unix.EFAULT
 	}
 
-	socket, err := socketOf(n.pid, int(int32(n.arguments[0])))
+	socket, err := dupSocket(n.pid, int(int32(n.arguments[0])))
 	if err != nil {
 		return err
 	}
@@ -119,7 +119,7 @@ func (c *connectProxy) connect(n *seccompNotif) error {
 	if domain == unix.AF_UNIX && size > family && address[family] != 0 &&
 		binary.NativeEndian.Uint16(address) == unix.AF_UNIX {
 		name, _, _ := strings.Cut(string(address[family:]), "\x00")
-		file, err := c.inside(n.pid, name)
+		file, err := c.openOwnSocket(n.pid, name)
 		if err != nil {
 			return err
 		}
@@ -135,8 +135,8 @@ func (c *connectProxy) connect(n *seccompNotif) error {
 	return nil
 }
 
-// inside opens the socket that a process calls name. The error is unix.EACCES if it was made outside.
-func (c *connectProxy) inside(pid uint32, name string) (int, error) {
+// openOwnSocket opens the socket that a process calls name. The error is unix.EACCES if it was made outside.
+func (c *connectProxy) openOwnSocket(pid uint32, name string) (int, error) {
 	if !path.IsAbs(name) {
 		name = fmt.Sprintf("/proc/%d/cwd/%s", pid, name)
 	}
@@ -147,7 +147,7 @@ func (c *connectProxy) inside(pid uint32, name string) (int, error) {
 	}
 
 	var s unix.Stat_t
-	if err = unix.Fstat(file, &s); err == nil && s.Dev != c.tmp && !ourSocket(s.Dev, s.Ino) {
+	if err = unix.Fstat(file, &s); err == nil && s.Dev != c.tmp && !isOwnSocket(s.Dev, s.Ino) {
 		err = unix.EACCES
 	}
 	if err != nil {
@@ -167,8 +167,8 @@ func readMemory(pid uint32, at uint64, b []byte) error {
 	return err
 }
 
-// socketOf returns a descriptor of our own for one of a thread of the program.
-func socketOf(thread uint32, fd int) (int, error) {
+// dupSocket returns a descriptor of our own for one of a thread of the program.
+func dupSocket(thread uint32, fd int) (int, error) {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", thread))
 	if err != nil {
 		return -1, unix.ESRCH
@@ -189,9 +189,9 @@ func socketOf(thread uint32, fd int) (int, error) {
 	return unix.PidfdGetfd(process, fd, 0)
 }
 
-// ourSocket reports whether the unix socket at a file was made in this network namespace, which has only sockets of the
-// sandbox. It asks the kernel for all of them (sock_diag). Without an answer none is ours.
-func ourSocket(dev, ino uint64) bool {
+// isOwnSocket reports whether the unix socket at a file was made in this network namespace, which has only sockets of
+// the sandbox. It asks the kernel for all of them (sock_diag). Without an answer none is ours.
+func isOwnSocket(dev, ino uint64) bool {
 	s, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_SOCK_DIAG)
 	if err != nil {
 		return false
@@ -251,16 +251,16 @@ func kernelDevice(dev uint64) uint32 { return unix.Major(dev)<<20 | unix.Minor(d
 
 // loopbackUp turns on the loopback interface of a new network namespace.
 func (s *syscallScript) loopbackUp() {
-	s.doing("turn on the loopback interface")
+	s.describe("turn on the loopback interface")
 	socket := s.call(unix.SYS_SOCKET, unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC).result()
 	var request [40]byte // struct ifreq
 	copy(request[:], "lo")
 	binary.NativeEndian.PutUint16(request[unix.IFNAMSIZ:], unix.IFF_UP)
-	s.call(unix.SYS_IOCTL, socket, unix.SIOCSIFFLAGS, s.put(request[:]))
+	s.call(unix.SYS_IOCTL, socket, unix.SIOCSIFFLAGS, s.putBytes(request[:]))
 
 	// With AI_ADDRCONFIG, the C library resolves a name for IPv4 only if there is another address than 127.0.0.1.
 	copy(request[:], "lo:task")
 	copy(request[unix.IFNAMSIZ:], bytesOf(unix.RawSockaddrInet4{Family: unix.AF_INET, Addr: hostAddress.As4()}))
-	s.call(unix.SYS_IOCTL, socket, unix.SIOCSIFADDR, s.put(request[:])).tolerate()
+	s.call(unix.SYS_IOCTL, socket, unix.SIOCSIFADDR, s.putBytes(request[:])).tolerate()
 	s.call(unix.SYS_CLOSE, socket)
 }

@@ -28,14 +28,14 @@ type connectorLauncher struct {
 
 // prepare adds the steps before the root changes.
 func (c *connectorLauncher) prepare(s *syscallScript) {
-	s.doing("start the connector")
+	s.describe("start the connector")
 	c.binary = s.call(unix.SYS_OPENAT, cwd, "/proc/self/exe", unix.O_PATH|unix.O_CLOEXEC).result()
 	c.calls = s.call(unix.SYS_MEMFD_CREATE, "calls", unix.MFD_CLOEXEC).tolerate().result()
 	if c.early {
 		s.call(unix.SYS_CHDIR, "/")
 		c.start(s, c.theirs)
 		s.call(unix.SYS_CLOSE, c.theirs)
-		s.call(unix.SYS_READ, c.ours, s.put([]byte{0}), 1) // returns when it runs, or has ended
+		s.call(unix.SYS_READ, c.ours, s.putBytes([]byte{0}), 1) // returns when it runs, or has ended
 	}
 }
 
@@ -51,7 +51,7 @@ func (c *connectorLauncher) finish(s *syscallScript) {
 
 	s.call(stopStep)
 	s.abandon = uint32(len(s.list))
-	refusal := s.put(bytesOf(seccompResponse{errno: -int32(unix.EAGAIN)}))
+	refusal := s.putBytes(bytesOf(seccompResponse{errno: -int32(unix.EAGAIN)}))
 	for i := range connectsMax { // both structs begin with the id; the kernel rejects an id that was answered
 		s.call(unix.SYS_PREAD64, c.calls, refusal, 8, i*int(unsafe.Sizeof(seccompNotif{}))).tolerate()
 		s.call(unix.SYS_IOCTL, listenerFD, unix.SECCOMP_IOCTL_NOTIF_SEND, refusal).tolerate()
@@ -60,11 +60,11 @@ func (c *connectorLauncher) finish(s *syscallScript) {
 
 func (c *connectorLauncher) sendListener(s *syscallScript) {
 	fds := unix.UnixRights(listenerFD)
-	iov := s.put(bytesOf[uint64](0, 1))
-	s.point(iov, s.text(""))
-	message := s.put(bytesOf[uint64](0, 0, 0, 1, 0, uint64(len(fds)), 0)) // struct msghdr
-	s.point(message+16, uintptr(iov))
-	s.point(message+32, uintptr(s.put(fds)))
+	iov := s.putBytes(bytesOf[uint64](0, 1))
+	s.setPointer(iov, s.putString(""))
+	message := s.putBytes(bytesOf[uint64](0, 0, 0, 1, 0, uint64(len(fds)), 0)) // struct msghdr
+	s.setPointer(message+16, uintptr(iov))
+	s.setPointer(message+32, uintptr(s.putBytes(fds)))
 	s.call(unix.SYS_SENDMSG, c.ours, message, unix.MSG_NOSIGNAL).tolerate() // the program may not have started
 }
 
@@ -75,11 +75,11 @@ func (c *connectorLauncher) start(s *syscallScript, fd int) {
 	s.call(unix.SYS_CLOSE_RANGE, 0, talkOutFD).tolerate()
 	s.call(unix.SYS_DUP3, fd, connectorFD).tolerate()
 	s.call(unix.SYS_DUP3, c.calls, callsFD).tolerate()
-	s.call(unix.SYS_EXECVEAT, c.binary, "", s.texts(os.Args[0], connectorEntry), s.texts("GOMAXPROCS=1"),
+	s.call(unix.SYS_EXECVEAT, c.binary, "", s.putStrings(os.Args[0], connectorEntry), s.putStrings("GOMAXPROCS=1"),
 		unix.AT_EMPTY_PATH).tolerate()
 	s.call(unix.SYS_EXIT_GROUP, 1)
-	fork.succeedsToHere()
-	fork.failsToHere()
+	fork.onSuccessJumpHere()
+	fork.onFailureJumpHere()
 }
 
 // takenCalls returns the connector's memory for the calls in progress. Process 1 can read it, and fails these calls if

@@ -24,18 +24,18 @@ type call struct {
 	ask    bool     // the connector decides: see serveConnects
 }
 
-// plain reports whether the call is allowed with any arguments.
-func (c call) plain() bool { return c.mask == 0 && !c.ask }
+// isUnconditional reports whether the call is allowed with any arguments.
+func (c call) isUnconditional() bool { return c.mask == 0 && !c.ask }
 
 // syscallRange is a half-open range of numbers of calls.
 type syscallRange struct{ from, to uint32 }
 
-// ranges joins the plain calls that have consecutive numbers. The kernel compiles the filter anew for each sandbox and
-// tries it with every number, so a shorter filter saves time for each command.
-func ranges(calls []call) (all []syscallRange) {
+// joinRanges joins the plain calls that have consecutive numbers. The kernel compiles the filter anew for each sandbox
+// and tries it with every number, so a shorter filter saves time for each command.
+func joinRanges(calls []call) (all []syscallRange) {
 	var numbers []uint32
 	for _, c := range calls {
-		if c.plain() {
+		if c.isUnconditional() {
 			numbers = append(numbers, c.nr)
 		}
 	}
@@ -62,9 +62,9 @@ const (
 // unknownCall is the first call that is newer than the lists. Programs take ENOSYS as "use the older one".
 const unknownCall = 440
 
-// program returns the filter for the kernel. Allowed calls pass, and others fail with EPERM. A call of a foreign
+// assembleFilter returns the filter for the kernel. Allowed calls pass, and others fail with EPERM. A call of a foreign
 // architecture ends the process, because its number has another meaning.
-func program(arch uint32, calls []call) ([]bpf.RawInstruction, error) {
+func assembleFilter(arch uint32, calls []call) ([]bpf.RawInstruction, error) {
 	answer := func(errno unix.Errno) bpf.Instruction {
 		return bpf.RetConstant{Val: unix.SECCOMP_RET_ERRNO | uint32(errno)}
 	}
@@ -77,13 +77,13 @@ func program(arch uint32, calls []call) ([]bpf.RawInstruction, error) {
 		bpf.LoadAbsolute{Off: offsetNr, Size: 4},
 	}
 
-	for _, r := range ranges(calls) {
+	for _, r := range joinRanges(calls) {
 		p = append(p, bpf.JumpIf{Cond: bpf.JumpLessThan, Val: r.from, SkipTrue: 2},
 			bpf.JumpIf{Cond: bpf.JumpGreaterOrEqual, Val: r.to, SkipTrue: 1}, allow)
 	}
 
 	for _, c := range calls {
-		if c.plain() {
+		if c.isUnconditional() {
 			continue
 		}
 		if c.ask {
@@ -135,14 +135,14 @@ func program(arch uint32, calls []call) ([]bpf.RawInstruction, error) {
 	return bpf.Assemble(p)
 }
 
-// kernelProgram is program for this machine, in the kernel's form.
-func kernelProgram(calls []call) ([]unix.SockFilter, error) {
+// kernelFilter is program for this machine, in the kernel's form.
+func kernelFilter(calls []call) ([]unix.SockFilter, error) {
 	arch, ok := map[string]uint32{"amd64": unix.AUDIT_ARCH_X86_64, "arm64": unix.AUDIT_ARCH_AARCH64}[runtime.GOARCH]
 	if !ok {
 		return nil, fault.New("jail seccomp", fault.Unsupported, "no list of system calls for %s", runtime.GOARCH)
 	}
 
-	raw, err := program(arch, calls)
+	raw, err := assembleFilter(arch, calls)
 	p := make([]unix.SockFilter, len(raw))
 	for i, in := range raw {
 		p[i] = unix.SockFilter{Code: in.Op, Jt: in.Jt, Jf: in.Jf, K: in.K}
@@ -150,9 +150,9 @@ func kernelProgram(calls []call) ([]unix.SockFilter, error) {
 	return p, err
 }
 
-// filter allows only these calls to this process and its children, for good.
-func filter(calls []call) error {
-	p, err := kernelProgram(calls)
+// installFilter allows only these calls to this process and its children, for good.
+func installFilter(calls []call) error {
+	p, err := kernelFilter(calls)
 	if err != nil {
 		return err
 	}
@@ -174,12 +174,13 @@ func filter(calls []call) error {
 
 // sandboxFilters has the filters of programs, by Spec.Network.
 var sandboxFilters = map[bool]func() ([]unix.SockFilter, error){
-	false: sync.OnceValues(func() ([]unix.SockFilter, error) { return kernelProgram(sandboxCalls(false)) }),
-	true:  sync.OnceValues(func() ([]unix.SockFilter, error) { return kernelProgram(sandboxCalls(true)) }),
+	false: sync.OnceValues(func() ([]unix.SockFilter, error) { return kernelFilter(sandboxCalls(false)) }),
+	true:  sync.OnceValues(func() ([]unix.SockFilter, error) { return kernelFilter(sandboxCalls(true)) }),
 }
 
-// filter restricts the calls of the program. Without the network, it opens the descriptor that gets the connect calls.
-func (s *syscallScript) filter(network bool) {
+// filterSyscalls restricts the calls of the program. Without the network, it opens the descriptor that gets the connect
+// calls.
+func (s *syscallScript) filterSyscalls(network bool) {
 	p, err := sandboxFilters[network]()
 	if err != nil {
 		s.explain = func(unix.Errno) error { return fmt.Errorf("filter system calls: %w", err) }
@@ -187,7 +188,7 @@ func (s *syscallScript) filter(network bool) {
 		return
 	}
 
-	s.doing("filter system calls")
+	s.describe("filter system calls")
 	fprog := s.putFilter(p)
 	install := func(flags int) stepRef { return s.call(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, flags, fprog) }
 	if network {
@@ -197,12 +198,12 @@ func (s *syscallScript) filter(network bool) {
 
 	newer := install(unix.SECCOMP_FILTER_FLAG_NEW_LISTENER | unix.SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV)
 	install(unix.SECCOMP_FILTER_FLAG_NEW_LISTENER) // before Linux 5.19 a signal to the caller could repeat the call
-	newer.tolerate(unix.EINVAL).succeedsToHere()
+	newer.tolerate(unix.EINVAL).onSuccessJumpHere()
 }
 
 // putFilter adds a filter to the data.
 func (s *syscallScript) putFilter(p []unix.SockFilter) dataOffset {
-	fprog := s.put(bytesOf(uint64(len(p)), 0)) // struct sock_fprog, on little-endian machines
-	s.point(fprog+8, uintptr(s.put(bytesOf(p...))))
+	fprog := s.putBytes(bytesOf(uint64(len(p)), 0)) // struct sock_fprog, on little-endian machines
+	s.setPointer(fprog+8, uintptr(s.putBytes(bytesOf(p...))))
 	return fprog
 }

@@ -43,7 +43,7 @@ func TestFilter(t *testing.T) {
 		{false, arch, unix.SYS_IOCTL, [3]uint64{0, unix.TIOCSTI}, refused},
 		{false, arch, unix.SYS_IOCTL, [3]uint64{0, 1<<32 | unix.TIOCSTI}, refused},
 	} {
-		raw, err := program(arch, sandboxCalls(c.network))
+		raw, err := assembleFilter(arch, sandboxCalls(c.network))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -57,7 +57,7 @@ func TestFilter(t *testing.T) {
 func TestFilterOfEveryNumber(t *testing.T) {
 	const arch = unix.AUDIT_ARCH_X86_64
 	for _, calls := range [][]call{sandboxCalls(false), sandboxCalls(true), interpreterCalls} {
-		raw, err := program(arch, calls)
+		raw, err := assembleFilter(arch, calls)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -65,7 +65,7 @@ func TestFilterOfEveryNumber(t *testing.T) {
 		args := map[int][3]uint64{}
 		for _, c := range calls {
 			nr := int(c.nr)
-			if _, twice := want[nr]; twice && !c.plain() {
+			if _, twice := want[nr]; twice && !c.isUnconditional() {
 				t.Errorf("call %d is listed twice", nr)
 			}
 			var forbidden [3]uint64

@@ -68,36 +68,37 @@ var first struct {
 
 //go:nosplit
 //go:norace
-func raw(nr, a, b, c, d uintptr) (uintptr, unix.Errno) {
+func rawSyscall(nr, a, b, c, d uintptr) (uintptr, unix.Errno) {
 	r, _, errno := syscall.RawSyscall6(nr, a, b, c, d, 0, 0)
 	return r, errno
 }
 
-// at turns an address outside the heap into a pointer.
+// pointerAt turns an address outside the heap into a pointer.
 //
 //go:nosplit
 //go:norace
 //go:nocheckptr
-func at(address uintptr) unsafe.Pointer { return unsafe.Add(nil, address) }
+func pointerAt(address uintptr) unsafe.Pointer { return unsafe.Add(nil, address) }
 
 //go:nosplit
 //go:norace
 //go:nocheckptr
-func valueOf(c resultCell) *int32 { return (*int32)(at(first.data + uintptr(c))) }
+func cellValue(c resultCell) *int32 { return (*int32)(pointerAt(first.data + uintptr(c))) }
 
 //go:nosplit
 //go:norace
 func exit(code uintptr) {
 	for {
-		raw(unix.SYS_EXIT_GROUP, code, 0, 0, 0)
+		rawSyscall(unix.SYS_EXIT_GROUP, code, 0, 0, 0)
 	}
 }
 
-// expect prepares first.message for a recvmsg call that reads bytes to an address, and descriptors to first.rights.
+// prepareRecvmsg prepares first.message for a recvmsg call that reads bytes to an address, and descriptors to
+// first.rights.
 //
 //go:nosplit
 //go:norace
-func expect(to, bytes uintptr) (message uintptr) {
+func prepareRecvmsg(to, bytes uintptr) (message uintptr) {
 	m := &first.message
 	first.iov[0] = to
 	first.iov[1] = bytes
@@ -111,9 +112,10 @@ func expect(to, bytes uintptr) (message uintptr) {
 
 //go:nosplit
 //go:norace
-func greet(socket uintptr, errno unix.Errno) {
+func sendHello(socket uintptr, errno unix.Errno) {
 	first.hello.errno = int32(errno)
-	raw(unix.SYS_SENDTO, socket, uintptr(unsafe.Pointer(&first.hello)), unsafe.Sizeof(first.hello), unix.MSG_NOSIGNAL)
+	rawSyscall(unix.SYS_SENDTO, socket, uintptr(unsafe.Pointer(&first.hello)), unsafe.Sizeof(first.hello),
+		unix.MSG_NOSIGNAL)
 }
 
 // spawn starts process 1 of a sandbox as a child of the runner, and returns only in the spawner. fds are the
@@ -124,7 +126,7 @@ func greet(socket uintptr, errno unix.Errno) {
 func spawn(r *spawnRequest, fds []int32) {
 	socket := uintptr(fds[0])
 	blocked := ^uint64(0)
-	raw(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&blocked)),
+	rawSyscall(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&blocked)),
 		uintptr(unsafe.Pointer(&first.mask)), 8) // Go's handlers must not run in the child
 
 	pid := uintptr(0)
@@ -133,65 +135,67 @@ func spawn(r *spawnRequest, fds []int32) {
 	if r.unified {
 		first.clone[0] = r.namespaces | unix.CLONE_PARENT | unix.CLONE_INTO_CGROUP
 		first.clone[10] = uint64(fds[0])
-		pid, errno = raw(unix.SYS_CLONE3, uintptr(unsafe.Pointer(&first.clone)), unsafe.Sizeof(first.clone), 0, 0)
+		pid, errno = rawSyscall(unix.SYS_CLONE3, uintptr(unsafe.Pointer(&first.clone)), unsafe.Sizeof(first.clone), 0,
+			0)
 		fds = fds[1:]
 	}
 
 	first.hello.born = errno == 0
 	if errno != 0 {
-		pid, errno = raw(unix.SYS_CLONE, uintptr(r.namespaces|unix.CLONE_PARENT), 0, 0, 0)
+		pid, errno = rawSyscall(unix.SYS_CLONE, uintptr(r.namespaces|unix.CLONE_PARENT), 0, 0, 0)
 	}
 
 	if errno != 0 {
-		greet(socket, errno)
+		sendHello(socket, errno)
 	} else if pid == 0 {
-		arrive(socket, fds)
-		load()
-		run(0)
+		initProcess1(socket, fds)
+		loadScript()
+		runSteps(0)
 		supervise()
 		if first.children != 0 {
-			killChildren(uintptr(*valueOf(first.children)))
+			killChildren(uintptr(*cellValue(first.children)))
 		}
 		exit(0)
 	}
 
-	raw(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&first.mask)), 0, 8)
+	rawSyscall(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&first.mask)), 0, 8)
 }
 
-// arrive joins the control groups of version 1, drops the descriptors and signal handlers of the spawner, and greets
-// the runner. A thread that moves itself does not take the kernel's global lock, which can cost 10 ms.
+// initProcess1 joins the control groups of version 1, drops the descriptors and signal handlers of the spawner, and
+// greets the runner. A thread that moves itself does not take the kernel's global lock, which can cost 10 ms.
 //
 //go:nosplit
 //go:norace
-func arrive(socket uintptr, groups []int32) {
+func initProcess1(socket uintptr, groups []int32) {
 	first.hello.started = true
 	first.signal = '0'
 	var errno unix.Errno
 	for i := 0; i < len(groups) && errno == 0; i++ {
-		_, errno = raw(unix.SYS_WRITE, uintptr(groups[i]), uintptr(unsafe.Pointer(&first.signal)), 1, 0)
+		_, errno = rawSyscall(unix.SYS_WRITE, uintptr(groups[i]), uintptr(unsafe.Pointer(&first.signal)), 1, 0)
 	}
 
 	if errno == 0 && socket != runnerFD {
-		if _, errno = raw(unix.SYS_DUP3, socket, runnerFD, 0, 0); errno == 0 {
+		if _, errno = rawSyscall(unix.SYS_DUP3, socket, runnerFD, 0, 0); errno == 0 {
 			socket = runnerFD
 		}
 	}
 	if errno == 0 {
-		raw(unix.SYS_FCNTL, runnerFD, unix.F_SETFD, unix.FD_CLOEXEC, 0)
+		rawSyscall(unix.SYS_FCNTL, runnerFD, unix.F_SETFD, unix.FD_CLOEXEC, 0)
 		errno = closeOthers()
 	}
 
-	greet(socket, errno)
+	sendHello(socket, errno)
 	if errno != 0 {
 		exit(1)
 	}
 
 	// The kernel drops signals for a process 1 without handlers. And the program must not inherit ignored signals.
 	for signal := uintptr(1); signal <= 64; signal++ {
-		raw(unix.SYS_RT_SIGACTION, signal, uintptr(unsafe.Pointer(&first.action)), 0, 8) // fails for KILL and STOP
+		// fails for KILL and STOP
+		rawSyscall(unix.SYS_RT_SIGACTION, signal, uintptr(unsafe.Pointer(&first.action)), 0, 8)
 	}
 	first.mask = 1 << (unix.SIGCHLD - 1)
-	raw(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&first.mask)), 0, 8)
+	rawSyscall(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&first.mask)), 0, 8)
 }
 
 // closeOthers closes all descriptors but runnerFD.
@@ -199,29 +203,29 @@ func arrive(socket uintptr, groups []int32) {
 //go:nosplit
 //go:norace
 func closeOthers() unix.Errno {
-	_, errno := raw(unix.SYS_CLOSE_RANGE, 0, runnerFD-1, 0, 0)
+	_, errno := rawSyscall(unix.SYS_CLOSE_RANGE, 0, runnerFD-1, 0, 0)
 	if errno == 0 {
-		_, errno = raw(unix.SYS_CLOSE_RANGE, runnerFD+1, 1<<31, 0, 0)
+		_, errno = rawSyscall(unix.SYS_CLOSE_RANGE, runnerFD+1, 1<<31, 0, 0)
 	}
 	if errno == 0 || requested.namespaces != 0 {
 		return errno
 	}
 	for fd := uintptr(0); fd < OpenFiles; fd++ { // a bare sandbox also works before Linux 5.9
 		if fd != runnerFD {
-			raw(unix.SYS_CLOSE, fd, 0, 0, 0)
+			rawSyscall(unix.SYS_CLOSE, fd, 0, 0, 0)
 		}
 	}
 	return 0
 }
 
-// load reads the script. Its descriptors get the lowest free numbers, in the order in which they were sent.
+// loadScript reads the script. Its descriptors get the lowest free numbers, in the order in which they were sent.
 //
 //go:nosplit
 //go:norace
 //go:nocheckptr
-func load() {
-	message := expect(uintptr(unsafe.Pointer(&first.scriptHeader)), unsafe.Sizeof(first.scriptHeader))
-	n, errno := raw(unix.SYS_RECVMSG, runnerFD, message, unix.MSG_CMSG_CLOEXEC, 0)
+func loadScript() {
+	message := prepareRecvmsg(uintptr(unsafe.Pointer(&first.scriptHeader)), unsafe.Sizeof(first.scriptHeader))
+	n, errno := rawSyscall(unix.SYS_RECVMSG, runnerFD, message, unix.MSG_CMSG_CLOEXEC, 0)
 	if errno != 0 || n != unsafe.Sizeof(first.scriptHeader) || first.message.flags&unix.MSG_CTRUNC != 0 {
 		exit(1)
 	}
@@ -233,7 +237,7 @@ func load() {
 		unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_POPULATE, ^uintptr(0), 0)
 	for done := uintptr(0); done < size; done += n {
 		if errno == 0 {
-			n, errno = raw(unix.SYS_READ, runnerFD, first.list+done, size-done, 0)
+			n, errno = rawSyscall(unix.SYS_READ, runnerFD, first.list+done, size-done, 0)
 		}
 		if errno != 0 || n == 0 {
 			exit(1)
@@ -242,18 +246,18 @@ func load() {
 
 	first.data = first.list + data
 	for ; pointers < data; pointers += 4 {
-		*(*uintptr)(at(first.data + uintptr(*(*dataOffset)(at(first.list + pointers))))) += first.data
+		*(*uintptr)(pointerAt(first.data + uintptr(*(*dataOffset)(pointerAt(first.list + pointers))))) += first.data
 	}
 }
 
-// run makes the calls of the script, from step i to the next stop. A call that fails ends the process.
+// runSteps makes the calls of the script, from step i to the next stop. A call that fails ends the process.
 //
 //go:nosplit
 //go:norace
 //go:nocheckptr
-func run(i uint32) {
+func runSteps(i uint32) {
 	for {
-		s := (*syscallStep)(at(first.list + uintptr(i)*unsafe.Sizeof(syscallStep{})))
+		s := (*syscallStep)(pointerAt(first.list + uintptr(i)*unsafe.Sizeof(syscallStep{})))
 		if s.nr == stopStep {
 			return
 		}
@@ -263,7 +267,7 @@ func run(i uint32) {
 			if s.addresses>>n&1 != 0 {
 				a[n] += first.data
 			} else if s.cells>>n&1 != 0 {
-				a[n] = uintptr(*valueOf(resultCell(a[n])))
+				a[n] = uintptr(*cellValue(resultCell(a[n])))
 			}
 		}
 
@@ -279,20 +283,21 @@ func run(i uint32) {
 		case errno == 0:
 			i = s.next
 			if s.result != 0 {
-				*valueOf(s.result) = int32(result)
+				*cellValue(s.result) = int32(result)
 			}
 		case errno == unix.EINTR: // the sandbox was frozen during the call, so repeat it
 		case t[0] == anyError || t[0] == e || t[1] == e || t[2] == e || t[3] == e:
 			i = s.otherwise
 		default:
 			if s.nr == unix.SYS_EXECVE {
-				file, _ := raw(unix.SYS_OPENAT, ^uintptr(-unix.AT_FDCWD-1), a[0], unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
+				file, _ := rawSyscall(unix.SYS_OPENAT, ^uintptr(-unix.AT_FDCWD-1), a[0], unix.O_CLOEXEC|unix.O_NONBLOCK,
+					0)
 				start := &first.report.start
-				raw(unix.SYS_READ, file, uintptr(unsafe.Pointer(start)), unsafe.Sizeof(*start), 0)
+				rawSyscall(unix.SYS_READ, file, uintptr(unsafe.Pointer(start)), unsafe.Sizeof(*start), 0)
 			}
 			first.report.step = i
 			first.report.errno = int32(errno)
-			tell()
+			sendReport()
 			exit(1)
 		}
 	}
@@ -300,8 +305,8 @@ func run(i uint32) {
 
 //go:nosplit
 //go:norace
-func tell() {
-	raw(unix.SYS_SENDTO, runnerFD, uintptr(unsafe.Pointer(&first.report)), unsafe.Sizeof(first.report),
+func sendReport() {
+	rawSyscall(unix.SYS_SENDTO, runnerFD, uintptr(unsafe.Pointer(&first.report)), unsafe.Sizeof(first.report),
 		unix.MSG_NOSIGNAL)
 }
 
@@ -312,13 +317,13 @@ func tell() {
 //go:nosplit
 //go:norace
 func supervise() {
-	group := uintptr(-*valueOf(first.program))
-	connector := valueOf(first.connector)
+	group := uintptr(-*cellValue(first.program))
+	connector := cellValue(first.connector)
 	orders := &first.polled[0]
 	children := &first.polled[1]
 	connects := &first.polled[2]
 	orders.Fd = runnerFD
-	children.Fd = *valueOf(first.signals)
+	children.Fd = *cellValue(first.signals)
 	orders.Events = unix.POLLIN
 	children.Events = unix.POLLIN
 	connects.Events = unix.POLLIN
@@ -333,7 +338,8 @@ func supervise() {
 			timeout = uintptr(unsafe.Pointer(&first.atOnce))
 		}
 
-		if _, errno := raw(unix.SYS_PPOLL, uintptr(unsafe.Pointer(&first.polled)), 3, timeout, 0); errno == unix.EINTR {
+		if _, errno := rawSyscall(unix.SYS_PPOLL, uintptr(unsafe.Pointer(&first.polled)), 3, timeout,
+			0); errno == unix.EINTR {
 			continue
 		} else if errno != 0 {
 			return
@@ -348,45 +354,47 @@ func supervise() {
 			refuseConnect()
 			failed = false
 		default:
-			run(first.connect)
+			runSteps(first.connect)
 			failed = *connector <= 0
 		}
 
 		if orders.Revents != 0 {
-			if n, _ := raw(unix.SYS_READ, runnerFD, uintptr(unsafe.Pointer(&first.signal)), 1, 0); n != 1 {
+			if n, _ := rawSyscall(unix.SYS_READ, runnerFD, uintptr(unsafe.Pointer(&first.signal)), 1, 0); n != 1 {
 				return // the runner has gone
 			}
 			terminated = terminated || first.signal == byte(unix.SIGTERM)
-			if _, errno := raw(unix.SYS_KILL, group, uintptr(first.signal), 0, 0); errno != 0 && !ended {
-				raw(unix.SYS_KILL, -group, uintptr(first.signal), 0, 0) // a bare program has not made its group yet
+			if _, errno := rawSyscall(unix.SYS_KILL, group, uintptr(first.signal), 0, 0); errno != 0 && !ended {
+				// A bare program has not made its group yet.
+				rawSyscall(unix.SYS_KILL, -group, uintptr(first.signal), 0, 0)
 			}
 		}
 
 		if children.Revents == 0 {
 			continue
 		}
-		raw(unix.SYS_READ, uintptr(children.Fd), uintptr(unsafe.Pointer(&first.info)), unsafe.Sizeof(first.info), 0)
+		rawSyscall(unix.SYS_READ, uintptr(children.Fd), uintptr(unsafe.Pointer(&first.info)), unsafe.Sizeof(first.info),
+			0)
 		for pid := reap(); pid > 0; pid = reap() {
 			if pid == *connector {
 				*connector = -1
 				failed = true
-				run(first.abandon)
-			} else if pid == *valueOf(first.program) && !ended {
+				runSteps(first.abandon)
+			} else if pid == *cellValue(first.program) && !ended {
 				first.report.code = int32(first.status >> 8 & 0xff)
 				if first.status&0x7f != 0 {
 					first.report.code = 128 + int32(first.status&0x7f)
 				}
 
-				run(first.measure)
-				first.report.leftFiles = *valueOf(first.sizeAfter) > *valueOf(first.sizeBefore)
-				first.report.scratchFull = *valueOf(first.room) == 0
-				tell()
+				runSteps(first.measure)
+				first.report.leftFiles = *cellValue(first.sizeAfter) > *cellValue(first.sizeBefore)
+				first.report.scratchFull = *cellValue(first.room) == 0
+				sendReport()
 				ended = true
 			}
 		}
 
 		if ended {
-			if _, errno := raw(unix.SYS_KILL, group, 0, 0, 0); errno != 0 || !terminated {
+			if _, errno := rawSyscall(unix.SYS_KILL, group, 0, 0, 0); errno != 0 || !terminated {
 				return
 			}
 		}
@@ -398,7 +406,7 @@ func supervise() {
 //go:nosplit
 //go:norace
 func reap() int32 {
-	pid, _ := raw(unix.SYS_WAIT4, ^uintptr(0), uintptr(unsafe.Pointer(&first.status)), unix.WNOHANG, 0)
+	pid, _ := rawSyscall(unix.SYS_WAIT4, ^uintptr(0), uintptr(unsafe.Pointer(&first.status)), unix.WNOHANG, 0)
 	return int32(pid)
 }
 
@@ -408,10 +416,11 @@ func reap() int32 {
 //go:norace
 func refuseConnect() {
 	first.asked = seccompNotif{}
-	if _, errno := raw(unix.SYS_IOCTL, listenerFD, unix.SECCOMP_IOCTL_NOTIF_RECV,
+	if _, errno := rawSyscall(unix.SYS_IOCTL, listenerFD, unix.SECCOMP_IOCTL_NOTIF_RECV,
 		uintptr(unsafe.Pointer(&first.asked)), 0); errno == 0 {
 		first.refusal.id = first.asked.id
 		first.refusal.errno = -int32(unix.EAGAIN)
-		raw(unix.SYS_IOCTL, listenerFD, unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&first.refusal)), 0)
+		rawSyscall(unix.SYS_IOCTL, listenerFD, unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&first.refusal)),
+			0)
 	}
 }

@@ -91,7 +91,7 @@ func TestASandboxAtItsLimitOfProcesses(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if late := len(family(s.first.Pid)) == 2; late {
+	if late := len(processTree(s.first.Pid)) == 2; late {
 		for _, processes := range []int{2, 3} { // no room for the connector, or for its threads
 			limit(processes)
 			s.expect(connect, "Resource temporarily unavailable")
@@ -134,7 +134,7 @@ func TestTheSpawnerMayEnd(t *testing.T) {
 }
 
 func TestEnvironment(t *testing.T) {
-	got := environment([]string{"A=1", "B", "=x", "A=2=3", "C=\x00"})
+	got := dedupeEnv([]string{"A=1", "B", "=x", "A=2=3", "C=\x00"})
 	if want := []string{"A=2=3", "B="}; !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}

@@ -31,8 +31,9 @@ func (s *syscallScript) openFurther(p *Spec) (all []extraMount) {
 			continue
 		}
 
-		s.doing("show", inside)
-		open := s.call(unix.SYS_OPENAT2, cwd, p.Further[inside], s.put(bytesOf(how)), unix.SizeofOpenHow).tolerate()
+		s.describe("show", inside)
+		open := s.call(unix.SYS_OPENAT2, cwd, p.Further[inside], s.putBytes(bytesOf(how)),
+			unix.SizeofOpenHow).tolerate()
 		source := open.result()
 		fd := s.call(unix.SYS_OPEN_TREE, source, "", cloneTree).result()
 		s.call(unix.SYS_CLOSE, source)
@@ -40,7 +41,7 @@ func (s *syscallScript) openFurther(p *Spec) (all []extraMount) {
 			Attr_set:    unix.MOUNT_ATTR_RDONLY | unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NODEV,
 			Propagation: unix.MS_PRIVATE, // a later mount of the machine would arrive writable
 		})
-		open.failsToHere()
+		open.onFailureJumpHere()
 		all = append(all, extraMount{inside, fd, info.Mode&unix.S_IFMT == unix.S_IFDIR})
 	}
 	return all
@@ -55,7 +56,7 @@ func (s *Spec) hidesMountPoint(inside string) bool {
 // showFurther mounts a path in the new root. It is left out if a link is in its place there, as /usr/local/cuda may be:
 // that link leads to the real place, which has an entry of its own.
 func (s *syscallScript) showFurther(f extraMount) {
-	s.doing("show", f.inside)
+	s.describe("show", f.inside)
 	steps := []stepRef{s.call(unix.SYS_FCNTL, f.fd, unix.F_GETFD)}
 	place := any(cwd)
 	held := []resultCell{f.fd}
@@ -69,7 +70,7 @@ func (s *syscallScript) showFurther(f extraMount) {
 			s.call(unix.SYS_MKNODAT, place, name, unix.S_IFREG|0o644).tolerate()
 			how.Flags &^= unix.O_DIRECTORY
 		}
-		open := s.call(unix.SYS_OPENAT2, place, name, s.put(bytesOf(how)), unix.SizeofOpenHow)
+		open := s.call(unix.SYS_OPENAT2, place, name, s.putBytes(bytesOf(how)), unix.SizeofOpenHow)
 		fd := open.result()
 		place = fd
 		steps = append(steps, open)
@@ -78,7 +79,7 @@ func (s *syscallScript) showFurther(f extraMount) {
 
 	s.call(unix.SYS_MOVE_MOUNT, f.fd, "", place, "", unix.MOVE_MOUNT_F_EMPTY_PATH|unix.MOVE_MOUNT_T_EMPTY_PATH)
 	for _, step := range steps {
-		step.tolerate().failsToHere()
+		step.tolerate().onFailureJumpHere()
 	}
 	for _, fd := range held {
 		s.call(unix.SYS_CLOSE, fd).tolerate(unix.EBADF)

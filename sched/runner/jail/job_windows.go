@@ -16,8 +16,8 @@ import (
 // closed.
 type jobObject struct{ handle windows.Handle }
 
-// newJob makes a job with a limit of memory in bytes and of processes; 0 means no limit.
-func newJob(memory int64, processes int) (*jobObject, error) {
+// newJobObject makes a job with a limit of memory in bytes and of processes; 0 means no limit.
+func newJobObject(memory int64, processes int) (*jobObject, error) {
 	handle, err := windows.CreateJobObject(nil, nil)
 	if err != nil {
 		return nil, fault.WrapKind("jail job", fault.Unsupported, err)
@@ -60,7 +60,7 @@ func (j *jobObject) start(cmd *exec.Cmd) error {
 	var failed error
 	err := cmd.Process.WithHandle(func(handle uintptr) {
 		if failed = windows.AssignProcessToJobObject(j.handle, windows.Handle(handle)); failed == nil {
-			failed = status(resume, handle)
+			failed = callNT(resume, handle)
 		}
 	})
 	if err == nil {
@@ -73,7 +73,7 @@ func (j *jobObject) start(cmd *exec.Cmd) error {
 	return err
 }
 
-func status(call *windows.LazyProc, handle uintptr) error {
+func callNT(call *windows.LazyProc, handle uintptr) error {
 	if code, _, _ := call.Call(handle); code != 0 {
 		return windows.NTStatus(code)
 	}
@@ -98,8 +98,8 @@ func (j *jobObject) processes() []uint32 {
 	return all
 }
 
-// each suspends or resumes every process, also those that start meanwhile.
-func (j *jobObject) each(call *windows.LazyProc) error {
+// callOnAll suspends or resumes every process, also those that start meanwhile.
+func (j *jobObject) callOnAll(call *windows.LazyProc) error {
 	done := map[uint32]bool{}
 	for before := -1; before < len(done); {
 		before = len(done)
@@ -112,7 +112,7 @@ func (j *jobObject) each(call *windows.LazyProc) error {
 			if err != nil {
 				continue // the process has ended
 			}
-			err = status(call, uintptr(p))
+			err = callNT(call, uintptr(p))
 			windows.CloseHandle(p)
 			if err != nil {
 				return err
@@ -152,7 +152,7 @@ type Worker struct{ job *jobObject }
 
 // StartWorker starts cmd, which must call Confine before it runs a foreign program. It ends with this process.
 func StartWorker(cmd *exec.Cmd) (*Worker, error) {
-	j, err := newJob(0, 1)
+	j, err := newJobObject(0, 1)
 	if err != nil {
 		return nil, err
 	}
@@ -164,10 +164,10 @@ func StartWorker(cmd *exec.Cmd) (*Worker, error) {
 }
 
 // Freeze returns when the worker is frozen.
-func (w *Worker) Freeze() error { return w.job.each(suspend) }
+func (w *Worker) Freeze() error { return w.job.callOnAll(suspend) }
 
 // Thaw lets the worker continue.
-func (w *Worker) Thaw() error { return w.job.each(resume) }
+func (w *Worker) Thaw() error { return w.job.callOnAll(resume) }
 
 // CPU returns the CPU time of the worker since its start.
 func (w *Worker) CPU() (time.Duration, error) { return w.job.cpu() }
@@ -193,7 +193,7 @@ func PeakSelf() int64 {
 // second layer for this.
 func Confine(_ []Bind, memory int64, _ *Identity, _ *uint32) error {
 	const runtimeBytes = 64 << 20 // more than the Go runtime has committed by now
-	j, err := newJob(memory+runtimeBytes, 0)
+	j, err := newJobObject(memory+runtimeBytes, 0)
 	if err != nil {
 		return err
 	}

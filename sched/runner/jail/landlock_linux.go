@@ -13,9 +13,9 @@ const (
 // rulesetAttr is struct landlock_ruleset_attr.
 type rulesetAttr struct{ files, _, scoped uint64 }
 
-// restricted returns all that a version of Landlock can restrict for a sandbox. The network namespace bounds the
+// rulesetAttrFor returns all that a version of Landlock can restrict for a sandbox. The network namespace bounds the
 // network.
-func restricted(abi int) (r rulesetAttr) {
+func rulesetAttrFor(abi int) (r rulesetAttr) {
 	for since, rights := range []uint64{1: firstRights, 2: unix.LANDLOCK_ACCESS_FS_REFER,
 		3: unix.LANDLOCK_ACCESS_FS_TRUNCATE, 5: unix.LANDLOCK_ACCESS_FS_IOCTL_DEV} {
 		if abi >= since {
@@ -39,10 +39,11 @@ func (s *syscallScript) newRuleset(abi int) landlockRuleset {
 	if abi == 0 {
 		return landlockRuleset{}
 	}
-	s.doing("restrict files")
-	all := restricted(abi)
+	s.describe("restrict files")
+	all := rulesetAttrFor(abi)
 	attr := bytesOf(all)
-	return landlockRuleset{s, s.call(unix.SYS_LANDLOCK_CREATE_RULESET, s.put(attr), len(attr), 0).result(), all.files}
+	return landlockRuleset{s, s.call(unix.SYS_LANDLOCK_CREATE_RULESET, s.putBytes(attr), len(attr), 0).result(),
+		all.files}
 }
 
 // allow grants rights below a path.
@@ -59,7 +60,7 @@ func (r landlockRuleset) add(rights uint64, open func() stepRef) {
 	if r.s == nil {
 		return
 	}
-	rule := r.s.put(bytesOf(unix.LandlockPathBeneathAttr{Allowed_access: rights & r.rights}))
+	rule := r.s.putBytes(bytesOf(unix.LandlockPathBeneathAttr{Allowed_access: rights & r.rights}))
 	fd := open().into(resultCell(rule + 8)) // Parent_fd
 	r.s.call(unix.SYS_LANDLOCK_ADD_RULE, r.fd, unix.LANDLOCK_RULE_PATH_BENEATH, rule, 0)
 	r.s.call(unix.SYS_CLOSE, fd)
@@ -68,7 +69,7 @@ func (r landlockRuleset) add(rights uint64, open func() stepRef) {
 // enforce restricts the process that makes the call.
 func (r landlockRuleset) enforce() {
 	if r.s != nil {
-		r.s.doing("restrict files")
+		r.s.describe("restrict files")
 		r.s.call(unix.SYS_LANDLOCK_RESTRICT_SELF, r.fd, 0)
 	}
 }

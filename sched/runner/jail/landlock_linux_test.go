@@ -11,7 +11,7 @@ import (
 func TestEachLandlockIsUsed(t *testing.T) {
 	for i, c := range []landlock.Config{landlock.V1, landlock.V2, landlock.V3, landlock.V4, landlock.V5, landlock.V6} {
 		want := rulesetAttr{files: uint64(c.HandledAccessFS), scoped: uint64(c.Scoped)}
-		if got := restricted(i + 1); got != want {
+		if got := rulesetAttrFor(i + 1); got != want {
 			t.Errorf("version %d restricts %+v, want %+v", i+1, got, want)
 		}
 	}

@@ -12,21 +12,21 @@ import (
 // Programs name their temporary files and locks by process number and host name. Sandboxes on many machines share the
 // drive, so they must differ in both.
 
-// offsetProcesses chooses the number of the next process. The file acts on the namespace of its writer. Numbers begin
+// setNextPID chooses the number of the next process. The file acts on the namespace of its writer. Numbers begin
 // at 2 if the kernel lacks the file, or a container has made it read-only.
-func (s *syscallScript) offsetProcesses(serial uint64) {
+func (s *syscallScript) setNextPID(serial uint64) {
 	file := s.call(unix.SYS_OPENAT, cwd, "/proc/sys/kernel/ns_last_pid", unix.O_WRONLY|unix.O_CLOEXEC).
 		tolerate().result()
 	for _, limit := range []uint64{1 << 15, 1 << 22} { // the usual values of pid_max; the kernel refuses numbers above
-		number := strconv.FormatUint(processOffset(serial, limit), 10)
+		number := strconv.FormatUint(pidOffset(serial, limit), 10)
 		s.call(unix.SYS_PWRITE64, file, number, len(number), 0).tolerate()
 	}
 	s.call(unix.SYS_CLOSE, file).tolerate()
 }
 
-// processOffset spreads serial numbers by the golden ratio, so that any n consecutive ones lie about limit/3n apart,
+// pidOffset spreads serial numbers by the golden ratio, so that any n consecutive ones lie about limit/3n apart,
 // or more. The highest numbers are left for growth, because all sandboxes wrap around to the same number.
-func processOffset(serial, limit uint64) uint64 {
+func pidOffset(serial, limit uint64) uint64 {
 	const golden, lowest = 0x9e3779b97f4a7c15, 1000
 	offset, _ := bits.Mul64(serial*golden, limit-limit/8)
 	return lowest + offset

@@ -34,12 +34,12 @@ func (localMachine) Landlock() prereq.LandlockState {
 // machine may lack control groups and Landlock.
 func SandboxMissing(binary string, weaker bool) prereq.MissingPart {
 	// The essential layers come first, because no remedy for the others helps without them.
-	switch refused := tryWeaker(binary); {
+	switch refused := probeWeakSandbox(binary); {
 	case refused != "":
 		return cmp.Or(prereq.Essentials(localMachine{}),
 			prereq.MissingPart{Problem: "this machine refuses the sandbox (" + refused + ")"})
 	case weaker:
-	case !ours().bounds():
+	case !ours().canLimit():
 		return prereq.Groups(localMachine{})
 	case landlockABI() == 0:
 		return cmp.Or(prereq.Find(localMachine{}), prereq.MissingPart{Problem: "there is no Landlock in this kernel"})
@@ -47,8 +47,8 @@ func SandboxMissing(binary string, weaker bool) prereq.MissingPart {
 	return prereq.MissingPart{}
 }
 
-// tryWeaker returns why a sandbox fails although it may lack control groups and Landlock, or "".
-func tryWeaker(binary string) (refused string) {
+// probeWeakSandbox returns why a sandbox fails although it may lack control groups and Landlock, or "".
+func probeWeakSandbox(binary string) (refused string) {
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {
 		return fault.Text(err)

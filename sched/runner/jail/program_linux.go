@@ -13,20 +13,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// script returns all steps of process 1: it sets up the isolation and starts the program. trees are its descriptors of
-// Binds and Drive, if it does not open them itself. abi is the version of Landlock.
-func (s *Spec) script(trees []int, c connectorLauncher, abi int) *syscallScript {
+// buildScript returns all steps of process 1: it sets up the isolation and starts the program. trees are its
+// descriptors of Binds and Drive, if it does not open them itself. abi is the version of Landlock.
+func (s *Spec) buildScript(trees []int, c connectorLauncher, abi int) *syscallScript {
 	if s.Bare != "" {
 		return s.bareScript(abi)
 	}
 
 	t := newScript()
-	t.program = t.cell(-1)
-	t.connector = t.cell(-1)
+	t.program = t.newCell(-1)
+	t.connector = t.newCell(-1)
 	t.listener = -1
-	t.become(s.user())
+	t.becomeUser(s.user())
 
-	t.doing("prepare process 1")
+	t.describe("prepare process 1")
 	t.call(unix.SYS_SETPGID, 0, 0)
 	hostname := cmp.Or(s.Hostname, "task")
 	t.call(unix.SYS_SETHOSTNAME, hostname, len(hostname)).tolerate()
@@ -43,28 +43,28 @@ func (s *Spec) script(trees []int, c connectorLauncher, abi int) *syscallScript 
 		c.prepare(t)
 	}
 
-	t.offsetProcesses(s.Serial)
+	t.setNextPID(s.Serial)
 	rules := t.newRuleset(abi)
 	t.buildRoot(s, trees, rules)
-	t.doing("its working directory", string(s.Dir))
+	t.describe("its working directory", string(s.Dir))
 	t.call(unix.SYS_CHDIR, string(s.Dir))
 	t.sizeBefore = t.measureScratch(s)
 
 	// The child shares the descriptors until it executes the program. So its listener gets the number that is freed
 	// here, and stays with process 1.
-	t.doing("start a process")
+	t.describe("start a process")
 	t.call(unix.SYS_CLOSE, listenerFD)
 	fork := t.call(unix.SYS_CLONE, unix.CLONE_FILES|unix.CLONE_VFORK|int(unix.SIGCHLD))
 	fork.into(t.program)
 
 	t.prepareProgram(s)
-	t.doing("give up new privileges")
+	t.describe("give up new privileges")
 	t.call(unix.SYS_PRCTL, unix.PR_SET_NO_NEW_PRIVS, 1)
 	rules.enforce()
 	t.dropCapabilities()
-	t.filter(s.Network)
-	t.execute(s.Argv, environment(s.Env))
-	fork.succeedsToHere()
+	t.filterSyscalls(s.Network)
+	t.execute(s.Argv, dedupeEnv(s.Env))
+	fork.onSuccessJumpHere()
 	if !s.Network {
 		c.finish(t)
 	}
@@ -79,7 +79,7 @@ func (s *Spec) script(trees []int, c connectorLauncher, abi int) *syscallScript 
 
 // watchChildren returns a descriptor that reports SIGCHLD.
 func (s *syscallScript) watchChildren() resultCell {
-	return s.call(unix.SYS_SIGNALFD4, -1, s.put(bytesOf(uint64(1)<<(unix.SIGCHLD-1))), 8,
+	return s.call(unix.SYS_SIGNALFD4, -1, s.putBytes(bytesOf(uint64(1)<<(unix.SIGCHLD-1))), 8,
 		unix.SFD_CLOEXEC|unix.SFD_NONBLOCK).result()
 }
 
@@ -87,7 +87,7 @@ func (s *syscallScript) watchChildren() resultCell {
 // size grows with each name.
 func (s *syscallScript) measureScratch(p *Spec) resultCell {
 	var info unix.Stat_t
-	at := s.put(bytesOf(info))
+	at := s.putBytes(bytesOf(info))
 	if p.Dir == "/tmp" {
 		s.call(unix.SYS_NEWFSTATAT, cwd, ".", at, 0).tolerate()
 	}
@@ -97,7 +97,7 @@ func (s *syscallScript) measureScratch(p *Spec) resultCell {
 // measureRoom returns a cell for the number of free blocks in /tmp.
 func (s *syscallScript) measureRoom() resultCell {
 	info := unix.Statfs_t{Bfree: 1}
-	at := s.put(bytesOf(info))
+	at := s.putBytes(bytesOf(info))
 	s.call(unix.SYS_STATFS, "/", at).tolerate() // the same file system, and no bind can cover it
 	return resultCell(at) + resultCell(unsafe.Offsetof(info.Bfree))
 }
@@ -105,7 +105,7 @@ func (s *syscallScript) measureRoom() resultCell {
 // prepareProgram gives the program its limits, its descriptors and its session.
 func (s *syscallScript) prepareProgram(p *Spec) {
 	limit := func(resource int, soft, hard uint64) {
-		s.call(unix.SYS_PRLIMIT64, 0, resource, s.put(bytesOf(soft, hard))).tolerate() // ours may be lower
+		s.call(unix.SYS_PRLIMIT64, 0, resource, s.putBytes(bytesOf(soft, hard))).tolerate() // ours may be lower
 	}
 	if p.RlimitOnly {
 		limit(unix.RLIMIT_DATA, uint64(p.Memory), uint64(p.Memory))
@@ -129,11 +129,11 @@ func (s *syscallScript) prepareProgram(p *Spec) {
 	if p.Terminal {
 		s.call(unix.SYS_IOCTL, 0, unix.TIOCSCTTY, 1)
 	}
-	s.call(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, s.put(bytesOf(uint64(0))), 0, 8)
+	s.call(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, s.putBytes(bytesOf(uint64(0))), 0, 8)
 }
 
-// environment returns the valid variables of env, each with its last value.
-func environment(env []string) (all []string) {
+// dedupeEnv returns the valid variables of env, each with its last value.
+func dedupeEnv(env []string) (all []string) {
 	places := map[string]int{}
 	for _, e := range env {
 		name, value, _ := strings.Cut(e, "=")
@@ -152,8 +152,8 @@ func environment(env []string) (all []string) {
 // execute finds the program as exec.LookPath does, and executes it.
 func (s *syscallScript) execute(argv, env []string) {
 	name := argv[0]
-	args := s.texts(argv...)
-	vars := s.texts(env...)
+	args := s.putStrings(argv...)
+	vars := s.putStrings(env...)
 	because := func(cause error) {
 		s.explain = func(unix.Errno) error { return &startError{program: name, cause: cause} }
 	}
@@ -163,7 +163,7 @@ func (s *syscallScript) execute(argv, env []string) {
 	if strings.Contains(name, "/") {
 		isDir := s.call(unix.SYS_FACCESSAT, unix.AT_FDCWD, name+"/", unix.F_OK).tolerate()
 		s.call(unix.SYS_EXECVE, name, args, vars)
-		isDir.succeedsToHere()
+		isDir.onSuccessJumpHere()
 		s.fail(unix.EISDIR)
 		return
 	}
@@ -186,16 +186,16 @@ func (s *syscallScript) execute(argv, env []string) {
 			because(exec.ErrDot)
 			s.fail(unix.EACCES)
 		}
-		missing.failsToHere()
-		isDir.succeedsToHere()
+		missing.onFailureJumpHere()
+		isDir.onSuccessJumpHere()
 	}
 
 	because(exec.ErrNotFound)
 	s.fail(unix.ENOENT)
 }
 
-// end explains a report of process 1. reasons are those of its script.
-func (r *exitReport) end(reasons []func(unix.Errno) error) ExitInfo {
+// toEnd explains a report of process 1. reasons are those of its script.
+func (r *exitReport) toEnd(reasons []func(unix.Errno) error) ExitInfo {
 	if r.errno == 0 {
 		return ExitInfo{Code: int(r.code), LeftFiles: r.leftFiles, HadScratch: true, ScratchFull: r.scratchFull}
 	}
@@ -203,12 +203,12 @@ func (r *exitReport) end(reasons []func(unix.Errno) error) ExitInfo {
 	if e := (*startError)(nil); errors.As(err, &e) {
 		e.interpreter = interpreterOf(unix.ByteSliceToString(r.start[:]))
 	}
-	return ExitInfo{Refused: err.Error(), Code: shellCode(err)}
+	return ExitInfo{Refused: err.Error(), Code: shellExitCode(err)}
 }
 
-// shellCode returns the exit code of a shell for a program that could not be started: 127 if there is none, else 126,
-// also if the sandbox failed.
-func shellCode(err error) int {
+// shellExitCode returns the exit code of a shell for a program that could not be started: 127 if there is none, else
+// 126, also if the sandbox failed.
+func shellExitCode(err error) int {
 	e := (*startError)(nil)
 	if errors.As(err, &e) && (errors.Is(e.cause, fs.ErrNotExist) || errors.Is(e.cause, exec.ErrNotFound)) {
 		return 127
@@ -224,11 +224,11 @@ type startError struct {
 }
 
 func (e *startError) Error() string {
-	if shellCode(e) == 127 && e.interpreter != "" {
+	if shellExitCode(e) == 127 && e.interpreter != "" {
 		return fmt.Sprintf("%s needs the interpreter %q, and there is none that tasks can see: "+
 			"correct its first line, or install the interpreter below /usr", e.program, e.interpreter)
 	}
-	if shellCode(e) == 127 {
+	if shellExitCode(e) == 127 {
 		return fmt.Sprintf("there is no program %s that tasks can see: install it below /usr, or put it on the drive",
 			e.program)
 	}

@@ -54,7 +54,7 @@ var noLinks = unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC | unix.O_DIRECTOR
 // buildRoot gives process 1 a root of its own: the system read-only, an empty /tmp in memory, the further paths, the
 // binds, and nothing else of the machine. It adds the rules for these files.
 func (s *syscallScript) buildRoot(p *Spec, trees []int, rules landlockRuleset) {
-	s.doing("keep mounts private") // mounts that the machine removes are removed here too
+	s.describe("keep mounts private") // mounts that the machine removes are removed here too
 	s.call(unix.SYS_CHDIR, "/")
 	s.call(unix.SYS_MOUNT, "", "/", "", unix.MS_REC|unix.MS_SLAVE)
 
@@ -63,7 +63,7 @@ func (s *syscallScript) buildRoot(p *Spec, trees []int, rules landlockRuleset) {
 	hosts := hostsFile(p.Hostname) // a list that blocks advertisements has megabytes
 
 	// The new root is one small file system. It is built over /tmp, where relative paths lead.
-	s.doing("mount a scratch file system")
+	s.describe("mount a scratch file system")
 	s.call(unix.SYS_MOUNT, "tmpfs", "/tmp", "tmpfs", unix.MS_NOSUID|unix.MS_NODEV,
 		fmt.Sprintf("mode=755,size=%d,nr_inodes=%d", p.Scratch+int64(len(hosts)), max(1024, p.Scratch>>12)))
 	s.call(unix.SYS_CHDIR, "/tmp")
@@ -73,12 +73,12 @@ func (s *syscallScript) buildRoot(p *Spec, trees []int, rules landlockRuleset) {
 	s.fillProc(p.user())
 	s.fillProgram(p)
 
-	s.doing("make /tmp")
+	s.describe("make /tmp")
 	s.call(unix.SYS_MKDIRAT, cwd, "tmp", 0o777)
 	s.call(unix.SYS_MOUNT, "tmp", "tmp", "", unix.MS_BIND)
 	s.call(unix.SYS_FCHMODAT, cwd, "tmp", 0o1777)
 
-	s.doing("restrict files")
+	s.describe("restrict files")
 	rules.allow(".", readRights)
 	rules.allow("tmp", writeRights)
 	rules.allow("dev", devRights)
@@ -87,25 +87,25 @@ func (s *syscallScript) buildRoot(p *Spec, trees []int, rules landlockRuleset) {
 		s.showFurther(f)
 	}
 	for _, b := range binds {
-		s.bind(b, rules)
+		s.mountBind(b, rules)
 	}
 
-	s.doing("enter the new root")
+	s.describe("enter the new root")
 	s.setAttributes(cwd, ".", 0, unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY})
 	s.call(unix.SYS_PIVOT_ROOT, ".", ".") // mounts the old root over the new one, so that it can be unmounted
-	s.doing("let go of the machine's files")
+	s.describe("let go of the machine's files")
 	s.call(unix.SYS_UMOUNT2, ".", unix.MNT_DETACH)
 	s.call(unix.SYS_CHDIR, "/")
 }
 
 func (s *syscallScript) setAttributes(dir any, name string, flags int, a unix.MountAttr) stepRef {
-	return s.call(unix.SYS_MOUNT_SETATTR, dir, name, flags, s.put(bytesOf(a)), unix.MOUNT_ATTR_SIZE_VER0)
+	return s.call(unix.SYS_MOUNT_SETATTR, dir, name, flags, s.putBytes(bytesOf(a)), unix.MOUNT_ATTR_SIZE_VER0)
 }
 
 // showMachine shows the system, the settings and the devices, all read-only. A device on a read-only mount can still be
 // written, but its owner cannot change its mode.
 func (s *syscallScript) showMachine(who Identity, hosts []byte) {
-	s.doing("make /etc and /dev")
+	s.describe("make /etc and /dev")
 	s.call(unix.SYS_MKDIRAT, cwd, "etc", 0o755)
 	s.call(unix.SYS_MKDIRAT, cwd, "dev", 0o755)
 
@@ -114,20 +114,20 @@ func (s *syscallScript) showMachine(who Identity, hosts []byte) {
 		names []string
 	}{{"/", system}, {"/etc/", settings}, {"/", packaged}, {"/dev/", devices}} {
 		for _, name := range part.names {
-			s.show(part.dir + name)
+			s.showPath(part.dir + name)
 		}
 	}
 
 	s.showAccounts(who)
 	if hosts == nil {
-		s.show("/etc/hosts")
+		s.showPath("/etc/hosts")
 	} else {
-		s.doing("add the host name")
-		s.store("etc/hosts", hosts, 0o444)
+		s.describe("add the host name")
+		s.storeFile("etc/hosts", hosts, 0o444)
 	}
 
 	// One call for all mounts is much cheaper than one for each. The new root itself is not complete yet.
-	s.doing("make the system read-only")
+	s.describe("make the system read-only")
 	s.setAttributes(cwd, ".", unix.AT_RECURSIVE,
 		unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY | unix.MOUNT_ATTR_NOSUID})
 	s.setAttributes(cwd, ".", 0, unix.MountAttr{Attr_clr: unix.MOUNT_ATTR_RDONLY})
@@ -140,27 +140,27 @@ func (s *syscallScript) showAccounts(who Identity) {
 	uid := fmt.Sprint(who.UID)
 	for line := range strings.Lines(string(text)) {
 		if fields := strings.Split(line, ":"); len(fields) > 2 && fields[2] == uid && line[0] != '#' {
-			s.show("/etc/passwd")
+			s.showPath("/etc/passwd")
 			return
 		}
 	}
-	s.doing("add the user's account")
-	s.store("etc/passwd", fmt.Appendf(nil, "user%s:x:%[1]s:%d::/tmp:/bin/sh\n%s", uid, who.GID, text), 0o444)
+	s.describe("add the user's account")
+	s.storeFile("etc/passwd", fmt.Appendf(nil, "user%s:x:%[1]s:%d::/tmp:/bin/sh\n%s", uid, who.GID, text), 0o444)
 }
 
-// show shows a path of the machine at the same place of the new root. A path that is missing, or that the user cannot
-// reach, is left out; a symbolic link becomes the same link. Only root can change these paths, so they need not be held
-// open like a bind.
-func (s *syscallScript) show(name string) {
+// showPath shows a path of the machine at the same place of the new root. A path that is missing, or that the user
+// cannot reach, is left out; a symbolic link becomes the same link. Only root can change these paths, so they need not
+// be held open like a bind.
+func (s *syscallScript) showPath(name string) {
 	var info unix.Stat_t
 	if unix.Lstat(name, &info) != nil {
 		return
 	}
 
-	s.doing("show", name)
+	s.describe("show", name)
 	to := name[1:]
 	if strings.Count(to, "/") > 1 { // such as etc/ssl/certs
-		defer s.call(unix.SYS_FACCESSAT2, cwd, name, unix.F_OK, unix.AT_SYMLINK_NOFOLLOW).tolerate().failsToHere()
+		defer s.call(unix.SYS_FACCESSAT2, cwd, name, unix.F_OK, unix.AT_SYMLINK_NOFOLLOW).tolerate().onFailureJumpHere()
 		for i, c := range to {
 			if c == '/' {
 				s.call(unix.SYS_MKDIRAT, cwd, to[:i], 0o755).tolerate(unix.EEXIST)
@@ -182,7 +182,7 @@ func (s *syscallScript) show(name string) {
 }
 
 func (s *syscallScript) fillDev() {
-	s.doing("mount terminals")
+	s.describe("mount terminals")
 	for _, link := range [][2]string{{"fd", "/proc/self/fd"}, {"stdin", "/proc/self/fd/0"},
 		{"stdout", "/proc/self/fd/1"}, {"stderr", "/proc/self/fd/2"}, {"ptmx", "pts/ptmx"}, {"shm", "/tmp"}} {
 		s.call(unix.SYS_SYMLINKAT, link[1], cwd, "dev/"+link[0])
@@ -194,34 +194,34 @@ func (s *syscallScript) fillDev() {
 
 // fillProc shows the processes of the sandbox. It is read-only, because some of its switches only check the user.
 func (s *syscallScript) fillProc(who Identity) {
-	s.doing("make /proc")
+	s.describe("make /proc")
 	s.call(unix.SYS_MKDIRAT, cwd, "proc", 0o555)
 	refused := s.call(unix.SYS_MOUNT, "proc", "proc", "proc",
 		unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC).tolerate() // in a container: /proc stays empty
 	if who.UID == 0 {
 		for _, name := range rootsOnly {
-			s.doing("hide", "/proc/"+name)
+			s.describe("hide", "/proc/"+name)
 			// read-only, like its source
 			s.call(unix.SYS_MOUNT, "dev/null", "proc/"+name, "", unix.MS_BIND).tolerate(unix.ENOENT)
 		}
 	}
-	refused.failsToHere()
+	refused.onFailureJumpHere()
 }
 
 func (s *syscallScript) fillProgram(p *Spec) {
-	s.doing("store the program")
+	s.describe("store the program")
 	s.call(unix.SYS_MKDIRAT, cwd, programDir[1:], 0o755)
 	if p.Program != nil {
-		s.store(ProgramPath(p.Name)[1:], p.Program, 0o555)
+		s.storeFile(ProgramPath(p.Name)[1:], p.Program, 0o555)
 	}
 }
 
-// store creates a file in the new root.
-func (s *syscallScript) store(name string, content []byte, mode int) {
+// storeFile creates a file in the new root.
+func (s *syscallScript) storeFile(name string, content []byte, mode int) {
 	file := s.call(unix.SYS_OPENAT, cwd, name, unix.O_WRONLY|unix.O_CREAT|unix.O_CLOEXEC, mode).result()
 	if size := len(content); size > 0 {
 		s.call(unix.SYS_FALLOCATE, file, 0, 0, size) // fails where the write would be short
-		s.call(unix.SYS_WRITE, file, s.put(content), size)
+		s.call(unix.SYS_WRITE, file, s.putBytes(content), size)
 	}
 	s.call(unix.SYS_CLOSE, file)
 }
@@ -250,15 +250,15 @@ func (s *syscallScript) openBinds(p *Spec, passed []int) (all []openBind) {
 	for i, b := range p.binds() {
 		t := openBind{Bind: b, optional: i == len(p.Binds)}
 		if passed != nil {
-			t.fd = s.cell(int32(passed[i]))
+			t.fd = s.newCell(int32(passed[i]))
 		} else {
-			s.showing(b, "show")
+			s.describeBind(b, "show")
 			open := s.openDir(cwd, b.Host)
 			source := open.result()
 			t.fd = s.call(unix.SYS_OPEN_TREE, source, "", cloneTree).result()
 			s.call(unix.SYS_CLOSE, source)
 			if t.optional {
-				open.tolerate(unavailable...).failsToHere()
+				open.tolerate(unavailable...).onFailureJumpHere()
 			}
 		}
 		all = append(all, t)
@@ -269,11 +269,11 @@ func (s *syscallScript) openBinds(p *Spec, passed []int) (all []openBind) {
 }
 
 func (s *syscallScript) openDir(dir any, name string) stepRef {
-	return s.call(unix.SYS_OPENAT2, dir, name, s.put(bytesOf(noLinks)), unix.SizeofOpenHow)
+	return s.call(unix.SYS_OPENAT2, dir, name, s.putBytes(bytesOf(noLinks)), unix.SizeofOpenHow)
 }
 
-// showing is doing for the steps of a bind.
-func (s *syscallScript) showing(b Bind, purpose string) {
+// describeBind is doing for the steps of a bind.
+func (s *syscallScript) describeBind(b Bind, purpose string) {
 	s.explain = func(errno unix.Errno) error {
 		if errno == unix.ELOOP {
 			return fmt.Errorf("show %s: a symbolic link leads to it", b.Inside)
@@ -282,17 +282,17 @@ func (s *syscallScript) showing(b Bind, purpose string) {
 	}
 }
 
-// bind mounts a directory of the task in the new root. The mount point may lie inside another bind, where a user could
-// have put symbolic links. So bind follows none, and holds each directory of the path open until the mount.
-func (s *syscallScript) bind(t openBind, rules landlockRuleset) {
+// mountBind mounts a directory of the task in the new root. The mount point may lie inside another bind, where a user
+// could have put symbolic links. So bind follows none, and holds each directory of the path open until the mount.
+func (s *syscallScript) mountBind(t openBind, rules landlockRuleset) {
 	attributes := uint64(unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NODEV)
 	if !t.Writable {
 		attributes |= unix.MOUNT_ATTR_RDONLY
 	}
 
-	s.showing(t.Bind, "show")
+	s.describeBind(t.Bind, "show")
 	unopened := s.setAttributes(t.fd, "", unix.AT_RECURSIVE|unix.AT_EMPTY_PATH, unix.MountAttr{Attr_set: attributes})
-	s.showing(t.Bind, "no place for a directory at")
+	s.describeBind(t.Bind, "no place for a directory at")
 
 	var opens []stepRef
 	dir := any(cwd)
@@ -308,16 +308,16 @@ func (s *syscallScript) bind(t openBind, rules landlockRuleset) {
 		held = append(held, fd)
 	}
 
-	s.showing(t.Bind, "show")
+	s.describeBind(t.Bind, "show")
 	move := s.call(unix.SYS_MOVE_MOUNT, t.fd, "", dir, "", unix.MOVE_MOUNT_F_EMPTY_PATH|unix.MOVE_MOUNT_T_EMPTY_PATH)
 	if t.Writable {
 		rules.allowOpen(t.fd, writeRights)
 	}
 
 	if t.optional {
-		unopened.tolerate(unix.EBADF).failsToHere()
+		unopened.tolerate(unix.EBADF).onFailureJumpHere()
 		for _, step := range append(opens, move) {
-			step.tolerate(unavailable...).failsToHere()
+			step.tolerate(unavailable...).onFailureJumpHere()
 		}
 	}
 

@@ -99,8 +99,8 @@ const programDir = "/run"
 // ProgramPath returns the path of Spec.Program as the program sees it.
 func ProgramPath(name string) string { return path.Join(programDir, name) }
 
-// outside returns the path on this machine for a path of the program. The error is fs.ErrNotExist if it is in no bind.
-func outside(binds []Bind, name string) (string, error) {
+// hostPath returns the path on this machine for a path of the program. The error is fs.ErrNotExist if it is in no bind.
+func hostPath(binds []Bind, name string) (string, error) {
 	best := -1
 	for i, b := range binds {
 		inside := strings.TrimSuffix(b.Inside, "/")

@@ -29,7 +29,7 @@ var ours = sync.OnceValue(func() cgroupHierarchy {
 	self, _ := os.ReadFile("/proc/self/cgroup")
 	mounts, _ := os.ReadFile(mountinfo.Self)
 	h := findHierarchy(self, mounts)
-	h.sweep()
+	h.removeStaleGroups()
 	return h
 })
 
@@ -56,27 +56,27 @@ const ownThreads = 12 + connectsMax
 // isolation, the error is fault.Unsupported. Failures inside the sandbox are reported by Wait.
 func Start(binary string, s Spec, p Pipes) (*Sandbox, error) {
 	h := ours()
-	if !h.bounds() && !s.Weaker {
+	if !h.canLimit() && !s.Weaker {
 		return nil, fault.New("sandbox", fault.Unsupported, "%v", prereq.Groups(localMachine{}))
 	}
 
-	s.RlimitOnly = !h.bounds()
+	s.RlimitOnly = !h.canLimit()
 	s.Processes = min(s.Processes, processShare())
-	b, err := begin(h, binary, s, p)
-	if passing(err) {
-		b, err = begin(h, binary, s, p)
+	b, err := startOnce(h, binary, s, p)
+	if isTransient(err) {
+		b, err = startOnce(h, binary, s, p)
 	}
 	return b, err
 }
 
-// passing reports whether a second start may succeed. A runner that cannot see this process, as in a container, may
+// isTransient reports whether a second start may succeed. A runner that cannot see this process, as in a container, may
 // have removed the group while it was empty. Or the spawner has just ended.
-func passing(err error) bool {
+func isTransient(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENODEV) || errors.Is(err, errNoSpawner)
 }
 
-func begin(h cgroupHierarchy, binary string, s Spec, p Pipes) (*Sandbox, error) {
-	g, err := h.make(s.Memory, s.Processes+ownThreads)
+func startOnce(h cgroupHierarchy, binary string, s Spec, p Pipes) (*Sandbox, error) {
+	g, err := h.newGroup(s.Memory, s.Processes+ownThreads)
 	if err != nil {
 		return nil, err
 	}
@@ -113,11 +113,11 @@ func (b *Sandbox) start(binary string, s Spec, p Pipes) error {
 		err = mapUser(b.first.Pid, s.user())
 	}
 	if err == nil && !h.born {
-		err = b.group.add(b.first.Pid)
+		err = b.group.addProcess(b.first.Pid)
 	}
 	var reasons []func(unix.Errno) error
 	if err == nil {
-		reasons, err = b.instruct(&s, p, trees, (h.dynamic || connectorsEarly) && !b.bare)
+		reasons, err = b.sendScript(&s, p, trees, (h.dynamic || connectorsEarly) && !b.bare)
 	}
 
 	if err == nil || (b.first != nil && errors.Is(err, unix.EPIPE)) { // it may have been killed already
@@ -129,7 +129,7 @@ func (b *Sandbox) start(binary string, s Spec, p Pipes) error {
 		b.first.Kill()
 		b.first.Wait()
 	}
-	if lack := prereq.Essentials(localMachine{}); lack.Problem != "" && !passing(err) && !b.bare {
+	if lack := prereq.Essentials(localMachine{}); lack.Problem != "" && !isTransient(err) && !b.bare {
 		err = fmt.Errorf("%w; probably %v", err, lack)
 	}
 	return fault.WrapKind("sandbox", fault.Unsupported, err)
@@ -162,7 +162,7 @@ func (b *Sandbox) spawn(binary string, network bool) (h helloMessage, err error)
 	}
 	b.socket = os.NewFile(uintptr(pair[0]), "sandbox")
 
-	groups, err := b.group.open()
+	groups, err := b.group.openJoinFDs()
 	fds := append([]int{pair[1]}, groups...)
 	if err == nil {
 		err = unix.SetsockoptInt(pair[0], unix.SOL_SOCKET, unix.SO_PASSCRED, 1) // tells the number of the process
@@ -170,7 +170,7 @@ func (b *Sandbox) spawn(binary string, network bool) (h helloMessage, err error)
 
 	var asked *exec.Cmd
 	if err == nil {
-		asked, err = spawnerOf(binary).ask(r, fds)
+		asked, err = spawnerOf(binary).sendRequest(r, fds)
 	}
 	closeAll(fds)
 	if err != nil {
@@ -204,8 +204,8 @@ func (b *Sandbox) spawn(binary string, network bool) (h helloMessage, err error)
 	return h, nil
 }
 
-// instruct sends process 1 its descriptors and its script, and returns the explanations of the steps.
-func (b *Sandbox) instruct(s *Spec, p Pipes, trees []int, early bool) ([]func(unix.Errno) error, error) {
+// sendScript sends process 1 its descriptors and its script, and returns the explanations of the steps.
+func (b *Sandbox) sendScript(s *Spec, p Pipes, trees []int, early bool) ([]func(unix.Errno) error, error) {
 	in := int(p.Stdin.Fd())
 	fds := []int{in, int(p.Stdout.Fd()), int(p.Stderr.Fd()), in, in, in} // the copies reserve numbers up to listenerFD
 	if s.Talk {
@@ -232,7 +232,7 @@ func (b *Sandbox) instruct(s *Spec, p Pipes, trees []int, early bool) ([]func(un
 		c = connectorLauncher{early: true, ours: pass(pair[0]), theirs: pass(pair[1])}
 	}
 
-	t := s.script(inside, c, landlockABI())
+	t := s.buildScript(inside, c, landlockABI())
 	parts := t.encode()
 	control := unix.UnixRights(fds...)
 	for len(parts) > 0 {
@@ -277,7 +277,7 @@ func (b *Sandbox) wait(s *Spec, reasons []func(unix.Errno) error) {
 	state, err := b.first.Wait()
 	b.end.Code = -1 // without a report it was killed
 	if r, ok := b.readReport(!errors.Is(err, unix.ECHILD)); ok {
-		b.end = r.end(reasons)
+		b.end = r.toEnd(reasons)
 	}
 
 	b.CPU()
@@ -347,8 +347,9 @@ func (b *Sandbox) Freeze() error {
 	if b.group.unified != "" && !b.bare { // no signal would thaw its first process
 		return b.group.freeze()
 	}
-	err := b.signal(unix.SIGSTOP)
-	for start := time.Now(); time.Since(start) < freezeMax && slices.ContainsFunc(family(b.first.Pid), running); {
+	err := b.signalAll(unix.SIGSTOP)
+	for start := time.Now(); time.Since(start) < freezeMax &&
+		slices.ContainsFunc(processTree(b.first.Pid), isRunning); {
 		time.Sleep(50 * time.Microsecond)
 	}
 	return err
@@ -359,7 +360,7 @@ func (b *Sandbox) Thaw() error {
 	if b.group.unified != "" && !b.bare {
 		return b.group.thaw()
 	}
-	return b.signal(unix.SIGCONT)
+	return b.signalAll(unix.SIGCONT)
 }
 
 // CPU returns the CPU time of all processes.
@@ -368,8 +369,8 @@ func (b *Sandbox) CPU() time.Duration {
 		return b.recordCPU(b.group.cpu())
 	}
 	var sum time.Duration
-	for _, pid := range family(b.first.Pid) {
-		sum += ticks(pid)
+	for _, pid := range processTree(b.first.Pid) {
+		sum += processCPUTime(pid)
 	}
 	return b.recordCPU(sum)
 }
@@ -388,10 +389,10 @@ func (b *Sandbox) recordCPU(d time.Duration) time.Duration {
 	}
 }
 
-// signal sends a signal to every process, until no new ones appear.
-func (b *Sandbox) signal(s unix.Signal) error {
+// signalAll sends a signal to every process, until no new ones appear.
+func (b *Sandbox) signalAll(s unix.Signal) error {
 	for seen := 0; ; {
-		all := family(b.first.Pid)
+		all := processTree(b.first.Pid)
 		for _, pid := range all {
 			unix.Kill(pid, s)
 		}
@@ -402,15 +403,15 @@ func (b *Sandbox) signal(s unix.Signal) error {
 	}
 }
 
-// family returns pid and all its descendants.
-func family(pid int) []int {
+// processTree returns pid and all its descendants.
+func processTree(pid int) []int {
 	all := []int{pid}
 	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid))
 	for _, file := range threads {
 		text, _ := os.ReadFile(file)
 		for _, f := range strings.Fields(string(text)) {
 			if child, err := strconv.Atoi(f); err == nil {
-				all = append(all, family(child)...)
+				all = append(all, processTree(child)...)
 			}
 		}
 	}
@@ -423,13 +424,13 @@ func statFields(pid int) []string {
 	return strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:]))
 }
 
-func running(pid int) bool {
+func isRunning(pid int) bool {
 	f := statFields(pid)
 	return len(f) > 0 && f[0] == "R"
 }
 
-// ticks returns the CPU time of a process and of its reaped children.
-func ticks(pid int) time.Duration {
+// processCPUTime returns the CPU time of a process and of its reaped children.
+func processCPUTime(pid int) time.Duration {
 	f := statFields(pid)
 	if len(f) < 15 {
 		return 0

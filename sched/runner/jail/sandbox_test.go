@@ -12,7 +12,7 @@ func TestOutside(t *testing.T) {
 	binds := []Bind{{Host: "drive", Inside: "/dfs"}, {Host: "work", Inside: "/dfs/a"}}
 	for name, want := range map[string]string{"/dfs": "drive", "/dfs/x/y": "drive/x/y", "/dfs/a/b": "work/b",
 		"/dfsx": "", "/": ""} {
-		got, err := outside(binds, name)
+		got, err := hostPath(binds, name)
 		if filepath.ToSlash(got) != want || (want == "") != errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("%s lies at %q, %v; want %q", name, got, err, want)
 		}

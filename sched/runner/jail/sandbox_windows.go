@@ -37,8 +37,8 @@ type Sandbox struct {
 	cpu time.Duration
 }
 
-// live calls f unless the job has ended.
-func (b *Sandbox) live(f func(*jobObject) error) error {
+// withLiveJob calls f unless the job has ended.
+func (b *Sandbox) withLiveJob(f func(*jobObject) error) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.job == nil {
@@ -82,7 +82,7 @@ func (b *Sandbox) start(s Spec, p Pipes) error {
 		argv[0] = file
 	}
 
-	dir, err := outside(s.Binds, string(s.Dir))
+	dir, err := hostPath(s.Binds, string(s.Dir))
 	if err != nil {
 		dir = b.dir
 	}
@@ -96,7 +96,7 @@ func (b *Sandbox) start(s Spec, p Pipes) error {
 		"PATH=" + os.Getenv("PATH")}
 	for _, e := range s.Env {
 		if out, ok := strings.CutPrefix(e, "DFS_OUT="); ok {
-			if out, err := outside(s.Binds, out); err == nil {
+			if out, err := hostPath(s.Binds, out); err == nil {
 				e = "DFS_OUT=" + out
 			}
 		}
@@ -105,7 +105,7 @@ func (b *Sandbox) start(s Spec, p Pipes) error {
 		}
 	}
 
-	b.job, err = newJob(s.Memory, s.Processes)
+	b.job, err = newJobObject(s.Memory, s.Processes)
 	if err != nil {
 		return err
 	}
@@ -141,21 +141,25 @@ func (b *Sandbox) Wait() ExitInfo {
 
 // Kill ends every process of the sandbox. It does not wait.
 func (b *Sandbox) Kill() {
-	b.live(func(j *jobObject) error { j.kill(); return nil })
+	b.withLiveJob(func(j *jobObject) error { j.kill(); return nil })
 }
 
 // Signal kills the program: Windows has no signals for a program without a window.
 func (b *Sandbox) Signal(string) error { b.Kill(); return nil }
 
 // Freeze returns when all processes are frozen.
-func (b *Sandbox) Freeze() error { return b.live(func(j *jobObject) error { return j.each(suspend) }) }
+func (b *Sandbox) Freeze() error {
+	return b.withLiveJob(func(j *jobObject) error { return j.callOnAll(suspend) })
+}
 
 // Thaw lets them continue.
-func (b *Sandbox) Thaw() error { return b.live(func(j *jobObject) error { return j.each(resume) }) }
+func (b *Sandbox) Thaw() error {
+	return b.withLiveJob(func(j *jobObject) error { return j.callOnAll(resume) })
+}
 
 // CPU returns the CPU time of all processes.
 func (b *Sandbox) CPU() time.Duration {
-	b.live(func(j *jobObject) (err error) { b.cpu, err = j.cpu(); return err })
+	b.withLiveJob(func(j *jobObject) (err error) { b.cpu, err = j.cpu(); return err })
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.cpu

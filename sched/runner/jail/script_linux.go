@@ -70,13 +70,13 @@ func newScript() *syscallScript {
 		data: make([]byte, 8, bytes)} // no cell has the offset 0
 }
 
-// doing names the purpose of the steps that are added next, for their errors.
-func (s *syscallScript) doing(purpose ...string) {
+// describe names the purpose of the steps that are added next, for their errors.
+func (s *syscallScript) describe(purpose ...string) {
 	s.explain = func(errno unix.Errno) error { return fmt.Errorf("%s: %w", strings.Join(purpose, " "), errno) }
 }
 
-// put adds bytes to the data.
-func (s *syscallScript) put(b []byte) dataOffset {
+// putBytes adds bytes to the data.
+func (s *syscallScript) putBytes(b []byte) dataOffset {
 	s.data = append(s.data, make([]byte, -len(s.data)&7)...)
 	at := len(s.data)
 	s.data = append(s.data, b...)
@@ -91,8 +91,8 @@ func bytesOf[T any](values ...T) []byte {
 // nowhere is the offset of a string that the kernel cannot take. No memory is there, so the call fails.
 const nowhere = 1 << 55
 
-// text adds a string to the data, and returns its offset.
-func (s *syscallScript) text(t string) uintptr {
+// putString adds a string to the data, and returns its offset.
+func (s *syscallScript) putString(t string) uintptr {
 	if strings.IndexByte(t, 0) >= 0 {
 		return nowhere
 	}
@@ -101,23 +101,25 @@ func (s *syscallScript) text(t string) uintptr {
 	return uintptr(at)
 }
 
-// texts adds a list of strings, as execve takes it.
-func (s *syscallScript) texts(all ...string) dataOffset {
-	list := s.put(make([]byte, 8*(len(all)+1)))
+// putStrings adds a list of strings, as execve takes it.
+func (s *syscallScript) putStrings(all ...string) dataOffset {
+	list := s.putBytes(make([]byte, 8*(len(all)+1)))
 	for i, t := range all {
-		s.point(list+dataOffset(8*i), s.text(t))
+		s.setPointer(list+dataOffset(8*i), s.putString(t))
 	}
 	return list
 }
 
-// point makes the word at an offset a pointer to another offset.
-func (s *syscallScript) point(word dataOffset, to uintptr) {
+// setPointer makes the word at an offset a pointer to another offset.
+func (s *syscallScript) setPointer(word dataOffset, to uintptr) {
 	binary.NativeEndian.PutUint64(s.data[word:], uint64(to))
 	s.pointers = append(s.pointers, word)
 }
 
-// cell adds a cell with a value.
-func (s *syscallScript) cell(value int32) resultCell { return resultCell(s.put(bytesOf(value))) }
+// newCell adds a cell with a value.
+func (s *syscallScript) newCell(value int32) resultCell {
+	return resultCell(s.putBytes(bytesOf(value)))
+}
 
 // stepRef is a step that can still be changed.
 type stepRef struct {
@@ -134,7 +136,7 @@ func (s *syscallScript) call(nr uint16, args ...any) stepRef {
 		case int:
 			c.args[n] = uintptr(arg)
 		case string:
-			c.args[n] = s.text(arg)
+			c.args[n] = s.putString(arg)
 			c.addresses = c.addresses | 1<<n
 		case dataOffset:
 			c.args[n] = uintptr(arg)
@@ -161,7 +163,7 @@ func (r stepRef) into(c resultCell) resultCell {
 }
 
 // result returns a new cell for the result of the call. The cell has -1 until the call succeeds.
-func (r stepRef) result() resultCell { return r.into(r.s.cell(-1)) }
+func (r stepRef) result() resultCell { return r.into(r.s.newCell(-1)) }
 
 // tolerate lets the script continue after up to four errors of the call; without arguments, after any error.
 func (r stepRef) tolerate(errors ...unix.Errno) stepRef {
@@ -174,17 +176,17 @@ func (r stepRef) tolerate(errors ...unix.Errno) stepRef {
 	return r
 }
 
-// failsToHere makes the script continue with the step that is added next, after a tolerated error of the call.
-func (r stepRef) failsToHere() { r.s.list[r.i].otherwise = uint32(len(r.s.list)) }
+// onFailureJumpHere makes the script continue with the step that is added next, after a tolerated error of the call.
+func (r stepRef) onFailureJumpHere() { r.s.list[r.i].otherwise = uint32(len(r.s.list)) }
 
-// succeedsToHere makes the script continue with the step that is added next, after the call has succeeded. The child
+// onSuccessJumpHere makes the script continue with the step that is added next, after the call has succeeded. The child
 // of a clone call continues with the step after the call.
-func (r stepRef) succeedsToHere() { r.s.list[r.i].next = uint32(len(r.s.list)) }
+func (r stepRef) onSuccessJumpHere() { r.s.list[r.i].next = uint32(len(r.s.list)) }
 
 // encode returns the script as process 1 reads it.
 func (s *syscallScript) encode() [][]byte {
 	if len(s.pointers)%2 != 0 { // keeps the data aligned
-		s.point(s.put(make([]byte, 8)), 0)
+		s.setPointer(s.putBytes(make([]byte, 8)), 0)
 	}
 	s.scriptHeader.steps = uint32(len(s.list))
 	s.scriptHeader.pointers = uint32(len(s.pointers))

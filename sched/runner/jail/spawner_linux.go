@@ -54,7 +54,7 @@ func serveSpawns() int {
 
 	for {
 		n, _, errno := unix.Syscall(unix.SYS_RECVMSG, requestsFD,
-			expect(uintptr(unsafe.Pointer(&requested)), unsafe.Sizeof(requested)), 0)
+			prepareRecvmsg(uintptr(unsafe.Pointer(&requested)), unsafe.Sizeof(requested)), 0)
 		if errno == unix.EINTR {
 			continue
 		}
@@ -90,9 +90,9 @@ func spawnerOf(binary string) *spawnerClient {
 // errNoSpawner means that the spawner ended before it answered.
 var errNoSpawner = errors.New("the process that starts sandboxes has ended")
 
-// ask sends a request. The answer arrives on the socket that is the first of fds. If that socket is closed instead, the
-// caller must pass the returned process to discard.
-func (s *spawnerClient) ask(r spawnRequest, fds []int) (*exec.Cmd, error) {
+// sendRequest sends a request. The answer arrives on the socket that is the first of fds. If that socket is closed
+// instead, the caller must pass the returned process to discard.
+func (s *spawnerClient) sendRequest(r spawnRequest, fds []int) (*exec.Cmd, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	send := func() error {

@@ -87,7 +87,7 @@ var threads = call{nr: unix.SYS_CLONE, mask: namespaces, values: []uint32{0}}
 // interpreterCalls are those of a worker: for the Go runtime and the files of a task. It can only send signals to
 // itself, by which the runtime preempts its threads.
 var interpreterCalls = func() []call {
-	calls := plain(basicCalls, fileCalls, oldCalls)
+	calls := allowAll(basicCalls, fileCalls, oldCalls)
 	return append(calls, threads, call{nr: unix.SYS_TGKILL, mask: ^uint32(0), values: []uint32{uint32(os.Getpid())}})
 }()
 
@@ -96,7 +96,7 @@ var diskOrTerminal = []uint32{unix.S_IFBLK, unix.S_IFCHR}
 
 // sandboxCalls are for any program that computes.
 func sandboxCalls(network bool) []call {
-	calls := plain(basicCalls, fileCalls, oldCalls, processCalls, oldProcessCalls, socketCalls)
+	calls := allowAll(basicCalls, fileCalls, oldCalls, processCalls, oldProcessCalls, socketCalls)
 	sockets := call{nr: unix.SYS_SOCKET, mask: ^uint32(0),
 		values: []uint32{unix.AF_INET, unix.AF_INET6, unix.AF_NETLINK}}
 	if !network { // the network has only this sandbox; a datagram could be sent outside without a connect
@@ -111,7 +111,7 @@ func sandboxCalls(network bool) []call {
 	)
 }
 
-func plain(lists ...[]uint32) []call {
+func allowAll(lists ...[]uint32) []call {
 	var calls []call
 	for _, list := range lists {
 		for _, nr := range list {

@@ -31,7 +31,7 @@ l, a, b = (socket(AF_UNIX) for _ in "lab")
 l.bind("/tmp/s"); l.listen(0); a.connect("/tmp/s")
 print("full\nEND"); print("errno", b.connect_ex("/tmp/s"))'`, "full")
 		for began := time.Now(); ; time.Sleep(time.Millisecond) {
-			all := family(s.first.Pid)
+			all := processTree(s.first.Pid)
 			if i := slices.IndexFunc(all, connectsForAProgram); i >= 0 {
 				unix.Kill(all[i], unix.SIGKILL)
 				break
@@ -80,10 +80,10 @@ func TestAnInterruptedStepIsRepeated(t *testing.T) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	s := newScript()
-	urgent, none := s.put(bytesOf(uint64(1)<<(unix.SIGURG-1))), s.put(bytesOf(uint64(0)))
+	urgent, none := s.putBytes(bytesOf(uint64(1)<<(unix.SIGURG-1))), s.putBytes(bytesOf(uint64(0)))
 	s.call(unix.SYS_RT_SIGPROCMASK, unix.SIG_BLOCK, urgent, 0, 8)
 	s.call(unix.SYS_TGKILL, os.Getpid(), unix.Gettid(), int(unix.SIGURG))
-	ready := s.call(unix.SYS_PPOLL, 0, 0, s.put(bytesOf(unix.Timespec{})), none, 8).tolerate().result()
+	ready := s.call(unix.SYS_PPOLL, 0, 0, s.putBytes(bytesOf(unix.Timespec{})), none, 8).tolerate().result()
 	s.call(unix.SYS_RT_SIGPROCMASK, unix.SIG_UNBLOCK, urgent, 0, 8)
 	s.call(stopStep)
 	steps := bytesOf(s.list...)
@@ -96,8 +96,8 @@ func TestAnInterruptedStepIsRepeated(t *testing.T) {
 	copy(memory, slices.Concat(steps, s.data))
 	first.list = uintptr(unsafe.Pointer(&memory[0]))
 	first.data = first.list + uintptr(len(steps))
-	run(0)
-	if *valueOf(ready) != 0 {
+	runSteps(0)
+	if *cellValue(ready) != 0 {
 		t.Error("the interrupted call was not repeated")
 	}
 }

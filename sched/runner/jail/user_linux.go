@@ -50,11 +50,11 @@ func mapUser(pid int, who Identity) error {
 // powers are the capabilities in the sandbox that process 1 and the connector need.
 var powers = []int{unix.CAP_SYS_ADMIN, unix.CAP_SETPCAP, unix.CAP_NET_ADMIN, unix.CAP_SYS_PTRACE}
 
-// become makes process 1 a process of the user.
-func (s *syscallScript) become(who Identity) {
-	s.doing("become the task's user")
+// becomeUser makes process 1 a process of the user.
+func (s *syscallScript) becomeUser(who Identity) {
+	s.describe("become the task's user")
 	if uid, gid := int(who.UID), int(who.GID); setsGroups() {
-		s.call(unix.SYS_SETGROUPS, len(who.Groups), s.put(bytesOf(who.Groups...)))
+		s.call(unix.SYS_SETGROUPS, len(who.Groups), s.putBytes(bytesOf(who.Groups...)))
 		s.call(unix.SYS_SETRESGID, gid, gid, gid)
 		s.call(unix.SYS_SETRESUID, uid, uid, uid)
 	}
@@ -76,13 +76,13 @@ func (s *syscallScript) become(who Identity) {
 }
 
 func (s *syscallScript) setCapabilities(set uint32) {
-	s.call(unix.SYS_CAPSET, s.put(bytesOf(unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3})),
-		s.put(bytesOf(unix.CapUserData{Effective: set, Permitted: set, Inheritable: set}, unix.CapUserData{})))
+	s.call(unix.SYS_CAPSET, s.putBytes(bytesOf(unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3})),
+		s.putBytes(bytesOf(unix.CapUserData{Effective: set, Permitted: set, Inheritable: set}, unix.CapUserData{})))
 }
 
 // dropCapabilities also keeps user 0 from getting capabilities back by starting a program.
 func (s *syscallScript) dropCapabilities() {
-	s.doing("give up capabilities")
+	s.describe("give up capabilities")
 	for c := range unix.CAP_LAST_CAP + 1 {
 		s.call(unix.SYS_PRCTL, unix.PR_CAPBSET_DROP, c).tolerate(unix.EINVAL) // older kernels have fewer
 	}

@@ -126,7 +126,7 @@ func Confine(binds []Bind, memory int64, as *Identity, umask *uint32) error {
 		return err
 	}
 
-	if err := filter(interpreterCalls); err != nil && err != unix.ENOSYS && err != unix.EINVAL {
+	if err := installFilter(interpreterCalls); err != nil && err != unix.ENOSYS && err != unix.EINVAL {
 		return fault.WrapKind("jail seccomp", fault.Unsupported, err)
 	}
 	return nil

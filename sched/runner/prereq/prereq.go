@@ -47,39 +47,39 @@ const allowWeaker = "dfsd config set weaker-sandbox true"
 // Find returns the first known reason why m lacks the whole sandbox. The result is empty if there is none.
 func Find(m Machine) MissingPart {
 	h := machineProbe{m}
-	return cmp.Or(kernel(h), namespaces(h), memoryGroups(h), landlock(h))
+	return cmp.Or(checkKernel(h), checkNamespaces(h), checkMemoryGroups(h), checkLandlock(h))
 }
 
 // Essentials returns the lack of a machine on which even a weaker sandbox has failed, or an empty one if the reason is
 // unknown. Neither control groups nor the setting weaker-sandbox would help there.
 func Essentials(m Machine) MissingPart {
 	h := machineProbe{m}
-	if h.container() {
-		return cmp.Or(kernel(h), MissingPart{"this container forbids the namespaces or mounts of the sandbox",
+	if h.isContainer() {
+		return cmp.Or(checkKernel(h), MissingPart{"this container forbids the namespaces or mounts of the sandbox",
 			"run a peer outside of the container"})
 	}
-	return cmp.Or(kernel(h), namespaces(h))
+	return cmp.Or(checkKernel(h), checkNamespaces(h))
 }
 
 // Groups returns the lack of a machine that can have a weaker sandbox, but no control groups with limits.
 func Groups(m Machine) MissingPart {
 	const problem = "no control group limits the memory of programs"
 	h := machineProbe{m}
-	if h.container() {
+	if h.isContainer() {
 		return MissingPart{problem, "run dfsd outside of this container, or " + allowWeaker}
 	}
 
 	if m.Landlock() == LandlockNone { // control groups alone would not complete the sandbox
 		return MissingPart{problem + ", and this kernel has no Landlock", allowWeaker}
 	}
-	if l := memoryGroups(h); l.Problem != "" {
+	if l := checkMemoryGroups(h); l.Problem != "" {
 		return l
 	}
 
-	own := h.text("/proc/self/cgroup")
+	own := h.readText("/proc/self/cgroup")
 	// Only a user's own systemd delegates, and only groups of version 2.
 	if !m.Root() && strings.Contains(own, "/user.slice/") && !strings.Contains(own, "/dfsd.service") &&
-		h.there("/sys/fs/cgroup/cgroup.controllers") {
+		h.exists("/sys/fs/cgroup/cgroup.controllers") {
 		return MissingPart{problem, "dfsd service install, or systemd-run --user --scope -p Delegate=yes dfsd up"}
 	}
 	return MissingPart{problem, allowWeaker}
@@ -87,8 +87,8 @@ func Groups(m Machine) MissingPart {
 
 type machineProbe struct{ Machine }
 
-// text returns a file without the white space and zero bytes around it, "" if it cannot be read.
-func (p machineProbe) text(name string) string {
+// readText returns a file without the white space and zero bytes around it, "" if it cannot be read.
+func (p machineProbe) readText(name string) string {
 	b, err := p.ReadFile(name)
 	if err != nil {
 		return ""
@@ -96,14 +96,14 @@ func (p machineProbe) text(name string) string {
 	return strings.Trim(string(b), " \t\r\n\x00")
 }
 
-func (p machineProbe) there(name string) bool {
+func (p machineProbe) exists(name string) bool {
 	_, err := p.ReadFile(name)
 	return err == nil
 }
 
-// system returns a field of os-release, such as ID.
-func (p machineProbe) system(field string) string {
-	for line := range strings.Lines(p.text("/etc/os-release")) {
+// osReleaseField returns a field of os-release, such as ID.
+func (p machineProbe) osReleaseField(field string) string {
+	for line := range strings.Lines(p.readText("/etc/os-release")) {
 		if name, value, _ := strings.Cut(strings.TrimSpace(line), "="); name == field {
 			return strings.Trim(value, `"'`)
 		}
@@ -111,38 +111,38 @@ func (p machineProbe) system(field string) string {
 	return ""
 }
 
-// container looks for the marks of Docker, Podman, systemd and Kubernetes.
-func (p machineProbe) container() bool {
-	return p.there("/.dockerenv") || p.there("/run/.containerenv") ||
-		cmp.Or(p.text("/run/systemd/container"), "wsl") != "wsl" ||
-		strings.Contains(p.text("/proc/self/mountinfo"), "/kubelet/pods/")
+// isContainer looks for the marks of Docker, Podman, systemd and Kubernetes.
+func (p machineProbe) isContainer() bool {
+	return p.exists("/.dockerenv") || p.exists("/run/.containerenv") ||
+		cmp.Or(p.readText("/run/systemd/container"), "wsl") != "wsl" ||
+		strings.Contains(p.readText("/proc/self/mountinfo"), "/kubelet/pods/")
 }
 
-func (p machineProbe) raspberry() bool {
-	return strings.HasPrefix(p.text("/proc/device-tree/model"), "Raspberry Pi")
+func (p machineProbe) isRaspberryPi() bool {
+	return strings.HasPrefix(p.readText("/proc/device-tree/model"), "Raspberry Pi")
 }
 
-// boot returns the step that adds a parameter of the kernel.
-func (p machineProbe) boot(parameter string) string {
+// bootParamAdvice returns the step that adds a parameter of the kernel.
+func (p machineProbe) bootParamAdvice(parameter string) string {
 	for _, file := range []string{"/boot/firmware/cmdline.txt", "/boot/cmdline.txt"} {
 		// Raspberry Pi OS 12 left a text in the old place that names the new one.
-		if p.there(file) {
+		if p.exists(file) {
 			return fmt.Sprintf("add %s at the end of the line in %s, and reboot", parameter, file)
 		}
 	}
-	if strings.Contains(p.system("ID")+" "+p.system("ID_LIKE"), "fedora") {
+	if strings.Contains(p.osReleaseField("ID")+" "+p.osReleaseField("ID_LIKE"), "fedora") {
 		return fmt.Sprintf(`sudo grubby --update-kernel=ALL --args="%s", and reboot`, parameter)
 	}
-	if p.there("/etc/default/grub") {
+	if p.exists("/etc/default/grub") {
 		return fmt.Sprintf("add %s to GRUB_CMDLINE_LINUX in /etc/default/grub, then sudo update-grub, and reboot",
 			parameter)
 	}
 	return "boot the kernel with " + parameter
 }
 
-// kernel checks the version: Landlock came with Linux 5.13, mount_setattr with 5.12.
-func kernel(h machineProbe) MissingPart {
-	release := h.text("/proc/sys/kernel/osrelease")
+// checkKernel checks the version: Landlock came with Linux 5.13, mount_setattr with 5.12.
+func checkKernel(h machineProbe) MissingPart {
+	release := h.readText("/proc/sys/kernel/osrelease")
 	parts := strings.FieldsFunc(release, func(r rune) bool { return r < '0' || r > '9' })
 	if len(parts) < 2 {
 		return MissingPart{}
@@ -155,31 +155,31 @@ func kernel(h machineProbe) MissingPart {
 	}
 
 	fix := "install a newer kernel"
-	if h.system("ID") == "debian" || h.system("ID") == "raspbian" {
+	if h.osReleaseField("ID") == "debian" || h.osReleaseField("ID") == "raspbian" {
 		fix = "upgrade to Debian 12, which has Linux 6.1"
 	}
 	return MissingPart{fmt.Sprintf("the sandbox of programs needs Linux 5.13, and this is %s", release), fix}
 }
 
-// namespaces checks whether this process may make user namespaces with capabilities in them.
-func namespaces(h machineProbe) MissingPart {
+// checkNamespaces checks whether this process may make user namespaces with capabilities in them.
+func checkNamespaces(h machineProbe) MissingPart {
 	sysctl := func(name, value string) string { return fmt.Sprintf("sudo sysctl -w %s=%s", name, value) }
-	if h.text("/proc/sys/user/max_user_namespaces") == "0" {
+	if h.readText("/proc/sys/user/max_user_namespaces") == "0" {
 		return MissingPart{"user namespaces are turned off", sysctl("user.max_user_namespaces", "10000")}
 	}
 
 	if h.Root() {
 		return MissingPart{}
 	}
-	if h.text("/proc/sys/kernel/unprivileged_userns_clone") == "0" {
+	if h.readText("/proc/sys/kernel/unprivileged_userns_clone") == "0" {
 		return MissingPart{"user namespaces are for root only", sysctl("kernel.unprivileged_userns_clone", "1")}
 	}
 
-	if h.text("/proc/sys/kernel/apparmor_restrict_unprivileged_userns") != "1" {
+	if h.readText("/proc/sys/kernel/apparmor_restrict_unprivileged_userns") != "1" {
 		return MissingPart{}
 	}
 	// A profile that allows user namespaces gives the process another label.
-	label, _, _ := strings.Cut(h.text("/proc/self/attr/current"), " ")
+	label, _, _ := strings.Cut(h.readText("/proc/self/attr/current"), " ")
 	if label != "" && label != "unconfined" && label != "unprivileged_userns" {
 		return MissingPart{}
 	}
@@ -187,11 +187,12 @@ func namespaces(h machineProbe) MissingPart {
 		"install dfs with its package or with sudo make install, and start the installed dfsd"}
 }
 
-// memoryGroups checks whether the kernel was booted without control groups for memory, as that of Raspberry Pi OS is.
-func memoryGroups(h machineProbe) MissingPart {
+// checkMemoryGroups checks whether the kernel was booted without control groups for memory, as that of Raspberry Pi OS
+// is.
+func checkMemoryGroups(h machineProbe) MissingPart {
 	// Of two parameters the later one counts.
 	disabled := false
-	for word := range strings.FieldsSeq(h.text("/proc/cmdline")) {
+	for word := range strings.FieldsSeq(h.readText("/proc/cmdline")) {
 		switch name, value, _ := strings.Cut(word, "="); {
 		case !slices.Contains(strings.Split(value, ","), "memory"):
 		case name == "cgroup_disable":
@@ -201,26 +202,26 @@ func memoryGroups(h machineProbe) MissingPart {
 		}
 	}
 
-	controllers := h.text("/sys/fs/cgroup/cgroup.controllers") // version 2 only
+	controllers := h.readText("/sys/fs/cgroup/cgroup.controllers") // version 2 only
 	missing := controllers != "" && !slices.Contains(strings.Fields(controllers), "memory")
-	if !disabled && !(missing && h.raspberry()) {
+	if !disabled && !(missing && h.isRaspberryPi()) {
 		return MissingPart{}
 	}
-	return MissingPart{"control groups for memory were turned off at boot", h.boot("cgroup_enable=memory")}
+	return MissingPart{"control groups for memory were turned off at boot", h.bootParamAdvice("cgroup_enable=memory")}
 }
 
-// landlock checks the security module.
-func landlock(h machineProbe) MissingPart {
+// checkLandlock checks the security module.
+func checkLandlock(h machineProbe) MissingPart {
 	switch h.Landlock() {
 	case LandlockOff:
-		if h.container() {
+		if h.isContainer() {
 			return MissingPart{"the host has turned the security module Landlock off", allowWeaker + " does without it"}
 		}
 		modules := "landlock"
-		if on := h.text("/sys/kernel/security/lsm"); on != "" {
+		if on := h.readText("/sys/kernel/security/lsm"); on != "" {
 			modules += "," + on
 		}
-		return MissingPart{"the security module Landlock was left out at boot", h.boot("lsm=" + modules)}
+		return MissingPart{"the security module Landlock was left out at boot", h.bootParamAdvice("lsm=" + modules)}
 	case LandlockNone:
 		return MissingPart{"this kernel was built without the security module Landlock",
 			allowWeaker + " does without it"}

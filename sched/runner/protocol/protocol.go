@@ -147,7 +147,7 @@ func New(r io.Reader, w io.Writer, max int) *Conn {
 // fault.Invalid: it sent an invalid line.
 func (c *Conn) Read() (Message, error) {
 	var m Message
-	line, err := c.line()
+	line, err := c.readLine()
 	if err != nil {
 		return m, err
 	}
@@ -157,14 +157,14 @@ func (c *Conn) Read() (Message, error) {
 	if err := d.Decode(&m); err != nil {
 		return Message{}, fault.WrapKind("talk", fault.Invalid, err)
 	}
-	if d.More() || m.count() != 1 {
+	if d.More() || m.fieldsSet() != 1 {
 		return Message{}, fault.New("talk", fault.Invalid, "a line holds one message of one sort")
 	}
 	return m, nil
 }
 
-// line reads a line. Its memory grows with the bytes that arrive.
-func (c *Conn) line() ([]byte, error) {
+// readLine reads a line. Its memory grows with the bytes that arrive.
+func (c *Conn) readLine() ([]byte, error) {
 	part, err := c.r.ReadSlice('\n')
 	if err == nil {
 		return part, nil // valid until the next read; it is decoded before
@@ -181,7 +181,7 @@ func (c *Conn) line() ([]byte, error) {
 	return line, err
 }
 
-func (m Message) count() int {
+func (m Message) fieldsSet() int {
 	n := 0
 	for _, set := range []bool{m.Run != nil, m.Output != nil, m.Call != nil, m.Answer != nil, m.Done != nil} {
 		if set {

@@ -61,7 +61,7 @@ func FuzzRead(f *testing.F) {
 			if err != nil {
 				return
 			}
-			if m.count() != 1 {
+			if m.fieldsSet() != 1 {
 				t.Fatalf("%+v", m)
 			}
 			var again bytes.Buffer

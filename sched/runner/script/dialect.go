@@ -15,17 +15,17 @@ var ownNames = []string{
 	".codepoint_ords", ".codepoints", ".elem_ords", ".elems",
 }
 
-// parsedMax limits the source that OwnName parses, because its caller has no limit on memory as a worker has.
+// parsedMax limits the source that StarlarkOnlyName parses, because its caller has no limit on memory as a worker has.
 const parsedMax = 64 << 10
 
-// OwnName returns the first name in program that Starlark has and Python lacks. It returns "" if there is none, or if
-// program is not valid Starlark. It runs nothing.
-func OwnName(program []byte) (name string) {
+// StarlarkOnlyName returns the first name in program that Starlark has and Python lacks. It returns "" if there is
+// none, or if program is not valid Starlark. It runs nothing.
+func StarlarkOnlyName(program []byte) (name string) {
 	if len(program) > parsedMax {
 		return ""
 	}
 
-	file, err := language.Parse("program", withoutMark(program), 0)
+	file, err := language.Parse("program", stripBOM(program), 0)
 	if err != nil {
 		return ""
 	}
@@ -63,5 +63,5 @@ func builtinName(n syntax.Node) string {
 	return id.Name
 }
 
-// withoutMark removes the byte order mark of some editors, which python3 ignores too.
-func withoutMark(program []byte) []byte { return bytes.TrimPrefix(program, []byte("\uFEFF")) }
+// stripBOM removes the byte order mark of some editors, which python3 ignores too.
+func stripBOM(program []byte) []byte { return bytes.TrimPrefix(program, []byte("\uFEFF")) }

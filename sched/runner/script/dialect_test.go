@@ -25,7 +25,7 @@ func TestOwnName(t *testing.T) {
 		"fail" + strings.Repeat("(", 60_000):  "",
 		"fail" + strings.Repeat("()", 30_000): "fail",
 	} {
-		if got := OwnName([]byte(program)); got != want {
+		if got := StarlarkOnlyName([]byte(program)); got != want {
 			t.Errorf("%.80q: %q, want %q", program, got, want)
 		}
 	}

@@ -40,30 +40,33 @@ type builtinFunc = func(l *runLibrary, t *starlark.Thread, name string, args sta
 
 // shared is the library without `restored`.
 var shared = func() starlark.StringDict {
-	names := starlark.StringDict{"exit": function("exit", quit)}
+	names := starlark.StringDict{"exit": newBuiltin("exit", builtinExit)}
 	modules := map[string]starlark.StringDict{
 		"json": {"dumps": starjson.Module.Members["encode"], "loads": starjson.Module.Members["decode"]},
 		"math": {},
-		"time": {"time": function("time.time", now), "sleep": function("time.sleep", sleep)},
+		"time": {"time": newBuiltin("time.time", timeNow), "sleep": newBuiltin("time.sleep", timeSleep)},
 		"hashing": {
-			"sha256": digest("hashing.sha256", func(b []byte) string {
+			"sha256": hashBuiltin("hashing.sha256", func(b []byte) string {
 				s := sha256.Sum256(b)
 				return hex.EncodeToString(s[:])
 			}),
-			"sha1": digest("hashing.sha1", func(b []byte) string {
+			"sha1": hashBuiltin("hashing.sha1", func(b []byte) string {
 				s := sha1.Sum(b)
 				return hex.EncodeToString(s[:])
 			}),
-			"md5":   digest("hashing.md5", func(b []byte) string { s := md5.Sum(b); return hex.EncodeToString(s[:]) }),
-			"crc32": function("hashing.crc32", checksum),
+			"md5": hashBuiltin("hashing.md5", func(b []byte) string {
+				s := md5.Sum(b)
+				return hex.EncodeToString(s[:])
+			}),
+			"crc32": newBuiltin("hashing.crc32", hashCRC32),
 		},
 		"files": {
-			"read": function("files.read", read), "write": function("files.write", write),
-			"append": function("files.append", write),
-			"list":   function("files.list", listing), "exists": function("files.exists", exists),
-			"size":  function("files.size", size),
-			"mkdir": function("files.mkdir", mkdir), "remove": function("files.remove", remove),
-			"rename": function("files.rename", rename),
+			"read": newBuiltin("files.read", filesRead), "write": newBuiltin("files.write", filesWrite),
+			"append": newBuiltin("files.append", filesWrite),
+			"list":   newBuiltin("files.list", filesList), "exists": newBuiltin("files.exists", filesExists),
+			"size":  newBuiltin("files.size", filesSize),
+			"mkdir": newBuiltin("files.mkdir", filesMkdir), "remove": newBuiltin("files.remove", filesRemove),
+			"rename": newBuiltin("files.rename", filesRename),
 		},
 	}
 
@@ -76,7 +79,7 @@ var shared = func() starlark.StringDict {
 
 	for name, parameters := range protocol.Calls {
 		module, member, inside := strings.Cut(name, ".")
-		b := function(name, ask(parameters))
+		b := newBuiltin(name, hostCall(parameters))
 		if !inside {
 			names[name] = b
 			continue
@@ -94,11 +97,11 @@ var shared = func() starlark.StringDict {
 	return names
 }()
 
-// names returns the library of a run.
-func (l *runLibrary) names(restored json.RawMessage) (starlark.StringDict, error) {
+// globals returns the library of a run.
+func (l *runLibrary) globals(restored json.RawMessage) (starlark.StringDict, error) {
 	names := make(starlark.StringDict, len(shared)+1)
 	maps.Copy(names, shared)
-	state, err := decode(new(starlark.Thread), restored)
+	state, err := decodeJSON(new(starlark.Thread), restored)
 	names["restored"] = state
 	return names, err
 }
@@ -108,7 +111,7 @@ func (l *runLibrary) print(text string) {
 	l.host.Print(text + "\n")
 }
 
-func function(name string, f builtinFunc) *starlark.Builtin {
+func newBuiltin(name string, f builtinFunc) *starlark.Builtin {
 	return starlark.NewBuiltin(name, func(t *starlark.Thread, b *starlark.Builtin, args starlark.Tuple,
 		kwargs []starlark.Tuple) (starlark.Value, error) {
 		return f(t.Local(threadLibrary).(*runLibrary), t, b.Name(), args, kwargs)
@@ -120,7 +123,9 @@ type exitError int
 
 func (e exitError) Error() string { return fmt.Sprintf("exit(%d)", int(e)) }
 
-func quit(_ *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple) (starlark.Value,
+func builtinExit(
+	_ *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
+) (starlark.Value,
 	error) {
 	code := 0
 	if err := starlark.UnpackArgs(name, args, kwargs, "code?", &code); err != nil {
@@ -129,8 +134,8 @@ func quit(_ *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, k
 	return nil, exitError(code & 0xff)
 }
 
-// ask returns a function that makes a call to the control plane with the given arguments.
-func ask(parameters []string) builtinFunc {
+// hostCall returns a function that makes a call to the control plane with the given arguments.
+func hostCall(parameters []string) builtinFunc {
 	return func(l *runLibrary, t *starlark.Thread, name string, args starlark.Tuple,
 		kwargs []starlark.Tuple) (starlark.Value, error) {
 		given := starlark.NewDict(len(parameters))
@@ -149,7 +154,7 @@ func ask(parameters []string) builtinFunc {
 			given.SetKey(pair[0], pair[1])
 		}
 
-		question, err := encode(t, given)
+		question, err := encodeJSON(t, given)
 		if err != nil {
 			return nil, err
 		}
@@ -159,11 +164,13 @@ func ask(parameters []string) builtinFunc {
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
-		return decode(t, answer)
+		return decodeJSON(t, answer)
 	}
 }
 
-func now(l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple) (starlark.Value,
+func timeNow(
+	l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
+) (starlark.Value,
 	error) {
 	if err := starlark.UnpackArgs(name, args, kwargs); err != nil {
 		return nil, err
@@ -172,7 +179,7 @@ func now(l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kw
 	return starlark.Float(float64(time.Now().UnixNano()) / 1e9), nil
 }
 
-func sleep(
+func timeSleep(
 	l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
 ) (starlark.Value,
 	error) {
@@ -189,7 +196,7 @@ func sleep(
 	return starlark.None, nil
 }
 
-func text(name string, args starlark.Tuple, kwargs []starlark.Tuple) ([]byte, error) {
+func bytesArg(name string, args starlark.Tuple, kwargs []starlark.Tuple) ([]byte, error) {
 	var x starlark.Value
 	if err := starlark.UnpackArgs(name, args, kwargs, "x", &x); err != nil {
 		return nil, err
@@ -207,10 +214,10 @@ func asBytes(name string, x starlark.Value) ([]byte, error) {
 	return nil, fmt.Errorf("%s: want text or bytes, got %s", name, x.Type())
 }
 
-func digest(name string, sum func([]byte) string) *starlark.Builtin {
-	return function(name, func(_ *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple,
+func hashBuiltin(name string, sum func([]byte) string) *starlark.Builtin {
+	return newBuiltin(name, func(_ *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple,
 		kwargs []starlark.Tuple) (starlark.Value, error) {
-		b, err := text(name, args, kwargs)
+		b, err := bytesArg(name, args, kwargs)
 		if err != nil {
 			return nil, err
 		}
@@ -218,16 +225,16 @@ func digest(name string, sum func([]byte) string) *starlark.Builtin {
 	})
 }
 
-func checksum(_ *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple,
+func hashCRC32(_ *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple,
 	kwargs []starlark.Tuple) (starlark.Value, error) {
-	b, err := text(name, args, kwargs)
+	b, err := bytesArg(name, args, kwargs)
 	if err != nil {
 		return nil, err
 	}
 	return starlark.MakeUint64(uint64(crc32.ChecksumIEEE(b))), nil
 }
 
-func place(l *runLibrary, name string, args starlark.Tuple, kwargs []starlark.Tuple) (files.RootedPath, error) {
+func readableArg(l *runLibrary, name string, args starlark.Tuple, kwargs []starlark.Tuple) (files.RootedPath, error) {
 	file := "."
 	if err := starlark.UnpackArgs(name, args, kwargs, "name?", &file); err != nil {
 		return files.RootedPath{}, err
@@ -236,19 +243,21 @@ func place(l *runLibrary, name string, args starlark.Tuple, kwargs []starlark.Tu
 	return l.tree.Find(file)
 }
 
-func changed(l *runLibrary, name string, args starlark.Tuple, kwargs []starlark.Tuple) (files.RootedPath, error) {
+func writableArg(l *runLibrary, name string, args starlark.Tuple, kwargs []starlark.Tuple) (files.RootedPath, error) {
 	var file string
 	if err := starlark.UnpackArgs(name, args, kwargs, "name", &file); err != nil {
 		return files.RootedPath{}, err
 	}
 	l.effects = true
-	return l.tree.Change(file)
+	return l.tree.FindWritable(file)
 }
 
-// read returns a file as text. Bytes that are not UTF-8 stay as they are.
-func read(l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple) (starlark.Value,
+// filesRead returns a file as text. Bytes that are not UTF-8 stay as they are.
+func filesRead(
+	l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
+) (starlark.Value,
 	error) {
-	p, err := place(l, name, args, kwargs)
+	p, err := readableArg(l, name, args, kwargs)
 	if err != nil {
 		return nil, err
 	}
@@ -256,7 +265,7 @@ func read(l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, k
 	return starlark.String(b), err
 }
 
-func write(
+func filesWrite(
 	l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
 ) (starlark.Value,
 	error) {
@@ -271,7 +280,7 @@ func write(
 	}
 
 	l.effects = true
-	p, err := l.tree.Change(file)
+	p, err := l.tree.FindWritable(file)
 	if err != nil {
 		return nil, err
 	}
@@ -288,11 +297,11 @@ func write(
 	return starlark.None, errors.Join(err, f.Close())
 }
 
-func listing(
+func filesList(
 	l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
 ) (starlark.Value,
 	error) {
-	p, err := place(l, name, args, kwargs)
+	p, err := readableArg(l, name, args, kwargs)
 	if err != nil {
 		return nil, err
 	}
@@ -307,11 +316,11 @@ func listing(
 	return starlark.NewList(names), nil
 }
 
-func exists(
+func filesExists(
 	l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
 ) (starlark.Value,
 	error) {
-	p, err := place(l, name, args, kwargs)
+	p, err := readableArg(l, name, args, kwargs)
 	if err == nil {
 		_, err = p.Root.Stat(p.Name)
 	}
@@ -321,9 +330,11 @@ func exists(
 	return starlark.Bool(err == nil), err
 }
 
-func size(l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple) (starlark.Value,
+func filesSize(
+	l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
+) (starlark.Value,
 	error) {
-	p, err := place(l, name, args, kwargs)
+	p, err := readableArg(l, name, args, kwargs)
 	if err != nil {
 		return nil, err
 	}
@@ -334,29 +345,29 @@ func size(l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, k
 	return starlark.MakeInt64(info.Size()), nil
 }
 
-func mkdir(
+func filesMkdir(
 	l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
 ) (starlark.Value,
 	error) {
-	p, err := changed(l, name, args, kwargs)
+	p, err := writableArg(l, name, args, kwargs)
 	if err == nil {
 		err = p.Root.MkdirAll(p.Name, 0o777)
 	}
 	return starlark.None, err
 }
 
-func remove(
+func filesRemove(
 	l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
 ) (starlark.Value,
 	error) {
-	p, err := changed(l, name, args, kwargs)
+	p, err := writableArg(l, name, args, kwargs)
 	if err == nil {
 		err = p.Root.Remove(p.Name)
 	}
 	return starlark.None, err
 }
 
-func rename(
+func filesRename(
 	l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
 ) (starlark.Value,
 	error) {
@@ -366,11 +377,11 @@ func rename(
 	}
 
 	l.effects = true
-	old, err := l.tree.Change(from)
+	old, err := l.tree.FindWritable(from)
 	if err != nil {
 		return nil, err
 	}
-	target, err := l.tree.Change(to)
+	target, err := l.tree.FindWritable(to)
 	if err != nil {
 		return nil, err
 	}

@@ -50,12 +50,12 @@ const tracebackMax = 16 << 10
 // Run runs j.Program to its end, and then calls j.Function, if there is one, with j.Args. Its files are in tree.
 func Run(j *protocol.RunRequest, tree *files.BindTree, host Host) protocol.DoneReport {
 	l := &runLibrary{host: host, tree: tree}
-	names, err := l.names(j.Restored)
+	names, err := l.globals(j.Restored)
 	if err != nil {
-		return failed(err)
+		return failedReport(err)
 	}
 
-	_, program, err := starlark.SourceProgramOptions(language, j.Name, withoutMark(j.Program), names.Has)
+	_, program, err := starlark.SourceProgramOptions(language, j.Name, stripBOM(j.Program), names.Has)
 	if err != nil {
 		return protocol.DoneReport{End: protocol.Syntax, ExitCode: 1, Err: err.Error()}
 	}
@@ -70,24 +70,24 @@ func Run(j *protocol.RunRequest, tree *files.BindTree, host Host) protocol.DoneR
 		}
 	}
 
-	result, err := call(thread, program, names, j)
+	result, err := runProgram(thread, program, names, j)
 	var end exitError
 	switch {
 	case err == nil:
 		return protocol.DoneReport{End: protocol.Exited, Result: result,
 			Same: !l.effects && !l.looked && len(j.Restored) == 0}
 	case outOfSteps:
-		return protocol.DoneReport{End: protocol.Steps, ExitCode: 1, Err: explain(err)}
+		return protocol.DoneReport{End: protocol.Steps, ExitCode: 1, Err: errorText(err)}
 	case errors.As(err, &end):
 		return protocol.DoneReport{End: protocol.Exited, ExitCode: int(end)}
 	}
 
-	done := failed(err)
+	done := failedReport(err)
 	done.Pure = !l.effects && !strings.Contains(err.Error(), "fail: ")
 	return done
 }
 
-func call(thread *starlark.Thread, program *starlark.Program, names starlark.StringDict,
+func runProgram(thread *starlark.Thread, program *starlark.Program, names starlark.StringDict,
 	j *protocol.RunRequest) (json.RawMessage, error) {
 	globals, err := program.Init(thread, names)
 	if err != nil || j.Function == "" {
@@ -99,7 +99,7 @@ func call(thread *starlark.Thread, program *starlark.Program, names starlark.Str
 		return nil, fmt.Errorf("%s: no function %s", j.Name, j.Function)
 	}
 
-	args, err := decode(thread, j.Args)
+	args, err := decodeJSON(thread, j.Args)
 	if err != nil {
 		return nil, err
 	}
@@ -117,19 +117,19 @@ func call(thread *starlark.Thread, program *starlark.Program, names starlark.Str
 		return nil, err
 	}
 
-	result, err := encode(thread, value)
+	result, err := encodeJSON(thread, value)
 	if err != nil {
 		return nil, fmt.Errorf("the result of %s is no JSON: %w", j.Function, err)
 	}
 	return result, nil
 }
 
-func failed(err error) protocol.DoneReport {
-	return protocol.DoneReport{End: protocol.Exited, ExitCode: 1, Err: explain(err)}
+func failedReport(err error) protocol.DoneReport {
+	return protocol.DoneReport{End: protocol.Exited, ExitCode: 1, Err: errorText(err)}
 }
 
-// explain returns the traceback if there is one, otherwise the text of the error.
-func explain(err error) string {
+// errorText returns the traceback if there is one, otherwise the text of the error.
+func errorText(err error) string {
 	text := err.Error()
 	if e, ok := err.(*starlark.EvalError); ok { // not a wrapped one: the text around it says more
 		text = e.Backtrace()
@@ -140,14 +140,14 @@ func explain(err error) string {
 	return strings.ToValidUTF8(text, "\uFFFD")
 }
 
-func decode(thread *starlark.Thread, text json.RawMessage) (starlark.Value, error) {
+func decodeJSON(thread *starlark.Thread, text json.RawMessage) (starlark.Value, error) {
 	if len(text) == 0 {
 		return starlark.None, nil
 	}
 	return starlark.Call(thread, starjson.Module.Members["decode"], starlark.Tuple{starlark.String(text)}, nil)
 }
 
-func encode(thread *starlark.Thread, v starlark.Value) (json.RawMessage, error) {
+func encodeJSON(thread *starlark.Thread, v starlark.Value) (json.RawMessage, error) {
 	text, err := starlark.Call(thread, starjson.Module.Members["encode"], starlark.Tuple{v}, nil)
 	if err != nil {
 		return nil, err

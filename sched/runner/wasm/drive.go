@@ -32,7 +32,7 @@ func (d *driveFS) find(name string) (files.RootedPath, error) {
 	return d.tree.Find(name)
 }
 
-func (d *driveFS) change(name string) (files.RootedPath, error) {
+func (d *driveFS) findWritable(name string) (files.RootedPath, error) {
 	p, err := d.find(name)
 	if err == nil && !p.Writable {
 		err = esys.EROFS
@@ -40,8 +40,8 @@ func (d *driveFS) change(name string) (files.RootedPath, error) {
 	return p, err
 }
 
-// errno returns the error number for a module. Errors of os.Root have none of their own.
-func errno(err error) esys.Errno {
+// toErrno returns the error number for a module. Errors of os.Root have none of their own.
+func toErrno(err error) esys.Errno {
 	var e esys.Errno
 	if errors.As(err, &e) {
 		return e
@@ -52,13 +52,13 @@ func errno(err error) esys.Errno {
 	return e
 }
 
-// do changes something at a name.
-func (d *driveFS) do(name string, f func(files.RootedPath) error) esys.Errno {
-	p, err := d.change(name)
+// modify changes something at a name.
+func (d *driveFS) modify(name string, f func(files.RootedPath) error) esys.Errno {
+	p, err := d.findWritable(name)
 	if err == nil {
 		err = f(p)
 	}
-	return errno(err)
+	return toErrno(err)
 }
 
 func (d *driveFS) OpenFile(name string, flag esys.Oflag, perm fs.FileMode) (esys.File, esys.Errno) {
@@ -81,11 +81,11 @@ func (d *driveFS) OpenFile(name string, flag esys.Oflag, perm fs.FileMode) (esys
 
 	find := d.find
 	if mode&(os.O_WRONLY|os.O_RDWR|os.O_CREATE|os.O_TRUNC) != 0 {
-		find = d.change
+		find = d.findWritable
 	}
 	p, err := find(name)
 	if err != nil {
-		return nil, errno(err)
+		return nil, toErrno(err)
 	}
 
 	if flag&esys.O_NOFOLLOW != 0 {
@@ -96,7 +96,7 @@ func (d *driveFS) OpenFile(name string, flag esys.Oflag, perm fs.FileMode) (esys
 
 	f, err := p.Root.OpenFile(p.Name, mode, perm)
 	if err != nil {
-		return nil, errno(err)
+		return nil, toErrno(err)
 	}
 
 	info, err := f.Stat()
@@ -105,9 +105,9 @@ func (d *driveFS) OpenFile(name string, flag esys.Oflag, perm fs.FileMode) (esys
 	}
 	if err != nil {
 		f.Close()
-		return nil, errno(err)
+		return nil, toErrno(err)
 	}
-	return newFile(f, p, mode&^(os.O_CREATE|os.O_EXCL|os.O_TRUNC))
+	return newDriveFile(f, p, mode&^(os.O_CREATE|os.O_EXCL|os.O_TRUNC))
 }
 
 func (d *driveFS) Stat(name string) (sys.Stat_t, esys.Errno)  { return d.stat(name, (*os.Root).Stat) }
@@ -116,28 +116,28 @@ func (d *driveFS) Lstat(name string) (sys.Stat_t, esys.Errno) { return d.stat(na
 func (d *driveFS) stat(name string, stat func(*os.Root, string) (fs.FileInfo, error)) (sys.Stat_t, esys.Errno) {
 	p, err := d.find(name)
 	if err != nil {
-		return sys.Stat_t{}, errno(err)
+		return sys.Stat_t{}, toErrno(err)
 	}
 	info, err := stat(p.Root, p.Name)
 	if err != nil {
-		return sys.Stat_t{}, errno(err)
+		return sys.Stat_t{}, toErrno(err)
 	}
 	return sys.NewStat_t(info), 0
 }
 
 func (d *driveFS) Mkdir(name string, perm fs.FileMode) esys.Errno {
-	return d.do(name, func(p files.RootedPath) error { return p.Root.Mkdir(p.Name, perm) })
+	return d.modify(name, func(p files.RootedPath) error { return p.Root.Mkdir(p.Name, perm) })
 }
 
 func (d *driveFS) Chmod(name string, perm fs.FileMode) esys.Errno {
-	return d.do(name, func(p files.RootedPath) error { return p.Root.Chmod(p.Name, perm) })
+	return d.modify(name, func(p files.RootedPath) error { return p.Root.Chmod(p.Name, perm) })
 }
 
 func (d *driveFS) Rmdir(name string) esys.Errno  { return d.remove(name, true) }
 func (d *driveFS) Unlink(name string) esys.Errno { return d.remove(name, false) }
 
 func (d *driveFS) remove(name string, dir bool) esys.Errno {
-	return d.do(name, func(p files.RootedPath) error {
+	return d.modify(name, func(p files.RootedPath) error {
 		info, err := p.Root.Lstat(p.Name)
 		switch {
 		case err != nil:
@@ -151,13 +151,13 @@ func (d *driveFS) remove(name string, dir bool) esys.Errno {
 	})
 }
 
-// pair changes something at two names of one bind.
-func (d *driveFS) pair(from, to string, f func(root *os.Root, from, to string) error) esys.Errno {
-	a, err := d.change(from)
+// modifyPair changes something at two names of one bind.
+func (d *driveFS) modifyPair(from, to string, f func(root *os.Root, from, to string) error) esys.Errno {
+	a, err := d.findWritable(from)
 	if err != nil {
-		return errno(err)
+		return toErrno(err)
 	}
-	return d.do(to, func(b files.RootedPath) error {
+	return d.modify(to, func(b files.RootedPath) error {
 		if a.Root != b.Root {
 			return esys.ENOTSUP // they are in different file systems
 		}
@@ -165,24 +165,26 @@ func (d *driveFS) pair(from, to string, f func(root *os.Root, from, to string) e
 	})
 }
 
-func (d *driveFS) Rename(from, to string) esys.Errno { return d.pair(from, to, (*os.Root).Rename) }
-func (d *driveFS) Link(from, to string) esys.Errno   { return d.pair(from, to, (*os.Root).Link) }
+func (d *driveFS) Rename(from, to string) esys.Errno {
+	return d.modifyPair(from, to, (*os.Root).Rename)
+}
+func (d *driveFS) Link(from, to string) esys.Errno { return d.modifyPair(from, to, (*os.Root).Link) }
 
 func (d *driveFS) Symlink(target, name string) esys.Errno {
-	return d.do(name, func(p files.RootedPath) error { return p.Root.Symlink(target, p.Name) })
+	return d.modify(name, func(p files.RootedPath) error { return p.Root.Symlink(target, p.Name) })
 }
 
 func (d *driveFS) Readlink(name string) (string, esys.Errno) {
 	p, err := d.find(name)
 	if err != nil {
-		return "", errno(err)
+		return "", toErrno(err)
 	}
 	target, err := p.Root.Readlink(p.Name)
-	return target, errno(err)
+	return target, toErrno(err)
 }
 
 func (d *driveFS) Utimens(name string, atime, mtime int64) esys.Errno {
-	return d.do(name, func(p files.RootedPath) error { return setTimes(p, atime, mtime) })
+	return d.modify(name, func(p files.RootedPath) error { return setTimes(p, atime, mtime) })
 }
 
 func setTimes(p files.RootedPath, atime, mtime int64) error {
@@ -203,7 +205,7 @@ type driveFile struct {
 	mode  int
 }
 
-func newFile(f *os.File, p files.RootedPath, mode int) (*driveFile, esys.Errno) {
+func newDriveFile(f *os.File, p files.RootedPath, mode int) (*driveFile, esys.Errno) {
 	adapted := &sysfs.AdaptFS{FS: &singleFileFS{f, p}}
 	opened, e := adapted.OpenFile("file", esys.O_RDONLY, 0)
 	return &driveFile{opened, f, p, mode}, e
@@ -237,20 +239,20 @@ func (f *driveFile) SetAppend(on bool) esys.Errno {
 	}
 	before, err := f.f.Stat()
 	if err != nil {
-		return errno(err)
+		return toErrno(err)
 	}
 
 	mode := f.mode ^ os.O_APPEND
 	opened, err := f.place.Root.OpenFile(f.place.Name, mode, 0)
 	if err != nil {
-		return errno(err)
+		return toErrno(err)
 	}
 	if now, err := opened.Stat(); err != nil || !os.SameFile(before, now) {
 		opened.Close()
 		return esys.ENOENT
 	}
 
-	next, e := newFile(opened, f.place, mode)
+	next, e := newDriveFile(opened, f.place, mode)
 	if e == 0 {
 		_, e = next.Seek(offset, io.SeekStart)
 	}
@@ -264,9 +266,9 @@ func (f *driveFile) SetAppend(on bool) esys.Errno {
 	return 0
 }
 
-func (f *driveFile) Truncate(size int64) esys.Errno { return errno(f.f.Truncate(size)) }
-func (f *driveFile) Sync() esys.Errno               { return errno(f.f.Sync()) }
-func (f *driveFile) Datasync() esys.Errno           { return errno(f.f.Sync()) }
+func (f *driveFile) Truncate(size int64) esys.Errno { return toErrno(f.f.Truncate(size)) }
+func (f *driveFile) Sync() esys.Errno               { return toErrno(f.f.Sync()) }
+func (f *driveFile) Datasync() esys.Errno           { return toErrno(f.f.Sync()) }
 func (f *driveFile) Utimens(atime, mtime int64) esys.Errno {
-	return errno(setTimes(f.place, atime, mtime))
+	return toErrno(setTimes(f.place, atime, mtime))
 }

@@ -7,9 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// withMemory takes the memory of modules from the kernel. Then it grows in place, a module gets an answer if the
+// withMmapAllocator takes the memory of modules from the kernel. Then it grows in place, a module gets an answer if the
 // process reaches its limit, and the memory is returned with the module.
-func withMemory(ctx context.Context) context.Context {
+func withMmapAllocator(ctx context.Context) context.Context {
 	return experimental.WithMemoryAllocator(ctx, experimental.MemoryAllocatorFunc(func(_,
 		most uint64) experimental.LinearMemory {
 		reserved, err := unix.Mmap(-1, 0, int(max(most, 1)), unix.PROT_NONE, unix.MAP_PRIVATE|unix.MAP_ANON)

@@ -4,5 +4,5 @@ package wasm
 
 import "context"
 
-// withMemory does nothing here: the memory of modules is in the Go heap.
-func withMemory(ctx context.Context) context.Context { return ctx }
+// withMmapAllocator does nothing here: the memory of modules is in the Go heap.
+func withMmapAllocator(ctx context.Context) context.Context { return ctx }

@@ -25,8 +25,8 @@ import (
 	"dfs/sched/runner/protocol"
 )
 
-// Is reports whether program is a module in binary form.
-func Is(program []byte) bool {
+// IsModule reports whether program is a module in binary form.
+func IsModule(program []byte) bool {
 	return strings.HasPrefix(string(program[:min(4, len(program))]), "\x00asm")
 }
 
@@ -60,7 +60,7 @@ func (m *ModuleRunner) Run(j *protocol.RunRequest, tree *files.BindTree, io Stdi
 	}
 
 	m.seen[string(j.Program)] = true
-	result, err := m.run(withMemory(context.Background()), j, tree, io)
+	result, err := m.run(withMmapAllocator(context.Background()), j, tree, io)
 	var end *sys.ExitError
 	switch {
 	case errors.As(err, &end):
@@ -106,10 +106,10 @@ func (m *ModuleRunner) run(
 	if err != nil || j.Function == "" {
 		return nil, err
 	}
-	return call(ctx, module, j)
+	return callFunction(ctx, module, j)
 }
 
-func call(ctx context.Context, module api.Module, j *protocol.RunRequest) (json.RawMessage, error) {
+func callFunction(ctx context.Context, module api.Module, j *protocol.RunRequest) (json.RawMessage, error) {
 	f := module.ExportedFunction(j.Function)
 	if f == nil {
 		return nil, fmt.Errorf("%s: exports no function %s", j.Name, j.Function)

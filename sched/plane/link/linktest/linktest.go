@@ -101,7 +101,7 @@ func (c *Cluster) Ring(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case now := <-tick.C:
-			for _, a := range c.over(now) {
+			for _, a := range c.dueAlarms(now) {
 				if _, err := c.apply(plane.Encode(&plane.Ring{ID: a.ID, Stamp: a.Stamp})); err != nil {
 					c.t.Error(err)
 				}
@@ -110,7 +110,7 @@ func (c *Cluster) Ring(ctx context.Context) {
 	}
 }
 
-func (c *Cluster) over(now time.Time) (rings []plane.Alarm) {
+func (c *Cluster) dueAlarms(now time.Time) (rings []plane.Alarm) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, id := range slices.Sorted(maps.Keys(c.alarms)) {
@@ -187,15 +187,15 @@ func (p *Peer) Drain(on bool) {
 	p.drains = on
 }
 
-// Lose carries out that many proposals without an answer.
-func (p *Peer) Lose(answers int) {
+// LoseAnswers carries out that many proposals without an answer.
+func (p *Peer) LoseAnswers(answers int) {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
 	p.broken = answers
 }
 
-// reach returns an error if the peer cannot reach the cluster.
-func (p *Peer) reach(ctx context.Context) error {
+// checkReachable returns an error if the peer cannot reach the cluster.
+func (p *Peer) checkReachable(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return fault.WrapKind("log", fault.Timeout, err)
 	}
@@ -209,7 +209,7 @@ func (p *Peer) reach(ctx context.Context) error {
 
 // Propose implements link.Daemon.
 func (p *Peer) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
-	if err := cmp.Or(p.reach(ctx), plane.Check(op)); err != nil {
+	if err := cmp.Or(p.checkReachable(ctx), plane.Check(op)); err != nil {
 		return plane.Result{}, err
 	}
 
@@ -233,7 +233,7 @@ func (p *Peer) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
 
 // Ask implements link.Daemon. A peer that is cut off still answers questions that need not be fresh.
 func (p *Peer) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, time.Duration, error) {
-	if err := p.reach(ctx); err != nil && fresh {
+	if err := p.checkReachable(ctx); err != nil && fresh {
 		return plane.Reply{}, 0, err
 	}
 	if a.What == plane.AskInput {
@@ -305,7 +305,7 @@ func (p *Peer) Relay(ctx context.Context, peer, verb string, ask []byte) ([]byte
 	if peer != "" && peer != p.name {
 		to = p.c.Peer(peer)
 	}
-	if err := cmp.Or(p.reach(ctx), to.reach(ctx)); err != nil {
+	if err := cmp.Or(p.checkReachable(ctx), to.checkReachable(ctx)); err != nil {
 		return nil, err
 	}
 	if to.Near == nil {
