@@ -11,7 +11,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func (x *app) activity() *cobra.Command {
+func (x *app) activityCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "activity",
 		Short: "traffic, operations and space in the last hour or day",
@@ -22,17 +22,17 @@ in steps of 30 seconds for the last hour and of 5 minutes for the last day. The 
 	}
 
 	day := c.Flags().Bool("day", false, "the last day instead of the last hour")
-	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
+	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		doc, err := client.Activity(c.Context(), *day)
 		if err != nil {
-			return notRunning(client, err)
+			return hintIfNotRunning(client, err)
 		}
-		return x.answer(c, doc, func(w io.Writer) { activityText(w, doc) })
+		return x.printResult(c, doc, func(w io.Writer) { printActivity(w, doc) })
 	})
 	return c
 }
 
-func activityText(w io.Writer, doc admin.Activity) {
+func printActivity(w io.Writer, doc admin.Activity) {
 	if len(doc.Steps) == 0 {
 		fmt.Fprintln(w, "nothing is recorded yet; the first figures come ten seconds after a start")
 		return

@@ -2,5 +2,5 @@
 
 package main
 
-// readInBackground does nothing: only Unix stops background jobs that read.
-func readInBackground() {}
+// allowBackgroundReads does nothing: only Unix stops background jobs that read.
+func allowBackgroundReads() {}

@@ -7,6 +7,6 @@ import (
 	"syscall"
 )
 
-// readInBackground lets a command read its terminal also as a background job: the read fails, instead of stopping the
-// whole process.
-func readInBackground() { signal.Ignore(syscall.SIGTTIN) }
+// allowBackgroundReads lets a command read its terminal also as a background job: the read fails, instead of stopping
+// the whole process.
+func allowBackgroundReads() { signal.Ignore(syscall.SIGTTIN) }

@@ -20,24 +20,24 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *app) backup() *cobra.Command {
+func (x *app) backupCmd() *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "backup",
 		Short: "copy a directory to another disk or to S3, with restic",
 		Long: `A backup copies a snapshot of a directory to a repository of restic, which must be installed. The files
 can also be restored with only restic and the password: restic -r REPOSITORY restore latest --target DIR`,
-	}, x.backupRun(), x.backupRestore(), x.backupList(), x.backupRemove())
+	}, x.backupRunCmd(), x.backupRestoreCmd(), x.backupListCmd(), x.backupRemoveCmd())
 }
 
-func (x *app) backupList() *cobra.Command {
+func (x *app) backupListCmd() *cobra.Command {
 	c := &cobra.Command{Use: "list", Args: cobra.NoArgs,
 		Short: "the backups of all peers; exit code 6 if one has failed or is overdue"}
-	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
+	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		doc, err := client.Backups(c.Context())
 		if err != nil {
-			return notRunning(client, err)
+			return hintIfNotRunning(client, err)
 		}
-		if err := x.answer(c, doc, func(w io.Writer) { backupsText(w, doc.Backups) }); err != nil {
+		if err := x.printResult(c, doc, func(w io.Writer) { printBackups(w, doc.Backups) }); err != nil {
 			return err
 		}
 		if slices.ContainsFunc(doc.Backups, admin.Backup.InTrouble) {
@@ -48,7 +48,7 @@ func (x *app) backupList() *cobra.Command {
 	return c
 }
 
-func backupsText(w io.Writer, all []admin.Backup) {
+func printBackups(w io.Writer, all []admin.Backup) {
 	if len(all) == 0 {
 		fmt.Fprintln(w, "no backups: dfsctl backup run DIR --to REPOSITORY makes one")
 		return
@@ -86,17 +86,17 @@ func backupsText(w io.Writer, all []admin.Backup) {
 			}
 			fmt.Fprintf(w, "%s failed at %s: %s\n", b.ID, b.FailedAt.Local().Format(time.DateTime), why)
 		}
-		if rules := backupRulesText(b.BackupRules); rules != "" {
+		if rules := formatBackupRules(b.BackupRules); rules != "" {
 			fmt.Fprintf(w, "%s %s\n", b.ID, rules)
 		}
 		if b.Running != nil {
-			fmt.Fprintf(w, "%s is running: %s\n", b.ID, backupProgressText(*b.Running))
+			fmt.Fprintf(w, "%s is running: %s\n", b.ID, formatBackupProgress(*b.Running))
 		}
 	}
 }
 
-// backupRulesText describes a time of day and a retention, or returns "" if there are none.
-func backupRulesText(r admin.BackupRules) string {
+// formatBackupRules describes a time of day and a retention, or returns "" if there are none.
+func formatBackupRules(r admin.BackupRules) string {
 	var parts []string
 	if r.At != "" {
 		parts = append(parts, "runs at "+r.At)
@@ -110,8 +110,8 @@ func backupRulesText(r admin.BackupRules) string {
 	return strings.Join(parts, " and ")
 }
 
-// backupLines prints the backups in the status. Only the peer's owner learns their directories.
-func backupLines(ctx context.Context, w io.Writer, client *admin.Client, all []admin.BackupStatus) {
+// printBackupStatus prints the backups in the status. Only the peer's owner learns their directories.
+func printBackupStatus(ctx context.Context, w io.Writer, client *admin.Client, all []admin.BackupStatus) {
 	if len(all) == 0 {
 		return
 	}
@@ -135,13 +135,13 @@ func backupLines(ctx context.Context, w io.Writer, client *admin.Client, all []a
 			fmt.Fprintf(w, "; it removes no old runs, because %s", s.Paused)
 		}
 		if s.Running != nil {
-			fmt.Fprintf(w, "; running: %s", backupProgressText(*s.Running))
+			fmt.Fprintf(w, "; running: %s", formatBackupProgress(*s.Running))
 		}
 		fmt.Fprintln(w)
 	}
 }
 
-func (x *app) backupRemove() *cobra.Command {
+func (x *app) backupRemoveCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "remove ID|DIR",
 		Short: "end a backup and its schedule; the repository stays",
@@ -152,7 +152,7 @@ made the backup is gone.`,
 	}
 
 	c.RunE = func(c *cobra.Command, args []string) error {
-		client, dir, err := x.forPath(c, args[0])
+		client, dir, err := x.resolvePath(c, args[0])
 		if err != nil || (!x.mounted && !filepath.IsAbs(args[0])) {
 			if client, err = x.client(c); err != nil {
 				return err
@@ -161,7 +161,7 @@ made the backup is gone.`,
 
 		all, err := client.Backups(c.Context())
 		if err != nil {
-			return notRunning(client, err)
+			return hintIfNotRunning(client, err)
 		}
 		b, err := chooseBackup(all.Backups, args[0], dir)
 		if err != nil {
@@ -179,7 +179,7 @@ made the backup is gone.`,
 			Schema int    `json:"schema"`
 			ID     string `json:"id"`
 		}{admin.Schema, b.ID}
-		return x.answer(c, doc, func(w io.Writer) {
+		return x.printResult(c, doc, func(w io.Writer) {
 			fmt.Fprintf(w, "removed the backup of %s; the repository %s stays\n", cli.Printable(string(b.Path)),
 				cli.Printable(string(b.Repository)))
 		})

@@ -12,7 +12,7 @@ func TestOnlyItsOwnPeerKnowsWhenABackupRuns(t *testing.T) {
 	daily := admin.BackupStatus{EverySeconds: 86400, Next: new(time.Now().Add(5*time.Hour + 59*time.Minute))}
 	for here, want := range map[bool]string{true: "\tin 5h", false: "\twithin 5h"} {
 		var text strings.Builder
-		backupsText(&text, []admin.Backup{{BackupStatus: daily, Here: here}})
+		printBackups(&text, []admin.Backup{{BackupStatus: daily, Here: here}})
 		if !strings.Contains(text.String(), want) {
 			t.Errorf("%q lacks %q", &text, want)
 		}

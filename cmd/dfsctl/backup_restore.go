@@ -21,7 +21,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *app) backupRestore() *cobra.Command {
+func (x *app) backupRestoreCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "restore DIR",
 		Short: "put a backup and its settings into a new or empty directory",
@@ -35,21 +35,21 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 		Args:    cobra.ExactArgs(1),
 	}
 
-	from := peerconf.Path(c.Flags(), "from", "", "the repository")
+	from := peerconf.PathFlag(c.Flags(), "from", "", "the repository")
 	id := c.Flags().String("snapshot", "", "an id from restic snapshots (default: the newest complete one)")
-	file := peerconf.Path(c.Flags(), "password-file", "", "a file with the password of the repository")
+	file := peerconf.PathFlag(c.Flags(), "password-file", "", "a file with the password of the repository")
 	confirm := c.Flags().Bool("confirm", false, "show who would get each top folder, and ask first")
 	replace := c.Flags().Bool("replace-empty", false, "if DIR has only empty folders, remove them and their settings")
-	missing := peerconf.Path(c.Flags(), "missing-from", "",
+	missing := peerconf.PathFlag(c.Flags(), "missing-from", "",
 		"only the files that this directory lacks, has in another version, or cannot read")
 
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		view := newProgressLine(c.ErrOrStderr())
-		job := backup.RestoreJob{Snapshot: *id, Note: view.note, Ask: restoreQuestions(c),
+		job := backup.RestoreJob{Snapshot: *id, Note: view.printNote, Ask: newRestorePrompt(c),
 			Confirm: *confirm, ReplaceEmpty: *replace,
 			Progress: func(written int64) { view.show(cluster.FormatBytes(written) + " written") },
 			Access: func(ctx context.Context) (admin.BackupAccess, error) {
-				return backupAccess(ctx, c, *file, nil, false)
+				return collectBackupAccess(ctx, c, *file, nil, false)
 			}}
 		job.Repository, err = backup.ParseRepository("--from", *from)
 		if err != nil {
@@ -58,12 +58,12 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 
 		var compared *admin.Client
 		if c.Flags().Changed("missing-from") {
-			if compared, job.MissingFrom, err = x.forRealPath(c, *missing); err != nil {
+			if compared, job.MissingFrom, err = x.resolveRealPath(c, *missing); err != nil {
 				return err
 			}
 		}
 
-		job.Client, job.Dir, err = x.forRealPath(c, args[0])
+		job.Client, job.Dir, err = x.resolveRealPath(c, args[0])
 		if err != nil {
 			return err
 		}
@@ -74,7 +74,7 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 		doc, err := backup.Restore(c.Context(), job)
 		view.clear()
 		if err != nil && fault.NextStep(err) == "" {
-			return notRunning(job.Client, err)
+			return hintIfNotRunning(job.Client, err)
 		} else if err != nil {
 			return err
 		}
@@ -84,7 +84,7 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 		if !x.mounted { // the argument was a path within the drive
 			place = filepath.Join(st.Self.Mount, job.Dir)
 		}
-		return x.answer(c, doc, func(w io.Writer) {
+		return x.printResult(c, doc, func(w io.Writer) {
 			if compared != nil && doc.Files == 0 {
 				fmt.Fprintln(w, "nothing to restore; --snapshot compares an earlier run, which restic snapshots lists")
 				return
@@ -100,24 +100,24 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 			}
 			if doc.EverySeconds > 0 {
 				fmt.Fprintf(w, "to resume the backups: %s backup run %s --to %s --every %s%s\n", adminCommand(st),
-					cli.Quoted(place), cli.Quoted(string(job.Repository)),
-					trash.FormatRetention(meta.TrashRetention(doc.EverySeconds)), backupFlagsText(doc.Options))
+					cli.ShellQuote(place), cli.ShellQuote(string(job.Repository)),
+					trash.FormatRetention(meta.TrashRetention(doc.EverySeconds)), formatBackupFlags(doc.Options))
 			}
 		})
 	}
 	return c
 }
 
-// forRealPath is forPath after following links, which backups and restores do not.
-func (x *app) forRealPath(c *cobra.Command, dir string) (*admin.Client, string, error) {
+// resolveRealPath is resolvePath after following links, which backups and restores do not.
+func (x *app) resolveRealPath(c *cobra.Command, dir string) (*admin.Client, string, error) {
 	if real, err := filepath.EvalSymlinks(dir); err == nil {
 		dir = real
 	}
-	return x.forPath(c, dir)
+	return x.resolvePath(c, dir)
 }
 
-// restoreQuestions returns a backup.RestoreJob.Ask.
-func restoreQuestions(c *cobra.Command) func(context.Context, string) (string, error) {
+// newRestorePrompt returns a backup.RestoreJob.Ask.
+func newRestorePrompt(c *cobra.Command) func(context.Context, string) (string, error) {
 	tty := terminalOf(c.InOrStdin())
 	if tty == nil {
 		return nil
@@ -142,15 +142,15 @@ func restoreQuestions(c *cobra.Command) func(context.Context, string) (string, e
 	}
 }
 
-func backupFlagsText(o backup.Options) (text string) {
+func formatBackupFlags(o backup.Options) (text string) {
 	if o.At != "" {
-		text += " --at " + cli.Quoted(o.At)
+		text += " --at " + cli.ShellQuote(o.At)
 	}
 	if o.Keep > 0 {
 		text += fmt.Sprint(" --keep ", o.Keep)
 	}
 	for _, pattern := range o.Exclude {
-		text += " --exclude " + cli.Quoted(pattern)
+		text += " --exclude " + cli.ShellQuote(pattern)
 	}
 	return text
 }

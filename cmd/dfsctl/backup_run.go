@@ -23,7 +23,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *app) backupRun() *cobra.Command {
+func (x *app) backupRunCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "run DIR",
 		Short: "back up a directory now, and with --every from now on",
@@ -42,15 +42,15 @@ from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_AC
 		Args: cobra.ExactArgs(1),
 	}
 
-	to := peerconf.Path(c.Flags(), "to", "",
+	to := peerconf.PathFlag(c.Flags(), "to", "",
 		"the repository: a directory, s3:https://HOST/BUCKET, or another of restic")
 	every := c.Flags().String("every", "", "repeat it at this interval, such as 24h or 7d; off ends that")
 	at := c.Flags().String("at", "", "repeat it at this time of day, such as 03:00 or 3am; off: at any time")
-	human.Duration.OrOff("off").Mark(c.Flags(), "every")
-	human.TimeOfDay.OrOff("off").Mark(c.Flags(), "at")
+	human.Duration.OrOff("off").ApplyTo(c.Flags(), "every")
+	human.TimeOfDay.OrOff("off").ApplyTo(c.Flags(), "at")
 	keep := c.Flags().String("keep", "", "keep this number of the schedule's runs, and remove older ones; or forever")
 	resume := c.Flags().Bool("resume-retention", false, "confirm that no file is missing, so that --keep applies again")
-	file := peerconf.Path(c.Flags(), "password-file", "", "a file with the password of the repository")
+	file := peerconf.PathFlag(c.Flags(), "password-file", "", "a file with the password of the repository")
 	create := c.Flags().Bool("create", false, "create a missing repository, also if its disk seems to be absent")
 	exclude := c.Flags().StringArray("exclude", nil,
 		"from now on leave out a name such as '*.iso', or a path in DIR such as /films; repeatable; '': nothing")
@@ -64,7 +64,7 @@ from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_AC
 		}
 
 		if c.Flags().Changed("every") {
-			job.Every, err = parseEvery(*every)
+			job.Every, err = parseInterval(*every)
 			if err != nil {
 				return err
 			}
@@ -88,34 +88,34 @@ from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_AC
 			job.RestoreMissing = restore
 		}
 
-		job.Client, job.Dir, err = x.forRealPath(c, args[0])
+		job.Client, job.Dir, err = x.resolveRealPath(c, args[0])
 		if err != nil {
 			return err
 		}
 		job.Access = func(ctx context.Context, stored *admin.BackupAccess, unchecked bool) (admin.BackupAccess, error) {
-			return backupAccess(ctx, c, *file, stored, unchecked)
+			return collectBackupAccess(ctx, c, *file, stored, unchecked)
 		}
 
 		view := newProgressLine(c.ErrOrStderr())
-		job.Progress = func(p admin.BackupProgress) { view.show(backupProgressText(p)) }
+		job.Progress = func(p admin.BackupProgress) { view.show(formatBackupProgress(p)) }
 		job.Restoring = func(written int64) { view.show(cluster.FormatBytes(written) + " written") }
-		job.Note = view.note
-		job.Ask = restoreQuestions(c)
+		job.Note = view.printNote
+		job.Ask = newRestorePrompt(c)
 
 		doc, err := backup.Run(c.Context(), job)
 		view.clear()
 		if err != nil && fault.NextStep(err) == "" {
-			return notRunning(job.Client, err)
+			return hintIfNotRunning(job.Client, err)
 		} else if err != nil {
 			return err
 		}
-		return x.answer(c, doc, func(w io.Writer) { backupResultText(w, doc) })
+		return x.printResult(c, doc, func(w io.Writer) { printBackupResult(w, doc) })
 	}
 	return c
 }
 
-// parseEvery reads the interval of a schedule. "off" is 0.
-func parseEvery(text string) (*time.Duration, error) {
+// parseInterval reads the interval of a schedule. "off" is 0.
+func parseInterval(text string) (*time.Duration, error) {
 	word := strings.ToLower(strings.TrimSpace(text))
 	if same, ok := map[string]string{"off": "0", "never": "0", "hour": "1h", "hourly": "1h", "day": "1d", "daily": "1d",
 		"week": "1w", "weekly": "1w", "month": "1mo", "monthly": "1mo", "year": "1y", "yearly": "1y"}[word]; ok {
@@ -128,8 +128,8 @@ func parseEvery(text string) (*time.Duration, error) {
 	return &d, err
 }
 
-// backupAccess collects the secrets for a repository. New ones replace those that the schedule has stored.
-func backupAccess(
+// collectBackupAccess collects the secrets for a repository. New ones replace those that the schedule has stored.
+func collectBackupAccess(
 	ctx context.Context, c *cobra.Command, file string, stored *admin.BackupAccess, unchecked bool,
 ) (a admin.BackupAccess, err error) {
 	if stored != nil {
@@ -142,12 +142,12 @@ func backupAccess(
 		return a, err
 	}
 
-	given, err := backup.Password(ctx, file)
+	given, err := backup.ReadPassword(ctx, file)
 	switch {
 	case given != nil:
 		a.Password = given
 	case err == nil && a.Password == nil:
-		a.Password, err = askPassword(ctx, c, unchecked)
+		a.Password, err = promptRepoPassword(ctx, c, unchecked)
 	}
 	return a, err
 }
@@ -160,17 +160,17 @@ func terminalOf(stream any) *os.File {
 	return nil
 }
 
-// askPassword reads the password of a repository from the terminal.
-func askPassword(ctx context.Context, c *cobra.Command, twice bool) ([]byte, error) {
+// promptRepoPassword reads the password of a repository from the terminal.
+func promptRepoPassword(ctx context.Context, c *cobra.Command, twice bool) ([]byte, error) {
 	if terminalOf(c.InOrStdin()) == nil {
 		return nil, cli.Hint(fault.New("backup", fault.Invalid, "the repository needs a password"),
 			"add --password-file FILE, or set RESTIC_PASSWORD")
 	}
-	return typePassword(ctx, c, "backup", "password of the repository: ", twice)
+	return promptPassword(ctx, c, "backup", "password of the repository: ", twice)
 }
 
-// typePassword asks for a password that is not shown. Standard input must be a terminal.
-func typePassword(ctx context.Context, c *cobra.Command, op, question string, twice bool) ([]byte, error) {
+// promptPassword asks for a password that is not shown. Standard input must be a terminal.
+func promptPassword(ctx context.Context, c *cobra.Command, op, question string, twice bool) ([]byte, error) {
 	tty := terminalOf(c.InOrStdin())
 	before, err := term.MakeRaw(int(tty.Fd()))
 	if err != nil {
@@ -206,7 +206,7 @@ func typePassword(ctx context.Context, c *cobra.Command, op, question string, tw
 	return password, nil
 }
 
-func backupProgressText(p admin.BackupProgress) string {
+func formatBackupProgress(p admin.BackupProgress) string {
 	if p.Files == 0 {
 		return "preparing"
 	}
@@ -218,7 +218,7 @@ func backupProgressText(p admin.BackupProgress) string {
 	return text
 }
 
-func backupResultText(w io.Writer, r backup.Result) {
+func printBackupResult(w io.Writer, r backup.Result) {
 	fmt.Fprintf(w, "backed up %s to %s: %s, %s; %d read, %s added\n", cli.Printable(string(r.Path)),
 		cli.Printable(string(r.Repository)), cli.Count(int(r.Files), "file"), cluster.FormatBytes(r.Bytes), r.FilesRead,
 		cluster.FormatBytes(r.AddedBytes))
@@ -226,7 +226,7 @@ func backupResultText(w io.Writer, r backup.Result) {
 		fmt.Fprintf(w, "this peer repeats it at intervals of %s; dfsctl backup remove %s ends that\n",
 			clock.InWords(backups.FormatAge(r.EverySeconds)), r.ID)
 	}
-	if rules := backupRulesText(r.BackupRules); rules != "" {
+	if rules := formatBackupRules(r.BackupRules); rules != "" {
 		fmt.Fprintln(w, "it", rules)
 	}
 	if len(r.Exclude) > 0 {

@@ -36,7 +36,7 @@ var bundled = [][]string{
 	{"task", "stats"}, {"sched", "queue"}, {"sched", "discipline", "get"}, {"sched", "cache", "get"},
 }
 
-func (x *app) bundle() *cobra.Command {
+func (x *app) bundleCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "bundle [FILE]",
 		Short: "write an archive with the state of dfs, to send to somebody who helps you",
@@ -47,12 +47,12 @@ before you send it. If the daemon does not answer, the archive has the versions 
 		Args: cobra.MaximumNArgs(1),
 	}
 
-	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
+	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		ctx, cancel := context.WithTimeout(c.Context(), bundlePatience)
 		defer cancel()
 		st, silent := client.Status(ctx)
-		if silent != nil && (peerconf.NoPeer(client.Data()) || c.Context().Err() != nil) {
-			return notRunning(client, silent)
+		if silent != nil && (peerconf.HasNoPeer(client.Data()) || c.Context().Err() != nil) {
+			return hintIfNotRunning(client, silent)
 		}
 
 		name := fmt.Sprintf("dfs-%s-%s.tar.gz", cmp.Or(st.Self.Name, "peer"), time.Now().Format("20060102-150405"))
@@ -71,7 +71,7 @@ before you send it. If the daemon does not answer, the archive has the versions 
 			parts = append(parts, x.daemonParts(client, st)...)
 		} else {
 			fmt.Fprintln(c.ErrOrStderr(), "dfsctl: the daemon does not answer; the archive describes only this machine")
-			why := func(context.Context) []byte { return orError(nil, silent) }
+			why := func(context.Context) []byte { return appendError(nil, silent) }
 			parts = append(parts, bundlePart{"status.txt", why})
 		}
 
@@ -84,7 +84,7 @@ before you send it. If the daemon does not answer, the archive has the versions 
 			Schema int    `json:"schema"`
 			File   string `json:"file"`
 		}{admin.Schema, name}
-		return x.answer(c, doc, func(w io.Writer) { fmt.Fprintln(w, name) })
+		return x.printResult(c, doc, func(w io.Writer) { fmt.Fprintln(w, name) })
 	})
 	return c
 }
@@ -107,16 +107,16 @@ func machineParts(data string) []bundlePart {
 			return fmt.Appendf(nil, "dfsctl %s, %s, %s/%s\n%s", cli.Version, runtime.Version(), runtime.GOOS,
 				runtime.GOARCH, kernel)
 		}},
-		{"doctor.json", func(ctx context.Context) []byte { return doctorOf(ctx, data) }},
+		{"doctor.json", func(ctx context.Context) []byte { return runDoctor(ctx, data) }},
 	}
 }
 
 // daemonParts returns the parts that the daemon answers.
 func (x *app) daemonParts(client *admin.Client, st admin.Status) []bundlePart {
 	parts := []bundlePart{
-		{"goroutines.txt", func(ctx context.Context) []byte { return orError(client.Goroutines(ctx)) }},
+		{"goroutines.txt", func(ctx context.Context) []byte { return appendError(client.Goroutines(ctx)) }},
 		{"metrics.txt", func(ctx context.Context) []byte {
-			return withoutNames(orError(metricsOf(ctx, st.Self.HTTP, client.Data())))
+			return withoutQueueNames(appendError(fetchMetrics(ctx, st.Self.HTTP, client.Data())))
 		}},
 	}
 
@@ -171,16 +171,16 @@ func writeBundle(ctx context.Context, w io.Writer, parts []bundlePart) error {
 	return errors.Join(archive.Close(), packed.Close())
 }
 
-// orError returns content, followed by the text of err if there is one.
-func orError(content []byte, err error) []byte {
+// appendError returns content, followed by the text of err if there is one.
+func appendError(content []byte, err error) []byte {
 	if err != nil {
 		return fmt.Appendln(content, err)
 	}
 	return content
 }
 
-// doctorOf runs the dfsd that was installed with this program, or the one on the path.
-func doctorOf(ctx context.Context, data string) []byte {
+// runDoctor runs the dfsd that was installed with this program, or the one on the path.
+func runDoctor(ctx context.Context, data string) []byte {
 	program := "dfsd"
 	if self, err := os.Executable(); err == nil {
 		if _, err := os.Stat(filepath.Join(filepath.Dir(self), program)); err == nil {
@@ -194,8 +194,8 @@ func doctorOf(ctx context.Context, data string) []byte {
 	return out
 }
 
-// metricsOf reads the daemon's metrics. If they are not served on loopback, the daemon asks for its password.
-func metricsOf(ctx context.Context, address, data string) ([]byte, error) {
+// fetchMetrics reads the daemon's metrics. If they are not served on loopback, the daemon asks for its password.
+func fetchMetrics(ctx context.Context, address, data string) ([]byte, error) {
 	page := url.URL{Scheme: "http", Host: address, Path: "/metrics"}
 	if key, err := os.ReadFile(filepath.Join(data, "http.key")); err == nil {
 		page.User = url.UserPassword("dfsctl", strings.TrimSpace(string(key)))
@@ -240,11 +240,11 @@ func withoutPaths(text []byte) []byte {
 		}
 	}
 
-	return append(orError(json.Marshal(doc)), '\n')
+	return append(appendError(json.Marshal(doc)), '\n')
 }
 
-// withoutNames leaves out the metrics that name queues.
-func withoutNames(metrics []byte) []byte {
+// withoutQueueNames leaves out the metrics that name queues.
+func withoutQueueNames(metrics []byte) []byte {
 	var kept []byte
 	for line := range bytes.Lines(metrics) {
 		if !bytes.Contains(line, []byte(`{queue="`)) {

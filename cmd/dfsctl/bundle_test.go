@@ -84,7 +84,7 @@ func TestBundleWithoutADaemon(t *testing.T) {
 }
 
 func TestMetricsWithoutNames(t *testing.T) {
-	got := withoutNames([]byte("a 1\ndfs_queue_ready_messages{queue=\"secret\"} 3\nb 2\n"))
+	got := withoutQueueNames([]byte("a 1\ndfs_queue_ready_messages{queue=\"secret\"} 3\nb 2\n"))
 	if string(got) != "a 1\nb 2\n" {
 		t.Errorf("%q", got)
 	}
@@ -121,7 +121,7 @@ func TestBundleNamesNoFiles(t *testing.T) {
 		"schema":    admin.Status{Restores: []admin.UnfinishedRestore{{Path: "/diary"}}},
 		"c0ffee":    admin.Events{Events: []admin.Event{{}, {With: details}}},
 	} {
-		got := string(withoutPaths(orError(json.Marshal(doc))))
+		got := string(withoutPaths(appendError(json.Marshal(doc))))
 		if strings.Contains(got, "diary") || !strings.Contains(got, kept) {
 			t.Error(got)
 		}

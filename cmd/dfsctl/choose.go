@@ -46,15 +46,15 @@ func (s peerCandidates) pick() (data string, err error) {
 		return s.home, nil
 	case s.known:
 		return "", fault.New("dfsctl", fault.NotExist, "no daemon runs on %s, but others run here: %s",
-			s.home, s.list())
+			s.home, s.describePeers())
 	case others == 1:
 		return s.daemons[0], nil
 	}
-	return "", fault.New("dfsctl", fault.Invalid, "several peers run here: %s", s.list())
+	return "", fault.New("dfsctl", fault.Invalid, "several peers run here: %s", s.describePeers())
 }
 
-// list describes the running peers, for people: by their mounts, or else their data directories.
-func (s peerCandidates) list() string {
+// describePeers describes the running peers, for people: by their mounts, or else their data directories.
+func (s peerCandidates) describePeers() string {
 	var all []string
 	for _, data := range s.daemons {
 		name := data
@@ -66,18 +66,18 @@ func (s peerCandidates) list() string {
 	return strings.Join(all, ", ")
 }
 
-// fitting returns the data directories among which pick could not decide.
-func (s peerCandidates) fitting() []string {
+// ambiguousPeers returns the data directories among which pick could not decide.
+func (s peerCandidates) ambiguousPeers() []string {
 	if s.known {
 		return append([]string{s.home}, s.daemons...)
 	}
 	return s.daemons
 }
 
-// choose arranges for a peer to be selected if the user has named none. That happens only when the command asks for its
-// peer, because a path argument may select one first.
-func (x *app) choose(c *cobra.Command, args []string) {
-	peerconf.Choose(c, func() (string, error) { return x.findPeer(c, args) })
+// deferPeerChoice arranges for a peer to be selected if the user has named none. That happens only when the command
+// asks for its peer, because a path argument may select one first.
+func (x *app) deferPeerChoice(c *cobra.Command, args []string) {
+	peerconf.ChoosePeer(c, func() (string, error) { return x.findPeer(c, args) })
 }
 
 // findPeer returns the data directory of the peer to ask for c, if neither the user nor a path has selected one.
@@ -87,7 +87,7 @@ func (x *app) findPeer(c *cobra.Command, args []string) (string, error) {
 		return "", err
 	}
 
-	s := peerCandidates{home: home, known: peerconf.KnownPeer(home)}
+	s := peerCandidates{home: home, known: peerconf.IsKnownPeer(home)}
 	s.mounts, err = x.mounts()
 	if err != nil {
 		return home, nil
@@ -96,7 +96,7 @@ func (x *app) findPeer(c *cobra.Command, args []string) (string, error) {
 		s.daemons = append(s.daemons, m.Data)
 	}
 	if x.daemons != nil {
-		s.daemons, s.service = x.daemons(s.mounts), peerconf.MachineService()
+		s.daemons, s.service = x.daemons(s.mounts), peerconf.MachineServiceData()
 	}
 
 	s.dir, _ = syscall.Getwd() // os.Getwd calls stat in the mount, and would wait for a daemon that hangs
@@ -104,20 +104,20 @@ func (x *app) findPeer(c *cobra.Command, args []string) (string, error) {
 	switch {
 	case err == nil || len(s.daemons) == 0:
 		return data, err
-	case aboutCluster(c, args) && peerconf.OneCluster(s.fitting()...):
+	case isClusterCommand(c, args) && peerconf.SameCluster(s.ambiguousPeers()...):
 		subject := ""
 		if c.Parent().Name() == "peer" && len(args) > 0 {
 			subject = args[0]
 		}
-		return fittest(c.Context(), s.daemons, subject), nil
+		return bestPeerToAsk(c.Context(), s.daemons, subject), nil
 	}
 	return "", cli.Hint(err, "%s, or the same command from within a mount",
-		cli.Retyped(c, c.CommandPath()+" --data "+cli.Quoted(s.daemons[0]), cli.Arguments(c)...))
+		cli.CorrectedCommand(c, c.CommandPath()+" --data "+cli.ShellQuote(s.daemons[0]), cli.Arguments(c)...))
 }
 
 // client returns the client for the selected peer.
 func (x *app) client(c *cobra.Command) (*admin.Client, error) {
-	data, err := peerconf.Chosen(c)
+	data, err := peerconf.ChosenData(c)
 	if err != nil {
 		return nil, err
 	}
@@ -127,8 +127,8 @@ func (x *app) client(c *cobra.Command) (*admin.Client, error) {
 // commandBody is the body of a command.
 type commandBody = func(c *cobra.Command, args []string) error
 
-// onPeer returns the body of a command that talks to the selected peer.
-func (x *app) onPeer(run func(c *cobra.Command, client *admin.Client, args []string) error) commandBody {
+// withPeer returns the body of a command that talks to the selected peer.
+func (x *app) withPeer(run func(c *cobra.Command, client *admin.Client, args []string) error) commandBody {
 	return func(c *cobra.Command, args []string) error {
 		client, err := x.client(c)
 		if err != nil {
@@ -138,10 +138,10 @@ func (x *app) onPeer(run func(c *cobra.Command, client *admin.Client, args []str
 	}
 }
 
-// onPath returns the body of a command whose first argument is a path. run gets the results of forPath.
-func (x *app) onPath(run func(c *cobra.Command, client *admin.Client, path string, args []string) error) commandBody {
+// withPath returns the body of a command whose first argument is a path. run gets the results of resolvePath.
+func (x *app) withPath(run func(c *cobra.Command, client *admin.Client, path string, args []string) error) commandBody {
 	return func(c *cobra.Command, args []string) error {
-		client, path, err := x.forPath(c, args[0])
+		client, path, err := x.resolvePath(c, args[0])
 		if err != nil {
 			return err
 		}
@@ -153,32 +153,32 @@ func (x *app) onPath(run func(c *cobra.Command, client *admin.Client, path strin
 // in a local directory. The others may destroy data, so they never guess.
 var relativeCommands = []string{"where", "stat", "layout", "wait"}
 
-// forPath returns the client for the peer whose mount contains path, and the path within the drive. An absolute path
-// outside all mounts counts as a path within the drive in two cases: the user has named a peer, or the selected peer
-// has no mount. Any other path outside all mounts is an error, except for relativeCommands.
-func (x *app) forPath(c *cobra.Command, path string) (*admin.Client, string, error) {
+// resolvePath returns the client for the peer whose mount contains path, and the path within the drive. An absolute
+// path outside all mounts counts as a path within the drive in two cases: the user has named a peer, or the selected
+// peer has no mount. Any other path outside all mounts is an error, except for relativeCommands.
+func (x *app) resolvePath(c *cobra.Command, path string) (*admin.Client, string, error) {
 	mounts, err := x.mounts()
 	if err != nil {
 		return nil, "", err
 	}
 	if m, below, ok := mountOf(mounts, path); ok {
-		return x.inMount(m, below)
+		return x.resolveInMount(m, below)
 	}
 
 	client, err := x.client(c)
-	hidden := err == nil && !noDaemon(client) &&
+	hidden := err == nil && !lacksControlSocket(client) &&
 		!slices.ContainsFunc(mounts, func(m mounttab.Mount) bool { return m.Data == client.Data() })
-	relative := hidden && path != "" && !beginsLocally(path) && among(c, relativeCommands)
-	if relative || (strings.HasPrefix(path, "/") && err == nil && (peerconf.Named(c) || hidden)) {
-		return client, fromTop(path), nil
+	relative := hidden && path != "" && !beginsLocally(path) && isAmongCommands(c, relativeCommands)
+	if relative || (strings.HasPrefix(path, "/") && err == nil && (peerconf.IsPeerNamed(c) || hidden)) {
+		return client, pathFromDriveRoot(path), nil
 	}
 
-	if abs, err := absolute(withoutLinks(path, true)); err == nil {
-		twin := synccmd.OnDrive(abs)
+	if abs, err := absolutePath(resolveSymlinks(path, true)); err == nil {
+		twin := synccmd.DrivePathOf(abs)
 		if _, _, mounted := mounttab.Containing(mounts, twin); twin != "" && mounted {
 			return nil, "", cli.Hint(fault.New(c.Name(), fault.NotExist,
 				"%s lies in a synced folder, not on the drive itself", cli.Printable(path)),
-				"the same command with %s", cli.Quoted(twin))
+				"the same command with %s", cli.ShellQuote(twin))
 		}
 	}
 
@@ -194,19 +194,19 @@ func (x *app) forPath(c *cobra.Command, path string) (*admin.Client, string, err
 
 // mountOf returns the mount that contains a local path, and the path below its mount point.
 func mountOf(mounts []mounttab.Mount, path string) (m mounttab.Mount, below string, ok bool) {
-	abs, err := absolute(path)
+	abs, err := absolutePath(path)
 	if err != nil { // the current directory is gone
 		return m, "", false
 	}
-	if m, below, ok = mounttab.Containing(mounts, peerconf.Resolved(abs)); ok {
+	if m, below, ok = mounttab.Containing(mounts, peerconf.ResolveParent(abs)); ok {
 		return m, below, true
 	}
 	return mounttab.Containing(mounts, abs)
 }
 
-// absolute is filepath.Abs, except that ".." after a symbolic link means the parent of its target, as in the kernel.
-// The name of the current directory may contain such a link, too.
-func absolute(path string) (string, error) {
+// absolutePath is filepath.Abs, except that ".." after a symbolic link means the parent of its target, as in the
+// kernel. The name of the current directory may contain such a link, too.
+func absolutePath(path string) (string, error) {
 	if runtime.GOOS == "windows" || !strings.Contains("/"+path+"/", "/../") {
 		return filepath.Abs(path)
 	}
@@ -225,18 +225,18 @@ func absolute(path string) (string, error) {
 	return filepath.Clean(path), nil // it may lead through a directory in the trash
 }
 
-// fromTop returns a typed path as a clean one that begins at the top of the drive.
-func fromTop(typed string) string { return path.Join("/", filepath.ToSlash(typed)) }
+// pathFromDriveRoot returns a typed path as a clean one that begins at the top of the drive.
+func pathFromDriveRoot(typed string) string { return path.Join("/", filepath.ToSlash(typed)) }
 
-// inMount is forPath for a path below the mount point of m.
-func (x *app) inMount(m mounttab.Mount, below string) (*admin.Client, string, error) {
+// resolveInMount is resolvePath for a path below the mount point of m.
+func (x *app) resolveInMount(m mounttab.Mount, below string) (*admin.Client, string, error) {
 	x.mounted = true
 	inside, err := m.Locate(below)
 	return admin.NewClient(m.Data).Through(x.through), inside, err
 }
 
-// noDaemon reports whether the peer has no control socket.
-func noDaemon(client *admin.Client) bool {
+// lacksControlSocket reports whether the peer has no control socket.
+func lacksControlSocket(client *admin.Client) bool {
 	_, err := os.Stat(filepath.Join(client.Data(), admin.SocketName))
 	return errors.Is(err, fs.ErrNotExist)
 }

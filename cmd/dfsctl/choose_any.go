@@ -21,8 +21,8 @@ var clusterCommands = []string{
 	"run", "task", "sched", "plane", "kv", "queue", "sem", "bank", "deadlock", "proc", "mem",
 }
 
-// aboutCluster reports whether any peer of a cluster may be asked for c.
-func aboutCluster(c *cobra.Command, args []string) bool {
+// isClusterCommand reports whether any peer of a cluster may be asked for c.
+func isClusterCommand(c *cobra.Command, args []string) bool {
 	if own, _ := c.Flags().GetBool("confidential"); own { // such a task runs on the peer that is asked
 		return false
 	}
@@ -30,11 +30,11 @@ func aboutCluster(c *cobra.Command, args []string) bool {
 	if path == "events test" || (path == "wait" && slices.Contains(args, admin.WaitReady)) {
 		return false
 	}
-	return among(c, clusterCommands)
+	return isAmongCommands(c, clusterCommands)
 }
 
-// among reports whether c is one of these commands, or lies below one.
-func among(c *cobra.Command, commands []string) bool {
+// isAmongCommands reports whether c is one of these commands, or lies below one.
+func isAmongCommands(c *cobra.Command, commands []string) bool {
 	_, path, _ := strings.Cut(c.CommandPath(), " ")
 	return slices.ContainsFunc(commands, func(s string) bool { return strings.HasPrefix(path+" ", s+" ") })
 }
@@ -42,9 +42,9 @@ func among(c *cobra.Command, commands []string) bool {
 // probePatience is how long fittest waits for each peer.
 const probePatience = time.Second
 
-// fittest returns the peer to ask among those of one cluster: the first that serves and is an admin, or else the one
-// that comes nearest. It avoids the peer with the name or id subject, because a peer cannot remove itself.
-func fittest(ctx context.Context, daemons []string, subject string) string {
+// bestPeerToAsk returns the peer to ask among those of one cluster: the first that serves and is an admin, or else the
+// one that comes nearest. It avoids the peer with the name or id subject, because a peer cannot remove itself.
+func bestPeerToAsk(ctx context.Context, daemons []string, subject string) string {
 	best := daemons[0]
 	most := 0
 	for _, data := range daemons {

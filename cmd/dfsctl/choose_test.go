@@ -42,7 +42,7 @@ func (all several) ctl(t *testing.T, args ...string) (code int, output string) {
 	for _, b := range all {
 		mounts = append(mounts, mounttab.Mount{Point: b.mnt, Data: b.data})
 	}
-	c := root(&app{mounts: func() ([]mounttab.Mount, error) { return mounts, nil }})
+	c := newRootCmd(&app{mounts: func() ([]mounttab.Mount, error) { return mounts, nil }})
 	var both bytes.Buffer
 	c.SetOut(&both)
 	c.SetErr(&both)
@@ -98,7 +98,7 @@ func TestPathOfATaskChoosesThePeer(t *testing.T) {
 
 func TestClusterCommandsExist(t *testing.T) {
 	for _, path := range clusterCommands {
-		if c, _, err := root(&app{}).Find(strings.Fields(path)); err != nil || c.CommandPath() != "dfsctl "+path {
+		if c, _, err := newRootCmd(&app{}).Find(strings.Fields(path)); err != nil || c.CommandPath() != "dfsctl "+path {
 			t.Errorf("there is no dfsctl %s", path)
 		}
 	}

@@ -15,21 +15,21 @@ import (
 // clocksWithin limits the wait for a note about clocks.
 const clocksWithin = 3 * time.Second
 
-// clocksText names the peers whose clocks differ, if there are any.
-func clocksText(w io.Writer, st admin.Status) {
+// printClockProblem names the peers whose clocks differ, if there are any.
+func printClockProblem(w io.Writer, st admin.Status) {
 	if problem := st.Cluster.ClockProblem; problem != "" {
 		fmt.Fprintf(w, "note: %s; changes get the time of the machine that makes them, so a restore may miss them\n",
 			cli.Printable(problem))
 	}
 }
 
-// mentionClocks ends a restore. A wrong clock can be the reason why it has found nothing, or not all. The note goes to
-// the standard error, so that it also accompanies JSON and errors.
-func mentionClocks(c *cobra.Command, client *admin.Client) {
+// warnOfClockProblem ends a restore. A wrong clock can be the reason why it has found nothing, or not all. The note
+// goes to the standard error, so that it also accompanies JSON and errors.
+func warnOfClockProblem(c *cobra.Command, client *admin.Client) {
 	ctx, cancel := context.WithTimeout(c.Context(), clocksWithin)
 	defer cancel()
 	st, err := client.Status(ctx)
 	if err == nil {
-		clocksText(c.ErrOrStderr(), st)
+		printClockProblem(c.ErrOrStderr(), st)
 	}
 }

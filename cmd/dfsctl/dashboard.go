@@ -29,7 +29,7 @@ import (
 // shared.
 const defaultDashboardAddr = "127.0.0.1:7421"
 
-func (x *app) dashboard() *cobra.Command {
+func (x *app) dashboardCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "dashboard",
 		Short: "show the cluster in a browser: peers, files, tasks, shared objects",
@@ -43,10 +43,10 @@ fingerprint is printed.`,
 		Args: cobra.NoArgs,
 	}
 
-	listen, browse := windowFlags(c)
-	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
+	listen, browse := addPageFlags(c)
+	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		if _, err := client.Status(c.Context()); err != nil {
-			return notRunning(client, err)
+			return hintIfNotRunning(client, err)
 		}
 
 		mount := func() (string, error) {
@@ -67,7 +67,7 @@ fingerprint is printed.`,
 		}
 
 		return x.servePage(c, *listen, *browse, dashboard.Options{Mount: mount, Command: x.commandRunner(client.Data()),
-			Files: func(ctx context.Context) (dashboard.FileTransfer, error) { return x.filesOf(ctx, client) },
+			Files: func(ctx context.Context) (dashboard.FileTransfer, error) { return x.openDriveFiles(ctx, client) },
 			Umask: umask, DevPeers: peers, Sample: sample,
 			Entered: func(ctx context.Context, from string, ok bool) {
 				_ = client.Entered(ctx, from, ok) // the daemon records it, and refuses what it records as a refusal
@@ -76,7 +76,7 @@ fingerprint is printed.`,
 	return c
 }
 
-func (x *app) lab() *cobra.Command {
+func (x *app) labCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "lab",
 		Short: "the simulators of dfsctl sim in a browser; needs no cluster",
@@ -88,14 +88,14 @@ A link to a problem or a quiz works on every machine on which lab runs.`,
 		Args: cobra.NoArgs,
 	}
 
-	listen, browse := windowFlags(c)
+	listen, browse := addPageFlags(c)
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		return x.servePage(c, *listen, *browse, dashboard.Options{Command: x.commandRunner("")})
 	}
 	return c
 }
 
-func windowFlags(c *cobra.Command) (listen *string, browse *bool) {
+func addPageFlags(c *cobra.Command) (listen *string, browse *bool) {
 	listen = c.Flags().String("listen", "",
 		"HOST:PORT of the page (default "+defaultDashboardAddr+", or another port if that is taken)")
 	return listen, c.Flags().Bool("open", false, "open the link in this machine's browser")
@@ -104,7 +104,7 @@ func windowFlags(c *cobra.Command) (listen *string, browse *bool) {
 // commandRunner returns a function that runs further commands in this process, for the same peer.
 func (x *app) commandRunner(data string) dashboard.CommandFunc {
 	return func(ctx context.Context, args []string, in io.Reader, out, errs io.Writer) int {
-		c := root(&app{mounts: x.mounts, daemons: x.daemons, through: "dashboard"})
+		c := newRootCmd(&app{mounts: x.mounts, daemons: x.daemons, through: "dashboard"})
 		c.SetIn(in)
 		c.SetOut(out)
 		c.SetErr(errs)
@@ -138,7 +138,7 @@ func (x *app) servePage(c *cobra.Command, address string, browse bool, o dashboa
 
 		o.Password = strings.ToLower(rand.Text()[:12])
 		shown, _, _ := net.SplitHostPort(host)
-		certificate, fingerprint, err := dashboard.Certificate(shown)
+		certificate, fingerprint, err := dashboard.NewCertificate(shown)
 		if err != nil {
 			return err
 		}
@@ -151,7 +151,7 @@ func (x *app) servePage(c *cobra.Command, address string, browse bool, o dashboa
 		if o.Mount == nil && at.IP.IsLoopback() {
 			return fmt.Sprintf("%s://%s/", scheme, host)
 		}
-		return fmt.Sprintf("%s://%s%s", scheme, host, s.Link())
+		return fmt.Sprintf("%s://%s%s", scheme, host, s.NewLoginLink())
 	}
 
 	first := link()
@@ -164,7 +164,7 @@ func (x *app) servePage(c *cobra.Command, address string, browse bool, o dashboa
 		}()
 	}
 
-	readInBackground()
+	allowBackgroundReads()
 	go func() { // ends with dfsctl
 		keys := bufio.NewScanner(c.InOrStdin())
 		for keys.Scan() {

@@ -26,7 +26,7 @@ func devPeers(data string) map[string]dashboard.DevPeer {
 	}
 
 	peers := map[string]dashboard.DevPeer{}
-	dfsd := typedDaemon()
+	dfsd := dfsdCommand()
 	noEnv := func(string) (string, bool) { return "", false }
 	entries, _ := os.ReadDir(dir) // the page then shows no commands
 	for _, e := range entries {
@@ -34,11 +34,11 @@ func devPeers(data string) map[string]dashboard.DevPeer {
 			continue // no peer, and perhaps a trial mount that hangs
 		}
 		other := filepath.Join(dir, e.Name(), "data")
-		if other == data || !peerconf.OneCluster(data, other) {
+		if other == data || !peerconf.SameCluster(data, other) {
 			continue
 		}
 		if cfg, _, err := peerconf.Resolve(other, pflag.NewFlagSet("", pflag.ContinueOnError), noEnv); err == nil {
-			flag := " --data " + cli.Quoted(other)
+			flag := " --data " + cli.ShellQuote(other)
 			peers[cfg.Name] = dashboard.DevPeer{Stop: dfsd + " stop" + flag, Start: dfsd + " up" + flag}
 		}
 	}
@@ -53,12 +53,12 @@ func devSample(ctx context.Context, client *admin.Client) string {
 	return peerconf.DevSample
 }
 
-// typedDaemon returns how to call the dfsd that lies beside this program.
-func typedDaemon() string {
+// dfsdCommand returns how to call the dfsd that lies beside this program.
+func dfsdCommand() string {
 	self, err := os.Executable()
 	beside := filepath.Join(filepath.Dir(self), "dfsd"+filepath.Ext(self))
-	if found, _ := exec.LookPath("dfsd"); err != nil || peerconf.Resolved(found) == beside {
+	if found, _ := exec.LookPath("dfsd"); err != nil || peerconf.ResolveParent(found) == beside {
 		return "dfsd"
 	}
-	return cli.Quoted(beside)
+	return cli.ShellQuote(beside)
 }

@@ -24,24 +24,24 @@ const (
 	diskProgress = 2 * time.Second // time between two lines of progress
 )
 
-func (x *app) disk() *cobra.Command {
+func (x *app) diskCmd() *cobra.Command {
 	return cli.Group(&cobra.Command{Use: "disk", Short: "list, add and remove the disks of a peer"},
-		x.diskList(), x.diskAdd(), x.diskRemove())
+		x.diskListCmd(), x.diskAddCmd(), x.diskRemoveCmd())
 }
 
-func (x *app) diskList() *cobra.Command {
+func (x *app) diskListCmd() *cobra.Command {
 	c := &cobra.Command{Use: "list", Short: "the disks of all peers", Args: cobra.NoArgs}
-	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
+	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		doc, err := client.Disks(c.Context(), false)
 		if err != nil {
-			return notRunning(client, err)
+			return hintIfNotRunning(client, err)
 		}
-		return x.answer(c, doc, func(w io.Writer) { disksText(w, doc, time.Now()) })
+		return x.printResult(c, doc, func(w io.Writer) { printDisks(w, doc, time.Now()) })
 	})
 	return c
 }
 
-func disksText(w io.Writer, doc admin.Disks, now time.Time) {
+func printDisks(w io.Writer, doc admin.Disks, now time.Time) {
 	fmt.Fprintln(w, "PEER\tDISK\tID\tSTATE\tSTORED\tCAPACITY")
 	var notes []string
 	for _, p := range doc.Peers {
@@ -50,8 +50,8 @@ func disksText(w io.Writer, doc admin.Disks, now time.Time) {
 			notes = append(notes, p.Name+": "+p.Unknown)
 		}
 		for _, d := range p.Disks {
-			stored := human.Used(d.StoredBytes, d.CapacityBytes)
-			capacity := human.Limit(d.CapacityBytes)
+			stored := human.FormatUsed(d.StoredBytes, d.CapacityBytes)
+			capacity := human.FormatLimit(d.CapacityBytes)
 			if d.Out() {
 				stored = "-"
 				capacity = "-"
@@ -78,7 +78,7 @@ func diskNote(d admin.Disk, now time.Time) string {
 		}
 		return text + "\n  next: " + d.Advice()
 	case d.State == admin.DiskRemoving:
-		return "disk " + d.Path + " is being removed: " + movedText(d)
+		return "disk " + d.Path + " is being removed: " + formatDiskMoved(d)
 	case d.Shares != "":
 		return fmt.Sprintf("%s is on the same file system as %s; they share its space, and fail together", d.Path,
 			d.Shares)
@@ -86,7 +86,7 @@ func diskNote(d admin.Disk, now time.Time) string {
 	return ""
 }
 
-func movedText(d admin.Disk) string {
+func formatDiskMoved(d admin.Disk) string {
 	text := fmt.Sprintf("%s of %s moved", cluster.FormatBytes(d.MovedBytes),
 		cluster.FormatBytes(d.MovedBytes+d.StoredBytes))
 	if d.Problem != "" {
@@ -95,8 +95,8 @@ func movedText(d admin.Disk) string {
 	return text
 }
 
-// ownDisksText prints the lines of the status about this peer's disks, if it has several.
-func ownDisksText(w io.Writer, all []admin.Disk, now time.Time) {
+// printOwnDisks prints the lines of the status about this peer's disks, if it has several.
+func printOwnDisks(w io.Writer, all []admin.Disk, now time.Time) {
 	for _, d := range all {
 		if len(all) > 1 && d.State != admin.DiskOK {
 			fmt.Fprintln(w, diskNote(d, now))
@@ -104,7 +104,7 @@ func ownDisksText(w io.Writer, all []admin.Disk, now time.Time) {
 	}
 }
 
-func (x *app) diskAdd() *cobra.Command {
+func (x *app) diskAddCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add DIR[:SIZE]",
 		Short: "store data on a further disk of this machine",
@@ -116,18 +116,18 @@ For a disk that the peer has already, add sets the size, ends a removal, or tell
 		Args:    cobra.ExactArgs(1),
 	}
 
-	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
+	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		ask, err := peerconf.ParseDisk(args[0], "")
 		if err != nil {
 			return err
 		}
 		d, err := client.AddDisk(c.Context(), ask)
 		if err != nil {
-			return notRunning(client, err)
+			return hintIfNotRunning(client, err)
 		}
 
-		return x.answer(c, d, func(w io.Writer) {
-			fmt.Fprintf(w, "disk %s is in use, and offers %s\n", d.Path, human.Limit(d.CapacityBytes))
+		return x.printResult(c, d, func(w io.Writer) {
+			fmt.Fprintf(w, "disk %s is in use, and offers %s\n", d.Path, human.FormatLimit(d.CapacityBytes))
 			if note := diskNote(d, time.Now()); note != "" {
 				fmt.Fprintf(w, "note: %s\n", note)
 			}
@@ -136,7 +136,7 @@ For a disk that the peer has already, add sets the size, ends a removal, or tell
 	return c
 }
 
-func (x *app) diskRemove() *cobra.Command {
+func (x *app) diskRemoveCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "remove DIR|ID",
 		Short: "move the data off a disk of this machine, and stop using it",
@@ -154,7 +154,7 @@ remove refuses that if some data has no other good copy. Nothing on such a disk 
 	noWait := c.Flags().Bool("no-wait", false, "return once the removal has begun")
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
 
-	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
+	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		patience, err := human.ParseDuration(*timeout)
 		if err != nil {
 			return err
@@ -180,11 +180,11 @@ remove refuses that if some data has no other good copy. Nothing on such a disk 
 			d, err = followDiskRemoval(ctx, client, d, c.ErrOrStderr())
 		}
 		if err != nil {
-			return notRunning(client, err)
+			return hintIfNotRunning(client, err)
 		}
 
 		cli.WarnOfDamage(ctx, c.ErrOrStderr(), client)
-		return x.answer(c, d, func(w io.Writer) {
+		return x.printResult(c, d, func(w io.Writer) {
 			switch {
 			case d.State != admin.DiskRemoved:
 				fmt.Fprintln(w, diskNote(d, time.Now()))
@@ -230,7 +230,7 @@ func followDiskRemoval(ctx context.Context, client *admin.Client, d admin.Disk, 
 		clock.Sleep(ctx, diskPoll)
 		doc, err := client.Disks(ctx, true)
 		if ctx.Err() != nil {
-			return d, cli.Hint(fault.New(op, fault.KindOfContext(ctx), "%s", movedText(d)),
+			return d, cli.Hint(fault.New(op, fault.KindOfContext(ctx), "%s", formatDiskMoved(d)),
 				"the removal goes on; dfsctl disk list shows it")
 		}
 		if err != nil {
@@ -252,7 +252,7 @@ func followDiskRemoval(ctx context.Context, client *admin.Client, d admin.Disk, 
 			if moved := d.MovedBytes - first; moved > 0 && d.Problem == "" {
 				left = new(time.Since(began).Seconds() * float64(d.StoredBytes) / float64(moved))
 			}
-			fmt.Fprintln(w, movedText(d)+timeLeft(left))
+			fmt.Fprintln(w, formatDiskMoved(d)+formatTimeLeft(left))
 		}
 	}
 

@@ -27,7 +27,7 @@ const (
 		"or, to accept fewer copies by default, run on %[1]s: dfsd config set no-store true"
 )
 
-func (x *app) peerDrain() *cobra.Command {
+func (x *app) peerDrainCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "drain PEER",
 		Short: "move all data of a peer to the others",
@@ -38,7 +38,7 @@ on other peers. The command returns at once. Run it again to see how much is lef
 wait for the end. "peer undrain PEER" stops the draining.
 
 While the other peers are too few for the copies, the data stays, new files lack a copy, and --wait fails.`,
-		Args: cobra.ExactArgs(1), ValidArgsFunction: x.peerNames,
+		Args: cobra.ExactArgs(1), ValidArgsFunction: x.completePeerNames,
 	}
 
 	wait := c.Flags().Bool("wait", false, "return when the peer is empty, and print the progress")
@@ -56,7 +56,7 @@ While the other peers are too few for the copies, the data stays, new files lack
 
 		d, err := client.DrainPeer(c.Context(), admin.Drain{Peer: args[0]})
 		if err != nil {
-			return notRunning(client, err)
+			return hintIfNotRunning(client, err)
 		}
 		if *wait {
 			if d, err = followDrain(c.Context(), client, d, patience, c.ErrOrStderr()); err != nil {
@@ -64,7 +64,7 @@ While the other peers are too few for the copies, the data stays, new files lack
 			}
 			cli.WarnOfDamage(c.Context(), c.ErrOrStderr(), client)
 		}
-		return x.answer(c, d, func(w io.Writer) { drainText(w, d) })
+		return x.printResult(c, d, func(w io.Writer) { printDrain(w, d) })
 	}
 	return c
 }
@@ -109,13 +109,13 @@ func followDrain(
 		if time.Since(told) >= 5*time.Second {
 			told = time.Now()
 			fmt.Fprintf(w, "%s to be copied from %s%s; %s to be verified\n", cluster.FormatBytes(d.CopyBytes), d.Peer,
-				timeLeft(d.SecondsLeft), cluster.FormatBytes(d.HeldBytes))
+				formatTimeLeft(d.SecondsLeft), cluster.FormatBytes(d.HeldBytes))
 		}
 	}
 	return d, nil
 }
 
-func drainText(w io.Writer, d admin.Drain) {
+func printDrain(w io.Writer, d admin.Drain) {
 	switch {
 	case d.State != "draining":
 		fmt.Fprintf(w, "%s is %s and takes data\n", d.Peer, admin.StateText(d.State))
@@ -126,19 +126,19 @@ func drainText(w io.Writer, d admin.Drain) {
 	default:
 		fmt.Fprintf(w, "%s is being emptied: it has %d extents, %s, of which %s are to be copied%s\n",
 			d.Peer, d.HeldExtents,
-			cluster.FormatBytes(d.HeldBytes), cluster.FormatBytes(d.CopyBytes), timeLeft(d.SecondsLeft))
+			cluster.FormatBytes(d.HeldBytes), cluster.FormatBytes(d.CopyBytes), formatTimeLeft(d.SecondsLeft))
 	}
 }
 
-func (x *app) peerUndrain() *cobra.Command {
+func (x *app) peerUndrainCmd() *cobra.Command {
 	c := &cobra.Command{Use: "undrain PEER", Short: "stop draining a peer; it gets new data again",
-		Args: cobra.ExactArgs(1), ValidArgsFunction: x.peerNames}
-	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
+		Args: cobra.ExactArgs(1), ValidArgsFunction: x.completePeerNames}
+	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		d, err := client.DrainPeer(c.Context(), admin.Drain{Peer: args[0], Undo: true})
 		if err != nil {
-			return notRunning(client, err)
+			return hintIfNotRunning(client, err)
 		}
-		return x.answer(c, d, func(w io.Writer) { drainText(w, d) })
+		return x.printResult(c, d, func(w io.Writer) { printDrain(w, d) })
 	})
 	return c
 }

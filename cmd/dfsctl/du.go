@@ -13,7 +13,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *app) du() *cobra.Command {
+func (x *app) duCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "du [DIR]",
 		Short: "the size of a directory and of its entries, largest first",
@@ -30,7 +30,7 @@ counts once. Directories that you may not list are left out.`,
 		}
 
 		arg := append(args, ".")[0]
-		client, at, err := x.forPath(c, arg)
+		client, at, err := x.resolvePath(c, arg)
 		if len(args) == 0 && fault.KindOf(err) == fault.NotExist {
 			at = "/"
 			client, err = x.client(c)
@@ -41,15 +41,15 @@ counts once. Directories that you may not list are left out.`,
 
 		doc, err := client.Sizes(c.Context(), at, *top)
 		if err != nil {
-			return x.pathHint(c, client, arg, err)
+			return x.addPathHint(c, client, arg, err)
 		}
-		return x.answer(c, doc, func(w io.Writer) { sizesText(w, doc) })
+		return x.printResult(c, doc, func(w io.Writer) { printSizes(w, doc) })
 	}
 	return c
 }
 
-func sizesText(w io.Writer, doc admin.Sizes) {
-	fmt.Fprintf(w, "%s: %s used by %s\n", named(doc.Path, doc.Name), cluster.FormatBytes(doc.Used),
+func printSizes(w io.Writer, doc admin.Sizes) {
+	fmt.Fprintf(w, "%s: %s used by %s\n", printablePath(doc.Path, doc.Name), cluster.FormatBytes(doc.Used),
 		cli.Count(int(doc.Files), "file"))
 	if len(doc.Entries) > 0 {
 		fmt.Fprintln(w, "USED\tSIZE\tFILES\tNAME")

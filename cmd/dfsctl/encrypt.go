@@ -17,7 +17,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *app) clusterEncrypt() *cobra.Command {
+func (x *app) clusterEncryptCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "encrypt",
 		Short: "encrypt what the peers store, also what they stored before",
@@ -46,19 +46,19 @@ wrapped anew, under a key that only the present members get. No file is written 
 
 		before, err := client.Status(c.Context())
 		if err != nil {
-			return notRunning(client, err)
+			return hintIfNotRunning(client, err)
 		}
 
 		e, err := client.Encrypt(c.Context(), *rotate)
 		if err == nil && *wait {
-			e, err = encrypted(c.Context(), client, patience, c.ErrOrStderr())
+			e, err = awaitEncryption(c.Context(), client, patience, c.ErrOrStderr())
 		} else if err == nil && !*rotate {
-			e = counted(c.Context(), client, e)
+			e = awaitPlainCount(c.Context(), client, e)
 		}
 		if err != nil {
-			return notRunning(client, err)
+			return hintIfNotRunning(client, err)
 		}
-		return x.answer(c, e, func(w io.Writer) { encryptionText(w, before.Encryption, e) })
+		return x.printResult(c, e, func(w io.Writer) { printEncryption(w, before.Encryption, e) })
 	}
 	return c
 }
@@ -66,11 +66,11 @@ wrapped anew, under a key that only the present members get. No file is written 
 // countWithin is how long "cluster encrypt" waits until the leader knows how much is plain. It usually takes a second.
 const countWithin = 5 * time.Second
 
-// counted returns the progress once the leader has looked for plain files, or e if that takes long.
-func counted(ctx context.Context, client *admin.Client, e admin.Encryption) admin.Encryption {
+// awaitPlainCount returns the progress once the leader has looked for plain files, or e if that takes long.
+func awaitPlainCount(ctx context.Context, client *admin.Client, e admin.Encryption) admin.Encryption {
 	ctx, cancel := context.WithTimeout(ctx, countWithin)
 	defer cancel()
-	for stillSearching(e) && clock.Sleep(ctx, convertLook) {
+	for isSearchingPlain(e) && clock.Sleep(ctx, convertLook) {
 		if st, err := client.Status(ctx); err == nil {
 			e = st.Encryption
 			e.Schema = admin.Schema
@@ -79,17 +79,17 @@ func counted(ctx context.Context, client *admin.Client, e admin.Encryption) admi
 	return e
 }
 
-// unfinished reports whether any disk may still have plain data.
-func unfinished(e admin.Encryption) bool { return e.Running || len(e.Remains) > 0 }
+// mayHavePlainData reports whether any disk may still have plain data.
+func mayHavePlainData(e admin.Encryption) bool { return e.Running || len(e.Remains) > 0 }
 
-// stillSearching reports whether the leader is looking for plain files and has found none so far.
-func stillSearching(e admin.Encryption) bool { return e.Running && e.DoneBytes+e.LeftBytes == 0 }
+// isSearchingPlain reports whether the leader is looking for plain files and has found none so far.
+func isSearchingPlain(e admin.Encryption) bool { return e.Running && e.DoneBytes+e.LeftBytes == 0 }
 
-// encrypted returns when no peer has plain data any more. It prints the progress every few seconds.
-func encrypted(ctx context.Context, client *admin.Client, patience time.Duration, w io.Writer) (
+// awaitEncryption returns when no peer has plain data any more. It prints the progress every few seconds.
+func awaitEncryption(ctx context.Context, client *admin.Client, patience time.Duration, w io.Writer) (
 	e admin.Encryption, err error,
 ) {
-	ctx, cancel := within(ctx, patience)
+	ctx, cancel := withOptionalTimeout(ctx, patience)
 	defer cancel()
 
 	for told := time.Now(); ; {
@@ -100,41 +100,41 @@ func encrypted(ctx context.Context, client *admin.Client, patience time.Duration
 		if err == nil {
 			e = st.Encryption
 			e.Schema = admin.Schema
-			if !unfinished(e) {
+			if !mayHavePlainData(e) {
 				return e, nil
 			}
 		}
 
 		if time.Since(told) >= 5*time.Second {
 			told = time.Now()
-			fmt.Fprintln(w, encryptionLine(e))
+			fmt.Fprintln(w, formatEncryption(e))
 		}
 		if !clock.Sleep(ctx, convertLook) {
-			return e, cli.Hint(fault.New("cluster encrypt", fault.Timeout, "%s", encryptionLine(e)),
+			return e, cli.Hint(fault.New("cluster encrypt", fault.Timeout, "%s", formatEncryption(e)),
 				"dfsctl status; the encryption continues")
 		}
 	}
 }
 
-// encryptionText tells what the command has done. The parameter "before" is the progress before the command.
-func encryptionText(w io.Writer, before, e admin.Encryption) {
-	busy := unfinished(e)
+// printEncryption tells what the command has done. The parameter "before" is the progress before the command.
+func printEncryption(w io.Writer, before, e admin.Encryption) {
+	busy := mayHavePlainData(e)
 	switch {
 	case before.DataKey > 0 && e.DataKey > before.DataKey:
 		fmt.Fprintf(w, "new data gets another key from now on (key %d); older data keeps its key\n", e.DataKey)
 	case busy:
-	case before.DataKey > 0 && !unfinished(before) && e.DoneBytes == 0:
+	case before.DataKey > 0 && !mayHavePlainData(before) && e.DoneBytes == 0:
 		fmt.Fprintf(w, "already encrypted, nothing to do (key %d)\n", e.DataKey)
 	default:
 		fmt.Fprintf(w, "the contents of all files are encrypted (key %d)\n", e.DataKey)
 	}
 	if busy {
-		fmt.Fprintln(w, encryptionLine(e))
+		fmt.Fprintln(w, formatEncryption(e))
 	}
 }
 
-// encryptionLine tells how far the encryption of older data is.
-func encryptionLine(e admin.Encryption) string {
+// formatEncryption tells how far the encryption of older data is.
+func formatEncryption(e admin.Encryption) string {
 	if !e.Running {
 		text := "all files are encrypted; plain data may still be on the disk of " + strings.Join(e.Remains, ", ")
 		if len(e.Away) > 0 {
@@ -146,12 +146,12 @@ func encryptionLine(e admin.Encryption) string {
 		return text
 	}
 
-	if stillSearching(e) {
+	if isSearchingPlain(e) {
 		return "encrypting older files: looking for them"
 	}
 	text := fmt.Sprintf("encrypting older files: %s done, %s left", cluster.FormatBytes(e.DoneBytes),
 		cluster.FormatBytes(e.LeftBytes))
-	text += timeLeft(e.SecondsLeft)
+	text += formatTimeLeft(e.SecondsLeft)
 	if e.Note != "" {
 		text += "; " + e.Note
 	}

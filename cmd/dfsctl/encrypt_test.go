@@ -27,13 +27,13 @@ func TestEncryptionText(t *testing.T) {
 				"run dfsd reload on b\n"},
 	} {
 		var out strings.Builder
-		encryptionText(&out, admin.Encryption{DataKey: c.before}, c.after)
+		printEncryption(&out, admin.Encryption{DataKey: c.before}, c.after)
 		if out.String() != c.want {
 			t.Errorf("after key %d, %+v: %q, want %q", c.before, c.after, out.String(), c.want)
 		}
 	}
 	var out strings.Builder
-	encryptionText(&out, admin.Encryption{DataKey: 1, Remains: []string{"a"}}, admin.Encryption{DataKey: 1})
+	printEncryption(&out, admin.Encryption{DataKey: 1, Remains: []string{"a"}}, admin.Encryption{DataKey: 1})
 	if want := "the contents of all files are encrypted (key 1)\n"; out.String() != want {
 		t.Errorf("after waiting for a peer: %q, want %q", out.String(), want)
 	}

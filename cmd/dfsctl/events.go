@@ -20,19 +20,19 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *app) events() *cobra.Command {
+func (x *app) eventsCmd() *cobra.Command {
 	c := &cobra.Command{Use: "events", Short: "recent events on all peers", Args: cobra.NoArgs}
 	follow := c.Flags().BoolP("follow", "f", false, "continue, and print new events")
 	acts := c.Flags().Bool("audit", false, "who did what instead: the last 1000 administrative acts, also refused ones")
 	c.MarkFlagsMutuallyExclusive("follow", "audit")
 
-	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
+	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		if *acts {
 			doc, err := client.Audit(c.Context())
 			if err != nil {
-				return notRunning(client, err)
+				return hintIfNotRunning(client, err)
 			}
-			return x.answer(c, doc, func(w io.Writer) { auditText(w, doc) })
+			return x.printResult(c, doc, func(w io.Writer) { printAudit(w, doc) })
 		}
 
 		tick := time.NewTicker(500 * time.Millisecond)
@@ -40,12 +40,12 @@ func (x *app) events() *cobra.Command {
 		for after := uint64(0); ; {
 			doc, err := client.Events(c.Context(), after)
 			if err != nil {
-				return notRunning(client, err)
+				return hintIfNotRunning(client, err)
 			}
 
 			doc.Schema = admin.Schema
 			if len(doc.Events) > 0 || !*follow {
-				if err := x.answer(c, doc, func(w io.Writer) { eventsText(w, doc) }); err != nil {
+				if err := x.printResult(c, doc, func(w io.Writer) { printEvents(w, doc) }); err != nil {
 					return err
 				}
 			}
@@ -60,20 +60,20 @@ func (x *app) events() *cobra.Command {
 		}
 	})
 
-	c.AddCommand(x.eventsTest())
+	c.AddCommand(x.eventsTestCmd())
 	return c
 }
 
-func (x *app) eventsTest() *cobra.Command {
+func (x *app) eventsTestCmd() *cobra.Command {
 	c := &cobra.Command{Use: "test", Short: "make this peer call its hook once, and show the result",
 		Args: cobra.NoArgs}
 	severity := human.Keyword.Flag(c.Flags(), "severity", admin.SeverityError, "of the event: info, warning or error")
-	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
+	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		if !slices.Contains([]string{admin.SeverityInfo, admin.SeverityWarning, admin.SeverityError}, *severity) {
 			return fault.New("--severity", fault.Invalid, "%q: write info, warning or error", *severity)
 		}
 		if _, err := client.Events(c.Context(), math.MaxUint64); err != nil { // explains missing rights, too
-			return notRunning(client, err)
+			return hintIfNotRunning(client, err)
 		}
 
 		doc := struct {
@@ -88,22 +88,22 @@ func (x *app) eventsTest() *cobra.Command {
 			return err
 		}
 
-		return x.answer(c, doc, func(w io.Writer) {
+		return x.printResult(c, doc, func(w io.Writer) {
 			fmt.Fprintf(w, "the hook of %s has taken a test event; check that its message arrives\n", doc.Event.Peer)
 		})
 	})
 	return c
 }
 
-func auditText(w io.Writer, doc admin.Audit) {
+func printAudit(w io.Writer, doc admin.Audit) {
 	fmt.Fprintln(w, "TIME\tPEER\tWHO\tWHAT\tON\tRESULT")
 	for _, a := range doc.Acts {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", a.Time.Local().Format(time.DateTime), a.Peer, a.Who, a.What,
-			dash(a.On), a.Result)
+			orDash(a.On), a.Result)
 	}
 }
 
-func eventsText(w io.Writer, doc admin.Events) {
+func printEvents(w io.Writer, doc admin.Events) {
 	if len(doc.Events) == 0 {
 		fmt.Fprintln(w, "no events yet")
 	}

@@ -9,11 +9,11 @@ import (
 	"dfs/cmd/dfsctl/planecmd"
 )
 
-// explain runs task why, where or peer info, depending on its argument.
-func (x *app) explain() *cobra.Command {
-	task := planecmd.TaskWhy()
-	where := x.where()
-	peer := x.peerInfo()
+// explainCmd runs task why, where or peer info, depending on its argument.
+func (x *app) explainCmd() *cobra.Command {
+	task := planecmd.TaskWhyCmd()
+	where := x.whereCmd()
+	peer := x.peerInfoCmd()
 	c := &cobra.Command{
 		Use:   "explain PATH|TASK|PEER",
 		Short: "explain where a task runs or why it waits, where a file is stored, or the state of a peer",

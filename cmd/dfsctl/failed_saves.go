@@ -11,8 +11,8 @@ import (
 
 const failedSavesShown = 20
 
-// failedSavesText prints the command that restores each file, if there are any. p has the mount point.
-func failedSavesText(w io.Writer, saves admin.FailedSaves, p drivePath) {
+// printFailedSaves prints the command that restores each file, if there are any. p has the mount point.
+func printFailedSaves(w io.Writer, saves admin.FailedSaves, p drivePath) {
 	if saves.Count == 0 {
 		return
 	}
@@ -21,12 +21,12 @@ func failedSavesText(w io.Writer, saves admin.FailedSaves, p drivePath) {
 
 	shown := saves.Files[:min(len(saves.Files), failedSavesShown)]
 	for _, f := range shown {
-		file := cli.Quoted(p.local(f.Path))
-		beside := cli.Quoted(p.local(f.Path + ".restored"))
+		file := cli.ShellQuote(p.localPath(f.Path))
+		beside := cli.ShellQuote(p.localPath(f.Path + ".restored"))
 		switch {
 		case saves.NamesRefused:
 			fmt.Fprintf(w, "  dfsctl trash restore %s --id %s --to %s\n",
-				cli.Quoted(p.local(cmp.Or(f.TrashPath, f.Path))), f.ID, beside)
+				cli.ShellQuote(p.localPath(cmp.Or(f.TrashPath, f.Path))), f.ID, beside)
 		case f.HardLinked: // only a write to the file itself reaches all its names
 			fmt.Fprintf(w, "  dfsctl restore %s --id %s --to %s && cp %[3]s %[1]s && rm %[3]s\n", file, f.ID, beside)
 		default:

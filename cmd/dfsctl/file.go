@@ -19,7 +19,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *app) file() *cobra.Command {
+func (x *app) fileCmd() *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "file",
 		Short: "store, fetch, list and remove files, also without a mount",
@@ -31,7 +31,7 @@ owner and root may use them. They then reach every file.
 
 put and get with --force replace the old file, so other hard links keep the old contents. On Windows, the new file
 gets its rights as after any other save by rename.`,
-	}, x.filePut(), x.fileGet(), x.fileList(), x.fileRemove())
+	}, x.filePutCmd(), x.fileGetCmd(), x.fileListCmd(), x.fileRemoveCmd())
 }
 
 // fileCopyResult is the answer of put and get.
@@ -42,12 +42,12 @@ type fileCopyResult struct {
 	Size   int64         `json:"size"`
 }
 
-func (x *app) answerCopy(c *cobra.Command, inside, local string, size int64, outcome string) error {
+func (x *app) printCopyResult(c *cobra.Command, inside, local string, size int64, outcome string) error {
 	doc := fileCopyResult{admin.Schema, bytetext.Text(inside), bytetext.Text(local), size}
-	return x.answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "%s: %s\n", outcome, cli.Count(size, "byte")) })
+	return x.printResult(c, doc, func(w io.Writer) { fmt.Fprintf(w, "%s: %s\n", outcome, cli.Count(size, "byte")) })
 }
 
-func (x *app) filePut() *cobra.Command {
+func (x *app) filePutCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "put LOCAL PATH",
 		Short: "store a local file in the drive",
@@ -67,7 +67,7 @@ the standard input. A default ACL of the directory limits the mode.`,
 		}
 		defer src.Close()
 
-		at, err := x.placeOf(c, args[1])
+		at, err := x.locateFile(c, args[1])
 		if err != nil {
 			return err
 		}
@@ -84,13 +84,13 @@ the standard input. A default ACL of the directory limits the mode.`,
 
 		ask.Path = admin.Path(at.path)
 		ask.Replace = *force
-		size, err := withProgress(c, local, src, ask.Size, func(r io.Reader) error {
+		size, err := copyWithProgress(c, local, src, ask.Size, func(r io.Reader) error {
 			return at.files.PutFile(c.Context(), ask, r)
 		})
 		if err != nil {
-			return at.hint(c, err)
+			return at.addHint(c, err)
 		}
-		return x.answerCopy(c, at.inDrive(), local, size, "stored "+cli.Printable(at.inDrive()))
+		return x.printCopyResult(c, at.inDrive(), local, size, "stored "+cli.Printable(at.inDrive()))
 	}
 	return c
 }
@@ -126,7 +126,7 @@ func openSource(local string) (f *os.File, ask admin.FileAsk, err error) {
 
 func endsWithSlash(name string) bool { return name != "" && os.IsPathSeparator(name[len(name)-1]) }
 
-func (x *app) fileGet() *cobra.Command {
+func (x *app) fileGetCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "get PATH LOCAL",
 		Short: "copy a file of the drive to a local file",
@@ -143,7 +143,7 @@ directory, the file goes into it. A new file gets the mode of PATH. The LOCAL - 
 			return cli.Hint(fault.New("file get", fault.Invalid, "the bytes need a local file"), "name one as LOCAL")
 		}
 
-		at, err := x.placeOf(c, args[0])
+		at, err := x.locateFile(c, args[0])
 		if err != nil {
 			return err
 		}
@@ -156,7 +156,7 @@ directory, the file goes into it. A new file gets the mode of PATH. The LOCAL - 
 
 		var size int64
 		err = at.files.GetFile(c.Context(), at.path, func(e admin.FileEntry, src io.Reader) (err error) {
-			size, err = withProgress(c, at.path, src, e.Size, func(r io.Reader) error {
+			size, err = copyWithProgress(c, at.path, src, e.Size, func(r io.Reader) error {
 				if streams {
 					return writeStream(c, local, r)
 				}
@@ -166,9 +166,9 @@ directory, the file goes into it. A new file gets the mode of PATH. The LOCAL - 
 			return err
 		})
 		if err != nil || (streams && !x.json) { // the stream may be the standard output
-			return at.hint(c, err)
+			return at.addHint(c, err)
 		}
-		return x.answerCopy(c, at.inDrive(), local, size, "wrote "+cli.Printable(local))
+		return x.printCopyResult(c, at.inDrive(), local, size, "wrote "+cli.Printable(local))
 	}
 	return c
 }

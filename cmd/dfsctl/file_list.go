@@ -37,7 +37,7 @@ var fileTypes = map[fs.FileMode]string{
 	fs.ModeDevice | fs.ModeCharDevice: "character device", fs.ModeDevice: "block device",
 }
 
-func (x *app) fileList() *cobra.Command {
+func (x *app) fileListCmd() *cobra.Command {
 	c := &cobra.Command{Use: "list [PATH]", Short: "the files in a directory of the drive", Args: cobra.MaximumNArgs(1)}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		name := "."
@@ -45,13 +45,13 @@ func (x *app) fileList() *cobra.Command {
 			name = args[0]
 		}
 
-		at, err := x.placeOf(c, name)
+		at, err := x.locateFile(c, name)
 		if err != nil {
 			return err
 		}
 		entries, err := at.files.ListFiles(c.Context(), at.path)
 		if err != nil {
-			return at.hint(c, err)
+			return at.addHint(c, err)
 		}
 		slices.SortFunc(entries, func(a, b admin.FileEntry) int { return cmp.Compare(a.Name, b.Name) })
 		doc := fileListing{admin.Schema, bytetext.Text(at.inDrive()), []fileListEntry{}}
@@ -62,7 +62,7 @@ func (x *app) fileList() *cobra.Command {
 			mode := fmt.Sprintf("%04o", uint32(e.Mode.Perm()))
 			doc.Entries = append(doc.Entries, fileListEntry{e.Name, fileTypes[e.Mode.Type()], mode, e.Size, e.Mtime})
 		}
-		return x.answer(c, doc, doc.print)
+		return x.printResult(c, doc, doc.print)
 	}
 	return c
 }

@@ -20,8 +20,8 @@ type mountedFiles string
 
 var _ driveFiles = mountedFiles("")
 
-// at calls fn with the mount and a name below it. No symbolic link can lead fn to the local disk.
-func (m mountedFiles) at(name string, fn func(root *os.Root, below string) error) error {
+// withRoot calls fn with the mount and a name below it. No symbolic link can lead fn to the local disk.
+func (m mountedFiles) withRoot(name string, fn func(root *os.Root, below string) error) error {
 	root, err := os.OpenRoot(string(m) + "/")
 	if err != nil {
 		return fileError(string(m), err)
@@ -36,7 +36,7 @@ func (m mountedFiles) isDir(_ context.Context, name string) bool {
 }
 
 func (m mountedFiles) PutFile(ctx context.Context, ask admin.FileAsk, src io.Reader) error {
-	return m.at(string(ask.Path), func(root *os.Root, below string) error {
+	return m.withRoot(string(ask.Path), func(root *os.Root, below string) error {
 		err := root.MkdirAll(path.Dir(below), 0o777)
 		if errors.Is(err, fs.ErrExist) {
 			return fault.New("path", fault.NotDir, "%q", path.Dir(string(ask.Path)))
@@ -51,7 +51,7 @@ func (m mountedFiles) PutFile(ctx context.Context, ask admin.FileAsk, src io.Rea
 }
 
 func (m mountedFiles) GetFile(_ context.Context, name string, use func(admin.FileEntry, io.Reader) error) error {
-	return m.at(name, func(root *os.Root, below string) error {
+	return m.withRoot(name, func(root *os.Root, below string) error {
 		f, err := root.OpenFile(below, os.O_RDONLY|syscall.O_NONBLOCK, 0) // it may be a pipe
 		if err != nil {
 			return err
@@ -71,7 +71,7 @@ func (m mountedFiles) GetFile(_ context.Context, name string, use func(admin.Fil
 }
 
 func (m mountedFiles) ListFiles(_ context.Context, name string) (entries []admin.FileEntry, err error) {
-	err = m.at(name, func(root *os.Root, below string) error {
+	err = m.withRoot(name, func(root *os.Root, below string) error {
 		info, err := root.Stat(below)
 		if err != nil {
 			return err
@@ -96,11 +96,11 @@ func (m mountedFiles) ListFiles(_ context.Context, name string) (entries []admin
 }
 
 func (m mountedFiles) RemoveFile(_ context.Context, name string) error {
-	return m.at(name, (*os.Root).Remove)
+	return m.withRoot(name, (*os.Root).Remove)
 }
 
 func (m mountedFiles) MakePrivateDir(_ context.Context, name string) error {
-	return m.at(name, func(root *os.Root, below string) error { return root.Mkdir(below, 0o700) })
+	return m.withRoot(name, func(root *os.Root, below string) error { return root.Mkdir(below, 0o700) })
 }
 
 func fileEntryOf(info fs.FileInfo) admin.FileEntry {

@@ -48,8 +48,8 @@ type fileLocation struct {
 
 func (l fileLocation) inDrive() string { return path.Join(l.top, l.path) }
 
-// placeOf finds the way to a path in a mount, or else to a path in the drive of the selected peer.
-func (x *app) placeOf(c *cobra.Command, name string) (fileLocation, error) {
+// locateFile finds the way to a path in a mount, or else to a path in the drive of the selected peer.
+func (x *app) locateFile(c *cobra.Command, name string) (fileLocation, error) {
 	if name == "" {
 		return fileLocation{}, cli.Hint(fault.New("file", fault.Invalid, "PATH is empty"), "the top of the drive is /")
 	}
@@ -61,20 +61,20 @@ func (x *app) placeOf(c *cobra.Command, name string) (fileLocation, error) {
 	if m, below, ok := mountOf(mounts, name); ok {
 		top, err := m.Locate("/")
 		peer := admin.NewClient(m.Data).Through(x.through)
-		return fileLocation{files: mountedFiles(m.Point), peer: peer, path: fromTop(below), top: top, inMount: true},
-			err
+		return fileLocation{files: mountedFiles(m.Point), peer: peer, path: pathFromDriveRoot(below), top: top,
+			inMount: true}, err
 	}
 
 	client, err := x.client(c)
 	if err != nil {
 		return fileLocation{}, err
 	}
-	files, err := x.filesOf(c.Context(), client)
-	return fileLocation{files: files, peer: client, path: fromTop(name)}, err
+	files, err := x.openDriveFiles(c.Context(), client)
+	return fileLocation{files: files, peer: client, path: pathFromDriveRoot(name)}, err
 }
 
-// filesOf returns the way to the whole drive of a peer.
-func (x *app) filesOf(ctx context.Context, client *admin.Client) (driveFiles, error) {
+// openDriveFiles returns the way to the whole drive of a peer.
+func (x *app) openDriveFiles(ctx context.Context, client *admin.Client) (driveFiles, error) {
 	mounts, err := x.mounts()
 	if err != nil {
 		return nil, err
@@ -85,7 +85,7 @@ func (x *app) filesOf(ctx context.Context, client *admin.Client) (driveFiles, er
 
 	st, err := client.Status(ctx)
 	if err != nil {
-		return nil, notRunning(client, err)
+		return nil, hintIfNotRunning(client, err)
 	}
 	if runtime.GOOS == "windows" && st.Self.Mount != "" { // mounts has only those of the usual data directories
 		return mountedFiles(st.Self.Mount), nil
@@ -109,26 +109,26 @@ func beginsLocally(name string) bool {
 	return first != "" && localType(first).IsDir()
 }
 
-// hint adds a next step to the error of a file command.
-func (l fileLocation) hint(c *cobra.Command, err error) error {
+// addHint adds a next step to the error of a file command.
+func (l fileLocation) addHint(c *cobra.Command, err error) error {
 	if err == nil || fault.NextStep(err) != "" {
 		return err
 	}
 
 	list := "dfsctl file list"
 	if data := c.Flag("data"); data.Changed {
-		list += " --data " + cli.Quoted(data.Value.String())
+		list += " --data " + cli.ShellQuote(data.Value.String())
 	}
 
 	switch fault.KindOf(err) {
 	case fault.Exist:
 		return cli.Hint(err, "the same command with --force replaces it")
 	case fault.NotExist, fault.NotDir, fault.Refused:
-		return cli.Hint(err, "%s %s", list, cli.Quoted(path.Dir(l.inDrive())))
+		return cli.Hint(err, "%s %s", list, cli.ShellQuote(path.Dir(l.inDrive())))
 	case fault.IsDir:
-		return cli.Hint(err, "%s %s, and name one file", list, cli.Quoted(l.inDrive()))
+		return cli.Hint(err, "%s %s, and name one file", list, cli.ShellQuote(l.inDrive()))
 	case fault.NotEmpty:
-		return cli.Hint(err, "%s %s, and remove those files first", list, cli.Quoted(l.inDrive()))
+		return cli.Hint(err, "%s %s, and remove those files first", list, cli.ShellQuote(l.inDrive()))
 	case fault.Canceled:
 		return cli.Hint(errCopyInterrupted, "the same command begins again")
 	case fault.ReadOnly:

@@ -24,9 +24,10 @@ const signalDelay = 100 * time.Millisecond
 
 var errCopyInterrupted = fault.New("file", fault.Canceled, "the command was interrupted")
 
-// withProgress lets store read src, shows how far it is, and returns the number of bytes. total is 0 if it is unknown.
-// The bytes pass through a pipe, so that reading and storing overlap, and Ctrl-C ends the wait for a silent source.
-func withProgress(
+// copyWithProgress lets store read src, shows how far it is, and returns the number of bytes. total is 0 if it is
+// unknown. The bytes pass through a pipe, so that reading and storing overlap, and Ctrl-C ends the wait for a silent
+// source.
+func copyWithProgress(
 	c *cobra.Command, name string, src io.Reader, total int64, store func(io.Reader) error,
 ) (int64, error) {
 	var showing sync.WaitGroup
@@ -50,7 +51,7 @@ func withProgress(
 		began := time.Now()
 		defer line.clear()
 		for clock.Sleep(ctx, copyProgressEvery) {
-			line.show(copyProgress(counted.n.Load(), total, time.Since(began)))
+			line.show(formatCopyProgress(counted.n.Load(), total, time.Since(began)))
 		}
 	})
 
@@ -58,7 +59,7 @@ func withProgress(
 	return counted.n.Load(), err
 }
 
-func copyProgress(done, total int64, spent time.Duration) string {
+func formatCopyProgress(done, total int64, spent time.Duration) string {
 	switch {
 	case total == 0 || done > total:
 		return cluster.FormatBytes(done)

@@ -22,7 +22,7 @@ type fileRemoveResult struct {
 	Path   bytetext.Text `json:"path"`
 }
 
-func (x *app) fileRemove() *cobra.Command {
+func (x *app) fileRemoveCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "remove PATH",
 		Short: "remove a file, a link or an empty directory of the drive",
@@ -34,7 +34,7 @@ off, it needs --force. A PATH outside all mounts must begin with a slash.`,
 
 	force := c.Flags().BoolP("force", "f", false, "remove it even if the trash does not keep it")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		at, err := x.placeOf(c, args[0])
+		at, err := x.locateFile(c, args[0])
 		switch {
 		case err != nil:
 			return err
@@ -42,27 +42,27 @@ off, it needs --force. A PATH outside all mounts must begin with a slash.`,
 			err := fault.New("file remove", fault.Invalid, "%q is in no mount", args[0])
 			return cli.Hint(err, "name a path in the drive that begins with /")
 		case at.path == "/":
-			return at.hint(c, fault.New("file remove", fault.Refused, "%q is the top directory", args[0]))
+			return at.addHint(c, fault.New("file remove", fault.Refused, "%q is the top directory", args[0]))
 		case !*force:
-			err = at.needTrash(c.Context())
+			err = at.requireTrash(c.Context())
 		}
 
 		if err == nil {
 			err = at.files.RemoveFile(c.Context(), at.path)
 		}
 		if err != nil {
-			return at.hint(c, err)
+			return at.addHint(c, err)
 		}
 
 		doc := fileRemoveResult{admin.Schema, bytetext.Text(at.inDrive())}
-		return x.answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "removed %s\n", cli.Printable(at.inDrive())) })
+		return x.printResult(c, doc, func(w io.Writer) { fmt.Fprintf(w, "removed %s\n", cli.Printable(at.inDrive())) })
 	}
 	return c
 }
 
-// needTrash returns an error unless the trash is known to keep the names that leave the directory of l.
-func (l fileLocation) needTrash(ctx context.Context) error {
-	keep, err := keptFor(ctx, l.peer, path.Dir(l.inDrive()))
+// requireTrash returns an error unless the trash is known to keep the names that leave the directory of l.
+func (l fileLocation) requireTrash(ctx context.Context) error {
+	keep, err := trashRetentionOf(ctx, l.peer, path.Dir(l.inDrive()))
 	why := "the trash is off there"
 	switch {
 	case errors.Is(err, fault.NotExist):
@@ -78,8 +78,8 @@ func (l fileLocation) needTrash(ctx context.Context) error {
 	return cli.Hint(err, "the same command with --force removes it anyway")
 }
 
-// keptFor returns how long the trash keeps the files of dir, "off", or "" if the peer does not tell.
-func keptFor(ctx context.Context, peer *admin.Client, dir string) (string, error) {
+// trashRetentionOf returns how long the trash keeps the files of dir, "off", or "" if the peer does not tell.
+func trashRetentionOf(ctx context.Context, peer *admin.Client, dir string) (string, error) {
 	layout, err := peer.Layout(ctx, dir+"/.") // follows a symbolic link
 	if !errors.Is(err, fault.Permission) {
 		return layout.Trash, err

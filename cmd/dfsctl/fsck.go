@@ -13,7 +13,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func (x *app) fsck() *cobra.Command {
+func (x *app) fsckCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "fsck [PATH]",
 		Short: "find the files that cannot be read completely",
@@ -31,7 +31,7 @@ file is damaged. The progress and the time left go to standard error.`,
 		path := "/"
 		err := error(nil)
 		if len(args) == 1 {
-			client, path, err = x.forPath(c, args[0])
+			client, path, err = x.resolvePath(c, args[0])
 		} else {
 			client, err = x.client(c)
 		}
@@ -41,9 +41,9 @@ file is damaged. The progress and the time left go to standard error.`,
 
 		doc, err := runFsck(c, client, path, *quick, *all)
 		if err != nil {
-			return notRunning(client, err)
+			return hintIfNotRunning(client, err)
 		}
-		if err := x.answer(c, doc, func(w io.Writer) { fsckText(w, doc) }); err != nil {
+		if err := x.printResult(c, doc, func(w io.Writer) { printFsck(w, doc) }); err != nil {
 			return err
 		}
 
@@ -75,14 +75,14 @@ func runFsck(c *cobra.Command, client *admin.Client, path string, quick, all boo
 	err = client.FsckParts(c.Context(), path, quick, func(p admin.FsckPart) error {
 		doc.Add(p, most)
 		if p.Checked > 0 {
-			line.show(fsckProgress(p, time.Since(began)))
+			line.show(formatFsckProgress(p, time.Since(began)))
 		}
 		return nil
 	})
 	return doc, err
 }
 
-func fsckProgress(p admin.FsckPart, spent time.Duration) string {
+func formatFsckProgress(p admin.FsckPart, spent time.Duration) string {
 	text := "checked " + cluster.FormatBytes(p.Checked)
 	if p.Total > p.Checked {
 		text += " of " + cluster.FormatBytes(p.Total) + "  " + cli.ProgressLine(p.Total, p.Total-p.Checked, spent)
@@ -90,7 +90,7 @@ func fsckProgress(p admin.FsckPart, spent time.Duration) string {
 	return text
 }
 
-func fsckText(w io.Writer, doc admin.Fsck) {
+func printFsck(w io.Writer, doc admin.Fsck) {
 	fmt.Fprintf(w, "%s: %s, %s in %s: ", cli.Printable(doc.Path), cli.Count(int64(doc.Files), "file"),
 		cluster.FormatBytes(doc.Bytes), cli.Count(int64(doc.Extents), "extent"))
 	if len(doc.Damaged) == 0 {

@@ -66,7 +66,8 @@ func TestFsckThatBreaksOffHasNoResult(t *testing.T) {
 }
 
 func TestFsckTellsTheTimeLeft(t *testing.T) {
-	if got := fsckProgress(admin.FsckPart{Checked: 1 << 40, Total: 4 << 40}, time.Hour); !strings.Contains(got, "3h") {
+	if got := formatFsckProgress(admin.FsckPart{Checked: 1 << 40, Total: 4 << 40}, time.Hour); !strings.Contains(got,
+		"3h") {
 		t.Error(got)
 	}
 }

@@ -80,7 +80,7 @@ func TestEvents(t *testing.T) {
 
 func TestScrubOfAStoreThatHasGrown(t *testing.T) {
 	var out strings.Builder
-	scrubText(&out, admin.Scrub{Peers: []admin.ScrubPeer{{Looked: 1e6}}})
+	printScrub(&out, admin.Scrub{Peers: []admin.ScrubPeer{{Looked: 1e6}}})
 	if !strings.Contains(out.String(), "1.0 MB of 1.0 MB") {
 		t.Error(&out)
 	}

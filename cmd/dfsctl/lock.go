@@ -10,7 +10,7 @@ import (
 	"dfs/cmd/internal/cli"
 )
 
-func (x *app) lock() *cobra.Command {
+func (x *app) lockCmd() *cobra.Command {
 	list := &cobra.Command{
 		Use:   "list [PATH]",
 		Short: "the holders of file locks, and the programs that wait",
@@ -26,7 +26,7 @@ names. find MOUNT -inum N prints the name.`,
 		name := ""
 		if len(args) > 0 {
 			name = args[0]
-			client, path, err = x.forPath(c, name)
+			client, path, err = x.resolvePath(c, name)
 		} else {
 			client, err = x.client(c)
 		}
@@ -36,21 +36,21 @@ names. find MOUNT -inum N prints the name.`,
 
 		doc, err := client.Locks(c.Context(), path)
 		if err != nil && path != "" {
-			return x.pathHint(c, client, name, err)
+			return x.addPathHint(c, client, name, err)
 		} else if err != nil {
-			return notRunning(client, err)
+			return hintIfNotRunning(client, err)
 		}
 
 		if x.json {
-			return x.answer(c, doc, nil)
+			return x.printResult(c, doc, nil)
 		}
-		names := namesOf(c, client)
-		return x.answer(c, doc, func(w io.Writer) { locksText(w, doc, names) })
+		names := peerNamesByID(c, client)
+		return x.printResult(c, doc, func(w io.Writer) { printLocks(w, doc, names) })
 	}
 	return cli.Group(&cobra.Command{Use: "lock", Short: "file locks"}, list)
 }
 
-func locksText(w io.Writer, doc admin.Locks, names map[string]string) {
+func printLocks(w io.Writer, doc admin.Locks, names map[string]string) {
 	held := 0
 	waiting := 0
 	for _, f := range doc.Files {
@@ -70,18 +70,18 @@ func locksText(w io.Writer, doc admin.Locks, names map[string]string) {
 	for _, f := range doc.Files {
 		file := fmt.Sprintf("inode %d", f.Ino)
 		if f.Path != "" {
-			file = named(f.Path, f.Name)
+			file = printablePath(f.Path, f.Name)
 		}
 		for _, l := range f.Held {
-			lockText(w, file, "held", l, names)
+			printLock(w, file, "held", l, names)
 		}
 		for _, l := range f.Waiting {
-			lockText(w, file, "waiting", l, names)
+			printLock(w, file, "waiting", l, names)
 		}
 	}
 }
 
-func lockText(w io.Writer, file, state string, l admin.Lock, names map[string]string) {
+func printLock(w io.Writer, file, state string, l admin.Lock, names map[string]string) {
 	bytes := "all"
 	switch {
 	case l.Kind == admin.LockWhole, l.Offset == 0 && l.Length == 0:

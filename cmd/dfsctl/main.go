@@ -30,7 +30,7 @@ import (
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), cli.EndSignals()...)
-	program := root(&app{mounts: peerconf.Drives, daemons: peerconf.Daemons})
+	program := newRootCmd(&app{mounts: peerconf.Drives, daemons: peerconf.RunningPeers})
 	program.SetArgs(human.JoinUnits(program, os.Args[1:]))
 	code := cli.Main(ctx, program, os.Stderr)
 	stop()
@@ -46,7 +46,7 @@ type app struct {
 	through string                          // the program that runs the command, if it is not dfsctl itself
 }
 
-func root(x *app) *cobra.Command {
+func newRootCmd(x *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "dfsctl",
 		Short: "show and change a dfs cluster",
@@ -75,37 +75,41 @@ days) and y (365 days), or words, as in "2 weeks". Each command "remove" may als
 Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 refused, 5 timed out, 6 degraded, 7 conflict.`,
 	}
 
-	c.PersistentPreRun = x.choose
+	c.PersistentPreRun = x.deferPeerChoice
 	c.PersistentFlags().String("data", "", "data directory of the peer to ask (default: the user's)")
 	c.PersistentFlags().BoolVar(&x.json, "json", false, "print JSON")
 
-	cli.Section(c, "Files", x.file(), x.where(), x.stat(), x.du(), x.watch(), x.layout(), x.lock(), x.lsof(),
-		x.fsck(), x.versions(), x.restoreVersions(), x.trash(), x.snapshot(), x.quota(), x.shared(), x.pin(),
-		synccmd.Command(syncProgress), x.serve())
-	cli.Section(c, "Cluster", x.status(), x.wait(), x.events(), x.explain(), x.peer(), x.disk(), x.token(),
-		x.people(), x.session(), x.repair(),
-		x.rebalance(), x.scrub(), x.backup(), x.cluster(), x.dashboard(), x.top(), x.activity(), x.bundle(),
+	cli.AddSection(c, "Files", x.fileCmd(), x.whereCmd(), x.statCmd(), x.duCmd(), x.watchCmd(), x.layoutCmd(),
+		x.lockCmd(), x.lsofCmd(),
+		x.fsckCmd(), x.versionsCmd(), x.restoreCmd(), x.trashCmd(), x.snapshotCmd(), x.quotaCmd(), x.sharedCmd(),
+		x.pinCmd(),
+		synccmd.Command(syncProgress), x.serveCmd())
+	cli.AddSection(c, "Cluster", x.statusCmd(), x.waitCmd(), x.eventsCmd(), x.explainCmd(), x.peerCmd(), x.diskCmd(),
+		x.tokenCmd(),
+		x.peopleCmd(), x.sessionCmd(), x.repairCmd(),
+		x.rebalanceCmd(), x.scrubCmd(), x.backupCmd(), x.clusterCmd(), x.dashboardCmd(), x.topCmd(), x.activityCmd(),
+		x.bundleCmd(),
 		cli.VersionCommand())
 
-	plane := planecmd.Commands{Mounts: x.mounts, PeerNames: x.peerNames,
+	plane := planecmd.Commands{Mounts: x.mounts, PeerNames: x.completePeerNames,
 		Progress: func(w io.Writer) (func(string), func()) {
 			line := newProgressLine(w)
 			return line.show, line.clear
 		}}
-	cli.Section(c, "Programs", plane.Programs()...)
-	cli.Section(c, "Shared objects", plane.Objects()...)
-	cli.Section(c, "Models of operating systems", append(plane.Models(), simcmd.Command(), x.lab())...)
+	cli.AddSection(c, "Programs", plane.Programs()...)
+	cli.AddSection(c, "Shared objects", plane.Objects()...)
+	cli.AddSection(c, "Models of operating systems", append(plane.Models(), simcmd.Command(), x.labCmd())...)
 
 	return cli.Group(c)
 }
 
-// answer prints doc as JSON with --json, and otherwise the output of text.
-func (x *app) answer(c *cobra.Command, doc any, text func(w io.Writer)) error {
-	return cli.Answer(c, doc, text)
+// printResult prints doc as JSON with --json, and otherwise the output of text.
+func (x *app) printResult(c *cobra.Command, doc any, text func(w io.Writer)) error {
+	return cli.PrintResult(c, doc, text)
 }
 
-// notRunning adds the command that starts the peer to errors of a peer that does not run.
-func notRunning(client *admin.Client, err error) error {
+// hintIfNotRunning adds the command that starts the peer to errors of a peer that does not run.
+func hintIfNotRunning(client *admin.Client, err error) error {
 	switch fault.KindOf(err) {
 	case fault.NotExist, fault.Unreachable:
 		// Other users may not look at the socket, although the peer runs and has answered them.
@@ -113,9 +117,9 @@ func notRunning(client *admin.Client, err error) error {
 		if (serr != nil && !os.IsPermission(serr)) || fault.KindOf(err) == fault.Unreachable {
 			data := client.Data()
 			switch {
-			case !peerconf.NoPeer(data):
+			case !peerconf.HasNoPeer(data):
 				return cli.Hint(err, "%s", peerconf.StartCommand(data))
-			case peerconf.IsDefault(data):
+			case peerconf.IsDefaultData(data):
 				return cli.Hint(err,
 					"to join a cluster: dfsd join TOKEN --mount ~/dfs; to create one: dfsd up --mount ~/dfs")
 			}

@@ -49,7 +49,7 @@ func serveAs(t *testing.T, peer func(*admintest.Fake) admin.Node) bench {
 
 func (b bench) ctl(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
-	c := root(&app{mounts: func() ([]mounttab.Mount, error) {
+	c := newRootCmd(&app{mounts: func() ([]mounttab.Mount, error) {
 		return []mounttab.Mount{{Point: b.mnt, Data: b.data}},
 			nil
 	}})
@@ -216,7 +216,7 @@ func TestNoDaemonRuns(t *testing.T) {
 		"next: to join a cluster: dfsd join TOKEN --mount ~/dfs; to create one: dfsd up --mount ~/dfs\n") {
 		t.Errorf("no peer in the default directory: %s", errs)
 	}
-	if err := peerconf.Remember(empty, nil); err != nil {
+	if err := peerconf.RememberFlags(empty, nil); err != nil {
 		t.Fatal(err)
 	}
 	code, _, errs = b.ctl(t, "status", "--data", empty)
@@ -234,7 +234,7 @@ func TestTheOnlyMountSelectsTheCluster(t *testing.T) {
 	mounts := []mounttab.Mount{{Point: "/other", Data: t.TempDir()}, {Point: b.mnt, Data: b.data}}
 	status := func() (code int, out string) {
 		var both bytes.Buffer
-		c := root(&app{mounts: func() ([]mounttab.Mount, error) { return mounts, nil }})
+		c := newRootCmd(&app{mounts: func() ([]mounttab.Mount, error) { return mounts, nil }})
 		c.SetOut(&both)
 		c.SetArgs([]string{"status"})
 		code = cli.Main(t.Context(), c, &both)
@@ -249,7 +249,7 @@ func TestTheOnlyMountSelectsTheCluster(t *testing.T) {
 		t.Errorf("from within one: %d %s", code, out)
 	}
 	home, err := peerconf.DataDir()
-	if err != nil || os.MkdirAll(home, 0o700) != nil || peerconf.Remember(home, nil) != nil {
+	if err != nil || os.MkdirAll(home, 0o700) != nil || peerconf.RememberFlags(home, nil) != nil {
 		t.Fatal(err)
 	}
 	t.Chdir(t.TempDir())
@@ -296,19 +296,19 @@ func TestAdviceNamesTheRightCommand(t *testing.T) {
 			t.Errorf("%s: %s", args, errs)
 		}
 	}
-	if missing := cli.Misplaced(root(&app{})); len(missing) > 0 {
+	if missing := cli.UnlistedCommands(newRootCmd(&app{})); len(missing) > 0 {
 		t.Errorf("dfsd does not know that dfsctl has %v", missing)
 	}
 }
 
 func TestFewThingsInWords(t *testing.T) {
 	var out strings.Builder
-	eventsText(&out, admin.Events{})
+	printEvents(&out, admin.Events{})
 	if out.String() != "no events yet\n" {
 		t.Errorf("%q", &out)
 	}
 	out.Reset()
-	planText(&out, admin.LayoutPlan{Files: 1, Bytes: 1, Then: 1, Now: 2, Failures: 1, Repair: 1})
+	printLayoutPlan(&out, admin.LayoutPlan{Files: 1, Bytes: 1, Then: 1, Now: 2, Failures: 1, Repair: 1})
 	for _, want := range []string{"\t1, 1 byte\n", "\t1 byte instead of 2", "\t1 peer may fail\n",
 		"\t1 byte must be read"} {
 		if !strings.Contains(out.String(), want) {

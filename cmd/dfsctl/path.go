@@ -15,7 +15,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *app) where() *cobra.Command {
+func (x *app) whereCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "where PATH",
 		Short: "which peers have the blocks of a file",
@@ -25,26 +25,26 @@ asks. Every peer has the files of up to 256 bytes.`,
 		Args: cobra.ExactArgs(1),
 	}
 
-	c.RunE = x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
+	c.RunE = x.withPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		doc, err := client.Where(c.Context(), path)
 		if err != nil {
-			return x.pathHint(c, client, args[0], err)
+			return x.addPathHint(c, client, args[0], err)
 		}
 		if doc.Extents == nil {
 			doc.Extents = []admin.Extent{}
 		}
 
 		if x.json {
-			return x.answer(c, doc, nil)
+			return x.printResult(c, doc, nil)
 		}
-		names := namesOf(c, client)
-		return x.answer(c, doc, func(w io.Writer) { whereText(w, doc, names) })
+		names := peerNamesByID(c, client)
+		return x.printResult(c, doc, func(w io.Writer) { printWhere(w, doc, names) })
 	})
 	return c
 }
 
-// namesOf returns the members' names by id. The map is empty if the peer does not answer.
-func namesOf(c *cobra.Command, client *admin.Client) map[string]string {
+// peerNamesByID returns the members' names by id. The map is empty if the peer does not answer.
+func peerNamesByID(c *cobra.Command, client *admin.Client) map[string]string {
 	names := map[string]string{}
 	if st, err := client.Status(c.Context()); err == nil {
 		for _, p := range st.Peers {
@@ -54,9 +54,9 @@ func namesOf(c *cobra.Command, client *admin.Client) map[string]string {
 	return names
 }
 
-func whereText(w io.Writer, doc admin.Where, names map[string]string) {
-	fmt.Fprintf(w, "%s: %d bytes in %s; %s\n", named(doc.Path, doc.Name), doc.Size,
-		cli.Count(len(doc.Extents), "extent"), layoutText(doc.Layout))
+func printWhere(w io.Writer, doc admin.Where, names map[string]string) {
+	fmt.Fprintf(w, "%s: %d bytes in %s; %s\n", printablePath(doc.Path, doc.Name), doc.Size,
+		cli.Count(len(doc.Extents), "extent"), formatLayout(doc.Layout))
 	if doc.Unsafe != "" {
 		fmt.Fprintf(w, "not safe: %s\n", doc.Unsafe)
 	}
@@ -81,35 +81,36 @@ func whereText(w io.Writer, doc admin.Where, names map[string]string) {
 	}
 }
 
-func (x *app) stat() *cobra.Command {
+func (x *app) statCmd() *cobra.Command {
 	c := &cobra.Command{Use: "stat PATH", Short: "the metadata of a file", Args: cobra.ExactArgs(1)}
-	c.RunE = x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
+	c.RunE = x.withPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		doc, err := client.Stat(c.Context(), path)
 		if err != nil {
-			return x.pathHint(c, client, args[0], err)
+			return x.addPathHint(c, client, args[0], err)
 		}
-		return x.answer(c, doc, func(w io.Writer) {
-			fmt.Fprintf(w, "%s: %s, %d bytes, mode %s, owner %d:%d\n", named(doc.Path, doc.Name), doc.Type, doc.Size,
+		return x.printResult(c, doc, func(w io.Writer) {
+			fmt.Fprintf(w, "%s: %s, %d bytes, mode %s, owner %d:%d\n", printablePath(doc.Path, doc.Name), doc.Type,
+				doc.Size,
 				doc.Mode, doc.UID, doc.GID)
 			fmt.Fprintf(w, "inode\t%d, %d links, %d blocks of 512 bytes in %d extents\n", doc.Ino, doc.Nlink,
 				doc.Blocks, doc.Extents)
 			fmt.Fprintf(w, "modified\t%s\n", doc.Mtime.Local().Format(time.RFC3339Nano))
 			fmt.Fprintf(w, "changed\t%s\n", doc.Ctime.Local().Format(time.RFC3339Nano))
 			fmt.Fprintf(w, "log\tattributes at index %d, bytes at index %d\n", doc.Changed, doc.Written)
-			fmt.Fprintf(w, "layout\t%s\n", layoutText(doc.Layout))
+			fmt.Fprintf(w, "layout\t%s\n", formatLayout(doc.Layout))
 		})
 	})
 	return c
 }
 
-func (x *app) layout() *cobra.Command {
+func (x *app) layoutCmd() *cobra.Command {
 	get := &cobra.Command{Use: "get PATH", Short: "how PATH is stored", Args: cobra.ExactArgs(1)}
-	get.RunE = x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
+	get.RunE = x.withPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		doc, err := client.Layout(c.Context(), path)
 		if err != nil {
-			return x.pathHint(c, client, args[0], err)
+			return x.addPathHint(c, client, args[0], err)
 		}
-		return x.answer(c, doc, func(w io.Writer) { layoutLines(w, doc) })
+		return x.printResult(c, doc, func(w io.Writer) { printLayout(w, doc) })
 	})
 
 	set := &cobra.Command{
@@ -125,51 +126,51 @@ when it has not changed for an hour, or at once by "dfsctl layout convert".
 		Example: "  dfsctl layout set ~/dfs/photos copies=3,policy=least-stored",
 		Args:    cobra.MinimumNArgs(2),
 	}
-	set.RunE = x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
+	set.RunE = x.withPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		layout := human.PlainLayout(args[1:]...)
 		doc, err := client.SetLayout(c.Context(), path, layout)
 		if err != nil {
-			return x.pathHint(c, client, args[0], err)
+			return x.addPathHint(c, client, args[0], err)
 		}
-		return x.answer(c, doc, func(w io.Writer) {
-			layoutLines(w, doc)
+		return x.printResult(c, doc, func(w io.Writer) {
+			printLayout(w, doc)
 			for _, part := range human.SplitSettings(layout) {
 				if name, typed, _ := strings.Cut(part, "="); strings.TrimSpace(name) == "trash" {
-					keepText(w, args[0], typed, doc.Trash)
+					printTrashRetention(w, args[0], typed, doc.Trash)
 				}
 			}
 		})
 	})
 
 	return cli.Group(&cobra.Command{Use: "layout", Short: "copies, parity, policy and unit of a directory"}, get, set,
-		x.layoutPlan(), x.layoutConvert())
+		x.layoutPlanCmd(), x.layoutConvertCmd())
 }
 
-func layoutLines(w io.Writer, l admin.Layout) {
-	fmt.Fprintln(w, layoutText(l))
+func printLayout(w io.Writer, l admin.Layout) {
+	fmt.Fprintln(w, formatLayout(l))
 	if l.Note != "" {
 		fmt.Fprintf(w, "note: %s\n", l.Note)
 	}
 }
 
-// named returns a path in printable form. The field bytes, if set, has the exact name.
-func named(path string, bytes []byte) string {
+// printablePath returns a path in printable form. The field bytes, if set, has the exact name.
+func printablePath(path string, bytes []byte) string {
 	if bytes != nil {
 		path = string(bytes)
 	}
 	return cli.Printable(path)
 }
 
-func layoutText(l admin.Layout) string {
+func formatLayout(l admin.Layout) string {
 	if l.Text != "" {
 		return l.Text
 	}
 	return fmt.Sprintf("copies=%d,policy=%s,unit=%d", l.Copies, l.Policy, l.UnitBlocks*512)
 }
 
-// pathHint adds a next step to the error of a request about path.
-func (x *app) pathHint(c *cobra.Command, client *admin.Client, path string, err error) error {
-	err = notRunning(client, err)
+// addPathHint adds a next step to the error of a request about path.
+func (x *app) addPathHint(c *cobra.Command, client *admin.Client, path string, err error) error {
+	err = hintIfNotRunning(client, err)
 	if fault.NextStep(err) != "" || !x.mounted { // else path need not exist on this machine
 		return err
 	}

@@ -16,36 +16,36 @@ import (
 	"dfs/net/cluster"
 )
 
-func (x *app) peer() *cobra.Command {
+func (x *app) peerCmd() *cobra.Command {
 	list := &cobra.Command{Use: "list", Short: "the members", Args: cobra.NoArgs}
 	near := list.Flags().Bool("nearby", false,
 		"the peers whose beacons arrive here instead, also those of other clusters")
-	list.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
+	list.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		if *near {
 			doc, err := client.Nearby(c.Context())
 			if err != nil {
-				return notRunning(client, err)
+				return hintIfNotRunning(client, err)
 			}
-			return x.answer(c, doc, func(w io.Writer) { nearbyText(w, doc) })
+			return x.printResult(c, doc, func(w io.Writer) { printNearby(w, doc) })
 		}
 
 		st, err := client.Status(c.Context())
 		if err != nil {
-			return notRunning(client, err)
+			return hintIfNotRunning(client, err)
 		}
 		doc := struct {
 			Schema int                `json:"schema"`
 			Peers  []admin.PeerStatus `json:"peers"`
 		}{admin.Schema, st.Peers}
-		return x.answer(c, doc, func(w io.Writer) { peersText(w, st) })
+		return x.printResult(c, doc, func(w io.Writer) { printPeers(w, st) })
 	})
 
-	return cli.Group(&cobra.Command{Use: "peer", Short: "the peers of the cluster"}, list, x.peerInfo(),
-		x.peerMaintenance(), x.peerDropState(),
-		x.peerDrain(), x.peerUndrain(), x.peerRole(), x.peerRemove())
+	return cli.Group(&cobra.Command{Use: "peer", Short: "the peers of the cluster"}, list, x.peerInfoCmd(),
+		x.peerMaintenanceCmd(), x.peerDropStateCmd(),
+		x.peerDrainCmd(), x.peerUndrainCmd(), x.peerRoleCmd(), x.peerRemoveCmd())
 }
 
-func nearbyText(w io.Writer, doc admin.Nearby) {
+func printNearby(w io.Writer, doc admin.Nearby) {
 	switch {
 	case doc.Problem != "":
 		fmt.Fprintf(w, "no beacons: %s\n", doc.Problem)
@@ -66,44 +66,44 @@ func nearbyText(w io.Writer, doc admin.Nearby) {
 	}
 }
 
-func (x *app) peerInfo() *cobra.Command {
+func (x *app) peerInfoCmd() *cobra.Command {
 	c := &cobra.Command{Use: "info PEER", Short: "the details of a member", Args: cobra.ExactArgs(1),
-		ValidArgsFunction: x.peerNames}
-	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
+		ValidArgsFunction: x.completePeerNames}
+	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		i, err := client.PeerInfo(c.Context(), args[0])
 		if err != nil {
-			return notRunning(client, err)
+			return hintIfNotRunning(client, err)
 		}
-		return x.answer(c, i, func(w io.Writer) { infoText(w, i) })
+		return x.printResult(c, i, func(w io.Writer) { printPeerInfo(w, i) })
 	})
 	return c
 }
 
-func storedText(p admin.PeerStatus) string {
+func formatStored(p admin.PeerStatus) string {
 	if p.NoStore {
 		return cluster.FormatBytes(p.StoredBytes) + " of nothing (--no-store)"
 	}
-	return human.UsedOf(p.StoredBytes, p.CapacityBytes)
+	return human.FormatUsedOf(p.StoredBytes, p.CapacityBytes)
 }
 
-func infoText(w io.Writer, i admin.PeerInfo) {
-	fmt.Fprintf(w, "%s is %s, %s\n", i.Name, i.StateText(), voteOf(i.PeerStatus, i.Leader))
+func printPeerInfo(w io.Writer, i admin.PeerInfo) {
+	fmt.Fprintf(w, "%s is %s, %s\n", i.Name, i.StateText(), formatVote(i.PeerStatus, i.Leader))
 	fmt.Fprintf(w, "id\t%s\n", i.ID)
-	fmt.Fprintf(w, "role\t%s\n", roleOf(i.PeerStatus))
-	fmt.Fprintf(w, "version\t%s\n", dash(i.Version))
+	fmt.Fprintf(w, "role\t%s\n", formatRole(i.PeerStatus))
+	fmt.Fprintf(w, "version\t%s\n", orDash(i.Version))
 	fmt.Fprintf(w, "address\t%s\n", i.Addr)
 	if others := slices.DeleteFunc(slices.Clone(i.Addrs), func(a string) bool { return a == i.Addr }); len(others) > 0 {
 		fmt.Fprintf(w, "further addresses\t%s\n", strings.Join(others, ", "))
 	}
-	fmt.Fprintf(w, "link\t%s\n", linkText(i.PeerStatus))
+	fmt.Fprintf(w, "link\t%s\n", formatLink(i.PeerStatus))
 	if i.Relayed > 0 {
 		fmt.Fprintf(w, "relayed here\t%s between it and others\n", cluster.FormatBytes(int64(i.Relayed)))
 	}
 
-	fmt.Fprintf(w, "zone\t%s\n", dash(i.Zone))
-	fmt.Fprintf(w, "host\t%s\n", dash(i.Host))
+	fmt.Fprintf(w, "zone\t%s\n", orDash(i.Zone))
+	fmt.Fprintf(w, "host\t%s\n", orDash(i.Host))
 	fmt.Fprintf(w, "joined at\tlog index %d\n", i.Joined)
-	fmt.Fprintf(w, "stored\t%s\n", storedText(i.PeerStatus))
+	fmt.Fprintf(w, "stored\t%s\n", formatStored(i.PeerStatus))
 	fmt.Fprintf(w, "replicas\t%d extents, %s\n", i.HeldExtents, cluster.FormatBytes(i.HeldBytes))
 	fmt.Fprintf(w, "only here\t%d extents, %s\n", i.OnlyExtents, cluster.FormatBytes(i.OnlyBytes))
 
@@ -121,7 +121,7 @@ func infoText(w io.Writer, i admin.PeerInfo) {
 	}
 }
 
-func (x *app) peerMaintenance() *cobra.Command {
+func (x *app) peerMaintenanceCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "maintenance PEER",
 		Short: "announce that a peer will be away, so that its data is not copied",
@@ -129,7 +129,7 @@ func (x *app) peerMaintenance() *cobra.Command {
 before that time is over. Without an announcement, copying begins 10 minutes after the peer vanished, or 24 hours
 after it was stopped (--repair-after and --repair-after-stop of dfsd). The peer works as usual until it is stopped,
 but gets new data only if that data would be less safe without it.`,
-		Args: cobra.ExactArgs(1), ValidArgsFunction: x.peerNames,
+		Args: cobra.ExactArgs(1), ValidArgsFunction: x.completePeerNames,
 	}
 
 	last := human.Duration.OrOff("0").Flag(c.Flags(), "for", "2h", "how long, from now; 0 ends the maintenance")
@@ -145,10 +145,10 @@ but gets new data only if that data would be less safe without it.`,
 
 		m, err := client.MaintainPeer(c.Context(), admin.Maintenance{Peer: args[0], For: d})
 		if err != nil {
-			return notRunning(client, err)
+			return hintIfNotRunning(client, err)
 		}
 
-		return x.answer(c, m, func(w io.Writer) {
+		return x.printResult(c, m, func(w io.Writer) {
 			if m.Until == nil {
 				fmt.Fprintf(w, "the maintenance of %s is over\n", m.Peer)
 				return
@@ -162,7 +162,7 @@ but gets new data only if that data would be less safe without it.`,
 	return c
 }
 
-func (x *app) peerRemove() *cobra.Command {
+func (x *app) peerRemoveCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "remove PEER",
 		Short: "end the membership of a peer that will not come back",
@@ -180,7 +180,7 @@ another member gets its vote. Meanwhile the drive is read-only on its mount. Ctr
 
 A removed peer that comes back learns that it was removed. It can join again as a new peer.`,
 		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: x.peerNames,
+		ValidArgsFunction: x.completePeerNames,
 	}
 
 	var ask admin.RemoveAsk
@@ -192,12 +192,12 @@ A removed peer that comes back learns that it was removed. It can join again as 
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0",
 		"how long copying the data of a living member may take (default, or 0: for ever)")
 
-	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
+	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		d, err := human.ParseDuration(*timeout)
 		if err != nil {
 			return err
 		}
-		ctx, cancel := within(c.Context(), d)
+		ctx, cancel := withOptionalTimeout(c.Context(), d)
 		defer cancel()
 
 		ask.Peer = args[0]
@@ -209,16 +209,16 @@ A removed peer that comes back learns that it was removed. It can join again as 
 				return err
 			})
 		if err != nil {
-			return notRunning(client, err)
+			return hintIfNotRunning(client, err)
 		}
 
 		cli.WarnOfDamage(ctx, c.ErrOrStderr(), client)
-		return x.answer(c, r, func(w io.Writer) { removalText(w, ask, r) })
+		return x.printResult(c, r, func(w io.Writer) { printRemoval(w, ask, r) })
 	})
 	return c
 }
 
-func removalText(w io.Writer, ask admin.RemoveAsk, r admin.Removal) {
+func printRemoval(w io.Writer, ask admin.RemoveAsk, r admin.Removal) {
 	switch {
 	case ask.Cancel:
 		fmt.Fprintf(w, "%s stays\n", r.Name)
@@ -246,8 +246,8 @@ func removalText(w io.Writer, ask admin.RemoveAsk, r admin.Removal) {
 	}
 }
 
-// peerNames completes the names of members.
-func (x *app) peerNames(c *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+// completePeerNames completes the names of members.
+func (x *app) completePeerNames(c *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 	if len(args) > 0 {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}

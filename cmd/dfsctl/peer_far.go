@@ -10,7 +10,7 @@ import (
 	"dfs/cluster/admin"
 )
 
-func (x *app) peerDropState() *cobra.Command {
+func (x *app) peerDropStateCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "drop-state PEER",
 		Short: "let a full far peer give up its earlier state of the drive (--yes)",
@@ -21,20 +21,20 @@ the trash and from snapshots.
 
 Until the next state has arrived, a loss of the home leaves no version of the files that wait for their far copy.
 Without --yes the command only says which state it would delete.`,
-		Args: cobra.ExactArgs(1), ValidArgsFunction: x.peerNames,
+		Args: cobra.ExactArgs(1), ValidArgsFunction: x.completePeerNames,
 	}
 
 	var ask admin.DropStateAsk
 	c.Flags().BoolVar(&ask.Yes, "yes", false, "confirm the deletion")
 	c.Flags().BoolVar(&ask.Force, "force", false, "delete it even if data at home is unreadable")
 
-	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
+	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		ask.Peer = args[0]
 		doc, err := client.DropFarState(c.Context(), ask)
 		if err != nil {
-			return notRunning(client, err)
+			return hintIfNotRunning(client, err)
 		}
-		return x.answer(c, doc, func(w io.Writer) {
+		return x.printResult(c, doc, func(w io.Writer) {
 			fmt.Fprintf(w, "deleted the state of %s from %s; dfsctl status shows when the next has arrived\n",
 				doc.State.Local().Format("2006-01-02 15:04"), strings.Join(doc.Peers, " and "))
 		})

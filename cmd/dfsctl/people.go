@@ -10,13 +10,13 @@ import (
 	"dfs/cmd/internal/cli"
 )
 
-func (x *app) people() *cobra.Command {
+func (x *app) peopleCmd() *cobra.Command {
 	list := &cobra.Command{
 		Use:   "list",
 		Short: "the users and groups of the drive, also former ones",
 		Long: `list shows each user and group with the number that its files have on this machine, and its account here.
 "absent" means that no machine that this peer has heard from since its start has the account.`,
-		Args: cobra.NoArgs, RunE: x.onPeer(x.listPeople),
+		Args: cobra.NoArgs, RunE: x.withPeer(x.listPeople),
 	}
 
 	forget := &cobra.Command{
@@ -29,9 +29,9 @@ It changes no file. The account that has such a number, now or later, owns all f
 trash and in snapshots, and nothing warns of that.`,
 		Args: cobra.ExactArgs(1), ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	forget.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
+	forget.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		if err := client.ForgetPerson(c.Context(), args[0]); err != nil {
-			return notRunning(client, err)
+			return hintIfNotRunning(client, err)
 		}
 		return x.listPeople(c, client, nil)
 	})
@@ -42,9 +42,9 @@ trash and in snapshots, and nothing warns of that.`,
 func (x *app) listPeople(c *cobra.Command, client *admin.Client, _ []string) error {
 	doc, err := client.People(c.Context())
 	if err != nil {
-		return notRunning(client, err)
+		return hintIfNotRunning(client, err)
 	}
-	return x.answer(c, doc, func(w io.Writer) {
+	return x.printResult(c, doc, func(w io.Writer) {
 		fmt.Fprintln(w, "KIND\tNAME\tNUMBER\tACCOUNT")
 		for _, p := range doc.People {
 			if p.Former {

@@ -19,12 +19,12 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *app) pin() *cobra.Command {
+func (x *app) pinCmd() *cobra.Command {
 	group := &cobra.Command{Use: "pin", Short: "keep files on this machine, to read them without a network"}
-	return cli.Group(group, x.pinAdd(), x.pinList(), x.pinRemove())
+	return cli.Group(group, x.pinAddCmd(), x.pinListCmd(), x.pinRemoveCmd())
 }
 
-func (x *app) pinAdd() *cobra.Command {
+func (x *app) pinAddCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add PATH",
 		Short: "keep a directory or a file in this machine's cache",
@@ -44,7 +44,7 @@ counts as a copy.`,
 		if err != nil {
 			return err
 		}
-		client, doc, err := x.askPin(c, admin.PinAdd, withoutLinks(args[0], true))
+		client, doc, err := x.sendPinRequest(c, admin.PinAdd, resolveSymlinks(args[0], true))
 		if err == nil && !*noWait && len(doc.Pins) > 0 {
 			return x.awaitPins(c, client, doc.Pins[0].Path, doc, patience)
 		}
@@ -53,7 +53,7 @@ counts as a copy.`,
 	return c
 }
 
-func (x *app) pinList() *cobra.Command {
+func (x *app) pinListCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list [PATH]",
 		Short: "your pins, and how much of each is on this machine",
@@ -85,12 +85,12 @@ func (x *app) pinList() *cobra.Command {
 		var client *admin.Client
 		var doc admin.Pins
 		if len(args) == 1 {
-			if client, doc, err = x.askPinned(c, ask.Do, args[0]); err == nil {
+			if client, doc, err = x.sendToExistingPin(c, ask.Do, args[0]); err == nil {
 				ask.Path = doc.Pins[0].Path
 			}
 		} else if client, err = x.client(c); err == nil {
 			doc, err = client.Pin(c.Context(), ask)
-			err = notRunning(client, err)
+			err = hintIfNotRunning(client, err)
 		}
 
 		if err == nil && (*wait || *check) {
@@ -101,27 +101,27 @@ func (x *app) pinList() *cobra.Command {
 	return c
 }
 
-func (x *app) pinRemove() *cobra.Command {
+func (x *app) pinRemoveCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "remove PATH",
 		Short: "remove a pin",
 		Long:  `remove changes nothing on the drive. The files stay in the cache until it needs their room.`,
 		Args:  cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			_, doc, err := x.askPinned(c, admin.PinRemove, args[0])
+			_, doc, err := x.sendToExistingPin(c, admin.PinRemove, args[0])
 			if err != nil {
 				return err
 			}
-			return x.answer(c, doc, func(w io.Writer) {
+			return x.printResult(c, doc, func(w io.Writer) {
 				fmt.Fprintln(w, cli.Printable(args[0]), "is not pinned any more")
 			})
 		},
 	}
 }
 
-// askPin sends a request about the path in an argument.
-func (x *app) askPin(c *cobra.Command, do, arg string) (*admin.Client, admin.Pins, error) {
-	client, path, err := x.forPath(c, arg)
+// sendPinRequest sends a request about the path in an argument.
+func (x *app) sendPinRequest(c *cobra.Command, do, arg string) (*admin.Client, admin.Pins, error) {
+	client, path, err := x.resolvePath(c, arg)
 	if err != nil {
 		return nil, admin.Pins{}, err
 	}
@@ -131,19 +131,20 @@ func (x *app) askPin(c *cobra.Command, do, arg string) (*admin.Client, admin.Pin
 			"dfsctl pin list without a path")
 	}
 	if err != nil {
-		err = x.pathHint(c, client, arg, err)
+		err = x.addPathHint(c, client, arg, err)
 	}
 	return client, doc, err
 }
 
-// askPinned is askPin for an existing pin. The argument may also be a link that leads to the pinned path.
-func (x *app) askPinned(c *cobra.Command, do, arg string) (*admin.Client, admin.Pins, error) {
-	client, doc, err := x.askPin(c, do, arg)
+// sendToExistingPin is sendPinRequest for an existing pin. The argument may also be a link that leads to the pinned
+// path.
+func (x *app) sendToExistingPin(c *cobra.Command, do, arg string) (*admin.Client, admin.Pins, error) {
+	client, doc, err := x.sendPinRequest(c, do, arg)
 	if !errors.Is(err, fault.NotExist) {
 		return client, doc, err
 	}
-	if real := withoutLinks(arg, true); real != arg {
-		return x.askPin(c, do, real)
+	if real := resolveSymlinks(arg, true); real != arg {
+		return x.sendPinRequest(c, do, real)
 	}
 	return client, doc, err
 }
@@ -158,7 +159,7 @@ const (
 func (x *app) awaitPins(
 	c *cobra.Command, client *admin.Client, path admin.Path, doc admin.Pins, patience time.Duration,
 ) error {
-	ctx, cancel := within(c.Context(), patience)
+	ctx, cancel := withOptionalTimeout(c.Context(), patience)
 	defer cancel()
 
 	line := newProgressLine(c.ErrOrStderr())
@@ -166,16 +167,16 @@ func (x *app) awaitPins(
 	moved := time.Now()
 	first := sumOfPins(doc)
 	for pause := pinPollFirst; ; pause = min(2*pause, pinPollMost) {
-		if slices.ContainsFunc(doc.Pins, pinBusy) {
+		if slices.ContainsFunc(doc.Pins, isPinBusy) {
 			moved = time.Now()
 		}
-		if over, err := pinsEnd(ctx, doc, time.Since(moved) >= pinStuck); over {
+		if over, err := pinWaitResult(ctx, doc, time.Since(moved) >= pinStuck); over {
 			line.clear()
 			return cmp.Or(x.showPins(c, doc, nil), err)
 		}
 
 		if pause == pinPollMost {
-			line.show(pinProgressText(first, sumOfPins(doc), time.Since(began)))
+			line.show(formatPinProgress(first, sumOfPins(doc), time.Since(began)))
 		}
 
 		clock.Sleep(ctx, pause)
@@ -190,21 +191,23 @@ func (x *app) awaitPins(
 			doc = next
 		} else if ctx.Err() == nil {
 			line.clear()
-			return notRunning(client, err)
+			return hintIfNotRunning(client, err)
 		}
 	}
 }
 
-func pinWhole(p admin.Pin) bool { return p.State == admin.PinComplete || p.State == admin.PinPartial }
-
-func pinBusy(p admin.Pin) bool {
-	return !pinWhole(p) && p.State != admin.PinIncomplete && p.State != admin.PinMissing
+func isPinComplete(p admin.Pin) bool {
+	return p.State == admin.PinComplete || p.State == admin.PinPartial
 }
 
-// pinsEnd reports whether the wait for pins is over, and its result.
-func pinsEnd(ctx context.Context, doc admin.Pins, stuck bool) (over bool, err error) {
-	open := slices.DeleteFunc(slices.Clone(doc.Pins), pinWhole)
-	mayHeal := func(p admin.Pin) bool { return pinBusy(p) || (p.State == admin.PinIncomplete && !p.NoRoom && !stuck) }
+func isPinBusy(p admin.Pin) bool {
+	return !isPinComplete(p) && p.State != admin.PinIncomplete && p.State != admin.PinMissing
+}
+
+// pinWaitResult reports whether the wait for pins is over, and its result.
+func pinWaitResult(ctx context.Context, doc admin.Pins, stuck bool) (over bool, err error) {
+	open := slices.DeleteFunc(slices.Clone(doc.Pins), isPinComplete)
+	mayHeal := func(p admin.Pin) bool { return isPinBusy(p) || (p.State == admin.PinIncomplete && !p.NoRoom && !stuck) }
 	switch {
 	case len(open) == 0:
 		return true, nil
@@ -230,7 +233,7 @@ func sumOfPins(doc admin.Pins) (sum admin.Pin) {
 		sum.FilesHere = sum.FilesHere + p.FilesHere
 		sum.Bytes = sum.Bytes + p.Bytes
 		sum.BytesHere = sum.BytesHere + p.BytesHere
-		if sum.State == "" && !pinWhole(p) {
+		if sum.State == "" && !isPinComplete(p) {
 			sum.State = p.State
 			sum.Problem = p.Problem
 		}
@@ -238,13 +241,13 @@ func sumOfPins(doc admin.Pins) (sum admin.Pin) {
 	return sum
 }
 
-// pinProgressText describes the way from first to now.
-func pinProgressText(first, now admin.Pin, took time.Duration) string {
+// formatPinProgress describes the way from first to now.
+func formatPinProgress(first, now admin.Pin, took time.Duration) string {
 	p := admin.BackupProgress{Files: now.Files, FilesDone: now.FilesHere, Bytes: now.Bytes, BytesDone: now.BytesHere}
 	if done := now.BytesHere - first.BytesHere; done > 0 && now.State != admin.PinScanning && now.Problem == "" {
 		p.SecondsLeft = int64(took.Seconds() * float64(now.Bytes-now.BytesHere) / float64(done))
 	}
-	text := now.State + ": " + backupProgressText(p)
+	text := now.State + ": " + formatBackupProgress(p)
 	if now.Problem != "" {
 		text += "; " + admin.Printable(now.Problem)
 	}
@@ -255,10 +258,10 @@ func (x *app) showPins(c *cobra.Command, doc admin.Pins, err error) error {
 	if err != nil {
 		return err
 	}
-	return x.answer(c, doc, func(w io.Writer) { pinsText(w, doc) })
+	return x.printResult(c, doc, func(w io.Writer) { printPins(w, doc) })
 }
 
-func pinsText(w io.Writer, doc admin.Pins) {
+func printPins(w io.Writer, doc admin.Pins) {
 	if len(doc.Pins) == 0 {
 		fmt.Fprintln(w, "no pins")
 	} else {
@@ -277,7 +280,7 @@ func pinsText(w io.Writer, doc admin.Pins) {
 	if u := doc.Cache; u.SizeBytes == 0 {
 		fmt.Fprintln(w, "this peer has no cache (dfsd config set cache SIZE)")
 	} else {
-		fmt.Fprintf(w, "cache: %s used, %s for pins\n", human.UsedOf(u.UsedBytes, u.SizeBytes),
+		fmt.Fprintf(w, "cache: %s used, %s for pins\n", human.FormatUsedOf(u.UsedBytes, u.SizeBytes),
 			cluster.FormatBytes(u.PinnedBytes))
 	}
 

@@ -39,7 +39,7 @@ func (v *progressLine) show(text string) {
 	}
 }
 
-func (v *progressLine) note(text string) {
+func (v *progressLine) printNote(text string) {
 	v.clear()
 	fmt.Fprintln(v.w, cli.PrintableText(text))
 }

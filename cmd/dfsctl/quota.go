@@ -24,10 +24,10 @@ import (
 	"dfs/sched/control"
 )
 
-func (x *app) quota() *cobra.Command {
+func (x *app) quotaCmd() *cobra.Command {
 	get := &cobra.Command{Use: "get PATH|ACCOUNT", Short: "the quotas that limit a path or an account, and their usage",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeQuota}
-	get.RunE = orAccount(planecmd.GetQuota, x.onPath(x.getQuota))
+	get.RunE = accountOrPath(planecmd.GetQuota, x.withPath(x.getQuota))
 
 	set := &cobra.Command{
 		Use:   "set DIR|ACCOUNT LIMITS",
@@ -48,27 +48,27 @@ Its limits concern the control plane, and are no limits on files:
   dfsctl quota set 'user:*' tasks=1000/1d`,
 		Args: cobra.MinimumNArgs(2), ValidArgsFunction: completeQuota,
 	}
-	set.RunE = orAccount(planecmd.SetQuota,
-		x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
+	set.RunE = accountOrPath(planecmd.SetQuota,
+		x.withPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 			return x.setQuota(c, client, path, args[0], human.JoinSettings(args[1:]))
 		}))
 
 	remove := &cobra.Command{Use: "remove DIR|ACCOUNT", Short: "remove all limits of a directory or an account",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeQuota}
-	remove.RunE = orAccount(planecmd.RemoveQuota,
-		x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
+	remove.RunE = accountOrPath(planecmd.RemoveQuota,
+		x.withPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 			return x.setQuota(c, client, path, args[0], "bytes=none,files=none")
 		}))
 
 	list := &cobra.Command{Use: "list", Short: "all quotas, and their usage", Args: cobra.NoArgs,
-		RunE: x.onPeer(x.listQuotas)}
+		RunE: x.withPeer(x.listQuotas)}
 	group := &cobra.Command{Use: "quota", Short: "limits on a directory's files, or on a user's tasks and keys"}
 	return cli.Group(group, get, set, remove, list)
 }
 
-// orAccount returns the body of a command whose first argument is an account or a path. A word without a slash is a
+// accountOrPath returns the body of a command whose first argument is an account or a path. A word without a slash is a
 // path only if it exists.
-func orAccount(account, path commandBody) commandBody {
+func accountOrPath(account, path commandBody) commandBody {
 	return func(c *cobra.Command, args []string) error {
 		if strings.HasPrefix(args[0], "user:") || strings.HasPrefix(args[0], "peer:") {
 			return account(c, args)
@@ -110,7 +110,7 @@ func parseDirLimits(text string) (l admin.QuotaLimits, err error) {
 			n, err = parse(value)
 		}
 		if errors.Is(err, human.ErrFraction) && limit != nil {
-			return l, human.Fraction("quota", part)
+			return l, human.FractionError("quota", part)
 		}
 
 		if err != nil || limit == nil || *limit != nil {
@@ -124,7 +124,7 @@ func parseDirLimits(text string) (l admin.QuotaLimits, err error) {
 
 // parseCount reads a number such as 50000, 50,000, 50k or 2m.
 func parseCount(text string) (int64, error) {
-	text = human.Ungrouped(text)
+	text = human.StripSeparators(text)
 	unit := uint64(1)
 	if number, ok := strings.CutSuffix(text, "k"); ok {
 		text = number
@@ -143,9 +143,9 @@ func parseCount(text string) (int64, error) {
 func (x *app) getQuota(c *cobra.Command, client *admin.Client, path string, args []string) error {
 	doc, err := client.Quotas(c.Context(), cmp.Or(path, "/"))
 	if err != nil {
-		return x.pathHint(c, client, args[0], err)
+		return x.addPathHint(c, client, args[0], err)
 	}
-	return x.answer(c, doc, func(w io.Writer) { quotasOfText(w, args[0], doc) })
+	return x.printResult(c, doc, func(w io.Writer) { printPathQuotas(w, args[0], doc) })
 }
 
 const (
@@ -168,14 +168,14 @@ func (x *app) setQuota(c *cobra.Command, client *admin.Client, path, arg, limits
 		doc, err = client.Quotas(c.Context(), cmp.Or(path, "/"))
 	}
 	if err != nil {
-		return x.pathHint(c, client, arg, err)
+		return x.addPathHint(c, client, arg, err)
 	}
 
-	return x.answer(c, doc, func(w io.Writer) {
+	return x.printResult(c, doc, func(w io.Writer) {
 		if words := limitsInWords(limits); words != "" {
 			fmt.Fprintf(w, "%s may hold %s\n", cli.Printable(arg), words)
 		}
-		quotasOfText(w, arg, doc)
+		printPathQuotas(w, arg, doc)
 		if limitsInWords(limits) != "" {
 			fmt.Fprintln(w, "note: through Samba, move a folder in or out by copying it and then deleting it")
 		}
@@ -216,9 +216,9 @@ func (x *app) listQuotas(c *cobra.Command, client *admin.Client, _ []string) err
 	}
 
 	dirs.Schema = admin.Schema
-	return x.answer(c, quotaListing{dirs, accounts}, func(w io.Writer) {
+	return x.printResult(c, quotaListing{dirs, accounts}, func(w io.Writer) {
 		if len(dirs.Directories) > 0 || accountsErr != nil {
-			dirQuotasText(w, dirs)
+			printDirQuotas(w, dirs)
 		}
 		switch {
 		case accountsErr != nil:
@@ -232,21 +232,21 @@ func (x *app) listQuotas(c *cobra.Command, client *admin.Client, _ []string) err
 	})
 }
 
-func quotasOfText(w io.Writer, path string, doc admin.DirQuotas) {
+func printPathQuotas(w io.Writer, path string, doc admin.DirQuotas) {
 	if len(doc.Directories) == 0 {
 		fmt.Fprintf(w, "no quota limits %s\n", cli.Printable(path))
 		return
 	}
-	dirQuotasText(w, doc)
+	printDirQuotas(w, doc)
 }
 
-func dirQuotasText(w io.Writer, doc admin.DirQuotas) {
+func printDirQuotas(w io.Writer, doc admin.DirQuotas) {
 	fmt.Fprintln(w, "DIRECTORY\tBYTES\tFILES")
 	for _, q := range doc.Directories {
 		bytes := cluster.FormatBytes(q.Bytes)
 		files := fmt.Sprint(q.Files)
 		if q.MaxBytes != nil {
-			bytes = human.UsedOf(q.Bytes, *q.MaxBytes)
+			bytes = human.FormatUsedOf(q.Bytes, *q.MaxBytes)
 		}
 		if q.MaxFiles != nil {
 			files += fmt.Sprint(" of ", *q.MaxFiles)

@@ -17,7 +17,7 @@ import (
 
 const rebalancePoll = time.Second
 
-func (x *app) rebalance() *cobra.Command {
+func (x *app) rebalanceCmd() *cobra.Command {
 	verb := func(use, short, long string) *cobra.Command {
 		c := &cobra.Command{Use: use, Short: short, Long: long, Args: cobra.NoArgs}
 		c.RunE = func(c *cobra.Command, _ []string) error {
@@ -35,7 +35,7 @@ func (x *app) rebalance() *cobra.Command {
 			}
 			r, err := client.Rebalance(c.Context(), use)
 			if err != nil {
-				return notRunning(client, err)
+				return hintIfNotRunning(client, err)
 			}
 
 			if wait := c.Flags().Lookup("wait"); wait != nil && wait.Value.String() == "true" {
@@ -43,7 +43,7 @@ func (x *app) rebalance() *cobra.Command {
 					return err
 				}
 			}
-			return x.answer(c, r, func(w io.Writer) { rebalanceText(w, use, r) })
+			return x.printResult(c, r, func(w io.Writer) { printRebalance(w, use, r) })
 		}
 		return c
 	}
@@ -66,7 +66,7 @@ most 2 points. A tenth of each peer stays free. Missing copies are repaired firs
 
 // followRebalance returns when no data moves any more. It prints the progress every few seconds.
 func followRebalance(c *cobra.Command, client *admin.Client, patience time.Duration) (r admin.Rebalance, err error) {
-	ctx, cancel := within(c.Context(), patience)
+	ctx, cancel := withOptionalTimeout(c.Context(), patience)
 	defer cancel()
 	tick := time.NewTicker(rebalancePoll)
 	defer tick.Stop()
@@ -74,7 +74,7 @@ func followRebalance(c *cobra.Command, client *admin.Client, patience time.Durat
 	for told := time.Now(); ; {
 		r, err = client.Rebalance(ctx, admin.RebalanceStatus)
 		if err != nil && ctx.Err() == nil {
-			return r, notRunning(client, err)
+			return r, hintIfNotRunning(client, err)
 		}
 		if err == nil && r.State != admin.BalancingRuns && r.State != admin.BalancingWaits {
 			return r, nil
@@ -82,7 +82,7 @@ func followRebalance(c *cobra.Command, client *admin.Client, patience time.Durat
 
 		if time.Since(told) >= 5*time.Second {
 			told = time.Now()
-			fmt.Fprintln(c.ErrOrStderr(), progressOf(r.Balancing))
+			fmt.Fprintln(c.ErrOrStderr(), formatRebalanceProgress(r.Balancing))
 		}
 		if !clock.Await(ctx, tick.C) {
 			if c.Context().Err() != nil {
@@ -95,36 +95,36 @@ func followRebalance(c *cobra.Command, client *admin.Client, patience time.Durat
 	}
 }
 
-// progressOf returns the progress of a run as text.
-func progressOf(b admin.Balancing) string {
+// formatRebalanceProgress returns the progress of a run as text.
+func formatRebalanceProgress(b admin.Balancing) string {
 	text := fmt.Sprintf("%s moved, %s left", cluster.FormatBytes(b.MovedBytes), cluster.FormatBytes(b.LeftBytes))
 	if b.State == admin.BalancingWaits {
 		return text + ", waits for repair"
 	}
-	return text + timeLeft(b.SecondsLeft)
+	return text + formatTimeLeft(b.SecondsLeft)
 }
 
-// timeLeft returns ", 3m0s left", or "" if that is unknown.
-func timeLeft(seconds *float64) string {
+// formatTimeLeft returns ", 3m0s left", or "" if that is unknown.
+func formatTimeLeft(seconds *float64) string {
 	if seconds == nil {
 		return ""
 	}
 	return fmt.Sprintf(", %v left", time.Duration(*seconds*float64(time.Second)).Round(time.Second))
 }
 
-func rebalanceText(w io.Writer, verb string, r admin.Rebalance) {
+func printRebalance(w io.Writer, verb string, r admin.Rebalance) {
 	plan := verb == admin.RebalancePlan
 	switch {
 	case plan && len(r.Moves) == 0:
 		fmt.Fprintln(w, "nothing would move")
 	case plan:
-		fmt.Fprintf(w, "%s would move%s\n", cluster.FormatBytes(r.LeftBytes), timeLeft(r.SecondsLeft))
+		fmt.Fprintf(w, "%s would move%s\n", cluster.FormatBytes(r.LeftBytes), formatTimeLeft(r.SecondsLeft))
 	case r.State == admin.BalancingStopped:
 		fmt.Fprintln(w, `stopped: nothing moves by itself until "dfsctl rebalance start"`)
 	case r.State == admin.BalancingIdle:
 		fmt.Fprintln(w, "nothing moves")
 	default:
-		fmt.Fprintln(w, progressOf(r.Balancing))
+		fmt.Fprintln(w, formatRebalanceProgress(r.Balancing))
 	}
 
 	if plan && r.State == admin.BalancingStopped {
@@ -147,8 +147,8 @@ func rebalanceText(w io.Writer, verb string, r admin.Rebalance) {
 	}
 	fmt.Fprintln(w)
 	for _, p := range r.Peers {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%.0f %%", p.Name, human.Used(p.StoredBytes, p.CapacityBytes),
-			human.Limit(p.CapacityBytes), p.FillPercent)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%.0f %%", p.Name, human.FormatUsed(p.StoredBytes, p.CapacityBytes),
+			human.FormatLimit(p.CapacityBytes), p.FillPercent)
 		if plan {
 			fmt.Fprintf(w, "\t%.0f %%", p.ThenPercent)
 		}

@@ -19,12 +19,12 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *app) cluster() *cobra.Command {
+func (x *app) clusterCmd() *cobra.Command {
 	c := &cobra.Command{Use: "cluster", Short: "encryption, and recovery after the loss of a majority"}
-	return cli.Group(c, x.clusterEncrypt(), x.clusterRecover(), x.clusterRejoin())
+	return cli.Group(c, x.clusterEncryptCmd(), x.clusterRecoverCmd(), x.clusterRejoinCmd())
 }
 
-func (x *app) clusterRecover() *cobra.Command {
+func (x *app) clusterRecoverCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "recover",
 		Short: "restart the cluster from this peer, after most voters were lost for good",
@@ -58,7 +58,7 @@ The lost peers remain members until "dfsctl peer remove". If one comes back, it 
 
 		r, err := client.Recover(c.Context(), *yes)
 		if err != nil {
-			return notRunning(client, err)
+			return hintIfNotRunning(client, err)
 		}
 
 		if r.Begun {
@@ -69,7 +69,7 @@ The lost peers remain members until "dfsctl peer remove". If one comes back, it 
 			}
 			awaitFarOffer(c.Context(), client, r.FarState)
 		}
-		if err := x.answer(c, r, func(w io.Writer) { recoveryText(w, r) }); err != nil {
+		if err := x.printResult(c, r, func(w io.Writer) { printRecovery(w, r) }); err != nil {
 			return err
 		}
 		if r.Refused != "" {
@@ -84,7 +84,7 @@ The lost peers remain members until "dfsctl peer remove". If one comes back, it 
 func awaitEpoch(ctx context.Context, client *admin.Client, wanted func(string) bool, timeout time.Duration) (
 	string, error,
 ) {
-	ctx, cancel := within(ctx, timeout)
+	ctx, cancel := withOptionalTimeout(ctx, timeout)
 	defer cancel()
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
@@ -92,7 +92,7 @@ func awaitEpoch(ctx context.Context, client *admin.Client, wanted func(string) b
 	why := "the daemon has not come back yet"
 	for {
 		if st, err := client.Status(ctx); err == nil {
-			if wanted(st.Cluster.Epoch) && st.Self.Ready && counts(st) {
+			if wanted(st.Cluster.Epoch) && st.Self.Ready && isFullMember(st) {
 				return st.Cluster.Epoch, nil
 			}
 			why = "the drive is not served yet: " + st.Self.Reason
@@ -104,14 +104,14 @@ func awaitEpoch(ctx context.Context, client *admin.Client, wanted func(string) b
 	}
 }
 
-// counts reports whether the answering peer is a full member again. A rejoining peer first checks which replicas it
-// has.
-func counts(st admin.Status) bool {
+// isFullMember reports whether the answering peer is a full member again. A rejoining peer first checks which replicas
+// it has.
+func isFullMember(st admin.Status) bool {
 	i := slices.IndexFunc(st.Peers, func(p admin.PeerStatus) bool { return p.ID == st.Self.ID })
 	return i < 0 || st.Peers[i].State != "dead"
 }
 
-func recoveryText(w io.Writer, r admin.Recovery) {
+func printRecovery(w io.Writer, r admin.Recovery) {
 	different := strings.Join(r.Different, ", ")
 	r.Unreachable = slices.DeleteFunc(slices.Clone(r.Unreachable),
 		func(name string) bool { return slices.Contains(r.Different, name) })
@@ -122,8 +122,8 @@ func recoveryText(w io.Writer, r admin.Recovery) {
 			fmt.Fprintf(w, ", as it was at %s", r.Written.Local().Format(time.DateTime))
 		}
 		fmt.Fprintln(w)
-		lateSyncText(w, r)
-		farOfferText(w, r)
+		printRecoveryWarning(w, r)
+		printFarOffer(w, r)
 
 		if len(r.Unreachable) > 0 {
 			fmt.Fprintf(w, "still away: %s; dfsctl peer remove ends the membership of a lost machine\n",
@@ -140,7 +140,7 @@ func recoveryText(w io.Writer, r admin.Recovery) {
 
 	fmt.Fprintf(w, "%s knows the drive up to entry %d", r.Peer, r.Index)
 	if r.Written != nil && different == "" { // the side that was set back has the later time
-		fmt.Fprintf(w, ", written %s ago (%s)", age(*r.Written), r.Written.Local().Format(time.DateTime))
+		fmt.Fprintf(w, ", written %s ago (%s)", formatAge(*r.Written), r.Written.Local().Format(time.DateTime))
 	}
 	fmt.Fprintln(w)
 	if len(r.Unreachable) > 0 {
@@ -158,7 +158,7 @@ func recoveryText(w io.Writer, r admin.Recovery) {
 		fmt.Fprintf(w, "the history of %s differs: its changes will not be in the drive, and dfsd salvage there "+
 			"copies its files\n", different)
 	} else if r.Refused == "" {
-		missingText(w, r)
+		printMissingChanges(w, r)
 	}
 
 	if r.LostExtents > 0 {
@@ -172,8 +172,8 @@ func recoveryText(w io.Writer, r admin.Recovery) {
 	}
 
 	if r.Refused == "" {
-		lateSyncText(w, r)
-		farOfferText(w, r)
+		printRecoveryWarning(w, r)
+		printFarOffer(w, r)
 		if r.Rival != "" {
 			fmt.Fprintf(w, "%s\n", r.Rival)
 		}
@@ -184,14 +184,14 @@ func recoveryText(w io.Writer, r admin.Recovery) {
 	}
 }
 
-func lateSyncText(w io.Writer, r admin.Recovery) {
+func printRecoveryWarning(w io.Writer, r admin.Recovery) {
 	if text := r.Warning(); text != "" {
 		fmt.Fprintf(w, "warning: %s\n", text)
 	}
 }
 
-// farOfferText tells of the earlier state that a far peer has beside the newest one.
-func farOfferText(w io.Writer, r admin.Recovery) {
+// printFarOffer tells of the earlier state that a far peer has beside the newest one.
+func printFarOffer(w io.Writer, r admin.Recovery) {
 	s := r.FarState
 	if s == nil {
 		return
@@ -201,7 +201,7 @@ func farOfferText(w io.Writer, r admin.Recovery) {
 		what = "the drive, perhaps with gaps,"
 	}
 	fmt.Fprintf(w, "the far copy also has %s as it was at %s (%s ago)\n", what, s.Time.Local().Format(time.DateTime),
-		age(s.Time))
+		formatAge(s.Time))
 	if !r.Begun {
 		fmt.Fprintf(w, "  a recovery keeps that state beside the newest, in /.snapshots/%s\n", s.Snapshot)
 		return
@@ -221,18 +221,18 @@ func awaitFarOffer(ctx context.Context, client *admin.Client, offer *admin.FarOf
 	}
 }
 
-// missingText says since when this peer lacks changes. It cannot know whether there were any: it may have been off
-// while the others worked.
-func missingText(w io.Writer, r admin.Recovery) {
+// printMissingChanges says since when this peer lacks changes. It cannot know whether there were any: it may have been
+// off while the others worked.
+func printMissingChanges(w io.Writer, r admin.Recovery) {
 	since := fmt.Sprintf("entry %d, whose time is unknown,", r.Index)
 	if r.Written != nil {
-		since = fmt.Sprintf("%s (%s ago)", r.Written.Local().Format(time.DateTime), age(*r.Written))
+		since = fmt.Sprintf("%s (%s ago)", r.Written.Local().Format(time.DateTime), formatAge(*r.Written))
 	}
 	fmt.Fprintf(w, "all changes that other peers made since %s are missing here, and would be lost\n", since)
 }
 
-// age returns the time since t in readable form.
-func age(t time.Time) string {
+// formatAge returns the time since t in readable form.
+func formatAge(t time.Time) string {
 	d := max(time.Since(t), 0)
 	switch {
 	case d >= 48*time.Hour:
@@ -243,7 +243,7 @@ func age(t time.Time) string {
 	return d.Round(time.Second).String()
 }
 
-func (x *app) clusterRejoin() *cobra.Command {
+func (x *app) clusterRejoinCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "rejoin",
 		Short: "return this peer to a cluster that was recovered without it",
@@ -275,17 +275,17 @@ exists. Those of files that it has deleted or changed are freed: to keep them, r
 
 		r, err := rejoin(c.Context(), client, *epoch, *yes, d)
 		if err != nil {
-			return notRunning(client, err)
+			return hintIfNotRunning(client, err)
 		}
 
 		if r.Begun || (r.Already && *yes) {
-			followersText(c.ErrOrStderr(), r)
+			printFollowers(c.ErrOrStderr(), r)
 			theirs := func(epoch string) bool { return epoch == r.To }
 			if _, err = awaitEpoch(c.Context(), client, theirs, d); err != nil {
 				return err
 			}
 		}
-		return x.answer(c, r, func(w io.Writer) { rejoinText(w, r) })
+		return x.printResult(c, r, func(w io.Writer) { printRejoin(w, r) })
 	}
 	return c
 }
@@ -294,7 +294,7 @@ exists. Those of files that it has deleted or changed are freed: to keep them, r
 func rejoin(ctx context.Context, client *admin.Client, epoch string, yes bool, timeout time.Duration) (
 	admin.Rejoin, error,
 ) {
-	patience, cancel := within(ctx, timeout)
+	patience, cancel := withOptionalTimeout(ctx, timeout)
 	defer cancel()
 	for {
 		r, err := client.Rejoin(ctx, epoch, yes)
@@ -307,7 +307,7 @@ func rejoin(ctx context.Context, client *admin.Client, epoch string, yes bool, t
 	}
 }
 
-func rejoinText(w io.Writer, r admin.Rejoin) {
+func printRejoin(w io.Writer, r admin.Rejoin) {
 	if r.Already {
 		fmt.Fprintf(w, "%s has rejoined the drive by itself; only --epoch leads back to an older one\n", r.Peer)
 		return
@@ -316,7 +316,7 @@ func rejoinText(w io.Writer, r admin.Rejoin) {
 	if r.Begun {
 		fmt.Fprintf(w, "%s is a member again, and serves the drive of %s\n", r.Peer, strings.Join(r.By, " and "))
 		fmt.Fprintf(w, "its old log is in %s\n", r.Aside)
-		unsentText(w, r, r.Aside+"/journal")
+		printUnsent(w, r, r.Aside+"/journal")
 		for _, path := range r.Open {
 			fmt.Fprintf(w, "the last writes to %q are lost, unless its program can save it again\n", path)
 		}
@@ -352,7 +352,7 @@ func rejoinText(w io.Writer, r admin.Rejoin) {
 		fmt.Fprintln(w, ": they will not be in the other drive, and are put aside")
 	}
 
-	unsentText(w, r, "aside/.../journal")
+	printUnsent(w, r, "aside/.../journal")
 	if len(r.Open) > 0 {
 		fmt.Fprintln(w, r.OpenWarning())
 	}
@@ -363,20 +363,20 @@ func rejoinText(w io.Writer, r admin.Rejoin) {
 		fmt.Fprintf(w, "it does not rejoin by itself, because %s\n", r.Obstacle)
 	}
 
-	followersText(w, r)
+	printFollowers(w, r)
 	fmt.Fprintln(w, "to serve the other drive here, and be a member again: dfsctl cluster rejoin --yes")
 }
 
-// followersText names the peers that hold this one back while they stay on the recovered drive.
-func followersText(w io.Writer, r admin.Rejoin) {
+// printFollowers names the peers that hold this one back while they stay on the recovered drive.
+func printFollowers(w io.Writer, r admin.Rejoin) {
 	if len(r.Followers) > 0 {
 		fmt.Fprintf(w, "the rejoin waits for %s to return, too: run dfsctl cluster rejoin --epoch %s --yes there\n",
 			strings.Join(r.Followers, " and "), r.To)
 	}
 }
 
-// unsentText describes the changes that only the journal has. After the rejoin, the journal is in dir.
-func unsentText(w io.Writer, r admin.Rejoin, dir string) {
+// printUnsent describes the changes that only the journal has. After the rejoin, the journal is in dir.
+func printUnsent(w io.Writer, r admin.Rejoin, dir string) {
 	if r.UnsentChanges+r.UnsentFiles > 0 {
 		fmt.Fprintf(w, "%d changes and %d files closed here were never sent; they are put aside, in %s\n",
 			r.UnsentChanges,

@@ -15,7 +15,7 @@ func TestRecoveryPreviewSaysSinceWhenChangesAreMissing(t *testing.T) {
 		"entry 7, whose time is unknown,":               nil,
 	} {
 		var b strings.Builder
-		recoveryText(&b, admin.Recovery{Peer: "host-b", Index: 7, Written: at, Unreachable: []string{"host-a"}})
+		printRecovery(&b, admin.Recovery{Peer: "host-b", Index: 7, Written: at, Unreachable: []string{"host-a"}})
 		out := b.String()
 		if !strings.Contains(out, "since "+since+" are missing") || strings.Contains(out, "all data") {
 			t.Errorf("since %s:\n%s", since, out)
@@ -26,7 +26,7 @@ func TestRecoveryPreviewSaysSinceWhenChangesAreMissing(t *testing.T) {
 func TestRecoveryWarnsOfALateSync(t *testing.T) {
 	for _, r := range []admin.Recovery{{}, {LateSync: true}, {LateSync: true, Begun: true}} {
 		var b strings.Builder
-		recoveryText(&b, r)
+		printRecovery(&b, r)
 		if strings.Contains(b.String(), "may be missing") != r.LateSync {
 			t.Errorf("%+v:\n%s", r, &b)
 		}

@@ -60,7 +60,7 @@ func TestRejoinListsUnsharedChanges(t *testing.T) {
 			false},
 	} {
 		var b bytes.Buffer
-		rejoinText(&b, c.r)
+		printRejoin(&b, c.r)
 		if !strings.Contains(b.String(), c.want) || strings.Contains(b.String(), nothing) != c.none {
 			t.Errorf("%+v: %s", c.r, &b)
 		}

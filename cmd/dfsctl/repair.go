@@ -11,17 +11,17 @@ import (
 	"dfs/net/cluster"
 )
 
-func (x *app) repair() *cobra.Command {
+func (x *app) repairCmd() *cobra.Command {
 	status := &cobra.Command{Use: "status", Short: "missing copies, bad replicas and completed repairs",
 		Args: cobra.NoArgs}
-	status.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
+	status.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		st, err := client.Status(c.Context())
 		if err != nil {
-			return notRunning(client, err)
+			return hintIfNotRunning(client, err)
 		}
 		scrub, err := client.Scrub(c.Context(), admin.ScrubStatus)
 		if err != nil {
-			return notRunning(client, err)
+			return hintIfNotRunning(client, err)
 		}
 
 		doc := struct {
@@ -29,11 +29,11 @@ func (x *app) repair() *cobra.Command {
 			Repair admin.RepairStatus `json:"repair"`
 			Peers  []admin.ScrubPeer  `json:"peers"`
 		}{admin.Schema, st.Repair, scrub.Peers}
-		return x.answer(c, doc, func(w io.Writer) {
+		return x.printResult(c, doc, func(w io.Writer) {
 			r := st.Repair
 			complete := r.ExtentsBelowTarget == 0 && r.BadReplicas == 0
 			for _, p := range st.Peers {
-				farText(w, st, p)
+				printFarPeer(w, st, p)
 				if p.RepairProblem != "" {
 					fmt.Fprintf(w, "%s is away; %s\n", p.Name, p.RepairProblem)
 					complete = false
@@ -52,7 +52,7 @@ func (x *app) repair() *cobra.Command {
 				if r.DoneBytes > 0 {
 					fmt.Fprintf(w, ", %d %% done", r.DoneBytes*100/(r.DoneBytes+r.BytesBelowTarget))
 				}
-				fmt.Fprintln(w, timeLeft(r.SecondsLeft))
+				fmt.Fprintln(w, formatTimeLeft(r.SecondsLeft))
 			}
 
 			if r.BadReplicas > 0 {
@@ -74,5 +74,5 @@ func (x *app) repair() *cobra.Command {
 	})
 
 	return cli.Group(&cobra.Command{Use: "repair", Short: "missing copies and bad replicas"}, status,
-		x.repairAccept())
+		x.repairAcceptCmd())
 }

@@ -12,7 +12,7 @@ import (
 
 const shortenedShown = 10 // files in the text of a status
 
-func (x *app) repairAccept() *cobra.Command {
+func (x *app) repairAcceptCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "accept PATH",
 		Short: "accept that a power cut has shortened files",
@@ -22,28 +22,28 @@ accept takes the files at PATH and below it off that list. It changes no file.`,
 	}
 
 	dryRun := c.Flags().Bool("dry-run", false, "only list them")
-	c.RunE = x.onDrivePath(true, func(c *cobra.Command, p drivePath, _ []string) error {
+	c.RunE = x.withDrivePath(true, func(c *cobra.Command, p drivePath, _ []string) error {
 		doc, err := p.client.AcceptShortened(c.Context(), p.path, !*dryRun)
 		if err != nil {
 			return err
 		}
 
-		return x.answer(c, doc, func(w io.Writer) {
+		return x.printResult(c, doc, func(w io.Writer) {
 			verb := "accepted"
 			if *dryRun {
 				verb = "would accept"
 			}
 			fmt.Fprintln(w, verb, cli.Count(doc.Count, "shortened file"))
 			for _, f := range doc.Files {
-				fmt.Fprintf(w, "  %s\n", p.shown(f))
+				fmt.Fprintf(w, "  %s\n", p.displayPath(f))
 			}
 		})
 	})
 	return c
 }
 
-// shortenedText prints the lines of the status about shortened files, if there are any.
-func shortenedText(w io.Writer, st admin.Status) {
+// printShortened prints the lines of the status about shortened files, if there are any.
+func printShortened(w io.Writer, st admin.Status) {
 	s := st.Shortened
 	p := drivePath{point: st.Self.Mount}
 	if s.Count == 0 {
@@ -54,9 +54,9 @@ func shortenedText(w io.Writer, st admin.Status) {
 		cli.Count(s.Count, "file"))
 	shown := s.Files[:min(len(s.Files), shortenedShown)]
 	for _, f := range shown {
-		fmt.Fprintf(w, "  %s\n", p.shown(f))
+		fmt.Fprintf(w, "  %s\n", p.displayPath(f))
 	}
 	if more := s.Count - len(shown); more > 0 {
-		fmt.Fprintf(w, "  %d not shown; dfsctl repair accept --dry-run %s lists all\n", more, p.shown("/"))
+		fmt.Fprintf(w, "  %d not shown; dfsctl repair accept --dry-run %s lists all\n", more, p.displayPath("/"))
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 var roleNames = []string{"admin", "user", "reader"}
 
-func (x *app) peerRole() *cobra.Command {
+func (x *app) peerRoleCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "role PEER admin|user|reader",
 		Short: "change what a peer may do",
@@ -25,15 +25,15 @@ within a second. One peer always remains admin.`,
 		if len(args) == 1 {
 			return roleNames, cobra.ShellCompDirectiveNoFileComp
 		}
-		return x.peerNames(c, args, text)
+		return x.completePeerNames(c, args, text)
 	}
 
-	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
+	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		r, err := client.SetRole(c.Context(), admin.PeerRole{Peer: args[0], Role: args[1]})
 		if err != nil {
-			return notRunning(client, err)
+			return hintIfNotRunning(client, err)
 		}
-		return x.answer(c, r, func(w io.Writer) { fmt.Fprintf(w, "%s has the role %s\n", r.Peer, r.Role) })
+		return x.printResult(c, r, func(w io.Writer) { fmt.Fprintf(w, "%s has the role %s\n", r.Peer, r.Role) })
 	})
 	return c
 }

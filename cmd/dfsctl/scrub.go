@@ -16,20 +16,20 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *app) scrub() *cobra.Command {
+func (x *app) scrubCmd() *cobra.Command {
 	verb := func(use, verb, short string) *cobra.Command {
 		c := &cobra.Command{Use: use, Short: short, Args: cobra.NoArgs}
-		c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
+		c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 			doc, err := client.Scrub(c.Context(), verb)
 			if err != nil {
-				return notRunning(client, err)
+				return hintIfNotRunning(client, err)
 			}
 			if wait := c.Flags().Lookup("wait"); wait != nil && wait.Value.String() == "true" {
 				if doc, err = awaitScrub(c, client); err != nil {
-					return notRunning(client, err)
+					return hintIfNotRunning(client, err)
 				}
 			}
-			return x.answer(c, doc, func(w io.Writer) { scrubText(w, doc) })
+			return x.printResult(c, doc, func(w io.Writer) { printScrub(w, doc) })
 		})
 		return c
 	}
@@ -56,7 +56,7 @@ func awaitScrub(c *cobra.Command, client *admin.Client) (doc admin.Scrub, err er
 		return doc, err
 	}
 
-	ctx, cancel := within(c.Context(), d)
+	ctx, cancel := withOptionalTimeout(c.Context(), d)
 	defer cancel()
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
@@ -79,7 +79,7 @@ func awaitScrub(c *cobra.Command, client *admin.Client) (doc admin.Scrub, err er
 	}
 }
 
-func scrubText(w io.Writer, doc admin.Scrub) {
+func printScrub(w io.Writer, doc admin.Scrub) {
 	fmt.Fprintln(w, "PEER\tSCRUB\tVERIFIED\tLEFT\tLAST WHOLE PASS\tBAD\tHEALED\tWAITING\tDAMAGED\tHOURS")
 	for _, p := range doc.Peers {
 		left := "-"
@@ -96,6 +96,6 @@ func scrubText(w io.Writer, doc admin.Scrub) {
 			ended = p.Ended.Local().Format(time.DateTime)
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%d\t%s\n", p.Name, p.State, verified, left, ended,
-			p.Rotten+p.Missing, p.Healed+p.Retired, p.Waiting, p.Damaged, dash(p.Hours))
+			p.Rotten+p.Missing, p.Healed+p.Retired, p.Waiting, p.Damaged, orDash(p.Hours))
 	}
 }

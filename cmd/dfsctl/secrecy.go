@@ -8,9 +8,9 @@ import (
 	"dfs/cluster/admin"
 )
 
-// privateKeysText tells on which peers the private key is locked. On the other peers, anybody who has the directory
-// identity/ can decrypt the disk.
-func privateKeysText(w io.Writer, st admin.Status) {
+// printPrivateKeyStates tells on which peers the private key is locked. On the other peers, anybody who has the
+// directory identity/ can decrypt the disk.
+func printPrivateKeyStates(w io.Writer, st admin.Status) {
 	if st.Cluster.DataKey == 0 {
 		return
 	}

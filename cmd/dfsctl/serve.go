@@ -14,9 +14,9 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *app) serve() *cobra.Command {
+func (x *app) serveCmd() *cobra.Command {
 	return cli.Group(&cobra.Command{Use: "serve", Short: "give a directory to phones, Macs and Windows"},
-		x.serveWebdav(), x.serveUser(), x.serveLink(), x.serveSamba())
+		x.serveWebdavCmd(), x.serveUserCmd(), x.serveLinkCmd(), x.serveSambaCmd())
 }
 
 // servedDir is a directory of the drive that other devices get.
@@ -105,7 +105,7 @@ func (d *servedDir) title() string {
 // open opens the directory. It fails while the drive is not mounted, and never returns the local directory beneath.
 func (d *servedDir) open() (*os.Root, error) {
 	if last := d.checked.Load(); last != nil { // reading the table of mounts would take longer than most requests
-		root, info, err := d.openAny()
+		root, info, err := d.openUnchecked()
 		if err == nil && os.SameFile(*last, info) {
 			return root, nil
 		}
@@ -114,16 +114,16 @@ func (d *servedDir) open() (*os.Root, error) {
 		}
 	}
 
-	before := d.mount()
+	before := d.currentMount()
 	if before == nil {
 		return nil, errNotMounted
 	}
-	root, info, err := d.openAny()
+	root, info, err := d.openUnchecked()
 	if err != nil {
 		return nil, err
 	}
 
-	if after := d.mount(); after == nil || *after != *before {
+	if after := d.currentMount(); after == nil || *after != *before {
 		root.Close()
 		return nil, errNotMounted
 	}
@@ -133,8 +133,8 @@ func (d *servedDir) open() (*os.Root, error) {
 
 var errNotMounted = fault.New("serve", fault.Other, "the drive is not mounted")
 
-// mount returns the drive's present mount, or nil.
-func (d *servedDir) mount() *mounttab.Mount {
+// currentMount returns the drive's present mount, or nil.
+func (d *servedDir) currentMount() *mounttab.Mount {
 	mounts, _ := d.mounts() // without the table, no mount is known
 	for _, m := range slices.Backward(mounts) {
 		if m.Point == d.point {
@@ -144,11 +144,11 @@ func (d *servedDir) mount() *mounttab.Mount {
 	return nil
 }
 
-// places returns all mounts through which the files of the drive can be reached.
-func (d *servedDir) places() []mounttab.Mount {
+// allMounts returns all mounts through which the files of the drive can be reached.
+func (d *servedDir) allMounts() []mounttab.Mount {
 	places := []mounttab.Mount{{Point: d.point}}
 	mounts, _ := d.mounts()
-	own := d.mount()
+	own := d.currentMount()
 	for _, m := range mounts {
 		if own != nil && m.Data == own.Data {
 			places = append(places, m)
@@ -157,7 +157,7 @@ func (d *servedDir) places() []mounttab.Mount {
 	return places
 }
 
-func (d *servedDir) openAny() (*os.Root, os.FileInfo, error) {
+func (d *servedDir) openUnchecked() (*os.Root, os.FileInfo, error) {
 	dir, _, err := mounttab.OpenInDrive(d.point, d.inside, false)
 	if err != nil {
 		return nil, nil, err

@@ -30,7 +30,7 @@ func (r serverRecord) urls(c *cobra.Command) (all []string) {
 	if r.NoTLS {
 		scheme = "http://"
 	}
-	addresses, warnings := r.review(addr.Own(), time.Now())
+	addresses, warnings := r.checkCertificate(addr.Own(), time.Now())
 	for _, text := range warnings {
 		c.PrintErrln("warning:", text)
 	}
@@ -54,9 +54,9 @@ func namesFirst(urls []string) []string {
 	return append(names, numbers...)
 }
 
-// review returns each HOST:PORT that the server's certificate covers, or all if it covers none. own has the addresses
-// of this machine.
-func (r serverRecord) review(own []netip.Addr, now time.Time) (covered, warnings []string) {
+// checkCertificate returns each HOST:PORT that the server's certificate covers, or all if it covers none. own has the
+// addresses of this machine.
+func (r serverRecord) checkCertificate(own []netip.Addr, now time.Time) (covered, warnings []string) {
 	all := addr.ForListener(r.Listen, own)
 	leaf := webdav.ReadCertificate(string(r.Certificate))
 	if leaf == nil {
@@ -64,7 +64,7 @@ func (r serverRecord) review(own []netip.Addr, now time.Time) (covered, warnings
 	}
 
 	var missed []string
-	for _, at := range slices.Concat(all, r.names(leaf)) {
+	for _, at := range slices.Concat(all, r.namedAddresses(leaf)) {
 		switch host, _, _ := net.SplitHostPort(at); {
 		case slices.Contains(covered, at):
 		case leaf.VerifyHostname(host) == nil:
@@ -81,7 +81,7 @@ func (r serverRecord) review(own []netip.Addr, now time.Time) (covered, warnings
 	} else if covered == nil {
 		warnings = append(warnings, uncovered+"; clients must use one of its names instead")
 	}
-	if renewal := webdav.Renewal(leaf); r.OwnCertificate && renewal.Sub(now) < warnOfRenewal {
+	if renewal := webdav.RenewalTime(leaf); r.OwnCertificate && renewal.Sub(now) < warnOfRenewal {
 		warnings = append(warnings, fmt.Sprintf("the certificate will be replaced on %s; each device must then trust "+
 			"the new one", renewal.Local().Format(time.DateOnly)))
 	}
@@ -92,8 +92,8 @@ func (r serverRecord) review(own []netip.Addr, now time.Time) (covered, warnings
 	return covered, warnings
 }
 
-// names returns HOST:PORT for the names by which other devices may find the server.
-func (r serverRecord) names(leaf *x509.Certificate) (all []string) {
+// namedAddresses returns HOST:PORT for the names by which other devices may find the server.
+func (r serverRecord) namedAddresses(leaf *x509.Certificate) (all []string) {
 	host, port, _ := net.SplitHostPort(r.Listen)
 	names := leaf.DNSNames
 	if r.OwnCertificate {
@@ -114,9 +114,9 @@ func isLoopback(host string) bool { return host == "localhost" || net.ParseIP(ho
 
 // watchCertificate logs the warnings that arise while the server runs, until ctx ends.
 func (s *webdavServer) watchCertificate(ctx context.Context, n serverRecord) {
-	_, told := n.review(addr.Own(), time.Now())
+	_, told := n.checkCertificate(addr.Own(), time.Now())
 	for clock.Sleep(ctx, reviewEvery) {
-		_, warnings := n.review(addr.Own(), time.Now())
+		_, warnings := n.checkCertificate(addr.Own(), time.Now())
 		for _, text := range warnings {
 			if !slices.Contains(told, text) {
 				s.log.Warn(text)

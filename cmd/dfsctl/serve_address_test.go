@@ -36,7 +36,7 @@ func TestOnlyCoveredAddressesArePrinted(t *testing.T) {
 			own = append(own, netip.MustParseAddr(text))
 		}
 		n := serverRecord{Listen: c.listen, Certificate: admin.Path(file), OwnCertificate: !c.given}
-		got, warnings := n.review(own, time.Now().AddDate(0, 0, c.days))
+		got, warnings := n.checkCertificate(own, time.Now().AddDate(0, 0, c.days))
 		if strings.Join(got, " ") != strings.ReplaceAll(c.want, "LOCAL", localName()) ||
 			(warnings == nil) != (c.warns == "") || !strings.Contains(strings.Join(warnings, " "), c.warns) {
 			t.Errorf("%+v: %q, %q", c, got, warnings)

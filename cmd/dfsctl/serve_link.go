@@ -22,15 +22,15 @@ import (
 
 const linkEndLayout = "2006-01-02 15:04"
 
-func (x *app) serveLink() *cobra.Command {
-	return withState(cli.Group(&cobra.Command{Use: "link", Short: "share a file or a folder, or collect uploads"},
-		x.serveLinkAdd(),
+func (x *app) serveLinkCmd() *cobra.Command {
+	return withStateFlag(cli.Group(&cobra.Command{Use: "link", Short: "share a file or a folder, or collect uploads"},
+		x.serveLinkAddCmd(),
 		&cobra.Command{Use: "list", Short: "the links, without their addresses", Args: cobra.NoArgs, RunE: listLinks},
 		&cobra.Command{Use: "remove ID|ADDRESS", Short: "end a link; its files stay", Args: cobra.ExactArgs(1),
 			RunE: removeLink}))
 }
 
-func (x *app) serveLinkAdd() *cobra.Command {
+func (x *app) serveLinkAddCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add PATH",
 		Short: "make a link, and print its address",
@@ -51,13 +51,13 @@ With --ask-password or --password-file, visitors also need a password. Programs 
 	until := f.String("until", "", `the link's last day or minute: today, friday, 2026-12-28 or "tomorrow 6pm"`)
 	upload := f.Bool("upload", false, "collect uploads")
 	limit := human.Size.Flag(f, "limit", "",
-		"size of all uploads together (default "+human.Limit(access.DefaultLimit)+")")
+		"size of all uploads together (default "+human.FormatLimit(access.DefaultLimit)+")")
 	account := f.String("account", "", "for root: the account whose rights apply, or UID:GID")
 	ask := f.Bool("ask-password", false, "ask for a password that visitors must give")
-	peerconf.Path(f, "password-file", "", "file with a password that visitors must give")
+	peerconf.PathFlag(f, "password-file", "", "file with a password that visitors must give")
 
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
-		row := access.Credential{Account: cmp.Or(*account, linkMaker())}
+		row := access.Credential{Account: cmp.Or(*account, invokingAccount())}
 		now := time.Now()
 		switch {
 		case f.Changed("for") && *until != "":
@@ -68,12 +68,12 @@ With --ask-password or --password-file, visitors also need a password. Programs 
 			return fault.New("link", fault.Invalid, "--ask-password and --password-file exclude each other")
 		case *upload:
 			row.Kind = access.Upload
-			row.Limit, err = uploadLimit(*limit)
+			row.Limit, err = parseUploadLimit(*limit)
 			if err != nil {
 				return err
 			}
 		}
-		row.Until, err = linkEnd(*lasts, *until, now)
+		row.Until, err = parseLinkExpiry(*lasts, *until, now)
 		if err != nil {
 			return err
 		}
@@ -87,7 +87,7 @@ With --ask-password or --password-file, visitors also need a password. Programs 
 		if err != nil {
 			return err
 		}
-		err = d.tryAs(row.Account, func(f *os.File) error { return webdav.LinkTo(&row, f, *upload) })
+		err = d.checkAsAccount(row.Account, func(f *os.File) error { return webdav.LinkTo(&row, f, *upload) })
 		if err != nil {
 			return err
 		}
@@ -101,7 +101,7 @@ With --ask-password or --password-file, visitors also need a password. Programs 
 		if err != nil {
 			return err
 		}
-		return announceLink(c, s, listedAccessRow{row, s.Path, password != ""}, secret)
+		return printNewLink(c, s, listedAccessRow{row, s.Path, password != ""}, secret)
 	}
 	return c
 }
@@ -112,7 +112,7 @@ func linkPassword(c *cobra.Command, s knownServer, ask bool) (string, error) {
 	switch file := c.Flag("password-file"); {
 	case !ask && !file.Changed:
 		return "", nil
-	case !s.LinkPasswords && s.runs():
+	case !s.LinkPasswords && s.isRunning():
 		return "", cli.Hint(fault.New("link", fault.Refused, "the running server is too old for passwords"),
 			"restart it")
 	case file.Changed:
@@ -121,32 +121,32 @@ func linkPassword(c *cobra.Command, s knownServer, ask bool) (string, error) {
 		return "", cli.Hint(fault.New("link", fault.Invalid, "--ask-password needs a terminal"),
 			"use --password-file FILE, or --password-file /dev/stdin")
 	}
-	password, err := typePassword(c.Context(), c, "link", "password of the link: ", true)
+	password, err := promptPassword(c.Context(), c, "link", "password of the link: ", true)
 	return string(password), err
 }
 
-// linkMaker returns the account of the person who has typed the command.
-func linkMaker() string {
+// invokingAccount returns the account of the person who has typed the command.
+func invokingAccount() string {
 	if name := os.Getenv("SUDO_USER"); name != "" && os.Geteuid() == 0 {
 		return name
 	}
-	return access.Own()
+	return access.CurrentAccount()
 }
 
-func uploadLimit(text string) (int64, error) {
+func parseUploadLimit(text string) (int64, error) {
 	if text == "" {
 		return access.DefaultLimit, nil
 	}
 	limit, err := human.ParseSize(text)
 	if err == nil && limit < access.FileCostMin {
 		err = cli.Hint(fault.New("link", fault.Invalid, "the limit must be at least %s",
-			human.Limit(access.FileCostMin)),
+			human.FormatLimit(access.FileCostMin)),
 			"give it with a unit, such as --limit 2G")
 	}
 	return limit, err
 }
 
-func linkEnd(lasts, until string, now time.Time) (time.Time, error) {
+func parseLinkExpiry(lasts, until string, now time.Time) (time.Time, error) {
 	if until == "" {
 		d, err := human.ParseDuration(lasts)
 		return now.Add(d).Truncate(time.Second).UTC(), err
@@ -174,15 +174,15 @@ func withDate(text string, now time.Time) string {
 	return text
 }
 
-func announceLink(c *cobra.Command, s knownServer, row listedAccessRow, secret string) error {
+func printNewLink(c *cobra.Command, s knownServer, row listedAccessRow, secret string) error {
 	urls := s.urls(c)
 	for i := range urls {
 		urls[i] = strings.TrimSuffix(urls[i], "/") + access.LinkPath(secret)
 	}
-	return cli.Answer(c, map[string]any{"schema": 1, "link": row, "urls": urls}, func(w io.Writer) {
+	return cli.PrintResult(c, map[string]any{"schema": 1, "link": row, "urls": urls}, func(w io.Writer) {
 		does := "shares"
 		if row.Kind == access.Upload {
-			does = "collects up to " + human.Limit(row.Limit) + " in"
+			does = "collects up to " + human.FormatLimit(row.Limit) + " in"
 		}
 		fmt.Fprintln(w, strings.Join(namesFirst(urls), "\n"))
 		fmt.Fprintf(w, "link %s %s %s until %s, as the account %s\n", row.Name, does,
@@ -202,7 +202,7 @@ func listLinks(c *cobra.Command, _ []string) error {
 		return err
 	}
 
-	return cli.Answer(c, map[string]any{"schema": 1, "links": rows}, func(w io.Writer) {
+	return cli.PrintResult(c, map[string]any{"schema": 1, "links": rows}, func(w io.Writer) {
 		if len(rows) == 0 {
 			fmt.Fprintln(w, "no links; dfsctl serve link add PATH makes one")
 			return
@@ -213,14 +213,14 @@ func listLinks(c *cobra.Command, _ []string) error {
 			kind := string(r.Kind)
 			until := r.Until.Local().Format(linkEndLayout)
 			if r.Kind == access.Upload {
-				kind += ", " + human.UsedOf(r.Used, r.Limit)
+				kind += ", " + human.FormatUsedOf(r.Used, r.Limit)
 			}
 			if r.HasPassword {
 				kind += ", with password"
 			}
-			if r.Ended(time.Now()) {
+			if r.HasEnded(time.Now()) {
 				until += " (ended)"
-			} else if objectGone(r) {
+			} else if isLinkTargetGone(r) {
 				until += " (ended: removed or moved)"
 			}
 			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", r.Name, kind, until, cmp.Or(r.Maker, "-"), r.Account,
@@ -229,13 +229,13 @@ func listLinks(c *cobra.Command, _ []string) error {
 	})
 }
 
-func objectGone(link listedAccessRow) bool {
+func isLinkTargetGone(link listedAccessRow) bool {
 	top, err := os.OpenRoot(string(link.Server))
 	if err != nil {
 		return false
 	}
 	defer top.Close()
-	return webdav.ObjectGone(top, string(link.Server), link.Credential)
+	return webdav.IsObjectGone(top, string(link.Server), link.Credential)
 }
 
 func removeLink(c *cobra.Command, args []string) error {
@@ -245,7 +245,7 @@ func removeLink(c *cobra.Command, args []string) error {
 	}
 	return removeRows(c, func(t *access.GrantTable) (access.Grants, error) {
 		return t.Remove(func(r access.Credential) bool {
-			_, addressed := access.Grants{r}.Link(secret)
+			_, addressed := access.Grants{r}.FindLink(secret)
 			return addressed || (r.Kind.IsLink() && r.Name == args[0])
 		})
 	})

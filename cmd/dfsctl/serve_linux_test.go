@@ -33,7 +33,7 @@ func succeed(t *testing.T, errs ...error) {
 func TestListenAddresses(t *testing.T) {
 	for text, want := range map[string]string{"8443": ":8443", ":8443": ":8443", "nas": "nas:7422", "::1": "[::1]:7422",
 		"[::]:0": "[::]:0", "https://nas:443/": "nas:443", "": "", "nas:x": "", "99999": "", "http://nas": ""} {
-		if got, err := listenAddress(text); got != want || (err != nil) != (want == "") {
+		if got, err := parseListenAddress(text); got != want || (err != nil) != (want == "") {
 			t.Errorf("%q: %q, %v", text, got, err)
 		}
 	}
@@ -71,19 +71,19 @@ func TestSharesStayText(t *testing.T) {
 	for _, text := range []string{"a\n[b]", "a\rb", "%U", `a\`, "a  b", "a ", "\x1b[0m", "\xff", "a\u0085"} {
 		for _, s := range []sambaShare{{name: text, path: good.path}, {name: good.name, path: "/dfs/" + text},
 			{name: good.name, path: good.path, users: []string{text}}} {
-			if printed, err := s.text(); err == nil {
+			if printed, err := s.render(); err == nil {
 				t.Errorf("%+v: %s", s, printed)
 			}
 		}
 	}
 	for _, name := range []string{"Glo bal", "homes", "a]b", ""} {
-		if _, err := (sambaShare{name: name, path: good.path}).text(); err == nil {
+		if _, err := (sambaShare{name: name, path: good.path}).render(); err == nil {
 			t.Errorf("a share is called %q", name)
 		}
 	}
 	good.path = `/a'; echo $(echo b) "c`
 	good.top = true
-	text, err := good.text()
+	text, err := good.render()
 	_, rest, _ := strings.Cut(text, "preexec = mountpoint -q ")
 	word, _, _ := strings.Cut(rest, "\n")
 	if out, _ := exec.Command("sh", "-c", "printf %s "+word).Output(); string(out) != good.path || err != nil {

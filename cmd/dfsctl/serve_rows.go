@@ -40,7 +40,7 @@ type serverRecord struct {
 	LinkPasswords  bool       `json:"link_passwords"` // false if an older version has written the note
 }
 
-func (s *webdavServer) note(port string) serverRecord {
+func (s *webdavServer) record(port string) serverRecord {
 	host, _, _ := net.SplitHostPort(s.listen)
 	n := serverRecord{Path: admin.Path(s.dir.path), Listen: net.JoinHostPort(host, port), NoTLS: s.noTLS,
 		ReadOnly: s.readOnly, LinkPasswords: true}
@@ -51,8 +51,8 @@ func (s *webdavServer) note(port string) serverRecord {
 	return n
 }
 
-func (s *webdavServer) leaveNote(port string) error {
-	text, err := json.Marshal(s.note(port))
+func (s *webdavServer) saveRecord(port string) error {
+	text, err := json.Marshal(s.record(port))
 	if err != nil {
 		return err
 	}
@@ -65,12 +65,12 @@ type knownServer struct {
 	table *access.GrantTable
 }
 
-func (s knownServer) runs() bool { return pidlock.Holder(filepath.Join(s.table.Dir, "lock")) != 0 }
+func (s knownServer) isRunning() bool { return pidlock.Holder(filepath.Join(s.table.Dir, "lock")) != 0 }
 
-// withState gives the commands of a group the flag that knownServers reads.
-func withState(group *cobra.Command) *cobra.Command {
+// withStateFlag gives the commands of a group the flag that knownServers reads.
+func withStateFlag(group *cobra.Command) *cobra.Command {
 	for _, c := range group.Commands() {
-		peerconf.Path(c.Flags(), "state", "", "state directory of the server, if that was started with --state")
+		peerconf.PathFlag(c.Flags(), "state", "", "state directory of the server, if that was started with --state")
 	}
 	return group
 }
@@ -105,7 +105,7 @@ func knownServers(c *cobra.Command) ([]knownServer, error) {
 		if errors.Is(err, fs.ErrNotExist) || oserr.Is(err, syscall.ENOTDIR) {
 			continue
 		}
-		if os.IsPermission(err) || (err == nil && !access.Owned(info)) { // the server could not read root's table
+		if os.IsPermission(err) || (err == nil && !access.IsOwnFile(info)) { // the server could not read root's table
 			return nil, cli.Hint(fault.New("serve", fault.Permission, "the server of %s belongs to another user",
 				cli.Printable(state)), "the same command as that user")
 		}
@@ -137,7 +137,7 @@ func serverFor(c *cobra.Command, row access.Credential) (knownServer, error) {
 	if err != nil {
 		return knownServer{}, err
 	}
-	all = slices.DeleteFunc(all, func(s knownServer) bool { _, ok := row.Below(string(s.Path)); return !ok })
+	all = slices.DeleteFunc(all, func(s knownServer) bool { _, ok := row.NameWithin(string(s.Path)); return !ok })
 	if len(all) == 0 {
 		return knownServer{}, errNoServer(" that includes " + cli.Printable(string(row.Path)))
 	}
@@ -149,15 +149,15 @@ func serverFor(c *cobra.Command, row access.Credential) (knownServer, error) {
 		}
 	}
 	slices.SortFunc(all, func(a, b knownServer) int { return len(b.Path) - len(a.Path) })
-	at := slices.IndexFunc(all, knownServer.runs)
+	at := slices.IndexFunc(all, knownServer.isRunning)
 	if at < 0 {
 		c.PrintErrf("note: the server of %s does not run now\n", cli.Printable(string(all[0].Path)))
 	}
 	return all[max(at, 0)], nil
 }
 
-// tryAs opens the path of a new row with the rights of its account, and calls check with these rights.
-func (d *servedDir) tryAs(name string, check func(*os.File) error) error {
+// checkAsAccount opens the path of a new row with the rights of its account, and calls check with these rights.
+func (d *servedDir) checkAsAccount(name string, check func(*os.File) error) error {
 	shown := cli.Printable(d.path)
 	if filepage.InHistory(path.Clean("./" + d.inside)) {
 		return cli.Hint(fault.New("serve", fault.Refused, "%s lies in a snapshot or among rescued files", shown),
@@ -202,8 +202,8 @@ type listedAccessRow struct {
 	HasPassword bool       `json:"protected,omitempty"`
 }
 
-func (s knownServer) listed(r access.Credential) listedAccessRow {
-	l := listedAccessRow{r, s.Path, r.Protected()}
+func (s knownServer) listedRowOf(r access.Credential) listedAccessRow {
+	l := listedAccessRow{r, s.Path, r.IsProtected()}
 	l.Hash = ""
 	return l
 }
@@ -216,7 +216,7 @@ func gatherRows(c *cobra.Command, get func(*access.GrantTable) (access.Grants, e
 		rows, err := get(s.table)
 		failure = cmp.Or(failure, err) // one damaged table must not keep a row of another server alive
 		for _, r := range rows {
-			all = append(all, s.listed(r))
+			all = append(all, s.listedRowOf(r))
 		}
 	}
 	return all, failure
@@ -224,7 +224,7 @@ func gatherRows(c *cobra.Command, get func(*access.GrantTable) (access.Grants, e
 
 func listRows(c *cobra.Command, wanted func(access.GrantKind) bool) ([]listedAccessRow, error) {
 	return gatherRows(c, func(t *access.GrantTable) (access.Grants, error) {
-		rows, err := t.Rows()
+		rows, err := t.Grants()
 		return rows.Where(func(r access.Credential) bool { return wanted(r.Kind) }), err
 	})
 }

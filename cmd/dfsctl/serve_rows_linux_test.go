@@ -27,9 +27,9 @@ func TestCommandsForLoginsAndLinks(t *testing.T) {
 		s := &webdavServer{dir: &servedDir{path: filepath.Join(b.mnt, dir)}, listen: "nas:0", readOnly: port == "2"}
 		config, err := peerconf.ConfigDir()
 		s.state = filepath.Join(config, "webdav", s.id())
-		succeed(t, err, os.MkdirAll(s.state, 0o700), s.leaveNote(port))
+		succeed(t, err, os.MkdirAll(s.state, 0o700), s.saveRecord(port))
 	}
-	own := " --account " + access.Own()
+	own := " --account " + access.CurrentAccount()
 	run(cli.OK, "https://nas:1/", "user add ann top/inner"+own)
 	run(cli.OK, "https://nas:2/", "user add guest top/inner --read-only"+own)
 	run(cli.Conflict, "user remove Ann", "user add Ann top"+own)

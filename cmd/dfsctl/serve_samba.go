@@ -20,7 +20,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *app) serveSamba() *cobra.Command {
+func (x *app) serveSambaCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "samba DIR --print",
 		Short: "print a share for Samba, with snapshots as Previous Versions",
@@ -51,32 +51,32 @@ default names as Previous Versions. Each user needs a password for Samba, which 
 		s := sambaShare{name: cmp.Or(*name, dir.title()), path: dir.path, users: *users, readOnly: *readOnly,
 			top: dir.inside == "/", mapNames: *mapNames, canAsk: canAsk}
 		if len(s.users) == 0 {
-			s.users = []string{ownName()}
+			s.users = []string{currentUserName()}
 		}
-		text, err := s.text()
+		text, err := s.render()
 		if err != nil {
 			return err
 		}
 
-		if closedToOthers(dir.point) {
+		if isClosedToOthers(dir.point) {
 			fmt.Fprintln(c.ErrOrStderr(), "note: Samba cannot enter this mount until its peer runs with --allow-other")
 		}
 		if !s.canAsk && !s.mapNames {
 			fmt.Fprintln(c.ErrOrStderr(), "note: large folders will be slow without Samba's module "+samba.Module+
 				"; install it ("+samba.Packages+"), and print the share again")
 		}
-		if open := firewall.Command("445/tcp"); open != "" {
+		if open := firewall.OpenPortsCommand("445/tcp"); open != "" {
 			fmt.Fprintln(c.ErrOrStderr(), "note: if the firewall is on:", open)
 		}
 
-		return x.answer(c, map[string]any{"schema": 1, "name": s.name, "path": s.path, "config": text},
+		return x.printResult(c, map[string]any{"schema": 1, "name": s.name, "path": s.path, "config": text},
 			func(w io.Writer) { io.WriteString(w, text) })
 	}
 	return c
 }
 
-// ownName returns the name of the user, also under sudo, or "".
-func ownName() string {
+// currentUserName returns the name of the user, also under sudo, or "".
+func currentUserName() string {
 	if name := os.Getenv("SUDO_USER"); name != "" && os.Geteuid() == 0 {
 		return name
 	}
@@ -86,8 +86,8 @@ func ownName() string {
 	return ""
 }
 
-// closedToOthers reports whether the kernel lets only the daemon's user into a mount.
-func closedToOthers(point string) bool {
+// isClosedToOthers reports whether the kernel lets only the daemon's user into a mount.
+func isClosedToOthers(point string) bool {
 	mounts, _ := mountinfo.Read(mountinfo.Self) // only for a note
 	for _, m := range slices.Backward(mounts) {
 		if m.Point == point {
@@ -106,22 +106,23 @@ type sambaShare struct {
 	canAsk        bool // Samba has samba.Module
 }
 
-// plainValue reports whether Samba reads text as it is. smb.conf has no escapes: it replaces what follows a percent
-// sign, joins lines at a backslash, and drops repeated spaces.
-func plainValue(text string) bool {
+// isSafeSambaValue reports whether Samba reads text as it is. smb.conf has no escapes: it replaces what follows a
+// percent sign, joins lines at a backslash, and drops repeated spaces.
+func isSafeSambaValue(text string) bool {
 	return text != "" && cli.Printable(text) == text && !strings.ContainsAny(text, `%\`) &&
 		!strings.Contains(text, "  ") && strings.TrimSpace(text) == text
 }
 
 var sambaUser = regexp.MustCompile(`^@?[\pL\pN_][\pL\pN_.@-]*$`)
 
-func (s sambaShare) check() error {
+func (s sambaShare) validate() error {
 	special := []string{"global", "globals", "homes", "printers", "ipc$", "print$"} // Samba ignores case and spaces
 	switch {
-	case !plainValue(s.path):
+	case !isSafeSambaValue(s.path):
 		return cli.Hint(fault.New("serve", fault.Invalid, "Samba would misread the path %s", cli.Printable(s.path)),
 			"rename the directory, without percent signs, backslashes, control characters and extra spaces")
-	case !plainValue(s.name) || strings.ContainsAny(s.name, `[]<>*?|/+=;:",`) || utf8.RuneCountInString(s.name) > 80 ||
+	case !isSafeSambaValue(s.name) || strings.ContainsAny(s.name, `[]<>*?|/+=;:",`) ||
+		utf8.RuneCountInString(s.name) > 80 ||
 		slices.Contains(special, strings.ToLower(strings.ReplaceAll(s.name, " ", ""))):
 		return cli.Hint(fault.New("serve", fault.Invalid, "a share cannot be called %s", cli.Printable(s.name)),
 			"give it another name with --name")
@@ -164,8 +165,8 @@ const onlyMounted = `   # Without the drive, clients would write into the local 
    preexec close = yes
 `
 
-// modules returns the lines that choose Samba's modules.
-func (s sambaShare) modules() []string {
+// moduleLines returns the lines that choose Samba's modules.
+func (s sambaShare) moduleLines() []string {
 	const always = "fruit streams_xattr shadow_copy2"
 	switch {
 	case s.mapNames:
@@ -182,8 +183,8 @@ func (s sambaShare) modules() []string {
 	return []string{"vfs objects = " + always}
 }
 
-func (s sambaShare) text() (string, error) {
-	if err := s.check(); err != nil {
+func (s sambaShare) render() (string, error) {
+	if err := s.validate(); err != nil {
 		return "", err
 	}
 
@@ -199,7 +200,7 @@ func (s sambaShare) text() (string, error) {
 	}
 
 	text := fmt.Sprintf(shareText, s.name, s.path, strings.Join(s.users, " "), readOnly, files, dirs,
-		strings.Join(s.modules(), "\n   "))
+		strings.Join(s.moduleLines(), "\n   "))
 	if s.top {
 		text += fmt.Sprintf(onlyMounted, strings.ReplaceAll(s.path, "'", `'\''`))
 	}

@@ -46,8 +46,8 @@ func (s *webdavServer) service() systemd.Service {
 		Foreground: "the same command without --install"}
 }
 
-// unit returns the text of a unit that runs program with these settings.
-func (s *webdavServer) unit(program string, user bool) string {
+// renderUnit returns the text of a unit that runs program with these settings.
+func (s *webdavServer) renderUnit(program string, user bool) string {
 	words := []string{program, "serve", "webdav", s.dir.path}
 	if !s.ownPassword {
 		words = append(words, "--password-file", s.passwordFile)
@@ -66,7 +66,7 @@ func (s *webdavServer) unit(program string, user bool) string {
 	}
 
 	for i := range words {
-		words[i] = systemd.Word(words[i])
+		words[i] = systemd.QuoteWord(words[i])
 	}
 
 	target := "multi-user.target"
@@ -90,7 +90,7 @@ func (s *webdavServer) install(c *cobra.Command) error {
 		return err
 	}
 	if pid := pidlock.Holder(s.lockFile()); pid != 0 && strconv.Itoa(pid) != known["MainPID"] {
-		return s.busy()
+		return s.errAlreadyServed()
 	}
 	if err := s.loadSecrets(); err != nil {
 		return err
@@ -100,7 +100,7 @@ func (s *webdavServer) install(c *cobra.Command) error {
 	if err != nil {
 		return fault.WrapKind("service", fault.Other, err)
 	}
-	dir, err := service.Dir()
+	dir, err := service.UnitDir()
 	if err != nil {
 		return err
 	}
@@ -112,8 +112,8 @@ func (s *webdavServer) install(c *cobra.Command) error {
 	}
 
 	began := time.Now()
-	if err := service.Install(ctx, file, s.unit(program, service.User)); err != nil {
-		why := cmp.Or(service.Reason(ctx, began), cli.Hint(err, "%s", service.Log()))
+	if err := service.Install(ctx, file, s.renderUnit(program, service.User)); err != nil {
+		why := cmp.Or(service.Reason(ctx, began), cli.Hint(err, "%s", service.LogCommand()))
 		if earlier != nil { // the first error says more
 			_ = service.Install(ctx, file, string(earlier))
 		} else {
@@ -121,12 +121,12 @@ func (s *webdavServer) install(c *cobra.Command) error {
 		}
 		return why
 	}
-	return s.announce(c, port, service.Unit)
+	return s.printConnectionInfo(c, port, service.Unit)
 }
 
 func (s *webdavServer) uninstall(c *cobra.Command) error {
 	service := s.service()
-	dir, err := service.Dir()
+	dir, err := service.UnitDir()
 	if err != nil {
 		return err
 	}
@@ -139,7 +139,8 @@ func (s *webdavServer) uninstall(c *cobra.Command) error {
 	if err := service.Remove(c.Context(), file); err != nil {
 		return err
 	}
-	return cli.Answer(c, map[string]any{"schema": 1, "path": s.dir.path, "service": service.Unit}, func(w io.Writer) {
-		fmt.Fprintf(w, "%s is no longer served; the password and the certificate stay\n", cli.Printable(s.dir.path))
-	})
+	return cli.PrintResult(c, map[string]any{"schema": 1, "path": s.dir.path, "service": service.Unit},
+		func(w io.Writer) {
+			fmt.Fprintf(w, "%s is no longer served; the password and the certificate stay\n", cli.Printable(s.dir.path))
+		})
 }

@@ -17,9 +17,9 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *app) serveUser() *cobra.Command {
-	return withState(cli.Group(&cobra.Command{Use: "user", Short: "give each person a login to the WebDAV server"},
-		x.serveUserAdd(),
+func (x *app) serveUserCmd() *cobra.Command {
+	return withStateFlag(cli.Group(&cobra.Command{Use: "user", Short: "give each person a login to the WebDAV server"},
+		x.serveUserAddCmd(),
 		&cobra.Command{Use: "list", Short: "the logins", Args: cobra.NoArgs, RunE: listLogins},
 		&cobra.Command{Use: "remove NAME", Short: "end a login, and the links that it has made; its files stay",
 			Args: cobra.ExactArgs(1), RunE: removeLogin}))
@@ -28,7 +28,7 @@ func (x *app) serveUser() *cobra.Command {
 // loginName allows only ASCII, because clients differ in how they encode other letters.
 var loginName = regexp.MustCompile(`^\w[\w.@-]{0,63}$`)
 
-func (x *app) serveUserAdd() *cobra.Command {
+func (x *app) serveUserAddCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add NAME DIR",
 		Short: "make a login for a directory, and print its password",
@@ -57,7 +57,7 @@ server it has the rights of the server's user.`,
 		row := access.Credential{Kind: access.Writer, Name: name, Path: admin.Path(d.path),
 			Account: cmp.Or(*account, name)}
 		if os.Geteuid() != 0 {
-			row.Account = cmp.Or(*account, access.Own())
+			row.Account = cmp.Or(*account, access.CurrentAccount())
 		}
 		if *readOnly {
 			row.Kind = access.Reader
@@ -68,7 +68,10 @@ server it has the rights of the server's user.`,
 			return err
 		}
 		writable := false
-		err = d.tryAs(row.Account, func(f *os.File) error { writable = access.MayWrite(f) == nil; return nil })
+		err = d.checkAsAccount(row.Account, func(f *os.File) error {
+			writable = access.CheckWritable(f) == nil
+			return nil
+		})
 		if err != nil {
 			return err
 		}
@@ -81,8 +84,8 @@ server it has the rights of the server's user.`,
 		}
 
 		urls := s.urls(c)
-		doc := map[string]any{"schema": 1, "user": s.listed(row), "password": password, "urls": urls}
-		return cli.Answer(c, doc, func(w io.Writer) {
+		doc := map[string]any{"schema": 1, "user": s.listedRowOf(row), "password": password, "urls": urls}
+		return cli.PrintResult(c, doc, func(w io.Writer) {
 			fmt.Fprintf(w, "address\t%s\nuser name\t%s\n", strings.Join(namesFirst(urls), " or "), name)
 			fmt.Fprintf(w, "password\t%s (shown only now)\n", password)
 			fmt.Fprintf(w, "directory\t%s, %s, as the account %s\n", cli.Printable(d.path), row.Kind, row.Account)
@@ -99,7 +102,7 @@ func listLogins(c *cobra.Command, _ []string) error {
 	if err != nil {
 		return err
 	}
-	return cli.Answer(c, map[string]any{"schema": 1, "users": rows}, func(w io.Writer) {
+	return cli.PrintResult(c, map[string]any{"schema": 1, "users": rows}, func(w io.Writer) {
 		if len(rows) == 0 {
 			fmt.Fprintln(w, "no logins; dfsctl serve user add NAME DIR makes one")
 			return
@@ -112,7 +115,9 @@ func listLogins(c *cobra.Command, _ []string) error {
 }
 
 func removeLogin(c *cobra.Command, args []string) error {
-	return removeRows(c, func(t *access.GrantTable) (access.Grants, error) { return t.Remove(access.Named(args[0])) })
+	return removeRows(c, func(t *access.GrantTable) (access.Grants, error) {
+		return t.Remove(access.IsLoginNamed(args[0]))
+	})
 }
 
 // removeRows calls remove for the tables of all servers, and prints the removed rows.
@@ -125,7 +130,7 @@ func removeRows(c *cobra.Command, remove func(*access.GrantTable) (access.Grants
 		return cli.Hint(fault.New(c.Parent().Name(), fault.NotExist, "%s", cli.Printable(c.Flags().Arg(0))),
 			"%s list", c.Parent().CommandPath())
 	}
-	return cli.Answer(c, map[string]any{"schema": 1, "removed": rows}, func(w io.Writer) {
+	return cli.PrintResult(c, map[string]any{"schema": 1, "removed": rows}, func(w io.Writer) {
 		for _, r := range rows {
 			noun := "link"
 			if r.Kind.IsLogin() {

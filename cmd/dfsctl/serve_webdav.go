@@ -49,7 +49,7 @@ type webdavServer struct {
 	log         *slog.Logger
 }
 
-func (x *app) serveWebdav() *cobra.Command {
+func (x *app) serveWebdavCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "webdav DIR",
 		Short: "serve a directory by WebDAV, and as a page for browsers",
@@ -67,10 +67,10 @@ With --install, systemd runs the server with the same flags, now and whenever th
 
 	f := c.Flags()
 	listen := f.String("listen", "", "HOST:PORT of the server; :"+webdavPort+" listens on all addresses")
-	passwordFile := peerconf.Path(f, "password-file", "", "file with the password (default: one is made)")
-	cert := peerconf.Path(f, "cert", "", "file with the chain of certificates, in PEM (default: one is made)")
-	key := peerconf.Path(f, "key", "", "file with the key of --cert, unless that file has it")
-	state := peerconf.Path(f, "state", "", "state directory (default: one for each DIR in ~/.config/dfs/webdav)")
+	passwordFile := peerconf.PathFlag(f, "password-file", "", "file with the password (default: one is made)")
+	cert := peerconf.PathFlag(f, "cert", "", "file with the chain of certificates, in PEM (default: one is made)")
+	key := peerconf.PathFlag(f, "key", "", "file with the key of --cert, unless that file has it")
+	state := peerconf.PathFlag(f, "state", "", "state directory (default: one for each DIR in ~/.config/dfs/webdav)")
 	noTLS := f.Bool("no-tls", false, "plain HTTP for a proxy on this machine; needs an address on loopback")
 	readOnly := f.Bool("read-only", false, "refuse all changes")
 	install := f.Bool("install", false, "run the server as a service")
@@ -88,7 +88,7 @@ With --install, systemd runs the server with the same flags, now and whenever th
 			return s.uninstall(c)
 		}
 		if err == nil {
-			err = s.check()
+			err = s.checkFlags()
 		}
 		switch {
 		case err != nil:
@@ -109,8 +109,8 @@ func (s *webdavServer) id() string {
 	return strings.TrimPrefix(fmt.Sprintf("%.40s-%.4x", plain, sha256.Sum256([]byte(s.dir.path))), "-")
 }
 
-// listenAddress completes an address as people write it: a port, a host, both, or a URL.
-func listenAddress(text string) (string, error) {
+// parseListenAddress completes an address as people write it: a port, a host, both, or a URL.
+func parseListenAddress(text string) (string, error) {
 	address := strings.TrimSuffix(strings.TrimPrefix(strings.TrimSpace(text), "https://"), "/")
 	if address == "" {
 		return "", cli.Hint(fault.New("serve", fault.Invalid, "--listen is missing"),
@@ -133,9 +133,9 @@ func listenAddress(text string) (string, error) {
 	return net.JoinHostPort(host, strconv.FormatUint(number, 10)), nil
 }
 
-// check completes and checks the flags.
-func (s *webdavServer) check() (err error) {
-	s.listen, err = listenAddress(s.listen)
+// checkFlags completes and checks the flags.
+func (s *webdavServer) checkFlags() (err error) {
+	s.listen, err = parseListenAddress(s.listen)
 	if err != nil {
 		return err
 	}
@@ -165,7 +165,7 @@ func (s *webdavServer) check() (err error) {
 		if err != nil {
 			return fault.WrapKind("serve", fault.Invalid, err)
 		}
-		if _, in := mounttab.Through(s.dir.places(), *file); in {
+		if _, in := mounttab.FirstOnPath(s.dir.allMounts(), *file); in {
 			return cli.Hint(fault.New("serve", fault.Refused, "%s lies in the drive, where clients might read it",
 				cli.Printable(*file)), "keep the state, the password and the certificate on a disk of this machine")
 		}
@@ -177,7 +177,7 @@ func (s *webdavServer) check() (err error) {
 
 func (s *webdavServer) lockFile() string { return filepath.Join(s.state, "lock") }
 
-func (s *webdavServer) busy() error {
+func (s *webdavServer) errAlreadyServed() error {
 	return cli.Hint(fault.New("serve", fault.Busy, "process %d serves %s already", pidlock.Holder(s.lockFile()),
 		cli.Printable(s.dir.path)), "end that process, or give a second server its own --state DIR")
 }
@@ -203,7 +203,7 @@ func (s *webdavServer) loadSecrets() (err error) {
 	next := "check the files of --cert and --key"
 	if s.cert == "" {
 		s.certificate.File = filepath.Join(s.state, "private.pem")
-		s.certificate.Hosts = s.hosts
+		s.certificate.Hosts = s.certificateHosts
 		next = "remove " + cli.Printable(s.certificate.File) + " to get a new one"
 	}
 	if s.key == "" {
@@ -241,8 +241,8 @@ func localName() string {
 	return short + ".local"
 }
 
-// hosts returns the names and addresses for a new certificate.
-func (s *webdavServer) hosts() (all []string) {
+// certificateHosts returns the names and addresses for a new certificate.
+func (s *webdavServer) certificateHosts() (all []string) {
 	name, _ := os.Hostname()
 	given, _, _ := net.SplitHostPort(s.listen)
 	hosts := []string{name, localName(), given, "localhost", "127.0.0.1", "::1"}
@@ -261,7 +261,7 @@ func (s *webdavServer) hosts() (all []string) {
 func (s *webdavServer) run(c *cobra.Command) error {
 	lock, err := pidlock.Take(s.lockFile())
 	if errors.Is(err, fault.Busy) {
-		return s.busy()
+		return s.errAlreadyServed()
 	}
 	if err != nil {
 		return err
@@ -288,17 +288,17 @@ func (s *webdavServer) run(c *cobra.Command) error {
 	if runtime.GOOS == "linux" {
 		o.Path = s.dir.path
 		o.Table = &access.GrantTable{Dir: s.state}
-		if err := s.leaveNote(port); err != nil { // a full disk must not stop the server
+		if err := s.saveRecord(port); err != nil { // a full disk must not stop the server
 			s.log.Warn("dfsctl serve user and link may not find this server", "error", err)
 		}
 	}
-	if err := s.announce(c, port, ""); err != nil {
+	if err := s.printConnectionInfo(c, port, ""); err != nil {
 		return err
 	}
 
 	ctx, stop := cli.UntilSignal(c.Context()) // a closed log must not end the server
 	defer stop()
-	go s.watchCertificate(ctx, s.note(port))
+	go s.watchCertificate(ctx, s.record(port))
 	if os.Getenv("GOGC") == "" { // the heap is a few MiB, so listings would spend a fifth of their time collecting it
 		debug.SetGCPercent(400)
 	}
@@ -307,8 +307,8 @@ func (s *webdavServer) run(c *cobra.Command) error {
 	return webdav.New(o).Serve(ctx, l)
 }
 
-// announce prints what clients need. service is the name of the unit that runs the server, or "".
-func (s *webdavServer) announce(c *cobra.Command, port, service string) error {
+// printConnectionInfo prints what clients need. service is the name of the unit that runs the server, or "".
+func (s *webdavServer) printConnectionInfo(c *cobra.Command, port, service string) error {
 	doc := struct {
 		Schema          int      `json:"schema"`
 		Path            string   `json:"path"`
@@ -317,12 +317,12 @@ func (s *webdavServer) announce(c *cobra.Command, port, service string) error {
 		CertificateFile string   `json:"certificate_file,omitempty"`
 		Fingerprint     string   `json:"sha256,omitempty"`
 		Service         string   `json:"service,omitempty"`
-	}{1, s.dir.path, s.note(port).urls(c), s.passwordFile, s.cert, s.fingerprint, service}
+	}{1, s.dir.path, s.record(port).urls(c), s.passwordFile, s.cert, s.fingerprint, service}
 	if !s.noTLS && s.cert == "" {
 		doc.CertificateFile = filepath.Join(s.state, webdav.PublicFile)
 	}
 
-	return cli.Answer(c, doc, func(w io.Writer) {
+	return cli.PrintResult(c, doc, func(w io.Writer) {
 		fmt.Fprintf(w, "serving %s at %s\n", cli.Printable(s.dir.path), strings.Join(namesFirst(doc.URLs), " and "))
 		fmt.Fprintln(w, "user name\tany")
 		if out, ok := c.OutOrStdout().(*os.File); ok && s.ownPassword && term.IsTerminal(int(out.Fd())) {
@@ -339,7 +339,7 @@ func (s *webdavServer) announce(c *cobra.Command, port, service string) error {
 		}
 
 		host, _, _ := net.SplitHostPort(s.listen)
-		if open := firewall.Command(port + "/tcp"); open != "" && !isLoopback(host) {
+		if open := firewall.OpenPortsCommand(port + "/tcp"); open != "" && !isLoopback(host) {
 			fmt.Fprintf(w, "firewall\tif it is on: %s\n", open)
 		}
 		switch uid := os.Geteuid(); {

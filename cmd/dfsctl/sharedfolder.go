@@ -17,29 +17,29 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *app) shared() *cobra.Command {
+func (x *app) sharedCmd() *cobra.Command {
 	list := &cobra.Command{Use: "list", Short: "the shared folders and their groups", Args: cobra.NoArgs,
-		RunE: x.onPeer(x.listShared)}
+		RunE: x.withPeer(x.listShared)}
 
 	remove := &cobra.Command{Use: "remove DIR", Short: "make a shared folder an ordinary one; its files stay",
 		Args: cobra.ExactArgs(1)}
-	remove.RunE = x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
-		s, err := askToShare(c, client, path, admin.ShareAsk{Remove: true})
+	remove.RunE = x.withPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
+		s, err := requestSharing(c, client, path, admin.ShareAsk{Remove: true})
 		if err != nil {
-			return x.pathHint(c, client, args[0], err)
+			return x.addPathHint(c, client, args[0], err)
 		}
-		return x.answer(c, s, func(w io.Writer) {
+		return x.printResult(c, s, func(w io.Writer) {
 			fmt.Fprintf(w, "%s is an ordinary folder again\n", cli.Printable(args[0]))
 			fmt.Fprintf(w, "note: the group %s keeps its rights to the present files; to close the folder: "+
-				"chmod g= %s\n", groupName(s.Group), cli.Quoted(args[0]))
+				"chmod g= %s\n", groupName(s.Group), cli.ShellQuote(args[0]))
 		})
 	})
 
 	group := &cobra.Command{Use: "shared", Short: "folders in which all members of a group may change everything"}
-	return cli.Group(group, x.sharedAdd(), list, remove)
+	return cli.Group(group, x.sharedAddCmd(), list, remove)
 }
 
-func (x *app) sharedAdd() *cobra.Command {
+func (x *app) sharedAddCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add DIR --group GROUP",
 		Short: "let a group read, write, rename and remove everything in a folder",
@@ -55,17 +55,19 @@ keep their rights. Repeat the command after an interruption, or to choose anothe
 	c.Flags().BoolVar(&ask.Yes, "yes", false, "also share the files that are private now")
 	c.Flags().BoolVar(&ask.DryRun, "dry-run", false, "only say what would change")
 
-	c.RunE = x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) (err error) {
-		ask.GID, err = groupNumber(strings.TrimSpace(*group))
+	c.RunE = x.withPath(func(c *cobra.Command, client *admin.Client, path string, args []string) (err error) {
+		ask.GID, err = lookupGID(strings.TrimSpace(*group))
 		if err != nil {
 			return err
 		}
 
-		s, err := askToShare(c, client, path, ask)
+		s, err := requestSharing(c, client, path, ask)
 		if err != nil {
-			return x.pathHint(c, client, args[0], err)
+			return x.addPathHint(c, client, args[0], err)
 		}
-		if err := x.answer(c, s, func(w io.Writer) { sharingText(w, args[0], s) }); err != nil || s.Done || ask.DryRun {
+		if err := x.printResult(c, s, func(w io.Writer) {
+			printSharing(w, args[0], s)
+		}); err != nil || s.Done || ask.DryRun {
 			return err
 		}
 		return cli.Hint(fault.New("shared add", fault.Refused, "nothing was changed, because of the private files"),
@@ -74,7 +76,7 @@ keep their rights. Repeat the command after an interruption, or to choose anothe
 	return c
 }
 
-func groupNumber(name string) (uint32, error) {
+func lookupGID(name string) (uint32, error) {
 	if name == "" {
 		return 0, cli.Hint(fault.New("shared add", fault.Invalid, "the group is missing"), "add --group GROUP")
 	}
@@ -90,8 +92,8 @@ func groupNumber(name string) (uint32, error) {
 	return uint32(gid), nil
 }
 
-// askToShare asks the daemon, and tells the user if that takes long.
-func askToShare(c *cobra.Command, client *admin.Client, path string, ask admin.ShareAsk) (admin.Sharing, error) {
+// requestSharing asks the daemon, and tells the user if that takes long.
+func requestSharing(c *cobra.Command, client *admin.Client, path string, ask admin.ShareAsk) (admin.Sharing, error) {
 	defer time.AfterFunc(3*time.Second, func() {
 		fmt.Fprintln(c.ErrOrStderr(), "going through the files; after Ctrl-C, the same command does the rest")
 	}).Stop()
@@ -102,8 +104,8 @@ func askToShare(c *cobra.Command, client *admin.Client, path string, ask admin.S
 	return s, err
 }
 
-// sharingText describes the outcome of shared add. dir is the folder as the user has written it.
-func sharingText(w io.Writer, dir string, s admin.Sharing) {
+// printSharing describes the outcome of shared add. dir is the folder as the user has written it.
+func printSharing(w io.Writer, dir string, s admin.Sharing) {
 	list := func(title string, count int, paths []admin.Path) {
 		if count > 0 {
 			fmt.Fprintln(w, title)
@@ -123,33 +125,34 @@ func sharingText(w io.Writer, dir string, s admin.Sharing) {
 		private = "private before, and now open to the group:"
 	}
 
-	fmt.Fprintf(w, first, cli.Printable(dir), groupName(s.Group), entryCount(s.Changed))
+	fmt.Fprintf(w, first, cli.Printable(dir), groupName(s.Group), formatEntryCount(s.Changed))
 	list(private, s.Private, s.PrivatePaths)
 	list("left out, because they have several names; to share one, replace it by a copy:", s.Linked, s.LinkedPaths)
 	if s.Unreachable {
 		fmt.Fprintln(w, "warning: the group may not enter a directory above it; move the folder out of that directory")
 	}
 	if s.OpenToOthers {
-		fmt.Fprintf(w, "note: people outside the group may enter it; to keep them out: chmod o= %s\n", cli.Quoted(dir))
+		fmt.Fprintf(w, "note: people outside the group may enter it; to keep them out: chmod o= %s\n",
+			cli.ShellQuote(dir))
 	}
 }
 
 func (x *app) listShared(c *cobra.Command, client *admin.Client, _ []string) error {
 	l, err := client.SharedFolders(c.Context())
 	if err != nil {
-		return notRunning(client, err)
+		return hintIfNotRunning(client, err)
 	}
 	unfinished := map[string]string{
 		admin.FolderAdding:   "\tunfinished: repeat dfsctl shared add",
 		admin.FolderRemoving: "\tunfinished: repeat dfsctl shared remove",
 	}
-	return x.answer(c, l, func(w io.Writer) {
+	return x.printResult(c, l, func(w io.Writer) {
 		if len(l.Folders) == 0 {
 			fmt.Fprintln(w, "no folder is shared (dfsctl shared add DIR --group GROUP)")
 			return
 		}
 		fmt.Fprintln(w, "FOLDER\tGROUP")
-		shown := x.shownIn(client)
+		shown := x.pathFormatter(client)
 		for _, f := range l.Folders {
 			fmt.Fprintf(w, "%s\t%s%s\n", shown(string(f.Path), nil), groupName(f.Group), unfinished[f.State])
 		}

@@ -19,14 +19,14 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *app) snapshot() *cobra.Command {
+func (x *app) snapshotCmd() *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "snapshot",
 		Short: "keep a directory as it is now, and get earlier versions back",
 		Long: `A snapshot is a directory with everything below it, as it was at one moment. It is read-only under
 DIR/.snapshots/NAME, which ls does not list. It takes space only for what changes afterwards.`,
-	}, x.snapshotCreate(), x.snapshotList(), x.snapshotDiff(), x.snapshotRestore(), x.snapshotRemove(),
-		x.snapshotSchedule(), x.snapshotExclude(), x.snapshotInclude())
+	}, x.snapshotCreateCmd(), x.snapshotListCmd(), x.snapshotDiffCmd(), x.snapshotRestoreCmd(), x.snapshotRemoveCmd(),
+		x.snapshotScheduleCmd(), x.snapshotExcludeCmd(), x.snapshotIncludeCmd())
 }
 
 // drivePath is a path argument of a command about snapshots.
@@ -36,20 +36,20 @@ type drivePath struct {
 	point  string // where the whole drive is mounted here; "": nowhere
 }
 
-// local returns the path that a path of the drive has on this machine, or itself without a mount.
-func (p drivePath) local(path admin.Path) string {
+// localPath returns the path that a path of the drive has on this machine, or itself without a mount.
+func (p drivePath) localPath(path admin.Path) string {
 	if p.point == "" {
 		return string(path)
 	}
 	return filepath.Join(p.point, filepath.FromSlash(string(path)))
 }
 
-// shown returns local for people.
-func (p drivePath) shown(path admin.Path) string { return cli.Printable(p.local(path)) }
+// displayPath returns local for people.
+func (p drivePath) displayPath(path admin.Path) string { return cli.Printable(p.localPath(path)) }
 
-// drivePathOf is forPath for a path of which several elements may be gone. A symbolic link at its end is followed if
-// the argument must be a directory, or ends with a slash. Without arguments it is the whole drive.
-func (x *app) drivePathOf(c *cobra.Command, arg string, directory bool) (p drivePath, err error) {
+// resolveDrivePath is resolvePath for a path of which several elements may be gone. A symbolic link at its end is
+// followed if the argument must be a directory, or ends with a slash. Without arguments it is the whole drive.
+func (x *app) resolveDrivePath(c *cobra.Command, arg string, directory bool) (p drivePath, err error) {
 	switch {
 	case len(c.Flags().Args()) == 0:
 		p.path = "/"
@@ -57,8 +57,8 @@ func (x *app) drivePathOf(c *cobra.Command, arg string, directory bool) (p drive
 	case arg == "": // an unset variable must not mean the current directory
 		err = cli.Hint(fault.New(c.Name(), fault.Invalid, "the path is empty"), "%s --help", c.CommandPath())
 	default:
-		arg = withoutLinks(arg, directory || strings.HasSuffix(arg, "/"))
-		p.client, p.path, err = x.forPath(c, arg)
+		arg = resolveSymlinks(arg, directory || strings.HasSuffix(arg, "/"))
+		p.client, p.path, err = x.resolvePath(c, arg)
 	}
 	if err != nil {
 		return p, err
@@ -67,16 +67,16 @@ func (x *app) drivePathOf(c *cobra.Command, arg string, directory bool) (p drive
 	mounts, err := x.mounts()
 	whole, _ := mounttab.WholeDrive(mounts, p.client.Data())
 	p.point = whole.Point
-	abs, _ := absolute(arg)
+	abs, _ := absolutePath(arg)
 	if m, below, _ := mounttab.Containing(mounts, abs); m.Root == "" && below == p.path && m.Data == p.client.Data() {
 		p.point = m.Point // a drive may be mounted at several places
 	}
 	return p, err
 }
 
-// withoutLinks resolves the symbolic links in the part of a path that exists.
-func withoutLinks(path string, last bool) string {
-	abs, err := absolute(path)
+// resolveSymlinks resolves the symbolic links in the part of a path that exists.
+func resolveSymlinks(path string, last bool) string {
+	abs, err := absolutePath(path)
 	if err != nil {
 		return path
 	}
@@ -84,7 +84,7 @@ func withoutLinks(path string, last bool) string {
 	if !last {
 		there = filepath.Dir(abs)
 	}
-	there = peerconf.Existing(there)
+	there = peerconf.NearestExisting(there)
 	real, err := filepath.EvalSymlinks(there)
 	if err != nil || real == there {
 		return path
@@ -92,22 +92,22 @@ func withoutLinks(path string, last bool) string {
 	return filepath.Join(real, abs[len(there):])
 }
 
-// onDrivePath returns the body of a command whose first argument, if it has one, is a path.
-func (x *app) onDrivePath(directory bool, run func(c *cobra.Command, p drivePath, args []string) error) commandBody {
+// withDrivePath returns the body of a command whose first argument, if it has one, is a path.
+func (x *app) withDrivePath(directory bool, run func(c *cobra.Command, p drivePath, args []string) error) commandBody {
 	return func(c *cobra.Command, args []string) error {
-		p, err := x.drivePathOf(c, argument(args, 0), directory)
+		p, err := x.resolveDrivePath(c, optionalArg(args, 0), directory)
 		if err != nil {
 			return err
 		}
 		if err = run(c, p, args); fault.NextStep(err) == "" {
-			err = notRunning(p.client, err)
+			err = hintIfNotRunning(p.client, err)
 		}
 		return err
 	}
 }
 
-// argument returns an optional argument, or "".
-func argument(args []string, i int) string {
+// optionalArg returns an optional argument, or "".
+func optionalArg(args []string, i int) string {
 	if i < len(args) {
 		return args[i]
 	}
@@ -123,7 +123,7 @@ func snapshotName(arg string) string {
 	return name
 }
 
-func (x *app) snapshotCreate() *cobra.Command {
+func (x *app) snapshotCreateCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "create DIR [NAME]",
 		Short: "take a snapshot of a directory",
@@ -138,14 +138,14 @@ these.`,
 
 	replace := c.Flags().Bool("replace", false,
 		"replace the snapshot of this name; its paths and inode numbers stay the same")
-	c.RunE = x.onDrivePath(true, func(c *cobra.Command, p drivePath, args []string) error {
-		doc, err := p.client.CreateSnapshot(c.Context(), p.path, argument(args, 1), *replace)
+	c.RunE = x.withDrivePath(true, func(c *cobra.Command, p drivePath, args []string) error {
+		doc, err := p.client.CreateSnapshot(c.Context(), p.path, optionalArg(args, 1), *replace)
 		if err != nil {
 			return err
 		}
-		return x.answer(c, doc, func(w io.Writer) {
-			fmt.Fprintf(w, "took the snapshot %s\n", p.shown(doc.At))
-			missedText(w, "the snapshot", doc.Missed)
+		return x.printResult(c, doc, func(w io.Writer) {
+			fmt.Fprintf(w, "took the snapshot %s\n", p.displayPath(doc.At))
+			printMissedPeers(w, "the snapshot", doc.Missed)
 			if doc.Owner != 0 {
 				fmt.Fprintf(w, "note: you can keep %d snapshots; a nearly full drive deletes them\n",
 					meta.UserSnapshotsMax)
@@ -158,14 +158,14 @@ these.`,
 	return c
 }
 
-func missedText(w io.Writer, what string, peers []string) {
+func printMissedPeers(w io.Writer, what string, peers []string) {
 	if len(peers) > 0 {
 		fmt.Fprintf(w, "note: %s did not answer, so %s may lack the newest changes made there\n",
 			strings.Join(peers, ", "), what)
 	}
 }
 
-func (x *app) snapshotRemove() *cobra.Command {
+func (x *app) snapshotRemoveCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "remove DIR NAME...",
 		Short: "remove snapshots of a directory",
@@ -175,7 +175,7 @@ Snapshots share their data, so several together may free more than the sum of ea
 	}
 
 	dryRun := c.Flags().Bool("dry-run", false, "only say how much space that would free")
-	c.RunE = x.onDrivePath(true, func(c *cobra.Command, p drivePath, args []string) error {
+	c.RunE = x.withDrivePath(true, func(c *cobra.Command, p drivePath, args []string) error {
 		var names []string
 		for _, arg := range args[1:] {
 			names = append(names, snapshotName(arg))
@@ -185,8 +185,8 @@ Snapshots share their data, so several together may free more than the sum of ea
 		if err != nil {
 			return err
 		}
-		return x.answer(c, doc, func(w io.Writer) {
-			what := cli.Count(len(doc.Snapshots), "snapshot") + " of " + p.shown(admin.Path(p.path))
+		return x.printResult(c, doc, func(w io.Writer) {
+			what := cli.Count(len(doc.Snapshots), "snapshot") + " of " + p.displayPath(admin.Path(p.path))
 			if doc.FreedBytes != nil {
 				fmt.Fprintf(w, "deleting %s would free %s, copies not counted\n", what,
 					cluster.FormatBytes(*doc.FreedBytes))
@@ -204,7 +204,7 @@ Snapshots share their data, so several together may free more than the sum of ea
 
 var groupedCount = regexp.MustCompile(`\d+(\D\d+)+`)
 
-func (x *app) snapshotSchedule() *cobra.Command {
+func (x *app) snapshotScheduleCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "schedule [DIR] [KEEP...]",
 		Short: "take snapshots regularly, or show the schedules",
@@ -220,22 +220,22 @@ A schedule covers all directories below DIR, except those that dfsctl snapshot e
 		Example: "  dfsctl snapshot schedule ~/dfs hourly=24,daily=7",
 		Args:    cobra.ArbitraryArgs,
 	}
-	c.RunE = x.onDrivePath(true, func(c *cobra.Command, p drivePath, args []string) error {
+	c.RunE = x.withDrivePath(true, func(c *cobra.Command, p drivePath, args []string) error {
 		if len(args) < 2 {
 			return x.showSchedules(c, p)
 		}
 
-		keep := groupedCount.ReplaceAllStringFunc(strings.Join(args[1:], " "), human.Ungrouped)
+		keep := groupedCount.ReplaceAllStringFunc(strings.Join(args[1:], " "), human.StripSeparators)
 		doc, err := p.client.ScheduleSnapshots(c.Context(), p.path, keep)
 		if err != nil {
 			return err
 		}
-		return x.answer(c, doc, func(w io.Writer) {
+		return x.printResult(c, doc, func(w io.Writer) {
 			if doc.Keep == "off" {
-				fmt.Fprintf(w, "%s has no schedule now; its snapshots stay\n", p.shown(doc.Dir))
-				stillScheduledText(w, p, doc)
+				fmt.Fprintf(w, "%s has no schedule now; its snapshots stay\n", p.displayPath(doc.Dir))
+				printInheritedSchedules(w, p, doc)
 			} else {
-				scheduleText(w, p, doc)
+				printSchedule(w, p, doc)
 			}
 		})
 	})
@@ -252,27 +252,27 @@ func (x *app) showSchedules(c *cobra.Command, p drivePath) error {
 		Schedules []admin.SnapshotSchedule `json:"schedules"`
 		Excluded  []admin.Path             `json:"excluded,omitempty"`
 	}{admin.Schema, all.Schedules, all.Excluded}
-	return x.answer(c, doc, func(w io.Writer) {
+	return x.printResult(c, doc, func(w io.Writer) {
 		if len(doc.Schedules) == 0 {
-			fmt.Fprintf(w, "%s has no schedule\n", p.shown(all.Path))
+			fmt.Fprintf(w, "%s has no schedule\n", p.displayPath(all.Path))
 		}
 		for _, s := range doc.Schedules {
-			scheduleText(w, p, s)
+			printSchedule(w, p, s)
 		}
-		excludedText(w, p, doc.Excluded...)
+		printExcludedDirs(w, p, doc.Excluded...)
 	})
 }
 
-func scheduleText(w io.Writer, p drivePath, s admin.SnapshotSchedule) {
-	fmt.Fprintf(w, "%s has the schedule %s", p.shown(s.Dir), s.Keep)
+func printSchedule(w io.Writer, p drivePath, s admin.SnapshotSchedule) {
+	fmt.Fprintf(w, "%s has the schedule %s", p.displayPath(s.Dir), s.Keep)
 	if s.Gone {
 		fmt.Fprint(w, ", which takes nothing: the directory was removed; set it again, or to off")
 	}
 	fmt.Fprintln(w)
 }
 
-// snapshotsText prints the lines of the status about snapshots, if there are any.
-func snapshotsText(w io.Writer, st admin.Status) {
+// printSnapshotStatus prints the lines of the status about snapshots, if there are any.
+func printSnapshotStatus(w io.Writer, st admin.Status) {
 	s := st.Snapshots
 	if s.Count+s.Schedules+len(s.Excluded) == 0 {
 		return
@@ -297,6 +297,7 @@ func snapshotsText(w io.Writer, st admin.Status) {
 
 	fmt.Fprintln(w, strings.Join(parts, "; "))
 	if len(s.Excluded) > 0 {
-		fmt.Fprintf(w, "scheduled snapshots leave out %s\n", drivePath{point: st.Self.Mount}.fewPaths(s.Excluded))
+		fmt.Fprintf(w, "scheduled snapshots leave out %s\n",
+			drivePath{point: st.Self.Mount}.formatFirstPaths(s.Excluded))
 	}
 }

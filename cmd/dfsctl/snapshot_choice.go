@@ -34,11 +34,11 @@ func (s snapshotChoice) name() string {
 	return s.typed
 }
 
-// explain says which snapshot a time has selected.
-func (s snapshotChoice) explain(w io.Writer) {
+// printChoice says which snapshot a time has selected.
+func (s snapshotChoice) printChoice(w io.Writer) {
 	if found := s.byTime; found != nil {
 		fmt.Fprintf(w, "%s means the snapshot %s (%s), taken at %s\n", s.typed, cli.Printable(found.Name), found.ID,
-			localTime(found.Time))
+			formatLocalTime(found.Time))
 	}
 }
 
@@ -46,7 +46,7 @@ func (s snapshotChoice) explain(w io.Writer) {
 // cannot do this, because it does not know the user's time zone.
 func (p drivePath) chooseSnapshot(ctx context.Context, arg string) (snapshotChoice, error) {
 	s := snapshotChoice{typed: snapshotName(arg)}
-	end, isTime := endOf(arg, time.Now())
+	end, isTime := parseEndTime(arg, time.Now())
 	if !isTime {
 		return s, nil
 	}
@@ -62,8 +62,8 @@ func (p drivePath) chooseSnapshot(ctx context.Context, arg string) (snapshotChoi
 	return s, err
 }
 
-// endOf is human.EndOf with the word "latest".
-func endOf(text string, now time.Time) (end time.Time, ok bool) {
+// parseEndTime is human.EndOf with the word "latest".
+func parseEndTime(text string, now time.Time) (end time.Time, ok bool) {
 	if strings.EqualFold(text, "latest") {
 		return now.AddDate(1000, 0, 0), true // the clock of another peer may be ahead
 	}

@@ -11,7 +11,7 @@ import (
 	"dfs/cmd/internal/cli"
 )
 
-func (x *app) snapshotExclude() *cobra.Command {
+func (x *app) snapshotExcludeCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "exclude DIR",
 		Short: "leave a directory out of the schedules above it",
@@ -27,7 +27,7 @@ directory in it. A file with a hard link outside of DIR is kept under that name.
 	}
 }
 
-func (x *app) snapshotInclude() *cobra.Command {
+func (x *app) snapshotIncludeCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "include DIR",
 		Short: "undo exclude, for later snapshots",
@@ -37,57 +37,57 @@ func (x *app) snapshotInclude() *cobra.Command {
 }
 
 func (x *app) changeExclusion(undo bool) commandBody {
-	return x.onDrivePath(true, func(c *cobra.Command, p drivePath, _ []string) error {
+	return x.withDrivePath(true, func(c *cobra.Command, p drivePath, _ []string) error {
 		doc, err := p.client.ExcludeFromSchedules(c.Context(), p.path, undo)
 		if err != nil {
 			return err
 		}
-		return x.answer(c, doc, func(w io.Writer) { exclusionText(w, p, doc) })
+		return x.printResult(c, doc, func(w io.Writer) { printExclusion(w, p, doc) })
 	})
 }
 
-func exclusionText(w io.Writer, p drivePath, doc admin.SnapshotExclusion) {
-	switch dir := p.shown(doc.Dir); {
+func printExclusion(w io.Writer, p drivePath, doc admin.SnapshotExclusion) {
+	switch dir := p.displayPath(doc.Dir); {
 	case doc.Excluded:
-		excludedText(w, p, doc.Dir)
+		printExcludedDirs(w, p, doc.Dir)
 		if doc.Snapshots > 0 {
 			fmt.Fprintf(w, "note: it stays in %s (dfsctl snapshot list %s)\n",
-				cli.Count(doc.Snapshots, "existing snapshot"), cli.Quoted(p.local(doc.Dir)))
+				cli.Count(doc.Snapshots, "existing snapshot"), cli.ShellQuote(p.localPath(doc.Dir)))
 		}
 	case doc.Within != "":
-		fmt.Fprintf(w, "%s is still left out, because it lies in %s\n", dir, p.shown(doc.Within))
+		fmt.Fprintf(w, "%s is still left out, because it lies in %s\n", dir, p.displayPath(doc.Within))
 	case len(doc.Schedules) == 0:
 		fmt.Fprintf(w, "%s is included, but no schedule applies to it\n", dir)
 	default:
 		fmt.Fprintf(w, "%s is included in the next scheduled snapshots\n", dir)
 	}
 	for _, s := range doc.Schedules {
-		scheduleText(w, p, s)
+		printSchedule(w, p, s)
 	}
 }
 
-func excludedText(w io.Writer, p drivePath, dirs ...admin.Path) {
+func printExcludedDirs(w io.Writer, p drivePath, dirs ...admin.Path) {
 	for _, dir := range dirs {
-		fmt.Fprintf(w, "%s is left out of the schedules above it\n", p.shown(dir))
+		fmt.Fprintf(w, "%s is left out of the schedules above it\n", p.displayPath(dir))
 	}
 }
 
-// stillScheduledText names the schedules that apply to a directory whose own one is off.
-func stillScheduledText(w io.Writer, p drivePath, off admin.SnapshotSchedule) {
+// printInheritedSchedules names the schedules that apply to a directory whose own one is off.
+func printInheritedSchedules(w io.Writer, p drivePath, off admin.SnapshotSchedule) {
 	for _, s := range off.Above {
-		fmt.Fprintf(w, "note: the schedule %s of %s still applies to it\n", s.Keep, p.shown(s.Dir))
+		fmt.Fprintf(w, "note: the schedule %s of %s still applies to it\n", s.Keep, p.displayPath(s.Dir))
 	}
 	if len(off.Above) > 0 {
-		fmt.Fprintf(w, "to leave it out: dfsctl snapshot exclude %s\n", cli.Quoted(p.local(off.Dir)))
+		fmt.Fprintf(w, "to leave it out: dfsctl snapshot exclude %s\n", cli.ShellQuote(p.localPath(off.Dir)))
 	}
 }
 
-// fewPaths returns the first paths of a list, for one line.
-func (p drivePath) fewPaths(paths []admin.Path) string {
+// formatFirstPaths returns the first paths of a list, for one line.
+func (p drivePath) formatFirstPaths(paths []admin.Path) string {
 	const most = 5
 	var shown []string
 	for _, path := range paths[:min(len(paths), most)] {
-		shown = append(shown, p.shown(path))
+		shown = append(shown, p.displayPath(path))
 	}
 	if len(paths) > most {
 		shown = append(shown, fmt.Sprintf("and %d more (--json)", len(paths)-most))

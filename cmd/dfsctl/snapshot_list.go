@@ -12,7 +12,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func (x *app) snapshotList() *cobra.Command {
+func (x *app) snapshotListCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list [PATH]",
 		Short: "the snapshots of a directory, or the earlier versions of a file",
@@ -22,35 +22,35 @@ other commands take the ID instead.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 
-	c.RunE = x.onDrivePath(false, func(c *cobra.Command, p drivePath, _ []string) error {
+	c.RunE = x.withDrivePath(false, func(c *cobra.Command, p drivePath, _ []string) error {
 		doc, err := p.client.Snapshots(c.Context(), p.path)
 		if err != nil {
 			return err
 		}
-		return x.answer(c, doc, func(w io.Writer) {
+		return x.printResult(c, doc, func(w io.Writer) {
 			if doc.File {
-				versionsText(w, p, doc)
+				printSnapshotVersions(w, p, doc)
 			} else {
-				snapshotListText(w, p, doc)
+				printSnapshotList(w, p, doc)
 			}
-			excludedText(w, p, doc.Excluded...)
+			printExcludedDirs(w, p, doc.Excluded...)
 		})
 	})
 	return c
 }
 
-func localTime(t time.Time) string { return t.Local().Format(time.DateTime) }
+func formatLocalTime(t time.Time) string { return t.Local().Format(time.DateTime) }
 
-func snapshotListText(w io.Writer, p drivePath, doc admin.Snapshots) {
+func printSnapshotList(w io.Writer, p drivePath, doc admin.Snapshots) {
 	if len(doc.Snapshots) == 0 {
-		fmt.Fprintf(w, "%s has no snapshots\n", p.shown(doc.Path))
+		fmt.Fprintf(w, "%s has no snapshots\n", p.displayPath(doc.Path))
 	} else {
 		fmt.Fprintln(w, "NAME\tID\tTAKEN\tKIND\tDIRECTORY")
 	}
 
 	for _, s := range doc.Snapshots {
 		kind := "named"
-		dir := p.shown(s.Dir)
+		dir := p.displayPath(s.Dir)
 		if s.Scheduled {
 			kind = "scheduled"
 		} else if s.Owner != 0 {
@@ -60,32 +60,33 @@ func snapshotListText(w io.Writer, p drivePath, doc admin.Snapshots) {
 			dir += " (removed)"
 		}
 		if len(s.Excluded) > 0 {
-			dir += " without " + drivePath{}.fewPaths(s.Excluded)
+			dir += " without " + drivePath{}.formatFirstPaths(s.Excluded)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", cli.Printable(s.Name), s.ID, localTime(s.Time), kind, dir)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", cli.Printable(s.Name), s.ID, formatLocalTime(s.Time), kind, dir)
 	}
 
 	for _, s := range doc.Schedules {
-		scheduleText(w, p, s)
+		printSchedule(w, p, s)
 	}
 }
 
-func versionsText(w io.Writer, p drivePath, doc admin.Snapshots) {
+func printSnapshotVersions(w io.Writer, p drivePath, doc admin.Snapshots) {
 	switch n := len(doc.Snapshots); {
 	case n == 0:
-		fmt.Fprintf(w, "%s is in no snapshot\n", p.shown(doc.Path))
+		fmt.Fprintf(w, "%s is in no snapshot\n", p.displayPath(doc.Path))
 	case len(doc.Versions) == 0:
-		fmt.Fprintf(w, "%s has no earlier version: it is the same in %s\n", p.shown(doc.Path), cli.Count(n, "snapshot"))
+		fmt.Fprintf(w, "%s has no earlier version: it is the same in %s\n", p.displayPath(doc.Path),
+			cli.Count(n, "snapshot"))
 	default:
 		fmt.Fprintln(w, "SNAPSHOT\tID\tMODIFIED\tSIZE\tPATH")
 	}
 	for _, v := range doc.Versions {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", cli.Printable(v.Snapshot.Name), v.Snapshot.ID, localTime(v.Mtime),
-			cluster.FormatBytes(v.Size), p.shown(v.At))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", cli.Printable(v.Snapshot.Name), v.Snapshot.ID, formatLocalTime(v.Mtime),
+			cluster.FormatBytes(v.Size), p.displayPath(v.At))
 	}
 }
 
-func (x *app) snapshotDiff() *cobra.Command {
+func (x *app) snapshotDiffCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "diff DIR A [B]",
 		Short: "what has changed since a snapshot, or between two",
@@ -99,19 +100,19 @@ func (x *app) snapshotDiff() *cobra.Command {
   unreadable      you may not list the directory, or its path is over 8 KiB long` + snapshotTimes,
 		Args: cobra.RangeArgs(2, 3),
 	}
-	c.RunE = x.onDrivePath(true, func(c *cobra.Command, p drivePath, args []string) error {
+	c.RunE = x.withDrivePath(true, func(c *cobra.Command, p drivePath, args []string) error {
 		from, err := p.chooseSnapshot(c.Context(), args[1])
 		if err != nil {
 			return err
 		}
-		to, err := p.chooseSnapshot(c.Context(), argument(args, 2))
+		to, err := p.chooseSnapshot(c.Context(), optionalArg(args, 2))
 		if err != nil {
 			return err
 		}
 
 		if !x.json {
-			from.explain(c.OutOrStdout())
-			to.explain(c.OutOrStdout())
+			from.printChoice(c.OutOrStdout())
+			to.printChoice(c.OutOrStdout())
 		}
 
 		var all admin.SnapshotDiff
@@ -122,7 +123,7 @@ func (x *app) snapshotDiff() *cobra.Command {
 				return err
 			}
 			if !x.json {
-				differencesText(c.OutOrStdout(), page, after == nil)
+				printDifferences(c.OutOrStdout(), page, after == nil)
 			} else if after == nil {
 				all = page
 			} else {
@@ -133,12 +134,12 @@ func (x *app) snapshotDiff() *cobra.Command {
 			}
 		}
 
-		return x.answer(c, all, func(io.Writer) {})
+		return x.printResult(c, all, func(io.Writer) {})
 	})
 	return c
 }
 
-func differencesText(w io.Writer, page admin.SnapshotDiff, first bool) {
+func printDifferences(w io.Writer, page admin.SnapshotDiff, first bool) {
 	if first && len(page.Changes) == 0 {
 		fmt.Fprintln(w, "no differences")
 	}
@@ -152,6 +153,6 @@ func differencesText(w io.Writer, page admin.SnapshotDiff, first bool) {
 		fmt.Fprintf(w, "%-10s  %s\n", d.Change, cli.Printable(path))
 	}
 	if !page.More {
-		missedText(w, "this list", page.Missed)
+		printMissedPeers(w, "this list", page.Missed)
 	}
 }

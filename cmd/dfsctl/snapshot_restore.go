@@ -46,7 +46,7 @@ type snapshotRestoreResult struct {
 	left restore.Leftovers
 }
 
-func (x *app) snapshotRestore() *cobra.Command {
+func (x *app) snapshotRestoreCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "restore PATH NAME",
 		Short: "get a file or a directory back from a snapshot",
@@ -62,9 +62,10 @@ With --skip-damaged, the same goes for files whose bytes are lost.` + addsNoRead
 		Args: cobra.ExactArgs(2),
 	}
 
-	to := peerconf.Path(c.Flags(), "to", "", "restore to this new path, also outside the drive, and leave PATH alone")
+	to := peerconf.PathFlag(c.Flags(), "to", "",
+		"restore to this new path, also outside the drive, and leave PATH alone")
 	skipDamaged := c.Flags().Bool("skip-damaged", false, "read each file first, and leave it out if that fails")
-	c.RunE = x.onDrivePath(false, func(c *cobra.Command, p drivePath, args []string) error {
+	c.RunE = x.withDrivePath(false, func(c *cobra.Command, p drivePath, args []string) error {
 		if c.Flags().Changed("to") && *to == "" {
 			return cli.Hint(fault.New("snapshot restore", fault.Invalid, "--to is empty"), "give it a new path")
 		}
@@ -82,24 +83,24 @@ With --skip-damaged, the same goes for files whose bytes are lost.` + addsNoRead
 			return cli.Hint(fault.New("snapshot restore", fault.Unsupported, "the drive is not mounted here"),
 				"the same command on a machine with a mount")
 		}
-		if err := checkInto(*to); err != nil && v.Type != "directory" {
+		if err := checkTargetDir(*to); err != nil && v.Type != "directory" {
 			return err
 		}
 
-		_, absent := os.Lstat(p.local(admin.Path(p.path)))
+		_, absent := os.Lstat(p.localPath(admin.Path(p.path)))
 		doc, err := restoreVersion(c, p, v, *to, *skipDamaged)
 		if err != nil {
-			return restoreError(err, p.local(v.At), doc.left)
+			return restoreError(err, p.localPath(v.At), doc.left)
 		}
 		if len(doc.left.Stages) > 0 {
-			found, next := leftoversText(doc.left)
+			found, next := describeLeftovers(doc.left)
 			fmt.Fprintf(c.ErrOrStderr(), "note: %s; %s\n", found, next)
 		}
 
-		err = x.answer(c, doc, func(w io.Writer) {
-			snapshotRestoredText(w, doc)
-			from.explain(w)
-			movedSettingsText(c.Context(), w, p, string(doc.Aside))
+		err = x.printResult(c, doc, func(w io.Writer) {
+			printSnapshotRestore(w, doc)
+			from.printChoice(w)
+			printMovedSettings(c.Context(), w, p, string(doc.Aside))
 			if absent != nil && *to == "" && v.Type == "directory" {
 				fmt.Fprintln(w,
 					"note: it is a new directory, without the quota, sharing, schedule and snapshots of the old one")
@@ -128,16 +129,16 @@ func restoreVersion(
 		}}
 
 	if o.InPlace {
-		to = p.local(admin.Path(p.path))
+		to = p.localPath(admin.Path(p.path))
 		o.Excluded = v.Excluded
 	} else if info, err := os.Stat(to); err == nil && info.IsDir() && v.Type != "directory" {
 		to = filepath.Join(to, filepath.Base(p.path))
 	}
-	if to, err = absolute(to); err != nil {
+	if to, err = absolutePath(to); err != nil {
 		return doc, err
 	}
 
-	r, err := restore.Run(c.Context(), p.local(v.At), to, o)
+	r, err := restore.Run(c.Context(), p.localPath(v.At), to, o)
 	doc = snapshotRestoreResult{Schema: admin.Schema, Snapshot: v.Snapshot, To: admin.Path(to),
 		Aside: admin.Path(r.Aside),
 		Files: r.Files, Bytes: r.Bytes, Unreadable: r.Unreadable, Skipped: []admin.Path{}, Unset: r.Unset}
@@ -202,7 +203,7 @@ func restoreError(err error, from string, left restore.Leftovers) error {
 	text := strings.TrimPrefix(strings.ReplaceAll(err.Error(), "\n", "; "), "restore ")
 	text = strings.TrimSuffix(text, ": "+fs.ErrExist.Error()) // the kind says that
 	if len(left.Stages) > 0 && (kind == fault.Quota || kind == fault.NoSpace || kind == fault.Exist) {
-		found, remove := leftoversText(left)
+		found, remove := describeLeftovers(left)
 		text += "; " + found
 		if kind == fault.Exist {
 			next += "; " + remove
@@ -213,11 +214,11 @@ func restoreError(err error, from string, left restore.Leftovers) error {
 	return cli.Hint(fault.New("snapshot restore", kind, "%s", admin.Printable(text)), "%s", next)
 }
 
-// leftoversText describes the directories of other restores, and the step that frees their room.
-func leftoversText(l restore.Leftovers) (found, next string) {
+// describeLeftovers describes the directories of other restores, and the step that frees their room.
+func describeLeftovers(l restore.Leftovers) (found, next string) {
 	words := func(paths []string) (s string) {
 		for _, path := range paths {
-			s += " " + cli.Quoted(path)
+			s += " " + cli.ShellQuote(path)
 		}
 		return s
 	}
@@ -228,8 +229,8 @@ func leftoversText(l restore.Leftovers) (found, next string) {
 	return found, "unless that restore still runs, remove its copies: rm -rf" + words(l.Stages)
 }
 
-// movedSettingsText names the settings that have moved aside with directories that the snapshot lacks.
-func movedSettingsText(ctx context.Context, w io.Writer, p drivePath, aside string) {
+// printMovedSettings names the settings that have moved aside with directories that the snapshot lacks.
+func printMovedSettings(ctx context.Context, w io.Writer, p drivePath, aside string) {
 	below, err := filepath.Rel(p.point, aside)
 	if aside == "" || err != nil {
 		return
@@ -239,12 +240,13 @@ func movedSettingsText(ctx context.Context, w io.Writer, p drivePath, aside stri
 	for _, s := range doc.Schedules {
 		if strings.HasPrefix(string(s.Dir)+"/", string(doc.Path)+"/") {
 			fmt.Fprintf(w, "note: the schedule %s has moved with %s; set it again for the restored directory\n", s.Keep,
-				p.shown(s.Dir))
+				p.displayPath(s.Dir))
 		}
 	}
 	for _, dir := range doc.Excluded {
 		if strings.HasPrefix(string(dir)+"/", string(doc.Path)+"/") {
-			fmt.Fprintf(w, "note: %s is left out of schedules; exclude the restored directory, too\n", p.shown(dir))
+			fmt.Fprintf(w, "note: %s is left out of schedules; exclude the restored directory, too\n",
+				p.displayPath(dir))
 		}
 	}
 
@@ -252,16 +254,16 @@ func movedSettingsText(ctx context.Context, w io.Writer, p drivePath, aside stri
 	for _, q := range quotas.Directories {
 		if strings.HasPrefix(string(q.Path)+"/", "/"+filepath.ToSlash(below)+"/") {
 			fmt.Fprintf(w, "note: a quota has moved with %s; set it again for the restored directory\n",
-				p.shown(q.Path))
+				p.displayPath(q.Path))
 		}
 	}
 }
 
-func snapshotRestoredText(w io.Writer, doc snapshotRestoreResult) {
+func printSnapshotRestore(w io.Writer, doc snapshotRestoreResult) {
 	fmt.Fprintf(w, "restored %s from the snapshot %s: %s, %s\n", cli.Printable(string(doc.To)),
 		cli.Printable(doc.Snapshot.Name), cli.Count(doc.Files, "file"), cluster.FormatBytes(doc.Bytes))
 	if doc.Narrowed {
-		narrowedText(w, cli.Printable(string(doc.To)))
+		printNarrowedNote(w, cli.Printable(string(doc.To)))
 	}
 	if doc.Aside != "" {
 		fmt.Fprintf(w, "the version that was there is now %s\n", cli.Printable(string(doc.Aside)))

@@ -21,7 +21,7 @@ import (
 
 const watchEvery = time.Second
 
-func (x *app) status() *cobra.Command {
+func (x *app) statusCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "status",
 		Short: "the cluster's health and its peers; exit code 6 unless healthy",
@@ -29,7 +29,7 @@ func (x *app) status() *cobra.Command {
 	}
 
 	watch := c.Flags().Bool("watch", false, "show it again every second")
-	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
+	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		if !*watch {
 			return x.showStatus(c, client)
 		}
@@ -56,24 +56,24 @@ func (x *app) showStatus(c *cobra.Command, client *admin.Client) error {
 	defer cancel()
 	if self, err := client.Serving(ctx); err == nil && self.IsOpening() {
 		// The exit code is that of any peer that cannot give its status in time.
-		return cli.Coded(cli.Hint(errors.New(self.Reason), "dfsctl wait ready --timeout 0"), cli.TimedOut)
+		return cli.WithExitCode(cli.Hint(errors.New(self.Reason), "dfsctl wait ready --timeout 0"), cli.TimedOut)
 	}
 
 	st, err := client.Status(ctx)
 	if err != nil {
-		return notRunning(client, err)
+		return hintIfNotRunning(client, err)
 	}
 
 	doc := struct {
 		admin.Status
 		synccmd.FolderOverview
 	}{st, synccmd.ReadOverview(c.Context())}
-	err = x.answer(c, doc, func(w io.Writer) {
-		statusText(w, st)
-		backupLines(ctx, w, client, st.Backups)
-		unprotectedText(w, st)
-		trashText(w, st.Trash, time.Now())
-		privateKeysText(w, st)
+	err = x.printResult(c, doc, func(w io.Writer) {
+		printStatus(w, st)
+		printBackupStatus(ctx, w, client, st.Backups)
+		printProtectionAdvice(w, st)
+		printTrashStatus(w, st.Trash, time.Now())
+		printPrivateKeyStates(w, st)
 		doc.FolderOverview.Print(w, time.Now())
 	})
 	if err != nil {
@@ -86,26 +86,26 @@ func (x *app) showStatus(c *cobra.Command, client *admin.Client) error {
 	return nil
 }
 
-func statusText(w io.Writer, st admin.Status) {
+func printStatus(w io.Writer, st admin.Status) {
 	reason := st.Cluster.Reason
 	if lost := st.Cluster.Unreadable; lost != "" {
 		fmt.Fprintln(w, lost)
 		reason = strings.TrimPrefix(strings.TrimPrefix(reason, lost), "; ")
 	}
-	fmt.Fprintf(w, "%s is %s", st.Cluster.Name, conditionText(st.Cluster))
+	fmt.Fprintf(w, "%s is %s", st.Cluster.Name, formatCondition(st.Cluster))
 	if reason != "" {
 		fmt.Fprintf(w, ": %s", reason)
 	}
-	fmt.Fprintln(w, behindText(st.Peers))
+	fmt.Fprintln(w, formatFarBacklog(st.Peers))
 	if st.Cluster.NextFailure != "" {
 		fmt.Fprintln(w, st.Cluster.NextFailure)
 	}
 
-	caveatText(w, st)
-	shortenedText(w, st)
-	failedSavesText(w, st.FailedSaves, drivePath{point: st.Self.Mount})
-	stuckText(w, st)
-	hiddenText(w, st)
+	printBackupWarnings(w, st)
+	printShortened(w, st)
+	printFailedSaves(w, st.FailedSaves, drivePath{point: st.Self.Mount})
+	printStuckFiles(w, st)
+	printHiddenFiles(w, st)
 
 	if st.Cluster.Note != "" {
 		fmt.Fprintf(w, "note: %s\n", st.Cluster.Note)
@@ -113,10 +113,10 @@ func statusText(w io.Writer, st admin.Status) {
 	if name := st.Cluster.SlowMount; name != "" {
 		fmt.Fprintf(w, "note: changes keep waiting for the mount of %s; check its network, disk and load\n", name)
 	}
-	clocksText(w, st)
+	printClockProblem(w, st)
 	if in := st.Self.Inotify; in != nil && in.LastGap != nil {
 		fmt.Fprintf(w, "note: programs that watch the drive may have missed changes %s ago; let them scan again\n",
-			age(*in.LastGap))
+			formatAge(*in.LastGap))
 	}
 	if st.FullQuotas > 0 {
 		fmt.Fprintf(w, "note: %s\n", admin.FullQuotasText(st.FullQuotas))
@@ -127,7 +127,7 @@ func statusText(w io.Writer, st admin.Status) {
 		fmt.Fprintf(w, ", mounted at %s", cli.Printable(st.Self.Mount))
 	}
 	if !st.Self.Ready {
-		fmt.Fprintf(w, ", which %s", unreadyText(st.Self))
+		fmt.Fprintf(w, ", which %s", describeUnready(st.Self))
 		if st.Self.Reason != "" && st.Self.Reason != st.Cluster.Reason {
 			fmt.Fprintf(w, " (%s)", st.Self.Reason)
 		}
@@ -154,12 +154,12 @@ func statusText(w io.Writer, st admin.Status) {
 	}
 
 	fmt.Fprintln(w)
-	peersText(w, st)
+	printPeers(w, st)
 	for _, p := range sortPeers(st.Peers) {
-		absenceText(w, p, time.Now())
-		farText(w, st, p)
+		printAbsence(w, p, time.Now())
+		printFarPeer(w, st, p)
 	}
-	ownDisksText(w, st.Self.Disks, time.Now())
+	printOwnDisks(w, st.Self.Disks, time.Now())
 
 	fmt.Fprintln(w)
 	if s := st.Space; s != nil && st.Self.Ready {
@@ -177,7 +177,7 @@ func statusText(w io.Writer, st admin.Status) {
 		if done := st.Repair.DoneBytes; done > 0 {
 			fmt.Fprintf(w, ", %d %% done", done*100/(done+st.Repair.BytesBelowTarget))
 		}
-		fmt.Fprint(w, timeLeft(st.Repair.SecondsLeft))
+		fmt.Fprint(w, formatTimeLeft(st.Repair.SecondsLeft))
 	}
 	if st.Repair.Uncounted {
 		fmt.Fprint(w, "; the copies that are missing with a disk are not counted yet")
@@ -185,7 +185,7 @@ func statusText(w io.Writer, st admin.Status) {
 
 	switch b := st.Rebalance; b.State {
 	case admin.BalancingRuns, admin.BalancingWaits:
-		fmt.Fprintf(w, "; rebalancing: %s", progressOf(b))
+		fmt.Fprintf(w, "; rebalancing: %s", formatRebalanceProgress(b))
 	case admin.BalancingStopped:
 		fmt.Fprint(w, "; rebalancing is stopped")
 	}
@@ -196,17 +196,17 @@ func statusText(w io.Writer, st admin.Status) {
 	switch e := st.Encryption; {
 	case st.Cluster.DataKey == 0:
 		fmt.Fprintln(w, "; disks are not encrypted (dfsctl cluster encrypt)")
-	case unfinished(e):
-		fmt.Fprintf(w, "; disks are being encrypted\n%s\n", encryptionLine(e))
+	case mayHavePlainData(e):
+		fmt.Fprintf(w, "; disks are being encrypted\n%s\n", formatEncryption(e))
 	default:
 		fmt.Fprintln(w, "; disks are encrypted")
 	}
 
-	snapshotsText(w, st)
+	printSnapshotStatus(w, st)
 }
 
-// unreadyText says what programs get from a peer that is not ready.
-func unreadyText(self admin.SelfStatus) string {
+// describeUnready says what programs get from a peer that is not ready.
+func describeUnready(self admin.SelfStatus) string {
 	const reads = "is read-only now, and may show outdated files"
 	switch {
 	case !self.ReadsLastState:
@@ -214,21 +214,21 @@ func unreadyText(self admin.SelfStatus) string {
 	case self.LastChange.IsZero():
 		return reads
 	}
-	return reads + ": its state is up to " + age(self.LastChange) + " old"
+	return reads + ": its state is up to " + formatAge(self.LastChange) + " old"
 }
 
-// stuckText lists the files whose last writes the drive does not take, if there are any.
-func stuckText(w io.Writer, st admin.Status) {
+// printStuckFiles lists the files whose last writes the drive does not take, if there are any.
+func printStuckFiles(w io.Writer, st admin.Status) {
 	if len(st.StuckFiles) > 0 {
 		fmt.Fprintln(w, "not stored yet; make room on the drive before this peer stops:")
 	}
 	for _, f := range st.StuckFiles {
-		fmt.Fprintf(w, "  %s\n", drivePath{point: st.Self.Mount}.shown(f))
+		fmt.Fprintf(w, "  %s\n", drivePath{point: st.Self.Mount}.displayPath(f))
 	}
 }
 
-// hiddenText lists the local files below the mount, if there are any.
-func hiddenText(w io.Writer, st admin.Status) {
+// printHiddenFiles lists the local files below the mount, if there are any.
+func printHiddenFiles(w io.Writer, st admin.Status) {
 	if len(st.HiddenFiles) > 0 {
 		fmt.Fprintln(w, "the files that the drive hides include:")
 	}
@@ -237,8 +237,8 @@ func hiddenText(w io.Writer, st admin.Status) {
 	}
 }
 
-// conditionText adds to the health whether the drive is full. That alone puts no stored data at risk.
-func conditionText(c admin.ClusterStatus) string {
+// formatCondition adds to the health whether the drive is full. That alone puts no stored data at risk.
+func formatCondition(c admin.ClusterStatus) string {
 	switch {
 	case !c.Full:
 		return c.Health
@@ -248,31 +248,33 @@ func conditionText(c admin.ClusterStatus) string {
 	return "full and " + c.Health
 }
 
-func peersText(w io.Writer, st admin.Status) {
+func printPeers(w io.Writer, st admin.Status) {
 	fmt.Fprintln(w, "PEER\tID\tSTATE\tVOTE\tROLE\tZONE\tSTORED\tCAPACITY\tLATENCY\tLINK\tADDRESS")
 	for _, p := range sortPeers(st.Peers) {
-		vote := voteOf(p, p.ID == st.Cluster.Leader)
+		vote := formatVote(p, p.ID == st.Cluster.Leader)
 		latency := "-"
 		if p.LatencyNS > 0 {
 			latency = time.Duration(p.LatencyNS).Round(10 * time.Microsecond).String()
 		}
-		fmt.Fprintf(w, "%s\t%.7s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", p.Name, p.ID, p.StateText(), vote, roleOf(p),
-			dash(p.Zone), human.Used(p.StoredBytes, p.CapacityBytes), capacityText(p), latency, linkText(p), p.Addr)
+		fmt.Fprintf(w, "%s\t%.7s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", p.Name, p.ID, p.StateText(), vote,
+			formatRole(p),
+			orDash(p.Zone), human.FormatUsed(p.StoredBytes, p.CapacityBytes), formatCapacity(p), latency, formatLink(p),
+			p.Addr)
 	}
 }
 
-func capacityText(p admin.PeerStatus) string {
+func formatCapacity(p admin.PeerStatus) string {
 	if p.NoStore {
 		return "no-store"
 	}
-	return human.Limit(p.CapacityBytes)
+	return human.FormatLimit(p.CapacityBytes)
 }
 
-// roleOf returns a member's rights. Daemons from before roles report none.
-func roleOf(p admin.PeerStatus) string { return cmp.Or(p.Role, cluster.Admin.String()) }
+// formatRole returns a member's rights. Daemons from before roles report none.
+func formatRole(p admin.PeerStatus) string { return cmp.Or(p.Role, cluster.Admin.String()) }
 
-// voteOf returns a member's part in elections.
-func voteOf(p admin.PeerStatus, leads bool) string {
+// formatVote returns a member's part in elections.
+func formatVote(p admin.PeerStatus, leads bool) string {
 	switch {
 	case leads:
 		return "leader"
@@ -284,16 +286,16 @@ func voteOf(p admin.PeerStatus, leads bool) string {
 	return "non-voter"
 }
 
-// linkText says how a peer is reached.
-func linkText(p admin.PeerStatus) string {
+// formatLink says how a peer is reached.
+func formatLink(p admin.PeerStatus) string {
 	if p.Relay != "" {
 		return p.Link + " by " + p.Relay
 	}
-	return dash(p.Link)
+	return orDash(p.Link)
 }
 
-// absenceText tells whether and when the copies of a member that is away are made elsewhere.
-func absenceText(w io.Writer, p admin.PeerStatus, now time.Time) {
+// printAbsence tells whether and when the copies of a member that is away are made elsewhere.
+func printAbsence(w io.Writer, p admin.PeerStatus, now time.Time) {
 	in := func(t *time.Time) time.Duration { return t.Sub(now).Abs().Round(time.Second) }
 	switch {
 	case p.AwaySince != nil && p.RepairProblem != "":
@@ -310,4 +312,4 @@ func absenceText(w io.Writer, p admin.PeerStatus, now time.Time) {
 	}
 }
 
-func dash(s string) string { return cmp.Or(cli.Printable(s), "-") }
+func orDash(s string) string { return cmp.Or(cli.Printable(s), "-") }

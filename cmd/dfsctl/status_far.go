@@ -9,8 +9,8 @@ import (
 	"dfs/net/cluster"
 )
 
-// behindText returns the end of the first line of a status: the bytes that wait for far peers.
-func behindText(peers []admin.PeerStatus) (text string) {
+// formatFarBacklog returns the end of the first line of a status: the bytes that wait for far peers.
+func formatFarBacklog(peers []admin.PeerStatus) (text string) {
 	for _, p := range peers {
 		if p.Far != nil && p.Far.BehindBytes > 0 {
 			text += fmt.Sprintf("; %s is %s behind", p.Name, cluster.FormatBytes(p.Far.BehindBytes))
@@ -19,8 +19,8 @@ func behindText(peers []admin.PeerStatus) (text string) {
 	return text
 }
 
-// farText describes a peer that gets its copies later.
-func farText(w io.Writer, st admin.Status, p admin.PeerStatus) {
+// printFarPeer describes a peer that gets its copies later.
+func printFarPeer(w io.Writer, st admin.Status, p admin.PeerStatus) {
 	f := p.Far
 	if f == nil {
 		return
@@ -40,7 +40,7 @@ func farText(w io.Writer, st admin.Status, p admin.PeerStatus) {
 		case st.Repair.UnreadableBytes > 0:
 			fmt.Fprint(w, "; lost bytes wait until their files are deleted, also from the trash and from snapshots")
 		case st.Cluster.Health == admin.Healthy:
-			fmt.Fprint(w, timeLeft(new(float64(f.BehindBytes)/float64(f.BytesPerSecond))))
+			fmt.Fprint(w, formatTimeLeft(new(float64(f.BehindBytes)/float64(f.BytesPerSecond))))
 		}
 	}
 	fmt.Fprintln(w)
@@ -49,9 +49,9 @@ func farText(w io.Writer, st admin.Status, p admin.PeerStatus) {
 	case f.NoState != "":
 		fmt.Fprintf(w, "%s has no whole state of the drive: %s\n", p.Name, f.NoState)
 	case f.StateCurrent:
-		fmt.Fprintf(w, "%s has the drive as it is now, unchanged for %s\n", p.Name, age(*f.State))
+		fmt.Fprintf(w, "%s has the drive as it is now, unchanged for %s\n", p.Name, formatAge(*f.State))
 	case f.State != nil:
-		fmt.Fprintf(w, "%s has the drive as it was %s ago (%s)\n", p.Name, age(*f.State),
+		fmt.Fprintf(w, "%s has the drive as it was %s ago (%s)\n", p.Name, formatAge(*f.State),
 			f.State.Local().Format("2006-01-02 15:04"))
 	}
 

@@ -20,8 +20,9 @@ func adminCommand(st admin.Status) string {
 	return "dfsctl"
 }
 
-// caveatText prints a warning below the headline, because the health of the cluster says nothing about backups.
-func caveatText(w io.Writer, st admin.Status) {
+// printBackupWarnings prints a warning below the headline, because the health of the cluster says nothing about
+// backups.
+func printBackupWarnings(w io.Writer, st admin.Status) {
 	for _, r := range st.Restores {
 		if r.Path == "" {
 			fmt.Fprintf(w, "warning: a restore is incomplete, so its folder is closed (%s status)\n", adminCommand(st))
@@ -41,13 +42,13 @@ func caveatText(w io.Writer, st admin.Status) {
 	}
 }
 
-// unprotectedText prints the command for each of copies, snapshots and backup that is not set up.
-func unprotectedText(w io.Writer, st admin.Status) {
+// printProtectionAdvice prints the command for each of copies, snapshots and backup that is not set up.
+func printProtectionAdvice(w io.Writer, st admin.Status) {
 	if !st.Self.Ready { // it may lack the state
 		return
 	}
 
-	top := cli.Quoted(cmp.Or(st.Self.Mount, "DIR"))
+	top := cli.ShellQuote(cmp.Or(st.Self.Mount, "DIR"))
 	storing := 0
 	ctl := adminCommand(st)
 	for _, p := range st.Peers {

@@ -33,7 +33,8 @@ func TestSuggestedCommandsCanBePasted(t *testing.T) {
 	t.Setenv("SUDO_USER", "ann")
 	for byRoot, want := range map[bool]string{true: ": sudo dfsctl ", false: ": dfsctl "} {
 		var out strings.Builder
-		unprotectedText(&out, admin.Status{Self: admin.SelfStatus{Ready: true, ByRoot: byRoot, Mount: "/our drive"}})
+		printProtectionAdvice(&out,
+			admin.Status{Self: admin.SelfStatus{Ready: true, ByRoot: byRoot, Mount: "/our drive"}})
 		if strings.Count(out.String(), want) != 3 || !strings.Contains(out.String(), "run '/our drive' --to") {
 			t.Errorf("want %q in\n%s", want, &out)
 		}

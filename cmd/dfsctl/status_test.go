@@ -13,7 +13,8 @@ func TestStatusPromisesNoImpossibleRepair(t *testing.T) {
 	since := now.Add(-time.Hour)
 	for _, due := range []time.Time{since, now.Add(time.Hour)} {
 		var out strings.Builder
-		absenceText(&out, admin.PeerStatus{Name: "b", AwaySince: &since, RepairAt: &due, RepairProblem: "no room"}, now)
+		printAbsence(&out, admin.PeerStatus{Name: "b", AwaySince: &since, RepairAt: &due, RepairProblem: "no room"},
+			now)
 		if want := "b has been away for 1h0m0s; no room\n"; out.String() != want {
 			t.Errorf("got %q, want %q", out.String(), want)
 		}
@@ -23,7 +24,7 @@ func TestStatusPromisesNoImpossibleRepair(t *testing.T) {
 func TestFirstLineTellsOfAFullDrive(t *testing.T) {
 	for _, health := range []string{admin.Healthy, admin.Degraded} {
 		var out strings.Builder
-		statusText(&out, admin.Status{Cluster: admin.ClusterStatus{Name: "otter", Health: health, Full: true}})
+		printStatus(&out, admin.Status{Cluster: admin.ClusterStatus{Name: "otter", Health: health, Full: true}})
 		first, _, _ := strings.Cut(out.String(), "\n")
 		if !strings.HasPrefix(first, "otter is full") || !strings.Contains(first, health) {
 			t.Error(first)
@@ -34,7 +35,7 @@ func TestFirstLineTellsOfAFullDrive(t *testing.T) {
 func TestPeersAreListedByName(t *testing.T) {
 	var out strings.Builder
 	peers := []admin.PeerStatus{{Name: "pc-10"}, {Name: "Zoe"}, {Name: "pc-2"}, {Name: "a"}}
-	peersText(&out, admin.Status{Peers: peers})
+	printPeers(&out, admin.Status{Peers: peers})
 
 	var names []string
 	for line := range strings.Lines(out.String()) {

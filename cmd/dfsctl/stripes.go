@@ -17,7 +17,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *app) layoutPlan() *cobra.Command {
+func (x *app) layoutPlanCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "plan DIR LAYOUT",
 		Short: "the effects of a layout, without setting it",
@@ -26,18 +26,18 @@ It also shows how many peers may fail at the same time, and how much must be rea
 		Example: "  dfsctl layout plan ~/dfs/photos ec=4+2",
 		Args:    cobra.MinimumNArgs(2),
 	}
-	c.RunE = x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
+	c.RunE = x.withPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		doc, err := client.PlanLayout(c.Context(), path, human.PlainLayout(args[1:]...))
 		if err != nil {
-			return x.pathHint(c, client, args[0], err)
+			return x.addPathHint(c, client, args[0], err)
 		}
-		return x.answer(c, doc, func(w io.Writer) { planText(w, doc) })
+		return x.printResult(c, doc, func(w io.Writer) { printLayoutPlan(w, doc) })
 	})
 	return c
 }
 
-func planText(w io.Writer, p admin.LayoutPlan) {
-	layoutLines(w, p.Layout)
+func printLayoutPlan(w io.Writer, p admin.LayoutPlan) {
+	printLayout(w, p.Layout)
 	fmt.Fprintf(w, "files\t%d, %s\n", p.Files, cli.Count(int(p.Bytes), "byte"))
 	fmt.Fprintf(w, "space\t%s instead of %d: %.2f for each byte\n", cli.Count(int(p.Then), "byte"), p.Now, p.Space)
 	if p.Failures == 1 {
@@ -55,7 +55,7 @@ func planText(w io.Writer, p admin.LayoutPlan) {
 // convertLook is the time between two requests for the progress of a conversion.
 const convertLook = 500 * time.Millisecond
 
-func (x *app) layoutConvert() *cobra.Command {
+func (x *app) layoutConvertCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "convert DIR",
 		Short: "store the files of a directory as its layout says, now",
@@ -67,15 +67,15 @@ returns when all files are converted.`,
 	}
 
 	wait := c.Flags().Bool("wait", false, "return when the files are converted")
-	c.RunE = x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
+	c.RunE = x.withPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		doc, err := client.ConvertLayout(c.Context(), path)
 		if err == nil && *wait {
-			doc, err = converted(c.Context(), client, path)
+			doc, err = awaitConversion(c.Context(), client, path)
 		}
 		if err != nil {
-			return x.pathHint(c, client, args[0], err)
+			return x.addPathHint(c, client, args[0], err)
 		}
-		if err := x.answer(c, doc, func(w io.Writer) { conversionText(w, doc) }); err != nil {
+		if err := x.printResult(c, doc, func(w io.Writer) { printConversion(w, doc) }); err != nil {
 			return err
 		}
 		if !doc.Running && doc.Left > 0 {
@@ -88,8 +88,8 @@ returns when all files are converted.`,
 	return c
 }
 
-// converted returns once the conversion of path has ended.
-func converted(ctx context.Context, client *admin.Client, path string) (admin.Conversion, error) {
+// awaitConversion returns once the conversion of path has ended.
+func awaitConversion(ctx context.Context, client *admin.Client, path string) (admin.Conversion, error) {
 	for {
 		doc, err := client.Conversion(ctx, path)
 		if err != nil || !doc.Running {
@@ -101,7 +101,7 @@ func converted(ctx context.Context, client *admin.Client, path string) (admin.Co
 	}
 }
 
-func conversionText(w io.Writer, d admin.Conversion) {
+func printConversion(w io.Writer, d admin.Conversion) {
 	if d.Running {
 		fmt.Fprintf(w, "%s: converting %d files\n", cli.Printable(d.Path), d.Files)
 		return

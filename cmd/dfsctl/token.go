@@ -16,7 +16,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *app) token() *cobra.Command {
+func (x *app) tokenCmd() *cobra.Command {
 	create := &cobra.Command{
 		Use:   "create",
 		Short: "create a token with which peers can join",
@@ -52,20 +52,20 @@ func (x *app) token() *cobra.Command {
 		}
 		t, err := client.CreateToken(c.Context(), admin.TokenAsk{TTL: d, Uses: *uses, Role: *role})
 		if err != nil {
-			return notRunning(client, err)
+			return hintIfNotRunning(client, err)
 		}
 
 		if f, ok := c.ErrOrStderr().(*os.File); ok && term.IsTerminal(int(f.Fd())) && !x.json {
 			fmt.Fprintf(f, "valid for %s\n", clock.InWords(*ttl)) // scripts get only the token
 		}
-		return x.answer(c, t, func(w io.Writer) { fmt.Fprintln(w, t.Text) })
+		return x.printResult(c, t, func(w io.Writer) { fmt.Fprintln(w, t.Text) })
 	}
 
 	list := &cobra.Command{Use: "list", Short: "the valid tokens", Args: cobra.NoArgs}
-	list.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
+	list.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		ts, err := client.Tokens(c.Context())
 		if err != nil {
-			return notRunning(client, err)
+			return hintIfNotRunning(client, err)
 		}
 		if ts == nil {
 			ts = []admin.Token{}
@@ -75,29 +75,29 @@ func (x *app) token() *cobra.Command {
 			Schema int           `json:"schema"`
 			Tokens []admin.Token `json:"tokens"`
 		}{admin.Schema, ts}
-		return x.answer(c, doc, func(w io.Writer) {
+		return x.printResult(c, doc, func(w io.Writer) {
 			fmt.Fprintln(w, "TOKEN\tEXPIRES\tUSES LEFT\tROLE")
 			for _, t := range ts {
 				left := "any"
 				if t.Uses > 0 {
 					left = fmt.Sprint(t.Uses)
 				}
-				fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", t.ID, t.Expires.Local().Format(time.DateTime), left, dash(t.Role))
+				fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", t.ID, t.Expires.Local().Format(time.DateTime), left, orDash(t.Role))
 			}
 		})
 	})
 
 	revoke := &cobra.Command{Use: "revoke ID", Short: "invalidate a token, so that no more peers join with it",
 		Args: cobra.ExactArgs(1)}
-	revoke.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
+	revoke.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		if err := client.RevokeToken(c.Context(), args[0]); err != nil {
-			return cli.Hint(notRunning(client, err), "dfsctl token list")
+			return cli.Hint(hintIfNotRunning(client, err), "dfsctl token list")
 		}
 		doc := struct {
 			Schema  int    `json:"schema"`
 			Revoked string `json:"revoked"`
 		}{admin.Schema, args[0]}
-		return x.answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "revoked %s\n", args[0]) })
+		return x.printResult(c, doc, func(w io.Writer) { fmt.Fprintf(w, "revoked %s\n", args[0]) })
 	})
 
 	return cli.Group(&cobra.Command{Use: "token", Short: "tokens with which peers join"}, create, list, revoke)

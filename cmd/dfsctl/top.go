@@ -45,7 +45,7 @@ type topTask struct {
 	Expected float64 `json:"expected_seconds"` // 0: unknown
 }
 
-func (x *app) top() *cobra.Command {
+func (x *app) topCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "top",
 		Short: "how busy and full the peers are, and the running tasks",
@@ -54,24 +54,24 @@ func (x *app) top() *cobra.Command {
 		Args: cobra.NoArgs,
 	}
 
-	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
+	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		f, screen := c.OutOrStdout().(*os.File)
 		screen = screen && !x.json && term.IsTerminal(int(f.Fd()))
 		for {
-			doc, err := topOf(c, client)
+			doc, err := fetchTopReport(c, client)
 			if screen && c.Context().Err() != nil {
 				return nil
 			}
 			if err != nil && !screen {
-				return notRunning(client, err)
+				return hintIfNotRunning(client, err)
 			}
 
 			if screen {
 				fmt.Fprint(f, "\033[H\033[2J")
 			}
 			if err != nil { // a daemon that restarts comes back
-				cli.PrintError(c.ErrOrStderr(), "dfsctl", notRunning(client, err))
-			} else if err := x.answer(c, doc, func(w io.Writer) { topText(w, doc) }); err != nil || !screen {
+				cli.PrintError(c.ErrOrStderr(), "dfsctl", hintIfNotRunning(client, err))
+			} else if err := x.printResult(c, doc, func(w io.Writer) { printTop(w, doc) }); err != nil || !screen {
 				return err
 			}
 			if !clock.Sleep(c.Context(), topEvery) {
@@ -82,7 +82,7 @@ func (x *app) top() *cobra.Command {
 	return c
 }
 
-func topOf(c *cobra.Command, client *admin.Client) (doc topReport, err error) {
+func fetchTopReport(c *cobra.Command, client *admin.Client) (doc topReport, err error) {
 	doc = topReport{Schema: admin.Schema, Tasks: []topTask{}}
 	ctx, cancel := context.WithTimeout(c.Context(), topPatience)
 	defer cancel()
@@ -92,7 +92,7 @@ func topOf(c *cobra.Command, client *admin.Client) (doc topReport, err error) {
 	}
 
 	var tasks control.Tasks
-	doc.Work, tasks, err = workOf(c)
+	doc.Work, tasks, err = fetchRunQueue(c)
 	if err != nil { // the drive works without a control plane
 		doc.NoWork = fault.Text(err)
 	}
@@ -105,9 +105,9 @@ func topOf(c *cobra.Command, client *admin.Client) (doc topReport, err error) {
 	return doc, nil
 }
 
-// workOf asks the control plane for its queue, and for the tasks if any run.
-func workOf(c *cobra.Command) (queue control.RunQueue, tasks control.Tasks, err error) {
-	data, err := peerconf.Chosen(c)
+// fetchRunQueue asks the control plane for its queue, and for the tasks if any run.
+func fetchRunQueue(c *cobra.Command) (queue control.RunQueue, tasks control.Tasks, err error) {
+	data, err := peerconf.ChosenData(c)
 	if err != nil {
 		return queue, tasks, err
 	}
@@ -120,9 +120,9 @@ func workOf(c *cobra.Command) (queue control.RunQueue, tasks control.Tasks, err 
 	return queue, tasks, err
 }
 
-func topText(w io.Writer, doc topReport) {
+func printTop(w io.Writer, doc topReport) {
 	st := doc.Status
-	fmt.Fprintf(w, "%s is %s", st.Cluster.Name, conditionText(st.Cluster))
+	fmt.Fprintf(w, "%s is %s", st.Cluster.Name, formatCondition(st.Cluster))
 	if st.Cluster.Reason != "" {
 		fmt.Fprintf(w, ": %s", st.Cluster.Reason)
 	}

@@ -20,14 +20,14 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *app) trash() *cobra.Command {
+func (x *app) trashCmd() *cobra.Command {
 	return cli.Group(&cobra.Command{Use: "trash", Short: "get removed files back"},
-		x.trashList(), x.trashRestore(), x.trashEmpty(), x.trashKeep())
+		x.trashListCmd(), x.trashRestoreCmd(), x.trashEmptyCmd(), x.trashKeepCmd())
 }
 
-// inTrash is forPath for a path that may be removed, with directories above it. Without arguments it is the whole
-// drive.
-func (x *app) inTrash(c *cobra.Command, args []string) (*admin.Client, admin.Path, error) {
+// resolveTrashPath is resolvePath for a path that may be removed, with directories above it. Without arguments it is
+// the whole drive.
+func (x *app) resolveTrashPath(c *cobra.Command, args []string) (*admin.Client, admin.Path, error) {
 	if len(args) == 0 {
 		client, err := x.client(c)
 		return client, "/", err
@@ -41,26 +41,26 @@ func (x *app) inTrash(c *cobra.Command, args []string) (*admin.Client, admin.Pat
 		return nil, "", err
 	}
 	if m, below, ok := nameInMount(mounts, args[0]); ok {
-		client, path, err := x.inMount(m, below)
+		client, path, err := x.resolveInMount(m, below)
 		return client, admin.Path(path), err
 	}
-	client, path, err := x.forPath(c, throughLinks(args[0]))
+	client, path, err := x.resolvePath(c, resolveDirSymlinks(args[0]))
 	return client, admin.Path(path), err
 }
 
 // nameInMount finds a path whose last name lies in a mount. It does not follow that name if it is a symbolic link,
 // because the trash has entries for names.
 func nameInMount(mounts []mounttab.Mount, path string) (m mounttab.Mount, below string, ok bool) {
-	abs, err := absolute(path)
+	abs, err := absolutePath(path)
 	if name := filepath.Base(path); err != nil || name == "." || name == ".." {
 		return m, "", false
 	}
-	return mounttab.Containing(mounts, filepath.Join(throughLinks(filepath.Dir(abs)), filepath.Base(abs)))
+	return mounttab.Containing(mounts, filepath.Join(resolveDirSymlinks(filepath.Dir(abs)), filepath.Base(abs)))
 }
 
-// throughLinks resolves the symbolic links in the directories of a path that exist. It leaves other paths alone.
-func throughLinks(path string) string {
-	abs, err := absolute(path)
+// resolveDirSymlinks resolves the symbolic links in the directories of a path that exist. It leaves other paths alone.
+func resolveDirSymlinks(path string) string {
+	abs, err := absolutePath(path)
 	for dir, rest := abs, ""; err == nil && dir != filepath.Dir(dir); {
 		if info, err := os.Stat(dir); err == nil && info.IsDir() {
 			if real, err := filepath.EvalSymlinks(dir); err == nil && real != dir {
@@ -80,8 +80,8 @@ func (x *app) mountPointOf(client *admin.Client) string {
 	return whole.Point
 }
 
-// shownIn returns a function that turns a path of the drive into one that the user can give to a command.
-func (x *app) shownIn(client *admin.Client) func(path string, bytes []byte) string {
+// pathFormatter returns a function that turns a path of the drive into one that the user can give to a command.
+func (x *app) pathFormatter(client *admin.Client) func(path string, bytes []byte) string {
 	point := x.mountPointOf(client)
 	return func(path string, bytes []byte) string {
 		if bytes != nil {
@@ -91,7 +91,7 @@ func (x *app) shownIn(client *admin.Client) func(path string, bytes []byte) stri
 	}
 }
 
-func (x *app) trashList() *cobra.Command {
+func (x *app) trashListCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list [DIR]",
 		Short: "what was removed, the newest first",
@@ -106,12 +106,12 @@ they may be somebody's work.`,
 	shallow := c.Flags().Bool("shallow", false, "leave out what was removed in directories below DIR")
 	unfolded := c.Flags().Bool("all", false, "give each entry a line, also temporary files, as --json does")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		client, path, err := x.inTrash(c, args)
+		client, path, err := x.resolveTrashPath(c, args)
 		if err != nil {
 			return err
 		}
 
-		ask := admin.TrashAsk{Path: path, Limit: int(*limit), Shallow: *shallow, Brief: !*unfolded && !cli.JSON(c)}
+		ask := admin.TrashAsk{Path: path, Limit: int(*limit), Shallow: *shallow, Brief: !*unfolded && !cli.WantsJSON(c)}
 		all, err := client.ListTrash(c.Context(), ask)
 		for err == nil && all.More && len(all.Entries) != int(*limit) {
 			var next admin.TrashList
@@ -123,14 +123,14 @@ they may be somebody's work.`,
 			all.More = next.More
 		}
 		if err != nil {
-			return trashHint(client, err)
+			return addTrashHint(client, err)
 		}
-		return x.answer(c, all, func(w io.Writer) { trashListText(w, all, *unfolded, x.shownIn(client)) })
+		return x.printResult(c, all, func(w io.Writer) { printTrashList(w, all, *unfolded, x.pathFormatter(client)) })
 	}
 	return c
 }
 
-func entryCount(n int) string {
+func formatEntryCount(n int) string {
 	if n == 1 {
 		return "1 entry"
 	}
@@ -144,9 +144,9 @@ type trashRow struct {
 	bytes int64
 }
 
-// trashRows folds entries into the topmost removed directory below l.Path. The list has the newest first, so a
+// foldTrashRows folds entries into the topmost removed directory below l.Path. The list has the newest first, so a
 // directory comes before what was in it, and after what was removed from a new one with its name.
-func trashRows(l admin.TrashList, unfolded bool) (rows []*trashRow) {
+func foldTrashRows(l admin.TrashList, unfolded bool) (rows []*trashRow) {
 	dirs := map[string]*trashRow{}
 	for _, e := range l.Entries {
 		name := e.Path
@@ -175,7 +175,7 @@ func trashRows(l admin.TrashList, unfolded bool) (rows []*trashRow) {
 	return rows
 }
 
-func trashListText(w io.Writer, l admin.TrashList, unfolded bool, shown func(string, []byte) string) {
+func printTrashList(w io.Writer, l admin.TrashList, unfolded bool, shown func(string, []byte) string) {
 	switch dir := shown(l.Path, nil); {
 	case len(l.Entries) == 0 && l.Temporary > 0:
 		fmt.Fprintf(w, "the trash has only temporary files from %s\n", dir)
@@ -184,7 +184,7 @@ func trashListText(w io.Writer, l admin.TrashList, unfolded bool, shown func(str
 	case l.More:
 		fmt.Fprintf(w, "the newest %d of %d entries from %s\n", len(l.Entries), l.Total, dir)
 	default:
-		fmt.Fprintf(w, "%s from %s, %s\n", entryCount(len(l.Entries)), dir, cluster.FormatBytes(l.Bytes))
+		fmt.Fprintf(w, "%s from %s, %s\n", formatEntryCount(len(l.Entries)), dir, cluster.FormatBytes(l.Bytes))
 	}
 	if l.Keep == "off" {
 		fmt.Fprintf(w, "note: the trash is off there; to turn it on: dfsctl trash keep %s 7d\n", shown(l.Path, nil))
@@ -193,12 +193,12 @@ func trashListText(w io.Writer, l admin.TrashList, unfolded bool, shown func(str
 	if len(l.Entries) > 0 {
 		fmt.Fprintln(w, "REMOVED\tKEPT UNTIL\tSIZE\tID\tPATH")
 	}
-	for _, e := range trashRows(l, unfolded) {
+	for _, e := range foldTrashRows(l, unfolded) {
 		size := e.Type
 		if e.Type == "file" {
 			size = cluster.FormatBytes(e.Size)
 		} else if e.below > 0 {
-			size = fmt.Sprintf("%s in %s", cluster.FormatBytes(e.bytes), entryCount(e.below))
+			size = fmt.Sprintf("%s in %s", cluster.FormatBytes(e.bytes), formatEntryCount(e.below))
 		}
 		if e.Older > 0 {
 			size += fmt.Sprintf(", newest of %d", e.Older+1)
@@ -215,7 +215,7 @@ func trashListText(w io.Writer, l admin.TrashList, unfolded bool, shown func(str
 	}
 }
 
-func (x *app) trashRestore() *cobra.Command {
+func (x *app) trashRestoreCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "restore PATH",
 		Short: "bring back a file, or a directory with its tree",
@@ -237,17 +237,17 @@ code is 7. If parts of the removal are no longer in the trash, the rest comes ba
 	all := c.Flags().Bool("all", false, "also restore the names that were removed earlier")
 
 	c.RunE = func(c *cobra.Command, args []string) error {
-		client, path, err := x.inTrash(c, args)
+		client, path, err := x.resolveTrashPath(c, args)
 		ask := admin.TrashAsk{Path: path, ID: *id, All: *all}
 		if err == nil && *within != "" {
 			ask.Within, err = human.ParseDuration(*within)
 		}
 		if err == nil && c.Flags().Changed("to") {
 			var other *admin.Client
-			if other, ask.To, err = x.inTrash(c, []string{*to}); err == nil && other.Data() != client.Data() {
+			if other, ask.To, err = x.resolveTrashPath(c, []string{*to}); err == nil && other.Data() != client.Data() {
 				err = fault.New("trash restore", fault.Invalid, "%s lies in another mount", cli.Printable(*to))
 			}
-			err = cmp.Or(withNextStep(err, "restore it inside the same mount, and then move it"), checkInto(*to))
+			err = cmp.Or(withNextStep(err, "restore it inside the same mount, and then move it"), checkTargetDir(*to))
 		}
 		if err != nil {
 			return err
@@ -255,12 +255,14 @@ code is 7. If parts of the removal are no longer in the trash, the rest comes ba
 
 		r, err := client.RestoreTrash(c.Context(), ask)
 		if err != nil {
-			if p, unknown := x.drivePathOf(c, args[0], false); unknown == nil {
-				err = p.withDesktopTrash(c.Context(), err)
+			if p, unknown := x.resolveDrivePath(c, args[0], false); unknown == nil {
+				err = p.addDesktopTrashHint(c.Context(), err)
 			}
-			return trashHint(client, err)
+			return addTrashHint(client, err)
 		}
-		if err := x.answer(c, r, func(w io.Writer) { restoredText(w, r, x.shownIn(client)) }); err != nil {
+		if err := x.printResult(c, r, func(w io.Writer) {
+			printTrashRestore(w, r, x.pathFormatter(client))
+		}); err != nil {
 			return err
 		}
 		if r.Missing > 0 {
@@ -281,13 +283,13 @@ const addsNoReaders = `
 --to adds no readers: in a more open folder, the file or directory gets a narrower mode. If no mode keeps it closed, as
 in a shared folder, nothing is restored, and the exit code is 4.`
 
-func narrowedText(w io.Writer, shown string) {
+func printNarrowedNote(w io.Writer, shown string) {
 	fmt.Fprintf(w, "note: %s is closed to those who could not read this version\n", shown)
 }
 
-// checkInto refuses a value of --to that ends with a slash, unless it is a directory. Otherwise a file would get the
-// name of the directory that the user meant.
-func checkInto(to string) error {
+// checkTargetDir refuses a value of --to that ends with a slash, unless it is a directory. Otherwise a file would get
+// the name of the directory that the user meant.
+func checkTargetDir(to string) error {
 	if to == "" || !os.IsPathSeparator(to[len(to)-1]) {
 		return nil
 	}
@@ -298,12 +300,12 @@ func checkInto(to string) error {
 		"mkdir %s, or leave out the slash to give a new name", cli.Printable(to))
 }
 
-// trashHint adds a next step to the error of a request, unless the daemon has given one.
-func trashHint(client *admin.Client, err error) error {
+// addTrashHint adds a next step to the error of a request, unless the daemon has given one.
+func addTrashHint(client *admin.Client, err error) error {
 	if fault.NextStep(err) != "" {
 		return err
 	}
-	return notRunning(client, err)
+	return hintIfNotRunning(client, err)
 }
 
 func withNextStep(err error, next string) error {
@@ -313,7 +315,7 @@ func withNextStep(err error, next string) error {
 	return cli.Hint(err, "%s", next)
 }
 
-func restoredText(w io.Writer, r admin.Restored, shown func(string, []byte) string) {
+func printTrashRestore(w io.Writer, r admin.Restored, shown func(string, []byte) string) {
 	const examples = 10
 	directories := fmt.Sprint(r.Directories, " directories")
 	if r.Directories == 1 {
@@ -323,7 +325,7 @@ func restoredText(w io.Writer, r admin.Restored, shown func(string, []byte) stri
 	fmt.Fprintf(w, "restored %s: %s and %s, %s\n", shown(r.Path, r.Name), cli.Count(r.Files, "file"), directories,
 		cluster.FormatBytes(r.Bytes))
 	if r.Narrowed {
-		narrowedText(w, shown(r.Path, r.Name))
+		printNarrowedNote(w, shown(r.Path, r.Name))
 	}
 
 	for _, s := range r.Examples[:min(examples, len(r.Examples))] {
@@ -342,7 +344,7 @@ func restoredText(w io.Writer, r admin.Restored, shown func(string, []byte) stri
 	}
 }
 
-func (x *app) trashEmpty() *cobra.Command {
+func (x *app) trashEmptyCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "empty [PATH]",
 		Short: "delete removed files for good (--yes)",
@@ -357,37 +359,37 @@ and named, and the exit code is 6.`,
 
 	yes := c.Flags().Bool("yes", false, "confirm the deletion")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		client, path, err := x.inTrash(c, args)
+		client, path, err := x.resolveTrashPath(c, args)
 		if err != nil {
 			return err
 		}
 		e, err := client.EmptyTrash(c.Context(), admin.TrashAsk{Path: path, Yes: *yes})
 		if err != nil {
-			return notRunning(client, err)
+			return hintIfNotRunning(client, err)
 		}
 
-		what := fmt.Sprintf("%s from %s, %s", entryCount(e.Entries), x.shownIn(client)(e.Path, nil),
+		what := fmt.Sprintf("%s from %s, %s", formatEntryCount(e.Entries), x.pathFormatter(client)(e.Path, nil),
 			cluster.FormatBytes(e.Bytes))
 		if !e.Done && e.Entries > 0 {
 			return cli.Hint(fault.New("trash empty", fault.Refused, "this deletes %s, for good", what),
 				"the same command with --yes")
 		}
 
-		err = x.answer(c, e, func(w io.Writer) {
+		err = x.printResult(c, e, func(w io.Writer) {
 			fmt.Fprintf(w, "deleted %s\n", what)
 			if kept, err := client.Snapshots(c.Context(), string(path)); err == nil && len(kept.Versions) > 0 {
 				fmt.Fprintf(w, "note: snapshots still have %s of it; dfsctl snapshot list FILE names them\n",
 					cli.Count(len(kept.Versions), "earlier version"))
 			}
 			if e.Left > 0 {
-				fmt.Fprintf(w, "left in the trash because of other users' files: %s\n", entryCount(e.Left))
+				fmt.Fprintf(w, "left in the trash because of other users' files: %s\n", formatEntryCount(e.Left))
 			}
 			if e.FarBytes > 0 {
 				fmt.Fprintf(w, "%s of it stay in the far copy until that has a newer state of the drive; "+
 					"dfsctl wait durable asks for one now\n", cluster.FormatBytes(e.FarBytes))
 			}
 			if e.Held.Count > 0 {
-				failedSavesText(w, e.Held, drivePath{point: x.mountPointOf(client)})
+				printFailedSaves(w, e.Held, drivePath{point: x.mountPointOf(client)})
 				fmt.Fprintln(w, "they were not deleted; for that, give each file's own path to dfsctl trash empty")
 			}
 		})
@@ -399,8 +401,9 @@ and named, and the exit code is 6.`,
 	return c
 }
 
-// trashText describes the trash in the status. It tells of early losses for as long as the trash usually keeps files.
-func trashText(w io.Writer, t admin.TrashStatus, now time.Time) {
+// printTrashStatus describes the trash in the status. It tells of early losses for as long as the trash usually keeps
+// files.
+func printTrashStatus(w io.Writer, t admin.TrashStatus, now time.Time) {
 	switch {
 	case t.Keep == "": // an older daemon
 		return
@@ -408,9 +411,9 @@ func trashText(w io.Writer, t admin.TrashStatus, now time.Time) {
 		fmt.Fprintln(w, "the trash is off (dfsctl trash keep DIR 7d)")
 	case t.Keep == "off":
 		fmt.Fprintf(w, "trash: %s in %s; off at the top of the drive\n", cluster.FormatBytes(t.Bytes),
-			entryCount(int(t.Entries)))
+			formatEntryCount(int(t.Entries)))
 	default:
-		fmt.Fprintf(w, "trash: %s in %s, kept for %s\n", cluster.FormatBytes(t.Bytes), entryCount(int(t.Entries)),
+		fmt.Fprintf(w, "trash: %s in %s, kept for %s\n", cluster.FormatBytes(t.Bytes), formatEntryCount(int(t.Entries)),
 			clock.InWords(t.Keep))
 	}
 

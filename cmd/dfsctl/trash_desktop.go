@@ -15,45 +15,46 @@ import (
 	"dfs/net/fault"
 )
 
-// inDesktopTrash returns where a file manager has put the missing path, or nil.
-func (p drivePath) inDesktopTrash() *desktoptrash.Entry {
+// findInDesktopTrash returns where a file manager has put the missing path, or nil.
+func (p drivePath) findInDesktopTrash() *desktoptrash.Entry {
 	if !p.isMissing() {
 		return nil
 	}
-	return desktoptrash.Find(p.point, p.local(admin.Path(p.path)))
+	return desktoptrash.Find(p.point, p.localPath(admin.Path(p.path)))
 }
 
 func (p drivePath) isMissing() bool {
-	_, err := os.Lstat(p.local(admin.Path(p.path)))
+	_, err := os.Lstat(p.localPath(admin.Path(p.path)))
 	return p.point != "" && errors.Is(err, fs.ErrNotExist)
 }
 
 func (p drivePath) errInDesktopTrash(e *desktoptrash.Entry, code int) error {
-	was := p.local(admin.Path(p.path))
+	was := p.localPath(admin.Path(p.path))
 	err := fmt.Errorf("%s lies in your desktop's trash, as %s", cli.Printable(was), cli.Printable(e.Path))
-	return cli.Hint(cli.Coded(err, code), "restore it in your file manager, or: mv -n %s %s", cli.Quoted(e.Path),
-		cli.Quoted(was))
+	return cli.Hint(cli.WithExitCode(err, code), "restore it in your file manager, or: mv -n %s %s",
+		cli.ShellQuote(e.Path),
+		cli.ShellQuote(was))
 }
 
-func (p drivePath) desktopTrashText(w io.Writer) {
-	if e := p.inDesktopTrash(); e != nil {
+func (p drivePath) printDesktopTrashNote(w io.Writer) {
+	if e := p.findInDesktopTrash(); e != nil {
 		fmt.Fprintf(w, "note: the file itself lies in your desktop's trash, as %s\n", cli.Printable(e.Path))
 	}
 }
 
-// withDesktopTrash corrects an error that says that the drive does not have the path.
-func (p drivePath) withDesktopTrash(ctx context.Context, err error) error {
+// addDesktopTrashHint corrects an error that says that the drive does not have the path.
+func (p drivePath) addDesktopTrashHint(ctx context.Context, err error) error {
 	if !errors.Is(err, fault.NotExist) || !p.isMissing() {
 		return err
 	}
-	if e := p.inDesktopTrash(); e != nil {
+	if e := p.findInDesktopTrash(); e != nil {
 		return p.errInDesktopTrash(e, cli.NotFound)
 	}
-	for _, dir := range desktoptrash.OnDrive() {
+	for _, dir := range desktoptrash.DirsOnDrive() {
 		emptied, _ := p.client.ListTrash(ctx, admin.TrashAsk{Path: admin.Path(dir), Limit: 1}) // most do not exist
 		if emptied.Total > 0 {
 			return cli.Hint(err, "%s; if you have emptied your desktop's trash: dfsctl trash list %s",
-				fault.NextStep(err), cli.Quoted(filepath.Join(p.point, dir)))
+				fault.NextStep(err), cli.ShellQuote(filepath.Join(p.point, dir)))
 		}
 	}
 	return err

@@ -22,7 +22,7 @@ type trashRetentionResult struct {
 	Keep   string `json:"keep"` // a time, or "off"
 }
 
-func (x *app) trashKeep() *cobra.Command {
+func (x *app) trashKeepCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "keep DIR [TIME]",
 		Short: "show or change how long removed files are kept",
@@ -46,9 +46,9 @@ TIME it shows the setting.
 		return cobra.MinimumNArgs(1)(c, args)
 	}
 
-	c.RunE = x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
+	c.RunE = x.withPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		typed := strings.Join(args[1:], " ") // "1 month" needs no quotes
-		setting, err := keepSetting(typed)
+		setting, err := retentionSetting(typed)
 		var l admin.Layout
 		if len(args) == 1 {
 			l, err = client.Layout(c.Context(), path)
@@ -60,17 +60,17 @@ TIME it shows the setting.
 			err = fault.New(path, fault.NotDir, "only directories have this setting")
 		}
 		if err != nil {
-			return x.pathHint(c, client, args[0], err)
+			return x.addPathHint(c, client, args[0], err)
 		}
-		return x.answer(c, trashRetentionResult{admin.Schema, l.Trash}, func(w io.Writer) {
-			keepText(w, args[0], typed, l.Trash)
+		return x.printResult(c, trashRetentionResult{admin.Schema, l.Trash}, func(w io.Writer) {
+			printTrashRetention(w, args[0], typed, l.Trash)
 		})
 	})
 	return c
 }
 
-// keepSetting returns the layout for a TIME, in the units that daemons of all releases read.
-func keepSetting(typed string) (string, error) {
+// retentionSetting returns the layout for a TIME, in the units that daemons of all releases read.
+func retentionSetting(typed string) (string, error) {
 	if strings.EqualFold(typed, "inherit") {
 		return "trash=inherit", nil
 	}
@@ -81,8 +81,9 @@ func keepSetting(typed string) (string, error) {
 // bareMinutes matches a time in minutes that may have been meant as months.
 var bareMinutes = regexp.MustCompile(`^\s*(\d\d?)\s*m\s*$`)
 
-// keepText describes the rule that the daemon reports for dir. It uses the units that the user typed, if they agree.
-func keepText(w io.Writer, dir, typed, rule string) {
+// printTrashRetention describes the rule that the daemon reports for dir. It uses the units that the user typed, if
+// they agree.
+func printTrashRetention(w io.Writer, dir, typed, rule string) {
 	if rule == "off" {
 		fmt.Fprintf(w, "the trash is off in %s\n", cli.Printable(dir))
 		return
@@ -92,6 +93,6 @@ func keepText(w io.Writer, dir, typed, rule string) {
 	}
 	fmt.Fprintf(w, "files that are removed in %s are kept for %s\n", cli.Printable(dir), clock.InWords(rule))
 	if m := bareMinutes.FindStringSubmatch(typed); m != nil {
-		fmt.Fprintf(w, "note: m means minutes; for months: dfsctl trash keep %s %smo\n", cli.Quoted(dir), m[1])
+		fmt.Fprintf(w, "note: m means minutes; for months: dfsctl trash keep %s %smo\n", cli.ShellQuote(dir), m[1])
 	}
 }

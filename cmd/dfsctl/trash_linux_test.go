@@ -10,7 +10,7 @@ import (
 )
 
 func TestTrashDoesNotFollowTheLastName(t *testing.T) {
-	point := peerconf.Resolved(t.TempDir())
+	point := peerconf.ResolveParent(t.TempDir())
 	if err := os.Mkdir(filepath.Join(point, "target"), 0o755); err != nil {
 		t.Fatal(err)
 	}

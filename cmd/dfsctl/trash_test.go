@@ -28,7 +28,7 @@ func TestTrashListFoldsRemovedDirectories(t *testing.T) {
 		{"/", true, "/d/newer:0:0 /d:0:0 /d/sub:0:0 /d/sub/f:0:0 /d/g:0:0"},
 	} {
 		var got []string
-		for _, r := range trashRows(admin.TrashList{Path: c.dir, Entries: entries}, c.unfolded) {
+		for _, r := range foldTrashRows(admin.TrashList{Path: c.dir, Entries: entries}, c.unfolded) {
 			got = append(got, fmt.Sprintf("%s:%d:%d", r.Path, r.below, r.bytes))
 		}
 		if strings.Join(got, " ") != c.want {

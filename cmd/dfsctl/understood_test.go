@@ -16,7 +16,7 @@ import (
 
 func TestRemoveIsAlsoDelete(t *testing.T) {
 	nouns := 0
-	for _, noun := range root(&app{}).Commands() {
+	for _, noun := range newRootCmd(&app{}).Commands() {
 		remove, _, _ := noun.Find([]string{"remove"})
 		if other, _, _ := noun.Find([]string{"delete"}); other != remove {
 			t.Errorf("%s takes only one of the words", noun.Name())
@@ -33,7 +33,7 @@ func TestVotesAndRolesHaveTheirOwnColumns(t *testing.T) {
 	st := admin.Status{Peers: []admin.PeerStatus{{ID: "a", Voter: true}, {ID: "b", Role: "reader", State: "dead"}}}
 	st.Cluster.Leader = "a"
 	var out strings.Builder
-	peersText(&out, st)
+	printPeers(&out, st)
 	want := regexp.MustCompile("\tVOTE\tROLE\t.*\n.*\tleader\tadmin\t.*\n.*\taway\tnon-voter\treader\t")
 	if !want.MatchString(out.String()) {
 		t.Error(&out)
@@ -53,7 +53,7 @@ func TestQuotaIsShownAsTyped(t *testing.T) {
 	}
 	var out strings.Builder
 	limit := int64(100 << 30)
-	dirQuotasText(&out, admin.DirQuotas{Directories: []admin.DirQuota{{Bytes: 1 << 30, MaxBytes: &limit}}})
+	printDirQuotas(&out, admin.DirQuotas{Directories: []admin.DirQuota{{Bytes: 1 << 30, MaxBytes: &limit}}})
 	if !strings.Contains(out.String(), "1.0 GiB of 100 GiB") {
 		t.Error(&out)
 	}
@@ -68,8 +68,8 @@ func TestTrashKeep(t *testing.T) {
 		{"0", "off", "off in d\n"},
 	} {
 		var out strings.Builder
-		keepText(&out, "d", c.typed, c.rule)
-		if got, err := keepSetting(c.typed); got != "trash="+c.rule || !strings.HasSuffix(out.String(), c.answer) {
+		printTrashRetention(&out, "d", c.typed, c.rule)
+		if got, err := retentionSetting(c.typed); got != "trash="+c.rule || !strings.HasSuffix(out.String(), c.answer) {
 			t.Errorf("%s: %s, %v, %s", c.typed, got, err, &out)
 		}
 	}
@@ -100,7 +100,7 @@ func TestSnapshotByTime(t *testing.T) {
 	} {
 		s := snapshotChoice{typed: typed}
 		err := error(nil)
-		if end, ok := endOf(typed, at(29, 20)); ok {
+		if end, ok := parseEndTime(typed, at(29, 20)); ok {
 			s.byTime, err = newestBefore(end, typed, listed, all)
 		}
 		if errors.Is(err, fault.NotExist) != (want == "") || (err == nil && s.name() != want) {
@@ -112,7 +112,7 @@ func TestSnapshotByTime(t *testing.T) {
 func TestNamesAreNeverPrintedRaw(t *testing.T) {
 	const name = "a\x1b[2J\nb"
 	var text strings.Builder
-	fsckText(&text, admin.Fsck{Path: name})
+	printFsck(&text, admin.Fsck{Path: name})
 	if !strings.HasPrefix(text.String(), `"a\x1b[2J\nb": `) {
 		t.Errorf("%q", &text)
 	}
@@ -141,7 +141,7 @@ func TestCountInFlag(t *testing.T) {
 	}
 }
 
-func TestEverySpelling(t *testing.T) { clitest.Flags(t, root(&app{})) }
+func TestEverySpelling(t *testing.T) { clitest.Flags(t, newRootCmd(&app{})) }
 
 func TestLayoutSpellings(t *testing.T) {
 	for typed, want := range map[string]string{
@@ -163,7 +163,7 @@ func TestLinkUntil(t *testing.T) {
 		"18:30": "12-30 18:30", "midnight": "12-30 23:59", "2027-01-05": "01-05 23:59", "2027-1-5T9:00": "01-05 09:00",
 		"7d": "", "23": "", "23.12": "", "1/2/2027": "", "never": "", "2027-02-30": "", "today 25:00": "",
 	} {
-		end, err := linkEnd("7d", typed, now)
+		end, err := parseLinkExpiry("7d", typed, now)
 		if (err != nil) != (want == "") || (err == nil && end.In(now.Location()).Format("01-02 15:04") != want) {
 			t.Errorf("%s: %v, %v; want %s", typed, end, err, want)
 		}

@@ -12,7 +12,7 @@ import (
 	"dfs/cmd/internal/cli"
 )
 
-func (x *app) session() *cobra.Command {
+func (x *app) sessionCmd() *cobra.Command {
 	list := &cobra.Command{
 		Use:   "list",
 		Short: "the daemons' sessions, with their locks and delegations",
@@ -22,31 +22,31 @@ ends with its daemon, or after the daemon has been silent for long. Then its loc
 		Args: cobra.NoArgs,
 	}
 
-	list.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
+	list.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		doc, err := client.Sessions(c.Context())
 		if err != nil {
-			return notRunning(client, err)
+			return hintIfNotRunning(client, err)
 		}
 		if x.json {
-			return x.answer(c, doc, nil)
+			return x.printResult(c, doc, nil)
 		}
 
-		names := namesOf(c, client)
-		return x.answer(c, doc, func(w io.Writer) {
+		names := peerNamesByID(c, client)
+		return x.printResult(c, doc, func(w io.Writer) {
 			fmt.Fprintf(w, "%d sessions\n", len(doc.Sessions))
 			fmt.Fprintln(w, "PEER\tSTATE\tSINCE\tLOCKS\tALONE\tSESSION")
 			for _, s := range doc.Sessions {
-				fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%s\n", peerName(names, s.Peer), dash(admin.StateText(s.State)),
+				fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%s\n", peerName(names, s.Peer), orDash(admin.StateText(s.State)),
 					s.Since.Local().Format(time.DateTime), s.Locks, s.Alone, s.ID)
 			}
 		})
 	})
 
 	return cli.Group(&cobra.Command{Use: "session", Short: "the sessions of running daemons"}, list,
-		x.sessionEvict())
+		x.sessionEvictCmd())
 }
 
-func (x *app) sessionEvict() *cobra.Command {
+func (x *app) sessionEvictCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "evict ID",
 		Short: "end a session, which frees its locks and delegations at once",
@@ -58,21 +58,21 @@ A daemon that still runs, or comes back, begins a new session by itself, and its
 had locked return errors until they are opened again, and unflushed writes under these locks are lost. So --yes is
 needed to end the session of a living peer.`,
 		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: x.sessionIDs,
+		ValidArgsFunction: x.completeSessionIDs,
 	}
 	yes := c.Flags().Bool("yes", false, "end it even if its peer is alive")
-	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
+	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		s, err := client.EvictSession(c.Context(), args[0], *yes)
 		if err != nil {
-			return notRunning(client, err)
+			return hintIfNotRunning(client, err)
 		}
 
 		doc := struct {
 			Schema  int           `json:"schema"`
 			Evicted admin.Session `json:"evicted"`
 		}{admin.Schema, s}
-		names := namesOf(c, client)
-		return x.answer(c, doc, func(w io.Writer) {
+		names := peerNamesByID(c, client)
+		return x.printResult(c, doc, func(w io.Writer) {
 			fmt.Fprintf(w, "ended session %s of %s, which had %d locks and %d delegations\n", s.ID,
 				peerName(names, s.Peer), s.Locks, s.Alone)
 		})
@@ -80,7 +80,7 @@ needed to end the session of a living peer.`,
 	return c
 }
 
-func (x *app) sessionIDs(c *cobra.Command, args []string, _ string) (ids []string, _ cobra.ShellCompDirective) {
+func (x *app) completeSessionIDs(c *cobra.Command, args []string, _ string) (ids []string, _ cobra.ShellCompDirective) {
 	if client, err := x.client(c); err == nil && len(args) == 0 {
 		doc, _ := client.Sessions(c.Context()) // without an answer there is nothing to complete
 		for _, s := range doc.Sessions {
@@ -90,7 +90,7 @@ func (x *app) sessionIDs(c *cobra.Command, args []string, _ string) (ids []strin
 	return ids, cobra.ShellCompDirectiveNoFileComp
 }
 
-func (x *app) lsof() *cobra.Command {
+func (x *app) lsofCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "lsof PATH",
 		Short: "which programs have a file open, on all machines",
@@ -99,22 +99,22 @@ inherited an open file, lsof shows the program that opened it. It does not show 
 only mapped into memory.`,
 		Args: cobra.ExactArgs(1),
 	}
-	c.RunE = x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
+	c.RunE = x.withPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		doc, err := client.Users(c.Context(), path)
 		if err != nil {
-			return x.pathHint(c, client, args[0], err)
+			return x.addPathHint(c, client, args[0], err)
 		}
 		if x.json {
-			return x.answer(c, doc, nil)
+			return x.printResult(c, doc, nil)
 		}
-		names := namesOf(c, client)
-		return x.answer(c, doc, func(w io.Writer) { usersText(w, doc, names) })
+		names := peerNamesByID(c, client)
+		return x.printResult(c, doc, func(w io.Writer) { printFileUsers(w, doc, names) })
 	})
 	return c
 }
 
-func usersText(w io.Writer, doc admin.Users, names map[string]string) {
-	fmt.Fprintf(w, "%s: opened %d times\n", named(doc.Path, doc.Name), len(doc.Open))
+func printFileUsers(w io.Writer, doc admin.Users, names map[string]string) {
+	fmt.Fprintf(w, "%s: opened %d times\n", printablePath(doc.Path, doc.Name), len(doc.Open))
 	if len(doc.Silent) > 0 {
 		var silent []string
 		for _, p := range doc.Silent {
@@ -132,7 +132,7 @@ func usersText(w io.Writer, doc admin.Users, names map[string]string) {
 		if u.PID != 0 {
 			pid = fmt.Sprint(u.PID)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", peerName(names, u.Peer), pid, dash(u.Program), u.Mode)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", peerName(names, u.Peer), pid, orDash(u.Program), u.Mode)
 	}
 }
 
@@ -141,5 +141,5 @@ func peerName(names map[string]string, id string) string {
 	if name := names[id]; name != "" {
 		return name
 	}
-	return dash(fmt.Sprintf("%.7s", id))
+	return orDash(fmt.Sprintf("%.7s", id))
 }

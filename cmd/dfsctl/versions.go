@@ -12,7 +12,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func (x *app) versions() *cobra.Command {
+func (x *app) versionsCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "versions FILE",
 		Short: "list the earlier contents of a file",
@@ -25,45 +25,45 @@ files.`,
 		Args:    cobra.ExactArgs(1),
 	}
 
-	c.RunE = x.onDrivePath(true, func(c *cobra.Command, p drivePath, _ []string) error {
+	c.RunE = x.withDrivePath(true, func(c *cobra.Command, p drivePath, _ []string) error {
 		doc, err := p.client.Versions(c.Context(), admin.VersionAsk{Path: admin.Path(p.path), Within: "/"})
 		if err != nil {
-			return p.withDesktopTrash(c.Context(), err)
+			return p.addDesktopTrashHint(c.Context(), err)
 		}
-		return x.answer(c, doc, func(w io.Writer) {
-			fileVersionsText(w, p, doc)
+		return x.printResult(c, doc, func(w io.Writer) {
+			printFileVersions(w, p, doc)
 			if doc.Total > 0 {
-				fmt.Fprintf(w, "to get one back: dfsctl restore %s --id %s\n", cli.Quoted(p.local(doc.Path)),
+				fmt.Fprintf(w, "to get one back: dfsctl restore %s --id %s\n", cli.ShellQuote(p.localPath(doc.Path)),
 					doc.Versions[0].ID)
 			}
 			if doc.Present == nil {
-				p.desktopTrashText(w)
+				p.printDesktopTrashNote(w)
 			}
 		})
 	})
 	return c
 }
 
-func fileVersionsText(w io.Writer, p drivePath, doc admin.FileVersions) {
+func printFileVersions(w io.Writer, p drivePath, doc admin.FileVersions) {
 	if doc.Total == 0 {
-		fmt.Fprintf(w, "%s has no earlier versions that you may read\n", p.shown(doc.Path))
+		fmt.Fprintf(w, "%s has no earlier versions that you may read\n", p.displayPath(doc.Path))
 		fmt.Fprintln(w, "note: appends, scp and writes in place leave none, nor does a folder whose trash is off")
 		fmt.Fprintln(w, "note: a move into or out of a shared folder or a quota leaves them at the old path")
 		fmt.Fprintln(w, "note: to read other people's versions, you must be able to change their folder")
 	} else {
-		versionsTable(w, p, doc)
+		printVersionsTable(w, p, doc)
 	}
 	if doc.OldPeer {
 		fmt.Fprintln(w, "note: cp and > leave no versions until all peers run 0.7.0 or newer; see dfsctl status")
 	}
-	excludedText(w, p, doc.LeftOut...)
+	printExcludedDirs(w, p, doc.LeftOut...)
 }
 
-func versionsTable(w io.Writer, p drivePath, doc admin.FileVersions) {
-	fmt.Fprintf(w, "%s has %s\n", p.shown(doc.Path), cli.Count(doc.Total, "earlier version"))
+func printVersionsTable(w io.Writer, p drivePath, doc admin.FileVersions) {
+	fmt.Fprintf(w, "%s has %s\n", p.displayPath(doc.Path), cli.Count(doc.Total, "earlier version"))
 	fmt.Fprintln(w, "SAVED\tSIZE\tID\tKEPT")
 	if now := doc.Present; now != nil {
-		fmt.Fprintf(w, "%s\t%s\t-\tas the present file\n", localTime(now.Saved), cluster.FormatBytes(now.Size))
+		fmt.Fprintf(w, "%s\t%s\t-\tas the present file\n", formatLocalTime(now.Saved), cluster.FormatBytes(now.Size))
 	}
 
 	for _, v := range doc.Versions {
@@ -74,7 +74,7 @@ func versionsTable(w io.Writer, p drivePath, doc admin.FileVersions) {
 		if v.Snapshot != "" {
 			kept = append(kept, "in the snapshot "+cli.Printable(v.Snapshot))
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", localTime(v.Saved), cluster.FormatBytes(v.Size), v.ID,
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", formatLocalTime(v.Saved), cluster.FormatBytes(v.Size), v.ID,
 			strings.Join(kept, ", and "))
 	}
 	if older := doc.Total - len(doc.Versions); older > 0 {

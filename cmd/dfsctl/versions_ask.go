@@ -19,8 +19,8 @@ const offeredVersions = 15
 
 var versionID = regexp.MustCompile(`^(@\d{1,8}|\w+\.\w+)$`)
 
-// askForVersion lets the user choose a version of a present file.
-func (r restoreRun) askForVersion() error {
+// promptForVersion lets the user choose a version of a present file.
+func (r restoreRun) promptForVersion() error {
 	doc, err := r.client.Versions(r.c.Context(), r.ask)
 	if err != nil {
 		return err
@@ -28,15 +28,15 @@ func (r restoreRun) askForVersion() error {
 
 	all := doc.Versions
 	doc.Versions = all[:min(len(all), offeredVersions)]
-	if err := r.show(func(w io.Writer) { fileVersionsText(w, r.drivePath, doc) }); err != nil {
+	if err := r.printChoices(func(w io.Writer) { printFileVersions(w, r.drivePath, doc) }); err != nil {
 		return err
 	}
 	if len(all) == 0 {
 		return cli.Hint(fault.New("restore", fault.NotExist, "there is no earlier version"), "%s", r.backupAdvice())
 	}
 
-	answer, err := r.question("Restore which version? [y for the newest, an ID, or a time]",
-		r.retyped("--id "+all[0].ID))
+	answer, err := r.prompt("Restore which version? [y for the newest, an ID, or a time]",
+		r.commandWithFlag("--id "+all[0].ID))
 	if err != nil {
 		return err
 	}
@@ -53,9 +53,9 @@ func (r restoreRun) askForVersion() error {
 	return r.run()
 }
 
-// askForTime lets the user choose the time for a present folder. The number of a removal sets back no saves.
-func (r restoreRun) askForTime(s admin.Sources) error {
-	if err := r.show(func(w io.Writer) { r.changesText(w, s) }); err != nil {
+// promptForTime lets the user choose the time for a present folder. The number of a removal sets back no saves.
+func (r restoreRun) promptForTime(s admin.Sources) error {
+	if err := r.printChoices(func(w io.Writer) { r.printChanges(w, s) }); err != nil {
 		return err
 	}
 	before := func(c admin.FolderChange) time.Time { return c.Began.Add(-time.Nanosecond) }
@@ -64,14 +64,14 @@ func (r restoreRun) askForTime(s admin.Sources) error {
 	switch {
 	case len(s.Changes) == 0:
 		question = "Go back to which time?"
-		next = r.retyped(`--at "10 minutes ago"`)
+		next = r.commandWithFlag(`--at "10 minutes ago"`)
 	case s.Changes[0].Removal && r.ask.To == "":
 		next = r.trashRestoreCommand()
 	default:
-		next = r.retyped("--at " + exactly(before(s.Changes[0])))
+		next = r.commandWithFlag("--at " + formatExactTime(before(s.Changes[0])))
 	}
 
-	answer, err := r.question(question, next)
+	answer, err := r.prompt(question, next)
 	if err != nil {
 		return err
 	}
@@ -80,7 +80,7 @@ func (r restoreRun) askForTime(s admin.Sources) error {
 	r.ask.At = typed
 	for i, c := range s.Changes { // the end of the second in the table would be too late
 		chosen := answer == strconv.Itoa(i+1)
-		if chosen || localTime(typed) == localTime(c.Began) {
+		if chosen || formatLocalTime(typed) == formatLocalTime(c.Began) {
 			r.ask.At = before(c)
 			err = nil
 		}
@@ -95,11 +95,11 @@ func (r restoreRun) askForTime(s admin.Sources) error {
 	return r.run()
 }
 
-func (r restoreRun) changesText(w io.Writer, s admin.Sources) {
+func (r restoreRun) printChanges(w io.Writer, s admin.Sources) {
 	if len(s.Changes) == 0 {
-		fmt.Fprintf(w, "the trash shows no replaced or removed files in %s\n", r.shown(r.ask.Path))
+		fmt.Fprintf(w, "the trash shows no replaced or removed files in %s\n", r.displayPath(r.ask.Path))
 	} else {
-		fmt.Fprintf(w, "the last changes in %s\nNUMBER\tBEGAN\tCHANGE\tFOR EXAMPLE\n", r.shown(r.ask.Path))
+		fmt.Fprintf(w, "the last changes in %s\nNUMBER\tBEGAN\tCHANGE\tFOR EXAMPLE\n", r.displayPath(r.ask.Path))
 	}
 
 	joined := 0
@@ -112,7 +112,7 @@ func (r restoreRun) changesText(w io.Writer, s admin.Sources) {
 			what += fmt.Sprintf(" in a run of %d changes", 1+c.Joined)
 			joined += c.Joined
 		}
-		fmt.Fprintf(w, "%d\t%s\t%d %s\t%s\n", i+1, localTime(c.Began), c.Count, what, r.shown(c.Example))
+		fmt.Fprintf(w, "%d\t%s\t%d %s\t%s\n", i+1, formatLocalTime(c.Began), c.Count, what, r.displayPath(c.Example))
 	}
 
 	if joined > 0 {
@@ -123,40 +123,41 @@ func (r restoreRun) changesText(w io.Writer, s admin.Sources) {
 		fmt.Fprintln(w, "a removal's number brings back only missing files; other answers also undo later saves")
 	}
 	if s.Snapshot != nil {
-		fmt.Fprintf(w, "its newest snapshot is %s, of %s\n", cli.Printable(s.Snapshot.Snapshot), localTime(s.Taken))
+		fmt.Fprintf(w, "its newest snapshot is %s, of %s\n", cli.Printable(s.Snapshot.Snapshot),
+			formatLocalTime(s.Taken))
 	}
 }
 
-// exactly writes a time for --at.
-func exactly(t time.Time) string { return t.Local().Format(time.RFC3339Nano) }
+// formatExactTime writes a time for --at.
+func formatExactTime(t time.Time) string { return t.Local().Format(time.RFC3339Nano) }
 
-// show prints the choices, which only people get.
-func (r restoreRun) show(text func(io.Writer)) error {
+// printChoices prints the choices, which only people get.
+func (r restoreRun) printChoices(text func(io.Writer)) error {
 	if r.x.json {
 		return nil
 	}
-	return r.x.answer(r.c, nil, text)
+	return r.x.printResult(r.c, nil, text)
 }
 
-// retyped returns the user's command with a further flag.
-func (r restoreRun) retyped(flag string) string {
-	return cli.Retyped(r.c, r.c.CommandPath(), r.local(r.ask.Path)) + " " + flag
+// commandWithFlag returns the user's command with a further flag.
+func (r restoreRun) commandWithFlag(flag string) string {
+	return cli.CorrectedCommand(r.c, r.c.CommandPath(), r.localPath(r.ask.Path)) + " " + flag
 }
 
 // trashRestoreCommand returns the command that undoes the last removal in the folder.
 func (r restoreRun) trashRestoreCommand() string {
-	return "dfsctl trash restore " + cli.Quoted(r.local(r.ask.Path))
+	return "dfsctl trash restore " + cli.ShellQuote(r.localPath(r.ask.Path))
 }
 
-// question returns the user's answer, unless that is no. next is a command for scripts.
-func (r restoreRun) question(text, next string) (string, error) {
-	ask := restoreQuestions(r.c)
+// prompt returns the user's answer, unless that is no. next is a command for scripts.
+func (r restoreRun) prompt(text, next string) (string, error) {
+	ask := newRestorePrompt(r.c)
 	if ask == nil || r.x.json {
 		return "", cli.Hint(cli.AsUsage(fault.New("restore", fault.Invalid,
-			"%s exists, so use a terminal, or give either --at or --id", r.shown(r.ask.Path))), "%s", next)
+			"%s exists, so use a terminal, or give either --at or --id", r.displayPath(r.ask.Path))), "%s", next)
 	}
 	answer, _ := ask(r.c.Context(), text) // no answer means no
-	if answer == "" || human.Word(answer) == "n" || human.IsOff(answer) {
+	if answer == "" || human.NormalizeWord(answer) == "n" || human.IsOff(answer) {
 		return "", cli.Hint(fault.New("restore", fault.Refused, "nothing has changed"), "%s", next)
 	}
 	return answer, nil

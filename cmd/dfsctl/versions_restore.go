@@ -17,7 +17,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *app) restoreVersions() *cobra.Command {
+func (x *app) restoreCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "restore PATH",
 		Short: "get a removed or changed file or folder back",
@@ -47,22 +47,22 @@ or second means its end. A time with a zone, such as "14:00 UTC", is exact.`,
 
 	at := human.Moment.Flag(c.Flags(), "at", "", "restore the contents of this time")
 	id := c.Flags().String("id", "", "restore this version from dfsctl versions")
-	to := peerconf.Path(c.Flags(), "to", "", "restore to this new path in the drive, and leave PATH alone")
+	to := peerconf.PathFlag(c.Flags(), "to", "", "restore to this new path in the drive, and leave PATH alone")
 	dryRun := c.Flags().Bool("dry-run", false, "only show the plan")
 	yes := c.Flags().Bool("yes", false, "do not ask before restoring a folder")
 
-	c.RunE = x.onDrivePath(true, func(c *cobra.Command, p drivePath, _ []string) error {
-		ask, err := x.restoreAsk(c, p, *at, *id, *to)
+	c.RunE = x.withDrivePath(true, func(c *cobra.Command, p drivePath, _ []string) error {
+		ask, err := x.parseRestoreRequest(c, p, *at, *id, *to)
 		if err != nil {
 			return err
 		}
 
-		defer mentionClocks(c, p.client)
+		defer warnOfClockProblem(c, p.client)
 		r := restoreRun{x: x, c: c, drivePath: p, ask: ask, dryRun: *dryRun, yes: *yes}
 		if *at == "" && *id == "" {
-			return r.findSource()
+			return r.restoreFromBestSource()
 		}
-		return p.withDesktopTrash(c.Context(), r.run())
+		return p.addDesktopTrashHint(c.Context(), r.run())
 	})
 	return c
 }
@@ -79,7 +79,7 @@ type restoreRun struct {
 // run restores a version or a time.
 func (r restoreRun) run() error {
 	ask := r.ask
-	info, err := os.Lstat(r.local(ask.Path))
+	info, err := os.Lstat(r.localPath(ask.Path))
 	isFile := ask.ID != "" || (r.point != "" && err == nil && info.Mode().IsRegular())
 	ask.DryRun = r.dryRun || (!isFile && !r.yes) // only the daemon knows whether a removed path was a folder
 	doc, err := r.client.RestoreVersions(r.c.Context(), ask)
@@ -110,7 +110,7 @@ func (r restoreRun) run() error {
 
 // finish prints a result, and returns its exit code.
 func (r restoreRun) finish(doc admin.VersionsRestored, text func(io.Writer)) error {
-	if err := r.x.answer(r.c, doc, text); err != nil || doc.Skipped == 0 {
+	if err := r.x.printResult(r.c, doc, text); err != nil || doc.Skipped == 0 {
 		return err
 	}
 	return cli.ExitError(cli.Degraded)
@@ -124,8 +124,8 @@ func parseRestoreTime(text string) (time.Time, error) {
 	return at, nil
 }
 
-// restoreAsk reads the flags that say what to restore.
-func (x *app) restoreAsk(c *cobra.Command, p drivePath, at, id, to string) (ask admin.VersionAsk, err error) {
+// parseRestoreRequest reads the flags that say what to restore.
+func (x *app) parseRestoreRequest(c *cobra.Command, p drivePath, at, id, to string) (ask admin.VersionAsk, err error) {
 	ask = admin.VersionAsk{Path: admin.Path(p.path), ID: id, Within: "/"}
 	if (c.Flags().Changed("at") || c.Flags().Changed("id")) && (at == "") == (id == "") {
 		return ask, cli.Hint(cli.AsUsage(fault.New("restore", fault.Invalid, "give either --at or --id")),
@@ -143,7 +143,7 @@ func (x *app) restoreAsk(c *cobra.Command, p drivePath, at, id, to string) (ask 
 		return ask, nil
 	}
 	const next = "give --to a new path in the same drive, and move it from there"
-	target, err := x.drivePathOf(c, to, true)
+	target, err := x.resolveDrivePath(c, to, true)
 	if err == nil && target.client.Data() != p.client.Data() {
 		err = fault.New("restore", fault.Invalid, "%s lies in another mount", cli.Printable(to))
 	}
@@ -152,23 +152,23 @@ func (x *app) restoreAsk(c *cobra.Command, p drivePath, at, id, to string) (ask 
 	}
 
 	ask.To = admin.Path(target.path)
-	return ask, checkInto(to)
+	return ask, checkTargetDir(to)
 }
 
 // confirmRestore shows the plan for a folder, and returns nil if the user agrees.
 func (x *app) confirmRestore(c *cobra.Command, r restoreReport, plan admin.VersionsRestored) error {
-	files := restoredCount(plan) + replacedText(plan)
+	files := formatRestoredCount(plan) + formatReplacedCount(plan)
 	unconfirmed := cli.Hint(fault.New("restore", fault.Refused, "this would restore %s; nothing has changed", files),
 		"the same command with --yes")
 
 	if x.json {
 		return unconfirmed
 	}
-	if err := x.answer(c, plan, func(w io.Writer) { r.write(w, plan) }); err != nil {
+	if err := x.printResult(c, plan, func(w io.Writer) { r.write(w, plan) }); err != nil {
 		return err
 	}
 
-	question := restoreQuestions(c)
+	question := newRestorePrompt(c)
 	if question == nil {
 		return unconfirmed
 	}
@@ -179,17 +179,17 @@ func (x *app) confirmRestore(c *cobra.Command, r restoreReport, plan admin.Versi
 	return nil
 }
 
-func isYes(answer string) bool { return human.Word(answer) == "y" || human.IsOn(answer) }
+func isYes(answer string) bool { return human.NormalizeWord(answer) == "y" || human.IsOn(answer) }
 
-func restoredCount(doc admin.VersionsRestored) string {
+func formatRestoredCount(doc admin.VersionsRestored) string {
 	if doc.Restored == 0 {
 		return cli.Count(doc.Directories, "empty folder")
 	}
 	return cli.Count(doc.Restored, "file")
 }
 
-// replacedText follows the count of the restored files.
-func replacedText(doc admin.VersionsRestored) string {
+// formatReplacedCount follows the count of the restored files.
+func formatReplacedCount(doc admin.VersionsRestored) string {
 	if doc.Replaced == 0 {
 		return ""
 	}
@@ -207,36 +207,37 @@ type restoreReport struct {
 }
 
 func (r restoreReport) write(w io.Writer, doc admin.VersionsRestored) {
-	r.headline(w, doc)
+	r.printHeadline(w, doc)
 	if doc.Directory {
-		r.filesTable(w, doc)
+		r.printFilesTable(w, doc)
 	}
 
 	if doc.Directory && doc.Unchanged+doc.Newer > 0 && !r.ask.OnlyMissing {
 		fmt.Fprintf(w, "left as they are: %d unchanged, %d created later\n", doc.Unchanged, doc.Newer)
 	}
 	for _, dir := range doc.LeftOut {
-		fmt.Fprintf(w, "left alone, because it keeps no history: %s\n", r.shown(dir))
+		fmt.Fprintf(w, "left alone, because it keeps no history: %s\n", r.displayPath(dir))
 	}
 
 	for _, f := range doc.Files {
 		if f.Aside != "" {
-			fmt.Fprintf(w, "the replaced file stays as %s\n", r.shown(f.Aside))
+			fmt.Fprintf(w, "the replaced file stays as %s\n", r.displayPath(f.Aside))
 		}
 		if f.Narrowed {
-			narrowedText(w, r.shown(f.Path))
+			printNarrowedNote(w, r.displayPath(f.Path))
 		}
 	}
 
-	r.skipsText(w, doc, r.ask)
+	r.printSkipped(w, doc, r.ask)
 	inTrash := func(f admin.RestoredFile) bool { return !f.New && f.Aside == "" }
 	if !doc.DryRun && slices.ContainsFunc(doc.Files, inTrash) {
-		fmt.Fprintf(w, "to undo: dfsctl restore %s --at %s\n", cli.Quoted(r.local(doc.Path)), exactly(doc.Began))
+		fmt.Fprintf(w, "to undo: dfsctl restore %s --at %s\n", cli.ShellQuote(r.localPath(doc.Path)),
+			formatExactTime(doc.Began))
 	}
 }
 
-// filesTable begins with the files that replace others, so that a short table does not hide them.
-func (r restoreReport) filesTable(w io.Writer, doc admin.VersionsRestored) {
+// printFilesTable begins with the files that replace others, so that a short table does not hide them.
+func (r restoreReport) printFilesTable(w io.Writer, doc admin.VersionsRestored) {
 	replacing := slices.DeleteFunc(slices.Clone(doc.Files), func(f admin.RestoredFile) bool { return f.New })
 	missing := slices.DeleteFunc(slices.Clone(doc.Files), func(f admin.RestoredFile) bool { return !f.New })
 	rows := slices.Concat(replacing, missing)[:min(len(doc.Files), r.most)]
@@ -250,25 +251,25 @@ func (r restoreReport) filesTable(w io.Writer, doc admin.VersionsRestored) {
 		if f.New {
 			replaces = "-"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", localTime(f.Version.Saved), cluster.FormatBytes(f.Version.Size),
-			sourceOf(f.Version), replaces, r.shown(f.Path))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", formatLocalTime(f.Version.Saved), cluster.FormatBytes(f.Version.Size),
+			versionSource(f.Version), replaces, r.displayPath(f.Path))
 	}
 	if more := doc.Restored - len(rows); more > 0 {
 		fmt.Fprintf(w, "and %d more\n", more)
 	}
 }
 
-func (p drivePath) skipsText(w io.Writer, doc admin.VersionsRestored, ask admin.VersionAsk) {
+func (p drivePath) printSkipped(w io.Writer, doc admin.VersionsRestored, ask admin.VersionAsk) {
 	var hints []string
 	for _, s := range doc.Skips {
 		switch {
 		case s.Move != nil:
-			fmt.Fprintf(w, "%s %s\n", p.shown(s.Path), p.moveText(*s.Move))
+			fmt.Fprintf(w, "%s %s\n", p.displayPath(s.Path), p.describeMove(*s.Move))
 		case s.Cause == causeDropped || s.Cause == causeOtherTime:
-			fmt.Fprintf(w, "check %s: %s\n", p.shown(s.Path), admin.Printable(s.Reason))
+			fmt.Fprintf(w, "check %s: %s\n", p.displayPath(s.Path), admin.Printable(s.Reason))
 		default:
 			hints = append(hints, copyHint(s.Cause, ask.To != ""))
-			fmt.Fprintf(w, "skipped %s: %s\n", p.shown(s.Path), admin.Printable(s.Reason))
+			fmt.Fprintf(w, "skipped %s: %s\n", p.displayPath(s.Path), admin.Printable(s.Reason))
 		}
 	}
 
@@ -297,18 +298,18 @@ func copyHint(cause string, isCopy bool) string {
 	return "for a copy of a skipped file: dfsctl restore FILE --to NEW"
 }
 
-func (p drivePath) moveText(m admin.Move) string {
+func (p drivePath) describeMove(m admin.Move) string {
 	switch {
 	case m.To == "":
 		return "was moved to a place that you may not see"
 	case m.Removed:
 		return fmt.Sprintf("was moved and then removed; for its last state: dfsctl restore %s --to NEW",
-			cli.Quoted(p.local(m.To)))
+			cli.ShellQuote(p.localPath(m.To)))
 	}
-	return fmt.Sprintf("was moved to %s; move it back, or restore it there", p.shown(m.To))
+	return fmt.Sprintf("was moved to %s; move it back, or restore it there", p.displayPath(m.To))
 }
 
-func (r restoreReport) headline(w io.Writer, doc admin.VersionsRestored) {
+func (r restoreReport) printHeadline(w io.Writer, doc admin.VersionsRestored) {
 	verb := "restored"
 	if doc.DryRun {
 		verb = "would restore"
@@ -316,29 +317,30 @@ func (r restoreReport) headline(w io.Writer, doc admin.VersionsRestored) {
 
 	switch {
 	case doc.Restored+doc.Directories > 0 && doc.Directory:
-		fmt.Fprintf(w, "%s %s of %s as of %s, %s%s\n", verb, restoredCount(doc), r.shown(doc.Path),
-			localTime(r.ask.At), cluster.FormatBytes(doc.Bytes), replacedText(doc))
+		fmt.Fprintf(w, "%s %s of %s as of %s, %s%s\n", verb, formatRestoredCount(doc), r.displayPath(doc.Path),
+			formatLocalTime(r.ask.At), cluster.FormatBytes(doc.Bytes), formatReplacedCount(doc))
 	case doc.Restored > 0:
 		for _, f := range doc.Files { // a database may come with its journal
-			fmt.Fprintf(w, "%s %s from the %s: saved %s, %s\n", verb, r.shown(f.Path), sourceOf(f.Version),
-				localTime(f.Version.Saved), cluster.FormatBytes(f.Version.Size))
+			fmt.Fprintf(w, "%s %s from the %s: saved %s, %s\n", verb, r.displayPath(f.Path), versionSource(f.Version),
+				formatLocalTime(f.Version.Saved), cluster.FormatBytes(f.Version.Size))
 		}
 	case doc.Skipped > 0:
 		fmt.Fprintln(w, verb, "nothing")
 	case r.ask.ID != "":
-		fmt.Fprintf(w, "nothing to restore: %s has these contents already\n", r.shown(doc.Path))
+		fmt.Fprintf(w, "nothing to restore: %s has these contents already\n", r.displayPath(doc.Path))
 	case r.ask.OnlyMissing:
-		fmt.Fprintf(w, "nothing to restore: %s lacks no file that it had at %s\n", r.shown(doc.Path),
-			localTime(r.ask.At))
+		fmt.Fprintf(w, "nothing to restore: %s lacks no file that it had at %s\n", r.displayPath(doc.Path),
+			formatLocalTime(r.ask.At))
 	case doc.Directory:
-		fmt.Fprintf(w, "nothing to restore in %s as of %s\n", r.shown(doc.Path), localTime(r.ask.At))
+		fmt.Fprintf(w, "nothing to restore in %s as of %s\n", r.displayPath(doc.Path), formatLocalTime(r.ask.At))
 		fmt.Fprintln(w, "note: files and folders that were moved out of it are found only if a snapshot has them")
 	default:
-		fmt.Fprintf(w, "nothing to restore: %s is as it was at %s\n", r.shown(doc.Path), localTime(r.ask.At))
+		fmt.Fprintf(w, "nothing to restore: %s is as it was at %s\n", r.displayPath(doc.Path),
+			formatLocalTime(r.ask.At))
 	}
 }
 
-func sourceOf(v admin.FileVersion) string {
+func versionSource(v admin.FileVersion) string {
 	switch {
 	case v.Snapshot != "":
 		return "snapshot " + cli.Printable(v.Snapshot)

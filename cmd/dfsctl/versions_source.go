@@ -25,46 +25,47 @@ const (
 	causeReaders   = "readers"
 )
 
-// findSource is a restore without a time or an ID.
-func (r restoreRun) findSource() error {
+// restoreFromBestSource is a restore without a time or an ID.
+func (r restoreRun) restoreFromBestSource() error {
 	s, err := r.client.Sources(r.c.Context(), r.ask)
 	switch {
 	case err != nil:
 		return err
 	case s.Missing:
-		return r.missing(s)
+		return r.restoreMissing(s)
 	case s.Type == "directory":
-		return r.askForTime(s)
+		return r.promptForTime(s)
 	}
-	return r.askForVersion()
+	return r.promptForVersion()
 }
 
-// missing brings a path back. If it was only moved, an older copy would stand in the way of moving it back.
-func (r restoreRun) missing(s admin.Sources) error {
+// restoreMissing brings a path back. If it was only moved, an older copy would stand in the way of moving it back.
+func (r restoreRun) restoreMissing(s admin.Sources) error {
 	if r.ask.To == "" || s.Type == "" {
-		if e := r.inDesktopTrash(); e != nil && (s.Trash == nil || s.Move != nil || e.Time.After(s.Trash.Replaced)) {
+		if e := r.findInDesktopTrash(); e != nil &&
+			(s.Trash == nil || s.Move != nil || e.Time.After(s.Trash.Replaced)) {
 			return r.errInDesktopTrash(e, cli.Degraded)
 		}
 		if s.Move != nil && !s.Move.Removed {
 			doc := r.newResult(s)
 			return r.finish(doc, func(w io.Writer) {
-				r.skipsText(w, doc, r.ask)
+				r.printSkipped(w, doc, r.ask)
 				fmt.Fprintln(w, "for an earlier copy: the same command with --to NEW")
 			})
 		}
 	}
 
 	if s.Trash != nil {
-		if err := r.fromTrash(s); s.Snapshot == nil || !errors.Is(err, fault.Permission) {
+		if err := r.restoreFromTrash(s); s.Snapshot == nil || !errors.Is(err, fault.Permission) {
 			return err
 		}
 	}
 	if s.Snapshot != nil {
-		return r.fromSnapshot(s)
+		return r.restoreFromSnapshot(s)
 	}
 
-	return r.withDesktopTrash(r.c.Context(), cli.Hint(fault.New("restore", fault.NotExist,
-		"neither the trash nor a snapshot has %s, or you may not see it", r.shown(r.ask.Path)),
+	return r.addDesktopTrashHint(r.c.Context(), cli.Hint(fault.New("restore", fault.NotExist,
+		"neither the trash nor a snapshot has %s, or you may not see it", r.displayPath(r.ask.Path)),
 		"check the name with dfsctl trash list, or %s", r.backupAdvice()))
 }
 
@@ -74,7 +75,7 @@ func (r restoreRun) backupAdvice() string {
 	for _, b := range doc.Backups {
 		if b.LastGood != nil && (b.Path == "/" || strings.HasPrefix(r.path+"/", string(b.Path)+"/")) {
 			return fmt.Sprintf("look in the backup on %s: dfsctl backup restore NEW --from %s --missing-from %s",
-				cli.Printable(b.Peer), cli.Quoted(string(b.Repository)), cli.Quoted(r.local(b.Path)))
+				cli.Printable(b.Peer), cli.ShellQuote(string(b.Repository)), cli.ShellQuote(r.localPath(b.Path)))
 		}
 	}
 	return "look in a backup: dfsctl backup list"
@@ -94,7 +95,7 @@ func (r restoreRun) addMove(doc *admin.VersionsRestored, m *admin.Move) {
 	if m != nil && !slices.ContainsFunc(doc.Skips, named) {
 		doc.Skipped++
 		doc.Skips = append(doc.Skips,
-			admin.SkippedFile{Path: doc.Path, Cause: causeMoved, Reason: "it " + r.moveText(*m), Move: m})
+			admin.SkippedFile{Path: doc.Path, Cause: causeMoved, Reason: "it " + r.describeMove(*m), Move: m})
 	}
 }
 
@@ -109,7 +110,7 @@ func (r restoreRun) copyFromTrash(s admin.Sources) error {
 	return r.run()
 }
 
-func (r restoreRun) fromTrash(s admin.Sources) error {
+func (r restoreRun) restoreFromTrash(s admin.Sources) error {
 	if r.ask.To != "" || s.Journal {
 		return r.copyFromTrash(s)
 	}
@@ -118,9 +119,9 @@ func (r restoreRun) fromTrash(s admin.Sources) error {
 	moves := doc
 	if r.dryRun {
 		return r.finish(doc, func(w io.Writer) {
-			fmt.Fprintf(w, "would restore %s from the trash, where it is since %s\n", r.shown(doc.Path),
-				localTime(s.Trash.Replaced))
-			r.skipsText(w, moves, r.ask)
+			fmt.Fprintf(w, "would restore %s from the trash, where it is since %s\n", r.displayPath(doc.Path),
+				formatLocalTime(s.Trash.Replaced))
+			r.printSkipped(w, moves, r.ask)
 		})
 	}
 
@@ -131,15 +132,15 @@ func (r restoreRun) fromTrash(s admin.Sources) error {
 
 	addTrashResult(&doc, done)
 	return r.finish(doc, func(w io.Writer) {
-		restoredText(w, done, r.x.shownIn(r.client))
-		r.skipsText(w, moves, r.ask)
+		printTrashRestore(w, done, r.x.pathFormatter(r.client))
+		r.printSkipped(w, moves, r.ask)
 		switch {
 		case done.Missing == 0:
 		case s.Snapshot == nil:
 			fmt.Fprintf(w, "no snapshot has it; %s\n", r.backupAdvice())
 		default:
 			fmt.Fprintf(w, "the snapshot %s may have the rest: dfsctl snapshot restore %s %s --to NEW\n",
-				cli.Printable(s.Snapshot.Snapshot), cli.Quoted(r.local(s.PathThen)), s.Snapshot.ID)
+				cli.Printable(s.Snapshot.Snapshot), cli.ShellQuote(r.localPath(s.PathThen)), s.Snapshot.ID)
 		}
 	})
 }
@@ -165,7 +166,7 @@ func addTrashResult(doc *admin.VersionsRestored, done admin.Restored) {
 	}
 }
 
-func (r restoreRun) fromSnapshot(s admin.Sources) error {
+func (r restoreRun) restoreFromSnapshot(s admin.Sources) error {
 	r.ask.Newest = true
 	r.ask.DryRun = r.dryRun
 	doc, err := r.client.RestoreVersions(r.c.Context(), r.ask)

@@ -14,7 +14,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *app) wait() *cobra.Command {
+func (x *app) waitCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "wait ready|healthy|durable PATH",
 		Short: "wait until this mount serves, the cluster is healthy, or a file is durable",
@@ -46,7 +46,7 @@ ready also waits for a daemon that is just starting.`,
 		client := (*admin.Client)(nil)
 		path := ""
 		if len(args) == 2 {
-			client, path, err = x.forPath(c, args[1])
+			client, path, err = x.resolvePath(c, args[1])
 		} else {
 			client, err = x.client(c)
 		}
@@ -58,14 +58,14 @@ ready also waits for a daemon that is just starting.`,
 			announceScrub(c, client)
 		}
 		if err := waitFor(c.Context(), client, args[0], path, d); err != nil {
-			return notRunning(client, err)
+			return hintIfNotRunning(client, err)
 		}
 
 		doc := struct {
 			Schema int    `json:"schema"`
 			State  string `json:"state"`
 		}{admin.Schema, args[0]}
-		return x.answer(c, doc, func(w io.Writer) { fmt.Fprintln(w, args[0]) })
+		return x.printResult(c, doc, func(w io.Writer) { fmt.Fprintln(w, args[0]) })
 	}
 	return c
 }
@@ -79,8 +79,8 @@ func announceScrub(c *cobra.Command, client *admin.Client) {
 	}
 }
 
-// within returns a context that ends after a --timeout; 0 means for ever.
-func within(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+// withOptionalTimeout returns a context that ends after a --timeout; 0 means for ever.
+func withOptionalTimeout(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
 	if timeout <= 0 {
 		return ctx, func() {}
 	}
@@ -99,9 +99,9 @@ func waitFor(ctx context.Context, client *admin.Client, what, path string, timeo
 	if timeout > 0 {
 		patience += reasonGrace
 	}
-	answer, giveUp := within(ctx, patience)
+	answer, giveUp := withOptionalTimeout(ctx, patience)
 	defer giveUp()
-	ctx, cancel := within(ctx, timeout)
+	ctx, cancel := withOptionalTimeout(ctx, timeout)
 	defer cancel()
 
 	var why error

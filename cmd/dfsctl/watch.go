@@ -27,7 +27,7 @@ type watchRun struct {
 	timeout time.Duration // without events until the end; 0: no limit
 }
 
-func (x *app) watch() *cobra.Command {
+func (x *app) watchCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "watch PATH",
 		Short: "print the changes that any machine makes below PATH; Ctrl-C ends it",
@@ -45,7 +45,7 @@ With --from it begins at an earlier index. If events were missed, it says so and
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "",
 		"end with exit code 5 when nothing has changed for this time")
 
-	c.RunE = x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) (err error) {
+	c.RunE = x.withPath(func(c *cobra.Command, client *admin.Client, path string, args []string) (err error) {
 		if w.count < 0 {
 			return fault.New("watch", fault.Invalid, "--count is not negative")
 		}
@@ -65,7 +65,7 @@ With --from it begins at an earlier index. If events were missed, it says so and
 		case w.ask.Again:
 			return cli.Hint(err, "to go on from here: dfsctl watch %s --from %d", cli.Printable(args[0]), w.ask.From)
 		}
-		return x.pathHint(c, client, args[0], err)
+		return x.addPathHint(c, client, args[0], err)
 	})
 	return c
 }
@@ -78,7 +78,7 @@ func (w *watchRun) run(c *cobra.Command) error {
 			return err
 		}
 
-		if !w.ask.Again && !doc.Missed && !cli.JSON(c) {
+		if !w.ask.Again && !doc.Missed && !cli.WantsJSON(c) {
 			fmt.Fprintf(c.ErrOrStderr(), "watching %s from index %d\n", cli.Printable(string(doc.Path)),
 				cmp.Or(w.ask.From, firstIndex(doc)))
 		}
@@ -122,16 +122,16 @@ func firstIndex(doc admin.FileEvents) uint64 {
 
 // printFileEvent writes to a buffer, which keeps the error.
 func printFileEvent(c *cobra.Command, w io.Writer, e admin.FileEvent) {
-	if cli.JSON(c) {
+	if cli.WantsJSON(c) {
 		_ = json.NewEncoder(w).Encode(e)
 		return
 	}
-	what := named(e.Path, e.Name)
+	what := printablePath(e.Path, e.Name)
 	switch e.Event {
 	case "rename":
-		what = named(e.From, e.FromName) + " -> " + what
+		what = printablePath(e.From, e.FromName) + " -> " + what
 	case "exchange":
-		what = named(e.From, e.FromName) + " <-> " + what
+		what = printablePath(e.From, e.FromName) + " <-> " + what
 	}
 	fmt.Fprintf(w, "%d %s %s\n", e.Index, e.Event, what)
 }

@@ -13,8 +13,8 @@ import (
 // The hidden commands of the processes that a daemon starts for its mount.
 const guardName, echoName = "guard", "echo"
 
-// companion returns the command line of such a process; empty on systems without them.
-func companion(name string) []string {
+// companionArgs returns the command line of such a process; empty on systems without them.
+func companionArgs(name string) []string {
 	if runtime.GOOS != "linux" {
 		return nil
 	}

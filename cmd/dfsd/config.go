@@ -42,20 +42,20 @@ may contain a secret. "dfsd up --help" explains the settings.`,
 	return c
 }
 
-// configuredPeer returns the data directory, and whether `dfsd up` answers there. That process has the peer's flags,
-// variables and rights. Without it, this process becomes the peer's user.
-func configuredPeer(c *cobra.Command) (data string, answers bool, err error) {
+// findPeerToConfigure returns the data directory, and whether `dfsd up` answers there. That process has the peer's
+// flags, variables and rights. Without it, this process becomes the peer's user.
+func findPeerToConfigure(c *cobra.Command) (data string, answers bool, err error) {
 	if data, err = peerconf.ExistingData(c.Flags(), os.LookupEnv); err != nil {
 		return "", false, err
 	}
-	if err := mayControl("config", data); err != nil {
+	if err := checkCanControl("config", data); err != nil {
 		return "", false, cli.Hint(err, "the same command with sudo and --data %s", data)
 	}
-	if peerconf.NoPeer(data) {
+	if peerconf.HasNoPeer(data) {
 		return "", false, cli.Hint(fault.New("config", fault.NotExist, "there is no peer in %s", data),
 			"name its directory with --data; a new peer takes its settings as flags of dfsd up or dfsd join")
 	}
-	if peerdir.Runs(data) && upsocket.Answers(c.Context(), data) {
+	if peerdir.IsRunning(data) && upsocket.IsListening(c.Context(), data) {
 		return data, true, nil
 	}
 	return data, false, becomeOwner(data)
@@ -73,7 +73,7 @@ func showConfig(c *cobra.Command, names []string) error {
 		}
 	}
 
-	data, answers, err := configuredPeer(c)
+	data, answers, err := findPeerToConfigure(c)
 	if err != nil {
 		return err
 	}
@@ -96,15 +96,15 @@ func showConfig(c *cobra.Command, names []string) error {
 		maps.DeleteFunc(doc.Settings, func(name string, _ upsocket.Setting) bool { return name != names[0] })
 	} else {
 		secret := doc.Settings[peerconf.SecretSetting]
-		hide(&secret.SettingValue)
-		hide(secret.Pending)
+		hideSecret(&secret.SettingValue)
+		hideSecret(secret.Pending)
 		doc.Settings[peerconf.SecretSetting] = secret
 	}
-	return cli.Answer(c, doc, func(w io.Writer) { printSettings(w, doc) })
+	return cli.PrintResult(c, doc, func(w io.Writer) { printSettings(w, doc) })
 }
 
-func hide(v *peerconf.SettingValue) {
-	if v != nil && peerconf.Hook(v.Text) != "" {
+func hideSecret(v *peerconf.SettingValue) {
+	if v != nil && peerconf.HookTarget(v.Text) != "" {
 		v.Text = "(hidden)"
 	}
 }

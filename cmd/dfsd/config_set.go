@@ -67,7 +67,7 @@ func configUnsetCommand() *cobra.Command {
 }
 
 func changeConfig(c *cobra.Command, ch peerconf.SettingsChange) error {
-	data, answers, err := configuredPeer(c)
+	data, answers, err := findPeerToConfigure(c)
 	if err != nil {
 		return err
 	}
@@ -79,7 +79,7 @@ func changeConfig(c *cobra.Command, ch peerconf.SettingsChange) error {
 	if answers {
 		err = peerconf.UpClient(data).PostJSON(ctx, "set", ask, &done)
 	} else {
-		done, err = changeStopped(ctx, data, ch)
+		done, err = changeStoppedPeer(ctx, data, ch)
 	}
 
 	var effect strings.Builder
@@ -88,7 +88,7 @@ func changeConfig(c *cobra.Command, ch peerconf.SettingsChange) error {
 	case !answers:
 		fmt.Fprintf(&effect, "this applies from the peer's next start\nnext: %s\n", peerconf.StartCommand(data))
 	case done.Restart != "":
-		fmt.Fprintf(&effect, "a restart is needed, because %s\nnext: %s\n", done.Restart, peerdir.MountAgain(data))
+		fmt.Fprintf(&effect, "a restart is needed, because %s\nnext: %s\n", done.Restart, peerdir.RemountHint(data))
 	case done.Reloads:
 		err = upsocket.AwaitReload(ctx, &effect, data, ask.Reload)
 	default:
@@ -104,7 +104,7 @@ func changeConfig(c *cobra.Command, ch peerconf.SettingsChange) error {
 	for _, name := range ch.Names() {
 		v := done.Values[name]
 		if name == peerconf.SecretSetting {
-			hide(&v)
+			hideSecret(&v)
 		}
 		v.Text = peerconf.SettingInWords(name, v.Text)
 		fmt.Fprintf(c.OutOrStdout(), "%s = %s; source: %s\n", name, valueText(v), sourceText(v))
@@ -114,8 +114,8 @@ func changeConfig(c *cobra.Command, ch peerconf.SettingsChange) error {
 	return err
 }
 
-// changeStopped changes the settings of a peer that does not run.
-func changeStopped(
+// changeStoppedPeer changes the settings of a peer that does not run.
+func changeStoppedPeer(
 	ctx context.Context, data string, ch peerconf.SettingsChange,
 ) (done upsocket.ChangeOutcome, err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
@@ -171,7 +171,7 @@ func storeChange(
 		}
 	}
 
-	return done, edits, edits.Do()
+	return done, edits, edits.Write()
 }
 
 func checkNewMount(cfg peerconf.Config, ch peerconf.SettingsChange) error {
@@ -182,7 +182,7 @@ func checkNewMount(cfg peerconf.Config, ch peerconf.SettingsChange) error {
 	case cfg.NoMount && ch.Set["mount"] != "":
 		return cli.Hint(fault.New("mount", fault.Refused, "the setting no-mount overrides it"),
 			"dfsd config set mount DIR no-mount false")
-	case mountedAt(cfg.Data) == cfg.Mount:
+	case mountPointOf(cfg.Data) == cfg.Mount:
 		return nil
 	}
 
@@ -218,13 +218,13 @@ func checkNewKeyFile(cfg peerconf.Config) error {
 		return cli.Hint(fault.New("unlock-file", fault.Refused, "the private key is not locked"), "dfsd lock --help")
 	}
 
-	if err := checkKeyPlace(cfg, cfg.UnlockFile, false); err != nil {
+	if err := checkKeyLocation(cfg, cfg.UnlockFile, false); err != nil {
 		return err
 	}
 
-	key, err := readSecret(cfg.UnlockFile, "")
+	key, err := readKeyFile(cfg.UnlockFile, "")
 	if err == nil {
-		_, err = open(d, key)
+		_, err = openIdentity(d, key)
 	}
 	return cli.Hint(err, "name a copy of the key file; dfsd lock changes the key")
 }

@@ -14,9 +14,9 @@ const (
 	shareProcesses = "create the container with --pid host"
 )
 
-// ownProcessNamespace reports whether this process namespace was made for a peer. Its first process is then dfsd, or an
+// inOwnPIDNamespace reports whether this process namespace was made for a peer. Its first process is then dfsd, or an
 // engine's init that runs dfsd. A container with a whole system does not count, because the drive's users are inside.
-func ownProcessNamespace() bool {
+func inOwnPIDNamespace() bool {
 	command, _ := os.ReadFile("/proc/1/cmdline") // other systems have no such namespaces
 	words := strings.Split(string(command), "\x00")
 	program := words[min(slices.Index(words, "--")+1, len(words)-1)]

@@ -61,7 +61,7 @@ files. It decides that anew at each start. It also serves the dashboard, and pri
 
 	c.Flags().SetNormalizeFunc(human.FlagName)
 	n := c.Flags().Int("peers", 3, "number of peers")
-	dir := peerconf.Path(c.Flags(), "dir", "run", "directory for data, logs and mounts")
+	dir := peerconf.PathFlag(c.Flags(), "dir", "run", "directory for data, logs and mounts")
 	copies := c.Flags().Int("copies", 0, "copies of each file (0: as many as peers, at most 2)")
 	noMount := c.Flags().Bool("no-mount", false, "mount nothing")
 	weaker := c.Flags().Bool("weaker-sandbox", false,
@@ -135,17 +135,17 @@ type devCluster struct {
 	ended map[int]<-chan struct{} // the `dfsd up` processes started here
 }
 
-func (d *devCluster) data(i int) string { return filepath.Join(d.dir, strconv.Itoa(i), "data") }
-func (d *devCluster) mnt(i int) string  { return filepath.Join(d.dir, strconv.Itoa(i), "mnt") }
-func (d *devCluster) log(i int) string  { return filepath.Join(d.dir, strconv.Itoa(i), "log") }
+func (d *devCluster) dataDir(i int) string  { return filepath.Join(d.dir, strconv.Itoa(i), "data") }
+func (d *devCluster) mountDir(i int) string { return filepath.Join(d.dir, strconv.Itoa(i), "mnt") }
+func (d *devCluster) logPath(i int) string  { return filepath.Join(d.dir, strconv.Itoa(i), "log") }
 
-// isKnown reports whether peer i has joined a cluster at an earlier start.
-func (d *devCluster) isKnown(i int) bool {
-	return peerdir.HasIdentity(d.data(i)) && peerconf.KnownPeer(d.data(i))
+// hasJoined reports whether peer i has joined a cluster at an earlier start.
+func (d *devCluster) hasJoined(i int) bool {
+	return peerdir.HasIdentity(d.dataDir(i)) && peerconf.IsKnownPeer(d.dataDir(i))
 }
 
-// isNew reports whether this start creates the drive.
-func (d *devCluster) isNew() bool { return !slices.ContainsFunc(d.found(0), d.isKnown) }
+// isNewDrive reports whether this start creates the drive.
+func (d *devCluster) isNewDrive() bool { return !slices.ContainsFunc(d.peerNumbers(0), d.hasJoined) }
 
 // runStep runs one step of the start, and returns when the limit has passed or ctx has ended, at the latest. A step
 // that hangs in a system call is left behind, and ends with the process.
@@ -173,13 +173,13 @@ func (d *devCluster) prepareDir(context.Context) error {
 	if err := os.MkdirAll(d.dir, 0o755); err != nil {
 		return fault.WrapKind("dev", fault.Permission, err)
 	}
-	if !d.isNew() {
+	if !d.isNewDrive() {
 		return nil
 	}
-	if err := peerconf.CheckData(d.data(1)); err != nil {
+	if err := peerconf.CheckData(d.dataDir(1)); err != nil {
 		return err
 	}
-	return tryFileSystem(peerconf.Existing(d.data(1)))
+	return probeFileSystem(peerconf.NearestExisting(d.dataDir(1)))
 }
 
 func (d *devCluster) run(ctx context.Context, n int) error {
@@ -189,7 +189,7 @@ func (d *devCluster) run(ctx context.Context, n int) error {
 	defer endAll()
 
 	started := time.Now()
-	withSample := d.sample && d.sampleIsDue()
+	withSample := d.sample && d.checkSampleDue()
 	if err := d.prepareMounts(ctx, n); err != nil {
 		if ctx.Err() != nil {
 			return nil // Ctrl-C is the usual end
@@ -197,10 +197,10 @@ func (d *devCluster) run(ctx context.Context, n int) error {
 		return err
 	}
 
-	err := d.start(ctx, peers, n)
+	err := d.startPeers(ctx, peers, n)
 	if err == nil {
 		d.announce(ctx, n, started, withSample)
-		d.watch(ctx)
+		d.watchPeers(ctx)
 		d.dashboard.Wait()
 	}
 	if serr := d.stop(n, endAll); err == nil || ctx.Err() != nil {
@@ -209,14 +209,14 @@ func (d *devCluster) run(ctx context.Context, n int) error {
 	return err
 }
 
-// start starts all n peers: existing ones at the same time, then new ones one after the other.
-func (d *devCluster) start(ctx, peers context.Context, n int) error {
+// startPeers starts all n peers: existing ones at the same time, then new ones one after the other.
+func (d *devCluster) startPeers(ctx, peers context.Context, n int) error {
 	var known, fresh []int
 	for i := 1; i <= n; i++ {
 		if err := d.prepareData(i); err != nil {
 			return cli.Hint(err, "%s", otherDir)
 		}
-		if d.isKnown(i) {
+		if d.hasJoined(i) {
 			known = append(known, i)
 		} else {
 			fresh = append(fresh, i)
@@ -225,27 +225,27 @@ func (d *devCluster) start(ctx, peers context.Context, n int) error {
 
 	locked := 0
 	known = slices.DeleteFunc(known, func(i int) bool {
-		if !needsPassphrase(d.data(i)) {
+		if !needsPassphrase(d.dataDir(i)) {
 			return false
 		}
 		fmt.Fprintf(d.out, "peer %d is locked; start it on another terminal: %s up --data %s --unlock %s\n", i,
-			d.typed("dfsd"), d.shownData(i), cli.Quoted(d.mountFlag(i)))
+			d.commandName("dfsd"), d.displayDataDir(i), cli.ShellQuote(d.mountFlag(i)))
 		locked++
 		return true
 	})
 	if len(known) == 0 && locked > 0 {
 		return cli.Hint(fault.New("dev", fault.Refused, "no peer in %s starts without its passphrase", d.shown),
-			"%s lock --data %s --remove", d.typed("dfsd"), d.shownData(1))
+			"%s lock --data %s --remove", d.commandName("dfsd"), d.displayDataDir(1))
 	}
 
 	for _, i := range known {
-		if err := d.up(peers, i, ""); err != nil {
+		if err := d.startPeer(peers, i, ""); err != nil {
 			return err
 		}
 	}
 	for _, i := range known {
 		// Without the locked peers, the others may lack a majority.
-		if err := d.await(ctx, i); err != nil && (locked == 0 || !errors.Is(err, fault.Timeout)) {
+		if err := d.awaitPeer(ctx, i); err != nil && (locked == 0 || !errors.Is(err, fault.Timeout)) {
 			return err
 		}
 	}
@@ -262,10 +262,10 @@ func (d *devCluster) start(ctx, peers context.Context, n int) error {
 				return err
 			}
 		}
-		if err := d.up(peers, i, token); err != nil {
+		if err := d.startPeer(peers, i, token); err != nil {
 			return err
 		}
-		if err := d.await(ctx, i); err != nil {
+		if err := d.awaitPeer(ctx, i); err != nil {
 			return err
 		}
 	}
@@ -276,19 +276,19 @@ func (d *devCluster) start(ctx, peers context.Context, n int) error {
 func (d *devCluster) createToken(ctx context.Context, i int) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, devStep)
 	defer cancel()
-	token, err := admin.NewClient(d.data(i)).CreateToken(ctx, admin.TokenAsk{TTL: time.Hour, Uses: 1})
-	return token.Text, cli.Hint(err, "see %s", d.log(i))
+	token, err := admin.NewClient(d.dataDir(i)).CreateToken(ctx, admin.TokenAsk{TTL: time.Hour, Uses: 1})
+	return token.Text, cli.Hint(err, "see %s", d.logPath(i))
 }
 
 // prepareData makes the data directory of peer i. Its trust also holds if the user starts that peer.
 func (d *devCluster) prepareData(i int) error {
-	if err := os.MkdirAll(d.data(i), 0o700); err != nil {
+	if err := os.MkdirAll(d.dataDir(i), 0o700); err != nil {
 		return fault.WrapKind("dev", fault.Permission, err)
 	}
 	if d.trust == nil {
 		return nil
 	}
-	return d.trust.ServeDir(d.data(i))
+	return d.trust.ServeDir(d.dataDir(i))
 }
 
 // needsPassphrase reports whether a peer is locked and no key file opens it.
@@ -301,19 +301,19 @@ func needsPassphrase(data string) bool {
 	if err != nil {
 		return false
 	}
-	s, err := givenSecret(cfg.UnlockFile, "", os.LookupEnv)
+	s, err := configuredSecret(cfg.UnlockFile, "", os.LookupEnv)
 	if err == nil && s.way != "" {
-		_, err = open(dir, s)
+		_, err = openIdentity(dir, s)
 	}
 	return err != nil || s.way == ""
 }
 
-// up starts peer i. A new peer gets all flags, and the token to join with on standard input. An existing one gets only
-// its data directory, its mount and d.flags.
-func (d *devCluster) up(ctx context.Context, i int, token string) error {
-	args := slices.Concat([]string{"up", "--data", d.data(i), d.mountFlag(i)}, d.inotifyFlags(i), d.flags)
-	if !d.isKnown(i) {
-		if token != "" && !peerdir.HasIdentity(d.data(i)) {
+// startPeer starts peer i. A new peer gets all flags, and the token to join with on standard input. An existing one
+// gets only its data directory, its mount and d.flags.
+func (d *devCluster) startPeer(ctx context.Context, i int, token string) error {
+	args := slices.Concat([]string{"up", "--data", d.dataDir(i), d.mountFlag(i)}, d.inotifyFlags(i), d.flags)
+	if !d.hasJoined(i) {
+		if token != "" && !peerdir.HasIdentity(d.dataDir(i)) {
 			args[0] = "join"
 			args = append(args, "-")
 		}
@@ -321,7 +321,7 @@ func (d *devCluster) up(ctx context.Context, i int, token string) error {
 			"--plane", "127.0.0.1:0", "--copies", strconv.Itoa(d.copies))
 	}
 
-	logFile, err := os.OpenFile(d.log(i), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
+	logFile, err := os.OpenFile(d.logPath(i), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
 		return fault.WrapKind("dev", fault.Permission, err)
 	}
@@ -332,7 +332,7 @@ func (d *devCluster) up(ctx context.Context, i int, token string) error {
 	cmd.Stderr = logFile
 	cmd.Stdin = strings.NewReader(token + "\n")
 	cmd.SysProcAttr = child.EndWithParent()
-	cmd.Cancel = func() error { return child.TellToEnd(cmd.Process) }
+	cmd.Cancel = func() error { return child.Terminate(cmd.Process) }
 	cmd.WaitDelay = devStopWithin
 	ended, err := startChild(cmd)
 	if err != nil {
@@ -363,8 +363,8 @@ func startChild(cmd *exec.Cmd) (<-chan struct{}, error) {
 	return ended, fault.WrapKind("dev", fault.Other, <-started)
 }
 
-// await returns when peer i serves, or an error with the reason why it does not.
-func (d *devCluster) await(ctx context.Context, i int) error {
+// awaitPeer returns when peer i serves, or an error with the reason why it does not.
+func (d *devCluster) awaitPeer(ctx context.Context, i int) error {
 	ctx, cancel := context.WithTimeout(ctx, devReady)
 	defer cancel()
 	d.mu.Lock()
@@ -373,7 +373,7 @@ func (d *devCluster) await(ctx context.Context, i int) error {
 
 	ready := make(chan error, 1)
 	go func() {
-		_, err := supervisor.AwaitReady(ctx, admin.NewClient(d.data(i)), d.out, func(bool) {})
+		_, err := supervisor.AwaitReady(ctx, admin.NewClient(d.dataDir(i)), d.out, func(bool) {})
 		ready <- err
 	}()
 	var err error
@@ -381,23 +381,24 @@ func (d *devCluster) await(ctx context.Context, i int) error {
 	case <-ended:
 		cancel()
 		<-ready
-		err = fault.New("dev", fault.Other, "peer %d ended while it started:\n%s", i, tail(d.log(i)))
+		err = fault.New("dev", fault.Other, "peer %d ended while it started:\n%s", i, logTail(d.logPath(i)))
 	case rerr := <-ready:
 		if errors.Is(rerr, context.DeadlineExceeded) {
-			err = fault.New("dev", fault.Timeout, "peer %d was not ready after %s:\n%s", i, devReady, tail(d.log(i)))
+			err = fault.New("dev", fault.Timeout, "peer %d was not ready after %s:\n%s", i, devReady,
+				logTail(d.logPath(i)))
 		} else if rerr != nil {
 			err = fault.WrapKind("dev", fault.Canceled, rerr)
 		}
 	}
 
-	if d.isKnown(i) {
-		return cli.Hint(err, "see %s", d.log(i))
+	if d.hasJoined(i) {
+		return cli.Hint(err, "see %s", d.logPath(i))
 	}
-	return cli.Hint(err, "see %s; if the disk is the cause, %s", d.log(i), otherDir)
+	return cli.Hint(err, "see %s; if the disk is the cause, %s", d.logPath(i), otherDir)
 }
 
-// tail returns the last lines of a log.
-func tail(path string) string {
+// logTail returns the last lines of a log.
+func logTail(path string) string {
 	const most = 2 << 10
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -410,8 +411,8 @@ func tail(path string) string {
 	return strings.TrimSpace(string(text))
 }
 
-// watch reports peers that end, until ctx does.
-func (d *devCluster) watch(ctx context.Context) {
+// watchPeers reports peers that end, until ctx does.
+func (d *devCluster) watchPeers(ctx context.Context) {
 	d.mu.Lock()
 	ended := d.ended
 	d.mu.Unlock()
@@ -421,8 +422,9 @@ func (d *devCluster) watch(ctx context.Context) {
 			select {
 			case <-end:
 				d.removeMountPoint(i)
-				fmt.Fprintf(d.out, "peer %d has ended; start it again with: %s up --data %s\n", i, d.typed("dfsd"),
-					d.shownData(i))
+				fmt.Fprintf(d.out, "peer %d has ended; start it again with: %s up --data %s\n", i,
+					d.commandName("dfsd"),
+					d.displayDataDir(i))
 				d.followRestarts(ctx, i)
 			case <-ctx.Done():
 			}
@@ -435,23 +437,23 @@ func (d *devCluster) watch(ctx context.Context) {
 // stop ends all mounts and processes of this directory, including those that were started separately. Mounts end first,
 // because dirty bytes can be placed while every peer still serves.
 func (d *devCluster) stop(n int, endAll func()) error {
-	all := d.found(n)
+	all := d.peerNumbers(n)
 	ctx, cancel := context.WithTimeout(context.Background(), devUnmount)
 	var work sync.WaitGroup
 	for _, i := range all {
-		work.Go(func() { admin.NewClient(d.data(i)).Unmount(ctx) }) // the mount of a dead peer is detached below
+		work.Go(func() { admin.NewClient(d.dataDir(i)).Unmount(ctx) }) // the mount of a dead peer is detached below
 	}
 	work.Wait()
 	cancel()
-	d.detach()
+	d.detachMounts()
 
 	failed := make([]error, len(all))
 	for k, i := range all {
-		work.Go(func() { failed[k] = stopPeer(d.data(i)) })
+		work.Go(func() { failed[k] = stopPeer(d.dataDir(i)) })
 	}
 	work.Wait()
 	endAll() // includes a peer that has not taken its lock yet, by which stopPeer finds it
-	d.detach()
+	d.detachMounts()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, end := range d.ended {
@@ -463,22 +465,22 @@ func (d *devCluster) stop(n int, endAll func()) error {
 	return errors.Join(failed...)
 }
 
-// found returns the peers of the directory: those started here, and those of earlier starts with more peers.
-func (d *devCluster) found(n int) []int {
+// peerNumbers returns the peers of the directory: those started here, and those of earlier starts with more peers.
+func (d *devCluster) peerNumbers(n int) []int {
 	var all []int
 	for i := 1; i <= devPeersMax; i++ {
-		if _, err := os.Stat(d.data(i)); err == nil || i <= n {
+		if _, err := os.Stat(d.dataDir(i)); err == nil || i <= n {
 			all = append(all, i)
 		}
 	}
 	return all
 }
 
-// detach detaches the remaining mounts that this directory's peers have made.
-func (d *devCluster) detach() {
+// detachMounts detaches the remaining mounts that this directory's peers have made.
+func (d *devCluster) detachMounts() {
 	mounts, _ := mounttab.Mounts()
 	for _, m := range mounts {
-		if strings.HasPrefix(m.Data, d.dir+string(filepath.Separator)) && m.Point == peerdir.UsualPoint(m.Data) {
+		if strings.HasPrefix(m.Data, d.dir+string(filepath.Separator)) && m.Point == peerdir.DefaultMountPoint(m.Data) {
 			if err := mounttab.Detach(m.Point); err != nil {
 				fmt.Fprintln(d.out, fault.Text(err))
 			}
@@ -500,7 +502,7 @@ func stopPeer(data string) error {
 			continue
 		}
 
-		if child.TellToEnd(p) != nil {
+		if child.Terminate(p) != nil {
 			p.Kill()
 		}
 		if runtime.GOOS == "windows" {
@@ -509,9 +511,9 @@ func stopPeer(data string) error {
 			cancel()
 		}
 
-		if !released(path, devStopWithin) {
+		if !awaitUnlocked(path, devStopWithin) {
 			p.Kill()
-			if !released(path, time.Second) {
+			if !awaitUnlocked(path, time.Second) {
 				return fault.New("stop", fault.Timeout, "process %d of %s does not end", pid, data)
 			}
 		}
@@ -519,8 +521,8 @@ func stopPeer(data string) error {
 	return nil
 }
 
-// released waits until nobody holds the lock.
-func released(path string, within time.Duration) bool {
+// awaitUnlocked waits until nobody holds the lock.
+func awaitUnlocked(path string, within time.Duration) bool {
 	end := time.NewTimer(within)
 	defer end.Stop()
 	tick := time.NewTicker(20 * time.Millisecond)

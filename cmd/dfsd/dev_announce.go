@@ -32,11 +32,11 @@ func (d *devCluster) announce(ctx context.Context, n int, started time.Time, wit
 	var werr error
 	if all {
 		werr = runStep(ctx, "the wait for health", devHealthy, func(ctx context.Context) error {
-			return admin.NewClient(d.data(one)).Wait(ctx, admin.WaitHealthy, "", devHealthy)
+			return admin.NewClient(d.dataDir(one)).Wait(ctx, admin.WaitHealthy, "", devHealthy)
 		})
 	}
 
-	st, err := d.askStatus(ctx, one)
+	st, err := d.peerStatus(ctx, one)
 	if err != nil {
 		return
 	}
@@ -50,7 +50,7 @@ func (d *devCluster) announce(ctx context.Context, n int, started time.Time, wit
 	sidecars, cancel := context.WithTimeout(ctx, devPlane) // they start after the daemons
 	defer cancel()
 	for i := 1; i <= n; i++ {
-		st, err := d.askStatus(ctx, i)
+		st, err := d.peerStatus(ctx, i)
 		if err != nil {
 			continue
 		}
@@ -58,7 +58,7 @@ func (d *devCluster) announce(ctx context.Context, n int, started time.Time, wit
 		if st.Self.HTTP != "" {
 			line += "   status page http://" + st.Self.HTTP + "/"
 		}
-		if at := d.plane(sidecars, i); at != "" {
+		if at := d.awaitPlaneAddr(sidecars, i); at != "" {
 			line += "   JSON protocol " + at
 		}
 		fmt.Fprintln(d.out, line)
@@ -76,23 +76,23 @@ func (d *devCluster) announce(ctx context.Context, n int, started time.Time, wit
 		d.announceFileCommands(one)
 	}
 
-	fmt.Fprintf(d.out, "Ask it with: %s status --data %s\n", d.typed("dfsctl"), d.shownData(one))
+	fmt.Fprintf(d.out, "Ask it with: %s status --data %s\n", d.commandName("dfsctl"), d.displayDataDir(one))
 	d.announceDashboard(ctx, one)
 	ends := "stops"
 	if d.mounts {
 		ends = "unmounts and stops"
 	}
 	fmt.Fprintf(d.out, "Ctrl-C %s everything. A killed peer starts again with: %s up --data %s\n", ends,
-		d.typed("dfsd"), d.shownData(min(2, n)))
+		d.commandName("dfsd"), d.displayDataDir(min(2, n)))
 }
 
-// askStatus returns the status of peer i. It reports a peer that hangs; watch reports those that have ended.
-func (d *devCluster) askStatus(ctx context.Context, i int) (admin.Status, error) {
+// peerStatus returns the status of peer i. It reports a peer that hangs; watch reports those that have ended.
+func (d *devCluster) peerStatus(ctx context.Context, i int) (admin.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, devStep)
 	defer cancel()
-	st, err := admin.NewClient(d.data(i)).Status(ctx)
+	st, err := admin.NewClient(d.dataDir(i)).Status(ctx)
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		fmt.Fprintf(d.out, "note: peer %d did not answer within %s; see %s\n", i, devStep, d.log(i))
+		fmt.Fprintf(d.out, "note: peer %d did not answer within %s; see %s\n", i, devStep, d.logPath(i))
 	}
 	return st, err
 }
@@ -104,8 +104,8 @@ func (d *devCluster) mountText(i int, self admin.SelfStatus) string {
 		return "(no mount)"
 	case !self.Ready:
 		return "(does not serve yet)"
-	case self.Mount == peerconf.RealMount(d.mnt(i)):
-		return d.shownMnt(i)
+	case self.Mount == peerconf.ResolveMountPoint(d.mountDir(i)):
+		return d.displayMountDir(i)
 	}
 	return self.Mount
 }
@@ -114,36 +114,37 @@ func (d *devCluster) mountText(i int, self admin.SelfStatus) string {
 // With --force the commands also work after the next start.
 func (d *devCluster) announceFileCommands(i int) {
 	log := filepath.Join(d.shown, strconv.Itoa(i), "log")
-	ctl := d.typed("dfsctl")
-	data := d.shownData(i)
-	fmt.Fprintf(d.out, "Store a file: %s file put --force %s /example.log --data %s\n", ctl, cli.Quoted(log), data)
+	ctl := d.commandName("dfsctl")
+	data := d.displayDataDir(i)
+	fmt.Fprintf(d.out, "Store a file: %s file put --force %s /example.log --data %s\n", ctl, cli.ShellQuote(log), data)
 	fmt.Fprintf(d.out, "List the files: %s file list / --data %s\n", ctl, data)
 	fmt.Fprintf(d.out, "Read it back: %s file get --force /example.log %s --data %s\n", ctl,
-		cli.Quoted(filepath.Join(d.shown, "example.log")), data)
+		cli.ShellQuote(filepath.Join(d.shown, "example.log")), data)
 }
 
 // noteSandbox says so if peer i of n cannot run commands.
 func (d *devCluster) noteSandbox(ctx context.Context, i, n int) {
-	all, err := abilities(ctx, peerconf.Config{Data: d.data(i)}, true)
+	all, err := queryRuntimes(ctx, peerconf.Config{Data: d.dataDir(i)}, true)
 	if err != nil { // on a busy machine the sidecar may not listen yet
-		cfg, _, _ := peerconf.Resolve(d.data(i), pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
-		all, err = abilities(ctx, cfg, false)
+		cfg, _, _ := peerconf.Resolve(d.dataDir(i), pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
+		all, err = queryRuntimes(ctx, cfg, false)
 	}
 
-	lack := ofCommands(all)
+	lack := nativeRuntime(all)
 	if err != nil || lack.Missing == "" {
 		return
 	}
 	fmt.Fprintf(d.out, "note: \"dfsctl run -- COMMAND\" ends with 126 here: %s\n", lack.Missing)
 
 	flag := "--trust-own-tasks"
-	if all, err = abilities(ctx, peerconf.Config{Weaker: true}, false); err == nil && ofCommands(all).Missing == "" {
+	if all, err = queryRuntimes(ctx, peerconf.Config{Weaker: true}, false); err == nil &&
+		nativeRuntime(all).Missing == "" {
 		flag = "--weaker-sandbox"
 	} else if runtime.GOOS != "linux" {
 		return
 	}
 
-	again := fmt.Sprintf("%s dev --peers %d --dir %s", d.typed("dfsd"), n, cli.Quoted(d.shown))
+	again := fmt.Sprintf("%s dev --peers %d --dir %s", d.commandName("dfsd"), n, cli.ShellQuote(d.shown))
 	if d.noMount {
 		again += " --no-mount"
 	}
@@ -152,14 +153,14 @@ func (d *devCluster) noteSandbox(ctx context.Context, i, n int) {
 
 // noteTrust says which part of the sandbox the user's tasks lack, if any.
 func (d *devCluster) noteTrust(ctx context.Context) {
-	all, err := abilities(ctx, peerconf.Config{}, false)
-	if how := ofCommands(all).Trusted; err == nil && how != "" {
+	all, err := queryRuntimes(ctx, peerconf.Config{}, false)
+	if how := nativeRuntime(all).Trusted; err == nil && how != "" {
 		fmt.Fprintf(d.out, "note: your own tasks run %s\n", how)
 	}
 }
 
-// ofCommands returns the ability to run commands.
-func ofCommands(all []runtimeStatus) runtimeStatus {
+// nativeRuntime returns the ability to run commands.
+func nativeRuntime(all []runtimeStatus) runtimeStatus {
 	for _, a := range all {
 		if a.Runtime == "native" {
 			return a
@@ -168,12 +169,12 @@ func ofCommands(all []runtimeStatus) runtimeStatus {
 	return runtimeStatus{}
 }
 
-// plane returns the address of peer i's sidecar, or "" if there is none when ctx ends.
-func (d *devCluster) plane(ctx context.Context, i int) string {
+// awaitPlaneAddr returns the address of peer i's sidecar, or "" if there is none when ctx ends.
+func (d *devCluster) awaitPlaneAddr(ctx context.Context, i int) string {
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		st, err := admin.NewClient(d.data(i)).Status(ctx)
+		st, err := admin.NewClient(d.dataDir(i)).Status(ctx)
 		if err == nil && st.Self.Plane != "" {
 			return st.Self.Plane
 		}
@@ -183,15 +184,15 @@ func (d *devCluster) plane(ctx context.Context, i int) string {
 	}
 }
 
-// beside returns the path of another program of dfs.
-func (d *devCluster) beside(program string) string {
+// siblingProgram returns the path of another program of dfs.
+func (d *devCluster) siblingProgram(program string) string {
 	return filepath.Join(filepath.Dir(d.self), program+filepath.Ext(d.self))
 }
 
-// typed returns how to call a program that lies beside this one: by its name if the shell finds it there, else by its
-// path.
-func (d *devCluster) typed(program string) string {
-	beside := d.beside(program)
+// commandName returns how to call a program that lies beside this one: by its name if the shell finds it there, else by
+// its path.
+func (d *devCluster) commandName(program string) string {
+	beside := d.siblingProgram(program)
 	if found, err := exec.LookPath(program); err == nil {
 		if a, aerr := os.Stat(found); aerr == nil {
 			if b, berr := os.Stat(beside); berr == nil && os.SameFile(a, b) {
@@ -205,12 +206,14 @@ func (d *devCluster) typed(program string) string {
 			beside = "." + string(filepath.Separator) + near
 		}
 	}
-	return cli.Quoted(beside)
+	return cli.ShellQuote(beside)
 }
 
-// shownData returns the data directory of peer i for a command line.
-func (d *devCluster) shownData(i int) string {
-	return cli.Quoted(filepath.Join(d.shown, strconv.Itoa(i), "data"))
+// displayDataDir returns the data directory of peer i for a command line.
+func (d *devCluster) displayDataDir(i int) string {
+	return cli.ShellQuote(filepath.Join(d.shown, strconv.Itoa(i), "data"))
 }
 
-func (d *devCluster) shownMnt(i int) string { return filepath.Join(d.shown, strconv.Itoa(i), "mnt") }
+func (d *devCluster) displayMountDir(i int) string {
+	return filepath.Join(d.shown, strconv.Itoa(i), "mnt")
+}

@@ -15,7 +15,7 @@ import (
 
 // announceDashboard prints a link to the dashboard of peer i, or else the command that gives one.
 func (d *devCluster) announceDashboard(ctx context.Context, i int) {
-	command := fmt.Sprintf("%s dashboard --data %s", d.typed("dfsctl"), d.shownData(i))
+	command := fmt.Sprintf("%s dashboard --data %s", d.commandName("dfsctl"), d.displayDataDir(i))
 	atTerminal := term.IsTerminal(int(os.Stdin.Fd()))
 	switch {
 	case !d.serveDashboard(ctx, i, atTerminal):
@@ -35,7 +35,8 @@ func (d *devCluster) serveDashboard(ctx context.Context, i int, atTerminal bool)
 		return false
 	}
 
-	cmd := exec.CommandContext(ctx, d.beside("dfsctl"), "dashboard", "--data", d.data(i), "--listen", "127.0.0.1:0")
+	cmd := exec.CommandContext(ctx, d.siblingProgram("dfsctl"), "dashboard", "--data", d.dataDir(i), "--listen",
+		"127.0.0.1:0")
 	cmd.Stdout = w
 	cmd.Stderr = os.Stderr
 	cmd.SysProcAttr = child.AtTerminal()

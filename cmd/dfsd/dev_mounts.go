@@ -28,7 +28,7 @@ func (d *devCluster) prepareMounts(ctx context.Context, n int) error {
 	if !d.noMount {
 		// Ctrl-C waits for the trial, which would otherwise leave its mount behind.
 		err := runStep(context.WithoutCancel(ctx), "a trial mount", devTrial, func(context.Context) error {
-			return mount.TryMount(peerconf.RealMount(filepath.Join(d.dir, ".trial")))
+			return mount.TryMount(peerconf.ResolveMountPoint(filepath.Join(d.dir, ".trial")))
 		})
 		d.mounts = err == nil
 		if err != nil {
@@ -40,8 +40,8 @@ func (d *devCluster) prepareMounts(ctx context.Context, n int) error {
 		}
 	}
 
-	for _, i := range d.found(n) {
-		err := runStep(ctx, "the check of "+d.shownMnt(i), devStep, func(context.Context) error {
+	for _, i := range d.peerNumbers(n) {
+		err := runStep(ctx, "the check of "+d.displayMountDir(i), devStep, func(context.Context) error {
 			return d.clearMountPoint(i)
 		})
 		if errors.Is(err, fault.Timeout) {
@@ -60,16 +60,16 @@ func (d *devCluster) mountFlag(i int) string {
 	if !d.mounts {
 		return "--no-mount"
 	}
-	in, err := peerconf.ReadSources(d.data(i), pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
+	in, err := peerconf.ReadSources(d.dataDir(i), pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
 	if err == nil {
 		v := in.Values()["mount"]
 		chosen := v.Source == peerconf.FromStored && v.Text != "" &&
 			!strings.HasSuffix(filepath.ToSlash(v.Text), fmt.Sprintf("/%d/mnt", i))
-		if chosen || v.Where == filepath.Join(d.data(i), "dfsd.toml") {
+		if chosen || v.Where == filepath.Join(d.dataDir(i), "dfsd.toml") {
 			return "--no-mount=false"
 		}
 	}
-	return "--mount=" + d.mnt(i)
+	return "--mount=" + d.mountDir(i)
 }
 
 // inotifyFlags turns the events of peer i on. A value that the user has chosen stays.
@@ -77,7 +77,7 @@ func (d *devCluster) inotifyFlags(i int) []string {
 	if !d.fileManagers || !d.mounts || echo.CheckSupport() != nil {
 		return nil
 	}
-	in, err := peerconf.ReadSources(d.data(i), pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
+	in, err := peerconf.ReadSources(d.dataDir(i), pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
 	if err != nil || in.Values()["inotify"].Source != peerconf.FromDefault {
 		return nil
 	}
@@ -87,12 +87,12 @@ func (d *devCluster) inotifyFlags(i int) []string {
 // clearMountPoint frees the name of peer i's mount point. Files that were written there without a mount are kept beside
 // it.
 func (d *devCluster) clearMountPoint(i int) error {
-	if peerdir.Runs(d.data(i)) {
+	if peerdir.IsRunning(d.dataDir(i)) {
 		return nil
 	}
 
-	point := d.realMnt(i)
-	for mounttab.Dead(point) {
+	point := d.realMountDir(i)
+	for mounttab.IsDead(point) {
 		if err := mounttab.Detach(point); err != nil {
 			return err
 		}
@@ -111,7 +111,7 @@ func (d *devCluster) clearMountPoint(i int) error {
 		return fault.WrapKind("dev", fault.Permission, err)
 	}
 
-	shown := cli.Printable(d.shownMnt(i))
+	shown := cli.Printable(d.displayMountDir(i))
 	fmt.Fprintf(d.out, "note: the files in %s were on the local disk, not in the drive; they are now in %s\n", shown,
 		shown+suffix)
 	return nil
@@ -120,27 +120,27 @@ func (d *devCluster) clearMountPoint(i int) error {
 // removeMountPoint removes the empty mount point of a stopped peer, so that a write there fails instead of landing on
 // the local disk.
 func (d *devCluster) removeMountPoint(i int) {
-	if !peerdir.Runs(d.data(i)) {
-		_ = syscall.Rmdir(d.mnt(i)) // anything but an empty directory stays
+	if !peerdir.IsRunning(d.dataDir(i)) {
+		_ = syscall.Rmdir(d.mountDir(i)) // anything but an empty directory stays
 	}
 }
 
 // followRestarts removes the mount point again whenever peer i ends after the user has started it.
 func (d *devCluster) followRestarts(ctx context.Context, i int) {
-	point := d.realMnt(i)
+	point := d.realMountDir(i)
 	mounted := false
 	for range clock.Ticks(ctx, 200*time.Millisecond) {
 		mounts, _ := mounttab.Mounts()
 		if slices.ContainsFunc(mounts, func(m mounttab.Mount) bool { return m.Point == point }) {
 			mounted = true
-		} else if mounted && !peerdir.Runs(d.data(i)) { // Runs takes the lock, so it could disturb a start
+		} else if mounted && !peerdir.IsRunning(d.dataDir(i)) { // Runs takes the lock, so it could disturb a start
 			d.removeMountPoint(i)
 			mounted = false
 		}
 	}
 }
 
-// realMnt returns peer i's mount point as the kernel names it, without a call to the mount.
-func (d *devCluster) realMnt(i int) string {
-	return filepath.Join(peerconf.RealMount(filepath.Dir(d.mnt(i))), "mnt")
+// realMountDir returns peer i's mount point as the kernel names it, without a call to the mount.
+func (d *devCluster) realMountDir(i int) string {
+	return filepath.Join(peerconf.ResolveMountPoint(filepath.Dir(d.mountDir(i))), "mnt")
 }

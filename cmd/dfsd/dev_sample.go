@@ -48,17 +48,18 @@ func sampleText() []byte {
 	return text
 }
 
-// sampleMark is a file that exists while a new drive still waits for its sample. It outlasts an interrupted start.
-func (d *devCluster) sampleMark() string { return filepath.Join(d.dir, "sample-due") }
+// sampleMarkerPath is a file that exists while a new drive still waits for its sample. It outlasts an interrupted
+// start.
+func (d *devCluster) sampleMarkerPath() string { return filepath.Join(d.dir, "sample-due") }
 
-// sampleIsDue reports whether this start stores the sample. It marks a new drive.
-func (d *devCluster) sampleIsDue() bool {
-	if !d.isNew() {
-		_, err := os.Stat(d.sampleMark())
+// checkSampleDue reports whether this start stores the sample. It marks a new drive.
+func (d *devCluster) checkSampleDue() bool {
+	if !d.isNewDrive() {
+		_, err := os.Stat(d.sampleMarkerPath())
 		return err == nil
 	}
 
-	_ = os.WriteFile(d.sampleMark(), nil, 0o600) // without it, only this start can store the sample
+	_ = os.WriteFile(d.sampleMarkerPath(), nil, 0o600) // without it, only this start can store the sample
 	return true
 }
 
@@ -70,16 +71,16 @@ func (d *devCluster) sampleIsDue() bool {
 func (d *devCluster) announceSample(ctx context.Context, i, n int, st admin.Status) {
 	var where admin.Where
 	err := runStep(ctx, "storing it", devStep, func(ctx context.Context) (err error) {
-		if err := storeSample(ctx, admin.NewClient(d.data(n))); err != nil {
+		if err := storeSample(ctx, admin.NewClient(d.dataDir(n))); err != nil {
 			return err
 		}
-		where, err = awaitSample(ctx, admin.NewClient(d.data(i)))
+		where, err = awaitSample(ctx, admin.NewClient(d.dataDir(i)))
 		return err
 	})
 	if err != nil && ctx.Err() != nil {
 		return
 	}
-	_ = os.Remove(d.sampleMark()) // if it stays, the next start finds the folder and leaves it alone
+	_ = os.Remove(d.sampleMarkerPath()) // if it stays, the next start finds the folder and leaves it alone
 	if err != nil {
 		fmt.Fprintf(d.out, "note: the sample %s may be missing (%s)\n", peerconf.DevSample, fault.Text(err))
 		return

@@ -191,11 +191,11 @@ func TestTheRelayMayNotLeave(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := mayLeave(t.Context(), client, st); errors.Is(err, fault.Refused) != c.refused {
+		if err := checkCanLeave(t.Context(), client, st); errors.Is(err, fault.Refused) != c.refused {
 			t.Errorf("%v: %v", c.links, err)
 		}
 	}
-	leave := root()
+	leave := rootCommand()
 	leave.SetArgs([]string{"leave", "--data", data})
 	var errs strings.Builder
 	if code := cli.Main(t.Context(), leave, &errs); code != cli.Refused || f.Left() ||
@@ -249,18 +249,18 @@ func TestDevPrintsCommandsThatWork(t *testing.T) {
 	}
 	d := devCluster{self: filepath.Join(dir, "dfsd"), shown: "my run"}
 	t.Setenv("PATH", "/nowhere")
-	if got := d.typed("dfsctl"); got != filepath.Join(dir, "dfsctl") {
+	if got := d.commandName("dfsctl"); got != filepath.Join(dir, "dfsctl") {
 		t.Errorf("elsewhere: %s", got)
 	}
 	t.Chdir(filepath.Dir(dir))
-	if got := d.typed("dfsctl"); got != "./"+filepath.Base(dir)+"/dfsctl" {
+	if got := d.commandName("dfsctl"); got != "./"+filepath.Base(dir)+"/dfsctl" {
 		t.Errorf("below the current directory: %s", got)
 	}
 	t.Setenv("PATH", dir)
-	if got := d.typed("dfsctl"); got != "dfsctl" {
+	if got := d.commandName("dfsctl"); got != "dfsctl" {
 		t.Errorf("where the shell finds it: %s", got)
 	}
-	if got := d.shownData(1); got != "'my run/1/data'" {
+	if got := d.displayDataDir(1); got != "'my run/1/data'" {
 		t.Errorf("a directory with a space: %s", got)
 	}
 }

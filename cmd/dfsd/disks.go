@@ -17,10 +17,10 @@ import (
 	"dfs/net/fault"
 )
 
-// tellOfDisks tells a user who creates a second peer on this machine that one peer can have several disks.
-func tellOfDisks(out io.Writer, cfg peerconf.Config) {
+// printDisksHint tells a user who creates a second peer on this machine that one peer can have several disks.
+func printDisksHint(out io.Writer, cfg peerconf.Config) {
 	mounts, _ := mounttab.Mounts()
-	others := slices.DeleteFunc(peerconf.Daemons(mounts), func(data string) bool { return data == cfg.Data })
+	others := slices.DeleteFunc(peerconf.RunningPeers(mounts), func(data string) bool { return data == cfg.Data })
 	if len(others) == 1 && !cfg.NoStore { // somebody who runs several knows why
 		fmt.Fprintf(out, "note: a peer runs on this machine already. A further disk needs no second peer, only "+
 			"dfsd up --disk DIR, or now: dfsctl disk add DIR --data %s\n", others[0])
@@ -30,7 +30,7 @@ func tellOfDisks(out io.Writer, cfg peerconf.Config) {
 // checkDisks returns the doctor's findings about the further disks. It asks the peer if that runs.
 func checkDisks(ctx context.Context, cfg peerconf.Config, running bool) (found []checkResult) {
 	if err := peerdir.CheckNewDisks(cfg); err != nil {
-		found = append(found, bad("disk", fault.NextStep(err), "%v", fault.WithoutAdvice(err)))
+		found = append(found, failedCheck("disk", fault.NextStep(err), "%v", fault.WithoutAdvice(err)))
 	}
 
 	var all []admin.Disk
@@ -42,20 +42,20 @@ func checkDisks(ctx context.Context, cfg peerconf.Config, running bool) (found [
 	} else {
 		listed, _ := disks.ListOffline(cfg.Data) // peerdir.CheckNewDisks has reported the error
 		for _, i := range listed {
-			all = append(all, inspect.DiskOf(i))
+			all = append(all, inspect.DescribeDisk(i))
 		}
 	}
 
 	for _, d := range all {
 		switch {
 		case d.Out():
-			found = append(found, bad("disk", d.Advice(), "%s is out of use: %s", d.Path, d.Problem))
+			found = append(found, failedCheck("disk", d.Advice(), "%s is out of use: %s", d.Path, d.Problem))
 		case d.Data:
 		case running:
-			found = append(found, good("disk", "%s of %s used at %s", cluster.FormatBytes(d.StoredBytes),
+			found = append(found, passedCheck("disk", "%s of %s used at %s", cluster.FormatBytes(d.StoredBytes),
 				cluster.FormatBytes(d.CapacityBytes), d.Path))
 		default:
-			found = append(found, good("disk", "%s is there", d.Path))
+			found = append(found, passedCheck("disk", "%s is there", d.Path))
 		}
 	}
 	return found

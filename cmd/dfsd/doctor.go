@@ -44,16 +44,16 @@ type checkResult struct {
 	Fix     string `json:"fix,omitempty"`
 }
 
-func good(name, format string, args ...any) checkResult {
-	return checkResult{Name: name, OK: true, Note: forPeople(format, args)}
+func passedCheck(name, format string, args ...any) checkResult {
+	return checkResult{Name: name, OK: true, Note: formatFinding(format, args)}
 }
 
-func bad(name, fix, format string, args ...any) checkResult {
-	return checkResult{Name: name, Problem: forPeople(format, args), Fix: fix}
+func failedCheck(name, fix, format string, args ...any) checkResult {
+	return checkResult{Name: name, Problem: formatFinding(format, args), Fix: fix}
 }
 
-// forPeople formats a text that may end with an error.
-func forPeople(format string, args []any) string { return fault.Text(fmt.Errorf(format, args...)) }
+// formatFinding formats a text that may end with an error.
+func formatFinding(format string, args []any) string { return fault.Text(fmt.Errorf(format, args...)) }
 
 func doctorCommand() *cobra.Command {
 	c := &cobra.Command{
@@ -66,7 +66,7 @@ flags as "dfsd up". The exit code is 6 if it finds a problem.`,
 		Args: cobra.NoArgs,
 	}
 
-	peerconf.Flags(c.Flags())
+	peerconf.AddFlags(c.Flags())
 	asJSON := c.Flags().Bool("json", false, "as JSON")
 
 	c.RunE = func(c *cobra.Command, _ []string) error {
@@ -114,7 +114,7 @@ func diagnose(c *cobra.Command) ([]checkResult, error) {
 		return nil, err
 	}
 
-	if data == peerconf.MachineService() && os.Geteuid() > 0 { // -1 on Windows
+	if data == peerconf.MachineServiceData() && os.Geteuid() > 0 { // -1 on Windows
 		return examineService(c.Context(), data), nil
 	}
 
@@ -122,15 +122,16 @@ func diagnose(c *cobra.Command) ([]checkResult, error) {
 	if err != nil {
 		return nil, err
 	}
-	return examine(c.Context(), cfg), nil
+	return examinePeer(c.Context(), cfg), nil
 }
 
 // examineService runs the checks of the machine's service for which an ordinary user has the rights.
 func examineService(ctx context.Context, data string) []checkResult {
-	found := []checkResult{good("data", "%s belongs to the machine's service; sudo dfsd doctor checks more", data),
+	found := []checkResult{passedCheck("data", "%s belongs to the machine's service; sudo dfsd doctor checks more",
+		data),
 		checkMemory(), checkClock(), checkMounts(data)}
 	if _, err := os.Stat(admin.PublicSocket(data)); err != nil {
-		return append(found, bad("peer", peerconf.StartCommand(data), "the machine's service does not run"))
+		return append(found, failedCheck("peer", peerconf.StartCommand(data), "the machine's service does not run"))
 	}
 	return append(found, examineRunning(ctx, data)...)
 }
@@ -160,10 +161,11 @@ func printFindings(out io.Writer, found []checkResult, problems int) {
 	}
 }
 
-// examine runs all checks. It leaves nothing changed.
-func examine(ctx context.Context, cfg peerconf.Config) []checkResult {
+// examinePeer runs all checks. It leaves nothing changed.
+func examinePeer(ctx context.Context, cfg peerconf.Config) []checkResult {
 	running := pidlock.Holder(filepath.Join(cfg.Data, peerdir.ServeLock)) != 0
-	found := []checkResult{checkData(cfg.Data), checkDisk(cfg.Data), checkMemory(), checkFiles(cfg), checkClock()}
+	found := []checkResult{checkData(cfg.Data), checkFreeSpace(cfg.Data), checkMemory(), checkOpenFileLimit(cfg),
+		checkClock()}
 	found = append(found, checkDisks(ctx, cfg, running)...)
 	found = append(found, checkSystem(cfg)...)
 	if !cfg.NoMount {
@@ -175,9 +177,9 @@ func examine(ctx context.Context, cfg peerconf.Config) []checkResult {
 
 	if !running && cfg.Mount != "" {
 		if err := peerconf.CheckMount(cfg.Data, cfg.Mount, peerdir.HasIdentity(cfg.Data)); err != nil {
-			found = append(found, bad("mount", fault.NextStep(err), "%v", fault.WithoutAdvice(err)))
+			found = append(found, failedCheck("mount", fault.NextStep(err), "%v", fault.WithoutAdvice(err)))
 		} else {
-			found = append(found, checkPoint(cfg.Mount))
+			found = append(found, checkMountPoint(cfg.Mount))
 		}
 	}
 
@@ -207,28 +209,29 @@ func checkPeer(ctx context.Context, data string) checkResult {
 
 	switch {
 	case err != nil:
-		return bad("peer", "look into its log; or end it, then dfsd up", "it runs and does not answer: %v", err)
+		return failedCheck("peer", "look into its log; or end it, then dfsd up", "it runs and does not answer: %v", err)
 	case st.Self.Unmounted:
-		return bad("peer", peerdir.MountAgain(data), "somebody has unmounted its drive")
+		return failedCheck("peer", peerdir.RemountHint(data), "somebody has unmounted its drive")
 	case st.Self.Advice != "":
 		next := "start the machines that it waits for; " + st.Self.Advice
 		if st.Self.Next != "" {
 			next += "; if they are lost for good: " + st.Self.Next
 		}
-		return bad("peer", next, "%s: %s", unready, st.Self.Reason)
+		return failedCheck("peer", next, "%s: %s", unready, st.Self.Reason)
 	case !st.Self.Ready:
-		return bad("peer", cmp.Or(st.Self.Next, "start the machines that it waits for; it serves once they answer"),
+		return failedCheck("peer", cmp.Or(st.Self.Next,
+			"start the machines that it waits for; it serves once they answer"),
 			"%s: %s", unready, st.Self.Reason)
 	case slices.ContainsFunc(st.Peers, func(p admin.PeerStatus) bool { return p.DiskTrouble != "" }):
-		return bad("peer", "dfsctl disk list", "the cluster is %s: %s", st.Cluster.Health, st.Cluster.Reason)
+		return failedCheck("peer", "dfsctl disk list", "the cluster is %s: %s", st.Cluster.Health, st.Cluster.Reason)
 	case st.Cluster.Health != admin.Healthy:
 		next := "start the machines that are missing, or dfsctl peer remove those that are gone for good"
 		if slices.ContainsFunc(st.Peers, func(p admin.PeerStatus) bool { return p.State == "draining" }) {
 			next += "; if a drain cannot end, add a peer, or dfsctl peer undrain"
 		}
-		return bad("peer", next, "the cluster is %s: %s", st.Cluster.Health, st.Cluster.Reason)
+		return failedCheck("peer", next, "the cluster is %s: %s", st.Cluster.Health, st.Cluster.Reason)
 	}
-	return good("peer", "%s of cluster %s runs", st.Self.Name, st.Cluster.Name)
+	return passedCheck("peer", "%s of cluster %s runs", st.Self.Name, st.Cluster.Name)
 }
 
 // checkPeerClocks asks the running daemon whether the clocks of the peers agree.
@@ -238,12 +241,12 @@ func checkPeerClocks(ctx context.Context, data string) checkResult {
 	st, err := admin.NewClient(data).Status(ctx)
 	switch {
 	case err != nil:
-		return good("time", "unknown: %v", err)
+		return passedCheck("time", "unknown: %v", err)
 	case st.Cluster.ClockProblem != "":
-		return bad("time", "set the wrong clock, and keep it synchronized (on Linux: timedatectl set-ntp true)",
+		return failedCheck("time", "set the wrong clock, and keep it synchronized (on Linux: timedatectl set-ntp true)",
 			"%s", st.Cluster.ClockProblem)
 	}
-	return good("time", "no peer's clock is known to differ by over a minute")
+	return passedCheck("time", "no peer's clock is known to differ by over a minute")
 }
 
 // checkBeacons asks the daemon that runs here whether its beacons arrive.
@@ -253,57 +256,58 @@ func checkBeacons(ctx context.Context, data string) checkResult {
 	doc, err := admin.NewClient(data).Nearby(ctx)
 	switch {
 	case err != nil:
-		return good("nearby", "unknown: %v", err)
+		return passedCheck("nearby", "unknown: %v", err)
 	case doc.Problem != "":
-		return bad("nearby", "end the program that has UDP port 9050, or dfsd config set no-beacon true",
+		return failedCheck("nearby", "end the program that has UDP port 9050, or dfsd config set no-beacon true",
 			"no beacons: %s", doc.Problem)
 	case doc.Off:
-		return good("nearby", "this peer uses no beacons")
+		return passedCheck("nearby", "this peer uses no beacons")
 	case doc.Sent >= 6 && doc.Received == 0: // its own come back, unless something drops them
 		fix := "open UDP port 9050 in the firewall"
-		if open := firewall.Command("9050/udp"); open != "" {
+		if open := firewall.OpenPortsCommand("9050/udp"); open != "" {
 			fix += ": " + open
 		}
-		return bad("nearby", fix,
+		return failedCheck("nearby", fix,
 			"%d beacons were sent and none came back: machines nearby do not find each other by themselves", doc.Sent)
 	}
-	return good("nearby", "%d other peers heard", len(doc.Peers))
+	return passedCheck("nearby", "%d other peers heard", len(doc.Peers))
 }
 
 // checkData checks the data directory, or the place where it would be made.
 func checkData(data string) checkResult {
 	err := peerconf.CheckData(data)
 	if err == nil {
-		err = tryFileSystem(peerconf.Existing(data))
+		err = probeFileSystem(peerconf.NearestExisting(data))
 	}
 	if err != nil {
-		return bad("data", fault.NextStep(err), "%v", fault.WithoutAdvice(err))
+		return failedCheck("data", fault.NextStep(err), "%v", fault.WithoutAdvice(err))
 	}
 
 	info, err := os.Stat(data)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return good("data", "%s will be made", data)
+		return passedCheck("data", "%s will be made", data)
 	case err != nil:
-		return bad("data", "choose another --data", "%v", err)
-	case tooOpen(info):
-		return bad("data", "chmod 700 "+data, "%s is open to other users (mode %04o)", data, info.Mode().Perm())
+		return failedCheck("data", "choose another --data", "%v", err)
+	case isOpenToOthers(info):
+		return failedCheck("data", "chmod 700 "+data, "%s is open to other users (mode %04o)", data, info.Mode().Perm())
 	}
-	return good("data", "%s", data)
+	return passedCheck("data", "%s", data)
 }
 
-func checkDisk(data string) checkResult {
-	dir := peerconf.Existing(data)
+func checkFreeSpace(data string) checkResult {
+	dir := peerconf.NearestExisting(data)
 	free, err := datadir.FreeSpace(dir)
 	switch {
 	case errors.Is(err, fault.Unsupported):
-		return good("disk", "%s", dir)
+		return passedCheck("disk", "%s", dir)
 	case err != nil:
-		return bad("disk", "choose another --data", "%v", err)
+		return failedCheck("disk", "choose another --data", "%v", err)
 	case free < diskMin:
-		return bad("disk", "free some space, or choose another --data", "%s free at %s", cluster.FormatBytes(free), dir)
+		return failedCheck("disk", "free some space, or choose another --data", "%s free at %s",
+			cluster.FormatBytes(free), dir)
 	}
-	return good("disk", "%s free at %s", cluster.FormatBytes(free), dir)
+	return passedCheck("disk", "%s free at %s", cluster.FormatBytes(free), dir)
 }
 
 // checkPort tries to listen as the peer would.
@@ -312,16 +316,16 @@ func checkPort(ctx context.Context, name, addr string, udp bool) checkResult {
 	if udp {
 		port, err := peer.OpenListeners(peer.SystemNetwork{}, addr)
 		if err != nil {
-			return bad(name, fix, "%v", fault.WithoutAdvice(err))
+			return failedCheck(name, fix, "%v", fault.WithoutAdvice(err))
 		}
 		port.Close()
-		return good(name, "%s is free (TCP and UDP; a firewall must let both in)", addr)
+		return passedCheck(name, "%s is free (TCP and UDP; a firewall must let both in)", addr)
 	}
 
 	l, err := new(net.ListenConfig).Listen(ctx, "tcp", addr)
 	if err != nil {
-		return bad(name, fix, "%v", err)
+		return failedCheck(name, fix, "%v", err)
 	}
 	l.Close()
-	return good(name, "%s is free", addr)
+	return passedCheck(name, "%s is free", addr)
 }

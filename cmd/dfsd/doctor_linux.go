@@ -26,11 +26,11 @@ import (
 	"dfs/net/localrpc"
 )
 
-func tooOpen(info fs.FileInfo) bool { return info.Mode().Perm()&0o077 != 0 }
+func isOpenToOthers(info fs.FileInfo) bool { return info.Mode().Perm()&0o077 != 0 }
 
-// tryFileSystem returns an error if the file system of dir cannot hold a data directory. exFAT has no sockets, and NTFS
-// usually no modes.
-func tryFileSystem(dir string) error {
+// probeFileSystem returns an error if the file system of dir cannot hold a data directory. exFAT has no sockets, and
+// NTFS usually no modes.
+func probeFileSystem(dir string) error {
 	probe, err := os.MkdirTemp(dir, ".dfs-probe")
 	if err != nil {
 		return nil // other checks tell of a disk that is full or has failed
@@ -48,7 +48,7 @@ func tryFileSystem(dir string) error {
 	}
 
 	_ = os.Chmod(probe, 0o700) // its effect counts
-	if info, err := os.Stat(probe); err == nil && tooOpen(info) {
+	if info, err := os.Stat(probe); err == nil && isOpenToOthers(info) {
 		return refuse("cannot hide the peer's keys from other users")
 	}
 	return nil
@@ -56,13 +56,13 @@ func tryFileSystem(dir string) error {
 
 func checkFUSE() checkResult {
 	if err := mount.CheckReady(); err != nil {
-		return bad("fuse", fault.NextStep(err), "%v", fault.WithoutAdvice(err))
+		return failedCheck("fuse", fault.NextStep(err), "%v", fault.WithoutAdvice(err))
 	}
 	note := "/dev/fuse opens; Linux " + kernelRelease()
-	if lacks := kernelLacks(kernelRelease()); len(lacks) > 0 {
+	if lacks := missingKernelFeatures(kernelRelease()); len(lacks) > 0 {
 		note += ", which lacks: " + strings.Join(lacks, "; ")
 	}
-	return good("fuse", "%s", note)
+	return passedCheck("fuse", "%s", note)
 }
 
 // kernelFeatures lists the releases of Linux that brought something a mount uses, the newest first. docs/limits.md says
@@ -78,8 +78,8 @@ var kernelFeatures = []struct {
 	{6, 5, "a restart under the mount of a crashed daemon (6.5)"},
 }
 
-// kernelLacks returns what a kernel of this release does not have. It is empty if the release cannot be read.
-func kernelLacks(release string) (lacks []string) {
+// missingKernelFeatures returns what a kernel of this release does not have. It is empty if the release cannot be read.
+func missingKernelFeatures(release string) (lacks []string) {
 	var major, minor int
 	if _, err := fmt.Sscanf(release, "%d.%d", &major, &minor); err != nil {
 		return nil
@@ -100,76 +100,78 @@ func kernelRelease() string {
 	return unix.ByteSliceToString(u.Release[:])
 }
 
-// checkPoint checks the mount point, or the place where it would be created.
-func checkPoint(point string) checkResult {
+// checkMountPoint checks the mount point, or the place where it would be created.
+func checkMountPoint(point string) checkResult {
 	if advice, barred := mount.BlockedByAppArmor(point); barred {
-		return bad("mount", advice, "AppArmor does not let users mount at %s", point)
+		return failedCheck("mount", advice, "AppArmor does not let users mount at %s", point)
 	}
 
-	at := peerconf.Existing(point)
+	at := peerconf.NearestExisting(point)
 	if at != point {
 		info, err := os.Stat(at)
 		if err == nil && info.IsDir() &&
 			unix.Faccessat(unix.AT_FDCWD, at, unix.W_OK|unix.X_OK, unix.AT_EACCESS) == nil {
-			return good("mount", "%s will be made", point)
+			return passedCheck("mount", "%s will be made", point)
 		}
-		return bad("mount", "choose another --mount", "%s cannot be made in %s", point, at)
+		return failedCheck("mount", "choose another --mount", "%s cannot be made in %s", point, at)
 	}
 
 	if err := mount.CheckPoint(point); err != nil {
-		return bad("mount", fault.NextStep(err), "%v", fault.WithoutAdvice(err))
+		return failedCheck("mount", fault.NextStep(err), "%v", fault.WithoutAdvice(err))
 	}
-	return good("mount", "%s is free", point)
+	return passedCheck("mount", "%s is free", point)
 }
 
 // checkMounts looks for mounts whose peer has ended. In containers it looks only for those of the peer in data.
 func checkMounts(data string) checkResult {
 	mounts, err := mounttab.Mounts()
 	if err != nil {
-		return bad("mounts", "mount proc on /proc", "%v", err)
+		return failedCheck("mounts", "mount proc on /proc", "%v", err)
 	}
 
 	for _, m := range mounts {
 		whole, _ := mounttab.WholeDrive(mounts, m.Data)
-		if m.Device != whole.Device && mounttab.Dead(m.Point) {
-			return bad("mounts", mounttab.Rebind(m.Point), "the bind mount %s belongs to a daemon that has ended",
+		if m.Device != whole.Device && mounttab.IsDead(m.Point) {
+			return failedCheck("mounts", mounttab.RebindHint(m.Point),
+				"the bind mount %s belongs to a daemon that has ended",
 				m.Point)
 		}
-		if leftBehind(m) {
-			return bad("mounts",
+		if isLeftBehind(m) {
+			return failedCheck("mounts",
 				peerconf.StartCommand(m.Data)+"; or, to do without the drive, fusermount3 -uz "+m.Point,
 				"%s was left behind by a peer that has ended", m.Point)
 		}
 	}
 
 	if pid, point, found := mount.FindDead(data, strings.TrimPrefix(mounttab.FSType, "fuse.")); found {
-		return bad("mounts", "restart its container or service while the peer runs; see docs/containers.md",
+		return failedCheck("mounts", "restart its container or service while the peer runs; see docs/containers.md",
 			"the volume %s of process %d (%s) belongs to a daemon that has ended", point, pid,
 			origin.Describe(uint32(pid)).Name)
 	}
-	if ownProcessNamespace() {
-		return bad("mounts", shareProcesses, callersUnknown)
+	if inOwnPIDNamespace() {
+		return failedCheck("mounts", shareProcesses, callersUnknown)
 	}
 
-	return good("mounts", "%d of dfs on this machine", len(mounts))
+	return passedCheck("mounts", "%d of dfs on this machine", len(mounts))
 }
 
-// leftBehind reports whether the daemon of a mount has ended. The locks of other users' peers cannot be read, so the
+// isLeftBehind reports whether the daemon of a mount has ended. The locks of other users' peers cannot be read, so the
 // mount itself is tried, too.
-func leftBehind(m mounttab.Mount) bool {
-	return pidlock.Holder(filepath.Join(m.Data, peerdir.ServeLock)) == 0 && mounttab.Dead(m.Point)
+func isLeftBehind(m mounttab.Mount) bool {
+	return pidlock.Holder(filepath.Join(m.Data, peerdir.ServeLock)) == 0 && mounttab.IsDead(m.Point)
 }
 
 func checkMemory() checkResult {
 	free, ok := memoryAvailable()
 	if !ok {
-		return good("memory", "unknown")
+		return passedCheck("memory", "unknown")
 	}
 	if free < memoryMin {
-		return bad("memory", "end other programs: a peer needs about "+cluster.FormatBytes(memoryMin), "%s available",
+		return failedCheck("memory", "end other programs: a peer needs about "+cluster.FormatBytes(memoryMin),
+			"%s available",
 			cluster.FormatBytes(free))
 	}
-	return good("memory", "%s available", cluster.FormatBytes(free))
+	return passedCheck("memory", "%s available", cluster.FormatBytes(free))
 }
 
 func memoryAvailable() (int64, bool) {
@@ -189,23 +191,23 @@ func memoryAvailable() (int64, bool) {
 // otherFiles is the number of descriptors that a peer needs beside those of its segments.
 const otherFiles = 1024
 
-// checkFiles checks the limit of the daemon if that runs, and otherwise the one that it would inherit. Only the hard
-// limit counts, because Go raises the soft one.
-func checkFiles(cfg peerconf.Config) checkResult {
+// checkOpenFileLimit checks the limit of the daemon if that runs, and otherwise the one that it would inherit. Only the
+// hard limit counts, because Go raises the soft one.
+func checkOpenFileLimit(cfg peerconf.Config) checkResult {
 	var r unix.Rlimit
 	if unix.Prlimit(pidlock.HolderToSignal(filepath.Join(cfg.Data, peerdir.ServeLock)), unix.RLIMIT_NOFILE, nil,
 		&r) != nil &&
 		unix.Getrlimit(unix.RLIMIT_NOFILE, &r) != nil {
-		return good("files", "no limit known")
+		return passedCheck("files", "no limit known")
 	}
-	return judgeFiles(cfg, r.Max)
+	return evaluateFileLimit(cfg, r.Max)
 }
 
-func judgeFiles(cfg peerconf.Config, limit uint64) checkResult {
+func evaluateFileLimit(cfg peerconf.Config, limit uint64) checkResult {
 	need := uint64(otherFiles)
 	if !cfg.NoStore {
 		free := func(dir string) int64 {
-			bytes, _ := datadir.FreeSpace(peerconf.Existing(dir)) // other checks report the error
+			bytes, _ := datadir.FreeSpace(peerconf.NearestExisting(dir)) // other checks report the error
 			return bytes
 		}
 		need += uint64(disks.CountDescriptors(disks.DiskSpec{Path: cfg.Data, Limit: cfg.Capacity},
@@ -214,11 +216,11 @@ func judgeFiles(cfg peerconf.Config, limit uint64) checkResult {
 	}
 
 	if limit >= need {
-		return good("files", "at most %d open; about %d are needed", limit, need)
+		return passedCheck("files", "at most %d open; about %d are needed", limit, need)
 	}
 	fix := fmt.Sprintf("raise the hard limit to %d (nofile in /etc/security/limits.conf, or LimitNOFILE of a service)",
 		max(2*need, 65536))
-	return bad("files", fix, "only %d may be open, but the offered capacity needs about %d", limit, need)
+	return failedCheck("files", fix, "only %d may be open, but the offered capacity needs about %d", limit, need)
 }
 
 // checkClock checks both clocks. Leases need the one that counts from the boot. The wall clock only gives files their
@@ -226,11 +228,11 @@ func judgeFiles(cfg peerconf.Config, limit uint64) checkResult {
 func checkClock() checkResult {
 	var t unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &t); err != nil {
-		return bad("clock", "use a kernel that has CLOCK_BOOTTIME", "leases need it: %v", err)
+		return failedCheck("clock", "use a kernel that has CLOCK_BOOTTIME", "leases need it: %v", err)
 	}
 	var x unix.Timex
 	if state, err := unix.Adjtimex(&x); err == nil && state == unix.TIME_ERROR {
-		return good("clock", "runs, but is not synchronized (install chrony if the times of files matter)")
+		return passedCheck("clock", "runs, but is not synchronized (install chrony if the times of files matter)")
 	}
-	return good("clock", "synchronized")
+	return passedCheck("clock", "synchronized")
 }

@@ -22,11 +22,11 @@ func TestOnlyDeadMountsWereLeftBehind(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { mount.Detach(m.Point, true) })
-	if leftBehind(m) {
+	if isLeftBehind(m) {
 		t.Error("a mount counts as left behind while its daemon lives")
 	}
 	unix.Close(fd)
-	if !leftBehind(m) {
+	if !isLeftBehind(m) {
 		t.Error("the mount of a dead daemon does not count as left behind")
 	}
 }
@@ -34,7 +34,7 @@ func TestOnlyDeadMountsWereLeftBehind(t *testing.T) {
 func TestWhatKernelsLack(t *testing.T) {
 	for release, want := range map[string]int{"6.18.5": 0, "7.0.0-rc1": 0, "6.16.0": 0, "6.12.48+deb13": 2, "6.6.0": 3,
 		"6.1.0-18-amd64": 5, "5.15.0-91-generic": 5, "unknown": 0} {
-		if got := kernelLacks(release); len(got) != want {
+		if got := missingKernelFeatures(release); len(got) != want {
 			t.Errorf("%s: %v", release, got)
 		}
 	}
@@ -52,8 +52,8 @@ func TestDescriptorsFollowTheCapacity(t *testing.T) {
 		{peerconf.Config{Capacity: 10e12, Disks: further + ":8000000000000"}, 17000, 18000},
 	} {
 		x.cfg.Data = data
-		if judgeFiles(x.cfg, x.few).OK || !judgeFiles(x.cfg, x.enough).OK {
-			t.Errorf("%+v; want between %d and %d", judgeFiles(x.cfg, x.few), x.few, x.enough)
+		if evaluateFileLimit(x.cfg, x.few).OK || !evaluateFileLimit(x.cfg, x.enough).OK {
+			t.Errorf("%+v; want between %d and %d", evaluateFileLimit(x.cfg, x.few), x.few, x.enough)
 		}
 	}
 }

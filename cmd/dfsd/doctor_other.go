@@ -11,38 +11,38 @@ import (
 	"dfs/net/fault"
 )
 
-func tooOpen(fs.FileInfo) bool { return false }
+func isOpenToOthers(fs.FileInfo) bool { return false }
 
-func tryFileSystem(string) error { return nil }
+func probeFileSystem(string) error { return nil }
 
 func checkSystem(cfg peerconf.Config) []checkResult {
 	if rights := cfg.RightsOnWindows(); runtime.GOOS == "windows" && rights != "" {
-		return []checkResult{good("rights", "%s", rights)}
+		return []checkResult{passedCheck("rights", "%s", rights)}
 	}
 	return nil
 }
 
 func checkFUSE() checkResult {
 	if runtime.GOOS != "windows" {
-		return bad("fuse", "dfsd up --no-mount", "mounting needs Linux or Windows")
+		return failedCheck("fuse", "dfsd up --no-mount", "mounting needs Linux or Windows")
 	}
 	if err := mount.CheckReady(); err != nil {
-		return bad("winfsp", fault.NextStep(err), "%v", fault.WithoutAdvice(err))
+		return failedCheck("winfsp", fault.NextStep(err), "%v", fault.WithoutAdvice(err))
 	}
-	return good("winfsp", "installed")
+	return passedCheck("winfsp", "installed")
 }
 
-func checkMounts(string) checkResult { return good("mounts", "they end with their daemon here") }
+func checkMounts(string) checkResult { return passedCheck("mounts", "they end with their daemon here") }
 
-func checkMemory() checkResult { return good("memory", "not looked at on this system") }
+func checkMemory() checkResult { return passedCheck("memory", "not looked at on this system") }
 
-func checkFiles(peerconf.Config) checkResult { return good("files", "no limit known") }
+func checkOpenFileLimit(peerconf.Config) checkResult { return passedCheck("files", "no limit known") }
 
-func checkClock() checkResult { return good("clock", "runs") }
+func checkClock() checkResult { return passedCheck("clock", "runs") }
 
-func checkPoint(point string) checkResult {
+func checkMountPoint(point string) checkResult {
 	if err := mount.CheckPoint(point); err != nil {
-		return bad("mount", fault.NextStep(err), "%v", fault.WithoutAdvice(err))
+		return failedCheck("mount", fault.NextStep(err), "%v", fault.WithoutAdvice(err))
 	}
-	return good("mount", "%s is free", point)
+	return passedCheck("mount", "%s is free", point)
 }

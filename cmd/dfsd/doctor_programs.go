@@ -32,8 +32,8 @@ type runtimeStatus struct {
 	Trusted string `json:"trusted"`
 }
 
-// abilities asks the sidecar which programs it can run. If none runs, one is started for that.
-func abilities(ctx context.Context, cfg peerconf.Config, running bool) ([]runtimeStatus, error) {
+// queryRuntimes asks the sidecar which programs it can run. If none runs, one is started for that.
+func queryRuntimes(ctx context.Context, cfg peerconf.Config, running bool) ([]runtimeStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, programsWithin)
 	defer cancel()
 	var text []byte
@@ -54,20 +54,20 @@ func abilities(ctx context.Context, cfg peerconf.Config, running bool) ([]runtim
 }
 
 func checkPrograms(ctx context.Context, cfg peerconf.Config, running bool) checkResult {
-	all, err := abilities(ctx, cfg, running)
+	all, err := queryRuntimes(ctx, cfg, running)
 	if err != nil {
-		return bad("programs", "look into the log of dfsd up",
+		return failedCheck("programs", "look into the log of dfsd up",
 			"the control plane does not say which it can run: %v", err)
 	}
-	if commands := ofCommands(all); running && commands.Missing != "" && commands.Trusted != "" {
-		return judgeTrusted(all)
+	if commands := nativeRuntime(all); running && commands.Missing != "" && commands.Trusted != "" {
+		return evaluateTrusted(all)
 	}
-	return judgePrograms(all, runtime.GOOS)
+	return evaluateRuntimes(all, runtime.GOOS)
 }
 
-// judgeTrusted describes a peer that runs commands only because of `dfsd dev --trust-own-tasks`.
-func judgeTrusted(all []runtimeStatus) checkResult {
-	commands := ofCommands(all)
+// evaluateTrusted describes a peer that runs commands only because of `dfsd dev --trust-own-tasks`.
+func evaluateTrusted(all []runtimeStatus) checkResult {
+	commands := nativeRuntime(all)
 	note := "until dfsd dev ends, your own commands run " + commands.Trusted + "; those of others are refused"
 	if commands.Fix != "" {
 		note += " (to allow them: " + commands.Fix + ")"
@@ -77,10 +77,10 @@ func judgeTrusted(all []runtimeStatus) checkResult {
 			note += "; " + a.Missing
 		}
 	}
-	return good("programs", "%s", note)
+	return passedCheck("programs", "%s", note)
 }
 
-func judgePrograms(all []runtimeStatus, system string) checkResult {
+func evaluateRuntimes(all []runtimeStatus, system string) checkResult {
 	if system != "linux" { // the user cannot change what these systems lack
 		var works []string
 		for _, a := range all {
@@ -88,7 +88,7 @@ func judgePrograms(all []runtimeStatus, system string) checkResult {
 				works = append(works, a.Runtime)
 			}
 		}
-		return good("programs", "these run here: %s; a sandbox for commands and python3 needs Linux",
+		return passedCheck("programs", "these run here: %s; a sandbox for commands and python3 needs Linux",
 			cmp.Or(strings.Join(works, ", "), "none"))
 	}
 
@@ -103,10 +103,11 @@ func judgePrograms(all []runtimeStatus, system string) checkResult {
 			if a.Runtime == "native" {
 				what = "commands and python3 programs"
 			}
-			return bad("programs", cmp.Or(a.Fix, "run them on other peers"), "%s do not run here: %s", what, a.Missing)
+			return failedCheck("programs", cmp.Or(a.Fix, "run them on other peers"), "%s do not run here: %s", what,
+				a.Missing)
 		}
 	}
-	return good("programs", "%s", note)
+	return passedCheck("programs", "%s", note)
 }
 
 func sidecarHealth(ctx context.Context, data string) ([]byte, error) {
@@ -137,11 +138,12 @@ func checkRestic(ctx context.Context, data string) checkResult {
 	for _, id := range backups.ScheduledIDs(data) {
 		access, _ := admin.NewClient(data).BackupAccess(ctx, id) // without a daemon, PATH is searched
 		if _, err := backup.FindProgram(access.Program); err != nil {
-			return bad("backup", fault.NextStep(err), "this peer has a schedule of backups, and restic is missing")
+			return failedCheck("backup", fault.NextStep(err),
+				"this peer has a schedule of backups, and restic is missing")
 		}
 	}
 	if _, err := backup.FindProgram(""); err != nil {
-		return good("backup", "dfsctl backup needs the package restic, which is not in PATH")
+		return passedCheck("backup", "dfsctl backup needs the package restic, which is not in PATH")
 	}
-	return good("backup", "restic is installed")
+	return passedCheck("backup", "restic is installed")
 }

@@ -15,10 +15,10 @@ func TestJudgePrograms(t *testing.T) {
 		{[]runtimeStatus{{Runtime: "native", Missing: "Linux is too old", Fix: "upgrade"}, python}, false, "upgrade"},
 		{[]runtimeStatus{{Runtime: "native", Missing: "nobody knows why"}}, false, "run them on other peers"},
 	} {
-		if f := judgePrograms(c.all, "linux"); f.OK != c.ok || f.Fix != c.fix {
+		if f := evaluateRuntimes(c.all, "linux"); f.OK != c.ok || f.Fix != c.fix {
 			t.Errorf("%+v: %+v", c.all, f)
 		}
-		if f := judgePrograms(c.all, "windows"); !f.OK {
+		if f := evaluateRuntimes(c.all, "windows"); !f.OK {
 			t.Errorf("%+v on Windows: %+v", c.all, f)
 		}
 	}

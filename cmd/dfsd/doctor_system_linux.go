@@ -33,12 +33,13 @@ func checkSamba() []checkResult {
 	case !server:
 		return nil
 	case module:
-		return []checkResult{good("samba", "the module %s is installed", samba.Module)}
+		return []checkResult{passedCheck("samba", "the module %s is installed", samba.Module)}
 	case samba.NeedsModule():
-		return []checkResult{bad("samba", fix, "Samba refuses the shares that name the missing module %s",
+		return []checkResult{failedCheck("samba", fix, "Samba refuses the shares that name the missing module %s",
 			samba.Module)}
 	}
-	return []checkResult{good("samba", "large shared folders are slow without the module %s; %s", samba.Module, fix)}
+	return []checkResult{passedCheck("samba", "large shared folders are slow without the module %s; %s", samba.Module,
+		fix)}
 }
 
 // checkNetworkManager looks for suspend.NetworkScript. Only a spare fails without it; other peers send their bytes
@@ -50,11 +51,11 @@ func checkNetworkManager(root fs.FS, cfg peerconf.Config) []checkResult {
 	case !has("run/NetworkManager"):
 		return nil
 	case has("etc/"+suspend.NetworkScriptPath) || has("usr/lib/"+suspend.NetworkScriptPath):
-		return []checkResult{good("sleep", "NetworkManager waits until this peer is ready")}
+		return []checkResult{passedCheck("sleep", "NetworkManager waits until this peer is ready")}
 	case cfg.Vote == cluster.VoteSpare:
-		return []checkResult{bad("sleep", installSleepScript, problem)}
+		return []checkResult{failedCheck("sleep", installSleepScript, problem)}
 	}
-	return []checkResult{good("sleep", "%s; to change that: %s", problem, installSleepScript)}
+	return []checkResult{passedCheck("sleep", "%s; to change that: %s", problem, installSleepScript)}
 }
 
 // timeshiftConfig is the part of Timeshift's settings that says which files a rollback replaces.
@@ -87,21 +88,23 @@ func checkTimeshift(root fs.FS, mounts []mountinfo.Mount, cfg peerconf.Config) [
 	// A nested subvolume would be worse: a rollback leaves it in a snapshot, and Timeshift deletes it with that.
 	fix := "stop the peer, move the files into a new subvolume beside @, not inside it, and mount that in their place"
 	if t.Btrfs {
-		dirs = slices.DeleteFunc(dirs, func(dir string) bool { return !t.snapshots(mounts, dir) })
+		dirs = slices.DeleteFunc(dirs, func(dir string) bool { return !t.snapshotsDir(mounts, dir) })
 	} else { // rsync also enters the drive itself
-		dirs = slices.DeleteFunc(append(dirs, cfg.Mount), func(dir string) bool { return dir == "" || !t.copies(dir) })
+		dirs = slices.DeleteFunc(append(dirs, cfg.Mount), func(dir string) bool {
+			return dir == "" || !t.copiesDir(dir)
+		})
 		fix = "in Timeshift's settings, put at the top of the filters: " + strings.Join(dirs, "/*** and ") + "/***"
 	}
 
 	if len(dirs) == 0 {
-		return []checkResult{good("rollback", "Timeshift leaves the drive alone")}
+		return []checkResult{passedCheck("rollback", "Timeshift leaves the drive alone")}
 	}
-	return []checkResult{bad("rollback", fix, "restoring the system with Timeshift would also roll back %s",
+	return []checkResult{failedCheck("rollback", fix, "restoring the system with Timeshift would also roll back %s",
 		strings.Join(dirs, " and "))}
 }
 
-// snapshots reports whether dir is mounted from a subvolume that Timeshift replaces.
-func (t timeshiftConfig) snapshots(mounts []mountinfo.Mount, dir string) bool {
+// snapshotsDir reports whether dir is mounted from a subvolume that Timeshift replaces.
+func (t timeshiftConfig) snapshotsDir(mounts []mountinfo.Mount, dir string) bool {
 	var at mountinfo.Mount
 	for _, m := range mounts {
 		if strings.HasPrefix(dir+"/", strings.TrimSuffix(m.Point, "/")+"/") && len(m.Point) >= len(at.Point) {
@@ -112,8 +115,8 @@ func (t timeshiftConfig) snapshots(mounts []mountinfo.Mount, dir string) bool {
 	return at.Type == "btrfs" && (top == "@" || (top == "@home" && t.BtrfsHome))
 }
 
-// copies reports whether rsync takes the files in dir. The first filter that matches decides.
-func (t timeshiftConfig) copies(dir string) bool {
+// copiesDir reports whether rsync takes the files in dir. The first filter that matches decides.
+func (t timeshiftConfig) copiesDir(dir string) bool {
 	wildcards := strings.NewReplacer(`\*\*\*`, ".*", `\*\*`, ".*", `\*`, "[^/]*")
 	for _, filter := range slices.Concat(t.Filters, timeshiftSpares) {
 		pattern, includes := strings.CutPrefix(filter, "+ ")

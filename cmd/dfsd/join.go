@@ -27,8 +27,8 @@ If this machine is a member of that cluster already, join only gives its peer th
 when the other machines have got new addresses. A peer that runs goes on running, and join returns.`,
 		Args: cobra.MaximumNArgs(1),
 	}
-	peerconf.Flags(c.Flags())
-	unlockFlag(c)
+	peerconf.AddFlags(c.Flags())
+	addUnlockFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		read := func() (string, error) { return askForToken(c) }
 		if len(args) > 0 {
@@ -38,7 +38,7 @@ when the other machines have got new addresses. A peer that runs goes on running
 		if err != nil {
 			return err
 		}
-		return up(c, token)
+		return runUp(c, token)
 	}
 	return c
 }
@@ -68,17 +68,17 @@ func mountFlag(cfg peerconf.Config) string {
 	return " --mount " + cfg.Mount
 }
 
-// isMember returns the error of a join in a data directory that already belongs to a member, with next as the advice.
-// For a former member the error says that it has left.
-func isMember(data, token, next string) error {
+// alreadyMemberError returns the error of a join in a data directory that already belongs to a member, with next as the
+// advice. For a former member the error says that it has left.
+func alreadyMemberError(data, token, next string) error {
 	if left := datadir.RefuseIfLeft(data); left != nil {
-		return cli.Coded(left, cli.Conflict)
+		return cli.WithExitCode(left, cli.Conflict)
 	}
-	return orPutAside(cli.Hint(ofCluster(data, token), "%s", next), data)
+	return withPutAsideHint(cli.Hint(clusterConflictError(data, token), "%s", next), data)
 }
 
-// ofCluster says of which cluster the peer in data is a member.
-func ofCluster(data, token string) error {
+// clusterConflictError says of which cluster the peer in data is a member.
+func clusterConflictError(data, token string) error {
 	id, name, err := peerdir.Identity(data).Cluster()
 	if err != nil {
 		return fault.New("join", fault.Conflict, "%s belongs to a member of a cluster already", data)

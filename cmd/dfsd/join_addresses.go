@@ -23,8 +23,8 @@ import (
 
 const findWithin = 30 * time.Second // time limit for a running daemon's answer
 
-// addressesFor returns the addresses in a token, if it is of the cluster that the peer in data belongs to.
-func addressesFor(data, token string) []string {
+// tokenAddresses returns the addresses in a token, if it is of the cluster that the peer in data belongs to.
+func tokenAddresses(data, token string) []string {
 	t, err := identity.ParseToken(token)
 	if err != nil || datadir.RefuseIfLeft(data) != nil {
 		return nil
@@ -35,9 +35,9 @@ func addressesFor(data, token string) []string {
 	return t.Addrs
 }
 
-// giveAddresses passes addresses to the running peer in data. keep has the flags of this command and the remembered
+// sendAddresses passes addresses to the running peer in data. keep has the flags of this command and the remembered
 // ones.
-func giveAddresses(c *cobra.Command, data string, addrs []string, keep map[string]string) error {
+func sendAddresses(c *cobra.Command, data string, addrs []string, keep map[string]string) error {
 	ctx, cancel := context.WithTimeout(c.Context(), findWithin)
 	defer cancel()
 	found, err := admin.NewClient(data).FindMembers(ctx, addrs)
@@ -53,14 +53,15 @@ func giveAddresses(c *cobra.Command, data string, addrs []string, keep map[strin
 
 	cli.PrintFound(c.OutOrStdout(), found)
 	fmt.Fprintf(c.OutOrStdout(), "the peer in %s runs already, and connects now\n", cli.Printable(data))
-	if before, err := peerconf.Remembered(data); err == nil && differ(before, keep) {
+	if before, err := peerconf.RememberedFlags(data); err == nil && settingsDiffer(before, keep) {
 		fmt.Fprintln(c.OutOrStdout(), "note: other flags have no effect on a peer that runs")
 	}
 	return nil
 }
 
-// differ reports whether keep has settings that before lacks. A port that was left to the kernel is no difference.
-func differ(before, keep map[string]string) bool {
+// settingsDiffer reports whether keep has settings that before lacks. A port that was left to the kernel is no
+// difference.
+func settingsDiffer(before, keep map[string]string) bool {
 	keep = maps.Clone(keep)
 	if strings.HasSuffix(keep["listen"], ":0") {
 		keep["listen"] = before["listen"]

@@ -11,10 +11,10 @@ import (
 	"dfs/net/fault"
 )
 
-// checkKeyPlace returns an error if a key file can only be read while the drive that it unlocks is mounted, by this
+// checkKeyLocation returns an error if a key file can only be read while the drive that it unlocks is mounted, by this
 // peer or by another one on this machine. joins says that a peer without an identity joins a cluster, which may be that
 // of any mount.
-func checkKeyPlace(cfg peerconf.Config, file string, joins bool) error {
+func checkKeyLocation(cfg peerconf.Config, file string, joins bool) error {
 	mounts, _ := peerconf.Drives() // without the list, the peer's own mount point is still known
 	own, _, err := peerdir.Identity(cfg.Data).Cluster()
 	if err != nil && !joins {
@@ -27,7 +27,7 @@ func checkKeyPlace(cfg peerconf.Config, file string, joins bool) error {
 	if cfg.Mount != "" {
 		mounts = append(mounts, mounttab.Mount{Point: cfg.Mount})
 	}
-	if m, ok := mounttab.Through(mounts, file); ok {
+	if m, ok := mounttab.FirstOnPath(mounts, file); ok {
 		return cli.Hint(fault.New("unlock", fault.Invalid,
 			"the key file %s is on the drive at %s, which cannot be read before it is unlocked", file, m.Point),
 			"copy the key file to another device, and name the copy with --unlock-file")
@@ -41,7 +41,7 @@ func checkKeyAtStart(cfg peerconf.Config, fresh, joins bool, log *slog.Logger) e
 	if cfg.UnlockFile == "" {
 		return nil
 	}
-	err := checkKeyPlace(cfg, cfg.UnlockFile, joins)
+	err := checkKeyLocation(cfg, cfg.UnlockFile, joins)
 	if locked, _ := peerdir.Identity(cfg.Data).Locked(); err == nil || (fresh && !locked) {
 		return err
 	}

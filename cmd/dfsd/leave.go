@@ -56,15 +56,15 @@ the files that were never sent. "dfsd salvage" copies them out. The machine can 
 		client := admin.NewClient(data)
 		st, err := client.Status(c.Context())
 		if err != nil {
-			unsent := orPutAside(refuseUnsent(data), data)
-			return unlessLeft(c, data, cmp.Or(unsent, cli.Hint(err, "%s", startOrFind(data))))
+			unsent := withPutAsideHint(refuseUnsent(data), data)
+			return errorUnlessLeft(c, data, cmp.Or(unsent, cli.Hint(err, "%s", startOrFindHint(data))))
 		}
 		if st.Self.Removed {
 			return cli.Hint(fault.New("leave", fault.Refused, "the drive has removed this machine already"),
 				"%s", datadir.PutAsideCommand(data))
 		}
 		if !*yes {
-			if err := mayLeave(c.Context(), client, st); err != nil {
+			if err := checkCanLeave(c.Context(), client, st); err != nil {
 				return err
 			}
 		}
@@ -73,10 +73,10 @@ the files that were never sent. "dfsd salvage" copies them out. The machine can 
 			func(ctx context.Context) string { return cli.LeavingLine(ctx, client, st.Self.ID) },
 			func() error { return client.Leave(c.Context()) })
 		if !st.Self.Ready {
-			err = orPutAside(err, data)
+			err = withPutAsideHint(err, data)
 		}
 		if err != nil {
-			return unlessLeft(c, data, err)
+			return errorUnlessLeft(c, data, err)
 		}
 
 		fmt.Fprintf(c.OutOrStdout(), "%s has left %s\n", st.Self.Name, st.Cluster.Name)
@@ -100,14 +100,14 @@ the files that were never sent. "dfsd salvage" copies them out. The machine can 
 	return c
 }
 
-// orPutAside adds the way out of a drive that is over to the next step of err, which may be nil.
-func orPutAside(err error, data string) error {
+// withPutAsideHint adds the way out of a drive that is over to the next step of err, which may be nil.
+func withPutAsideHint(err error, data string) error {
 	return cli.Hint(err, "%s; if this machine's drive is over for good: %s",
 		cmp.Or(fault.NextStep(err), "dfsctl status"), datadir.PutAsideCommand(data))
 }
 
-// unlessLeft returns err, unless an earlier request has made the peer leave. Then it says so, and stops the peer.
-func unlessLeft(c *cobra.Command, data string, err error) error {
+// errorUnlessLeft returns err, unless an earlier request has made the peer leave. Then it says so, and stops the peer.
+func errorUnlessLeft(c *cobra.Command, data string, err error) error {
 	text := datadir.FarewellText(data)
 	if text == "" {
 		return err
@@ -117,9 +117,9 @@ func unlessLeft(c *cobra.Command, data string, err error) error {
 	return awaitStop(c.Context(), data)
 }
 
-// mayLeave refuses if this peer relays between others now, and one of them cannot be dialled from here: probably no
-// other machine can dial it either.
-func mayLeave(ctx context.Context, client *admin.Client, st admin.Status) error {
+// checkCanLeave refuses if this peer relays between others now, and one of them cannot be dialled from here: probably
+// no other machine can dial it either.
+func checkCanLeave(ctx context.Context, client *admin.Client, st admin.Status) error {
 	closed := func(p admin.PeerStatus) bool { return p.Link == "inbound" || p.Link == "relayed" }
 	if !slices.ContainsFunc(st.Peers, closed) {
 		return nil

@@ -23,12 +23,12 @@ import (
 
 // putAside frees a data directory for another drive, without the other members.
 func putAside(c *cobra.Command, data string, yes bool) error {
-	if err := mayPutAside(c, data, yes); err != nil {
+	if err := checkCanPutAside(c, data, yes); err != nil {
 		return err
 	}
 
-	point := peerdir.UsualPoint(data)
-	ran := peerdir.Runs(data)
+	point := peerdir.DefaultMountPoint(data)
+	ran := peerdir.IsRunning(data)
 	if err := stopPeer(data); err != nil {
 		return err
 	}
@@ -38,11 +38,11 @@ func putAside(c *cobra.Command, data string, yes bool) error {
 		return err
 	}
 	defer lock.Release()
-	if s, _ := peerdir.LastStop(data); ran && s.Lost > 0 {
+	if s, _ := peerdir.ReadStopReport(data); ran && s.Lost > 0 {
 		fmt.Fprintf(c.ErrOrStderr(), "warning: the last writes to %d of the files in use are lost\n", s.Lost)
 	}
 
-	peerdir.DetachOwn(data, point, cli.NewLog(slog.LevelWarn))
+	peerdir.DetachOwnMounts(data, point, cli.NewLog(slog.LevelWarn))
 	stay := []string{peerconf.UpLock, peerconf.ServiceLog, "lost+found"}
 	if inner, ok := strings.CutPrefix(point, data+string(filepath.Separator)); ok {
 		top, _, _ := strings.Cut(inner, string(filepath.Separator))
@@ -58,9 +58,9 @@ func putAside(c *cobra.Command, data string, yes bool) error {
 	return nil
 }
 
-// mayPutAside refuses while the drive works with other members, and without yes.
-func mayPutAside(c *cobra.Command, data string, yes bool) error {
-	if err := mayControl("leave --put-aside", data); err != nil {
+// checkCanPutAside refuses while the drive works with other members, and without yes.
+func checkCanPutAside(c *cobra.Command, data string, yes bool) error {
+	if err := checkCanControl("leave --put-aside", data); err != nil {
 		return err
 	}
 	if !peerdir.HasIdentity(data) && datadir.RefuseIfHalfAside(data) == nil {
@@ -92,7 +92,7 @@ func describeOldDrive(c *cobra.Command, old string) {
 	u, err := salvage.UnsentOfStopped(c.Context(), salvage.Options{Data: []string{old}, To: old + ".scratch",
 		Parts: node.StateParts(), Unlock: (&identityUnlocker{c: c}).unlock})
 	say("%s", admin.UnsentFiles{Paths: u.Paths, Files: u.Files, Unsure: u.Unsure || err != nil}.Describe(len(u.Paths)))
-	say("To copy its files out: dfsd salvage %s --to DIR", cli.Quoted(old))
+	say("To copy its files out: dfsd salvage %s --to DIR", cli.ShellQuote(old))
 	if locked, _ := peerdir.Identity(old).Locked(); locked {
 		say("Keep its passphrase or key file. The next drive has no lock on this machine until you run dfsd lock.")
 	}

@@ -57,15 +57,15 @@ The peer must be stopped when its key is locked for the first time, and for --re
 				data)
 		}
 
-		l, err := newLocking(c, data)
+		l, err := newKeyLockChange(c, data)
 		if err != nil {
 			return err
 		}
-		defer l.end()
+		defer l.release()
 		if *remove {
-			return l.remove()
+			return l.removeLock()
 		}
-		return l.set(*file, *only)
+		return l.setSecret(*file, *only)
 	}
 	return c
 }
@@ -82,8 +82,8 @@ type keyLockChange struct {
 	present unlockSecret // the present passphrase, if a pipe had it together with the new one
 }
 
-func newLocking(c *cobra.Command, data string) (*keyLockChange, error) {
-	l := &keyLockChange{c: c, data: data, dir: peerdir.Identity(data), talk: newDialogue(c)}
+func newKeyLockChange(c *cobra.Command, data string) (*keyLockChange, error) {
+	l := &keyLockChange{c: c, data: data, dir: peerdir.Identity(data), talk: newPrompter(c)}
 	var err error
 	l.cfg, _, err = peerconf.Resolve(data, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
 	if err != nil {
@@ -93,46 +93,46 @@ func newLocking(c *cobra.Command, data string) (*keyLockChange, error) {
 	if err != nil {
 		return nil, err
 	}
-	return l, l.hold(filepath.Join(l.dir.Path, "change.lock"), "dfsd lock, once the other one has ended")
+	return l, l.takeLock(filepath.Join(l.dir.Path, "change.lock"), "dfsd lock, once the other one has ended")
 }
 
-// hold takes a lock until the end of the change.
-func (l *keyLockChange) hold(path, next string) error {
+// takeLock takes a lock until the end of the change.
+func (l *keyLockChange) takeLock(path, next string) error {
 	lock, err := pidlock.Take(path)
 	if err != nil {
-		l.end()
+		l.release()
 		return cli.Hint(err, "%s", next)
 	}
 	l.holding = append(l.holding, lock)
 	return nil
 }
 
-func (l *keyLockChange) end() {
-	l.talk.end()
+func (l *keyLockChange) release() {
+	l.talk.restore()
 	for _, lock := range l.holding {
 		lock.Release()
 	}
 	l.holding = nil
 }
 
-// stopped makes sure that no process runs the peer while the files change: it would not know their key.
-func (l *keyLockChange) stopped() error {
+// requireStopped makes sure that no process runs the peer while the files change: it would not know their key.
+func (l *keyLockChange) requireStopped() error {
 	for _, name := range []string{peerconf.UpLock, peerdir.ServeLock} {
-		if err := l.hold(filepath.Join(l.data, name), "dfsd stop --data "+l.data+", then try again"); err != nil {
+		if err := l.takeLock(filepath.Join(l.data, name), "dfsd stop --data "+l.data+", then try again"); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// open finds the key of a locked identity: with the present passphrase if a pipe had it, or else with the key file if
-// that is there, or else it asks for the passphrase. It cannot ask a pipe that has ended.
-func (l *keyLockChange) open(ended bool) (slots keylock.Slots, err error) {
-	if slots, err = slotsOf(l.dir); err != nil {
+// openKey finds the key of a locked identity: with the present passphrase if a pipe had it, or else with the key file
+// if that is there, or else it asks for the passphrase. It cannot ask a pipe that has ended.
+func (l *keyLockChange) openKey(ended bool) (slots keylock.Slots, err error) {
+	if slots, err = readKeySlots(l.dir); err != nil {
 		return slots, err
 	}
 	if l.present.way == "" {
-		if s, err := givenSecret(l.cfg.UnlockFile, "", os.LookupEnv); err == nil && s.way != "" {
+		if s, err := configuredSecret(l.cfg.UnlockFile, "", os.LookupEnv); err == nil && s.way != "" {
 			l.dir.Lock, err = s.open(slots)
 			if err == nil {
 				return slots, nil
@@ -158,14 +158,15 @@ func (l *keyLockChange) open(ended bool) (slots keylock.Slots, err error) {
 		}
 	}
 
-	l.dir.Lock, err = open(l.dir, l.present)
+	l.dir.Lock, err = openIdentity(l.dir, l.present)
 	return slots, err
 }
 
 const presentPassphrase, nextPassphrase = "the present passphrase", "the new passphrase"
 
-// piped reads the new passphrase from a pipe. It is the last line, and a line before it is the present one.
-func (l *keyLockChange) piped() (unlockSecret, error) {
+// readPipedPassphrase reads the new passphrase from a pipe. It is the last line, and a line before it is the present
+// one.
+func (l *keyLockChange) readPipedPassphrase() (unlockSecret, error) {
 	wanted := []string{nextPassphrase}
 	if l.locked {
 		wanted = []string{presentPassphrase, nextPassphrase}
@@ -184,13 +185,13 @@ const noStartWarning = `warning: with only a passphrase, the service will not st
 this peer stays off until somebody types "dfsd up --unlock". A key file avoids that: dfsd lock --unlock-file FILE
 `
 
-// set adds or changes a way to open the key, and locks the identity if it is not locked yet.
-func (l *keyLockChange) set(file string, only bool) (err error) {
+// setSecret adds or changes a way to open the key, and locks the identity if it is not locked yet.
+func (l *keyLockChange) setSecret(file string, only bool) (err error) {
 	if file == "" && (!l.locked || only) {
 		fmt.Fprint(l.c.ErrOrStderr(), noStartWarning)
 	}
 	if !l.locked {
-		if err := l.stopped(); err != nil {
+		if err := l.requireStopped(); err != nil {
 			return err
 		}
 	}
@@ -198,13 +199,13 @@ func (l *keyLockChange) set(file string, only bool) (err error) {
 	var s unlockSecret
 	if file != "" {
 		if file, err = filepath.Abs(file); err == nil {
-			err = checkKeyPlace(l.cfg, file, false)
+			err = checkKeyLocation(l.cfg, file, false)
 		}
 		if err == nil {
-			s, err = readSecret(file, "")
+			s, err = readKeyFile(file, "")
 		}
 	} else if l.talk.tty == nil {
-		s, err = l.piped()
+		s, err = l.readPipedPassphrase()
 	}
 	if err != nil {
 		return err
@@ -212,19 +213,19 @@ func (l *keyLockChange) set(file string, only bool) (err error) {
 
 	var slots keylock.Slots
 	if l.locked {
-		slots, err = l.open(s.way == keylock.Passphrase)
+		slots, err = l.openKey(s.way == keylock.Passphrase)
 	} else {
 		l.dir.Lock = keylock.NewKey()
 	}
 	if err == nil && s.way == "" {
 		s, err = l.talk.ask(newPassphrase...)
 	}
-	l.talk.end()
+	l.talk.restore()
 	if err != nil {
 		return err
 	}
 
-	did := setText(slots, s)
+	did := secretChangeText(slots, s)
 	if only {
 		slots = keylock.Slots{}
 	}
@@ -239,13 +240,13 @@ func (l *keyLockChange) set(file string, only bool) (err error) {
 	}
 
 	if s.way == keylock.KeyFile || only {
-		if err := l.remember(file); err != nil {
+		if err := l.rememberKeyFile(file); err != nil {
 			return err
 		}
 	}
 
 	fmt.Fprintf(l.c.OutOrStdout(), "%s: the private key in %s is locked with %s\nto start the peer: %s\n", did,
-		l.dir.Path, waysText(slots), peerconf.StartCommand(l.data))
+		l.dir.Path, secretKindsText(slots), peerconf.StartCommand(l.data))
 	l.warnOfOldDrives()
 	return nil
 }
@@ -255,38 +256,38 @@ func (l *keyLockChange) warnOfOldDrives() {
 	for _, old := range datadir.OldDrivesIn(l.data) {
 		if locked, _ := peerdir.Identity(old).Locked(); !locked && peerdir.HasIdentity(old) {
 			fmt.Fprintf(l.c.ErrOrStderr(), "warning: a thief could still read the files of an old drive; "+
-				"to lock that too: dfsd lock --data %s\n", cli.Quoted(old))
+				"to lock that too: dfsd lock --data %s\n", cli.ShellQuote(old))
 		}
 	}
 }
 
-func (l *keyLockChange) remove() error {
+func (l *keyLockChange) removeLock() error {
 	if !l.locked {
 		return cli.Hint(fault.New("lock", fault.Invalid, "the private key in %s is not locked", l.dir.Path),
 			"dfsd lock --data %s", l.data)
 	}
-	if err := l.stopped(); err != nil {
+	if err := l.requireStopped(); err != nil {
 		return err
 	}
-	if _, err := l.open(false); err != nil {
+	if _, err := l.openKey(false); err != nil {
 		return err
 	}
 
-	l.talk.end()
+	l.talk.restore()
 	if err := l.dir.Relock(false); err != nil {
 		return err
 	}
-	if err := l.remember(""); err != nil {
+	if err := l.rememberKeyFile(""); err != nil {
 		return err
 	}
 	fmt.Fprintf(l.c.OutOrStdout(), "the private key in %s is not locked any more\n", cli.Printable(l.dir.Path))
 	return nil
 }
 
-// remember makes the next starts use a key file; "" means none.
-func (l *keyLockChange) remember(file string) error {
+// rememberKeyFile makes the next starts use a key file; "" means none.
+func (l *keyLockChange) rememberKeyFile(file string) error {
 	const name = "unlock-file"
-	flags, err := peerconf.Remembered(l.data)
+	flags, err := peerconf.RememberedFlags(l.data)
 	if err != nil {
 		return err
 	}
@@ -295,7 +296,7 @@ func (l *keyLockChange) remember(file string) error {
 	if file != "" {
 		flags[name] = file
 	}
-	if err := peerconf.Remember(l.data, flags); err != nil {
+	if err := peerconf.RememberFlags(l.data, flags); err != nil {
 		return err
 	}
 

@@ -128,14 +128,15 @@ func TestLockOutlivesMissingSecrets(t *testing.T) {
 	if err := os.WriteFile(cfg.UnlockFile, []byte("words"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	key, err := unlock(&cobra.Command{}, cfg, false, true)
+	key, err := unlockIdentity(&cobra.Command{}, cfg, false, true)
 	if err = errors.Join(err, os.WriteFile(filepath.Join(data, "parts.json"), []byte("{}"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := unlock(&cobra.Command{}, cfg, false, true); err != nil {
+	if _, err := unlockIdentity(&cobra.Command{}, cfg, false, true); err != nil {
 		t.Fatal(err)
 	}
-	if now, err := open(peerdir.Identity(data), unlockSecret{text: []byte("words")}); err != nil || now != key ||
+	if now, err := openIdentity(peerdir.Identity(data), unlockSecret{text: []byte("words")}); err != nil ||
+		now != key ||
 		key.IsZero() {
 		t.Errorf("the lock holds another key: %v", err)
 	}

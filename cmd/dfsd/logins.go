@@ -29,11 +29,11 @@ func checkLogins(ctx context.Context, data string) checkResult {
 	doc, err := compareLogins(ctx, data)
 	switch {
 	case err != nil:
-		return good("logins", "unknown: %v", err)
+		return passedCheck("logins", "unknown: %v", err)
 	case len(doc.Conflicts) > 0:
-		return bad("logins", fixesText(doc.Fixes)+forgetText(doc.Conflicts), "%s", loginsText(doc))
+		return failedCheck("logins", fixesText(doc.Fixes)+forgetText(doc.Conflicts), "%s", loginsText(doc))
 	}
-	return good("logins", "%s", cmp.Or(loginsText(doc), "names and numbers agree on all peers"))
+	return passedCheck("logins", "%s", cmp.Or(loginsText(doc), "names and numbers agree on all peers"))
 }
 
 // loginsWarning returns the lines about logins for a peer that has joined, or "" if all is well.

@@ -24,13 +24,13 @@ import (
 
 func main() {
 	ctx, stop := cli.UntilSignal(context.Background())
-	if code, is := asService(ctx); is {
+	if code, is := runAsService(ctx); is {
 		stop()
 		os.Exit(code)
 	}
-	program := root()
+	program := rootCommand()
 	if filepath.Base(os.Args[0]) == mountHelperName {
-		program = mountHelper()
+		program = mountHelperCommand()
 	}
 	program.SetArgs(human.JoinUnits(program, os.Args[1:]))
 	code := cli.Main(ctx, program, os.Stderr)
@@ -38,7 +38,7 @@ func main() {
 	os.Exit(code)
 }
 
-func root() *cobra.Command {
+func rootCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "dfsd",
 		Short: "one drive made of many machines: the daemon for each machine",
@@ -53,9 +53,9 @@ Each setting is taken from the first of these places that has it: the flags, the
 in the data directory, the flags of the last start. Use dfsctl to work with a running peer.`,
 	}
 	c.CompletionOptions.DisableDefaultCmd = true
-	cli.Section(c, "This machine's peer", setup.Command(here().Service, setupData), upCommand(), joinCommand(),
+	cli.AddSection(c, "This machine's peer", setup.Command(ownUnit().Service, setupDataDir), upCommand(), joinCommand(),
 		lockCommand(), leaveCommand(), stopCommand(), reloadCommand(), configCommand(), serviceCommand())
-	cli.Section(c, "Help", devCommand(), doctorCommand(), salvageCommand(), cli.VersionCommand())
+	cli.AddSection(c, "Help", devCommand(), doctorCommand(), salvageCommand(), cli.VersionCommand())
 	c.AddCommand(supervisor.ReloadCheckCommands()...)
 	return cli.Group(c, serveCommand(), guardCommand(), echoCommand(), supervisor.BackupCommand())
 }

@@ -27,23 +27,23 @@ type heapStats struct {
 	scanned int64 // the part with pointers, and the stacks
 }
 
-// room returns how much the heap may grow until the next collection. The work of a collection depends only on the
+// headroom returns how much the heap may grow until the next collection. The work of a collection depends only on the
 // scanned part. So memory without pointers, such as the buffers of a large write, adds less to the allowed growth. It
 // still adds something, because otherwise a large heap on a busy machine would be collected all the time.
-func (h heapStats) room() int64 {
+func (h heapStats) headroom() int64 {
 	return min(h.live*heapGrowth/100, max(heapRoom, 2*h.scanned, h.live/4))
 }
 
-// growth returns room as a GOGC.
-func (h heapStats) growth() int {
-	if h.room() == h.live*heapGrowth/100 {
+// gcPercent returns room as a GOGC.
+func (h heapStats) gcPercent() int {
+	if h.headroom() == h.live*heapGrowth/100 {
 		return heapGrowth
 	}
-	return int((100*h.room() + h.live - 1) / h.live)
+	return int((100*h.headroom() + h.live - 1) / h.live)
 }
 
-// limit returns the memory that the runtime may keep.
-func (h heapStats) limit() int64 { return max(heapLeast, h.live+h.room()+heapRest) }
+// memoryLimit returns the memory that the runtime may keep.
+func (h heapStats) memoryLimit() int64 { return max(heapLeast, h.live+h.headroom()+heapRest) }
 
 // boundHeap sets the growth and the runtime's memory limit, and again after each collection until ctx ends. The limit
 // makes the runtime return the memory of a peak at once instead of after minutes. GOGC or GOMEMLIMIT in the daemon's
@@ -63,10 +63,10 @@ func boundHeap(ctx context.Context, env peerconf.EnvLookup) {
 		metrics.Read(s)
 		h := heapStats{int64(s[0].Value.Uint64()), int64(s[1].Value.Uint64())}
 		if !ownGrowth {
-			debug.SetGCPercent(h.growth())
+			debug.SetGCPercent(h.gcPercent())
 		}
 		if !ownLimit {
-			debug.SetMemoryLimit(h.limit())
+			debug.SetMemoryLimit(h.memoryLimit())
 		}
 	})
 }

@@ -35,9 +35,9 @@ const (
 	mountLogMax = 16 << 20    // a larger log is deleted at the start
 )
 
-// mountHelper is the main function when the program is called mount.dfs. It accepts the arguments that mount(8) passes
-// to its helpers.
-func mountHelper() *cobra.Command {
+// mountHelperCommand is the main function when the program is called mount.dfs. It accepts the arguments that mount(8)
+// passes to its helpers.
+func mountHelperCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   mountHelperName + " dfs|DATA DIR",
 		Short: "mount the drive of this machine's peer; mount -t dfs calls it",
@@ -75,12 +75,12 @@ when-cut-off=wait. The peer must exist already: create it with "dfsd service ins
 		}
 
 		up := pflag.NewFlagSet("up", pflag.ContinueOnError)
-		peerconf.Flags(up)
-		if namesData(args[0], point) {
+		peerconf.AddFlags(up)
+		if isDataDirArg(args[0], point) {
 			up.Set("data", args[0])
 		}
 		// mount(8) passes no HOME either. It matters only if the machine has no peer of its own.
-		if u, err := user.Current(); err == nil && os.Getenv("HOME") == "" && !peerdir.HasIdentity(machinePeer()) {
+		if u, err := user.Current(); err == nil && os.Getenv("HOME") == "" && !peerdir.HasIdentity(machineDataDir()) {
 			os.Setenv("HOME", u.HomeDir)
 		}
 		data, err := peerconf.ResolveData(up, os.LookupEnv)
@@ -95,17 +95,17 @@ when-cut-off=wait. The peer must exist already: create it with "dfsd service ins
 		if _, _, err := peerconf.Resolve(data, up, os.LookupEnv); err != nil || *fake {
 			return err
 		}
-		return mountPeer(c.Context(), data, peerconf.RealMount(point), settings)
+		return mountPeer(c.Context(), data, peerconf.ResolveMountPoint(point), settings)
 	}
 	return c
 }
 
-// machinePeer returns the data directory of the machine's own peer.
-func machinePeer() string { return cmp.Or(peerconf.MachineService(), admin.MachineData) }
+// machineDataDir returns the data directory of the machine's own peer.
+func machineDataDir() string { return cmp.Or(peerconf.MachineServiceData(), admin.MachineData) }
 
-// namesData reports whether the first argument of a mount is a data directory. If the current directory of mount(8)
+// isDataDirArg reports whether the first argument of a mount is a data directory. If the current directory of mount(8)
 // contains a file "dfs", the word "dfs" arrives as the path of that file.
-func namesData(word, point string) bool {
+func isDataDirArg(word, point string) bool {
 	return filepath.IsAbs(word) && word != point && (filepath.Base(word) != "dfs" || peerdir.HasIdentity(word))
 }
 
@@ -119,7 +119,7 @@ var ours = []string{"defaults", "rw", "auto", "noauto", "user", "users", "nouser
 // asks for a read-only mount must not get a writable one.
 func mountSettings(options []string, sloppy bool) (flags []string, err error) {
 	known := pflag.NewFlagSet("up", pflag.ContinueOnError)
-	peerconf.Flags(known)
+	peerconf.AddFlags(known)
 	for _, option := range options {
 		name, value, given := strings.Cut(option, "=")
 		flag := known.Lookup(name)
@@ -148,7 +148,7 @@ func mountPeer(ctx context.Context, data, point string, settings []string) error
 
 	ctx, cancel := context.WithTimeout(ctx, mountWithin)
 	defer cancel()
-	if peerdir.Runs(data) {
+	if peerdir.IsRunning(data) {
 		switch at := awaitMount(ctx, data); at {
 		case point:
 			return nil
@@ -159,7 +159,7 @@ func mountPeer(ctx context.Context, data, point string, settings []string) error
 		}
 	}
 
-	ended, err := startMounted(ctx, data, point, settings)
+	ended, err := startMountedPeer(ctx, data, point, settings)
 	if err != nil {
 		return err
 	}
@@ -177,7 +177,7 @@ func mountPeer(ctx context.Context, data, point string, settings []string) error
 	case err = <-serves:
 	}
 
-	switch at := servedAt(data); {
+	switch at := liveMountPoint(data); {
 	case at != "" && at != point:
 		return cli.Hint(fault.New("mount", fault.Conflict, "the drive is mounted at %s", at),
 			"remove \"mount\" from %s", filepath.Join(data, "dfsd.toml"))
@@ -198,7 +198,7 @@ func awaitMount(ctx context.Context, data string) string {
 	tick := time.NewTicker(upsocket.ReadyPoll)
 	defer tick.Stop()
 	for {
-		if at := servedAt(data); at != "" {
+		if at := liveMountPoint(data); at != "" {
 			return at
 		}
 		if st, err := client.Status(ctx); err == nil && (st.Self.Unmounted || st.Self.Mount == "") {
@@ -210,31 +210,31 @@ func awaitMount(ctx context.Context, data string) string {
 	}
 }
 
-// servedAt is mountedAt without dead mounts. Before Linux 6.5 the mount of a crashed daemon stays beneath the next one,
-// and umount uncovers it.
-func servedAt(data string) string {
-	if at := mountedAt(data); at != "" && !mounttab.Dead(at) {
+// liveMountPoint is mountPointOf without dead mounts. Before Linux 6.5 the mount of a crashed daemon stays beneath the
+// next one, and umount uncovers it.
+func liveMountPoint(data string) string {
+	if at := mountPointOf(data); at != "" && !mounttab.IsDead(at) {
 		return at
 	}
 	return ""
 }
 
-func mountedAt(data string) string {
+func mountPointOf(data string) string {
 	mounts, _ := mounttab.Mounts()
 	m, _ := mounttab.WholeDrive(mounts, data)
 	return m.Point
 }
 
-// startMounted starts the peer. If the peer runs without its mount, because somebody has unmounted it, it is stopped
-// first. The machine's own peer is started as its service, if there is one.
-func startMounted(ctx context.Context, data, point string, settings []string) (ended <-chan error, err error) {
+// startMountedPeer starts the peer. If the peer runs without its mount, because somebody has unmounted it, it is
+// stopped first. The machine's own peer is started as its service, if there is one.
+func startMountedPeer(ctx context.Context, data, point string, settings []string) (ended <-chan error, err error) {
 	if err := peerconf.CheckMount(data, point, true); err != nil {
 		return nil, err
 	}
 
 	args := append([]string{"up", "--data", data, "--mount", point}, settings...)
-	if data == machinePeer() {
-		manager := unitOf(false)
+	if data == machineDataDir() {
+		manager := newPeerUnit(false)
 		if known, err := manager.Properties(ctx); err == nil && known["LoadState"] == "loaded" {
 			up := upCommand()
 			if err := up.ParseFlags(args[1:]); err != nil {
@@ -242,20 +242,20 @@ func startMounted(ctx context.Context, data, point string, settings []string) (e
 			}
 			if _, keep, err := peerconf.Resolve(data, up.Flags(), os.LookupEnv); err != nil {
 				return nil, err
-			} else if err := peerconf.Remember(data, keep); err != nil {
+			} else if err := peerconf.RememberFlags(data, keep); err != nil {
 				return nil, err
 			}
 
 			verb := "start" // no change if the service already starts with the machine
-			if peerdir.Runs(data) {
+			if peerdir.IsRunning(data) {
 				verb = "restart"
 			}
-			_, err := manager.Ask(ctx, verb, "--no-block", unitName)
-			return nil, cli.Hint(err, "%s", manager.Log())
+			_, err := manager.Systemctl(ctx, verb, "--no-block", unitName)
+			return nil, cli.Hint(err, "%s", manager.LogCommand())
 		}
 	}
 
-	if peerdir.Runs(data) {
+	if peerdir.IsRunning(data) {
 		if err := stopPeer(data); err != nil {
 			return nil, err
 		}
@@ -294,7 +294,7 @@ func startDetached(data string, args []string) (<-chan error, error) {
 	ended := make(chan error, 1)
 	go func() {
 		cmd.Wait()
-		err := fault.New("mount", fault.Other, "the peer has ended: %v\n%s", cmd.ProcessState, tail(path))
+		err := fault.New("mount", fault.Other, "the peer has ended: %v\n%s", cmd.ProcessState, logTail(path))
 		ended <- cli.Hint(err, "see %s", path)
 	}()
 	return ended, nil

@@ -26,11 +26,11 @@ func prepareMountPoint(cfg peerconf.Config, held bool, log *slog.Logger) error {
 	for _, m := range mounts {
 		if m.Data == cfg.Data && m.Point != cfg.Mount && !held {
 			log.Warn("a bind mount of an earlier daemon gives errors", "mount", m.Point, "next",
-				mounttab.Rebind(m.Point))
+				mounttab.RebindHint(m.Point))
 		}
 	}
 
-	if cfg.Mount == "" || peerdir.OwnMounts(cfg.Data, cfg.Mount) > 0 || mounttab.Dead(cfg.Mount) {
+	if cfg.Mount == "" || peerdir.CountOwnMounts(cfg.Data, cfg.Mount) > 0 || mounttab.IsDead(cfg.Mount) {
 		return nil
 	}
 	for _, m := range mounts {

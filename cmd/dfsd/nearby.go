@@ -36,7 +36,7 @@ func askForToken(c *cobra.Command) (string, error) {
 	missing := cli.Hint(fault.New("join", fault.Invalid, "TOKEN is missing"),
 		"dfsctl token create, on a machine of the cluster; then dfsd join TOKEN")
 
-	clusters := clustersOf(nearbyPeers(c.Context()))
+	clusters := describeClusters(nearbyPeers(c.Context()))
 	if len(clusters) == 0 {
 		fmt.Fprintln(out, "no cluster announces itself here")
 	}
@@ -51,8 +51,8 @@ func askForToken(c *cobra.Command) (string, error) {
 	return readToken(c, "-")
 }
 
-// clustersOf describes each cluster in a line: its name and its peers.
-func clustersOf(all []discover.NearbyPeer) (lines []string) {
+// describeClusters describes each cluster in a line: its name and its peers.
+func describeClusters(all []discover.NearbyPeer) (lines []string) {
 	const most = 8 // peers named for one cluster
 	peers := map[[16]byte][]string{}
 	var order []discover.NearbyPeer

@@ -23,7 +23,7 @@ func TestJoinListsClustersNearby(t *testing.T) {
 		return []discover.NearbyPeer{heard(1, 1, "amber-otter", "host-a"), heard(1, 2, "amber-otter", "host-b"),
 			heard(2, 3, "\x1b[2Jevil", "x\ny")}
 	}
-	c := root()
+	c := rootCommand()
 	var errs bytes.Buffer
 	c.SetErr(&errs)
 	c.SetIn(strings.NewReader(""))

@@ -30,7 +30,7 @@ type passphrasePrompter struct {
 	screen *term.Terminal
 }
 
-func newDialogue(c *cobra.Command) *passphrasePrompter {
+func newPrompter(c *cobra.Command) *passphrasePrompter {
 	d := &passphrasePrompter{ctx: c.Context(), in: c.InOrStdin(), out: c.ErrOrStderr()}
 	if f, ok := d.in.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
 		d.tty = f
@@ -38,8 +38,8 @@ func newDialogue(c *cobra.Command) *passphrasePrompter {
 	return d
 }
 
-// end restores the terminal. It may be called again.
-func (p *passphrasePrompter) end() {
+// restore restores the terminal. It may be called again.
+func (p *passphrasePrompter) restore() {
 	if p.before != nil {
 		term.Restore(int(p.tty.Fd()), p.before)
 		p.before = nil
@@ -57,13 +57,13 @@ func (p *passphrasePrompter) ask(prompts ...string) (s unlockSecret, err error) 
 	if err != nil {
 		return s, err
 	}
-	return passphrase(text)
+	return passphraseSecret(text)
 }
 
 // newPassphrase has the prompts for a new passphrase.
 var newPassphrase = []string{"new passphrase: ", "once more: "}
 
-func passphrase(text string) (unlockSecret, error) {
+func passphraseSecret(text string) (unlockSecret, error) {
 	if text == "" {
 		return unlockSecret{}, cli.Hint(fault.New("unlock", fault.Invalid, "no passphrase was given"),
 			"type it, or write it to standard input")
@@ -136,7 +136,7 @@ func readPassphrases(in io.Reader, wanted ...string) (all []unlockSecret, err er
 	}
 
 	for _, line := range lines {
-		s, err := passphrase(string(keylock.Trim([]byte(line))))
+		s, err := passphraseSecret(string(keylock.Trim([]byte(line))))
 		if err != nil {
 			return nil, err
 		}
@@ -161,8 +161,8 @@ func readLine(in io.Reader) (string, error) {
 	return "", fault.New("standard input", fault.Invalid, "a line of more than %d bytes", lineMax)
 }
 
-// setText tells which secret of a lock a command has set.
-func setText(before keylock.Slots, s unlockSecret) string {
+// secretChangeText tells which secret of a lock a command has set.
+func secretChangeText(before keylock.Slots, s unlockSecret) string {
 	if slices.Contains(before.Methods(), s.way) {
 		return fmt.Sprintf("%s changed", s.way)
 	}

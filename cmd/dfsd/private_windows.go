@@ -12,19 +12,19 @@ import (
 	"dfs/net/fault"
 )
 
-// makeData creates a missing data directory, closed to other users.
-func makeData(data string) error {
+// makeDataDir creates a missing data directory, closed to other users.
+func makeDataDir(data string) error {
 	_, before := os.Stat(data)
 	err := os.MkdirAll(data, 0o700)
 	if err == nil && errors.Is(before, fs.ErrNotExist) {
-		_ = keepPrivate(data) // some file systems have no access lists
+		_ = makePrivate(data) // some file systems have no access lists
 	}
 	return err
 }
 
-// keepPrivate lets only the system, administrators and this user into the data directory. Windows ignores the mode of
+// makePrivate lets only the system, administrators and this user into the data directory. Windows ignores the mode of
 // a new directory, and every user may read what is created below ProgramData.
-func keepPrivate(data string) error {
+func makePrivate(data string) error {
 	user, err := windows.GetCurrentProcessToken().GetTokenUser()
 	if err != nil {
 		return err

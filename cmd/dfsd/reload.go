@@ -22,12 +22,13 @@ from a version without reload, and for another mount point.`,
 	}
 	c.Flags().String("data", "", "the peer's data directory (default: the user's)")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		data, err := controlledData(c)
+		data, err := controlledDataDir(c)
 		if err != nil {
 			return err
 		}
-		if !peerdir.Runs(data) {
-			return cli.Hint(fault.New("reload", fault.NotExist, "no peer runs in %s", data), "%s", startOrFind(data))
+		if !peerdir.IsRunning(data) {
+			return cli.Hint(fault.New("reload", fault.NotExist, "no peer runs in %s", data), "%s",
+				startOrFindHint(data))
 		}
 		return upsocket.Reload(c.Context(), c.OutOrStdout(), data)
 	}

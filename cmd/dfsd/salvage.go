@@ -38,9 +38,10 @@ that list in DIR. The exit code is then 6.`,
 	}
 
 	f := c.Flags()
-	to := peerconf.Path(f, "to", "", "a new or empty directory for the files")
+	to := peerconf.PathFlag(f, "to", "", "a new or empty directory for the files")
 	only := f.String("only", "", "copy only this directory of the drive, such as /photos")
-	from := peerconf.Path(f, "metadata-from", "", "use only the metadata of this DATA, or of a directory in its aside/")
+	from := peerconf.PathFlag(f, "metadata-from", "",
+		"use only the metadata of this DATA, or of a directory in its aside/")
 	asks := f.Bool("unlock", false, "ask for the passphrase of each locked identity; an empty one skips it")
 	files := f.StringArray("unlock-file", nil, "a key file of locked identities; may be repeated")
 	trash := f.Bool("trash", false, "also copy the files of the trash, into dfs-salvage.trash")
@@ -53,7 +54,7 @@ that list in DIR. The exit code is then 6.`,
 
 		keys := &identityUnlocker{c: c, asks: *asks}
 		for _, file := range *files {
-			s, err := readSecret(file, "name the key file that the peer was locked with")
+			s, err := readKeyFile(file, "name the key file that the peer was locked with")
 			if err != nil {
 				return err
 			}
@@ -76,7 +77,7 @@ that list in DIR. The exit code is then 6.`,
 		if *asJSON {
 			err = json.NewEncoder(c.OutOrStdout()).Encode(r)
 		} else {
-			salvageText(c.OutOrStdout(), r, *to)
+			printSalvageReport(c.OutOrStdout(), r, *to)
 		}
 		if err == nil && !r.Whole() {
 			err = cli.ExitError(cli.Degraded)
@@ -86,7 +87,7 @@ that list in DIR. The exit code is then 6.`,
 	return c
 }
 
-func salvageText(w io.Writer, r salvage.Report, to string) {
+func printSalvageReport(w io.Writer, r salvage.Report, to string) {
 	const lossesShown, rangesShown = 100, 3
 	result := "nothing is missing"
 	switch n := len(r.Missing); {
@@ -100,8 +101,8 @@ func salvageText(w io.Writer, r salvage.Report, to string) {
 		result = "later changes may be missing"
 	}
 
-	fmt.Fprintf(w, "copied %s and %s (%s) to %s; %s\n", counted(r.Files, "file", "files"),
-		counted(r.Directories, "directory", "directories"), cluster.FormatBytes(r.Bytes), cli.Printable(to), result)
+	fmt.Fprintf(w, "copied %s and %s (%s) to %s; %s\n", countText(r.Files, "file", "files"),
+		countText(r.Directories, "directory", "directories"), cluster.FormatBytes(r.Bytes), cli.Printable(to), result)
 	if !r.Changed.IsZero() {
 		fmt.Fprintf(w, "the last change in them is from %s\n", r.Changed.Local().Format(time.DateTime))
 	}
@@ -126,7 +127,7 @@ func salvageText(w io.Writer, r salvage.Report, to string) {
 	}
 }
 
-func counted(n int64, one, many string) string {
+func countText(n int64, one, many string) string {
 	if n == 1 {
 		return "1 " + one
 	}
@@ -142,7 +143,7 @@ type identityUnlocker struct {
 
 func (u *identityUnlocker) unlock(data string, slots keylock.Slots) (keylock.Key, error) {
 	cfg, _, _ := peerconf.Resolve(data, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv) // may be damaged
-	if s, err := givenSecret(cfg.UnlockFile, "", os.LookupEnv); err == nil && s.way != "" {
+	if s, err := configuredSecret(cfg.UnlockFile, "", os.LookupEnv); err == nil && s.way != "" {
 		u.known = append(u.known, s)
 	}
 
@@ -155,8 +156,8 @@ func (u *identityUnlocker) unlock(data string, slots keylock.Slots) (keylock.Key
 	if !u.asks {
 		return keylock.Key{}, fault.Locked
 	}
-	talk := newDialogue(u.c)
-	defer talk.end()
+	talk := newPrompter(u.c)
+	defer talk.restore()
 	s, err := talk.ask("passphrase of " + data + ": ")
 	if fault.KindOf(err) == fault.Invalid { // none was typed
 		return keylock.Key{}, fault.Locked

@@ -40,14 +40,14 @@ const (
 // JSON on standard input. Standard input stays open, and its end means that the supervisor has ended.
 func serveCommand() *cobra.Command {
 	c := &cobra.Command{Use: "serve", Short: "the daemon itself; `dfsd up` starts it", Hidden: true, Args: cobra.NoArgs}
-	peerconf.Flags(c.Flags())
+	peerconf.AddFlags(c.Flags())
 	supervised := c.Flags().Bool("supervised", false, "read the configuration from standard input")
 
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		ctx, stop := context.WithCancel(c.Context())
 		defer stop()
 		link := holder.Dial()
-		cfg, err := serveConfig(c, *supervised, stop)
+		cfg, err := readServeConfig(c, *supervised, stop)
 		if err != nil {
 			return err
 		}
@@ -77,7 +77,7 @@ func serveCommand() *cobra.Command {
 	return c
 }
 
-func serveConfig(c *cobra.Command, supervised bool, ended func()) (cfg supervisor.DaemonConfig, err error) {
+func readServeConfig(c *cobra.Command, supervised bool, ended func()) (cfg supervisor.DaemonConfig, err error) {
 	if !supervised {
 		data, err := peerconf.ResolveData(c.Flags(), os.LookupEnv)
 		if err == nil {
@@ -154,8 +154,8 @@ func serve(ctx context.Context, stop func(), cfg supervisor.DaemonConfig, log *s
 	peerEnded := make(chan error, 1)
 	go func() { peerEnded <- d.Run(ctx) }()
 
-	lastReport := reportStop(ctx, d, cfg.Data, log)
-	err = awaitEnd(ctx, peerEnded, cfg, log)
+	lastReport := startStopReports(ctx, d, cfg.Data, log)
+	err = awaitPeerEnd(ctx, peerEnded, cfg, log)
 	if loss := lastReport(); err == nil && !cfg.KeepMount { // a supervisor reads the report, and restarts after errors
 		err = loss
 	}
@@ -166,8 +166,8 @@ func serve(ctx context.Context, stop func(), cfg supervisor.DaemonConfig, log *s
 	return err
 }
 
-// awaitEnd returns the peer's result. If a peer does not end in time, awaitEnd abandons it.
-func awaitEnd(ctx context.Context, ended <-chan error, cfg supervisor.DaemonConfig, log *slog.Logger) error {
+// awaitPeerEnd returns the peer's result. If a peer does not end in time, awaitPeerEnd abandons it.
+func awaitPeerEnd(ctx context.Context, ended <-chan error, cfg supervisor.DaemonConfig, log *slog.Logger) error {
 	select {
 	case err := <-ended:
 		return err
@@ -181,7 +181,7 @@ func awaitEnd(ctx context.Context, ended <-chan error, cfg supervisor.DaemonConf
 	case <-late.C:
 		log.Warn("the peer did not end in time", "after", endWithin)
 		if !cfg.KeepMount {
-			peerdir.DetachOwn(cfg.Data, cfg.Mount, log)
+			peerdir.DetachOwnMounts(cfg.Data, cfg.Mount, log)
 		}
 		return nil
 	}

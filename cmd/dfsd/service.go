@@ -42,7 +42,7 @@ dfsd.`,
   sudo dfsd service install TOKEN --mount /dfs`,
 		Args: cobra.MaximumNArgs(1),
 	}
-	peerconf.Flags(install.Flags())
+	peerconf.AddFlags(install.Flags())
 	install.RunE = func(c *cobra.Command, args []string) error {
 		token := ""
 		if len(args) > 0 {
@@ -80,7 +80,7 @@ dfsd.`,
 		if *ready {
 			name = readyUnit
 		}
-		_, err := fmt.Fprint(c.OutOrStdout(), strings.ReplaceAll(units(*program, data, *user)[name], "%%h", "%h"))
+		_, err := fmt.Fprint(c.OutOrStdout(), strings.ReplaceAll(unitFiles(*program, data, *user)[name], "%%h", "%h"))
 		return err
 	}
 
@@ -104,9 +104,10 @@ peers of this machine have saved their files and handed their vote over. The pac
 	}
 }
 
-// prepare stores in data the flags with which the service starts, and the token to join with. main is the process of a
-// service that already runs. undo restores what was stored before, and reports whether the peer can start with that.
-func prepare(c *cobra.Command, data, token, main string) (undo func() bool, err error) {
+// prepareService stores in data the flags with which the service starts, and the token to join with. main is the
+// process of a service that already runs. undo restores what was stored before, and reports whether the peer can start
+// with that.
+func prepareService(c *cobra.Command, data, token, main string) (undo func() bool, err error) {
 	if err := cmp.Or(peerconf.CheckData(data), datadir.RefuseIfHalfAside(data)); err != nil {
 		return nil, err
 	}
@@ -129,16 +130,16 @@ func prepare(c *cobra.Command, data, token, main string) (undo func() bool, err 
 	if peerdir.HasIdentity(data) {
 		if token != "" {
 			next := c.CommandPath() + " without a token"
-			if len(addressesFor(data, token)) > 0 {
+			if len(tokenAddresses(data, token)) > 0 {
 				next += "; to give it new addresses: dfsd join TOKEN --data " + data
 			}
-			return nil, isMember(data, token, next)
+			return nil, alreadyMemberError(data, token, next)
 		}
 	} else if err := peerconf.CheckFresh(data, cfg.Mount); err != nil {
 		return nil, err
 	}
 
-	if mountedAt(data) != cfg.Mount { // a look into the drive would wait while the peer has no majority
+	if mountPointOf(data) != cfg.Mount { // a look into the drive would wait while the peer has no majority
 		if err := peerconf.CheckMount(data, cfg.Mount, peerdir.HasIdentity(data)); err != nil {
 			return nil, err
 		}
@@ -146,7 +147,7 @@ func prepare(c *cobra.Command, data, token, main string) (undo func() bool, err 
 	if err := peerdir.CheckNewDisks(cfg); err != nil {
 		return nil, err
 	}
-	if err := supervisor.MissingAddress(c.Context(), cfg); err != nil { // the service would wait for it
+	if err := supervisor.CheckAddresses(c.Context(), cfg); err != nil { // the service would wait for it
 		return nil, err
 	}
 
@@ -161,7 +162,7 @@ func prepare(c *cobra.Command, data, token, main string) (undo func() bool, err 
 		return nil, err
 	}
 	if err = os.MkdirAll(data, 0o700); err == nil {
-		err = keepPrivate(data)
+		err = makePrivate(data)
 	}
 	if err != nil {
 		return nil, cli.Hint(fault.WrapKind("data directory", fault.Permission, err), "choose another --data")
@@ -170,25 +171,25 @@ func prepare(c *cobra.Command, data, token, main string) (undo func() bool, err 
 		return nil, err
 	}
 
-	known := peerconf.KnownPeer(data)
-	before, err := peerconf.Remembered(data)
+	known := peerconf.IsKnownPeer(data)
+	before, err := peerconf.RememberedFlags(data)
 	if err != nil {
 		return nil, err
 	}
 	if token != "" {
-		if err := peerconf.LeaveToken(data, token); err != nil {
+		if err := peerconf.StoreToken(data, token); err != nil {
 			return nil, err
 		}
 	}
 
 	return func() bool {
 		if known {
-			return peerconf.Remember(data, before) == nil
+			return peerconf.RememberFlags(data, before) == nil
 		}
 		if !peerdir.HasIdentity(data) { // otherwise the flags were good enough to create a peer
 			// the next install replaces both
-			_ = errors.Join(peerconf.Forget(data), os.Remove(filepath.Join(data, peerconf.TokenFile)))
+			_ = errors.Join(peerconf.ForgetFlags(data), os.Remove(filepath.Join(data, peerconf.TokenFile)))
 		}
 		return false
-	}, peerconf.Remember(data, keep)
+	}, peerconf.RememberFlags(data, keep)
 }

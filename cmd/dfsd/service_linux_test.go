@@ -89,13 +89,13 @@ func TestService(t *testing.T) {
 	file := filepath.Join(tools, "systemctl")
 	run(cli.Failed, "is not a directory", "install", "--data", data, "--no-mount=false", "--mount", file)
 	run(cli.OK, "active; starts with the machine", "status")
-	if kept, err := peerconf.Remembered(data); err != nil || kept["mount"] == file {
+	if kept, err := peerconf.RememberedFlags(data); err != nil || kept["mount"] == file {
 		t.Errorf("remembered: %v, %v", kept, err)
 	}
 	run(cli.Conflict, "belongs to a member", append(flags, "dfs1other")...)
 	run(cli.OK, "membership stay", "remove")
-	if left, _ := os.ReadDir(units); len(left) > 0 || peerdir.Runs(data) {
-		t.Errorf("left behind: %v, a process: %v", left, peerdir.Runs(data))
+	if left, _ := os.ReadDir(units); len(left) > 0 || peerdir.IsRunning(data) {
+		t.Errorf("left behind: %v, a process: %v", left, peerdir.IsRunning(data))
 	}
 
 	other := start(t, dir, "", "up", "--data", data)
@@ -161,7 +161,7 @@ func TestStartCompletesWithoutMajority(t *testing.T) {
 }
 
 func TestUnit(t *testing.T) {
-	made := units("/opt/my dfs/dfsd", "/data/100% full", false)
+	made := unitFiles("/opt/my dfs/dfsd", "/data/100% full", false)
 	for name, lines := range map[string][]string{
 		unitName: {`ExecStart="/opt/my dfs/dfsd" up --data "/data/100%% full"`,
 			`ExecReload="/opt/my dfs/dfsd" reload --data "/data/100%% full"`,
@@ -176,7 +176,7 @@ func TestUnit(t *testing.T) {
 			}
 		}
 	}
-	for _, text := range units("/usr/bin/dfsd", "/home/a/d", true) {
+	for _, text := range unitFiles("/usr/bin/dfsd", "/home/a/d", true) {
 		if strings.Contains(text, "network") || strings.Contains(text, "@") {
 			t.Errorf("a user's unit:\n%s", text)
 		}
@@ -193,7 +193,7 @@ func TestDeadMountIsNotServed(t *testing.T) {
 	}
 	t.Cleanup(func() { mount.Detach(point, true) })
 	syscall.Close(fd)
-	if listed, served := mountedAt(data), servedAt(data); listed != point || served != "" {
+	if listed, served := mountPointOf(data), liveMountPoint(data); listed != point || served != "" {
 		t.Errorf("the dead mount at %s is listed at %q, and served at %q", point, listed, served)
 	}
 }
@@ -213,7 +213,7 @@ func TestMountOptions(t *testing.T) {
 		t.Errorf("a sloppy mount: %v, %v", got, err)
 	}
 	for value, valid := range map[string]bool{"wait": true, "maybe": false} {
-		c := mountHelper()
+		c := mountHelperCommand()
 		c.SilenceErrors = true
 		c.SilenceUsage = true
 		c.SetArgs([]string{"-f", "-o", "when-cut-off=" + value, t.TempDir(), t.TempDir()})
@@ -227,7 +227,7 @@ func TestNamesData(t *testing.T) {
 	near := t.TempDir()
 	for word, want := range map[string]bool{"dfs": false, "none": false, "/dfs": false, near + "/dfs": false,
 		"/data/peer": true} {
-		if got := namesData(word, "/dfs"); got != want {
+		if got := isDataDirArg(word, "/dfs"); got != want {
 			t.Errorf("%s names a data directory: %v", word, got)
 		}
 	}

@@ -28,38 +28,38 @@ import (
 	"dfs/net/fault"
 )
 
-// asService does nothing: systemd runs "dfsd up" like anybody else.
-func asService(context.Context) (code int, is bool) { return 0, false }
+// runAsService does nothing: systemd runs "dfsd up" like anybody else.
+func runAsService(context.Context) (code int, is bool) { return 0, false }
 
-// makeData creates a missing data directory, closed to other users.
-func makeData(data string) error { return os.MkdirAll(data, 0o700) }
+// makeDataDir creates a missing data directory, closed to other users.
+func makeDataDir(data string) error { return os.MkdirAll(data, 0o700) }
 
 // checkOwners does nothing: ordinary users cannot create the usual data directory of a service.
 func checkOwners(string) error { return nil }
 
-// keepPrivate closes the data directory to other users. It may have existed before, with another mode.
-func keepPrivate(data string) error { return os.Chmod(data, 0o700) }
+// makePrivate closes the data directory to other users. It may have existed before, with another mode.
+func makePrivate(data string) error { return os.Chmod(data, 0o700) }
 
 func installService(c *cobra.Command, token string) error {
 	if runtime.GOOS != "linux" {
-		return here().Missing("this is " + runtime.GOOS)
+		return ownUnit().MissingError("this is " + runtime.GOOS)
 	}
 
-	manager := here()
+	manager := ownUnit()
 	known, err := manager.Properties(c.Context())
 	if err != nil {
 		return err
 	}
 
-	data, err := unitData(c, manager)
+	data, err := unitDataDir(c, manager)
 	if err != nil {
 		return err
 	}
-	undo, err := prepare(c, data, token, known["MainPID"])
+	undo, err := prepareService(c, data, token, known["MainPID"])
 	if err != nil {
 		return err
 	}
-	if err := manager.place(data); err != nil {
+	if err := manager.installUnits(data); err != nil {
 		return err
 	}
 
@@ -74,7 +74,7 @@ func installService(c *cobra.Command, token string) error {
 		}
 	}
 
-	st, err := manager.start(c.Context(), verb, data, c.ErrOrStderr())
+	st, err := manager.startAndWait(c.Context(), verb, data, c.ErrOrStderr())
 	if err != nil {
 		why := manager.Reason(c.Context(), began)
 		switch now, _ := manager.Properties(c.Context()); {
@@ -82,14 +82,14 @@ func installService(c *cobra.Command, token string) error {
 			fmt.Fprintln(c.ErrOrStderr(), "the service is installed and tries again until dfsd service remove")
 		case now["ActiveState"] != "failed":
 		case undo(): // systemd has given up, so the flags are wrong, or the token
-			_, _ = manager.Ask(c.Context(), "restart", unitName) // the peer ran before
-		case !enabled(known) && !peerdir.HasIdentity(data):
+			_, _ = manager.Systemctl(c.Context(), "restart", unitName) // the peer ran before
+		case !isUnitEnabled(known) && !peerdir.HasIdentity(data):
 			_ = manager.remove(c.Context()) // the first error says more
 		}
 		if why != nil {
 			return why
 		}
-		return cli.Hint(err, "%s", manager.Log())
+		return cli.Hint(err, "%s", manager.LogCommand())
 	}
 
 	fmt.Fprintf(c.OutOrStdout(), "%s runs as a service of cluster %s, with its data in %s\n",
@@ -111,15 +111,15 @@ func installService(c *cobra.Command, token string) error {
 func keepsMount(properties map[string]string, data string) bool {
 	self, _ := os.Executable()
 	command, _ := os.ReadFile("/proc/" + properties["MainPID"] + "/cmdline")
-	return properties["ActiveState"] == "active" && mountedAt(data) != "" &&
+	return properties["ActiveState"] == "active" && mountPointOf(data) != "" &&
 		strings.HasPrefix(string(command), self+"\x00up\x00--data\x00"+data+"\x00")
 }
 
-// start enables and starts the service, and returns when its peer serves or its process has ended. systemd's start may
-// be complete before that; then start tells out what the peer waits for.
-func (s peerUnit) start(ctx context.Context, verb, data string, out io.Writer) (admin.Status, error) {
+// startAndWait enables and starts the service, and returns when its peer serves or its process has ended. systemd's
+// start may be complete before that; then start tells out what the peer waits for.
+func (s peerUnit) startAndWait(ctx context.Context, verb, data string, out io.Writer) (admin.Status, error) {
 	for _, args := range [][]string{{"daemon-reload"}, {"enable", unitName}, {verb, unitName}} {
-		if _, err := s.Ask(ctx, args...); err != nil {
+		if _, err := s.Systemctl(ctx, args...); err != nil {
 			return admin.Status{}, err
 		}
 	}
@@ -158,30 +158,30 @@ func (s peerUnit) start(ctx context.Context, verb, data string, out io.Writer) (
 // packaged lists the directories for units of packages and of `make install`.
 var packaged = []string{"/usr/lib/systemd", "/lib/systemd", "/usr/local/lib/systemd"}
 
-// place writes the units, unless a package has installed the same ones.
-func (s peerUnit) place(data string) error {
+// installUnits writes the units, unless a package has installed the same ones.
+func (s peerUnit) installUnits(data string) error {
 	self, err := os.Executable()
 	if err != nil {
 		return fault.WrapKind("service", fault.Other, err)
 	}
-	dir, err := s.Dir()
+	dir, err := s.UnitDir()
 	if err != nil {
 		return err
 	}
-	for name, text := range units(self, data, s.User) {
-		if err := s.placeUnit(dir, name, text); err != nil {
+	for name, text := range unitFiles(self, data, s.User) {
+		if err := s.installUnit(dir, name, text); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s peerUnit) placeUnit(dir, name, text string) error {
+func (s peerUnit) installUnit(dir, name, text string) error {
 	path := filepath.Join(dir, name)
 	for _, brought := range packaged {
 		if have, err := os.ReadFile(filepath.Join(brought, "system", name)); err == nil && !s.User &&
 			string(have) == text {
-			return forgetUnit(path)
+			return removeOwnUnit(path)
 		}
 	}
 
@@ -195,8 +195,8 @@ func (s peerUnit) placeUnit(dir, name, text string) error {
 	return fault.WrapKind("service", fault.Permission, err)
 }
 
-// forgetUnit deletes a unit that place has written, and no other.
-func forgetUnit(path string) error {
+// removeOwnUnit deletes a unit that place has written, and no other.
+func removeOwnUnit(path string) error {
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -210,24 +210,24 @@ func forgetUnit(path string) error {
 
 // remove stops the service, and undoes place and "systemctl enable".
 func (s peerUnit) remove(ctx context.Context) error {
-	if _, err := s.Ask(ctx, "disable", "--now", unitName); err != nil {
-		return cli.Hint(err, "%s", s.Log())
+	if _, err := s.Systemctl(ctx, "disable", "--now", unitName); err != nil {
+		return cli.Hint(err, "%s", s.LogCommand())
 	}
-	dir, err := s.Dir()
+	dir, err := s.UnitDir()
 	if err == nil {
-		err = errors.Join(forgetUnit(filepath.Join(dir, unitName)), forgetUnit(filepath.Join(dir, readyUnit)))
+		err = errors.Join(removeOwnUnit(filepath.Join(dir, unitName)), removeOwnUnit(filepath.Join(dir, readyUnit)))
 	}
 	if err == nil {
-		_, err = s.Ask(ctx, "daemon-reload")
+		_, err = s.Systemctl(ctx, "daemon-reload")
 	}
 	return err
 }
 
 func removeService(c *cobra.Command) error {
 	if runtime.GOOS != "linux" {
-		return here().Missing("this is " + runtime.GOOS)
+		return ownUnit().MissingError("this is " + runtime.GOOS)
 	}
-	manager := here()
+	manager := ownUnit()
 	known, err := manager.Properties(c.Context())
 	if err != nil {
 		return err
@@ -245,18 +245,19 @@ func removeService(c *cobra.Command) error {
 	return nil
 }
 
-// enabled reports whether a unit with these properties starts with its manager.
-func enabled(properties map[string]string) bool {
+// isUnitEnabled reports whether a unit with these properties starts with its manager.
+func isUnitEnabled(properties map[string]string) bool {
 	return strings.HasPrefix(properties["UnitFileState"], "enabled")
 }
 
 func serviceStatus(c *cobra.Command, asJSON bool) error {
 	if runtime.GOOS != "linux" {
-		return here().Missing("this is " + runtime.GOOS)
+		return ownUnit().MissingError("this is " + runtime.GOOS)
 	}
-	known, err := here().Properties(c.Context())
-	if here().User && peerconf.MachineService() != "" && !enabled(known) && known["ActiveState"] != "active" {
-		known, err = unitOf(false).Properties(c.Context()) // the user has no service of their own
+	known, err := ownUnit().Properties(c.Context())
+	if ownUnit().User && peerconf.MachineServiceData() != "" && !isUnitEnabled(known) &&
+		known["ActiveState"] != "active" {
+		known, err = newPeerUnit(false).Properties(c.Context()) // the user has no service of their own
 	}
 	if err != nil {
 		return err
@@ -264,7 +265,7 @@ func serviceStatus(c *cobra.Command, asJSON bool) error {
 
 	installed := known["LoadState"] == "loaded"
 	active := known["ActiveState"]
-	boot := enabled(known)
+	boot := isUnitEnabled(known)
 	if asJSON {
 		err = json.NewEncoder(c.OutOrStdout()).Encode(map[string]any{"schema": 1, "installed": installed,
 			"state":          active,

@@ -34,8 +34,8 @@ const (
 	serviceStops  = 30 * time.Second
 )
 
-// asService runs "dfsd up" for the service manager of Windows, if that has started this process.
-func asService(ctx context.Context) (code int, is bool) {
+// runAsService runs "dfsd up" for the service manager of Windows, if that has started this process.
+func runAsService(ctx context.Context) (code int, is bool) {
 	if is, err := svc.IsWindowsService(); err != nil || !is {
 		return 0, false
 	}
@@ -65,7 +65,7 @@ func (s *windowsService) Execute(_ []string, asked <-chan svc.ChangeRequest, tel
 		// also for the processes that it starts
 		os.Stdout = log
 		os.Stderr = log
-		c := root()
+		c := rootCommand()
 		c.SetOut(log)
 		c.SetErr(log)
 		ended <- cli.Main(ctx, c, log)
@@ -113,20 +113,20 @@ func openServiceLog(args []string) *os.File {
 func withService(c *cobra.Command, do func(m *mgr.Mgr, s *mgr.Service) error) error {
 	m, err := mgr.Connect()
 	if err != nil {
-		return needsAdministrator(c, err)
+		return withAdminHint(c, err)
 	}
 	defer m.Disconnect()
 	s, err := m.OpenService(serviceName)
 	if errors.Is(err, windows.ERROR_SERVICE_DOES_NOT_EXIST) {
 		return do(m, nil)
 	} else if err != nil {
-		return needsAdministrator(c, err)
+		return withAdminHint(c, err)
 	}
 	defer s.Close()
 	return do(m, s)
 }
 
-func needsAdministrator(c *cobra.Command, err error) error {
+func withAdminHint(c *cobra.Command, err error) error {
 	if !errors.Is(err, os.ErrPermission) {
 		return fault.WrapKind("service", fault.Other, err)
 	}
@@ -135,7 +135,7 @@ func needsAdministrator(c *cobra.Command, err error) error {
 }
 
 func installService(c *cobra.Command, token string) error {
-	data, err := serviceData(c)
+	data, err := serviceDataDir(c)
 	if err != nil {
 		return err
 	}
@@ -147,14 +147,14 @@ func installService(c *cobra.Command, token string) error {
 	return withService(c, func(m *mgr.Mgr, s *mgr.Service) error {
 		ran := false
 		if s != nil {
-			_, ended := exitOf(s)
+			_, ended := serviceExitCode(s)
 			ran = !ended
 			if err := stopService(s); err != nil {
 				return err
 			}
 		}
 
-		undo, err := prepare(c, data, token, "")
+		undo, err := prepareService(c, data, token, "")
 		if err != nil {
 			if ran {
 				_ = s.Start() // as it was; the first error says more
@@ -173,7 +173,7 @@ func installService(c *cobra.Command, token string) error {
 		if s == nil {
 			var err error
 			if s, err = m.CreateService(serviceName, self, cfg, command[1:]...); err != nil {
-				return needsAdministrator(c, err)
+				return withAdminHint(c, err)
 			}
 			defer s.Close()
 		} else {
@@ -187,14 +187,15 @@ func installService(c *cobra.Command, token string) error {
 			}
 		}
 
-		_ = firewallRule("delete") // the rules of an earlier install, if there are any
+		_ = changeFirewallRule("delete") // the rules of an earlier install, if there are any
 		again := []mgr.RecoveryAction{{Type: mgr.ServiceRestart, Delay: 5 * time.Second}}
 		if err := errors.Join(
 			s.SetRecoveryActions(again, 3600),
 			s.SetRecoveryActionsOnNonCrashFailures(true), // otherwise an exit code is no reason for a restart
-			firewallRule("add", "dir=in", "action=allow", "program="+self, "profile=private,domain"),
+			changeFirewallRule("add", "dir=in", "action=allow", "program="+self, "profile=private,domain"),
 			// Windows 11 calls every new network public, also that of a home.
-			firewallRule("add", "dir=in", "action=allow", "program="+self, "profile=public", "remoteip=localsubnet"),
+			changeFirewallRule("add", "dir=in", "action=allow", "program="+self, "profile=public",
+				"remoteip=localsubnet"),
 			s.Start(),
 		); err != nil {
 			return cli.Hint(fault.WrapKind("service", fault.Other, err), "look into %s",
@@ -208,7 +209,7 @@ func installService(c *cobra.Command, token string) error {
 		case refused && undo():
 			_ = s.Start() // with the earlier flags; fails if the manager was faster
 		case refused && !peerdir.HasIdentity(data):
-			_ = errors.Join(s.Delete(), firewallRule("delete")) // the first error says more
+			_ = errors.Join(s.Delete(), changeFirewallRule("delete")) // the first error says more
 		default:
 			fmt.Fprintln(c.ErrOrStderr(), "the service is installed and tries again until dfsd service remove")
 		}
@@ -225,8 +226,8 @@ func printRights(c *cobra.Command, data string) {
 	}
 }
 
-// serviceData returns the data directory of the service: the machine's, unless one is named.
-func serviceData(c *cobra.Command) (string, error) {
+// serviceDataDir returns the data directory of the service: the machine's, unless one is named.
+func serviceDataDir(c *cobra.Command) (string, error) {
 	if common := os.Getenv("ProgramData"); common != "" && !c.Flags().Changed("data") && os.Getenv("DFS_DATA") == "" {
 		return filepath.Join(common, "dfs"), nil
 	}
@@ -247,7 +248,7 @@ func awaitService(c *cobra.Command, s *mgr.Service, data string, offset int64) (
 				st.Cluster.Name, data)
 			return false, nil
 		}
-		if code, ended := exitOf(s); ended || !clock.Sleep(ctx, 200*time.Millisecond) {
+		if code, ended := serviceExitCode(s); ended || !clock.Sleep(ctx, 200*time.Millisecond) {
 			refused = code == cli.Usage || code == cli.Refused || code == cli.Conflict
 			text, _ := os.ReadFile(log)     // without it the reason is unknown
 			if offset <= int64(len(text)) { // otherwise the log has begun anew
@@ -258,8 +259,8 @@ func awaitService(c *cobra.Command, s *mgr.Service, data string, offset int64) (
 	}
 }
 
-// exitOf returns the exit code of a service that has ended.
-func exitOf(s *mgr.Service) (code int, ended bool) {
+// serviceExitCode returns the exit code of a service that has ended.
+func serviceExitCode(s *mgr.Service) (code int, ended bool) {
 	st, err := s.Query()
 	if err != nil || st.State != svc.Stopped {
 		return 0, false
@@ -267,8 +268,8 @@ func exitOf(s *mgr.Service) (code int, ended bool) {
 	return int(st.ServiceSpecificExitCode), true
 }
 
-// firewallRule changes the rules that let other machines reach dfsd.
-func firewallRule(verb string, rule ...string) error {
+// changeFirewallRule changes the rules that let other machines reach dfsd.
+func changeFirewallRule(verb string, rule ...string) error {
 	args := append([]string{"advfirewall", "firewall", verb, "rule", "name=" + serviceName}, rule...)
 	out, err := exec.Command("netsh", args...).CombinedOutput()
 	if err != nil {
@@ -301,7 +302,7 @@ func removeService(c *cobra.Command) error {
 		if err := stopService(s); err != nil {
 			return err
 		}
-		if err := errors.Join(s.Delete(), firewallRule("delete")); err != nil {
+		if err := errors.Join(s.Delete(), changeFirewallRule("delete")); err != nil {
 			return fault.WrapKind("service", fault.Other, err)
 		}
 		fmt.Fprintln(c.OutOrStdout(),

@@ -23,7 +23,7 @@ func awaitOthersCommand() *cobra.Command {
 	c := &cobra.Command{Use: "await-others", Short: "at a shutdown, wait until other programs have saved", Hidden: true,
 		Args: cobra.NoArgs}
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		here().awaitOthers(c.Context())
+		ownUnit().awaitOthers(c.Context())
 		return nil
 	}
 	return c
@@ -33,24 +33,24 @@ func awaitOthersCommand() *cobra.Command {
 func (s peerUnit) awaitOthers(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, othersWithin)
 	defer cancel()
-	if !s.stopsOthers(ctx) {
+	if !s.isStoppingOthers(ctx) {
 		return
 	}
 	if s.User { // the user's whole manager is killed after a limit, and the peer needs its share of that time
-		text, _ := unitOf(false).Ask(ctx, "show", "--value", "--property=TimeoutStopUSec",
+		text, _ := newPeerUnit(false).Systemctl(ctx, "show", "--value", "--property=TimeoutStopUSec",
 			fmt.Sprintf("user@%d.service", os.Geteuid()))
 		text = strings.NewReplacer("min", "m", " ", "", "\n", "").Replace(text)
 		if limit, err := time.ParseDuration(text); err == nil {
 			defer time.AfterFunc(limit/2, cancel).Stop()
 		}
 	}
-	for clock.Sleep(ctx, othersPoll) && s.stopsOthers(ctx) {
+	for clock.Sleep(ctx, othersPoll) && s.isStoppingOthers(ctx) {
 	}
 }
 
-func (s peerUnit) stopsOthers(ctx context.Context) bool {
+func (s peerUnit) isStoppingOthers(ctx context.Context) bool {
 	for range 2 { // one look may fall between the end of a job and the beginning of the next
-		if jobs, err := s.Ask(ctx, "list-jobs", "--no-legend", "--full"); err == nil && othersAreEnding(jobs) {
+		if jobs, err := s.Systemctl(ctx, "list-jobs", "--no-legend", "--full"); err == nil && othersAreEnding(jobs) {
 			return true
 		}
 	}

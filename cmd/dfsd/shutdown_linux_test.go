@@ -17,7 +17,7 @@ func TestDriveOutlastsLoginsAndServers(t *testing.T) {
 	verify := func(order string) string {
 		const service = "[Service]\nExecStart=/bin/true\n"
 		for name, text := range map[string]string{
-			unitName: units("/bin/true", "/var/lib/dfs", false)[unitName], "smbd.service": service,
+			unitName: unitFiles("/bin/true", "/var/lib/dfs", false)[unitName], "smbd.service": service,
 			"probe.service": service + "[Unit]\nRequires=dfsd.service smbd.service systemd-user-sessions.service " +
 				"remote-fs.target\n" + order,
 		} {

@@ -7,6 +7,6 @@ import (
 )
 
 func TestEverySpelling(t *testing.T) {
-	clitest.Flags(t, root())
+	clitest.Flags(t, rootCommand())
 	clitest.Settings(t)
 }

@@ -33,16 +33,16 @@ stop fails if writes are lost, such as those to a file that was still open while
 	}
 	c.Flags().String("data", "", "the peer's data directory (default: the user's)")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		data, err := controlledData(c)
+		data, err := controlledDataDir(c)
 		if err != nil {
 			return err
 		}
 
-		point := peerdir.UsualPoint(data)
-		if !peerdir.Runs(data) {
-			if peerdir.OwnMounts(data, point) > 0 && mounttab.Dead(point) {
+		point := peerdir.DefaultMountPoint(data)
+		if !peerdir.IsRunning(data) {
+			if peerdir.CountOwnMounts(data, point) > 0 && mounttab.IsDead(point) {
 				fmt.Fprintf(c.OutOrStdout(), "unmounting %s, which a failed peer has left\n", cli.Printable(point))
-				peerdir.DetachOwn(data, point, cli.NewLog(slog.LevelWarn))
+				peerdir.DetachOwnMounts(data, point, cli.NewLog(slog.LevelWarn))
 			}
 			return cli.Hint(fault.New("stop", fault.NotExist, "no peer runs in %s", data), findPeers)
 		}
@@ -57,14 +57,14 @@ stop fails if writes are lost, such as those to a file that was still open while
 		}
 
 		// The signal kills a `dfsd up` that a reload has only just executed. All data is written by then.
-		if !peerdir.Runs(data) && peerdir.OwnMounts(data, point) > 0 && mounttab.Dead(point) {
-			peerdir.DetachOwn(data, point, cli.NewLog(slog.LevelWarn))
+		if !peerdir.IsRunning(data) && peerdir.CountOwnMounts(data, point) > 0 && mounttab.IsDead(point) {
+			peerdir.DetachOwnMounts(data, point, cli.NewLog(slog.LevelWarn))
 		}
 
-		if err := tellOutcome(c.ErrOrStderr(), data); err != nil {
+		if err := printStopOutcome(c.ErrOrStderr(), data); err != nil {
 			return err
 		}
-		if peerdir.OwnMounts(data, point) > 0 {
+		if peerdir.CountOwnMounts(data, point) > 0 {
 			return cli.Hint(fault.New("stop", fault.Busy, "%s is still mounted, but no longer works", point),
 				"findmnt %s shows the mounts there, and umount removes the top one", point)
 		}
@@ -83,25 +83,26 @@ func costOfStop(ctx context.Context, data string) string {
 
 const findPeers = "dfsctl status, which also finds peers with other data directories"
 
-// startOrFind returns the next step if no peer runs in data. In a mistyped directory, a start would create a cluster.
-func startOrFind(data string) string {
-	if peerconf.NoPeer(data) {
+// startOrFindHint returns the next step if no peer runs in data. In a mistyped directory, a start would create a
+// cluster.
+func startOrFindHint(data string) string {
+	if peerconf.HasNoPeer(data) {
 		return findPeers
 	}
 	return peerconf.StartCommand(data)
 }
 
-// controlledData returns the data directory of the peer that a command stops or reloads.
-func controlledData(c *cobra.Command) (string, error) {
+// controlledDataDir returns the data directory of the peer that a command stops or reloads.
+func controlledDataDir(c *cobra.Command) (string, error) {
 	data, err := peerconf.ExistingData(c.Flags(), os.LookupEnv)
 	if err != nil {
 		return "", err
 	}
-	return data, mayControl(c.Name(), data)
+	return data, checkCanControl(c.Name(), data)
 }
 
-// mayControl checks whether this user can see the processes that run on data.
-func mayControl(command, data string) error {
+// checkCanControl checks whether this user can see the processes that run on data.
+func checkCanControl(command, data string) error {
 	f, err := os.Open(filepath.Join(data, peerconf.UpLock))
 	if errors.Is(err, fs.ErrPermission) {
 		return cli.Hint(fault.New(command, fault.Permission, "the peer in %s belongs to another user", data),

@@ -19,9 +19,9 @@ const (
 	reportWithin = 3 * time.Second // for the last report; the disk may hang
 )
 
-// reportStop keeps the daemon's peerdir.StopReport up to date from the end of ctx on. last writes the final one, and
-// returns its loss.
-func reportStop(ctx context.Context, d Daemon, data string, log *slog.Logger) (last func() error) {
+// startStopReports keeps the daemon's peerdir.StopReport up to date from the end of ctx on. last writes the final one,
+// and returns its loss.
+func startStopReports(ctx context.Context, d Daemon, data string, log *slog.Logger) (last func() error) {
 	running, ended := context.WithCancel(context.Background())
 	final := make(chan peerdir.StopReport, 1)
 	go func() { // owned by the process
@@ -46,38 +46,39 @@ func reportStop(ctx context.Context, d Daemon, data string, log *slog.Logger) (l
 		ended()
 		select {
 		case s := <-final:
-			if s.Sealed && s.Unsent() != "" {
+			if s.Sealed && s.UnsentText() != "" {
 				log.Warn("the next start sends the rest of the journal", "bytes", s.Bytes, "records", s.Changes)
 			}
-			return s.Loss(data)
+			return s.LossError(data)
 		case <-time.After(reportWithin):
-			return unsealed(data)
+			return unsealedError(data)
 		}
 	}
 }
 
-func unsealed(data string) error {
+func unsealedError(data string) error {
 	return cli.Hint(fault.New("stop", fault.Other, "the daemon did not end in order; its last changes may be lost"),
 		"%s, before this machine shuts down", peerconf.StartCommand(data))
 }
 
-// tellOutcome says which changes a stopped peer keeps for its next start. It returns an error if it may have lost some.
-func tellOutcome(out io.Writer, data string) error {
-	s, ok := peerdir.LastStop(data)
-	if s.Sealed && s.Unsent() != "" {
+// printStopOutcome says which changes a stopped peer keeps for its next start. It returns an error if it may have lost
+// some.
+func printStopOutcome(out io.Writer, data string) error {
+	s, ok := peerdir.ReadStopReport(data)
+	if s.Sealed && s.UnsentText() != "" {
 		fmt.Fprintf(out, "note: %s are not sent yet; they are safe on this machine, and its next start sends them\n",
-			s.Unsent())
+			s.UnsentText())
 	}
-	if err := s.Loss(data); err != nil || !ok || s.Sealed {
+	if err := s.LossError(data); err != nil || !ok || s.Sealed {
 		return err
 	}
-	return unsealed(data)
+	return unsealedError(data)
 }
 
 // refuseUnsent returns the refusal to leave if a stopped peer has changes in its journal.
 func refuseUnsent(data string) error {
-	if s, _ := peerdir.LastStop(data); s.Unsent() != "" {
-		return cli.Hint(fault.New("leave", fault.Refused, "%s are only on this machine", s.Unsent()),
+	if s, _ := peerdir.ReadStopReport(data); s.UnsentText() != "" {
+		return cli.Hint(fault.New("leave", fault.Refused, "%s are only on this machine", s.UnsentText()),
 			"%s, which sends them; then try again", peerconf.StartCommand(data))
 	}
 	return nil

@@ -25,7 +25,7 @@ func TestAMistypedDirectoryIsNotToBeStarted(t *testing.T) {
 
 func TestStopTellsItsOutcome(t *testing.T) {
 	data := t.TempDir()
-	if err := tellOutcome(io.Discard, data); err != nil {
+	if err := printStopOutcome(io.Discard, data); err != nil {
 		t.Errorf("a released daemon leaves no report: %v", err)
 	}
 	for _, c := range []struct {
@@ -43,7 +43,7 @@ func TestStopTellsItsOutcome(t *testing.T) {
 			t.Fatal(err)
 		}
 		var out strings.Builder
-		err := tellOutcome(&out, data)
+		err := printStopOutcome(&out, data)
 		refusal := refuseUnsent(data)
 		if (err != nil) != c.fails || (refusal != nil) != c.refuses || !strings.Contains(out.String(), c.says) {
 			t.Errorf("%+v: stop says %q and %v; leave says %v", c.report, &out, err, refusal)

@@ -15,29 +15,29 @@ import (
 // peerUnit is the peer's service, of the machine or of this user.
 type peerUnit struct{ systemd.Service }
 
-func unitOf(user bool) peerUnit {
+func newPeerUnit(user bool) peerUnit {
 	return peerUnit{systemd.Service{Unit: unitName, User: user, Program: "dfsd", Foreground: "dfsd up"}}
 }
 
-func here() peerUnit { return unitOf(os.Geteuid() != 0) }
+func ownUnit() peerUnit { return newPeerUnit(os.Geteuid() != 0) }
 
-// unitData returns the data directory of a service. A new peer of the machine has a fixed one.
-func unitData(c *cobra.Command, manager peerUnit) (string, error) {
+// unitDataDir returns the data directory of a service. A new peer of the machine has a fixed one.
+func unitDataDir(c *cobra.Command, manager peerUnit) (string, error) {
 	data, err := peerconf.ResolveData(c.Flags(), os.LookupEnv)
 	if err != nil && (manager.User || errors.Is(err, fault.Conflict)) {
 		return "", err
 	}
 	own, _ := peerconf.DataDir()
-	if !manager.User && (err != nil || (data == own && !peerconf.KnownPeer(own))) {
+	if !manager.User && (err != nil || (data == own && !peerconf.IsKnownPeer(own))) {
 		return admin.MachineData, nil
 	}
 	return data, nil
 }
 
-// setupData returns the data directory of the existing peer, or else that of a new service.
-func setupData(c *cobra.Command) (string, error) {
-	if data, err := peerconf.ExistingData(c.Flags(), os.LookupEnv); err == nil && !peerconf.NoPeer(data) {
-		return data, mayControl(c.Name(), data)
+// setupDataDir returns the data directory of the existing peer, or else that of a new service.
+func setupDataDir(c *cobra.Command) (string, error) {
+	if data, err := peerconf.ExistingData(c.Flags(), os.LookupEnv); err == nil && !peerconf.HasNoPeer(data) {
+		return data, checkCanControl(c.Name(), data)
 	}
-	return unitData(c, here())
+	return unitDataDir(c, ownUnit())
 }

@@ -20,9 +20,9 @@ var unitText string
 //go:embed unit_ready.service
 var readyText string
 
-// units returns the systemd units by their names. They run program on data, for the machine or for a user's own
+// unitFiles returns the systemd units by their names. They run program on data, for the machine or for a user's own
 // manager.
-func units(program, data string, user bool) map[string]string {
+func unitFiles(program, data string, user bool) map[string]string {
 	text := unitText
 	target := "multi-user.target"
 	if user { // it knows none of the machine's units
@@ -30,9 +30,10 @@ func units(program, data string, user bool) map[string]string {
 		text = regexp.MustCompile(`(?m)^(# Logins |After=|Before=).*\n`).ReplaceAllString(text, "")
 	}
 	fill := func(text, program string) string {
-		return strings.NewReplacer("@PROGRAM@", systemd.Word(program), "--data @DATA@", "--data "+systemd.Word(data),
-			"PathExists=@DATA@", "PathExists="+systemd.NoSpecifiers(data), // conditions take no quotes
-			"@DATA@", systemd.Listed(data), "@TARGET@", target).Replace(text)
+		return strings.NewReplacer("@PROGRAM@", systemd.QuoteWord(program), "--data @DATA@",
+			"--data "+systemd.QuoteWord(data),
+			"PathExists=@DATA@", "PathExists="+systemd.EscapeSpecifiers(data), // conditions take no quotes
+			"@DATA@", systemd.QuotePath(data), "@TARGET@", target).Replace(text)
 	}
 	return map[string]string{
 		unitName:  fill(text, program),

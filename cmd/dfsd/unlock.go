@@ -35,10 +35,10 @@ type unlockSecret struct {
 	from string // for messages
 }
 
-// unlock returns the key of the identity in cfg.Data, or zero if it is not locked. With asks it asks for a passphrase;
-// otherwise it reads the key file, if there is one. The identity of a new peer is locked from the start if either was
-// given.
-func unlock(c *cobra.Command, cfg peerconf.Config, asks, fresh bool) (k keylock.Key, err error) {
+// unlockIdentity returns the key of the identity in cfg.Data, or zero if it is not locked. With asks it asks for a
+// passphrase; otherwise it reads the key file, if there is one. The identity of a new peer is locked from the start if
+// either was given.
+func unlockIdentity(c *cobra.Command, cfg peerconf.Config, asks, fresh bool) (k keylock.Key, err error) {
 	d := peerdir.Identity(cfg.Data)
 	locked, err := d.Locked()
 	if err != nil {
@@ -57,7 +57,7 @@ func unlock(c *cobra.Command, cfg peerconf.Config, asks, fresh bool) (k keylock.
 	}
 
 	var s unlockSecret
-	talk := newDialogue(c)
+	talk := newPrompter(c)
 	switch {
 	case asks && locked:
 		s, err = talk.ask("passphrase: ")
@@ -66,11 +66,11 @@ func unlock(c *cobra.Command, cfg peerconf.Config, asks, fresh bool) (k keylock.
 	default:
 		next := ""
 		if locked {
-			next = insteadOfKeyFile(d, cfg.Data)
+			next = missingKeyFileHint(d, cfg.Data)
 		}
-		s, err = givenSecret(cfg.UnlockFile, next, os.LookupEnv)
+		s, err = configuredSecret(cfg.UnlockFile, next, os.LookupEnv)
 	}
-	talk.end()
+	talk.restore()
 
 	switch {
 	case err != nil:
@@ -80,7 +80,7 @@ func unlock(c *cobra.Command, cfg peerconf.Config, asks, fresh bool) (k keylock.
 			"the private key in %s is locked, and no passphrase was given", d.Path),
 			"dfsd up --data %s --unlock; a service needs --unlock-file or the credential %s", cfg.Data, credentialName)
 	case locked:
-		d.Lock, err = open(d, s)
+		d.Lock, err = openIdentity(d, s)
 		if err != nil {
 			return k, err
 		}
@@ -93,21 +93,22 @@ func unlock(c *cobra.Command, cfg peerconf.Config, asks, fresh bool) (k keylock.
 	return k, d.SaveSlots(keylock.Slots{}.With(k, s.way, s.text, cost, time.Now()))
 }
 
-// open returns the key of a locked identity.
-func open(d identity.Dir, s unlockSecret) (k keylock.Key, err error) {
-	slots, err := slotsOf(d)
+// openIdentity returns the key of a locked identity.
+func openIdentity(d identity.Dir, s unlockSecret) (k keylock.Key, err error) {
+	slots, err := readKeySlots(d)
 	if err != nil {
 		return k, err
 	}
 	if k, err = s.open(slots); err != nil {
 		return k, cli.Hint(fault.New("unlock", fault.Refused, "%s does not open the private key in %s, which is "+
-			"locked with %s", s.from, d.Path, waysText(slots)), "try again. If nothing opens it any more: %s", anew)
+			"locked with %s", s.from, d.Path, secretKindsText(slots)), "try again. If nothing opens it any more: %s",
+			anew)
 	}
 	return k, nil
 }
 
-// slotsOf returns the slots of a locked identity.
-func slotsOf(d identity.Dir) (keylock.Slots, error) {
+// readKeySlots returns the slots of a locked identity.
+func readKeySlots(d identity.Dir) (keylock.Slots, error) {
 	slots, err := d.Slots()
 	if errors.Is(err, fault.NotExist) {
 		err = cli.Hint(err, "put lock.json back from a copy: nothing else opens the private key. If there is none: %s",
@@ -116,8 +117,8 @@ func slotsOf(d identity.Dir) (keylock.Slots, error) {
 	return slots, err
 }
 
-// insteadOfKeyFile is the next step if the key file of a locked identity is missing or empty.
-func insteadOfKeyFile(d identity.Dir, data string) string {
+// missingKeyFileHint is the next step if the key file of a locked identity is missing or empty.
+func missingKeyFileHint(d identity.Dir, data string) string {
 	slots, err := d.Slots()
 	if err == nil && slices.Contains(slots.Methods(), keylock.Passphrase) {
 		return fmt.Sprintf("put its contents back, or type the passphrase: dfsd up --data %s --unlock", data)
@@ -129,16 +130,16 @@ func insteadOfKeyFile(d identity.Dir, data string) string {
 // anew is the way out if a locked peer is lost.
 const anew = "remove the peer (dfsctl peer remove, on another one), move its data directory away and join again"
 
-func waysText(slots keylock.Slots) string {
+func secretKindsText(slots keylock.Slots) string {
 	if ways := slots.Methods(); len(ways) == 1 {
 		return fmt.Sprintf("a %s", ways[0])
 	}
 	return "a passphrase or a key file"
 }
 
-// givenSecret returns the secret that the service manager passes as a credential, or else the one in file, or none.
-// See readSecret for next.
-func givenSecret(file, next string, env peerconf.EnvLookup) (unlockSecret, error) {
+// configuredSecret returns the secret that the service manager passes as a credential, or else the one in file, or
+// none. See readKeyFile for next.
+func configuredSecret(file, next string, env peerconf.EnvLookup) (unlockSecret, error) {
 	if dir, ok := env("CREDENTIALS_DIRECTORY"); ok {
 		path := filepath.Join(dir, credentialName)
 		if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
@@ -148,11 +149,11 @@ func givenSecret(file, next string, env peerconf.EnvLookup) (unlockSecret, error
 	if file == "" {
 		return unlockSecret{}, nil
 	}
-	return readSecret(file, next)
+	return readKeyFile(file, next)
 }
 
-// readSecret reads a key file. The advice next is for a file that is missing or empty; "" if a new file will do.
-func readSecret(file, next string) (s unlockSecret, err error) {
+// readKeyFile reads a key file. The advice next is for a file that is missing or empty; "" if a new file will do.
+func readKeyFile(file, next string) (s unlockSecret, err error) {
 	if next == "" {
 		next = fmt.Sprintf("to make a key file: head -c 32 /dev/urandom > %s", file)
 	}

@@ -42,24 +42,24 @@ ends, it writes all data and unmounts the drive. The peer remains a member of it
 			return cobra.NoArgs(c, args)
 		},
 	}
-	peerconf.Flags(c.Flags())
-	unlockFlag(c)
+	peerconf.AddFlags(c.Flags())
+	addUnlockFlag(c)
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if is, err := supervisor.ContinueReload(c, storeChange); is {
 			return err
 		}
-		return up(c, "")
+		return runUp(c, "")
 	}
 	return c
 }
 
-// unlockFlag adds --unlock. Unlike other flags, it is not remembered for the next start.
-func unlockFlag(c *cobra.Command) {
+// addUnlockFlag adds --unlock. Unlike other flags, it is not remembered for the next start.
+func addUnlockFlag(c *cobra.Command) {
 	c.Flags().Bool("unlock", false, "ask for the passphrase of the peer's private key; a new peer gets one")
 }
 
-// asksToUnlock reports whether --unlock or its variable is given.
-func asksToUnlock(c *cobra.Command) (bool, error) {
+// wantsUnlockPrompt reports whether --unlock or its variable is given.
+func wantsUnlockPrompt(c *cobra.Command) (bool, error) {
 	if f := c.Flags().Lookup("unlock"); f == nil || f.Changed {
 		return f != nil && f.Value.String() == "true", nil
 	}
@@ -71,8 +71,8 @@ func asksToUnlock(c *cobra.Command) (bool, error) {
 	return asks, fault.Wrap("DFS_UNLOCK", err)
 }
 
-// up runs the peer and returns when it has ended.
-func up(c *cobra.Command, token string) (err error) {
+// runUp runs the peer and returns when it has ended.
+func runUp(c *cobra.Command, token string) (err error) {
 	defer supervisor.BoundBoot()()
 	data, err := peerconf.ResolveData(c.Flags(), os.LookupEnv)
 	if err != nil {
@@ -90,10 +90,10 @@ func up(c *cobra.Command, token string) (err error) {
 		return err
 	}
 
-	addrs := addressesFor(data, token)
+	addrs := tokenAddresses(data, token)
 	if len(addrs) > 0 && peerdir.HasIdentity(data) {
-		if peerdir.Runs(data) {
-			return giveAddresses(c, data, addrs, keep)
+		if peerdir.IsRunning(data) {
+			return sendAddresses(c, data, addrs, keep)
 		}
 		token = ""
 	}
@@ -124,7 +124,7 @@ func up(c *cobra.Command, token string) (err error) {
 	}
 	defer lock.Release()
 	if fresh {
-		if err := tryFileSystem(data); err != nil {
+		if err := probeFileSystem(data); err != nil {
 			return err
 		}
 	}
@@ -144,7 +144,7 @@ func up(c *cobra.Command, token string) (err error) {
 		return err
 	}
 	if fresh {
-		tellOfDisks(c.ErrOrStderr(), cfg)
+		printDisksHint(c.ErrOrStderr(), cfg)
 	} else {
 		with.Addrs = addrs
 	}
@@ -162,8 +162,8 @@ func requireMountChoice(c *cobra.Command, cfg peerconf.Config, token string) err
 	if token != "" {
 		command += " TOKEN"
 	}
-	next := command + " --mount " + peerconf.FreeMount(cfg.Data) + ", or --no-mount"
-	if service := peerconf.MachineService(); service != "" && token != "" {
+	next := command + " --mount " + peerconf.FreeMountPoint(cfg.Data) + ", or --no-mount"
+	if service := peerconf.MachineServiceData(); service != "" && token != "" {
 		if runtime.GOOS != "windows" {
 			command = "sudo " + command
 		}
@@ -194,12 +194,12 @@ func refuseSecondJoin(data string, cfg peerconf.Config, token string) error {
 		start += fmt.Sprintf("; to give up that cluster and all its files: dfsd stop --data %s, rm -r %s, join again",
 			data, data)
 	}
-	return isMember(data, token, start)
+	return alreadyMemberError(data, token, start)
 }
 
 // lockDataDir creates the data directory if it is missing, and locks it against a second `dfsd up`.
 func lockDataDir(c *cobra.Command, data string) (*pidlock.Lock, error) {
-	if err := makeData(data); err != nil {
+	if err := makeDataDir(data); err != nil {
 		return nil, cli.Hint(fault.WrapKind("data directory", fault.Permission, err), "choose another --data")
 	}
 
@@ -210,7 +210,7 @@ func lockDataDir(c *cobra.Command, data string) (*pidlock.Lock, error) {
 	if errors.Is(err, fault.Busy) {
 		return nil, cli.Hint(
 			fault.New(c.Name(), fault.Busy, "process %d runs the peer in %s already", pidlock.Holder(path), data),
-			"%s", besideRunning(c.Context(), data))
+			"%s", alreadyRunningHint(c.Context(), data))
 	} else if err != nil {
 		return nil, cli.Hint(err, "choose another --data, or make %s writable for this user", data)
 	}
@@ -222,24 +222,24 @@ func lockDataDir(c *cobra.Command, data string) (*pidlock.Lock, error) {
 func prepareStart(
 	c *cobra.Command, cfg peerconf.Config, token string, fresh bool, log *slog.Logger,
 ) (key keylock.Key, err error) {
-	asks, err := asksToUnlock(c)
+	asks, err := wantsUnlockPrompt(c)
 	if err != nil {
 		return key, err
 	}
 	if err := checkKeyAtStart(cfg, fresh, token != "", log); err != nil {
 		return key, err
 	}
-	if key, err = unlock(c, cfg, asks, fresh); err != nil {
+	if key, err = unlockIdentity(c, cfg, asks, fresh); err != nil {
 		return key, err
 	}
 
 	for _, warning := range cfg.Warnings(fresh && token == "") {
 		log.Warn(warning)
 	}
-	if cfg.Mount != "" && ownProcessNamespace() {
+	if cfg.Mount != "" && inOwnPIDNamespace() {
 		log.Warn(callersUnknown, "next", shareProcesses)
 	}
-	if cfg.TinyCapacity() {
+	if cfg.HasTinyCapacity() {
 		log.Warn("this peer's capacity is too small for files: give --capacity with a unit, such as 200G",
 			"bytes", cfg.Capacity)
 	}
@@ -250,12 +250,12 @@ func prepareStart(
 	return key, nil
 }
 
-// besideRunning returns the advice for a user who starts a peer that is already running.
-func besideRunning(ctx context.Context, data string) string {
+// alreadyRunningHint returns the advice for a user who starts a peer that is already running.
+func alreadyRunningHint(ctx context.Context, data string) string {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	if st, err := admin.NewClient(data).Status(ctx); err == nil && st.Self.Unmounted {
-		return peerdir.MountAgain(data)
+		return peerdir.RemountHint(data)
 	}
 	return "dfsctl status --data " + data
 }

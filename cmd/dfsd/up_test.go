@@ -102,7 +102,7 @@ func TestAdviceAfterUnmounting(t *testing.T) {
 	go func() { ended <- server.Run(ctx, f) }()
 	defer func() { cancel(); <-ended }()
 	want := "dfsd stop --data " + data + ", then dfsd up --data " + data
-	if got := besideRunning(t.Context(), data); got != want {
+	if got := alreadyRunningHint(t.Context(), data); got != want {
 		t.Errorf("dfsd up: %s", got)
 	}
 	if got := checkPeer(t.Context(), data); got.OK || got.Fix != want {
@@ -112,7 +112,7 @@ func TestAdviceAfterUnmounting(t *testing.T) {
 		s.Self.Ready = true
 		s.Self.Unmounted = false
 	})
-	if got := besideRunning(t.Context(), data); got != "dfsctl status --data "+data {
+	if got := alreadyRunningHint(t.Context(), data); got != "dfsctl status --data "+data {
 		t.Errorf("dfsd up beside a mounted drive: %s", got)
 	}
 }
@@ -257,7 +257,7 @@ func TestErrorsAtTheStart(t *testing.T) {
 		!strings.Contains(r.err.String(), "next: dfsctl status\n") {
 		t.Errorf("a command of dfsctl: %s", &r.err)
 	}
-	if missing := cli.Misplaced(root()); len(missing) > 0 {
+	if missing := cli.UnlistedCommands(rootCommand()); len(missing) > 0 {
 		t.Errorf("dfsctl does not know that dfsd has %v", missing)
 	}
 	if r := start(t, dir, "", "up", "--nonsense"); r.end(t) != cli.Usage {

@@ -48,12 +48,12 @@ const connsMax = 4096 // connections to the socket; most of them wait for someth
 func main() {
 	runner.Main() // does not return in a process that runs scripts for this one
 	ctx, stop := cli.UntilSignal(context.Background())
-	code := cli.Main(ctx, root(), os.Stderr)
+	code := cli.Main(ctx, rootCommand(), os.Stderr)
 	stop()
 	os.Exit(code)
 }
 
-func root() *cobra.Command {
+func rootCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "dfsplane",
 		Short: "the control plane beside dfsd",
@@ -114,12 +114,12 @@ use it. It also runs those tasks of "dfsctl run" that the cluster has given to t
 		return run(ctx, s)
 	}
 
-	c.AddCommand(runtimes(weaker))
+	c.AddCommand(runtimesCommand(weaker))
 	return c
 }
 
-// runtimes is what `dfsd doctor` calls if no sidecar runs.
-func runtimes(weaker *bool) *cobra.Command {
+// runtimesCommand is what `dfsd doctor` calls if no sidecar runs.
+func runtimesCommand(weaker *bool) *cobra.Command {
 	return &cobra.Command{
 		Use: "runtimes", Short: "which programs this machine can run, as JSON", Args: cobra.NoArgs, Hidden: true,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -162,7 +162,7 @@ func run(ctx context.Context, c sidecarSettings) error {
 	}
 
 	logger := slog.New(slog.NewTextHandler(os.Stderr, nil))
-	tasks, err := runner.New(runner.Options{Weaker: c.weaker, Log: logger, Further: furtherPaths(c.paths, logger)})
+	tasks, err := runner.New(runner.Options{Weaker: c.weaker, Log: logger, Further: extraTaskPaths(c.paths, logger)})
 	if err != nil {
 		return err
 	}
@@ -249,8 +249,8 @@ func run(ctx context.Context, c sidecarSettings) error {
 	return serve(ctx, l, mux, service.OwnerCaller, logger)
 }
 
-// furtherPaths checks task-paths anew for each task, because links change and disks are added while the peer runs.
-func furtherPaths(c peerconf.Config, logger *slog.Logger) func() map[string]string {
+// extraTaskPaths checks task-paths anew for each task, because links change and disks are added while the peer runs.
+func extraTaskPaths(c peerconf.Config, logger *slog.Logger) func() map[string]string {
 	var warn sync.Once
 	return func() map[string]string {
 		shown, err := c.ShownToTasks()

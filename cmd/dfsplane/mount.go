@@ -16,7 +16,7 @@ import (
 // mountFinder returns a function that tells where the drive of a data directory is mounted, "" nowhere.
 func mountFinder(data string) func() string {
 	if runtime.GOOS == "windows" {
-		return askDaemon(admin.NewClient(data).Status)
+		return daemonMountFinder(admin.NewClient(data).Status)
 	}
 	return (&mountCache{data: data}).mount
 }
@@ -24,9 +24,9 @@ func mountFinder(data string) func() string {
 // statusWithin limits the wait for the daemon's answer.
 const statusWithin = 2 * time.Second
 
-// askDaemon is mountFinder without a table of mounts. Once the daemon has been ready, its answer holds: the mount point
-// changes only with a new `dfsd up`, which starts a new sidecar.
-func askDaemon(status func(context.Context) (admin.Status, error)) func() string {
+// daemonMountFinder is mountFinder without a table of mounts. Once the daemon has been ready, its answer holds: the
+// mount point changes only with a new `dfsd up`, which starts a new sidecar.
+func daemonMountFinder(status func(context.Context) (admin.Status, error)) func() string {
 	var known atomic.Pointer[string]
 	return func() string {
 		if point := known.Load(); point != nil {
@@ -64,14 +64,14 @@ func (p *mountCache) mount() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.point == "" || time.Now().After(p.until) {
-		p.point = mountOf(p.data)
+		p.point = mountPointOf(p.data)
 		p.until = time.Now().Add(mountCachedFor)
 	}
 	return p.point
 }
 
-// mountOf returns where the drive of a data directory is mounted, "" nowhere.
-func mountOf(data string) string {
+// mountPointOf returns where the drive of a data directory is mounted, "" nowhere.
+func mountPointOf(data string) string {
 	mounts, err := mounttab.Mounts()
 	if err != nil {
 		return ""

@@ -13,7 +13,7 @@ func TestDaemonTellsWhereTheDriveIs(t *testing.T) {
 	var self admin.SelfStatus
 	var failure error
 	status := func(context.Context) (admin.Status, error) { return admin.Status{Self: self}, failure }
-	mount := askDaemon(status)
+	mount := daemonMountFinder(status)
 	root := "X:" + string(filepath.Separator)
 	for i, c := range []struct {
 		self admin.SelfStatus
@@ -32,7 +32,7 @@ func TestDaemonTellsWhereTheDriveIs(t *testing.T) {
 		}
 	}
 	self = admin.SelfStatus{Ready: true}
-	if got := askDaemon(status)(); got != "" {
+	if got := daemonMountFinder(status)(); got != "" {
 		t.Errorf("a peer without a mount has the drive at %q", got)
 	}
 }

@@ -20,8 +20,8 @@ type Entry struct {
 	Time time.Time // of its deletion
 }
 
-// OnDrive returns the paths that the user's trash may have within a drive.
-func OnDrive() []string {
+// DirsOnDrive returns the paths that the user's trash may have within a drive.
+func DirsOnDrive() []string {
 	return []string{fmt.Sprint("/.Trash/", os.Getuid()), fmt.Sprint("/.Trash-", os.Getuid())}
 }
 
@@ -29,7 +29,7 @@ func OnDrive() []string {
 func Find(mount, path string) (newest *Entry) {
 	data := cmp.Or(os.Getenv("XDG_DATA_HOME"), filepath.Join(os.Getenv("HOME"), ".local", "share"))
 	found := entriesFor(path, filepath.Join(data, "Trash"), data)
-	for _, dir := range OnDrive() {
+	for _, dir := range DirsOnDrive() {
 		found = append(found, entriesFor(path, filepath.Join(mount, dir), mount)...)
 	}
 	for _, e := range found {
@@ -42,7 +42,7 @@ func Find(mount, path string) (newest *Entry) {
 
 // entriesFor searches one trash, whose relative paths begin at top.
 func entriesFor(path, trash, top string) (found []Entry) {
-	if dir, err := os.Lstat(trash); err != nil || !dir.IsDir() || !isOwn(dir) {
+	if dir, err := os.Lstat(trash); err != nil || !dir.IsDir() || !isOwnedByUser(dir) {
 		return nil
 	}
 

@@ -4,4 +4,4 @@ package desktoptrash
 
 import "io/fs"
 
-func isOwn(fs.FileInfo) bool { return false }
+func isOwnedByUser(fs.FileInfo) bool { return false }

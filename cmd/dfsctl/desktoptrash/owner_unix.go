@@ -8,4 +8,6 @@ import (
 	"syscall"
 )
 
-func isOwn(info fs.FileInfo) bool { return int(info.Sys().(*syscall.Stat_t).Uid) == os.Getuid() }
+func isOwnedByUser(info fs.FileInfo) bool {
+	return int(info.Sys().(*syscall.Stat_t).Uid) == os.Getuid()
+}

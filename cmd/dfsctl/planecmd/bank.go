@@ -16,7 +16,7 @@ import (
 	"dfs/sched/control"
 )
 
-func bankCommand() *cobra.Command {
+func bankCmd() *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "bank",
 		Short: "share resources by the banker's algorithm",
@@ -24,17 +24,17 @@ func bankCommand() *cobra.Command {
 resource (cpu, memory, or any name). A process registers the most that it will ever hold, its
 claim, and then requests units as it needs them. A request waits while others hold the units. It
 is refused if it could lead to a deadlock.`,
-	}, bankState(), bankResource(), bankRegister(), bankRequest(), bankRelease(), bankSafe())
+	}, bankStateCmd(), bankResourceCmd(), bankRegisterCmd(), bankRequestCmd(), bankReleaseCmd(), bankSafeCmd())
 }
 
-var completeBanker = planeNames("bank/state", func(d control.BankState) (names []string) {
+var completeBanker = newCompleter("bank/state", func(d control.BankState) (names []string) {
 	for _, p := range d.Processes {
 		names = append(names, p.Process)
 	}
 	return names
 })
 
-func noBank(err error) error {
+func addBankHint(err error) error {
 	if err == nil || fault.NextStep(err) != "" {
 		return err
 	}
@@ -45,15 +45,15 @@ func noBank(err error) error {
 	return err
 }
 
-func bankState() *cobra.Command {
+func bankStateCmd() *cobra.Command {
 	c := &cobra.Command{Use: "state", Short: "resources, claims and waiting requests", Args: cobra.NoArgs}
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		return planeDo(c, "bank/state", control.BankAsk{}, bankText)
+		return callAndPrint(c, "bank/state", control.BankAsk{}, printBankState)
 	}
 	return c
 }
 
-func bankText(w io.Writer, d control.BankState) {
+func printBankState(w io.Writer, d control.BankState) {
 	state := "the state is safe"
 	if !d.Safe {
 		state = "the state is not safe"
@@ -75,14 +75,14 @@ func bankText(w io.Writer, d control.BankState) {
 		waits := "-"
 		for _, v := range d.Waiting {
 			if v.Process == p.Process {
-				waits = amountsText(v.Want)
+				waits = formatAmounts(v.Want)
 			}
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", p.Process, amountsText(p.Claim), amountsText(p.Allocated), waits)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", p.Process, formatAmounts(p.Claim), formatAmounts(p.Allocated), waits)
 	}
 }
 
-func amountsText(m map[string]int64) string {
+func formatAmounts(m map[string]int64) string {
 	var parts []string
 	for _, name := range slices.Sorted(maps.Keys(m)) {
 		if m[name] != 0 {
@@ -92,24 +92,24 @@ func amountsText(m map[string]int64) string {
 	return orDash(strings.Join(parts, " "))
 }
 
-func bankResource() *cobra.Command {
+func bankResourceCmd() *cobra.Command {
 	c := &cobra.Command{Use: "resource NAME=TOTAL...", Short: "set the total of a resource",
 		Example: "  dfsctl bank resource cpu=8 memory=16G", Args: cobra.MinimumNArgs(1)}
 	c.RunE = func(c *cobra.Command, args []string) error {
-		m, err := amounts(args)
+		m, err := parseAmounts(args)
 		if err != nil {
 			return err
 		}
-		doc, err := planeAsk[control.BankState](c, "bank/resource", control.BankAsk{Amounts: m})
+		doc, err := callPlane[control.BankState](c, "bank/resource", control.BankAsk{Amounts: m})
 		if err != nil {
-			return noBank(err)
+			return addBankHint(err)
 		}
-		return cli.Answer(c, doc, func(w io.Writer) { bankText(w, doc) })
+		return cli.PrintResult(c, doc, func(w io.Writer) { printBankState(w, doc) })
 	}
 	return c
 }
 
-func bankRegister() *cobra.Command {
+func bankRegisterCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "register PROCESS NAME=MOST...",
 		Short: "add a process, with the most that it will ever hold",
@@ -122,7 +122,7 @@ everything the process holds is given back, with "bank release PROCESS --all"; w
 	pid := c.Flags().Int("pid", 0, "end the registration when this process ends")
 	caller := c.Flags().Bool("caller", false, "end the registration when the process that called dfsctl ends")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		m, err := amounts(args[1:])
+		m, err := parseAmounts(args[1:])
 		if err != nil {
 			return err
 		}
@@ -135,16 +135,16 @@ everything the process holds is given back, with "bank release PROCESS --all"; w
 			ask.Hold = &control.Hold{PID: *pid, Owner: args[0]}
 		}
 
-		doc, err := planeAsk[control.BankDone](c, "bank/register", ask)
+		doc, err := callPlane[control.BankDone](c, "bank/register", ask)
 		if err != nil {
-			return noBank(err)
+			return addBankHint(err)
 		}
-		return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "registered %s\n", args[0]) })
+		return cli.PrintResult(c, doc, func(w io.Writer) { fmt.Fprintf(w, "registered %s\n", args[0]) })
 	}
 	return c
 }
 
-func bankRequest() *cobra.Command {
+func bankRequestCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "request PROCESS NAME=N...",
 		Short: "request units, and wait until they are available; exit code 4 if it would be unsafe",
@@ -154,32 +154,34 @@ func bankRequest() *cobra.Command {
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "", "how long to wait (default: for ever)")
 	try := c.Flags().Bool("try", false, "do not wait")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		m, err := amounts(args[1:])
+		m, err := parseAmounts(args[1:])
 		if err != nil {
 			return err
 		}
-		d, err := duration(*timeout)
+		d, err := parseOptionalDuration(*timeout)
 		if err != nil {
 			return err
 		}
 
-		doc, err := planeAsk[control.BankDone](c, "bank/request",
+		doc, err := callPlane[control.BankDone](c, "bank/request",
 			control.BankAsk{Process: args[0], Amounts: m, Try: *try, Timeout: d})
 		if err != nil {
-			return noBank(err)
+			return addBankHint(err)
 		}
-		return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "granted %s to %s\n", amountsText(m), args[0]) })
+		return cli.PrintResult(c, doc, func(w io.Writer) {
+			fmt.Fprintf(w, "granted %s to %s\n", formatAmounts(m), args[0])
+		})
 	}
 	return c
 }
 
-func bankRelease() *cobra.Command {
+func bankReleaseCmd() *cobra.Command {
 	c := &cobra.Command{Use: "release PROCESS NAME=N... | PROCESS --all", Short: "give units back",
 		Args: cobra.MinimumNArgs(1), ValidArgsFunction: completeBanker}
 	all := c.Flags().Bool("all", false, "give everything back, and end the registration")
 
 	c.RunE = func(c *cobra.Command, args []string) error {
-		m, err := amounts(args[1:])
+		m, err := parseAmounts(args[1:])
 		if err != nil {
 			return err
 		}
@@ -187,13 +189,13 @@ func bankRelease() *cobra.Command {
 			return fault.New("bank release", fault.Invalid, "name the resources to give back, or say --all")
 		}
 
-		doc, err := planeAsk[control.BankDone](c, "bank/release",
+		doc, err := callPlane[control.BankDone](c, "bank/release",
 			control.BankAsk{Process: args[0], Amounts: m, All: *all})
 		if err != nil {
-			return noBank(err)
+			return addBankHint(err)
 		}
 
-		return cli.Answer(c, doc, func(w io.Writer) {
+		return cli.PrintResult(c, doc, func(w io.Writer) {
 			fmt.Fprint(w, "released")
 			if len(doc.Granted) > 0 {
 				fmt.Fprintf(w, "; granted to %s what was waited for", strings.Join(doc.Granted, ", "))
@@ -204,11 +206,11 @@ func bankRelease() *cobra.Command {
 	return c
 }
 
-func bankSafe() *cobra.Command {
+func bankSafeCmd() *cobra.Command {
 	c := &cobra.Command{Use: "safe", Short: "an order in which all can finish; exit code 7 if there is none",
 		Args: cobra.NoArgs}
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		doc, err := planeAsk[control.BankState](c, "bank/state", control.BankAsk{})
+		doc, err := callPlane[control.BankState](c, "bank/state", control.BankAsk{})
 		if err != nil {
 			return err
 		}
@@ -218,7 +220,7 @@ func bankSafe() *cobra.Command {
 			Safe         bool     `json:"safe"`
 			SafeSequence []string `json:"safe_sequence"`
 		}{control.Schema, doc.Safe, doc.SafeSequence}
-		err = cli.Answer(c, out, func(w io.Writer) {
+		err = cli.PrintResult(c, out, func(w io.Writer) {
 			if doc.Safe {
 				fmt.Fprintf(w, "safe: %s\n", orDash(strings.Join(doc.SafeSequence, ", ")))
 			} else {

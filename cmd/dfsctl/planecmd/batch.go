@@ -21,7 +21,7 @@ import (
 	"dfs/sched/control"
 )
 
-func (x *Commands) taskBatch() *cobra.Command {
+func (x *Commands) taskBatchCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "batch FILE",
 		Short: "submit many tasks at once",
@@ -53,8 +53,8 @@ begins with / is a path on the drive.`,
 			return err
 		}
 
-		x.chooseByFile(c, args[0])
-		setVariables(b.Tasks)
+		x.choosePeerByFile(c, args[0])
+		setBatchEnv(b.Tasks)
 		x.setScripts(c, b.Tasks)
 		return submitBatch(c, b, func(w io.Writer, d control.Submitted) {
 			for _, id := range d.IDs {
@@ -67,25 +67,25 @@ begins with / is a path on the drive.`,
 
 // submitBatch submits the tasks, and prints the answer.
 func submitBatch(c *cobra.Command, b control.Batch, text func(io.Writer, control.Submitted)) error {
-	doc, err := planeAsk[control.Submitted](c, "task/batch", b)
+	doc, err := callPlane[control.Submitted](c, "task/batch", b)
 	if err != nil {
 		return err
 	}
-	noteLanguages(c, doc)
-	return cli.Answer(c, doc, func(w io.Writer) { text(w, doc) })
+	printLanguageNotes(c, doc)
+	return cli.PrintResult(c, doc, func(w io.Writer) { text(w, doc) })
 }
 
-// setVariables lets the tasks inherit from the caller, and makes them one batch.
-func setVariables(tasks []control.BatchTask) {
+// setBatchEnv lets the tasks inherit from the caller, and makes them one batch.
+func setBatchEnv(tasks []control.BatchTask) {
 	size := len(tasks)
 	for _, t := range tasks {
 		if t.Array != nil {
 			size += int(t.Array.Last - t.Array.First)
 		}
 	}
-	batch := newBatch(size)
+	batch := newBatchEnv(size)
 	for i := range tasks {
-		tasks[i].Env = append(inherit(tasks[i].Env), batch...)
+		tasks[i].Env = append(inheritEnv(tasks[i].Env), batch...)
 	}
 }
 
@@ -114,14 +114,14 @@ func (x *Commands) readBatch(c *cobra.Command, in io.Reader) (b control.Batch, e
 
 	b.Programs = map[string][]byte{}
 	var notes []string
-	err = eachObject(text, func(object json.RawMessage) error {
-		t, files, err := batchTask(object)
+	err = forEachJSONObject(text, func(object json.RawMessage) error {
+		t, files, err := parseBatchTask(object)
 		if err != nil {
 			return err
 		}
 
 		if t.File != "" && b.Programs[t.File] == nil {
-			b.Programs[t.File], err = program(t.File)
+			b.Programs[t.File], err = readProgram(t.File)
 			if err != nil {
 				return err
 			}
@@ -132,7 +132,7 @@ func (x *Commands) readBatch(c *cobra.Command, in io.Reader) (b control.Batch, e
 		}
 
 		if t.Owner == "" {
-			t.Owner = owner()
+			t.Owner = currentUserName()
 		}
 		liftDefaultLimits(&t.TaskAsk)
 		if dir := t.Dir; dir == "" || len(files.inputs) > 0 || files.out != "" {
@@ -143,7 +143,7 @@ func (x *Commands) readBatch(c *cobra.Command, in io.Reader) (b control.Batch, e
 		}
 
 		ask := &t.TaskAsk
-		for _, note := range []string{x.confidentialNote(t.File, ask), ignoredCall(ask, len(t.Args) > 0)} {
+		for _, note := range []string{x.confidentialNote(t.File, ask), ignoredCallWarning(ask, len(t.Args) > 0)} {
 			if note != "" && !slices.Contains(notes, note) {
 				notes = append(notes, note)
 				fmt.Fprintln(c.ErrOrStderr(), note)
@@ -158,14 +158,14 @@ func (x *Commands) readBatch(c *cobra.Command, in io.Reader) (b control.Batch, e
 	})
 
 	for _, file := range slices.Sorted(maps.Keys(b.Programs)) {
-		x.chooseByFile(c, file)
+		x.choosePeerByFile(c, file)
 	}
 	return b, err
 }
 
-// eachObject calls fn for each JSON value in text, and for each element of an array. Errors in the JSON text name the
-// line.
-func eachObject(text []byte, fn func(json.RawMessage) error) error {
+// forEachJSONObject calls fn for each JSON value in text, and for each element of an array. Errors in the JSON text
+// name the line.
+func forEachJSONObject(text []byte, fn func(json.RawMessage) error) error {
 	d := json.NewDecoder(bytes.NewReader(text))
 	line := func() int {
 		at := int(d.InputOffset())
@@ -215,9 +215,9 @@ type taskSpecError string
 
 func (e taskSpecError) Error() string { return string(e) }
 
-// sourceOf returns the program in a field, which is either base64 or the source text itself. A short word such as
+// decodeSource returns the program in a field, which is either base64 or the source text itself. A short word such as
 // "pass" is valid in both forms. It counts as base64 only if it decodes to valid UTF-8.
-func sourceOf(field string) []byte {
+func decodeSource(field string) []byte {
 	const wordMax = 16
 	b, err := base64.StdEncoding.Strict().DecodeString(field)
 	if err != nil || strings.ContainsAny(field, "\r\n") || (len(field) <= wordMax && !utf8.Valid(b)) {

@@ -36,52 +36,58 @@ const (
 )
 
 var batchFields = map[string]batchField{
-	"program": {read: source, want: "the text of a program, or base64"},
+	"program": {read: parseSource, want: "the text of a program, or base64"},
 	"file":    {want: wantText}, "name": {want: wantText},
 	"function": {want: wantText}, "runtime": {want: wantText}, "dir": {want: wantText}, "mount": {want: wantText},
 	"out": {want: wantText}, "key": {want: wantText}, "owner": {want: wantText}, "peer": {want: wantText},
 
-	"args":    {read: literal, want: "a JSON array, such as [5]"},
+	"args":    {read: parseRawJSON, want: "a JSON array, such as [5]"},
 	"command": {want: `an array of texts, such as ["echo", "hello"]`},
-	"env":     {read: alone, want: `texts in an array, such as ["NAME=VALUE"]`},
-	"after":   {read: listed, want: `ids of tasks in an array, such as ["12"]`},
-	"input":   {read: alone, want: wantTexts}, "inputs": {want: wantTexts},
+	"env":     {read: parseSingleWord, want: `texts in an array, such as ["NAME=VALUE"]`},
+	"after":   {read: parseCommaList, want: `ids of tasks in an array, such as ["12"]`},
+	"input":   {read: parseSingleWord, want: wantTexts}, "inputs": {want: wantTexts},
 
-	"priority": {read: literal, want: wantWhole}, "retries": {read: literal, want: wantWhole + " from 0 on"},
+	"priority": {read: parseRawJSON, want: wantWhole}, "retries": {read: parseRawJSON, want: wantWhole + " from 0 on"},
 	"columns": {want: wantWhole}, "rows": {want: wantWhole}, "parent": {want: wantWhole},
 
-	"network": {read: onOff, want: wantBool}, "confidential": {read: onOff, want: wantBool},
-	"cached": {read: onOff, want: wantBool}, "fed": {want: wantBool}, "at_most_once": {want: wantBool},
-	"at-most-once": {as: "at_most_once", read: onOff, want: wantBool},
+	"network": {read: parseOnOff, want: wantBool}, "confidential": {read: parseOnOff, want: wantBool},
+	"cached": {read: parseOnOff, want: wantBool}, "fed": {want: wantBool}, "at_most_once": {want: wantBool},
+	"at-most-once": {as: "at_most_once", read: parseOnOff, want: wantBool},
 
-	"estimate": {as: "estimate_ns", read: read(duration), want: wantTime}, "estimate_ns": {want: wantNanos},
-	"timeout": {as: "timeout_ns", read: read(timeLimit), want: wantTime}, "timeout_ns": {want: wantNanos},
-	"cpu": {as: "cpu_ns", read: read(timeLimit), want: wantTime}, "cpu_ns": {want: wantNanos},
-	"grace": {as: "grace_ns", read: read(graceTime), want: wantTime}, "grace_ns": {want: wantNanos},
+	"estimate":    {as: "estimate_ns", read: untyped(parseOptionalDuration), want: wantTime},
+	"estimate_ns": {want: wantNanos},
+	"timeout":     {as: "timeout_ns", read: untyped(parseTimeLimit), want: wantTime}, "timeout_ns": {want: wantNanos},
+	"cpu": {as: "cpu_ns", read: untyped(parseTimeLimit), want: wantTime}, "cpu_ns": {want: wantNanos},
+	"grace": {as: "grace_ns", read: untyped(parseGraceTime), want: wantTime}, "grace_ns": {want: wantNanos},
 
-	"memory": {read: read(human.ParseSize), want: wantSize}, "output": {read: read(human.ParseSize), want: wantSize},
-	"claim":  {as: "claims", read: read(claimed), repeated: true, want: `a text, such as "cpu=2"`},
+	"memory": {read: untyped(human.ParseSize), want: wantSize},
+	"output": {read: untyped(human.ParseSize), want: wantSize},
+	"claim":  {as: "claims", read: untyped(parseClaims), repeated: true, want: `a text, such as "cpu=2"`},
 	"claims": {want: `an object, such as {"cpu": 2}`},
-	"array":  {read: read(parseArray), want: `a text, such as "1-100%4"`},
+	"array":  {read: untyped(parseArray), want: `a text, such as "1-100%4"`},
 }
 
-func read[T any](parse func(string) (T, error)) func(string) (any, error) {
+func untyped[T any](parse func(string) (T, error)) func(string) (any, error) {
 	return func(text string) (any, error) { return parse(text) }
 }
 
-func literal(text string) (any, error) { return json.RawMessage(text), nil }
-func onOff(text string) (any, error)   { return human.ParseSwitch(text) }
-func source(text string) (any, error)  { return sourceOf(text), nil }
-func alone(text string) (any, error)   { return bytetext.Words{text}, nil }
-func listed(text string) (any, error)  { return strings.Split(text, ","), nil }
+func parseRawJSON(text string) (any, error)    { return json.RawMessage(text), nil }
+func parseOnOff(text string) (any, error)      { return human.ParseSwitch(text) }
+func parseSource(text string) (any, error)     { return decodeSource(text), nil }
+func parseSingleWord(text string) (any, error) { return bytetext.Words{text}, nil }
+func parseCommaList(text string) (any, error)  { return strings.Split(text, ","), nil }
 
-func claimed(text string) (map[string]int64, error) { return amounts(human.SplitSettings(text)) }
+func parseClaims(text string) (map[string]int64, error) {
+	return parseAmounts(human.SplitSettings(text))
+}
 
-func timeLimit(text string) (time.Duration, error) { return duration(human.Timeout.Respell(text)) }
+func parseTimeLimit(text string) (time.Duration, error) {
+	return parseOptionalDuration(human.Timeout.Normalize(text))
+}
 
-// graceTime reads the flag --grace. In a request 0 is the default, and a negative time is none.
-func graceTime(text string) (time.Duration, error) {
-	d, err := duration(text)
+// parseGraceTime reads the flag --grace. In a request 0 is the default, and a negative time is none.
+func parseGraceTime(text string) (time.Duration, error) {
+	d, err := parseOptionalDuration(text)
 	if d == 0 {
 		d = -1
 	}
@@ -90,8 +96,8 @@ func graceTime(text string) (time.Duration, error) {
 
 var errNoUnit = errors.New("a time needs a unit")
 
-// value returns the value for the request.
-func (f batchField) value(v json.RawMessage) (json.RawMessage, error) {
+// requestValue returns the value for the request.
+func (f batchField) requestValue(v json.RawMessage) (json.RawMessage, error) {
 	var text bytetext.Text
 	var texts []string
 	switch {
@@ -116,8 +122,8 @@ func (f batchField) value(v json.RawMessage) (json.RawMessage, error) {
 	return json.Marshal(x)
 }
 
-// batchTask reads the description of a task. The flags name its files on this machine.
-func batchTask(object json.RawMessage) (t control.BatchTask, files *taskFlags, err error) {
+// parseBatchTask reads the description of a task. The flags name its files on this machine.
+func parseBatchTask(object json.RawMessage) (t control.BatchTask, files *taskFlags, err error) {
 	var given map[string]json.RawMessage
 	if err := json.Unmarshal(object, &given); err != nil || given == nil {
 		return t, nil, taskSpecError("a task is a JSON object")
@@ -136,7 +142,7 @@ func batchTask(object json.RawMessage) (t control.BatchTask, files *taskFlags, e
 			return t, nil, taskSpecError(fmt.Sprintf("the field %s is there twice", name))
 		}
 
-		request[f.as], err = f.value(given[name])
+		request[f.as], err = f.requestValue(given[name])
 		if err != nil || !acceptsField(f.as, request[f.as]) {
 			return t, nil,
 				taskSpecError(fmt.Sprintf("the field %s is %s: write %s", name, excerpt(given[name]), f.want))

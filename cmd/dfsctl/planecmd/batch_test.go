@@ -41,7 +41,7 @@ func TestBatchInput(t *testing.T) {
 		"x = 1\n": "x = 1\n", "pass": "pass", base64.StdEncoding.EncodeToString([]byte("x = 1\n")): "x = 1\n",
 		base64.StdEncoding.EncodeToString([]byte(module)): module,
 	} {
-		if got := string(sourceOf(text)); got != want {
+		if got := string(decodeSource(text)); got != want {
 			t.Errorf("%q is %q, want %q", text, got, want)
 		}
 	}
@@ -64,7 +64,7 @@ func TestBatchInput(t *testing.T) {
 // A field of a task has the name and the values of a flag of run, or of a field of the request.
 func TestBatchFieldsAreFlags(t *testing.T) {
 	flags := &cobra.Command{}
-	(&taskFlags{}).add(flags)
+	(&taskFlags{}).register(flags)
 	flags.Flags().VisitAll(func(f *pflag.Flag) {
 		if _, known := batchFields[f.Name]; !known {
 			t.Errorf("--%s is no field", f.Name)
@@ -121,12 +121,12 @@ func TestNoTimeLimitUnlessAskedFor(t *testing.T) {
 		{[]string{"--timeout", "0s"}, control.Unlimited}} {
 		f := &taskFlags{}
 		cmd := &cobra.Command{}
-		f.add(cmd)
+		f.register(cmd)
 		cmd.Flags().String("data", "", "")
 		if err := cmd.ParseFlags(c.args); err != nil {
 			t.Fatal(err)
 		}
-		ask, err := f.request(x, cmd, []string{"true"}, true)
+		ask, err := f.buildRequest(x, cmd, []string{"true"}, true)
 		if err != nil || ask.Timeout != c.want || ask.CPU != control.Unlimited {
 			t.Errorf("%v: %v, %v of CPU time, %v", c.args, ask.Timeout, ask.CPU, err)
 		}

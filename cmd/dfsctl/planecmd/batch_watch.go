@@ -47,14 +47,14 @@ type batchWatcher struct {
 	open map[string]int // places in results, by the ids of the tasks that have not ended
 }
 
-func (x *Commands) watchBatch(c *cobra.Command, inputs []string) (b *batchWatcher, err error) {
+func (x *Commands) newBatchWatcher(c *cobra.Command, inputs []string) (b *batchWatcher, err error) {
 	b = &batchWatcher{c: c, results: make([]batchResult, len(inputs)), open: map[string]int{},
 		counts: map[string]int{notSubmitted: len(inputs)}}
 	for i, input := range inputs {
 		b.results[i] = batchResult{Input: bytetext.Text(input), State: notSubmitted}
 	}
 	b.show, b.clear = x.Progress(c.ErrOrStderr())
-	b.client, err = planeClient(c)
+	b.client, err = newPlaneClient(c)
 	return b, err
 }
 
@@ -85,7 +85,7 @@ func (b *batchWatcher) openIDs() []string {
 	return slices.Sorted(maps.Keys(b.open))
 }
 
-func (b *batchWatcher) close(id string) *batchResult {
+func (b *batchWatcher) markEnded(id string) *batchResult {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	defer delete(b.open, id)
@@ -102,11 +102,11 @@ func (b *batchWatcher) collect(ctx context.Context) error {
 		return nil
 	}
 	if err != nil {
-		return planeHint(err)
+		return addPlaneHint(err)
 	}
 
 	for _, id := range doc.Forgotten {
-		b.close(id)
+		b.markEnded(id)
 	}
 	for _, t := range doc.Tasks {
 		if err := b.report(t); err != nil {
@@ -118,7 +118,7 @@ func (b *batchWatcher) collect(ctx context.Context) error {
 		b.explained = true
 		explainWait(b.c, b.client, ids[0])
 	}
-	b.show(fmt.Sprintf("%s, %d running", b.tally("failed", "cancelled"), doc.Running))
+	b.show(fmt.Sprintf("%s, %d running", b.formatCounts("failed", "cancelled"), doc.Running))
 	return nil
 }
 
@@ -130,7 +130,7 @@ func (b *batchWatcher) report(t control.TaskInfo) (err error) {
 		}
 	}
 
-	r := b.close(t.ID)
+	r := b.markEnded(t.ID)
 	r.ExitCode = new(exitCode(t))
 	b.setState(r, t.State)
 	if t.Error != "" && t.State != "cancelled" {
@@ -146,7 +146,7 @@ func (b *batchWatcher) report(t control.TaskInfo) (err error) {
 	return nil
 }
 
-func (b *batchWatcher) tally(states ...string) string {
+func (b *batchWatcher) formatCounts(states ...string) string {
 	text := fmt.Sprintf("%d of %d done", b.counts["done"], len(b.results))
 	for _, state := range states {
 		if n := b.counts[state]; n > 0 {
@@ -160,10 +160,11 @@ func (b *batchWatcher) tally(states ...string) string {
 // which nothing is known.
 func (b *batchWatcher) summarize(w io.Writer, missing int) error {
 	b.clear()
-	if cli.JSON(b.c) {
-		return cli.Answer(b.c, map[string]any{"schema": control.Schema, "tasks": b.results, "missing": missing}, nil)
+	if cli.WantsJSON(b.c) {
+		return cli.PrintResult(b.c, map[string]any{"schema": control.Schema, "tasks": b.results, "missing": missing},
+			nil)
 	}
-	_, err := fmt.Fprintln(w, b.tally("failed", "cancelled", unknown, notSubmitted))
+	_, err := fmt.Fprintln(w, b.formatCounts("failed", "cancelled", unknown, notSubmitted))
 	return err
 }
 

@@ -16,8 +16,8 @@ import (
 	"dfs/net/fault"
 )
 
-// commandAfter wants n arguments, and allows a command after --.
-func commandAfter(n int) cobra.PositionalArgs {
+// argsThenCommand wants n arguments, and allows a command after --.
+func argsThenCommand(n int) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		if dash := c.ArgsLenAtDash(); dash >= 0 {
 			if dash != n || len(args) == n {
@@ -42,7 +42,7 @@ func runCommand(c *cobra.Command, command []string, stdin io.Reader, env ...stri
 	cmd.Stdout = c.OutOrStdout()
 	cmd.Stderr = c.ErrOrStderr()
 	cmd.Env = append(os.Environ(), env...)
-	dieWith(cmd)
+	killWithParent(cmd)
 
 	err := cmd.Run()
 	var exit *exec.ExitError
@@ -58,12 +58,12 @@ func runCommand(c *cobra.Command, command []string, stdin io.Reader, env ...stri
 	return fault.WrapKind("run "+command[0], fault.Other, err)
 }
 
-// planeAskAfter is like planeAsk, but sends the request even after Ctrl-C.
-func planeAskAfter[D any](c *cobra.Command, verb string, ask any) (doc D, err error) {
+// callPlaneUncancelled is like callPlane, but sends the request even after Ctrl-C.
+func callPlaneUncancelled[D any](c *cobra.Command, verb string, ask any) (doc D, err error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.Context()), 10*time.Second)
 	defer cancel()
 	before := c.Context()
 	c.SetContext(ctx)
 	defer c.SetContext(before)
-	return planeAsk[D](c, verb, ask)
+	return callPlane[D](c, verb, ask)
 }

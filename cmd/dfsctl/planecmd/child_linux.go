@@ -5,6 +5,8 @@ import (
 	"syscall"
 )
 
-// dieWith makes the command end when dfsctl ends, even if dfsctl is killed. The command must not go on, because the
-// permit or message that dfsctl held for it is given back at that moment.
-func dieWith(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }
+// killWithParent makes the command end when dfsctl ends, even if dfsctl is killed. The command must not go on, because
+// the permit or message that dfsctl held for it is given back at that moment.
+func killWithParent(cmd *exec.Cmd) {
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+}

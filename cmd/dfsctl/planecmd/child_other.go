@@ -4,5 +4,5 @@ package planecmd
 
 import "os/exec"
 
-// dieWith does nothing: on this system a command continues when dfsctl is killed.
-func dieWith(*exec.Cmd) {}
+// killWithParent does nothing: on this system a command continues when dfsctl is killed.
+func killWithParent(*exec.Cmd) {}

@@ -21,7 +21,7 @@ type sparkline struct {
 	columns []float64
 }
 
-func newCurve(width int, span int64) sparkline {
+func newSparkline(width int, span int64) sparkline {
 	return sparkline{max(span, 1), make([]float64, width)}
 }
 
@@ -42,9 +42,9 @@ func (s sparkline) peak() (high float64) {
 	return high
 }
 
-// line draws the columns as digits, where 9 stands for nine tasks, or for peak if that is more. A point stands for
+// render draws the columns as digits, where 9 stands for nine tasks, or for peak if that is more. A point stands for
 // none.
-func (s sparkline) line(peak float64) string {
+func (s sparkline) render(peak float64) string {
 	row := bytes.Repeat([]byte{'.'}, len(s.columns))
 	for i, v := range s.columns {
 		if v > 1e-6 {
@@ -61,11 +61,11 @@ func writeScale(w io.Writer, what string, peak float64, width int, span int64) {
 		digit = fmt.Sprintf("9 is %.0f", peak)
 	}
 	each := time.Duration(float64(span) / float64(width) * float64(time.Millisecond))
-	fmt.Fprintf(w, "%s over time: %s, a column is %s\n", what, digit, brief(each))
+	fmt.Fprintf(w, "%s over time: %s, a column is %s\n", what, digit, formatBrief(each))
 }
 
-// brief returns a duration with about three digits.
-func brief(d time.Duration) string {
+// formatBrief returns a duration with about three digits.
+func formatBrief(d time.Duration) string {
 	for _, unit := range []time.Duration{time.Minute, time.Second, 10 * time.Millisecond} {
 		if d >= 100*unit {
 			return d.Round(unit).String()
@@ -74,8 +74,8 @@ func brief(d time.Duration) string {
 	return d.Round(100 * time.Microsecond).String()
 }
 
-// columnsOf returns the width of the terminal to which c writes, or that of the usual one.
-func columnsOf(c *cobra.Command) int {
+// terminalWidth returns the width of the terminal to which c writes, or that of the usual one.
+func terminalWidth(c *cobra.Command) int {
 	width := 0
 	if f, ok := c.OutOrStdout().(*os.File); ok {
 		width, _, _ = term.GetSize(int(f.Fd())) // an error: it is no terminal

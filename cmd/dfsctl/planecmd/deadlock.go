@@ -11,16 +11,16 @@ import (
 	"dfs/sched/control"
 )
 
-func deadlockCommand() *cobra.Command {
+func deadlockCmd() *cobra.Command {
 	check := &cobra.Command{Use: "check",
 		Short: "find deadlocked processes, and which of them to end; exit code 7 if there are any", Args: cobra.NoArgs}
 	check.RunE = func(c *cobra.Command, _ []string) error {
-		doc, err := planeAsk[control.Deadlock](c, "deadlock/check", struct{}{})
+		doc, err := callPlane[control.Deadlock](c, "deadlock/check", struct{}{})
 		if err != nil {
 			return err
 		}
 
-		err = cli.Answer(c, doc, func(w io.Writer) {
+		err = cli.PrintResult(c, doc, func(w io.Writer) {
 			if len(doc.Deadlocked) == 0 {
 				fmt.Fprintln(w, "nobody is deadlocked")
 				return
@@ -44,16 +44,16 @@ func deadlockCommand() *cobra.Command {
 	graph := &cobra.Command{Use: "graph", Short: "print the wait-for graph", Args: cobra.NoArgs}
 	dot := graph.Flags().Bool("dot", false, "in Graphviz's language, for dot -Tsvg")
 	graph.RunE = func(c *cobra.Command, _ []string) error {
-		doc, err := planeAsk[control.Graph](c, "deadlock/graph", struct{}{})
+		doc, err := callPlane[control.Graph](c, "deadlock/graph", struct{}{})
 		if err != nil {
 			return err
 		}
-		if *dot && !cli.JSON(c) {
+		if *dot && !cli.WantsJSON(c) {
 			_, err := io.WriteString(c.OutOrStdout(), doc.DOT)
 			return err
 		}
 
-		return cli.Answer(c, doc, func(w io.Writer) {
+		return cli.PrintResult(c, doc, func(w io.Writer) {
 			fmt.Fprintf(w, "%d wait\n", len(doc.Edges))
 			for _, e := range doc.Edges {
 				fmt.Fprintf(w, "%s\twaits for\t%s\tover %s\n", e.From, e.To, e.Over)

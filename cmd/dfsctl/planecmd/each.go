@@ -59,7 +59,7 @@ func (x *Commands) runEach(c *cobra.Command, f *taskFlags, args []string, how ea
 	}
 
 	if len(e.inputs) == 0 {
-		note(c, "there are no inputs")
+		printNote(c, "there are no inputs")
 	}
 	if how.dryRun {
 		return runError(e.dryRun())
@@ -68,23 +68,23 @@ func (x *Commands) runEach(c *cobra.Command, f *taskFlags, args []string, how ea
 		return runError(e.detach())
 	}
 
-	b, err := x.watchBatch(c, e.inputs)
+	b, err := x.newBatchWatcher(c, e.inputs)
 	if err != nil {
 		return runError(err)
 	}
 
 	out := c.OutOrStdout()
-	if cli.JSON(c) {
+	if cli.WantsJSON(c) {
 		c.SetOut(c.ErrOrStderr())
 	}
 	b.output = &outputViewer{client: b.client, askAgain: e.awaitOutput}
-	signalled, err := cancelUnwatched(c, b.openIDs, func(i *interruptHandler) error {
-		return e.feed(b, i, int(how.jobs))
+	signalled, err := watchOrCancel(c, b.openIDs, func(i *interruptHandler) error {
+		return e.submitAll(b, i, int(how.jobs))
 	})
 	c.SetOut(out)
 	err = cmp.Or(err, b.summarize(c.ErrOrStderr(), 0))
-	x.explain(c, &e.ask, b.output)
-	e.adviseRepeat(b.results)
+	x.printTaskNotes(c, &e.ask, b.output)
+	e.printRepeatCommand(b.results)
 
 	if signalled || e.closed {
 		return exitWith(runCancelled, err)
@@ -120,14 +120,14 @@ func (e *eachRun) prepare(f *taskFlags, args []string, numbers string) (err erro
 	}
 
 	paths := append([]string{f.out}, f.inputs...)
-	if input, number := placeholders(paths...); input || number {
+	if input, number := hasPlaceholders(paths...); input || number {
 		e.paths = taskFlags{out: f.out, inputs: f.inputs}
 		defer func() { f.out, f.inputs = e.paths.out, e.paths.inputs }()
 		f.out = ""
 		f.inputs = nil
 	}
 
-	e.ask, err = f.request(e.Commands, e.c, e.typed, e.c.ArgsLenAtDash() == 0)
+	e.ask, err = f.buildRequest(e.Commands, e.c, e.typed, e.c.ArgsLenAtDash() == 0)
 	if err != nil {
 		return err
 	}
@@ -136,31 +136,31 @@ func (e *eachRun) prepare(f *taskFlags, args []string, numbers string) (err erro
 	}
 
 	words := slices.Concat(e.ask.Command, paths)
-	_, e.numbered = placeholders(words...)
-	for _, text := range textWarnings(words) {
+	_, e.numbered = hasPlaceholders(words...)
+	for _, text := range unsupportedFormWarnings(words) {
 		fmt.Fprintln(e.c.ErrOrStderr(), "warning:", text)
 	}
-	if input, number := placeholders(e.ask.Command...); !input && !number {
+	if input, number := hasPlaceholders(e.ask.Command...); !input && !number {
 		e.ask.Command = append(slices.Clip(e.ask.Command), "{}")
 	}
 
-	e.ask.Env = append(e.ask.Env, newBatch(len(e.inputs))...)
+	e.ask.Env = append(e.ask.Env, newBatchEnv(len(e.inputs))...)
 	return checkScript(e.ask.Command)
 }
 
-// request returns the tasks for a range of the inputs.
-func (e *eachRun) request(from, to int) (control.Batch, error) {
+// buildBatch returns the tasks for a range of the inputs.
+func (e *eachRun) buildBatch(from, to int) (control.Batch, error) {
 	b := control.Batch{Programs: map[string][]byte{"program": e.ask.Program}}
 	for i := from; i < to; i++ {
 		input := e.inputs[i]
 		number := e.numbers[i]
 		t := control.BatchTask{TaskAsk: e.ask, File: "program"}
 		t.Program = nil
-		t.Command = expand(t.Command, input, number)
+		t.Command = expandPlaceholders(t.Command, input, number)
 		t.Env = append(slices.Clip(t.Env), control.InputVariable+input)
 		if e.paths.out != "" || len(e.paths.inputs) > 0 {
-			paths := taskFlags{out: expand([]string{e.paths.out}, input, number)[0],
-				inputs: expand(e.paths.inputs, input, number)}
+			paths := taskFlags{out: expandPlaceholders([]string{e.paths.out}, input, number)[0],
+				inputs: expandPlaceholders(e.paths.inputs, input, number)}
 			if err := paths.setPaths(e.Commands, e.c, &t.TaskAsk); err != nil {
 				return b, err
 			}
@@ -175,21 +175,21 @@ func (e *eachRun) detach() error {
 		return cli.Hint(fault.New("run", fault.TooBig, "%d inputs: the cluster remembers the results of %d tasks",
 			len(e.inputs), plane.TasksRemembered), "the same command without --detach, for example under nohup")
 	}
-	ask, err := e.request(0, len(e.inputs))
+	ask, err := e.buildBatch(0, len(e.inputs))
 	if err != nil {
 		return err
 	}
 	return submitBatch(e.c, ask, func(w io.Writer, d control.Submitted) {
 		if len(d.IDs) > 0 {
 			fmt.Fprintln(w, strings.Join(d.IDs, "\n"))
-			note(e.c, "dfsctl task wait --batch "+d.IDs[0]+" waits for all of them")
+			printNote(e.c, "dfsctl task wait --batch "+d.IDs[0]+" waits for all of them")
 		}
 	})
 }
 
-// feed submits tasks as others end, and returns when all have ended. After a refusal or a cancellation it submits no
-// more.
-func (e *eachRun) feed(b *batchWatcher, i *interruptHandler, jobs int) (refusal error) {
+// submitAll submits tasks as others end, and returns when all have ended. After a refusal or a cancellation it submits
+// no more.
+func (e *eachRun) submitAll(b *batchWatcher, i *interruptHandler, jobs int) (refusal error) {
 	window := min(cmp.Or(jobs, eachWindow), eachWindow)
 	detach := func() {}
 	defer func() { detach() }()
@@ -202,7 +202,7 @@ func (e *eachRun) feed(b *batchWatcher, i *interruptHandler, jobs int) (refusal 
 			next = min(next+room, len(e.inputs))
 			refusal = b.add(func() ([]string, error) { return e.submit(b.client, i, from, next) })
 			earlier := detach
-			detach = attach(e.c, b.openIDs())
+			detach = attachTasks(e.c, b.openIDs())
 			earlier()
 		}
 
@@ -216,7 +216,7 @@ func (e *eachRun) feed(b *batchWatcher, i *interruptHandler, jobs int) (refusal 
 }
 
 func (e *eachRun) submit(client *control.Client, i *interruptHandler, from, to int) ([]string, error) {
-	ask, err := e.request(from, to)
+	ask, err := e.buildBatch(from, to)
 	if err != nil || i.signalled() {
 		return nil, err
 	}
@@ -228,9 +228,9 @@ func (e *eachRun) submit(client *control.Client, i *interruptHandler, from, to i
 		return nil, nil
 	}
 	if from == 0 { // all parts have the same program
-		noteLanguages(e.c, doc)
+		printLanguageNotes(e.c, doc)
 	}
-	return doc.IDs, planeHint(err)
+	return doc.IDs, addPlaneHint(err)
 }
 
 // plannedTask is a task of --dry-run.
@@ -245,7 +245,7 @@ type plannedTask struct {
 func (e *eachRun) dryRun() error {
 	planned := make([]plannedTask, len(e.inputs))
 	for i, input := range e.inputs {
-		ask, err := e.request(i, i+1)
+		ask, err := e.buildBatch(i, i+1)
 		if err != nil {
 			return err
 		}
@@ -256,11 +256,11 @@ func (e *eachRun) dryRun() error {
 		planned[i] = plannedTask{bytetext.Text(input), e.numbers[i], t.Command, bytetext.Text(t.Out)}
 	}
 
-	return cli.Answer(e.c, map[string]any{"schema": control.Schema, "tasks": planned}, func(w io.Writer) {
+	return cli.PrintResult(e.c, map[string]any{"schema": control.Schema, "tasks": planned}, func(w io.Writer) {
 		for _, t := range planned {
 			var line []string
 			for _, word := range t.Command {
-				line = append(line, cli.Quoted(word))
+				line = append(line, cli.ShellQuote(word))
 			}
 			fmt.Fprintln(w, strings.Join(line, " "))
 		}

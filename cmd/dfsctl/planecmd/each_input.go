@@ -19,10 +19,12 @@ const (
 	beforeList   = "::::"
 )
 
-func isSeparator(word string) bool { return word == beforeInputs || word == beforeList || isLink(word) }
+func isSeparator(word string) bool {
+	return word == beforeInputs || word == beforeList || isLinkSeparator(word)
+}
 
-// isLink reports whether GNU parallel would pair the list after a word with the list before it.
-func isLink(word string) bool { return word == beforeInputs+"+" || word == beforeList+"+" }
+// isLinkSeparator reports whether GNU parallel would pair the list after a word with the list before it.
+func isLinkSeparator(word string) bool { return word == beforeInputs+"+" || word == beforeList+"+" }
 
 // splitInputs divides the arguments of "run --each". Without a separator, the inputs are the lines of stdin.
 func splitInputs(args []string, stdin io.Reader) (command, inputs []string, err error) {
@@ -39,7 +41,7 @@ func splitInputs(args []string, stdin io.Reader) (command, inputs []string, err 
 		}
 		command = args
 		list, err = io.ReadAll(stdin)
-	case slices.ContainsFunc(args, isLink):
+	case slices.ContainsFunc(args, isLinkSeparator):
 		return nil, nil, wrong("--each takes one list of inputs, and cannot link lists with :::+ or ::::+")
 	case at == 0 || slices.ContainsFunc(args[at+1:], isSeparator) || (args[at] == beforeList && len(args) != at+2):
 		return nil, nil, wrong("--each takes one command and one list of inputs")

@@ -52,7 +52,7 @@ func TestPlaceholders(t *testing.T) {
 		"-r.x":         "./-r.x|./-r.o|./-r.x|.|-o=-r",
 		"-5":           "-5|-5.o|-5|.|-o=-5", // no file
 	} {
-		got := strings.Join(expand([]string{"{}", "{.}.o", "{/}", "{//}", "-o={/.}"}, input, 1), "|")
+		got := strings.Join(expandPlaceholders([]string{"{}", "{.}.o", "{/}", "{//}", "-o={/.}"}, input, 1), "|")
 		if got != want {
 			t.Errorf("%q: %q, want %q", input, got, want)
 		}

@@ -35,8 +35,8 @@ func replacePlaceholders(word string, value func(kind string) string) string {
 	})
 }
 
-// placeholders reports whether words have a placeholder for the input or a part of it, and one for its number.
-func placeholders(words ...string) (input, number bool) {
+// hasPlaceholders reports whether words have a placeholder for the input or a part of it, and one for its number.
+func hasPlaceholders(words ...string) (input, number bool) {
 	for _, word := range words {
 		replacePlaceholders(word, func(kind string) string {
 			input = input || kind != "#"
@@ -47,11 +47,11 @@ func placeholders(words ...string) (input, number bool) {
 	return input, number
 }
 
-// textWarnings returns a warning for each form in words that stays text, although it works in GNU parallel.
-func textWarnings(words []string) (all []string) {
+// unsupportedFormWarnings returns a warning for each form in words that stays text, although it works in GNU parallel.
+func unsupportedFormWarnings(words []string) (all []string) {
 	const known = "{} is the input and {#} its number, and --dry-run shows the commands"
 	warn := func(form, advice string) {
-		text := cli.Quoted(form) + " stays text, unlike in GNU parallel; " + advice
+		text := cli.ShellQuote(form) + " stays text, unlike in GNU parallel; " + advice
 		if !slices.Contains(all, text) {
 			all = append(all, text)
 		}
@@ -75,8 +75,9 @@ func textWarnings(words []string) (all []string) {
 
 const shellExample = `sh -c 'gzip <"$1" >"$2"' sh {} {.}.gz`
 
-// expand replaces the placeholders in words. No word is divided, and the name of a file does not become a flag.
-func expand(words []string, input string, number int) (expanded []string) {
+// expandPlaceholders replaces the placeholders in words. No word is divided, and the name of a file does not become a
+// flag.
+func expandPlaceholders(words []string, input string, number int) (expanded []string) {
 	_, base := path.Split(input)
 	ext := path.Ext(strings.TrimLeft(base, "."))
 	parts := map[string]string{"": input, ".": strings.TrimSuffix(input, ext), "/": base,
@@ -131,7 +132,7 @@ func checkScript(command []string) error {
 		return nil
 	}
 
-	if input, _ := placeholders(args[i]); !input {
+	if input, _ := hasPlaceholders(args[i]); !input {
 		return nil
 	}
 	return cli.Hint(fault.New("run", fault.Invalid, "the shell would read the inputs as a part of its script"),

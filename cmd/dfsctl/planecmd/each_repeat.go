@@ -14,9 +14,9 @@ import (
 
 const retypedMax = 10 // inputs, or ranges of numbers, in the command that repeats them; more go into a file
 
-// adviseRepeat prints the command that runs only the unsuccessful inputs. They keep their numbers: otherwise they would
-// overwrite the files that others have made with {#}.
-func (e *eachRun) adviseRepeat(results []batchResult) {
+// printRepeatCommand prints the command that runs only the unsuccessful inputs. They keep their numbers: otherwise they
+// would overwrite the files that others have made with {#}.
+func (e *eachRun) printRepeatCommand(results []batchResult) {
 	var inputs []string
 	var numbers []int
 	for i, r := range results {
@@ -32,7 +32,7 @@ func (e *eachRun) adviseRepeat(results []batchResult) {
 	tail := append([]string{beforeInputs}, inputs...)
 	awkward := slices.ContainsFunc(inputs, func(s string) bool { return cli.Printable(s) != s || isSeparator(s) })
 	if (len(inputs) > retypedMax || awkward) && !slices.Contains(inputs, "") { // a list has no empty inputs
-		if file, err := saveText("dfs-inputs-", formatList(inputs)); err == nil { // otherwise the command has them
+		if file, err := writeTempFile("dfs-inputs-", formatList(inputs)); err == nil { // otherwise the command has them
 			tail = []string{beforeList, file}
 		}
 	}
@@ -40,7 +40,7 @@ func (e *eachRun) adviseRepeat(results []batchResult) {
 	if e.numbered || e.c.Flags().Changed("numbers") {
 		text := formatNumbers(numbers)
 		if strings.Count(text, ",") >= retypedMax {
-			if file, err := saveText("dfs-numbers-", text); err == nil {
+			if file, err := writeTempFile("dfs-numbers-", text); err == nil {
 				text = "@" + file
 			}
 		}
@@ -52,10 +52,10 @@ func (e *eachRun) adviseRepeat(results []batchResult) {
 		dash = 0
 	}
 	args := slices.Concat(e.typed[:dash], []string{"--"}, e.typed[dash:], tail)
-	fmt.Fprintln(e.c.ErrOrStderr(), "to repeat only the rest:", cli.Retyped(e.c, e.c.CommandPath(), args...))
+	fmt.Fprintln(e.c.ErrOrStderr(), "to repeat only the rest:", cli.CorrectedCommand(e.c, e.c.CommandPath(), args...))
 }
 
-func saveText(prefix, text string) (string, error) {
+func writeTempFile(prefix, text string) (string, error) {
 	f, err := os.CreateTemp("", prefix)
 	if err != nil {
 		return "", err

@@ -17,7 +17,7 @@ import (
 
 const watchTurn = 30 * time.Second // for a single request of a watch
 
-func (x *Commands) kv() *cobra.Command {
+func (x *Commands) kvCmd() *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "kv",
 		Short: "the cluster's shared memory of keys and values",
@@ -30,11 +30,11 @@ Clients of the JSON protocol read a value as JSON if it is valid JSON, and other
 
 With --peer NAME the commands use the memory of that peer instead. No other peer has a copy, and
 it is lost when the daemon of that peer ends.`,
-	}, x.kvGet(), x.kvSet(), x.kvCas(), x.kvDelete(), x.kvList(), kvWatch(), x.kvTxn())
+	}, x.kvGetCmd(), x.kvSetCmd(), x.kvCasCmd(), x.kvDeleteCmd(), x.kvListCmd(), kvWatchCmd(), x.kvTxnCmd())
 }
 
-// peerFlag adds --peer.
-func (x *Commands) peerFlag(c *cobra.Command) func() *string {
+// addPeerFlag adds --peer.
+func (x *Commands) addPeerFlag(c *cobra.Command) func() *string {
 	peer := c.Flags().String("peer", "", "use the memory of this peer, instead of the cluster's")
 	c.RegisterFlagCompletionFunc("peer", func(c *cobra.Command, _ []string, to string) ([]string,
 		cobra.ShellCompDirective) {
@@ -48,39 +48,39 @@ func (x *Commands) peerFlag(c *cobra.Command) func() *string {
 	}
 }
 
-func (x *Commands) kvGet() *cobra.Command {
+func (x *Commands) kvGetCmd() *cobra.Command {
 	c := &cobra.Command{Use: "get KEY", Short: "print a value; exit code 3 if the key does not exist",
-		Args: cobra.ExactArgs(1), ValidArgsFunction: kvKeys}
+		Args: cobra.ExactArgs(1), ValidArgsFunction: completeKeys}
 	stale := c.Flags().Bool("stale", false,
 		"what this peer knows, without asking the others; says how old it is at most")
-	peer := x.peerFlag(c)
+	peer := x.addPeerFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		doc, err := planeAsk[control.Entries](c, "kv/get", control.KVAsk{Key: args[0], Stale: *stale, Peer: peer()})
+		doc, err := callPlane[control.Entries](c, "kv/get", control.KVAsk{Key: args[0], Stale: *stale, Peer: peer()})
 		if err != nil {
 			return err
 		}
-		return answerWithAge(c, doc, *stale, func(w io.Writer) { raw(w, doc.Entries[0].Raw()) })
+		return printWithAge(c, doc, *stale, func(w io.Writer) { printRaw(w, doc.Entries[0].Raw()) })
 	}
 	return c
 }
 
-// answerWithAge prints doc. If the answer may be old, its age goes to standard error.
-func answerWithAge(c *cobra.Command, doc control.Entries, stale bool, text func(io.Writer)) error {
-	if stale && !cli.JSON(c) {
+// printWithAge prints doc. If the answer may be old, its age goes to standard error.
+func printWithAge(c *cobra.Command, doc control.Entries, stale bool, text func(io.Writer)) error {
+	if stale && !cli.WantsJSON(c) {
 		fmt.Fprintf(c.ErrOrStderr(), "as of %s ago at most\n", time.Duration(doc.AgeNS).Round(time.Millisecond))
 	}
-	if cli.JSON(c) {
-		return cli.Answer(c, doc, nil)
+	if cli.WantsJSON(c) {
+		return cli.PrintResult(c, doc, nil)
 	}
 	text(c.OutOrStdout()) // without a table writer, which would change the tabs of values
 	return nil
 }
 
-func kvKeys(c *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
+func completeKeys(c *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
 	if len(args) > 0 {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
-	doc, err := planeAsk[control.Entries](c, "kv/list", control.KVAsk{Prefix: prefix, Stale: true, Limit: 100})
+	doc, err := callPlane[control.Entries](c, "kv/list", control.KVAsk{Prefix: prefix, Stale: true, Limit: 100})
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
@@ -98,7 +98,7 @@ type keyLifetimeFlags struct {
 	fence *string
 }
 
-func addBindings(c *cobra.Command) keyLifetimeFlags {
+func addKeyLifetimeFlags(c *cobra.Command) keyLifetimeFlags {
 	return keyLifetimeFlags{
 		human.Timeout.Flag(c.Flags(), "ttl", "", "delete the key after this time, such as 30s"),
 		c.Flags().Uint64("lease", 0, "delete the key when this lease ends, such as that of a semaphore's grant"),
@@ -106,12 +106,12 @@ func addBindings(c *cobra.Command) keyLifetimeFlags {
 	}
 }
 
-// txn starts a transaction with these flags.
-func (k keyLifetimeFlags) txn(peer *string) (t control.KVTxn, err error) {
-	t.Owner = owner()
+// newTxn starts a transaction with these flags.
+func (k keyLifetimeFlags) newTxn(peer *string) (t control.KVTxn, err error) {
+	t.Owner = currentUserName()
 	t.Peer = peer
 	t.Lease = *k.lease
-	t.TTL, err = duration(*k.ttl)
+	t.TTL, err = parseOptionalDuration(*k.ttl)
 	if err != nil {
 		return t, err
 	}
@@ -131,29 +131,29 @@ func (k keyLifetimeFlags) txn(peer *string) (t control.KVTxn, err error) {
 	return t, nil
 }
 
-func (x *Commands) kvSet() *cobra.Command {
+func (x *Commands) kvSetCmd() *cobra.Command {
 	c := &cobra.Command{Use: "set KEY VALUE|-", Short: "set a value; - reads it from standard input",
-		Args: cobra.ExactArgs(2), ValidArgsFunction: kvKeys}
-	b := addBindings(c)
-	peer := x.peerFlag(c)
+		Args: cobra.ExactArgs(2), ValidArgsFunction: completeKeys}
+	b := addKeyLifetimeFlags(c)
+	peer := x.addPeerFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		v, err := input(c, args[1], plane.ValueMax)
+		v, err := readArgOrStdin(c, args[1], plane.ValueMax)
 		if err != nil {
 			return err
 		}
-		t, err := b.txn(peer())
+		t, err := b.newTxn(peer())
 		if err != nil {
 			return err
 		}
 		t.Then = []control.KVStep{{Do: "set", Key: args[0], Value: v}}
 		return commitTxn(c, t, func(w io.Writer, d control.Committed) {
-			fmt.Fprintf(w, "set at revision %d%s\n", d.Revision, leased(d))
+			fmt.Fprintf(w, "set at revision %d%s\n", d.Revision, formatLease(d))
 		})
 	}
 	return c
 }
 
-func leased(d control.Committed) string {
+func formatLease(d control.Committed) string {
 	if d.Lease == 0 {
 		return ""
 	}
@@ -162,14 +162,14 @@ func leased(d control.Committed) string {
 
 // commitTxn carries out a transaction. If its conditions do not hold, it returns an error.
 func commitTxn(c *cobra.Command, t control.KVTxn, text func(io.Writer, control.Committed)) error {
-	doc, err := planeAsk[control.Committed](c, "kv/txn", t)
+	doc, err := callPlane[control.Committed](c, "kv/txn", t)
 	if err != nil {
 		return err
 	}
 
 	if !doc.Succeeded {
-		if cli.JSON(c) {
-			if err := cli.Answer(c, doc, nil); err != nil {
+		if cli.WantsJSON(c) {
+			if err := cli.PrintResult(c, doc, nil); err != nil {
 				return err
 			}
 		}
@@ -182,27 +182,27 @@ func commitTxn(c *cobra.Command, t control.KVTxn, text func(io.Writer, control.C
 			"the value is not the expected one, and nothing was changed"),
 			"dfsctl kv get %s", t.Then[0].Key)
 	}
-	return cli.Answer(c, doc, func(w io.Writer) { text(w, doc) })
+	return cli.PrintResult(c, doc, func(w io.Writer) { text(w, doc) })
 }
 
-func (x *Commands) kvCas() *cobra.Command {
+func (x *Commands) kvCasCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "cas KEY OLD NEW | KEY NEW --absent | KEY NEW --revision N",
 		Short: "compare and set; exit code 7 if the value is not the expected one",
-		Args:  cobra.RangeArgs(2, 3), ValidArgsFunction: kvKeys,
+		Args:  cobra.RangeArgs(2, 3), ValidArgsFunction: completeKeys,
 	}
 
 	absent := c.Flags().Bool("absent", false, "only if the key does not exist")
 	revision := c.Flags().Uint64("revision", 0, "only if it was last changed in this revision")
-	b := addBindings(c)
-	peer := x.peerFlag(c)
+	b := addKeyLifetimeFlags(c)
+	peer := x.addPeerFlag(c)
 
 	c.RunE = func(c *cobra.Command, args []string) error {
 		byRevision := c.Flags().Changed("revision")
 		if (len(args) == 2) != (*absent || byRevision) || (*absent && byRevision) {
 			return fault.New("kv cas", fault.Invalid, "give the old value, or --absent, or --revision")
 		}
-		t, err := b.txn(peer())
+		t, err := b.newTxn(peer())
 		if err != nil {
 			return err
 		}
@@ -217,53 +217,53 @@ func (x *Commands) kvCas() *cobra.Command {
 		t.If = []control.KVIf{cond}
 		t.Then = []control.KVStep{{Do: "set", Key: args[0], Value: []byte(args[len(args)-1])}}
 		return commitTxn(c, t, func(w io.Writer, d control.Committed) {
-			fmt.Fprintf(w, "set at revision %d%s\n", d.Revision, leased(d))
+			fmt.Fprintf(w, "set at revision %d%s\n", d.Revision, formatLease(d))
 		})
 	}
 	return c
 }
 
-func (x *Commands) kvDelete() *cobra.Command {
+func (x *Commands) kvDeleteCmd() *cobra.Command {
 	c := &cobra.Command{Use: "remove KEY", Short: "remove a key; exit code 3 if it does not exist",
-		Args: cobra.ExactArgs(1), ValidArgsFunction: kvKeys}
-	peer := x.peerFlag(c)
+		Args: cobra.ExactArgs(1), ValidArgsFunction: completeKeys}
+	peer := x.addPeerFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		t := control.KVTxn{Peer: peer(), Then: []control.KVStep{{Do: "delete", Key: args[0]}}}
-		doc, err := planeAsk[control.Committed](c, "kv/txn", t)
+		doc, err := callPlane[control.Committed](c, "kv/txn", t)
 		if err != nil {
 			return err
 		}
 		if doc.Found[0] == nil {
 			return cli.Hint(fault.New("kv remove", fault.NotExist, "%s", args[0]), "dfsctl kv list")
 		}
-		return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "deleted at revision %d\n", doc.Revision) })
+		return cli.PrintResult(c, doc, func(w io.Writer) { fmt.Fprintf(w, "deleted at revision %d\n", doc.Revision) })
 	}
 	return c
 }
 
-func (x *Commands) kvList() *cobra.Command {
+func (x *Commands) kvListCmd() *cobra.Command {
 	c := &cobra.Command{Use: "list [PREFIX]", Short: "keys and values, in order", Args: cobra.MaximumNArgs(1)}
 	after := c.Flags().String("after", "", "only keys after this one, for the next page")
 	limit := c.Flags().Uint64("limit", 0, "at most this many (default: all)")
 	keys := c.Flags().Bool("keys", false, "only the keys, one a line")
 	stale := c.Flags().Bool("stale", false,
 		"what this peer knows, without asking the others; says how old it is at most")
-	peer := x.peerFlag(c)
+	peer := x.addPeerFlag(c)
 
 	c.RunE = func(c *cobra.Command, args []string) error {
 		ask := control.KVAsk{After: *after, Limit: *limit, Stale: *stale, Peer: peer()}
 		if len(args) > 0 {
 			ask.Prefix = args[0]
 		}
-		doc, err := allKeys(c, ask)
+		doc, err := fetchAllKeys(c, ask)
 		if err != nil {
 			return err
 		}
 
-		if *stale && !cli.JSON(c) {
+		if *stale && !cli.WantsJSON(c) {
 			fmt.Fprintf(c.ErrOrStderr(), "as of %s ago at most\n", time.Duration(doc.AgeNS).Round(time.Millisecond))
 		}
-		return cli.Answer(c, doc, func(w io.Writer) {
+		return cli.PrintResult(c, doc, func(w io.Writer) {
 			if !*keys {
 				fmt.Fprintln(w, "KEY\tVERSION\tREVISION\tLEASE\tVALUE")
 			}
@@ -277,7 +277,7 @@ func (x *Commands) kvList() *cobra.Command {
 					lease = fmt.Sprint(e.Lease)
 				}
 				fmt.Fprintf(w, "%s\t%d\t%d\t%s\t%s\n", cli.Printable(e.Key), e.Version, e.Modified, lease,
-					short(e.Raw()))
+					abbreviateValue(e.Raw()))
 			}
 			if doc.More {
 				fmt.Fprintf(w, "more: --after %s\n", cli.Printable(doc.Entries[len(doc.Entries)-1].Key))
@@ -287,9 +287,9 @@ func (x *Commands) kvList() *cobra.Command {
 	return c
 }
 
-// allKeys reads the keys page by page. Each page is a consistent snapshot, but keys may change between pages.
-func allKeys(c *cobra.Command, ask control.KVAsk) (control.Entries, error) {
-	doc, err := planeAsk[control.Entries](c, "kv/list", ask)
+// fetchAllKeys reads the keys page by page. Each page is a consistent snapshot, but keys may change between pages.
+func fetchAllKeys(c *cobra.Command, ask control.KVAsk) (control.Entries, error) {
+	doc, err := callPlane[control.Entries](c, "kv/list", ask)
 	for err == nil && doc.More && (ask.Limit == 0 || uint64(len(doc.Entries)) < ask.Limit) {
 		next := ask
 		next.After = doc.Entries[len(doc.Entries)-1].Key
@@ -297,7 +297,7 @@ func allKeys(c *cobra.Command, ask control.KVAsk) (control.Entries, error) {
 			next.Limit = ask.Limit - uint64(len(doc.Entries))
 		}
 		var page control.Entries
-		page, err = planeAsk[control.Entries](c, "kv/list", next)
+		page, err = callPlane[control.Entries](c, "kv/list", next)
 		page.Entries = append(doc.Entries, page.Entries...)
 		page.AgeNS = max(page.AgeNS, doc.AgeNS)
 		doc = page
@@ -305,8 +305,8 @@ func allKeys(c *cobra.Command, ask control.KVAsk) (control.Entries, error) {
 	return doc, err
 }
 
-// short returns a value for a table.
-func short(v []byte) string {
+// abbreviateValue returns a value for a table.
+func abbreviateValue(v []byte) string {
 	s := cli.Printable(string(v))
 	if r := []rune(s); len(r) > 60 {
 		return string(r[:57]) + "..."

@@ -13,7 +13,7 @@ import (
 	"dfs/sched/control"
 )
 
-func (x *Commands) kvTxn() *cobra.Command {
+func (x *Commands) kvTxnCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "txn [--if COND]... --then STEP... [--else STEP]...",
 		Short: "several steps as one transaction; exit code 7 if the conditions do not hold",
@@ -29,11 +29,11 @@ The steps are atomic: nobody sees only some of them.
 	ifs := c.Flags().StringArray("if", nil, "a condition")
 	then := c.Flags().StringArray("then", nil, "a step if all conditions hold")
 	otherwise := c.Flags().StringArray("else", nil, "a step otherwise")
-	b := addBindings(c)
-	peer := x.peerFlag(c)
+	b := addKeyLifetimeFlags(c)
+	peer := x.addPeerFlag(c)
 
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		t, err := b.txn(peer())
+		t, err := b.newTxn(peer())
 		if err != nil {
 			return err
 		}
@@ -54,18 +54,18 @@ The steps are atomic: nobody sees only some of them.
 		if len(t.Then)+len(t.Else) == 0 {
 			return fault.New("kv txn", fault.Invalid, "a transaction needs at least one step: --then STEP")
 		}
-		return transact(c, t)
+		return runTxn(c, t)
 	}
 	return c
 }
 
-func transact(c *cobra.Command, t control.KVTxn) error {
-	doc, err := planeAsk[control.Committed](c, "kv/txn", t)
+func runTxn(c *cobra.Command, t control.KVTxn) error {
+	doc, err := callPlane[control.Committed](c, "kv/txn", t)
 	if err != nil {
 		return err
 	}
 
-	err = cli.Answer(c, doc, func(w io.Writer) {
+	err = cli.PrintResult(c, doc, func(w io.Writer) {
 		steps := t.Then
 		fmt.Fprintf(w, "the conditions hold; revision %d\n", doc.Revision)
 		if !doc.Succeeded {
@@ -145,7 +145,7 @@ func parseCondition(s string) (x control.KVIf, err error) {
 	if key, field, ok := strings.Cut(x.Key, "@"); ok {
 		x.Key = key
 		x.Field = field
-		if _, err := fmt.Sscan(human.Ungrouped(string(x.Value)), &x.Number); err != nil {
+		if _, err := fmt.Sscan(human.StripSeparators(string(x.Value)), &x.Number); err != nil {
 			return x, bad
 		}
 		x.Value = nil

@@ -14,7 +14,7 @@ import (
 	"dfs/sched/control"
 )
 
-func kvWatch() *cobra.Command {
+func kvWatchCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "watch [PREFIX]",
 		Short: "print changes as they come; Ctrl-C ends it",
@@ -34,7 +34,7 @@ code 7 if the history does not go back that far.`,
 		if len(args) > 0 {
 			ask.Prefix = args[0]
 		}
-		d, err := duration(*timeout)
+		d, err := parseOptionalDuration(*timeout)
 		if err != nil {
 			return err
 		}
@@ -50,7 +50,7 @@ func followKeys(c *cobra.Command, ask control.KVAsk, count int, timeout time.Dur
 
 	last := time.Now()
 	for seen := 0; ; {
-		doc, err := planeAsk[control.Entries](c, "kv/watch", ask)
+		doc, err := callPlane[control.Entries](c, "kv/watch", ask)
 		if c.Context().Err() != nil {
 			return nil
 		}
@@ -74,7 +74,7 @@ func followKeys(c *cobra.Command, ask control.KVAsk, count int, timeout time.Dur
 }
 
 func printChange(c *cobra.Command, w io.Writer, e control.Entry) {
-	if cli.JSON(c) {
+	if cli.WantsJSON(c) {
 		json.NewEncoder(w).Encode(struct {
 			Schema int `json:"schema"`
 			control.Entry

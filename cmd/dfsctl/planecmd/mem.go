@@ -17,25 +17,25 @@ import (
 
 const memWidth = 72 // columns of a drawing
 
-func memCommand() *cobra.Command {
+func memCmd() *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "mem",
 		Short: "simulated memories that several clients allocate from",
 		Long: `mem simulates memories, to learn how allocators work. A memory is a range of addresses without
 bytes. All peers share it and allocate from it by first, best, worst or next fit, buddy or tlsf.
 "dfsctl sim mem" does the same for a trace, without a cluster.`,
-	}, memCreate(), memAllocate(), memFree(), memShow(), memStats(), memCompact(), memList(),
-		memDelete())
+	}, memCreateCmd(), memAllocateCmd(), memFreeCmd(), memShowCmd(), memStatsCmd(), memCompactCmd(), memListCmd(),
+		memDeleteCmd())
 }
 
-var completeMem = planeNames("mem/list", func(d control.Arenas) (names []string) {
+var completeMem = newCompleter("mem/list", func(d control.Arenas) (names []string) {
 	for _, a := range d.Memories {
 		names = append(names, a.Name)
 	}
 	return names
 })
 
-func noMem(err error) error {
+func addMemHint(err error) error {
 	if err == nil || fault.NextStep(err) != "" {
 		return err
 	}
@@ -46,7 +46,7 @@ func noMem(err error) error {
 	return err
 }
 
-func memCreate() *cobra.Command {
+func memCreateCmd() *cobra.Command {
 	c := &cobra.Command{Use: "create NAME SIZE", Short: "make a memory of SIZE units", Args: cobra.ExactArgs(2)}
 	fit := human.Fit.Flag(c.Flags(), "fit", "first", "first, best, worst, next, buddy or tlsf")
 	c.RegisterFlagCompletionFunc("fit", func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
@@ -63,18 +63,18 @@ func memCreate() *cobra.Command {
 			return err
 		}
 
-		doc, err := planeAsk[control.Done](c, "mem/create", control.ArenaAsk{Name: args[0], Size: size, Fit: *fit})
+		doc, err := callPlane[control.Done](c, "mem/create", control.ArenaAsk{Name: args[0], Size: size, Fit: *fit})
 		if err != nil {
-			return noMem(err)
+			return addMemHint(err)
 		}
-		return cli.Answer(c, doc, func(w io.Writer) {
+		return cli.PrintResult(c, doc, func(w io.Writer) {
 			fmt.Fprintf(w, "created %s of %d units, %s\n", args[0], size, *fit)
 		})
 	}
 	return c
 }
 
-func memAllocate() *cobra.Command {
+func memAllocateCmd() *cobra.Command {
 	c := &cobra.Command{Use: "allocate NAME BLOCK SIZE",
 		Short: "allocate SIZE units as BLOCK; exit code 4 if no hole is large enough",
 		Args:  cobra.ExactArgs(3), ValidArgsFunction: completeMem}
@@ -83,17 +83,17 @@ func memAllocate() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		doc, err := planeAsk[control.Allocated](c, "mem/allocate",
+		doc, err := callPlane[control.Allocated](c, "mem/allocate",
 			control.ArenaAsk{Name: args[0], Block: args[1], Size: size})
 		if err != nil {
-			return noMem(err)
+			return addMemHint(err)
 		}
-		return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "%s is at %d\n", args[1], doc.Address) })
+		return cli.PrintResult(c, doc, func(w io.Writer) { fmt.Fprintf(w, "%s is at %d\n", args[1], doc.Address) })
 	}
 	return c
 }
 
-func memFree() *cobra.Command {
+func memFreeCmd() *cobra.Command {
 	c := &cobra.Command{Use: "free NAME BLOCK", Short: "give a block back, or all blocks with this name",
 		Args: cobra.ExactArgs(2), ValidArgsFunction: completeMem}
 	at := c.Flags().Int64("address", 0, "only the block that begins there")
@@ -102,43 +102,43 @@ func memFree() *cobra.Command {
 		if c.Flags().Changed("address") {
 			ask.Address = at
 		}
-		doc, err := planeAsk[control.Allocated](c, "mem/free", ask)
+		doc, err := callPlane[control.Allocated](c, "mem/free", ask)
 		if err != nil {
-			return noMem(err)
+			return addMemHint(err)
 		}
-		return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "freed %d units\n", doc.Size) })
+		return cli.PrintResult(c, doc, func(w io.Writer) { fmt.Fprintf(w, "freed %d units\n", doc.Size) })
 	}
 	return c
 }
 
-func memCompact() *cobra.Command {
+func memCompactCmd() *cobra.Command {
 	c := &cobra.Command{Use: "compact NAME", Short: "move all blocks to the low end", Args: cobra.ExactArgs(1),
 		ValidArgsFunction: completeMem}
 	c.RunE = func(c *cobra.Command, args []string) error {
-		doc, err := planeAsk[control.Allocated](c, "mem/compact", control.ArenaAsk{Name: args[0]})
+		doc, err := callPlane[control.Allocated](c, "mem/compact", control.ArenaAsk{Name: args[0]})
 		if err != nil {
-			return noMem(err)
+			return addMemHint(err)
 		}
-		return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "moved %d blocks\n", doc.Moved) })
+		return cli.PrintResult(c, doc, func(w io.Writer) { fmt.Fprintf(w, "moved %d blocks\n", doc.Moved) })
 	}
 	return c
 }
 
-// memView makes the commands show and stats, which show the same document in two ways.
-func memView(use, short string, text func(io.Writer, control.ArenaInfo)) *cobra.Command {
+// newMemViewCmd makes the commands show and stats, which show the same document in two ways.
+func newMemViewCmd(use, short string, text func(io.Writer, control.ArenaInfo)) *cobra.Command {
 	c := &cobra.Command{Use: use + " NAME", Short: short, Args: cobra.ExactArgs(1), ValidArgsFunction: completeMem}
 	c.RunE = func(c *cobra.Command, args []string) error {
-		doc, err := planeAsk[control.ArenaInfo](c, "mem/show", control.ArenaAsk{Name: args[0]})
+		doc, err := callPlane[control.ArenaInfo](c, "mem/show", control.ArenaAsk{Name: args[0]})
 		if err != nil {
-			return noMem(err)
+			return addMemHint(err)
 		}
-		return cli.Answer(c, doc, func(w io.Writer) { text(w, doc) })
+		return cli.PrintResult(c, doc, func(w io.Writer) { text(w, doc) })
 	}
 	return c
 }
 
-func memShow() *cobra.Command {
-	return memView("show", "draw a memory and its blocks", func(w io.Writer, a control.ArenaInfo) {
+func memShowCmd() *cobra.Command {
+	return newMemViewCmd("show", "draw a memory and its blocks", func(w io.Writer, a control.ArenaInfo) {
 		fmt.Fprintf(w, "%s: %d units, %s\n", a.Name, a.Size, a.Fit)
 
 		var picture strings.Builder
@@ -161,8 +161,8 @@ func memShow() *cobra.Command {
 	})
 }
 
-func memStats() *cobra.Command {
-	return memView("stats", "its fragmentation", func(w io.Writer, a control.ArenaInfo) {
+func memStatsCmd() *cobra.Command {
+	return newMemViewCmd("stats", "its fragmentation", func(w io.Writer, a control.ArenaInfo) {
 		f := a.Fragmentation
 		fmt.Fprintf(w, "%d of %d units are free, in %d holes, the largest of %d\n", f.Free, a.Size, f.Holes,
 			f.LargestHole)
@@ -172,10 +172,10 @@ func memStats() *cobra.Command {
 	})
 }
 
-func memList() *cobra.Command {
+func memListCmd() *cobra.Command {
 	c := &cobra.Command{Use: "list", Short: "all memories", Args: cobra.NoArgs}
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		return planeDo(c, "mem/list", struct{}{}, func(w io.Writer, d control.Arenas) {
+		return callAndPrint(c, "mem/list", struct{}{}, func(w io.Writer, d control.Arenas) {
 			fmt.Fprintln(w, "MEMORY\tFIT\tSIZE\tFREE\tHOLES")
 			for _, a := range d.Memories {
 				fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%d\n", a.Name, a.Fit, a.Size, a.Fragmentation.Free,
@@ -186,7 +186,7 @@ func memList() *cobra.Command {
 	return c
 }
 
-func memDelete() *cobra.Command {
+func memDeleteCmd() *cobra.Command {
 	c := &cobra.Command{Use: "remove NAME", Short: "remove a memory with everything in it (--yes)",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeMem}
 	yes := c.Flags().Bool("yes", false, "confirm the deletion")
@@ -195,11 +195,11 @@ func memDelete() *cobra.Command {
 			return cli.Hint(fault.New("mem remove", fault.Refused, "this deletes %s and all blocks in it", args[0]),
 				"dfsctl mem remove %s --yes", args[0])
 		}
-		doc, err := planeAsk[control.Done](c, "mem/delete", control.ArenaAsk{Name: args[0]})
+		doc, err := callPlane[control.Done](c, "mem/delete", control.ArenaAsk{Name: args[0]})
 		if err != nil {
-			return noMem(err)
+			return addMemHint(err)
 		}
-		return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "deleted %s\n", args[0]) })
+		return cli.PrintResult(c, doc, func(w io.Writer) { fmt.Fprintf(w, "deleted %s\n", args[0]) })
 	}
 	return c
 }

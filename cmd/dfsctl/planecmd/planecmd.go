@@ -21,13 +21,13 @@ type Commands struct {
 
 // Programs returns the commands that run tasks and control their scheduling.
 func (x *Commands) Programs() []*cobra.Command {
-	return []*cobra.Command{x.run(), x.task(), schedCommand(), planeCommand()}
+	return []*cobra.Command{x.runCmd(), x.taskCmd(), schedCmd(), planeCmd()}
 }
 
 // Objects returns the commands for shared objects.
 func (x *Commands) Objects() []*cobra.Command {
-	return []*cobra.Command{x.kv(), queueCommand(), semCommand(), bankCommand(), deadlockCommand()}
+	return []*cobra.Command{x.kvCmd(), queueCmd(), semCmd(), bankCmd(), deadlockCmd()}
 }
 
 // Models returns the commands for the cluster's table of processes and for its memories.
-func (x *Commands) Models() []*cobra.Command { return []*cobra.Command{procCommand(), memCommand()} }
+func (x *Commands) Models() []*cobra.Command { return []*cobra.Command{procCmd(), memCmd()} }

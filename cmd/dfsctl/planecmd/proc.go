@@ -13,16 +13,17 @@ import (
 	"dfs/sched/control"
 )
 
-func procCommand() *cobra.Command {
+func procCmd() *cobra.Command {
 	group := cli.Group(&cobra.Command{Use: "group", Short: "signal a process group, or change its members"},
-		procDo("signal GROUP SIGNAL", "signal all members at once", "proc/signal-group", 2,
+		newProcActionCmd("signal GROUP SIGNAL", "signal all members at once", "proc/signal-group", 2,
 			func(a *control.ProcessAsk, args []string) error {
 				a.Signal = args[1]
 				return nil
 			}),
-		procDo("join PID GROUP", "move a process into a group; give its own PID to make a new one", "proc/join", 2,
+		newProcActionCmd("join PID GROUP", "move a process into a group; give its own PID to make a new one",
+			"proc/join", 2,
 			func(a *control.ProcessAsk, args []string) (err error) {
-				a.Other, err = pid(args[1])
+				a.Other, err = parsePID(args[1])
 				return err
 			}))
 
@@ -34,21 +35,21 @@ has a first process, init. The process of a task is a child of init, or of the t
 it. "proc create" adds entries for programs of your own. A signal to the process of a task
 reaches its program on whatever peer it runs: STOP, CONT, TERM, KILL, INT, HUP, USR1 and USR2.
 After TERM the program has 10 s to end; then it is killed.`,
-	}, procCreate(), procList(), procTree(), procInfo(), group, procWait(),
-		procDo("signal PID STOP|CONT|TERM|KILL|INT|HUP|USR1|USR2", "signal a process", "proc/signal", 2,
+	}, procCreateCmd(), procListCmd(), procTreeCmd(), procInfoCmd(), group, procWaitCmd(),
+		newProcActionCmd("signal PID STOP|CONT|TERM|KILL|INT|HUP|USR1|USR2", "signal a process", "proc/signal", 2,
 			func(a *control.ProcessAsk, args []string) error {
 				a.Signal = args[1]
 				return nil
 			}),
-		procDo("terminate PID", "end a process and all its descendants", "proc/terminate", 1, nil),
-		procDo("exit PID [STATUS]", "say that a process of your own has ended", "proc/exit", 2,
+		newProcActionCmd("terminate PID", "end a process and all its descendants", "proc/terminate", 1, nil),
+		newProcActionCmd("exit PID [STATUS]", "say that a process of your own has ended", "proc/exit", 2,
 			func(a *control.ProcessAsk, args []string) (err error) {
 				a.Status, err = strconv.ParseInt(args[1], 10, 32)
 				return err
 			}))
 }
 
-func pid(text string) (uint64, error) {
+func parsePID(text string) (uint64, error) {
 	n, err := strconv.ParseUint(text, 10, 63)
 	if err != nil {
 		return 0, fault.New("process", fault.Invalid, "%q is not a process number", text)
@@ -56,8 +57,11 @@ func pid(text string) (uint64, error) {
 	return n, nil
 }
 
-// procDo makes a command for a process with up to maxN arguments. The function more reads those after the first.
-func procDo(use, short, verb string, maxN int, more func(*control.ProcessAsk, []string) error) *cobra.Command {
+// newProcActionCmd makes a command for a process with up to maxN arguments. The function more reads those after the
+// first.
+func newProcActionCmd(
+	use, short, verb string, maxN int, more func(*control.ProcessAsk, []string) error,
+) *cobra.Command {
 	least := maxN
 	if verb == "proc/exit" {
 		least = 1
@@ -66,7 +70,7 @@ func procDo(use, short, verb string, maxN int, more func(*control.ProcessAsk, []
 	c := &cobra.Command{Use: use, Short: short, Args: cobra.RangeArgs(least, maxN)}
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		var ask control.ProcessAsk
-		ask.PID, err = pid(args[0])
+		ask.PID, err = parsePID(args[0])
 		if err != nil {
 			return err
 		}
@@ -76,7 +80,7 @@ func procDo(use, short, verb string, maxN int, more func(*control.ProcessAsk, []
 			}
 		}
 
-		return planeDo(c, verb, ask, func(w io.Writer, d control.ProcessDone) {
+		return callAndPrint(c, verb, ask, func(w io.Writer, d control.ProcessDone) {
 			if len(d.PIDs) > 1 {
 				fmt.Fprintln(w, "done:", d.PIDs)
 				return
@@ -87,25 +91,25 @@ func procDo(use, short, verb string, maxN int, more func(*control.ProcessAsk, []
 	return c
 }
 
-func procCreate() *cobra.Command {
+func procCreateCmd() *cobra.Command {
 	c := &cobra.Command{Use: "create NAME", Short: "add a process; prints its number", Args: cobra.ExactArgs(1)}
 	ask := control.ProcessAsk{}
 	c.Flags().Uint64Var(&ask.PID, "parent", 0, "its parent (default: the peer's first process)")
 	c.Flags().StringVar(&ask.Peer, "peer", "", "where it runs (default: here)")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		ask.Name = args[0]
-		return planeDo(c, "proc/create", ask, func(w io.Writer, d control.ProcessDone) { fmt.Fprintln(w, d.PID) })
+		return callAndPrint(c, "proc/create", ask, func(w io.Writer, d control.ProcessDone) { fmt.Fprintln(w, d.PID) })
 	}
 	return c
 }
 
-func procList() *cobra.Command {
+func procListCmd() *cobra.Command {
 	c := &cobra.Command{Use: "list", Short: "all processes", Args: cobra.NoArgs}
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		return planeDo(c, "proc/list", struct{}{}, func(w io.Writer, d control.ProcessList) {
+		return callAndPrint(c, "proc/list", struct{}{}, func(w io.Writer, d control.ProcessList) {
 			fmt.Fprintln(w, "PID\tPARENT\tGROUP\tSTATE\tPEER\tNAME\tTASK")
 			for _, p := range d.Processes {
-				fmt.Fprintf(w, "%d\t%d\t%d\t%s\t%s\t%s\t%s\n", p.PID, p.Parent, p.Group, processState(p), p.Peer,
+				fmt.Fprintf(w, "%d\t%d\t%d\t%s\t%s\t%s\t%s\n", p.PID, p.Parent, p.Group, formatProcessState(p), p.Peer,
 					cli.Printable(p.Name), orDash(p.Task))
 			}
 		})
@@ -113,40 +117,40 @@ func procList() *cobra.Command {
 	return c
 }
 
-func processState(p control.ProcessInfo) string {
+func formatProcessState(p control.ProcessInfo) string {
 	if p.Stopped {
 		return p.State + " stopped"
 	}
 	return p.State
 }
 
-func procTree() *cobra.Command {
+func procTreeCmd() *cobra.Command {
 	c := &cobra.Command{Use: "tree", Short: "all processes as a tree", Args: cobra.NoArgs}
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		return planeDo(c, "proc/list", struct{}{}, func(w io.Writer, d control.ProcessList) {
+		return callAndPrint(c, "proc/list", struct{}{}, func(w io.Writer, d control.ProcessList) {
 			io.WriteString(w, d.Tree)
 		})
 	}
 	return c
 }
 
-func procInfo() *cobra.Command {
+func procInfoCmd() *cobra.Command {
 	c := &cobra.Command{Use: "info PID", Short: "one process", Args: cobra.ExactArgs(1)}
 	c.RunE = func(c *cobra.Command, args []string) error {
-		id, err := pid(args[0])
+		id, err := parsePID(args[0])
 		if err != nil {
 			return err
 		}
-		return planeDo(c, "proc/info", control.ProcessAsk{PID: id}, func(w io.Writer, p control.ProcessInfo) {
+		return callAndPrint(c, "proc/info", control.ProcessAsk{PID: id}, func(w io.Writer, p control.ProcessInfo) {
 			fmt.Fprintf(w, "%d is %s\nname\t%s\npeer\t%s\nparent\t%d\ngroup\t%d\nchildren\t%v\ntask\t%s\nstatus\t%d\n",
-				p.PID, processState(p), cli.Printable(p.Name), p.Peer,
+				p.PID, formatProcessState(p), cli.Printable(p.Name), p.Peer,
 				p.Parent, p.Group, p.Children, orDash(p.Task), p.Status)
 		})
 	}
 	return c
 }
 
-func procWait() *cobra.Command {
+func procWaitCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "wait PARENT [CHILD]",
 		Short: "take the exit status of a child that has ended; exit code 5 if --timeout passes first",
@@ -156,23 +160,23 @@ func procWait() *cobra.Command {
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "", "how long to wait (default: for ever)")
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		var ask control.ProcessAsk
-		ask.PID, err = pid(args[0])
+		ask.PID, err = parsePID(args[0])
 		if err != nil {
 			return err
 		}
 		if len(args) > 1 {
-			ask.Other, err = pid(args[1])
+			ask.Other, err = parsePID(args[1])
 			if err != nil {
 				return err
 			}
 		}
 
-		ask.Timeout, err = duration(*timeout)
+		ask.Timeout, err = parseOptionalDuration(*timeout)
 		if err != nil {
 			return err
 		}
 
-		return planeDo(c, "proc/wait", ask, func(w io.Writer, d control.ProcessDone) {
+		return callAndPrint(c, "proc/wait", ask, func(w io.Writer, d control.ProcessDone) {
 			fmt.Fprintf(w, "%d ended with %d\n", d.PID, d.Status)
 		})
 	}

@@ -18,7 +18,7 @@ import (
 	"dfs/sched/plane"
 )
 
-func queueCommand() *cobra.Command {
+func queueCmd() *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "queue",
 		Short: "durable message queues that the whole cluster shares",
@@ -27,21 +27,21 @@ some time (--visible). Acknowledge it with its receipt within that time; otherwi
 delivered again, and the old receipt is no longer valid. "queue receive NAME -- COMMAND"
 acknowledges a message when COMMAND succeeds. If a send is repeated with the same --key, the
 message is sent only once.`,
-	}, queueCreate(), queueSend(), queueBroadcast(), queueReceive(),
-		queueSettle("ack", "say that a received message is done with"),
-		queueSettle("back", "give a received message back, so that it is delivered again at once"),
-		queueSettle("extend", "take more time for a received message"),
-		queuePeek(), queueList(), queueDelete())
+	}, queueCreateCmd(), queueSendCmd(), queueBroadcastCmd(), queueReceiveCmd(),
+		queueSettleCmd("ack", "say that a received message is done with"),
+		queueSettleCmd("back", "give a received message back, so that it is delivered again at once"),
+		queueSettleCmd("extend", "take more time for a received message"),
+		queuePeekCmd(), queueListCmd(), queueDeleteCmd())
 }
 
-var completeQueue = planeNames("queue/list", func(d control.Queues) (names []string) {
+var completeQueue = newCompleter("queue/list", func(d control.Queues) (names []string) {
 	for _, q := range d.Queues {
 		names = append(names, q.Name)
 	}
 	return names
 })
 
-func noQueue(err error) error {
+func addQueueHint(err error) error {
 	if err == nil || fault.NextStep(err) != "" {
 		return err
 	}
@@ -56,7 +56,7 @@ func noQueue(err error) error {
 	return err
 }
 
-func queueCreate() *cobra.Command {
+func queueCreateCmd() *cobra.Command {
 	c := &cobra.Command{Use: "create NAME", Short: "make a queue, or change its settings", Args: cobra.ExactArgs(1)}
 	var ask control.QueueAsk
 	c.Flags().Uint64Var(&ask.Messages, "max", plane.MessagesDefault, "the most messages it holds")
@@ -67,16 +67,16 @@ func queueCreate() *cobra.Command {
 
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		ask.Name = args[0]
-		ask.Visible, err = duration(*visible)
+		ask.Visible, err = parseOptionalDuration(*visible)
 		if err != nil {
 			return err
 		}
 
-		doc, err := planeAsk[control.Done](c, "queue/create", ask)
+		doc, err := callPlane[control.Done](c, "queue/create", ask)
 		if err != nil {
-			return noQueue(err)
+			return addQueueHint(err)
 		}
-		return cli.Answer(c, doc, func(w io.Writer) {
+		return cli.PrintResult(c, doc, func(w io.Writer) {
 			if doc.Again {
 				fmt.Fprintf(w, "%s was there; its settings are these now\n", args[0])
 				return
@@ -87,20 +87,20 @@ func queueCreate() *cobra.Command {
 	return c
 }
 
-func queueSend() *cobra.Command {
+func queueSendCmd() *cobra.Command {
 	c := &cobra.Command{Use: "send NAME MESSAGE|-", Short: "send a message; - reads it from standard input",
 		Args: cobra.ExactArgs(2), ValidArgsFunction: completeQueue}
 	key := c.Flags().String("key", "", "idempotency key: a message with the same key is sent only once")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		body, err := input(c, args[1], plane.MessageMax)
+		body, err := readArgOrStdin(c, args[1], plane.MessageMax)
 		if err != nil {
 			return err
 		}
-		doc, err := planeAsk[control.Sent](c, "queue/send", control.QueueAsk{Name: args[0], Body: body, Key: *key})
+		doc, err := callPlane[control.Sent](c, "queue/send", control.QueueAsk{Name: args[0], Body: body, Key: *key})
 		if err != nil {
-			return noQueue(err)
+			return addQueueHint(err)
 		}
-		return cli.Answer(c, doc, func(w io.Writer) {
+		return cli.PrintResult(c, doc, func(w io.Writer) {
 			if doc.Again {
 				fmt.Fprintf(w, "was sent before, as message %d\n", doc.Number)
 				return
@@ -111,27 +111,27 @@ func queueSend() *cobra.Command {
 	return c
 }
 
-func queueBroadcast() *cobra.Command {
+func queueBroadcastCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "broadcast NAME MESSAGE|-",
 		Short: "send a copy to each current subscriber (queue receive NAME --subscribe)",
 		Args:  cobra.ExactArgs(2), ValidArgsFunction: completeQueue,
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
-		body, err := input(c, args[1], plane.MessageMax)
+		body, err := readArgOrStdin(c, args[1], plane.MessageMax)
 		if err != nil {
 			return err
 		}
-		doc, err := planeAsk[control.Sent](c, "queue/broadcast", control.QueueAsk{Name: args[0], Body: body})
+		doc, err := callPlane[control.Sent](c, "queue/broadcast", control.QueueAsk{Name: args[0], Body: body})
 		if err != nil {
-			return noQueue(err)
+			return addQueueHint(err)
 		}
-		return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "sent %d copies\n", doc.Copies) })
+		return cli.PrintResult(c, doc, func(w io.Writer) { fmt.Fprintf(w, "sent %d copies\n", doc.Copies) })
 	}
 	return c
 }
 
-func queueReceive() *cobra.Command {
+func queueReceiveCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "receive NAME [-- COMMAND...]",
 		Short: "receive a message; exit code 5 if none comes in time",
@@ -147,7 +147,7 @@ until Ctrl-C or --count.
 "dfsctl deadlock check" assumes that any process may send the message, so a receiver is never
 deadlocked. Name the only possible senders with --from, or say --lent, to include this receiver
 in the check; the message then belongs to the process, and is given back when the process ends.`,
-		Args: commandAfter(1), ValidArgsFunction: completeQueue,
+		Args: argsThenCommand(1), ValidArgsFunction: completeQueue,
 	}
 
 	var from []string
@@ -167,14 +167,14 @@ in the check; the message then belongs to the process, and is given back when th
 
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		ask := control.QueueAsk{Name: args[0], Subscribe: *subscribe, From: from, Lent: *lent}
-		ask.Timeout, err = duration(*timeout)
+		ask.Timeout, err = parseOptionalDuration(*timeout)
 		if err != nil {
 			return err
 		}
 		if *timeout != "" && ask.Timeout == 0 {
 			ask.Timeout = -1
 		}
-		ask.Visible, err = duration(*visible)
+		ask.Visible, err = parseOptionalDuration(*visible)
 		if err != nil {
 			return err
 		}
@@ -199,14 +199,15 @@ in the check; the message then belongs to the process, and is given back when th
 }
 
 func receiveOne(c *cobra.Command, ask control.QueueAsk, command []string, ack bool) error {
-	m, err := planeAsk[control.Message](c, "queue/receive", ask)
+	m, err := callPlane[control.Message](c, "queue/receive", ask)
 	if err != nil {
-		return noQueue(err)
+		return addQueueHint(err)
 	}
 
 	settle := func(how string) error {
-		_, err := planeAskAfter[control.Done](c, "queue/"+how, control.QueueAsk{Name: ask.Name, Receipt: m.Receipt})
-		return noQueue(err)
+		_, err := callPlaneUncancelled[control.Done](c, "queue/"+how,
+			control.QueueAsk{Name: ask.Name, Receipt: m.Receipt})
+		return addQueueHint(err)
 	}
 
 	if len(command) > 0 {
@@ -220,13 +221,13 @@ func receiveOne(c *cobra.Command, ask control.QueueAsk, command []string, ack bo
 		return settle("ack")
 	}
 
-	if cli.JSON(c) {
+	if cli.WantsJSON(c) {
 		err = json.NewEncoder(c.OutOrStdout()).Encode(m)
 	} else {
 		if !ack {
 			fmt.Fprintf(c.ErrOrStderr(), "receipt %d\n", m.Receipt)
 		}
-		raw(c.OutOrStdout(), m.Raw())
+		printRaw(c.OutOrStdout(), m.Raw())
 	}
 	if err == nil && ack {
 		err = settle("ack")
@@ -234,7 +235,7 @@ func receiveOne(c *cobra.Command, ask control.QueueAsk, command []string, ack bo
 	return err
 }
 
-func queueSettle(verb, what string) *cobra.Command {
+func queueSettleCmd(verb, what string) *cobra.Command {
 	c := &cobra.Command{Use: verb + " NAME RECEIPT", Short: what + "; exit code 7 if the receipt is no longer valid",
 		Args: cobra.ExactArgs(2), ValidArgsFunction: completeQueue}
 	visible := new(string)
@@ -247,49 +248,49 @@ func queueSettle(verb, what string) *cobra.Command {
 		if err != nil {
 			return fault.New("queue "+verb, fault.Invalid, "%q is not a receipt, which is a number", args[1])
 		}
-		d, err := duration(*visible)
+		d, err := parseOptionalDuration(*visible)
 		if err != nil {
 			return err
 		}
 
-		doc, err := planeAsk[control.Done](c, "queue/"+verb,
+		doc, err := callPlane[control.Done](c, "queue/"+verb,
 			control.QueueAsk{Name: args[0], Receipt: receipt, Visible: d})
 		if err != nil {
-			return noQueue(err)
+			return addQueueHint(err)
 		}
 		past := map[string]string{"ack": "acknowledged", "back": "given back", "extend": "extended"}[verb]
-		return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintln(w, past) })
+		return cli.PrintResult(c, doc, func(w io.Writer) { fmt.Fprintln(w, past) })
 	}
 	return c
 }
 
-func queuePeek() *cobra.Command {
+func queuePeekCmd() *cobra.Command {
 	c := &cobra.Command{Use: "peek NAME", Short: "the messages that can be received next", Args: cobra.ExactArgs(1),
 		ValidArgsFunction: completeQueue}
 	limit := c.Flags().Uint64("limit", 10, "at most this many")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		doc, err := planeAsk[control.QueueInfo](c, "queue/peek", control.QueueAsk{Name: args[0], Limit: *limit})
+		doc, err := callPlane[control.QueueInfo](c, "queue/peek", control.QueueAsk{Name: args[0], Limit: *limit})
 		if err != nil {
-			return noQueue(err)
+			return addQueueHint(err)
 		}
-		return cli.Answer(c, doc, func(w io.Writer) {
+		return cli.PrintResult(c, doc, func(w io.Writer) {
 			fmt.Fprintf(w, "%s has %d messages ready, %d in flight\n", doc.Name, doc.Ready, doc.InFlight)
 			if len(doc.Messages) > 0 {
 				fmt.Fprintln(w, "MESSAGE\tSENT\tDELIVERED\tKEY\tTEXT")
 			}
 			for _, m := range doc.Messages {
 				fmt.Fprintf(w, "%d\t%s\t%d\t%s\t%s\n", m.Number, m.Sent.Local().Format(time.DateTime), m.Tries,
-					orDash(m.Key), short(m.Raw()))
+					orDash(m.Key), abbreviateValue(m.Raw()))
 			}
 		})
 	}
 	return c
 }
 
-func queueList() *cobra.Command {
+func queueListCmd() *cobra.Command {
 	c := &cobra.Command{Use: "list", Short: "all queues", Args: cobra.NoArgs}
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		return planeDo(c, "queue/list", struct{}{}, func(w io.Writer, d control.Queues) {
+		return callAndPrint(c, "queue/list", struct{}{}, func(w io.Writer, d control.Queues) {
 			fmt.Fprintln(w, "QUEUE\tREADY\tIN FLIGHT\tMAX\tSENT\tSUBSCRIBERS\tDEAD LETTERS")
 			for _, q := range d.Queues {
 				dead := "-"
@@ -304,19 +305,19 @@ func queueList() *cobra.Command {
 	return c
 }
 
-func queueDelete() *cobra.Command {
+func queueDeleteCmd() *cobra.Command {
 	c := &cobra.Command{Use: "remove NAME", Short: "remove a queue; exit code 7 while it has messages",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeQueue}
 	force := c.Flags().Bool("force", false, "delete its messages too")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		doc, err := planeAsk[control.Done](c, "queue/delete", control.QueueAsk{Name: args[0], Force: *force})
+		doc, err := callPlane[control.Done](c, "queue/delete", control.QueueAsk{Name: args[0], Force: *force})
 		if fault.KindOf(err) == fault.Conflict {
 			err = cli.Hint(err, "dfsctl queue peek %s; or --force", args[0])
 		}
 		if err != nil {
-			return noQueue(err)
+			return addQueueHint(err)
 		}
-		return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "deleted %s\n", args[0]) })
+		return cli.PrintResult(c, doc, func(w io.Writer) { fmt.Fprintf(w, "deleted %s\n", args[0]) })
 	}
 	return c
 }

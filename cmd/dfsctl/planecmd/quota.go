@@ -22,13 +22,13 @@ import (
 
 // ListQuotas returns the quotas of all accounts.
 func ListQuotas(c *cobra.Command) ([]control.Quota, error) {
-	d, err := planeAsk[control.Quotas](c, "quota/list", struct{}{})
+	d, err := callPlane[control.Quotas](c, "quota/list", struct{}{})
 	return d.Quotas, err
 }
 
 // GetQuota prints the quota of the account args[0].
 func GetQuota(c *cobra.Command, args []string) error {
-	return planeDo(c, "quota/get", control.QuotaAsk{Account: args[0]}, func(w io.Writer, q control.Quota) {
+	return callAndPrint(c, "quota/get", control.QuotaAsk{Account: args[0]}, func(w io.Writer, q control.Quota) {
 		WriteQuotas(w, q)
 	})
 }
@@ -40,7 +40,7 @@ func SetQuota(c *cobra.Command, args []string) error {
 		return err
 	}
 	ask := control.QuotaAsk{Account: args[0], Limits: limits}
-	return planeDo(c, "quota/set", ask, func(w io.Writer, q control.Quota) {
+	return callAndPrint(c, "quota/set", ask, func(w io.Writer, q control.Quota) {
 		WriteQuotas(w, q)
 		if limits[plane.OfBytes] != nil {
 			fmt.Fprintln(w, "note: this limits the bytes in dfsctl kv, and is no limit on files; "+
@@ -55,7 +55,7 @@ func RemoveQuota(c *cobra.Command, args []string) error {
 }
 
 // CompleteAccount completes the names of accounts.
-var CompleteAccount = planeNames("quota/list", func(d control.Quotas) (names []string) {
+var CompleteAccount = newCompleter("quota/list", func(d control.Quotas) (names []string) {
 	for _, q := range d.Quotas {
 		names = append(names, q.Account)
 	}
@@ -82,7 +82,7 @@ func parseLimits(text string) (map[string]*control.QuotaLimit, error) {
 		number, within, timed := strings.Cut(value, "/")
 		n, err := human.ParseSize(number)
 		if errors.Is(err, human.ErrFraction) {
-			return nil, human.Fraction("quota", part)
+			return nil, human.FractionError("quota", part)
 		}
 		if err == nil && timed {
 			l.Within, err = human.ParseDuration(within)
@@ -101,13 +101,13 @@ func parseLimits(text string) (map[string]*control.QuotaLimit, error) {
 func WriteQuotas(w io.Writer, qs ...control.Quota) {
 	fmt.Fprintln(w, "ACCOUNT\tTASKS\tKEYS\tBYTES")
 	for _, q := range qs {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", cli.Printable(q.Account), ofLimit(q, plane.OfTasks, q.Tasks),
-			ofLimit(q, plane.OfKeys, q.Keys), ofLimit(q, plane.OfBytes, q.Bytes))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", cli.Printable(q.Account), formatUsage(q, plane.OfTasks, q.Tasks),
+			formatUsage(q, plane.OfKeys, q.Keys), formatUsage(q, plane.OfBytes, q.Bytes))
 	}
 }
 
-// ofLimit returns the usage and the limit of an account.
-func ofLimit(q control.Quota, of string, has uint64) string {
+// formatUsage returns the usage and the limit of an account.
+func formatUsage(q control.Quota, of string, has uint64) string {
 	l, limited := q.Limits[of]
 	switch {
 	case !limited && of == plane.OfTasks:
@@ -121,7 +121,7 @@ func ofLimit(q control.Quota, of string, has uint64) string {
 		}
 		return fmt.Sprintf("%d of %d within %s", has, l.Most, clock.InWords(within))
 	case of == plane.OfBytes:
-		return human.UsedOf(int64(has), int64(l.Most))
+		return human.FormatUsedOf(int64(has), int64(l.Most))
 	}
 	return fmt.Sprintf("%d of %d", has, l.Most)
 }

@@ -13,7 +13,7 @@ func TestFractionsAreRefusedWithTheirName(t *testing.T) {
 	if !errors.Is(err, human.ErrFraction) || !strings.Contains(err.Error(), `"bytes=0.1"`) {
 		t.Errorf("a limit: %v", err)
 	}
-	_, err = amounts([]string{"memory=1.5G", "cpu=1.5"})
+	_, err = parseAmounts([]string{"memory=1.5G", "cpu=1.5"})
 	if !errors.Is(err, human.ErrFraction) || !strings.Contains(err.Error(), `"cpu=1.5"`) {
 		t.Errorf("a resource: %v", err)
 	}
@@ -24,7 +24,7 @@ func TestSeparatorsOfThousands(t *testing.T) {
 	if err != nil || l["tasks"].Most != 1000 || l["tasks"].Within.Hours() != 720 || l["keys"].Most != 50000 {
 		t.Error(l, err)
 	}
-	if m, err := claimed("seats=2,000,3d=1"); err != nil || m["seats"] != 2000 || m["3d"] != 1 {
+	if m, err := parseClaims("seats=2,000,3d=1"); err != nil || m["seats"] != 2000 || m["3d"] != 1 {
 		t.Error(m, err)
 	}
 	for _, list := range []string{"1-5,100", "1,100-2000"} {

@@ -17,35 +17,35 @@ import (
 	"dfs/sched/control"
 )
 
-// planeDo sends a request to the sidecar and prints the answer: as JSON with --json, otherwise by calling text.
-func planeDo[D any](c *cobra.Command, verb string, ask any, text func(w io.Writer, doc D)) error {
-	doc, err := planeAsk[D](c, verb, ask)
+// callAndPrint sends a request to the sidecar and prints the answer: as JSON with --json, otherwise by calling text.
+func callAndPrint[D any](c *cobra.Command, verb string, ask any, text func(w io.Writer, doc D)) error {
+	doc, err := callPlane[D](c, verb, ask)
 	if err != nil {
 		return err
 	}
-	return cli.Answer(c, doc, func(w io.Writer) { text(w, doc) })
+	return cli.PrintResult(c, doc, func(w io.Writer) { text(w, doc) })
 }
 
-// planeAsk sends a request to the sidecar of the selected peer. verb names the request, such as "task/submit".
-func planeAsk[D any](c *cobra.Command, verb string, ask any) (doc D, err error) {
-	client, err := planeClient(c)
+// callPlane sends a request to the sidecar of the selected peer. verb names the request, such as "task/submit".
+func callPlane[D any](c *cobra.Command, verb string, ask any) (doc D, err error) {
+	client, err := newPlaneClient(c)
 	if err != nil {
 		return doc, err
 	}
 	err = client.Ask(c.Context(), verb, ask, &doc)
-	return doc, planeHint(err)
+	return doc, addPlaneHint(err)
 }
 
-func planeClient(c *cobra.Command) (*control.Client, error) {
-	data, err := peerconf.Chosen(c)
+func newPlaneClient(c *cobra.Command) (*control.Client, error) {
+	data, err := peerconf.ChosenData(c)
 	if err != nil {
 		return nil, err
 	}
 	return control.NewClient(data), nil
 }
 
-// planeHint adds a next step to errors that have none.
-func planeHint(err error) error {
+// addPlaneHint adds a next step to errors that have none.
+func addPlaneHint(err error) error {
 	if err == nil || fault.NextStep(err) != "" {
 		return err
 	}
@@ -63,23 +63,23 @@ func planeHint(err error) error {
 	return err
 }
 
-// duration parses the text of a flag like ParseDuration; "" is 0.
-func duration(text string) (time.Duration, error) {
+// parseOptionalDuration parses the text of a flag like ParseDuration; "" is 0.
+func parseOptionalDuration(text string) (time.Duration, error) {
 	if text == "" {
 		return 0, nil
 	}
 	return human.ParseDuration(text)
 }
 
-// planeNames returns a shell completion function. That function sends the request verb, and calls names to extract the
-// completions from the answer.
-func planeNames[D any](verb string, names func(D) []string) func(*cobra.Command, []string, string) ([]string,
+// newCompleter returns a shell completion function. That function sends the request verb, and calls names to extract
+// the completions from the answer.
+func newCompleter[D any](verb string, names func(D) []string) func(*cobra.Command, []string, string) ([]string,
 	cobra.ShellCompDirective) {
 	return func(c *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if len(args) > 0 {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		doc, err := planeAsk[D](c, verb, struct{}{})
+		doc, err := callPlane[D](c, verb, struct{}{})
 		if err != nil {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
@@ -87,8 +87,8 @@ func planeNames[D any](verb string, names func(D) []string) func(*cobra.Command,
 	}
 }
 
-// input returns the bytes of an argument, or standard input if it is "-".
-func input(c *cobra.Command, arg string, limit int64) ([]byte, error) {
+// readArgOrStdin returns the bytes of an argument, or standard input if it is "-".
+func readArgOrStdin(c *cobra.Command, arg string, limit int64) ([]byte, error) {
 	if arg != "-" {
 		return []byte(arg), nil
 	}
@@ -96,8 +96,8 @@ func input(c *cobra.Command, arg string, limit int64) ([]byte, error) {
 	return b, fault.WrapKind("standard input", fault.Other, err)
 }
 
-// raw prints b unchanged, and adds a newline if b does not end with one.
-func raw(w io.Writer, b []byte) {
+// printRaw prints b unchanged, and adds a newline if b does not end with one.
+func printRaw(w io.Writer, b []byte) {
 	w.Write(b)
 	if len(b) == 0 || b[len(b)-1] != '\n' {
 		fmt.Fprintln(w)
@@ -107,14 +107,14 @@ func raw(w io.Writer, b []byte) {
 // orDash returns "-" for an empty cell of a table.
 func orDash(s string) string { return cmp.Or(cli.Printable(s), "-") }
 
-// amounts reads NAME=N arguments. Sizes may be written like 4G.
-func amounts(args []string) (map[string]int64, error) {
+// parseAmounts reads NAME=N arguments. Sizes may be written like 4G.
+func parseAmounts(args []string) (map[string]int64, error) {
 	m := map[string]int64{}
 	for _, a := range args {
 		name, number, ok := strings.Cut(a, "=")
 		n, err := human.ParseSize(number)
 		if errors.Is(err, human.ErrFraction) {
-			return nil, human.Fraction("resources", a)
+			return nil, human.FractionError("resources", a)
 		}
 		if _, twice := m[name]; !ok || name == "" || err != nil || twice {
 			return nil, fault.New("resources", fault.Invalid,
@@ -125,11 +125,11 @@ func amounts(args []string) (map[string]int64, error) {
 	return m, nil
 }
 
-func planeCommand() *cobra.Command {
+func planeCmd() *cobra.Command {
 	c := &cobra.Command{Use: "resume", Short: "let the control plane continue after a bug has stopped it",
 		Args: cobra.NoArgs}
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		return planeDo(c, "plane/resume", struct{}{}, func(w io.Writer, _ control.Done) {
+		return callAndPrint(c, "plane/resume", struct{}{}, func(w io.Writer, _ control.Done) {
 			fmt.Fprintln(w, "the control plane continues")
 		})
 	}

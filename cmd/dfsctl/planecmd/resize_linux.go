@@ -6,8 +6,8 @@ import (
 	"syscall"
 )
 
-// resizes sends to its channel when the terminal changes its size, until forget is called.
-func resizes() (changed <-chan os.Signal, forget func()) {
+// notifyResize sends to its channel when the terminal changes its size, until forget is called.
+func notifyResize() (changed <-chan os.Signal, forget func()) {
 	ch := make(chan os.Signal, 1)
 	signal.Notify(ch, syscall.SIGWINCH)
 	return ch, func() { signal.Stop(ch) }

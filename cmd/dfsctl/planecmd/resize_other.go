@@ -4,5 +4,5 @@ package planecmd
 
 import "os"
 
-// resizes never sends anything here. The size is sent with every key, and every few seconds.
-func resizes() (changed <-chan os.Signal, forget func()) { return nil, func() {} }
+// notifyResize never sends anything here. The size is sent with every key, and every few seconds.
+func notifyResize() (changed <-chan os.Signal, forget func()) { return nil, func() {} }

@@ -25,10 +25,11 @@ const (
 	runCancelled = 130
 )
 
-// run returns the command "dfsctl run". The command works in three steps. First it builds a request from the flags
-// (taskFlags.request). Then it sends the request to the sidecar (submitTask). Last it prints the task's output until
-// the task has ended, and exits with the task's exit code (showTasks). With --array, one request creates several tasks.
-func (x *Commands) run() *cobra.Command {
+// runCmd returns the command "dfsctl run". The command works in three steps. First it builds a request from the flags
+// (taskFlags.buildRequest). Then it sends the request to the sidecar (submitTask). Last it prints the task's output
+// until the task has ended, and exits with the task's exit code (showTasks). With --array, one request creates several
+// tasks.
+func (x *Commands) runCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "run PROGRAM [-- ARGUMENT...] | run -- COMMAND...",
 		Short: "run a program on the least loaded peer, and show its output",
@@ -90,7 +91,7 @@ with --dry-run it has input, number, command and out.`,
 	})
 
 	f := &taskFlags{}
-	f.add(c)
+	f.register(c)
 	_ = c.RegisterFlagCompletionFunc("peer", x.PeerNames) // fails only for an unknown flag
 	detach := c.Flags().Bool("detach", false, "print the task's id and end")
 	stdin := c.Flags().BoolP("stdin", "i", false, "send it standard input")
@@ -118,7 +119,7 @@ with --dry-run it has input, number, command and out.`,
 			return runError(fault.New("run", fault.Invalid, "--jobs, --numbers and --dry-run need --each"))
 		}
 
-		ask, err := f.request(x, c, args, c.ArgsLenAtDash() == 0)
+		ask, err := f.buildRequest(x, c, args, c.ArgsLenAtDash() == 0)
 		if err != nil {
 			return runError(err)
 		}
@@ -132,16 +133,16 @@ with --dry-run it has input, number, command and out.`,
 				return runError(err)
 			}
 		} else {
-			note(c, unreadInput(c.InOrStdin()))
+			printNote(c, unreadInputNote(c.InOrStdin()))
 		}
 
 		doc, err := submitTask(c, ask)
 		if err != nil {
 			return runError(err)
 		}
-		noteLanguages(c, doc)
+		printLanguageNotes(c, doc)
 		if *detach {
-			return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintln(w, strings.Join(doc.IDs, "\n")) })
+			return cli.PrintResult(c, doc, func(w io.Writer) { fmt.Fprintln(w, strings.Join(doc.IDs, "\n")) })
 		}
 
 		if ask.Fed {
@@ -168,7 +169,7 @@ func submitTask(c *cobra.Command, ask control.TaskAsk) (control.Submitted, error
 
 	c.SetContext(ctx)
 	defer c.SetContext(before)
-	return planeAsk[control.Submitted](c, "task/submit", ask)
+	return callPlane[control.Submitted](c, "task/submit", ask)
 }
 
 const submitGrace = 3 * time.Second
@@ -198,7 +199,7 @@ func connectInput(c *cobra.Command, req *control.TaskAsk, withTerminal bool) (te
 	if !withTerminal {
 		return -1, nil
 	}
-	termFD, req.Columns, req.Rows, err = terminalOf(c)
+	termFD, req.Columns, req.Rows, err = stdinTerminal(c)
 	if name := os.Getenv("TERM"); name != "" {
 		req.Env = append(req.Env, "TERM="+name)
 	}
@@ -207,4 +208,4 @@ func connectInput(c *cobra.Command, req *control.TaskAsk, withTerminal bool) (te
 
 // runError makes dfsctl exit with code 125 (runFailed) for err, so that scripts can tell a failure of dfsctl from a
 // failure of the task.
-func runError(err error) error { return cli.Coded(err, runFailed) }
+func runError(err error) error { return cli.WithExitCode(err, runFailed) }

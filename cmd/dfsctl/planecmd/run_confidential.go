@@ -19,7 +19,7 @@ func (x *Commands) confidentialNote(program string, ask *control.TaskAsk) string
 	var parts []string
 	if mounts, err := x.Mounts(); err == nil && len(ask.Program) > 0 {
 		if abs, err := filepath.Abs(program); err == nil {
-			if _, _, ok := mounttab.Containing(mounts, peerconf.Resolved(abs)); ok {
+			if _, _, ok := mounttab.Containing(mounts, peerconf.ResolveParent(abs)); ok {
 				parts = append(parts, "its program")
 			}
 		}

@@ -37,16 +37,16 @@ func (x *Commands) setWorkDir(c *cobra.Command, ask *control.TaskAsk) error {
 		return err
 	}
 
-	inside, err := placeDrive(ask, mounts, m, below)
+	inside, err := setTaskMount(ask, mounts, m, below)
 	if !trustsCache(ask) {
 		ask.Dir = inside
 	}
 	return err
 }
 
-// placeDrive sets where the task finds the drive, and returns the path within the drive for one below the mount m. A
+// setTaskMount sets where the task finds the drive, and returns the path within the drive for one below the mount m. A
 // task gets the whole drive, so it cannot get it at the place of a bound directory.
-func placeDrive(ask *control.TaskAsk, mounts []mounttab.Mount, m mounttab.Mount, below string) (string, error) {
+func setTaskMount(ask *control.TaskAsk, mounts []mounttab.Mount, m mounttab.Mount, below string) (string, error) {
 	whole := m
 	ok := true
 	if m.Root != "" {
@@ -64,19 +64,19 @@ func placeDrive(ask *control.TaskAsk, mounts []mounttab.Mount, m mounttab.Mount,
 // several clusters. The first mount that a task uses selects the peer, unless the user has named one.
 func isTaskCluster(c *cobra.Command, m mounttab.Mount) (bool, error) {
 	peerconf.ChooseMount(c, m)
-	data, err := peerconf.Chosen(c)
-	return err == nil && (m.Data == data || peerconf.OneCluster(m.Data, data)), err
+	data, err := peerconf.ChosenData(c)
+	return err == nil && (m.Data == data || peerconf.SameCluster(m.Data, data)), err
 }
 
-// chooseByFile lets a file that lies in a mount select the peer. The file is read here, or may be a program of every
-// peer, so it comes after the paths that the task must find on its drive.
-func (x *Commands) chooseByFile(c *cobra.Command, name string) {
+// choosePeerByFile lets a file that lies in a mount select the peer. The file is read here, or may be a program of
+// every peer, so it comes after the paths that the task must find on its drive.
+func (x *Commands) choosePeerByFile(c *cobra.Command, name string) {
 	mounts, err := x.Mounts()
 	abs, aerr := filepath.Abs(name)
 	if err != nil || aerr != nil {
 		return
 	}
-	if m, ok := mounttab.Through(mounts, abs); ok {
+	if m, ok := mounttab.FirstOnPath(mounts, abs); ok {
 		peerconf.ChooseMount(c, m)
 	}
 }
@@ -84,15 +84,15 @@ func (x *Commands) chooseByFile(c *cobra.Command, name string) {
 // setScript tells a task where its program lies, if that is on its drive. It comes after all that selects the peer.
 func (x *Commands) setScript(c *cobra.Command, ask *control.TaskAsk, file string) {
 	target, err := filepath.EvalSymlinks(file)
-	if err != nil || !x.onDrive(target) {
+	if err != nil || !x.isOnDrive(target) {
 		return
 	}
-	if !x.onDrive(file) { // a link into the drive
+	if !x.isOnDrive(file) { // a link into the drive
 		file = target
 	}
 
 	var placed control.TaskAsk
-	script, err := x.drivePath(c, &placed, file)
+	script, err := x.pathOnDrive(c, &placed, file)
 	if err != nil {
 		return // it is on another drive
 	}
@@ -105,9 +105,9 @@ func (x *Commands) setScript(c *cobra.Command, ask *control.TaskAsk, file string
 	ask.Env = append(ask.Env, plane.RunOptions{Script: script}.Variables(nil)...)
 }
 
-// drivePath returns the path of a file relative to the root of the drive. It also stores this machine's mount point in
-// ask, so that the task finds the drive at the same path.
-func (x *Commands) drivePath(c *cobra.Command, ask *control.TaskAsk, name string) (string, error) {
+// pathOnDrive returns the path of a file relative to the root of the drive. It also stores this machine's mount point
+// in ask, so that the task finds the drive at the same path.
+func (x *Commands) pathOnDrive(c *cobra.Command, ask *control.TaskAsk, name string) (string, error) {
 	abs, err := filepath.Abs(name)
 	if err != nil {
 		return "", fault.WrapKind("run", fault.Invalid, err)
@@ -117,7 +117,7 @@ func (x *Commands) drivePath(c *cobra.Command, ask *control.TaskAsk, name string
 	if err != nil {
 		return "", err
 	}
-	m, below, ok := mounttab.Containing(mounts, peerconf.Resolved(abs))
+	m, below, ok := mounttab.Containing(mounts, peerconf.ResolveParent(abs))
 	if !ok {
 		return "", fault.New("run", fault.Invalid, "%s is not on a drive that is mounted here", name)
 	}
@@ -129,5 +129,5 @@ func (x *Commands) drivePath(c *cobra.Command, ask *control.TaskAsk, name string
 		return "", fault.New("run", fault.Invalid,
 			"%s is on the drive of another cluster than the one that runs the task", name)
 	}
-	return placeDrive(ask, mounts, m, below)
+	return setTaskMount(ask, mounts, m, below)
 }

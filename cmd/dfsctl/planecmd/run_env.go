@@ -10,8 +10,8 @@ import (
 	"dfs/sched/plane"
 )
 
-// inherit returns the variables for a task. A bare NAME gets the caller's value, and the caller's umask is added.
-func inherit(env []string) (all []string) {
+// inheritEnv returns the variables for a task. A bare NAME gets the caller's value, and the caller's umask is added.
+func inheritEnv(env []string) (all []string) {
 	for _, v := range env {
 		if value, ok := os.LookupEnv(v); ok && !strings.Contains(v, "=") {
 			v += "=" + value
@@ -32,7 +32,7 @@ var umask = sync.OnceValue(func() *uint32 {
 	return &mask
 })
 
-// newBatch returns the variables that make this number of tasks one batch.
-func newBatch(size int) []string {
+// newBatchEnv returns the variables that make this number of tasks one batch.
+func newBatchEnv(size int) []string {
 	return plane.RunOptions{Batch: plane.BatchName{Random: rand.Uint64(), Size: size}}.Variables(nil)
 }

@@ -24,16 +24,16 @@ type failedTask struct {
 // explainFailure prints the likely reasons why a task has failed although its command works in the caller's shell.
 func (x *Commands) explainFailure(c *cobra.Command, ask *control.TaskAsk, t *failedTask) {
 	words := t.lastOutput + "\n" + t.Error
-	note(c, cmp.Or(x.unseenFile(ask, t.Peer, words), refusedSocket(ask, words)))
+	printNote(c, cmp.Or(x.hiddenFileNote(ask, t.Peer, words), refusedSocketNote(ask, words)))
 	if !startsPython(ask) && missingModule.MatchString(words) { // otherwise the note came before the start
-		note(c, x.unusedEnvironment(ask))
+		printNote(c, x.unusedVenvNote(ask))
 	}
 	if slices.ContainsFunc(ask.Command, isSeparator) {
-		note(c, "the program got ::: as an argument; for a task for each input, use dfsctl run --each")
+		printNote(c, "the program got ::: as an argument; for a task for each input, use dfsctl run --each")
 	}
 	if os.Getuid() == 0 && strings.Contains(t.Error, "working directory") &&
 		strings.Contains(t.Error, "permission denied") {
-		note(c, "root's tasks cannot enter the private folders of others; "+
+		printNote(c, "root's tasks cannot enter the private folders of others; "+
 			"dfsd config set task-group GROUP lets people run tasks as themselves, without sudo")
 	}
 }
@@ -47,8 +47,8 @@ var (
 	systemPath     = regexp.MustCompile(`^/(usr|s?bin|lib\w*|proc|dev)(/|$)`)
 )
 
-// missedFiles returns the names that a program's messages may call missing.
-func missedFiles(words string) (names []string) {
+// missingFileNames returns the names that a program's messages may call missing.
+func missingFileNames(words string) (names []string) {
 	for line := range strings.Lines(words) {
 		if m := missingModule.FindStringSubmatch(line); m != nil {
 			names = append(names, m[1]+".py", m[1])
@@ -76,19 +76,19 @@ func missedFiles(words string) (names []string) {
 	return names
 }
 
-// unseenFile returns a note if a task has missed a file that the caller has, and that the sandbox hides.
-func (x *Commands) unseenFile(ask *control.TaskAsk, peer, words string) string {
-	for _, name := range missedFiles(words) {
+// hiddenFileNote returns a note if a task has missed a file that the caller has, and that the sandbox hides.
+func (x *Commands) hiddenFileNote(ask *control.TaskAsk, peer, words string) string {
+	for _, name := range missingFileNames(words) {
 		file, err := filepath.EvalSymlinks(name)
 		if err != nil || name == "" || name == "." || systemPath.MatchString(file) {
 			continue
 		}
-		unseen := "the task cannot see " + cli.Quoted(name)
-		switch onDrive := x.onDrive(file); {
+		unseen := "the task cannot see " + cli.ShellQuote(name)
+		switch onDrive := x.isOnDrive(file); {
 		case onDrive && trustsCache(ask) && len(ask.Inputs) == 0:
 			return unseen + ", because --cached shows the drive only with --input"
 		case onDrive:
-		case !filepath.IsAbs(name) && !x.onDrive("."):
+		case !filepath.IsAbs(name) && !x.isOnDrive("."):
 			return unseen + ", because this directory is not on the drive; " +
 				"copy the files there, and start it from there"
 		case strings.HasPrefix(file, "/tmp/"):
@@ -101,7 +101,7 @@ func (x *Commands) unseenFile(ask *control.TaskAsk, peer, words string) string {
 	return ""
 }
 
-func refusedSocket(ask *control.TaskAsk, words string) string {
+func refusedSocketNote(ask *control.TaskAsk, words string) string {
 	words = strings.ToLower(words)
 	if !ask.Network || !strings.Contains(words, "not permitted") || !strings.Contains(words, "socket") {
 		return ""

@@ -32,12 +32,12 @@ type taskFlags struct {
 	inputs []string
 }
 
-func (f *taskFlags) add(c *cobra.Command) {
+func (f *taskFlags) register(c *cobra.Command) {
 	s := c.Flags()
 	a := &f.ask
 	s.StringVar(&a.Function, "function", "",
 		"call this function of PROGRAM; its result is the last line on standard output, as JSON")
-	f.text(s, "args", "[]", "arguments of the function: a JSON array", func(text string) error {
+	f.addTextFlag(s, "args", "[]", "arguments of the function: a JSON array", func(text string) error {
 		a.Args = json.RawMessage(text)
 		if !json.Valid(a.Args) || !strings.HasPrefix(strings.TrimSpace(text), "[") {
 			return fault.New("run", fault.Invalid, "--args is a JSON array, such as '[5, \"five\"]'")
@@ -47,15 +47,15 @@ func (f *taskFlags) add(c *cobra.Command) {
 
 	s.StringVar(&a.Runtime, "runtime", "auto", strings.Join(plane.Runtimes, ", ")+"; auto runs scripts with python3")
 	s.Int64Var(&a.Priority, "priority", 0, "higher runs first")
-	f.text(s, "estimate", "",
+	f.addTextFlag(s, "estimate", "",
 		"expected running time, such as 10s, for the discipline sjf "+
-			"(default: the time it took before)", into(&a.Estimate, duration))
+			"(default: the time it took before)", parseInto(&a.Estimate, parseOptionalDuration))
 	s.Uint64Var(&a.Retries, "retries", 0, "how often to try again after a failure, with growing pauses")
-	f.text(s, "timeout", "", "how long it may run; exit code 124 if it takes longer (default: no limit)",
-		into(&a.Timeout, duration))
-	f.text(s, "grace", "", "time between SIGTERM and SIGKILL when it has to end (default: 10s)",
+	f.addTextFlag(s, "timeout", "", "how long it may run; exit code 124 if it takes longer (default: no limit)",
+		parseInto(&a.Timeout, parseOptionalDuration))
+	f.addTextFlag(s, "grace", "", "time between SIGTERM and SIGKILL when it has to end (default: 10s)",
 		func(text string) error {
-			d, err := duration(text)
+			d, err := parseOptionalDuration(text)
 			a.Grace = d
 			if d == 0 {
 				a.Grace = -1
@@ -63,14 +63,16 @@ func (f *taskFlags) add(c *cobra.Command) {
 			return err
 		})
 
-	f.text(s, "cpu", "", "CPU time it may use (default: no limit)", into(&a.CPU, duration))
-	f.text(s, "memory", "", "memory it may use, such as 2G (default: 512M)", into(&a.Memory, human.ParseSize))
-	f.text(s, "output", "", "bytes it may write to its output (default: 64M)", into(&a.Output, human.ParseSize))
+	f.addTextFlag(s, "cpu", "", "CPU time it may use (default: no limit)", parseInto(&a.CPU, parseOptionalDuration))
+	f.addTextFlag(s, "memory", "", "memory it may use, such as 2G (default: 512M)",
+		parseInto(&a.Memory, human.ParseSize))
+	f.addTextFlag(s, "output", "", "bytes it may write to its output (default: 64M)",
+		parseInto(&a.Output, human.ParseSize))
 
-	human.Keyword.Mark(s, "runtime")
-	human.Duration.Mark(s, "estimate", "grace")
-	human.Timeout.Mark(s, "timeout", "cpu")
-	human.Size.Mark(s, "memory", "output")
+	human.Keyword.ApplyTo(s, "runtime")
+	human.Duration.ApplyTo(s, "estimate", "grace")
+	human.Timeout.ApplyTo(s, "timeout", "cpu")
+	human.Size.ApplyTo(s, "memory", "output")
 
 	s.BoolVar(&a.Network, "network", false, "let it use the network")
 	s.StringVar(&a.Peer, "peer", "", "run it on this peer, and wait while that is away (default: the least loaded)")
@@ -86,14 +88,14 @@ func (f *taskFlags) add(c *cobra.Command) {
 	claims := s.StringSlice("claim", nil, "NAME=NUMBER of the bank's resources, held while it runs")
 	f.parse = append(f.parse, func() (err error) {
 		if len(*claims) > 0 {
-			a.Claims, err = amounts(human.JoinNumbers(*claims))
+			a.Claims, err = parseAmounts(human.JoinNumbers(*claims))
 		}
 		return err
 	})
 
-	f.text(s, "array", "",
+	f.addTextFlag(s, "array", "",
 		"FIRST-LAST or FIRST-LAST%N: submit a task for each number, with the number in DFS_INDEX; "+
-			"run at most N at once", into(&a.Array, parseArray))
+			"run at most N at once", parseInto(&a.Array, parseArray))
 	s.BoolVar(&f.cached, "cached", false,
 		"accept an earlier result of the same program, arguments and inputs; "+
 			"=false: never (default: only if it is certain to be the same)")
@@ -101,10 +103,10 @@ func (f *taskFlags) add(c *cobra.Command) {
 	s.StringArrayVar(&a.Env, "env", nil, "NAME=VALUE for its environment; NAME alone passes your value")
 }
 
-// text adds a flag whose value must be parsed, such as a duration. If cobra parsed the value, a bad value would give
-// exit code 2, which the task's program may use too. So cobra stores only the string. The method request later calls
-// set to parse it, and a bad value gives runFailed.
-func (f *taskFlags) text(s *pflag.FlagSet, name, usual, usage string, set func(text string) error) {
+// addTextFlag adds a flag whose value must be parsed, such as a duration. If cobra parsed the value, a bad value would
+// give exit code 2, which the task's program may use too. So cobra stores only the string. The method request later
+// calls set to parse it, and a bad value gives runFailed.
+func (f *taskFlags) addTextFlag(s *pflag.FlagSet, name, usual, usage string, set func(text string) error) {
 	text := s.String(name, usual, usage)
 	f.parse = append(f.parse, func() error {
 		if *text == "" && usual == "" { // the flag was not given
@@ -114,23 +116,23 @@ func (f *taskFlags) text(s *pflag.FlagSet, name, usual, usage string, set func(t
 	})
 }
 
-// into returns a function that stores the result of parse.
-func into[T any](to *T, parse func(string) (T, error)) func(string) error {
+// parseInto returns a function that stores the result of parse.
+func parseInto[T any](to *T, parse func(string) (T, error)) func(string) error {
 	return func(text string) (err error) {
 		*to, err = parse(text)
 		return err
 	}
 }
 
-// request builds the request that submits the task. If command is true, args is a command line. Otherwise args[0] is a
-// program file, followed by its arguments.
-func (f *taskFlags) request(x *Commands, c *cobra.Command, args []string,
+// buildRequest builds the request that submits the task. If command is true, args is a command line. Otherwise args[0]
+// is a program file, followed by its arguments.
+func (f *taskFlags) buildRequest(x *Commands, c *cobra.Command, args []string,
 	command bool) (ask control.TaskAsk, err error) {
 	file := args[0]
 	if !command {
-		f.ask.Program, err = program(file)
+		f.ask.Program, err = readProgram(file)
 		if err != nil {
-			return f.ask, asCommand(c, err, args)
+			return f.ask, hintAsCommand(c, err, args)
 		}
 		f.ask.Name = filepath.Base(file)
 		args = args[1:]
@@ -143,16 +145,16 @@ func (f *taskFlags) request(x *Commands, c *cobra.Command, args []string,
 	}
 
 	ask = f.ask
-	note(c, unsetVariable(ask.Env))
-	if text := ignoredCall(&ask, c.Flags().Changed("args")); text != "" {
+	printNote(c, unsetVariableNote(ask.Env))
+	if text := ignoredCallWarning(&ask, c.Flags().Changed("args")); text != "" {
 		fmt.Fprintln(c.ErrOrStderr(), text)
 	}
 
 	ask.Command = args
-	ask.Owner = owner()
-	ask.Env = inherit(ask.Env)
+	ask.Owner = currentUserName()
+	ask.Env = inheritEnv(ask.Env)
 	if ask.Array != nil {
-		ask.Env = append(ask.Env, newBatch(int(ask.Array.Last-ask.Array.First)+1)...)
+		ask.Env = append(ask.Env, newBatchEnv(int(ask.Array.Last-ask.Array.First)+1)...)
 	}
 	liftDefaultLimits(&ask)
 	if c.Flags().Changed("cached") {
@@ -160,24 +162,24 @@ func (f *taskFlags) request(x *Commands, c *cobra.Command, args []string,
 	}
 
 	err = f.setPaths(x, c, &ask)
-	x.chooseByFile(c, file)
+	x.choosePeerByFile(c, file)
 	if !command {
 		x.setScript(c, &ask, file)
-		note(c, takenFlag(c, os.Args[1:], file, &ask))
+		printNote(c, takenFlagNote(c, os.Args[1:], file, &ask))
 	}
 	if startsPython(&ask) {
-		note(c, x.unusedEnvironment(&ask))
+		printNote(c, x.unusedVenvNote(&ask))
 	}
 	return ask, err
 }
 
-// asCommand advises to run args as a command line, if args[0] is a bare name and no file: the user may have meant a
+// hintAsCommand advises to run args as a command line, if args[0] is a bare name and no file: the user may have meant a
 // program such as ls.
-func asCommand(c *cobra.Command, err error, args []string) error {
+func hintAsCommand(c *cobra.Command, err error, args []string) error {
 	if !errors.Is(err, fault.NotExist) || filepath.Base(args[0]) != args[0] {
 		return err
 	}
-	return cli.Hint(err, "%s", cli.Retyped(c, c.CommandPath(), append([]string{"--"}, args...)...))
+	return cli.Hint(err, "%s", cli.CorrectedCommand(c, c.CommandPath(), append([]string{"--"}, args...)...))
 }
 
 // liftDefaultLimits makes wall time and CPU time unlimited, unless the user has set a limit. Without this, the task
@@ -198,7 +200,7 @@ func (f *taskFlags) setPaths(x *Commands, c *cobra.Command, ask *control.TaskAsk
 		if err != nil {
 			return fault.New("run", fault.NotExist, "input %s", name)
 		}
-		if file, err = x.drivePath(c, ask, file); err != nil {
+		if file, err = x.pathOnDrive(c, ask, file); err != nil {
 			return err
 		}
 		ask.Inputs = append(ask.Inputs, file)
@@ -207,13 +209,13 @@ func (f *taskFlags) setPaths(x *Commands, c *cobra.Command, ask *control.TaskAsk
 	if f.out == "" {
 		return nil
 	}
-	out, err := x.drivePath(c, ask, f.out)
+	out, err := x.pathOnDrive(c, ask, f.out)
 	ask.Out = out
 	return err
 }
 
-// program reads the program to run.
-func program(path string) ([]byte, error) {
+// readProgram reads the program to run.
+func readProgram(path string) ([]byte, error) {
 	b, err := os.ReadFile(path)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
@@ -231,7 +233,7 @@ func program(path string) ([]byte, error) {
 	return b, nil
 }
 
-func owner() string {
+func currentUserName() string {
 	if u, err := user.Current(); err == nil {
 		return u.Username
 	}
@@ -247,10 +249,10 @@ func parseArray(text string) (*control.Array, error) {
 	first, last, ok := strings.Cut(span, "-")
 	a := &control.Array{}
 	var errs [3]error
-	a.First, errs[0] = strconv.ParseUint(human.Ungrouped(first), 10, 32)
-	a.Last, errs[1] = strconv.ParseUint(human.Ungrouped(last), 10, 32)
+	a.First, errs[0] = strconv.ParseUint(human.StripSeparators(first), 10, 32)
+	a.Last, errs[1] = strconv.ParseUint(human.StripSeparators(last), 10, 32)
 	if bounded {
-		a.AtOnce, errs[2] = strconv.ParseUint(human.Ungrouped(at), 10, 32)
+		a.AtOnce, errs[2] = strconv.ParseUint(human.StripSeparators(at), 10, 32)
 	}
 
 	if !ok || indexList.MatchString(span) || errors.Join(errs[:]...) != nil || (bounded && a.AtOnce == 0) {

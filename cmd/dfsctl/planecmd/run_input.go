@@ -42,8 +42,8 @@ type inputSender struct {
 	ended      chan struct{}
 }
 
-// terminalOf returns the descriptor and the size of the terminal that is the standard input of c.
-func terminalOf(c *cobra.Command) (fd int, columns, rows uint16, err error) {
+// stdinTerminal returns the descriptor and the size of the terminal that is the standard input of c.
+func stdinTerminal(c *cobra.Command) (fd int, columns, rows uint16, err error) {
 	if f, ok := c.InOrStdin().(*os.File); ok && term.IsTerminal(int(f.Fd())) {
 		fd = int(f.Fd())
 		width, height, err := term.GetSize(fd)
@@ -59,7 +59,7 @@ func terminalOf(c *cobra.Command) (fd int, columns, rows uint16, err error) {
 
 // sendInput starts to send the standard input of c to a task. The caller must call stop.
 func sendInput(c *cobra.Command, id string, screen int, interrupt func()) (*inputSender, error) {
-	client, err := planeClient(c)
+	client, err := newPlaneClient(c)
 	if err != nil {
 		return nil, err
 	}
@@ -106,7 +106,7 @@ func (a *inputSender) read(ctx context.Context) {
 // the same task, and reports them.
 func (a *inputSender) send(ctx context.Context, id string) {
 	defer close(a.ended)
-	resized, forget := resizes()
+	resized, forget := notifyResize()
 	defer forget()
 	tick := time.NewTicker(feedEvery)
 	defer tick.Stop()

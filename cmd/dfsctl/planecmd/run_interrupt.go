@@ -38,9 +38,9 @@ type interruptHandler struct {
 	err       error         // the error of these requests; valid once told is closed
 }
 
-// cancelUnwatched calls watch. If dfsctl gets a signal or watch fails, it cancels the tasks that ids then returns, so
+// watchOrCancel calls watch. If dfsctl gets a signal or watch fails, it cancels the tasks that ids then returns, so
 // that no task keeps running unwatched.
-func cancelUnwatched(
+func watchOrCancel(
 	c *cobra.Command, ids func() []string, watch func(*interruptHandler) error,
 ) (signalled bool, err error) {
 	// Catch SIGPIPE, so that a write to a closed pipe returns an error instead of killing dfsctl.
@@ -70,7 +70,7 @@ func cancelOnInterrupt(c *cobra.Command, ids func() []string) *interruptHandler 
 		defer close(i.requested)
 		var more sync.WaitGroup
 		defer more.Wait()
-		more.Go(func() { i.killOnAnother(c, ids) })
+		more.Go(func() { i.killOnSecondSignal(c, ids) })
 		i.err = cancelTasks(c, ids(), nil)
 		if i.err != nil {
 			i.cancel() // the sidecar is unreachable, so dfsctl cannot wait for the tasks to end
@@ -79,8 +79,8 @@ func cancelOnInterrupt(c *cobra.Command, ids func() []string) *interruptHandler 
 	return i
 }
 
-// killOnAnother kills the tasks when another signal comes.
-func (i *interruptHandler) killOnAnother(c *cobra.Command, ids func() []string) {
+// killOnSecondSignal kills the tasks when another signal comes.
+func (i *interruptHandler) killOnSecondSignal(c *cobra.Command, ids func() []string) {
 	if !clock.Sleep(i.ctx, sameSignal) {
 		return
 	}
@@ -97,10 +97,10 @@ func (i *interruptHandler) killOnAnother(c *cobra.Command, ids func() []string) 
 	}
 }
 
-// attach asks the sidecar to watch this process, and to cancel the tasks if the process dies. That covers SIGKILL,
+// attachTasks asks the sidecar to watch this process, and to cancel the tasks if the process dies. That covers SIGKILL,
 // after which dfsctl cannot cancel them itself. It waits for the confirmation. detach withdraws the request.
-func attach(c *cobra.Command, ids []string) (detach func()) {
-	client, err := planeClient(c)
+func attachTasks(c *cobra.Command, ids []string) (detach func()) {
+	client, err := newPlaneClient(c)
 	if err != nil {
 		return func() {} // the next request to the sidecar reports the error
 	}
@@ -146,7 +146,7 @@ func (i *interruptHandler) end(c *cobra.Command) error {
 
 // cancelTasks calls cancelAll, even if the context of c has ended.
 func cancelTasks(c *cobra.Command, ids []string, grace *time.Duration) error {
-	client, err := planeClient(c)
+	client, err := newPlaneClient(c)
 	if err != nil {
 		return err
 	}
@@ -160,14 +160,14 @@ func cancelAll(ctx context.Context, client *control.Client, ids []string, grace 
 	defer cancel()
 	if err := client.Ask(ctx, "task/cancel-all", control.TaskSet{IDs: ids, Grace: grace}, nil); err == nil ||
 		fault.KindOf(err) != fault.Other {
-		return planeHint(err)
+		return addPlaneHint(err)
 	}
 	// Sidecars up to 0.4.0 lack that verb. The last task comes first, so that it does not get the slot of another.
 	for _, id := range slices.Backward(ids) {
 		var doc control.TaskInfo
 		e := client.Ask(ctx, "task/cancel", control.TaskName{ID: id, Now: true, Grace: grace}, &doc)
 		if e != nil && fault.KindOf(e) != fault.Conflict {
-			err = planeHint(e)
+			err = addPlaneHint(e)
 		}
 	}
 	return err

@@ -22,22 +22,22 @@ import (
 // A task differs from a local program in ways that surprise people. These notes on standard error name the cure. They
 // change no exit code.
 
-// note prints a note, unless text is empty.
-func note(c *cobra.Command, text string) {
+// printNote prints a note, unless text is empty.
+func printNote(c *cobra.Command, text string) {
 	if text != "" {
 		io.WriteString(c.ErrOrStderr(), "note: "+text+"\n")
 	}
 }
 
-// noteLanguages prints which of the submitted scripts run as Starlark unasked.
-func noteLanguages(c *cobra.Command, doc control.Submitted) {
+// printLanguageNotes prints which of the submitted scripts run as Starlark unasked.
+func printLanguageNotes(c *cobra.Command, doc control.Submitted) {
 	for _, text := range doc.Notes {
-		note(c, cli.PrintableText(text))
+		printNote(c, cli.PrintableText(text))
 	}
 }
 
-// ignoredCall returns a warning if the task will ignore --args or --function.
-func ignoredCall(ask *control.TaskAsk, hasArgs bool) string {
+// ignoredCallWarning returns a warning if the task will ignore --args or --function.
+func ignoredCallWarning(ask *control.TaskAsk, hasArgs bool) string {
 	byFirstLine := slices.Contains([]string{"", "auto", "native"}, ask.Runtime)
 	switch {
 	case hasArgs && ask.Function == "":
@@ -48,9 +48,9 @@ func ignoredCall(ask *control.TaskAsk, hasArgs bool) string {
 	return ""
 }
 
-// unreadInput returns a note if in has input, or may get some. It reads nothing, because the input may be meant for the
-// loop of a script.
-func unreadInput(in io.Reader) string {
+// unreadInputNote returns a note if in has input, or may get some. It reads nothing, because the input may be meant for
+// the loop of a script.
+func unreadInputNote(in io.Reader) string {
 	f, ok := in.(*os.File)
 	if !ok {
 		return ""
@@ -60,7 +60,7 @@ func unreadInput(in io.Reader) string {
 		return ""
 	}
 
-	unread := info.Mode()&fs.ModeNamedPipe != 0 && !drained(f)
+	unread := info.Mode()&fs.ModeNamedPipe != 0 && !isPipeDrained(f)
 	if info.Mode().IsRegular() {
 		at, err := f.Seek(0, io.SeekCurrent)
 		unread = err == nil && at < info.Size()
@@ -71,18 +71,18 @@ func unreadInput(in io.Reader) string {
 	return "the task does not get this standard input; dfsctl run -i sends it, and <" + os.DevNull + " ends this note"
 }
 
-// unsetVariable returns a note if --env names a variable that the caller does not have.
-func unsetVariable(env []string) string {
+// unsetVariableNote returns a note if --env names a variable that the caller does not have.
+func unsetVariableNote(env []string) string {
 	for _, v := range env {
 		if _, ok := os.LookupEnv(v); !ok && !strings.Contains(v, "=") {
-			return "--env " + cli.Quoted(v) + " passes no value; export the variable, or write --env NAME=VALUE"
+			return "--env " + cli.ShellQuote(v) + " passes no value; export the variable, or write --env NAME=VALUE"
 		}
 	}
 	return ""
 }
 
-// takenFlag returns a note if dfsctl has taken a flag that stands behind the script in words, its command line.
-func takenFlag(c *cobra.Command, words []string, script string, ask *control.TaskAsk) string {
+// takenFlagNote returns a note if dfsctl has taken a flag that stands behind the script in words, its command line.
+func takenFlagNote(c *cobra.Command, words []string, script string, ask *control.TaskAsk) string {
 	end := slices.Index(words, "--")
 	if end < 0 {
 		end = len(words)
@@ -108,7 +108,7 @@ func takenFlag(c *cobra.Command, words []string, script string, ask *control.Tas
 		meant := ask.Function != "" || end < len(words) || c.InheritedFlags().Lookup(flag.Name) != nil
 		if behind && (!meant || bytes.Contains(ask.Program, []byte(name))) {
 			return "dfsctl took " + name + " for itself; write it before the script, or pass it on with: dfsctl run " +
-				cli.Quoted(script) + " -- " + name + " ..."
+				cli.ShellQuote(script) + " -- " + name + " ..."
 		}
 		if !hasValue && flag.NoOptDefVal == "" {
 			i++
@@ -117,10 +117,10 @@ func takenFlag(c *cobra.Command, words []string, script string, ask *control.Tas
 	return ""
 }
 
-// explain prints the notes on the tasks that v has shown.
-func (x *Commands) explain(c *cobra.Command, ask *control.TaskAsk, v *outputViewer) {
+// printTaskNotes prints the notes on the tasks that v has shown.
+func (x *Commands) printTaskNotes(c *cobra.Command, ask *control.TaskAsk, v *outputViewer) {
 	if v.reused && trustsCache(ask) {
-		note(c, "--cached reused an earlier result; of the files that the program reads, "+
+		printNote(c, "--cached reused an earlier result; of the files that the program reads, "+
 			"only the --input files were checked")
 	}
 	if v.failure != nil {
@@ -143,8 +143,8 @@ func startsPython(ask *control.TaskAsk) bool {
 	return strings.HasSuffix(ask.Name, ".py") && ask.Runtime != "starlark"
 }
 
-// unusedEnvironment returns a note if the caller has activated a venv or a conda environment that the task lacks.
-func (x *Commands) unusedEnvironment(ask *control.TaskAsk) string {
+// unusedVenvNote returns a note if the caller has activated a venv or a conda environment that the task lacks.
+func (x *Commands) unusedVenvNote(ask *control.TaskAsk) string {
 	venv := os.Getenv("VIRTUAL_ENV")
 	dir := cmp.Or(venv, os.Getenv("CONDA_PREFIX"))
 	passed := slices.ContainsFunc(ask.Env, func(v string) bool {
@@ -156,23 +156,25 @@ func (x *Commands) unusedEnvironment(ask *control.TaskAsk) string {
 	switch {
 	case dir == "", len(ask.Command) > 0 && strings.Contains(ask.Command[0], filepath.Base(dir)+"/bin/"):
 		return ""
-	case x.onDrive(dir) && passed:
+	case x.isOnDrive(dir) && passed:
 		return ""
-	case x.onDrive(dir):
-		return "tasks do not inherit the active environment " + cli.Quoted(dir) + "; " + use
+	case x.isOnDrive(dir):
+		return "tasks do not inherit the active environment " + cli.ShellQuote(dir) + "; " + use
 	case passed:
-		return "tasks find " + cli.Quoted(dir) + " only on peers whose task-paths have it, and root's tasks never do"
+		return "tasks find " + cli.ShellQuote(dir) +
+			" only on peers whose task-paths have it, and root's tasks never do"
 	case venv != "":
-		return "tasks cannot see the venv " + cli.Quoted(venv) + "; create one on the drive with /usr/bin/python3, " +
+		return "tasks cannot see the venv " + cli.ShellQuote(venv) +
+			"; create one on the drive with /usr/bin/python3, " +
 			"and use dfsctl run -- VENV/bin/python"
 	}
-	return "tasks do not inherit the conda environment " + cli.Quoted(dir) + "; create one on the drive, " +
+	return "tasks do not inherit the conda environment " + cli.ShellQuote(dir) + "; create one on the drive, " +
 		"or show it with dfsd config set task-paths, and " + use
 }
 
-func (x *Commands) onDrive(name string) bool {
+func (x *Commands) isOnDrive(name string) bool {
 	mounts, _ := x.Mounts() // after an error, nothing is on the drive
 	abs, _ := filepath.Abs(name)
-	_, _, ok := mounttab.Containing(mounts, peerconf.Resolved(abs))
+	_, _, ok := mounttab.Containing(mounts, peerconf.ResolveParent(abs))
 	return ok
 }

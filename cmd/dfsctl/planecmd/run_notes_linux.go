@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// drained reports whether a pipe is empty and has no writer.
-func drained(pipe *os.File) bool {
+// isPipeDrained reports whether a pipe is empty and has no writer.
+func isPipeDrained(pipe *os.File) bool {
 	polled := []unix.PollFd{{Fd: int32(pipe.Fd()), Events: unix.POLLIN}}
 	_, err := unix.Poll(polled, 0)
 	return err == nil && polled[0].Revents == unix.POLLHUP

@@ -4,5 +4,5 @@ package planecmd
 
 import "os"
 
-// drained cannot look into a pipe here.
-func drained(*os.File) bool { return false }
+// isPipeDrained cannot look into a pipe here.
+func isPipeDrained(*os.File) bool { return false }

@@ -29,18 +29,18 @@ func (x *Commands) showTasks(c *cobra.Command, ids []string, ask *control.TaskAs
 	printOutput func(*cobra.Command, string) (control.TaskInfo, error)) error {
 	out := c.OutOrStdout()
 	printResults := ask.Function != ""
-	if cli.JSON(c) {
+	if cli.WantsJSON(c) {
 		printResults = false // the JSON document contains the results
 		c.SetOut(c.ErrOrStderr())
 		defer c.SetOut(out)
 	}
 
-	ended, code, err := untilEnded(c, ids, printResults, printOutput)
-	if err == nil && cli.JSON(c) {
+	ended, code, err := followTasks(c, ids, printResults, printOutput)
+	if err == nil && cli.WantsJSON(c) {
 		c.SetOut(out)
-		err = cli.Answer(c, endedDoc(ended), nil)
+		err = cli.PrintResult(c, endedTasksDoc(ended), nil)
 	}
-	x.explain(c, ask, v)
+	x.printTaskNotes(c, ask, v)
 	return exitWith(code, err)
 }
 
@@ -58,8 +58,8 @@ func exitWith(code int, err error) error {
 	return nil
 }
 
-// endedDoc returns the JSON document for ended tasks: a TaskInfo for one task, and a list for several.
-func endedDoc(ts []control.TaskInfo) any {
+// endedTasksDoc returns the JSON document for ended tasks: a TaskInfo for one task, and a list for several.
+func endedTasksDoc(ts []control.TaskInfo) any {
 	if len(ts) != 1 {
 		return control.Tasks{Schema: control.Schema, Tasks: ts}
 	}
@@ -67,17 +67,17 @@ func endedDoc(ts []control.TaskInfo) any {
 	return ts[0]
 }
 
-// untilEnded does the work of showTasks. It prints the output of each task until the task has ended, and returns the
+// followTasks does the work of showTasks. It prints the output of each task until the task has ended, and returns the
 // ended tasks and the exit code for dfsctl.
-func untilEnded(c *cobra.Command, ids []string, printResults bool,
+func followTasks(c *cobra.Command, ids []string, printResults bool,
 	printOutput func(*cobra.Command, string) (control.TaskInfo, error)) (
 	ended []control.TaskInfo, code int, err error) {
-	defer attach(c, ids)() // meanwhile the sidecar cancels the tasks if dfsctl is killed
-	signalled, err := cancelUnwatched(c, func() []string { return ids }, func(i *interruptHandler) error {
+	defer attachTasks(c, ids)() // meanwhile the sidecar cancels the tasks if dfsctl is killed
+	signalled, err := watchOrCancel(c, func() []string { return ids }, func(i *interruptHandler) error {
 		for _, id := range ids {
 			t, err := printOutput(c, id)
 			if err == nil && !(i.signalled() && t.State == "cancelled") {
-				err = showEnd(c, t, printResults)
+				err = printTaskEnd(c, t, printResults)
 			}
 			if err != nil {
 				return err
@@ -109,8 +109,8 @@ type outputViewer struct {
 
 const lastOutputMax = 8 << 10 // bytes of a failure
 
-// ended remembers the facts about a task that deserve a note.
-func (v *outputViewer) ended(t control.TaskInfo, lastOutput []byte) {
+// recordEnd remembers the facts about a task that deserve a note.
+func (v *outputViewer) recordEnd(t control.TaskInfo, lastOutput []byte) {
 	v.reused = v.reused || t.Of != ""
 	if v.failure == nil && t.State == "failed" {
 		v.failure = &failedTask{t, string(lastOutput)}
@@ -128,7 +128,7 @@ func (v *outputViewer) stream(c *cobra.Command, id string) (control.TaskInfo, er
 
 func (v *outputViewer) streamFrom(c *cobra.Command, ask control.OutputAsk) (_ control.TaskInfo, err error) {
 	if v.client == nil {
-		v.client, err = planeClient(c)
+		v.client, err = newPlaneClient(c)
 		if err != nil {
 			return control.TaskInfo{}, err
 		}
@@ -156,7 +156,7 @@ func (v *outputViewer) streamFrom(c *cobra.Command, ask control.OutputAsk) (_ co
 			continue
 		}
 		if err != nil {
-			return control.TaskInfo{}, planeHint(err)
+			return control.TaskInfo{}, addPlaneHint(err)
 		}
 
 		if ask.Attempt != 0 && doc.Attempt != ask.Attempt {
@@ -178,7 +178,7 @@ func (v *outputViewer) streamFrom(c *cobra.Command, ask control.OutputAsk) (_ co
 				fmt.Fprintf(c.ErrOrStderr(), "dfsctl: cannot show the output of the task: %s\n",
 					cli.PrintableText(doc.Missing))
 			}
-			v.ended(*doc.Task, last)
+			v.recordEnd(*doc.Task, last)
 			return *doc.Task, nil
 		}
 
@@ -221,9 +221,9 @@ func writePieces(c *cobra.Command, ps []worker.Piece) error {
 	return nil
 }
 
-// showEnd prints the error message of an ended task, if there is one. If printResult is true and the task has
-// succeeded, showEnd also prints the return value of the task's function (--function).
-func showEnd(c *cobra.Command, t control.TaskInfo, printResult bool) error {
+// printTaskEnd prints the error message of an ended task, if there is one. If printResult is true and the task has
+// succeeded, printTaskEnd also prints the return value of the task's function (--function).
+func printTaskEnd(c *cobra.Command, t control.TaskInfo, printResult bool) error {
 	if t.Error != "" { // a successful task can have a message too, for example that a child process was killed
 		fmt.Fprintln(c.ErrOrStderr(), strings.TrimSuffix(t.Error, "\n"))
 	}

@@ -32,7 +32,7 @@ func TestEndingWithoutAProgram(t *testing.T) {
 	for cause, want := range map[string]string{
 		"exited": "exited, exit code 0", "lost": "lost", "cancelled": "cancelled", "": "cancelled",
 	} {
-		if got := ending(control.TaskInfo{State: "cancelled", Cause: cause, ExitCode: &code}); got != want {
+		if got := formatEnding(control.TaskInfo{State: "cancelled", Cause: cause, ExitCode: &code}); got != want {
 			t.Errorf("%q: %q, want %q", cause, got, want)
 		}
 	}

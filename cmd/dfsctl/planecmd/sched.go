@@ -17,10 +17,10 @@ import (
 	"dfs/sched/control"
 )
 
-func schedCommand() *cobra.Command {
+func schedCmd() *cobra.Command {
 	get := &cobra.Command{Use: "get", Short: "print the discipline", Args: cobra.NoArgs}
 	get.RunE = func(c *cobra.Command, _ []string) error {
-		return planeDo(c, "sched/get", struct{}{}, func(w io.Writer, d control.Discipline) {
+		return callAndPrint(c, "sched/get", struct{}{}, func(w io.Writer, d control.Discipline) {
 			fmt.Fprintln(w, d.Discipline)
 			fmt.Fprintf(w, "quantum\t%v\naging\t%v\n", d.Quantum, d.Aging)
 		})
@@ -35,24 +35,24 @@ func schedCommand() *cobra.Command {
 	aging := human.Duration.OrOff("0").Flag(set.Flags(), "aging", "",
 		"priority: a task that has waited this long gains one step of priority (default 10s; 0 never)")
 	set.RunE = func(c *cobra.Command, args []string) (err error) {
-		ask := control.DisciplineAsk{Discipline: human.Discipline.Respell(args[0])}
-		ask.Quantum, err = duration(*quantum)
+		ask := control.DisciplineAsk{Discipline: human.Discipline.Normalize(args[0])}
+		ask.Quantum, err = parseOptionalDuration(*quantum)
 		if err != nil {
 			return err
 		}
-		ask.Aging, err = duration(*aging)
+		ask.Aging, err = parseOptionalDuration(*aging)
 		if err != nil {
 			return err
 		}
 		if *aging != "" && ask.Aging == 0 {
 			ask.Aging = -1
 		}
-		return planeDo(c, "sched/set", ask, func(w io.Writer, d control.Done) { fmt.Fprintln(w, d.Name) })
+		return callAndPrint(c, "sched/set", ask, func(w io.Writer, d control.Done) { fmt.Fprintln(w, d.Name) })
 	}
 
 	queue := &cobra.Command{Use: "queue", Short: "running and waiting tasks, in order", Args: cobra.NoArgs}
 	queue.RunE = func(c *cobra.Command, _ []string) error {
-		return planeDo(c, "sched/queue", struct{}{}, func(w io.Writer, q control.RunQueue) {
+		return callAndPrint(c, "sched/queue", struct{}{}, func(w io.Writer, q control.RunQueue) {
 			fmt.Fprintf(w, "%d wait, %d run; %s\n", q.Pending, q.Running, q.Discipline)
 			if len(q.Next) > 0 {
 				fmt.Fprintf(w, "next: %s\n", strings.Join(q.Next[:min(len(q.Next), 20)], " "))
@@ -69,11 +69,11 @@ func schedCommand() *cobra.Command {
 	}
 
 	discipline := cli.Group(&cobra.Command{Use: "discipline", Short: "the order in which tasks run"}, get, set)
-	return cli.Group(&cobra.Command{Use: "sched", Short: "how tasks are scheduled"}, discipline, queue, schedCache(),
-		schedCompare(), schedGantt())
+	return cli.Group(&cobra.Command{Use: "sched", Short: "how tasks are scheduled"}, discipline, queue, schedCacheCmd(),
+		schedCompareCmd(), schedGanttCmd())
 }
 
-func schedCache() *cobra.Command {
+func schedCacheCmd() *cobra.Command {
 	show := func(w io.Writer, d control.Results) {
 		if d.Most == 0 {
 			fmt.Fprintln(w, "every task runs")
@@ -85,18 +85,18 @@ func schedCache() *cobra.Command {
 
 	get := &cobra.Command{Use: "get", Short: "how many results are kept, and how often they were used again",
 		Args: cobra.NoArgs}
-	get.RunE = func(c *cobra.Command, _ []string) error { return planeDo(c, "cache/get", struct{}{}, show) }
+	get.RunE = func(c *cobra.Command, _ []string) error { return callAndPrint(c, "cache/get", struct{}{}, show) }
 
 	set := &cobra.Command{Use: "set", Short: "change how many results are kept, and how long", Args: cobra.NoArgs}
 	ask := control.Results{}
 	set.Flags().Uint64Var(&ask.Most, "entries", 100, "how many results are kept; 0: none, so that every task runs")
 	keep := human.Retention.Flag(set.Flags(), "keep", "1h", "how long they are kept")
 	set.RunE = func(c *cobra.Command, _ []string) (err error) {
-		ask.Fresh, err = duration(*keep)
+		ask.Fresh, err = parseOptionalDuration(*keep)
 		if err != nil {
 			return err
 		}
-		return planeDo(c, "cache/set", ask, show)
+		return callAndPrint(c, "cache/set", ask, show)
 	}
 
 	return cli.Group(&cobra.Command{
@@ -111,28 +111,30 @@ task in any case.`,
 	}, get, set)
 }
 
-// recorded adds the flags that select ended tasks.
-func recorded(c *cobra.Command, f *control.TaskFilter, usual uint64) (svg *string) {
+// addHistoryFlags adds the flags that select ended tasks.
+func addHistoryFlags(c *cobra.Command, f *control.TaskFilter, usual uint64) (svg *string) {
 	c.Flags().Uint64Var(&f.Limit, "limit", usual, "how many of the newest tasks to look at")
 	c.Flags().StringVar(&f.Peer, "peer", "", "only tasks that ran on this peer")
 	human.Duration.Flag(c.Flags(), "since", "",
 		"only tasks that have ended within this time, such as 1h (default: all)")
-	return peerconf.Path(c.Flags(), "svg", "", "also draw a picture into this file")
+	return peerconf.PathFlag(c.Flags(), "svg", "", "also draw a picture into this file")
 }
 
-// ran returns the selected tasks that have run, and the given running ones, ordered by their start.
-func ran(c *cobra.Command, f control.TaskFilter, running ...control.TaskInfo) ([]control.TaskInfo, error) {
+// fetchStartedTasks returns the selected tasks that have run, and the given running ones, ordered by their start.
+func fetchStartedTasks(
+	c *cobra.Command, f control.TaskFilter, running ...control.TaskInfo,
+) ([]control.TaskInfo, error) {
 	f.Brief = true
 	text, err := c.Flags().GetString("since")
 	if err != nil {
 		return nil, err
 	}
-	since, err := duration(text)
+	since, err := parseOptionalDuration(text)
 	if err != nil {
 		return nil, err
 	}
 
-	d, err := planeAsk[control.Tasks](c, "task/history", f)
+	d, err := callPlane[control.Tasks](c, "task/history", f)
 	ts := slices.DeleteFunc(d.Tasks, func(t control.TaskInfo) bool {
 		end := t.Submitted.Add(time.Duration(t.Turnaround * float64(time.Second)))
 		return t.Attempt == 0 || t.Execution == 0 || t.Of != "" || (since > 0 && time.Since(end) > since)
@@ -142,7 +144,7 @@ func ran(c *cobra.Command, f control.TaskFilter, running ...control.TaskInfo) ([
 			ts = append(ts, t)
 		}
 	}
-	slices.SortStableFunc(ts, func(a, b control.TaskInfo) int { return cmp.Compare(began(a), began(b)) })
+	slices.SortStableFunc(ts, func(a, b control.TaskInfo) int { return cmp.Compare(startMillis(a), startMillis(b)) })
 	if err == nil && len(ts) == 0 {
 		why := "no task has run yet"
 		if len(d.Tasks) > 0 {
@@ -153,7 +155,7 @@ func ran(c *cobra.Command, f control.TaskFilter, running ...control.TaskInfo) ([
 	return ts, err
 }
 
-// began returns the start of a task's last attempt in milliseconds.
-func began(t control.TaskInfo) int64 {
+// startMillis returns the start of a task's last attempt in milliseconds.
+func startMillis(t control.TaskInfo) int64 {
 	return t.Submitted.Add(time.Duration(t.Waiting * float64(time.Second))).UnixMilli()
 }

@@ -20,7 +20,7 @@ import (
 	"dfs/sched/plane"
 )
 
-func schedCompare() *cobra.Command {
+func schedCompareCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "compare",
 		Short: "simulate the tasks that ran, under every discipline",
@@ -32,7 +32,7 @@ many CPUs as the cluster runs tasks at once. A tick is a millisecond; idle times
 	}
 
 	f := control.TaskFilter{}
-	svg := recorded(c, &f, plane.TasksRemembered)
+	svg := addHistoryFlags(c, &f, plane.TasksRemembered)
 	cpus := c.Flags().Int("cpus", 0, "CPUs that share the tasks (default: as many as the peers have slots)")
 	quantum := human.Duration.Flag(c.Flags(), "quantum", "",
 		"how long a turn is (default: as in the cluster; longer if there were too many turns)")
@@ -40,7 +40,7 @@ many CPUs as the cluster runs tasks at once. A tick is a millisecond; idle times
 		"draw which task has which CPU when, or how many tasks wait if they are many")
 
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		q, err := duration(*quantum)
+		q, err := parseOptionalDuration(*quantum)
 		if err != nil {
 			return err
 		}
@@ -48,18 +48,18 @@ many CPUs as the cluster runs tasks at once. A tick is a millisecond; idle times
 			return fault.New(c.CommandPath(), fault.Invalid, "--cpus %d: 1 to %d", *cpus, cpu.MaxCPUs)
 		}
 
-		ts, err := ran(c, f)
+		ts, err := fetchStartedTasks(c, f)
 		if err != nil {
 			return err
 		}
 
-		ps := workload(ts)
-		o, err := asScheduled(c, f.Peer)
+		ps := workloadOf(ts)
+		o, err := clusterSimOptions(c, f.Peer)
 		if err != nil {
 			return err
 		}
 		o.CPUs = cmp.Or(*cpus, o.CPUs)
-		o = turns(o, cmp.Or(q.Milliseconds(), o.Quantum), ps)
+		o = withQuantum(o, cmp.Or(q.Milliseconds(), o.Quantum), ps)
 
 		results := compareTasks(ps, o)
 		doc, err := simcmd.NewComparison(results, o)
@@ -72,9 +72,9 @@ many CPUs as the cluster runs tasks at once. A tick is a millisecond; idle times
 				return err
 			}
 		}
-		err = cli.Answer(c, doc, func(w io.Writer) { writeDisciplines(w, results, o) })
-		if err == nil && *gantt && !cli.JSON(c) {
-			writeCompared(c.OutOrStdout(), results, o.CPUs, columnsOf(c))
+		err = cli.PrintResult(c, doc, func(w io.Writer) { writeDisciplines(w, results, o) })
+		if err == nil && *gantt && !cli.WantsJSON(c) {
+			writeComparisonChart(c.OutOrStdout(), results, o.CPUs, terminalWidth(c))
 		}
 		return err
 	}
@@ -84,13 +84,13 @@ many CPUs as the cluster runs tasks at once. A tick is a millisecond; idle times
 // compareTasks runs every discipline on processes with the priorities of tasks.
 func compareTasks(ps []cpu.Process, o cpu.Options) cpu.Comparison {
 	o.Quantum = max(o.Quantum, 1)
-	each := func(n discipline.Name) []cpu.Process { return prioritized(ps, n) }
+	each := func(n discipline.Name) []cpu.Process { return withScaledPriorities(ps, n) }
 	return cpu.CompareEach(each, o)
 }
 
-// prioritized translates the priorities of tasks into tickets or nice values for the disciplines that need them. Tasks
-// of higher priority get a larger share of the CPU.
-func prioritized(ps []cpu.Process, n discipline.Name) []cpu.Process {
+// withScaledPriorities translates the priorities of tasks into tickets or nice values for the disciplines that need
+// them. Tasks of higher priority get a larger share of the CPU.
+func withScaledPriorities(ps []cpu.Process, n discipline.Name) []cpu.Process {
 	const ticketsMax, niceMax = 10_000, 19
 	var least, most int64
 	for _, p := range ps {
@@ -115,9 +115,9 @@ func prioritized(ps []cpu.Process, n discipline.Name) []cpu.Process {
 // slicesMax is the approximate limit of simulated time slices.
 const slicesMax = 20_000
 
-// workload returns processes to simulate for tasks, in milliseconds. It leaves out times in which even a single CPU
+// workloadOf returns processes to simulate for tasks, in milliseconds. It leaves out times in which even a single CPU
 // would be idle, because it is idle then under every discipline.
-func workload(ts []control.TaskInfo) (ps []cpu.Process) {
+func workloadOf(ts []control.TaskInfo) (ps []cpu.Process) {
 	slices.SortStableFunc(ts, func(a, b control.TaskInfo) int { return a.Submitted.Compare(b.Submitted) })
 	first := ts[0].Submitted
 	var idle, done int64
@@ -134,8 +134,8 @@ func workload(ts []control.TaskInfo) (ps []cpu.Process) {
 	return ps
 }
 
-// turns sets the quantum. It is longer than the given one if there would be more than slicesMax turns.
-func turns(o cpu.Options, quantum int64, ps []cpu.Process) cpu.Options {
+// withQuantum sets the quantum. It is longer than the given one if there would be more than slicesMax turns.
+func withQuantum(o cpu.Options, quantum int64, ps []cpu.Process) cpu.Options {
 	var work int64
 	for _, p := range ps {
 		work += p.Bursts[0]
@@ -146,14 +146,14 @@ func turns(o cpu.Options, quantum int64, ps []cpu.Process) cpu.Options {
 	return o
 }
 
-// asScheduled returns the quantum and aging of the cluster, and the number of tasks that the cluster or one peer runs
-// at once.
-func asScheduled(c *cobra.Command, peer string) (o cpu.Options, err error) {
-	d, err := planeAsk[control.Discipline](c, "sched/get", struct{}{})
+// clusterSimOptions returns the quantum and aging of the cluster, and the number of tasks that the cluster or one peer
+// runs at once.
+func clusterSimOptions(c *cobra.Command, peer string) (o cpu.Options, err error) {
+	d, err := callPlane[control.Discipline](c, "sched/get", struct{}{})
 	if err != nil {
 		return o, err
 	}
-	q, err := planeAsk[control.RunQueue](c, "sched/queue", struct{}{})
+	q, err := callPlane[control.RunQueue](c, "sched/queue", struct{}{})
 	for _, p := range q.Peers {
 		if peer == "" || peer == p.Peer {
 			o.CPUs += int(p.Slots)
@@ -167,7 +167,7 @@ func asScheduled(c *cobra.Command, peer string) (o cpu.Options, err error) {
 
 // writeDisciplines writes a line for each discipline.
 func writeDisciplines(w io.Writer, c cpu.Comparison, o cpu.Options) {
-	ms := func(ticks float64) string { return brief(time.Duration(ticks * float64(time.Millisecond))) }
+	ms := func(ticks float64) string { return formatBrief(time.Duration(ticks * float64(time.Millisecond))) }
 	names, least := c.Best()
 	best := "all alike"
 	if len(names) < len(c.Entries) {
@@ -193,12 +193,12 @@ func writeDisciplines(w io.Writer, c cpu.Comparison, o cpu.Options) {
 	}
 }
 
-// writeCompared draws which task has which CPU, if these are few, and otherwise how many tasks wait.
-func writeCompared(w io.Writer, c cpu.Comparison, cpus, width int) {
+// writeComparisonChart draws which task has which CPU, if these are few, and otherwise how many tasks wait.
+func writeComparisonChart(w io.Writer, c cpu.Comparison, cpus, width int) {
 	const name = 10 // characters before each row
 	ps := c.Entries[0].Result.Processes
 	if len(ps) > len(marks) || cpus*len(c.Entries) > comparedRows {
-		writeWaiting(w, c, width-name)
+		writeWaitingChart(w, c, width-name)
 		return
 	}
 	_ = c.WriteRows(w, width-name, func(i int) byte { return marks[i] })
@@ -211,8 +211,8 @@ func writeCompared(w io.Writer, c cpu.Comparison, cpus, width int) {
 
 const comparedRows = 40
 
-// writeWaiting draws a curve of the waiting tasks for each discipline.
-func writeWaiting(w io.Writer, c cpu.Comparison, width int) {
+// writeWaitingChart draws a curve of the waiting tasks for each discipline.
+func writeWaitingChart(w io.Writer, c cpu.Comparison, width int) {
 	var end int64
 	for _, e := range c.Entries {
 		end = max(end, e.Result.Makespan)
@@ -221,7 +221,7 @@ func writeWaiting(w io.Writer, c cpu.Comparison, width int) {
 	curves := make([]sparkline, len(c.Entries))
 	peak := 0.0
 	for i, e := range c.Entries {
-		curves[i] = newCurve(width, end)
+		curves[i] = newSparkline(width, end)
 		first := e.Result.Gantt[0].Start
 		for _, p := range e.Result.Processes {
 			curves[i].add(p.Completion-p.Turnaround-first, p.Completion-first, 1)
@@ -235,7 +235,7 @@ func writeWaiting(w io.Writer, c cpu.Comparison, width int) {
 	}
 
 	for i, e := range c.Entries {
-		fmt.Fprintf(w, "%-8s  %s\n", e.Name, curves[i].line(peak))
+		fmt.Fprintf(w, "%-8s  %s\n", e.Name, curves[i].render(peak))
 	}
 	writeScale(w, "waiting tasks", peak, width, end)
 }

@@ -37,11 +37,11 @@ type ganttChart struct {
 	Lanes  []ganttLane `json:"lanes"`
 }
 
-// lanes puts tasks into as few rows as possible, so that tasks of one row did not run at the same time.
-func lanes(ts []control.TaskInfo) (all []ganttLane) {
-	first := began(ts[0])
+// assignLanes puts tasks into as few rows as possible, so that tasks of one row did not run at the same time.
+func assignLanes(ts []control.TaskInfo) (all []ganttLane) {
+	first := startMillis(ts[0])
 	for _, t := range ts {
-		s := ganttBar{t.ID, t.Name, began(t) - first, began(t) - first + max(1, int64(t.Execution*1000)),
+		s := ganttBar{t.ID, t.Name, startMillis(t) - first, startMillis(t) - first + max(1, int64(t.Execution*1000)),
 			t.State == "running"}
 		i := slices.IndexFunc(all, func(l ganttLane) bool {
 			return l.Peer == t.Peer && l.Tasks[len(l.Tasks)-1].End <= s.Start
@@ -63,13 +63,13 @@ const (
 	nameMax  = 20 // characters of a task's name below a drawing
 )
 
-func schedGantt() *cobra.Command {
+func schedGanttCmd() *cobra.Command {
 	c := &cobra.Command{Use: "gantt", Short: "draw which tasks ran when on each peer", Args: cobra.NoArgs,
 		Long: `gantt draws the newest tasks over time, a row for each task that a peer ran at the same time. Of many
 tasks it draws how many ran on each peer. The drawing is as wide as the terminal.`}
 
 	f := control.TaskFilter{}
-	svg := recorded(c, &f, 30)
+	svg := addHistoryFlags(c, &f, 30)
 	whole := c.Flags().Bool("all", false, "look at all tasks that the cluster remembers")
 	live := c.Flags().Bool("running", false, "also draw the tasks that run now")
 	c.MarkFlagsMutuallyExclusive("all", "limit")
@@ -85,32 +85,32 @@ tasks it draws how many ran on each peer. The drawing is as wide as the terminal
 			ts, err = runningTasks(c, f.Peer)
 		}
 		if err == nil {
-			ts, err = ran(c, f, ts...)
+			ts, err = fetchStartedTasks(c, f, ts...)
 		}
 		if err != nil {
 			return err
 		}
 
-		all := lanes(ts)
+		all := assignLanes(ts)
 		if *svg != "" {
 			if err := simcmd.WritePicture(c, *svg, drawLanes(all)); err != nil {
 				return err
 			}
 		}
-		return cli.Answer(c, ganttChart{1, all}, func(w io.Writer) { writeGantt(w, all, columnsOf(c)) })
+		return cli.PrintResult(c, ganttChart{1, all}, func(w io.Writer) { writeGantt(w, all, terminalWidth(c)) })
 	}
 	return c
 }
 
 // runningTasks returns the tasks that run on a peer, or with "" on all.
 func runningTasks(c *cobra.Command, peer string) ([]control.TaskInfo, error) {
-	d, err := planeAsk[control.Tasks](c, "task/list", control.TaskPage{})
+	d, err := callPlane[control.Tasks](c, "task/list", control.TaskPage{})
 	return slices.DeleteFunc(d.Tasks, func(t control.TaskInfo) bool {
 		return t.State != "running" || (peer != "" && t.Peer != peer)
 	}), err
 }
 
-func span(all []ganttLane) (end int64) {
+func chartEnd(all []ganttLane) (end int64) {
 	for _, l := range all {
 		end = max(end, l.Tasks[len(l.Tasks)-1].End)
 	}
@@ -127,7 +127,7 @@ func writeGantt(w io.Writer, all []ganttLane, width int) {
 		name = max(name, len(l.Peer))
 	}
 
-	fmt.Fprintf(w, "%d tasks in %s\n", tasks, brief(time.Duration(span(all))*time.Millisecond))
+	fmt.Fprintf(w, "%d tasks in %s\n", tasks, formatBrief(time.Duration(chartEnd(all))*time.Millisecond))
 	if tasks <= len(marks) && len(all) <= rowsMax {
 		writeLanes(w, all, max(width-name-2, 20), width)
 	} else {
@@ -137,7 +137,7 @@ func writeGantt(w io.Writer, all []ganttLane, width int) {
 
 // writeLanes draws a row for each lane. Each task has its character.
 func writeLanes(w io.Writer, all []ganttLane, chart, width int) {
-	end := span(all)
+	end := chartEnd(all)
 	n := 0
 	wide := int64(chart)
 	var legend []string
@@ -167,11 +167,11 @@ func writeLoads(w io.Writer, all []ganttLane, chart int) {
 	}
 
 	var peers []*peerLoad
-	end := span(all)
+	end := chartEnd(all)
 	peak := 0.0
 	for _, l := range all { // ordered by peer
 		if len(peers) == 0 || peers[len(peers)-1].peer != l.Peer {
-			peers = append(peers, &peerLoad{peer: l.Peer, curve: newCurve(chart, end)})
+			peers = append(peers, &peerLoad{peer: l.Peer, curve: newSparkline(chart, end)})
 		}
 		p := peers[len(peers)-1]
 		for _, s := range l.Tasks {
@@ -185,14 +185,14 @@ func writeLoads(w io.Writer, all []ganttLane, chart int) {
 	shown := peers[:min(len(peers), peersMax)]
 	slices.SortFunc(shown, func(a, b *peerLoad) int { return cmp.Compare(a.peer, b.peer) })
 	for _, p := range shown {
-		fmt.Fprintf(w, "%s\t%s\n", p.peer, p.curve.line(peak))
+		fmt.Fprintf(w, "%s\t%s\n", p.peer, p.curve.render(peak))
 	}
 	writeScale(w, "running tasks", peak, chart, end)
 
 	fmt.Fprintln(w, "\nPEER\tTASKS\tAT ONCE\tMEAN TIME")
 	for _, p := range shown {
 		fmt.Fprintf(w, "%s\t%d\t%.1f\t%s\n", p.peer, p.tasks, float64(p.work)/float64(max(end, 1)),
-			brief(time.Duration(p.work)*time.Millisecond/time.Duration(p.tasks)))
+			formatBrief(time.Duration(p.work)*time.Millisecond/time.Duration(p.tasks)))
 	}
 	if more := len(peers) - len(shown); more > 0 {
 		fmt.Fprintf(w, "%d more peers had less to do\n", more)
@@ -225,7 +225,7 @@ func shorten(name string, limit int) string {
 
 func drawLanes(all []ganttLane) *draw.Picture {
 	const left, width, height, top = 110, 800, 30, 40
-	end := span(all)
+	end := chartEnd(all)
 	p := &draw.Picture{Width: left + width + 20, Height: float64(top + height*len(all) + 30)}
 	p.Text(left, 24, "start", 15, draw.Ink, fmt.Sprintf("tasks by peer, %s in all",
 		time.Duration(end)*time.Millisecond))

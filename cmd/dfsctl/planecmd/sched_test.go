@@ -21,7 +21,7 @@ import (
 // The workload has all tasks, however many, and leaves out idle times.
 func TestWorkloadOfTasks(t *testing.T) {
 	at := func(s float64) time.Time { return time.Unix(1e9, 0).Add(time.Duration(s * 1e9)) }
-	ps := workload([]control.TaskInfo{
+	ps := workloadOf([]control.TaskInfo{
 		{ID: "late", Submitted: at(3600), Execution: 1, Priority: 5}, {ID: "a", Submitted: at(0), Execution: 2},
 		{ID: "b", Submitted: at(1), Execution: 0.0001},
 		{ID: "last", Submitted: at(3600.5), Execution: 1},
@@ -43,7 +43,7 @@ func TestCompareTasksOfAnyPriority(t *testing.T) {
 			if c := compareTasks(ps, cpu.Options{}); len(c.Skipped) > 0 {
 				t.Errorf("%d and %d: %v", least, top, c.Skipped)
 			}
-			tickets, nice := prioritized(ps, discipline.Stride), prioritized(ps, discipline.CFS)
+			tickets, nice := withScaledPriorities(ps, discipline.Stride), withScaledPriorities(ps, discipline.CFS)
 			if least < top && (tickets[0].Priority >= tickets[1].Priority || nice[0].Priority <= nice[1].Priority) {
 				t.Errorf("%d and %d: %v, %v", least, top, tickets, nice)
 			}
@@ -62,14 +62,14 @@ func TestDrawingsOfManyTasks(t *testing.T) {
 	}
 	for _, n := range []int{1, 30, 61, len(many)} {
 		ts := slices.Clone(many[:n])
-		ps := workload(ts)
-		o := turns(cpu.Options{CPUs: 8}, 50, ps)
+		ps := workloadOf(ts)
+		o := withQuantum(cpu.Options{CPUs: 8}, 50, ps)
 		results := compareTasks(ps, o)
 		for _, width := range []int{60, 80, 200} {
 			for name, write := range map[string]func(io.Writer){
-				"gantt":    func(w io.Writer) { writeGantt(w, lanes(ts), width) },
+				"gantt":    func(w io.Writer) { writeGantt(w, assignLanes(ts), width) },
 				"compare":  func(w io.Writer) { writeDisciplines(w, results, o) },
-				"compared": func(w io.Writer) { writeCompared(w, results, o.CPUs, width) },
+				"compared": func(w io.Writer) { writeComparisonChart(w, results, o.CPUs, width) },
 			} {
 				var b bytes.Buffer
 				w := tabwriter.NewWriter(&b, 0, 8, 2, ' ', 0)

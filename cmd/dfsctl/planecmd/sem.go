@@ -14,7 +14,7 @@ import (
 	"dfs/sched/control"
 )
 
-func semCommand() *cobra.Command {
+func semCmd() *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "sem",
 		Short: "semaphores that the whole cluster shares",
@@ -30,7 +30,7 @@ If this machine fails, its grants are given back after 15 s. A process that was 
 continue after that and believe that it still holds its permit. Fencing tokens protect against
 this: every grant has a token, later grants have higher ones, and "kv set --fence NAME:TOKEN"
 changes nothing once the grant is over.`,
-	}, semCreate(), semWait(), semSignal(), semInfo(), semList(), semDelete())
+	}, semCreateCmd(), semWaitCmd(), semSignalCmd(), semInfoCmd(), semListCmd(), semDeleteCmd())
 }
 
 func semNames(doc control.Semaphores) (names []string) {
@@ -40,22 +40,22 @@ func semNames(doc control.Semaphores) (names []string) {
 	return names
 }
 
-var completeSem = planeNames("sem/list", semNames)
+var completeSem = newCompleter("sem/list", semNames)
 
-func semCreate() *cobra.Command {
+func semCreateCmd() *cobra.Command {
 	c := &cobra.Command{Use: "create NAME", Short: "make a semaphore", Args: cobra.ExactArgs(1)}
 	permits := c.Flags().Uint64("permits", 1, "how many may hold it at once")
 	binary := c.Flags().Bool("binary", false, "a binary semaphore: never more than one permit")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		ask := control.SemaphoreAsk{Name: args[0], Permits: *permits, Binary: *binary}
-		return planeDo(c, "sem/create", ask, func(w io.Writer, d control.Done) {
+		return callAndPrint(c, "sem/create", ask, func(w io.Writer, d control.Done) {
 			if d.Again {
 				fmt.Fprintf(w, "%s was there\n", args[0])
 				return
 			}
 			fmt.Fprintf(w, "created %s with %d permits\n", args[0], *permits)
 			if *permits == 0 {
-				name := cli.Quoted(args[0])
+				name := cli.ShellQuote(args[0])
 				fmt.Fprintf(w, "a producer adds one: dfsctl sem signal %s --add\n", name)
 				fmt.Fprintf(w, "a consumer uses one up: dfsctl sem wait %s --consume\n", name)
 			}
@@ -70,7 +70,7 @@ type holdFlags struct {
 	pid        *int
 }
 
-func addHolding(c *cobra.Command) holdFlags {
+func addHoldFlags(c *cobra.Command) holdFlags {
 	return holdFlags{
 		human.Duration.Flag(c.Flags(), "hold", "", "hold it for this time, whichever processes end"),
 		c.Flags().String("as", "",
@@ -84,14 +84,14 @@ func addHolding(c *cobra.Command) holdFlags {
 // deadlocks.
 const processVariable = "DFS_PROCESS"
 
-// processNamed returns the process's name: that of --as, or of the command that called dfsctl.
-func processNamed(as string) string { return cmp.Or(as, os.Getenv(processVariable)) }
+// processName returns the process's name: that of --as, or of the command that called dfsctl.
+func processName(as string) string { return cmp.Or(as, os.Getenv(processVariable)) }
 
-// hold returns how long a permit or message is held. Without --hold or --pid, it is held while the process that called
+// parse returns how long a permit or message is held. Without --hold or --pid, it is held while the process that called
 // dfsctl lives. If dfsctl runs a command, it is held while dfsctl itself lives.
-func (h holdFlags) hold(command bool) (hold control.Hold, err error) {
-	hold = control.Hold{Owner: processNamed(*h.owner), PID: *h.pid}
-	hold.TTL, err = duration(*h.ttl)
+func (h holdFlags) parse(command bool) (hold control.Hold, err error) {
+	hold = control.Hold{Owner: processName(*h.owner), PID: *h.pid}
+	hold.TTL, err = parseOptionalDuration(*h.ttl)
 	if err != nil {
 		return hold, err
 	}
@@ -108,7 +108,7 @@ func (h holdFlags) hold(command bool) (hold control.Hold, err error) {
 	return hold, nil
 }
 
-func semWait() *cobra.Command {
+func semWaitCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "wait NAME [-- COMMAND...]",
 		Short: "wait for a permit, and hold it",
@@ -124,7 +124,7 @@ Only "sem signal --add" adds a new one. No grant is left, so there is no token.`
 		Example: `  dfsctl sem wait printer -- lpr report.ps
   token=$(dfsctl sem wait printer --pid $$); lpr report.ps; dfsctl sem signal printer --token $token
   dfsctl sem wait items --consume`,
-		Args: commandAfter(1), ValidArgsFunction: completeSem,
+		Args: argsThenCommand(1), ValidArgsFunction: completeSem,
 	}
 
 	ask := control.SemaphoreAsk{}
@@ -133,41 +133,41 @@ Only "sem signal --add" adds a new one. No grant is left, so there is no token.`
 	c.Flags().BoolVar(&ask.Consume, "consume", false, "use the permit up, as a consumer does")
 	c.Flags().BoolVar(&ask.Try, "try", false, "do not wait")
 	c.Flags().BoolVar(&ask.Avoid, "refuse-deadlock", false, "fail instead of waiting if that would be a deadlock")
-	h := addHolding(c)
+	h := addHoldFlags(c)
 
 	c.RunE = func(c *cobra.Command, args []string) error {
 		var err error
 		ask.Name = args[0]
 		command := args[1:]
-		ask.Hold, err = h.hold(len(command) > 0)
+		ask.Hold, err = h.parse(len(command) > 0)
 		if err != nil {
 			return err
 		}
 		if ask.Consume && ask.Hold.TTL > 0 {
 			return fault.New("sem wait", fault.Invalid, "--consume and --hold exclude each other")
 		}
-		ask.Timeout, err = duration(*timeout)
+		ask.Timeout, err = parseOptionalDuration(*timeout)
 		if err != nil {
 			return err
 		}
 
-		g, err := planeAsk[control.Grant](c, "sem/wait", ask)
+		g, err := callPlane[control.Grant](c, "sem/wait", ask)
 		if err != nil {
-			return noSem(err)
+			return addSemHint(err)
 		}
 
 		switch {
 		case ask.Consume && len(command) == 0:
-			return cli.Answer(c, g, func(io.Writer) {})
+			return cli.PrintResult(c, g, func(io.Writer) {})
 		case ask.Consume:
 			return runCommand(c, command, nil, processVariable+"="+g.Process)
 		case len(command) == 0:
-			return cli.Answer(c, g, func(w io.Writer) { fmt.Fprintln(w, g.Token) })
+			return cli.PrintResult(c, g, func(w io.Writer) { fmt.Fprintln(w, g.Token) })
 		}
 
 		err = runCommand(c, command, nil, fmt.Sprintf("DFS_TOKEN=%d", g.Token),
 			processVariable+"="+g.Process)
-		_, serr := planeAskAfter[control.SemaphoreInfo](c, "sem/signal",
+		_, serr := callPlaneUncancelled[control.SemaphoreInfo](c, "sem/signal",
 			control.SemaphoreAsk{Name: ask.Name, Token: g.Token})
 		if serr != nil && err == nil {
 			err = serr
@@ -177,7 +177,7 @@ Only "sem signal --add" adds a new one. No grant is left, so there is no token.`
 	return c
 }
 
-func noSem(err error) error {
+func addSemHint(err error) error {
 	if fault.KindOf(err) == fault.NotExist && fault.NextStep(err) == "" {
 		return cli.Hint(err, "dfsctl sem create NAME, or dfsctl sem list")
 	}
@@ -187,7 +187,7 @@ func noSem(err error) error {
 	return err
 }
 
-func semSignal() *cobra.Command {
+func semSignalCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "signal NAME",
 		Short: "give a permit back",
@@ -206,7 +206,7 @@ does.`,
 
 	c.RunE = func(c *cobra.Command, args []string) error {
 		ask.Name = args[0]
-		ask.Hold.Owner = processNamed(ask.Hold.Owner)
+		ask.Hold.Owner = processName(ask.Hold.Owner)
 		if ask.Hold.PID == 0 {
 			ask.Hold.PID = os.Getppid()
 		}
@@ -214,25 +214,25 @@ does.`,
 			return fault.New("sem signal", fault.Invalid, "--token and --add exclude each other")
 		}
 
-		doc, err := planeAsk[control.SemaphoreInfo](c, "sem/signal", ask)
+		doc, err := callPlane[control.SemaphoreInfo](c, "sem/signal", ask)
 		if fault.KindOf(err) == fault.Stale {
 			err = cli.Hint(err, "dfsctl sem info %s", args[0])
 		}
 		if err != nil {
-			return noSem(err)
+			return addSemHint(err)
 		}
-		return cli.Answer(c, doc, func(w io.Writer) {
+		return cli.PrintResult(c, doc, func(w io.Writer) {
 			fmt.Fprintf(w, "%s has %d of %d permits free\n", doc.Name, doc.Free, doc.Permits)
 		})
 	}
 	return c
 }
 
-func semInfo() *cobra.Command {
+func semInfoCmd() *cobra.Command {
 	c := &cobra.Command{Use: "info NAME", Short: "the holders of a semaphore, and who waits", Args: cobra.ExactArgs(1),
 		ValidArgsFunction: completeSem}
 	c.RunE = func(c *cobra.Command, args []string) error {
-		return planeDo(c, "sem/info", control.SemaphoreAsk{Name: args[0]},
+		return callAndPrint(c, "sem/info", control.SemaphoreAsk{Name: args[0]},
 			func(w io.Writer, s control.SemaphoreInfo) {
 				fmt.Fprintf(w, "%s has %d of %d permits free; %d hold it, %d wait\n", s.Name, s.Free, s.Permits,
 					len(s.Holders), len(s.Waiters))
@@ -250,10 +250,10 @@ func semInfo() *cobra.Command {
 	return c
 }
 
-func semList() *cobra.Command {
+func semListCmd() *cobra.Command {
 	c := &cobra.Command{Use: "list", Short: "all semaphores", Args: cobra.NoArgs}
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		return planeDo(c, "sem/list", struct{}{}, func(w io.Writer, d control.Semaphores) {
+		return callAndPrint(c, "sem/list", struct{}{}, func(w io.Writer, d control.Semaphores) {
 			fmt.Fprintln(w, "SEMAPHORE\tPERMITS\tFREE\tHOLD\tWAIT")
 			for _, s := range d.Semaphores {
 				fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%d\n", s.Name, s.Permits, s.Free, len(s.Holders), len(s.Waiters))
@@ -263,19 +263,19 @@ func semList() *cobra.Command {
 	return c
 }
 
-func semDelete() *cobra.Command {
+func semDeleteCmd() *cobra.Command {
 	c := &cobra.Command{Use: "remove NAME", Short: "remove a semaphore; exit code 7 while it is held or waited for",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeSem}
 	force := c.Flags().Bool("force", false, "delete it in any case: waiting processes get an error, and grants end")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		doc, err := planeAsk[control.Done](c, "sem/delete", control.SemaphoreAsk{Name: args[0], Force: *force})
+		doc, err := callPlane[control.Done](c, "sem/delete", control.SemaphoreAsk{Name: args[0], Force: *force})
 		if fault.KindOf(err) == fault.Conflict {
 			err = cli.Hint(err, "dfsctl sem info %s; or --force", args[0])
 		}
 		if err != nil {
-			return noSem(err)
+			return addSemHint(err)
 		}
-		return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "deleted %s\n", args[0]) })
+		return cli.PrintResult(c, doc, func(w io.Writer) { fmt.Fprintf(w, "deleted %s\n", args[0]) })
 	}
 	return c
 }

@@ -14,26 +14,27 @@ import (
 	"dfs/sched/control"
 )
 
-func (x *Commands) task() *cobra.Command {
+func (x *Commands) taskCmd() *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "task",
 		Short: "the tasks of the cluster: programs that wait, run or have ended",
 		Long: `task shows and controls the tasks that "dfsctl run" submitted. An id may be cut to its first
 characters if they fit one task only. The cluster remembers the newest 10,000 tasks that have
 ended. Only the peer that ran a task keeps its output.`,
-	}, taskList(), taskInfo(), taskLogs(), TaskWhy(), orBatch(taskCancel(), x.cancelBatch),
-		orBatch(taskRetry(), retryBatch), taskMove(), orBatch(taskWait(), x.waitBatch), taskHistory(), taskStats(),
-		x.taskBatch())
+	}, taskListCmd(), taskInfoCmd(), taskLogsCmd(), TaskWhyCmd(), withBatchFlag(taskCancelCmd(), x.cancelBatch),
+		withBatchFlag(taskRetryCmd(), retryBatch), taskMoveCmd(), withBatchFlag(taskWaitCmd(), x.waitBatch),
+		taskHistoryCmd(), taskStatsCmd(),
+		x.taskBatchCmd())
 }
 
-var completeTask = planeNames("task/list", func(d control.Tasks) (ids []string) {
+var completeTask = newCompleter("task/list", func(d control.Tasks) (ids []string) {
 	for _, t := range d.Tasks {
 		ids = append(ids, t.ID+"\t"+t.Name)
 	}
 	return ids
 })
 
-func seconds(s float64) string {
+func formatSeconds(s float64) string {
 	return time.Duration(s * float64(time.Second)).Round(time.Millisecond).String()
 }
 
@@ -45,16 +46,16 @@ func writeTasks(w io.Writer, ts []control.TaskInfo) {
 			name = "(confidential)"
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n", t.ID, t.State, cli.Printable(name), orDash(t.Peer),
-			t.Attempt, seconds(t.Waiting), seconds(t.Execution), t.Owner)
+			t.Attempt, formatSeconds(t.Waiting), formatSeconds(t.Execution), t.Owner)
 	}
 }
 
-func taskList() *cobra.Command {
+func taskListCmd() *cobra.Command {
 	c := &cobra.Command{Use: "list", Short: "tasks that wait or run", Args: cobra.NoArgs}
 	var page control.TaskPage
 	c.Flags().Uint64Var(&page.Limit, "limit", 0, "at most this many, the oldest (default: all)")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		return planeDo(c, "task/list", page, func(w io.Writer, d control.Tasks) {
+		return callAndPrint(c, "task/list", page, func(w io.Writer, d control.Tasks) {
 			more := ""
 			if d.More {
 				more = "more than "
@@ -68,17 +69,17 @@ func taskList() *cobra.Command {
 	return c
 }
 
-// oneTask makes a command whose answer is a task.
-func oneTask(use, short, verb string, text func(io.Writer, control.TaskInfo)) *cobra.Command {
+// newTaskQueryCmd makes a command whose answer is a task.
+func newTaskQueryCmd(use, short, verb string, text func(io.Writer, control.TaskInfo)) *cobra.Command {
 	c := &cobra.Command{Use: use + " ID", Short: short, Args: cobra.ExactArgs(1), ValidArgsFunction: completeTask}
 	c.RunE = func(c *cobra.Command, args []string) error {
-		return planeDo(c, verb, control.TaskName{ID: args[0]}, text)
+		return callAndPrint(c, verb, control.TaskName{ID: args[0]}, text)
 	}
 	return c
 }
 
-func taskInfo() *cobra.Command {
-	return oneTask("info", "all that is known of a task", "task/info", func(w io.Writer, t control.TaskInfo) {
+func taskInfoCmd() *cobra.Command {
+	return newTaskQueryCmd("info", "all that is known of a task", "task/info", func(w io.Writer, t control.TaskInfo) {
 		fmt.Fprintf(w, "%s is %s\n", t.ID, t.State)
 		fmt.Fprintf(w, "name\t%s\nowner\t%s at %s\nattempt\t%d\npeer\t%s\n", cli.Printable(t.Name), t.Owner, t.Home,
 			t.Attempt, orDash(t.Peer))
@@ -95,12 +96,12 @@ func taskInfo() *cobra.Command {
 		}
 
 		if t.ExitCode != nil {
-			fmt.Fprintf(w, "ended\t%s\n", ending(t))
+			fmt.Fprintf(w, "ended\t%s\n", formatEnding(t))
 		}
-		fmt.Fprintf(w, "times\twaited %s, ran %s, %s of CPU\n", seconds(t.Waiting), seconds(t.Execution),
-			seconds(t.CPU))
+		fmt.Fprintf(w, "times\twaited %s, ran %s, %s of CPU\n", formatSeconds(t.Waiting), formatSeconds(t.Execution),
+			formatSeconds(t.CPU))
 		if t.Expected > 0 {
-			fmt.Fprintf(w, "expected\t%s\n", seconds(t.Expected))
+			fmt.Fprintf(w, "expected\t%s\n", formatSeconds(t.Expected))
 		}
 
 		if len(t.Result) > 0 && string(t.Result) != "null" {
@@ -115,8 +116,8 @@ func taskInfo() *cobra.Command {
 	})
 }
 
-// ending says how a task ended, with the exit code if a program has ended.
-func ending(t control.TaskInfo) string {
+// formatEnding says how a task ended, with the exit code if a program has ended.
+func formatEnding(t control.TaskInfo) string {
 	switch t.Cause {
 	case "": // cancelled before it began
 		return t.State
@@ -126,9 +127,9 @@ func ending(t control.TaskInfo) string {
 	return fmt.Sprintf("%s, exit code %d", t.Cause, *t.ExitCode)
 }
 
-// TaskWhy makes `task why`.
-func TaskWhy() *cobra.Command {
-	return oneTask("why", "why a task waits, peer by peer, or why it runs where it does", "task/info",
+// TaskWhyCmd makes `task why`.
+func TaskWhyCmd() *cobra.Command {
+	return newTaskQueryCmd("why", "why a task waits, peer by peer, or why it runs where it does", "task/info",
 		func(w io.Writer, t control.TaskInfo) {
 			fmt.Fprintf(w, "%s is %s\n", t.ID, t.State)
 			for _, r := range t.Reasons {
@@ -137,7 +138,7 @@ func TaskWhy() *cobra.Command {
 		})
 }
 
-func taskCancel() *cobra.Command {
+func taskCancelCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use: "cancel ID", Short: "end a task; returns when nothing of it runs any more", Args: cobra.ExactArgs(1),
 		Long: `cancel sends SIGTERM to the program of a task, so that it can clean up. What has not ended after 10 s,
@@ -150,37 +151,37 @@ or --grace, is killed.`,
 	c.RunE = func(c *cobra.Command, args []string) error {
 		ask := control.TaskName{ID: args[0]}
 		if *grace != "" {
-			d, err := duration(*grace)
+			d, err := parseOptionalDuration(*grace)
 			if err != nil {
 				return err
 			}
 			ask.Grace = &d
 		}
-		return planeDo(c, "task/cancel", ask, func(w io.Writer, t control.TaskInfo) {
+		return callAndPrint(c, "task/cancel", ask, func(w io.Writer, t control.TaskInfo) {
 			fmt.Fprintf(w, "%s is %s\n", t.ID, t.State)
 		})
 	}
 	return c
 }
 
-func taskRetry() *cobra.Command {
+func taskRetryCmd() *cobra.Command {
 	c := &cobra.Command{Use: "retry ID", Short: "run a task again that failed or was cancelled",
 		Args: cobra.ExactArgs(1)}
 	c.RunE = func(c *cobra.Command, args []string) error {
-		return planeDo(c, "task/retry", control.TaskName{ID: args[0]}, func(w io.Writer, d control.Done) {
+		return callAndPrint(c, "task/retry", control.TaskName{ID: args[0]}, func(w io.Writer, d control.Done) {
 			fmt.Fprintf(w, "%s is pending\n", d.Name)
 		})
 	}
 	return c
 }
 
-func taskMove() *cobra.Command {
+func taskMoveCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use: "move ID PEER", Short: "continue a task on another peer, from its last checkpoint if it made any",
 		Args: cobra.ExactArgs(2), ValidArgsFunction: completeTask,
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
-		return planeDo(c, "task/move", control.TaskMove{ID: args[0], Peer: args[1]},
+		return callAndPrint(c, "task/move", control.TaskMove{ID: args[0], Peer: args[1]},
 			func(w io.Writer, d control.Done) {
 				fmt.Fprintf(w, "%s continues on %s\n", d.Name, args[1])
 			})
@@ -188,20 +189,20 @@ func taskMove() *cobra.Command {
 	return c
 }
 
-func taskWait() *cobra.Command {
+func taskWaitCmd() *cobra.Command {
 	c := &cobra.Command{Use: "wait ID", Short: "wait until a task has ended; the exit code is the task's",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeTask}
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "", "how long to wait (default: for ever)")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		within, err := duration(*timeout)
+		within, err := parseOptionalDuration(*timeout)
 		if err != nil {
 			return err
 		}
-		t, err := planeAsk[control.TaskInfo](c, "task/wait", control.TaskName{ID: args[0], Timeout: within})
+		t, err := callPlane[control.TaskInfo](c, "task/wait", control.TaskName{ID: args[0], Timeout: within})
 		if err != nil {
 			return err
 		}
-		if err := cli.Answer(c, t, func(w io.Writer) { fmt.Fprintf(w, "%s is %s\n", t.ID, t.State) }); err != nil {
+		if err := cli.PrintResult(c, t, func(w io.Writer) { fmt.Fprintf(w, "%s is %s\n", t.ID, t.State) }); err != nil {
 			return err
 		}
 		if code := exitCode(t); code != 0 {
@@ -212,7 +213,7 @@ func taskWait() *cobra.Command {
 	return c
 }
 
-func taskLogs() *cobra.Command {
+func taskLogsCmd() *cobra.Command {
 	c := &cobra.Command{Use: "logs ID", Short: "the output of a task", Args: cobra.ExactArgs(1),
 		ValidArgsFunction: completeTask}
 	follow := c.Flags().BoolP("follow", "f", false, "follow the output until the task has ended")
@@ -224,7 +225,7 @@ func taskLogs() *cobra.Command {
 		}
 
 		for ask := (control.OutputAsk{ID: args[0], Now: true}); ; {
-			doc, err := planeAsk[control.Output](c, "task/output", ask)
+			doc, err := callPlane[control.Output](c, "task/output", ask)
 			if err != nil {
 				return err
 			}
@@ -246,7 +247,7 @@ func taskLogs() *cobra.Command {
 	return c
 }
 
-func taskHistory() *cobra.Command {
+func taskHistoryCmd() *cobra.Command {
 	c := &cobra.Command{Use: "history", Short: "tasks that have ended, the newest last: owner, program and peer",
 		Args: cobra.NoArgs}
 	f := control.TaskFilter{}
@@ -256,16 +257,16 @@ func taskHistory() *cobra.Command {
 	c.Flags().StringVar(&f.Peer, "peer", "", "only tasks that ran on this peer")
 	c.Flags().StringVar(&f.Name, "name", "", "only tasks with this program")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		return planeDo(c, "task/history", f, func(w io.Writer, d control.Tasks) { writeTasks(w, d.Tasks) })
+		return callAndPrint(c, "task/history", f, func(w io.Writer, d control.Tasks) { writeTasks(w, d.Tasks) })
 	}
 	return c
 }
 
-func taskStats() *cobra.Command {
+func taskStatsCmd() *cobra.Command {
 	c := &cobra.Command{Use: "stats", Short: "waiting, execution and turnaround times, by peer and in total",
 		Args: cobra.NoArgs}
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		return planeDo(c, "task/stats", struct{}{}, func(w io.Writer, d control.TaskStats) {
+		return callAndPrint(c, "task/stats", struct{}{}, func(w io.Writer, d control.TaskStats) {
 			fmt.Fprintf(w, "%d wait, %d run, %d done, %d failed, %d cancelled\n", d.Pending, d.Running, d.Done,
 				d.Failed, d.Cancelled)
 			if d.Hits+d.Misses > 0 {
@@ -274,7 +275,7 @@ func taskStats() *cobra.Command {
 			fmt.Fprintln(w, "PEER\tTASKS\tSUCCEEDED\tWAITING\tEXECUTION\tTURNAROUND\tPER SECOND")
 			for _, p := range append(d.Peers, d.All) {
 				fmt.Fprintf(w, "%s\t%d\t%.0f%%\t%s\t%s\t%s\t%.2f\n", p.Peer, p.Tasks, 100*p.Succeeded,
-					seconds(p.Waiting), seconds(p.Execution), seconds(p.Turnaround), p.Throughput)
+					formatSeconds(p.Waiting), formatSeconds(p.Execution), formatSeconds(p.Turnaround), p.Throughput)
 			}
 		})
 	}

@@ -13,8 +13,8 @@ import (
 	"dfs/sched/control"
 )
 
-// orBatch adds the flag --batch to a command for one task. With the flag, whole runs in place of the command.
-func orBatch(c *cobra.Command, whole func(*cobra.Command, control.Siblings) error) *cobra.Command {
+// withBatchFlag adds the flag --batch to a command for one task. With the flag, whole runs in place of the command.
+func withBatchFlag(c *cobra.Command, whole func(*cobra.Command, control.Siblings) error) *cobra.Command {
 	batch := c.Flags().Bool("batch", false, "all tasks that were submitted with ID, by --each, --array or task batch")
 	if c.Flags().Lookup("grace") != nil {
 		c.MarkFlagsMutuallyExclusive("batch", "grace")
@@ -25,19 +25,20 @@ func orBatch(c *cobra.Command, whole func(*cobra.Command, control.Siblings) erro
 		if !*batch {
 			return single(c, args)
 		}
-		all, err := planeAsk[control.Siblings](c, "task/siblings", control.TaskName{ID: args[0]})
+		all, err := callPlane[control.Siblings](c, "task/siblings", control.TaskName{ID: args[0]})
 		if err != nil {
 			return err
 		}
-		if n := missing(all); n > 0 {
-			note(c, fmt.Sprintf("%d of the batch's %d tasks have left the history, or were not submitted", n, all.Size))
+		if n := missingTaskCount(all); n > 0 {
+			printNote(c, fmt.Sprintf("%d of the batch's %d tasks have left the history, or were not submitted", n,
+				all.Size))
 		}
 		return whole(c, all)
 	}
 	return c
 }
 
-func missing(all control.Siblings) int { return all.Size - len(all.Tasks) }
+func missingTaskCount(all control.Siblings) int { return all.Size - len(all.Tasks) }
 
 func idsAndInputs(all control.Siblings) (ids, inputs []string) {
 	for _, t := range all.Tasks {
@@ -50,7 +51,7 @@ func idsAndInputs(all control.Siblings) (ids, inputs []string) {
 // awaitBatch waits until all tasks have ended, and prints how.
 func (x *Commands) awaitBatch(ctx context.Context, c *cobra.Command, all control.Siblings) (*batchWatcher, error) {
 	ids, inputs := idsAndInputs(all)
-	b, err := x.watchBatch(c, inputs)
+	b, err := x.newBatchWatcher(c, inputs)
 	if err == nil {
 		err = b.add(func() ([]string, error) { return ids, nil })
 	}
@@ -59,16 +60,17 @@ func (x *Commands) awaitBatch(ctx context.Context, c *cobra.Command, all control
 	}
 
 	if err != nil && ctx.Err() == context.DeadlineExceeded {
-		err = cli.Hint(fault.New("task wait", fault.Timeout, "%s", b.tally("failed", "cancelled")), "dfsctl task list")
+		err = cli.Hint(fault.New("task wait", fault.Timeout, "%s", b.formatCounts("failed", "cancelled")),
+			"dfsctl task list")
 	}
 	if err != nil {
 		return nil, err
 	}
-	return b, b.summarize(c.OutOrStdout(), missing(all))
+	return b, b.summarize(c.OutOrStdout(), missingTaskCount(all))
 }
 
 func (x *Commands) waitBatch(c *cobra.Command, all control.Siblings) error {
-	within, err := duration(c.Flag("timeout").Value.String())
+	within, err := parseOptionalDuration(c.Flag("timeout").Value.String())
 	if err != nil {
 		return err
 	}
@@ -83,25 +85,25 @@ func (x *Commands) waitBatch(c *cobra.Command, all control.Siblings) error {
 	if b.failure != nil {
 		fmt.Fprintln(c.ErrOrStderr(), "to repeat only the rest: dfsctl task retry --batch", b.failure.ID)
 	}
-	if missing(all) > 0 { // they may have failed
+	if missingTaskCount(all) > 0 { // they may have failed
 		return exitWith(cmp.Or(b.exitCode(), runFailed), nil)
 	}
 	return exitWith(b.exitCode(), nil)
 }
 
 func (x *Commands) cancelBatch(c *cobra.Command, all control.Siblings) (err error) {
-	if missing(all) > 0 && len(all.Tasks) > 0 { // "run --each" may be about to submit them
+	if missingTaskCount(all) > 0 && len(all.Tasks) > 0 { // "run --each" may be about to submit them
 		one := control.TaskName{ID: all.Tasks[len(all.Tasks)-1].ID}
-		if _, err := planeAsk[control.Done](c, "task/close-batch", one); err != nil {
-			note(c, "if its dfsctl run has not ended, press Ctrl-C there: "+cli.PrintableText(fault.Text(err)))
+		if _, err := callPlane[control.Done](c, "task/close-batch", one); err != nil {
+			printNote(c, "if its dfsctl run has not ended, press Ctrl-C there: "+cli.PrintableText(fault.Text(err)))
 		}
-		if all, err = planeAsk[control.Siblings](c, "task/siblings", one); err != nil {
+		if all, err = callPlane[control.Siblings](c, "task/siblings", one); err != nil {
 			return err
 		}
 	}
 
 	ids, _ := idsAndInputs(all)
-	_, err = planeAsk[control.Done](c, "task/cancel-all", control.TaskSet{IDs: ids})
+	_, err = callPlane[control.Done](c, "task/cancel-all", control.TaskSet{IDs: ids})
 	if err == nil {
 		_, err = x.awaitBatch(c.Context(), c, all)
 	}
@@ -109,7 +111,7 @@ func (x *Commands) cancelBatch(c *cobra.Command, all control.Siblings) (err erro
 }
 
 func retryBatch(c *cobra.Command, all control.Siblings) error {
-	client, err := planeClient(c)
+	client, err := newPlaneClient(c)
 	if err != nil {
 		return err
 	}
@@ -120,14 +122,16 @@ func retryBatch(c *cobra.Command, all control.Siblings) error {
 			continue
 		}
 		if t.Awaits != "" { // a retry drops --after
-			note(c, fmt.Sprintf("task %s follows task %s, which has not succeeded or is forgotten; "+
+			printNote(c, fmt.Sprintf("task %s follows task %s, which has not succeeded or is forgotten; "+
 				"to run it anyway: dfsctl task retry %[1]s", t.ID, t.Awaits))
 			continue
 		}
 		if err := client.Ask(c.Context(), "task/retry", control.TaskName{ID: t.ID}, nil); err != nil {
-			return planeHint(err)
+			return addPlaneHint(err)
 		}
 		doc.IDs = append(doc.IDs, t.ID)
 	}
-	return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintln(w, cli.Count(len(doc.IDs), "task"), "will run again") })
+	return cli.PrintResult(c, doc, func(w io.Writer) {
+		fmt.Fprintln(w, cli.Count(len(doc.IDs), "task"), "will run again")
+	})
 }

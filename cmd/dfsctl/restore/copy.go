@@ -49,12 +49,12 @@ type xattr struct {
 // errUnreadable marks a source that is left out: this user may not read it, or see Options.SkipDamaged.
 var errUnreadable = errors.New("unreadable")
 
-// unreadable returns the error for a source that could not be read.
-func (c *copier) unreadable(e dirEntry, err error) error {
+// readError returns the error for a source that could not be read.
+func (c *copier) readError(e dirEntry, err error) error {
 	if c.begun && (errors.Is(err, fs.ErrPermission) || (c.SkipDamaged && oserr.Is(err, syscall.EIO))) {
 		return errUnreadable
 	}
-	return e.failed(err)
+	return e.wrapError(err)
 }
 
 // copy copies a file or tree to a new name in the stage. Of a tree it copies only one path, unless that is empty.
@@ -65,32 +65,33 @@ func (c *copier) copy(from, to dirEntry, only []string) error {
 
 	a, err := attributesOf(from)
 	if err != nil {
-		return c.unreadable(from, err)
+		return c.readError(from, err)
 	}
 
 	first, linked := c.links[a.ino]
 	if linked {
-		if err = os.Link(first.at(), to.at()); oserr.Is(err, syscall.EXDEV) { // a quota lies between the names
-			linked = c.try("hard links", err)
+		// A quota lies between the names.
+		if err = os.Link(first.sysPath(), to.sysPath()); oserr.Is(err, syscall.EXDEV) {
+			linked = c.noteUnset("hard links", err)
 			err = nil
 		}
 	}
 
 	switch {
 	case linked:
-		err = to.failed(err)
+		err = to.wrapError(err)
 	case a.IsDir():
 		err = c.copyDir(from, to, only)
 	case a.Mode().IsRegular():
 		err = c.copyFile(from, to, a.Size())
 	case a.Mode()&fs.ModeSymlink != 0:
 		var target string
-		if target, err = os.Readlink(from.at()); err == nil {
-			err = os.Symlink(target, to.at())
+		if target, err = os.Readlink(from.sysPath()); err == nil {
+			err = os.Symlink(target, to.sysPath())
 		}
-		err = from.failed(err)
+		err = from.wrapError(err)
 	default:
-		if !c.try("special files", makeNode(to, a)) {
+		if !c.noteUnset("special files", makeNode(to, a)) {
 			return nil
 		}
 	}
@@ -98,7 +99,7 @@ func (c *copier) copy(from, to dirEntry, only []string) error {
 		return err
 	}
 
-	c.count()
+	c.countFile()
 	if linked {
 		return nil
 	}
@@ -111,14 +112,14 @@ func (c *copier) copy(from, to dirEntry, only []string) error {
 		c.links[a.ino] = dirEntry{c.stage, below}
 	}
 
-	if err := c.set(to, a); err != nil || c.InPlace {
+	if err := c.applyAttrs(to, a); err != nil || c.InPlace {
 		return err
 	}
 	return checkNotShared(from, to, a)
 }
 
-// count notes a restored file.
-func (c *copier) count() {
+// countFile notes a restored file.
+func (c *copier) countFile() {
 	c.Files++
 	if c.Progress != nil {
 		c.Progress(c.Result)
@@ -128,31 +129,31 @@ func (c *copier) count() {
 func (c *copier) copyDir(from, to dirEntry, only []string) error {
 	src, err := from.open()
 	if err != nil {
-		return c.unreadable(from, err)
+		return c.readError(from, err)
 	}
 	defer src.Close()
 
-	if err := os.Mkdir(to.at(), 0o700); err != nil {
-		return to.failed(err)
+	if err := os.Mkdir(to.sysPath(), 0o700); err != nil {
+		return to.wrapError(err)
 	}
 	dst, err := to.open()
 	if err != nil {
-		return to.failed(err)
+		return to.wrapError(err)
 	}
 	defer dst.Close()
 
-	c.try("layouts", setLayout(to, layoutOf(from)))
+	c.noteUnset("layouts", setLayout(to, layoutOf(from)))
 	if len(only) > 0 {
 		return c.copy(dirEntry{src, only[0]}, dirEntry{dst, only[0]}, only[1:])
 	}
-	return c.eachName(src, func(name string) error { return c.copy(dirEntry{src, name}, dirEntry{dst, name}, nil) })
+	return c.forEachName(src, func(name string) error { return c.copy(dirEntry{src, name}, dirEntry{dst, name}, nil) })
 }
 
-// eachName calls restore for the names of a source, and counts those that are unreadable.
-func (c *copier) eachName(src *openDir, restore func(name string) error) error {
+// forEachName calls restore for the names of a source, and counts those that are unreadable.
+func (c *copier) forEachName(src *openDir, restore func(name string) error) error {
 	names, err := src.names()
 	if err != nil {
-		return src.self().failed(err)
+		return src.self().wrapError(err)
 	}
 	c.begun = true
 	for _, name := range names {
@@ -172,22 +173,22 @@ func (c *copier) eachName(src *openDir, restore func(name string) error) error {
 // copyFile copies the bytes of a file, without its holes. On Linux io.CopyN uses copy_file_range, so that the files
 // share their blocks within a drive.
 func (c *copier) copyFile(from, to dirEntry, size int64) (err error) {
-	src, err := os.Open(from.at())
+	src, err := os.Open(from.sysPath())
 	if err != nil {
-		return c.unreadable(from, err)
+		return c.readError(from, err)
 	}
 	defer src.Close()
 	if c.SkipDamaged { // a copy that shares blocks does not read them
-		if err := c.readThrough(src); err != nil {
-			return c.unreadable(from, err)
+		if err := c.verifyReadable(src); err != nil {
+			return c.readError(from, err)
 		}
 	}
 
-	dst, err := os.OpenFile(to.at(), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	dst, err := os.OpenFile(to.sysPath(), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
-		return to.failed(err)
+		return to.wrapError(err)
 	}
-	defer func() { err = from.failed(cmp.Or(err, dst.Close())) }()
+	defer func() { err = from.wrapError(cmp.Or(err, dst.Close())) }()
 
 	at := int64(0)
 	for at < size {
@@ -211,7 +212,7 @@ func (c *copier) copyFile(from, to dirEntry, size int64) (err error) {
 	return nil
 }
 
-func (c *copier) readThrough(f *os.File) (err error) {
+func (c *copier) verifyReadable(f *os.File) (err error) {
 	for buf := make([]byte, 128<<10); err == nil; err = cmp.Or(c.ctx.Err(), err) {
 		if _, err = f.Read(buf); err == io.EOF {
 			return nil
@@ -225,13 +226,13 @@ func seek(f *os.File, to int64) error {
 	return err
 }
 
-// set gives e the attributes, as far as this user and the file system allow.
-func (c *copier) set(e dirEntry, a fileAttrs) (fatal error) {
+// applyAttrs gives e the attributes, as far as this user and the file system allow.
+func (c *copier) applyAttrs(e dirEntry, a fileAttrs) (fatal error) {
 	try := func(what string, err error) bool {
 		if oserr.Is(err, syscall.EIO, syscall.EROFS) || errors.Is(err, fs.ErrNotExist) {
-			fatal = e.failed(err)
+			fatal = e.wrapError(err)
 		}
-		return c.try(what, err)
+		return c.noteUnset(what, err)
 	}
 
 	const setIDs = 0o6000
@@ -248,8 +249,8 @@ func (c *copier) set(e dirEntry, a fileAttrs) (fatal error) {
 	return fatal
 }
 
-// try counts a failure, and reports whether there was none.
-func (c *copier) try(what string, err error) bool {
+// noteUnset counts a failure, and reports whether there was none.
+func (c *copier) noteUnset(what string, err error) bool {
 	if err != nil {
 		c.Unset[what]++
 	}

@@ -150,7 +150,7 @@ func TestWithoutRoomOnlyEqualFilesAreSpared(t *testing.T) {
 	must(t, c.run(from, to))
 	wantListing(t, to, listing(t, from))
 	want(t, c.Aside+"/edited", "them")
-	if !missing(c.Aside + "/equal") {
+	if !isMissing(c.Aside + "/equal") {
 		t.Error("an equal file takes its room twice")
 	}
 }

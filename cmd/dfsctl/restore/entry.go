@@ -25,19 +25,19 @@ func (d *openDir) self() dirEntry { return dirEntry{d, "."} }
 
 func (e dirEntry) path() string { return filepath.Join(e.in.path, e.name) }
 
-// failed returns err with the path of e, as people know it, or nil.
-func (e dirEntry) failed(err error) error {
+// wrapError returns err with the path of e, as people know it, or nil.
+func (e dirEntry) wrapError(err error) error {
 	if err == nil {
 		return nil
 	}
-	return &fs.PathError{Op: "restore", Path: e.path(), Err: cause(err)}
+	return &fs.PathError{Op: "restore", Path: e.path(), Err: withoutPath(err)}
 }
 
-// cause returns err without the path that the system was given.
-func cause(err error) error {
+// withoutPath returns err without the path that the system was given.
+func withoutPath(err error) error {
 	switch e := err.(type) {
 	case *fs.PathError:
-		return cause(e.Err)
+		return withoutPath(e.Err)
 	case *os.LinkError:
 		return e.Err
 	}
@@ -46,7 +46,7 @@ func cause(err error) error {
 
 // names returns the sorted names in d.
 func (d *openDir) names() ([]string, error) {
-	f, err := os.Open(d.self().at())
+	f, err := os.Open(d.self().sysPath())
 	if err != nil {
 		return nil, err
 	}
@@ -64,17 +64,18 @@ func (d *openDir) isEmpty() bool {
 	return err == nil && len(names) == 0
 }
 
-// empty removes everything in d, a directory that no other user can enter. The caller notices if something stays.
-func (d *openDir) empty() {
+// removeContents removes everything in d, a directory that no other user can enter. The caller notices if something
+// stays.
+func (d *openDir) removeContents() {
 	names, _ := d.names()
 	for _, name := range names {
 		e := dirEntry{d, name}
-		if info, err := os.Lstat(e.at()); err == nil && info.IsDir() && os.Chmod(e.at(), 0o700) == nil {
+		if info, err := os.Lstat(e.sysPath()); err == nil && info.IsDir() && os.Chmod(e.sysPath(), 0o700) == nil {
 			if sub, err := e.open(); err == nil {
-				sub.empty()
+				sub.removeContents()
 				sub.Close()
 			}
 		}
-		os.Remove(e.at())
+		os.Remove(e.sysPath())
 	}
 }

@@ -25,8 +25,8 @@ type handle struct{ fd int }
 
 func (h *handle) Close() { unix.Close(h.fd) }
 
-// at returns a path of e for system calls. It is short, and stays right whatever happens to the directories above.
-func (e dirEntry) at() string { return "/proc/self/fd/" + strconv.Itoa(e.in.fd) + "/" + e.name }
+// sysPath returns a path of e for system calls. It is short, and stays right whatever happens to the directories above.
+func (e dirEntry) sysPath() string { return "/proc/self/fd/" + strconv.Itoa(e.in.fd) + "/" + e.name }
 
 // openPath opens a directory, which need not be readable.
 func openPath(path string) (*openDir, error) {
@@ -98,7 +98,7 @@ func move(from, to dirEntry) error {
 		if err != unix.EINVAL { // otherwise the file system does not know the flag
 			return err
 		}
-		if !missing(to.at()) {
+		if !isMissing(to.sysPath()) {
 			return unix.EEXIST
 		}
 		return unix.Renameat(from.in.fd, from.name, to.in.fd, to.name)
@@ -128,7 +128,7 @@ func exchange(a, b dirEntry) error {
 }
 
 func attributesOf(e dirEntry) (a fileAttrs, err error) {
-	a.FileInfo, err = os.Lstat(e.at())
+	a.FileInfo, err = os.Lstat(e.sysPath())
 	if err != nil {
 		return a, err
 	}
@@ -141,7 +141,7 @@ func attributesOf(e dirEntry) (a fileAttrs, err error) {
 	a.gid = int(st.Gid)
 	a.atime = time.Unix(st.Atim.Unix())
 	a.mtime = a.ModTime()
-	list, err := sized(func(b []byte) (int, error) { return unix.Llistxattr(e.at(), b) })
+	list, err := readIntoBuffer(func(b []byte) (int, error) { return unix.Llistxattr(e.sysPath(), b) })
 	if errors.Is(err, errors.ErrUnsupported) {
 		return a, nil
 	}
@@ -159,7 +159,7 @@ func attributesOf(e dirEntry) (a fileAttrs, err error) {
 // accessOf needs no right to e itself.
 func accessOf(e dirEntry) (acl.FilePerms, error) {
 	var st unix.Stat_t
-	if err := unix.Lstat(e.at(), &st); err != nil {
+	if err := unix.Lstat(e.sysPath(), &st); err != nil {
 		return acl.FilePerms{}, err
 	}
 	f := acl.FilePerms{UID: st.Uid, GID: st.Gid, Mode: st.Mode & 0o7777}
@@ -175,11 +175,11 @@ func accessOf(e dirEntry) (acl.FilePerms, error) {
 }
 
 func getXattr(e dirEntry, name string) ([]byte, error) {
-	return sized(func(b []byte) (int, error) { return unix.Lgetxattr(e.at(), name, b) })
+	return readIntoBuffer(func(b []byte) (int, error) { return unix.Lgetxattr(e.sysPath(), name, b) })
 }
 
-// sized returns what get writes to a buffer that is large enough.
-func sized(get func([]byte) (int, error)) ([]byte, error) {
+// readIntoBuffer returns what get writes to a buffer that is large enough.
+func readIntoBuffer(get func([]byte) (int, error)) ([]byte, error) {
 	b := make([]byte, 1024)
 	n, err := get(b)
 	if err == unix.ERANGE {
@@ -232,8 +232,8 @@ func chown(e dirEntry, a fileAttrs) error {
 }
 
 func chmod(e dirEntry, a fileAttrs) error       { return unix.Fchmodat(e.in.fd, e.name, a.mode&0o7777, 0) }
-func setXattr(e dirEntry, x xattr) error        { return unix.Lsetxattr(e.at(), x.name, x.value, 0) }
-func removeXattr(e dirEntry, name string) error { return unix.Lremovexattr(e.at(), name) }
+func setXattr(e dirEntry, x xattr) error        { return unix.Lsetxattr(e.sysPath(), x.name, x.value, 0) }
+func removeXattr(e dirEntry, name string) error { return unix.Lremovexattr(e.sysPath(), name) }
 
 func setTimes(e dirEntry, a fileAttrs) error {
 	times := []unix.Timespec{unix.NsecToTimespec(a.atime.UnixNano()), unix.NsecToTimespec(a.mtime.UnixNano())}

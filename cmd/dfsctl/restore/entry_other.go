@@ -18,7 +18,7 @@ type handle struct{}
 
 func (*handle) Close() {}
 
-func (e dirEntry) at() string { return e.path() }
+func (e dirEntry) sysPath() string { return e.path() }
 
 func openPath(path string) (*openDir, error) {
 	_, err := os.Stat(path)
@@ -28,15 +28,15 @@ func openPath(path string) (*openDir, error) {
 func (e dirEntry) open() (*openDir, error) { return openPath(e.path()) }
 
 func (e dirEntry) makePrivate() (*openDir, error) {
-	return &openDir{path: e.path()}, os.Mkdir(e.at(), 0o700)
+	return &openDir{path: e.path()}, os.Mkdir(e.sysPath(), 0o700)
 }
 
 // move renames an entry, and replaces nothing.
 func move(from, to dirEntry) error {
-	if !missing(to.at()) {
+	if !isMissing(to.sysPath()) {
 		return fs.ErrExist
 	}
-	return os.Rename(from.at(), to.at())
+	return os.Rename(from.sysPath(), to.sysPath())
 }
 
 func exchange(a, b dirEntry) error {
@@ -51,7 +51,7 @@ func exchange(a, b dirEntry) error {
 }
 
 func attributesOf(e dirEntry) (a fileAttrs, err error) {
-	a.FileInfo, err = os.Lstat(e.at())
+	a.FileInfo, err = os.Lstat(e.sysPath())
 	if err == nil {
 		a.atime = a.ModTime()
 		a.mtime = a.ModTime()
@@ -70,11 +70,11 @@ func makeNode(dirEntry, fileAttrs) error  { return errors.ErrUnsupported }
 func chown(dirEntry, fileAttrs) error     { return nil }
 func setXattr(dirEntry, xattr) error      { return errors.ErrUnsupported }
 func removeXattr(dirEntry, string) error  { return errors.ErrUnsupported }
-func chmod(e dirEntry, a fileAttrs) error { return os.Chmod(e.at(), a.Mode().Perm()) }
+func chmod(e dirEntry, a fileAttrs) error { return os.Chmod(e.sysPath(), a.Mode().Perm()) }
 
 func setTimes(e dirEntry, a fileAttrs) error {
 	if a.Mode()&fs.ModeSymlink != 0 { // Chtimes would follow it
 		return nil
 	}
-	return os.Chtimes(e.at(), a.atime, a.mtime)
+	return os.Chtimes(e.sysPath(), a.atime, a.mtime)
 }

@@ -13,8 +13,8 @@ import (
 // ErrExcluded says that a restore would have to move or change one of Options.Excluded.
 var ErrExcluded = errors.New("a directory that the snapshot leaves out is now in this place")
 
-// aboveExcluded reports whether one of Options.Excluded lies below a path, which is relative to the target.
-func (c *copier) aboveExcluded(below string) bool {
+// isAboveExcluded reports whether one of Options.Excluded lies below a path, which is relative to the target.
+func (c *copier) isAboveExcluded(below string) bool {
 	return slices.ContainsFunc(c.Excluded, func(p admin.Path) bool { return strings.HasPrefix(string(p), below+"/") })
 }
 
@@ -25,19 +25,19 @@ func (c *copier) leaveExcluded(s *refillSite, src *openDir) error {
 		below := path.Join(s.below, name)
 		present := dirEntry{s.openDir, name}
 		excluded := slices.Contains(c.Excluded, admin.Path(below))
-		if !excluded && !c.aboveExcluded(below) {
+		if !excluded && !c.isAboveExcluded(below) {
 			continue
 		}
 
-		then, err := os.Lstat(dirEntry{src, name}.at())
+		then, err := os.Lstat(dirEntry{src, name}.sysPath())
 		switch {
 		case errors.Is(err, os.ErrNotExist):
 			s.stay[name] = true
 			c.LeftAlone = append(c.LeftAlone, present.path())
 		case err != nil:
-			return dirEntry{src, name}.failed(err)
+			return dirEntry{src, name}.wrapError(err)
 		case excluded || !then.IsDir():
-			return present.failed(ErrExcluded)
+			return present.wrapError(ErrExcluded)
 		}
 	}
 	return nil

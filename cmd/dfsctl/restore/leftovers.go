@@ -17,8 +17,8 @@ type Leftovers struct {
 func isStage(name string) bool { return strings.HasPrefix(name, stagePrefix) }
 func isAside(name string) bool { return strings.HasPrefix(name, asidePrefix) }
 
-// note adds the leftovers among the names of a directory, and returns their names.
-func (l *Leftovers) note(path string, names []string) (found []string) {
+// collect adds the leftovers among the names of a directory, and returns their names.
+func (l *Leftovers) collect(path string, names []string) (found []string) {
 	if !slices.ContainsFunc(names, isStage) {
 		return nil
 	}
@@ -37,21 +37,21 @@ func (l *Leftovers) note(path string, names []string) (found []string) {
 	return found
 }
 
-// noteIn adds the leftovers in a directory, if this user may list it.
-func (l *Leftovers) noteIn(path string) {
+// collectIn adds the leftovers in a directory, if this user may list it.
+func (l *Leftovers) collectIn(path string) {
 	if d, err := openPath(path); err == nil {
 		defer d.Close()
 		names, _ := d.names()
-		l.note(path, names)
+		l.collect(path, names)
 	}
 }
 
 // searchLeftovers looks beside the target and in its whole tree, of which a failed attempt has seen only a part.
 func (c *copier) searchLeftovers(to string) {
-	c.Left.noteIn(filepath.Dir(to))
+	c.Left.collectIn(filepath.Dir(to))
 	_ = filepath.WalkDir(to, func(path string, e fs.DirEntry, err error) error {
 		if err == nil && e.IsDir() && isStage(e.Name()) {
-			c.Left.noteIn(filepath.Dir(path))
+			c.Left.collectIn(filepath.Dir(path))
 			return fs.SkipDir
 		}
 		return c.ctx.Err()

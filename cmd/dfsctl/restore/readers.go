@@ -15,12 +15,13 @@ import (
 // ErrReaders says that no mode keeps a copy at another path closed to those who could not read its source.
 var ErrReaders = errors.New("more people could read it than before")
 
-// addNoReaders closes the copy of from, as far as the directory into is more open than the source's. Nobody else can
-// reach the copy yet. It judges by the rights that the copy really gets, since a shared folder overrules modes.
-func (c *copier) addNoReaders(from, made dirEntry, into *openDir) error {
+// narrowToSourceReaders closes the copy of from, as far as the directory into is more open than the source's. Nobody
+// else can reach the copy yet. It judges by the rights that the copy really gets, since a shared folder overrules
+// modes.
+func (c *copier) narrowToSourceReaders(from, made dirEntry, into *openDir) error {
 	a, err := attributesOf(made)
 	if err != nil || a.Mode()&fs.ModeSymlink != 0 { // a link opens nothing
-		return made.failed(err)
+		return made.wrapError(err)
 	}
 	was, err := c.exposureOf(from, from.in)
 	if err != nil {
@@ -42,22 +43,22 @@ func (c *copier) addNoReaders(from, made dirEntry, into *openDir) error {
 			return nil
 		}
 	}
-	return from.failed(ErrReaders)
+	return from.wrapError(ErrReaders)
 }
 
-// closeSite is addNoReaders for an empty directory that takes the entries of from. A model in a stage shows which
-// attributes it may get in the end. Until then it is closed.
-func (c *copier) closeSite(s *refillSite, from dirEntry) error {
+// narrowSite is narrowToSourceReaders for an empty directory that takes the entries of from. A model in a stage shows
+// which attributes it may get in the end. Until then it is closed.
+func (c *copier) narrowSite(s *refillSite, from dirEntry) error {
 	trial := &copier{Options: c.Options, Result: Result{Unset: map[string]int{}}}
-	err := trial.staged(s.openDir, func() error {
+	err := trial.withStage(s.openDir, func() error {
 		model := dirEntry{trial.stage, "model"}
-		if err := os.Mkdir(model.at(), 0o700); err != nil {
-			return s.at.failed(err)
+		if err := os.Mkdir(model.sysPath(), 0o700); err != nil {
+			return s.at.wrapError(err)
 		}
-		if err := trial.set(model, s.then); err != nil {
+		if err := trial.applyAttrs(model, s.then); err != nil {
 			return err
 		}
-		return trial.addNoReaders(from, model, s.at.in)
+		return trial.narrowToSourceReaders(from, model, s.at.in)
 	})
 	if err != nil {
 		return err
@@ -66,7 +67,7 @@ func (c *copier) closeSite(s *refillSite, from dirEntry) error {
 	s.then = s.then.without(c.withdrawn)
 
 	_ = chmod(s.self(), s.was.without(0o077)) // only its owner can, and the result is checked
-	err = trial.addNoReaders(from, s.self(), s.at.in)
+	err = trial.narrowToSourceReaders(from, s.self(), s.at.in)
 	if err != nil {
 		_ = chmod(s.self(), s.was)
 	}
@@ -83,7 +84,7 @@ func checkNotShared(from, made dirEntry, was fileAttrs) error {
 	if err == nil && now.Mode&groupReads != 0 {
 		err = ErrReaders
 	}
-	return from.failed(err)
+	return from.wrapError(err)
 }
 
 // without returns a with fewer bits in its mode, and with the ACL that goes with it.
@@ -107,7 +108,7 @@ func (a fileAttrs) without(bits uint32) fileAttrs {
 func (c *copier) exposureOf(e dirEntry, in *openDir) (x acl.AccessPath, err error) {
 	x.File, err = accessOf(e)
 	if err != nil || runtime.GOOS != "linux" { // see accessOf
-		return x, e.failed(err)
+		return x, e.wrapError(err)
 	}
 	path, err := filepath.EvalSymlinks(in.path)
 	if err != nil {
@@ -124,7 +125,7 @@ func (c *copier) exposureOf(e dirEntry, in *openDir) (x acl.AccessPath, err erro
 		d.Close()
 		x.Way = append(x.Way, access)
 		if err != nil || path == mount || path == filepath.Dir(path) {
-			return x, d.self().failed(err)
+			return x, d.self().wrapError(err)
 		}
 		path = filepath.Dir(path)
 	}

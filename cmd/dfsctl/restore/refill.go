@@ -38,10 +38,10 @@ type refillSite struct {
 // quotas and the working directories of programs belong to it. Nothing moves until all copies are made.
 func (c *copier) refill(from, to dirEntry) error {
 	top := &refillSite{at: to}
-	defer top.close()
+	defer top.closeAll()
 	err := c.prepare(top, from)
 	if err == nil && !c.InPlace {
-		err = c.closeSite(top, from)
+		err = c.narrowSite(top, from)
 	}
 
 	if err == nil {
@@ -52,20 +52,20 @@ func (c *copier) refill(from, to dirEntry) error {
 	}
 
 	c.committed = true
-	return errors.Join(top.each(c.moveIn), c.finish(top, nil))
+	return errors.Join(top.forEach(c.moveIn), c.finish(top, nil))
 }
 
-// each calls fn for the sites inside s, and then for s. It goes on after an error.
-func (s *refillSite) each(fn func(*refillSite) error) (err error) {
+// forEach calls fn for the sites inside s, and then for s. It goes on after an error.
+func (s *refillSite) forEach(fn func(*refillSite) error) (err error) {
 	for _, in := range s.inner {
-		err = errors.Join(err, in.each(fn))
+		err = errors.Join(err, in.forEach(fn))
 	}
 	return errors.Join(err, fn(s))
 }
 
-func (s *refillSite) close() {
+func (s *refillSite) closeAll() {
 	for _, in := range s.inner {
-		in.close()
+		in.closeAll()
 	}
 	for _, d := range []*openDir{s.openDir, s.stage, s.aside} {
 		if d != nil {
@@ -87,7 +87,7 @@ func (s *refillSite) makePrivate(name string) (*openDir, error) {
 		}
 	}
 	if err != nil {
-		return nil, &fs.PathError{Op: "write to", Path: s.path, Err: cause(err)}
+		return nil, &fs.PathError{Op: "write to", Path: s.path, Err: withoutPath(err)}
 	}
 	s.stay[name] = true
 	return d, nil
@@ -102,18 +102,18 @@ func (s *refillSite) open() (err error) {
 	if err == nil {
 		s.present, err = s.names()
 	}
-	return s.at.failed(err)
+	return s.at.wrapError(err)
 }
 
 // prepare does all work for a site that needs room.
 func (c *copier) prepare(s *refillSite, from dirEntry) (err error) {
 	s.then, err = attributesOf(from)
 	if err != nil {
-		return c.unreadable(from, err)
+		return c.readError(from, err)
 	}
 	src, err := from.open()
 	if err != nil {
-		return c.unreadable(from, err)
+		return c.readError(from, err)
 	}
 	defer src.Close()
 
@@ -121,18 +121,20 @@ func (c *copier) prepare(s *refillSite, from dirEntry) (err error) {
 		return err
 	}
 
-	for _, name := range c.Left.note(s.path, s.present) {
-		s.stay[name] = isStage(name) || missing(dirEntry{src, name}.at())
+	for _, name := range c.Left.collect(s.path, s.present) {
+		s.stay[name] = isStage(name) || isMissing(dirEntry{src, name}.sysPath())
 	}
 	if len(s.present) > 0 && !c.InPlace {
-		return s.at.failed(fs.ErrExist)
+		return s.at.wrapError(fs.ErrExist)
 	}
 	if err := c.leaveExcluded(s, src); err != nil {
 		return err
 	}
 
 	s.layout = layoutOf(from)
-	if err := c.eachName(src, func(name string) error { return c.prepareEntry(s, dirEntry{src, name}) }); err != nil {
+	if err := c.forEachName(src, func(name string) error {
+		return c.prepareEntry(s, dirEntry{src, name})
+	}); err != nil {
 		return err
 	}
 	if (s.isInner && !c.Sparing) || slices.ContainsFunc(s.present, func(name string) bool { return !s.stay[name] }) ||
@@ -149,21 +151,21 @@ func (c *copier) prepareEntry(s *refillSite, from dirEntry) (err error) {
 
 	to := dirEntry{s.openDir, from.name}
 	below := path.Join(s.below, from.name)
-	then, now, ok := c.versions(from, to)
-	if c.aboveExcluded(below) || (ok && then.IsDir() && now.IsDir() && (c.Sparing || c.anchored(now))) {
+	then, now, ok := c.bothVersions(from, to)
+	if c.isAboveExcluded(below) || (ok && then.IsDir() && now.IsDir() && (c.Sparing || c.isAnchored(now))) {
 		in := &refillSite{at: to, below: below, isInner: true}
 		s.stay[to.name] = true
 		err := c.prepare(in, from)
 		if err == nil {
-			c.count()
+			c.countFile()
 		}
-		if in.openDir == nil || (err == nil && in.untouched()) {
-			in.close()
+		if in.openDir == nil || (err == nil && in.isUntouched()) {
+			in.closeAll()
 		} else {
 			s.inner = append(s.inner, in)
 		}
 		return err
-	} else if ok && c.spare(from, to, then, now) {
+	} else if ok && c.spareIfUnchanged(from, to, then, now) {
 		s.stay[to.name] = true
 		s.linked = s.linked || then.links > 1
 		return nil
@@ -174,20 +176,20 @@ func (c *copier) prepareEntry(s *refillSite, from dirEntry) (err error) {
 		if err != nil {
 			return err
 		}
-		c.try("layouts", setLayout(s.stage.self(), s.layout)) // for the files that are created in it
+		c.noteUnset("layouts", setLayout(s.stage.self(), s.layout)) // for the files that are created in it
 	}
 	c.stage = s.stage
 	return c.copy(from, dirEntry{s.stage, from.name}, nil)
 }
 
-// anchored reports whether a present directory must stay. Where inode numbers are unknown, each one may be meant.
-func (c *copier) anchored(a fileAttrs) bool {
+// isAnchored reports whether a present directory must stay. Where inode numbers are unknown, each one may be meant.
+func (c *copier) isAnchored(a fileAttrs) bool {
 	_, is := slices.BinarySearch(c.Anchored, a.ino)
 	return is || (a.ino == 0 && a.IsDir())
 }
 
-// untouched reports whether the restore has no further use for s.
-func (s *refillSite) untouched() bool {
+// isUntouched reports whether the restore has no further use for s.
+func (s *refillSite) isUntouched() bool {
 	return s.stage == nil && s.aside == nil && s.inner == nil && !s.linked && s.then.equal(s.was) &&
 		slices.Equal(s.layout, layoutOf(s.self()))
 }
@@ -212,15 +214,15 @@ func (s *refillSite) setAside() error {
 		case err == nil:
 			s.moved = append(s.moved, name)
 		case !errors.Is(err, fs.ErrNotExist): // otherwise a running program has removed it
-			return dirEntry{s.openDir, name}.failed(err)
+			return dirEntry{s.openDir, name}.wrapError(err)
 		}
 	}
-	return s.at.failed(err)
+	return s.at.wrapError(err)
 }
 
 // undo takes back prepare and setAside.
 func (s *refillSite) undo() error {
-	return s.each(func(s *refillSite) (err error) {
+	return s.forEach(func(s *refillSite) (err error) {
 		if s.aside == nil && s.stage == nil {
 			return nil
 		}
@@ -233,7 +235,7 @@ func (s *refillSite) undo() error {
 			err = errors.Join(err, fmt.Errorf("some of the present entries are in %s", s.aside.path))
 		}
 		if s.stage != nil {
-			err = errors.Join(err, discard(s.entryOf(s.stage), s.stage))
+			err = errors.Join(err, discardStage(s.entryOf(s.stage), s.stage))
 		}
 
 		if s.was.mode&0o200 == 0 {
@@ -253,7 +255,7 @@ func (c *copier) moveIn(s *refillSite) (first error) {
 	}
 	names, err := s.stage.names()
 	if err != nil {
-		return s.self().failed(err)
+		return s.self().wrapError(err)
 	}
 	for _, name := range names {
 		made := dirEntry{s.stage, name}
@@ -261,11 +263,11 @@ func (c *copier) moveIn(s *refillSite) (first error) {
 		err := move(made, place)
 		if errors.Is(err, fs.ErrExist) { // a running program has created the name again
 			var aside string
-			if aside, err = replace(made, place); err == nil {
+			if aside, err = swapIn(made, place); err == nil {
 				c.Displaced = append(c.Displaced, aside)
 			}
 		}
-		first = cmp.Or(first, place.failed(err))
+		first = cmp.Or(first, place.wrapError(err))
 	}
 	return first
 }
@@ -278,33 +280,33 @@ func (c *copier) finish(s, outer *refillSite) (err error) {
 	}
 
 	if s.stage != nil {
-		err = errors.Join(err, discard(s.entryOf(s.stage), s.stage))
+		err = errors.Join(err, discardStage(s.entryOf(s.stage), s.stage))
 	}
 	if s.aside != nil && outer != nil {
-		err = errors.Join(err, c.gather(s, dirEntry{outer.aside, s.at.name}))
+		err = errors.Join(err, c.gatherAside(s, dirEntry{outer.aside, s.at.name}))
 	} else if s.aside != nil {
 		c.Aside = s.aside.path
 		if beside, err := moveAside(s.entryOf(s.aside), s.at); err == nil {
 			c.Aside = beside.path()
 		}
-		err = errors.Join(err, c.set(s.aside.self(), s.was))
+		err = errors.Join(err, c.applyAttrs(s.aside.self(), s.was))
 	}
 
-	c.try("layouts", setLayout(s.self(), s.layout))
+	c.noteUnset("layouts", setLayout(s.self(), s.layout))
 	for _, x := range s.was.xattrs {
 		if !slices.ContainsFunc(s.then.xattrs, func(y xattr) bool { return x.name == y.name }) {
-			c.try("extended attributes", removeXattr(s.self(), x.name))
+			c.noteUnset("extended attributes", removeXattr(s.self(), x.name))
 		}
 	}
-	return errors.Join(err, c.set(s.self(), s.then))
+	return errors.Join(err, c.applyAttrs(s.self(), s.then))
 }
 
-// gather moves the present entries of an inner site to those of the site around it, if they can get there.
-func (c *copier) gather(s *refillSite, to dirEntry) error {
+// gatherAside moves the present entries of an inner site to those of the site around it, if they can get there.
+func (c *copier) gatherAside(s *refillSite, to dirEntry) error {
 	from := s.entryOf(s.aside)
 	err := move(from, to)
-	if oserr.Is(err, syscall.EXDEV) && c.canCross(s.aside) {
-		if crossErr := c.cross(s.aside, to, s.was); oserr.Is(crossErr, syscall.EXDEV) {
+	if oserr.Is(err, syscall.EXDEV) && c.canLeaveQuota(s.aside) {
+		if crossErr := c.moveAcrossQuota(s.aside, to, s.was); oserr.Is(crossErr, syscall.EXDEV) {
 			_ = removeEmptied(to) // no file leaves a shared folder
 		} else if crossErr == nil && removeEmptied(from) == nil {
 			return nil
@@ -313,11 +315,11 @@ func (c *copier) gather(s *refillSite, to dirEntry) error {
 	if err != nil {
 		c.AsideToo = append(c.AsideToo, from.path())
 	}
-	return c.set(s.aside.self(), s.was)
+	return c.applyAttrs(s.aside.self(), s.was)
 }
 
-// within calls fn with the open directory e.
-func within(e dirEntry, fn func(*openDir) error) error {
+// withOpenDir calls fn with the open directory e.
+func withOpenDir(e dirEntry, fn func(*openDir) error) error {
 	d, err := e.open()
 	if err != nil {
 		return err
@@ -326,8 +328,8 @@ func within(e dirEntry, fn func(*openDir) error) error {
 	return fn(d)
 }
 
-// everyEntry calls fn for the entries of d until it fails.
-func everyEntry(d *openDir, fn func(dirEntry, fileAttrs) error) error {
+// forEachEntry calls fn for the entries of d until it fails.
+func forEachEntry(d *openDir, fn func(dirEntry, fileAttrs) error) error {
 	names, err := d.names()
 	for i := 0; i < len(names) && err == nil; i++ {
 		var a fileAttrs
@@ -338,15 +340,15 @@ func everyEntry(d *openDir, fn func(dirEntry, fileAttrs) error) error {
 	return err
 }
 
-// canCross reports whether a tree can leave its quota file by file. Hard links cannot, and settings would be lost.
-func (c *copier) canCross(d *openDir) bool {
+// canLeaveQuota reports whether a tree can leave its quota file by file. Hard links cannot, and settings would be lost.
+func (c *copier) canLeaveQuota(d *openDir) bool {
 	var check func(*openDir) error
 	check = func(d *openDir) error {
-		return everyEntry(d, func(e dirEntry, a fileAttrs) error {
-			if c.anchored(a) || (!a.IsDir() && a.links > 1) {
+		return forEachEntry(d, func(e dirEntry, a fileAttrs) error {
+			if c.isAnchored(a) || (!a.IsDir() && a.links > 1) {
 				return errors.ErrUnsupported
 			} else if a.IsDir() {
-				return within(e, check)
+				return withOpenDir(e, check)
 			}
 			return nil
 		})
@@ -354,21 +356,21 @@ func (c *copier) canCross(d *openDir) bool {
 	return check(d) == nil
 }
 
-// cross moves the files of a tree into new directories. a are the attributes for the top one.
-func (c *copier) cross(from *openDir, to dirEntry, a fileAttrs) error {
+// moveAcrossQuota moves the files of a tree into new directories. a are the attributes for the top one.
+func (c *copier) moveAcrossQuota(from *openDir, to dirEntry, a fileAttrs) error {
 	dst, err := to.makePrivate()
 	if err != nil {
 		return err
 	}
 	defer dst.Close()
-	c.try("layouts", setLayout(dst.self(), layoutOf(from.self())))
-	err = everyEntry(from, func(e dirEntry, a fileAttrs) error {
+	c.noteUnset("layouts", setLayout(dst.self(), layoutOf(from.self())))
+	err = forEachEntry(from, func(e dirEntry, a fileAttrs) error {
 		if a.IsDir() {
-			return within(e, func(d *openDir) error { return c.cross(d, dirEntry{dst, e.name}, a) })
+			return withOpenDir(e, func(d *openDir) error { return c.moveAcrossQuota(d, dirEntry{dst, e.name}, a) })
 		}
 		return move(e, dirEntry{dst, e.name})
 	})
-	return errors.Join(err, c.set(dst.self(), a))
+	return errors.Join(err, c.applyAttrs(dst.self(), a))
 }
 
 // removeEmptied removes a tree that has only directories. It does so under the name of a stage, so that a restore from
@@ -376,10 +378,10 @@ func (c *copier) cross(from *openDir, to dirEntry, a fileAttrs) error {
 func removeEmptied(e dirEntry) error {
 	var remove func(dirEntry, fileAttrs) error
 	remove = func(e dirEntry, _ fileAttrs) error {
-		if err := within(e, func(d *openDir) error { return everyEntry(d, remove) }); err != nil {
+		if err := withOpenDir(e, func(d *openDir) error { return forEachEntry(d, remove) }); err != nil {
 			return err
 		}
-		return syscall.Rmdir(e.at())
+		return syscall.Rmdir(e.sysPath())
 	}
 
 	staged := dirEntry{e.in, stageName()}

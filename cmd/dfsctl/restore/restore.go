@@ -107,7 +107,7 @@ func (c *copier) run(from, to string) error {
 	}
 
 	var only []string // the way from a missing directory down to the source
-	for o.InPlace && len(only) < o.Depth && missing(filepath.Dir(to)) {
+	for o.InPlace && len(only) < o.Depth && isMissing(filepath.Dir(to)) {
 		only = slices.Insert(only, 0, filepath.Base(from))
 		from, to = filepath.Dir(from), filepath.Dir(to)
 	}
@@ -128,32 +128,32 @@ func (c *copier) run(from, to string) error {
 	if at, err := attributesOf(dirEntry{src, filepath.Join(a.name, filepath.Join(only...))}); err == nil &&
 		at.ino != 0 &&
 		o.Ino != 0 && at.ino != o.Ino {
-		return a.failed(ErrHidden)
+		return a.wrapError(ErrHidden)
 	}
 
-	switch present, err := os.Lstat(b.at()); {
+	switch present, err := os.Lstat(b.sysPath()); {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
-		return b.failed(err)
+		return b.wrapError(err)
 	case present.IsDir() && source.IsDir() && only == nil:
 		return c.refill(a, b)
 	case !o.InPlace:
-		return b.failed(fs.ErrExist)
+		return b.wrapError(fs.ErrExist)
 	case len(o.Excluded) > 0:
-		return b.failed(ErrExcluded)
+		return b.wrapError(ErrExcluded)
 	}
 
-	if then, now, ok := c.versions(a, b); ok && c.spare(a, b, then, now) {
+	if then, now, ok := c.bothVersions(a, b); ok && c.spareIfUnchanged(a, b, then, now) {
 		return nil
 	}
-	c.Left.noteIn(dst.path)
-	return c.staged(dst, func() error {
+	c.Left.collectIn(dst.path)
+	return c.withStage(dst, func() error {
 		made := dirEntry{c.stage, b.name}
 		if err := c.copy(a, made, only); err != nil {
 			return err
 		}
 		if !o.InPlace {
-			if err := c.addNoReaders(a, made, dst); err != nil {
+			if err := c.narrowToSourceReaders(a, made, dst); err != nil {
 				return err
 			}
 		}
@@ -161,9 +161,9 @@ func (c *copier) run(from, to string) error {
 		c.committed = true
 		err := move(made, b)
 		if o.InPlace && errors.Is(err, fs.ErrExist) {
-			c.Aside, err = replace(made, b)
+			c.Aside, err = swapIn(made, b)
 		}
-		return b.failed(err)
+		return b.wrapError(err)
 	})
 }
 
@@ -191,35 +191,35 @@ func openParent(to string, o Options) (*openDir, error) {
 	return d, err
 }
 
-func missing(path string) bool {
+func isMissing(path string) bool {
 	_, err := os.Lstat(path)
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// staged calls fn with a private directory inside in, and then removes that directory.
-func (c *copier) staged(in *openDir, fn func() error) (err error) {
+// withStage calls fn with a private directory inside in, and then removes that directory.
+func (c *copier) withStage(in *openDir, fn func() error) (err error) {
 	e := dirEntry{in, stageName()}
 	c.stage, err = e.makePrivate()
 	if err != nil {
-		return &fs.PathError{Op: "write to", Path: in.path, Err: cause(err)}
+		return &fs.PathError{Op: "write to", Path: in.path, Err: withoutPath(err)}
 	}
 	defer c.stage.Close()
-	return errors.Join(fn(), discard(e, c.stage))
+	return errors.Join(fn(), discardStage(e, c.stage))
 }
 
 func stageName() string { return stagePrefix + rand.Text()[:8] }
 
-// discard removes the stage e, which is open as d.
-func discard(e dirEntry, d *openDir) error {
+// discardStage removes the stage e, which is open as d.
+func discardStage(e dirEntry, d *openDir) error {
 	if names, _ := d.names(); len(names) > 0 {
 		_ = setLayout(d.self(), []byte("trash=off")) // otherwise the copies only take room in the trash
-		d.empty()
+		d.removeContents()
 	}
-	return e.failed(os.Remove(e.at()))
+	return e.wrapError(os.Remove(e.sysPath()))
 }
 
-// replace puts made into the place of present, and returns the new path of that one.
-func replace(made, present dirEntry) (string, error) {
+// swapIn puts made into the place of present, and returns the new path of that one.
+func swapIn(made, present dirEntry) (string, error) {
 	aside, err := moveAside(made, present)
 	if err != nil {
 		return "", err

@@ -57,7 +57,7 @@ func TestANameThatIsCreatedMeanwhileGivesWay(t *testing.T) {
 	must(t, err)
 	defer d.Close()
 	c := &copier{}
-	must(t, c.staged(d, func() error {
+	must(t, c.withStage(d, func() error {
 		for _, name := range []string{"/a", "/b", "/c"} {
 			write(t, c.stage.path+name, "then")
 		}

@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// versions returns the attributes of an earlier and of a present entry. ok is false if the present one cannot stay.
-func (c *copier) versions(from, to dirEntry) (then, now fileAttrs, ok bool) {
+// bothVersions returns the attributes of an earlier and of a present entry. ok is false if the present one cannot stay.
+func (c *copier) bothVersions(from, to dirEntry) (then, now fileAttrs, ok bool) {
 	if !c.Sparing && len(c.Anchored) == 0 {
 		return then, now, false
 	}
@@ -27,8 +27,8 @@ func (a fileAttrs) equal(b fileAttrs) bool {
 		})
 }
 
-// spare reports whether a present file stays in its place because it is unchanged, and then counts it.
-func (c *copier) spare(from, to dirEntry, then, now fileAttrs) bool {
+// spareIfUnchanged reports whether a present file stays in its place because it is unchanged, and then counts it.
+func (c *copier) spareIfUnchanged(from, to dirEntry, then, now fileAttrs) bool {
 	if !c.Sparing || then.IsDir() || !then.equal(now) || then.Size() != now.Size() {
 		return false
 	}
@@ -50,26 +50,26 @@ func (c *copier) spare(from, to dirEntry, then, now fileAttrs) bool {
 	}
 
 	c.Unchanged++
-	c.count()
+	c.countFile()
 	return true
 }
 
 // sameContents compares two files of one type and size. Times prove nothing, because programs can set them.
 func (c *copier) sameContents(from, to dirEntry, a fileAttrs) bool {
 	if a.Mode()&fs.ModeSymlink != 0 {
-		then, err := os.Readlink(from.at())
-		now, _ := os.Readlink(to.at())
+		then, err := os.Readlink(from.sysPath())
+		now, _ := os.Readlink(to.sysPath())
 		return err == nil && then == now
 	} else if !a.Mode().IsRegular() {
 		return true
 	}
 
-	then, err := os.Open(from.at())
+	then, err := os.Open(from.sysPath())
 	if err != nil {
 		return false
 	}
 	defer then.Close()
-	now, err := os.OpenFile(to.at(), readOnlyThis, 0)
+	now, err := os.OpenFile(to.sysPath(), readOnlyThis, 0)
 	if err != nil {
 		return false
 	}

@@ -13,7 +13,7 @@ import (
 	"dfs/osmodel/draw"
 )
 
-func simBanker() simulator {
+func bankerSimulator() simulator {
 	return simulator{
 		kind:  "banker",
 		short: "grant requests by the banker's algorithm",
@@ -56,7 +56,7 @@ type bankerStep struct {
 }
 
 func newBankerStep(s banker.Step) bankerStep {
-	b := bankerStep{Op: s.Op.Verb, Process: s.Op.ID, Outcome: s.Outcome.String(), Sequence: present(s.Safe),
+	b := bankerStep{Op: s.Op.Verb, Process: s.Op.ID, Outcome: s.Outcome.String(), Sequence: nonNil(s.Safe),
 		Woken: s.Woken, safe: s.Safe != nil}
 	switch {
 	case s.Err != nil:
@@ -70,8 +70,8 @@ func newBankerStep(s banker.Step) bankerStep {
 	return b
 }
 
-// present returns an empty list for nil, so that JSON has [] instead of null.
-func present(v []string) []string {
+// nonNil returns an empty list for nil, so that JSON has [] instead of null.
+func nonNil(v []string) []string {
 	if v == nil {
 		return []string{}
 	}
@@ -91,7 +91,7 @@ func solveBanker(_ *pflag.FlagSet, text string) (*solution, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s := noVerdict(p, b.Clone()); s != nil {
+	if s := invalidStateSolution(p, b.Clone()); s != nil {
 		return s, nil
 	}
 
@@ -108,7 +108,7 @@ func solveBanker(_ *pflag.FlagSet, text string) (*solution, error) {
 
 	order, safe := b.Safe()
 	doc.Safe = &safe
-	doc.Sequence = present(order)
+	doc.Sequence = nonNil(order)
 	doc.Available = b.Available()
 	doc.Waiting = []string{}
 	for _, r := range b.Waiting() {
@@ -116,10 +116,10 @@ func solveBanker(_ *pflag.FlagSet, text string) (*solution, error) {
 	}
 
 	s := &solution{
-		notes:   lookalikes("processes", p.Ops, func(op banker.Op) string { return op.ID }),
+		notes:   lookalikeNotes("processes", p.Ops, func(op banker.Op) string { return op.ID }),
 		doc:     doc,
-		text:    func(w io.Writer) { bankerText(w, doc) },
-		chart:   func(w io.Writer) { bankerTable(w, b) },
+		text:    func(w io.Writer) { writeBankerResult(w, doc) },
+		chart:   func(w io.Writer) { writeBankerTable(w, b) },
 		picture: func() *draw.Picture { return bankerPicture(b, doc) },
 		sheet:   func() *problemSheet { return bankerSheet(p) },
 		scenes:  func(f *animation) { bankerScenes(f, p) },
@@ -133,13 +133,13 @@ func solveBanker(_ *pflag.FlagSet, text string) (*solution, error) {
 			for _, op := range p.Ops[:i+1] {
 				last = b.Do(op)
 			}
-			bankerLine(w, newBankerStep(last))
-			bankerTable(w, b)
+			writeBankerStep(w, newBankerStep(last))
+			writeBankerTable(w, b)
 		},
 		question: "What becomes of each request and release, in order: granted, waits, denied or error?\n" +
 			"Answer with these words, separated by commas.",
 		expected: strings.Join(outcomes, ","),
-		check:    same(outcomes),
+		check:    expectWords(outcomes),
 	}
 
 	if len(outcomes) == 0 {
@@ -152,13 +152,13 @@ func solveBanker(_ *pflag.FlagSet, text string) (*solution, error) {
 			if !safe {
 				return strings.EqualFold(strings.TrimSpace(answer), "unsafe")
 			}
-			return b.Verify(words(answer)) == nil
+			return b.Verify(splitAnswer(answer)) == nil
 		}
 	}
 	return s, nil
 }
 
-func bankerLine(w io.Writer, s bankerStep) {
+func writeBankerStep(w io.Writer, s bankerStep) {
 	fmt.Fprintf(w, "%s %s\t%s", s.Op, s.Process, s.Outcome)
 	if s.Reason != "" {
 		fmt.Fprintf(w, "\t%s", s.Reason)
@@ -173,38 +173,39 @@ func bankerLine(w io.Writer, s bankerStep) {
 	fmt.Fprintln(w)
 }
 
-func bankerText(w io.Writer, d bankerResult) {
+func writeBankerResult(w io.Writer, d bankerResult) {
 	if *d.Safe {
-		fmt.Fprintf(w, "safe%s: %s\n", d.without(), cmp.Or(strings.Join(d.Sequence, ", "), "nobody is registered"))
+		fmt.Fprintf(w, "safe%s: %s\n", d.refusedSuffix(),
+			cmp.Or(strings.Join(d.Sequence, ", "), "nobody is registered"))
 	} else {
 		fmt.Fprintln(w, "unsafe: there is no order in which all can finish")
 	}
 	for _, s := range d.Steps {
-		bankerLine(w, s)
+		writeBankerStep(w, s)
 	}
-	fmt.Fprintf(w, "available %s\n", vector(d.Available))
+	fmt.Fprintf(w, "available %s\n", formatVector(d.Available))
 	if len(d.Waiting) > 0 {
 		fmt.Fprintf(w, "waiting %s\n", strings.Join(d.Waiting, ", "))
 	}
 }
 
-func vector(v []int64) string { return strings.Trim(fmt.Sprint(v), "[]") }
+func formatVector(v []int64) string { return strings.Trim(fmt.Sprint(v), "[]") }
 
-// bankerTable prints the matrices of the textbooks.
-func bankerTable(w io.Writer, b *banker.Bank) {
+// writeBankerTable prints the matrices of the textbooks.
+func writeBankerTable(w io.Writer, b *banker.Bank) {
 	rows := [][]string{{"PROCESS", "ALLOCATED", "MAX", "NEED"}}
 	for _, p := range b.Processes() {
-		rows = append(rows, []string{p.ID, vector(p.Allocated), vector(p.Max), vector(p.Need())})
+		rows = append(rows, []string{p.ID, formatVector(p.Allocated), formatVector(p.Max), formatVector(p.Need())})
 	}
-	columns(w, rows)
-	fmt.Fprintf(w, "available: %s\n", vector(b.Available()))
+	writeColumns(w, rows)
+	fmt.Fprintf(w, "available: %s\n", formatVector(b.Available()))
 	for _, r := range b.Waiting() {
-		fmt.Fprintf(w, "waiting: %s for %s\n", r.ID, vector(r.Want))
+		fmt.Fprintf(w, "waiting: %s for %s\n", r.ID, formatVector(r.Want))
 	}
 }
 
-// columns prints rows with aligned cells.
-func columns(w io.Writer, rows [][]string) {
+// writeColumns prints rows with aligned cells.
+func writeColumns(w io.Writer, rows [][]string) {
 	var text strings.Builder
 	for _, r := range rows {
 		fmt.Fprintln(&text, strings.Join(r, "\t"))
@@ -252,12 +253,13 @@ func bankerPicture(b *banker.Bank, d bankerResult) *draw.Picture {
 	for i, pr := range b.Processes() {
 		colours[pr.ID] = i
 		if i < 100 {
-			rows = append(rows, []string{pr.ID, vector(pr.Allocated), vector(pr.Max), vector(pr.Need())})
+			rows = append(rows, []string{pr.ID, formatVector(pr.Allocated), formatVector(pr.Max),
+				formatVector(pr.Need())})
 			fills = append(fills, draw.Colour(i))
 		}
 	}
 
-	p, y := tablePicture(fmt.Sprintf("total %s, available %s", vector(b.Total()), vector(b.Available())),
+	p, y := tablePicture(fmt.Sprintf("total %s, available %s", formatVector(b.Total()), formatVector(b.Available())),
 		[]string{"process", "allocated", "max", "need"}, rows, fills)
 	for i, r := range b.Waiting() {
 		if i == 10 {
@@ -265,7 +267,7 @@ func bankerPicture(b *banker.Bank, d bankerResult) *draw.Picture {
 			y += 22
 			break
 		}
-		p.Text(left, y, "start", 12, draw.Ink, fmt.Sprintf("%s waits for %s", r.ID, vector(r.Want)))
+		p.Text(left, y, "start", 12, draw.Ink, fmt.Sprintf("%s waits for %s", r.ID, formatVector(r.Want)))
 		y += 22
 	}
 	p.Height = y + 24
@@ -279,7 +281,7 @@ func bankerPicture(b *banker.Bank, d bankerResult) *draw.Picture {
 		return p
 	}
 
-	p.Text(left, y, "start", 12, draw.Ink, "safe sequence"+d.without()+":")
+	p.Text(left, y, "start", 12, draw.Ink, "safe sequence"+d.refusedSuffix()+":")
 	y += 36
 	for i, id := range d.Sequence[:min(len(d.Sequence), 40)] {
 		x := left + 24 + 70*float64(i)

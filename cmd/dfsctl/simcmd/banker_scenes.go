@@ -17,10 +17,11 @@ func bankerSheet(p banker.Problem) *problemSheet {
 			{Name: "allocation", For: []string{"process"}}, {Name: "max", For: []string{"process"}},
 			{Name: "amount", For: []string{"total", "request", "release"}},
 		},
-		Rows: [][]string{{"total", "", "", "", vector(p.Total)}},
+		Rows: [][]string{{"total", "", "", "", formatVector(p.Total)}},
 	}
 	for _, op := range p.Ops {
-		s.Rows = append(s.Rows, []string{op.Verb, op.ID, vector(op.Allocated), vector(op.Max), vector(op.Amount)})
+		s.Rows = append(s.Rows, []string{op.Verb, op.ID, formatVector(op.Allocated), formatVector(op.Max),
+			formatVector(op.Amount)})
 	}
 	return s
 }
@@ -50,14 +51,15 @@ func bankerScenes(f *animation, p banker.Problem) {
 		tried := b.Pretend(op.ID, op.Amount)
 		step := b.Do(op)
 		if op.Verb == "request" && (step.Outcome == banker.Granted || step.Outcome == banker.Denied) {
-			text := fmt.Sprintf("%s requests %s: pretend to grant it, and check the state", op.ID, vector(op.Amount))
+			text := fmt.Sprintf("%s requests %s: pretend to grant it, and check the state", op.ID,
+				formatVector(op.Amount))
 			if verdict := safetyScenes(f, tried, text, row); step.Outcome == banker.Denied {
 				f.add(verdict)
 			}
 		}
 
 		s := bankScene(f, b, nil)
-		s.Text = sentence(func(w io.Writer) { bankerLine(w, newBankerStep(step)) })
+		s.Text = asOneLine(func(w io.Writer) { writeBankerStep(w, newBankerStep(step)) })
 		s.Row = row
 		s.Tone = cmp.Or(toneIf(step.Outcome == banker.Granted, good), toneIf(step.Outcome == banker.Waits, warn), bad)
 		f.add(s)
@@ -93,18 +95,19 @@ func safetyScenes(f *animation, b *banker.Bank, text string, row int) labScene {
 		p := processes[slices.IndexFunc(processes, func(p banker.Process) bool { return p.ID == id })]
 		turns = append(turns, finishTurn{id, slices.Clone(after)})
 		order = append(order, id)
-		add(fmt.Sprintf("%s can finish: its need %s fits into work %s, and it gives back %s", id, vector(p.Need()),
-			vector(work), vector(p.Allocated)))
+		add(fmt.Sprintf("%s can finish: its need %s fits into work %s, and it gives back %s", id,
+			formatVector(p.Need()),
+			formatVector(work), formatVector(p.Allocated)))
 		work = slices.Clone(after)
 	})
 
-	s := now("safe: all can finish, in the order " + commas(order))
+	s := now("safe: all can finish, in the order " + joinWithCommas(order))
 	s.Tone = good
 	switch {
 	case len(processes) == 0:
 		s.Text = "safe: nobody is registered"
 	case !safe:
-		s.Text = "unsafe: no other need fits into work " + vector(work)
+		s.Text = "unsafe: no other need fits into work " + formatVector(work)
 		s.Tone = bad
 		for i, p := range processes {
 			s.Grid.Rows[i][3].Tone = toneIf(!slices.Contains(order, p.ID), bad)
@@ -122,9 +125,9 @@ func bankScene(f *animation, b *banker.Bank, turns []finishTurn) labScene {
 	for _, p := range b.Processes() {
 		ids = append(ids, p.ID)
 		held = append(held, p.Allocated)
-		s.Grid.Rows = append(s.Grid.Rows, []sceneLabel{f.named(p.ID), {Text: vector(p.Allocated)},
-			{Text: vector(p.Max)},
-			{Text: vector(p.Need())}, turnMark(turns, p.ID)})
+		s.Grid.Rows = append(s.Grid.Rows, []sceneLabel{f.colouredLabel(p.ID), {Text: formatVector(p.Allocated)},
+			{Text: formatVector(p.Max)},
+			{Text: formatVector(p.Need())}, turnMark(turns, p.ID)})
 	}
 
 	var types []string
@@ -133,10 +136,10 @@ func bankScene(f *animation, b *banker.Bank, turns []finishTurn) labScene {
 	}
 	s.Lanes = unitLanes(f, types, b.Total(), ids, held, turns)
 
-	waiting := f.queue("waiting")
+	waiting := f.newQueue("waiting")
 	for _, r := range b.Waiting() {
-		m := f.named(r.ID)
-		m.Note = "for " + vector(r.Want)
+		m := f.colouredLabel(r.ID)
+		m.Note = "for " + formatVector(r.Want)
 		waiting.Items = append(waiting.Items, m)
 	}
 	s.Queues = append(workQueues(f, b.Available(), turns), waiting)
@@ -150,23 +153,23 @@ func turnMark(turns []finishTurn, id string) sceneLabel {
 	case i < 0:
 		return sceneLabel{}
 	case i == len(turns)-1:
-		return sceneLabel{Text: vector(turns[i].work), Tone: changed}
+		return sceneLabel{Text: formatVector(turns[i].work), Tone: changed}
 	}
-	return sceneLabel{Text: vector(turns[i].work), Tone: good}
+	return sceneLabel{Text: formatVector(turns[i].work), Tone: good}
 }
 
 // workQueues shows what is available, and the processes that have had their turn.
 func workQueues(f *animation, available []int64, turns []finishTurn) []sceneQueue {
-	work := f.queue("work")
-	finished := f.queue("can finish")
+	work := f.newQueue("work")
+	finished := f.newQueue("can finish")
 	if turns != nil {
-		work.Items = []sceneLabel{{Text: vector(available)}}
+		work.Items = []sceneLabel{{Text: formatVector(available)}}
 	}
 	for _, t := range turns {
-		work.Items[0] = sceneLabel{Text: vector(t.work), Tone: changed}
-		finished.Items = append(finished.Items, f.named(t.id))
+		work.Items[0] = sceneLabel{Text: formatVector(t.work), Tone: changed}
+		finished.Items = append(finished.Items, f.colouredLabel(t.id))
 	}
-	return []sceneQueue{{"available", []sceneLabel{{Text: vector(available)}}}, work, finished}
+	return []sceneQueue{{"available", []sceneLabel{{Text: formatVector(available)}}}, work, finished}
 }
 
 // unitLanes draws the units of each type of resource. Those of a process that has had its turn are faint.
@@ -178,7 +181,7 @@ func unitLanes(
 		var at int64
 		for i, id := range ids {
 			if n := held[i][k]; n > 0 {
-				m := f.named(id)
+				m := f.colouredLabel(id)
 				m.Note = fmt.Sprint(n)
 				m.Tone = toneIf(turnMark(turns, id).Text != "", faint)
 				l.Pieces = append(l.Pieces, lanePiece{m, at, at + n})

@@ -9,9 +9,9 @@ import (
 	"dfs/osmodel/draw"
 )
 
-// noVerdict returns the solution of a problem whose first state cannot exist, or nil if it can. Any verdict, also on a
-// request, would be that of another problem. b is an empty bank, and is changed.
-func noVerdict(p banker.Problem, b *banker.Bank) *solution {
+// invalidStateSolution returns the solution of a problem whose first state cannot exist, or nil if it can. Any verdict,
+// also on a request, would be that of another problem. b is an empty bank, and is changed.
+func invalidStateSolution(p banker.Problem, b *banker.Bank) *solution {
 	doc := bankerResult{Schema: 1, Sequence: []string{}, Waiting: []string{}}
 	var first labScene
 	for i := 0; i < len(p.Ops) && p.Ops[i].Verb == "process"; i++ {
@@ -32,9 +32,9 @@ func noVerdict(p banker.Problem, b *banker.Bank) *solution {
 	text := func(w io.Writer) {
 		fmt.Fprintln(w, first.Text)
 		for _, s := range doc.Steps[1:] {
-			bankerLine(w, s)
+			writeBankerStep(w, s)
 		}
-		fmt.Fprintf(w, "total %s\n", vector(p.Total))
+		fmt.Fprintf(w, "total %s\n", formatVector(p.Total))
 	}
 
 	return &solution{
@@ -51,12 +51,12 @@ func noVerdict(p banker.Problem, b *banker.Bank) *solution {
 		step:     func(w io.Writer, _ int) { text(w) },
 		question: "Is the state safe, unsafe, or an error?",
 		expected: "error",
-		check:    same([]string{"error"}),
+		check:    expectWords([]string{"error"}),
 	}
 }
 
-// without names the later processes that the bank has refused, since the verdict leaves them out.
-func (r bankerResult) without() string {
+// refusedSuffix names the later processes that the bank has refused, since the verdict leaves them out.
+func (r bankerResult) refusedSuffix() string {
 	var refused []string
 	for _, s := range r.Steps {
 		if s.Op == "process" {

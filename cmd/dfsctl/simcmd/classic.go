@@ -46,7 +46,7 @@ const (
 	movesMax  = 100_000
 )
 
-func classicCommand() *cobra.Command {
+func classicCmd() *cobra.Command {
 	var names []string
 	for _, p := range classics {
 		names = append(names, p.name)
@@ -69,18 +69,18 @@ selects the scripts that can deadlock; they do so in some orders only.`,
 	f.Bool("step", false, "walk through the steps: Enter, b (back), a number, q (quit)")
 	f.Bool("quiz", false, "ask whether all actors finish")
 	f.String("answer", "", "check this answer to the question of --quiz: done, or who waits for ever")
-	scenesFlag(f)
+	addScenesFlag(f)
 
 	c.RunE = func(c *cobra.Command, args []string) error {
-		i := slices.Index(names, classicName.Respell(args[0]))
+		i := slices.Index(names, classicName.Normalize(args[0]))
 		if i < 0 {
-			return simUsage(c, "unknown problem %s, want one of %s", args[0], strings.Join(names, ", "))
+			return usageError(c, "unknown problem %s, want one of %s", args[0], strings.Join(names, ", "))
 		}
 
 		p := classics[i]
 		if n, _ := f.GetInt("actors"); f.Changed("actors") {
 			if n < 1 || n > actorsMax {
-				return simUsage(c, "--actors %d: 1 to %d", n, actorsMax)
+				return usageError(c, "--actors %d: 1 to %d", n, actorsMax)
 			}
 			p.n = n
 		}
@@ -91,7 +91,7 @@ selects the scripts that can deadlock; they do so in some orders only.`,
 		}
 
 		wrong, _ := f.GetBool("wrong")
-		return showProblem(c, p.problem(wrong)+"\n", p.play(wrong, random))
+		return showSolution(c, p.describe(wrong)+"\n", p.play(wrong, random))
 	}
 	return c
 }
@@ -115,7 +115,7 @@ type classicMove struct {
 func (p classicProblem) play(wrong bool, random *rand.Rand) *solution {
 	s := p.stage(p.n, wrong)
 	o := s.Play(random, movesMax)
-	doc := classicResult{Schema: 1, Name: p.name, Wrong: wrong, Moves: []classicMove{}, Deadlocked: present(o.Blocked)}
+	doc := classicResult{Schema: 1, Name: p.name, Wrong: wrong, Moves: []classicMove{}, Deadlocked: nonNil(o.Blocked)}
 	for _, m := range s.Moves {
 		doc.Moves = append(doc.Moves, classicMove(m))
 	}
@@ -123,23 +123,23 @@ func (p classicProblem) play(wrong bool, random *rand.Rand) *solution {
 	return &solution{
 		doc: doc,
 		text: func(w io.Writer) {
-			fmt.Fprintln(w, classicEnd(doc))
+			fmt.Fprintln(w, classicOutcome(doc))
 			if random == nil { // otherwise the problem was printed before
-				fmt.Fprintln(w, p.problem(wrong))
+				fmt.Fprintln(w, p.describe(wrong))
 			}
 			for i, m := range doc.Moves {
-				classicLine(w, i, m)
+				writeClassicMove(w, i, m)
 			}
 		},
-		scenes: func(f *animation) { classicScenes(f, p.problem(wrong), doc) },
+		scenes: func(f *animation) { classicScenes(f, p.describe(wrong), doc) },
 		steps:  len(doc.Moves),
 		step: func(w io.Writer, i int) {
-			classicLine(w, i, doc.Moves[i])
+			writeClassicMove(w, i, doc.Moves[i])
 			if waiting := classicWaiting(doc.Moves[:i+1]); len(waiting) > 0 {
 				fmt.Fprintf(w, "waiting: %s\n", strings.Join(waiting, ", "))
 			}
 			if i == len(doc.Moves)-1 {
-				fmt.Fprintln(w, classicEnd(doc))
+				fmt.Fprintln(w, classicOutcome(doc))
 			}
 		},
 		question: "Are all done in the end? Answer with: done, or with the names of those who wait for ever.",
@@ -148,24 +148,24 @@ func (p classicProblem) play(wrong bool, random *rand.Rand) *solution {
 			if len(doc.Deadlocked) == 0 {
 				return strings.EqualFold(strings.TrimSpace(answer), "done")
 			}
-			return names(doc.Deadlocked)(answer)
+			return expectNames(doc.Deadlocked)(answer)
 		},
 	}
 }
 
-// problem describes the actors and their script.
-func (p classicProblem) problem(wrong bool) string {
+// describe describes the actors and their script.
+func (p classicProblem) describe(wrong bool) string {
 	return fmt.Sprintf("%d %s: %s", p.n, p.actors, map[bool]string{false: p.right, true: p.wrong}[wrong])
 }
 
-func classicEnd(d classicResult) string {
+func classicOutcome(d classicResult) string {
 	if len(d.Deadlocked) == 0 {
 		return fmt.Sprintf("all are done after %s", cli.Count(len(d.Moves), "step"))
 	}
 	return fmt.Sprintf("deadlock: %s wait for ever", strings.Join(d.Deadlocked, ", "))
 }
 
-func classicLine(w io.Writer, i int, m classicMove) {
+func writeClassicMove(w io.Writer, i int, m classicMove) {
 	fmt.Fprintf(w, "%d\t%s\t%s%s\n", i+1, m.Who, m.What, m.effect())
 }
 

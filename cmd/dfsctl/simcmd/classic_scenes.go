@@ -9,9 +9,9 @@ import (
 func classicScenes(f *animation, problem string, d classicResult) {
 	var actors, wanted []string
 	for _, m := range d.Moves[:min(len(d.Moves), mostScenes)] {
-		actors = union(actors, m.Who)
+		actors = appendUnique(actors, m.Who)
 		if m.Blocked {
-			wanted = union(wanted, m.What)
+			wanted = appendUnique(wanted, m.What)
 		}
 	}
 
@@ -33,16 +33,16 @@ func classicScenes(f *animation, problem string, d classicResult) {
 				move.Note = "waits"
 				move.Tone = warn
 			}
-			s.Grid.Rows = append(s.Grid.Rows, []sceneLabel{f.named(who), move})
+			s.Grid.Rows = append(s.Grid.Rows, []sceneLabel{f.colouredLabel(who), move})
 		}
 
 		for _, what := range wanted {
-			s.Queues = append(s.Queues, f.queue("queue: "+strings.TrimPrefix(what, "wants "),
+			s.Queues = append(s.Queues, f.newQueue("queue: "+strings.TrimPrefix(what, "wants "),
 				slices.DeleteFunc(slices.Clone(waiting), func(who string) bool { return last[who] != what })...))
 		}
 
 		if i == len(d.Moves)-1 {
-			s.Text = s.Text + "; " + classicEnd(d)
+			s.Text = s.Text + "; " + classicOutcome(d)
 			s.Tone = good
 			if len(d.Deadlocked) > 0 {
 				s.Tone = bad

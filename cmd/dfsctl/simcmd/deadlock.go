@@ -16,7 +16,7 @@ import (
 	"dfs/osmodel/waitfor"
 )
 
-func simDeadlock() simulator {
+func deadlockSimulator() simulator {
 	return simulator{
 		kind:  "deadlock",
 		short: "find deadlocked processes, and those that only wait",
@@ -89,11 +89,11 @@ type waitEdge struct {
 	Resource string `json:"resource"`
 }
 
-func newDeadlockDoc(g *waitfor.Graph) deadlockResult {
+func newDeadlockResult(g *waitfor.Graph) deadlockResult {
 	r := g.Analyse()
-	d := deadlockResult{Schema: 1, Deadlocked: present(r.Deadlocked), BlockedBehind: present(r.BlockedBehind),
+	d := deadlockResult{Schema: 1, Deadlocked: nonNil(r.Deadlocked), BlockedBehind: nonNil(r.BlockedBehind),
 		Cycles: r.Cycles,
-		Waits:  []waitEdge{}, Victims: present(g.Victims())}
+		Waits:  []waitEdge{}, Victims: nonNil(g.Victims())}
 	if d.Cycles == nil {
 		d.Cycles = [][]string{}
 	}
@@ -131,19 +131,19 @@ func solveDeadlock(f *pflag.FlagSet, text string) (*solution, error) {
 		return nil, err
 	}
 
-	doc := newDeadlockDoc(g)
+	doc := newDeadlockResult(g)
 	if f.Changed("chase") {
 		initiator, _ := f.GetString("chase")
-		doc.Chase, err = chase(g, initiator)
+		doc.Chase, err = runChase(g, initiator)
 		if err != nil {
 			return nil, err
 		}
 	}
 
-	show := deadlockText
+	show := writeDeadlockResult
 	if f.Changed("prevent") {
 		rule, _ := f.GetString("prevent")
-		doc.Prevention, err = prevent(g, rule)
+		doc.Prevention, err = runPrevention(g, rule)
 		if err != nil {
 			return nil, err
 		}
@@ -159,7 +159,7 @@ func solveDeadlock(f *pflag.FlagSet, text string) (*solution, error) {
 		doc:     doc,
 		text:    func(w io.Writer) { show(w, doc) },
 		bare:    dot,
-		chart:   func(w io.Writer) { deadlockEdges(w, doc) },
+		chart:   func(w io.Writer) { writeWaitEdges(w, doc) },
 		picture: func() *draw.Picture { return g.SVG("wait-for graph") },
 		sheet:   func() *problemSheet { return deadlockSheet(lines) },
 		scenes:  func(f *animation) { deadlockScenes(f, lines, g, doc) },
@@ -171,22 +171,22 @@ func solveDeadlock(f *pflag.FlagSet, text string) (*solution, error) {
 			}
 			fmt.Fprintln(w, lines[i])
 			if g, err := waitfor.ReadTrace(strings.NewReader(part.String())); err == nil {
-				deadlockEdges(w, newDeadlockDoc(g))
-				deadlockText(w, newDeadlockDoc(g))
+				writeWaitEdges(w, newDeadlockResult(g))
+				writeDeadlockResult(w, newDeadlockResult(g))
 			}
 		},
 		question: deadlockQuestion,
 		expected: cmp.Or(strings.Join(doc.Deadlocked, ","), "none"),
-		check:    names(doc.Deadlocked),
+		check:    expectNames(doc.Deadlocked),
 	}, nil
 }
 
 const deadlockQuestion = "Which processes are deadlocked? Answer with their names, separated by commas, or with: none"
 
-// names returns a check for answers with exactly these names in any order, or "none" if there are none.
-func names(want []string) func(string) bool {
+// expectNames returns a check for answers with exactly these names in any order, or "none" if there are none.
+func expectNames(want []string) func(string) bool {
 	return func(answer string) bool {
-		got := words(answer)
+		got := splitAnswer(answer)
 		if len(got) == 1 && strings.EqualFold(got[0], "none") && len(want) == 0 {
 			return true
 		}
@@ -195,8 +195,8 @@ func names(want []string) func(string) bool {
 	}
 }
 
-// chase lets a process send probes along the waits of g until all are delivered.
-func chase(g *waitfor.Graph, initiator string) (*chaseResult, error) {
+// runChase lets a process send probes along the waits of g until all are delivered.
+func runChase(g *waitfor.Graph, initiator string) (*chaseResult, error) {
 	if !slices.Contains(g.Processes(), initiator) {
 		return nil, fmt.Errorf("--chase %s: no such process in the trace", initiator)
 	}
@@ -219,14 +219,14 @@ func chase(g *waitfor.Graph, initiator string) (*chaseResult, error) {
 var rules = map[string]func(a, b waitfor.Stamp) waitfor.Verdict{"wait-die": waitfor.WaitDie,
 	"wound-wait": waitfor.WoundWait}
 
-// prevent carries out the requests of g under a rule.
-func prevent(g *waitfor.Graph, rule string) (*preventionResult, error) {
+// runPrevention carries out the requests of g under a rule.
+func runPrevention(g *waitfor.Graph, rule string) (*preventionResult, error) {
 	if rules[rule] == nil {
 		return nil, fmt.Errorf("--prevent %s: wait-die or wound-wait", rule)
 	}
 
 	p := g.Prevent(rules[rule])
-	d := &preventionResult{Rule: rule, Meetings: []preventionDecision{}, RolledBack: present(p.RolledBack)}
+	d := &preventionResult{Rule: rule, Meetings: []preventionDecision{}, RolledBack: nonNil(p.RolledBack)}
 	for _, m := range p.Meetings {
 		meeting := preventionDecision{Process: m.Process, Resource: m.Resource,
 			Outcome: cmp.Or(string(m.Verdict), "takes")}
@@ -238,7 +238,7 @@ func prevent(g *waitfor.Graph, rule string) (*preventionResult, error) {
 	return d, nil
 }
 
-func deadlockEdges(w io.Writer, d deadlockResult) {
+func writeWaitEdges(w io.Writer, d deadlockResult) {
 	for _, e := range d.Waits {
 		mark := ""
 		if slices.Contains(d.Deadlocked, e.From) && slices.Contains(d.Deadlocked, e.To) {
@@ -248,10 +248,10 @@ func deadlockEdges(w io.Writer, d deadlockResult) {
 	}
 }
 
-func deadlockText(w io.Writer, d deadlockResult) {
+func writeDeadlockResult(w io.Writer, d deadlockResult) {
 	defer func() {
-		chaseText(w, d.Chase)
-		preventText(w, d.Prevention)
+		writeChaseResult(w, d.Chase)
+		writePreventionResult(w, d.Prevention)
 	}()
 	if len(d.Deadlocked) == 0 {
 		fmt.Fprintln(w, "no deadlock")
@@ -267,7 +267,7 @@ func deadlockText(w io.Writer, d deadlockResult) {
 	fmt.Fprintf(w, "to break it, end %s\n", strings.Join(d.Victims, ", "))
 }
 
-func chaseText(w io.Writer, d *chaseResult) {
+func writeChaseResult(w io.Writer, d *chaseResult) {
 	if d == nil {
 		return
 	}
@@ -281,7 +281,7 @@ func chaseText(w io.Writer, d *chaseResult) {
 	}
 }
 
-func preventText(w io.Writer, d *preventionResult) {
+func writePreventionResult(w io.Writer, d *preventionResult) {
 	if d == nil {
 		return
 	}

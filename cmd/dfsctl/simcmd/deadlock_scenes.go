@@ -34,9 +34,9 @@ type graphVertex struct {
 // graphLayout has the places of the vertices, which stay the same in all scenes.
 type graphLayout []graphVertex
 
-// layoutOf follows the edges of the last graph depth first, so that the members of a cycle are neighbours. It stops
-// when there are too many vertices to draw.
-func layoutOf(lines []trace.Line) (order graphLayout) {
+// newGraphLayout follows the edges of the last graph depth first, so that the members of a cycle are neighbours. It
+// stops when there are too many vertices to draw.
+func newGraphLayout(lines []trace.Line) (order graphLayout) {
 	next := map[graphVertex][]graphVertex{}
 	var all []graphVertex
 	for _, l := range lines {
@@ -88,8 +88,8 @@ func (l graphLayout) graph(name string, known func(graphVertex) bool, d deadlock
 	return g
 }
 
-// fact returns the edge of the allocation graph for "process verb resource".
-func (l graphLayout) fact(process, verb, resource string, m sceneLabel) graphEdge {
+// factEdge returns the edge of the allocation graph for "process verb resource".
+func (l graphLayout) factEdge(process, verb, resource string, m sceneLabel) graphEdge {
 	p := slices.Index(l, graphVertex{process, false})
 	r := slices.Index(l, graphVertex{resource, true})
 	if verb == "holds" {
@@ -101,7 +101,7 @@ func (l graphLayout) fact(process, verb, resource string, m sceneLabel) graphEdg
 // deadlockScenes draws the graph as it grows by each line, and then the probes of --chase. With --prevent it draws the
 // requests under that rule instead.
 func deadlockScenes(f *animation, lines []trace.Line, last *waitfor.Graph, d deadlockResult) {
-	places := layoutOf(lines)
+	places := newGraphLayout(lines)
 	if f.tooMany(len(places), "processes and resources") {
 		return
 	}
@@ -133,7 +133,7 @@ func deadlockScenes(f *animation, lines []trace.Line, last *waitfor.Graph, d dea
 // graphScene draws the resource allocation graph and the wait-for graph. The edges between process and resource are
 // changed, and those on a cycle are bad.
 func graphScene(places graphLayout, g *waitfor.Graph, process, resource string) labScene {
-	d := newDeadlockDoc(g)
+	d := newDeadlockResult(g)
 	known := map[graphVertex]bool{}
 	waits := map[[2]string]colourTone{} // by either process and the resource
 	circle := places.processes()
@@ -156,12 +156,14 @@ func graphScene(places graphLayout, g *waitfor.Graph, process, resource string) 
 			for _, r := range resources {
 				known[graphVertex{r, true}] = true
 				t := cmp.Or(waits[[2]string{p, r}], toneIf(p == process && r == resource, changed))
-				facts = append(facts, places.fact(p, []string{"holds", "wants"}[k], r, sceneLabel{Tone: t}))
+				facts = append(facts, places.factEdge(p, []string{"holds", "wants"}[k], r, sceneLabel{Tone: t}))
 			}
 		}
 	}
 	isKnown := func(v graphVertex) bool { return known[v] }
-	s := labScene{Tone: toneIf(len(d.Deadlocked) > 0, bad), Figures: sentence(func(w io.Writer) { deadlockText(w, d) }),
+	s := labScene{Tone: toneIf(len(d.Deadlocked) > 0, bad), Figures: asOneLine(func(w io.Writer) {
+		writeDeadlockResult(w, d)
+	}),
 		Graphs: []sceneGraph{places.graph("resource allocation graph", isKnown, d),
 			circle.graph("wait-for graph", isKnown, d)}}
 	s.Graphs[0].Edges = append(s.Graphs[0].Edges, facts...)
@@ -175,7 +177,7 @@ func reaches(edges []waitfor.Edge, from, to string) bool {
 	for i := 0; i < len(seen); i++ {
 		for _, e := range edges {
 			if e.From == seen[i] {
-				seen = union(seen, e.To)
+				seen = appendUnique(seen, e.To)
 			}
 		}
 	}
@@ -184,7 +186,7 @@ func reaches(edges []waitfor.Edge, from, to string) bool {
 
 func chaseScenes(f *animation, places graphLayout, g *waitfor.Graph, c *chaseResult) {
 	circle := places.processes()
-	sent := f.queue("probes")
+	sent := f.newQueue("probes")
 	for _, p := range c.Probes {
 		s := graphScene(places, g, "", "")
 		text := fmt.Sprintf("(%s, %s, %s)", p.Initiator, p.From, p.To)
@@ -201,7 +203,9 @@ func chaseScenes(f *animation, places graphLayout, g *waitfor.Graph, c *chaseRes
 	}
 
 	s := graphScene(places, g, "", "")
-	s.Text = sentence(func(w io.Writer) { chaseText(w, &chaseResult{Initiator: c.Initiator, Declared: c.Declared}) })
+	s.Text = asOneLine(func(w io.Writer) {
+		writeChaseResult(w, &chaseResult{Initiator: c.Initiator, Declared: c.Declared})
+	})
 	s.Tone = toneIf(c.Declared, bad)
 	s.Queues = []sceneQueue{sent}
 	f.add(s)
@@ -215,8 +219,8 @@ func preventionScenes(f *animation, places graphLayout, lines []trace.Line, last
 		}
 	}
 
-	age := f.queue("oldest first")
-	rolledBack := f.queue("rolled back")
+	age := f.newQueue("oldest first")
+	rolledBack := f.newQueue("rolled back")
 	for _, p := range last.Processes() {
 		age.Items = append(age.Items, sceneLabel{Text: p})
 	}

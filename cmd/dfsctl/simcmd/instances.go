@@ -34,12 +34,12 @@ func solveInstances(f *pflag.FlagSet, text string) (*solution, error) {
 		return nil, err
 	}
 
-	doc, finish := newInstancesDoc(s)
+	doc, finish := newInstancesResult(s)
 	return &solution{
 		notes:   factNotes(lines),
 		doc:     doc,
-		text:    func(w io.Writer) { instancesText(w, doc, finish) },
-		chart:   func(w io.Writer) { instancesTable(w, s) },
+		text:    func(w io.Writer) { writeInstancesResult(w, doc, finish) },
+		chart:   func(w io.Writer) { writeInstancesTable(w, s) },
 		picture: func() *draw.Picture { return instancesPicture(s, doc, finish) },
 		sheet:   func() *problemSheet { return deadlockSheet(lines) },
 		scenes:  func(f *animation) { instancesScenes(f, lines, s) },
@@ -47,14 +47,14 @@ func solveInstances(f *pflag.FlagSet, text string) (*solution, error) {
 		step: func(w io.Writer, i int) {
 			fmt.Fprintln(w, lines[i])
 			if s, err := snapshotAfter(lines, i); err == nil {
-				doc, finish := newInstancesDoc(s)
-				instancesTable(w, s)
-				instancesText(w, doc, finish)
+				doc, finish := newInstancesResult(s)
+				writeInstancesTable(w, s)
+				writeInstancesResult(w, doc, finish)
 			}
 		},
 		question: deadlockQuestion,
 		expected: cmp.Or(strings.Join(doc.Deadlocked, ","), "none"),
-		check:    names(doc.Deadlocked),
+		check:    expectNames(doc.Deadlocked),
 	}, nil
 }
 
@@ -69,12 +69,11 @@ func snapshotAfter(lines []trace.Line, i int) (banker.Snapshot, error) {
 	return banker.ReadSnapshot(strings.NewReader(part.String()))
 }
 
-// newInstancesDoc analyses s. It also returns the order in which processes can finish.
-func newInstancesDoc(s banker.Snapshot) (deadlockResult, []string) {
+// newInstancesResult analyses s. It also returns the order in which processes can finish.
+func newInstancesResult(s banker.Snapshot) (deadlockResult, []string) {
 	deadlocked, behind, finish := s.Analyse()
-	d := deadlockResult{Schema: 1, Deadlocked: present(deadlocked), BlockedBehind: present(behind),
-		Cycles: [][]string{},
-		Waits:  []waitEdge{}, Victims: present(banker.Recover(s.Available, s.Holders))}
+	d := deadlockResult{Schema: 1, Deadlocked: nonNil(deadlocked), BlockedBehind: nonNil(behind), Cycles: [][]string{},
+		Waits: []waitEdge{}, Victims: nonNil(banker.Recover(s.Available, s.Holders))}
 	for _, h := range s.Holders {
 		for k, want := range h.Request {
 			if want <= s.Available[k] {
@@ -90,7 +89,7 @@ func newInstancesDoc(s banker.Snapshot) (deadlockResult, []string) {
 	return d, finish
 }
 
-func instancesText(w io.Writer, d deadlockResult, finish []string) {
+func writeInstancesResult(w io.Writer, d deadlockResult, finish []string) {
 	if len(d.Deadlocked) == 0 {
 		fmt.Fprintln(w, "no deadlock")
 	} else {
@@ -107,14 +106,15 @@ func instancesText(w io.Writer, d deadlockResult, finish []string) {
 	}
 }
 
-// instancesTable prints the matrices of the textbooks.
-func instancesTable(w io.Writer, s banker.Snapshot) {
+// writeInstancesTable prints the matrices of the textbooks.
+func writeInstancesTable(w io.Writer, s banker.Snapshot) {
 	rows := [][]string{{"PROCESS", "ALLOCATED", "REQUEST"}}
 	for _, h := range s.Holders {
-		rows = append(rows, []string{h.ID, vector(h.Allocated), vector(h.Request)})
+		rows = append(rows, []string{h.ID, formatVector(h.Allocated), formatVector(h.Request)})
 	}
-	columns(w, rows)
-	fmt.Fprintf(w, "available: %s of %s (%s)\n", vector(s.Available), vector(s.Total), strings.Join(s.Resources, " "))
+	writeColumns(w, rows)
+	fmt.Fprintf(w, "available: %s of %s (%s)\n", formatVector(s.Available), formatVector(s.Total),
+		strings.Join(s.Resources, " "))
 }
 
 // instancesPicture draws the matrices and the order in which processes finish.
@@ -122,7 +122,7 @@ func instancesPicture(s banker.Snapshot, d deadlockResult, finish []string) *dra
 	rows := [][]string{}
 	var fills []string
 	for _, h := range s.Holders[:min(len(s.Holders), 100)] {
-		rows = append(rows, []string{h.ID, vector(h.Allocated), vector(h.Request)})
+		rows = append(rows, []string{h.ID, formatVector(h.Allocated), formatVector(h.Request)})
 		fill := draw.Good
 		if slices.Contains(d.Deadlocked, h.ID) {
 			fill = draw.Alarm
@@ -132,8 +132,9 @@ func instancesPicture(s banker.Snapshot, d deadlockResult, finish []string) *dra
 		fills = append(fills, fill)
 	}
 
-	p, y := tablePicture(fmt.Sprintf("%s: total %s, available %s", strings.Join(s.Resources, " "), vector(s.Total),
-		vector(s.Available)),
+	p, y := tablePicture(fmt.Sprintf("%s: total %s, available %s", strings.Join(s.Resources, " "),
+		formatVector(s.Total),
+		formatVector(s.Available)),
 		[]string{"process", "allocated", "request"}, rows, fills)
 	words := fmt.Sprintf("%d deadlocked (red), %d wait behind them (orange), %d can finish (green)", len(d.Deadlocked),
 		len(d.BlockedBehind), len(finish))

@@ -13,7 +13,7 @@ import (
 // instancesScenes draws the graph and the matrices as they grow by each line. Then the detection algorithm lets one
 // process finish at a time.
 func instancesScenes(f *animation, lines []trace.Line, last banker.Snapshot) {
-	places := layoutOf(lines)
+	places := newGraphLayout(lines)
 	if f.tooMany(len(places), "processes and resources") {
 		return
 	}
@@ -31,7 +31,7 @@ func instancesScenes(f *animation, lines []trace.Line, last banker.Snapshot) {
 		}
 	}
 
-	d, finish := newInstancesDoc(last)
+	d, finish := newInstancesResult(last)
 	turns := []finishTurn{}
 	work := last.Available
 	for _, id := range finish {
@@ -43,13 +43,13 @@ func instancesScenes(f *animation, lines []trace.Line, last banker.Snapshot) {
 		turns = append(turns, finishTurn{id, after})
 		s := snapshotScene(f, places, last, deadlockResult{}, turns, trace.Line{})
 		s.Text = fmt.Sprintf("%s can finish: its request %s fits into work %s, and it gives back %s", id,
-			vector(h.Request), vector(work), vector(h.Allocated))
+			formatVector(h.Request), formatVector(work), formatVector(h.Allocated))
 		f.add(s)
 		work = after
 	}
 
 	s := snapshotScene(f, places, last, d, turns, trace.Line{})
-	s.Text = sentence(func(w io.Writer) { instancesText(w, d, finish) })
+	s.Text = asOneLine(func(w io.Writer) { writeInstancesResult(w, d, finish) })
 	s.Tone = good
 	if len(d.Deadlocked) > 0 {
 		s.Tone = bad
@@ -74,8 +74,9 @@ func snapshotScene(
 	types := " (" + strings.Join(now.Resources, " ") + ")"
 	matrices := &sceneGrid{Heads: []string{"process", "allocation" + types, "request" + types, "work after it"}}
 	for _, h := range now.Holders {
-		row := []sceneLabel{f.named(h.ID), {Text: vector(h.Allocated)},
-			{Text: vector(h.Request), Tone: toneIf(slices.Contains(d.Deadlocked, h.ID), bad)}, turnMark(turns, h.ID)}
+		row := []sceneLabel{f.colouredLabel(h.ID), {Text: formatVector(h.Allocated)},
+			{Text: formatVector(h.Request), Tone: toneIf(slices.Contains(d.Deadlocked, h.ID), bad)},
+			turnMark(turns, h.ID)}
 		matrices.Rows = append(matrices.Rows, row)
 		if row[3].Text != "" {
 			g.Nodes[slices.Index(places, graphVertex{h.ID, false})].Tone = good
@@ -91,7 +92,7 @@ func snapshotScene(
 			for k, n := range units {
 				if r := now.Resources[k]; n > 0 {
 					m := sceneLabel{Text: fmt.Sprint(n), Tone: toneIf(mine && r == line.Word(2), changed)}
-					g.Edges = append(g.Edges, places.fact(h.ID, verb, r, m))
+					g.Edges = append(g.Edges, places.factEdge(h.ID, verb, r, m))
 				}
 			}
 		}

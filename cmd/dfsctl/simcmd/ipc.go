@@ -17,7 +17,7 @@ import (
 	"dfs/osmodel/ipc"
 )
 
-func simIPC() simulator {
+func ipcSimulator() simulator {
 	return simulator{
 		kind:  "ipc",
 		short: "synchronize processes by a monitor or a message queue",
@@ -122,7 +122,7 @@ func (m *ipcMessage) String() string {
 func newIPCStep(object string, s ipc.Step) ipcStep {
 	doc := ipcStep{
 		Who: s.Who, Op: s.Verb, Outcome: "done", Woken: []ipcWakeup{}, Notified: s.Notify,
-		call: callText(s.Call, object),
+		call: formatCall(s.Call, object),
 	}
 
 	if s.Try {
@@ -151,8 +151,8 @@ func newIPCStep(object string, s ipc.Step) ipcStep {
 	return doc
 }
 
-// callText returns a call as it stands in the trace.
-func callText(c ipc.Call, object string) string {
+// formatCall returns a call as it stands in the trace.
+func formatCall(c ipc.Call, object string) string {
 	words := []string{c.Who, c.Verb}
 	if c.Try {
 		words[1] = "try-" + c.Verb
@@ -169,22 +169,22 @@ func callText(c ipc.Call, object string) string {
 // setState puts the state of the object into the document.
 func (r *ipcResult) setState(s ipc.State, signal string) {
 	if r.Object == ipc.MonitorObject {
-		r.ipcMonitorState = &ipcMonitorState{Signal: signal, Entry: present(s.Entry), Urgent: present(s.Urgent),
+		r.ipcMonitorState = &ipcMonitorState{Signal: signal, Entry: nonNil(s.Entry), Urgent: nonNil(s.Urgent),
 			Conditions: s.Conditions}
 		if s.Inside != "" {
 			r.Inside = &s.Inside
 		}
 		return
 	}
-	r.ipcQueueState = &ipcQueueState{Messages: []ipcMessage{}, Senders: present(s.Senders),
-		Receivers: present(s.Receivers)}
+	r.ipcQueueState = &ipcQueueState{Messages: []ipcMessage{}, Senders: nonNil(s.Senders),
+		Receivers: nonNil(s.Receivers)}
 	for _, m := range s.Messages {
 		r.Messages = append(r.Messages, *newIPCMessage(r.Object, m))
 	}
 }
 
-// ipcOptions reads the flags.
-func ipcOptions(f *pflag.FlagSet) (o ipc.Options, signal string, err error) {
+// parseIPCOptions reads the flags.
+func parseIPCOptions(f *pflag.FlagSet) (o ipc.Options, signal string, err error) {
 	o.Object, _ = f.GetString("object")
 	if !slices.Contains(simChoices["object"], o.Object) {
 		return o, "", fmt.Errorf("unknown object %q, want one of %v", o.Object, simChoices["object"])
@@ -211,7 +211,7 @@ func ipcOptions(f *pflag.FlagSet) (o ipc.Options, signal string, err error) {
 }
 
 func solveIPC(f *pflag.FlagSet, text string) (*solution, error) {
-	o, signal, err := ipcOptions(f)
+	o, signal, err := parseIPCOptions(f)
 	if err != nil {
 		return nil, err
 	}
@@ -247,7 +247,7 @@ func solveIPC(f *pflag.FlagSet, text string) (*solution, error) {
 	rows := func(n int) (rows [][]string) {
 		_, _ = play(min(n, len(calls)), func(d ipcResult) { // it had no error above
 			s := d.Steps[len(d.Steps)-1]
-			rows = append(rows, []string{s.call, s.result(), strings.Join(d.state(), "; ")})
+			rows = append(rows, []string{s.call, s.result(), strings.Join(d.describeState(), "; ")})
 		})
 		return rows
 	}
@@ -261,27 +261,29 @@ func solveIPC(f *pflag.FlagSet, text string) (*solution, error) {
 	}
 
 	return &solution{
-		notes:   callNotes(o.Object, calls),
-		doc:     doc,
-		text:    func(w io.Writer) { ipcText(w, title, doc) },
-		chart:   func(w io.Writer) { columns(w, append([][]string{{"CALL", "RESULT", "STATE"}}, rows(len(calls))...)) },
+		notes: callNotes(o.Object, calls),
+		doc:   doc,
+		text:  func(w io.Writer) { writeIPCResult(w, title, doc) },
+		chart: func(w io.Writer) {
+			writeColumns(w, append([][]string{{"CALL", "RESULT", "STATE"}}, rows(len(calls))...))
+		},
 		picture: func() *draw.Picture { return ipcPicture(title, doc, rows(100)) },
 		sheet:   func() *problemSheet { return ipcSheet(o.Object, calls) },
 		scenes:  func(f *animation) { ipcScenes(f, o, calls, title) },
 		steps:   len(calls),
 		step: func(w io.Writer, i int) {
 			part, _ := play(i+1, nil) // it had no error above
-			ipcLine(w, part.Steps[i])
-			ipcState(w, part)
+			writeIPCStep(w, part.Steps[i])
+			writeIPCState(w, part)
 		},
 		question: fmt.Sprintf("%s. What is the outcome of each call, in order: done, waits or error?\n"+
 			"Answer with these words, separated by commas.", title),
 		expected: strings.Join(outcomes, ","),
-		check:    same(outcomes),
+		check:    expectWords(outcomes),
 	}, nil
 }
 
-func ipcText(w io.Writer, title string, d ipcResult) {
+func writeIPCResult(w io.Writer, title string, d ipcResult) {
 	waits := 0
 	errors := 0
 	for _, s := range d.Steps {
@@ -295,13 +297,13 @@ func ipcText(w io.Writer, title string, d ipcResult) {
 
 	fmt.Fprintf(w, "%s: %s, of which %d wait and %d fail\n", title, cli.Count(len(d.Steps), "call"), waits, errors)
 	for _, s := range d.Steps {
-		ipcLine(w, s)
+		writeIPCStep(w, s)
 	}
-	ipcState(w, d)
+	writeIPCState(w, d)
 }
 
-// ipcLine prints a call and its result.
-func ipcLine(w io.Writer, s ipcStep) { fmt.Fprintf(w, "%s\t%s\n", s.call, s.result()) }
+// writeIPCStep prints a call and its result.
+func writeIPCStep(w io.Writer, s ipcStep) { fmt.Fprintf(w, "%s\t%s\n", s.call, s.result()) }
 
 func (s ipcStep) result() string {
 	text := s.Outcome
@@ -328,15 +330,15 @@ func (s ipcStep) result() string {
 	return text
 }
 
-// ipcState prints the state of the object, one part a line.
-func ipcState(w io.Writer, d ipcResult) {
-	for _, part := range d.state() {
+// writeIPCState prints the state of the object, one part a line.
+func writeIPCState(w io.Writer, d ipcResult) {
+	for _, part := range d.describeState() {
 		fmt.Fprintln(w, part)
 	}
 }
 
-// state describes the object. The first part is there in every state.
-func (r ipcResult) state() (parts []string) {
+// describeState describes the object. The first part is there in every state.
+func (r ipcResult) describeState() (parts []string) {
 	add := func(what string, who []string) {
 		if len(who) > 0 {
 			parts = append(parts, what+": "+strings.Join(who, ", "))

@@ -56,9 +56,9 @@ func ipcScenes(f *animation, o ipc.Options, calls []ipc.Call, title string) {
 
 	var processes, conditions []string
 	for _, c := range calls[:min(len(calls), mostScenes)] {
-		processes = union(processes, c.Who)
+		processes = appendUnique(processes, c.Who)
 		if o.Object == ipc.MonitorObject && c.Text != "" {
-			conditions = union(conditions, c.Text)
+			conditions = appendUnique(conditions, c.Text)
 		}
 	}
 	if f.tooMany(max(len(processes), len(conditions)), "processes or conditions") {
@@ -66,34 +66,35 @@ func ipcScenes(f *animation, o ipc.Options, calls []ipc.Call, title string) {
 	}
 
 	for _, who := range processes {
-		f.named(who)
+		f.colouredLabel(who)
 	}
 
-	received := f.queue("received")
+	received := f.newQueue("received")
 	queues := func() []sceneQueue {
 		state := object.State()
 		if o.Object == ipc.MonitorObject {
-			all := []sceneQueue{f.queue("entry queue", state.Entry...), f.queue("inside", state.Inside)}
+			all := []sceneQueue{f.newQueue("entry queue", state.Entry...), f.newQueue("inside", state.Inside)}
 			if o.Signal == ipc.Hoare {
-				all = append(all, f.queue("signallers", state.Urgent...))
+				all = append(all, f.newQueue("signallers", state.Urgent...))
 			}
 			for _, name := range conditions {
-				all = append(all, f.queue("condition "+name, state.Conditions[name]...))
+				all = append(all, f.newQueue("condition "+name, state.Conditions[name]...))
 			}
 			return all
 		}
 
-		messages := f.queue("messages")
+		messages := f.newQueue("messages")
 		for _, m := range state.Messages {
-			messages.Items = append(messages.Items, newIPCMessage(o.Object, m).mark())
+			messages.Items = append(messages.Items, newIPCMessage(o.Object, m).sceneLabel())
 		}
-		return []sceneQueue{f.queue("wait to send", state.Senders...), messages,
-			f.queue("wait to receive", state.Receivers...), received}
+		return []sceneQueue{f.newQueue("wait to send", state.Senders...), messages,
+			f.newQueue("wait to receive", state.Receivers...), received}
 	}
 
 	receive := func(who string, m *ipcMessage) {
 		if m != nil {
-			received.Items = append(received.Items, sceneLabel{Text: m.Text, Note: "by " + who, Hue: f.named(who).Hue})
+			received.Items = append(received.Items,
+				sceneLabel{Text: m.Text, Note: "by " + who, Hue: f.colouredLabel(who).Hue})
 		}
 	}
 
@@ -111,7 +112,7 @@ func ipcScenes(f *animation, o ipc.Options, calls []ipc.Call, title string) {
 	}
 }
 
-func (m *ipcMessage) mark() sceneLabel {
+func (m *ipcMessage) sceneLabel() sceneLabel {
 	if m.Priority != nil {
 		return sceneLabel{Text: m.Text, Note: fmt.Sprintf("priority %d", *m.Priority)}
 	}

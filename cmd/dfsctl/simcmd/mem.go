@@ -20,7 +20,7 @@ import (
 // memorySize is the kind of flags that take the sizes of traces.
 var memorySize = human.CountBy(trace.PlainSize)
 
-func simMem() simulator {
+func memSimulator() simulator {
 	return simulator{
 		kind:  "mem",
 		short: "allocate and free blocks of memory",
@@ -45,7 +45,7 @@ text then has that unit, and no room between holes. A plain list of sizes alloca
 			f.Int64("header", 0, "fits: units in front of each block")
 			f.Int64("object", 32, "slab: units of an object")
 			f.Int("per-slab", 4, "slab: objects in a slab")
-			memorySize.Mark(f, "size", "align", "header", "object")
+			memorySize.ApplyTo(f, "size", "align", "header", "object")
 		},
 		solve: solveMem,
 	}
@@ -94,8 +94,8 @@ var fits = []alloc.Name{alloc.First, alloc.Best, alloc.Worst, alloc.Next}
 
 const slab alloc.Name = "slab"
 
-// memory returns a function that makes a new allocator as the flags describe it.
-func memory(f *pflag.FlagSet) (fresh func() alloc.Allocator, title string, err error) {
+// allocatorFactory returns a function that makes a new allocator as the flags describe it.
+func allocatorFactory(f *pflag.FlagSet) (fresh func() alloc.Allocator, title string, err error) {
 	name, _ := f.GetString("fit")
 	fit := alloc.Name(name)
 	if known := append(slices.Clone(alloc.Names), slab); !slices.Contains(known, fit) {
@@ -127,7 +127,7 @@ func memory(f *pflag.FlagSet) (fresh func() alloc.Allocator, title string, err e
 			fmt.Sprintf("slabs of %d objects of %d", each, object))
 	}
 
-	regions, o, err := regions(f, size)
+	regions, o, err := parseRegions(f, size)
 	if err != nil {
 		return nil, "", err
 	}
@@ -142,8 +142,8 @@ func memory(f *pflag.FlagSet) (fresh func() alloc.Allocator, title string, err e
 	return made(func() (alloc.Allocator, error) { return alloc.NewFit(fit, regions, o) }, title)
 }
 
-// regions reads the flags of the fits.
-func regions(f *pflag.FlagSet, size int64) (regions []int64, o alloc.Options, err error) {
+// parseRegions reads the flags of the fits.
+func parseRegions(f *pflag.FlagSet, size int64) (regions []int64, o alloc.Options, err error) {
 	o.Align, _ = f.GetInt64("align")
 	o.Header, _ = f.GetInt64("header")
 	if o.Align < 1 {
@@ -169,7 +169,7 @@ func regions(f *pflag.FlagSet, size int64) (regions []int64, o alloc.Options, er
 }
 
 func solveMem(f *pflag.FlagSet, text string) (*solution, error) {
-	fresh, title, err := memory(f)
+	fresh, title, err := allocatorFactory(f)
 	if err != nil {
 		return nil, err
 	}
@@ -179,7 +179,7 @@ func solveMem(f *pflag.FlagSet, text string) (*solution, error) {
 	}
 
 	holes, _ := f.GetString("holes")
-	unit := unitOf(text + "\n" + holes)
+	unit := smallestUnit(text + "\n" + holes)
 	replay := func(a alloc.Allocator) *alloc.Replay {
 		r := alloc.NewReplay(a)
 		r.Unit = unit
@@ -211,12 +211,12 @@ func solveMem(f *pflag.FlagSet, text string) (*solution, error) {
 	}
 	var fragmented int
 	doc.Failed, fragmented = r.Failed()
-	notes := lookalikes("blocks", ops, func(op alloc.Op) string { return op.Name })
+	notes := lookalikeNotes("blocks", ops, func(op alloc.Op) string { return op.Name })
 	return &solution{
 		notes:   append(notes, unitNotes(holes, text)...),
 		doc:     doc,
-		text:    func(w io.Writer) { memText(w, r, title, doc, fragmented) },
-		chart:   func(w io.Writer) { memChart(w, replay(fresh()), ops) },
+		text:    func(w io.Writer) { writeMemResult(w, r, title, doc, fragmented) },
+		chart:   func(w io.Writer) { writeMemChart(w, replay(fresh()), ops) },
 		picture: func() *draw.Picture { return alloc.SVG(replay(fresh()), ops, title) },
 		sheet:   func() *problemSheet { return memSheet(ops, unit) },
 		scenes: func(f *animation) {
@@ -230,25 +230,27 @@ func solveMem(f *pflag.FlagSet, text string) (*solution, error) {
 			for _, op := range ops[:i+1] {
 				last = r.Do(op)
 			}
-			memLine(w, r, newMemStep(last))
+			writeMemStep(w, r, newMemStep(last))
 			_ = r.WriteMap(w, chartWidth)
-			fmt.Fprintln(w, freeText(r))
+			fmt.Fprintln(w, formatFreeMemory(r))
 		},
 		question: fmt.Sprintf("%s. At which address does each allocation begin, in order? - where it fails.\n"+
 			"Answer with numbers and -, separated by commas.", title),
 		expected: strings.Join(addresses, ","),
 		inUnits:  strings.Join(inUnits, ","),
-		check:    func(answer string) bool { return same(addresses)(answer) || sameSizes(answer, inUnits, unit) },
+		check: func(answer string) bool {
+			return expectWords(addresses)(answer) || sameSizes(answer, inUnits, unit)
+		},
 	}, nil
 }
 
-// memChart draws the memory after every step.
-func memChart(w io.Writer, r *alloc.Replay, ops []alloc.Op) {
+// writeMemChart draws the memory after every step.
+func writeMemChart(w io.Writer, r *alloc.Replay, ops []alloc.Op) {
 	for i, op := range ops {
 		if i > 0 {
 			fmt.Fprintln(w)
 		}
-		memLine(w, r, newMemStep(r.Do(op)))
+		writeMemStep(w, r, newMemStep(r.Do(op)))
 		_ = r.WriteMap(w, chartWidth)
 	}
 }
@@ -274,13 +276,13 @@ func newMemStep(s alloc.Step) memStep {
 	return m
 }
 
-func freeText(r *alloc.Replay) string {
+func formatFreeMemory(r *alloc.Replay) string {
 	st := r.Stats()
 	return fmt.Sprintf("free %s in %s, the largest %s", r.Unit.Text(st.Free), cli.Count(st.Holes, "hole"),
 		r.Unit.Text(st.LargestHole))
 }
 
-func memLine(w io.Writer, r *alloc.Replay, s memStep) {
+func writeMemStep(w io.Writer, r *alloc.Replay, s memStep) {
 	fmt.Fprint(w, strings.TrimSpace(s.Op+" "+s.Name))
 	if s.Size != nil {
 		fmt.Fprintf(w, " %s", r.Unit.Text(*s.Size))
@@ -301,14 +303,14 @@ func memLine(w io.Writer, r *alloc.Replay, s memStep) {
 	}
 }
 
-func memText(w io.Writer, r *alloc.Replay, title string, d memResult, fragmented int) {
+func writeMemResult(w io.Writer, r *alloc.Replay, title string, d memResult, fragmented int) {
 	fr := d.Fragmentation
-	fmt.Fprintf(w, "%s: %d of %d steps fail\n", title, failures(d), len(d.Steps))
+	fmt.Fprintf(w, "%s: %d of %d steps fail\n", title, countFailures(d), len(d.Steps))
 	for _, s := range d.Steps {
-		memLine(w, r, s)
+		writeMemStep(w, r, s)
 	}
 	fmt.Fprintf(w, "%s; external fragmentation %.1f%%, internal %.1f%%\n",
-		freeText(r), 100*fr.External, 100*fr.Internal)
+		formatFreeMemory(r), 100*fr.External, 100*fr.Internal)
 	if d.Slabs != nil {
 		fmt.Fprintf(w, "slabs: %d full, %d partial, %d empty\n", d.Slabs.Full, d.Slabs.Partial, d.Slabs.Empty)
 	}
@@ -317,7 +319,7 @@ func memText(w io.Writer, r *alloc.Replay, title string, d memResult, fragmented
 	}
 }
 
-func failures(d memResult) (n int) {
+func countFailures(d memResult) (n int) {
 	for _, s := range d.Steps {
 		if s.Error != nil {
 			n++

@@ -30,11 +30,11 @@ func memScenes(f *animation, r *alloc.Replay, ops []alloc.Op, title string) {
 		}
 
 		s.Memory = &sceneLane{Name: name}
-		holes := f.queue("holes")
+		holes := f.newQueue("holes")
 		for _, b := range blocks {
 			m := sceneLabel{Text: size(b.Size), Tone: faint}
 			if b.Used {
-				m = f.named(b.Name)
+				m = f.colouredLabel(b.Name)
 				m.Note = size(b.Size)
 				m.Tone = toneIf(b.Name == touched, changed)
 				if b.Requested != b.Size {
@@ -46,11 +46,11 @@ func memScenes(f *animation, r *alloc.Replay, ops []alloc.Op, title string) {
 			s.Memory.Pieces = append(s.Memory.Pieces, lanePiece{m, b.Start, b.End()})
 		}
 
-		f.label(*s.Memory, r.AddressText)
+		f.labelEnds(*s.Memory, r.AddressText)
 		st := r.Stats()
 		s.Queues = []sceneQueue{holes}
 		s.Figures = fmt.Sprintf("%s; external fragmentation %.1f %%, internal %.1f %%",
-			freeText(r), 100*st.External, 100*st.Internal)
+			formatFreeMemory(r), 100*st.External, 100*st.Internal)
 		return f.add(s)
 	}
 
@@ -59,9 +59,9 @@ func memScenes(f *animation, r *alloc.Replay, ops []alloc.Op, title string) {
 	}
 	for i, op := range ops {
 		step := r.Do(op)
-		s := labScene{Text: sentence(func(w io.Writer) { memLine(w, r, newMemStep(step)) }), Row: i + 1}
+		s := labScene{Text: asOneLine(func(w io.Writer) { writeMemStep(w, r, newMemStep(step)) }), Row: i + 1}
 		if len(step.Grant.Splits) > 0 {
-			s.Text += "; split into halves of " + commas(texts(step.Grant.Splits, size))
+			s.Text += "; split into halves of " + joinWithCommas(formatEach(step.Grant.Splits, size))
 		}
 
 		name := op.Verb + " " + op.Name

@@ -24,8 +24,8 @@ func holeSizes(list string) []string {
 	return slices.DeleteFunc(strings.Split(list, ","), func(word string) bool { return word == "and" })
 }
 
-// unitOf returns the smallest unit in text, as it is spelled there.
-func unitOf(text string) (u alloc.Unit) {
+// smallestUnit returns the smallest unit in text, as it is spelled there.
+func smallestUnit(text string) (u alloc.Unit) {
 	for _, m := range sizeWithUnit.FindAllStringSubmatch(comments.ReplaceAllString(text, ""), -1) {
 		if size, _ := strconv.ParseInt(trace.PlainSize("1"+m[2]), 10, 64); u.Size == 0 || size < u.Size {
 			u = alloc.Unit{Name: m[2], Size: size}
@@ -36,7 +36,7 @@ func unitOf(text string) (u alloc.Unit) {
 
 // unitNotes warns if only the holes, or only the requests, are written with a unit.
 func unitNotes(holes, text string) []string {
-	if holes == "" || (unitOf(holes).Size == 0) == (unitOf(text).Size == 0) {
+	if holes == "" || (smallestUnit(holes).Size == 0) == (smallestUnit(text).Size == 0) {
 		return nil
 	}
 	return []string{"only one of --holes and the trace has units; K stands for 1024, so write it in both or in neither"}
@@ -44,7 +44,8 @@ func unitNotes(holes, text string) []string {
 
 // sameSizes reports whether an answer has these sizes. Its numbers may lack the unit.
 func sameSizes(answer string, want []string, u alloc.Unit) bool {
-	return slices.EqualFunc(words(sizeWithUnit.ReplaceAllString(answer, "$1$2")), want, func(got, want string) bool {
-		return trace.PlainSize(got) == trace.PlainSize(want) || got+u.Name == want
-	})
+	return slices.EqualFunc(splitAnswer(sizeWithUnit.ReplaceAllString(answer, "$1$2")), want,
+		func(got, want string) bool {
+			return trace.PlainSize(got) == trace.PlainSize(want) || got+u.Name == want
+		})
 }

@@ -13,9 +13,9 @@ import (
 
 const lookalikesMax = 10
 
-// lookalikes returns notes about names that differ only in case, encoding or a final full stop. The simulators keep
+// lookalikeNotes returns notes about names that differ only in case, encoding or a final full stop. The simulators keep
 // such names apart, since textbooks do use both "a" and "A".
-func lookalikes[T any](kinds string, all []T, nameOf func(T) string) (notes []string) {
+func lookalikeNotes[T any](kinds string, all []T, nameOf func(T) string) (notes []string) {
 	seen := map[string]bool{}
 	first := map[string]string{}
 	for _, item := range all {
@@ -55,14 +55,14 @@ func factNotes(lines []trace.Line) []string {
 		}
 	}
 	itself := func(name string) string { return name }
-	return slices.Concat(lookalikes("processes", processes, itself), lookalikes("resources", resources, itself))
+	return slices.Concat(lookalikeNotes("processes", processes, itself), lookalikeNotes("resources", resources, itself))
 }
 
 // callNotes returns the lookalikes in a trace of sim ipc.
 func callNotes(object string, calls []ipc.Call) []string {
-	notes := lookalikes("processes", calls, func(c ipc.Call) string { return c.Who })
+	notes := lookalikeNotes("processes", calls, func(c ipc.Call) string { return c.Who })
 	if object != ipc.MonitorObject { // the texts are messages
 		return notes
 	}
-	return append(notes, lookalikes("conditions", calls, func(c ipc.Call) string { return c.Text })...)
+	return append(notes, lookalikeNotes("conditions", calls, func(c ipc.Call) string { return c.Text })...)
 }

@@ -17,7 +17,7 @@ import (
 	"dfs/osmodel/paging"
 )
 
-func simPaging() simulator {
+func pagingSimulator() simulator {
 	return simulator{
 		kind:  "paging",
 		short: "replace pages in a few frames",
@@ -38,7 +38,7 @@ shows each translation.`,
 			f.Int("window", 4, "working-set: references that count")
 			f.Int("curve", 0, "also count the faults with 1 to N frames")
 			f.Int64("page-bytes", 0, "the trace is addresses, and a page has this many bytes, a power of two")
-			memorySize.Mark(f, "page-bytes")
+			memorySize.ApplyTo(f, "page-bytes")
 			f.String("levels", "",
 				"with --page-bytes: bits of each level of page tables, as in 10,10 (default one level)")
 			f.Int("tlb", 0, "with --page-bytes: entries of the TLB, the least recently used is replaced")
@@ -93,7 +93,7 @@ func solvePaging(f *pflag.FlagSet, text string) (_ *solution, err error) {
 	if err != nil {
 		return nil, err
 	}
-	s.notes = append(p.Notes, lookalikes("pages", p.Labels, func(name string) string { return name })...)
+	s.notes = append(p.Notes, lookalikeNotes("pages", p.Labels, func(name string) string { return name })...)
 	s.sheet = func() *problemSheet { return pagingSheet(f, p) }
 	return s, nil
 }
@@ -151,7 +151,7 @@ func replacePages(f *pflag.FlagSet, addresses []paging.Ref, labels paging.Labels
 	chart := func(w io.Writer) { _ = r.WriteTable(w, chartWidth) }
 	var tlbs [][]paging.Mapping // after each of the first accesses
 	if f.Changed("page-bytes") {
-		all, err := translate(f, r, addresses, &doc, func(s *paging.Space) {
+		all, err := translateAddresses(f, r, addresses, &doc, func(s *paging.Space) {
 			if f.Changed("scenes") && f.Changed("tlb") && len(tlbs) < mostScenes {
 				tlbs = append(tlbs, s.TLB())
 			}
@@ -160,12 +160,12 @@ func replacePages(f *pflag.FlagSet, addresses []paging.Ref, labels paging.Labels
 			return nil, err
 		}
 		table := chart
-		chart = func(w io.Writer) { translations(w, all); table(w) }
+		chart = func(w io.Writer) { writeTranslations(w, all); table(w) }
 	}
 
 	return &solution{
 		doc:     doc,
-		text:    func(w io.Writer) { pagingText(w, title, doc) },
+		text:    func(w io.Writer) { writePagingResult(w, title, doc) },
 		chart:   chart,
 		picture: func() *draw.Picture { return r.SVG(title) },
 		scenes:  func(f *animation) { pagingScenes(f, refs, doc, tlbs, title) },
@@ -173,12 +173,12 @@ func replacePages(f *pflag.FlagSet, addresses []paging.Ref, labels paging.Labels
 		step: func(w io.Writer, i int) {
 			part := r
 			part.Steps = r.Steps[:i+1]
-			pagingLine(w, doc.Steps[i], labels)
+			writePagingStep(w, doc.Steps[i], labels)
 			_ = part.WriteTable(w, chartWidth)
 		},
 		question: fmt.Sprintf("Policy %s. How many page faults are there?", title),
 		expected: strconv.Itoa(r.Faults),
-		check:    same([]string{strconv.Itoa(r.Faults)}),
+		check:    expectWords([]string{strconv.Itoa(r.Faults)}),
 	}, nil
 }
 
@@ -196,8 +196,8 @@ func pagesOf(f *pflag.FlagSet, addresses []paging.Ref) ([]paging.Ref, error) {
 	return addresses, nil
 }
 
-// translate sends the addresses through TLB and tables, and adds the results to doc.
-func translate(f *pflag.FlagSet, r paging.Result, addresses []paging.Ref, doc *pagingResult,
+// translateAddresses sends the addresses through TLB and tables, and adds the results to doc.
+func translateAddresses(f *pflag.FlagSet, r paging.Result, addresses []paging.Ref, doc *pagingResult,
 	see func(*paging.Space)) ([]paging.Translated, error) {
 	size, _ := f.GetInt64("page-bytes")
 	tlb, _ := f.GetInt("tlb")
@@ -250,8 +250,8 @@ func levelBits(f *pflag.FlagSet, r paging.Result) (levels []int, err error) {
 	return levels, nil
 }
 
-// translations prints the translation of each address.
-func translations(out io.Writer, all []paging.Translated) {
+// writeTranslations prints the translation of each address.
+func writeTranslations(out io.Writer, all []paging.Translated) {
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(w, "ADDRESS\tPAGE\tTABLES\tOFFSET\tTLB\tFRAME\tPHYSICAL\tACCESSES")
 	for _, t := range all {
@@ -261,7 +261,7 @@ func translations(out io.Writer, all []paging.Translated) {
 		} else if t.TLBHit {
 			found = "hit"
 		}
-		fmt.Fprintf(w, "%d\t%d\t%s\t%d\t%s\t%d\t%d\t%d\n", t.Logical, t.Page, vector(t.Indices), t.Offset, found,
+		fmt.Fprintf(w, "%d\t%d\t%s\t%d\t%s\t%d\t%d\t%d\n", t.Logical, t.Page, formatVector(t.Indices), t.Offset, found,
 			t.Frame, t.Physical, t.Accesses)
 	}
 	fmt.Fprintln(w)
@@ -277,7 +277,7 @@ func accessTime(f *pflag.FlagSet, faults, refs int) (float64, error) {
 	return paging.EffectiveAccess(float64(faults)/float64(refs), memory, fault), nil
 }
 
-func pagingLine(w io.Writer, s pagingStep, labels paging.Labels) {
+func writePagingStep(w io.Writer, s pagingStep, labels paging.Labels) {
 	fmt.Fprintf(w, "page %s: ", labels.Text(s.Page))
 	switch {
 	case s.Fault:
@@ -294,8 +294,8 @@ func pagingLine(w io.Writer, s pagingStep, labels paging.Labels) {
 	fmt.Fprintln(w)
 }
 
-// nanoseconds returns a time in a readable unit.
-func nanoseconds(ns float64) string {
+// formatNanoseconds returns a time in a readable unit.
+func formatNanoseconds(ns float64) string {
 	switch {
 	case ns >= 1e6:
 		return fmt.Sprintf("%.6g ms", ns/1e6)
@@ -305,10 +305,10 @@ func nanoseconds(ns float64) string {
 	return fmt.Sprintf("%.6g ns", ns)
 }
 
-func pagingText(w io.Writer, title string, d pagingResult) {
+func writePagingResult(w io.Writer, title string, d pagingResult) {
 	fmt.Fprintf(w, "%s: %s, %s\n", title, cli.Count(d.Faults, "fault"), cli.Count(d.Hits, "hit"))
 	fmt.Fprintf(w, "%s of dirty pages; effective access time %s\n", cli.Count(d.WriteBacks, "write-back"),
-		nanoseconds(d.Access))
+		formatNanoseconds(d.Access))
 	if d.TLBHits != nil {
 		fmt.Fprintf(w, "TLB: %s of %d; %d accesses to memory, %s\n", cli.Count(*d.TLBHits, "hit"),
 			len(d.Steps), d.Accesses, cli.Count(d.Tables, "page table"))
@@ -363,24 +363,25 @@ func solveWorkingSet(f *pflag.FlagSet, refs []paging.Ref, labels paging.Labels) 
 	title := fmt.Sprintf("working-set, window %d, up to %d frames", window, doc.Frames)
 	return &solution{
 		doc:     doc,
-		text:    func(w io.Writer) { pagingText(w, title, doc) },
-		chart:   func(w io.Writer) { workingSetTable(w, refs, labels, window, len(refs)) },
+		text:    func(w io.Writer) { writePagingResult(w, title, doc) },
+		chart:   func(w io.Writer) { writeWorkingSetTable(w, refs, labels, window, len(refs)) },
 		picture: func() *draw.Picture { return workingSetPicture(title, doc) },
 		scenes:  func(f *animation) { workingSetScenes(f, steps, doc, window) },
 		steps:   len(steps),
 		step: func(w io.Writer, i int) {
-			pagingLine(w, doc.Steps[i], labels)
-			workingSetTable(w, refs, labels, window, i+1)
+			writePagingStep(w, doc.Steps[i], labels)
+			writeWorkingSetTable(w, refs, labels, window, i+1)
 		},
 		question: fmt.Sprintf("Policy %s. How many page faults are there?",
 			fmt.Sprintf("working-set, window %d", window)),
 		expected: strconv.Itoa(doc.Faults),
-		check:    same([]string{strconv.Itoa(doc.Faults)}),
+		check:    expectWords([]string{strconv.Itoa(doc.Faults)}),
 	}, nil
 }
 
-// workingSetTable lists the set after each of the last references up to number n, the most recently used page first.
-func workingSetTable(out io.Writer, refs []paging.Ref, labels paging.Labels, window, n int) {
+// writeWorkingSetTable lists the set after each of the last references up to number n, the most recently used page
+// first.
+func writeWorkingSetTable(out io.Writer, refs []paging.Ref, labels paging.Labels, window, n int) {
 	const most = 40 // lines
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(w, "PAGE\tSIZE\tSET")
@@ -391,7 +392,8 @@ func workingSetTable(out io.Writer, refs []paging.Ref, labels paging.Labels, win
 				set = append(set, refs[k].Page)
 			}
 		}
-		fmt.Fprintf(w, "%s\t%d\t%s\n", labels.Text(refs[i].Page), len(set), strings.Join(texts(set, labels.Text), " "))
+		fmt.Fprintf(w, "%s\t%d\t%s\n", labels.Text(refs[i].Page), len(set),
+			strings.Join(formatEach(set, labels.Text), " "))
 	}
 	_ = w.Flush()
 }

@@ -11,7 +11,7 @@ import (
 	"dfs/osmodel/paging"
 )
 
-func referenceText(page string, write bool) string {
+func formatReference(page string, write bool) string {
 	if write {
 		return page + "w"
 	}
@@ -24,7 +24,7 @@ func pagingSheet(f *pflag.FlagSet, p paging.Problem) *problemSheet {
 		s.Columns[0].Name = "addresses"
 	}
 	for _, r := range p.Refs[:min(len(p.Refs), mostRows+1)] {
-		s.Rows = append(s.Rows, []string{referenceText(p.Labels.Text(r.Page), r.Write)})
+		s.Rows = append(s.Rows, []string{formatReference(p.Labels.Text(r.Page), r.Write)})
 	}
 	return s
 }
@@ -33,14 +33,14 @@ func pagingSheet(f *pflag.FlagSet, p paging.Problem) *problemSheet {
 // faults.
 func referenceScene(d pagingResult, i int, cells []sceneLabel, faults *int) labScene {
 	step := d.Steps[i]
-	s := labScene{Text: sentence(func(w io.Writer) { pagingLine(w, step, d.Labels) }), Tone: good, Row: i + 1}
+	s := labScene{Text: asOneLine(func(w io.Writer) { writePagingStep(w, step, d.Labels) }), Tone: good, Row: i + 1}
 	foot := sceneLabel{}
 	if step.Fault {
 		*faults++
 		s.Tone = bad
 		foot = sceneLabel{Text: "F"}
 	}
-	s.Column = slices.Concat([]sceneLabel{{Text: referenceText(d.Labels.Text(step.Page), step.Write)}}, cells,
+	s.Column = slices.Concat([]sceneLabel{{Text: formatReference(d.Labels.Text(step.Page), step.Write)}}, cells,
 		[]sceneLabel{foot})
 	s.Figures = fmt.Sprintf("so far %s, %s", cli.Count(*faults, "fault"), cli.Count(i+1-*faults, "hit"))
 	return s
@@ -93,7 +93,7 @@ func pagingScenes(f *animation, refs []paging.Ref, d pagingResult, tlbs [][]pagi
 func frameCells(policy paging.Name, m paging.Memory, labels paging.Labels, frames int) []sceneLabel {
 	cells := make([]sceneLabel, frames)
 	for k, frame := range m.Frames {
-		cells[k].Text = referenceText(labels.Text(frame.Page), frame.Dirty)
+		cells[k].Text = formatReference(labels.Text(frame.Page), frame.Dirty)
 		switch policy {
 		case paging.Clock, paging.SecondChance:
 			cells[k].Note = map[bool]string{false: "0", true: "1"}[frame.Referenced]
@@ -166,7 +166,7 @@ func workingSetScenes(f *animation, steps []paging.WorkingSetStep, d pagingResul
 
 		s := referenceScene(d, i, cells, &faults)
 		s.Figures += "; the set has " + cli.Count(step.Size, "page")
-		s.Queues = []sceneQueue{f.queue("window")}
+		s.Queues = []sceneQueue{f.newQueue("window")}
 		for _, before := range steps[max(0, i+1-window) : i+1] {
 			s.Queues[0].Items = append(s.Queues[0].Items, sceneLabel{Text: d.Labels.Text(before.Page)})
 		}

@@ -22,7 +22,7 @@ type quizResult struct {
 }
 
 func showQuiz(c *cobra.Command, text string, s *solution) error {
-	if !cli.JSON(c) || c.Flags().Changed("scenes") {
+	if !cli.WantsJSON(c) || c.Flags().Changed("scenes") {
 		s.expected = cmp.Or(s.inUnits, s.expected)
 	}
 
@@ -35,10 +35,10 @@ func showQuiz(c *cobra.Command, text string, s *solution) error {
 		doc.Expected = &s.expected
 	}
 
-	if cli.JSON(c) {
+	if cli.WantsJSON(c) {
 		more := map[string]any{}
 		addLab(more, c.Flags(), text, &solution{sheet: s.sheet}) // the steps would show the answer
-		return simDocument(c.OutOrStdout(), doc, more)
+		return writeJSONWith(c.OutOrStdout(), doc, more)
 	}
 
 	out := c.OutOrStdout()
@@ -54,7 +54,7 @@ func showQuiz(c *cobra.Command, text string, s *solution) error {
 			s.chart(out)
 			fmt.Fprintln(out)
 		}
-		return cli.Answer(c, nil, s.text)
+		return cli.PrintResult(c, nil, s.text)
 	}
 	return nil
 }
@@ -70,17 +70,17 @@ func withoutHints(text string) string {
 	return b.String()
 }
 
-// words splits an answer at commas and spaces.
-func words(answer string) []string {
+// splitAnswer splits an answer at commas and spaces.
+func splitAnswer(answer string) []string {
 	return strings.FieldsFunc(answer, func(r rune) bool { return r == ',' || r == ' ' || r == '\t' })
 }
 
-// same returns a check for answers with exactly these words in this order.
-func same(want []string) func(string) bool {
-	return func(answer string) bool { return slices.Equal(words(strings.ToLower(answer)), lower(want)) }
+// expectWords returns a check for answers with exactly these words in this order.
+func expectWords(want []string) func(string) bool {
+	return func(answer string) bool { return slices.Equal(splitAnswer(strings.ToLower(answer)), lowerAll(want)) }
 }
 
-func lower(v []string) []string {
+func lowerAll(v []string) []string {
 	var l []string
 	for _, w := range v {
 		l = append(l, strings.ToLower(w))

@@ -21,7 +21,7 @@ import (
 
 const runsMax = 1_000_000
 
-func redundancyCommand() *cobra.Command {
+func redundancyCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "redundancy",
 		Short: "simulate years of a cluster: failures, repair, rebalancing, and the probability of data loss",
@@ -59,14 +59,14 @@ failures.`,
 	human.Duration.Flag(f, "repair-after-stop", "24h", "as for dfsd")
 	f.Int("runs", 1000, "number of simulated clusters for the probability of data loss; 0: none")
 	f.Uint64("seed", 1, "number that determines the random failures")
-	peerconf.Path(f, "trace", "", "file with the events, - is standard input")
+	peerconf.PathFlag(f, "trace", "", "file with the events, - is standard input")
 
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		doc, err := playRedundancy(c, f)
+		doc, err := simulateRedundancy(c, f)
 		if err != nil {
-			return simFault(c, err)
+			return asUsageError(c, err)
 		}
-		return cli.Answer(c, doc, func(w io.Writer) { redundancyText(w, doc) })
+		return cli.PrintResult(c, doc, func(w io.Writer) { writeRedundancyResult(w, doc) })
 	}
 	return c
 }
@@ -110,7 +110,7 @@ type redundancyEvent struct {
 	Text    string  `json:"text"`
 }
 
-func playRedundancy(c *cobra.Command, f *pflag.FlagSet) (doc redundancyResult, err error) {
+func simulateRedundancy(c *cobra.Command, f *pflag.FlagSet) (doc redundancyResult, err error) {
 	o, err := redundancyConfig(c, f)
 	if err != nil {
 		return doc, err
@@ -118,7 +118,7 @@ func playRedundancy(c *cobra.Command, f *pflag.FlagSet) (doc redundancyResult, e
 
 	runs, _ := f.GetInt("runs")
 	if runs < 0 || runs > runsMax {
-		return doc, simUsage(c, "--runs %d: 0 to %d", runs, runsMax)
+		return doc, usageError(c, "--runs %d: 0 to %d", runs, runsMax)
 	}
 
 	r, err := redundancy.Run(o)
@@ -235,7 +235,7 @@ func readSteps(c *cobra.Command, f *pflag.FlagSet) (steps []redundancy.ScenarioE
 // eventsShown is how many events are printed; --json has more.
 const eventsShown = 30
 
-func redundancyText(w io.Writer, d redundancyResult) {
+func writeRedundancyResult(w io.Writer, d redundancyResult) {
 	if d.Lost > 0 {
 		fmt.Fprintf(w, "%s of data are lost\n", cluster.FormatBytes(d.Lost))
 	} else {
@@ -251,7 +251,7 @@ func redundancyText(w io.Writer, d redundancyResult) {
 		cluster.FormatBytes(d.Traffic.Converted))
 	if r := d.Repair; r != nil {
 		fmt.Fprintf(w, "deaths\t%d; all data had its copies again after %s on average, %s at most\n", d.Deaths,
-			days(r.Mean), days(r.Most))
+			formatDays(r.Mean), formatDays(r.Most))
 	} else if d.Deaths > 0 {
 		fmt.Fprintf(w, "deaths\t%d; some data still has too few copies\n", d.Deaths)
 	}
@@ -262,7 +262,7 @@ func redundancyText(w io.Writer, d redundancyResult) {
 			simulated = "none came close"
 		}
 		fmt.Fprintf(w, "any loss in %s\t%s in %d simulated runs, %.2g %% by the formula for rare failures\n",
-			years(d.Years), simulated,
+			formatYears(d.Years), simulated,
 			l.Runs, 100*l.Formula)
 	}
 
@@ -271,22 +271,22 @@ func redundancyText(w io.Writer, d redundancyResult) {
 	}
 	fmt.Fprintln(w, "\nAFTER\tWHAT")
 	for _, e := range d.Events[:min(len(d.Events), eventsShown)] {
-		fmt.Fprintf(w, "%s\t%s\n", days(e.Seconds), e.Text)
+		fmt.Fprintf(w, "%s\t%s\n", formatDays(e.Seconds), e.Text)
 	}
 	if more := len(d.Events) - eventsShown; more > 0 {
 		fmt.Fprintf(w, "...\t%d more, with --json\n", more)
 	}
 }
 
-func years(n float64) string {
+func formatYears(n float64) string {
 	if n == 1 {
 		return "a year"
 	}
 	return fmt.Sprintf("%v years", n)
 }
 
-// days writes a time as "12d 3h05m".
-func days(seconds float64) string {
+// formatDays writes a time as "12d 3h05m".
+func formatDays(seconds float64) string {
 	minutes := int(seconds / 60)
 	if minutes < 1440 {
 		return fmt.Sprintf("%dh%02dm", minutes/60, minutes%60)

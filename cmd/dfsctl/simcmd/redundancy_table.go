@@ -55,10 +55,10 @@ func eventLines(text string) ([]trace.Line, error) {
 			from = either
 		}
 
-		when, err := withUnit(t.Header, l, at)
+		when, err := cellWithUnit(t.Header, l, at)
 		argument := l.Word(from)
 		if err == nil && column == size {
-			argument, err = withUnit(t.Header, l, from)
+			argument, err = cellWithUnit(t.Header, l, from)
 		}
 		if err != nil {
 			return nil, err
@@ -79,23 +79,23 @@ func eventLines(text string) ([]trace.Line, error) {
 	return t.Lines, nil
 }
 
-// withUnit returns a cell. A plain number gets the unit of its column, as in "Size (GB)".
-func withUnit(header, l trace.Line, column int) (string, error) {
+// cellWithUnit returns a cell. A plain number gets the unit of its column, as in "Size (GB)".
+func cellWithUnit(header, l trace.Line, column int) (string, error) {
 	cell := l.Word(column)
 	unit := unitInName.FindStringSubmatch(header.Word(column))
-	number := human.Ungrouped(cell)
+	number := human.StripSeparators(cell)
 	switch {
 	case unit == nil || !plainNumber.MatchString(number):
 		return cell, nil
 	case commaNumber.MatchString(cell):
 		return "", l.Errorf("%q under %q is ambiguous: write %s or %s", cell, header.Word(column), number,
-			strings.TrimSuffix(strings.TrimRight(decimal(cell), "0"), "."))
+			strings.TrimSuffix(strings.TrimRight(normalizeDecimal(cell), "0"), "."))
 	}
-	return decimal(number) + unit[1] + unit[2], nil
+	return normalizeDecimal(number) + unit[1] + unit[2], nil
 }
 
-// decimal returns a plainNumber without a decimal comma and without an exponent.
-func decimal(number string) string {
+// normalizeDecimal returns a plainNumber without a decimal comma and without an exponent.
+func normalizeDecimal(number string) string {
 	number = strings.Replace(number, ",", ".", 1)
 	if f, err := strconv.ParseFloat(number, 64); err == nil && strings.ContainsAny(number, "eE") {
 		return strconv.FormatFloat(f, 'f', -1, 64)

@@ -12,7 +12,7 @@ import (
 
 // The lab in the browser draws the scenes of this file, and knows no rule of any simulator. The page and this program
 // are built together, so the format is not released and its flag is hidden.
-func scenesFlag(f *pflag.FlagSet) {
+func addScenesFlag(f *pflag.FlagSet) {
 	f.Bool("scenes", false, "with --json: add the problem's table and a scene for each step, for dfsctl lab")
 	_ = f.MarkHidden("scenes")
 }
@@ -128,8 +128,8 @@ func (a *animation) add(s labScene) bool {
 	return true
 }
 
-// label names the ends of the pieces of l.
-func (a *animation) label(l sceneLane, text func(int64) string) {
+// labelEnds names the ends of the pieces of l.
+func (a *animation) labelEnds(l sceneLane, text func(int64) string) {
 	for _, p := range l.Pieces {
 		a.Places[p.Start] = text(p.Start)
 		a.Places[p.End] = text(p.End)
@@ -144,20 +144,20 @@ func (a *animation) tooMany(n int, what string) bool {
 	return n > mostDrawn
 }
 
-// named returns a mark in the colour of a name. Each name keeps its colour.
-func (a *animation) named(name string) sceneLabel {
+// colouredLabel returns a mark in the colour of a name. Each name keeps its colour.
+func (a *animation) colouredLabel(name string) sceneLabel {
 	if a.hues[name] == 0 {
 		a.hues[name] = len(a.hues) + 1
 	}
 	return sceneLabel{Text: name, Hue: a.hues[name]}
 }
 
-// queue returns a queue of processes.
-func (a *animation) queue(name string, who ...string) sceneQueue {
+// newQueue returns a queue of processes.
+func (a *animation) newQueue(name string, who ...string) sceneQueue {
 	q := sceneQueue{name, []sceneLabel{}}
 	for _, w := range who {
 		if w != "" {
-			q.Items = append(q.Items, a.named(w))
+			q.Items = append(q.Items, a.colouredLabel(w))
 		}
 	}
 	return q
@@ -209,8 +209,8 @@ func addLab(more map[string]any, flags *pflag.FlagSet, text string, s *solution)
 	more["lab"] = lab
 }
 
-// sentence returns the lines of the text output as one line.
-func sentence(write func(io.Writer)) string {
+// asOneLine returns the lines of the text output as one line.
+func asOneLine(write func(io.Writer)) string {
 	var b strings.Builder
 	write(&b)
 	return strings.NewReplacer("\t", ": ", "\n", "; ").Replace(strings.TrimSpace(b.String()))
@@ -224,8 +224,8 @@ func toneIf(yes bool, t colourTone) colourTone {
 	return ""
 }
 
-// union appends the words that list does not have yet.
-func union(list []string, words ...string) []string {
+// appendUnique appends the words that list does not have yet.
+func appendUnique(list []string, words ...string) []string {
 	for _, w := range words {
 		if !slices.Contains(list, w) {
 			list = append(list, w)
@@ -234,8 +234,8 @@ func union(list []string, words ...string) []string {
 	return list
 }
 
-// commas writes a list.
-func commas[T any](list []T) string {
+// joinWithCommas writes a list.
+func joinWithCommas[T any](list []T) string {
 	words := make([]string, len(list))
 	for i, v := range list {
 		words[i] = fmt.Sprint(v)
@@ -243,8 +243,8 @@ func commas[T any](list []T) string {
 	return strings.Join(words, ", ")
 }
 
-// texts returns the text of each number.
-func texts(numbers []int64, text func(int64) string) (all []string) {
+// formatEach returns the text of each number.
+func formatEach(numbers []int64, text func(int64) string) (all []string) {
 	for _, n := range numbers {
 		all = append(all, text(n))
 	}

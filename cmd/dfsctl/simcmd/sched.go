@@ -29,7 +29,7 @@ var schedFlags = map[string][]discipline.Name{
 	"predict": {discipline.SJF, discipline.SRTF},
 }
 
-func simSched() simulator {
+func schedSimulator() simulator {
 	return simulator{
 		kind:  "sched",
 		short: "schedule processes on one CPU",
@@ -61,7 +61,7 @@ priority preempts only with --preemptive, and ages only with --aging.`,
 			f.Bool("predict", false, "sjf, srtf: predict bursts by exponential averaging instead of knowing them")
 			f.Float64("switch-cost", 0, "ticks of a context switch")
 			f.Bool("compare", false, "run every discipline and compare the results")
-			human.CountBy(strings.TrimSpace).Mark(f, timeFlags...)
+			human.CountBy(strings.TrimSpace).ApplyTo(f, timeFlags...)
 		},
 		solve: solveSched,
 	}
@@ -101,7 +101,7 @@ type ganttSlice struct {
 	CPU   int         `json:"cpu,omitempty"` // from 0 on
 }
 
-func newSchedDoc(n discipline.Name, r cpu.Result) schedResult {
+func newSchedResult(n discipline.Name, r cpu.Result) schedResult {
 	time := func(ticks int64) json.Number { return json.Number(r.Decimals.Text(ticks)) }
 	d := schedResult{Schema: 1, Discipline: string(n), Mean: schedMeanTimes(r.Mean), Makespan: time(r.Makespan),
 		Switches: r.Switches, Throughput: r.Throughput, Utilisation: r.Utilisation, Gantt: []ganttSlice{}}
@@ -117,8 +117,8 @@ func newSchedDoc(n discipline.Name, r cpu.Result) schedResult {
 	return d
 }
 
-// schedOptions reads the flags.
-func schedOptions(f *pflag.FlagSet, d cpu.Decimals) (o cpu.Options, err error) {
+// parseSchedOptions reads the flags.
+func parseSchedOptions(f *pflag.FlagSet, d cpu.Decimals) (o cpu.Options, err error) {
 	name, _ := f.GetString("discipline")
 	o.Name = discipline.Name(name)
 	o.Decimals = d
@@ -171,12 +171,12 @@ func solveSched(f *pflag.FlagSet, text string) (*solution, error) {
 		return nil, err
 	}
 
-	o, err := schedOptions(f, p.Decimals)
+	o, err := parseSchedOptions(f, p.Decimals)
 	if err != nil {
 		return nil, err
 	}
 
-	solve := schedule
+	solve := solveOneDiscipline
 	if compare, _ := f.GetBool("compare"); compare {
 		solve = compareSched
 	}
@@ -184,13 +184,13 @@ func solveSched(f *pflag.FlagSet, text string) (*solution, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.notes = append(p.Notes, lookalikes("processes", p.Processes, func(p cpu.Process) string { return p.ID })...)
+	s.notes = append(p.Notes, lookalikeNotes("processes", p.Processes, func(p cpu.Process) string { return p.ID })...)
 	s.sheet = func() *problemSheet { return schedSheet(p) }
 	return s, nil
 }
 
-// schedule runs one discipline.
-func schedule(processes []cpu.Process, o cpu.Options) (*solution, error) {
+// solveOneDiscipline runs one discipline.
+func solveOneDiscipline(processes []cpu.Process, o cpu.Options) (*solution, error) {
 	r, err := cpu.Simulate(processes, o)
 	if err != nil {
 		return nil, err
@@ -203,19 +203,19 @@ func schedule(processes []cpu.Process, o cpu.Options) (*solution, error) {
 	}
 
 	return &solution{
-		doc:     newSchedDoc(o.Name, r),
-		text:    func(w io.Writer) { schedText(w, title, r) },
+		doc:     newSchedResult(o.Name, r),
+		text:    func(w io.Writer) { writeSchedResult(w, title, r) },
 		chart:   func(w io.Writer) { _ = r.WriteGantt(w, chartWidth) },
 		picture: func() *draw.Picture { return r.SVG(title) },
 		steps:   len(r.Steps),
-		step:    func(w io.Writer, i int) { schedStep(w, r, i) },
+		step:    func(w io.Writer, i int) { writeSchedStep(w, r, i) },
 		scenes:  func(f *animation) { schedScenes(f, processes, o, r) },
 		question: fmt.Sprintf("Discipline %s. How long does each process wait, in the order of the trace "+
 			"(or: what is the mean)?\n"+
 			"Answer with numbers, separated by commas.", title),
 		expected: strings.Join(waits, ",") + ", mean " + strconv.FormatFloat(r.Mean.Waiting, 'g', 6, 64),
 		check: func(answer string) bool {
-			if slices.EqualFunc(words(answer), waits, sameNumber) {
+			if slices.EqualFunc(splitAnswer(answer), waits, sameNumber) {
 				return true
 			}
 			mean, err := strconv.ParseFloat(strings.TrimSpace(answer), 64)
@@ -270,7 +270,7 @@ func schedTitle(o cpu.Options) string {
 	return title
 }
 
-func schedText(w io.Writer, title string, r cpu.Result) {
+func writeSchedResult(w io.Writer, title string, r cpu.Result) {
 	fmt.Fprintf(w, "%s: mean waiting %.4g, turnaround %.4g, response %.4g\n", title, r.Mean.Waiting, r.Mean.Turnaround,
 		r.Mean.Response)
 	fmt.Fprintln(w, "ID\tWAITING\tTURNAROUND\tRESPONSE\tCOMPLETION")
@@ -283,7 +283,7 @@ func schedText(w io.Writer, title string, r cpu.Result) {
 		100*r.Utilisation, r.Switches, time(r.Makespan))
 }
 
-func schedStep(w io.Writer, r cpu.Result, i int) {
+func writeSchedStep(w io.Writer, r cpu.Result, i int) {
 	s := r.Steps[i]
 	fmt.Fprintf(w, "t = %s: %s\n", r.Decimals.Text(s.Time), s.Event)
 	fmt.Fprintf(w, "CPU:   %s\nready: %s\n", cmp.Or(s.Running, "-"), cmp.Or(strings.Join(s.Ready, " "), "-"))
@@ -317,7 +317,7 @@ func NewComparison(c cpu.Comparison, o cpu.Options) (Comparison, error) {
 		return doc, fmt.Errorf("no discipline can run this: %w", errors.Join(c.Skipped...))
 	}
 	for _, e := range c.Entries {
-		doc.Disciplines = append(doc.Disciplines, newSchedDoc(e.Name, e.Result))
+		doc.Disciplines = append(doc.Disciplines, newSchedResult(e.Name, e.Result))
 	}
 	return doc, nil
 }
@@ -366,7 +366,7 @@ func compareSched(processes []cpu.Process, o cpu.Options) (*solution, error) {
 		question: "Which discipline has the least mean waiting time?",
 		expected: strings.Join(best, " or "),
 		check: func(answer string) bool {
-			said := words(strings.ToLower(answer))
+			said := splitAnswer(strings.ToLower(answer))
 			return len(said) > 0 && !slices.ContainsFunc(said, func(n string) bool { return !slices.Contains(best, n) })
 		},
 	}, nil

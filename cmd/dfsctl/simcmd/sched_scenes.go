@@ -39,7 +39,7 @@ func schedScenes(f *animation, processes []cpu.Process, o cpu.Options, r cpu.Res
 	index := map[string]int{}
 	for i, p := range processes {
 		index[p.ID] = i
-		f.named(p.ID)
+		f.colouredLabel(p.ID)
 	}
 
 	var last int64
@@ -59,16 +59,16 @@ func schedScenes(f *animation, processes []cpu.Process, o cpu.Options, r cpu.Res
 
 	f.Chart = schedChart(f, processes, r, last)
 	for _, l := range f.Chart {
-		f.label(l, o.Decimals.Text)
+		f.labelEnds(l, o.Decimals.Text)
 	}
 }
 
-// schedMeasure reports whether the standing of a process tells more than the rest of its burst.
-func schedMeasure(o cpu.Options) bool {
+// showsStanding reports whether the standing of a process tells more than the rest of its burst.
+func showsStanding(o cpu.Options) bool {
 	return o.Predict || (o.Name != discipline.SJF && o.Name != discipline.SRTF)
 }
 
-func standingText(s discipline.Standing, d cpu.Decimals) string {
+func formatStanding(s discipline.Standing, d cpu.Decimals) string {
 	if s.Measure == "burst" || s.Measure == "vruntime" {
 		s.Value /= d.Unit()
 	}
@@ -80,25 +80,25 @@ func schedQueues(
 	f *animation, processes []cpu.Process, index map[string]int, o cpu.Options, m cpu.Moment,
 ) []sceneQueue {
 	item := func(id string) sceneLabel {
-		it := f.named(id)
+		it := f.colouredLabel(id)
 		p := m.Processes[index[id]]
 		it.Note = o.Decimals.Text(p.Left) + " left"
-		if p.Measure != "" && p.Measure != "level" && schedMeasure(o) {
-			it.Note = p.Measure + " " + standingText(p.Standing, o.Decimals)
+		if p.Measure != "" && p.Measure != "level" && showsStanding(o) {
+			it.Note = p.Measure + " " + formatStanding(p.Standing, o.Decimals)
 		}
 		return it
 	}
 
-	onCPU := f.queue("running")
+	onCPU := f.newQueue("running")
 	if m.Running != "" {
 		onCPU.Items = []sceneLabel{item(m.Running)}
 	}
 
-	ready := []sceneQueue{f.queue("ready")}
+	ready := []sceneQueue{f.newQueue("ready")}
 	if o.Name == discipline.MLFQ {
 		ready = nil
 		for level := range min(o.Levels, 8) {
-			ready = append(ready, f.queue(fmt.Sprintf("level %d", level)))
+			ready = append(ready, f.newQueue(fmt.Sprintf("level %d", level)))
 		}
 	}
 
@@ -108,17 +108,17 @@ func schedQueues(
 			level = int(m.Processes[index[id]].Value)
 		}
 		for len(ready) <= level {
-			ready = append(ready, f.queue(fmt.Sprintf("level %d", len(ready))))
+			ready = append(ready, f.newQueue(fmt.Sprintf("level %d", len(ready))))
 		}
 		ready[level].Items = append(ready[level].Items, item(id))
 	}
 
 	queues := append([]sceneQueue{onCPU}, ready...)
 	if slices.ContainsFunc(processes, func(p cpu.Process) bool { return len(p.Bursts) > 1 }) {
-		away := f.queue("I/O")
+		away := f.newQueue("I/O")
 		for i, p := range m.Processes {
 			if p.State == cpu.InIO {
-				away.Items = append(away.Items, f.named(processes[i].ID))
+				away.Items = append(away.Items, f.colouredLabel(processes[i].ID))
 			}
 		}
 		queues = append(queues, away)
@@ -135,9 +135,9 @@ func schedGrid(f *animation, r cpu.Result, m cpu.Moment) *sceneGrid {
 			Tone: map[cpu.State]colourTone{cpu.Coming: faint, cpu.Running: changed,
 				cpu.InIO: warn, cpu.Done: good}[p.State]}
 		if p.Measure == "level" {
-			state.Note = "level " + standingText(p.Standing, r.Decimals)
+			state.Note = "level " + formatStanding(p.Standing, r.Decimals)
 		}
-		row := []sceneLabel{f.named(t.ID), state, {Text: r.Decimals.Text(p.Left)}}
+		row := []sceneLabel{f.colouredLabel(t.ID), state, {Text: r.Decimals.Text(p.Left)}}
 		for _, n := range []int64{t.Completion, t.Turnaround, t.Waiting, t.Response} {
 			row = append(row, sceneLabel{})
 			if p.State == cpu.Done {
@@ -160,7 +160,7 @@ func schedChart(f *animation, processes []cpu.Process, r cpu.Result, end int64) 
 			}
 			m := pauses[s.Kind]
 			if s.ID != "" {
-				m = f.named(s.ID)
+				m = f.colouredLabel(s.ID)
 			}
 			all = append(all, lanePiece{m, s.Start, min(s.End, end)})
 		}

@@ -84,27 +84,28 @@ the columns, in any order and with the usual names; other columns are ignored.`,
 	}
 
 	var subs []*cobra.Command
-	for _, s := range []simulator{simSched(), simMem(), simPaging(), simBanker(), simDeadlock(), simIPC()} {
-		subs = append(subs, simulate(s))
+	for _, s := range []simulator{schedSimulator(), memSimulator(), pagingSimulator(), bankerSimulator(),
+		deadlockSimulator(), ipcSimulator()} {
+		subs = append(subs, newSimulatorCmd(s))
 	}
-	return cli.Group(c, append(subs, classicCommand(), redundancyCommand(), listCommand())...)
+	return cli.Group(c, append(subs, classicCmd(), redundancyCmd(), listCmd())...)
 }
 
-func simulate(s simulator) *cobra.Command {
+func newSimulatorCmd(s simulator) *cobra.Command {
 	c := &cobra.Command{Use: s.kind, Short: s.short, Long: s.long, Args: cobra.NoArgs}
 	f := c.Flags()
 	f.SortFlags = false
 
-	peerconf.Path(f, "trace", "", "trace file, - is standard input")
+	peerconf.PathFlag(f, "trace", "", "trace file, - is standard input")
 	f.String("exercise", "", "an exercise that ships with the program (dfsctl sim list)")
 	f.Uint64("seed", 0, "make a problem from this number; for sched with a given problem, the seed of the lottery")
 	s.flags(f)
 	f.Bool("gantt", false, "draw the result in text")
 	f.Bool("step", false, "walk through the steps: Enter, b (back), a number, q (quit); with --json: a text for each")
-	peerconf.Path(f, "svg", "", "draw the result as a picture into this file; - is standard output")
+	peerconf.PathFlag(f, "svg", "", "draw the result as a picture into this file; - is standard output")
 	f.Bool("quiz", false, "print the problem and a question")
 	f.String("answer", "", "check this answer to the question of --quiz")
-	scenesFlag(f)
+	addScenesFlag(f)
 
 	for name, values := range simChoices {
 		if f.Lookup(name) != nil {
@@ -124,24 +125,25 @@ func simulate(s simulator) *cobra.Command {
 	})
 
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		text, err := simProblem(c, s.kind)
+		text, err := loadProblem(c, s.kind)
 		if err != nil {
-			return simFault(c, err)
+			return asUsageError(c, err)
 		}
 		sol, err := s.solve(f, trace.WithoutFullStops(text))
 		if err != nil {
-			return simFault(c, err)
+			return asUsageError(c, err)
 		}
 		for _, note := range sol.notes {
 			fmt.Fprintf(c.ErrOrStderr(), "note: %s\n", cli.PrintableText(note))
 		}
-		return showProblem(c, text, sol)
+		return showSolution(c, text, sol)
 	}
 	return c
 }
 
-// simFault turns an error of the models into a usage error. Other errors, such as those about files, stay as they are.
-func simFault(c *cobra.Command, err error) error {
+// asUsageError turns an error of the models into a usage error. Other errors, such as those about files, stay as they
+// are.
+func asUsageError(c *cobra.Command, err error) error {
 	if _, ok := errors.AsType[*trace.Error](err); ok || fault.KindOf(err) == fault.Other {
 		op := strings.TrimPrefix(c.CommandPath(), c.Root().Name()+" ") // the message begins with the program's name
 		return cli.Hint(fault.WrapKind(op, fault.Invalid, err), "%s --help", c.CommandPath())
@@ -149,27 +151,28 @@ func simFault(c *cobra.Command, err error) error {
 	return err
 }
 
-func simUsage(c *cobra.Command, format string, args ...any) error {
+func usageError(c *cobra.Command, format string, args ...any) error {
 	return cli.Hint(fault.New(c.CommandPath(), fault.Invalid, format, args...), "%s --help", c.CommandPath())
 }
 
-// simProblem returns the text of the selected problem. An exercise sets flags too, unless they are on the command line.
-func simProblem(c *cobra.Command, kind string) (string, error) {
+// loadProblem returns the text of the selected problem. An exercise sets flags too, unless they are on the command
+// line.
+func loadProblem(c *cobra.Command, kind string) (string, error) {
 	f := c.Flags()
 	name, _ := f.GetString("exercise")
 	file, _ := f.GetString("trace")
 	seed, _ := f.GetUint64("seed")
 
 	if f.Changed("trace") && f.Changed("exercise") {
-		return "", simUsage(c, "--trace and --exercise exclude each other")
+		return "", usageError(c, "--trace and --exercise exclude each other")
 	}
 	// sched uses the seed for the lottery
 	if f.Changed("seed") && kind != "sched" && (f.Changed("trace") || f.Changed("exercise")) {
-		return "", simUsage(c, "--seed makes a problem, so it cannot be combined with --trace or --exercise")
+		return "", usageError(c, "--seed makes a problem, so it cannot be combined with --trace or --exercise")
 	}
 	asJSON, _ := f.GetBool("json")
 	if step, _ := f.GetBool("step"); step && !asJSON && file == "-" {
-		return "", simUsage(c, "--step reads keys from standard input, so the trace must be a file")
+		return "", usageError(c, "--step reads keys from standard input, so the trace must be a file")
 	}
 
 	switch {
@@ -181,7 +184,7 @@ func simProblem(c *cobra.Command, kind string) (string, error) {
 		if e == nil || e.Kind != kind {
 			return "", cli.Hint(fault.New(c.CommandPath(), fault.NotExist, "exercise %s", name), "dfsctl sim list")
 		}
-		return e.Trace, exerciseFlags(f, e.Flags)
+		return e.Trace, applyExerciseFlags(f, e.Flags)
 	case file == "-":
 		return trace.Text(c.InOrStdin())
 	case f.Changed("trace"):
@@ -192,7 +195,7 @@ func simProblem(c *cobra.Command, kind string) (string, error) {
 		}
 		return exercises.Generate(kind, seed), nil
 	}
-	return "", simUsage(c, "no problem: --trace FILE, --exercise NAME or --seed N")
+	return "", usageError(c, "no problem: --trace FILE, --exercise NAME or --seed N")
 }
 
 func readTraceFile(c *cobra.Command, name string) (string, error) {
@@ -206,9 +209,10 @@ func readTraceFile(c *cobra.Command, name string) (string, error) {
 	return trace.Text(file)
 }
 
-// exerciseFlags sets the flags of an exercise that the user did not set. The user may have chosen another discipline,
-// fit or policy than the exercise. Most of the exercise's flags would then be invalid, so they are left out.
-func exerciseFlags(f *pflag.FlagSet, words []string) error {
+// applyExerciseFlags sets the flags of an exercise that the user did not set. The user may have chosen another
+// discipline, fit or policy than the exercise. Most of the exercise's flags would then be invalid, so they are left
+// out.
+func applyExerciseFlags(f *pflag.FlagSet, words []string) error {
 	chooses := []string{"--discipline", "--fit", "--policy", "--object"}
 	other := false
 	for i, w := range words {
@@ -241,8 +245,8 @@ func exerciseFlags(f *pflag.FlagSet, words []string) error {
 	return nil
 }
 
-// showProblem prints a solution in the form that the flags ask for.
-func showProblem(c *cobra.Command, text string, s *solution) error {
+// showSolution prints a solution in the form that the flags ask for.
+func showSolution(c *cobra.Command, text string, s *solution) error {
 	f := c.Flags()
 	out := c.OutOrStdout()
 	svg, _ := f.GetString("svg")
@@ -252,15 +256,15 @@ func showProblem(c *cobra.Command, text string, s *solution) error {
 	quiz = quiz || f.Changed("answer")
 
 	if step && quiz {
-		return simUsage(c, "--step cannot be combined with --quiz")
+		return usageError(c, "--step cannot be combined with --quiz")
 	}
 	if quiz && (gantt || svg != "") {
-		return simUsage(c, "--quiz cannot be combined with drawings, which would show the answer")
+		return usageError(c, "--quiz cannot be combined with drawings, which would show the answer")
 	}
 
 	if svg == "-" {
-		if cli.JSON(c) || step || gantt {
-			return simUsage(c, "--svg - prints the picture and nothing else")
+		if cli.WantsJSON(c) || step || gantt {
+			return usageError(c, "--svg - prints the picture and nothing else")
 		}
 		_, err := s.picture().WriteTo(out)
 		return err
@@ -274,12 +278,12 @@ func showProblem(c *cobra.Command, text string, s *solution) error {
 	switch {
 	case quiz:
 		return showQuiz(c, text, s)
-	case step && !cli.JSON(c):
-		return walk(c.InOrStdin(), out, s)
+	case step && !cli.WantsJSON(c):
+		return stepThrough(c.InOrStdin(), out, s)
 	}
 
 	made := f.Changed("seed") && !f.Changed("trace") && !f.Changed("exercise")
-	if cli.JSON(c) {
+	if cli.WantsJSON(c) {
 		more := map[string]any{}
 		if made {
 			more["problem"] = text
@@ -288,7 +292,7 @@ func showProblem(c *cobra.Command, text string, s *solution) error {
 			more["step_texts"] = stepTexts(s)
 		}
 		addLab(more, f, text, s)
-		return simDocument(out, s.doc, more)
+		return writeJSONWith(out, s.doc, more)
 	}
 
 	if made && !s.bare {
@@ -299,15 +303,15 @@ func showProblem(c *cobra.Command, text string, s *solution) error {
 		fmt.Fprintln(out)
 	}
 
-	err := cli.Answer(c, nil, s.text)
+	err := cli.PrintResult(c, nil, s.text)
 	if err == nil && svg != "" && !s.bare {
 		_, err = fmt.Fprintf(out, "picture: %s\n", cli.Printable(svg))
 	}
 	return err
 }
 
-// simDocument prints doc with more fields at its end.
-func simDocument(w io.Writer, doc any, more map[string]any) error {
+// writeJSONWith prints doc with more fields at its end.
+func writeJSONWith(w io.Writer, doc any, more map[string]any) error {
 	b, err := json.Marshal(doc)
 	if err != nil {
 		return err
@@ -333,7 +337,7 @@ func WritePicture(c *cobra.Command, name string, p *draw.Picture) error {
 	return fault.WrapKind(c.CommandPath(), fault.Other, err)
 }
 
-func listCommand() *cobra.Command {
+func listCmd() *cobra.Command {
 	c := &cobra.Command{Use: "list", Short: "the exercises that ship with the program", Args: cobra.NoArgs}
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		all, err := exercises.All()
@@ -355,10 +359,10 @@ func listCommand() *cobra.Command {
 			doc.Exercises = append(doc.Exercises, exerciseEntry{e.Name, e.Kind, e.Title, e.Source})
 		}
 
-		if cli.JSON(c) {
-			return cli.Answer(c, doc, nil)
+		if cli.WantsJSON(c) {
+			return cli.PrintResult(c, doc, nil)
 		}
-		return cli.Answer(c, doc, func(w io.Writer) {
+		return cli.PrintResult(c, doc, func(w io.Writer) {
 			fmt.Fprintf(w, "%d exercises; run one with dfsctl sim KIND --exercise NAME\n", len(all))
 			for _, e := range all {
 				fmt.Fprintf(w, "%s\t%s\t(%s)\n", e.Name, e.Title, e.Source)

@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// walk shows a solution step by step. Each line of input moves: nothing or n forward, b or p back, a number to that
-// step. q or the end of the input ends it.
-func walk(in io.Reader, out io.Writer, s *solution) error {
+// stepThrough shows a solution step by step. Each line of input moves: nothing or n forward, b or p back, a number to
+// that step. q or the end of the input ends it.
+func stepThrough(in io.Reader, out io.Writer, s *solution) error {
 	keys := bufio.NewScanner(in)
 	for i := 0; s.steps > 0; {
 		fmt.Fprintf(out, "--- step %d of %d ---\n", i+1, s.steps)

@@ -37,7 +37,7 @@ type addRun struct {
 	}
 }
 
-func addCommand(p ProgressFunc) *cobra.Command {
+func addCmd(p ProgressFunc) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add LOCAL DRIVE",
 		Short: "keep a folder of this machine equal to a folder in the mounted drive",
@@ -64,7 +64,7 @@ The local folder is not encrypted. Databases of several files, other than SQLite
 	c.Flags().BoolVar(&a.noService, "no-service", false, "install no service; use dfsctl sync run")
 	c.Flags().BoolVar(&a.noWait, "no-wait", false, "return before the files are copied")
 
-	c.RunE = body(p, func(c invocation, args []string) error {
+	c.RunE = withInvocation(p, func(c invocation, args []string) error {
 		a.invocation = c
 		a.doc.Schema = admin.Schema
 		return a.run(args[0], args[1])
@@ -78,13 +78,13 @@ func (a *addRun) run(local, drive string) error {
 		return err
 	}
 	if a.dryRun {
-		return cli.Answer(a.Command, a.doc, func(w io.Writer) { fmt.Fprintln(w, "nothing was changed") })
+		return cli.PrintResult(a.Command, a.doc, func(w io.Writer) { fmt.Fprintln(w, "nothing was changed") })
 	}
 
 	a.doc.Service, a.doc.Note = ensureService(a.Context(), a.store, !a.noService)
 	if a.noWait {
 		a.doc.Folder = a.store.Report(a.Context(), f)
-		if a.doc.Folder.State == keeper.Stopped && a.store.Kept(f) { // its keeper is starting
+		if a.doc.Folder.State == keeper.Stopped && a.store.IsKept(f) { // its keeper is starting
 			a.doc.Folder.PairReport = synced.PairReport{State: synced.Copying}
 		}
 	} else {
@@ -95,11 +95,11 @@ func (a *addRun) run(local, drive string) error {
 	}
 
 	a.doc.Folder = a.withExposed(f, a.doc.Folder)
-	err = cli.Answer(a.Command, a.doc, func(w io.Writer) {
+	err = cli.PrintResult(a.Command, a.doc, func(w io.Writer) {
 		printReport(w, a.doc.Folder)
 		fmt.Fprintln(w, a.doc.Note)
 	})
-	if err == nil && !a.noWait && unequal(a.doc.Folder) {
+	if err == nil && !a.noWait && isUnequal(a.doc.Folder) {
 		return cli.ExitError(cli.Degraded)
 	}
 	return err
@@ -111,7 +111,7 @@ func (a *addRun) register(local, drive string) (f keeper.Folder, err error) {
 	if err != nil {
 		return f, err
 	}
-	if f, err = locate(local, drive, mounts, a.store); err != nil {
+	if f, err = resolveFolder(local, drive, mounts, a.store); err != nil {
 		return f, err
 	}
 
@@ -119,7 +119,7 @@ func (a *addRun) register(local, drive string) (f keeper.Folder, err error) {
 	f.Ignore = patternsFor(f, a.ignore)
 	f.Open = a.Flags().Changed("private") && !a.private
 	if _, err := synced.New(f.Options()); err != nil {
-		return f, cli.Coded(err, cli.Usage)
+		return f, cli.WithExitCode(err, cli.Usage)
 	}
 
 	lock, err := a.store.Lock()
@@ -137,7 +137,7 @@ func (a *addRun) register(local, drive string) (f keeper.Folder, err error) {
 			if other, err = a.changeAccess(other, f.Open); err != nil {
 				return f, err
 			}
-			return a.change(other, f.Ignore)
+			return a.changePatterns(other, f.Ignore)
 		}
 		if err := checkOverlap(f, other); err != nil {
 			return f, err
@@ -147,10 +147,10 @@ func (a *addRun) register(local, drive string) (f keeper.Folder, err error) {
 	if err := a.checkRunner(f, nil); err != nil {
 		return f, err
 	}
-	return f, a.begin(f)
+	return f, a.addNewFolder(f)
 }
 
-func (a *addRun) begin(f keeper.Folder) error {
+func (a *addRun) addNewFolder(f keeper.Folder) error {
 	if err := f.CheckDaemon(a.Context()); err != nil {
 		return err
 	}
@@ -168,8 +168,8 @@ func (a *addRun) begin(f keeper.Folder) error {
 		return err
 	}
 
-	if !cli.JSON(a.Command) {
-		err = cli.Answer(a.Command, nil, func(w io.Writer) {
+	if !cli.WantsJSON(a.Command) {
+		err = cli.PrintResult(a.Command, nil, func(w io.Writer) {
 			printPlan(w, f, missing, a.doc.Plan)
 			a.doc.Readers.print(w)
 		})
@@ -183,7 +183,7 @@ func (a *addRun) begin(f keeper.Folder) error {
 	}
 	if missing != "" {
 		if err := os.Mkdir(missing, a.doc.Readers.mode); err != nil && !errors.Is(err, fs.ErrExist) {
-			return unusable(missing, err)
+			return errUnusableDir(missing, err)
 		}
 	}
 
@@ -205,10 +205,10 @@ func (a *addRun) preview(f keeper.Folder, missing string) (*synced.SyncPreview, 
 	case f.Drive:
 		o.Drive = folder.Local(empty)
 	}
-	return a.compare(o, (*synced.FolderPair).Preview)
+	return a.comparePair(o, (*synced.FolderPair).Preview)
 }
 
-func (a *addRun) compare(o synced.Options,
+func (a *addRun) comparePair(o synced.Options,
 	preview func(*synced.FolderPair, context.Context) (synced.SyncPreview, error)) (*synced.SyncPreview, error) {
 	pair, err := synced.New(o)
 	if err != nil {
@@ -223,9 +223,9 @@ func (a *addRun) compare(o synced.Options,
 }
 
 func printPlan(w io.Writer, f keeper.Folder, missing string, plan *synced.SyncPreview) {
-	fmt.Fprintf(w, "plan for %s <-> %s, which deletes nothing:\n", shown(f.Local), shown(f.Drive))
+	fmt.Fprintf(w, "plan for %s <-> %s, which deletes nothing:\n", displayPath(f.Local), displayPath(f.Drive))
 	if missing != "" {
-		fmt.Fprintf(w, "  create:\t%s\n", shown(missing))
+		fmt.Fprintf(w, "  create:\t%s\n", displayPath(missing))
 	}
 	printAmounts(w, plan)
 	fmt.Fprintf(w, "  equal already:\t%s\n", cli.Count(plan.Equal, "file"))

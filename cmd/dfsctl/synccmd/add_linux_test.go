@@ -15,7 +15,7 @@ import (
 
 // newHome returns a private home, with the open directories docs and dfs/docs, and a link to each.
 func newHome(t *testing.T) (home string, f keeper.Folder) {
-	home = withoutLinks(t.TempDir())
+	home = resolveSymlinks(t.TempDir())
 	f = keeper.Folder{Local: home + "/docs", Drive: home + "/dfs/docs"}
 	makeDirs(t, 0o700, home)
 	makeDirs(t, 0o755, f.Local, home+"/dfs", f.Drive)
@@ -56,7 +56,7 @@ func TestALocalFolderLiesApartFromTheFilesOfDfs(t *testing.T) {
 		{"mnt", "dfs/docs", fault.Refused},
 		{"state", "dfs/docs", fault.Refused},
 	} {
-		_, err := locate(c.local, c.drive, mounts, keeper.FolderStore{StateHome: home + "/state"})
+		_, err := resolveFolder(c.local, c.drive, mounts, keeper.FolderStore{StateHome: home + "/state"})
 		if !errors.Is(err, c.want) {
 			t.Errorf("%q with %q: %v, want %v", c.local, c.drive, err, c.want)
 		}
@@ -98,7 +98,7 @@ func TestFoldersThatArePrivateOnlyHereAreReported(t *testing.T) {
 		f.Open = open
 		p := privacyCheck{f, filepath.Dir(f.Drive), []string{"family"}}
 		var got []string
-		for _, e := range p.exposed([]string{"open", "family", "closed", "unsent"}) {
+		for _, e := range p.exposedDirs([]string{"open", "family", "closed", "unsent"}) {
 			got = append(got, e.Path)
 		}
 		if !slices.Equal(got, want) {
@@ -113,7 +113,7 @@ func TestClosingLocksNobodyOutOfASharedFolder(t *testing.T) {
 	for dir, want := range map[string]bool{"a/own": true, ".": false, "a": false, "a/family": false,
 		"a/family/photos": false} {
 		makeDirs(t, 0o755, filepath.Join(f.Drive, dir))
-		if got := p.closable(dir); got != want {
+		if got := p.canMakePrivate(dir); got != want {
 			t.Errorf("%s may be closed: %v", dir, got)
 		}
 	}

@@ -20,21 +20,21 @@ import (
 
 const addOp = "sync add"
 
-// withoutLinks resolves the symbolic links in the part of an absolute path that exists.
-func withoutLinks(path string) string {
-	existing := peerconf.Existing(path)
+// resolveSymlinks resolves the symbolic links in the part of an absolute path that exists.
+func resolveSymlinks(path string) string {
+	existing := peerconf.NearestExisting(path)
 	if resolved, err := filepath.EvalSymlinks(existing); err == nil {
 		return filepath.Join(resolved, strings.TrimPrefix(path, existing))
 	}
 	return path
 }
 
-// locate returns the folder for the user's two paths, if each is in a place where it may be.
-func locate(local, drive string, mounts []mounttab.Mount, store keeper.FolderStore) (keeper.Folder, error) {
+// resolveFolder returns the folder for the user's two paths, if each is in a place where it may be.
+func resolveFolder(local, drive string, mounts []mounttab.Mount, store keeper.FolderStore) (keeper.Folder, error) {
 	f := keeper.Folder{Local: local, Drive: drive}
 	for _, path := range []*string{&f.Local, &f.Drive} {
 		abs, err := filepath.Abs(*path)
-		if abs = withoutLinks(abs); err != nil || *path == "" || !utf8.ValidString(abs) {
+		if abs = resolveSymlinks(abs); err != nil || *path == "" || !utf8.ValidString(abs) {
 			return f, cli.Hint(fault.New(addOp, fault.Invalid, "cannot use the path %q", *path),
 				"give the whole path of a folder, in UTF-8")
 		}
@@ -48,33 +48,36 @@ func locate(local, drive string, mounts []mounttab.Mount, store keeper.FolderSto
 			"give a folder on this machine's own disk first")
 	case localMounted:
 		return f, cli.Hint(fault.New(addOp, fault.Invalid, "the local folder comes first"),
-			"dfsctl sync add %s %s", cli.Quoted(drive), cli.Quoted(local))
+			"dfsctl sync add %s %s", cli.ShellQuote(drive), cli.ShellQuote(local))
 	case !mounted:
-		return f, cli.Hint(fault.New(addOp, fault.NotExist, "%s lies in no drive that is mounted here", shown(f.Drive)),
-			"dfsctl status shows where the drive is mounted")
+		return f,
+			cli.Hint(fault.New(addOp, fault.NotExist, "%s lies in no drive that is mounted here", displayPath(f.Drive)),
+				"dfsctl status shows where the drive is mounted")
 	}
 
-	own := []string{withoutLinks(store.Dir())}
+	own := []string{resolveSymlinks(store.Dir())}
 	for _, m := range mounts {
-		own = append(own, m.Point, withoutLinks(m.Data))
+		own = append(own, m.Point, resolveSymlinks(m.Data))
 	}
 	for _, dir := range own {
-		if overlap(f.Local, dir) {
-			return f, cli.Hint(fault.New(addOp, fault.Refused, "%s overlaps %s, which dfs itself uses", shown(f.Local),
-				shown(dir)), "sync single folders, such as ~/Documents")
+		if pathsOverlap(f.Local, dir) {
+			return f,
+				cli.Hint(fault.New(addOp, fault.Refused, "%s overlaps %s, which dfs itself uses", displayPath(f.Local),
+					displayPath(dir)), "sync single folders, such as ~/Documents")
 		}
 	}
 	return f, nil
 }
 
-func overlap(a, b string) bool { return keeper.Within(a, b) || keeper.Within(b, a) }
+func pathsOverlap(a, b string) bool { return keeper.Within(a, b) || keeper.Within(b, a) }
 
 func checkOverlap(f, other keeper.Folder) error {
-	if !overlap(f.Local, other.Local) && !overlap(f.Drive, other.Drive) {
+	if !pathsOverlap(f.Local, other.Local) && !pathsOverlap(f.Drive, other.Drive) {
 		return nil
 	}
-	return cli.Hint(fault.New(addOp, fault.Conflict, "that overlaps %s, which is synced with %s", shown(other.Local),
-		shown(other.Drive)), "choose other folders, or first: dfsctl sync remove %s", cli.Quoted(other.Local))
+	return cli.Hint(fault.New(addOp, fault.Conflict, "that overlaps %s, which is synced with %s",
+		displayPath(other.Local),
+		displayPath(other.Drive)), "choose other folders, or first: dfsctl sync remove %s", cli.ShellQuote(other.Local))
 }
 
 // checkFolders fails unless the user can work in both folders. One may be missing; the mode is the other's.
@@ -91,20 +94,20 @@ func checkFolders(f keeper.Folder) (missing string, mode fs.FileMode, err error)
 			err = unix.Access(dir, unix.W_OK|unix.X_OK)
 		}
 		if err != nil {
-			return "", 0, unusable(dir, err)
+			return "", 0, errUnusableDir(dir, err)
 		}
 	}
-	return missing, mode, cli.Coded(folder.Check(peerconf.Existing(f.Local)), cli.Refused)
+	return missing, mode, cli.WithExitCode(folder.Check(peerconf.NearestExisting(f.Local)), cli.Refused)
 }
 
-func unusable(dir string, err error) error {
+func errUnusableDir(dir string, err error) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return cli.Hint(fault.New(addOp, fault.NotExist, "there is no folder %s", shown(dir)),
-			"check the spelling, or: mkdir -p %s", cli.Quoted(dir))
+		return cli.Hint(fault.New(addOp, fault.NotExist, "there is no folder %s", displayPath(dir)),
+			"check the spelling, or: mkdir -p %s", cli.ShellQuote(dir))
 	case errors.Is(err, unix.ENOTDIR):
-		return cli.Hint(fault.New(addOp, fault.NotDir, "%s", shown(dir)), "give the folder that has the file")
+		return cli.Hint(fault.New(addOp, fault.NotDir, "%s", displayPath(dir)), "give the folder that has the file")
 	}
-	return cli.Hint(fault.New(addOp, fault.Refused, "cannot work in %s (%v)", shown(dir), err),
+	return cli.Hint(fault.New(addOp, fault.Refused, "cannot work in %s (%v)", displayPath(dir), err),
 		"choose a folder that you may change; to only read one offline: dfsctl pin add")
 }

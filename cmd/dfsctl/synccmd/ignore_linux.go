@@ -30,21 +30,21 @@ func patternsFor(f keeper.Folder, given []string) (list []string) {
 		if !filepath.IsAbs(whole) {
 			continue
 		}
-		whole = filepath.Join(withoutLinks(filepath.Dir(whole)), filepath.Base(whole))
-		if inside(f, whole) && whole != filepath.Clean(pattern) && !slices.Contains(given, whole) {
+		whole = filepath.Join(resolveSymlinks(filepath.Dir(whole)), filepath.Base(whole))
+		if isInsideFolder(f, whole) && whole != filepath.Clean(pattern) && !slices.Contains(given, whole) {
 			list = append(list, whole)
 		}
 	}
 	return list
 }
 
-func inside(f keeper.Folder, path string) bool {
+func isInsideFolder(f keeper.Folder, path string) bool {
 	return keeper.Within(path, f.Local) || keeper.Within(path, f.Drive)
 }
 
 // checkRunner fails if a process of 0.5.0 would get a list by which it removes files, or uploads ignored ones.
 func (a *addRun) checkRunner(f keeper.Folder, dropped []string) error {
-	newForm := func(pattern string) bool { return strings.Contains(pattern, "**") || inside(f, pattern) }
+	newForm := func(pattern string) bool { return strings.Contains(pattern, "**") || isInsideFolder(f, pattern) }
 	if a.dryRun || (len(dropped) == 0 && !slices.ContainsFunc(f.Ignore, newForm)) || !a.store.RunnerIsOld() {
 		return nil
 	}
@@ -52,8 +52,8 @@ func (a *addRun) checkRunner(f keeper.Folder, dropped []string) error {
 		"systemctl --user restart dfs-sync; without that service, restart dfsctl sync run; then repeat this command")
 }
 
-// change replaces the patterns of a folder. It needs the drive only for the plan.
-func (a *addRun) change(old keeper.Folder, ignore []string) (keeper.Folder, error) {
+// changePatterns replaces the patterns of a folder. It needs the drive only for the plan.
+func (a *addRun) changePatterns(old keeper.Folder, ignore []string) (keeper.Folder, error) {
 	if !a.Flags().Changed("ignore") || (slices.Equal(old.Ignore, ignore) && !a.dryRun) {
 		return old, nil
 	}
@@ -65,7 +65,7 @@ func (a *addRun) change(old keeper.Folder, ignore []string) (keeper.Folder, erro
 		return old, err
 	}
 
-	plan, unknown := a.compare(f.Options(),
+	plan, unknown := a.comparePair(f.Options(),
 		func(p *synced.FolderPair, ctx context.Context) (synced.SyncPreview, error) {
 			return p.PreviewChange(ctx, old.Ignore)
 		})
@@ -75,8 +75,8 @@ func (a *addRun) change(old keeper.Folder, ignore []string) (keeper.Folder, erro
 	}
 
 	err := a.Context().Err()
-	if err == nil && !cli.JSON(a.Command) {
-		err = cli.Answer(a.Command, nil, func(w io.Writer) {
+	if err == nil && !cli.WantsJSON(a.Command) {
+		err = cli.PrintResult(a.Command, nil, func(w io.Writer) {
 			printChange(w, f, dropped, plan, unknown)
 			if unknown == nil {
 				a.doc.Readers.print(w)
@@ -88,7 +88,7 @@ func (a *addRun) change(old keeper.Folder, ignore []string) (keeper.Folder, erro
 		return old, err
 	}
 	if len(dropped) > 0 && (unknown != nil || len(plan.Unignored) > 0) &&
-		!a.agrees("Let the files travel that were ignored so far?") {
+		!a.confirm("Let the files travel that were ignored so far?") {
 		return old, cmp.Or(a.Context().Err(), cli.Hint(fault.New(addOp, fault.Refused, "nothing was changed"),
 			"a new list replaces the old one, so repeat each --ignore that should stay"))
 	}
@@ -96,7 +96,7 @@ func (a *addRun) change(old keeper.Folder, ignore []string) (keeper.Folder, erro
 }
 
 func printChange(w io.Writer, f keeper.Folder, dropped []string, plan *synced.SyncPreview, unknown error) {
-	fmt.Fprintf(w, "plan for %s <-> %s; the new list deletes nothing:\n", shown(f.Local), shown(f.Drive))
+	fmt.Fprintf(w, "plan for %s <-> %s; the new list deletes nothing:\n", displayPath(f.Local), displayPath(f.Drive))
 	for _, pattern := range dropped {
 		fmt.Fprintf(w, "  no longer ignored:\t%s\n", cli.Printable(pattern))
 	}
@@ -109,14 +109,14 @@ func printChange(w io.Writer, f keeper.Folder, dropped []string, plan *synced.Sy
 	printNames(w, "differs", plan.Conflicts)
 }
 
-func (a *addRun) mayAsk() bool {
+func (a *addRun) canPrompt() bool {
 	in, is := a.InOrStdin().(*os.File)
-	return !a.yes && !cli.JSON(a.Command) && is && cli.IsTerminal(in)
+	return !a.yes && !cli.WantsJSON(a.Command) && is && cli.IsTerminal(in)
 }
 
-// agrees asks a person at a terminal. Scripts are not asked.
-func (a *addRun) agrees(question string) bool {
-	if !a.mayAsk() {
+// confirm asks a person at a terminal. Scripts are not asked.
+func (a *addRun) confirm(question string) bool {
+	if !a.canPrompt() {
 		return true
 	}
 

@@ -20,8 +20,8 @@ import (
 // namesShown limits each list of names for people.
 const namesShown = 20
 
-// list prints a report of each folder.
-func (c invocation) list(
+// printReports prints a report of each folder.
+func (c invocation) printReports(
 	folders []keeper.Folder, mustBeEqual bool, report func(keeper.Folder) (keeper.Report, error),
 ) error {
 	reports := []keeper.Report{}
@@ -33,7 +33,7 @@ func (c invocation) list(
 		reports = append(reports, c.withExposed(f, r))
 	}
 
-	err := cli.Answer(c.Command, map[string]any{"schema": admin.Schema, "folders": reports}, func(w io.Writer) {
+	err := cli.PrintResult(c.Command, map[string]any{"schema": admin.Schema, "folders": reports}, func(w io.Writer) {
 		if len(reports) == 0 {
 			fmt.Fprintln(w, "no folder is synced; to begin: dfsctl sync add LOCAL DRIVE")
 		}
@@ -41,16 +41,16 @@ func (c invocation) list(
 			printReport(w, r)
 		}
 	})
-	if err == nil && mustBeEqual && slices.ContainsFunc(reports, unequal) {
+	if err == nil && mustBeEqual && slices.ContainsFunc(reports, isUnequal) {
 		return cli.ExitError(cli.Degraded)
 	}
 	return err
 }
 
-func unequal(r keeper.Report) bool { return r.State != synced.Equal }
+func isUnequal(r keeper.Report) bool { return r.State != synced.Equal }
 
 func (c invocation) settleAll(d keeper.PauseDecision, folders ...keeper.Folder) error {
-	return c.list(folders, true, func(f keeper.Folder) (keeper.Report, error) { return c.settle(f, d) })
+	return c.printReports(folders, true, func(f keeper.Folder) (keeper.Report, error) { return c.settle(f, d) })
 }
 
 // settle is Store.Settle with a line of progress.
@@ -66,10 +66,11 @@ func (c invocation) settle(f keeper.Folder, d keeper.PauseDecision) (keeper.Repo
 		return r, err
 	}
 	next := "dfsctl sync run --once goes on from here"
-	if c.store.Kept(f) {
+	if c.store.IsKept(f) {
 		next = "the copying goes on; dfsctl sync list shows it"
 	}
-	return r, cli.Hint(fault.New("sync", fault.KindOfContext(ctx), "%s is not equal yet", shown(f.Local)), "%s", next)
+	return r, cli.Hint(fault.New("sync", fault.KindOfContext(ctx), "%s is not equal yet", displayPath(f.Local)), "%s",
+		next)
 }
 
 func (c invocation) showProgress(ctx context.Context, f keeper.Folder) {
@@ -84,7 +85,7 @@ func (c invocation) showProgress(ctx context.Context, f keeper.Folder) {
 			began = time.Now()
 			before = r.Done.Bytes
 		}
-		line := progressText(r)
+		line := formatProgress(r)
 		if left := r.Total.Bytes - r.Done.Bytes; left > 0 {
 			line += "  " + cli.ProgressLine(r.Total.Bytes-before, left, time.Since(began))
 		}
@@ -92,7 +93,7 @@ func (c invocation) showProgress(ctx context.Context, f keeper.Folder) {
 	}
 }
 
-func progressText(r keeper.Report) string {
+func formatProgress(r keeper.Report) string {
 	if r.Total.Files == 0 {
 		return "looking for changes"
 	}
@@ -106,12 +107,12 @@ func printReport(w io.Writer, r keeper.Report) {
 	case synced.Equal:
 		detail = cli.Count(r.Files, "file")
 	case synced.Copying:
-		detail = progressText(r)
+		detail = formatProgress(r)
 	case synced.Waiting:
 		detail = cli.Count(r.StuckCount, "unsent file")
 	}
 
-	fmt.Fprintf(w, "%s <-> %s is %s: %s\n", shown(r.Local), shown(r.Drive), r.State, detail)
+	fmt.Fprintf(w, "%s <-> %s is %s: %s\n", displayPath(r.Local), displayPath(r.Drive), r.State, detail)
 	if r.Cure != "" {
 		fmt.Fprintf(w, "  next: %s\n", r.Cure)
 	}
@@ -120,7 +121,7 @@ func printReport(w io.Writer, r keeper.Report) {
 	}
 
 	printExposed(w, r.Folder, r.Exposed)
-	printOld(w, r.Old)
+	printOldVersions(w, r.Old)
 	printNames(w, "ignored", r.Ignore)
 	printStuck(w, r.Stuck)
 	printNames(w, "conflict", r.Conflicts)
@@ -130,7 +131,7 @@ func printReport(w io.Writer, r keeper.Report) {
 	}
 }
 
-func printOld(w io.Writer, old synced.OldVersionsReport) {
+func printOldVersions(w io.Writer, old synced.OldVersionsReport) {
 	if old.TrimmedOn != "" {
 		fmt.Fprintf(w, "  note: %s/old may take a tenth of the free space, so it dropped earlier versions on %s\n",
 			synced.StateDir, old.TrimmedOn)

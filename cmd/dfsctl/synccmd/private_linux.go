@@ -31,18 +31,18 @@ type privacyCheck struct {
 	shared []string
 }
 
-func privacyOf(ctx context.Context, f keeper.Folder) (privacyCheck, error) {
+func newPrivacyCheck(ctx context.Context, f keeper.Folder) (privacyCheck, error) {
 	mounts, unread := mounttab.Mounts()
 	m, _, _ := mounttab.Containing(mounts, f.Drive)
 	shared, err := f.SharedFolders(ctx)
 	return privacyCheck{f, m.Point, shared}, cmp.Or(unread, err)
 }
 
-func (p privacyCheck) here(dir string) keeper.AllowedReaders {
+func (p privacyCheck) localReaders(dir string) keeper.AllowedReaders {
 	return keeper.ReadersOf(filepath.Join(p.Local, dir), "/")
 }
 
-func (p privacyCheck) there(dir string) keeper.AllowedReaders {
+func (p privacyCheck) driveReaders(dir string) keeper.AllowedReaders {
 	return keeper.ReadersOf(filepath.Join(p.Drive, dir), p.mount)
 }
 
@@ -50,27 +50,28 @@ func (p privacyCheck) isShared(dir string) bool {
 	return slices.ContainsFunc(p.shared, func(shared string) bool { return keeper.Within(dir, shared) })
 }
 
-// closable reports whether a directory of the drive is the user's own, and has nothing to do with a shared folder.
-func (p privacyCheck) closable(dir string) bool {
+// canMakePrivate reports whether a directory of the drive is the user's own, and has nothing to do with a shared
+// folder.
+func (p privacyCheck) canMakePrivate(dir string) bool {
 	var st unix.Stat_t
 	return unix.Lstat(filepath.Join(p.Drive, dir), &st) == nil && int(st.Uid) == os.Geteuid() && !p.isShared(dir) &&
 		!slices.ContainsFunc(p.shared, func(shared string) bool { return keeper.Within(shared, dir) })
 }
 
-// exposed returns those of the top folder and the inner ones that are private here, but not on the drive.
-func (p privacyCheck) exposed(inner []string) (list []keeper.Exposure) {
-	again := "dfsctl sync add " + cli.Quoted(p.Local) + " " + cli.Quoted(p.Drive)
+// exposedDirs returns those of the top folder and the inner ones that are private here, but not on the drive.
+func (p privacyCheck) exposedDirs(inner []string) (list []keeper.Exposure) {
+	again := "dfsctl sync add " + cli.ShellQuote(p.Local) + " " + cli.ShellQuote(p.Drive)
 	for _, dir := range append([]string{"."}, inner...) {
-		if (p.Open && dir == ".") || p.isShared(dir) || !p.here(dir).Nobody {
+		if (p.Open && dir == ".") || p.isShared(dir) || !p.localReaders(dir).Nobody {
 			continue
 		}
-		there := p.there(dir)
+		there := p.driveReaders(dir)
 		if _, err := os.Lstat(filepath.Join(p.Drive, dir)); err != nil || there.Nobody {
 			continue
 		}
 
 		cure := again + " --private closes it to all others; --private=false leaves it open"
-		if !p.closable(dir) {
+		if !p.canMakePrivate(dir) {
 			cure = "sync with a folder that is yours alone; or to leave it open: " + again + " --private=false"
 		} else if dir != "." {
 			cure = "chmod go= on the drive closes such a folder; chmod go+rx on this machine leaves it open"
@@ -91,8 +92,8 @@ func (c invocation) withExposed(f keeper.Folder, r keeper.Report) keeper.Report 
 	found := make(chan []keeper.Exposure, 1)
 	go func(inner, files []string) { // ends with the mount's answer, or with the process
 		defer close(found)
-		if p, err := privacyOf(ctx, f); err == nil && f.CheckDaemon(ctx) == nil {
-			found <- append(p.exposed(inner), f.ExposedFiles(files)...)
+		if p, err := newPrivacyCheck(ctx, f); err == nil && f.CheckDaemon(ctx) == nil {
+			found <- append(p.exposedDirs(inner), f.ExposedFiles(files)...)
 		}
 	}(r.ClosedHere, r.PrivateFiles)
 
@@ -116,7 +117,8 @@ func printExposed(w io.Writer, f keeper.Folder, list []keeper.Exposure) {
 			verb = "read"
 		}
 		fmt.Fprintf(w, "  warning: only you can %s %s, but %s can %s %s\n",
-			verb, shown(filepath.Join(f.Local, e.Path)), e.Readers, verb, shown(filepath.Join(f.Drive, e.Path)))
+			verb, displayPath(filepath.Join(f.Local, e.Path)), e.Readers, verb,
+			displayPath(filepath.Join(f.Drive, e.Path)))
 		if i+1 == len(list) || list[i+1].Cure != e.Cure {
 			fmt.Fprintf(w, "    next: %s\n", e.Cure)
 		}
@@ -139,19 +141,19 @@ type accessPlan struct {
 
 // planAccess gets the missing folder with the other one's mode, and the inner directories that are private only here.
 func (a *addRun) planAccess(f keeper.Folder, missing string, mode fs.FileMode, inner []string) (*accessPlan, error) {
-	p, err := privacyOf(a.Context(), f)
+	p, err := newPrivacyCheck(a.Context(), f)
 	if err != nil {
 		return nil, err
 	}
-	if a.private && (p.isShared(".") || (missing != f.Drive && !p.closable("."))) {
-		return nil, cli.Hint(fault.New(addOp, fault.Refused, "%s is not yours alone", shown(f.Drive)),
+	if a.private && (p.isShared(".") || (missing != f.Drive && !p.canMakePrivate("."))) {
+		return nil, cli.Hint(fault.New(addOp, fault.Refused, "%s is not yours alone", displayPath(f.Drive)),
 			"leave out --private, or choose a folder of your own apart from shared folders")
 	}
 
 	plan := &accessPlan{privacy: p}
-	here := p.here(".")
-	there := p.there(".")
-	switch gid := groupIn(filepath.Dir(missing), missing == f.Drive && p.isShared(".")); {
+	here := p.localReaders(".")
+	there := p.driveReaders(".")
+	switch gid := inheritedGroup(filepath.Dir(missing), missing == f.Drive && p.isShared(".")); {
 	case missing == f.Local:
 		plan.mode = there.Narrow(mode, gid)
 		here = here.Behind(plan.mode, gid, false)
@@ -172,15 +174,15 @@ func (a *addRun) planAccess(f keeper.Folder, missing string, mode fs.FileMode, i
 		plan.Close = []string{"."}
 		there.Nobody = true
 	} else {
-		plan.Exposed = p.exposed(inner)
+		plan.Exposed = p.exposedDirs(inner)
 	}
 	plan.Local = here.String()
 	plan.Drive = there.String()
 	return plan, nil
 }
 
-// groupIn returns the group that a new entry of a directory gets.
-func groupIn(dir string, shared bool) uint32 {
+// inheritedGroup returns the group that a new entry of a directory gets.
+func inheritedGroup(dir string, shared bool) uint32 {
 	var st unix.Stat_t
 	if unix.Stat(dir, &st) == nil && (shared || st.Mode&unix.S_ISGID != 0) {
 		return st.Gid
@@ -191,7 +193,7 @@ func groupIn(dir string, shared bool) uint32 {
 func (plan *accessPlan) print(w io.Writer) {
 	f := plan.privacy.Folder
 	for _, dir := range plan.Close {
-		fmt.Fprintf(w, "  close to others:\t%s\n", shown(filepath.Join(f.Drive, dir)))
+		fmt.Fprintf(w, "  close to others:\t%s\n", displayPath(filepath.Join(f.Drive, dir)))
 	}
 	fmt.Fprintf(w, "  readers on the drive:\t%s\n  readers on this machine:\t%s\n", plan.Drive, plan.Local)
 	printExposed(w, f, plan.Exposed)
@@ -202,20 +204,20 @@ func (a *addRun) closeFolders(plan *accessPlan) error {
 	p := plan.privacy
 	for _, e := range plan.Exposed {
 		covered := slices.ContainsFunc(plan.Close, func(dir string) bool { return keeper.Within(e.Path, dir) })
-		if !covered && p.closable(e.Path) && a.mayAsk() &&
-			a.agrees("Close "+shown(filepath.Join(p.Drive, e.Path))+" to all other users?") {
+		if !covered && p.canMakePrivate(e.Path) && a.canPrompt() &&
+			a.confirm("Close "+displayPath(filepath.Join(p.Drive, e.Path))+" to all other users?") {
 			plan.Close = append(plan.Close, e.Path)
 		}
 	}
 	for _, dir := range plan.Close {
-		if err := p.close(a.Context(), dir); err != nil {
+		if err := p.makePrivate(a.Context(), dir); err != nil {
 			return err
 		}
 	}
 	return a.Context().Err()
 }
 
-func (p privacyCheck) close(ctx context.Context, dir string) error {
+func (p privacyCheck) makePrivate(ctx context.Context, dir string) error {
 	t, err := p.Options().Drive(ctx)
 	if err != nil {
 		return err
@@ -240,9 +242,9 @@ func (a *addRun) changeAccess(f keeper.Folder, open bool) (_ keeper.Folder, err 
 	wasOpen := f.Open
 	f.Open = open
 	a.doc.Readers, err = a.planAccess(f, "", 0, nil)
-	if err == nil && !cli.JSON(a.Command) {
-		err = cli.Answer(a.Command, nil, func(w io.Writer) {
-			fmt.Fprintf(w, "plan for the rights of %s:\n", shown(f.Drive))
+	if err == nil && !cli.WantsJSON(a.Command) {
+		err = cli.PrintResult(a.Command, nil, func(w io.Writer) {
+			fmt.Fprintf(w, "plan for the rights of %s:\n", displayPath(f.Drive))
 			a.doc.Readers.print(w)
 		})
 	}

@@ -40,26 +40,26 @@ NoNewPrivileges=yes
 WantedBy=default.target
 `
 
-func service() systemd.Service {
+func syncService() systemd.Service {
 	return systemd.Service{Unit: "dfs-sync.service", User: os.Geteuid() != 0, Program: "dfsctl",
 		Foreground: "dfsctl sync run"}
 }
 
 // storeLine is the line of the unit that leads to the store.
 func storeLine(store keeper.FolderStore) string {
-	return "Environment=" + systemd.Listed("XDG_STATE_HOME="+store.StateHome)
+	return "Environment=" + systemd.QuotePath("XDG_STATE_HOME="+store.StateHome)
 }
 
 // ensureService returns the unit that keeps the folders, if there is one, and says in words what the user can rely on.
 func ensureService(ctx context.Context, store keeper.FolderStore, install bool) (unit, note string) {
 	const byHand = "Changes travel only while \"dfsctl sync run\" runs: add it to the programs that start at login."
-	s := service()
+	s := syncService()
 	if !install {
 		return "", "No service was installed. " + byHand
 	}
 
 	known, err := s.Properties(ctx)
-	if pid := store.Runner(); pid != 0 && strconv.Itoa(pid) != known["MainPID"] {
+	if pid := store.RunnerPID(); pid != 0 && strconv.Itoa(pid) != known["MainPID"] {
 		return "", fmt.Sprintf("Process %d keeps both equal, but it is no service.\n%s", pid, byHand)
 	} else if err == nil && (pid == 0 || known["UnitFileState"] != "enabled") {
 		err = installService(ctx, s, store)
@@ -77,7 +77,7 @@ func ensureService(ctx context.Context, store keeper.FolderStore, install bool) 
 
 // installedFor returns the unit's file, and whether it exists for this store or for another one.
 func installedFor(s systemd.Service, store keeper.FolderStore) (file string, this, other bool, err error) {
-	dir, err := s.Dir()
+	dir, err := s.UnitDir()
 	if err != nil {
 		return "", false, false, err
 	}
@@ -100,15 +100,16 @@ func installService(ctx context.Context, s systemd.Service, store keeper.FolderS
 	umask := unix.Umask(0o077)
 	unix.Umask(umask)
 	began := time.Now()
-	if err = s.Install(ctx, file, fmt.Sprintf(unitText, systemd.Word(program), storeLine(store), umask)); err != nil {
+	if err = s.Install(ctx, file, fmt.Sprintf(unitText, systemd.QuoteWord(program), storeLine(store), umask)); err !=
+		nil {
 		return cmp.Or(s.Reason(ctx, began), err)
 	}
 	return nil
 }
 
 func removeService(ctx context.Context, store keeper.FolderStore) error {
-	if file, this, _, _ := installedFor(service(), store); this {
-		return service().Remove(ctx, file)
+	if file, this, _, _ := installedFor(syncService(), store); this {
+		return syncService().Remove(ctx, file)
 	}
 	return nil
 }

@@ -27,7 +27,8 @@ func (s FolderOverview) Print(w io.Writer, now time.Time) {
 	}
 	for _, r := range s.Folders {
 		say := func(format string, args ...any) {
-			fmt.Fprintf(w, "synced folder %s %s (dfsctl sync list)\n", shown(r.Local), fmt.Sprintf(format, args...))
+			fmt.Fprintf(w, "synced folder %s %s (dfsctl sync list)\n", displayPath(r.Local),
+				fmt.Sprintf(format, args...))
 		}
 		if r.Reason != "" {
 			say("is %s: %s", r.State, r.Reason)
@@ -45,4 +46,4 @@ func (s FolderOverview) Print(w io.Writer, now time.Time) {
 	}
 }
 
-func shown(path string) string { return cli.Printable(peerconf.Home(path)) }
+func displayPath(path string) string { return cli.Printable(peerconf.AbbreviateHome(path)) }

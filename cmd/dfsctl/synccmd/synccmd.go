@@ -13,6 +13,6 @@ type ProgressFunc func(io.Writer) (show func(text string), remove func())
 
 // Command returns dfsctl sync.
 func Command(p ProgressFunc) *cobra.Command {
-	return withVerbs(&cobra.Command{Use: "sync",
+	return withSubcommands(&cobra.Command{Use: "sync",
 		Short: "keep a local folder equal to one on the drive, to work without a network"}, p)
 }

@@ -11,7 +11,7 @@ import (
 	"dfs/net/fault"
 )
 
-func withVerbs(c *cobra.Command, _ ProgressFunc) *cobra.Command {
+func withSubcommands(c *cobra.Command, _ ProgressFunc) *cobra.Command {
 	c.Args = cobra.ArbitraryArgs
 	c.DisableFlagParsing = true
 	c.RunE = func(*cobra.Command, []string) error {
@@ -24,5 +24,5 @@ func withVerbs(c *cobra.Command, _ ProgressFunc) *cobra.Command {
 // ReadOverview returns no folders.
 func ReadOverview(context.Context) FolderOverview { return FolderOverview{} }
 
-// OnDrive returns "".
-func OnDrive(string) string { return "" }
+// DrivePathOf returns "".
+func DrivePathOf(string) string { return "" }

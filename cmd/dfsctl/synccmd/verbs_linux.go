@@ -22,8 +22,8 @@ import (
 	"dfs/net/fault"
 )
 
-func withVerbs(c *cobra.Command, p ProgressFunc) *cobra.Command {
-	return cli.Group(c, addCommand(p), listCommand(p), runCommand(p), resumeCommand(p), removeCommand(p))
+func withSubcommands(c *cobra.Command, p ProgressFunc) *cobra.Command {
+	return cli.Group(c, addCmd(p), listCmd(p), runCmd(p), resumeCmd(p), removeCmd(p))
 }
 
 // invocation is one run of a command.
@@ -33,7 +33,7 @@ type invocation struct {
 	progress ProgressFunc
 }
 
-func body(p ProgressFunc, run func(c invocation, args []string) error) func(*cobra.Command, []string) error {
+func withInvocation(p ProgressFunc, run func(c invocation, args []string) error) func(*cobra.Command, []string) error {
 	return func(c *cobra.Command, args []string) error {
 		store, err := keeper.UserStore()
 		if err != nil {
@@ -43,8 +43,8 @@ func body(p ProgressFunc, run func(c invocation, args []string) error) func(*cob
 	}
 }
 
-// OnDrive returns the path in the mount that belongs to an absolute path in a synced folder of this user, or "".
-func OnDrive(local string) string {
+// DrivePathOf returns the path in the mount that belongs to an absolute path in a synced folder of this user, or "".
+func DrivePathOf(local string) string {
 	store, err := keeper.UserStore()
 	if err != nil {
 		return ""
@@ -74,11 +74,12 @@ func ReadOverview(ctx context.Context) (s FolderOverview) {
 	return s
 }
 
-// find returns the folder that has dir as one of its sides.
-func (c invocation) find(dir string) (keeper.Folder, error) {
+// findFolder returns the folder that has dir as one of its sides.
+func (c invocation) findFolder(dir string) (keeper.Folder, error) {
 	folders, unread := c.store.Folders()
 	abs, err := filepath.Abs(dir)
-	for _, spelling := range []func(string) string{filepath.Clean, withoutLinks} { // the second may wait for the drive
+	// The second may wait for the drive.
+	for _, spelling := range []func(string) string{filepath.Clean, resolveSymlinks} {
 		for _, f := range folders {
 			if path := spelling(abs); dir != "" && (path == f.Local || path == f.Drive) {
 				return f, nil
@@ -89,7 +90,7 @@ func (c invocation) find(dir string) (keeper.Folder, error) {
 		cli.Hint(fault.New("sync", fault.NotExist, "%q is not a synced folder of this user", dir), "dfsctl sync list"))
 }
 
-func listCommand(p ProgressFunc) *cobra.Command {
+func listCmd(p ProgressFunc) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list [DIR]",
 		Short: "your synced folders, with their unsent files and conflicts",
@@ -106,7 +107,7 @@ func listCommand(p ProgressFunc) *cobra.Command {
 
 	wait := c.Flags().Bool("wait", false, "compare all files now, and wait for the copies; exit code 6 unless equal")
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
-	c.RunE = body(p, func(c invocation, args []string) error {
+	c.RunE = withInvocation(p, func(c invocation, args []string) error {
 		patience, err := human.ParseDuration(*timeout)
 		if err != nil {
 			return err
@@ -119,7 +120,7 @@ func listCommand(p ProgressFunc) *cobra.Command {
 
 		folders, unread := c.store.Folders()
 		if len(args) == 1 {
-			f, err := c.find(args[0])
+			f, err := c.findFolder(args[0])
 			if err != nil {
 				return err
 			}
@@ -127,8 +128,8 @@ func listCommand(p ProgressFunc) *cobra.Command {
 			unread = nil
 		}
 
-		return cmp.Or(unread, c.list(folders, *wait, func(f keeper.Folder) (keeper.Report, error) {
-			if *wait && c.store.Kept(f) {
+		return cmp.Or(unread, c.printReports(folders, *wait, func(f keeper.Folder) (keeper.Report, error) {
+			if *wait && c.store.IsKept(f) {
 				return c.settle(f, keeper.NoDecision)
 			}
 			return c.store.Report(c.Context(), f), nil
@@ -137,20 +138,20 @@ func listCommand(p ProgressFunc) *cobra.Command {
 	return c
 }
 
-func runCommand(p ProgressFunc) *cobra.Command {
+func runCmd(p ProgressFunc) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "run",
 		Short: "keep your synced folders equal without systemd; Ctrl-C ends it",
 		Args:  cobra.NoArgs,
 	}
 	once := c.Flags().Bool("once", false, "make them equal and end; exit code 6 if that is not possible")
-	c.RunE = body(p, func(c invocation, _ []string) error {
+	c.RunE = withInvocation(p, func(c invocation, _ []string) error {
 		if *once {
 			folders, unread := c.store.Folders()
 			return cmp.Or(unread, c.settleAll(keeper.NoDecision, folders...))
 		}
 		log := cli.NewLog(slog.LevelInfo)
-		if cli.JSON(c.Command) {
+		if cli.WantsJSON(c.Command) {
 			log = slog.New(slog.NewJSONHandler(c.OutOrStdout(), nil)).With("schema", admin.Schema)
 		}
 		return c.store.Run(c.Context(), log, func() { systemd.Notify(os.Getenv("NOTIFY_SOCKET"), "READY=1") })
@@ -158,7 +159,7 @@ func runCommand(p ProgressFunc) *cobra.Command {
 	return c
 }
 
-func resumeCommand(p ProgressFunc) *cobra.Command {
+func resumeCmd(p ProgressFunc) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "resume DIR",
 		Short: "let a paused folder go on, with --keep or --delete",
@@ -170,13 +171,13 @@ be removed or emptied. dfsctl sync list says which. For a folder that is not pau
 
 	keep := c.Flags().Bool("keep", false, "give each side the files of the other, and remove nothing")
 	remove := c.Flags().Bool("delete", false, "remove the files on the other side too")
-	c.RunE = body(p, func(c invocation, args []string) error {
+	c.RunE = withInvocation(p, func(c invocation, args []string) error {
 		if *keep == *remove {
 			return cli.Hint(fault.New("sync resume", fault.Invalid, "give either --keep or --delete"),
-				"dfsctl sync resume %s --keep, which removes nothing", cli.Quoted(args[0]))
+				"dfsctl sync resume %s --keep, which removes nothing", cli.ShellQuote(args[0]))
 		}
 
-		f, err := c.find(args[0])
+		f, err := c.findFolder(args[0])
 		if err != nil {
 			return err
 		}
@@ -188,17 +189,17 @@ be removed or emptied. dfsctl sync list says which. For a folder that is not pau
 	return c
 }
 
-func removeCommand(p ProgressFunc) *cobra.Command {
+func removeCmd(p ProgressFunc) *cobra.Command {
 	return &cobra.Command{
 		Use:   "remove DIR",
 		Short: "stop syncing a folder; your files stay on both sides",
 		Args:  cobra.ExactArgs(1),
-		RunE:  body(p, invocation.remove),
+		RunE:  withInvocation(p, invocation.remove),
 	}
 }
 
 func (c invocation) remove(args []string) error {
-	f, err := c.find(args[0])
+	f, err := c.findFolder(args[0])
 	if err != nil {
 		return err
 	}
@@ -218,16 +219,16 @@ func (c invocation) remove(args []string) error {
 	state := filepath.Join(f.Local, synced.StateDir)
 	hasOld := errors.Is(os.Remove(state), fs.ErrExist)
 	doc := map[string]any{"schema": admin.Schema, "folder": last, "cleared": cleared}
-	err = cli.Answer(c.Command, doc, func(w io.Writer) {
-		fmt.Fprintf(w, "%s is no longer synced; its files stay, and so do those in %s\n", shown(f.Local),
-			shown(f.Drive))
+	err = cli.PrintResult(c.Command, doc, func(w io.Writer) {
+		fmt.Fprintf(w, "%s is no longer synced; its files stay, and so do those in %s\n", displayPath(f.Local),
+			displayPath(f.Drive))
 		if last.State != synced.Equal {
 			fmt.Fprintf(w, "It was %s, so each side may have changes that the other lacks.\n", last.State)
 		}
 		if !cleared {
 			fmt.Fprintf(w, "Files whose names begin with %s may be left on both sides.\n", synced.StateDir)
 		} else if hasOld {
-			fmt.Fprintf(w, "You may delete %s, which has earlier versions of files.\n", shown(state))
+			fmt.Fprintf(w, "You may delete %s, which has earlier versions of files.\n", displayPath(state))
 		}
 	})
 

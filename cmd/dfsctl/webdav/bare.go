@@ -16,9 +16,9 @@ type fileVersion struct {
 	changed       int64 // the ctime
 }
 
-// settled reports whether every further change makes a new version. The ctime never goes back, so it stays the same
+// isSettled reports whether every further change makes a new version. The ctime never goes back, so it stays the same
 // after a change by a machine whose clock is behind it.
-func (v fileVersion) settled(now time.Time) bool {
+func (v fileVersion) isSettled(now time.Time) bool {
 	return now.Sub(time.Unix(0, v.changed)) > clock.SkewMax
 }
 
@@ -34,7 +34,7 @@ func (c *noPropertyCache) has(info fs.FileInfo, now time.Time) bool {
 	defer c.mu.Unlock()
 	v := versionOf(info)
 	settled, known := c.settled[v]
-	return settled || (known && !v.settled(now))
+	return settled || (known && !v.isSettled(now))
 }
 
 func (c *noPropertyCache) add(info fs.FileInfo, asked time.Time) {
@@ -44,7 +44,7 @@ func (c *noPropertyCache) add(info fs.FileInfo, asked time.Time) {
 		c.settled = map[fileVersion]bool{}
 	}
 	v := versionOf(info)
-	c.settled[v] = v.settled(asked)
+	c.settled[v] = v.isSettled(asked)
 }
 
 func (c *noPropertyCache) remove(info fs.FileInfo) {

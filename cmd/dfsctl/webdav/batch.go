@@ -37,8 +37,8 @@ func (c *batchConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// together collects the writes until send is called.
-func (c *batchConn) together() (send func() error) {
+// beginBatch collects the writes until send is called.
+func (c *batchConn) beginBatch() (send func() error) {
 	batch := batches.Get().(*bufio.Writer)
 	batch.Reset(c.Conn)
 	c.mu.Lock()

@@ -43,7 +43,7 @@ type Certificate struct {
 // Load reads the files, and returns the certificate's fingerprint. It must have succeeded before Config is used.
 func (c *Certificate) Load() (fingerprint string, err error) {
 	err = c.read()
-	ending := err == nil && c.Now().After(Renewal(c.current.Load().Leaf))
+	ending := err == nil && c.Now().After(RenewalTime(c.current.Load().Leaf))
 	if c.Hosts != nil && (ending || errors.Is(err, fs.ErrNotExist)) {
 		if err = c.create(); err == nil {
 			err = c.read()
@@ -55,8 +55,8 @@ func (c *Certificate) Load() (fingerprint string, err error) {
 	return certificate.Fingerprint(c.current.Load()), nil
 }
 
-// Renewal returns the time at which the server replaces its own certificate and authority.
-func Renewal(own *x509.Certificate) time.Time { return own.NotAfter.Add(-renewBefore) }
+// RenewalTime returns the time at which the server replaces its own certificate and authority.
+func RenewalTime(own *x509.Certificate) time.Time { return own.NotAfter.Add(-renewBefore) }
 
 // ReadCertificate returns the first certificate in a file, or nil if none can be read.
 func ReadCertificate(file string) *x509.Certificate {

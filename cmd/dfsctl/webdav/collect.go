@@ -32,7 +32,7 @@ var errLimit = statusError{http.StatusRequestEntityTooLarge,
 // the count in the table, so that is read once.
 type uploadBudgets struct{ byHash sync.Map }
 
-func (b *uploadBudgets) of(link access.Credential) *atomic.Int64 {
+func (b *uploadBudgets) usedBytes(link access.Credential) *atomic.Int64 {
 	fresh := new(atomic.Int64)
 	fresh.Store(link.Used)
 	used, _ := b.byHash.LoadOrStore(link.Hash, fresh)
@@ -72,34 +72,35 @@ func (m *meteredBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// getCollector answers at an upload link.
-func (q *request) getCollector() error {
+// getUploadLink answers at an upload link.
+func (q *request) getUploadLink() error {
 	if q.name != "." {
 		return statusError{http.StatusForbidden, "this link only takes uploads"}
 	}
-	return q.page()
+	return q.servePage()
 }
 
-// mayCollect checks the name of an upload at a link, and takes its size from the budget.
-func (q *request) mayCollect(size int64) (*meteredBody, error) {
+// admitUpload checks the name of an upload at a link, and takes its size from the budget.
+func (q *request) admitUpload(size int64) (*meteredBody, error) {
 	// Programs obey hidden files such as .profile, and a file named .snapshots would hide the snapshots.
 	if q.name[0] == '.' || strings.Contains(q.name, "/") || len(q.name) > collectedNameMax ||
 		!utf8.ValidString(q.name) || strings.ContainsFunc(q.name, unicode.IsControl) {
 		return nil, statusError{http.StatusForbidden,
 			"this link takes no folders, hidden files, or odd or very long names"}
 	}
-	m := &meteredBody{used: q.budgets.of(q.row), limit: q.row.Limit}
+	m := &meteredBody{used: q.budgets.usedBytes(q.row), limit: q.row.Limit}
 	return m, m.reserve(max(size, access.FileCostMin))
 }
 
-// collect is PUT at an upload link. Its answer does not depend on the names in the folder, so it ignores conditions.
-func (q *request) collect() error {
-	if err := q.wholeFile(); err != nil {
+// putAtUploadLink is PUT at an upload link. Its answer does not depend on the names in the folder, so it ignores
+// conditions.
+func (q *request) putAtUploadLink() error {
+	if err := q.requireWholeFile(); err != nil {
 		return err
 	}
 
-	want, _ := q.announced()
-	m, err := q.mayCollect(max(want, q.r.ContentLength))
+	want, _ := q.announcedSize()
+	m, err := q.admitUpload(max(want, q.r.ContentLength))
 	if err != nil {
 		return err
 	}
@@ -115,7 +116,7 @@ func (q *request) collect() error {
 	if _, err := q.receive(d, m); err != nil {
 		return err
 	}
-	if err := q.keepCollected(d, m); err != nil {
+	if err := q.commitUpload(d, m); err != nil {
 		return err
 	}
 
@@ -123,8 +124,8 @@ func (q *request) collect() error {
 	return nil
 }
 
-// keepCollected charges a complete upload to its link, and gives it a free name.
-func (q *request) keepCollected(d *draftFile, m *meteredBody) (err error) {
+// commitUpload charges a complete upload to its link, and gives it a free name.
+func (q *request) commitUpload(d *draftFile, m *meteredBody) (err error) {
 	if err := d.Sync(); err != nil {
 		return err
 	}
@@ -132,7 +133,7 @@ func (q *request) keepCollected(d *draftFile, m *meteredBody) (err error) {
 		return err
 	}
 	// After an error of the drive the file may have its name, so only a refusal gives the bytes back.
-	if err = q.publishFree(d); err == nil || statusOf(err) >= 500 || q.charge(-m.taken) != nil {
+	if err = q.publishUnderFreeName(d); err == nil || statusOf(err) >= 500 || q.charge(-m.taken) != nil {
 		m.taken = 0
 	}
 	return err
@@ -148,8 +149,8 @@ func (q *request) charge(bytes int64) error {
 	return nil
 }
 
-// publishFree gives a draft the name of the request, or else one like "photo (2).jpg".
-func (q *request) publishFree(d *draftFile) error {
+// publishUnderFreeName gives a draft the name of the request, or else one like "photo (2).jpg".
+func (q *request) publishUnderFreeName(d *draftFile) error {
 	name := q.name
 	extension := path.Ext(q.name)
 	for n := 2; ; n++ {
@@ -165,16 +166,16 @@ func (q *request) publishFree(d *draftFile) error {
 }
 
 func (q *request) publishNew(d *draftFile, name string) error {
-	release, err := q.takeTurn(name)
+	release, err := q.lockNames(name)
 	if err != nil {
 		return err
 	}
 	defer release()
 
-	if err := q.unlocked(".", false); err != nil {
+	if err := q.checkUnlocked(".", false); err != nil {
 		return err
 	}
-	if _, err := q.root.Lstat(filepage.Respell(q.root, name)); err == nil || q.unlocked(name, true) != nil {
+	if _, err := q.root.Lstat(filepage.Respell(q.root, name)); err == nil || q.checkUnlocked(name, true) != nil {
 		return fs.ErrExist
 	}
 	return q.publish(d, name, false)

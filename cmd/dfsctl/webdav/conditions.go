@@ -81,8 +81,8 @@ func parseIf(text string) (lists []ifList, err error) {
 	return lists, nil
 }
 
-// tokens returns the lock tokens that the client has shown.
-func (q *request) tokens() (all []string) {
+// lockTokens returns the lock tokens that the client has shown.
+func (q *request) lockTokens() (all []string) {
 	for _, list := range q.ifs {
 		for _, c := range list.conditions {
 			if c.token != "" && !c.not {
@@ -93,26 +93,26 @@ func (q *request) tokens() (all []string) {
 	return all
 }
 
-// look returns the file or folder with this name, or nil if there is none.
-func (q *request) look(name string) (fs.FileInfo, error) {
+// statVisible returns the file or folder with this name, or nil if there is none.
+func (q *request) statVisible(name string) (fs.FileInfo, error) {
 	info, err := q.root.Stat(name)
 	switch {
-	case missing(err), err == nil && q.hides(info):
+	case isMissing(err), err == nil && q.hides(info):
 		return nil, nil
-	case err == nil && !served(info):
+	case err == nil && !isServable(info):
 		return nil, errSpecial
 	}
 	return info, err
 }
 
-// served reports whether clients get to see such a file. Opening a pipe or a device could wait for ever.
-func served(info fs.FileInfo) bool { return info.IsDir() || info.Mode().IsRegular() }
+// isServable reports whether clients get to see such a file. Opening a pipe or a device could wait for ever.
+func isServable(info fs.FileInfo) bool { return info.IsDir() || info.Mode().IsRegular() }
 
-// conditions checks the conditional headers of a change against info, the file of the request or nil.
-func (q *request) conditions(info fs.FileInfo) error {
+// checkConditions checks the conditional headers of a change against info, the file of the request or nil.
+func (q *request) checkConditions(info fs.FileInfo) error {
 	h := q.r.Header
 	if tags := h.Values("If-Match"); tags != nil {
-		if !matches(tags, info, false) {
+		if !matchesETag(tags, info, false) {
 			return errCondition
 		}
 	} else if t, err := http.ParseTime(h.Get("If-Unmodified-Since")); err == nil && info != nil &&
@@ -120,12 +120,12 @@ func (q *request) conditions(info fs.FileInfo) error {
 		return errCondition
 	}
 
-	if matches(h.Values("If-None-Match"), info, true) {
+	if matchesETag(h.Values("If-None-Match"), info, true) {
 		return errCondition
 	}
 
 	for _, list := range q.ifs {
-		if holds, err := q.holds(list, info); holds || err != nil {
+		if holds, err := q.evalIfList(list, info); holds || err != nil {
 			return err
 		}
 	}
@@ -135,8 +135,8 @@ func (q *request) conditions(info fs.FileInfo) error {
 	return nil
 }
 
-// matches reports whether one of the entity tags in the values of a header is that of info.
-func matches(values []string, info fs.FileInfo, weak bool) bool {
+// matchesETag reports whether one of the entity tags in the values of a header is that of info.
+func matchesETag(values []string, info fs.FileInfo, weak bool) bool {
 	for tag := range strings.SplitSeq(strings.Join(values, ","), ",") {
 		tag = strings.TrimSpace(tag)
 		if weak {
@@ -149,8 +149,8 @@ func matches(values []string, info fs.FileInfo, weak bool) bool {
 	return false
 }
 
-// holds evaluates one list. info is the file of the request, or nil.
-func (q *request) holds(list ifList, info fs.FileInfo) (bool, error) {
+// evalIfList evaluates one list. info is the file of the request, or nil.
+func (q *request) evalIfList(list ifList, info fs.FileInfo) (bool, error) {
 	names := []string{q.name}
 	if list.resource != "" {
 		name, err := q.nameOfURL(list.resource)
@@ -160,7 +160,7 @@ func (q *request) holds(list ifList, info fs.FileInfo) (bool, error) {
 		if q.equatesSpellings() {
 			name = filepage.Respell(q.root, name)
 		}
-		if info, err = q.look(name); err != nil {
+		if info, err = q.statVisible(name); err != nil {
 			return false, err
 		}
 		names[0] = name
@@ -173,7 +173,7 @@ func (q *request) holds(list ifList, info fs.FileInfo) (bool, error) {
 		locks = slices.Concat(locks, q.locksOn(name, q.o.Now()), q.locksOn(path.Dir(name), q.o.Now()))
 	}
 	for _, c := range list.conditions {
-		found := (c.token != "" && shown(locks, []string{c.token})) || (info != nil && c.etag == etag(info))
+		found := (c.token != "" && hasLockToken(locks, []string{c.token})) || (info != nil && c.etag == etag(info))
 		if found == c.not {
 			return false, nil
 		}
@@ -181,27 +181,28 @@ func (q *request) holds(list ifList, info fs.FileInfo) (bool, error) {
 	return true, nil
 }
 
-// unlocked checks that the client has shown the tokens for a change of name. With entry, the name itself appears or
-// disappears, which also changes its folder and all below it.
-func (q *request) unlocked(name string, entry bool) error {
+// checkUnlocked checks that the client has shown the tokens for a change of name. With entry, the name itself appears
+// or disappears, which also changes its folder and all below it.
+func (q *request) checkUnlocked(name string, entry bool) error {
 	name = q.fromTop(name)
 	names := []string{name}
 	if entry {
-		names = append(q.locks.below(name), name, path.Dir(name))
+		names = append(q.locks.lockedNamesBelow(name), name, path.Dir(name))
 	}
 	for _, name := range names {
-		if locks := q.masked(q.locks.on(name, q.o.Now())); len(locks) > 0 && !shown(locks, q.tokens()) {
+		if locks := q.maskForeignTokens(q.locks.covering(name, q.o.Now())); len(locks) > 0 &&
+			!hasLockToken(locks, q.lockTokens()) {
 			return errLocked
 		}
 	}
 	return nil
 }
 
-// existing returns the file of the request, if it exists and the request's conditions hold.
-func (q *request) existing() (fs.FileInfo, error) {
-	info, err := q.look(q.name)
+// statExisting returns the file of the request, if it exists and the request's conditions hold.
+func (q *request) statExisting() (fs.FileInfo, error) {
+	info, err := q.statVisible(q.name)
 	if err == nil {
-		err = q.conditions(info)
+		err = q.checkConditions(info)
 	}
 	if err == nil && info == nil {
 		err = fs.ErrNotExist

@@ -21,7 +21,7 @@ func (q *request) copy() error {
 		return badRequest("a copy has the depth 0 or infinity")
 	}
 
-	t, err := q.mayTransfer(to)
+	t, err := q.checkTransfer(to)
 	if err != nil {
 		return err
 	}
@@ -43,30 +43,30 @@ func (q *request) copy() error {
 			return err
 		}
 		defer d.discard()
-		if err := q.fill(d.File, q.name); err != nil {
+		if err := q.copyContents(d.File, q.name); err != nil {
 			return err
 		}
 		put = func(replace bool) error { return q.publish(d, to, replace) }
 	}
 
-	release, err := q.takeTurn(to)
+	release, err := q.lockNames(to)
 	if err != nil {
 		return err
 	}
 	defer release()
 
-	if t, err = q.mayTransfer(to); err != nil {
+	if t, err = q.checkTransfer(to); err != nil {
 		return err
 	}
-	if err = q.finish(t, put); err == nil {
-		q.answerMade(t.target != nil)
+	if err = q.finishTransfer(t, put); err == nil {
+		q.answerCreated(t.target != nil)
 	}
 	return err
 }
 
-// fill gives a new file or folder the bytes and properties of another one, and syncs it. Within the drive, io.Copy lets
-// both files share their blocks.
-func (q *request) fill(to *os.File, from string) error {
+// copyContents gives a new file or folder the bytes and properties of another one, and syncs it. Within the drive,
+// io.Copy lets both files share their blocks.
+func (q *request) copyContents(to *os.File, from string) error {
 	f, info, err := q.open(from, os.O_RDONLY)
 	if err != nil {
 		return err
@@ -98,10 +98,10 @@ func (q *request) copyDir(from, to string, deep bool) error {
 	}
 	info, err := q.root.Stat(from)
 	if err == nil {
-		err = needParent(q.root.Mkdir(to, info.Mode().Perm()|0o700))
+		err = asMissingParent(q.root.Mkdir(to, info.Mode().Perm()|0o700))
 	}
 	if err == nil && deep {
-		err = q.each(from, func(e listEntry) error { return q.copyEntry(e, path.Join(to, path.Base(e.name))) })
+		err = q.forEachEntry(from, func(e listEntry) error { return q.copyEntry(e, path.Join(to, path.Base(e.name))) })
 	}
 	if err != nil {
 		return err
@@ -112,7 +112,7 @@ func (q *request) copyDir(from, to string, deep bool) error {
 		return err
 	}
 	defer dir.Close()
-	return q.fill(dir, from)
+	return q.copyContents(dir, from)
 }
 
 func (q *request) copyEntry(e listEntry, to string) error {
@@ -132,7 +132,7 @@ func (q *request) copyEntry(e listEntry, to string) error {
 		if err != nil {
 			return err
 		}
-		return errors.Join(q.fill(f, e.name), f.Close())
+		return errors.Join(q.copyContents(f, e.name), f.Close())
 	}
 	return nil
 }

@@ -30,32 +30,32 @@ var (
 	errNoParent  = statusError{http.StatusConflict, "the folder above does not exist"}
 )
 
-// missing reports whether err says that a name does not exist.
-func missing(err error) bool {
+// isMissing reports whether err says that a name does not exist.
+func isMissing(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || oserr.Is(err, syscall.ENOTDIR)
 }
 
-// leadsOut reports whether err comes from a symbolic link that leads out of the root, or in a circle. Package os does
-// not export the first of these errors.
-func leadsOut(err error) bool {
-	return err != nil && (oserr.Is(err, syscall.ELOOP) || cause(err) == "path escapes from parent")
+// escapesRoot reports whether err comes from a symbolic link that leads out of the root, or in a circle. Package os
+// does not export the first of these errors.
+func escapesRoot(err error) bool {
+	return err != nil && (oserr.Is(err, syscall.ELOOP) || errorText(err) == "path escapes from parent")
 }
 
-// needParent turns the error of a missing name into that of a missing folder above it.
-func needParent(err error) error {
-	if missing(err) {
+// asMissingParent turns the error of a missing name into that of a missing folder above it.
+func asMissingParent(err error) error {
+	if isMissing(err) {
 		return errNoParent
 	}
 	return err
 }
 
-// cause returns the text of err without the paths of this machine.
-func cause(err error) string {
+// errorText returns the text of err without the paths of this machine.
+func errorText(err error) string {
 	if e, ok := errors.AsType[*fs.PathError](err); ok {
-		return cause(e.Err)
+		return errorText(e.Err)
 	}
 	if e, ok := errors.AsType[*os.LinkError](err); ok {
-		return cause(e.Err)
+		return errorText(e.Err)
 	}
 	return err.Error()
 }
@@ -65,9 +65,9 @@ func statusOf(err error) int {
 		return r.status
 	}
 	switch {
-	case missing(err):
+	case isMissing(err):
 		return http.StatusNotFound
-	case errors.Is(err, fs.ErrPermission), oserr.Is(err, syscall.EROFS, syscall.ENXIO), leadsOut(err):
+	case errors.Is(err, fs.ErrPermission), oserr.Is(err, syscall.EROFS, syscall.ENXIO), escapesRoot(err):
 		return http.StatusForbidden
 	case errors.Is(err, fs.ErrExist), oserr.Is(err, syscall.EISDIR, syscall.EBUSY, syscall.EXDEV):
 		return http.StatusConflict
@@ -88,19 +88,19 @@ func (q *request) fail(err error) {
 		q.o.Log.Warn("request failed", "method", q.r.Method, "name", q.name, "error", err)
 	}
 	// A Mac takes 409, and every 5xx but 507, for "no such file".
-	if q.w.begun || (q.fromMac() && status >= 500 && status != http.StatusInsufficientStorage) {
+	if q.w.begun || (q.isFromMac() && status >= 500 && status != http.StatusInsufficientStorage) {
 		panic(http.ErrAbortHandler)
 	}
 
 	switch status {
 	case http.StatusConflict:
-		if q.fromMac() && !errors.Is(err, errNoParent) {
+		if q.isFromMac() && !errors.Is(err, errNoParent) {
 			status = http.StatusForbidden
 		}
 	case http.StatusMethodNotAllowed:
-		q.w.Header().Set("Allow", q.allowed())
+		q.w.Header().Set("Allow", q.allowHeader())
 	case http.StatusServiceUnavailable:
 		q.w.Header().Set("Retry-After", "5")
 	}
-	http.Error(q.w, cause(err), status)
+	http.Error(q.w, errorText(err), status)
 }

@@ -30,7 +30,7 @@ type guessLimit struct {
 	every time.Duration
 }
 
-func (l guessLimit) wait(forgiven, now time.Time) time.Duration {
+func (l guessLimit) waitTime(forgiven, now time.Time) time.Duration {
 	if !forgiven.After(now) {
 		return 0
 	}
@@ -58,55 +58,57 @@ type clientRecord struct {
 	known    bool                 // has given the right password
 }
 
-func newGate(password string) *authenticator {
-	g := closedGate()
-	g.learn(password)
+func newAuthenticator(password string) *authenticator {
+	g := newLockedAuthenticator()
+	g.setPassword(password)
 	return g
 }
 
-// closedGate returns a gate that refuses all passwords until it learns the right one.
-func closedGate() *authenticator { return &authenticator{sources: map[netip.Addr]clientRecord{}} }
-
-func (a *authenticator) learn(password string) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.sum = digest(password)
+// newLockedAuthenticator returns a gate that refuses all passwords until it learns the right one.
+func newLockedAuthenticator() *authenticator {
+	return &authenticator{sources: map[netip.Addr]clientRecord{}}
 }
 
-// undecided reports whether try would need the right password, which the gate has not learnt yet.
-func (a *authenticator) undecided(from netip.Addr, password string, now time.Time) bool {
-	sum := digest(password)
+func (a *authenticator) setPassword(password string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.sum = passwordDigest(password)
+}
+
+// needsPassword reports whether try would need the right password, which the gate has not learnt yet.
+func (a *authenticator) needsPassword(from netip.Addr, password string, now time.Time) bool {
+	sum := passwordDigest(password)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	s := a.sources[from]
-	return a.sum == [sha256.Size]byte{} && a.wait(s, now) == 0 && !slices.Contains(s.last[:], sum)
+	return a.sum == [sha256.Size]byte{} && a.waitTime(s, now) == 0 && !slices.Contains(s.last[:], sum)
 }
 
-// wait returns the time until a source may try again. The caller holds mu.
-func (a *authenticator) wait(s clientRecord, now time.Time) time.Duration {
+// waitTime returns the time until a source may try again. The caller holds mu.
+func (a *authenticator) waitTime(s clientRecord, now time.Time) time.Duration {
 	if s.known {
-		return ofOne.wait(s.forgiven, now)
+		return ofOne.waitTime(s.forgiven, now)
 	}
-	return max(ofOne.wait(s.forgiven, now), ofStrangers.wait(a.strangers, now))
+	return max(ofOne.waitTime(s.forgiven, now), ofStrangers.waitTime(a.strangers, now))
 }
 
-// digest is the same for composed and decomposed accents, because devices differ in which they send.
-func digest(password string) [sha256.Size]byte {
+// passwordDigest is the same for composed and decomposed accents, because devices differ in which they send.
+func passwordDigest(password string) [sha256.Size]byte {
 	return sha256.Sum256(norm.NFC.Bytes([]byte(password)))
 }
 
-// try checks a password. While the address has to wait, it does not look at the password, because any difference in
+// check checks a password. While the address has to wait, it does not look at the password, because any difference in
 // the answer would let the guessing go on. fresh reports a wrong password that was counted. ofLogin says that the
 // password is that of a login.
-func (a *authenticator) try(
+func (a *authenticator) check(
 	from netip.Addr, password string, ofLogin bool, now time.Time,
 ) (ok, fresh bool, wait time.Duration) {
-	sum := digest(password)
+	sum := passwordDigest(password)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
 	s, seen := a.sources[from]
-	wait = a.wait(s, now)
+	wait = a.waitTime(s, now)
 	switch {
 	case wait > 0:
 		return false, false, wait
@@ -136,8 +138,9 @@ func (a *authenticator) try(
 	return ok, !ok, 0
 }
 
-// sourceOf returns the address by which a client is counted. For IPv6 that is its network, all of which it can use.
-func sourceOf(remote string) netip.Addr {
+// clientAddress returns the address by which a client is counted. For IPv6 that is its network, all of which it can
+// use.
+func clientAddress(remote string) netip.Addr {
 	at, _ := netip.ParseAddrPort(remote)
 	ip := at.Addr().Unmap()
 	if ip.Is6() {
@@ -151,9 +154,9 @@ func sourceOf(remote string) netip.Addr {
 func (q *request) authenticate() error {
 	// Clients first ask without a password, or as a guest with an empty one.
 	if name, password, _ := q.r.BasicAuth(); password != "" {
-		rows, err := q.o.Table.Rows()
-		row, ofLogin := rows.Login(name, password)
-		ok, fresh, wait := q.gate.try(sourceOf(q.r.RemoteAddr), password, ofLogin, q.o.Now())
+		rows, err := q.o.Table.Grants()
+		row, ofLogin := rows.FindLogin(name, password)
+		ok, fresh, wait := q.gate.check(clientAddress(q.r.RemoteAddr), password, ofLogin, q.o.Now())
 		switch {
 		case ok && ofLogin:
 			return q.admit(row)
@@ -164,13 +167,13 @@ func (q *request) authenticate() error {
 		case fresh:
 			q.o.Log.Warn("wrong password", "from", q.r.RemoteAddr)
 		case wait > 0:
-			return q.slowDown(wait)
+			return q.tooManyAttempts(wait)
 		}
 	}
 	return q.challenge("dfs")
 }
 
-func (q *request) slowDown(wait time.Duration) error {
+func (q *request) tooManyAttempts(wait time.Duration) error {
 	seconds := int((wait + time.Second - 1) / time.Second)
 	q.w.Header().Set("Retry-After", strconv.Itoa(seconds))
 	return statusError{http.StatusTooManyRequests, fmt.Sprintf("too many wrong passwords; try again in %d s", seconds)}

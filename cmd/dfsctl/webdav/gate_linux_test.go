@@ -50,20 +50,20 @@ func TestPhonesOfRemovedLoginsLockNobodyOut(t *testing.T) {
 }
 
 func TestManyAddressesGuessNoFaster(t *testing.T) {
-	g := newGate(password)
+	g := newAuthenticator(password)
 	now := time.Unix(1e9, 0)
-	phone := sourceOf("192.0.2.1:1")
-	g.try(phone, password, false, now)
+	phone := clientAddress("192.0.2.1:1")
+	g.check(phone, password, false, now)
 	count := func(format string) (tried int) {
 		for i := range 2 * sourcesMax {
-			if _, fresh, _ := g.try(sourceOf(fmt.Sprintf(format, i)), fmt.Sprint(i), false, now); fresh {
+			if _, fresh, _ := g.check(clientAddress(fmt.Sprintf(format, i)), fmt.Sprint(i), false, now); fresh {
 				tried++
 			}
 		}
 		return tried
 	}
 	one, many := count("[2001:db8::%x]:1"), count("[2001:db8:1:%x::1]:1")
-	if ok, _, _ := g.try(phone, password, false, now); !ok || one != ofOne.burst || one+many != ofStrangers.burst {
+	if ok, _, _ := g.check(phone, password, false, now); !ok || one != ofOne.burst || one+many != ofStrangers.burst {
 		t.Errorf("one network tried %d, and many %d; the known phone gets in: %v", one, many, ok)
 	}
 }
@@ -120,7 +120,8 @@ func TestAccentsMatchInBothEncodings(t *testing.T) {
 	const composed, decomposed = "caf\u00e9 noir", "cafe\u0301 noir"
 	for _, set := range []string{composed, decomposed} {
 		for given, want := range map[string]bool{composed: true, decomposed: true, "cafe noir": false} {
-			if ok, _, _ := newGate(set).try(sourceOf("127.0.0.1:1"), given, false, time.Now()); ok != want {
+			if ok, _, _ := newAuthenticator(set).check(clientAddress("127.0.0.1:1"), given, false,
+				time.Now()); ok != want {
 				t.Errorf("%+q for %+q: %v", given, set, ok)
 			}
 		}

@@ -14,7 +14,7 @@ var harmless = []string{"image/png", "image/jpeg", "image/gif", "image/webp", "i
 	"video/webm", "video/quicktime", "audio/mpeg", "audio/mp4", "audio/ogg", "audio/wav", "audio/flac", "text/plain"}
 
 func (q *request) get() error {
-	if err := q.reach(q.name); err != nil {
+	if err := q.checkReachable(q.name); err != nil {
 		return err
 	}
 
@@ -24,10 +24,10 @@ func (q *request) get() error {
 	}
 	defer f.Close()
 	if info.IsDir() {
-		return q.page()
+		return q.servePage()
 	}
 
-	kind := typeOf(q.name)
+	kind := mediaTypeOf(q.name)
 	how := "inline"
 	if !slices.Contains(harmless, kind) {
 		kind = "application/octet-stream"

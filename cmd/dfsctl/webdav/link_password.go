@@ -35,8 +35,8 @@ type linkAuthenticator struct {
 	turn chan struct{} // held during an attempt, so that parallel ones cannot start more slow hashes than the limit
 }
 
-// of returns the gate of a link, which is among rows.
-func (l *linkAuthenticators) of(link access.Credential, rows access.Grants) *linkAuthenticator {
+// forLink returns the gate of a link, which is among rows.
+func (l *linkAuthenticators) forLink(link access.Credential, rows access.Grants) *linkAuthenticator {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.byHash == nil {
@@ -46,22 +46,22 @@ func (l *linkAuthenticators) of(link access.Credential, rows access.Grants) *lin
 		maps.DeleteFunc(l.byHash, func(hash string, _ *linkAuthenticator) bool {
 			return !slices.ContainsFunc(rows, func(r access.Credential) bool { return r.Hash == hash })
 		})
-		l.byHash[link.Hash] = &linkAuthenticator{closedGate(), make(chan struct{}, 1)}
+		l.byHash[link.Hash] = &linkAuthenticator{newLockedAuthenticator(), make(chan struct{}, 1)}
 	}
 	return l.byHash[link.Hash]
 }
 
-// demandPassword returns nil only if the visitor of a protected link has given its password. Programs send it with each
-// request. Browsers send it once from a form, and get a cookie.
-func (q *request) demandPassword(g *linkAuthenticator, link access.Credential, secret string) error {
+// requirePassword returns nil only if the visitor of a protected link has given its password. Programs send it with
+// each request. Browsers send it once from a form, and get a cookie.
+func (q *request) requirePassword(g *linkAuthenticator, link access.Credential, secret string) error {
 	try := func(password string) error { return q.tryPassword(g, link, secret, strings.TrimSpace(password)) }
 	if q.r.Method == http.MethodPost && q.r.Header.Get("Content-Type") == "application/x-www-form-urlencoded" &&
 		otherPages.Check(q.r) == nil {
 		typed, _ := filepage.PostedPassword(q.r)
 		if err := try(typed); err != nil {
-			return q.askPassword(statusOf(err), err.Error())
+			return q.servePasswordForm(statusOf(err), err.Error())
 		}
-		return q.giveTicket(link.Ticket(secret))
+		return q.setTicketCookie(link.Ticket(secret))
 	}
 
 	for _, cookie := range q.r.CookiesNamed(ticketCookie) {
@@ -77,7 +77,7 @@ func (q *request) demandPassword(g *linkAuthenticator, link access.Credential, s
 	case filepage.ServeStyle(q.w, q.r, q.prefix+"/"):
 		return errAnswered
 	case q.r.Method == http.MethodGet && strings.Contains(q.r.Header.Get("Accept"), "text/html"):
-		return q.askPassword(http.StatusForbidden, "")
+		return q.servePasswordForm(http.StatusForbidden, "")
 	case err != errWrongPassword:
 		return err
 	case q.r.Header.Get("Sec-Fetch-Site") != "": // after 401, the browser would ask for a user name
@@ -92,32 +92,32 @@ func (q *request) tryPassword(g *linkAuthenticator, link access.Credential, secr
 	}
 
 	g.turn <- struct{}{}
-	from := sourceOf(q.r.RemoteAddr)
+	from := clientAddress(q.r.RemoteAddr)
 	now := q.o.Now()
-	if g.undecided(from, password, now) && link.OpensWith(secret, password) {
-		g.learn(password)
+	if g.needsPassword(from, password, now) && link.MatchesPassword(secret, password) {
+		g.setPassword(password)
 	}
-	ok, fresh, wait := g.try(from, password, false, now)
+	ok, fresh, wait := g.check(from, password, false, now)
 	<-g.turn
 
 	switch {
 	case ok:
 		return nil
 	case wait > 0:
-		return q.slowDown(wait)
+		return q.tooManyAttempts(wait)
 	case fresh:
 		q.o.Log.Warn("wrong password", "from", q.r.RemoteAddr, "link", link.Name)
 	}
 	return errWrongPassword
 }
 
-func (q *request) askPassword(status int, problem string) error {
-	filepage.AskPassword(q.w, q.prefix+"/", status, problem)
+func (q *request) servePasswordForm(status int, problem string) error {
+	filepage.ServePasswordForm(q.w, q.prefix+"/", status, problem)
 	return errAnswered
 }
 
-// giveTicket sets the cookie, and sends the browser back to the address that it wanted.
-func (q *request) giveTicket(ticket string) error {
+// setTicketCookie sets the cookie, and sends the browser back to the address that it wanted.
+func (q *request) setTicketCookie(ticket string) error {
 	encrypted := q.r.TLS != nil || strings.HasPrefix(q.r.Header.Get("Origin"), "https:") // up to a proxy
 	http.SetCookie(q.w, &http.Cookie{Name: ticketCookie, Value: ticket, Path: q.prefix, Secure: encrypted,
 		HttpOnly: true, SameSite: http.SameSiteLaxMode})

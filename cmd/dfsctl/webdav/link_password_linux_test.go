@@ -21,7 +21,7 @@ const (
 
 func (f *fixture) protectedLink(kind access.GrantKind, name string) string {
 	_, secret, err := f.table().AddLink(access.Credential{Kind: kind, Path: admin.Path(f.path(name)),
-		Account: access.Own(),
+		Account: access.CurrentAccount(),
 		Until:   f.now.Add(time.Hour), Limit: 1 << 20}, access.Credential{}, linkPassword, f.now)
 	f.must(err)
 	return access.LinkPath(secret)

@@ -15,14 +15,14 @@ import (
 	"dfs/net/fault"
 )
 
-// getShared answers at a link to one file. Its top gives browsers the page, and other programs the bytes.
-func (q *request) getShared() error {
+// getFileLink answers at a link to one file. Its top gives browsers the page, and other programs the bytes.
+func (q *request) getFileLink() error {
 	if q.name != "." && q.name != q.file {
 		return fs.ErrNotExist
 	}
 	q.w.Header().Set("Vary", "Accept")
 	if q.name == "." && strings.Contains(q.r.Header.Get("Accept"), "text/html") {
-		return q.page()
+		return q.servePage()
 	}
 	q.name = q.file
 	return q.get()
@@ -37,8 +37,8 @@ func (l visitorLinks) owns(r access.Credential) bool {
 	return r.Kind.IsLink() && r.Maker == l.q.row.Name
 }
 
-// use calls fn with the server's rights.
-func (l visitorLinks) use(fn func(*access.GrantTable) error) error {
+// withTable calls fn with the server's rights.
+func (l visitorLinks) withTable(fn func(*access.GrantTable) error) error {
 	err := access.AsProcess(func() error { return fn(l.q.o.Table) })
 	if err != nil && !errors.Is(err, fault.Invalid) && !errors.Is(err, fault.Refused) {
 		return l.q.unavailable(err)
@@ -60,12 +60,12 @@ func linkKind(f *os.File, upload bool) (access.GrantKind, error) {
 	switch {
 	case err != nil:
 		return "", err
-	case !served(info):
+	case !isServable(info):
 		return "", fault.New("link", fault.Invalid, "only a file or a folder can be shared")
 	case upload && !info.IsDir():
 		return "", fault.New("link", fault.Invalid, "only a folder can collect uploads")
 	case upload:
-		return access.Upload, access.MayWrite(f)
+		return access.Upload, access.CheckWritable(f)
 	case info.IsDir():
 		return access.Folder, nil
 	}
@@ -83,7 +83,7 @@ func (l visitorLinks) Add(name string, until time.Time, upload bool, password st
 	row := access.Credential{Path: admin.Path(path.Join(q.o.Path, q.fromTop(name))), Account: q.row.Account,
 		Until: until.UTC()}
 	if q.isOwner() {
-		row.Account = access.Own()
+		row.Account = access.CurrentAccount()
 	}
 	if upload {
 		row.Limit = access.DefaultLimit
@@ -98,7 +98,7 @@ func (l visitorLinks) Add(name string, until time.Time, upload bool, password st
 		return link, err
 	}
 
-	err = l.use(func(t *access.GrantTable) error {
+	err = l.withTable(func(t *access.GrantTable) error {
 		id, secret, err := t.AddLink(row, q.row, password, q.o.Now())
 		link.ID = id
 		link.URL = access.LinkPath(secret)
@@ -107,19 +107,19 @@ func (l visitorLinks) Add(name string, until time.Time, upload bool, password st
 	return link, err
 }
 
-// works reports whether a link may still open something. That of a folder does if the folder moves back.
-func (l visitorLinks) works(r access.Credential) bool {
+// isUsable reports whether a link may still open something. That of a folder does if the folder moves back.
+func (l visitorLinks) isUsable(r access.Credential) bool {
 	q := l.q
-	return !r.Ended(q.o.Now()) && (r.Kind != access.File || !ObjectGone(q.root, path.Join(q.o.Path, q.dir), r))
+	return !r.HasEnded(q.o.Now()) && (r.Kind != access.File || !IsObjectGone(q.root, path.Join(q.o.Path, q.dir), r))
 }
 
 func (l visitorLinks) List() (links []filepage.ShareLink, err error) {
-	err = l.use(func(t *access.GrantTable) error {
-		rows, err := t.Rows()
+	err = l.withTable(func(t *access.GrantTable) error {
+		rows, err := t.Grants()
 		for _, r := range rows.Where(l.owns) {
-			if name, ok := r.Below(path.Join(l.q.o.Path, l.q.dir)); ok && l.works(r) {
+			if name, ok := r.NameWithin(path.Join(l.q.o.Path, l.q.dir)); ok && l.isUsable(r) {
 				links = append(links, filepage.ShareLink{ID: r.Name, Name: name, Until: r.Until,
-					Upload: r.Kind == access.Upload, Protected: r.Protected()})
+					Upload: r.Kind == access.Upload, Protected: r.IsProtected()})
 			}
 		}
 		return err
@@ -129,7 +129,7 @@ func (l visitorLinks) List() (links []filepage.ShareLink, err error) {
 
 func (l visitorLinks) Remove(id string) error {
 	var removed access.Grants
-	err := l.use(func(t *access.GrantTable) (err error) {
+	err := l.withTable(func(t *access.GrantTable) (err error) {
 		removed, err = t.Remove(func(r access.Credential) bool { return l.owns(r) && r.Name == id })
 		return err
 	})

@@ -18,7 +18,7 @@ func (q *request) open(name string, flag int) (*os.File, fs.FileInfo, error) {
 		return nil, nil, err
 	}
 	info, err := f.Stat()
-	if err == nil && !served(info) {
+	if err == nil && !isServable(info) {
 		err = errSpecial
 	} else if err == nil && q.hides(info) {
 		err = fs.ErrNotExist
@@ -40,8 +40,8 @@ type listEntry struct {
 	dir  *os.File // its open folder, unless the name is a link or that of the request
 }
 
-// each calls visit for the names in a folder, except unfinished files. It does not follow links.
-func (q *request) each(name string, visit func(listEntry) error) error {
+// forEachEntry calls visit for the names in a folder, except unfinished files. It does not follow links.
+func (q *request) forEachEntry(name string, visit func(listEntry) error) error {
 	dir, err := q.openDir(name)
 	if err != nil {
 		return err
@@ -69,19 +69,19 @@ func (q *request) each(name string, visit func(listEntry) error) error {
 	return q.r.Context().Err()
 }
 
-// list is each for the entries that clients see in the folder of the request. A link appears as its target.
-func (q *request) list(visit func(listEntry) error) error {
-	return q.each(q.name, func(e listEntry) (err error) {
+// forEachVisible is each for the entries that clients see in the folder of the request. A link appears as its target.
+func (q *request) forEachVisible(visit func(listEntry) error) error {
+	return q.forEachEntry(q.name, func(e listEntry) (err error) {
 		if e.info.Mode()&fs.ModeSymlink != 0 {
 			e.dir = nil
-			if err = q.reach(e.name); err == nil {
+			if err = q.checkReachable(e.name); err == nil {
 				e.info, err = q.root.Stat(e.name)
 			}
-			if missing(err) || leadsOut(err) || os.IsPermission(err) {
+			if isMissing(err) || escapesRoot(err) || os.IsPermission(err) {
 				return nil
 			}
 		}
-		if err != nil || !served(e.info) || q.hides(e.info) || (!q.history() && filepage.InHistory(e.name)) {
+		if err != nil || !isServable(e.info) || q.hides(e.info) || (!q.canSeeHistory() && filepage.InHistory(e.name)) {
 			return err
 		}
 		return visit(e)

@@ -19,8 +19,8 @@ const (
 	ownerMax = 2 << 10
 )
 
-// lockTime returns how long a lock lasts for the header Timeout.
-func lockTime(header string) time.Duration {
+// lockDuration returns how long a lock lasts for the header Timeout.
+func lockDuration(header string) time.Duration {
 	first, _, _ := strings.Cut(strings.ToLower(header), ",")
 	seconds, err := strconv.ParseUint(strings.TrimPrefix(strings.TrimSpace(first), "second-"), 10, 32)
 	if err != nil || seconds == 0 {
@@ -29,7 +29,7 @@ func lockTime(header string) time.Duration {
 	return min(time.Duration(seconds)*time.Second, lockMax)
 }
 
-func newToken() string {
+func newLockToken() string {
 	var b [16]byte
 	rand.Read(b[:])
 	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80 // a UUID of version 4
@@ -37,16 +37,16 @@ func newToken() string {
 }
 
 func (q *request) lock() error {
-	asked, err := q.document("lockinfo")
+	asked, err := q.readXMLBody("lockinfo")
 	if err != nil {
 		return err
 	}
 	if asked == nil {
-		return q.refresh()
+		return q.refreshLock()
 	}
 
 	depth := q.depth()
-	l := davLock{token: newToken(), name: q.fromTop(q.name), holder: q.row.Name, deep: depth == infinity,
+	l := davLock{token: newLockToken(), name: q.fromTop(q.name), holder: q.row.Name, deep: depth == infinity,
 		owner: asked.child("owner").content(), shared: asked.child("lockscope").child("shared") != nil}
 	switch {
 	case depth != "0" && depth != infinity:
@@ -55,27 +55,27 @@ func (q *request) lock() error {
 		return badRequest("this is no write lock, or its owner is too long")
 	}
 
-	release, err := q.takeTurn(q.name)
+	release, err := q.lockNames(q.name)
 	if err != nil {
 		return err
 	}
 	defer release()
 
-	info, err := q.look(q.name)
+	info, err := q.statVisible(q.name)
 	if err == nil {
-		err = q.conditions(info)
+		err = q.checkConditions(info)
 	}
 	if err == nil && info == nil {
-		err = q.unlocked(path.Dir(q.name), false)
+		err = q.checkUnlocked(path.Dir(q.name), false)
 	} else if err == nil && !q.isOwner() {
-		err = q.mayLock()
+		err = q.checkMayLock()
 	}
 	if err != nil {
 		return err
 	}
 
 	now := q.o.Now()
-	l.ends = now.Add(lockTime(q.r.Header.Get("Timeout")))
+	l.ends = now.Add(lockDuration(q.r.Header.Get("Timeout")))
 	if err := q.locks.add(l, now); err != nil {
 		return err
 	}
@@ -93,26 +93,26 @@ func (q *request) lock() error {
 	return q.answerLock(status, l, now)
 }
 
-// mayLock keeps a login from blocking a file that it cannot change.
-func (q *request) mayLock() error {
+// checkMayLock keeps a login from blocking a file that it cannot change.
+func (q *request) checkMayLock() error {
 	f, _, err := q.open(q.name, os.O_RDONLY)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	return access.MayWrite(f)
+	return access.CheckWritable(f)
 }
 
 // locksOn returns the locks that cover a name in the visitor's root.
 func (q *request) locksOn(name string, now time.Time) []davLock {
-	if !q.writes() {
+	if !q.canWrite() {
 		return nil // they would tell guests who works on a file
 	}
-	return q.masked(q.locks.on(q.fromTop(name), now))
+	return q.maskForeignTokens(q.locks.covering(q.fromTop(name), now))
 }
 
-// masked removes the tokens of other logins, which the visitor may neither see nor use (RFC 4918, 6.4).
-func (q *request) masked(locks []davLock) []davLock {
+// maskForeignTokens removes the tokens of other logins, which the visitor may neither see nor use (RFC 4918, 6.4).
+func (q *request) maskForeignTokens(locks []davLock) []davLock {
 	for i, l := range locks {
 		if !q.isOwner() && l.holder != q.row.Name {
 			locks[i].token = ""
@@ -124,7 +124,7 @@ func (q *request) masked(locks []davLock) []davLock {
 func (q *request) createEmpty() error {
 	f, err := q.root.OpenFile(q.name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
 	if err != nil {
-		return needParent(err)
+		return asMissingParent(err)
 	}
 	if err := f.Close(); err != nil {
 		return err
@@ -132,11 +132,11 @@ func (q *request) createEmpty() error {
 	return q.syncDir(path.Dir(q.name))
 }
 
-func (q *request) refresh() error {
+func (q *request) refreshLock() error {
 	now := q.o.Now()
 	for _, l := range q.locksOn(q.name, now) {
-		if slices.Contains(q.tokens(), l.token) {
-			l.ends = now.Add(lockTime(q.r.Header.Get("Timeout")))
+		if slices.Contains(q.lockTokens(), l.token) {
+			l.ends = now.Add(lockDuration(q.r.Header.Get("Timeout")))
 			q.locks.renew(l)
 			return q.answerLock(http.StatusOK, l, now)
 		}
@@ -179,7 +179,7 @@ func (q *request) describeLock(l davLock, now time.Time) string {
 	if l.token != "" {
 		token = "<D:locktoken><D:href>" + l.token + "</D:href></D:locktoken>"
 	}
-	if top := q.fromTop("."); !within(l.name, top) {
+	if top := q.fromTop("."); !isWithin(l.name, top) {
 		root = strings.TrimPrefix(l.name, top+"/")
 	}
 	return fmt.Sprintf("<D:activelock><D:locktype><D:write/></D:locktype><D:lockscope><D:%s/></D:lockscope>"+

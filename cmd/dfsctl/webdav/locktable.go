@@ -21,10 +21,12 @@ type davLock struct {
 	ends         time.Time
 }
 
-func (l davLock) covers(name string) bool { return l.name == name || (l.deep && within(l.name, name)) }
+func (l davLock) covers(name string) bool {
+	return l.name == name || (l.deep && isWithin(l.name, name))
+}
 
-// shown reports whether one of the locks has one of the tokens.
-func shown(locks []davLock, tokens []string) bool {
+// hasLockToken reports whether one of the locks has one of the tokens.
+func hasLockToken(locks []davLock, tokens []string) bool {
 	return slices.ContainsFunc(locks, func(l davLock) bool { return slices.Contains(tokens, l.token) })
 }
 
@@ -34,8 +36,8 @@ type lockTable struct {
 	byName map[string][]davLock
 }
 
-// on returns the locks that cover a name.
-func (t *lockTable) on(name string, now time.Time) (locks []davLock) {
+// covering returns the locks that cover a name.
+func (t *lockTable) covering(name string, now time.Time) (locks []davLock) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for at := name; ; at = path.Dir(at) {
@@ -50,12 +52,12 @@ func (t *lockTable) on(name string, now time.Time) (locks []davLock) {
 	}
 }
 
-// below returns the names with locks in a tree.
-func (t *lockTable) below(dir string) (names []string) {
+// lockedNamesBelow returns the names with locks in a tree.
+func (t *lockTable) lockedNamesBelow(dir string) (names []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for name := range t.byName {
-		if within(dir, name) {
+		if isWithin(dir, name) {
 			names = append(names, name)
 		}
 	}
@@ -105,11 +107,11 @@ func (t *lockTable) remove(l davLock) {
 	t.deleteLocked(l.name, func(o davLock) bool { return o.token == l.token })
 }
 
-// forget removes the locks of a tree that is gone.
-func (t *lockTable) forget(dir string) {
+// removeTree removes the locks of a tree that is gone.
+func (t *lockTable) removeTree(dir string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	maps.DeleteFunc(t.byName, func(name string, _ []davLock) bool { return within(dir, name) })
+	maps.DeleteFunc(t.byName, func(name string, _ []davLock) bool { return isWithin(dir, name) })
 }
 
 func (t *lockTable) deleteLocked(name string, gone func(davLock) bool) {

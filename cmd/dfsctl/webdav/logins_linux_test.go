@@ -35,7 +35,7 @@ func (f *fixture) table() *access.GrantTable {
 // login adds a login, and returns its header.
 func (f *fixture) login(kind access.GrantKind, name, dir, account string) string {
 	password, err := f.table().AddLogin(access.Credential{Kind: kind, Name: name, Path: admin.Path(f.path(dir)),
-		Account: cmp.Or(account, access.Own())})
+		Account: cmp.Or(account, access.CurrentAccount())})
 	f.must(err)
 	return "Authorization: Basic " + base64.StdEncoding.EncodeToString([]byte(strings.ToUpper(name)+":"+password))
 }
@@ -43,7 +43,7 @@ func (f *fixture) login(kind access.GrantKind, name, dir, account string) string
 // link adds a link for an hour, and returns its path.
 func (f *fixture) link(kind access.GrantKind, name string, limit int64) string {
 	_, secret, err := f.table().AddLink(access.Credential{Kind: kind, Path: admin.Path(f.path(name)),
-		Account: access.Own(),
+		Account: access.CurrentAccount(),
 		Until:   f.now.Add(time.Hour), Limit: limit}, access.Credential{}, "", f.now)
 	f.must(err)
 	return access.LinkPath(secret)
@@ -205,9 +205,9 @@ func TestTheSweepHasTheRightsOfTheAccount(t *testing.T) {
 	staged, _, err := q.stage("a")
 	f.must(err)
 	f.write(staged+"/roots", "kept")
-	New(f.o).sweep()
+	New(f.o).sweepStaged()
 	f.has(staged+"/roots", "kept")
 	f.must(os.Chown(f.path(staged), 1, 1))
-	New(f.o).sweep()
+	New(f.o).sweepStaged()
 	f.tree()
 }

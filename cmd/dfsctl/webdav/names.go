@@ -16,8 +16,8 @@ import (
 
 const pathMax = 4095
 
-// nameOf returns the name within the root for the decoded path of a URL.
-func nameOf(urlPath string) (string, error) {
+// nameOfPath returns the name within the root for the decoded path of a URL.
+func nameOfPath(urlPath string) (string, error) {
 	if len(urlPath) > pathMax {
 		return "", statusError{http.StatusRequestURITooLong, "the path is too long"}
 	}
@@ -32,7 +32,7 @@ func nameOf(urlPath string) (string, error) {
 	return path.Clean("./" + urlPath), nil
 }
 
-// nameOfURL is nameOf for a URL in a header, which must be on this server.
+// nameOfURL is nameOfPath for a URL in a header, which must be on this server.
 func (q *request) nameOfURL(text string) (string, error) {
 	u, err := url.Parse(text)
 	if err != nil || (u.Host == "" && !strings.HasPrefix(u.Path, "/")) || strings.ContainsAny(text, "?#") {
@@ -41,7 +41,7 @@ func (q *request) nameOfURL(text string) (string, error) {
 	if u.Host != "" && !strings.EqualFold(u.Hostname(), (&url.URL{Host: q.r.Host}).Hostname()) {
 		return "", statusError{http.StatusBadGateway, "the destination is on another server"}
 	}
-	return nameOf(u.Path)
+	return nameOfPath(u.Path)
 }
 
 // syntax escapes the characters that are legal in a path, but that XML or some clients take for syntax.
@@ -59,8 +59,8 @@ func href(name string, dir bool) string {
 	return text
 }
 
-// within reports whether name is dir or lies below it.
-func within(dir, name string) bool {
+// isWithin reports whether name is dir or lies below it.
+func isWithin(dir, name string) bool {
 	rest, ok := strings.CutPrefix(name, dir)
 	return dir == "." || (ok && (rest == "" || rest[0] == '/'))
 }
@@ -72,19 +72,21 @@ type nameLocks struct {
 	freed clock.Signal
 }
 
-// takeTurn is nameLocks.take for names in the visitor's root.
-func (q *request) takeTurn(names ...string) (release func(), err error) {
+// lockNames is nameLocks.acquire for names in the visitor's root.
+func (q *request) lockNames(names ...string) (release func(), err error) {
 	var full []string
 	for _, name := range names {
 		full = append(full, q.fromTop(name))
 	}
-	return q.turns.take(q.r.Context(), full...)
+	return q.turns.acquire(q.r.Context(), full...)
 }
 
-// take waits until the names are free, and holds them until release is called.
-func (l *nameLocks) take(ctx context.Context, names ...string) (release func(), err error) {
+// acquire waits until the names are free, and holds them until release is called.
+func (l *nameLocks) acquire(ctx context.Context, names ...string) (release func(), err error) {
 	related := func(held string) bool {
-		return slices.ContainsFunc(names, func(name string) bool { return within(held, name) || within(name, held) })
+		return slices.ContainsFunc(names, func(name string) bool {
+			return isWithin(held, name) || isWithin(name, held)
+		})
 	}
 
 	for {

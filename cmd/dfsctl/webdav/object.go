@@ -15,11 +15,11 @@ import (
 func objectAt(root *os.Root, name string) (string, fs.FileInfo, error) {
 	var f *os.File
 	info, err := root.Lstat(name)
-	if err == nil && served(info) {
+	if err == nil && isServable(info) {
 		f, err = root.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	}
 
-	if missing(err) {
+	if isMissing(err) {
 		return "", nil, nil
 	} else if f == nil {
 		return "", nil, err
@@ -45,9 +45,9 @@ func (q *request) checkObject() error {
 	return err
 }
 
-// ObjectGone reports whether a link has certainly lost its object. root is the open directory dir.
-func ObjectGone(root *os.Root, dir string, link access.Credential) bool {
-	name, inside := link.Below(dir)
+// IsObjectGone reports whether a link has certainly lost its object. root is the open directory dir.
+func IsObjectGone(root *os.Root, dir string, link access.Credential) bool {
+	name, inside := link.NameWithin(dir)
 	if !inside || link.Object == "" || !hasIdentities(root) {
 		return false
 	}
@@ -63,9 +63,9 @@ func hasIdentities(root *os.Root) bool {
 
 // bindLinks gives the links from before an update their present objects. After a failure the next call tries again.
 func (s *Server) bindLinks() {
-	rows, _ := s.o.Table.Rows()
+	rows, _ := s.o.Table.Grants()
 	rows = rows.Where(func(r access.Credential) bool {
-		return r.Kind.IsLink() && r.Object == "" && !r.Ended(s.o.Now())
+		return r.Kind.IsLink() && r.Object == "" && !r.HasEnded(s.o.Now())
 	})
 	if len(rows) == 0 {
 		return
@@ -82,7 +82,7 @@ func (s *Server) bindLinks() {
 
 	objects := map[string]string{}
 	for _, r := range rows {
-		if name, inside := r.Below(s.o.Path); inside {
+		if name, inside := r.NameWithin(s.o.Path); inside {
 			if object, _, err := objectAt(top, name); err == nil {
 				objects[r.Hash] = object
 			}
@@ -92,7 +92,7 @@ func (s *Server) bindLinks() {
 	if len(objects) == 0 {
 		return
 	}
-	if err := s.o.Table.Bind(objects, s.o.Now()); err != nil {
+	if err := s.o.Table.BindObjects(objects, s.o.Now()); err != nil {
 		s.o.Log.Warn("cannot bind older links to their files", "error", err)
 	}
 }

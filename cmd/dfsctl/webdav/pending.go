@@ -44,20 +44,20 @@ func (q *request) stage(name string) (staged string, end func(), err error) {
 	if err != nil {
 		end()
 		return "", nil, statusError{http.StatusInternalServerError,
-			"cannot write to the state directory: " + cause(err)}
+			"cannot write to the state directory: " + errorText(err)}
 	}
 	return staged, end, nil
 }
 
 // clean removes a staged name, and then its record. After an error the record stays for the next sweep.
 func (r *stagedRecords) clean(root *os.Root, staged string) {
-	if err := root.RemoveAll(staged); err == nil || missing(err) {
+	if err := root.RemoveAll(staged); err == nil || isMissing(err) {
 		_ = access.AsProcess(func() error { return os.Remove(filepath.Join(r.dir, path.Base(staged))) })
 	}
 }
 
-// sweep removes the staged names that no request uses.
-func (s *Server) sweep() {
+// sweepStaged removes the staged names that no request uses.
+func (s *Server) sweepStaged() {
 	records, _ := os.ReadDir(s.pending.dir) // the next sweep tries again
 	for _, record := range records {
 		if _, used := s.pending.active.Load(record.Name()); used || !cluster.IsStaged(record.Name()) {
@@ -84,7 +84,7 @@ func (r *stagedRecords) cleanRecorded(top *os.Root, fields []string) {
 	if len(fields) == 1 {
 		r.clean(top, fields[0])
 	} else if account, err := access.Lookup(fields[0]); err == nil && len(fields) == 3 {
-		_ = inRoot(top, fields[1], account, func(root *os.Root) error { // the next sweep tries again
+		_ = withRootAs(top, fields[1], account, func(root *os.Root) error { // the next sweep tries again
 			r.clean(root, fields[2])
 			return nil
 		})

@@ -31,7 +31,7 @@ type propfindQuery struct {
 	names          []xml.Name // besides all
 }
 
-func queryOf(asked *xmlElement) (propfindQuery, error) {
+func parsePropfind(asked *xmlElement) (propfindQuery, error) {
 	f := propfindQuery{all: asked == nil || asked.child("allprop") != nil, namesOnly: asked.child("propname") != nil}
 	f.all = f.all || f.namesOnly
 	if !f.all && asked.child("prop") == nil {
@@ -44,19 +44,19 @@ func queryOf(asked *xmlElement) (propfindQuery, error) {
 }
 
 func (q *request) propfind() error {
-	asked, err := q.document("propfind")
+	asked, err := q.readXMLBody("propfind")
 	if err != nil {
 		return err
 	}
-	f, err := queryOf(asked)
+	f, err := parsePropfind(asked)
 	if err != nil {
 		return err
 	}
 
-	if err := q.reach(q.name); err != nil {
+	if err := q.checkReachable(q.name); err != nil {
 		return err
 	}
-	info, err := q.look(q.name)
+	info, err := q.statVisible(q.name)
 	depth := q.depth()
 	switch {
 	case err != nil:
@@ -72,7 +72,7 @@ func (q *request) propfind() error {
 	out := bufio.NewWriterSize(multistatusWriter{q.w}, 64<<10) // an early error still gets its own status
 	out.WriteString(xmlHead + `<D:multistatus xmlns:D="DAV:">`)
 	describe := func(e listEntry) error {
-		text, err := q.describe(e, f)
+		text, err := q.describeEntry(e, f)
 		if err == nil {
 			_, err = out.WriteString(text)
 		}
@@ -80,7 +80,7 @@ func (q *request) propfind() error {
 	}
 
 	if err = describe(listEntry{name: q.name, info: info}); err == nil && depth == "1" && info.IsDir() {
-		err = q.list(describe)
+		err = q.forEachVisible(describe)
 	}
 	if err != nil {
 		return err
@@ -101,12 +101,12 @@ func (m multistatusWriter) Write(p []byte) (int, error) {
 	return m.w.Write(p)
 }
 
-// describe returns the part of the answer for one entry.
-func (q *request) describe(e listEntry, f propfindQuery) (string, error) {
+// describeEntry returns the part of the answer for one entry.
+func (q *request) describeEntry(e listEntry, f propfindQuery) (string, error) {
 	var stored []storedProperty
 	if f.all || slices.ContainsFunc(f.names, func(n xml.Name) bool { return n.Space != dav }) {
 		var err error
-		if stored, err = q.storedOf(e); err != nil {
+		if stored, err = q.storedProperties(e); err != nil {
 			return "", err
 		}
 	}
@@ -133,29 +133,30 @@ func (q *request) describe(e listEntry, f propfindQuery) (string, error) {
 		text := ""
 		ok := false
 		if name.Space == dav {
-			text, ok = q.computed(name.Local, e)
-			text = tag(name, "", text)
-		} else if at := indexOf(stored, name); at >= 0 {
+			text, ok = q.computedProperty(name.Local, e)
+			text = formatTag(name, "", text)
+		} else if at := propertyIndex(stored, name); at >= 0 {
 			text = stored[at].xml
 			ok = true
 		}
 		switch {
 		case ok && f.namesOnly:
-			found.WriteString(tag(name, "", ""))
+			found.WriteString(formatTag(name, "", ""))
 		case ok:
 			found.WriteString(text)
 		case i >= unasked:
-			absent.WriteString(tag(name, "", ""))
+			absent.WriteString(formatTag(name, "", ""))
 		}
 	}
 
 	stats := propstat(http.StatusOK, found.String()) + propstat(http.StatusNotFound, absent.String())
-	return "<D:response><D:href>" + q.prefix + href(q.asAsked(e.name), e.info.IsDir()) + "</D:href>" +
+	return "<D:response><D:href>" + q.prefix + href(q.inClientSpelling(e.name), e.info.IsDir()) + "</D:href>" +
 		cmp.Or(stats, propstat(http.StatusOK, " ")) + "</D:response>\n", nil
 }
 
-// storedOf returns the stored properties of an entry. It has none if this user may not read it, or if it has just gone.
-func (q *request) storedOf(e listEntry) (stored []storedProperty, err error) {
+// storedProperties returns the stored properties of an entry. It has none if this user may not read it, or if it has
+// just gone.
+func (q *request) storedProperties(e listEntry) (stored []storedProperty, err error) {
 	now := q.o.Now()
 	if e.name != q.name && q.bare.has(e.info, now) {
 		return nil, nil
@@ -172,7 +173,7 @@ func (q *request) storedOf(e listEntry) (stored []storedProperty, err error) {
 		}
 	}
 
-	if missing(err) || os.IsPermission(err) {
+	if isMissing(err) || os.IsPermission(err) {
 		return nil, nil
 	}
 	if err == nil && len(text) == 0 {
@@ -181,8 +182,8 @@ func (q *request) storedOf(e listEntry) (stored []storedProperty, err error) {
 	return decodeProperties(text), err
 }
 
-// computed returns the content of a property in DAV's namespace.
-func (q *request) computed(local string, e listEntry) (text string, ok bool) {
+// computedProperty returns the content of a property in DAV's namespace.
+func (q *request) computedProperty(local string, e listEntry) (text string, ok bool) {
 	dir := e.info.IsDir()
 	switch local {
 	case "resourcetype":
@@ -194,17 +195,17 @@ func (q *request) computed(local string, e listEntry) (text string, ok bool) {
 		if e.name == "." {
 			text = q.title()
 		}
-		text = escape(text)
+		text = escapeXML(text)
 	case "getcontentlength":
 		return strconv.FormatInt(e.info.Size(), 10), !dir
 	case "getcontenttype":
-		return escape(typeOf(e.name)), !dir
+		return escapeXML(mediaTypeOf(e.name)), !dir
 	case "getlastmodified":
 		text = e.info.ModTime().UTC().Format(http.TimeFormat)
 	case "getetag": // none for folders: clients would take an unchanged tag for an unchanged tree
 		return etag(e.info), !dir
 	case "supportedlock":
-		if q.writes() {
+		if q.canWrite() {
 			text = lockKinds
 		}
 	case "lockdiscovery":
@@ -213,17 +214,17 @@ func (q *request) computed(local string, e listEntry) (text string, ok bool) {
 			text += q.describeLock(l, now)
 		}
 	case "quota-available-bytes", "quota-used-bytes":
-		return q.space(e, local == "quota-used-bytes")
+		return q.quotaProperty(e, local == "quota-used-bytes")
 	default:
 		return "", false
 	}
 	return text, true
 }
 
-// space returns the bytes that df shows for the folder of the request. Explorer asks before it copies. A Mac gets no
-// answer, because from macOS 15.4 on that delays the mount by 90 seconds.
-func (q *request) space(e listEntry, wantUsed bool) (text string, ok bool) {
-	if e.name != q.name || q.fromMac() || q.row.Kind.IsLink() {
+// quotaProperty returns the bytes that df shows for the folder of the request. Explorer asks before it copies. A Mac
+// gets no answer, because from macOS 15.4 on that delays the mount by 90 seconds.
+func (q *request) quotaProperty(e listEntry, wantUsed bool) (text string, ok bool) {
+	if e.name != q.name || q.isFromMac() || q.row.Kind.IsLink() {
 		return "", false
 	}
 	dir, err := q.openDir(e.name)
@@ -242,8 +243,8 @@ func (q *request) space(e listEntry, wantUsed bool) (text string, ok bool) {
 var commonTypes = map[string]string{".txt": "text/plain", ".md": "text/plain", ".log": "text/plain",
 	".heic": "image/heic", ".mp4": "video/mp4", ".mov": "video/quicktime", ".mp3": "audio/mpeg", ".m4a": "audio/mp4"}
 
-// typeOf returns the media type for a name.
-func typeOf(name string) string {
+// mediaTypeOf returns the media type for a name.
+func mediaTypeOf(name string) string {
 	extension := strings.ToLower(path.Ext(name))
 	kind, _, _ := strings.Cut(mime.TypeByExtension(extension), ";")
 	return cmp.Or(commonTypes[extension], kind, "application/octet-stream")

@@ -24,7 +24,7 @@ type storedProperty struct {
 	xml  string
 }
 
-func indexOf(all []storedProperty, name xml.Name) int {
+func propertyIndex(all []storedProperty, name xml.Name) int {
 	return slices.IndexFunc(all, func(p storedProperty) bool { return p.name == name })
 }
 
@@ -85,7 +85,7 @@ func (p *propertyPatch) apply(update *xmlElement) {
 			case set && isTime && slices.Contains(timeProperties, e.name):
 				p.modified = &t
 			case e.name.Space == dav:
-				p.refused += tag(e.name, "", "")
+				p.refused += formatTag(e.name, "", "")
 				continue
 			default:
 				p.stored = slices.DeleteFunc(p.stored, func(o storedProperty) bool { return o.name == e.name })
@@ -93,27 +93,27 @@ func (p *propertyPatch) apply(update *xmlElement) {
 					p.stored = append(p.stored, storedProperty{e.name, e.String()})
 				}
 			}
-			p.accepted += tag(e.name, "", "")
+			p.accepted += formatTag(e.name, "", "")
 		}
 	}
 }
 
 func (q *request) proppatch() error {
-	update, err := q.document("propertyupdate")
+	update, err := q.readXMLBody("propertyupdate")
 	if err != nil {
 		return err
 	}
 
-	release, err := q.takeTurn(q.name)
+	release, err := q.lockNames(q.name)
 	if err != nil {
 		return err
 	}
 	defer release()
 
-	if _, err := q.existing(); err != nil {
+	if _, err := q.statExisting(); err != nil {
 		return err
 	}
-	if err := q.unlocked(q.name, false); err != nil {
+	if err := q.checkUnlocked(q.name, false); err != nil {
 		return err
 	}
 
@@ -135,7 +135,7 @@ func (q *request) proppatch() error {
 		stats = propstat(http.StatusForbidden, p.refused) + propstat(http.StatusFailedDependency, p.accepted)
 	} else if p.accepted == "" {
 		return badRequest("the propertyupdate changes nothing")
-	} else if err := q.store(f, p, len(before) > 0); err != nil {
+	} else if err := q.storeProperties(f, p, len(before) > 0); err != nil {
 		return err
 	}
 
@@ -143,7 +143,7 @@ func (q *request) proppatch() error {
 		href(q.asked, info.IsDir())+"</D:href>"+stats+"</D:response></D:multistatus>")
 }
 
-func (q *request) store(f *os.File, p propertyPatch, had bool) error {
+func (q *request) storeProperties(f *os.File, p propertyPatch, had bool) error {
 	if text := encodeProperties(p.stored); had || len(p.stored) > 0 {
 		if len(text) > propertiesMax || len(decodeProperties(text)) != len(p.stored) {
 			return statusError{http.StatusInsufficientStorage, "the file has too many properties"}

@@ -24,7 +24,7 @@ type draftFile struct {
 func (q *request) newDraft(name string, perm fs.FileMode) (*draftFile, error) {
 	dir, err := q.openDir(path.Dir(name))
 	if err != nil {
-		return nil, needParent(err)
+		return nil, asMissingParent(err)
 	}
 	defer dir.Close()
 
@@ -65,7 +65,7 @@ func (q *request) publish(d *draftFile, name string, replace bool) error {
 
 	dir, err := q.openDir(path.Dir(name))
 	if err != nil {
-		return needParent(err)
+		return asMissingParent(err)
 	}
 	defer dir.Close()
 	if !replace {
@@ -85,23 +85,23 @@ func (q *request) publish(d *draftFile, name string, replace bool) error {
 	return q.rename(d.staged, name, true)
 }
 
-// mayPut checks all conditions of an upload, and returns the file that it replaces, or nil.
-func (q *request) mayPut() (fs.FileInfo, error) {
-	info, err := q.look(q.name)
+// checkPut checks all conditions of an upload, and returns the file that it replaces, or nil.
+func (q *request) checkPut() (fs.FileInfo, error) {
+	info, err := q.statVisible(q.name)
 	if err == nil {
-		err = q.conditions(info)
+		err = q.checkConditions(info)
 	}
 	if err == nil && info != nil && info.IsDir() {
 		err = errIsDir
 	}
 	if err == nil {
-		err = q.unlocked(q.name, info == nil)
+		err = q.checkUnlocked(q.name, info == nil)
 	}
 	return info, err
 }
 
-// wholeFile fails unless the body of an upload is the file itself.
-func (q *request) wholeFile() error {
+// requireWholeFile fails unless the body of an upload is the file itself.
+func (q *request) requireWholeFile() error {
 	h := q.r.Header
 	switch encoding := h.Get("Content-Encoding"); {
 	case h.Get("Content-Range") != "":
@@ -112,30 +112,30 @@ func (q *request) wholeFile() error {
 	return nil
 }
 
-// announced returns the sum of the chunks that Finder will send.
-func (q *request) announced() (size int64, ok bool) {
+// announcedSize returns the sum of the chunks that Finder will send.
+func (q *request) announcedSize() (size int64, ok bool) {
 	size, err := strconv.ParseInt(q.r.Header.Get("X-Expected-Entity-Length"), 10, 64)
 	return size, err == nil
 }
 
 // receive writes an upload into a draft. dated reports whether the client has set the file's time.
 func (q *request) receive(d *draftFile, body io.Reader) (dated bool, err error) {
-	want, announced := q.announced()
+	want, announced := q.announcedSize()
 	if err := drafts.CheckRoom(d.File, max(want, q.r.ContentLength)); err != nil {
 		return false, err
 	}
-	size, err := pump(d, body)
+	size, err := copyInChunks(d, body)
 	if err != nil {
 		return false, err
 	}
 	if announced && size != want {
 		return false, badRequest("the upload is not as long as announced")
 	}
-	return q.date(d)
+	return q.applyClientTime(d)
 }
 
-// date gives a complete draft the client's time, if the request has one.
-func (q *request) date(d *draftFile) (dated bool, err error) {
+// applyClientTime gives a complete draft the client's time, if the request has one.
+func (q *request) applyClientTime(d *draftFile) (dated bool, err error) {
 	modified, dated := parseTime(q.r.Header.Get("X-OC-Mtime")) // of ownCloud, which rclone and phone apps speak
 	if dated {
 		err = q.setTime(d, modified)
@@ -144,10 +144,10 @@ func (q *request) date(d *draftFile) (dated bool, err error) {
 }
 
 func (q *request) put() error {
-	if err := q.wholeFile(); err != nil {
+	if err := q.requireWholeFile(); err != nil {
 		return err
 	}
-	if _, err := q.mayPut(); err != nil { // before the client sends its bytes
+	if _, err := q.checkPut(); err != nil { // before the client sends its bytes
 		return err
 	}
 
@@ -161,7 +161,7 @@ func (q *request) put() error {
 		return err
 	}
 
-	info, replaced, err := q.keep(d)
+	info, replaced, err := q.commitWithRetry(d)
 	if err != nil {
 		return err
 	}
@@ -170,7 +170,7 @@ func (q *request) put() error {
 		q.w.Header().Set("X-OC-Mtime", "accepted")
 	}
 	q.w.Header().Set("ETag", etag(info))
-	q.answerMade(replaced)
+	q.answerCreated(replaced)
 	return nil
 }
 
@@ -181,8 +181,8 @@ func (q *request) setTime(d *draftFile, t time.Time) error {
 	return os.Chtimes(pathOf(d.File), time.Time{}, t)
 }
 
-// keep is commit, with a second attempt if another program has just created the name.
-func (q *request) keep(d *draftFile) (info fs.FileInfo, replaced bool, err error) {
+// commitWithRetry is commit, with a second attempt if another program has just created the name.
+func (q *request) commitWithRetry(d *draftFile) (info fs.FileInfo, replaced bool, err error) {
 	if info, replaced, err = q.commit(d); errors.Is(err, fs.ErrExist) {
 		return q.commit(d)
 	}
@@ -191,13 +191,13 @@ func (q *request) keep(d *draftFile) (info fs.FileInfo, replaced bool, err error
 
 // commit checks the conditions again, and lets a complete upload take the place of the old file.
 func (q *request) commit(d *draftFile) (info fs.FileInfo, replaced bool, err error) {
-	release, err := q.takeTurn(q.name)
+	release, err := q.lockNames(q.name)
 	if err != nil {
 		return nil, false, err
 	}
 	defer release()
 
-	before, err := q.mayPut()
+	before, err := q.checkPut()
 	if err != nil {
 		return nil, false, err
 	}
@@ -209,7 +209,7 @@ func (q *request) commit(d *draftFile) (info fs.FileInfo, replaced bool, err err
 		}
 		defer old.Close()
 		if q.r.Header.Get("If-Match") != "" { // against other servers, and other names of the file
-			if err := exclude(old); err != nil {
+			if err := lockExclusive(old); err != nil {
 				return nil, false, err
 			}
 		}
@@ -228,7 +228,7 @@ func (q *request) commit(d *draftFile) (info fs.FileInfo, replaced bool, err err
 		return nil, false, err
 	}
 	if replaced { // the sync may have taken long, and programs on the mount do not take turns
-		if _, err := q.mayPut(); err != nil {
+		if _, err := q.checkPut(); err != nil {
 			return nil, false, err
 		}
 	}
@@ -244,7 +244,7 @@ func (q *request) commit(d *draftFile) (info fs.FileInfo, replaced bool, err err
 	return info, replaced, nil
 }
 
-func (q *request) answerMade(replaced bool) {
+func (q *request) answerCreated(replaced bool) {
 	if replaced {
 		q.w.WriteHeader(http.StatusNoContent)
 	} else {

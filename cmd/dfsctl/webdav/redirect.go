@@ -42,15 +42,15 @@ func (c *redirectConn) Read(p []byte) (int, error) {
 		r.Host = c.LocalAddr().String()
 	}
 
-	if redirect(r).Write(c.Conn) == nil {
+	if redirectResponse(r).Write(c.Conn) == nil {
 		_, _ = io.Copy(io.Discard, r.Body) // a close with unread bytes could discard the answer
 	}
 	return 0, io.EOF
 }
 
-// redirect returns the answer to a request without TLS. It refuses one with a password, because that client would
-// seem to work, and reveal the password with each request.
-func redirect(r *http.Request) *http.Response {
+// redirectResponse returns the answer to a request without TLS. It refuses one with a password, because that client
+// would seem to work, and reveal the password with each request.
+func redirectResponse(r *http.Request) *http.Response {
 	to := url.URL{Scheme: "https", Host: r.Host, Path: r.URL.Path, RawPath: r.URL.RawPath, RawQuery: r.URL.RawQuery}
 	status := http.StatusTemporaryRedirect
 	text := "use https:// in the address\n"

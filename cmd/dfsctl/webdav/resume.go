@@ -62,8 +62,8 @@ type uploadPart struct {
 	at, since int64
 }
 
-// step calls do unless the upload has ended. An error ends it, but while the drive is away it may begin again.
-func (p *uploadPart) step(do func() error) error {
+// runStep calls do unless the upload has ended. An error ends it, but while the drive is away it may begin again.
+func (p *uploadPart) runStep(do func() error) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
@@ -88,7 +88,7 @@ func (p *uploadPart) step(do func() error) error {
 
 // Write leaves out the bytes that another request has brought.
 func (p *uploadPart) Write(b []byte) (int, error) {
-	err := p.step(func() error {
+	err := p.runStep(func() error {
 		if p.draft == nil || p.at > p.received {
 			return errGap
 		}
@@ -105,10 +105,10 @@ func (p *uploadPart) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// resume is PATCH ?upload=ID&size=BYTES&at=OFFSET, the page's form of PUT. It answers 201 once the file is stored, and
-// until then 202 with the number and the checksum of the bytes that have arrived. ?cancel frees these. A page
-// that takes an upload over gives a later time as ?since, and so shuts out the bytes of the earlier page.
-func (q *request) resume() error {
+// resumeUpload is PATCH ?upload=ID&size=BYTES&at=OFFSET, the page's form of PUT. It answers 201 once the file is
+// stored, and until then 202 with the number and the checksum of the bytes that have arrived. ?cancel frees these. A
+// page that takes an upload over gives a later time as ?since, and so shuts out the bytes of the earlier page.
+func (q *request) resumeUpload() error {
 	query := q.r.URL.Query()
 	size, badSize := strconv.ParseInt(query.Get("size"), 10, 64)
 	at, badOffset := strconv.ParseInt(query.Get("at"), 10, 64)
@@ -116,30 +116,30 @@ func (q *request) resume() error {
 		q.r.ContentLength > size-at {
 		return badRequest("an upload needs a random id, its size, and bytes within that size")
 	}
-	if err := q.wholeFile(); err != nil {
+	if err := q.requireWholeFile(); err != nil {
 		return err
 	}
 
 	key := sha256.Sum256(fmt.Appendf(nil, "%q %q %d", query.Get("upload"), q.asked, size))
-	u, leave := q.uploads.enter(q.row.Hash, key, q.o.Now)
+	u, leave := q.uploads.acquire(q.row.Hash, key, q.o.Now)
 	defer leave()
 	since, _ := strconv.ParseInt(query.Get("since"), 10, 64)
 	p := &uploadPart{u, at, since}
 	if query.Has("cancel") {
-		if err := p.step(func() error { return errCancelled }); err != nil {
+		if err := p.runStep(func() error { return errCancelled }); err != nil {
 			q.w.WriteHeader(http.StatusNoContent)
 			return nil
 		}
 	}
-	if err := p.step(func() error { return q.beginUpload(u, size) }); err != nil {
+	if err := p.runStep(func() error { return q.beginUpload(u, size) }); err != nil {
 		return err
 	}
-	if _, err := pump(p, io.LimitReader(q.r.Body, size-at)); err != nil && !errors.Is(err, errGap) {
+	if _, err := copyInChunks(p, io.LimitReader(q.r.Body, size-at)); err != nil && !errors.Is(err, errGap) {
 		return err
 	}
 
 	status := http.StatusCreated
-	err := p.step(func() error {
+	err := p.runStep(func() error {
 		if u.draft != nil && u.received == size {
 			return q.finishUpload(u)
 		}
@@ -160,9 +160,9 @@ func (q *request) beginUpload(u *resumableUpload, size int64) (err error) {
 	case u.draft != nil:
 		return nil
 	case q.row.Kind == access.Upload:
-		u.meter, err = q.mayCollect(size)
+		u.meter, err = q.admitUpload(size)
 	default:
-		_, err = q.mayPut()
+		_, err = q.checkPut()
 	}
 	if err != nil {
 		return err
@@ -179,18 +179,19 @@ func (q *request) beginUpload(u *resumableUpload, size int64) (err error) {
 // finishUpload gives a complete upload its name, also if the client has gone meanwhile.
 func (q *request) finishUpload(u *resumableUpload) error {
 	q.r = q.r.WithContext(context.WithoutCancel(q.r.Context()))
-	_, err := q.date(u.draft)
+	_, err := q.applyClientTime(u.draft)
 	switch {
 	case err != nil:
 		return err
 	case u.meter != nil:
-		err = q.keepCollected(u.draft, u.meter)
+		err = q.commitUpload(u.draft, u.meter)
 	default:
-		_, _, err = q.keep(u.draft)
+		_, _, err = q.commitWithRetry(u.draft)
 	}
 
 	if err != nil && statusOf(err) == http.StatusServiceUnavailable { // a repetition could store the file twice
-		err = statusError{http.StatusInternalServerError, "it is not known whether the file was stored: " + cause(err)}
+		err = statusError{http.StatusInternalServerError,
+			"it is not known whether the file was stored: " + errorText(err)}
 	}
 	u.end(err)
 	return err

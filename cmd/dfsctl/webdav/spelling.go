@@ -8,7 +8,9 @@ import (
 )
 
 // equatesSpellings reports whether the client takes both spellings of an accent for one name: Finder and the page do.
-func (q *request) equatesSpellings() bool { return q.fromMac() || q.r.URL.Query().Has("any-spelling") }
+func (q *request) equatesSpellings() bool {
+	return q.isFromMac() || q.r.URL.Query().Has("any-spelling")
+}
 
 // respell lets the request's name lead to its other spelling, unless that could mislead the client into deleting the
 // only file. DESIGN.md says how.
@@ -17,13 +19,13 @@ func (q *request) respell() {
 	if q.row.Kind == access.File || q.row.Kind == access.Upload {
 		return
 	}
-	if q.equatesSpellings() || !q.writes() || q.r.Method == http.MethodGet || q.r.Method == http.MethodHead {
+	if q.equatesSpellings() || !q.canWrite() || q.r.Method == http.MethodGet || q.r.Method == http.MethodHead {
 		q.name = filepage.Respell(q.root, q.name)
 	}
 }
 
-// asAsked returns the request's name, or one below it, in the client's spelling.
-func (q *request) asAsked(name string) string {
+// inClientSpelling returns the request's name, or one below it, in the client's spelling.
+func (q *request) inClientSpelling(name string) string {
 	if q.asked == q.name {
 		return name
 	}

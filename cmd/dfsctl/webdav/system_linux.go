@@ -35,8 +35,8 @@ func renameAt(_ *os.Root, source *os.File, from string, target *os.File, to stri
 // syncOpen syncs a folder, or a file that is open for reading.
 func syncOpen(f *os.File) error { return f.Sync() }
 
-// exclude locks a file on all machines until it is closed.
-func exclude(f *os.File) error {
+// lockExclusive locks a file on all machines until it is closed.
+func lockExclusive(f *os.File) error {
 	err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
 	if err == unix.EWOULDBLOCK {
 		return errLocked

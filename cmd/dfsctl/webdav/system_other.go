@@ -24,7 +24,7 @@ func renameAt(root *os.Root, _ *os.File, from string, _ *os.File, to string, rep
 // syncOpen does nothing, because Windows syncs only files that are open for writing.
 func syncOpen(*os.File) error { return nil }
 
-func exclude(*os.File) error { return nil }
+func lockExclusive(*os.File) error { return nil }
 
 func spaceOf(*os.File) (available, used uint64, err error) { return 0, 0, errors.ErrUnsupported }
 

@@ -17,8 +17,8 @@ const (
 
 var chunks = sync.Pool{New: func() any { return new([chunk]byte) }}
 
-// pump copies in whole chunks, because each call to the drive costs a trip to the daemon.
-func pump(to io.Writer, from io.Reader) (total int64, err error) {
+// copyInChunks copies in whole chunks, because each call to the drive costs a trip to the daemon.
+func copyInChunks(to io.Writer, from io.Reader) (total int64, err error) {
 	buffer := chunks.Get().(*[chunk]byte)
 	defer chunks.Put(buffer)
 	for err == nil {
@@ -80,16 +80,16 @@ type deadlineWriter struct {
 	failure error // of ReadFrom, which http.ServeContent does not return
 }
 
-func (w *deadlineWriter) extend() {
+func (w *deadlineWriter) extendDeadline() {
 	_ = http.NewResponseController(w.ResponseWriter).SetWriteDeadline(time.Now().Add(stallMax))
 }
 
 func (w *deadlineWriter) Write(p []byte) (int, error) {
 	w.begun = true
-	w.extend()
+	w.extendDeadline()
 	send := func() error { return nil }
 	if w.conn != nil {
-		send = w.conn.together()
+		send = w.conn.beginBatch()
 	}
 	n, err := w.ResponseWriter.Write(p)
 	err = cmp.Or(err, send())
@@ -99,6 +99,6 @@ func (w *deadlineWriter) Write(p []byte) (int, error) {
 
 func (w *deadlineWriter) ReadFrom(from io.Reader) (n int64, _ error) {
 	w.begun = true
-	n, w.failure = pump(w, from)
+	n, w.failure = copyInChunks(w, from)
 	return n, w.failure
 }

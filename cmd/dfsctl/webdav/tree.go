@@ -34,7 +34,7 @@ func (q *request) rename(from, to string, replace bool) error {
 	defer source.Close()
 	target, err := q.openDir(path.Dir(to))
 	if err != nil {
-		return needParent(err)
+		return asMissingParent(err)
 	}
 	defer target.Close()
 
@@ -54,14 +54,14 @@ func (q *request) mkcol() error {
 		return statusError{http.StatusUnsupportedMediaType, "MKCOL takes no body"}
 	}
 
-	release, err := q.takeTurn(q.name)
+	release, err := q.lockNames(q.name)
 	if err != nil {
 		return err
 	}
 	defer release()
 
 	exists := statusError{http.StatusMethodNotAllowed, "the name is taken"}
-	info, err := q.look(q.name)
+	info, err := q.statVisible(q.name)
 	switch {
 	case err != nil:
 		return err
@@ -69,17 +69,17 @@ func (q *request) mkcol() error {
 		return exists
 	}
 
-	if err := q.conditions(nil); err != nil {
+	if err := q.checkConditions(nil); err != nil {
 		return err
 	}
-	if err := q.unlocked(q.name, true); err != nil {
+	if err := q.checkUnlocked(q.name, true); err != nil {
 		return err
 	}
 
 	if err := q.root.Mkdir(q.name, 0o777); errors.Is(err, fs.ErrExist) {
 		return exists
 	} else if err != nil {
-		return needParent(err)
+		return asMissingParent(err)
 	}
 	if err := q.syncDir(path.Dir(q.name)); err != nil {
 		return err
@@ -93,20 +93,20 @@ func (q *request) delete() error {
 		return errTop
 	}
 
-	release, err := q.takeTurn(q.name)
+	release, err := q.lockNames(q.name)
 	if err != nil {
 		return err
 	}
 	defer release()
 
-	info, err := q.existing()
+	info, err := q.statExisting()
 	if err != nil {
 		return err
 	}
 	if info.IsDir() && q.depth() != infinity {
 		return badRequest("a folder can only be deleted with all that is in it")
 	}
-	if err := q.unlocked(q.name, true); err != nil {
+	if err := q.checkUnlocked(q.name, true); err != nil {
 		return err
 	}
 
@@ -116,7 +116,7 @@ func (q *request) delete() error {
 		}
 	}
 
-	q.locks.forget(q.fromTop(q.name))
+	q.locks.removeTree(q.fromTop(q.name))
 	if err := q.syncDir(path.Dir(q.name)); err != nil {
 		return err
 	}
@@ -147,27 +147,27 @@ func (q *request) destination() (string, error) {
 	return to, err
 }
 
-// mayTransfer checks all conditions of a COPY or MOVE, except the locks of the source.
-func (q *request) mayTransfer(to string) (t copyOrMove, err error) {
+// checkTransfer checks all conditions of a COPY or MOVE, except the locks of the source.
+func (q *request) checkTransfer(to string) (t copyOrMove, err error) {
 	t.to = to
-	t.source, err = q.existing()
+	t.source, err = q.statExisting()
 	if err != nil {
 		return t, err
 	}
-	t.target, err = q.look(to)
+	t.target, err = q.statVisible(to)
 	if err != nil {
 		return t, err
 	}
 
-	into, err := q.liesIn(to, t.source)
+	into, err := q.liesBelow(to, t.source)
 	if err != nil {
-		return t, needParent(err)
+		return t, asMissingParent(err)
 	}
 	over := false
 	if t.target != nil {
-		over, err = q.liesIn(q.name, t.target)
+		over, err = q.liesBelow(q.name, t.target)
 		if err == nil && !over && t.source.IsDir() { // the source may be a link to a folder in the target
-			over, err = q.liesIn(q.name+"/.", t.target)
+			over, err = q.liesBelow(q.name+"/.", t.target)
 		}
 		if err != nil {
 			return t, err
@@ -182,11 +182,11 @@ func (q *request) mayTransfer(to string) (t copyOrMove, err error) {
 	case overwrite == "F" && t.target != nil:
 		return t, statusError{http.StatusPreconditionFailed, "the destination exists"}
 	}
-	return t, q.unlocked(to, t.target == nil || t.target.IsDir())
+	return t, q.checkUnlocked(to, t.target == nil || t.target.IsDir())
 }
 
-// liesIn reports whether dir is a folder above name. Names alone do not tell, because links can be on the way.
-func (q *request) liesIn(name string, dir fs.FileInfo) (bool, error) {
+// liesBelow reports whether dir is a folder above name. Names alone do not tell, because links can be on the way.
+func (q *request) liesBelow(name string, dir fs.FileInfo) (bool, error) {
 	top, err := q.root.Stat(".")
 	for at := path.Dir(name); err == nil && dir.IsDir(); at += "/.." {
 		var info fs.FileInfo
@@ -197,14 +197,14 @@ func (q *request) liesIn(name string, dir fs.FileInfo) (bool, error) {
 	return false, err
 }
 
-// finish puts the source in its place with put.
-func (q *request) finish(t copyOrMove, put func(replace bool) error) error {
+// finishTransfer puts the source in its place with put.
+func (q *request) finishTransfer(t copyOrMove, put func(replace bool) error) error {
 	replace := t.target != nil
 	if t.removesTarget() {
 		if err := q.root.RemoveAll(t.to); err != nil {
 			return err
 		}
-		q.locks.forget(q.fromTop(t.to))
+		q.locks.removeTree(q.fromTop(t.to))
 		replace = false
 	}
 	err := put(replace)
@@ -220,20 +220,20 @@ func (q *request) move() error {
 		return err
 	}
 
-	release, err := q.takeTurn(q.name, to)
+	release, err := q.lockNames(q.name, to)
 	if err != nil {
 		return err
 	}
 	defer release()
 
-	t, err := q.mayTransfer(to)
+	t, err := q.checkTransfer(to)
 	if err != nil {
 		return err
 	}
 	if t.source.IsDir() && q.depth() != infinity {
 		return badRequest("a folder can only be moved with all that is in it")
 	}
-	if err := q.unlocked(q.name, true); err != nil {
+	if err := q.checkUnlocked(q.name, true); err != nil {
 		return err
 	}
 
@@ -241,8 +241,8 @@ func (q *request) move() error {
 		err = q.moveByCopy(t)
 	}
 	if err == nil {
-		q.locks.forget(q.fromTop(q.name))
-		q.answerMade(t.target != nil)
+		q.locks.removeTree(q.fromTop(q.name))
+		q.answerCreated(t.target != nil)
 	}
 	return err
 }
@@ -255,11 +255,11 @@ func (q *request) moveByCopy(t copyOrMove) error {
 	}
 	defer end()
 	err = carry.Move(q.r.Context(), q.root, q.name, staged, func() error {
-		t, err := q.mayTransfer(t.to) // the copy may have taken long
+		t, err := q.checkTransfer(t.to) // the copy may have taken long
 		if err != nil {
 			return err
 		}
-		return q.finish(t, func(replace bool) error { return q.rename(staged, t.to, replace) })
+		return q.finishTransfer(t, func(replace bool) error { return q.rename(staged, t.to, replace) })
 	})
 	if why, is := errors.AsType[carry.RefusalError](err); is {
 		q.o.Log.Warn("move failed", "name", q.name, "error", err) // many clients do not show the text of an answer
@@ -277,7 +277,7 @@ func (q *request) moveByRename(t copyOrMove) error {
 			return err
 		}
 	}
-	err := q.finish(t, func(replace bool) error { return q.rename(from, to, replace) })
+	err := q.finishTransfer(t, func(replace bool) error { return q.rename(from, to, replace) })
 	if err != nil && from != q.name {
 		if back := q.rename(from, q.name, false); back != nil {
 			q.o.Log.Warn("cannot give a source its name back", "name", q.name, "now", from, "error", back)

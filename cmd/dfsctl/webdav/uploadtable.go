@@ -28,8 +28,8 @@ type uploadTableEntry struct {
 	used            time.Time
 }
 
-// enter finds or adds an upload. It stays at least until leave is called.
-func (t *uploadTable) enter(
+// acquire finds or adds an upload. It stays at least until leave is called.
+func (t *uploadTable) acquire(
 	visitor string, key [sha256.Size]byte, now func() time.Time,
 ) (_ *resumableUpload, leave func()) {
 	t.mu.Lock()

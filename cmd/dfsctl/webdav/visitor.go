@@ -47,20 +47,20 @@ func (q *request) identify() error {
 	}
 
 	q.w.Header().Set("X-Robots-Tag", "noindex, nofollow")
-	rows, err := q.o.Table.Rows()
-	row, found := rows.Link(secret)
+	rows, err := q.o.Table.Grants()
+	row, found := rows.FindLink(secret)
 	switch {
 	case err != nil:
 		return q.unavailable(err)
 	case !found:
 		return errNoLink
-	case row.Ended(q.o.Now()):
+	case row.HasEnded(q.o.Now()):
 		return errEnded
 	}
 
 	q.prefix = strings.TrimSuffix(access.LinkPath(secret), "/")
-	if row.Protected() {
-		if err := q.demandPassword(q.ofLinks.of(row, rows), row, secret); err != nil {
+	if row.IsProtected() {
+		if err := q.requirePassword(q.ofLinks.forLink(row, rows), row, secret); err != nil {
 			return err
 		}
 	}
@@ -69,7 +69,7 @@ func (q *request) identify() error {
 
 // admit makes a row the visitor. Its account is looked up each time, so that a change of its groups counts at once.
 func (q *request) admit(row access.Credential) (err error) {
-	dir, inside := row.Below(q.o.Path)
+	dir, inside := row.NameWithin(q.o.Path)
 	if !inside {
 		return statusError{http.StatusForbidden, "the server now serves another directory"}
 	}
@@ -87,11 +87,11 @@ func (q *request) admit(row access.Credential) (err error) {
 	return nil
 }
 
-// enter calls handle in the visitor's root, with the visitor's rights.
-func (q *request) enter(handle func(*request) error) error {
+// runAsVisitor calls handle in the visitor's root, with the visitor's rights.
+func (q *request) runAsVisitor(handle func(*request) error) error {
 	top, err := q.o.Open()
 	if err != nil {
-		return notOpened(err)
+		return errRootUnavailable(err)
 	}
 	defer top.Close()
 	if q.isOwner() {
@@ -99,9 +99,9 @@ func (q *request) enter(handle func(*request) error) error {
 		return handle(q)
 	}
 
-	err = inRoot(top, q.dir, q.account, func(root *os.Root) error {
+	err = withRootAs(top, q.dir, q.account, func(root *os.Root) error {
 		if _, err := os.Stat(q.o.Path); err != nil { // the account must also get through the folders above
-			return notOpened(err)
+			return errRootUnavailable(err)
 		}
 		q.root = root
 		if err := q.checkObject(); err != nil {
@@ -110,45 +110,47 @@ func (q *request) enter(handle func(*request) error) error {
 		return handle(q)
 	})
 
-	if q.root == nil && ObjectGone(top, q.o.Path, q.row) {
+	if q.root == nil && IsObjectGone(top, q.o.Path, q.row) {
 		return errEnded
 	}
 	return err
 }
 
-// notOpened is not 404, which would tell programs that synchronise to delete their files.
-func notOpened(err error) error {
-	return statusError{http.StatusServiceUnavailable, "the served directory cannot be opened: " + cause(err)}
+// errRootUnavailable is not 404, which would tell programs that synchronise to delete their files.
+func errRootUnavailable(err error) error {
+	return statusError{http.StatusServiceUnavailable, "the served directory cannot be opened: " + errorText(err)}
 }
 
-// inRoot opens a folder below top as an account, and calls use as that account. It follows no symbolic link, because
-// the owner of a folder on the way could point it anywhere.
-func inRoot(top *os.Root, name string, account *access.Account, use func(*os.Root) error) error {
+// withRootAs opens a folder below top as an account, and calls use as that account. It follows no symbolic link,
+// because the owner of a folder on the way could point it anywhere.
+func withRootAs(top *os.Root, name string, account *access.Account, use func(*os.Root) error) error {
 	start, err := top.Open(".")
 	if err != nil {
-		return notOpened(err)
+		return errRootUnavailable(err)
 	}
 	defer start.Close()
 	return account.Do(func() error {
 		dir, _, err := mounttab.OpenInDrive(pathOf(start), name, false)
 		if err != nil {
-			return notOpened(err)
+			return errRootUnavailable(err)
 		}
 		defer dir.Close()
 		root, err := os.OpenRoot(pathOf(dir))
 		if err != nil {
-			return notOpened(err)
+			return errRootUnavailable(err)
 		}
 		defer root.Close()
 		return use(root)
 	})
 }
 
-// writes reports whether the visitor may use all methods.
-func (q *request) writes() bool { return !q.o.ReadOnly && (q.isOwner() || q.row.Kind == access.Writer) }
+// canWrite reports whether the visitor may use all methods.
+func (q *request) canWrite() bool {
+	return !q.o.ReadOnly && (q.isOwner() || q.row.Kind == access.Writer)
+}
 
-// history reports whether the visitor may open .snapshots.
-func (q *request) history() bool { return q.isOwner() || q.writes() }
+// canSeeHistory reports whether the visitor may open .snapshots.
+func (q *request) canSeeHistory() bool { return q.isOwner() || q.canWrite() }
 
 func (q *request) title() string {
 	if q.isOwner() {
@@ -157,10 +159,10 @@ func (q *request) title() string {
 	return path.Base(string(q.row.Path))
 }
 
-// reach fails if a name leads into snapshots that the visitor must not see. The answer is the same whether or not the
-// snapshot has that name.
-func (q *request) reach(name string) error {
-	if q.history() {
+// checkReachable fails if a name leads into snapshots that the visitor must not see. The answer is the same whether or
+// not the snapshot has that name.
+func (q *request) checkReachable(name string) error {
+	if q.canSeeHistory() {
 		return nil
 	}
 	real, err := filepage.Resolve(q.root, name)
@@ -180,5 +182,5 @@ func (q *request) hides(info fs.FileInfo) bool {
 			return true
 		}
 	}
-	return !q.history() && meta.Ino(versionOf(info).inode).InSnapshot()
+	return !q.canSeeHistory() && meta.Ino(versionOf(info).inode).InSnapshot()
 }

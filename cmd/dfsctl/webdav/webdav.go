@@ -68,7 +68,8 @@ var _ http.Handler = (*Server)(nil)
 
 // New returns a server.
 func New(o Options) *Server {
-	return &Server{o: o, gate: newGate(o.Password), pending: stagedRecords{dir: o.Pending}, files: filepage.New()}
+	return &Server{o: o, gate: newAuthenticator(o.Password), pending: stagedRecords{dir: o.Pending},
+		files: filepage.New()}
 }
 
 // Serve answers on l until ctx ends.
@@ -90,7 +91,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 		for again := true; again; again = clock.Sleep(ctx, sweepEvery) {
 			s.bindLinks()
 			s.uploads.expire(s.o.Now())
-			s.sweep()
+			s.sweepStaged()
 		}
 	}()
 
@@ -121,8 +122,8 @@ type request struct {
 	ifs   []ifList // of the header If
 }
 
-// fromMac reports whether the client is the file system behind Finder.
-func (q *request) fromMac() bool { return strings.HasPrefix(q.r.UserAgent(), "WebDAVFS/") }
+// isFromMac reports whether the client is the file system behind Finder.
+func (q *request) isFromMac() bool { return strings.HasPrefix(q.r.UserAgent(), "WebDAVFS/") }
 
 // methodTable has the handlers that a visitor may use.
 type methodTable map[string]func(*request) error
@@ -134,16 +135,16 @@ var (
 		"PROPPATCH": (*request).proppatch, "LOCK": (*request).lock, "UNLOCK": (*request).unlock,
 	}
 	ofReaders     = methodTable{"GET": (*request).get, "HEAD": (*request).get, "PROPFIND": (*request).propfind}
-	ofFileLinks   = methodTable{"GET": (*request).getShared, "HEAD": (*request).getShared}
-	ofUploadLinks = methodTable{"GET": (*request).getCollector, "HEAD": (*request).getCollector,
-		"PUT": (*request).collect}
+	ofFileLinks   = methodTable{"GET": (*request).getFileLink, "HEAD": (*request).getFileLink}
+	ofUploadLinks = methodTable{"GET": (*request).getUploadLink, "HEAD": (*request).getUploadLink,
+		"PUT": (*request).putAtUploadLink}
 )
 
-// methods returns the visitor's handlers besides OPTIONS, and the reason why there are no more.
-func (q *request) methods() (m methodTable, why string) {
+// permittedMethods returns the visitor's handlers besides OPTIONS, and the reason why there are no more.
+func (q *request) permittedMethods() (m methodTable, why string) {
 	const readOnly = "this server is read-only"
 	switch kind := q.row.Kind; {
-	case q.writes():
+	case q.canWrite():
 		return ofWriters, ""
 	case kind == access.Upload && q.o.ReadOnly:
 		return nil, readOnly
@@ -168,7 +169,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 	q := &request{Server: s, w: &deadlineWriter{ResponseWriter: w}, r: limitBody(w, r)}
 	q.w.conn, _ = r.Context().Value(batchConnKey{}).(*batchConn)
-	defer q.w.extend() // for the bytes that net/http still buffers
+	defer q.w.extendDeadline() // for the bytes that net/http still buffers
 	if err := q.serve(); err != nil && err != errAnswered {
 		q.fail(err)
 	}
@@ -182,10 +183,10 @@ func (q *request) serve() (err error) {
 		return err
 	}
 	if filepage.Owns(q.prefix+"/", q.r.URL.Path) {
-		return q.enter((*request).pageRoute)
+		return q.runAsVisitor((*request).servePageAPI)
 	}
 
-	permitted, why := q.methods()
+	permitted, why := q.permittedMethods()
 	method := q.r.Method
 	resumes := method == http.MethodPatch && q.r.URL.Query().Has("upload")
 	if resumes {
@@ -203,10 +204,10 @@ func (q *request) serve() (err error) {
 	case otherPages.Check(q.r) != nil:
 		return statusError{http.StatusForbidden, "the request comes from another site"}
 	case resumes:
-		handle = (*request).resume
+		handle = (*request).resumeUpload
 	}
 
-	q.name, err = nameOf(strings.TrimPrefix(q.r.URL.Path, q.prefix))
+	q.name, err = nameOfPath(strings.TrimPrefix(q.r.URL.Path, q.prefix))
 	if err != nil {
 		return err
 	}
@@ -215,15 +216,15 @@ func (q *request) serve() (err error) {
 		return err
 	}
 
-	return q.enter(func(q *request) error {
+	return q.runAsVisitor(func(q *request) error {
 		q.respell()
 		return handle(q)
 	})
 }
 
-// allowed returns the value of the header Allow.
-func (q *request) allowed() string {
-	permitted, _ := q.methods()
+// allowHeader returns the value of the header Allow.
+func (q *request) allowHeader() string {
+	permitted, _ := q.permittedMethods()
 	text := "OPTIONS"
 	for name := range strings.FieldsSeq("GET HEAD PROPFIND PUT MKCOL DELETE COPY MOVE PROPPATCH LOCK UNLOCK") {
 		if permitted[name] != nil {
@@ -235,9 +236,9 @@ func (q *request) allowed() string {
 
 func (q *request) options() error {
 	h := q.w.Header()
-	h.Set("Allow", q.allowed())
+	h.Set("Allow", q.allowHeader())
 	h["DAV"] = []string{"1, 2"} // some clients compare the case of these names
-	if !q.writes() {
+	if !q.canWrite() {
 		h["DAV"] = []string{"1"} // without locks, Finder mounts read-only
 	}
 	h["MS-Author-Via"] = []string{"DAV"}

@@ -164,7 +164,7 @@ func TestConditionsHoldAtTheEndOfAnUpload(t *testing.T) {
 
 	other, err := os.Open(f.path("a")) // as another server, in the midst of its replacement
 	f.must(err)
-	f.must(exclude(other))
+	f.must(lockExclusive(other))
 	f.ask(423, "PUT /a", "six", "If-Match: "+second)
 	other.Close()
 
@@ -203,15 +203,15 @@ func TestSweepRemovesOnlyRecordedNames(t *testing.T) {
 	staged, _, err := (&request{Server: f.Server, root: root}).stage("dir/a")
 	f.must(err)
 	f.write(staged+"/part", "of a copy")
-	f.sweep()
+	f.sweepStaged()
 	f.has(staged+"/part", "of a copy") // still in use
 	f.says(f.ask(207, "PROPFIND /", "", "Depth: 1"), "!"+cluster.UploadPrefix)
 	f.ask(403, "GET /"+foreign, "")
 
 	away := f.o
 	away.Open = func() (*os.Root, error) { return nil, syscall.ENOTCONN }
-	New(away).sweep()
-	New(f.o).sweep()
+	New(away).sweepStaged()
+	New(f.o).sweepStaged()
 	f.tree(foreign, "dir")
 }
 
@@ -437,16 +437,16 @@ func TestCutConnections(t *testing.T) {
 
 func TestTurns(t *testing.T) {
 	var all nameLocks
-	release, _ := all.take(t.Context(), "a/b")
+	release, _ := all.acquire(t.Context(), "a/b")
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	for name, waits := range map[string]bool{".": true, "a": true, "a/b": true, "a/b/c": true, "a/bc": false} {
-		if _, err := all.take(ended, name); errors.Is(err, context.Canceled) != waits {
+		if _, err := all.acquire(ended, name); errors.Is(err, context.Canceled) != waits {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 	go release()
-	if _, err := all.take(t.Context(), "a/b/c"); err != nil {
+	if _, err := all.acquire(t.Context(), "a/b/c"); err != nil {
 		t.Error(err)
 	}
 }
@@ -459,10 +459,10 @@ func FuzzRequest(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		_, _ = parseIf(text)
 		_, _ = parseTime(text)
-		if d := lockTime(text); d <= 0 || d > lockMax {
+		if d := lockDuration(text); d <= 0 || d > lockMax {
 			t.Errorf("a lock of %v", d)
 		}
-		if name, err := nameOf(text); err == nil && (!filepath.IsLocal(name) ||
+		if name, err := nameOfPath(text); err == nil && (!filepath.IsLocal(name) ||
 			strings.ContainsAny(href(name, false), `<>&"`)) {
 			t.Errorf("the name %q", name)
 		}

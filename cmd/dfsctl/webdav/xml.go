@@ -161,7 +161,7 @@ func (e *xmlElement) content() string {
 // String returns the XML of e, for the same kind of document.
 func (e *xmlElement) String() string {
 	if e.name.Local == "" {
-		return escape(e.text)
+		return escapeXML(e.text)
 	}
 	attrs := ""
 	for i, a := range e.attrs {
@@ -171,15 +171,16 @@ func (e *xmlElement) String() string {
 		case xmlSpace:
 			attrs += " xml:"
 		default:
-			attrs += fmt.Sprintf(` xmlns:a%d="%s" a%[1]d:`, i, escape(a.Name.Space))
+			attrs += fmt.Sprintf(` xmlns:a%d="%s" a%[1]d:`, i, escapeXML(a.Name.Space))
 		}
-		attrs += a.Name.Local + `="` + escape(a.Value) + `"`
+		attrs += a.Name.Local + `="` + escapeXML(a.Value) + `"`
 	}
-	return tag(e.name, attrs, e.content())
+	return formatTag(e.name, attrs, e.content())
 }
 
-// tag returns an element with this content. It uses prefixes, because Windows does not understand default namespaces.
-func tag(name xml.Name, attrs, content string) string {
+// formatTag returns an element with this content. It uses prefixes, because Windows does not understand default
+// namespaces.
+func formatTag(name xml.Name, attrs, content string) string {
 	full := name.Local
 	switch name.Space {
 	case "":
@@ -187,7 +188,7 @@ func tag(name xml.Name, attrs, content string) string {
 		full = "D:" + full
 	default:
 		full = "x:" + full
-		attrs = ` xmlns:x="` + escape(name.Space) + `"` + attrs
+		attrs = ` xmlns:x="` + escapeXML(name.Space) + `"` + attrs
 	}
 	if content == "" {
 		return "<" + full + attrs + "/>"
@@ -195,15 +196,15 @@ func tag(name xml.Name, attrs, content string) string {
 	return "<" + full + attrs + ">" + content + "</" + full + ">"
 }
 
-// escape returns text for XML. Bytes that XML cannot carry become U+FFFD.
-func escape(text string) string {
+// escapeXML returns text for XML. Bytes that XML cannot carry become U+FFFD.
+func escapeXML(text string) string {
 	var b strings.Builder
 	_ = xml.EscapeText(&b, []byte(text)) // a Builder does not fail
 	return b.String()
 }
 
-// document returns the top element of the request's body, which must have this name. It is nil for an empty body.
-func (q *request) document(local string) (*xmlElement, error) {
+// readXMLBody returns the top element of the request's body, which must have this name. It is nil for an empty body.
+func (q *request) readXMLBody(local string) (*xmlElement, error) {
 	text, err := io.ReadAll(io.LimitReader(q.r.Body, documentMax+1))
 	if err != nil {
 		return nil, err

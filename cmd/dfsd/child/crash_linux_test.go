@@ -28,7 +28,7 @@ func TestSIGBUSOnFullDiskIsExplained(t *testing.T) {
 		defer out.Close()
 		p := Process{Path: os.Args[0], Args: []string{"-test.run=^" + t.Name() + "$"}, Out: out,
 			CheckRoom: func() error { return full }}
-		code, err := p.Once(t.Context())
+		code, err := p.RunOnce(t.Context())
 		b, _ := os.ReadFile(out.Name())
 		text := string(b)
 		if err != nil || code == 0 || !strings.Contains(text, "a line of the log") ||

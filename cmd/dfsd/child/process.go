@@ -57,7 +57,7 @@ func (p Process) Run(ctx context.Context, log *slog.Logger) (int, error) {
 	backoff := backoffMin
 	for first := true; ; first = false {
 		started := time.Now()
-		code, err := p.Once(ctx)
+		code, err := p.RunOnce(ctx)
 		if ctx.Err() != nil {
 			return 0, nil
 		}
@@ -85,11 +85,11 @@ func (p Process) Run(ctx context.Context, log *slog.Logger) (int, error) {
 	}
 }
 
-// Once runs p until it ends. When ctx ends, p is told to end, and killed if it does not.
+// RunOnce runs p until it ends. When ctx ends, p is told to end, and killed if it does not.
 //
 // The standard input of p stays open as long as this process lives. On Linux the kernel kills p when the thread that
 // started it ends, so that thread waits here.
-func (p Process) Once(ctx context.Context) (code int, err error) {
+func (p Process) RunOnce(ctx context.Context) (code int, err error) {
 	done := make(chan struct{})
 	diskFull := false
 	go func() {
@@ -107,7 +107,7 @@ func (p Process) Once(ctx context.Context) (code int, err error) {
 
 		cmd.Cancel = func() error {
 			in.Close()
-			return TellToEnd(cmd.Process)
+			return Terminate(cmd.Process)
 		}
 		cmd.WaitDelay = KillAfter
 		cmd.SysProcAttr = dieWithParent()

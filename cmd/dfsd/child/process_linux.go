@@ -19,8 +19,8 @@ func EndWithParent() *syscall.SysProcAttr {
 // AtTerminal is EndWithParent for a process that reads its parent's terminal, and so stays in its group.
 func AtTerminal() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM} }
 
-// TellToEnd asks a process to end in order.
-func TellToEnd(p *os.Process) error { return p.Signal(syscall.SIGTERM) }
+// Terminate asks a process to end in order.
+func Terminate(p *os.Process) error { return p.Signal(syscall.SIGTERM) }
 
 // Detached gives a process its own session, so that it continues after this process and its terminal are gone.
 func Detached() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }

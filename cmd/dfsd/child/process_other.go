@@ -16,8 +16,8 @@ func EndWithParent() *syscall.SysProcAttr { return dieWithParent() }
 // AtTerminal leaves a process in its parent's group, so that it can read the terminal.
 func AtTerminal() *syscall.SysProcAttr { return nil }
 
-// TellToEnd asks a process to end in order.
-func TellToEnd(p *os.Process) error { return p.Signal(syscall.SIGTERM) }
+// Terminate asks a process to end in order.
+func Terminate(p *os.Process) error { return p.Signal(syscall.SIGTERM) }
 
 // Detached gives a process its own session, so that it continues after this process and its terminal are gone.
 func Detached() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }

@@ -16,8 +16,8 @@ func EndWithParent() *syscall.SysProcAttr { return dieWithParent() }
 // AtTerminal leaves a process in its parent's group, so that it can read the terminal.
 func AtTerminal() *syscall.SysProcAttr { return nil }
 
-// TellToEnd sends nothing, because the end of standard input is the message.
-func TellToEnd(*os.Process) error { return nil }
+// Terminate sends nothing, because the end of standard input is the message.
+func Terminate(*os.Process) error { return nil }
 
 // Detached gives a process its own group, so that it continues after this process ends.
 func Detached() *syscall.SysProcAttr { return dieWithParent() }

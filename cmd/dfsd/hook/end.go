@@ -24,7 +24,7 @@ import (
 
 // This file tells the hook that its peer has ended, or cannot start.
 
-// Findings of diskTrouble. Each begins a sentence.
+// Findings of probeDisk. Each begins a sentence.
 const (
 	diskDead = "the disk of its data directory has failed, and "
 	diskHung = "the disk of its data directory does not answer, and "
@@ -32,8 +32,8 @@ const (
 
 const probeWithin = 10 * time.Second // a disk that takes longer counts as hung
 
-// diskTrouble returns diskDead, diskHung or "".
-func diskTrouble(data string) string {
+// probeDisk returns diskDead, diskHung or "".
+func probeDisk(data string) string {
 	dead := make(chan bool, 1)
 	go func() { dead <- peerdir.DiskIsDead(data) }() // owned by the process, because the disk may hang
 	select {
@@ -47,36 +47,36 @@ func diskTrouble(data string) string {
 	}
 }
 
-// Ended tells the hook that the peer has ended by itself.
-func (h *Hook) Ended(ctx context.Context, code int, served bool) {
+// NotifyEnded tells the hook that the peer has ended by itself.
+func (h *Hook) NotifyEnded(ctx context.Context, code int, served bool) {
 	if h.target != "" {
-		h.tellEnd(ctx, diskTrouble(h.data), fmt.Sprintf("it has ended with exit code %d", code), served)
+		h.notifyEnd(ctx, probeDisk(h.data), fmt.Sprintf("it has ended with exit code %d", code), served)
 	}
 }
 
-// tellEnd calls the hook. A service manager repeats a failed start every few seconds, so a peer that has not served is
-// reported only once in loopCalm. A failed call does not count, because the network may be down during a boot.
-func (h *Hook) tellEnd(ctx context.Context, trouble, text string, served bool) {
-	note := h.endNote(trouble)
+// notifyEnd calls the hook. A service manager repeats a failed start every few seconds, so a peer that has not served
+// is reported only once in loopCalm. A failed call does not count, because the network may be down during a boot.
+func (h *Hook) notifyEnd(ctx context.Context, trouble, text string, served bool) {
+	note := h.endMarkerPath(trouble)
 	if info, err := os.Stat(note); !served && err == nil && time.Since(info.ModTime()).Abs() < loopCalm {
 		return
 	}
-	if h.fail(ctx, trouble+text) && note != "" && makeNoteDir(filepath.Dir(note)) == nil {
+	if h.notifyFailure(ctx, trouble+text) && note != "" && makeMarkerDir(filepath.Dir(note)) == nil {
 		os.WriteFile(note, nil, 0o600) // otherwise the next start is reported too
 	}
 }
 
-// makeNoteDir creates the directory of a note. That of root is also the way of all users to the machine's socket.
-func makeNoteDir(dir string) error {
+// makeMarkerDir creates the directory of a note. That of root is also the way of all users to the machine's socket.
+func makeMarkerDir(dir string) error {
 	if dir == filepath.Dir(admin.MachineSocket) {
 		return disk.MkdirAllPublic(dir)
 	}
 	return os.MkdirAll(dir, 0o755)
 }
 
-// endNote returns the file whose mtime says when the hook last heard of such an end, or "". It lies outside the data
-// directory, whose disk may be dead or full.
-func (h *Hook) endNote(trouble string) string {
+// endMarkerPath returns the file whose mtime says when the hook last heard of such an end, or "". It lies outside the
+// data directory, whose disk may be dead or full.
+func (h *Hook) endMarkerPath(trouble string) string {
 	sum := sha256.Sum256([]byte(trouble + h.data))
 	name := fmt.Sprintf("%x.failed", sum[:8])
 	if dir := os.Getenv("XDG_RUNTIME_DIR"); dir != "" {
@@ -96,13 +96,13 @@ func (h *Hook) endNote(trouble string) string {
 func WatchStart(c *cobra.Command, data string) (end func(error)) {
 	tell := func(ctx context.Context, trouble, text string) {
 		cfg := peerconf.HookSettings(data, trouble != diskHung, c.Flags(), os.LookupEnv)
-		New(cfg, cli.NewLog(slog.LevelWarn)).tellEnd(ctx, trouble, text, false)
+		New(cfg, cli.NewLog(slog.LevelWarn)).notifyEnd(ctx, trouble, text, false)
 	}
 
 	ctx, cancel := context.WithCancel(c.Context())
 	var watching sync.WaitGroup
 	watching.Go(func() {
-		if clock.Sleep(ctx, silentAfter) && diskTrouble(data) == diskHung { // otherwise it waits for a passphrase
+		if clock.Sleep(ctx, silentAfter) && probeDisk(data) == diskHung { // otherwise it waits for a passphrase
 			tell(ctx, diskHung, "it cannot start")
 		}
 	})
@@ -115,8 +115,8 @@ func WatchStart(c *cobra.Command, data string) (end func(error)) {
 			return
 		}
 
-		trouble := diskTrouble(data)
-		if trouble == "" && (c.Name() == "join" || term.IsTerminal(int(os.Stderr.Fd())) || peerdir.Runs(data)) {
+		trouble := probeDisk(data)
+		if trouble == "" && (c.Name() == "join" || term.IsTerminal(int(os.Stderr.Fd())) || peerdir.IsRunning(data)) {
 			return // a person reads the error
 		}
 		tell(c.Context(), trouble, "it cannot start: "+admin.Printable(fault.WithoutAdvice(err).Error()))

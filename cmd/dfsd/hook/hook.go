@@ -90,7 +90,7 @@ type hookState struct {
 	Set    time.Time `json:"set,omitzero"` // when the hook first ran
 
 	Waiting  []pendingAlert `json:"waiting,omitempty"`
-	Receipts []string       `json:"receipts,omitempty"` // see tellOnce
+	Receipts []string       `json:"receipts,omitempty"` // see notifyOnce
 }
 
 // Run passes on events until ctx ends.
@@ -101,13 +101,13 @@ func (h *Hook) Run(ctx context.Context) {
 	var watching sync.WaitGroup
 	defer h.saveAlerts() // after an error, an event is repeated or skipped
 	defer watching.Wait()
-	watching.Go(func() { h.retry(ctx) })
-	watching.Go(func() { h.watch(ctx) })
+	watching.Go(func() { h.retryLoop(ctx) })
+	watching.Go(func() { h.watchDaemon(ctx) })
 
 	tick := time.NewTicker(hookEvery)
 	defer tick.Stop()
 	for {
-		if err := errors.Join(h.look(ctx), h.saveAlerts()); err != nil && ctx.Err() == nil {
+		if err := errors.Join(h.deliverNewEvents(ctx), h.saveAlerts()); err != nil && ctx.Err() == nil {
 			h.log.Debug("cannot read the events for the hook", "err", err)
 		}
 		if !clock.Await(ctx, tick.C) {
@@ -116,15 +116,15 @@ func (h *Hook) Run(ctx context.Context) {
 	}
 }
 
-// look passes on the events since the last check, except those from before the hook was set.
-func (h *Hook) look(ctx context.Context) error {
-	mark, known := h.read()
+// deliverNewEvents passes on the events since the last check, except those from before the hook was set.
+func (h *Hook) deliverNewEvents(ctx context.Context) error {
+	mark, known := h.loadState()
 	doc, err := h.events(ctx, 0)
 	if err != nil {
 		return err
 	}
 
-	h.lookAtOutage(ctx, doc.Events, time.Now())
+	h.checkOutage(ctx, doc.Events, time.Now())
 	// A peer lists its own events before the log numbers them, so they may precede others with lower numbers.
 	slices.SortStableFunc(doc.Events, func(a, b admin.Event) int { return cmp.Compare(a.Number, b.Number) })
 
@@ -135,20 +135,20 @@ func (h *Hook) look(ctx context.Context) error {
 			continue
 		}
 		if known && !h.predates(e, mark) && !slices.Contains(withinGrace, e.Kind) && h.claim(e) {
-			h.tellOnce(ctx, e, &next, others)
+			h.notifyOnce(ctx, e, &next, others)
 			if ctx.Err() != nil {
 				return ctx.Err() // these events are passed on again after the next start
 			}
 		}
 		next.Told = e.Number
 		if known {
-			err = h.write(next)
+			err = h.saveState(next)
 		}
 	}
 
 	if !known {
 		next.Set = h.began
-		return h.write(next)
+		return h.saveState(next)
 	}
 	return err
 }
@@ -159,9 +159,9 @@ func (h *Hook) predates(e admin.Event, mark hookState) bool {
 	return e.Time.Before(mark.Set) && time.Since(mark.Set).Abs() < h.settle
 }
 
-// lookAtOutage passes on this peer's event that most voters are away, once they have been for the grace time. Without
+// checkOutage passes on this peer's event that most voters are away, once they have been for the grace time. Without
 // them no peer can be declared dead, so no other event would tell of it.
-func (h *Hook) lookAtOutage(ctx context.Context, events []admin.Event, now time.Time) {
+func (h *Hook) checkOutage(ctx context.Context, events []admin.Event, now time.Time) {
 	for _, e := range slices.Backward(events) {
 		if e.Number != 0 {
 			return // the log has worked since the earlier events
@@ -174,19 +174,19 @@ func (h *Hook) lookAtOutage(ctx context.Context, events []admin.Event, now time.
 		}
 		if !h.outage.told && now.Sub(h.outage.seen) >= h.grace {
 			h.outage.told = true
-			h.tell(ctx, e)
+			h.notify(ctx, e)
 		}
 		return
 	}
 }
 
-// read returns the mark, and takes up the waiting events of the last run. An unreadable file counts as none, because it
-// must not silence the hook.
-func (h *Hook) read() (m hookState, known bool) {
+// loadState returns the mark, and takes up the waiting events of the last run. An unreadable file counts as none,
+// because it must not silence the hook.
+func (h *Hook) loadState() (m hookState, known bool) {
 	if kept := h.mark.Load(); kept != nil {
 		return *kept, true
 	}
-	if m, known = readMark(h.data); !known {
+	if m, known = readStateFile(h.data); !known {
 		return m, false
 	}
 	h.mark.Store(&hookState{Told: m.Told, Set: m.Set, Receipts: m.Receipts})
@@ -196,7 +196,7 @@ func (h *Hook) read() (m hookState, known bool) {
 	return m, true
 }
 
-func readMark(data string) (m hookState, known bool) {
+func readStateFile(data string) (m hookState, known bool) {
 	text, err := os.ReadFile(filepath.Join(data, hookFile))
 	if err != nil || json.Unmarshal(text, &m) != nil {
 		return hookState{}, false
@@ -204,9 +204,9 @@ func readMark(data string) (m hookState, known bool) {
 	return m, true
 }
 
-func (h *Hook) write(m hookState) error {
+func (h *Hook) saveState(m hookState) error {
 	m.Schema = 1
-	m.Waiting = h.waiting.toSave()
+	m.Waiting = h.waiting.takeSnapshot()
 	h.mark.Store(&m)
 	text, err := json.Marshal(m)
 	if err != nil {
@@ -215,9 +215,9 @@ func (h *Hook) write(m hookState) error {
 	return disk.Replace(h.data, hookFile, append(text, '\n'))
 }
 
-// tell calls the hook, and repeats the call if it fails. It reports whether a call has succeeded. Otherwise a
+// notify calls the hook, and repeats the call if it fails. It reports whether a call has succeeded. Otherwise a
 // warning or an error is left to retry.
-func (h *Hook) tell(ctx context.Context, e admin.Event) bool {
+func (h *Hook) notify(ctx context.Context, e admin.Event) bool {
 	err := h.call(ctx, e, nil)
 	for try := 1; err != nil && try < hookTries && clock.Sleep(ctx, h.again); try++ {
 		err = h.call(ctx, e, nil)
@@ -235,8 +235,8 @@ func (h *Hook) tell(ctx context.Context, e admin.Event) bool {
 	return err == nil
 }
 
-// textOf returns the text of an event, with the file that only its own peer knows.
-func textOf(e admin.Event) string {
+// eventText returns the text of an event, with the file that only its own peer knows.
+func eventText(e admin.Event) string {
 	if file := e.With["file"]; e.Kind == admin.WritesLost && file != "" {
 		return e.Text + ": " + strconv.Quote(file)
 	}
@@ -245,8 +245,8 @@ func textOf(e admin.Event) string {
 
 // call calls the hook once. The output of a command goes to out, which may be nil.
 func (h *Hook) call(ctx context.Context, e admin.Event, out io.Writer) error {
-	e.Peer = cmp.Or(e.Peer, h.peer()) // only the log adds the name
-	e.Text = textOf(e)
+	e.Peer = cmp.Or(e.Peer, h.peerName()) // only the log adds the name
+	e.Text = eventText(e)
 	text, err := json.Marshal(e)
 	if err != nil {
 		return err

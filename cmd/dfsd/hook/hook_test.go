@@ -42,7 +42,7 @@ func TestHookGetsEachEventOnce(t *testing.T) {
 		t.Helper()
 		x := h()
 		x.data = data
-		if err := x.look(t.Context()); err != nil || !slices.Equal(got, want) {
+		if err := x.deliverNewEvents(t.Context()); err != nil || !slices.Equal(got, want) {
 			t.Errorf("told of %v, want %v, %v", got, want, err)
 		}
 	}
@@ -86,7 +86,7 @@ func TestANewHookSkipsThePastThatItsPeerLearnsLate(t *testing.T) {
 	h.settle = time.Hour
 	look := func(more ...admin.Event) {
 		all = append(all, more...)
-		if err := h.look(t.Context()); err != nil {
+		if err := h.deliverNewEvents(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -108,7 +108,7 @@ func TestAClosedLaptopDoesNotCallTheHook(t *testing.T) {
 	for i, kind := range []string{"before the hook was set", "peer stopped", "peer silent", "peer back", "cut off",
 		"majority away", "connected", "peer silent", "peer away", "repair done", "peer returned"} {
 		all = append(all, admin.Event{Number: uint64(i + 1), Kind: kind})
-		if err := h.look(t.Context()); err != nil {
+		if err := h.deliverNewEvents(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -128,7 +128,7 @@ func TestALostMajorityCallsTheHookAfterTheGraceTime(t *testing.T) {
 		calls  int
 	}{{lost, 0, 0}, {lost, h.grace - 1, 0}, {lost, h.grace, 1}, {lost, 2 * h.grace, 1}, {over, time.Hour, 1},
 		{over, 2 * time.Hour, 1}} {
-		h.lookAtOutage(t.Context(), step.events, began.Add(step.after))
+		h.checkOutage(t.Context(), step.events, began.Add(step.after))
 		if len(kinds()) != step.calls {
 			t.Errorf("step %d: called for %q", i, kinds())
 		}

@@ -34,23 +34,25 @@ var loopback = regexp.MustCompile(`(?i)(//|@)(localhost|127\.|\[::1\])`)
 
 // PostCommand returns a hook that sends the plain text of an event, as ntfy expects it. Good news arrives
 // silently. The status is checked, because curl takes a redirect for a success.
-func PostCommand(address string) string { return beforeAddress + cli.Quoted(address) + afterAddress }
+func PostCommand(address string) string {
+	return beforeAddress + cli.ShellQuote(address) + afterAddress
+}
 
-// sameEverywhere reports whether the hook is known to reach the same receiver from each machine.
-func (h *Hook) sameEverywhere() bool {
+// hasSharedReceiver reports whether the hook is known to reach the same receiver from each machine.
+func (h *Hook) hasSharedReceiver() bool {
 	return strings.HasPrefix(h.target, beforeAddress) && strings.HasSuffix(h.target, afterAddress) &&
 		!loopback.MatchString(h.target)
 }
 
 // Receipts returns the receipts of the last events that have reached the address of a peer's hook.
 func Receipts(data string) []string {
-	mark, _ := readMark(data)
+	mark, _ := readStateFile(data)
 	return mark.Receipts
 }
 
 // receipt identifies a message and its address, and shows neither.
 func (h *Hook) receipt(e admin.Event) string {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %d %q %q", h.target, e.Time.UnixNano(), e.Kind, textOf(e)))
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %d %q %q", h.target, e.Time.UnixNano(), e.Kind, eventText(e)))
 	return fmt.Sprintf("%x", sum[:8])
 }
 
@@ -66,14 +68,14 @@ func (h *Hook) awaitTurn(ctx context.Context) []string {
 	return receipts
 }
 
-// tellOnce is tell, unless another peer has a receipt for e. It adds the receipt to mark if e has arrived either way.
-func (h *Hook) tellOnce(ctx context.Context, e admin.Event, mark *hookState, others func() []string) {
-	if !h.sameEverywhere() {
-		h.tell(ctx, e)
+// notifyOnce is tell, unless another peer has a receipt for e. It adds the receipt to mark if e has arrived either way.
+func (h *Hook) notifyOnce(ctx context.Context, e admin.Event, mark *hookState, others func() []string) {
+	if !h.hasSharedReceiver() {
+		h.notify(ctx, e)
 		return
 	}
 	receipt := h.receipt(e)
-	if slices.Contains(others(), receipt) || (ctx.Err() == nil && h.tell(ctx, e)) {
+	if slices.Contains(others(), receipt) || (ctx.Err() == nil && h.notify(ctx, e)) {
 		all := append(mark.Receipts, receipt)
 		mark.Receipts = all[max(0, len(all)-receiptsMax):]
 	}

@@ -72,7 +72,7 @@ func passOneEvent(t *testing.T, targets []string) {
 	var looking sync.WaitGroup
 	for _, h := range hooks {
 		looking.Go(func() {
-			if err := h.look(t.Context()); err != nil {
+			if err := h.deliverNewEvents(t.Context()); err != nil {
 				t.Error(err)
 			}
 		})

@@ -52,14 +52,14 @@ func (q *alertQueue) add(a pendingAlert) {
 	}
 }
 
-func (q *alertQueue) due() []*pendingAlert {
+func (q *alertQueue) dueAlerts() []*pendingAlert {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(q.list), func(a *pendingAlert) bool { return time.Now().Before(a.due) })
 }
 
-// tried records a call, and reports whether it was the last one.
-func (q *alertQueue) tried(a *pendingAlert, arrived bool) (last bool) {
+// recordAttempt records a call, and reports whether it was the last one.
+func (q *alertQueue) recordAttempt(a *pendingAlert, arrived bool) (last bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	a.Retries = a.Retries + 1
@@ -72,14 +72,14 @@ func (q *alertQueue) tried(a *pendingAlert, arrived bool) (last bool) {
 	return last
 }
 
-func (q *alertQueue) changed() bool {
+func (q *alertQueue) hasUnsaved() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.unsaved
 }
 
-// toSave returns the list for hookFile.
-func (q *alertQueue) toSave() (all []pendingAlert) {
+// takeSnapshot returns the list for hookFile.
+func (q *alertQueue) takeSnapshot() (all []pendingAlert) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, a := range q.list {
@@ -89,15 +89,15 @@ func (q *alertQueue) toSave() (all []pendingAlert) {
 	return all
 }
 
-// retry repeats failed calls until ctx ends. It delays no new event, and never waits for the data directory.
-func (h *Hook) retry(ctx context.Context) {
+// retryLoop repeats failed calls until ctx ends. It delays no new event, and never waits for the data directory.
+func (h *Hook) retryLoop(ctx context.Context) {
 	for clock.Sleep(ctx, hookEvery) {
-		for _, a := range h.waiting.due() {
+		for _, a := range h.waiting.dueAlerts() {
 			err := h.call(ctx, a.Event, nil)
 			if err != nil && ctx.Err() != nil {
 				return
 			}
-			if h.waiting.tried(a, err == nil) && err != nil {
+			if h.waiting.recordAttempt(a, err == nil) && err != nil {
 				h.log.Warn("an event has not reached the hook for a day, and is given up", "kind", a.Event.Kind,
 					"text", a.Event.Text, "err", err)
 			}
@@ -107,8 +107,8 @@ func (h *Hook) retry(ctx context.Context) {
 
 // saveAlerts writes hookFile if the waiting events have changed.
 func (h *Hook) saveAlerts() error {
-	if mark := h.mark.Load(); mark != nil && h.waiting.changed() {
-		return h.write(*mark)
+	if mark := h.mark.Load(); mark != nil && h.waiting.hasUnsaved() {
+		return h.saveState(*mark)
 	}
 	return nil
 }

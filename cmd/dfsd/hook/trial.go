@@ -9,19 +9,19 @@ import (
 	"dfs/net/fault"
 )
 
-// Trial answers `dfsctl events test`. dfsctl does not call the hook itself, because a service has other variables and
-// rights than a shell.
-func (h *Hook) Trial(ctx context.Context, severity string) (admin.Event, error) {
+// SendTest answers `dfsctl events test`. dfsctl does not call the hook itself, because a service has other variables
+// and rights than a shell.
+func (h *Hook) SendTest(ctx context.Context, severity string) (admin.Event, error) {
 	if h.target == "" {
 		return admin.Event{}, fault.New("hook", fault.NotExist, "this peer has none")
 	}
-	e := admin.Event{Time: time.Now().UTC(), Kind: "test", Severity: severity, Peer: h.peer(),
+	e := admin.Event{Time: time.Now().UTC(), Kind: "test", Severity: severity, Peer: h.peerName(),
 		Text: "this is a test of the alert"}
-	return e, h.try(ctx, e)
+	return e, h.callWithOutput(ctx, e)
 }
 
-// try calls the hook once. Its error includes the last output of a command.
-func (h *Hook) try(ctx context.Context, e admin.Event) error {
+// callWithOutput calls the hook once. Its error includes the last output of a command.
+func (h *Hook) callWithOutput(ctx context.Context, e admin.Event) error {
 	var out outputTail
 	err := h.call(ctx, e, &out)
 	if err == nil {

@@ -26,19 +26,19 @@ const (
 	loopCalm    = time.Hour        // time without a crash that ends a row
 )
 
-// fail tells the hook of a failure of this peer, and reports whether that has succeeded.
-func (h *Hook) fail(ctx context.Context, text string) bool {
-	return h.target != "" && h.tell(ctx, admin.Event{Time: time.Now().UTC(), Kind: peerFailed,
+// notifyFailure tells the hook of a failure of this peer, and reports whether that has succeeded.
+func (h *Hook) notifyFailure(ctx context.Context, text string) bool {
+	return h.target != "" && h.notify(ctx, admin.Event{Time: time.Now().UTC(), Kind: peerFailed,
 		Severity: admin.SeverityError, Text: text + "; next: read its log, and run dfsd doctor --data " + h.data})
 }
 
-func (h *Hook) peer() string {
+func (h *Hook) peerName() string {
 	host, _ := os.Hostname()
 	return cmp.Or(h.name, host)
 }
 
-// Crashed notes that the daemon has ended and will be restarted.
-func (h *Hook) Crashed() {
+// RecordCrash notes that the daemon has ended and will be restarted.
+func (h *Hook) RecordCrash() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if time.Since(h.lastCrash) > loopCalm {
@@ -51,13 +51,13 @@ func (h *Hook) Crashed() {
 	}
 }
 
-// watch reports crash loops, a silent daemon and stuck events about disks, until ctx ends. It counts ticks instead of
-// reading the clock, so that a machine's sleep is no silence.
-func (h *Hook) watch(ctx context.Context) {
+// watchDaemon reports crash loops, a silent daemon and stuck events about disks, until ctx ends. It counts ticks
+// instead of reading the clock, so that a machine's sleep is no silence.
+func (h *Hook) watchDaemon(ctx context.Context) {
 	var asking sync.WaitGroup
 	defer asking.Wait()
 	answers := make(chan []admin.Event)
-	asking.Go(func() { h.poll(ctx, answers) }) // even the look-up of the socket can hang
+	asking.Go(func() { h.pollEvents(ctx, answers) }) // even the look-up of the socket can hang
 
 	tick := time.NewTicker(hookEvery)
 	defer tick.Stop()
@@ -70,21 +70,22 @@ func (h *Hook) watch(ctx context.Context) {
 		case events := <-answers:
 			silent = 0
 			limit = silentAfter
-			waiting = h.tellStuck(ctx, events, waiting)
+			waiting = h.notifyStuckEvents(ctx, events, waiting)
 		case <-tick.C:
 			if h.looping.Swap(false) {
-				h.fail(ctx, fmt.Sprintf("its daemon has crashed %d times, and is restarted again", loopCrashes))
+				h.notifyFailure(ctx, fmt.Sprintf("its daemon has crashed %d times, and is restarted again",
+					loopCrashes))
 			}
 			silent += hookEvery
 			if silent == limit {
-				h.fail(ctx, fmt.Sprintf("its daemon has not answered for %.0f minutes", limit.Minutes()))
+				h.notifyFailure(ctx, fmt.Sprintf("its daemon has not answered for %.0f minutes", limit.Minutes()))
 			}
 		}
 	}
 }
 
-// poll sends the daemon's events whenever it answers.
-func (h *Hook) poll(ctx context.Context, answers chan<- []admin.Event) {
+// pollEvents sends the daemon's events whenever it answers.
+func (h *Hook) pollEvents(ctx context.Context, answers chan<- []admin.Event) {
 	for clock.Sleep(ctx, hookEvery) {
 		if doc, err := h.events(ctx, 0); err == nil {
 			select {
@@ -95,9 +96,9 @@ func (h *Hook) poll(ctx context.Context, answers chan<- []admin.Event) {
 	}
 }
 
-// tellStuck passes on the events about disks that look has not reached in time. It takes and returns how long each
-// has waited, by its time.
-func (h *Hook) tellStuck(
+// notifyStuckEvents passes on the events about disks that look has not reached in time. It takes and returns how long
+// each has waited, by its time.
+func (h *Hook) notifyStuckEvents(
 	ctx context.Context, events []admin.Event, before map[int64]time.Duration,
 ) map[int64]time.Duration {
 	waiting := map[int64]time.Duration{}
@@ -109,7 +110,7 @@ func (h *Hook) tellStuck(
 		at := e.Time.UnixNano()
 		waiting[at] = before[at] + hookEvery
 		if waiting[at] == stuckAfter && h.claim(e) {
-			h.tell(ctx, e)
+			h.notify(ctx, e)
 		}
 	}
 	return waiting

@@ -45,11 +45,11 @@ func TestHookHearsOfFailuresWithoutTheLog(t *testing.T) {
 		expect(1, e.Text)
 		e.Number = 1
 		doc.Store(&admin.Events{Events: []admin.Event{e}})
-		h.Crashed()
+		h.RecordCrash()
 		expect(1, e.Text)
 		for range 2 {
-			h.Crashed()
-			h.Crashed()
+			h.RecordCrash()
+			h.RecordCrash()
 			expect(2, "has crashed")
 		}
 		doc.Store(nil)
@@ -65,7 +65,7 @@ func TestHookGoesOnWithoutItsFile(t *testing.T) {
 	}
 	for i, kind := range []string{"old", "a", "b"} {
 		all = append(all, admin.Event{Number: uint64(i + 1), Kind: kind})
-		if h.look(t.Context()) == nil {
+		if h.deliverNewEvents(t.Context()) == nil {
 			t.Error("the file was written")
 		}
 	}
@@ -79,7 +79,7 @@ func TestFailedStartsAreReportedOnceAnHour(t *testing.T) {
 	h, kinds := listening(t, nil)
 	expect := func(trouble string, served bool, calls int) {
 		t.Helper()
-		h.tellEnd(t.Context(), trouble, "it has ended", served)
+		h.notifyEnd(t.Context(), trouble, "it has ended", served)
 		if len(kinds()) != calls {
 			t.Errorf("%d calls, want %d", len(kinds()), calls)
 		}
@@ -93,7 +93,7 @@ func TestFailedStartsAreReportedOnceAnHour(t *testing.T) {
 	expect(diskDead, false, 2)
 	expect(diskDead, false, 2)
 	expect("", true, 3)
-	if err := os.Chtimes(h.endNote(""), time.Time{}, time.Now().Add(-2*loopCalm)); err != nil {
+	if err := os.Chtimes(h.endMarkerPath(""), time.Time{}, time.Now().Add(-2*loopCalm)); err != nil {
 		t.Fatal(err)
 	}
 	expect("", false, 4)

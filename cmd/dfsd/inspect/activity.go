@@ -17,7 +17,7 @@ const (
 
 // Activity implements admin.Node.
 func (o *Observer) Activity(_ context.Context, day bool) (admin.Activity, error) {
-	return o.activity.until(time.Now(), day), nil
+	return o.activity.report(time.Now(), day), nil
 }
 
 // RecordActivity samples this peer's counters until ctx ends.
@@ -27,7 +27,7 @@ func (o *Observer) RecordActivity(ctx context.Context) error {
 			continue
 		}
 		if space := o.spaceStatus(); space != nil {
-			o.activity.add(time.Now(), o.counters(), *space)
+			o.activity.add(time.Now(), o.readCounters(), *space)
 		}
 	}
 	return nil
@@ -36,7 +36,7 @@ func (o *Observer) RecordActivity(ctx context.Context) error {
 // activityCounters count bytes and requests.
 type activityCounters struct{ read, written, sent, received, operations uint64 }
 
-func (o *Observer) counters() activityCounters {
+func (o *Observer) readCounters() activityCounters {
 	f := o.Mounted.Figures()
 	c := activityCounters{read: f.Read, written: f.Wrote}
 	for _, k := range f.Kinds {
@@ -49,8 +49,8 @@ func (o *Observer) counters() activityCounters {
 	return c
 }
 
-// grow adds the growth from was to now. A counter that has fallen adds nothing.
-func (c *activityCounters) grow(was, now activityCounters) {
+// addDelta adds the growth from was to now. A counter that has fallen adds nothing.
+func (c *activityCounters) addDelta(was, now activityCounters) {
 	c.read += now.read - min(was.read, now.read)
 	c.written += now.written - min(was.written, now.written)
 	c.sent += now.sent - min(was.sent, now.sent)
@@ -75,8 +75,8 @@ type activityBucket struct {
 	space   admin.SpaceStatus
 }
 
-// stepAt returns the place in a ring for the step that begins at start. An older step may still be there.
-func stepAt(ring []activityBucket, length time.Duration, start time.Time) *activityBucket {
+// bucketAt returns the place in a ring for the step that begins at start. An older step may still be there.
+func bucketAt(ring []activityBucket, length time.Duration, start time.Time) *activityBucket {
 	return &ring[uint64(start.Unix()/int64(length/time.Second))%uint64(len(ring))]
 }
 
@@ -97,18 +97,18 @@ func (a *activityHistory) add(now time.Time, c activityCounters, space admin.Spa
 
 	for length, ring := range map[time.Duration][]activityBucket{hourStep: a.hour[:], dayStep: a.day[:]} {
 		start := began.Truncate(length)
-		s := stepAt(ring, length, start)
+		s := bucketAt(ring, length, start)
 		if !s.start.Equal(start) {
 			*s = activityBucket{start: start}
 		}
 		s.covered = s.covered + passed
 		s.space = space
-		s.sums.grow(was, c)
+		s.sums.addDelta(was, c)
 	}
 }
 
-// until returns the hour or the day that ends with the step of now.
-func (a *activityHistory) until(now time.Time, day bool) admin.Activity {
+// report returns the hour or the day that ends with the step of now.
+func (a *activityHistory) report(now time.Time, day bool) admin.Activity {
 	length := hourStep
 	ring := a.hour[:]
 	if day {
@@ -123,7 +123,7 @@ func (a *activityHistory) until(now time.Time, day bool) admin.Activity {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for start := doc.From; start.Before(to); start = start.Add(length) {
-		s := stepAt(ring, length, start)
+		s := bucketAt(ring, length, start)
 		if !s.start.Equal(start) {
 			continue
 		}

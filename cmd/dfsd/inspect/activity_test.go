@@ -20,7 +20,7 @@ func TestActivity(t *testing.T) {
 	}
 	check := func(what string, day bool, want map[float64]int) { // how many steps have each rate
 		t.Helper()
-		doc := a.until(now.Add(-time.Second), day)
+		doc := a.report(now.Add(-time.Second), day)
 		for _, s := range doc.Steps {
 			want[s.Written]--
 			if s.Start.Before(doc.From) || !s.Start.Before(doc.To) {
@@ -38,7 +38,7 @@ func TestActivity(t *testing.T) {
 	work(30*time.Minute, 100)
 	check("an hour", false, map[float64]int{7: 60, 100: 60})
 	check("a day", true, map[float64]int{7: 282, 100: 6})
-	if steps := a.until(now, true).Steps; steps[len(steps)-1].UsedBytes != int64(c.written) {
+	if steps := a.report(now, true).Steps; steps[len(steps)-1].UsedBytes != int64(c.written) {
 		t.Errorf("the last step has %+v", steps[len(steps)-1])
 	}
 

@@ -54,7 +54,7 @@ func (a *AlertReceipts) SentAlerts(ctx context.Context) (sent admin.SentAlerts, 
 	ctx, cancel := context.WithTimeout(ctx, a.Net.ScaleTimeout(receiptsWithin))
 	defer cancel()
 
-	peers := byRank(a.Roster.View())
+	peers := peersByRank(a.Roster.View())
 	replies := make([]*receiptsMessage, len(peers))
 	var calls sync.WaitGroup
 	for i, p := range peers {

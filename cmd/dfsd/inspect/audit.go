@@ -45,18 +45,18 @@ func NewAuditor(store *drive.MetaStore, members *roster.Roster, users *people.Ma
 // Record implements admin.Node.
 func (a *Auditor) Record(act admin.Act) {
 	act.Peer = a.roster.NameOf(a.roster.Self)
-	on, result := forLog(act)
+	on, result := redactAct(act)
 	a.log.Info("audit", "who", act.Who, "what", act.What, "on", on, "result", result)
 	select {
 	case a.queue <- state.Notice{Time: time.Now().UnixNano(), Peer: a.roster.Self, Kind: state.Audit,
-		Text: textOfAct(act)}:
+		Text: encodeAct(act)}:
 	default:
 		a.log.Warn("too many administrative acts: the last one is in this log only")
 	}
 }
 
-// forLog returns the object and the result of an act without names of files, because the log is not encrypted.
-func forLog(act admin.Act) (on, result string) {
+// redactAct returns the object and the result of an act without names of files, because the log is not encrypted.
+func redactAct(act admin.Act) (on, result string) {
 	if !strings.HasPrefix(act.On, "/") {
 		return act.On, act.Result
 	}
@@ -73,13 +73,13 @@ func (a *Auditor) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case e := <-a.queue:
-			for try := 0; try < actsTries && !a.share(ctx, e) && clock.Sleep(ctx, actsAgain); try++ {
+			for try := 0; try < actsTries && !a.proposeNotice(ctx, e) && clock.Sleep(ctx, actsAgain); try++ {
 			}
 		}
 	}
 }
 
-func (a *Auditor) share(ctx context.Context, e state.Notice) bool {
+func (a *Auditor) proposeNotice(ctx context.Context, e state.Notice) bool {
 	if a.store.Machine.Level() < level.Roles {
 		return false
 	}
@@ -98,7 +98,7 @@ func (a *Auditor) Audit(context.Context) (doc admin.Audit, err error) {
 	})
 	doc.Acts = []admin.Act{}
 	for _, e := range all {
-		act := actOfText(e.Text)
+		act := decodeAct(e.Text)
 		act.Time = time.Unix(0, e.Time).UTC()
 		if _, there := a.roster.Member(e.Peer); there || act.Peer == "" { // else it was removed
 			act.Peer = a.roster.NameOf(e.Peer)
@@ -109,15 +109,15 @@ func (a *Auditor) Audit(context.Context) (doc admin.Audit, err error) {
 	return doc, err
 }
 
-// Joined records that a machine used a token, or was refused.
-func (a *Auditor) Joined(from string, req identity.JoinRequest, err error) {
+// RecordJoin records that a machine used a token, or was refused.
+func (a *Auditor) RecordJoin(from string, req identity.JoinRequest, err error) {
 	a.Record(admin.Act{Who: admin.Printable(req.Name + " at " + from), What: "join", On: req.TokenID.String(),
 		Result: admin.ResultOf(err)})
 }
 
-// LayoutSet records that root or the daemon's user set the layout of a directory by its attribute, as dfsctl does for
-// them. Other users can only set that of their own directories. They must not fill the audit.
-func (a *Auditor) LayoutSet(c vfs.Caller, ino meta.Ino, text string, err error) {
+// RecordLayoutSet records that root or the daemon's user set the layout of a directory by its attribute, as dfsctl does
+// for them. Other users can only set that of their own directories. They must not fill the audit.
+func (a *Auditor) RecordLayoutSet(c vfs.Caller, ino meta.Ino, text string, err error) {
 	who := admin.Caller{UID: a.users.Here(c.UID)}
 	if who.IsOrdinary() {
 		return
@@ -141,23 +141,23 @@ var actFields = []int{44, 72, 44, 60, 32}
 
 const actResult = 3 // index of the result
 
-// textOfAct joins the fields with tabs, which none of them contains.
-func textOfAct(a admin.Act) string {
+// encodeAct joins the fields with tabs, which none of them contains.
+func encodeAct(a admin.Act) string {
 	fields := []string{a.Who, a.What, a.On, a.Result, a.Peer}
 	spare := 0
 	for i, f := range fields {
 		fields[i] = strings.ReplaceAll(f, "\t", " ")
 		if i != actResult {
-			fields[i] = shortened(fields[i], actFields[i])
+			fields[i] = truncateText(fields[i], actFields[i])
 			spare += actFields[i] - len(fields[i])
 		}
 	}
-	fields[actResult] = shortened(fields[actResult], actFields[actResult]+spare)
+	fields[actResult] = truncateText(fields[actResult], actFields[actResult]+spare)
 	return strings.Join(fields, "\t")
 }
 
-// shortened returns at most so many bytes of s. It cuts between two words if the last one is not very long.
-func shortened(s string, most int) string {
+// truncateText returns at most so many bytes of s. It cuts between two words if the last one is not very long.
+func truncateText(s string, most int) string {
 	const more = "…"
 	if len(s) <= most {
 		return s
@@ -172,8 +172,8 @@ func shortened(s string, most int) string {
 	return s[:cut] + more
 }
 
-// actOfText is the inverse of textOfAct.
-func actOfText(text string) admin.Act {
+// decodeAct is the inverse of encodeAct.
+func decodeAct(text string) admin.Act {
 	f := append(strings.Split(text, "\t"), "", "", "", "", "")
 	return admin.Act{Who: f[0], What: f[1], On: f[2], Result: f[3], Peer: f[4]}
 }

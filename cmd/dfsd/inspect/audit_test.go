@@ -15,11 +15,11 @@ func TestActsFitIntoNotices(t *testing.T) {
 		{Who: "a\tb", What: "x", On: "y", Result: "z"},
 		{Who: long, What: long, On: long, Result: long},
 	} {
-		text := textOfAct(a)
+		text := encodeAct(a)
 		if len(text) > 256 || strings.Count(text, "\t") != 4 {
 			t.Errorf("%d bytes: %q", len(text), text)
 		}
-		got := actOfText(text)
+		got := decodeAct(text)
 		for _, f := range [][2]string{{got.Who, a.Who}, {got.What, a.What}, {got.On, a.On}, {got.Result, a.Result},
 			{got.Peer, a.Peer}} {
 			want := strings.ReplaceAll(f[1], "\t", " ")
@@ -29,7 +29,7 @@ func TestActsFitIntoNotices(t *testing.T) {
 			}
 		}
 	}
-	if got := actOfText("from a later version"); got.Who != "from a later version" {
+	if got := decodeAct("from a later version"); got.Who != "from a later version" {
 		t.Errorf("%+v", got)
 	}
 }
@@ -38,11 +38,11 @@ func TestActsFitIntoNotices(t *testing.T) {
 func TestRefusalsAreReadable(t *testing.T) {
 	refused := admin.Act{Who: "ann (1000)", What: "peer role reader", On: "host-a", Peer: "host-a",
 		Result: "this peer has the role user, and only an admin may do that: permission denied"}
-	if got := actOfText(textOfAct(refused)); got.Result != refused.Result {
+	if got := decodeAct(encodeAct(refused)); got.Result != refused.Result {
 		t.Errorf("%q", got.Result)
 	}
 	refused.Result = strings.Repeat("word ", 60)
-	if got := actOfText(textOfAct(refused)); !strings.HasSuffix(got.Result, " word…") {
+	if got := decodeAct(encodeAct(refused)); !strings.HasSuffix(got.Result, " word…") {
 		t.Errorf("%q", got.Result)
 	}
 }
@@ -54,7 +54,7 @@ func TestLogHasNoPaths(t *testing.T) {
 		{"/secret", "\"/secret\": not found", "a path", "refused"},
 		{"host-b", "it is the last admin", "host-b", "it is the last admin"},
 	} {
-		if on, why := forLog(admin.Act{On: c.on, Result: c.result}); on != c.logged || why != c.why {
+		if on, why := redactAct(admin.Act{On: c.on, Result: c.result}); on != c.logged || why != c.why {
 			t.Errorf("%+v: the log has %q and %q", c, on, why)
 		}
 	}

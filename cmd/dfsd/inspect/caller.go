@@ -23,19 +23,19 @@ type driveUser struct{ acl.Subject }
 
 // callerOf returns the user who has sent a request.
 func (in *Inspector) callerOf(ctx context.Context) driveUser {
-	return newCaller(onDrive(in.IDs, admin.CallerOf(ctx)), in.Roster.Role())
+	return newDriveUser(toDriveIDs(in.IDs, admin.CallerOf(ctx)), in.Roster.Role())
 }
 
 // actorOf returns the user whose rights limit an administrative request. The daemon's own user counts as root.
 func actorOf(ctx context.Context, ids people.IDs, role cluster.Role) driveUser {
 	if c := admin.CallerOf(ctx); c.IsOrdinary() {
-		return newCaller(onDrive(ids, c), role)
+		return newDriveUser(toDriveIDs(ids, c), role)
 	}
 	return driveUser{}
 }
 
-// onDrive returns a user of this machine with the numbers of the drive.
-func onDrive(ids people.IDs, c admin.Caller) admin.Caller {
+// toDriveIDs returns a user of this machine with the numbers of the drive.
+func toDriveIDs(ids people.IDs, c admin.Caller) admin.Caller {
 	d := admin.Caller{UID: ids.Users.Drive(c.UID)}
 	for _, g := range c.Groups {
 		d.Groups = append(d.Groups, ids.Groups.Drive(g))
@@ -43,8 +43,8 @@ func onDrive(ids people.IDs, c admin.Caller) admin.Caller {
 	return d
 }
 
-// newCaller returns c as a user of a machine with this role.
-func newCaller(c admin.Caller, role cluster.Role) driveUser {
+// newDriveUser returns c as a user of a machine with this role.
+func newDriveUser(c admin.Caller, role cluster.Role) driveUser {
 	groups := slices.Clone(c.Groups)
 	if role != cluster.Admin {
 		if c.UID == 0 {
@@ -56,23 +56,23 @@ func newCaller(c admin.Caller, role cluster.Role) driveUser {
 	return driveUser{acl.Subject{UID: c.UID, In: func(g uint32) bool { return slices.Contains(groups, g) }}}
 }
 
-// has reports whether u has all rights of want.
-func (u driveUser) has(f acl.FilePerms, want uint32) bool {
+// hasRights reports whether u has all rights of want.
+func (u driveUser) hasRights(f acl.FilePerms, want uint32) bool {
 	return u.UID == 0 || f.May(u.Subject, want)
 }
 
-// may is has for an inode of v.
-func (u driveUser) may(v *meta.FullView, n meta.Inode, want uint32) (bool, error) {
+// canAccess is has for an inode of v.
+func (u driveUser) canAccess(v *meta.FullView, n meta.Inode, want uint32) (bool, error) {
 	if u.UID == 0 {
 		return true, nil
 	}
 	f, err := v.Access(n)
-	return err == nil && u.has(f, want), err
+	return err == nil && u.hasRights(f, want), err
 }
 
-// need returns fault.Permission unless u has all rights of want to n, the inode of path.
-func (u driveUser) need(v *meta.FullView, n meta.Inode, want uint32, path string) error {
-	ok, err := u.may(v, n, want)
+// checkAccess returns fault.Permission unless u has all rights of want to n, the inode of path.
+func (u driveUser) checkAccess(v *meta.FullView, n meta.Inode, want uint32, path string) error {
+	ok, err := u.canAccess(v, n, want)
 	if err == nil && !ok {
 		err = fault.Advise(fault.New("path", fault.Permission, "%q", path), "ask its owner for the right")
 	}
@@ -83,7 +83,7 @@ func (u driveUser) need(v *meta.FullView, n meta.Inode, want uint32, path string
 func (u driveUser) list(v *meta.FullView, dir meta.Ino, after meta.DirCursor, most int) ([]meta.Dentry, error) {
 	d, err := v.Stat(dir)
 	if err == nil {
-		err = u.need(v, d, acl.MayRead|acl.MaySearch, ".")
+		err = u.checkAccess(v, d, acl.MayRead|acl.MaySearch, ".")
 	}
 	if err != nil {
 		return nil, err
@@ -91,8 +91,8 @@ func (u driveUser) list(v *meta.FullView, dir meta.Ino, after meta.DirCursor, mo
 	return v.List(dir, after, most)
 }
 
-// owns returns fault.Permission unless u is root or the owner of the thing with this name.
-func (u driveUser) owns(op, name string, owner uint32) error {
+// checkOwner returns fault.Permission unless u is root or the owner of the thing with this name.
+func (u driveUser) checkOwner(op, name string, owner uint32) error {
 	if u.UID == 0 || u.UID == owner {
 		return nil
 	}
@@ -108,7 +108,7 @@ type searchCheckedView struct {
 func (s searchCheckedView) Lookup(dir meta.Ino, name string) (meta.Inode, error) {
 	d, err := s.Stat(dir)
 	if err == nil && d.Type == meta.Dir {
-		err = s.who.need(s.FullView, d, acl.MaySearch, name)
+		err = s.who.checkAccess(s.FullView, d, acl.MaySearch, name)
 	}
 	if err != nil {
 		return meta.Inode{}, err

@@ -11,7 +11,7 @@ import (
 	"dfs/fs/meta"
 )
 
-func (in *Inspector) checks() check.Checker {
+func (in *Inspector) checker() check.Checker {
 	return check.Checker{Store: in.Store, Roster: in.Roster, Upkeep: in.Upkeep, Logs: in.Logs, CatchUp: in.catchUp}
 }
 
@@ -27,7 +27,7 @@ func (in *Inspector) Fsck(ctx context.Context, path string, quick bool) (doc adm
 // FsckParts implements admin.Node.
 func (in *Inspector) FsckParts(ctx context.Context, path string, quick bool, send func(admin.FsckPart) error) error {
 	var top meta.Inode
-	err := in.At(ctx, path, func(_ *meta.FullView, i meta.Inode) error {
+	err := in.WithInode(ctx, path, func(_ *meta.FullView, i meta.Inode) error {
 		top = i
 		return nil
 	})
@@ -35,7 +35,7 @@ func (in *Inspector) FsckParts(ctx context.Context, path string, quick bool, sen
 		return err
 	}
 
-	return in.checks().Fsck(ctx, path, top, quick, func(r check.FsckReport) error {
+	return in.checker().Fsck(ctx, path, top, quick, func(r check.FsckReport) error {
 		doc := admin.Fsck{Path: path, Files: r.Files, Extents: r.Extents, Bytes: r.Bytes, Bad: r.Bad,
 			DamagedFiles: r.DamagedFiles}
 		for _, f := range r.Damaged {
@@ -49,14 +49,14 @@ func (in *Inspector) FsckParts(ctx context.Context, path string, quick bool, sen
 	})
 }
 
-// judgeExtents says which extents of w are safe. m has the same extents.
-func (in *Inspector) judgeExtents(
+// markSafeExtents says which extents of w are safe. m has the same extents.
+func (in *Inspector) markSafeExtents(
 	ctx context.Context, v *meta.FullView, w *admin.Where, layout placement.Layout, m extent.Map,
 ) {
 	ctx, cancel := context.WithTimeout(ctx, in.Net.ScaleTimeout(whereLogs))
 	defer cancel()
 	state := func(n, k int) *string { return &w.Extents[n].Replicas[k].State }
-	for n, why := range in.checks().UnsafeReasons(ctx, v, layout, m, state) {
+	for n, why := range in.checker().UnsafeReasons(ctx, v, layout, m, state) {
 		w.Extents[n].Safe = why == ""
 		if why != "" && w.Unsafe == "" {
 			w.Unsafe = fmt.Sprintf("the extent at %d %s", m[n].Off, why)
@@ -69,5 +69,5 @@ func (in *Inspector) Durable(ctx context.Context, path string) (bool, error) {
 	if err := in.checkStuck(ctx, path); err != nil {
 		return false, err
 	}
-	return in.checks().DurableAt(ctx, in.Flushes, path, in.At)
+	return in.checker().DurableAt(ctx, in.Flushes, path, in.WithInode)
 }

@@ -110,20 +110,20 @@ func (c *ClockMonitor) peerLocked(id cluster.PeerID) *peerClock {
 	return c.peers[id]
 }
 
-// askPeers reads the clocks of the peers that can answer, unless it has just done so.
-func (c *ClockMonitor) askPeers(ctx context.Context, v cluster.View) {
+// queryPeers reads the clocks of the peers that can answer, unless it has just done so.
+func (c *ClockMonitor) queryPeers(ctx context.Context, v cluster.View) {
 	var calls sync.WaitGroup
 	for _, p := range v.Peers {
 		answers := p.ID != v.Self && p.Level >= level.WayBack && p.Seen == cluster.Alive && !c.Net.IsSilent(p.ID)
-		if answers && c.beginQuestion(p.ID) {
-			calls.Go(func() { c.askPeer(ctx, p.ID) })
+		if answers && c.beginQuery(p.ID) {
+			calls.Go(func() { c.queryPeer(ctx, p.ID) })
 		}
 	}
 	calls.Wait()
 }
 
-// beginQuestion reports whether it is time to ask a peer again.
-func (c *ClockMonitor) beginQuestion(id cluster.PeerID) bool {
+// beginQuery reports whether it is time to ask a peer again.
+func (c *ClockMonitor) beginQuery(id cluster.PeerID) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	known := c.peerLocked(id)
@@ -134,7 +134,7 @@ func (c *ClockMonitor) beginQuestion(id cluster.PeerID) bool {
 	return true
 }
 
-func (c *ClockMonitor) askPeer(ctx context.Context, id cluster.PeerID) {
+func (c *ClockMonitor) queryPeer(ctx context.Context, id cluster.PeerID) {
 	ctx, cancel := context.WithTimeout(ctx, clockWithin)
 	defer cancel()
 
@@ -169,9 +169,9 @@ func (c *ClockMonitor) offsets(v cluster.View) map[cluster.PeerID]time.Duration 
 	return offsets
 }
 
-// problem names the clocks that differ by more than clock.SkewMax, or returns "".
-func (c *ClockMonitor) problem(ctx context.Context, v cluster.View) string {
-	c.askPeers(ctx, v)
+// describeSkew names the clocks that differ by more than clock.SkewMax, or returns "".
+func (c *ClockMonitor) describeSkew(ctx context.Context, v cluster.View) string {
+	c.queryPeers(ctx, v)
 	return describeClocks(v, c.offsets(v))
 }
 

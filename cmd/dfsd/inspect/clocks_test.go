@@ -57,7 +57,7 @@ func TestStampsShowTheClockOfAPeerThatCannotBeAsked(t *testing.T) {
 		}
 		expect := func(when, want string) {
 			t.Helper()
-			if got := clocks.problem(t.Context(), v); got != want {
+			if got := clocks.describeSkew(t.Context(), v); got != want {
 				t.Errorf("%s: %q", when, got)
 			}
 		}

@@ -21,14 +21,14 @@ func (in *Inspector) Closed(ctx context.Context, w echo.Writer, inos []meta.Ino)
 		return nil, 0, fault.New("writers", fault.Ended, "older peers cannot tell which writers have died")
 	}
 
-	peer, err := in.peerOf(w.Session)
+	peer, err := in.sessionPeer(w.Session)
 	peers := []cluster.PeerID{peer}
 	if err == nil && w.Others {
 		if err = in.Store.Barrier(ctx); err == nil {
 			peers, err = in.Flushes.PossibleWriters()
 		}
 	}
-	if err != nil || slices.ContainsFunc(peers, in.silent) { // other events would wait for its answer
+	if err != nil || slices.ContainsFunc(peers, in.isSilent) { // other events would wait for its answer
 		return nil, 0, err
 	}
 
@@ -46,13 +46,14 @@ func (in *Inspector) Closed(ctx context.Context, w echo.Writer, inos []meta.Ino)
 	if err := in.Store.Barrier(ctx); err != nil {
 		return nil, 0, err
 	}
-	if _, err := in.peerOf(w.Session); err != nil { // a peer that has just had a power cut reports no writer either
+	// A peer that has just had a power cut reports no writer either.
+	if _, err := in.sessionPeer(w.Session); err != nil {
 		return nil, 0, err
 	}
 	return closed, redone, nil
 }
 
-func (in *Inspector) silent(p cluster.PeerID) bool { return p != in.ID.ID() && in.Net.IsSilent(p) }
+func (in *Inspector) isSilent(p cluster.PeerID) bool { return p != in.ID.ID() && in.Net.IsSilent(p) }
 
 // redoneOn returns another peer's drive.Mount.Redone.
 func (in *Inspector) redoneOn(ctx context.Context, peer cluster.PeerID) (uint64, error) {
@@ -66,8 +67,8 @@ func (in *Inspector) redoneOn(ctx context.Context, peer cluster.PeerID) (uint64,
 	return reply.Redone, errs[0]
 }
 
-// peerOf returns the peer of a session, or fault.Ended. The session 0 has no peer, and never ends.
-func (in *Inspector) peerOf(session uint64) (peer cluster.PeerID, err error) {
+// sessionPeer returns the peer of a session, or fault.Ended. The session 0 has no peer, and never ends.
+func (in *Inspector) sessionPeer(session uint64) (peer cluster.PeerID, err error) {
 	if session == 0 {
 		return peer, nil
 	}

@@ -18,7 +18,7 @@ func (in *Inspector) TreeSettings(ctx context.Context, path string, onlyTop bool
 		return doc, err
 	}
 
-	err = in.At(ctx, path, func(v *meta.FullView, top meta.Inode) error {
+	err = in.WithInode(ctx, path, func(v *meta.FullView, top meta.Inode) error {
 		if top.Type != meta.Dir {
 			return fault.New(path, fault.NotDir, "only directories have settings")
 		}

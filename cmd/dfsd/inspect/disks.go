@@ -36,21 +36,21 @@ func (o *Observer) ServeDisks(_ context.Context, _ cluster.PeerID, _ wire.Kind, 
 	if err := body.DecodeInto(&disksMessage{}); err != nil {
 		return nil, err
 	}
-	doc, err := json.Marshal(o.disksHere())
+	doc, err := json.Marshal(o.localDisks())
 	return &disksMessage{doc}, err
 }
 
-// DiskOf returns a disk in the form of package admin.
-func DiskOf(i disks.DiskInfo) admin.Disk {
+// DescribeDisk returns a disk in the form of package admin.
+func DescribeDisk(i disks.DiskInfo) admin.Disk {
 	return admin.Disk{ID: i.ID, Path: i.Path, Data: i.First, State: string(i.State), Problem: i.Problem,
 		Shares: i.Shares, StoredBytes: i.Stored, CapacityBytes: i.Capacity, LimitBytes: i.Limit,
 		MovedBytes: i.Removed, Since: i.Since.UTC(), RepairAt: i.RepairAt.UTC(), Rebuilding: i.Rebuilds,
 		Copied: i.Copied}
 }
 
-func (o *Observer) disksHere() (all []admin.Disk) {
+func (o *Observer) localDisks() (all []admin.Disk) {
 	for _, i := range o.Upkeep.Blocks.Disks() {
-		d := DiskOf(i)
+		d := DescribeDisk(i)
 		d.Verification = o.Upkeep.Verification(i.ID)
 		all = append(all, d)
 	}
@@ -74,19 +74,19 @@ func (o *Observer) Disks(ctx context.Context, here bool) (admin.Disks, error) {
 	all := make([]admin.PeerDisks, len(peers))
 	var asking sync.WaitGroup
 	for i, p := range peers {
-		asking.Go(func() { all[i] = o.disksThere(ctx, p) })
+		asking.Go(func() { all[i] = o.queryPeerDisks(ctx, p) })
 	}
 	asking.Wait()
 
 	self, _ := o.Roster.Member(o.ID.ID())
-	all = append(all, admin.PeerDisks{Peer: o.ID.ID().String(), Name: cmp.Or(self.Name, o.Name), Disks: o.disksHere()})
+	all = append(all, admin.PeerDisks{Peer: o.ID.ID().String(), Name: cmp.Or(self.Name, o.Name), Disks: o.localDisks()})
 	slices.SortFunc(all, func(a, b admin.PeerDisks) int {
 		return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.Peer, b.Peer))
 	})
 	return admin.Disks{Peers: all}, nil
 }
 
-func (o *Observer) disksThere(ctx context.Context, p cluster.Peer) admin.PeerDisks {
+func (o *Observer) queryPeerDisks(ctx context.Context, p cluster.Peer) admin.PeerDisks {
 	doc := admin.PeerDisks{Peer: p.ID.String(), Name: p.Name, Disks: []admin.Disk{}}
 	if o.Store.Machine.Level() < level.Safety {
 		doc.Unknown = "not all peers are updated"
@@ -131,7 +131,7 @@ func (o *Observer) AddDisk(_ context.Context, ask admin.DiskAsk) (admin.Disk, er
 		return admin.Disk{}, err
 	}
 	i, err := o.Upkeep.Blocks.Find(id)
-	return DiskOf(i), err
+	return DescribeDisk(i), err
 }
 
 // RaiseCapacity implements admin.Node.
@@ -149,7 +149,7 @@ func (o *Observer) RemoveDisk(ctx context.Context, ask admin.DiskAsk) (admin.Dis
 		return admin.Disk{}, err
 	}
 	if now, err := o.Upkeep.Blocks.Find(i.ID); err == nil {
-		return DiskOf(now), nil
+		return DescribeDisk(now), nil
 	}
 	return admin.Disk{ID: i.ID, Path: i.Path, State: admin.DiskRemoved, Problem: i.Problem}, nil
 }
@@ -157,7 +157,7 @@ func (o *Observer) RemoveDisk(ctx context.Context, ask admin.DiskAsk) (admin.Dis
 // diskMetrics returns the metrics of this peer's disks.
 func (o *Observer) diskMetrics() (all []admin.Metric) {
 	seen := map[string]bool{}
-	for _, d := range o.disksHere() {
+	for _, d := range o.localDisks() {
 		if seen[d.Path] { // a series must be unique
 			continue
 		}

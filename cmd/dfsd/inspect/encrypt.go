@@ -75,8 +75,8 @@ func (e *Encrypter) Progress() admin.Encryption {
 	s.Running = known.IsRunning()
 	s.DoneBytes = known.Done
 	s.LeftBytes = max(0, known.Left)
-	s.Began = moment(known.Began)
-	s.Ended = moment(known.Ended)
+	s.Began = timeOrNil(known.Began)
+	s.Ended = timeOrNil(known.Ended)
 	s.Note = known.Note
 	if took := time.Since(time.Unix(0, known.Began)); known.IsRunning() && known.Done > 0 && took > 0 {
 		seconds := took.Seconds() / float64(known.Done) * float64(known.Left)

@@ -51,7 +51,7 @@ func (o *Observer) describeFarState(s *admin.FarStatus, p cluster.Peer) {
 		s.NoState = "it is too full for the first one"
 	case !p.Available():
 		s.NoState = "it is away, and has not got the first one"
-	case lostForFar(v, o.Roster.View()):
+	case hasLostFarData(v, o.Roster.View()):
 		s.NoState = "lost bytes hold it up; dfsctl fsck names the files"
 	case len(f.List) == 0 && f.Last != 0:
 		s.NoState = "the last one has given way or become a snapshot; the next begins within an hour"
@@ -60,8 +60,8 @@ func (o *Observer) describeFarState(s *admin.FarStatus, p cluster.Peer) {
 	}
 }
 
-// lostForFar reports whether far peers wait for data that only dead and removed peers have.
-func lostForFar(v *meta.FullView, members cluster.View) bool {
+// hasLostFarData reports whether far peers wait for data that only dead and removed peers have.
+func hasLostFarData(v *meta.FullView, members cluster.View) bool {
 	var left []cluster.PeerID
 	for _, p := range members.Peers {
 		if p.State != cluster.Dead {
@@ -89,8 +89,8 @@ func farTrouble(peers []admin.PeerStatus) string {
 	return ""
 }
 
-// keepsNear reports whether there are far peers, and data with the layout w will not be on them in the end.
-func (in *Inspector) keepsNear(j *placement.SafetyJudge, w placement.Layout) bool {
+// staysNear reports whether there are far peers, and data with the layout w will not be on them in the end.
+func (in *Inspector) staysNear(j *placement.SafetyJudge, w placement.Layout) bool {
 	becomesStripes := w.IsStriped() && int(w.Data)+int(w.Parity) <= j.MemberCount()
 	stripesStay := in.Machine.Level() < level.Programs
 	return len(j.FarMembers()) > 0 && ((becomesStripes && stripesStay) || len(j.FarFor(w.Goal())) == 0)

@@ -85,7 +85,7 @@ func (s *Snapshotter) farStatesAndRisk(ctx context.Context, silent []string) (f 
 	hints := s.Roster.AllHints() // before the state: a peer withdraws lost replicas before it ends its survey
 	var sound []cluster.PeerID
 	for _, p := range placement.WithoutFar(s.Roster.View()).Peers {
-		if h := hints[p.ID]; serves(&p) && !slices.Contains(silent, p.Name) && !h.Surveying && h.Bad+h.Damaged == 0 {
+		if h := hints[p.ID]; isServing(&p) && !slices.Contains(silent, p.Name) && !h.Surveying && h.Bad+h.Damaged == 0 {
 			if now, err := s.Stores.StoreCondition(ctx, p.ID); err == nil && !now.Unverified {
 				sound = append(sound, p.ID)
 			}

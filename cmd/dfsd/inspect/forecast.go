@@ -28,8 +28,8 @@ type dataRisk struct {
 	bounds bool
 }
 
-// exposureOf reads the histogram and the reports of the members in v.
-func exposureOf(
+// assessDataRisk reads the histogram and the reports of the members in v.
+func assessDataRisk(
 	s *drive.MetaStore, members cluster.View, hints map[cluster.PeerID]roster.PeerHints,
 ) (e dataRisk, err error) {
 	var sure, maybe []cluster.PeerID
@@ -47,7 +47,7 @@ func exposureOf(
 			continue
 		}
 		maybe = append(maybe, p.ID)
-		if serves(&p) {
+		if isServing(&p) {
 			sure = append(sure, p.ID)
 		}
 		e.unreadable += hints[p.ID].Unreadable
@@ -60,7 +60,7 @@ func exposureOf(
 	if e.bounds {
 		e.doubt = lacking + " is without one of its disks"
 	}
-	if names := Surveying(members, hints); e.doubt == "" && len(names) > 0 {
+	if names := SurveyingPeers(members, hints); e.doubt == "" && len(names) > 0 {
 		e.doubt = names[0] + " has not checked its copies yet"
 	}
 	e.doubt = cmp.Or(e.doubt, check.UnverifiedDisk(members, hints))
@@ -79,8 +79,8 @@ func exposureOf(
 	return e, nil
 }
 
-// serves reports whether a peer can serve reads and vote now.
-func serves(p *cluster.Peer) bool { return p.Seen == cluster.Alive && !p.Stalled }
+// isServing reports whether a peer can serve reads and vote now.
+func isServing(p *cluster.Peer) bool { return p.Seen == cluster.Alive && !p.Stalled }
 
 // forgetEmptySurveys returns hints in which only peers with replicas survey their stores. A new peer cannot lack any.
 func forgetEmptySurveys(
@@ -101,8 +101,8 @@ func forgetEmptySurveys(
 	return hints
 }
 
-// fullPeers names the members that have no room for another extent, as a clause of a sentence, or returns "".
-func fullPeers(v cluster.View) string {
+// fullPeersClause names the members that have no room for another extent, as a clause of a sentence, or returns "".
+func fullPeersClause(v cluster.View) string {
 	var names []string
 	for _, p := range v.Peers {
 		if p.Counts() && drive.IsFull(p) {
@@ -116,8 +116,8 @@ func fullPeers(v cluster.View) string {
 	return "; no room is left on " + strings.Join(names, ", ")
 }
 
-// fewStoring says which members take no data, as a clause of a sentence, or returns "".
-func fewStoring(v *cluster.View) string {
+// fewStoringClause says which members take no data, as a clause of a sentence, or returns "".
+func fewStoringClause(v *cluster.View) string {
 	for _, p := range v.Peers {
 		if p.State == cluster.Draining && !p.NoStore {
 			return fmt.Sprintf("; %s is being drained, so its copies do not count", p.Name)
@@ -129,8 +129,8 @@ func fewStoring(v *cluster.View) string {
 	return ""
 }
 
-// Surveying returns the names of the members that are still checking their stores after a start.
-func Surveying(members cluster.View, hints map[cluster.PeerID]roster.PeerHints) (names []string) {
+// SurveyingPeers returns the names of the members that are still checking their stores after a start.
+func SurveyingPeers(members cluster.View, hints map[cluster.PeerID]roster.PeerHints) (names []string) {
 	for _, p := range members.Peers {
 		if p.Seen != cluster.Dead && hints[p.ID].Surveying {
 			names = append(names, p.Name)
@@ -148,14 +148,14 @@ func (r dataRisk) headline() string {
 	if r.damaged { // only reading finds rot
 		command = "dfsctl fsck"
 	}
-	text := fmt.Sprintf("%s cannot be read now (%s lists the files)", r.amount(r.unreadable), command)
+	text := fmt.Sprintf("%s cannot be read now (%s lists the files)", r.amountText(r.unreadable), command)
 	if r.counting {
 		text += "; the count is not finished"
 	}
 	return text
 }
 
-func (r dataRisk) amount(bytes int64) string {
+func (r dataRisk) amountText(bytes int64) string {
 	if r.bounds {
 		return "up to " + cluster.FormatBytes(bytes)
 	}
@@ -167,7 +167,7 @@ func (r dataRisk) caveat(v cluster.View, lost meta.DataAmount) (clause string) {
 	most := lost.Bytes()
 	for _, p := range v.Peers {
 		if only := r.sole[p.ID].Bytes(); only > most {
-			clause = fmt.Sprintf("; %s depends on %s alone", r.amount(only), p.Name)
+			clause = fmt.Sprintf("; %s depends on %s alone", r.amountText(only), p.Name)
 			most = only
 		}
 	}
@@ -180,9 +180,9 @@ func (r dataRisk) caveat(v cluster.View, lost meta.DataAmount) (clause string) {
 	return clause + "; more may be at risk: " + r.doubt
 }
 
-// nextFailure describes in one sentence what the failure of another peer would cost. It names the peer whose failure
-// costs most.
-func (r dataRisk) nextFailure(v cluster.View) string {
+// describeNextFailure describes in one sentence what the failure of another peer would cost. It names the peer whose
+// failure costs most.
+func (r dataRisk) describeNextFailure(v cluster.View) string {
 	voters := 0
 	there := 0
 	too := ""
@@ -194,7 +194,7 @@ func (r dataRisk) nextFailure(v cluster.View) string {
 		}
 		if v.Peers[i].Voter {
 			voters++
-			if serves(&v.Peers[i]) {
+			if isServing(&v.Peers[i]) {
 				there++
 			}
 		}
@@ -206,7 +206,7 @@ func (r dataRisk) nextFailure(v cluster.View) string {
 	lost := meta.DataAmount{}
 	for i := range v.Peers {
 		p := &v.Peers[i]
-		if !serves(p) {
+		if !isServing(p) {
 			continue
 		}
 		stops := critical && p.Voter
@@ -223,7 +223,7 @@ func (r dataRisk) nextFailure(v cluster.View) string {
 		until = "it is back"
 	}
 
-	bytes := r.amount(lost.Bytes())
+	bytes := r.amountText(lost.Bytes())
 	caveat := r.caveat(v, lost)
 	switch {
 	case worstStops && lost.Blocks > 0:
@@ -245,7 +245,7 @@ func (r dataRisk) nextFailure(v cluster.View) string {
 
 const noCost = "the drive goes on and all data can be read"
 
-// withRelay corrects a result of nextFailure for a cluster in which only relay connects the other machines.
+// withRelay corrects a result of describeNextFailure for a cluster in which only relay connects the other machines.
 func withRelay(cost, relay string) string {
 	if cost == "" || strings.HasSuffix(cost, noCost) {
 		return fmt.Sprintf("if %s fails, the drive stops until it is back: the others reach each other only through it",
@@ -254,8 +254,8 @@ func withRelay(cost, relay string) string {
 	return fmt.Sprintf("%s; %s is the only peer that connects the others", cost, relay)
 }
 
-// sharedMachines describes the peers that fail together because they run on one machine, or returns "".
-func sharedMachines(v cluster.View) string {
+// describeSharedMachines describes the peers that fail together because they run on one machine, or returns "".
+func describeSharedMachines(v cluster.View) string {
 	byHost := map[string][]string{}
 	for _, p := range v.Peers {
 		if p.Host != "" && p.Counts() {

@@ -44,7 +44,7 @@ func TestTheCostOfTheNextFailure(t *testing.T) {
 			"if one peer fails, the drive goes on and all data can be read"},
 	} {
 		e := dataRisk{sole: c.sole}
-		if got := e.nextFailure(cluster.NewView(cluster.PeerID{'a'}, 1, c.peers)); got != c.want {
+		if got := e.describeNextFailure(cluster.NewView(cluster.PeerID{'a'}, 1, c.peers)); got != c.want {
 			t.Errorf("%s: %q", c.name, got)
 		}
 	}

@@ -23,7 +23,7 @@ const relayouts = 64 // maximum of files whose layout changes at once
 
 // ConvertLayout implements admin.Node.
 func (in *Inspector) ConvertLayout(ctx context.Context, path string) (admin.Conversion, error) {
-	top, err := in.directory(ctx, path)
+	top, err := in.lookupDir(ctx, path)
 	if err != nil {
 		return admin.Conversion{}, err
 	}
@@ -31,7 +31,7 @@ func (in *Inspector) ConvertLayout(ctx context.Context, path string) (admin.Conv
 	files := []meta.Ino{} // nil would convert the whole drive
 	var set errgroup.Group
 	set.SetLimit(relayouts)
-	_, err = in.below(ctx, top, func(i meta.Inode, elsewhere bool) {
+	_, err = in.walkBelow(ctx, top, func(i meta.Inode, elsewhere bool) {
 		if i.Type == meta.File {
 			files = append(files, i.Ino)
 		}
@@ -69,7 +69,7 @@ func conversionOf(r rewrite.ConvertStatus, err error) (admin.Conversion, error) 
 
 // PlanLayout implements admin.Node.
 func (in *Inspector) PlanLayout(ctx context.Context, path, text string) (admin.LayoutPlan, error) {
-	top, err := in.directory(ctx, path)
+	top, err := in.lookupDir(ctx, path)
 	if err != nil {
 		return admin.LayoutPlan{}, err
 	}
@@ -84,16 +84,16 @@ func (in *Inspector) PlanLayout(ctx context.Context, path, text string) (admin.L
 	}
 
 	judge := placement.JudgeOf(in.Roster.View())
-	p := planOf(w, judge.MemberCount())
-	if far := len(judge.FarMembers()); !in.keepsNear(judge, w) {
+	p := layoutCost(w, judge.MemberCount())
+	if far := len(judge.FarMembers()); !in.staysNear(judge, w) {
 		p.Space = p.Space + float64(far)
 		p.Failures = p.Failures + far
 	}
 	p.Path = path
-	p.Layout = in.layoutOf(w)
+	p.Layout = in.describeLayout(w)
 
 	var files []meta.Ino
-	shut, err := in.below(ctx, top, func(i meta.Inode, _ bool) {
+	shut, err := in.walkBelow(ctx, top, func(i meta.Inode, _ bool) {
 		if i.Type == meta.File {
 			files = append(files, i.Ino)
 		}
@@ -112,7 +112,7 @@ func (in *Inspector) PlanLayout(ctx context.Context, path, text string) (admin.L
 	}
 	defer v.Close()
 	for _, ino := range files {
-		bytes, stored, err := taken(ctx, v, ino)
+		bytes, stored, err := fileUsage(ctx, v, ino)
 		if err = ignoreNotExist(err); err != nil {
 			return p, err
 		}
@@ -125,9 +125,9 @@ func (in *Inspector) PlanLayout(ctx context.Context, path, text string) (admin.L
 	return p, nil
 }
 
-// taken returns the number of a file's data bytes without holes, and the disk space of its replicas and its part of
+// fileUsage returns the number of a file's data bytes without holes, and the disk space of its replicas and its part of
 // stripes.
-func taken(ctx context.Context, v *meta.FullView, ino meta.Ino) (bytes, stored int64, err error) {
+func fileUsage(ctx context.Context, v *meta.FullView, ino meta.Ino) (bytes, stored int64, err error) {
 	for off := int64(0); ; {
 		m, err := v.ExtentsFrom(ino, off, wherePage)
 		if err != nil || len(m) == 0 {
@@ -148,8 +148,8 @@ func taken(ctx context.Context, v *meta.FullView, ino meta.Ino) (bytes, stored i
 	}
 }
 
-// planOf returns the cost of w for each byte in a cluster with this number of peers.
-func planOf(w placement.Layout, members int) admin.LayoutPlan {
+// layoutCost returns the cost of w for each byte in a cluster with this number of peers.
+func layoutCost(w placement.Layout, members int) admin.LayoutPlan {
 	copies := max(1, min(placement.TargetCopies(w, members), members))
 	// too few peers for a stripe, so the data stays replicated
 	if !w.IsStriped() || int(w.Data)+int(w.Parity) > members {
@@ -160,9 +160,9 @@ func planOf(w placement.Layout, members int) admin.LayoutPlan {
 	return admin.LayoutPlan{Space: (k + m) / k, Failures: int(w.Parity), Repair: k}
 }
 
-// directory returns the inode that a path names, which must be a directory.
-func (in *Inspector) directory(ctx context.Context, path string) (top meta.Inode, err error) {
-	err = in.At(ctx, path, func(_ *meta.FullView, i meta.Inode) error {
+// lookupDir returns the inode that a path names, which must be a directory.
+func (in *Inspector) lookupDir(ctx context.Context, path string) (top meta.Inode, err error) {
+	err = in.WithInode(ctx, path, func(_ *meta.FullView, i meta.Inode) error {
 		top = i
 		if i.Type != meta.Dir {
 			return fault.New(path, fault.NotDir, "a layout is a directory's")
@@ -172,9 +172,11 @@ func (in *Inspector) directory(ctx context.Context, path string) (top meta.Inode
 	return top, err
 }
 
-// below calls fn for all files and directories below a directory, once for each inode. elsewhere says that a file also
-// has a name outside. It leaves out the contents of the directories that the user may not list, and counts these.
-func (in *Inspector) below(ctx context.Context, top meta.Inode, fn func(i meta.Inode, elsewhere bool)) (int, error) {
+// walkBelow calls fn for all files and directories below a directory, once for each inode. elsewhere says that a file
+// also has a name outside. It leaves out the contents of the directories that the user may not list, and counts these.
+func (in *Inspector) walkBelow(
+	ctx context.Context, top meta.Inode, fn func(i meta.Inode, elsewhere bool),
+) (int, error) {
 	who := actorOf(ctx, in.IDs, in.Roster.Role())
 	shut := 0
 	linked := map[meta.Ino]meta.Inode{} // the files with several names; Nlink counts those that were not seen

@@ -17,12 +17,12 @@ func (in *Inspector) ApplyLayouts(ctx context.Context, path string) (admin.Conve
 	if in.FS != nil { // a paused writer has open files, and a conversion sees only their committed bytes
 		_ = in.FS.LogAll(ctx) // a flush that fails may need the room that the conversion makes
 	}
-	top, err := in.directory(ctx, path)
+	top, err := in.lookupDir(ctx, path)
 	if err != nil {
 		return admin.Conversion{}, err
 	}
 	files := []meta.Ino{} // nil would convert the whole drive
-	_, err = in.below(ctx, top, func(i meta.Inode, _ bool) {
+	_, err = in.walkBelow(ctx, top, func(i meta.Inode, _ bool) {
 		if i.Type == meta.File && i.Layout.IsStriped() {
 			files = append(files, i.Ino)
 		}

@@ -9,8 +9,9 @@ import (
 	"dfs/net/peer"
 )
 
-// linkOf describes for people how this peer reaches another one: the way, and the name of the relay if there is one.
-func linkOf(net *peer.Net, members *roster.Roster, id cluster.PeerID) (link, relay string) {
+// describeLink describes for people how this peer reaches another one: the way, and the name of the relay if there is
+// one.
+func describeLink(net *peer.Net, members *roster.Roster, id cluster.PeerID) (link, relay string) {
 	way, by := net.ConnKindTo(id)
 	if way == peer.Relayed {
 		relay = members.NameOf(by)

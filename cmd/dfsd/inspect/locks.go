@@ -28,7 +28,7 @@ func (in *Inspector) Locks(ctx context.Context, path string) (doc admin.Locks, e
 	if path == "" {
 		return in.allLocks(ctx, doc)
 	}
-	err = in.At(ctx, path, func(v *meta.FullView, i meta.Inode) error {
+	err = in.WithInode(ctx, path, func(v *meta.FullView, i meta.Inode) error {
 		if i.Type == meta.Dir {
 			return fault.New(path, fault.IsDir, "say which file in it, or none for all")
 		}
@@ -75,7 +75,7 @@ func (in *Inspector) locksOf(
 	f = admin.LockedFile{Ino: uint64(ino), Held: []admin.Lock{}, Waiting: []admin.Lock{}}
 	t, err := v.Locks(ino)
 	if err == nil && in.FS != nil {
-		t, err = in.ungranted(ctx, ino, t, silent)
+		t, err = in.resolveReservations(ctx, ino, t, silent)
 	}
 	if err != nil {
 		return f, err
@@ -83,14 +83,14 @@ func (in *Inspector) locksOf(
 
 	err = in.Store.ReadFacts(func(facts state.View) error {
 		for _, l := range t.Held {
-			x, err := lockOf(facts, l)
+			x, err := describeLock(facts, l)
 			if err != nil {
 				return err
 			}
 			f.Held = append(f.Held, x)
 		}
 		for _, w := range t.Waits {
-			x, err := lockOf(facts, w.Lock)
+			x, err := describeLock(facts, w.Lock)
 			if err != nil {
 				return err
 			}
@@ -101,9 +101,9 @@ func (in *Inspector) locksOf(
 	return f, err
 }
 
-// ungranted returns the locks of an inode that programs have. In t, which is from the log, a mount may have a
+// resolveReservations returns the locks of an inode that programs have. In t, which is from the log, a mount may have a
 // reservation instead of locks that it granted itself. This mount knows its own, and others bring theirs into the log.
-func (in *Inspector) ungranted(
+func (in *Inspector) resolveReservations(
 	ctx context.Context, ino meta.Ino, t lock.Table, silent silentSessions,
 ) (lock.Table, error) {
 	for range reservationLooks {
@@ -113,7 +113,7 @@ func (in *Inspector) ungranted(
 		}
 		if session := t.Held[at].Owner.Session; session != in.Session.ID.Load() && !silent[session] {
 			short, cancel := context.WithTimeout(ctx, in.Net.ScaleTimeout(reservationWithin))
-			silent[session] = in.ask(short, meta.Inode{Ino: ino, DelegatedTo: session}) != nil
+			silent[session] = in.recallDelegation(short, meta.Inode{Ino: ino, DelegatedTo: session}) != nil
 			cancel()
 		}
 		var err error
@@ -127,7 +127,7 @@ func (in *Inspector) ungranted(
 // SessionText returns a session's number as people see it.
 func SessionText(id uint64) string { return fmt.Sprintf("%x", id) }
 
-func lockOf(facts state.View, l lock.Lock) (admin.Lock, error) {
+func describeLock(facts state.View, l lock.Lock) (admin.Lock, error) {
 	x := admin.Lock{Kind: admin.LockRange, Mode: admin.LockShared, Offset: l.From, PID: l.PID,
 		Session: SessionText(l.Owner.Session)}
 	if l.Whole {

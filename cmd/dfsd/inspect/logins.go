@@ -84,7 +84,7 @@ func (l *LoginExchange) Run(ctx context.Context) error {
 		l.waited.Store(pause == loginsEvery)
 		l.exchange(ctx, false)
 		self, _ := l.Roster.Member(l.Roster.Self)
-		if text := taken.due(l.compare(l.Roster.View()).Conflicts, self.Name, time.Now()); text != "" {
+		if text := taken.dueEvent(l.compare(l.Roster.View()).Conflicts, self.Name, time.Now()); text != "" {
 			l.Events.Add(numberTaken, text)
 		}
 		if !clock.Sleep(ctx, pause) {
@@ -93,25 +93,25 @@ func (l *LoginExchange) Run(ctx context.Context) error {
 	}
 }
 
-// own reads this machine's logins anew.
-func (l *LoginExchange) own() loginsDoc {
+// readOwn reads this machine's logins anew.
+func (l *LoginExchange) readOwn() loginsDoc {
 	own := l.IDs.Local(l.Everybody)
 	l.known.Store(l.Roster.Self, own)
-	l.remember(nil)
+	l.updateRegister(nil)
 	return loginsDoc{Logins: own, Register: l.Register.Get()}
 }
 
-// learn takes the logins of any peer, and the register of an admin.
-func (l *LoginExchange) learn(from cluster.PeerID, m loginsMessage) (theirs loginsDoc, err error) {
+// mergeReceived takes the logins of any peer, and the register of an admin.
+func (l *LoginExchange) mergeReceived(from cluster.PeerID, m loginsMessage) (theirs loginsDoc, err error) {
 	if err := json.Unmarshal(m.Doc, &theirs); err != nil {
 		return theirs, fault.WrapKind("logins", fault.Invalid, err)
 	}
 	if sender, ok := l.Roster.Member(from); !ok || sender.Role != cluster.Admin {
 		theirs.Register = nil
 	}
-	l.remember(theirs.Register) // former people come before the accounts that have their numbers now
+	l.updateRegister(theirs.Register) // former people come before the accounts that have their numbers now
 	l.known.Store(from, theirs.Checked())
-	l.remember(nil)
+	l.updateRegister(nil)
 	return theirs, nil
 }
 
@@ -123,16 +123,16 @@ func (l *LoginExchange) ServeLogins(
 	if err := b.DecodeInto(&m); err != nil {
 		return nil, err
 	}
-	own := l.own()
-	theirs, err := l.learn(from, m)
+	own := l.readOwn()
+	theirs, err := l.mergeReceived(from, m)
 	own.Register = l.Register.Get()
-	own.Person = l.personHere(theirs.Who, own.Logins)
+	own.Person = l.localPerson(theirs.Who, own.Logins)
 	return own.message(), err
 }
 
 // exchange calls all peers, or only the living ones that lack this machine's present logins or register.
 func (l *LoginExchange) exchange(ctx context.Context, all bool) {
-	own := l.own()
+	own := l.readOwn()
 	if l.Store.Machine.Level() < level.Homes {
 		return
 	}
@@ -151,7 +151,7 @@ func (l *LoginExchange) exchange(ctx context.Context, all bool) {
 			if l.Net.Call(ctx, p.ID, own.message(), &reply) != nil {
 				return
 			}
-			if theirs, err := l.learn(p.ID, reply); err == nil {
+			if theirs, err := l.mergeReceived(p.ID, reply); err == nil {
 				l.told.Store(p.ID, loginsDoc{Logins: own.Logins, Register: own.Register.Merge(theirs.Register)})
 			}
 		})
@@ -159,17 +159,17 @@ func (l *LoginExchange) exchange(ctx context.Context, all bool) {
 	calls.Wait()
 }
 
-// byRank returns the admins and then the other peers, each in the order in which they joined.
-func byRank(v cluster.View) []cluster.Peer {
+// peersByRank returns the admins and then the other peers, each in the order in which they joined.
+func peersByRank(v cluster.View) []cluster.Peer {
 	return slices.SortedFunc(slices.Values(v.Peers), func(a, b cluster.Peer) int {
 		return cmp.Or(cmp.Compare(min(a.Role, cluster.User), min(b.Role, cluster.User)),
 			cmp.Compare(a.Joined, b.Joined))
 	})
 }
 
-// machines returns the peers whose logins are known, by rank, and the names of the others.
-func (l *LoginExchange) machines(v cluster.View) (all []people.MachineLogins, unknown []string) {
-	for _, p := range byRank(v) {
+// knownMachines returns the peers whose logins are known, by rank, and the names of the others.
+func (l *LoginExchange) knownMachines(v cluster.View) (all []people.MachineLogins, unknown []string) {
+	for _, p := range peersByRank(v) {
 		if known, ok := l.known.Load(p.ID); ok {
 			all = append(all, people.MachineLogins{Name: p.Name, Logins: known.(people.Logins)})
 		} else {
@@ -181,7 +181,7 @@ func (l *LoginExchange) machines(v cluster.View) (all []people.MachineLogins, un
 
 // compare uses the logins that are known.
 func (l *LoginExchange) compare(v cluster.View) admin.Logins {
-	machines, unknown := l.machines(v)
+	machines, unknown := l.knownMachines(v)
 	doc := admin.Logins{Unknown: unknown}
 	doc.Conflicts, doc.Fixes = l.Register.Get().Compare(machines)
 	doc.Groups = map[uint32]string{}
@@ -197,12 +197,12 @@ func (l *LoginExchange) compare(v cluster.View) admin.Logins {
 func (l *LoginExchange) CompareLogins(ctx context.Context) (admin.Logins, error) {
 	l.exchange(ctx, true)
 	doc := l.compare(l.Roster.View())
-	doc.LockedOut = l.lockedOut()
+	doc.LockedOut = l.lockedOutNote()
 	return doc, nil
 }
 
-// lockedOut finds the person who has both another name and another number here than on the first machine.
-func (l *LoginExchange) lockedOut() string {
+// lockedOutNote finds the person who has both another name and another number here than on the first machine.
+func (l *LoginExchange) lockedOutNote() string {
 	if os.Getuid() <= 0 || l.IDs.Users != nil {
 		return ""
 	}
@@ -223,20 +223,21 @@ func (l *LoginExchange) lockedOut() string {
 	if err != nil || root.UID == 0 || root.UID == me.UID {
 		return ""
 	}
-	if may, err := newCaller(onDrive(l.IDs, me), l.Roster.Role()).may(v, root, acl.MayWrite); may || err != nil {
+	if may, err := newDriveUser(toDriveIDs(l.IDs, me), l.Roster.Role()).canAccess(v, root, acl.MayWrite); may ||
+		err != nil {
 		return ""
 	}
 
-	pairs := fmt.Sprintf("map-user %d=%s", me.UID, l.named(people.User, root.UID))
+	pairs := fmt.Sprintf("map-user %d=%s", me.UID, l.numberWithName(people.User, root.UID))
 	if root.GID != 0 && root.GID != me.Groups[0] {
-		pairs += fmt.Sprintf(" map-group %d=%s", me.Groups[0], l.named(people.Group, root.GID))
+		pairs += fmt.Sprintf(" map-group %d=%s", me.Groups[0], l.numberWithName(people.Group, root.GID))
 	}
 	return fmt.Sprintf("%s cannot create files at the top of the drive, which belongs to user %d; if that is the same "+
 		"person: dfsd config set %s", admin.UserName(int(me.UID)), root.UID, pairs)
 }
 
-// named returns a number of the drive as the right side of a pair, with its name if a peer has one.
-func (l *LoginExchange) named(k people.Kind, number uint32) string {
+// numberWithName returns a number of the drive as the right side of a pair, with its name if a peer has one.
+func (l *LoginExchange) numberWithName(k people.Kind, number uint32) string {
 	for _, id := range l.Roster.IDs() {
 		known, _ := l.known.Load(id)
 		logins, _ := known.(people.Logins)
@@ -249,8 +250,8 @@ func (l *LoginExchange) named(k people.Kind, number uint32) string {
 	return fmt.Sprint(number)
 }
 
-// note returns the part of the status about a number that means two accounts, or "".
-func (l *LoginExchange) note(v cluster.View) string {
+// statusNote returns the part of the status about a number that means two accounts, or "".
+func (l *LoginExchange) statusNote(v cluster.View) string {
 	if all := l.compare(v).Conflicts; len(all) > 0 && all[0].Shared {
 		return sharedNumberText(all[0])
 	}

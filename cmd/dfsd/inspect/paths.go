@@ -31,9 +31,9 @@ const askAgain = 10 * time.Millisecond
 
 const catchUpWithin = 2 * time.Second
 
-// walk finds the inode at the end of a path. It stops at an inode that is delegated to a mount, unless the given
+// resolvePath finds the inode at the end of a path. It stops at an inode that is delegated to a mount, unless the given
 // function returns true for that inode.
-func walk(v meta.View, path string, through func(meta.Inode) bool) (meta.Inode, error) {
+func resolvePath(v meta.View, path string, through func(meta.Inode) bool) (meta.Inode, error) {
 	at, err := v.Stat(meta.Root)
 	if err != nil {
 		return at, err
@@ -56,7 +56,7 @@ func walk(v meta.View, path string, through func(meta.Inode) bool) (meta.Inode, 
 
 		next, err := v.Lookup(trail[len(trail)-1].Ino, name)
 		if err != nil {
-			return next, notThere(path, name, err)
+			return next, pathError(path, name, err)
 		}
 		if next.DelegatedTo != 0 && !through(next) {
 			return next, nil
@@ -76,8 +76,8 @@ func walk(v meta.View, path string, through func(meta.Inode) bool) (meta.Inode, 
 	return trail[len(trail)-1], nil
 }
 
-// notThere returns the error for a path in which the element name does not exist.
-func notThere(path, name string, err error) error {
+// pathError returns the error for a path in which the element name does not exist.
+func pathError(path, name string, err error) error {
 	if errors.Is(err, fault.NotExist) {
 		if strings.HasSuffix(path, name) {
 			return fault.New("path", fault.NotExist, "%q", path)
@@ -87,14 +87,14 @@ func notThere(path, name string, err error) error {
 	return fault.Wrap(path, err)
 }
 
-// At runs fn on the newest state, with the inode at the end of path. If an inode on the path is delegated to another
-// mount, that mount must first end the delegation. An ordinary user must have the right to search the path.
-func (in *Inspector) At(ctx context.Context, path string, fn func(*meta.FullView, meta.Inode) error) error {
-	return in.atFor(ctx, actorOf(ctx, in.IDs, in.Roster.Role()), path, fn)
+// WithInode runs fn on the newest state, with the inode at the end of path. If an inode on the path is delegated to
+// another mount, that mount must first end the delegation. An ordinary user must have the right to search the path.
+func (in *Inspector) WithInode(ctx context.Context, path string, fn func(*meta.FullView, meta.Inode) error) error {
+	return in.withInodeAs(ctx, actorOf(ctx, in.IDs, in.Roster.Role()), path, fn)
 }
 
-// atFor is At for a user, who must have the right to search the directories on the way.
-func (in *Inspector) atFor(
+// withInodeAs is At for a user, who must have the right to search the directories on the way.
+func (in *Inspector) withInodeAs(
 	ctx context.Context, who driveUser, path string, fn func(*meta.FullView, meta.Inode) error,
 ) error {
 	for caughtUp := false; ; {
@@ -109,8 +109,8 @@ func (in *Inspector) atFor(
 			return err
 		}
 
-		ino, err := walk(searchCheckedView{v, who}, path, in.ours)
-		if err == nil && (ino.DelegatedTo == 0 || in.ours(ino)) {
+		ino, err := resolvePath(searchCheckedView{v, who}, path, in.isOwnDelegation)
+		if err == nil && (ino.DelegatedTo == 0 || in.isOwnDelegation(ino)) {
 			err = fn(v, ino)
 			v.Close()
 			return err
@@ -124,7 +124,7 @@ func (in *Inspector) atFor(
 		}
 
 		if err == nil {
-			err = in.ask(ctx, ino)
+			err = in.recallDelegation(ctx, ino)
 		}
 		if err != nil {
 			return err
@@ -150,15 +150,15 @@ func (in *Inspector) catchUpUnmounted(ctx context.Context) {
 	}
 }
 
-// ours reports whether an inode is delegated to this daemon's own mount. If so, the state has all its flushed changes
-// after a call of WaitLogged.
-func (in *Inspector) ours(i meta.Inode) bool {
+// isOwnDelegation reports whether an inode is delegated to this daemon's own mount. If so, the state has all its
+// flushed changes after a call of WaitLogged.
+func (in *Inspector) isOwnDelegation(i meta.Inode) bool {
 	return in.FS != nil && i.DelegatedTo == in.Session.ID.Load()
 }
 
-// ask makes a mount end its delegation of an inode. After nil, the caller should check the state again.
-func (in *Inspector) ask(ctx context.Context, i meta.Inode) error {
-	if err := in.needVoters("ask another machine for its changes"); err != nil {
+// recallDelegation makes a mount end its delegation of an inode. After nil, the caller should check the state again.
+func (in *Inspector) recallDelegation(ctx context.Context, i meta.Inode) error {
+	if err := in.requireQuorum("ask another machine for its changes"); err != nil {
 		return err
 	}
 	one, cancel := progress.WithIdleTimeout(ctx, in.Net.ScaleTimeout(catchUpWithin))
@@ -170,10 +170,10 @@ func (in *Inspector) ask(ctx context.Context, i meta.Inode) error {
 	return nil
 }
 
-// needVoters returns an error if the log cannot grow. Unlike Store.CutOff, it also does so while the mount rests.
-func (in *Inspector) needVoters(op string) error {
+// requireQuorum returns an error if the log cannot grow. Unlike Store.CutOff, it also does so while the mount rests.
+func (in *Inspector) requireQuorum(op string) error {
 	s := in.Store.Group.Status()
-	absent := slices.DeleteFunc(slices.Clone(s.Voters), func(p cluster.PeerID) bool { return !in.silent(p) })
+	absent := slices.DeleteFunc(slices.Clone(s.Voters), func(p cluster.PeerID) bool { return !in.isSilent(p) })
 	if !s.Leader.IsZero() || 2*len(absent) < len(s.Voters) {
 		return nil
 	}
@@ -187,7 +187,7 @@ func (in *Inspector) needVoters(op string) error {
 // Stat implements admin.Node.
 func (in *Inspector) Stat(ctx context.Context, path string) (s admin.FileStat, err error) {
 	in.catchUpUnmounted(ctx)
-	err = in.At(ctx, path, func(v *meta.FullView, i meta.Inode) error {
+	err = in.WithInode(ctx, path, func(v *meta.FullView, i meta.Inode) error {
 		extents, err := v.ExtentCount(i.Ino)
 		if err != nil {
 			return err
@@ -201,7 +201,7 @@ func (in *Inspector) Stat(ctx context.Context, path string) (s admin.FileStat, e
 			Path:    path, Ino: uint64(i.Ino), Type: typeText[i.Type], Mode: fmt.Sprintf("%04o", i.Mode),
 			UID: in.IDs.Users.Here(i.UID), GID: in.IDs.Groups.Here(i.GID), Nlink: i.Nlink, Size: i.Size, Blocks: blocks,
 			Mtime: time.Unix(0, int64(i.Mtime)).UTC(), Ctime: time.Unix(0, int64(i.Ctime)).UTC(),
-			Changed: i.Changed, Written: i.DataGen, Layout: in.layoutOf(i.Layout),
+			Changed: i.Changed, Written: i.DataGen, Layout: in.describeLayout(i.Layout),
 		}
 		return nil
 	})
@@ -213,10 +213,10 @@ var typeText = map[meta.InodeType]string{
 	meta.Socket: "socket", meta.CharDev: "character device", meta.BlockDev: "block device",
 }
 
-// layoutOf describes a requested layout, and what it means with the present number of members that store.
-func (in *Inspector) layoutOf(w placement.Layout) admin.Layout {
+// describeLayout describes a requested layout, and what it means with the present number of members that store.
+func (in *Inspector) describeLayout(w placement.Layout) admin.Layout {
 	return admin.Layout{
-		Note:       in.unfulfilled(w),
+		Note:       in.unfulfilledNote(w),
 		Copies:     placement.TargetCopies(w, len(in.Roster.Storing())),
 		UnitBlocks: int(w.Unit()),
 		Policy:     string(w.PolicyName()),
@@ -227,14 +227,14 @@ func (in *Inspector) layoutOf(w placement.Layout) admin.Layout {
 	}
 }
 
-// unfulfilled describes the part of a requested layout that the present members cannot provide, or returns "". The
+// unfulfilledNote describes the part of a requested layout that the present members cannot provide, or returns "". The
 // layout is accepted anyway, because more members may join.
-func (in *Inspector) unfulfilled(w placement.Layout) string {
+func (in *Inspector) unfulfilledNote(w placement.Layout) string {
 	judge := placement.JudgeOf(in.Roster.View())
 	all := judge.MemberCount()
 	far := len(judge.FarMembers())
 	var notes []string
-	if in.keepsNear(judge, w) {
+	if in.staysNear(judge, w) {
 		notes = append(notes, "this layout keeps the data from peers with --copy-later")
 	}
 	if want := int(w.Copies); want > all+far {
@@ -263,8 +263,8 @@ func peerCount(n int) string {
 // Layout implements admin.Node.
 func (in *Inspector) Layout(ctx context.Context, path string) (l admin.Layout, err error) {
 	in.catchUpUnmounted(ctx)
-	err = in.At(ctx, path, func(v *meta.FullView, i meta.Inode) error {
-		l = in.layoutOf(i.Layout)
+	err = in.WithInode(ctx, path, func(v *meta.FullView, i meta.Inode) error {
+		l = in.describeLayout(i.Layout)
 		return addTrashRule(&l, v, i)
 	})
 	return l, err
@@ -280,8 +280,8 @@ func (in *Inspector) SetLayout(ctx context.Context, path, text string) (admin.La
 	var was placement.Redundancy
 	rest := text
 	who := actorOf(ctx, in.IDs, in.Roster.Role())
-	err := in.atFor(ctx, who, path, func(_ *meta.FullView, i meta.Inode) (err error) {
-		if err := who.owns("layout set", path, i.UID); err != nil {
+	err := in.withInodeAs(ctx, who, path, func(_ *meta.FullView, i meta.Inode) (err error) {
+		if err := who.checkOwner("layout set", path, i.UID); err != nil {
 			return err
 		}
 		if i.Ino.InSnapshot() {
@@ -312,7 +312,7 @@ func (in *Inspector) SetLayout(ctx context.Context, path, text string) (admin.La
 		return admin.Layout{}, err
 	}
 
-	l := in.layoutOf(set.Layout)
+	l := in.describeLayout(set.Layout)
 	v := in.Store.FullView(0)
 	defer v.Close()
 	if dir, gone := v.Stat(set.Ino); gone == nil {
@@ -364,11 +364,11 @@ func (q *peerQuery) add(id blockstore.ID, piece pieceQuery) {
 // WhereFrom implements admin.Node.
 func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w admin.Where, err error) {
 	in.catchUpUnmounted(ctx)
-	err = in.At(ctx, path, func(v *meta.FullView, i meta.Inode) error {
+	err = in.WithInode(ctx, path, func(v *meta.FullView, i meta.Inode) error {
 		if i.Type == meta.Dir {
 			return fault.New(path, fault.IsDir, "say which file in it")
 		}
-		w = admin.Where{Path: path, Ino: uint64(i.Ino), Size: i.Size, Layout: in.layoutOf(i.Layout),
+		w = admin.Where{Path: path, Ino: uint64(i.Ino), Size: i.Size, Layout: in.describeLayout(i.Layout),
 			Extents: []admin.Extent{}}
 		m, err := v.ExtentsFrom(i.Ino, from, wherePage+1)
 		if err != nil {
@@ -387,7 +387,7 @@ func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w 
 			x := admin.Extent{Offset: e.Off, Blocks: int(e.Span.Count), ID: e.Span.Extent.String(),
 				Replicas: make([]admin.Replica, len(e.Location.Peers))}
 			if e.Inline != "" {
-				x.Replicas = in.everywhere()
+				x.Replicas = in.inlineReplicas()
 			}
 			if e.Location.IsStriped() {
 				x.Data = int(e.Location.Data)
@@ -410,7 +410,7 @@ func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w 
 		for p, a := range peers {
 			asked.Go(func() {
 				name := p.String()
-				for n, has := range in.examine(ctx, p, a.extents) {
+				for n, has := range in.examineExtents(ctx, p, a.extents) {
 					for _, piece := range a.pieces[a.extents[n]] {
 						*piece.answer = admin.Replica{Peer: name, State: check.StateOf(has, piece.span)}
 					}
@@ -422,15 +422,15 @@ func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w 
 			return err
 		}
 
-		in.judgeExtents(ctx, v, &w, i.Layout, m)
+		in.markSafeExtents(ctx, v, &w, i.Layout, m)
 		return nil
 	})
 	return w, err
 }
 
-// examine asks a store to check the blocks themselves, and repeats the request if a live peer was too busy to
+// examineExtents asks a store to check the blocks themselves, and repeats the request if a live peer was too busy to
 // answer. The result is nil for each extent about which a member has not answered.
-func (in *Inspector) examine(ctx context.Context, p cluster.PeerID, ids []blockstore.ID) []*upkeep.ExamineReply {
+func (in *Inspector) examineExtents(ctx context.Context, p cluster.PeerID, ids []blockstore.ID) []*upkeep.ExamineReply {
 	all := make([]*upkeep.ExamineReply, len(ids))
 	for done, failures := 0, 0; done < len(ids) && ctx.Err() == nil; {
 		some, err := in.Upkeep.ExamineManyAt(ctx, p, ids[done:])
@@ -440,7 +440,7 @@ func (in *Inspector) examine(ctx context.Context, p cluster.PeerID, ids []blocks
 			continue
 		}
 		failures++
-		if failures == whereTries || !in.hears(p) {
+		if failures == whereTries || !in.mayBeAlive(p) {
 			break
 		}
 		clock.Sleep(ctx, whereAgain)
@@ -448,9 +448,9 @@ func (in *Inspector) examine(ctx context.Context, p cluster.PeerID, ids []blocks
 	return all
 }
 
-// everywhere returns the replicas of a block that is in its inode: each member has one. Nobody relies on those of
+// inlineReplicas returns the replicas of a block that is in its inode: each member has one. Nobody relies on those of
 // optional members.
-func (in *Inspector) everywhere() (all []admin.Replica) {
+func (in *Inspector) inlineReplicas() (all []admin.Replica) {
 	for _, p := range in.Roster.View().Peers {
 		if p.Optional() {
 			continue
@@ -464,8 +464,8 @@ func (in *Inspector) everywhere() (all []admin.Replica) {
 	return all
 }
 
-// hears reports whether a peer may be alive, as far as this one knows.
-func (in *Inspector) hears(id cluster.PeerID) bool {
+// mayBeAlive reports whether a peer may be alive, as far as this one knows.
+func (in *Inspector) mayBeAlive(id cluster.PeerID) bool {
 	v := in.Roster.View()
 	p := v.Find(id)
 	return p != nil && (p.Seen == cluster.Alive || p.Seen == cluster.Suspect)

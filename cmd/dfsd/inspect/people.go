@@ -15,12 +15,12 @@ const (
 	mapWithin   = 10 * time.Minute // time to translate the accounts of a machine that has joined
 )
 
-// remember merges records into the register. An admin also adds the new accounts of all machines. But it first waits
-// for the eldest admin, whose numbers count: a newcomer until it has a register, and others for a moment.
-func (l *LoginExchange) remember(heard people.NumberRegister) {
+// updateRegister merges records into the register. An admin also adds the new accounts of all machines. But it first
+// waits for the eldest admin, whose numbers count: a newcomer until it has a register, and others for a moment.
+func (l *LoginExchange) updateRegister(heard people.NumberRegister) {
 	v := l.Roster.View()
-	machines, _ := l.machines(v)
-	hasEldest := len(machines) > 0 && machines[0].Name == byRank(v)[0].Name
+	machines, _ := l.knownMachines(v)
+	hasEldest := len(machines) > 0 && machines[0].Name == peersByRank(v)[0].Name
 	learns := l.Roster.Role() == cluster.Admin
 	_ = l.Register.Change(func(reg people.NumberRegister) (people.NumberRegister, error) { // the next call saves again
 		if reg = reg.Merge(heard); learns && (hasEldest || (len(reg) > 0 && l.waited.Load())) {
@@ -36,8 +36,8 @@ type conflictAlarm struct {
 	told  []string
 }
 
-// due returns the text of an event about a peer, or "". One event stands for all conflicts that begin together.
-func (a *conflictAlarm) due(conflicts []people.Conflict, peer string, now time.Time) (text string) {
+// dueEvent returns the text of an event about a peer, or "". One event stands for all conflicts that begin together.
+func (a *conflictAlarm) dueEvent(conflicts []people.Conflict, peer string, now time.Time) (text string) {
 	conflicts = slices.DeleteFunc(slices.Clone(conflicts), func(c people.Conflict) bool {
 		return !c.Shared || c.Peer != peer
 	})
@@ -64,8 +64,8 @@ func sharedNumberText(c people.Conflict) string {
 
 // People implements admin.Node.
 func (l *LoginExchange) People(context.Context) (admin.People, error) {
-	own := l.own()
-	machines, _ := l.machines(l.Roster.View())
+	own := l.readOwn()
+	machines, _ := l.knownMachines(l.Roster.View())
 	doc := admin.People{People: []admin.Person{}}
 	for _, r := range own.Register {
 		if r.Name != "" {
@@ -79,7 +79,7 @@ func (l *LoginExchange) People(context.Context) (admin.People, error) {
 
 // RememberPeople implements admin.Node.
 func (l *LoginExchange) RememberPeople(ctx context.Context, all []admin.Person) error {
-	l.own()
+	l.readOwn()
 	defer l.exchange(ctx, false)
 	return l.Register.Change(func(reg people.NumberRegister) (_ people.NumberRegister, err error) {
 		for _, p := range all {
@@ -95,7 +95,7 @@ func (l *LoginExchange) RememberPeople(ctx context.Context, all []admin.Person) 
 func (l *LoginExchange) ForgetPerson(ctx context.Context, name string) error {
 	l.exchange(ctx, true)
 	defer l.exchange(ctx, false)
-	machines, _ := l.machines(l.Roster.View())
+	machines, _ := l.knownMachines(l.Roster.View())
 	return l.Register.Change(func(reg people.NumberRegister) (people.NumberRegister, error) {
 		return reg.Forget(name, machines)
 	})

@@ -31,7 +31,7 @@ func TestTakenNumbersRingOnce(t *testing.T) {
 		{0, conflicts{reused}, true},
 	} {
 		now = now.Add(c.after)
-		if text := a.due(c.conflicts, "a", now); (text != "") != c.rings {
+		if text := a.dueEvent(c.conflicts, "a", now); (text != "") != c.rings {
 			t.Errorf("step %d: %q", i, text)
 		}
 	}

@@ -23,7 +23,7 @@ const personFile = "person" // the last result of FindPerson
 // FindPerson returns the user with a name in the register, and the groups that the user has on the admins' machines.
 // If an admin is away and no other has the account, the groups of the last call count.
 func (l *LoginExchange) FindPerson(ctx context.Context, name string) (*mount.DriveUser, error) {
-	answers := l.askAdmins(ctx, name)
+	answers := l.queryAdmins(ctx, name)
 	r, err := l.userNamed(name)
 	p := mount.DriveUser{UID: r.Number}
 	f := l.Register
@@ -54,15 +54,15 @@ func (l *LoginExchange) FindPerson(ctx context.Context, name string) (*mount.Dri
 	return &p, nil
 }
 
-// askAdmins returns the answers of the other admins by rank, with nil for a missing one.
-func (l *LoginExchange) askAdmins(ctx context.Context, name string) []*loginsDoc {
+// queryAdmins returns the answers of the other admins by rank, with nil for a missing one.
+func (l *LoginExchange) queryAdmins(ctx context.Context, name string) []*loginsDoc {
 	ctx, cancel := context.WithTimeout(ctx, l.Net.ScaleTimeout(loginsWithin))
 	defer cancel()
-	admins := slices.DeleteFunc(byRank(l.Roster.View()), func(p cluster.Peer) bool {
+	admins := slices.DeleteFunc(peersByRank(l.Roster.View()), func(p cluster.Peer) bool {
 		return p.Role != cluster.Admin || p.ID == l.Roster.Self
 	})
 
-	question := l.own()
+	question := l.readOwn()
 	answers := make([]*loginsDoc, len(admins))
 	question.Who = name
 	var calls sync.WaitGroup
@@ -72,7 +72,7 @@ func (l *LoginExchange) askAdmins(ctx context.Context, name string) []*loginsDoc
 			if l.Net.Call(ctx, p.ID, question.message(), &reply) != nil {
 				return
 			}
-			if theirs, err := l.learn(p.ID, reply); err == nil {
+			if theirs, err := l.mergeReceived(p.ID, reply); err == nil {
 				answers[i] = &theirs
 			}
 		})
@@ -95,8 +95,8 @@ func (l *LoginExchange) userNamed(name string) (people.NumberRecord, error) {
 		found[0].Number, found[1].Number, name)
 }
 
-// personHere returns a user of the register with the groups of this machine, except root's. nil: there is no account.
-func (l *LoginExchange) personHere(name string, own people.Logins) *mount.DriveUser {
+// localPerson returns a user of the register with the groups of this machine, except root's. nil: there is no account.
+func (l *LoginExchange) localPerson(name string, own people.Logins) *mount.DriveUser {
 	r, err := l.userNamed(name)
 	if err != nil {
 		return nil

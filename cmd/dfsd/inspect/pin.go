@@ -28,7 +28,7 @@ type Pinner struct {
 // PinRights returns the rights of a pin's user.
 func (in *Inspector) PinRights(of pin.Pin) pin.Rights {
 	return pinRights{func() driveUser {
-		return newCaller(onDrive(in.IDs, admin.Caller{UID: of.UID, Groups: of.Groups}), in.Roster.Role())
+		return newDriveUser(toDriveIDs(in.IDs, admin.Caller{UID: of.UID, Groups: of.Groups}), in.Roster.Role())
 	}}
 }
 
@@ -36,14 +36,14 @@ func (in *Inspector) PinRights(of pin.Pin) pin.Rights {
 type pinRights struct{ who func() driveUser }
 
 func (r pinRights) Find(v *meta.FullView, at string) (meta.Inode, error) {
-	return follow(v, r.who(), at)
+	return resolveFollowing(v, r.who(), at)
 }
 
 func (r pinRights) MayRead(v *meta.FullView, n meta.Inode) (bool, error) {
 	if n.Type == meta.Dir {
-		return r.who().may(v, n, mayList)
+		return r.who().canAccess(v, n, mayList)
 	}
-	return r.who().may(v, n, acl.MayRead)
+	return r.who().canAccess(v, n, acl.MayRead)
 }
 
 // Pin implements admin.Node.
@@ -110,7 +110,7 @@ func (p *Pinner) catchUp(ctx context.Context) (note string) {
 	ctx, cancel := context.WithTimeout(ctx, pinCatchUp)
 	defer cancel()
 	if p.Mounted.Driver.Serves() {
-		if note, err := p.Files.settle(ctx); err == nil {
+		if note, err := p.Files.collectChanges(ctx); err == nil {
 			return note
 		}
 	}
@@ -126,7 +126,7 @@ func (p *Pinner) describe(ctx context.Context, match func(pin.Pin) bool) (admin.
 		if err = p.Cache.ReverifyChanged(ctx); err == nil {
 			list, err = p.Pins.List(ctx, match)
 		}
-	} else if err == nil && len(list) > 0 && p.cutOff() {
+	} else if err == nil && len(list) > 0 && p.isCutOff() {
 		doc.Note = p.catchUp(ctx)
 	}
 
@@ -142,7 +142,7 @@ func (p *Pinner) describe(ctx context.Context, match func(pin.Pin) bool) (admin.
 	return doc, err
 }
 
-func (p *Pinner) cutOff() bool {
+func (p *Pinner) isCutOff() bool {
 	_, cut := p.Mounted.Driver.CutOff()
 	return cut
 }

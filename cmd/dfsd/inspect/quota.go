@@ -14,7 +14,7 @@ import (
 
 // Quotas implements admin.Node.
 func (in *Inspector) Quotas(ctx context.Context, path string) (d admin.DirQuotas, err error) {
-	err = in.At(ctx, path, func(v *meta.FullView, i meta.Inode) (err error) {
+	err = in.WithInode(ctx, path, func(v *meta.FullView, i meta.Inode) (err error) {
 		if path == "" {
 			d, err = allQuotas(v)
 			return err
@@ -50,7 +50,7 @@ func describeQuotas(v *meta.FullView, list []meta.Quota) (d admin.DirQuotas, err
 	d.Directories = make([]admin.DirQuota, len(list))
 	for i, q := range list {
 		d.Directories[i] = admin.DirQuota{Path: admin.Path(paths[i]), Ino: uint64(q.Dir), Bytes: q.Bytes,
-			Files: q.Files, MaxBytes: quotaLimit(q.MaxBytes), MaxFiles: quotaLimit(q.MaxFiles), Full: full(q)}
+			Files: q.Files, MaxBytes: quotaLimit(q.MaxBytes), MaxFiles: quotaLimit(q.MaxFiles), Full: isQuotaFull(q)}
 	}
 	uncounted, err := v.Uncounted(0, 1)
 	d.Counting = len(uncounted) > 0
@@ -64,22 +64,22 @@ func quotaLimit(n int64) *int64 {
 	return &n
 }
 
-func full(q meta.Quota) bool {
+func isQuotaFull(q meta.Quota) bool {
 	near := func(used, limit int64) bool {
 		return limit != meta.NoLimit && float64(used)*100 >= float64(limit)*admin.FullPercent
 	}
 	return near(q.Bytes, q.MaxBytes) || near(q.Files, q.MaxFiles)
 }
 
-// fullQuotas returns the number of full quotas.
-func fullQuotas(s *drive.MetaStore) int {
+// countFullQuotas returns the number of full quotas.
+func countFullQuotas(s *drive.MetaStore) int {
 	v := s.FullView(0)
 	defer v.Close()
 	list, err := v.Quotas()
 	if err != nil {
 		s.Log.Warn("cannot read the quotas", "err", err)
 	}
-	return len(slices.DeleteFunc(list, func(q meta.Quota) bool { return !full(q) }))
+	return len(slices.DeleteFunc(list, func(q meta.Quota) bool { return !isQuotaFull(q) }))
 }
 
 // SetQuota implements admin.Node.
@@ -98,7 +98,7 @@ func (in *Inspector) SetQuota(ctx context.Context, path string, l admin.QuotaLim
 		op.MaxFiles = *l.Files
 	}
 
-	err := in.At(ctx, path, func(_ *meta.FullView, i meta.Inode) error {
+	err := in.WithInode(ctx, path, func(_ *meta.FullView, i meta.Inode) error {
 		op.Dir = i.Ino
 		switch {
 		case i.Type != meta.Dir:

@@ -114,8 +114,8 @@ func (b *Balancer) Progress() (s admin.Balancing) {
 	s.MovedBytes = known.Moved
 	s.LeftBytes = known.Left
 	s.Note = known.Note
-	s.Began = moment(known.Began)
-	s.Ended = moment(known.Ended)
+	s.Began = timeOrNil(known.Began)
+	s.Ended = timeOrNil(known.Ended)
 	switch {
 	case known.Held:
 		s.State = admin.BalancingStopped
@@ -131,7 +131,7 @@ func (b *Balancer) Progress() (s admin.Balancing) {
 	return s
 }
 
-func moment(ns int64) *time.Time {
+func timeOrNil(ns int64) *time.Time {
 	if ns == 0 {
 		return nil
 	}

@@ -14,7 +14,7 @@ func (o *Observer) unfinishedRestores(ctx context.Context) (all []admin.Unfinish
 	v := o.Store.FullView(0)
 	defer v.Close()
 	for _, note := range backups.Restores(o.Data.Path) {
-		if _, err := walk(v, string(note.Mark), func(meta.Inode) bool { return true }); err != nil {
+		if _, err := resolvePath(v, string(note.Mark), func(meta.Inode) bool { return true }); err != nil {
 			continue
 		}
 		var r admin.UnfinishedRestore

@@ -45,7 +45,7 @@ func (s scrubService) serve(_ context.Context, _ cluster.PeerID, _ wire.Kind, bo
 	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
-	doc, err := s.scrubHere(m.Verb)
+	doc, err := s.scrubLocal(m.Verb)
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +55,7 @@ func (s scrubService) serve(_ context.Context, _ cluster.PeerID, _ wire.Kind, bo
 
 // Scrub implements admin.Node.
 func (in *Inspector) Scrub(ctx context.Context, verb string) (admin.Scrub, error) {
-	here, err := scrubService{in.Upkeep}.scrubHere(verb)
+	here, err := scrubService{in.Upkeep}.scrubLocal(verb)
 	if err != nil {
 		return admin.Scrub{}, err
 	}
@@ -68,7 +68,7 @@ func (in *Inspector) Scrub(ctx context.Context, verb string) (admin.Scrub, error
 			continue
 		}
 		wg.Go(func() {
-			there := scrubService{in.Upkeep}.scrubThere(ctx, p, verb)
+			there := scrubService{in.Upkeep}.scrubRemote(ctx, p, verb)
 			mu.Lock()
 			defer mu.Unlock()
 			out.Peers = append(out.Peers, there)
@@ -79,7 +79,7 @@ func (in *Inspector) Scrub(ctx context.Context, verb string) (admin.Scrub, error
 	return out, nil
 }
 
-func (s scrubService) scrubThere(ctx context.Context, p cluster.Peer, verb string) admin.ScrubPeer {
+func (s scrubService) scrubRemote(ctx context.Context, p cluster.Peer, verb string) admin.ScrubPeer {
 	ctx, cancel := context.WithTimeout(ctx, scrubWithin)
 	defer cancel()
 	var said scrubResponse
@@ -96,8 +96,8 @@ func (s scrubService) scrubThere(ctx context.Context, p cluster.Peer, verb strin
 	return doc
 }
 
-// scrubHere carries out verb on this peer.
-func (s scrubService) scrubHere(verb string) (admin.ScrubPeer, error) {
+// scrubLocal carries out verb on this peer.
+func (s scrubService) scrubLocal(verb string) (admin.ScrubPeer, error) {
 	switch verb {
 	case admin.ScrubStart:
 		s.StartScrub()

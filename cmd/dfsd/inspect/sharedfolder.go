@@ -26,17 +26,17 @@ var stageText = map[meta.SharingStage]string{
 func (in *Inspector) SharedFolders(ctx context.Context) (l admin.SharedFolders, err error) {
 	in.catchUp(ctx)
 	who := actorOf(ctx, in.IDs, in.Roster.Role())
-	err = in.At(ctx, "/", func(v *meta.FullView, _ meta.Inode) error {
+	err = in.WithInode(ctx, "/", func(v *meta.FullView, _ meta.Inode) error {
 		all, err := in.sharedFolders(v)
-		l.Folders = slices.DeleteFunc(all, func(f admin.SharedFolder) bool { return !reaches(v, who, f.Path) })
+		l.Folders = slices.DeleteFunc(all, func(f admin.SharedFolder) bool { return !canReach(v, who, f.Path) })
 		return err
 	})
 	return l, err
 }
 
-// reaches reports whether a user may enter all directories above a path.
-func reaches(v *meta.FullView, who driveUser, path admin.Path) bool {
-	_, err := walk(searchCheckedView{v, who}, string(path), func(meta.Inode) bool { return true })
+// canReach reports whether a user may enter all directories above a path.
+func canReach(v *meta.FullView, who driveUser, path admin.Path) bool {
+	_, err := resolvePath(searchCheckedView{v, who}, string(path), func(meta.Inode) bool { return true })
 	return !errors.Is(err, fault.Permission)
 }
 
@@ -90,8 +90,8 @@ func (in *Inspector) Share(ctx context.Context, path string, ask admin.ShareAsk)
 	}
 
 	in.catchUp(ctx)
-	err := in.At(ctx, path, func(v *meta.FullView, dir meta.Inode) error {
-		if err := s.choose(v, dir, path, ask); err != nil {
+	err := in.WithInode(ctx, path, func(v *meta.FullView, dir meta.Inode) error {
+		if err := s.prepare(v, dir, path, ask); err != nil {
 			return err
 		}
 		f, err := s.Survey(ctx, v, admin.SharingPaths)
@@ -123,8 +123,8 @@ func pathsOf(s sharing.PathSample) []admin.Path {
 	return paths
 }
 
-// choose checks that the request is possible for dir, and notes its aim.
-func (s *shareOperation) choose(v *meta.FullView, dir meta.Inode, path string, ask admin.ShareAsk) error {
+// prepare checks that the request is possible for dir, and notes its aim.
+func (s *shareOperation) prepare(v *meta.FullView, dir meta.Inode, path string, ask admin.ShareAsk) error {
 	switch {
 	case dir.Type != meta.Dir:
 		return fault.New(path, fault.NotDir, "only a directory can be shared")
@@ -164,7 +164,7 @@ func (s *shareOperation) choose(v *meta.FullView, dir meta.Inode, path string, a
 			"dfsctl shared list")
 	}
 
-	s.doc.Unreachable = !reaches(v, driveUser{s.Member()}, s.doc.Path)
+	s.doc.Unreachable = !canReach(v, driveUser{s.Member()}, s.doc.Path)
 	s.doc.OpenToOthers = dir.Mode&acl.MaySearch != 0
 	return nil
 }

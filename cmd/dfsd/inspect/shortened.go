@@ -47,19 +47,19 @@ func pathOrNumber(v *meta.FullView, ino meta.Ino) string {
 // AcceptShortened implements admin.Node.
 func (o *Observer) AcceptShortened(ctx context.Context, top string, yes bool) (doc admin.Shortened, err error) {
 	const op = "repair accept"
-	if err := o.Snapshotter.needLevel(op, level.OnlyCopy, "a loss can be accepted"); err != nil && yes {
+	if err := o.Snapshotter.requireLevel(op, level.OnlyCopy, "a loss can be accepted"); err != nil && yes {
 		return doc, err
 	}
 
 	var inos []meta.Ino
 	var seen uint64
 	doc.Files = []admin.Path{}
-	_, err = o.Snapshotter.read(ctx, op, driveUser{}, func(c *snapshotCatalog) error {
-		named, err := walk(c.v, top, func(meta.Inode) bool { return true })
+	_, err = o.Snapshotter.withCatalog(ctx, op, driveUser{}, func(c *snapshotCatalog) error {
+		named, err := resolvePath(c.v, top, func(meta.Inode) bool { return true })
 		files, listErr := o.Upkeep.CutFiles(c.v)
 		for _, n := range files {
 			at := pathOrNumber(c.v, n.Ino)
-			if _, below := relative(path.Clean(top), at); below || n.Ino == named.Ino {
+			if _, below := relativePath(path.Clean(top), at); below || n.Ino == named.Ino {
 				inos = append(inos, n.Ino)
 				doc.Files = append(doc.Files, admin.Path(at))
 			}

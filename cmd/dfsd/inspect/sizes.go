@@ -24,7 +24,7 @@ const (
 
 // Sizes implements admin.Node. It ends no delegation.
 func (in *Inspector) Sizes(ctx context.Context, at string, top int) (admin.Sizes, error) {
-	note, err := in.settle(ctx)
+	note, err := in.collectChanges(ctx)
 	if err != nil {
 		return admin.Sizes{}, err
 	}
@@ -46,12 +46,12 @@ func (in *Inspector) Sizes(ctx context.Context, at string, top int) (admin.Sizes
 	return s, err
 }
 
-// follow returns the inode at the end of a path. It follows a last symbolic link, and ignores delegations.
-func follow(v *meta.FullView, who driveUser, at string) (meta.Inode, error) {
+// resolveFollowing returns the inode at the end of a path. It follows a last symbolic link, and ignores delegations.
+func resolveFollowing(v *meta.FullView, who driveUser, at string) (meta.Inode, error) {
 	always := func(meta.Inode) bool { return true }
-	n, err := walk(searchCheckedView{v, who}, at, always)
+	n, err := resolvePath(searchCheckedView{v, who}, at, always)
 	if err == nil && n.Type == meta.Symlink {
-		return walk(searchCheckedView{v, who}, at+"/", always)
+		return resolvePath(searchCheckedView{v, who}, at+"/", always)
 	}
 	return n, err
 }
@@ -75,22 +75,22 @@ type pendingInode struct {
 func sizesOf(ctx context.Context, v *meta.FullView, who driveUser, at string, top int) (admin.Sizes, error) {
 	doc := admin.Sizes{Path: at, Entries: []admin.SizedEntry{}}
 	s := sizeCounter{v: v, who: who, linked: map[meta.Ino]bool{}}
-	n, err := follow(v, who, at)
+	n, err := resolveFollowing(v, who, at)
 	if err != nil {
 		return doc, err
 	}
 	if n.Type != meta.Dir {
-		return doc, s.count(&doc.Size, n)
+		return doc, s.countFile(&doc.Size, n)
 	}
-	if err := who.need(v, n, mayList, at); err != nil {
+	if err := who.checkAccess(v, n, mayList, at); err != nil {
 		return doc, err
 	}
 
-	err = s.list(ctx, pendingInode{n.Ino, -1})
+	err = s.listDir(ctx, pendingInode{n.Ino, -1})
 	for err == nil && len(s.dirs) > 0 {
 		dir := s.dirs[len(s.dirs)-1]
 		s.dirs = s.dirs[:len(s.dirs)-1]
-		err = s.enter(ctx, dir)
+		err = s.enterDir(ctx, dir)
 	}
 	if err = cmp.Or(err, s.readFiles()); err != nil {
 		return doc, err
@@ -98,8 +98,8 @@ func sizesOf(ctx context.Context, v *meta.FullView, who driveUser, at string, to
 
 	doc.Directories = 1
 	for _, e := range s.entries {
-		doc.Bytes = plus(doc.Bytes, e.Bytes)
-		doc.Used = plus(doc.Used, e.Used)
+		doc.Bytes = saturatingAdd(doc.Bytes, e.Bytes)
+		doc.Used = saturatingAdd(doc.Used, e.Used)
 		doc.Files = doc.Files + e.Files
 		doc.Directories = doc.Directories + e.Directories
 		doc.Unlisted = doc.Unlisted + e.Unlisted
@@ -119,29 +119,29 @@ func sizesOf(ctx context.Context, v *meta.FullView, who driveUser, at string, to
 	return doc, nil
 }
 
-// plus adds sizes. A few hundred files with holes can be longer than any int64.
-func plus(a, b int64) int64 { return a + min(b, math.MaxInt64-a) }
+// saturatingAdd adds sizes. A few hundred files with holes can be longer than any int64.
+func saturatingAdd(a, b int64) int64 { return a + min(b, math.MaxInt64-a) }
 
-// enter counts a directory, and lists it if the user may.
-func (s *sizeCounter) enter(ctx context.Context, dir pendingInode) error {
+// enterDir counts a directory, and lists it if the user may.
+func (s *sizeCounter) enterDir(ctx context.Context, dir pendingInode) error {
 	n, err := s.v.Stat(dir.ino)
 	if err != nil {
 		return err
 	}
 	e := &s.entries[dir.entry]
 	e.Directories++
-	if ok, err := s.who.may(s.v, n, mayList); !ok {
+	if ok, err := s.who.canAccess(s.v, n, mayList); !ok {
 		e.Unlisted++
 		return err
 	}
 	if n.Size == 0 {
 		return nil
 	}
-	return s.list(ctx, dir)
+	return s.listDir(ctx, dir)
 }
 
-// list notes the inodes in a directory. If dir.entry is negative, each of them is an entry of its own.
-func (s *sizeCounter) list(ctx context.Context, dir pendingInode) error {
+// listDir notes the inodes in a directory. If dir.entry is negative, each of them is an entry of its own.
+func (s *sizeCounter) listDir(ctx context.Context, dir pendingInode) error {
 	for after := meta.DirCursor(0); ; {
 		if ctx.Err() != nil {
 			return fault.WrapKind("du", fault.Canceled, ctx.Err())
@@ -179,14 +179,14 @@ func (s *sizeCounter) readFiles() (failed error) {
 		inos[i] = f.ino
 	}
 	err := s.v.StatEach(inos, func(i int, n meta.Inode) {
-		failed = cmp.Or(failed, s.count(&s.entries[s.files[i].entry].Size, n))
+		failed = cmp.Or(failed, s.countFile(&s.entries[s.files[i].entry].Size, n))
 	})
 	s.files = s.files[:0]
 	return cmp.Or(err, failed)
 }
 
-// count adds a file to a size, unless it was counted under another name.
-func (s *sizeCounter) count(to *admin.Size, n meta.Inode) error {
+// countFile adds a file to a size, unless it was counted under another name.
+func (s *sizeCounter) countFile(to *admin.Size, n meta.Inode) error {
 	if n.Nlink > 1 {
 		if s.linked[n.Ino] {
 			return nil
@@ -195,16 +195,16 @@ func (s *sizeCounter) count(to *admin.Size, n meta.Inode) error {
 	}
 	blocks, err := s.v.Blocks(n)
 	to.Files++
-	to.Bytes = plus(to.Bytes, n.Size)
-	to.Used = plus(to.Used, int64(blocks)*blockstore.Size)
+	to.Bytes = saturatingAdd(to.Bytes, n.Size)
+	to.Used = saturatingAdd(to.Used, int64(blocks)*blockstore.Size)
 	return err
 }
 
-// settle brings the changes that mounts have answered into this peer's state, without ending a delegation. The note
-// says what may be missing.
-func (in *Inspector) settle(ctx context.Context) (note string, err error) {
+// collectChanges brings the changes that mounts have answered into this peer's state, without ending a delegation. The
+// note says what may be missing.
+func (in *Inspector) collectChanges(ctx context.Context) (note string, err error) {
 	const lacking = "the newest changes of %s may be missing"
-	if err := in.needVoters("ask the other machines for their changes"); err != nil {
+	if err := in.requireQuorum("ask the other machines for their changes"); err != nil {
 		return "", err
 	}
 	if in.Machine.Level() >= level.Safety {

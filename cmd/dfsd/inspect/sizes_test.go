@@ -89,9 +89,9 @@ func TestSizes(t *testing.T) {
 	if _, err := watchedPath(v, driveUser{}, "/top/.snapshots"); !errors.Is(err, fault.Invalid) {
 		t.Errorf("watch of the snapshots: %v", err)
 	}
-	ann := newCaller(admin.Caller{UID: 1000, Groups: []uint32{1000, 50}}, cluster.Admin)
-	bob := newCaller(admin.Caller{UID: 1001}, cluster.Admin)
-	squashed := newCaller(admin.Caller{Groups: []uint32{0, 50}}, cluster.User)
+	ann := newDriveUser(admin.Caller{UID: 1000, Groups: []uint32{1000, 50}}, cluster.Admin)
+	bob := newDriveUser(admin.Caller{UID: 1001}, cluster.Admin)
+	squashed := newDriveUser(admin.Caller{Groups: []uint32{0, 50}}, cluster.User)
 	size := func(bytes, files, dirs, unlisted int64) admin.Size {
 		return admin.Size{Bytes: bytes, Used: 512 * files, Files: files, Directories: dirs, Unlisted: unlisted}
 	}

@@ -33,13 +33,13 @@ type Snapshotter struct {
 	Stores  member.CopyVerifier
 }
 
-// supported returns an error unless all members know snapshots.
-func (s *Snapshotter) supported(op string) error {
-	return s.needLevel(op, level.Safety, "there are snapshots")
+// checkSupported returns an error unless all members know snapshots.
+func (s *Snapshotter) checkSupported(op string) error {
+	return s.requireLevel(op, level.Safety, "there are snapshots")
 }
 
-// needLevel returns an error unless the cluster has a format level.
-func (s *Snapshotter) needLevel(op string, least uint32, before string) error {
+// requireLevel returns an error unless the cluster has a format level.
+func (s *Snapshotter) requireLevel(op string, least uint32, before string) error {
 	if s.Levels.Now.Level() >= least {
 		return nil
 	}
@@ -48,12 +48,12 @@ func (s *Snapshotter) needLevel(op string, least uint32, before string) error {
 	return fault.Advise(err, "install the newest dfs on every machine, then try again")
 }
 
-// read calls fn with a state that has the changes of all mounts, apart from those of the peers in the result. Unlike
-// Inspector.At, it recalls no delegation.
-func (s *Snapshotter) read(
+// withCatalog calls fn with a state that has the changes of all mounts, apart from those of the peers in the result.
+// Unlike Inspector.WithInode, it recalls no delegation.
+func (s *Snapshotter) withCatalog(
 	ctx context.Context, op string, who driveUser, fn func(*snapshotCatalog) error,
 ) ([]string, error) {
-	if err := s.supported(op); err != nil {
+	if err := s.checkSupported(op); err != nil {
 		return nil, err
 	}
 	missed, err := s.Flushes.FlushAll(ctx)
@@ -111,7 +111,7 @@ func (s *Snapshotter) CreateSnapshot(ctx context.Context, dir, name string, repl
 ) {
 	const op = "snapshot create"
 	who := actorOf(ctx, s.IDs, s.Roster.Role())
-	if err := cmp.Or(s.supported(op), checkSnapshotName(op, name), s.checkForUser(op, who, name)); err != nil {
+	if err := cmp.Or(s.checkSupported(op), checkSnapshotName(op, name), s.checkForUser(op, who, name)); err != nil {
 		return doc, err
 	}
 
@@ -137,7 +137,7 @@ func (s *Snapshotter) CreateSnapshot(ctx context.Context, dir, name string, repl
 
 // liveDirectory returns the directory at a path outside of snapshots, and its path in the drive.
 func liveDirectory(op string, v *meta.FullView, who driveUser, dir string) (meta.Inode, string, error) {
-	n, err := walk(searchCheckedView{v, who}, dir, func(meta.Inode) bool { return true })
+	n, err := resolvePath(searchCheckedView{v, who}, dir, func(meta.Inode) bool { return true })
 	switch {
 	case err != nil:
 		return n, "", err
@@ -157,7 +157,7 @@ func snapshotTop(op string, v *meta.FullView, who driveUser, dir string) (meta.I
 	if err != nil {
 		return 0, "", err
 	}
-	if err := who.owns(op, dir, n.UID); err != nil {
+	if err := who.checkOwner(op, dir, n.UID); err != nil {
 		return 0, "", err
 	}
 	if hides, err := v.Lookup(n.Ino, meta.SnapshotsName); err == nil && !hides.Ino.InSnapshot() {
@@ -179,30 +179,31 @@ func (s *Snapshotter) DeleteSnapshots(ctx context.Context, dir string, names []s
 	doc = admin.SnapshotsDeleted{Snapshots: []admin.Snapshot{}, DryRun: dryRun}
 	var doomed []meta.Snapshot
 
-	_, err = s.read(ctx, "snapshot remove", actorOf(ctx, s.IDs, s.Roster.Role()), func(c *snapshotCatalog) error {
-		own, err := c.ofDirectory(dir)
-		for _, name := range names {
-			var one catalogEntry
-			if err == nil {
-				one, err = c.pick(own, dir, name)
+	_, err = s.withCatalog(ctx, "snapshot remove", actorOf(ctx, s.IDs, s.Roster.Role()),
+		func(c *snapshotCatalog) error {
+			own, err := c.snapshotsOfDir(dir)
+			for _, name := range names {
+				var one catalogEntry
+				if err == nil {
+					one, err = c.pickByName(own, dir, name)
+				}
+				if err == nil {
+					err = c.who.checkOwner(c.op, name, one.Owner)
+				}
+				if err == nil && !slices.Contains(doomed, one.Snapshot) {
+					doomed = append(doomed, one.Snapshot)
+					doc.Snapshots = append(doc.Snapshots, one.doc)
+				}
 			}
-			if err == nil {
-				err = c.who.owns(c.op, name, one.Owner)
-			}
-			if err == nil && !slices.Contains(doomed, one.Snapshot) {
-				doomed = append(doomed, one.Snapshot)
-				doc.Snapshots = append(doc.Snapshots, one.doc)
-			}
-		}
 
-		if err != nil || !dryRun {
+			if err != nil || !dryRun {
+				return err
+			}
+			freed, inTrash, err := trash.FreedBy(ctx, c.v, doomed)
+			doc.FreedBytes = &freed
+			doc.TrashBytes = inTrash
 			return err
-		}
-		freed, inTrash, err := trash.FreedBy(ctx, c.v, doomed)
-		doc.FreedBytes = &freed
-		doc.TrashBytes = inTrash
-		return err
-	})
+		})
 
 	for _, x := range doomed {
 		if err == nil && !dryRun {
@@ -219,12 +220,12 @@ func (s *Snapshotter) ScheduleSnapshots(ctx context.Context, dir, text string) (
 	if err != nil {
 		return doc, fault.Advise(err, "dfsctl snapshot schedule DIR hourly=24,daily=7, or off")
 	}
-	if err := s.needLevel(op, level.OnlyCopy, "a schedule has when-full"); err != nil && plan.Yields {
+	if err := s.requireLevel(op, level.OnlyCopy, "a schedule has when-full"); err != nil && plan.Yields {
 		return doc, err
 	}
 
 	var ops []meta.SnapshotSchedule
-	_, err = s.read(ctx, op, driveUser{}, func(c *snapshotCatalog) error {
+	_, err = s.withCatalog(ctx, op, driveUser{}, func(c *snapshotCatalog) error {
 		top, at, topErr := snapshotTop(op, c.v, c.who, dir)
 		if topErr == nil {
 			plan.Dir = top
@@ -235,7 +236,7 @@ func (s *Snapshotter) ScheduleSnapshots(ctx context.Context, dir, text string) (
 
 		doc = admin.SnapshotSchedule{Dir: admin.Path(cmp.Or(at, path.Clean(dir))), Keep: plan.Text()}
 		if plan.Keep == (meta.SnapshotRetention{}) && topErr == nil {
-			applying, _, err := c.applying(at)
+			applying, _, err := c.applyingSchedules(at)
 			if err != nil {
 				return err
 			}
@@ -244,7 +245,7 @@ func (s *Snapshotter) ScheduleSnapshots(ctx context.Context, dir, text string) (
 
 		all, err := c.v.Schedules()
 		for _, old := range all { // a directory that was at this path has no further use for its schedule
-			place, err := c.placeOf(old.Dir, old.Path)
+			place, err := c.locationOf(old.Dir, old.Path)
 			if err != nil {
 				return err
 			}

@@ -51,7 +51,7 @@ func newCatalog(op string, v *meta.FullView, who driveUser, users *people.Map) (
 	c := &snapshotCatalog{op: op, v: v, who: who, places: map[meta.Ino]dirLocation{}}
 	all, err := v.Snapshots()
 	for _, s := range all {
-		p, err := c.placeOf(s.Dir, s.Path)
+		p, err := c.locationOf(s.Dir, s.Path)
 		if err != nil {
 			return nil, err
 		}
@@ -59,7 +59,7 @@ func newCatalog(op string, v *meta.FullView, who driveUser, users *people.Map) (
 			p.path = s.Path
 		}
 		if one := (catalogEntry{Snapshot: s, doc: describeSnapshot(s, p.path, p.gone, users)}); p.seen {
-			one.doc.Excluded, err = c.leftOut(s)
+			one.doc.Excluded, err = c.excludedPaths(s)
 			if err != nil {
 				return nil, err
 			}
@@ -81,8 +81,8 @@ func describeSnapshot(s meta.Snapshot, dir string, gone bool, users *people.Map)
 		Owner: users.Here(s.Owner)}
 }
 
-// placeOf returns where a directory is that once had the recorded path.
-func (c *snapshotCatalog) placeOf(dir meta.Ino, recorded string) (p dirLocation, err error) {
+// locationOf returns where a directory is that once had the recorded path.
+func (c *snapshotCatalog) locationOf(dir meta.Ino, recorded string) (p dirLocation, err error) {
 	p, known := c.places[dir]
 	if !known {
 		if p, err = c.locate(dir); err != nil {
@@ -114,7 +114,7 @@ func (c *snapshotCatalog) locate(dir meta.Ino) (p dirLocation, err error) {
 	}
 	n, err := c.descend(meta.Root, way)
 	if err == nil && n.Ino != 0 {
-		p.seen, err = c.who.may(c.v, n, acl.MaySearch)
+		p.seen, err = c.who.canAccess(c.v, n, acl.MaySearch)
 	}
 	return p, err
 }
@@ -134,8 +134,8 @@ func (c *snapshotCatalog) descend(top meta.Ino, below string) (meta.Inode, error
 	return n, err
 }
 
-// present returns the live inode at a path, as descend does.
-func (c *snapshotCatalog) present(at string) (meta.Inode, error) {
+// liveInode returns the live inode at a path, as descend does.
+func (c *snapshotCatalog) liveInode(at string) (meta.Inode, error) {
 	n, err := c.descend(meta.Root, at)
 	if err == nil && n.Ino.InSnapshot() {
 		err = errInSnapshot(c.op, at)
@@ -143,18 +143,18 @@ func (c *snapshotCatalog) present(at string) (meta.Inode, error) {
 	return n, err
 }
 
-// relative returns a path relative to dir, and whether it is dir or lies below it.
-func relative(dir, at string) (string, bool) {
+// relativePath returns a path relative to dir, and whether it is dir or lies below it.
+func relativePath(dir, at string) (string, bool) {
 	rest, ok := strings.CutPrefix(at+"/", strings.TrimSuffix(dir, "/")+"/")
 	return strings.TrimSuffix(rest, "/"), ok
 }
 
-// having returns the snapshots that have a clean path, with its inodes.
-func (c *snapshotCatalog) having(at string) (list []catalogEntry, err error) {
+// snapshotsWithPath returns the snapshots that have a clean path, with its inodes.
+func (c *snapshotCatalog) snapshotsWithPath(at string) (list []catalogEntry, err error) {
 	for _, f := range c.all {
 		for _, dir := range []string{string(f.doc.Dir), f.Path} {
 			var covers bool
-			f.below, covers = relative(dir, at)
+			f.below, covers = relativePath(dir, at)
 			if !covers {
 				continue
 			}
@@ -171,20 +171,20 @@ func (c *snapshotCatalog) having(at string) (list []catalogEntry, err error) {
 	return list, nil
 }
 
-// ofDirectory returns the snapshots of the directory at a path, and of removed directories that had this path.
-func (c *snapshotCatalog) ofDirectory(dir string) ([]catalogEntry, error) {
+// snapshotsOfDir returns the snapshots of the directory at a path, and of removed directories that had this path.
+func (c *snapshotCatalog) snapshotsOfDir(dir string) ([]catalogEntry, error) {
 	dir = path.Clean(dir)
-	_, err := c.present(dir)
+	_, err := c.liveInode(dir)
 	return slices.DeleteFunc(slices.Concat(c.all, c.shut), func(f catalogEntry) bool {
 		return string(f.doc.Dir) != dir
 	}), err
 }
 
-func (f catalogEntry) is(name string) bool { return f.Name == name || f.doc.ID == name }
+func (f catalogEntry) matches(name string) bool { return f.Name == name || f.doc.ID == name }
 
-// pick returns the one snapshot of a list that has a name or ID. The list was made for the given path.
-func (c *snapshotCatalog) pick(list []catalogEntry, at, name string) (catalogEntry, error) {
-	list = slices.DeleteFunc(slices.Clone(list), func(f catalogEntry) bool { return !f.is(name) })
+// pickByName returns the one snapshot of a list that has a name or ID. The list was made for the given path.
+func (c *snapshotCatalog) pickByName(list []catalogEntry, at, name string) (catalogEntry, error) {
+	list = slices.DeleteFunc(slices.Clone(list), func(f catalogEntry) bool { return !f.matches(name) })
 	switch len(list) {
 	case 0:
 		return catalogEntry{}, fault.Advise(fault.New(c.op, fault.NotExist, "%q has no snapshot %q", at, name),
@@ -203,27 +203,27 @@ func (c *snapshotCatalog) pick(list []catalogEntry, at, name string) (catalogEnt
 
 // find returns a path in the snapshot with a name or ID.
 func (c *snapshotCatalog) find(at, name string) (catalogEntry, error) {
-	if _, err := c.present(at); err != nil {
+	if _, err := c.liveInode(at); err != nil {
 		return catalogEntry{}, err
 	}
-	list, err := c.having(at)
+	list, err := c.snapshotsWithPath(at)
 	if err != nil {
 		return catalogEntry{}, err
 	}
-	if !slices.ContainsFunc(list, func(f catalogEntry) bool { return f.is(name) }) {
+	if !slices.ContainsFunc(list, func(f catalogEntry) bool { return f.matches(name) }) {
 		for _, f := range c.all {
-			if covers(string(f.doc.Dir), at) && f.is(name) {
-				return catalogEntry{}, fault.Advise(c.errLacks(f, at, name), "dfsctl snapshot list PATH")
+			if isAtOrBelow(string(f.doc.Dir), at) && f.matches(name) {
+				return catalogEntry{}, fault.Advise(c.missingPathError(f, at, name), "dfsctl snapshot list PATH")
 			}
 		}
 	}
-	return c.pick(list, at, name)
+	return c.pickByName(list, at, name)
 }
 
-// errLacks says why f, which the user knows under this name, lacks a path.
-func (c *snapshotCatalog) errLacks(f catalogEntry, at, name string) error {
+// missingPathError says why f, which the user knows under this name, lacks a path.
+func (c *snapshotCatalog) missingPathError(f catalogEntry, at, name string) error {
 	for _, below := range f.doc.Excluded {
-		if dir := path.Join(string(f.doc.Dir), string(below)); covers(dir, at) {
+		if dir := path.Join(string(f.doc.Dir), string(below)); isAtOrBelow(dir, at) {
 			return fault.New(c.op, fault.NotExist, "the snapshot %q leaves out %q", name, dir)
 		}
 	}

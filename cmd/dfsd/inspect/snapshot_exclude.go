@@ -22,13 +22,13 @@ func (s *Snapshotter) ExcludeFromSchedules(ctx context.Context, dir string, undo
 		op = "snapshot include"
 	}
 
-	if err := s.needLevel(op, level.NoSurprises, "schedules can leave a directory out"); err != nil {
+	if err := s.requireLevel(op, level.NoSurprises, "schedules can leave a directory out"); err != nil {
 		return doc, err
 	}
 
 	var n meta.Inode
 	var at string
-	_, err = s.read(ctx, op, driveUser{}, func(c *snapshotCatalog) (err error) {
+	_, err = s.withCatalog(ctx, op, driveUser{}, func(c *snapshotCatalog) (err error) {
 		n, at, err = liveDirectory(op, c.v, c.who, dir)
 		return err
 	})
@@ -46,39 +46,40 @@ func (s *Snapshotter) ExcludeFromSchedules(ctx context.Context, dir string, undo
 	}
 
 	doc = admin.SnapshotExclusion{Dir: admin.Path(at), Excluded: !undo}
-	_, err = s.read(ctx, op, driveUser{}, func(c *snapshotCatalog) error {
-		having, err := c.having(at)
+	_, err = s.withCatalog(ctx, op, driveUser{}, func(c *snapshotCatalog) error {
+		having, err := c.snapshotsWithPath(at)
 		if err != nil {
 			return err
 		}
 		doc.Snapshots = len(having)
-		doc.Schedules, doc.Within, err = c.applying(at)
+		doc.Schedules, doc.Within, err = c.applyingSchedules(at)
 		return err
 	})
 	return doc, err
 }
 
-// applying returns the schedules whose next snapshots have a path, and the nearest excluded directory at or above it.
-func (c *snapshotCatalog) applying(at string) (list []admin.SnapshotSchedule, within admin.Path, err error) {
+// applyingSchedules returns the schedules whose next snapshots have a path, and the nearest excluded directory at or
+// above it.
+func (c *snapshotCatalog) applyingSchedules(at string) (list []admin.SnapshotSchedule, within admin.Path, err error) {
 	excluded, err := c.exclusions(at)
 	if err != nil {
 		return nil, "", err
 	}
 	for _, dir := range excluded { // the nearest comes last
-		if covers(string(dir), at) {
+		if isAtOrBelow(string(dir), at) {
 			within = dir
 		}
 	}
 	list, err = c.schedules(at)
 	list = slices.DeleteFunc(list, func(s admin.SnapshotSchedule) bool {
-		return s.Gone || !covers(string(s.Dir), at) || len(s.Dir) < len(within)
+		return s.Gone || !isAtOrBelow(string(s.Dir), at) || len(s.Dir) < len(within)
 	})
 	return list, within, err
 }
 
-// covers reports whether a path is dir or lies below it.
-func covers(dir, at string) bool {
-	_, is := relative(dir, at)
+// isAtOrBelow reports whether a path is dir or lies below it.
+func isAtOrBelow(dir, at string) bool {
+	_, is := relativePath(dir, at)
 	return is
 }
 
@@ -90,7 +91,7 @@ func (c *snapshotCatalog) exclusions(at string) (list []admin.Path, err error) {
 	}
 	paths, err := c.presentPaths(dirs)
 	for _, dir := range paths {
-		if covers(dir, at) || covers(at, dir) {
+		if isAtOrBelow(dir, at) || isAtOrBelow(at, dir) {
 			list = append(list, admin.Path(dir))
 		}
 	}
@@ -103,14 +104,14 @@ func (c *snapshotCatalog) presentPaths(dirs []meta.Ino) (list []string, err erro
 	paths, err := c.v.Paths(dirs...)
 	for _, at := range paths {
 		if at != "" {
-			list = append(list, "/"+c.masked(meta.Root, at[1:]))
+			list = append(list, "/"+c.maskPath(meta.Root, at[1:]))
 		}
 	}
 	return list, err
 }
 
-// masked returns a path below top, with "..." in place of the part that the user may not see.
-func (c *snapshotCatalog) masked(top meta.Ino, below string) string {
+// maskPath returns a path below top, with "..." in place of the part that the user may not see.
+func (c *snapshotCatalog) maskPath(top meta.Ino, below string) string {
 	if c.who.UID == 0 {
 		return below
 	}
@@ -126,34 +127,34 @@ func (c *snapshotCatalog) masked(top meta.Ino, below string) string {
 	return seen
 }
 
-// leftOut returns the masked paths of the directories that a snapshot leaves out, relative to its top.
-func (c *snapshotCatalog) leftOut(s meta.Snapshot) (list []admin.Path, err error) {
+// excludedPaths returns the masked paths of the directories that a snapshot leaves out, relative to its top.
+func (c *snapshotCatalog) excludedPaths(s meta.Snapshot) (list []admin.Path, err error) {
 	paths, err := c.v.ExcludedPaths(s)
 	for _, below := range paths {
-		list = append(list, admin.Path(c.masked(s.Root(), below)))
+		list = append(list, admin.Path(c.maskPath(s.Root(), below)))
 	}
 	slices.Sort(list)
 	return slices.Compact(list), err
 }
 
-// leftAlone returns admin.Version.Excluded for f, which was found under the path at. These are the directories that f
-// leaves out, wherever they are now, and those that have taken their places.
-func (c *snapshotCatalog) leftAlone(f catalogEntry, at string) (list []admin.Path, err error) {
+// keptOnRestore returns admin.Version.Excluded for f, which was found under the path at. These are the directories that
+// f leaves out, wherever they are now, and those that have taken their places.
+func (c *snapshotCatalog) keptOnRestore(f catalogEntry, at string) (list []admin.Path, err error) {
 	paths, err := c.presentPaths(f.Excluded())
 	if err != nil {
 		return nil, err
 	}
 	for _, dir := range paths {
-		if covers(dir, at) {
+		if isAtOrBelow(dir, at) {
 			return []admin.Path{"."}, nil
 		}
-		if below, is := relative(at, dir); is {
+		if below, is := relativePath(at, dir); is {
 			list = append(list, admin.Path(below))
 		}
 	}
 
 	for _, dir := range f.doc.Excluded {
-		if below, is := relative("/"+f.below, "/"+string(dir)); is {
+		if below, is := relativePath("/"+f.below, "/"+string(dir)); is {
 			n, err := c.descend(meta.Root, path.Join(at, below))
 			if err != nil {
 				return nil, err

@@ -15,7 +15,7 @@ import (
 const diffPage, diffEntry = 4 << 20, 64
 
 func (s *Snapshotter) readAsCaller(ctx context.Context, op string, fn func(*snapshotCatalog) error) ([]string, error) {
-	return s.read(ctx, op, newCaller(onDrive(s.IDs, admin.CallerOf(ctx)), s.Roster.Role()), fn)
+	return s.withCatalog(ctx, op, newDriveUser(toDriveIDs(s.IDs, admin.CallerOf(ctx)), s.Roster.Role()), fn)
 }
 
 // Snapshots implements admin.Node.
@@ -29,11 +29,11 @@ func (s *Snapshotter) Snapshots(ctx context.Context, at string) (doc admin.Snaps
 
 func (c *snapshotCatalog) list(at string) (doc admin.Snapshots, err error) {
 	doc = admin.Snapshots{Path: admin.Path(at), Snapshots: []admin.Snapshot{}, Versions: []admin.Version{}}
-	now, err := c.present(at)
+	now, err := c.liveInode(at)
 	if err != nil {
 		return doc, err
 	}
-	having, err := c.having(at)
+	having, err := c.snapshotsWithPath(at)
 	if err != nil {
 		return doc, err
 	}
@@ -43,7 +43,7 @@ func (c *snapshotCatalog) list(at string) (doc admin.Snapshots, err error) {
 		has[f.Number] = true
 	}
 	for _, f := range slices.Concat(c.shut, c.all) {
-		if _, below := relative(at, string(f.doc.Dir)); below || has[f.Number] {
+		if _, below := relativePath(at, string(f.doc.Dir)); below || has[f.Number] {
 			doc.Snapshots = append(doc.Snapshots, f.doc)
 		}
 	}
@@ -87,12 +87,12 @@ func (c *snapshotCatalog) schedules(at string) ([]admin.SnapshotSchedule, error)
 	list := []admin.SnapshotSchedule{}
 	all, err := c.v.Schedules()
 	for _, s := range all {
-		p, err := c.placeOf(s.Dir, s.Path)
+		p, err := c.locationOf(s.Dir, s.Path)
 		if err != nil {
 			return nil, err
 		}
-		_, above := relative(p.path, at)
-		if _, below := relative(at, p.path); p.seen && (above || below) {
+		_, above := relativePath(p.path, at)
+		if _, below := relativePath(at, p.path); p.seen && (above || below) {
 			list = append(list, admin.SnapshotSchedule{Dir: admin.Path(p.path), Gone: p.gone, Keep: s.Text()})
 		}
 	}
@@ -107,11 +107,11 @@ func (s *Snapshotter) FindInSnapshot(ctx context.Context, at, name string) (doc 
 			return err
 		}
 		doc = f.version()
-		doc.Excluded, err = c.leftAlone(f, path.Clean("/"+at))
+		doc.Excluded, err = c.keptOnRestore(f, path.Clean("/"+at))
 		if err != nil || f.inode.Type != meta.Dir {
 			return err
 		}
-		now, err := c.present(path.Clean("/" + at))
+		now, err := c.liveInode(path.Clean("/" + at))
 		if err != nil || now.Type != meta.Dir {
 			return nil // a restore in place finds no directory to keep either
 		}
@@ -150,7 +150,7 @@ func (c *snapshotCatalog) diff(
 	doc = admin.SnapshotDiff{Path: admin.Path(at), From: from.doc, Changes: []admin.Difference{}}
 	var to catalogEntry
 	if b == "" {
-		to.inode, err = c.present(at)
+		to.inode, err = c.liveInode(at)
 	} else if to, err = c.find(at, b); err == nil {
 		doc.To = &to.doc
 	}
@@ -160,7 +160,7 @@ func (c *snapshotCatalog) diff(
 
 	room := diffPage
 	run := snapshot.TreeComparison{View: c.v, Excluded: append(from.Excluded(), to.Excluded()...),
-		MayList: func(n meta.Inode) (bool, error) { return c.who.may(c.v, n, mayList) },
+		MayList: func(n meta.Inode) (bool, error) { return c.who.canAccess(c.v, n, mayList) },
 		Found: func(d snapshot.Difference) bool {
 			doc.More = room <= 0
 			if !doc.More {

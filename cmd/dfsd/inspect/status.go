@@ -71,7 +71,7 @@ type Observer struct {
 // Status implements admin.Node.
 func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	o.RefreshHints(ctx)
-	clocks := o.Clocks.problem(ctx, o.Roster.View()) // it may wait, so it comes before all that must be current
+	clocks := o.Clocks.describeSkew(ctx, o.Roster.View()) // it may wait, so it comes before all that must be current
 	v := o.Roster.View()
 	g := o.Store.Group.Status()
 	// The hints come before the state, because a peer withdraws lost replicas before it ends its survey.
@@ -101,7 +101,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 			FormatReason: o.Levels.HeldBack(),
 			Full:         o.isFull(v),
 			ClockProblem: clocks,
-			Note: joinNotes(o.roomNote(v), o.Logins.note(v), sharedMachines(v), similarZones(v),
+			Note: joinNotes(o.roomNote(v), o.Logins.statusNote(v), describeSharedMachines(v), similarZones(v),
 				o.desktopsNote(v)),
 		},
 		Self: admin.SelfStatus{
@@ -112,7 +112,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 			Listen: o.Net.Addr(),
 			Plane:  o.Plane.Worker.Address(),
 
-			Disks:          o.disksHere(),
+			Disks:          o.localDisks(),
 			CatchUpPercent: member.CatchUpPercent(g.CatchUp),
 		},
 		Repair: admin.RepairStatus{
@@ -171,11 +171,11 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	s.Shortened = o.shortenedStatus(ctx)
 	s.FailedSaves = o.failedSavesStatus(ctx)
 
-	stuck := stuckHere(o.Store, o.Mounted.FS, actorOf(ctx, o.Snapshotter.IDs, o.Roster.Role()), "/")
+	stuck := localStuckFiles(o.Store, o.Mounted.FS, actorOf(ctx, o.Snapshotter.IDs, o.Roster.Role()), "/")
 	for _, at := range stuck.paths {
 		s.StuckFiles = append(s.StuckFiles, admin.Path(at))
 	}
-	s.FullQuotas = fullQuotas(o.Store)
+	s.FullQuotas = countFullQuotas(o.Store)
 
 	s.Self.Ready, s.Self.Reason = o.Ready()
 	var err error
@@ -189,7 +189,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 		s.Self.Reason = cmp.Or(o.Epochs.RemovalText(), o.Epochs.RecoveredWithout(), s.Self.Reason)
 		s.Self.Next = o.Epochs.Advice()
 		s.Self.Advice = o.Members.AddressAdvice()
-		s.Self.Meanwhile = o.meanwhile(v)
+		s.Self.Meanwhile = o.meanwhileAdvice(v)
 		s.Self.Removed = o.Epochs.CannotRejoin()
 		if o.Mounted.ReadsLastState() && o.Epochs.HeldBack() == "" {
 			s.Self.ReadsLastState = true
@@ -201,9 +201,9 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 		s.Self.Meanwhile = ""
 	}
 
-	s.Cluster.Health, s.Cluster.Reason = health(v, s, o.Epochs.OtherEpochProblems())
+	s.Cluster.Health, s.Cluster.Reason = overallHealth(v, s, o.Epochs.OtherEpochProblems())
 	uncopied := o.Upkeep.Checkpoints.CopyProblem()
-	switch names, unready := Surveying(v, hints), o.Absences.UnreadyHeir(); {
+	switch names, unready := SurveyingPeers(v, hints), o.Absences.UnreadyHeir(); {
 	case s.Cluster.Health != admin.Healthy:
 	case len(names) > 0:
 		s.Cluster.Health = admin.Degraded
@@ -244,7 +244,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 			s.HiddenFiles = names
 		}
 	}
-	if problem := cmp.Or(stuck.describe(nil), stuckElsewhere(v)); problem != "" {
+	if problem := cmp.Or(stuck.describe(nil), remoteStuckNote(v)); problem != "" {
 		degrade(problem)
 	}
 	if problem := o.Mounted.JournalProblem("this machine"); problem != "" {
@@ -254,11 +254,11 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 		degrade(o.Data.RollbackAdvice(kept))
 	}
 
-	return s, o.forecast(&s, v, hints)
+	return s, o.addForecast(&s, v, hints)
 }
 
-// meanwhile says how to get at the files if this peer does not serve because most voters are silent.
-func (o *Observer) meanwhile(v cluster.View) string {
+// meanwhileAdvice says how to get at the files if this peer does not serve because most voters are silent.
+func (o *Observer) meanwhileAdvice(v cluster.View) string {
 	all := 0
 	silent := 0
 	for _, p := range v.Peers {
@@ -284,9 +284,9 @@ func (o *Observer) meanwhile(v cluster.View) string {
 	return strings.Join(ways, "; ")
 }
 
-// forecast adds to s what cannot be read now, and what the next failure would cost.
-func (o *Observer) forecast(s *admin.Status, v cluster.View, hints map[cluster.PeerID]roster.PeerHints) error {
-	e, err := exposureOf(o.Store, v, hints)
+// addForecast adds to s what cannot be read now, and what the next failure would cost.
+func (o *Observer) addForecast(s *admin.Status, v cluster.View, hints map[cluster.PeerID]roster.PeerHints) error {
+	e, err := assessDataRisk(o.Store, v, hints)
 	if err != nil {
 		return err
 	}
@@ -297,9 +297,9 @@ func (o *Observer) forecast(s *admin.Status, v cluster.View, hints map[cluster.P
 		s.Cluster.Reason = strings.TrimSuffix(s.Cluster.Unreadable+"; "+s.Cluster.Reason, "; ")
 	}
 
-	s.Cluster.NextFailure = e.nextFailure(v)
+	s.Cluster.NextFailure = e.describeNextFailure(v)
 	s.Repair.Uncounted = e.bounds
-	s.Self.IfStopped = o.ifStopped(v, e)
+	s.Self.IfStopped = o.describeStopCost(v, e)
 	relays := slices.ContainsFunc(o.Net.Relays(), func(r peer.RelayStats) bool { return r.Conns > 0 })
 	if relay := soleRelay(*s, relays); relay != "" {
 		s.Cluster.NextFailure = withRelay(s.Cluster.NextFailure, relay)
@@ -308,7 +308,7 @@ func (o *Observer) forecast(s *admin.Status, v cluster.View, hints map[cluster.P
 }
 
 func (o *Observer) peerStatus(p cluster.Peer) admin.PeerStatus {
-	link, relay := linkOf(o.Net, o.Roster, p.ID)
+	link, relay := describeLink(o.Net, o.Roster, p.ID)
 	return admin.PeerStatus{
 		Link:          link,
 		Relay:         relay,
@@ -412,8 +412,8 @@ func (o *Observer) Ready() (bool, string) {
 	return true, ""
 }
 
-// health summarises a status, with the worst reason first. strangers describes members of other epochs.
-func health(v cluster.View, s admin.Status, strangers map[cluster.PeerID]string) (health, reason string) {
+// overallHealth summarises a status, with the worst reason first. strangers describes members of other epochs.
+func overallHealth(v cluster.View, s admin.Status, strangers map[cluster.PeerID]string) (health, reason string) {
 	if !s.Self.Ready {
 		return admin.Unavailable, s.Self.Reason
 	}
@@ -462,10 +462,10 @@ func health(v cluster.View, s admin.Status, strangers map[cluster.PeerID]string)
 	case s.Repair.CrowdedBytes > 0 && s.Repair.CrowdedBytes == s.Repair.BytesBelowTarget:
 		return admin.Degraded,
 			cluster.FormatBytes(s.Repair.CrowdedBytes) + " lack a copy on another machine or in another zone" +
-				fullPeers(v)
+				fullPeersClause(v)
 	case s.Repair.ExtentsBelowTarget > 0:
 		return admin.Degraded, fmt.Sprintf("%d extents are below their copies%s", s.Repair.ExtentsBelowTarget,
-			fullPeers(v)+fewStoring(&v))
+			fullPeersClause(v)+fewStoringClause(&v))
 	case s.Repair.DamagedReplicas > 0:
 		return admin.Degraded, fmt.Sprintf(
 			"%d replicas are damaged and no peer has what they lack: dfsctl fsck names the files",

@@ -45,7 +45,7 @@ func TestHealth(t *testing.T) {
 		{"copies", well, status(func(s *admin.Status) { s.Repair.ExtentsBelowTarget = 4 }), admin.Degraded,
 			"4 extents are below"},
 	} {
-		h, why := health(cluster.NewView(pid(1), 1, c.peers), c.s, nil)
+		h, why := overallHealth(cluster.NewView(pid(1), 1, c.peers), c.s, nil)
 		if h != c.health || !strings.Contains(why, c.reason) || (why == "") != (c.reason == "") {
 			t.Errorf("%s: %s, %q", c.name, h, why)
 		}
@@ -55,7 +55,8 @@ func TestHealth(t *testing.T) {
 func TestADrainedPeerThatIsAwayDegradesTheCluster(t *testing.T) {
 	gone := cluster.Peer{Member: cluster.Member{Name: "c", State: cluster.Draining}, Seen: cluster.Dead}
 	s := admin.Status{Self: admin.SelfStatus{Ready: true}, Cluster: admin.ClusterStatus{Leader: "a"}}
-	if h, why := health(cluster.View{Peers: []cluster.Peer{gone}}, s, nil); h != admin.Degraded || why != "c is away" {
+	if h, why := overallHealth(cluster.View{Peers: []cluster.Peer{gone}}, s, nil); h != admin.Degraded ||
+		why != "c is away" {
 		t.Errorf("%s: %s", h, why)
 	}
 }

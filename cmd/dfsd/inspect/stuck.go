@@ -22,8 +22,8 @@ type stuckFiles struct {
 	cause error    // nil: they only lack room
 }
 
-// stuckHere returns those at or below top.
-func stuckHere(store *drive.MetaStore, mount *vfs.FS, who driveUser, top string) (s stuckFiles) {
+// localStuckFiles returns those at or below top.
+func localStuckFiles(store *drive.MetaStore, mount *vfs.FS, who driveUser, top string) (s stuckFiles) {
 	if mount == nil || !mount.AnyStuck() {
 		return s
 	}
@@ -62,12 +62,12 @@ func (u driveUser) mayKnow(v *meta.FullView, n meta.Inode, at string) bool {
 	if u.UID == 0 {
 		return true
 	}
-	_, err := walk(searchCheckedView{v, u}, at, func(meta.Inode) bool { return true })
+	_, err := resolvePath(searchCheckedView{v, u}, at, func(meta.Inode) bool { return true })
 	return err == nil && u.UID == n.UID
 }
 
-// stuckElsewhere names another peer whose mount has such files, or returns "".
-func stuckElsewhere(v cluster.View) string {
+// remoteStuckNote names another peer whose mount has such files, or returns "".
+func remoteStuckNote(v cluster.View) string {
 	for _, p := range v.Peers {
 		if p.ID != v.Self && p.Seen == cluster.Alive && p.Waits&cluster.WritesWait != 0 {
 			return p.Name + " has writes that the drive does not take yet, and dfsctl status there names their files"
@@ -80,10 +80,10 @@ func stuckElsewhere(v cluster.View) string {
 // because their paths are unknown here.
 func (in *Inspector) checkStuck(ctx context.Context, top string) error {
 	top = path.Join("/", top)
-	stuck := stuckHere(in.Store, in.FS, actorOf(ctx, in.IDs, in.Roster.Role()), top)
+	stuck := localStuckFiles(in.Store, in.FS, actorOf(ctx, in.IDs, in.Roster.Role()), top)
 	problem := stuck.describe(stuck.paths)
 	if problem == "" {
-		problem = stuckElsewhere(in.Roster.View())
+		problem = remoteStuckNote(in.Roster.View())
 	}
 	if problem == "" {
 		return nil

@@ -17,12 +17,12 @@ import (
 	"dfs/net/fault"
 )
 
-// inBin runs fn on the trash as the caller sees it. The state has all removals that any mount has answered.
-func (in *Inspector) inBin(ctx context.Context, fn func(*meta.FullView, *trash.UserView) error) error {
+// withTrash runs fn on the trash as the caller sees it. The state has all removals that any mount has answered.
+func (in *Inspector) withTrash(ctx context.Context, fn func(*meta.FullView, *trash.UserView) error) error {
 	if in.Machine.Level() < level.Safety {
 		return trash.UnsupportedError()
 	}
-	if err := in.needVoters("trash"); err != nil {
+	if err := in.requireQuorum("trash"); err != nil {
 		return err
 	}
 	if _, err := in.Flushes.FlushAll(ctx); err != nil {
@@ -66,7 +66,7 @@ func (in *Inspector) ListTrash(ctx context.Context, ask admin.TrashAsk) (l admin
 		return l, err
 	}
 
-	err = in.inBin(ctx, func(v *meta.FullView, b *trash.UserView) error {
+	err = in.withTrash(ctx, func(v *meta.FullView, b *trash.UserView) error {
 		found, err := b.List(ctx, trash.ListQuery{Path: l.Path, Shallow: ask.Shallow, Before: before, Limit: ask.Limit,
 			Brief: ask.Brief})
 		if err != nil {
@@ -110,7 +110,7 @@ const listBytes = 4 << 20
 // describeDirectory adds the rule of the listed directory. A path that is neither in the tree nor in the trash is an
 // error, because it is probably misspelled.
 func (in *Inspector) describeDirectory(ctx context.Context, v *meta.FullView, l *admin.TrashList) error {
-	dir, err := walk(searchCheckedView{v, in.callerOf(ctx)}, l.Path, func(meta.Inode) bool { return true })
+	dir, err := resolvePath(searchCheckedView{v, in.callerOf(ctx)}, l.Path, func(meta.Inode) bool { return true })
 	if err != nil && l.Total+l.Temporary == 0 {
 		return fault.Advise(err, "dfsctl trash list, which shows all that you may see")
 	}
@@ -135,7 +135,7 @@ func (in *Inspector) RestoreTrash(ctx context.Context, ask admin.TrashAsk) (r ad
 	}
 
 	var plan trash.RestorePlan
-	if err := in.inBin(ctx, func(_ *meta.FullView, b *trash.UserView) (err error) {
+	if err := in.withTrash(ctx, func(_ *meta.FullView, b *trash.UserView) (err error) {
 		plan, err = b.PlanRestore(ctx, what)
 		return err
 	}); err != nil {
@@ -152,14 +152,14 @@ func (in *Inspector) RestoreTrash(ctx context.Context, ask admin.TrashAsk) (r ad
 	}
 
 	if plan.Narrowing != nil {
-		if err := in.narrow(ctx, *plan.Narrowing); err != nil {
+		if err := in.narrowMode(ctx, *plan.Narrowing); err != nil {
 			return r, fault.Advise(err, "the same command again")
 		}
 		r.Narrowed = true
 	}
 
 	for steps := range slices.Chunk(plan.Steps, meta.RestoreMax) {
-		names, size, err := in.restore(ctx, steps)
+		names, size, err := in.restoreSteps(ctx, steps)
 		if err != nil {
 			next := "the same command again"
 			if r.Files+r.Directories > 0 {
@@ -181,8 +181,8 @@ func (in *Inspector) RestoreTrash(ctx context.Context, ask admin.TrashAsk) (r ad
 	return r, nil
 }
 
-// narrow changes the mode of an inode in the trash.
-func (in *Inspector) narrow(ctx context.Context, op meta.SetAttr) error {
+// narrowMode changes the mode of an inode in the trash.
+func (in *Inspector) narrowMode(ctx context.Context, op meta.SetAttr) error {
 	if err := in.undelegate(ctx, op.Ino); err != nil {
 		return err
 	}
@@ -191,9 +191,9 @@ func (in *Inspector) narrow(ctx context.Context, op meta.SetAttr) error {
 	return err
 }
 
-// restore carries out steps of a plan. Before that it ends the delegations of their inodes. The results are those of
-// meta.Result.Restored.
-func (in *Inspector) restore(ctx context.Context, steps []trash.RestoreStep) (names int, size int64, err error) {
+// restoreSteps carries out steps of a plan. Before that it ends the delegations of their inodes. The results are those
+// of meta.Result.Restored.
+func (in *Inspector) restoreSteps(ctx context.Context, steps []trash.RestoreStep) (names int, size int64, err error) {
 	op := meta.RestoreFromTrash{Time: metaNow()}
 	for _, s := range steps {
 		op.Names = append(op.Names, meta.RestoreTarget{Key: s.Key, To: s.To})
@@ -227,10 +227,10 @@ func (in *Inspector) undelegate(ctx context.Context, inos ...meta.Ino) error {
 		case err != nil || st.DelegatedTo == 0:
 			inos = inos[1:]
 			err = ignoreNotExist(err)
-		case in.ours(st):
+		case in.isOwnDelegation(st):
 			err = in.FS.AnswerRecall(ctx, st.Ino)
 		default:
-			err = in.ask(ctx, st)
+			err = in.recallDelegation(ctx, st)
 		}
 		if err != nil {
 			return err
@@ -279,7 +279,7 @@ func (in *Inspector) countRestored(r *admin.Restored, steps []trash.RestoreStep)
 func (in *Inspector) EmptyTrash(ctx context.Context, ask admin.TrashAsk) (e admin.Emptied, err error) {
 	e.Path = cleanPath(ask.Path)
 	var drop []meta.TrashEntry
-	err = in.inBin(ctx, func(v *meta.FullView, b *trash.UserView) error {
+	err = in.withTrash(ctx, func(v *meta.FullView, b *trash.UserView) error {
 		plan, err := b.PlanEmpty(ctx, e.Path)
 		if err != nil {
 			return err

@@ -57,11 +57,11 @@ func (in *Inspector) ServeUsers(_ context.Context, _ cluster.PeerID, _ wire.Kind
 	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
-	return &openersResponse{in.usersHere(m.Ino)}, nil
+	return &openersResponse{in.localOpeners(m.Ino)}, nil
 }
 
-// usersHere returns the programs that have an inode open in this peer's mount.
-func (in *Inspector) usersHere(ino meta.Ino) (all []admin.User) {
+// localOpeners returns the programs that have an inode open in this peer's mount.
+func (in *Inspector) localOpeners(ino meta.Ino) (all []admin.User) {
 	if in.FS == nil {
 		return nil
 	}
@@ -86,7 +86,7 @@ func (in *Inspector) usersHere(ino meta.Ino) (all []admin.User) {
 // Users implements admin.Node.
 func (in *Inspector) Users(ctx context.Context, path string) (doc admin.Users, err error) {
 	doc = admin.Users{Path: path, Open: []admin.User{}, Silent: []string{}}
-	err = in.At(ctx, path, func(_ *meta.FullView, i meta.Inode) error {
+	err = in.WithInode(ctx, path, func(_ *meta.FullView, i meta.Inode) error {
 		doc.Ino = uint64(i.Ino)
 		return nil
 	})
@@ -103,7 +103,7 @@ func (in *Inspector) Users(ctx context.Context, path string) (doc admin.Users, e
 			reply := openersResponse{}
 			var err error
 			if p == in.ID.ID() {
-				reply.Users = in.usersHere(meta.Ino(doc.Ino))
+				reply.Users = in.localOpeners(meta.Ino(doc.Ino))
 			} else {
 				err = in.Net.Call(ctx, p, &openersRequest{meta.Ino(doc.Ino)}, &reply)
 			}

@@ -18,8 +18,8 @@ import (
 
 type historyFunc func(*versions.FileHistory) error
 
-// inHistory runs fn on the past of the drive as the caller sees it.
-func (in *Inspector) inHistory(ctx context.Context, ask admin.VersionAsk, fn historyFunc) error {
+// withHistory runs fn on the past of the drive as the caller sees it.
+func (in *Inspector) withHistory(ctx context.Context, ask admin.VersionAsk, fn historyFunc) error {
 	if in.Machine.Level() < level.Safety {
 		return trash.UnsupportedError()
 	}
@@ -37,10 +37,10 @@ func (in *Inspector) inHistory(ctx context.Context, ask admin.VersionAsk, fn his
 
 	h := &versions.FileHistory{View: v, Who: who.Subject, GID: nobody, Read: in.FS.ReadStored}
 	h.Within = path.Dir(cleanPath(ask.Path))
-	if ask.Within != "" && covers(cleanPath(ask.Within), h.Within) {
+	if ask.Within != "" && isAtOrBelow(cleanPath(ask.Within), h.Within) {
 		h.Within = cleanPath(ask.Within)
 	}
-	if groups := onDrive(in.IDs, admin.CallerOf(ctx)).Groups; len(groups) > 0 && who.In(groups[0]) {
+	if groups := toDriveIDs(in.IDs, admin.CallerOf(ctx)).Groups; len(groups) > 0 && who.In(groups[0]) {
 		h.GID = groups[0]
 	}
 
@@ -52,15 +52,15 @@ func (in *Inspector) inHistory(ctx context.Context, ask admin.VersionAsk, fn his
 	return fn(h)
 }
 
-// inFlushedHistory is inHistory in a state with all saves that any mount has answered.
-func (in *Inspector) inFlushedHistory(ctx context.Context, ask admin.VersionAsk, fn historyFunc) error {
-	if err := in.needVoters("versions"); err != nil {
+// withFlushedHistory is withHistory in a state with all saves that any mount has answered.
+func (in *Inspector) withFlushedHistory(ctx context.Context, ask admin.VersionAsk, fn historyFunc) error {
+	if err := in.requireQuorum("versions"); err != nil {
 		return err
 	}
 	if _, err := in.Flushes.FlushAll(ctx); err != nil {
 		return err
 	}
-	return in.inHistory(ctx, ask, fn)
+	return in.withHistory(ctx, ask, fn)
 }
 
 var errNoMount = fault.Advise(fault.New("versions", fault.Unsupported, "the drive is not mounted here"),
@@ -82,7 +82,7 @@ func describeVersion(v versions.Version) admin.FileVersion {
 func (in *Inspector) Versions(ctx context.Context, ask admin.VersionAsk) (admin.FileVersions, error) {
 	doc := admin.FileVersions{Path: admin.Path(cleanPath(ask.Path)), Versions: []admin.FileVersion{},
 		OldPeer: in.Machine.Level() < level.NoSurprises}
-	err := in.inFlushedHistory(ctx, ask, func(h *versions.FileHistory) error {
+	err := in.withFlushedHistory(ctx, ask, func(h *versions.FileHistory) error {
 		now, earlier, err := h.List(ctx, string(doc.Path))
 		if err != nil {
 			return err
@@ -104,7 +104,7 @@ func (in *Inspector) Versions(ctx context.Context, ask admin.VersionAsk) (admin.
 // Sources implements admin.Node.
 func (in *Inspector) Sources(ctx context.Context, ask admin.VersionAsk) (doc admin.Sources, err error) {
 	var s versions.RestoreSources
-	err = in.inFlushedHistory(ctx, ask, func(h *versions.FileHistory) (err error) {
+	err = in.withFlushedHistory(ctx, ask, func(h *versions.FileHistory) (err error) {
 		s, err = h.Sources(ctx, cleanPath(ask.Path))
 		return err
 	})
@@ -148,7 +148,7 @@ func (in *Inspector) ReadVersion(ctx context.Context, ask admin.VersionAsk) (par
 	}
 
 	var v versions.Version
-	err = in.inHistory(ctx, ask, func(h *versions.FileHistory) (err error) {
+	err = in.withHistory(ctx, ask, func(h *versions.FileHistory) (err error) {
 		v, err = h.Find(ctx, cleanPath(ask.Path), ask.ID)
 		return err
 	})
@@ -166,7 +166,7 @@ func (in *Inspector) RestoreVersions(ctx context.Context, ask admin.VersionAsk) 
 	if err != nil {
 		return none, err
 	}
-	r := in.restorer()
+	r := in.newRestorer()
 	if err := r.Review(ctx, plan); err != nil {
 		return none, err
 	}
@@ -209,14 +209,14 @@ func (in *Inspector) planRestore(ctx context.Context, ask admin.VersionAsk) (pla
 	if ask.To != "" {
 		what.To = cleanPath(ask.To)
 	}
-	err = in.inFlushedHistory(ctx, ask, func(h *versions.FileHistory) (err error) {
+	err = in.withFlushedHistory(ctx, ask, func(h *versions.FileHistory) (err error) {
 		plan, err = h.PlanRestore(ctx, what)
 		return err
 	})
 	return plan, err
 }
 
-func (in *Inspector) restorer() *versions.Restorer {
+func (in *Inspector) newRestorer() *versions.Restorer {
 	return &versions.Restorer{
 		FS: in.FS, View: in.Store.NewestFullView, Apply: in.Store.Apply, Now: metaNow, Undelegate: in.undelegate,
 		Level: in.Machine,
@@ -231,7 +231,7 @@ func (in *Inspector) restorer() *versions.Restorer {
 			if err != nil {
 				return nil, nil, err
 			}
-			_, unflushed, err := in.writtenHere(files)
+			_, unflushed, err := in.writtenLocally(files)
 			for _, ino := range unflushed {
 				open[ino] = true
 			}
@@ -272,7 +272,7 @@ func (in *Inspector) mayBeOpenOn(peers []string, files []meta.Ino) (map[meta.Ino
 		if err != nil {
 			return nil, err
 		}
-		absent := in.silent(s.Peer)
+		absent := in.isSilent(s.Peer)
 		for _, ino := range files {
 			if !absent || len(locks[ino]) > 0 {
 				unsure[ino] = name

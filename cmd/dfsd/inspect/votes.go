@@ -23,9 +23,9 @@ func (o *Observer) voteAdvice(v cluster.View) string {
 	return cmp.Or(o.Absences.VoteWithheld(), voters.Advice(v.Peers))
 }
 
-// ifStopped says what a stop of this peer would cost the others, or returns "".
-func (o *Observer) ifStopped(v cluster.View, e dataRisk) string {
-	if !slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool { return p.ID != v.Self && serves(&p) }) {
+// describeStopCost says what a stop of this peer would cost the others, or returns "".
+func (o *Observer) describeStopCost(v cluster.View, e dataRisk) string {
+	if !slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool { return p.ID != v.Self && isServing(&p) }) {
 		voting := slices.DeleteFunc(slices.Clone(v.Peers), func(p cluster.Peer) bool { return !p.Voter })
 		if len(v.Peers) > 1 && voters.HasSpare(v.Peers) && len(voting) == 1 && voting[0].ID == v.Self {
 			return "this peer keeps the only vote, so it must come on first"
@@ -38,7 +38,7 @@ func (o *Observer) ifStopped(v cluster.View, e dataRisk) string {
 	for _, p := range v.Peers {
 		if p.Voter {
 			all++
-			if p.ID != v.Self && serves(&p) {
+			if p.ID != v.Self && isServing(&p) {
 				others++
 			}
 		}
@@ -49,7 +49,7 @@ func (o *Observer) ifStopped(v cluster.View, e dataRisk) string {
 		costs = append(costs, "the drive stops on the other machines")
 	}
 	if only := e.sole[v.Self].Bytes(); only > 0 {
-		costs = append(costs, e.amount(only)+" cannot be read elsewhere")
+		costs = append(costs, e.amountText(only)+" cannot be read elsewhere")
 	}
 	if len(costs) == 0 {
 		return ""

@@ -49,7 +49,7 @@ func (in *Inspector) Watch(ctx context.Context, ask admin.WatchAsk) (doc admin.F
 	defer func() { doc.Losses, _ = in.Store.Losses() }() // it is only a reason to ask for the status
 	for {
 		added := in.Store.Recent.Added()
-		err := in.nextEvents(ctx, watch.Filter{Path: string(ask.Path), May: who.has}, &doc)
+		err := in.nextEvents(ctx, watch.Filter{Path: string(ask.Path), May: who.hasRights}, &doc)
 		if err != nil || doc.Missed || len(doc.Events) > 0 {
 			return doc, statelog.CutOffCause(ctx, err)
 		}
@@ -59,9 +59,9 @@ func (in *Inspector) Watch(ctx context.Context, ask admin.WatchAsk) (doc admin.F
 	}
 }
 
-// Watched reports whether a passive watcher waits for events. It stays true between two of its questions, because
+// IsWatched reports whether a passive watcher waits for events. It stays true between two of its questions, because
 // each change costs a message to the leader.
-func (in *Inspector) Watched() bool {
+func (in *Inspector) IsWatched() bool {
 	at := in.watchedAt.Load()
 	return at != nil && time.Since(*at) < 2*watchWaitMax
 }
@@ -72,7 +72,7 @@ func (in *Inspector) beginWatch(ctx context.Context, who driveUser, ask admin.Wa
 		return ask, fault.Advise(fault.New("watch", fault.Unsupported, "all peers must be updated first"),
 			"install the newest dfs on every peer; dfsctl status shows their versions")
 	}
-	if _, err := in.settle(ctx); err != nil {
+	if _, err := in.collectChanges(ctx); err != nil {
 		return ask, err
 	}
 
@@ -108,21 +108,21 @@ func watchedPath(v *meta.FullView, who driveUser, asked string) (string, error) 
 	inSnapshot := fault.New("watch", fault.Invalid, "%q is in a snapshot, which never changes", asked)
 	at := asked
 	for range linksMax + 1 {
-		n, err := follow(v, who, at)
+		n, err := resolveFollowing(v, who, at)
 		switch {
 		case err != nil:
 			return "", err
 		case n.Ino.InSnapshot():
 			return "", inSnapshot
 		case n.Type == meta.Dir:
-			if err := who.need(v, n, mayList, at); err != nil {
+			if err := who.checkAccess(v, n, mayList, at); err != nil {
 				return "", err
 			}
 			return v.Path(n.Ino)
 		}
 
 		dir, name := path.Split(at) // a file may have further names, which the user must not learn
-		d, err := follow(v, who, dir)
+		d, err := resolveFollowing(v, who, dir)
 		if err != nil {
 			return "", err
 		}

@@ -48,11 +48,11 @@ func (in *Inspector) ServeWriters(_ context.Context, _ cluster.PeerID, _ wire.Ki
 	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
-	open, unflushed, err := in.writtenHere(m.Inos)
+	open, unflushed, err := in.writtenLocally(m.Inos)
 	return &writersMessage{append(open, unflushed...), in.Flushes.Mounted.Redone.Load()}, err
 }
 
-func (in *Inspector) writtenHere(inos []meta.Ino) (open, unflushed []meta.Ino, err error) {
+func (in *Inspector) writtenLocally(inos []meta.Ino) (open, unflushed []meta.Ino, err error) {
 	if in.FS == nil {
 		return nil, nil, nil
 	}
@@ -80,8 +80,8 @@ func (in *Inspector) Writers(ctx context.Context, paths []string) (_ []admin.Wri
 	places := map[meta.Ino][]int{}
 	versions := map[meta.Ino]uint64{}
 	for i, path := range paths {
-		answers[i] = afterLookup(in.atFor(ctx, who, path, func(v *meta.FullView, n meta.Inode) error {
-			err := who.need(v, n, acl.MayRead, path)
+		answers[i] = lookupAnswer(in.withInodeAs(ctx, who, path, func(v *meta.FullView, n meta.Inode) error {
+			err := who.checkAccess(v, n, acl.MayRead, path)
 			if err == nil {
 				places[n.Ino] = append(places[n.Ino], i)
 				versions[n.Ino] = n.DataGen
@@ -101,7 +101,7 @@ func (in *Inspector) Writers(ctx context.Context, paths []string) (_ []admin.Wri
 		return nil, err
 	}
 
-	lost, err := in.checks().LostFiles(ctx, slices.Sorted(maps.Keys(versions)))
+	lost, err := in.checker().LostFiles(ctx, slices.Sorted(maps.Keys(versions)))
 	if err != nil {
 		return nil, err
 	}
@@ -128,7 +128,7 @@ func (in *Inspector) dropOutdated(ctx context.Context, versions map[meta.Ino]uin
 		return nil
 	}
 
-	open, unflushed, err := in.writtenHere(slices.Collect(maps.Keys(versions)))
+	open, unflushed, err := in.writtenLocally(slices.Collect(maps.Keys(versions)))
 	if err == nil && in.Delegations != nil {
 		err = in.Delegations.WaitLogged(ctx)
 	}
@@ -151,8 +151,8 @@ func (in *Inspector) dropOutdated(ctx context.Context, versions map[meta.Ino]uin
 	return nil
 }
 
-// afterLookup returns the answer for a path before any mount is asked.
-func afterLookup(err error) admin.Writing {
+// lookupAnswer returns the answer for a path before any mount is asked.
+func lookupAnswer(err error) admin.Writing {
 	switch kind := fault.KindOf(err); {
 	case err == nil:
 		return admin.Writing{State: admin.WriterNone}
@@ -179,7 +179,7 @@ func (in *Inspector) writtenAnywhere(ctx context.Context, inos []meta.Ino) (
 func (in *Inspector) writtenOn(ctx context.Context, peers []cluster.PeerID, inos []meta.Ino) (
 	written map[meta.Ino]bool, silent []string, err error,
 ) {
-	here, _, err := in.writtenHere(inos) // this mount shows its own unflushed bytes
+	here, _, err := in.writtenLocally(inos) // this mount shows its own unflushed bytes
 	if err != nil {
 		return nil, nil, err
 	}
@@ -197,7 +197,7 @@ func (in *Inspector) writtenOn(ctx context.Context, peers []cluster.PeerID, inos
 	peers = slices.DeleteFunc(peers, func(p cluster.PeerID) bool { return p == in.ID.ID() })
 	for i, err := range in.Flushes.ForEachPeer(ctx, peers, func(ctx context.Context, p cluster.PeerID) error {
 		if in.Machine.Level() < level.Programs {
-			return in.askSingly(ctx, p, inos, found)
+			return in.queryPerFile(ctx, p, inos, found)
 		}
 		var reply writersMessage
 		err := in.Net.Call(ctx, p, &writersMessage{Inos: inos}, &reply)
@@ -215,8 +215,11 @@ func (in *Inspector) writtenOn(ctx context.Context, peers []cluster.PeerID, inos
 	return written, silent, nil
 }
 
-// askSingly asks an older peer as lsof does. That leaves out the unflushed bytes of closed files, so a flush follows.
-func (in *Inspector) askSingly(ctx context.Context, p cluster.PeerID, inos []meta.Ino, found func(...meta.Ino)) error {
+// queryPerFile asks an older peer as lsof does. That leaves out the unflushed bytes of closed files, so a flush
+// follows.
+func (in *Inspector) queryPerFile(
+	ctx context.Context, p cluster.PeerID, inos []meta.Ino, found func(...meta.Ino),
+) error {
 	calls, untilFailure := errgroup.WithContext(ctx)
 	calls.SetLimit(singlyAtOnce)
 	for _, ino := range inos {

@@ -38,14 +38,14 @@ type announcer struct {
 	mounted    *drive.Mount
 }
 
-func (n *Node) arrival() *announcer {
+func (n *Node) newAnnouncer() *announcer {
 	return &announcer{cfg: n.cfg, id: n.id, ca: n.ca, log: n.log, data: n.data, store: n.store, roster: n.roster,
 		levels: n.levels, location: n.location, membership: n.Membership, blocks: n.upkeep.Blocks.Identity(),
 		mounted: n.mounted}
 }
 
-// begin announces this incarnation to the cluster, and creates the cluster first if this peer is to.
-func (a *announcer) begin(ctx context.Context) error {
+// announce announces this incarnation to the cluster, and creates the cluster first if this peer is to.
+func (a *announcer) announce(ctx context.Context) error {
 	if a.data.Departure() == datadir.Dismissed { // this start asks the members again
 		a.data.SetDeparture(datadir.Requested)
 	}
@@ -56,7 +56,7 @@ func (a *announcer) begin(ctx context.Context) error {
 	a.roster.CaughtUp()
 	a.membership.ForgetCanceledLeave()
 	if a.ca != nil {
-		if err := a.create(ctx); err != nil {
+		if err := a.createCluster(ctx); err != nil {
 			return err
 		}
 	}
@@ -135,14 +135,14 @@ func (a *announcer) announceProcessor(ctx context.Context) error {
 
 // proposeUntilLogged proposes a fact until it is in the log or ctx ends.
 func (a *announcer) proposeUntilLogged(ctx context.Context, f state.Fact) error {
-	return a.persist(ctx, func(ctx context.Context) error {
+	return a.retryOnTimeout(ctx, func(ctx context.Context) error {
 		_, err := a.store.Propose(ctx, f)
 		return err
 	})
 }
 
-// persist repeats a request to the cluster while it times out.
-func (a *announcer) persist(ctx context.Context, request func(context.Context) error) error {
+// retryOnTimeout repeats a request to the cluster while it times out.
+func (a *announcer) retryOnTimeout(ctx context.Context, request func(context.Context) error) error {
 	for {
 		a.membership.DialAll() // a peer without a vote calls nobody by itself
 		try, cancel := context.WithTimeout(ctx, 10*time.Second)
@@ -172,9 +172,9 @@ func (a *announcer) persist(ctx context.Context, request func(context.Context) e
 	}
 }
 
-// create logs the cluster's first facts. The identity is saved only after that: a peer that dies before has created
-// nothing.
-func (a *announcer) create(ctx context.Context) error {
+// createCluster logs the cluster's first facts. The identity is saved only after that: a peer that dies before has
+// created nothing.
+func (a *announcer) createCluster(ctx context.Context) error {
 	genesis := state.Genesis{
 		ClusterID:  a.id.Cluster,
 		Name:       a.id.Name,
@@ -254,7 +254,7 @@ func (a *announcer) openSession(ctx context.Context) error {
 			}
 		}
 
-		err = a.persist(ctx, func(ctx context.Context) (err error) {
+		err = a.retryOnTimeout(ctx, func(ctx context.Context) (err error) {
 			open := state.OpenSession{Peer: a.id.ID(), Incarnation: i.Number}
 			open.Inherits, err = a.mounted.InheritsLocks(ctx)
 			if err == nil {

@@ -25,7 +25,7 @@ func (n *Node) identify(ctx context.Context) ([]cluster.Member, error) {
 	switch {
 	case err == nil:
 		if n.cfg.Token != "" {
-			if err := sameCluster(&n.cfg, id); err != nil {
+			if err := checkSameCluster(&n.cfg, id); err != nil {
 				return nil, err
 			}
 		}
@@ -94,8 +94,8 @@ func (n *Node) identify(ctx context.Context) ([]cluster.Member, error) {
 	return reply.Members, nil
 }
 
-// sameCluster refuses a token of another cluster than the one this peer belongs to.
-func sameCluster(c *Config, id *identity.Identity) error {
+// checkSameCluster refuses a token of another cluster than the one this peer belongs to.
+func checkSameCluster(c *Config, id *identity.Identity) error {
 	t, err := identity.ParseToken(c.Token)
 	if err != nil {
 		return err

@@ -39,10 +39,10 @@ func (l lateBinding) followLog(o raft.Options) raft.Options {
 	o.OnFetched = l.catchingUp
 	o.OnReleased = func(s lease.IndexSet) { n.mounted.Driver.Released(s); n.store.Releases.Set(s) }
 	o.OnLease = func(until time.Duration) { n.mounted.Driver.SetLease(until) }
-	o.OnLeader = func(term uint64, leading bool) { n.lead.leads(term, leading) }
+	o.OnLeader = func(term uint64, leading bool) { n.lead.onLeaderChange(term, leading) }
 	o.OnStandby = l.setStandby
-	o.OnLapse = func() { n.lead.lapse() }
-	o.OnNote = func(from cluster.PeerID, note []byte) { n.lead.reported(from, note) }
+	o.OnLapse = func() { n.lead.onLeaseLapse() }
+	o.OnNote = func(from cluster.PeerID, note []byte) { n.lead.onReport(from, note) }
 	return o
 }
 
@@ -69,13 +69,13 @@ func (l lateBinding) checkpointDisks() (all []checkpoint.Disk) {
 
 // The metadata store asks whether it must refuse a change, and what the user can do then.
 
-func (l lateBinding) leaving() error { return l.n.Membership.ReadOnlyErr() }
-func (l lateBinding) cutOff() bool   { return l.n.mounted.CutOff() }
-func (l lateBinding) advice() string { return l.n.epochs.Advice() }
+func (l lateBinding) leavingErr() error { return l.n.Membership.ReadOnlyErr() }
+func (l lateBinding) cutOff() bool      { return l.n.mounted.CutOff() }
+func (l lateBinding) advice() string    { return l.n.epochs.Advice() }
 
 // The membership explains why this peer does not serve. Before it ends, the data must be safe on other peers.
 
-func (l lateBinding) removed() error                  { return l.n.epochs.RemovedErr() }
+func (l lateBinding) removedErr() error               { return l.n.epochs.RemovedErr() }
 func (l lateBinding) heldBack() string                { return l.n.epochs.HeldBack() }
 func (l lateBinding) Verified(id cluster.PeerID) bool { return l.n.upkeep.Verified(id) }
 
@@ -89,7 +89,7 @@ func (l lateBinding) flush(ctx context.Context) error { return l.n.mounted.Flush
 
 // A rejoin tells which changes of the mount it would lose.
 
-func (l lateBinding) unsent(r *admin.Rejoin) {
+func (l lateBinding) describeUnsent(r *admin.Rejoin) {
 	u := l.n.mounted.Unsent()
 	r.UnsentChanges = u.Ops
 	r.UnsentFiles = u.Files
@@ -110,15 +110,15 @@ func (l lateBinding) badReplica(p cluster.PeerID, s blockstore.Span, k fault.Kin
 	l.n.upkeep.OnBad(p, s, k)
 }
 
-func (l lateBinding) named(ctx context.Context, strays []pool.OrphanReplica) ([]bool, error) {
+func (l lateBinding) namedExtents(ctx context.Context, strays []pool.OrphanReplica) ([]bool, error) {
 	return l.n.upkeep.Named(ctx, strays)
 }
 
-func (l lateBinding) intact(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error) {
+func (l lateBinding) intactBlocks(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error) {
 	return l.n.upkeep.Intact(ctx, p, id)
 }
 
-func (l lateBinding) askToPull(ctx context.Context, to cluster.PeerID, o pool.CopyRequest) error {
+func (l lateBinding) requestPull(ctx context.Context, to cluster.PeerID, o pool.CopyRequest) error {
 	return l.n.upkeep.AskToPull(ctx, to, o)
 }
 
@@ -145,5 +145,5 @@ func (l lateBinding) recall(ctx context.Context, session uint64, ino meta.Ino) e
 
 // Gossip announces new reports to the presence, which reads them from it.
 
-func (l lateBinding) heard()                      { l.n.presence.UpdateHints() }
-func (l lateBinding) refresh(ctx context.Context) { l.n.presence.Refresh(ctx) }
+func (l lateBinding) gossipChanged()                      { l.n.presence.UpdateHints() }
+func (l lateBinding) refreshPresence(ctx context.Context) { l.n.presence.Refresh(ctx) }

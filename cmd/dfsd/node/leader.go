@@ -31,7 +31,7 @@ type leaderDuties struct {
 	mounts  *drive.LeaderDuties
 }
 
-func (n *Node) newLeadership(repairer *repair.Repairer) *leaderDuties {
+func (n *Node) newLeaderDuties(repairer *repair.Repairer) *leaderDuties {
 	l := &leaderDuties{log: n.log, repairer: repairer, leading: &n.leading, lapsed: make(chan struct{}, 1)}
 	l.jobs = &job.Runner{Levels: n.store.Machine, Serving: n.started.Load, Log: n.log, Index: func() uint64 {
 		v := n.store.FullView(0)
@@ -43,7 +43,7 @@ func (n *Node) newLeadership(repairer *repair.Repairer) *leaderDuties {
 		VoterGrace: cmp.Or(n.cfg.VoterGrace, voters.Grace)}
 	l.mounts = &drive.LeaderDuties{Log: n.log, Store: n.store, Roster: n.roster,
 		SessionExpiry: cmp.Or(n.cfg.SessionExpiry, drive.SessionExpiry), Stretch: n.net.ScaleTimeout}
-	l.leads(0, false)
+	l.onLeaderChange(0, false)
 	return l
 }
 
@@ -73,14 +73,14 @@ func (l *leaderDuties) run(ctx context.Context) error {
 				l.members.Follow()
 				continue
 			}
-			l.round(ctx)
+			l.runRound(ctx)
 			looked = time.Now()
 		}
 	}
 }
 
-// lapse is called when the lease of some mount has certainly ended.
-func (l *leaderDuties) lapse() { clock.Wake(l.lapsed) }
+// onLeaseLapse is called when the lease of some mount has certainly ended.
+func (l *leaderDuties) onLeaseLapse() { clock.Wake(l.lapsed) }
 
 // roundWithin limits the short tasks.
 const roundWithin = 5 * time.Second
@@ -91,8 +91,8 @@ func (l *leaderDuties) moveVote(ctx context.Context) {
 	l.members.MoveVote(ctx)
 }
 
-// round does the short tasks once.
-func (l *leaderDuties) round(ctx context.Context) {
+// runRound does the short tasks once.
+func (l *leaderDuties) runRound(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, l.mounts.Stretch(roundWithin))
 	defer cancel()
 	warn := func(what string, err error) {
@@ -104,8 +104,8 @@ func (l *leaderDuties) round(ctx context.Context) {
 	l.mounts.RunRound(ctx, l.repairer, warn)
 }
 
-// leads is called when this peer becomes the leader or stops leading.
-func (l *leaderDuties) leads(_ uint64, leading bool) {
+// onLeaderChange is called when this peer becomes the leader or stops leading.
+func (l *leaderDuties) onLeaderChange(_ uint64, leading bool) {
 	l.members.NewTerm(leading)
 	l.mounts.NewTerm()
 	l.leading.Store(leading)
@@ -115,8 +115,8 @@ func (l *leaderDuties) leads(_ uint64, leading bool) {
 	}
 }
 
-// reported processes a peer's report on the leader.
-func (l *leaderDuties) reported(from cluster.PeerID, b []byte) {
+// onReport processes a peer's report on the leader.
+func (l *leaderDuties) onReport(from cluster.PeerID, b []byte) {
 	note, err := message.DecodePeerReport(b)
 	if err != nil {
 		return // a peer that has not begun yet reports nothing

@@ -43,7 +43,7 @@ func (n *Node) open(ctx context.Context) error {
 	}
 
 	// The drive appears now, because the next steps may take long after a power cut.
-	mount := n.cfg.mount()
+	mount := n.cfg.mountConfig()
 	mount.Identity = fmt.Sprintf("%x %x", n.id.Cluster[:], n.id.Epoch.ID[:])
 	n.early, err = drive.MountEarly(ctx, mount, n.roster, n.log)
 	if err != nil {
@@ -70,7 +70,7 @@ func (n *Node) open(ctx context.Context) error {
 	}
 
 	n.subscribe()
-	n.serveOthers()
+	n.servePeerRequests()
 	if n.ca == nil { // a cluster that is being created has no members yet
 		if err := n.data.MarkParts(n.upkeep.Blocks.Identity()); err != nil {
 			return err
@@ -84,7 +84,7 @@ func (n *Node) prepareData() (err error) {
 	if err := disk.MkdirAll(n.cfg.Data); err != nil {
 		return fault.WrapKind("data directory", fault.Permission, err)
 	}
-	if err := drive.CheckMountPoint(n.cfg.mount()); err != nil {
+	if err := drive.CheckMountPoint(n.cfg.mountConfig()); err != nil {
 		return err
 	}
 	n.given = n.cfg.Capacity
@@ -112,8 +112,8 @@ func (n *Node) subscribe() {
 	}
 }
 
-// serveOthers answers requests of other peers, except those for the log and blocks.
-func (n *Node) serveOthers() {
+// servePeerRequests answers requests of other peers, except those for the log and blocks.
+func (n *Node) servePeerRequests() {
 	may := roster.RoleChecker{Roster: n.roster}
 	n.net.Serve(wire.KindRecall, wire.KindRecall, n.mounted.ServeRecall)
 	n.net.Serve(message.KindFlush, message.KindFlush, n.Snapshotter.Flushes.Serve)

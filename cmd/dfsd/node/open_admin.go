@@ -37,7 +37,7 @@ func (n *Node) openAdmin() (err error) {
 	n.Pinner = &inspect.Pinner{Files: n.Inspector, Mounted: n.mounted, Cache: n.cache, Pins: pins}
 
 	n.plane, err = planehost.New(planehost.Deps{ID: n.id, Data: n.data, Log: n.log, State: n.store.Client,
-		Roster: n.roster, Net: n.net, Leading: &n.leading, At: n.Inspector.At,
+		Roster: n.roster, Net: n.net, Leading: &n.leading, At: n.Inspector.WithInode,
 		Mounts: n.cfg.Mount != "", NoSidecar: n.cfg.NoSidecar})
 	if err != nil {
 		return err
@@ -59,7 +59,7 @@ func (n *Node) openAdmin() (err error) {
 		Rewrites: n.rewrites, Balancer: n.Balancer, Holdings: n.Membership.Holdings, Absences: n.absences,
 		Repairs: n.repairs, Registry: n.Registry, Encrypter: n.Encrypter, Epochs: n.epochs, Started: &n.started,
 		Clocks: &inspect.ClockMonitor{Net: n.net, Now: n.cfg.Machine.Now},
-		Logins: n.LoginExchange, RefreshHints: lateBinding{n}.refresh,
+		Logins: n.LoginExchange, RefreshHints: lateBinding{n}.refreshPresence,
 	}
 	return nil
 }

@@ -85,10 +85,10 @@ func (n *Node) newPool() *pool.Pool {
 		Keys:    n.keys,
 		Logged:  lateBinding{n},
 		View:    n.roster.View,
-		Store:   all.of,
-		Named:   lateBinding{n}.named,
-		Intact:  lateBinding{n}.intact,
-		Ask:     lateBinding{n}.askToPull,
+		Store:   all.storeOf,
+		Named:   lateBinding{n}.namedExtents,
+		Intact:  lateBinding{n}.intactBlocks,
+		Ask:     lateBinding{n}.requestPull,
 		Silent:  func(id cluster.PeerID) bool { return n.net.IsSilent(id) || n.roster.Stalled(id) },
 		Loaded:  func(id cluster.PeerID) bool { return n.net.IsLoaded(id) && !n.roster.Stalled(id) },
 		Relayed: n.net.IsRelayed,
@@ -111,8 +111,8 @@ type storeResolver struct {
 	remotes map[cluster.PeerID]blockstore.Store
 }
 
-// of returns a peer's store, or nil if there is no such peer.
-func (s *storeResolver) of(id cluster.PeerID) blockstore.Store {
+// storeOf returns a peer's store, or nil if there is no such peer.
+func (s *storeResolver) storeOf(id cluster.PeerID) blockstore.Store {
 	if id == s.roster.Self {
 		return s.later.ownBlocks()
 	}

@@ -29,7 +29,7 @@ func (n *Node) openJobs() {
 		History:      &n.store.History,
 	})
 
-	n.lead = n.newLeadership(repairer)
+	n.lead = n.newLeaderDuties(repairer)
 	c := repair.ClusterHooks{Roster: n.roster.View, Safety: n.store.Safety, Event: n.events.Add,
 		Cramped: n.store.Cramped.Load, Record: n.store.Propose, Hold: n.Snapshotter.Flushes.Hold, Logged: n.logs.Await,
 		Sessions: n.store.Sessions, Reports: n.lead.mounts.ReportsOnOpenFiles, Unseen: n.lead.mounts.Unseen,

@@ -40,7 +40,7 @@ func (n *Node) openMembers(known []cluster.Member) (err error) {
 	n.Auditor = inspect.NewAuditor(n.store, n.roster, n.cfg.IDs.Users, n.log)
 	n.Membership = member.NewMembership(member.Dependencies{
 		ID: n.id, Data: n.data, Log: n.log, State: facts, Roster: n.roster, Location: n.location, Net: n.net,
-		Holdings: holdings, Removed: lateBinding{n}.removed,
+		Holdings: holdings, Removed: lateBinding{n}.removedErr,
 		WaitsFor: n.ownLog.WaitsFor, Early: n.early.CheckWritable, Redone: n.early.Replayed,
 		Verifier: lateBinding{n}, HeldBack: lateBinding{n}.heldBack, Flush: lateBinding{n}.flush,
 		GiveUp: lateBinding{n}.giveUp,
@@ -51,7 +51,7 @@ func (n *Node) openMembers(known []cluster.Member) (err error) {
 
 	n.epochs, err = recovery.OpenEpochs(recovery.Dependencies{LocalPeer: n.ownLog.LocalPeer, State: facts,
 		Members: n.Membership,
-		OwnLog:  n.ownLog, Unsent: lateBinding{n}.unsent, Name: n.cfg.name(), VoterGrace: n.cfg.VoterGrace})
+		OwnLog:  n.ownLog, Unsent: lateBinding{n}.describeUnsent, Name: n.cfg.name(), VoterGrace: n.cfg.VoterGrace})
 	if err != nil {
 		return err
 	}
@@ -89,7 +89,7 @@ func (n *Node) openGossip() error {
 		Link:     n.net.SendPacket,
 		Slow:     n.net.IsSlow,
 		Links:    n.net,
-		OnChange: lateBinding{n}.heard,
+		OnChange: lateBinding{n}.gossipChanged,
 		Log:      n.log,
 	})
 	if err != nil {
@@ -99,7 +99,7 @@ func (n *Node) openGossip() error {
 	n.presence = &member.PresenceReporter{
 		ID: n.id.ID(), Version: n.cfg.Version, Log: n.log, Events: n.events, Data: n.data, State: n.store.Client,
 		Roster: n.roster, Location: n.location, Net: n.net, Gossip: g, Pool: n.pool, Started: &n.started,
-		Measure: n.measure, Failed: n.upkeep.Blocks.Failed, Awaits: n.upkeep.Blocks.IsAwaitingDisk, Round: n.round,
+		Measure: n.measure, Failed: n.upkeep.Blocks.Failed, Awaits: n.upkeep.Blocks.IsAwaitingDisk, Round: n.runRound,
 		Trash: n.upkeep.RoomOfTrash,
 	}
 
@@ -108,7 +108,7 @@ func (n *Node) openGossip() error {
 	n.net.OnPacket(g.Receive)
 	n.net.OnJoin(identity.NewAdmissionServer(identity.AdmissionOptions{
 		Admitter: n.Admitter, Epoch: n.id.Epoch, Level: n.levels.Needed, Log: n.log,
-		Told: n.Auditor.Joined,
+		Told: n.Auditor.RecordJoin,
 	}).Serve)
 	return nil
 }

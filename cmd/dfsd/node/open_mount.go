@@ -17,7 +17,7 @@ func (n *Node) openMount() (err error) {
 		Silent: n.net.IsSilent, Loaded: n.net.IsLoaded, CutOff: n.store.CutOff.Err, Stretch: n.net.ScaleTimeout}
 
 	p := drive.MountDeps{
-		Config: n.cfg.mount(), Early: n.early, ID: n.id, Data: n.data, Log: n.log, Events: n.events, Net: n.net,
+		Config: n.cfg.mountConfig(), Early: n.early, ID: n.id, Data: n.data, Log: n.log, Events: n.events, Net: n.net,
 		Roster: n.roster, Members: n.Membership, Store: n.store, Logs: n.logs, Pool: n.pool, Started: &n.started,
 		Recalls: &drive.Recaller{Self: n.id.ID(), Net: n.net, Store: n.store, Roster: n.roster},
 	}
@@ -32,7 +32,7 @@ func (n *Node) openMount() (err error) {
 		FragmentsMax: rewrite.CrowdMax,
 		Inline:       member.InlinePolicy(n.store.Machine, n.keys, n.state.Disk.Encrypted),
 		SecureNames:  n.logs.SecureNames,
-		LayoutSet:    n.Auditor.LayoutSet,
+		LayoutSet:    n.Auditor.RecordLayoutSet,
 	})
 	return err
 }

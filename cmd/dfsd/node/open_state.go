@@ -36,20 +36,20 @@ func (n *Node) openState() (err error) {
 		return err
 	}
 
-	err = n.tryState(n.ca != nil)
+	err = n.tryOpenState(n.ca != nil)
 	var unusable *unusableStateError
 	if errors.As(err, &unusable) {
 		if err = n.rebuildState(unusable.error); err == nil {
-			err = n.tryState(true)
+			err = n.tryOpenState(true)
 		}
 	}
 
 	var rot *recovery.CorruptLogError
 	if errors.As(err, &rot) {
-		if err = n.mendState(func(m *state.Machine) error {
+		if err = n.withBareState(func(m *state.Machine) error {
 			return n.ownLog.HandleCorruption(m, rot.Err)
 		}); err == nil {
-			err = n.tryState(true)
+			err = n.tryOpenState(true)
 		}
 	}
 	return err
@@ -64,9 +64,9 @@ func (n *Node) openCheckpoint() error {
 	return n.checkpoints.Open(last)
 }
 
-// tryState opens the state and the log as they are on the disk. It may return a *CorruptLogError or an
+// tryOpenState opens the state and the log as they are on the disk. It may return a *CorruptLogError or an
 // *unusableStateError.
-func (n *Node) tryState(mayBeEmpty bool) error {
+func (n *Node) tryOpenState(mayBeEmpty bool) error {
 	m, err := n.openMachine()
 	switch {
 	case errors.Is(err, fault.Corrupt):
@@ -85,7 +85,7 @@ func (n *Node) tryState(mayBeEmpty bool) error {
 	}
 
 	n.state.GateOnLog(group)
-	n.store = &drive.MetaStore{Log: n.log, Leaving: lateBinding{n}.leaving, Client: &statelog.Client{
+	n.store = &drive.MetaStore{Log: n.log, Leaving: lateBinding{n}.leavingErr, Client: &statelog.Client{
 		Group: group, Machine: m, Session: &n.session, Releases: &statelog.ReleaseTracker{},
 		Applied: statelog.NewAppliedIndex(m.Applied(), group.ReadIndex, lateBinding{n}.advice, n.net.ScaleTimeout),
 		CutOff:  statelog.NewCutOffGuard(lateBinding{n}.cutOff),
@@ -149,7 +149,7 @@ func (n *Node) openGroup(m *state.Machine) (*raft.Group, error) {
 
 		Log:            n.log,
 		DiskNearlyFull: n.data.IsLowOnSpace,
-		Far:            links.far,
+		Far:            links.isFar,
 		Delays:         links,
 		Rests:          rests,
 		StoresNothing:  func() bool { return n.cfg.NoStore && n.roster.StoresNothing() },
@@ -188,8 +188,8 @@ func (d linkDelays) LongLeases() bool { return d.levels.Level() >= level.Safety 
 
 func (d linkDelays) PassesMatches() bool { return d.levels.Level() >= level.Programs }
 
-// far reports whether the proposals of a peer take shortcuts.
-func (d linkDelays) far(id cluster.PeerID) bool {
+// isFar reports whether the proposals of a peer take shortcuts.
+func (d linkDelays) isFar(id cluster.PeerID) bool {
 	return d.levels.Level() >= level.Shortcuts && (d.Distance(id) >= farFrom || d.RTT(id) >= movedFrom)
 }
 

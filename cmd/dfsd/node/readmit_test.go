@@ -45,7 +45,7 @@ func TestPeerThatWasSetBackIsReadmitted(t *testing.T) {
 		}
 		c = up(t, c.data)
 		c.until("it has what is new again", func() bool {
-			return c.At(t.Context(), "/f", func(*meta.FullView, meta.Inode) error { return nil }) == nil
+			return c.WithInode(t.Context(), "/f", func(*meta.FullView, meta.Inode) error { return nil }) == nil
 		})
 		a.until("all vote again", func() bool { return a.healthy() && a.voters() == 3 })
 	})

@@ -112,11 +112,13 @@ func (n *Node) rebuildState(why error) error {
 		return nil
 	}
 	n.log.Warn("the state is rebuilt from the checkpoint", "index", head.Index)
-	return n.mendState(func(m *state.Machine) error { return checkpoint.Install(path, n.data.Cipher, m, func() {}) })
+	return n.withBareState(func(m *state.Machine) error {
+		return checkpoint.Install(path, n.data.Cipher, m, func() {})
+	})
 }
 
-// mendState opens the state for fn, without the parts that follow it, and closes it.
-func (n *Node) mendState(fn func(*state.Machine) error) error {
+// withBareState opens the state for fn, without the parts that follow it, and closes it.
+func (n *Node) withBareState(fn func(*state.Machine) error) error {
 	if err := n.closeState(); err != nil {
 		return err
 	}

@@ -51,8 +51,8 @@ func (n *Node) waits() (w cluster.Waits) {
 	return w
 }
 
-// round renews this daemon's session, does the regular checks, and reports to the leader.
-func (n *Node) round(ctx context.Context) error {
+// runRound renews this daemon's session, does the regular checks, and reports to the leader.
+func (n *Node) runRound(ctx context.Context) error {
 	if err := n.mounted.RenewSessionIfEnded(ctx, n.lead.repairer.SetSession); err != nil {
 		return err
 	}

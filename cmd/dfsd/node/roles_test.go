@@ -117,8 +117,8 @@ func TestRolesOfPeers(t *testing.T) {
 			must(t, err)
 			at = made.Inode
 		}
-		b.LayoutSet(vfs.Caller{}, at.Ino, "copies=1", nil)
-		b.LayoutSet(vfs.Caller{UID: 4242}, at.Ino, "copies=2", nil) // is not recorded
+		b.RecordLayoutSet(vfs.Caller{}, at.Ino, "copies=1", nil)
+		b.RecordLayoutSet(vfs.Caller{UID: 4242}, at.Ino, "copies=2", nil) // is not recorded
 		c.until("it shows who did what", func() bool {
 			doc, err := c.Audit(t.Context())
 			has := func(who, what, on string) bool {

@@ -117,7 +117,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 		return err
 	}
 	defer func() { n.mounted.End(ctx, mount, err) }()
-	if err := n.arrival().begin(ctx); err != nil {
+	if err := n.newAnnouncer().announce(ctx); err != nil {
 		return err
 	}
 	defer n.resign()
@@ -126,7 +126,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	}
 
 	n.upkeep.AddDisks(ctx, n.cfg.Disks, false)
-	chores.Run("processor", n.arrival().announceProcessor)
+	chores.Run("processor", n.newAnnouncer().announceProcessor)
 	chores.Run("logins", n.LoginExchange.Run)
 	chores.Run("new disks", func(ctx context.Context) error {
 		n.upkeep.AddDisks(ctx, n.cfg.Disks, true)
@@ -243,13 +243,13 @@ func (n *Node) resign() {
 		n.log.Info("the session was left to expire", "err", err)
 		return
 	}
-	n.spreadEnd(ctx)
+	n.spreadSessionEnd(ctx)
 }
 
-// spreadEnd makes the only voter wait until the others know that its session has ended. Otherwise its locks and
+// spreadSessionEnd makes the only voter wait until the others know that its session has ended. Otherwise its locks and
 // delegations would stay in their states until it returns. A peer learns of a commit with the next entry, so the end is
 // proposed once more, without effect.
-func (n *Node) spreadEnd(ctx context.Context) {
+func (n *Node) spreadSessionEnd(ctx context.Context) {
 	s := n.store.Group.Status()
 	others := slices.DeleteFunc(slices.Clone(s.Learners), func(id cluster.PeerID) bool {
 		return !s.Match[id].Recent || n.net.IsSilent(id)

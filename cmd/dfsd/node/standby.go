@@ -10,7 +10,7 @@ func (l lateBinding) mayStandBy() (may, eager bool) {
 	n := l.n
 	pins, pending := n.Pinner.Pins.Counts()
 	return pending == 0 && n.started.Load() && n.store.Machine.Level() >= level.Programs && n.roster.IsDispensable(),
-		pins > 0 || n.Watched() || n.mounted.Echoes()
+		pins > 0 || n.IsWatched() || n.mounted.Echoes()
 }
 
 // setStandby passes the log's decision on to the timers and to gossip.

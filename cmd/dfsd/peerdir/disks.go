@@ -22,8 +22,8 @@ func DiskSettings(cfg peerconf.Config) (all []disks.DiskSpec) {
 // CheckNewDisks refuses the settings of disks that the peer does not have yet, and cannot use.
 func CheckNewDisks(cfg peerconf.Config) error {
 	o := datadir.DiskOptions(cfg.Data, cfg.Mount)
-	if _, err := disks.ListOffline(cfg.Data); err == nil && peerconf.Existing(cfg.Data) != cfg.Data {
-		o.Data = peerconf.Existing(cfg.Data) // the data directory will be on its file system
+	if _, err := disks.ListOffline(cfg.Data); err == nil && peerconf.NearestExisting(cfg.Data) != cfg.Data {
+		o.Data = peerconf.NearestExisting(cfg.Data) // the data directory will be on its file system
 	}
 	return disks.Check(o, DiskSettings(cfg))
 }

@@ -15,8 +15,8 @@ import (
 // ServeLock is the lock file of the daemon.
 const ServeLock = "serve.lock"
 
-// Runs reports whether a peer, or a remaining process of one, runs in data.
-func Runs(data string) bool {
+// IsRunning reports whether a peer, or a remaining process of one, runs in data.
+func IsRunning(data string) bool {
 	return pidlock.Holder(filepath.Join(data, peerconf.UpLock)) != 0 || pidlock.Holder(filepath.Join(data,
 		ServeLock)) != 0
 }

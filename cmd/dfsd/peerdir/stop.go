@@ -38,18 +38,18 @@ func (s StopReport) Save(data string) error {
 	return err
 }
 
-// LastStop returns the report of the last daemon. Versions up to 0.5.0 leave none.
-func LastStop(data string) (s StopReport, ok bool) {
+// ReadStopReport returns the report of the last daemon. Versions up to 0.5.0 leave none.
+func ReadStopReport(data string) (s StopReport, ok bool) {
 	text, err := os.ReadFile(filepath.Join(data, stopFile))
 	ok = err == nil && json.Unmarshal(text, &s) == nil
 	return s, ok
 }
 
-// ForgetStop removes the report.
-func ForgetStop(data string) { _ = os.Remove(filepath.Join(data, stopFile)) }
+// RemoveStopReport removes the report.
+func RemoveStopReport(data string) { _ = os.Remove(filepath.Join(data, stopFile)) }
 
-// Unsent describes the contents of the journal, or returns "".
-func (s StopReport) Unsent() string {
+// UnsentText describes the contents of the journal, or returns "".
+func (s StopReport) UnsentText() string {
 	switch {
 	case s.Bytes > 0:
 		return cluster.FormatBytes(s.Bytes) + " of closed files"
@@ -59,16 +59,16 @@ func (s StopReport) Unsent() string {
 	return ""
 }
 
-// Loss returns an error if the stop is known to have lost changes, or a restart of the machine would lose some.
-func (s StopReport) Loss(data string) error {
+// LossError returns an error if the stop is known to have lost changes, or a restart of the machine would lose some.
+func (s StopReport) LossError(data string) error {
 	switch {
 	case s.Lost > 0:
 		return cli.Hint(fault.New("stop", fault.Other, "the peer has stopped, but could not send the last writes to "+
 			"%d of the files in use; these writes are lost", s.Lost),
 			"%s; then check the files that are named by dfsctl events", peerconf.StartCommand(data))
-	case !s.Sealed && s.Unsent() != "":
+	case !s.Sealed && s.UnsentText() != "":
 		return cli.Hint(fault.New("stop", fault.Other, "the peer has stopped, but %s are neither sent nor safe on its "+
-			"disk", s.Unsent()), "%s, before this machine shuts down", peerconf.StartCommand(data))
+			"disk", s.UnsentText()), "%s, before this machine shuts down", peerconf.StartCommand(data))
 	}
 	return nil
 }

@@ -41,7 +41,7 @@ func (p *Host) recordAbilities(ctx context.Context) {
 			continue
 		}
 		runtimes := p.reported.Load()
-		if err := p.record(ctx, runtimes); err != nil {
+		if err := p.proposeAbilities(ctx, runtimes); err != nil {
 			p.Log.Debug("cannot record which programs run here: trying again", "err", err)
 			clock.Sleep(ctx, recordAgain)
 		} else {
@@ -51,7 +51,7 @@ func (p *Host) recordAbilities(ctx context.Context) {
 	}
 }
 
-func (p *Host) record(ctx context.Context, runtimes uint64) error {
+func (p *Host) proposeAbilities(ctx context.Context, runtimes uint64) error {
 	if err := p.catchUp(ctx); err != nil {
 		return err
 	}

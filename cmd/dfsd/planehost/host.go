@@ -127,7 +127,7 @@ func (p *Host) Run(ctx context.Context, listen func(dir, name string) (net.Liste
 	defer recorder.Wait()
 	recorder.Go(func() { p.recordAbilities(ctx) })
 
-	p.ringAll(ctx)
+	p.ringAlarms(ctx)
 	s.Close()
 	if err := <-ended; !errors.Is(err, http.ErrServerClosed) {
 		return err
@@ -182,8 +182,8 @@ func (p *Host) readAlarms() error {
 	return err
 }
 
-// ringAll runs until ctx ends. While this peer is the leader, it proposes a Ring op for each alarm that has expired.
-func (p *Host) ringAll(ctx context.Context) {
+// ringAlarms runs until ctx ends. While this peer is the leader, it proposes a Ring op for each alarm that has expired.
+func (p *Host) ringAlarms(ctx context.Context) {
 	for clock.Await(ctx, p.armed) {
 		p.ringWhileArmed(ctx)
 	}
@@ -209,7 +209,7 @@ func (p *Host) ringWhileArmed(ctx context.Context) {
 		}
 
 		var wg sync.WaitGroup
-		for _, a := range p.over(now, now-leadsSince) {
+		for _, a := range p.expiredAlarms(now, now-leadsSince) {
 			wg.Go(func() {
 				ctx, cancel := context.WithTimeout(ctx, ringWithin)
 				defer cancel()
@@ -223,8 +223,8 @@ func (p *Host) ringWhileArmed(ctx context.Context) {
 	}
 }
 
-// over returns the alarms that have expired, at most ringAtOnce of them, in the order of their ids.
-func (p *Host) over(now, led time.Duration) (rings []plane.Alarm) {
+// expiredAlarms returns the alarms that have expired, at most ringAtOnce of them, in the order of their ids.
+func (p *Host) expiredAlarms(now, led time.Duration) (rings []plane.Alarm) {
 	var expired []armedAlarm
 	p.mu.Lock()
 	for _, id := range slices.Sorted(maps.Keys(p.alarms)) {
@@ -258,7 +258,7 @@ func (p *Host) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
 
 	ctx, cancel := context.WithTimeout(ctx, planePatience)
 	defer cancel()
-	body := plane.Encode(p.forDelay(op))
+	body := plane.Encode(p.adaptToDelay(op))
 	for {
 		snapshots := p.State.Session.Snapshots.Load()
 		_, raw, err := p.State.Group.ProposeApplied(ctx, 0, body)
@@ -291,7 +291,7 @@ func (p *Host) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, t
 	var err error
 	if fresh {
 		err = p.catchUp(ctx)
-	} else if p.age() > freshEnough {
+	} else if p.stateAge() > freshEnough {
 		short, cancel := context.WithTimeout(ctx, freshWithin)
 		_ = p.catchUp(short) // if this fails, the caller gets an older answer, and learns its age
 		cancel()
@@ -301,11 +301,11 @@ func (p *Host) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, t
 	}
 
 	if a.What == plane.AskInput {
-		in, err := p.input(ctx, a.Name)
+		in, err := p.describeInput(ctx, a.Name)
 		return plane.Reply{Input: in}, 0, err
 	}
 
-	age := p.age()
+	age := p.stateAge()
 	r, at := p.State.Machine.At(0)
 	defer r.Close()
 	if at == 0 {
@@ -321,13 +321,13 @@ func (p *Host) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, t
 		reply.Locks, err = p.fileLocks(r, at)
 	}
 	if a.What == plane.AskWork {
-		reply.Reports = p.workers()
+		reply.Reports = p.workerReports()
 	}
 	return reply, age, err
 }
 
-// age returns the time since this peer's copy of the state was last known to be up to date.
-func (p *Host) age() time.Duration {
+// stateAge returns the time since this peer's copy of the state was last known to be up to date.
+func (p *Host) stateAge() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return clock.Boot() - p.fresh
@@ -406,7 +406,7 @@ func (p *Host) callLocal(ctx context.Context, peer string, m *localMessage) ([]b
 		to = who.ID
 	}
 	if to == p.ID.ID() {
-		return p.doLocal(m.kind, m.body)
+		return p.handleLocal(m.kind, m.body)
 	}
 	reply := &localMessage{kind: m.kind}
 	err := p.Net.Call(ctx, to, m, reply)
@@ -416,11 +416,11 @@ func (p *Host) callLocal(ctx context.Context, peer string, m *localMessage) ([]b
 // ServeLocal answers another peer's request to change or read the keys and values in this peer's plane.Local.
 func (p *Host) ServeLocal(_ context.Context, _ cluster.PeerID, kind wire.Kind, body wire.Body) (wire.Message,
 	error) {
-	b, err := p.doLocal(kind, body.Fields)
+	b, err := p.handleLocal(kind, body.Fields)
 	return &localMessage{kind, b}, err
 }
 
-func (p *Host) doLocal(kind wire.Kind, body []byte) ([]byte, error) {
+func (p *Host) handleLocal(kind wire.Kind, body []byte) ([]byte, error) {
 	if kind == KindLocalAsk {
 		a, err := plane.DecodeAsk(body)
 		if err != nil {

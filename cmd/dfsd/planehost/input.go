@@ -14,11 +14,11 @@ const (
 	inputExtents = 10_000
 )
 
-// input describes a path, so that a task can run near its data. It reads metadata, and asks no store.
-func (p *Host) input(ctx context.Context, path string) (in plane.Input, err error) {
+// describeInput describes a path, so that a task can run near its data. It reads metadata, and asks no store.
+func (p *Host) describeInput(ctx context.Context, path string) (in plane.Input, err error) {
 	err = p.At(ctx, path, func(v *meta.FullView, i meta.Inode) error {
 		s := localityScan{v: v, held: map[cluster.PeerID]uint64{}, names: inputNames, extents: inputExtents}
-		err := s.look(i)
+		err := s.scan(i)
 		in = plane.Input{Ino: uint64(i.Ino), Written: i.DataGen, Dir: i.Type == meta.Dir, Blocks: s.blocks}
 		for id, blocks := range s.held {
 			if m, ok := p.Roster.Member(id); ok {
@@ -39,12 +39,12 @@ type localityScan struct {
 	names, extents int // number of names that it may still examine
 }
 
-// look examines a file, or the contents of a directory, nearest first.
-func (s *localityScan) look(i meta.Inode) error {
+// scan examines a file, or the contents of a directory, nearest first.
+func (s *localityScan) scan(i meta.Inode) error {
 	for todo := []meta.Inode{i}; len(todo) > 0 && s.extents > 0; todo = todo[1:] {
 		switch i := todo[0]; i.Type {
 		case meta.File:
-			if err := s.file(i.Ino); err != nil {
+			if err := s.scanFile(i.Ino); err != nil {
 				return err
 			}
 		case meta.Dir:
@@ -64,7 +64,7 @@ func (s *localityScan) look(i meta.Inode) error {
 	return nil
 }
 
-func (s *localityScan) file(ino meta.Ino) error {
+func (s *localityScan) scanFile(ino meta.Ino) error {
 	m, err := s.v.ExtentsFrom(ino, 0, s.extents)
 	s.extents -= len(m)
 	for _, e := range m {

@@ -17,30 +17,30 @@ const (
 	hearWithin = 3 * time.Second
 )
 
-// stretch lengthens a time of a session. These times are made for twice the usual delay.
-func (p *Host) stretch(d time.Duration) time.Duration {
+// scaleTimeout lengthens a time of a session. These times are made for twice the usual delay.
+func (p *Host) scaleTimeout(d time.Duration) time.Duration {
 	return min(latency.ScaleTimeout(d, p.slowest()/2), plane.TTLMax)
 }
 
-// ofMachine reports whether id is a session that a machine renews.
-func (p *Host) ofMachine(id uint64) bool {
+// isMachineSession reports whether id is a session that a machine renews.
+func (p *Host) isMachineSession(id uint64) bool {
 	r, _ := p.State.Machine.At(0)
 	defer r.Close()
 	s, err := plane.NewView(r).Session(id)
 	return err == nil && s.Home != ""
 }
 
-// forDelay adapts an op that opens or renews a machine's session to the measured delay.
-func (p *Host) forDelay(op plane.Op) plane.Op {
+// adaptToDelay adapts an op that opens or renews a machine's session to the measured delay.
+func (p *Host) adaptToDelay(op plane.Op) plane.Op {
 	switch o := op.(type) {
 	case *plane.Open:
 		if o.Home != "" {
-			o.TTL = int64(p.stretch(time.Duration(o.TTL)))
+			o.TTL = int64(p.scaleTimeout(time.Duration(o.TTL)))
 		}
 	case *plane.Renew:
-		ttl := p.stretch(shortestTTL)
+		ttl := p.scaleTimeout(shortestTTL)
 		if ttl > shortestTTL && len(o.Sessions) == 1 && p.State.Machine.Level() >= level.Homes &&
-			p.ofMachine(o.Sessions[0]) {
+			p.isMachineSession(o.Sessions[0]) {
 			return &plane.Prolong{Session: o.Sessions[0], TTL: int64(ttl)}
 		}
 	}
@@ -51,5 +51,6 @@ func (p *Host) forDelay(op plane.Op) plane.Op {
 // This peer has led without a pause for the time "led". Ending a session later is always safe.
 func (p *Host) awaitsRenewal(a armedAlarm, now, led time.Duration) bool {
 	overdue := now - a.since - time.Duration(a.After)
-	return (overdue < p.stretch(shortestTTL)-shortestTTL || led < p.stretch(hearWithin)) && p.ofMachine(a.ID)
+	return (overdue < p.scaleTimeout(shortestTTL)-shortestTTL || led < p.scaleTimeout(hearWithin)) &&
+		p.isMachineSession(a.ID)
 }

@@ -57,7 +57,7 @@ func TestOnlySessionsOfSlowMachinesGrow(t *testing.T) {
 		if c.grows {
 			want = &plane.Prolong{Session: id, TTL: int64(2 * shortestTTL)}
 		}
-		if got := p.forDelay(&plane.Renew{Sessions: []uint64{id}}); !reflect.DeepEqual(got, want) {
+		if got := p.adaptToDelay(&plane.Renew{Sessions: []uint64{id}}); !reflect.DeepEqual(got, want) {
 			t.Errorf("%+v: %#v", c, got)
 		}
 	}
@@ -76,7 +76,7 @@ func TestLeaderAwaitsRenewalsOfMachines(t *testing.T) {
 		{"", doubling, shortestTTL, 0, 1},
 	} {
 		p, _ := hostWithSession(t, level.Homes, c.delay, c.home)
-		if got := p.over(c.now, c.led); len(got) != c.rings {
+		if got := p.expiredAlarms(c.now, c.led); len(got) != c.rings {
 			t.Errorf("%+v: %d alarms ring", c, len(got))
 		}
 	}

@@ -45,8 +45,8 @@ func (p *Host) Remaining(ctx context.Context, w plane.Report) error {
 	return p.Worker.Rest(ctx, w, &p.hub)
 }
 
-// workers returns the last report of every member's sidecar, by name.
-func (p *Host) workers() (all []plane.Report) {
+// workerReports returns the last report of every member's sidecar, by name.
+func (p *Host) workerReports() (all []plane.Report) {
 	hints := p.Roster.AllHints()
 	for _, m := range p.Roster.View().Peers {
 		w := hints[m.ID].Work
@@ -80,7 +80,7 @@ func (p *Host) Relay(ctx context.Context, peer, verb string, ask []byte) ([]byte
 		to = who.ID
 	}
 	if to == p.ID.ID() {
-		return p.askSidecar(ctx, verb, ask)
+		return p.callSidecar(ctx, verb, ask)
 	}
 	reply := &localMessage{kind: KindRelay}
 	err := p.Net.Call(ctx, to, &localMessage{KindRelay, append(wire.AppendString(nil, verb), ask...)}, reply)
@@ -101,14 +101,14 @@ func (p *Host) ServeRelay(ctx context.Context, from cluster.PeerID, _ wire.Kind,
 			return nil, err
 		}
 	}
-	b, err := p.askSidecar(ctx, verb, r.Rest())
+	b, err := p.callSidecar(ctx, verb, r.Rest())
 	return &localMessage{KindRelay, b}, err
 }
 
 // relayedVerb matches no path that leads to another verb. The sidecar would serve that as a request of its owner.
 var relayedVerb = regexp.MustCompile("^" + link.SidecarVerb + "[a-z-]+$")
 
-func (p *Host) askSidecar(ctx context.Context, verb string, ask []byte) (answer []byte, err error) {
+func (p *Host) callSidecar(ctx context.Context, verb string, ask []byte) (answer []byte, err error) {
 	if !relayedVerb.MatchString(verb) {
 		return nil, fault.New("relay", fault.Refused, "%s is not for other peers", verb)
 	}

@@ -26,7 +26,7 @@ func TestOtherPeersReachOnlyTheirVerbs(t *testing.T) {
 	p := &Host{near: control.NewClient(data)}
 	for verb, want := range map[string]error{"near/close-batch": nil, "task/submit": fault.Refused,
 		"near/../task/submit": fault.Refused, "near/%2e%2e/task/submit": fault.Refused} {
-		if _, err := p.askSidecar(t.Context(), verb, []byte("{}")); !errors.Is(err, want) {
+		if _, err := p.callSidecar(t.Context(), verb, []byte("{}")); !errors.Is(err, want) {
 			t.Errorf("%s: %v, want %v", verb, err, want)
 		}
 	}

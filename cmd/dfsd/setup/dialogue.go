@@ -41,7 +41,7 @@ func newDialogue(c *cobra.Command) (*dialogue, error) {
 	if in, ok := c.InOrStdin().(*os.File); ok && cli.IsTerminal(in) && !unattended {
 		d.tty = in
 	} else if !unattended && !d.dryRun {
-		return nil, cli.Hint(invalid("there is no terminal for its questions"),
+		return nil, cli.Hint(invalidError("there is no terminal for its questions"),
 			"add --dry-run to see the plan, and then --yes to run it")
 	}
 
@@ -54,7 +54,7 @@ func newDialogue(c *cobra.Command) (*dialogue, error) {
 			text, err = readSecret(text, c.InOrStdin())
 		}
 		if err == nil && text == "" {
-			err = invalid("it is empty")
+			err = invalidError("it is empty")
 		}
 		if err == nil {
 			d.flags[q], err = q.parse(text)
@@ -65,7 +65,7 @@ func newDialogue(c *cobra.Command) (*dialogue, error) {
 	}
 
 	if d.flags[askJoin] == no && d.flags[askToken] != "" {
-		return nil, invalid("--join no and --token-file exclude each other")
+		return nil, invalidError("--join no and --token-file exclude each other")
 	}
 	return d, nil
 }
@@ -75,26 +75,26 @@ func readSecret(name string, in io.Reader) (string, error) {
 	if name != "-" {
 		f, err := os.Open(name)
 		if err != nil {
-			return "", invalid("it must name a file that you can read, or be - for standard input")
+			return "", invalidError("it must name a file that you can read, or be - for standard input")
 		}
 		defer f.Close()
 		in = f
 	}
 	text, err := io.ReadAll(io.LimitReader(in, answerMax+1))
 	if err != nil || len(text) > answerMax {
-		return "", invalid("it must name a text of at most %d bytes", answerMax)
+		return "", invalidError("it must name a text of at most %d bytes", answerMax)
 	}
 	return strings.TrimSpace(strings.TrimPrefix(string(text), "\uFEFF")), nil
 }
 
-func (d *dialogue) present() bool { return d.tty != nil }
+func (d *dialogue) isInteractive() bool { return d.tty != nil }
 
-func (d *dialogue) flag(q *question) string {
+func (d *dialogue) flagAnswer(q *question) string {
 	d.used[q] = true
 	return d.flags[q]
 }
 
-func (d *dialogue) say(format string, args ...any) {
+func (d *dialogue) printLine(format string, args ...any) {
 	fmt.Fprintln(d.out, cli.PrintableText(fmt.Sprintf(format, args...)))
 }
 
@@ -102,9 +102,9 @@ func (d *dialogue) answer(p prompt) (text string, explicit bool, err error) {
 	if p.check == nil {
 		p.check = func(string) error { return nil }
 	}
-	if given := d.flag(p.question); given != "" || !d.present() {
+	if given := d.flagAnswer(p.question); given != "" || !d.isInteractive() {
 		if text = cmp.Or(given, p.fallback); text == "" {
-			return "", false, invalid("--%s is needed (%s)", p.flag, p.usage)
+			return "", false, invalidError("--%s is needed (%s)", p.flag, p.usage)
 		}
 		return text, given != "", p.check(text)
 	}
@@ -123,7 +123,7 @@ func (d *dialogue) answer(p prompt) (text string, explicit bool, err error) {
 		if typed != "" {
 			text, err = p.parse(typed)
 		} else if text == "" {
-			err = invalid("this question needs an answer")
+			err = invalidError("this question needs an answer")
 		}
 
 		if err == nil {
@@ -132,7 +132,7 @@ func (d *dialogue) answer(p prompt) (text string, explicit bool, err error) {
 		if err == nil {
 			return text, typed != "", nil
 		}
-		d.say("%s", strings.TrimPrefix(fault.Text(err), "setup: "))
+		d.printLine("%s", strings.TrimPrefix(fault.Text(err), "setup: "))
 	}
 }
 
@@ -154,34 +154,34 @@ func (d *dialogue) readLine(question string) (string, error) {
 	case <-d.ctx.Done():
 	}
 	fmt.Fprintln(d.out)
-	return "", stopped("interrupted", interrupted)
+	return "", stoppedError("interrupted", interrupted)
 }
 
-func stopped(why string, code int) error {
-	return cli.Hint(cli.Coded(errors.New("setup: "+why), code), "run it again at any time")
+func stoppedError(why string, code int) error {
+	return cli.Hint(cli.WithExitCode(errors.New("setup: "+why), code), "run it again at any time")
 }
 
-func (d *dialogue) show(steps []planStep, last bool) {
-	d.say("\nThe plan:")
+func (d *dialogue) showPlan(steps []planStep, last bool) {
+	d.printLine("\nThe plan:")
 	for i, s := range steps {
 		if i == 0 || s.why != steps[i-1].why {
-			d.say("  # %s", s.why)
+			d.printLine("  # %s", s.why)
 		}
-		d.say("  %s", s)
+		d.printLine("  %s", s)
 	}
 	if !last {
-		d.say("The further questions depend on the result.")
+		d.printLine("The further questions depend on the result.")
 	}
 }
 
 // confirm returns an error unless the plan may run.
 func (d *dialogue) confirm() error {
-	if d.present() {
+	if d.isInteractive() {
 		discardInput(d.tty) // one Enter too many must not run a plan
 	}
 	text, _, err := d.answer(prompt{&question{parse: parseSwitch}, "Run these commands?", yes, nil})
 	if err == nil && text != yes {
-		return stopped("the plan was not run", cli.Refused)
+		return stoppedError("the plan was not run", cli.Refused)
 	}
 	return err
 }

@@ -18,10 +18,10 @@ func (s *machineState) findPerson(name string) (a localAccount, ok bool) {
 	if err != nil {
 		return a, false
 	}
-	a = localAccount{name: u.Username, folder: u.Username, uid: number(u.Uid), gid: number(u.Gid), unlisted: true}
+	a = localAccount{name: u.Username, folder: u.Username, uid: parseID(u.Uid), gid: parseID(u.Gid), unlisted: true}
 	gids, _ := nss.GroupIDs(u) // at worst, setup adds the person to a group again
 	for _, gid := range gids {
-		a.groups = append(a.groups, number(gid))
+		a.groups = append(a.groups, parseID(gid))
 	}
 	const firstPerson, nobody = 1000, 65534
 	return a, a.uid >= firstPerson && a.uid != nobody && !strings.HasPrefix(a.folder, ".") &&
@@ -32,7 +32,7 @@ func (s *machineState) findPerson(name string) (a localAccount, ok bool) {
 func (s *machineState) findGroup(name string) (gid uint32, ok bool) {
 	if gid, ok = s.groups[name]; !ok && s.hasDirectory {
 		if g, err := nss.LookupGroup(name); err == nil {
-			return number(g.Gid), true
+			return parseID(g.Gid), true
 		}
 	}
 	return gid, ok
@@ -47,8 +47,8 @@ func (s *machineState) directoryHas(gid uint32) bool {
 	return err == nil
 }
 
-// number returns 0, which is never offered, for a bad text.
-func number(text string) uint32 {
+// parseID returns 0, which is never offered, for a bad text.
+func parseID(text string) uint32 {
 	if n, err := strconv.ParseUint(text, 10, 32); err == nil {
 		return uint32(n)
 	}

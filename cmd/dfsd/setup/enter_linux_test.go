@@ -112,7 +112,7 @@ func TestKeptPeers(t *testing.T) {
 	}
 	mounts := []mountinfo.Mount{{Point: disk, Type: "ext4"}, {Point: disk + "/nfs", Type: "nfs"}}
 	for _, further := range [][]string{nil, {disk}} {
-		if got := keptPeers(mounts, further...); !slices.Equal(got, []string{disk + "/peer"}) {
+		if got := findOldDataDirs(mounts, further...); !slices.Equal(got, []string{disk + "/peer"}) {
 			t.Error(got)
 		}
 	}

@@ -19,10 +19,10 @@ const endWithin = 30 * time.Second
 func execute(ctx context.Context, d *dialogue, steps []planStep) error {
 	for i, s := range steps {
 		if i == 0 || s.why != steps[i-1].why {
-			d.say("\n# %s", s.why)
+			d.printLine("\n# %s", s.why)
 		}
 
-		d.say("$ %s", s)
+		d.printLine("$ %s", s)
 		cmd := exec.CommandContext(ctx, findProgram(s.args[0]), s.args[1:]...)
 		cmd.Stdout = d.out
 		cmd.Stderr = d.errOut
@@ -30,7 +30,7 @@ func execute(ctx context.Context, d *dialogue, steps []planStep) error {
 		cmd.WaitDelay = endWithin
 		if s.secret != "" {
 			cmd.Stdin = strings.NewReader(s.secret + "\n")
-		} else if s.asks && d.present() {
+		} else if s.asks && d.isInteractive() {
 			cmd.Stdin = d.tty
 		}
 		if s.args[0] == "dfsctl" && !s.asks { // a backup names its drive, and restic's variables may be relative
@@ -39,7 +39,7 @@ func execute(ctx context.Context, d *dialogue, steps []planStep) error {
 
 		switch err := cmd.Run(); {
 		case err != nil && !clock.Sleep(ctx, time.Second): // Ctrl-C may have reached the command first
-			return stopped("interrupted", interrupted)
+			return stoppedError("interrupted", interrupted)
 		case err != nil && !s.optional:
 			return fmt.Errorf("setup: stopped at \"%s\": %v", s, err)
 		}
@@ -50,7 +50,7 @@ func execute(ctx context.Context, d *dialogue, steps []planStep) error {
 // findProgram prefers the programs of this installation. It also looks into /usr/sbin, which su leaves out of PATH.
 func findProgram(name string) string {
 	places := []string{name, filepath.Join("/usr/sbin", name)}
-	if self, err := os.Executable(); err == nil && isOwn(name) {
+	if self, err := os.Executable(); err == nil && isOwnProgram(name) {
 		places = []string{filepath.Join(filepath.Dir(self), name)}
 	}
 	for _, place := range places {

@@ -40,17 +40,17 @@ type stateReader struct {
 	named   bool // the user has chosen data
 }
 
-// look reads the state. It fails if a part is unknown, because the planner would take that part for absent.
-func (r stateReader) look(ctx context.Context) (s machineState, err error) {
+// readState reads the state. It fails if a part is unknown, because the planner would take that part for absent.
+func (r stateReader) readState(ctx context.Context) (s machineState, err error) {
 	s = machineState{root: !r.service.User, data: r.data, member: peerdir.HasIdentity(r.data),
 		ntfy: "https://ntfy.sh/dfs-" + strings.ToLower(rand.Text())}
-	s.running = s.member && peerdir.Runs(r.data)
+	s.running = s.member && peerdir.IsRunning(r.data)
 	s.cluster, _, _ = peerdir.Identity(r.data).Cluster() // an unknown one matches no token
 	s.readEnvironment()
 	if !s.member && !r.named {
-		s.readPlaces()
+		s.readDataDirChoices()
 	}
-	if err := r.lookAtService(ctx, &s); err != nil {
+	if err := r.readService(ctx, &s); err != nil {
 		return s, err
 	}
 	if s.running {
@@ -66,12 +66,12 @@ func (r stateReader) look(ctx context.Context) (s machineState, err error) {
 
 func (s *machineState) readEnvironment() {
 	s.host, _ = os.Hostname() // it cannot fail on Linux
-	s.checkBackup = backup.Repository.CheckPlace
+	s.checkBackup = backup.Repository.CheckLocation
 	s.user = strconv.Itoa(os.Geteuid())
 	if me, err := user.Current(); err == nil {
 		s.user = me.Username
 	}
-	usual := peerconf.IsDefault(s.data) || (s.root && !s.member && s.data == admin.MachineData)
+	usual := peerconf.IsDefaultData(s.data) || (s.root && !s.member && s.data == admin.MachineData)
 	if !usual || os.Getenv("DFS_DATA") != "" {
 		s.dataFlag = []string{"--data", s.data}
 	}
@@ -86,8 +86,8 @@ func (s *machineState) readEnvironment() {
 	}
 }
 
-// lookAtService also refuses a peer that does not run, and that the service cannot start.
-func (r stateReader) lookAtService(ctx context.Context, s *machineState) error {
+// readService also refuses a peer that does not run, and that the service cannot start.
+func (r stateReader) readService(ctx context.Context, s *machineState) error {
 	unit, err := r.service.Properties(ctx)
 	start := peerconf.StartCommand(r.data)
 	enabled := strings.HasPrefix(unit["UnitFileState"], "enabled")
@@ -104,7 +104,7 @@ func (r stateReader) lookAtService(ctx context.Context, s *machineState) error {
 	case !own && (enabled || unit["ActiveState"] == "active"):
 		err = fault.New("setup", fault.Conflict, "the service belongs to another peer than that in %s", r.data)
 		other, _ := peerconf.ExistingData(new(pflag.FlagSet), os.LookupEnv)
-		if other != "" && peerconf.NoPeer(other) && strings.Contains(peerconf.StartCommand(other), "systemctl") {
+		if other != "" && peerconf.HasNoPeer(other) && strings.Contains(peerconf.StartCommand(other), "systemctl") {
 			return cli.Hint(err, "mount the disk of %s; if that is lost for good: dfsd service remove", other)
 		}
 	}
@@ -158,12 +158,12 @@ func (s *machineState) readDataDirectory() error {
 func (s *machineState) freeMount() string {
 	point := "/dfs"
 	if !s.root {
-		point, _ = expandHome(peerconf.FreeMount())
+		point, _ = expandHome(peerconf.FreeMountPoint())
 	}
 	if !filepath.IsAbs(point) || s.checkMount(s.data, point) != nil {
 		return ""
 	}
-	return peerconf.RealMount(point)
+	return peerconf.ResolveMountPoint(point)
 }
 
 // readPeer completes the state of a peer that runs.
@@ -200,13 +200,13 @@ func (s *machineState) readPeer(ctx context.Context) (err error) {
 	}
 
 	ids, err := s.readAccounts()
-	if err != nil || !s.administers() {
+	if err != nil || !s.canAdminister() {
 		return err
 	}
 	if err := s.readAbsent(ctx, client); err != nil {
 		return err
 	}
-	if err := s.readSchedules(ctx, client); err != nil || !s.forFamily() {
+	if err := s.readSchedules(ctx, client); err != nil || !s.isMultiUser() {
 		return err
 	}
 	return s.readFolders(ctx, client, ids)
@@ -232,7 +232,7 @@ func (s *machineState) readSchedules(ctx context.Context, client *admin.Client) 
 func (s *machineState) readFolders(ctx context.Context, client *admin.Client, ids people.IDs) error {
 	names := []string{sharedFolder, trashFolder}
 	for _, a := range s.accounts {
-		names = append(append(names, a.folder), a.trashes()...)
+		names = append(append(names, a.folder), a.trashFolders()...)
 	}
 	s.folders = map[string]folderInfo{}
 	if err := s.statFolders(names); err != nil {
@@ -254,7 +254,7 @@ func (s *machineState) readFolders(ctx context.Context, client *admin.Client, id
 func (s *machineState) statFolders(names []string) error {
 	for _, name := range names {
 		if info, err := os.Lstat(filepath.Join(s.mount, name)); err == nil {
-			s.folders[name] = folderOf(info)
+			s.folders[name] = newFolderInfo(info)
 		} else if !errors.Is(err, fs.ErrNotExist) && !oserr.Is(err, syscall.ENOTDIR) {
 			return fault.WrapKind("setup", fault.Other, err)
 		}
@@ -265,7 +265,7 @@ func (s *machineState) statFolders(names []string) error {
 // readAccounts reads the people and the groups of this machine, and returns their translation.
 func (s *machineState) readAccounts() (people.IDs, error) {
 	ids, err := people.ParseIDs(s.settings[people.User.Setting()], s.settings[people.Group.Setting()])
-	if err != nil || !s.forFamily() {
+	if err != nil || !s.isMultiUser() {
 		return ids, err
 	}
 	s.hasDirectory = true

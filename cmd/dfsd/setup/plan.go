@@ -21,7 +21,7 @@ type planStep struct {
 func (s planStep) String() string {
 	words := make([]string, len(s.args))
 	for i, arg := range s.args {
-		words[i] = cli.Quoted(arg)
+		words[i] = cli.ShellQuote(arg)
 	}
 	return strings.Join(words, " ")
 }
@@ -38,11 +38,11 @@ type prompt struct {
 type answerer interface {
 	// answer returns a parsed and checked answer, and whether it was given explicitly.
 	answer(prompt) (text string, explicit bool, err error)
-	// flag returns the answer of a flag without asking, or "".
-	flag(*question) string
-	// present reports whether a person can be asked.
-	present() bool
-	say(format string, args ...any)
+	// flagAnswer returns the answer of a flag without asking, or "".
+	flagAnswer(*question) string
+	// isInteractive reports whether a person can be asked.
+	isInteractive() bool
+	printLine(format string, args ...any)
 }
 
 // planner turns states and answers into steps, one topic after the other.
@@ -72,13 +72,13 @@ type planner struct {
 
 func newPlanner(a answerer) *planner {
 	p := &planner{answerer: a, answers: map[*question]string{}}
-	p.topics = []func(){p.planUnfinishedJoin, p.planKeptPeer, p.planService, p.planAbsent, p.planKind, p.planVote,
+	p.topics = []func(){p.planUnfinishedJoin, p.planOldDataDir, p.planService, p.planAbsent, p.planKind, p.planVote,
 		p.planNumbers, p.planUnfinishedRestore, p.planPeople, p.planNumbers, p.planFolders, p.planTasks, p.planWindows,
 		p.planReadable, p.planSnapshots, p.planAlert, p.planBackup, p.planPlaceholders, p.planInvitation, p.planRemoval}
 	return p
 }
 
-func (p *planner) done() bool { return len(p.topics) == 0 }
+func (p *planner) isDone() bool { return len(p.topics) == 0 }
 
 // plan returns the steps of all further topics that can be decided in this state.
 func (p *planner) plan(s machineState) ([]planStep, error) {
@@ -86,7 +86,7 @@ func (p *planner) plan(s machineState) ([]planStep, error) {
 	p.steps = nil
 	p.lookAgain = false
 	p.planStandstill()
-	for ; !p.done() && !p.lookAgain && p.err == nil; p.topics = p.topics[1:] {
+	for ; !p.isDone() && !p.lookAgain && p.err == nil; p.topics = p.topics[1:] {
 		p.topics[0]()
 	}
 	return p.steps, p.err
@@ -105,47 +105,48 @@ func (p *planner) ask(q prompt) (text string, explicit bool) {
 	return text, explicit
 }
 
-// adopts reports whether this run takes the drive's choices as they are, because it only adds or replaces a machine.
-func (p *planner) adopts() bool { return p.joins || len(p.lost) > 0 }
+// adoptsChoices reports whether this run takes the drive's choices as they are, because it only adds or replaces a
+// machine.
+func (p *planner) adoptsChoices() bool { return p.joins || len(p.lost) > 0 }
 
 // askUnlessKnown is ask, but takes the default if the drive knows the answer, and no flag gives another.
 func (p *planner) askUnlessKnown(known bool, q prompt) (text string, explicit bool) {
-	if known && p.adopts() && p.err == nil && p.flag(q.question) == "" &&
+	if known && p.adoptsChoices() && p.err == nil && p.flagAnswer(q.question) == "" &&
 		(q.check == nil || q.check(q.fallback) == nil) {
 		return q.fallback, false
 	}
 	return p.ask(q)
 }
 
-func (p *planner) agrees(q *question, fallback, format string, args ...any) bool {
+func (p *planner) askYesNo(q *question, fallback, format string, args ...any) bool {
 	text, _ := p.ask(prompt{q, fmt.Sprintf(format, args...), fallback, nil})
 	return text == yes
 }
 
-// add appends a step, and returns it for further fields.
-func (p *planner) add(why string, args ...string) *planStep {
-	if isOwn(args[0]) {
+// addStep appends a step, and returns it for further fields.
+func (p *planner) addStep(why string, args ...string) *planStep {
+	if isOwnProgram(args[0]) {
 		args = slices.Concat(args, p.dataFlag)
 	}
 	p.steps = append(p.steps, planStep{why: why, args: args})
 	return &p.steps[len(p.steps)-1]
 }
 
-func isOwn(program string) bool { return program == "dfsd" || program == "dfsctl" }
+func isOwnProgram(program string) bool { return program == "dfsd" || program == "dfsctl" }
 
-func (p *planner) onDrive(name string) string { return path.Join(p.mount, name) }
+func (p *planner) drivePath(name string) string { return path.Join(p.mount, name) }
 
-// need returns an error if a program is not installed.
-func (p *planner) need(program string) error {
+// requireProgram returns an error if a program is not installed.
+func (p *planner) requireProgram(program string) error {
 	if slices.Contains(p.missing, program) {
-		return invalid("this needs the package %s; answer none, install it, and run setup again", program)
+		return invalidError("this needs the package %s; answer none, install it, and run setup again", program)
 	}
 	return nil
 }
 
-// resume returns the command that repeats the answers so far, without the secret ones. A plain repetition would find
-// an existing drive, and so have other defaults.
-func (p *planner) resume() string {
+// resumeCommand returns the command that repeats the answers so far, without the secret ones. A plain repetition would
+// find an existing drive, and so have other defaults.
+func (p *planner) resumeCommand() string {
 	args := slices.Concat([]string{"dfsd", "setup"}, p.dataFlag)
 	if p.root {
 		args = slices.Insert(args, 0, "sudo")
@@ -153,7 +154,7 @@ func (p *planner) resume() string {
 	for _, q := range questions {
 		text, asked := p.answers[q]
 		if !asked {
-			text = p.flag(q)
+			text = p.flagAnswer(q)
 		}
 		if text != "" && !q.secret {
 			args = append(args, "--"+q.flag, text)

@@ -20,13 +20,13 @@ const (
 
 // askAside has no flag, and takes no yes: only a person can know that a drive is over.
 var askAside = &question{parse: func(text string) (string, error) {
-	switch word := human.Word(text); {
+	switch word := human.NormalizeWord(text); {
 	case word == aside:
 		return aside, nil
-	case word == keep, means(text, no):
+	case word == keep, meansAnswer(text, no):
 		return keep, nil
 	}
-	return "", invalid("write aside, or keep")
+	return "", invalidError("write aside, or keep")
 }}
 
 // oldDriveState is the state of a member whose drive may be over.
@@ -46,13 +46,13 @@ func (p *planner) planStandstill() {
 	stopped := p.recovery != nil || (p.member && !p.running)
 	switch {
 	case p.removed:
-		p.say("\nThis machine is no longer a member of its drive. It can join anew.")
+		p.printLine("\nThis machine is no longer a member of its drive. It can join anew.")
 		p.requireAside(fault.New("setup", fault.Refused, "this machine has left its drive, or was removed"))
 	case stopped && p.hasForeignToken():
-		p.say("\nThe token is of another drive. This machine's own drive does not run.")
+		p.printLine("\nThe token is of another drive. This machine's own drive does not run.")
 		p.requireAside(errOtherDrive)
-	case p.recovery != nil && p.rejoin == nil && p.flag(askJoin) == yes:
-		p.say("\nThis machine's drive has stopped. To recover it, run setup without --join.")
+	case p.recovery != nil && p.rejoin == nil && p.flagAnswer(askJoin) == yes:
+		p.printLine("\nThis machine's drive has stopped. To recover it, run setup without --join.")
 		p.requireAside(fault.New("setup", fault.Refused, "this machine still belongs to a drive that has stopped"))
 	case p.recovery != nil:
 		p.planRecovery()
@@ -62,7 +62,7 @@ func (p *planner) planStandstill() {
 var errOtherDrive = fault.New("setup", fault.Conflict, "this machine belongs to another drive than the token")
 
 func (p *planner) hasForeignToken() bool {
-	token, err := identity.ParseToken(p.flag(askToken))
+	token, err := identity.ParseToken(p.flagAnswer(askToken))
 	return err == nil && token.Cluster != p.cluster
 }
 
@@ -77,13 +77,13 @@ func (p *planner) requireAside(refusal error) {
 // offerAside reports whether a person has chosen to join another drive. It asks for the token before the old drive is
 // touched.
 func (p *planner) offerAside() bool {
-	p.say("\nIf the old drive is over, setup can put it aside and join the new one. Nothing is deleted: this\n"+
+	p.printLine("\nIf the old drive is over, setup can put it aside and join the new one. Nothing is deleted: this\n"+
 		"machine's data and settings move to %s.", path.Join(p.data, datadir.OldDrives))
 	if p.unsent != nil {
-		p.say("%s", p.unsent.Describe(unsentShown))
+		p.printLine("%s", p.unsent.Describe(unsentShown))
 	}
-	p.say("Setup then names the unsent files, and the command that copies them out.")
-	if !p.present() {
+	p.printLine("Setup then names the unsent files, and the command that copies them out.")
+	if !p.isInteractive() {
 		return false
 	}
 
@@ -94,7 +94,7 @@ func (p *planner) offerAside() bool {
 	}
 
 	p.askForToken()
-	p.add("stop the peer, and put the old drive aside", "dfsd", "leave", "--put-aside", "--yes")
+	p.addStep("stop the peer, and put the old drive aside", "dfsd", "leave", "--put-aside", "--yes")
 	p.oldMount = cmp.Or(p.status.Self.Mount, p.mount)
 	p.movesOn = true
 	p.lookAgain = true

@@ -28,7 +28,7 @@ type dataDirChoice struct {
 // askDisk is not among the questions, because --data also selects an existing peer.
 var askDisk = &question{flag: "data", parse: func(text string) (string, error) {
 	if !strings.HasPrefix(text, "/") && !strings.HasPrefix(text, "~") {
-		return "", invalid("%q: write a whole path", text)
+		return "", invalidError("%q: write a whole path", text)
 	}
 	return parsePath(text)
 }}
@@ -37,7 +37,7 @@ var askDisk = &question{flag: "data", parse: func(text string) (string, error) {
 func furtherDisks(mounts []mountinfo.Mount, data string) (points []string) {
 	seen := map[string]bool{mountOf(mounts, data).Device: true}
 	for _, m := range mounts {
-		fit := isLocalDisk(m) && !isPassing(m.Point) && strings.HasPrefix(m.Options, "rw")
+		fit := isLocalDisk(m) && !isRemovableMount(m.Point) && strings.HasPrefix(m.Options, "rw")
 		if fit && !seen[m.Device] && !isBelow(m.Point, "/boot") {
 			points = append(points, m.Point)
 			seen[m.Device] = true
@@ -61,21 +61,21 @@ func isLocalDisk(m mountinfo.Mount) bool {
 	return slices.Contains([]string{"ext3", "ext4", "xfs", "btrfs", "zfs", "f2fs", "bcachefs"}, m.Type)
 }
 
-// isPassing reports whether a desktop has mounted a disk, which is then absent until somebody logs in.
-func isPassing(point string) bool {
+// isRemovableMount reports whether a desktop has mounted a disk, which is then absent until somebody logs in.
+func isRemovableMount(point string) bool {
 	return isBelow(point, "/run") || strings.HasPrefix(filepath.Dir(point), "/media/")
 }
 
-func isBelow(path, dir string) bool { return path == dir || mounttab.Within(dir, path) }
+func isBelow(path, dir string) bool { return path == dir || mounttab.IsBelow(dir, path) }
 
-// readPlaces lists the usual data directory, and one on each further disk that this user can write.
-func (s *machineState) readPlaces() {
-	s.places = []dataDirChoice{{s.data, freeBytes(peerconf.Existing(s.data))}}
+// readDataDirChoices lists the usual data directory, and one on each further disk that this user can write.
+func (s *machineState) readDataDirChoices() {
+	s.places = []dataDirChoice{{s.data, freeBytes(peerconf.NearestExisting(s.data))}}
 	s.checkData = checkData
 	mounts, _ := mountinfo.Read(mountinfo.Self) // without the table there is nothing to offer
-	s.kept = keptPeers(mounts, "/srv")
+	s.kept = findOldDataDirs(mounts, "/srv")
 	s.untrusted = slices.DeleteFunc(slices.Clone(s.kept), func(data string) bool { return !mayBePlanted(mounts, data) })
-	for _, point := range furtherDisks(mounts, peerconf.RealMount(s.data)) {
+	for _, point := range furtherDisks(mounts, peerconf.ResolveMountPoint(s.data)) {
 		if data := filepath.Join(point, dataFolder); peerconf.CheckData(data) == nil {
 			s.places = append(s.places, dataDirChoice{data, freeBytes(point)})
 		}
@@ -85,20 +85,21 @@ func (s *machineState) readPlaces() {
 // checkData refuses a directory in which no new peer can start. A typed one must have its parent.
 func checkData(data string, typed bool) error {
 	if _, err := os.Stat(filepath.Dir(data)); err != nil && typed {
-		return invalid("%s is missing; is its disk mounted?", filepath.Dir(data))
+		return invalidError("%s is missing; is its disk mounted?", filepath.Dir(data))
 	}
 	if err := peerconf.CheckData(data); err != nil {
 		return err
 	}
 	if peerdir.HasIdentity(data) {
-		return invalid("%s has a peer already; to start that one: dfsd setup --data %s", data, cli.Quoted(data))
+		return invalidError("%s has a peer already; to start that one: dfsd setup --data %s", data,
+			cli.ShellQuote(data))
 	}
 	return peerconf.CheckFresh(data, "")
 }
 
 // chooseDisk asks for the data directory if there is a choice, or if the usual one is unfit.
 func (p *planner) chooseDisk() {
-	if !p.present() || len(p.places) == 0 {
+	if !p.isInteractive() || len(p.places) == 0 {
 		return
 	}
 

@@ -19,7 +19,7 @@ const (
 )
 
 func parseKind(text string) (string, error) {
-	switch strings.ReplaceAll(human.Word(text), "-", " ") {
+	switch strings.ReplaceAll(human.NormalizeWord(text), "-", " ") {
 	case alwaysOn, "always", "server":
 		return alwaysOn, nil
 	case sometimesOff, "sometimes", "desktop":
@@ -29,11 +29,11 @@ func parseKind(text string) (string, error) {
 	case keep:
 		return keep, nil
 	}
-	return "", invalid("%q: write always on, sometimes off, laptop or workstation", text)
+	return "", invalidError("%q: write always on, sometimes off, laptop or workstation", text)
 }
 
-// presentKind returns the kind that the settings show, or keep if nobody has chosen one.
-func (s machineState) presentKind() string {
+// currentKind returns the kind that the settings show, or keep if nobody has chosen one.
+func (s machineState) currentKind() string {
 	switch vote := s.settings["vote"]; {
 	case vote == yes:
 		return alwaysOn
@@ -48,7 +48,7 @@ func (s machineState) presentKind() string {
 // chooseKind reports whether the answer was explicit. A script changes votes and storing only by its flags.
 func (p *planner) chooseKind(usual string) (explicit bool) {
 	p.kind = keep
-	if p.flag(askKind) != "" || p.present() {
+	if p.flagAnswer(askKind) != "" || p.isInteractive() {
 		p.kind, explicit = p.ask(prompt{askKind, "The machines that are always on keep the drive going for the " +
 			"others.\nIs this machine always on, sometimes off, or a laptop?", usual, nil})
 	}
@@ -88,10 +88,10 @@ func (p *planner) planKind() {
 	if !p.running || self.Far != nil {
 		return
 	}
-	if p.kind == "" && len(p.lost) > 0 && p.presentKind() != keep && p.flag(askKind) == "" {
+	if p.kind == "" && len(p.lost) > 0 && p.currentKind() != keep && p.flagAnswer(askKind) == "" {
 		return
 	}
-	if (p.kind == "" && !p.chooseKind(p.presentKind())) || p.kind == keep {
+	if (p.kind == "" && !p.chooseKind(p.currentKind())) || p.kind == keep {
 		return
 	}
 
@@ -104,14 +104,14 @@ func (p *planner) planKind() {
 		stores = !self.NoStore || self.Vote != yes
 	} else if p.kind == laptop {
 		stores = p.laptopStores()
-	} else if p.flag(askSpare) != no && (self.Vote == "spare" || len(p.others(countsAsVoter)) == 0) {
+	} else if p.flagAnswer(askSpare) != no && (self.Vote == "spare" || len(p.otherPeers(countsAsVoter)) == 0) {
 		vote = "spare"
 	}
 
 	if p.kind == alwaysOn && zone == "" {
 		zone = p.host
 	} else if p.kind != alwaysOn && self.Vote == yes && zone == p.host {
-		p.add("share a zone with the machines that go off", "dfsd", "config", "unset", "zone")
+		p.addStep("share a zone with the machines that go off", "dfsd", "config", "unset", "zone")
 	}
 
 	var changes []string
@@ -125,7 +125,7 @@ func (p *planner) planKind() {
 		changes = append(changes, "zone", zone)
 	}
 	if len(changes) > 0 {
-		p.add("keep the vote and a copy on the machines that are always on",
+		p.addStep("keep the vote and a copy on the machines that are always on",
 			slices.Concat([]string{"dfsd", "config", "set"}, changes)...)
 	}
 }
@@ -133,52 +133,53 @@ func (p *planner) planKind() {
 // planWindows offers the setting inotify on the machines at which people sit.
 func (p *planner) planWindows() {
 	personal := (p.kind == sometimesOff || p.kind == laptop) && len(p.lost) == 0
-	if p.mount == "" || (!personal && p.flag(askWindows) == "") {
+	if p.mount == "" || (!personal && p.flagAnswer(askWindows) == "") {
 		return
 	}
 	on := cmp.Or(p.settings["inotify"], off) != off
-	wanted := p.agrees(askWindows, switchText(on), "File managers can show the changes of other machines at once. "+
+	wanted := p.askYesNo(askWindows, switchText(on), "File managers can show the changes of other machines at once. "+
 		"The price is a slower \"git status\".\nShould open windows follow the other machines?")
 	switch {
 	case wanted && !on:
-		p.add("let open windows follow the other machines", "dfsd", "config", "set", "inotify", "watched")
+		p.addStep("let open windows follow the other machines", "dfsd", "config", "set", "inotify", "watched")
 	case on && !wanted:
-		p.add("let open windows follow only this machine", "dfsd", "config", "set", "inotify", off)
+		p.addStep("let open windows follow only this machine", "dfsd", "config", "set", "inotify", off)
 	}
 }
 
 // planReadable offers when-cut-off read to a new desktop with copies. During an outage, a lock can prevent that change.
 func (p *planner) planReadable() {
 	newDesktop := p.joins && p.kind == sometimesOff
-	if p.mount == "" || (!newDesktop && p.flag(askReadable) == "") {
+	if p.mount == "" || (!newDesktop && p.flagAnswer(askReadable) == "") {
 		return
 	}
 	on := p.settings["when-cut-off"] == "read"
-	wanted := p.agrees(askReadable, switchText(on), "Without the server, this machine can still show its own copies, "+
-		"read-only.\nRecent files may then be outdated or missing.\n"+
-		"Should the drive stay readable while the server is off?")
+	wanted := p.askYesNo(askReadable, switchText(on),
+		"Without the server, this machine can still show its own copies, "+
+			"read-only.\nRecent files may then be outdated or missing.\n"+
+			"Should the drive stay readable while the server is off?")
 	switch {
 	case wanted && !on:
-		p.add("show the last known files while the server is off", "dfsd", "config", "set", "when-cut-off", "read")
+		p.addStep("show the last known files while the server is off", "dfsd", "config", "set", "when-cut-off", "read")
 	case on && !wanted:
-		p.add("give errors while the server is off", "dfsd", "config", "set", "when-cut-off", "fail")
+		p.addStep("give errors while the server is off", "dfsd", "config", "set", "when-cut-off", "fail")
 	}
 }
 
 // laptopStores asks whenever the drive could have fewer copies without this machine.
 func (p *planner) laptopStores() bool {
 	const question = "\nShould this machine store copies?"
-	switch others := len(p.others(storesAtOnce)); {
+	switch others := len(p.otherPeers(storesAtOnce)); {
 	case others == 0:
 		return true
 	case others < max(usualCopies, p.status.Cluster.Copies):
-		return p.agrees(askStore, switchText(p.joins || !p.self().NoStore),
+		return p.askYesNo(askStore, switchText(p.joins || !p.self().NoStore),
 			"Without this machine, files have fewer copies: only %d."+question, others)
 	case !p.self().NoStore:
-		return p.agrees(askStore, yes, "Without this machine, no folder can have more than %d copies or shards."+
+		return p.askYesNo(askStore, yes, "Without this machine, no folder can have more than %d copies or shards."+
 			question, others)
 	}
-	return p.flag(askStore) == yes
+	return p.flagAnswer(askStore) == yes
 }
 
 func storesAtOnce(x admin.PeerStatus) bool { return !x.NoStore && x.Far == nil }
@@ -187,16 +188,16 @@ func countsAsVoter(x admin.PeerStatus) bool {
 	return x.Role == "admin" && (x.Vote == yes || (x.Vote == "auto" && storesAtOnce(x)))
 }
 
-// others returns the other members that match, without those that the user has given up.
-func (p *planner) others(match func(admin.PeerStatus) bool) []admin.PeerStatus {
+// otherPeers returns the other members that match, without those that the user has given up.
+func (p *planner) otherPeers(match func(admin.PeerStatus) bool) []admin.PeerStatus {
 	return slices.DeleteFunc(slices.Clone(p.status.Peers), func(x admin.PeerStatus) bool {
 		return x.ID == p.status.Self.ID || slices.Contains(p.lost, x.Name) || !match(x)
 	})
 }
 
-// undeclared returns the machines of unknown kind, if that matters: of three or more, they may hold a vote or all
+// undeclaredPeers returns the machines of unknown kind, if that matters: of three or more, they may hold a vote or all
 // copies of a file while the others expect to go on.
-func (s machineState) undeclared() (names []string) {
+func (s machineState) undeclaredPeers() (names []string) {
 	storing := 0
 	declared := false
 	for _, x := range s.status.Peers {

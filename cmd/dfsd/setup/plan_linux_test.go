@@ -94,8 +94,8 @@ func TestPlans(t *testing.T) {
 			(fails && !strings.Contains(err.Error(), cause)) || (!fails && got != c.want) {
 			t.Errorf("%s: %q, %v; want %q", name, got, err, c.want)
 		}
-		if strings.Contains(p.resume(), "SECRET") {
-			t.Errorf("%s: a secret is in %s", name, p.resume())
+		if strings.Contains(p.resumeCommand(), "SECRET") {
+			t.Errorf("%s: a secret is in %s", name, p.resumeCommand())
 		}
 	}
 }
@@ -106,7 +106,7 @@ func TestPlansNameTheirCosts(t *testing.T) {
 	d := &dialogue{out: &out, flags: map[*question]string{askKeep: "3"}, used: map[*question]bool{}}
 	s.folders["ann"] = folderInfo{true, 1000, 1000, true}
 	steps, err := newPlanner(d).plan(s)
-	d.show(steps, true)
+	d.showPlan(steps, true)
 	for _, want := range []string{"/dfs/ann is not private", "deletes its backups except the last 3"} {
 		if err != nil || !strings.Contains(out.String(), want) {
 			t.Errorf("no %q in %q, %v", want, &out, err)

@@ -113,10 +113,11 @@ func (p *planner) planRecovery() {
 			"start %s; if that is impossible, %s", names, next))
 	}
 
-	p.say("\nThe drive has stopped. First try to start %s, and check the network: then nothing is lost.", names)
-	if newest := p.others(func(x admin.PeerStatus) bool { return x.Name == r.Newest }); len(newest) > 0 {
+	p.printLine("\nThe drive has stopped. First try to start %s, and check the network: then nothing is lost.", names)
+	if newest := p.otherPeers(func(x admin.PeerStatus) bool { return x.Name == r.Newest }); len(newest) > 0 {
 		x := newest[0]
-		p.say("%s has the newest state of the drive, so a recovery must begin there. Leave this machine on.", x.Name)
+		p.printLine("%s has the newest state of the drive, so a recovery must begin there. Leave this machine on.",
+			x.Name)
 		if x.Role == "admin" {
 			refuse("run dfsd setup on " + x.Name)
 		} else {
@@ -128,7 +129,7 @@ func (p *planner) planRecovery() {
 	if p.self().Role != "admin" || !slices.ContainsFunc(p.status.Peers, func(x admin.PeerStatus) bool {
 		return !x.NoStore && !slices.Contains(r.Unreachable, x.Name)
 	}) {
-		p.say("This machine cannot recover it alone. If another one has survived, run setup there.")
+		p.printLine("This machine cannot recover it alone. If another one has survived, run setup there.")
 		if !p.offerAside() {
 			refuse("start a machine that stores copies and run dfsd setup on an admin's, or restore the backup")
 		}
@@ -140,66 +141,66 @@ func (p *planner) planRecovery() {
 		since = r.Written.Local().Format(time.DateTime)
 	}
 	if len(r.Survivors) > 0 {
-		p.say("No other machine that answers has a newer state of the drive.")
+		p.printLine("No other machine that answers has a newer state of the drive.")
 	}
-	p.say("This machine can restart the drive. Changes that others have made since %s would be lost.", since)
+	p.printLine("This machine can restart the drive. Changes that others have made since %s would be lost.", since)
 	if text := r.Warning(); text != "" {
-		p.say("%s.", text)
+		p.printLine("%s.", text)
 	}
-	p.sayLoss(r.LostBytes, r.Files)
-	p.sayBackupSurvives()
-	for _, x := range p.others(func(x admin.PeerStatus) bool { return !slices.Contains(missing, x.Name) }) {
+	p.printLoss(r.LostBytes, r.Files)
+	p.printBackupNote()
+	for _, x := range p.otherPeers(func(x admin.PeerStatus) bool { return !slices.Contains(missing, x.Name) }) {
 		if slices.Contains(r.Unreachable, x.Name) {
-			p.say("%s does not answer either. Start it first, because it may have newer changes.", x.Name)
+			p.printLine("%s does not answer either. Start it first, because it may have newer changes.", x.Name)
 		} else {
 			p.rejoining = append(p.rejoining, x.Name)
 		}
 	}
 
-	p.say("If a new drive has replaced this one already, run \"dfsd setup --join yes\" instead.")
-	p.say("If %s still runs somewhere, there will be two drives, and they can never be merged.", names)
+	p.printLine("If a new drive has replaced this one already, run \"dfsd setup --join yes\" instead.")
+	p.printLine("If %s still runs somewhere, there will be two drives, and they can never be merged.", names)
 	for _, name := range missing {
-		if !p.givesUp(name) {
+		if !p.askGiveUp(name) {
 			refuse("run dfsd setup in a terminal, without --yes, and type the name")
 			return
 		}
 	}
 
-	p.add("restart the drive from this machine", "dfsctl", "cluster", "recover", "--yes")
+	p.addStep("restart the drive from this machine", "dfsctl", "cluster", "recover", "--yes")
 	p.lookAgain = true
 }
 
 // planAbsent finds a lost machine beside a drive that works, as with three voters or after an interrupted recovery.
 func (p *planner) planAbsent() {
 	for _, r := range p.absent {
-		if p.present() && !p.joins && !slices.Contains(p.lost, r.Name) {
-			p.say("\n%s is away. First try to start it, and check the network.", r.Name)
-			p.sayLoss(r.LostBytes, r.Files)
-			p.givesUp(r.Name)
+		if p.isInteractive() && !p.joins && !slices.Contains(p.lost, r.Name) {
+			p.printLine("\n%s is away. First try to start it, and check the network.", r.Name)
+			p.printLoss(r.LostBytes, r.Files)
+			p.askGiveUp(r.Name)
 		}
 	}
 }
 
-func (p *planner) sayLoss(bytes int64, files []string) {
+func (p *planner) printLoss(bytes int64, files []string) {
 	if bytes == 0 {
-		p.say("The machines that answer have all data of the files that they know.")
+		p.printLine("The machines that answer have all data of the files that they know.")
 		return
 	}
-	p.say("%s exist only on machines that do not answer, as in:", cluster.FormatBytes(bytes))
+	p.printLine("%s exist only on machines that do not answer, as in:", cluster.FormatBytes(bytes))
 	for _, name := range files {
-		p.say("  %s", cli.Printable(name))
+		p.printLine("  %s", cli.Printable(name))
 	}
 }
 
-// givesUp reports whether a person has typed the name of a machine, and then notes it as lost.
-func (p *planner) givesUp(name string) bool {
-	if !p.present() {
+// askGiveUp reports whether a person has typed the name of a machine, and then notes it as lost.
+func (p *planner) askGiveUp(name string) bool {
+	if !p.isInteractive() {
 		return false
 	}
 	text, typed := p.ask(prompt{askLost, "To give up " + name + ", type its name.\nWhich machine is lost for good?",
 		none, func(text string) error {
-			if text != name && !means(text, no) {
-				return invalid("write %s, or none", name)
+			if text != name && !meansAnswer(text, no) {
+				return invalidError("write %s, or none", name)
 			}
 			return nil
 		}})
@@ -215,46 +216,51 @@ func (p *planner) planRemoval() {
 	atRisk := slices.DeleteFunc(slices.Clone(p.absent), func(r admin.Removal) bool {
 		return r.LostBytes == 0 || !slices.Contains(p.lost, r.Name)
 	})
-	if !p.givesUpSurvivors(atRisk) {
+	if !p.askGiveUpSurvivors(atRisk) {
 		return
 	}
 
 	for _, r := range atRisk {
-		p.say("\nNo surviving machine has %s of the data that was on %s, as in:", cluster.FormatBytes(r.LostBytes),
-			r.Name)
+		p.printLine("\nNo surviving machine has %s of the data that was on %s, as in:",
+			cluster.FormatBytes(r.LostBytes), r.Name)
 		for _, name := range r.Files {
-			p.say("  %s", cli.Printable(name))
+			p.printLine("  %s", cli.Printable(name))
 		}
-		if !p.agrees(askLostFiles, no, "They can return only from the lost disks, or a backup.\nGive these files up?") {
-			p.say("%s stays a member. To give the files up later: dfsctl peer remove %s --force-lost", r.Name, r.Name)
-			p.say("A new machine can join meanwhile.")
+		if !p.askYesNo(askLostFiles, no,
+			"They can return only from the lost disks, or a backup.\nGive these files up?") {
+			p.printLine("%s stays a member. To give the files up later: dfsctl peer remove %s --force-lost", r.Name,
+				r.Name)
+			p.printLine("A new machine can join meanwhile.")
 			return
 		}
 	}
 
 	for _, name := range p.lost {
-		p.say("\nOnly %s had its phone logins and links, its Samba shares, its synced folders' settings, its alert,\n"+
-			"and its backups' passwords and rules. They cannot return: set them up again on the new machine.", name)
-		p.say("If it works again after all, \"dfsd salvage\" there copies its newer files out.")
+		p.printLine(
+			"\nOnly %s had its phone logins and links, its Samba shares, its synced folders' settings, its alert,\n"+
+				"and its backups' passwords and rules. They cannot return: set them up again on the new machine.", name)
+		p.printLine("If it works again after all, \"dfsd salvage\" there copies its newer files out.")
 		if len(atRisk) > 0 {
-			p.add("remove the lost machine, and give up its files", "dfsctl", "peer", "remove", name, "--force-lost")
+			p.addStep("remove the lost machine, and give up its files", "dfsctl", "peer", "remove", name,
+				"--force-lost")
 		} else {
-			p.add("remove the lost machine, unless only it has some data", "dfsctl", "peer", "remove", name)
+			p.addStep("remove the lost machine, unless only it has some data", "dfsctl", "peer", "remove", name)
 		}
 	}
 }
 
-// givesUpSurvivors reports whether the user has given up each absent machine that may have the data at risk.
-func (p *planner) givesUpSurvivors(atRisk []admin.Removal) bool {
+// askGiveUpSurvivors reports whether the user has given up each absent machine that may have the data at risk.
+func (p *planner) askGiveUpSurvivors(atRisk []admin.Removal) bool {
 	for _, r := range atRisk {
 		for _, name := range r.Survivors {
 			if slices.Contains(p.lost, name) {
 				continue
 			}
-			p.say("\nSome files of %s cannot be read yet. %s may have them, but is off or has not rejoined.",
+			p.printLine("\nSome files of %s cannot be read yet. %s may have them, but is off or has not rejoined.",
 				r.Name, name)
-			if !p.givesUp(name) {
-				p.say("Start %s, and run \"dfsd setup\" there. Then run it here again, to remove %s.", name, r.Name)
+			if !p.askGiveUp(name) {
+				p.printLine("Start %s, and run \"dfsd setup\" there. Then run it here again, to remove %s.", name,
+					r.Name)
 				return false
 			}
 		}

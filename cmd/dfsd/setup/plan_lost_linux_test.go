@@ -15,9 +15,9 @@ type typist struct {
 	screen  strings.Builder
 }
 
-func (t *typist) flag(*question) string          { return "" }
-func (t *typist) present() bool                  { return true }
-func (t *typist) say(format string, args ...any) { fmt.Fprintf(&t.screen, format+"\n", args...) }
+func (t *typist) flagAnswer(*question) string          { return "" }
+func (t *typist) isInteractive() bool                  { return true }
+func (t *typist) printLine(format string, args ...any) { fmt.Fprintf(&t.screen, format+"\n", args...) }
 
 func (t *typist) answer(p prompt) (string, bool, error) {
 	if len(t.answers) == 0 {
@@ -72,7 +72,7 @@ func TestPlansOfSurvivors(t *testing.T) {
 		p.machineState = settled()
 		c.topic(p)
 		for _, s := range p.steps {
-			person.say("$ %s", s)
+			person.printLine("$ %s", s)
 		}
 		got := person.screen.String() + fault.NextStep(p.err)
 		if !strings.Contains(got, c.want) || strings.Contains(got, c.never) {

@@ -32,7 +32,7 @@ func (p *planner) planService() {
 		return
 	}
 
-	p.joins = p.movesOn || p.flag(askToken) != "" || p.agrees(askJoin, switchText(p.joining),
+	p.joins = p.movesOn || p.flagAnswer(askToken) != "" || p.askYesNo(askJoin, switchText(p.joining),
 		"Begin on the machine that is always on: a drive of two machines works only while the first one runs.\n"+
 			"After a reinstall, first mount the disk with the old data; or name it: dfsd setup --data DIR\n"+
 			"Does the drive exist on another machine already?")
@@ -56,7 +56,7 @@ func (p *planner) planService() {
 	}
 
 	if p.joining {
-		p.add("forget the earlier token", "rm", "-f", path.Join(p.data, peerconf.TokenFile))
+		p.addStep("forget the earlier token", "rm", "-f", path.Join(p.data, peerconf.TokenFile))
 	}
 	p.installService("create the drive, and store its data in "+p.data, "", flags...)
 }
@@ -70,23 +70,23 @@ func (p *planner) askForToken() {
 func (p *planner) installService(why, token string, args ...string) {
 	if !p.lingers && !p.member {
 		// Without a name, loginctl takes the owner of the session, who is somebody else after su or sudo.
-		p.add("keep the peer running when you log out", "loginctl", "enable-linger", p.user).optional = true
+		p.addStep("keep the peer running when you log out", "loginctl", "enable-linger", p.user).optional = true
 	}
 	if len(p.variables) > 0 {
 		why += "; it also stores " + strings.Join(p.variables, ", ")
 	}
-	p.add(why, slices.Concat([]string{"dfsd", "service", "install"}, args)...).secret = token
+	p.addStep(why, slices.Concat([]string{"dfsd", "service", "install"}, args)...).secret = token
 }
 
 // checkSameDrive lets a member repeat the flags of its first run, and refuses those that it cannot fulfil.
 func (p *planner) checkSameDrive() {
-	p.joins = p.flag(askJoin) == yes || p.flag(askToken) != "" || p.joins
+	p.joins = p.flagAnswer(askJoin) == yes || p.flagAnswer(askToken) != "" || p.joins
 	if p.hasForeignToken() {
 		p.err = cli.Hint(errOtherDrive, "leave the token out, or see dfsd leave --help")
 	}
-	if point := p.flag(askMount); point != "" && point != p.mount {
+	if point := p.flagAnswer(askMount); point != "" && point != p.mount {
 		p.err = cli.Hint(fault.New("setup", fault.Conflict, "it does not move an existing drive to %s", point),
-			"dfsd config set mount %s", cli.Quoted(point))
+			"dfsd config set mount %s", cli.ShellQuote(point))
 	}
 }
 
@@ -95,21 +95,21 @@ func (p *planner) planVote() {
 	i := slices.IndexFunc(p.status.Peers, func(x admin.PeerStatus) bool { return x.ID != p.status.Self.ID })
 	self := p.self()
 	spare := p.settings["vote"] == "spare"
-	if len(p.status.Peers) != 2 || self.Role != "admin" || (self.Voter && !spare) || p.flag(askSpare) == "" {
+	if len(p.status.Peers) != 2 || self.Role != "admin" || (self.Voter && !spare) || p.flagAnswer(askSpare) == "" {
 		return
 	}
 	other := p.status.Peers[i].Name
-	switch wanted := p.flag(askSpare) == yes; {
+	switch wanted := p.flagAnswer(askSpare) == yes; {
 	case wanted && !spare:
-		p.add("take the vote when "+other+" shuts down", "dfsd", "config", "set", "vote", "spare")
+		p.addStep("take the vote when "+other+" shuts down", "dfsd", "config", "set", "vote", "spare")
 	case spare && !wanted && (p.answers[askKind] == "" || p.kind == keep): // otherwise planKind has set the vote
-		p.add("no longer take the vote", "dfsd", "config", "set", "vote", "auto")
+		p.addStep("no longer take the vote", "dfsd", "config", "set", "vote", "auto")
 	}
 }
 
 func (p *planner) planInvitation() {
 	usual := switchText(p.creates || len(p.lost) > 0)
-	if p.administers() && !p.joins && p.agrees(askInvite, usual, "Will another machine join?") {
-		p.add("print a secret token for dfsd setup on that machine", "dfsctl", "token", "create", "--uses", "1")
+	if p.canAdminister() && !p.joins && p.askYesNo(askInvite, usual, "Will another machine join?") {
+		p.addStep("print a secret token for dfsd setup on that machine", "dfsctl", "token", "create", "--uses", "1")
 	}
 }

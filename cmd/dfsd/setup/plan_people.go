@@ -32,19 +32,19 @@ func (p *planner) planNumbers() {
 		return
 	}
 
-	p.say("\nFiles belong to numbers, and these differ between the machines, as in:")
+	p.printLine("\nFiles belong to numbers, and these differ between the machines, as in:")
 	for _, c := range p.logins.Conflicts[:min(len(p.logins.Conflicts), conflictsShown)] {
-		p.say("  %s", c.Text)
+		p.printLine("  %s", c.Text)
 	}
-	p.say("Files that these accounts have already stored on the drive keep their numbers, and may need a chown.")
-	p.unmapped = !p.agrees(askMap, p.usualTranslation(), "Translate this machine's numbers?")
+	p.printLine("Files that these accounts have already stored on the drive keep their numbers, and may need a chown.")
+	p.unmapped = !p.askYesNo(askMap, p.usualTranslation(), "Translate this machine's numbers?")
 	if p.unmapped {
 		return
 	}
 
 	args := []string{"dfsd", "config", "set"}
 	guess := fixes[0].If
-	same := guess != "" && p.agrees(askSame, no, "Is it true that %s?", guess)
+	same := guess != "" && p.askYesNo(askSame, no, "Is it true that %s?", guess)
 	for _, f := range fixes {
 		if same && f.If == guess { // an answer about users says nothing of other groups
 			f.Value = f.Instead
@@ -52,7 +52,7 @@ func (p *planner) planNumbers() {
 		args = append(args, f.Setting, f.Value)
 	}
 
-	p.add("give this machine's accounts their numbers on the drive", args...)
+	p.addStep("give this machine's accounts their numbers on the drive", args...)
 	p.lookAgain = true
 }
 
@@ -62,7 +62,7 @@ func (p *planner) usualTranslation() string {
 	switch {
 	case p.joins:
 		return ""
-	case !p.present():
+	case !p.isInteractive():
 		return no
 	case slices.ContainsFunc(p.logins.Conflicts, func(c people.Conflict) bool { return c.Shared }):
 		return ""
@@ -71,11 +71,11 @@ func (p *planner) usualTranslation() string {
 }
 
 func (p *planner) planPeople() {
-	if !p.forFamily() || !p.administers() {
+	if !p.isMultiUser() || !p.canAdminister() {
 		return
 	}
 	if p.unmapped {
-		p.say("Setup leaves people and folders alone until the numbers agree.")
+		p.printLine("Setup leaves people and folders alone until the numbers agree.")
 		return
 	}
 
@@ -117,9 +117,9 @@ func (p *planner) choosePeople(names string) error {
 
 		switch {
 		case i < 0:
-			return invalid("no person has the account %q here; create it with adduser, and run setup again", name)
+			return invalidError("no person has the account %q here; create it with adduser, and run setup again", name)
 		case p.accounts[i].folder == sharedFolder:
-			return invalid("the account %s has the name of the shared folder; leave it out", name)
+			return invalidError("the account %s has the name of the shared folder; leave it out", name)
 		case !slices.ContainsFunc(p.people, func(a localAccount) bool { return a.uid == p.accounts[i].uid }):
 			p.people = append(p.people, p.accounts[i])
 		}
@@ -140,9 +140,9 @@ func (p *planner) planGroup() {
 	}
 
 	name, explicit := p.askUnlessKnown(p.shared == nil || usual != none, prompt{askGroup,
-		"Which group of these people shares " + p.onDrive(sharedFolder) + "?", usual, p.checkGroup})
+		"Which group of these people shares " + p.drivePath(sharedFolder) + "?", usual, p.checkGroup})
 	if name == none && explicit && p.shared != nil {
-		p.say("The folder stays shared. \"dfsctl shared remove\" ends that.")
+		p.printLine("The folder stays shared. \"dfsctl shared remove\" ends that.")
 	}
 
 	has, exists := p.findGroup(name)
@@ -154,47 +154,48 @@ func (p *planner) planGroup() {
 	var newcomers []localAccount
 	for _, a := range p.people {
 		isMember := exists && slices.Contains(a.groups, has)
-		if !isMember && (p.completes || p.admits(a, name)) {
+		if !isMember && (p.completes || p.askAdmit(a, name)) {
 			newcomers = append(newcomers, a)
 		}
 	}
 	p.completes = p.completes || len(newcomers) > 0
 	if !exists && !p.completes {
-		p.say("This machine has no group %s. To create it: dfsd setup --group %[1]s", name)
+		p.printLine("This machine has no group %s. To create it: dfsd setup --group %[1]s", name)
 		return
 	}
 
 	p.group = name
 	if !exists {
-		for has = gid; p.groupTaken(has); {
+		for has = gid; p.isGIDTaken(has); {
 			has++
 		}
-		p.add("create the group", "groupadd", "-g", fmt.Sprint(has), name)
+		p.addStep("create the group", "groupadd", "-g", fmt.Sprint(has), name)
 		p.lookAgain = len(p.status.Peers) > 1 && (p.shared == nil || has != gid)
 	}
 
 	for _, a := range newcomers {
 		if _, local := p.groups[name]; exists && !local {
-			p.say("Add %s to the group %s in your directory service.", a.name, name)
+			p.printLine("Add %s to the group %s in your directory service.", a.name, name)
 		} else {
-			p.add("add the people to the group, from their next login on", "gpasswd", "-a", a.name, name)
+			p.addStep("add the people to the group, from their next login on", "gpasswd", "-a", a.name, name)
 		}
 	}
 }
 
-// admits asks about a person who has a folder, but is not in the group. The account may be new, or shut out on purpose.
-func (p *planner) admits(a localAccount, group string) bool {
-	problem := a.name + " cannot use " + p.onDrive(sharedFolder) + " on this machine."
-	if !p.present() || p.adopts() {
-		p.say("%s To change that: dfsd setup --people %s", problem, a.name)
+// askAdmit asks about a person who has a folder, but is not in the group. The account may be new, or shut out on
+// purpose.
+func (p *planner) askAdmit(a localAccount, group string) bool {
+	problem := a.name + " cannot use " + p.drivePath(sharedFolder) + " on this machine."
+	if !p.isInteractive() || p.adoptsChoices() {
+		p.printLine("%s To change that: dfsd setup --people %s", problem, a.name)
 		return false
 	}
-	return p.agrees(askMember, yes, "%s\nAdd %s to the group %s?", problem, a.name, group)
+	return p.askYesNo(askMember, yes, "%s\nAdd %s to the group %s?", problem, a.name, group)
 }
 
-func (p *planner) groupTaken(gid uint32) bool {
+func (p *planner) isGIDTaken(gid uint32) bool {
 	return slices.Contains(slices.Collect(maps.Values(p.groups)), gid) || p.directoryHas(gid) ||
-		(p.shared == nil && p.logins.Groups[gid] != "") || p.ofAnotherGroup(gid)
+		(p.shared == nil && p.logins.Groups[gid] != "") || p.isOtherGroupsGID(gid)
 }
 
 func (p *planner) checkGroup(name string) error {
@@ -202,9 +203,9 @@ func (p *planner) checkGroup(name string) error {
 	switch {
 	case name == none:
 	case exists && gid < systemGIDs:
-		return invalid("%s is a group of the system; choose another name, such as %s", name, usualGroup)
+		return invalidError("%s is a group of the system; choose another name, such as %s", name, usualGroup)
 	case p.shared != nil && p.shared.name != "" && name != p.shared.name && gid != p.shared.gid:
-		return invalid("the group %s shares the folder already; dfsctl shared changes that", p.shared.name)
+		return invalidError("the group %s shares the folder already; dfsctl shared changes that", p.shared.name)
 	}
 	return nil
 }
@@ -215,19 +216,19 @@ func (p *planner) planFolders() {
 	}
 	for _, a := range p.people {
 		if a.unlisted && p.folders != nil {
-			p.err = cmp.Or(p.err, p.statFolders(append(a.trashes(), a.folder)))
+			p.err = cmp.Or(p.err, p.statFolders(append(a.trashFolders(), a.folder)))
 		}
-		dir := p.onDrive(a.folder)
+		dir := p.drivePath(a.folder)
 		switch f, exists := p.folders[a.folder]; {
 		case !exists:
 			p.addPrivateFolder("create the private folders", a, dir)
 		case !f.isDir:
-			p.say("%s is no folder, and stays as it is.", dir)
-		case f.uid != a.uid && p.agrees(askOwners, no, "%s belongs to user %d. Give it to %s?", dir, f.uid, a.name):
-			p.add("change the owner of the folder, but not of its files", "chown", "-h", a.name+":", dir)
+			p.printLine("%s is no folder, and stays as it is.", dir)
+		case f.uid != a.uid && p.askYesNo(askOwners, no, "%s belongs to user %d. Give it to %s?", dir, f.uid, a.name):
+			p.addStep("change the owner of the folder, but not of its files", "chown", "-h", a.name+":", dir)
 		}
 		if p.folders[a.folder].open {
-			p.say("%s is not private: others may enter it. To close it: chmod 700 %s", dir, cli.Quoted(dir))
+			p.printLine("%s is not private: others may enter it. To close it: chmod 700 %s", dir, cli.ShellQuote(dir))
 		}
 	}
 
@@ -238,7 +239,7 @@ func (p *planner) planFolders() {
 }
 
 func (p *planner) addPrivateFolder(why string, a localAccount, dir string) {
-	p.add(why, "install", "-d", "-m", "700", "-o", a.name, "-g", fmt.Sprint(a.gid), dir)
+	p.addStep(why, "install", "-d", "-m", "700", "-o", a.name, "-g", fmt.Sprint(a.gid), dir)
 }
 
 // planTrash reserves a trash for each person. Its name has this machine's number, which somebody else may have on
@@ -246,55 +247,55 @@ func (p *planner) addPrivateFolder(why string, a localAccount, dir string) {
 func (p *planner) planTrash() {
 	const why = "let the desktop's trash work"
 	if _, exists := p.folders[trashFolder]; !exists && p.completes {
-		p.add(why, "mkdir", "-m", "1777", p.onDrive(trashFolder))
+		p.addStep(why, "mkdir", "-m", "1777", p.drivePath(trashFolder))
 	} else if !exists {
-		p.say("The desktop's trash needs %s. To create it: dfsd setup --people NAMES", p.onDrive(trashFolder))
+		p.printLine("The desktop's trash needs %s. To create it: dfsd setup --people NAMES", p.drivePath(trashFolder))
 	}
 	if !p.completes {
 		return
 	}
 
 	for _, a := range p.people {
-		names := a.trashes()
+		names := a.trashFolders()
 		first, hasFirst := p.folders[names[0]]
 		second, hasSecond := p.folders[names[1]]
 		switch {
 		case first.uid == a.uid, second.uid == a.uid:
 		case !hasFirst: // not as root, because everybody can put a link there meanwhile
-			p.add(why, "runuser", "-u", a.name, "--", "mkdir", "-m", "700", p.onDrive(names[0])).optional = true
+			p.addStep(why, "runuser", "-u", a.name, "--", "mkdir", "-m", "700", p.drivePath(names[0])).optional = true
 		case !hasSecond:
-			p.addPrivateFolder(why, a, p.onDrive(names[1]))
+			p.addPrivateFolder(why, a, p.drivePath(names[1]))
 		default:
-			p.say("The desktop's trash will not work for %s: two other people have the number %d.", a.name, a.uid)
+			p.printLine("The desktop's trash will not work for %s: two other people have the number %d.", a.name, a.uid)
 		}
 	}
 }
 
 func (p *planner) planSharedFolder() {
 	const why = "let the group read and change everything in the shared folder"
-	dir := p.onDrive(sharedFolder)
+	dir := p.drivePath(sharedFolder)
 	switch f, exists := p.folders[sharedFolder]; {
 	case !exists:
-		p.add(why, "mkdir", "-m", "770", dir)
-		p.add(why, "dfsctl", "shared", "add", dir, "--group", p.group)
+		p.addStep(why, "mkdir", "-m", "770", dir)
+		p.addStep(why, "dfsctl", "shared", "add", dir, "--group", p.group)
 	case !f.isDir:
-		p.say("%s is no folder, and stays as it is.", dir)
-	case p.agrees(askShare, no, "%s exists. Open all its files to %s, also private ones?", dir, p.group):
-		p.add(why, "dfsctl", "shared", "add", dir, "--group", p.group, "--yes")
+		p.printLine("%s is no folder, and stays as it is.", dir)
+	case p.askYesNo(askShare, no, "%s exists. Open all its files to %s, also private ones?", dir, p.group):
+		p.addStep(why, "dfsctl", "shared", "add", dir, "--group", p.group, "--yes")
 	}
 }
 
 func (p *planner) planTasks() {
-	if p.group == "" || p.unmapped || (len(p.lost) > 0 && p.flag(askTasks) == "") {
+	if p.group == "" || p.unmapped || (len(p.lost) > 0 && p.flagAnswer(askTasks) == "") {
 		return
 	}
 	present := p.settings["task-group"]
 	gid, exists := p.findGroup(p.group)
 	may := present == p.group || (exists && present == fmt.Sprint(gid))
-	switch wanted := p.agrees(askTasks, switchText(may), "May they run programs on the other machines, as tasks?"); {
+	switch wanted := p.askYesNo(askTasks, switchText(may), "May they run programs on the other machines, as tasks?"); {
 	case wanted && !may:
-		p.add("let this group, and no other, run tasks", "dfsd", "config", "set", "task-group", p.group)
+		p.addStep("let this group, and no other, run tasks", "dfsd", "config", "set", "task-group", p.group)
 	case may && !wanted:
-		p.add("let only root run tasks", "dfsd", "config", "unset", "task-group")
+		p.addStep("let only root run tasks", "dfsd", "config", "unset", "task-group")
 	}
 }

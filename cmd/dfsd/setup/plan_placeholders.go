@@ -14,7 +14,7 @@ import (
 
 // readUnguarded finds the people and groups of the drive whose numbers a new account of this machine could get.
 func (s *machineState) readUnguarded(ctx context.Context, client *admin.Client) error {
-	if !s.forFamily() {
+	if !s.isMultiUser() {
 		return nil
 	}
 	doc, err := client.People(ctx)
@@ -46,14 +46,14 @@ func (s machineState) rememberedGroup(gid uint32) string {
 	return ""
 }
 
-// ofAnotherGroup reports whether the drive knows a number as that of another group than the chosen one.
-func (p *planner) ofAnotherGroup(gid uint32) bool {
-	return !p.shares(gid) && slices.ContainsFunc(p.unguarded, func(x admin.Person) bool {
+// isOtherGroupsGID reports whether the drive knows a number as that of another group than the chosen one.
+func (p *planner) isOtherGroupsGID(gid uint32) bool {
+	return !p.isSharedGID(gid) && slices.ContainsFunc(p.unguarded, func(x admin.Person) bool {
 		return x.Kind == people.Group && x.Number == gid && x.Name != p.group
 	})
 }
 
-func (s machineState) shares(gid uint32) bool { return s.shared != nil && s.shared.gid == gid }
+func (s machineState) isSharedGID(gid uint32) bool { return s.shared != nil && s.shared.gid == gid }
 
 // planPlaceholders occupies the numbers of absent people. It leaves that of the shared folder's group for planGroup.
 func (p *planner) planPlaceholders() {
@@ -66,10 +66,10 @@ func (p *planner) planPlaceholders() {
 		name := people.Placeholder(x.Number)
 		if x.Kind == people.User {
 			why += "; if " + x.Name + " gets an account here, run setup again"
-			p.add(why, "useradd", "-M", "-N", "-d", "/nonexistent", "-s", "/usr/sbin/nologin", "-c", x.Name,
+			p.addStep(why, "useradd", "-M", "-N", "-d", "/nonexistent", "-s", "/usr/sbin/nologin", "-c", x.Name,
 				"-u", number, name).optional = true
-		} else if p.ofAnotherGroup(x.Number) {
-			p.add(why, "groupadd", "-g", number, name).optional = true
+		} else if p.isOtherGroupsGID(x.Number) {
+			p.addStep(why, "groupadd", "-g", number, name).optional = true
 		}
 	}
 }

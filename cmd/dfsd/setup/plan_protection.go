@@ -11,7 +11,7 @@ import (
 )
 
 func (p *planner) planSnapshots() {
-	if !p.administers() {
+	if !p.canAdminister() {
 		return
 	}
 	present := cmp.Or(p.snapshots, off)
@@ -33,12 +33,12 @@ func (p *planner) planSnapshots() {
 		why = "take no more snapshots; the present ones stay"
 	}
 	if wanted != present {
-		p.add(why, "dfsctl", "snapshot", "schedule", p.mount, wanted)
+		p.addStep(why, "dfsctl", "snapshot", "schedule", p.mount, wanted)
 	}
 }
 
 func (p *planner) planAlert() {
-	present := peerconf.Hook(p.settings["on-event"])
+	present := peerconf.HookTarget(p.settings["on-event"])
 	usual := keep
 	text := "This machine has an alert. Another web address or command replaces it."
 	if present == "" && p.joins && (p.kind == laptop || p.self().Optional()) {
@@ -56,31 +56,31 @@ func (p *planner) planAlert() {
 
 	wanted, _ := p.ask(prompt{askAlert, text + "\nWhere should alerts go?", usual, func(command string) error {
 		program, _, _ := strings.Cut(command, " ")
-		return p.need(program)
+		return p.requireProgram(program)
 	}})
 
 	switch wanted {
 	case none:
 		if present != "" {
-			p.add("send no more alerts", "dfsd", "config", "unset", "on-event")
+			p.addStep("send no more alerts", "dfsd", "config", "unset", "on-event")
 		}
 		return
 	case keep, present:
-		if present == "" || !p.agrees(askTest, no, "Send a test?") {
+		if present == "" || !p.askYesNo(askTest, no, "Send a test?") {
 			return
 		}
 	default:
-		p.add("store the alert, which is not shown here", "dfsd", "config", "set", "on-event", "-").secret = wanted
-		p.answers[askTest] = cmp.Or(p.flag(askTest), yes)
+		p.addStep("store the alert, which is not shown here", "dfsd", "config", "set", "on-event", "-").secret = wanted
+		p.answers[askTest] = cmp.Or(p.flagAnswer(askTest), yes)
 		if p.answers[askTest] == no {
 			return
 		}
 	}
-	p.add("send a test; check that it arrives", "dfsctl", "events", "test")
+	p.addStep("send a test; check that it arrives", "dfsctl", "events", "test")
 }
 
 func (p *planner) planBackup() {
-	if !p.administers() {
+	if !p.canAdminister() {
 		return
 	}
 	usual := none
@@ -113,7 +113,7 @@ func (p *planner) planBackup() {
 	to, _ := p.askUnlessKnown(len(p.backups) > 0 && len(stopped) == 0,
 		prompt{askBackup, text + "\nWhere should this machine's backup go?", offered, check})
 	if p.err == nil && usual != none && to != usual {
-		p.say("The backup to %s goes on. \"dfsctl backup remove\" ends it.", usual)
+		p.printLine("The backup to %s goes on. \"dfsctl backup remove\" ends it.", usual)
 	}
 	i := slices.IndexFunc(p.backups, func(b admin.Backup) bool { return b.Here && string(b.Repository) == to })
 	if i >= 0 {
@@ -139,32 +139,32 @@ func (p *planner) addBackup(to string) {
 		return
 	}
 	usual := forever
-	if p.present() {
+	if p.isInteractive() {
 		usual = "" // both choices have a cost
 	}
 
 	at, runs := p.askRules("03:00", usual)
 	args := []string{"dfsctl", "backup", "run", p.mount, "--to", to, "--every", "24h", "--at", at, "--keep", runs}
 	args = append(args, p.missingFlag()...)
-	if file := p.flag(askPassword); file != "" {
+	if file := p.flagAnswer(askPassword); file != "" {
 		args = append(args, "--password-file", file)
-	} else if !p.present() && !p.hasPassword && p.err == nil {
-		p.err = invalid("the backup needs a password: add --password-file FILE")
+	} else if !p.isInteractive() && !p.hasPassword && p.err == nil {
+		p.err = invalidError("the backup needs a password: add --password-file FILE")
 	}
-	p.add("back up now and daily. Keep the password outside the drive: without it, nothing can be restored",
+	p.addStep("back up now and daily. Keep the password outside the drive: without it, nothing can be restored",
 		args...).asks = true
 }
 
 // changeBackup leaves the interval and the password as they are.
 func (p *planner) changeBackup(b admin.Backup) {
-	if p.content == backup.NoFiles && p.flag(askRestore) == yes &&
+	if p.content == backup.NoFiles && p.flagAnswer(askRestore) == yes &&
 		p.offerRestore(string(b.Repository), func() { p.changeBackup(b) }) {
 		return
 	}
-	p.flag(askPassword)
+	p.flagAnswer(askPassword)
 	args := []string{"dfsctl", "backup", "run", p.mount, "--to", string(b.Repository)}
-	if p.present() && p.hasLostMachine() && p.status.Cluster.Unreadable != "" && p.flag(askRestore) != no {
-		s := p.add("look for lost files in the backup, and then back up", slices.Concat(args, p.missingFlag())...)
+	if p.isInteractive() && p.hasLostMachine() && p.status.Cluster.Unreadable != "" && p.flagAnswer(askRestore) != no {
+		s := p.addStep("look for lost files in the backup, and then back up", slices.Concat(args, p.missingFlag())...)
 		// It fails while files are unreadable.
 		s.asks = true
 		s.optional = true
@@ -177,6 +177,6 @@ func (p *planner) changeBackup(b admin.Backup) {
 		if runs != presentRuns && runs != forever {
 			why += "; it deletes its backups except the last " + runs
 		}
-		p.add(why, append(args, "--at", at, "--keep", runs)...)
+		p.addStep(why, append(args, "--at", at, "--keep", runs)...)
 	}
 }

@@ -18,15 +18,15 @@ import (
 
 // askKept has no flag of its own: a script names the directory in --data.
 var askKept = &question{parse: func(text string) (string, error) {
-	if means(text, no) {
+	if meansAnswer(text, no) {
 		return none, nil
 	}
 	return askDisk.parse(text)
 }}
 
-// keptPeers returns the data directories that may have outlived an installation. It searches the top of each local
-// disk, and the further directories.
-func keptPeers(mounts []mountinfo.Mount, further ...string) (kept []string) {
+// findOldDataDirs returns the data directories that may have outlived an installation. It searches the top of each
+// local disk, and the further directories.
+func findOldDataDirs(mounts []mountinfo.Mount, further ...string) (kept []string) {
 	tops := further
 	foreign := map[string]bool{}
 	for _, m := range mounts {
@@ -60,7 +60,7 @@ func keptPeers(mounts []mountinfo.Mount, further ...string) (kept []string) {
 
 // isPrivate reports whether only this user can write a directory. The settings in a data directory name commands.
 func isPrivate(info os.FileInfo) bool {
-	return info.IsDir() && int(folderOf(info).uid) == os.Geteuid() && info.Mode()&0o022 == 0
+	return info.IsDir() && int(newFolderInfo(info).uid) == os.Geteuid() && info.Mode()&0o022 == 0
 }
 
 // mayBePlanted reports whether another user could have made a private directory, or could replace it. Owners prove
@@ -75,7 +75,7 @@ func mayBePlanted(mounts []mountinfo.Mount, data string) bool {
 		if err != nil {
 			return true
 		}
-		owner := int(folderOf(info).uid)
+		owner := int(newFolderInfo(info).uid)
 		open := info.Mode()&0o022 != 0 && info.Mode()&os.ModeSticky == 0
 		if open || (owner != 0 && owner != os.Geteuid()) {
 			return true
@@ -86,31 +86,32 @@ func mayBePlanted(mounts []mountinfo.Mount, data string) bool {
 
 func hasStoppedMember(data string) bool {
 	_, err := os.Lstat(filepath.Join(peerdir.Identity(data).Path, "cluster.json")) // a start reports any damage
-	return err == nil && !peerdir.Runs(data) && !wasRemoved(data)
+	return err == nil && !peerdir.IsRunning(data) && !wasRemoved(data)
 }
 
 func wasRemoved(data string) bool {
 	return datadir.FarewellText(data) != "" || datadir.RemovalOf(data) != nil
 }
 
-// planKeptPeer precedes the questions for a new peer, whose defaults would leave the old one's data behind.
-func (p *planner) planKeptPeer() {
+// planOldDataDir precedes the questions for a new peer, whose defaults would leave the old one's data behind.
+func (p *planner) planOldDataDir() {
 	if len(p.kept) == 0 || p.movesOn {
 		return
 	}
 
-	p.say("\nThis machine has the data of a drive already, as after a reinstall:")
+	p.printLine("\nThis machine has the data of a drive already, as after a reinstall:")
 	for _, data := range p.kept {
-		p.say("  %s", cli.Printable(data))
+		p.printLine("  %s", cli.Printable(data))
 		if slices.Contains(p.untrusted, data) {
-			p.say("    Another user may have put it there. Use it only if you know it: its settings can run commands.")
+			p.printLine(
+				"    Another user may have put it there. Use it only if you know it: its settings can run commands.")
 		}
 	}
 
-	if !p.present() {
-		if p.flag(askJoin) == "" && p.flag(askToken) == "" {
+	if !p.isInteractive() {
+		if p.flagAnswer(askJoin) == "" && p.flagAnswer(askToken) == "" {
 			p.err = cli.Hint(fault.New("setup", fault.Refused, "a new drive would lack these files"),
-				"add --data %s to go on with them, or --join no for a new drive", cli.Quoted(p.kept[0]))
+				"add --data %s to go on with them, or --join no for a new drive", cli.ShellQuote(p.kept[0]))
 		}
 		return
 	}
@@ -120,20 +121,20 @@ func (p *planner) planKeptPeer() {
 		usual = p.kept[0]
 	}
 	data, _ := p.ask(prompt{askKept, "Answer none to begin anew, or if another machine runs with a copy of it.\n" +
-		"Which data should this machine go on with?", usual, p.checkKept})
+		"Which data should this machine go on with?", usual, p.checkOldDataDir})
 	if p.err == nil && data != none {
 		p.data = data
 		p.lookAgain = true
 	}
 }
 
-func (p *planner) checkKept(data string) error {
+func (p *planner) checkOldDataDir(data string) error {
 	switch {
 	case data == none:
 	case !slices.Contains(p.kept, data):
-		return invalid("write one of these directories, or none")
-	case isPassing(filepath.Dir(data)):
-		return invalid("this disk is absent until somebody logs in; mount it below /srv by /etc/fstab, and run " +
+		return invalidError("write one of these directories, or none")
+	case isRemovableMount(filepath.Dir(data)):
+		return invalidError("this disk is absent until somebody logs in; mount it below /srv by /etc/fstab, and run " +
 			"setup again")
 	}
 	return nil

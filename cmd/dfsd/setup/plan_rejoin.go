@@ -22,45 +22,46 @@ var askRejoin = &question{parse: parseSwitch}
 func (p *planner) planRejoin() {
 	r := p.rejoin
 	by := strings.Join(p.rejoin.By, " and ")
-	p.say("\nThe drive was recovered, and goes on with %s.", by)
-	p.say("This machine has not rejoined it, because %s.", r.Obstacle)
+	p.printLine("\nThe drive was recovered, and goes on with %s.", by)
+	p.printLine("This machine has not rejoined it, because %s.", r.Obstacle)
 
 	usual := yes
 	if r.Doubt != "" {
 		usual = no
 		if r.Doubt != r.Obstacle {
-			p.say("Also, %s.", r.Doubt)
+			p.printLine("Also, %s.", r.Doubt)
 		}
 	}
 
 	if r.HasOwnChanges() || r.HasUnsent() {
 		usual = no
 		if r.Since != nil {
-			p.say("Its own changes begin at %s.", r.Since.Local().Format(time.DateTime))
+			p.printLine("Its own changes begin at %s.", r.Since.Local().Format(time.DateTime))
 		}
 		if len(r.Open) > 0 {
-			p.say("%s", r.OpenWarning())
+			p.printLine("%s", r.OpenWarning())
 		}
-		p.say("Files that only this machine has will not be on the drive. To keep them, answer no, and first run:")
-		p.say("  %s", planStep{args: slices.Concat([]string{"dfsd", "stop"}, p.dataFlag)})
-		p.say("  dfsd salvage %s --to DIR", cli.Quoted(p.data))
-		p.say("  %s", peerconf.StartCommand(p.data))
+		p.printLine(
+			"Files that only this machine has will not be on the drive. To keep them, answer no, and first run:")
+		p.printLine("  %s", planStep{args: slices.Concat([]string{"dfsd", "stop"}, p.dataFlag)})
+		p.printLine("  dfsd salvage %s --to DIR", cli.ShellQuote(p.data))
+		p.printLine("  %s", peerconf.StartCommand(p.data))
 	} else {
-		p.say("As far as it can tell, the recovered drive has all its changes.")
+		p.printLine("As far as it can tell, the recovered drive has all its changes.")
 	}
 
 	if p.status.Self.Ready {
 		usual = no
-		p.say("The old drive still works here. To keep that one, run \"dfsctl cluster rejoin --epoch %s\" on %s.",
+		p.printLine("The old drive still works here. To keep that one, run \"dfsctl cluster rejoin --epoch %s\" on %s.",
 			r.Epoch, by)
 	}
 
-	if !p.present() || !p.agrees(askRejoin, usual, "Rejoin the drive?") {
+	if !p.isInteractive() || !p.askYesNo(askRejoin, usual, "Rejoin the drive?") {
 		p.err = cmp.Or(p.err, cli.Hint(fault.New("setup", fault.Refused, "this machine has not rejoined the drive"),
 			"run dfsd setup in a terminal, and answer yes; or dfsctl cluster rejoin --yes"))
 		return
 	}
-	p.add("use the recovered drive on this machine", "dfsctl", "cluster", "rejoin", "--yes")
+	p.addStep("use the recovered drive on this machine", "dfsctl", "cluster", "rejoin", "--yes")
 	p.lookAgain = true
 }
 
@@ -69,7 +70,7 @@ func (r stateReader) awaitSurvivors(ctx context.Context, d *dialogue, names []st
 	if len(names) == 0 {
 		return
 	}
-	d.say("\nWaiting for %s to rejoin.", strings.Join(names, " and "))
+	d.printLine("\nWaiting for %s to rejoin.", strings.Join(names, " and "))
 	ctx, cancel := context.WithTimeout(ctx, readyWithin)
 	defer cancel()
 	client := admin.NewClient(r.data)
@@ -77,12 +78,12 @@ func (r stateReader) awaitSurvivors(ctx context.Context, d *dialogue, names []st
 		status, _ := client.Status(ctx) // the next look reports a lasting error
 		for _, x := range status.Peers {
 			if i := slices.Index(names, x.Name); i >= 0 && x.State == cluster.Alive.String() {
-				d.say("%s has rejoined.", x.Name)
+				d.printLine("%s has rejoined.", x.Name)
 				names = slices.Delete(names, i, i+1)
 			}
 		}
 	}
 	for _, name := range names {
-		d.say("%s has not rejoined yet. Run \"dfsd setup\" there.", name)
+		d.printLine("%s has not rejoined yet. Run \"dfsd setup\" there.", name)
 	}
 }

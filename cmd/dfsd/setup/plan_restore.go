@@ -22,7 +22,7 @@ func (s *machineState) readRestorable(ctx context.Context) {
 	s.inUse = func(repository string) (bool, error) { return backup.Repository(repository).InUse(ctx) }
 	if !s.member {
 		s.content = backup.NoFiles
-	} else if s.running && s.status.Self.Ready && s.administers() {
+	} else if s.running && s.status.Self.Ready && s.canAdminister() {
 		s.content = backup.ContentOf(s.mount)
 	}
 }
@@ -33,7 +33,7 @@ func (p *planner) planUnfinishedRestore() {
 		return
 	}
 	from := none
-	if p.flag(askRestore) != no {
+	if p.flagAnswer(askRestore) != no {
 		from, _ = p.ask(prompt{askBackup, "A restore of the drive is incomplete.\n" +
 			"From which repository should it go on?", none, nil})
 	}
@@ -42,24 +42,24 @@ func (p *planner) planUnfinishedRestore() {
 		return
 	}
 	delete(p.answers, askBackup)
-	p.say("Setup leaves people, folders and backups alone until the restore is complete. Run it again then.")
+	p.printLine("Setup leaves people, folders and backups alone until the restore is complete. Run it again then.")
 	p.topics = p.topics[:1]
 }
 
-// sayBackupSurvives precedes a recovery. This machine may not have heard of the backup, or of its last run.
-func (p *planner) sayBackupSurvives() {
+// printBackupNote precedes a recovery. This machine may not have heard of the backup, or of its last run.
+func (p *planner) printBackupNote() {
 	text := "The backup counts too"
 	if len(p.status.Backups) == 0 {
 		text = "If there is a backup, it counts too"
 	}
-	p.say("%s: it may have newer or lost files. Keep its disk and its password.\n"+
+	p.printLine("%s: it may have newer or lost files. Keep its disk and its password.\n"+
 		"Setup offers to restore such files on the machine that continues the backup.", text)
 }
 
 // hasLostMachine reports whether the drive has outlived a machine, so that a backup may have files that it lacks.
 func (p *planner) hasLostMachine() bool {
 	recovered := p.status.Cluster.Epoch != "" && p.status.Cluster.Epoch != "0"
-	return recovered || len(p.lost) > 0 || slices.ContainsFunc(p.backups, p.isOrphan)
+	return recovered || len(p.lost) > 0 || slices.ContainsFunc(p.backups, p.isOrphanedBackup)
 }
 
 // missingFlag answers the first run's offer of the files that only the backup has, unless a person will.
@@ -67,10 +67,10 @@ func (p *planner) missingFlag() []string {
 	if !p.hasLostMachine() {
 		return nil
 	}
-	switch answer := cmp.Or(p.answers[askRestore], p.flag(askRestore)); {
+	switch answer := cmp.Or(p.answers[askRestore], p.flagAnswer(askRestore)); {
 	case answer == no:
 		return []string{"--restore-missing=false"}
-	case answer == yes, !p.present():
+	case answer == yes, !p.isInteractive():
 		return []string{"--restore-missing"}
 	}
 	return nil
@@ -79,11 +79,11 @@ func (p *planner) missingFlag() []string {
 // offerRestore reports whether the first backup to a repository must wait for a restore. It then plans the
 // restore, and makes backUp a later topic.
 func (p *planner) offerRestore(repository string, backUp func()) bool {
-	if p.err != nil || p.inUse == nil || p.answers[askRestore] == no || p.flag(askRestore) == no {
+	if p.err != nil || p.inUse == nil || p.answers[askRestore] == no || p.flagAnswer(askRestore) == no {
 		return false
 	}
 
-	wanted := p.flag(askRestore) == yes
+	wanted := p.flagAnswer(askRestore) == yes
 	if p.content != backup.NoFiles && (p.hasLostMachine() || (len(p.backups) > 0 && !wanted)) {
 		return false // the run itself offers the files that the drive lacks
 	}
@@ -93,26 +93,27 @@ func (p *planner) offerRestore(repository string, backUp func()) bool {
 	case err != nil:
 		text = repository + " may have earlier backups, but cannot be read: " + fault.Text(err)
 	case !used && wanted:
-		p.err = cli.Hint(invalid("%s has no backup to restore", repository), "check --backup, and mount its disk")
+		p.err = cli.Hint(invalidError("%s has no backup to restore", repository), "check --backup, and mount its disk")
 		return true
 	case !used:
 		return false
 	}
 
 	if p.content != backup.NoFiles {
-		command := planStep{args: []string{"dfsctl", "backup", "restore", p.onDrive("restored"), "--from", repository}}
-		p.say("%s\nThey stay. To get their files: %s --confirm", text, command)
+		command := planStep{args: []string{"dfsctl", "backup", "restore", p.drivePath("restored"), "--from",
+			repository}}
+		p.printLine("%s\nThey stay. To get their files: %s --confirm", text, command)
 		if wanted {
-			p.err = cli.Hint(invalid("the drive has files, and a restore replaces none"), "leave --restore out")
+			p.err = cli.Hint(invalidError("the drive has files, and a restore replaces none"), "leave --restore out")
 		}
 		return wanted
 	}
 
 	fallback := "" // a script must say it
-	if p.present() {
+	if p.isInteractive() {
 		fallback = yes
 	}
-	if !p.agrees(askRestore, fallback, "%s\nThey stay in either case. Restore the drive from them?", text) {
+	if !p.askYesNo(askRestore, fallback, "%s\nThey stay in either case. Restore the drive from them?", text) {
 		return false
 	}
 
@@ -123,15 +124,15 @@ func (p *planner) offerRestore(repository string, backUp func()) bool {
 
 // addRestore ends this plan with the restore, and inserts one topic.
 func (p *planner) addRestore(from string) {
-	if !p.present() && p.err == nil {
-		p.err = cli.Hint(invalid("a person must confirm who gets the restored folders"),
+	if !p.isInteractive() && p.err == nil {
+		p.err = cli.Hint(invalidError("a person must confirm who gets the restored folders"),
 			"run setup in a terminal, without --yes")
 	}
 	args := []string{"dfsctl", "backup", "restore", p.mount, "--from", from, "--confirm", "--replace-empty"}
-	if file := p.flag(askPassword); file != "" {
+	if file := p.flagAnswer(askPassword); file != "" {
 		args = append(args, "--password-file", file)
 	}
-	p.add("restore files and settings in place of the empty folders, once you have confirmed their owners",
+	p.addStep("restore files and settings in place of the empty folders, once you have confirmed their owners",
 		args...).asks = true
 	p.lookAgain = true
 	p.topics = slices.Insert(p.topics, 1, func() { p.answers[askRestore] = no }) // it is done, also for a resumed run

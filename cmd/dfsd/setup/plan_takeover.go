@@ -10,9 +10,9 @@ import (
 	"dfs/net/fault"
 )
 
-// isOrphan reports whether the machine that made a backup is removed, or about to be.
-func (p *planner) isOrphan(b admin.Backup) bool {
-	return !b.Here && len(p.others(func(x admin.PeerStatus) bool { return x.Name == b.Peer })) == 0
+// isOrphanedBackup reports whether the machine that made a backup is removed, or about to be.
+func (p *planner) isOrphanedBackup(b admin.Backup) bool {
+	return !b.Here && len(p.otherPeers(func(x admin.PeerStatus) bool { return x.Name == b.Peer })) == 0
 }
 
 // lacksMachine reports whether the machine of a backup has left, or may be lost. A lost one stays a member until its
@@ -39,22 +39,23 @@ func (s machineState) stoppedBackups(lost ...string) []admin.Backup {
 func (p *planner) describeStopped(b admin.Backup) (text string, usual bool) {
 	to := string(b.Repository)
 	cause := b.Peer + " is away"
-	if p.isOrphan(b) {
+	if p.isOrphanedBackup(b) {
 		cause = "its machine is gone"
 	}
 	text = "Nobody makes the backup to " + to + " now, because " + cause + ".\n" +
 		"With its password a machine can continue it, and restore the files that only the backup has."
-	if !p.present() || p.kind == laptop || len(p.lost) > 0 { // after a loss, the new machine is the usual heir
+	if !p.isInteractive() || p.kind == laptop || len(p.lost) > 0 { // after a loss, the new machine is the usual heir
 		return text, false
 	}
-	if err := p.reachRuns(to); err != nil {
+	if err := p.checkRunsReachable(to); err != nil {
 		return text + "\nThis machine cannot do that yet (" + fault.Text(err) + ").", false
 	}
 	return text, true
 }
 
-// reachRuns returns an error unless this machine finds the runs of a repository. A new one at that path lacks them.
-func (p *planner) reachRuns(to string) error {
+// checkRunsReachable returns an error unless this machine finds the runs of a repository. A new one at that path lacks
+// them.
+func (p *planner) checkRunsReachable(to string) error {
 	if err := p.checkRepository(to); err != nil {
 		return err
 	}
@@ -66,19 +67,19 @@ func (p *planner) reachRuns(to string) error {
 }
 
 func (p *planner) checkRepository(to string) error {
-	return cmp.Or(p.need("restic"), p.checkBackup(backup.Repository(to), p.mount, p.data))
+	return cmp.Or(p.requireProgram("restic"), p.checkBackup(backup.Repository(to), p.mount, p.data))
 }
 
 // retireSchedules follows the choice of this machine's repository. A member keeps its schedule, because it may return.
 func (p *planner) retireSchedules(to string) {
 	for _, b := range p.backups {
 		switch continued := string(b.Repository) == to; {
-		case continued && p.isOrphan(b):
-			p.add("forget the former machine's schedule; its runs stay", "dfsctl", "backup", "remove", b.ID)
+		case continued && p.isOrphanedBackup(b):
+			p.addStep("forget the former machine's schedule; its runs stay", "dfsctl", "backup", "remove", b.ID)
 		case continued && p.lacksMachine(b):
-			p.say("%s keeps its schedule. If it is lost for good: dfsctl backup remove %s", b.Peer, b.ID)
-		case p.isOrphan(b):
-			p.say("The backup to %s stays overdue. \"dfsctl backup remove %s\" ends that.", b.Repository, b.ID)
+			p.printLine("%s keeps its schedule. If it is lost for good: dfsctl backup remove %s", b.Peer, b.ID)
+		case p.isOrphanedBackup(b):
+			p.printLine("The backup to %s stays overdue. \"dfsctl backup remove %s\" ends that.", b.Repository, b.ID)
 		}
 	}
 }

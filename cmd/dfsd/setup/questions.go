@@ -65,7 +65,7 @@ var (
 	askAlert     = &question{"alert-file", parseAlert, "a file with the web address or the command for alerts", true}
 	askTest      = &question{"test-alert", parseSwitch, "yes or no: test the present alert", false}
 	askBackup    = &question{"backup", parseRepository, "the repository of a daily backup; or none", false}
-	askAt        = &question{"at", parseAt, "the backup's time of day, such as 03:00", false}
+	askAt        = &question{"at", parseTimeOfDay, "the backup's time of day, such as 03:00", false}
 	askKeep      = &question{"keep", parseKeep, "the number of backups to keep; or forever", false}
 	askPassword  = &question{"password-file", parsePath, "a file with the password of the repository", false}
 	askInvite    = &question{"invite", parseSwitch, "yes or no: print a token for one more machine", false}
@@ -75,7 +75,7 @@ var (
 		askInvite, askRestore, askWindows, askReadable}
 )
 
-func invalid(format string, args ...any) error {
+func invalidError(format string, args ...any) error {
 	return fault.New("setup", fault.Invalid, format, args...)
 }
 
@@ -91,8 +91,8 @@ func parseSwitch(text string) (string, error) {
 	return switchText(on), err
 }
 
-// means reports whether a text is a spelling of yes, or of no.
-func means(text, answer string) bool {
+// meansAnswer reports whether a text is a spelling of yes, or of no.
+func meansAnswer(text, answer string) bool {
 	parsed, err := parseSwitch(text)
 	return err == nil && parsed == answer
 }
@@ -104,27 +104,28 @@ func parseToken(text string) (string, error) {
 			return word, nil
 		}
 	}
-	return "", invalid("the token is mistyped or cut off; dfsctl token create on the other machine prints a new one")
+	return "",
+		invalidError("the token is mistyped or cut off; dfsctl token create on the other machine prints a new one")
 }
 
 // checkToken refuses a token that can no longer admit a machine.
 func checkToken(text string) error {
 	if t, err := identity.ParseToken(text); err == nil && !t.Expiry.IsZero() && time.Now().After(t.Expiry) {
-		return invalid("by this machine's clock the token has expired; dfsctl token create prints a new one")
+		return invalidError("by this machine's clock the token has expired; dfsctl token create prints a new one")
 	}
 	return nil
 }
 
 func expandHome(text string) (string, error) {
 	var f pflag.FlagSet
-	path := peerconf.Path(&f, "path", "", "")
+	path := peerconf.PathFlag(&f, "path", "", "")
 	err := f.Set("path", text)
 	return *path, err
 }
 
 func parsePath(text string) (string, error) {
-	if means(text, yes) || means(text, no) {
-		return "", invalid("%q: write a path", text)
+	if meansAnswer(text, yes) || meansAnswer(text, no) {
+		return "", invalidError("%q: write a path", text)
 	}
 	path, err := expandHome(text)
 	if err != nil {
@@ -138,13 +139,13 @@ func parseMount(text string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return peerconf.RealMount(point), nil
+	return peerconf.ResolveMountPoint(point), nil
 }
 
 func parseNames(text string) (string, error) {
 	names := strings.FieldsFunc(text, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
 	if names = slices.DeleteFunc(names, func(name string) bool { return name == "and" }); len(names) == 0 {
-		return "", invalid("write the names of accounts, or none")
+		return "", invalidError("write the names of accounts, or none")
 	}
 	if text = strings.Join(names, ","); human.IsOff(text) {
 		return none, nil
@@ -156,19 +157,19 @@ var groupName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9._-]{0,31}$`)
 
 func parseGroup(text string) (string, error) {
 	switch {
-	case means(text, no):
+	case meansAnswer(text, no):
 		return none, nil
-	case means(text, yes), !groupName.MatchString(text):
-		return "", invalid("%q: write the name of a group, such as family; or none", text)
+	case meansAnswer(text, yes), !groupName.MatchString(text):
+		return "", invalidError("%q: write the name of a group, such as family; or none", text)
 	}
 	return text, nil
 }
 
 func parseSnapshots(text string) (string, error) {
 	switch {
-	case means(text, yes):
+	case meansAnswer(text, yes):
 		return yes, nil
-	case means(text, no):
+	case meansAnswer(text, no):
 		return off, nil
 	}
 	r, err := meta.ParseSchedule(text)
@@ -179,10 +180,10 @@ func parseSnapshots(text string) (string, error) {
 func parseAlert(text string) (string, error) {
 	lower := strings.ToLower(text)
 	switch {
-	case means(text, no):
+	case meansAnswer(text, no):
 		return none, nil
-	case means(text, yes), lower == "ntfy":
-		return "", invalid("write a web address or a command, or none")
+	case meansAnswer(text, yes), lower == "ntfy":
+		return "", invalidError("write a web address or a command, or none")
 	case lower == keep:
 		return keep, nil
 	case strings.HasPrefix(lower, "ntfy.sh/"):
@@ -192,7 +193,7 @@ func parseAlert(text string) (string, error) {
 	}
 	address, err := url.Parse(text)
 	if err != nil || address.Host == "" {
-		return "", invalid("write the web address like https://ntfy.sh/TOPIC")
+		return "", invalidError("write the web address like https://ntfy.sh/TOPIC")
 	}
 	return hook.PostCommand(address.String()), nil
 }
@@ -202,7 +203,7 @@ var plainWord = regexp.MustCompile(`^[\pL\d_@:./+-]+$`)
 // checkCommand refuses a single word that is no program, because it would replace an alert that works.
 func checkCommand(text string) error {
 	if _, err := exec.LookPath(text); err != nil && plainWord.MatchString(text) {
-		return invalid("that is no program, and no web address like https://ntfy.sh/TOPIC; " +
+		return invalidError("that is no program, and no web address like https://ntfy.sh/TOPIC; " +
 			`for mail, write a command: echo "$DFS_EVENT_TEXT" | mail -s dfs ADDRESS`)
 	}
 	return nil
@@ -210,10 +211,10 @@ func checkCommand(text string) error {
 
 func parseRepository(text string) (string, error) {
 	switch {
-	case means(text, no):
+	case meansAnswer(text, no):
 		return none, nil
 	case !strings.ContainsAny(text, "/:"):
-		return "", invalid("%q: write a path such as /mnt/usb/backup, or none", text)
+		return "", invalidError("%q: write a path such as /mnt/usb/backup, or none", text)
 	}
 	text, err := expandHome(text)
 	if err != nil {
@@ -223,7 +224,7 @@ func parseRepository(text string) (string, error) {
 	return string(r), err
 }
 
-func parseAt(text string) (string, error) {
+func parseTimeOfDay(text string) (string, error) {
 	at, err := backup.ParseAt(text)
 	if err != nil || *at == "" {
 		return off, err

@@ -55,7 +55,7 @@ func TestADiskWithAPeerIsPointedOut(t *testing.T) {
 	p.places = []dataDirChoice{{"/var/lib/dfs", 3e9}, {"/srv/disk/dfs-data", 40e9}}
 	p.checkData = func(data string, _ bool) error {
 		if data != "/var/lib/dfs" {
-			return invalid("%s has a peer already", data)
+			return invalidError("%s has a peer already", data)
 		}
 		return nil
 	}

@@ -45,7 +45,7 @@ runs the plan.`,
 	for _, q := range questions {
 		c.Flags().String(q.flag, "", q.usage)
 	}
-	human.TimeOfDay.OrOff(off).Mark(c.Flags(), askAt.flag)
+	human.TimeOfDay.OrOff(off).ApplyTo(c.Flags(), askAt.flag)
 
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if runtime.GOOS != "linux" {
@@ -67,28 +67,28 @@ runs the plan.`,
 func run(ctx context.Context, d *dialogue, m stateReader) error {
 	p := newPlanner(d)
 	changed := false
-	if d.present() {
-		d.say("Enter takes the answer in brackets. Nothing changes before you have agreed to a plan.")
+	if d.isInteractive() {
+		d.printLine("Enter takes the answer in brackets. Nothing changes before you have agreed to a plan.")
 	}
 
 	for {
-		s, err := m.look(ctx)
+		s, err := m.readState(ctx)
 		if err != nil {
 			return err
 		}
 		if s.recovery != nil && changed { // the voters were there a moment ago
 			return cli.Hint(fault.New("setup", fault.Unreachable, "the drive has stopped: %s", s.status.Self.Reason),
-				"dfsctl status; when the drive works: %s", p.resume())
+				"dfsctl status; when the drive works: %s", p.resumeCommand())
 		}
-		if p.done() && s.recovery == nil {
-			d.conclude(s, changed)
+		if p.isDone() && s.recovery == nil {
+			d.printSummary(s, changed)
 			return nil
 		}
 
 		steps, err := p.plan(s)
 		m.data = p.data
 		if err == nil && len(steps) > 0 {
-			d.show(steps, p.done())
+			d.showPlan(steps, p.isDone())
 			if d.dryRun {
 				return nil
 			}
@@ -99,7 +99,7 @@ func run(ctx context.Context, d *dialogue, m stateReader) error {
 		}
 
 		if err != nil && changed {
-			return cli.Hint(err, "to go on with the same answers: %s", p.resume())
+			return cli.Hint(err, "to go on with the same answers: %s", p.resumeCommand())
 		} else if err != nil {
 			return err
 		}

@@ -73,8 +73,8 @@ type localAccount struct {
 	unlisted bool // it is from findPerson, so machineState.folders may lack its folders
 }
 
-// trashes returns the folders that the account's desktop tries, in their order.
-func (a localAccount) trashes() []string {
+// trashFolders returns the folders that the account's desktop tries, in their order.
+func (a localAccount) trashFolders() []string {
 	return []string{fmt.Sprint(trashFolder, "/", a.uid), fmt.Sprint(trashFolder, "-", a.uid)}
 }
 
@@ -98,10 +98,10 @@ func (s machineState) self() admin.PeerStatus {
 	return admin.PeerStatus{}
 }
 
-// administers reports whether commands on this machine can change the drive as a whole.
-func (s machineState) administers() bool {
+// canAdminister reports whether commands on this machine can change the drive as a whole.
+func (s machineState) canAdminister() bool {
 	return s.mount != "" && (!s.running || s.self().Role == "admin")
 }
 
-// forFamily reports whether other accounts than the peer's own can use the drive.
-func (s machineState) forFamily() bool { return s.root && (!s.running || s.status.Self.ByRoot) }
+// isMultiUser reports whether other accounts than the peer's own can use the drive.
+func (s machineState) isMultiUser() bool { return s.root && (!s.running || s.status.Self.ByRoot) }

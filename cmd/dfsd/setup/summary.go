@@ -11,25 +11,25 @@ import (
 	"dfs/net/discover"
 )
 
-// conclude describes the running peer at the end of a run.
-func (d *dialogue) conclude(s machineState, changed bool) {
+// printSummary describes the running peer at the end of a run.
+func (d *dialogue) printSummary(s machineState, changed bool) {
 	d.warnOfUnusedFlags()
 	if changed {
-		d.say("\nDone.")
+		d.printLine("\nDone.")
 	} else {
-		d.say("\nNothing to change.")
+		d.printLine("\nNothing to change.")
 	}
 	if s.mount != "" {
-		d.say("The drive is at %s. \"dfsctl status\" says what the next failure would cost.", s.mount)
+		d.printLine("The drive is at %s. \"dfsctl status\" says what the next failure would cost.", s.mount)
 	}
 
 	_, port, _ := net.SplitHostPort(s.status.Self.Listen)
 	tcp := port + "/tcp"
 	udp := port + "/udp"
 	beacons := fmt.Sprint(discover.Port, "/udp")
-	d.say("A firewall must let in %s, %s and %s, and 7422/tcp if you serve phones.", tcp, udp, beacons)
-	if command := firewall.Command(tcp, udp, beacons); command != "" {
-		d.say("  %s", command)
+	d.printLine("A firewall must let in %s, %s and %s, and 7422/tcp if you serve phones.", tcp, udp, beacons)
+	if command := firewall.OpenPortsCommand(tcp, udp, beacons); command != "" {
+		d.printLine("  %s", command)
 	}
 	d.warnOfGaps(s)
 }
@@ -38,7 +38,7 @@ func (d *dialogue) conclude(s machineState, changed bool) {
 func (d *dialogue) warnOfGaps(s machineState) {
 	warn := func(applies bool, format string, args ...any) {
 		if applies {
-			d.say("warning: "+format, args...)
+			d.printLine("warning: "+format, args...)
 		}
 	}
 	storing := slices.DeleteFunc(slices.Clone(s.status.Peers), func(x admin.PeerStatus) bool { return x.NoStore })
@@ -53,7 +53,7 @@ func (d *dialogue) warnOfGaps(s machineState) {
 	for _, peer := range s.logins.Unknown {
 		warn(true, "the accounts of %s were not compared; run dfsd setup again when it runs", peer)
 	}
-	for _, peer := range s.undeclared() {
+	for _, peer := range s.undeclaredPeers() {
 		warn(true, "the drive does not know whether %s is always on; run dfsd setup there", peer)
 	}
 	for _, x := range s.status.Peers {
@@ -65,9 +65,9 @@ func (d *dialogue) warnOfGaps(s machineState) {
 			b.Repository)
 	}
 
-	warn(peerconf.Hook(s.settings["on-event"]) == "", "this machine sends no alerts")
-	warn(s.administers() && s.snapshots == "", "the drive has no schedule for snapshots")
-	warn(s.administers() && len(s.backups) == 0, "the drive has no regular backup")
+	warn(peerconf.HookTarget(s.settings["on-event"]) == "", "this machine sends no alerts")
+	warn(s.canAdminister() && s.snapshots == "", "the drive has no schedule for snapshots")
+	warn(s.canAdminister() && len(s.backups) == 0, "the drive has no regular backup")
 	warn(slices.ContainsFunc(s.backups, func(b admin.Backup) bool { return b.State != admin.BackupGood }),
 		"a backup is unfinished, overdue or has failed (dfsctl backup list)")
 }

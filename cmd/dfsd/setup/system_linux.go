@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func folderOf(info fs.FileInfo) folderInfo {
+func newFolderInfo(info fs.FileInfo) folderInfo {
 	st := info.Sys().(*syscall.Stat_t)
 	return folderInfo{info.IsDir(), st.Uid, st.Gid, info.IsDir() && info.Mode()&0o001 != 0}
 }

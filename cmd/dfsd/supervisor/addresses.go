@@ -29,18 +29,18 @@ func AwaitAddresses(ctx context.Context, cfg peerconf.Config, log *slog.Logger) 
 	}
 	waiting, cancel := context.WithTimeout(ctx, addressWithin)
 	defer cancel()
-	if err := MissingAddress(waiting, cfg); err != nil {
+	if err := CheckAddresses(waiting, cfg); err != nil {
 		log.Warn("waiting for the network", "err", err)
-		m.tell("STATUS=waiting for the network: " + fault.Text(err))
+		m.notify("STATUS=waiting for the network: " + fault.Text(err))
 		for err != nil && clock.Sleep(waiting, addressPoll) {
-			err = MissingAddress(waiting, cfg)
+			err = CheckAddresses(waiting, cfg)
 		}
 	}
 	return ctx.Err() == nil
 }
 
-// MissingAddress returns an error if the daemon must listen at an address that this machine lacks now.
-func MissingAddress(ctx context.Context, cfg peerconf.Config) error {
+// CheckAddresses returns an error if the daemon must listen at an address that this machine lacks now.
+func CheckAddresses(ctx context.Context, cfg peerconf.Config) error {
 	for _, setting := range []struct{ flag, addr string }{{"--listen", cfg.Listen}, {"--http", cfg.HTTP}} {
 		host, _, err := net.SplitHostPort(setting.addr)
 		if err != nil || host == "" { // off, or all addresses

@@ -29,7 +29,7 @@ func (s *Supervisor) announce(ctx context.Context) {
 		// Store the flags as soon as the peer is a member; it may be killed.
 		if !member && peerdir.HasIdentity(s.cfg.Data) {
 			member = true
-			s.remember()
+			s.storeFlags()
 		}
 	})
 	if err != nil {
@@ -44,13 +44,13 @@ func (s *Supervisor) announce(ctx context.Context) {
 
 	switch {
 	case s.token != "":
-		s.joined(ctx, client, st)
+		s.printJoined(ctx, client, st)
 	case s.fresh:
-		s.created(ctx, client, st)
+		s.printCreated(ctx, client, st)
 	default:
 		fmt.Fprintf(s.out, "started %s of cluster %s (%s)\n", st.Self.Name, st.Cluster.Name, cli.Count(len(st.Peers),
 			"peer"))
-		io.WriteString(s.out, s.place(st))
+		io.WriteString(s.out, s.mountSummary(st))
 	}
 }
 
@@ -59,7 +59,7 @@ func (s *Supervisor) announce(ctx context.Context) {
 func (s *Supervisor) rememberStart(st admin.Status) {
 	if strings.HasSuffix(s.cfg.Listen, ":0") && st.Self.Listen != "" {
 		if s.keep == nil {
-			s.keep, _ = peerconf.Remembered(s.cfg.Data) // the next start reports an error
+			s.keep, _ = peerconf.RememberedFlags(s.cfg.Data) // the next start reports an error
 		}
 		if s.keep != nil {
 			s.keep["listen"] = st.Self.Listen
@@ -68,7 +68,7 @@ func (s *Supervisor) rememberStart(st admin.Status) {
 		s.settings.Listen = st.Self.Listen
 		s.mu.Unlock()
 	}
-	s.remember()
+	s.storeFlags()
 }
 
 // AwaitReady polls the daemon's status until the daemon serves, and returns that status. Before each poll it calls
@@ -95,7 +95,7 @@ func AwaitReady(ctx context.Context, client *admin.Client, out io.Writer, meanwh
 			fmt.Fprintf(out, "%s does not serve: %s\nnext: %s --data %s\n", st.Self.Name, st.Self.Reason, told,
 				client.Data())
 		default:
-			catchUp.see(st)
+			catchUp.update(st)
 		}
 		if !clock.Await(ctx, tick.C) {
 			return admin.Status{}, ctx.Err()
@@ -103,7 +103,7 @@ func AwaitReady(ctx context.Context, client *admin.Client, out io.Writer, meanwh
 	}
 }
 
-func (s *Supervisor) created(ctx context.Context, client *admin.Client, st admin.Status) {
+func (s *Supervisor) printCreated(ctx context.Context, client *admin.Client, st admin.Status) {
 	copies := "copies 1 until a second peer joins" // not from st, which may already list a second peer
 	if s.cfg.NoStore {
 		copies = "no room for data until a peer joins that stores"
@@ -113,7 +113,7 @@ func (s *Supervisor) created(ctx context.Context, client *admin.Client, st admin
 		copies = fmt.Sprintf("1 of %d copies until more join", s.cfg.Copies)
 	}
 	// The log goes to the same terminal. One write and empty lines keep its records out of this text.
-	text := fmt.Sprintf("created cluster %s (1 peer, %s)\n", st.Cluster.Name, copies) + s.place(st) +
+	text := fmt.Sprintf("created cluster %s (1 peer, %s)\n", st.Cluster.Name, copies) + s.mountSummary(st) +
 		s.invitation(ctx, client)
 	if sharesLog(s.out) {
 		text = "\n" + text
@@ -136,7 +136,7 @@ func sharesLog(out io.Writer) bool {
 func (s *Supervisor) invitation(ctx context.Context, client *admin.Client) string {
 	token := "TOKEN"
 	about := "a token"
-	if !toJournal(s.out, os.LookupEnv) { // a token must not end up in the system's journal
+	if !isJournal(s.out, os.LookupEnv) { // a token must not end up in the system's journal
 		if t, err := client.CreateToken(ctx, admin.TokenAsk{}); err != nil {
 			s.log.Warn("no token could be created", "err", err)
 		} else {
@@ -145,7 +145,7 @@ func (s *Supervisor) invitation(ctx context.Context, client *admin.Client) strin
 		}
 	}
 	return fmt.Sprintf("join from another machine (%s: dfsctl token create):\n\n    dfsd join %s --mount %s\n\n",
-		about, token, peerconf.Home(s.mountForOthers()))
+		about, token, peerconf.AbbreviateHome(s.mountForOthers()))
 }
 
 func (s *Supervisor) mountForOthers() string {
@@ -155,7 +155,7 @@ func (s *Supervisor) mountForOthers() string {
 	return s.cfg.Mount
 }
 
-func (s *Supervisor) joined(ctx context.Context, client *admin.Client, st admin.Status) {
+func (s *Supervisor) printJoined(ctx context.Context, client *admin.Client, st admin.Status) {
 	line := fmt.Sprintf("joined %s as %s", st.Cluster.Name, st.Self.Name)
 	if below := st.Repair.BytesBelowTarget; below > 0 && st.Cluster.Copies > 1 && !s.cfg.NoStore &&
 		s.cfg.CopyLater == 0 {
@@ -164,7 +164,7 @@ func (s *Supervisor) joined(ctx context.Context, client *admin.Client, st admin.
 	}
 
 	fmt.Fprintln(s.out, line)
-	io.WriteString(s.out, s.place(st))
+	io.WriteString(s.out, s.mountSummary(st))
 	io.WriteString(s.out, s.joinWarning(ctx, s.cfg.Data))
 	if st.Cluster.VoteAdvice != "" {
 		fmt.Fprintln(s.out, st.Cluster.VoteAdvice)
@@ -188,7 +188,7 @@ func (s *Supervisor) joined(ctx context.Context, client *admin.Client, st admin.
 	}
 
 	if below := st.Repair.BytesBelowTarget; below > 0 && cli.IsTerminal(os.Stderr) {
-		progress(ctx, os.Stderr, client, below)
+		showCopyProgress(ctx, os.Stderr, client, below)
 	}
 }
 
@@ -197,27 +197,27 @@ func (s *Supervisor) joined(ctx context.Context, client *admin.Client, st admin.
 func roomForCopies(st admin.Status, storing []admin.PeerStatus) (need, room int64) {
 	storing = slices.DeleteFunc(slices.Clone(storing), func(p admin.PeerStatus) bool {
 		if p.ID == st.Self.ID {
-			room = roomOf(p)
+			room = freeRoomOf(p)
 		}
 		return p.ID == st.Self.ID || p.State == cluster.Dead.String()
 	})
 	slices.SortFunc(storing, func(a, b admin.PeerStatus) int { return cmp.Compare(b.StoredBytes, a.StoredBytes) })
 	for i, p := range storing {
 		if i >= st.Cluster.Copies-1 {
-			room += roomOf(p)
+			room += freeRoomOf(p)
 		}
 	}
 	// This counts shared blocks again for each file. The peers' stored bytes are no limit for it, because gossip lags.
 	return st.Repair.BytesBelowTarget - st.Repair.CrowdedBytes, room
 }
 
-// roomOf returns about how many more bytes a peer takes. Its store needs a part of the capacity for itself.
-func roomOf(p admin.PeerStatus) int64 {
+// freeRoomOf returns about how many more bytes a peer takes. Its store needs a part of the capacity for itself.
+func freeRoomOf(p admin.PeerStatus) int64 {
 	return max(0, p.CapacityBytes-p.CapacityBytes/20-p.StoredBytes)
 }
 
-// place tells where the drive is mounted and where the status page is.
-func (s *Supervisor) place(st admin.Status) (lines string) {
+// mountSummary tells where the drive is mounted and where the status page is.
+func (s *Supervisor) mountSummary(st admin.Status) (lines string) {
 	var parts []string
 	if st.Self.Mount != "" {
 		parts = append(parts, "mounted  "+st.Self.Mount)

@@ -79,7 +79,7 @@ func (s *backupStarter) run(ctx context.Context) {
 	repositories := map[admin.Path]*sync.Mutex{} // a run that removes old ones would fail the others
 	for clock.Sleep(ctx, backupsEvery) {
 		s.reportUnfinished(ctx)
-		for _, b := range s.due(ctx) {
+		for _, b := range s.dueBackups(ctx) {
 			if _, busy := s.busy.LoadOrStore(b.ID, true); busy {
 				continue
 			}
@@ -92,7 +92,7 @@ func (s *backupStarter) run(ctx context.Context) {
 				turns <- struct{}{} // the other runs end with ctx
 				pause := min(backupPauseMax, time.Duration(b.EverySeconds*float64(time.Second)))
 				next := time.Now().Add(pause)
-				s.start(ctx, b.ID)
+				s.runBackup(ctx, b.ID)
 				<-turns
 				repository.Unlock()
 				clock.Sleep(ctx, time.Until(next))
@@ -115,8 +115,8 @@ func (s *backupStarter) uncoverVersions(ctx context.Context) {
 	}
 }
 
-// due returns the backups that should begin now. Without a schedule it does not disturb the daemon.
-func (s *backupStarter) due(ctx context.Context) (due []admin.Backup) {
+// dueBackups returns the backups that should begin now. Without a schedule it does not disturb the daemon.
+func (s *backupStarter) dueBackups(ctx context.Context) (due []admin.Backup) {
 	if len(backups.ScheduledIDs(s.client.Data())) == 0 {
 		return nil
 	}
@@ -124,7 +124,7 @@ func (s *backupStarter) due(ctx context.Context) (due []admin.Backup) {
 	defer cancel()
 	all, _ := s.client.Backups(ctx) // the daemon may be starting
 	for _, b := range all.Backups {
-		if backup.Due(b) && b.Running == nil {
+		if backup.IsDue(b) && b.Running == nil {
 			due = append(due, b)
 		}
 	}
@@ -138,9 +138,9 @@ func (s *backupStarter) due(ctx context.Context) (due []admin.Backup) {
 	return due
 }
 
-func (s *backupStarter) start(ctx context.Context, id string) {
+func (s *backupStarter) runBackup(ctx context.Context, id string) {
 	p := child.Process{Name: "backup", Path: s.self, Args: []string{backupName, s.client.Data(), id}, Out: os.Stderr}
-	if code, err := p.Once(ctx); ctx.Err() == nil && (code != 0 || err != nil) {
+	if code, err := p.RunOnce(ctx); ctx.Err() == nil && (code != 0 || err != nil) {
 		s.log.Warn("a scheduled backup has failed", "backup", id, "code", code, "err", err,
 			"next", "dfsctl backup list")
 	}

@@ -45,7 +45,7 @@ func (c *driveClients) start() {
 		var sidecar sync.WaitGroup
 		defer sidecar.Wait()
 		if cfg := s.daemonSettings(); cfg.Plane != "off" {
-			sidecar.Go(func() { s.sidecar(cfg).Run(ctx, s.log) })
+			sidecar.Go(func() { s.sidecarProcess(cfg).Run(ctx, s.log) })
 		}
 		(&backupStarter{self: s.self, client: admin.NewClient(s.cfg.Data), log: s.log}).run(ctx)
 	}()

@@ -9,8 +9,8 @@ import (
 	"dfs/cmd/internal/peerconf"
 )
 
-// toJournal reports whether out is the journal of systemd, which names it in the environment of services.
-func toJournal(out io.Writer, env peerconf.EnvLookup) bool {
+// isJournal reports whether out is the journal of systemd, which names it in the environment of services.
+func isJournal(out io.Writer, env peerconf.EnvLookup) bool {
 	journal, _ := env("JOURNAL_STREAM")
 	f, ok := out.(*os.File)
 	if !ok || journal == "" {

@@ -24,7 +24,7 @@ func TestToJournal(t *testing.T) {
 		fmt.Sprintf("%d:%d", st.Dev, st.Ino): true, fmt.Sprintf("%d:%d", st.Dev, st.Ino+1): false, "": false,
 	} {
 		env := func(string) (string, bool) { return journal, journal != "" }
-		if toJournal(f, env) != want || toJournal(&strings.Builder{}, env) {
+		if isJournal(f, env) != want || isJournal(&strings.Builder{}, env) {
 			t.Errorf("JOURNAL_STREAM=%q: %v, want %v", journal, !want, want)
 		}
 	}

@@ -8,4 +8,4 @@ import (
 	"dfs/cmd/internal/peerconf"
 )
 
-func toJournal(io.Writer, peerconf.EnvLookup) bool { return false }
+func isJournal(io.Writer, peerconf.EnvLookup) bool { return false }

@@ -22,36 +22,38 @@ const (
 // (sd_notify(3)); "": there is none.
 type notifySocket string
 
-// serviceManager returns the manager of this process. Child processes do not inherit it.
-func serviceManager() notifySocket {
+// takeNotifySocket returns the manager of this process. Child processes do not inherit it.
+func takeNotifySocket() notifySocket {
 	m := notifySocket(os.Getenv("NOTIFY_SOCKET"))
 	os.Unsetenv("NOTIFY_SOCKET")
 	return m
 }
 
-func (s notifySocket) tell(state string) { systemd.Notify(string(s), state) }
+func (s notifySocket) notify(state string) { systemd.Notify(string(s), state) }
 
 // BoundBoot reports the start as complete after bootWithin, whatever it waits for: a disk, a key, or the majority.
 func BoundBoot() (stop func() bool) {
 	m := notifySocket(os.Getenv("NOTIFY_SOCKET"))
-	return time.AfterFunc(bootWithin, func() { m.tell("READY=1") }).Stop
+	return time.AfterFunc(bootWithin, func() { m.notify("READY=1") }).Stop
 }
 
-// report keeps the unit's status text up to date until ctx ends. It reports the start as complete when served is
+// reportStatus keeps the unit's status text up to date until ctx ends. It reports the start as complete when served is
 // closed, or at the latest after within. The machine's boot waits for that, and must end without a majority too.
-func (s notifySocket) report(ctx context.Context, client *admin.Client, served <-chan struct{}, within time.Duration) {
+func (s notifySocket) reportStatus(
+	ctx context.Context, client *admin.Client, served <-chan struct{}, within time.Duration,
+) {
 	if s == "" {
 		return
 	}
-	late := time.AfterFunc(cmp.Or(within, startWithin), func() { s.tell("READY=1") }) // even if the daemon hangs
+	late := time.AfterFunc(cmp.Or(within, startWithin), func() { s.notify("READY=1") }) // even if the daemon hangs
 	defer late.Stop()
 	tick := time.NewTicker(reportEvery)
 	defer tick.Stop()
 
 	told := "starting"
 	answered := false
-	s.tell("STATUS=" + told)
-	defer s.tell("STATUS=") // systemd would keep showing the last text
+	s.notify("STATUS=" + told)
+	defer s.notify("STATUS=") // systemd would keep showing the last text
 
 	for {
 		ready := false
@@ -76,11 +78,11 @@ func (s notifySocket) report(ctx context.Context, client *admin.Client, served <
 		}
 
 		if text != told && ctx.Err() == nil {
-			s.tell("STATUS=" + text)
+			s.notify("STATUS=" + text)
 			told = text
 		}
 		if ready && late.Stop() {
-			s.tell("READY=1")
+			s.notify("READY=1")
 		}
 	}
 }

@@ -11,9 +11,9 @@ import (
 	"dfs/net/clock"
 )
 
-// progress shows the progress of copying on a terminal until no extent lacks copies. It estimates the remaining time
-// from the mean speed since the start.
-func progress(ctx context.Context, w io.Writer, client *admin.Client, total int64) {
+// showCopyProgress shows the progress of copying on a terminal until no extent lacks copies. It estimates the remaining
+// time from the mean speed since the start.
+func showCopyProgress(ctx context.Context, w io.Writer, client *admin.Client, total int64) {
 	started := time.Now()
 	tick := time.NewTicker(cli.ProgressEvery)
 	defer tick.Stop()
@@ -40,7 +40,7 @@ type catchUpPrinter struct {
 	next int // the next percentage to print
 }
 
-func (c *catchUpPrinter) see(st admin.Status) {
+func (c *catchUpPrinter) update(st admin.Status) {
 	if p := st.Self.CatchUpPercent; p != nil && *p >= c.next {
 		fmt.Fprintln(c.out, st.Self.Reason)
 		c.next = (*p/10 + 1) * 10

@@ -18,7 +18,7 @@ func TestCatchUpLines(t *testing.T) {
 			st.Self.Reason = fmt.Sprintf("catching up, %d %%", percent)
 			st.Self.CatchUpPercent = &percent
 		}
-		lines.see(st)
+		lines.update(st)
 	}
 	want := "catching up, 3 %\ncatching up, 10 %\ncatching up, 31 %\ncatching up, 99 %\n"
 	if out.String() != want {

@@ -12,10 +12,10 @@ import (
 	"dfs/net/fault"
 )
 
-// mayReload refuses a reload or a change of settings at the wrong time. The caller holds s.turn.
-func (s *Supervisor) mayReload(ctx context.Context) error {
+// checkCanReload refuses a reload or a change of settings at the wrong time. The caller holds s.turn.
+func (s *Supervisor) checkCanReload(ctx context.Context) error {
 	switch {
-	case ctx.Err() != nil || s.reloader.due():
+	case ctx.Err() != nil || s.reloader.isDue():
 		return fault.New("reload", fault.Busy, "the peer is stopping or reloading")
 	case s.fresh && !peerdir.HasIdentity(s.cfg.Data):
 	case !s.fresh || s.servesSoon(ctx):
@@ -34,14 +34,14 @@ func (s *Supervisor) servesSoon(ctx context.Context) bool {
 
 func reloadCause(err error) string { return strings.TrimPrefix(fault.Text(err), "reload: ") }
 
-// refusal returns the answer to a refused reload.
-func (s *Supervisor) refusal(err error) error {
+// refusalError returns the answer to a refused reload.
+func (s *Supervisor) refusalError(err error) error {
 	why := reloadCause(err)
 	next := "dfsctl status, then try again"
 	s.log.Warn("a reload was refused", "why", why)
 	switch fault.KindOf(err) {
 	case fault.Unsupported:
-		return upsocket.NeedsRestart(s.cfg.Data, why)
+		return upsocket.NeedsRestartError(s.cfg.Data, why)
 	case fault.Invalid:
 		next = "correct the setting, then dfsd reload"
 	}

@@ -72,14 +72,14 @@ func (r *reloader) check(ctx context.Context) error {
 // ReloadCheckCommands returns the hidden commands by which the running version asks this one before a reload.
 func ReloadCheckCommands() []*cobra.Command {
 	c := &cobra.Command{Use: checkName, Short: "the first step of a reload; dfsd up starts it", Hidden: true}
-	peerconf.Flags(c.Flags())
+	peerconf.AddFlags(c.Flags())
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		var running reloadCheckRequest
 		if err := json.NewDecoder(c.InOrStdin()).Decode(&running); err != nil {
 			return fault.WrapKind(checkName, fault.Invalid, err)
 		}
 		var v reloadVerdict
-		if err := running.judge(c); err != nil {
+		if err := running.evaluate(c); err != nil {
 			v = reloadVerdict{reloadCause(err), fault.NextStep(err), errors.Is(err, fault.Unsupported)}
 		}
 		return json.NewEncoder(c.OutOrStdout()).Encode(v)
@@ -87,7 +87,7 @@ func ReloadCheckCommands() []*cobra.Command {
 	return []*cobra.Command{c}
 }
 
-func (r reloadCheckRequest) judge(c *cobra.Command) error {
+func (r reloadCheckRequest) evaluate(c *cobra.Command) error {
 	old := r.Config
 	cfg, err := reloadedSettings(c, old)
 	if err != nil {

@@ -82,21 +82,21 @@ func newReloader(s *Supervisor, c *cobra.Command) *reloader {
 	return r
 }
 
-// routes adds the verbs of a reload. ctx is that of the supervisor.
-func (r *reloader) routes(ctx context.Context, mux *http.ServeMux) {
+// addRoutes adds the verbs of a reload. ctx is that of the supervisor.
+func (r *reloader) addRoutes(ctx context.Context, mux *http.ServeMux) {
 	handle(mux, "reload", func(_ context.Context, ask upsocket.ReloadRequest) (upsocket.ReloadRequest, error) {
 		r.s.turn.Lock()
 		defer r.s.turn.Unlock()
-		err := r.s.mayReload(ctx)
+		err := r.s.checkCanReload(ctx)
 		if err == nil {
 			err = r.begin(ctx, ask, nil)
 		}
 		if err != nil {
-			err = r.s.refusal(err)
+			err = r.s.refusalError(err)
 		}
 		return ask, err
 	})
-	handle(mux, "reloaded", r.outcome)
+	handle(mux, "reloaded", r.awaitOutcome)
 	handle(mux, "failed", func(_ context.Context, f upsocket.StartFailure) (struct{}, error) {
 		r.failure.Store(&f)
 		return struct{}{}, nil
@@ -132,8 +132,8 @@ func (r *reloader) begin(ctx context.Context, ask upsocket.ReloadRequest, edits 
 	return nil
 }
 
-// due reports whether the daemon has handed its mount over.
-func (r *reloader) due() bool { return r.next.Load() != nil }
+// isDue reports whether the daemon has handed its mount over.
+func (r *reloader) isDue() bool { return r.next.Load() != nil }
 
 // execute replaces this program. All other processes of the peer have ended. It returns only after an error.
 func (r *reloader) execute() error {
@@ -147,8 +147,8 @@ func (r *reloader) execute() error {
 		b.Edits = append(r.from.Edits, r.edits...)
 	}
 	defer b.Mount.Close()
-	b.Failure = r.pass(b.Program, b).Error()
-	return fault.WrapKind("reload", fault.Other, r.pass("/proc/self/exe", b))
+	b.Failure = r.execWithHandover(b.Program, b).Error()
+	return fault.WrapKind("reload", fault.Other, r.execWithHandover("/proc/self/exe", b))
 }
 
 // startedAs returns the path by which this program was started. An update may change the target of a link there.
@@ -164,7 +164,7 @@ func startedAs() string {
 // program returns the installed program.
 func (r *reloader) program() string { return cmp.Or(r.from.Program, r.path, r.s.self) }
 
-func (r *reloader) pass(program string, b reloadHandover) error {
+func (r *reloader) execWithHandover(program string, b reloadHandover) error {
 	fd, err := unix.MemfdCreate("dfs-baton", 0)
 	if err != nil {
 		return err
@@ -243,8 +243,8 @@ func ContinueReload(c *cobra.Command, store StoreFunc) (is bool, err error) {
 	return true, s.run(c.Context())
 }
 
-// retreat gives the daemon the settings from before the reload, once. It reports whether it did.
-func (r *reloader) retreat() bool {
+// revertSettings gives the daemon the settings from before the reload, once. It reports whether it did.
+func (r *reloader) revertSettings() bool {
 	if !r.s.reloaded || r.retreated.Load() != nil {
 		return false
 	}
@@ -257,7 +257,7 @@ func (r *reloader) retreat() bool {
 }
 
 func (r *reloader) useOldSettings(f upsocket.StartFailure) {
-	err := r.s.restore(r.from.Edits, cli.Hint(fault.New("reload", fault.Invalid, "%s", f.Why), "%s", f.Next))
+	err := r.s.undoEdits(r.from.Edits, cli.Hint(fault.New("reload", fault.Invalid, "%s", f.Why), "%s", f.Next))
 	r.retreated.Store(&err)
 	r.s.mu.Lock()
 	defer r.s.mu.Unlock()
@@ -265,8 +265,10 @@ func (r *reloader) useOldSettings(f upsocket.StartFailure) {
 	r.s.values = r.from.Values
 }
 
-// outcome waits until the daemon serves after a reload, but not for a cluster that is out of reach.
-func (r *reloader) outcome(ctx context.Context, ask upsocket.ReloadRequest) (done upsocket.ReloadOutcome, err error) {
+// awaitOutcome waits until the daemon serves after a reload, but not for a cluster that is out of reach.
+func (r *reloader) awaitOutcome(
+	ctx context.Context, ask upsocket.ReloadRequest,
+) (done upsocket.ReloadOutcome, err error) {
 	if next := r.next.Load(); !r.s.reloaded || (next != nil && *next == ask) {
 		return done, fault.New("reload", fault.NotExist, "the peer has not been reloaded")
 	}
@@ -277,7 +279,7 @@ func (r *reloader) outcome(ctx context.Context, ask upsocket.ReloadRequest) (don
 		return done, fault.New("reload", fault.Unreachable, "the peer is stopping")
 	}
 	if why := r.retreated.Load(); why != nil {
-		err = r.s.refusal(*why)
+		err = r.s.refusalError(*why)
 	}
 	if r.s.holder.Dropped() {
 		what := "the peer has been reloaded"

@@ -33,8 +33,8 @@ func newSupervisor(t *testing.T) *Supervisor {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	c := &cobra.Command{}
 	data := t.TempDir()
-	peerconf.Flags(c.Flags())
-	must(t, peerconf.Remember(data, map[string]string{"mount": t.TempDir(), "plane": "off", "capacity": "10G"}))
+	peerconf.AddFlags(c.Flags())
+	must(t, peerconf.RememberFlags(data, map[string]string{"mount": t.TempDir(), "plane": "off", "capacity": "10G"}))
 	cfg, _, err := peerconf.Resolve(data, c.Flags(), os.LookupEnv)
 	must(t, err)
 	store :=
@@ -42,7 +42,7 @@ func newSupervisor(t *testing.T) *Supervisor {
 			in *peerconf.SettingSources, ch peerconf.SettingsChange,
 		) (upsocket.ChangeOutcome, peerconf.FileEdits, error) {
 			edits, err := in.Apply(ch)
-			must(t, err, edits.Do())
+			must(t, err, edits.Write())
 			var done upsocket.ChangeOutcome
 			done.Values = in.Values()
 			return done, edits, nil
@@ -96,16 +96,16 @@ func TestARefusedSettingStaysOnlyIfARestartWouldTakeIt(t *testing.T) {
 	} {
 		s := newSupervisor(t)
 		s.reloader.path = t.TempDir() + "/dfsd"
-		before, err := peerconf.Remembered(s.cfg.Data)
+		before, err := peerconf.RememberedFlags(s.cfg.Data)
 		must(t, err, os.WriteFile(s.reloader.path, []byte("#!/bin/sh\n"+program), 0o700))
 		change := peerconf.SettingsChange{Set: map[string]string{"zone": "attic"}}
 		done, refusal := s.changeSettings(t.Context(), upsocket.ChangeRequest{Change: change})
-		after, err := peerconf.Remembered(s.cfg.Data)
+		after, err := peerconf.RememberedFlags(s.cfg.Data)
 		must(t, err)
 		if maps.Equal(before, after) == stays || (refusal == nil) != stays || (done.Restart != "") != stays {
 			t.Errorf("%s: the settings are %v, the restart is for %q: %v", program, after, done.Restart, refusal)
 		}
-		if s.reloader.due() {
+		if s.reloader.isDue() {
 			t.Errorf("%s: the peer reloads", program)
 		}
 	}
@@ -116,7 +116,7 @@ func TestAPeerDoesNotReloadBeforeItHasJoinedOrTwiceAtOnce(t *testing.T) {
 	joining.fresh = true // a reload would lose its token
 	reloading.reloader.next.Store(&upsocket.ReloadRequest{})
 	for name, s := range map[string]*Supervisor{"joining": joining, "reloading": reloading} {
-		if err := s.mayReload(t.Context()); !errors.Is(err, fault.Busy) {
+		if err := s.checkCanReload(t.Context()); !errors.Is(err, fault.Busy) {
 			t.Errorf("a %s peer: %v", name, err)
 		}
 	}

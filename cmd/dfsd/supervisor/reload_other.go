@@ -22,10 +22,10 @@ func (*reloader) begin(context.Context, upsocket.ReloadRequest, peerconf.FileEdi
 	return fault.New("reload", fault.Unsupported, upsocket.OnlyLinux)
 }
 
-func (*reloader) routes(context.Context, *http.ServeMux) {}
-func (*reloader) due() bool                              { return false }
-func (*reloader) execute() error                         { return nil }
-func (*reloader) retreat() bool                          { return false }
+func (*reloader) addRoutes(context.Context, *http.ServeMux) {}
+func (*reloader) isDue() bool                               { return false }
+func (*reloader) execute() error                            { return nil }
+func (*reloader) revertSettings() bool                      { return false }
 
 // ContinueReload reports false on this system.
 func ContinueReload(*cobra.Command, StoreFunc) (is bool, err error) { return false, nil }

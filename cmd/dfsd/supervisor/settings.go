@@ -49,8 +49,8 @@ func (s *Supervisor) changeSettings(
 ) (done upsocket.ChangeOutcome, err error) {
 	s.turn.Lock()
 	defer s.turn.Unlock()
-	if err := s.mayReload(ctx); err != nil {
-		return done, s.refusal(err)
+	if err := s.checkCanReload(ctx); err != nil {
+		return done, s.refusalError(err)
 	}
 
 	if err := checkNewName(ctx, s.cfg.Data, ask.Change.Set["name"]); err != nil {
@@ -64,7 +64,7 @@ func (s *Supervisor) changeSettings(
 
 	done, edits, err := s.store(in, ask.Change)
 	onlyCapacity := slices.Equal(ask.Change.Names(), []string{"capacity"})
-	if onlyCapacity && errors.Is(err, fault.Refused) && s.writesWait(ctx) { // a flag overrides the setting
+	if onlyCapacity && errors.Is(err, fault.Refused) && s.hasStuckWrites(ctx) { // a flag overrides the setting
 		return done, cli.Hint(fault.New("config", fault.Refused, "%s; a stop would lose writes that wait for room",
 			fault.Text(err)), "make room with a new directory, which may be on the same disk: dfsctl disk add DIR:SIZE")
 	}
@@ -72,7 +72,7 @@ func (s *Supervisor) changeSettings(
 	if err != nil || !slices.ContainsFunc(ask.Change.Names(), differs) {
 		return done, err
 	}
-	if onlyCapacity && s.writesWait(ctx) && s.raiseCapacity(ctx, in) == nil {
+	if onlyCapacity && s.hasStuckWrites(ctx) && s.raiseCapacity(ctx, in) == nil {
 		return done, nil
 	}
 
@@ -80,15 +80,15 @@ func (s *Supervisor) changeSettings(
 	case errors.Is(err, fault.Unsupported):
 		done.Restart = reloadCause(err)
 	case err != nil:
-		return done, s.refusal(s.restore(edits, err))
+		return done, s.refusalError(s.undoEdits(edits, err))
 	default:
 		done.Reloads = true
 	}
 	return done, nil
 }
 
-// writesWait reports whether the daemon has bytes that the drive does not take. They prevent a reload.
-func (s *Supervisor) writesWait(ctx context.Context) bool {
+// hasStuckWrites reports whether the daemon has bytes that the drive does not take. They prevent a reload.
+func (s *Supervisor) hasStuckWrites(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, upsocket.AnswerWithin)
 	defer cancel()
 	st, err := admin.NewClient(s.cfg.Data).Status(ctx)
@@ -117,8 +117,8 @@ func (s *Supervisor) raiseCapacity(ctx context.Context, in *peerconf.SettingSour
 	return nil
 }
 
-// restore undoes the edits of a change that was refused, and adds the result to the refusal.
-func (s *Supervisor) restore(edits peerconf.FileEdits, refused error) error {
+// undoEdits undoes the edits of a change that was refused, and adds the result to the refusal.
+func (s *Supervisor) undoEdits(edits peerconf.FileEdits, refused error) error {
 	if len(edits) == 0 {
 		return refused
 	}

@@ -11,15 +11,15 @@ import (
 	"dfs/net/localrpc"
 )
 
-// answer serves peerconf.UpSocket until listening ends. ctx is that of the supervisor.
-func (s *Supervisor) answer(ctx, listening context.Context, h *hook.Hook) {
+// serveSocket serves peerconf.UpSocket until listening ends. ctx is that of the supervisor.
+func (s *Supervisor) serveSocket(ctx, listening context.Context, h *hook.Hook) {
 	mux := http.NewServeMux()
-	handle(mux, "test", h.Trial)
+	handle(mux, "test", h.SendTest)
 	handle(mux, "config", s.showSettings)
 	handle(mux, "set", func(_ context.Context, ask upsocket.ChangeRequest) (upsocket.ChangeOutcome, error) {
 		return s.changeSettings(ctx, ask) // it goes on without the client
 	})
-	s.reloader.routes(ctx, mux)
+	s.reloader.addRoutes(ctx, mux)
 	server := &http.Server{Handler: mux, BaseContext: func(net.Listener) context.Context { return ctx }}
 	localrpc.LimitServer(server)
 	l, err := localrpc.Listen(s.cfg.Data, peerconf.UpSocket)

@@ -41,18 +41,19 @@ func (s *Supervisor) Run(ctx context.Context, with StartOptions) error {
 	s.joinWarning = with.JoinWarning
 
 	data := s.cfg.Data
-	known := peerconf.KnownPeer(data)
-	before, err := peerconf.Remembered(data)
+	known := peerconf.IsKnownPeer(data)
+	before, err := peerconf.RememberedFlags(data)
 	if err != nil {
 		return err
 	}
 
-	if old := peerdir.UsualPoint(data); old != s.cfg.Mount && peerdir.OwnMounts(data, old) > 0 && mounttab.Dead(old) {
+	if old := peerdir.DefaultMountPoint(data); old != s.cfg.Mount && peerdir.CountOwnMounts(data, old) > 0 &&
+		mounttab.IsDead(old) {
 		s.log.Warn("a crashed daemon left its mount behind: detached", "mount", old)
-		peerdir.DetachOwn(data, old, s.log)
+		peerdir.DetachOwnMounts(data, old, s.log)
 	}
 	if s.token == "" { // store the flags now, because the daemon may be killed as soon as it serves
-		s.remember()
+		s.storeFlags()
 	}
 
 	err = s.run(ctx)
@@ -60,11 +61,11 @@ func (s *Supervisor) Run(ctx context.Context, with StartOptions) error {
 	switch {
 	case known && errors.As(err, &refused) && !s.ready.Load():
 		// An existing peer has refused the new flags. Restore the old ones, so that the next start does not fail too.
-		if rerr := peerconf.Remember(data, before); rerr != nil {
+		if rerr := peerconf.RememberFlags(data, before); rerr != nil {
 			s.log.Warn("the flags of this failed start stay the defaults of the next one", "err", rerr)
 		}
 	case !known && !peerdir.HasIdentity(data): // no peer was created
-		if ferr := peerconf.Forget(data); err == nil {
+		if ferr := peerconf.ForgetFlags(data); err == nil {
 			err = ferr
 		}
 	}

@@ -72,14 +72,14 @@ type Supervisor struct {
 	conflicts int
 
 	mu sync.Mutex
-	// of the daemon: cfg with the actual port once known, or see reloader.retreat
+	// of the daemon: cfg with the actual port once known, or see reloader.revertSettings
 	settings peerconf.Config
 	values   map[string]peerconf.SettingValue // the same for `dfsd config`
 }
 
 // New returns a supervisor for the command c. It fails if the sidecar is missing.
 func New(c *cobra.Command, cfg peerconf.Config, store StoreFunc, log *slog.Logger) (*Supervisor, error) {
-	s := &Supervisor{cfg: cfg, store: store, log: log, manager: serviceManager(), served: make(chan struct{}),
+	s := &Supervisor{cfg: cfg, store: store, log: log, manager: takeNotifySocket(), served: make(chan struct{}),
 		settings: cfg, out: c.OutOrStdout(), holder: holder.New(cmp.Or(cfg.CutOffAfter, startWithin), log)}
 	s.reloader = newReloader(s, c)
 	s.flags = c.Flags()
@@ -141,29 +141,29 @@ func (s *Supervisor) run(wanted context.Context) error {
 	})()
 
 	var parts sync.WaitGroup
-	parts.Go(func() { s.manager.report(ctx, admin.NewClient(s.cfg.Data), s.served, s.cfg.CutOffAfter) })
+	parts.Go(func() { s.manager.reportStatus(ctx, admin.NewClient(s.cfg.Data), s.served, s.cfg.CutOffAfter) })
 	parts.Go(func() { h.Run(ctx) })
 	parts.Go(func() { s.findMembers(ctx) })
 	parts.Go(func() { s.announce(ctx) })
 
 	// Without the socket, `dfsd reload` would take a slow end of the daemon for a version that needs a restart.
 	listening, hangUp := context.WithCancel(context.WithoutCancel(ctx))
-	parts.Go(func() { s.answer(ctx, listening, h) })
-	reloads := func() bool { return s.reloader.due() && wanted.Err() == nil }
+	parts.Go(func() { s.serveSocket(ctx, listening, h) })
+	reloads := func() bool { return s.reloader.isDue() && wanted.Err() == nil }
 	context.AfterFunc(ctx, func() {
 		if !reloads() {
-			s.manager.tell("STOPPING=1")
+			s.manager.notify("STOPPING=1")
 		}
 	})
 
 	pin, unpin := disk.PinMount(s.cfg.Data)
 	defer unpin()
 	s.pin = cmp.Or(s.pin, pin) // during a reload, dataLock has kept the disk mounted
-	daemon := s.daemon()
+	daemon := s.daemonProcess()
 	daemon.Late = late
-	daemon.Crashed = h.Crashed
-	inherited := s.reloaded || (s.cfg.Mount != "" && mounttab.Dead(s.cfg.Mount))
-	peerdir.ForgetStop(s.cfg.Data)
+	daemon.Crashed = h.RecordCrash
+	inherited := s.reloaded || (s.cfg.Mount != "" && mounttab.IsDead(s.cfg.Mount))
+	peerdir.RemoveStopReport(s.cfg.Data)
 
 	code, err := daemon.Run(serving, s.log)
 	switch {
@@ -188,7 +188,7 @@ func (s *Supervisor) run(wanted context.Context) error {
 	var telling sync.WaitGroup // beside the rest, which may wait for the disk
 	defer telling.Wait()
 	if err != nil && (!s.fresh || s.answered.Load()) {
-		telling.Go(func() { h.Ended(wanted, cli.ExitCode(err), s.ready.Load()) })
+		telling.Go(func() { h.NotifyEnded(wanted, cli.ExitCode(err), s.ready.Load()) })
 	}
 
 	parts.Wait()
@@ -196,14 +196,14 @@ func (s *Supervisor) run(wanted context.Context) error {
 	// A disk may die after programs have begun to use the drive, and before announce has seen that it serves.
 	s.endMount(err != nil && (inherited || s.ready.Load() || peerdir.DiskIsDead(s.cfg.Data)))
 	if err == nil {
-		last, _ := peerdir.LastStop(s.cfg.Data)
-		err = last.Loss(s.cfg.Data)
+		last, _ := peerdir.ReadStopReport(s.cfg.Data)
+		err = last.LossError(s.cfg.Data)
 	}
 	return err
 }
 
-// daemon describes the daemon's process. It is restarted whenever it ends, unless final says otherwise.
-func (s *Supervisor) daemon() child.Process {
+// daemonProcess describes the daemon's process. It is restarted whenever it ends, unless final says otherwise.
+func (s *Supervisor) daemonProcess() child.Process {
 	return child.Process{
 		Name: "daemon", Path: s.self, Args: []string{"serve", "--supervised", "--data", s.cfg.Data}, Out: os.Stderr,
 		Stdin: func() []byte {
@@ -220,7 +220,7 @@ func (s *Supervisor) daemon() child.Process {
 		},
 		Holder:    s.holder,
 		NoConsole: true,
-		Final:     s.final,
+		Final:     s.isFinalExit,
 		CheckRoom: func() error { return datadir.CheckRoom(s.cfg.Data) },
 	}
 }
@@ -235,10 +235,10 @@ func (s *Supervisor) daemonSettings() peerconf.Config {
 // previous daemon releases the lock within these tries, so after them another process owns the directory.
 const conflictsMax = 3
 
-// final reports whether the daemon must not be restarted: it was told to end, it has never served, the cluster has
-// refused it, or its data directory belongs to another process or has lost its identity.
-func (s *Supervisor) final(code int) bool {
-	if (code < 0 && s.answered.Load()) || (code > 0 && !s.ready.Load() && s.reloader.retreat()) {
+// isFinalExit reports whether the daemon must not be restarted: it was told to end, it has never served, the cluster
+// has refused it, or its data directory belongs to another process or has lost its identity.
+func (s *Supervisor) isFinalExit(code int) bool {
+	if (code < 0 && s.answered.Load()) || (code > 0 && !s.ready.Load() && s.reloader.revertSettings()) {
 		return false
 	}
 	if code != cli.Conflict {
@@ -249,7 +249,7 @@ func (s *Supervisor) final(code int) bool {
 	return !s.ready.Load() || s.conflicts >= conflictsMax || !peerdir.HasIdentity(s.cfg.Data)
 }
 
-func (s *Supervisor) sidecar(cfg peerconf.Config) child.Process {
+func (s *Supervisor) sidecarProcess(cfg peerconf.Config) child.Process {
 	args := []string{"--supervised", "--data", cfg.Data, "--listen", cfg.Plane}
 	if cfg.PlaneOpen {
 		args = append(args, "--open")
@@ -281,12 +281,12 @@ func (s *Supervisor) sidecar(cfg peerconf.Config) child.Process {
 	}
 }
 
-// remember stores the flags as the defaults of the next start.
-func (s *Supervisor) remember() {
+// storeFlags stores the flags as the defaults of the next start.
+func (s *Supervisor) storeFlags() {
 	if s.keep == nil { // a second time would undo `dfsd config set`
 		return
 	}
-	if err := peerconf.Remember(s.cfg.Data, s.keep); err != nil {
+	if err := peerconf.RememberFlags(s.cfg.Data, s.keep); err != nil {
 		s.log.Warn("the flags could not be stored; the next start needs them again", "err", err)
 	} else {
 		s.keep = nil
@@ -300,8 +300,8 @@ func (s *Supervisor) remember() {
 // may count on the drive. The mount then stays, unless the peer was removed from its cluster.
 func (s *Supervisor) endMount(failed bool) {
 	if !failed || datadir.FarewellText(s.cfg.Data) != "" {
-		peerdir.DetachOwn(s.cfg.Data, s.cfg.Mount, s.log)
-	} else if peerdir.OwnMounts(s.cfg.Data, s.cfg.Mount) > 0 {
+		peerdir.DetachOwnMounts(s.cfg.Data, s.cfg.Mount, s.log)
+	} else if peerdir.CountOwnMounts(s.cfg.Data, s.cfg.Mount) > 0 {
 		s.log.Warn("the mount stays and gives errors, so that programs do not write to the local disk; "+
 			"the next start replaces it, and fusermount3 -uz removes it", "mount", s.cfg.Mount)
 	}

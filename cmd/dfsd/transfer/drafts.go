@@ -17,15 +17,15 @@ import (
 
 // Each draft has a record of the same name in the data directory, with the inode number of the draft's directory. So
 // this peer can remove exactly its own drafts after a crash.
-func (s *FileService) records() string { return s.drive.Data.PartPath("uploads") }
+func (s *FileService) recordsDir() string { return s.drive.Data.PartPath("uploads") }
 
 // newDraft records and returns a name for a draft in dir.
 func (s *FileService) newDraft(dir meta.Ino) (string, error) {
 	name := cluster.UploadPrefix + rand.Text()
 	s.active.Store(name, true)
-	err := disk.MkdirAll(s.records())
+	err := disk.MkdirAll(s.recordsDir())
 	if err == nil {
-		err = disk.Replace(s.records(), name, strconv.AppendUint(nil, uint64(dir), 10))
+		err = disk.Replace(s.recordsDir(), name, strconv.AppendUint(nil, uint64(dir), 10))
 	}
 	if err != nil {
 		s.active.Delete(name)
@@ -41,7 +41,7 @@ func (s *FileService) endDraft(ctx context.Context, files *vfs.FS, dir meta.Ino,
 	}
 	err := removeDraft(ctx, files, dir, name)
 	if err == nil || errors.Is(err, fault.NotExist) {
-		err = os.Remove(filepath.Join(s.records(), name))
+		err = os.Remove(filepath.Join(s.recordsDir(), name))
 	}
 	if err != nil {
 		s.drive.Log.Warn("cannot remove an unfinished upload yet", "name", name, "err", err)
@@ -64,9 +64,9 @@ func removeDraft(ctx context.Context, files *vfs.FS, dir meta.Ino, name string) 
 	return nil
 }
 
-// recorded returns the names of this peer's drafts.
-func (s *FileService) recorded() (names []string) {
-	records, _ := os.ReadDir(s.records()) // the first put makes the directory
+// recordedDrafts returns the names of this peer's drafts.
+func (s *FileService) recordedDrafts() (names []string) {
+	records, _ := os.ReadDir(s.recordsDir()) // the first put makes the directory
 	for _, r := range records {
 		if cluster.IsStaged(r.Name()) {
 			names = append(names, r.Name())
@@ -75,10 +75,10 @@ func (s *FileService) recorded() (names []string) {
 	return names
 }
 
-// sweep removes the drafts that no request uses.
-func (s *FileService) sweep(ctx context.Context, files *vfs.FS) {
-	for _, name := range s.recorded() {
-		text, _ := os.ReadFile(filepath.Join(s.records(), name)) // its request may just have ended
+// sweepDrafts removes the drafts that no request uses.
+func (s *FileService) sweepDrafts(ctx context.Context, files *vfs.FS) {
+	for _, name := range s.recordedDrafts() {
+		text, _ := os.ReadFile(filepath.Join(s.recordsDir(), name)) // its request may just have ended
 		dir, err := strconv.ParseUint(string(text), 10, 64)
 		if err != nil {
 			continue

@@ -39,8 +39,8 @@ func (s *FileService) changeName(
 	if name == "" {
 		return fault.New("path", fault.Refused, "%q is the whole drive", file)
 	}
-	err := s.visit(ctx, func(ctx context.Context, t requestFS) error {
-		dir, err := t.walk(ctx, parent, nil)
+	err := s.withTree(ctx, func(ctx context.Context, t requestFS) error {
+		dir, err := t.resolvePath(ctx, parent, nil)
 		if err != nil {
 			return err
 		}

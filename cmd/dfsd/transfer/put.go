@@ -25,10 +25,10 @@ func (s *FileService) PutFile(ctx context.Context, ask admin.FileAsk, from admin
 		return fault.New("path", fault.IsDir, "%q", ask.Path)
 	}
 
-	err := s.visitFor(ctx, ask, func(ctx context.Context, t requestFS) error {
+	err := s.withTreeFor(ctx, ask, func(ctx context.Context, t requestFS) error {
 		defer context.AfterFunc(ctx, from.Interrupt)()
-		s.sweep(ctx, t.FS)
-		dir, err := t.walk(ctx, parent, &u.user)
+		s.sweepDrafts(ctx, t.FS)
+		dir, err := t.resolvePath(ctx, parent, &u.user)
 		if err != nil {
 			return err
 		}
@@ -36,7 +36,7 @@ func (s *FileService) PutFile(ctx context.Context, ask admin.FileAsk, from admin
 		u.requestFS = t
 		u.dir = dir.Ino
 		u.name = name
-		if _, err := u.replaced(ctx); err != nil { // before the bytes travel
+		if _, err := u.existingFile(ctx); err != nil { // before the bytes travel
 			return err
 		}
 
@@ -70,8 +70,8 @@ type upload struct {
 	name, draft string // in dir
 }
 
-// replaced returns the file that has the name now. Its number is 0 if there is none.
-func (u *upload) replaced(ctx context.Context) (meta.Inode, error) {
+// existingFile returns the file that has the name now. Its number is 0 if there is none.
+func (u *upload) existingFile(ctx context.Context) (meta.Inode, error) {
 	dir, err := u.Getattr(ctx, u.dir) // recalls the directory
 	if err != nil {
 		return meta.Inode{}, err
@@ -83,7 +83,7 @@ func (u *upload) replaced(ctx context.Context) (meta.Inode, error) {
 	if err != nil || e.Inode.Ino == 0 {
 		return e.Inode, err
 	}
-	err = needFile(string(u.ask.Path), e.Inode)
+	err = checkRegularFile(string(u.ask.Path), e.Inode)
 	if err == nil && !u.ask.Replace {
 		err = fault.New("path", fault.Exist, "%q", u.ask.Path)
 	}
@@ -155,7 +155,7 @@ func (w *fileWriter) Write(p []byte) (done int, err error) {
 
 // publish gives the draft its rights and its name.
 func (u *upload) publish(ctx context.Context, draft meta.Ino) error {
-	old, err := u.replaced(ctx)
+	old, err := u.existingFile(ctx)
 	if err != nil {
 		return err
 	}
@@ -168,7 +168,7 @@ func (u *upload) publish(ctx context.Context, draft meta.Ino) error {
 	if old.Ino != 0 {
 		mode = old.Mode & 0o777
 		flags = 0
-		if err := u.inherit(ctx, draft, old); err != nil {
+		if err := u.inheritAttrs(ctx, draft, old); err != nil {
 			return err
 		}
 	}
@@ -200,8 +200,8 @@ func (u *upload) newMode(ctx context.Context) (uint32, error) {
 	return mode & limit.Mode(), nil
 }
 
-// inherit gives the draft the owner, the ACL and the users' attributes of old.
-func (u *upload) inherit(ctx context.Context, draft meta.Ino, old meta.Inode) error {
+// inheritAttrs gives the draft the owner, the ACL and the users' attributes of old.
+func (u *upload) inheritAttrs(ctx context.Context, draft meta.Ino, old meta.Inode) error {
 	if _, err := u.Setattr(ctx, draft, u.ownerFields(old)); err != nil {
 		return err
 	}

@@ -20,7 +20,7 @@ func put(t *testing.T, files *vfs.FS, uid uint32, mode fs.FileMode, text string)
 	if err := u.store(t.Context(), strings.NewReader(text)); err != nil {
 		t.Fatal(err)
 	}
-	file, err := u.walk(t.Context(), "/f", nil)
+	file, err := u.resolvePath(t.Context(), "/f", nil)
 	if err != nil || file.Size != int64(len(text)) {
 		t.Fatalf("%q is stored with %d bytes: %v", text, file.Size, err)
 	}

@@ -21,9 +21,9 @@ func (s *FileService) GetFile(
 	ctx context.Context, ask admin.FileAsk, to admin.FileStream, found func(admin.FileEntry) error,
 ) error {
 	name := string(ask.Path)
-	return s.visitFor(ctx, ask, func(ctx context.Context, t requestFS) error {
+	return s.withTreeFor(ctx, ask, func(ctx context.Context, t requestFS) error {
 		defer context.AfterFunc(ctx, to.Interrupt)()
-		st, err := t.walk(ctx, name, nil)
+		st, err := t.resolvePath(ctx, name, nil)
 		if err != nil {
 			return err
 		}
@@ -52,7 +52,7 @@ func (s *FileService) GetFile(
 }
 
 func (f requestFS) openToRead(ctx context.Context, name string, st meta.Inode) (vfs.OpenResult, error) {
-	if err := needFile(name, st); err != nil {
+	if err := checkRegularFile(name, st); err != nil {
 		return vfs.OpenResult{}, err
 	}
 	if err := f.checkRights(ctx, st.Ino, mayRead); err != nil {
@@ -83,8 +83,8 @@ func (f requestFS) readPiece(ctx context.Context, ino meta.Ino, h vfs.Handle, of
 
 // ListFiles implements admin.Node.
 func (s *FileService) ListFiles(ctx context.Context, name string) (entries []admin.FileEntry, err error) {
-	err = s.visit(ctx, func(ctx context.Context, t requestFS) error {
-		st, err := t.walk(ctx, name, nil)
+	err = s.withTree(ctx, func(ctx context.Context, t requestFS) error {
+		st, err := t.resolvePath(ctx, name, nil)
 		if err != nil {
 			return err
 		}
@@ -92,13 +92,13 @@ func (s *FileService) ListFiles(ctx context.Context, name string) (entries []adm
 			entries = append(entries, entryOf(path.Base(name), st))
 			return nil
 		}
-		entries, err = t.list(ctx, st.Ino)
+		entries, err = t.listDir(ctx, st.Ino)
 		return err
 	})
 	return entries, err
 }
 
-func (f requestFS) list(ctx context.Context, dir meta.Ino) (entries []admin.FileEntry, err error) {
+func (f requestFS) listDir(ctx context.Context, dir meta.Ino) (entries []admin.FileEntry, err error) {
 	h, err := f.Opendir(ctx, dir)
 	if err != nil {
 		return nil, err

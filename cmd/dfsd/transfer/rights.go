@@ -23,18 +23,18 @@ const (
 var errDenied = fault.Advise(fault.WrapKind("path", fault.Permission, fs.ErrPermission),
 	"use a path for which the daemon's user has the right")
 
-// visitFor is visit with the rights that ask names.
-func (s *FileService) visitFor(
+// withTreeFor is visit with the rights that ask names.
+func (s *FileService) withTreeFor(
 	request context.Context, ask admin.FileAsk, fn func(context.Context, requestFS) error,
 ) error {
 	if !ask.CheckRights {
-		return s.visit(request, fn)
+		return s.withTree(request, fn)
 	}
 	if s.drive.Config.Mount != "" { // the sidecar asks only while it sees no mount
 		return errNotServing
 	}
 
-	return s.visit(request, func(ctx context.Context, t requestFS) error {
+	return s.withTree(request, func(ctx context.Context, t requestFS) error {
 		t.limitedTo = s.subjectOf(request)
 		return fn(ctx, t)
 	})

@@ -31,7 +31,7 @@ func bobsView(t *testing.T, dirMode, fileMode uint32) (requestFS, meta.Ino) {
 }
 
 func read(files requestFS, path string) error {
-	file, err := files.walk(files.life, path, nil)
+	file, err := files.resolvePath(files.life, path, nil)
 	if err != nil {
 		return err
 	}
@@ -63,14 +63,15 @@ func TestCheckedRequestsHaveTheRightsOfAMount(t *testing.T) {
 		u.user = vfs.Caller{UID: bob, GID: bob}
 
 		check("read", x.read, read(files, "/f"))
-		_, err := files.walk(t.Context(), "/new", &u.user)
+		_, err := files.resolvePath(t.Context(), "/new", &u.user)
 		check("mkdir", x.makeDir, err)
 		check("replace", x.replace, u.store(t.Context(), strings.NewReader("new")))
 
 		if !x.replace {
 			files.limitedTo = nil
 			wantText(t, files, "/f", "old")
-		} else if file, err := files.walk(t.Context(), "/f", nil); err != nil || file.UID != bob || file.GID != bob {
+		} else if file, err := files.resolvePath(t.Context(), "/f", nil); err != nil || file.UID != bob ||
+			file.GID != bob {
 			t.Errorf("Bob's bytes belong to %d:%d: %v", file.UID, file.GID, err)
 		}
 	}

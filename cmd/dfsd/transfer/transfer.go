@@ -45,9 +45,9 @@ var errNotServing = fault.Advise(fault.New("file", fault.Unreachable, "this peer
 
 // Run removes the drafts of earlier daemons. When ctx ends, it ends all requests and waits for them.
 func (s *FileService) Run(ctx context.Context) error {
-	if len(s.recorded()) > 0 {
+	if len(s.recordedDrafts()) > 0 {
 		_ = s.drive.WithTempFS(ctx, func(ctx context.Context, files *vfs.FS) error { // the next put tries again
-			s.sweep(ctx, files)
+			s.sweepDrafts(ctx, files)
 			return nil
 		})
 	}
@@ -78,8 +78,8 @@ func (s *FileService) admit(ctx context.Context) error {
 	return nil
 }
 
-// visit runs fn for a request. The context of fn ends with the request or the visit.
-func (s *FileService) visit(request context.Context, fn func(context.Context, requestFS) error) error {
+// withTree runs fn for a request. The context of fn ends with the request or the visit.
+func (s *FileService) withTree(request context.Context, fn func(context.Context, requestFS) error) error {
 	if err := s.slots.Acquire(request, 1); err != nil {
 		return fault.WrapKind("file", fault.KindOfContext(request), err)
 	}

@@ -55,7 +55,7 @@ func uploadOf(files requestFS, replace bool) *upload {
 
 func wantText(t *testing.T, files requestFS, path, text string) {
 	t.Helper()
-	file, err := files.walk(t.Context(), path, nil)
+	file, err := files.resolvePath(t.Context(), path, nil)
 	must(t, err)
 	open, err := files.Open(t.Context(), file.Ino, vfs.OpenMode{Read: true})
 	must(t, err)
@@ -123,7 +123,7 @@ func TestAnUploadIsPrivateUntilItIsDurable(t *testing.T) {
 	files, d := newTree(t)
 	u := uploadOf(files, false)
 	must(t, u.store(t.Context(), io.MultiReader(strings.NewReader("text"), atEnd(func() {
-		list, err := files.list(t.Context(), meta.Root)
+		list, err := files.listDir(t.Context(), meta.Root)
 		if err != nil || len(list) != 1 || string(list[0].Name) != u.draft || list[0].Mode != 0o600 {
 			t.Errorf("during the upload the directory has %v: %v", list, err)
 		}
@@ -184,7 +184,7 @@ func TestLinksAreFollowedOnlyWithinTheDrive(t *testing.T) {
 	wantText(t, files, "/d/inside", "text")
 	for name, target := range map[string]string{"absolute": "/f", "above": "../f", "circle": "circle"} {
 		must(t, p.Symlink(target, name))
-		if file, err := files.walk(t.Context(), name, nil); err == nil {
+		if file, err := files.resolvePath(t.Context(), name, nil); err == nil {
 			t.Errorf("a link to %s leads to inode %d", target, file.Ino)
 		}
 	}
@@ -205,14 +205,14 @@ func TestASweepRemovesOnlyAbandonedDraftsOfItsPeer(t *testing.T) {
 	k := New(crashed.drive)
 	running, foreign := draft(k), draft(newKeeper(t, cluster.Admin))
 
-	k.sweep(t.Context(), files.FS)
+	k.sweepDrafts(t.Context(), files.FS)
 	for _, name := range []string{"published", "linked", running, foreign} {
 		wantText(t, files, name, "text")
 	}
-	if _, err := files.walk(t.Context(), abandoned, nil); !errors.Is(err, fault.NotExist) {
+	if _, err := files.resolvePath(t.Context(), abandoned, nil); !errors.Is(err, fault.NotExist) {
 		t.Errorf("the abandoned draft: %v", err)
 	}
-	if got := k.recorded(); !slices.Equal(got, []string{running}) {
+	if got := k.recordedDrafts(); !slices.Equal(got, []string{running}) {
 		t.Errorf("the records are %q, want only %s", got, running)
 	}
 }

@@ -21,9 +21,9 @@ type requestFS struct {
 	limitedTo *acl.Subject    // the user whose rights count; nil: the request may do everything
 }
 
-// walk returns the inode at the end of path, and follows symbolic links within the drive. Other mounts first send
-// their changes of each inode on the way. Unless maker is nil, walk makes the missing directories for that user.
-func (f requestFS) walk(ctx context.Context, path string, maker *vfs.Caller) (meta.Inode, error) {
+// resolvePath returns the inode at the end of path, and follows symbolic links within the drive. Other mounts first
+// send their changes of each inode on the way. Unless maker is nil, walk makes the missing directories for that user.
+func (f requestFS) resolvePath(ctx context.Context, path string, maker *vfs.Caller) (meta.Inode, error) {
 	root, err := f.Getattr(ctx, meta.Root)
 	if err != nil {
 		return meta.Inode{}, err
@@ -41,13 +41,13 @@ func (f requestFS) walk(ctx context.Context, path string, maker *vfs.Caller) (me
 		case name == "" || name == ".":
 			continue
 		case name == ".." && len(trail) == 1:
-			return dir, leavesDrive(path)
+			return dir, leavesDriveError(path)
 		case name == "..":
 			trail = trail[:len(trail)-1]
 			continue
 		}
 
-		next, err := f.step(ctx, dir.Ino, name, maker)
+		next, err := f.resolveName(ctx, dir.Ino, name, maker)
 		switch {
 		case err != nil:
 			return next, err
@@ -56,7 +56,7 @@ func (f requestFS) walk(ctx context.Context, path string, maker *vfs.Caller) (me
 		case next.Type != meta.Symlink:
 			trail = append(trail, next)
 		case links == linksMax || strings.HasPrefix(next.Target, "/"):
-			return next, leavesDrive(path)
+			return next, leavesDriveError(path)
 		default:
 			links++
 			rest = append(strings.Split(next.Target, "/"), rest...)
@@ -65,12 +65,12 @@ func (f requestFS) walk(ctx context.Context, path string, maker *vfs.Caller) (me
 	return trail[len(trail)-1], nil
 }
 
-func leavesDrive(path string) error {
+func leavesDriveError(path string) error {
 	return fault.New("path", fault.Other, "%q has a symbolic link that leads out of the drive, or in a circle", path)
 }
 
-// step is one step of walk. The inode of a missing name has the number 0.
-func (f requestFS) step(ctx context.Context, dir meta.Ino, name string, maker *vfs.Caller) (meta.Inode, error) {
+// resolveName is one step of walk. The inode of a missing name has the number 0.
+func (f requestFS) resolveName(ctx context.Context, dir meta.Ino, name string, maker *vfs.Caller) (meta.Inode, error) {
 	if err := f.checkRights(ctx, dir, mayEnter); err != nil {
 		return meta.Inode{}, err
 	}
@@ -88,8 +88,8 @@ func (f requestFS) step(ctx context.Context, dir meta.Ino, name string, maker *v
 	return e.Inode, err
 }
 
-// needFile returns an error unless st is a regular file.
-func needFile(path string, st meta.Inode) error {
+// checkRegularFile returns an error unless st is a regular file.
+func checkRegularFile(path string, st meta.Inode) error {
 	switch st.Type {
 	case meta.File:
 		return nil

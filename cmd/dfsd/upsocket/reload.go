@@ -41,12 +41,12 @@ func ReportFailure(data string, err error) {
 // Reload reloads the peer that runs in data. It returns fault.Refused if the peer needs a restart instead.
 func Reload(ctx context.Context, out io.Writer, data string) error {
 	if runtime.GOOS != "linux" {
-		return NeedsRestart(data, OnlyLinux)
+		return NeedsRestartError(data, OnlyLinux)
 	}
 	ctx, cancel := context.WithTimeout(ctx, ReloadWithin)
 	defer cancel()
-	if !Answers(ctx, data) {
-		return NeedsRestart(data, "the running version cannot reload")
+	if !IsListening(ctx, data) {
+		return NeedsRestartError(data, "the running version cannot reload")
 	}
 	ask := ReloadRequest{time.Now().UnixNano()}
 	if err := peerconf.UpClient(data).PostJSON(ctx, "reload", ask, nil); err != nil {
@@ -68,7 +68,7 @@ func AwaitReload(ctx context.Context, out io.Writer, data string, ask ReloadRequ
 			fmt.Fprintf(out, "reloaded the peer in %s: dfs %s; it is not ready yet\nnext: dfsctl status\n",
 				cli.Printable(data), done.Version)
 			return nil
-		case !peerdir.Runs(data):
+		case !peerdir.IsRunning(data):
 			return cli.Hint(fault.New("reload", fault.Other, "the peer was stopped or has failed; see its log"), "%s",
 				peerconf.StartCommand(data))
 		case !errors.Is(err, fault.NotExist) && !errors.Is(err, fault.Unreachable), !clock.Sleep(ctx, ReadyPoll):
@@ -80,8 +80,8 @@ func AwaitReload(ctx context.Context, out io.Writer, data string, ask ReloadRequ
 // RunsOn ends the text of each refusal.
 const RunsOn = "; the peer runs on as before"
 
-// NeedsRestart returns the refusal of a reload whose job only a restart can do.
-func NeedsRestart(data, why string) error {
+// NeedsRestartError returns the refusal of a reload whose job only a restart can do.
+func NeedsRestartError(data, why string) error {
 	return cli.Hint(fault.New("reload", fault.Refused, "%s%s", why, RunsOn),
-		"restart it, which ends open files: %s", peerdir.MountAgain(data))
+		"restart it, which ends open files: %s", peerdir.RemountHint(data))
 }

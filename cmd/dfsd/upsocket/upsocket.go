@@ -18,8 +18,8 @@ const (
 	ReloadWithin = 80 * time.Second      // limit for a whole reload
 )
 
-// Answers reports whether `dfsd up` has its socket. That is missing for a moment at the start, and in a reload.
-func Answers(ctx context.Context, data string) bool {
+// IsListening reports whether `dfsd up` has its socket. That is missing for a moment at the start, and in a reload.
+func IsListening(ctx context.Context, data string) bool {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
 	for {

@@ -73,9 +73,9 @@ func StorageEnv(stored, env []string) (all []string) {
 	return all
 }
 
-// inherited returns the other variables of this process that restic gets. It leaves out all that could make restic
+// inheritedEnv returns the other variables of this process that restic gets. It leaves out all that could make restic
 // look for programs or files in its current directory.
-func inherited(env []string) (all []string) {
+func inheritedEnv(env []string) (all []string) {
 	for _, v := range env {
 		switch name, value, _ := strings.Cut(v, "="); {
 		case hasPrefix(name, storagePrefixes):
@@ -95,8 +95,8 @@ func onlyAbsolute(list string) string {
 	return strings.Join(paths, string(filepath.ListSeparator))
 }
 
-// valueOf returns the value that a program with these variables sees.
-func valueOf(env []string, name string) string {
+// envValue returns the value that a program with these variables sees.
+func envValue(env []string, name string) string {
 	for _, v := range slices.Backward(env) {
 		if value, ok := strings.CutPrefix(v, name+"="); ok {
 			return value
@@ -105,13 +105,13 @@ func valueOf(env []string, name string) string {
 	return ""
 }
 
-// environment completes the stored variables with those of this process. The runs of a schedule get only the stored
+// resticEnv completes the stored variables with those of this process. The runs of a schedule get only the stored
 // ones, so that the first run proves the later ones. But version 0.3.0 stored no PATH, and Windows needs many more.
-func environment(stored, own []string, scheduled bool) []string {
-	if scheduled && valueOf(stored, "PATH") != "" && runtime.GOOS != "windows" {
+func resticEnv(stored, own []string, scheduled bool) []string {
+	if scheduled && envValue(stored, "PATH") != "" && runtime.GOOS != "windows" {
 		own = nil
 	}
-	return slices.DeleteFunc(slices.Concat(inherited(own), stored), func(v string) bool {
+	return slices.DeleteFunc(slices.Concat(inheritedEnv(own), stored), func(v string) bool {
 		dir, temporary := strings.CutPrefix(v, "TMPDIR=")
 		if !temporary {
 			return false
@@ -121,7 +121,7 @@ func environment(stored, own []string, scheduled bool) []string {
 	})
 }
 
-// PasswordFile returns the file that Password reads, or "".
+// PasswordFile returns the file that ReadPassword reads, or "".
 func PasswordFile(given string) string {
 	if given == "" && os.Getenv("RESTIC_PASSWORD_COMMAND") == "" {
 		return os.Getenv("RESTIC_PASSWORD_FILE")
@@ -129,9 +129,9 @@ func PasswordFile(given string) string {
 	return given
 }
 
-// Password returns the password from a file, or else from restic's variables, in restic's order. It returns nil if
+// ReadPassword returns the password from a file, or else from restic's variables, in restic's order. It returns nil if
 // none of them is set.
-func Password(ctx context.Context, file string) (password []byte, err error) {
+func ReadPassword(ctx context.Context, file string) (password []byte, err error) {
 	command := os.Getenv("RESTIC_PASSWORD_COMMAND")
 	file = PasswordFile(file)
 	switch {
@@ -172,8 +172,8 @@ func Password(ctx context.Context, file string) (password []byte, err error) {
 // loginInAddress finds the password in the address of a proxy or a rest-server.
 var loginInAddress = regexp.MustCompile(`://[^/:@]*(:[^/@]+@)`)
 
-// withoutSecrets returns a replacer that hides the values of secret variables.
-func withoutSecrets(env []string) *strings.Replacer {
+// newSecretRedactor returns a replacer that hides the values of secret variables.
+func newSecretRedactor(env []string) *strings.Replacer {
 	var pairs []string
 	for _, v := range env {
 		name, value, _ := strings.Cut(v, "=")

@@ -55,8 +55,8 @@ func closeToOthers(dir *os.File) error {
 	return cli.Hint(fault.WrapKind(cli.Printable(dir.Name()), fault.Permission, err), "give a directory of your own")
 }
 
-// put gives a directory the attributes. As in restic, only root restores the owner.
-func (a *dirAttributes) put(dir *os.File) error {
+// applyTo gives a directory the attributes. As in restic, only root restores the owner.
+func (a *dirAttributes) applyTo(dir *os.File) error {
 	at := mounttab.PathOfOpen(dir)
 	err := unix.Chown(at, a.UID, a.GID)
 	if os.Geteuid() != 0 {

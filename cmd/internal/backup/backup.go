@@ -61,7 +61,7 @@ type runError struct {
 
 func (e *runError) Unwrap() error { return e.error }
 
-func failed(cause string, err error) error {
+func withCause(cause string, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -178,7 +178,7 @@ func Run(ctx context.Context, j Job) (_ Result, err error) {
 	}
 
 	own, known := Find(all, r.result.ID)
-	if j.IfDue && !Due(own) {
+	if j.IfDue && !IsDue(own) {
 		return r.result, nil
 	}
 	if err := cmp.Or(r.planSchedule(own), r.planExclude(known)); err != nil {
@@ -215,8 +215,8 @@ func Find(all admin.Backups, id string) (admin.Backup, bool) {
 	return admin.Backup{}, false
 }
 
-// Due reports whether the schedule of a backup wants a run on this machine now.
-func Due(b admin.Backup) bool { return b.Here && b.Next != nil && !b.Next.After(time.Now()) }
+// IsDue reports whether the schedule of a backup wants a run on this machine now.
+func IsDue(b admin.Backup) bool { return b.Here && b.Next != nil && !b.Next.After(time.Now()) }
 
 // checkPeer returns an error if the peer cannot make backups.
 func checkPeer(st admin.Status) error {
@@ -235,10 +235,10 @@ func checkPeer(st admin.Status) error {
 
 // lock keeps a second run from replacing the snapshot that this one reads.
 func (r *backupRun) lock(ctx context.Context) (unlock func(), err error) {
-	if err := os.MkdirAll(r.folder(), 0o700); err != nil {
+	if err := os.MkdirAll(r.stateDir(), 0o700); err != nil {
 		return nil, fault.WrapKind("backup", fault.Other, err)
 	}
-	path := filepath.Join(r.folder(), r.result.ID+lockSuffix)
+	path := filepath.Join(r.stateDir(), r.result.ID+lockSuffix)
 	l, err := pidlock.Take(path)
 	if errors.Is(err, fault.Busy) && !r.IfDue {
 		r.Note("waiting for another run of this backup")
@@ -254,7 +254,7 @@ func (r *backupRun) lock(ctx context.Context) (unlock func(), err error) {
 	return l.Release, nil
 }
 
-func (r *backupRun) folder() string { return folderOf(r.Client) }
+func (r *backupRun) stateDir() string { return stateDirOf(r.Client) }
 
 // whileReporting runs fn, and meanwhile tells the daemon its progress. It cancels fn if the backup is removed.
 func (r *backupRun) whileReporting(ctx context.Context, fn func(context.Context) error) error {
@@ -265,7 +265,7 @@ func (r *backupRun) whileReporting(ctx context.Context, fn func(context.Context)
 	r.progress.Store(&admin.BackupProgress{})
 	reporter.Go(func() {
 		for ok := true; ok; ok = clock.Sleep(ctx, reportEvery) {
-			if r.recorded.Load() && r.removed(ctx) {
+			if r.recorded.Load() && r.reportProgress(ctx) {
 				cancel(errRemoved)
 			}
 		}
@@ -277,8 +277,8 @@ func (r *backupRun) whileReporting(ctx context.Context, fn func(context.Context)
 	return err
 }
 
-// removed reports the progress, and returns whether the record is gone.
-func (r *backupRun) removed(ctx context.Context) bool {
+// reportProgress reports the progress, and returns whether the record is gone.
+func (r *backupRun) reportProgress(ctx context.Context) bool {
 	err := r.Client.ReportBackup(ctx, admin.BackupReport{ID: r.result.ID, Progress: r.progress.Load()})
 	if !errors.Is(err, fault.NotExist) { // a missing socket has this kind, too
 		return false
@@ -291,16 +291,16 @@ func (r *backupRun) removed(ctx context.Context) bool {
 // backUp does the work. used says that this peer has written to the repository before.
 func (r *backupRun) backUp(ctx context.Context, used bool) error {
 	if err := r.checkDir(); err != nil {
-		return failed(causeSnapshot, err)
+		return withCause(causeSnapshot, err)
 	}
 	for dir, below := r.Dir, ""; dir != below; dir, below = filepath.Dir(dir), dir {
 		if at := filepath.Join(r.status.Self.Mount, dir); ContentOf(at) == Unfinished {
-			return errRestoring(at)
+			return restoringError(at)
 		}
 	}
 
 	if err := r.Repository.checkOutside(ctx, r.status); err != nil {
-		return failed(causePlace, err)
+		return withCause(causePlace, err)
 	}
 
 	r.warnOfPasswordFile(ctx)
@@ -320,21 +320,21 @@ func (r *backupRun) backUp(ctx context.Context, used bool) error {
 		return err
 	}
 
-	_ = os.Remove(filepath.Join(r.folder(), r.result.ID+restoredSuffix)) // most runs follow no restore
-	r.mark()
+	_ = os.Remove(filepath.Join(r.stateDir(), r.result.ID+restoredSuffix)) // most runs follow no restore
+	r.markUnfinished()
 	snap, err := r.takeSnapshot(ctx)
 	if err != nil {
-		return failed(causeSnapshot, err)
+		return withCause(causeSnapshot, err)
 	}
 	defer snap.dir.Close()
 
 	owners := map[ownerID]bool{}
-	if err := r.survey(ctx, snap, "/", owners); err != nil {
+	if err := r.scanSnapshot(ctx, snap, "/", owners); err != nil {
 		return err
 	}
 	settings, unread := r.readSettings(ctx, snap, owners) // an error must not keep the files from being saved
 
-	tool.exclude = excludeFlags(snap.dir.Name(), r.chooseReadings())
+	tool.exclude = excludeFlags(snap.dir.Name(), r.resticPatterns())
 	began := time.Now()
 	sum, err := tool.backUp(ctx, snap.dir, r.status.Cluster.Name, func(p admin.BackupProgress) {
 		r.progress.Store(&p)
@@ -343,14 +343,14 @@ func (r *backupRun) backUp(ctx context.Context, used bool) error {
 		}
 	})
 	if err == nil { // restic skips files that vanish, and creates missing folders
-		err = errors.Join(failed(causeIncomplete, r.checkUnchanged(ctx, snap)), r.Repository.checkPresent())
+		err = errors.Join(withCause(causeIncomplete, r.checkUnchanged(ctx, snap)), r.Repository.checkPresent())
 	}
 	if err != nil {
 		tool.markIncomplete(ctx, sum.Snapshot)
 		return err
 	}
 	if unread != nil {
-		return failed(causeSettings, fault.Wrap(causeSettings, unread))
+		return withCause(causeSettings, fault.Wrap(causeSettings, unread))
 	}
 
 	settings.Snapshot = sum.Snapshot
@@ -379,7 +379,7 @@ func (r *backupRun) warnOfPasswordFile(ctx context.Context) {
 	if r.PasswordFile == "" || err != nil {
 		return
 	}
-	if inside, _ := onDrive(ctx, resolved(file), r.status); inside {
+	if inside, _ := isOnDrive(ctx, resolveLinks(file), r.status); inside {
 		r.Note("the password file is on the drive itself. If you lose the drive, you lose the password, and the " +
 			"backup cannot be restored. Keep a copy elsewhere, for example on paper")
 	}
@@ -412,24 +412,24 @@ func (r *backupRun) openRepository(ctx context.Context, used bool) (*resticRunne
 		if a, err := r.Client.BackupAccess(ctx, r.result.ID); err == nil {
 			stored = &a
 		} else if r.IfDue {
-			return nil, failed(causeSecret, err)
+			return nil, withCause(causeSecret, err)
 		}
 	}
 
-	access, err := r.Access(ctx, stored, missing || (mayCreate && !r.Repository.local()))
+	access, err := r.Access(ctx, stored, missing || (mayCreate && !r.Repository.isLocal()))
 	if err != nil {
 		return nil, err
 	}
 	scheduled := r.IfDue || (r.Every != nil && *r.Every > 0)
-	tool, err := newRestic(r.Repository, access, filepath.Join(r.folder(), "cache"), scheduled, r.Note)
+	tool, err := newRestic(r.Repository, access, filepath.Join(r.stateDir(), "cache"), scheduled, r.Note)
 	if err != nil {
 		return nil, err
 	}
 
 	// A known backup needs a separate test only before its secrets are stored, or to wait for the network.
-	if !missing && (!r.recorded.Load() || r.Every != nil || r.Create || (r.patient && !r.Repository.local())) {
+	if !missing && (!r.recorded.Load() || r.Every != nil || r.Create || (r.patient && !r.Repository.isLocal())) {
 		err = tool.open(ctx)
-		missing = mayCreate && !r.Repository.local() && causeOf(err) == causeMissing
+		missing = mayCreate && !r.Repository.isLocal() && causeOf(err) == causeMissing
 	}
 	if !missing {
 		return tool, err
@@ -440,7 +440,7 @@ func (r *backupRun) openRepository(ctx context.Context, used bool) (*resticRunne
 	}
 	r.result.Created = true
 	r.Note("created the repository. Keep its password outside the drive: without it, nothing can be restored")
-	if r.Repository.local() && sameDisk(string(r.Repository), r.Client.Data()) {
+	if r.Repository.isLocal() && onSameDisk(string(r.Repository), r.Client.Data()) {
 		r.Note("the repository is on the same disk as this peer's data, and would be lost with that disk")
 	}
 	return tool, nil
@@ -459,7 +459,7 @@ func (r *backupRun) finish(ctx context.Context, err error) error {
 	report := admin.BackupReport{ID: r.result.ID, Taken: r.result.Taken, Files: r.result.Files, Bytes: r.result.Bytes,
 		Missed: r.result.Missed}
 	if err == nil || err == errRemoved || ctx.Err() != nil {
-		unmark(r.Client, r.result.ID)
+		clearUnfinished(r.Client, r.result.ID)
 	}
 
 	switch {
@@ -482,9 +482,9 @@ func (r *backupRun) finish(ctx context.Context, err error) error {
 		}
 	}
 
-	switch unheard := r.report(ctx, report); {
+	switch unheard := r.sendReport(ctx, report); {
 	case unheard == nil:
-		unmark(r.Client, r.result.ID)
+		clearUnfinished(r.Client, r.result.ID)
 		return err
 	case err == nil:
 		return fault.Wrap("the backup is complete, but the cluster has not recorded it", unheard)
@@ -494,8 +494,8 @@ func (r *backupRun) finish(ctx context.Context, err error) error {
 	}
 }
 
-// report sends a result, and repeats that while the daemon is away.
-func (r *backupRun) report(ctx context.Context, report admin.BackupReport) error {
+// sendReport sends a result, and repeats that while the daemon is away.
+func (r *backupRun) sendReport(ctx context.Context, report admin.BackupReport) error {
 	ctx, cancel := context.WithTimeout(ctx, reportWithin)
 	defer cancel()
 	for told := false; ; told = true {
@@ -503,7 +503,7 @@ func (r *backupRun) report(ctx context.Context, report admin.BackupReport) error
 		if err == nil || errors.Is(err, fault.Permission) {
 			return err
 		}
-		if errors.Is(err, fault.NotExist) && r.removed(ctx) {
+		if errors.Is(err, fault.NotExist) && r.reportProgress(ctx) {
 			_ = DeleteSnapshots(ctx, r.Client, r.result.ID) // as in finish
 			return errRemoved
 		}

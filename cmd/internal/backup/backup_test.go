@@ -57,7 +57,7 @@ func TestVariablesHaveNoRelativePaths(t *testing.T) {
 	t.Chdir("/")
 	env := []string{"PATH=.:/bin::x", "HOME=h", "RESTIC_PASSWORD_COMMAND=./x", "RESTIC_CACERT=a,/b",
 		"AWS_PROFILE=new", "A=b"}
-	got := slices.Concat(inherited(env), StorageEnv([]string{"AWS_PROFILE=old", "B2_ACCOUNT_ID=1"}, env))
+	got := slices.Concat(inheritedEnv(env), StorageEnv([]string{"AWS_PROFILE=old", "B2_ACCOUNT_ID=1"}, env))
 	want := []string{"PATH=/bin", "A=b", "AWS_PROFILE=new", "B2_ACCOUNT_ID=1", "PATH=/bin", "RESTIC_CACERT=/a,/b"}
 	if !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
@@ -70,7 +70,7 @@ func TestPasswordFiles(t *testing.T) {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := Password(t.Context(), file); string(got) != want || (err == nil) != (want != "") {
+		if got, err := ReadPassword(t.Context(), file); string(got) != want || (err == nil) != (want != "") {
 			t.Errorf("%q: %q, %v", text, got, err)
 		}
 	}
@@ -104,7 +104,7 @@ var failures = []struct {
 
 func readAll(text string) *resticOutput {
 	out := &resticOutput{note: func(string) {}, progress: func(admin.BackupProgress) {},
-		hide: withoutSecrets([]string{"AWS_SECRET_ACCESS_KEY=hush-hush"})}
+		hide: newSecretRedactor([]string{"AWS_SECRET_ACCESS_KEY=hush-hush"})}
 	for _, l := range []*lineWriter{{each: out.readMessage}, {each: out.readError}} {
 		for piece := range slices.Chunk([]byte(text), 7) {
 			l.Write(piece)
@@ -117,7 +117,7 @@ func readAll(text string) *resticOutput {
 func TestFailuresOfRestic(t *testing.T) {
 	for _, x := range failures {
 		out := readAll(x.stderr)
-		err := (&resticRunner{repository: "s3:h/b"}).explain(x.code, out.lastWords(), out)
+		err := (&resticRunner{repository: "s3:h/b"}).explainExit(x.code, out.stderrTail(), out)
 		if causeOf(err) != x.cause || !strings.Contains(err.Error(), x.shows) {
 			t.Errorf("%q: %s: %v", x.stderr, causeOf(err), err)
 		}
@@ -131,7 +131,7 @@ func FuzzText(f *testing.F) {
 	f.Add("s3:https://h/b")
 	f.Fuzz(func(t *testing.T, text string) {
 		out := readAll(text)
-		if shown := out.lastWords() + out.unreadable(); shown != admin.Printable(shown) {
+		if shown := out.stderrTail() + out.unreadableText(); shown != admin.Printable(shown) {
 			t.Errorf("%q is shown", shown)
 		}
 		absentDisk("/a", text, []mountinfo.Mount{{Point: "/"}})

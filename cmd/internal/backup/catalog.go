@@ -31,8 +31,8 @@ type resticSnapshot struct {
 
 var idInPath = regexp.MustCompile(`(?:\.snapshots[/\\]backup-(\w+)|backup-(\w+)\.json$)`)
 
-// backup returns the id of the backup whose run has made s, or "".
-func (s resticSnapshot) backup() string {
+// backupID returns the id of the backup whose run has made s, or "".
+func (s resticSnapshot) backupID() string {
 	if m := idInPath.FindStringSubmatch(strings.Join(s.Paths, " ")); m != nil {
 		return m[1] + m[2]
 	}
@@ -55,15 +55,15 @@ func (s resticSnapshot) dirIn(drive, source string) string {
 	return dir
 }
 
-func (s resticSnapshot) tagged(tag string) bool { return slices.Contains(s.Tags, tag) }
+func (s resticSnapshot) hasTag(tag string) bool { return slices.Contains(s.Tags, tag) }
 
 func (s resticSnapshot) String() string {
 	return fmt.Sprintf("%.8s (%s, %s)", s.ID, s.Time.Local().Format(time.DateTime),
 		cli.Printable(s.Hostname+":"+strings.Join(s.Paths, " ")))
 }
 
-// read decodes the output of a command that only reads the repository.
-func (r *resticRunner) read(ctx context.Context, doc any, args ...string) error {
+// readJSON decodes the output of a command that only reads the repository.
+func (r *resticRunner) readJSON(ctx context.Context, doc any, args ...string) error {
 	var text bytes.Buffer
 	once := *r
 	once.raw = &text
@@ -79,7 +79,7 @@ func (r *resticRunner) settingsOf(
 	ctx context.Context, all []resticSnapshot, files resticSnapshot,
 ) (s savedSettings, sameRun bool, err error) {
 	all = slices.DeleteFunc(slices.Clone(all), func(s resticSnapshot) bool {
-		return !s.tagged(settingsTag) || s.backup() != files.backup()
+		return !s.hasTag(settingsTag) || s.backupID() != files.backupID()
 	})
 	slices.SortFunc(all, func(a, b resticSnapshot) int {
 		return cmp.Compare(a.Time.Sub(files.Time).Abs(), b.Time.Sub(files.Time).Abs())
@@ -88,7 +88,7 @@ func (r *resticRunner) settingsOf(
 	const tried = 3 // the times are rounded, so another run may be nearer
 	for i, near := range all[:min(len(all), tried)] {
 		var got savedSettings
-		if err := r.read(ctx, &got, "dump", near.ID, "/"+settingsFile(files.backup())); err != nil {
+		if err := r.readJSON(ctx, &got, "dump", near.ID, "/"+settingsFile(files.backupID())); err != nil {
 			return s, false, err
 		}
 		if err := got.check(); err != nil {
@@ -109,14 +109,14 @@ func (r *resticRunner) readSources(ctx context.Context, all []resticSnapshot, ow
 	slices.SortFunc(all, newestFirst)
 	sources := map[string]string{"": "", own: ""}
 	for _, s := range all {
-		if _, known := sources[s.backup()]; !known && s.tagged(settingsTag) {
+		if _, known := sources[s.backupID()]; !known && s.hasTag(settingsTag) {
 			var got savedSettings
-			_ = r.read(ctx, &got, "dump", s.ID, "/"+settingsFile(s.backup()))
-			sources[s.backup()] = got.Source
+			_ = r.readJSON(ctx, &got, "dump", s.ID, "/"+settingsFile(s.backupID()))
+			sources[s.backupID()] = got.Source
 		}
 	}
 	for i, s := range all {
-		all[i].source = sources[s.backup()]
+		all[i].source = sources[s.backupID()]
 	}
 }
 

@@ -19,7 +19,7 @@ func TestARestoreDoesNotGuessItsSnapshot(t *testing.T) {
 	expect := func(id, want string) {
 		t.Helper()
 		r := restoreRun{RestoreJob: RestoreJob{Snapshot: id, Note: func(string) {}}}
-		if got, err := r.choose(t.Context(), all, func(*resticSnapshot) {}); got.ID != want ||
+		if got, err := r.chooseRun(t.Context(), all, func(*resticSnapshot) {}); got.ID != want ||
 			(err == nil) != (want != "") {
 			t.Errorf("%q: got %q, %v; want %q", id, got.ID, err, want)
 		}
@@ -53,7 +53,7 @@ func TestTheLastRunBeforeALossIsOffered(t *testing.T) {
 				text, answers = answers[0], answers[1:]
 				return text, nil
 			}}}
-		got, err := r.choose(t.Context(), runs, func(s *resticSnapshot) {
+		got, err := r.chooseRun(t.Context(), runs, func(s *resticSnapshot) {
 			measured = measured + 1
 			s.Size = (&runSize{Files: 20})
 			if s.ID < want {
@@ -69,7 +69,7 @@ func TestTheLastRunBeforeALossIsOffered(t *testing.T) {
 func TestARunFromTheFutureIsInDoubt(t *testing.T) {
 	now := time.Now()
 	for ahead, want := range map[time.Duration]bool{time.Minute: false, time.Hour: true} {
-		_, doubt := compare([]resticSnapshot{{Time: now.Add(ahead)}, {Time: now}}, now, func(*resticSnapshot) {})
+		_, doubt := compareRuns([]resticSnapshot{{Time: now.Add(ahead)}, {Time: now}}, now, func(*resticSnapshot) {})
 		if (doubt != "") != want {
 			t.Errorf("%v ahead: %q", ahead, doubt)
 		}
@@ -91,7 +91,7 @@ func TestOnlyASuccessorContinuesABackup(t *testing.T) {
 		for id := range strings.FieldsSeq(ids) {
 			runs = append(runs, resticSnapshot{Paths: []string{"/dfs/.snapshots/backup-" + id}, source: "drive"})
 		}
-		if _, doubt := compare(runs, time.Now(), func(*resticSnapshot) {}); (doubt != "") != want {
+		if _, doubt := compareRuns(runs, time.Now(), func(*resticSnapshot) {}); (doubt != "") != want {
 			t.Errorf("%s: %q", ids, doubt)
 		}
 	}

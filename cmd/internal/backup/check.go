@@ -25,7 +25,7 @@ const (
 // the backup good before it is repaired.
 func (r *backupRun) checkIfDue(ctx context.Context, tool *resticRunner) error {
 	name := r.result.ID + checkedSuffix
-	last, err := os.Stat(filepath.Join(r.folder(), name))
+	last, err := os.Stat(filepath.Join(r.stateDir(), name))
 	recent := err == nil && time.Since(last.ModTime()).Abs() < checkEvery
 	if !r.failedCheck && (recent || r.result.EverySeconds == 0) {
 		return nil
@@ -36,7 +36,7 @@ func (r *backupRun) checkIfDue(ctx context.Context, tool *resticRunner) error {
 			return err
 		}
 	}
-	_ = disk.Replace(r.folder(), name, nil) // otherwise the next run checks again
+	_ = disk.Replace(r.stateDir(), name, nil) // otherwise the next run checks again
 	return nil
 }
 
@@ -52,6 +52,6 @@ func (r *resticRunner) check(ctx context.Context) error {
 	if causeOf(err) != causeOther {
 		return err
 	}
-	return failed(causeCheck, cli.Hint(fault.WrapKind(causeCheck, fault.Other, errors.New(out.lastWords())),
+	return withCause(causeCheck, cli.Hint(fault.WrapKind(causeCheck, fault.Other, errors.New(out.stderrTail())),
 		"restic check shows all errors; if packs are missing, restic rebuild-index lets the next run copy them again"))
 }

@@ -30,7 +30,7 @@ func (r *backupRun) planExclude(known bool) error {
 	}
 
 	if r.Exclude == nil {
-		raw, err := os.ReadFile(filepath.Join(r.folder(), r.result.ID+suffix))
+		raw, err := os.ReadFile(filepath.Join(r.stateDir(), r.result.ID+suffix))
 		if !errors.Is(err, fs.ErrNotExist) && (err != nil || json.Unmarshal(raw, &r.result.Exclude) != nil) {
 			r.Note("the patterns of --exclude cannot be read, so this run leaves nothing out")
 			r.result.Exclude = nil
@@ -49,7 +49,7 @@ func (r *backupRun) planExclude(known bool) error {
 			pattern = path.Join("/", pattern)
 		}
 
-		if pattern == "/" || pattern[0] == '!' || slices.ContainsFunc(strings.Split(pattern, "/"), badPatternPart) {
+		if pattern == "/" || pattern[0] == '!' || slices.ContainsFunc(strings.Split(pattern, "/"), isBadPatternPart) {
 			return fault.New("--exclude", fault.Invalid,
 				"%q: write a name such as '*.iso', or a path within the directory such as /films", given)
 		}
@@ -58,7 +58,7 @@ func (r *backupRun) planExclude(known bool) error {
 	return nil
 }
 
-func badPatternPart(part string) bool {
+func isBadPatternPart(part string) bool {
 	_, err := path.Match(part, "")
 	return err != nil || part == "." || part == ".." || !utf8.ValidString(part)
 }
@@ -68,7 +68,7 @@ func (r *backupRun) storeExclude() error {
 	if r.Exclude == nil && r.recorded.Load() {
 		return nil
 	}
-	return writePatterns(r.folder(), r.result.ID+excludeSuffix, r.result.Exclude)
+	return writePatterns(r.stateDir(), r.result.ID+excludeSuffix, r.result.Exclude)
 }
 
 func writePatterns(folder, name string, patterns []string) error {
@@ -85,8 +85,8 @@ func writePatterns(folder, name string, patterns []string) error {
 // plainBrackets returns the reading of a pattern in which brackets stand for themselves, as in "Film [2020]".
 var plainBrackets = strings.NewReplacer(`\\`, `\\`, `\[`, `\[`, "[", "[[]").Replace
 
-// matches reports whether a pattern matches a path in the directory. With **, restic may match more.
-func matches(pattern, at string) bool {
+// matchesPattern reports whether a pattern matches a path in the directory. With **, restic may match more.
+func matchesPattern(pattern, at string) bool {
 	if !path.IsAbs(pattern) {
 		parts := strings.Split(at, "/")
 		at = path.Join(parts[max(0, len(parts)-1-strings.Count(pattern, "/")):]...)
@@ -95,23 +95,23 @@ func matches(pattern, at string) bool {
 	return is
 }
 
-// leavesOut reports whether a path is sure to be left out, and notes the readings that match it.
-func (r *backupRun) leavesOut(at string) (sure bool) {
+// isExcluded reports whether a path is sure to be left out, and notes the readings that match it.
+func (r *backupRun) isExcluded(at string) (sure bool) {
 	for _, pattern := range r.result.Exclude {
 		plain := plainBrackets(pattern)
-		if matches(plain, at) {
+		if matchesPattern(plain, at) {
 			r.matched[plain] = true
 			sure = true
-		} else if plain != pattern && matches(pattern, at) {
+		} else if plain != pattern && matchesPattern(pattern, at) {
 			r.matched[pattern] = true
 		}
 	}
 	return sure
 }
 
-// chooseReadings returns the patterns for restic, after the survey. If a name has the brackets of a pattern, they are
+// resticPatterns returns the patterns for restic, after the survey. If a name has the brackets of a pattern, they are
 // no set of characters: "Film [2020]" must not leave out "Film 2".
-func (r *backupRun) chooseReadings() (readings []string) {
+func (r *backupRun) resticPatterns() (readings []string) {
 	for _, pattern := range r.result.Exclude {
 		plain := plainBrackets(pattern)
 		readings = append(readings, plain)
@@ -122,7 +122,7 @@ func (r *backupRun) chooseReadings() (readings []string) {
 			readings = append(readings, pattern)
 		}
 		if r.Exclude != nil && !r.matched[pattern] && !strings.Contains(pattern, "**") {
-			r.Note("--exclude " + cli.Quoted(pattern) + " leaves out nothing at present")
+			r.Note("--exclude " + cli.ShellQuote(pattern) + " leaves out nothing at present")
 		}
 	}
 	return readings
@@ -145,7 +145,7 @@ func excludeFlags(dir string, patterns []string) (flags []string) {
 func PatternsText(patterns []string) string {
 	words := make([]string, len(patterns))
 	for i, p := range patterns {
-		words[i] = cli.Quoted(p)
+		words[i] = cli.ShellQuote(p)
 	}
 	return strings.Join(words, " ")
 }

@@ -30,8 +30,8 @@ type diskFullWatchdog struct {
 	refusal string // the message that has started the timer; "": writes succeed
 }
 
-// see takes a message of restic.
-func (w *diskFullWatchdog) see(text string) {
+// observe takes a message of restic.
+func (w *diskFullWatchdog) observe(text string) {
 	switch {
 	case !strings.HasPrefix(text, "Save("):
 	case strings.Contains(text, "operation successful"):
@@ -53,9 +53,9 @@ func (r *backupRun) afterFullDisk(ctx context.Context, full error) error {
 	outcome := "The space of this run is free again"
 	if err := r.pruneLeftovers(ctx); err != nil {
 		outcome = "The data of this run stays (" + fault.Text(err) + "). To free it, if restic check passes: " +
-			"restic -r " + cli.Quoted(string(r.Repository)) + " prune --max-repack-size 0"
+			"restic -r " + cli.ShellQuote(string(r.Repository)) + " prune --max-repack-size 0"
 	}
-	return failed(causeFull, cli.Hint(fmt.Errorf("%w. %s", fault.WithoutAdvice(full), outcome),
+	return withCause(causeFull, cli.Hint(fmt.Errorf("%w. %s", fault.WithoutAdvice(full), outcome),
 		"leave large files out with --exclude, or make room there; restic forget --prune removes old backups"))
 }
 
@@ -64,12 +64,12 @@ func (r *backupRun) pruneLeftovers(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, checkWithin)
 	defer cancel()
 	var all []resticSnapshot
-	if err := r.tool.read(ctx, &all, "snapshots"); err != nil {
+	if err := r.tool.readJSON(ctx, &all, "snapshots"); err != nil {
 		return err
 	}
 	r.tool.readSources(ctx, all, r.result.ID)
 	if slices.ContainsFunc(all, func(s resticSnapshot) bool {
-		return s.backup() != r.result.ID && s.source != r.source()
+		return s.backupID() != r.result.ID && s.source != r.source()
 	}) {
 		return fault.New("prune", fault.Refused, "the repository also has other backups")
 	}

@@ -44,9 +44,9 @@ type ownerMapping struct {
 	given        map[ownerID]bool // the values of to
 }
 
-// newMapping decides about the people of a backup, and about the other owners that it is known to have.
-func newMapping(saved namedOwners, owners []ownerID, here accountIndex, ownDrive bool) *ownerMapping {
-	m := &ownerMapping{saved: saved, drive: here.persons(), here: here, ownDrive: ownDrive,
+// newOwnerMapping decides about the people of a backup, and about the other owners that it is known to have.
+func newOwnerMapping(saved namedOwners, owners []ownerID, here accountIndex, ownDrive bool) *ownerMapping {
+	m := &ownerMapping{saved: saved, drive: here.nameOwners(), here: here, ownDrive: ownDrive,
 		to: map[ownerID]uint32{}, given: map[ownerID]bool{}}
 
 	for _, p := range saved {
@@ -61,7 +61,7 @@ func newMapping(saved namedOwners, owners []ownerID, here accountIndex, ownDrive
 	}
 	for _, early := range []string{byName, nameless} { // the unused numbers must avoid theirs
 		for _, o := range owners {
-			if m.open(o) {
+			if m.isUndecided(o) {
 				if row := m.decide(o); row.Reason == early {
 					m.add(row)
 				}
@@ -70,7 +70,7 @@ func newMapping(saved namedOwners, owners []ownerID, here accountIndex, ownDrive
 	}
 
 	for _, o := range owners {
-		m.number(o)
+		m.translate(o)
 	}
 	return m
 }
@@ -78,10 +78,10 @@ func newMapping(saved namedOwners, owners []ownerID, here accountIndex, ownDrive
 // keepNumbers leaves owners the numbers that their other files on the drive have, unless the drive knows another
 // person by that number now.
 func (m *ownerMapping) keepNumbers(owners []ownerID) {
-	for _, find := range []func(ownerID) uint32{m.registered, m.unclaimed} {
+	for _, find := range []func(ownerID) uint32{m.registeredNumber, m.unclaimedNumber} {
 		for _, o := range owners {
 			to := ownerID{o.Kind, find(o)}
-			if !m.open(o) || to.fixed() || m.given[to] {
+			if !m.isUndecided(o) || to.isFixed() || m.given[to] {
 				continue
 			}
 			row := MappedOwner{Kind: o.Kind, Name: strings.Join(m.saved.names(o), ","), From: o.Number, To: to.Number,
@@ -94,9 +94,9 @@ func (m *ownerMapping) keepNumbers(owners []ownerID) {
 	}
 }
 
-// registered returns the number under which the drive still knows an owner, or 0. It is another one than in the backup
-// if only one of the two machines translates it.
-func (m *ownerMapping) registered(o ownerID) uint32 {
+// registeredNumber returns the number under which the drive still knows an owner, or 0. It is another one than in the
+// backup if only one of the two machines translates it.
+func (m *ownerMapping) registeredNumber(o ownerID) uint32 {
 	names := m.saved.names(o)
 	if len(names) == 0 {
 		return 0
@@ -111,9 +111,9 @@ func (m *ownerMapping) registered(o ownerID) uint32 {
 	return 0
 }
 
-// unclaimed returns the number of an owner, or 0 if it has passed to another person. It also returns 0 if nobody has
-// the number any more, and the owner's account has a new one.
-func (m *ownerMapping) unclaimed(o ownerID) uint32 {
+// unclaimedNumber returns the number of an owner, or 0 if it has passed to another person. It also returns 0 if nobody
+// has the number any more, and the owner's account has a new one.
+func (m *ownerMapping) unclaimedNumber(o ownerID) uint32 {
 	then := m.saved.names(o)
 	now := m.here.names(o)
 	if len(then) > 0 && len(now) > 0 && !slices.Contains(then, now[0]) {
@@ -126,7 +126,7 @@ func (m *ownerMapping) unclaimed(o ownerID) uint32 {
 	return o.Number
 }
 
-func (m *ownerMapping) open(o ownerID) bool { return !o.fixed() && m.to[o] == 0 }
+func (m *ownerMapping) isUndecided(o ownerID) bool { return !o.isFixed() && m.to[o] == 0 }
 
 func (m *ownerMapping) changesNumbers() bool {
 	return slices.ContainsFunc(m.rows, func(row MappedOwner) bool { return row.From != row.To })
@@ -138,15 +138,15 @@ func (m *ownerMapping) add(row MappedOwner) {
 	m.given[ownerID{row.Kind, row.To}] = true
 }
 
-// number translates an owner. A new one adds a row. A nil mapping translates nothing.
-func (m *ownerMapping) number(o ownerID) uint32 {
-	if m == nil || o.fixed() {
+// translate translates an owner. A new one adds a row. A nil mapping translates nothing.
+func (m *ownerMapping) translate(o ownerID) uint32 {
+	if m == nil || o.isFixed() {
 		return o.Number
 	}
-	if m.open(o) {
+	if m.isUndecided(o) {
 		row := m.decide(o)
 		if row.To == 0 {
-			row.To = m.unused(o.Kind, row.remember)
+			row.To = m.unusedNumber(o.Kind, row.remember)
 		}
 		m.add(row)
 	}
@@ -164,7 +164,7 @@ func (m *ownerMapping) decide(o ownerID) MappedOwner {
 	case len(names) == 0:
 		row.Reason = taken
 	case len(names) == 1:
-		row.To, row.Reason = m.find(namedOwner{o, names[0]})
+		row.To, row.Reason = m.localNumber(namedOwner{o, names[0]})
 	}
 	if row.Reason == absent {
 		row.remember = row.Name
@@ -174,8 +174,8 @@ func (m *ownerMapping) decide(o ownerID) MappedOwner {
 	return row
 }
 
-// find returns the number that a person has here, or 0.
-func (m *ownerMapping) find(p namedOwner) (_ uint32, reason string) {
+// localNumber returns the number that a person has here, or 0.
+func (m *ownerMapping) localNumber(p namedOwner) (_ uint32, reason string) {
 	there := m.saved.numbers(p.Kind, p.Name)
 	here := m.drive.numbers(p.Kind, p.Name)
 	account := p.Name
@@ -195,14 +195,15 @@ func (m *ownerMapping) find(p namedOwner) (_ uint32, reason string) {
 	case to.Number == 0 && len(here) == 1:
 		to.Number = here[0]
 	}
-	if to.fixed() || m.given[to] || len(m.here.names(to)) > 1 {
+	if to.isFixed() || m.given[to] || len(m.here.names(to)) > 1 {
 		return 0, ambiguous
 	}
 	return to.Number, byName
 }
 
-// unused returns a number that nobody else has. It prefers the one that an earlier restore has chosen for the name.
-func (m *ownerMapping) unused(k people.Kind, name string) uint32 {
+// unusedNumber returns a number that nobody else has. It prefers the one that an earlier restore has chosen for the
+// name.
+func (m *ownerMapping) unusedNumber(k people.Kind, name string) uint32 {
 	for _, n := range m.drive.numbers(k, name) {
 		if o := (ownerID{k, n}); !m.given[o] && len(m.here.names(o)) == 1 {
 			return n

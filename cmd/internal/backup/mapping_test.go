@@ -64,11 +64,12 @@ func TestMapping(t *testing.T) {
 			from, _ := strconv.Atoi(p.Name)
 			owners = append(owners, userOf(from))
 		}
-		m := newMapping(users(c.saved), append([]ownerID{}, owners...), censusOf(users(c.drive), users(c.accounts)),
+		m := newOwnerMapping(users(c.saved), append([]ownerID{}, owners...),
+			censusOf(users(c.drive), users(c.accounts)),
 			strings.HasPrefix(c.name, "own drive"))
 		var got []string
 		for _, o := range owners {
-			got = append(got, fmt.Sprint(o.Number, "=", m.number(o)))
+			got = append(got, fmt.Sprint(o.Number, "=", m.translate(o)))
 		}
 		if strings.Join(got, " ") != c.want {
 			t.Errorf("%s: got %s, want %s", c.name, got, c.want)
@@ -90,7 +91,7 @@ func TestARunKnowsItsDrive(t *testing.T) {
 
 func TestBackupNamesBothUsersOfANumber(t *testing.T) {
 	c := censusOf(users("carl=1002 ann/anna=1000"), users("dave=1002 anna=1000 ldap=70000 www=33"))
-	got, want := c.persons(userOf(70000), userOf(33)), users("ldap=70000 carl=1002 dave=1002 ann=1000")
+	got, want := c.nameOwners(userOf(70000), userOf(33)), users("ldap=70000 carl=1002 dave=1002 ann=1000")
 	if fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
@@ -104,8 +105,9 @@ func TestUnusedNumbersHaveOneNameInBothKinds(t *testing.T) {
 		"20010 20010 20020": {{groupOf(20000), "club"}},
 		"20010 20010 20000": {{groupOf(20000), "parents"}, {groupOf(20010), "dora"}},
 	} {
-		m := newMapping(saved, nil, censusOf(drive, nil), false)
-		if got := fmt.Sprint(m.number(userOf(1002)), m.number(groupOf(1003)), m.number(groupOf(1002))); got != want {
+		m := newOwnerMapping(saved, nil, censusOf(drive, nil), false)
+		if got := fmt.Sprint(m.translate(userOf(1002)), m.translate(groupOf(1003)),
+			m.translate(groupOf(1002))); got != want {
 			t.Errorf("Dora, her group and the parents get %s, want %s", got, want)
 		}
 	}

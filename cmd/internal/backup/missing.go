@@ -81,7 +81,7 @@ func (c *dirComparison) enter(listed, at string) error {
 		names[asListed(e.Name())] = e.Name()
 	}
 	c.open = append(c.open, comparedFolder{listed, at, names})
-	return unlessAbsent(err)
+	return ignoreAbsent(err)
 }
 
 func (c *dirComparison) visit(e resticEntry) error {
@@ -100,7 +100,7 @@ func (c *dirComparison) visit(e resticEntry) error {
 		delete(folder.names, listed)
 		at := filepath.Join(folder.at, name)
 		switch info, err := os.Lstat(at); {
-		case unlessAbsent(err) != nil:
+		case ignoreAbsent(err) != nil:
 			return err
 		case err == nil && info.IsDir() && e.Type == "dir":
 			return c.enter(e.Path+"/", at)
@@ -131,9 +131,9 @@ func (e resticEntry) sameAs(info fs.FileInfo) bool {
 		e.Mtime.Equal(info.ModTime()) && (!hasOwners || !e.Ctime.After(changeTime(info)))
 }
 
-// unlessAbsent drops the errors of files that are gone, or closed to this user. These count as missing.
-func unlessAbsent(err error) error {
-	if noDirectory(err) || errors.Is(err, fs.ErrPermission) {
+// ignoreAbsent drops the errors of files that are gone, or closed to this user. These count as missing.
+func ignoreAbsent(err error) error {
+	if isNoDirectory(err) || errors.Is(err, fs.ErrPermission) {
 		return nil
 	}
 	return err

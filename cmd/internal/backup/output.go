@@ -137,7 +137,7 @@ func (o *resticOutput) readError(line []byte) {
 	}
 
 	text = o.clean(text)
-	o.full.see(text)
+	o.full.observe(text)
 	if strings.Contains(text, retryText) {
 		o.note("restic: " + text)
 	}
@@ -152,13 +152,13 @@ func (o *resticOutput) clean(text string) string {
 	return admin.Printable(text[:min(len(text), textMax)])
 }
 
-// lastWords returns the last messages on standard error.
-func (o *resticOutput) lastWords() string {
+// stderrTail returns the last messages on standard error.
+func (o *resticOutput) stderrTail() string {
 	return strings.TrimPrefix(strings.Join(o.words, " "), "Fatal: ")
 }
 
-// unreadable names some of the files that restic could not read; "": none.
-func (o *resticOutput) unreadable() string {
+// unreadableText names some of the files that restic could not read; "": none.
+func (o *resticOutput) unreadableText() string {
 	if o.unread == 0 {
 		return ""
 	}

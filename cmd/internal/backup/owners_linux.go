@@ -29,7 +29,7 @@ type fileRights struct {
 	xattrs   map[string][]byte // the ACLs, and the capabilities, which chown removes
 }
 
-func rightsOf(path string) (r fileRights, err error) {
+func readRights(path string) (r fileRights, err error) {
 	r.FileInfo, err = os.Lstat(path)
 	if err != nil {
 		return r, err
@@ -47,20 +47,20 @@ func rightsOf(path string) (r fileRights, err error) {
 			r.xattrs[name] = make([]byte, n)
 			_, err = unix.Lgetxattr(path, name, r.xattrs[name])
 		}
-		if err != nil && !noAttribute(err) {
+		if err != nil && !isNoAttribute(err) {
 			return r, err
 		}
 	}
 	return r, nil
 }
 
-func noAttribute(err error) bool {
+func isNoAttribute(err error) bool {
 	return errors.Is(err, unix.ENODATA) || errors.Is(err, errors.ErrUnsupported)
 }
 
 // addOwners adds the owners and the ACL entries of a file.
 func addOwners(path string, owners map[ownerID]bool) {
-	if r, err := rightsOf(path); err == nil {
+	if r, err := readRights(path); err == nil {
 		owners[userOf(r.uid)] = true
 		owners[groupOf(r.gid)] = true
 		_, _ = changedACLs(r.xattrs, func(o ownerID) uint32 { owners[o] = true; return o.Number })
@@ -70,7 +70,7 @@ func addOwners(path string, owners map[ownerID]bool) {
 // dropDefaultACL keeps the files that restic creates anew from inheriting numbers that are translated already.
 func dropDefaultACL(dir string) error {
 	_, err := unix.Lgetxattr(dir, meta.DefaultACL, nil)
-	if noAttribute(err) {
+	if isNoAttribute(err) {
 		return nil
 	}
 	return unix.Lremovexattr(dir, meta.DefaultACL)
@@ -89,7 +89,7 @@ func (r *restoreRun) translateBelow(ctx context.Context, dir string, seen map[ui
 }
 
 func (r *restoreRun) translateTree(ctx context.Context, path string, seen map[uint64]bool) error {
-	f, err := rightsOf(path)
+	f, err := readRights(path)
 	if err != nil {
 		return fault.WrapKind(cli.Printable(path), fault.Other, err)
 	}
@@ -110,7 +110,7 @@ func (r *restoreRun) translateTree(ctx context.Context, path string, seen map[ui
 }
 
 func (r *restoreRun) translateFile(path string, f fileRights) error {
-	set, err := changedACLs(f.xattrs, r.mapping.number)
+	set, err := changedACLs(f.xattrs, r.mapping.translate)
 	if err != nil {
 		return err
 	}
@@ -119,9 +119,9 @@ func (r *restoreRun) translateFile(path string, f fileRights) error {
 	gid := f.gid
 	root := os.Geteuid() == 0
 	if root {
-		uid, gid = int(r.mapping.number(userOf(uid))), int(r.mapping.number(groupOf(gid)))
+		uid, gid = int(r.mapping.translate(userOf(uid))), int(r.mapping.translate(groupOf(gid)))
 	} else if saved, ok := r.groups[asListed(path[len(r.target()):])]; ok && saved != unknownGroup {
-		gid = int(r.mapping.number(groupOf(saved)))
+		gid = int(r.mapping.translate(groupOf(saved)))
 	} else {
 		gid = unknownGroup
 	}
@@ -178,7 +178,7 @@ func (r *restoreRun) renameTrashes() {
 		moves := map[string]string{}
 		for _, row := range r.mapping.rows {
 			old := fmt.Sprint(prefix, row.From)
-			if f, err := rightsOf(old); err == nil && row.Kind == people.User && row.From != row.To && f.IsDir() &&
+			if f, err := readRights(old); err == nil && row.Kind == people.User && row.From != row.To && f.IsDir() &&
 				f.uid == int(row.To) && os.Rename(old, old+".restored") == nil { // two may swap their names
 				moves[old+".restored"] = fmt.Sprint(prefix, row.To)
 			}

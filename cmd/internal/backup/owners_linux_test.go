@@ -32,7 +32,7 @@ func TestHardLinkIsTranslatedOnce(t *testing.T) {
 	if err := r.translateBelow(t.Context(), dir, map[uint64]bool{}); err != nil {
 		t.Fatal(err)
 	}
-	got, err := rightsOf(file)
+	got, err := readRights(file)
 	if err != nil || (hasOwner && got.uid != bob) {
 		t.Errorf("the owner is %d, want %d (%v)", got.uid, bob, err)
 	}

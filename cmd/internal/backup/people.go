@@ -22,11 +22,11 @@ type ownerID struct {
 func userOf(uid int) ownerID  { return ownerID{people.User, uint32(uid)} }
 func groupOf(gid int) ownerID { return ownerID{people.Group, uint32(gid)} }
 
-// fixed reports whether the number means the same on all machines.
-func (o ownerID) fixed() bool { return o.Number == 0 || o.Number == 65534 || o.Number == 65535 }
+// isFixed reports whether the number means the same on all machines.
+func (o ownerID) isFixed() bool { return o.Number == 0 || o.Number == 65534 || o.Number == 65535 }
 
-// system reports whether the number is one for services. systemd and Debian give them high ones too.
-func (o ownerID) system() bool { return o.Number < 1000 || (61184 <= o.Number && o.Number <= 65535) }
+// isSystem reports whether the number is one for services. systemd and Debian give them high ones too.
+func (o ownerID) isSystem() bool { return o.Number < 1000 || (61184 <= o.Number && o.Number <= 65535) }
 
 // namedOwner is an owner with a name.
 type namedOwner struct {
@@ -68,7 +68,7 @@ type accountIndex struct {
 	numberOf func(people.Kind, string) uint32 // likewise; 0: none
 }
 
-func takeCensus(ctx context.Context, c *admin.Client) (accountIndex, error) {
+func readAccountIndex(ctx context.Context, c *admin.Client) (accountIndex, error) {
 	doc, err := c.People(ctx)
 	if errors.Is(err, fault.Unsupported) { // with an older dfsd, only the accounts count
 		err = nil
@@ -87,14 +87,14 @@ func (a accountIndex) names(o ownerID) (names []string) {
 			}
 		}
 	}
-	if account != "" && account != people.Placeholder(o.Number) && !o.system() {
+	if account != "" && account != people.Placeholder(o.Number) && !o.isSystem() {
 		names = append(names, account)
 	}
 	return names
 }
 
-// persons names the drive's people and further owners. The result is never nil.
-func (a accountIndex) persons(owners ...ownerID) namedOwners {
+// nameOwners names the drive's people and further owners. The result is never nil.
+func (a accountIndex) nameOwners(owners ...ownerID) namedOwners {
 	for _, p := range a.drive {
 		owners = append(owners, ownerID{p.Kind, p.Number})
 	}
@@ -119,8 +119,8 @@ func (r *backupRun) readPeople(ctx context.Context, owners []ownerID) (namedOwne
 			owners = append(owners, ownerID{k, l.Here})
 		}
 	}
-	c, err := takeCensus(ctx, r.Client)
-	return c.persons(owners...), err
+	c, err := readAccountIndex(ctx, r.Client)
+	return c.nameOwners(owners...), err
 }
 
 func accountName(o ownerID) string {

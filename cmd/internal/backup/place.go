@@ -2,11 +2,11 @@ package backup
 
 import "dfs/net/fault"
 
-// CheckPlace returns an error if a first run would refuse the place of a local repository. It needs no running peer.
+// CheckLocation returns an error if a first run would refuse the place of a local repository. It needs no running peer.
 // own lists the directories that would be lost with the drive.
-func (r Repository) CheckPlace(own ...string) error {
+func (r Repository) CheckLocation(own ...string) error {
 	for _, dir := range own {
-		if r.local() && within(resolved(string(r)), resolved(dir)) {
+		if r.isLocal() && isWithin(resolveLinks(string(r)), resolveLinks(dir)) {
 			return fault.New("backup", fault.Refused, "%s is inside %s, and would be lost with it", r, Repository(dir))
 		}
 	}

@@ -69,7 +69,7 @@ func ParseRepository(flag, text string) (Repository, error) {
 	return Repository(abs), fault.WrapKind(flag, fault.Invalid, err)
 }
 
-func (r Repository) local() bool { return filepath.IsAbs(string(r)) }
+func (r Repository) isLocal() bool { return filepath.IsAbs(string(r)) }
 
 // String returns the place in a form that is safe to print.
 func (r Repository) String() string { return cli.Printable(string(r)) }
@@ -77,52 +77,52 @@ func (r Repository) String() string { return cli.Printable(string(r)) }
 // withLogin returns the place with the login for a rest-server. Before 0.16.1, restic ignores these variables.
 func (r Repository) withLogin(env []string) string {
 	address, rest := strings.CutPrefix(string(r), "rest:")
-	password := valueOf(env, "RESTIC_REST_PASSWORD")
+	password := envValue(env, "RESTIC_REST_PASSWORD")
 	u, err := url.Parse(address)
 	if !rest || password == "" || err != nil || u.Host == "" {
 		return string(r)
 	}
-	u.User = url.UserPassword(cmp.Or(u.User.Username(), valueOf(env, "RESTIC_REST_USERNAME")), password)
+	u.User = url.UserPassword(cmp.Or(u.User.Username(), envValue(env, "RESTIC_REST_USERNAME")), password)
 	return "rest:" + u.String()
 }
 
-// resolved follows the symbolic links in the part of path that exists.
-func resolved(path string) string {
+// resolveLinks follows the symbolic links in the part of path that exists.
+func resolveLinks(path string) string {
 	if real, err := filepath.EvalSymlinks(path); err == nil {
 		return real
 	}
 	if parent := filepath.Dir(path); parent != path {
-		return filepath.Join(resolved(parent), filepath.Base(path))
+		return filepath.Join(resolveLinks(parent), filepath.Base(path))
 	}
 	return path
 }
 
-func within(path, dir string) bool {
+func isWithin(path, dir string) bool {
 	rest, err := filepath.Rel(dir, path)
 	return err == nil && filepath.IsLocal(rest)
 }
 
 // checkOutside refuses a repository that would be lost with the cluster. The drive of another cluster is allowed.
 func (r Repository) checkOutside(ctx context.Context, st admin.Status) error {
-	if !r.local() {
+	if !r.isLocal() {
 		return nil
 	}
 	refuse := func(place string) error {
 		return cli.Hint(fault.New("backup", fault.Refused, "%s is inside %s, and would be lost with it", r, place),
 			"choose another disk, or --to s3:https://HOST/BUCKET")
 	}
-	path := resolved(string(r))
-	if within(path, resolved(st.Self.Data)) {
+	path := resolveLinks(string(r))
+	if isWithin(path, resolveLinks(st.Self.Data)) {
 		return refuse("this peer's data directory")
 	}
-	if inside, err := onDrive(ctx, path, st); !inside {
+	if inside, err := isOnDrive(ctx, path, st); !inside {
 		return err
 	}
 	return refuse("the drive")
 }
 
-// onDrive reports whether a resolved path lies in a mount of this cluster.
-func onDrive(ctx context.Context, path string, st admin.Status) (bool, error) {
+// isOnDrive reports whether a resolved path lies in a mount of this cluster.
+func isOnDrive(ctx context.Context, path string, st admin.Status) (bool, error) {
 	mounts, err := peerconf.Drives()
 	if err != nil {
 		return false, err
@@ -137,9 +137,9 @@ func onDrive(ctx context.Context, path string, st admin.Status) (bool, error) {
 	return err != nil || other.Cluster.ID == st.Cluster.ID, nil
 }
 
-// errMissing is the error for a repository that must not be created without a user's word.
-func (r Repository) errMissing(why string) error {
-	return failed(causeMissing, cli.Hint(fault.New("backup", fault.NotExist, "no repository is at %s%s", r, why),
+// missingError is the error for a repository that must not be created without a user's word.
+func (r Repository) missingError(why string) error {
+	return withCause(causeMissing, cli.Hint(fault.New("backup", fault.NotExist, "no repository is at %s%s", r, why),
 		"connect and mount its disk; to begin a new repository there, dfsctl backup run with --create"))
 }
 
@@ -152,19 +152,19 @@ func (r Repository) checkPresent() error {
 // checkLocal reports whether a local repository is missing and should be created. Without sure, it must not look as if
 // the disk for it were absent.
 func (r Repository) checkLocal(mayCreate, sure bool) (create bool, err error) {
-	if !r.local() {
+	if !r.isLocal() {
 		return false, nil
 	}
 
 	path := string(r)
 	if _, err := os.Stat(filepath.Join(path, "config")); !errors.Is(err, fs.ErrNotExist) {
-		return false, failed(causeOpen, cli.Hint(fault.WrapKind("backup", fault.Other, err), "check %s", r))
+		return false, withCause(causeOpen, cli.Hint(fault.WrapKind("backup", fault.Other, err), "check %s", r))
 	}
 	if !mayCreate {
-		return false, r.errMissing("")
+		return false, r.missingError("")
 	}
 	if hasFiles(path) {
-		return false, failed(causeMissing, cli.Hint(
+		return false, withCause(causeMissing, cli.Hint(
 			fault.New("backup", fault.NotEmpty, "%s has other files, and is no repository", r),
 			"--to %s", Repository(filepath.Join(path, "dfs-backup"))))
 	}
@@ -175,11 +175,11 @@ func (r Repository) checkLocal(mayCreate, sure bool) (create bool, err error) {
 
 	table, _ := os.ReadFile("/etc/fstab") // other systems have neither table
 	mounts, _ := mountinfo.Read(mountinfo.Self)
-	if place := absentDisk(resolved(path), string(table), mounts); place != "" {
-		return false, r.errMissing(", and no disk is mounted at " + cli.Printable(place))
+	if place := absentDisk(resolveLinks(path), string(table), mounts); place != "" {
+		return false, r.missingError(", and no disk is mounted at " + cli.Printable(place))
 	}
 	if _, err := os.Stat(filepath.Dir(path)); err != nil {
-		return false, r.errMissing(", and the directory above it is missing")
+		return false, r.missingError(", and the directory above it is missing")
 	}
 	return true, nil
 }
@@ -209,9 +209,9 @@ func absentDisk(path, fstab string, mounts []mountinfo.Mount) string {
 	}
 	for _, place := range expected {
 		mounted := func(m mountinfo.Mount) bool {
-			return m.Type != "autofs" && within(m.Point, place) && within(path, m.Point)
+			return m.Type != "autofs" && isWithin(m.Point, place) && isWithin(path, m.Point)
 		}
-		if len(mounts) > 0 && place != "/" && within(path, place) && !slices.ContainsFunc(mounts, mounted) {
+		if len(mounts) > 0 && place != "/" && isWithin(path, place) && !slices.ContainsFunc(mounts, mounted) {
 			if slices.Contains(diskFolders, place) {
 				return path + " or above"
 			}

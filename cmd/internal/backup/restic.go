@@ -68,7 +68,7 @@ func FindProgram(stored string) (string, error) {
 		return FindProgram("")
 	}
 	if err != nil {
-		return "", failed(causeProgram, cli.Hint(fault.New("backup", fault.NotExist, "restic is not installed"),
+		return "", withCause(causeProgram, cli.Hint(fault.New("backup", fault.NotExist, "restic is not installed"),
 			"install the package restic, for example with: sudo apt-get install restic"))
 	}
 	return path, nil
@@ -83,7 +83,7 @@ func newRestic(
 	if err != nil {
 		return nil, err
 	}
-	env := slices.Concat([]string{"RESTIC_CACHE_DIR=" + cache}, environment(a.Env, os.Environ(), scheduled),
+	env := slices.Concat([]string{"RESTIC_CACHE_DIR=" + cache}, resticEnv(a.Env, os.Environ(), scheduled),
 		[]string{"RESTIC_REPOSITORY=" + r.withLogin(a.Env), "RESTIC_PASSWORD=" + string(a.Password),
 			"RESTIC_PROGRESS_FPS=2"})
 	return &resticRunner{repository: r, access: a, env: env, note: note, stallMax: stallMax, fullMax: fullMax}, nil
@@ -105,7 +105,7 @@ func (r *resticRunner) open(ctx context.Context) error {
 	if err != nil && len(retries) >= openTries {
 		_, answer, _ := strings.Cut(retries[openTries-1], retryText)
 		_, answer, _ = strings.Cut(answer, ": ")
-		return r.explain(1, "unable to open config file: "+answer, out)
+		return r.explainExit(1, "unable to open config file: "+answer, out)
 	}
 	return err
 }
@@ -115,8 +115,9 @@ func (r *resticRunner) create(ctx context.Context) error {
 	return err
 }
 
-var errStalled = failed(causeStalled, cli.Hint(fault.New("restic", fault.Timeout, "it has made no progress for hours"),
-	"check the disk or the network of the repository"))
+var errStalled = withCause(causeStalled,
+	cli.Hint(fault.New("restic", fault.Timeout, "it has made no progress for hours"),
+		"check the disk or the network of the repository"))
 
 // backUp copies the content of a directory. restic compares it with the last snapshot of the same host and path. The
 // summary may name a snapshot also after an error.
@@ -144,7 +145,7 @@ func (r *resticRunner) backUp(
 	}
 
 	out, err := backUp(".")
-	if err != nil && out.unread == 0 && strings.Contains(out.lastWords(), "snapshot is empty") {
+	if err != nil && out.unread == 0 && strings.Contains(out.stderrTail(), "snapshot is empty") {
 		out, err = backUp(filepath.Join("..", filepath.Base(dir.Name()))) // the directory itself
 		out.summary.empty = true
 	}
@@ -153,7 +154,7 @@ func (r *resticRunner) backUp(
 		err = errStalled
 	}
 	if err == nil && out.summary.Snapshot == "" {
-		err = failed(causeOther, fault.New("restic", fault.Other, "it has ended without naming its snapshot"))
+		err = withCause(causeOther, fault.New("restic", fault.Other, "it has ended without naming its snapshot"))
 	}
 	return out.summary, err
 }
@@ -187,10 +188,10 @@ func (r *resticRunner) callLocking(
 
 // certificateFlags repeats the variables that restic ignores before 0.16.
 func (r *resticRunner) certificateFlags() (flags []string) {
-	if files := valueOf(r.env, "RESTIC_CACERT"); files != "" {
+	if files := envValue(r.env, "RESTIC_CACERT"); files != "" {
 		flags = append(flags, "--cacert="+files)
 	}
-	if file := valueOf(r.env, "RESTIC_TLS_CLIENT_CERT"); file != "" {
+	if file := envValue(r.env, "RESTIC_TLS_CLIENT_CERT"); file != "" {
 		flags = append(flags, "--tls-client-cert="+file)
 	}
 	return flags
@@ -202,7 +203,7 @@ func (r *resticRunner) call(
 ) (*resticOutput, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	out := &resticOutput{progress: progress, note: r.note, hide: withoutSecrets(r.env),
+	out := &resticOutput{progress: progress, note: r.note, hide: newSecretRedactor(r.env),
 		full: diskFullWatchdog{after: r.fullMax, end: cancel}}
 	stdout := &lineWriter{each: out.readMessage}
 	stderr := &lineWriter{each: out.readError}
@@ -240,14 +241,15 @@ func (r *resticRunner) call(
 	case err == nil, errors.Is(err, exec.ErrWaitDelay) && ctx.Err() == nil: // ssh may keep the pipes open
 		return out, nil
 	case endedAsFull:
-		return out, r.explain(1, out.full.refusal, out)
+		return out, r.explainExit(1, out.full.refusal, out)
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return out, failed(causeOpen, cli.Hint(fault.New("restic", fault.Timeout, "%s does not answer", r.repository),
-			"check the address and the network"))
+		return out,
+			withCause(causeOpen, cli.Hint(fault.New("restic", fault.Timeout, "%s does not answer", r.repository),
+				"check the address and the network"))
 	case errors.As(err, &exit):
-		return out, r.explain(exit.ExitCode(), cmp.Or(out.lastWords(), exit.String()), out)
+		return out, r.explainExit(exit.ExitCode(), cmp.Or(out.stderrTail(), exit.String()), out)
 	}
-	return out, failed(causeProgram, fault.WrapKind("start restic", fault.Other, err))
+	return out, withCause(causeProgram, fault.WrapKind("start restic", fault.Other, err))
 }
 
 func (r *resticRunner) run(ctx context.Context, c *exec.Cmd) error {
@@ -264,26 +266,26 @@ func (r *resticRunner) run(ctx context.Context, c *exec.Cmd) error {
 	return c.Wait()
 }
 
-// explain returns the error for an exit code and the last messages of restic.
-func (r *resticRunner) explain(code int, words string, out *resticOutput) error {
+// explainExit returns the error for an exit code and the last messages of restic.
+func (r *resticRunner) explainExit(code int, words string, out *resticOutput) error {
 	has := func(texts ...string) bool {
 		return slices.ContainsFunc(texts, func(s string) bool { return strings.Contains(words, s) })
 	}
 	because := func(cause string, kind fault.Kind, next string) error {
-		return failed(cause, cli.Hint(fault.WrapKind("restic", kind, errors.New(words)), "%s", next))
+		return withCause(cause, cli.Hint(fault.WrapKind("restic", kind, errors.New(words)), "%s", next))
 	}
 
 	full := fullText.MatchString(words)
-	cache := valueOf(r.env, "RESTIC_CACHE_DIR")
+	cache := envValue(r.env, "RESTIC_CACHE_DIR")
 	unopened := has("unable to open config file", "unable to open repository", "create repository at")
 	switch {
 	case code == exitIncomplete:
-		return failed(causeIncomplete, cli.Hint(fault.WrapKind("the backup is incomplete", fault.Other,
-			errors.New(cmp.Or(out.unreadable(), words))),
+		return withCause(causeIncomplete, cli.Hint(fault.WrapKind("the backup is incomplete", fault.Other,
+			errors.New(cmp.Or(out.unreadableText(), words))),
 			"try again while all peers run, as a user who may read the files; "+
 				"replace or remove the damaged ones, which dfsctl fsck finds"))
 	case code == exitPassword || has("wrong password"):
-		return failed(causePassword, cli.Hint(fault.New("backup", fault.Permission, "the password does not open %s",
+		return withCause(causePassword, cli.Hint(fault.New("backup", fault.Permission, "the password does not open %s",
 			r.repository), "give the password with which the repository was created"))
 	case code == exitLocked || has("already locked"):
 		return because(causeLocked, fault.Busy, "wait until the other restic has ended; if none runs, restic unlock")
@@ -295,7 +297,7 @@ func (r *resticRunner) explain(code int, words string, out *resticOutput) error 
 		return because(causeFull, fault.NoSpace, "make room there; restic forget --prune removes old backups")
 	// Old versions also ask whether there is a repository after a refusal or a failure of the network.
 	case code == exitMissing || (has("unable to open config file") && has(missingTexts...)):
-		return r.repository.errMissing("")
+		return r.repository.missingError("")
 	case unopened && strings.HasPrefix(string(r.repository), "sftp:"):
 		return because(causeOpen, fault.Other, "check the address; a schedule needs an SSH key without a passphrase")
 	case unopened:

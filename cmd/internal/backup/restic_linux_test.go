@@ -21,14 +21,14 @@ func TestAScheduleGetsOnlyItsStoredVariables(t *testing.T) {
 	stored := StorageEnv([]string{"NO_PROXY=old"}, shell)
 	daemon := []string{"PATH=/bin", "HTTP_PROXY=q"}
 	for _, own := range [][]string{shell, daemon} {
-		if got := environment(stored, own, true); !slices.Equal(got, []string{"PATH=/opt", "https_proxy=p"}) {
+		if got := resticEnv(stored, own, true); !slices.Equal(got, []string{"PATH=/opt", "https_proxy=p"}) {
 			t.Errorf("with %q: %q", own, got)
 		}
 	}
-	if got := environment(stored, shell, false); valueOf(got, "SSH_AUTH_SOCK") == "" {
+	if got := resticEnv(stored, shell, false); envValue(got, "SSH_AUTH_SOCK") == "" {
 		t.Errorf("a single run: %q", got)
 	}
-	if got := environment(nil, daemon, true); !slices.Equal(got, daemon) {
+	if got := resticEnv(nil, daemon, true); !slices.Equal(got, daemon) {
 		t.Errorf("a schedule of 0.3.0: %q", got)
 	}
 }
@@ -90,7 +90,7 @@ func TestARestServerGetsTheLogin(t *testing.T) {
 	if err := tool.open(t.Context()); causeOf(err) != causeMissing || !admitted.Load() {
 		t.Errorf("admitted: %v; %v", admitted.Load(), err)
 	}
-	if shown := withoutSecrets(tool.env).Replace(strings.Join(tool.env, " ")); strings.Contains(shown, "hush") {
+	if shown := newSecretRedactor(tool.env).Replace(strings.Join(tool.env, " ")); strings.Contains(shown, "hush") {
 		t.Error("a message could show the password")
 	}
 }

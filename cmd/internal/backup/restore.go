@@ -75,7 +75,7 @@ type restoreRun struct {
 	unreadable bool           // a mode keeps the owner from reading a file
 }
 
-func newRestoration(j RestoreJob, st admin.Status) *restoreRun {
+func newRestoreRun(j RestoreJob, st admin.Status) *restoreRun {
 	return &restoreRun{RestoreJob: j, self: st.Self, drive: st.Cluster.ID, groups: map[string]int{}}
 }
 
@@ -96,12 +96,12 @@ func Restore(ctx context.Context, j RestoreJob) (doc RestoreResult, err error) {
 		return doc, err
 	}
 
-	r := newRestoration(j, st)
+	r := newRestoreRun(j, st)
 	if err := r.checkTarget(); err != nil {
 		return doc, err
 	}
 
-	tool, files, err := r.find(ctx)
+	tool, files, err := r.findSnapshot(ctx)
 	if causeOf(err) == causeMissing {
 		return doc, cli.Hint(fault.New(opRestore, fault.NotExist, "no repository is at %s", j.Repository),
 			"check --from, and mount its disk")
@@ -136,7 +136,7 @@ func (r *restoreRun) restore(ctx context.Context, tool *resticRunner, files rest
 			return err
 		}
 	}
-	return r.fill(ctx, tool, files)
+	return r.fillTarget(ctx, tool, files)
 }
 
 // checkTarget returns an error unless the drive serves, and the directory is missing or empty, or has a mark.
@@ -152,7 +152,7 @@ func (r *restoreRun) checkTarget() error {
 	} else if err != nil {
 		return cli.Hint(fault.WrapKind(opRestore, fault.Invalid, err), "give a new or empty directory")
 	}
-	if empty := onlyFolders(r.target(), emptyDepth); empty && r.ReplaceEmpty {
+	if empty := hasOnlyFolders(r.target(), emptyDepth); empty && r.ReplaceEmpty {
 		return nil
 	} else if empty {
 		return cli.Hint(fault.New(opRestore, fault.NotEmpty, "%s has empty folders", cli.Printable(r.target())),
@@ -164,39 +164,39 @@ func (r *restoreRun) checkTarget() error {
 
 func (r *restoreRun) target() string { return filepath.Join(r.self.Mount, r.Dir) }
 
-// command returns the arguments of dfsctl for this restore.
-func (r *restoreRun) command(files resticSnapshot) string {
-	text := fmt.Sprintf("backup restore %s --from %s --snapshot %.8s", cli.Quoted(r.target()),
-		cli.Quoted(string(r.Repository)), files.ID)
+// commandLine returns the arguments of dfsctl for this restore.
+func (r *restoreRun) commandLine(files resticSnapshot) string {
+	text := fmt.Sprintf("backup restore %s --from %s --snapshot %.8s", cli.ShellQuote(r.target()),
+		cli.ShellQuote(string(r.Repository)), files.ID)
 	if r.MissingFrom != "" {
-		text += " --missing-from " + cli.Quoted(filepath.Join(r.self.Mount, r.MissingFrom))
+		text += " --missing-from " + cli.ShellQuote(filepath.Join(r.self.Mount, r.MissingFrom))
 	}
 	return text
 }
 
-// find opens the repository, chooses the files, and reads their settings.
-func (r *restoreRun) find(ctx context.Context) (tool *resticRunner, files resticSnapshot, err error) {
+// findSnapshot opens the repository, chooses the files, and reads their settings.
+func (r *restoreRun) findSnapshot(ctx context.Context) (tool *resticRunner, files resticSnapshot, err error) {
 	if err := r.Repository.checkPresent(); err != nil {
 		return nil, files, err
 	}
 
 	access, err := r.Access(ctx)
 	if err == nil {
-		tool, err = newRestic(r.Repository, access, filepath.Join(folderOf(r.Client), "cache"), false, r.Note)
+		tool, err = newRestic(r.Repository, access, filepath.Join(stateDirOf(r.Client), "cache"), false, r.Note)
 	}
-	if err == nil && !r.Repository.local() {
+	if err == nil && !r.Repository.isLocal() {
 		err = tool.open(ctx)
 	}
 
 	var all []resticSnapshot
 	if err == nil {
-		err = tool.read(ctx, &all, "snapshots")
+		err = tool.readJSON(ctx, &all, "snapshots")
 	}
 	if err == nil {
-		if slices.ContainsFunc(all, func(s resticSnapshot) bool { return s.backup() != all[0].backup() }) {
+		if slices.ContainsFunc(all, func(s resticSnapshot) bool { return s.backupID() != all[0].backupID() }) {
 			tool.readSources(ctx, all, "")
 		}
-		files, err = r.choose(ctx, all, func(s *resticSnapshot) { tool.measure(ctx, s) })
+		files, err = r.chooseRun(ctx, all, func(s *resticSnapshot) { tool.measure(ctx, s) })
 	}
 	if err != nil {
 		return nil, files, err
@@ -206,7 +206,7 @@ func (r *restoreRun) find(ctx context.Context) (tool *resticRunner, files restic
 		r.Note("restoring " + files.String() + ": " + files.Size.String())
 	}
 	for _, s := range all {
-		if s.tagged(incompleteTag) && s.backup() == files.backup() && !s.Time.Before(files.Time) {
+		if s.hasTag(incompleteTag) && s.backupID() == files.backupID() && !s.Time.Before(files.Time) {
 			r.Note("the snapshot " + s.String() + " lacks the files that its run could not read")
 		}
 	}
@@ -224,10 +224,10 @@ func (r *restoreRun) find(ctx context.Context) (tool *resticRunner, files restic
 	return tool, files, err
 }
 
-// fill does the work. Until it is complete, the directory is closed to other users: they must not see files that the
-// top's mode protects, nor lay links for restic. Layouts come first, so that files are stored in the right way. Quotas
-// come last, because a directory may have been over its limit.
-func (r *restoreRun) fill(ctx context.Context, tool *resticRunner, files resticSnapshot) error {
+// fillTarget does the work. Until it is complete, the directory is closed to other users: they must not see files that
+// the top's mode protects, nor lay links for restic. Layouts come first, so that files are stored in the right way.
+// Quotas come last, because a directory may have been over its limit.
+func (r *restoreRun) fillTarget(ctx context.Context, tool *resticRunner, files resticSnapshot) error {
 	unlock, err := r.lock()
 	if err != nil {
 		return err
@@ -240,28 +240,29 @@ func (r *restoreRun) fill(ctx context.Context, tool *resticRunner, files resticS
 	}
 	defer dir.Close()
 	before, err := attributesOf(dir)
-	if err = errors.Join(err, r.keepChosen(ctx)); err != nil {
+	if err = errors.Join(err, r.keepChosenSettings(ctx)); err != nil {
 		return err
 	}
 
 	if r.resumed != "" {
 		err = r.checkResumed(ctx, files)
-	} else if err = r.claim(dir); err != nil {
-		err = errors.Join(err, before.put(dir))
+	} else if err = r.claimTarget(dir); err != nil {
+		err = errors.Join(err, before.applyTo(dir))
 	}
 	if err != nil {
 		return err
 	}
 
-	begun := backups.RestoreNote{Mark: admin.Path(filepath.ToSlash(markOf(r.Dir, files.ID))), Command: r.command(files)}
+	begun := backups.RestoreNote{Mark: admin.Path(filepath.ToSlash(markPath(r.Dir, files.ID))),
+		Command: r.commandLine(files)}
 	if err := begun.Save(r.Client.Data()); err != nil {
 		r.Note("dfsctl status will not show this restore: " + fault.Text(err))
 	}
-	err = markIncomplete(ctx, markOf(r.target(), files.ID), func() error {
-		if err := r.putFiles(ctx, tool, files); err != nil {
+	err = withIncompleteMark(ctx, markPath(r.target(), files.ID), func() error {
+		if err := r.restoreFiles(ctx, tool, files); err != nil {
 			return r.warnOfOwners(err)
 		}
-		return r.warnOfOwners(r.putOwners(ctx))
+		return r.warnOfOwners(r.restoreOwners(ctx))
 	})
 
 	if err == nil {
@@ -273,16 +274,16 @@ func (r *restoreRun) fill(ctx context.Context, tool *resticRunner, files resticS
 	if err != nil {
 		return cli.Hint(fault.Wrap("the restore is incomplete, and some files may lack bytes",
 			fault.WithoutAdvice(err)),
-			"repeat the command to go on; until then %s is closed to other users", cli.Quoted(r.target()))
+			"repeat the command to go on; until then %s is closed to other users", cli.ShellQuote(r.target()))
 	}
 
 	begun.Remove(r.Client.Data())
-	r.putLimits(ctx)
+	r.restoreLimits(ctx)
 	r.renameTrashes()
-	r.noteFailure(".", "the patterns of --exclude", writePatterns(folderOf(r.Client),
+	r.noteFailure(".", "the patterns of --exclude", writePatterns(stateDirOf(r.Client),
 		backups.ID(r.self.ID, r.Dir, string(r.Repository))+restoredSuffix, r.Exclude))
-	r.noteFailure(".", "its mode, owner and attributes", cmp.Or(r.Top, before).put(dir))
-	r.putSharing(ctx)
+	r.noteFailure(".", "its mode, owner and attributes", cmp.Or(r.Top, before).applyTo(dir))
+	r.restoreSharing(ctx)
 	if r.failures > 0 {
 		return cli.Hint(fault.New(opRestore, fault.Other, "the files are back, but %s failed",
 			cli.Count(r.failures, "setting")), "set those by hand")
@@ -290,8 +291,8 @@ func (r *restoreRun) fill(ctx context.Context, tool *resticRunner, files resticS
 	return nil
 }
 
-// claim closes the directory to other users, and checks that it is still empty.
-func (r *restoreRun) claim(dir *os.File) error {
+// claimTarget closes the directory to other users, and checks that it is still empty.
+func (r *restoreRun) claimTarget(dir *os.File) error {
 	err := cmp.Or(closeToOthers(dir), r.checkTarget())
 	if err == nil && r.resumed != "" {
 		return fault.New(opRestore, fault.NotEmpty, "another restore has begun in %s", cli.Printable(r.target()))
@@ -313,11 +314,11 @@ func (r *restoreRun) checkResumed(ctx context.Context, files resticSnapshot) err
 	for _, file := range listed.Files {
 		shortened[filepath.Join(r.self.Mount, string(file))] = true
 	}
-	return checkRemains(markOf(r.target(), files.ID), r.self.Mount, shortened)
+	return checkRemains(markPath(r.target(), files.ID), r.self.Mount, shortened)
 }
 
-// putFiles does the part of the work that needs the mark.
-func (r *restoreRun) putFiles(ctx context.Context, tool *resticRunner, files resticSnapshot) error {
+// restoreFiles does the part of the work that needs the mark.
+func (r *restoreRun) restoreFiles(ctx context.Context, tool *resticRunner, files resticSnapshot) error {
 	if r.resumed != "" {
 		r.Note("resuming the interrupted restore; a restic older than 0.17 fetches the finished files again")
 		if err := reopenRemains(r.target()); err != nil {
@@ -326,14 +327,14 @@ func (r *restoreRun) putFiles(ctx context.Context, tool *resticRunner, files res
 	}
 
 	if r.resumed != "" && r.missing != nil {
-		if err := removeRemains(markOf(r.target(), files.ID)); err != nil {
+		if err := removeRemains(markPath(r.target(), files.ID)); err != nil {
 			return err
 		}
 	}
 
 	if r.sameRun {
 		r.dropExcluded(ctx, tool, files)
-		r.putLayouts(ctx)
+		r.restoreLayouts(ctx)
 		if r.Empty {
 			return ctx.Err()
 		}
@@ -341,17 +342,17 @@ func (r *restoreRun) putFiles(ctx context.Context, tool *resticRunner, files res
 
 	err := r.copyFiles(ctx, tool, files)
 	if !r.sameRun {
-		r.putLayouts(ctx)
+		r.restoreLayouts(ctx)
 	}
 	return cmp.Or(err, ctx.Err())
 }
 
 // lock keeps a second restore from finding the same directory empty.
 func (r *restoreRun) lock() (unlock func(), err error) {
-	if err := os.MkdirAll(folderOf(r.Client), 0o700); err != nil {
+	if err := os.MkdirAll(stateDirOf(r.Client), 0o700); err != nil {
 		return nil, fault.WrapKind(opRestore, fault.Other, err)
 	}
-	l, err := pidlock.Take(filepath.Join(folderOf(r.Client), "restoring"))
+	l, err := pidlock.Take(filepath.Join(stateDirOf(r.Client), "restoring"))
 	if errors.Is(err, fault.Busy) {
 		return nil, cli.Hint(fault.New(opRestore, fault.Busy, "another one is in progress"), "wait for its end")
 	} else if err != nil {
@@ -384,7 +385,7 @@ func (r *restoreRun) copyFiles(ctx context.Context, tool *resticRunner, files re
 		}
 	})
 
-	if r.striped(ctx) {
+	if r.hasStripedLayout(ctx) {
 		if r.resumed != "" {
 			r.makeRoom(ctx, tool.note)
 		}
@@ -398,7 +399,7 @@ func (r *restoreRun) copyFiles(ctx context.Context, tool *resticRunner, files re
 	restore := func(flags ...string) error {
 		args := slices.Concat(args, flags)
 		out, err := tool.call(ctx, nil, nil, append(args, "--sparse")...)
-		if err != nil && strings.Contains(out.lastWords(), "unknown flag: --sparse") { // before 0.15
+		if err != nil && strings.Contains(out.stderrTail(), "unknown flag: --sparse") { // before 0.15
 			_, err = tool.call(ctx, nil, nil, args...)
 		}
 		return err

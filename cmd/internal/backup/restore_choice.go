@@ -34,8 +34,8 @@ func (s *runSize) String() string {
 	return cli.Count(int(s.Files), "file") + ", " + cluster.FormatBytes(s.Bytes)
 }
 
-// halfOf reports whether s is known to have at most half of the files of an earlier run.
-func (s *runSize) halfOf(earlier *runSize) bool {
+// isAtMostHalfOf reports whether s is known to have at most half of the files of an earlier run.
+func (s *runSize) isAtMostHalfOf(earlier *runSize) bool {
 	return s != nil && earlier != nil && earlier.Files > 0 && s.Files <= earlier.Files/2
 }
 
@@ -84,12 +84,12 @@ func (r *resticRunner) measure(ctx context.Context, s *resticSnapshot) {
 	}
 }
 
-// candidates returns the snapshots of files whose ids begin with id, or without one all complete runs. The newest is
+// candidateRuns returns the snapshots of files whose ids begin with id, or without one all complete runs. The newest is
 // the first.
-func candidates(all []resticSnapshot, id string) []resticSnapshot {
+func candidateRuns(all []resticSnapshot, id string) []resticSnapshot {
 	all = slices.DeleteFunc(slices.Clone(all), func(s resticSnapshot) bool {
-		complete := s.tagged("dfs") && !s.tagged(incompleteTag)
-		return s.tagged(settingsTag) || !strings.HasPrefix(s.ID, id) || (id == "" && !complete)
+		complete := s.hasTag("dfs") && !s.hasTag(incompleteTag)
+		return s.hasTag(settingsTag) || !strings.HasPrefix(s.ID, id) || (id == "" && !complete)
 	})
 	slices.SortFunc(all, newestFirst)
 	return all
@@ -97,13 +97,13 @@ func candidates(all []resticSnapshot, id string) []resticSnapshot {
 
 func newestFirst(a, b resticSnapshot) int { return b.Time.Compare(a.Time) }
 
-// sample measures and returns some runs of one backup: the recent ones, older ones at doubling distances, the oldest,
-// and the last one before a loss. lost says that the newest has at most half the files of another.
-func sample(runs []resticSnapshot, measure func(*resticSnapshot)) (some []resticSnapshot, lost bool) {
+// sampleRuns measures and returns some runs of one backup: the recent ones, older ones at doubling distances, the
+// oldest, and the last one before a loss. lost says that the newest has at most half the files of another.
+func sampleRuns(runs []resticSnapshot, measure func(*resticSnapshot)) (some []resticSnapshot, lost bool) {
 	larger := func(i int) bool {
 		measure(&runs[i])
 		some = append(some, runs[i])
-		return runs[0].Size.halfOf(runs[i].Size)
+		return runs[0].Size.isAtMostHalfOf(runs[i].Size)
 	}
 	for last, i := -1, 0; last < i; {
 		if larger(i) && !lost {
@@ -124,13 +124,13 @@ func sample(runs []resticSnapshot, measure func(*resticSnapshot)) (some []restic
 	return some, lost
 }
 
-// compare returns the runs to choose from, and a reason if the first one may be the wrong one.
-func compare(
+// compareRuns returns the runs to choose from, and a reason if the first one may be the wrong one.
+func compareRuns(
 	runs []resticSnapshot, now time.Time, measure func(*resticSnapshot),
 ) (shown []resticSnapshot, doubt string) {
 	byBackup := map[string][]resticSnapshot{}
 	for _, s := range runs {
-		b := cmp.Or(s.source, s.backup(), strings.Join(s.Paths, " "))
+		b := cmp.Or(s.source, s.backupID(), strings.Join(s.Paths, " "))
 		byBackup[b] = append(byBackup[b], s)
 	}
 
@@ -138,11 +138,11 @@ func compare(
 	for _, runs := range byBackup {
 		ids := make([]string, len(runs))
 		for i, s := range runs {
-			ids[i] = s.backup()
+			ids[i] = s.backupID()
 		}
 		ids = slices.Compact(ids) // an id that is left twice has run beside another, perhaps on a split drive
 		several = several || len(slices.Compact(slices.Sorted(slices.Values(ids)))) < len(ids)
-		some, lost := sample(runs, measure)
+		some, lost := sampleRuns(runs, measure)
 		shown = append(shown, some...)
 		if lost {
 			doubt = "the newest run has lost half of its files or more"
@@ -158,19 +158,19 @@ func compare(
 	return shown, doubt
 }
 
-// choose returns the run to restore. If that is in doubt, it lists runs, and asks or fails.
-func (r *restoreRun) choose(
+// chooseRun returns the run to restore. If that is in doubt, it lists runs, and asks or fails.
+func (r *restoreRun) chooseRun(
 	ctx context.Context, all []resticSnapshot, measure func(*resticSnapshot),
 ) (resticSnapshot, error) {
 	id := cmp.Or(r.RestoreJob.Snapshot, r.resumed)
-	runs := candidates(all, id)
+	runs := candidateRuns(all, id)
 	if len(runs) == 0 {
 		return resticSnapshot{}, cli.Hint(fault.New(opRestore, fault.NotExist, "the repository has no %s",
 			cmp.Or(cli.Printable(id), "complete backup")), "--snapshot with an id that restic snapshots lists")
 	}
 
 	r.Note("counting the files in the repository")
-	shown, doubt := compare(runs, time.Now(), measure)
+	shown, doubt := compareRuns(runs, time.Now(), measure)
 	if id != "" && len(runs) > 1 {
 		doubt = "several runs begin with " + id
 	} else if id != "" || doubt == "" {
@@ -194,7 +194,7 @@ func (r *restoreRun) choose(
 		if err != nil {
 			return resticSnapshot{}, err
 		}
-		if runs = candidates(all, id); len(id) >= typedIDMin && len(runs) == 1 {
+		if runs = candidateRuns(all, id); len(id) >= typedIDMin && len(runs) == 1 {
 			measure(&runs[0])
 			return runs[0], nil
 		}

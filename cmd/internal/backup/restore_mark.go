@@ -33,7 +33,7 @@ const (
 
 var markName = regexp.MustCompile(`^RESTORE-INCOMPLETE-([0-9a-f]{8})\.txt$`)
 
-func markOf(dir, snapshot string) string {
+func markPath(dir, snapshot string) string {
 	return filepath.Join(dir, fmt.Sprintf("RESTORE-INCOMPLETE-%.8s.txt", snapshot))
 }
 
@@ -51,8 +51,8 @@ func markedSnapshot(entries []fs.DirEntry) (id string) {
 	return id
 }
 
-// markIncomplete runs work with a mark, which stays unless work succeeds.
-func markIncomplete(ctx context.Context, mark string, work func() error) error {
+// withIncompleteMark runs work with a mark, which stays unless work succeeds.
+func withIncompleteMark(ctx context.Context, mark string, work func() error) error {
 	f, err := os.OpenFile(mark, os.O_WRONLY|os.O_CREATE, 0o644)
 	if err == nil {
 		_, err = f.WriteString(incompleteText)
@@ -95,7 +95,7 @@ func checkRemains(mark, mount string, shortened map[string]bool) error {
 		return fault.WrapKind(opRestore, fault.Other, err)
 	}
 
-	if !closedToOthers(top) {
+	if !isClosedToOthers(top) {
 		return cli.Hint(fault.New(opRestore, fault.NotEmpty, "%s has an incomplete restore, but other users may have "+
 			"changed it", cli.Printable(dir)), "give a new or empty directory")
 	}
@@ -114,7 +114,7 @@ func checkRemains(mark, mount string, shortened map[string]bool) error {
 		}
 		if err == nil && changeTime(info).After(left.ModTime()) {
 			return cli.Hint(fault.New(opRestore, fault.NotEmpty, "%s was changed after the restore stopped",
-				cli.Printable(path)), "move it out of %s, and repeat the command", cli.Quoted(dir))
+				cli.Printable(path)), "move it out of %s, and repeat the command", cli.ShellQuote(dir))
 		}
 		if err == nil && e.IsDir() && info.Mode()&0o100 == 0 && os.Geteuid() > 0 { // entering needs a chmod
 			return fs.SkipDir

@@ -21,7 +21,7 @@ func TestARestoreDoesNotResumeOverAMovedFolder(t *testing.T) {
 		"mv top/restored top/renamed":    false,
 	} {
 		t.Chdir(t.TempDir())
-		mark := markOf("top", "0123abcd")
+		mark := markPath("top", "0123abcd")
 		if out, err := exec.Command("bash", "-ec", interrupted+script, mark).CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v: %s", script, err, out)
 		}

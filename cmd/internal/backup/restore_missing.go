@@ -21,7 +21,7 @@ import (
 
 // restoreMissing is restore for a job with MissingFrom.
 func (r *restoreRun) restoreMissing(ctx context.Context, tool *resticRunner, files resticSnapshot) error {
-	if within(r.MissingFrom, r.Dir) {
+	if isWithin(r.MissingFrom, r.Dir) {
 		return cli.Hint(fault.New(opRestore, fault.Invalid, "the missing files need a folder of their own"),
 			"give a new directory")
 	}
@@ -41,13 +41,13 @@ func (r *restoreRun) restoreMissing(ctx context.Context, tool *resticRunner, fil
 // checkCompared refuses a MissingFrom above or below the directory of the run, in which all files would seem missing.
 func (r *restoreRun) checkCompared(files resticSnapshot) error {
 	dir := files.dirIn(r.drive, r.Source)
-	nested := within(dir, r.MissingFrom) != within(r.MissingFrom, dir)
+	nested := isWithin(dir, r.MissingFrom) != isWithin(r.MissingFrom, dir)
 	if dir == "" || !nested {
 		return nil
 	}
 	top := filepath.Join(r.self.Mount, dir)
 	return cli.Hint(fault.New(opRestore, fault.Invalid, "this is a backup of %s", cli.Printable(top)),
-		"give --missing-from %s", cli.Quoted(top))
+		"give --missing-from %s", cli.ShellQuote(top))
 }
 
 // planMissing limits the restore to the files that MissingFrom lacks, and names their size. It reports whether there
@@ -66,7 +66,7 @@ func (r *restoreRun) planMissing(
 	r.Directories = nil
 	r.Options = Options{}
 	r.EverySeconds = 0
-	r.guardTop()
+	r.restrictTop()
 
 	taken := files.Time.Local().Format(time.DateTime)
 	if r.missing.Files == 0 {
@@ -85,12 +85,12 @@ func (r *restoreRun) planMissing(
 	return true, nil
 }
 
-// guardTop closes the new folder to the users whom only the parents of MissingFrom keep out.
-func (r *restoreRun) guardTop() {
+// restrictTop closes the new folder to the users whom only the parents of MissingFrom keep out.
+func (r *restoreRun) restrictTop() {
 	if r.Top == nil {
 		return
 	}
-	for dir := path.Dir(r.MissingFrom); !within(r.Dir, dir); dir = path.Dir(dir) {
+	for dir := path.Dir(r.MissingFrom); !isWithin(r.Dir, dir); dir = path.Dir(dir) {
 		parent := r.attributesAt(dir)
 		plain := parent.Xattrs[meta.AccessACL] == nil && r.Top.Xattrs[meta.AccessACL] == nil
 		switch {
@@ -118,8 +118,8 @@ func (r *restoreRun) attributesAt(dir string) dirAttributes {
 	return *a
 }
 
-// agreesToMissing asks whether the missing files should be restored.
-func (r *restoreRun) agreesToMissing(ctx context.Context) (bool, error) {
+// askRestoreMissing asks whether the missing files should be restored.
+func (r *restoreRun) askRestoreMissing(ctx context.Context) (bool, error) {
 	r.Note("They would go into the new folder " + cli.Printable(r.target()) + ". Nothing is overwritten.")
 	for {
 		text, err := r.Ask(ctx, "Restore them? [yes]")
@@ -193,9 +193,9 @@ func reopenParents(target, listed string, reopened map[string]bool) error {
 	if err := reopenParents(target, parent, reopened); err != nil {
 		return err
 	}
-	dirs, err := filepath.Glob(literalPattern(filepath.ToSlash(resolved(target)) + parent))
+	dirs, err := filepath.Glob(literalPattern(filepath.ToSlash(resolveLinks(target)) + parent))
 	for _, dir := range dirs {
-		if info, absent := os.Lstat(dir); absent == nil && info.IsDir() && resolved(dir) == dir {
+		if info, absent := os.Lstat(dir); absent == nil && info.IsDir() && resolveLinks(dir) == dir {
 			err = errors.Join(err, dropDefaultACL(dir), os.Chmod(dir, info.Mode()|0o700))
 		}
 	}

@@ -46,20 +46,20 @@ func (r *restoreRun) planOwners(ctx context.Context, tool *resticRunner, files r
 	if r.People == nil {
 		return nil
 	}
-	here, err := takeCensus(ctx, r.Client)
+	here, err := readAccountIndex(ctx, r.Client)
 	if err != nil {
 		return err
 	}
 
-	m := newMapping(r.People, slices.Collect(maps.Keys(owners)), here, files.isOfDrive(r.drive, r.Source))
+	m := newOwnerMapping(r.People, slices.Collect(maps.Keys(owners)), here, files.isOfDrive(r.drive, r.Source))
 	for _, d := range r.Directories {
 		if d.SharedBy != nil {
-			*d.SharedBy = m.number(ownerID{people.Group, *d.SharedBy})
+			*d.SharedBy = m.translate(ownerID{people.Group, *d.SharedBy})
 		}
 	}
 	if top := r.Top; top != nil {
-		top.UID, top.GID = int(m.number(userOf(top.UID))), int(m.number(groupOf(top.GID)))
-		changed, err := changedACLs(top.Xattrs, m.number)
+		top.UID, top.GID = int(m.translate(userOf(top.UID))), int(m.translate(groupOf(top.GID)))
+		changed, err := changedACLs(top.Xattrs, m.translate)
 		if err != nil {
 			return fault.WrapKind("the ACL of the top directory", fault.Invalid, err)
 		}
@@ -70,13 +70,13 @@ func (r *restoreRun) planOwners(ctx context.Context, tool *resticRunner, files r
 	if m.ownDrive && !m.changesNumbers() {
 		r.Note("This is the backup's own drive, so the owners keep their numbers.")
 	} else if len(m.rows) > 0 {
-		r.Note("Files return to the same names:\n" + m.text(m.rows))
+		r.Note("Files return to the same names:\n" + m.formatRows(m.rows))
 	}
 	return nil
 }
 
-// putOwners must follow a complete run of restic, which gives all files the backup's numbers again.
-func (r *restoreRun) putOwners(ctx context.Context) error {
+// restoreOwners must follow a complete run of restic, which gives all files the backup's numbers again.
+func (r *restoreRun) restoreOwners(ctx context.Context) error {
 	m := cmp.Or(r.mapping, &ownerMapping{})
 	if (r.mapping == nil && os.Geteuid() == 0) || !hasOwners {
 		return nil
@@ -88,7 +88,7 @@ func (r *restoreRun) putOwners(ctx context.Context) error {
 		return err
 	}
 	if len(m.rows) > shown {
-		r.Note("The files have further numbers:\n" + m.text(m.rows[shown:]))
+		r.Note("The files have further numbers:\n" + m.formatRows(m.rows[shown:]))
 	}
 
 	var unused []admin.Person
@@ -137,7 +137,7 @@ func changedACLs(xattrs map[string][]byte, number func(ownerID) uint32) (map[str
 	return changed, nil
 }
 
-func (m *ownerMapping) text(rows []MappedOwner) string {
+func (m *ownerMapping) formatRows(rows []MappedOwner) string {
 	var text strings.Builder
 	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
 	fmt.Fprint(table, "  NAME\tBACKUP\tHERE")

@@ -14,8 +14,9 @@ import (
 	"dfs/net/fault"
 )
 
-// keepChosen drops those settings of the top for which somebody has already chosen another value than the default.
-func (r *restoreRun) keepChosen(ctx context.Context) error {
+// keepChosenSettings drops those settings of the top for which somebody has already chosen another value than the
+// default.
+func (r *restoreRun) keepChosenSettings(ctx context.Context) error {
 	if len(r.Directories) == 0 || r.Directories[0].Path != "." {
 		return nil
 	}
@@ -66,9 +67,9 @@ func (r *restoreRun) dropExcluded(ctx context.Context, tool *resticRunner, files
 	}
 }
 
-// putLayouts sets the layouts. If the settings belong to the files, it creates their directories. Otherwise the files
-// are there already, and it drops the settings of directories that are not among them.
-func (r *restoreRun) putLayouts(ctx context.Context) {
+// restoreLayouts sets the layouts. If the settings belong to the files, it creates their directories. Otherwise the
+// files are there already, and it drops the settings of directories that are not among them.
+func (r *restoreRun) restoreLayouts(ctx context.Context) {
 	r.Directories = slices.DeleteFunc(r.Directories, func(d admin.DirSettings) bool {
 		if ctx.Err() != nil {
 			return true
@@ -76,21 +77,21 @@ func (r *restoreRun) putLayouts(ctx context.Context) {
 		at := path.Join(r.Dir, string(d.Path))
 		dir, _, err := mounttab.OpenInDrive(r.self.Mount, at, r.sameRun)
 		if err != nil {
-			if r.sameRun || !noDirectory(err) {
+			if r.sameRun || !isNoDirectory(err) {
 				r.noteFailure(d.Path, "its settings", err)
 			}
 			return true
 		}
 		dir.Close()
 		if d.Layout != "" {
-			r.noteFailure(d.Path, "the layout "+d.Layout, r.putLayout(ctx, at, d.Layout))
+			r.noteFailure(d.Path, "the layout "+d.Layout, r.restoreLayout(ctx, at, d.Layout))
 		}
 		return false
 	})
 }
 
-// putLayout sets one layout. The layouts above must have spread before, or they could later replace this one.
-func (r *restoreRun) putLayout(ctx context.Context, at, text string) error {
+// restoreLayout sets one layout. The layouts above must have spread before, or they could later replace this one.
+func (r *restoreRun) restoreLayout(ctx context.Context, at, text string) error {
 	want, err := placement.ParseLayout(text)
 	if err == nil {
 		_, err = r.Client.TreeSettings(ctx, at, true)
@@ -112,8 +113,8 @@ func (r *restoreRun) putLayout(ctx context.Context, at, text string) error {
 	return err
 }
 
-// putLimits sets trash times, quotas and schedules. Exclusions come first, because a schedule begins at once.
-func (r *restoreRun) putLimits(ctx context.Context) {
+// restoreLimits sets trash times, quotas and schedules. Exclusions come first, because a schedule begins at once.
+func (r *restoreRun) restoreLimits(ctx context.Context) {
 	for _, d := range r.Directories {
 		at := path.Join(r.Dir, string(d.Path))
 		if d.Excluded && at != "/" && ctx.Err() == nil {
@@ -142,8 +143,8 @@ func (r *restoreRun) putLimits(ctx context.Context) {
 	}
 }
 
-// putSharing declares the shared folders. It opens no file that was private in the backup.
-func (r *restoreRun) putSharing(ctx context.Context) {
+// restoreSharing declares the shared folders. It opens no file that was private in the backup.
+func (r *restoreRun) restoreSharing(ctx context.Context) {
 	for _, d := range r.Directories {
 		if d.SharedBy == nil {
 			continue

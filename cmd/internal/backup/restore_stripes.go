@@ -22,8 +22,8 @@ const (
 	freedAfter = 3 * time.Second // the peers delete copies and report their room within this time
 )
 
-// striped reports whether a layout in the directory has parity, or may have.
-func (r *restoreRun) striped(ctx context.Context) bool {
+// hasStripedLayout reports whether a layout in the directory has parity, or may have.
+func (r *restoreRun) hasStripedLayout(ctx context.Context) bool {
 	tree, err := r.Client.TreeSettings(ctx, r.Dir, false)
 	return err != nil || slices.ContainsFunc(tree.Directories, func(d admin.DirSettings) bool {
 		w, err := placement.ParseLayout(d.Layout)
@@ -34,7 +34,7 @@ func (r *restoreRun) striped(ctx context.Context) bool {
 // convertInRounds accompanies restic until ctx ends.
 func (r *restoreRun) convertInRounds(ctx context.Context, restic *os.Process, note func(string)) {
 	for r.awaitRound(ctx) {
-		resume := pause(restic)
+		resume := pauseProcess(restic)
 		r.makeRoom(ctx, note)
 		resume()
 	}

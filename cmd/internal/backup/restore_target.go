@@ -26,20 +26,20 @@ const (
 
 // ContentOf looks into a directory.
 func ContentOf(dir string) TargetContent {
-	entries, _ := os.ReadDir(dir) // onlyFolders meets the same error
-	if top, err := os.Stat(dir); err == nil && closedToOthers(top) && markedSnapshot(entries) != "" {
+	entries, _ := os.ReadDir(dir) // hasOnlyFolders meets the same error
+	if top, err := os.Stat(dir); err == nil && isClosedToOthers(top) && markedSnapshot(entries) != "" {
 		return Unfinished
 	}
-	if onlyFolders(dir, emptyDepth) {
+	if hasOnlyFolders(dir, emptyDepth) {
 		return NoFiles
 	}
 	return SomeFiles
 }
 
-func onlyFolders(dir string, depth int) bool {
+func hasOnlyFolders(dir string, depth int) bool {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
-		if depth == 0 || !e.IsDir() || !onlyFolders(filepath.Join(dir, e.Name()), depth-1) {
+		if depth == 0 || !e.IsDir() || !hasOnlyFolders(filepath.Join(dir, e.Name()), depth-1) {
 			return false
 		}
 	}
@@ -70,7 +70,7 @@ func removeEmptyFolders(dir *os.File, depth int) error {
 
 // InUse reports whether a repository has runs. It needs no password, so a remote one counts as soon as it exists.
 func (r Repository) InUse(ctx context.Context) (bool, error) {
-	if r.local() {
+	if r.isLocal() {
 		runs, err := os.ReadDir(filepath.Join(string(r), "snapshots"))
 		if errors.Is(err, fs.ErrNotExist) {
 			return false, nil

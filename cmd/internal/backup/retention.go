@@ -38,8 +38,8 @@ type runRecord struct {
 	Resumed  bool   `json:"resumed,omitempty"` // a person has accepted its size
 }
 
-// halved reports whether a run has at most half the size of an earlier one, and nobody has accepted that.
-func halved(runs []runRecord) (found bool) {
+// hasHalved reports whether a run has at most half the size of an earlier one, and nobody has accepted that.
+func hasHalved(runs []runRecord) (found bool) {
 	var files, bytes int64
 	for _, r := range runs {
 		if r.Resumed {
@@ -53,10 +53,10 @@ func halved(runs []runRecord) (found bool) {
 	return found
 }
 
-// surplus returns the runs beyond the newest ones to keep, and the whole ids of their two snapshots. Only runs that are
-// complete in this repository count, because people remove runs by hand and take turns with several disks.
-func surplus(runs []runRecord, all []resticSnapshot, backup string, keep int) (old []runRecord, ids []string) {
-	all = slices.DeleteFunc(slices.Clone(all), func(s resticSnapshot) bool { return s.backup() != backup })
+// surplusRuns returns the runs beyond the newest ones to keep, and the whole ids of their two snapshots. Only runs that
+// are complete in this repository count, because people remove runs by hand and take turns with several disks.
+func surplusRuns(runs []runRecord, all []resticSnapshot, backup string, keep int) (old []runRecord, ids []string) {
+	all = slices.DeleteFunc(slices.Clone(all), func(s resticSnapshot) bool { return s.backupID() != backup })
 	slices.SortFunc(all, func(a, b resticSnapshot) int { return strings.Compare(a.ID, b.ID) })
 	whole := func(prefix, tag string) string {
 		i, _ := slices.BinarySearchFunc(all, prefix, func(s resticSnapshot, p string) int {
@@ -91,11 +91,11 @@ func (r *backupRun) applyRetention(ctx context.Context) error {
 		return nil
 	}
 	report := admin.BackupReport{ID: r.result.ID, Retention: true}
-	if halved(append(slices.Clip(runs), r.record)) {
+	if hasHalved(append(slices.Clip(runs), r.record)) {
 		r.result.Paused = causeHalved
 		report.Pause = causeHalved
 	} else if err == nil {
-		err = r.whileReporting(ctx, func(ctx context.Context) error { return r.thin(ctx, runs) })
+		err = r.whileReporting(ctx, func(ctx context.Context) error { return r.removeOldRuns(ctx, runs) })
 	}
 	switch {
 	case err == errRemoved || ctx.Err() != nil:
@@ -106,7 +106,7 @@ func (r *backupRun) applyRetention(ctx context.Context) error {
 		report.Cause = cmp.Or(causeOf(err), "the list of its runs cannot be used")
 		r.Note("old runs stay in the repository: " + fault.Text(err))
 	}
-	_ = r.report(ctx, report) // the next run meets the same cause
+	_ = r.sendReport(ctx, report) // the next run meets the same cause
 	return nil
 }
 
@@ -120,16 +120,16 @@ func (r *backupRun) addRecord() ([]runRecord, error) {
 	return runs, r.saveRecords(runs)
 }
 
-// thin removes the runs beyond the retention.
-func (r *backupRun) thin(ctx context.Context, runs []runRecord) error {
+// removeOldRuns removes the runs beyond the retention.
+func (r *backupRun) removeOldRuns(ctx context.Context, runs []runRecord) error {
 	ctx, cancel := context.WithTimeout(ctx, checkWithin)
 	defer cancel()
 	var all []resticSnapshot
-	if err := r.tool.read(ctx, &all, "snapshots"); err != nil {
+	if err := r.tool.readJSON(ctx, &all, "snapshots"); err != nil {
 		return err
 	}
 
-	old, ids := surplus(runs, all, r.result.ID, r.result.Keep)
+	old, ids := surplusRuns(runs, all, r.result.ID, r.result.Keep)
 	if len(old) == 0 {
 		return nil
 	}
@@ -139,12 +139,12 @@ func (r *backupRun) thin(ctx context.Context, runs []runRecord) error {
 		return err
 	}
 
-	gone, refused := r.forget(ctx, old, ids)
+	gone, refused := r.forgetRuns(ctx, old, ids)
 	r.result.Removed = len(gone)
 	if len(gone) == 0 {
 		return refused
 	}
-	if err := r.saveRecords(without(runs, gone)); err != nil {
+	if err := r.saveRecords(withoutRuns(runs, gone)); err != nil {
 		return err
 	}
 
@@ -152,9 +152,9 @@ func (r *backupRun) thin(ctx context.Context, runs []runRecord) error {
 	return cmp.Or(refused, err)
 }
 
-// forget removes the snapshots of old runs, and returns the runs that are gone. The exit code does not tell: if the
+// forgetRuns removes the snapshots of old runs, and returns the runs that are gone. The exit code does not tell: if the
 // storage refuses, restic ends with 0, 1 or 3, depending on its version.
-func (r *backupRun) forget(ctx context.Context, old []runRecord, ids []string) (gone []runRecord, err error) {
+func (r *backupRun) forgetRuns(ctx context.Context, old []runRecord, ids []string) (gone []runRecord, err error) {
 	var out *resticOutput
 	for some := range slices.Chunk(ids, 2*forgetAtOnce) {
 		if out, err = r.tool.callLocking(ctx, nil, nil, append([]string{"forget", "--"}, some...)...); err != nil {
@@ -162,7 +162,7 @@ func (r *backupRun) forget(ctx context.Context, old []runRecord, ids []string) (
 		}
 	}
 	var left []resticSnapshot
-	if err := r.tool.read(ctx, &left, "snapshots"); err != nil {
+	if err := r.tool.readJSON(ctx, &left, "snapshots"); err != nil {
 		return nil, err
 	}
 	gone = slices.DeleteFunc(slices.Clone(old), func(run runRecord) bool {
@@ -174,12 +174,12 @@ func (r *backupRun) forget(ctx context.Context, old []runRecord, ids []string) (
 	case err != nil && causeOf(err) != causeIncomplete:
 		return gone, err
 	}
-	return gone, failed(causeKept, fault.New("restic", fault.Refused, "it has not removed %s: %s",
-		cli.Count(len(old)-len(gone), "old run"), cmp.Or(out.lastWords(), "the repository may be append-only")))
+	return gone, withCause(causeKept, fault.New("restic", fault.Refused, "it has not removed %s: %s",
+		cli.Count(len(old)-len(gone), "old run"), cmp.Or(out.stderrTail(), "the repository may be append-only")))
 }
 
-// without drops removed runs. Earlier records stay for another disk, but their sizes no longer matter.
-func without(runs, removed []runRecord) (left []runRecord) {
+// withoutRuns drops removed runs. Earlier records stay for another disk, but their sizes no longer matter.
+func withoutRuns(runs, removed []runRecord) (left []runRecord) {
 	newest := slices.Index(runs, removed[0])
 	for i, r := range runs {
 		if slices.Contains(removed, r) {
@@ -196,7 +196,7 @@ func without(runs, removed []runRecord) (left []runRecord) {
 
 // loadRecords returns the runs of the schedule, the oldest first. The runs of a damaged list stay in the repository.
 func (r *backupRun) loadRecords() (runs []runRecord, err error) {
-	raw, err := os.ReadFile(filepath.Join(r.folder(), r.result.ID+backups.RunsSuffix))
+	raw, err := os.ReadFile(filepath.Join(r.stateDir(), r.result.ID+backups.RunsSuffix))
 	if errors.Is(err, fs.ErrNotExist) || (err == nil && json.Unmarshal(raw, &runs) != nil) {
 		return nil, nil
 	}
@@ -208,5 +208,5 @@ func (r *backupRun) saveRecords(runs []runRecord) error {
 	if err != nil {
 		return err
 	}
-	return disk.Replace(r.folder(), r.result.ID+backups.RunsSuffix, raw)
+	return disk.Replace(r.stateDir(), r.result.ID+backups.RunsSuffix, raw)
 }

@@ -34,7 +34,7 @@ esac`
 	r := &backupRun{Job: Job{Note: note}, tool: &resticRunner{access: admin.BackupAccess{Program: program}, note: note}}
 	r.result.ID = "ab"
 	r.result.Keep = 1
-	if err := r.thin(t.Context(), runs); causeOf(err) != causeCheck {
+	if err := r.removeOldRuns(t.Context(), runs); causeOf(err) != causeCheck {
 		t.Errorf("the error is %v", err)
 	}
 	if err := r.pruneLeftovers(t.Context()); causeOf(err) != causeCheck {

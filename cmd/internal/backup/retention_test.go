@@ -23,7 +23,7 @@ func TestAHalvedSourceIsRememberedUntilItIsAccepted(t *testing.T) {
 			byFiles = append(byFiles, runRecord{Files: max(n, -n), Bytes: 7, Resumed: n < 0})
 			byBytes = append(byBytes, runRecord{Files: 7, Bytes: max(n, -n), Resumed: n < 0})
 		}
-		if halved(byFiles) != x.want || halved(byBytes) != x.want {
+		if hasHalved(byFiles) != x.want || hasHalved(byBytes) != x.want {
 			t.Errorf("%s: want %v", name, x.want)
 		}
 	}
@@ -46,8 +46,8 @@ func TestOnlyRecordedAndPresentRunsCount(t *testing.T) {
 	for id := range strings.FieldsSeq("foreign tagged twin old kept elsewhere new") {
 		runs = append(runs, runRecord{Snapshot: id, Settings: "s" + id})
 	}
-	old, ids := surplus(runs, all, "ab", 2)
-	if !slices.Equal(ids, []string{"old0", "sold0"}) || len(without(runs, old)) != len(runs)-1 {
+	old, ids := surplusRuns(runs, all, "ab", 2)
+	if !slices.Equal(ids, []string{"old0", "sold0"}) || len(withoutRuns(runs, old)) != len(runs)-1 {
 		t.Errorf("it would remove %q", ids)
 	}
 }

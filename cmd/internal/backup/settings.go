@@ -79,7 +79,7 @@ func (r *backupRun) readSettings(
 		if err == nil {
 			dir.Close()
 		}
-		return noDirectory(err)
+		return isNoDirectory(err)
 	})
 
 	if hasOwners {
@@ -92,7 +92,7 @@ func (r *backupRun) readSettings(
 	return s, err
 }
 
-func noDirectory(err error) bool {
+func isNoDirectory(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || oserr.Is(err, syscall.ENOTDIR)
 }
 

@@ -28,7 +28,7 @@ func checkOwner(data string) error {
 		"%s", next)
 }
 
-func sameDisk(a, b string) bool {
+func onSameDisk(a, b string) bool {
 	var x, y unix.Stat_t
 	return unix.Stat(a, &x) == nil && unix.Stat(b, &y) == nil && x.Dev == y.Dev
 }
@@ -41,13 +41,13 @@ func endWithParent(pausable bool) *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Pdeathsig: syscall.SIGINT}
 }
 
-// pause stops a process, unless it has ended.
-func pause(p *os.Process) (resume func()) {
+// pauseProcess stops a process, unless it has ended.
+func pauseProcess(p *os.Process) (resume func()) {
 	_ = p.Signal(syscall.SIGSTOP)
 	return func() { _ = p.Signal(syscall.SIGCONT) }
 }
 
-func closedToOthers(dir fs.FileInfo) bool {
+func isClosedToOthers(dir fs.FileInfo) bool {
 	return int(dir.Sys().(*syscall.Stat_t).Uid) == os.Geteuid() && dir.Mode()&0o077 == 0
 }
 

@@ -13,14 +13,14 @@ import (
 // checkOwner accepts every caller who can open the control socket.
 func checkOwner(string) error { return nil }
 
-func sameDisk(a, b string) bool {
+func onSameDisk(a, b string) bool {
 	return filepath.VolumeName(a) != "" && filepath.VolumeName(a) == filepath.VolumeName(b)
 }
 
 func endWithParent(bool) *syscall.SysProcAttr { return nil }
 
-// pause lets the process go on, because nothing would end a paused one after a kill of this process.
-func pause(*os.Process) (resume func()) { return func() {} }
+// pauseProcess lets the process go on, because nothing would end a paused one after a kill of this process.
+func pauseProcess(*os.Process) (resume func()) { return func() {} }
 
 func linkedInode(fs.FileInfo) uint64 { return 0 }
 
@@ -30,5 +30,5 @@ func changeTime(info fs.FileInfo) time.Time { return info.ModTime() }
 
 func attributesOf(*os.File) (*dirAttributes, error) { return nil, nil }
 func closeToOthers(*os.File) error                  { return nil }
-func closedToOthers(fs.FileInfo) bool               { return true }
-func (*dirAttributes) put(*os.File) error           { return nil }
+func isClosedToOthers(fs.FileInfo) bool             { return true }
+func (*dirAttributes) applyTo(*os.File) error       { return nil }

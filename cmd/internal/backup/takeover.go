@@ -55,7 +55,7 @@ func (r *backupRun) offerMissing(ctx context.Context) error {
 	}
 
 	var all []resticSnapshot
-	if err := tool.read(ctx, &all, "snapshots"); err != nil {
+	if err := tool.readJSON(ctx, &all, "snapshots"); err != nil {
 		return err
 	}
 	tool.readSources(ctx, all, "")
@@ -64,13 +64,13 @@ func (r *backupRun) offerMissing(ctx context.Context) error {
 		return nil
 	}
 
-	folder, repeated := r.folderFor(ctx, files)
+	folder, repeated := r.missingFilesFolder(ctx, files)
 	// The usual name shows that an earlier offer was taken. Outside of Dir, it may be from another backup.
-	if repeated && within(folder, r.Dir) && r.recorded.Load() && r.RestoreMissing == nil {
+	if repeated && isWithin(folder, r.Dir) && r.recorded.Load() && r.RestoreMissing == nil {
 		return nil
 	}
 
-	back := newRestoration(RestoreJob{Client: r.Client, Dir: folder, MissingFrom: r.Dir,
+	back := newRestoreRun(RestoreJob{Client: r.Client, Dir: folder, MissingFrom: r.Dir,
 		Repository: r.Repository, Progress: r.Restoring, Note: r.Note, Ask: r.Ask}, r.status)
 	back.savedSettings, back.sameRun, err = tool.settingsOf(ctx, all, files)
 	if err != nil {
@@ -84,14 +84,14 @@ func (r *backupRun) offerMissing(ctx context.Context) error {
 		return err
 	}
 
-	record, _ := Find(records, files.backup())
+	record, _ := Find(records, files.backupID())
 	good := back.sameRun && record.LastGood != nil && record.LastGood.Equal(back.Taken)
-	newer := r.recovered() && !good && !failedSince(record, files)
-	if !newer && !r.mayCure(ctx, files, damaged) && r.status.Shortened.Count == 0 && back.resumed == "" {
+	newer := r.wasRecovered() && !good && !failedSince(record, files)
+	if !newer && !r.mayHaveLostFiles(ctx, files, damaged) && r.status.Shortened.Count == 0 && back.resumed == "" {
 		return nil
 	}
 
-	if files.tagged(incompleteTag) {
+	if files.hasTag(incompleteTag) {
 		r.Note("The newest backup lacks the files that it could not read. An earlier one may have them.")
 	}
 	some, err := back.planMissing(ctx, &tool, files, damaged)
@@ -104,18 +104,18 @@ func (r *backupRun) offerMissing(ctx context.Context) error {
 
 	if damaged.live {
 		r.Note("Backups are incomplete until you replace or remove the unreadable files. To list them: dfsctl fsck " +
-			cli.Quoted(filepath.Join(r.status.Self.Mount, r.Dir)))
+			cli.ShellQuote(filepath.Join(r.status.Self.Mount, r.Dir)))
 	}
 	return nil
 }
 
-// mayCure reports whether a run may have files that the drive cannot read. Snapshots and the trash keep such files
-// long after their removal, so for a run of this backup its own snapshot decides.
-func (r *backupRun) mayCure(ctx context.Context, files resticSnapshot, d damagedFiles) bool {
+// mayHaveLostFiles reports whether a run may have files that the drive cannot read. Snapshots and the trash keep such
+// files long after their removal, so for a run of this backup its own snapshot decides.
+func (r *backupRun) mayHaveLostFiles(ctx context.Context, files resticSnapshot, d damagedFiles) bool {
 	if !d.found {
 		return false
 	}
-	if d.live || files.backup() != r.result.ID {
+	if d.live || files.backupID() != r.result.ID {
 		return true
 	}
 	own, err := findDamage(ctx, r.Client, filepath.ToSlash(strings.TrimPrefix(files.Paths[0], r.status.Self.Mount)))
@@ -127,12 +127,12 @@ func (r *backupRun) restoreIfAgreed(
 ) (err error) {
 	agreed := r.RestoreMissing != nil
 	if !agreed && r.Ask != nil {
-		if agreed, err = back.agreesToMissing(ctx); err != nil {
+		if agreed, err = back.askRestoreMissing(ctx); err != nil {
 			return err
 		}
 	}
 	if !agreed {
-		r.Note("They stay in the backup. To get them: dfsctl " + back.command(files))
+		r.Note("They stay in the backup. To get them: dfsctl " + back.commandLine(files))
 		return nil
 	}
 	if err := back.restore(ctx, tool, files); err != nil {
@@ -149,15 +149,15 @@ func MissingText(files int64, folder string) string {
 		cli.Count(int(files), "file"), cli.Printable(folder))
 }
 
-// recovered reports whether the drive may have gone back to an earlier state.
-func (r *backupRun) recovered() bool { return r.status.Cluster.Epoch != "0" }
+// wasRecovered reports whether the drive may have gone back to an earlier state.
+func (r *backupRun) wasRecovered() bool { return r.status.Cluster.Epoch != "0" }
 
 // newestRun returns the last run of this directory. An incomplete one counts only if it may be newer than the drive.
 func (r *backupRun) newestRun(all []resticSnapshot, records admin.Backups) (resticSnapshot, bool) {
 	runs := slices.DeleteFunc(slices.Clone(all), func(s resticSnapshot) bool {
-		record, _ := Find(records, s.backup())
-		ours := s.tagged("dfs") && (s.source == r.source() || string(record.Path) == r.Dir)
-		return !ours || (s.tagged(incompleteTag) && (!r.recovered() || failedSince(record, s)))
+		record, _ := Find(records, s.backupID())
+		ours := s.hasTag("dfs") && (s.source == r.source() || string(record.Path) == r.Dir)
+		return !ours || (s.hasTag(incompleteTag) && (!r.wasRecovered() || failedSince(record, s)))
 	})
 	if len(runs) == 0 {
 		return resticSnapshot{}, false
@@ -170,13 +170,13 @@ func failedSince(record admin.Backup, s resticSnapshot) bool {
 	return record.FailedAt != nil && record.FailedAt.After(s.Time)
 }
 
-// folderFor returns a new folder for the missing files of a run, or the one in which their restore was interrupted.
-// repeated says that the usual name is taken.
-func (r *backupRun) folderFor(ctx context.Context, files resticSnapshot) (_ string, repeated bool) {
+// missingFilesFolder returns a new folder for the missing files of a run, or the one in which their restore was
+// interrupted. repeated says that the usual name is taken.
+func (r *backupRun) missingFilesFolder(ctx context.Context, files resticSnapshot) (_ string, repeated bool) {
 	parent := r.Dir
 	shared, _ := r.Client.SharedFolders(ctx) // after an error, the restore itself refuses a shared folder
 	for _, f := range shared.Folders {
-		if within(r.Dir, string(f.Path)) { // nothing in it can be closed to its group during a restore
+		if isWithin(r.Dir, string(f.Path)) { // nothing in it can be closed to its group during a restore
 			parent = path.Dir(string(f.Path))
 		}
 	}
@@ -191,6 +191,6 @@ func (r *backupRun) folderFor(ctx context.Context, files resticSnapshot) (_ stri
 
 // isRestoreOf reports whether a folder has an interrupted restore of a run.
 func isRestoreOf(folder string, files resticSnapshot) bool {
-	_, err := os.Lstat(markOf(folder, files.ID))
+	_, err := os.Lstat(markPath(folder, files.ID))
 	return err == nil
 }

@@ -23,32 +23,33 @@ const (
 	markSuffix = ".unfinished"
 )
 
-func folderOf(c *admin.Client) string { return filepath.Join(c.Data(), backups.Folder) }
+func stateDirOf(c *admin.Client) string { return filepath.Join(c.Data(), backups.Folder) }
 
-// mark notes that the run has begun. A backup matters more than its mark, so an error does not end it.
-func (r *backupRun) mark() {
-	if err := disk.Replace(r.folder(), r.result.ID+markSuffix, nil); err != nil {
+// markUnfinished notes that the run has begun. A backup matters more than its mark, so an error does not end it.
+func (r *backupRun) markUnfinished() {
+	if err := disk.Replace(r.stateDir(), r.result.ID+markSuffix, nil); err != nil {
 		r.Note("a crash during this run would not be recorded: " + err.Error())
 	}
 }
 
-// unmark removes the mark of a run. A mark that stays only adds a failure, which the next good run clears.
-func unmark(c *admin.Client, id string) {
-	if os.Remove(filepath.Join(folderOf(c), id+markSuffix)) == nil {
-		_ = disk.Dir(folderOf(c)).Sync()
+// clearUnfinished removes the mark of a run. A mark that stays only adds a failure, which the next good run clears.
+func clearUnfinished(c *admin.Client, id string) {
+	if os.Remove(filepath.Join(stateDirOf(c), id+markSuffix)) == nil {
+		_ = disk.Dir(stateDirOf(c)).Sync()
 	}
 }
 
 // ReportUnfinished records the failures of runs that could not report them. Without such a run it does not disturb the
 // daemon. The caller repeats it, because the daemon may be away.
 func ReportUnfinished(ctx context.Context, c *admin.Client) {
-	entries, _ := os.ReadDir(folderOf(c)) // most peers have no such folder
+	entries, _ := os.ReadDir(stateDirOf(c)) // most peers have no such folder
 	for _, e := range entries {
 		id, marked := strings.CutSuffix(e.Name(), markSuffix)
 		if !marked {
 			continue
 		}
-		if l, err := pidlock.Take(filepath.Join(folderOf(c), id+lockSuffix)); err == nil { // otherwise the run is alive
+		// Otherwise the run is alive.
+		if l, err := pidlock.Take(filepath.Join(stateDirOf(c), id+lockSuffix)); err == nil {
 			_ = reportUnfinished(ctx, c, id)
 			l.Release()
 		}
@@ -57,7 +58,7 @@ func ReportUnfinished(ctx context.Context, c *admin.Client) {
 
 // reportUnfinished is ReportUnfinished for one backup, whose lock the caller holds.
 func reportUnfinished(ctx context.Context, c *admin.Client, id string) error {
-	if _, err := os.Stat(filepath.Join(folderOf(c), id+markSuffix)); errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(filepath.Join(stateDirOf(c), id+markSuffix)); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	st, err := c.Status(ctx)
@@ -72,7 +73,7 @@ func reportUnfinished(ctx context.Context, c *admin.Client, id string) error {
 		err = c.ReportBackup(ctx, admin.BackupReport{ID: id, Cause: causeUnfinished})
 	}
 	if err == nil {
-		unmark(c, id)
+		clearUnfinished(c, id)
 	}
 	return err
 }

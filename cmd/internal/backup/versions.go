@@ -42,11 +42,11 @@ func isVersion(s admin.Snapshot) bool {
 // The caller repeats it with its last result: the number of snapshots for which the work is done. A list of snapshots
 // makes all mounts flush, so it is fetched only when that number has changed.
 func UncoverVersions(ctx context.Context, c *admin.Client, done int) int {
-	entries, _ := os.ReadDir(folderOf(c))
+	entries, _ := os.ReadDir(stateDirOf(c))
 	locks := map[string]string{} // by the name of the snapshot
 	for _, e := range entries {
 		if id, ok := strings.CutSuffix(e.Name(), lockSuffix); ok {
-			locks[snapshotName(id)] = filepath.Join(folderOf(c), e.Name())
+			locks[snapshotName(id)] = filepath.Join(stateDirOf(c), e.Name())
 		}
 	}
 	if len(locks) == 0 {

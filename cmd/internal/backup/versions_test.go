@@ -30,8 +30,8 @@ func TestOnlyNewSnapshotsEndStandby(t *testing.T) {
 	c := admin.NewClient(data)
 	peer := &sleeper{Node: admintest.New(data, "/mnt/dfs")}
 	server, err := admin.NewServer(admin.Options{Data: data})
-	lock := filepath.Join(folderOf(c), "0123456789abcdef"+lockSuffix)
-	if err = errors.Join(err, os.Mkdir(folderOf(c), 0o700), os.WriteFile(lock, nil, 0o600)); err != nil {
+	lock := filepath.Join(stateDirOf(c), "0123456789abcdef"+lockSuffix)
+	if err = errors.Join(err, os.Mkdir(stateDirOf(c), 0o700), os.WriteFile(lock, nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	ended := make(chan error)

@@ -11,17 +11,17 @@ import (
 	"dfs/cmd/internal/table"
 )
 
-// JSON reports whether c was called with --json.
-func JSON(c *cobra.Command) bool {
+// WantsJSON reports whether c was called with --json.
+func WantsJSON(c *cobra.Command) bool {
 	on, _ := c.Flags().GetBool("json") // false if c has no such flag
 	return on
 }
 
-// Answer prints doc as JSON with --json. Otherwise it prints the output of text, in which tabs separate columns.
+// PrintResult prints doc as JSON with --json. Otherwise it prints the output of text, in which tabs separate columns.
 // That output passes through PrintableText.
-func Answer(c *cobra.Command, doc any, text func(w io.Writer)) error {
+func PrintResult(c *cobra.Command, doc any, text func(w io.Writer)) error {
 	out := c.OutOrStdout()
-	if JSON(c) {
+	if WantsJSON(c) {
 		return json.NewEncoder(out).Encode(doc)
 	}
 	var b strings.Builder

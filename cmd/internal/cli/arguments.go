@@ -9,16 +9,16 @@ import (
 	"dfs/net/fault"
 )
 
-// nameArguments makes c and all commands below it say which argument is missing, or one too many.
-func nameArguments(c *cobra.Command) {
+// explainArgErrors makes c and all commands below it say which argument is missing, or one too many.
+func explainArgErrors(c *cobra.Command) {
 	if check := c.Args; check != nil {
 		c.Args = func(c *cobra.Command, args []string) error {
 			err := check(c, args)
 			if err == nil || fault.NextStep(err) != "" { // the command's own check knows more
 				return err
 			}
-			if problem := wrongArguments(c.Use, args); problem != "" {
-				err = fault.New(below(c), fault.Invalid, "%s", problem)
+			if problem := describeArgProblem(c.Use, args); problem != "" {
+				err = fault.New(subcommandPath(c), fault.Invalid, "%s", problem)
 			}
 			next := strings.TrimSuffix(c.UseLine(), " [flags]")
 			if next == c.CommandPath() { // the command takes no arguments
@@ -28,19 +28,19 @@ func nameArguments(c *cobra.Command) {
 		}
 	}
 	for _, sub := range c.Commands() {
-		nameArguments(sub)
+		explainArgErrors(sub)
 	}
 }
 
-// below returns the path of c without the program's name.
-func below(c *cobra.Command) string {
+// subcommandPath returns the path of c without the program's name.
+func subcommandPath(c *cobra.Command) string {
 	_, path, _ := strings.Cut(c.CommandPath(), " ")
 	return path
 }
 
-// wrongArguments compares args with a usage line such as "set PATH LAYOUT" or "list [PATH]". It returns "" for usage
-// lines that offer a choice.
-func wrongArguments(use string, args []string) string {
+// describeArgProblem compares args with a usage line such as "set PATH LAYOUT" or "list [PATH]". It returns "" for
+// usage lines that offer a choice.
+func describeArgProblem(use string, args []string) string {
 	words := strings.Fields(use)[1:]
 	if slices.Contains(words, "|") {
 		return ""
@@ -79,8 +79,8 @@ func programOf(command string) string {
 	return ""
 }
 
-// Misplaced returns the commands of root that the other program would not recommend.
-func Misplaced(root *cobra.Command) (missing []string) {
+// UnlistedCommands returns the commands of root that the other program would not recommend.
+func UnlistedCommands(root *cobra.Command) (missing []string) {
 	for _, c := range root.Commands() {
 		if c.IsAvailableCommand() && c.Name() != "version" && !slices.Contains(commands[root.Name()], c.Name()) {
 			missing = append(missing, c.Name())
@@ -89,8 +89,8 @@ func Misplaced(root *cobra.Command) (missing []string) {
 	return missing
 }
 
-// verbs lists the commands below c, for people.
-func verbs(c *cobra.Command) string {
+// subcommandNames lists the commands below c, for people.
+func subcommandNames(c *cobra.Command) string {
 	var all []string
 	for _, sub := range c.Commands() {
 		if sub.IsAvailableCommand() && sub.Name() != "help" && sub.Name() != "completion" {
@@ -100,8 +100,8 @@ func verbs(c *cobra.Command) string {
 	return strings.Join(all, ", ")
 }
 
-// Section adds commands to c that stand together in its help, below a title.
-func Section(c *cobra.Command, title string, subs ...*cobra.Command) {
+// AddSection adds commands to c that stand together in its help, below a title.
+func AddSection(c *cobra.Command, title string, subs ...*cobra.Command) {
 	c.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
 	for _, sub := range subs {
 		sub.GroupID = title

@@ -52,8 +52,8 @@ type ExitError int
 
 func (e ExitError) Error() string { return fmt.Sprintf("exit code %d", int(e)) }
 
-// Coded gives err its own exit code, whatever its kind. Coded of nil is nil.
-func Coded(err error, code int) error {
+// WithExitCode gives err its own exit code, whatever its kind. WithExitCode of nil is nil.
+func WithExitCode(err error, code int) error {
 	if err == nil {
 		return nil
 	}
@@ -98,14 +98,14 @@ func PrintError(w io.Writer, program string, err error, args ...string) {
 	cause := strings.TrimPrefix(fault.Text(err), program+": ") // errors of the program itself begin with this word
 	next := fault.NextStep(err)
 	if next == "" {
-		next = nextStep(program, err)
+		next = defaultNextStep(program, err)
 	}
-	fmt.Fprintf(w, "%s: %s\nnext: %s\n", program, PrintableText(quoteBroken(cause, args)),
-		PrintableText(quoteBroken(next, args)))
+	fmt.Fprintf(w, "%s: %s\nnext: %s\n", program, PrintableText(quoteMultilineNames(cause, args)),
+		PrintableText(quoteMultilineNames(next, args)))
 }
 
-// nextStep returns a next step for errors without one.
-func nextStep(program string, err error) string {
+// defaultNextStep returns a next step for errors without one.
+func defaultNextStep(program string, err error) string {
 	switch fault.KindOf(err) {
 	case fault.Invalid:
 		return program + " --help"
@@ -141,17 +141,17 @@ func Main(ctx context.Context, root *cobra.Command, stderr io.Writer) int {
 	root.SetVersionTemplate(versionLine(root.Name()))
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		if args := c.Flags().Args(); len(args) > 0 && c.HasAvailableSubCommands() { // the flag is that command's
-			return unknown(c, args[0])
+			return unknownCommandError(c, args[0])
 		}
 		return Hint(AsUsage(err), "%s --help", c.CommandPath())
 	})
 
 	root.AddCommand(manualCommand())
-	nameArguments(root)
+	explainArgErrors(root)
 	human.MarkByType(root)
 
 	started := false
-	mark(root, &started)
+	trackStart(root, &started)
 	ran, err := root.ExecuteContextC(ctx)
 	if err != nil && !started && fault.KindOf(err) == fault.Other {
 		var c ExitError
@@ -178,7 +178,7 @@ func avoidCircularHint(ran *cobra.Command, err error) error {
 	}
 	next := fault.NextStep(err)
 	if next == "" {
-		next = nextStep(ran.Root().Name(), err)
+		next = defaultNextStep(ran.Root().Name(), err)
 	}
 	command, _, _ := strings.Cut(strings.NewReplacer(";", ",", ":", ",").Replace(next), ",")
 	if command != ran.CommandPath() {
@@ -203,8 +203,8 @@ func (u *usageError) Is(target error) bool { return target == fault.Invalid }
 
 func (u *usageError) Unwrap() error { return fault.Invalid }
 
-// mark records when a command's own code begins. Earlier failures are usage errors.
-func mark(c *cobra.Command, started *bool) {
+// trackStart records when a command's own code begins. Earlier failures are usage errors.
+func trackStart(c *cobra.Command, started *bool) {
 	if run := c.RunE; run != nil {
 		c.RunE = func(cmd *cobra.Command, args []string) error {
 			*started = true
@@ -212,7 +212,7 @@ func mark(c *cobra.Command, started *bool) {
 		}
 	}
 	for _, sub := range c.Commands() {
-		mark(sub, started)
+		trackStart(sub, started)
 	}
 }
 
@@ -221,10 +221,10 @@ func mark(c *cobra.Command, started *bool) {
 func Group(c *cobra.Command, subs ...*cobra.Command) *cobra.Command {
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if len(args) == 0 {
-			err := fault.New(c.Name(), fault.Invalid, "a command is missing: %s", verbs(c))
+			err := fault.New(c.Name(), fault.Invalid, "a command is missing: %s", subcommandNames(c))
 			return Hint(err, "%s --help", c.CommandPath())
 		}
-		return unknown(c, args[0], args[1:]...)
+		return unknownCommandError(c, args[0], args[1:]...)
 	}
 	c.Args = cobra.ArbitraryArgs
 	for _, sub := range subs {

@@ -96,7 +96,7 @@ func TestTheClosestCommandIsSuggested(t *testing.T) {
 		"stauts": "status", "statsu": "status", "STAUTS": "status", "sttus": "status", "stta": "stat", "sta": "stat",
 		"smi": "sim", "sme": "sem", "mme": "mem",
 	} {
-		if got := fault.NextStep(unknown(root, word)); got != "dfsx "+want {
+		if got := fault.NextStep(unknownCommandError(root, word)); got != "dfsx "+want {
 			t.Errorf("%s: got %q, want %s", word, got, want)
 		}
 	}

@@ -55,8 +55,8 @@ type roffWriter struct{ strings.Builder }
 
 func (w *roffWriter) line(format string, args ...any) { fmt.Fprintf(w, format+"\n", args...) }
 
-// escape quotes text so that roff prints it unchanged.
-func escape(text string) string {
+// escapeRoff quotes text so that roff prints it unchanged.
+func escapeRoff(text string) string {
 	text = strings.NewReplacer(`\`, `\e`, "-", `\-`, "'", `\(aq`, "`", "\\`", "^", `\(ha`, "~", `\(ti`).Replace(text)
 	if strings.HasPrefix(text, ".") {
 		text = `\&` + text
@@ -64,7 +64,7 @@ func escape(text string) string {
 	return text
 }
 
-func (w *roffWriter) text(text string) { w.line("%s", escape(text)) }
+func (w *roffWriter) text(text string) { w.line("%s", escapeRoff(text)) }
 
 // prose writes a help text. Indented lines stay as they are, and the others become paragraphs.
 func (w *roffWriter) prose(text string) {
@@ -87,7 +87,7 @@ func (w *roffWriter) prose(text string) {
 }
 
 func (w *roffWriter) command(c ManualEntry) {
-	w.line(`.SS "%s"`, strings.ReplaceAll(escape(strings.TrimSuffix(c.Usage, " [flags]")), `"`, `\(dq`))
+	w.line(`.SS "%s"`, strings.ReplaceAll(escapeRoff(strings.TrimSuffix(c.Usage, " [flags]")), `"`, `\(dq`))
 	if c.Long == "" {
 		w.text(c.Short)
 	} else {
@@ -111,7 +111,7 @@ func (w *roffWriter) flags(flags []ManualFlag) {
 		if f.Value != "" {
 			name += " " + f.Value
 		}
-		w.line(".TP\n.B %s", escape(name))
+		w.line(".TP\n.B %s", escapeRoff(name))
 		usage := f.Usage
 		if f.Default != "" {
 			usage += " [" + f.Default + "]"

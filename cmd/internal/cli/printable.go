@@ -41,8 +41,9 @@ func PrintableText(text string) string {
 	})
 }
 
-// quoteBroken quotes those names of the paths in args that have tabs or line breaks, wherever text repeats them.
-func quoteBroken(text string, args []string) string {
+// quoteMultilineNames quotes those names of the paths in args that have tabs or line breaks, wherever text repeats
+// them.
+func quoteMultilineNames(text string, args []string) string {
 	for _, arg := range args {
 		for name := range strings.SplitSeq(arg, "/") {
 			if strings.ContainsAny(name, "\t\n") && strings.TrimSpace(name) != "" {

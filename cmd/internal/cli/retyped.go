@@ -9,8 +9,9 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Retyped returns a line for the shell that corrects the user's: command, the flags that the user gave to c, and args.
-func Retyped(c *cobra.Command, command string, args ...string) string {
+// CorrectedCommand returns a line for the shell that corrects the user's: command, the flags that the user gave to c,
+// and args.
+func CorrectedCommand(c *cobra.Command, command string, args ...string) string {
 	line := []string{command}
 	c.Flags().Visit(func(f *pflag.Flag) {
 		values := []string{f.Value.String()}
@@ -20,16 +21,16 @@ func Retyped(c *cobra.Command, command string, args ...string) string {
 		for _, v := range values {
 			switch f.NoOptDefVal {
 			case "":
-				line = append(line, "--"+f.Name, Quoted(v))
+				line = append(line, "--"+f.Name, ShellQuote(v))
 			case v:
 				line = append(line, "--"+f.Name)
 			default:
-				line = append(line, "--"+f.Name+"="+Quoted(v))
+				line = append(line, "--"+f.Name+"="+ShellQuote(v))
 			}
 		}
 	})
 	for _, arg := range args {
-		line = append(line, Quoted(arg))
+		line = append(line, ShellQuote(arg))
 	}
 	return strings.Join(line, " ")
 }
@@ -43,8 +44,8 @@ func Arguments(c *cobra.Command) []string {
 	return args
 }
 
-// Quoted quotes a word for a shell if it needs that. The result is safe to print.
-func Quoted(word string) string {
+// ShellQuote quotes a word for a shell if it needs that. The result is safe to print.
+func ShellQuote(word string) string {
 	if escaped := Printable(word); escaped != word {
 		return "$'" + strings.ReplaceAll(escaped[1:len(escaped)-1], "'", `\'`) + "'"
 	}

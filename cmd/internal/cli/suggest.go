@@ -9,13 +9,15 @@ import (
 	"dfs/net/fault"
 )
 
-// unknown returns the error for a word that is none of c's commands. Its next step is the command that the user has
-// probably meant, or else the help: a wrong guess is worse than none. args are the arguments after the word.
-func unknown(c *cobra.Command, word string, args ...string) error {
+// unknownCommandError returns the error for a word that is none of c's commands. Its next step is the command that the
+// user has probably meant, or else the help: a wrong guess is worse than none. args are the arguments after the word.
+func unknownCommandError(c *cobra.Command, word string, args ...string) error {
 	err := fault.New(c.Name(), fault.Invalid, "unknown command %q", word)
 	word = strings.ToLower(word)
-	meant := func(sub *cobra.Command) error { return Hint(err, "%s", Retyped(c, sub.CommandPath(), args...)) }
-	if sub := child(c, word); sub != nil {
+	meant := func(sub *cobra.Command) error {
+		return Hint(err, "%s", CorrectedCommand(c, sub.CommandPath(), args...))
+	}
+	if sub := findSubcommand(c, word); sub != nil {
 		return meant(sub)
 	}
 
@@ -23,16 +25,16 @@ func unknown(c *cobra.Command, word string, args ...string) error {
 		if program := programOf(word); program != "" && program != c.Name() {
 			return Hint(err, "%s %s", program, word)
 		}
-		if next := habitOf(word); next != "" {
+		if next := foreignCommandHint(word); next != "" {
 			return Hint(err, "%s", next)
 		}
 	}
 
-	if sub := synonym(c, word); sub != nil {
+	if sub := findSynonym(c, word); sub != nil {
 		return meant(sub)
 	}
 
-	switch owners := withoutNoun(c, word); {
+	switch owners := findWithoutNoun(c, word); {
 	case len(owners) == 1:
 		return meant(owners[0])
 	case len(owners) == 2:
@@ -40,15 +42,15 @@ func unknown(c *cobra.Command, word string, args ...string) error {
 	case len(owners) == 3:
 		return Hint(err, "%s, %s, or %s", owners[0].CommandPath(), owners[1].CommandPath(), owners[2].CommandPath())
 	case len(owners) == 0:
-		if sub := mistyped(c, word); sub != nil {
+		if sub := findMistyped(c, word); sub != nil {
 			return meant(sub)
 		}
 	}
 	return Hint(err, "%s --help", c.CommandPath())
 }
 
-// child returns the visible command of c with a name, or nil.
-func child(c *cobra.Command, name string) *cobra.Command {
+// findSubcommand returns the visible command of c with a name, or nil.
+func findSubcommand(c *cobra.Command, name string) *cobra.Command {
 	for _, sub := range c.Commands() {
 		if (sub.Name() == name || sub.HasAlias(name)) && sub.IsAvailableCommand() {
 			return sub
@@ -88,8 +90,8 @@ var habits = []struct{ words, next string }{
 	{"ls cp mv rm mkdir cat copy", "use ls, cp and the like on the mount: it is a directory"},
 }
 
-// habitOf returns the next step for a word of habits, or "".
-func habitOf(word string) string {
+// foreignCommandHint returns the next step for a word of habits, or "".
+func foreignCommandHint(word string) string {
 	for _, h := range habits {
 		if slices.Contains(strings.Fields(h.words), word) {
 			return h.next
@@ -106,15 +108,15 @@ var synonyms = []string{
 	"empty clear purge",
 }
 
-// synonym returns the command of a noun that means the same as word, or nil.
-func synonym(noun *cobra.Command, word string) *cobra.Command {
+// findSynonym returns the command of a noun that means the same as word, or nil.
+func findSynonym(noun *cobra.Command, word string) *cobra.Command {
 	for _, same := range synonyms {
 		verbs := strings.Fields(same)
 		if !noun.HasParent() || !slices.Contains(verbs, word) {
 			continue
 		}
 		for _, verb := range verbs {
-			if sub := child(noun, verb); sub != nil {
+			if sub := findSubcommand(noun, verb); sub != nil {
 				return sub
 			}
 		}
@@ -122,26 +124,26 @@ func synonym(noun *cobra.Command, word string) *cobra.Command {
 	return nil
 }
 
-// withoutNoun returns the commands that word names if the noun before it was left out.
-func withoutNoun(c *cobra.Command, word string) (all []*cobra.Command) {
+// findWithoutNoun returns the commands that word names if the noun before it was left out.
+func findWithoutNoun(c *cobra.Command, word string) (all []*cobra.Command) {
 	for _, noun := range c.Commands() {
-		if sub := child(noun, word); sub != nil && noun.IsAvailableCommand() {
+		if sub := findSubcommand(noun, word); sub != nil && noun.IsAvailableCommand() {
 			all = append(all, sub)
 		}
 	}
 	return all
 }
 
-// mistyped returns the command of c that word is a slip or the beginning of, or nil. A word of one or two letters is
-// too near to everything. Two slips are accepted only in a long word with the right first letter.
-func mistyped(c *cobra.Command, word string) (best *cobra.Command) {
+// findMistyped returns the command of c that word is a slip or the beginning of, or nil. A word of one or two letters
+// is too near to everything. Two slips are accepted only in a long word with the right first letter.
+func findMistyped(c *cobra.Command, word string) (best *cobra.Command) {
 	if len(word) < 3 || len(word) > 40 {
 		return nil
 	}
 	least := 0
 	for _, sub := range c.Commands() {
 		name := sub.Name()
-		n := Slips(word, name)
+		n := EditDistance(word, name)
 		sameFirst := word[0] == name[0]
 		near := (n == 1 && (sameFirst || len(word) > 4)) || (n == 2 && sameFirst && len(word) > 5)
 		if !sub.IsAvailableCommand() || (!near && !strings.HasPrefix(name, word)) {
@@ -155,8 +157,9 @@ func mistyped(c *cobra.Command, word string) (best *cobra.Command) {
 	return best
 }
 
-// Slips counts the letters that must be added, removed, replaced or swapped with their neighbour to turn a into b.
-func Slips(a, b string) int {
+// EditDistance counts the letters that must be added, removed, replaced or swapped with their neighbour to turn a into
+// b.
+func EditDistance(a, b string) int {
 	d := make([][]int, len(a)+1)
 	for i := range d {
 		d[i] = make([]int, len(b)+1)

@@ -17,31 +17,32 @@ import (
 	"dfs/net/fault/oserr"
 )
 
-// change answers a request that changes the name in its path.
-func (s *Server) change(w http.ResponseWriter, r *http.Request, fn func(root *os.Root, name string) error) {
-	root, err := s.drive()
+// changePath answers a request that changes the name in its path.
+func (s *Server) changePath(w http.ResponseWriter, r *http.Request, fn func(root *os.Root, name string) error) {
+	root, err := s.openDrive()
 	if err != nil {
-		filepage.Refuse(w, err)
+		filepage.WriteError(w, err)
 		return
 	}
 	defer root.Close()
-	if name := inside(r); name == "." {
+	if name := requestPath(r); name == "." {
 		err = filepage.BadRequestError("that is the whole drive")
 	} else {
 		err = fn(root, name)
 	}
 	if err != nil {
-		filepage.Refuse(w, err)
+		filepage.WriteError(w, err)
 		return
 	}
 	w.WriteHeader(http.StatusNoContent)
 }
 
-// move gives a name the path ?to. Only with ?replace does it take the place of a file, and never that of a directory.
-func (s *Server) move(w http.ResponseWriter, r *http.Request) {
+// handleMove gives a name the path ?to. Only with ?replace does it take the place of a file, and never that of a
+// directory.
+func (s *Server) handleMove(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
-	s.change(w, r, func(root *os.Root, from string) error {
-		to := filepage.RespellTarget(root, from, filepage.Relative(q.Get("to")))
+	s.changePath(w, r, func(root *os.Root, from string) error {
+		to := filepage.RespellTarget(root, from, filepage.CleanRelative(q.Get("to")))
 		switch {
 		case to == ".":
 			return filepage.BadRequestError("the new name is missing")
@@ -69,7 +70,7 @@ func (s *Server) move(w http.ResponseWriter, r *http.Request) {
 }
 
 func rename(root *os.Root, from, to string, replace bool) error {
-	switch err := renameAnew(root, from, to); {
+	switch err := renameNoReplace(root, from, to); {
 	case !errors.Is(err, fs.ErrExist):
 		return err
 	case isDir(root, from) || isDir(root, to):
@@ -95,9 +96,9 @@ func leadsTo(root *os.Root, from, to string) bool {
 	return err == nil && terr == nil && os.SameFile(source, target)
 }
 
-// remove deletes a name. Only with ?all does it delete a directory that is not empty. It follows no links.
-func (s *Server) remove(w http.ResponseWriter, r *http.Request) {
-	s.change(w, r, func(root *os.Root, name string) error {
+// handleRemove deletes a name. Only with ?all does it delete a directory that is not empty. It follows no links.
+func (s *Server) handleRemove(w http.ResponseWriter, r *http.Request) {
+	s.changePath(w, r, func(root *os.Root, name string) error {
 		if _, err := root.Lstat(name); err != nil || !r.URL.Query().Has("all") {
 			return root.Remove(name) // unlike RemoveAll, it reports a missing name
 		}

@@ -77,33 +77,33 @@ const (
 
 // New makes a server.
 func New(o Options) *Server {
-	s := &Server{o: o, logins: newLogins(), commands: make(chan struct{}, mostCommands), files: filepage.New()}
-	s.feeds = newFeeds(s)
+	s := &Server{o: o, logins: newLoginStore(), commands: make(chan struct{}, mostCommands), files: filepage.New()}
+	s.feeds = newFeedCache(s)
 
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /login/{key}", s.login)
-	mux.HandleFunc("POST /login/{key}", s.login)
-	mux.Handle("POST /lab", s.requireSession(s.lab))
-	mux.Handle("POST /text", s.requireSession(text))
+	mux.HandleFunc("GET /login/{key}", s.handleLogin)
+	mux.HandleFunc("POST /login/{key}", s.handleLogin)
+	mux.Handle("POST /lab", s.requireSession(s.handleLab))
+	mux.Handle("POST /text", s.requireSession(handleText))
 
 	if o.Mount != nil {
-		mux.Handle("POST /run", s.requireSession(s.run))
+		mux.Handle("POST /run", s.requireSession(s.handleRun))
 		mux.Handle("GET /live", s.requireSession(s.feeds.serve))
-		mux.Handle("GET /follow", s.requireSession(s.follow))
+		mux.Handle("GET /follow", s.requireSession(s.handleFollow))
 		for _, pattern := range filepage.Patterns() {
-			mux.Handle(pattern, s.requireSession(s.browse))
+			mux.Handle(pattern, s.requireSession(s.handleBrowse))
 		}
-		mux.Handle("POST /move/{path...}", s.requireSession(s.move))
-		mux.Handle("DELETE /file/{path...}", s.requireSession(s.remove))
-		mux.Handle("PUT /file/{path...}", s.requireSession(s.upload))
-		mux.Handle("POST /folder/{path...}", s.requireSession(s.makeFolder))
+		mux.Handle("POST /move/{path...}", s.requireSession(s.handleMove))
+		mux.Handle("DELETE /file/{path...}", s.requireSession(s.handleRemove))
+		mux.Handle("PUT /file/{path...}", s.requireSession(s.handleUpload))
+		mux.Handle("POST /folder/{path...}", s.requireSession(s.handleMakeFolder))
 		mux.Handle("GET /whole/{path...}", s.withFiles(getWhole))
 		mux.Handle("PUT /whole/{path...}", s.withFiles(s.putWhole))
-		mux.Handle("POST /drop/{name}", s.withFiles(s.drop))
+		mux.Handle("POST /drop/{name}", s.withFiles(s.handleDrop))
 	}
 
-	mux.Handle("GET /about", s.requireSession(s.about))
-	mux.Handle("GET /{file...}", s.requireSession(s.page))
+	mux.Handle("GET /about", s.requireSession(s.handleAbout))
+	mux.Handle("GET /{file...}", s.requireSession(s.handlePage))
 
 	same := http.NewCrossOriginProtection()
 	s.handler = s.guard(same.Handler(mux))
@@ -160,22 +160,22 @@ func (s *Server) guard(next http.Handler) http.Handler {
 	})
 }
 
-// about tells the page which views it can show.
-func (s *Server) about(w http.ResponseWriter, _ *http.Request) {
+// handleAbout tells the page which views it can show.
+func (s *Server) handleAbout(w http.ResponseWriter, _ *http.Request) {
 	if s.o.Mount == nil {
-		write(w, map[string]bool{"lab": true})
+		writeJSON(w, map[string]bool{"lab": true})
 		return
 	}
 	_, err := s.o.Mount()
 	about := map[string]any{"lab": false, "mounted": err == nil, "dev_peers": s.o.DevPeers}
 	if s.o.Sample != "" {
-		about["sample"] = linkOf(s.o.Sample)
+		about["sample"] = escapePath(s.o.Sample)
 	}
-	write(w, about)
+	writeJSON(w, about)
 }
 
-// page serves the embedded files.
-func (s *Server) page(w http.ResponseWriter, r *http.Request) {
+// handlePage serves the embedded files.
+func (s *Server) handlePage(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("file")
 	name = cmp.Or(name, "index.html")
 	if _, err := fs.Stat(pages, "page/"+name); err != nil {

@@ -59,7 +59,7 @@ func serve(t *testing.T, o Options) page {
 	p.url = served.URL
 	jar, _ := cookiejar.New(nil)
 	p.client = &http.Client{Jar: jar}
-	if code, _ := p.ask(http.MethodGet, p.s.Link(), ""); code != http.StatusOK {
+	if code, _ := p.ask(http.MethodGet, p.s.NewLoginLink(), ""); code != http.StatusOK {
 		t.Fatalf("the link does not open: %d", code)
 	}
 	return p
@@ -94,7 +94,7 @@ func TestOnlyWhoOpenedALinkComesIn(t *testing.T) {
 	if code, text := p.ask(http.MethodGet, "/", ""); code != http.StatusOK || !strings.Contains(text, "app.js") {
 		t.Errorf("with a session: %d", code)
 	}
-	link := p.s.Link()
+	link := p.s.NewLoginLink()
 	p.ask(http.MethodGet, link, "")
 	stranger := p
 	stranger.client = &http.Client{}
@@ -197,7 +197,7 @@ func TestOtherMachinesNeedThePassword(t *testing.T) {
 		s.handler.ServeHTTP(w, r)
 		return w
 	}
-	link := s.Link()
+	link := s.NewLoginLink()
 	if w := ask(http.MethodGet, link, "", ""); w.Code != 200 || len(w.Result().Cookies()) != 0 {
 		t.Errorf("the link alone: %d %v", w.Code, w.Result().Cookies())
 	}
@@ -208,7 +208,7 @@ func TestOtherMachinesNeedThePassword(t *testing.T) {
 	if w := ask(http.MethodPost, link, "password=secret", ""); w.Code != 200 || len(w.Result().Cookies()) != 1 {
 		t.Errorf("the password: %d", w.Code)
 	}
-	link = s.Link()
+	link = s.NewLoginLink()
 	for range mostMisses {
 		ask(http.MethodPost, link, "password=wrong", "")
 	}
@@ -348,16 +348,16 @@ func TestDocumentsOfAPart(t *testing.T) {
 	if err := os.Mkdir(filepath.Join(p.drive, "a b"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	dir, _ := topicOf("directory:a%20b")
+	dir, _ := parseTopic("directory:a%20b")
 	before, _ := p.s.feeds.get(t.Context(), dir)
 	if err := os.Chtimes(filepath.Join(p.drive, "a b"), time.Unix(1, 0), time.Unix(1, 0)); err != nil {
 		t.Fatal(err)
 	}
-	if after := p.s.feeds.ask(t.Context(), dir); before.Code != 0 || after.Out == before.Out ||
+	if after := p.s.feeds.fetch(t.Context(), dir); before.Code != 0 || after.Out == before.Out ||
 		after.Out != "1000000000" {
 		t.Errorf("before %v, after %v", before, after)
 	}
-	keys, ok := topicOf("keys:-a:b")
+	keys, ok := parseTopic("keys:-a:b")
 	if got, _ := p.s.feeds.get(t.Context(), keys); !ok || !strings.Contains(got.Out, `"--json","--","-a:b"`) {
 		t.Errorf("keys: %v %v", ok, got)
 	}
@@ -452,7 +452,7 @@ func TestAnInterruptedUploadLeavesNoFile(t *testing.T) {
 	ended := make(chan error)
 	go func() { ended <- p.s.Serve(ctx, l) }()
 	p.url = "http://" + l.Addr().String()
-	p.ask(http.MethodGet, p.s.Link(), "")
+	p.ask(http.MethodGet, p.s.NewLoginLink(), "")
 	body, more := io.Pipe()
 	defer more.Close()
 	r, err := http.NewRequest(http.MethodPut, p.url+"/file/large", body)

@@ -28,9 +28,9 @@ const (
 	largestUnit = blockstore.MaxBlocks * blockstore.Size
 )
 
-// drop stores a file in a new private folder with the layout of ?policy, ?copies and ?unit. The header Drive-Path of
-// the answer has its path, written as in a link.
-func (s *Server) drop(w http.ResponseWriter, r *http.Request, files FileTransfer) error {
+// handleDrop stores a file in a new private folder with the layout of ?policy, ?copies and ?unit. The header Drive-Path
+// of the answer has its path, written as in a link.
+func (s *Server) handleDrop(w http.ResponseWriter, r *http.Request, files FileTransfer) error {
 	ctx := r.Context()
 	name := r.PathValue("name")
 	if name == "." || name == ".." || strings.ContainsAny(name, "/\x00"+string(filepath.Separator)) {
@@ -41,13 +41,13 @@ func (s *Server) drop(w http.ResponseWriter, r *http.Request, files FileTransfer
 	if err != nil {
 		return err
 	}
-	dir, err := s.dropFolder(ctx, files)
+	dir, err := s.makeDropFolder(ctx, files)
 	if err != nil {
 		return err
 	}
 
 	file := path.Join(dir, name)
-	_, err = s.doAt(ctx, dir, "layout", "set", "{}", layout)
+	_, err = s.runCommandAt(ctx, dir, "layout", "set", "{}", layout)
 	if err == nil {
 		ask := admin.FileAsk{Path: admin.Path(file), Mode: 0o600, Umask: 0o077, Size: r.ContentLength}
 		err = files.PutFile(ctx, ask, r.Body)
@@ -57,7 +57,7 @@ func (s *Server) drop(w http.ResponseWriter, r *http.Request, files FileTransfer
 		return err
 	}
 
-	w.Header().Set("Drive-Path", linkOf(file))
+	w.Header().Set("Drive-Path", escapePath(file))
 	w.WriteHeader(http.StatusCreated)
 	return nil
 }
@@ -75,8 +75,8 @@ func dropLayout(q url.Values, size int64) (string, error) {
 	return fmt.Sprintf("copies=%d,policy=%s,unit=%d", copies, q.Get("policy"), unit), nil
 }
 
-// dropFolder makes the folder of a drop at the top of the drive, or else in the one that setup gives each person.
-func (s *Server) dropFolder(ctx context.Context, files FileTransfer) (string, error) {
+// makeDropFolder makes the folder of a drop at the top of the drive, or else in the one that setup gives each person.
+func (s *Server) makeDropFolder(ctx context.Context, files FileTransfer) (string, error) {
 	dir := time.Now().Format("/drop-20060102-150405-") + strings.ToLower(rand.Text()[:4])
 	err := s.makePrivate(ctx, files, dir)
 	if !errors.Is(err, fault.Permission) {
@@ -96,7 +96,7 @@ func (s *Server) makePrivate(ctx context.Context, files FileTransfer, dir string
 		return err
 	}
 	var st admin.FileStat
-	out, err := s.doAt(ctx, dir, "stat", "{}", "--json")
+	out, err := s.runCommandAt(ctx, dir, "stat", "{}", "--json")
 	if err == nil {
 		err = json.Unmarshal([]byte(out), &st)
 	}
@@ -121,19 +121,19 @@ func removeEmpty(ctx context.Context, files FileTransfer, dir string) {
 	}
 }
 
-// doAt runs a command in which {} stands for a path in the drive, and returns its output.
-func (s *Server) doAt(ctx context.Context, name string, args ...string) (string, error) {
-	full, err := s.full(linkOf(name))
+// runCommandAt runs a command in which {} stands for a path in the drive, and returns its output.
+func (s *Server) runCommandAt(ctx context.Context, name string, args ...string) (string, error) {
+	full, err := s.commandPath(escapePath(name))
 	if err != nil {
 		return "", err
 	}
 	args[slices.Index(args, "{}")] = full
-	a := s.do(ctx, args, "")
+	a := s.runCommand(ctx, args, "")
 	if a.Code != 0 {
 		return "", filepage.BadRequestError(a.Err)
 	}
 	return a.Out, nil
 }
 
-// linkOf writes a path that begins with a slash as in a link.
-func linkOf(name string) string { return (&url.URL{Path: name}).EscapedPath()[1:] }
+// escapePath writes a path that begins with a slash as in a link.
+func escapePath(name string) string { return (&url.URL{Path: name}).EscapedPath()[1:] }

@@ -17,8 +17,8 @@ import (
 	"dfs/net/fault"
 )
 
-// drive opens the mounted drive. No name leads out of it, also not by way of links.
-func (s *Server) drive() (*os.Root, error) {
+// openDrive opens the mounted drive. No name leads out of it, also not by way of links.
+func (s *Server) openDrive() (*os.Root, error) {
 	point, err := s.o.Mount()
 	if err != nil {
 		return nil, err
@@ -26,11 +26,11 @@ func (s *Server) drive() (*os.Root, error) {
 	return os.OpenRoot(point + string(filepath.Separator)) // "X:" alone is where a program is on that drive
 }
 
-// inside returns the path of a request, relative to the drive.
-func inside(r *http.Request) string { return filepage.Relative(r.PathValue("path")) }
+// requestPath returns the path of a request, relative to the drive.
+func requestPath(r *http.Request) string { return filepage.CleanRelative(r.PathValue("path")) }
 
-// full returns how commands name a file. Its path is written as in a link, because JSON cannot carry all names.
-func (s *Server) full(link string) (string, error) {
+// commandPath returns how commands name a file. Its path is written as in a link, because JSON cannot carry all names.
+func (s *Server) commandPath(link string) (string, error) {
 	name, err := url.PathUnescape(link)
 	if err != nil {
 		return "", fault.WrapKind("open "+link, fault.Invalid, err)
@@ -39,43 +39,43 @@ func (s *Server) full(link string) (string, error) {
 	if errors.Is(err, ErrNoMount) {
 		return path.Join("/", name), nil
 	}
-	return filepath.Join(point, filepath.FromSlash(filepage.Relative(name))), err
+	return filepath.Join(point, filepath.FromSlash(filepage.CleanRelative(name))), err
 }
 
-// namesIn returns a value that changes whenever the names in a directory change.
-func (s *Server) namesIn(link string) commandResult {
+// dirVersion returns a value that changes whenever the names in a directory change.
+func (s *Server) dirVersion(link string) commandResult {
 	name, err := url.PathUnescape(link)
 	if err != nil {
 		return commandResult{Code: 1, Err: err.Error()}
 	}
-	root, err := s.drive()
+	root, err := s.openDrive()
 	if err != nil {
 		return commandResult{Code: 1, Err: err.Error()}
 	}
 	defer root.Close()
-	info, err := root.Stat(filepage.Relative(name))
+	info, err := root.Stat(filepage.CleanRelative(name))
 	if err != nil {
 		return commandResult{Code: 1, Err: err.Error()}
 	}
 	return commandResult{Out: strconv.FormatInt(info.ModTime().UnixNano(), 10)}
 }
 
-// browse passes a request on to the page for files.
-func (s *Server) browse(w http.ResponseWriter, r *http.Request) {
-	root, err := s.drive()
+// handleBrowse passes a request on to the page for files.
+func (s *Server) handleBrowse(w http.ResponseWriter, r *http.Request) {
+	root, err := s.openDrive()
 	if err != nil {
-		filepage.Refuse(w, err)
+		filepage.WriteError(w, err)
 		return
 	}
 	defer root.Close()
 	s.files.Serve(w, r, filepage.Scope{Root: root, Prefix: "/", Title: "Drive", History: true, Dashboard: true})
 }
 
-// upload writes a file. Its name appears once all bytes are there. Without ?replace an existing file stays.
-func (s *Server) upload(w http.ResponseWriter, r *http.Request) {
-	root, err := s.drive()
+// handleUpload writes a file. Its name appears once all bytes are there. Without ?replace an existing file stays.
+func (s *Server) handleUpload(w http.ResponseWriter, r *http.Request) {
+	root, err := s.openDrive()
 	if err != nil {
-		filepage.Refuse(w, err)
+		filepage.WriteError(w, err)
 		return
 	}
 	defer root.Close()
@@ -83,16 +83,16 @@ func (s *Server) upload(w http.ResponseWriter, r *http.Request) {
 	s.uploads.RLock()
 	defer s.uploads.RUnlock()
 
-	name := filepage.Respell(root, inside(r))
+	name := filepage.Respell(root, requestPath(r))
 	replace := r.URL.Query().Has("replace")
 	old, err := root.Lstat(name)
 	if err == nil && !replace {
-		filepage.Refuse(w, fs.ErrExist)
+		filepage.WriteError(w, fs.ErrExist)
 		return
 	}
 
 	part := path.Join(path.Dir(name), cluster.UploadPrefix+rand.Text())
-	err = receive(root, part, r.Body, old)
+	err = receiveFile(root, part, r.Body, old)
 	switch {
 	case err != nil:
 	case replace:
@@ -104,15 +104,15 @@ func (s *Server) upload(w http.ResponseWriter, r *http.Request) {
 	}
 	if err != nil {
 		_ = root.Remove(part)
-		filepage.Refuse(w, err)
+		filepage.WriteError(w, err)
 		return
 	}
 	w.WriteHeader(http.StatusCreated)
 }
 
-// receive writes a new file and makes it durable. If it is to replace the file old, it gets the mode of that file, and
-// its owner as far as this user may give files away.
-func receive(root *os.Root, name string, from io.Reader, old fs.FileInfo) error {
+// receiveFile writes a new file and makes it durable. If it is to replace the file old, it gets the mode of that file,
+// and its owner as far as this user may give files away.
+func receiveFile(root *os.Root, name string, from io.Reader, old fs.FileInfo) error {
 	mode := fs.FileMode(0o666)
 	inherits := old != nil && old.Mode().IsRegular()
 	if inherits {
@@ -135,15 +135,15 @@ func receive(root *os.Root, name string, from io.Reader, old fs.FileInfo) error 
 	return errors.Join(err, f.Close())
 }
 
-func (s *Server) makeFolder(w http.ResponseWriter, r *http.Request) {
-	root, err := s.drive()
+func (s *Server) handleMakeFolder(w http.ResponseWriter, r *http.Request) {
+	root, err := s.openDrive()
 	if err != nil {
-		filepage.Refuse(w, err)
+		filepage.WriteError(w, err)
 		return
 	}
 	defer root.Close()
-	if err := root.Mkdir(filepage.Respell(root, inside(r)), 0o777); err != nil {
-		filepage.Refuse(w, err)
+	if err := root.Mkdir(filepage.Respell(root, requestPath(r)), 0o777); err != nil {
+		filepage.WriteError(w, err)
 		return
 	}
 	w.WriteHeader(http.StatusCreated)

@@ -91,8 +91,8 @@ func (r *labRequest) args() (args []string, wrong string) {
 	return args, ""
 }
 
-// text answers with the text of a file from an editor or a spreadsheet, as the simulators read it.
-func text(w http.ResponseWriter, r *http.Request) {
+// handleText answers with the text of a file from an editor or a spreadsheet, as the simulators read it.
+func handleText(w http.ResponseWriter, r *http.Request) {
 	t, err := trace.Text(http.MaxBytesReader(w, r.Body, mostAsked/2))
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
@@ -102,10 +102,10 @@ func text(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.WriteString(w, strings.ToValidUTF8(t, "\uFFFD"))
 }
 
-// lab runs a simulator of dfsctl.
-func (s *Server) lab(w http.ResponseWriter, r *http.Request) {
+// handleLab runs a simulator of dfsctl.
+func (s *Server) handleLab(w http.ResponseWriter, r *http.Request) {
 	var p labRequest
-	if !read(w, r, &p) {
+	if !readJSON(w, r, &p) {
 		return
 	}
 	args, wrong := p.args()
@@ -138,14 +138,14 @@ func (s *Server) lab(w http.ResponseWriter, r *http.Request) {
 		more = append(more, "--step")
 	}
 
-	got := s.do(ctx, append(slices.Clone(args), more...), problem)
+	got := s.runCommand(ctx, append(slices.Clone(args), more...), problem)
 	a.Code = got.Code
 	a.Err = got.Err
 	if got.Code == 0 && json.Valid([]byte(got.Out)) {
 		a.Result = json.RawMessage(got.Out)
 	}
 	if whole && got.Code == 0 {
-		a.Picture = s.do(ctx, append(args, "--svg=-"), problem).Out
+		a.Picture = s.runCommand(ctx, append(args, "--svg=-"), problem).Out
 	}
-	write(w, a)
+	writeJSON(w, a)
 }

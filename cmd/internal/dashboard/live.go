@@ -68,12 +68,12 @@ type cachedFeed struct {
 	sum    uint64
 }
 
-func newFeeds(s *Server) *feedCache {
+func newFeedCache(s *Server) *feedCache {
 	return &feedCache{s: s, seed: maphash.MakeSeed(), docs: map[feedTopic]*cachedFeed{}}
 }
 
-// topicOf reads a document as a page names it: NAME, keys:PREFIX or directory:PATH, the last written as in a link.
-func topicOf(text string) (t feedTopic, ok bool) {
+// parseTopic reads a document as a page names it: NAME, keys:PREFIX or directory:PATH, the last written as in a link.
+func parseTopic(text string) (t feedTopic, ok bool) {
 	t.name, t.of, ok = strings.Cut(text, ":")
 	if !ok {
 		return t, shown[t.name] != nil
@@ -81,8 +81,8 @@ func topicOf(text string) (t feedTopic, ok bool) {
 	return t, t.name == "keys" || t.name == directory
 }
 
-// feed returns the state of a document, and drops documents that no page shows any more.
-func (f *feedCache) feed(t feedTopic) *cachedFeed {
+// feedFor returns the state of a document, and drops documents that no page shows any more.
+func (f *feedCache) feedFor(t feedTopic) *cachedFeed {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	now := time.Now()
@@ -98,7 +98,7 @@ func (f *feedCache) feed(t feedTopic) *cachedFeed {
 
 // get returns the newest document and a number that changes with it.
 func (f *feedCache) get(ctx context.Context, t feedTopic) (commandResult, uint64) {
-	d := f.feed(t)
+	d := f.feedFor(t)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	began := time.Now()
@@ -108,7 +108,7 @@ func (f *feedCache) get(ctx context.Context, t feedTopic) (commandResult, uint64
 
 	bounded, cancel := context.WithTimeout(ctx, silentAfter)
 	defer cancel()
-	a := f.ask(bounded, t)
+	a := f.fetch(bounded, t)
 	switch {
 	case ctx.Err() != nil: // the page was closed, which says nothing about the cluster
 		return d.answer, d.sum
@@ -123,15 +123,15 @@ func (f *feedCache) get(ctx context.Context, t feedTopic) (commandResult, uint64
 	return d.answer, d.sum
 }
 
-func (f *feedCache) ask(ctx context.Context, t feedTopic) commandResult {
+func (f *feedCache) fetch(ctx context.Context, t feedTopic) commandResult {
 	if t.name == directory {
-		return f.s.namesIn(t.of)
+		return f.s.dirVersion(t.of)
 	}
 	args := append(slices.Clone(shown[t.name]), "--json")
 	if t.of != "" {
 		args = append(args, "--", t.of)
 	}
-	return f.s.do(ctx, args, "")
+	return f.s.runCommand(ctx, args, "")
 }
 
 // feedUpdate is a document that has changed.
@@ -160,7 +160,7 @@ func (f *feedCache) watch(ctx context.Context, t feedTopic, to chan<- feedUpdate
 func (f *feedCache) serve(w http.ResponseWriter, r *http.Request) {
 	var topics []feedTopic
 	for _, text := range r.URL.Query()["doc"] {
-		t, ok := topicOf(text)
+		t, ok := parseTopic(text)
 		if !ok || len(topics) == mostWatched {
 			http.Error(w, "no document "+text, http.StatusBadRequest)
 			return
@@ -177,7 +177,7 @@ func (f *feedCache) serve(w http.ResponseWriter, r *http.Request) {
 		watchers.Go(func() { f.watch(ctx, t, changed) })
 	}
 
-	out := newStream(w)
+	out := newEventStream(w)
 	beat := time.NewTicker(beatEvery)
 	defer beat.Stop()
 	for {
@@ -202,7 +202,7 @@ type eventStream struct {
 	c *http.ResponseController
 }
 
-func newStream(w http.ResponseWriter) *eventStream {
+func newEventStream(w http.ResponseWriter) *eventStream {
 	w.Header().Set("Content-Type", "text/event-stream")
 	return &eventStream{w, http.NewResponseController(w)}
 }
@@ -226,8 +226,8 @@ var followed = map[string][]string{
 	"logs":   {"task", "logs", "--follow"},
 }
 
-// follow sends the output of a command while it runs.
-func (s *Server) follow(w http.ResponseWriter, r *http.Request) {
+// handleFollow sends the output of a command while it runs.
+func (s *Server) handleFollow(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	args := slices.Clone(followed[q.Get("what")])
 	if args == nil {
@@ -238,7 +238,7 @@ func (s *Server) follow(w http.ResponseWriter, r *http.Request) {
 		args = append(args, "--", of)
 	}
 
-	out := newStream(w)
+	out := newEventStream(w)
 	if out.send("begin", nil) != nil {
 		return
 	}

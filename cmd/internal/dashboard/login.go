@@ -31,12 +31,12 @@ type loginLink struct {
 	misses int
 }
 
-func newLogins() *loginStore {
+func newLoginStore() *loginStore {
 	return &loginStore{links: map[[32]byte]*loginLink{}, sessions: map[[32]byte]time.Time{}}
 }
 
-// Link returns the path of a link that lets one browser in, within ten minutes.
-func (s *Server) Link() string {
+// NewLoginLink returns the path of a link that lets one browser in, within ten minutes.
+func (s *Server) NewLoginLink() string {
 	key := rand.Text()
 	s.logins.mu.Lock()
 	defer s.logins.mu.Unlock()
@@ -49,9 +49,9 @@ func (s *Server) Link() string {
 	return "/login/" + key
 }
 
-// open uses up the link with this key, and returns the secret of a new session. If needed is not "", password must
-// equal it; otherwise the secret is "". known reports whether the link was valid.
-func (d *loginStore) open(key, password, needed string) (secret string, known bool) {
+// redeemLink uses up the link with this key, and returns the secret of a new session. If needed is not "", password
+// must equal it; otherwise the secret is "". known reports whether the link was valid.
+func (d *loginStore) redeemLink(key, password, needed string) (secret string, known bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	k := sha256.Sum256([]byte(key))
@@ -91,9 +91,9 @@ func (d *loginStore) hasSession(secret string) bool {
 	return ok
 }
 
-// cookie returns the name of the session's cookie. The name contains the port, because a browser sends a cookie to all
-// ports of a machine, and two dashboards must not overwrite each other's cookie.
-func cookie(r *http.Request) string {
+// cookieName returns the name of the session's cookie. The name contains the port, because a browser sends a cookie to
+// all ports of a machine, and two dashboards must not overwrite each other's cookie.
+func cookieName(r *http.Request) string {
 	port := "dfs"
 	if a, ok := r.Context().Value(http.LocalAddrContextKey).(net.Addr); ok {
 		if _, p, err := net.SplitHostPort(a.String()); err == nil {
@@ -130,8 +130,8 @@ func showLoginPage(w http.ResponseWriter, code int, d loginPage) {
 	_ = loginTemplate.Execute(w, d)
 }
 
-// login starts a session for a browser that opens a link. From another machine the password is needed too.
-func (s *Server) login(w http.ResponseWriter, r *http.Request) {
+// handleLogin starts a session for a browser that opens a link. From another machine the password is needed too.
+func (s *Server) handleLogin(w http.ResponseWriter, r *http.Request) {
 	needed := ""
 	given := ""
 	if !admin.FromLoopback(r) {
@@ -149,7 +149,7 @@ func (s *Server) login(w http.ResponseWriter, r *http.Request) {
 		given = r.PostFormValue("password")
 	}
 
-	secret, known := s.logins.open(r.PathValue("key"), given, needed)
+	secret, known := s.logins.redeemLink(r.PathValue("key"), given, needed)
 	if known && s.o.Entered != nil { // whoever has a link, so that strangers cannot cause many calls
 		s.o.Entered(r.Context(), r.RemoteAddr, secret != "")
 	}
@@ -162,8 +162,9 @@ func (s *Server) login(w http.ResponseWriter, r *http.Request) {
 		showLoginPage(w, http.StatusForbidden, loginPage{Title: "Wrong password", Text: "dfsctl has printed it.",
 			Form: true})
 	default:
-		http.SetCookie(w, &http.Cookie{Name: cookie(r), Value: secret, Path: "/", HttpOnly: true, Secure: r.TLS != nil,
-			SameSite: http.SameSiteStrictMode, MaxAge: int((30 * 24 * time.Hour).Seconds())})
+		http.SetCookie(w,
+			&http.Cookie{Name: cookieName(r), Value: secret, Path: "/", HttpOnly: true, Secure: r.TLS != nil,
+				SameSite: http.SameSiteStrictMode, MaxAge: int((30 * 24 * time.Hour).Seconds())})
 		// A redirect would not work. It would belong to a navigation that another program began, so the browser would
 		// not send the SameSite=Strict cookie with it.
 		w.Header().Set("Refresh", "0; url=/")
@@ -175,7 +176,7 @@ func (s *Server) login(w http.ResponseWriter, r *http.Request) {
 // no user's data. It is open to all users of this machine.
 func (s *Server) requireSession(next http.HandlerFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		c, err := r.Cookie(cookie(r))
+		c, err := r.Cookie(cookieName(r))
 		switch {
 		case err == nil && s.logins.hasSession(c.Value), s.o.Mount == nil && admin.FromLoopback(r),
 			r.URL.Path == "/door.css":

@@ -7,5 +7,5 @@ import (
 	"os"
 )
 
-// renameAnew is not needed: the drive cannot be mounted here.
-func renameAnew(*os.Root, string, string) error { return errors.ErrUnsupported }
+// renameNoReplace is not needed: the drive cannot be mounted here.
+func renameNoReplace(*os.Root, string, string) error { return errors.ErrUnsupported }

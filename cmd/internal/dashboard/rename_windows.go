@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// renameAnew renames a file, and returns fs.ErrExist if the new name is taken.
-func renameAnew(root *os.Root, from, to string) error {
+// renameNoReplace renames a file, and returns fs.ErrExist if the new name is taken.
+func renameNoReplace(root *os.Root, from, to string) error {
 	var full [2]*uint16
 	for i, name := range []string{from, to} {
 		local, err := filepath.Localize(name) // refuses backslashes, colons and devices

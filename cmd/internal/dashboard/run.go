@@ -22,14 +22,14 @@ type commandResult struct {
 // notHere lists the commands that a page cannot run: they need a terminal, never end, or would start another page.
 var notHere = []string{"dashboard", "lab", "completion", "top", "serve"}
 
-// run runs a command of dfsctl for the page, with the rights of the user who started the server.
-func (s *Server) run(w http.ResponseWriter, r *http.Request) {
+// handleRun runs a command of dfsctl for the page, with the rights of the user who started the server.
+func (s *Server) handleRun(w http.ResponseWriter, r *http.Request) {
 	var ask struct {
 		Args []string `json:"args"`
 		In   string   `json:"in"`
 		File *string  `json:"file"` // in the drive, written as in a link: stands for {} at the start of an argument
 	}
-	if !read(w, r, &ask) {
+	if !readJSON(w, r, &ask) {
 		return
 	}
 
@@ -39,9 +39,9 @@ func (s *Server) run(w http.ResponseWriter, r *http.Request) {
 	}
 
 	if ask.File != nil {
-		full, err := s.full(*ask.File)
+		full, err := s.commandPath(*ask.File)
 		if err != nil {
-			filepage.Refuse(w, err)
+			filepage.WriteError(w, err)
 			return
 		}
 		for i, a := range ask.Args {
@@ -53,11 +53,11 @@ func (s *Server) run(w http.ResponseWriter, r *http.Request) {
 
 	ctx, cancel := context.WithTimeout(r.Context(), askWithin)
 	defer cancel()
-	write(w, s.do(ctx, ask.Args, ask.In))
+	writeJSON(w, s.runCommand(ctx, ask.Args, ask.In))
 }
 
-// do runs a command. Only a few commands run at once, so do may have to wait.
-func (s *Server) do(ctx context.Context, args []string, in string) commandResult {
+// runCommand runs a command. Only a few commands run at once, so do may have to wait.
+func (s *Server) runCommand(ctx context.Context, args []string, in string) commandResult {
 	select {
 	case s.commands <- struct{}{}:
 		defer func() { <-s.commands }()
@@ -88,8 +88,8 @@ func (l *limitedBuffer) Write(p []byte) (int, error) {
 	return l.Buffer.Write(p)
 }
 
-// read decodes the body of a request, or answers why it cannot.
-func read(w http.ResponseWriter, r *http.Request, into any) bool {
+// readJSON decodes the body of a request, or answers why it cannot.
+func readJSON(w http.ResponseWriter, r *http.Request, into any) bool {
 	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, mostAsked))
 	d.DisallowUnknownFields()
 	if err := d.Decode(into); err != nil {
@@ -99,7 +99,7 @@ func read(w http.ResponseWriter, r *http.Request, into any) bool {
 	return true
 }
 
-func write(w http.ResponseWriter, doc any) {
+func writeJSON(w http.ResponseWriter, doc any) {
 	w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(w).Encode(doc)
 }

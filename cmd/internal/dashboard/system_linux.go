@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// renameAnew renames a file, and returns fs.ErrExist if the new name is taken.
-func renameAnew(root *os.Root, from, to string) error {
+// renameNoReplace renames a file, and returns fs.ErrExist if the new name is taken.
+func renameNoReplace(root *os.Root, from, to string) error {
 	var dirs [2]int
 	for i, name := range []string{from, to} {
 		d, err := root.OpenFile(path.Dir(name), unix.O_RDONLY|unix.O_DIRECTORY, 0)

@@ -30,16 +30,16 @@ func (s *Server) withFiles(handle func(http.ResponseWriter, *http.Request, FileT
 			err = handle(w, r, files)
 		}
 		if err != nil {
-			filepage.Refuse(w, err)
+			filepage.WriteError(w, err)
 		}
 	})
 }
 
 // getWhole sends a file as a download.
 func getWhole(w http.ResponseWriter, r *http.Request, files FileTransfer) error {
-	name := path.Join("/", inside(r))
+	name := path.Join("/", requestPath(r))
 	return files.GetFile(r.Context(), name, func(e admin.FileEntry, src io.Reader) error {
-		filepage.Announce(w, "application/octet-stream", "attachment", path.Base(name))
+		filepage.SetFileHeaders(w, "application/octet-stream", "attachment", path.Base(name))
 		w.Header().Set("Content-Length", strconv.FormatInt(e.Size, 10))
 		if _, err := io.CopyN(w, src, e.Size); err != nil {
 			panic(http.ErrAbortHandler) // the text of an error would become a part of the file
@@ -50,7 +50,7 @@ func getWhole(w http.ResponseWriter, r *http.Request, files FileTransfer) error 
 
 // putWhole stores a file, unless its name is taken.
 func (s *Server) putWhole(w http.ResponseWriter, r *http.Request, files FileTransfer) error {
-	ask := admin.FileAsk{Path: admin.Path(path.Join("/", inside(r))), Mode: 0o666 &^ s.o.Umask, Umask: s.o.Umask,
+	ask := admin.FileAsk{Path: admin.Path(path.Join("/", requestPath(r))), Mode: 0o666 &^ s.o.Umask, Umask: s.o.Umask,
 		Size: max(r.ContentLength, 0)}
 	if err := files.PutFile(r.Context(), ask, r.Body); err != nil {
 		return err

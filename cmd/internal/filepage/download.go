@@ -31,8 +31,8 @@ var texts = []string{"", ".txt", ".md", ".log", ".go", ".toml", ".json"}
 
 const plainText = "text/plain; charset=utf-8"
 
-// shownAs returns the type with which a browser may show a file, or "". Only the dashboard shows the source of HTML.
-func (s Scope) shownAs(name string) string {
+// inlineType returns the type with which a browser may show a file, or "". Only the dashboard shows the source of HTML.
+func (s Scope) inlineType(name string) string {
 	ext := strings.ToLower(path.Ext(name))
 	kind := mime.TypeByExtension(ext)
 	if slices.Contains(texts, ext) ||
@@ -64,8 +64,8 @@ func (s Scope) openFile(name string) (*os.File, fs.FileInfo, error) {
 	return f, info, nil
 }
 
-// Announce sets the headers for the bytes of a user. how is "inline" or "attachment".
-func Announce(w http.ResponseWriter, kind, how, name string) {
+// SetFileHeaders sets the headers for the bytes of a user. how is "inline" or "attachment".
+func SetFileHeaders(w http.ResponseWriter, kind, how, name string) {
 	h := w.Header()
 	h.Set("Content-Security-Policy",
 		"sandbox; default-src 'none'; img-src 'self'; media-src 'self'; style-src 'unsafe-inline'")
@@ -80,20 +80,20 @@ func (pr *pageRequest) download() error {
 		return err
 	}
 	defer f.Close()
-	kind := pr.shownAs(pr.name)
+	kind := pr.inlineType(pr.name)
 	how := "inline"
 	if kind == "" || !pr.r.URL.Query().Has("show") {
 		kind = "application/octet-stream"
 		how = "attachment"
 	}
-	Announce(pr.w, kind, how, path.Base(pr.name))
+	SetFileHeaders(pr.w, kind, how, path.Base(pr.name))
 	http.ServeContent(pr.w, pr.r, "", info.ModTime(), f)
 	return nil
 }
 
-// thumb sends the tile of a photo or a video, or with ?size=PIXELS a preview. It sends nothing if there can be none.
-// Opening the file proves the right to read it.
-func (pr *pageRequest) thumb() error {
+// thumbnail sends the tile of a photo or a video, or with ?size=PIXELS a preview. It sends nothing if there can be
+// none. Opening the file proves the right to read it.
+func (pr *pageRequest) thumbnail() error {
 	f, info, err := pr.openFile(pr.name)
 	if err != nil {
 		return err
@@ -109,7 +109,7 @@ func (pr *pageRequest) thumb() error {
 		size = thumbnail.Preview(pixels)
 	}
 
-	small, err := pr.thumbnails.Of(pr.r.Context(), f, info, size)
+	small, err := pr.thumbnails.Thumbnail(pr.r.Context(), f, info, size)
 	if errors.Is(err, thumbnail.ErrNone) {
 		pr.w.WriteHeader(http.StatusNoContent)
 		return nil

@@ -44,7 +44,7 @@ type Handler struct {
 
 // New returns a handler.
 func New() *Handler {
-	return &Handler{sorted: mostSorted, looked: mostLooked, thumbnails: thumbnail.NewMaker(),
+	return &Handler{sorted: mostSorted, looked: mostLooked, thumbnails: thumbnail.NewGenerator(),
 		zips: make(chan struct{}, mostZips)}
 }
 
@@ -62,23 +62,23 @@ var routes = map[string]struct {
 	handle  func(*pageRequest) error
 	allowed func(Scope) bool
 }{
-	"GET entry":    {(*pageRequest).one, Scope.reads},
-	"GET file":     {(*pageRequest).download, Scope.reads},
-	"GET thumb":    {(*pageRequest).thumb, Scope.reads},
-	"GET list":     {(*pageRequest).list, Scope.lists},
-	"GET search":   {(*pageRequest).search, Scope.lists},
-	"GET zip":      {(*pageRequest).zip, Scope.lists},
-	"GET trash":    {(*pageRequest).trash, Scope.restores},
-	"GET versions": {(*pageRequest).versions, Scope.restores},
-	"GET earlier":  {(*pageRequest).earlier, Scope.restores},
-	"POST trash":   {(*pageRequest).restoreRemoved, Scope.restores},
-	"POST earlier": {(*pageRequest).restoreVersion, Scope.restores},
-	"GET saves":    {(*pageRequest).saves, Scope.restores},
-	"GET save":     {(*pageRequest).downloadSave, Scope.restores},
-	"POST save":    {(*pageRequest).restoreSave, Scope.restores},
-	"GET links":    {(*pageRequest).listLinks, Scope.shares},
-	"POST links":   {(*pageRequest).addLink, Scope.shares},
-	"DELETE links": {(*pageRequest).removeLink, Scope.shares},
+	"GET entry":    {(*pageRequest).sendEntry, Scope.canRead},
+	"GET file":     {(*pageRequest).download, Scope.canRead},
+	"GET thumb":    {(*pageRequest).thumbnail, Scope.canRead},
+	"GET list":     {(*pageRequest).list, Scope.canList},
+	"GET search":   {(*pageRequest).search, Scope.canList},
+	"GET zip":      {(*pageRequest).sendZip, Scope.canList},
+	"GET trash":    {(*pageRequest).listTrash, Scope.canRestore},
+	"GET versions": {(*pageRequest).listVersions, Scope.canRestore},
+	"GET earlier":  {(*pageRequest).sendFromSnapshot, Scope.canRestore},
+	"POST trash":   {(*pageRequest).restoreRemoved, Scope.canRestore},
+	"POST earlier": {(*pageRequest).restoreVersion, Scope.canRestore},
+	"GET saves":    {(*pageRequest).listSaves, Scope.canRestore},
+	"GET save":     {(*pageRequest).downloadSave, Scope.canRestore},
+	"POST save":    {(*pageRequest).restoreSave, Scope.canRestore},
+	"GET links":    {(*pageRequest).listLinks, Scope.canShare},
+	"POST links":   {(*pageRequest).addLink, Scope.canShare},
+	"DELETE links": {(*pageRequest).removeLink, Scope.canShare},
 }
 
 // Patterns returns the routes as patterns for an http.ServeMux, for a scope with Dashboard.
@@ -99,13 +99,13 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, s Scope) {
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.Header().Set("Cache-Control", "no-store") // a browser's cache would keep thumbnails on its disk
 
-	first, name, below := strings.Cut(strings.TrimPrefix(r.URL.Path, s.base()), "/")
+	first, name, below := strings.Cut(strings.TrimPrefix(r.URL.Path, s.routeBase()), "/")
 	method := r.Method
 	if method == http.MethodHead {
 		method = http.MethodGet
 	}
 
-	q := &pageRequest{Handler: h, Scope: s, w: w, r: r, name: Relative(name)}
+	q := &pageRequest{Handler: h, Scope: s, w: w, r: r, name: CleanRelative(name)}
 	route, known := routes[method+" "+first]
 	switch {
 	case !below && first != "" && method == http.MethodGet:
@@ -120,7 +120,7 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, s Scope) {
 		// A name from the past must not lead to another file of today.
 		past := first == "earlier" || first == "saves" || first == "save" ||
 			(first == "trash" && method == http.MethodPost)
-		if s.lists() && !past {
+		if s.canList() && !past {
 			q.name = Respell(s.Root, q.name)
 		}
 
@@ -129,7 +129,7 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, s Scope) {
 			err = route.handle(q)
 		}
 		if err != nil {
-			Refuse(w, err)
+			WriteError(w, err)
 		}
 	}
 }
@@ -145,8 +145,8 @@ func ServeAsset(w http.ResponseWriter, r *http.Request, name string) {
 
 func (pr *pageRequest) query(key string) string { return pr.r.URL.Query().Get(key) }
 
-// answer sends a document. It returns no error, because a client that has gone cannot be told.
-func (pr *pageRequest) answer(doc any) error {
+// sendJSON sends a document. It returns no error, because a client that has gone cannot be told.
+func (pr *pageRequest) sendJSON(doc any) error {
 	pr.w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(pr.w).Encode(doc)
 	return nil
@@ -157,8 +157,8 @@ type BadRequestError string
 
 func (r BadRequestError) Error() string { return string(r) }
 
-// Refuse answers with the cause of err and a fitting status.
-func Refuse(w http.ResponseWriter, err error) {
+// WriteError answers with the cause of err and a fitting status.
+func WriteError(w http.ResponseWriter, err error) {
 	code := http.StatusInternalServerError
 	switch _, refused := errors.AsType[BadRequestError](err); {
 	case refused, errors.Is(err, fault.Invalid), oserr.Is(err, syscall.ENAMETOOLONG):
@@ -170,11 +170,11 @@ func Refuse(w http.ResponseWriter, err error) {
 	case errors.Is(err, fs.ErrExist), errors.Is(err, fault.Exist):
 		code = http.StatusConflict
 	}
-	http.Error(w, cause(err), code)
+	http.Error(w, errorText(err), code)
 }
 
-// cause returns the text of err without the paths of this machine.
-func cause(err error) string {
+// errorText returns the text of err without the paths of this machine.
+func errorText(err error) string {
 	if at, ok := errors.AsType[*fs.PathError](err); ok {
 		return at.Err.Error()
 	}

@@ -39,15 +39,15 @@ var frame = template.Must(template.New("").Parse(`<!doctype html>
 </html>
 `))
 
-// Page sends the page for a WebDAV server, which opens in the directory dir. If it fails, it has sent nothing.
+// ServePage sends the page for a WebDAV server, which opens in the directory dir. If it fails, it has sent nothing.
 //
 // Clients without JavaScript get the names as links. A browser gets these only when it asks again, so that a first
 // screen does not read and send its directory twice.
-func (h *Handler) Page(w http.ResponseWriter, r *http.Request, s Scope, dir string) (err error) {
+func (h *Handler) ServePage(w http.ResponseWriter, r *http.Request, s Scope, dir string) (err error) {
 	title := cli.Printable(s.Title)
-	about := map[string]any{"prefix": s.Prefix, "base": s.base(), "title": title, "dir": escaped(dir),
-		"writes": s.lists() && !s.ReadOnly, "history": s.restores(), "shares": s.shares(),
-		"file": escaped(s.File), "collects": s.UploadOnly, "room": s.Room}
+	about := map[string]any{"prefix": s.Prefix, "base": s.routeBase(), "title": title, "dir": escapePath(dir),
+		"writes": s.canList() && !s.ReadOnly, "history": s.canRestore(), "shares": s.canShare(),
+		"file": escapePath(s.File), "collects": s.UploadOnly, "room": s.Room}
 	if !s.Until.IsZero() {
 		about["until"] = s.Until
 	}
@@ -55,18 +55,18 @@ func (h *Handler) Page(w http.ResponseWriter, r *http.Request, s Scope, dir stri
 	text, _ := json.Marshal(about)
 	parts := map[string]any{"Scope": string(text), "Title": title}
 	if strings.Contains(r.Header.Get("Accept"), "text/html") { // wget would save them among the user's files
-		parts["Assets"] = s.base()
+		parts["Assets"] = s.routeBase()
 	}
 
 	switch {
 	case s.UploadOnly:
 	case s.File != "":
-		parts["File"] = s.href(escaped(s.File))
+		parts["File"] = s.href(escapePath(s.File))
 	case r.Header.Get("Sec-Fetch-Dest") == "document" && !r.URL.Query().Has("after"):
 		parts["Deferred"] = true
 	default:
 		q := &pageRequest{Handler: h, Scope: s, r: r, name: dir}
-		parts["Index"], err = q.index()
+		parts["Index"], err = q.readIndex()
 		if err != nil {
 			return err
 		}
@@ -87,7 +87,7 @@ type dirIndex struct {
 
 type indexRow struct{ Name, Href, Size, Time string }
 
-func (pr *pageRequest) index() (x dirIndex, err error) {
+func (pr *pageRequest) readIndex() (x dirIndex, err error) {
 	here, err := pr.openDir(pr.name)
 	if err != nil {
 		return x, err

@@ -69,8 +69,8 @@ func (pr *pageRequest) locate(follow bool) (p driveLocation, err error) {
 		err
 }
 
-// below returns the path of name relative to dir, which is "" for dir itself. ok is false for other names.
-func below(dir, name string) (rest string, ok bool) {
+// relativeTo returns the path of name relative to dir, which is "" for dir itself. ok is false for other names.
+func relativeTo(dir, name string) (rest string, ok bool) {
 	rest, ok = strings.CutPrefix(path.Join("/", name)+"/", strings.TrimSuffix(path.Join("/", dir), "/")+"/")
 	return strings.Trim(rest, "/"), ok
 }
@@ -90,9 +90,9 @@ type trashEntry struct {
 
 const mostRemoved = 2000 // entries of the trash that are read at once
 
-// trash sends the newest removals below a directory, and the rules of its trash. With ?rules it sends only those.
+// listTrash sends the newest removals below a directory, and the rules of its trash. With ?rules it sends only those.
 // With ?brief it only counts temporary files and older versions.
-func (pr *pageRequest) trash() error {
+func (pr *pageRequest) listTrash() error {
 	p, err := pr.locate(true)
 	if err != nil {
 		return err
@@ -119,26 +119,27 @@ func (pr *pageRequest) trash() error {
 	} else if err != nil {
 		return err
 	}
-	return pr.answer(map[string]any{"keep": l.Keep, "keep_least": l.KeepLeast, "more": l.More, "total": l.Total,
-		"hidden_temporary": l.Temporary, "hidden_versions": l.Older, "entries": pr.removals(p.path, l.Entries)})
+	return pr.sendJSON(map[string]any{"keep": l.Keep, "keep_least": l.KeepLeast, "more": l.More, "total": l.Total,
+		"hidden_temporary": l.Temporary, "hidden_versions": l.Older, "entries": pr.foldTrashEntries(p.path, l.Entries)})
 }
 
-// removals folds entries into their removed directories. The newest entry is first, so a directory precedes its names.
-func (pr *pageRequest) removals(dir string, entries []admin.TrashEntry) []*trashEntry {
+// foldTrashEntries folds entries into their removed directories. The newest entry is first, so a directory precedes its
+// names.
+func (pr *pageRequest) foldTrashEntries(dir string, entries []admin.TrashEntry) []*trashEntry {
 	tops := []*trashEntry{}
 	topOf := map[string]*trashEntry{}
 	for _, e := range entries {
 		if e.Name != nil {
 			e.Path = string(e.Name)
 		}
-		name, ok := below(dir, e.Path)
+		name, ok := relativeTo(dir, e.Path)
 		if !ok || name == "" || slices.ContainsFunc(strings.Split(name, "/"), cluster.IsStaged) {
 			continue
 		}
 
 		top := topOf[path.Dir(name)]
 		if top == nil {
-			top = &trashEntry{ID: e.ID, Name: cli.Printable(name), Path: escaped(path.Join(pr.name, name)),
+			top = &trashEntry{ID: e.ID, Name: cli.Printable(name), Path: escapePath(path.Join(pr.name, name)),
 				Dir: e.Type == "directory", Removed: e.Removed, Expires: e.Expires}
 			if e.Replaced {
 				top.Versions = 1 + e.Older
@@ -160,7 +161,7 @@ type restoreOutcome struct {
 	Incomplete bool     `json:"incomplete"`
 }
 
-func (o *restoreOutcome) note(applies bool, format string, args ...any) {
+func (o *restoreOutcome) noteIf(applies bool, format string, args ...any) {
 	if applies {
 		o.Notes = append(o.Notes, fmt.Sprintf(format, args...))
 	}
@@ -169,13 +170,13 @@ func (o *restoreOutcome) note(applies bool, format string, args ...any) {
 // errTop refuses a restore of the top, which would make a name beside it and so outside of the scope.
 const errTop = BadRequestError("the top folder cannot be restored as a whole; restore the names in it")
 
-// otherName returns the path of the name ?as beside p, or "" if the request has none.
-func (pr *pageRequest) otherName(p driveLocation) (admin.Path, error) {
+// targetPath returns the path of the name ?as beside p, or "" if the request has none.
+func (pr *pageRequest) targetPath(p driveLocation) (admin.Path, error) {
 	as := pr.query("as")
 	if as == "" {
 		return "", nil
 	}
-	if as != path.Base(Relative(as)) || as == "." || isHistory(as) || cluster.IsStaged(as) {
+	if as != path.Base(CleanRelative(as)) || as == "." || isHistory(as) || cluster.IsStaged(as) {
 		return "", BadRequestError("no file can have this name")
 	}
 	return admin.Path(path.Join(path.Dir(p.path), as)), nil
@@ -192,7 +193,7 @@ func (pr *pageRequest) restoreRemoved() error {
 	}
 
 	ask := admin.TrashAsk{Path: admin.Path(p.path), ID: pr.query("id")}
-	ask.To, err = pr.otherName(p)
+	ask.To, err = pr.targetPath(p)
 	if err != nil {
 		return err
 	}
@@ -213,12 +214,12 @@ func (pr *pageRequest) restoreRemoved() error {
 	}
 
 	o := restoreOutcome{Incomplete: r.Missing+r.Skipped > 0}
-	o.note(true, "Restored %s.", cli.Printable(path.Base(r.Path)))
-	o.note(r.Narrowed, "Only those who could read it before may read it now.")
-	o.note(r.Skipped > 0, "Not restored: %s, taken or not yours.", cli.Count(r.Skipped, "name"))
-	o.note(r.Earlier > 0, "Left in the trash: %s removed earlier.", cli.Count(r.Earlier, "name"))
-	o.note(r.Missing > 0, "The trash had already dropped %s; look in the snapshots.", cli.Count(r.Missing, "name"))
-	return pr.answer(o)
+	o.noteIf(true, "Restored %s.", cli.Printable(path.Base(r.Path)))
+	o.noteIf(r.Narrowed, "Only those who could read it before may read it now.")
+	o.noteIf(r.Skipped > 0, "Not restored: %s, taken or not yours.", cli.Count(r.Skipped, "name"))
+	o.noteIf(r.Earlier > 0, "Left in the trash: %s removed earlier.", cli.Count(r.Earlier, "name"))
+	o.noteIf(r.Missing > 0, "The trash had already dropped %s; look in the snapshots.", cli.Count(r.Missing, "name"))
+	return pr.sendJSON(o)
 }
 
 // snapshotVersion is a file or a folder in a snapshot. For a folder, Time is that of the snapshot.
@@ -229,8 +230,8 @@ type snapshotVersion struct {
 	Size     int64     `json:"size"`
 }
 
-// versions sends the snapshots that have a folder, or the differing versions of a file. The newest is first.
-func (pr *pageRequest) versions() error {
+// listVersions sends the snapshots that have a folder, or the differing versions of a file. The newest is first.
+func (pr *pageRequest) listVersions() error {
 	p, err := pr.locate(true)
 	if err != nil {
 		return err
@@ -244,12 +245,12 @@ func (pr *pageRequest) versions() error {
 		list = append(list, snapshotVersion{v.Snapshot.ID, cli.Printable(v.Snapshot.Name), v.Mtime, v.Size})
 	}
 	for _, s := range doc.Snapshots {
-		if _, has := below(string(s.Dir), p.path); has && !doc.File {
+		if _, has := relativeTo(string(s.Dir), p.path); has && !doc.File {
 			list = append(list, snapshotVersion{s.ID, cli.Printable(s.Name), s.Time, 0})
 		}
 	}
 	slices.Reverse(list)
-	return pr.answer(map[string]any{"versions": list, "snapshots": len(doc.Snapshots)})
+	return pr.sendJSON(map[string]any{"versions": list, "snapshots": len(doc.Snapshots)})
 }
 
 // findVersion finds the request's name in ?snapshot. That may be the snapshot of a directory above the scope.
@@ -263,8 +264,8 @@ func (pr *pageRequest) findVersion(follow bool) (p driveLocation, v admin.Versio
 	return p, v, err
 }
 
-// earlier sends a file as it is in ?snapshot, or the list of a folder with paths that are relative to it.
-func (pr *pageRequest) earlier() error {
+// sendFromSnapshot sends a file as it is in ?snapshot, or the list of a folder with paths that are relative to it.
+func (pr *pageRequest) sendFromSnapshot() error {
 	p, v, err := pr.findVersion(true)
 	if err != nil {
 		return err
@@ -314,16 +315,16 @@ func (pr *pageRequest) restoreVersion() error {
 	}
 
 	o := restoreOutcome{Incomplete: err != nil || r.Unreadable > 0}
-	o.note(err == nil, "Restored %s.", cli.Printable(path.Base(pr.name)))
+	o.noteIf(err == nil, "Restored %s.", cli.Printable(path.Base(pr.name)))
 	if err != nil {
-		o.note(true, "The restore has failed: %s.", cause(err))
+		o.noteIf(true, "The restore has failed: %s.", errorText(err))
 	}
 	for _, aside := range slices.Concat([]string{r.Aside}, r.AsideToo, r.Displaced) {
-		name, _ := below(filepath.ToSlash(local(path.Dir(p.path))), filepath.ToSlash(aside))
-		o.note(aside != "", "The version that was there is now %s.", cli.Printable(name))
+		name, _ := relativeTo(filepath.ToSlash(local(path.Dir(p.path))), filepath.ToSlash(aside))
+		o.noteIf(aside != "", "The version that was there is now %s.", cli.Printable(name))
 	}
-	o.note(len(r.LeftAlone) > 0, "Folders that the snapshot leaves out stay as they are.")
-	o.note(r.Unreadable > 0, "Left out: %s that you may not read.", cli.Count(r.Unreadable, "file"))
-	o.note(len(r.Unset) > 0, "Some owners or other attributes could not be restored.")
-	return pr.answer(o)
+	o.noteIf(len(r.LeftAlone) > 0, "Folders that the snapshot leaves out stay as they are.")
+	o.noteIf(r.Unreadable > 0, "Left out: %s that you may not read.", cli.Count(r.Unreadable, "file"))
+	o.noteIf(len(r.Unset) > 0, "Some owners or other attributes could not be restored.")
+	return pr.sendJSON(o)
 }

@@ -37,12 +37,12 @@ func (pr *pageRequest) listLinks() error {
 	}
 	links := []ShareLink{}
 	for _, l := range all {
-		if rest, ok := below(name, l.Name); ok {
+		if rest, ok := relativeTo(name, l.Name); ok {
 			l.Name = cli.Printable(rest)
 			links = append(links, l)
 		}
 	}
-	return pr.answer(links)
+	return pr.sendJSON(links)
 }
 
 // addLink makes a link that ends at ?until. With ?upload it collects files. A body gives it a password.
@@ -74,12 +74,12 @@ func (pr *pageRequest) addLink() error {
 	if err != nil {
 		return err
 	}
-	return pr.answer(l)
+	return pr.sendJSON(l)
 }
 
 func (pr *pageRequest) removeLink() error {
 	if err := pr.Links.Remove(pr.query("id")); err != nil {
 		return err
 	}
-	return pr.answer(struct{}{})
+	return pr.sendJSON(struct{}{})
 }

@@ -42,10 +42,10 @@ type dirListing struct {
 	Unread  int  `json:"unread,omitempty"`  // directories that a search could not read
 }
 
-// describe returns the entry of a name whose directory is here. ok is false if the scope has no such name.
-func (s Scope) describe(here *os.Root, name string) (e dirEntry, ok bool) {
+// describeEntry returns the entry of a name whose directory is here. ok is false if the scope has no such name.
+func (s Scope) describeEntry(here *os.Root, name string) (e dirEntry, ok bool) {
 	base := path.Base(name)
-	e = dirEntry{Name: cli.Printable(base), Path: escaped(name), Kind: "other"}
+	e = dirEntry{Name: cli.Printable(base), Path: escapePath(name), Kind: "other"}
 	info, err := here.Lstat(base)
 	if err != nil {
 		return e, !errors.Is(err, fs.ErrNotExist)
@@ -78,10 +78,10 @@ func (s Scope) describe(here *os.Root, name string) (e dirEntry, ok bool) {
 	}
 
 	if e.File && !isAppleDouble(base) {
-		e.Shows, _, _ = strings.Cut(s.shownAs(name), "/")
+		e.Shows, _, _ = strings.Cut(s.inlineType(name), "/")
 	}
 	if e.Shows != "" {
-		times := changeOf(info)
+		times := changeStamp(info)
 		e.Version = strconv.FormatUint(uint64((times[0]*31+times[1])*31+info.Size()), 36)
 	}
 	return e, s.Dashboard || e.Dir || e.File
@@ -107,8 +107,8 @@ func (s Scope) openDir(name string) (*os.Root, error) {
 	return dir, nil
 }
 
-// inDirectory opens a directory, and answers with the document that fn makes of it.
-func (pr *pageRequest) inDirectory(dir string, fn func(here *os.Root, l *dirListing) error) error {
+// sendListing opens a directory, and answers with the document that fn makes of it.
+func (pr *pageRequest) sendListing(dir string, fn func(here *os.Root, l *dirListing) error) error {
 	here, err := pr.openDir(dir)
 	if err != nil {
 		return err
@@ -121,19 +121,19 @@ func (pr *pageRequest) inDirectory(dir string, fn func(here *os.Root, l *dirList
 	if err := fn(here, &l); err != nil {
 		return err
 	}
-	return pr.answer(l)
+	return pr.sendJSON(l)
 }
 
 // list sends one page of the names in a directory, in the order ?sort.
 func (pr *pageRequest) list() error {
-	return pr.inDirectory(pr.name, func(here *os.Root, l *dirListing) error { return pr.readPage(here, l, onePage) })
+	return pr.sendListing(pr.name, func(here *os.Root, l *dirListing) error { return pr.readPage(here, l, onePage) })
 }
 
 // readPage fills a listing with at most so many names behind ?after.
 func (pr *pageRequest) readPage(here *os.Root, l *dirListing, most int) error {
 	after := sortKey(pr.query("after"))
 	view := listView{pr.query("find"), sortOrder(pr.query("sort")), Scope{History: pr.History, Dashboard: pr.Dashboard}}
-	sorted, err := pr.windows.at(pr.r.Context(), here, view, after, pr.sorted)
+	sorted, err := pr.windows.windowAfter(pr.r.Context(), here, view, after, pr.sorted)
 	if err != nil {
 		return err
 	}
@@ -143,17 +143,17 @@ func (pr *pageRequest) readPage(here *os.Root, l *dirListing, most int) error {
 		l.More = "after=" + url.QueryEscape(string(ranks[len(ranks)-1]))
 	}
 	for _, r := range ranks {
-		if e, ok := pr.describe(here, path.Join(pr.name, r.name())); ok {
+		if e, ok := pr.describeEntry(here, path.Join(pr.name, r.name())); ok {
 			l.Entries = append(l.Entries, e)
 		}
 	}
 	return nil
 }
 
-// one sends a list that has only the entry of the request's path, or none.
-func (pr *pageRequest) one() error {
-	return pr.inDirectory(path.Dir(pr.name), func(here *os.Root, l *dirListing) error {
-		if e, ok := pr.describe(here, pr.name); ok {
+// sendEntry sends a list that has only the entry of the request's path, or none.
+func (pr *pageRequest) sendEntry() error {
+	return pr.sendListing(path.Dir(pr.name), func(here *os.Root, l *dirListing) error {
+		if e, ok := pr.describeEntry(here, pr.name); ok {
 			l.Entries = append(l.Entries, e)
 			l.Total = 1
 		}

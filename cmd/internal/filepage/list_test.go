@@ -37,7 +37,7 @@ func serve(t *testing.T) page {
 }
 
 func (p page) send(method, address string, head http.Header) *httptest.ResponseRecorder {
-	w, r := httptest.NewRecorder(), httptest.NewRequest(method, p.scope.base()+address[1:], nil)
+	w, r := httptest.NewRecorder(), httptest.NewRequest(method, p.scope.routeBase()+address[1:], nil)
 	r.Header = head
 	p.s.Serve(w, r, p.scope)
 	return w
@@ -91,7 +91,7 @@ func TestOrderOfNames(t *testing.T) {
 	var last sortKey
 	for _, text := range want {
 		name, dir := strings.CutSuffix(text, "/")
-		r := rankOf(name, dir)
+		r := nameKey(name, dir)
 		if r <= last || r.name() != name {
 			t.Errorf("%q does not follow %q", r.name(), last.name())
 		}

@@ -15,7 +15,7 @@ import (
 // names have different ranks.
 type sortKey string
 
-func rankOf(name string, dir bool) sortKey {
+func nameKey(name string, dir bool) sortKey {
 	b := append(make([]byte, 0, 2*len(name)+16), 'f')
 	if dir {
 		b[0] = 'd'
@@ -23,7 +23,7 @@ func rankOf(name string, dir bool) sortKey {
 		b[0] = 'g'
 	}
 	digit := func(c byte) bool { return '0' <= c && c <= '9' }
-	for rest := folded(name); rest != ""; {
+	for rest := foldText(name); rest != ""; {
 		n := 0
 		for n < len(rest) && digit(rest[n]) {
 			n++
@@ -45,10 +45,10 @@ func (k sortKey) name() string { return string(k[strings.LastIndexByte(string(k)
 // sortOrder is "newest", "oldest" or "largest". Every other one sorts by name.
 type sortOrder string
 
-func (o sortOrder) byName() bool { return o != "newest" && o != "oldest" && o != "largest" }
+func (o sortOrder) isByName() bool { return o != "newest" && o != "oldest" && o != "largest" }
 
-// rank returns the rank in an order that is not by name. Folders stay first, and names decide between equals.
-func (o sortOrder) rank(e dirEntry) sortKey {
+// key returns the rank in an order that is not by name. Folders stay first, and names decide between equals.
+func (o sortOrder) key(e dirEntry) sortKey {
 	key := uint64(e.Time.UnixMicro()) + 1<<63
 	switch {
 	case o == "newest":
@@ -58,7 +58,7 @@ func (o sortOrder) rank(e dirEntry) sortKey {
 	case o == "largest":
 		key = ^uint64(e.Size)
 	}
-	r := rankOf(e.Name, e.Dir)
+	r := nameKey(e.Name, e.Dir)
 	return r[:1] + sortKey(binary.BigEndian.AppendUint64(nil, key)) + r[1:]
 }
 
@@ -69,16 +69,16 @@ type listView struct {
 	scope Scope // only the fields that hide names
 }
 
-func (v listView) rank(here *os.Root, name string, dir bool) sortKey {
-	if v.order.byName() {
-		return rankOf(name, dir)
+func (v listView) key(here *os.Root, name string, dir bool) sortKey {
+	if v.order.isByName() {
+		return nameKey(name, dir)
 	}
 	e := dirEntry{Name: name, Dir: dir}
 	if info, err := here.Lstat(name); err == nil {
 		e.Size = info.Size()
 		e.Time = info.ModTime()
 	}
-	return v.order.rank(e)
+	return v.order.key(e)
 }
 
 // mostSorted is how many names of a directory are sorted at once. Memory does not grow beyond twice as many.
@@ -99,7 +99,7 @@ type sortedWindow struct {
 // readWindow reads a whole directory, and keeps the first names of a view that rank behind after.
 func readWindow(ctx context.Context, here *os.Root, v listView, after sortKey, most int) (*sortedWindow, error) {
 	w := &sortedWindow{view: v, after: after}
-	matches := matcher(v.find)
+	matches := newMatcher(v.find)
 	looked := 0
 	cut := func() {
 		slices.Sort(w.ranks)
@@ -113,7 +113,7 @@ func readWindow(ctx context.Context, here *os.Root, v listView, after sortKey, m
 		looked++
 		if matches(name) && !v.scope.hides(name) {
 			w.total++
-			if r := v.rank(here, name, dir); r > after && (!w.more || r < w.ranks[most-1]) {
+			if r := v.key(here, name, dir); r > after && (!w.more || r < w.ranks[most-1]) {
 				w.ranks = append(w.ranks, r)
 				if len(w.ranks) == 2*most {
 					cut()
@@ -152,8 +152,8 @@ type windowCache struct {
 	kept []*sortedWindow
 }
 
-// at returns a window that has the page behind after.
-func (c *windowCache) at(
+// windowAfter returns a window that has the page behind after.
+func (c *windowCache) windowAfter(
 	ctx context.Context, here *os.Root, v listView, after sortKey, most int,
 ) (*sortedWindow, error) {
 	dir, err := here.Stat(".")
@@ -182,7 +182,7 @@ func (c *windowCache) find(dir os.FileInfo, v listView, after sortKey) *sortedWi
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.kept = slices.DeleteFunc(c.kept, func(w *sortedWindow) bool {
-		return time.Now().After(w.ends) || (os.SameFile(w.dir, dir) && changeOf(w.dir) != changeOf(dir))
+		return time.Now().After(w.ends) || (os.SameFile(w.dir, dir) && changeStamp(w.dir) != changeStamp(dir))
 	})
 	for _, w := range c.kept {
 		if _, _, ok := w.page(after, 1); ok && w.view == v && os.SameFile(w.dir, dir) {

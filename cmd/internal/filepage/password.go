@@ -28,8 +28,9 @@ var passwordForm = template.Must(template.New("").Parse(`<!doctype html>
 </html>
 `))
 
-// AskPassword sends a form that posts the password of a link to its own address. problem is that of the last attempt.
-func AskPassword(w http.ResponseWriter, prefix string, status int, problem string) {
+// ServePasswordForm sends a form that posts the password of a link to its own address. problem is that of the last
+// attempt.
+func ServePasswordForm(w http.ResponseWriter, prefix string, status int, problem string) {
 	if problem != "" {
 		problem = strings.ToUpper(problem[:1]) + problem[1:] + "."
 	}
@@ -40,7 +41,7 @@ func AskPassword(w http.ResponseWriter, prefix string, status int, problem strin
 	_ = passwordForm.Execute(w, map[string]string{"Assets": prefix + Routes, "Problem": problem})
 }
 
-// ServeStyle answers a request for a file that the form of AskPassword needs, and reports whether it was one.
+// ServeStyle answers a request for a file that the form of ServePasswordForm needs, and reports whether it was one.
 func ServeStyle(w http.ResponseWriter, r *http.Request, prefix string) bool {
 	name := strings.TrimPrefix(r.URL.Path, prefix+Routes)
 	needed := r.Method == http.MethodGet && (name == "icon.svg" || name == "style.css" || name == "files.css")

@@ -11,18 +11,19 @@ import (
 	"dfs/net/fault"
 )
 
-// version returns a request about the file at l. A file that was moved into the scope brings no versions with it.
-func (l driveLocation) version(id string) admin.VersionAsk {
+// versionRequest returns a request about the file at l. A file that was moved into the scope brings no versions with
+// it.
+func (l driveLocation) versionRequest(id string) admin.VersionAsk {
 	return admin.VersionAsk{Path: admin.Path(l.path), ID: id, Within: admin.Path(l.top)}
 }
 
-// saves sends the list of `dfsctl versions`: the earlier contents of a file, from the trash and from snapshots.
-func (pr *pageRequest) saves() error {
+// listSaves sends the list of `dfsctl versions`: the earlier contents of a file, from the trash and from snapshots.
+func (pr *pageRequest) listSaves() error {
 	p, err := pr.locate(false)
 	if err != nil {
 		return err
 	}
-	l, err := p.client.Versions(pr.r.Context(), p.version(""))
+	l, err := p.client.Versions(pr.r.Context(), p.versionRequest(""))
 	if errors.Is(err, fault.NotExist) || errors.Is(err, fault.IsDir) {
 		l.Versions = []admin.FileVersion{}
 	} else if err != nil {
@@ -31,7 +32,7 @@ func (pr *pageRequest) saves() error {
 	for i, v := range l.Versions {
 		l.Versions[i].Snapshot = cli.Printable(v.Snapshot)
 	}
-	return pr.answer(map[string]any{"versions": l.Versions, "total": l.Total})
+	return pr.sendJSON(map[string]any{"versions": l.Versions, "total": l.Total})
 }
 
 // locateSave returns the daemon, and the request for the version ?id of a file.
@@ -43,7 +44,7 @@ func (pr *pageRequest) locateSave() (p driveLocation, ask admin.VersionAsk, err 
 		return p, ask, BadRequestError("the id of the version is missing")
 	}
 	p, err = pr.locate(false)
-	return p, p.version(pr.query("id")), err
+	return p, p.versionRequest(pr.query("id")), err
 }
 
 // downloadSave sends the version ?id of a file, or a part of it.
@@ -56,7 +57,7 @@ func (pr *pageRequest) downloadSave() error {
 	if err != nil {
 		return err
 	}
-	Announce(pr.w, "application/octet-stream", "attachment", path.Base(pr.name))
+	SetFileHeaders(pr.w, "application/octet-stream", "attachment", path.Base(pr.name))
 	http.ServeContent(pr.w, pr.r, "", v.Saved, contents)
 	return nil
 }
@@ -73,7 +74,7 @@ func (pr *pageRequest) restoreSave() error {
 	if err != nil {
 		return err
 	}
-	ask.To, err = pr.otherName(p)
+	ask.To, err = pr.targetPath(p)
 	if err != nil {
 		return err
 	}
@@ -89,12 +90,12 @@ func (pr *pageRequest) restoreSave() error {
 	}
 	base := func(p admin.Path) string { return cli.Printable(path.Base(string(p))) }
 	var o restoreOutcome
-	o.note(len(r.Files) == 0, "%s has these contents already.", base(ask.Path))
+	o.noteIf(len(r.Files) == 0, "%s has these contents already.", base(ask.Path))
 	for _, f := range r.Files {
-		o.note(true, "Restored %s.", base(f.Path))
-		o.note(f.Aside != "", "The version that was there is now %s.", base(f.Aside))
-		o.note(f.Aside == "" && !f.New, "The version that was there is now in the list.")
-		o.note(f.Narrowed, "Only those who could read this version may read the file now.")
+		o.noteIf(true, "Restored %s.", base(f.Path))
+		o.noteIf(f.Aside != "", "The version that was there is now %s.", base(f.Aside))
+		o.noteIf(f.Aside == "" && !f.New, "The version that was there is now in the list.")
+		o.noteIf(f.Narrowed, "Only those who could read this version may read the file now.")
 	}
-	return pr.answer(o)
+	return pr.sendJSON(o)
 }

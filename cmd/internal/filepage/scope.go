@@ -38,12 +38,12 @@ type Scope struct {
 	Account admin.Impersonator
 }
 
-func (s Scope) reads() bool    { return !s.UploadOnly }
-func (s Scope) lists() bool    { return s.reads() && s.File == "" }
-func (s Scope) restores() bool { return s.lists() && s.History && !s.ReadOnly }
-func (s Scope) shares() bool   { return s.lists() && s.Links != nil }
+func (s Scope) canRead() bool    { return !s.UploadOnly }
+func (s Scope) canList() bool    { return s.canRead() && s.File == "" }
+func (s Scope) canRestore() bool { return s.canList() && s.History && !s.ReadOnly }
+func (s Scope) canShare() bool   { return s.canList() && s.Links != nil }
 
-func (s Scope) base() string {
+func (s Scope) routeBase() string {
 	if s.Dashboard {
 		return s.Prefix
 	}
@@ -76,7 +76,7 @@ func (s Scope) admit(name string) error {
 
 // admitOpened repeats the checks of admit for an open file, because a name may have become a symbolic link since.
 func (s Scope) admitOpened(info fs.FileInfo) error {
-	if !s.History && ofSnapshot(info) {
+	if !s.History && isInSnapshot(info) {
 		return fs.ErrNotExist
 	}
 	if s.File != "" && !info.IsDir() {
@@ -142,16 +142,16 @@ func Resolve(root *os.Root, name string) (string, error) {
 	return real, nil
 }
 
-// Relative cleans a path, so that it stays below the top. The top itself is ".".
-func Relative(name string) string {
+// CleanRelative cleans a path, so that it stays below the top. The top itself is ".".
+func CleanRelative(name string) string {
 	if p := strings.TrimPrefix(path.Clean("/"+name), "/"); p != "" {
 		return p
 	}
 	return "."
 }
 
-// escaped writes a path for a link, element by element.
-func escaped(name string) string {
+// escapePath writes a path for a link, element by element.
+func escapePath(name string) string {
 	if name == "." {
 		return ""
 	}

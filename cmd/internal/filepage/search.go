@@ -19,15 +19,15 @@ const (
 	searchWithin = 10 * time.Second
 )
 
-// matcher returns a function that reports whether a name has all words of a text in it, whatever their case and
+// newMatcher returns a function that reports whether a name has all words of a text in it, whatever their case and
 // accents. A word may also be a pattern for the whole name, such as *.jpg.
-func matcher(text string) func(name string) bool {
-	words := strings.Fields(folded(text))
+func newMatcher(text string) func(name string) bool {
+	words := strings.Fields(foldText(text))
 	if len(words) == 0 {
 		return func(string) bool { return true }
 	}
 	return func(name string) bool {
-		name = folded(name)
+		name = foldText(name)
 		return !slices.ContainsFunc(words, func(word string) bool {
 			fits, _ := path.Match(word, name) // a bad pattern is a plain word
 			return !fits && !strings.Contains(name, word)
@@ -39,11 +39,11 @@ func matcher(text string) func(name string) bool {
 func (pr *pageRequest) search() error {
 	ctx, cancel := context.WithTimeout(pr.r.Context(), searchWithin)
 	defer cancel()
-	return pr.inDirectory(pr.name, func(_ *os.Root, l *dirListing) error {
-		f := nameSearch{Scope: pr.Scope, matches: matcher(pr.query("find")), left: pr.looked, l: l}
+	return pr.sendListing(pr.name, func(_ *os.Root, l *dirListing) error {
+		f := nameSearch{Scope: pr.Scope, matches: newMatcher(pr.query("find")), left: pr.looked, l: l}
 		err := f.walk(ctx, pr.name)
-		if o := sortOrder(pr.query("sort")); !o.byName() {
-			slices.SortFunc(l.Entries, func(a, b dirEntry) int { return cmp.Compare(o.rank(a), o.rank(b)) })
+		if o := sortOrder(pr.query("sort")); !o.isByName() {
+			slices.SortFunc(l.Entries, func(a, b dirEntry) int { return cmp.Compare(o.key(a), o.key(b)) })
 		}
 		return err
 	})
@@ -60,14 +60,14 @@ type nameSearch struct {
 }
 
 func (s *nameSearch) walk(ctx context.Context, top string) error {
-	if err := s.read(ctx, top); err != nil {
+	if err := s.searchDir(ctx, top); err != nil {
 		return err
 	}
-	for len(s.pending) > 0 && !s.stops(ctx) {
+	for len(s.pending) > 0 && !s.shouldStop(ctx) {
 		dir := s.pending[0]
 		s.pending = s.pending[1:]
 		s.bytes = s.bytes - len(dir)
-		if err := s.read(ctx, dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := s.searchDir(ctx, dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			s.l.Unread++
 		}
 	}
@@ -75,14 +75,14 @@ func (s *nameSearch) walk(ctx context.Context, top string) error {
 	return nil
 }
 
-// stops is called where there is more to look at, and reports whether a limit forbids that.
-func (s *nameSearch) stops(ctx context.Context) bool {
+// shouldStop is called where there is more to look at, and reports whether a limit forbids that.
+func (s *nameSearch) shouldStop(ctx context.Context) bool {
 	s.l.Stopped = s.l.Stopped || s.left <= 0 || s.bytes > mostPending || ctx.Err() != nil
 	return s.l.Stopped
 }
 
-// read adds the matches in one directory, and notes its subdirectories.
-func (s *nameSearch) read(ctx context.Context, dir string) error {
+// searchDir adds the matches in one directory, and notes its subdirectories.
+func (s *nameSearch) searchDir(ctx context.Context, dir string) error {
 	here, err := s.openDir(dir)
 	if err != nil {
 		return err
@@ -92,7 +92,7 @@ func (s *nameSearch) read(ctx context.Context, dir string) error {
 	var found []sortKey
 	waited := len(s.pending)
 	err = readNames(here, func(name string, isDir bool) bool {
-		if s.stops(ctx) {
+		if s.shouldStop(ctx) {
 			return false
 		}
 		if s.hides(name) {
@@ -108,15 +108,17 @@ func (s *nameSearch) read(ctx context.Context, dir string) error {
 		if s.matches(name) {
 			s.l.Stopped = len(s.l.Entries)+len(found) == onePage
 			if !s.l.Stopped {
-				found = append(found, rankOf(name, isDir))
+				found = append(found, nameKey(name, isDir))
 			}
 		}
 		return true
 	})
-	slices.SortFunc(s.pending[waited:], func(a, b string) int { return cmp.Compare(rankOf(a, true), rankOf(b, true)) })
+	slices.SortFunc(s.pending[waited:], func(a, b string) int {
+		return cmp.Compare(nameKey(a, true), nameKey(b, true))
+	})
 	slices.Sort(found)
 	for _, r := range found {
-		if e, ok := s.describe(here, path.Join(dir, r.name())); ok {
+		if e, ok := s.describeEntry(here, path.Join(dir, r.name())); ok {
 			s.l.Entries = append(s.l.Entries, e)
 		}
 	}

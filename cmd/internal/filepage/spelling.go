@@ -69,8 +69,8 @@ func spellingIn(root *os.Root, dir, base string) string {
 var plainLetters = strings.NewReplacer("ß", "ss", "æ", "ae", "œ", "oe", "ø", "o", "ł", "l", "đ", "d",
 	"ı", "i", "ς", "σ", "и\u0306", "й")
 
-// folded returns a text without capitals and accents, for sorting and searching.
-func folded(text string) string {
+// foldText returns a text without capitals and accents, for sorting and searching.
+func foldText(text string) string {
 	if text = strings.ToLower(text); utf8.RuneCountInString(text) == len(text) {
 		return text
 	}

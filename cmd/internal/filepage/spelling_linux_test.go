@@ -19,7 +19,7 @@ func TestTheOtherSpelling(t *testing.T) {
 		"many/" + one + one:       "",
 		"Muller/u":                "",
 	} {
-		if code, got := p.ask("GET", "/file/"+escaped(asked)); (want == "" && code != 404) ||
+		if code, got := p.ask("GET", "/file/"+escapePath(asked)); (want == "" && code != 404) ||
 			(want != "" && got != want) {
 			t.Errorf("%+q gives %d %+q, want %+q", asked, code, got, want)
 		}
@@ -33,7 +33,7 @@ func TestTheOtherSpelling(t *testing.T) {
 	}
 	p.create(two)
 	p.scope.File = one
-	if code, _ := p.ask("GET", "/file/"+escaped(one)); code != 404 {
+	if code, _ := p.ask("GET", "/file/"+escapePath(one)); code != 404 {
 		t.Errorf("a link gives another file: %d", code)
 	}
 }
@@ -42,7 +42,7 @@ func TestNamesAreShownAsWritten(t *testing.T) {
 	p := serve(t)
 	for name, plain := range map[string]bool{"9.41\u202fAM.png": true, "👩\u200d👧": true, "\u202egnp.exe": false} {
 		p.create(name)
-		if l, _ := p.listed("/entry/" + escaped(name)); (l.Entries[0].Name == name) != plain {
+		if l, _ := p.listed("/entry/" + escapePath(name)); (l.Entries[0].Name == name) != plain {
 			t.Errorf("%+q is shown as %s", name, l.Entries[0].Name)
 		}
 	}

@@ -51,8 +51,8 @@ func readNames(in *os.Root, visit func(name string, dir bool) bool) error {
 	}
 }
 
-// changeOf returns a value that changes with a file or a directory, also if a program sets its times back.
-func changeOf(info os.FileInfo) [2]int64 {
+// changeStamp returns a value that changes with a file or a directory, also if a program sets its times back.
+func changeStamp(info os.FileInfo) [2]int64 {
 	st := info.Sys().(*syscall.Stat_t)
 	return [2]int64{st.Mtim.Nano(), st.Ctim.Nano()}
 }
@@ -76,6 +76,6 @@ func pathOf(root *os.Root) (string, error) {
 	return name, err
 }
 
-func ofSnapshot(info os.FileInfo) bool {
+func isInSnapshot(info os.FileInfo) bool {
 	return meta.Ino(info.Sys().(*syscall.Stat_t).Ino).InSnapshot()
 }

@@ -30,11 +30,11 @@ func readNames(in *os.Root, visit func(name string, dir bool) bool) error {
 	}
 }
 
-// changeOf returns a value that changes with a file or a directory.
-func changeOf(info os.FileInfo) [2]int64 { return [2]int64{info.ModTime().UnixNano()} }
+// changeStamp returns a value that changes with a file or a directory.
+func changeStamp(info os.FileInfo) [2]int64 { return [2]int64{info.ModTime().UnixNano()} }
 
 // pathOf returns the path of an open directory.
 func pathOf(root *os.Root) (string, error) { return filepath.Abs(root.Name()) }
 
-// ofSnapshot cannot tell here, so only the names on the way count.
-func ofSnapshot(os.FileInfo) bool { return false }
+// isInSnapshot cannot tell here, so only the names on the way count.
+func isInSnapshot(os.FileInfo) bool { return false }

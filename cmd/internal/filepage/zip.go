@@ -31,9 +31,9 @@ const (
 
 var errSpecial = errors.New("a symbolic link or a special file")
 
-// zip sends a folder as an archive, or those of its paths that the parameters "only" name. It does not compress,
+// sendZip sends a folder as an archive, or those of its paths that the parameters "only" name. It does not compress,
 // because most large files are compressed already.
-func (pr *pageRequest) zip() error {
+func (pr *pageRequest) sendZip() error {
 	here, err := pr.openDir(pr.name)
 	if err != nil {
 		return err
@@ -42,7 +42,7 @@ func (pr *pageRequest) zip() error {
 
 	var names []string
 	for _, only := range pr.r.URL.Query()["only"] {
-		name := Respell(pr.Root, path.Join(pr.name, Relative(only)))
+		name := Respell(pr.Root, path.Join(pr.name, CleanRelative(only)))
 		if err := pr.admit(path.Dir(name)); err != nil {
 			return err
 		}
@@ -57,11 +57,11 @@ func (pr *pageRequest) zip() error {
 		return nil
 	}
 
-	top := path.Base(Relative(pr.Title + "/" + pr.name))
+	top := path.Base(CleanRelative(pr.Title + "/" + pr.name))
 	if top == "." {
 		top = "files"
 	}
-	Announce(pr.w, "application/zip", "attachment", top+".zip")
+	SetFileHeaders(pr.w, "application/zip", "attachment", top+".zip")
 	if pr.r.Method == http.MethodHead {
 		return nil
 	}
@@ -163,7 +163,7 @@ func (s *zipStream) add(name string) error {
 		err = s.addFile(name)
 	}
 	if err == errSpecial || errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist) {
-		fmt.Fprintf(&s.missing, "%s: %s\r\n", cli.Printable(s.pathOf(name)), cause(err))
+		fmt.Fprintf(&s.missing, "%s: %s\r\n", cli.Printable(s.pathOf(name)), errorText(err))
 		err = nil
 	}
 	return cmp.Or(err, s.q.r.Context().Err())
@@ -198,7 +198,7 @@ func (s *zipStream) addFile(name string) error {
 		err = io.ErrUnexpectedEOF // the file has shrunk, so its header is wrong
 	}
 	if err != nil {
-		return errors.New(cause(err)) // without its kind, because a file that has begun cannot be left out
+		return errors.New(errorText(err)) // without its kind, because a file that has begun cannot be left out
 	}
 	return nil
 }

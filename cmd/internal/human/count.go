@@ -13,8 +13,9 @@ var (
 	settingName = regexp.MustCompile(`^\w+=`)
 )
 
-// Ungrouped returns a whole number such as "50,000" without its separators of thousands, and any other text unchanged.
-func Ungrouped(number string) string {
+// StripSeparators returns a whole number such as "50,000" without its separators of thousands, and any other text
+// unchanged.
+func StripSeparators(number string) string {
 	if !grouped.MatchString(number) {
 		return number
 	}

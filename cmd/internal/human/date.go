@@ -11,7 +11,7 @@ var dayAndTime = regexp.MustCompile(`^([a-z]+|[\d-]+)(?:(?:\s+at\s+|\s+|t)(.+))?
 // EndOf returns the first moment after the day, minute or second that a text names, in the zone of now. The text is
 // yesterday, today, tomorrow or 2026-12-28, and a time of day may follow.
 func EndOf(text string, now time.Time) (end time.Time, ok bool) {
-	m := dayAndTime.FindStringSubmatch(Word(text))
+	m := dayAndTime.FindStringSubmatch(NormalizeWord(text))
 	if m == nil {
 		return end, false
 	}

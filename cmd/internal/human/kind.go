@@ -29,18 +29,18 @@ type ValueKind struct {
 
 // The kinds of values.
 var (
-	Size      = ValueKind{name: "size", valid: parses(ParseSize), inWords: SizeInWords}
-	Rate      = ValueKind{name: "rate", valid: parses(ParseRate), plain: plainRate, inWords: rateInWords}
-	Duration  = ValueKind{name: "duration", valid: parses(ParseDuration), inWords: clock.InWords}
+	Size      = ValueKind{name: "size", valid: validatorOf(ParseSize), inWords: SizeInWords}
+	Rate      = ValueKind{name: "rate", valid: validatorOf(ParseRate), plain: plainRate, inWords: rateInWords}
+	Duration  = ValueKind{name: "duration", valid: validatorOf(ParseDuration), inWords: clock.InWords}
 	Timeout   = Duration.OrNoLimit("0")
-	TimeOfDay = ValueKind{name: "time of day", valid: parses(ParseTimeOfDay)}
-	Keyword   = ValueKind{name: "keyword", plain: Word}
+	TimeOfDay = ValueKind{name: "time of day", valid: validatorOf(ParseTimeOfDay)}
+	Keyword   = ValueKind{name: "keyword", plain: NormalizeWord}
 
 	// Retention says how long data is kept. It has no synonyms: see IsOff.
 	Retention = ValueKind{name: "retention", valid: Duration.valid, inWords: Duration.inWords}
 
 	Switch    = ValueKind{name: "switch", plain: plainSwitch}
-	Hours     = ValueKind{name: "hours", valid: parses(clock.ParseHours), plain: plainHours, inWords: hoursInWords}
+	Hours     = ValueKind{name: "hours", valid: validatorOf(clock.ParseHours), plain: plainHours, inWords: hoursInWords}
 	TextOrOff = ValueKind{name: "text"}.OrOff("off")
 )
 
@@ -51,12 +51,12 @@ func KeywordBy(plain func(string) string) ValueKind {
 
 // CountBy returns a ValueKind of whole numbers with units, which a function multiplies out.
 func CountBy(plain func(string) string) ValueKind {
-	k := ValueKind{name: "count", plain: func(text string) string { return plain(Ungrouped(text)) }}
-	k.valid = parses(func(text string) (int, error) { return strconv.Atoi(k.plain(text)) })
+	k := ValueKind{name: "count", plain: func(text string) string { return plain(StripSeparators(text)) }}
+	k.valid = validatorOf(func(text string) (int, error) { return strconv.Atoi(k.plain(text)) })
 	return k
 }
 
-func parses[T any](parse func(string) (T, error)) func(string) bool {
+func validatorOf[T any](parse func(string) (T, error)) func(string) bool {
 	return func(text string) bool {
 		_, err := parse(text)
 		return err == nil
@@ -68,23 +68,23 @@ func (k ValueKind) String() string { return k.name }
 // OrOff returns a ValueKind in which the words of IsOff stand for plain.
 func (k ValueKind) OrOff(plain string) ValueKind {
 	k.name += " or off"
-	return k.With(plain, offWords...)
+	return k.WithSynonyms(plain, offWords...)
 }
 
 // OrOn returns a ValueKind in which the words of IsOn stand for plain.
-func (k ValueKind) OrOn(plain string) ValueKind { return k.With(plain, onWords...) }
+func (k ValueKind) OrOn(plain string) ValueKind { return k.WithSynonyms(plain, onWords...) }
 
 // OrNoLimit returns a ValueKind in which the words of IsNoLimit stand for plain. A time may also be forever or never.
 func (k ValueKind) OrNoLimit(plain string) ValueKind {
 	if k.name == Duration.name {
-		k = k.With(plain, "forever", "for ever", "never")
+		k = k.WithSynonyms(plain, "forever", "for ever", "never")
 	}
 	k.name += " or no limit"
-	return k.With(plain, noLimitWords...)
+	return k.WithSynonyms(plain, noLimitWords...)
 }
 
-// With returns a ValueKind in which some words stand for plain.
-func (k ValueKind) With(plain string, words ...string) ValueKind {
+// WithSynonyms returns a ValueKind in which some words stand for plain.
+func (k ValueKind) WithSynonyms(plain string, words ...string) ValueKind {
 	k.synonyms = maps.Collect(maps.All(k.synonyms))
 	for _, w := range words {
 		k.synonyms[w] = plain
@@ -92,9 +92,9 @@ func (k ValueKind) With(plain string, words ...string) ValueKind {
 	return k
 }
 
-// Respell returns the plain spelling of a text.
-func (k ValueKind) Respell(text string) string {
-	if plain, ok := k.synonyms[Word(text)]; ok {
+// Normalize returns the plain spelling of a text.
+func (k ValueKind) Normalize(text string) string {
+	if plain, ok := k.synonyms[NormalizeWord(text)]; ok {
 		return plain
 	}
 	if k.plain == nil {
@@ -133,12 +133,12 @@ func hoursInWords(text string) string {
 // Flag defines a flag of this kind. The command parses the result, so that it chooses the exit code of a mistake.
 func (k ValueKind) Flag(f *pflag.FlagSet, name, value, usage string) *string {
 	text := f.String(name, value, usage)
-	k.Mark(f, name)
+	k.ApplyTo(f, name)
 	return text
 }
 
-// Mark gives this kind to flags that are defined already.
-func (k ValueKind) Mark(f *pflag.FlagSet, names ...string) {
+// ApplyTo gives this kind to flags that are defined already.
+func (k ValueKind) ApplyTo(f *pflag.FlagSet, names ...string) {
 	for _, name := range names {
 		flag := f.Lookup(name)
 		flag.Value = &kindFlagValue{flag.Value, k}
@@ -161,7 +161,7 @@ type kindFlagValue struct {
 }
 
 func (v *kindFlagValue) Set(text string) error {
-	err := v.Value.Set(v.kind.Respell(text))
+	err := v.Value.Set(v.kind.Normalize(text))
 	if err != nil && v.Type() == "bool" {
 		_, err = ParseSwitch(text) // its message lists the spellings
 	}
@@ -178,9 +178,9 @@ func MarkByType(c *cobra.Command) {
 			switch t := f.Value.Type(); {
 			case KindOf(f).name != "":
 			case t == "bool":
-				Switch.Mark(set, f.Name)
+				Switch.ApplyTo(set, f.Name)
 			case slices.Contains([]string{"int", "int64", "uint", "uint64"}, t) && !slices.Contains(idFlags, f.Name):
-				ValueKind{name: "count", plain: Ungrouped}.Mark(set, f.Name)
+				ValueKind{name: "count", plain: StripSeparators}.ApplyTo(set, f.Name)
 			}
 		})
 	}
@@ -194,7 +194,7 @@ var needsUnit = regexp.MustCompile(`^[\d.,:]*[1-9][\d.,:]*$`)
 
 // isUnitOf reports whether two arguments are a number and its unit.
 func (k ValueKind) isUnitOf(unit, number string) bool {
-	return k.valid != nil && needsUnit.MatchString(number) && Word(unit) != "" &&
+	return k.valid != nil && needsUnit.MatchString(number) && NormalizeWord(unit) != "" &&
 		!strings.ContainsAny(unit, "0123456789") && k.valid("1 "+unit)
 }
 

@@ -28,16 +28,16 @@ func PlainLayout(args ...string) string {
 	parts := SplitSettings(JoinSettings(args))
 	for i, part := range parts {
 		name, value, assigned := strings.Cut(part, "=")
-		name = SettingName(Word(name))
+		name = SettingName(NormalizeWord(name))
 		switch name {
 		case "unit":
 			if n, err := ParseSize(value); err == nil {
 				value = fmt.Sprint(n)
 			}
 		case "policy":
-			value = placementPolicy.Respell(value)
+			value = placementPolicy.Normalize(value)
 		case "copies", "commit":
-			value = Keyword.Respell(value)
+			value = Keyword.Normalize(value)
 		}
 		if assigned {
 			parts[i] = name + "=" + value

@@ -9,7 +9,7 @@ import (
 )
 
 // Moment is the kind of a time in the past: see ParsePast.
-var Moment = ValueKind{name: "moment", valid: parses(func(text string) (time.Time, error) {
+var Moment = ValueKind{name: "moment", valid: validatorOf(func(text string) (time.Time, error) {
 	return ParsePast(text, time.Now())
 })}
 
@@ -24,7 +24,7 @@ var (
 func ParsePast(text string, now time.Time) (time.Time, error) {
 	at, ok := exactTime(text, now)
 	if !ok {
-		at, ok = calendarTime(Word(text), now)
+		at, ok = calendarTime(NormalizeWord(text), now)
 	}
 	switch {
 	case strings.Trim(text, " 0123456789") == "" || !ok: // a number may be an hour, or minutes
@@ -37,7 +37,7 @@ func ParsePast(text string, now time.Time) (time.Time, error) {
 }
 
 func exactTime(text string, now time.Time) (time.Time, bool) {
-	word := Word(text)
+	word := NormalizeWord(text)
 	if word == "now" {
 		return now, true
 	}
@@ -75,7 +75,7 @@ var numberWords = map[string]string{
 func withDigits(text string) string {
 	words := strings.Fields(text)
 	if unit := len(words) - 1; unit > 0 && !strings.ContainsAny(text, "0123456789") {
-		if digits, ok := numberWords[Word(strings.Join(words[:unit], " "))]; ok {
+		if digits, ok := numberWords[NormalizeWord(strings.Join(words[:unit], " "))]; ok {
 			return digits + " " + words[unit]
 		}
 	}

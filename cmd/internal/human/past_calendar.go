@@ -43,7 +43,7 @@ func zoneOf(word string, now time.Time) *time.Location {
 	if word == "utc" || word == "gmt" {
 		return time.UTC
 	}
-	if name, offset := now.Zone(); word == Word(name) {
+	if name, offset := now.Zone(); word == NormalizeWord(name) {
 		return time.FixedZone(name, offset)
 	}
 	for _, layout := range []string{"-07:00", "-0700"} {
@@ -95,7 +95,7 @@ func lastDay(words []string, now time.Time) string {
 }
 
 func namesWeekday(word string, day time.Time) bool {
-	name := Word(day.Weekday().String())
+	name := NormalizeWord(day.Weekday().String())
 	return word == name || word == name[:3]
 }
 

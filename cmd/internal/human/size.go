@@ -30,8 +30,8 @@ const roundedFrom = 1024
 // means "no limit".
 var ErrFraction = errors.New("not a whole number")
 
-// Fraction returns the error for an argument, such as keys=1.5, whose amount ParseSize refused with ErrFraction.
-func Fraction(op, argument string) error {
+// FractionError returns the error for an argument, such as keys=1.5, whose amount ParseSize refused with ErrFraction.
+func FractionError(op, argument string) error {
 	return &fault.Error{Op: op, Kind: fault.Invalid, Detail: strconv.Quote(argument), Err: ErrFraction}
 }
 
@@ -45,7 +45,7 @@ func ParseSize(s string) (int64, error) {
 		return 0, fault.New("size", fault.Invalid, "%q: write 512, 64K, 4MiB or 1.5GB", s)
 	}
 	if (0 < n*unit && n*unit < 1) || (unit == 1 && n < roundedFrom && n != math.Trunc(n)) {
-		return 0, Fraction("size", s)
+		return 0, FractionError("size", s)
 	}
 	return int64(n * unit), nil
 }
@@ -58,7 +58,7 @@ func cutUnit(s string) (number, unit string) {
 	number = s[:end]
 	unit = strings.ToLower(strings.TrimSpace(s[end:]))
 	if sizeUnits[unit] == 1 {
-		number = Ungrouped(number)
+		number = StripSeparators(number)
 	}
 	return number, unit
 }
@@ -83,9 +83,9 @@ func SizeInWords(s string) string {
 	return LargeCount(n, "byte")
 }
 
-// Limit formats a size that a person has chosen. Only its bytes are stored, so Limit looks for the unit in which it is
-// a short number: 100G is "100 GiB", and 100GB is "100 GB".
-func Limit(n int64) string {
+// FormatLimit formats a size that a person has chosen. Only its bytes are stored, so FormatLimit looks for the unit in
+// which it is a short number: 100G is "100 GiB", and 100GB is "100 GB".
+func FormatLimit(n int64) string {
 	const digitsMax = 4
 	text := cluster.FormatBytes(n)
 	fewest := digitsMax + 1
@@ -101,13 +101,15 @@ func Limit(n int64) string {
 	return text
 }
 
-// UsedOf formats a usage and its Limit in units of the same kind, such as "1.5 GiB of 100 GiB".
-func UsedOf(used, limit int64) string { return Used(used, limit) + " of " + Limit(limit) }
+// FormatUsedOf formats a usage and its FormatLimit in units of the same kind, such as "1.5 GiB of 100 GiB".
+func FormatUsedOf(used, limit int64) string {
+	return FormatUsed(used, limit) + " of " + FormatLimit(limit)
+}
 
-// Used formats a usage in units of the same kind as its Limit.
-func Used(used, limit int64) string {
+// FormatUsed formats a usage in units of the same kind as its FormatLimit.
+func FormatUsed(used, limit int64) string {
 	text := cluster.FormatBytes(used)
-	most := Limit(limit)
+	most := FormatLimit(limit)
 	for _, unit := range binaryUnits {
 		if strings.HasSuffix(most, "iB") && float64(used) >= bytesIn(unit) {
 			text = fmt.Sprintf("%.1f %s", float64(used)/bytesIn(unit), unit)

@@ -39,7 +39,7 @@ func ParseMounts(table []byte) []Mount {
 // Containing returns the mount that contains path, and the path below its mount point. If mounts cover each other, the
 // latest one counts, as in the kernel. path must be absolute and clean. Locate returns the path within the drive.
 func Containing(mounts []Mount, path string) (m Mount, below string, ok bool) {
-	path = OnePath(path)
+	path = NormalizePath(path)
 	for _, c := range mounts {
 		rest, within := strings.CutPrefix(path, strings.TrimSuffix(c.Point, "/"))
 		if !within || (rest != "" && rest[0] != '/') || (ok && len(c.Point) < len(m.Point)) {
@@ -70,7 +70,7 @@ func (m Mount) Locate(below string) (string, error) {
 // has made to bind mounts.
 func WholeDrive(mounts []Mount, data string) (whole Mount, ok bool) {
 	for _, m := range mounts {
-		if m.Data == data && m.Root == "" && (!ok || (m.Device != whole.Device && Dead(whole.Point))) {
+		if m.Data == data && m.Root == "" && (!ok || (m.Device != whole.Device && IsDead(whole.Point))) {
 			whole = m
 			ok = true
 		}
@@ -78,19 +78,19 @@ func WholeDrive(mounts []Mount, data string) (whole Mount, ok bool) {
 	return whole, ok
 }
 
-// OnePath writes a path of Windows as dfs does: with slashes, and the letter of its drive as a capital. Other paths
-// stay as they are.
-func OnePath(path string) string {
+// NormalizePath writes a path of Windows as dfs does: with slashes, and the letter of its drive as a capital. Other
+// paths stay as they are.
+func NormalizePath(path string) string {
 	volume := filepath.VolumeName(path)
 	return strings.ToUpper(volume) + filepath.ToSlash(path[len(volume):])
 }
 
-// Rebind returns the next step for a bind mount whose daemon has ended.
-func Rebind(point string) string {
-	return "stop the programs that use it, umount " + cli.Quoted(point) + ", and bind it again while the peer runs"
+// RebindHint returns the next step for a bind mount whose daemon has ended.
+func RebindHint(point string) string {
+	return "stop the programs that use it, umount " + cli.ShellQuote(point) + ", and bind it again while the peer runs"
 }
 
-// Within reports whether path lies below dir.
-func Within(dir, path string) bool {
+// IsBelow reports whether path lies below dir.
+func IsBelow(dir, path string) bool {
 	return strings.HasPrefix(path, strings.TrimSuffix(dir, string(filepath.Separator))+string(filepath.Separator))
 }

@@ -26,8 +26,8 @@ func Mounts() ([]Mount, error) {
 	return ParseMounts(table), nil
 }
 
-// Dead reports whether the topmost mount at point is a drive that no daemon serves any more.
-func Dead(point string) bool {
+// IsDead reports whether the topmost mount at point is a drive that no daemon serves any more.
+func IsDead(point string) bool {
 	dead, err := mount.IsDead(point, strings.TrimPrefix(FSType, "fuse."))
 	return dead && err == nil
 }
@@ -45,7 +45,7 @@ func boundPath(m Mount) (string, error) {
 	case nil:
 		return string(path[:n]), nil
 	case unix.ENOTCONN, unix.ECONNABORTED:
-		return "", cli.Hint(fault.New(op, fault.Stale, "its daemon has ended"), "%s", Rebind(m.Point))
+		return "", cli.Hint(fault.New(op, fault.Stale, "its daemon has ended"), "%s", RebindHint(m.Point))
 	case unix.ESTALE, unix.ENOENT:
 		err = fault.New(op, fault.Stale, "its source was removed from the drive")
 	case unix.ENODATA:

@@ -12,7 +12,7 @@ func Detach(point string) error {
 	return fault.New("unmount "+point, fault.Unsupported, "mounts end with their daemon on this system")
 }
 
-// Dead returns false: on these systems dfs knows no mounts that outlive their daemon.
-func Dead(string) bool { return false }
+// IsDead returns false: on these systems dfs knows no mounts that outlive their daemon.
+func IsDead(string) bool { return false }
 
 func boundPath(m Mount) (string, error) { return m.Root, nil }

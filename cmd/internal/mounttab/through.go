@@ -9,9 +9,9 @@ import (
 // linksMax is how many symbolic links the kernel follows in one path.
 const linksMax = 40
 
-// Through returns the first of the mounts that opening path would enter, also by way of symbolic links. It touches
+// FirstOnPath returns the first of the mounts that opening path would enter, also by way of symbolic links. It touches
 // nothing in these mounts, whose daemons may hang. path must be absolute.
-func Through(mounts []Mount, path string) (Mount, bool) {
+func FirstOnPath(mounts []Mount, path string) (Mount, bool) {
 	at, rest := splitRoot(path)
 	for links := 0; len(rest) > 0 && links <= linksMax; {
 		next := filepath.Join(at, rest[0])

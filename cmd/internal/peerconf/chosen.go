@@ -21,12 +21,14 @@ type peerChoice struct {
 // choiceKey is the context key of the choice.
 type choiceKey struct{}
 
-// Named reports whether the user has named a peer, by flag or variable.
-func Named(c *cobra.Command) bool { return c.Flags().Changed("data") || os.Getenv("DFS_DATA") != "" }
+// IsPeerNamed reports whether the user has named a peer, by flag or variable.
+func IsPeerNamed(c *cobra.Command) bool {
+	return c.Flags().Changed("data") || os.Getenv("DFS_DATA") != ""
+}
 
-// Choose records how to find the data directory of the peer for c. find runs at most once, and only if the command
-// calls Chosen.
-func Choose(c *cobra.Command, find func() (string, error)) {
+// ChoosePeer records how to find the data directory of the peer for c. find runs at most once, and only if the command
+// calls ChosenData.
+func ChoosePeer(c *cobra.Command, find func() (string, error)) {
 	c.SetContext(context.WithValue(c.Context(), choiceKey{}, peerChoice{find: sync.OnceValues(find)}))
 }
 
@@ -38,9 +40,9 @@ func ChooseMount(c *cobra.Command, m mounttab.Mount) {
 	}
 }
 
-// Chosen returns the data directory of the peer that the user or dfsctl has selected.
-func Chosen(c *cobra.Command) (string, error) {
-	if ctx := c.Context(); ctx != nil && !Named(c) {
+// ChosenData returns the data directory of the peer that the user or dfsctl has selected.
+func ChosenData(c *cobra.Command) (string, error) {
+	if ctx := c.Context(); ctx != nil && !IsPeerNamed(c) {
 		if made, ok := ctx.Value(choiceKey{}).(peerChoice); ok {
 			return made.find()
 		}
@@ -48,9 +50,9 @@ func Chosen(c *cobra.Command) (string, error) {
 	return ResolveData(c.Flags(), os.LookupEnv)
 }
 
-// OneCluster reports whether the peers in these data directories are members of one cluster. It is false if this user
+// SameCluster reports whether the peers in these data directories are members of one cluster. It is false if this user
 // cannot read one of them.
-func OneCluster(dirs ...string) bool {
+func SameCluster(dirs ...string) bool {
 	clusters := map[identity.ClusterID]bool{}
 	for _, data := range dirs {
 		id, _, err := identity.Dir{Path: filepath.Join(data, "identity")}.Cluster()
@@ -62,8 +64,8 @@ func OneCluster(dirs ...string) bool {
 	return len(clusters) == 1
 }
 
-// Resolved follows symbolic links in the directory of path, but not in its last element.
-func Resolved(path string) string {
+// ResolveParent follows symbolic links in the directory of path, but not in its last element.
+func ResolveParent(path string) string {
 	dir, err := filepath.EvalSymlinks(filepath.Dir(path))
 	if err != nil {
 		return path

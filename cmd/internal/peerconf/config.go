@@ -82,8 +82,8 @@ type Config struct {
 	LogLevel    slog.Level
 }
 
-// TinyCapacity reports whether the capacity is below 1 MiB. Its unit was probably forgotten.
-func (c *Config) TinyCapacity() bool { return c.Capacity > 0 && c.Capacity < 1<<20 }
+// HasTinyCapacity reports whether the capacity is below 1 MiB. Its unit was probably forgotten.
+func (c *Config) HasTinyCapacity() bool { return c.Capacity > 0 && c.Capacity < 1<<20 }
 
 func (c *Config) capacityError(op string) error {
 	return cli.Hint(fault.New(op, fault.Invalid, "a capacity of %d bytes is less than 1 MiB", c.Capacity),
@@ -105,11 +105,11 @@ var settings = []settingDef{
 	{name: "mount", usage: "where to mount the drive (on Windows a letter: X:)",
 		set: func(c *Config, s string) error { c.Mount = s; return nil }},
 	{name: "no-mount", flag: true, usage: "mount nothing, only serve the others",
-		set: toBool(func(c *Config) *bool { return &c.NoMount })},
+		set: boolSetter(func(c *Config) *bool { return &c.NoMount })},
 	{name: "name", usage: "this peer's name (default: the host's)",
 		set: func(c *Config, s string) error { c.Name = s; return checkName(s) }},
 	{name: "listen", text: ":9001", usage: "HOST:PORT of peer transport and gossip",
-		set: toAddress(false, func(c *Config) *string { return &c.Listen })},
+		set: addressSetter(false, func(c *Config) *string { return &c.Listen })},
 	{name: "advertise", usage: "HOST or HOST:PORT where others reach this peer (default: all addresses of this " +
 		"machine)",
 		set: func(c *Config, s string) error { c.Advertise = s; return checkAdvertised(s) }},
@@ -117,13 +117,13 @@ var settings = []settingDef{
 		"commas",
 		set: setTrackers},
 	{name: "no-beacon", flag: true, usage: "do not announce this peer on the local network, nor listen for others",
-		set: toBool(func(c *Config) *bool { return &c.NoBeacon })},
-	{name: "capacity", kind: human.Size.With("0", "auto"), zero: "the free space",
+		set: boolSetter(func(c *Config) *bool { return &c.NoBeacon })},
+	{name: "capacity", kind: human.Size.WithSynonyms("0", "auto"), zero: "the free space",
 		usage: "bytes this peer offers, such as 200G (default, or 0: what is free; for none use --no-store)",
 		set:   setCapacity},
 	{name: "disk", usage: "DIR or DIR:SIZE on a further disk that stores data; may be repeated", set: setDisks},
 	{name: "no-store", flag: true, usage: "hold no copies, so that this machine may come and go, like a laptop",
-		set: toBool(func(c *Config) *bool { return &c.NoStore })},
+		set: boolSetter(func(c *Config) *bool { return &c.NoStore })},
 	{name: "cache", text: "0", kind: human.Size.OrOff("off"), zero: "off",
 		usage: "bytes of this disk for recently read and pinned files, such as 20G; 0: none",
 		set:   setCache},
@@ -135,31 +135,31 @@ var settings = []settingDef{
 	{name: "vote", text: "auto", kind: human.Keyword.OrOff("no").OrOn("yes"),
 		usage: "auto; yes: also with --no-store; spare: while the only voter is stopped or asleep; no: often off",
 		set:   func(c *Config, s string) (err error) { c.Vote, err = cluster.ParseVote(s); return err }},
-	{name: "copies", text: "0", kind: human.Keyword.With("0", "auto"),
+	{name: "copies", text: "0", kind: human.Keyword.WithSynonyms("0", "auto"),
 		usage: "copies of each file (0: as many as peers, at most 2)", set: setCopies},
 	{name: "trash", text: trash.FormatRetention(trash.Default), kind: human.Retention,
 		usage: "how long a new cluster keeps removed files, or off",
 		set:   func(c *Config, s string) (err error) { c.Trash, err = trash.ParseRetention(s); return err }},
 	{name: "http", text: "127.0.0.1:7420", kind: human.TextOrOff,
 		usage: "HOST:PORT of status page and metrics, or off",
-		set:   toAddress(true, func(c *Config) *string { return &c.HTTP })},
+		set:   addressSetter(true, func(c *Config) *string { return &c.HTTP })},
 	{name: "plane", text: "127.0.0.1:9000", kind: human.TextOrOff,
 		usage: "HOST:PORT of the JSON protocol, or off for no control plane",
-		set:   toAddress(true, func(c *Config) *string { return &c.Plane })},
+		set:   addressSetter(true, func(c *Config) *string { return &c.Plane })},
 	{name: "plane-open", flag: true,
 		usage: "let programs use the JSON protocol without a token; only with a loopback address",
-		set:   toBool(func(c *Config) *bool { return &c.PlaneOpen })},
+		set:   boolSetter(func(c *Config) *bool { return &c.PlaneOpen })},
 	{name: "weaker-sandbox", flag: true,
 		usage: "run the programs of tasks even if this machine lacks control groups or Landlock",
-		set:   toBool(func(c *Config) *bool { return &c.Weaker })},
+		set:   boolSetter(func(c *Config) *bool { return &c.Weaker })},
 	{name: "task-group", usage: "group whose members may run tasks with their own rights, or off; for root's peer",
 		set: setTaskGroup},
 	{name: "task-network", flag: true, usage: "let tasks of such members use this machine's network",
-		set: toBool(func(c *Config) *bool { return &c.TaskNetwork })},
+		set: boolSetter(func(c *Config) *bool { return &c.TaskNetwork })},
 	{name: "task-paths", list: true, kind: human.TextOrOff, set: setTaskPaths,
 		usage: "further paths that tasks may read, such as /opt/conda, with commas, or off; not for root's tasks"},
 	{name: "allow-other", flag: true, usage: "let other users use the mount (the default for root)",
-		set: toBool(func(c *Config) *bool { return &c.AllowOther })},
+		set: boolSetter(func(c *Config) *bool { return &c.AllowOther })},
 	{name: "mount-user", usage: "on Windows, the account or group that may use the drive beside administrators " +
 		"(default: who starts or installs dfsd)",
 		set: func(c *Config, s string) error { c.MountUser = s; return nil }},
@@ -175,24 +175,24 @@ var settings = []settingDef{
 		set:   setCutOffAfter},
 	{name: "repair-after", text: "10m", kind: human.Duration,
 		usage: "time after which the copies of a vanished peer are made on others; the leader's setting applies",
-		set:   toDuration(func(c *Config) *time.Duration { return &c.RepairAfter })},
+		set:   durationSetter(func(c *Config) *time.Duration { return &c.RepairAfter })},
 	{name: "repair-after-stop", text: "24h", kind: human.Duration,
 		usage: "the same for a peer that was stopped or is suspended",
-		set:   toDuration(func(c *Config) *time.Duration { return &c.StoppedFor })},
+		set:   durationSetter(func(c *Config) *time.Duration { return &c.StoppedFor })},
 	{name: "repair-rate", text: "100M", kind: human.Rate.OrNoLimit("0"), zero: "no limit",
 		usage: "bytes per second for repair and for moving data; 0: no limit",
 		set:   setRate},
 	{name: "rebalance-after", text: "10m", kind: human.Duration,
 		usage: "time for which peers must be unequally full before data is moved; the leader's setting applies",
-		set:   toDuration(func(c *Config) *time.Duration { return &c.BalanceIn })},
+		set:   durationSetter(func(c *Config) *time.Duration { return &c.BalanceIn })},
 	{name: "upkeep-hours", text: "2-5", kind: human.Hours,
 		usage: "local hours in which stored data is verified and swept; a machine that was off makes up for them",
 		set:   func(c *Config, s string) (err error) { c.UpkeepHours, err = clock.ParseHours(s); return err }},
 	{name: "on-event", usage: "command to run, or web address to call, for each event of the cluster, or off",
-		set: func(c *Config, s string) error { c.OnEvent = Hook(s); return nil }},
+		set: func(c *Config, s string) error { c.OnEvent = HookTarget(s); return nil }},
 	{name: "unlock-file", usage: "file that unlocks this peer's private key (dfsd lock)",
 		set: func(c *Config, s string) error { c.UnlockFile = s; return nil }},
-	{name: "log-level", text: "info", kind: human.Keyword.With("warn", "warning"),
+	{name: "log-level", text: "info", kind: human.Keyword.WithSynonyms("warn", "warning"),
 		usage: "debug, info, warn or error",
 		set: func(c *Config, s string) error {
 			if err := c.LogLevel.UnmarshalText([]byte(s)); err != nil {
@@ -202,22 +202,22 @@ var settings = []settingDef{
 		}},
 }
 
-// respell returns the plain spelling of a value.
-func (s settingDef) respell(text string) string {
+// normalize returns the plain spelling of a value.
+func (s settingDef) normalize(text string) string {
 	if s.flag {
-		return human.Switch.Respell(text)
+		return human.Switch.Normalize(text)
 	}
-	return s.kind.Respell(text)
+	return s.kind.Normalize(text)
 }
 
-func toBool(field func(*Config) *bool) func(*Config, string) error {
+func boolSetter(field func(*Config) *bool) func(*Config, string) error {
 	return func(c *Config, s string) (err error) {
 		*field(c), err = human.ParseSwitch(s)
 		return err
 	}
 }
 
-func toDuration(field func(*Config) *time.Duration) func(*Config, string) error {
+func durationSetter(field func(*Config) *time.Duration) func(*Config, string) error {
 	return func(c *Config, s string) error {
 		d, err := human.ParseDuration(s)
 		if err == nil && d < time.Second {
@@ -263,7 +263,7 @@ func setCopies(c *Config, s string) error {
 var inotifyKind = human.KeywordBy(func(s string) string {
 	switch on, err := human.ParseSwitch(s); {
 	case err != nil:
-		return human.Word(s)
+		return human.NormalizeWord(s)
 	case on:
 		return "watched"
 	}
@@ -291,8 +291,8 @@ func setCutOffAfter(c *Config, s string) (err error) {
 	return err
 }
 
-// Flags puts the settings and --data onto a command.
-func Flags(f *pflag.FlagSet) {
+// AddFlags puts the settings and --data onto a command.
+func AddFlags(f *pflag.FlagSet) {
 	f.SetNormalizeFunc(human.FlagName)
 	f.String(
 		"data", "", "directory of this peer's state (default: that of the service, or the user's; for root "+
@@ -300,10 +300,10 @@ func Flags(f *pflag.FlagSet) {
 	for _, s := range settings {
 		if s.flag {
 			f.Bool(s.name, false, s.usage)
-			human.Switch.Mark(f, s.name)
+			human.Switch.ApplyTo(f, s.name)
 		} else if s.list {
 			f.Var(new(commaList), s.name, s.usage)
-			s.kind.Mark(f, s.name)
+			s.kind.ApplyTo(f, s.name)
 		} else if s.name == "disk" {
 			f.StringArray(s.name, nil, s.usage)
 		} else {
@@ -315,7 +315,7 @@ func Flags(f *pflag.FlagSet) {
 // EnvLookup reads an environment variable; os.LookupEnv outside tests.
 type EnvLookup func(string) (string, bool)
 
-func variable(name string) string {
+func envName(name string) string {
 	return "DFS_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
 }
 
@@ -324,9 +324,9 @@ func ResolveData(f *pflag.FlagSet, env EnvLookup) (string, error) {
 	dir := ""
 	if flag := f.Lookup("data"); flag != nil && flag.Changed {
 		dir = flag.Value.String()
-	} else if v, ok := env(variable("data")); ok && v != "" {
+	} else if v, ok := env(envName("data")); ok && v != "" {
 		dir = v
-	} else if file, err := userFile(); err != nil {
+	} else if file, err := readUserFile(); err != nil {
 		return "", err
 	} else if file["data"] != "" {
 		dir = file["data"]
@@ -352,7 +352,7 @@ func Resolve(data string, f *pflag.FlagSet, env EnvLookup) (Config, map[string]s
 		return Config{Data: data}, nil, err
 	}
 	c, err := in.Config()
-	return c, in.toKeep(), err
+	return c, in.toRemember(), err
 }
 
 // Config checks the settings, and returns the configuration.
@@ -364,12 +364,12 @@ func (in *SettingSources) Config() (c Config, err error) {
 		if v.Text == "" {
 			continue
 		}
-		if err := s.set(&c, s.respell(v.Text)); err != nil {
+		if err := s.set(&c, s.normalize(v.Text)); err != nil {
 			return c, fault.Wrap(from, err)
 		}
 		// A peer that has run with such a capacity must still start. Its files may have had the setting all along.
-		if s.name == "capacity" && c.TinyCapacity() && v.Text != in.kept[s.name] &&
-			(in.given[s.name] != "" || !KnownPeer(data)) {
+		if s.name == "capacity" && c.HasTinyCapacity() && v.Text != in.kept[s.name] &&
+			(in.given[s.name] != "" || !IsKnownPeer(data)) {
 			return c, c.capacityError(from)
 		}
 	}
@@ -412,7 +412,7 @@ func (in *SettingSources) Config() (c Config, err error) {
 		if !filepath.IsAbs(c.Mount) {
 			c.Mount = filepath.Join(data, c.Mount) // from a file
 		}
-		c.Mount = RealMount(c.Mount)
+		c.Mount = ResolveMountPoint(c.Mount)
 	}
 	return c, nil
 }
@@ -468,7 +468,7 @@ func defaultName() string {
 	return name
 }
 
-func userFile() (map[string]string, error) {
+func readUserFile() (map[string]string, error) {
 	dir, err := ConfigDir()
 	if err != nil {
 		return nil, nil // no home, no file
@@ -479,7 +479,7 @@ func userFile() (map[string]string, error) {
 // readTOML returns the settings in a file; no file, no settings. fault.Invalid for unknown ones.
 func readTOML(path string) (map[string]string, error) {
 	text, err := os.ReadFile(path)
-	if missing(err) {
+	if isMissing(err) {
 		return nil, nil
 	}
 	if err != nil {
@@ -524,20 +524,20 @@ func parseTOML(path string, text []byte) (map[string]string, error) {
 	return values, nil
 }
 
-// missing reports whether err means that there is no such file, also because the data directory is a file: CheckData
+// isMissing reports whether err means that there is no such file, also because the data directory is a file: CheckData
 // reports that.
-func missing(err error) bool {
+func isMissing(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || oserr.Is(err, syscall.ENOTDIR)
 }
 
 // flagsFile remembers the settings of `dfsd up`, so that `dfsd up --data DIR` alone starts the peer again.
 const flagsFile = "flags.json"
 
-// Remembered returns the settings of the last start in data.
-func Remembered(data string) (map[string]string, error) {
+// RememberedFlags returns the settings of the last start in data.
+func RememberedFlags(data string) (map[string]string, error) {
 	values := map[string]string{}
 	text, err := os.ReadFile(filepath.Join(data, flagsFile))
-	if missing(err) {
+	if isMissing(err) {
 		return values, nil
 	}
 	if err != nil {
@@ -550,8 +550,8 @@ func Remembered(data string) (map[string]string, error) {
 	return values, nil
 }
 
-// Remember replaces the settings remembered for data. A power cut leaves the old or the new ones.
-func Remember(data string, values map[string]string) error {
+// RememberFlags replaces the settings remembered for data. A power cut leaves the old or the new ones.
+func RememberFlags(data string, values map[string]string) error {
 	path := filepath.Join(data, flagsFile)
 	text := flagsText(values)
 	if old, err := os.ReadFile(path); err == nil && string(old) == text {
@@ -565,16 +565,16 @@ func flagsText(values map[string]string) string {
 	return string(text) + "\n"
 }
 
-// Forget removes the settings remembered for data, if there are any.
-func Forget(data string) error {
+// ForgetFlags removes the settings remembered for data, if there are any.
+func ForgetFlags(data string) error {
 	if err := os.Remove(filepath.Join(data, flagsFile)); !errors.Is(err, fs.ErrNotExist) {
 		return fault.WrapKind("forget flags", fault.Permission, err)
 	}
 	return nil
 }
 
-// KnownPeer reports whether `dfsd up` or `join` has run in data before.
-func KnownPeer(data string) bool {
+// IsKnownPeer reports whether `dfsd up` or `join` has run in data before.
+func IsKnownPeer(data string) bool {
 	_, err := os.Stat(filepath.Join(data, flagsFile))
 	return err == nil
 }

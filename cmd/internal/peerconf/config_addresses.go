@@ -9,7 +9,7 @@ import (
 	"dfs/net/fault"
 )
 
-func toAddress(off bool, field func(*Config) *string) func(*Config, string) error {
+func addressSetter(off bool, field func(*Config) *string) func(*Config, string) error {
 	return func(c *Config, s string) error {
 		*field(c) = s
 		if off && s == "off" {

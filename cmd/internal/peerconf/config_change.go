@@ -44,7 +44,7 @@ func (ch SettingsChange) Names() []string {
 func ParseChange(args []string) (SettingsChange, error) {
 	ch := SettingsChange{Set: map[string]string{}}
 	f := pflag.NewFlagSet("", pflag.ContinueOnError)
-	Flags(f)
+	AddFlags(f)
 	for len(args) > 0 {
 		args = append(strings.SplitN(args[0], "=", 2), args[1:]...) // NAME=VALUE, as in layouts and quotas
 		s, err := settingNamed(human.SettingName(args[0]))
@@ -65,10 +65,10 @@ func ParseChange(args []string) (SettingsChange, error) {
 		case f.Changed(s.name) && !s.list && s.name != "disk":
 			return ch, fault.New(s.name, fault.Invalid, "it takes only one value")
 		case f.Set(s.name, text) != nil: // only switches check their value here
-			return ch, human.BadSwitch(s.name, text)
+			return ch, human.SwitchError(s.name, text)
 		}
 
-		ch.Set[s.name], err = absolute(s.name, f.Lookup(s.name).Value.String(), f)
+		ch.Set[s.name], err = absolutePaths(s.name, f.Lookup(s.name).Value.String(), f)
 		if err != nil {
 			return ch, err
 		}
@@ -79,7 +79,7 @@ func ParseChange(args []string) (SettingsChange, error) {
 // SettingInWords says how a setting understands a valid text: "6m" is "6 minutes". Texts without a unit stay.
 func SettingInWords(name, text string) string {
 	s, _ := settingNamed(name)
-	text = s.respell(text)
+	text = s.normalize(text)
 	switch {
 	case text == "0" && s.zero != "":
 		return "0 (" + s.zero + ")"
@@ -94,23 +94,23 @@ func SettingInWords(name, text string) string {
 // A value goes into the peer's dfsd.toml if a dfsd.toml has the setting, and otherwise into flagsFile. The user's
 // dfsd.toml stays as it is, because other peers may read it.
 func (in *SettingSources) Apply(ch SettingsChange) (FileEdits, error) {
-	keepNumbers(ch.Set)
+	replaceNamesByIDs(ch.Set)
 	for _, name := range ch.Names() {
-		if err := in.mayChange(name, ch); err != nil {
+		if err := in.checkChange(name, ch); err != nil {
 			return nil, err
 		}
 	}
 
-	file, err := editOf(in.filePath)
+	file, err := newFileEdit(in.filePath)
 	if err != nil {
 		return nil, err
 	}
-	kept, err := editOf(filepath.Join(in.data, flagsFile))
+	kept, err := newFileEdit(filepath.Join(in.data, flagsFile))
 	if err != nil {
 		return nil, err
 	}
 
-	delete(in.kept, outdatedBy(ch.Set))
+	delete(in.kept, supersededBy(ch.Set))
 	for _, name := range ch.Names() {
 		text, set := ch.Set[name]
 		_, inFile := in.file[name]
@@ -121,7 +121,7 @@ func (in *SettingSources) Apply(ch SettingsChange) (FileEdits, error) {
 			file.New = replaceStatement(file.New, name, "")
 		case inFile && text == in.file[name]:
 		case inFile || inUser:
-			file.New = replaceStatement(file.New, name, statement(name, text))
+			file.New = replaceStatement(file.New, name, tomlStatement(name, text))
 			file.Private = file.Private || name == SecretSetting
 		default:
 			in.kept[name] = text
@@ -134,8 +134,8 @@ func (in *SettingSources) Apply(ch SettingsChange) (FileEdits, error) {
 	return slices.DeleteFunc(FileEdits{file, kept}, func(e FileEdit) bool { return e.Old == e.New }), err
 }
 
-// mayChange checks one setting of a change by itself.
-func (in *SettingSources) mayChange(name string, ch SettingsChange) error {
+// checkChange checks one setting of a change by itself.
+func (in *SettingSources) checkChange(name string, ch SettingsChange) error {
 	s, err := settingNamed(name)
 	if err != nil {
 		return err
@@ -143,9 +143,9 @@ func (in *SettingSources) mayChange(name string, ch SettingsChange) error {
 
 	text, set := ch.Set[name]
 	by := in.givenBy[name]
-	if set && by != "" && text == in.toKeep()[name] {
+	if set && by != "" && text == in.toRemember()[name] {
 		by = ""
-	} else if set && name == outdatedBy(in.given) {
+	} else if set && name == supersededBy(in.given) {
 		by = in.givenBy[map[string]string{"mount": "no-mount", "no-mount": "mount"}[name]]
 	}
 
@@ -167,23 +167,23 @@ func (in *SettingSources) mayChange(name string, ch SettingsChange) error {
 	}
 
 	c := Config{Data: in.data}
-	if err := s.set(&c, s.respell(text)); err != nil {
+	if err := s.set(&c, s.normalize(text)); err != nil {
 		if strings.HasPrefix(fault.Text(err), name+": ") {
 			return err
 		}
 		return fault.Wrap(name, err)
 	}
-	if c.TinyCapacity() {
+	if c.HasTinyCapacity() {
 		return c.capacityError(name)
 	}
 	return nil
 }
 
-// statement returns a setting as TOML.
-func statement(name, text string) string {
+// tomlStatement returns a setting as TOML.
+func tomlStatement(name, text string) string {
 	var value any = text
 	if s, _ := settingNamed(name); s.flag {
-		value, _ = human.ParseSwitch(text) // mayChange has checked both
+		value, _ = human.ParseSwitch(text) // checkChange has checked both
 	} else if name == "disk" {
 		value = strings.Split(text, "\n")
 	}
@@ -237,13 +237,13 @@ type FileEdit struct {
 	Private        bool // the file gets a secret, so other users lose their access
 }
 
-// editOf returns a FileEdit that changes nothing yet. It follows links, such as that of the packages into /etc.
-func editOf(path string) (FileEdit, error) {
+// newFileEdit returns a FileEdit that changes nothing yet. It follows links, such as that of the packages into /etc.
+func newFileEdit(path string) (FileEdit, error) {
 	if real, err := filepath.EvalSymlinks(path); err == nil {
 		path = real
 	}
 	text, err := os.ReadFile(path)
-	if err != nil && !missing(err) {
+	if err != nil && !isMissing(err) {
 		return FileEdit{}, fault.WrapKind("settings", fault.Permission, err)
 	}
 	return FileEdit{Path: path, Old: string(text), New: string(text)}, nil
@@ -261,8 +261,8 @@ func (e FileEdit) write(text string) error {
 // FileEdits store one or more changes.
 type FileEdits []FileEdit
 
-// Do writes the files. After an error it restores them.
-func (all FileEdits) Do() error {
+// Write writes the files. After an error it restores them.
+func (all FileEdits) Write() error {
 	for _, e := range all {
 		if err := e.write(e.New); err != nil {
 			_ = all.Undo() // the first error says more

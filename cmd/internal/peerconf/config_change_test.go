@@ -24,7 +24,7 @@ func TestUndoKeepsALaterEdit(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "dfsd.toml")
 	first := FileEdits{{Path: path, Old: "a", New: "b"}}
 	later := FileEdits{{Path: path, Old: "b", New: "c"}}
-	if first.Do() != nil || later.Do() != nil || first.Undo() == nil || append(first, later...).Undo() != nil {
+	if first.Write() != nil || later.Write() != nil || first.Undo() == nil || append(first, later...).Undo() != nil {
 		t.Error("only the last edit can be undone")
 	}
 	if text, _ := os.ReadFile(path); string(text) != "a" {

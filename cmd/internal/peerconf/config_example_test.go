@@ -19,7 +19,7 @@ func TestExampleSettings(t *testing.T) {
 	data := t.TempDir()
 	f := pflag.NewFlagSet("up", pflag.ContinueOnError)
 	t.Setenv("HOME", t.TempDir())
-	Flags(f)
+	AddFlags(f)
 	none := func(string) (string, bool) { return "", false }
 	want, _, err := Resolve(data, f, none)
 	if err == nil {

@@ -99,8 +99,8 @@ func FuzzSpellings(f *testing.F) {
 			}
 		}
 		for _, s := range settings {
-			if plain := s.respell(text); s.respell(plain) != plain {
-				t.Errorf("%s %q is stored as %q, and read as %q", s.name, text, plain, s.respell(plain))
+			if plain := s.normalize(text); s.normalize(plain) != plain {
+				t.Errorf("%s %q is stored as %q, and read as %q", s.name, text, plain, s.normalize(plain))
 			}
 		}
 		human.EndOf(text, time.Time{})

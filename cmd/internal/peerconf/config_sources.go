@@ -39,7 +39,7 @@ type SettingSources struct {
 // ReadSources reads the settings of the peer in data.
 func ReadSources(data string, f *pflag.FlagSet, env EnvLookup) (_ *SettingSources, err error) {
 	in := &SettingSources{data: data, filePath: filepath.Join(data, "dfsd.toml")}
-	in.user, err = userFile()
+	in.user, err = readUserFile()
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +55,7 @@ func ReadSources(data string, f *pflag.FlagSet, env EnvLookup) (_ *SettingSource
 		return nil, err
 	}
 
-	in.kept, err = Remembered(data)
+	in.kept, err = RememberedFlags(data)
 	if err != nil {
 		return nil, err
 	}
@@ -63,8 +63,8 @@ func ReadSources(data string, f *pflag.FlagSet, env EnvLookup) (_ *SettingSource
 	in.given = map[string]string{}
 	in.givenBy = map[string]string{}
 	for _, s := range settings {
-		text, given := env(variable(s.name))
-		by := variable(s.name)
+		text, given := env(envName(s.name))
+		by := envName(s.name)
 		if f.Changed(s.name) {
 			text = f.Lookup(s.name).Value.String()
 			given = true
@@ -72,19 +72,19 @@ func ReadSources(data string, f *pflag.FlagSet, env EnvLookup) (_ *SettingSource
 		}
 		if given {
 			in.givenBy[s.name] = by
-			in.given[s.name], err = absolute(s.name, s.respell(text), f)
+			in.given[s.name], err = absolutePaths(s.name, s.normalize(text), f)
 			if err != nil {
 				return nil, fault.Wrap(by, err)
 			}
 		}
 	}
 
-	delete(in.kept, outdatedBy(in.given))
+	delete(in.kept, supersededBy(in.given))
 	return in, nil
 }
 
-// absolute makes the paths in the text of a flag or variable independent of the current directory.
-func absolute(name, text string, f *pflag.FlagSet) (string, error) {
+// absolutePaths makes the paths in the text of a flag or variable independent of the current directory.
+func absolutePaths(name, text string, f *pflag.FlagSet) (string, error) {
 	switch {
 	case text == "":
 	case name == "disk":
@@ -98,8 +98,8 @@ func absolute(name, text string, f *pflag.FlagSet) (string, error) {
 	return text, nil
 }
 
-// outdatedBy returns the stored setting that newer ones replace besides themselves, or "".
-func outdatedBy(newer map[string]string) string {
+// supersededBy returns the stored setting that newer ones replace besides themselves, or "".
+func supersededBy(newer map[string]string) string {
 	switch {
 	case newer["mount"] != "" && newer["no-mount"] == "":
 		return "no-mount"
@@ -109,18 +109,18 @@ func outdatedBy(newer map[string]string) string {
 	return ""
 }
 
-// toKeep returns the settings to remember for later starts.
-func (in *SettingSources) toKeep() map[string]string {
+// toRemember returns the settings to remember for later starts.
+func (in *SettingSources) toRemember() map[string]string {
 	keep := maps.Clone(in.kept)
 	maps.Copy(keep, in.given)
-	keepNumbers(keep)
+	replaceNamesByIDs(keep)
 	return keep
 }
 
 // value returns the value that wins, and the name of its source in errors.
 func (in *SettingSources) value(s settingDef) (v SettingValue, from string) {
 	if text, ok := in.given[s.name]; ok {
-		if from = in.givenBy[s.name]; from == variable(s.name) {
+		if from = in.givenBy[s.name]; from == envName(s.name) {
 			return SettingValue{text, FromVariable, from}, from
 		}
 		return SettingValue{text, FromFlag, from}, from
@@ -162,7 +162,7 @@ func CheckSettingName(name string) error {
 
 func settingNamed(name string) (settingDef, error) {
 	nearest := slices.MinFunc(settings, func(a, b settingDef) int {
-		return cli.Slips(name, a.name) - cli.Slips(name,
+		return cli.EditDistance(name, a.name) - cli.EditDistance(name,
 			b.name)
 	})
 	if nearest.name == name {
@@ -172,7 +172,7 @@ func settingNamed(name string) (settingDef, error) {
 	switch {
 	case name == "data", name == "unlock":
 		err = cli.Hint(fault.New("config", fault.Invalid, "--%s is not stored with a peer", name), "give it to dfsd up")
-	case cli.Slips(name, nearest.name) <= 2:
+	case cli.EditDistance(name, nearest.name) <= 2:
 		err = cli.Hint(err, "write %s", nearest.name)
 	default:
 		err = cli.Hint(err, "to list the settings: dfsd config")

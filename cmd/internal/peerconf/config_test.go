@@ -30,7 +30,7 @@ func place(t *testing.T) string {
 func flags(t *testing.T, args ...string) *pflag.FlagSet {
 	t.Helper()
 	f := pflag.NewFlagSet("up", pflag.ContinueOnError)
-	Flags(f)
+	AddFlags(f)
 	if err := f.Parse(args); err != nil {
 		t.Fatal(err)
 	}
@@ -74,7 +74,7 @@ func TestDefaults(t *testing.T) {
 
 func TestPrecedence(t *testing.T) {
 	data := place(t)
-	if err := Remember(data, map[string]string{"zone": "memory", "copies": "1"}); err != nil {
+	if err := RememberFlags(data, map[string]string{"zone": "memory", "copies": "1"}); err != nil {
 		t.Fatal(err)
 	}
 	zone := func(args []string, vars ...string) string {
@@ -118,21 +118,21 @@ func TestFlagsAreRememberedAndOverruled(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if KnownPeer(data) {
+	if IsKnownPeer(data) {
 		t.Error("known before anything was remembered")
 	}
-	if err := Remember(data, keep); err != nil {
+	if err := RememberFlags(data, keep); err != nil {
 		t.Fatal(err)
 	}
 	c, _, err := Resolve(data, flags(t), env())
-	if err != nil || c.Mount != "/m" || c.Listen != "127.0.0.1:0" || c.Zone != "z" || !KnownPeer(data) {
+	if err != nil || c.Mount != "/m" || c.Listen != "127.0.0.1:0" || c.Zone != "z" || !IsKnownPeer(data) {
 		t.Errorf("%+v, %v", c, err)
 	}
 	_, keep, err = Resolve(data, flags(t, "--no-mount"), env())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := Remember(data, keep); err != nil {
+	if err := RememberFlags(data, keep); err != nil {
 		t.Fatal(err)
 	}
 	if c, _, err := Resolve(data, flags(t), env()); err != nil || c.Mount != "" || !c.NoMount {
@@ -212,14 +212,14 @@ func TestHomeInPaths(t *testing.T) {
 		}
 		return c.Mount
 	}
-	dfs := RealMount(filepath.Join(home, "dfs"))
+	dfs := ResolveMountPoint(filepath.Join(home, "dfs"))
 	if got := mount([]string{"--mount=~/dfs"}); got != dfs {
 		t.Errorf("flag: %s", got)
 	}
 	if got := mount(nil, "DFS_MOUNT", "~/dfs"); got != dfs {
 		t.Errorf("variable: %s", got)
 	}
-	if got := mount([]string{"--mount=~"}); got != RealMount(home) {
+	if got := mount([]string{"--mount=~"}); got != ResolveMountPoint(home) {
 		t.Errorf("~ alone: %s", got)
 	}
 	if got := mount([]string{"--mount=/a/~/b~"}); got != "/a/~/b~" {
@@ -239,7 +239,7 @@ func TestHomeInPaths(t *testing.T) {
 		}
 	}
 	f := pflag.NewFlagSet("", pflag.ContinueOnError)
-	dir := Path(f, "dir", "run", "")
+	dir := PathFlag(f, "dir", "run", "")
 	if err := f.Parse([]string{"--dir=~/peer"}); err != nil || *dir != data {
 		t.Errorf("any flag for a path: %s, %v", *dir, err)
 	}
@@ -281,7 +281,7 @@ func TestTinyCapacity(t *testing.T) {
 	check("the default", false, env(), "--capacity", "0")
 	write(t, filepath.Join(data, "dfsd.toml"), "capacity = 200")
 	check("the file of a new peer", true, env())
-	if err := Remember(data, map[string]string{"capacity": "300"}); err != nil {
+	if err := RememberFlags(data, map[string]string{"capacity": "300"}); err != nil {
 		t.Fatal(err)
 	}
 	check("the file of an old peer", false, env())
@@ -303,7 +303,7 @@ func TestABadValueNamesItsSource(t *testing.T) {
 
 func TestReplicasAreCopies(t *testing.T) {
 	f := pflag.NewFlagSet("up", pflag.ContinueOnError)
-	Flags(f)
+	AddFlags(f)
 	if err := f.Parse([]string{"--replicas", "3"}); err != nil || f.Lookup("copies").Value.String() != "3" {
 		t.Errorf("--replicas: %v", err)
 	}

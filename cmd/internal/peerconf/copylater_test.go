@@ -23,7 +23,7 @@ func TestCopyLaterIsRememberedUntilTakenBack(t *testing.T) {
 		c, keep, err := Resolve(data, flags(t, x.args...), x.env)
 		if err != nil {
 			c.CopyLater = -1
-		} else if err := Remember(data, keep); err != nil {
+		} else if err := RememberFlags(data, keep); err != nil {
 			t.Fatal(err)
 		}
 		if c.CopyLater != x.want {

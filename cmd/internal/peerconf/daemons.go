@@ -11,9 +11,9 @@ import (
 	"dfs/cmd/internal/mounttab"
 )
 
-// Daemons returns the data directories of the peers that run on this machine, as far as this user can see them: those
-// with a mount, those whose control socket is open, and the machine's own.
-func Daemons(mounts []mounttab.Mount) []string {
+// RunningPeers returns the data directories of the peers that run on this machine, as far as this user can see them:
+// those with a mount, those whose control socket is open, and the machine's own.
+func RunningPeers(mounts []mounttab.Mount) []string {
 	var all []string
 	for _, m := range mounts {
 		all = append(all, m.Data)
@@ -24,13 +24,13 @@ func Daemons(mounts []mounttab.Mount) []string {
 		table, _ = os.ReadFile("/proc/net/unix") // without it, fewer peers are found
 	}
 	for _, path := range boundSockets(string(table)) {
-		if dir, name := filepath.Split(path); name == admin.SocketName && KnownPeer(dir) {
+		if dir, name := filepath.Split(path); name == admin.SocketName && IsKnownPeer(dir) {
 			all = append(all, filepath.Clean(dir))
 		}
 	}
 
-	for _, data := range usualData() {
-		if _, err := os.Stat(filepath.Join(data, admin.SocketName)); !missing(err) {
+	for _, data := range candidateDataDirs() {
+		if _, err := os.Stat(filepath.Join(data, admin.SocketName)); !isMissing(err) {
 			all = append(all, data)
 		}
 	}

@@ -20,8 +20,8 @@ import (
 	"dfs/net/fault"
 )
 
-// Existing returns path, or the nearest directory above it that exists.
-func Existing(path string) string {
+// NearestExisting returns path, or the nearest directory above it that exists.
+func NearestExisting(path string) string {
 	for {
 		if _, err := os.Stat(path); err == nil {
 			return path
@@ -43,7 +43,7 @@ func CheckData(data string) error {
 		return cli.Hint(fault.New(op, fault.Invalid, "%q is not UTF-8", data), "choose another --data")
 	}
 
-	at := Existing(data)
+	at := NearestExisting(data)
 	if info, err := os.Stat(at); err == nil && !info.IsDir() {
 		return cli.Hint(fault.New(op, fault.Invalid, "%s is not a directory", at), "choose another --data")
 	}
@@ -62,7 +62,7 @@ func CheckData(data string) error {
 			"choose another --data, on a disk of this machine")
 	}
 
-	if err := writable(at); err != nil {
+	if err := checkWritable(at); err != nil {
 		return cli.Hint(err, "choose another --data, or make %s writable for this user", at)
 	}
 	return nil
@@ -117,9 +117,9 @@ const DevLock = "dev.lock"
 // DevSample is the path in the drive of the file that `dfsd dev --sample` stores.
 const DevSample = "/blocks/sample.txt"
 
-// RealMount resolves symbolic links in the path of a mount point, because the kernel's table of mounts has none. It
-// does not touch an existing mount, whose daemon may hang.
-func RealMount(mount string) string {
+// ResolveMountPoint resolves symbolic links in the path of a mount point, because the kernel's table of mounts has
+// none. It does not touch an existing mount, whose daemon may hang.
+func ResolveMountPoint(mount string) string {
 	for range 40 {
 		dir, base := filepath.Split(mount)
 		if dir = filepath.Clean(dir); dir == mount {
@@ -128,7 +128,7 @@ func RealMount(mount string) string {
 		if real, err := filepath.EvalSymlinks(dir); err == nil {
 			dir = real
 		} else {
-			dir = RealMount(dir) // not created yet
+			dir = ResolveMountPoint(dir) // not created yet
 		}
 		mount = filepath.Join(dir, base)
 		target, err := os.Readlink(mount)
@@ -146,14 +146,14 @@ func RealMount(mount string) string {
 // PendingToken returns the text of TokenFile in data, or "".
 func PendingToken(data string) (string, error) {
 	text, err := os.ReadFile(filepath.Join(data, TokenFile))
-	if missing(err) {
+	if isMissing(err) {
 		return "", nil
 	}
 	return strings.TrimSpace(string(text)), fault.WrapKind("token", fault.Permission, err)
 }
 
-// LeaveToken makes the first `dfsd up` in data join a cluster with token.
-func LeaveToken(data, token string) error {
+// StoreToken makes the first `dfsd up` in data join a cluster with token.
+func StoreToken(data, token string) error {
 	return fault.WrapKind("token", fault.Permission, disk.Replace(data, TokenFile, []byte(token+"\n")))
 }
 
@@ -169,25 +169,26 @@ func StartCommand(data string) string {
 	return cmp.Or(serviceStart(data), start)
 }
 
-// NoPeer reports whether no peer has ever run in data. A directory that this user cannot read may have one.
-func NoPeer(data string) bool {
+// HasNoPeer reports whether no peer has ever run in data. A directory that this user cannot read may have one.
+func HasNoPeer(data string) bool {
 	for _, part := range []string{flagsFile, UpLock, "identity"} {
-		if _, err := os.Stat(filepath.Join(data, part)); !missing(err) {
+		if _, err := os.Stat(filepath.Join(data, part)); !isMissing(err) {
 			return false
 		}
 	}
 	return true
 }
 
-// onlyAttempted reports whether data has at most the remains of a failed start: a key without a cluster, and a lock
-// that nobody holds. An interrupted setup also leaves flags in the machine's directory.
-func onlyAttempted(data string) bool {
+// hasOnlyFailedStart reports whether data has at most the remains of a failed start: a key without a cluster, and a
+// lock that nobody holds. An interrupted setup also leaves flags in the machine's directory.
+func hasOnlyFailedStart(data string) bool {
 	_, err := os.Stat(filepath.Join(data, "identity", "cluster.json"))
-	return missing(err) && (data == machineData || !KnownPeer(data)) && pidlock.Holder(filepath.Join(data, UpLock)) == 0
+	return isMissing(err) && (data == machineData || !IsKnownPeer(data)) &&
+		pidlock.Holder(filepath.Join(data, UpLock)) == 0
 }
 
-// IsDefault reports whether commands without --data use data.
-func IsDefault(data string) bool {
+// IsDefaultData reports whether commands without --data use data.
+func IsDefaultData(data string) bool {
 	own, err := ResolveData(pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
 	return err == nil && own == data
 }

@@ -73,14 +73,14 @@ func TestRealMount(t *testing.T) {
 		"link/to":  "real/mnt",
 		"dangling": "real/new", "none/at/all": "none/at/all",
 	} {
-		if got := RealMount(in(from)); got != in(want) {
+		if got := ResolveMountPoint(in(from)); got != in(want) {
 			t.Errorf("%s: %s, want %s", from, got, in(want))
 		}
 	}
-	if got := RealMount("/"); got != "/" {
+	if got := ResolveMountPoint("/"); got != "/" {
 		t.Errorf("/: %s", got)
 	}
-	RealMount(in("loop")) // ends
+	ResolveMountPoint(in("loop")) // ends
 }
 
 func TestPrintable(t *testing.T) {

@@ -40,7 +40,7 @@ func TestDiskSettings(t *testing.T) {
 	check(env(), nil)
 	check(env("DFS_DISK", "~/c:1G, "+home), nil, admin.DiskAsk{Path: c, Bytes: 1 << 30}, admin.DiskAsk{Path: home})
 	keep := check(env("DFS_DISK", home), []string{"--disk", "b,1/", "--disk=~/c:100 GiB", "--disk", b}, both...)
-	if err := Remember(data, keep); err != nil {
+	if err := RememberFlags(data, keep); err != nil {
 		t.Fatal(err)
 	}
 	t.Chdir(os.TempDir())

@@ -8,9 +8,10 @@ import (
 	"dfs/cmd/internal/human"
 )
 
-// Hook returns the command or address in a value of on-event. Only "off" means none, because "false" is a command.
-func Hook(text string) string {
-	if human.Word(text) == "off" {
+// HookTarget returns the command or address in a value of on-event. Only "off" means none, because "false" is a
+// command.
+func HookTarget(text string) string {
+	if human.NormalizeWord(text) == "off" {
 		return ""
 	}
 	return text
@@ -22,18 +23,18 @@ func HookSettings(data string, readData bool, f *pflag.FlagSet, env EnvLookup) C
 	var file, old map[string]string
 	if readData {
 		file, _ = readTOML(filepath.Join(data, "dfsd.toml"))
-		old, _ = Remembered(data)
+		old, _ = RememberedFlags(data)
 	}
 	if file == nil && data == machineData {
 		file, _ = readTOML(machineFile)
 	}
 
-	user, _ := userFile()
+	user, _ := readUserFile()
 	value := func(name string) string {
 		if flag := f.Lookup(name); flag != nil && flag.Changed {
 			return flag.Value.String()
 		}
-		if v, ok := env(variable(name)); ok {
+		if v, ok := env(envName(name)); ok {
 			return v
 		}
 		for _, source := range []map[string]string{file, user} {
@@ -44,5 +45,5 @@ func HookSettings(data string, readData bool, f *pflag.FlagSet, env EnvLookup) C
 		return old[name]
 	}
 
-	return Config{Data: data, Name: value("name"), OnEvent: Hook(value("on-event"))}
+	return Config{Data: data, Name: value("name"), OnEvent: HookTarget(value("on-event"))}
 }

@@ -60,9 +60,9 @@ func (c *Config) mapOf(k people.Kind) *string {
 	return &c.MapUser
 }
 
-// keepNumbers replaces the names in the maps that are remembered. Otherwise the peer would not start again after one of
-// these accounts was deleted.
-func keepNumbers(keep map[string]string) {
+// replaceNamesByIDs replaces the names in the maps that are remembered. Otherwise the peer would not start again after
+// one of these accounts was deleted.
+func replaceNamesByIDs(keep map[string]string) {
 	for _, k := range []people.Kind{people.User, people.Group} {
 		if m, _ := people.Parse(k, keep[k.Setting()]); m != nil { // the setting reports errors
 			keep[k.Setting()] = m.String()
@@ -89,7 +89,7 @@ func (c *Config) taskGroupWarnings() (all []string) {
 	}
 	if _, err := nss.LookupGroup(c.TaskGroup); err != nil && strings.Trim(c.TaskGroup, "0123456789") != "" {
 		all = append(all,
-			"--task-group: this machine has no group "+cli.Quoted(c.TaskGroup)+"; name another, or write off")
+			"--task-group: this machine has no group "+cli.ShellQuote(c.TaskGroup)+"; name another, or write off")
 	}
 	if os.Getuid() != 0 {
 		all = append(all, "--task-group has no effect: only a peer that root runs can act for other users")

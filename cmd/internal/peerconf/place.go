@@ -30,22 +30,22 @@ func defaultData() (string, error) {
 	usual, err := dataWithoutService()
 	service := userService()
 	if os.Geteuid() == 0 {
-		service = MachineService()
+		service = MachineServiceData()
 	}
 	switch {
 	case service == "", service == usual:
-	case err == nil && usual != machineData && KnownPeer(usual) && !samePeer(usual, service):
-	case !NoPeer(service):
+	case err == nil && usual != machineData && IsKnownPeer(usual) && !isSamePeer(usual, service):
+	case !HasNoPeer(service):
 		return service, nil
-	case err == nil && KnownPeer(usual): // it may be the copy from before a move
+	case err == nil && IsKnownPeer(usual): // it may be the copy from before a move
 		return "", cli.Hint(fault.New("data directory", fault.Conflict, "the service's peer is missing in %s", service),
 			"mount the disk of %s; if that is lost for good: dfsd service remove", service)
 	}
 	return usual, err
 }
 
-// samePeer reports whether one data directory is a copy of the other.
-func samePeer(a, b string) bool {
+// isSamePeer reports whether one data directory is a copy of the other.
+func isSamePeer(a, b string) bool {
 	one, _ := os.ReadFile(filepath.Join(a, "identity", "key.pem")) // an unreadable one equals no other
 	other, _ := os.ReadFile(filepath.Join(b, "identity", "key.pem"))
 	return len(one) > 0 && bytes.Equal(one, other)
@@ -55,7 +55,7 @@ func samePeer(a, b string) bool {
 // exists and root's own has no peer.
 func dataWithoutService() (string, error) {
 	own, err := DataDir()
-	if runtime.GOOS != "linux" || os.Geteuid() != 0 || (err == nil && KnownPeer(own)) {
+	if runtime.GOOS != "linux" || os.Geteuid() != 0 || (err == nil && IsKnownPeer(own)) {
 		return own, err
 	}
 	if info, serr := os.Stat(machineData); serr == nil && info.IsDir() {
@@ -103,8 +103,8 @@ func expandHome(path string) (string, error) {
 	return filepath.Join(home, path[1:]), nil
 }
 
-// Path defines a flag for the path of a file or directory. expandHome applies to it.
-func Path(f *pflag.FlagSet, name, value, usage string) *string {
+// PathFlag defines a flag for the path of a file or directory. expandHome applies to it.
+func PathFlag(f *pflag.FlagSet, name, value, usage string) *string {
 	f.Var((*pathValue)(&value), name, usage)
 	return &value
 }
@@ -122,8 +122,8 @@ func (p *pathValue) Set(s string) error {
 	return err
 }
 
-// Home shortens a path below the user's home to ~/..., for people.
-func Home(path string) string {
+// AbbreviateHome shortens a path below the user's home to ~/..., for people.
+func AbbreviateHome(path string) string {
 	home, err := os.UserHomeDir()
 	if err != nil || home == "/" {
 		return path

@@ -12,8 +12,8 @@ import (
 	"dfs/net/fault"
 )
 
-// FreeMount returns a mount point to advise: ~/dfs, or another one if that is in use, as by a clone of the source.
-func FreeMount(taken ...string) string {
+// FreeMountPoint returns a mount point to advise: ~/dfs, or another one if that is in use, as by a clone of the source.
+func FreeMountPoint(taken ...string) string {
 	mounts, _ := mounttab.Mounts() // without the list, an empty drive looks free
 	for _, m := range mounts {
 		taken = append(taken, m.Point)
@@ -23,8 +23,8 @@ func FreeMount(taken ...string) string {
 		if err != nil {
 			break
 		}
-		path = RealMount(path)
-		if slices.ContainsFunc(taken, func(t string) bool { return t == path || mounttab.Within(path, t) }) {
+		path = ResolveMountPoint(path)
+		if slices.ContainsFunc(taken, func(t string) bool { return t == path || mounttab.IsBelow(path, t) }) {
 			continue
 		}
 		if _, err := os.Lstat(path); errors.Is(err, os.ErrNotExist) || mount.CheckPoint(path) == nil {
@@ -46,9 +46,9 @@ func CheckMount(data, point string, member bool) error {
 	}
 
 	const op = "mount point"
-	data = RealMount(data)
+	data = ResolveMountPoint(data)
 	refuse := func(err error) error {
-		return cli.Hint(err, "choose another --mount, such as %s", FreeMount(data,
+		return cli.Hint(err, "choose another --mount, such as %s", FreeMountPoint(data,
 			point))
 	}
 
@@ -57,7 +57,7 @@ func CheckMount(data, point string, member bool) error {
 		return refuse(fault.New(op, fault.Conflict, "%s is the root of the file system", point))
 	case point == data:
 		return refuse(fault.New(op, fault.Conflict, "%s is the data directory", point))
-	case mounttab.Within(point, data):
+	case mounttab.IsBelow(point, data):
 		return refuse(fault.New(op, fault.Conflict, "the drive would hide the data directory, %s", data))
 	}
 
@@ -72,9 +72,9 @@ func CheckMount(data, point string, member bool) error {
 
 	home, err := os.UserHomeDir()
 	switch {
-	case mounttab.Within(data, point):
+	case mounttab.IsBelow(data, point):
 		return refuse(fault.New(op, fault.Conflict, "%s lies in the data directory", point))
-	case err == nil && point == RealMount(home):
+	case err == nil && point == ResolveMountPoint(home):
 		return refuse(fault.New(op, fault.Conflict, "%s is the home directory", point))
 	case used, full == nil:
 		return nil
@@ -85,6 +85,7 @@ func CheckMount(data, point string, member bool) error {
 // wasMount reports whether the last start of the peer in data mounted the drive at point. A start whose flags named no
 // mount point had it from dfsd.toml.
 func wasMount(data, point string) bool {
-	last, err := Remembered(data)
-	return err == nil && last["no-mount"] != "true" && (last["mount"] == "" || RealMount(last["mount"]) == point)
+	last, err := RememberedFlags(data)
+	return err == nil && last["no-mount"] != "true" &&
+		(last["mount"] == "" || ResolveMountPoint(last["mount"]) == point)
 }

@@ -16,7 +16,7 @@ func TestCheckMount(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("a mount point must not exist there")
 	}
-	data := RealMount(place(t))
+	data := ResolveMountPoint(place(t))
 	home := filepath.Dir(data)
 	write(t, filepath.Join(data, "identity", "key"), "")
 	write(t, filepath.Join(home, "letters", "a"), "")
@@ -40,7 +40,7 @@ func TestCheckMount(t *testing.T) {
 		{filepath.Join(home, "new"), false, ""},
 		{"", false, ""},
 	} {
-		if err := Remember(data, map[string]string{"mount": filepath.Join(home, "dfs")}); err != nil {
+		if err := RememberFlags(data, map[string]string{"mount": filepath.Join(home, "dfs")}); err != nil {
 			t.Fatal(err)
 		}
 		err := CheckMount(data, c.point, c.member)
@@ -55,7 +55,7 @@ func TestCheckMount(t *testing.T) {
 	}
 	// Earlier versions let a peer mount its drive in its data directory.
 	inside := filepath.Join(data, "drive")
-	if err := Remember(data, map[string]string{"mount": inside}); err != nil {
+	if err := RememberFlags(data, map[string]string{"mount": inside}); err != nil {
 		t.Fatal(err)
 	}
 	if err := CheckMount(data, inside, true); err != nil {

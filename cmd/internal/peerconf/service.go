@@ -17,9 +17,9 @@ import (
 // returns the data directory of the user's service or the machine's, if there is one.
 func ExistingData(f *pflag.FlagSet, env EnvLookup) (string, error) {
 	data, err := ResolveData(f, env)
-	named, _ := env(variable("data"))
-	if service := cmp.Or(userService(), MachineService()); service != "" && named == "" && !f.Changed("data") &&
-		(err != nil || onlyAttempted(data)) {
+	named, _ := env(envName("data"))
+	if service := cmp.Or(userService(), MachineServiceData()); service != "" && named == "" && !f.Changed("data") &&
+		(err != nil || hasOnlyFailedStart(data)) {
 		return service, nil
 	}
 	return data, err
@@ -27,7 +27,7 @@ func ExistingData(f *pflag.FlagSet, env EnvLookup) (string, error) {
 
 // serviceStart returns the command that starts the service of the peer in data, or "" if the peer has none.
 func serviceStart(data string) string {
-	if data == MachineService() {
+	if data == MachineServiceData() {
 		return startMachineService
 	}
 	if data == userService() {

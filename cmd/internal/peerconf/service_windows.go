@@ -15,9 +15,9 @@ const ServiceName = "dfsd"
 
 const startMachineService = "sc.exe start " + ServiceName
 
-// MachineService returns the data directory of the peer that runs as the machine's service, or "" if there is none.
+// MachineServiceData returns the data directory of the peer that runs as the machine's service, or "" if there is none.
 // Every user may read the service's command line.
-func MachineService() string {
+func MachineServiceData() string {
 	const services = `SYSTEM\CurrentControlSet\Services\`
 	key, err := registry.OpenKey(registry.LOCAL_MACHINE, services+ServiceName, registry.QUERY_VALUE)
 	if err != nil {
@@ -32,11 +32,11 @@ func MachineService() string {
 	return ""
 }
 
-// usualData returns the data directories in which peers are looked for, because Windows has no table of mounts or
-// sockets: that of the user, that of the service, and that of DFS_DATA.
-func usualData() (dirs []string) {
+// candidateDataDirs returns the data directories in which peers are looked for, because Windows has no table of mounts
+// or sockets: that of the user, that of the service, and that of DFS_DATA.
+func candidateDataDirs() (dirs []string) {
 	own, _ := DataDir()
-	for _, dir := range []string{own, MachineService(), os.Getenv("DFS_DATA")} {
+	for _, dir := range []string{own, MachineServiceData(), os.Getenv("DFS_DATA")} {
 		abs, err := filepath.Abs(dir)
 		same := func(other string) bool { return strings.EqualFold(other, abs) }
 		if dir != "" && err == nil && !slices.ContainsFunc(dirs, same) {

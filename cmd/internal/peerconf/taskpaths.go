@@ -50,7 +50,7 @@ func (c *Config) ShownToTasks() (shown map[string]string, refusal error) {
 	for path := range strings.SplitSeq(c.TaskPaths, ",") {
 		err := checkTaskPath(path, own) // first, because a look into the drive may wait
 		if err == nil {
-			real := filepath.Clean(RealMount(path))
+			real := filepath.Clean(ResolveMountPoint(path))
 			if err = checkTaskPath(real, own); err == nil {
 				shown[path] = real
 				shown[real] = real
@@ -63,9 +63,9 @@ func (c *Config) ShownToTasks() (shown map[string]string, refusal error) {
 
 func checkTaskPath(path string, own []string) error {
 	overlaps := func(other string) bool {
-		return path == other || mounttab.Within(path, other) || mounttab.Within(other, path)
+		return path == other || mounttab.IsBelow(path, other) || mounttab.IsBelow(other, path)
 	}
-	own = slices.Concat(own, placesInHomes(overlaps))
+	own = slices.Concat(own, dfsDirsInHomes(overlaps))
 	var why string
 	if i := slices.IndexFunc(own, overlaps); i >= 0 {
 		why = "it overlaps " + own[i] + ", a place for data or settings of dfs"
@@ -81,9 +81,10 @@ func checkTaskPath(path string, own []string) error {
 // accountsFile is a variable for tests.
 var accountsFile = "/etc/passwd"
 
-// placesInHomes returns the wanted ones of the default directories of dfs that the machine's accounts have. Root's peer
-// runs tasks as these users, who may have keys of their own peers there. Other homes are not touched: they may hang.
-func placesInHomes(wanted func(string) bool) (all []string) {
+// dfsDirsInHomes returns the wanted ones of the default directories of dfs that the machine's accounts have. Root's
+// peer runs tasks as these users, who may have keys of their own peers there. Other homes are not touched: they may
+// hang.
+func dfsDirsInHomes(wanted func(string) bool) (all []string) {
 	text, _ := os.ReadFile(accountsFile) // Windows has none
 	for line := range strings.Lines(string(text)) {
 		fields := strings.Split(line, ":")
@@ -123,7 +124,7 @@ func (c *Config) ownPaths() (all []string, err error) {
 	if err == nil {
 		err = json.Unmarshal(text, &added)
 	}
-	if err != nil && !missing(err) {
+	if err != nil && !isMissing(err) {
 		return nil, fault.Wrap(disks.ListFile, err)
 	}
 	for _, d := range added.Disks {
@@ -135,7 +136,7 @@ func (c *Config) ownPaths() (all []string, err error) {
 
 	for _, path := range named {
 		if path != "" {
-			all = append(all, path, RealMount(path))
+			all = append(all, path, ResolveMountPoint(path))
 		}
 	}
 	return all, nil
@@ -149,7 +150,7 @@ func (c *Config) taskPathWarnings() (all []string) {
 	}
 	for path := range strings.SplitSeq(c.TaskPaths, ",") {
 		if real, ok := shown[path]; ok {
-			if _, err := os.Lstat(real); missing(err) {
+			if _, err := os.Lstat(real); isMissing(err) {
 				all = append(all, "--task-paths: "+path+" does not exist; tasks see it once it does")
 			}
 		}

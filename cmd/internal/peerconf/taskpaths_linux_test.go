@@ -7,7 +7,7 @@ import (
 )
 
 func TestTaskPathsSpareLinkedDataAndOtherAccounts(t *testing.T) {
-	dir := RealMount(t.TempDir())
+	dir := ResolveMountPoint(t.TempDir())
 	defer func(old string) { accountsFile = old }(accountsFile)
 	accountsFile = dir + "/passwd"
 	if err := errors.Join(

@@ -8,8 +8,8 @@ import (
 	"dfs/net/fault"
 )
 
-// writable reports whether this process may create files in dir.
-func writable(dir string) error {
+// checkWritable reports whether this process may create files in dir.
+func checkWritable(dir string) error {
 	err := unix.Faccessat(unix.AT_FDCWD, dir, unix.W_OK|unix.X_OK, unix.AT_EACCESS)
 	switch {
 	case err == nil:

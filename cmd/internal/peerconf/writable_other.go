@@ -2,5 +2,5 @@
 
 package peerconf
 
-// writable does not check anything: a missing permission shows when the directory is created.
-func writable(string) error { return nil }
+// checkWritable does not check anything: a missing permission shows when the directory is created.
+func checkWritable(string) error { return nil }

@@ -9,10 +9,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// seenFromHere translates pid, which the holder of the lock at path has written, into this process's namespace. A peer
+// localPID translates pid, which the holder of the lock at path has written, into this process's namespace. A peer
 // in a container has written its number there, usually 1, and here that is another process. The kernel's table of locks
 // has the number here. Its devices are not those of stat on btrfs, so the holder's own number confirms the match.
-func seenFromHere(path string, pid int) int {
+func localPID(path string, pid int) int {
 	var st unix.Stat_t
 	table, err := os.ReadFile("/proc/locks")
 	if err != nil || unix.Stat(path, &st) != nil {
@@ -27,15 +27,15 @@ func seenFromHere(path string, pid int) int {
 		switch here, _ := strconv.Atoi(f[4]); {
 		case here == pid:
 			return pid
-		case here > 0 && ownNumber(here) == strconv.Itoa(pid):
+		case here > 0 && namespacePID(here) == strconv.Itoa(pid):
 			found = here
 		}
 	}
 	return found
 }
 
-// ownNumber returns the id that a process has in its own namespace, or "".
-func ownNumber(pid int) string {
+// namespacePID returns the id that a process has in its own namespace, or "".
+func namespacePID(pid int) string {
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)) // it may have ended
 	for line := range strings.Lines(string(status)) {
 		if f := strings.Fields(line); len(f) > 1 && f[0] == "NSpid:" {

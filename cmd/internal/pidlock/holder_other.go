@@ -2,5 +2,5 @@
 
 package pidlock
 
-// seenFromHere returns pid: only Linux has namespaces of processes.
-func seenFromHere(_ string, pid int) int { return pid }
+// localPID returns pid: only Linux has namespaces of processes.
+func localPID(_ string, pid int) int { return pid }

@@ -26,7 +26,7 @@ func Take(path string) (*Lock, error) {
 	}
 	if err := lockFile(f); err != nil {
 		f.Close()
-		return nil, fault.New("lock", fault.Busy, "%s is held by process %d", path, holder(path))
+		return nil, fault.New("lock", fault.Busy, "%s is held by process %d", path, readPID(path))
 	}
 	if err := f.Truncate(0); err == nil {
 		_, err = f.WriteAt([]byte(strconv.Itoa(os.Getpid())+"\n"), 0)
@@ -69,24 +69,24 @@ func Holder(path string) int {
 		return 0
 	}
 	if err != nil {
-		return holder(path)
+		return readPID(path)
 	}
 	defer f.Close()
 	if lockFile(f) == nil {
 		return 0 // closing releases it again
 	}
-	return holder(path)
+	return readPID(path)
 }
 
 // HolderToSignal is Holder for callers that send the process a signal. It also finds a holder in a container.
 func HolderToSignal(path string) int {
 	if pid := Holder(path); pid != 0 {
-		return seenFromHere(path, pid)
+		return localPID(path, pid)
 	}
 	return 0
 }
 
-func holder(path string) int {
+func readPID(path string) int {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return 0

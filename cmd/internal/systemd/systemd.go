@@ -29,8 +29,8 @@ type Service struct {
 	Foreground string // the command that does the same without a service
 }
 
-// Ask runs systemctl and returns its output.
-func (s Service) Ask(ctx context.Context, args ...string) (string, error) {
+// Systemctl runs systemctl and returns its output.
+func (s Service) Systemctl(ctx context.Context, args ...string) (string, error) {
 	verb := args[0]
 	if s.User {
 		args = append([]string{"--user"}, args...)
@@ -42,7 +42,7 @@ func (s Service) Ask(ctx context.Context, args ...string) (string, error) {
 	out, err := cmd.Output()
 
 	if errors.Is(err, exec.ErrNotFound) {
-		return "", s.Missing("there is no systemctl")
+		return "", s.MissingError("there is no systemctl")
 	}
 	if err != nil && verb == "show" { // systemctl accepts every unit name if there is a manager
 		why, _, _ := strings.Cut(strings.TrimSpace(said.String()), "\n")
@@ -51,7 +51,7 @@ func (s Service) Ask(ctx context.Context, args ...string) (string, error) {
 				"the same command with sudo, for a service of the machine; or %s, which stays in the foreground",
 				s.Foreground)
 		}
-		return "", s.Missing(strings.TrimSuffix(why, "."))
+		return "", s.MissingError(strings.TrimSuffix(why, "."))
 	}
 	if err != nil {
 		return strings.TrimSpace(string(out)), fault.New("systemctl "+strings.Join(args, " "), fault.Other, "%s",
@@ -60,14 +60,14 @@ func (s Service) Ask(ctx context.Context, args ...string) (string, error) {
 	return strings.TrimSpace(string(out)), nil
 }
 
-// Missing returns the error for a machine without systemd.
-func (s Service) Missing(why string) error {
+// MissingError returns the error for a machine without systemd.
+func (s Service) MissingError(why string) error {
 	return cli.Hint(fault.New("service", fault.Unsupported, "%s: services need systemd", why),
 		"%s, which stays in the foreground", s.Foreground)
 }
 
-// Dir returns the directory for units of the administrator or the user.
-func (s Service) Dir() (string, error) {
+// UnitDir returns the directory for units of the administrator or the user.
+func (s Service) UnitDir() (string, error) {
 	if !s.User {
 		return MachineUnits, nil
 	}
@@ -84,8 +84,8 @@ func (s Service) Lingers() bool {
 	return !s.User || err == nil
 }
 
-// Log returns the command that shows the service's output.
-func (s Service) Log() string {
+// LogCommand returns the command that shows the service's output.
+func (s Service) LogCommand() string {
 	name := strings.TrimSuffix(s.Unit, ".service")
 	if s.User {
 		return "journalctl --user -u " + name
@@ -109,7 +109,7 @@ func (s Service) Reason(ctx context.Context, since time.Time) error {
 
 // Properties returns what systemd knows of the service.
 func (s Service) Properties(ctx context.Context) (map[string]string, error) {
-	out, err := s.Ask(ctx, "show", s.Unit, "--property=LoadState,ActiveState,UnitFileState,MainPID,FragmentPath")
+	out, err := s.Systemctl(ctx, "show", s.Unit, "--property=LoadState,ActiveState,UnitFileState,MainPID,FragmentPath")
 	known := map[string]string{}
 	for line := range strings.Lines(out) {
 		name, value, _ := strings.Cut(strings.TrimSpace(line), "=")
@@ -127,7 +127,7 @@ func (s Service) Install(ctx context.Context, file, text string) error {
 	err = fault.WrapKind("service", fault.Permission, err)
 	for _, args := range [][]string{{"daemon-reload"}, {"enable", s.Unit}, {"restart", s.Unit}} {
 		if err == nil {
-			_, err = s.Ask(ctx, args...)
+			_, err = s.Systemctl(ctx, args...)
 		}
 	}
 	return err
@@ -135,13 +135,13 @@ func (s Service) Install(ctx context.Context, file, text string) error {
 
 // Remove undoes Install.
 func (s Service) Remove(ctx context.Context, file string) error {
-	if _, err := s.Ask(ctx, "disable", "--now", s.Unit); err != nil {
-		return cli.Hint(err, "%s", s.Log())
+	if _, err := s.Systemctl(ctx, "disable", "--now", s.Unit); err != nil {
+		return cli.Hint(err, "%s", s.LogCommand())
 	}
 	if err := os.Remove(file); err != nil {
 		return fault.WrapKind("service", fault.Permission, err)
 	}
-	_, err := s.Ask(ctx, "daemon-reload")
+	_, err := s.Systemctl(ctx, "daemon-reload")
 	return err
 }
 
@@ -157,17 +157,17 @@ func Notify(socket, state string) {
 	}
 }
 
-// Listed writes a path in a list of paths. Unlike in a command line, a dollar sign has no meaning there.
-func Listed(name string) string {
-	if name = NoSpecifiers(name); !strings.ContainsAny(name, " \t\"'\\") {
+// QuotePath writes a path in a list of paths. Unlike in a command line, a dollar sign has no meaning there.
+func QuotePath(name string) string {
+	if name = EscapeSpecifiers(name); !strings.ContainsAny(name, " \t\"'\\") {
 		return name
 	}
 	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(name) + `"`
 }
 
-// Word writes one word of a command line in a unit. It may have any bytes.
-func Word(word string) string {
-	word = NoSpecifiers(word)
+// QuoteWord writes one word of a command line in a unit. It may have any bytes.
+func QuoteWord(word string) string {
+	word = EscapeSpecifiers(word)
 	printable := cli.Printable(word) == word
 	if printable && word != "" && !strings.ContainsAny(word, " \"'\\$;") {
 		return word
@@ -183,5 +183,5 @@ func Word(word string) string {
 	return `"` + b.String() + `"`
 }
 
-// NoSpecifiers doubles percent signs, which begin specifiers.
-func NoSpecifiers(text string) string { return strings.ReplaceAll(text, "%", "%%") }
+// EscapeSpecifiers doubles percent signs, which begin specifiers.
+func EscapeSpecifiers(text string) string { return strings.ReplaceAll(text, "%", "%%") }

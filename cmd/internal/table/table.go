@@ -25,7 +25,7 @@ func Align(text string) string {
 	for i, row := range rows {
 		cells := len(row) - 1
 		for widths = widths[:min(len(widths), cells)]; len(widths) < cells; {
-			widths = append(widths, widest(rows[i:], len(widths)))
+			widths = append(widths, columnWidth(rows[i:], len(widths)))
 		}
 		for k, width := range widths {
 			out.WriteString(row[k])
@@ -36,8 +36,8 @@ func Align(text string) string {
 	return out.String()
 }
 
-// widest returns the width of the column that begins at place k of the first row.
-func widest(rows [][]string, k int) (width int) {
+// columnWidth returns the width of the column that begins at place k of the first row.
+func columnWidth(rows [][]string, k int) (width int) {
 	for i := 0; i < len(rows) && k < len(rows[i])-1; i++ {
 		width = max(width, widthOf(rows[i][k]))
 	}

@@ -14,7 +14,9 @@ type pictureCache struct {
 	bytes int
 }
 
-func newCache(most int) *pictureCache { return &pictureCache{most: most, kept: map[string][]byte{}} }
+func newPictureCache(most int) *pictureCache {
+	return &pictureCache{most: most, kept: map[string][]byte{}}
+}
 
 func (c *pictureCache) get(key string) (picture []byte, known bool) {
 	c.mu.Lock()
@@ -23,7 +25,7 @@ func (c *pictureCache) get(key string) (picture []byte, known bool) {
 	return picture, known
 }
 
-func (c *pictureCache) keep(key string, picture []byte) {
+func (c *pictureCache) add(key string, picture []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if _, known := c.kept[key]; known {

@@ -43,7 +43,7 @@ func init() {
 		_, err = fmt.Sscan(os.Args[1], &o.size, &o.turned)
 	}
 	if err == nil {
-		err = convert(os.Stdout, bufio.NewReader(os.Stdin), o)
+		err = writeThumbnail(os.Stdout, bufio.NewReader(os.Stdin), o)
 	}
 	if err != nil {
 		fmt.Fprint(os.Stderr, err)
@@ -52,8 +52,8 @@ func init() {
 	os.Exit(0)
 }
 
-// convert writes the thumbnail of a photo, or nothing if it can have none.
-func convert(to io.Writer, from io.Reader, o decodeOptions) error {
+// writeThumbnail writes the thumbnail of a photo, or nothing if it can have none.
+func writeThumbnail(to io.Writer, from io.Reader, o decodeOptions) error {
 	var photo bytes.Buffer
 	size, format, err := image.DecodeConfig(io.TeeReader(from, &photo))
 	if pixels := int64(size.Width) * int64(size.Height); err != nil || pixels <= 0 || pixels > mostPixels {
@@ -70,13 +70,13 @@ func convert(to io.Writer, from io.Reader, o decodeOptions) error {
 
 	turn := 0
 	if !o.turned {
-		turn = orientation(exifOf(format, photo.Bytes()))
+		turn = exifOrientation(exifOf(format, photo.Bytes()))
 	}
 
 	var out []byte
 	if o.size == Tile {
-		out, err = encode(upright(shrink(whole), turn), 78, 62, 45, 30, 18, 8)
-	} else if out, err = encode(upright(fit(whole, int(o.size)), turn), 82); err == nil {
+		out, err = encodeJPEG(applyOrientation(scaleToTile(whole), turn), 78, 62, 45, 30, 18, 8)
+	} else if out, err = encodeJPEG(applyOrientation(scaleToFit(whole, int(o.size)), turn), 82); err == nil {
 		out = withProfile(out, profileOf(format, photo.Bytes()))
 	}
 	if err == nil {
@@ -85,8 +85,8 @@ func convert(to io.Writer, from io.Reader, o decodeOptions) error {
 	return err
 }
 
-// encode returns a JPEG of the first quality that keeps to mostBytes, or else of the last one.
-func encode(picture image.Image, qualities ...int) ([]byte, error) {
+// encodeJPEG returns a JPEG of the first quality that keeps to mostBytes, or else of the last one.
+func encodeJPEG(picture image.Image, qualities ...int) ([]byte, error) {
 	var out bytes.Buffer
 	for _, quality := range qualities {
 		out.Reset()
@@ -100,13 +100,13 @@ func encode(picture image.Image, qualities ...int) ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-// fit scales a whole picture down to the length of its longer edge. A step mixes only four pixels, so a much larger
-// picture takes several steps. A proper filter would need hundreds of megabytes.
-func fit(whole image.Image, edge int) *image.RGBA {
+// scaleToFit scales a whole picture down to the length of its longer edge. A step mixes only four pixels, so a much
+// larger picture takes several steps. A proper filter would need hundreds of megabytes.
+func scaleToFit(whole image.Image, edge int) *image.RGBA {
 	size := whole.Bounds().Size()
 	longer := max(size.X, size.Y)
 	if longer > 3*edge {
-		whole = fit(whole, 2*edge)
+		whole = scaleToFit(whole, 2*edge)
 	}
 	size = size.Mul(min(edge, longer)).Div(longer)
 	small := image.NewRGBA(image.Rect(0, 0, max(size.X, 1), max(size.Y, 1)))
@@ -115,9 +115,9 @@ func fit(whole image.Image, edge int) *image.RGBA {
 	return small
 }
 
-// shrink scales the square in the middle of a picture. The first step only samples, because the filter would take
+// scaleToTile scales the square in the middle of a picture. The first step only samples, because the filter would take
 // longer for all pixels than decoding them did.
-func shrink(whole image.Image) *image.RGBA {
+func scaleToTile(whole image.Image) *image.RGBA {
 	b := whole.Bounds()
 	n := min(b.Dx(), b.Dy())
 	middle := image.Rect(0, 0, n, n).Add(b.Min).Add(image.Pt(b.Dx()-n, b.Dy()-n).Div(2))
@@ -133,8 +133,8 @@ func shrink(whole image.Image) *image.RGBA {
 	return small
 }
 
-// upright turns and mirrors a thumbnail by an orientation of EXIF.
-func upright(stored *image.RGBA, orientation int) *image.RGBA {
+// applyOrientation turns and mirrors a thumbnail by an orientation of EXIF.
+func applyOrientation(stored *image.RGBA, orientation int) *image.RGBA {
 	if orientation < 2 || orientation > 8 {
 		return stored
 	}

@@ -54,8 +54,8 @@ func exifOf(format string, b []byte) []byte {
 	return nil
 }
 
-// orientation returns that tag of the first directory in EXIF data, or 0.
-func orientation(tiff []byte) int {
+// exifOrientation returns that tag of the first directory in EXIF data, or 0.
+func exifOrientation(tiff []byte) int {
 	const tag, entry = 0x112, 12
 	if len(tiff) < 8 {
 		return 0

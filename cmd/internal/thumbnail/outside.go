@@ -43,8 +43,9 @@ func isHDR(png []byte) bool {
 // errCannotRun says that this machine lacks a program, or a layer of the sandbox.
 var errCannotRun = errors.New("cannot run a decoder")
 
-// formatOf judges by the first bytes, because apps often give photos the wrong extension. It returns "" for all others.
-func formatOf(file io.ReaderAt) (mediaFormat, error) {
+// detectFormat judges by the first bytes, because apps often give photos the wrong extension. It returns "" for all
+// others.
+func detectFormat(file io.ReaderAt) (mediaFormat, error) {
 	head := make([]byte, 64)
 	if _, err := file.ReadAt(head, 0); err != nil && err != io.EOF {
 		return "", err
@@ -88,8 +89,8 @@ func (f mediaFormat) command(size Size, filters string) []string {
 // byteRange is a range of a file.
 type byteRange struct{ at, length int64 }
 
-// needed returns the ranges that the first picture needs. Together they have at most mostRead bytes.
-func (f mediaFormat) needed(file *io.SectionReader) (spans []byteRange, err error) {
+// neededRanges returns the ranges that the first picture needs. Together they have at most mostRead bytes.
+func (f mediaFormat) neededRanges(file *io.SectionReader) (spans []byteRange, err error) {
 	switch f {
 	case heif:
 		return []byteRange{{0, min(file.Size(), mostRead)}}, nil
@@ -127,9 +128,9 @@ func (f mediaFormat) needed(file *io.SectionReader) (spans []byteRange, err erro
 	return spans, nil
 }
 
-// decodeOutside returns the output of the format's program, which is untrusted. It is empty if the program has failed.
-// If the program cannot be started, the error is ErrNone, and the log says why once.
-func (g *Generator) decodeOutside(
+// decodeExternally returns the output of the format's program, which is untrusted. It is empty if the program has
+// failed. If the program cannot be started, the error is ErrNone, and the log says why once.
+func (g *Generator) decodeExternally(
 	ctx context.Context, f mediaFormat, file *io.SectionReader, size Size,
 ) ([]byte, error) {
 	argv := f.command(size, "")
@@ -137,15 +138,15 @@ func (g *Generator) decodeOutside(
 		return nil, ErrNone
 	}
 
-	spans, err := f.needed(file)
+	spans, err := f.neededRanges(file)
 	if err != nil {
 		return nil, err
 	}
 
-	picture, err := sandboxed(ctx, argv, file, spans)
+	picture, err := runSandboxed(ctx, argv, file, spans)
 	if f != heif && isHDR(picture) {
 		var mapped []byte
-		if mapped, err = sandboxed(ctx, f.command(size, mapTones), file, spans); len(mapped) > 0 {
+		if mapped, err = runSandboxed(ctx, f.command(size, mapTones), file, spans); len(mapped) > 0 {
 			picture = mapped // some builds of ffmpeg lack these filters
 		}
 	}

@@ -19,9 +19,9 @@ const (
 	notFound      = 127 // the exit code for a missing program
 )
 
-// sandboxed runs a program in the sandbox of tasks, without the drive and the network. Its only input is a copy of
+// runSandboxed runs a program in the sandbox of tasks, without the drive and the network. Its only input is a copy of
 // some ranges of a file. The output is nil if the program fails or exceeds a limit.
-func sandboxed(ctx context.Context, argv []string, file *io.SectionReader, spans []byteRange) ([]byte, error) {
+func runSandboxed(ctx context.Context, argv []string, file *io.SectionReader, spans []byteRange) ([]byte, error) {
 	input, err := sealedCopy(file, spans)
 	if err != nil {
 		return nil, err

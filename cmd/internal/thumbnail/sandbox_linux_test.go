@@ -52,7 +52,7 @@ func TestPhotosAndVideosOfPhones(t *testing.T) {
 		head -c 300 a.heic >cut.heic
 		head -c 300 hevc.mov >cut.mov
 		printf 'ffconcat version 1.0\nfile hevc.mov\n' >playlist.mp4`)
-	m := NewMaker()
+	m := NewGenerator()
 	for _, name := range []string{"a.heic", "a.avif", "a.webm", "fragments.mp4", "large.mov", "turned.mov"} {
 		t.Run(name, func(t *testing.T) {
 			want := "abcd"
@@ -80,7 +80,7 @@ func TestPhotosAndVideosOfPhones(t *testing.T) {
 		t.Errorf("the log needs one hint for the unreadable photo: %q", &logged)
 	}
 
-	m = NewMaker()
+	m = NewGenerator()
 	for _, c := range []struct {
 		ago  time.Duration
 		want error
@@ -101,7 +101,7 @@ func TestOutsideDecodersKeepTheColours(t *testing.T) {
 		ffmpeg -f lavfi -i "color=s=1280x64,format=gray,geq='255*mod(X,2)'" -frames:v 1 -pix_fmt rgb24 stripes.png
 		heif-enc -q 90 -o stripes.heic stripes.png`)
 	for name, want := range map[string][3]int{"hlg.mov": {208, 32, 32}, "stripes.heic": {128, 128, 128}} {
-		small, err := ofFile(t, NewMaker(), name, Preview(1))
+		small, err := ofFile(t, NewGenerator(), name, Preview(1))
 		must(t, err)
 		picture, err := jpeg.Decode(bytes.NewReader(small))
 		must(t, err)
@@ -117,7 +117,8 @@ func TestOutsideDecodersKeepTheColours(t *testing.T) {
 func TestAnOutsideDecoderHasOnlyItsInput(t *testing.T) {
 	needSandbox(t)
 	run := func(ctx context.Context, argv ...string) ([]byte, error) {
-		return sandboxed(ctx, argv, io.NewSectionReader(strings.NewReader("photo"), 0, 5), []byteRange{{0, 2}, {4, 1}})
+		return runSandboxed(ctx, argv, io.NewSectionReader(strings.NewReader("photo"), 0, 5),
+			[]byteRange{{0, 2}, {4, 1}})
 	}
 	for script, want := range map[string]string{
 		"echo x >&0; echo x >/dev/stdin; cat /dev/stdin": "ph\x00\x00o",

@@ -11,7 +11,7 @@ import (
 // ownProgram stays right after an update has replaced the program's file.
 const ownProgram = "/proc/self/exe"
 
-func self() (string, error) { return ownProgram, nil }
+func executablePath() (string, error) { return ownProgram, nil }
 
 // versionOf returns a text that differs between files, and changes with their bytes.
 func versionOf(_ *os.File, info fs.FileInfo) string {

@@ -11,7 +11,7 @@ import (
 )
 
 func TestTheDecoderIsNotRoot(t *testing.T) {
-	c, err := decoder(t.Context(), decodeOptions{})
+	c, err := decoderCommand(t.Context(), decodeOptions{})
 	must(t, err)
 	in, err := c.StdinPipe()
 	must(t, err)
@@ -33,7 +33,7 @@ func TestLimitsOfPixelsAndMemory(t *testing.T) {
 		size := binary.BigEndian.AppendUint32(nil, n)
 		photo := slices.Concat([]byte("\x89PNG\r\n\x1a\n"),
 			chunk("IHDR", slices.Concat(size, size, []byte{16, 6, 0, 0, 0})), chunk("IDAT", []byte{0x78, 0x9c}))
-		c, err := decoder(t.Context(), decodeOptions{})
+		c, err := decoderCommand(t.Context(), decodeOptions{})
 		must(t, err)
 		c.Stdin = bytes.NewReader(append(photo, make([]byte, 60<<20)...)) // its collector then needs no new memory
 		if out, err := c.Output(); len(out) > 0 || c.ProcessState.ExitCode() != want {

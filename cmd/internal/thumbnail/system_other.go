@@ -12,7 +12,7 @@ import (
 	"runtime/debug"
 )
 
-func self() (string, error) { return os.Executable() }
+func executablePath() (string, error) { return os.Executable() }
 
 // versionOf returns a text that differs between files, and changes when they are written.
 func versionOf(f *os.File, info fs.FileInfo) string {
@@ -28,6 +28,6 @@ func confine() error {
 	return nil
 }
 
-func sandboxed(_ context.Context, argv []string, _ *io.SectionReader, _ []byteRange) ([]byte, error) {
+func runSandboxed(_ context.Context, argv []string, _ *io.SectionReader, _ []byteRange) ([]byte, error) {
 	return nil, fmt.Errorf("%w: only Linux has the whole sandbox for %s", errCannotRun, argv[0])
 }

@@ -48,14 +48,14 @@ type Generator struct {
 	heifHint        sync.Once
 }
 
-// NewMaker returns a Generator.
-func NewMaker() *Generator {
-	return &Generator{decoders: make(chan struct{}, mostDecoders), tiles: newCache(keptTiles),
-		previews: newCache(keptPreviews)}
+// NewGenerator returns a Generator.
+func NewGenerator() *Generator {
+	return &Generator{decoders: make(chan struct{}, mostDecoders), tiles: newPictureCache(keptTiles),
+		previews: newPictureCache(keptPreviews)}
 }
 
-// Of returns the thumbnail of a file as JPEG. The file is open for reading, and info describes it.
-func (g *Generator) Of(ctx context.Context, f *os.File, info fs.FileInfo, size Size) (small []byte, err error) {
+// Thumbnail returns the thumbnail of a file as JPEG. The file is open for reading, and info describes it.
+func (g *Generator) Thumbnail(ctx context.Context, f *os.File, info fs.FileInfo, size Size) (small []byte, err error) {
 	key := fmt.Sprintln(size, versionOf(f, info))
 	kept := g.previews
 	if size == Tile {
@@ -80,7 +80,7 @@ func (g *Generator) Of(ctx context.Context, f *os.File, info fs.FileInfo, size S
 		if err != nil {
 			return nil, err
 		}
-		kept.keep(key, small)
+		kept.add(key, small)
 	}
 
 	if len(small) == 0 {
@@ -94,14 +94,14 @@ func (g *Generator) Of(ctx context.Context, f *os.File, info fs.FileInfo, size S
 func (g *Generator) render(ctx context.Context, file *io.SectionReader, size Size) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), decodeWithin)
 	defer cancel()
-	f, err := formatOf(file)
+	f, err := detectFormat(file)
 	switch {
 	case err != nil, file.Size() > mostRead && (f == "" || f == heif):
 		return nil, err
 	case f == "":
 		return decode(ctx, file, decodeOptions{size: size})
 	}
-	picture, err := g.decodeOutside(ctx, f, file, size)
+	picture, err := g.decodeExternally(ctx, f, file, size)
 	if err != nil || len(picture) == 0 {
 		return nil, err
 	}
@@ -110,7 +110,7 @@ func (g *Generator) render(ctx context.Context, file *io.SectionReader, size Siz
 
 // decode runs this program as a decoder.
 func decode(ctx context.Context, photo io.Reader, o decodeOptions) ([]byte, error) {
-	c, err := decoder(ctx, o)
+	c, err := decoderCommand(ctx, o)
 	if err != nil {
 		return nil, err
 	}
@@ -125,8 +125,8 @@ func decode(ctx context.Context, photo io.Reader, o decodeOptions) ([]byte, erro
 	return small, err
 }
 
-func decoder(ctx context.Context, o decodeOptions) (*exec.Cmd, error) {
-	program, err := self()
+func decoderCommand(ctx context.Context, o decodeOptions) (*exec.Cmd, error) {
+	program, err := executablePath()
 	c := exec.CommandContext(ctx, program)
 	c.Args = []string{decoderName, fmt.Sprint(o.size, o.turned)}
 	// With cgo, glibc would reserve addresses for each thread. The race detector has its own exit code for no memory.

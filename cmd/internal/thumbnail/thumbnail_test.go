@@ -76,11 +76,11 @@ func ofFile(t *testing.T, m *Generator, name string, size Size) ([]byte, error) 
 	defer f.Close()
 	info, err := f.Stat()
 	must(t, err)
-	return m.Of(t.Context(), f, info, size)
+	return m.Thumbnail(t.Context(), f, info, size)
 }
 
 func TestThumbnailsAreUprightAndFollowTheirFile(t *testing.T) {
-	m := NewMaker()
+	m := NewGenerator()
 	name := filepath.Join(t.TempDir(), "photo")
 	for turn, want := range []string{"abcd", "abcd", "badc", "dcba", "cdab", "acbd", "cadb", "dbca", "bdac", "abcd"} {
 		for _, photo := range quarters(t, byte(turn)) {
@@ -103,7 +103,7 @@ func TestThumbnailsAreUprightAndFollowTheirFile(t *testing.T) {
 func TestDamagedFilesHaveNoThumbnail(t *testing.T) {
 	photo := quarters(t, 1)[1]
 	for _, bad := range [][]byte{nil, []byte("<svg/>"), photo[:len(photo)-30], make([]byte, 1<<20)} {
-		if _, err := of(t, NewMaker(), filepath.Join(t.TempDir(), "a"), bad); !errors.Is(err, ErrNone) {
+		if _, err := of(t, NewGenerator(), filepath.Join(t.TempDir(), "a"), bad); !errors.Is(err, ErrNone) {
 			t.Errorf("%.10q: %v", bad, err)
 		}
 	}
@@ -114,9 +114,9 @@ func TestDamagedFilesHaveNoThumbnail(t *testing.T) {
 }
 
 func TestOldThumbnailsGiveWay(t *testing.T) {
-	m := newCache(3000)
+	m := newPictureCache(3000)
 	for _, key := range []string{"a", "b", "b", "c"} {
-		m.keep(key, make([]byte, 1000))
+		m.add(key, make([]byte, 1000))
 	}
 	if !slices.Equal(m.order, []string{"b", "c"}) || len(m.kept) != 2 {
 		t.Errorf("kept %q", m.order)
@@ -128,7 +128,7 @@ func TestCutExifIsHarmless(t *testing.T) {
 	webp := slices.Concat([]byte("RIFF....WEBPVP8X\x01\x00\x00\x00..EXIF\x16\x00\x00\x00"), exifOf("png", photos[1]))
 	for format, photo := range map[string][]byte{"jpeg": photos[0], "png": photos[1], "webp": webp} {
 		for n := range len(photo) + 1 {
-			if got := orientation(exifOf(format, photo[:n:n])); got != 6 && (got != 0 || n == len(photo)) {
+			if got := exifOrientation(exifOf(format, photo[:n:n])); got != 6 && (got != 0 || n == len(photo)) {
 				t.Errorf("%d bytes of %s: %d", n, format, got)
 			}
 		}
@@ -167,9 +167,9 @@ func FuzzContainers(f *testing.F) {
 		profileOf("jpeg", b)
 		profileOf("png", b)
 		file := io.NewSectionReader(bytes.NewReader(b), 0, 1<<40)
-		kind, err := formatOf(file)
+		kind, err := detectFormat(file)
 		must(t, err)
-		spans, err := kind.needed(file)
+		spans, err := kind.neededRanges(file)
 		must(t, err)
 		var end, sum int64
 		for _, s := range spans {

@@ -27,10 +27,10 @@ const (
 func (s FolderStore) Report(ctx context.Context, f Folder) Report {
 	ctx, cancel := context.WithTimeout(ctx, reportWithin)
 	defer cancel()
-	r, err := s.ask(ctx, f, "report", NoDecision)
+	r, err := s.callSyncer(ctx, f, "report", NoDecision)
 	if err != nil {
 		r = s.lastReport(f)
-		if !unkept(err) {
+		if !isNoSyncerError(err) {
 			r.Reason = fault.Text(err)
 		}
 	}
@@ -45,15 +45,15 @@ func (s FolderStore) lastReport(f Folder) (r Report) {
 	if r.State != synced.Paused {
 		r.State = Stopped
 		r.Reason = "no process keeps it equal"
-		r.Cure = "dfsctl sync run; or for a service: dfsctl sync add " + cli.Quoted(f.Local) + " " +
-			cli.Quoted(f.Drive)
+		r.Cure = "dfsctl sync run; or for a service: dfsctl sync add " + cli.ShellQuote(f.Local) + " " +
+			cli.ShellQuote(f.Drive)
 	}
 	return r
 }
 
-// Kept reports whether a process keeps a folder, or is about to.
-func (s FolderStore) Kept(f Folder) bool {
-	return s.Runner() != 0 || pidlock.Holder(s.path(f.ID+lockExt)) != 0
+// IsKept reports whether a process keeps a folder, or is about to.
+func (s FolderStore) IsKept(f Folder) bool {
+	return s.RunnerPID() != 0 || pidlock.Holder(s.path(f.ID+lockExt)) != 0
 }
 
 // Settle returns when all earlier changes of both sides have travelled, or the report says why not. The decision
@@ -65,22 +65,22 @@ func (s FolderStore) Settle(ctx context.Context, f Folder, d PauseDecision) (Rep
 	defer stop(nil)
 
 	for began := time.Now(); ; {
-		r, err := s.ask(ctx, f, "settle", d)
-		if !unkept(err) && ctx.Err() == nil {
+		r, err := s.callSyncer(ctx, f, "settle", d)
+		if !isNoSyncerError(err) && ctx.Err() == nil {
 			return r, err
 		}
 
 		if !clock.Sleep(ctx, askAgain) {
 			return r, context.Cause(ctx)
 		}
-		if time.Since(began) < runnerWithin && s.Runner() != 0 {
+		if time.Since(began) < runnerWithin && s.RunnerPID() != 0 {
 			continue
 		}
 
 		if lock, err := pidlock.Take(s.path(f.ID + lockExt)); err == nil {
 			own.Go(func() {
 				defer lock.Release()
-				stop(s.keep(ctx, f.ID, "", slog.New(slog.DiscardHandler)))
+				stop(s.syncFolder(ctx, f.ID, "", slog.New(slog.DiscardHandler)))
 			})
 		} else if !errors.Is(err, fault.Busy) {
 			return r, err
@@ -108,7 +108,7 @@ func (s FolderStore) Change(ctx context.Context, f Folder) error {
 	}
 	defer lock.Release()
 
-	old, err := s.folder(f.ID)
+	old, err := s.loadFolder(f.ID)
 	if err != nil {
 		return err
 	}
@@ -147,7 +147,7 @@ func (s FolderStore) takeOver(ctx context.Context, f Folder) (*pidlock.Lock, err
 	ctx, cancel := context.WithTimeout(ctx, stopWithin)
 	defer cancel()
 	for {
-		_, _ = s.ask(ctx, f, "stop", NoDecision) // the lock shows whether it has ended
+		_, _ = s.callSyncer(ctx, f, "stop", NoDecision) // the lock shows whether it has ended
 		lock, err := pidlock.Take(s.path(f.ID + lockExt))
 		if !errors.Is(err, fault.Busy) || !clock.Sleep(ctx, askAgain) {
 			return lock, cli.Hint(err, "it may wait for the drive: see dfsctl status, and try again")

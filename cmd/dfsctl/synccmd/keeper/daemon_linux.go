@@ -50,7 +50,7 @@ func (f Folder) CheckDaemon(ctx context.Context) error {
 	if _, err := d.Era(ctx); err != nil {
 		return err
 	}
-	_, err := d.writers(ctx, nil)
+	_, err := d.queryWriters(ctx, nil)
 	if errors.Is(err, fault.Unsupported) || errors.Is(err, fault.Permission) {
 		return cli.Hint(fault.New("sync", fault.Unsupported, "the peer of this machine runs an older dfs"),
 			"install the newest dfs, and run dfsd reload")
@@ -58,8 +58,8 @@ func (f Folder) CheckDaemon(ctx context.Context) error {
 	return err
 }
 
-// find returns the client, and the folder's path within the drive.
-func (d *daemonClient) find() (*admin.Client, string, error) {
+// locate returns the client, and the folder's path within the drive.
+func (d *daemonClient) locate() (*admin.Client, string, error) {
 	mounts, err := mounttab.Mounts()
 	if err != nil {
 		return nil, "", err
@@ -79,7 +79,7 @@ func (d *daemonClient) find() (*admin.Client, string, error) {
 }
 
 func (d *daemonClient) Era(ctx context.Context) (string, error) {
-	client, _, err := d.find()
+	client, _, err := d.locate()
 	if err != nil {
 		return "", err
 	}
@@ -98,7 +98,7 @@ func (d *daemonClient) Era(ctx context.Context) (string, error) {
 }
 
 func (d *daemonClient) Writers(ctx context.Context, paths []string) []error {
-	answers, err := d.writers(ctx, paths)
+	answers, err := d.queryWriters(ctx, paths)
 	if err != nil { // not wrapped, because a missing socket is no missing file
 		err = errors.New("cannot ask for writers: " + fault.Text(err))
 		return slices.Repeat([]error{err}, len(paths))
@@ -111,7 +111,7 @@ func (d *daemonClient) Writers(ctx context.Context, paths []string) []error {
 }
 
 func (d *daemonClient) Versions(ctx context.Context, paths []string) (versions []uint64) {
-	answers, _ := d.writers(ctx, paths) // files without a version are hashed
+	answers, _ := d.queryWriters(ctx, paths) // files without a version are hashed
 	for _, a := range answers {
 		versions = append(versions, a.Written)
 	}
@@ -124,7 +124,7 @@ func (f Folder) SharedFolders(ctx context.Context) ([]string, error) {
 }
 
 func (d *daemonClient) SharedFolders(ctx context.Context) (dirs []string, err error) {
-	client, top, err := d.find()
+	client, top, err := d.locate()
 	if err != nil {
 		return nil, err
 	}
@@ -144,8 +144,8 @@ func (d *daemonClient) SharedFolders(ctx context.Context) (dirs []string, err er
 	return dirs, nil
 }
 
-func (d *daemonClient) writers(ctx context.Context, paths []string) ([]admin.Writing, error) {
-	client, top, err := d.find()
+func (d *daemonClient) queryWriters(ctx context.Context, paths []string) ([]admin.Writing, error) {
+	client, top, err := d.locate()
 	if err != nil {
 		return nil, err
 	}
@@ -178,7 +178,7 @@ func writerError(w admin.Writing) error {
 
 // changeListener hears where to look. Paths are relative to the folder.
 type changeListener interface {
-	changed(path string)       // with all below it
+	pathChanged(path string)   // with all below it
 	rightsChanged(path string) // of a directory, or its other attributes
 }
 
@@ -187,7 +187,7 @@ func (d *daemonClient) follow(ctx context.Context, to changeListener) {
 	for delay := firstRetry; ; delay = min(2*delay, pollEvery) {
 		began := time.Now()
 		d.watch(ctx, to)
-		to.changed(".") // that round finds and reports the cause
+		to.pathChanged(".") // that round finds and reports the cause
 		if d.awaitDrive(ctx) || time.Since(began) > pollEvery {
 			delay = firstRetry
 		}
@@ -211,7 +211,7 @@ func (d *daemonClient) watch(ctx context.Context, to changeListener) {
 	if _, err := d.Era(ctx); err != nil {
 		return
 	}
-	client, top, err := d.find()
+	client, top, err := d.locate()
 	if err != nil {
 		return
 	}
@@ -224,18 +224,18 @@ func (d *daemonClient) watch(ctx context.Context, to changeListener) {
 		}
 
 		if doc.Missed || !ask.Again || doc.Losses != losses {
-			to.changed(".")
+			to.pathChanged(".")
 		}
 		losses = doc.Losses
 		for _, e := range doc.Events {
-			passOn(e, string(doc.Path), to)
+			forwardEvent(e, string(doc.Path), to)
 		}
 		ask = admin.WatchAsk{Path: doc.Path, From: doc.Next, Wait: time.Minute, Again: true, Passive: true}
 	}
 }
 
-func passOn(e admin.FileEvent, top string, to changeListener) {
-	report := to.changed
+func forwardEvent(e admin.FileEvent, top string, to changeListener) {
+	report := to.pathChanged
 	if e.Event == "change" && e.Type == "directory" {
 		report = to.rightsChanged
 	}

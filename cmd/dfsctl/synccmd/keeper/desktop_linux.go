@@ -32,9 +32,9 @@ func sessionBus() string {
 	return address
 }
 
-// announce shows each pause, new conflict and exposed file on the desktop, until ctx ends. The service may start before
-// the desktop, so a notice is tried again for as long as it is true.
-func (s *folderSyncer) announce(ctx context.Context, bus string, told Report) {
+// notifyDesktop shows each pause, new conflict and exposed file on the desktop, until ctx ends. The service may start
+// before the desktop, so a notice is tried again for as long as it is true.
+func (s *folderSyncer) notifyDesktop(ctx context.Context, bus string, told Report) {
 	told.Cause = "" // a pause is shown again after each login, like exposed files
 	for delay := firstRetry; bus != "" && clock.Await(ctx, s.reported); {
 		now := *s.saved.Load()
@@ -44,7 +44,7 @@ func (s *folderSyncer) announce(ctx context.Context, bus string, told Report) {
 		} else {
 			now.Exposed = now.ExposedFiles(now.PrivateFiles)
 		}
-		if title, text := notice(told, now); title == "" || notify(ctx, bus, title, text) == nil {
+		if title, text := composeNotice(told, now); title == "" || sendNotification(ctx, bus, title, text) == nil {
 			told = now
 			delay = firstRetry
 		} else if delay = min(2*delay, pollEvery); clock.Sleep(ctx, delay) {
@@ -53,8 +53,8 @@ func (s *folderSyncer) announce(ctx context.Context, bus string, told Report) {
 	}
 }
 
-// notice returns no title if a report has no news.
-func notice(told, now Report) (title, text string) {
+// composeNotice returns no title if a report has no news.
+func composeNotice(told, now Report) (title, text string) {
 	known := map[string]bool{}
 	for _, name := range told.Conflicts {
 		known[name] = true
@@ -66,7 +66,7 @@ func notice(told, now Report) (title, text string) {
 		}
 	}
 
-	folder := cli.Printable(peerconf.Home(now.Local))
+	folder := cli.Printable(peerconf.AbbreviateHome(now.Local))
 	if len(fresh) > 0 {
 		title = fmt.Sprintf("%s has %s", folder, cli.Count(len(fresh), "new conflict"))
 		text = fmt.Sprintf("Compare %s with the file beside it. dfsctl sync list shows all conflicts.",
@@ -95,7 +95,7 @@ func newlyExposed(told, now Report) []Exposure {
 	return slices.DeleteFunc(slices.Clone(now.Exposed), func(e Exposure) bool { return known[e.Path] })
 }
 
-func notify(ctx context.Context, bus, title, text string) error {
+func sendNotification(ctx context.Context, bus, title, text string) error {
 	ctx, cancel := context.WithTimeout(ctx, noticeWithin)
 	defer cancel()
 	conn, err := dbus.Connect(bus, dbus.WithContext(ctx))

@@ -37,10 +37,10 @@ func TestDesktopHearsOfPausesAndNewConflicts(t *testing.T) {
 		reported: make(chan struct{}, 1)}
 	r := Report{Folder: Folder{Local: "/docs"}, PairReport: synced.PairReport{Conflicts: []string{"old"}}}
 	k.saved.Store(new(r))
-	go k.announce(t.Context(), bus, r)
+	go k.notifyDesktop(t.Context(), bus, r)
 	hears := func(want string) {
 		t.Helper()
-		k.save(r)
+		k.saveReport(r)
 		if got := <-heard; !strings.HasPrefix(got, want) {
 			t.Fatalf("%q instead of %q", got, want)
 		}

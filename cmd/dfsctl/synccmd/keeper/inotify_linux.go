@@ -45,8 +45,8 @@ type treeWatcher struct {
 	denied    bool // some directory was unreadable
 }
 
-// newTreeWatch returns a watch that begins with checkRoot.
-func newTreeWatch(root string, ignores func(string) bool, to changeListener) *treeWatcher {
+// newTreeWatcher returns a watch that begins with checkRoot.
+func newTreeWatcher(root string, ignores func(string) bool, to changeListener) *treeWatcher {
 	w := &treeWatcher{root: root, ignores: ignores, to: to, dirs: map[int]string{}, unwatched: map[string]bool{}}
 	var err error
 	w.fd, err = unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK)
@@ -56,8 +56,8 @@ func newTreeWatch(root string, ignores func(string) bool, to changeListener) *tr
 	return w
 }
 
-// note tells people why changes are noticed late, or is empty.
-func (w *treeWatcher) note() string {
+// limitNote tells people why changes are noticed late, or is empty.
+func (w *treeWatcher) limitNote() string {
 	if !w.lacking.Load() {
 		return ""
 	}
@@ -95,13 +95,14 @@ func (w *treeWatcher) read(ctx context.Context) {
 		}
 		for b, word := buffer[:n], binary.NativeEndian.Uint32; len(b) > 0; { // the kernel returns whole events
 			end := unix.SizeofInotifyEvent + word(b[12:])
-			w.handle(int(int32(word(b))), word(b[4:]), string(bytes.TrimRight(b[unix.SizeofInotifyEvent:end], "\x00")))
+			w.handleEvent(int(int32(word(b))), word(b[4:]),
+				string(bytes.TrimRight(b[unix.SizeofInotifyEvent:end], "\x00")))
 			b = b[end:]
 		}
 	}
 }
 
-func (w *treeWatcher) handle(wd int, mask uint32, name string) {
+func (w *treeWatcher) handleEvent(wd int, mask uint32, name string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	dir, known := w.dirs[wd]
@@ -109,26 +110,26 @@ func (w *treeWatcher) handle(wd int, mask uint32, name string) {
 
 	switch {
 	case mask&unix.IN_Q_OVERFLOW != 0: // not renew, whose own events could fill the queue again
-		w.add(".")
-		w.to.changed(".")
+		w.watchTree(".")
+		w.to.pathChanged(".")
 	case !known:
 	case mask&unix.IN_IGNORED != 0:
 		delete(w.dirs, wd)
 	case mask&selfEvents != 0:
 		if dir == "." {
 			w.dev, w.ino = 0, 0
-			w.to.changed(".")
+			w.to.pathChanged(".")
 		}
 	case mask&unix.IN_ISDIR == 0 || mask&unix.IN_DELETE != 0:
-		w.to.changed(name)
+		w.to.pathChanged(name)
 	case mask&unix.IN_MOVE != 0: // also for the old name, which an exchange gives another directory
-		w.renew(name)
+		w.rewatchTree(name)
 	case mask&unix.IN_CREATE != 0:
-		w.add(name)
-		w.to.changed(name)
+		w.watchTree(name)
+		w.to.pathChanged(name)
 	default:
 		if w.denied {
-			w.add(name)
+			w.watchTree(name)
 		}
 		w.to.rightsChanged(name)
 	}
@@ -142,7 +143,7 @@ func (w *treeWatcher) checkRoot() {
 	_ = unix.Stat(w.root, &st) // a missing root has zeros
 	if uint64(st.Dev) != w.dev || st.Ino != w.ino {
 		w.dev, w.ino = uint64(st.Dev), st.Ino
-		w.renew(".")
+		w.rewatchTree(".")
 	}
 }
 
@@ -153,26 +154,26 @@ func (w *treeWatcher) poll() {
 	defer w.mu.Unlock()
 	for _, dir := range slices.Collect(maps.Keys(w.unwatched)) {
 		delete(w.unwatched, dir)
-		w.add(dir)
-		w.to.changed(dir)
+		w.watchTree(dir)
+		w.to.pathChanged(dir)
 	}
 	w.lacking.Store(len(w.unwatched) > 0)
 }
 
-// renew replaces the watches of a tree, and reports it.
-func (w *treeWatcher) renew(top string) {
+// rewatchTree replaces the watches of a tree, and reports it.
+func (w *treeWatcher) rewatchTree(top string) {
 	for wd, dir := range w.dirs {
 		if Within(dir, top) {
 			_, _ = unix.InotifyRmWatch(w.fd, uint32(wd)) // it may be gone with its directory
 			delete(w.dirs, wd)
 		}
 	}
-	w.add(top)
-	w.to.changed(top)
+	w.watchTree(top)
+	w.to.pathChanged(top)
 }
 
-// add watches a tree, without the file systems that are mounted in it.
-func (w *treeWatcher) add(dir string) {
+// watchTree watches a tree, without the file systems that are mounted in it.
+func (w *treeWatcher) watchTree(dir string) {
 	var st unix.Stat_t
 	whole := w.root + "/" + dir
 	if w.ignores(dir) || (unix.Lstat(whole, &st) == nil && uint64(st.Dev) != w.dev) {
@@ -199,7 +200,7 @@ func (w *treeWatcher) add(dir string) {
 
 	for _, e := range entries {
 		if e.IsDir() {
-			w.add(path.Join(dir, e.Name()))
+			w.watchTree(path.Join(dir, e.Name()))
 		}
 	}
 }

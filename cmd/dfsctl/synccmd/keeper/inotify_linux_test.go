@@ -26,14 +26,14 @@ type rig struct {
 
 func (r *rig) rightsChanged(string) {}
 
-func (r *rig) changed(path string) {
+func (r *rig) pathChanged(path string) {
 	r.heard.Store(path, true)
 	clock.Wake(r.news)
 }
 
 func newRig(t *testing.T) *rig {
 	r := &rig{t: t, news: make(chan struct{}, 1)}
-	r.treeWatcher = newTreeWatch(t.TempDir(), func(string) bool { return false }, r)
+	r.treeWatcher = newTreeWatcher(t.TempDir(), func(string) bool { return false }, r)
 	r.checkRoot()
 	r.heard.Clear()
 	return r
@@ -117,13 +117,13 @@ func TestDirectoriesWithoutAWatchArePolled(t *testing.T) {
 	r.after("echo 2"+limit+"; mkdir -p a/b/c; touch 1", "1")
 	r.heard.Clear()
 	r.poll()
-	if !strings.Contains(r.note(), "max_user_watches") {
-		t.Errorf("note: %q", r.note())
+	if !strings.Contains(r.limitNote(), "max_user_watches") {
+		t.Errorf("note: %q", r.limitNote())
 	}
 	r.after("echo 9"+limit, "a/b")
 	r.poll()
-	if r.note() != "" {
-		t.Error(r.note())
+	if r.limitNote() != "" {
+		t.Error(r.limitNote())
 	}
 	r.after("touch a/b/c/f", "a/b/c/f")
 }

@@ -41,9 +41,9 @@ type folderSyncer struct {
 
 var _ changeListener = (*folderSyncer)(nil)
 
-// keep works until ctx ends or a command stops it. The caller has the folder's lock. Notices go to bus, if any.
-func (s FolderStore) keep(ctx context.Context, id, bus string, log *slog.Logger) error {
-	f, err := s.folder(id)
+// syncFolder works until ctx ends or a command stops it. The caller has the folder's lock. Notices go to bus, if any.
+func (s FolderStore) syncFolder(ctx context.Context, id, bus string, log *slog.Logger) error {
+	f, err := s.loadFolder(id)
 	if err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func (s FolderStore) keep(ctx context.Context, id, bus string, log *slog.Logger)
 
 	last := s.lastReport(f)
 	k.saved.Store(&last)
-	k.local = newTreeWatch(f.Local, k.pair.Ignores, k)
+	k.local = newTreeWatcher(f.Local, k.pair.Ignores, k)
 	debug.SetGCPercent(50) // most of the heap is the base, which stays
 
 	ctx, stop := context.WithCancel(ctx)
@@ -65,7 +65,7 @@ func (s FolderStore) keep(ctx context.Context, id, bus string, log *slog.Logger)
 	parts.Go(func() { k.local.run(ctx) })
 	parts.Go(func() { (&daemonClient{dir: f.Drive}).follow(ctx, k) })
 	parts.Go(func() { k.loop(ctx) })
-	parts.Go(func() { k.announce(ctx, bus, last) })
+	parts.Go(func() { k.notifyDesktop(ctx, bus, last) })
 
 	err = k.serve(ctx, stop)
 	stop()
@@ -74,7 +74,7 @@ func (s FolderStore) keep(ctx context.Context, id, bus string, log *slog.Logger)
 	return err
 }
 
-func (s *folderSyncer) changed(path string) {
+func (s *folderSyncer) pathChanged(path string) {
 	if s.pair.Hint(path) {
 		clock.Wake(s.hinted)
 	}
@@ -83,7 +83,7 @@ func (s *folderSyncer) changed(path string) {
 // rightsChanged may be a cure, or make a directory private. The rights of the top folder do not travel.
 func (s *folderSyncer) rightsChanged(dir string) {
 	if dir != "." || s.saved.Load().State != synced.Equal {
-		s.changed(dir)
+		s.pathChanged(dir)
 	} else {
 		clock.Wake(s.reported) // others may reach private files now
 	}
@@ -102,7 +102,7 @@ func (s *folderSyncer) loop(ctx context.Context) {
 
 		s.awaitBurst(ctx)
 		if s.takeTurn(ctx) {
-			s.round(ctx)
+			s.runRound(ctx)
 			<-s.turn
 		}
 		due.Reset(time.Until(s.pair.Due()))
@@ -129,8 +129,8 @@ func (s *folderSyncer) takeTurn(ctx context.Context) bool {
 	}
 }
 
-// round returns the report after one round, which includes its error.
-func (s *folderSyncer) round(ctx context.Context) Report {
+// runRound returns the report after one round, which includes its error.
+func (s *folderSyncer) runRound(ctx context.Context) Report {
 	began := time.Now()
 	s.local.checkRoot()
 	if s.pair.Round(ctx) == nil {
@@ -142,7 +142,7 @@ func (s *folderSyncer) round(ctx context.Context) Report {
 
 	r := s.report()
 	if ctx.Err() == nil {
-		s.save(r)
+		s.saveReport(r)
 	}
 	return r
 }
@@ -158,11 +158,11 @@ func (s *folderSyncer) settle(ctx context.Context, d PauseDecision) (r Report, e
 	}()
 
 	s.pair.Hint(".")
-	if err := s.decide(ctx, d); err != nil {
+	if err := s.applyDecision(ctx, d); err != nil {
 		return r, err
 	}
 	for range settleRounds {
-		r = s.round(ctx)
+		r = s.runRound(ctx)
 		next := time.Until(s.pair.Due())
 		if (r.State != synced.Copying && (r.State != synced.Waiting || next > burstMax)) || !clock.Sleep(ctx, next) {
 			break
@@ -175,12 +175,12 @@ func (s *folderSyncer) settle(ctx context.Context, d PauseDecision) (r Report, e
 	return r, nil
 }
 
-// decide ends a pause. A round must first show that there is one.
-func (s *folderSyncer) decide(ctx context.Context, d PauseDecision) error {
+// applyDecision ends a pause. A round must first show that there is one.
+func (s *folderSyncer) applyDecision(ctx context.Context, d PauseDecision) error {
 	if d == NoDecision {
 		return nil
 	}
-	switch r := s.round(ctx); {
+	switch r := s.runRound(ctx); {
 	case r.State != synced.Paused:
 		return nil
 	case d == Keep && r.Cause != synced.RootMissing:
@@ -193,8 +193,8 @@ func (s *folderSyncer) decide(ctx context.Context, d PauseDecision) error {
 }
 
 func (s *folderSyncer) report() Report {
-	r := Report{Folder: s.Folder, PairReport: s.pair.Report(), Note: s.local.note()}
-	r.Cure = strings.ReplaceAll(r.Cure, " DIR", " "+cli.Quoted(s.Local))
+	r := Report{Folder: s.Folder, PairReport: s.pair.Report(), Note: s.local.limitNote()}
+	r.Cure = strings.ReplaceAll(r.Cure, " DIR", " "+cli.ShellQuote(s.Local))
 	for i := range r.Stuck {
 		r.Stuck[i].Path = forJSON(r.Stuck[i].Path)
 	}
@@ -218,8 +218,8 @@ func forJSON(name string) string {
 	return cli.Printable(name)
 }
 
-// save logs and stores the problems of a report if they have changed. Ordinary rounds write nothing.
-func (s *folderSyncer) save(r Report) {
+// saveReport logs and stores the problems of a report if they have changed. Ordinary rounds write nothing.
+func (s *folderSyncer) saveReport(r Report) {
 	defer clock.Wake(s.reported)
 	r.Files = 0
 	r.Done = synced.FileCount{}

@@ -22,13 +22,13 @@ type settingsListener chan struct{}
 
 func (settingsListener) rightsChanged(string) {}
 
-func (l settingsListener) changed(name string) {
+func (l settingsListener) pathChanged(name string) {
 	if name == "." || strings.HasSuffix(name, settingsExt) {
 		clock.Wake(l)
 	}
 }
 
-// Run keeps all folders, also those that are added later, until ctx ends. It calls ready once it is the Runner.
+// Run keeps all folders, also those that are added later, until ctx ends. It calls ready once it is the RunnerPID.
 func (s FolderStore) Run(ctx context.Context, log *slog.Logger, ready func()) error {
 	if err := s.create(); err != nil {
 		return err
@@ -38,7 +38,7 @@ func (s FolderStore) Run(ctx context.Context, log *slog.Logger, ready func()) er
 	defer cancel()
 	lock, err := pidlock.TakeWithin(briefly, s.path(runLock))
 	if errors.Is(err, fault.Busy) {
-		return cli.Hint(fault.New("sync run", fault.Busy, "process %d keeps your folders already", s.Runner()),
+		return cli.Hint(fault.New("sync run", fault.Busy, "process %d keeps your folders already", s.RunnerPID()),
 			"dfsctl sync list")
 	} else if err != nil {
 		return err
@@ -55,7 +55,7 @@ func (s FolderStore) Run(ctx context.Context, log *slog.Logger, ready func()) er
 	var parts sync.WaitGroup
 	defer parts.Wait()
 	changed := make(settingsListener, 1)
-	watch := newTreeWatch(s.Dir(), func(string) bool { return false }, changed)
+	watch := newTreeWatcher(s.Dir(), func(string) bool { return false }, changed)
 	watch.checkRoot()
 	parts.Go(func() { watch.run(ctx) })
 
@@ -81,12 +81,12 @@ func (s FolderStore) Run(ctx context.Context, log *slog.Logger, ready func()) er
 
 func (s FolderStore) keepUntilRemoved(ctx context.Context, f Folder, log *slog.Logger) {
 	for pause := time.Duration(0); clock.Sleep(ctx, pause) && ctx.Err() == nil; {
-		if _, err := s.folder(f.ID); errors.Is(err, fs.ErrNotExist) {
+		if _, err := s.loadFolder(f.ID); errors.Is(err, fs.ErrNotExist) {
 			return
 		}
 		lock, err := pidlock.Take(s.path(f.ID + lockExt))
 		if err == nil {
-			err = s.keep(ctx, f.ID, sessionBus(), log)
+			err = s.syncFolder(ctx, f.ID, sessionBus(), log)
 			lock.Release()
 		}
 

@@ -50,15 +50,15 @@ func (s *folderSyncer) serve(ctx context.Context, stop func()) error {
 	return localrpc.Serve(ctx, []*http.Server{server}, []net.Listener{l})
 }
 
-// ask sends one question to the keeper of a folder.
-func (s FolderStore) ask(ctx context.Context, f Folder, verb string, d PauseDecision) (r Report, err error) {
+// callSyncer sends one question to the keeper of a folder.
+func (s FolderStore) callSyncer(ctx context.Context, f Folder, verb string, d PauseDecision) (r Report, err error) {
 	client := localrpc.NewClient(localrpc.Options{Host: "sync", Server: "sync service", AnswerMax: 64 << 20,
 		Dial: func(ctx context.Context) (net.Conn, error) { return localrpc.Dial(ctx, s.Dir(), f.ID+socketExt) }})
 	err = client.WithHeader("Connection", "close").PostJSON(ctx, verb, d, &r)
 	return r, err
 }
 
-// unkept reports whether an error of ask means that no keeper runs.
-func unkept(err error) bool {
+// isNoSyncerError reports whether an error of ask means that no keeper runs.
+func isNoSyncerError(err error) bool {
 	return err != nil && (fault.KindOf(err) == fault.NotExist || fault.KindOf(err) == fault.Unreachable)
 }

@@ -64,7 +64,7 @@ func (s FolderStore) Folders() (all []Folder, err error) {
 		if !is {
 			continue
 		}
-		if f, failed := s.folder(id); failed == nil {
+		if f, failed := s.loadFolder(id); failed == nil {
 			all = append(all, f)
 		} else if !errors.Is(failed, fs.ErrNotExist) {
 			err = failed
@@ -74,7 +74,7 @@ func (s FolderStore) Folders() (all []Folder, err error) {
 	return all, err
 }
 
-func (s FolderStore) folder(id string) (f Folder, err error) {
+func (s FolderStore) loadFolder(id string) (f Folder, err error) {
 	err = s.read(id+settingsExt, &f)
 	if err == nil && (f.ID != id || !filepath.IsAbs(f.Local) || !filepath.IsAbs(f.Drive)) {
 		err = errors.New("these are not the settings of a synced folder")
@@ -110,10 +110,10 @@ func (s FolderStore) Lock() (*pidlock.Lock, error) {
 	return lock, cli.Hint(err, "another command is adding or removing a folder; try again when it has ended")
 }
 
-// Runner returns the process that is in Run, or 0.
-func (s FolderStore) Runner() int { return pidlock.Holder(s.path(runLock)) }
+// RunnerPID returns the process that is in Run, or 0.
+func (s FolderStore) RunnerPID() int { return pidlock.Holder(s.path(runLock)) }
 
-// RunnerIsOld reports whether the Runner is of 0.5.0, which an update of the programs leaves running.
+// RunnerIsOld reports whether the RunnerPID is of 0.5.0, which an update of the programs leaves running.
 func (s FolderStore) RunnerIsOld() bool {
-	return s.Runner() != 0 && pidlock.Holder(s.path(notesLock)) == 0
+	return s.RunnerPID() != 0 && pidlock.Holder(s.path(notesLock)) == 0
 }

@@ -55,11 +55,11 @@ type Credential struct {
 	Used    int64      `json:"used_bytes,omitempty"`
 }
 
-// Ended reports whether c is a link whose time is over.
-func (c Credential) Ended(now time.Time) bool { return c.Kind.IsLink() && !now.Before(c.Until) }
+// HasEnded reports whether c is a link whose time is over.
+func (c Credential) HasEnded(now time.Time) bool { return c.Kind.IsLink() && !now.Before(c.Until) }
 
-// Below returns the name of c's path within a directory, if it lies there.
-func (c Credential) Below(dir string) (name string, ok bool) {
+// NameWithin returns the name of c's path within a directory, if it lies there.
+func (c Credential) NameWithin(dir string) (name string, ok bool) {
 	name, err := filepath.Rel(dir, string(c.Path))
 	return name, err == nil && filepath.IsLocal(name)
 }
@@ -67,20 +67,20 @@ func (c Credential) Below(dir string) (name string, ok bool) {
 // Grants are the logins and links of a server.
 type Grants []Credential
 
-// Login returns the login with this name and password. Phones capitalise names, so the case of the name is ignored.
-func (rows Grants) Login(name, password string) (Credential, bool) {
-	r, ok := rows.find(password)
+// FindLogin returns the login with this name and password. Phones capitalise names, so the case of the name is ignored.
+func (rows Grants) FindLogin(name, password string) (Credential, bool) {
+	r, ok := rows.findBySecret(password)
 	return r, ok && r.Kind.IsLogin() && strings.EqualFold(r.Name, name)
 }
 
-// Link returns the link with this secret, even if it has ended or is Protected.
-func (rows Grants) Link(secret string) (Credential, bool) {
-	r, ok := rows.find(secret)
+// FindLink returns the link with this secret, even if it has ended or is IsProtected.
+func (rows Grants) FindLink(secret string) (Credential, bool) {
+	r, ok := rows.findBySecret(secret)
 	return r, ok && r.Kind.IsLink()
 }
 
-func (rows Grants) find(secret string) (Credential, bool) {
-	sum := []byte(hash(secret))
+func (rows Grants) findBySecret(secret string) (Credential, bool) {
+	sum := []byte(hashSecret(secret))
 	for _, r := range rows {
 		if ofSecret, _, _ := strings.Cut(r.Hash, ":"); subtle.ConstantTimeCompare(sum, []byte(ofSecret)) == 1 {
 			return r, true
@@ -89,7 +89,7 @@ func (rows Grants) find(secret string) (Credential, bool) {
 	return Credential{}, false
 }
 
-func hash(secret string) string {
+func hashSecret(secret string) string {
 	sum := sha256.Sum256([]byte(secret))
 	return hex.EncodeToString(sum[:])
 }

@@ -19,8 +19,8 @@ type Account struct {
 	groups []int // the first one is the primary group
 }
 
-// Own returns the text for the account of this process.
-func Own() string {
+// CurrentAccount returns the text for the account of this process.
+func CurrentAccount() string {
 	if u, err := user.Current(); err == nil && inPasswd(u) {
 		return u.Username
 	}

@@ -41,7 +41,7 @@ func (a *Account) Do(fn func() error) error {
 		}
 	}()
 
-	if err := errors.Join(setGroup(a.groups[0]), setUser(a.uid), checkPowerless()); err != nil {
+	if err := errors.Join(setGroup(a.groups[0]), setUser(a.uid), checkNoCapabilities()); err != nil {
 		return fault.WrapKind("change of account", fault.Other, err)
 	}
 	return fn()
@@ -61,8 +61,8 @@ func setEffective(call uintptr, id int, get func() int) error {
 	return nil
 }
 
-// checkPowerless fails if the thread has kept capabilities, as it does with SECBIT_NO_SETUID_FIXUP.
-func checkPowerless() error {
+// checkNoCapabilities fails if the thread has kept capabilities, as it does with SECBIT_NO_SETUID_FIXUP.
+func checkNoCapabilities() error {
 	var sets [2]unix.CapUserData
 	err := unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &sets[0])
 	if err == nil && sets[0].Effective|sets[1].Effective != 0 {
@@ -71,10 +71,10 @@ func checkPowerless() error {
 	return err
 }
 
-// Owned reports whether a file belongs to the user of this process.
-func Owned(info fs.FileInfo) bool { return int(info.Sys().(*syscall.Stat_t).Uid) == os.Getuid() }
+// IsOwnFile reports whether a file belongs to the user of this process.
+func IsOwnFile(info fs.FileInfo) bool { return int(info.Sys().(*syscall.Stat_t).Uid) == os.Getuid() }
 
-// MayWrite fails unless the calling goroutine may change an open file or folder.
-func MayWrite(f *os.File) error {
+// CheckWritable fails unless the calling goroutine may change an open file or folder.
+func CheckWritable(f *os.File) error {
 	return unix.Faccessat(unix.AT_FDCWD, mounttab.PathOfOpen(f), unix.W_OK, unix.AT_EACCESS)
 }

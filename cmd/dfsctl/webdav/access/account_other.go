@@ -16,8 +16,8 @@ func (a *Account) Do(fn func() error) error {
 	return fn()
 }
 
-// Owned reports false, because only Linux has logins and links.
-func Owned(fs.FileInfo) bool { return false }
+// IsOwnFile reports false, because only Linux has logins and links.
+func IsOwnFile(fs.FileInfo) bool { return false }
 
-// MayWrite fails, because only Linux has logins and links.
-func MayWrite(*os.File) error { return errors.ErrUnsupported }
+// CheckWritable fails, because only Linux has logins and links.
+func CheckWritable(*os.File) error { return errors.ErrUnsupported }

@@ -8,11 +8,11 @@ import (
 
 func TestPasswordsOfAllCompilersOpenTheirLinks(t *testing.T) {
 	const typed, want = " a\u0308 \U000105d2\u0307", "ä \U000105d2\u0307" // Go 1.27 would compose the last two
-	if got := normalized(typed); got != want {
+	if got := normalizePassword(typed); got != want {
 		t.Errorf("%+q, want %+q", got, want)
 	}
 	earlier, err := hashWithPassword("secret", "salt", norm.NFC.String(want))
-	if err != nil || !(Credential{Hash: earlier}).OpensWith("secret", typed) {
+	if err != nil || !(Credential{Hash: earlier}).MatchesPassword("secret", typed) {
 		t.Errorf("the link of an earlier release stays closed: %v", err)
 	}
 }

@@ -35,39 +35,39 @@ func CheckPassword(password string) error {
 	return nil
 }
 
-// normalized returns the spelling of a password that is hashed. Phones add spaces after words, and differ in how they
-// encode accents.
-func normalized(password string) string {
+// normalizePassword returns the spelling of a password that is hashed. Phones add spaces after words, and differ in how
+// they encode accents.
+func normalizePassword(password string) string {
 	return frozen.Normalize(norm.NFC.String, strings.TrimSpace(password))
 }
 
 // hashWithPassword is slow. It depends on the link's secret, so the table alone does not allow any guessing.
 func hashWithPassword(secret, salt, password string) (string, error) {
 	key, err := pbkdf2.Key(sha256.New, password, []byte(salt+secret), rounds, sha256.Size)
-	return hash(secret) + ":" + salt + ":" + hex.EncodeToString(key), err
+	return hashSecret(secret) + ":" + salt + ":" + hex.EncodeToString(key), err
 }
 
 // linkHash returns the Hash for a new link. The password may be "".
 func linkHash(secret, password string) (string, error) {
 	if password == "" {
-		return hash(secret), nil
+		return hashSecret(secret), nil
 	}
 	if err := CheckPassword(password); err != nil {
 		return "", err
 	}
-	return hashWithPassword(secret, randomText(26), normalized(password))
+	return hashWithPassword(secret, randomText(26), normalizePassword(password))
 }
 
-// Protected reports whether c is a link with a password.
-func (c Credential) Protected() bool { return strings.Contains(c.Hash, ":") }
+// IsProtected reports whether c is a link with a password.
+func (c Credential) IsProtected() bool { return strings.Contains(c.Hash, ":") }
 
-// OpensWith checks the password of a protected link. It is slow.
-func (c Credential) OpensWith(secret, password string) bool {
+// MatchesPassword checks the password of a protected link. It is slow.
+func (c Credential) MatchesPassword(secret, password string) bool {
 	matches := func(spelling string) bool {
 		sum, err := hashWithPassword(secret, strings.Split(c.Hash, ":")[1], spelling)
 		return err == nil && hmac.Equal([]byte(sum), []byte(c.Hash))
 	}
-	password = normalized(password)
+	password = normalizePassword(password)
 	earlier := norm.NFC.String(password) // releases up to 0.7.0 used the compiler's table
 	return matches(password) || (earlier != password && matches(earlier))
 }

@@ -44,8 +44,8 @@ type cachedTable struct {
 	file *os.File // stays open, so that no later version gets its inode number
 }
 
-// Rows returns the present rows, which the caller must not change. A nil GrantTable has none.
-func (t *GrantTable) Rows() (Grants, error) {
+// Grants returns the present rows, which the caller must not change. A nil GrantTable has none.
+func (t *GrantTable) Grants() (Grants, error) {
 	if t == nil {
 		return nil, nil
 	}
@@ -60,7 +60,7 @@ func (t *GrantTable) Rows() (Grants, error) {
 		return last.rows, nil
 	}
 
-	next, err := read(name)
+	next, err := readTable(name)
 	if err != nil {
 		return nil, cli.Hint(fault.WrapKind("logins and links", fault.Other, err), "check %s", cli.Printable(name))
 	}
@@ -70,7 +70,7 @@ func (t *GrantTable) Rows() (Grants, error) {
 	return next.rows, nil
 }
 
-func read(name string) (*cachedTable, error) {
+func readTable(name string) (*cachedTable, error) {
 	f, err := os.Open(name)
 	if err != nil {
 		return nil, err
@@ -100,7 +100,7 @@ func (t *GrantTable) update(change func(Grants) (Grants, error)) error {
 	}
 	defer lock.Release()
 
-	rows, err := t.Rows()
+	rows, err := t.Grants()
 	if err == nil {
 		rows, err = change(slices.Clone(rows))
 	}
@@ -118,24 +118,24 @@ func (t *GrantTable) update(change func(Grants) (Grants, error)) error {
 // AddLogin stores a login, and returns its new password.
 func (t *GrantTable) AddLogin(r Credential) (password string, err error) {
 	password = NewPassword()
-	r.Hash = hash(password)
+	r.Hash = hashSecret(password)
 	return password, t.update(func(rows Grants) (Grants, error) {
-		if slices.ContainsFunc(rows, Named(r.Name)) {
+		if slices.ContainsFunc(rows, IsLoginNamed(r.Name)) {
 			return nil, fault.New("login", fault.Exist, "%s", r.Name)
 		}
 		return append(rows, r), nil
 	})
 }
 
-// Named returns a test for the login with a name.
-func Named(name string) func(Credential) bool {
+// IsLoginNamed returns a test for the login with a name.
+func IsLoginNamed(name string) func(Credential) bool {
 	return func(r Credential) bool { return r.Kind.IsLogin() && strings.EqualFold(r.Name, name) }
 }
 
 // AddLink stores a link, and returns its new id and secret. maker is the login that asks for it, or the zero
 // Credential. The password may be "".
 func (t *GrantTable) AddLink(r, maker Credential, password string, now time.Time) (id, secret string, err error) {
-	if r.Ended(now) {
+	if r.HasEnded(now) {
 		return "", "", fault.New("link", fault.Invalid, "its end must be in the future")
 	}
 
@@ -151,10 +151,10 @@ func (t *GrantTable) AddLink(r, maker Credential, password string, now time.Time
 		if r.Maker != "" && !slices.ContainsFunc(rows, func(o Credential) bool { return o.Hash == maker.Hash }) {
 			return nil, fault.New("link", fault.Refused, "the login has been removed")
 		}
-		rows = slices.DeleteFunc(rows, func(o Credential) bool { return o.Ended(now.Add(-keepEnded)) })
+		rows = slices.DeleteFunc(rows, func(o Credential) bool { return o.HasEnded(now.Add(-keepEnded)) })
 		sibling := func(o Credential) bool { return o.Kind.IsLink() && o.Maker == r.Maker }
 		if len(rows.Where(sibling)) >= linksMax {
-			rows = slices.DeleteFunc(rows, func(o Credential) bool { return sibling(o) && o.Ended(now) })
+			rows = slices.DeleteFunc(rows, func(o Credential) bool { return sibling(o) && o.HasEnded(now) })
 		}
 		if len(rows.Where(sibling)) >= linksMax {
 			return nil, fault.New("link", fault.Refused, "there are %d already; remove some", linksMax)
@@ -172,7 +172,7 @@ func (rows Grants) Where(match func(Credential) bool) Grants {
 func (t *GrantTable) Remove(match func(Credential) bool) (removed Grants, err error) {
 	err = t.update(func(rows Grants) (Grants, error) {
 		matched := rows.Where(match)
-		goes := func(r Credential) bool { return match(r) || slices.ContainsFunc(matched, Named(r.Maker)) }
+		goes := func(r Credential) bool { return match(r) || slices.ContainsFunc(matched, IsLoginNamed(r.Maker)) }
 		removed = rows.Where(goes)
 		return slices.DeleteFunc(rows, goes), nil
 	})
@@ -192,8 +192,8 @@ func (t *GrantTable) Charge(link Credential, bytes int64) error {
 	})
 }
 
-// Bind gives links their objects, by their hashes. A link whose object is "" ends now.
-func (t *GrantTable) Bind(objects map[string]string, now time.Time) error {
+// BindObjects gives links their objects, by their hashes. A link whose object is "" ends now.
+func (t *GrantTable) BindObjects(objects map[string]string, now time.Time) error {
 	return t.update(func(rows Grants) (Grants, error) {
 		for i, r := range rows {
 			if object, found := objects[r.Hash]; object != "" {

@@ -61,8 +61,8 @@ var parsers = map[string]func(string) (any, error){
 // hasUnit matches the default and the help of a flag that needs a kind.
 var hasUnit = regexp.MustCompile(`(^|such as )\d+([smhdKMGT]|:00)\b|how long|this time|\sbytes\s`)
 
-// check gives the spellings of a flag's kind to read, which returns their meanings.
-func check(t *testing.T, where string, f *pflag.Flag, read func(text string) (any, error)) {
+// checkSpellings gives the spellings of a flag's kind to read, which returns their meanings.
+func checkSpellings(t *testing.T, where string, f *pflag.Flag, read func(text string) (any, error)) {
 	t.Helper()
 	var meanings []any
 	for kind := range strings.SplitSeq(human.KindOf(f).String(), " or ") {
@@ -115,7 +115,7 @@ func checkFlag(t *testing.T, c *cobra.Command, f *pflag.Flag) {
 	}
 
 	path := strings.Fields(c.CommandPath())[1:]
-	check(t, c.CommandPath(), f, func(text string) (any, error) {
+	checkSpellings(t, c.CommandPath(), f, func(text string) (any, error) {
 		args := []string{"--" + f.Name + "=" + text}
 		if words := strings.Fields(text); len(words) == 2 {
 			args = append([]string{"--" + f.Name}, words...)
@@ -136,7 +136,7 @@ func Settings(t *testing.T) {
 	for where, give := range sources {
 		newPeer("").flags.VisitAll(func(f *pflag.Flag) {
 			data := t.TempDir()
-			check(t, where, f, func(text string) (any, error) {
+			checkSpellings(t, where, f, func(text string) (any, error) {
 				p := newPeer(data)
 				if err := give(p, f.Name, text); err != nil {
 					return nil, err
@@ -173,7 +173,7 @@ type peerSettings struct {
 
 func newPeer(data string) peerSettings {
 	p := peerSettings{data, pflag.NewFlagSet("up", pflag.ContinueOnError), map[string]string{}}
-	peerconf.Flags(p.flags)
+	peerconf.AddFlags(p.flags)
 	return p
 }
 
