@@ -123,7 +123,7 @@ func TestDelegatedChangesAreSeenByOtherMounts(t *testing.T) {
 		for leg := range 3 {
 			w.work(t, 1+w.r.IntN(60), false)
 			looks := c.Peer(1 + (round+1+leg)%3).Path(name)
-			harness.Same(t, fmt.Sprintf("round %d, leg %d", round, leg), harness.ReadTree(t, looks),
+			harness.WantSameTree(t, fmt.Sprintf("round %d, leg %d", round, leg), harness.ReadTree(t, looks),
 				harness.ReadTree(t, w.here))
 			if leg == 1 {
 				w.drive = looks // the next steps are made on the other mount
@@ -163,8 +163,10 @@ func TestDelegatedChangesSurviveAKill(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		harness.Same(t, fmt.Sprintf("round %d, after %d steps", round, w.made), got, harness.ReadTree(t, w.here))
-		harness.Same(t, fmt.Sprintf("round %d, another mount", round), harness.ReadTree(t, c.Peer(1).Path(name)), got)
+		harness.WantSameTree(t, fmt.Sprintf("round %d, after %d steps", round, w.made), got,
+			harness.ReadTree(t, w.here))
+		harness.WantSameTree(t, fmt.Sprintf("round %d, another mount", round),
+			harness.ReadTree(t, c.Peer(1).Path(name)), got)
 	}
 	c.WaitHealthy()
 }

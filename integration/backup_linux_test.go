@@ -140,7 +140,7 @@ func noSecrets(t *testing.T, c *harness.Cluster, env ...string) {
 }
 
 func TestBackupToADisk(t *testing.T) {
-	harness.Need(t, "restic", "restic")
+	harness.NeedProgram(t, "restic", "restic")
 	harness.Together(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--plane", "off"}})
 	other, p := c.Peer(1), c.Peer(2)
@@ -204,11 +204,11 @@ func TestBackupToADisk(t *testing.T) {
 	if names, _ := os.ReadDir(other.Path("photos", ".snapshots")); len(names) != 0 {
 		t.Errorf("snapshots are left: %v", names)
 	}
-	harness.Same(t, "the restored tree", restoreWithoutCluster(t, c, env, repository), want)
+	harness.WantSameTree(t, "the restored tree", restoreWithoutCluster(t, c, env, repository), want)
 }
 
 func TestBackupsThatAreNotGood(t *testing.T) {
-	harness.Need(t, "restic", "restic")
+	harness.NeedProgram(t, "restic", "restic")
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{})
 	other, p := c.Peer(1), c.Peer(2)
@@ -326,7 +326,7 @@ func startS3(t *testing.T) (address string, keys []string) {
 }
 
 func TestBackupToS3(t *testing.T) {
-	harness.Need(t, "restic", "restic")
+	harness.NeedProgram(t, "restic", "restic")
 	harness.Together(t)
 	address, keys := startS3(t)
 	c := harness.Start(t, 1, harness.Options{})
@@ -349,5 +349,5 @@ func TestBackupToS3(t *testing.T) {
 	noSecrets(t, c, env...)
 	want := details(t, p.Mount, false)
 	p.Terminate()
-	harness.Same(t, "the restored tree", restoreWithoutCluster(t, c, env, repository), want)
+	harness.WantSameTree(t, "the restored tree", restoreWithoutCluster(t, c, env, repository), want)
 }

@@ -15,7 +15,7 @@ type backupScript func(script string, want ...string)
 
 // backupShell starts a peer.
 func backupShell(t *testing.T) (*harness.Peer, backupScript) {
-	harness.Need(t, "restic", "restic")
+	harness.NeedProgram(t, "restic", "restic")
 	harness.Together(t)
 	p := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off"}}).Peer(1)
 	return p, backupShellOn(t, p, filepath.Join(t.TempDir(), "backup"))
@@ -71,7 +71,7 @@ func TestBackupLeavesOutNamesWithBrackets(t *testing.T) {
 // overSFTP begins a script. Its ssh starts OpenSSH's server, unless the file $repository.offline exists.
 func overSFTP(t *testing.T) string {
 	const server = "/usr/lib/openssh/sftp-server"
-	harness.Need(t, server, "openssh-sftp-server")
+	harness.NeedProgram(t, server, "openssh-sftp-server")
 	return `mkdir -p d $repository $repository.bin; PATH=$repository.bin:$PATH; export to=sftp:localhost:$repository
 		printf '#!/bin/sh\ntest -e %s || exec ` + server + `; echo >>%s; exit 255' \
 			$repository.offline $repository.offline >$repository.bin/ssh; chmod +x $repository.bin/ssh; `

@@ -11,8 +11,8 @@ import (
 // serverAndDesktop returns two peers of which the first has the vote, and a shell on each with one repository.
 func serverAndDesktop(t *testing.T) (server, desktop *harness.Peer, onServer, onDesktop backupScript) {
 	testenv.Need(t, testenv.OtherUsers)
-	harness.Need(t, "restic", "restic")
-	harness.Need(t, "script", "bsdutils")
+	harness.NeedProgram(t, "restic", "restic")
+	harness.NeedProgram(t, "script", "bsdutils")
 	harness.Together(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--plane", "off", "--cut-off-after", "2s"}})
 	repository := filepath.Join(t.TempDir(), "backup")

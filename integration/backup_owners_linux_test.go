@@ -13,8 +13,8 @@ import (
 // On the new drive two people have each other's numbers, so a second translation would undo the first.
 func TestRestoreTranslatesOwnersOnce(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
-	harness.Need(t, "restic", "restic")
-	harness.Need(t, "setfacl", "acl")
+	harness.NeedProgram(t, "restic", "restic")
+	harness.NeedProgram(t, "setfacl", "acl")
 	harness.Together(t)
 	start := func(names ...string) *harness.Peer {
 		p := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off"}}).Peer(1)

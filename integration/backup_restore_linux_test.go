@@ -12,8 +12,8 @@ import (
 )
 
 func TestBackupIntoANewCluster(t *testing.T) {
-	harness.Need(t, "restic", "restic")
-	harness.Need(t, "setfacl", "acl")
+	harness.NeedProgram(t, "restic", "restic")
+	harness.NeedProgram(t, "setfacl", "acl")
 	harness.Together(t)
 	options := harness.Options{Args: []string{"--plane", "off"}}
 	repository := filepath.Join(t.TempDir(), "backup")
@@ -59,7 +59,7 @@ func TestBackupIntoANewCluster(t *testing.T) {
 	if got := run(p.Mount, describe); got != settings {
 		t.Errorf("the settings were\n%s\nand are\n%s", settings, got)
 	}
-	harness.Same(t, "the restored tree", details(t, p.Mount, false), files)
+	harness.WantSameTree(t, "the restored tree", details(t, p.Mount, false), files)
 
 	must(t, os.Truncate(p.Path("photos", "plain", "file"), 2))
 	out := run(p.Mount, `$ctl backup restore . --from $repository || echo code $? $(cat photos/plain/file)
@@ -81,7 +81,7 @@ func TestBackupIntoANewCluster(t *testing.T) {
 	run(p.Mount, `$ctl quota set small bytes=1G; cd small
 		echo mine >part/letter; $ctl backup restore part --from $repository 2>&1 | grep 'was changed'
 		mv part/letter .; $ctl backup restore part --from $repository`)
-	harness.Same(t, "the resumed restore", details(t, p.Path("small", "part"), false), files)
+	harness.WantSameTree(t, "the resumed restore", details(t, p.Path("small", "part"), false), files)
 }
 
 // A restore pauses restic in the middle of its files. The conversion must not miss their buffered bytes.
@@ -109,7 +109,7 @@ func TestApplyLayoutsConvertsOpenFiles(t *testing.T) {
 
 // The files need 84 % of the drive as stripes, and 112 % as copies. The restore is killed on the way.
 func TestRestoreOfANearlyFullDriveWithParity(t *testing.T) {
-	harness.Need(t, "restic", "restic")
+	harness.NeedProgram(t, "restic", "restic")
 	harness.Together(t)
 	b := bin{harness.Start(t, 3, harness.Options{Args: []string{"--capacity", "120M"}}), t}
 	p := b.Peer(1)

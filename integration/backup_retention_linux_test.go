@@ -12,7 +12,7 @@ import (
 )
 
 func TestRetentionRemovesOnlyOldScheduledRuns(t *testing.T) {
-	harness.Need(t, "restic", "restic")
+	harness.NeedProgram(t, "restic", "restic")
 	harness.Together(t)
 	c := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off"}})
 	p := c.Peer(1)

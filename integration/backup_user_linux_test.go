@@ -11,8 +11,8 @@ import (
 // The user has another number than the files, and is in only one of their groups. Some files have the mode 000.
 func TestRestoreWithoutRoot(t *testing.T) {
 	testenv.Need(t, testenv.Mounts, testenv.OtherUsers)
-	harness.Need(t, "fusermount3", "fuse3")
-	harness.Need(t, "setfacl", "acl")
+	harness.NeedProgram(t, "fusermount3", "fuse3")
+	harness.NeedProgram(t, "setfacl", "acl")
 	_, run := backupShell(t)
 	run(`umask 027; mkdir -p d/sub d/shut; cd d; echo text | tee ours theirs listed locked shut/file
 		chown -R 4001:5002 .; chgrp 5001 ours; chmod 0 locked shut; chmod 2775 sub; ln -s ours link

@@ -125,11 +125,11 @@ func TestMountPointAfterTheDeathOfTheDisk(t *testing.T) {
 	disk.Cut(t)
 	await(t, "ended", func() bool {
 		_ = writeSynced(p.Path("late"), []byte("x"))
-		return !p.Runs()
+		return !p.IsRunning()
 	})
 	mustBeDead(t, "after the death of the disk", p.Mount)
 	p.Up() // as a service manager does
-	p.Ended()
+	p.AwaitExit()
 	mustBeDead(t, "after a start that failed", p.Mount)
 	disk.Replug(t)
 	p.Restart()
@@ -152,7 +152,7 @@ func nestVolumes(t *testing.T, dir string) (write func() bool) {
 	needMounting(t)
 	inner := t.TempDir()
 	// Copies of other tests' mounts would keep their disks busy.
-	cmd := exec.Command(harness.Need(t, "unshare", "util-linux"), "--mount", "sh", "-ec", `
+	cmd := exec.Command(harness.NeedProgram(t, "unshare", "util-linux"), "--mount", "sh", "-ec", `
 		mkdir -p "$0/in"; mount --bind "$0" "$1"; mount --bind "$2" "$1/in"
 		for m in $(grep -E '^/dev/loop| fuse.dfs ' /proc/mounts | cut -d' ' -f2); do
 			case $m in "$1"*) ;; "$3"/*) umount -lc "$m" || : ;; esac

@@ -19,7 +19,7 @@ func TestTasksAvoidBusyPeers(t *testing.T) {
 	for i, p := range c.Peers() {
 		p.Confine(cpus[min(i, 1)])
 	}
-	harness.Hog(t, cpus[0])
+	harness.HogCPU(t, cpus[0])
 	program := filepath.Join(scripts(t), "sq.py")
 	wrong := 0
 	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); <-time.After(500 * time.Millisecond) {

@@ -124,7 +124,7 @@ func TestDiskFilledAtOnce(t *testing.T) {
 	harness.NeedFUSE(t)
 	disk := t.TempDir()
 	if err := unix.Mount("tmpfs", disk, "tmpfs", 0, "size=600m"); err != nil {
-		harness.Lacks(t, "cannot mount a tmpfs: "+err.Error())
+		harness.SkipOrFail(t, "cannot mount a tmpfs: "+err.Error())
 	}
 	t.Cleanup(func() { unix.Unmount(disk, unix.MNT_DETACH) })
 	c := harness.Start(t, 1, harness.Options{Data: disk})
@@ -158,7 +158,7 @@ func TestDiskFilledAtOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	eventually(t, "the file", func() error { _, err := os.ReadFile(p.Path("f")); return err })
-	if p.Logged("SIGBUS") > 0 || p.Logged("no space") == 0 {
+	if p.CountInLog("SIGBUS") > 0 || p.CountInLog("no space") == 0 {
 		t.Error("the log does not say why the daemon ended")
 	}
 }

@@ -77,7 +77,7 @@ func testConfidential(t *testing.T, c *harness.Cluster) {
 // contains reports whether a peer's log, or a file of its data directory, contains a text.
 func contains(t *testing.T, p *harness.Peer, text string) bool {
 	t.Helper()
-	found := p.Logged(text) > 0
+	found := p.CountInLog(text) > 0
 	filepath.WalkDir(p.Data, func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.Type().IsRegular() {
 			b, _ := os.ReadFile(path) // the file may be deleted meanwhile

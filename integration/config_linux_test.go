@@ -83,7 +83,7 @@ func TestConfigOfARunningAndAStoppedPeer(t *testing.T) {
 
 func TestConfigChangesCachedOwnersAndACLs(t *testing.T) {
 	harness.Together(t)
-	harness.Need(t, "setfacl", "acl")
+	harness.NeedProgram(t, "setfacl", "acl")
 	programs := programsForAll(t)
 	p := harness.Start(t, 1, harness.Options{Args: patientCalls}).Peer(1)
 	was := person{t: t, programs: programs, at: p, id: 3000}
@@ -172,7 +172,7 @@ $user grep b mnt/f
 
 func TestConfigWithoutRootAndWithALockedKey(t *testing.T) {
 	harness.Together(t)
-	harness.Need(t, "fusermount3", "fuse3")
+	harness.NeedProgram(t, "fusermount3", "fuse3")
 	programs := programsForAll(t)
 	cmd := exec.Command("timeout", "3m", "unshare", "--mount", "--propagation", "private", "sh", "-exc", configAsUser)
 	cmd.Dir = t.TempDir()

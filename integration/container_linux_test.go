@@ -54,7 +54,7 @@ func TestContainers(t *testing.T) {
 	harness.Together(t)
 	harness.NeedFUSE(t)
 	testenv.Need(t, testenv.Mounts)
-	harness.Need(t, "ip", "iproute2")
+	harness.NeedProgram(t, "ip", "iproute2")
 	script, err := filepath.Abs("testdata/container.sh")
 	if err != nil {
 		t.Fatal(err)
@@ -66,7 +66,7 @@ func TestContainers(t *testing.T) {
 	cmd := exec.CommandContext(ctx, "unshare", slices.Concat(
 		[]string{"--mount", "--net", "--pid", "--kill-child", "--mount-proc", "sh", script},
 		[]string{filepath.Dir(harness.Program("dfsd"))}, env,
-		[]string{harness.Need(t, "chroot", "coreutils"), "root"}, command, []string{"--mount", "/srv/drive"})...)
+		[]string{harness.NeedProgram(t, "chroot", "coreutils"), "root"}, command, []string{"--mount", "/srv/drive"})...)
 	var errs strings.Builder
 	cmd.Dir = dir
 	cmd.Stderr = &errs

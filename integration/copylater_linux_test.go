@@ -47,7 +47,7 @@ func TestCopyLaterSurvivesLossOfHome(t *testing.T) {
 	wantRefusedJoin(t, far, home, "", sameZone)
 	far.Terminate()
 	far.Up("--copy-later", "4M")
-	if far.WaitEnd() != 4 || far.Logged(sameZone) == 0 {
+	if far.WaitEnd() != 4 || far.CountInLog(sameZone) == 0 {
 		t.Error("a start in the zone of the near peer is not refused")
 	}
 	must(t, os.WriteFile(filepath.Join(far.Data, "dfsd.toml"), []byte("zone = 'away'\ncopy-later = '4M'\n"), 0o600))
@@ -125,7 +125,7 @@ func TestCopyLaterWaitsForAllPeersToBeUpdated(t *testing.T) {
 		far.From = ""
 		const why = "--copy-later works only after all peers are updated"
 		far.Up("--zone", "away", "--copy-later", "1M")
-		if far.WaitEnd() != 4 || far.Logged(why) == 0 {
+		if far.WaitEnd() != 4 || far.CountInLog(why) == 0 {
 			t.Error("a start beside an older peer is not refused")
 		}
 		far.Restart()

@@ -15,7 +15,7 @@ func TestStoppingSparesAMountOverTheDrive(t *testing.T) {
 	harness.Together(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
 	if err := unix.Mount("tmpfs", p.Mount, "tmpfs", 0, "size=1m"); err != nil {
-		harness.Lacks(t, "cannot mount a tmpfs: "+err.Error())
+		harness.SkipOrFail(t, "cannot mount a tmpfs: "+err.Error())
 	}
 	if err := put(p.Path("mine"), []byte("mine")); err != nil {
 		t.Error(err)

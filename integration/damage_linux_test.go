@@ -170,7 +170,7 @@ func (x *patient) serves(p *harness.Peer) (ready bool) {
 	until(x.t, p.Name()+" serves or ends", func() bool {
 		s, err := p.Admin.Status(x.t.Context())
 		ready = err == nil && s.Self.Ready
-		return ready || !p.Runs()
+		return ready || !p.IsRunning()
 	})
 	return ready
 }
@@ -319,7 +319,7 @@ func everyStateRots(t *testing.T, r *harness.Release) {
 		}
 	})
 	for _, p := range x.Peers() {
-		if p.Logged("the state is rebuilt from the checkpoint") != 1 {
+		if p.CountInLog("the state is rebuilt from the checkpoint") != 1 {
 			t.Errorf("%s has not used its checkpoint:\n%s", p.Name(), logOf(t, p))
 		}
 		x.read(p, false)

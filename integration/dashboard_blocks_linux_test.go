@@ -46,8 +46,8 @@ func openDevPage(t *testing.T, b *browser.Browser, mounts bool, flags ...string)
 	case <-ended:
 		t.Fatal(out.String())
 	}
-	b.Look(1280, 900, false)
-	b.Go(regexp.MustCompile(`http://\S+/login/\S+`).FindString(out.String()))
+	b.SetViewport(1280, 900, false)
+	b.Navigate(regexp.MustCompile(`http://\S+/login/\S+`).FindString(out.String()))
 	b.Wait("three peers", "document.querySelectorAll('#blocks .dot.alive').length === 3")
 	return blocksPage{b, t, admin.NewClient(filepath.Join(dir, "1", "data"))}
 }
@@ -146,7 +146,7 @@ func TestHomeShowsTheSampleUntilAnotherFileIsChosen(t *testing.T) {
 			pictures(p.Browser, "blocks-sample")
 
 			local, _ := p.local("mine", 1000)
-			p.Choose("#pick-drop", local)
+			p.ChooseFile("#pick-drop", local)
 			p.Wait("the dropped file", heading+" === 'The blocks of mine'")
 			if path := p.privateFile(); !strings.HasPrefix(path, "/drop-") {
 				t.Errorf("the upload went to %s", path)
@@ -160,7 +160,7 @@ func TestHomeShowsTheSampleUntilAnotherFileIsChosen(t *testing.T) {
 func (p blocksPage) limitsSmallUnits() {
 	local, _ := p.local("large", 4096*512+1)
 	p.pick("unit", "512")
-	p.Choose("#pick-drop", local)
+	p.ChooseFile("#pick-drop", local)
 	p.Wait("the next unit", says("in 513 pieces")+` && !document.querySelector('option[value="512"]')`)
 	pictures(p.Browser, "blocks-many")
 }
@@ -212,7 +212,7 @@ func (p blocksPage) hasFilesWithoutAMount() {
 	p.Eval("document.querySelector('td a').click()", nil)
 	p.Wait("an empty folder", says("Nothing is here yet"))
 	local, data := p.local(hostile, 3000)
-	p.Choose("#pick", local)
+	p.ChooseFile("#pick", local)
 	p.Wait("the upload", says(hostile))
 	other, _ := p.local(hostile, 10)
 	p.Drop("main .card", other)

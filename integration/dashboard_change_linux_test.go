@@ -44,7 +44,7 @@ func changeInPage(t *testing.T, b *browser.Browser, p *harness.Peer) {
 	}
 	mark := func(name string) {
 		b.Eval(fmt.Sprintf(`document.querySelector('[aria-label="choose %s"]').click()`, name), nil)
-		b.Frame()
+		b.AwaitFrame()
 	}
 	asks := func(text string) {
 		t.Helper()

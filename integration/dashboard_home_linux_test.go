@@ -24,7 +24,7 @@ func TestHomeTellsAnOrdinaryUserOfFailedBackups(t *testing.T) {
 	c.Dir = "/"
 	c.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
 	c.Env = []string{"HOME=/nonexistent"}
-	b.Go(startPage(t, c)())
+	b.Navigate(startPage(t, c)())
 	for _, text := range []string{"may see its tasks", "sudo dfsctl token create", "snapshot schedule", "backup run"} {
 		b.Wait(text, says(text))
 	}

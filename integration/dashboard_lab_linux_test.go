@@ -30,7 +30,7 @@ func openProblem(b *browser.Browser, at string) {
 		addEventListener('hashchange', () => done(), { once: true })
 		location.hash = %q
 	})`, "#/lab/"+at), nil)
-	b.Frame()
+	b.AwaitFrame()
 	b.Wait(at, says("step 1 of"))
 }
 

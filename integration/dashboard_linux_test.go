@@ -81,11 +81,11 @@ func pictures(b *browser.Browser, names ...string) {
 			width int
 			dark  bool
 		}{{"light", 1280, false}, {"dark", 1280, true}, {"phone", 390, false}, {"phone-dark", 390, true}} {
-			b.Look(look.width, 900, look.dark)
-			b.Picture(filepath.Join(dir, name+"-"+look.name+".png"))
+			b.SetViewport(look.width, 900, look.dark)
+			b.Screenshot(filepath.Join(dir, name+"-"+look.name+".png"))
 		}
 	}
-	b.Look(1280, 900, false)
+	b.SetViewport(1280, 900, false)
 }
 
 // hostile would run a script if the page took it for markup.
@@ -119,9 +119,9 @@ func TestDashboardPage(t *testing.T) {
 			t.Fatalf("%v: %s", args, out)
 		}
 	}
-	b.Look(1280, 900, false)
+	b.SetViewport(1280, 900, false)
 	link := openPage(t, "dashboard", "--data", p.Data)
-	b.Go(link())
+	b.Navigate(link())
 	b.Wait("health", says("is healthy")+" && document.querySelectorAll('main .dot.alive').length === 3")
 	pictures(b, "home")
 	// The password of other machines is sent by a form. Browsers name its origin only under some referrer policies.
@@ -228,7 +228,7 @@ func TestDashboardPage(t *testing.T) {
 func TestLabInTheBrowser(t *testing.T) {
 	harness.Together(t)
 	b := browser.Open(t)
-	b.Look(1280, 900, false)
+	b.SetViewport(1280, 900, false)
 	link := openPage(t, "lab")()
 	for _, c := range []struct{ at, want string }{
 		{"sched?exercise=sched-rr", "mean waiting 5.67"},
@@ -241,7 +241,7 @@ func TestLabInTheBrowser(t *testing.T) {
 		{"sched?trace=name;arrival;burst%0D%0AA;0;3%0D%0AB;1;2%0D%0A", "mean waiting 1.00"},
 		{"paging?seed=7&quiz=1", "How many page faults"},
 	} {
-		b.Go(link + "#/lab/" + c.at)
+		b.Navigate(link + "#/lab/" + c.at)
 		b.Wait(c.at, says(c.want))
 		name, _, _ := strings.Cut(c.at, "?")
 		pictures(b, "lab-"+name)
@@ -252,7 +252,7 @@ func TestLabInTheBrowser(t *testing.T) {
 		form.requestSubmit()
 	}`, nil)
 	b.Wait("a wrong answer", says("Wrong: it is"))
-	b.Go(link + "#/lab/sched?trace=A%200%205")
+	b.Navigate(link + "#/lab/sched?trace=A%200%205")
 	b.Wait("a problem of one's own", "document.querySelector('textarea')?.value === 'A 0 5'")
 	b.Eval(`{
 		const bytes = [255, 254, ...[...'id;arrival;burst\r\nB;0;7\r\n'].flatMap(c => [c.charCodeAt(0), 0])]
@@ -289,7 +289,7 @@ func lateAnswers(t *testing.T, b *browser.Browser) {
 		b.Eval("location.hash = '#/lab/sched?exercise="+exercise+"'", nil)
 		b.Wait("the answer to "+exercise, fmt.Sprint("held.length === ", i+1))
 	}
-	b.Frame()
+	b.AwaitFrame()
 	stale := false
 	b.Eval(says("step 1 of"), &stale)
 	if stale {
@@ -300,7 +300,7 @@ func lateAnswers(t *testing.T, b *browser.Browser) {
 	b.Eval(`document.querySelector('[aria-label="step forward"]').click()`, nil)
 	b.Wait("the next step", says("step 2 of 11"))
 	b.Eval("held[0]()", nil)
-	b.Frame()
+	b.AwaitFrame()
 	b.Wait("the same step after the late answer", says("step 2 of 11"))
 }
 

@@ -135,11 +135,11 @@ func TestDashboardOnALargeCluster(t *testing.T) {
 	var streams atomic.Int64
 	served := httptest.NewServer(large(&streams))
 	defer func() {
-		b.Go("about:blank") // the page would connect again
+		b.Navigate("about:blank") // the page would connect again
 		served.CloseClientConnections()
 		served.Close()
 	}()
-	b.Look(1280, 900, false)
+	b.SetViewport(1280, 900, false)
 	for _, c := range []struct {
 		view, says string
 		most       int // elements in the page
@@ -150,7 +150,7 @@ func TestDashboardOnALargeCluster(t *testing.T) {
 		{"shared", "980 more", 3000},
 		{"machines", "peer-99", 1500},
 	} {
-		b.Go(served.URL + "/#/" + c.view)
+		b.Navigate(served.URL + "/#/" + c.view)
 		b.Wait(c.view, fmt.Sprintf("document.querySelector('main')?.innerText.includes(%q)", c.says))
 		pictures(b, "large-"+strings.Trim(c.view, "/"))
 		elements := 0

@@ -39,7 +39,7 @@ func TestBusyDiskIsNoFault(t *testing.T) {
 	must(t, <-done)
 	must(t, <-other)
 	mustNotLog(t, c, "disk does not answer", "put failed", "cut off from")
-	harness.Copies(t, c.Peer(1), ".", 2)
+	harness.CheckCopies(t, c.Peer(1), ".", 2)
 
 	card.Rate.Store(-1)
 	must(t, ddSynced(c.Peer(1).Path("beside a hung disk"), content(1, 64<<10)))
@@ -60,7 +60,7 @@ func TestHungFurtherDiskIsAvoidedAndReported(t *testing.T) {
 	for n := range 6 {
 		must(t, ddSynced(c.Peer(2-n%2).Path(fmt.Sprint(n)), content(uint64(n), 1<<20)))
 	}
-	harness.Copies(t, nas, ".", 2)
+	harness.CheckCopies(t, nas, ".", 2)
 	for _, p := range c.Peers() {
 		until(t, p.Name()+" names the disk", func() bool {
 			if d := nas.Status().Self.Disks[1]; d.State != admin.DiskOK {
@@ -72,5 +72,5 @@ func TestHungFurtherDiskIsAvoidedAndReported(t *testing.T) {
 	}
 	thaw()
 	c.WaitHealthy()
-	harness.Copies(t, nas, ".", 2)
+	harness.CheckCopies(t, nas, ".", 2)
 }

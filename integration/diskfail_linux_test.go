@@ -24,7 +24,7 @@ func TestFailedDisks(t *testing.T) {
 	c := harness.Start(t, 3, harness.Options{})
 	for p, d := range map[int]*harness.LoopDisk{2: blocks, 3: log} {
 		c.Peer(p).Terminate()
-		d.Become(t, filepath.Join(c.Peer(p).Data, map[int]string{2: "blocks", 3: "log"}[p]))
+		d.ReplaceDir(t, filepath.Join(c.Peer(p).Data, map[int]string{2: "blocks", 3: "log"}[p]))
 		c.Peer(p).Restart()
 	}
 	c.WaitHealthy()
@@ -102,7 +102,7 @@ func TestFailedDisks(t *testing.T) {
 	for p := 1; p <= 2; p++ {
 		write(p, "with the log of peer 3 gone")
 	}
-	if code, _ := c.Peer(3).Ended(); code != 4 {
+	if code, _ := c.Peer(3).AwaitExit(); code != 4 {
 		t.Errorf("exit code %d of a peer whose log has failed, want 4", code)
 	}
 	text, err := os.ReadFile(c.Peer(3).Log)

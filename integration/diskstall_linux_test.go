@@ -109,7 +109,7 @@ func TestSharedDiskStallsWithoutHarm(t *testing.T) {
 		t.Errorf("term %d became term %d", term, now)
 	}
 	for _, p := range c.Peers() {
-		if p.Logged("disk does not answer") > 0 {
+		if p.CountInLog("disk does not answer") > 0 {
 			t.Errorf("%s blames its disk", p.Name())
 		}
 	}

@@ -23,6 +23,6 @@ func TestDrainKeepsTheSecondCopy(t *testing.T) {
 
 	b.AddWithFlags()
 	b.ctl(1, 0, "is empty", "peer", "drain", old.Name(), "--wait")
-	harness.Copies(t, p, "film", 2)
-	harness.Copies(t, p, "new", 2)
+	harness.CheckCopies(t, p, "film", 2)
+	harness.CheckCopies(t, p, "new", 2)
 }

@@ -42,7 +42,7 @@ func TestDurableAwaitsTheAbsentPeer(t *testing.T) {
 		}
 	}
 	check("at once")
-	until(t, "the grace time is over", func() bool { return p.Logged("has been away for long") > 0 })
+	until(t, "the grace time is over", func() bool { return p.CountInLog("has been away for long") > 0 })
 	check("after the grace time")
 	off.Restart()
 	ctlOK(t, p, "wait", "durable", p.Mount, "--timeout", "3m")

@@ -230,10 +230,10 @@ func TestStopWhileWaitingForPeers(t *testing.T) {
 		return ended
 	}
 	// By then its supervisor knows the daemon.
-	await(t, "waiting for the voter", func() bool { return p.Logged("waiting for the cluster") > 0 })
+	await(t, "waiting for the voter", func() bool { return p.CountInLog("waiting for the cluster") > 0 })
 	first, before, waiting := p.Daemon(), mountedAs(t, p), write("before")
 	p.Crash()
-	await(t, "taken over", func() bool { return p.Logged("took over the mount") > 0 })
+	await(t, "taken over", func() bool { return p.CountInLog("took over the mount") > 0 })
 	if now := mountedAs(t, p); now != before {
 		t.Errorf("the mount is %s, and was %s", now, before)
 	}
@@ -264,7 +264,7 @@ func TestMountOfANewPeerWithoutOthers(t *testing.T) {
 	if err := os.WriteFile(first.Path("f"), []byte("x"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	p := c.Begin(first.Token())
+	p := c.AddWithoutWaiting(first.Token())
 	await(t, "admitted", func() bool {
 		_, err := identity.Load(filepath.Join(p.Data, "identity"), nil)
 		return err == nil

@@ -232,7 +232,7 @@ func putKeepsRights(u fileUser, dir, onMount string) {
 }
 
 func replacingKeepsRights(u fileUser, onMount string, replace func(name string, data []byte)) {
-	harness.Need(u.t, "setfacl", "acl")
+	harness.NeedProgram(u.t, "setfacl", "acl")
 	must(u.t, os.Mkdir(onMount, 0o755))
 	harness.Shell(u.t, onMount, `touch plain listed && chmod 640 plain && chmod 700 listed &&
 		setfacl -m u:77:r listed && setfacl -d -m u:88:rw .`)

@@ -73,7 +73,7 @@ func (f filePage) tells(text string) {
 // visit opens a page. It records the notices, because these go by themselves.
 func (f filePage) visit(address string) {
 	f.Eval("window.left = true", nil)
-	f.Go(address)
+	f.Navigate(address)
 	f.Wait("the page", "!window.left && document.querySelector('h1')")
 	f.Eval(`window.confirm = () => true
 		new MutationObserver(() => { window.told += document.getElementById('notices')?.textContent ?? '' })
@@ -102,9 +102,9 @@ func openFilePage(t *testing.T) filePage {
 	must(t, os.Mkdir(f.p.Path("home"), 0o755))
 	mustCtl(t, f.p, "trash", "keep", f.p.Mount, "7d")
 	f.s = startWebDAV(t, f.p.Path("home"), t.TempDir())
-	f.Ask("", "Security.setIgnoreCertificateErrors", map[string]any{"ignore": true}, nil)
-	f.Ask("", "Browser.setDownloadBehavior", map[string]any{"behavior": "allow", "downloadPath": f.downloads}, nil)
-	f.Look(390, 800, false)
+	f.Call("", "Security.setIgnoreCertificateErrors", map[string]any{"ignore": true}, nil)
+	f.Call("", "Browser.setDownloadBehavior", map[string]any{"behavior": "allow", "downloadPath": f.downloads}, nil)
+	f.SetViewport(390, 800, false)
 	return f
 }
 
@@ -145,7 +145,7 @@ func (f filePage) uploads() {
 	must(f.t, os.WriteFile(local+"/day 1/large", large, 0o644))
 	must(f.t, os.WriteFile(local+"/"+odd, []byte("first"), 0o644))
 	f.LimitUploads(20_000)
-	f.Choose("#pick-folder", local)
+	f.ChooseFile("#pick-folder", local)
 	f.Wait("progress", "(p => p?.value > 1000 && p.value < p.max)(document.querySelector('progress'))")
 	pictures(f.Browser, "page-upload")
 	f.LimitUploads(-1)
@@ -158,13 +158,13 @@ func (f filePage) uploads() {
 	f.has("Trip/"+odd, "first")
 	f.click(".names", "Trip")
 	f.lists("day 1", odd)
-	f.Choose("#pick", local+"/"+odd)
+	f.ChooseFile("#pick", local+"/"+odd)
 	f.click("dialog", "Replace")
 	f.tells("Uploaded 1 file.")
 	f.has("Trip/"+odd, "second")
 
 	f.LimitUploads(20_000)
-	f.Choose("#pick", local+"/day 1/large")
+	f.ChooseFile("#pick", local+"/day 1/large")
 	f.click("#notices", "Stop")
 	f.tells("Uploaded 0 of 1 file.")
 	f.LimitUploads(-1)
@@ -305,7 +305,7 @@ func (f filePage) photos() {
 		}
 	}
 	for _, screen := range [][2]int{{1920, 1080}, {390, 800}} {
-		f.Look(screen[0], screen[1], false)
+		f.SetViewport(screen[0], screen[1], false)
 		f.login("Photos/")
 		f.Wait("the first screen", screenOfPhotos)
 		sent := 0
@@ -386,7 +386,7 @@ func (f filePage) links() {
 	f.visit(box)
 	local := filepath.Join(f.t.TempDir(), "guests.txt")
 	must(f.t, os.WriteFile(local, []byte("me too"), 0o644))
-	f.Choose("#pick", local)
+	f.ChooseFile("#pick", local)
 	f.tells("Uploaded 1 file.")
 	pictures(f.Browser, "page-link-upload")
 	f.has("Party/guests.txt", "all")

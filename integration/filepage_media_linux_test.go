@@ -32,9 +32,9 @@ const slowPreview = `void import(location.pathname + '.dfs-page/preview.js').the
 func TestAGuestWithAPasswordSeesHEICAndVideos(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
 	harness.NeedFUSE(t)
-	harness.Need(t, "ffmpeg", "ffmpeg")
-	harness.Need(t, "heif-enc", "libheif-examples")
-	harness.Need(t, "heif-thumbnailer", "heif-thumbnailer")
+	harness.NeedProgram(t, "ffmpeg", "ffmpeg")
+	harness.NeedProgram(t, "heif-enc", "libheif-examples")
+	harness.NeedProgram(t, "heif-thumbnailer", "heif-thumbnailer")
 	harness.Together(t)
 	f := filePage{Browser: browser.Open(t), t: t, p: harness.Start(t, 1, harness.Options{}).Peer(1)}
 	harness.Shell(t, f.p.Mount, `chmod 755 ../../..; mkdir home; cd home
@@ -43,8 +43,8 @@ func TestAGuestWithAPasswordSeesHEICAndVideos(t *testing.T) {
 	h := household{peer: f.p, state: t.TempDir()}
 	h.davServer = startWebDAV(t, f.p.Mount, h.state)
 	f.s = h.serve(t, "user add any home --account 1:1")
-	f.Ask("", "Security.setIgnoreCertificateErrors", map[string]any{"ignore": true}, nil)
-	f.Look(390, 800, false)
+	f.Call("", "Security.setIgnoreCertificateErrors", map[string]any{"ignore": true}, nil)
+	f.SetViewport(390, 800, false)
 
 	f.login("")
 	f.click(".seek", "Share")

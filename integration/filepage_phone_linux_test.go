@@ -103,7 +103,7 @@ func (f filePage) largeUploadsResume(signal *weakSignal) {
 		f.login("")
 		f.Eval("addEventListener('beforeunload', e => e.stopImmediatePropagation())", nil)
 		signal.cutAfter.Store(15 << 20) // more than sockets hold, so the server has stored some
-		f.Choose("#pick", local)
+		f.ChooseFile("#pick", local)
 		f.tells("Waiting for the connection")
 		if _, err := os.Stat(f.p.Path("home", name)); err == nil {
 			f.t.Errorf("%s: a part has the name", name)
@@ -113,11 +113,11 @@ func (f filePage) largeUploadsResume(signal *weakSignal) {
 			must(f.t, os.WriteFile(local, film, 0o644))
 		}
 		if name != "same page" {
-			f.Go("about:blank")
+			f.Navigate("about:blank")
 			f.Wait("the end of the page", "!document.querySelector('h1')")
 			signal.down.Store(false)
 			f.login("")
-			f.Choose("#pick", local)
+			f.ChooseFile("#pick", local)
 		}
 		signal.down.Store(false)
 		f.tells("Uploaded 1 file.")
@@ -162,7 +162,7 @@ func (f filePage) tilesAndPositions(signal *weakSignal) {
 	f.Wait("the tiles", screenOfPhotos)
 	f.Wait("a photo first", "document.querySelector('.name a, .tiles a').title === 'IMG_0.jpg'")
 	pictures(f.Browser, "page-raw")
-	f.Look(390, 800, false)
+	f.SetViewport(390, 800, false)
 
 	const firstTile = `(img => { const canvas = document.createElement('canvas')
 		return img.naturalWidth && (canvas.getContext('2d').drawImage(img, 0, 0), canvas.toDataURL())
@@ -170,7 +170,7 @@ func (f filePage) tilesAndPositions(signal *weakSignal) {
 	f.Eval("window.before = "+firstTile, nil)
 	local := filepath.Join(f.t.TempDir(), "IMG_0.jpg")
 	must(f.t, os.WriteFile(local, []byte(photo(f.t, 5)), 0o644))
-	f.Choose("#pick", local)
+	f.ChooseFile("#pick", local)
 	f.click("dialog", "Replace")
 	f.Wait("the new tile", "![0, window.before].includes("+firstTile+")")
 

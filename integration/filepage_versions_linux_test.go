@@ -43,7 +43,7 @@ func TestFilePageVersions(t *testing.T) {
 		f.write(name, text)
 	}
 	harness.Shell(t, f.p.Path("home"), `"$0" -c 'import os; os.fsync(os.open("lock", os.O_CREAT | os.O_WRONLY))
-os.remove("lock")'`, harness.Need(t, "python3", "python3"))
+os.remove("lock")'`, harness.NeedProgram(t, "python3", "python3"))
 
 	f.login("#/files/?earlier")
 	trashHas := func(rows int) {

@@ -49,7 +49,7 @@ func firstUp(t *testing.T, dfsd, home string) (output string) {
 // PREFIX/share/dfs is the default data directory if PREFIX is ~/.local. Only bash expands the tilde in that argument.
 func TestInstallationInTheHome(t *testing.T) {
 	harness.Together(t)
-	harness.Need(t, "make", "make")
+	harness.NeedProgram(t, "make", "make")
 	programs, home := t.TempDir(), t.TempDir()
 	harness.Shell(t, programs, `ln -s "$0"/dfs* . && ln -s dfsd mount.dfs`, harness.Program(""))
 	const makeInHome = `eval "$(go env | grep -E '^GO(MODCACHE|CACHE|ENV)=' | sed 's/^/export /')"

@@ -83,7 +83,7 @@ func (h *smallHome) comesBack(name string) {
 }
 
 func TestSavesSucceedOnAFullDrive(t *testing.T) {
-	harness.Need(t, "python3", "python3")
+	harness.NeedProgram(t, "python3", "python3")
 	h := newSmallHome(t)
 	h.must(os.Mkdir(h.p.Path("new"), 0o755))
 	each := func(script string) {
@@ -109,7 +109,7 @@ func TestSavesSucceedOnAFullDrive(t *testing.T) {
 }
 
 func TestAFailedSaveKeepsTheOldText(t *testing.T) {
-	harness.Need(t, "python3", "python3")
+	harness.NeedProgram(t, "python3", "python3")
 	h := newSmallHome(t)
 	h.must(os.Mkdir(h.p.Path("new"), 0o755))
 	h.must(h.trySave(byCp, "new/letter", 2000), h.trySave(byCp, "thesis", 8*mib), h.trySave(byCp, "book", 16*mib))

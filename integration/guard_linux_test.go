@@ -21,7 +21,7 @@ func TestKilledGuardIsReplaced(t *testing.T) {
 		t.Fatal(err)
 	}
 	killed := time.Now()
-	for p.Guard() == 0 || p.Guard() == first || p.Logged("the mount has a guard again") == 0 {
+	for p.Guard() == 0 || p.Guard() == first || p.CountInLog("the mount has a guard again") == 0 {
 		if time.Since(killed) > 30*time.Second {
 			t.Fatal("no other guard was started")
 		}
@@ -37,7 +37,7 @@ func TestKilledGuardIsReplaced(t *testing.T) {
 	m.end()
 	p.WaitReady()
 	c.WaitHealthy()
-	if n := p.Logged("the guard of the mount ended"); n != 1 {
+	if n := p.CountInLog("the guard of the mount ended"); n != 1 {
 		t.Errorf("%d guards ended", n)
 	}
 }

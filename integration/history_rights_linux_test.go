@@ -62,7 +62,7 @@ func TestPupilsGetNoRemovedAnswers(t *testing.T) {
 // An ACL shuts Bob out of one directory of a shared folder.
 func TestARestoreKeepsAMemberShutOut(t *testing.T) {
 	harness.Together(t)
-	harness.Need(t, "setfacl", "acl")
+	harness.NeedProgram(t, "setfacl", "acl")
 	programs := programsForAll(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
 	ann := person{t: t, programs: programs, at: p, id: 3000}
@@ -89,7 +89,7 @@ func TestARestoreKeepsAMemberShutOut(t *testing.T) {
 
 func TestOtherPathsGetNoReadersFromTrashOrSnapshots(t *testing.T) {
 	harness.Together(t)
-	harness.Need(t, "setfacl", "acl")
+	harness.NeedProgram(t, "setfacl", "acl")
 	programs := programsForAll(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
 	ann := person{t: t, programs: programs, at: p, id: 3000}

@@ -20,7 +20,7 @@ func TestHookHearsOfItsOwnDeadDisk(t *testing.T) {
 	if writeSynced(p.Path("file"), []byte("x")) == nil {
 		t.Error("a file was synced without a disk")
 	}
-	p.Ended()
+	p.AwaitExit()
 	got, err := os.ReadFile(out)
 	if !strings.Contains(string(got), "peer-1, peer failed: peer-1: the disk of its data directory has failed") {
 		t.Errorf("the hook got %q, %v", got, err)

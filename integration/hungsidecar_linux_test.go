@@ -17,7 +17,7 @@ import (
 // only once.
 func TestTasksOfAHungSidecarAndOfADrainedPeer(t *testing.T) {
 	if runtime.NumCPU() < 2 {
-		harness.Lacks(t, "two tasks on one peer need two processors")
+		harness.SkipOrFail(t, "two tasks on one peer need two processors")
 	}
 	harness.Together(t)
 	c := harness.Start(t, 2, harness.Options{})

@@ -31,7 +31,7 @@ func startPartlyWatched(t *testing.T, o harness.Options) *harness.Cluster {
 	}
 	c.WaitHealthy()
 	t.Cleanup(func() {
-		n := c.Peer(2).Repeated() + c.Peer(3).Repeated()
+		n := c.Peer(2).InotifyChanges() + c.Peer(3).InotifyChanges()
 		t.Logf("%d changes were repeated for inotify", n)
 		if n == 0 {
 			t.Fail()
@@ -97,7 +97,7 @@ func TestEveryKindOfEventArrives(t *testing.T) {
 		t.Errorf("the shell: %v: %s", err, &complaints)
 	}
 	mustRead(t, here.Path("hard"), []byte("a\nb\n"))
-	harness.Same(t, "the watched mount", harness.ReadTree(t, here.Mount), harness.ReadTree(t, there.Mount))
+	harness.WantSameTree(t, "the watched mount", harness.ReadTree(t, here.Mount), harness.ReadTree(t, there.Mount))
 }
 
 // Both peers create, rename and remove the same few names. On each, a listing that is kept from events ends right.

@@ -120,7 +120,7 @@ func TestProgramsFollowAnotherMachine(t *testing.T) {
 		"Xvfb": "xvfb", "xdotool": "xdotool", "xclip": "xclip", "smbd": "samba samba-vfs-modules",
 		"smbclient": "smbclient", "sqlite3": "sqlite3", "ffmpeg": "ffmpeg", "rsync": "rsync",
 	} {
-		harness.Need(t, program, pkg)
+		harness.NeedProgram(t, program, pkg)
 	}
 	c := harness.Start(t, 2, withInotify(harness.Options{}))
 	local := t.TempDir()
@@ -155,7 +155,7 @@ func TestMediaServerFollowsBesideListings(t *testing.T) {
 	harness.Together(t)
 	harness.NeedNet(t)
 	for program, pkg := range map[string]string{"minidlnad": "minidlna", "sqlite3": "sqlite3", "ffmpeg": "ffmpeg"} {
-		harness.Need(t, program, pkg)
+		harness.NeedProgram(t, program, pkg)
 	}
 	c := harness.Start(t, 2, withInotify(harness.Options{}))
 	there, here := c.Peer(1), c.Peer(2)

@@ -16,7 +16,7 @@ import (
 // One peer goes through the values of the setting, under a watch that lasts.
 func TestInotifySetting(t *testing.T) {
 	harness.Together(t)
-	pgrep := harness.Need(t, "pgrep", "procps")
+	pgrep := harness.NeedProgram(t, "pgrep", "procps")
 	c := startResting(t, 2, harness.Options{})
 	there, here := c.Peer(1), c.Peer(2)
 	harness.Shell(t, here.Mount, "mkdir watched other")
@@ -49,12 +49,12 @@ func TestInotifySetting(t *testing.T) {
 	must(t, err)
 	defer other.Close()
 	awaitRest(t, c, here)
-	before := here.Repeated()
+	before := here.InotifyChanges()
 	link("other/unheard")
 	link("watched/resting")
 	hears(t, w, "CREATE resting")
 	awaitRest(t, c, here)
-	if n := here.Repeated() - before; n != 1 {
+	if n := here.InotifyChanges() - before; n != 1 {
 		t.Errorf("%d changes were repeated, but one was watched", n)
 	}
 
@@ -65,8 +65,8 @@ func TestInotifySetting(t *testing.T) {
 // A peer without root serves the watchers of its user. With "all" it also serves one that it cannot see.
 func TestInotifyWithoutRoot(t *testing.T) {
 	harness.Together(t)
-	harness.Need(t, "fusermount3", "fuse3")
-	harness.Need(t, "inotifywait", "inotify-tools")
+	harness.NeedProgram(t, "fusermount3", "fuse3")
+	harness.NeedProgram(t, "inotifywait", "inotify-tools")
 	script, err := filepath.Abs("testdata/inotify-user.sh")
 	must(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)

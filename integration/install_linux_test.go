@@ -28,7 +28,7 @@ func source(t *testing.T, commit string, archive bool) string {
 // Uninstalling leaves no file.
 func TestBuildsAreIdentical(t *testing.T) {
 	harness.Together(t)
-	harness.Need(t, "make", "make")
+	harness.NeedProgram(t, "make", "make")
 	const sums = `find . -type f -exec sha256sum {} + | sort -k 2; find . -type l -printf '%p %l\n' | sort`
 	commit := strings.TrimSpace(harness.Shell(t, ".", "git rev-parse HEAD"))
 	var made []string

@@ -62,7 +62,7 @@ func TestKeyFileOnTheDrive(t *testing.T) {
 	c.Peer(2).Terminate()
 	c.Peer(2).Restart()
 	c.Peer(2).WaitReady()
-	if c.Peer(2).Logged(refusal) == 0 {
+	if c.Peer(2).CountInLog(refusal) == 0 {
 		t.Error("no warning")
 	}
 }

@@ -92,7 +92,7 @@ func TestNoStoreWaitsForAllPeersToBeUpdated(t *testing.T) {
 			laptop.WaitReady()
 			return
 		}
-		if code := laptop.WaitEnd(); code != 4 || laptop.Logged(text+": peer-1 runs an older dfs") == 0 {
+		if code := laptop.WaitEnd(); code != 4 || laptop.CountInLog(text+": peer-1 runs an older dfs") == 0 {
 			t.Errorf("a start beside an older peer: exit code %d", code)
 		}
 		laptop.Restart() // the refused flag is not remembered

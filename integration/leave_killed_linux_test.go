@@ -34,7 +34,7 @@ func leaveAfterKill(t *testing.T, n int, removed bool) {
 	goer.Up()
 	until(t, "it learns of its removal, and begins to end", func() bool {
 		_, err := os.Stat(filepath.Join(goer.Data, "left"))
-		return removed || err == nil || !goer.Runs()
+		return removed || err == nil || !goer.IsRunning()
 	})
 	eventually(t, "leave to say that the peer has left", func() error {
 		out, code := goer.Dfsd("leave")

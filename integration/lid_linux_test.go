@@ -19,7 +19,7 @@ type sqliteShell struct {
 
 func openDatabase(t *testing.T, path string) *sqliteShell {
 	t.Helper()
-	cmd := exec.Command(harness.Need(t, "sqlite3", "sqlite3"), "-batch", "-cmd", ".timeout 120000", path)
+	cmd := exec.Command(harness.NeedProgram(t, "sqlite3", "sqlite3"), "-batch", "-cmd", ".timeout 120000", path)
 	in, err := cmd.StdinPipe()
 	must(t, err)
 	out, err := cmd.StdoutPipe()
@@ -87,7 +87,7 @@ func TestDatabaseOnTheTrain(t *testing.T) {
 	laptop := c.AddWithFlags("--no-store", "--cache", "64M", "--when-cut-off", "read")
 	const fill, query = "create table t(n); insert into t values(1), (2);", "select sum(n) from t;"
 	harness.Shell(t, server.Mount, `"$0" db "$1"; "$0" wal "pragma journal_mode=wal; $1"`,
-		harness.Need(t, "sqlite3", "sqlite3"), fill)
+		harness.NeedProgram(t, "sqlite3", "sqlite3"), fill)
 	if out, code := laptop.Ctl("pin", "add", laptop.Path(), "--timeout", "2m"); code != 0 {
 		t.Fatalf("pin add: exit code %d, %s", code, out)
 	}
@@ -111,7 +111,7 @@ func TestDatabaseOnTheTrain(t *testing.T) {
 	server.Restart()
 	until(t, "the server knows the lock", func() bool {
 		doc, err := server.Admin.Locks(t.Context(), "/db")
-		return err == nil && len(doc.Files) == 1 && laptop.Logged("regained the locks") > 0
+		return err == nil && len(doc.Files) == 1 && laptop.CountInLog("regained the locks") > 0
 	})
 	late.want(t, "commit;", "")
 	openDatabase(t, server.Path("db")).want(t, "insert into t values(4);", "")

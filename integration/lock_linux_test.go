@@ -256,7 +256,7 @@ func lockEachOther(t *testing.T, mounts ...string) {
 
 // shareADatabase inserts rows into one SQLite database from all mounts at once, with the rollback journal.
 func shareADatabase(t *testing.T, mounts []string) {
-	sqlite := harness.Need(t, "sqlite3", "sqlite3")
+	sqlite := harness.NeedProgram(t, "sqlite3", "sqlite3")
 	rows := 10
 	if harness.Soak() {
 		rows = 1000

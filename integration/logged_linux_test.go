@@ -70,7 +70,7 @@ func TestLoggedWritesSurvive(t *testing.T) {
 			t.Errorf("fsck: %+v", doc)
 		}
 		for _, p := range c.Peers() {
-			if n := p.Logged("lacks extents") + p.Logged("not synced are gone"); n > 0 {
+			if n := p.CountInLog("lacks extents") + p.CountInLog("not synced are gone"); n > 0 {
 				t.Errorf("%s has missed extents:\n%s", p.Name(), logOf(t, p))
 			}
 		}

@@ -192,10 +192,10 @@ func (f cachedFolder) killWithInnerMount() {
 // changeHere makes the changes through the reader's kernel, which uses each file meanwhile. That is no conflict.
 func (f cachedFolder) changeHere() {
 	const expiry = "all names expire"
-	before := f.reader.Logged(expiry)
+	before := f.reader.CountInLog(expiry)
 	f.writer = f.reader
 	f.changeAll()
-	if f.reader.Logged(expiry) > before {
+	if f.reader.CountInLog(expiry) > before {
 		f.t.Error("the mount's own changes have expired all names")
 	}
 }

@@ -14,7 +14,7 @@ import (
 
 func TestMain(m *testing.M) {
 	fstest.RunIfChild()
-	linear.Child()
+	linear.RunIfChild()
 	fstest.IsolateMounts()
 	harness.ShortTier(TestTreeIsTheSameOnEveryMount, TestPeerDiesDuringACopy, TestJoiningRaisesCopies,
 		TestCopiesReachEveryZone, TestCrashedDaemonComesBack, TestFlippedBlocksAreRepaired, TestTrash,

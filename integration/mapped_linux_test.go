@@ -34,7 +34,7 @@ func systemPython(t *testing.T, dir, program string) *harness.Python {
 	t.Helper()
 	y := harness.NewPython(t, "sh", "-c", `exec /usr/bin/python3 "$@"`)
 	if _, err := y.Run("import lmdb, tdb"); err != nil {
-		harness.Lacks(t, "the packages python3-lmdb and python3-tdb are missing")
+		harness.SkipOrFail(t, "the packages python3-lmdb and python3-tdb are missing")
 	}
 	y.Must(t, fmt.Sprintf("os.chdir(%q)\n%s", dir, program))
 	return y
@@ -96,7 +96,7 @@ func TestMappedDatabaseOfASleeper(t *testing.T) {
 		next[i].Want(t, "db = connect(); rows()", "[1]")
 	}
 	laptop.Thaw()
-	until(t, "the laptop knows of its loss", func() bool { return laptop.Logged("lost their file locks") > 0 })
+	until(t, "the laptop knows of its loss", func() bool { return laptop.CountInLog("lost their file locks") > 0 })
 	for i, db := range mappedDatabases {
 		next[i].Must(t, "add(2)")
 		for _, write := range []string{"os.pwrite(data, bytes(9999), 0); os.fsync(data)", "add(3)"} {

@@ -58,7 +58,7 @@ func TestMembershipChangesUnderLoad(t *testing.T) {
 	t.Log(end())
 	l.same([]*harness.Peer{last})
 	for _, p := range c.Peers() { // no map placed a replica on a peer that did not have it
-		if n := p.Logged("replica: missing"); n > 0 {
+		if n := p.CountInLog("replica: missing"); n > 0 {
 			t.Errorf("%s lacked %d replicas that the maps placed on it", p.Name(), n)
 		}
 	}
@@ -146,7 +146,7 @@ func TestDataDirectoryRemovedOrSwapped(t *testing.T) {
 	if code := victim.WaitEnd(); code != 7 {
 		t.Errorf("it ended with exit code %d", code)
 	}
-	if victim.Logged("removed under") == 0 {
+	if victim.CountInLog("removed under") == 0 {
 		t.Error("it does not say why")
 	}
 	mustBeDead(t, "without the data directory", victim.Mount)
@@ -161,7 +161,7 @@ func TestDataDirectoryRemovedOrSwapped(t *testing.T) {
 	remove(t, first, "peer-3")
 	c.WaitHealthy()
 	check(c.Peers()...)
-	harness.Copies(t, first, ".", 2)
+	harness.CheckCopies(t, first, ".", 2)
 
 	// A part is deleted while the peer is stopped: the peer refuses to start with the rest.
 	victim = c.Peer(2)
@@ -222,7 +222,7 @@ func TestDataDirectoryRemovedOrSwapped(t *testing.T) {
 	three.Restart()
 	c.WaitHealthy()
 	check(c.Peers()...)
-	harness.Copies(t, first, ".", 2)
+	harness.CheckCopies(t, first, ".", 2)
 }
 
 // A peer was away while the log was truncated, and catches up by snapshot: after a kill, after kills during the
@@ -351,9 +351,9 @@ func TestCatchUpBySnapshot(t *testing.T) {
 	before()
 	away.Kill()
 	meanwhile()
-	seen := away.Logged(begins)
+	seen := away.CountInLog(begins)
 	away.Restart()
-	if away.Logged(begins) == seen {
+	if away.CountInLog(begins) == seen {
 		t.Error("it caught up, but not by snapshot")
 	}
 	afterwards()
@@ -365,12 +365,12 @@ func TestCatchUpBySnapshot(t *testing.T) {
 	meanwhile()
 	interrupt := func() (begun bool) {
 		t.Helper()
-		seen := away.Logged(begins)
+		seen := away.CountInLog(begins)
 		away.Up()
 		defer away.Kill()
 		until(t, "the snapshot begins, or the peer serves", func() bool {
 			st, err := away.Admin.Status(t.Context())
-			begun = away.Logged(begins) > seen
+			begun = away.CountInLog(begins) > seen
 			return begun || (err == nil && st.Self.Ready)
 		})
 		return begun
@@ -401,7 +401,7 @@ func TestCatchUpBySnapshot(t *testing.T) {
 	must(t, err)
 	away.Freeze()
 	meanwhile()
-	seen = away.Logged(begins)
+	seen = away.CountInLog(begins)
 	away.Thaw()
 	afterwards()
 	if got, err := io.ReadAll(orphan); err != nil || !bytes.Equal(got, now) {
@@ -414,7 +414,7 @@ func TestCatchUpBySnapshot(t *testing.T) {
 		t.Errorf("a file that was being written: %d bytes, %v", len(got), err)
 	}
 	must(t, orphan.Close())
-	until(t, "it has caught up by snapshot", func() bool { return away.Logged(begins) > seen })
+	until(t, "it has caught up by snapshot", func() bool { return away.CountInLog(begins) > seen })
 	c.WaitHealthy()
 
 	// The peer's store has freed everything that was deleted meanwhile: it contains exactly what the maps name.
@@ -425,7 +425,7 @@ func TestCatchUpBySnapshot(t *testing.T) {
 		}
 		return i.StoredBytes == i.HeldBytes
 	})
-	if away.Logged("panic") > 0 {
+	if away.CountInLog("panic") > 0 {
 		t.Error("a panic")
 	}
 }

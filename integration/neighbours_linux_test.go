@@ -32,7 +32,7 @@ func TestTwoMountsCreateAndTruncate(t *testing.T) {
 		onBoth(t, c, func(p *harness.Peer) error { return put(p.Path(fmt.Sprint(i)), []byte("x")) })
 	}
 	for _, p := range c.Peers() {
-		if n := p.Logged("kernel refused an invalidation"); n > 0 {
+		if n := p.CountInLog("kernel refused an invalidation"); n > 0 {
 			t.Errorf("%s: %d invalidations waited for a reply that waited for them", p.Name(), n)
 		}
 	}
@@ -62,7 +62,7 @@ for loop in walk, ask: threading.Thread(target=loop, daemon=True).start()`)
 	readLog := func() {
 		p := c.Peer(1)
 		must(t, put(p.Path("leased"), nil)) // a lapse is logged when it is over
-		if n := p.Logged("the lease was renewed late") + p.Logged("because its lease had ended"); n > lapses {
+		if n := p.CountInLog("the lease was renewed late") + p.CountInLog("because its lease had ended"); n > lapses {
 			lapses = n
 			lapsed = time.Now()
 		}

@@ -102,7 +102,7 @@ func TestSmallFilesArePackedWhilePeersDie(t *testing.T) {
 	if h := total(scrub(t, c.Peer(2))); h.Healed == 0 || h.Waiting+h.Damaged != 0 {
 		t.Errorf("the scrub: %+v", h)
 	}
-	harness.Copies(t, c.Peer(1), "tree", 2)
+	harness.CheckCopies(t, c.Peer(1), "tree", 2)
 
 	c.Peer(4).Leave()
 	c.WaitHealthy()
@@ -112,7 +112,7 @@ func TestSmallFilesArePackedWhilePeersDie(t *testing.T) {
 	lost.Forget()
 	remove(t, c.Peer(1), lost.Name())
 	c.WaitHealthy()
-	harness.Copies(t, c.Peer(1), "tree", 2)
+	harness.CheckCopies(t, c.Peer(1), "tree", 2)
 	for _, p := range []*harness.Peer{c.Peer(1), c.Peer(2)} {
 		p.Kill() // kernels forget their pages
 		p.Restart()

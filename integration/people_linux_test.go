@@ -57,7 +57,7 @@ func (p person) types(lines string, code int, want string) string {
 // Ann is 3000 on the desktop and 3001 on the laptop, where Bob is 3000. Their family is 4000 there and 4001 here.
 func TestMappedUsers(t *testing.T) {
 	harness.Together(t)
-	harness.Need(t, "setfacl", "acl")
+	harness.NeedProgram(t, "setfacl", "acl")
 	programs := programsForAll(t)
 	c := harness.Start(t, 1, harness.Options{})
 	desktop, laptop := c.Peer(1), c.AddWithFlags("--cache", "100M", "--map-user", "3001=3000",
@@ -161,7 +161,7 @@ func TestUsersOwnSnapshotsAndLayouts(t *testing.T) {
 
 func TestUsersLearnNothingOfClosedDirectories(t *testing.T) {
 	harness.Together(t)
-	harness.Need(t, "curl", "curl")
+	harness.NeedProgram(t, "curl", "curl")
 	programs := programsForAll(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
 	ann := person{t: t, programs: programs, at: p, id: 3000}
@@ -185,7 +185,7 @@ func TestUsersLearnNothingOfClosedDirectories(t *testing.T) {
 // Two machines have different accounts. The flags that join prints give each person the right files.
 func TestLoginsAreCompared(t *testing.T) {
 	harness.Together(t)
-	harness.Need(t, "fusermount3", "fuse3")
+	harness.NeedProgram(t, "fusermount3", "fuse3")
 	script, err := filepath.Abs("testdata/two-people.sh")
 	must(t, err)
 	for _, home := range []string{"root", "user", "renamed"} {

@@ -62,7 +62,8 @@ func TestPinnedFilesOnTheTrain(t *testing.T) {
 	for _, file := range cacheFiles(t, laptop) {
 		must(t, os.WriteFile(file, bytes.Repeat([]byte{1}, 5000), 0o600))
 	}
-	harness.Same(t, "a damaged cache", harness.ReadTree(t, laptop.Path("top")), harness.ReadTree(t, server.Path("top")))
+	harness.WantSameTree(t, "a damaged cache", harness.ReadTree(t, laptop.Path("top")),
+		harness.ReadTree(t, server.Path("top")))
 	awaitPinned(t, laptop, 4)
 	must(t, os.Remove(slices.Max(cacheFiles(t, laptop)))) // the newest: a damaged one may be going
 	awaitPinned(t, laptop, 4)
@@ -85,14 +86,14 @@ func TestPinnedFilesOnTheTrain(t *testing.T) {
 		_, err := os.Stat(laptop.Path("top", "sub", "last"))
 		return err == nil
 	})
-	harness.Same(t, "without the server", harness.ReadTree(t, laptop.Path("top")), want)
+	harness.WantSameTree(t, "without the server", harness.ReadTree(t, laptop.Path("top")), want)
 	if got, err := os.ReadFile(laptop.Path("seen")); err != nil || !bytes.Equal(got, seen) {
 		t.Errorf("a file that was read before: %d bytes, %v", len(got), err)
 	}
 	if _, err := os.ReadFile(laptop.Path("unseen")); !errors.Is(err, syscall.EIO) {
 		t.Errorf("a file that is not here: %v", err)
 	}
-	until(t, "the log says why", func() bool { return laptop.Logged("the bytes are not on this machine") > 0 })
+	until(t, "the log says why", func() bool { return laptop.CountInLog("the bytes are not on this machine") > 0 })
 	awaitPinned(t, laptop, 6)
 	if out, code := laptop.Ctl("pin", "remove", laptop.Path("top")); code != 0 {
 		t.Errorf("pin remove: exit code %d, %s", code, out)
@@ -164,7 +165,7 @@ func TestFilesSavedJustBeforeTheTrain(t *testing.T) {
 	must(t, os.Mkdir(laptop.Path("top", "new", "last"), 0o755))
 	save("top/new/last/c", 6000, 0) // its close does not wait for the server
 	server.Kill()
-	until(t, "the laptop is cut off", func() bool { return laptop.Logged("cut off from the cluster") > 0 })
+	until(t, "the laptop is cut off", func() bool { return laptop.CountInLog("cut off from the cluster") > 0 })
 	for name, data := range want {
 		if got, err := os.ReadFile(laptop.Path(name)); err != nil || !bytes.Equal(got, data) {
 			t.Errorf("%s: %d bytes, %v", name, len(got), err)

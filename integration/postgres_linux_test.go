@@ -49,7 +49,7 @@ const books = `select count(distinct s) = 1 from (
 // newDatabase creates the directory db on the drive. It belongs to nobody, and no other user has access.
 func newDatabase(t *testing.T, c *harness.Cluster) *database {
 	t.Helper()
-	initdb, err := filepath.EvalSymlinks(harness.Need(t, "initdb", "postgresql"))
+	initdb, err := filepath.EvalSymlinks(harness.NeedProgram(t, "initdb", "postgresql"))
 	if err != nil {
 		t.Fatal(err)
 	}

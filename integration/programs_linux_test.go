@@ -55,12 +55,12 @@ func copySources(t *testing.T, dir string) {
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	harness.Copy(t, filepath.Join(goSources(), from), filepath.Join(dir, "src"), nil)
+	harness.CopyTree(t, filepath.Join(goSources(), from), filepath.Join(dir, "src"), nil)
 }
 
 // useGit changes, clones, packs and checks one repository from all mounts in turn.
 func useGit(t *testing.T, mounts []string) {
-	program := harness.Need(t, "git", "git")
+	program := harness.NeedProgram(t, "git", "git")
 	git := func(dir string, args ...string) string {
 		t.Helper()
 		return do(t, dir, program, append([]string{"-c", "user.name=a", "-c", "user.email=a@example.org", "-c",
@@ -92,7 +92,7 @@ func useGit(t *testing.T, mounts []string) {
 // copyAbout copies a tree from the local disk to one mount, packs it on the next, and unpacks it on the third. It
 // compares each copy with the original: names, bytes, holes, links, modes, owners, times, attributes and ACLs.
 func copyAbout(t *testing.T, mounts []string) {
-	rsync, tar := harness.Need(t, "rsync", "rsync"), harness.Need(t, "tar", "tar")
+	rsync, tar := harness.NeedProgram(t, "rsync", "rsync"), harness.NeedProgram(t, "tar", "tar")
 	from := filepath.Join(t.TempDir(), "from")
 	copySources(t, from)
 	if err := addOddities(from); err != nil {
@@ -160,7 +160,7 @@ func buildAProgram(t *testing.T, mounts []string) {
 
 // writeAndVerify runs fio with random writes, verifies them on the same mount, and again on the next.
 func writeAndVerify(t *testing.T, mounts []string) {
-	fio := harness.Need(t, "fio", "fio")
+	fio := harness.NeedProgram(t, "fio", "fio")
 	size := "8m"
 	if harness.Soak() {
 		size = "256m"
@@ -178,7 +178,7 @@ func writeAndVerify(t *testing.T, mounts []string) {
 
 // stress runs all file system stressors of stress-ng at once, except those that test something else.
 func stress(t *testing.T, mounts []string) {
-	program := harness.Need(t, "stress-ng", "stress-ng")
+	program := harness.NeedProgram(t, "stress-ng", "stress-ng")
 	seconds := "4"
 	if harness.Soak() {
 		seconds = "60"

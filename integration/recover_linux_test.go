@@ -230,7 +230,7 @@ func TestTwoOfThreeAreLostAndComeBack(t *testing.T) {
 			return err == nil && !st.Self.Ready && st.Self.Next == "dfsctl cluster rejoin"
 		})
 		until(t, "it says so where it was started, too", func() bool {
-			return p.Logged("does not serve: the cluster was recovered without this peer") > 0
+			return p.CountInLog("does not serve: the cluster was recovered without this peer") > 0
 		})
 		var r admin.Rejoin
 		if code := p.CtlJSON(&r, "cluster", "rejoin"); code != 0 || r.Begun || r.To != left.Status().Cluster.Epoch {

@@ -141,7 +141,7 @@ func idleWithOpenFiles(t *testing.T, c *harness.Cluster, laptop *harness.Peer, s
 	}
 	overwrite("open", "old")
 	overwrite("mapped", "old...")
-	program := exec.Command(harness.Need(t, "python3", "python3"), "-uc", `import mmap, os, sys
+	program := exec.Command(harness.NeedProgram(t, "python3", "python3"), "-uc", `import mmap, os, sys
 os.chdir(sys.argv[1])
 f, m = os.open("open", os.O_RDONLY), mmap.mmap(os.open("mapped", os.O_RDWR), 0)
 m[3:] = b"own"
@@ -236,7 +236,7 @@ func TestRestingMountNoticesCutOff(t *testing.T) {
 	mustRead(t, laptop.Path("file"), []byte("known"))
 	awaitRest(t, c, laptop)
 	server.Freeze()
-	until(t, "it is cut off", func() bool { return laptop.Logged("cut off from the cluster") > 0 })
+	until(t, "it is cut off", func() bool { return laptop.CountInLog("cut off from the cluster") > 0 })
 	if st := laptop.Status(); st.Self.Ready || st.Self.Resting {
 		t.Errorf("%+v", st.Self)
 	}

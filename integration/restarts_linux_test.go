@@ -113,7 +113,7 @@ func (s *steady) check(t *testing.T, reader *harness.Python) {
 func TestKillsAndReloadsUnderLoad(t *testing.T) {
 	harness.Together(t)
 	if os.Geteuid() != 0 {
-		harness.Lacks(t, "needs root, for a bind mount")
+		harness.SkipOrFail(t, "needs root, for a bind mount")
 	}
 	c := harness.Start(t, 3, harness.Options{Args: patientCalls})
 	one, two := c.Peer(1), c.Peer(2)
@@ -172,8 +172,8 @@ os.truncate("mapped", 8<<20); os.mkdir("volume")`)
 		s.check(t, reader)
 	}
 	for _, p := range c.Peers() {
-		replaced += p.Logged("replacing the mount") - p.Logged("were lost with that daemon") -
-			p.Logged("programs have lost their file locks")
+		replaced += p.CountInLog("replacing the mount") - p.CountInLog("were lost with that daemon") -
+			p.CountInLog("programs have lost their file locks")
 	}
 	t.Logf("%d of %d kills ended the mount without a loss", replaced, kills)
 	if replaced > max(kills/10, 2) {

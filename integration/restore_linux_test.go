@@ -45,7 +45,7 @@ func runRestores(t *testing.T, p *harness.Peer, scripts ...string) {
 func TestTrashRestoresAStateThatExisted(t *testing.T) {
 	harness.Together(t)
 	for _, program := range []string{"sqlite3", "git", "python3"} {
-		harness.Need(t, program, program)
+		harness.NeedProgram(t, program, program)
 	}
 	c := harness.Start(t, 2, harness.Options{})
 	runRestores(t, c.Peer(2),

@@ -31,7 +31,7 @@ func newest(p *harness.Peer) task {
 }
 
 func testTerminal(t *testing.T, c *harness.Cluster) {
-	python := harness.Need(t, "python3", "python3")
+	python := harness.NeedProgram(t, "python3", "python3")
 	p := c.Peer(1)
 	eventually(t, "a shell runs on another peer", func() error {
 		if out, err := exec.Command(python, "testdata/terminal.py", harness.Program("dfsctl"),

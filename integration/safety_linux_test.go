@@ -120,7 +120,7 @@ func TestADamagedSecretIsNamed(t *testing.T) {
 	bad[0] = good[i] // another letter of its alphabet
 	must(t, os.WriteFile(file, bad, 0o600))
 	p.Up()
-	if code, _ := p.Ended(); code == 0 || p.Logged(file+" is damaged") == 0 {
+	if code, _ := p.AwaitExit(); code == 0 || p.CountInLog(file+" is damaged") == 0 {
 		t.Fatalf("exit code %d", code)
 	}
 	must(t, os.WriteFile(file, good, 0o600))

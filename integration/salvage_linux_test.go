@@ -108,7 +108,7 @@ func (w *wreck) salvage(code int, flags ...string) (to string, r salvage.Report)
 	if code != 0 {
 		delete(got, filepath.Base(r.List))
 	}
-	harness.Same(w.T, "the salvaged tree", got, w.want)
+	harness.WantSameTree(w.T, "the salvaged tree", got, w.want)
 	if w.Failed() {
 		w.Log(out)
 	}
@@ -186,7 +186,7 @@ func (w *wreck) entries(path string) (offsets []int) {
 func (w *wreck) mount(source, target, kind string, flags uintptr, options string) {
 	w.Helper()
 	if err := unix.Mount(source, target, kind, flags, options); err != nil {
-		harness.Lacks(w.T, fmt.Sprint("cannot mount: ", err))
+		harness.SkipOrFail(w.T, fmt.Sprint("cannot mount: ", err))
 	}
 	if flags&unix.MS_REMOUNT == 0 {
 		w.Cleanup(func() { unix.Unmount(target, unix.MNT_DETACH) })
@@ -269,7 +269,7 @@ func TestSalvageOfKilledPeers(t *testing.T) {
 		parent := filepath.Dir(w.data[0])
 		before := details(w.T, parent, true)
 		to, r := w.salvage(0)
-		harness.Same(w.T, "the data directories", details(w.T, parent, true), before)
+		harness.WantSameTree(w.T, "the data directories", details(w.T, parent, true), before)
 		var st syscall.Stat_t
 		must(w.T, syscall.Stat(filepath.Join(to, "sparse"), &st))
 		if st.Blocks*512 > 4<<20 || len(r.Notes) > 0 {

@@ -26,7 +26,7 @@ func TestSambaIgnoresCase(t *testing.T) {
 	p.CtlJSON(&share, "serve", "samba", p.Mount, "--print", "--user", "nobody", "--name", "all")
 	smb := startSamba(t, dir, share.Config)
 	if !strings.Contains(share.Config, " glusterfs_fuse\n") {
-		harness.Lacks(t, "Samba's module glusterfs_fuse is missing: apt-get install samba-vfs-glusterfs")
+		harness.SkipOrFail(t, "Samba's module glusterfs_fuse is missing: apt-get install samba-vfs-glusterfs")
 	}
 	must(t, os.WriteFile(filepath.Join(dir, "photo"), []byte("uploaded"), 0o644))
 
@@ -114,7 +114,7 @@ func TestSambaIgnoresCase(t *testing.T) {
 	t.Run("another file system", func(t *testing.T) {
 		create(p, "inner")
 		if err := unix.Mount("inner", p.Path("inner"), "tmpfs", 0, ""); err != nil {
-			harness.Lacks(t, "cannot mount a tmpfs: "+err.Error())
+			harness.SkipOrFail(t, "cannot mount a tmpfs: "+err.Error())
 		}
 		defer unix.Unmount(p.Path("inner"), unix.MNT_DETACH)
 		create(p, "inner", "Local")

@@ -21,7 +21,7 @@ func isolatedSmbd(t *testing.T) string {
 	const lines = `#!/usr/bin/env -S unshare --mount sh
 		findmnt -rno TARGET | grep '^%[1]s/' | grep -v '^%[1]s/%[2]s' | xargs -r umount --lazy --no-canonicalize
 		exec '%[3]s' "$@"`
-	smbd, script := harness.Need(t, "smbd", "samba samba-vfs-modules"), filepath.Join(t.TempDir(), "smbd")
+	smbd, script := harness.NeedProgram(t, "smbd", "samba samba-vfs-modules"), filepath.Join(t.TempDir(), "smbd")
 	test, _, _ := strings.Cut(t.Name(), "/")
 	text := fmt.Sprintf(lines, filepath.Clean(os.TempDir()), test, smbd)
 	harness.Shell(t, "", `printf '%s\n' "$1" > "$0"; chmod +x "$0"`, script, text) // os.WriteFile would risk ETXTBSY
@@ -42,7 +42,7 @@ func startSamba(t *testing.T, dir, shares string) func(share, commands string) (
 // until its notify daemon has registered.
 func serveSamba(t *testing.T, dir, shares string) (client func(share string, args ...string) *exec.Cmd) {
 	smbd := isolatedSmbd(t)
-	smbclient := harness.Need(t, "smbclient", "smbclient")
+	smbclient := harness.NeedProgram(t, "smbclient", "smbclient")
 	config := harness.ConfigureSamba(t, dir, "nobody", "change notify = no\n"+shares)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
@@ -165,7 +165,7 @@ func TestSambaShare(t *testing.T) {
 		return versions
 	}
 	ctl("snapshot", "create", p.Mount) // counts until a nearer directory has snapshots
-	harness.Need(t, "restic", "restic")
+	harness.NeedProgram(t, "restic", "restic")
 	backUp(t, []string{backupPassword}, p.Path(odd), "--to", t.TempDir()) // its snapshot stays as during the run
 	works("photos", "get "+previous(1)[0]+`\sub\letter above`)
 	has(filepath.Join(dir, "above"), first)

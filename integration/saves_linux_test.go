@@ -54,7 +54,7 @@ func TestProgramsGetTheirThirdSaveBack(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if c.program != "" {
-				harness.Need(t, c.program, c.pkg)
+				harness.NeedProgram(t, c.program, c.pkg)
 			}
 			laptop := ann
 			laptop.t = t
@@ -93,8 +93,8 @@ func TestOneCommandUndoesChangesOf200Files(t *testing.T) {
 }
 
 func TestTrashListHidesTemporaryFiles(t *testing.T) {
-	harness.Need(t, "sqlite3", "sqlite3")
-	harness.Need(t, "python3", "python3")
+	harness.NeedProgram(t, "sqlite3", "sqlite3")
+	harness.NeedProgram(t, "python3", "python3")
 	_, ann := annTravels(t)
 	const list = "dfsctl trash list $D/ann "
 	ann.types("cd $D/ann; sqlite3 db 'create table t (x); insert into t values (1)'", 0)

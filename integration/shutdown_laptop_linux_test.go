@@ -38,7 +38,7 @@ func TestLaptopKeepsFilesThroughShutdown(t *testing.T) {
 		if code != 0 {
 			t.Fatalf("stop ends with %d", code)
 		}
-		if code, _ := laptop.Ended(); code != 0 {
+		if code, _ := laptop.AwaitExit(); code != 0 {
 			t.Fatalf("up ends with %d", code)
 		}
 		if strings.Contains(out, "not sent yet") { // on a busy machine, the cut may come after the last flush
@@ -61,7 +61,7 @@ func TestLaptopKeepsFilesThroughShutdown(t *testing.T) {
 	if out, code := laptop.Dfsd("stop"); code == 0 || !strings.Contains(out, "these writes are lost") {
 		t.Errorf("stop ends with %d: %s", code, out)
 	}
-	if code, _ := laptop.Ended(); code == 0 {
+	if code, _ := laptop.AwaitExit(); code == 0 {
 		t.Error("up ends with 0")
 	}
 }

@@ -74,7 +74,7 @@ func TestSlowIsNoError(t *testing.T) {
 			}
 			t.Logf("copied after %v", time.Since(began).Round(time.Second))
 			for _, p := range others(c, writer) {
-				harness.Same(t, p.Mount, harness.ReadTree(t, p.Path("tree")), harness.ReadTree(t, tree))
+				harness.WantSameTree(t, p.Mount, harness.ReadTree(t, p.Path("tree")), harness.ReadTree(t, tree))
 				if err := errors.Join(put(p.Path("note"), content(1, 5000)), os.Remove(p.Path("note"))); err != nil {
 					t.Error(err)
 				}

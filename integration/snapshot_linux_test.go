@@ -156,7 +156,7 @@ func readOnlySnapshot(t *testing.T, c *harness.Cluster) {
 
 // SQLite opens what snapshots restore that were taken while it wrote, with either kind of journal.
 func snapshotOfSQLite(t *testing.T, c *harness.Cluster) {
-	sqlite := harness.Need(t, "sqlite3", "sqlite3")
+	sqlite := harness.NeedProgram(t, "sqlite3", "sqlite3")
 	p, q := c.Peer(1), c.Peer(2)
 	rounds := 1
 	if harness.Soak() {

@@ -117,8 +117,8 @@ func restoreATree(t *testing.T, c *harness.Cluster) {
 	if l, err := p.Admin.Quotas(t.Context(), "/tree/shut"); err != nil || len(l.Directories) != 1 {
 		t.Errorf("the quota of an inner directory: %+v, %v", l, err)
 	}
-	harness.Same(t, "the restored tree", detailedTree(t, p.Path("tree")), want)
-	harness.Same(t, "the tree that was present", detailedTree(t, p.Path("tree.before-restore")), present)
+	harness.WantSameTree(t, "the restored tree", detailedTree(t, p.Path("tree")), want)
+	harness.WantSameTree(t, "the tree that was present", detailedTree(t, p.Path("tree.before-restore")), present)
 	if l, err := p.Admin.Layout(t.Context(), "/tree/a/b/empty"); err != nil || l.Copies != 3 {
 		t.Errorf("the restored layout: %+v, %v", l, err)
 	}
@@ -143,7 +143,7 @@ func restoreATree(t *testing.T, c *harness.Cluster) {
 	snapshotSays(t, q, 0, "restored", "restore", q.Path("tree", "plain"), "s", "--to", outside)
 	mustRead(t, outside, content(1, 1_500_000))
 	snapshotSays(t, q, 0, "restored", "restore", q.Path("tree"), "s")
-	harness.Same(t, "the tree that was removed", detailedTree(t, p.Path("tree")), want)
+	harness.WantSameTree(t, "the tree that was removed", detailedTree(t, p.Path("tree")), want)
 	again := takeSnapshot(t, p, "tree", "s")
 	snapshotSays(t, q, 0, "latest means the snapshot s ("+again.ID+")", "diff", q.Path("tree"), "latest")
 	snapshotSays(t, q, 0, "("+again.ID+")", "restore", q.Path("tree", "plain"), "2999-01-01", "--to", outside+"2")

@@ -93,7 +93,7 @@ func (s *split) healed() {
 	}
 	first := harness.ReadTree(s.t, s.Peer(1).Mount)
 	for _, p := range s.Peers()[1:] {
-		harness.Same(s.t, p.Mount, harness.ReadTree(s.t, p.Mount), first)
+		harness.WantSameTree(s.t, p.Mount, harness.ReadTree(s.t, p.Mount), first)
 	}
 }
 
@@ -364,7 +364,7 @@ func TestTwoPeers(t *testing.T) {
 		t.Errorf("doctor says\n%s", doctor)
 	}
 	until(t, "the log says why", func() bool {
-		return s.Peer(2).Logged("peer-1 has the only vote and does not answer") > 0
+		return s.Peer(2).CountInLog("peer-1 has the only vote and does not answer") > 0
 	})
 	s.Peer(1).Restart()
 	s.healed()

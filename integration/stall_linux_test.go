@@ -288,7 +288,7 @@ func (l *load) same(peers []*harness.Peer) {
 				got[e.Name()] = ""
 			}
 		}
-		harness.Same(l.t, p.Mount, got, want)
+		harness.WantSameTree(l.t, p.Mount, got, want)
 		work.Go(func() {
 			s := &stalls{worst: map[string]time.Duration{}}
 			for _, n := range l.files {

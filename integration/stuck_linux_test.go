@@ -142,7 +142,7 @@ func TestDiskReturnsToAWellFilledDrive(t *testing.T) {
 	must(t, os.Rename(store, store+".away"))
 	below("the disk's copies to be given up", func(n int64) bool { return n > 28<<20 })
 	eventually(t, "repair to use the other disk", func() error {
-		if p.Logged("made missing copies") == 0 {
+		if p.CountInLog("made missing copies") == 0 {
 			return errors.New("it has not begun")
 		}
 		return nil

@@ -33,7 +33,7 @@ func closeTheLid(t *testing.T, policy string) {
 	delay := logind.NextLock()
 	sleep := func(round int) {
 		logind.Announce(true)
-		until(t, "the laptop prepares", func() bool { return laptop.Logged("about to be suspended") == round })
+		until(t, "the laptop prepares", func() bool { return laptop.CountInLog("about to be suspended") == round })
 		if !delay.Released(time.Minute) {
 			t.Fatal("the laptop delays the suspension")
 		}
@@ -73,7 +73,7 @@ func closeTheLid(t *testing.T, policy string) {
 	_, err := file.WriteString("one")
 	must(t, err)
 	sleep(1)
-	if text() != "one" && laptop.Logged("some changes stay on this machine") == 0 {
+	if text() != "one" && laptop.CountInLog("some changes stay on this machine") == 0 {
 		t.Error("the open file was not flushed")
 	}
 	wake()

@@ -150,7 +150,7 @@ func TestSyncAsksBeforeIgnoredFilesTravel(t *testing.T) {
 	_, ann := annTravels(t)
 	const add = "dfsctl sync add docs $D/ann "
 	answers := func(word string) string {
-		return "echo " + word + " | " + harness.Need(t, "script", "bsdutils") +
+		return "echo " + word + " | " + harness.NeedProgram(t, "script", "bsdutils") +
 			" -qec '" + add + "--ignore x' /dev/null"
 	}
 	ann.types("mkdir docs; echo 1 | tee docs/film docs/private; "+add+"--ignore=~/docs/private", 0,
@@ -203,7 +203,7 @@ func TestSyncKeepsTheWritesOfAPeerThatWasAway(t *testing.T) {
 func TestSyncGoesOnBesideStuckFiles(t *testing.T) {
 	server, ann := annTravels(t)
 	if err := syscall.Mount("tmpfs", ann.home, "tmpfs", 0, "size=16m,uid=3000"); err != nil {
-		harness.Lacks(t, "cannot mount a tmpfs: "+err.Error())
+		harness.SkipOrFail(t, "cannot mount a tmpfs: "+err.Error())
 	}
 	t.Cleanup(func() { must(t, syscall.Unmount(ann.home, syscall.MNT_DETACH)) })
 	ann.types(`mkdir -p docs/small $D/ann/small; head -c 20M /dev/urandom >$D/ann/film; cd docs
@@ -224,8 +224,9 @@ func TestSyncOfTwoAccounts(t *testing.T) {
 	ctlOK(t, server, "shared", "add", server.Path("family"), "--group", fmt.Sprint(travellers))
 	bob.types("mkdir family; dfsctl sync add family $D/ann", 4, "permission denied")
 	harness.Shell(t, server.Mount, "touch open closed; chmod 644 open; chmod 600 closed")
-	bob.types(harness.Need(t, "curl", "curl")+` -s -d '{"paths":["/open","/closed","/ann/none"]}' --unix-socket `+
-		admin.PublicSocket(server.Data)+" http://control/v1/writers", 0,
+	bob.types(
+		harness.NeedProgram(t, "curl", "curl")+` -s -d '{"paths":["/open","/closed","/ann/none"]}' --unix-socket `+
+			admin.PublicSocket(server.Data)+" http://control/v1/writers", 0,
 		`[{"state":"none"},{"state":"denied"},{"state":"denied"}]`)
 	for _, p := range []traveller{ann, bob} {
 		p.runsSync()

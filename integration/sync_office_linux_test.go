@@ -7,7 +7,7 @@ import (
 )
 
 func TestSyncCarriesDocumentsThatLibreOfficeKeepsOpen(t *testing.T) {
-	harness.Need(t, "lowriter", "libreoffice-writer python3-uno")
+	harness.NeedProgram(t, "lowriter", "libreoffice-writer python3-uno")
 	_, ann := annTravels(t)
 	harness.Shell(t, "testdata", `install -m 644 writer.py "$0"`, ann.home)
 	ann.runsSync()

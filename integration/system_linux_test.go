@@ -77,9 +77,9 @@ func TestSubvolumesAreOneDisk(t *testing.T) {
 func TestForeignFileSystemsAreOnlyFurtherDisks(t *testing.T) {
 	harness.Together(t)
 	testenv.Need(t, testenv.Mounts)
-	harness.Need(t, "mkfs.exfat", "exfatprogs")
-	harness.Need(t, "mount.exfat-fuse", "exfat-fuse")
-	harness.Need(t, "mkntfs", "ntfs-3g")
+	harness.NeedProgram(t, "mkfs.exfat", "exfatprogs")
+	harness.NeedProgram(t, "mount.exfat-fuse", "exfat-fuse")
+	harness.NeedProgram(t, "mkntfs", "ntfs-3g")
 	for lack, mount := range map[string]string{
 		"sockets": "mkfs.exfat image && mount -t exfat-fuse -o loop image disk",
 		"keys":    "mkntfs -FQ image && mount -t ntfs-3g -o loop image disk",

@@ -109,7 +109,7 @@ func runs(t *testing.T, p *harness.Peer, id string) int {
 
 // A client in another language uses the JSON protocol.
 func testProtocol(t *testing.T, c *harness.Cluster) {
-	python := harness.Need(t, "python3", "python3")
+	python := harness.NeedProgram(t, "python3", "python3")
 	eventually(t, "the sidecar listens", func() error {
 		if c.Peer(1).Status().Self.Plane == "" {
 			return errors.New("it does not listen yet")

@@ -64,10 +64,10 @@ func (p project) outcome(t *testing.T, dir, run string) string {
 func TestProjectsRunAsInAShell(t *testing.T) {
 	harness.Together(t)
 	for _, program := range []string{"make", "gcc", "perl"} {
-		harness.Need(t, program, program)
+		harness.NeedProgram(t, program, program)
 	}
 	if exec.Command("/usr/bin/python3", "-c", "import numpy").Run() != nil {
-		harness.Lacks(t, "NumPy is missing: apt-get install python3-numpy libopenblas0-pthread")
+		harness.SkipOrFail(t, "NumPy is missing: apt-get install python3-numpy libopenblas0-pthread")
 	}
 	text, err := os.ReadFile("testdata/projects.txt")
 	entries := strings.Split(string(text), "\n\n== ")[1:]

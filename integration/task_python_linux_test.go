@@ -70,7 +70,7 @@ func effectsOf(t *testing.T, dir string, command ...string) effects {
 
 func TestPythonTasksAgreeWithPython3(t *testing.T) {
 	harness.Together(t)
-	python := harness.Need(t, "/usr/bin/python3", "python3")
+	python := harness.NeedProgram(t, "/usr/bin/python3", "python3")
 	text, err := os.ReadFile("testdata/beginners.txt")
 	programs := strings.Split(string(text), "\n-- ")[1:]
 	if err != nil || len(programs) < 100 {

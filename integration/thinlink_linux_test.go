@@ -23,7 +23,7 @@ func mustNotLog(t *testing.T, c *harness.Cluster, texts ...string) {
 	t.Helper()
 	for _, p := range c.Peers() {
 		for _, text := range texts {
-			if n := p.Logged(text); n > 0 {
+			if n := p.CountInLog(text); n > 0 {
 				t.Errorf("%s has logged %q %d times", p.Name(), text, n)
 			}
 		}
@@ -74,7 +74,7 @@ func TestLaptopOnAThinLink(t *testing.T) {
 	})
 	_, err := os.Stat(server.Path("up"))
 	must(t, errors.Join(err, <-written))
-	harness.Copies(t, server, "up", 2)
+	harness.CheckCopies(t, server, "up", 2)
 	mustHaveBytes(t, server.Path("up"), up)
 	mustHaveBytes(t, laptop.Path("down"), down)
 	mustNotLog(t, c, "put failed", "flush failed")
@@ -88,7 +88,7 @@ func TestStoringPeerOnAThinLink(t *testing.T) {
 	thin.Shape(2)
 	data := content(1, thinBytes())
 	must(t, ddSynced(thin.Path("both"), data))
-	harness.Copies(t, server, "both", 2)
+	harness.CheckCopies(t, server, "both", 2)
 
 	must(t, os.Mkdir(thin.Path("own"), 0o755))
 	if out, code := thin.Ctl("layout", "set", thin.Path("own"), "copies=1,policy=local-first"); code != 0 {
@@ -110,7 +110,7 @@ func TestThirdPeerOnAThinLink(t *testing.T) {
 	if got := thin.Received(); got > 12<<20 { // half of its share
 		t.Errorf("the write has waited for %d bytes on the thin link", got)
 	}
-	harness.Copies(t, writer, "two", 2)
+	harness.CheckCopies(t, writer, "two", 2)
 
 	must(t, os.Mkdir(writer.Path("three"), 0o755))
 	if out, code := writer.Ctl("layout", "set", writer.Path("three"), "copies=3"); code != 0 {
@@ -123,7 +123,7 @@ func TestThirdPeerOnAThinLink(t *testing.T) {
 		})
 	})
 	must(t, ddSynced(writer.Path("three", "file"), content(2, thinBytes())))
-	harness.Copies(t, writer, "three", 3)
+	harness.CheckCopies(t, writer, "three", 3)
 }
 
 // A task gets its input over 2 Mbit/s. Then several readers of its output share the link, so each part takes long.
@@ -179,7 +179,7 @@ func TestSmallEntriesOverAThinLink(t *testing.T) {
 			laptop.Thaw()
 		}
 	}
-	harness.Same(t, "after the burst", harness.ReadTree(t, laptop.Mount), harness.ReadTree(t, server.Mount))
+	harness.WantSameTree(t, "after the burst", harness.ReadTree(t, laptop.Mount), harness.ReadTree(t, server.Mount))
 }
 
 // A laptop on 2 Mbit/s falls behind a server's changes for longer than it would wait for a lease. Later it catches up
@@ -191,7 +191,7 @@ func TestMetadataOverAThinLink(t *testing.T) {
 	laptop := c.AddWithFlags("--no-store", "--cut-off-after", "8s")
 	laptop.Shape(2)
 	longLinks(t, server.Path("burst"), 3<<20)
-	harness.Same(t, "after the burst", harness.ReadTree(t, laptop.Mount), harness.ReadTree(t, server.Mount))
+	harness.WantSameTree(t, "after the burst", harness.ReadTree(t, laptop.Mount), harness.ReadTree(t, server.Mount))
 
 	laptop.Terminate()
 	longLinks(t, server.Path("missed"), 1<<20)
@@ -200,7 +200,7 @@ func TestMetadataOverAThinLink(t *testing.T) {
 		t.Errorf("%d bytes were received for 4 MiB of changes", got)
 	}
 	longLinks(t, laptop.Path("own"), thinBytes()/4)
-	harness.Same(t, "in the end", harness.ReadTree(t, laptop.Mount), harness.ReadTree(t, server.Mount))
+	harness.WantSameTree(t, "in the end", harness.ReadTree(t, laptop.Mount), harness.ReadTree(t, server.Mount))
 }
 
 // A peer needs a snapshot of the state, and gets half of a link of 2 Mbit/s.
@@ -219,10 +219,10 @@ func TestStateOverAThinLink(t *testing.T) {
 	})
 	thin.Shape(1)
 	thin.Restart()
-	if n := thin.Logged("snapshot begins"); n != 1 {
+	if n := thin.CountInLog("snapshot begins"); n != 1 {
 		t.Errorf("%d snapshots", n)
 	}
-	harness.Same(t, "the drive", harness.ReadTree(t, thin.Mount), harness.ReadTree(t, server.Mount))
+	harness.WantSameTree(t, "the drive", harness.ReadTree(t, thin.Mount), harness.ReadTree(t, server.Mount))
 }
 
 // realTree returns directories with small files and large programs: some 30 MB, and in long runs 1 GB.
@@ -284,7 +284,7 @@ func TestTreeFromALaptopSurvivesEitherServer(t *testing.T) {
 			for i, dir := range dirs {
 				want := harness.ReadTree(t, dir+"/")
 				for _, p := range []*harness.Peer{left, laptop} {
-					harness.Same(t, dir+" on "+p.Name(), harness.ReadTree(t, p.Path(fmt.Sprint(i))), want)
+					harness.WantSameTree(t, dir+" on "+p.Name(), harness.ReadTree(t, p.Path(fmt.Sprint(i))), want)
 				}
 			}
 		})

@@ -68,12 +68,12 @@ func TestTrashOutlastsASmallSecondPeer(t *testing.T) {
 	b.discard(p.Path("removed"), 15)
 	b.save(p.Path("film"), content(1, 40*mib))
 	small := b.AddWithFlags("--capacity", "30M")
-	until(t, "the small peer is full", func() bool { return small.Logged("this peer is full") > 0 })
+	until(t, "the small peer is full", func() bool { return small.CountInLog("this peer is full") > 0 })
 	if err := writeSynced(p.Path("new"), content(2, 8*mib)); !errors.Is(err, unix.ENOSPC) {
 		t.Errorf("a write: %v", err)
 	}
 	b.ctl(1, 0, "15 files", "trash", "restore", p.Path("removed"))
-	if small.Logged("warning: the further copies need") != 1 {
+	if small.CountInLog("warning: the further copies need") != 1 {
 		t.Error("join has not warned")
 	}
 }
@@ -89,7 +89,7 @@ func TestTrashUsesTheFreeSpace(t *testing.T) {
 		b.discard(p.Path("guest", fmt.Sprint(i)), 8)
 	}
 	b.ctl(1, 0, "20 files", "trash", "restore", p.Path("thesis"))
-	if p.Status().Trash.GaveWay == nil || b.Peer(2).Logged("warning: the further") > 0 {
+	if p.Status().Trash.GaveWay == nil || b.Peer(2).CountInLog("warning: the further") > 0 {
 		t.Errorf("%+v, or join has warned", p.Status().Trash)
 	}
 	f, err := os.Create(p.Path("film"))
@@ -119,7 +119,7 @@ func TestTrashOutlastsADownload(t *testing.T) {
 	p := c.Peer(1)
 	b.discard(p.Path("a"), 60)
 	c.leaveFree(1, 150*mib)
-	until(t, "the disk is nearly full", func() bool { return p.Logged("nearly full") > 0 })
+	until(t, "the disk is nearly full", func() bool { return p.CountInLog("nearly full") > 0 })
 	b.comesBack(p.Path("a"), 60)
 	b.must(os.RemoveAll(p.Path("a")))
 	until(t, "the trash gives way to a new name", func() bool {

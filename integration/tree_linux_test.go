@@ -15,9 +15,9 @@ func TestTreeIsTheSameOnEveryMount(t *testing.T) {
 	for _, src := range sources() {
 		name := filepath.Base(src)
 		want := harness.ReadTree(t, src)
-		harness.Copy(t, src, c.Peer(1).Path(name), nil)
+		harness.CopyTree(t, src, c.Peer(1).Path(name), nil)
 		for i := 2; i <= 3; i++ {
-			harness.Same(t, c.Peer(i).Path(name), harness.ReadTree(t, c.Peer(i).Path(name)), want)
+			harness.WantSameTree(t, c.Peer(i).Path(name), harness.ReadTree(t, c.Peer(i).Path(name)), want)
 		}
 		if err := os.RemoveAll(c.Peer(2).Path(name)); err != nil {
 			t.Fatal(err)
@@ -36,13 +36,13 @@ func TestPeerDiesDuringACopy(t *testing.T) {
 	c := harness.Start(t, 3, harness.Options{})
 	src := sources()[0]
 	want := harness.ReadTree(t, src)
-	harness.Copy(t, src, c.Peer(1).Path("tree"), func(files int) {
+	harness.CopyTree(t, src, c.Peer(1).Path("tree"), func(files int) {
 		if files == 100 {
 			c.Peer(3).Kill()
 		}
 	})
-	harness.Same(t, "mount 1 with a peer away", harness.ReadTree(t, c.Peer(1).Path("tree")), want)
-	harness.Same(t, "mount 2 with a peer away", harness.ReadTree(t, c.Peer(2).Path("tree")), want)
+	harness.WantSameTree(t, "mount 1 with a peer away", harness.ReadTree(t, c.Peer(1).Path("tree")), want)
+	harness.WantSameTree(t, "mount 2 with a peer away", harness.ReadTree(t, c.Peer(2).Path("tree")), want)
 	var st admin.Status
 	until(t, "the cluster says that it is degraded", func() bool { // the copy may end before the peer is missed
 		return c.Peer(1).CtlJSON(&st, "status") == 6 && st.Cluster.Health == admin.Degraded
@@ -52,8 +52,8 @@ func TestPeerDiesDuringACopy(t *testing.T) {
 	until(t, "the cluster says that it is healthy", func() bool { // a pause of this machine interrupts the lease
 		return c.Peer(1).CtlJSON(&st, "status") == 0 && st.Cluster.Health == admin.Healthy
 	})
-	harness.Same(t, "mount 3 after its return", harness.ReadTree(t, c.Peer(3).Path("tree")), want)
-	if n := harness.Copies(t, c.Peer(2), "tree", 2); n == 0 {
+	harness.WantSameTree(t, "mount 3 after its return", harness.ReadTree(t, c.Peer(3).Path("tree")), want)
+	if n := harness.CheckCopies(t, c.Peer(2), "tree", 2); n == 0 {
 		t.Error("the stores hold no extents")
 	}
 }
@@ -64,7 +64,7 @@ func TestAllDataSurvivesTheDeathOfAllPeers(t *testing.T) {
 	c := harness.Start(t, 3, harness.Options{})
 	src := sources()[len(sources())-1]
 	want := harness.ReadTree(t, src)
-	harness.Copy(t, src, c.Peer(1).Path("tree"), nil)
+	harness.CopyTree(t, src, c.Peer(1).Path("tree"), nil)
 	mark(t, c.Peer(1))
 	c.KillAll()
 	for _, p := range c.Peers() {
@@ -77,7 +77,7 @@ func TestAllDataSurvivesTheDeathOfAllPeers(t *testing.T) {
 	}
 	c.RestartAll()
 	for i, p := range c.Peers() {
-		harness.Same(t, "mount "+string(rune('1'+i)), harness.ReadTree(t, p.Path("tree")), want)
+		harness.WantSameTree(t, "mount "+string(rune('1'+i)), harness.ReadTree(t, p.Path("tree")), want)
 		marksAreThere(t, p)
 		marksAreHidden(t, p, "started again")
 	}
@@ -89,13 +89,13 @@ func TestJoiningRaisesCopies(t *testing.T) {
 	c := harness.Start(t, 1, harness.Options{})
 	src := sources()[0]
 	want := harness.ReadTree(t, src)
-	harness.Copy(t, src, c.Peer(1).Path("tree"), nil)
-	harness.Copies(t, c.Peer(1), "tree", 1)
+	harness.CopyTree(t, src, c.Peer(1).Path("tree"), nil)
+	harness.CheckCopies(t, c.Peer(1), "tree", 1)
 	for range 2 {
 		p := c.Add()
-		harness.Same(t, "the mount of a peer that joined", harness.ReadTree(t, p.Path("tree")), want)
+		harness.WantSameTree(t, "the mount of a peer that joined", harness.ReadTree(t, p.Path("tree")), want)
 		c.WaitHealthy()
-		harness.Copies(t, p, "tree", 2)
+		harness.CheckCopies(t, p, "tree", 2)
 	}
 	st := c.Peer(2).Status()
 	if st.Cluster.Voters != 3 || len(st.Peers) != 3 {
@@ -103,5 +103,5 @@ func TestJoiningRaisesCopies(t *testing.T) {
 	}
 	// Now the cluster survives the loss of any peer.
 	c.Peer(1).Kill()
-	harness.Same(t, "mount 2 without peer 1", harness.ReadTree(t, c.Peer(2).Path("tree")), want)
+	harness.WantSameTree(t, "mount 2 without peer 1", harness.ReadTree(t, c.Peer(2).Path("tree")), want)
 }

@@ -11,9 +11,9 @@ import (
 
 func TestRestoreFindsItsSource(t *testing.T) {
 	harness.Together(t)
-	harness.Need(t, "git", "git")
-	harness.Need(t, "sqlite3", "sqlite3")
-	harness.Need(t, "script", "bsdutils")
+	harness.NeedProgram(t, "git", "git")
+	harness.NeedProgram(t, "sqlite3", "sqlite3")
+	harness.NeedProgram(t, "script", "bsdutils")
 	c := harness.Start(t, 2, harness.Options{})
 	for _, part := range []struct {
 		name string

@@ -85,7 +85,7 @@ func TestMountWithoutPrivileges(t *testing.T) {
 	harness.Together(t)
 	harness.NeedFUSE(t)
 	testenv.Need(t, testenv.Mounts, testenv.OtherUsers)
-	harness.Need(t, "fusermount3", "fuse3")
+	harness.NeedProgram(t, "fusermount3", "fuse3")
 	home, programs := t.TempDir(), t.TempDir()
 	for _, dir := range []string{home, programs, filepath.Dir(home), filepath.Dir(programs)} {
 		if err := os.Chmod(dir, 0o777); err != nil {

@@ -82,11 +82,11 @@ func TestTwoPeersStopInTurn(t *testing.T) {
 	off, on := c.Peer(1), c.Peer(2)
 	const advice = "run on peer-2: dfsd config set vote spare"
 	wantInStatus(t, off, advice)
-	until(t, "join gives the advice", func() bool { return on.Logged(advice) > 0 })
+	until(t, "join gives the advice", func() bool { return on.CountInLog(advice) > 0 })
 	if out, _ := off.Dfsd("stop"); !strings.Contains(out, "the drive stops on the other machines") {
 		t.Errorf("stop says %q", out)
 	}
-	off.Ended()
+	off.AwaitExit()
 	off.Restart()
 	configure(t, on, 0, "reloaded", "set", "vote", "spare")
 	c.WaitHealthy()
@@ -96,7 +96,7 @@ func TestTwoPeersStopInTurn(t *testing.T) {
 			if out, code := off.Dfsd("stop"); code != 0 || strings.Contains(out, "the drive stops") {
 				t.Fatalf("stop ends with %d: %s", code, out)
 			}
-			off.Ended()
+			off.AwaitExit()
 			earlier(on)
 		}, off.Restart, c.WaitHealthy)
 		c.WaitHealthy()
@@ -138,7 +138,7 @@ func TestVoteWaitsForAllPeersToBeUpdated(t *testing.T) {
 		updated.From = ""
 		const why = "--vote works only after all peers are updated"
 		updated.Up("--vote", "spare")
-		if updated.WaitEnd() != 4 || updated.Logged(why) == 0 {
+		if updated.WaitEnd() != 4 || updated.CountInLog(why) == 0 {
 			t.Error("a start beside an older peer is not refused")
 		}
 		updated.Restart()

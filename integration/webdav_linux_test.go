@@ -234,7 +234,7 @@ func TestWebDAVClients(t *testing.T) {
 		return startWebDAV(t, p.Path(name), t.TempDir(), flags...)
 	}
 	t.Run("litmus", func(t *testing.T) {
-		litmus := harness.Need(t, "litmus", "litmus")
+		litmus := harness.NeedProgram(t, "litmus", "litmus")
 		for _, flags := range [][]string{nil, {"--no-tls"}} { // it leaves out a test with TLS
 			s := serve(t, "litmus", flags...)
 			out := harness.Shell(t, t.TempDir(), `"$0" "$@"`, litmus, s.url, "ann", s.password)
@@ -308,7 +308,7 @@ func TestWebDAVClients(t *testing.T) {
 
 // webdavWithRclone copies a tree in and out. mounted is the served directory on another peer.
 func webdavWithRclone(t *testing.T, s *davServer, mounted string) {
-	harness.Need(t, "rclone", "rclone")
+	harness.NeedProgram(t, "rclone", "rclone")
 	dir := t.TempDir()
 	must(t, os.MkdirAll(filepath.Join(dir, "in", "sub dir", "empty"), 0o755))
 	for i, name := range []string{"empty", "a+b;c&d=e", "100% #1?", "sub dir/Grüße 写真", `<"'>`, "large"} {

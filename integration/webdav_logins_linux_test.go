@@ -71,7 +71,7 @@ func TestWebDAVLoginsAndLinks(t *testing.T) {
 	t.Run("share button", h.shareButton)
 	t.Run("links end with their objects", h.linksEndWithTheirObjects)
 	t.Run("litmus", func(t *testing.T) {
-		litmus, s := harness.Need(t, "litmus", "litmus"), h.serve(t, "user add nobody litmus")
+		litmus, s := harness.NeedProgram(t, "litmus", "litmus"), h.serve(t, "user add nobody litmus")
 		out := harness.Shell(t, t.TempDir(), `"$0" "$@"`, litmus, s.url, s.user, s.password)
 		if strings.Count(out, " 0 failed. 100.0%") != 5 || strings.Contains(out, "WARNING") {
 			t.Error(out)

@@ -91,7 +91,7 @@ func Open(t *testing.T) *Browser {
 	b := &Browser{t: t, to: to, waiting: map[int]chan protocolMessage{}, ended: make(chan struct{})}
 	go func() { b.listen(from); close(b.ended) }()
 	t.Cleanup(func() {
-		_ = b.try("", "Browser.close", nil, nil) // it may end before it answers
+		_ = b.tryCall("", "Browser.close", nil, nil) // it may end before it answers
 		to.Close()
 		defer time.AfterFunc(patience, func() { _ = c.Process.Kill() }).Stop()
 		if err := c.Wait(); err != nil && t.Failed() {
@@ -104,14 +104,14 @@ func Open(t *testing.T) *Browser {
 	var target struct {
 		ID string `json:"targetId"`
 	}
-	b.Ask("", "Target.createTarget", map[string]any{"url": "about:blank"}, &target)
+	b.Call("", "Target.createTarget", map[string]any{"url": "about:blank"}, &target)
 	var session struct {
 		ID string `json:"sessionId"`
 	}
-	b.Ask("", "Target.attachToTarget", map[string]any{"targetId": target.ID, "flatten": true}, &session)
+	b.Call("", "Target.attachToTarget", map[string]any{"targetId": target.ID, "flatten": true}, &session)
 	b.session = session.ID
 	for _, domain := range []string{"Page", "Runtime", "Log"} {
-		b.Ask(b.session, domain+".enable", nil, nil)
+		b.Call(b.session, domain+".enable", nil, nil)
 	}
 	return b
 }
@@ -140,10 +140,10 @@ func (b *Browser) listen(from *os.File) {
 	}
 }
 
-// Ask sends one command of the protocol and decodes its result.
-func (b *Browser) Ask(session, method string, params, into any) {
+// Call sends one command of the protocol and decodes its result.
+func (b *Browser) Call(session, method string, params, into any) {
 	b.t.Helper()
-	if err := b.try(session, method, params, into); err != nil {
+	if err := b.tryCall(session, method, params, into); err != nil {
 		b.t.Fatalf("%s: %v", method, err)
 	}
 }
@@ -153,7 +153,7 @@ type protocolError string
 
 func (e protocolError) Error() string { return string(e) }
 
-func (b *Browser) try(session, method string, params, into any) error {
+func (b *Browser) tryCall(session, method string, params, into any) error {
 	if params == nil {
 		params = struct{}{}
 	}
@@ -191,10 +191,10 @@ func (b *Browser) try(session, method string, params, into any) error {
 	}
 }
 
-// Go opens an address.
-func (b *Browser) Go(url string) {
+// Navigate opens an address.
+func (b *Browser) Navigate(url string) {
 	b.t.Helper()
-	b.Ask(b.session, "Page.navigate", map[string]any{"url": url}, nil)
+	b.Call(b.session, "Page.navigate", map[string]any{"url": url}, nil)
 }
 
 // Eval runs JavaScript in the page, waits for promises, and decodes the value.
@@ -217,7 +217,7 @@ func (b *Browser) eval(script string, into any) error {
 			} `json:"exception"`
 		} `json:"exceptionDetails"`
 	}
-	err := b.try(b.session, "Runtime.evaluate",
+	err := b.tryCall(b.session, "Runtime.evaluate",
 		map[string]any{"expression": script, "awaitPromise": true, "returnByValue": true, "userGesture": true}, &r)
 	switch {
 	case err != nil:
@@ -251,29 +251,29 @@ func (b *Browser) Wait(what, expression string) {
 	}
 }
 
-// Frame waits until the page has drawn all that it has planned to draw.
-func (b *Browser) Frame() {
+// AwaitFrame waits until the page has drawn all that it has planned to draw.
+func (b *Browser) AwaitFrame() {
 	b.t.Helper()
 	b.Eval("new Promise(done => requestAnimationFrame(() => requestAnimationFrame(() => done())))", nil)
 }
 
-// Look sets the size of the window, and whether its user likes it dark.
-func (b *Browser) Look(width, height int, dark bool) {
+// SetViewport sets the size of the window, and whether its user likes it dark.
+func (b *Browser) SetViewport(width, height int, dark bool) {
 	b.t.Helper()
-	b.Ask(b.session, "Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": height,
+	b.Call(b.session, "Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": height,
 		"deviceScaleFactor": 1, "mobile": width < 600}, nil)
 	scheme := map[bool]string{false: "light", true: "dark"}[dark]
-	b.Ask(b.session, "Emulation.setEmulatedMedia", map[string]any{
+	b.Call(b.session, "Emulation.setEmulatedMedia", map[string]any{
 		"features": []map[string]string{{"name": "prefers-color-scheme", "value": scheme}}}, nil)
 }
 
-// Choose gives a field a file or a folder of this machine, as the browser's dialog would.
-func (b *Browser) Choose(selector, path string) {
+// ChooseFile gives a field a file or a folder of this machine, as the browser's dialog would.
+func (b *Browser) ChooseFile(selector, path string) {
 	b.t.Helper()
 	var field struct{ Result struct{ ObjectID string } }
-	b.Ask(b.session, "Runtime.evaluate",
+	b.Call(b.session, "Runtime.evaluate",
 		map[string]any{"expression": fmt.Sprintf("document.querySelector(%q)", selector)}, &field)
-	b.Ask(b.session, "DOM.setFileInputFiles",
+	b.Call(b.session, "DOM.setFileInputFiles",
 		map[string]any{"objectId": field.Result.ObjectID, "files": []string{path}}, nil)
 }
 
@@ -284,7 +284,7 @@ func (b *Browser) Drop(selector, path string) {
 	b.Eval(fmt.Sprintf("document.querySelector(%q).getBoundingClientRect().toJSON()", selector), &at)
 	data := map[string]any{"items": []any{}, "files": []string{path}, "dragOperationsMask": 1}
 	for _, step := range []string{"dragEnter", "dragOver", "drop"} {
-		b.Ask(b.session, "Input.dispatchDragEvent",
+		b.Call(b.session, "Input.dispatchDragEvent",
 			map[string]any{"type": step, "x": at.X + at.Width/2, "y": at.Y + at.Height/2, "data": data}, nil)
 	}
 }
@@ -292,37 +292,37 @@ func (b *Browser) Drop(selector, path string) {
 // Swipe moves a finger sideways.
 func (b *Browser) Swipe(from, to, y int) {
 	b.t.Helper()
-	b.Frame()
+	b.AwaitFrame()
 	points := [][]map[string]int{{{"x": from, "y": y}}, {{"x": to, "y": y}}, {}}
 	for i, step := range []string{"touchStart", "touchMove", "touchEnd"} {
-		b.Ask(b.session, "Input.dispatchTouchEvent", map[string]any{"type": step, "touchPoints": points[i]}, nil)
+		b.Call(b.session, "Input.dispatchTouchEvent", map[string]any{"type": step, "touchPoints": points[i]}, nil)
 	}
 }
 
 // LimitUploads sets the bytes that the page can send in a second. -1 ends the limit.
 func (b *Browser) LimitUploads(rate int) {
 	b.t.Helper()
-	b.Ask(b.session, "Network.enable", nil, nil)
-	b.Ask(b.session, "Network.emulateNetworkConditions",
+	b.Call(b.session, "Network.enable", nil, nil)
+	b.Call(b.session, "Network.emulateNetworkConditions",
 		map[string]any{"offline": false, "latency": 0, "downloadThroughput": -1, "uploadThroughput": rate}, nil)
 }
 
 // Zoom enlarges the page, as two fingers do.
 func (b *Browser) Zoom(scale float64) {
 	b.t.Helper()
-	b.Ask(b.session, "Emulation.setPageScaleFactor", map[string]any{"pageScaleFactor": scale}, nil)
+	b.Call(b.session, "Emulation.setPageScaleFactor", map[string]any{"pageScaleFactor": scale}, nil)
 }
 
-// Picture writes the page as it looks into a file.
-func (b *Browser) Picture(name string) {
+// Screenshot writes the page as it looks into a file.
+func (b *Browser) Screenshot(name string) {
 	b.t.Helper()
 	var r struct {
 		Data string `json:"data"`
 	}
 	whole := false // of a very long page, only the window
-	b.Frame()
+	b.AwaitFrame()
 	b.Eval("document.body.scrollHeight < 5000", &whole)
-	b.Ask(b.session, "Page.captureScreenshot", map[string]any{"format": "png", "captureBeyondViewport": whole}, &r)
+	b.Call(b.session, "Page.captureScreenshot", map[string]any{"format": "png", "captureBeyondViewport": whole}, &r)
 	data, err := base64.StdEncoding.DecodeString(r.Data)
 	if err == nil {
 		err = os.WriteFile(name, data, 0o644)

@@ -72,15 +72,15 @@ func needTools(t testing.TB) {
 	}
 }
 
-// image returns a directory with the disk root.img, and with vmlinuz-VERSION for each kernel.
-func image(t testing.TB) string {
+// cachedImage returns a directory with the disk root.img, and with vmlinuz-VERSION for each kernel.
+func cachedImage(t testing.TB) string {
 	t.Helper()
 	needTools(t)
-	return harness.Cached(t, "guest", fmt.Sprint(Kernels, packages, files, configure), func(dir string) {
+	return harness.CachedDir(t, "guest", fmt.Sprint(Kernels, packages, files, configure), func(dir string) {
 		root := filepath.Join(t.TempDir(), "root")
 		harness.Shell(t, dir, `cp -a "$0" "$1" && chmod 755 "$1" && mkdir "$1/given"`,
 			harness.DebianRoot(t, packages...), root)
-		unpacked := kernels(t, root)
+		unpacked := cachedKernels(t, root)
 		harness.Shell(t, unpacked, `cp vmlinuz-* "$0" && cp -a modules "$1/usr/lib/"`, dir, root)
 		for name, text := range files {
 			if err := os.WriteFile(filepath.Join(root, name), []byte(text), 0o644); err != nil {
@@ -94,11 +94,11 @@ func image(t testing.TB) string {
 
 var dependency = regexp.MustCompile(`Depends: (linux-image-\S+)`)
 
-// kernels returns a directory with vmlinuz-VERSION for each kernel, and with their modules. It downloads them with
-// lists of its own, and checks them with the keys in root.
-func kernels(t testing.TB, root string) string {
+// cachedKernels returns a directory with vmlinuz-VERSION for each kernel, and with their modules. It downloads them
+// with lists of its own, and checks them with the keys in root.
+func cachedKernels(t testing.TB, root string) string {
 	t.Helper()
-	return harness.Cached(t, "kernels", fmt.Sprint(Kernels), func(dir string) {
+	return harness.CachedDir(t, "kernels", fmt.Sprint(Kernels), func(dir string) {
 		work := t.TempDir()
 		const sources = `mkdir -p lists/partial && printf 'deb [signed-by=%s] %s %s main\n' \
 			"$0" "$1" bookworm "$0" "$2" bookworm-security >sources.list`

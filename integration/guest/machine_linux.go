@@ -34,7 +34,7 @@ type Machine struct {
 // New returns a machine that is off. It has the files of the directory given at /given. It is deleted when t ends.
 func New(t testing.TB, k Kernel, given string) *Machine {
 	t.Helper()
-	from := image(t)
+	from := cachedImage(t)
 	m := &Machine{dir: t.TempDir(), kernel: filepath.Join(from, "vmlinuz-"+k.Version)}
 	harness.Shell(t, ".", `CGO_ENABLED=0 go build -trimpath -o "$0" dfs/integration/guest/agent && chmod -R a+rX "$0"
 		cp --sparse=always "$1/root.img" "$2"`, given, from, m.dir)
@@ -43,8 +43,8 @@ func New(t testing.TB, k Kernel, given string) *Machine {
 	return m
 }
 
-// On reports whether the machine runs.
-func (m *Machine) On() bool { return m.qemu != nil }
+// IsOn reports whether the machine runs.
+func (m *Machine) IsOn() bool { return m.qemu != nil }
 
 // Boot turns the machine on, and returns when its agent answers. systemd may still be starting services.
 func (m *Machine) Boot(t testing.TB) {
@@ -99,7 +99,7 @@ func (m *Machine) Boot(t testing.TB) {
 func (m *Machine) Run(t testing.TB, within time.Duration, lines string) call.Result {
 	t.Helper()
 	if err := m.out.Encode(call.Command{Lines: lines, Within: within}); err != nil {
-		m.lost(t, lines, err)
+		m.failUnresponsive(t, lines, err)
 	}
 	return m.await(t, lines)
 }
@@ -108,12 +108,12 @@ func (m *Machine) await(t testing.TB, what string) (result call.Result) {
 	t.Helper()
 	m.agent.SetReadDeadline(time.Now().Add(silentMax))
 	if err := m.in.Decode(&result); err != nil {
-		m.lost(t, what, err)
+		m.failUnresponsive(t, what, err)
 	}
 	return result
 }
 
-func (m *Machine) lost(t testing.TB, what string, err error) {
+func (m *Machine) failUnresponsive(t testing.TB, what string, err error) {
 	t.Helper()
 	m.CutPower()
 	console, _ := os.ReadFile(filepath.Join(m.dir, "console")) // it only adds to the message
@@ -129,11 +129,11 @@ func (m *Machine) ShutDown(t testing.TB) {
 	for result := (call.Result{}); err == nil; { // until qemu closes the socket
 		err = m.in.Decode(&result)
 		if result.Code > 0 {
-			m.lost(t, lines, fmt.Errorf("exit code %d: %s", result.Code, result.Output))
+			m.failUnresponsive(t, lines, fmt.Errorf("exit code %d: %s", result.Code, result.Output))
 		}
 	}
 	if os.IsTimeout(err) {
-		m.lost(t, lines, err)
+		m.failUnresponsive(t, lines, err)
 	}
 	m.CutPower()
 }

@@ -37,7 +37,7 @@ func lazily(t *testing.T, k Kernel, give func(t *testing.T, dir string)) func(*t
 			give(scenario, given)
 			m = New(outliving{scenario, t}, k, given)
 		}
-		if !m.On() {
+		if !m.IsOn() {
 			m.Boot(scenario)
 		}
 		return m

@@ -55,7 +55,7 @@ func givePackages(t *testing.T, dir string) {
 
 // packageOf returns the path of a release's package, and builds it once.
 func packageOf(t *testing.T, r *harness.Release) string {
-	dir := harness.Cached(t, "package", r.Commit, func(dir string) {
+	dir := harness.CachedDir(t, "package", r.Commit, func(dir string) {
 		src := t.TempDir()
 		if err := os.WriteFile(filepath.Join(src, "source.tar"), r.Source(t), 0o644); err != nil {
 			t.Fatal(err)
@@ -133,7 +133,7 @@ func (g session) install() {
 }
 
 func (g session) showLogsAfterFailure() {
-	if g.t.Failed() && g.On() {
+	if g.t.Failed() && g.IsOn() {
 		g.t.Log(g.Run(g.t, commandMax, `systemctl list-jobs; grep dfs /proc/mounts || :
 			journalctl --boot --no-pager --no-hostname --output=short-monotonic --lines=60`).Output)
 	}

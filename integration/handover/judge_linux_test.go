@@ -97,7 +97,7 @@ type judge struct {
 func newJudge(t *testing.T) *judge {
 	harness.NeedFUSE(t)
 	t.Setenv("PATH", "/usr/bin:"+os.Getenv("PATH")) // the python3 of a version manager starts slowly
-	harness.Need(t, "python3", "python3")
+	harness.NeedProgram(t, "python3", "python3")
 	return &judge{t: t, programs: newPrograms(t), ext4: ext4Dir(t)}
 }
 

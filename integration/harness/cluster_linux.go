@@ -28,16 +28,16 @@ const (
 	endWithin  = 20 * time.Second
 )
 
-// readyWithin is longer in long runs: a new peer may have to fetch the metadata of five million files.
-func readyWithin() time.Duration {
+// readyTimeout is longer in long runs: a new peer may have to fetch the metadata of five million files.
+func readyTimeout() time.Duration {
 	if Soak() {
 		return 15 * time.Minute
 	}
 	return time.Minute
 }
 
-// healthyWithin is longer in long runs: half a million blocks may need new copies while two other clusters run.
-func healthyWithin() time.Duration {
+// healthyTimeout is longer in long runs: half a million blocks may need new copies while two other clusters run.
+func healthyTimeout() time.Duration {
 	if Soak() {
 		return 10 * time.Minute
 	}
@@ -141,7 +141,7 @@ func (c *Cluster) AddWith(token string) *Peer {
 // AddFrom is AddWith with programs from another directory, see Peer.From.
 func (c *Cluster) AddFrom(token, dir string) *Peer {
 	c.t.Helper()
-	p := c.begin(token, dir)
+	p := c.startPeer(token, dir)
 	p.WaitReady()
 	if AllWatched() {
 		WatchTree(c.t, p.Mount)
@@ -149,13 +149,13 @@ func (c *Cluster) AddFrom(token, dir string) *Peer {
 	return p
 }
 
-// Begin is AddWith without waiting. A new peer may need others before it serves.
-func (c *Cluster) Begin(token string) *Peer {
+// AddWithoutWaiting is AddWith without waiting. A new peer may need others before it serves.
+func (c *Cluster) AddWithoutWaiting(token string) *Peer {
 	c.t.Helper()
-	return c.begin(token, c.o.From)
+	return c.startPeer(token, c.o.From)
 }
 
-func (c *Cluster) begin(token, dir string) *Peer {
+func (c *Cluster) startPeer(token, dir string) *Peer {
 	c.t.Helper()
 	n := len(c.peers) + 1
 	p := &Peer{c: c, n: n, Data: c.dataOf(n), Mount: filepath.Join(c.dir, "mnt", strconv.Itoa(n)),
@@ -163,17 +163,17 @@ func (c *Cluster) begin(token, dir string) *Peer {
 	p.Admin = admin.NewClient(p.Data)
 
 	if c.net != nil {
-		p.listen = c.net.plug(c.o.Behind[n])
+		p.listen = c.net.addHost(c.o.Behind[n])
 	} else {
 		p.listen = porttest.Reserve(c.t) // the port stays the peer's while it is down
 	}
 	c.peers = append(c.peers, p)
-	p.first(token)
+	p.startFresh(token)
 	return p
 }
 
-// first starts a peer with an empty data directory. With a token it joins, without one it creates a cluster.
-func (p *Peer) first(token string) {
+// startFresh starts a peer with an empty data directory. With a token it joins, without one it creates a cluster.
+func (p *Peer) startFresh(token string) {
 	p.c.t.Helper()
 	args := []string{"up"}
 	if token != "" {
@@ -214,7 +214,7 @@ func (p *Peer) start(token string, args ...string) {
 
 	begin := cmd.Start
 	if net := p.c.net; net != nil {
-		begin = func() error { return net.spaces[p.n-1].in(cmd.Start) }
+		begin = func() error { return net.spaces[p.n-1].run(cmd.Start) }
 	}
 	if err := begin(); err != nil {
 		p.c.t.Fatal(err)
@@ -246,7 +246,7 @@ func (p *Peer) Path(elem ...string) string {
 // WaitReady waits until the peer serves.
 func (p *Peer) WaitReady() {
 	p.c.t.Helper()
-	out, code := p.Ctl("wait", "ready", "--timeout", readyWithin().String())
+	out, code := p.Ctl("wait", "ready", "--timeout", readyTimeout().String())
 	if code != 0 {
 		p.c.t.Fatalf("peer %d does not serve: %s", p.n, out)
 	}
@@ -256,7 +256,7 @@ func (p *Peer) WaitReady() {
 func (c *Cluster) WaitHealthy() {
 	c.t.Helper()
 	for _, p := range c.members() {
-		if out, code := p.Ctl("wait", "healthy", "--timeout", healthyWithin().String()); code != 0 {
+		if out, code := p.Ctl("wait", "healthy", "--timeout", healthyTimeout().String()); code != 0 {
 			c.t.Fatalf("peer %d does not find the cluster healthy: %s", p.n, out)
 		}
 	}
@@ -284,7 +284,7 @@ func (p *Peer) Kill() {
 
 	<-ended
 	for _, pid := range []int{daemon, plane} {
-		p.gone(pid)
+		p.awaitExit(pid)
 	}
 }
 
@@ -313,17 +313,17 @@ func (p *Peer) owns(pid int) bool {
 	return err == nil && bytes.Contains(append(cmdline, 0), append([]byte(p.Data), 0))
 }
 
-// gone waits until a killed process has released its files, and with them its locks, mounts and disk.
-func (p *Peer) gone(pid int) {
+// awaitExit waits until a killed process has released its files, and with them its locks, mounts and disk.
+func (p *Peer) awaitExit(pid int) {
 	end := time.Now().Add(endWithin)
-	for pid != 0 && running(pid) && time.Now().Before(end) {
+	for pid != 0 && isRunning(pid) && time.Now().Before(end) {
 		<-time.After(5 * time.Millisecond)
 	}
 }
 
-// running reports whether a process exists and is not a zombie. A dying process first loses its command line. Its first
-// thread may already be a zombie while other threads still have files open.
-func running(pid int) bool {
+// isRunning reports whether a process exists and is not a zombie. A dying process first loses its command line. Its
+// first thread may already be a zombie while other threads still have files open.
+func isRunning(pid int) bool {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return false
@@ -356,8 +356,8 @@ func (p *Peer) Terminate() (code int, took time.Duration) {
 	}
 }
 
-// Ended waits until `dfsd up` has ended by itself. It returns the exit code and the time that this took.
-func (p *Peer) Ended() (code int, took time.Duration) {
+// AwaitExit waits until `dfsd up` has ended by itself. It returns the exit code and the time that this took.
+func (p *Peer) AwaitExit() (code int, took time.Duration) {
 	p.c.t.Helper()
 	p.mu.Lock()
 	cmd, ended := p.cmd, p.ended
@@ -457,13 +457,13 @@ func (c *Cluster) cleanup() {
 
 	if c.t.Failed() {
 		for _, p := range c.peers {
-			c.t.Logf("log of peer %d:\n%s", p.n, tail(p.Log))
+			c.t.Logf("log of peer %d:\n%s", p.n, logTail(p.Log))
 		}
 	}
 }
 
-// tail returns the last 16 KiB of a file.
-func tail(path string) string {
+// logTail returns the last 16 KiB of a file.
+func logTail(path string) string {
 	const most = 16 << 10
 	text, err := os.ReadFile(path)
 	if err != nil {

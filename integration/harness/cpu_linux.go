@@ -25,7 +25,7 @@ func CPUs(t testing.TB) (cpus []int) {
 	return cpus
 }
 
-func only(cpu int) *unix.CPUSet {
+func singleCPUSet(cpu int) *unix.CPUSet {
 	var set unix.CPUSet
 	set.Set(cpu)
 	return &set
@@ -43,7 +43,7 @@ func (p *Peer) Confine(cpu int) {
 		}
 		for _, x := range threads {
 			if tid, err := strconv.Atoi(x.Name()); err == nil {
-				_ = unix.SchedSetaffinity(tid, only(cpu)) // the thread may have ended
+				_ = unix.SchedSetaffinity(tid, singleCPUSet(cpu)) // the thread may have ended
 			}
 		}
 		if len(threads) == confined {
@@ -53,12 +53,12 @@ func (p *Peer) Confine(cpu int) {
 	}
 }
 
-// Hog keeps a CPU busy until the test ends.
-func Hog(t testing.TB, cpu int) {
+// HogCPU keeps a CPU busy until the test ends.
+func HogCPU(t testing.TB, cpu int) {
 	t.Helper()
 	cmd := exec.Command("sh", "-c", "while :; do :; done")
 	err := onThread(func() error {
-		if err := unix.SchedSetaffinity(0, only(cpu)); err != nil {
+		if err := unix.SchedSetaffinity(0, singleCPUSet(cpu)); err != nil {
 			return err
 		}
 		return cmd.Start()

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// ctlWithin is the time after which dfsctl counts as hung. It exceeds every --timeout that a test waits for.
-func ctlWithin() time.Duration {
+// ctlTimeout is the time after which dfsctl counts as hung. It exceeds every --timeout that a test waits for.
+func ctlTimeout() time.Duration {
 	if Soak() {
 		return 2 * time.Hour
 	}
@@ -48,7 +48,7 @@ func (p *Peer) CtlJSON(doc any, args ...string) int {
 // ctl runs dfsctl and returns its exit code. If it hangs, the test fails with the stacks of dfsctl and of all peers.
 func (p *Peer) ctl(stdout io.Writer, stderr *bytes.Buffer, args []string) int {
 	p.c.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), ctlWithin())
+	ctx, cancel := context.WithTimeout(context.Background(), ctlTimeout())
 	defer cancel()
 
 	cmd := exec.CommandContext(ctx, p.program("dfsctl"), append([]string{"--data", p.Data}, args...)...)
@@ -66,7 +66,7 @@ func (p *Peer) ctl(stdout io.Writer, stderr *bytes.Buffer, args []string) int {
 
 	err := cmd.Run()
 	if ctx.Err() != nil {
-		p.c.t.Fatalf("dfsctl %q on peer %d has not ended after %v:\n%s", args, p.n, ctlWithin(), stderr)
+		p.c.t.Fatalf("dfsctl %q on peer %d has not ended after %v:\n%s", args, p.n, ctlTimeout(), stderr)
 	}
 	if cmd.ProcessState == nil {
 		p.c.t.Fatal(err)
@@ -80,7 +80,7 @@ func (p *Peer) logStacks(name string, pid int) {
 	if pid == 0 || syscall.Kill(pid, syscall.SIGQUIT) != nil {
 		return
 	}
-	p.gone(pid)
+	p.awaitExit(pid)
 	after, _ := os.ReadFile(p.Log)
 	p.c.t.Logf("stacks of the %s of peer %d:\n%s", name, p.n, bytes.TrimPrefix(after, before))
 }

@@ -11,9 +11,9 @@ import (
 	"testing"
 )
 
-// Cached returns a directory that outlives the test, in dfs-test below the user's cache directory. If there is none
+// CachedDir returns a directory that outlives the test, in dfs-test below the user's cache directory. If there is none
 // for this name and recipe, build fills a new one. The recipe is any text on which the content depends.
-func Cached(t testing.TB, name, recipe string, build func(dir string)) string {
+func CachedDir(t testing.TB, name, recipe string, build func(dir string)) string {
 	t.Helper()
 	cache, err := os.UserCacheDir()
 	if err != nil {
@@ -57,8 +57,9 @@ func DebianMirror(label string) string {
 func DebianRoot(t testing.TB, packages ...string) string {
 	t.Helper()
 	include := "--include=" + strings.Join(packages, ",")
-	return Cached(t, "bookworm", include, func(dir string) {
-		out, err := exec.Command(Need(t, "debootstrap", "debootstrap"), "--variant=minbase", include, "bookworm", dir,
+	return CachedDir(t, "bookworm", include, func(dir string) {
+		out, err := exec.Command(NeedProgram(t, "debootstrap", "debootstrap"), "--variant=minbase", include, "bookworm",
+			dir,
 			DebianMirror("Debian")).CombinedOutput()
 		if err != nil {
 			t.Fatalf("debootstrap: %v\n%s", err, out)

@@ -60,21 +60,21 @@ func (p *Peer) upWith(f *SyscallFaults) {
 	go func() {
 		defer close(done)
 		runtime.LockOSThread() // never unlocked, so the thread and its filter end with the goroutine
-		listener, err := notifyOf(failingCalls[f.errno])
+		listener, err := installNotifyFilter(failingCalls[f.errno])
 		if err != nil {
 			done <- err
 			return
 		}
-		go f.answer(listener)
+		go f.answerCalls(listener)
 		p.Up()
 	}()
 	if err := <-done; err != nil {
-		Lacks(p.c.t, "seccomp cannot pass system calls to the test: "+err.Error())
+		SkipOrFail(p.c.t, "seccomp cannot pass system calls to the test: "+err.Error())
 	}
 }
 
-// notifyOf installs a filter on this thread, and returns the descriptor that receives the given calls.
-func notifyOf(calls []uint32) (int, error) {
+// installNotifyFilter installs a filter on this thread, and returns the descriptor that receives the given calls.
+func installNotifyFilter(calls []uint32) (int, error) {
 	const load, equal, ret = unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, unix.BPF_JMP | unix.BPF_JEQ, unix.BPF_RET
 	const fourthArgument = 16 + 3*8
 	allow := unix.SockFilter{Code: ret, K: unix.SECCOMP_RET_ALLOW}
@@ -117,8 +117,8 @@ type seccompResponse struct {
 	flags uint32
 }
 
-// answer answers calls until no process has the filter any more.
-func (f *SyscallFaults) answer(listener int) {
+// answerCalls answers calls until no process has the filter any more.
+func (f *SyscallFaults) answerCalls(listener int) {
 	defer unix.Close(listener)
 	var delayed sync.WaitGroup
 	defer delayed.Wait()
@@ -184,8 +184,8 @@ func (n *seccompNotif) path() string {
 	return path
 }
 
-// Runs reports whether the peer's `dfsd up` has not ended.
-func (p *Peer) Runs() bool {
+// IsRunning reports whether the peer's `dfsd up` has not ended.
+func (p *Peer) IsRunning() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	select {

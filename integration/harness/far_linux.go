@@ -25,21 +25,21 @@ func (c *Cluster) Distance(delay time.Duration, loss float64) {
 // Delay changes the delay of the host's cable, in each direction. The cable must have begun with a delay.
 func (h Host) Delay(d time.Duration) { h.net.lengths[h.n].Store(int64(d)) }
 
-// longCable is like cable, but this process carries the packets, because not every kernel can delay them (netem).
-func (n *Net) longCable(near netNamespace, nearName string, far netNamespace, farName, addr string) {
+// addDelayedCable is like cable, but this process carries the packets, because not every kernel can delay them (netem).
+func (n *Net) addDelayedCable(near netNamespace, nearName string, far netNamespace, farName, addr string) {
 	n.t.Helper()
 	var work sync.WaitGroup
 	n.t.Cleanup(work.Wait)
-	a, b := n.tap(near, nearName), n.tap(far, farName)
+	a, b := n.newTap(near, nearName), n.newTap(far, farName)
 
 	random := rand.New(rand.NewPCG(1, uint64(len(n.spaces))))
 	length := new(atomic.Int64)
 	length.Store(int64(n.delays[len(n.spaces)]))
 	n.lengths[len(n.spaces)] = length
 	own := func() time.Duration { return time.Duration(length.Load()) }
-	work.Go(func() { carry(a, b, func() (time.Duration, bool) { return own(), false }) })
+	work.Go(func() { forwardPackets(a, b, func() (time.Duration, bool) { return own(), false }) })
 	work.Go(func() {
-		carry(b, a, func() (time.Duration, bool) {
+		forwardPackets(b, a, func() (time.Duration, bool) {
 			if d := n.distance.Load(); d != nil {
 				return own() + d.delay, random.Float64() < d.loss
 			}
@@ -49,10 +49,10 @@ func (n *Net) longCable(near netNamespace, nearName string, far netNamespace, fa
 	n.connect(near, nearName, far, farName, addr)
 }
 
-// tap creates a network device whose packets are read from the returned file, and written to it.
-func (n *Net) tap(s netNamespace, name string) (f *os.File) {
+// newTap creates a network device whose packets are read from the returned file, and written to it.
+func (n *Net) newTap(s netNamespace, name string) (f *os.File) {
 	n.t.Helper()
-	err := s.in(func() error {
+	err := s.run(func() error {
 		device, err := unix.NewIfreq(name)
 		if err != nil {
 			return err
@@ -70,14 +70,14 @@ func (n *Net) tap(s netNamespace, name string) (f *os.File) {
 		return nil
 	})
 	if err != nil {
-		Lacks(n.t, "no tap devices here: "+err.Error())
+		SkipOrFail(n.t, "no tap devices here: "+err.Error())
 	}
 	n.t.Cleanup(func() { f.Close() })
 	return f
 }
 
-// carry passes packets on in their order, until from is closed. fate decides on each.
-func carry(from, to *os.File, fate func() (delay time.Duration, lost bool)) {
+// forwardPackets passes packets on in their order, until from is closed. fate decides on each.
+func forwardPackets(from, to *os.File, fate func() (delay time.Duration, lost bool)) {
 	type packet struct {
 		due   time.Time
 		bytes []byte

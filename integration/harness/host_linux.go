@@ -21,7 +21,7 @@ func Hosts(t testing.TB, count int, delays map[int]time.Duration) (hosts []Host)
 	net := newNet(t)
 	net.delays = delays
 	for i := range count {
-		net.plug(0)
+		net.addHost(0)
 		hosts = append(hosts, Host{net, i + 1})
 	}
 	return hosts
@@ -34,14 +34,14 @@ func (p *Peer) Host() Host { return Host{p.c.net, p.n} }
 func (h Host) IP() string { return fmt.Sprint("10.9.0.", h.n) }
 
 // Do runs fn on the host. Sockets and processes that fn creates stay there.
-func (h Host) Do(fn func() error) error { return h.net.spaces[h.n-1].in(fn) }
+func (h Host) Do(fn func() error) error { return h.net.spaces[h.n-1].run(fn) }
 
 // Shape limits the cable to so many Mbit/s in each direction. Its queues are short, so that pings stay fast and a full
 // link loses packets.
 func (h Host) Shape(mbit int) {
 	n := h.net
 	n.t.Helper()
-	Need(n.t, "tc", "iproute2")
+	NeedProgram(n.t, "tc", "iproute2")
 	for device, s := range map[string]netNamespace{"eth0": n.outers[h.n-1], fmt.Sprint("p", h.n): n.middle} {
 		n.run(s, "tc", "qdisc", "replace", "dev", device, "root", "tbf", "rate", fmt.Sprint(mbit, "mbit"),
 			"burst", "75kb", "latency", "30ms")
@@ -49,13 +49,13 @@ func (h Host) Shape(mbit int) {
 }
 
 // Traffic returns the bytes that the cable has carried since it was plugged in.
-func (h Host) Traffic() (sent, received int64) { return h.carried(0) }
+func (h Host) Traffic() (sent, received int64) { return h.linkCounters(0) }
 
 // Packets is like Traffic, but counts packets.
-func (h Host) Packets() (sent, received int64) { return h.carried(1) }
+func (h Host) Packets() (sent, received int64) { return h.linkCounters(1) }
 
-// carried returns a column of the kernel's counters for each direction.
-func (h Host) carried(column int) (sent, received int64) {
+// linkCounters returns a column of the kernel's counters for each direction.
+func (h Host) linkCounters(column int) (sent, received int64) {
 	h.net.t.Helper()
 	var table []byte
 	err := h.Do(func() (err error) {

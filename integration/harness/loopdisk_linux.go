@@ -39,9 +39,10 @@ type LoopDisk struct {
 func NewLoopDisk(t testing.TB, fs string, size int64) *LoopDisk {
 	t.Helper()
 	testenv.Need(t, testenv.Mounts)
-	mkfs := Need(t, "mkfs."+fs, map[string]string{"ext4": "e2fsprogs", "xfs": "xfsprogs", "btrfs": "btrfs-progs"}[fs])
+	mkfs := NeedProgram(t, "mkfs."+fs,
+		map[string]string{"ext4": "e2fsprogs", "xfs": "xfsprogs", "btrfs": "btrfs-progs"}[fs])
 	for _, tool := range []string{"mount", "umount", "losetup"} {
-		Need(t, tool, "mount")
+		NeedProgram(t, tool, "mount")
 	}
 
 	base := t.TempDir()
@@ -58,10 +59,10 @@ func NewLoopDisk(t testing.TB, fs string, size int64) *LoopDisk {
 	if fs != "ext4" {
 		force = "-f"
 	}
-	run(t, mkfs, "-q", force, d.image)
+	mustRun(t, mkfs, "-q", force, d.image)
 
 	if out, err := exec.Command("mount", "-o", "loop", d.image, d.Dir).CombinedOutput(); err != nil {
-		Lacks(t, "no loop devices here: "+strings.TrimSpace(string(out)))
+		SkipOrFail(t, "no loop devices here: "+strings.TrimSpace(string(out)))
 	}
 	t.Cleanup(func() { exec.Command("umount", "-l", d.Dir).Run() })
 	return d
@@ -110,13 +111,14 @@ func (d *LoopDisk) Replug(t testing.TB) {
 // Plug mounts the disk again after Unplug.
 func (d *LoopDisk) Plug(t testing.TB) {
 	t.Helper()
-	d.letGo(t)
-	run(t, "mount", "-o", "loop", d.image, d.Dir)
+	d.awaitLoopUnused(t)
+	mustRun(t, "mount", "-o", "loop", d.image, d.Dir)
 }
 
-// letGo waits until no process uses the loop device. A process that creates a mount namespace during the unmount, such
-// as a sandbox, has a copy of the old mount for a while. A new mount would then show the disk that was cut.
-func (d *LoopDisk) letGo(t testing.TB) {
+// awaitLoopUnused waits until no process uses the loop device. A process that creates a mount namespace during the
+// unmount, such as a sandbox, has a copy of the old mount for a while. A new mount would then show the disk that was
+// cut.
+func (d *LoopDisk) awaitLoopUnused(t testing.TB) {
 	t.Helper()
 	for end := time.Now().Add(20 * time.Second); ; time.Sleep(10 * time.Millisecond) {
 		out, err := exec.Command("losetup", "-j", d.image).Output()
@@ -138,15 +140,15 @@ func (d *LoopDisk) letGo(t testing.TB) {
 	}
 }
 
-// Become copies a directory to the disk and mounts the disk in its place.
-func (d *LoopDisk) Become(t testing.TB, dir string) {
+// ReplaceDir copies a directory to the disk and mounts the disk in its place.
+func (d *LoopDisk) ReplaceDir(t testing.TB, dir string) {
 	t.Helper()
 	if err := os.CopyFS(d.Dir, os.DirFS(dir)); err != nil {
 		t.Fatal(err)
 	}
 	d.Unplug(t)
 	d.Dir = dir
-	run(t, "mount", "-o", "loop", d.image, d.Dir)
+	mustRun(t, "mount", "-o", "loop", d.image, d.Dir)
 }
 
 // Unplug unmounts the disk.
@@ -156,7 +158,7 @@ func (d *LoopDisk) Unplug(t testing.TB) {
 	// The kernel closes the files of killed processes with a delay.
 	for end := time.Now().Add(20 * time.Second); err != nil; {
 		if err = unix.Unmount(d.Dir, 0); err != nil && time.Now().After(end) {
-			t.Fatalf("umount: %v\n%s", err, users(d.Dir))
+			t.Fatalf("umount: %v\n%s", err, openFilesBelow(d.Dir))
 		}
 	}
 }
@@ -171,15 +173,15 @@ func (d *LoopDisk) Free(t testing.TB) int64 {
 	return int64(s.Bavail) * s.Bsize
 }
 
-func run(t testing.TB, name string, args ...string) {
+func mustRun(t testing.TB, name string, args ...string) {
 	t.Helper()
 	if out, err := exec.Command(name, args...).CombinedOutput(); err != nil {
 		t.Fatalf("%s %v: %v\n%s", name, args, err, out)
 	}
 }
 
-// users lists the processes that have files below dir open.
-func users(dir string) string {
+// openFilesBelow lists the processes that have files below dir open.
+func openFilesBelow(dir string) string {
 	links, _ := filepath.Glob("/proc/[0-9]*/fd/*")
 	var found []string
 	for _, l := range links {

@@ -42,7 +42,7 @@ func (p *Peer) Token() string {
 func (p *Peer) Join(token string) {
 	p.c.t.Helper()
 	p.left = false
-	p.first(token)
+	p.startFresh(token)
 	p.WaitReady()
 }
 
@@ -93,8 +93,8 @@ func (p *Peer) WaitEnd() int {
 	return cmd.ProcessState.ExitCode()
 }
 
-// Logged counts the occurrences of a text in the peer's log.
-func (p *Peer) Logged(text string) int {
+// CountInLog counts the occurrences of a text in the peer's log.
+func (p *Peer) CountInLog(text string) int {
 	log, err := os.ReadFile(p.Log)
 	if err != nil {
 		p.c.t.Fatal(err)
@@ -109,7 +109,7 @@ func (p *Peer) Metric(name string) (value float64) {
 		if p.c.net == nil {
 			return net.Dial(network, addr)
 		}
-		err = p.c.net.spaces[p.n-1].in(func() (err error) {
+		err = p.c.net.spaces[p.n-1].run(func() (err error) {
 			c, err = net.Dial(network, addr)
 			return err
 		})

@@ -49,15 +49,15 @@ type netNamespace struct{ *os.File }
 func NeedNet(t testing.TB) {
 	t.Helper()
 	testenv.Need(t, testenv.Networks)
-	Need(t, "ip", "iproute2")
-	Need(t, "nft", "nftables")
+	NeedProgram(t, "ip", "iproute2")
+	NeedProgram(t, "nft", "nftables")
 }
 
 func newNet(t testing.TB) *Net {
 	t.Helper()
 	NeedNet(t)
 	n := &Net{t: t, lengths: map[int]*atomic.Int64{}}
-	n.middle = n.newSpace()
+	n.middle = n.newNamespace()
 	n.run(n.middle, "ip", "link", "add", "switch", "type", "bridge")
 	n.run(n.middle, "ip", "link", "set", "switch", "up")
 	n.run(n.middle, "nft", `add table bridge cable
@@ -67,8 +67,8 @@ func newNet(t testing.TB) *Net {
 	return n
 }
 
-// newSpace creates a network namespace.
-func (n *Net) newSpace() netNamespace {
+// newNamespace creates a network namespace.
+func (n *Net) newNamespace() netNamespace {
 	n.t.Helper()
 	var made netNamespace
 	err := onThread(func() error {
@@ -80,31 +80,31 @@ func (n *Net) newSpace() netNamespace {
 		return err
 	})
 	if err != nil {
-		Lacks(n.t, "no network namespaces here: "+err.Error())
+		SkipOrFail(n.t, "no network namespaces here: "+err.Error())
 	}
 	n.t.Cleanup(func() { made.Close() })
 	return made
 }
 
-// plug creates the namespace and the cable of one more peer, and returns its address.
-func (n *Net) plug(behind DialBarrier) string {
+// addHost creates the namespace and the cable of one more peer, and returns its address.
+func (n *Net) addHost(behind DialBarrier) string {
 	n.t.Helper()
-	s := n.newSpace()
+	s := n.newNamespace()
 	n.spaces = append(n.spaces, s)
 	i := len(n.spaces)
 
 	cable := fmt.Sprintf("p%d", i)
 	outer := s
 	if behind == NAT {
-		outer = n.newSpace() // the router
+		outer = n.newNamespace() // the router
 	}
 	n.outers = append(n.outers, outer)
 
 	addr := fmt.Sprintf("10.9.0.%d", i)
 	if n.far || n.delays[i] > 0 {
-		n.longCable(n.middle, cable, outer, "eth0", addr)
+		n.addDelayedCable(n.middle, cable, outer, "eth0", addr)
 	} else {
-		n.cable(n.middle, cable, outer, "eth0", addr)
+		n.addCable(n.middle, cable, outer, "eth0", addr)
 	}
 	n.run(n.middle, "ip", "link", "set", cable, "master", "switch")
 
@@ -120,15 +120,15 @@ func (n *Net) plug(behind DialBarrier) string {
 			add rule ip router out oifname eth0 masquerade`)
 		n.run(outer, "sysctl", "-qw", "net.ipv4.ip_forward=1")
 		addr = "192.168.7.2" // the same behind every router, as in many homes
-		n.cable(outer, "home", s, "eth0", addr)
+		n.addCable(outer, "home", s, "eth0", addr)
 		n.run(outer, "ip", "addr", "add", "192.168.7.1/24", "dev", "home")
 		n.run(s, "ip", "route", "add", "default", "via", "192.168.7.1")
 	}
 	return fmt.Sprintf("%s:%d", addr, port)
 }
 
-// cable connects two namespaces. The far end gets an address.
-func (n *Net) cable(near netNamespace, nearName string, far netNamespace, farName, addr string) {
+// addCable connects two namespaces. The far end gets an address.
+func (n *Net) addCable(near netNamespace, nearName string, far netNamespace, farName, addr string) {
 	n.t.Helper()
 	n.run(near, "ip", "link", "add", nearName, "type", "veth", "peer", "name", farName, "netns",
 		fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), far.Fd()))
@@ -148,7 +148,7 @@ func (n *Net) connect(near netNamespace, nearName string, far netNamespace, farN
 func (n *Net) run(s netNamespace, name string, args ...string) {
 	n.t.Helper()
 	var out []byte
-	err := s.in(func() (err error) {
+	err := s.run(func() (err error) {
 		out, err = exec.Command(name, args...).CombinedOutput()
 		return err
 	})
@@ -157,8 +157,8 @@ func (n *Net) run(s netNamespace, name string, args ...string) {
 	}
 }
 
-// in runs fn on a thread inside the namespace. Processes that fn starts are inside too.
-func (n netNamespace) in(fn func() error) error {
+// run runs fn on a thread inside the namespace. Processes that fn starts are inside too.
+func (n netNamespace) run(fn func() error) error {
 	return onThread(func() error {
 		if err := unix.Setns(int(n.Fd()), unix.CLONE_NEWNET); err != nil {
 			return err

@@ -9,9 +9,9 @@ import (
 	"testing"
 )
 
-// Need returns the path of a program from a Debian package. If it is missing, the test is skipped with a hint how to
-// install it. In CI, which installs all of them, the test fails.
-func Need(t testing.TB, program, pkg string) string {
+// NeedProgram returns the path of a program from a Debian package. If it is missing, the test is skipped with a hint
+// how to install it. In CI, which installs all of them, the test fails.
+func NeedProgram(t testing.TB, program, pkg string) string {
 	t.Helper()
 	if path, err := exec.LookPath(program); err == nil {
 		return path
@@ -20,12 +20,12 @@ func Need(t testing.TB, program, pkg string) string {
 	if found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/" + program); len(found) > 0 {
 		return slices.Max(found)
 	}
-	Lacks(t, fmt.Sprintf("%s is missing: apt-get install %s", program, pkg))
+	SkipOrFail(t, fmt.Sprintf("%s is missing: apt-get install %s", program, pkg))
 	return ""
 }
 
-// Lacks skips a test and gives the reason. In CI the test fails instead, because nobody would notice the skip.
-func Lacks(t testing.TB, why string) {
+// SkipOrFail skips a test and gives the reason. In CI the test fails instead, because nobody would notice the skip.
+func SkipOrFail(t testing.TB, why string) {
 	t.Helper()
 	if os.Getenv("CI") == "true" {
 		t.Fatal(why)

@@ -60,7 +60,7 @@ func (r *Release) Source(t testing.TB) []byte {
 	const script = `git -C "$(git rev-parse --show-toplevel)" archive "$0"`
 	archive, err := exec.Command("sh", "-c", script, r.Commit).Output()
 	if err != nil {
-		Lacks(t, fmt.Sprintf("git cannot read commit %s (%v): git fetch --unshallow", r.Commit, err))
+		SkipOrFail(t, fmt.Sprintf("git cannot read commit %s (%v): git fetch --unshallow", r.Commit, err))
 	}
 	return archive
 }

@@ -16,7 +16,7 @@ func (p *Peer) Crash() {
 	if pid == 0 || syscall.Kill(pid, syscall.SIGKILL) != nil {
 		p.c.t.Fatalf("peer %d has no daemon", p.n)
 	}
-	p.gone(pid)
+	p.awaitExit(pid)
 }
 
 // CrashAndWait is Crash, but `dfsd up` is frozen until the caller calls restart.
@@ -63,7 +63,7 @@ for _line in sys.stdin:
 // NewPython starts an interpreter, through a wrapper such as unshare if one is given.
 func NewPython(t testing.TB, wrapper ...string) *Python {
 	t.Helper()
-	args := append(wrapper, Need(t, "python3", "python3"), "-Ic", interpreter)
+	args := append(wrapper, NeedProgram(t, "python3", "python3"), "-Ic", interpreter)
 	cmd := exec.Command(args[0], args[1:]...)
 	in, err := cmd.StdinPipe()
 	out, oerr := cmd.StdoutPipe()

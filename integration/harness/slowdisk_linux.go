@@ -41,7 +41,7 @@ func newServedDisk(t testing.TB, size int64, maxRequest int, serve func(diskImag
 	dir := t.TempDir()
 	d := NewLoopDisk(t, "ext4", size)
 	d.Unplug(t)
-	d.letGo(t)
+	d.awaitLoopUnused(t)
 
 	file, err := os.OpenFile(d.image, os.O_RDWR, 0)
 	if err != nil {

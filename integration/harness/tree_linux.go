@@ -13,9 +13,9 @@ import (
 	"testing"
 )
 
-// Copy copies the tree at from to the new directory to, with its modes. After each file it calls each with the number
-// of files so far, unless each is nil.
-func Copy(t testing.TB, from, to string, each func(files int)) {
+// CopyTree copies the tree at from to the new directory to, with its modes. After each file it calls each with the
+// number of files so far, unless each is nil.
+func CopyTree(t testing.TB, from, to string, each func(files int)) {
 	t.Helper()
 	files := 0
 	err := filepath.WalkDir(from, func(path string, d fs.DirEntry, err error) error {
@@ -89,7 +89,7 @@ func ReadTree(t testing.TB, dir string) TreeDigest {
 		if err != nil {
 			return err
 		}
-		tree[rel], err = describe(path, d)
+		tree[rel], err = describeEntry(path, d)
 		return err
 	})
 	if err != nil {
@@ -98,7 +98,7 @@ func ReadTree(t testing.TB, dir string) TreeDigest {
 	return tree
 }
 
-func describe(path string, d fs.DirEntry) (string, error) {
+func describeEntry(path string, d fs.DirEntry) (string, error) {
 	info, err := d.Info()
 	if err != nil {
 		return "", err
@@ -123,8 +123,8 @@ func describe(path string, d fs.DirEntry) (string, error) {
 	return fmt.Sprintf("%v %d bytes %s", info.Mode(), n, hex.EncodeToString(h.Sum(nil))), err
 }
 
-// Same fails the test if got differs from want. It names at most ten differences.
-func Same(t testing.TB, what string, got, want TreeDigest) {
+// WantSameTree fails the test if got differs from want. It names at most ten differences.
+func WantSameTree(t testing.TB, what string, got, want TreeDigest) {
 	t.Helper()
 	var diffs []string
 	for name, w := range want {
@@ -146,9 +146,9 @@ func Same(t testing.TB, what string, got, want TreeDigest) {
 	}
 }
 
-// Copies checks that each extent of each regular file below root, a path in p's mount, has enough good replicas. It
-// asks the stores for their state, and returns the number of extents.
-func Copies(t testing.TB, p *Peer, root string, copies int) (extents int) {
+// CheckCopies checks that each extent of each regular file below root, a path in p's mount, has enough good replicas.
+// It asks the stores for their state, and returns the number of extents.
+func CheckCopies(t testing.TB, p *Peer, root string, copies int) (extents int) {
 	t.Helper()
 	bad := 0
 	err := filepath.WalkDir(p.Path(root), func(path string, d fs.DirEntry, err error) error {

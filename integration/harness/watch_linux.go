@@ -93,8 +93,8 @@ func (w *TreeWatch) read() {
 	}
 }
 
-// Repeated returns the number of changes that the peer's present daemon has repeated for inotify.
-func (p *Peer) Repeated() uint64 {
+// InotifyChanges returns the number of changes that the peer's present daemon has repeated for inotify.
+func (p *Peer) InotifyChanges() uint64 {
 	p.c.t.Helper()
 	if in := p.Status().Self.Inotify; in != nil {
 		return in.Changes

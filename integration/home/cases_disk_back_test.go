@@ -335,7 +335,7 @@ func TestDiskThatIsAddedAgainIsScrubbed(t *testing.T) {
 		c.awaitHealth()
 		plugIn := c.nas.UnplugDisk()
 		time.Sleep(4 * diskGrace)
-		at := admin.DiskAsk{Path: c.nas.disk(), Bytes: 1 << 30, ForceLost: true}
+		at := admin.DiskAsk{Path: c.nas.furtherDiskDir(), Bytes: 1 << 30, ForceLost: true}
 		ask(c.nas, func(ctx context.Context, n *node.Node) (any, error) { return n.RemoveDisk(ctx, at) })
 		rotten := false
 		for _, e := range extentsOf(c.a, "/wide/film") {

@@ -37,7 +37,7 @@ func fillUp(m *Machine) {
 func strandPages(m *Machine, path string, pages []byte) {
 	err := m.Use(func(d Mount) error {
 		return d.Create(path, func(f File) error {
-			_, err := d.call().fs.WriteMapped(d.ctx, f.handle, 0, pages, false)
+			_, err := d.enterKernel().fs.WriteMapped(d.ctx, f.handle, 0, pages, false)
 			m.home.Must(err)
 			return nil
 		})

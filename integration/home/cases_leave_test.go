@@ -60,7 +60,7 @@ func TestStopSealsJournalWithoutNetwork(t *testing.T) {
 		var files *vfs.FS
 		c.Must(laptop.Use(func(d Mount) error {
 			c.Must(cmp.Or(d.Mkdir("/new"), d.SaveFile("/new/first", nil)))
-			files = d.call().fs
+			files = d.enterKernel().fs
 			_, open, err := files.Create(d.ctx, user, meta.Root, "open", 0o600, vfs.OpenMode{Write: true}, nil)
 			c.Must(err)
 			laptop.Move(1)
@@ -107,8 +107,8 @@ func (c *farCase) runFlat(laptop *Machine) {
 			c.Must(write("/large", 600*kiB)(f))
 			ctx, cancel := context.WithCancel(d.ctx)
 			cancel()
-			_ = d.call().fs.LogAll(ctx)
-			for d.call().fs.Unflushed(f.ino) {
+			_ = d.enterKernel().fs.LogAll(ctx)
+			for d.enterKernel().fs.Unflushed(f.ino) {
 				time.Sleep(100 * time.Microsecond)
 			}
 			laptop.Move(1)
@@ -239,7 +239,7 @@ func TestStopSendsManyOpenFiles(t *testing.T) {
 			c.save(c.a, fmt.Sprint("/", i), 0)
 		}
 		c.Must(laptop.Use(func(d Mount) error {
-			files := d.call().fs
+			files := d.enterKernel().fs
 			open := map[string]vfs.Handle{}
 			for path := range c.saved {
 				_, o, err := files.Create(d.ctx, user, meta.Root, path[1:], 0o600, vfs.OpenMode{Write: true}, nil)

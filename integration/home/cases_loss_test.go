@@ -87,7 +87,7 @@ func TestRotHealsAfterLargeLoss(t *testing.T) {
 		s.members = s.allBut(desktop)
 		s.removePeer(admin.RemoveAsk{Peer: desktop.Name, ForceLost: true})
 		ask(nas, func(ctx context.Context, n *node.Node) (admin.Disk, error) {
-			return n.RemoveDisk(ctx, admin.DiskAsk{Path: nas.disk(), ForceLost: true})
+			return n.RemoveDisk(ctx, admin.DiskAsk{Path: nas.furtherDiskDir(), ForceLost: true})
 		})
 		s.Add(server, nas)
 		s.Must(nas.Use(func(d Mount) error { return d.SaveFile("/photo", s.dice.bytes(100*kiB)) }))

@@ -23,9 +23,9 @@ func TestAccessTimeKeepsPages(t *testing.T) {
 			for range 1000 {
 				time.Sleep(time.Millisecond / 2)
 				c.Must(reader.Use(func(d Mount) error {
-					return d.at(path, func(ino meta.Ino) error {
-						o, err := d.call().fs.Open(d.ctx, ino, vfs.OpenMode{Read: true})
-						d.call().fs.Release(o.Handle)
+					return d.withInode(path, func(ino meta.Ino) error {
+						o, err := d.enterKernel().fs.Open(d.ctx, ino, vfs.OpenMode{Read: true})
+						d.enterKernel().fs.Release(o.Handle)
 						if !o.KeepCache {
 							dropped++
 						}

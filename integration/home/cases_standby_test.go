@@ -298,7 +298,7 @@ func TestFirstCallOnOpenFileIsFresh(t *testing.T) {
 				}))
 			}
 			writeElsewhere([]byte(" and new"))
-			c.Must(f.m.call().fs.Fallocate(f.m.ctx, f.handle, vfs.Punch, 4, 3, true, false))
+			c.Must(f.m.enterKernel().fs.Fallocate(f.m.ctx, f.handle, vfs.Punch, 4, 3, true, false))
 			c.wantText(f, "old \x00\x00\x00 new")
 
 			writeElsewhere(c.dice.bytes(miB))

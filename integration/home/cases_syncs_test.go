@@ -83,7 +83,7 @@ func moments(h *Home, saved *savedFiles, lucks func() []float64, story func()) (
 	for _, m := range h.machines {
 		defer m.BeforeCalls(func(c disk.Syscall) {
 			if isSync(c) {
-				note(fmt.Sprintf("before %s on %s", m.describe(c), m), lucks)
+				note(fmt.Sprintf("before %s on %s", m.describeCall(c), m), lucks)
 			}
 		})()
 	}
@@ -118,7 +118,7 @@ func cutDuringStory(h *Home, saved *savedFiles, lucks func() []float64, story fu
 			m.halt()
 		}
 		for i, m := range h.machines {
-			m.revive(at.disks[i])
+			m.prepareRestart(at.disks[i])
 			m.token = tokens[m]
 		}
 		for _, m := range h.machines {

@@ -138,7 +138,7 @@ func TestSmallFsyncOutlivesEitherServer(t *testing.T) {
 				disks := survivor.AfterPowerCut(0)
 				end()
 				c.CutPower(c.members...)
-				survivor.revive(disks)
+				survivor.prepareRestart(disks)
 				survivor.Start()
 				c.members = []*Machine{survivor}
 				if survivor != c.voter {

@@ -218,7 +218,7 @@ func (p *cutPlay) prepare() {
 				p.s.Must(s.run("rmdir c")) // the first change under a delegation needs the log
 			}
 			p.s.Must(s.drive.SyncDir(p.dir))
-			return s.drive.at(path.Join(p.dir, p.target), func(ino meta.Ino) error {
+			return s.drive.withInode(path.Join(p.dir, p.target), func(ino meta.Ino) error {
 				st, err := s.drive.d.fs.Getattr(s.drive.ctx, ino)
 				return cmp.Or(err, unless((st.Inode.DelegatedTo == 0) == (p.folder == oldFolder)))
 			})

@@ -19,15 +19,15 @@ import (
 	"dfs/cmd/dfsd/node"
 )
 
-func (m *Machine) disk() string { return filepath.Join(m.dir, "disk") }
+func (m *Machine) furtherDiskDir() string { return filepath.Join(m.dir, "disk") }
 
 // UnplugDisk takes the further disk away.
 func (m *Machine) UnplugDisk() (plugIn func()) {
 	m.home.Logf("the further disk of %s vanishes", m)
-	m.home.Must(os.Rename(m.disk(), m.disk()+".away"))
+	m.home.Must(os.Rename(m.furtherDiskDir(), m.furtherDiskDir()+".away"))
 	return func() {
 		m.home.Logf("the further disk of %s is back", m)
-		m.home.Must(os.Rename(m.disk()+".away", m.disk()))
+		m.home.Must(os.Rename(m.furtherDiskDir()+".away", m.furtherDiskDir()))
 	}
 }
 
@@ -40,7 +40,7 @@ func (m *Machine) RemoveDisk() {
 			if s, err := n.Status(ctx); err != nil || len(s.Self.Disks) == 1 {
 				return err
 			}
-			disk, err := n.RemoveDisk(ctx, admin.DiskAsk{Path: m.disk()})
+			disk, err := n.RemoveDisk(ctx, admin.DiskAsk{Path: m.furtherDiskDir()})
 			return errors.Join(err, fmt.Errorf("%s %s", disk.State, disk.Problem))
 		})
 	})
@@ -67,7 +67,7 @@ func (m *Machine) Rot(extent string) (found bool) {
 			return err
 		}
 		segment, err := os.ReadFile(path)
-		if err != nil || !rot(segment, id) {
+		if err != nil || !corruptRecord(segment, id) {
 			return err
 		}
 		m.home.Logf("extent %s rots on %s", extent, m)
@@ -77,7 +77,7 @@ func (m *Machine) Rot(extent string) (found bool) {
 	return found
 }
 
-func rot(segment, id []byte) (found bool) {
+func corruptRecord(segment, id []byte) (found bool) {
 	for record := segment; len(record) > recordHeader; record = record[recordAlign:] {
 		if !bytes.HasPrefix(record, []byte(recordMagic)) || !bytes.HasPrefix(record[recordID:], id) {
 			continue

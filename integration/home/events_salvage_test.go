@@ -29,8 +29,8 @@ func salvageDrill(s *story) {
 	for _, m := range s.servers() {
 		o.Data = append(o.Data, filepath.Join(m.dir, "data"))
 		if m.Disk > 0 {
-			o.Data = append(o.Data, m.disk())
-			o.MetadataFrom = pick(s.dice, o.MetadataFrom, m.disk(), m.disk())
+			o.Data = append(o.Data, m.furtherDiskDir())
+			o.MetadataFrom = pick(s.dice, o.MetadataFrom, m.furtherDiskDir(), m.furtherDiskDir())
 		}
 	}
 	s.Logf("salvage, with the metadata of %s", cmp.Or(o.MetadataFrom, "all"))

@@ -25,7 +25,7 @@ type Disk struct {
 func (m *Machine) SystemDisk() Disk { return Disk{m, filepath.Join(m.dir, "data")} }
 
 // FurtherDisk returns the disk of Hardware.Disk.
-func (m *Machine) FurtherDisk() Disk { return Disk{m, m.disk()} }
+func (m *Machine) FurtherDisk() Disk { return Disk{m, m.furtherDiskDir()} }
 
 func (d Disk) String() string { return d.m.Name + "/" + filepath.Base(d.dir) }
 
@@ -77,7 +77,7 @@ func (d Disk) FailSync(nth int) (end func()) {
 		if !isSync(c) || syncs.Add(1) != int64(nth) {
 			return nil
 		}
-		d.m.home.Logf("%s fails on %s", d.m.describe(c), d.m)
+		d.m.home.Logf("%s fails on %s", d.m.describeCall(c), d.m)
 		d.m.newest.Load().mayFail.Store(true)
 		return syscall.EIO
 	})

@@ -40,7 +40,7 @@ type Home struct {
 
 // Run calls play with an empty home, on a fake clock. If the test fails, it prints the history.
 func Run(t *testing.T, play func(*Home)) {
-	h := &Home{dir: scratch(t)}
+	h := &Home{dir: scratchDir(t)}
 	defer h.watchClock(t.Name())()
 	clocktest.RunFor(t, 2*365*clock.Day, func(t *testing.T) {
 		h.t = t
@@ -101,8 +101,8 @@ func (h *Home) Await(what string, try func() error) {
 	}
 }
 
-// scratch returns a directory for the disks. It prefers memory, where a sync takes no real time.
-func scratch(t *testing.T) string {
+// scratchDir returns a directory for the disks. It prefers memory, where a sync takes no real time.
+func scratchDir(t *testing.T) string {
 	const memory, needed = "/dev/shm", 4 << 30
 	var fs unix.Statfs_t
 	if unix.Statfs(memory, &fs) == nil && fs.Bavail*uint64(fs.Bsize) >= needed {

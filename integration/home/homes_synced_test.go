@@ -26,7 +26,7 @@ import (
 // a mount. Each home has power cuts, and ends with a recovery or with a drive that goes back in time.
 func TestHomesWithSyncedFolders(t *testing.T) {
 	testenv.NeedAll(t, "it plays random homes")
-	if err := realfolder.Check(scratch(t)); err != nil {
+	if err := realfolder.Check(scratchDir(t)); err != nil {
 		t.Skip(err)
 	}
 	wanted := regexp.MustCompile(*only)

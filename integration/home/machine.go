@@ -84,7 +84,7 @@ func (h *Home) Build(w Hardware, sponsor *Machine) *Machine {
 	m := &Machine{Hardware: w, Name: name, home: h, dir: filepath.Join(h.dir, name), host: h.network.Add(w.Link)}
 	h.Logf("%s is new: %s, a further disk of %s, %d Mbit with %v, a clock %v ahead", m, cluster.FormatBytes(w.Capacity),
 		cluster.FormatBytes(w.Disk), w.Link.Rate/1e6, w.Link.Delay, w.Skew)
-	h.Must(os.MkdirAll(m.disk(), 0o700))
+	h.Must(os.MkdirAll(m.furtherDiskDir(), 0o700))
 	m.disks = disktest.NewDriver(m.dir)
 	m.chance = rand.New(rand.NewPCG(testenv.FirstSeed(), uint64(len(h.machines))))
 	if sponsor != nil {
@@ -116,7 +116,7 @@ func (m *Machine) Start() {
 	go func() {
 		defer close(m.stopped)
 		err := m.run(ctx)
-		for m.restarts(ctx, err) {
+		for m.awaitRestart(ctx, err) {
 			err = m.run(ctx)
 		}
 		if err != nil && ctx.Err() == nil {
@@ -125,10 +125,10 @@ func (m *Machine) Start() {
 	}()
 }
 
-// restarts reports whether another daemon follows one that has ended with err, and waits until its time has come.
-func (m *Machine) restarts(ctx context.Context, err error) bool {
+// awaitRestart reports whether another daemon follows one that has ended with err, and waits until its time has come.
+func (m *Machine) awaitRestart(ctx context.Context, err error) bool {
 	if f := m.flicker.Swap(nil); f != nil {
-		m.revive(f.left)
+		m.prepareRestart(f.left)
 		return clock.Sleep(ctx, f.off)
 	}
 	if errors.Is(err, fault.NoSpace) && m.disks.Free(m.SystemDisk().dir) < datadir.StartReserve {
@@ -157,7 +157,7 @@ func (m *Machine) run(ctx context.Context) (err error) {
 		},
 	}
 	if m.Disk > 0 {
-		cfg.Disks = []disks.DiskSpec{{Path: m.disk(), Limit: m.Disk}}
+		cfg.Disks = []disks.DiskSpec{{Path: m.furtherDiskDir(), Limit: m.Disk}}
 	}
 	if m.Configure != nil {
 		m.Configure(&cfg)
@@ -202,7 +202,7 @@ func (m *Machine) Crash() {
 	m.home.Logf("%s crashes", m)
 	files := m.Backup()
 	m.isolate()
-	m.bury(files)
+	m.haltAndRestore(files)
 }
 
 // isolate cuts the daemon off from programs and peers. Goroutines cannot be killed, so it must still end.
@@ -211,14 +211,14 @@ func (m *Machine) isolate() {
 	m.host.Move(memnet.Unplugged)
 }
 
-// bury lets an isolated daemon end, and puts its files back as they were.
-func (m *Machine) bury(files DiskImage) {
+// haltAndRestore lets an isolated daemon end, and puts its files back as they were.
+func (m *Machine) haltAndRestore(files DiskImage) {
 	m.halt()
-	m.revive(files)
+	m.prepareRestart(files)
 }
 
-// revive prepares the machine for the successor of an isolated daemon.
-func (m *Machine) revive(files DiskImage) {
+// prepareRestart prepares the machine for the successor of an isolated daemon.
+func (m *Machine) prepareRestart(files DiskImage) {
 	m.host.Reset()
 	m.host.Move(m.side)
 	m.Restore(files)

@@ -47,8 +47,8 @@ func (m Mount) processID() uint32 {
 	return p.id
 }
 
-// call begins a system call, as soon as the machine is awake.
-func (m Mount) call() *kernel {
+// enterKernel begins a system call, as soon as the machine is awake.
+func (m Mount) enterKernel() *kernel {
 	m.d.machine.programs.Wait()
 	return m.d.kernel
 }
@@ -69,11 +69,11 @@ func (m Mount) caller() vfs.Caller {
 	return user
 }
 
-// at calls fn with the inode of a path.
-func (m Mount) at(p string, fn func(meta.Ino) error) (err error) {
+// withInode calls fn with the inode of a path.
+func (m Mount) withInode(p string, fn func(meta.Ino) error) (err error) {
 	ino := meta.Root
 	for name := range strings.FieldsFuncSeq(p, func(r rune) bool { return r == '/' }) {
-		if ino, err = m.call().lookup(m.ctx, dirent{ino, name}); err != nil || ino == 0 {
+		if ino, err = m.enterKernel().lookup(m.ctx, dirent{ino, name}); err != nil || ino == 0 {
 			return &fs.PathError{Op: "look up", Path: p, Err: cmp.Or(err, fs.ErrNotExist)}
 		}
 	}
@@ -82,7 +82,7 @@ func (m Mount) at(p string, fn func(meta.Ino) error) (err error) {
 
 // changeName calls fn with the directory and the last name of a path. A kernel invalidates its own changes itself.
 func (m Mount) changeName(p string, fn func(dir meta.Ino, name string) error) error {
-	return m.at(path.Dir(p), func(dir meta.Ino) error {
+	return m.withInode(path.Dir(p), func(dir meta.Ino) error {
 		defer m.d.names.drop(dirent{dir, path.Base(p)})
 		defer m.d.attrs.drop(dir)
 		return fn(dir, path.Base(p))
@@ -91,8 +91,8 @@ func (m Mount) changeName(p string, fn func(dir meta.Ino, name string) error) er
 
 // Stat is stat(2). The count of links may lack this mount's latest changes.
 func (m Mount) Stat(p string) (st meta.Inode, err error) {
-	err = m.at(p, func(ino meta.Ino) error {
-		st, err = m.call().getattr(m.ctx, ino)
+	err = m.withInode(p, func(ino meta.Ino) error {
+		st, err = m.enterKernel().getattr(m.ctx, ino)
 		return err
 	})
 	return st, err
@@ -101,28 +101,30 @@ func (m Mount) Stat(p string) (st meta.Inode, err error) {
 // Mkdir is mkdir(2).
 func (m Mount) Mkdir(p string) error {
 	return m.changeName(p, func(dir meta.Ino, name string) error {
-		_, err := m.call().fs.Mkdir(m.ctx, m.caller(), dir, name, 0o755, m.d)
+		_, err := m.enterKernel().fs.Mkdir(m.ctx, m.caller(), dir, name, 0o755, m.d)
 		return err
 	})
 }
 
 // Rmdir is rmdir(2).
 func (m Mount) Rmdir(p string) error {
-	return m.changeName(p, func(dir meta.Ino, name string) error { return m.call().fs.Rmdir(m.ctx, dir, name) })
+	return m.changeName(p, func(dir meta.Ino, name string) error { return m.enterKernel().fs.Rmdir(m.ctx, dir, name) })
 }
 
 // Unlink is unlink(2).
 func (m Mount) Unlink(p string) error {
-	return m.at(p, func(meta.Ino) error {
-		return m.changeName(p, func(dir meta.Ino, name string) error { return m.call().fs.Unlink(m.ctx, dir, name) })
+	return m.withInode(p, func(meta.Ino) error {
+		return m.changeName(p, func(dir meta.Ino, name string) error {
+			return m.enterKernel().fs.Unlink(m.ctx, dir, name)
+		})
 	})
 }
 
 // Link is link(2).
 func (m Mount) Link(from, to string) error {
-	return m.at(from, func(ino meta.Ino) error {
+	return m.withInode(from, func(ino meta.Ino) error {
 		return m.changeName(to, func(dir meta.Ino, name string) error {
-			_, err := m.call().fs.Link(m.ctx, ino, dir, name, m.d)
+			_, err := m.enterKernel().fs.Link(m.ctx, ino, dir, name, m.d)
 			return err
 		})
 	})
@@ -132,7 +134,7 @@ func (m Mount) Link(from, to string) error {
 func (m Mount) Rename(from, to string, flags uint32) error {
 	return m.changeName(from, func(oldDir meta.Ino, oldName string) error {
 		return m.changeName(to, func(dir meta.Ino, name string) error {
-			return m.call().fs.RenameAs(m.ctx, m.caller(), oldDir, oldName, dir, name, flags)
+			return m.enterKernel().fs.RenameAs(m.ctx, m.caller(), oldDir, oldName, dir, name, flags)
 		})
 	})
 }
@@ -148,17 +150,17 @@ func (m Mount) Truncate(p string, size int) error {
 }
 
 func (m Mount) setattr(p string, s meta.SetAttr) error {
-	return m.at(p, func(ino meta.Ino) error {
+	return m.withInode(p, func(ino meta.Ino) error {
 		defer m.d.attrs.drop(ino)
 		s.Time = meta.Time(m.d.machine.Now().UnixNano())
-		_, err := m.call().fs.Setattr(m.ctx, ino, s)
+		_, err := m.enterKernel().fs.Setattr(m.ctx, ino, s)
 		return err
 	})
 }
 
 func (m Mount) openDir(p string, use func(vfs.Handle) error) error {
-	return m.at(p, func(ino meta.Ino) error {
-		h, err := m.call().fs.Opendir(m.ctx, ino)
+	return m.withInode(p, func(ino meta.Ino) error {
+		h, err := m.enterKernel().fs.Opendir(m.ctx, ino)
 		if err != nil {
 			return err
 		}
@@ -172,7 +174,7 @@ func (m Mount) List(p string) (names []string, err error) {
 	err = m.openDir(p, func(h vfs.Handle) error {
 		var after meta.DirCursor
 		for {
-			page, err := m.call().fs.Readdir(m.ctx, h, after, 64, false, m.d)
+			page, err := m.enterKernel().fs.Readdir(m.ctx, h, after, 64, false, m.d)
 			if err != nil || len(page) == 0 {
 				return err
 			}
@@ -187,7 +189,7 @@ func (m Mount) List(p string) (names []string, err error) {
 
 // SyncDir is fsync(2) of a directory.
 func (m Mount) SyncDir(p string) error {
-	return m.openDir(p, func(h vfs.Handle) error { return m.call().fs.Fsyncdir(m.ctx, h) })
+	return m.openDir(p, func(h vfs.Handle) error { return m.enterKernel().fs.Fsyncdir(m.ctx, h) })
 }
 
 // File is an open file.
@@ -212,7 +214,7 @@ func (m Mount) Create(p string, use func(File) error) error {
 func (m Mount) createFile(p string, mode vfs.OpenMode) (f File, err error) {
 	mode.PID = m.processID()
 	err = m.changeName(p, func(dir meta.Ino, name string) error {
-		e, o, err := m.call().fs.Create(m.ctx, m.caller(), dir, name, NewMode, mode, m.d)
+		e, o, err := m.enterKernel().fs.Create(m.ctx, m.caller(), dir, name, NewMode, mode, m.d)
 		f = File{m, e.Inode.Ino, o.Handle}
 		return err
 	})
@@ -239,11 +241,11 @@ func (m Mount) open(p string, mode vfs.OpenMode, use func(File) error) error {
 
 func (m Mount) openFile(p string, mode vfs.OpenMode) (f File, err error) {
 	mode.PID = m.processID()
-	err = m.at(p, func(ino meta.Ino) error {
+	err = m.withInode(p, func(ino meta.Ino) error {
 		if mode.Trunc {
 			defer m.d.attrs.drop(ino)
 		}
-		o, err := m.call().fs.Open(m.ctx, ino, mode)
+		o, err := m.enterKernel().fs.Open(m.ctx, ino, mode)
 		f = File{m, ino, o.Handle}
 		return err
 	})
@@ -275,7 +277,7 @@ const requestBytes = 1 << 20 // of one read or write, at most
 
 // ReadAll reads up to the size that the kernel knows.
 func (f File) ReadAll() ([]byte, error) {
-	st, err := f.m.call().getattr(f.m.ctx, f.ino)
+	st, err := f.m.enterKernel().getattr(f.m.ctx, f.ino)
 	data := make([]byte, st.Size)
 	for off, n := 0, 0; off < len(data) && err == nil; off += n {
 		part := data[off:min(off+requestBytes, len(data))]
@@ -288,14 +290,14 @@ func (f File) ReadAll() ([]byte, error) {
 
 // ReadAt is pread(2).
 func (f File) ReadAt(part []byte, off int) (int, error) {
-	return f.m.call().fs.Read(f.m.ctx, f.handle, int64(off), part)
+	return f.m.enterKernel().fs.Read(f.m.ctx, f.handle, int64(off), part)
 }
 
 // WriteAt is pwrite(2).
 func (f File) WriteAt(data []byte, off int) (err error) {
 	defer f.m.d.attrs.drop(f.ino)
 	for n := 0; len(data) > 0 && err == nil; data, off = data[n:], off+n {
-		n, err = f.m.call().fs.Write(f.m.ctx, f.handle, int64(off), data[:min(len(data), requestBytes)], false)
+		n, err = f.m.enterKernel().fs.Write(f.m.ctx, f.handle, int64(off), data[:min(len(data), requestBytes)], false)
 	}
 	return err
 }
@@ -304,7 +306,7 @@ func (f File) WriteAt(data []byte, off int) (err error) {
 func (f File) CopyFrom(from File) error {
 	defer f.m.d.attrs.drop(f.ino)
 	for off := int64(0); ; {
-		n, err := f.m.call().fs.CopyRange(f.m.ctx, from.handle, off, f.handle, off, 1<<30, false)
+		n, err := f.m.enterKernel().fs.CopyRange(f.m.ctx, from.handle, off, f.handle, off, 1<<30, false)
 		off += n
 		if n == 0 || err != nil {
 			return err
@@ -313,19 +315,19 @@ func (f File) CopyFrom(from File) error {
 }
 
 // Sync is fsync(2).
-func (f File) Sync() error { return f.m.call().fs.Fsync(f.m.ctx, f.handle) }
+func (f File) Sync() error { return f.m.enterKernel().fs.Fsync(f.m.ctx, f.handle) }
 
 // Lock waits for an exclusive lock on all bytes, which lasts until the file is closed.
 func (f File) Lock() error { return f.lock(true) }
 
 // TryLockAt locks one byte, and does not wait.
 func (f File) TryLockAt(off uint64, write bool) error {
-	return f.m.call().fs.Locks().Lock(f.m.ctx, f.handle, f.byteAt(off, write), false, nil)
+	return f.m.enterKernel().fs.Locks().Lock(f.m.ctx, f.handle, f.byteAt(off, write), false, nil)
 }
 
 // UnlockAt gives up the lock on one byte.
 func (f File) UnlockAt(off uint64) error {
-	return f.m.call().fs.Locks().Unlock(f.m.ctx, f.handle, f.byteAt(off, false))
+	return f.m.enterKernel().fs.Locks().Unlock(f.m.ctx, f.handle, f.byteAt(off, false))
 }
 
 func (f File) byteAt(off uint64, write bool) lock.Lock {
@@ -337,11 +339,11 @@ func (f File) LockShared() error { return f.lock(false) }
 
 func (f File) lock(write bool) error {
 	all := lock.Lock{Owner: lock.Owner{ID: uint64(f.handle)}, Write: write, End: math.MaxInt64, PID: f.m.processID()}
-	return f.m.call().fs.Locks().Lock(f.m.ctx, f.handle, all, true, nil)
+	return f.m.enterKernel().fs.Locks().Lock(f.m.ctx, f.handle, all, true, nil)
 }
 
 func (f File) close() error {
 	defer f.m.d.fs.Release(f.handle)
-	err := f.m.call().fs.Flush(f.m.ctx, f.handle)
-	return cmp.Or(err, f.m.call().fs.Locks().UnlockOnClose(f.m.ctx, f.handle, uint64(f.handle)))
+	err := f.m.enterKernel().fs.Flush(f.m.ctx, f.handle)
+	return cmp.Or(err, f.m.enterKernel().fs.Locks().UnlockOnClose(f.m.ctx, f.handle, uint64(f.handle)))
 }

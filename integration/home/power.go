@@ -33,7 +33,7 @@ func (h *Home) CutPower(machines ...*Machine) {
 		left = append(left, m.AfterPowerCut(m.Luck))
 	}
 	for i, m := range machines {
-		m.bury(left[i])
+		m.haltAndRestore(left[i])
 	}
 }
 
@@ -57,8 +57,8 @@ func (m *Machine) BeforeCalls(fn func(disk.Syscall)) (stop func()) {
 	}
 }
 
-// describe names a call for the history.
-func (m *Machine) describe(c disk.Syscall) string {
+// describeCall names a call for the history.
+func (m *Machine) describeCall(c disk.Syscall) string {
 	return "the " + string(c.Op) + " of ." + strings.TrimPrefix(c.Path, m.dir)
 }
 
@@ -78,7 +78,7 @@ func (m *Machine) CutPowerAt(due func(disk.Syscall) bool, off time.Duration) (di
 			return
 		}
 		failed = true
-		m.home.Logf("%s loses power before %s, with a luck of %v", m, m.describe(c), m.Luck)
+		m.home.Logf("%s loses power before %s, with a luck of %v", m, m.describeCall(c), m.Luck)
 		m.isolate()
 		m.flicker.Store(&briefPowerCut{m.AfterPowerCut(m.Luck), off})
 		d.end()

@@ -108,7 +108,7 @@ func (t driveTree) askWriters(paths []string) ([]admin.Writing, error) {
 	for _, p := range paths {
 		whole = append(whole, inSynced(p))
 	}
-	t.m.call()
+	t.m.enterKernel()
 	return t.m.d.node.Writers(t.m.ctx, whole)
 }
 

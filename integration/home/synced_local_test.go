@@ -26,7 +26,7 @@ func (l *laptop) openLocal(ctx context.Context) (synced.Tree, error) {
 }
 
 func (t localTree) change(call func() error) error {
-	t.l.mount.call()
+	t.l.mount.enterKernel()
 	if t.l.mount.d.killed.Load() {
 		return ErrOff
 	}

@@ -104,7 +104,7 @@ func (s *study) overwriteTwice() {
 
 	var space vfs.DriveSpace
 	s.program(func(m Mount) (err error) {
-		space, err = m.call().fs.Statfs(m.ctx, meta.Root)
+		space, err = m.enterKernel().fs.Statfs(m.ctx, meta.Root)
 		return cmp.Or(err, m.Mkdir("/job"), m.Chmod("/job", 0o777))
 	})
 	size := int(space.Free * 23 / 100 / files) // two versions then take more than half of the remaining room

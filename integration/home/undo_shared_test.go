@@ -58,7 +58,7 @@ func (m Mount) shutOut(uid uint32, p string) error {
 	}
 	op := meta.SetXattr{Name: meta.AccessACL, Value: list.Chmod(st.Mode).Append(nil)}
 	defer m.d.attrs.drop(st.Ino)
-	return m.call().fs.Setxattr(m.ctx, m.caller(), st.Ino, op)
+	return m.enterKernel().fs.Setxattr(m.ctx, m.caller(), st.Ino, op)
 }
 
 func (m Mount) access(p string) (acl.FilePerms, error) {
@@ -68,7 +68,7 @@ func (m Mount) access(p string) (acl.FilePerms, error) {
 		return f, err
 	}
 
-	value, err := m.call().fs.Getxattr(m.ctx, st.Ino, meta.AccessACL)
+	value, err := m.enterKernel().fs.Getxattr(m.ctx, st.Ino, meta.AccessACL)
 	if err != nil {
 		return f, err
 	}

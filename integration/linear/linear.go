@@ -1,7 +1,7 @@
 // Package linear checks that programs on several mounts see one linearizable file system. Each program makes random
-// operations on three shared objects, and records the time and the answer of each operation (Child). Check searches for
-// an order of all operations that explains every answer. In this order, each operation takes effect at a moment between
-// its call and its return.
+// operations on three shared objects, and records the time and the answer of each operation (RunIfChild). Check
+// searches for an order of all operations that explains every answer. In this order, each operation takes effect at a
+// moment between its call and its return.
 //
 // The objects are checked separately, which keeps the search short:
 //
@@ -57,8 +57,8 @@ type Op struct {
 
 func (o Op) known() bool { return o.Return != 0 }
 
-// key returns the object of the operation.
-func (o Op) key() string {
+// object returns the object of the operation.
+func (o Op) object() string {
 	switch o.Do {
 	case Append, Read, Size:
 		return "log"
@@ -145,7 +145,7 @@ func Check(within time.Duration, programs ...[]Op) error {
 			if o.known() {
 				back = o.Return
 			}
-			keys[o.key()] = append(keys[o.key()],
+			keys[o.object()] = append(keys[o.object()],
 				porcupine.Operation{ClientId: i, Input: o, Call: o.Call, Return: back})
 		}
 	}
@@ -154,7 +154,8 @@ func Check(within time.Duration, programs ...[]Op) error {
 	for key, ops := range keys {
 		if r := porcupine.CheckOperationsTimeout(models[key], ops, within); r != porcupine.Ok {
 			_, info := porcupine.CheckOperationsVerbose(models[key], ops, within)
-			errs = append(errs, fmt.Errorf("%s: no order explains all answers (%s)\n%s", key, r, stuck(ops, info)))
+			errs = append(errs, fmt.Errorf("%s: no order explains all answers (%s)\n%s", key, r,
+				describeFailure(ops, info)))
 		}
 	}
 	return errors.Join(errs...)
@@ -163,9 +164,9 @@ func Check(within time.Duration, programs ...[]Op) error {
 // around is the number of operations that stuck prints on each side of the place where the search ended.
 const around = 12
 
-// stuck describes the longest order that was found: its last operations, the first operations that do not fit into it,
-// and the other operations that were in progress.
-func stuck(ops []porcupine.Operation, info porcupine.LinearizationInfo) string {
+// describeFailure describes the longest order that was found: its last operations, the first operations that do not fit
+// into it, and the other operations that were in progress.
+func describeFailure(ops []porcupine.Operation, info porcupine.LinearizationInfo) string {
 	var longest []porcupine.Operation
 	for _, order := range slices.Concat(info.PartialLinearizationsOperations()...) {
 		if len(order) > len(longest) {

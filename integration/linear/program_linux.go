@@ -21,11 +21,11 @@ import (
 func Prepare(dir string) error {
 	return errors.Join(os.MkdirAll(filepath.Join(dir, "names"), 0o755),
 		os.WriteFile(filepath.Join(dir, "log"), nil, 0o644),
-		os.WriteFile(filepath.Join(dir, "counter"), []byte(sum(0)), 0o644))
+		os.WriteFile(filepath.Join(dir, "counter"), []byte(formatCounter(0)), 0o644))
 }
 
-// sum formats the counter with a fixed length.
-func sum(n int64) string { return fmt.Sprintf("%08d", n) }
+// formatCounter formats the counter with a fixed length.
+func formatCounter(n int64) string { return fmt.Sprintf("%08d", n) }
 
 // Program is a process whose clients work on one mount. A test can stop it together with the peer, like a machine that
 // sleeps.
@@ -45,7 +45,7 @@ type programSpec struct {
 
 const orderVar = "LINEAR_PROGRAM"
 
-// Start runs a program in dir. The caller's TestMain must call Child.
+// Start runs a program in dir. The caller's TestMain must call RunIfChild.
 func Start(dir string, clients int, seed uint64) (*Program, error) {
 	arg, err := json.Marshal(programSpec{dir, clients, seed})
 	if err != nil {
@@ -95,8 +95,8 @@ func (p *Program) End(within time.Duration) ([]Op, error) {
 	return <-p.done, err
 }
 
-// Child runs the program if Start started this process, and then exits.
-func Child() {
+// RunIfChild runs the program if Start started this process, and then exits.
+func RunIfChild() {
 	arg := os.Getenv(orderVar)
 	if arg == "" {
 		return
@@ -146,8 +146,8 @@ func (w *worker) run(o programSpec) []Op {
 					return
 				case <-time.After(time.Duration(r.IntN(int(pause)))):
 				}
-				if !w.one(r) {
-					w.recover(over)
+				if !w.runRandomOp(r) {
+					w.awaitMount(over)
 				}
 			}
 		})
@@ -159,9 +159,9 @@ func (w *worker) run(o programSpec) []Op {
 // pause is the longest pause between two operations of a client.
 const pause = 10 * time.Millisecond
 
-// recover waits until the mount answers again. This limits the number of operations with unknown outcome, which make
+// awaitMount waits until the mount answers again. This limits the number of operations with unknown outcome, which make
 // the search long.
-func (w *worker) recover(over <-chan struct{}) {
+func (w *worker) awaitMount(over <-chan struct{}) {
 	for {
 		if _, err := os.Stat(filepath.Join(w.dir, "names")); err == nil {
 			return
@@ -174,19 +174,19 @@ func (w *worker) recover(over <-chan struct{}) {
 	}
 }
 
-// one makes a random operation, and reports whether its outcome is known.
-func (w *worker) one(r *rand.Rand) bool {
+// runRandomOp makes a random operation, and reports whether its outcome is known.
+func (w *worker) runRandomOp(r *rand.Rand) bool {
 	do := []string{Create, Create, Create, Unlink, Rename, Rename, Stat, Stat, Stat, List, Append, Append, Read, Read,
 		Size, Add, Add}[r.IntN(17)]
 	from := r.IntN(len(Names))
 	o := Op{Do: do, Name: Names[from], To: Names[(from+1+r.IntN(len(Names)-1))%len(Names)]}
 
-	turn := w.turn[o.key()]
+	turn := w.turn[o.object()]
 	switch do {
 	case Stat, List, Read, Size:
 		turn.RLock()
 		defer turn.RUnlock()
-		return w.look(o)
+		return w.observe(o)
 	case Add: // the file lock keeps these apart
 	default:
 		turn.Lock()
@@ -199,22 +199,22 @@ func (w *worker) one(r *rand.Rand) bool {
 	w.mu.Unlock()
 	o.Text = fmt.Sprintf("%d.%d ", os.Getpid(), o.ID)
 
-	o.Call = clock()
+	o.Call = monotonicNanos()
 	known, happened := w.change(&o)
 	if known {
-		o.Return = clock()
+		o.Return = monotonicNanos()
 	} else if do == Append {
-		w.settle()
+		w.flushLog()
 	}
 	if known || happened {
-		w.note(o)
+		w.record(o)
 	}
 	return known
 }
 
-// settle flushes the bytes of a failed append, which until then only this mount would show. A mount that is gone shows
-// nothing.
-func (w *worker) settle() {
+// flushLog flushes the bytes of a failed append, which until then only this mount would show. A mount that is gone
+// shows nothing.
+func (w *worker) flushLog() {
 	for {
 		f, err := os.Open(filepath.Join(w.dir, "log"))
 		if err != nil {
@@ -228,7 +228,7 @@ func (w *worker) settle() {
 	}
 }
 
-func (w *worker) note(ops ...Op) {
+func (w *worker) record(ops ...Op) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, o := range ops {
@@ -240,8 +240,8 @@ func (w *worker) note(ops ...Op) {
 	}
 }
 
-// clock returns a time that all processes share.
-func clock() int64 {
+// monotonicNanos returns a time that all processes share.
+func monotonicNanos() int64 {
 	var t unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_MONOTONIC, &t); err != nil {
 		panic(err)
@@ -264,9 +264,9 @@ func (w *worker) change(o *Op) (known, happened bool) {
 		o.Ino, err = inode(f.Stat())
 		return err == nil, true
 	case Unlink:
-		return w.there(o, unix.Unlink(name(o.Name)))
+		return w.recordExistence(o, unix.Unlink(name(o.Name)))
 	case Rename:
-		return w.there(o, unix.Rename(name(o.Name), name(o.To)))
+		return w.recordExistence(o, unix.Rename(name(o.Name), name(o.To)))
 	case Append:
 		f, err := os.OpenFile(filepath.Join(w.dir, "log"), os.O_APPEND|os.O_WRONLY, 0)
 		if err != nil {
@@ -275,11 +275,11 @@ func (w *worker) change(o *Op) (known, happened bool) {
 		_, err = f.WriteString(o.Text)
 		return errors.Join(err, f.Close()) == nil, true
 	}
-	return w.add(o)
+	return w.incrementCounter(o)
 }
 
-// there records whether the name existed.
-func (w *worker) there(o *Op, err error) (known, happened bool) {
+// recordExistence records whether the name existed.
+func (w *worker) recordExistence(o *Op, err error) (known, happened bool) {
 	o.There = err == nil
 	return err == nil || err == unix.ENOENT, true
 }
@@ -291,8 +291,8 @@ func inode(fi os.FileInfo, err error) (uint64, error) {
 	return fi.Sys().(*syscall.Stat_t).Ino, nil
 }
 
-// add increments the counter under a lock of the open file.
-func (w *worker) add(o *Op) (known, happened bool) {
+// incrementCounter increments the counter under a lock of the open file.
+func (w *worker) incrementCounter(o *Op) (known, happened bool) {
 	f, err := os.OpenFile(filepath.Join(w.dir, "counter"), os.O_RDWR, 0)
 	if err != nil {
 		return false, false
@@ -309,7 +309,7 @@ func (w *worker) add(o *Op) (known, happened bool) {
 		return false, false
 	}
 
-	b := make([]byte, len(sum(0)))
+	b := make([]byte, len(formatCounter(0)))
 	if _, err := f.ReadAt(b, 0); err != nil {
 		return false, false
 	}
@@ -319,15 +319,15 @@ func (w *worker) add(o *Op) (known, happened bool) {
 	}
 
 	o.N = n + 1
-	if _, err := f.WriteAt([]byte(sum(o.N)), 0); err != nil {
+	if _, err := f.WriteAt([]byte(formatCounter(o.N)), 0); err != nil {
 		return false, true
 	}
 	return lock(unix.F_UNLCK) == nil, true
 }
 
-// look makes an operation that changes nothing. A failed one is not recorded.
-func (w *worker) look(o Op) bool {
-	o.Call = clock()
+// observe makes an operation that changes nothing. A failed one is not recorded.
+func (w *worker) observe(o Op) bool {
+	o.Call = monotonicNanos()
 	var err error
 	switch o.Do {
 	case Stat:
@@ -352,8 +352,8 @@ func (w *worker) look(o Op) bool {
 	if err != nil {
 		return false
 	}
-	o.Return = clock()
-	w.note(o)
+	o.Return = monotonicNanos()
+	w.record(o)
 	return true
 }
 
@@ -369,7 +369,7 @@ func (w *worker) list(o Op) bool {
 	if err != nil {
 		return false
 	}
-	o.Return = clock()
+	o.Return = monotonicNanos()
 	for _, name := range Names {
 		o.Name = name
 		o.There = false
@@ -379,7 +379,7 @@ func (w *worker) list(o Op) bool {
 				o.There = true
 			}
 		}
-		w.note(o)
+		w.record(o)
 	}
 	return true
 }

@@ -19,7 +19,7 @@ var advisers = map[string]int{"Advise": 1, "Hint": 1, "bad": 1}
 // advice returns the next steps in the programs' source by place, as far as they are literals or constants.
 func advice(t *testing.T) map[string][]string {
 	t.Helper()
-	files, err := rules.Tree(root(t))
+	files, err := rules.ParseTree(root(t))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -55,7 +55,7 @@ func takeMail(conn net.Conn, got chan<- string) {
 }
 
 func TestAlertsByMailAndNtfy(t *testing.T) {
-	harness.Need(t, "curl", "curl")
+	harness.NeedProgram(t, "curl", "curl")
 	harness.Together(t)
 	got := make(chan string, 100)
 	dir := t.TempDir()

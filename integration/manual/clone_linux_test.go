@@ -41,17 +41,17 @@ type clone struct {
 
 func newClone(t *testing.T, who newcomer) *clone {
 	t.Helper()
-	harness.Need(t, "make", "make")
+	harness.NeedProgram(t, "make", "make")
 	harness.NeedFUSE(t)
 	testenv.Need(t, testenv.Mounts, testenv.OtherUsers)
 	if who.uid != 0 {
-		harness.Need(t, "fusermount3", "fuse3")
+		harness.NeedProgram(t, "fusermount3", "fuse3")
 	}
 	home := t.TempDir()
 	harness.Shell(t, home, `mkdir -p dfs/bin dev && cp "$0"/dfs* dfs/bin && cp "$1/Makefile" dfs &&
 		chown -R "$2" . && chmod 755 . ..`, harness.Program(""), root(t), fmt.Sprint(who.uid))
 	if who.contained {
-		harness.Need(t, "/usr/bin/python3", "python3")
+		harness.NeedProgram(t, "/usr/bin/python3", "python3")
 	}
 	holder := exec.Command("unshare", "--mount", "sh", "-ec", `
 		mount -t tmpfs -o mode=755 none dev

@@ -64,7 +64,7 @@ func boot(t *testing.T, host harness.Host, names ...string) []machine {
 func bootWith(t *testing.T, host harness.Host, packages []string, names ...string) (all []machine) {
 	t.Helper()
 	harness.NeedFUSE(t)
-	harness.Need(t, "make", "make")
+	harness.NeedProgram(t, "make", "make")
 	debian := harness.DebianRoot(t, "fuse3", "mount", "systemd", "dbus", "libpam-systemd", "restic", "curl",
 		"libglib2.0-bin")
 	if len(packages) > 0 {
@@ -106,7 +106,7 @@ func layerWith(t *testing.T, debian string, packages []string) string {
 	install := `mkdir layer work root; mount -t overlay -o "lowerdir=$0,upperdir=layer,workdir=work" none root
 		chroot root env -u TMPDIR DEBIAN_FRONTEND=noninteractive sh -ec 'apt-get update -o Acquire::Languages=none
 			apt-get install -y --no-install-recommends ` + strings.Join(packages, " ") + "'"
-	return harness.Cached(t, "layer", debian+install, func(dir string) {
+	return harness.CachedDir(t, "layer", debian+install, func(dir string) {
 		harness.Shell(t, dir, `umask 022; unshare --mount sh -ec "$0" "$1"`, install, debian)
 	}) + "/layer"
 }

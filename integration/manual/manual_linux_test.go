@@ -98,7 +98,7 @@ func TestCommandsPageIsCurrent(t *testing.T) {
 func TestNamesOnPagesExist(t *testing.T) {
 	n := newNames(describe(t))
 	var source strings.Builder
-	files, err := rules.Tree(root(t))
+	files, err := rules.ParseTree(root(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -220,7 +220,7 @@ func anchors(p page) (all []string) {
 // The examples work on a real cluster as the pages show them.
 func TestExamples(t *testing.T) {
 	testenv.NeedAll(t, "runs the whole manual")
-	harness.Need(t, "python3", "python3")
+	harness.NeedProgram(t, "python3", "python3")
 	// Convert files after a second instead of a minute.
 	c := harness.Start(t, 3, harness.Options{Env: []string{"DFS_STRIPE_AFTER=2s"}})
 	for _, p := range pages(t) {

@@ -56,9 +56,9 @@ func rcloneWithS3(t *testing.T) string {
 func TestRclone(t *testing.T) {
 	testenv.NeedAll(t, "follows the how-tos for rclone")
 	for _, program := range []string{"rclone", "restic", "curl"} {
-		harness.Need(t, program, program)
+		harness.NeedProgram(t, program, program)
 	}
-	harness.Need(t, "pgrep", "procps")
+	harness.NeedProgram(t, "pgrep", "procps")
 	harness.Together(t)
 	howTo := pageNamed(t, "docs/serve.md")
 	peer := harness.Start(t, 1, harness.Options{}).Peer(1)

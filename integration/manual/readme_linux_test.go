@@ -49,7 +49,7 @@ func TestReadme(t *testing.T) {
 				}
 			}
 			if who.fuse != "" {
-				harness.Need(t, "inotifywait", "inotify-tools")
+				harness.NeedProgram(t, "inotifywait", "inotify-tools")
 				c.run(`inotifywait -t 60 -e create run/2/mnt &
 					while kill -0 $!; do mktemp -p run/1/mnt; sleep 0.5; done; wait $!`)
 			}

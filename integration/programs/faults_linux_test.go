@@ -140,7 +140,7 @@ func moveVote(h *home, _ *machine, lasts time.Duration) {
 		if out, code := server.Dfsd("stop"); code != 0 {
 			h.t.Fatalf("dfsd stop: %s", out)
 		}
-		server.Ended()
+		server.AwaitExit()
 		defer h.awaitPeers()
 		defer server.Up()
 		time.Sleep(lasts)

@@ -86,11 +86,11 @@ func needPrograms(t *testing.T) {
 		"initdb": "postgresql", "mariadb-install-db": "mariadb-server", "git": "git", "qemu-io": "qemu-utils",
 		"redis-server": "redis-server", "rsync": "rsync",
 	} {
-		harness.Need(t, program, pkg)
+		harness.NeedProgram(t, program, pkg)
 	}
 	for _, module := range []string{"lmdb", "plyvel"} {
 		if exec.Command(python, "-c", "import "+module).Run() != nil {
-			harness.Lacks(t, "Python's module "+module+" is missing: apt-get install python3-"+module)
+			harness.SkipOrFail(t, "Python's module "+module+" is missing: apt-get install python3-"+module)
 		}
 	}
 }

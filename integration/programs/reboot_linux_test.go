@@ -70,7 +70,7 @@ func (h *home) shutDown(m *machine) {
 	if code != 0 {
 		h.t.Errorf("dfsd stop on the %s ends with %d: %s", m.name, code, out)
 	}
-	m.Ended()
+	m.AwaitExit()
 	h.replug(m)
 }
 

@@ -34,7 +34,7 @@ func TestSyncedFoldersLoseNothing(t *testing.T) {
 	harness.NeedFUSE(t)
 	harness.NeedNet(t)
 	for program, pkg := range map[string]string{python: "python3", "git": "git", "vim": "vim"} {
-		harness.Need(t, program, pkg)
+		harness.NeedProgram(t, program, pkg)
 	}
 	if *release != "" {
 		t.Skip("synced folders run only with the present version")

@@ -14,7 +14,7 @@ func (h *home) watchAnew() {
 		if old != nil {
 			old.Close()
 		}
-		h.repeated = max(h.repeated, m.Repeated())
+		h.repeated = max(h.repeated, m.InotifyChanges())
 	}
 }
 

@@ -84,7 +84,7 @@ func tree(t *testing.T) []File {
 	if err != nil {
 		t.Fatal(err)
 	}
-	files, err := Tree(root)
+	files, err := ParseTree(root)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -44,8 +44,8 @@ func Root(dir string) (string, error) {
 	}
 }
 
-// Tree parses every Go file below root, except in dot directories, testdata, bin, dist and run.
-func Tree(root string) ([]File, error) {
+// ParseTree parses every Go file below root, except in dot directories, testdata, bin, dist and run.
+func ParseTree(root string) ([]File, error) {
 	var files []File
 	fset := token.NewFileSet()
 	err := filepath.WalkDir(root, func(p string, d fs.DirEntry, err error) error {
@@ -69,7 +69,7 @@ func Tree(root string) ([]File, error) {
 		if !strings.HasSuffix(rel, ".go") {
 			return nil
 		}
-		f, err := read(fset, p, rel)
+		f, err := parseFile(fset, p, rel)
 		if err != nil {
 			return err
 		}
@@ -79,7 +79,7 @@ func Tree(root string) ([]File, error) {
 	return files, err
 }
 
-func read(fset *token.FileSet, p, rel string) (File, error) {
+func parseFile(fset *token.FileSet, p, rel string) (File, error) {
 	src, err := os.ReadFile(p)
 	if err != nil {
 		return File{}, err

@@ -94,7 +94,7 @@ func TestUntestedPackagesAreFound(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		files, err := Tree(root)
+		files, err := ParseTree(root)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -22,8 +22,8 @@ import (
 //go:embed unnoticed.txt
 var unnoticed string
 
-// reasons returns why no test can notice a sync, by the names of sites.
-func reasons() map[string]string {
+// listedReasons returns why no test can notice a sync, by the names of sites.
+func listedReasons() map[string]string {
 	all := map[string]string{}
 	for line := range strings.Lines(unnoticed) {
 		if name, reason, ok := strings.Cut(strings.TrimSpace(line), " "); ok && name != "#" {
@@ -62,18 +62,18 @@ func run(only, homes string) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	tests, err := newTests(dir, files)
+	tests, err := newTestRunner(dir, files)
 	if err != nil {
 		return err
 	}
 
 	var tried, missed int
 	for _, s := range sites {
-		if reason, ok := reasons()[s.name]; ok {
+		if reason, ok := listedReasons()[s.name]; ok {
 			fmt.Printf("listed   %s: %s\n", s, reason)
 			continue
 		}
-		failed, err := tests.notice(s, homes)
+		failed, err := tests.findFailingTest(s, homes)
 		tried++
 		switch {
 		case err != nil:

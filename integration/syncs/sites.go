@@ -58,7 +58,7 @@ func unlessRemoved[F any](site string, sync F) F {
 
 // findSites returns the syncs of a build for Linux, and the files that give each of them a switch.
 func findSites(root string) (all []syncSite, files map[string][]byte, err error) {
-	tree, err := rules.Tree(root)
+	tree, err := rules.ParseTree(root)
 	if err != nil {
 		return nil, nil, err
 	}

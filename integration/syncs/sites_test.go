@@ -26,7 +26,7 @@ func TestListedSyncsExist(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name := range reasons() {
+	for name := range listedReasons() {
 		if !slices.ContainsFunc(sites, func(s syncSite) bool { return s.name == name }) {
 			t.Errorf("unnoticed.txt lists %s, which is no sync", name)
 		}

@@ -17,28 +17,28 @@ type testRunner struct {
 	sound map[string]bool // tests that have passed with all syncs
 }
 
-func newTests(dir string, files map[string][]byte) (*testRunner, error) {
+func newTestRunner(dir string, files map[string][]byte) (*testRunner, error) {
 	t := &testRunner{dir, map[string]bool{}}
 	replace := map[string]string{}
 	for name, source := range files {
-		replace[name] = t.at(name)
-		if err := os.WriteFile(t.at(name), source, 0o600); err != nil {
+		replace[name] = t.path(name)
+		if err := os.WriteFile(t.path(name), source, 0o600); err != nil {
 			return nil, err
 		}
 	}
 	overlay, _ := json.Marshal(map[string]any{"Replace": replace}) // plain data
-	return t, os.WriteFile(t.at("overlay"), overlay, 0o600)
+	return t, os.WriteFile(t.path("overlay"), overlay, 0o600)
 }
 
-func (t *testRunner) at(name string) string { return filepath.Join(t.dir, url.PathEscape(name)) }
+func (t *testRunner) path(name string) string { return filepath.Join(t.dir, url.PathEscape(name)) }
 
-// notice returns a test that needs a sync, or "". It tries the likely and cheap ones first.
-func (t *testRunner) notice(s syncSite, homes string) (failed string, err error) {
+// findFailingTest returns a test that needs a sync, or "". It tries the likely and cheap ones first.
+func (t *testRunner) findFailingTest(s syncSite, homes string) (failed string, err error) {
 	for _, try := range []struct{ pkg, pattern string }{
 		{s.dir, "^Test.*PowerCut"}, {s.dir, "^Test"}, {"integration/home", homes},
 	} {
 		if failed == "" && err == nil && try.pattern != "" {
-			failed, err = t.without(s, try.pkg, try.pattern)
+			failed, err = t.runWithoutSync(s, try.pkg, try.pattern)
 		}
 	}
 	return failed, err
@@ -47,11 +47,11 @@ func (t *testRunner) notice(s syncSite, homes string) (failed string, err error)
 // failure finds the name of a test that has failed, or has run out of time.
 var failure = regexp.MustCompile(`(?m)^(?:--- FAIL: |\trunning tests:\s+)(Test\w+)`)
 
-// without returns a test of a package that fails without a sync, and passes with it. It returns "" if all pass.
-func (t *testRunner) without(s syncSite, pkg, pattern string) (string, error) {
-	program := t.at(pkg + ".test")
+// runWithoutSync returns a test of a package that fails without a sync, and passes with it. It returns "" if all pass.
+func (t *testRunner) runWithoutSync(s syncSite, pkg, pattern string) (string, error) {
+	program := t.path(pkg + ".test")
 	if _, err := os.Stat(program); err != nil {
-		build := exec.Command("go", "test", "-c", "-vet=off", "-overlay", t.at("overlay"), "-o", program, "./"+pkg)
+		build := exec.Command("go", "test", "-c", "-vet=off", "-overlay", t.path("overlay"), "-o", program, "./"+pkg)
 		if out, err := build.CombinedOutput(); err != nil {
 			return "", fmt.Errorf("build the tests of %s: %w\n%s", pkg, err, out)
 		}

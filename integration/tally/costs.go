@@ -24,8 +24,8 @@ type timeReport struct {
 	tests  []namedDuration // time on the clock
 }
 
-// spend adds processor time to a stage.
-func (r *timeReport) spend(stage string, d time.Duration) {
+// addStageTime adds processor time to a stage.
+func (r *timeReport) addStageTime(stage string, d time.Duration) {
 	if i := slices.IndexFunc(r.stages, func(s namedDuration) bool { return s.name == stage }); i >= 0 {
 		r.stages[i].time += d
 	} else {
@@ -49,7 +49,7 @@ func (r *timeReport) print(out io.Writer) {
 		rest -= s.time
 	}
 	if rest > 0 {
-		r.spend("killed daemons, and all else on this machine", rest)
+		r.addStageTime("killed daemons, and all else on this machine", rest)
 	}
 	list(fmt.Sprintf("processor time in %s, with compiling:", time.Since(r.began).Round(time.Second)), r.stages)
 }

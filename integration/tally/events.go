@@ -22,7 +22,7 @@ type testEvent struct {
 	Elapsed     float64 // duration in seconds, when a test ends
 }
 
-func (e testEvent) took() time.Duration { return time.Duration(e.Elapsed * float64(time.Second)) }
+func (e testEvent) elapsed() time.Duration { return time.Duration(e.Elapsed * float64(time.Second)) }
 
 // testKey names a test of a package. The package itself has the test "".
 type testKey struct{ pkg, test string }
@@ -59,7 +59,7 @@ func (c *collector) read(r io.Reader) error {
 		if len(line) > 0 {
 			var e testEvent
 			if json.Unmarshal(line, &e) == nil && e.Action != "" {
-				c.take(e)
+				c.handleEvent(e)
 			} else {
 				fmt.Fprintf(c.t.out, "%s", line)
 			}
@@ -73,11 +73,11 @@ func (c *collector) read(r io.Reader) error {
 	}
 }
 
-func (c *collector) take(e testEvent) {
+func (c *collector) handleEvent(e testEvent) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.unfinished.see(e)
-	c.t.progress.see(e)
+	c.unfinished.observe(e)
+	c.t.progress.observe(e)
 	k := testKey{e.Package, e.Test}
 	switch e.Action {
 	case "run":
@@ -85,11 +85,11 @@ func (c *collector) take(e testEvent) {
 			c.parent[up] = true
 		}
 	case "output":
-		buffer(c.output, k).WriteString(e.Output)
+		bufferFor(c.output, k).WriteString(e.Output)
 	case "build-output":
-		buffer(c.builds, e.ImportPath).WriteString(e.Output)
+		bufferFor(c.builds, e.ImportPath).WriteString(e.Output)
 	case "pass", "fail", "skip":
-		c.end(k, e)
+		c.endTest(k, e)
 		c.t.ended(k)
 		if parentOf(k).test == "" {
 			c.t.judged(k, e.Action == "pass" && !c.broken[k] && !c.gaps[k])
@@ -97,8 +97,8 @@ func (c *collector) take(e testEvent) {
 	}
 }
 
-func (c *collector) end(k testKey, e testEvent) {
-	out := buffer(c.output, k).String()
+func (c *collector) endTest(k testKey, e testEvent) {
+	out := bufferFor(c.output, k).String()
 	delete(c.output, k)
 	if k.test == "" {
 		c.endPackage(k, e, out)
@@ -106,7 +106,7 @@ func (c *collector) end(k testKey, e testEvent) {
 	}
 
 	if parentOf(k).test == "" {
-		c.t.costs.tests = append(c.t.costs.tests, namedDuration{k.String(), e.took()})
+		c.t.costs.tests = append(c.t.costs.tests, namedDuration{k.String(), e.elapsed()})
 	}
 
 	failed := c.t.failed
@@ -116,7 +116,7 @@ func (c *collector) end(k testKey, e testEvent) {
 	case e.Action == "fail": // it may have logged the seed, or the logs of the cluster that its subtests share
 		fmt.Fprint(c.t.out, out)
 	case c.parent[k] && e.Action == "pass":
-		c.t.took(k.String(), e.took())
+		c.t.reportSlow(k.String(), e.elapsed())
 	case e.Action == "skip":
 		c.t.skip(k.String(), out)
 		top, _, _ := strings.Cut(k.test, "/")
@@ -124,7 +124,7 @@ func (c *collector) end(k testKey, e testEvent) {
 		c.gaps[testKey{pkg: k.pkg}] = true
 	default:
 		c.t.pass()
-		c.t.took(k.String(), e.took())
+		c.t.reportSlow(k.String(), e.elapsed())
 	}
 
 	if c.t.failed > failed { // in CI, also by a skip
@@ -161,7 +161,7 @@ func parentOf(k testKey) testKey {
 	return testKey{k.pkg, k.test[:max(i, 0)]}
 }
 
-func buffer[K comparable](m map[K]*bytes.Buffer, k K) *bytes.Buffer {
+func bufferFor[K comparable](m map[K]*bytes.Buffer, k K) *bytes.Buffer {
 	b := m[k]
 	if b == nil {
 		b = new(bytes.Buffer)

@@ -50,15 +50,15 @@ func buildFuzzers(ctx, tests context.Context, o options, r *resumeLog, dir strin
 		}
 		p.program = filepath.Join(dir, fmt.Sprint(i))
 		p.corpus = filepath.Join(strings.TrimSpace(string(cache)), "fuzz", p.pkg) // as `go test` has it
-		p.built = beside(ctx, tests, nil,
+		p.built = runBesideTests(ctx, tests, nil,
 			"go", "test", "-c", "-vet=off", "-fuzz", ".", "-ldflags=-w", "-o", p.program, p.pkg)
 	}
 	return packages, nil
 }
 
-// fuzz runs every target for o.fuzz, and counts each as a test. A target uses one processor, so several packages run at
-// the same time. Tests that measure times must have ended.
-func fuzz(ctx context.Context, t *runTotals, o options, passed *resumeLog, packages []*fuzzPackage) {
+// runFuzzers runs every target for o.fuzz, and counts each as a test. A target uses one processor, so several packages
+// run at the same time. Tests that measure times must have ended.
+func runFuzzers(ctx context.Context, t *runTotals, o options, passed *resumeLog, packages []*fuzzPackage) {
 	slots := make(chan struct{}, runtime.NumCPU())
 	for _, p := range packages {
 		go func() {
@@ -72,12 +72,12 @@ func fuzz(ctx context.Context, t *runTotals, o options, passed *resumeLog, packa
 	}
 
 	for _, p := range packages {
-		t.costs.spend("fuzzing", p.built.spent)
+		t.costs.addStageTime("fuzzing", p.built.spent)
 		for _, name := range p.targets {
 			k := testKey{p.pkg, name}
 			r := <-p.results
-			t.costs.spend("fuzzing", r.spent)
-			if r.err != nil && !onlyTimeIsUp(r.out) {
+			t.costs.addStageTime("fuzzing", r.spent)
+			if r.err != nil && !failedOnDeadline(r.out) {
 				t.fail("fuzz "+k.String(), string(r.out)+r.err.Error()+"\n")
 				continue
 			}
@@ -106,10 +106,10 @@ func (p *fuzzPackage) run(ctx context.Context, o options) {
 	}
 }
 
-// onlyTimeIsUp reports whether a fuzz run failed only because its time ended. Go's fuzzing sometimes reports its own
-// deadline as a failure, because it compares it with the error of a child context that is not cancelled yet
+// failedOnDeadline reports whether a fuzz run failed only because its time ended. Go's fuzzing sometimes reports its
+// own deadline as a failure, because it compares it with the error of a child context that is not cancelled yet
 // (golang/go#75804). The output then has this one line. A real finding also names the input, a panic or an error.
-func onlyTimeIsUp(out []byte) bool {
+func failedOnDeadline(out []byte) bool {
 	_, verdict, failed := bytes.Cut(out, []byte("--- FAIL: Fuzz"))
 	lines := strings.Split(strings.TrimSpace(string(verdict)), "\n")
 	return failed && len(lines) == 3 && strings.TrimSpace(lines[1]) == context.DeadlineExceeded.Error() &&

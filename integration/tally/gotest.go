@@ -32,11 +32,11 @@ var oneThread = []string{"dfs/fs/coherence/sim", "dfs/fs/writeback/sim"}
 // oneThreadTests matches such simulators in other packages.
 const oneThreadTests = "TestSimulation.*"
 
-// cached reports whether Go may repeat the results of unchanged packages from its cache.
-func cached(o options) bool { return !testenv.All() && !o.ci && os.Getenv("DFS_SEED") == "" }
+// mayUseCache reports whether Go may repeat the results of unchanged packages from its cache.
+func mayUseCache(o options) bool { return !testenv.All() && !o.ci && os.Getenv("DFS_SEED") == "" }
 
-// split returns the packages that match the patterns, in groups that run one after the other.
-func split(ctx context.Context, o options) [][]string {
+// groupPackages returns the packages that match the patterns, in groups that run one after the other.
+func groupPackages(ctx context.Context, o options) [][]string {
 	out, err := command(ctx, "go", append([]string{"list"}, o.packages...)...).Output()
 	if err != nil {
 		return [][]string{o.packages} // go test reports the error
@@ -44,7 +44,7 @@ func split(ctx context.Context, o options) [][]string {
 	light, last := []string{}, []string{}
 	for _, p := range strings.Fields(string(out)) {
 		switch {
-		case p == heavy, cached(o) && buildsPrograms(p):
+		case p == heavy, mayUseCache(o) && buildsPrograms(p):
 			last = append(last, p)
 		case p == longest:
 			light = slices.Insert(light, 0, p)
@@ -65,10 +65,10 @@ func split(ctx context.Context, o options) [][]string {
 // time. Without them and without garbage collection, the tools take a sixth less. Their results are the same.
 const leanTools = "env GOMAXPROCS=1 GOGC=off GOMEMLIMIT=768MiB"
 
-// test runs the tests of some packages with additional environment variables.
-func test(ctx context.Context, t *runTotals, o options, packages []string, env ...string) {
+// runTests runs the tests of some packages with additional environment variables.
+func runTests(ctx context.Context, t *runTotals, o options, packages []string, env ...string) {
 	args := []string{"test", "-json", "-vet=off", "-timeout", o.timeout.String()}
-	if !cached(o) || o.stress > 0 || slices.ContainsFunc(packages, buildsPrograms) {
+	if !mayUseCache(o) || o.stress > 0 || slices.ContainsFunc(packages, buildsPrograms) {
 		args = append(args, "-count=1")
 	}
 	if runtime.GOOS != "windows" {
@@ -126,7 +126,7 @@ func test(ctx context.Context, t *runTotals, o options, packages []string, env .
 	if slices.Contains(packages, heavy) {
 		stage = "tests of whole clusters"
 	}
-	t.costs.spend(stage, processorTime(cmd))
+	t.costs.addStageTime(stage, processorTime(cmd))
 	if readErr != nil {
 		t.fail("go test", readErr.Error()+"\n")
 	} else if err != nil && t.failed == failed {

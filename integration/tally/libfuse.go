@@ -18,8 +18,8 @@ const (
 
 var libfuseEnv = []string{"CGO_ENABLED=1"}
 
-// wantLibfuse returns what is missing for that build, or "". cgofuse expects the header at exactly this path.
-func wantLibfuse() string {
+// missingForLibfuse returns what is missing for that build, or "". cgofuse expects the header at exactly this path.
+func missingForLibfuse() string {
 	_, noCompiler := exec.LookPath("gcc")
 	_, noHeader := os.Stat("/usr/include/fuse3/fuse.h")
 	if noCompiler != nil || noHeader != nil {
@@ -38,14 +38,14 @@ func testLibfuse(ctx context.Context, t *runTotals, o options, r *resumeLog, pac
 		t.skip(windowsFront+" through libfuse", "needs a second build: "+testenv.ForAll)
 		return
 	}
-	if missing := wantLibfuse(); missing != "" {
+	if missing := missingForLibfuse(); missing != "" {
 		t.skip(windowsFront+" through libfuse", missing)
 		return
 	}
 	o.run = libfuseTests
 	t.progress.expect(1)
 	failed := t.failed
-	test(ctx, t, o, []string{"-tags", libfuseTag, windowsFront}, libfuseEnv...)
+	runTests(ctx, t, o, []string{"-tags", libfuseTag, windowsFront}, libfuseEnv...)
 	if t.failed == failed {
 		r.add(step)
 	}

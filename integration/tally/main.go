@@ -79,7 +79,7 @@ func main() {
 		o.stuck = 0
 	}
 
-	buildAlike(o)
+	setBuildFlags(o)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	os.Exit(run(ctx, o))
@@ -99,7 +99,7 @@ func run(ctx context.Context, o options) int {
 	case o.stress > 0:
 		runStressed(ctx, t, o)
 	case o.repeat > 0:
-		repeat(ctx, t, o)
+		repeatTests(ctx, t, o)
 	default:
 		runAll(ctx, t, o)
 	}
@@ -137,8 +137,8 @@ func runAll(ctx context.Context, t *runTotals, o options) {
 	}
 	defer os.RemoveAll(programs)
 
-	groups := split(ctx, o)
-	r, err := openRecord(ctx, t, o, slices.Concat(groups...))
+	groups := groupPackages(ctx, o)
+	r, err := openResumeLog(ctx, t, o, slices.Concat(groups...))
 	if err != nil {
 		t.fail("resume", err.Error()+"\n")
 		return
@@ -151,7 +151,7 @@ func runAll(ctx context.Context, t *runTotals, o options) {
 	tests, endTests := context.WithCancel(ctx)
 	startChecks := sync.OnceFunc(func() {
 		if o.check {
-			meanwhile.Go(func() { checks = check(ctx, tests, r) })
+			meanwhile.Go(func() { checks = runStaticChecks(ctx, tests, r) })
 		}
 		if o.fuzz > 0 {
 			meanwhile.Go(func() { targets, err = buildFuzzers(ctx, tests, o, r, programs) })
@@ -188,7 +188,7 @@ func runAll(ctx context.Context, t *runTotals, o options) {
 		t.fail("fuzz targets", err.Error()+"\n")
 	}
 
-	fuzz(ctx, t, o, r, targets)
+	runFuzzers(ctx, t, o, r, targets)
 	if ctx.Err() != nil {
 		t.fail("interrupted", "")
 		return
@@ -196,19 +196,19 @@ func runAll(ctx context.Context, t *runTotals, o options) {
 	t.failMissing(o.listed, ended)
 }
 
-// buildAlike makes tests and checks compile packages with the flags of make build. Then the build cache serves all of
-// them from one compilation, which is faster without data for debuggers.
-func buildAlike(o options) {
+// setBuildFlags makes tests and checks compile packages with the flags of make build. Then the build cache serves all
+// of them from one compilation, which is faster without data for debuggers.
+func setBuildFlags(o options) {
 	os.Setenv("GOFLAGS", strings.TrimSpace(os.Getenv("GOFLAGS")+" -trimpath -gcflags=all=-dwarf=false"))
 	if !o.race { // the race detector needs cgo
 		os.Setenv("CGO_ENABLED", "0")
 	}
 }
 
-// lessCollection returns the environment that makes tests collect garbage less often. Most tests have small heaps, and
+// lowGCEnv returns the environment that makes tests collect garbage less often. Most tests have small heaps, and
 // then take a quarter less processor time. Daemons of whole clusters keep their own settings, and the race detector and
 // long tests need their memory.
-func lessCollection(o options, packages []string) []string {
+func lowGCEnv(o options, packages []string) []string {
 	if o.race || slices.Contains(packages, heavy) || testenv.Soak() || os.Getenv("GOGC") != "" {
 		return nil
 	}
@@ -238,11 +238,11 @@ func newTotals(out io.Writer, ci bool) *runTotals {
 
 func (t *runTotals) pass() {
 	t.passed++
-	t.progress.counted(t.passed+t.failed, t.failed)
+	t.progress.setCounts(t.passed+t.failed, t.failed)
 }
 
-// took prints a slow test that has passed.
-func (t *runTotals) took(name string, d time.Duration) {
+// reportSlow prints a slow test that has passed.
+func (t *runTotals) reportSlow(name string, d time.Duration) {
 	if t.slow > 0 && d > t.slow {
 		fmt.Fprintf(t.out, "passed %s %s\n", name, d.Round(time.Second))
 	}
@@ -250,18 +250,18 @@ func (t *runTotals) took(name string, d time.Duration) {
 
 func (t *runTotals) fail(name, output string) {
 	t.failed++
-	t.progress.counted(t.passed+t.failed, t.failed)
+	t.progress.setCounts(t.passed+t.failed, t.failed)
 	t.failures = append(t.failures, name)
-	t.causes = append(t.causes, cause(output))
+	t.causes = append(t.causes, failureCause(output))
 	fmt.Fprintf(t.out, "FAIL %s\n%s", name, output)
 }
 
 // message matches the first line of a test's message, of a panic, or of the watchdog's verdict.
 var message = regexp.MustCompile(`(?m)^( +\w+\.go:\d+|panic|stuck): .*$`)
 
-// cause returns the last messages in the output of a failed test. The end of a run repeats them, because CI services
-// often show only that.
-func cause(output string) (lines string) {
+// failureCause returns the last messages in the output of a failed test. The end of a run repeats them, because CI
+// services often show only that.
+func failureCause(output string) (lines string) {
 	isLog := func(m string) bool { return strings.Contains(m, ": log of ") }
 	all := slices.DeleteFunc(message.FindAllString(output, -1), isLog)
 	for _, m := range all[max(0, len(all)-3):] {

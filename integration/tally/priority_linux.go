@@ -7,9 +7,9 @@ import (
 	"syscall"
 )
 
-// startLast starts a command that gets the processors only when no test wants them. Linux divides processor time among
-// sessions first, and every daemon has its own. So the command needs a session with a low priority, too.
-func startLast(cmd *exec.Cmd) error {
+// startLowPriority starts a command that gets the processors only when no test wants them. Linux divides processor time
+// among sessions first, and every daemon has its own. So the command needs a session with a low priority, too.
+func startLowPriority(cmd *exec.Cmd) error {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGINT) } // Ctrl-C does not reach it
 	if err := cmd.Start(); err != nil {

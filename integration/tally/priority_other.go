@@ -4,4 +4,4 @@ package main
 
 import "os/exec"
 
-func startLast(cmd *exec.Cmd) error { return cmd.Start() }
+func startLowPriority(cmd *exec.Cmd) error { return cmd.Start() }

@@ -102,7 +102,7 @@ func (p *progressDisplay) line() string {
 	return text
 }
 
-func (p *progressDisplay) change(f func()) {
+func (p *progressDisplay) update(f func()) {
 	if p != nil {
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -112,32 +112,32 @@ func (p *progressDisplay) change(f func()) {
 
 // expect announces more packages.
 func (p *progressDisplay) expect(n int) {
-	p.change(func() { p.packages, p.left = p.packages+n, p.left+n })
+	p.update(func() { p.packages, p.left = p.packages+n, p.left+n })
 }
 
-// counted sets the number of results so far.
-func (p *progressDisplay) counted(tests, failed int) {
-	p.change(func() { p.tests, p.failed = tests, failed })
+// setCounts sets the number of results so far.
+func (p *progressDisplay) setCounts(tests, failed int) {
+	p.update(func() { p.tests, p.failed = tests, failed })
 }
 
 // begin notes that a test, check or fuzz target runs.
-func (p *progressDisplay) begin(name string) { p.change(func() { p.running[name] = time.Now() }) }
+func (p *progressDisplay) begin(name string) { p.update(func() { p.running[name] = time.Now() }) }
 
-func (p *progressDisplay) end(name string) { p.change(func() { delete(p.running, name) }) }
+func (p *progressDisplay) end(name string) { p.update(func() { delete(p.running, name) }) }
 
-// see follows the events of `go test`.
-func (p *progressDisplay) see(e testEvent) {
+// observe follows the events of `go test`.
+func (p *progressDisplay) observe(e testEvent) {
 	name := testKey{e.Package, e.Test}.String()
 	ended := e.Action == "pass" || e.Action == "fail" || e.Action == "skip"
 	switch {
 	case p == nil, strings.Contains(e.Test, "/"):
 	case e.Test == "" && ended:
-		p.change(func() {
+		p.update(func() {
 			p.left--
 			maps.DeleteFunc(p.running, func(test string, _ time.Time) bool { return strings.HasPrefix(test, name+".") })
 		})
-		if e.Action == "pass" && e.took() > slowPackage {
-			fmt.Fprintf(p, "ok   %s %s\n", name, e.took().Round(time.Second))
+		if e.Action == "pass" && e.elapsed() > slowPackage {
+			fmt.Fprintf(p, "ok   %s %s\n", name, e.elapsed().Round(time.Second))
 		}
 	case e.Action == "run", e.Action == "cont":
 		p.begin(name)

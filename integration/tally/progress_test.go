@@ -30,11 +30,11 @@ func watch(t *testing.T, terminal bool, hangs time.Duration) string {
 			{Action: "run", Package: "dfs/b", Test: "TestHangs"},
 			{Action: "run", Package: "dfs/b", Test: "TestHangs/x"},
 		} {
-			c.take(e)
+			c.handleEvent(e)
 		}
 		time.Sleep(hangs)
 		synctest.Wait()
-		c.take(testEvent{Action: "fail", Package: "dfs/b", Test: "TestHangs/x"})
+		c.handleEvent(testEvent{Action: "fail", Package: "dfs/b", Test: "TestHangs/x"})
 		stop()
 		synctest.Wait()
 		n.print()

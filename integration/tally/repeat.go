@@ -32,9 +32,9 @@ type repeatedTest struct {
 	spent       time.Duration // processor time
 }
 
-// repeat runs the tests on fake clocks again and again, until they have used o.repeat of processor time. All get the
-// same share, so the shortest run most often. A test counts once, and is not repeated after a failure.
-func repeat(ctx context.Context, t *runTotals, o options) {
+// repeatTests runs the tests on fake clocks again and again, until they have used o.repeat of processor time. All get
+// the same share, so the shortest run most often. A test counts once, and is not repeated after a failure.
+func repeatTests(ctx context.Context, t *runTotals, o options) {
 	dir, err := os.MkdirTemp("", "dfs-repeat-")
 	if err != nil {
 		t.fail("directory for test programs", err.Error()+"\n")
@@ -54,7 +54,7 @@ func repeat(ctx context.Context, t *runTotals, o options) {
 		}
 		runs += count
 		spent += r.spent
-		t.costs.spend("repetitions", r.spent)
+		t.costs.addStageTime("repetitions", r.spent)
 		if spent%time.Minute < r.spent || spent >= o.repeat {
 			fmt.Fprintf(t.out, "%d runs in %v of processor time\n", runs, spent.Round(time.Second))
 		}
@@ -90,7 +90,7 @@ func findOnFakeClocks(ctx context.Context, t *runTotals, o options, dir string) 
 		for _, name := range p.tests {
 			test := &repeatedTest{testProgram: p, name: name}
 			r := test.run(ctx, t, o, 1)
-			t.costs.spend("first runs", r.spent)
+			t.costs.addStageTime("first runs", r.spent)
 			if r.err == nil && bytes.Contains(r.out, []byte(" "+clocktest.Attr+" ")) {
 				found = append(found, test)
 			}
@@ -126,7 +126,7 @@ func (r *repeatedTest) run(ctx context.Context, t *runTotals, o options, count i
 		"-test.count", strconv.Itoa(count), "-test.cpu", threads, "-test.v="+strconv.FormatBool(r.turns == 0),
 		"-test.failfast", "-test.timeout", cmp.Or(o.stuck, o.timeout).String())
 	cmd.Dir = r.dir
-	cmd.Env = append(os.Environ(), lessCollection(o, nil)...)
+	cmd.Env = append(os.Environ(), lowGCEnv(o, nil)...)
 	out, err := cmd.CombinedOutput()
 	if err != nil && ctx.Err() == nil {
 		t.fail(name, fmt.Sprintf("%s%v with -cpu %s, after at least %d passes\n", out, err, threads, r.runs))

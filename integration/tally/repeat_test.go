@@ -15,7 +15,7 @@ func TestRepetitionFindsRareFailures(t *testing.T) {
 		func TestFakeClock(t *testing.T) { clocktest.Run(t); TestRealClock(t) }`)
 	var out strings.Builder
 	n := newTotals(&out, false)
-	repeat(t.Context(), n, m.options)
+	repeatTests(t.Context(), n, m.options)
 	if !slices.Equal(n.failures, []string{"m/a.TestFakeClock"}) {
 		t.Errorf("failed: %v\n%s", n.failures, &out)
 	}

@@ -24,8 +24,8 @@ type resumeLog struct {
 // stepKey names a static check or a fuzz target.
 func stepKey(name string) testKey { return testKey{"step", name} }
 
-// openRecord reads the file o.resume. It returns nil if this run keeps no record.
-func openRecord(ctx context.Context, t *runTotals, o options, packages []string) (*resumeLog, error) {
+// openResumeLog reads the file o.resume. It returns nil if this run keeps no record.
+func openResumeLog(ctx context.Context, t *runTotals, o options, packages []string) (*resumeLog, error) {
 	if o.resume == "" || o.run != "" {
 		return nil, nil
 	}
@@ -141,14 +141,14 @@ func testRemaining(ctx context.Context, t *runTotals, o options, r *resumeLog, p
 		case ctx.Err() != nil:
 			return
 		case r.has(testKey{pkg: pkg}):
-			t.progress.see(testEvent{Action: "skip", Package: pkg})
+			t.progress.observe(testEvent{Action: "skip", Package: pkg})
 		case o.byPackage, len(alone.omit) > 0: // other packages may have tests with the same names
-			test(ctx, t, alone, []string{pkg}, lessCollection(o, packages)...)
+			runTests(ctx, t, alone, []string{pkg}, lowGCEnv(o, packages)...)
 		default:
 			together = append(together, pkg)
 		}
 	}
 	if len(together) > 0 {
-		test(ctx, t, o, together, lessCollection(o, packages)...)
+		runTests(ctx, t, o, together, lowGCEnv(o, packages)...)
 	}
 }

@@ -17,8 +17,8 @@ var acceptedSkips string
 // skippedTest is a test that did not run to its end.
 type skippedTest struct{ name, why string }
 
-// accepted reports whether CI accepts the skip.
-func (s skippedTest) accepted() bool {
+// isAccepted reports whether CI accepts the skip.
+func (s skippedTest) isAccepted() bool {
 	if !testenv.All() && strings.HasSuffix(s.why, testenv.ForAll) {
 		return true
 	}
@@ -33,8 +33,8 @@ func (s skippedTest) accepted() bool {
 
 var logged = regexp.MustCompile(`(?m)^\s+\S+\.go:\d+: (.*)$`)
 
-// reason returns the message of a skip, which is the last that the test has logged.
-func reason(output string) string {
+// skipReason returns the message of a skip, which is the last that the test has logged.
+func skipReason(output string) string {
 	if all := logged.FindAllStringSubmatch(output, -1); all != nil {
 		return all[len(all)-1][1]
 	}
@@ -42,8 +42,8 @@ func reason(output string) string {
 }
 
 func (t *runTotals) skip(name, output string) {
-	s := skippedTest{name, reason(output)}
-	if t.ci && !s.accepted() {
+	s := skippedTest{name, skipReason(output)}
+	if t.ci && !s.isAccepted() {
 		t.fail(name+": skipped for a reason that integration/tally/skips.txt does not list", output)
 		return
 	}

@@ -23,10 +23,10 @@ var steps = []staticCheck{
 	{name: "gofmt", silent: true, args: []string{"gofmt", "-l", "."}},
 	{name: "vet linux", args: []string{"go", "vet", "./..."}},
 	{name: "vet windows", env: []string{"GOOS=windows", "CGO_ENABLED=0"}, args: []string{"go", "vet", "./..."}},
-	{name: "vet libfuse", env: libfuseEnv, wants: wantLibfuse,
+	{name: "vet libfuse", env: libfuseEnv, wants: missingForLibfuse,
 		args: []string{"go", "vet", "-tags", libfuseTag, windowsFront}},
 	{name: "staticcheck", args: []string{"go", "tool", "staticcheck", "./..."}},
-	{name: "staticcheck libfuse", env: libfuseEnv, wants: wantLibfuse,
+	{name: "staticcheck libfuse", env: libfuseEnv, wants: missingForLibfuse,
 		args: []string{"go", "tool", "staticcheck", "-tags", libfuseTag, windowsFront}},
 }
 
@@ -37,8 +37,8 @@ type checkOutcome struct {
 	missing string // the step was skipped for want of this
 }
 
-// check runs the steps that the record lacks.
-func check(ctx, tests context.Context, r *resumeLog) (all []checkOutcome) {
+// runStaticChecks runs the steps that the record lacks.
+func runStaticChecks(ctx, tests context.Context, r *resumeLog) (all []checkOutcome) {
 	for _, s := range steps {
 		if r.has(stepKey(s.name)) {
 			continue
@@ -48,7 +48,7 @@ func check(ctx, tests context.Context, r *resumeLog) (all []checkOutcome) {
 			c.missing = s.wants()
 		}
 		if c.missing == "" {
-			c.commandResult = beside(ctx, tests, s.env, s.args...)
+			c.commandResult = runBesideTests(ctx, tests, s.env, s.args...)
 		}
 		all = append(all, c)
 	}
@@ -56,7 +56,7 @@ func check(ctx, tests context.Context, r *resumeLog) (all []checkOutcome) {
 }
 
 func (c checkOutcome) count(t *runTotals, r *resumeLog) {
-	t.costs.spend(c.name, c.spent)
+	t.costs.addStageTime(c.name, c.spent)
 	switch {
 	case c.missing != "":
 		t.skip(c.name, c.missing)
@@ -72,10 +72,10 @@ func (c checkOutcome) count(t *runTotals, r *resumeLog) {
 // toolEnv makes compilers and checkers collect garbage less often, within a laptop's memory.
 var toolEnv = []string{"GOGC=600", "GOMEMLIMIT=3GiB"}
 
-// beside runs a command with the lowest priority until tests ends, so that the tests keep their times. If it has not
-// ended by then, it starts again with the usual priority: on a busy machine it would never end, and only root could
-// raise its priority. Go's build cache keeps the work that was done.
-func beside(ctx, tests context.Context, env []string, args ...string) commandResult {
+// runBesideTests runs a command with the lowest priority until tests ends, so that the tests keep their times. If it
+// has not ended by then, it starts again with the usual priority: on a busy machine it would never end, and only root
+// could raise its priority. Go's build cache keeps the work that was done.
+func runBesideTests(ctx, tests context.Context, env []string, args ...string) commandResult {
 	var spent time.Duration
 	run := func(ctx context.Context, start func(*exec.Cmd) error) commandResult {
 		var out bytes.Buffer
@@ -90,7 +90,7 @@ func beside(ctx, tests context.Context, env []string, args ...string) commandRes
 		spent += processorTime(cmd)
 		return commandResult{out.Bytes(), err, spent}
 	}
-	if r := run(tests, startLast); r.err == nil || tests.Err() == nil {
+	if r := run(tests, startLowPriority); r.err == nil || tests.Err() == nil {
 		return r
 	}
 	return run(ctx, (*exec.Cmd).Start)

@@ -25,7 +25,7 @@ func TestCheckStartsAgainAfterTheTests(t *testing.T) {
 	}()
 	const script = `read -r pid _ _ _ _ session _ </proc/$$/stat
 		if [ $session = $pid ]; then : >"$0"; while :; do sleep 1; done; fi; echo again`
-	r := beside(t.Context(), tests, nil, "sh", "-c", script, fifo)
+	r := runBesideTests(t.Context(), tests, nil, "sh", "-c", script, fifo)
 	if r.err != nil || string(r.out) != "again\n" {
 		t.Errorf("%q, %v", r.out, r.err)
 	}

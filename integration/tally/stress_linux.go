@@ -36,16 +36,16 @@ func stress(ctx context.Context) error {
 		})
 	}
 	for clock.Sleep(ctx, rand.N(betweenMax)) {
-		resume := pauseBelow(os.Getpid())
+		resume := pauseDescendants(os.Getpid())
 		clock.Sleep(ctx, rand.N(pauseMax))
 		resume()
 	}
 	return nil
 }
 
-// pauseBelow stops the descendants of a process. Those that a test has stopped must stay so. Therefore parents stop
-// first and continue last, and cannot signal their children in between.
-func pauseBelow(root int) (resume func()) {
+// pauseDescendants stops the descendants of a process. Those that a test has stopped must stay so. Therefore parents
+// stop first and continue last, and cannot signal their children in between.
+func pauseDescendants(root int) (resume func()) {
 	children := childrenByParent()
 	var paused []int
 	for queue := children[root]; len(queue) > 0; queue = append(queue[1:], children[queue[0]]...) {

@@ -35,7 +35,7 @@ func TestPauseLeavesStoppedProcessesStopped(t *testing.T) {
 	syscall.Kill(frozen, syscall.SIGSTOP)
 	await(frozen, true)
 
-	resume := pauseBelow(family.Process.Pid)
+	resume := pauseDescendants(family.Process.Pid)
 	await(grandchild, true)
 	resume()
 	await(grandchild, false)

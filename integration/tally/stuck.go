@@ -25,8 +25,8 @@ type runningTest struct {
 	paused bool          // it waits for its turn
 }
 
-// see follows the events of `go test`. Output is no progress, because a stuck test may go on logging.
-func (t runningTests) see(e testEvent) {
+// observe follows the events of `go test`. Output is no progress, because a stuck test may go on logging.
+func (t runningTests) observe(e testEvent) {
 	k := testKey{e.Package, e.Test}
 	switch e.Action {
 	case "start", "run", "cont", "pause":
@@ -77,7 +77,7 @@ type watchdog struct {
 // suspended run does not count.
 func (w watchdog) run(ctx context.Context, c *collector) {
 	for w.limit > 0 && clock.Sleep(ctx, watchEvery) {
-		stuck, overdue := c.age(w.limit)
+		stuck, overdue := c.advanceAges(w.limit)
 		for _, pkg := range stuck {
 			w.quit(pkg)
 		}
@@ -88,9 +88,9 @@ func (w watchdog) run(ctx context.Context, c *collector) {
 	}
 }
 
-// age adds a tick to the working tests, fails those that reach the limit, and returns their packages. A test is overdue
-// if it is still there after quitGrace.
-func (c *collector) age(limit time.Duration) (stuck []string, overdue bool) {
+// advanceAges adds a tick to the working tests, fails those that reach the limit, and returns their packages. A test is
+// overdue if it is still there after quitGrace.
+func (c *collector) advanceAges(limit time.Duration) (stuck []string, overdue bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for k, b := range c.unfinished.working() {

@@ -34,7 +34,7 @@ func TestOnlyStuckTestsFail(t *testing.T) {
 						continue
 					}
 					action, test, _ := strings.Cut(step, " ")
-					events.take(testEvent{Action: action, Package: "p", Test: test})
+					events.handleEvent(testEvent{Action: action, Package: "p", Test: test})
 				}
 			}()
 			deeds := ""

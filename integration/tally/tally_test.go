@@ -169,8 +169,8 @@ func TestCostsArePrinted(t *testing.T) {
 {"Action":"pass","Package":"p","Test":"TestA","Elapsed":2}
 {"Action":"pass","Package":"p","Test":"TestB","Elapsed":7}
 `)
-	n.costs.spend("vet", time.Second)
-	n.costs.spend("vet", 3*time.Second)
+	n.costs.addStageTime("vet", time.Second)
+	n.costs.addStageTime("vet", 3*time.Second)
 	var out strings.Builder
 	n.costs.print(&out)
 	for _, want := range []string{"7 s  p.TestB\n      2 s  p.TestA\n", "4 s  vet\n"} {
@@ -234,7 +234,7 @@ func TestFuzzRunThatOnlyReachedItsEnd(t *testing.T) {
 		"nothing was said":      {"", false},
 		"the tests' own limits": {"panic: test timed out after 10m0s\n" + end, false},
 	} {
-		if got := onlyTimeIsUp([]byte(c.out)); got != c.want {
+		if got := failedOnDeadline([]byte(c.out)); got != c.want {
 			t.Errorf("%s: got %v", name, got)
 		}
 	}
@@ -242,7 +242,7 @@ func TestFuzzRunThatOnlyReachedItsEnd(t *testing.T) {
 
 func TestCauseLeavesOutLogs(t *testing.T) {
 	const want = "    a_test.go:7: 622 bytes\n"
-	if got := cause("=== RUN   TestA\n" + want + "    b.go:9: log of peer 1:\n        started\n"); got != want {
+	if got := failureCause("=== RUN   TestA\n" + want + "    b.go:9: log of peer 1:\n        started\n"); got != want {
 		t.Errorf("%q", got)
 	}
 }

@@ -135,7 +135,7 @@ func (x *trio) servesDashboard() {
 	x.check(err)
 	x.t.Run("page", func(t *testing.T) { // without a browser, only this part is skipped
 		b := browser.Open(t)
-		b.Go(strings.TrimSpace(link))
+		b.Navigate(strings.TrimSpace(link))
 		b.Wait("three living peers", `document.querySelectorAll('main .dot.alive').length === 3 &&
 			document.querySelector('main').textContent.includes('is healthy')`)
 	})

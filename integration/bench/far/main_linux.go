@@ -117,7 +117,7 @@ func (c *cluster) add(ctx context.Context, i int) error {
 	started := make(chan error)
 	c.running.Go(func() {
 		runtime.LockOSThread() // never unlocked: this thread stays in the peer's namespace, and ends after the peer
-		err := c.net.plug(i)
+		err := c.net.attachMachine(i)
 		if err == nil {
 			_ = unix.Setpriority(unix.PRIO_PROCESS, 0, peerNice) // the peer inherits it
 			err = cmd.Start()
@@ -132,14 +132,14 @@ func (c *cluster) add(ctx context.Context, i int) error {
 	}
 
 	c.started = append(c.started, cmd.Process)
-	if err := c.serves(ctx, i); err != nil {
+	if err := c.awaitReady(ctx, i); err != nil {
 		return fmt.Errorf("peer %d does not serve, see %s: %w", i, c.path(i, "log"), err)
 	}
 	return nil
 }
 
-// serves waits until peer i has made its control socket, and then until it serves.
-func (c *cluster) serves(ctx context.Context, i int) error {
+// awaitReady waits until peer i has made its control socket, and then until it serves.
+func (c *cluster) awaitReady(ctx context.Context, i int) error {
 	ctx, cancel := context.WithTimeout(ctx, readyWithin)
 	defer cancel()
 	again := time.NewTicker(50 * time.Millisecond)

@@ -37,9 +37,9 @@ func newRouter(delay time.Duration) *router {
 // address returns the address of machine i.
 func address(i int) string { return fmt.Sprintf("10.9.0.%d", i) }
 
-// plug moves the current thread to a new network namespace, which becomes machine i of the router's network. Processes
-// that the thread starts are on that machine. The router serves it until this process ends.
-func (r *router) plug(i int) error {
+// attachMachine moves the current thread to a new network namespace, which becomes machine i of the router's network.
+// Processes that the thread starts are on that machine. The router serves it until this process ends.
+func (r *router) attachMachine(i int) error {
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 		return fmt.Errorf("create a network namespace: %w", err)
 	}
@@ -79,7 +79,7 @@ func (r *router) plug(i int) error {
 // receive takes packets from a machine and queues them for their destinations. A full queue drops them, as a switch
 // does.
 func (r *router) receive(fd int) {
-	precise()
+	usePreciseTimers()
 	buf := make([]byte, packetMax)
 	for {
 		n, err := unix.Read(fd, buf)
@@ -108,7 +108,7 @@ func (r *router) receive(fd int) {
 
 // deliver writes packets to a machine when they are due.
 func deliver(fd int, port <-chan packet) {
-	precise()
+	usePreciseTimers()
 	for p := range port {
 		for wait := p.due - monotonic(); wait > 0; wait = p.due - monotonic() { // signals interrupt the sleep
 			ts := unix.NsecToTimespec(int64(wait))
@@ -118,9 +118,9 @@ func deliver(fd int, port <-chan packet) {
 	}
 }
 
-// precise gives the goroutine a thread of its own that the kernel wakes at the right time, also on a busy machine. Go's
-// timers may be a millisecond late.
-func precise() {
+// usePreciseTimers gives the goroutine a thread of its own that the kernel wakes at the right time, also on a busy
+// machine. Go's timers may be a millisecond late.
+func usePreciseTimers() {
 	runtime.LockOSThread()
 	_ = unix.Setpriority(unix.PRIO_PROCESS, 0, -20) // of this thread only
 	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, 1, 0, 0, 0)

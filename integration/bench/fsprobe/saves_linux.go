@@ -19,17 +19,17 @@ type saveProbe struct {
 	span time.Duration
 }
 
-// saves measures overwrites at one of three paces:
+// measureSaves measures overwrites at one of three paces:
 //
 //	paused  one file, with a pause before each save; the rate is the inverse of the median wait
 //	once    each of many files once, like cp over a tree
 //	loop    20 files in turn, again and again
-func saves(dir, pace string, size int, span time.Duration) {
+func measureSaves(dir, pace string, size int, span time.Duration) {
 	d, err := os.Open(dir)
-	die(err)
+	exitOnError(err)
 	defer d.Close()
 	s := saveProbe{d, make([]byte, size), span}
-	fill(s.data, 1)
+	fillRandom(s.data, 1)
 	switch pace {
 	case "paused":
 		s.paused()
@@ -38,12 +38,12 @@ func saves(dir, pace string, size int, span time.Duration) {
 	case "loop":
 		s.loop()
 	default:
-		die(fmt.Errorf("the pace %q is not paused, once or loop", pace))
+		exitOnError(fmt.Errorf("the pace %q is not paused, once or loop", pace))
 	}
 }
 
 func (s saveProbe) save(file int) {
-	die(os.WriteFile(filepath.Join(s.dir.Name(), strconv.Itoa(file)), s.data, 0o644))
+	exitOnError(os.WriteFile(filepath.Join(s.dir.Name(), strconv.Itoa(file)), s.data, 0o644))
 }
 
 func (s saveProbe) saveEach(files int) int {
@@ -89,14 +89,14 @@ func (s saveProbe) loop() {
 
 // measure includes a last sync in its time, because a close in a new directory leaves work behind.
 func (s saveProbe) measure(work func() (saves int)) {
-	die(s.dir.Sync())
+	exitOnError(s.dir.Sync())
 	pids := strings.Fields(os.Getenv("PIDS"))
-	cpu := spent.Of(pids)
+	cpu := spent.WithDescendants(pids)
 	start := time.Now()
 	done := float64(work())
-	die(s.dir.Sync())
+	exitOnError(s.dir.Sync())
 	fmt.Printf("save %.1f op/s\n", done/time.Since(start).Seconds())
 	if len(pids) > 0 {
-		fmt.Printf("save_cpu %.1f us\n", float64((spent.Of(pids)-cpu).Microseconds())/done)
+		fmt.Printf("save_cpu %.1f us\n", float64((spent.WithDescendants(pids)-cpu).Microseconds())/done)
 	}
 }

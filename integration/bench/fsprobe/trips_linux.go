@@ -27,40 +27,40 @@ type roundTripProbe struct {
 	rtt         time.Duration
 }
 
-// trips prints a line for each operation: its name and the round trips that it takes.
-func trips(mount, other string, rtt time.Duration) {
+// measureRoundTrips prints a line for each operation: its name and the round trips that it takes.
+func measureRoundTrips(mount, other string, rtt time.Duration) {
 	name := fmt.Sprintf("trips.%d", os.Getpid())
 	j := roundTripProbe{filepath.Join(mount, name, "shared"), filepath.Join(mount, name, "own"),
 		filepath.Join(other, name, "shared"), rtt}
-	die(os.MkdirAll(j.shared, 0o755))
-	die(os.MkdirAll(j.own, 0o755))
+	exitOnError(os.MkdirAll(j.shared, 0o755))
+	exitOnError(os.MkdirAll(j.own, 0o755))
 	defer os.RemoveAll(filepath.Join(mount, name))
 	f := filepath.Join(j.shared, "file")
 	buf := make([]byte, 4096)
-	fill(buf, 5)
-	die(os.WriteFile(f, buf, 0o644))
+	fillRandom(buf, 5)
+	exitOnError(os.WriteFile(f, buf, 0o644))
 
 	k := 0
 	j.measure("rename", func() func() {
 		k++
-		return func() { die(os.Rename(f, f+strconv.Itoa(k))); f += strconv.Itoa(k) }
+		return func() { exitOnError(os.Rename(f, f+strconv.Itoa(k))); f += strconv.Itoa(k) }
 	})
 	j.measure("create_write_close", func() func() {
 		k++
-		return func() { die(os.WriteFile(filepath.Join(j.shared, strconv.Itoa(k)), buf, 0o644)) }
+		return func() { exitOnError(os.WriteFile(filepath.Join(j.shared, strconv.Itoa(k)), buf, 0o644)) }
 	})
 	j.measure("create_write_100_close", func() func() {
 		k++
-		return func() { die(os.WriteFile(filepath.Join(j.shared, strconv.Itoa(k)), buf[:100], 0o644)) }
+		return func() { exitOnError(os.WriteFile(filepath.Join(j.shared, strconv.Itoa(k)), buf[:100], 0o644)) }
 	})
 	j.measure("rewrite_truncated", func() func() {
-		return func() { die(os.WriteFile(f, buf, 0o644)) }
+		return func() { exitOnError(os.WriteFile(f, buf, 0o644)) }
 	})
 	j.measure("close_after_4k", func() func() {
 		w := open(f)
 		_, err := w.Write(buf)
-		die(err)
-		return func() { die(w.Close()) }
+		exitOnError(err)
+		return func() { exitOnError(w.Close()) }
 	})
 
 	w := open(f)
@@ -68,28 +68,28 @@ func trips(mount, other string, rtt time.Duration) {
 	j.measure("write_fsync", func() func() {
 		return func() {
 			_, err := w.WriteAt(buf, 0)
-			die(errors.Join(err, w.Sync()))
+			exitOnError(errors.Join(err, w.Sync()))
 		}
 	})
 
-	j.locks("", w)
-	die(os.WriteFile(filepath.Join(j.own, "file"), buf, 0o644))
+	j.measureLocks("", w)
+	exitOnError(os.WriteFile(filepath.Join(j.own, "file"), buf, 0o644))
 	w = open(filepath.Join(j.own, "file"))
 	defer w.Close()
-	j.locks("_own", w)
-	j.sqlite()
+	j.measureLocks("_own", w)
+	j.measureSQLite()
 }
 
 func open(path string) *os.File {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
-	die(err)
+	exitOnError(err)
 	return f
 }
 
-// locks measures a lock and its release on a file.
-func (p roundTripProbe) locks(kind string, f *os.File) {
+// measureLocks measures a lock and its release on a file.
+func (p roundTripProbe) measureLocks(kind string, f *os.File) {
 	set := func(typ int16) func() {
-		return func() { die(unix.FcntlFlock(f.Fd(), unix.F_SETLK, &unix.Flock_t{Type: typ})) }
+		return func() { exitOnError(unix.FcntlFlock(f.Fd(), unix.F_SETLK, &unix.Flock_t{Type: typ})) }
 	}
 	p.measure("lock"+kind, func() func() { set(unix.F_UNLCK)(); return set(unix.F_WRLCK) })
 	p.measure("unlock"+kind, func() func() { set(unix.F_WRLCK)(); return set(unix.F_UNLCK) })
@@ -101,7 +101,7 @@ func (p roundTripProbe) measure(name string, prepare func() (operation func())) 
 	var times []time.Duration
 	for range tripTimes {
 		operation := prepare()
-		p.look()
+		p.statFromOtherMount()
 		start := time.Now()
 		operation()
 		times = append(times, time.Since(start))
@@ -114,18 +114,18 @@ func (p roundTripProbe) print(name string, took time.Duration) {
 	fmt.Printf("%s %.1f\n", name, float64(took)/float64(p.rtt))
 }
 
-// look has the other machine look at everything in the shared directory.
-func (p roundTripProbe) look() {
+// statFromOtherMount has the other machine look at everything in the shared directory.
+func (p roundTripProbe) statFromOtherMount() {
 	entries, err := os.ReadDir(p.other)
-	die(err)
+	exitOnError(err)
 	for _, e := range entries {
 		_, err := e.Info()
-		die(err)
+		exitOnError(err)
 	}
 }
 
-// sqlite measures a transaction of SQLite with its rollback journal, in the own directory.
-func (p roundTripProbe) sqlite() {
+// measureSQLite measures a transaction of SQLite with its rollback journal, in the own directory.
+func (p roundTripProbe) measureSQLite() {
 	program, err := exec.LookPath("sqlite3")
 	if err != nil {
 		return
@@ -135,7 +135,7 @@ func (p roundTripProbe) sqlite() {
 		cmd.Stdin = strings.NewReader(text)
 		cmd.Stdout = os.Stderr
 		cmd.Stderr = os.Stderr
-		die(cmd.Run())
+		exitOnError(cmd.Run())
 	}
 	run("create table t(n integer);")
 	start := time.Now()

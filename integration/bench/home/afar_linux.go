@@ -14,8 +14,8 @@ const (
 	awayTrip = 40 * time.Millisecond
 )
 
-// startAfar starts a home whose laptop has a delay line. There is no delay until moveTo.
-func (t *trial) startAfar() (d mountedDrive, desktop, laptop *machine) {
+// startWithFarLaptop starts a home whose laptop has a delay line. There is no delay until setRoundTrip.
+func (t *trial) startWithFarLaptop() (d mountedDrive, desktop, laptop *machine) {
 	desktop = &machine{}
 	laptop = &machine{mbit: awayMbit, delay: awayTrip / 2}
 	d = t.startHome(&machine{}, desktop, laptop)
@@ -23,8 +23,8 @@ func (t *trial) startAfar() (d mountedDrive, desktop, laptop *machine) {
 	return d, desktop, laptop
 }
 
-// moveTo changes the machine's round trip, and gives the system time to notice.
-func (m *machine) moveTo(trip time.Duration) {
+// setRoundTrip changes the machine's round trip, and gives the system time to notice.
+func (m *machine) setRoundTrip(trip time.Duration) {
 	m.host.Delay(trip / 2)
 	time.Sleep(settleTime)
 }
@@ -43,7 +43,7 @@ func timeEach(n int, call func()) (took []float64) {
 func (t *trial) reportTrips(laptop *machine, name string, call func()) {
 	const warmUp = 3
 	at := func(trip time.Duration) []float64 {
-		laptop.moveTo(trip)
+		laptop.setRoundTrip(trip)
 		return timeEach(warmUp+scaled(20), call)[warmUp:]
 	}
 	t.reportAdded(name, at(*rtt), at(0))
@@ -62,7 +62,7 @@ func (t *trial) saveInPlace(path string, text []byte) {
 }
 
 func savesFromAfar(t *trial) {
-	d, desktop, laptop := t.startAfar()
+	d, desktop, laptop := t.startWithFarLaptop()
 	d.storeOld(letters)
 	name := letters.names()[0]
 	saves := 0
@@ -70,10 +70,10 @@ func savesFromAfar(t *trial) {
 		saves++
 		t.saveInPlace(filepath.Join(laptop.mount, name), noise[saves:][:letters.size])
 	})
-	t.expect(filepath.Join(desktop.mount, name), noise[saves:][:letters.size])
+	t.expectContent(filepath.Join(desktop.mount, name), noise[saves:][:letters.size])
 }
 
-func (t *trial) expect(path string, want []byte) {
+func (t *trial) expectContent(path string, want []byte) {
 	got, err := os.ReadFile(path)
 	t.check(err)
 	if !bytes.Equal(got, want) {
@@ -82,7 +82,7 @@ func (t *trial) expect(path string, want []byte) {
 }
 
 func smallFilesFromAfar(t *trial) {
-	d, _, laptop := t.startAfar()
+	d, _, laptop := t.startWithFarLaptop()
 	count := scaled(1000)
 	if laptop.peer == nil {
 		count = scaled(200) // the others take equally long for each file
@@ -91,8 +91,8 @@ func smallFilesFromAfar(t *trial) {
 	read := func(dir string, trip time.Duration) (seconds, received float64) {
 		s := fileSet{dir, count, 4000}
 		d.storeOld(s)
-		laptop.moveTo(trip)
-		f := watch(laptop.host, s.bytes(), func() {
+		laptop.setRoundTrip(trip)
+		f := measureTransfer(laptop.host, s.bytes(), func() {
 			_, err := os.ReadDir(filepath.Join(laptop.mount, dir))
 			t.check(errors.Join(err, s.read(laptop.mount)))
 		})
@@ -111,10 +111,10 @@ func smallFilesFromAfar(t *trial) {
 func seeksFromAfar(t *trial) {
 	const stride, size, call = 16 << 20, 512 << 10, 64 << 10
 	places := []int{5, 2, 8, 4, 1, 7, 3, 9, 6}
-	d, _, laptop := t.startAfar()
+	d, _, laptop := t.startWithFarLaptop()
 	s := fileSet{"film", 1, (len(places) + 1) * stride}
 	d.storeOld(s)
-	laptop.moveTo(awayTrip)
+	laptop.setRoundTrip(awayTrip)
 
 	var took []float64
 	got := make([]byte, size)
@@ -135,7 +135,9 @@ func seeksFromAfar(t *trial) {
 		}
 		return nil
 	}
-	f := watch(laptop.host, float64(len(places)*size), func() { t.check(s.each(laptop.mount, os.O_RDONLY, seek)) })
+	f := measureTransfer(laptop.host, float64(len(places)*size), func() {
+		t.check(s.forEach(laptop.mount, os.O_RDONLY, seek))
+	})
 	t.headline("ms for 512 KiB", median(took))
 	t.report("bytes received for each byte", f.received)
 }

@@ -11,9 +11,9 @@ import (
 	"dfs/integration/harness"
 )
 
-// age takes snapshots of the image. After each it overwrites 1 % in random pages, and pauses. It returns the bytes
+// ageImage takes snapshots of the image. After each it overwrites 1 % in random pages, and pauses. It returns the bytes
 // that the image has then.
-func (d mountedDrive) age(m *machine, image fileSet, pause time.Duration) []byte {
+func (d mountedDrive) ageImage(m *machine, image fileSet, pause time.Duration) []byte {
 	const page = 4096
 	t := d.t
 	path := filepath.Join(m.mount, image.names()[0])
@@ -33,19 +33,19 @@ func (d mountedDrive) age(m *machine, image fileSet, pause time.Duration) []byte
 		t.check(errors.Join(f.Sync(), f.Close()))
 		time.Sleep(pause)
 	}
-	d.durable(m, image)
+	d.awaitDurable(m, image)
 	return content
 }
 
 // agedImage leaves time for defragmentation between the snapshots, as a schedule does.
 func agedImage(t *trial) {
-	pause := 4 * t.shorten("DFS_DEFRAG_AFTER", time.Minute, time.Second/2)
+	pause := 4 * t.shortenWait("DFS_DEFRAG_AFTER", time.Minute, time.Second/2)
 	server, desktop := t.withDisk(harness.HardDisk), t.withDisk(harness.HardDisk)
 	d := t.startHome(server, desktop, &machine{})
 	image := largeFile("image", 32)
 	t.ctl(server, "scrub", "pause")
-	t.check(image.store(server.mount))
-	d.durable(server, image)
+	t.check(image.writeAndSync(server.mount))
+	d.awaitDurable(server, image)
 
 	path := filepath.Join(server.mount, image.names()[0])
 	cold := func(read func()) float64 {
@@ -55,7 +55,7 @@ func agedImage(t *trial) {
 			t.evict(m.peer.Data)
 		}
 		desktop.disk.Reset(nil)
-		own := t.count(server.disk, read)
+		own := t.countDiskWork(server.disk, read)
 		other := desktop.disk.Work()
 		if got := own.Read + other.Read; got < int64(image.size)*9/10 {
 			t.Fatalf("only %d bytes came from the disks", got)
@@ -65,22 +65,22 @@ func agedImage(t *trial) {
 
 	time.Sleep(settleTime)
 	fresh := cold(func() { t.check(image.read(server.mount)) })
-	content := d.age(server, image, pause)
+	content := d.ageImage(server, image, pause)
 	rewritten := func() float64 { return server.peer.Metric("dfs_defragmented_bytes_total") }
 	t.await("the end of defragmentation", func() bool {
 		before := rewritten()
 		time.Sleep(3 * settleTime)
 		return rewritten() == before
 	})
-	aged := cold(func() { t.expect(path, content) })
+	aged := cold(func() { t.expectContent(path, content) })
 	t.headline(fmt.Sprintf("disk time to read it after %d, to a new one", *ages), aged/fresh)
 	t.report("seconds of disk time, new", fresh)
 	t.report("seconds of disk time, aged", aged)
 	t.report("bytes defragmented for each byte", rewritten()/image.bytes())
 }
 
-// checks measures before the image is defragmented.
-func checks(t *trial) {
+// checkCosts measures before the image is defragmented.
+func checkCosts(t *trial) {
 	server, desktop := &machine{}, &machine{}
 	d := t.startHome(server, desktop, &machine{})
 	image := largeFile("image", 8)
@@ -92,10 +92,10 @@ func checks(t *trial) {
 		t.Fatal("the small files were not packed")
 	}
 	d.storeOld(image)
-	d.age(server, image, 0)
+	d.ageImage(server, image, 0)
 
 	read := func(command, name string, s fileSet) float64 {
-		a, b := t.meter(server, bytesRead), t.meter(desktop, bytesRead)
+		a, b := t.startMeter(server, bytesRead), t.startMeter(desktop, bytesRead)
 		t.ctl(server, command, filepath.Join(server.mount, name))
 		return (a() + b()) / (2 * s.bytes()) // both copies are checked
 	}

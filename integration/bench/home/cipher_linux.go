@@ -8,16 +8,16 @@ func readsWithoutAES(t *trial) {
 	d := t.startHome(pc, board, &machine{})
 	t.ctl(pc, "scrub", "pause")
 	own, foreign := largeFile("own", 64), largeFile("foreign", 64)
-	t.check(own.store(board.mount))
-	d.durable(board, own)
-	t.check(foreign.store(pc.mount))
-	d.durable(pc, foreign)
+	t.check(own.writeAndSync(board.mount))
+	d.awaitDurable(board, own)
+	t.check(foreign.writeAndSync(pc.mount))
+	d.awaitDurable(pc, foreign)
 
 	cost := map[fileSet][]float64{}
 	for range 5 {
 		for _, s := range []fileSet{own, foreign} {
 			t.evict(filepath.Join(board.mount, s.dir))
-			busy := t.meter(board, nanoseconds)
+			busy := t.startMeter(board, nanoseconds)
 			t.check(s.read(board.mount))
 			cost[s] = append(cost[s], busy()/1e9/(s.bytes()/(1<<30)))
 		}

@@ -29,8 +29,8 @@ func (t *trial) syncDisk(d *harness.ModelDisk) {
 	t.check(unix.Syncfs(int(f.Fd())))
 }
 
-// count returns what the disk did during work, and saves its requests.
-func (t *trial) count(d *harness.ModelDisk, work func()) harness.DiskStats {
+// countDiskWork returns what the disk did during work, and saves its requests.
+func (t *trial) countDiskWork(d *harness.ModelDisk, work func()) harness.DiskStats {
 	var trace bytes.Buffer
 	d.Reset(&trace)
 	work()
@@ -63,8 +63,8 @@ func diskTime(t *trial, s fileSet, unit string, unitSize float64, overwrite bool
 		d = t.start(writer, t.withDisk(harness.HardDisk), t.withDisk(harness.HardDisk))
 		d.mkdir(s)
 		if overwrite {
-			t.check(s.blank(d.machines[1].mount))
-			d.durable(writer, s)
+			t.check(s.writeZeros(d.machines[1].mount))
+			d.awaitDurable(writer, s)
 		}
 		time.Sleep(settleTime)
 	}
@@ -75,13 +75,13 @@ func diskTime(t *trial, s fileSet, unit string, unitSize float64, overwrite bool
 	}
 
 	var took time.Duration
-	work := t.count(writer.disk, func() {
+	work := t.countDiskWork(writer.disk, func() {
 		began := time.Now()
 		t.check(s.write(writer.mount))
 		if writer.peer == nil {
 			t.syncDisk(writer.disk)
 		}
-		d.durable(writer, s)
+		d.awaitDurable(writer, s)
 		took = time.Since(began)
 		if writer.peer != nil {
 			time.Sleep(settleTime)
@@ -91,7 +91,7 @@ func diskTime(t *trial, s fileSet, unit string, unitSize float64, overwrite bool
 
 	held := s.bytes()
 	if writer.peer != nil {
-		held = t.held(writer, s) // dfs may place both copies of an extent on the others
+		held = t.storedBytes(writer, s) // dfs may place both copies of an extent on the others
 	}
 	units := held / unitSize
 	t.report("seconds of disk time for each "+unit, work.Time.Seconds()/units)
@@ -110,8 +110,9 @@ func diskTime(t *trial, s fileSet, unit string, unitSize float64, overwrite bool
 	d.verify(d.machines[1], 2, s)
 }
 
-// renames measures on the first of two fast machines, while a third writes as much as its disk takes in four seconds.
-func renames(model harness.DiskModel) func(*trial) {
+// renamesBesideStream measures on the first of two fast machines, while a third writes as much as its disk takes in
+// four seconds.
+func renamesBesideStream(model harness.DiskModel) func(*trial) {
 	return func(t *trial) {
 		fast := &machine{}
 		slow := t.withDisk(model)
@@ -124,12 +125,12 @@ func renames(model harness.DiskModel) func(*trial) {
 
 		var took []float64
 		var streamed time.Duration
-		t.count(slow.disk, func() {
+		t.countDiskWork(slow.disk, func() {
 			ctx, cancel := context.WithCancel(t.ctx)
 			defer cancel()
 			stored := make(chan error, 1)
 			start := time.Now()
-			go func() { stored <- s.store(slow.mount) }()
+			go func() { stored <- s.writeAndSync(slow.mount) }()
 			go func() { // an unused mount gives up its lease, as this one would during the final fsync
 				for ; ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
 					_, _ = os.Stat(filepath.Join(slow.mount, rand.Text()))

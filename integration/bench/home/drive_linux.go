@@ -42,7 +42,7 @@ func (m *machine) dataDir(t *trial) string {
 	return filepath.Join(t.TempDir(), "data")
 }
 
-func (m *machine) plug(h harness.Host) {
+func (m *machine) connect(h harness.Host) {
 	m.host = h
 	if m.mbit > 0 {
 		h.Shape(m.mbit)
@@ -57,10 +57,10 @@ func delays(machines []*machine) map[int]time.Duration {
 	return all
 }
 
-// plugAll connects the machines for another system than dfs.
-func (t *trial) plugAll(machines []*machine) {
+// connectAll connects the machines for another system than dfs.
+func (t *trial) connectAll(machines []*machine) {
 	for i, h := range harness.Hosts(t, len(machines), delays(machines)) {
-		machines[i].plug(h)
+		machines[i].connect(h)
 	}
 }
 
@@ -103,7 +103,7 @@ func (t *trial) start(machines ...*machine) mountedDrive {
 		m.peer = c.AddWithFlags(m.flags...)
 		t.check(os.Unsetenv("GODEBUG"))
 		m.mount = m.peer.Mount
-		m.plug(m.peer.Host())
+		m.connect(m.peer.Host())
 		t.saveLog(m.peer.Name(), m.peer.Log)
 	}
 
@@ -121,9 +121,9 @@ func (t *trial) startHome(server, desktop, laptop *machine) mountedDrive {
 	return d
 }
 
-// shorten sets a waiting time of the daemons that start from now on, unless -patient is given. It returns the time
+// shortenWait sets a waiting time of the daemons that start from now on, unless -patient is given. It returns the time
 // that applies.
-func (t *trial) shorten(variable string, shipped, short time.Duration) time.Duration {
+func (t *trial) shortenWait(variable string, shipped, short time.Duration) time.Duration {
 	if *patient {
 		return shipped
 	}
@@ -134,7 +134,7 @@ func (t *trial) shorten(variable string, shipped, short time.Duration) time.Dura
 // storeOld stores files on the second machine, and lists them on the first. No mount has them to itself afterwards.
 func (d mountedDrive) storeOld(s fileSet) {
 	d.t.check(s.write(d.machines[1].mount))
-	d.durable(d.machines[1], s)
+	d.awaitDurable(d.machines[1], s)
 	d.t.await("the files", func() bool {
 		list, _ := os.ReadDir(filepath.Join(d.machines[0].mount, s.dir))
 		return len(list) == s.count
@@ -162,8 +162,8 @@ func (t *trial) extents(m *machine, name string) []admin.Extent {
 	return where.Extents
 }
 
-// held returns the bytes of the files that are stored on a peer.
-func (t *trial) held(m *machine, s fileSet) (bytes float64) {
+// storedBytes returns the bytes of the files that are stored on a peer.
+func (t *trial) storedBytes(m *machine, s fileSet) (bytes float64) {
 	self := m.peer.Status().Self.ID
 	for _, name := range s.names() {
 		for _, e := range t.extents(m, name) {
@@ -194,15 +194,15 @@ func (d mountedDrive) mkdir(s fileSet) {
 	}
 }
 
-// durable waits until dfs has synced all copies. MooseFS has no such call.
-func (d mountedDrive) durable(m *machine, s fileSet) {
+// awaitDurable waits until dfs has synced all copies. MooseFS has no such call.
+func (d mountedDrive) awaitDurable(m *machine, s fileSet) {
 	if m.peer != nil {
 		d.t.ctl(m, "wait", "durable", filepath.Join(m.mount, s.dir), "--timeout", timeout.String())
 	}
 }
 
-// short counts the extents or chunks of the files that have fewer good copies now.
-func (d mountedDrive) short(m *machine, s fileSet, copies int) (count int) {
+// countUnderReplicated counts the extents or chunks of the files that have fewer good copies now.
+func (d mountedDrive) countUnderReplicated(m *machine, s fileSet, copies int) (count int) {
 	for _, name := range s.names() {
 		count += d.lacking(m, name, copies)
 	}
@@ -219,6 +219,6 @@ func (d mountedDrive) verify(reader *machine, copies int, sets ...fileSet) {
 	}
 	for _, s := range sets {
 		d.t.check(s.read(reader.mount))
-		d.t.await("the copies of "+s.dir, func() bool { return d.short(reader, s, copies) == 0 })
+		d.t.await("the copies of "+s.dir, func() bool { return d.countUnderReplicated(reader, s, copies) == 0 })
 	}
 }

@@ -51,8 +51,8 @@ func (s fileSet) content(buf []byte, name string, off int) []byte {
 	return buf[:min(len(buf), s.size-off)]
 }
 
-// each opens the files in turn, and closes each after use.
-func (s fileSet) each(root string, flags int, use func(f *os.File, name string) error) error {
+// forEach opens the files in turn, and closes each after use.
+func (s fileSet) forEach(root string, flags int, use func(f *os.File, name string) error) error {
 	for _, name := range s.names() {
 		f, err := os.OpenFile(filepath.Join(root, name), flags, 0o644)
 		if err != nil {
@@ -65,12 +65,12 @@ func (s fileSet) each(root string, flags int, use func(f *os.File, name string) 
 	return nil
 }
 
-// blank creates the files, and fills them with zeros.
-func (s fileSet) blank(root string) error {
+// writeZeros creates the files, and fills them with zeros.
+func (s fileSet) writeZeros(root string) error {
 	if err := os.MkdirAll(filepath.Join(root, s.dir), 0o755); err != nil {
 		return err
 	}
-	return s.each(root, os.O_WRONLY|os.O_CREATE, func(f *os.File, _ string) error {
+	return s.forEach(root, os.O_WRONLY|os.O_CREATE, func(f *os.File, _ string) error {
 		_, err := f.Write(make([]byte, s.size))
 		return err
 	})
@@ -82,7 +82,7 @@ func (s fileSet) write(root string) error {
 		return err
 	}
 	buf := bytes.Clone(noise)
-	return s.each(root, os.O_WRONLY|os.O_CREATE, func(f *os.File, name string) (err error) {
+	return s.forEach(root, os.O_WRONLY|os.O_CREATE, func(f *os.File, name string) (err error) {
 		for off := 0; off < s.size && err == nil; off += callSize {
 			_, err = f.Write(s.content(buf, name, off))
 		}
@@ -90,12 +90,12 @@ func (s fileSet) write(root string) error {
 	})
 }
 
-// store writes all files and then syncs them, because a close may return before the bytes have left the machine.
-func (s fileSet) store(root string) error {
+// writeAndSync writes all files and then syncs them, because a close may return before the bytes have left the machine.
+func (s fileSet) writeAndSync(root string) error {
 	if err := s.write(root); err != nil {
 		return err
 	}
-	return s.each(root, os.O_WRONLY, func(f *os.File, _ string) error { return f.Sync() })
+	return s.forEach(root, os.O_WRONLY, func(f *os.File, _ string) error { return f.Sync() })
 }
 
 // readOne is read for one of the files.
@@ -108,7 +108,7 @@ func (s fileSet) readOne(root, name string) error {
 }
 
 // read reads the files, and compares every byte.
-func (s fileSet) read(root string) error { return s.each(root, os.O_RDONLY, s.comparer()) }
+func (s fileSet) read(root string) error { return s.forEach(root, os.O_RDONLY, s.comparer()) }
 
 func (s fileSet) comparer() func(f *os.File, name string) error {
 	got := make([]byte, callSize)

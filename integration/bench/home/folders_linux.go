@@ -43,10 +43,10 @@ func fillFolders(t *trial, server, desktop *machine, disks ...*harness.ModelDisk
 	sets := []fileSet{{"old", scaled(500), 175_000}, {"new", scaled(500), 175_000}}
 	for _, s := range sets {
 		time.Sleep(settleTime)
-		work := t.count(disks[0], func() {
+		work := t.countDiskWork(disks[0], func() {
 			began := time.Now()
 			t.check(s.write(laptop.mount))
-			d.durable(laptop, s)
+			d.awaitDurable(laptop, s)
 			t.headline(s.dir+" folder, seconds", time.Since(began).Seconds())
 		})
 		t.report(s.dir+" folder, ms of disk time for each file", work.Time.Seconds()*1000/float64(s.count))

@@ -21,7 +21,7 @@ var letters = fileSet{"letters", 3, 8000}
 
 // startIdle starts a home whose laptop has read some files. It returns the time that the laptop needs to become idle.
 func (t *trial) startIdle(server, laptop *machine) time.Duration {
-	rest := t.shorten("DFS_REST_AFTER", coherence.RestAfter, 5*time.Second)
+	rest := t.shortenWait("DFS_REST_AFTER", coherence.RestAfter, 5*time.Second)
 	t.startHome(server, &machine{}, laptop).storeOld(letters)
 	t.await("the letters", func() bool { return letters.read(laptop.mount) == nil })
 	return rest + calmTime
@@ -36,7 +36,7 @@ func idleLaptop(t *trial) {
 func idleWithOpenFile(t *trial) {
 	laptop := &machine{}
 	wait := t.startIdle(&machine{}, laptop)
-	shell := t.converse(exec.Command("sh", "-es", filepath.Join(laptop.mount, letters.dir)))
+	shell := t.startInteractive(exec.Command("sh", "-es", filepath.Join(laptop.mount, letters.dir)))
 	shell(`cd "$1"; exec 3<>0000; head -c 100 <&3 >/dev/null; echo open`, "open")
 	time.Sleep(wait)
 	t.watchIdle(laptop, t.headline, time.Sleep)
@@ -67,7 +67,7 @@ func idleBesideLog(t *trial) {
 	appendFor(wait + calmTime) // past the sweep that follows a minute after each start
 	t.watchIdle(laptop, t.report, func(d time.Duration) {
 		began := time.Now()
-		work := t.count(laptop.disk, func() { appendFor(d) })
+		work := t.countDiskWork(laptop.disk, func() { appendFor(d) })
 		t.headline("its disk flushes a day", float64(work.Flushes)*24/time.Since(began).Hours())
 	})
 
@@ -86,7 +86,7 @@ func (t *trial) watchIdle(laptop *machine, report func(string, float64), pass fu
 // countIdle measures while pass lets the window go by. It asks the laptop nothing, because that would wake it.
 func (t *trial) countIdle(laptop *machine, report func(string, float64), pass func(time.Duration)) {
 	both := func(sent, received int64) float64 { return float64(sent + received) }
-	woken, busy := t.meter(laptop, wakeUps), t.meter(laptop, nanoseconds)
+	woken, busy := t.startMeter(laptop, wakeUps), t.startMeter(laptop, nanoseconds)
 	bytes := both(laptop.host.Traffic())
 	packets := both(laptop.host.Packets())
 	began := time.Now()

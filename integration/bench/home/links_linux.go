@@ -19,8 +19,8 @@ type transferStats struct {
 	sent, received float64 // for each useful byte
 }
 
-// watch measures work that moves so many useful bytes.
-func watch(h harness.Host, bytes float64, work func()) transferStats {
+// measureTransfer measures work that moves so many useful bytes.
+func measureTransfer(h harness.Host, bytes float64, work func()) transferStats {
 	sentBefore, receivedBefore := h.Traffic()
 	began := time.Now()
 	work()
@@ -74,8 +74,8 @@ func rawTCP(t *trial) {
 // comparable, so missing ones are reported.
 func (d mountedDrive) timeWrite(writer, watched *machine, s fileSet) (f transferStats, short float64) {
 	d.mkdir(s)
-	f = watch(watched.host, s.bytes(), func() { d.t.check(s.store(writer.mount)) })
-	return f, float64(d.short(writer, s, 2))
+	f = measureTransfer(watched.host, s.bytes(), func() { d.t.check(s.writeAndSync(writer.mount)) })
+	return f, float64(d.countUnderReplicated(writer, s, 2))
 }
 
 const shortFigure = "extents without two copies after fsync"
@@ -95,10 +95,10 @@ func laptopReads(t *trial) {
 	a, b, laptop := &machine{}, &machine{}, &machine{mbit: *mbit, laptop: true}
 	d := t.start(a, b, laptop)
 	s := largeFile("film", 96)
-	t.check(s.store(a.mount))
+	t.check(s.writeAndSync(a.mount))
 	d.verify(b, 2, s)
 	d.shapeAll()
-	f := watch(laptop.host, s.bytes(), func() { t.check(s.read(laptop.mount)) })
+	f := measureTransfer(laptop.host, s.bytes(), func() { t.check(s.read(laptop.mount)) })
 	t.report("MB/s", f.rate)
 	t.report("bytes received for each byte", f.received)
 }
@@ -111,7 +111,7 @@ func (d mountedDrive) shapeAll() {
 
 // withoutThird returns the rates at which one of two storing peers writes the sets.
 func (t *trial) withoutThird(sets []fileSet) (rates []float64) {
-	t.scope(func() {
+	t.withCleanups(func() {
 		a, b := &machine{mbit: *mbit}, &machine{mbit: *mbit}
 		d := t.start(a, b)
 		for _, s := range sets {
@@ -169,7 +169,7 @@ func besideFarPeer(t *trial) {
 	d := t.start(a, b, far)
 	if later {
 		before := far.peer.Received()
-		t.check(photos("earlier", 3).store(a.mount))
+		t.check(photos("earlier", 3).writeAndSync(a.mount))
 		t.await("late copies", func() bool { return far.peer.Received() > before+1<<20 })
 	} else {
 		t.ctl(a, "layout", "set", a.mount, "copies=3,zones=2")
@@ -198,8 +198,8 @@ func conversion(t *trial) {
 	var bytes float64
 	for i, m := range d.machines {
 		s := largeFile(fmt.Sprint("films/", i), 32)
-		t.check(s.store(m.mount))
-		d.durable(a, s)
+		t.check(s.writeAndSync(m.mount))
+		d.awaitDurable(a, s)
 		sets = append(sets, s)
 		bytes = bytes + s.bytes()
 	}
@@ -207,7 +207,7 @@ func conversion(t *trial) {
 	d.shapeAll()
 	time.Sleep(settleTime)
 	var done struct{ Bytes float64 }
-	f := watch(a.host, bytes, func() { a.peer.CtlJSON(&done, "layout", "convert", "--wait", dir) })
+	f := measureTransfer(a.host, bytes, func() { a.peer.CtlJSON(&done, "layout", "convert", "--wait", dir) })
 	if done.Bytes != bytes {
 		t.Fatalf("%.0f of %.0f bytes were converted", done.Bytes, bytes)
 	}
@@ -217,6 +217,6 @@ func conversion(t *trial) {
 	t.report("bytes that it received for each byte", f.received)
 	for i, s := range sets {
 		d.verify(d.machines[(i+1)%3], 1, s)
-		d.durable(a, s) // covers the parity
+		d.awaitDurable(a, s) // covers the parity
 	}
 }

@@ -70,8 +70,8 @@ var hardwareRows = []benchmark{
 	{"photo", "photos on the writer's hard disk", []string{"ext4", "moosefs"}, photosOnDisk},
 	{"overwrite", "a large file on the writer's hard disk is overwritten", nil, imageOnDisk},
 	{"edit", "files of 64 KiB on the writer's hard disk are overwritten", nil, editsOnDisk},
-	{"rename", "renames while another peer streams to a hard disk", nil, renames(harness.HardDisk)},
-	{"rename-sd", "renames while another peer streams to an SD card", nil, renames(harness.SDCard)},
+	{"rename", "renames while another peer streams to a hard disk", nil, renamesBesideStream(harness.HardDisk)},
+	{"rename-sd", "renames while another peer streams to an SD card", nil, renamesBesideStream(harness.SDCard)},
 	{"sweep", "a sweep of a hard disk", nil, sweep},
 	{"start", "a start after a power cut at rest", nil, startAfterCut},
 	{"scrub", "a requested scrub of a hard disk", nil, scrub},
@@ -88,7 +88,7 @@ var costRows = []benchmark{
 	{"idle-log", "an idle laptop while the server appends a line each second", allOthers, idleBesideLog},
 	{"commit", "SQLite (WAL) on the server, in an old directory", []string{"ext4"}, commitsOnServer(200, 0)},
 	{"aged", "an image with 1 % overwritten after each snapshot", nil, agedImage},
-	{"fsck", "checks of such an image, and of packed small files", nil, checks},
+	{"fsck", "checks of such an image, and of packed small files", nil, checkCosts},
 	{"sqlite", "SQLite (WAL) on the laptop", mounted, databaseFromAfar},
 	{"save", "the laptop saves a document in place", mounted, savesFromAfar},
 	{"small", "the laptop reads 1,000 small files in a row", mounted, smallFilesFromAfar},
@@ -106,7 +106,7 @@ var syncRows = []benchmark{
 	{"sync-idle", "an idle laptop with a synced folder", []string{"syncthing"}, syncedIdle},
 	{"sync-tree", "the first copy of Go's source tree", copiers, syncedTree},
 	{"sync-photo", "the first copy of 300 photos", copiers, syncedPhotos},
-	{"sync-many", "one change among 200,000 synced files", copiers, syncedCrowd},
+	{"sync-many", "one change among 200,000 synced files", copiers, syncedManyFiles},
 }
 
 // together lists rows that only count, or mostly wait. All trials of such a list run at once in each round.
@@ -143,7 +143,7 @@ func main() {
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
-	run := compare
+	run := compareSystems
 	if os.Getenv(trialVariable) != "" {
 		run = runTrial
 	}
@@ -153,8 +153,8 @@ func main() {
 	}
 }
 
-// compare measures the chosen rows, and prints a table for each. A failed trial does not stop the others.
-func compare(ctx context.Context) (failures error) {
+// compareSystems measures the chosen rows, and prints a table for each. A failed trial does not stop the others.
+func compareSystems(ctx context.Context) (failures error) {
 	chosen, err := findRows(*rowNames)
 	switch {
 	case err != nil:

@@ -57,8 +57,8 @@ type usageMonitor struct {
 	load  resourceUsage
 }
 
-// confine limits the memory of a machine, with its page cache, if the kernel allows that.
-func (t *trial) confine(m *machine) *usageMonitor {
+// limitMemory limits the memory of a machine, with its page cache, if the kernel allows that.
+func (t *trial) limitMemory(m *machine) *usageMonitor {
 	g := &usageMonitor{network: t.networkOf(m), ticks: map[string]float64{}}
 	if prefix := groupPrefix(os.TempDir()); prefix != "" && os.Mkdir(prefix+m.peer.Name(), 0o755) == nil {
 		g.group = prefix + m.peer.Name()

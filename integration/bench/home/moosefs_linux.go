@@ -16,7 +16,7 @@ import (
 // startMooseFS runs a master on the first machine, a chunk server on each that stores, and a mount on all. As in
 // ../moosefs.sh, files have two copies, and all other settings are the defaults.
 func (t *trial) startMooseFS(machines []*machine) {
-	t.plugAll(machines)
+	t.connectAll(machines)
 	master := machines[0]
 	for _, m := range machines {
 		data := m.dataDir(t)
@@ -30,8 +30,8 @@ func (t *trial) startMooseFS(machines []*machine) {
 		}
 		serve := func(program, port string, settings ...string) {
 			settings = append(settings, "WORKING_USER=root", "WORKING_GROUP=root", "DATA_PATH="+data, "")
-			t.daemon(m, program, "-f", "-c", file(program+".cfg", settings...), "start")
-			t.await(program, func() bool { return listens(m.host, port) })
+			t.startDaemon(m, program, "-f", "-c", file(program+".cfg", settings...), "start")
+			t.await(program, func() bool { return isListening(m.host, port) })
 		}
 
 		if m == master {
@@ -45,7 +45,7 @@ func (t *trial) startMooseFS(machines []*machine) {
 		}
 
 		m.mount = t.TempDir()
-		t.daemon(m, "mfsmount", "-f", m.mount, "-H", master.host.IP())
+		t.startDaemon(m, "mfsmount", "-f", m.mount, "-H", master.host.IP())
 		t.await("mfsmount", func() bool { return len(harness.Mounts(m.mount)) > 0 })
 		t.Cleanup(func() { _ = unix.Unmount(m.mount, unix.MNT_DETACH) })
 	}
@@ -62,7 +62,7 @@ func (t *trial) startMooseFS(machines []*machine) {
 	t.await("the chunk servers", func() bool {
 		tries++
 		probe := fileSet{fmt.Sprint("probe", tries), 1, 1}
-		return probe.store(master.mount) == nil && t.lackingChunks(master, probe.names()[0], servers) == 0
+		return probe.writeAndSync(master.mount) == nil && t.lackingChunks(master, probe.names()[0], servers) == 0
 	})
 	t.output(master, "mfssetgoal", "2", master.mount)
 }
@@ -81,7 +81,7 @@ func (t *trial) lackingChunks(m *machine, name string, copies int) (lacking int)
 	return lacking
 }
 
-func listens(h harness.Host, port string) bool {
+func isListening(h harness.Host, port string) bool {
 	return h.Do(func() error {
 		c, err := net.Dial("tcp", net.JoinHostPort(h.IP(), port))
 		if err != nil {
@@ -91,8 +91,8 @@ func listens(h harness.Host, port string) bool {
 	}) == nil
 }
 
-// daemon runs a program on a machine until the scope ends.
-func (t *trial) daemon(m *machine, program string, args ...string) {
+// startDaemon runs a program on a machine until the scope ends.
+func (t *trial) startDaemon(m *machine, program string, args ...string) {
 	log, err := os.CreateTemp("", "log")
 	t.check(err)
 	defer log.Close()

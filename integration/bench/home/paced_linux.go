@@ -16,18 +16,18 @@ var paceRows = []benchmark{
 // pacedSaves saves documents that the laptop has never used, each once.
 func pacedSaves(pause time.Duration) func(*trial) {
 	return func(t *trial) {
-		d, desktop, laptop := t.startAfar()
+		d, desktop, laptop := t.startWithFarLaptop()
 		at := func(dir string, trip, pause time.Duration) (took []float64) {
 			s := fileSet{dir, 5, letters.size}
 			text := noise[1:][:letters.size]
 			d.storeOld(s)
-			laptop.moveTo(trip)
+			laptop.setRoundTrip(trip)
 			for _, name := range s.names() {
 				time.Sleep(pause)
 				took = append(took, timeEach(1, func() { t.saveInPlace(filepath.Join(laptop.mount, name), text) })...)
 			}
 			for _, name := range s.names() {
-				t.expect(filepath.Join(desktop.mount, name), text)
+				t.expectContent(filepath.Join(desktop.mount, name), text)
 			}
 			return took
 		}

@@ -34,12 +34,12 @@ func (t *trial) newPair(mbit int) *syncPair {
 		t.serveSyncthing(p.server)
 		p.local, p.remote = p.laptop.mount, p.server.mount
 	case "rsync":
-		t.plugAll(all)
+		t.connectAll(all)
 		p.local, p.remote = t.TempDir(), t.TempDir()
 		config := filepath.Join(t.TempDir(), "config")
 		t.check(os.WriteFile(config, fmt.Appendf(nil, rsyncConfig, p.remote), 0o600))
-		t.daemon(p.server, "rsync", "--daemon", "--no-detach", "--config", config, "--log-file", "/dev/stderr")
-		t.await("rsync", func() bool { return listens(p.server.host, "873") })
+		t.startDaemon(p.server, "rsync", "--daemon", "--no-detach", "--config", config, "--log-file", "/dev/stderr")
+		t.await("rsync", func() bool { return isListening(p.server.host, "873") })
 	default:
 		t.start(all...)
 		p.local = t.TempDir()
@@ -49,8 +49,8 @@ func (t *trial) newPair(mbit int) *syncPair {
 	return p
 }
 
-// begin makes the first copy, and returns its time without the start of Syncthing. The service keeps running.
-func (p *syncPair) begin() (took time.Duration) {
+// firstCopy makes the first copy, and returns its time without the start of Syncthing. The service keeps running.
+func (p *syncPair) firstCopy() (took time.Duration) {
 	names := p.names()
 	began := time.Now()
 	switch p.system {
@@ -66,7 +66,7 @@ func (p *syncPair) begin() (took time.Duration) {
 	sync := []string{"-i", "HOME=" + p.TempDir(), filepath.Join(p.programs(), "dfsctl"), "sync"}
 	p.output(p.laptop, "env", append(sync, "add", p.local, filepath.Join(p.laptop.mount, "synced"), "--no-service")...)
 	took = time.Since(began)
-	p.daemon(p.laptop, "env", append(sync, "run")...)
+	p.startDaemon(p.laptop, "env", append(sync, "run")...)
 	return took
 }
 
@@ -107,8 +107,8 @@ func (p *syncPair) verify() {
 	p.output(p.laptop, "diff", "-rq", "--no-dereference", "-x", ".stfolder", "-x", ".dfs-sync*", p.local, p.remote)
 }
 
-// traffic returns a function that tells the bytes on the laptop's link since now.
-func (p *syncPair) traffic() func() float64 {
+// trafficMeter returns a function that tells the bytes on the laptop's link since now.
+func (p *syncPair) trafficMeter() func() float64 {
 	sentBefore, receivedBefore := p.laptop.host.Traffic()
 	return func() float64 {
 		sent, received := p.laptop.host.Traffic()
@@ -116,8 +116,8 @@ func (p *syncPair) traffic() func() float64 {
 	}
 }
 
-// memory returns the MiB of the laptop's largest process with one of the names, from a line of its status.
-func (p *syncPair) memory(label string, programs ...string) (most float64) {
+// largestProcessMiB returns the MiB of the laptop's largest process with one of the names, from a line of its status.
+func (p *syncPair) largestProcessMiB(label string, programs ...string) (most float64) {
 	for thread, kib := range p.readCounters(p.laptop, procCounter{"status", label}) {
 		if program, _ := os.Readlink(thread + "/exe"); slices.Contains(programs, filepath.Base(program)) {
 			most = max(most, kib/1024)

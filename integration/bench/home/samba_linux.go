@@ -21,7 +21,7 @@ func photosBySamba(t *trial) {
 		server = t.withDisk(harness.HardDisk)
 		server.mount = server.disk.Dir
 		second = server
-		t.plugAll([]*machine{server})
+		t.connectAll([]*machine{server})
 		share.Config = fmt.Sprintf(localShare, server.mount)
 	} else {
 		t.start(server, second)
@@ -36,15 +36,15 @@ func photosBySamba(t *trial) {
 		s := photos(folder, 100)
 		source := t.TempDir()
 		t.check(s.write(source))
-		before := requests(server)
-		onSecond := t.meter(second, nanoseconds)
+		before := fuseRequests(server)
+		onSecond := t.startMeter(second, nanoseconds)
 		spent := smb.upload(source, s)
 		name := "a photo in the " + folder + " folder, "
 		count := float64(s.count)
 		t.headline(name+"processor ms", spent/1e6/count)
 		if server.peer != nil {
 			t.report(name+"processor ms of the second server", onSecond()/1e6/count)
-			t.report(name+"FUSE requests", (requests(server)-before)/count)
+			t.report(name+"FUSE requests", (fuseRequests(server)-before)/count)
 		}
 		t.check(s.read(second.mount))
 	}
@@ -58,16 +58,17 @@ type sambaServer struct {
 }
 
 func (t *trial) startSamba(m *machine, share string) sambaServer {
-	smbd := harness.Need(t, "smbd", "samba samba-vfs-modules")
+	smbd := harness.NeedProgram(t, "smbd", "samba samba-vfs-modules")
 	dir := t.TempDir()
 	smb := sambaServer{t, m, harness.ConfigureSamba(t, dir, "root", share)}
-	t.daemon(m, smbd, "--foreground", "--configfile", smb.config, "--log-basename", dir)
+	t.startDaemon(m, smbd, "--foreground", "--configfile", smb.config, "--log-basename", dir)
 	t.await("Samba", func() bool { return m.host.Do(smb.client("ls").Run) == nil })
 	return smb
 }
 
 func (ss sambaServer) client(commands string) *exec.Cmd {
-	return exec.Command(harness.Need(ss.t, "smbclient", "smbclient"), "//127.0.0.1/home", "--configfile", ss.config,
+	return exec.Command(harness.NeedProgram(ss.t, "smbclient", "smbclient"), "//127.0.0.1/home", "--configfile",
+		ss.config,
 		"--user", "root%secret", "--command", commands)
 }
 
@@ -77,7 +78,7 @@ func (ss sambaServer) upload(source string, s fileSet) float64 {
 	t := ss.t
 	client := ss.client(fmt.Sprintf(`cd %s; prompt; mput *; cd ..; mkdir %[1]s.done; notify %[1]s.done`, s.dir))
 	client.Dir = filepath.Join(source, s.dir)
-	all := t.meter(ss.server, nanoseconds)
+	all := t.startMeter(ss.server, nanoseconds)
 	t.check(ss.server.host.Do(client.Start))
 	defer client.Wait()
 	defer client.Process.Kill()

@@ -37,7 +37,7 @@ func (t *trial) sampleThroughMap(d mountedDrive, laptop *machine) float64 {
 		}
 		return unix.Munmap(mapped)
 	}
-	return watch(laptop.host, 1<<20, func() { t.check(s.each(laptop.mount, os.O_RDONLY, read)) }).received
+	return measureTransfer(laptop.host, 1<<20, func() { t.check(s.forEach(laptop.mount, os.O_RDONLY, read)) }).received
 }
 
 // insertTag makes room at the start of a song, as tag editors in Python do: they move its parts, the last one first,
@@ -58,5 +58,5 @@ func (t *trial) insertTag(d mountedDrive, laptop *machine) float64 {
 		}
 		return nil
 	}
-	return watch(laptop.host, size, func() { t.check(s.each(laptop.mount, os.O_RDWR, move)) }).received
+	return measureTransfer(laptop.host, size, func() { t.check(s.forEach(laptop.mount, os.O_RDWR, move)) }).received
 }

@@ -11,8 +11,9 @@ import (
 	"dfs/integration/harness"
 )
 
-// converse runs a program until the scope ends. The result sends it a line, and checks the line that it answers.
-func (t *trial) converse(cmd *exec.Cmd) func(line, want string) {
+// startInteractive runs a program until the scope ends. The result sends it a line, and checks the line that it
+// answers.
+func (t *trial) startInteractive(cmd *exec.Cmd) func(line, want string) {
 	in, err := cmd.StdinPipe()
 	t.check(err)
 	out, err := cmd.StdoutPipe()
@@ -52,12 +53,12 @@ func (s *sqliteSession) query() { s.ask("select count(*) from notes;", fmt.Sprin
 
 // withDatabase creates a database on one machine, uses it on another, and checks it on the first.
 func (t *trial) withDatabase(creator, user *machine, use func(*sqliteSession)) {
-	harness.Need(t, "sqlite3", "sqlite3")
+	harness.NeedProgram(t, "sqlite3", "sqlite3")
 	t.check(os.Mkdir(filepath.Join(creator.mount, "notes"), 0o755))
 	var db sqliteSession
 	session := func(m *machine, work func()) {
-		t.scope(func() {
-			db.ask = t.converse(exec.Command("sqlite3", "-bail", filepath.Join(m.mount, "notes", "db")))
+		t.withCleanups(func() {
+			db.ask = t.startInteractive(exec.Command("sqlite3", "-bail", filepath.Join(m.mount, "notes", "db")))
 			db.ask("pragma synchronous=full; pragma journal_mode=wal;", "wal")
 			work()
 			db.query()
@@ -86,7 +87,7 @@ func (t *trial) countFlushes(commits int, pause time.Duration) {
 	}
 	t.withDatabase(desktop, server, func(db *sqliteSession) {
 		t.syncDisk(server.disk)
-		work := t.count(server.disk, func() {
+		work := t.countDiskWork(server.disk, func() {
 			for range commits {
 				db.commit()
 				time.Sleep(pause)
@@ -99,7 +100,7 @@ func (t *trial) countFlushes(commits int, pause time.Duration) {
 }
 
 func databaseFromAfar(t *trial) {
-	_, desktop, laptop := t.startAfar()
+	_, desktop, laptop := t.startWithFarLaptop()
 	t.withDatabase(desktop, laptop, func(db *sqliteSession) {
 		t.reportTrips(laptop, "round trips for a commit", db.commit)
 		t.reportTrips(laptop, "round trips for a query", db.query)

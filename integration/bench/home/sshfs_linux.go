@@ -22,7 +22,7 @@ Subsystem sftp internal-sftp
 // startSSHFS serves a directory of the first machine. Laptops mount it with the default options, and the other
 // machines use it directly.
 func (t *trial) startSSHFS(machines []*machine) {
-	t.plugAll(machines)
+	t.connectAll(machines)
 	server := machines[0]
 	dir := t.TempDir()
 	data := server.dataDir(t)
@@ -36,8 +36,8 @@ func (t *trial) startSSHFS(machines []*machine) {
 	t.check(os.Mkdir("/run/sshd", 0o755))
 	sshd, err := exec.LookPath("sshd") // it refuses to start by a relative name
 	t.check(err)
-	t.daemon(server, sshd, "-D", "-e", "-f", config)
-	t.await("sshd", func() bool { return listens(server.host, "22") })
+	t.startDaemon(server, sshd, "-D", "-e", "-f", config)
+	t.await("sshd", func() bool { return isListening(server.host, "22") })
 
 	for _, m := range machines {
 		m.mount = data
@@ -45,7 +45,7 @@ func (t *trial) startSSHFS(machines []*machine) {
 			continue
 		}
 		m.mount = t.TempDir()
-		t.daemon(m, "sshfs", "-f", "-F", os.DevNull, server.host.IP()+":"+data, m.mount,
+		t.startDaemon(m, "sshfs", "-f", "-F", os.DevNull, server.host.IP()+":"+data, m.mount,
 			"-o", "IdentityFile="+key+",IdentitiesOnly=yes,BatchMode=yes",
 			"-o", "StrictHostKeyChecking=accept-new,UserKnownHostsFile="+filepath.Join(dir, "hosts"))
 		t.await("sshfs", func() bool { return len(harness.Mounts(m.mount)) > 0 })

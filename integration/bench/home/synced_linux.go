@@ -31,7 +31,7 @@ func (p *syncPair) saveDocument(name, from, to string) float64 {
 // beginWith syncs some files, and waits until the service has done its first scan.
 func (p *syncPair) beginWith(s fileSet) {
 	p.check(s.write(p.local))
-	p.begin()
+	p.firstCopy()
 	p.saveDocument("note", p.local, p.remote)
 }
 
@@ -54,7 +54,7 @@ func syncedRename(t *trial) {
 	s := photos("photos", 20)
 	p.beginWith(s)
 	old := s.dir
-	carried := p.traffic()
+	carried := p.trafficMeter()
 	began := time.Now()
 	s.dir = "holiday"
 	t.check(os.Rename(filepath.Join(p.local, old), filepath.Join(p.local, s.dir)))
@@ -90,18 +90,18 @@ func syncedPhotos(t *trial) {
 }
 
 func (p *syncPair) timeFirstCopy() {
-	carried := p.traffic()
-	p.headline("seconds", p.begin().Seconds())
+	carried := p.trafficMeter()
+	p.headline("seconds", p.firstCopy().Seconds())
 	p.report("MB on the link", carried()/1e6)
 	p.report("files", float64(len(p.names())))
 	p.verify()
 }
 
-// syncedCrowd measures a change among 20,000 files, and again after the running service has copied 180,000 more.
-func syncedCrowd(t *trial) {
+// syncedManyFiles measures a change among 20,000 files, and again after the running service has copied 180,000 more.
+func syncedManyFiles(t *trial) {
 	p := t.newPair(0)
 	dirs := scaled(200)
-	p.begin()
+	p.firstCopy()
 	p.addNotes("few", dirs)
 	few := p.costOfChange()
 	p.addNotes("many", 9*dirs)
@@ -113,11 +113,11 @@ func syncedCrowd(t *trial) {
 		t.headline(f.Name+", to a tenth of the files", f.Value/few[i].Value)
 	}
 	if t.system != "rsync" {
-		t.headline("MiB of the service", p.memory("VmRSS:", "dfsctl", "syncthing"))
-		t.headline("MiB at its peak", p.memory("VmHWM:", "dfsctl", "syncthing"))
+		t.headline("MiB of the service", p.largestProcessMiB("VmRSS:", "dfsctl", "syncthing"))
+		t.headline("MiB at its peak", p.largestProcessMiB("VmHWM:", "dfsctl", "syncthing"))
 	}
 	if p.laptop.peer != nil {
-		t.report("MiB of the laptop's daemon, without mapped files", p.memory("RssAnon:", "dfsd"))
+		t.report("MiB of the laptop's daemon, without mapped files", p.largestProcessMiB("RssAnon:", "dfsd"))
 	}
 	t.report("files", float64(len(p.names())))
 	p.verify()
@@ -139,7 +139,7 @@ func (p *syncPair) addNotes(folder string, dirs int) {
 	p.rsync(p.local)
 	p.awaitNames(p.names())
 	for calm := p.system == "rsync"; !calm; {
-		busy := p.meter(p.laptop, nanoseconds)
+		busy := p.startMeter(p.laptop, nanoseconds)
 		time.Sleep(3 * time.Second)
 		calm = busy() < float64(200*time.Millisecond)
 	}
@@ -151,7 +151,7 @@ func (p *syncPair) costOfChange() []measurement {
 	var seconds, link, written, busy []float64
 	for range saves {
 		save := func() {
-			carried := p.traffic()
+			carried := p.trafficMeter()
 			seconds = append(seconds, p.saveDocument("few/0/0/note-000000.txt", p.local, p.remote))
 			link = append(link, carried()/1000)
 		}
@@ -159,7 +159,7 @@ func (p *syncPair) costOfChange() []measurement {
 			save()
 			continue
 		}
-		bytes, ns := p.meter(p.laptop, bytesWritten), p.meter(p.laptop, nanoseconds)
+		bytes, ns := p.startMeter(p.laptop, bytesWritten), p.startMeter(p.laptop, nanoseconds)
 		save()
 		written = append(written, bytes()/1000)
 		busy = append(busy, ns()/1e6)
@@ -174,7 +174,7 @@ func (p *syncPair) costOfChange() []measurement {
 }
 
 func syncedIdle(t *trial) {
-	rest := t.shorten("DFS_REST_AFTER", coherence.RestAfter, 5*time.Second)
+	rest := t.shortenWait("DFS_REST_AFTER", coherence.RestAfter, 5*time.Second)
 	p := t.newPair(0)
 	p.beginWith(letters)
 	time.Sleep(rest + calmTime)

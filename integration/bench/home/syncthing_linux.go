@@ -34,7 +34,7 @@ func (t *trial) startSyncthing(machines []*machine) {
 }
 
 func (t *trial) configureSyncthing(machines []*machine) {
-	t.plugAll(machines)
+	t.connectAll(machines)
 	var devices []byte
 	home := func(m *machine) string { return filepath.Dir(m.mount) }
 	for _, m := range machines {
@@ -51,6 +51,7 @@ func (t *trial) configureSyncthing(machines []*machine) {
 }
 
 func (t *trial) serveSyncthing(m *machine) {
-	t.daemon(m, "syncthing", "serve", "--home", filepath.Dir(m.mount), "--no-browser", "--no-restart", "--no-upgrade")
-	t.await("syncthing", func() bool { return listens(m.host, "22000") })
+	t.startDaemon(m, "syncthing", "serve", "--home", filepath.Dir(m.mount), "--no-browser", "--no-restart",
+		"--no-upgrade")
+	t.await("syncthing", func() bool { return isListening(m.host, "22000") })
 }

@@ -24,19 +24,19 @@ func (a *archiveDrive) unplug(m *machine) {
 	}
 }
 
-// absence lets the server run without its disks, until the drive has done all that it does about that.
-func (a *archiveDrive) absence() {
+// runWithoutDisks lets the server run without its disks, until the drive has done all that it does about that.
+func (a *archiveDrive) runWithoutDisks() {
 	a.unplug(a.server)
 	a.up(a.server, "--repair-after", grace.String())
 	a.measure("the absence", func() {
 		time.Sleep(grace + settleTime)
-		a.until("the end of the survey", func() bool {
+		a.pollUntil("the end of the survey", func() bool {
 			r := a.status().Repair
 			return !r.Uncounted && (r.ExtentsBelowTarget > 0 || *stripes)
 		})
 		a.settle(time.Minute)
 	})
-	a.tell("extents below their copies then", float64(a.status().Repair.ExtentsBelowTarget))
+	a.reportNow("extents below their copies then", float64(a.status().Repair.ExtentsBelowTarget))
 	a.require(a.status().Cluster.Health != "healthy", "status tells of the absent disk")
 }
 
@@ -49,7 +49,7 @@ func (a *archiveDrive) plugIn() {
 
 // awaitDisks waits until the server uses all its hard disks.
 func (a *archiveDrive) awaitDisks() {
-	a.until("disks in use", func() bool {
+	a.pollUntil("disks in use", func() bool {
 		list, err := a.server.peer.Admin.Disks(a.ctx, true)
 		return err == nil && len(list.Peers[0].Disks) > 1 &&
 			!slices.ContainsFunc(list.Peers[0].Disks, func(d admin.Disk) bool { return d.State != admin.DiskOK })
@@ -60,7 +60,7 @@ func (a *archiveDrive) awaitDisks() {
 var onlyUnverified = regexp.MustCompile(`^the scrub of \S+ has yet to verify a returned disk[^;]*$`)
 
 func (a *archiveDrive) awaitHealth() bool {
-	return a.until("a healthy drive", func() bool {
+	return a.pollUntil("a healthy drive", func() bool {
 		st := a.status()
 		return (st.Cluster.Health == "healthy" || onlyUnverified.MatchString(st.Cluster.Reason)) &&
 			!st.Repair.Uncounted && st.Repair.ExtentsBelowTarget == 0
@@ -69,31 +69,31 @@ func (a *archiveDrive) awaitHealth() bool {
 
 // diskReturns has only 1 MiB for replacements meanwhile.
 func (a *archiveDrive) diskReturns() {
-	a.absence()
+	a.runWithoutDisks()
 	c := a.measure("until all copies count and the peers are idle", func() {
 		a.plugIn()
 		if a.awaitHealth() {
 			a.settle(time.Minute)
 		}
 	})
-	a.tell("% of its bytes received, with metadata", 100*c.received/a.share)
-	a.tell("% of its bytes written again", 100*float64(c.disk.Written)/a.share)
-	a.tell("% of its bytes read", 100*float64(c.disk.Read)/a.share)
+	a.reportNow("% of its bytes received, with metadata", 100*c.received/a.share)
+	a.reportNow("% of its bytes written again", 100*float64(c.disk.Written)/a.share)
+	a.reportNow("% of its bytes read", 100*float64(c.disk.Read)/a.share)
 	a.check(a.readSample(sampleSize))
 }
 
 func (a *archiveDrive) diskReturnsAlone() {
-	a.absence()
+	a.runWithoutDisks()
 	a.desktop.peer.Terminate()
-	a.until("unreadable data in status", func() bool { return a.status().Repair.UnreadableBytes > 0 })
+	a.pollUntil("unreadable data in status", func() bool { return a.status().Repair.UnreadableBytes > 0 })
 	var readable bool
 	c := a.measure("until readable", func() {
 		a.plugIn()
-		readable = a.until("readable files", func() bool {
+		readable = a.pollUntil("readable files", func() bool {
 			return a.status().Repair.UnreadableBytes == 0 && a.readSample(1) == nil
 		})
 	})
-	a.tell("% of its bytes read", 100*float64(c.disk.Read)/a.share)
+	a.reportNow("% of its bytes read", 100*float64(c.disk.Read)/a.share)
 	if readable {
 		a.check(a.readSample(sampleSize))
 	}
@@ -133,16 +133,16 @@ func (a *archiveDrive) replaceDisk() {
 	c := a.measure("until healthy", func() {
 		written := func() float64 { return float64(a.diskWork().Written) }
 		empty := written()
-		a.until("the first copies", func() bool { return written() > empty+a.share/10 })
+		a.pollUntil("the first copies", func() bool { return written() > empty+a.share/10 })
 		began := time.Now()
 		first := written()
-		a.until("most copies", func() bool { return written() > a.share*9/10 })
+		a.pollUntil("most copies", func() bool { return written() > a.share*9/10 })
 		rate = (written() - first) / time.Since(began).Seconds()
 		a.awaitHealth()
 	})
 	if rate > 0 {
-		a.plan("by the clock", a.share/rate)
-		a.plan("of disk time", c.disk.Time.Seconds()*a.share/float64(c.disk.Written))
+		a.reportExtrapolated("by the clock", a.share/rate)
+		a.reportExtrapolated("of disk time", c.disk.Time.Seconds()*a.share/float64(c.disk.Written))
 	}
 	a.desktop.peer.Terminate()
 	a.check(a.files.read(a.server.mount))
@@ -155,24 +155,24 @@ func (a *archiveDrive) largeLoss() {
 
 	var segment string
 	a.swapDisks(func() {
-		a.until("room on the new disks", func() bool {
+		a.pollUntil("room on the new disks", func() bool {
 			return !slices.ContainsFunc(a.status().Peers, func(p admin.PeerStatus) bool {
 				return p.CapacityBytes < photoSize
 			})
 		})
-		a.check(photo.store(a.server.mount))
-		a.until("the photo's copies", func() bool {
+		a.check(photo.writeAndSync(a.server.mount))
+		a.pollUntil("the photo's copies", func() bool {
 			return a.lackingExtents(a.server, photo.names()[0], len(a.machines)) == 0
 		})
-		segment = a.largest(segmentsOn(a.disks[a.server]...))
+		segment = a.largestFile(segmentsOn(a.disks[a.server]...))
 	}, a.server, a.desktop)
 
 	a.countLoss()
 	healed := a.status().Repair.Here.Healed
-	a.flip(segment, 0.5)
+	a.flipBit(segment, 0.5)
 	a.measure("a rotten photo is healed", func() {
 		a.require(a.fsck(0, filepath.Join(a.server.mount, photo.dir)).Bad > 0, "fsck finds the rot")
-		a.until("a healed photo", func() bool {
+		a.pollUntil("a healed photo", func() bool {
 			return a.status().Repair.Here.Healed > healed &&
 				a.lackingExtents(a.server, photo.names()[0], len(a.machines)) == 0
 		})
@@ -199,7 +199,7 @@ func (a *archiveDrive) countLoss() {
 	}
 
 	a.measure("status counts it", func() {
-		a.until("the total in status", func() bool {
+		a.pollUntil("the total in status", func() bool {
 			r := a.status().Repair
 			return !r.Uncounted && float64(r.UnreadableBytes) >= 0.9999*least // a Bloom filter hides a few at first
 		})
@@ -225,14 +225,14 @@ func (a *archiveDrive) countLoss() {
 
 	var counted int64
 	a.measure("status is exact", func() {
-		a.until("the same total in status and fsck", func() bool {
+		a.pollUntil("the same total in status and fsck", func() bool {
 			counted = a.status().Repair.UnreadableBytes
 			return counted == lost || *stripes || *history > 0
 		})
 	})
 
-	a.tell("% of the files' bytes that status calls unreadable", 100*float64(counted)/a.files.bytes())
-	a.tell("% of the files that fsck lists", 100*float64(len(listed))/float64(a.files.count))
+	a.reportNow("% of the files' bytes that status calls unreadable", 100*float64(counted)/a.files.bytes())
+	a.reportNow("% of the files that fsck lists", 100*float64(len(listed))/float64(a.files.count))
 	a.require(!found.More && float64(len(listed)*a.files.size) >= least, "fsck lists every file")
 }
 

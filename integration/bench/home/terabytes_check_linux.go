@@ -18,8 +18,8 @@ func (a *archiveDrive) waitDurable() {
 	a.measure("the same on the desktop", func() { a.wait(a.desktop, "durable", a.desktop.mount) })
 }
 
-// chill empties the page cache of the hard disks.
-func (a *archiveDrive) chill() {
+// dropDiskCaches empties the page cache of the hard disks.
+func (a *archiveDrive) dropDiskCaches() {
 	for _, m := range a.machines {
 		for _, d := range a.disks[m] {
 			a.syncDisk(d)
@@ -29,14 +29,14 @@ func (a *archiveDrive) chill() {
 }
 
 func (a *archiveDrive) fullCheck() {
-	a.chill()
+	a.dropDiskCaches()
 	var found admin.Fsck
 	c := a.measure("the whole drive", func() { found = a.fsck(0) })
 	read := float64(c.disk.Read) / a.share // of stripes, fsck needs no parity
-	a.tell("% of its bytes read", 100*read)
+	a.reportNow("% of its bytes read", 100*read)
 	a.require(float64(found.Bytes) >= a.files.bytes() && (read > 0.99 || *stripes), "fsck reads everything")
-	a.tell("% of the time in which a disk works", 100*c.disk.Time.Seconds()/float64(*diskCount)/c.seconds)
-	a.plan("by the clock", c.seconds)
+	a.reportNow("% of the time in which a disk works", 100*c.disk.Time.Seconds()/float64(*diskCount)/c.seconds)
+	a.reportExtrapolated("by the clock", c.seconds)
 }
 
 // rottenIndex extrapolates only the reads of finished segments. A disk of any size has one that is not finished.
@@ -56,10 +56,10 @@ func (a *archiveDrive) rottenIndex() {
 		}
 		return err
 	}))
-	a.flip(a.largest(tables), 0.3)
+	a.flipBit(a.largestFile(tables), 0.3)
 	disk.Replug(a)
 
-	rebuilt := a.server.peer.Logged("rebuil")
+	rebuilt := a.server.peer.CountInLog("rebuil")
 	var trace bytes.Buffer
 	disk.Reset(&trace)
 	c := a.measure("until the disk serves", func() {
@@ -68,11 +68,11 @@ func (a *archiveDrive) rottenIndex() {
 	})
 	disk.Reset(nil)
 
-	a.require(a.server.peer.Logged("rebuil") > rebuilt, "the start finds the rot")
+	a.require(a.server.peer.CountInLog("rebuil") > rebuilt, "the start finds the rot")
 	if segments := segmentsOn(disk); a.full && len(segments) > 1 {
-		seconds, size := a.timeOn(nameFiles(trace.String(), disk.Dir), segments[:len(segments)-1])
-		a.tell("ms of disk time for each finished GiB", 1000*seconds/size*(1<<30))
-		a.tell("E: minutes for 8 TB, without the processor", (c.seconds+seconds*largeDisk/size)/60)
+		seconds, size := a.diskTimeFor(nameFiles(trace.String(), disk.Dir), segments[:len(segments)-1])
+		a.reportNow("ms of disk time for each finished GiB", 1000*seconds/size*(1<<30))
+		a.reportNow("E: minutes for 8 TB, without the processor", (c.seconds+seconds*largeDisk/size)/60)
 	} else if a.full {
 		a.Logf("index: no segment is finished; choose a larger size to extrapolate")
 	}
@@ -81,8 +81,8 @@ func (a *archiveDrive) rottenIndex() {
 	a.check(a.readSample(sampleSize))
 }
 
-// timeOn returns the disk time of the requests for some files in a trace with names, and the size of these files.
-func (a *archiveDrive) timeOn(trace []byte, paths []string) (seconds, size float64) {
+// diskTimeFor returns the disk time of the requests for some files in a trace with names, and the size of these files.
+func (a *archiveDrive) diskTimeFor(trace []byte, paths []string) (seconds, size float64) {
 	for _, path := range paths {
 		info, err := os.Stat(path)
 		a.check(err)
@@ -121,34 +121,34 @@ func (a *archiveDrive) readsInScrub() {
 	}
 	var alone, beside []float64
 	a.evict(filepath.Join(a.server.mount, a.files.dir))
-	a.chill()
+	a.dropDiskCaches()
 	a.measure("photos alone", func() { alone = browse() })
 
 	a.server.peer.Terminate()
-	a.chill()
+	a.dropDiskCaches()
 	now := time.Now()
 	state := fmt.Appendf(nil, `{"running":true,"began":%q,"total":%.0f}`, now.Format(time.RFC3339), largeDisk)
 	a.check(os.WriteFile(filepath.Join(a.server.peer.Data, "scrub.json"), state, 0o600))
 	a.up(a.server, "--upkeep-hours", fmt.Sprint(now.Hour(), "-", (now.Hour()+2)%24+1))
-	a.until("the scrub", func() bool { return scrub().Looked > 0 })
+	a.pollUntil("the scrub", func() bool { return scrub().Looked > 0 })
 
 	first := scrub()
 	c := a.measure("photos beside it", func() { beside = browse() })
 	then := scrub()
-	a.tell("ms for a photo alone", mean(alone))
-	a.tell("a photo beside it, to one alone", mean(beside)/mean(alone))
-	a.tell("the same for the medians", median(beside)/median(alone))
-	a.tell("MB/s that it plans", float64(first.Rate)/1e6)
-	a.tell("MB/s beside the photos", float64(then.Looked-first.Looked)/1e6/c.seconds)
+	a.reportNow("ms for a photo alone", mean(alone))
+	a.reportNow("a photo beside it, to one alone", mean(beside)/mean(alone))
+	a.reportNow("the same for the medians", median(beside)/median(alone))
+	a.reportNow("MB/s that it plans", float64(first.Rate)/1e6)
+	a.reportNow("MB/s beside the photos", float64(then.Looked-first.Looked)/1e6/c.seconds)
 
 	var last admin.ScrubPeer
 	c = a.measure("the rest of the pass", func() {
-		a.until("the end of the pass", func() bool { last = scrub(); return last.Passes > 0 })
+		a.pollUntil("the end of the pass", func() bool { last = scrub(); return last.Passes > 0 })
 	})
 	a.require(float64(last.Looked) >= a.share && last.Found == 0, "the scrub verifies everything")
 	if a.require(then.Passes == 0 && c.disk.Read > 0, "the pass outlasts the photos; choose a larger size") {
-		a.tell("E: nights of three hours for 8 TB", c.seconds*largeDisk/float64(c.disk.Read)/3/3600)
-		a.plan("of disk time", c.disk.Time.Seconds()*a.share/float64(c.disk.Read))
+		a.reportNow("E: nights of three hours for 8 TB", c.seconds*largeDisk/float64(c.disk.Read)/3/3600)
+		a.reportExtrapolated("of disk time", c.disk.Time.Seconds()*a.share/float64(c.disk.Read))
 	}
 
 	if !*stripes {

@@ -22,11 +22,11 @@ const (
 
 func (a *archiveDrive) fillTiny(extents int) {
 	count := max(16, extents/1000) // large files fill faster
-	if chosen("loss") {
+	if isStepChosen("loss") {
 		count = min(tinyFiles, extents/16)
 	}
 	a.fill(fileSet{"archive", count, extents / count * blockstore.Size}, blockstore.Size)
-	a.tell("TB that have so many extents of full size", float64(extents)*fullExtent/1e12)
+	a.reportNow("TB that have so many extents of full size", float64(extents)*fullExtent/1e12)
 }
 
 func (a *archiveDrive) fillFull(extents int) {
@@ -35,8 +35,8 @@ func (a *archiveDrive) fillFull(extents int) {
 		extents *= 2 // a peer holds half of each
 	}
 	c := a.fill(fileSet{"archive", extents * *diskCount, fullExtent}, fullExtent)
-	a.plan("by the clock", c.seconds)
-	a.plan("of disk time", c.disk.Time.Seconds())
+	a.reportExtrapolated("by the clock", c.seconds)
+	a.reportExtrapolated("of disk time", c.disk.Time.Seconds())
 }
 
 // fillNames gives contents to one file in 200.
@@ -93,7 +93,7 @@ func (a *archiveDrive) fill(s fileSet, unit int) stepCost {
 	if *history > 0 {
 		a.measure("snapshots", a.takeSnapshots)
 	}
-	a.tell("extents", a.server.peer.Metric("dfs_extents"))
+	a.reportNow("extents", a.server.peer.Metric("dfs_extents"))
 	return c
 }
 

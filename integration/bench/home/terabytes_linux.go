@@ -52,7 +52,7 @@ var steps = map[string]func(*archiveDrive){
 	"scrub": (*archiveDrive).readsInScrub, "replace": (*archiveDrive).replaceDisk,
 }
 
-func chosen(step string) bool {
+func isStepChosen(step string) bool {
 	return *stepNames == "" || slices.Contains(strings.Split(*stepNames, ","), step)
 }
 
@@ -69,7 +69,7 @@ func sizedRow(name string) ([]benchmark, error) {
 		if err != nil || size < 16 || *diskCount < 1 {
 			continue
 		}
-		todo := slices.DeleteFunc(slices.Clone(k.steps), func(step string) bool { return !chosen(step) })
+		todo := slices.DeleteFunc(slices.Clone(k.steps), func(step string) bool { return !isStepChosen(step) })
 		if len(todo) == 0 {
 			return nil, nil
 		}
@@ -114,7 +114,7 @@ func (t *trial) startArchive() *archiveDrive {
 	t.start(a.machines...)
 	t.ctl(a.server, "scrub", "pause")
 	for _, m := range a.machines {
-		a.gauges = append(a.gauges, t.confine(m))
+		a.gauges = append(a.gauges, t.limitMemory(m))
 	}
 	return a
 }
@@ -134,8 +134,8 @@ func (a *archiveDrive) run(name string, step func(*archiveDrive)) {
 	a.Logf("%s ended after %.0f s", name, time.Since(began).Seconds())
 }
 
-// tell reports a figure, and prints it at once.
-func (a *archiveDrive) tell(name string, value float64) {
+// reportNow reports a figure, and prints it at once.
+func (a *archiveDrive) reportNow(name string, value float64) {
 	a.report(a.step+": "+name, value)
 	a.Logf("%s: %s: %.4g", a.step, name, value)
 }
@@ -143,7 +143,7 @@ func (a *archiveDrive) tell(name string, value float64) {
 // require notes a wrong result or a missed time limit. The trial goes on, and only that of -bin fails.
 func (a *archiveDrive) require(ok bool, what string) bool {
 	if !ok {
-		a.tell("FAILED: "+what, 1)
+		a.reportNow("FAILED: "+what, 1)
 		if a.system != "base" {
 			a.failed.Store(true)
 		}
@@ -151,8 +151,8 @@ func (a *archiveDrive) require(ok bool, what string) bool {
 	return ok
 }
 
-// until polls within the time limit, and reports whether it came true.
-func (a *archiveDrive) until(what string, done func() bool) bool {
+// pollUntil polls within the time limit, and reports whether it came true.
+func (a *archiveDrive) pollUntil(what string, done func() bool) bool {
 	for end := time.Now().Add(*limit); !done(); time.Sleep(250 * time.Millisecond) {
 		if time.Now().After(end) {
 			a.Logf("status: %s; %+v", a.status().Cluster.Reason, a.status().Repair)
@@ -262,15 +262,15 @@ func (a *archiveDrive) diskWork() (sum harness.DiskStats) {
 	return sum
 }
 
-// plan extrapolates the seconds that the server's share took, for the manual's table.
-func (a *archiveDrive) plan(what string, seconds float64) {
+// reportExtrapolated extrapolates the seconds that the server's share took, for the manual's table.
+func (a *archiveDrive) reportExtrapolated(what string, seconds float64) {
 	for _, tb := range []float64{2, 8, 20} {
-		a.tell(fmt.Sprintf("E: hours %s for %.0f TB", what, tb), seconds*tb*1e12/a.share/3600)
+		a.reportNow(fmt.Sprintf("E: hours %s for %.0f TB", what, tb), seconds*tb*1e12/a.share/3600)
 	}
 }
 
-// flip inverts one bit in a file, at a share of its size.
-func (a *archiveDrive) flip(path string, share float64) {
+// flipBit inverts one bit in a file, at a share of its size.
+func (a *archiveDrive) flipBit(path string, share float64) {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	a.check(err)
 	info, err := f.Stat()
@@ -283,7 +283,7 @@ func (a *archiveDrive) flip(path string, share float64) {
 	a.check(errors.Join(err, f.Sync(), f.Close()))
 }
 
-func (a *archiveDrive) largest(paths []string) (path string) {
+func (a *archiveDrive) largestFile(paths []string) (path string) {
 	var most int64
 	for _, name := range paths {
 		if info, err := os.Stat(name); err == nil && info.Size() > most {

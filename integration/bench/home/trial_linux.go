@@ -75,7 +75,7 @@ func runTrial(ctx context.Context) error {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		t.scope(func() { measure(t) })
+		t.withCleanups(func() { measure(t) })
 	}()
 	select {
 	case <-ctx.Done():
@@ -147,8 +147,8 @@ func (t *trial) TempDir() string {
 	return dir
 }
 
-// scope runs fn, and then the cleanups that it has registered.
-func (t *trial) scope(fn func()) {
+// withCleanups runs fn, and then the cleanups that it has registered.
+func (t *trial) withCleanups(fn func()) {
 	outer := len(t.cleanups)
 	defer func() {
 		inner := t.cleanups[outer:]

@@ -20,8 +20,8 @@ const (
 	extentSize = 256 << 10        // small, so that many extents share the fixed costs of a start or a pass
 )
 
-// filled returns a single peer with the files on its hard disk. The disk only counts, and the scrub is paused.
-func (t *trial) filled(s fileSet, layout string) (mountedDrive, *machine) {
+// startFilled returns a single peer with the files on its hard disk. The disk only counts, and the scrub is paused.
+func (t *trial) startFilled(s fileSet, layout string) (mountedDrive, *machine) {
 	m := t.withDisk(harness.HardDisk)
 	d := t.start(m)
 	t.ctl(m, "scrub", "pause")
@@ -29,15 +29,15 @@ func (t *trial) filled(s fileSet, layout string) (mountedDrive, *machine) {
 		t.ctl(m, "layout", "set", m.mount, layout)
 	}
 	t.check(s.write(m.mount))
-	d.durable(m, s)
+	d.awaitDurable(m, s)
 	return d, m
 }
 
 // manyExtents is filled with 4,800 extents.
 func (t *trial) manyExtents() (d mountedDrive, m *machine, s fileSet, extents float64) {
 	s = fileSet{"photos", scaled(300), 16 * extentSize}
-	d, m = t.filled(s, fmt.Sprint("unit=", extentSize))
-	return d, m, s, float64(harness.Copies(t, m.peer, s.dir, 1))
+	d, m = t.startFilled(s, fmt.Sprint("unit=", extentSize))
+	return d, m, s, float64(harness.CheckCopies(t, m.peer, s.dir, 1))
 }
 
 // stop ends the peer, and empties the page cache of its disk.
@@ -83,7 +83,7 @@ func sweep(t *trial) {
 
 	t.evict(m.peer.Data)
 	time.Sleep(time.Until(earliest))
-	t.reportSeeks(t.count(m.disk, func() {
+	t.reportSeeks(t.countDiskWork(m.disk, func() {
 		t.await("the sweep", func() bool {
 			if !recorded {
 				return time.Now().After(latest)
@@ -118,7 +118,7 @@ func startAfterCut(t *trial) {
 	m.peer.Kill()
 	m.disk.Cut(t)
 	m.disk.Replug(t)
-	t.reportSeeks(t.count(m.disk, func() { t.restart(m) }), extents)
+	t.reportSeeks(t.countDiskWork(m.disk, func() { t.restart(m) }), extents)
 	d.verify(m, 1, s)
 	t.stop(m)
 	m.disk.Reset(nil)
@@ -128,13 +128,13 @@ func startAfterCut(t *trial) {
 
 func scrub(t *trial) {
 	s := photos("photos", 100)
-	d, m := t.filled(s, "")
+	d, m := t.startFilled(s, "")
 	t.stop(m)
 	t.restart(m)
 	t.evict(m.peer.Data)
 	m.disk.Pace(true)
 	var took time.Duration
-	work := t.count(m.disk, func() {
+	work := t.countDiskWork(m.disk, func() {
 		began := time.Now()
 		t.ctl(m, "scrub", "start", "--wait")
 		took = time.Since(began)

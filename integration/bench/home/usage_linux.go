@@ -17,9 +17,9 @@ var (
 	bytesWritten = procCounter{"io", "wchar:"}  // likewise; not through maps
 )
 
-// meter returns a function that tells how much a counter has grown for all processes of a machine. It misses the
+// startMeter returns a function that tells how much a counter has grown for all processes of a machine. It misses the
 // threads that have ended.
-func (t *trial) meter(m *machine, c procCounter) func() float64 {
+func (t *trial) startMeter(m *machine, c procCounter) func() float64 {
 	before := t.readCounters(m, c)
 	return func() (sum float64) {
 		for thread, value := range t.readCounters(m, c) {

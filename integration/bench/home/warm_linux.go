@@ -55,20 +55,20 @@ func secondRuns(t *trial) {
 
 // reportRun reports the cost of a script. Its processor time includes that of the machine's daemons.
 func (t *trial) reportRun(m *machine, name, dir, script string) {
-	before := requests(m)
+	before := fuseRequests(m)
 	daemons := func() float64 { return 0 }
 	if t.system != "ext4" {
-		daemons = t.meter(m, nanoseconds)
+		daemons = t.startMeter(m, nanoseconds)
 	}
 	own := t.shell(dir, script)
 	t.headline(name+", processor ms", (float64(own)+daemons())/1e6)
 	if m.peer != nil {
-		t.headline(name+", FUSE requests", requests(m)-before)
+		t.headline(name+", FUSE requests", fuseRequests(m)-before)
 	}
 }
 
-// requests counts the FUSE requests of dfs, without RELEASE and FORGET.
-func requests(m *machine) float64 {
+// fuseRequests counts the FUSE requests of dfs, without RELEASE and FORGET.
+func fuseRequests(m *machine) float64 {
 	if m.peer == nil {
 		return 0
 	}

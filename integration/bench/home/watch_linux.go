@@ -16,7 +16,7 @@ import (
 // watchedCopy gives each of its two copies a new drive. Only the second one has the setting, and a watcher.
 func watchedCopy(t *trial) {
 	var without float64
-	t.scope(func() {
+	t.withCleanups(func() {
 		server, desktop := &machine{mbit: *mbit}, &machine{mbit: *mbit}
 		t.start(server, desktop)
 		without, _ = t.timeTreeCopy(desktop)
@@ -48,7 +48,7 @@ func watchedCopy(t *trial) {
 	t.report("seconds without a watch", without)
 	t.report("seconds with it", with)
 	t.report("seconds for the next event after the copy", delay("last"))
-	t.report("changes repeated until then", float64(server.peer.Repeated()))
+	t.report("changes repeated until then", float64(server.peer.InotifyChanges()))
 	t.report("gaps", float64(server.peer.Status().Self.Inotify.Gaps))
 	t.headline("ms from a single close to its event", median(delays))
 	t.report("ms, longest", slices.Max(delays))
@@ -66,7 +66,7 @@ func (t *trial) timeTreeCopy(m *machine) (seconds float64, source string) {
 
 // inotifywait watches a whole mount, and returns the paths that get CLOSE_WRITE.
 func (t *trial) inotifywait(m *machine) <-chan string {
-	cmd := exec.Command(harness.Need(t, "inotifywait", "inotify-tools"), "-mr", "--format", "%e %w%f", m.mount)
+	cmd := exec.Command(harness.NeedProgram(t, "inotifywait", "inotify-tools"), "-mr", "--format", "%e %w%f", m.mount)
 	out, err := cmd.StdoutPipe()
 	t.check(err)
 	cmd.Stderr = cmd.Stdout

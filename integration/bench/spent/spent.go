@@ -12,8 +12,8 @@ import (
 
 const tick = 10 * time.Millisecond // USER_HZ is 100 on every machine that dfs runs on
 
-// Of returns the processor time of processes, of their descendants, and of those that have ended.
-func Of(pids []string) (sum time.Duration) {
+// WithDescendants returns the processor time of processes, of their descendants, and of those that have ended.
+func WithDescendants(pids []string) (sum time.Duration) {
 	pids = slices.Clone(pids)
 	seen := map[string]bool{}
 	for len(pids) > 0 {
@@ -42,8 +42,8 @@ func Of(pids []string) (sum time.Duration) {
 	return sum
 }
 
-// Alone returns the processor time of processes without their descendants. It never falls.
-func Alone(pids []string) (sum time.Duration) {
+// WithoutDescendants returns the processor time of processes without their descendants. It never falls.
+func WithoutDescendants(pids []string) (sum time.Duration) {
 	for _, pid := range pids {
 		stat, _ := os.ReadFile("/proc/" + pid + "/stat")
 		_, after, _ := strings.Cut(string(stat), ") ")

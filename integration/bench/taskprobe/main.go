@@ -35,14 +35,14 @@ const (
 	within   = 5 * time.Minute
 )
 
-func die(err error) {
+func exitOnError(err error) {
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "taskprobe:", err)
 		os.Exit(1)
 	}
 }
 
-func square(runtime string, x int) control.TaskAsk {
+func squareTask(runtime string, x int) control.TaskAsk {
 	return control.TaskAsk{
 		Name: "square", Program: []byte("def main(x):\n    return x * x\n"), Function: "main",
 		Args:    json.RawMessage(fmt.Sprintf("[%d]", x)),
@@ -50,28 +50,28 @@ func square(runtime string, x int) control.TaskAsk {
 	}
 }
 
-// nothing is the command true, which GNU parallel runs for the same measurement.
-func nothing(int) control.TaskAsk {
+// trueTask is the command true, which GNU parallel runs for the same measurement.
+func trueTask(int) control.TaskAsk {
 	return control.TaskAsk{Command: []string{"true"}, Owner: "bench", Cached: new(bool)}
 }
 
-// result waits for a task and checks that it has succeeded, with x * x if it is a function.
-func result(ctx context.Context, c *control.Client, id string, x int) {
+// awaitResult waits for a task and checks that it has succeeded, with x * x if it is a function.
+func awaitResult(ctx context.Context, c *control.Client, id string, x int) {
 	var t control.TaskInfo
-	die(c.Ask(ctx, "task/wait", control.TaskName{ID: id}, &t))
+	exitOnError(c.Ask(ctx, "task/wait", control.TaskName{ID: id}, &t))
 	if t.State != "done" || (t.Function != "" && string(t.Result) != fmt.Sprint(x*x)) {
-		die(fmt.Errorf("task %s is %s with %s: %s", id, t.State, t.Result, t.Error))
+		exitOnError(fmt.Errorf("task %s is %s with %s: %s", id, t.State, t.Result, t.Error))
 	}
 }
 
-// latency runs n tasks one after the other, and prints percentiles of their time.
-func latency(ctx context.Context, c *control.Client, name string, task func(int) control.TaskAsk, n int) {
+// measureLatency runs n tasks one after the other, and prints percentiles of their time.
+func measureLatency(ctx context.Context, c *control.Client, name string, task func(int) control.TaskAsk, n int) {
 	var took []time.Duration
 	for i := range warmUp + n {
 		began := time.Now()
 		var s control.Submitted
-		die(c.Ask(ctx, "task/submit", task(i), &s))
-		result(ctx, c, s.IDs[0], i)
+		exitOnError(c.Ask(ctx, "task/submit", task(i), &s))
+		awaitResult(ctx, c, s.IDs[0], i)
 		if i >= warmUp {
 			took = append(took, time.Since(began))
 		}
@@ -82,22 +82,24 @@ func latency(ctx context.Context, c *control.Client, name string, task func(int)
 
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
-// rate submits n tasks in one request, and prints their rate and the processor time of each.
-func rate(ctx context.Context, c *control.Client, name string, task func(int) control.TaskAsk, n int, pids []string) {
+// measureRate submits n tasks in one request, and prints their rate and the processor time of each.
+func measureRate(
+	ctx context.Context, c *control.Client, name string, task func(int) control.TaskAsk, n int, pids []string,
+) {
 	var b control.Batch
 	for i := range n {
 		b.Tasks = append(b.Tasks, control.BatchTask{TaskAsk: task(i)})
 	}
 
 	began := time.Now()
-	before := spent.Of(pids)
+	before := spent.WithDescendants(pids)
 	var s control.Submitted
-	die(c.Ask(ctx, "task/batch", b, &s))
+	exitOnError(c.Ask(ctx, "task/batch", b, &s))
 	var all sync.WaitGroup
 	for first := range readers {
 		all.Go(func() {
 			for i := first; i < n; i += readers {
-				result(ctx, c, s.IDs[i], i)
+				awaitResult(ctx, c, s.IDs[i], i)
 			}
 		})
 	}
@@ -105,7 +107,7 @@ func rate(ctx context.Context, c *control.Client, name string, task func(int) co
 
 	fmt.Printf("%srate %.0f tasks/s\n", name, float64(n)/time.Since(began).Seconds())
 	if len(pids) > 0 {
-		fmt.Printf("%scpu %.2f ms\n", name, milliseconds(spent.Of(pids)-before)/float64(n))
+		fmt.Printf("%scpu %.2f ms\n", name, milliseconds(spent.WithDescendants(pids)-before)/float64(n))
 	}
 }
 
@@ -113,25 +115,25 @@ func main() {
 	onlyRates := flag.Bool("rates", false, "measure only the rates of functions")
 	flag.Parse()
 	if flag.NArg() == 0 {
-		die(fmt.Errorf("want a data directory"))
+		exitOnError(fmt.Errorf("want a data directory"))
 	}
 
 	ctx, cancel := context.WithTimeout(context.Background(), within)
 	defer cancel()
 	c := control.NewClient(flag.Arg(0))
 	pids := flag.Args()[1:]
-	function := func(x int) control.TaskAsk { return square("starlark", x) }
-	inPython := func(x int) control.TaskAsk { return square("native", x) } // a name that all releases know
+	function := func(x int) control.TaskAsk { return squareTask("starlark", x) }
+	inPython := func(x int) control.TaskAsk { return squareTask("native", x) } // a name that all releases know
 	if *onlyRates {
-		rate(ctx, c, "starlark_", function, many, pids)
-		rate(ctx, c, "python3_", inPython, pythons, pids)
+		measureRate(ctx, c, "starlark_", function, many, pids)
+		measureRate(ctx, c, "python3_", inPython, pythons, pids)
 		return
 	}
 
-	latency(ctx, c, "starlark", function, starlark)
-	latency(ctx, c, "python3", inPython, python)
-	latency(ctx, c, "command", nothing, command)
-	rate(ctx, c, "", function, many, pids)
-	rate(ctx, c, "python3_", inPython, pythons, pids)
-	rate(ctx, c, "command_", nothing, commands, pids)
+	measureLatency(ctx, c, "starlark", function, starlark)
+	measureLatency(ctx, c, "python3", inPython, python)
+	measureLatency(ctx, c, "command", trueTask, command)
+	measureRate(ctx, c, "", function, many, pids)
+	measureRate(ctx, c, "python3_", inPython, pythons, pids)
+	measureRate(ctx, c, "command_", trueTask, commands, pids)
 }
