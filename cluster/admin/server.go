@@ -129,7 +129,7 @@ func (s *Server) serve() {
 	}
 	if s.web != nil {
 		servers = append(servers, &http.Server{
-			Handler: s.onceOpen(s.webHandler), BaseContext: base, ReadTimeout: localrpc.AskWithin,
+			Handler: s.onceOpen(s.webHandler), BaseContext: base, ReadTimeout: localrpc.RequestTimeout,
 			WriteTimeout: 30 * time.Second, ErrorLog: errs,
 		})
 		listeners = append(listeners, s.web)

@@ -148,7 +148,7 @@ func (g *Gossip) Accept(conn net.Conn, from cluster.PeerID) {
 		return
 	}
 	if g.o.Slow(from) {
-		conn = slowPeerConn{conn, time.Now().Add(streamWithin * latency.StretchMax)}
+		conn = slowPeerConn{conn, time.Now().Add(streamWithin * latency.ScaleMax)}
 	}
 	g.transport.accept(conn)
 }

@@ -152,7 +152,7 @@ func (g *Gossip) checkIn(ctx context.Context, id cluster.PeerID) {
 	began := time.Now()
 	within := streamWithin
 	if g.o.Slow(id) {
-		within *= latency.StretchMax
+		within *= latency.ScaleMax
 	}
 	call, cancel := context.WithTimeout(ctx, within)
 	defer cancel()

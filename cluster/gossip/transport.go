@@ -187,7 +187,7 @@ func (t *transport) DialAddressTimeout(to memberlist.Address, timeout time.Durat
 	t.mu.Unlock()
 	slow := t.slow != nil && t.slow(id)
 	if slow {
-		timeout *= latency.StretchMax
+		timeout *= latency.ScaleMax
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, timeout)

@@ -46,14 +46,14 @@ func isVirtualName(name string) bool {
 
 // Rank returns the usable addresses of all interfaces, the most promising first: those of the interface with the
 // default route, of other network cards, of tunnels, and of the bridges of containers. IPv4 comes first in each class.
-func Rank(all []Interface) []netip.Addr {
+func Rank(ifaces []Interface) []netip.Addr {
 	type rankedAddr struct {
-		addr  netip.Addr
-		class int
+		addr     netip.Addr
+		priority int
 	}
 
 	var found []rankedAddr
-	for _, i := range all {
+	for _, i := range ifaces {
 		for _, a := range i.Addrs {
 			if a = a.Unmap(); a.IsGlobalUnicast() {
 				found = append(found, rankedAddr{a, i.priority()})
@@ -62,7 +62,7 @@ func Rank(all []Interface) []netip.Addr {
 	}
 
 	slices.SortStableFunc(found, func(a, b rankedAddr) int {
-		return cmp.Or(cmp.Compare(a.class, b.class), cmp.Compare(a.addr.BitLen(), b.addr.BitLen()))
+		return cmp.Or(cmp.Compare(a.priority, b.priority), cmp.Compare(a.addr.BitLen(), b.addr.BitLen()))
 	})
 
 	var addrs []netip.Addr
@@ -99,13 +99,13 @@ func ForListener(listen string, own []netip.Addr) []string {
 
 // Merge returns the addresses of all lists in order, each once, and at most Max.
 func Merge(lists ...[]string) []string {
-	var all []string
+	var merged []string
 	for _, list := range lists {
 		for _, a := range list {
-			if a != "" && len(all) < Max && !slices.Contains(all, a) {
-				all = append(all, a)
+			if a != "" && len(merged) < Max && !slices.Contains(merged, a) {
+				merged = append(merged, a)
 			}
 		}
 	}
-	return all
+	return merged
 }

@@ -16,11 +16,11 @@ const Stagger = 200 * time.Millisecond
 // have ended when First returns. Without a success it returns an error for each address, in order, and "".
 func First[T any](
 	ctx context.Context, addrs []string, try func(ctx context.Context, addr string) (T, error), drop func(T),
-) (first T, at string, errs []error) {
+) (first T, winner string, errs []error) {
 	type attemptResult struct {
-		i   int
-		got T
-		err error
+		i     int
+		value T
+		err   error
 	}
 
 	ctx, cancel := context.WithCancel(ctx)
@@ -28,12 +28,12 @@ func First[T any](
 	results := make(chan attemptResult, len(addrs))
 	errs = make([]error, len(addrs))
 
-	begun := 0
-	ended := 0
-	begin := func() {
-		if begun < len(addrs) && at == "" && ctx.Err() == nil {
-			i := begun
-			begun++
+	started := 0
+	finished := 0
+	startNext := func() {
+		if started < len(addrs) && winner == "" && ctx.Err() == nil {
+			i := started
+			started++
 			go func() {
 				got, err := try(ctx, addrs[i])
 				results <- attemptResult{i, got, err}
@@ -43,28 +43,28 @@ func First[T any](
 
 	tick := time.NewTicker(Stagger)
 	defer tick.Stop()
-	for begin(); ended < begun; {
+	for startNext(); finished < started; {
 		select {
 		case r := <-results:
-			ended++
+			finished++
 			switch {
 			case r.err != nil:
 				errs[r.i] = r.err
-				begin()
+				startNext()
 				tick.Reset(Stagger)
-			case at == "":
-				first, at = r.got, addrs[r.i]
+			case winner == "":
+				first, winner = r.value, addrs[r.i]
 				cancel()
 			default:
-				drop(r.got)
+				drop(r.value)
 			}
 		case <-tick.C:
-			begin()
+			startNext()
 		}
 	}
 
-	if at != "" {
-		return first, at, nil
+	if winner != "" {
+		return first, winner, nil
 	}
 	for i := range errs {
 		if errs[i] == nil { // never tried: ctx ended first

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	lookEvery = 3 * time.Second        // where the system does not report changes
-	calm      = 100 * time.Millisecond // changes come in groups: an address, then its route
+	pollInterval = 3 * time.Second        // where the system does not report changes
+	settleDelay  = 100 * time.Millisecond // changes come in groups: an address, then its route
 )
 
 // Follow calls changed with the addresses of this machine now, and again whenever they change, until ctx ends.
@@ -27,7 +27,7 @@ func Follow(ctx context.Context, changed func([]netip.Addr)) {
 	}()
 
 	for clock.Await(ctx, events) {
-		clock.Sleep(ctx, calm)
+		clock.Sleep(ctx, settleDelay)
 		if now := Own(); !slices.Equal(now, own) {
 			own = now
 			changed(own)
@@ -38,7 +38,7 @@ func Follow(ctx context.Context, changed func([]netip.Addr)) {
 
 // pollChanges sends an event now and then, until ctx ends.
 func pollChanges(ctx context.Context, events chan<- struct{}) {
-	tick := time.NewTicker(lookEvery)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for clock.Await(ctx, tick.C) {
 		clock.Wake(events)

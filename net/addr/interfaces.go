@@ -12,7 +12,7 @@ func listInterfaces() []Interface {
 		return nil
 	}
 
-	more := readDetails()
+	extra := readDetails()
 	var found []Interface
 	for _, i := range all {
 		if i.Flags&net.FlagUp == 0 || i.Flags&net.FlagLoopback != 0 {
@@ -23,16 +23,16 @@ func listInterfaces() []Interface {
 			continue
 		}
 
-		one := Interface{Name: i.Name, Default: more.isDefault(i.Name), Bridge: more.isBridge(i.Name),
+		iface := Interface{Name: i.Name, Default: extra.isDefault(i.Name), Bridge: extra.isBridge(i.Name),
 			Tunnel: i.Flags&net.FlagPointToPoint != 0}
 		for _, a := range addrs {
 			if n, ok := a.(*net.IPNet); ok {
-				if ip, ok := netip.AddrFromSlice(n.IP); ok && !more.isUnstable(ip.Unmap()) {
-					one.Addrs = append(one.Addrs, ip.Unmap())
+				if ip, ok := netip.AddrFromSlice(n.IP); ok && !extra.isUnstable(ip.Unmap()) {
+					iface.Addrs = append(iface.Addrs, ip.Unmap())
 				}
 			}
 		}
-		found = append(found, one)
+		found = append(found, iface)
 	}
 	return found
 }

@@ -48,15 +48,15 @@ func readDetails() interfaceDetails {
 }
 
 // readFields returns the words of each line of a file.
-func readFields(path string) (all [][]string) {
+func readFields(path string) (rows [][]string) {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return nil
 	}
 	for line := range strings.Lines(string(text)) {
-		all = append(all, strings.Fields(line))
+		rows = append(rows, strings.Fields(line))
 	}
-	return all
+	return rows
 }
 
 func (k interfaceDetails) isDefault(name string) bool { return k.defaults[name] }

@@ -49,17 +49,17 @@ func getHuge(n int) *hugeBuffer {
 	}
 
 	// The mapping need not be aligned, but one of twice the size contains an aligned part. The rest is never touched.
-	all, err := unix.Mmap(-1, 0, 2*hugeBytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
+	mapping, err := unix.Mmap(-1, 0, 2*hugeBytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
 	if err != nil {
 		hugeMapped.Add(-1)
 		return nil
 	}
 
-	h := &hugeBuffer{all[-uintptr(unsafe.Pointer(&all[0]))%hugeBytes:][:hugeBytes:hugeBytes]}
+	h := &hugeBuffer{mapping[-uintptr(unsafe.Pointer(&mapping[0]))%hugeBytes:][:hugeBytes:hugeBytes]}
 	_ = unix.Madvise(h.bytes, unix.MADV_HUGEPAGE) // a kernel without huge pages gives small ones
 	runtime.AddCleanup(h, func(all []byte) {
 		_ = unix.Munmap(all) // it cannot fail for a whole mapping
 		hugeMapped.Add(-1)
-	}, all)
+	}, mapping)
 	return h
 }

@@ -12,14 +12,14 @@ type Limit struct {
 }
 
 var (
-	all  []*Limit
-	tiny atomic.Bool
+	declared []*Limit
+	tiny     atomic.Bool
 )
 
 // New declares a cap. Call it only in the declaration of a package's variable.
 func New(name string, shipped, tiny int) *Limit {
 	c := &Limit{name: name, shipped: shipped, tiny: tiny}
-	all = append(all, c)
+	declared = append(declared, c)
 	return c
 }
 
@@ -42,7 +42,7 @@ func (l *Limit) Full(n int) bool {
 
 // Shrink makes all caps of the process tiny until a test ends. That test must not run in parallel with others.
 func Shrink(t interface{ Cleanup(func()) }) {
-	for _, c := range all {
+	for _, c := range declared {
 		c.reached.Store(false)
 	}
 	tiny.Store(true)
@@ -52,7 +52,7 @@ func Shrink(t interface{ Cleanup(func()) }) {
 // Reached tells for the name of each cap whether it was full since the last Shrink.
 func Reached() map[string]bool {
 	reached := map[string]bool{}
-	for _, c := range all {
+	for _, c := range declared {
 		reached[c.name] = c.reached.Load()
 	}
 	return reached

@@ -12,8 +12,8 @@ import (
 // Go's monotonic clock, except while the machine is suspended. A suspend also moves the wall clock away from the
 // monotonic one, and time.Now returns both. So the system call is needed only when these two have moved apart.
 
-// apartMax is how far the wall clock may seem to have moved, because time.Now reads two clocks one after the other.
-const apartMax = 20 * time.Microsecond
+// driftMax is how far the wall clock may seem to have moved, because time.Now reads two clocks one after the other.
+const driftMax = 20 * time.Microsecond
 
 // bootAnchor is a reading of CLOCK_BOOTTIME, and Go's clocks at the same moment.
 type bootAnchor struct {
@@ -22,8 +22,8 @@ type bootAnchor struct {
 }
 
 var (
-	anchored atomic.Pointer[bootAnchor]
-	latest   atomic.Int64 // the largest result of sinceBoot
+	lastAnchor atomic.Pointer[bootAnchor]
+	latest     atomic.Int64 // the largest result of sinceBoot
 )
 
 // systemBoot returns CLOCK_BOOTTIME at the present time, to within 20 us. Pauses of a virtual machine are added, see
@@ -39,7 +39,7 @@ func systemBoot(present time.Time) time.Duration {
 }
 
 func sinceBoot(now time.Time) time.Duration {
-	if a := anchored.Load(); a != nil {
+	if a := lastAnchor.Load(); a != nil {
 		if boot, ok := a.extrapolate(now.Sub(a.at), time.Duration(now.UnixNano()-a.at.UnixNano())); ok {
 			return boot
 		}
@@ -53,8 +53,8 @@ func sinceBoot(now time.Time) time.Duration {
 	}
 
 	boot, after := time.Duration(ts.Nano()), time.Now()
-	if hasMonotonic(now) && after.Sub(now) < apartMax && after.Round(0).Sub(now.Round(0)).Abs() < apartMax {
-		anchored.Store(&bootAnchor{boot, after}) // the thread was not interrupted between the readings
+	if hasMonotonic(now) && after.Sub(now) < driftMax && after.Round(0).Sub(now.Round(0)).Abs() < driftMax {
+		lastAnchor.Store(&bootAnchor{boot, after}) // the thread was not interrupted between the readings
 	}
 	return boot
 }
@@ -62,5 +62,5 @@ func sinceBoot(now time.Time) time.Duration {
 // extrapolate returns CLOCK_BOOTTIME when the monotonic clock and the wall clock have advanced by so much. It returns
 // false if they disagree, or if the anchor is older than a second.
 func (a *bootAnchor) extrapolate(monotonic, wall time.Duration) (boot time.Duration, ok bool) {
-	return a.boot + monotonic, 0 <= monotonic && monotonic < time.Second && (wall-monotonic).Abs() < apartMax
+	return a.boot + monotonic, 0 <= monotonic && monotonic < time.Second && (wall-monotonic).Abs() < driftMax
 }

@@ -20,7 +20,7 @@ func TestBootFollowsTheKernel(t *testing.T) {
 		before := kernel()
 		got := Boot()
 		after := kernel()
-		if got < last || got < before-apartMax || got > after+apartMax {
+		if got < last || got < before-driftMax || got > after+driftMax {
 			t.Fatalf("%v follows %v, between %v and %v", got, last, before, after)
 		}
 		last = got

@@ -99,12 +99,12 @@ func (w DailyWindow) String() string {
 // Around returns when the hours last began, and when they begin next, in the time zone of now.
 func (w DailyWindow) Around(now time.Time) (last, next time.Time) {
 	year, month, day := now.Date()
-	on := func(day int) time.Time {
+	startOn := func(day int) time.Time {
 		return time.Date(year, month, day, 0, 0, int(w.From/time.Second), 0, now.Location())
 	}
 	day++ // if summer time skips midnight, the next day may begin early
-	for on(day).After(now) {
+	for startOn(day).After(now) {
 		day--
 	}
-	return on(day), on(day + 1)
+	return startOn(day), startOn(day + 1)
 }

@@ -90,7 +90,7 @@ func InWords(s string) string {
 		return s
 	}
 
-	counted := func(n float64, unit string) string {
+	pluralize := func(n float64, unit string) string {
 		if n != 1 {
 			unit += "s"
 		}
@@ -101,10 +101,10 @@ func InWords(s string) string {
 	days := ""
 	for _, m := range amount.FindAllStringSubmatch(abbreviate(s), -1) {
 		if n, _ := strconv.ParseFloat(m[1], 64); n > 0 {
-			words = append(words, counted(n, unitNames[m[2]]))
+			words = append(words, pluralize(n, unitNames[m[2]]))
 		}
 		if m[2] == "y" || m[2] == "mo" {
-			days = " (" + counted(math.Round(d.Hours()/24*10)/10, "day") + ")"
+			days = " (" + pluralize(math.Round(d.Hours()/24*10)/10, "day") + ")"
 		}
 	}
 	return strings.Join(words, " ") + days

@@ -20,8 +20,9 @@ const (
 	vmclockMarker = 16 // offset of disruption_marker
 )
 
-// pause is added to Boot at each resume, because the true length is unknown. It is longer than a lease and an election.
-const pause = 3 * time.Second
+// resumeJump is added to Boot at each resume, because the true length is unknown. It is longer than a lease and an
+// election.
+const resumeJump = 3 * time.Second
 
 // resumeCounter counts the changes of a VMClock's marker.
 type resumeCounter struct {
@@ -74,5 +75,5 @@ func Paused() time.Duration {
 		}
 		r.mu.Unlock()
 	}
-	return time.Duration(r.count.Load()) * pause
+	return time.Duration(r.count.Load()) * resumeJump
 }

@@ -39,10 +39,10 @@ func TestAResumeMovesTheClockOn(t *testing.T) {
 	for i, marker := range []string{"marker 1", "marker 2"} {
 		before := Boot()
 		write(16, marker)
-		if passed := Boot() - before; passed < pause {
+		if passed := Boot() - before; passed < resumeJump {
 			t.Errorf("resume %d took %v", i+1, passed)
 		}
-		if want := time.Duration(i+1) * pause; Paused() != want {
+		if want := time.Duration(i+1) * resumeJump; Paused() != want {
 			t.Errorf("paused for %v after %d resumes, want %v", Paused(), i+1, want)
 		}
 	}

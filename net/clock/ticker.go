@@ -15,18 +15,18 @@ type Ticker struct {
 	freezer *Freezer // may be nil
 	standby *Standby // may be nil
 
-	mu      sync.Mutex
-	every   time.Duration
-	timer   *time.Timer // nil after Stop
-	last    time.Time   // of the last tick, or of the start
-	resting bool
-	slowed  bool // see Slowed
+	mu     sync.Mutex
+	period time.Duration
+	timer  *time.Timer // nil after Stop
+	last   time.Time   // of the last tick, or of the start
+	idle   bool
+	slowed bool // see Slowed
 }
 
 // NewTicker returns a ticker. Like time.Ticker it drops ticks for a slow receiver, and runs until Stop. It obeys the
 // Freezer and the Standby of ctx.
-func NewTicker(ctx context.Context, every time.Duration) *Ticker {
-	t := &Ticker{ticks: make(chan time.Time, 1), every: every, freezer: freezerOf(ctx), last: time.Now()}
+func NewTicker(ctx context.Context, period time.Duration) *Ticker {
+	t := &Ticker{ticks: make(chan time.Time, 1), period: period, freezer: freezerOf(ctx), last: time.Now()}
 	t.C = t.ticks
 	t.standby = standbyOf(ctx)
 	if t.standby != nil {
@@ -39,9 +39,9 @@ func NewTicker(ctx context.Context, every time.Duration) *Ticker {
 }
 
 // Ticks is a loop that runs at each tick of a Ticker, until ctx ends.
-func Ticks(ctx context.Context, every time.Duration) func(yield func() bool) {
+func Ticks(ctx context.Context, period time.Duration) func(yield func() bool) {
 	return func(yield func() bool) {
-		t := NewTicker(ctx, every)
+		t := NewTicker(ctx, period)
 		defer t.Stop()
 		for Await(ctx, t.C) {
 			if !yield() {
@@ -53,23 +53,23 @@ func Ticks(ctx context.Context, every time.Duration) func(yield func() bool) {
 
 // SetIdle(true) makes the ticker skip every second tick (those at odd multiples of its period), so that an idle loop
 // wakes less often. SetIdle(false) ends that.
-func (t *Ticker) SetIdle(resting bool) {
+func (t *Ticker) SetIdle(idle bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if resting == t.resting {
+	if idle == t.idle {
 		return
 	}
-	t.resting = resting
+	t.idle = idle
 	t.rearmLocked()
 }
 
 // SetPeriod changes the period, and ends a SetIdle. The next tick counts from the last one, so frequent changes cannot
 // put it off for ever.
-func (t *Ticker) SetPeriod(every time.Duration) {
+func (t *Ticker) SetPeriod(period time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.every = every
-	t.resting = false
+	t.period = period
+	t.idle = false
 	t.rearmLocked()
 }
 
@@ -77,9 +77,9 @@ func (t *Ticker) SetPeriod(every time.Duration) {
 func (t *Ticker) Slowed() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	was := t.slowed
+	slowed := t.slowed
 	t.slowed = t.standby.On()
-	return was
+	return slowed
 }
 
 func (t *Ticker) rearmLocked() {
@@ -92,16 +92,16 @@ func (t *Ticker) rearmLocked() {
 // after the last tick. A wall clock that is slowed down may show a moment before the last multiple, which must not tick
 // twice.
 func (t *Ticker) untilNextTickLocked() time.Duration {
-	every := t.every
-	least := t.every / 4
-	if t.resting {
-		every *= 2
+	period := t.period
+	minGap := t.period / 4
+	if t.idle {
+		period *= 2
 	}
 	if t.standby.On() {
-		every = max(every, StandbyTick)
+		period = max(period, StandbyTick)
 		t.slowed = true
 	}
-	return every + least - time.Duration((t.last.UnixNano()+int64(least))%int64(every)) - time.Since(t.last)
+	return period + minGap - time.Duration((t.last.UnixNano()+int64(minGap))%int64(period)) - time.Since(t.last)
 }
 
 func (t *Ticker) tick() {

@@ -26,7 +26,7 @@ import (
 // when the address changes. The zero value is no peer.
 type PeerID [20]byte
 
-var idText = base32.NewEncoding("abcdefghijkmnpqrstuvwxyz23456789").WithPadding(base32.NoPadding)
+var idEncoding = base32.NewEncoding("abcdefghijkmnpqrstuvwxyz23456789").WithPadding(base32.NoPadding)
 
 // IDOf returns the identity of the owner of key.
 func IDOf(key ed25519.PublicKey) PeerID {
@@ -35,7 +35,7 @@ func IDOf(key ed25519.PublicKey) PeerID {
 }
 
 // String returns 32 lower-case characters, without letters that are easily confused.
-func (id PeerID) String() string { return idText.EncodeToString(id[:]) }
+func (id PeerID) String() string { return idEncoding.EncodeToString(id[:]) }
 
 // Short returns the first 7 characters, for logs and tables.
 func (id PeerID) Short() string { return id.String()[:7] }
@@ -59,7 +59,7 @@ func (id PeerID) Raft() uint64 { return max(binary.BigEndian.Uint64(id[:8]), 1) 
 
 // ParsePeerID is the inverse of String. It returns fault.Invalid for other texts.
 func ParsePeerID(s string) (PeerID, error) {
-	b, err := idText.DecodeString(s)
+	b, err := idEncoding.DecodeString(s)
 	if err != nil || len(b) != len(PeerID{}) {
 		return PeerID{}, fault.New("parse peer id", fault.Invalid, "%q", s)
 	}

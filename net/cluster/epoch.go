@@ -27,10 +27,10 @@ type Epoch struct {
 type EpochID [5]byte
 
 // MarshalText and UnmarshalText encode an id in JSON as 8 lower-case characters.
-func (id EpochID) MarshalText() ([]byte, error) { return []byte(idText.EncodeToString(id[:])), nil }
+func (id EpochID) MarshalText() ([]byte, error) { return []byte(idEncoding.EncodeToString(id[:])), nil }
 
 func (id *EpochID) UnmarshalText(text []byte) error {
-	b, err := idText.DecodeString(string(text))
+	b, err := idEncoding.DecodeString(string(text))
 	if err != nil || len(b) != len(id) {
 		return fault.New("parse epoch", fault.Invalid, "%q", text)
 	}
@@ -57,7 +57,7 @@ func (e Epoch) String() string {
 	if e.IsZero() {
 		return "0"
 	}
-	return strconv.FormatUint(e.Number, 10) + "-" + idText.EncodeToString(e.ID[:])
+	return strconv.FormatUint(e.Number, 10) + "-" + idEncoding.EncodeToString(e.ID[:])
 }
 
 // ParseEpoch is the inverse of String. Its result lacks the other fields. It returns fault.Invalid for other texts.

@@ -27,9 +27,9 @@ type Beacon struct {
 
 // Kinds of beacons.
 const (
-	toAll    = 1 // by broadcast or multicast
-	register = 2 // to a tracker, which answers with what it has heard
-	relayed  = 3 // by a tracker; Addrs are those that it has heard
+	kindBroadcast = 1 // by broadcast or multicast
+	kindRegister  = 2 // to a tracker, which answers with what it has heard
+	kindRelayed   = 3 // by a tracker; Addrs are those that it has heard
 )
 
 // A packet holds magic, the fields and a proof, which is an HMAC of all bytes before it with a key of the cluster.
@@ -93,7 +93,7 @@ func decode(p, key []byte, now time.Time) (b Beacon, proven bool, err error) {
 		return b, false, err
 	}
 
-	if port >= 1<<16 || b.Peer.IsZero() || b.kind < toAll || b.kind > relayed {
+	if port >= 1<<16 || b.Peer.IsZero() || b.kind < kindBroadcast || b.kind > kindRelayed {
 		return b, false, fault.New("beacon", fault.Invalid, "malformed")
 	}
 	b.Port = uint16(port)
@@ -106,12 +106,12 @@ func isUsable(ip netip.Addr) bool { return ip.IsValid() && !ip.IsUnspecified() &
 
 // addresses returns the addresses of a beacon from source, HOST:PORT, the most promising first.
 func (b Beacon) addresses(source netip.Addr) []string {
-	var all []string
+	var addrs []string
 	if b.Port != 0 && isUsable(source) {
-		all = append(all, netip.AddrPortFrom(source, b.Port).String())
+		addrs = append(addrs, netip.AddrPortFrom(source, b.Port).String())
 	}
 	for _, a := range b.Addrs {
-		all = append(all, a.String())
+		addrs = append(addrs, a.String())
 	}
-	return addr.Merge(all)
+	return addr.Merge(addrs)
 }

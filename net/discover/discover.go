@@ -59,30 +59,30 @@ type PacketCounts struct {
 
 // Service sends and receives beacons.
 type Service struct {
-	o       Options
+	opts    Options
 	table   peerTable
 	tracker tracker
 
-	sent, failed, heard, own, dropped atomic.Uint64
+	sent, failed, received, own, dropped atomic.Uint64
 }
 
 // New returns a Service. Run starts its work.
-func New(o Options) *Service {
-	o.Port = cmp.Or(o.Port, Port)
-	o.Every = cmp.Or(o.Every, 5*time.Second)
-	if o.OnPeer == nil {
-		o.OnPeer = func(NearbyPeer) {}
+func New(opts Options) *Service {
+	opts.Port = cmp.Or(opts.Port, Port)
+	opts.Every = cmp.Or(opts.Every, 5*time.Second)
+	if opts.OnPeer == nil {
+		opts.OnPeer = func(NearbyPeer) {}
 	}
-	if o.Networks == nil {
-		o.Networks = Interfaces
+	if opts.Networks == nil {
+		opts.Networks = Interfaces
 	}
-	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
-	return &Service{o: o}
+	opts.Log = cmp.Or(opts.Log, slog.New(slog.DiscardHandler))
+	return &Service{opts: opts}
 }
 
 // Counts returns the counts so far.
 func (s *Service) Counts() PacketCounts {
-	return PacketCounts{s.sent.Load(), s.failed.Load(), s.heard.Load(), s.own.Load(), s.dropped.Load()}
+	return PacketCounts{s.sent.Load(), s.failed.Load(), s.received.Load(), s.own.Load(), s.dropped.Load()}
 }
 
 // Nearby returns the peers that were heard in the last half minute, of all clusters, by name.
@@ -91,7 +91,7 @@ func (s *Service) Nearby() []NearbyPeer { return s.table.recent(time.Now()) }
 // Run sends and listens until ctx ends. Several processes of one machine may run at once. It returns an error when it
 // cannot open the port; a peer also works without beacons.
 func (s *Service) Run(ctx context.Context) error {
-	conn, err := listen(ctx, "udp4", s.o.Port)
+	conn, err := listen(ctx, "udp4", s.opts.Port)
 	if err != nil {
 		return fault.WrapKind("discover", fault.Busy, err)
 	}
@@ -101,7 +101,7 @@ func (s *Service) Run(ctx context.Context) error {
 	defer conn.Close()
 	wg.Go(func() { s.readLoop(ctx, conn) })
 
-	conn6, err := listen(ctx, "udp6", s.o.Port)
+	conn6, err := listen(ctx, "udp6", s.opts.Port)
 	if err != nil {
 		conn6 = nil // a machine without IPv6
 	} else {
@@ -109,16 +109,16 @@ func (s *Service) Run(ctx context.Context) error {
 		wg.Go(func() { s.readLoop(ctx, conn6) })
 	}
 
-	if s.o.Beacon != nil && len(s.o.Trackers) > 0 {
+	if s.opts.Beacon != nil && len(s.opts.Trackers) > 0 {
 		wg.Go(func() { s.repeat(ctx, func() { s.register(ctx, conn, conn6) }) }) // looking up a name may take long
 	}
 
 	s.repeat(ctx, func() {
-		networks := s.o.Networks()
+		networks := s.opts.Networks()
 		for _, n := range networks { // joining again each time covers new interfaces; joining twice does no harm
 			joinNetwork(conn, conn6, n)
 		}
-		if s.o.Beacon != nil {
+		if s.opts.Beacon != nil {
 			s.send(ctx, networks, conn6)
 		}
 	})
@@ -128,7 +128,7 @@ func (s *Service) Run(ctx context.Context) error {
 // repeat calls fn now and then every Options.Every, until ctx ends. On standby it does so just often enough for the
 // others to remember this peer.
 func (s *Service) repeat(ctx context.Context, fn func()) {
-	tick := clock.NewTicker(ctx, s.o.Every)
+	tick := clock.NewTicker(ctx, s.opts.Every)
 	defer tick.Stop()
 	for last := (time.Time{}); ; {
 		if !clock.OnStandby(ctx) || time.Since(last) > forgetAfter/2 {
@@ -143,19 +143,19 @@ func (s *Service) repeat(ctx context.Context, fn func()) {
 
 // encodeBeacon returns this peer's beacon as a packet.
 func (s *Service) encodeBeacon(kind byte) []byte {
-	b := s.o.Beacon()
+	b := s.opts.Beacon()
 	b.kind = kind
 	b.Sent = time.Now()
-	return b.appendTo(nil, s.o.Key)
+	return b.appendTo(nil, s.opts.Key)
 }
 
 // send sends one beacon to each network.
 func (s *Service) send(ctx context.Context, networks []Network, conn6 *net.UDPConn) {
-	packet := s.encodeBeacon(toAll)
+	packet := s.encodeBeacon(kindBroadcast)
 	for _, n := range networks {
 		if n.Zone != "" {
 			if conn6 != nil {
-				s.write(conn6, packet, netip.AddrPortFrom(group6.WithZone(n.Zone), s.o.Port))
+				s.write(conn6, packet, netip.AddrPortFrom(group6.WithZone(n.Zone), s.opts.Port))
 			}
 			continue
 		}
@@ -166,7 +166,7 @@ func (s *Service) send(ctx context.Context, networks []Network, conn6 *net.UDPCo
 		}
 		for _, to := range []netip.Addr{n.Broadcast, group} {
 			if to.IsValid() {
-				s.write(conn, packet, netip.AddrPortFrom(to, s.o.Port))
+				s.write(conn, packet, netip.AddrPortFrom(to, s.opts.Port))
 			}
 		}
 		conn.Close()
@@ -183,11 +183,11 @@ func (s *Service) write(conn net.PacketConn, packet []byte, to netip.AddrPort) {
 
 // register sends this peer's beacon to the trackers, from the socket that gets their answers.
 func (s *Service) register(ctx context.Context, conn, conn6 *net.UDPConn) {
-	packet := s.encodeBeacon(register)
-	for _, tracker := range s.o.Trackers {
+	packet := s.encodeBeacon(kindRegister)
+	for _, tracker := range s.opts.Trackers {
 		host, port, err := net.SplitHostPort(tracker)
 		if err != nil {
-			host, port = tracker, strconv.Itoa(int(s.o.Port))
+			host, port = tracker, strconv.Itoa(int(s.opts.Port))
 		}
 		n, err := strconv.ParseUint(port, 10, 16)
 		if err != nil {
@@ -197,7 +197,7 @@ func (s *Service) register(ctx context.Context, conn, conn6 *net.UDPConn) {
 		ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 		if err != nil {
 			s.failed.Add(1)
-			s.o.Log.Debug("cannot look up the tracker", "name", host, "err", err)
+			s.opts.Log.Debug("cannot look up the tracker", "name", host, "err", err)
 		}
 
 		for _, ip := range ips[:min(len(ips), 4)] {
@@ -223,7 +223,7 @@ func (s *Service) readLoop(ctx context.Context, conn *net.UDPConn) {
 			continue
 		}
 		for _, p := range s.handlePacket(b[:n], netip.AddrPortFrom(source.Addr().Unmap(), source.Port()), time.Now()) {
-			s.write(conn, p.beacon.appendTo(nil, s.o.Key), p.to)
+			s.write(conn, p.beacon.appendTo(nil, s.opts.Key), p.to)
 		}
 	}
 }
@@ -235,15 +235,15 @@ func (s *Service) handlePacket(p []byte, source netip.AddrPort, now time.Time) [
 		return nil
 	}
 
-	b, proven, err := decode(p, s.o.Key, now)
-	if err != nil || (b.kind == relayed && !proven) {
+	b, proven, err := decode(p, s.opts.Key, now)
+	if err != nil || (b.kind == kindRelayed && !proven) {
 		s.dropped.Add(1)
 		return nil
 	}
 
 	var self Beacon
-	if s.o.Beacon != nil {
-		self = s.o.Beacon()
+	if s.opts.Beacon != nil {
+		self = s.opts.Beacon()
 	}
 	if b.Peer == self.Peer {
 		s.own.Add(1)
@@ -254,21 +254,21 @@ func (s *Service) handlePacket(p []byte, source netip.AddrPort, now time.Time) [
 	fresh, moved := s.table.add(h)
 	if !fresh {
 		s.dropped.Add(1)
-		if b.kind != register || !proven {
+		if b.kind != kindRegister || !proven {
 			return nil
 		}
 	} else {
-		s.heard.Add(1)
+		s.received.Add(1)
 	}
 
 	if !proven {
 		return nil
 	}
 	if fresh {
-		s.o.OnPeer(h)
+		s.opts.OnPeer(h)
 	}
 
-	if b.kind == relayed || self.Peer.IsZero() {
+	if b.kind == kindRelayed || self.Peer.IsZero() {
 		return nil
 	}
 	me := NearbyPeer{Beacon: self, At: self.addresses(netip.Addr{}), Proven: true, When: now}

@@ -22,7 +22,7 @@ var (
 	lan    = netip.MustParseAddrPort("192.168.1.7:9050")
 	beacon = Beacon{Cluster: [16]byte{1}, Peer: cluster.PeerID{2}, Name: "amber-otter", PeerName: "host-a", Port: 9001,
 		Addrs: []netip.AddrPort{netip.MustParseAddrPort("10.0.0.5:9001"), netip.MustParseAddrPort("[fd00::5]:9001")},
-		Sent:  noon, kind: toAll}
+		Sent:  noon, kind: kindBroadcast}
 )
 
 func peer(n byte) Beacon {
@@ -84,7 +84,7 @@ func TestForgedBeaconsDoNoHarm(t *testing.T) {
 	d.handlePacket(peer(3).appendTo(nil, key), lan, now)
 	for i := range 10_000 {
 		now = now.Add(time.Millisecond)
-		forged := Beacon{Peer: cluster.PeerID{byte(i >> 8), byte(i), 9}, Port: 1, kind: toAll, Sent: now}
+		forged := Beacon{Peer: cluster.PeerID{byte(i >> 8), byte(i), 9}, Port: 1, kind: kindBroadcast, Sent: now}
 		if i%2 == 0 {
 			forged.Peer = cluster.PeerID{3}
 		}
@@ -113,11 +113,11 @@ func TestTracker(t *testing.T) {
 	from := func(n byte) netip.AddrPort { return netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, n, 1}), 9050) }
 	send := func(n byte, now time.Time) (out []string) {
 		b := peer(n)
-		b.kind = register
+		b.kind = kindRegister
 		b.Addrs = nil
 		b.Sent = now
 		for _, p := range d.handlePacket(b.appendTo(nil, key), from(n), now) {
-			if p.beacon.kind != relayed {
+			if p.beacon.kind != kindRelayed {
 				t.Errorf("sent on as kind %d", p.beacon.kind)
 			}
 			out = append(out, p.to.Addr().String()+" learns of "+p.beacon.addresses(netip.Addr{})[0])

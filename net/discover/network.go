@@ -101,10 +101,10 @@ func openSender(ctx context.Context, addr netip.Addr) (net.PacketConn, error) {
 // listenConfig returns a ListenConfig that calls set on each socket before it is bound.
 func listenConfig(set func(fd uintptr) error) *net.ListenConfig {
 	return &net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
-		var failed error
-		if err := c.Control(func(fd uintptr) { failed = set(fd) }); err != nil {
+		var setErr error
+		if err := c.Control(func(fd uintptr) { setErr = set(fd) }); err != nil {
 			return err
 		}
-		return failed
+		return setErr
 	}}
 }

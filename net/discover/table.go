@@ -33,18 +33,18 @@ const (
 
 // peerTable remembers who is nearby. Strangers never displace members.
 type peerTable struct {
-	mu     sync.Mutex // guards the fields below
-	tokens float64
-	at     time.Time
-	peers  map[cluster.PeerID]NearbyPeer
+	mu         sync.Mutex // guards the fields below
+	tokens     float64
+	refilledAt time.Time
+	peers      map[cluster.PeerID]NearbyPeer
 }
 
 // takeToken reports whether another packet may be examined.
 func (t *peerTable) takeToken(now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.tokens = min(packetsPerSecond, t.tokens+packetsPerSecond*now.Sub(t.at).Seconds())
-	t.at = now
+	t.tokens = min(packetsPerSecond, t.tokens+packetsPerSecond*now.Sub(t.refilledAt).Seconds())
+	t.refilledAt = now
 	if t.tokens < 1 {
 		return false
 	}
@@ -93,9 +93,9 @@ func (t *peerTable) add(h NearbyPeer) (fresh, moved bool) {
 
 // hasNewAddr reports whether now has an address that was does not have. Addresses of a link (fe80::1%eth0) do not
 // count: a beacon that arrives over IPv6 has them, and the same one over IPv4 does not.
-func hasNewAddr(was, now []string) bool {
-	return slices.ContainsFunc(now, func(a string) bool {
-		return !strings.Contains(a, "%") && !slices.Contains(was, a)
+func hasNewAddr(before, after []string) bool {
+	return slices.ContainsFunc(after, func(a string) bool {
+		return !strings.Contains(a, "%") && !slices.Contains(before, a)
 	})
 }
 
@@ -103,14 +103,14 @@ func hasNewAddr(was, now []string) bool {
 func (t *peerTable) recent(now time.Time) []NearbyPeer {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	var all []NearbyPeer
+	var peers []NearbyPeer
 	for _, h := range t.peers {
 		if now.Sub(h.When) <= forgetAfter {
-			all = append(all, h)
+			peers = append(peers, h)
 		}
 	}
-	slices.SortFunc(all, func(a, b NearbyPeer) int {
+	slices.SortFunc(peers, func(a, b NearbyPeer) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.PeerName, b.PeerName), a.Peer.Compare(b.Peer))
 	})
-	return all
+	return peers
 }

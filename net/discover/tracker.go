@@ -22,8 +22,8 @@ type registration struct {
 	when time.Time
 }
 
-// answers is the number of beacons in the answer to a registration; one that is new here gets all.
-const answers = 4
+// beaconsPerAnswer is the number of beacons in the answer to a registration; one that is new here gets all.
+const beaconsPerAnswer = 4
 
 // outgoingBeacon is a beacon on its way to a member.
 type outgoingBeacon struct {
@@ -56,10 +56,10 @@ func (t *tracker) handleBeacon(
 		}
 	}
 
-	if h.kind != register {
+	if h.kind != kindRegister {
 		return out
 	}
-	n := answers
+	n := beaconsPerAnswer
 	if _, old := t.members[h.Peer]; !old || moved {
 		n = len(known)
 	}
@@ -77,7 +77,7 @@ func (t *tracker) handleBeacon(
 // relayedBeacon returns the beacon of h for members in other networks.
 func relayedBeacon(h NearbyPeer) Beacon {
 	b := h.Beacon
-	b.kind = relayed
+	b.kind = kindRelayed
 	b.Port = 0
 	b.Addrs = nil
 	for _, a := range addr.Merge(h.At) {

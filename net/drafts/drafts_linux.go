@@ -17,8 +17,8 @@ const (
 	attributeMax = 64 << 10
 )
 
-// forRights opens a file for Inherit, even if this user may not read it.
-const forRights = unix.O_PATH
+// inheritOpenFlags opens a file for Inherit, even if this user may not read it.
+const inheritOpenFlags = unix.O_PATH
 
 // CheckRoom fails if so many bytes will not fit into a new file. They would push files out of the trash in vain.
 func CheckRoom(f *os.File, bytes int64) error {

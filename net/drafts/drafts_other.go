@@ -9,8 +9,8 @@ import (
 	"syscall"
 )
 
-// forRights opens a file for Inherit, even if it has become a pipe.
-const forRights = os.O_RDONLY | syscall.O_NONBLOCK
+// inheritOpenFlags opens a file for Inherit, even if it has become a pipe.
+const inheritOpenFlags = os.O_RDONLY | syscall.O_NONBLOCK
 
 // CheckRoom leaves it to the writes to report a lack of room.
 func CheckRoom(*os.File, int64) error { return nil }

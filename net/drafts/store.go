@@ -32,14 +32,14 @@ type Options struct {
 // Store writes src to a file in an existing directory, and returns its size when bytes and name are synced. The name
 // never shows a part of the bytes. A replaced file passes on its owner, mode and ACL. If ctx ends before the bytes
 // are synced, the name stays as it was.
-func Store(ctx context.Context, root *os.Root, name string, src io.Reader, o Options) (size int64, err error) {
+func Store(ctx context.Context, root *os.Root, name string, src io.Reader, opts Options) (size int64, err error) {
 	dir, err := root.Open(filepath.Dir(name))
 	if err != nil {
 		return 0, err
 	}
 	defer dir.Close()
 
-	d := &draftFile{root: root, dir: dir, name: name, o: o}
+	d := &draftFile{root: root, dir: dir, name: name, opts: opts}
 	defer d.discard()
 	if err := d.create(); err != nil {
 		return 0, err
@@ -48,7 +48,7 @@ func Store(ctx context.Context, root *os.Root, name string, src io.Reader, o Opt
 	if _, err := d.applyPermissions(); err != nil {
 		return 0, err
 	}
-	if err := CheckRoom(d.file, o.Size); err != nil {
+	if err := CheckRoom(d.file, opts.Size); err != nil {
 		return 0, err
 	}
 
@@ -65,7 +65,7 @@ func Store(ctx context.Context, root *os.Root, name string, src io.Reader, o Opt
 	}
 
 	err = d.publish()
-	if o.Replace && errors.Is(err, fs.ErrExist) { // another writer has just created the name
+	if opts.Replace && errors.Is(err, fs.ErrExist) { // another writer has just created the name
 		err = d.publish()
 	}
 	if err != nil {
@@ -79,7 +79,7 @@ type draftFile struct {
 	root *os.Root
 	dir  *os.File
 	name string // the final one
-	o    Options
+	opts Options
 
 	file   *os.File
 	staged string // its present name, or ""
@@ -90,7 +90,7 @@ func (d *draftFile) pickStagingName() {
 }
 
 func (d *draftFile) create() (err error) {
-	perm := d.o.Mode | 0o200 // setting attributes needs the right to write
+	perm := d.opts.Mode | 0o200 // setting attributes needs the right to write
 	if info, err := d.root.Lstat(d.name); err == nil && info.Mode().IsRegular() {
 		perm = 0o600
 	}
@@ -110,11 +110,11 @@ func (d *draftFile) applyPermissions() (replaces bool, err error) {
 		return false, d.applyNewMode()
 	case err != nil:
 		return false, err
-	case d.o.Replace && d.o.BestEffort && info.Mode().Type() == fs.ModeSymlink:
+	case d.opts.Replace && d.opts.BestEffort && info.Mode().Type() == fs.ModeSymlink:
 		return true, d.applyNewMode()
 	case !info.Mode().IsRegular():
 		return false, ErrNotRegular
-	case !d.o.Replace:
+	case !d.opts.Replace:
 		return false, fs.ErrExist
 	}
 	return true, d.inherit()
@@ -122,10 +122,10 @@ func (d *draftFile) applyPermissions() (replaces bool, err error) {
 
 // applyNewMode undoes the umask. It adds no right that the directory's default ACL has withheld.
 func (d *draftFile) applyNewMode() error {
-	if d.o.UseUmask {
+	if d.opts.UseUmask {
 		return nil
 	}
-	mode := d.o.Mode
+	mode := d.opts.Mode
 	if mayHaveDefaultACL(d.dir) {
 		created, err := d.file.Stat()
 		if err != nil {
@@ -138,7 +138,7 @@ func (d *draftFile) applyNewMode() error {
 }
 
 func (d *draftFile) inherit() error {
-	old, err := d.root.OpenFile(d.name, forRights, 0)
+	old, err := d.root.OpenFile(d.name, inheritOpenFlags, 0)
 	if err != nil {
 		return err
 	}
@@ -154,8 +154,8 @@ func (d *draftFile) inherit() error {
 	if err := Inherit(d.file, old, info); err != nil {
 		return err
 	}
-	now, err := d.file.Stat()
-	if err == nil && !d.o.BestEffort && !sameOwner(now, info) {
+	draftInfo, err := d.file.Stat()
+	if err == nil && !d.opts.BestEffort && !sameOwner(draftInfo, info) {
 		return ErrOwner
 	}
 	return err
@@ -179,7 +179,7 @@ func (d *draftFile) publish() error {
 	}
 
 	d.file.Close() // Windows renames no open files
-	if !d.o.Replace {
+	if !d.opts.Replace {
 		err := d.root.Link(d.staged, d.name)
 		if err == nil || errors.Is(err, fs.ErrExist) {
 			return err

@@ -101,8 +101,8 @@ func TestReplacedLinkPassesOnNoRights(t *testing.T) {
 		if err := errors.Join(root.Rename("f", "target"), root.Symlink(target, "f")); err != nil {
 			t.Fatal(err)
 		}
-		o := Options{Mode: 0o600, Replace: true, BestEffort: true}
-		if _, err := Store(t.Context(), root, "f", strings.NewReader("new"), o); err != nil {
+		opts := Options{Mode: 0o600, Replace: true, BestEffort: true}
+		if _, err := Store(t.Context(), root, "f", strings.NewReader("new"), opts); err != nil {
 			t.Fatal(target, err)
 		}
 		wantMode(t, root, 0o600)
@@ -118,8 +118,8 @@ func TestUnreadableFileIsReplaced(t *testing.T) {
 	defer runtime.UnlockOSThread()
 	_ = unix.Setfsuid(65534) // only root needs it
 	defer unix.Setfsuid(os.Geteuid())
-	o := Options{Mode: 0o644, Replace: true, BestEffort: true}
-	if _, err := Store(t.Context(), root, "f", strings.NewReader("new"), o); err != nil {
+	opts := Options{Mode: 0o644, Replace: true, BestEffort: true}
+	if _, err := Store(t.Context(), root, "f", strings.NewReader("new"), opts); err != nil {
 		t.Fatal(err)
 	}
 	wantMode(t, root, 0o200)

@@ -54,10 +54,10 @@ const (
 	Deadlock                 // waiting for this lock would never end
 	TooManyLocks             // on the file, or of the mount
 	Delegated                // only one mount may change it now: recall the delegation and retry
-	kinds                    // number of kinds
+	kindCount                // number of kinds
 )
 
-var kindText = [kinds]string{
+var kindText = [kindCount]string{
 	"failed", "invalid", "does not exist", "exists", "not a directory", "is a directory", "not empty",
 	"name too long", "too big", "no space", "permission denied", "read-only", "corrupt", "unreachable",
 	"timed out", "conflict", "stale", "busy", "unsupported", "canceled", "cut off from the cluster", "closed",
@@ -70,7 +70,7 @@ var kindText = [kinds]string{
 func (k Kind) Error() string { return k.String() }
 
 func (k Kind) String() string {
-	if k < kinds {
+	if k < kindCount {
 		return kindText[k]
 	}
 	return fmt.Sprintf("fault kind %d", uint8(k))

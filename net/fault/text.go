@@ -15,13 +15,13 @@ import (
 // because errors from that state and from older peers bring nothing else. In doubt it keeps the kind.
 func Text(err error) string {
 	text := err.Error()
-	for at := err; at != nil; at = errors.Unwrap(at) {
-		if e, ok := at.(*Error); ok && e.Err != nil && slices.Contains(vague, e.Kind) {
+	for link := err; link != nil; link = errors.Unwrap(link) {
+		if e, ok := link.(*Error); ok && e.Err != nil && slices.Contains(vagueKinds, e.Kind) {
 			cause := ": " + e.Err.Error()
 			text = strings.Replace(text, ": "+e.Kind.String()+cause, cause, 1)
 		}
 	}
-	for k := Other; k < kinds; k++ {
+	for k := Other; k < kindCount; k++ {
 		if rest, ok := strings.CutSuffix(text, ": "+k.String()); ok && isKindRedundant(k, rest) {
 			return Text(errors.New(rest)) // a cause that was formatted into the detail ends with its own kind
 		}
@@ -29,11 +29,11 @@ func Text(err error) string {
 	return text
 }
 
-// vague has the kinds whose word adds nothing to any explanation.
-var vague = []Kind{Other, Invalid, Refused, Unsupported, Conflict, Busy, Stale, Canceled, NotEmpty}
+// vagueKinds has the kinds whose word adds nothing to any explanation.
+var vagueKinds = []Kind{Other, Invalid, Refused, Unsupported, Conflict, Busy, Stale, Canceled, NotEmpty}
 
-// outcomes has the kinds whose word tells what became of the operation, which the detail leaves out.
-var outcomes = []Kind{Timeout, NoSpace, ReadOnly, Corrupt, Damaged}
+// outcomeKinds has the kinds whose word tells what became of the operation, which the detail leaves out.
+var outcomeKinds = []Kind{Timeout, NoSpace, ReadOnly, Corrupt, Damaged}
 
 var (
 	quotation = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
@@ -52,9 +52,9 @@ func isKindRedundant(k Kind, before string) bool {
 	clauses := strings.Split(quotation.ReplaceAllString(before, `""`), ": ")
 	last := clauses[len(clauses)-1]
 	switch {
-	case len(clauses) == 1, slices.Contains(outcomes, k): // a single clause is the operation
+	case len(clauses) == 1, slices.Contains(outcomeKinds, k): // a single clause is the operation
 		return false
-	case slices.Contains(vague, k) && len(strings.Fields(strings.Join(clauses[1:], " "))) >= 3:
+	case slices.Contains(vagueKinds, k) && len(strings.Fields(strings.Join(clauses[1:], " "))) >= 3:
 		return true
 	}
 	return negation.MatchString(last) || (k != NotExist && statement.MatchString(last))

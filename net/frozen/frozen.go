@@ -34,12 +34,12 @@ type foldRange struct{ first, last, stride, delta rune }
 // foldTable are in ascending order, and do not overlap.
 type foldTable []foldRange
 
-func (all foldTable) apply(r rune) rune {
-	i, _ := slices.BinarySearchFunc(all, r, func(s foldRange, r rune) int { return cmp.Compare(s.last, r) })
-	if i == len(all) || r < all[i].first || (r-all[i].first)%all[i].stride != 0 {
+func (table foldTable) apply(r rune) rune {
+	i, _ := slices.BinarySearchFunc(table, r, func(s foldRange, r rune) int { return cmp.Compare(s.last, r) })
+	if i == len(table) || r < table[i].first || (r-table[i].first)%table[i].stride != 0 {
 		return r
 	}
-	return r + all[i].delta
+	return r + table[i].delta
 }
 
 // Fold returns the first of the runes that differ from r only in case, but the lower-case one of ASCII letters.

@@ -7,7 +7,7 @@ import (
 
 func TestStretch(t *testing.T) {
 	for delay, want := range map[time.Duration]time.Duration{
-		0: time.Second, Usual: time.Second, 3 * Usual: 3 * time.Second, time.Hour: StretchMax * time.Second,
+		0: time.Second, Usual: time.Second, 3 * Usual: 3 * time.Second, time.Hour: ScaleMax * time.Second,
 	} {
 		if got := ScaleTimeout(time.Second, delay); got != want {
 			t.Errorf("a delay of %v stretches a second to %v", delay, got)
@@ -33,19 +33,19 @@ func TestDelayFollowsFrequentDelaysOnly(t *testing.T) {
 			t.Errorf("%s: %v instead of %v", what, got, delay)
 		}
 	}
-	for range often - 1 {
+	for range minOccurrences - 1 {
 		answers(20, time.Millisecond)
 		answers(1, time.Minute)
 	}
 	want("after a few freezes", time.Millisecond)
-	answers(10*seconds, time.Millisecond)
-	answers(often, time.Second)
+	answers(10*windowSeconds, time.Millisecond)
+	answers(minOccurrences, time.Second)
 	want("slow", time.Second)
-	answers(10*seconds, time.Millisecond)
+	answers(10*windowSeconds, time.Millisecond)
 	want("fast again", time.Millisecond)
-	answers(often, time.Minute)
-	want("very slow", StretchMax*Usual)
-	now += forget + 1
+	answers(minOccurrences, time.Minute)
+	want("very slow", ScaleMax*Usual)
+	now += forgetAfter + 1
 	want("long after the last answer", 0)
 	answers(1, time.Second)
 	want("back", 0)

@@ -7,37 +7,38 @@ import (
 	"time"
 )
 
-// Steps are the upper ends of the classes. What takes longer falls into one more.
-var Steps = [...]time.Duration{100 * time.Microsecond, time.Millisecond, 10 * time.Millisecond, 100 * time.Millisecond,
+// BucketBounds are the upper ends of the classes. What takes longer falls into one more.
+var BucketBounds = [...]time.Duration{100 * time.Microsecond, time.Millisecond, 10 * time.Millisecond,
+	100 * time.Millisecond,
 	time.Second, 10 * time.Second}
 
 // Histogram counts requests. The zero value is ready. Its methods cost some nanoseconds and may be called concurrently.
 type Histogram struct {
-	spent atomic.Int64 // nanoseconds in all
-	slots [len(Steps) + 1]atomic.Uint64
+	spent   atomic.Int64 // nanoseconds in all
+	buckets [len(BucketBounds) + 1]atomic.Uint64
 }
 
 // Observe counts one request.
 func (h *Histogram) Observe(d time.Duration) {
 	h.spent.Add(int64(d))
-	slot := 0
-	for slot < len(Steps) && d > Steps[slot] {
-		slot++
+	bucket := 0
+	for bucket < len(BucketBounds) && d > BucketBounds[bucket] {
+		bucket++
 	}
-	h.slots[slot].Add(1)
+	h.buckets[bucket].Add(1)
 }
 
 // Stats are the counts of a Histogram.
 type Stats struct {
 	Spent time.Duration
-	Slots [len(Steps) + 1]uint64 // requests by the time that they took
+	Slots [len(BucketBounds) + 1]uint64 // requests by the time that they took
 }
 
 // Stats returns the counts until now.
 func (h *Histogram) Stats() Stats {
 	f := Stats{Spent: time.Duration(h.spent.Load())}
-	for i := range h.slots {
-		f.Slots[i] = h.slots[i].Load()
+	for i := range h.buckets {
+		f.Slots[i] = h.buckets[i].Load()
 	}
 	return f
 }

@@ -7,12 +7,12 @@ import (
 
 func TestRequestsFallIntoClasses(t *testing.T) {
 	var h Histogram
-	for _, d := range []time.Duration{0, Steps[0], Steps[0] + 1, time.Second, time.Minute} {
+	for _, d := range []time.Duration{0, BucketBounds[0], BucketBounds[0] + 1, time.Second, time.Minute} {
 		h.Observe(d)
 	}
 	f := h.Stats()
-	if want := [len(Steps) + 1]uint64{2, 1, 0, 0, 1, 0, 1}; f.Slots != want || f.Count() != 5 ||
-		f.Spent != 2*Steps[0]+1+time.Second+time.Minute {
+	if want := [len(BucketBounds) + 1]uint64{2, 1, 0, 0, 1, 0, 1}; f.Slots != want || f.Count() != 5 ||
+		f.Spent != 2*BucketBounds[0]+1+time.Second+time.Minute {
 		t.Errorf("%+v", f)
 	}
 }

@@ -32,36 +32,36 @@ type Options struct {
 // An error of the server keeps its fault.Kind. After fault.Timeout or fault.Unreachable, the request may or may not
 // have been carried out. The parameter op names a request in errors.
 type Client struct {
-	o      Options
+	opts   Options
 	http   *http.Client
 	header http.Header
 }
 
 // NewClient returns a Client.
-func NewClient(o Options) *Client {
-	return &Client{o: o, http: &http.Client{Transport: &http.Transport{
-		DialContext:         func(ctx context.Context, _, _ string) (net.Conn, error) { return o.Dial(ctx) },
+func NewClient(opts Options) *Client {
+	return &Client{opts: opts, http: &http.Client{Transport: &http.Transport{
+		DialContext:         func(ctx context.Context, _, _ string) (net.Conn, error) { return opts.Dial(ctx) },
 		DisableCompression:  true,
-		MaxConnsPerHost:     o.Conns,
-		MaxIdleConnsPerHost: o.Conns,
+		MaxConnsPerHost:     opts.Conns,
+		MaxIdleConnsPerHost: opts.Conns,
 		IdleConnTimeout:     idleMax * 2 / 3, // so that no request meets the server's closing of the connection
 	}}}
 }
 
 // WithHeader returns a Client that shares the connections of c, and sends one header with each request.
 func (c *Client) WithHeader(name, value string) *Client {
-	return &Client{c.o, c.http, http.Header{name: {value}}}
+	return &Client{c.opts, c.http, http.Header{name: {value}}}
 }
 
 // PostJSON posts ask as JSON to /v1/VERB. It decodes the answer into doc, unless doc is nil.
-func (c *Client) PostJSON(ctx context.Context, verb string, ask, doc any) error {
-	body, err := json.Marshal(ask)
+func (c *Client) PostJSON(ctx context.Context, verb string, request, reply any) error {
+	body, err := json.Marshal(request)
 	if err != nil {
 		return fault.WrapKind(verb, fault.Invalid, err)
 	}
 	answer, _, err := c.Call(ctx, verb, http.MethodPost, "/v1/"+verb, body)
-	if err == nil && doc != nil {
-		if err = json.Unmarshal(answer, doc); err != nil {
+	if err == nil && reply != nil {
+		if err = json.Unmarshal(answer, reply); err != nil {
 			return c.ExchangeError(ctx, verb, err)
 		}
 	}
@@ -78,7 +78,7 @@ func (c *Client) Call(ctx context.Context, op, method, path string, body []byte)
 	if resp.StatusCode != http.StatusOK {
 		return nil, nil, ReadError(op, resp)
 	}
-	answer, err := io.ReadAll(io.LimitReader(resp.Body, c.o.AnswerMax))
+	answer, err := io.ReadAll(io.LimitReader(resp.Body, c.opts.AnswerMax))
 	if err != nil {
 		return nil, nil, c.ExchangeError(ctx, op, err)
 	}
@@ -87,7 +87,7 @@ func (c *Client) Call(ctx context.Context, op, method, path string, body []byte)
 
 // Send sends a request, and returns the answer unread, whatever its status.
 func (c *Client) Send(ctx context.Context, op, method, path string, body []byte) (*http.Response, error) {
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+c.o.Host+path, bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+c.opts.Host+path, bytes.NewReader(body))
 	if err != nil {
 		return nil, fault.WrapKind(op, fault.Invalid, err)
 	}
@@ -101,16 +101,16 @@ func (c *Client) Send(ctx context.Context, op, method, path string, body []byte)
 
 // ExchangeError returns the error of an exchange that has ended with err, and without a whole answer.
 func (c *Client) ExchangeError(ctx context.Context, op string, err error) error {
-	dial, ok := errors.AsType[*fault.Error](err)
+	dialErr, ok := errors.AsType[*fault.Error](err)
 	switch {
-	case ok && c.o.Explain != nil:
-		return c.o.Explain(op, dial)
+	case ok && c.opts.Explain != nil:
+		return c.opts.Explain(op, dialErr)
 	case ok:
-		return dial
+		return dialErr
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return fault.New(op, fault.Timeout, "the %s did not answer in time", cmp.Or(c.o.Slow, c.o.Server))
+		return fault.New(op, fault.Timeout, "the %s did not answer in time", cmp.Or(c.opts.Slow, c.opts.Server))
 	case ctx.Err() != nil:
 		return fault.WrapKind(op, fault.Canceled, ctx.Err())
 	}
-	return fault.New(op, fault.Unreachable, "the %s ended before it answered", c.o.Server)
+	return fault.New(op, fault.Unreachable, "the %s ended before it answered", c.opts.Server)
 }

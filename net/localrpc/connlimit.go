@@ -10,9 +10,9 @@ import (
 
 // Limits of every server in dfs: simultaneous connections, the time to send a question, and the idle time after it.
 const (
-	connsMax  = 128
-	AskWithin = 5 * time.Second
-	idleMax   = 30 * time.Second
+	connsMax       = 128
+	RequestTimeout = 5 * time.Second
+	idleMax        = 30 * time.Second
 )
 
 // LimitServer limits a server's connections, the time to send a question, and the idle time. When there are too many
@@ -25,7 +25,7 @@ func LimitServerTo(s *http.Server, conns int) {
 	c := &connLimiter{max: conns}
 	s.ConnState = c.onStateChange
 	s.Handler = crashOnPanic(s.Handler)
-	s.ReadHeaderTimeout = AskWithin
+	s.ReadHeaderTimeout = RequestTimeout
 	s.IdleTimeout = idleMax
 	s.MaxHeaderBytes = 16 << 10
 }
@@ -35,40 +35,40 @@ type connLimiter struct {
 	max     int
 	mu      sync.Mutex
 	waiting []net.Conn
-	asking  map[net.Conn]bool
+	active  map[net.Conn]bool
 }
 
 func (c *connLimiter) onStateChange(conn net.Conn, s http.ConnState) {
-	if out := c.updateState(conn, s); out != nil {
-		out.Close()
+	if evicted := c.updateState(conn, s); evicted != nil {
+		evicted.Close()
 	}
 }
 
 // updateState records the new state of conn. It returns the connection that must be closed for it, which may be conn
 // itself.
-func (c *connLimiter) updateState(conn net.Conn, s http.ConnState) (out net.Conn) {
+func (c *connLimiter) updateState(conn net.Conn, s http.ConnState) (evicted net.Conn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.asking == nil {
-		c.asking = map[net.Conn]bool{}
+	if c.active == nil {
+		c.active = map[net.Conn]bool{}
 	}
 
 	if i := slices.Index(c.waiting, conn); i >= 0 {
 		c.waiting = slices.Delete(c.waiting, i, i+1)
 	}
-	delete(c.asking, conn)
+	delete(c.active, conn)
 
 	switch s {
 	case http.StateActive:
-		c.asking[conn] = true
+		c.active[conn] = true
 	case http.StateNew, http.StateIdle:
 		c.waiting = append(c.waiting, conn)
-		if len(c.waiting)+len(c.asking) > c.max {
-			out = c.waiting[0]
+		if len(c.waiting)+len(c.active) > c.max {
+			evicted = c.waiting[0]
 			c.waiting = c.waiting[1:]
 		}
 	}
-	return out
+	return evicted
 }
 
 // LimitRequestTime wraps a handler of a server without a time limit for answers. The complete question must arrive
@@ -82,7 +82,7 @@ func LimitRequestTime(h http.Handler) http.Handler {
 }
 
 func setRequestDeadline(w http.ResponseWriter) {
-	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(AskWithin)) // fails only without deadlines
+	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(RequestTimeout)) // fails only without deadlines
 }
 
 // ClearDeadline removes the time limit, because the question has been read.

@@ -29,7 +29,7 @@ func TestOldestIdleConnectionIsClosed(t *testing.T) {
 		}
 		c.updateState(all[1+i], http.StateClosed)
 	}
-	if n := len(c.waiting) + len(c.asking); n != connsMax || !c.asking[asking] {
+	if n := len(c.waiting) + len(c.active); n != connsMax || !c.active[asking] {
 		t.Errorf("%d connections", n)
 	}
 }

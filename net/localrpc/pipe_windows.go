@@ -122,7 +122,7 @@ func Dial(ctx context.Context, dir, name string) (net.Conn, error) {
 		return nil, dialError(dir, err)
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, dialWithin)
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	c, err := winio.DialPipeContext(ctx, pipe) // as an anonymous client, so the server cannot act in our name
 	if errors.Is(err, fs.ErrNotExist) {

@@ -14,14 +14,15 @@ import (
 )
 
 // ReadRequest decodes the JSON body of r into ask, and reports whether more than white space follows. The body has at
-// most limit bytes, and must arrive within AskWithin. The answer may take any time. The parameter op begins the errors.
-func ReadRequest(w http.ResponseWriter, r *http.Request, op string, limit int64, ask any) (more bool, err error) {
+// most limit bytes, and must arrive within RequestTimeout. The answer may take any time. The parameter op begins the
+// errors.
+func ReadRequest(w http.ResponseWriter, r *http.Request, op string, limit int64, request any) (more bool, err error) {
 	setRequestDeadline(w)
 	body := http.MaxBytesReader(w, r.Body, limit)
 	d := json.NewDecoder(body)
 	d.DisallowUnknownFields()
 	var rest []byte
-	if err = d.Decode(ask); err == nil {
+	if err = d.Decode(request); err == nil {
 		// The server notices that a client has gone only after the body was read to its end.
 		rest, err = io.ReadAll(io.MultiReader(d.Buffered(), body))
 	}
@@ -37,13 +38,13 @@ func ReadRequest(w http.ResponseWriter, r *http.Request, op string, limit int64,
 }
 
 // WriteReply sends doc as JSON, or a refusal if err is not nil.
-func WriteReply(w http.ResponseWriter, doc any, err error) {
+func WriteReply(w http.ResponseWriter, reply any, err error) {
 	if err != nil {
 		WriteError(w, err)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
-	json.NewEncoder(w).Encode(doc) // an error means that the client has gone
+	json.NewEncoder(w).Encode(reply) // an error means that the client has gone
 }
 
 // Serve runs each server on its listener until ctx ends or one fails. Requests then have one second to finish.
@@ -53,29 +54,29 @@ func Serve(ctx context.Context, servers []*http.Server, listeners []net.Listener
 		go func() { ended <- srv.Serve(listeners[i]) }()
 	}
 
-	var first error
+	var firstErr error
 	running := len(servers)
 	select {
 	case <-ctx.Done():
-	case first = <-ended:
+	case firstErr = <-ended:
 		running--
 	}
 
-	bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	shutdownCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
 	for _, srv := range servers {
-		if srv.Shutdown(bound) != nil {
+		if srv.Shutdown(shutdownCtx) != nil {
 			srv.Close()
 		}
 	}
 
 	for range running {
-		if err := <-ended; first == nil {
-			first = err
+		if err := <-ended; firstErr == nil {
+			firstErr = err
 		}
 	}
-	if errors.Is(first, http.ErrServerClosed) {
+	if errors.Is(firstErr, http.ErrServerClosed) {
 		return nil
 	}
-	return first
+	return firstErr
 }

@@ -18,7 +18,7 @@ import (
 	"dfs/net/fault"
 )
 
-const dialWithin = 5 * time.Second
+const dialTimeout = 5 * time.Second
 
 // socketListener removes its file when it is closed.
 type socketListener struct {

@@ -47,7 +47,7 @@ func Dial(ctx context.Context, dir, name string) (net.Conn, error) {
 		return nil, err
 	}
 	defer done()
-	d := net.Dialer{Timeout: dialWithin}
+	d := net.Dialer{Timeout: dialTimeout}
 	c, err := d.DialContext(ctx, "unix", short)
 	if err != nil {
 		return nil, dialError(dir, err)

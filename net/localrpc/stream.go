@@ -30,12 +30,12 @@ func ReadHead(r io.Reader, limit int64, head any) (rest io.Reader, err error) {
 // Stream is the server's end of a stream. It reads the bytes after the question, and writes the answer.
 type Stream struct {
 	io.Reader
-	w     http.ResponseWriter
-	begun bool
+	w       http.ResponseWriter
+	started bool
 }
 
 func (s *Stream) Write(p []byte) (int, error) {
-	s.begun = true
+	s.started = true
 	return s.w.Write(p)
 }
 
@@ -47,14 +47,14 @@ func (s *Stream) Interrupt() {
 }
 
 // ServeStream decodes a question of at most limit bytes into ask, and then calls answer.
-func ServeStream(w http.ResponseWriter, r *http.Request, limit int64, ask any, answer func(*Stream) error) {
+func ServeStream(w http.ResponseWriter, r *http.Request, limit int64, request any, handle func(*Stream) error) {
 	c := http.NewResponseController(w)
 	_ = c.EnableFullDuplex() // HTTP/1 supports it
 	w.Header().Set("Connection", "close")
 	w.Header().Set("Trailer", refusalTrailer)
 
 	setRequestDeadline(w)
-	rest, err := ReadHead(r.Body, limit, ask)
+	rest, err := ReadHead(r.Body, limit, request)
 	if err != nil {
 		WriteError(w, fault.WrapKind("question", fault.Invalid, err))
 		return
@@ -62,10 +62,10 @@ func ServeStream(w http.ResponseWriter, r *http.Request, limit int64, ask any, a
 	ClearDeadline(w)
 
 	s := &Stream{Reader: rest, w: w}
-	err = answer(s)
+	err = handle(s)
 	switch {
 	case err == nil:
-	case s.begun:
+	case s.started:
 		text, _ := json.Marshal(newErrorResponse(err)) // it has only strings and a number
 		w.Header().Set(refusalTrailer, base64.StdEncoding.EncodeToString(text))
 	default:
@@ -79,25 +79,25 @@ func ServeStream(w http.ResponseWriter, r *http.Request, limit int64, ask any, a
 
 // Stream posts ask as JSON to /v1/VERB, followed by more unless that is nil. The answer ends with io.EOF only if it
 // is complete. The caller closes it, and ends a read of more that may still wait.
-func (c *Client) Stream(ctx context.Context, verb string, ask any, more io.Reader) (io.ReadCloser, error) {
-	head, err := json.Marshal(ask)
+func (c *Client) Stream(ctx context.Context, verb string, request any, more io.Reader) (io.ReadCloser, error) {
+	head, err := json.Marshal(request)
 	if err != nil {
 		return nil, fault.WrapKind(verb, fault.Invalid, err)
 	}
 
-	life, end := context.WithCancelCause(ctx)
+	streamCtx, cancel := context.WithCancelCause(ctx)
 	body := io.Reader(bytes.NewReader(head))
 	if more != nil {
-		body = io.MultiReader(body, cancelingReader{more, end})
+		body = io.MultiReader(body, cancelingReader{more, cancel})
 	}
-	s := &streamResponse{op: verb, end: end, broken: func(err error) error {
-		return c.ExchangeError(ctx, verb, cmp.Or(context.Cause(life), err))
+	s := &streamResponse{op: verb, cancel: cancel, wrapError: func(err error) error {
+		return c.ExchangeError(ctx, verb, cmp.Or(context.Cause(streamCtx), err))
 	}}
 
-	s.resp, err = c.exchange(life, verb, body)
+	s.resp, err = c.exchange(streamCtx, verb, body)
 	switch {
 	case err != nil:
-		err = s.broken(err)
+		err = s.wrapError(err)
 	case s.resp.StatusCode != http.StatusOK:
 		err = ReadError(verb, s.resp)
 	default:
@@ -110,12 +110,12 @@ func (c *Client) Stream(ctx context.Context, verb string, ask any, more io.Reade
 // exchange sends a request on a connection of its own, which ends with ctx. An http.Client would not report the end of
 // the server while a read of body waits.
 func (c *Client) exchange(ctx context.Context, verb string, body io.Reader) (*http.Response, error) {
-	req, err := http.NewRequest(http.MethodPost, "http://"+c.o.Host+"/v1/"+verb, body)
+	req, err := http.NewRequest(http.MethodPost, "http://"+c.opts.Host+"/v1/"+verb, body)
 	if err != nil {
 		return nil, err
 	}
 	maps.Copy(req.Header, c.header)
-	conn, err := c.o.Dial(ctx)
+	conn, err := c.opts.Dial(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -126,28 +126,28 @@ func (c *Client) exchange(ctx context.Context, verb string, body io.Reader) (*ht
 
 // cancelingReader ends a stream if its bytes cannot be read.
 type cancelingReader struct {
-	r   io.Reader
-	end context.CancelCauseFunc
+	r      io.Reader
+	cancel context.CancelCauseFunc
 }
 
 func (r cancelingReader) Read(p []byte) (int, error) {
 	n, err := r.r.Read(p)
 	if err != nil && err != io.EOF {
-		r.end(fault.Wrap("send", err))
+		r.cancel(fault.Wrap("send", err))
 	}
 	return n, err
 }
 
 // streamResponse is the answer of a stream.
 type streamResponse struct {
-	resp   *http.Response
-	op     string
-	end    context.CancelCauseFunc
-	broken func(error) error
+	resp      *http.Response
+	op        string
+	cancel    context.CancelCauseFunc
+	wrapError func(error) error
 }
 
 func (s *streamResponse) Close() error {
-	s.end(nil)
+	s.cancel(nil)
 	return nil
 }
 
@@ -157,7 +157,7 @@ func (s *streamResponse) Read(p []byte) (int, error) {
 		return n, nil
 	}
 	if err != io.EOF {
-		return n, s.broken(err)
+		return n, s.wrapError(err)
 	}
 
 	text := s.resp.Trailer.Get(refusalTrailer)
@@ -166,7 +166,7 @@ func (s *streamResponse) Read(p []byte) (int, error) {
 	}
 	var f errorResponse
 	if err := json.NewDecoder(base64.NewDecoder(base64.StdEncoding, strings.NewReader(text))).Decode(&f); err != nil {
-		return n, s.broken(err)
+		return n, s.wrapError(err)
 	}
 	return n, f.asError(s.op)
 }

@@ -37,13 +37,13 @@ type Host struct {
 	ip   netip.Addr
 	link Link
 
-	side            int
-	up, down        time.Time // until then the link is busy
-	bytes, messages int       // sent and received
-	lastPort        uint16
-	listeners       map[uint16]*listener
-	sockets         map[uint16]*packetConn
-	conns           map[*conn]struct{}
+	side                       int
+	upBusyUntil, downBusyUntil time.Time // until then the link is busy
+	bytes, messages            int       // sent and received
+	lastPort                   uint16
+	listeners                  map[uint16]*listener
+	sockets                    map[uint16]*packetConn
+	conns                      map[*conn]struct{}
 }
 
 // Add returns a new host on side 0. Its address is of the range for documentation, so there are 254 at most.
@@ -106,7 +106,7 @@ func (h *Host) transmit(to *Host, bytes int) time.Duration {
 	h.messages = h.messages + 1
 	to.bytes = to.bytes + bytes
 	to.messages = to.messages + 1
-	return max(h.link.reserve(&h.up, bytes), to.link.reserve(&to.down, bytes))
+	return max(h.link.reserve(&h.upBusyUntil, bytes), to.link.reserve(&to.downBusyUntil, bytes))
 }
 
 // Traffic returns the bytes that h has sent and received, with so many bytes of headers for each packet or write.
@@ -162,14 +162,14 @@ func (n *Network) withoutLock(wait func()) {
 // await waits for a signal, at most until a deadline that is not zero.
 func (n *Network) await(s *clock.Signal, deadline time.Time) {
 	changed := s.C()
-	var late <-chan time.Time
+	var expired <-chan time.Time
 	if !deadline.IsZero() {
-		late = time.After(time.Until(deadline))
+		expired = time.After(time.Until(deadline))
 	}
 	n.withoutLock(func() {
 		select {
 		case <-changed:
-		case <-late:
+		case <-expired:
 		}
 	})
 }

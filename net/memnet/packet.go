@@ -20,12 +20,12 @@ type packet struct {
 
 // packetConn sends and receives packets.
 type packetConn struct {
-	host    *Host
-	at      netip.AddrPort
-	waiting []packet
-	readBy  time.Time
-	closed  bool
-	changed clock.Signal
+	host         *Host
+	addr         netip.AddrPort
+	waiting      []packet
+	readDeadline time.Time
+	closed       bool
+	changed      clock.Signal
 }
 
 // ListenPacket receives packets at an address of this host.
@@ -39,7 +39,7 @@ func (h *Host) ListenPacket(addr string) (net.PacketConn, error) {
 	if h.sockets[at.Port()] != nil {
 		return nil, syscall.EADDRINUSE
 	}
-	s := &packetConn{host: h, at: at}
+	s := &packetConn{host: h, addr: at}
 	h.sockets[at.Port()] = s
 	return s, nil
 }
@@ -48,11 +48,11 @@ func (c *packetConn) ReadFrom(p []byte) (int, net.Addr, error) {
 	n := c.host.net
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for ; ; n.await(&c.changed, c.readBy) {
+	for ; ; n.await(&c.changed, c.readDeadline) {
 		switch {
 		case c.closed:
 			return 0, nil, net.ErrClosed
-		case isExpired(c.readBy):
+		case isExpired(c.readDeadline):
 			return 0, nil, os.ErrDeadlineExceeded
 		case len(c.waiting) > 0:
 			first := c.waiting[0]
@@ -74,7 +74,7 @@ func (c *packetConn) WriteTo(p []byte, addr net.Addr) (int, error) {
 		return 0, net.ErrClosed
 	}
 	if to := n.find(at.Addr()); c.host.canReach(to) {
-		sent := packet{c.at, slices.Clone(p)}
+		sent := packet{c.addr, slices.Clone(p)}
 		time.AfterFunc(c.host.delay(to)+c.host.transmit(to, len(p)), func() { to.receive(at.Port(), sent) })
 	}
 	return len(p), nil
@@ -96,19 +96,19 @@ func (c *packetConn) Close() error {
 		return net.ErrClosed
 	}
 	c.closed = true
-	delete(c.host.sockets, c.at.Port())
+	delete(c.host.sockets, c.addr.Port())
 	c.changed.Send()
 	return nil
 }
 
-func (c *packetConn) LocalAddr() net.Addr              { return net.UDPAddrFromAddrPort(c.at) }
+func (c *packetConn) LocalAddr() net.Addr              { return net.UDPAddrFromAddrPort(c.addr) }
 func (c *packetConn) SetDeadline(t time.Time) error    { return c.SetReadDeadline(t) }
 func (c *packetConn) SetWriteDeadline(time.Time) error { return nil } // a write never waits
 
 func (c *packetConn) SetReadDeadline(t time.Time) error {
 	c.host.net.mu.Lock()
 	defer c.host.net.mu.Unlock()
-	c.readBy = t
+	c.readDeadline = t
 	c.changed.Send()
 	return nil
 }

@@ -19,7 +19,7 @@ const (
 
 type listener struct {
 	host    *Host
-	at      netip.AddrPort
+	addr    netip.AddrPort
 	waiting []*conn
 	closed  bool
 	changed clock.Signal
@@ -36,22 +36,22 @@ func (h *Host) Listen(addr string) (net.Listener, error) {
 	if h.listeners[at.Port()] != nil {
 		return nil, syscall.EADDRINUSE
 	}
-	l := &listener{host: h, at: at}
+	l := &listener{host: h, addr: at}
 	h.listeners[at.Port()] = l
 	return l, nil
 }
 
 // connect queues one end of a new connection for Accept, and returns the other.
 func (l *listener) connect(from *Host) *conn {
-	there := &oneWayStream{from: from, to: l.host}
-	back := &oneWayStream{from: l.host, to: from}
-	near := &conn{net: from.net, local: from.nextEphemeralAddr(), remote: l.at, in: back, out: there}
-	far := &conn{net: from.net, local: l.at, remote: near.local, in: there, out: back}
-	from.conns[near] = struct{}{}
-	l.host.conns[far] = struct{}{}
-	l.waiting = append(l.waiting, far)
+	outbound := &oneWayStream{from: from, to: l.host}
+	inbound := &oneWayStream{from: l.host, to: from}
+	client := &conn{net: from.net, local: from.nextEphemeralAddr(), remote: l.addr, in: inbound, out: outbound}
+	server := &conn{net: from.net, local: l.addr, remote: client.local, in: outbound, out: inbound}
+	from.conns[client] = struct{}{}
+	l.host.conns[server] = struct{}{}
+	l.waiting = append(l.waiting, server)
 	l.changed.Send()
-	return near
+	return client
 }
 
 func (l *listener) Accept() (net.Conn, error) {
@@ -75,7 +75,7 @@ func (l *listener) Close() error {
 		return net.ErrClosed
 	}
 	l.closed = true
-	delete(l.host.listeners, l.at.Port())
+	delete(l.host.listeners, l.addr.Port())
 	for _, c := range l.waiting {
 		c.close()
 	}
@@ -83,16 +83,16 @@ func (l *listener) Close() error {
 	return nil
 }
 
-func (l *listener) Addr() net.Addr { return net.TCPAddrFromAddrPort(l.at) }
+func (l *listener) Addr() net.Addr { return net.TCPAddrFromAddrPort(l.addr) }
 
 // oneWayStream is one direction of a connection.
 type oneWayStream struct {
-	from, to *Host
-	buffer   bytes.Buffer
-	arrived  int    // so many bytes of the buffer can be read; the others are in transit
-	closing  func() // set by the writer's Close, and called when all bytes have arrived
-	err      error  // the stream has ended; the reader gets this after the bytes that have arrived
-	carrying bool   // carry runs
+	from, to   *Host
+	buffer     bytes.Buffer
+	arrived    int    // so many bytes of the buffer can be read; the others are in transit
+	closing    func() // set by the writer's Close, and called when all bytes have arrived
+	err        error  // the stream has ended; the reader gets this after the bytes that have arrived
+	delivering bool   // carry runs
 
 	readable, writable clock.Signal
 }
@@ -107,8 +107,8 @@ func (s *oneWayStream) end(err error) {
 }
 
 func (s *oneWayStream) startDelivery() {
-	if !s.carrying {
-		s.carrying = true
+	if !s.delivering {
+		s.delivering = true
 		time.AfterFunc(s.from.delay(s.to), s.deliver)
 	}
 }
@@ -123,7 +123,7 @@ func (s *oneWayStream) deliver() {
 		size := min(s.buffer.Len()-s.arrived, segmentBytes)
 		switch {
 		case size == 0 && s.closing == nil:
-			s.carrying = false
+			s.delivering = false
 			return
 		case !s.from.canReach(s.to):
 			n.await(&n.routes, time.Time{})
@@ -144,22 +144,22 @@ func (s *oneWayStream) deliver() {
 
 // conn is one end of a connection.
 type conn struct {
-	net             *Network
-	local, remote   netip.AddrPort
-	in, out         *oneWayStream
-	readBy, writeBy time.Time
-	closed          bool
-	abortive        bool // see SetLinger
+	net                         *Network
+	local, remote               netip.AddrPort
+	in, out                     *oneWayStream
+	readDeadline, writeDeadline time.Time
+	closed                      bool
+	abortive                    bool // see SetLinger
 }
 
 func (c *conn) Read(p []byte) (int, error) {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
-	for s := c.in; ; c.net.await(&s.readable, c.readBy) {
+	for s := c.in; ; c.net.await(&s.readable, c.readDeadline) {
 		switch {
 		case c.closed:
 			return 0, net.ErrClosed
-		case isExpired(c.readBy):
+		case isExpired(c.readDeadline):
 			return 0, os.ErrDeadlineExceeded
 		case s.arrived > 0:
 			n := copy(p, s.buffer.Next(min(len(p), s.arrived)))
@@ -175,11 +175,11 @@ func (c *conn) Read(p []byte) (int, error) {
 func (c *conn) Write(p []byte) (done int, _ error) {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
-	for s := c.out; ; c.net.await(&s.writable, c.writeBy) {
+	for s := c.out; ; c.net.await(&s.writable, c.writeDeadline) {
 		switch {
 		case c.closed:
 			return done, net.ErrClosed
-		case isExpired(c.writeBy):
+		case isExpired(c.writeDeadline):
 			return done, os.ErrDeadlineExceeded
 		case s.err != nil:
 			return done, s.err
@@ -244,7 +244,7 @@ func (c *conn) SetDeadline(t time.Time) error {
 func (c *conn) SetReadDeadline(t time.Time) error {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
-	c.readBy = t
+	c.readDeadline = t
 	c.in.readable.Send()
 	return nil
 }
@@ -252,7 +252,7 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 func (c *conn) SetWriteDeadline(t time.Time) error {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
-	c.writeBy = t
+	c.writeDeadline = t
 	c.out.writable.Send()
 	return nil
 }

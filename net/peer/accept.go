@@ -23,8 +23,8 @@ func (n *Net) acceptLoop(ctx context.Context, ln net.Listener) error {
 				return fault.WrapKind("accept", fault.Closed, err)
 			}
 			// Neither a lack of file descriptors nor an aborted connection is a reason to stop.
-			n.o.Log.Warn("accept", "err", err)
-			clock.Sleep(ctx, n.o.BackoffMin)
+			n.opts.Log.Warn("accept", "err", err)
+			clock.Sleep(ctx, n.opts.BackoffMin)
 			continue
 		}
 
@@ -43,12 +43,12 @@ func (n *Net) serveAccepted(ctx context.Context, s *unidentifiedConn) {
 	raw := s.conn
 	w := n.newMonitoredConn(raw)
 	secure := tls.Server(w, n.server)
-	hctx, cancel := context.WithTimeout(ctx, n.ScaleTimeout(n.o.Handshake))
+	hctx, cancel := context.WithTimeout(ctx, n.ScaleTimeout(n.opts.Handshake))
 	err := secure.HandshakeContext(hctx)
 	cancel()
 	if err != nil {
 		raw.Close()
-		n.o.Log.Debug("handshake refused", "from", raw.RemoteAddr().String(), "err", err)
+		n.opts.Log.Debug("handshake refused", "from", raw.RemoteAddr().String(), "err", err)
 		return
 	}
 
@@ -57,7 +57,7 @@ func (n *Net) serveAccepted(ctx context.Context, s *unidentifiedConn) {
 		n.serveJoin(ctx, secure)
 		return
 	}
-	if other, apart := parseOtherEpoch(state.NegotiatedProtocol, n.o.Epoch); apart {
+	if other, differs := parseOtherEpoch(state.NegotiatedProtocol, n.opts.Epoch); differs {
 		n.refuseOtherEpoch(ctx, secure, other)
 		return
 	}
@@ -70,13 +70,13 @@ func (n *Net) serveAccepted(ctx context.Context, s *unidentifiedConn) {
 	n.untrackUnidentified(s)
 
 	switch state.NegotiatedProtocol {
-	case protoForEpoch(protoBack, n.o.Epoch):
+	case protoForEpoch(protoDialBack, n.opts.Epoch):
 		n.acceptDialBack(secure, raw)
 		return
-	case protoForEpoch(protoPass, n.o.Epoch):
+	case protoForEpoch(protoPass, n.opts.Epoch):
 		n.servePass(ctx, secure, s, id)
 		return
-	case protoForEpoch(protoGossip, n.o.Epoch):
+	case protoForEpoch(protoGossip, n.opts.Epoch):
 		s, err := n.newStream(secure, id)
 		if err != nil || n.onGossip == nil {
 			raw.Close()
@@ -86,12 +86,12 @@ func (n *Net) serveAccepted(ctx context.Context, s *unidentifiedConn) {
 		return
 	}
 
-	c := newConn(n, secure, w, id, state.NegotiatedProtocol == protoForEpoch(protoBulk, n.o.Epoch), false)
+	c := newConn(n, secure, w, id, state.NegotiatedProtocol == protoForEpoch(protoBulk, n.opts.Epoch), false)
 	c.number = s.number
-	c.way = s.connKind(id)
-	c.wire.relayed = c.way == Relayed
-	if c.way == Direct {
-		n.found.Store(true)
+	c.kind = s.connKind(id)
+	c.wire.relayed = c.kind == Relayed
+	if c.kind == Direct {
+		n.wasDialled.Store(true)
 	}
 
 	if n.registerAccepted(c) {
@@ -106,7 +106,7 @@ func (n *Net) serveAccepted(ctx context.Context, s *unidentifiedConn) {
 
 // serveJoin passes a connection without a certificate to the admission handler, for a limited time.
 func (n *Net) serveJoin(ctx context.Context, c *tls.Conn) {
-	ctx, cancel := context.WithTimeout(ctx, n.o.JoinTime)
+	ctx, cancel := context.WithTimeout(ctx, n.opts.JoinTime)
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { c.NetConn().Close() })
 	defer stop()
@@ -120,18 +120,18 @@ func (n *Net) serveJoin(ctx context.Context, c *tls.Conn) {
 // numbered in the order in which they were accepted, which is the order of the dials. So admit recognizes and refuses
 // an old connection whose handshake ends late.
 func (n *Net) registerAccepted(c *conn) bool {
-	var close []*conn
+	var replaced []*conn
 	n.mu.Lock()
 	ok := n.ctx != nil
 	if ok && !c.bulk {
 		if ok = n.newest[c.peer] < c.number; ok {
 			if old := n.control[c.peer]; old != nil {
-				close = append(close, old)
-				c.after = old.noticesDone
+				replaced = append(replaced, old)
+				c.prevNoticesDone = old.noticesDone
 			}
 			n.control[c.peer] = c
 			n.newest[c.peer] = c.number
-			n.calling.Send()
+			n.inboundArrived.Send()
 		}
 	}
 
@@ -139,12 +139,12 @@ func (n *Net) registerAccepted(c *conn) bool {
 		n.conns[c] = struct{}{}
 		n.inbound[c.peer] = append(n.inbound[c.peer], c)
 		if all := n.inbound[c.peer]; len(all) > connsPerPeer {
-			close = append(close, all[:len(all)-connsPerPeer]...)
+			replaced = append(replaced, all[:len(all)-connsPerPeer]...)
 		}
 	}
 	n.mu.Unlock()
 
-	for _, old := range close {
+	for _, old := range replaced {
 		old.close(fault.New("link", fault.Closed, "replaced by a newer connection"))
 	}
 	return ok
@@ -154,10 +154,10 @@ func (n *Net) registerAccepted(c *conn) bool {
 // many.
 func (n *Net) trackUnidentified(s *unidentifiedConn) {
 	n.mu.Lock()
-	out := n.strangers.add(s)
+	evicted := n.unidentified.add(s)
 	n.mu.Unlock()
-	if out != nil {
-		out.conn.Close() // this also ends its welcome
+	if evicted != nil {
+		evicted.conn.Close() // this also ends its welcome
 	}
 }
 
@@ -165,7 +165,7 @@ func (n *Net) trackUnidentified(s *unidentifiedConn) {
 func (n *Net) untrackUnidentified(s *unidentifiedConn) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.strangers.remove(s)
+	n.unidentified.remove(s)
 }
 
 func hostOf(a net.Addr) string {

@@ -22,26 +22,26 @@ import (
 // ticket before the side that asked begins the second handshake, because the first one's reader could swallow it.
 
 const (
-	kindDialMe = wire.KindLink + 4 // notice: dial the sender, and show this ticket. Older versions skip it
+	kindDialBack = wire.KindLink + 4 // notice: dial the sender, and show this ticket. Older versions skip it
 
-	lendsMax = 64 // dials at once for peers that ask; further questions are dropped
+	dialBacksMax = 64 // dials at once for peers that ask; further questions are dropped
 )
 
 // dialTicket belongs to one question to dial.
 type dialTicket [16]byte
 
-// dialBackRequest is the content of the notice kindDialMe.
+// dialBackRequest is the content of the notice kindDialBack.
 type dialBackRequest struct{ dialTicket }
 
-func (*dialBackRequest) Kind() wire.Kind             { return kindDialMe }
+func (*dialBackRequest) Kind() wire.Kind             { return kindDialBack }
 func (r *dialBackRequest) Append(b []byte) []byte    { return wire.AppendFields(b, r.fields) }
 func (r *dialBackRequest) Decode(b []byte) error     { return wire.ReadKnownFields(b, r.fields) }
 func (r *dialBackRequest) fields(f *wire.FieldCodec) { wire.Fixed(f, r.dialTicket[:]) }
 
 // ticketTable holds the tickets whose connections have not arrived yet. Safe for concurrent use.
 type ticketTable struct {
-	mu  sync.Mutex
-	all map[dialTicket]chan net.Conn
+	mu      sync.Mutex
+	waiting map[dialTicket]chan net.Conn
 }
 
 // issue returns a new ticket, and the channel that gets its connection.
@@ -51,10 +51,10 @@ func (t *ticketTable) issue() (dialTicket, <-chan net.Conn) {
 	c := make(chan net.Conn, 1)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.all == nil {
-		t.all = map[dialTicket]chan net.Conn{}
+	if t.waiting == nil {
+		t.waiting = map[dialTicket]chan net.Conn{}
 	}
-	t.all[k] = c
+	t.waiting[k] = c
 	return k, c
 }
 
@@ -62,9 +62,9 @@ func (t *ticketTable) issue() (dialTicket, <-chan net.Conn) {
 func (t *ticketTable) redeem(k dialTicket, raw net.Conn) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	c, ok := t.all[k]
+	c, ok := t.waiting[k]
 	if ok {
-		delete(t.all, k)
+		delete(t.waiting, k)
 		c <- raw // has room for the only connection
 	}
 	return ok
@@ -74,8 +74,8 @@ func (t *ticketTable) redeem(k dialTicket, raw net.Conn) bool {
 func (t *ticketTable) cancel(k dialTicket) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	_, open := t.all[k]
-	delete(t.all, k)
+	_, open := t.waiting[k]
+	delete(t.waiting, k)
 	return open
 }
 
@@ -85,8 +85,8 @@ func (n *Net) inboundControl(id cluster.PeerID) *conn {
 	n.mu.Lock()
 	c := n.control[id]
 	n.mu.Unlock()
-	if c == nil || c.way == Relayed || c.ctx.Err() != nil ||
-		time.Duration(n.clock()-c.wire.heard.Load()) > n.ScaleTimeout(n.o.Silence) {
+	if c == nil || c.kind == Relayed || c.ctx.Err() != nil ||
+		time.Duration(n.clock()-c.wire.receivedAt.Load()) > n.ScaleTimeout(n.opts.Silence) {
 		return nil
 	}
 	return c
@@ -96,7 +96,7 @@ func (n *Net) inboundControl(id cluster.PeerID) *conn {
 func (n *Net) inboundSignal() <-chan struct{} {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.calling.C()
+	return n.inboundArrived.C()
 }
 
 // requestDialBack asks a peer to dial this one, and returns the TCP connection. The peer waits for the client's
@@ -107,15 +107,15 @@ func (n *Net) requestDialBack(ctx context.Context, to cluster.PeerID) (net.Conn,
 		return nil, fault.New("ask to dial", fault.Unreachable, "%s has no link to this peer", to.Short())
 	}
 
-	k, came := n.tickets.issue()
-	o, err := n.encode(wire.Header{Type: wire.Notice, Kind: kindDialMe}, &dialBackRequest{k})
+	k, arrived := n.tickets.issue()
+	o, err := n.encode(wire.Header{Type: wire.Notice, Kind: kindDialBack}, &dialBackRequest{k})
 	if err == nil && !c.tryEnqueue(o) {
 		err = fault.New("ask to dial", fault.Busy, "the link of %s is busy", to.Short())
 	}
 
 	if err == nil {
 		select {
-		case raw := <-came:
+		case raw := <-arrived:
 			return raw, nil
 		case <-c.ctx.Done():
 			err = fault.New("ask to dial", fault.Unreachable, "the link of %s ended", to.Short())
@@ -125,7 +125,7 @@ func (n *Net) requestDialBack(ctx context.Context, to cluster.PeerID) (net.Conn,
 	}
 
 	if !n.tickets.cancel(k) {
-		(<-came).Close()
+		(<-arrived).Close()
 	}
 	return nil, err
 }
@@ -133,7 +133,7 @@ func (n *Net) requestDialBack(ctx context.Context, to cluster.PeerID) (net.Conn,
 // acceptDialBack passes a connection that this peer asked for to the call that waits for it.
 func (n *Net) acceptDialBack(c *tls.Conn, raw net.Conn) {
 	var k dialTicket
-	c.SetDeadline(time.Now().Add(n.ScaleTimeout(n.o.Handshake)))
+	c.SetDeadline(time.Now().Add(n.ScaleTimeout(n.opts.Handshake)))
 	_, err := io.ReadFull(c, k[:])
 	c.SetDeadline(time.Time{})
 	if err != nil || !n.tickets.redeem(k, raw) {
@@ -144,43 +144,43 @@ func (n *Net) acceptDialBack(c *tls.Conn, raw net.Conn) {
 // handleDialBack dials the peer at the other end of c, which asked for it, and serves the connection.
 func (n *Net) handleDialBack(c *conn, m dialBackRequest) {
 	ctx, err := n.runContext()
-	if err != nil || c.way != Direct {
+	if err != nil || c.kind != Direct {
 		return
 	}
 
 	// The peer may give this attempt up, and carry notices on a newer connection. The order of numbers is that of the
 	// dials, so this one is numbered before the peer can use it.
-	s := &unidentifiedConn{number: n.accepted.Add(1), by: c.peer}
-	if n.lending.Add(1) > lendsMax {
-		n.lending.Add(-1)
+	s := &unidentifiedConn{number: n.accepted.Add(1), via: c.peer}
+	if n.dialBacks.Add(1) > dialBacksMax {
+		n.dialBacks.Add(-1)
 		return
 	}
 
 	ok := n.spawn(func() {
 		err := n.dialBack(ctx, s, c.wire.RemoteAddr().String(), m.dialTicket)
-		n.lending.Add(-1)
+		n.dialBacks.Add(-1)
 		if err != nil {
-			n.o.Log.Debug("cannot dial a peer that asked for it", "peer", c.peer.Short(), "err", err)
+			n.opts.Log.Debug("cannot dial a peer that asked for it", "peer", c.peer.Short(), "err", err)
 			return
 		}
 		n.trackUnidentified(s)
 		n.serveAccepted(ctx, s)
 	})
 	if !ok {
-		n.lending.Add(-1)
+		n.dialBacks.Add(-1)
 	}
 }
 
 // dialBack opens the connection of s and shows the ticket.
 func (n *Net) dialBack(ctx context.Context, s *unidentifiedConn, addr string, k dialTicket) error {
-	ctx, cancel := context.WithTimeout(ctx, n.ScaleTimeout(n.o.Handshake))
+	ctx, cancel := context.WithTimeout(ctx, n.ScaleTimeout(n.opts.Handshake))
 	defer cancel()
-	raw, err := n.o.Network.Dial(ctx, addr)
+	raw, err := n.opts.Network.Dial(ctx, addr)
 	if err != nil {
 		return err
 	}
 
-	c := tls.Client(raw, n.clientTLS(protoForEpoch(protoBack, n.o.Epoch), s.by))
+	c := tls.Client(raw, n.clientTLS(protoForEpoch(protoDialBack, n.opts.Epoch), s.via))
 	if err = c.HandshakeContext(ctx); err == nil {
 		_, err = c.Write(k[:])
 	}

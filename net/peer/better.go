@@ -15,30 +15,30 @@ import (
 // this side goes on looking for a better way, and then replaces the connections of the link.
 
 const (
-	betterFirst = 50              // pings of a control link until the first look; twice as many until the next
-	betterLast  = 1200            // no more than these
-	holdFirst   = 5 * time.Second // until new calls are first held back; twice as long until the next time
-	holdLast    = 5 * time.Minute // no longer than this
+	upgradePingsFirst = 50              // pings of a control link until the first look; twice as many until the next
+	upgradePingsMax   = 1200            // no more than these
+	holdFirst         = 5 * time.Second // until new calls are first held back; twice as long until the next time
+	holdMax           = 5 * time.Minute // no longer than this
 )
 
 var (
-	errBetter   = fault.New("link", fault.Closed, "a better way was found")
-	errReplaced = fault.New("link", fault.Closed, "the link has changed its relay")
-	errStranded = fault.New("link", fault.Timeout, "the peer or its former relay does not answer")
-	errLeft     = fault.New("call", fault.Closed, "the connection was replaced before the request was sent")
+	errUpgraded    = fault.New("link", fault.Closed, "a better way was found")
+	errReplaced    = fault.New("link", fault.Closed, "the link has changed its relay")
+	errStranded    = fault.New("link", fault.Timeout, "the peer or its former relay does not answer")
+	errConnRetired = fault.New("call", fault.Closed, "the connection was replaced before the request was sent")
 )
 
 // upgradeWhenPossible replaces the connections of a link once there is a better way than that of c, the control
 // connection.
 func (s *connSlot) upgradeWhenPossible(ctx context.Context, c *conn) {
-	pings := betterFirst
-	next := time.NewTimer(time.Duration(pings) * s.net.o.Ping)
+	pings := upgradePingsFirst
+	next := time.NewTimer(time.Duration(pings) * s.net.opts.Ping)
 	defer next.Stop()
 
 	for due := false; ; {
-		called := s.net.inboundSignal()
-		came := c.way == Relayed && s.net.inboundControl(s.peer) != nil // now it can be asked to dial
-		if (due || came) && s.isReachable(ctx, c.way-1) {
+		inbound := s.net.inboundSignal()
+		canDialBack := c.kind == Relayed && s.net.inboundControl(s.peer) != nil // now it can be asked to dial
+		if (due || canDialBack) && s.isReachable(ctx, c.kind-1) {
 			break
 		}
 
@@ -46,42 +46,42 @@ func (s *connSlot) upgradeWhenPossible(ctx context.Context, c *conn) {
 		select {
 		case <-c.ctx.Done():
 			return
-		case <-called:
+		case <-inbound:
 		case <-next.C:
 			due = true
-			pings = min(2*pings, betterLast)
-			next.Reset(time.Duration(pings) * s.net.o.Ping)
+			pings = min(2*pings, upgradePingsMax)
+			next.Reset(time.Duration(pings) * s.net.opts.Ping)
 		}
 	}
 
-	c.closeWhenIdle(errBetter)
+	c.closeWhenIdle(errUpgraded)
 	// The other side keeps only one control connection, so the old one must end first.
-	for wait := holdFirst; !c.endsWithin(wait); wait = min(2*wait, holdLast) {
-		c.holdCalls(c.scaleTimeout(s.net.o.Quiet / 4)) // far less than a lease
+	for wait := holdFirst; !c.endsWithin(wait); wait = min(2*wait, holdMax) {
+		c.holdCalls(c.scaleTimeout(s.net.opts.Quiet / 4)) // far less than a lease
 	}
 
 	for _, q := range s.link.bulkSlots() {
-		q.retire(c.way)
+		q.retire(c.kind)
 	}
 	s.peek()
 }
 
 // retire gives up a bulk connection of the given way or a worse one. Its calls finish, and new ones dial again.
-func (s *connSlot) retire(way ConnKind) {
+func (s *connSlot) retire(kind ConnKind) {
 	s.mu.Lock()
 	old := s.conn
-	if old == nil || old.way < way {
+	if old == nil || old.kind < kind {
 		s.mu.Unlock()
 		return
 	}
 	s.conn = nil
 	s.mu.Unlock()
-	old.closeWhenIdle(errBetter)
+	old.closeWhenIdle(errUpgraded)
 }
 
 // isReachable reports whether a connection to the peer can be opened by the worst way given, or a better one.
 func (s *connSlot) isReachable(ctx context.Context, worst ConnKind) bool {
-	ctx, cancel := context.WithTimeout(ctx, s.net.ScaleTimeout(s.net.o.Handshake))
+	ctx, cancel := context.WithTimeout(ctx, s.net.ScaleTimeout(s.net.opts.Handshake))
 	defer cancel()
 	raw, err := s.net.dialPass(ctx, s.peer, s.peer, worst)
 	if err != nil {
@@ -100,9 +100,9 @@ func (l *link) bulkSlots() (all []*connSlot) {
 
 // closeWhenIdle makes the connection close at the first moment without a call. It needs no time limit: each call has
 // its own.
-func (c *conn) closeWhenIdle(why error) {
+func (c *conn) closeWhenIdle(cause error) {
 	c.mu.Lock()
-	c.leaving = why
+	c.retireCause = cause
 	c.unlockAndCloseIfIdle()
 }
 
@@ -114,9 +114,9 @@ func (n *Net) closeRetiredConns(id cluster.PeerID) {
 	n.mu.Unlock()
 	for _, c := range all {
 		c.mu.Lock()
-		leaving := c.leaving != nil
+		leaving := c.retireCause != nil
 		c.mu.Unlock()
-		if leaving && c.bulk && (c.peer == id || c.by == id) {
+		if leaving && c.bulk && (c.peer == id || c.relay == id) {
 			c.close(errStranded)
 		}
 	}
@@ -124,20 +124,20 @@ func (n *Net) closeRetiredConns(id cluster.PeerID) {
 
 // unlockAndCloseIfIdle ends the context before it releases mu, so that no call begins in between.
 func (c *conn) unlockAndCloseIfIdle() {
-	why := c.leaving
-	if why == nil || c.callers > 0 {
+	cause := c.retireCause
+	if cause == nil || c.callers > 0 {
 		c.mu.Unlock()
 		return
 	}
-	c.end(why)
+	c.end(cause)
 	c.mu.Unlock()
-	c.close(why)
+	c.close(cause)
 }
 
 // wasReplaced reports whether the connection has ended to make way for another.
 func (c *conn) wasReplaced() bool {
-	why := context.Cause(c.ctx)
-	return why == errBetter || why == errReplaced
+	cause := context.Cause(c.ctx)
+	return cause == errUpgraded || cause == errReplaced
 }
 
 // holdCalls lets new calls wait until the connection ends, at most for the limit. Overlapping calls would otherwise

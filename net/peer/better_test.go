@@ -82,7 +82,7 @@ func (n *Net) worstWayTo(to *Net) (worst ConnKind) {
 	defer n.mu.Unlock()
 	for c := range n.conns {
 		if c.dialled && c.peer == to.self {
-			worst = max(worst, c.way)
+			worst = max(worst, c.kind)
 		}
 	}
 	return worst

@@ -21,14 +21,14 @@ import (
 func (n *Net) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Message) error {
 	deadline, ok := ctx.Deadline() // of the handler
 	if !ok {
-		limit := latency.ScaleTimeout(n.o.CallTimeout, n.effectiveDelay(n.Delay(to)))
-		bound := progress.WithIdleTimeout
+		limit := latency.ScaleTimeout(n.opts.CallTimeout, n.effectiveDelay(n.Delay(to)))
+		withLimit := progress.WithIdleTimeout
 		deadline = time.Now().Add(limit)
 		if to == n.self {
-			bound = context.WithTimeout
+			withLimit = context.WithTimeout
 		}
 		var cancel context.CancelFunc
-		ctx, cancel = bound(ctx, limit)
+		ctx, cancel = withLimit(ctx, limit)
 		defer cancel()
 	}
 
@@ -36,7 +36,7 @@ func (n *Net) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Messa
 		return contextError(ctx)
 	}
 	select {
-	case <-n.begun:
+	case <-n.runStarted:
 	case <-ctx.Done():
 		return contextError(ctx)
 	}
@@ -64,22 +64,22 @@ func (l *link) roundTrip(ctx context.Context, req wire.Message, deadline time.Ti
 	bulk := isBulk(req)
 	began := time.Now()
 	l.used.Store(true)
-	l.asking.Add(1)
-	defer l.asking.Add(-1)
+	l.activeCalls.Add(1)
+	defer l.activeCalls.Add(-1)
 
 	payload := payloadBytes(req)
-	l.payloads.Add(payload)
-	defer l.payloads.Add(-payload)
+	l.payloadBytes.Add(payload)
+	defer l.payloadBytes.Add(-payload)
 	if w, ok := req.(DependentRequest); ok {
-		l.sending.Add(w.AwaitedBytes())
-		defer l.sending.Add(-w.AwaitedBytes())
+		l.requestBytes.Add(w.AwaitedBytes())
+		defer l.requestBytes.Add(-w.AwaitedBytes())
 	}
 
-	for again := true; again; again = a.err == errLeft {
+	for again := true; again; again = a.err == errConnRetired {
 		a = l.roundTripOnce(ctx, req, bulk, deadline)
 	}
 	if bulk {
-		l.control.net.tallies.forPeer(l.control.peer).recordRequest(time.Since(began), a.err)
+		l.control.net.counters.forPeer(l.control.peer).recordRequest(time.Since(began), a.err)
 	}
 	return a
 }
@@ -122,25 +122,25 @@ func (n *Net) Send(to cluster.PeerID, ms ...wire.Message) {
 		return
 	}
 
-	var piece *outgoingFrame // small notices that are sent together
+	var batch *outgoingFrame // small notices that are sent together
 	flush := func() {
-		if piece != nil && !c.trySend(piece) {
-			n.o.Log.Debug("notice dropped", "peer", to.Short(), "kind", piece.header.Kind)
+		if batch != nil && !c.trySend(batch) {
+			n.opts.Log.Debug("notice dropped", "peer", to.Short(), "kind", batch.header.Kind)
 		}
-		piece = nil
+		batch = nil
 	}
 
 	for _, m := range ms {
 		h := wire.Header{Type: wire.Notice, Kind: m.Kind()}
-		o, err := n.encodeAfter(piece, h, m)
+		o, err := n.encodeAfter(batch, h, m)
 		if err != nil {
-			n.o.Log.Error("notice dropped", "peer", to.Short(), "err", err)
+			n.opts.Log.Error("notice dropped", "peer", to.Short(), "err", err)
 			continue
 		}
 		if len(o.payload) > 0 {
 			o.payload = [][]byte{bytes.Join(o.payload, nil)}
 		}
-		piece = o
+		batch = o
 		if len(o.payload) > 0 || o.bytes > promptMax {
 			flush()
 		}
@@ -168,8 +168,8 @@ func (c *conn) beginCall(ctx context.Context, done chan callResult) (id uint64, 
 	}
 	defer c.mu.Unlock()
 	switch {
-	case c.leaving != nil && c.wasReplaced():
-		return 0, errLeft
+	case c.retireCause != nil && c.wasReplaced():
+		return 0, errConnRetired
 	case c.calls == nil:
 		return 0, c.brokenCallError(context.Cause(c.ctx))
 	}
@@ -197,8 +197,8 @@ func (c *conn) roundTrip(ctx context.Context, req wire.Message, deadline time.Ti
 
 	o, err := c.net.encode(wire.Header{Type: wire.Request, Kind: req.Kind(), ID: id, Wait: millisUntil(deadline)}, req)
 	if err == nil {
-		c.link.sending.Add(o.bytes)
-		defer c.link.sending.Add(-o.bytes)
+		c.link.requestBytes.Add(o.bytes)
+		defer c.link.requestBytes.Add(-o.bytes)
 		err = c.send(ctx, o)
 	}
 	if err != nil {
@@ -248,6 +248,6 @@ func (n *Net) handle(ctx context.Context, from cluster.PeerID, r receivedNotice)
 // handleNotice handles a notice. It can only log an error, because the sender does not wait for an answer.
 func (n *Net) handleNotice(ctx context.Context, from cluster.PeerID, r receivedNotice) {
 	if _, err := n.handle(ctx, from, r); err != nil {
-		n.o.Log.Debug("notice failed", "peer", from.Short(), "kind", r.kind, "err", err)
+		n.opts.Log.Debug("notice failed", "peer", from.Short(), "kind", r.kind, "err", err)
 	}
 }

@@ -29,51 +29,51 @@ type conn struct {
 	bulk    bool
 	dialled bool
 	number  uint64
-	way     ConnKind
-	by      cluster.PeerID // the relay, if this side dialled
+	kind    ConnKind
+	relay   cluster.PeerID // the relay, if this side dialled
 	link    *link          // if this side dialled
 
 	approved atomic.Bool // by the Greeter
 
-	ctx  context.Context // ends with the connection; its cause is the reason
-	end  context.CancelCauseFunc
-	out  chan *outgoingFrame
-	room *semaphore.Weighted // bytes in out
+	ctx     context.Context // ends with the connection; its cause is the reason
+	end     context.CancelCauseFunc
+	out     chan *outgoingFrame
+	outRoom *semaphore.Weighted // bytes in out
 
-	turn    sync.Mutex       // held while writing to tls; write holds it until its frames have been sent
+	writeMu sync.Mutex       // held while writing to tls; write holds it until its frames have been sent
 	waiting atomic.Int64     // frames in out, or with the writer
 	pings   atomic.Int64     // dialled: pings sent
-	pong    func(sent int64) // dialled: called with the time of a ping when its answer arrives
+	onPong  func(sent int64) // dialled: called with the time of a ping when its answer arrives
 
 	// Fields of the accepting side.
-	handlers    chan struct{} // a token for each running handler
-	memory      *semaphore.Weighted
-	notices     chan receivedNotice
-	unhandled   atomic.Int64 // notices queued or being handled
-	pongWaits   atomic.Bool  // the answer to a ping waits for room in out
-	noticeRoom  *semaphore.Weighted
-	after       <-chan struct{} // closed when the notices of the sender's previous connection are done; may be nil
-	noticesDone chan struct{}
+	handlerSlots    chan struct{} // a token for each running handler
+	memory          *semaphore.Weighted
+	notices         chan receivedNotice
+	unhandled       atomic.Int64 // notices queued or being handled
+	pongWaits       atomic.Bool  // the answer to a ping waits for room in out
+	noticeRoom      *semaphore.Weighted
+	prevNoticesDone <-chan struct{} // closed when the notices of the sender's previous connection are done; may be nil
+	noticesDone     chan struct{}
 
 	// Times that judge checks, by clock; 0 means none.
-	reading  atomic.Int64 // start of the frame being received
-	writing  atomic.Int64 // start of the frame being sent
-	progress atomic.Int64 // when bytes of a large payload were last sent
-	moved    atomic.Int64 // when bytes last arrived at either side, see watchFlow
-	pinged   atomic.Int64 // when the unanswered ping was sent
-	lastSent atomic.Int64 // when the last ping was sent
-	lastPing atomic.Int64 // how long the last answer to a ping took
-	delay    atomic.Int64 // Net.Delay of the peer at the last tick
+	readingSince atomic.Int64 // start of the frame being received
+	writingSince atomic.Int64 // start of the frame being sent
+	progressAt   atomic.Int64 // when bytes of a large payload were last sent
+	movedAt      atomic.Int64 // when bytes last arrived at either side, see watchFlow
+	pingedAt     atomic.Int64 // when the unanswered ping was sent
+	lastPingAt   atomic.Int64 // when the last ping was sent
+	lastPingRTT  atomic.Int64 // how long the last answer to a ping took
+	delay        atomic.Int64 // Net.Delay of the peer at the last tick
 
 	flow flowSample // used only by watch
 
-	mu      sync.Mutex
-	lastID  uint64
-	calls   map[uint64]call               // dialled: calls that wait for answers; nil when closed
-	serving map[uint64]context.CancelFunc // accepted: requests being handled
-	callers int                           // dialled: calls that have not returned
-	leaving error                         // see leave
-	held    chan struct{}                 // see holdCalls; nil if calls may begin
+	mu          sync.Mutex
+	lastID      uint64
+	calls       map[uint64]call               // dialled: calls that wait for answers; nil when closed
+	serving     map[uint64]context.CancelFunc // accepted: requests being handled
+	callers     int                           // dialled: calls that have not returned
+	retireCause error                         // see leave
+	held        chan struct{}                 // see holdCalls; nil if calls may begin
 }
 
 // call is a request that waits for its answer.
@@ -100,20 +100,20 @@ func (n receivedNotice) bytes() int64 { return int64(len(n.body.Fields) + len(n.
 func newConn(n *Net, t *tls.Conn, w *monitoredConn, peer cluster.PeerID, bulk, dialled bool) *conn {
 	c := &conn{
 		net: n, tls: t, wire: w, peer: peer, bulk: bulk, dialled: dialled,
-		out: make(chan *outgoingFrame, outFrames), room: semaphore.NewWeighted(outBytes),
+		out: make(chan *outgoingFrame, outFrames), outRoom: semaphore.NewWeighted(outBytes),
 		noticesDone: make(chan struct{}),
 	}
 	if dialled {
 		c.calls = map[uint64]call{}
 		close(c.noticesDone)
 	} else {
-		c.handlers = make(chan struct{}, n.o.Handlers)
+		c.handlerSlots = make(chan struct{}, n.opts.Handlers)
 		c.memory = semaphore.NewWeighted(inBytes)
 		c.notices = make(chan receivedNotice, noticeFrames)
 		c.noticeRoom = semaphore.NewWeighted(noticeBytes)
 		c.serving = map[uint64]context.CancelFunc{}
 	}
-	w.tally = n.tallies.forPeer(peer)
+	w.counters = n.counters.forPeer(peer)
 	c.ctx, c.end = context.WithCancelCause(context.Background())
 	return c
 }
@@ -122,7 +122,7 @@ func newConn(n *Net, t *tls.Conn, w *monitoredConn, peer cluster.PeerID, bulk, d
 func (c *conn) close(err error) {
 	// Before the calls return, whose callers may ask for it.
 	if c.link != nil && c.ctx.Err() == nil && !isSilenceError(err) {
-		c.link.broke.Store(c.net.clock())
+		c.link.brokeAt.Store(c.net.clock())
 	}
 	c.end(err)
 	if t, ok := c.wire.Conn.(interface{ SetLinger(int) error }); ok && isSilenceError(err) {
@@ -158,7 +158,7 @@ func (c *conn) run(ctx context.Context) {
 	for _, call := range calls {
 		call.done <- callResult{err: c.brokenCallError(cause)}
 	}
-	c.net.o.Log.Debug("link ended", "peer", c.peer.Short(), "bulk", c.bulk, "dialled", c.dialled, "err", cause)
+	c.net.opts.Log.Debug("link ended", "peer", c.peer.Short(), "bulk", c.bulk, "dialled", c.dialled, "err", cause)
 }
 
 // brokenCallError returns the error of calls that were cut off by the end of the connection. It contains the cause as

@@ -7,7 +7,7 @@ import (
 
 // A link may be silent for longer if its pings are slow, if its last one was, and while its first ping is on the way.
 func TestSilenceFollowsTheDelay(t *testing.T) {
-	n := &Net{o: Options{}.withDefaults()}
+	n := &Net{opts: Options{}.withDefaults()}
 	for _, test := range []struct {
 		last, delay, limit time.Duration
 	}{
@@ -18,8 +18,8 @@ func TestSilenceFollowsTheDelay(t *testing.T) {
 		{1600 * time.Millisecond, 0, 8 * time.Second},
 	} {
 		c := &conn{net: n, wire: &monitoredConn{}, dialled: true, link: &link{control: connSlot{net: n}}}
-		c.pinged.Store(1)
-		c.lastPing.Store(int64(test.last))
+		c.pingedAt.Store(1)
+		c.lastPingRTT.Store(int64(test.last))
 		c.delay.Store(int64(test.delay))
 		if end := 1 + int64(test.limit); c.checkTimeouts(end) != nil || !isSilenceError(c.checkTimeouts(end+1)) {
 			t.Errorf("%+v: the link does not end at the limit", test)

@@ -17,17 +17,17 @@ type securedConn struct {
 	wire *monitoredConn
 }
 
-// errLost is the error of a dial whose peer has already proved its identity at another address.
-var errLost = fault.New("dial", fault.Canceled, "another address answered first")
+// errLostRace is the error of a dial whose peer has already proved its identity at another address.
+var errLostRace = fault.New("dial", fault.Canceled, "another address answered first")
 
 // addrs returns the addresses of a peer. The one that answered last comes first, if the peer still has it.
 func (n *Net) addrs(to cluster.PeerID) []string {
-	addrs := n.o.Addrs(to)
+	addrs := n.opts.Addrs(to)
 	l := n.findLink(to)
 	if l == nil {
 		return addrs
 	}
-	last, _ := l.at.Load().(string)
+	last, _ := l.lastAddr.Load().(string)
 	return toFront(addrs, last)
 }
 
@@ -49,7 +49,7 @@ func (n *Net) dial(ctx context.Context, addrs []string, config *tls.Config, want
 		return nil, nil, fault.New("dial", fault.Unreachable, "no address is known")
 	}
 	c, at, errs := addr.First(ctx, addrs, func(ctx context.Context, at string) (c securedConn, err error) {
-		raw, err := n.o.Network.Dial(ctx, at)
+		raw, err := n.opts.Network.Dial(ctx, at)
 		if err != nil {
 			return c, err
 		}
@@ -61,7 +61,7 @@ func (n *Net) dial(ctx context.Context, addrs []string, config *tls.Config, want
 		return nil, nil, mostInformative(errs)
 	}
 	if l := n.findLink(want); l != nil {
-		l.at.Store(at)
+		l.lastAddr.Store(at)
 	}
 	return c.tls, c.wire, nil
 }
@@ -86,6 +86,6 @@ func (n *Net) DialledAddr(id cluster.PeerID) string {
 	if w, _ := n.ConnKindTo(id); w != Direct {
 		return ""
 	}
-	at, _ := l.at.Load().(string)
+	at, _ := l.lastAddr.Load().(string)
 	return at
 }

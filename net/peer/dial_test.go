@@ -24,7 +24,7 @@ func TestAPeerIsFoundAtOneOfItsAddresses(t *testing.T) {
 	}
 	defer silent.Close()
 	good, other := nets[1].Addr(), nets[2].Addr()
-	nets[0].o.Addrs = func(id cluster.PeerID) []string {
+	nets[0].opts.Addrs = func(id cluster.PeerID) []string {
 		if id != nets[1].self {
 			return nil
 		}

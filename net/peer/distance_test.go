@@ -32,12 +32,12 @@ func TestDistanceIgnoresLoadAndFollowsAMove(t *testing.T) {
 func TestNewConnectionMeasuresTheDistanceAnew(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var network memnet.Network
-		nets := newGroup(t, 2, func(_ int, o *Options) {
-			o.Network = network.Add(memnet.Link{Delay: 10 * time.Millisecond})
+		nets := newGroup(t, 2, func(_ int, opts *Options) {
+			opts.Network = network.Add(memnet.Link{Delay: 10 * time.Millisecond})
 		})
 		a, b := nets[0], nets[1]
 		b.Serve(wire.KindAdmin, wire.KindAdmin, empty)
-		a.link(b.self).least.Store(int64(600 * time.Microsecond)) // from a connection at home
+		a.link(b.self).minRTT.Store(int64(600 * time.Microsecond)) // from a connection at home
 		run(t, nets...)
 		mustCall(t, a, b)
 		if got := a.Distance(b.self); got < 20*time.Millisecond {

@@ -41,8 +41,8 @@ func protoForEpoch(proto string, e cluster.Epoch) string {
 
 // parseOtherEpoch returns the epoch of a caller that offered proto for a control connection, if it is not e.
 func parseOtherEpoch(proto string, e cluster.Epoch) (other cluster.Epoch, ok bool) {
-	name, text, later := strings.Cut(proto, "#")
-	if later {
+	name, text, hasEpoch := strings.Cut(proto, "#")
+	if hasEpoch {
 		var err error
 		if other, err = cluster.ParseEpoch(text); err != nil || other.IsZero() {
 			return other, false
@@ -73,8 +73,8 @@ func (*epochError) Unwrap() error { return fault.Refused }
 
 // otherEpochPeers remembers the peers of other epochs. Safe for concurrent use.
 type otherEpochPeers struct {
-	mu  sync.Mutex
-	all map[cluster.PeerID]OtherEpochPeer
+	mu   sync.Mutex
+	byID map[cluster.PeerID]OtherEpochPeer
 }
 
 // recordAnswer records a peer's answer to a call.
@@ -82,16 +82,16 @@ func (a *otherEpochPeers) recordAnswer(p OtherEpochPeer) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	p.Heard = time.Now()
-	if a.all == nil {
-		a.all = map[cluster.PeerID]OtherEpochPeer{}
+	if a.byID == nil {
+		a.byID = map[cluster.PeerID]OtherEpochPeer{}
 	}
-	a.all[p.Peer] = p
+	a.byID[p.Peer] = p
 }
 
 // recordCall records a peer of epoch e that has called. It keeps an earlier answer of the same epoch, which says more.
 func (a *otherEpochPeers) recordCall(id cluster.PeerID, e cluster.Epoch) {
 	a.mu.Lock()
-	old, known := a.all[id]
+	old, known := a.byID[id]
 	a.mu.Unlock()
 	if !known || !old.Epoch.Same(e) {
 		old = OtherEpochPeer{Peer: id, Epoch: e}
@@ -102,18 +102,18 @@ func (a *otherEpochPeers) recordCall(id cluster.PeerID, e cluster.Epoch) {
 func (a *otherEpochPeers) forget(id cluster.PeerID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	delete(a.all, id)
+	delete(a.byID, id)
 }
 
 // OtherEpochPeers returns the peers of other epochs that called or answered within the last half minute, by id.
 func (n *Net) OtherEpochPeers() []OtherEpochPeer {
-	a := &n.apart
+	a := &n.otherEpochs
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	var out []OtherEpochPeer
-	for id, p := range a.all {
+	for id, p := range a.byID {
 		if time.Since(p.Heard) > otherEpochRetention {
-			delete(a.all, id)
+			delete(a.byID, id)
 			continue
 		}
 		out = append(out, p)
@@ -147,7 +147,7 @@ func (n *Net) OnOtherEpoch(answer func(greeting []byte) []byte) { n.onOtherEpoch
 // answerOtherEpoch reads the caller's first frame, and returns the answer if that is a greeting.
 func (n *Net) answerOtherEpoch(c *tls.Conn) []byte {
 	c.SetDeadline(time.Now().Add(otherEpochLinger))
-	frames := wire.NewFrameReader(io.LimitReader(c, otherEpochBytes), n.o.Limits)
+	frames := wire.NewFrameReader(io.LimitReader(c, otherEpochBytes), n.opts.Limits)
 	h, err := frames.Header()
 	if err != nil || h.Kind != kindGreeting {
 		return nil
@@ -173,7 +173,7 @@ func (n *Net) otherEpochTLS(members *tls.Config, proto string) *tls.Config {
 
 // verifyChain returns the peer of this cluster that a certificate chain identifies.
 func (n *Net) verifyChain(chain []*x509.Certificate) (cluster.PeerID, error) {
-	id, err := n.o.Identity.Verify(chain)
+	id, err := n.opts.Identity.Verify(chain)
 	if err == nil && id == n.self {
 		err = fault.New("handshake", fault.Refused, "this is our own identity: another peer runs on a copy of our data")
 	}
@@ -188,8 +188,8 @@ func (n *Net) refuseOtherEpoch(ctx context.Context, c *tls.Conn, other cluster.E
 		return
 	}
 
-	n.apart.recordCall(id, other)
-	m := &epochMessage{epoch: n.o.Epoch, member: n.o.Allowed(id)}
+	n.otherEpochs.recordCall(id, other)
+	m := &epochMessage{epoch: n.opts.Epoch, member: n.opts.Allowed(id)}
 	stop := context.AfterFunc(ctx, func() { c.NetConn().Close() })
 	defer stop()
 	if m.member && n.onOtherEpoch != nil {
@@ -197,7 +197,7 @@ func (n *Net) refuseOtherEpoch(ctx context.Context, c *tls.Conn, other cluster.E
 	}
 
 	frame, _, err := wire.Encode(nil, wire.Header{Type: wire.Notice, Kind: kindOtherEpoch}, m,
-		n.o.Limits.For(wire.Notice, kindOtherEpoch))
+		n.opts.Limits.For(wire.Notice, kindOtherEpoch))
 	if err != nil {
 		return
 	}
@@ -214,8 +214,9 @@ func (n *Net) handleOtherEpoch(from cluster.PeerID, body wire.Body) error {
 	if err := body.DecodeInto(&m); err != nil {
 		return err
 	}
-	n.apart.recordAnswer(OtherEpochPeer{Peer: from, Epoch: m.epoch, Answered: true, Member: m.member, Answer: m.answer})
-	return &epochError{n.o.Epoch, m.epoch}
+	n.otherEpochs.recordAnswer(OtherEpochPeer{Peer: from, Epoch: m.epoch, Answered: true, Member: m.member,
+		Answer: m.answer})
+	return &epochError{n.opts.Epoch, m.epoch}
 }
 
 // recordDialResult records the result of a control dial. A version without epochs does not know the names of later
@@ -224,9 +225,9 @@ func (n *Net) recordDialResult(to cluster.PeerID, err error) {
 	var op *net.OpError
 	switch {
 	case err == nil:
-		n.apart.forget(to)
-	case !n.o.Epoch.IsZero() && errors.As(err, &op) && op.Op == "remote error" && strings.Contains(op.Err.Error(),
+		n.otherEpochs.forget(to)
+	case !n.opts.Epoch.IsZero() && errors.As(err, &op) && op.Op == "remote error" && strings.Contains(op.Err.Error(),
 		"internal error"):
-		n.apart.recordAnswer(OtherEpochPeer{Peer: to, Older: true})
+		n.otherEpochs.recordAnswer(OtherEpochPeer{Peer: to, Older: true})
 	}
 }

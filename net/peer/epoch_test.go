@@ -18,8 +18,8 @@ import (
 func TestPeersOfTwoEpochsRefuseEachOther(t *testing.T) {
 	now := time.Now()
 	later := cluster.Epoch{}.Next(7, 3, now)
-	nets := newGroup(t, 4, func(i int, o *Options) {
-		o.Epoch = []cluster.Epoch{{}, later, later, cluster.Epoch{}.Next(9, 3, now)}[i]
+	nets := newGroup(t, 4, func(i int, opts *Options) {
+		opts.Epoch = []cluster.Epoch{{}, later, later, cluster.Epoch{}.Next(9, 3, now)}[i]
 	})
 	handled := make(chan cluster.PeerID, 100)
 	for _, n := range nets {
@@ -34,15 +34,15 @@ func TestPeersOfTwoEpochsRefuseEachOther(t *testing.T) {
 	<-handled
 	for _, from := range nets {
 		for _, to := range nets {
-			if from.o.Epoch.Same(to.o.Epoch) {
+			if from.opts.Epoch.Same(to.opts.Epoch) {
 				continue
 			}
 			if err := from.Call(t.Context(), to.self, kindAsk, nil); !errors.Is(err, fault.Unreachable) {
-				t.Errorf("%s to %s: %v, want Unreachable", from.o.Epoch, to.o.Epoch, err)
+				t.Errorf("%s to %s: %v, want Unreachable", from.opts.Epoch, to.opts.Epoch, err)
 			}
 			if c, err := from.DialGossip(t.Context(), to.self); err == nil {
 				c.Close()
-				t.Errorf("%s to %s: a gossip stream was accepted", from.o.Epoch, to.o.Epoch)
+				t.Errorf("%s to %s: a gossip stream was accepted", from.opts.Epoch, to.opts.Epoch)
 			}
 		}
 	}
@@ -51,10 +51,10 @@ func TestPeersOfTwoEpochsRefuseEachOther(t *testing.T) {
 		for _, other := range nets {
 			knows := false
 			for _, a := range all {
-				knows = knows || (a.Peer == other.self && a.Epoch == other.o.Epoch && a.Member && !a.Older)
+				knows = knows || (a.Peer == other.self && a.Epoch == other.opts.Epoch && a.Member && !a.Older)
 			}
-			if knows == n.o.Epoch.Same(other.o.Epoch) {
-				t.Errorf("%s knows of %s: %v; it knows %+v", n.o.Epoch, other.o.Epoch, knows, all)
+			if knows == n.opts.Epoch.Same(other.opts.Epoch) {
+				t.Errorf("%s knows of %s: %v; it knows %+v", n.opts.Epoch, other.opts.Epoch, knows, all)
 			}
 		}
 	}
@@ -66,15 +66,15 @@ func TestPeersOfTwoEpochsRefuseEachOther(t *testing.T) {
 // A caller without epochs gets no frame that it could mistake for an answer. A server without epochs is recognized by
 // its refusal.
 func TestVersionWithoutEpochs(t *testing.T) {
-	nets := newGroup(t, 2, func(i int, o *Options) {
+	nets := newGroup(t, 2, func(i int, opts *Options) {
 		if i == 0 {
-			o.Epoch = cluster.Epoch{}.Next(7, 3, time.Now())
+			opts.Epoch = cluster.Epoch{}.Next(7, 3, time.Now())
 		}
 	})
 	run(t, nets[0])
 	c, err := tls.Dial("tcp", nets[0].Addr(), &tls.Config{
 		InsecureSkipVerify: true, NextProtos: []string{"dfs/1"},
-		Certificates: []tls.Certificate{*nets[1].o.Identity.Certificate()},
+		Certificates: []tls.Certificate{*nets[1].opts.Identity.Certificate()},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -111,7 +111,7 @@ func TestVersionWithoutEpochs(t *testing.T) {
 			c.Close()
 		}
 	}()
-	nets[0].o.Addrs = func(cluster.PeerID) []string { return []string{ln.Addr().String()} }
+	nets[0].opts.Addrs = func(cluster.PeerID) []string { return []string{ln.Addr().String()} }
 	if err := nets[0].Call(t.Context(), nets[1].self, kindAsk, nil); !errors.Is(err, fault.Unreachable) {
 		t.Error(err)
 	}

@@ -25,7 +25,7 @@ type gossipStream struct {
 
 // DialGossip opens a gossip stream to a peer.
 func (n *Net) DialGossip(ctx context.Context, to cluster.PeerID) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, n.ScaleTimeout(n.o.Handshake))
+	ctx, cancel := context.WithTimeout(ctx, n.ScaleTimeout(n.opts.Handshake))
 	defer cancel()
 	l, err := n.openConn(ctx, to, protoGossip, Direct, Relayed)
 	if err != nil {
@@ -74,7 +74,7 @@ func (s *gossipStream) Close() error { return s.closeOnce(s.Conn.Close) }
 // abort closes the stream at once.
 func (s *gossipStream) abort() { s.closeOnce(s.Conn.(*tls.Conn).NetConn().Close) }
 
-func (s *gossipStream) closeOnce(close func() error) error {
+func (s *gossipStream) closeOnce(closeConn func() error) error {
 	err := net.ErrClosed
 	s.once.Do(func() {
 		s.stop()
@@ -86,7 +86,7 @@ func (s *gossipStream) closeOnce(close func() error) error {
 			delete(n.gossip, s.peer)
 		}
 		n.mu.Unlock()
-		err = close()
+		err = closeConn()
 	})
 	return err
 }

@@ -21,40 +21,40 @@ import (
 
 // link holds the connections that this side dials to one peer: one pipe for control, and some for bulk.
 type link struct {
-	control  connSlot
-	bulk     [bulkConns]connSlot
-	express  connSlot      // a further bulk pipe; see link.expressConnFor
-	turn     atomic.Uint32 // selects the next bulk pipe
-	rtt      atomic.Int64  // smoothed round-trip time in nanoseconds
-	least    atomic.Int64  // see Net.Distance
-	pings    latency.DelayEstimator
-	at       atomic.Value  // string: the address that answered last
-	used     atomic.Bool   // since the last tick
-	asking   atomic.Int32  // calls in progress
-	sending  atomic.Int64  // bytes of their requests
-	payloads atomic.Int64  // bytes of their payloads, also while they wait for a dial
-	fetching atomic.Int64  // bytes of their answers that have begun to arrive
-	fetched  atomic.Uint64 // see Net.FetchedBytes
-	external atomic.Bool   // see Net.IsExternal
-	broke    atomic.Int64  // see Net.BrokeWithin; clock
+	control      connSlot
+	bulk         [bulkConns]connSlot
+	express      connSlot      // a further bulk pipe; see link.expressConnFor
+	nextBulk     atomic.Uint32 // selects the next bulk pipe
+	rtt          atomic.Int64  // smoothed round-trip time in nanoseconds
+	minRTT       atomic.Int64  // see Net.Distance
+	pings        latency.DelayEstimator
+	lastAddr     atomic.Value  // string: the address that answered last
+	used         atomic.Bool   // since the last tick
+	activeCalls  atomic.Int32  // calls in progress
+	requestBytes atomic.Int64  // bytes of their requests
+	payloadBytes atomic.Int64  // bytes of their payloads, also while they wait for a dial
+	answerBytes  atomic.Int64  // bytes of their answers that have begun to arrive
+	fetched      atomic.Uint64 // see Net.FetchedBytes
+	external     atomic.Bool   // see Net.IsExternal
+	brokeAt      atomic.Int64  // see Net.BrokeWithin; clock
 }
 
 // connSlot keeps one connection to a peer. It dials when a call or notice needs the connection, and again after the
 // connection broke, but not during a back-off.
 type connSlot struct {
-	net  *Net
-	peer cluster.PeerID
-	link *link
-	lead *connSlot // the control pipe of a bulk pipe, whose pings cover both; nil for the control pipe
+	net     *Net
+	peer    cluster.PeerID
+	link    *link
+	control *connSlot // the control pipe of a bulk pipe, whose pings cover both; nil for the control pipe
 
-	mu     sync.Mutex
-	conn   *conn          // the latest one; may have ended
-	dial   chan struct{}  // closed when the dial in progress ends; nil if there is none
-	began  int64          // start of that dial; clock
-	wanted cluster.PeerID // the relay of the control connection at the start of the latest dial; zero: none
-	fails  int            // failed dials, or silent links, in a row
-	after  int64          // no dial before this time; clock
-	failed error          // the last failure
+	mu            sync.Mutex
+	conn          *conn          // the latest one; may have ended
+	dialDone      chan struct{}  // closed when the dial in progress ends; nil if there is none
+	dialStartedAt int64          // start of that dial; clock
+	wantedRelay   cluster.PeerID // the relay of the control connection at the start of the latest dial; zero: none
+	failures      int            // failed dials, or silent links, in a row
+	nextDialAt    int64          // no dial before this time; clock
+	lastErr       error          // the last failure
 }
 
 // link returns the link to a peer. It makes one if there is none.
@@ -66,7 +66,7 @@ func (n *Net) link(to cluster.PeerID) *link {
 		l = &link{}
 		l.control = connSlot{net: n, peer: to, link: l}
 		for _, p := range l.bulkSlots() {
-			*p = connSlot{net: n, peer: to, link: l, lead: &l.control}
+			*p = connSlot{net: n, peer: to, link: l, control: &l.control}
 		}
 		n.links[to] = l
 	}
@@ -106,29 +106,29 @@ func isCertDateError(err error) bool {
 }
 
 // ConnKindTo returns how a peer is reached, and the relay if there is one; 0 without a link.
-func (n *Net) ConnKindTo(to cluster.PeerID) (w ConnKind, by cluster.PeerID) {
+func (n *Net) ConnKindTo(to cluster.PeerID) (w ConnKind, relay cluster.PeerID) {
 	l := n.findLink(to)
 	if l == nil {
-		return 0, by
+		return 0, relay
 	}
 	return l.control.connKind()
 }
 
 // connKind is Net.ConnKindTo for the connection of one pipe.
-func (s *connSlot) connKind() (w ConnKind, by cluster.PeerID) {
+func (s *connSlot) connKind() (w ConnKind, relay cluster.PeerID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.conn == nil || s.conn.ctx.Err() != nil {
-		return 0, by
+		return 0, relay
 	}
-	return s.conn.way, s.conn.by
+	return s.conn.kind, s.conn.relay
 }
 
 // BrokeWithin reports whether a connection to a peer has ended, or dials have begun to fail, within the given time. A
 // restart of its daemon looks like that. A link that falls silent does not count.
 func (n *Net) BrokeWithin(to cluster.PeerID, within time.Duration) bool {
 	l := n.findLink(to)
-	return l != nil && l.broke.Load() != 0 && time.Duration(n.clock()-l.broke.Load()) < within
+	return l != nil && l.brokeAt.Load() != 0 && time.Duration(n.clock()-l.brokeAt.Load()) < within
 }
 
 // IsRelayed reports whether a peer is reached by way of a third one.
@@ -143,16 +143,16 @@ func (n *Net) IsExternal(to cluster.PeerID) bool {
 	if l := n.findLink(to); l != nil && l.rtt.Load() != 0 {
 		return l.external.Load()
 	}
-	return !slices.ContainsFunc(n.o.Addrs(to), func(text string) bool {
+	return !slices.ContainsFunc(n.opts.Addrs(to), func(text string) bool {
 		a, err := netip.ParseAddrPort(text)
 		return err == nil && a.Addr().IsLoopback()
 	})
 }
 
 func isLoopback(c net.Conn) bool {
-	here, _ := c.LocalAddr().(*net.TCPAddr)
-	there, _ := c.RemoteAddr().(*net.TCPAddr)
-	return here != nil && there != nil && (there.IP.IsLoopback() || there.IP.Equal(here.IP))
+	local, _ := c.LocalAddr().(*net.TCPAddr)
+	remote, _ := c.RemoteAddr().(*net.TCPAddr)
+	return local != nil && remote != nil && (remote.IP.IsLoopback() || remote.IP.Equal(local.IP))
 }
 
 // Links returns the state of every link that was ever needed, by id.
@@ -164,7 +164,7 @@ func (n *Net) Links() []LinkState {
 	for _, l := range all {
 		p := &l.control
 		p.mu.Lock()
-		s := LinkState{Peer: p.peer, RTT: time.Duration(l.rtt.Load()), Fails: p.fails, Err: p.failed}
+		s := LinkState{Peer: p.peer, RTT: time.Duration(l.rtt.Load()), Fails: p.failures, Err: p.lastErr}
 		s.Up = p.conn != nil && p.conn.ctx.Err() == nil
 		p.mu.Unlock()
 		s.Refused = !s.Up && isCertRefused(s.Err)
@@ -180,7 +180,7 @@ func (l *link) pickSlot(bulk bool) *connSlot {
 	if !bulk {
 		return &l.control
 	}
-	return &l.bulk[l.turn.Add(1)%bulkConns]
+	return &l.bulk[l.nextBulk.Add(1)%bulkConns]
 }
 
 // liveConnFor returns a live connection for a bulk request, or nil if the request must wait for a dial. To open a
@@ -205,7 +205,7 @@ func (l *link) liveConnFor(req wire.Message) *conn {
 // expressConnFor returns the express connection if req is brief and the others may be full, or else nil. The request
 // that loads the link begins the dial, because a handshake is slow once the link is full.
 func (l *link) expressConnFor(ctx context.Context, req wire.Message) *conn {
-	if l.payloads.Load() < loadBytes || l.control.peek() == nil {
+	if l.payloadBytes.Load() < loadBytes || l.control.peek() == nil {
 		return nil
 	}
 	c := l.express.peek()
@@ -230,10 +230,10 @@ func payloadBytes(m wire.Message) (bytes int64) {
 }
 
 // get returns a live connection. If necessary it waits for a dial, but only for a short time if the previous dial
-// failed or the old connection still lives. During a back-off it fails at once. After errLeft, ask again.
+// failed or the old connection still lives. During a back-off it fails at once. After errConnRetired, ask again.
 func (s *connSlot) get(ctx context.Context) (*conn, error) {
-	if s.lead != nil {
-		if _, err := s.lead.get(ctx); err != nil {
+	if s.control != nil {
+		if _, err := s.control.get(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -261,10 +261,10 @@ func (s *connSlot) get(ctx context.Context) (*conn, error) {
 	switch {
 	case s.conn != nil && s.conn.ctx.Err() == nil:
 		return s.conn, nil
-	case s.failed != nil:
-		return nil, unreachableError(s.peer, s.failed)
+	case s.lastErr != nil:
+		return nil, unreachableError(s.peer, s.lastErr)
 	case s.conn == nil || s.conn.wasReplaced():
-		return nil, errLeft
+		return nil, errConnRetired
 	}
 	return nil, unreachableError(s.peer, context.Cause(s.conn.ctx))
 }
@@ -277,34 +277,35 @@ func (s *connSlot) connOrDial() (c *conn, dial <-chan struct{}, briefly bool, er
 	if err != nil {
 		return nil, nil, false, err
 	}
-	var pinged ConnKind
-	var by cluster.PeerID
-	if s.lead != nil {
-		pinged, by = s.lead.connKind()
+	var controlKind ConnKind
+	var controlRelay cluster.PeerID
+	if s.control != nil {
+		controlKind, controlRelay = s.control.connKind()
 	}
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	live := s.conn != nil && s.conn.ctx.Err() == nil
-	if live && s.dial == nil && (pinged == 0 || by == s.conn.by || by == s.wanted || s.net.clock() < s.after) {
+	if live && s.dialDone == nil && (controlKind == 0 || controlRelay == s.conn.relay ||
+		controlRelay == s.wantedRelay || s.net.clock() < s.nextDialAt) {
 		return s.conn, nil, false, nil
 	}
 
-	if s.dial == nil {
-		if s.net.clock() < s.after {
-			return nil, nil, false, unreachableError(s.peer, s.failed)
+	if s.dialDone == nil {
+		if s.net.clock() < s.nextDialAt {
+			return nil, nil, false, unreachableError(s.peer, s.lastErr)
 		}
 		done := make(chan struct{})
 		if !s.net.spawn(func() { s.connect(ctx, done) }) {
 			return nil, nil, false, fault.New("transport", fault.Closed, "stopped")
 		}
-		s.dial = done
-		s.began = s.net.clock()
-		s.wanted = by
+		s.dialDone = done
+		s.dialStartedAt = s.net.clock()
+		s.wantedRelay = controlRelay
 	}
 	// A bulk connection falls silent with its control connection. That one is up again, so this dial will succeed.
-	revived := s.lead != nil && isSilenceError(s.failed)
-	return nil, s.dial, (s.fails > 0 && !revived) || live, nil
+	revived := s.control != nil && isSilenceError(s.lastErr)
+	return nil, s.dialDone, (s.failures > 0 && !revived) || live, nil
 }
 
 // peek returns the live connection or nil. Like get, it starts a dial if necessary.
@@ -315,7 +316,7 @@ func (s *connSlot) peek() *conn {
 
 // connect dials once, wakes the waiting calls and runs the connection.
 func (s *connSlot) connect(ctx context.Context, done chan struct{}) {
-	limit := latency.ScaleTimeout(s.net.o.Handshake, s.net.effectiveDelay(s.link.delay()))
+	limit := latency.ScaleTimeout(s.net.opts.Handshake, s.net.effectiveDelay(s.link.delay()))
 	hctx, cancel := context.WithTimeout(ctx, limit)
 	c, err := s.handshake(hctx)
 	cancel()
@@ -325,7 +326,7 @@ func (s *connSlot) connect(ctx context.Context, done chan struct{}) {
 		// The server checks our certificate after our side of the handshake has ended: only its first answer proves
 		// that it has accepted us.
 		up := make(chan struct{})
-		c.pong = s.newPongHandler(sync.OnceFunc(func() { close(up) }))
+		c.onPong = s.newPongHandler(sync.OnceFunc(func() { close(up) }))
 		if !s.net.spawn(func() { c.run(ctx); s.handleConnEnd(c) }) {
 			c.close(fault.New("link", fault.Closed, "transport stopped"))
 			err = context.Cause(c.ctx)
@@ -343,7 +344,7 @@ func (s *connSlot) connect(ctx context.Context, done chan struct{}) {
 	}
 	cancel()
 
-	if s.lead == nil {
+	if s.control == nil {
 		s.net.recordDialResult(s.peer, err) // before the waiting calls return, whose callers may ask for it
 	}
 
@@ -352,39 +353,39 @@ func (s *connSlot) connect(ctx context.Context, done chan struct{}) {
 	live := old != nil && old.ctx.Err() == nil // see look: it stays unless the dial has succeeded
 	if err == nil {
 		s.conn = c
-		s.fails = 0
-		s.failed = nil
-		if s.lead == nil {
-			s.net.tallies.forPeer(s.peer).opened.Add(1)
+		s.failures = 0
+		s.lastErr = nil
+		if s.control == nil {
+			s.net.counters.forPeer(s.peer).opened.Add(1)
 		}
 	} else {
 		if !live {
 			s.conn = nil
 		}
-		if !live && s.fails == 0 {
-			s.link.broke.Store(s.net.clock())
+		if !live && s.failures == 0 {
+			s.link.brokeAt.Store(s.net.clock())
 		}
 		s.backOff(err)
 	}
-	s.dial = nil
+	s.dialDone = nil
 	s.mu.Unlock()
 	close(done)
 
 	if live && err == nil {
 		old.closeWhenIdle(errReplaced)
 	}
-	if s.lead == nil && err == nil && c.way > Direct {
+	if s.control == nil && err == nil && c.kind > Direct {
 		s.net.spawn(func() { s.upgradeWhenPossible(ctx, c) })
 	}
 	if err != nil {
-		s.net.o.Log.Debug("dial failed", "peer", s.peer.Short(), "err", err)
+		s.net.opts.Log.Debug("dial failed", "peer", s.peer.Short(), "err", err)
 	}
 }
 
 func (s *connSlot) backOff(err error) { // with mu held
-	s.fails++
-	s.failed = err
-	s.after = s.net.clock() + int64(s.net.o.backoff(s.fails))
+	s.failures++
+	s.lastErr = err
+	s.nextDialAt = s.net.clock() + int64(s.net.opts.backoff(s.failures))
 }
 
 // handleConnEnd handles the end of a connection. If the peer fell silent, that counts as a failed dial, because the
@@ -401,7 +402,7 @@ func (s *connSlot) handleConnEnd(c *conn) {
 	for _, q := range s.link.bulkSlots() {
 		q.closeConn(context.Cause(c.ctx))
 	}
-	if s.lead == nil {
+	if s.control == nil {
 		s.net.closeRetiredConns(s.peer)
 	}
 }
@@ -410,7 +411,7 @@ func (s *connSlot) handleConnEnd(c *conn) {
 func (s *connSlot) resetBackoff() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.after = 0
+	s.nextDialAt = 0
 	s.link.used.Store(true) // if the peer has restarted or moved, this side's connection is dead
 }
 
@@ -429,11 +430,11 @@ func (s *connSlot) handshake(ctx context.Context) (*conn, error) {
 	proto := protoControl
 	best := Direct
 	worst := Relayed
-	if s.lead != nil {
+	if s.control != nil {
 		var cancel context.CancelFunc
-		ctx, cancel = s.lead.untilSilent(ctx)
+		ctx, cancel = s.control.untilSilent(ctx)
 		defer cancel()
-		way, _ := s.lead.connKind()
+		way, _ := s.control.connKind()
 		proto = protoBulk
 		worst = max(way, Inbound)
 		if way == Relayed { // pings through a relay would not notice the death of a direct connection
@@ -446,11 +447,11 @@ func (s *connSlot) handshake(ctx context.Context) (*conn, error) {
 		return nil, err
 	}
 
-	c := newConn(s.net, l.tls, l.wire, s.peer, s.lead != nil, true)
-	c.way = l.way
-	c.by = l.by
+	c := newConn(s.net, l.tls, l.wire, s.peer, s.control != nil, true)
+	c.kind = l.kind
+	c.relay = l.relay
 	c.link = s.link
-	c.wire.relayed = c.way == Relayed
+	c.wire.relayed = c.kind == Relayed
 	if c.bulk {
 		c.wire.fetched = &s.link.fetched
 	} else {
@@ -486,14 +487,14 @@ func (s *connSlot) untilSilent(ctx context.Context) (context.Context, context.Ca
 // newPongHandler returns a function to call for each answer to a ping, with the clock time at which the ping was sent.
 // That function updates the round-trip time and then calls first.
 func (s *connSlot) newPongHandler(first func()) func(sent int64) {
-	var least int64 // of this connection alone, because a machine may have moved since the last one
+	var minRTT int64 // of this connection alone, because a machine may have moved since the last one
 	return func(sent int64) {
-		if s.lead == nil {
+		if s.control == nil {
 			now := s.net.clock()
 			took := max(now-sent, 1)
 			s.link.pings.Observe(time.Duration(now), time.Duration(took))
-			least = nextMinRTT(least, took)
-			s.link.least.Store(least)
+			minRTT = nextMinRTT(minRTT, took)
+			s.link.minRTT.Store(minRTT)
 			if old := s.link.rtt.Load(); old != 0 {
 				took = max(old+(took-old)/8, 1)
 			}
@@ -510,9 +511,9 @@ func unreachableError(peer cluster.PeerID, cause error) error {
 }
 
 // nextMinRTT follows shorter round trips at once, and longer ones by a hundredth with each ping.
-func nextMinRTT(least, took int64) int64 {
-	if least == 0 {
+func nextMinRTT(minRTT, took int64) int64 {
+	if minRTT == 0 {
 		return took
 	}
-	return min(took, least+least/100)
+	return min(took, minRTT+minRTT/100)
 }

@@ -21,24 +21,24 @@ const (
 )
 
 const (
-	arrivingBytes = 512 // in one tick; more than pings and receipts, and less than a full packet
-	crawlTicks    = 4
-	crawlBytes    = 1 << 20   // in one tick; at this rate the largest frame takes crawlTicks
-	loadBytes     = 512 << 10 // on their way at once may fill a link
-	streamBytes   = 4 << 10   // in one tick on a control connection; a sixth of what 2 Mbit/s carry
-	streamFor     = 2 * time.Second
-	queuedFor     = time.Second // long enough for a frame to crawl
+	arrivingBytes   = 512 // in one tick; more than pings and receipts, and less than a full packet
+	crawlTicks      = 4
+	crawlBytes      = 1 << 20   // in one tick; at this rate the largest frame takes crawlTicks
+	loadBytes       = 512 << 10 // on their way at once may fill a link
+	streamBytes     = 4 << 10   // in one tick on a control connection; a sixth of what 2 Mbit/s carry
+	streamingWindow = 2 * time.Second
+	queuedWindow    = time.Second // long enough for a frame to crawl
 
-	// A full link drops and delays pings before they can measure that. So for congestedFor after a frame has crawled,
-	// the limits of all connections are at least those for congestedDelay.
-	congestedFor   = 10 * time.Second
-	congestedDelay = 5 * latency.Usual
+	// A full link drops and delays pings before they can measure that. So for congestedWindow after a frame has
+	// crawled, the limits of all connections are at least those for congestedDelay.
+	congestedWindow = 10 * time.Second
+	congestedDelay  = 5 * latency.Usual
 )
 
 // flowSample is what watch knows of a connection from the last tick.
 type flowSample struct {
 	received uint64
-	frame    int64 // conn.reading
+	frame    int64 // conn.readingSince
 	ticks    int   // in which bytes of that frame have arrived
 	moved    int64 // conn.lastMoved
 }
@@ -48,7 +48,7 @@ type flowSample struct {
 func (c *conn) watchFlow() {
 	f := &c.flow
 	received := c.wire.received.Load()
-	frame := c.reading.Load()
+	frame := c.readingSince.Load()
 	same := frame != 0 && frame == f.frame
 	// The parts of a large put follow each other without a gap, and count as one frame.
 	parts := c.bulk && frame != 0 && f.frame != 0 && received-f.received < crawlBytes
@@ -67,12 +67,12 @@ func (c *conn) watchFlow() {
 	}
 
 	if !c.bulk && received-f.received >= streamBytes {
-		c.wire.tally.streamed.Store(c.net.clock())
+		c.wire.counters.streamed.Store(c.net.clock())
 	}
 	f.received = received
 	f.frame = frame
 	if c.pingIsQueued() {
-		c.net.queued.Store(c.net.clock())
+		c.net.pingQueuedAt.Store(c.net.clock())
 	}
 
 	moved := c.lastMoved()
@@ -94,10 +94,10 @@ func (c *conn) watchFlow() {
 
 // pingIsQueued reports whether a ping waits behind bulk bytes: these still move, well after the ping has left.
 func (c *conn) pingIsQueued() bool {
-	pinged := c.pinged.Load()
-	moved := c.wire.tally.moved.Load()
-	return !c.bulk && pinged != 0 && time.Duration(moved-pinged) >= c.scaleTimeout(c.net.o.Quiet)/4 &&
-		c.net.isRecent(moved, c.net.o.Quiet)
+	pinged := c.pingedAt.Load()
+	moved := c.wire.counters.moved.Load()
+	return !c.bulk && pinged != 0 && time.Duration(moved-pinged) >= c.scaleTimeout(c.net.opts.Quiet)/4 &&
+		c.net.isRecent(moved, c.net.opts.Quiet)
 }
 
 // isRecent reports whether a time of Net.clock is set, and less than limit ago.
@@ -108,9 +108,9 @@ func (n *Net) isRecent(at int64, limit time.Duration) bool {
 // lastMoved returns when bytes last moved for which a call on c may have to wait. The bulk connections of two peers
 // count together, because one can starve the other for many seconds.
 func (c *conn) lastMoved() int64 {
-	last := max(c.moved.Load(), c.progress.Load())
+	last := max(c.movedAt.Load(), c.progressAt.Load())
 	if c.bulk {
-		return max(last, c.wire.tally.moved.Load())
+		return max(last, c.wire.counters.moved.Load())
 	}
 	return last
 }
@@ -118,13 +118,13 @@ func (c *conn) lastMoved() int64 {
 // recordFlow records idArriving or idCrawling, for either direction.
 func (c *conn) recordFlow(id uint64) {
 	now := c.net.clock()
-	c.moved.Store(now)
+	c.movedAt.Store(now)
 	if c.bulk {
-		c.wire.tally.moved.Store(now)
-		c.net.moves.Add(1)
+		c.wire.counters.moved.Store(now)
+		c.net.transfers.Add(1)
 	}
 	if id == idCrawling {
-		c.net.crawled.Store(now)
+		c.net.crawledAt.Store(now)
 	}
 }
 
@@ -156,20 +156,21 @@ func (c *conn) withReceipts(ctx context.Context, id uint64) context.Context {
 	var next atomic.Int64
 	return progress.Observe(ctx, func() {
 		if now := c.net.clock(); now >= next.Load() {
-			next.Store(now + int64(c.net.o.Quiet))
+			next.Store(now + int64(c.net.opts.Quiet))
 			c.sendReceipt(id)
 		}
 	})
 }
 
 // isCongested reports whether a link of this peer has lately been full.
-func (n *Net) isCongested() bool { return n.isRecent(n.crawled.Load(), congestedFor) }
+func (n *Net) isCongested() bool { return n.isRecent(n.crawledAt.Load(), congestedWindow) }
 
 // isLoaded reports whether the link may be full. The first burst on a link that has become thin stops all its
 // connections for seconds, before any frame is seen to crawl.
 func (l *link) isLoaded() bool {
 	n := l.control.net
-	return l.sending.Load()+l.fetching.Load() >= loadBytes || n.isCongested() || n.isRecent(n.queued.Load(), queuedFor)
+	return l.requestBytes.Load()+l.answerBytes.Load() >= loadBytes || n.isCongested() ||
+		n.isRecent(n.pingQueuedAt.Load(), queuedWindow)
 }
 
 // IsLoaded reports whether the link to a peer is up and may be full. Silent then proves little. If the peer is dead,
@@ -186,7 +187,7 @@ func (n *Net) IsLoaded(id cluster.PeerID) bool {
 // IsStreaming reports whether a peer has just sent many bytes of messages, so that its next ones may wait behind
 // others. Small messages can fill a link while no frame crawls and pings stay fast.
 func (n *Net) IsStreaming(id cluster.PeerID) bool {
-	return n.findLink(id) != nil && n.isRecent(n.tallies.forPeer(id).streamed.Load(), streamFor)
+	return n.findLink(id) != nil && n.isRecent(n.counters.forPeer(id).streamed.Load(), streamingWindow)
 }
 
 // effectiveDelay returns the delay by which the limits of a connection grow, given the measured one.
@@ -199,7 +200,7 @@ func (n *Net) effectiveDelay(delay time.Duration) time.Duration {
 
 // TransferCount returns a counter that rises while blocks or snapshots move between this peer and any other. It is for
 // progress.Follow, where work waits for transfers that it has not started.
-func (n *Net) TransferCount() uint64 { return n.moves.Load() }
+func (n *Net) TransferCount() uint64 { return n.transfers.Load() }
 
 // FetchedBytes returns how many bytes of answers have arrived on bulk connections, from one peer and from all.
 func (n *Net) FetchedBytes(id cluster.PeerID) (own, all uint64) {

@@ -31,9 +31,9 @@ func TestCallsLastWhileBytesMove(t *testing.T) {
 		const limit = 2 * time.Second
 		large := blob{make([]byte, 1<<20)} // takes twice the limit
 		var network memnet.Network
-		nets := newGroup(t, 2, func(_ int, o *Options) {
-			o.Network = network.Add(memnet.Link{Rate: 2e6})
-			o.CallTimeout = limit
+		nets := newGroup(t, 2, func(_ int, opts *Options) {
+			opts.Network = network.Add(memnet.Link{Rate: 2e6})
+			opts.CallTimeout = limit
 		})
 		nets[1].Serve(wire.KindBlock, wire.KindBlock,
 			func(context.Context, cluster.PeerID, wire.Kind, wire.Body) (wire.Message, error) { return large, nil })
@@ -64,7 +64,7 @@ func TestProgressOfAHandlerReachesItsCaller(t *testing.T) {
 func TestCancelledPayloadKeepsItsConnection(t *testing.T) {
 	const calls = 3 * bulkConns // more than the system buffers
 	b := &brake{}
-	nets := newGroup(t, 2, func(_ int, o *Options) { o.Record = b })
+	nets := newGroup(t, 2, func(_ int, opts *Options) { opts.Record = b })
 	var arrived atomic.Int32
 	nets[1].Serve(wire.KindBlock, wire.KindBlock,
 		func(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {

@@ -35,57 +35,57 @@ import (
 //	    Net.mu
 //	        conn.mu
 //
-// conn.turn and monitoredConn.mu are separate: they serialize writes.
+// conn.writeMu and monitoredConn.mu are separate: they serialize writes.
 type Net struct {
-	o       Options
+	opts    Options
 	self    cluster.PeerID
 	started time.Time // start of clock
 	wg      sync.WaitGroup
 
 	// Set before Run, only read afterwards.
-	routes   []handlerRoute
-	prompts  []handlerRoute
-	onJoin   func(context.Context, *tls.Conn)
-	onGossip func(net.Conn, cluster.PeerID)
-	onPacket func(cluster.PeerID, []byte)
-	greeter  Greeter
+	routes       []handlerRoute
+	promptRoutes []handlerRoute
+	onJoin       func(context.Context, *tls.Conn)
+	onGossip     func(net.Conn, cluster.PeerID)
+	onPacket     func(cluster.PeerID, []byte)
+	greeter      Greeter
 
 	onOtherEpoch func(greeting []byte) (answer []byte)
 
-	apart   otherEpochPeers
-	paths   connKindCache
-	tickets ticketTable
-	traffic relayTable
-	tallies counterTable
-	pauses  latency.DelayEstimator // of this process
-	server  *tls.Config
-	toSelf  chan receivedNotice
-	begun   chan struct{} // closed when Run starts
+	otherEpochs otherEpochPeers
+	paths       connKindCache
+	tickets     ticketTable
+	traffic     relayTable
+	counters    counterTable
+	pauses      latency.DelayEstimator // of this process
+	server      *tls.Config
+	toSelf      chan receivedNotice
+	runStarted  chan struct{} // closed when Run starts
 
-	accepted atomic.Uint64 // connections accepted so far; numbers them in order
-	looked   atomic.Int64  // when watch last checked the connections; clock
-	slowest  atomic.Int64  // see SlowestDelay
-	crawled  atomic.Int64  // when a frame last crawled, see idCrawling; clock
-	queued   atomic.Int64  // when a ping last waited behind bulk bytes; clock
-	moves    atomic.Uint64 // see TransferCount
-	fetched  atomic.Uint64 // see FetchedBytes
-	lending  atomic.Int32  // dials in progress for peers that asked for them
-	found    atomic.Bool   // some member has dialled this peer
-	sought   atomic.Int64  // when a member last used a connection that it had not dialled; clock
+	accepted     atomic.Uint64 // connections accepted so far; numbers them in order
+	checkedAt    atomic.Int64  // when watch last checked the connections; clock
+	slowest      atomic.Int64  // see SlowestDelay
+	crawledAt    atomic.Int64  // when a frame last crawled, see idCrawling; clock
+	pingQueuedAt atomic.Int64  // when a ping last waited behind bulk bytes; clock
+	transfers    atomic.Uint64 // see TransferCount
+	fetched      atomic.Uint64 // see FetchedBytes
+	dialBacks    atomic.Int32  // dials in progress for peers that asked for them
+	wasDialled   atomic.Bool   // some member has dialled this peer
+	soughtAt     atomic.Int64  // when a member last used a connection that it had not dialled; clock
 
-	mu        sync.Mutex
-	ln        net.Listener
-	ctx       context.Context // context of Run; nil before Run and while closing
-	opened    int64           // when Run started; clock
-	ended     bool
-	links     map[cluster.PeerID]*link
-	conns     map[*conn]struct{}
-	inbound   map[cluster.PeerID][]*conn // accepted, oldest first
-	control   map[cluster.PeerID]*conn   // the latest accepted control connection
-	newest    map[cluster.PeerID]uint64  // number of the latest control connection ever accepted
-	gossip    map[cluster.PeerID][]*gossipStream
-	strangers unidentifiedConns
-	calling   clock.Signal // some peer has dialled a control connection
+	mu             sync.Mutex
+	ln             net.Listener
+	ctx            context.Context // context of Run; nil before Run and while closing
+	runStartedAt   int64           // when Run started; clock
+	ended          bool
+	links          map[cluster.PeerID]*link
+	conns          map[*conn]struct{}
+	inbound        map[cluster.PeerID][]*conn // accepted, oldest first
+	control        map[cluster.PeerID]*conn   // the latest accepted control connection
+	newest         map[cluster.PeerID]uint64  // number of the latest control connection ever accepted
+	gossip         map[cluster.PeerID][]*gossipStream
+	unidentified   unidentifiedConns
+	inboundArrived clock.Signal // some peer has dialled a control connection
 }
 
 var _ Transport = (*Net)(nil)
@@ -96,18 +96,18 @@ type handlerRoute struct {
 }
 
 // New returns a Net that is not yet listening.
-func New(o Options) *Net {
-	o = o.withDefaults()
+func New(opts Options) *Net {
+	opts = opts.withDefaults()
 	n := &Net{
-		o: o, self: o.Identity.ID(), started: time.Now(),
-		toSelf:  make(chan receivedNotice, noticeFrames),
-		begun:   make(chan struct{}),
-		links:   map[cluster.PeerID]*link{},
-		conns:   map[*conn]struct{}{},
-		inbound: map[cluster.PeerID][]*conn{},
-		control: map[cluster.PeerID]*conn{},
-		newest:  map[cluster.PeerID]uint64{},
-		gossip:  map[cluster.PeerID][]*gossipStream{},
+		opts: opts, self: opts.Identity.ID(), started: time.Now(),
+		toSelf:     make(chan receivedNotice, noticeFrames),
+		runStarted: make(chan struct{}),
+		links:      map[cluster.PeerID]*link{},
+		conns:      map[*conn]struct{}{},
+		inbound:    map[cluster.PeerID][]*conn{},
+		control:    map[cluster.PeerID]*conn{},
+		newest:     map[cluster.PeerID]uint64{},
+		gossip:     map[cluster.PeerID][]*gossipStream{},
 	}
 	n.server = n.serverTLS()
 	return n
@@ -132,11 +132,11 @@ func (n *Net) Serve(lo, hi wire.Kind, h Handler) {
 // HandleInline makes the goroutine that reads notices of kinds lo..hi also handle them. Their handlers must take only
 // microseconds, because the connection is not read meanwhile. Call it before Run.
 func (n *Net) HandleInline(lo, hi wire.Kind) {
-	n.prompts = append(n.prompts, handlerRoute{lo: lo, hi: hi})
+	n.promptRoutes = append(n.promptRoutes, handlerRoute{lo: lo, hi: hi})
 }
 
 func (n *Net) isInline(k wire.Kind) bool {
-	return slices.ContainsFunc(n.prompts, func(r handlerRoute) bool { return r.lo <= k && k <= r.hi })
+	return slices.ContainsFunc(n.promptRoutes, func(r handlerRoute) bool { return r.lo <= k && k <= r.hi })
 }
 
 // OnJoin passes the connections of peers that want to become members to f, which may use them until it returns or ctx
@@ -150,7 +150,7 @@ func (n *Net) OnGossip(f func(c net.Conn, from cluster.PeerID)) { n.onGossip = f
 // Listen opens the port. It is optional: Run does the same, but a caller of Listen learns the number of a port 0
 // early. It returns Addr.
 func (n *Net) Listen(addr string) (string, error) {
-	ln, err := n.o.Network.Listen(addr)
+	ln, err := n.opts.Network.Listen(addr)
 	if err != nil {
 		return "", ListenError("--listen", addr, err)
 	}
@@ -182,7 +182,7 @@ func (n *Net) Addr() string {
 // Run serves until ctx ends. An error means that the port could not be opened or was lost.
 func (n *Net) Run(ctx context.Context) error {
 	if n.Addr() == "" {
-		if _, err := n.Listen(n.o.Listen); err != nil {
+		if _, err := n.Listen(n.opts.Listen); err != nil {
 			return err
 		}
 	}
@@ -195,8 +195,8 @@ func (n *Net) Run(ctx context.Context) error {
 		return fault.New("run", fault.Closed, "a Net runs once")
 	}
 	n.ctx = ctx
-	n.opened = n.clock()
-	close(n.begun)
+	n.runStartedAt = n.clock()
+	close(n.runStarted)
 	ln := n.ln
 	n.mu.Unlock()
 
@@ -260,18 +260,18 @@ func (n *Net) Recheck() {
 	n.mu.Unlock()
 
 	for _, c := range conns {
-		if !n.o.Allowed(c.peer) {
+		if !n.opts.Allowed(c.peer) {
 			c.close(fault.New("link", fault.Refused, "%v is no member any more", c.peer.Short()))
 		}
 	}
 	for _, s := range streams {
-		if !n.o.Allowed(s.peer) {
+		if !n.opts.Allowed(s.peer) {
 			s.abort()
 		}
 	}
 
-	n.traffic.recheck(n.o.Allowed)
-	n.tallies.recheck(n.o.Allowed)
+	n.traffic.recheck(n.opts.Allowed)
+	n.counters.recheck(n.opts.Allowed)
 }
 
 // RTT returns the smoothed round-trip time of the control link to a peer.
@@ -290,7 +290,7 @@ func (n *Net) Distance(to cluster.PeerID) time.Duration {
 	if l == nil {
 		return 0
 	}
-	return time.Duration(l.least.Load())
+	return time.Duration(l.minRTT.Load())
 }
 
 // UnreachedFor returns how long this peer has been listening without a call from any member, or 0 once a member has
@@ -301,7 +301,7 @@ func (n *Net) UnreachedFor() time.Duration {
 	if n.ctx == nil || len(n.newest) > 0 {
 		return 0
 	}
-	return time.Duration(n.clock() - n.opened)
+	return time.Duration(n.clock() - n.runStartedAt)
 }
 
 // clock returns the time since New, never 0.

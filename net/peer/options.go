@@ -71,73 +71,74 @@ type Options struct {
 
 // Limits that are not configurable.
 const (
-	bulkConns     = 2         // dialled to one peer, besides the control and the express connection
-	connsPerPeer  = 8         // accepted from one peer; more close its oldest one
-	gossipPerPeer = 16        // gossip streams with one peer, accepted and dialled; more close the oldest one
-	strangersMax  = 256       // unfinished handshakes and joins; more close the oldest one
-	strangersAddr = 64        // the same for one address
-	outFrames     = 256       // queued on one connection
-	outBytes      = 16 << 20  // queued on one connection; calls wait for room, notices are dropped
-	inBytes       = 64 << 20  // of requests being handled for one connection; further ones are not read
-	noticeFrames  = 1024      // received on one connection and not handled yet; further ones are dropped
-	noticeBytes   = 32 << 20  // the same limit in bytes
-	promptMax     = 16 << 10  // frames up to this size are sent by the caller's goroutine if no frame waits before them
+	bulkConns           = 2        // dialled to one peer, besides the control and the express connection
+	connsPerPeer        = 8        // accepted from one peer; more close its oldest one
+	gossipPerPeer       = 16       // gossip streams with one peer, accepted and dialled; more close the oldest one
+	unidentifiedMax     = 256      // unfinished handshakes and joins; more close the oldest one
+	unidentifiedPerAddr = 64       // the same for one address
+	outFrames           = 256      // queued on one connection
+	outBytes            = 16 << 20 // queued on one connection; calls wait for room, notices are dropped
+	inBytes             = 64 << 20 // of requests being handled for one connection; further ones are not read
+	noticeFrames        = 1024     // received on one connection and not handled yet; further ones are dropped
+	noticeBytes         = 32 << 20 // the same limit in bytes
+	// frames up to this size are sent by the caller's goroutine if no frame waits before them
+	promptMax     = 16 << 10
 	copyMax       = 16 << 10  // larger parts of a payload are written without a copy
 	stepBytes     = 256 << 10 // of a payload, after which its progress is noted
 	bufferBytes   = 32 << 10  // size of the read buffer and of the write buffer of a connection
-	bulkPingEvery = 50        // one ping of a bulk link in use for so many pings of a control link
+	bulkPingRatio = 50        // one ping of a bulk link in use for so many pings of a control link
 	reclaimTime   = 200 * time.Millisecond
 	redialWait    = 250 * time.Millisecond // longest wait of a call for a dial that follows a failed one
 	expressWait   = time.Second            // longest wait of a call for the dial of the express connection
-	soughtFor     = time.Minute            // see Net.maybeUndialable
+	soughtWindow  = time.Minute            // see Net.maybeUndialable
 )
 
-func (o Options) withDefaults() Options {
-	o.CallTimeout = cmp.Or(o.CallTimeout, 5*time.Second)
-	o.Handshake = cmp.Or(o.Handshake, 5*time.Second)
-	o.Ping = cmp.Or(o.Ping, 100*time.Millisecond)
-	o.Quiet = cmp.Or(o.Quiet, 400*time.Millisecond)
-	o.Silence = cmp.Or(o.Silence, time.Second)
-	o.FrameTime = cmp.Or(o.FrameTime, 15*time.Second)
-	o.Idle = cmp.Or(o.Idle, 30*time.Second)
-	o.BackoffMin = cmp.Or(o.BackoffMin, 20*time.Millisecond)
-	o.BackoffMax = cmp.Or(o.BackoffMax, time.Second)
-	o.JoinTime = cmp.Or(o.JoinTime, 15*time.Second)
-	o.Handlers = cmp.Or(o.Handlers, 256)
+func (opts Options) withDefaults() Options {
+	opts.CallTimeout = cmp.Or(opts.CallTimeout, 5*time.Second)
+	opts.Handshake = cmp.Or(opts.Handshake, 5*time.Second)
+	opts.Ping = cmp.Or(opts.Ping, 100*time.Millisecond)
+	opts.Quiet = cmp.Or(opts.Quiet, 400*time.Millisecond)
+	opts.Silence = cmp.Or(opts.Silence, time.Second)
+	opts.FrameTime = cmp.Or(opts.FrameTime, 15*time.Second)
+	opts.Idle = cmp.Or(opts.Idle, 30*time.Second)
+	opts.BackoffMin = cmp.Or(opts.BackoffMin, 20*time.Millisecond)
+	opts.BackoffMax = cmp.Or(opts.BackoffMax, time.Second)
+	opts.JoinTime = cmp.Or(opts.JoinTime, 15*time.Second)
+	opts.Handlers = cmp.Or(opts.Handlers, 256)
 
-	if o.Network == nil {
-		o.Network = SystemNetwork{}
+	if opts.Network == nil {
+		opts.Network = SystemNetwork{}
 	}
-	if o.Allowed == nil {
-		o.Allowed = func(cluster.PeerID) bool { return true }
+	if opts.Allowed == nil {
+		opts.Allowed = func(cluster.PeerID) bool { return true }
 	}
-	if o.Doubted == nil {
-		o.Doubted = func(cluster.PeerID) bool { return false }
+	if opts.Doubted == nil {
+		opts.Doubted = func(cluster.PeerID) bool { return false }
 	}
-	if o.Standby == nil {
-		o.Standby = func(cluster.PeerID) bool { return false }
+	if opts.Standby == nil {
+		opts.Standby = func(cluster.PeerID) bool { return false }
 	}
-	if o.Members == nil {
-		o.Members = func() []cluster.PeerID { return nil }
+	if opts.Members == nil {
+		opts.Members = func() []cluster.PeerID { return nil }
 	}
-	if o.Limits == nil {
-		o.Limits = wire.DefaultLimits
+	if opts.Limits == nil {
+		opts.Limits = wire.DefaultLimits
 	}
 
-	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
-	if o.Listen == "" {
-		o.Listen = "127.0.0.1:0"
+	opts.Log = cmp.Or(opts.Log, slog.New(slog.DiscardHandler))
+	if opts.Listen == "" {
+		opts.Listen = "127.0.0.1:0"
 	}
-	return o
+	return opts
 }
 
 // backoff returns the time to wait after so many failed dials in a row.
-func (o *Options) backoff(fails int) time.Duration {
-	d := o.BackoffMin
-	for range min(fails-1, 30) {
+func (opts *Options) backoff(failures int) time.Duration {
+	d := opts.BackoffMin
+	for range min(failures-1, 30) {
 		d *= 2
-		if d >= o.BackoffMax {
-			return o.BackoffMax
+		if d >= opts.BackoffMax {
+			return opts.BackoffMax
 		}
 	}
 	return d

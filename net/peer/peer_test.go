@@ -56,27 +56,27 @@ func (i *testIdentity) Verify(chain []*x509.Certificate) (cluster.PeerID, error)
 
 // newGroup returns n Nets that listen on loopback and know each other's addresses. change adapts their options. On a
 // fake clock it must give each a memnet.Host.
-func newGroup(t testing.TB, n int, change func(i int, o *Options)) []*Net {
+func newGroup(t testing.TB, n int, change func(i int, opts *Options)) []*Net {
 	group := map[cluster.PeerID]bool{}
 	addrs := map[cluster.PeerID][]string{}
 	var nets []*Net
 	for i := range n {
-		o := Options{
+		opts := Options{
 			Identity: newIdentity(t, fmt.Sprint(t.Name(), i), group),
 			Addrs:    func(id cluster.PeerID) []string { return addrs[id] },
 			// A busy machine must not look like a dead peer. Tests of silence set their own limit.
 			Silence: 20 * time.Second,
 		}
 		if change != nil {
-			change(i, &o)
+			change(i, &opts)
 		}
 		var at string
-		if host, ok := o.Network.(*memnet.Host); ok {
+		if host, ok := opts.Network.(*memnet.Host); ok {
 			at = host.FreeAddr()
 		} else {
 			at = porttest.Reserve(t)
 		}
-		net := New(o)
+		net := New(opts)
 		addr, err := net.Listen(at)
 		if err != nil {
 			t.Fatal(err)
@@ -88,17 +88,17 @@ func newGroup(t testing.TB, n int, change func(i int, o *Options)) []*Net {
 }
 
 // newGroupInMemory is newGroup for a fake clock.
-func newGroupInMemory(t testing.TB, n int, change func(i int, o *Options)) []*Net {
+func newGroupInMemory(t testing.TB, n int, change func(i int, opts *Options)) []*Net {
 	var network memnet.Network
-	return newGroup(t, n, func(i int, o *Options) {
-		o.Network = network.Add(memnet.Link{Delay: 50 * time.Microsecond})
-		change(i, o)
+	return newGroup(t, n, func(i int, opts *Options) {
+		opts.Network = network.Add(memnet.Link{Delay: 50 * time.Microsecond})
+		change(i, opts)
 	})
 }
 
 // listenBeside listens on another port of the host of n, which is in memory.
 func listenBeside(t testing.TB, n *Net) net.Listener {
-	host := n.o.Network.(*memnet.Host)
+	host := n.opts.Network.(*memnet.Host)
 	ln, err := host.Listen(host.FreeAddr())
 	if err != nil {
 		t.Fatal(err)

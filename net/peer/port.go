@@ -15,14 +15,14 @@ type Listeners struct {
 const portTries = 16
 
 // OpenListeners listens on addr with TCP and UDP. For port 0 it chooses a port that is free for both.
-func OpenListeners(on Network, addr string) (*Listeners, error) {
+func OpenListeners(network Network, addr string) (*Listeners, error) {
 	_, number, _ := net.SplitHostPort(addr)
 	for try := 1; ; try++ {
-		streams, err := on.Listen(addr)
+		streams, err := network.Listen(addr)
 		if err != nil {
 			return nil, ListenError("--listen", addr, err)
 		}
-		packets, err := on.ListenPacket(streams.Addr().String())
+		packets, err := network.ListenPacket(streams.Addr().String())
 		if err == nil {
 			return &Listeners{streams, packets}, nil
 		}

@@ -15,16 +15,16 @@ import (
 // readLoop receives frames until the connection ends, and returns the cause.
 func (c *conn) readLoop() error {
 	r := bufio.NewReaderSize(c.net.teeToRecord(c.tls), bufferBytes)
-	frames := wire.NewFrameReader(r, c.net.o.Limits)
+	frames := wire.NewFrameReader(r, c.net.opts.Limits)
 	for {
 		if r.Buffered() == 0 {
-			c.reading.Store(0)
+			c.readingSince.Store(0)
 			if _, err := r.Peek(1); err != nil {
 				return err
 			}
 		}
 
-		c.reading.Store(c.net.clock())
+		c.readingSince.Store(c.net.clock())
 		h, err := frames.Header()
 		if err != nil {
 			return err
@@ -48,17 +48,17 @@ func (c *conn) readLoop() error {
 
 // teeToRecord returns r, and copies all bytes read to Options.Record.
 func (n *Net) teeToRecord(r io.Reader) io.Reader {
-	if n.o.Record == nil {
+	if n.opts.Record == nil {
 		return r
 	}
-	return io.TeeReader(r, n.o.Record)
+	return io.TeeReader(r, n.opts.Record)
 }
 
 // readAnswer passes a reply to the call that waits for it, if there is still one.
 func (c *conn) readAnswer(frames *wire.FrameReader, h wire.Header) error {
-	c.link.fetching.Add(int64(h.Size()))
+	c.link.answerBytes.Add(int64(h.Size()))
 	body, err := frames.Body(h)
-	c.link.fetching.Add(-int64(h.Size()))
+	c.link.answerBytes.Add(-int64(h.Size()))
 	if err != nil {
 		return err
 	}
@@ -73,9 +73,9 @@ func (c *conn) readAnswer(frames *wire.FrameReader, h wire.Header) error {
 	}
 
 	if h.Kind == kindPing {
-		if sent := c.pinged.Swap(0); sent != 0 && c.pong != nil {
-			c.lastPing.Store(max(c.net.clock()-sent, 1))
-			c.pong(sent)
+		if sent := c.pingedAt.Swap(0); sent != 0 && c.onPong != nil {
+			c.lastPingRTT.Store(max(c.net.clock()-sent, 1))
+			c.onPong(sent)
 		}
 		return nil
 	}
@@ -108,7 +108,7 @@ func (c *conn) readNotice(frames *wire.FrameReader, h wire.Header) error {
 		return c.net.handleOtherEpoch(c.peer, body)
 	case h.Kind == kindGreeting && c.net.greeter != nil:
 		return c.handleGreeting(body.Fields)
-	case h.Kind == kindDialMe && c.dialled:
+	case h.Kind == kindDialBack && c.dialled:
 		var m dialBackRequest
 		if err := body.DecodeInto(&m); err != nil {
 			return err
@@ -135,7 +135,7 @@ func (c *conn) dispatchNotice(n receivedNotice) {
 		return
 	}
 	if !c.noticeRoom.TryAcquire(n.bytes()) {
-		c.net.o.Log.Debug("notice dropped", "peer", c.peer.Short(), "kind", n.kind)
+		c.net.opts.Log.Debug("notice dropped", "peer", c.peer.Short(), "kind", n.kind)
 		return
 	}
 
@@ -145,19 +145,19 @@ func (c *conn) dispatchNotice(n receivedNotice) {
 	default:
 		c.unhandled.Add(-1)
 		c.noticeRoom.Release(n.bytes())
-		c.net.o.Log.Debug("notice dropped", "peer", c.peer.Short(), "kind", n.kind)
+		c.net.opts.Log.Debug("notice dropped", "peer", c.peer.Short(), "kind", n.kind)
 	}
 }
 
 // prevNoticesHandled reports whether all notices of the sender's previous connection are handled.
 func (c *conn) prevNoticesHandled() bool {
-	return c.after == nil || clock.IsClosed(c.after)
+	return c.prevNoticesDone == nil || clock.IsClosed(c.prevNoticesDone)
 }
 
 // handleNotices handles notices one by one, after those of the sender's previous connection.
 func (c *conn) handleNotices() {
-	if c.after != nil {
-		<-c.after
+	if c.prevNoticesDone != nil {
+		<-c.prevNoticesDone
 	}
 	for {
 		select {
@@ -217,38 +217,38 @@ func (c *conn) answerPing(id uint64) error {
 // a ping, so it regularly tells the peer that this side is alive.
 func (c *conn) acquireHandlerSlot(bytes int64) error {
 	select {
-	case c.handlers <- struct{}{}:
+	case c.handlerSlots <- struct{}{}:
 		if c.memory.TryAcquire(bytes) {
 			return nil
 		}
-		<-c.handlers
+		<-c.handlerSlots
 	default:
 	}
 
-	c.reading.Store(0) // this side causes the delay, not the peer
-	turn := make(chan error, 1)
+	c.readingSince.Store(0) // this side causes the delay, not the peer
+	acquired := make(chan error, 1)
 	ctx, cancel := context.WithCancel(c.ctx)
 	go func() {
 		select {
-		case c.handlers <- struct{}{}:
+		case c.handlerSlots <- struct{}{}:
 		case <-ctx.Done():
-			turn <- context.Cause(c.ctx)
+			acquired <- context.Cause(c.ctx)
 			return
 		}
 		err := c.memory.Acquire(ctx, bytes)
 		if err != nil {
-			<-c.handlers
+			<-c.handlerSlots
 		}
-		turn <- err
+		acquired <- err
 	}()
 
-	tick := time.NewTicker(c.net.o.Ping)
+	tick := time.NewTicker(c.net.opts.Ping)
 	defer tick.Stop()
 	defer cancel()
 	for {
 		select {
-		case err := <-turn: // always arrives, because the goroutine above ends with the connection
-			c.reading.Store(c.net.clock())
+		case err := <-acquired: // always arrives, because the goroutine above ends with the connection
+			c.readingSince.Store(c.net.clock())
 			return err
 		case <-tick.C:
 			if o, err := c.net.encode(wire.Header{Type: wire.Notice, Kind: kindBusy}, nil); err == nil {
@@ -260,14 +260,14 @@ func (c *conn) acquireHandlerSlot(bytes int64) error {
 
 func (c *conn) releaseHandlerSlot(bytes int64) {
 	c.memory.Release(bytes)
-	<-c.handlers
+	<-c.handlerSlots
 }
 
 // serveRequest handles one request and sends the answer.
 func (c *conn) serveRequest(h wire.Header, body wire.Body, bytes int64) {
 	defer c.releaseHandlerSlot(bytes)
 	wait := time.Duration(h.Wait) * time.Millisecond
-	wait = cmp.Or(wait, c.net.o.CallTimeout)
+	wait = cmp.Or(wait, c.net.opts.CallTimeout)
 	ctx, cancel := context.WithTimeout(c.ctx, wait)
 	defer cancel()
 	c.mu.Lock()

@@ -27,17 +27,17 @@ import (
 const (
 	kindRelayQuery = wire.KindLink + 5 // request: has the server a link with this peer? Older versions refuse it
 
-	askedMax  = 8 // possible relays that are asked, the nearest first
-	askedTime = 500 * time.Millisecond
+	relayCandidatesMax = 8 // possible relays that are asked, the nearest first
+	relayQueryTimeout  = 500 * time.Millisecond
 )
 
 // relayQuery is the question to a possible relay.
-type relayQuery struct{ with cluster.PeerID }
+type relayQuery struct{ target cluster.PeerID }
 
 func (*relayQuery) Kind() wire.Kind             { return kindRelayQuery }
 func (m *relayQuery) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
 func (m *relayQuery) Decode(b []byte) error     { return wire.ReadKnownFields(b, m.fields) }
-func (m *relayQuery) fields(f *wire.FieldCodec) { wire.Fixed(f, m.with[:]) }
+func (m *relayQuery) fields(f *wire.FieldCodec) { wire.Fixed(f, m.target[:]) }
 
 // relayAnswer is the answer: whether there is a link, and its round-trip time.
 type relayAnswer struct {
@@ -60,9 +60,9 @@ func (n *Net) answerRelayQuery(body wire.Body) (wire.Message, error) {
 	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
-	c := n.unrelayedControl(m.with)
-	linked := c != nil || n.inboundControl(m.with) != nil
-	return &relayAnswer{linked: linked, rtt: n.RTT(m.with)}, nil
+	c := n.unrelayedControl(m.target)
+	linked := c != nil || n.inboundControl(m.target) != nil
+	return &relayAnswer{linked: linked, rtt: n.RTT(m.target)}, nil
 }
 
 // unrelayedControl returns this side's control connection to a peer that answers, or nil. A relayed one does not count.
@@ -74,7 +74,7 @@ func (n *Net) unrelayedControl(id cluster.PeerID) *conn {
 	l.control.mu.Lock()
 	c := l.control.conn
 	l.control.mu.Unlock()
-	if c == nil || c.way == Relayed || c.ctx.Err() != nil || n.isPingOverdue(c) {
+	if c == nil || c.kind == Relayed || c.ctx.Err() != nil || n.isPingOverdue(c) {
 		return nil
 	}
 	return c
@@ -85,19 +85,19 @@ func (n *Net) unrelayedControl(id cluster.PeerID) *conn {
 func (n *Net) dialViaRelay(ctx context.Context, to cluster.PeerID) (net.Conn, cluster.PeerID, error) {
 	err := fault.New("relay", fault.Unreachable, "no member has links with both")
 	relays := n.relaysTo(ctx, to)
-	_, pinged := n.ConnKindTo(to)
-	for i, by := range toFront(relays, pinged) {
-		turn := ctx
-		end := func() {}
+	_, controlRelay := n.ConnKindTo(to)
+	for i, relay := range toFront(relays, controlRelay) {
+		attemptCtx := ctx
+		cancel := func() {}
 		if i == 0 && len(relays) > 1 { // a relay that hangs must leave time for the next
-			turn, end = context.WithTimeout(ctx, n.ScaleTimeout(answerTime))
+			attemptCtx, cancel = context.WithTimeout(ctx, n.ScaleTimeout(answerTimeout))
 		}
-		raw, e := n.dialPass(turn, by, to, Inbound)
-		end()
+		raw, e := n.dialPass(attemptCtx, relay, to, Inbound)
+		cancel()
 		if e == nil {
-			return raw, by, nil
+			return raw, relay, nil
 		}
-		err = fault.New("relay", fault.Unreachable, "%s: %v", by.Short(), e)
+		err = fault.New("relay", fault.Unreachable, "%s: %v", relay.Short(), e)
 	}
 	return nil, cluster.PeerID{}, err
 }
@@ -112,40 +112,40 @@ func (n *Net) relaysTo(ctx context.Context, to cluster.PeerID) []cluster.PeerID 
 		conn *conn
 		rtt  time.Duration // of both links together
 	}
-	var all []relayCandidate
+	var candidates []relayCandidate
 	for _, id := range ids {
 		if c := n.unrelayedControl(id); c != nil && id != to {
-			all = append(all, relayCandidate{c, n.RTT(id)})
+			candidates = append(candidates, relayCandidate{c, n.RTT(id)})
 		}
 	}
 	nearest := func(a, b relayCandidate) int {
 		return cmp.Or(cmp.Compare(a.rtt, b.rtt), a.conn.peer.Compare(b.conn.peer))
 	}
-	slices.SortFunc(all, nearest)
-	all = all[:min(len(all), askedMax)]
+	slices.SortFunc(candidates, nearest)
+	candidates = candidates[:min(len(candidates), relayCandidatesMax)]
 
-	deadline := time.Now().Add(n.ScaleTimeout(askedTime))
+	deadline := time.Now().Add(n.ScaleTimeout(relayQueryTimeout))
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	var asking sync.WaitGroup
-	for i := range all {
-		asking.Go(func() {
+	var wg sync.WaitGroup
+	for i := range candidates {
+		wg.Go(func() {
 			var m relayAnswer
-			a := all[i].conn.roundTrip(ctx, &relayQuery{to}, deadline)
+			a := candidates[i].conn.roundTrip(ctx, &relayQuery{to}, deadline)
 			if a.err == nil {
 				a.err = a.body.DecodeInto(&m)
 			}
-			all[i].rtt += m.rtt
+			candidates[i].rtt += m.rtt
 			if a.err != nil || !m.linked {
-				all[i].conn = nil
+				candidates[i].conn = nil
 			}
 		})
 	}
-	asking.Wait()
-	all = slices.DeleteFunc(all, func(r relayCandidate) bool { return r.conn == nil })
-	slices.SortFunc(all, nearest)
-	found := make([]cluster.PeerID, len(all))
-	for i, r := range all {
+	wg.Wait()
+	candidates = slices.DeleteFunc(candidates, func(r relayCandidate) bool { return r.conn == nil })
+	slices.SortFunc(candidates, nearest)
+	found := make([]cluster.PeerID, len(candidates))
+	for i, r := range candidates {
 		found[i] = r.conn.peer
 	}
 	return found
@@ -167,7 +167,7 @@ func (n *Net) dialPass(ctx context.Context, by, to cluster.PeerID, worst ConnKin
 		return nil, contextError(ctx)
 	}
 
-	if err == nil && answer[0] != passed {
+	if err == nil && answer[0] != passAccepted {
 		err = fault.New("pass", fault.Unreachable, "%s cannot reach %s", by.Short(), to.Short())
 	}
 	if err != nil {
@@ -179,21 +179,21 @@ func (n *Net) dialPass(ctx context.Context, by, to cluster.PeerID, worst ConnKin
 
 // Answers to a request for protoPass.
 const (
-	refusedToPass = 0
-	passed        = 1
+	passRefused  = 0
+	passAccepted = 1
 )
 
 // servePass serves a connection for protoPass that another member has opened.
 func (n *Net) servePass(ctx context.Context, c *tls.Conn, s *unidentifiedConn, from cluster.PeerID) {
 	var to cluster.PeerID
-	c.SetDeadline(time.Now().Add(n.ScaleTimeout(n.o.Handshake)))
+	c.SetDeadline(time.Now().Add(n.ScaleTimeout(n.opts.Handshake)))
 	_, err := io.ReadFull(c, to[:])
 	if err == nil && to == n.self {
-		if _, err = c.Write([]byte{passed}); err == nil {
+		if _, err = c.Write([]byte{passAccepted}); err == nil {
 			c.SetDeadline(time.Time{})
-			own := &unidentifiedConn{conn: s.conn, host: s.host, number: s.number, by: from}
-			n.trackUnidentified(own)
-			n.serveAccepted(ctx, own)
+			inner := &unidentifiedConn{conn: s.conn, host: s.host, number: s.number, via: from}
+			n.trackUnidentified(inner)
+			n.serveAccepted(ctx, inner)
 			return
 		}
 	}
@@ -202,7 +202,7 @@ func (n *Net) servePass(ctx context.Context, c *tls.Conn, s *unidentifiedConn, f
 		err = n.relayConn(ctx, c, s.conn, from, to)
 	}
 	if err != nil {
-		n.o.Log.Debug("nothing relayed", "from", from.Short(), "to", to.Short(), "err", err)
+		n.opts.Log.Debug("nothing relayed", "from", from.Short(), "to", to.Short(), "err", err)
 	}
 	s.conn.Close()
 }
@@ -211,37 +211,37 @@ func (n *Net) servePass(ctx context.Context, c *tls.Conn, s *unidentifiedConn, f
 func (n *Net) relayConn(ctx context.Context, c *tls.Conn, raw net.Conn, from, to cluster.PeerID) error {
 	t := n.traffic.register(from, to, raw)
 	defer t.unregister()
-	far, err := n.dialRelayTarget(ctx, to)
+	target, err := n.dialRelayTarget(ctx, to)
 	if err != nil {
-		c.Write([]byte{refusedToPass})
+		c.Write([]byte{passRefused})
 		return err
 	}
-	defer far.Close()
-	if !t.addEnd(far) {
+	defer target.Close()
+	if !t.addEnd(target) {
 		return fault.New("relay", fault.Busy, "too many connections")
 	}
 
-	if _, err := c.Write([]byte{passed}); err != nil {
+	if _, err := c.Write([]byte{passAccepted}); err != nil {
 		return err
 	}
 	c.SetDeadline(time.Time{})
-	n.o.Log.Debug("relaying", "from", from.Short(), "to", to.Short())
+	n.opts.Log.Debug("relaying", "from", from.Short(), "to", to.Short())
 
 	defer context.AfterFunc(ctx, t.closeEnds)()
-	var both sync.WaitGroup
-	both.Go(func() { t.copy(far, raw) })
-	both.Go(func() { t.copy(raw, far) })
-	both.Wait()
+	var wg sync.WaitGroup
+	wg.Go(func() { t.copy(target, raw) })
+	wg.Go(func() { t.copy(raw, target) })
+	wg.Wait()
 	return nil
 }
 
 // dialRelayTarget returns a TCP connection that a member serves for somebody else. It does not look for a member to
 // which there is no link.
 func (n *Net) dialRelayTarget(ctx context.Context, to cluster.PeerID) (net.Conn, error) {
-	if !n.o.Allowed(to) || (n.unrelayedControl(to) == nil && n.inboundControl(to) == nil) {
+	if !n.opts.Allowed(to) || (n.unrelayedControl(to) == nil && n.inboundControl(to) == nil) {
 		return nil, fault.New("relay", fault.Unreachable, "no link with %s", to.Short())
 	}
-	ctx, cancel := context.WithTimeout(ctx, n.ScaleTimeout(n.o.Handshake))
+	ctx, cancel := context.WithTimeout(ctx, n.ScaleTimeout(n.opts.Handshake))
 	defer cancel()
 	return n.dialPass(ctx, to, to, Inbound)
 }

@@ -36,10 +36,10 @@ func newTwoRelays(t *testing.T) *twoRelays {
 	r := &twoRelays{T: t, held: make(chan chan struct{}, 1)}
 	closed := closedOff(&r.all, func(_, to int) bool { return to < 2 && !r.full[to].Load() })
 	var network memnet.Network
-	r.all = newGroup(t, 4, func(i int, o *Options) {
-		closed(i, o)
-		o.Network = network.Add(memnet.Link{Delay: 100 * time.Microsecond})
-		o.Ping = 100 * time.Millisecond // each ping corrects the round-trip time a little
+	r.all = newGroup(t, 4, func(i int, opts *Options) {
+		closed(i, opts)
+		opts.Network = network.Add(memnet.Link{Delay: 100 * time.Microsecond})
+		opts.Ping = 100 * time.Millisecond // each ping corrects the round-trip time a little
 	})
 	r.from, r.to = r.all[2], r.all[3]
 	r.to.Serve(wire.KindBlock, wire.KindBlock+100, func(ctx context.Context, _ cluster.PeerID, _ wire.Kind,
@@ -83,10 +83,10 @@ func (r *twoRelays) changeRelay() {
 	first := r.slowDown()
 	eventually(r.T, "the control connection takes the faster relay", func() bool {
 		c, err := r.link.control.get(r.Context())
-		if err == nil && c.by == first {
-			c.close(errBetter)
+		if err == nil && c.relay == first {
+			c.close(errUpgraded)
 		}
-		return err == nil && c.by != first
+		return err == nil && c.relay != first
 	})
 }
 
@@ -97,7 +97,7 @@ func (r *twoRelays) settled() (all []*conn) {
 		var c *conn
 		eventually(r.T, "both connections have one relay", func() bool {
 			c, _ = p.get(r.Context())
-			return c != nil && c.by == r.pinged()
+			return c != nil && c.relay == r.pinged()
 		})
 		all = append(all, c)
 	}
@@ -111,7 +111,7 @@ func TestBulkConnectionsFollowTheirControlConnection(t *testing.T) {
 		r := newTwoRelays(t)
 		first := r.slowDown()
 		old := r.settled()
-		if old[0].by != first {
+		if old[0].relay != first {
 			t.Fatal("the control connection has changed its relay")
 		}
 		release, answer := make(chan struct{}), make(chan error, 1)
@@ -148,7 +148,7 @@ func TestBulkConnectionByAnotherRelayIsKept(t *testing.T) {
 			first, _ = bulk.get(t.Context())
 			return first != nil
 		})
-		if first.by == pinged {
+		if first.relay == pinged {
 			t.Fatal("the closed relay took a connection")
 		}
 		if again, err := bulk.get(t.Context()); again != first {
@@ -183,7 +183,7 @@ func TestReplacedBulkConnectionEndsWithSilence(t *testing.T) {
 		t.Run(who, func(t *testing.T) {
 			clocktest.Run(t, func(t *testing.T) {
 				r := newTwoRelays(t)
-				ids := map[string]cluster.PeerID{"relay": r.settled()[0].by, "peer": r.to.self}
+				ids := map[string]cluster.PeerID{"relay": r.settled()[0].relay, "peer": r.to.self}
 				r.held <- make(chan struct{})
 				ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 				defer cancel()

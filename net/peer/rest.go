@@ -11,37 +11,39 @@ import (
 // that was pinged all the time.
 
 const (
-	newPings  = 30 // a new control link is pinged at so many ticks, which measures its round trip
-	restTicks = 5  // all resting control links of a peer together get one ping in so many ticks
+	initialPings = 30 // a new control link is pinged at so many ticks, which measures its round trip
+	idleTicks    = 5  // all resting control links of a peer together get one ping in so many ticks
 )
 
 // idlePingInterval returns the time between two pings of a resting connection, if this peer has so many links. The
 // other side closes a connection that is silent for Options.Idle.
-func (o *Options) idlePingInterval(bulk bool, links int) time.Duration {
-	longest := o.Idle * 2 / 3
+func (opts *Options) idlePingInterval(bulk bool, links int) time.Duration {
+	longest := opts.Idle * 2 / 3
 	if bulk {
 		return longest
 	}
-	return min(time.Duration(links)*restTicks*o.Ping, longest)
+	return min(time.Duration(links)*idleTicks*opts.Ping, longest)
 }
 
 // isPingDue reports whether a connection that this side has dialled is pinged at this tick.
 func (c *conn) isPingDue(now int64, links int) bool {
 	n := c.net
 	l := c.link
-	rested := time.Duration(now - c.lastSent.Load())
+	sinceLastPing := time.Duration(now - c.lastPingAt.Load())
 	if c.bulk {
-		return rested >= n.o.idlePingInterval(true, links) || (rested >= bulkPingEvery*n.o.Ping && c.hasPendingCalls())
+		return sinceLastPing >= n.opts.idlePingInterval(true, links) ||
+			(sinceLastPing >= bulkPingRatio*n.opts.Ping && c.hasPendingCalls())
 	}
 
-	if c.pings.Load() >= newPings && n.o.Standby(c.peer) {
-		return l.asking.Load() > 0 || rested >= n.o.idlePingInterval(true, links)
+	if c.pings.Load() >= initialPings && n.opts.Standby(c.peer) {
+		return l.activeCalls.Load() > 0 || sinceLastPing >= n.opts.idlePingInterval(true, links)
 	}
 
-	used := l.used.Swap(false) || l.asking.Load() > 0
-	slow := max(time.Duration(c.lastPing.Load()), l.pings.Estimate(time.Duration(now))) > latency.Usual
+	used := l.used.Swap(false) || l.activeCalls.Load() > 0
+	slow := max(time.Duration(c.lastPingRTT.Load()), l.pings.Estimate(time.Duration(now))) > latency.Usual
 	// A peer that others cannot dial shows them by its pings that they may ask it to dial, see Net.inboundControl.
-	needed := c.way != Direct || n.maybeUndialable(now)
-	return used || slow || needed || c.pings.Load() < newPings || rested >= n.o.idlePingInterval(false, links) ||
-		n.o.Doubted(c.peer)
+	needed := c.kind != Direct || n.maybeUndialable(now)
+	return used || slow || needed || c.pings.Load() < initialPings ||
+		sinceLastPing >= n.opts.idlePingInterval(false, links) ||
+		n.opts.Doubted(c.peer)
 }

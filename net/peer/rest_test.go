@@ -16,21 +16,21 @@ func TestWhichLinksRest(t *testing.T) {
 	for name, wake := range map[string]func(*conn){
 		"":                    func(*conn) {},
 		"used":                func(c *conn) { c.link.used.Store(true) },
-		"a call waits":        func(c *conn) { c.link.asking.Add(1) },
-		"new":                 func(c *conn) { c.pings.Store(newPings - 1) },
-		"slow":                func(c *conn) { c.lastPing.Store(int64(time.Second)) },
-		"relayed":             func(c *conn) { c.way = Relayed },
-		"nobody has dialled":  func(c *conn) { c.net.found.Store(false) },
-		"one could not dial":  func(c *conn) { c.net.sought.Store(now - 1) },
-		"doubted":             func(c *conn) { c.net.o.Doubted = func(cluster.PeerID) bool { return true } },
-		"its turn has come":   func(c *conn) { c.lastSent.Store(now - int64(5*time.Second)) },
+		"a call waits":        func(c *conn) { c.link.activeCalls.Add(1) },
+		"new":                 func(c *conn) { c.pings.Store(initialPings - 1) },
+		"slow":                func(c *conn) { c.lastPingRTT.Store(int64(time.Second)) },
+		"relayed":             func(c *conn) { c.kind = Relayed },
+		"nobody has dialled":  func(c *conn) { c.net.wasDialled.Store(false) },
+		"one could not dial":  func(c *conn) { c.net.soughtAt.Store(now - 1) },
+		"doubted":             func(c *conn) { c.net.opts.Doubted = func(cluster.PeerID) bool { return true } },
+		"its turn has come":   func(c *conn) { c.lastPingAt.Store(now - int64(5*time.Second)) },
 		"the peer has called": func(c *conn) { c.link.control.resetBackoff() },
 	} {
 		n := New(Options{Identity: newIdentity(t, "self", map[cluster.PeerID]bool{})})
-		n.found.Store(true)
-		c := &conn{net: n, link: n.link(cluster.PeerID{1}), way: Direct, dialled: true}
-		c.pings.Store(newPings)
-		c.lastSent.Store(now - int64(4*time.Second))
+		n.wasDialled.Store(true)
+		c := &conn{net: n, link: n.link(cluster.PeerID{1}), kind: Direct, dialled: true}
+		c.pings.Store(initialPings)
+		c.lastPingAt.Store(now - int64(4*time.Second))
 		wake(c)
 		if c.isPingDue(now, 10) != (name != "") {
 			t.Errorf("%q: pinged: %v", name, name == "")
@@ -39,14 +39,14 @@ func TestWhichLinksRest(t *testing.T) {
 }
 
 func TestRestingLinksShareTheirPings(t *testing.T) {
-	o := Options{}.withDefaults()
+	opts := Options{}.withDefaults()
 	for links := 1; links < 1000; links++ {
 		for _, bulk := range []bool{false, true} {
-			if rest := o.idlePingInterval(bulk, links); rest+o.Handshake >= o.Idle {
-				t.Fatalf("%d links rest for %v, and are closed after %v", links, rest, o.Idle)
+			if rest := opts.idlePingInterval(bulk, links); rest+opts.Handshake >= opts.Idle {
+				t.Fatalf("%d links rest for %v, and are closed after %v", links, rest, opts.Idle)
 			}
 		}
-		if rate := float64(links) / o.idlePingInterval(false, links).Seconds(); links <= 40 && rate != 2 {
+		if rate := float64(links) / opts.idlePingInterval(false, links).Seconds(); links <= 40 && rate != 2 {
 			t.Errorf("%d links: %v pings a second", links, rate)
 		}
 	}
@@ -58,11 +58,11 @@ func TestRestingLinkFindsAFrozenPeer(t *testing.T) {
 		t.Run(event, func(t *testing.T) {
 			clocktest.Run(t, func(t *testing.T) {
 				var doubted atomic.Bool
-				nets := newGroupInMemory(t, 2, func(_ int, o *Options) {
-					o.Ping = 10 * time.Millisecond
-					o.Quiet = 200 * time.Millisecond
-					o.Idle = time.Hour
-					o.Doubted = func(cluster.PeerID) bool { return doubted.Load() }
+				nets := newGroupInMemory(t, 2, func(_ int, opts *Options) {
+					opts.Ping = 10 * time.Millisecond
+					opts.Quiet = 200 * time.Millisecond
+					opts.Idle = time.Hour
+					opts.Doubted = func(cluster.PeerID) bool { return doubted.Load() }
 				})
 				a, b := nets[0], nets[1]
 				for i := range 1000 { // the turn of each link comes after 50 s
@@ -71,13 +71,13 @@ func TestRestingLinkFindsAFrozenPeer(t *testing.T) {
 				a.Serve(wire.KindAdmin, wire.KindAdmin, empty)
 				b.Serve(wire.KindAdmin, wire.KindAdmin, empty)
 				r := newRelay(t, b)
-				a.o.Addrs = func(cluster.PeerID) []string { return []string{r.ln.Addr().String()} }
+				a.opts.Addrs = func(cluster.PeerID) []string { return []string{r.ln.Addr().String()} }
 				run(t, nets...)
 				mustCall(t, a, b)
 				mustCall(t, b, a)
 				c := a.link(b.self).control.peek()
 				eventually(t, "the link rests", func() bool {
-					return c.pinged.Load() == 0 && time.Duration(a.clock()-c.lastSent.Load()) > 10*a.o.Ping
+					return c.pingedAt.Load() == 0 && time.Duration(a.clock()-c.lastPingAt.Load()) > 10*a.opts.Ping
 				})
 				close(r.frozen)
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

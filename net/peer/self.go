@@ -34,13 +34,13 @@ func (n *Net) callSelf(ctx context.Context, req wire.Message) callResult {
 
 // serveSelfCall is serve for a call to self.
 func (n *Net) serveSelfCall(ctx context.Context, r receivedNotice) callResult {
-	run, err := n.runContext()
+	runCtx, err := n.runContext()
 	if err != nil {
 		return callResult{err: err}
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stop := context.AfterFunc(run, cancel)
+	stop := context.AfterFunc(runCtx, cancel)
 	defer stop()
 
 	reply, err := n.handle(ctx, n.self, r)
@@ -70,13 +70,13 @@ func (o *outgoingFrame) asReceived(kind wire.Kind) receivedNotice {
 func (n *Net) sendSelf(h wire.Header, m wire.Message) {
 	o, err := n.encode(h, m)
 	if err != nil {
-		n.o.Log.Error("notice dropped", "err", err)
+		n.opts.Log.Error("notice dropped", "err", err)
 		return
 	}
 	select {
 	case n.toSelf <- o.asReceived(h.Kind):
 	default:
-		n.o.Log.Debug("notice dropped", "kind", h.Kind)
+		n.opts.Log.Debug("notice dropped", "kind", h.Kind)
 	}
 }
 

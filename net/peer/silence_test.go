@@ -34,7 +34,7 @@ func newRelay(t *testing.T, to *Net) *relay {
 			if err != nil {
 				return
 			}
-			far, err := to.o.Network.Dial(ctx, to.Addr())
+			far, err := to.opts.Network.Dial(ctx, to.Addr())
 			if err != nil {
 				c.Close()
 				continue
@@ -70,10 +70,10 @@ func (r *relay) copy(ctx context.Context, to, from net.Conn) {
 
 func TestFrozenPeerIsDetected(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		nets := newGroupInMemory(t, 2, func(i int, o *Options) {
+		nets := newGroupInMemory(t, 2, func(i int, opts *Options) {
 			if i == 0 {
-				o.Ping = 10 * time.Millisecond
-				o.Silence = 600 * time.Millisecond
+				opts.Ping = 10 * time.Millisecond
+				opts.Silence = 600 * time.Millisecond
 			}
 		})
 		block := func(ctx context.Context, _ cluster.PeerID, k wire.Kind, b wire.Body) (wire.Message, error) {
@@ -85,7 +85,7 @@ func TestFrozenPeerIsDetected(t *testing.T) {
 		nets[1].Serve(wire.KindAdmin, wire.KindAdmin, block)
 		nets[1].Serve(wire.KindBlock, wire.KindBlock, block)
 		r := newRelay(t, nets[1])
-		nets[0].o.Addrs = func(cluster.PeerID) []string { return []string{r.ln.Addr().String()} }
+		nets[0].opts.Addrs = func(cluster.PeerID) []string { return []string{r.ln.Addr().String()} }
 		run(t, nets...)
 		mustCall(t, nets[0], nets[1])
 		if nets[0].RTT(nets[1].self) <= 0 {
@@ -116,12 +116,12 @@ func TestFrozenPeerIsDetected(t *testing.T) {
 func TestBusyPeerIsNotDead(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var network memnet.Network
-		nets := newGroup(t, 2, func(i int, o *Options) {
-			o.Network = network.Add(memnet.Link{})
-			o.Handlers = 2
-			o.Ping = 10 * time.Millisecond
+		nets := newGroup(t, 2, func(i int, opts *Options) {
+			opts.Network = network.Add(memnet.Link{})
+			opts.Handlers = 2
+			opts.Ping = 10 * time.Millisecond
 			if i == 0 {
-				o.Silence = time.Second
+				opts.Silence = time.Second
 			}
 		})
 		release := make(chan struct{})
@@ -176,7 +176,7 @@ func TestRestartedPeerIsReachable(t *testing.T) {
 	if err := nets[0].Call(t.Context(), nets[1].self, kindAsk, nil); !errors.Is(err, fault.Unreachable) {
 		t.Errorf("%v, want Unreachable", err)
 	}
-	again := New(nets[1].o)
+	again := New(nets[1].opts)
 	if _, err := again.Listen(addr); err != nil {
 		t.Fatal(err)
 	}
@@ -190,14 +190,14 @@ func TestRestartedPeerIsReachable(t *testing.T) {
 // Otherwise calls would wait for it although a relay could serve them.
 func TestBulkDialEndsWithItsSilentLink(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		nets := newGroupInMemory(t, 2, func(_ int, o *Options) {
-			o.Ping = 10 * time.Millisecond
-			o.Silence = 600 * time.Millisecond
-			o.Handshake = time.Hour
+		nets := newGroupInMemory(t, 2, func(_ int, opts *Options) {
+			opts.Ping = 10 * time.Millisecond
+			opts.Silence = 600 * time.Millisecond
+			opts.Handshake = time.Hour
 		})
 		nets[1].Serve(wire.KindAdmin, wire.KindAdmin, empty)
 		r := newRelay(t, nets[1])
-		nets[0].o.Addrs = func(cluster.PeerID) []string { return []string{r.ln.Addr().String()} }
+		nets[0].opts.Addrs = func(cluster.PeerID) []string { return []string{r.ln.Addr().String()} }
 		run(t, nets...)
 		mustCall(t, nets[0], nets[1])
 		close(r.frozen)
@@ -212,13 +212,13 @@ func TestBulkDialEndsWithItsSilentLink(t *testing.T) {
 // A peer whose machine does not answer a dial counts as silent long before the dial is given up.
 func TestHangingDialCountsAsSilence(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		nets := newGroupInMemory(t, 2, func(i int, o *Options) {
-			o.Handshake = time.Minute
-			o.Quiet = 50 * time.Millisecond
+		nets := newGroupInMemory(t, 2, func(i int, opts *Options) {
+			opts.Handshake = time.Minute
+			opts.Quiet = 50 * time.Millisecond
 		})
 		deaf := listenBeside(t, nets[1])
 		defer deaf.Close()
-		nets[0].o.Addrs = func(cluster.PeerID) []string { return []string{deaf.Addr().String()} }
+		nets[0].opts.Addrs = func(cluster.PeerID) []string { return []string{deaf.Addr().String()} }
 		run(t, nets...)
 		if nets[0].IsSilent(nets[1].self) {
 			t.Error("a peer that was never called counts as silent")
@@ -263,8 +263,8 @@ func TestOwnPauseIsExcused(t *testing.T) {
 	defer nets[0].mu.Unlock()
 	for c := range nets[0].conns {
 		later := c.net.clock() + int64(time.Hour)
-		c.writing.Store(0) // the writer may still send the call's frame
-		c.pinged.Store(1)
+		c.writingSince.Store(0) // the writer may still send the call's frame
+		c.pingedAt.Store(1)
 		if err := c.checkTimeouts(later); !isSilenceError(err) {
 			t.Errorf("an hour without an answer: %v", err)
 		}
@@ -276,33 +276,33 @@ func TestOwnPauseIsExcused(t *testing.T) {
 }
 
 func TestBackoffIsLimited(t *testing.T) {
-	o := Options{}.withDefaults()
+	opts := Options{}.withDefaults()
 	last := time.Duration(0)
 	for fails := 1; fails < 100; fails++ {
-		d := o.backoff(fails)
-		if d < last || d > o.BackoffMax || (fails == 1 && d != o.BackoffMin) {
+		d := opts.backoff(fails)
+		if d < last || d > opts.BackoffMax || (fails == 1 && d != opts.BackoffMin) {
 			t.Fatalf("after %d failures: %v", fails, d)
 		}
 		last = d
 	}
-	if last != o.BackoffMax {
+	if last != opts.BackoffMax {
 		t.Errorf("it ends at %v", last)
 	}
 }
 
 // A peer that calls us is alive, so we can call back before the end of the back-off.
 func TestIncomingCallEndsBackoff(t *testing.T) {
-	nets := newGroup(t, 2, func(_ int, o *Options) {
-		o.BackoffMin = time.Hour
-		o.BackoffMax = time.Hour
+	nets := newGroup(t, 2, func(_ int, opts *Options) {
+		opts.BackoffMin = time.Hour
+		opts.BackoffMax = time.Hour
 	})
 	for _, n := range nets {
 		n.Serve(wire.KindAdmin, wire.KindAdmin, empty)
 	}
-	addrs := nets[0].o.Addrs
+	addrs := nets[0].opts.Addrs
 	var hidden atomic.Bool
 	hidden.Store(true)
-	nets[0].o.Addrs = func(id cluster.PeerID) []string {
+	nets[0].opts.Addrs = func(id cluster.PeerID) []string {
 		if hidden.Load() {
 			return nil
 		}

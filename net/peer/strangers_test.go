@@ -52,7 +52,7 @@ func TestOnlyMembersGetIn(t *testing.T) {
 	}
 	old, err := tls.Dial("tcp", nets[1].Addr(), &tls.Config{
 		InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12, NextProtos: []string{protoControl},
-		Certificates: []tls.Certificate{*nets[0].o.Identity.Certificate()},
+		Certificates: []tls.Certificate{*nets[0].opts.Identity.Certificate()},
 	})
 	if err == nil {
 		old.Close()
@@ -63,8 +63,8 @@ func TestOnlyMembersGetIn(t *testing.T) {
 
 func TestWrongPeerAtAddressIsRefused(t *testing.T) {
 	nets := newGroup(t, 3, nil)
-	wrong := nets[0].o.Addrs
-	nets[0].o.Addrs = func(id cluster.PeerID) []string {
+	wrong := nets[0].opts.Addrs
+	nets[0].opts.Addrs = func(id cluster.PeerID) []string {
 		if id == nets[1].self {
 			id = nets[2].self
 		}
@@ -82,9 +82,9 @@ func TestWrongPeerAtAddressIsRefused(t *testing.T) {
 
 func TestRecheckEndsLiveLinks(t *testing.T) {
 	var gone atomic.Bool
-	nets := newGroup(t, 2, func(i int, o *Options) {
+	nets := newGroup(t, 2, func(i int, opts *Options) {
 		if i == 1 {
-			o.Allowed = func(id cluster.PeerID) bool { return !gone.Load() }
+			opts.Allowed = func(id cluster.PeerID) bool { return !gone.Load() }
 		}
 	})
 	nets[1].Serve(wire.KindAdmin, wire.KindAdmin,
@@ -129,7 +129,7 @@ func TestGarbageEndsOnlyItsConnection(t *testing.T) {
 	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, empty)
 	run(t, nets[0], nets[1])
 	mustCall(t, nets[0], nets[1])
-	id := nets[2].o.Identity
+	id := nets[2].opts.Identity
 
 	plain, err := net.Dial("tcp", nets[1].Addr())
 	if err != nil {
@@ -171,11 +171,11 @@ func TestSlowSendersTimeOut(t *testing.T) {
 	try := func(name string, send func(t *testing.T, from, to *Net) net.Conn) {
 		t.Run(name, func(t *testing.T) {
 			clocktest.Run(t, func(t *testing.T) {
-				nets := newGroupInMemory(t, 2, func(_ int, o *Options) {
-					o.Ping = 5 * time.Millisecond
-					o.FrameTime = 100 * time.Millisecond
-					o.Idle = 500 * time.Millisecond
-					o.Handshake = 300 * time.Millisecond
+				nets := newGroupInMemory(t, 2, func(_ int, opts *Options) {
+					opts.Ping = 5 * time.Millisecond
+					opts.FrameTime = 100 * time.Millisecond
+					opts.Idle = 500 * time.Millisecond
+					opts.Handshake = 300 * time.Millisecond
 				})
 				run(t, nets[1])
 				c := send(t, nets[0], nets[1])
@@ -191,13 +191,13 @@ func TestSlowSendersTimeOut(t *testing.T) {
 	}
 	for name, cut := range map[string]int{"in the header": 1, "in the fields": 100, "between frames": len(frame)} {
 		try(name, func(t *testing.T, from, to *Net) net.Conn {
-			c := dialRaw(t, from.o.Identity, to, protoControl)
+			c := dialRaw(t, from.opts.Identity, to, protoControl)
 			c.Write(frame[:cut])
 			return c
 		})
 	}
 	try("in the handshake", func(t *testing.T, from, to *Net) net.Conn {
-		c, err := from.o.Network.Dial(t.Context(), to.Addr())
+		c, err := from.opts.Network.Dial(t.Context(), to.Addr())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -209,9 +209,9 @@ func TestSlowSendersTimeOut(t *testing.T) {
 // A frame may take long as long as its bytes move.
 func TestFrameOverThinLink(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		nets := newGroupInMemory(t, 2, func(_ int, o *Options) {
-			o.Ping = 5 * time.Millisecond
-			o.FrameTime = 200 * time.Millisecond
+		nets := newGroupInMemory(t, 2, func(_ int, opts *Options) {
+			opts.Ping = 5 * time.Millisecond
+			opts.FrameTime = 200 * time.Millisecond
 		})
 		run(t, nets[1])
 		frame, _, err := wire.Encode(nil, wire.Header{Type: wire.Request, Kind: wire.KindAdmin, ID: 1},
@@ -219,7 +219,7 @@ func TestFrameOverThinLink(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c := dialRaw(t, nets[0].o.Identity, nets[1], protoControl)
+		c := dialRaw(t, nets[0].opts.Identity, nets[1], protoControl)
 		for part := range slices.Chunk(frame, len(frame)/10) {
 			time.Sleep(40 * time.Millisecond)
 			if _, err := c.Write(part); err != nil {
@@ -234,9 +234,9 @@ func TestFrameOverThinLink(t *testing.T) {
 
 // A peer that does not read cannot make this side store more than a connection's queue.
 func TestSlowReadersUseLimitedMemory(t *testing.T) {
-	nets := newGroup(t, 2, func(_ int, o *Options) {
-		o.Ping = 5 * time.Millisecond
-		o.FrameTime = 200 * time.Millisecond
+	nets := newGroup(t, 2, func(_ int, opts *Options) {
+		opts.Ping = 5 * time.Millisecond
+		opts.FrameTime = 200 * time.Millisecond
 	})
 	reply := make([]byte, 4<<20)
 	nets[1].Serve(wire.KindBlock, wire.KindBlock,
@@ -244,7 +244,7 @@ func TestSlowReadersUseLimitedMemory(t *testing.T) {
 			return blob{reply}, nil
 		})
 	run(t, nets[1])
-	c := dialRaw(t, nets[0].o.Identity, nets[1], protoBulk)
+	c := dialRaw(t, nets[0].opts.Identity, nets[1], protoBulk)
 	for i := range 100 {
 		b, _, _ := wire.Encode(nil, wire.Header{Type: wire.Request, Kind: wire.KindBlock, ID: uint64(i)}, nil,
 			wire.Limit{})
@@ -264,7 +264,7 @@ func TestConnectionsOfOnePeerAreLimited(t *testing.T) {
 	run(t, nets[1])
 	var all []*tls.Conn
 	for range connsPerPeer + 3 {
-		c := dialRaw(t, nets[0].o.Identity, nets[1], protoBulk)
+		c := dialRaw(t, nets[0].opts.Identity, nets[1], protoBulk)
 		ping(t, c) // after the answer the connection is registered, in this order
 		all = append(all, c)
 	}
@@ -278,11 +278,11 @@ func TestConnectionsOfOnePeerAreLimited(t *testing.T) {
 
 // Members can connect however many connections are stuck in their handshakes, because the oldest are closed.
 func TestStrangersAreLimited(t *testing.T) {
-	nets := newGroup(t, 2, func(_ int, o *Options) { o.Handshake = time.Hour })
+	nets := newGroup(t, 2, func(_ int, opts *Options) { opts.Handshake = time.Hour })
 	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, empty)
 	run(t, nets...)
 	var all []net.Conn
-	for range strangersAddr + 3 {
+	for range unidentifiedPerAddr + 3 {
 		c, err := net.Dial("tcp", nets[1].Addr())
 		if err != nil {
 			t.Fatal(err)
@@ -296,7 +296,7 @@ func TestStrangersAreLimited(t *testing.T) {
 	mustCall(t, nets[0], nets[1])
 	nets[1].mu.Lock()
 	defer nets[1].mu.Unlock()
-	if n := len(nets[1].strangers); n > strangersAddr {
+	if n := len(nets[1].unidentified); n > unidentifiedPerAddr {
 		t.Errorf("%d strangers", n)
 	}
 }
@@ -310,9 +310,9 @@ func TestUnidentifiedConnsAreClosedFairly(t *testing.T) {
 		quiet = append(quiet, s)
 		c.add(s)
 	}
-	for i := range 10 * strangersMax {
+	for i := range 10 * unidentifiedMax {
 		c.add(&unidentifiedConn{host: fmt.Sprint("loud ", i%7)})
-		if len(c) > strangersMax || c.count("loud 3") > strangersAddr {
+		if len(c) > unidentifiedMax || c.count("loud 3") > unidentifiedPerAddr {
 			t.Fatalf("%d strangers, %d of one", len(c), c.count("loud 3"))
 		}
 	}
@@ -323,7 +323,7 @@ func TestUnidentifiedConnsAreClosedFairly(t *testing.T) {
 		c.remove(s)
 		c.remove(s)
 	}
-	if len(c) != strangersMax-len(quiet) {
+	if len(c) != unidentifiedMax-len(quiet) {
 		t.Errorf("%d left", len(c))
 	}
 }

@@ -73,13 +73,13 @@ func TestNoticesStayInOrderAcrossConnections(t *testing.T) {
 			text(binary.BigEndian.AppendUint64(nil, n)), wire.Limit{Fields: 8})
 		return b
 	}
-	old := dialRaw(t, nets[0].o.Identity, nets[1], protoControl)
+	old := dialRaw(t, nets[0].opts.Identity, nets[1], protoControl)
 	for n := uint64(1); n <= 5; n++ {
 		old.Write(notice(n))
 	}
 	<-begun
 	ping(t, old) // the answer proves that all five have arrived
-	newer := dialRaw(t, nets[0].o.Identity, nets[1], protoControl)
+	newer := dialRaw(t, nets[0].opts.Identity, nets[1], protoControl)
 	newer.Write(notice(6))
 	ping(t, newer)
 	mustClose(t, old)
@@ -133,7 +133,7 @@ func TestGossipStreamsCarryBytesBothWays(t *testing.T) {
 }
 
 func TestJoinConnectionsReachHandlerAndEnd(t *testing.T) {
-	nets := newGroup(t, 1, func(_ int, o *Options) { o.JoinTime = 100 * time.Millisecond })
+	nets := newGroup(t, 1, func(_ int, opts *Options) { opts.JoinTime = 100 * time.Millisecond })
 	ended := make(chan struct{})
 	nets[0].OnJoin(func(ctx context.Context, c *tls.Conn) {
 		c.Write([]byte("who are you"))
@@ -166,9 +166,9 @@ func TestBytesDoNotWaitForADial(t *testing.T) {
 	dialling := func(p *connSlot, yes bool) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.dial = nil
+		p.dialDone = nil
 		if yes {
-			p.dial = make(chan struct{})
+			p.dialDone = make(chan struct{})
 		}
 	}
 	put := func(size int) {

@@ -26,7 +26,7 @@ type TrafficStats struct {
 type peerCounters struct {
 	sent, received, relayed, opened, unanswered atomic.Uint64
 	blocks                                      latency.Histogram
-	moved                                       atomic.Int64 // the latest conn.moved of its bulk connections
+	moved                                       atomic.Int64 // the latest conn.movedAt of its bulk connections
 	streamed                                    atomic.Int64 // see Net.IsStreaming
 }
 
@@ -43,43 +43,43 @@ func (c *peerCounters) recordRequest(took time.Duration, err error) {
 
 // counterTable has a tally for each peer with which this one has had a connection. The zero value is ready.
 type counterTable struct {
-	mu  sync.Mutex
-	all map[cluster.PeerID]*peerCounters
+	mu     sync.Mutex
+	byPeer map[cluster.PeerID]*peerCounters
 }
 
 func (t *counterTable) forPeer(id cluster.PeerID) *peerCounters {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	one := t.all[id]
-	if one == nil {
-		if t.all == nil {
-			t.all = map[cluster.PeerID]*peerCounters{}
+	counters := t.byPeer[id]
+	if counters == nil {
+		if t.byPeer == nil {
+			t.byPeer = map[cluster.PeerID]*peerCounters{}
 		}
-		one = &peerCounters{}
-		t.all[id] = one
+		counters = &peerCounters{}
+		t.byPeer[id] = counters
 	}
-	return one
+	return counters
 }
 
 // recheck forgets peers that are no members any more.
 func (t *counterTable) recheck(allowed func(cluster.PeerID) bool) {
 	t.mu.Lock()
-	ids := slices.Collect(maps.Keys(t.all))
+	ids := slices.Collect(maps.Keys(t.byPeer))
 	t.mu.Unlock()
 	ids = slices.DeleteFunc(ids, allowed)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, id := range ids {
-		delete(t.all, id)
+		delete(t.byPeer, id)
 	}
 }
 
 // TrafficStats returns the figures of all peers, by id.
 func (n *Net) TrafficStats() []TrafficStats {
-	n.tallies.mu.Lock()
-	defer n.tallies.mu.Unlock()
-	out := make([]TrafficStats, 0, len(n.tallies.all))
-	for id, t := range n.tallies.all {
+	n.counters.mu.Lock()
+	defer n.counters.mu.Unlock()
+	out := make([]TrafficStats, 0, len(n.counters.byPeer))
+	for id, t := range n.counters.byPeer {
 		out = append(out, TrafficStats{
 			Peer: id, Sent: t.sent.Load(), Received: t.received.Load(), Relayed: t.relayed.Load(),
 			Reconnects: max(t.opened.Load(), 1) - 1, Blocks: t.blocks.Stats(), Unanswered: t.unanswered.Load(),

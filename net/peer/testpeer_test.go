@@ -77,7 +77,7 @@ func eventually(t testing.TB, event string, ok func() bool) {
 // dialRaw connects as a member and returns the TLS connection, to which the test may write any bytes.
 func dialRaw(t *testing.T, id Identity, to *Net, proto string) *tls.Conn {
 	t.Helper()
-	raw, err := to.o.Network.Dial(t.Context(), to.Addr())
+	raw, err := to.opts.Network.Dial(t.Context(), to.Addr())
 	if err != nil {
 		t.Fatal(err)
 	}

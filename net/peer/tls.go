@@ -11,11 +11,11 @@ import (
 
 // Protocols that share the port, named in ALPN.
 const (
-	protoControl = "dfs/1"
-	protoBulk    = "dfs-bulk/1"
-	protoGossip  = "dfs-gossip/1"
-	protoBack    = "dfs-back/1" // the server has asked for this connection, and will use it as its client
-	protoPass    = "dfs-pass/1" // the server is to pass this connection on
+	protoControl  = "dfs/1"
+	protoBulk     = "dfs-bulk/1"
+	protoGossip   = "dfs-gossip/1"
+	protoDialBack = "dfs-back/1" // the server has asked for this connection, and will use it as its client
+	protoPass     = "dfs-pass/1" // the server is to pass this connection on
 
 	// JoinProtocol is the protocol of admission. Only it and JoinLaterProtocol are open to callers without a
 	// certificate.
@@ -36,13 +36,13 @@ func (n *Net) baseTLSConfig() *tls.Config {
 func (n *Net) serverTLS() *tls.Config {
 	joins := n.baseTLSConfig()
 	members := n.baseTLSConfig()
-	getCert := func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return n.o.Identity.Certificate(), nil }
+	getCert := func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return n.opts.Identity.Certificate(), nil }
 	joins.GetCertificate = getCert
 	members.GetCertificate = getCert
 	joins.NextProtos = []string{JoinProtocol, JoinLaterProtocol}
 
-	for _, proto := range []string{protoControl, protoBulk, protoGossip, protoBack, protoPass} {
-		members.NextProtos = append(members.NextProtos, protoForEpoch(proto, n.o.Epoch))
+	for _, proto := range []string{protoControl, protoBulk, protoGossip, protoDialBack, protoPass} {
+		members.NextProtos = append(members.NextProtos, protoForEpoch(proto, n.opts.Epoch))
 	}
 	members.ClientAuth = tls.RequireAnyClientCert
 	members.VerifyConnection = func(s tls.ConnectionState) error {
@@ -56,13 +56,13 @@ func (n *Net) serverTLS() *tls.Config {
 			return nil, fault.New("handshake", fault.Invalid, "%d protocols offered", len(hello.SupportedProtos))
 		}
 		proto := hello.SupportedProtos[0]
-		_, apart := parseOtherEpoch(proto, n.o.Epoch)
+		_, isOtherEpoch := parseOtherEpoch(proto, n.opts.Epoch)
 		switch {
 		case slices.Contains(joins.NextProtos, proto) && n.onJoin != nil:
 			return joins, nil
 		case slices.Contains(members.NextProtos, proto):
 			return members, nil
-		case apart:
+		case isOtherEpoch:
 			return n.otherEpochTLS(members, proto), nil
 		}
 		return nil, fault.New("handshake", fault.Unsupported, "protocol %q", proto)
@@ -76,7 +76,7 @@ func (n *Net) clientTLS(proto string, want cluster.PeerID) *tls.Config {
 	c.NextProtos = []string{proto}
 	c.InsecureSkipVerify = true // host names do not matter here; VerifyConnection checks the identity
 	c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		return n.o.Identity.Certificate(), nil
+		return n.opts.Identity.Certificate(), nil
 	}
 	c.VerifyConnection = func(s tls.ConnectionState) error {
 		id, err := n.identify(s.PeerCertificates)
@@ -100,7 +100,7 @@ func (n *Net) identify(chain []*x509.Certificate) (cluster.PeerID, error) {
 	if err != nil {
 		return id, err
 	}
-	if !n.o.Allowed(id) {
+	if !n.opts.Allowed(id) {
 		return id, fault.New("handshake", fault.Refused, "%v is not a member", id.Short())
 	}
 	return id, nil

@@ -13,12 +13,12 @@ import (
 
 // Limits of a relay. A pair needs up to four connections each way, and some gossip streams.
 const (
-	relayedPair = 16              // connections between two peers; more close the oldest one
-	relayedAll  = 256             // connections in all; more close the oldest one
-	relayedRate = 16 << 20        // bytes a second, each way, on one connection
-	relayedJump = 1 << 20         // bytes that may pass at once after a pause
-	relayedIdle = time.Minute     // a connection without bytes for so long is closed
-	relayedLast = 5 * time.Second // for the rest of the answer after one side has ended
+	relayPerPairMax  = 16              // connections between two peers; more close the oldest one
+	relayConnsMax    = 256             // connections in all; more close the oldest one
+	relayRate        = 16 << 20        // bytes a second, each way, on one connection
+	relayBurst       = 1 << 20         // bytes that may pass at once after a pause
+	relayIdleTimeout = time.Minute     // a connection without bytes for so long is closed
+	relayLinger      = 5 * time.Second // for the rest of the answer after one side has ended
 )
 
 // RelayStats counts the traffic that this peer has relayed between two others.
@@ -37,7 +37,7 @@ type relayTable struct {
 
 // relayedConn is one relayed connection.
 type relayedConn struct {
-	in    *relayTable
+	table *relayTable
 	pair  [2]cluster.PeerID
 	bytes *atomic.Uint64 // of the pair
 
@@ -55,7 +55,7 @@ func pairOf(a, b cluster.PeerID) [2]cluster.PeerID {
 
 // register registers a connection between two peers, and closes an older one if there are too many.
 func (t *relayTable) register(a, b cluster.PeerID, end net.Conn) *relayedConn {
-	p := &relayedConn{in: t, pair: pairOf(a, b), ends: []net.Conn{end}}
+	p := &relayedConn{table: t, pair: pairOf(a, b), ends: []net.Conn{end}}
 	t.mu.Lock()
 	if t.pairs == nil {
 		t.pairs = map[[2]cluster.PeerID]*atomic.Uint64{}
@@ -66,16 +66,16 @@ func (t *relayTable) register(a, b cluster.PeerID, end net.Conn) *relayedConn {
 	p.bytes = t.pairs[p.pair]
 	t.conns = append(t.conns, p)
 
-	var out *relayedConn
-	if t.count(p.pair) > relayedPair {
-		out = t.conns[slices.IndexFunc(t.conns, func(o *relayedConn) bool { return o.pair == p.pair })]
-	} else if len(t.conns) > relayedAll {
-		out = t.conns[0]
+	var evicted *relayedConn
+	if t.count(p.pair) > relayPerPairMax {
+		evicted = t.conns[slices.IndexFunc(t.conns, func(o *relayedConn) bool { return o.pair == p.pair })]
+	} else if len(t.conns) > relayConnsMax {
+		evicted = t.conns[0]
 	}
 	t.mu.Unlock()
 
-	if out != nil {
-		out.closeEnds()
+	if evicted != nil {
+		evicted.closeEnds()
 	}
 	return p
 }
@@ -140,22 +140,22 @@ func (p *relayedConn) closeEnds() {
 }
 
 func (p *relayedConn) unregister() {
-	p.in.mu.Lock()
-	defer p.in.mu.Unlock()
-	p.in.conns = slices.DeleteFunc(p.in.conns, func(o *relayedConn) bool { return o == p })
+	p.table.mu.Lock()
+	defer p.table.mu.Unlock()
+	p.table.conns = slices.DeleteFunc(p.table.conns, func(o *relayedConn) bool { return o == p })
 }
 
 // copy copies bytes until from ends. Then to has a moment for the rest of its answer.
 func (p *relayedConn) copy(to, from net.Conn) {
 	b := make([]byte, 32<<10)
-	var pace ratePacer
+	var pacer ratePacer
 	for {
-		from.SetDeadline(time.Now().Add(relayedIdle)) // bytes in one direction keep the other one open
+		from.SetDeadline(time.Now().Add(relayIdleTimeout)) // bytes in one direction keep the other one open
 		n, err := from.Read(b)
 		if n > 0 {
 			p.bytes.Add(uint64(n))
-			time.Sleep(pace.delayFor(int64(n), time.Now()))
-			to.SetDeadline(time.Now().Add(relayedIdle))
+			time.Sleep(pacer.delayFor(int64(n), time.Now()))
+			to.SetDeadline(time.Now().Add(relayIdleTimeout))
 			if _, werr := to.Write(b[:n]); werr != nil {
 				p.closeEnds()
 				return
@@ -166,7 +166,7 @@ func (p *relayedConn) copy(to, from net.Conn) {
 			continue
 		}
 		if c, ok := to.(*net.TCPConn); err == io.EOF && ok && c.CloseWrite() == nil {
-			time.AfterFunc(relayedLast, p.closeEnds)
+			time.AfterFunc(relayLinger, p.closeEnds)
 		} else {
 			p.closeEnds()
 		}
@@ -174,15 +174,15 @@ func (p *relayedConn) copy(to, from net.Conn) {
 	}
 }
 
-// ratePacer keeps one direction of a connection below relayedRate.
+// ratePacer keeps one direction of a connection below relayRate.
 type ratePacer struct{ free time.Time } // when the bytes so far would have passed at that rate
 
 // delayFor returns how long to wait with the next n bytes.
 func (p *ratePacer) delayFor(n int64, now time.Time) time.Duration {
-	const jump = time.Second * relayedJump / relayedRate
-	if early := now.Add(-jump); p.free.Before(early) {
+	const burst = time.Second * relayBurst / relayRate
+	if early := now.Add(-burst); p.free.Before(early) {
 		p.free = early
 	}
-	p.free = p.free.Add(time.Second * time.Duration(n) / relayedRate)
+	p.free = p.free.Add(time.Second * time.Duration(n) / relayRate)
 	return max(0, p.free.Sub(now))
 }

@@ -9,29 +9,29 @@ import (
 	"dfs/net/fault"
 )
 
-// twinWithin is how long FindTwin waits for an address to accept a connection. It delays the start of a machine whose
+// twinTimeout is how long FindTwin waits for an address to accept a connection. It delays the start of a machine whose
 // former address is silent.
-const twinWithin = 500 * time.Millisecond
+const twinTimeout = 500 * time.Millisecond
 
 // FindTwin returns the one of addrs at which another process proves that it has this peer's identity, or "". Call it
 // before Listen, so that this process cannot be the one that answers.
 func (n *Net) FindTwin(ctx context.Context, addrs []string) string {
-	ctx, cancel := context.WithTimeout(ctx, n.o.Handshake)
+	ctx, cancel := context.WithTimeout(ctx, n.opts.Handshake)
 	defer cancel()
-	config := n.clientTLS(protoForEpoch(protoGossip, n.o.Epoch), n.self)
+	config := n.clientTLS(protoForEpoch(protoGossip, n.opts.Epoch), n.self)
 	config.VerifyConnection = func(s tls.ConnectionState) error { // the usual check refuses this peer's own identity
-		id, err := n.o.Identity.Verify(s.PeerCertificates)
+		id, err := n.opts.Identity.Verify(s.PeerCertificates)
 		if err == nil && id != n.self {
 			err = fault.New("handshake", fault.Refused, "%v is another peer", id.Short())
 		}
 		return err
 	}
 
-	deadline := time.Now().Add(twinWithin)
+	deadline := time.Now().Add(twinTimeout)
 	_, at, _ := addr.First(ctx, addrs, func(ctx context.Context, at string) (none struct{}, err error) {
 		short, cancel := context.WithDeadline(ctx, deadline)
 		defer cancel()
-		raw, err := n.o.Network.Dial(short, at)
+		raw, err := n.opts.Network.Dial(short, at)
 		if err != nil {
 			return none, err
 		}

@@ -8,21 +8,21 @@ import (
 )
 
 // unidentifiedConns holds the accepted connections whose callers are not identified yet, oldest first: at most
-// strangersMax, and at most strangersAddr from one address. When there are too many, an old one is closed to make room
-// for the new one. A handshake takes milliseconds, so an old connection is unlikely to be a member's. Thus members can
-// connect however many other connections stay idle.
+// unidentifiedMax, and at most unidentifiedPerAddr from one address. When there are too many, an old one is closed to
+// make room for the new one. A handshake takes milliseconds, so an old connection is unlikely to be a member's. Thus
+// members can connect however many other connections stay idle.
 type unidentifiedConns []*unidentifiedConn
 
 type unidentifiedConn struct {
 	conn   net.Conn
 	host   string
 	number uint64         // in the order of the dials
-	by     cluster.PeerID // the member at the other end of the TCP connection, if the stranger did not dial this peer
+	via    cluster.PeerID // the member at the other end of the TCP connection, if the stranger did not dial this peer
 }
 
 // connKind returns how the stranger with this id reached this peer.
 func (s *unidentifiedConn) connKind(id cluster.PeerID) ConnKind {
-	switch s.by {
+	switch s.via {
 	case cluster.PeerID{}:
 		return Direct
 	case id:
@@ -32,16 +32,16 @@ func (s *unidentifiedConn) connKind(id cluster.PeerID) ConnKind {
 }
 
 // add adds s and returns the stranger that must be closed to make room, if any.
-func (c *unidentifiedConns) add(s *unidentifiedConn) (out *unidentifiedConn) {
+func (c *unidentifiedConns) add(s *unidentifiedConn) (evicted *unidentifiedConn) {
 	switch {
-	case c.count(s.host) >= strangersAddr:
-		out = c.oldest(s.host)
-	case len(*c) >= strangersMax:
-		out = c.oldest(c.busiestHost())
+	case c.count(s.host) >= unidentifiedPerAddr:
+		evicted = c.oldest(s.host)
+	case len(*c) >= unidentifiedMax:
+		evicted = c.oldest(c.busiestHost())
 	}
-	c.remove(out)
+	c.remove(evicted)
 	*c = append(*c, s)
-	return out
+	return evicted
 }
 
 // remove removes s if it is present.

@@ -17,7 +17,7 @@ import (
 
 // watchConns checks every connection at each tick. It pings, and closes connections that are dead, stuck or idle.
 func (n *Net) watchConns(ctx context.Context) {
-	tick := clock.NewTicker(ctx, n.o.Ping)
+	tick := clock.NewTicker(ctx, n.opts.Ping)
 	defer tick.Stop()
 	var conns []*conn
 	last := n.clock()
@@ -28,17 +28,17 @@ func (n *Net) watchConns(ctx context.Context) {
 		n.mu.Unlock()
 
 		now := n.clock()
-		late := time.Duration(now-last) - n.o.Ping
+		late := time.Duration(now-last) - n.opts.Ping
 		if tick.Slowed() {
 			late = max(0, late-clock.StandbyTick)
 		}
 		// After this process itself was stopped, silence proves nothing about the other peers.
-		stopped := late > n.o.Silence/2
+		stopped := late > n.opts.Silence/2
 		n.measureDelays(now, late)
 		last = now
-		n.looked.Store(now)
+		n.checkedAt.Store(now)
 
-		all := stopped || lost // the cause may have broken resting connections, too
+		pingAll := stopped || lost // the cause may have broken resting connections, too
 		lost = false
 		for _, c := range conns {
 			c.delay.Store(int64(n.Delay(c.peer)))
@@ -46,20 +46,20 @@ func (n *Net) watchConns(ctx context.Context) {
 			if stopped {
 				c.resetSilence(now)
 			}
-			if !c.dialled && c.way != Direct {
-				n.sought.Store(now)
+			if !c.dialled && c.kind != Direct {
+				n.soughtAt.Store(now)
 			}
 			if err := c.checkTimeouts(now); err != nil {
-				n.o.Log.Info("link given up", "peer", c.peer.Short(), "bulk", c.bulk, "err", err)
+				n.opts.Log.Info("link given up", "peer", c.peer.Short(), "bulk", c.bulk, "err", err)
 				c.close(err)
 				lost = true
-			} else if c.dialled && (all || c.isPingDue(now, links)) {
+			} else if c.dialled && (pingAll || c.isPingDue(now, links)) {
 				c.ping()
 			}
 		}
 
 		if n.maybeUndialable(now) {
-			for _, id := range n.o.Members() {
+			for _, id := range n.opts.Members() {
 				if id != n.self {
 					n.link(id).control.peek()
 				}
@@ -70,11 +70,11 @@ func (n *Net) watchConns(ctx context.Context) {
 
 // maybeUndialable reports whether some members may be unable to dial this peer: none has done so yet, or one has lately
 // used a connection that came by another way.
-func (n *Net) maybeUndialable(now int64) bool { return !n.found.Load() || n.wasUndialable(now) }
+func (n *Net) maybeUndialable(now int64) bool { return !n.wasDialled.Load() || n.wasUndialable(now) }
 
 func (n *Net) wasUndialable(now int64) bool {
-	sought := n.sought.Load()
-	return sought != 0 && time.Duration(now-sought) < soughtFor
+	sought := n.soughtAt.Load()
+	return sought != 0 && time.Duration(now-sought) < soughtWindow
 }
 
 // IsUndialable reports whether some member could not dial this peer in the last minute.
@@ -92,11 +92,13 @@ func (n *Net) IsSilent(id cluster.PeerID) bool {
 	p := &l.control
 	p.mu.Lock()
 	c := p.conn
-	fails := p.fails
+	fails := p.failures
 	now := n.clock()
-	slow := p.dial != nil && time.Duration(now-p.began) > latency.ScaleTimeout(n.o.Quiet, n.effectiveDelay(l.delay()))
+	slow := p.dialDone != nil &&
+		time.Duration(now-p.dialStartedAt) > latency.ScaleTimeout(n.opts.Quiet, n.effectiveDelay(l.delay()))
 	p.mu.Unlock()
-	stopped := time.Duration(now-n.looked.Load()) > n.o.Quiet/2+n.o.Ping // this process was stopped, not the peer
+	// This process was stopped, not the peer.
+	stopped := time.Duration(now-n.checkedAt.Load()) > n.opts.Quiet/2+n.opts.Ping
 
 	if c == nil || c.ctx.Err() != nil {
 		p.peek() // dial again, or the peer would count as silent until the next call
@@ -110,27 +112,27 @@ func (n *Net) IsSilent(id cluster.PeerID) bool {
 
 // isPingOverdue reports whether the other side of a connection has not answered a ping for longer than Options.Quiet.
 func (n *Net) isPingOverdue(c *conn) bool {
-	pinged := c.pinged.Load()
-	return pinged != 0 && time.Duration(n.clock()-max(pinged, c.lastAlive())) > c.scaleTimeout(n.o.Quiet)
+	pinged := c.pingedAt.Load()
+	return pinged != 0 && time.Duration(n.clock()-max(pinged, c.lastAlive())) > c.scaleTimeout(n.opts.Quiet)
 }
 
 // lastAlive returns the time of the last sign that the other side is there. On a full link a ping may be lost again and
 // again. So bytes on the bulk connections count too, but only for FrameTime, because this connection alone may be dead.
 func (c *conn) lastAlive() int64 {
-	own := max(c.wire.heard.Load(), c.progress.Load())
+	own := max(c.wire.receivedAt.Load(), c.progressAt.Load())
 	if !c.dialled || !c.link.isLoaded() {
 		return own
 	}
-	return max(own, min(c.wire.tally.moved.Load(), own+int64(c.net.o.FrameTime)))
+	return max(own, min(c.wire.counters.moved.Load(), own+int64(c.net.opts.FrameTime)))
 }
 
 // ping sends a ping unless the last one is still unanswered.
 func (c *conn) ping() {
 	now := c.net.clock()
-	if !c.pinged.CompareAndSwap(0, now) {
+	if !c.pingedAt.CompareAndSwap(0, now) {
 		return
 	}
-	c.lastSent.Store(now)
+	c.lastPingAt.Store(now)
 	c.pings.Add(1)
 	if o, err := c.net.encode(wire.Header{Type: wire.Request, Kind: kindPing}, nil); err == nil {
 		c.trySend(o) // a ping that does not fit into the queue counts as unanswered
@@ -139,12 +141,12 @@ func (c *conn) ping() {
 
 // resetSilence restarts the times that judge checks. The time of the ping stays, because its answer measures the delay.
 func (c *conn) resetSilence(now int64) {
-	for _, t := range []*atomic.Int64{&c.reading, &c.writing} {
+	for _, t := range []*atomic.Int64{&c.readingSince, &c.writingSince} {
 		if old := t.Load(); old != 0 {
 			t.CompareAndSwap(old, now)
 		}
 	}
-	c.wire.heard.Store(now)
+	c.wire.receivedAt.Store(now)
 }
 
 // errSilent is the cause for closing a link whose other side does not answer.
@@ -162,36 +164,36 @@ func (c *conn) checkTimeouts(now int64) error {
 	}
 
 	// A large frame may take long on a thin link. It is late only if none of its bytes move.
-	moving := func(began, last int64) time.Duration {
+	stalledFor := func(began, last int64) time.Duration {
 		if began == 0 {
 			return 0
 		}
 		return since(max(began, last))
 	}
 
-	o := &c.net.o
-	heard := c.wire.heard.Load()
-	frameTime := c.scaleTimeout(o.FrameTime)
+	opts := &c.net.opts
+	receivedAt := c.wire.receivedAt.Load()
+	frameTime := c.scaleTimeout(opts.FrameTime)
 	switch {
-	case moving(c.reading.Load(), heard) > frameTime:
+	case stalledFor(c.readingSince.Load(), receivedAt) > frameTime:
 		return fault.New("link", fault.Timeout, "a frame did not arrive in time")
-	case moving(c.writing.Load(), max(c.progress.Load(), c.moved.Load())) > frameTime:
+	case stalledFor(c.writingSince.Load(), max(c.progressAt.Load(), c.movedAt.Load())) > frameTime:
 		return fault.New("link", fault.Timeout, "a frame did not leave in time")
-	case !c.dialled && since(max(heard, c.progress.Load())) > c.scaleTimeout(o.Idle):
+	case !c.dialled && since(max(receivedAt, c.progressAt.Load())) > c.scaleTimeout(opts.Idle):
 		return fault.New("link", fault.Timeout, "idle")
 	}
 
-	if pinged := c.pinged.Load(); c.dialled && pinged != 0 {
+	if pinged := c.pingedAt.Load(); c.dialled && pinged != 0 {
 		// The last ping counts, too. Otherwise a link that has just become slow would be closed after each measurement.
-		last := time.Duration(c.lastPing.Load())
-		limit := max(c.scaleTimeout(o.Silence), latency.ScaleTimeout(o.Silence, last))
+		last := time.Duration(c.lastPingRTT.Load())
+		limit := max(c.scaleTimeout(opts.Silence), latency.ScaleTimeout(opts.Silence, last))
 		if c.link.isLoaded() {
-			limit = max(limit, latency.ScaleTimeout(o.Silence, congestedDelay))
+			limit = max(limit, latency.ScaleTimeout(opts.Silence, congestedDelay))
 		}
 		if c.bulk {
 			limit = frameTime
 		} else if last == 0 { // otherwise the delay of a very slow link could never be measured
-			limit = max(limit, o.Handshake)
+			limit = max(limit, opts.Handshake)
 		}
 		if since(max(pinged, c.lastAlive())) > limit {
 			return errSilent

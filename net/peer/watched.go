@@ -16,10 +16,10 @@ import (
 // bytes that the system does not accept at once, at most one record or one spilled frame, for drain.
 type monitoredConn struct {
 	net.Conn
-	net   *Net
-	raw   syscall.RawConn // nil: writing without waiting is not possible
-	heard atomic.Int64    // when bytes last arrived; clock
-	hurry atomic.Bool     // write without waiting
+	net         *Net
+	raw         syscall.RawConn // nil: writing without waiting is not possible
+	receivedAt  atomic.Int64    // when bytes last arrived; clock
+	nonblocking atomic.Bool     // write without waiting
 
 	received atomic.Uint64 // bytes
 
@@ -27,12 +27,12 @@ type monitoredConn struct {
 	spill   atomic.Bool // see spillUntil
 
 	// Set after the handshake, before others read or write.
-	tally   *peerCounters
-	relayed bool
-	fetched *atomic.Uint64 // link.fetched, if this is a dialled bulk connection
+	counters *peerCounters
+	relayed  bool
+	fetched  *atomic.Uint64 // link.fetched, if this is a dialled bulk connection
 
-	mu   sync.Mutex // held while writing
-	rest []byte
+	mu     sync.Mutex // held while writing
+	unsent []byte
 }
 
 func (n *Net) newMonitoredConn(raw net.Conn) *monitoredConn {
@@ -40,7 +40,7 @@ func (n *Net) newMonitoredConn(raw net.Conn) *monitoredConn {
 	if s, ok := raw.(syscall.Conn); ok && canWriteNow {
 		w.raw, _ = s.SyscallConn()
 	}
-	w.heard.Store(n.clock())
+	w.receivedAt.Store(n.clock())
 	return w
 }
 
@@ -52,7 +52,7 @@ func (c *monitoredConn) Read(p []byte) (n int, err error) {
 		n, err = c.Conn.Read(p)
 	}
 	if n > 0 {
-		c.heard.Store(c.net.clock())
+		c.receivedAt.Store(c.net.clock())
 		c.received.Add(uint64(n))
 		c.countBytes(n, true)
 		if c.fetched != nil {
@@ -65,16 +65,16 @@ func (c *monitoredConn) Read(p []byte) (n int, err error) {
 
 // countBytes counts bytes for the other peer's figures.
 func (c *monitoredConn) countBytes(n int, received bool) {
-	if c.tally == nil { // the handshake has no owner yet
+	if c.counters == nil { // the handshake has no owner yet
 		return
 	}
 	if received {
-		c.tally.received.Add(uint64(n))
+		c.counters.received.Add(uint64(n))
 	} else {
-		c.tally.sent.Add(uint64(n))
+		c.counters.sent.Add(uint64(n))
 	}
 	if c.relayed {
-		c.tally.relayed.Add(uint64(n))
+		c.counters.relayed.Add(uint64(n))
 	}
 }
 
@@ -84,15 +84,15 @@ func (c *monitoredConn) Write(p []byte) (int, error) {
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.hurry.Load() {
+	if c.nonblocking.Load() {
 		n := 0
-		if len(c.rest) == 0 {
+		if len(c.unsent) == 0 {
 			var err error
 			if n, err = writeNow(c.raw, p); err != nil {
 				return n, err
 			}
 		}
-		c.rest = append(c.rest, p[n:]...)
+		c.unsent = append(c.unsent, p[n:]...)
 		return len(p), nil
 	}
 
@@ -102,7 +102,7 @@ func (c *monitoredConn) Write(p []byte) (int, error) {
 		n, err = c.Conn.Write(p)
 	}
 	if c.spill.Load() && errors.Is(err, os.ErrDeadlineExceeded) {
-		c.rest = append(c.rest, p[n:]...)
+		c.unsent = append(c.unsent, p[n:]...)
 		return len(p), nil
 	}
 	return n, err
@@ -123,11 +123,11 @@ func (c *monitoredConn) spillUntil(done <-chan struct{}) {
 func (c *monitoredConn) endSpill() bool {
 	c.spillMu.Lock()
 	defer c.spillMu.Unlock()
-	was := c.spill.Swap(false)
-	if was {
+	spilled := c.spill.Swap(false)
+	if spilled {
 		_ = c.SetWriteDeadline(time.Time{})
 	}
-	return was
+	return spilled
 }
 
 // canWriteNow reports whether now may be called.
@@ -135,12 +135,12 @@ func (c *monitoredConn) canWriteNow() bool { return c.raw != nil }
 
 // withoutBlocking runs write, during which Write never waits. It reports whether bytes are left for drain.
 func (c *monitoredConn) withoutBlocking(write func() error) (left bool, err error) {
-	c.hurry.Store(true)
+	c.nonblocking.Store(true)
 	err = write()
-	c.hurry.Store(false)
+	c.nonblocking.Store(false)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return len(c.rest) > 0, err
+	return len(c.unsent) > 0, err
 }
 
 // drain writes the bytes that now has left.
@@ -151,14 +151,14 @@ func (c *monitoredConn) drain() error {
 }
 
 func (c *monitoredConn) drainLocked() error {
-	rest := c.rest
-	c.rest = nil
-	if len(rest) == 0 {
+	unsent := c.unsent
+	c.unsent = nil
+	if len(unsent) == 0 {
 		return nil
 	}
-	n, err := c.Conn.Write(rest)
+	n, err := c.Conn.Write(unsent)
 	if err != nil {
-		c.rest = rest[n:]
+		c.unsent = unsent[n:]
 	}
 	return err
 }

@@ -38,11 +38,11 @@ func (k ConnKind) String() string {
 
 // Head starts of the better ways. A way that has failed no longer holds up the next one.
 const (
-	backAfter  = 150 * time.Millisecond // ask the other peer to dial
-	relayAfter = 400 * time.Millisecond // look for a relay
-	relayKnown = 50 * time.Millisecond  // the same, if a relay was the last way
-	relayAgain = time.Second            // after a vain search, while a better way is still open
-	answerTime = 2 * time.Second        // for the handshake at an address that accepts connections
+	dialBackDelay   = 150 * time.Millisecond // ask the other peer to dial
+	relayDelay      = 400 * time.Millisecond // look for a relay
+	knownRelayDelay = 50 * time.Millisecond  // the same, if a relay was the last way
+	relayRetryDelay = time.Second            // after a vain search, while a better way is still open
+	answerTimeout   = 2 * time.Second        // for the handshake at an address that accepts connections
 )
 
 // connKindCache remembers by which way each peer was reached last. Safe for concurrent use.
@@ -69,10 +69,10 @@ func (c *connKindCache) lastKind(id cluster.PeerID) ConnKind {
 
 // openedConn is a connection after the client's handshake.
 type openedConn struct {
-	tls  *tls.Conn
-	wire *monitoredConn
-	way  ConnKind
-	by   cluster.PeerID // the relay
+	tls   *tls.Conn
+	wire  *monitoredConn
+	kind  ConnKind
+	relay cluster.PeerID // the relay
 }
 
 // raw returns the TCP connection.
@@ -80,14 +80,14 @@ func (c openedConn) raw() net.Conn { return c.wire.Conn }
 
 // dialAttempt is one attempt to open a connection to a peer by every way.
 type dialAttempt struct {
-	net    *Net
-	to     cluster.PeerID
-	best   ConnKind // no better way is tried
-	worst  ConnKind // no worse way is tried
-	config *tls.Config
-	found  chan struct{} // an address of the peer accepts connections
-	ended  chan dialResult
-	trying sync.WaitGroup
+	net      *Net
+	to       cluster.PeerID
+	best     ConnKind // no better way is tried
+	worst    ConnKind // no worse way is tried
+	config   *tls.Config
+	accepted chan struct{} // an address of the peer accepts connections
+	results  chan dialResult
+	wg       sync.WaitGroup
 
 	running [Relayed + 1]bool
 	errs    [Relayed + 1]error
@@ -101,37 +101,37 @@ type dialResult struct {
 
 // openConn opens a connection to a peer for one protocol, by the first of the ways from best to worst that leads there.
 func (n *Net) openConn(ctx context.Context, to cluster.PeerID, proto string, best, worst ConnKind) (openedConn, error) {
-	o := &dialAttempt{net: n, to: to, best: best, worst: worst, found: make(chan struct{}, 1),
-		ended: make(chan dialResult)}
-	o.config = firstHandshakeOnly(n.clientTLS(protoForEpoch(proto, n.o.Epoch), to))
-	defer o.trying.Wait()
+	o := &dialAttempt{net: n, to: to, best: best, worst: worst, accepted: make(chan struct{}, 1),
+		results: make(chan dialResult)}
+	o.config = firstHandshakeOnly(n.clientTLS(protoForEpoch(proto, n.opts.Epoch), to))
+	defer o.wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	l, err := o.run(ctx)
 	if err == nil {
-		n.paths.record(to, l.way)
+		n.paths.record(to, l.kind)
 	}
 	return l, err
 }
 
 func (a *dialAttempt) run(ctx context.Context) (openedConn, error) {
 	last := a.net.paths.lastKind(a.to)
-	afar := last > Direct
-	ask := backAfter
-	search := relayAfter
-	if afar {
-		ask = 0
+	wasIndirect := last > Direct
+	dialBackWait := dialBackDelay
+	relayWait := relayDelay
+	if wasIndirect {
+		dialBackWait = 0
 	}
 	if last == Relayed {
-		search = relayKnown
+		relayWait = knownRelayDelay
 	}
 
-	back := time.NewTimer(ask)
-	relay := time.NewTimer(search)
+	back := time.NewTimer(dialBackWait)
+	relay := time.NewTimer(relayWait)
 	defer back.Stop()
 	defer relay.Stop()
 
-	called := a.net.inboundSignal()
+	inbound := a.net.inboundSignal()
 	a.start(ctx, a.best)
 	for {
 		select {
@@ -140,13 +140,13 @@ func (a *dialAttempt) run(ctx context.Context) (openedConn, error) {
 				a.errs[Direct] = fault.WrapKind("no answer", fault.Timeout, ctx.Err())
 			}
 			return openedConn{}, a.bestError()
-		case <-a.found:
-			if !afar { // one of the two machines is busy: the other ways would not be faster
-				back.Reset(answerTime)
-				relay.Reset(answerTime)
+		case <-a.accepted:
+			if !wasIndirect { // one of the two machines is busy: the other ways would not be faster
+				back.Reset(answerTimeout)
+				relay.Reset(answerTimeout)
 			}
-		case <-called:
-			called = a.net.inboundSignal()
+		case <-inbound:
+			inbound = a.net.inboundSignal()
 			if a.net.inboundControl(a.to) != nil {
 				a.start(ctx, Inbound)
 			}
@@ -154,17 +154,17 @@ func (a *dialAttempt) run(ctx context.Context) (openedConn, error) {
 			a.start(ctx, Inbound)
 		case <-relay.C:
 			a.start(ctx, Relayed)
-		case e := <-a.ended:
+		case e := <-a.results:
 			if e.err == nil {
 				return e.openedConn, nil
 			}
-			a.running[e.way] = false
-			a.errs[e.way] = e.err
+			a.running[e.kind] = false
+			a.errs[e.kind] = e.err
 			if !a.startNext(ctx) && a.best != Relayed { // with only this way, a relay is known to exist: search again
 				return openedConn{}, a.bestError()
 			}
-			if e.way == Relayed {
-				relay.Reset(relayAgain)
+			if e.kind == Relayed {
+				relay.Reset(relayRetryDelay)
 			}
 		}
 	}
@@ -190,11 +190,11 @@ func (a *dialAttempt) start(ctx context.Context, w ConnKind) {
 		return
 	}
 	a.running[w] = true
-	a.trying.Go(func() {
+	a.wg.Go(func() {
 		l, err := a.dialBy(ctx, w)
-		l.way = w
+		l.kind = w
 		select {
-		case a.ended <- dialResult{l, err}:
+		case a.results <- dialResult{l, err}:
 		case <-ctx.Done():
 			if err == nil {
 				l.raw().Close()
@@ -207,12 +207,12 @@ func (a *dialAttempt) dialBy(ctx context.Context, w ConnKind) (l openedConn, err
 	var raw net.Conn
 	switch w {
 	case Direct:
-		l.tls, l.wire, err = a.net.dial(ctx, a.net.addrs(a.to), a.config, a.to, a.found)
+		l.tls, l.wire, err = a.net.dial(ctx, a.net.addrs(a.to), a.config, a.to, a.accepted)
 		return l, err
 	case Inbound:
 		raw, err = a.net.requestDialBack(ctx, a.to)
 	case Relayed:
-		raw, l.by, err = a.net.dialViaRelay(ctx, a.to)
+		raw, l.relay, err = a.net.dialViaRelay(ctx, a.to)
 	}
 	if err != nil {
 		return l, err
@@ -236,7 +236,7 @@ func firstHandshakeOnly(c *tls.Config) *tls.Config {
 			return err
 		}
 		if !proved.CompareAndSwap(false, true) {
-			return errLost
+			return errLostRace
 		}
 		return nil
 	}

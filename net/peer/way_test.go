@@ -18,16 +18,16 @@ import (
 // closedOff returns options for newGroup with which peer i can dial peer k only if open says so. Each peer still finds
 // out by itself that others cannot dial it.
 func closedOff(all *[]*Net, open func(from, to int) bool) func(int, *Options) {
-	return func(i int, o *Options) {
-		addrs := o.Addrs
-		o.Ping = 10 * time.Millisecond
-		o.Addrs = func(id cluster.PeerID) []string {
+	return func(i int, opts *Options) {
+		addrs := opts.Addrs
+		opts.Ping = 10 * time.Millisecond
+		opts.Addrs = func(id cluster.PeerID) []string {
 			if !open(i, slices.IndexFunc(*all, func(n *Net) bool { return n.self == id })) {
 				return nil
 			}
 			return addrs(id)
 		}
-		o.Members = func() (ids []cluster.PeerID) {
+		opts.Members = func() (ids []cluster.PeerID) {
 			for _, n := range *all {
 				ids = append(ids, n.self)
 			}
@@ -134,7 +134,7 @@ func TestNoticesKeepTheirOrderWhenTheWayChanges(t *testing.T) {
 		})
 		seen[all[0].wayTo(all[1])] = true
 		if c := all[0].link(all[1].self).control.peek(); c != nil && round%2 == 0 {
-			c.close(errBetter)
+			c.close(errUpgraded)
 		}
 	}
 	if !seen[Direct] || (!seen[Inbound] && !seen[Relayed]) {
@@ -148,9 +148,9 @@ func TestBulkConnectionsOfARelayedLinkAreRelayed(t *testing.T) {
 		var all []*Net
 		var opened atomic.Bool
 		closed := closedOff(&all, func(from, to int) bool { return to == 0 || (from == 2 && to == 1 && opened.Load()) })
-		all = newGroupInMemory(t, 3, func(i int, o *Options) {
-			closed(i, o)
-			o.Ping = 100 * time.Millisecond // the link looks for a better way only after many pings
+		all = newGroupInMemory(t, 3, func(i int, opts *Options) {
+			closed(i, opts)
+			opts.Ping = 100 * time.Millisecond // the link looks for a better way only after many pings
 		})
 		run(t, all...)
 		awaitLink(t, all[2], all[1])
@@ -159,8 +159,8 @@ func TestBulkConnectionsOfARelayedLinkAreRelayed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if control := all[2].wayTo(all[1]); control != Relayed || c.way != Relayed {
-			t.Errorf("the control connection is %v, the bulk connection %v", control, c.way)
+		if control := all[2].wayTo(all[1]); control != Relayed || c.kind != Relayed {
+			t.Errorf("the control connection is %v, the bulk connection %v", control, c.kind)
 		}
 	})
 }
@@ -235,7 +235,7 @@ func TestARelayHasLimits(t *testing.T) {
 		tr.register(a, b, near)
 	}
 	begin(a, c)
-	for range relayedPair + 1 {
+	for range relayPerPairMax + 1 {
 		begin(a, b)
 		a, b = b, a
 	}
@@ -249,11 +249,11 @@ func TestARelayHasLimits(t *testing.T) {
 
 	now := time.Unix(0, 0)
 	var p ratePacer
-	if d := p.delayFor(relayedJump, now); d != 0 {
+	if d := p.delayFor(relayBurst, now); d != 0 {
 		t.Errorf("a first megabyte waits for %v", d)
 	}
 	for range 10 {
-		now = now.Add(p.delayFor(relayedRate/10, now))
+		now = now.Add(p.delayFor(relayRate/10, now))
 	}
 	if d := now.Sub(time.Unix(0, 0)); d < 990*time.Millisecond || d > 1010*time.Millisecond {
 		t.Errorf("the bytes of a second take %v", d)

@@ -24,9 +24,9 @@ type outgoingFrame struct {
 
 // States of an outgoing frame. The side that changes the state from queued owns the payload.
 const (
-	queued    int32 = iota
-	taken           // by the writer
-	abandoned       // by the caller
+	frameQueued    int32 = iota
+	frameTaken           // by the writer
+	frameAbandoned       // by the caller
 )
 
 // encode makes a frame, or returns fault.TooBig.
@@ -40,7 +40,7 @@ func (n *Net) encodeAfter(before *outgoingFrame, h wire.Header, m wire.Message) 
 	if o == nil {
 		o = &outgoingFrame{header: h, frame: make([]byte, 0, 192)}
 	}
-	frame, payload, err := wire.Encode(o.frame, h, m, n.o.Limits.For(h.Type, h.Kind))
+	frame, payload, err := wire.Encode(o.frame, h, m, n.opts.Limits.For(h.Type, h.Kind))
 	if err != nil {
 		return nil, err
 	}
@@ -72,7 +72,7 @@ func (c *conn) send(ctx context.Context, o *outgoingFrame) error {
 
 // enqueue passes o to the writer. It waits for room until ctx or the connection ends.
 func (c *conn) enqueue(ctx context.Context, o *outgoingFrame) error {
-	if c.room.TryAcquire(o.bytes) || c.waitForRoom(ctx, o.bytes) {
+	if c.outRoom.TryAcquire(o.bytes) || c.waitForRoom(ctx, o.bytes) {
 		select {
 		case <-c.ctx.Done():
 		default:
@@ -85,7 +85,7 @@ func (c *conn) enqueue(ctx context.Context, o *outgoingFrame) error {
 			}
 			c.waiting.Add(-1)
 		}
-		c.room.Release(o.bytes)
+		c.outRoom.Release(o.bytes)
 	}
 	if c.ctx.Err() != nil {
 		return c.brokenCallError(context.Cause(c.ctx))
@@ -98,12 +98,12 @@ func (c *conn) waitForRoom(ctx context.Context, bytes int64) bool {
 	defer cancel()
 	stop := context.AfterFunc(c.ctx, cancel)
 	defer stop()
-	return c.room.Acquire(ctx, bytes) == nil
+	return c.outRoom.Acquire(ctx, bytes) == nil
 }
 
 // tryEnqueue is enqueue without waiting. It reports whether there was room.
 func (c *conn) tryEnqueue(o *outgoingFrame) bool {
-	if c.ctx.Err() != nil || !c.room.TryAcquire(o.bytes) {
+	if c.ctx.Err() != nil || !c.outRoom.TryAcquire(o.bytes) {
 		return false
 	}
 	c.waiting.Add(1)
@@ -112,7 +112,7 @@ func (c *conn) tryEnqueue(o *outgoingFrame) bool {
 		return true
 	default:
 		c.waiting.Add(-1)
-		c.room.Release(o.bytes)
+		c.outRoom.Release(o.bytes)
 		return false
 	}
 }
@@ -121,10 +121,11 @@ func (c *conn) tryEnqueue(o *outgoingFrame) bool {
 // goroutine costs more than the write. It never waits: the writer sends the bytes that the system does not accept at
 // once.
 func (c *conn) trySend(o *outgoingFrame) bool {
-	if o.bytes > promptMax || len(o.payload) > 0 || !c.wire.canWriteNow() || c.waiting.Load() > 0 || !c.turn.TryLock() {
+	if o.bytes > promptMax || len(o.payload) > 0 || !c.wire.canWriteNow() || c.waiting.Load() > 0 ||
+		!c.writeMu.TryLock() {
 		return c.tryEnqueue(o)
 	}
-	defer c.turn.Unlock()
+	defer c.writeMu.Unlock()
 	if c.waiting.Load() > 0 || c.ctx.Err() != nil {
 		return c.tryEnqueue(o)
 	}
@@ -146,7 +147,7 @@ func (c *conn) trySend(o *outgoingFrame) bool {
 // reclaimPayload returns once o's payload is no longer read. If the writer is sending the payload, reclaim waits for
 // reclaimTime, and then makes it write the rest into memory. The connection stays, because other calls need it.
 func (c *conn) reclaimPayload(o *outgoingFrame) {
-	if o.done == nil || o.state.CompareAndSwap(queued, abandoned) {
+	if o.done == nil || o.state.CompareAndSwap(frameQueued, frameAbandoned) {
 		return
 	}
 	timer := time.NewTimer(reclaimTime)
@@ -186,7 +187,7 @@ func (c *conn) writeLoop(w *bufio.Writer) error {
 		if err := c.wire.drain(); err != nil {
 			return err
 		}
-		c.writing.Store(0)
+		c.writingSince.Store(0)
 		c.waiting.Add(-held)
 		held = 0
 		return nil
@@ -206,7 +207,7 @@ func (c *conn) writeLoop(w *bufio.Writer) error {
 				if err := flush(); err != nil {
 					return err
 				}
-				c.turn.Unlock()
+				c.writeMu.Unlock()
 			}
 			select {
 			case o = <-c.out:
@@ -217,14 +218,14 @@ func (c *conn) writeLoop(w *bufio.Writer) error {
 
 		held++
 		if held == 1 {
-			c.turn.Lock() // until these frames are sent, so that no other frame overtakes them
+			c.writeMu.Lock() // until these frames are sent, so that no other frame overtakes them
 		}
-		if !o.state.CompareAndSwap(queued, taken) {
-			c.room.Release(o.bytes)
+		if !o.state.CompareAndSwap(frameQueued, frameTaken) {
+			c.outRoom.Release(o.bytes)
 			continue
 		}
 
-		c.writing.Store(c.net.clock())
+		c.writingSince.Store(c.net.clock())
 		err := c.writeFrame(w, o)
 		c.releaseFrame(o)
 		if err == nil && o.done != nil && c.wire.endSpill() {
@@ -251,11 +252,11 @@ func (c *conn) writeFrame(w *bufio.Writer, o *outgoingFrame) error {
 		if err := w.Flush(); err != nil {
 			return err
 		}
-		for some := range slices.Chunk(p, stepBytes) {
-			if _, err := c.tls.Write(some); err != nil {
+		for chunk := range slices.Chunk(p, stepBytes) {
+			if _, err := c.tls.Write(chunk); err != nil {
 				return err
 			}
-			c.progress.Store(c.net.clock())
+			c.progressAt.Store(c.net.clock())
 		}
 	}
 	return nil
@@ -263,7 +264,7 @@ func (c *conn) writeFrame(w *bufio.Writer, o *outgoingFrame) error {
 
 // releaseFrame releases o's room and payload.
 func (c *conn) releaseFrame(o *outgoingFrame) {
-	c.room.Release(o.bytes)
+	c.outRoom.Release(o.bytes)
 	if o.done != nil {
 		close(o.done)
 	}

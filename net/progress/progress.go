@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	longest   = 24 * time.Hour // by which progress can extend a time limit
-	pollEvery = 200 * time.Millisecond
+	extensionMax = 24 * time.Hour // by which progress can extend a time limit
+	pollInterval = 200 * time.Millisecond
 )
 
 type observerKey struct{}
@@ -49,14 +49,14 @@ func Follow(ctx context.Context, counter func() uint64) (stop func()) {
 	}
 	var last uint64
 	var known bool
-	return Repeat(pollEvery, func() time.Duration {
+	return Repeat(pollInterval, func() time.Duration {
 		now := counter()
 		if known && now != last {
 			Report(ctx)
 		}
 		last = now
 		known = true
-		return pollEvery
+		return pollInterval
 	})
 }
 
@@ -87,41 +87,41 @@ func Repeat(first time.Duration, check func() time.Duration) (stop func()) {
 }
 
 // WithIdleTimeout is context.WithTimeout, but each report starts the time again. The context's Deadline is a day later.
-func WithIdleTimeout(ctx context.Context, patience time.Duration) (context.Context, context.CancelFunc) {
+func WithIdleTimeout(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
 	began := time.Now()
-	life, end := context.WithCancelCause(ctx)
-	p := &idleTimeoutContext{life: life, deadline: began.Add(patience).Add(longest)}
-	p.observedContext = observedContext{ctx, func() { p.moved.Store(int64(min(time.Since(began), longest))) }}
+	inner, cancel := context.WithCancelCause(ctx)
+	p := &idleTimeoutContext{inner: inner, deadline: began.Add(timeout).Add(extensionMax)}
+	p.observedContext = observedContext{ctx, func() { p.lastReport.Store(int64(min(time.Since(began), extensionMax))) }}
 	if d, ok := ctx.Deadline(); ok && d.Before(p.deadline) {
 		p.deadline = d
 	}
 
-	stop := Repeat(patience, func() time.Duration {
-		left := patience - (time.Since(began) - time.Duration(p.moved.Load()))
+	stop := Repeat(timeout, func() time.Duration {
+		left := timeout - (time.Since(began) - time.Duration(p.lastReport.Load()))
 		if left <= 0 {
-			end(context.DeadlineExceeded)
+			cancel(context.DeadlineExceeded)
 		}
 		return left
 	})
-	return p, func() { stop(); end(nil) }
+	return p, func() { stop(); cancel(nil) }
 }
 
 // idleTimeoutContext is the context of WithIdleTimeout. Value hides life, because derived contexts would attach
 // themselves to it, and end with context.Canceled. They use AfterFunc and Err instead.
 type idleTimeoutContext struct {
 	observedContext
-	life     context.Context
-	deadline time.Time
-	moved    atomic.Int64 // time from the start to the last report
+	inner      context.Context
+	deadline   time.Time
+	lastReport atomic.Int64 // time from the start to the last report
 }
 
 func (c *idleTimeoutContext) Deadline() (time.Time, bool)     { return c.deadline, true }
-func (c *idleTimeoutContext) Done() <-chan struct{}           { return c.life.Done() }
-func (c *idleTimeoutContext) AfterFunc(fn func()) func() bool { return context.AfterFunc(c.life, fn) }
+func (c *idleTimeoutContext) Done() <-chan struct{}           { return c.inner.Done() }
+func (c *idleTimeoutContext) AfterFunc(fn func()) func() bool { return context.AfterFunc(c.inner, fn) }
 
 func (c *idleTimeoutContext) Err() error {
-	err := c.life.Err()
-	if err != nil && context.Cause(c.life) == context.DeadlineExceeded {
+	err := c.inner.Err()
+	if err != nil && context.Cause(c.inner) == context.DeadlineExceeded {
 		return context.DeadlineExceeded
 	}
 	return err

@@ -17,17 +17,17 @@ import (
 const op = "call"
 
 const (
-	noticesMax  = 4096            // waiting at one port from one sender; further ones are lost
-	callDefault = 5 * time.Second // deadline of a call whose context has none
+	noticesMax         = 4096            // waiting at one port from one sender; further ones are lost
+	defaultCallTimeout = 5 * time.Second // deadline of a call whose context has none
 )
 
 // RealTimeNet is a network in real time. Safe for concurrent use.
 type RealTimeNet struct {
-	mu      sync.Mutex
-	ports   map[cluster.PeerID]*Endpoint
-	links   linkFaults
-	weather LinkConditions
-	rng     *rand.Rand
+	mu         sync.Mutex
+	ports      map[cluster.PeerID]*Endpoint
+	links      linkFaults
+	conditions LinkConditions
+	rng        *rand.Rand
 }
 
 // NewRealTimeNet returns a network without peers, delays or losses. The seed draws delays and losses.
@@ -39,7 +39,7 @@ func NewRealTimeNet(seed uint64) *RealTimeNet {
 // Port returns a new transport for the peer. It replaces an earlier port of the same peer, which receives no more
 // messages.
 func (n *RealTimeNet) Port(id cluster.PeerID) *Endpoint {
-	p := &Endpoint{loop: n, id: id, inbox: map[cluster.PeerID]chan queuedNotice{}, begun: make(chan struct{})}
+	p := &Endpoint{net: n, id: id, inbox: map[cluster.PeerID]chan queuedNotice{}, started: make(chan struct{})}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.ports[id] = p
@@ -50,7 +50,7 @@ func (n *RealTimeNet) Port(id cluster.PeerID) *Endpoint {
 func (n *RealTimeNet) SetConditions(w LinkConditions) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.weather = w
+	n.conditions = w
 }
 
 // Cut drops every message from one peer to another, until Heal.
@@ -75,22 +75,22 @@ func (n *RealTimeNet) Heal() {
 }
 
 // route decides whether a message arrives, where, and after which delay.
-func (n *RealTimeNet) route(from, to cluster.PeerID) (at *Endpoint, delay time.Duration, ok bool) {
+func (n *RealTimeNet) route(from, to cluster.PeerID) (dst *Endpoint, delay time.Duration, ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	at = n.ports[to]
-	if at == nil || !n.links.isOpen(from, to) || (n.weather.Loss > 0 && n.rng.Float64() < n.weather.Loss) {
+	dst = n.ports[to]
+	if dst == nil || !n.links.isOpen(from, to) || (n.conditions.Loss > 0 && n.rng.Float64() < n.conditions.Loss) {
 		return nil, 0, false
 	}
-	return at, n.weather.delay(n.rng), true
+	return dst, n.conditions.delay(n.rng), true
 }
 
 // Endpoint is one peer's transport on a RealTimeNet.
 type Endpoint struct {
-	loop   *RealTimeNet
-	id     cluster.PeerID
-	served []handlerRoute // fixed once Run has started
-	begun  chan struct{}
+	net     *RealTimeNet
+	id      cluster.PeerID
+	served  []handlerRoute // fixed once Run has started
+	started chan struct{}
 
 	mu    sync.Mutex
 	ctx   context.Context // nil unless running
@@ -118,9 +118,9 @@ func (e *Endpoint) Serve(lo, hi wire.Kind, h peer.Handler) {
 
 // RTT implements peer.Transport. It returns twice the mean delay.
 func (e *Endpoint) RTT(cluster.PeerID) time.Duration {
-	e.loop.mu.Lock()
-	defer e.loop.mu.Unlock()
-	return e.loop.weather.Min + e.loop.weather.Max
+	e.net.mu.Lock()
+	defer e.net.mu.Unlock()
+	return e.net.conditions.Min + e.net.conditions.Max
 }
 
 // Run implements peer.Transport. Notices that arrive before Run, and all messages after the end of ctx, are lost.
@@ -128,7 +128,7 @@ func (e *Endpoint) Run(ctx context.Context) error {
 	e.mu.Lock()
 	e.ctx = ctx
 	e.mu.Unlock()
-	close(e.begun)
+	close(e.started)
 	<-ctx.Done()
 	e.mu.Lock()
 	e.ctx = nil
@@ -155,7 +155,7 @@ func (e *Endpoint) spawn(fn func(context.Context)) bool {
 
 func (e *Endpoint) awaitRun(ctx context.Context) bool {
 	select {
-	case <-e.begun:
+	case <-e.started:
 		return true
 	case <-ctx.Done():
 		return false
@@ -189,7 +189,7 @@ func (e *Endpoint) Send(to cluster.PeerID, ms ...wire.Message) {
 }
 
 func (e *Endpoint) send(to cluster.PeerID, m wire.Message) {
-	at, delay, ok := e.loop.route(e.id, to)
+	dst, delay, ok := e.net.route(e.id, to)
 	if !ok || e.runContext() == nil {
 		return
 	}
@@ -197,7 +197,7 @@ func (e *Endpoint) send(to cluster.PeerID, m wire.Message) {
 	if checkSize(m.Kind(), body) != nil {
 		return
 	}
-	queue := at.queueFrom(e.id)
+	queue := dst.queueFrom(e.id)
 	if queue == nil {
 		return
 	}
@@ -255,7 +255,7 @@ type callResult struct {
 func (e *Endpoint) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Message) error {
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, callDefault)
+		ctx, cancel = context.WithTimeout(ctx, defaultCallTimeout)
 		defer cancel()
 	}
 	if !e.awaitRun(ctx) {
@@ -264,11 +264,11 @@ func (e *Endpoint) Call(ctx context.Context, to cluster.PeerID, req, reply wire.
 
 	calling, cancel := context.WithCancel(ctx)
 	defer cancel()
-	own := e.runContext()
-	if own == nil {
+	runCtx := e.runContext()
+	if runCtx == nil {
 		return unreachableError(to)
 	}
-	defer context.AfterFunc(own, cancel)()
+	defer context.AfterFunc(runCtx, cancel)()
 
 	a := e.roundTrip(calling, to, req)
 	switch {
@@ -288,8 +288,8 @@ func (e *Endpoint) Call(ctx context.Context, to cluster.PeerID, req, reply wire.
 
 // roundTrip delivers a request and returns the answer.
 func (e *Endpoint) roundTrip(ctx context.Context, to cluster.PeerID, req wire.Message) callResult {
-	at, delay, ok := e.loop.route(e.id, to)
-	if !ok || !at.awaitRun(ctx) {
+	dst, delay, ok := e.net.route(e.id, to)
+	if !ok || !dst.awaitRun(ctx) {
 		return callResult{err: unreachableError(to)}
 	}
 
@@ -302,12 +302,12 @@ func (e *Endpoint) roundTrip(ctx context.Context, to cluster.PeerID, req wire.Me
 	}
 
 	answers := make(chan callResult, 1)
-	ok = at.spawn(func(serving context.Context) {
+	ok = dst.spawn(func(serving context.Context) {
 		deadline, _ := ctx.Deadline()
 		handling, cancel := context.WithDeadline(serving, deadline)
 		defer cancel()
 		defer context.AfterFunc(ctx, cancel)()
-		answers <- at.serveRequest(handling, e.id, req.Kind(), body)
+		answers <- dst.serveRequest(handling, e.id, req.Kind(), body)
 	})
 	if !ok {
 		return callResult{err: unreachableError(to)}
@@ -317,7 +317,7 @@ func (e *Endpoint) roundTrip(ctx context.Context, to cluster.PeerID, req wire.Me
 	case <-ctx.Done():
 		return callResult{err: ctx.Err()}
 	case a := <-answers:
-		if _, delay, ok = e.loop.route(to, e.id); !ok || at.runContext() == nil {
+		if _, delay, ok = e.net.route(to, e.id); !ok || dst.runContext() == nil {
 			return callResult{err: unreachableError(to)}
 		}
 		clock.Sleep(ctx, delay)

@@ -20,10 +20,10 @@ type Event struct {
 // VirtualNet is a network in virtual time, for a simulator with one thread. The caller owns the clock: it passes now to
 // Send, and sets its clock to the time of each event it takes out.
 type VirtualNet struct {
-	rng     *rand.Rand
-	links   linkFaults
-	weather LinkConditions
-	events  agenda.Queue[Event]
+	rng        *rand.Rand
+	links      linkFaults
+	conditions LinkConditions
+	events     agenda.Queue[Event]
 	// arrival of the latest notice in each direction; the next one does not arrive earlier
 	last map[direction]time.Duration
 }
@@ -34,7 +34,7 @@ func NewVirtualNet(rng *rand.Rand) *VirtualNet {
 }
 
 // SetConditions sets how all links treat notices from now on.
-func (n *VirtualNet) SetConditions(w LinkConditions) { n.weather = w }
+func (n *VirtualNet) SetConditions(w LinkConditions) { n.conditions = w }
 
 // Cut drops every notice from one peer to another, including those in flight, until Heal.
 func (n *VirtualNet) Cut(from, to cluster.PeerID) { n.links.cut[direction{from, to}] = true }
@@ -53,10 +53,10 @@ func (n *VirtualNet) IsOpen(from, to cluster.PeerID) bool { return n.links.isOpe
 
 // Send starts the delivery of a notice, or drops it.
 func (n *VirtualNet) Send(now time.Duration, from, to cluster.PeerID, m wire.Message) {
-	if !n.links.isOpen(from, to) || (n.weather.Loss > 0 && n.rng.Float64() < n.weather.Loss) {
+	if !n.links.isOpen(from, to) || (n.conditions.Loss > 0 && n.rng.Float64() < n.conditions.Loss) {
 		return
 	}
-	at := max(now+n.weather.delay(n.rng), n.last[direction{from, to}])
+	at := max(now+n.conditions.delay(n.rng), n.last[direction{from, to}])
 	n.last[direction{from, to}] = at
 	n.events.Add(at, Event{at, from, to, m.Kind(), encode(m)})
 }

@@ -160,11 +160,11 @@ func OwnBytes(f *FieldCodec, v *[]byte, limit int) {
 }
 
 // List is a list of at most limit elements, each with the fields that one names. An empty list is read as nil.
-func List[T any](f *FieldCodec, v *[]T, limit int, one func(*T)) {
+func List[T any](f *FieldCodec, v *[]T, limit int, element func(*T)) {
 	if f.in == nil {
 		f.out = AppendUint(f.out, uint64(len(*v)))
 		for i := range *v {
-			one(&(*v)[i])
+			element(&(*v)[i])
 		}
 		return
 	}
@@ -172,7 +172,7 @@ func List[T any](f *FieldCodec, v *[]T, limit int, one func(*T)) {
 	for i := range f.in.Count(limit) {
 		var e T
 		*v = append(*v, e)
-		one(&(*v)[i])
+		element(&(*v)[i])
 		if f.in.err != nil {
 			return
 		}

@@ -27,7 +27,7 @@ import (
 const (
 	HeaderBytes = 32
 	version     = 1
-	sumAt       = 28
+	sumOffset   = 28
 )
 
 var magic = [2]byte{0xD5, 0xF5}
@@ -67,7 +67,7 @@ type Header struct {
 	Fields  int    // bytes
 	Payload int    // bytes
 
-	sum, part uint32 // the sum as sent, and that of the header's bytes alone
+	sum, headerSum uint32 // the sum as sent, and that of the header's bytes alone
 }
 
 // Size returns the bytes of the whole frame.
@@ -109,8 +109,8 @@ func (h Header) writeTo(b []byte) {
 	binary.BigEndian.PutUint64(b[12:], h.ID)
 	binary.BigEndian.PutUint32(b[20:], uint32(h.Fields))
 	binary.BigEndian.PutUint32(b[24:], uint32(h.Payload))
-	sum := crc32.Update(crc32.Checksum(b[:sumAt], castagnoli), castagnoli, b[HeaderBytes:])
-	binary.BigEndian.PutUint32(b[sumAt:], sum)
+	sum := crc32.Update(crc32.Checksum(b[:sumOffset], castagnoli), castagnoli, b[HeaderBytes:])
+	binary.BigEndian.PutUint32(b[sumOffset:], sum)
 }
 
 // parseHeader decodes a header and checks its lengths against limits.
@@ -123,14 +123,14 @@ func parseHeader(b *[HeaderBytes]byte, limits Limits) (Header, error) {
 	}
 
 	h := Header{
-		Type:    FrameType(b[3]),
-		Kind:    Kind(binary.BigEndian.Uint16(b[4:])),
-		Wait:    binary.BigEndian.Uint32(b[8:]),
-		ID:      binary.BigEndian.Uint64(b[12:]),
-		Fields:  int(binary.BigEndian.Uint32(b[20:])),
-		Payload: int(binary.BigEndian.Uint32(b[24:])),
-		sum:     binary.BigEndian.Uint32(b[sumAt:]),
-		part:    crc32.Checksum(b[:sumAt], castagnoli),
+		Type:      FrameType(b[3]),
+		Kind:      Kind(binary.BigEndian.Uint16(b[4:])),
+		Wait:      binary.BigEndian.Uint32(b[8:]),
+		ID:        binary.BigEndian.Uint64(b[12:]),
+		Fields:    int(binary.BigEndian.Uint32(b[20:])),
+		Payload:   int(binary.BigEndian.Uint32(b[24:])),
+		sum:       binary.BigEndian.Uint32(b[sumOffset:]),
+		headerSum: crc32.Checksum(b[:sumOffset], castagnoli),
 	}
 
 	if h.Type < Request || h.Type > Notice {
@@ -173,11 +173,11 @@ func (f *FrameReader) Body(h Header) (Body, error) {
 	if err != nil {
 		return Body{}, err
 	}
-	if crc32.Update(h.part, castagnoli, fields) != h.sum {
+	if crc32.Update(h.headerSum, castagnoli, fields) != h.sum {
 		return Body{}, fault.New("frame", fault.Corrupt, "%v of kind %v", h.Type, h.Kind)
 	}
 	payload, err := readPayload(f.r, h.Payload)
-	return Body{Fields: fields, Payload: payload, spare: true}, err
+	return Body{Fields: fields, Payload: payload, reusable: true}, err
 }
 
 // readPayload prefers memory that Reuse has given back. It is allocated already, so it needs no steps.
@@ -202,14 +202,14 @@ const (
 	stepGrowth = 4
 )
 
-// readSteps reads n bytes. whole returns the memory for the last step.
-func readSteps(r io.Reader, n int, whole func(n int) []byte) (b []byte, err error) {
+// readSteps reads n bytes. allocate returns the memory for the last step.
+func readSteps(r io.Reader, n int, allocate func(n int) []byte) (b []byte, err error) {
 	for len(b) < n {
 		var next []byte
 		if size := max(stepFirst, len(b)*stepGrowth); size+size/64 < n { // tags alone need no further step
 			next = make([]byte, size)
 		} else {
-			next = whole(n)
+			next = allocate(n)
 		}
 		if _, err := io.ReadFull(r, next[copy(next, b):]); err != nil {
 			if err == io.EOF {

@@ -18,7 +18,7 @@ func TestPayloadsReuseMemory(t *testing.T) {
 			if err != nil || !bytes.Equal(got, want) {
 				t.Fatalf("%d bytes: %d of them, %v", n, len(got), err)
 			}
-			b := Body{Payload: got, spare: true}
+			b := Body{Payload: got, reusable: true}
 			b.Reuse()
 			if b.Payload != nil {
 				t.Errorf("the memory of %d bytes was not kept for reuse", n)

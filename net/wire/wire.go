@@ -61,15 +61,15 @@ type Body struct {
 	Fields  []byte
 	Payload []byte // empty unless the message is a BulkMessage
 
-	spare bool // Payload's memory can be reused
+	reusable bool // Payload's memory can be reused
 }
 
 // Reuse lets later payloads use this one's memory. Call it only when nothing refers to the payload any more.
 func (b *Body) Reuse() {
-	if b.spare {
+	if b.reusable {
 		bufpool.Put(b.Payload)
 		b.Payload = nil
-		b.spare = false
+		b.reusable = false
 	}
 }
 

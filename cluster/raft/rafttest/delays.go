@@ -33,7 +33,7 @@ func (c *Cluster) VaryDelays() {
 		}
 		clear(r.delays)
 		if !calm && r != slow && c.Rand.IntN(4) > 0 {
-			r.SetDelay(slow.ID, c.Between(0, latency.StretchMax*latency.Usual))
+			r.SetDelay(slow.ID, c.Between(0, latency.ScaleMax*latency.Usual))
 		}
 		if !calm && c.Rand.IntN(10) == 0 {
 			r.SetDelay(c.Replicas[c.Rand.IntN(len(c.Replicas))].ID, c.Between(0, 3*latency.Usual))

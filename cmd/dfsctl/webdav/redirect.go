@@ -32,7 +32,7 @@ func (c *redirectConn) Read(p []byte) (int, error) {
 		return n, err
 	}
 
-	_ = c.SetDeadline(time.Now().Add(localrpc.AskWithin)) // fails only without deadlines
+	_ = c.SetDeadline(time.Now().Add(localrpc.RequestTimeout)) // fails only without deadlines
 	whole := io.MultiReader(bytes.NewReader(p[:n]), c.Conn)
 	r, err := http.ReadRequest(bufio.NewReader(io.LimitReader(whole, plainMax)))
 	if err != nil {

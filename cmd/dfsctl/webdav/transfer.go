@@ -52,7 +52,7 @@ func limitBody(w http.ResponseWriter, r *http.Request) *http.Request {
 		return r
 	}
 	b := &deadlineBody{ReadCloser: r.Body, control: http.NewResponseController(w)}
-	_ = b.control.SetReadDeadline(time.Now().Add(localrpc.AskWithin)) // fails only without deadlines
+	_ = b.control.SetReadDeadline(time.Now().Add(localrpc.RequestTimeout)) // fails only without deadlines
 	limited := *r
 	limited.Body = b
 	return &limited

@@ -103,8 +103,8 @@ func histogram(f latency.Stats) *admin.DurationHistogram {
 	t := &admin.DurationHistogram{Sum: f.Spent.Seconds(), Upto: map[float64]uint64{}}
 	for i, n := range f.Slots {
 		t.Count += n
-		if i < len(latency.Steps) {
-			t.Upto[latency.Steps[i].Seconds()] = t.Count
+		if i < len(latency.BucketBounds) {
+			t.Upto[latency.BucketBounds[i].Seconds()] = t.Count
 		}
 	}
 	return t

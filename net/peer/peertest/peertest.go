@@ -29,11 +29,11 @@ type Member struct {
 // TransportFactory returns n transports that can reach each other once they run. The suite calls Serve and Run on them.
 type TransportFactory func(t *testing.T, n int) []Member
 
-// patience limits every wait of the suite; no step should take that long.
-const patience = 20 * time.Second
+// waitTimeout limits every wait of the suite; no step should take that long.
+const waitTimeout = 20 * time.Second
 
 // Run runs the whole contract suite.
-func Run(t *testing.T, make TransportFactory) {
+func Run(t *testing.T, factory TransportFactory) {
 	for name, test := range map[string]func(*testing.T, TransportFactory){
 		"Call":              testCall,
 		"CallSelf":          testCallSelf,
@@ -54,15 +54,15 @@ func Run(t *testing.T, make TransportFactory) {
 		"WrongReply":        testWrongReply,
 		"PayloadIsReusable": testPayloadIsReusable,
 	} {
-		t.Run(name, func(t *testing.T) { test(t, make) })
+		t.Run(name, func(t *testing.T) { test(t, factory) })
 	}
 }
 
 // transportGroup is a set of running transports with the suite's handlers.
 type transportGroup struct {
 	*testing.T
-	all  []Member
-	stop []func() // ends one member and waits for its Run
+	members []Member
+	stop    []func() // ends one member and waits for its Run
 
 	blocked chan struct{} // gets a value when a "block" handler has started
 	ended   chan error    // gets a "block" handler's context error
@@ -73,14 +73,14 @@ type transportGroup struct {
 	arrived chan struct{}
 }
 
-func startGroup(t *testing.T, make_ TransportFactory, n int) *transportGroup {
+func startGroup(t *testing.T, factory TransportFactory, n int) *transportGroup {
 	g := &transportGroup{
-		T: t, all: make_(t, n),
+		T: t, members: factory(t, n),
 		blocked: make(chan struct{}, 1000), ended: make(chan error, 1000), release: make(chan struct{}),
 		arrived: make(chan struct{}, 1),
 	}
 
-	for _, m := range g.all {
+	for _, m := range g.members {
 		m.Serve(kindText, kindLast, g.handleText)
 		m.Serve(kindBlob, blobLast, g.handleBlob)
 		ctx, cancel := context.WithCancel(context.Background())
@@ -90,7 +90,7 @@ func startGroup(t *testing.T, make_ TransportFactory, n int) *transportGroup {
 			cancel()
 			select {
 			case <-done:
-			case <-time.After(patience):
+			case <-time.After(waitTimeout):
 				t.Error("Run did not return")
 			}
 		})
@@ -98,7 +98,7 @@ func startGroup(t *testing.T, make_ TransportFactory, n int) *transportGroup {
 		t.Cleanup(stop)
 	}
 
-	for _, m := range g.all {
+	for _, m := range g.members {
 		if m.Ready != nil {
 			m.Ready()
 		}
@@ -168,21 +168,21 @@ func (g *transportGroup) handleBlob(
 }
 
 func (g *transportGroup) ctx() context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	g.Cleanup(cancel)
 	return ctx
 }
 
 func (g *transportGroup) call(from, to int, verb string, n uint64) (TextMessage, error) {
 	var reply TextMessage
-	err := g.all[from].Call(g.ctx(), g.all[to].ID, &TextMessage{Verb: verb, N: n}, &reply)
+	err := g.members[from].Call(g.ctx(), g.members[to].ID, &TextMessage{Verb: verb, N: n}, &reply)
 	return reply, err
 }
 
 // mustCall calls to from from, which also establishes the link.
 func (g *transportGroup) mustCall(from, to int) {
 	g.Helper()
-	if r, err := g.call(from, to, "double", 21); err != nil || r.N != 42 || r.Verb != g.all[from].ID.String() {
+	if r, err := g.call(from, to, "double", 21); err != nil || r.N != 42 || r.Verb != g.members[from].ID.String() {
 		g.Fatalf("double 21 from %d to %d: %+v, %v", from, to, r, err)
 	}
 }
@@ -191,29 +191,30 @@ func (g *transportGroup) await(event string, c <-chan struct{}) {
 	g.Helper()
 	select {
 	case <-c:
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		g.Fatalf("%s: did not happen", event)
 	}
 }
 
-func testCall(t *testing.T, make TransportFactory) {
-	g := startGroup(t, make, 3)
-	for from := range g.all {
-		for to := range g.all {
+func testCall(t *testing.T, factory TransportFactory) {
+	g := startGroup(t, factory, 3)
+	for from := range g.members {
+		for to := range g.members {
 			g.mustCall(from, to)
 		}
 	}
-	if err := g.all[0].Call(context.Background(), g.all[1].ID, &TextMessage{Verb: "nothing"}, nil); err != nil {
+	if err := g.members[0].Call(context.Background(), g.members[1].ID, &TextMessage{Verb: "nothing"}, nil); err != nil {
 		t.Errorf("an empty reply and no deadline: %v", err)
 	}
 }
 
-func testCallSelf(t *testing.T, make TransportFactory) {
-	g := startGroup(t, make, 1)
+func testCallSelf(t *testing.T, factory TransportFactory) {
+	g := startGroup(t, factory, 1)
 	g.mustCall(0, 0)
 	sent := []byte("payload")
 	var got BlobMessage
-	if err := g.all[0].Call(g.ctx(), g.all[0].ID, &BlobMessage{Name: "x", Parts: [][]byte{sent}}, &got); err != nil {
+	if err := g.members[0].Call(g.ctx(), g.members[0].ID, &BlobMessage{Name: "x", Parts: [][]byte{sent}},
+		&got); err != nil {
 		t.Fatal(err)
 	}
 	if string(got.Parts[0]) != "payload" || got.Name != "x!" || &got.Parts[0][0] == &sent[0] {
@@ -224,8 +225,8 @@ func testCallSelf(t *testing.T, make TransportFactory) {
 	}
 }
 
-func testErrors(t *testing.T, make TransportFactory) {
-	g := startGroup(t, make, 2)
+func testErrors(t *testing.T, factory TransportFactory) {
+	g := startGroup(t, factory, 2)
 	for k := fault.Other; k <= fault.Damaged; k++ {
 		_, err := g.call(0, 1, "fail because of this", uint64(k))
 		if !errors.Is(err, k) || !strings.Contains(err.Error(), "because of this") {
@@ -235,12 +236,13 @@ func testErrors(t *testing.T, make TransportFactory) {
 	g.mustCall(0, 1)
 }
 
-func testPayloads(t *testing.T, make TransportFactory) {
-	g := startGroup(t, make, 2)
+func testPayloads(t *testing.T, factory TransportFactory) {
+	g := startGroup(t, factory, 2)
 	for _, n := range []int{0, 1, 511, 512, 16<<10 - 1, 16 << 10, 16<<10 + 1, 64<<10 + 1, 1 << 20, 4 << 20} {
 		p := bytes.Repeat([]byte("0123456789abcdef."), n/17+1)[:n]
 		var got BlobMessage
-		if err := g.all[0].Call(g.ctx(), g.all[1].ID, &BlobMessage{Name: "b", Parts: [][]byte{p[:n/2], nil, p[n/2:]}},
+		if err := g.members[0].Call(g.ctx(), g.members[1].ID,
+			&BlobMessage{Name: "b", Parts: [][]byte{p[:n/2], nil, p[n/2:]}},
 			&got); err != nil {
 			t.Fatalf("%d bytes: %v", n, err)
 		}
@@ -250,14 +252,15 @@ func testPayloads(t *testing.T, make TransportFactory) {
 	}
 }
 
-func testTooBig(t *testing.T, make TransportFactory) {
-	g := startGroup(t, make, 2)
+func testTooBig(t *testing.T, factory TransportFactory) {
+	g := startGroup(t, factory, 2)
 	g.mustCall(0, 1)
-	err := g.all[0].Call(g.ctx(), g.all[1].ID, &BlobMessage{Parts: [][]byte{oversizedPayload()}}, &BlobMessage{})
+	err := g.members[0].Call(g.ctx(), g.members[1].ID, &BlobMessage{Parts: [][]byte{oversizedPayload()}},
+		&BlobMessage{})
 	if !errors.Is(err, fault.TooBig) {
 		t.Errorf("request: %v, want TooBig", err)
 	}
-	err = g.all[0].Call(g.ctx(), g.all[1].ID, &BlobMessage{Name: "huge", Parts: [][]byte{nil}}, &BlobMessage{})
+	err = g.members[0].Call(g.ctx(), g.members[1].ID, &BlobMessage{Name: "huge", Parts: [][]byte{nil}}, &BlobMessage{})
 	if !errors.Is(err, fault.TooBig) {
 		t.Errorf("reply: %v, want TooBig", err)
 	}
@@ -266,8 +269,8 @@ func testTooBig(t *testing.T, make TransportFactory) {
 
 func oversizedPayload() []byte { return make([]byte, 64<<20) }
 
-func testConcurrent(t *testing.T, make TransportFactory) {
-	g := startGroup(t, make, 3)
+func testConcurrent(t *testing.T, factory TransportFactory) {
+	g := startGroup(t, factory, 3)
 	var wg sync.WaitGroup
 	for worker := range 24 {
 		wg.Go(func() {
@@ -277,7 +280,7 @@ func testConcurrent(t *testing.T, make TransportFactory) {
 				if i%10 == 0 {
 					p := bytes.Repeat([]byte{byte(n)}, 30_000+i)
 					var got BlobMessage
-					if err := g.all[from].Call(g.ctx(), g.all[to].ID,
+					if err := g.members[from].Call(g.ctx(), g.members[to].ID,
 						&BlobMessage{Name: fmt.Sprint(n), Parts: [][]byte{p}},
 						&got); err != nil || got.Name != fmt.Sprint(n)+"!" || !bytes.Equal(got.Parts[0], p) {
 						t.Errorf("worker %d: blob %d: %v", worker, n, err)
@@ -293,8 +296,8 @@ func testConcurrent(t *testing.T, make TransportFactory) {
 	wg.Wait()
 }
 
-func testOutOfOrder(t *testing.T, make_ TransportFactory) {
-	g := startGroup(t, make_, 2)
+func testOutOfOrder(t *testing.T, factory TransportFactory) {
+	g := startGroup(t, factory, 2)
 	slow := make(chan error, 20)
 	for range 20 {
 		go func() {
@@ -316,8 +319,8 @@ func testOutOfOrder(t *testing.T, make_ TransportFactory) {
 
 // testNotices never has more notices in flight than any transport's queue must hold, so none may be lost. It checks
 // their order and number.
-func testNotices(t *testing.T, make TransportFactory) {
-	g := startGroup(t, make, 2)
+func testNotices(t *testing.T, factory TransportFactory) {
+	g := startGroup(t, factory, 2)
 	g.mustCall(0, 1)
 
 	const batches, batch = 20, 50
@@ -325,7 +328,7 @@ func testNotices(t *testing.T, make TransportFactory) {
 	for range batches {
 		for range batch {
 			sent++
-			g.all[0].Send(g.all[1].ID, &TextMessage{Verb: "notice", N: sent})
+			g.members[0].Send(g.members[1].ID, &TextMessage{Verb: "notice", N: sent})
 		}
 		for {
 			g.mu.Lock()
@@ -345,13 +348,13 @@ func testNotices(t *testing.T, make TransportFactory) {
 	}
 }
 
-func testCancel(t *testing.T, make_ TransportFactory) {
-	g := startGroup(t, make_, 2)
+func testCancel(t *testing.T, factory TransportFactory) {
+	g := startGroup(t, factory, 2)
 	g.mustCall(0, 1)
 
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
-	go func() { done <- g.all[0].Call(ctx, g.all[1].ID, &TextMessage{Verb: "block"}, &TextMessage{}) }()
+	go func() { done <- g.members[0].Call(ctx, g.members[1].ID, &TextMessage{Verb: "block"}, &TextMessage{}) }()
 	g.await("the handler begins", g.blocked)
 	cancel()
 	if err := <-done; !errors.Is(err, fault.Canceled) {
@@ -359,71 +362,72 @@ func testCancel(t *testing.T, make_ TransportFactory) {
 	}
 	select {
 	case <-g.ended:
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Error("the handler's context did not end")
 	}
 	g.mustCall(0, 1)
 
 	canceled, cancel := context.WithCancel(context.Background())
 	cancel()
-	if err := g.all[0].Call(canceled, g.all[1].ID, &TextMessage{Verb: "double"}, nil); !errors.Is(err, fault.Canceled) {
+	if err := g.members[0].Call(canceled, g.members[1].ID, &TextMessage{Verb: "double"}, nil); !errors.Is(err,
+		fault.Canceled) {
 		t.Errorf("with a context that had ended: %v, want Canceled", err)
 	}
 }
 
-func testDeadline(t *testing.T, make TransportFactory) {
-	g := startGroup(t, make, 2)
+func testDeadline(t *testing.T, factory TransportFactory) {
+	g := startGroup(t, factory, 2)
 	g.mustCall(0, 1)
-	for _, to := range g.all {
+	for _, to := range g.members {
 		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Millisecond)
-		if err := g.all[0].Call(ctx, to.ID, &TextMessage{Verb: "block"}, &TextMessage{}); !errors.Is(err,
+		if err := g.members[0].Call(ctx, to.ID, &TextMessage{Verb: "block"}, &TextMessage{}); !errors.Is(err,
 			fault.Timeout) {
 			t.Errorf("%v, want Timeout", err)
 		}
 		cancel()
 		select {
 		case <-g.ended:
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			t.Error("the handler's context did not end")
 		}
 	}
 }
 
-func testHandlersDeadline(t *testing.T, make TransportFactory) {
-	g := startGroup(t, make, 2)
+func testHandlersDeadline(t *testing.T, factory TransportFactory) {
+	g := startGroup(t, factory, 2)
 	ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
 	defer cancel()
-	for _, to := range g.all {
+	for _, to := range g.members {
 		var left TextMessage
-		if err := g.all[0].Call(ctx, to.ID, &TextMessage{Verb: "deadline"}, &left); err != nil {
+		if err := g.members[0].Call(ctx, to.ID, &TextMessage{Verb: "deadline"}, &left); err != nil {
 			t.Fatal(err)
 		}
 		if d := time.Duration(left.N); d < 50*time.Minute || d > time.Hour {
 			t.Errorf("the handler was given %v of an hour", d)
 		}
-		if err := g.all[0].Call(context.Background(), to.ID, &TextMessage{Verb: "deadline"}, &left); err != nil ||
+		if err := g.members[0].Call(context.Background(), to.ID, &TextMessage{Verb: "deadline"}, &left); err != nil ||
 			left.N == 0 {
 			t.Errorf("the handler was given no time limit by default: %d, %v", left.N, err)
 		}
 	}
 }
 
-func testUnknownPeer(t *testing.T, make TransportFactory) {
-	g := startGroup(t, make, 1)
+func testUnknownPeer(t *testing.T, factory TransportFactory) {
+	g := startGroup(t, factory, 1)
 	stranger := cluster.PeerID{1, 2, 3}
-	if err := g.all[0].Call(g.ctx(), stranger, &TextMessage{}, nil); !errors.Is(err, fault.Unreachable) {
+	if err := g.members[0].Call(g.ctx(), stranger, &TextMessage{}, nil); !errors.Is(err, fault.Unreachable) {
 		t.Errorf("%v, want Unreachable", err)
 	}
-	g.all[0].Send(stranger, &TextMessage{Verb: "notice"})
-	if rtt := g.all[0].RTT(stranger); rtt != 0 {
+	g.members[0].Send(stranger, &TextMessage{Verb: "notice"})
+	if rtt := g.members[0].RTT(stranger); rtt != 0 {
 		t.Errorf("RTT of a stranger: %v", rtt)
 	}
 }
 
-func testUnservedKind(t *testing.T, make TransportFactory) {
-	g := startGroup(t, make, 2)
-	for _, to := range g.all {
-		if err := g.all[0].Call(g.ctx(), to.ID, &unservedMessage{}, nil); !errors.Is(err, fault.Unsupported) {
+func testUnservedKind(t *testing.T, factory TransportFactory) {
+	g := startGroup(t, factory, 2)
+	for _, to := range g.members {
+		if err := g.members[0].Call(g.ctx(), to.ID, &unservedMessage{}, nil); !errors.Is(err, fault.Unsupported) {
 			t.Errorf("%v, want Unsupported", err)
 		}
 	}
@@ -435,8 +439,8 @@ type unservedMessage struct{ TextMessage }
 func (*unservedMessage) Kind() wire.Kind        { return wire.KindAdmin }
 func (*unservedMessage) Append(b []byte) []byte { return b }
 
-func testStoppedPeer(t *testing.T, make_ TransportFactory) {
-	g := startGroup(t, make_, 2)
+func testStoppedPeer(t *testing.T, factory TransportFactory) {
+	g := startGroup(t, factory, 2)
 	g.mustCall(0, 1)
 
 	done := make(chan error, 1)
@@ -456,11 +460,11 @@ func testStoppedPeer(t *testing.T, make_ TransportFactory) {
 			t.Errorf("%v, want Unreachable", err)
 		}
 	}
-	g.all[0].Send(g.all[1].ID, &TextMessage{Verb: "notice"})
+	g.members[0].Send(g.members[1].ID, &TextMessage{Verb: "notice"})
 }
 
-func testStoppedCaller(t *testing.T, make_ TransportFactory) {
-	g := startGroup(t, make_, 2)
+func testStoppedCaller(t *testing.T, factory TransportFactory) {
+	g := startGroup(t, factory, 2)
 	g.mustCall(0, 1)
 
 	done := make(chan error, 1)
@@ -475,17 +479,17 @@ func testStoppedCaller(t *testing.T, make_ TransportFactory) {
 	}
 	select {
 	case <-g.ended:
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Error("the handler's context did not end with the link")
 	}
 	if _, err := g.call(0, 1, "double", 0); err == nil {
 		t.Error("a call was made on a stopped transport")
 	}
-	g.all[0].Send(g.all[1].ID, &TextMessage{Verb: "notice"})
+	g.members[0].Send(g.members[1].ID, &TextMessage{Verb: "notice"})
 }
 
-func testRunEndsHandlers(t *testing.T, make_ TransportFactory) {
-	g := startGroup(t, make_, 2)
+func testRunEndsHandlers(t *testing.T, factory TransportFactory) {
+	g := startGroup(t, factory, 2)
 	go g.call(0, 1, "block", 0)
 	g.await("the handler begins", g.blocked)
 	g.stop[1]()
@@ -496,10 +500,10 @@ func testRunEndsHandlers(t *testing.T, make_ TransportFactory) {
 	}
 }
 
-func testWrongReply(t *testing.T, make TransportFactory) {
-	g := startGroup(t, make, 2)
-	for _, to := range g.all {
-		if err := g.all[0].Call(g.ctx(), to.ID, &TextMessage{Verb: "blob"}, &TextMessage{}); !errors.Is(err,
+func testWrongReply(t *testing.T, factory TransportFactory) {
+	g := startGroup(t, factory, 2)
+	for _, to := range g.members {
+		if err := g.members[0].Call(g.ctx(), to.ID, &TextMessage{Verb: "blob"}, &TextMessage{}); !errors.Is(err,
 			fault.Invalid) {
 			t.Errorf("a reply of another kind: %v, want Invalid", err)
 		}
@@ -508,19 +512,19 @@ func testWrongReply(t *testing.T, make TransportFactory) {
 
 // testPayloadIsReusable cancels calls at different moments and overwrites their payloads. With the race detector it
 // proves that no payload is read after Call has returned.
-func testPayloadIsReusable(t *testing.T, make_ TransportFactory) {
-	g := startGroup(t, make_, 2)
+func testPayloadIsReusable(t *testing.T, factory TransportFactory) {
+	g := startGroup(t, factory, 2)
 	p := make([]byte, 4<<20)
 	for i := range 8 {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Duration(i*i)*200*time.Microsecond)
-		g.all[0].Call(ctx, g.all[1].ID, &BlobMessage{Name: "b", Parts: [][]byte{p}}, &BlobMessage{})
+		g.members[0].Call(ctx, g.members[1].ID, &BlobMessage{Name: "b", Parts: [][]byte{p}}, &BlobMessage{})
 		cancel()
 		for j := 0; j < len(p); j += 4096 {
 			p[j]++
 		}
 	}
 	// However a cancelled transfer ended, a later call must succeed within the suite's patience.
-	for deadline := time.Now().Add(patience); ; {
+	for deadline := time.Now().Add(waitTimeout); ; {
 		if _, err := g.call(0, 1, "double", 1); err == nil || time.Now().After(deadline) {
 			if err != nil {
 				t.Error(err)
