@@ -43,11 +43,11 @@ type Options struct {
 
 // Cache is safe for concurrent use.
 type Cache struct {
-	o         Options
+	opts      Options
 	piecesMax int
-	doubted   chan struct{}    // one slot
+	recheck   chan struct{}    // one slot
 	syncing   chan struct{}    // one slot, taken during Sync
-	hot       chan *cachedSpan // to be read ahead
+	readAhead chan *cachedSpan // to be read ahead
 	queue     chan queuedWrite // see AddWritten
 	queueRoom *semaphore.Weighted
 	stuck     atomic.Bool // the last writer found no room in the queue
@@ -58,7 +58,7 @@ type Cache struct {
 	mu       sync.Mutex
 	extents  map[blockstore.ID]*extentEntry
 	reads    map[*cachedSpan]int // see countReadLocked
-	ranks    [firm + 1]evictionTier
+	tiers    [rankHeld + 1]evictionTier
 	bytes    int64 // of all pieces
 	pieces   int
 	serial   uint64 // of the newest piece
@@ -73,32 +73,33 @@ type extentEntry struct {
 	bytes             int64
 	holds, looseHolds int
 	busy              int           // pieces that are being claimed or written
-	awaited           time.Duration // by clock.Boot: until then the extent waits for the hold of a pin; 0: it does not
+	awaitedUntil      time.Duration // by clock.Boot: until then the extent waits for the hold of a pin; 0: it does not
 	rank              evictionRank
-	place             *list.Element // in the tier of its rank; nil if it cannot be evicted
+	lruElem           *list.Element // in the tier of its rank; nil if it cannot be evicted
 }
 
 // smallPieces is the number of pieces that a cache may have besides one for each MiB of its size. It limits the memory.
 const smallPieces = 1 << 20
 
 // Open finds the pieces in the directory, without reading them. A directory that cannot be read counts as empty.
-func Open(o Options) *Cache {
-	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
-	if o.Spare == nil {
-		o.Spare = func() int64 { return math.MaxInt64 }
+func Open(opts Options) *Cache {
+	opts.Log = cmp.Or(opts.Log, slog.New(slog.DiscardHandler))
+	if opts.Spare == nil {
+		opts.Spare = func() int64 { return math.MaxInt64 }
 	}
 
-	c := &Cache{o: o, piecesMax: smallPieces + int(min(o.Size>>20, 1<<24)), extents: map[blockstore.ID]*extentEntry{},
-		doubted: make(chan struct{}, 1), syncing: make(chan struct{}, 1), hot: make(chan *cachedSpan, hotQueue),
+	c := &Cache{opts: opts, piecesMax: smallPieces + int(min(opts.Size>>20, 1<<24)),
+		extents: map[blockstore.ID]*extentEntry{},
+		recheck: make(chan struct{}, 1), syncing: make(chan struct{}, 1), readAhead: make(chan *cachedSpan, hotQueue),
 		reads: map[*cachedSpan]int{}, queue: make(chan queuedWrite, queueBytes/queuedMin),
 		queueRoom: semaphore.NewWeighted(queueBytes)}
 
-	names, err := disk.Dir(o.Dir).Names()
+	names, err := disk.Dir(opts.Dir).Names()
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		c.warn("cannot list the cache", err)
 	}
 
-	var twice []*cachedSpan
+	var duplicates []*cachedSpan
 	for _, name := range names { // sorted, so the oldest comes first
 		p, ok := parseName(name)
 		if !ok {
@@ -106,24 +107,24 @@ func Open(o Options) *Cache {
 		}
 		c.serial = max(c.serial, p.serial)
 		if len(c.overlappingLocked(p.span)) > 0 {
-			twice = append(twice, p)
+			duplicates = append(duplicates, p)
 		} else {
 			c.insertLocked(p)
 		}
 	}
-	c.removeFiles(twice)
+	c.removeFiles(duplicates)
 	return c
 }
 
 const (
-	trimEvery  = 10 * time.Second
-	doubtEvery = 7 * 24 * time.Hour
+	trimInterval     = 10 * time.Second
+	reverifyInterval = 7 * 24 * time.Hour
 )
 
 // Run reads ahead, stores own writes, gives room back when other files fill the disk, and has the held pieces read once
 // a week.
 func (c *Cache) Run(ctx context.Context) error {
-	if c.o.Size == 0 {
+	if c.opts.Size == 0 {
 		return nil
 	}
 	var workers sync.WaitGroup
@@ -131,11 +132,11 @@ func (c *Cache) Run(ctx context.Context) error {
 	workers.Go(func() { c.readAheadLoop(ctx) })
 	workers.Go(func() { c.storeQueued(ctx) })
 
-	doubt := clock.Boot() + doubtEvery
-	for range clock.Ticks(ctx, trimEvery) {
+	nextReverify := clock.Boot() + reverifyInterval
+	for range clock.Ticks(ctx, trimInterval) {
 		c.trim()
-		if now := clock.Boot(); now >= doubt {
-			doubt = now + doubtEvery
+		if now := clock.Boot(); now >= nextReverify {
+			nextReverify = now + reverifyInterval
 			c.ReverifyAll()
 		}
 	}
@@ -149,11 +150,11 @@ func (c *Cache) Read(s blockstore.Span, dst []byte) bool {
 	c.mu.Lock()
 	pieces := append(few[:0], c.overlappingLocked(s)...)
 	present, _ := coverage(pieces, s)
-	if present == s.Count && present > 0 && s.Bytes() < coldBytes {
+	if present == s.Count && present > 0 && s.Bytes() < uncachedReadMin {
 		c.countReadLocked(pieces[0])
 	}
-	if e := c.extents[s.Extent]; e != nil && e.place != nil && e.rank != written {
-		c.ranks[e.rank].order.MoveToFront(e.place)
+	if e := c.extents[s.Extent]; e != nil && e.lruElem != nil && e.rank != rankWritten {
+		c.tiers[e.rank].order.MoveToFront(e.lruElem)
 	}
 	c.mu.Unlock()
 
@@ -175,7 +176,7 @@ func (c *Cache) Read(s blockstore.Span, dst []byte) bool {
 // Add stores blocks that were missed and then read from other peers, if there is room. It does not sync them.
 func (c *Cache) Add(s blockstore.Span, data []byte) {
 	c.missed.Add(s.Bytes())
-	fresh, _ := c.reserve(s, idle)
+	fresh, _ := c.reserve(s, rankIdle)
 	for _, p := range fresh {
 		c.finishWrite(p, 0, c.writePiece(p, sliceOfSpan(data, s, p.span)))
 	}
@@ -192,8 +193,8 @@ type Usage struct {
 func (c *Cache) Usage() Usage {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	held := c.ranks[loose].bytes + c.ranks[firm].bytes
-	return Usage{Size: c.o.Size, Used: c.bytes, Held: held, Hit: c.hit.Load(), Missed: c.missed.Load(),
+	held := c.tiers[rankLoose].bytes + c.tiers[rankHeld].bytes
+	return Usage{Size: c.opts.Size, Used: c.bytes, Held: held, Hit: c.hit.Load(), Missed: c.missed.Load(),
 		Evicted: c.evicted.Load(), Damaged: c.damaged.Load(), Failed: c.failed.Load()}
 }
 
@@ -246,13 +247,13 @@ func sliceOfSpan(data []byte, whole, part blockstore.Span) []byte {
 	return data[int(part.First-whole.First)*blockstore.Size:][:part.Bytes()]
 }
 
-// warnEvery is the shortest time between two warnings, because a bad disk fails for many pieces.
-const warnEvery = 10 * time.Second
+// warnInterval is the shortest time between two warnings, because a bad disk fails for many pieces.
+const warnInterval = 10 * time.Second
 
-func (c *Cache) warn(what string, err error) {
+func (c *Cache) warn(msg string, err error) {
 	now := int64(clock.Boot())
 	last := c.logged.Load()
-	if (last == 0 || time.Duration(now-last) >= warnEvery) && c.logged.CompareAndSwap(last, now) {
-		c.o.Log.Warn(what, "dir", c.o.Dir, "err", err)
+	if (last == 0 || time.Duration(now-last) >= warnInterval) && c.logged.CompareAndSwap(last, now) {
+		c.opts.Log.Warn(msg, "dir", c.opts.Dir, "err", err)
 	}
 }

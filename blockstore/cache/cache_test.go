@@ -46,9 +46,9 @@ func newRig(t *testing.T, size int64) *rig {
 }
 
 func (r *rig) restart(size int64) {
-	o := r.o
-	o.Size = size
-	r.Cache = Open(o)
+	opts := r.opts
+	opts.Size = size
+	r.Cache = Open(opts)
 }
 
 func (r *rig) add(spans ...blockstore.Span) {
@@ -82,7 +82,7 @@ func (r *rig) sound(s blockstore.Span) bool {
 }
 
 func (r *rig) files() (paths []string, size int64) {
-	paths, _ = filepath.Glob(filepath.Join(r.o.Dir, "*"))
+	paths, _ = filepath.Glob(filepath.Join(r.opts.Dir, "*"))
 	for _, path := range paths {
 		info, err := os.Stat(path)
 		must(r.t, err)
@@ -118,7 +118,7 @@ func TestPiecesAreJoinedEncryptedAndSurvive(t *testing.T) {
 			t.Errorf("%s has plain bytes", path)
 		}
 	}
-	r.o.Key = crypt.Key{2}
+	r.opts.Key = crypt.Key{2}
 	r.restart(8 << 20)
 	if r.has(span(1, 3, 1)) {
 		t.Error("another key reads the cache")
@@ -161,7 +161,7 @@ func TestLeastRecentlyReadGoesUnlessHeld(t *testing.T) {
 func TestCacheGivesWayOnFullDisk(t *testing.T) {
 	r := newRig(t, 1<<20)
 	disk := int64(three)
-	r.o.Spare = func() int64 { _, size := r.files(); return disk - size }
+	r.opts.Spare = func() int64 { _, size := r.files(); return disk - size }
 	held, more := span(1, 0, 7), span(9, 0, 7)
 	r.Hold(held.Extent)
 	r.add(held, span(2, 0, 7), span(3, 0, 7), span(4, 0, 7))
@@ -246,16 +246,17 @@ func TestKeepFetchesOnlyMissingBlocks(t *testing.T) {
 func TestSmallReadsOfOnePieceStartReadAhead(t *testing.T) {
 	r := newRig(t, 1<<20)
 	r.add(span(1, 0, 1024), span(2, 0, 8))
-	for i := range uint32(hotReads + hotAgain) {
-		if !r.has(span(1, i, 1)) || !r.has(span(2, 0, 1)) || len(r.hot) != int(i+1+hotAgain-hotReads)/hotAgain {
-			t.Fatalf("%d pieces are queued after read %d", len(r.hot), i)
+	for i := range uint32(hotReads + hotRepeatReads) {
+		if !r.has(span(1, i, 1)) || !r.has(span(2, 0, 1)) ||
+			len(r.readAhead) != int(i+1+hotRepeatReads-hotReads)/hotRepeatReads {
+			t.Fatalf("%d pieces are queued after read %d", len(r.readAhead), i)
 		}
 	}
 }
 
 func TestUnwritableCacheOnlyMisses(t *testing.T) {
 	r := newRig(t, 1<<20)
-	must(t, os.WriteFile(r.o.Dir, nil, 0o600))
+	must(t, os.WriteFile(r.opts.Dir, nil, 0o600))
 	r.restart(1 << 20)
 	s := span(1, 0, 8)
 	r.add(s)

@@ -35,9 +35,9 @@ func (c *Cache) Ensure(ctx context.Context, s blockstore.Span, fetch FetchFunc) 
 		c.mu.Lock()
 		e := c.extents[s.Extent]
 		held := e != nil && e.holds+e.looseHolds > 0
-		evict := idle
+		evict := rankIdle
 		if held && e.holds > 0 {
-			evict = written
+			evict = rankWritten
 		}
 		pieces := slices.Clone(c.overlappingLocked(s))
 		_, sound := coverage(pieces, s)
@@ -151,7 +151,7 @@ func (c *Cache) handleReadError(p *cachedSpan, err error) (gone bool) {
 		c.removeFiles([]*cachedSpan{p})
 	}
 	if wasSound {
-		clock.Wake(c.doubted)
+		clock.Wake(c.recheck)
 	}
 	return damage
 }
@@ -173,7 +173,7 @@ func (c *Cache) Sync(ctx context.Context) error {
 		return nil
 	}
 
-	err := disk.Dir(c.o.Dir).Sync()
+	err := disk.Dir(c.opts.Dir).Sync()
 	if err != nil {
 		c.ReverifyAll()
 	}
@@ -181,7 +181,7 @@ func (c *Cache) Sync(ctx context.Context) error {
 }
 
 // Unverified returns a channel that gets a value after pieces have ceased to be sound. It is for one receiver.
-func (c *Cache) Unverified() <-chan struct{} { return c.doubted }
+func (c *Cache) Unverified() <-chan struct{} { return c.recheck }
 
 // ReverifyAll makes Ensure read every piece again.
 func (c *Cache) ReverifyAll() {
@@ -192,7 +192,7 @@ func (c *Cache) ReverifyAll() {
 			p.checked = 0
 		}
 	}
-	clock.Wake(c.doubted)
+	clock.Wake(c.recheck)
 }
 
 // ReverifyChanged is ReverifyAll for the pieces whose files were removed or written by others. It reads no file.
@@ -216,7 +216,7 @@ func (c *Cache) ReverifyChanged(ctx context.Context) error {
 			c.mu.Lock()
 			p.checked = 0
 			c.mu.Unlock()
-			clock.Wake(c.doubted)
+			clock.Wake(c.recheck)
 		}
 	}
 	return nil

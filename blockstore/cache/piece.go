@@ -34,9 +34,9 @@ type cachedSpan struct {
 var ownCipher = crypt.NumberOf(1)
 
 const (
-	nameBytes = 8 + len(blockstore.ID{}) + 2 + 2 + 1
-	pageBytes = 4096      // files take whole pages of the disk
-	coldBytes = 256 << 10 // from this size on, a read bypasses the page cache, and a piece may be read ahead
+	nameBytes       = 8 + len(blockstore.ID{}) + 2 + 2 + 1
+	pageBytes       = 4096      // files take whole pages of the disk
+	uncachedReadMin = 256 << 10 // from this size on, a read bypasses the page cache, and a piece may be read ahead
 )
 
 // name returns the serial number, the extent, the first block, the number of blocks and the cipher, in hex.
@@ -70,10 +70,10 @@ func DiskBytes(s blockstore.Span) int64 {
 
 func (c *Cache) cipherOf(p *cachedSpan, name string) (*crypt.ExtentCipher, error) {
 	sum := sha256.Sum256([]byte(name))
-	return c.o.Key.ExtentCipher(p.cipher, blockstore.ID(sum[:16]))
+	return c.opts.Key.ExtentCipher(p.cipher, blockstore.ID(sum[:16]))
 }
 
-func (c *Cache) pathOf(p *cachedSpan) string { return filepath.Join(c.o.Dir, p.name()) }
+func (c *Cache) pathOf(p *cachedSpan) string { return filepath.Join(c.opts.Dir, p.name()) }
 
 // readPiece decrypts a part of p into dst.
 func (c *Cache) readPiece(p *cachedSpan, part blockstore.Span, dst []byte) error {
@@ -83,7 +83,7 @@ func (c *Cache) readPiece(p *cachedSpan, part blockstore.Span, dst []byte) error
 		return err
 	}
 
-	f, err := disk.Dir(c.o.Dir).Open(name, false)
+	f, err := disk.Dir(c.opts.Dir).Open(name, false)
 	if err != nil {
 		return err
 	}
@@ -93,10 +93,10 @@ func (c *Cache) readPiece(p *cachedSpan, part blockstore.Span, dst []byte) error
 	runs := part.Runs(p.span.Count)
 	off := blockstore.SealedBytes(runs.First)
 	n := int(blockstore.SealedBytes(runs.Count))
-	b := bufpool.Get(n + disk.Slack)
+	b := bufpool.Get(n + disk.AlignSlack)
 	defer bufpool.Put(b)
 
-	if cold, can := f.(disk.UncachedReader); can && n >= coldBytes { // the kernel caches the decrypted bytes
+	if cold, can := f.(disk.UncachedReader); can && n >= uncachedReadMin { // the kernel caches the decrypted bytes
 		if sealed, ok := cold.ReadUncached(b, off, n); ok {
 			return x.Open(dst, part, sealed)
 		}
@@ -121,7 +121,7 @@ func (c *Cache) writePiece(p *cachedSpan, data []byte) error {
 	const flags = os.O_WRONLY | os.O_CREATE | os.O_TRUNC
 	f, err := disk.OpenFile(c.pathOf(p), flags)
 	if errors.Is(err, fs.ErrNotExist) {
-		if err = disk.Mkdir(c.o.Dir); err == nil {
+		if err = disk.Mkdir(c.opts.Dir); err == nil {
 			f, err = disk.OpenFile(c.pathOf(p), flags)
 		}
 	}
@@ -138,7 +138,7 @@ func (c *Cache) writePiece(p *cachedSpan, data []byte) error {
 
 // syncPiece makes the file of p durable. It drops the file's pages, because nobody has asked for them.
 func (c *Cache) syncPiece(p *cachedSpan) error {
-	f, err := disk.Dir(c.o.Dir).Open(p.name(), false)
+	f, err := disk.Dir(c.opts.Dir).Open(p.name(), false)
 	if err != nil {
 		return err
 	}
@@ -157,7 +157,7 @@ func (c *Cache) modTime(p *cachedSpan) (int64, error) {
 // removeFiles deletes the files of pieces that are not in the index. The next Open finds a file that stays.
 func (c *Cache) removeFiles(pieces []*cachedSpan) {
 	for _, p := range pieces {
-		if err := disk.Dir(c.o.Dir).Remove(p.name()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := disk.Dir(c.opts.Dir).Remove(p.name()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			c.warn("cannot remove a file of the cache", err)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 func TestSoundPiecesOutlastAPowerCut(t *testing.T) {
 	r := newRig(t, three)
 	s := span(1, 0, 7)
-	m := disktest.Attach(t, filepath.Dir(r.o.Dir))
+	m := disktest.Attach(t, filepath.Dir(r.opts.Dir))
 	r.Hold(s.Extent)
 	r.add(span(1, 0, 3))
 	must(t, r.keep(s))

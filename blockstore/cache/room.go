@@ -19,10 +19,10 @@ var (
 type evictionRank int
 
 const (
-	idle    evictionRank = iota // no pin needs it
-	loose                       // see HoldLoosely
-	written                     // see AddWritten
-	firm                        // never evicted: it has a Hold, or is busy
+	rankIdle    evictionRank = iota // no pin needs it
+	rankLoose                       // see HoldLoosely
+	rankWritten                     // see AddWritten
+	rankHeld                        // never evicted: it has a Hold, or is busy
 )
 
 // evictionTier is the entries of one rank.
@@ -50,16 +50,16 @@ func (c *Cache) adjustHolds(id blockstore.ID, holds, looseHolds int) {
 	e := c.entryLocked(id)
 	e.holds = e.holds + holds
 	e.looseHolds = e.looseHolds + looseHolds
-	e.awaited = 0
+	e.awaitedUntil = 0
 	c.rerankLocked(e)
 }
 
 // Capacity returns how many bytes the cache can have now. A full disk makes that less than Options.Size.
 func (c *Cache) Capacity() int64 {
-	spare := c.o.Spare()
+	spare := c.opts.Spare()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.bytes + min(c.o.Size-c.bytes, spare)
+	return c.bytes + min(c.opts.Size-c.bytes, spare)
 }
 
 // BeginEvicting says that the holds from before the last stop are in place again. Until then nothing is evicted. If the
@@ -67,9 +67,9 @@ func (c *Cache) Capacity() int64 {
 func (c *Cache) BeginEvicting() {
 	c.mu.Lock()
 	c.evicting = true
-	victims := c.evictLocked(c.bytes-c.o.Size, 0, written)
+	victims := c.evictLocked(c.bytes-c.opts.Size, 0, rankWritten)
 	for _, e := range c.extents {
-		if c.bytes <= c.o.Size {
+		if c.bytes <= c.opts.Size {
 			break
 		}
 		victims = c.evictExtentLocked(e, victims)
@@ -80,10 +80,10 @@ func (c *Cache) BeginEvicting() {
 
 // trim evicts extents while the disk is too full.
 func (c *Cache) trim() {
-	spare := c.o.Spare()
+	spare := c.opts.Spare()
 	c.mu.Lock()
 	c.expireLocked()
-	victims := c.evictLocked(-spare, 0, idle)
+	victims := c.evictLocked(-spare, 0, rankIdle)
 	c.mu.Unlock()
 	c.removeFiles(victims)
 }
@@ -91,7 +91,7 @@ func (c *Cache) trim() {
 // reserve makes room for the blocks of s that are in no piece, and returns new pieces for them. The caller must write
 // each of them and call finish. It evicts extents up to the given rank.
 func (c *Cache) reserve(s blockstore.Span, evict evictionRank) (fresh []*cachedSpan, err error) {
-	spare := c.o.Spare()
+	spare := c.opts.Spare()
 	c.mu.Lock()
 	c.expireLocked()
 	c.addBusyLocked(s.Extent, 1)
@@ -104,19 +104,19 @@ func (c *Cache) reserve(s blockstore.Span, evict evictionRank) (fresh []*cachedS
 	}
 
 	var evictable int64
-	for r := idle; c.evicting && r <= evict; r++ {
-		evictable += c.ranks[r].bytes
+	for r := rankIdle; c.evicting && r <= evict; r++ {
+		evictable += c.tiers[r].bytes
 	}
 
 	var victims []*cachedSpan
 	switch {
 	case len(fresh) == 0:
-	case c.bytes+need-c.o.Size > evictable:
+	case c.bytes+need-c.opts.Size > evictable:
 		err = ErrFull
 	case need-evictable > spare:
 		err = ErrDiskFull
 	default:
-		victims = c.evictLocked(max(c.bytes+need-c.o.Size, need-spare), len(fresh), evict)
+		victims = c.evictLocked(max(c.bytes+need-c.opts.Size, need-spare), len(fresh), evict)
 		if c.pieces+len(fresh) > c.piecesMax {
 			err = ErrFull
 		}
@@ -175,11 +175,11 @@ func (c *Cache) finishWrite(p *cachedSpan, checked int64, err error) {
 // pieces, whose files the caller must remove.
 func (c *Cache) evictLocked(bytes int64, pieces int, upTo evictionRank) (victims []*cachedSpan) {
 	goal := c.bytes - max(0, bytes)
-	for r := idle; c.evicting && r <= upTo; r++ {
-		for order := &c.ranks[r].order; order.Len() > 0 && (c.bytes > goal || c.pieces+pieces > c.piecesMax); {
+	for r := rankIdle; c.evicting && r <= upTo; r++ {
+		for order := &c.tiers[r].order; order.Len() > 0 && (c.bytes > goal || c.pieces+pieces > c.piecesMax); {
 			victims = c.evictExtentLocked(order.Back().Value.(*extentEntry), victims)
-			if r == loose {
-				clock.Wake(c.doubted)
+			if r == rankLoose {
+				clock.Wake(c.recheck)
 			}
 		}
 	}
@@ -234,35 +234,35 @@ func (c *Cache) dropLocked(p *cachedSpan) bool {
 func (c *Cache) growLocked(e *extentEntry, bytes int64) {
 	e.bytes += bytes
 	c.bytes += bytes
-	c.ranks[e.rank].bytes += bytes
+	c.tiers[e.rank].bytes += bytes
 	c.rerankLocked(e)
 }
 
 // rerankLocked makes an entry the most recently used one of its rank, or forgets it if it has neither pieces nor holds.
 func (c *Cache) rerankLocked(e *extentEntry) {
-	if e.place != nil {
-		c.ranks[e.rank].order.Remove(e.place)
-		e.place = nil
+	if e.lruElem != nil {
+		c.tiers[e.rank].order.Remove(e.lruElem)
+		e.lruElem = nil
 	}
 
-	c.ranks[e.rank].bytes -= e.bytes
+	c.tiers[e.rank].bytes -= e.bytes
 	switch {
 	case e.holds > 0 || e.busy > 0:
-		e.rank = firm
+		e.rank = rankHeld
 	case e.looseHolds > 0:
-		e.rank = loose
-	case e.awaited != 0:
-		e.rank = written
+		e.rank = rankLoose
+	case e.awaitedUntil != 0:
+		e.rank = rankWritten
 	default:
-		e.rank = idle
+		e.rank = rankIdle
 	}
-	c.ranks[e.rank].bytes += e.bytes
+	c.tiers[e.rank].bytes += e.bytes
 
 	switch {
-	case e.rank == firm:
+	case e.rank == rankHeld:
 	case len(e.pieces) > 0:
-		e.place = c.ranks[e.rank].order.PushFront(e)
-	case e.rank != loose:
+		e.lruElem = c.tiers[e.rank].order.PushFront(e)
+	case e.rank != rankLoose:
 		delete(c.extents, e.id)
 	}
 }

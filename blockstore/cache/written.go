@@ -10,14 +10,14 @@ import (
 )
 
 const (
-	queueBytes  = 64 << 20    // memory for written blocks that wait for the disk
-	queuedMin   = 16 << 10    // a piece counts with at least so many bytes, which limits their number
-	queueWithin = time.Second // a writer waits so long for a full queue
+	queueBytes   = 64 << 20    // memory for written blocks that wait for the disk
+	queuedMin    = 16 << 10    // a piece counts with at least so many bytes, which limits their number
+	queueTimeout = time.Second // a writer waits so long for a full queue
 
 	// Written blocks wait for the hold of a pin within these limits. It never comes if their commit fails, or if they
 	// are overwritten at once.
-	awaitFor     = time.Minute
-	awaitedBytes = 256 << 20
+	pinWaitMax      = time.Minute
+	pinWaitBytesMax = 256 << 20
 )
 
 // queuedWrite is a claimed piece with its blocks.
@@ -35,9 +35,9 @@ func (c *Cache) AddWritten(ctx context.Context, s blockstore.Span, data []byte, 
 		return // the pin fetches the blocks
 	}
 
-	evict := written
+	evict := rankWritten
 	if loosely {
-		evict = idle
+		evict = rankIdle
 	}
 	// The claim cannot be left to Run. Keep might come first, and would then depend on the network.
 	fresh, _ := c.reserve(s, evict)
@@ -48,7 +48,7 @@ func (c *Cache) AddWritten(ctx context.Context, s blockstore.Span, data []byte, 
 
 	if !loosely {
 		c.mu.Lock()
-		c.extents[s.Extent].awaited = clock.Boot() + awaitFor
+		c.extents[s.Extent].awaitedUntil = clock.Boot() + pinWaitMax
 		c.mu.Unlock()
 	}
 
@@ -61,7 +61,7 @@ func (c *Cache) AddWritten(ctx context.Context, s blockstore.Span, data []byte, 
 func (c *Cache) enterQueue(ctx context.Context, cost int64) bool {
 	ok := c.queueRoom.TryAcquire(cost)
 	if !ok && !c.stuck.Load() {
-		ctx, cancel := context.WithTimeout(ctx, queueWithin)
+		ctx, cancel := context.WithTimeout(ctx, queueTimeout)
 		defer cancel()
 		ok = c.queueRoom.Acquire(ctx, cost) == nil
 	}
@@ -84,12 +84,12 @@ func (c *Cache) storeQueued(ctx context.Context) {
 
 // expireLocked makes the written extents idle that exceed the limits of their wait.
 func (c *Cache) expireLocked() {
-	for t := &c.ranks[written]; t.order.Len() > 0; {
+	for t := &c.tiers[rankWritten]; t.order.Len() > 0; {
 		e := t.order.Back().Value.(*extentEntry)
-		if t.bytes <= awaitedBytes && clock.Boot() < e.awaited {
+		if t.bytes <= pinWaitBytesMax && clock.Boot() < e.awaitedUntil {
 			return
 		}
-		e.awaited = 0
+		e.awaitedUntil = 0
 		c.rerankLocked(e)
 	}
 }

@@ -40,7 +40,7 @@ func TestWrittenExtentsAwaitTheirPin(t *testing.T) {
 		for i := range byte(10) {
 			write(span(10+i, 0, 7), false)
 		}
-		time.Sleep(awaitFor)
+		time.Sleep(pinWaitMax)
 		r.add(read)
 		if !r.has(read) || !r.has(pinned) || !r.has(saved) {
 			t.Error("bulk writes have evicted a hold, or keep their room")
@@ -57,7 +57,7 @@ func TestStalledDiskDelaysOneWrite(t *testing.T) {
 			s := blockstore.Span{Extent: blockstore.ID{byte(i), byte(i >> 8)}, Count: 1}
 			r.AddWritten(t.Context(), s, data, false)
 		}
-		if took := time.Since(began); took != queueWithin {
+		if took := time.Since(began); took != queueTimeout {
 			t.Errorf("the writes have waited for %v", took)
 		}
 	})

@@ -69,28 +69,28 @@ func HasAES() bool {
 	return false
 }
 
-const purpose = "dfs extent 1"
+const extentKeyLabel = "dfs extent 1"
 
 // ExtentCipher encrypts and decrypts the runs of one extent. One goroutine may use it at a time.
 type ExtentCipher struct {
-	aead  cipher.AEAD
-	place [20]byte // the extent's id, and the number of a run: the associated data
-	nonce [12]byte // ends with the number of the run
+	aead      cipher.AEAD
+	assocData [20]byte // the extent's id, and the number of a run: the associated data
+	nonce     [12]byte // ends with the number of the run
 }
 
 // ExtentCipher returns the cipher of an extent. k is the data key of n.
 func (k Key) ExtentCipher(n KeyNumber, id blockstore.ID) (*ExtentCipher, error) {
-	own, err := hkdf.Expand(sha256.New, k[:], purpose+string(id[:]), 32)
+	extentKey, err := hkdf.Expand(sha256.New, k[:], extentKeyLabel+string(id[:]), 32)
 	if err != nil {
 		return nil, fault.WrapKind("extent key", fault.Other, err)
 	}
 	x := &ExtentCipher{}
-	copy(x.place[:], id[:])
+	copy(x.assocData[:], id[:])
 	if n&chaCha != 0 {
-		x.aead, err = chacha20poly1305.New(own)
+		x.aead, err = chacha20poly1305.New(extentKey)
 	} else {
 		var block cipher.Block
-		if block, err = aes.NewCipher(own); err == nil {
+		if block, err = aes.NewCipher(extentKey); err == nil {
 			x.aead, err = cipher.NewGCM(block)
 		}
 	}
@@ -98,7 +98,7 @@ func (k Key) ExtentCipher(n KeyNumber, id blockstore.ID) (*ExtentCipher, error) 
 }
 
 func (c *ExtentCipher) selectRun(run uint32) {
-	binary.BigEndian.PutUint32(c.place[16:], run)
+	binary.BigEndian.PutUint32(c.assocData[16:], run)
 	binary.BigEndian.PutUint32(c.nonce[8:], run)
 }
 
@@ -110,7 +110,7 @@ func (c *ExtentCipher) Seal(sealed, plain []byte) []blockstore.Sum {
 	for run := uint32(0); len(plain) > 0; run++ {
 		n := min(len(plain), runBytes)
 		c.selectRun(run)
-		out := c.aead.Seal(sealed[:0], c.nonce[:], plain[:n], c.place[:])
+		out := c.aead.Seal(sealed[:0], c.nonce[:], plain[:n], c.assocData[:])
 		for i := range n / blockstore.Size {
 			sums = append(sums, blockstore.SumOf(blockstore.BlockOf(out, i, true)))
 		}
@@ -133,21 +133,21 @@ func (c *ExtentCipher) Open(plain []byte, s blockstore.Span, sealed []byte) erro
 
 		c.selectRun(run)
 		into := plain
-		part := skip > 0 || len(plain) < n-blockstore.TagBytes
-		if part {
+		partial := skip > 0 || len(plain) < n-blockstore.TagBytes
+		if partial {
 			if whole == nil {
 				whole = make([]byte, runBytes)
 			}
 			into = whole
 		}
 
-		out, err := c.aead.Open(into[:0], c.nonce[:], sealed[:n], c.place[:])
+		out, err := c.aead.Open(into[:0], c.nonce[:], sealed[:n], c.assocData[:])
 		if err != nil {
 			return fault.New("decrypt", fault.Corrupt, "run %d of extent %v was changed", run, s.Extent)
 		}
 
 		used := len(out)
-		if part {
+		if partial {
 			used = copy(plain, out[skip:])
 		}
 		plain = plain[used:]

@@ -21,8 +21,8 @@ type LocalCipher struct {
 	on   atomic.Bool
 }
 
-// LocalExtra is the number of bytes by which a sealed record is longer than its plain text.
-const LocalExtra = chacha20poly1305.NonceSizeX + chacha20poly1305.Overhead
+// LocalOverhead is the number of bytes by which a sealed record is longer than its plain text.
+const LocalOverhead = chacha20poly1305.NonceSizeX + chacha20poly1305.Overhead
 
 // DatabaseKey returns the key for a database that encrypts itself. peer is the peer's key for local data
 // (identity.Identity.LocalKey).
@@ -78,7 +78,7 @@ func (l *LocalCipher) Open(dst, sealed, place []byte) ([]byte, error) {
 	if l == nil {
 		return nil, fault.New("decrypt", fault.Refused, "the record is encrypted, and there is no key")
 	}
-	if len(sealed) < LocalExtra {
+	if len(sealed) < LocalOverhead {
 		return nil, fault.New("decrypt", fault.Corrupt, "a record of %d bytes", len(sealed))
 	}
 	n := chacha20poly1305.NonceSizeX

@@ -24,7 +24,7 @@ func TestLocalRecords(t *testing.T) {
 	}
 	plain, place := []byte("a name"), []byte("entry 7")
 	one := l.Seal([]byte("head"), plain, place)
-	if !bytes.HasPrefix(one, []byte("head")) || len(one) != 4+len(plain)+LocalExtra || bytes.Contains(one, plain) {
+	if !bytes.HasPrefix(one, []byte("head")) || len(one) != 4+len(plain)+LocalOverhead || bytes.Contains(one, plain) {
 		t.Fatalf("sealed: %q", one)
 	}
 	one = one[4:]

@@ -71,12 +71,12 @@ func (r *KeyRing) Key(n KeyNumber) (Key, error) {
 
 // refresh loads the keys if they may be outdated, or in any case. Concurrent calls load them more than once, because
 // none may go on before it has the keys.
-func (r *KeyRing) refresh(anyway bool) error {
+func (r *KeyRing) refresh(force bool) error {
 	r.mu.Lock()
-	covers := r.changes
-	fresh := r.loaded == covers
+	changes := r.changes
+	fresh := r.loaded == changes
 	r.mu.Unlock()
-	if fresh && !anyway {
+	if fresh && !force {
 		return nil
 	}
 
@@ -94,6 +94,6 @@ func (r *KeyRing) refresh(anyway bool) error {
 		r.keys[g] = k
 		r.newest = max(r.newest, g)
 	}
-	r.loaded = max(r.loaded, covers)
+	r.loaded = max(r.loaded, changes)
 	return nil
 }

@@ -1,16 +1,16 @@
 package disk
 
-// aheadBytes is how many zeros are written ahead at once: room for some hundred small records, in about the time of
+// preallocBytes is how many zeros are written ahead at once: room for some hundred small records, in about the time of
 // one sync.
-const aheadBytes = 256 << 10
+const preallocBytes = 256 << 10
 
-var zeros [aheadBytes]byte
+var zeros [preallocBytes]byte
 
 // PreallocWriter appends records to a file that is synced after each one, and now and then writes zeros behind them.
 // The next records then overwrite allocated blocks, so their syncs need not update the file's metadata, such as its
 // length: that is one disk write instead of two or more. A reader of the file must be able to tell zeros from records.
 // The zero value has written nothing ahead.
-type PreallocWriter struct{ to int64 }
+type PreallocWriter struct{ zeroedTo int64 }
 
 // WriteAll is f.WriteAll for bytes that are synced next. It writes no zeros beyond limit. After an error some of the
 // zeros may have been written too.
@@ -19,22 +19,22 @@ func (w *PreallocWriter) WriteAll(f File, limit, off int64, parts ...[]byte) err
 	for _, p := range parts {
 		end += int64(len(p))
 	}
-	if end <= w.to {
+	if end <= w.zeroedTo {
 		return f.WriteAll(off, parts...)
 	}
-	to := max(end, min(end+aheadBytes, limit))
+	to := max(end, min(end+preallocBytes, limit))
 	if err := f.WriteAll(off, append(parts[:len(parts):len(parts)], zeros[:to-end])...); err != nil {
 		return err
 	}
-	w.to = to
+	w.zeroedTo = to
 	return nil
 }
 
 // Trim cuts off the zeros behind end, where the last record ends.
 func (w *PreallocWriter) Trim(f File, end int64) error {
-	if w.to <= end {
+	if w.zeroedTo <= end {
 		return nil
 	}
-	w.to = 0
+	w.zeroedTo = 0
 	return f.Truncate(end)
 }

@@ -7,12 +7,12 @@ import "sync/atomic"
 // crashes, a disk is unplugged or a file system stops.
 type MountID string
 
-// UnknownBoot means that the system cannot tell one mount from a later one. Every unclean stop then counts as a
+// UnknownMount means that the system cannot tell one mount from a later one. Every unclean stop then counts as a
 // crash.
-const UnknownBoot MountID = ""
+const UnknownMount MountID = ""
 
 // SameAs reports whether this is certainly the same mount as was, so that nothing written since is lost.
-func (m MountID) SameAs(was MountID) bool { return m != UnknownBoot && m == was }
+func (m MountID) SameAs(earlier MountID) bool { return m != UnknownMount && m == earlier }
 
 // MountPin proves that a mount has lasted, on kernels that reuse the ids of mounts. While a process keeps a directory
 // open, the kernel keeps its mount, and gives the id to no other. So two daemons that get the same MountPin from their
@@ -23,7 +23,7 @@ type MountPin struct {
 	Token string // random, and so different for each call of PinMount
 }
 
-var trusted atomic.Pointer[MountPin]
+var trustedPin atomic.Pointer[MountPin]
 
 // TrustPin makes MountIDOf use p. The process that made p must outlive this one.
-func TrustPin(p MountPin) { trusted.Store(&p) }
+func TrustPin(p MountPin) { trustedPin.Store(&p) }

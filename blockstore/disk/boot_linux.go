@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// MountIDOf returns the current MountID of the file system that contains dir. Before Linux 6.8 it is UnknownBoot,
+// MountIDOf returns the current MountID of the file system that contains dir. Before Linux 6.8 it is UnknownMount,
 // unless dir is on the mount of a trusted MountPin: older kernels may reuse the id of a mount that has ended, and a
 // disk that was unplugged and came back would pass for the same mount. A private mount namespace counts as another
 // mount too; that costs a replay.
@@ -17,7 +17,7 @@ func MountIDOf(dir string) MountID {
 	if d := InterceptorOf(dir); d != nil {
 		return d.MountID()
 	}
-	return mountIDOf(dir, trusted.Load(), unix.Statx)
+	return mountIDOf(dir, trustedPin.Load(), unix.Statx)
 }
 
 // KernelBootID returns the random id that the kernel drew at its start, or "" if it is unknown.
@@ -31,22 +31,22 @@ func mountIDOf(
 ) MountID {
 	kernel := KernelBootID()
 	if kernel == "" {
-		return UnknownBoot
+		return UnknownMount
 	}
 
 	var x unix.Statx_t
 	if err := statx(unix.AT_FDCWD, dir, 0, unix.STATX_MNT_ID_UNIQUE|unix.STATX_MNT_ID, &x); err != nil {
-		return UnknownBoot
+		return UnknownMount
 	}
 
-	boot := MountID(fmt.Sprintf("%s mount %d", kernel, x.Mnt_id))
+	id := MountID(fmt.Sprintf("%s mount %d", kernel, x.Mnt_id))
 	switch {
 	case x.Mask&unix.STATX_MNT_ID_UNIQUE != 0:
-		return boot
+		return id
 	case x.Mask&unix.STATX_MNT_ID != 0 && pin != nil && pin.Token != "" && pin.Mount == x.Mnt_id:
-		return boot + " pin " + MountID(pin.Token)
+		return id + " pin " + MountID(pin.Token)
 	}
-	return UnknownBoot
+	return UnknownMount
 }
 
 // PinMount keeps the mount that contains dir until release is called. It returns the zero MountPin if dir cannot be

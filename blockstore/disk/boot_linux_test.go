@@ -23,12 +23,12 @@ func TestBootNeedsUniqueMountID(t *testing.T) {
 		"before Linux 5.8": answer(basic, 0, nil),
 		"no answer":        answer(0, 0, unix.EIO),
 	} {
-		if b != UnknownBoot || b.SameAs(b) {
+		if b != UnknownMount || b.SameAs(b) {
 			t.Errorf("%s: %q", name, b)
 		}
 	}
 	one := answer(basic|unix.STATX_MNT_ID_UNIQUE, 31, nil)
-	if one == UnknownBoot || !one.SameAs(one) {
+	if one == UnknownMount || !one.SameAs(one) {
 		t.Errorf("a unique id gives %q", one)
 	}
 	if other := answer(basic|unix.STATX_MNT_ID_UNIQUE, 32, nil); other.SameAs(one) {
@@ -65,18 +65,18 @@ func TestPinProvesThatAMountLasted(t *testing.T) {
 	if !with(pin).SameAs(first) {
 		t.Errorf("the pinned mount has not lasted: %q", first)
 	}
-	if b := with(MountPin{Mount: pin.Mount}); b != UnknownBoot {
+	if b := with(MountPin{Mount: pin.Mount}); b != UnknownMount {
 		t.Errorf("an id without a token gives %q", b)
 	}
 	replug()
-	if b := with(pin); b != UnknownBoot {
+	if b := with(pin); b != UnknownMount {
 		t.Errorf("a new mount under the old pin is %q", b)
 	}
 	release()
 	replug() // the kernel may use the first id again
 	pin, release = PinMount(dir)
 	defer release()
-	if b := with(pin); b == UnknownBoot || b.SameAs(first) {
+	if b := with(pin); b == UnknownMount || b.SameAs(first) {
 		t.Errorf("the first mount was %q, and a new one with a new pin is %q", first, b)
 	}
 }

@@ -39,15 +39,15 @@ func pinByLock(dir string) (p MountPin, release func()) {
 // mountIDByLock is MountIDOf for a MountPin of pinByLock.
 func mountIDByLock(dir string, p *MountPin) MountID {
 	if p == nil || p.Dir == "" || FileSystemOf(dir) != FileSystemOf(p.Dir) {
-		return UnknownBoot
+		return UnknownMount
 	}
 	lock, err := dirlock.Share(filepath.Join(p.Dir, "LOCK"))
 	lock.Release()
 	if !errors.Is(err, fault.Busy) {
-		return UnknownBoot
+		return UnknownMount
 	}
 	if token, err := os.ReadFile(filepath.Join(p.Dir, pinToken)); err != nil || string(token) != p.Token {
-		return UnknownBoot
+		return UnknownMount
 	}
 	return MountID("pin " + p.Token)
 }

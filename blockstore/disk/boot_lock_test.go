@@ -14,10 +14,10 @@ func TestBootLastsWhileTheLockIsHeld(t *testing.T) {
 	if !mountIDByLock(dir, &pin).SameAs(was) {
 		t.Fatalf("the boot %q has not lasted", was)
 	}
-	if mountIDByLock(dir, nil) != UnknownBoot {
+	if mountIDByLock(dir, nil) != UnknownMount {
 		t.Error("a boot is known without a pin")
 	}
-	if runtime.GOOS == "linux" && mountIDByLock("/proc", &pin) != UnknownBoot {
+	if runtime.GOOS == "linux" && mountIDByLock("/proc", &pin) != UnknownMount {
 		t.Error("a boot is known outside the pin's file system")
 	}
 	files := t.TempDir() // the files as a disk has them that comes back
@@ -26,7 +26,7 @@ func TestBootLastsWhileTheLockIsHeld(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := mountIDByLock(dir, &MountPin{Dir: files, Token: pin.Token}); got != UnknownBoot {
+	if got := mountIDByLock(dir, &MountPin{Dir: files, Token: pin.Token}); got != UnknownMount {
 		t.Errorf("boot %q without the lock", got)
 	}
 	release()
@@ -48,7 +48,7 @@ func TestBootIsKnownWithAPin(t *testing.T) {
 	if pin == (MountPin{}) {
 		t.Skip("Linux before 5.8 does not tell the id of a mount")
 	}
-	defer trusted.Store(trusted.Load())
+	defer trustedPin.Store(trustedPin.Load())
 	TrustPin(pin)
 	if was := MountIDOf(dir); !MountIDOf(dir).SameAs(was) {
 		t.Errorf("the boot %q has not lasted", was)

@@ -29,7 +29,7 @@ func devicesOf(dir string) []string {
 }
 
 // mountOf returns the source and the type of the file system that is mounted at or above dir.
-func mountOf(dir string) (source, kind string) {
+func mountOf(dir string) (source, fsType string) {
 	dir, _ = filepath.Abs(dir)
 	dir, _ = filepath.EvalSymlinks(dir)
 	table, _ := os.ReadFile("/proc/self/mounts")
@@ -41,10 +41,10 @@ func mountOf(dir string) (source, kind string) {
 		if len(point) >= longest && strings.HasPrefix(dir+"/", point) {
 			source = device
 			longest = len(point)
-			kind, _, _ = strings.Cut(rest, " ")
+			fsType, _, _ = strings.Cut(rest, " ")
 		}
 	}
-	return source, kind
+	return source, fsType
 }
 
 // poolOf names the space that dir shares with other subvolumes or datasets, or returns "". Each of them has a device
@@ -89,7 +89,7 @@ func readActivity(devices []string) (a deviceActivity) {
 				n[j], _ = strconv.ParseUint(field, 10, 64)
 			}
 		}
-		a.all += n[readSectors] + n[writeSectors] + n[discards]
+		a.transferred += n[readSectors] + n[writeSectors] + n[discards]
 		if i == 0 {
 			a.written = n[writeSectors] + n[discards]
 			a.queued = n[inFlight] > 0

@@ -85,11 +85,11 @@ func (f file) Truncate(size int64) error {
 }
 
 func (f file) Allocate(size int64) error {
-	now, err := f.Size()
-	if err != nil || now >= size {
+	current, err := f.Size()
+	if err != nil || current >= size {
 		return err
 	}
-	return fileCall(f.File, OpResize, size, 0).do(func() error { return allocate(f.File, now, size) })
+	return fileCall(f.File, OpResize, size, 0).do(func() error { return allocate(f.File, current, size) })
 }
 
 func (f file) Sync() error {

@@ -9,8 +9,8 @@ import (
 	"dfs/net/fault"
 )
 
-func allocate(f *os.File, now, size int64) error {
-	err := retryOnEINTR(func() error { return unix.Fallocate(int(f.Fd()), 0, now, size-now) })
+func allocate(f *os.File, current, size int64) error {
+	err := retryOnEINTR(func() error { return unix.Fallocate(int(f.Fd()), 0, current, size-current) })
 	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOSYS) {
 		return f.Truncate(size)
 	}

@@ -27,7 +27,7 @@ func (f file) ReadDirect(p []byte, off int64) bool {
 		return false
 	}
 	defer unix.Close(fd)
-	b := bufpool.Get(len(p) + Slack)
+	b := bufpool.Get(len(p) + AlignSlack)
 	defer bufpool.Put(b)
 	data, err := []byte(nil), error(unix.EINVAL)
 	if len(p) < smallRead {
@@ -45,8 +45,8 @@ func (f watchedFile) ReadDirect(p []byte, off int64) bool {
 	return f.file.ReadDirect(p, off)
 }
 
-// readAligned reads n bytes at off in whole units, into a part of b, which has Slack more. It returns that part, or nil
-// if the file is too short.
+// readAligned reads n bytes at off in whole units, into a part of b, which has AlignSlack more. It returns that part,
+// or nil if the file is too short.
 func readAligned(fd int, b []byte, off int64, n, unit int) ([]byte, error) {
 	skip := int(off % int64(unit))
 	b = b[-uintptr(unsafe.Pointer(&b[0]))%sector:]

@@ -72,13 +72,14 @@ type WritebackWaiter interface {
 
 // UncachedReader is implemented by files that can be read past the page cache.
 type UncachedReader interface {
-	// ReadUncached reads n bytes at off from the disk into a part of b, which has Slack more, and returns that part. ok
-	// is false if ReadAt must read them: they are in the page cache, the system cannot do that, or the read has failed.
+	// ReadUncached reads n bytes at off from the disk into a part of b, which has AlignSlack more, and returns that
+	// part. ok is false if ReadAt must read them: they are in the page cache, the system cannot do that, or the read
+	// has failed.
 	ReadUncached(b []byte, off int64, n int) (data []byte, ok bool)
 }
 
-// Slack is the room that ReadUncached needs to align the buffer, and both ends of the range.
-const Slack = 3 * sector
+// AlignSlack is the room that ReadUncached needs to align the buffer, and both ends of the range.
+const AlignSlack = 3 * sector
 
 // sector is a multiple of the alignment that disks demand for reads past the page cache.
 const sector = 4096

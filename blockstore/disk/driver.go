@@ -47,14 +47,14 @@ const (
 	OpSyncDir Op = "sync of names"
 )
 
-// drivers is like the kernel's table of mounts: a path alone says to which machine's disk it leads.
-var drivers struct {
+// interceptors is like the kernel's table of mounts: a path alone says to which machine's disk it leads.
+var interceptors struct {
 	mu  sync.Mutex // for changes
 	all atomic.Value
 }
 
 func attached() []Interceptor {
-	all, _ := drivers.all.Load().([]Interceptor)
+	all, _ := interceptors.all.Load().([]Interceptor)
 	return all
 }
 
@@ -63,13 +63,13 @@ func Attach(d Interceptor) (detach func()) {
 	if d == nil {
 		return func() {}
 	}
-	drivers.mu.Lock()
-	defer drivers.mu.Unlock()
-	drivers.all.Store(append(slices.Clone(attached()), d))
+	interceptors.mu.Lock()
+	defer interceptors.mu.Unlock()
+	interceptors.all.Store(append(slices.Clone(attached()), d))
 	return func() {
-		drivers.mu.Lock()
-		defer drivers.mu.Unlock()
-		drivers.all.Store(slices.DeleteFunc(slices.Clone(attached()), func(other Interceptor) bool {
+		interceptors.mu.Lock()
+		defer interceptors.mu.Unlock()
+		interceptors.all.Store(slices.DeleteFunc(slices.Clone(attached()), func(other Interceptor) bool {
 			return other == d
 		}))
 	}

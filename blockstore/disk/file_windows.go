@@ -33,10 +33,10 @@ func newFile(f *os.File) (file, error) {
 }
 
 func (f file) readAt(b []byte, off int64) (n int, err error) {
-	const most = 1 << 30 // the length of one read has 32 bits
+	const readMax = 1 << 30 // the length of one read has 32 bits
 	for err == nil && n < len(b) {
 		var got int
-		got, err = f.reader.read(b[n:min(n+most, len(b))], off+int64(n))
+		got, err = f.reader.read(b[n:min(n+readMax, len(b))], off+int64(n))
 		n += got
 		if (err == nil && got == 0) || errors.Is(err, windows.ERROR_HANDLE_EOF) {
 			return n, io.EOF
@@ -64,15 +64,15 @@ func (r *overlappedReader) read(b []byte, off int64) (int, error) {
 	}
 	defer windows.CloseHandle(done)
 
-	at := &windows.Overlapped{Offset: uint32(off), OffsetHigh: uint32(off >> 32), HEvent: done}
+	overlapped := &windows.Overlapped{Offset: uint32(off), OffsetHigh: uint32(off >> 32), HEvent: done}
 	var pins runtime.Pinner // the system writes to both after ReadFile has returned
 	defer pins.Unpin()
-	pins.Pin(at)
+	pins.Pin(overlapped)
 	pins.Pin(&b[0])
 
 	var n uint32
-	if err = windows.ReadFile(r.handle, b, &n, at); err == nil || errors.Is(err, windows.ERROR_IO_PENDING) {
-		err = windows.GetOverlappedResult(r.handle, at, &n, true)
+	if err = windows.ReadFile(r.handle, b, &n, overlapped); err == nil || errors.Is(err, windows.ERROR_IO_PENDING) {
+		err = windows.GetOverlappedResult(r.handle, overlapped, &n, true)
 	}
 	return int(n), err
 }

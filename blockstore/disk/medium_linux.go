@@ -103,7 +103,7 @@ func udevProperties(root, device string) map[string]string {
 	text, _ := os.ReadFile(filepath.Join(root, "run/udev/data", "b"+readSysfs(device, "dev")))
 	properties := map[string]string{}
 	for line := range strings.Lines(string(text)) {
-		if property, is := strings.CutPrefix(strings.TrimSpace(line), "E:"); is {
+		if property, ok := strings.CutPrefix(strings.TrimSpace(line), "E:"); ok {
 			name, value, _ := strings.Cut(property, "=")
 			properties[name] = value
 		}

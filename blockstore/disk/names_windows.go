@@ -14,14 +14,14 @@ import (
 // Windows refuses to remove or replace a file that is open. Virus scanners and indexers open each new file for a
 // moment, and so does a command that reads the peer's settings.
 const (
-	heldWithin = 2 * time.Second
-	heldPause  = 20 * time.Millisecond
+	busyRetryTimeout  = 2 * time.Second
+	busyRetryInterval = 20 * time.Millisecond
 )
 
-// retryWhileBusy repeats call for heldWithin while a file seems to be open elsewhere. An open target of a rename is
-// reported as a missing right.
+// retryWhileBusy repeats call for busyRetryTimeout while a file seems to be open elsewhere. An open target of a rename
+// is reported as a missing right.
 func retryWhileBusy(call func() error) error {
-	for end := time.Now().Add(heldWithin); ; time.Sleep(heldPause) {
+	for end := time.Now().Add(busyRetryTimeout); ; time.Sleep(busyRetryInterval) {
 		if err := call(); !oserr.Is(err, syscall.EBUSY, syscall.EACCES) || time.Now().After(end) {
 			return err
 		}

@@ -6,19 +6,19 @@ import (
 	"time"
 )
 
-const sampleEvery = 100 * time.Millisecond // at most
+const sampleInterval = 100 * time.Millisecond // at most
 
 // deviceActivity is a sample of the counters of a block device.
 type deviceActivity struct {
-	written uint64 // rises when it completes a write
-	all     uint64 // rises when it, or a device beneath it, completes any transfer
-	queued  bool   // it has requests
+	written     uint64 // rises when it completes a write
+	transferred uint64 // rises when it, or a device beneath it, completes any transfer
+	queued      bool   // it has requests
 }
 
 // hasAdvanced reports whether the requests of a file system have come closer to their end since an earlier sample. They
 // may wait behind reads, or behind the requests of another partition. But these also go on beside a frozen file system.
 func (a deviceActivity) hasAdvanced(before deviceActivity, frozen bool) bool {
-	return a.written > before.written || (a.all > before.all && a.queued && !frozen)
+	return a.written > before.written || (a.transferred > before.transferred && a.queued && !frozen)
 }
 
 // progressMeter counts the progress of the device beneath a WatchedDir.
@@ -26,10 +26,10 @@ type progressMeter struct {
 	devices atomic.Pointer[[]string] // nil: not looked up yet
 	thawing atomic.Bool              // a goroutine waits in AwaitThaw
 
-	mu    sync.Mutex
-	at    time.Time
-	last  deviceActivity
-	count uint64
+	mu        sync.Mutex
+	sampledAt time.Time
+	last      deviceActivity
+	count     uint64
 }
 
 // Progress returns a counter that rises while the disk works, also for other programs. So it tells a busy disk from
@@ -39,7 +39,7 @@ func (w *WatchedDir) Progress() uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
-	if time.Since(m.at) >= sampleEvery {
+	if time.Since(m.sampledAt) >= sampleInterval {
 		frozen := m.thawing.Swap(true)
 		if !frozen {
 			go func() { // nobody can wait for it, because the disk may never answer
@@ -59,7 +59,7 @@ func (w *WatchedDir) Progress() uint64 {
 			}
 			m.last = now
 		}
-		m.at = time.Now()
+		m.sampledAt = time.Now()
 	}
 	return m.count + w.syncs.ended.Load()
 }

@@ -22,11 +22,11 @@ const opAdd = "disk"
 
 // checkCandidate returns the identity of the store in a directory that is to become a disk, or zero if it has none. It
 // refuses a directory that cannot be a disk of the peer whose first store is own.
-func (o *Options) checkCandidate(path string, own segment.Identity) (id segment.Identity, err error) {
+func (opts *Options) checkCandidate(path string, own segment.Identity) (id segment.Identity, err error) {
 	if !filepath.IsAbs(path) || !utf8.ValidString(path) || strings.ContainsFunc(path, unicode.IsControl) {
 		return id, fault.New(opAdd, fault.Invalid, "%q: the path must be absolute, and printable UTF-8", path)
 	}
-	if err := o.Allow(path); err != nil {
+	if err := opts.Allow(path); err != nil {
 		return id, err
 	}
 
@@ -41,7 +41,7 @@ func (o *Options) checkCandidate(path string, own segment.Identity) (id segment.
 			"mount the disk, and name a directory on it")
 	}
 
-	if err := o.checkNotNested(path); err != nil {
+	if err := opts.checkNotNested(path); err != nil {
 		return id, err
 	}
 
@@ -60,12 +60,12 @@ func (o *Options) checkCandidate(path string, own segment.Identity) (id segment.
 		err = fault.New(opAdd, fault.Conflict, "%s has the data of another peer (%.7s)", path, id.Owner)
 		member := ""
 		if id.Cluster == own.Cluster {
-			member = o.Data
+			member = opts.Data
 		}
 		return id, fault.Advise(err, "choose another directory; if that peer is lost, get its files: %s",
 			SalvageAdvice([]string{path}, member, "~/saved"))
 	case id.Store == own.Store:
-		return id, copyError(path, o.Data)
+		return id, copyError(path, opts.Data)
 	}
 	return id, nil
 }
@@ -82,7 +82,7 @@ func SalvageAdvice(disks []string, member, to string) string {
 }
 
 // checkNotNested refuses a directory in a folder that a peer may delete or put aside as a whole.
-func (o *Options) checkNotNested(path string) error {
+func (opts *Options) checkNotNested(path string) error {
 	dir, err := filepath.EvalSymlinks(path)
 	if err != nil {
 		return unusableError(path, err)
@@ -96,7 +96,7 @@ func (o *Options) checkNotNested(path string) error {
 			}
 		case "blocks", "checkpoint", "disks", "log", "state":
 			a, aerr := os.Stat(parent)
-			if b, berr := os.Stat(o.Data); aerr == nil && berr == nil && os.SameFile(a, b) {
+			if b, berr := os.Stat(opts.Data); aerr == nil && berr == nil && os.SameFile(a, b) {
 				return fault.Advise(fault.New(opAdd, fault.Invalid, "%s is a part of the data directory", path),
 					"choose a directory outside it")
 			}
@@ -114,31 +114,33 @@ func unusableError(path string, err error) error {
 		"check the disk, and that it is mounted for writing")
 }
 
-func copyError(path, of string) error {
-	return fault.Advise(fault.New(opAdd, fault.Conflict, "%s is a copy of the disk %s, which is in use", path, of),
+func copyError(path, original string) error {
+	return fault.Advise(fault.New(opAdd, fault.Conflict, "%s is a copy of the disk %s, which is in use", path,
+		original),
 		"to use it as a new disk: rm -r %s", filepath.Join(path, Folder))
 }
 
 // checkShared refuses a disk on the file system of one of the others, because it is probably not mounted. A limit that
 // fits shows that the user means it.
-func (o *Options) checkShared(at DiskSpec, others []string) error {
-	own := disk.FileSystemOf(at.Path)
+func (opts *Options) checkShared(setting DiskSpec, others []string) error {
+	own := disk.FileSystemOf(setting.Path)
 	i := slices.IndexFunc(others, func(p string) bool { return disk.FileSystemOf(p) == own })
 	if i < 0 {
 		return nil
 	}
-	if free, err := o.Free(at.Path); at.Limit > 0 && (err != nil || at.Limit <= free) {
+	if free, err := opts.Free(setting.Path); setting.Limit > 0 && (err != nil || setting.Limit <= free) {
 		return nil
 	}
 	return fault.Advise(fault.New(opAdd, fault.Refused, "%s is on the same file system as %s, so it adds no space",
-		at.Path, others[i]), "mount the disk there; to use that directory anyway, give a size that is free: %s:SIZE",
-		at.Path)
+		setting.Path, others[i]),
+		"mount the disk there; to use that directory anyway, give a size that is free: %s:SIZE",
+		setting.Path)
 }
 
-// Check returns an error if Apply would refuse a new disk. It changes nothing, and needs no peer in o.Data.
-func Check(o Options, settings []DiskSpec) error {
-	o = o.withDefaults()
-	l, err := readList(o.Data)
+// Check returns an error if Apply would refuse a new disk. It changes nothing, and needs no peer in opts.Data.
+func Check(opts Options, settings []DiskSpec) error {
+	opts = opts.withDefaults()
+	l, err := readList(opts.Data)
 	if err != nil {
 		return err
 	}
@@ -151,23 +153,23 @@ func Check(o Options, settings []DiskSpec) error {
 		return nil
 	}
 
-	own, _ := segment.ReadIdentity(disk.ReadOnlyDir(filepath.Join(o.Data, "blocks"))) // a new peer owns nothing
-	others := []string{o.Data}
+	own, _ := segment.ReadIdentity(disk.ReadOnlyDir(filepath.Join(opts.Data, "blocks"))) // a new peer owns nothing
+	others := []string{opts.Data}
 	for _, e := range l.Disks {
 		if IDAt(e.Path) == e.Store.String() {
 			others = append(others, e.Path)
 		}
 	}
 
-	for _, at := range settings {
-		id, err := o.checkCandidate(at.Path, own)
+	for _, setting := range settings {
+		id, err := opts.checkCandidate(setting.Path, own)
 		if err == nil && id == (segment.Identity{}) {
-			err = o.checkShared(at, others)
+			err = opts.checkShared(setting, others)
 		}
 		if err != nil {
 			return err
 		}
-		others = append(others, at.Path)
+		others = append(others, setting.Path)
 	}
 	return nil
 }
@@ -175,31 +177,31 @@ func Check(o Options, settings []DiskSpec) error {
 // Apply adds the disks of a start's settings. It skips a setting that the last start had too, so that a flag in a
 // script does not undo what Add and Remove have done since. No disk is removed because its setting is gone.
 func (s *Store) Apply(settings []DiskSpec) error {
-	s.admin.Lock()
-	defer s.admin.Unlock()
+	s.listMu.Lock()
+	defer s.listMu.Unlock()
 	var applied []DiskSpec
 	var errs []error
 
-	for _, at := range settings {
+	for _, setting := range settings {
 		var err error
-		switch m, known := s.memberAt(at.Path), slices.Contains(s.given, at); {
+		switch m, known := s.memberAt(setting.Path), slices.Contains(s.lastSettings, setting); {
 		case known && m == nil:
 			s.log.Warn("a disk in the settings was removed or moved, and is ignored; dfsctl disk add uses it again",
-				"dir", at.Path)
+				"dir", setting.Path)
 		case known:
 		case m != nil && m != s.first: // it may be away
-			err = s.updateEntry(m, func(e *listEntry) { e.Limit = at.Limit })
+			err = s.updateEntry(m, func(e *listEntry) { e.Limit = setting.Limit })
 		default:
-			err = s.add(at)
+			err = s.add(setting)
 		}
 		errs = append(errs, err)
 		if err == nil {
-			applied = append(applied, at)
+			applied = append(applied, setting)
 		}
 	}
 
-	if !slices.Equal(applied, s.given) {
-		s.given = applied
+	if !slices.Equal(applied, s.lastSettings) {
+		s.lastSettings = applied
 		errs = append(errs, s.saveList(nil))
 	}
 	return errors.Join(errs...)
@@ -219,33 +221,34 @@ func (s *Store) memberAt(path string) *memberDisk {
 
 // Add makes a directory a disk. If it has a disk of this peer, Add sets its limit and its path, ends its removal, and
 // tries it again if it has failed. It returns the ID of the disk.
-func (s *Store) Add(at DiskSpec) (string, error) {
-	s.admin.Lock()
-	defer s.admin.Unlock()
-	if err := s.add(at); err != nil {
+func (s *Store) Add(setting DiskSpec) (string, error) {
+	s.listMu.Lock()
+	defer s.listMu.Unlock()
+	if err := s.add(setting); err != nil {
 		return "", err
 	}
-	return IDAt(at.Path), nil
+	return IDAt(setting.Path), nil
 }
 
-func (s *Store) add(at DiskSpec) error {
-	if s.memberAt(at.Path) == s.first {
+func (s *Store) add(setting DiskSpec) error {
+	if s.memberAt(setting.Path) == s.first {
 		return fault.Advise(fault.New(opAdd, fault.Invalid, "%s is the data directory, which stores data already",
-			at.Path), "its size is set with dfsd config set capacity SIZE")
+			setting.Path), "its size is set with dfsd config set capacity SIZE")
 	}
 
-	id, err := s.o.checkCandidate(at.Path, s.Identity())
+	id, err := s.o.checkCandidate(setting.Path, s.Identity())
 	if err != nil {
 		return err
 	}
 
 	members := s.allMembers()
 	if i := slices.IndexFunc(members, func(m *memberDisk) bool { return m.id == id.Store }); i >= 0 {
-		return s.readdDisk(members[i], at)
+		return s.readdDisk(members[i], setting)
 	}
-	if s.memberAt(at.Path) != nil {
+	if s.memberAt(setting.Path) != nil {
 		return fault.Advise(fault.New(opAdd, fault.Conflict, "%s does not have the data of the disk that was there",
-			at.Path), "mount that disk; if it is gone for good: dfsctl disk remove %s, then add the new one", at.Path)
+			setting.Path), "mount that disk; if it is gone for good: dfsctl disk remove %s, then add the new one",
+			setting.Path)
 	}
 	if len(members) > disksMax {
 		return fault.New(opAdd, fault.Refused, "a peer can have %d further disks", disksMax)
@@ -259,13 +262,13 @@ func (s *Store) add(at DiskSpec) error {
 				others = append(others, i.Path)
 			}
 		}
-		if err := s.o.checkShared(at, others); err != nil {
+		if err := s.o.checkShared(setting, others); err != nil {
 			return err
 		}
 		rand.Read(id.Store[:])
 	}
 
-	return s.addNewDisk(s.newMember(listEntry{Store: id.Store, DiskSpec: at}), create)
+	return s.addNewDisk(s.newMember(listEntry{Store: id.Store, DiskSpec: setting}), create)
 }
 
 // addNewDisk opens a disk that is not in the list, and enters it. It gets data only once the list is saved.
@@ -295,43 +298,43 @@ func (s *Store) addNewDisk(m *memberDisk, create bool) error {
 	s.members = append(s.members, m)
 	s.publishLocked()
 	if !create {
-		m.missed.due.Store(true) // other disks may have got its extents meanwhile
-		clock.Wake(s.chores)
+		m.missed.needsCatchUp.Store(true) // other disks may have got its extents meanwhile
+		clock.Wake(s.wakeMover)
 		s.o.OnChange(s.losses.Load())
 	}
 	s.mu.Unlock()
 
-	clock.Wake(s.kick)
+	clock.Wake(s.wakeRun)
 	s.log.Info("a disk was added", "dir", path)
 	s.o.Tell("disk "+path+" was added", path)
 	return nil
 }
 
 // readdDisk is add for a directory that has the store of m.
-func (s *Store) readdDisk(m *memberDisk, at DiskSpec) error {
+func (s *Store) readdDisk(m *memberDisk, setting DiskSpec) error {
 	s.mu.Lock()
 	d := m.open
 	usable := m.state == OK
 	path := m.Path
-	if at.Limit == 0 && (!usable || m.Removal != nil) { // the user wants the disk back, not another size
-		at.Limit = m.Limit
+	if setting.Limit == 0 && (!usable || m.Removal != nil) { // the user wants the disk back, not another size
+		setting.Limit = m.Limit
 	}
 	s.mu.Unlock()
 
 	if usable && d != nil {
-		if info, err := os.Stat(filepath.Join(at.Path, Folder, stampFile)); err != nil ||
+		if info, err := os.Stat(filepath.Join(setting.Path, Folder, stampFile)); err != nil ||
 			!os.SameFile(info, d.stampFile) {
-			return copyError(at.Path, path)
+			return copyError(setting.Path, path)
 		}
-		at.Path = path // the other one is a link or a bind mount
+		setting.Path = path // the other one is a link or a bind mount
 	}
 
 	s.mu.Lock()
-	s.setPathLocked(m, at.Path)
+	s.setPathLocked(m, setting.Path)
 	m.reopen = !usable
 	s.mu.Unlock()
 	if err := s.updateEntry(m, func(e *listEntry) {
-		e.Limit = at.Limit
+		e.Limit = setting.Limit
 		e.Removal = nil
 	}); err != nil {
 		return err
@@ -341,7 +344,7 @@ func (s *Store) readdDisk(m *memberDisk, at DiskSpec) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if m.state != OK {
-		return unusableError(at.Path, errors.New(m.problem))
+		return unusableError(setting.Path, errors.New(m.problem))
 	}
 	m.problem = ""
 	return nil

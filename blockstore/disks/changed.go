@@ -50,7 +50,7 @@ func (m *changeMarker) isSet(home string) bool {
 
 // markChanged records a reason for judge, and reports whether that is durable. The disk must open all the same.
 func (s *Store) markChanged(m *memberDisk) bool {
-	err := m.note.set(s.stateDir(m.id))
+	err := m.changeMark.set(s.stateDir(m.id))
 	if err != nil {
 		s.log.Warn("cannot note that a disk needs a scrub", "err", err)
 	}
@@ -62,7 +62,7 @@ func (s *Store) markChanged(m *memberDisk) bool {
 func (s *Store) RecordLostDisks() (err error) {
 	for _, m := range s.allMembers() {
 		if s.isLost(m) {
-			err = errors.Join(err, m.note.set(s.stateDir(m.id)), s.RecordAbsentDisks())
+			err = errors.Join(err, m.changeMark.set(s.stateDir(m.id)), s.RecordAbsentDisks())
 		}
 	}
 	return err
@@ -75,7 +75,7 @@ func (s *Store) isLost(m *memberDisk) bool {
 	switch {
 	case m.dropped:
 		return false
-	case m.state == Missing, m.state == "" && s.begun.Load():
+	case m.state == Missing, m.state == "" && s.opened.Load():
 		return s.repairAtLocked(m).IsZero()
 	}
 	return m.state == Failed || (m.open != nil && m.open.Failed() != nil)
@@ -86,22 +86,22 @@ func (s *Store) isLost(m *memberDisk) bool {
 func (s *Store) detectChange(d *openDisk, added bool) {
 	home := s.stateDir(d.id)
 	known := s.knownMedium(d.memberDisk)
-	now := s.o.Medium(d.dir)
-	noted := true
+	current := s.o.Medium(d.dir)
+	marked := true
 	switch {
 	case d.Usage().Live == 0:
 		_ = s.clearChangeMark(d) // a note that stays costs only a scrub
-	case added, s.isLost(d.memberDisk), now.CountNewDevices(known) > 0, d.note.isSet(home):
+	case added, s.isLost(d.memberDisk), current.CountNewDevices(known) > 0, d.changeMark.isSet(home):
 		s.log.Info("a disk may have changed, and is unverified until a scrub has read it", "dir", d.dir)
 		d.changed.Store(true)
-		noted = s.markChanged(d.memberDisk)
+		marked = s.markChanged(d.memberDisk)
 	}
 
-	now = now.MergedWith(known)
-	if !noted || reflect.DeepEqual(now, known) {
+	current = current.MergedWith(known)
+	if !marked || reflect.DeepEqual(current, known) {
 		return
 	}
-	if err := saveMedium(home, now); err != nil {
+	if err := saveMedium(home, current); err != nil {
 		s.log.Warn("cannot record the medium of a disk", "dir", d.dir, "err", err)
 	}
 }
@@ -130,13 +130,13 @@ func (s *Store) isCopied(m *memberDisk, path string) bool {
 
 // MayHaveChanged reports whether a disk in use waits for OrderScrub.
 func (s *Store) MayHaveChanged() bool {
-	return slices.ContainsFunc(s.now.Load().usable, func(d *openDisk) bool { return d.changed.Load() })
+	return slices.ContainsFunc(s.layout.Load().usable, func(d *openDisk) bool { return d.changed.Load() })
 }
 
 // OrderScrub calls order for each disk in use that may have changed. Once that succeeds, it is the caller's duty to
 // have the disk read, also after a restart.
 func (s *Store) OrderScrub(order func() error) error {
-	for _, d := range s.now.Load().usable {
+	for _, d := range s.layout.Load().usable {
 		if !d.changed.Load() {
 			continue
 		}
@@ -151,12 +151,12 @@ func (s *Store) OrderScrub(order func() error) error {
 }
 
 func (s *Store) clearChangeMark(d *openDisk) error {
-	d.note.mu.Lock()
-	defer d.note.mu.Unlock()
+	d.changeMark.mu.Lock()
+	defer d.changeMark.mu.Unlock()
 	if clock.IsClosed(d.lost) { // the note may have a new reason
 		return nil
 	}
-	d.note.unsaved = false
+	d.changeMark.unsaved = false
 	d.changed.Store(false)
 	return disk.RemoveSynced(filepath.Join(s.stateDir(d.id), changedFile))
 }

@@ -15,9 +15,9 @@ func CountDescriptors(first DiskSpec, further []DiskSpec, free func(dir string) 
 	for _, e := range l.Disks {
 		limits[filepath.Join(e.Path, Folder)] = e.Limit
 	}
-	for _, at := range further {
-		if !slices.Contains(l.Given, at) { // otherwise the list has it, unless it was changed or removed since
-			limits[filepath.Join(at.Path, Folder)] = at.Limit
+	for _, setting := range further {
+		if !slices.Contains(l.Given, setting) { // otherwise the list has it, unless it was changed or removed since
+			limits[filepath.Join(setting.Path, Folder)] = setting.Limit
 		}
 	}
 	for dir, limit := range limits {

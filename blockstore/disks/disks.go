@@ -18,7 +18,7 @@
 // # Locks
 //
 //	admin          one change of the list at a time
-//	  memberDisk.busy  one opening, check or closing of a disk at a time
+//	  memberDisk.opMu  one opening, check or closing of a disk at a time
 //	    missedDeletes.mu, changeMarker.mu
 //	    mu         everything in memory; never held during disk calls
 package disks
@@ -77,29 +77,30 @@ type Options struct {
 	Medium func(dir string) disk.MediumID // default disk.MediumOf
 }
 
-func (o Options) withDefaults() Options {
-	o.First.Log = cmp.Or(o.First.Log, slog.New(slog.DiscardHandler))
-	if o.Allow == nil {
-		o.Allow = func(string) error { return nil }
+func (opts Options) withDefaults() Options {
+	opts.First.Log = cmp.Or(opts.First.Log, slog.New(slog.DiscardHandler))
+	if opts.Allow == nil {
+		opts.Allow = func(string) error { return nil }
 	}
-	if o.Outdated == nil {
-		o.Outdated = func(_ context.Context, all []blockstore.Span, drop func([]blockstore.Span) error) (bool, error) {
-			return true, drop(all)
-		}
+	if opts.Outdated == nil {
+		opts.Outdated =
+			func(_ context.Context, all []blockstore.Span, drop func([]blockstore.Span) error) (bool, error) {
+				return true, drop(all)
+			}
 	}
-	if o.OnChange == nil {
-		o.OnChange = func(uint64) {}
+	if opts.OnChange == nil {
+		opts.OnChange = func(uint64) {}
 	}
-	if o.Tell == nil {
-		o.Tell = func(string, string) {}
+	if opts.Tell == nil {
+		opts.Tell = func(string, string) {}
 	}
-	if o.Medium == nil {
-		o.Medium = disk.MediumOf
+	if opts.Medium == nil {
+		opts.Medium = disk.MediumOf
 	}
-	if o.Now == nil {
-		o.Now = time.Now
+	if opts.Now == nil {
+		opts.Now = time.Now
 	}
-	return o
+	return opts
 }
 
 // DiskState is the condition of a disk.
@@ -119,16 +120,16 @@ type Store struct {
 	log   *slog.Logger
 	first *memberDisk
 
-	now    atomic.Pointer[diskLayout]
-	losses atomic.Uint64
-	moves  atomic.Uint64 // rises before extents that have moved are deleted from their old disk
-	kick   chan struct{} // wakes Run
-	chores chan struct{} // wakes the mover
+	layout    atomic.Pointer[diskLayout]
+	losses    atomic.Uint64
+	moves     atomic.Uint64 // rises before extents that have moved are deleted from their old disk
+	wakeRun   chan struct{} // wakes Run
+	wakeMover chan struct{} // wakes the mover
 
-	begun, closing atomic.Bool // Open has returned; Close was called
+	opened, closing atomic.Bool // Open has returned; Close was called
 
-	admin clock.Mutex
-	given []DiskSpec // the settings of the last start; guarded by admin
+	listMu       clock.Mutex
+	lastSettings []DiskSpec // the settings of the last start; guarded by admin
 
 	mu      sync.Mutex
 	members []*memberDisk // the first disk, then the others in the order of the list
@@ -136,23 +137,23 @@ type Store struct {
 
 // memberDisk is a disk of this peer, whether or not it is there.
 type memberDisk struct {
-	id     [16]byte
-	missed *missedDeletes
-	note   changeMarker
-	wake   chan struct{} // makes its watcher look at once
-	busy   clock.Mutex
+	id         [16]byte
+	missed     *missedDeletes
+	changeMark changeMarker
+	wake       chan struct{} // makes its watcher look at once
+	opMu       clock.Mutex
 
 	// Guarded by Store.mu.
 	listEntry
-	open    *openDisk // nil: its store is closed
-	state   DiskState // OK, Missing or Failed; "" before the first look
-	problem string
-	since   time.Time        // when it was lost
-	retry   time.Time        // the next attempt to open it
-	rebuild *rebuildProgress // nil unless an opening rebuilds its index
-	late    bool             // it has been missing since Open, and no event has said so
-	reopen  bool             // a person has asked for another attempt
-	dropped bool             // it is not in the list any more
+	open              *openDisk // nil: its store is closed
+	state             DiskState // OK, Missing or Failed; "" before the first look
+	problem           string
+	since             time.Time        // when it was lost
+	retryAt           time.Time        // the next attempt to open it
+	rebuild           *rebuildProgress // nil unless an opening rebuilds its index
+	missingSinceStart bool             // it has been missing since Open, and no event has said so
+	reopen            bool             // a person has asked for another attempt
+	dropped           bool             // it is not in the list any more
 }
 
 // openDisk is a disk from the opening of its store to the closing.
@@ -165,15 +166,15 @@ type openDisk struct {
 	stamp      string
 	stampFile  fs.FileInfo
 
-	lost     chan struct{} // closed when it is not used for writes any more
-	doubted  atomic.Bool   // a call has failed, and the disk needs a probe
-	looking  atomic.Int64  // counts beginnings and ends of looks, so it is odd during one
-	still    atomic.Int32  // looks for which calls have waited without any progress of the disk
-	overdue  atomic.Bool   // it has stood still for longer than waking explains
-	promised atomic.Uint64 // the store's Mark after the last change that has succeeded
-	usedAt   atomic.Int64  // the last read or write of blocks, in Unix nanoseconds
-	measured atomic.Pointer[diskSpace]
-	stop     func() // ends the store's Run; nil: it does not run. Guarded by busy
+	lost          chan struct{} // closed when it is not used for writes any more
+	needsProbe    atomic.Bool   // a call has failed, and the disk needs a probe
+	checkSeq      atomic.Int64  // counts beginnings and ends of looks, so it is odd during one
+	stalledChecks atomic.Int32  // looks for which calls have waited without any progress of the disk
+	overdue       atomic.Bool   // it has stood still for longer than waking explains
+	ackedMark     atomic.Uint64 // the store's Mark after the last change that has succeeded
+	usedAt        atomic.Int64  // the last read or write of blocks, in Unix nanoseconds
+	measured      atomic.Pointer[diskSpace]
+	stop          func() // ends the store's Run; nil: it does not run. Guarded by busy
 
 	reclaimed atomic.Bool // see Returning
 	changed   atomic.Bool // see MayHaveChanged
@@ -186,20 +187,20 @@ type openDisk struct {
 
 // diskLayout says which disks are used for what. It never changes.
 type diskLayout struct {
-	only   *segment.Store // not nil if this peer has a single disk
-	usable []*openDisk
-	failed []*openDisk   // their synced extents may still be readable
-	out    []*memberDisk // all that are not usable
+	only     *segment.Store // not nil if this peer has a single disk
+	usable   []*openDisk
+	failed   []*openDisk   // their synced extents may still be readable
+	unusable []*memberDisk // all that are not usable
 }
 
-// openWithin is how long Open waits for further disks. A slower one counts as missing until it is open.
-const openWithin = 20 * time.Second
+// openTimeout is how long Open waits for further disks. A slower one counts as missing until it is open.
+const openTimeout = 20 * time.Second
 
 // Open opens the first store and the further disks of the list. Only the first store must succeed.
-func Open(o Options) (*Store, error) {
-	o = o.withDefaults()
-	s := &Store{o: o, log: o.First.Log, kick: make(chan struct{}, 1), chores: make(chan struct{}, 1)}
-	l, err := readList(o.Data)
+func Open(opts Options) (*Store, error) {
+	opts = opts.withDefaults()
+	s := &Store{o: opts, log: opts.First.Log, wakeRun: make(chan struct{}, 1), wakeMover: make(chan struct{}, 1)}
+	l, err := readList(opts.Data)
 	if err != nil {
 		return nil, err
 	}
@@ -207,36 +208,36 @@ func Open(o Options) (*Store, error) {
 		return nil, err
 	}
 
-	s.given = l.Given
+	s.lastSettings = l.Given
 	s.members = []*memberDisk{s.first}
 	for _, e := range l.Disks {
 		m := s.newMember(e)
 		m.state = ""
 		m.problem = "it is being opened"
-		m.since = o.Now()
+		m.since = opts.Now()
 		s.members = append(s.members, m)
 	}
 	s.publishLocked()
 
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for _, m := range s.members[1:] {
-		all.Go(func() { s.pollDisk(m) }) // Close waits for a late one
+		wg.Go(func() { s.pollDisk(m) }) // Close waits for a late one
 	}
 	done := make(chan struct{})
-	go func() { all.Wait(); close(done) }()
+	go func() { wg.Wait(); close(done) }()
 	select {
 	case <-done:
-	case <-time.After(openWithin):
+	case <-time.After(openTimeout):
 	}
 
-	s.begun.Store(true)
+	s.opened.Store(true)
 	return s, nil
 }
 
 func (s *Store) openFirst() error {
 	dir := filepath.Join(s.o.Data, "blocks")
-	o := s.o.First
-	o.Capacity = s.initialCapacity(DiskSpec{s.o.Data, o.Capacity})
+	opts := s.o.First
+	opts.Capacity = s.initialCapacity(DiskSpec{s.o.Data, opts.Capacity})
 
 	identified := func(id segment.Identity) *memberDisk {
 		if s.first == nil {
@@ -244,9 +245,9 @@ func (s *Store) openFirst() error {
 		}
 		return s.first
 	}
-	o.OnNewIndex = func(id segment.Identity) { s.markChanged(identified(id)) }
+	opts.OnNewIndex = func(id segment.Identity) { s.markChanged(identified(id)) }
 
-	store, err := segment.Open(dir, o)
+	store, err := segment.Open(dir, opts)
 	if err != nil {
 		return err
 	}
@@ -283,13 +284,13 @@ func (s *Store) publishLocked() {
 			l.failed = append(l.failed, m.open)
 			fallthrough
 		default:
-			l.out = append(l.out, m)
+			l.unusable = append(l.unusable, m)
 		}
 	}
 	if len(s.members) == 1 && len(l.usable) == 1 {
 		l.only = l.usable[0].Store
 	}
-	s.now.Store(l)
+	s.layout.Store(l)
 }
 
 // allMembers returns the members.
@@ -307,7 +308,7 @@ func (s *Store) Identity() segment.Identity { return s.first.open.Identity() }
 func (s *Store) Losses() uint64 { return s.losses.Load() }
 
 // AllDisksInUse reports whether all disks are in use.
-func (s *Store) AllDisksInUse() bool { return len(s.now.Load().out) == 0 }
+func (s *Store) AllDisksInUse() bool { return len(s.layout.Load().unusable) == 0 }
 
 // IsAwaitingDisk reports whether a disk is missing, and its grace time is not over. A disk whose index is being rebuilt
 // is awaited for longer, unless that would delay the repair of another one.
@@ -342,7 +343,7 @@ func (s *Store) repairAtLocked(m *memberDisk) time.Time {
 
 // Failed returns an error if no disk takes changes any more.
 func (s *Store) Failed() error {
-	l := s.now.Load()
+	l := s.layout.Load()
 	switch {
 	case l.only != nil:
 		return l.only.Failed()
@@ -358,14 +359,14 @@ func (s *Store) Close() error {
 		_ = s.RecordLostDisks() // the data directory may be the disk that has failed
 	}
 
-	var closing sync.WaitGroup
+	var wg sync.WaitGroup
 	members := s.allMembers()
 	errs := make([]error, len(members))
 	for i, m := range members[1:] {
-		closing.Go(func() {
+		wg.Go(func() {
 			errs[i+1] = s.unlessHung(m, func() error {
-				m.busy.Lock()
-				defer m.busy.Unlock()
+				m.opMu.Lock()
+				defer m.opMu.Unlock()
 				s.mu.Lock()
 				d := m.open
 				usable := m.state == OK
@@ -381,15 +382,15 @@ func (s *Store) Close() error {
 			})
 		})
 	}
-	closing.Wait()
+	wg.Wait()
 
-	s.now.Store(&diskLayout{only: s.first.open.Store})
+	s.layout.Store(&diskLayout{only: s.first.open.Store})
 	errs[0] = s.first.open.Store.Close()
 	return errors.Join(errs...)
 }
 
-// hungAfter is how long the end of the store waits for a disk that is not usable.
-const hungAfter = 2 * time.Second
+// hungTimeout is how long the end of the store waits for a disk that is not usable.
+const hungTimeout = 2 * time.Second
 
 // unlessHung returns the result of fn. It abandons fn if m is not usable and fn takes long, because a call to a dead
 // disk may never return.
@@ -400,7 +401,7 @@ func (s *Store) unlessHung(m *memberDisk, fn func() error) error {
 		select {
 		case err := <-done:
 			return err
-		case <-time.After(hungAfter):
+		case <-time.After(hungTimeout):
 		}
 		s.mu.Lock()
 		usable := m.state == OK

@@ -16,7 +16,7 @@ type ExtraDisk struct {
 
 // ExtraDisks returns the further disks that take new data. It uses none of them.
 func (s *Store) ExtraDisks() (all []ExtraDisk) {
-	for _, d := range s.now.Load().usable {
+	for _, d := range s.layout.Load().usable {
 		if d.memberDisk != s.first && s.removalOf(d) == nil {
 			all = append(all, ExtraDisk{s, d})
 		}
@@ -54,7 +54,7 @@ func (d ExtraDisk) Use(ctx context.Context, fn func() error) error {
 	}()
 
 	ended := ctx.Done()
-	late := (<-chan time.Time)(nil)
+	timeout := (<-chan time.Time)(nil)
 	for {
 		select {
 		case err := <-done:
@@ -63,8 +63,8 @@ func (d ExtraDisk) Use(ctx context.Context, fn func() error) error {
 			return errLost
 		case <-ended:
 			ended = nil
-			late = time.After(hungAfter)
-		case <-late:
+			timeout = time.After(hungTimeout)
+		case <-timeout:
 			return fault.WrapKind("disks", fault.KindOfContext(ctx), ctx.Err())
 		}
 	}

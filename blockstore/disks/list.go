@@ -88,7 +88,7 @@ func ListOffline(data string) ([]DiskInfo, error) {
 		i := DiskInfo{ID: e.Store.String(), DiskSpec: e.DiskSpec, State: OK}
 		if !slices.ContainsFunc(l.Disks, func(at listEntry) bool { return IDAt(at.Path) == i.ID }) {
 			i.State = Missing
-			i.Problem = notThere
+			i.Problem = problemNotThere
 		}
 		all = append(all, i)
 	}
@@ -104,9 +104,9 @@ func IDAt(path string) string {
 	return storeID(id.Store).String()
 }
 
-// saveList writes the list as edit changes it, and leaves the members as they are. admin is held.
+// saveList writes the list as edit changes it, and leaves the members as they are. listMu is held.
 func (s *Store) saveList(edit func([]listEntry) []listEntry) error {
-	l := diskList{Schema: 1, Given: s.given, Disks: []listEntry{}}
+	l := diskList{Schema: 1, Given: s.lastSettings, Disks: []listEntry{}}
 	s.mu.Lock()
 	for _, m := range s.members[1:] {
 		l.Disks = append(l.Disks, m.listEntry)
@@ -122,7 +122,7 @@ func (s *Store) saveList(edit func([]listEntry) []listEntry) error {
 	return disk.WrapError("save the list of disks", err)
 }
 
-// updateEntry changes the entry of m, first on disk. admin is held.
+// updateEntry changes the entry of m, first on disk. listMu is held.
 func (s *Store) updateEntry(m *memberDisk, change func(*listEntry)) error {
 	err := s.saveList(func(all []listEntry) []listEntry {
 		for i := range all {

@@ -36,9 +36,9 @@ var missedPage = caps.New("missed deletes in memory", 1<<18, 7)
 // freedFile, which consists of sorted runs once it is loaded. Losing a delete only wastes space, so additions are not
 // synced. Losing the cancellation of one would destroy a copy.
 type missedDeletes struct {
-	dir  string
-	away atomic.Bool // the disk was lost since the last load
-	due  atomic.Bool // the disk is back, and has not caught up
+	dir          string
+	away         atomic.Bool // the disk was lost since the last load
+	needsCatchUp atomic.Bool // the disk is back, and has not caught up
 
 	mu     clock.Mutex
 	loaded bool
@@ -96,8 +96,8 @@ func (m *missedDeletes) withFileLocked(fn func(disk.File) error) error {
 func readSpans(f disk.File, at, size int64) (list []blockstore.Span, next int64, err error) {
 	next = min(size, at+int64(missedPage.Max())*spanBytes)
 	list = make([]blockstore.Span, 0, max(0, next-at)/spanBytes+1)
-	for ; at < next; at += listStep * spanBytes {
-		b := make([]byte, min(size, min(next, at+listStep*spanBytes)+spanBytes-1)-at)
+	for ; at < next; at += listPageSize * spanBytes {
+		b := make([]byte, min(size, min(next, at+listPageSize*spanBytes)+spanBytes-1)-at)
 		if _, err := f.ReadAt(b, at); err != nil {
 			return nil, 0, err
 		}
@@ -145,7 +145,7 @@ func (m *missedDeletes) add(list []blockstore.Span) error {
 			return err
 		case !m.loaded || m.away.Load():
 			return writeSpans(f, size, list)
-		case m.due.Load():
+		case m.needsCatchUp.Load():
 			return m.addRun(f, slices.Clone(list))
 		}
 		return nil
@@ -159,14 +159,14 @@ func (m *missedDeletes) load(store *segment.Store) error {
 	m.runs = nil
 	switch _, err := os.Stat(filepath.Join(m.dir, freedFile)); {
 	case errors.Is(err, fs.ErrNotExist):
-		m.due.Store(m.away.Load())
+		m.needsCatchUp.Store(m.away.Load())
 	case err != nil:
 		return err
 	default:
 		if err := m.withFileLocked(func(f disk.File) error { return m.compactIntoRuns(store, f) }); err != nil {
 			return err
 		}
-		m.due.Store(true)
+		m.needsCatchUp.Store(true)
 	}
 	m.loaded = true
 	m.away.Store(false)
@@ -283,7 +283,7 @@ func (m *missedDeletes) cancel(id blockstore.ID, before func([]blockstore.Span) 
 
 // cancelMany is keep for many extents, with one sync.
 func (m *missedDeletes) cancelMany(ids []blockstore.ID, before func([]blockstore.Span) error) error {
-	if !m.due.Load() {
+	if !m.needsCatchUp.Load() {
 		return nil
 	}
 	m.mu.Lock()
@@ -340,7 +340,7 @@ func (m *missedDeletes) pending(
 
 // apply deletes the given spans, as far as they are among the deletes, and were not kept meanwhile.
 func (m *missedDeletes) apply(ctx context.Context, store *segment.Store, list []blockstore.Span) error {
-	for part := range slices.Chunk(list, listStep) {
+	for part := range slices.Chunk(list, listPageSize) {
 		if err := m.withFile(func(f disk.File) error {
 			var due []blockstore.Span
 			for _, s := range part {
@@ -375,6 +375,6 @@ func (m *missedDeletes) finishCatchUp(ctx context.Context, store *segment.Store)
 		return err
 	}
 	m.runs = nil
-	m.due.Store(false)
+	m.needsCatchUp.Store(false)
 	return nil
 }

@@ -27,42 +27,42 @@ func readIdentity(path string) (segment.Identity, error) {
 }
 
 // openAt opens the store of m, which is in path, or creates it there.
-func (s *Store) openAt(m *memberDisk, at DiskSpec, create bool) (*openDisk, error) {
-	dir := filepath.Join(at.Path, Folder)
+func (s *Store) openAt(m *memberDisk, setting DiskSpec, create bool) (*openDisk, error) {
+	dir := filepath.Join(setting.Path, Folder)
 	home := s.stateDir(m.id)
 	d := &openDisk{memberDisk: m, dir: dir, watched: &disk.WatchedDir{Dir: disk.Dir(dir)},
-		fileSystem: disk.FileSystemOf(at.Path), lost: make(chan struct{})}
+		fileSystem: disk.FileSystemOf(setting.Path), lost: make(chan struct{})}
 
-	o := s.o.First
-	o.Disk = d.watched
-	o.Index = filepath.Join(home, "index")
-	o.IndexFree = s.o.First.Free
-	o.Free = func() (int64, error) { return s.o.Free(at.Path) }
-	o.Log = s.log.With("disk", at.Path)
-	o.OnReplay = func(p segment.ReplayProgress) bool { return s.onReplay(m, p) }
-	o.OnNewIndex = func(segment.Identity) { s.markChanged(m) }
-	o.Capacity = s.initialCapacity(at)
+	opts := s.o.First
+	opts.Disk = d.watched
+	opts.Index = filepath.Join(home, "index")
+	opts.IndexFree = s.o.First.Free
+	opts.Free = func() (int64, error) { return s.o.Free(setting.Path) }
+	opts.Log = s.log.With("disk", setting.Path)
+	opts.OnReplay = func(p segment.ReplayProgress) bool { return s.onReplay(m, p) }
+	opts.OnNewIndex = func(segment.Identity) { s.markChanged(m) }
+	opts.Capacity = s.initialCapacity(setting)
 	if d.fileSystem != s.first.open.fileSystem {
-		o.Reserve = ownReserve
+		opts.Reserve = ownReserve
 	}
 
 	if err := disk.MkdirAll(home); err != nil {
 		return nil, err
 	}
-	o.Store = m.id
+	opts.Store = m.id
 	if create {
-		o.Store = storeID{}
-		o.Rand = bytes.NewReader(m.id[:])
+		opts.Store = storeID{}
+		opts.Rand = bytes.NewReader(m.id[:])
 		if err := disk.Mkdir(dir); err != nil {
 			return nil, err
 		}
 	}
 
-	err := d.renewStamp(home, o.Index)
+	err := d.renewStamp(home, opts.Index)
 	if err != nil {
 		return nil, err
 	}
-	d.Store, err = segment.Open(dir, o)
+	d.Store, err = segment.Open(dir, opts)
 	if err != nil {
 		return nil, err
 	}
@@ -94,14 +94,14 @@ func (d *openDisk) renewStamp(home, index string) error {
 	}
 
 	d.stamp = rand.Text()
-	meanwhile := string(old) + " " + d.stamp // a crash leaves one of the two on the disk
+	transitional := string(old) + " " + d.stamp // a crash leaves one of the two on the disk
 	if !slices.Contains(strings.Fields(string(known)), string(old)) {
 		if err := disk.RemoveAll(index); err != nil {
 			return err
 		}
-		meanwhile = d.stamp
+		transitional = d.stamp
 	}
-	if err := disk.Replace(home, stampFile, []byte(meanwhile)); err != nil {
+	if err := disk.Replace(home, stampFile, []byte(transitional)); err != nil {
 		return err
 	}
 
@@ -149,13 +149,13 @@ func (d *openDisk) probe() error {
 	return w.Probe()
 }
 
-// close ends the store's background work and closes it. busy is held.
+// close ends the store's background work and closes it. opMu is held.
 func (d *openDisk) close() error {
 	d.stopBackground()
 	return d.Store.Close()
 }
 
-// stopBackground ends the store's background work. busy is held.
+// stopBackground ends the store's background work. opMu is held.
 func (d *openDisk) stopBackground() {
 	if d.stop != nil {
 		d.stop()

@@ -50,7 +50,7 @@ func (s *Store) OwnerOf(ctx context.Context, id blockstore.ID) (n blockstore.Ext
 func (s *Store) readFromAny(ctx context.Context, id blockstore.ID, fn func(*segment.Store) error) error {
 	for {
 		moves := s.moves.Load()
-		l := s.now.Load()
+		l := s.layout.Load()
 		if l.only != nil {
 			l.usable[0].markUsed()
 			return fn(l.only)
@@ -87,7 +87,7 @@ func (s *Store) readFromAny(ctx context.Context, id blockstore.ID, fn func(*segm
 func (s *Store) forEachUsable(reset func(), fn func(*openDisk) error) error {
 	for {
 		moves := s.moves.Load()
-		l := s.now.Load()
+		l := s.layout.Load()
 		for _, d := range l.usable {
 			if err := fn(d); err != nil && !errors.Is(err, fault.Closed) {
 				return err
@@ -112,13 +112,13 @@ func (s *Store) Safe(ctx context.Context, id blockstore.ID) (blockset.Set, error
 
 func (s *Store) unionOverDisks(
 	ctx context.Context, id blockstore.ID,
-	ask func(*segment.Store, context.Context, blockstore.ID) (blockset.Set, error),
+	query func(*segment.Store, context.Context, blockstore.ID) (blockset.Set, error),
 ) (all blockset.Set, err error) {
-	if only := s.now.Load().only; only != nil {
-		return ask(only, ctx, id)
+	if only := s.layout.Load().only; only != nil {
+		return query(only, ctx, id)
 	}
 	err = s.forEachUsable(func() { all = nil }, func(d *openDisk) error {
-		set, err := ask(d.Store, ctx, id)
+		set, err := query(d.Store, ctx, id)
 		all = all.Union(set)
 		return err
 	})
@@ -128,13 +128,13 @@ func (s *Store) unionOverDisks(
 // Examine implements blockstore.Mender. If several disks have the extent, a block is bad if one of them has let it rot,
 // because a reader may get that one.
 func (s *Store) Examine(ctx context.Context, id blockstore.ID) (all blockstore.ExtentHealth, err error) {
-	if only := s.now.Load().only; only != nil {
+	if only := s.layout.Load().only; only != nil {
 		return only.Examine(ctx, id)
 	}
 	err = s.forEachUsable(func() { all = blockstore.ExtentHealth{} }, func(d *openDisk) error {
 		c, err := d.Examine(ctx, id)
 		if len(c.Bad) > 0 {
-			d.doubted.Store(true)
+			d.needsProbe.Store(true)
 		}
 		if c.Noted && !all.Noted {
 			all.Note = c.Note
@@ -155,21 +155,21 @@ type listedExtent struct {
 	blocks uint32
 }
 
-// listStep is the number of extents that are listed at once.
-const listStep = 1024
+// listPageSize is the number of extents that are listed at once.
+const listPageSize = 1024
 
-// listPage returns the next extents of a store, at most listStep.
+// listPage returns the next extents of a store, at most listPageSize.
 func listPage(ctx context.Context, store *segment.Store, after blockstore.ID) (list []listedExtent, err error) {
 	err = store.List(ctx, after, func(id blockstore.ID, blocks uint32) bool {
 		list = append(list, listedExtent{id, blocks})
-		return len(list) < listStep
+		return len(list) < listPageSize
 	})
 	return list, err
 }
 
 // List implements blockstore.Lister.
 func (s *Store) List(ctx context.Context, after blockstore.ID, fn func(blockstore.ID, uint32) bool) error {
-	if only := s.now.Load().only; only != nil {
+	if only := s.layout.Load().only; only != nil {
 		return only.List(ctx, after, fn)
 	}
 	for {
@@ -184,7 +184,7 @@ func (s *Store) List(ctx context.Context, after blockstore.ID, fn func(blockstor
 		}
 		slices.SortFunc(all, func(a, b listedExtent) int { return bytes.Compare(a.id[:], b.id[:]) })
 		all = slices.CompactFunc(all, func(a, b listedExtent) bool { return a.id == b.id })
-		for _, x := range all[:min(len(all), listStep)] { // beyond that, a disk may have more
+		for _, x := range all[:min(len(all), listPageSize)] { // beyond that, a disk may have more
 			after = x.id
 			if !fn(x.id, x.blocks) {
 				return nil
@@ -195,7 +195,7 @@ func (s *Store) List(ctx context.Context, after blockstore.ID, fn func(blockstor
 
 // UnreadPages returns the number of pages that the disks could not read when they were opened.
 func (s *Store) UnreadPages() (pages int) {
-	for _, d := range s.now.Load().usable {
+	for _, d := range s.layout.Load().usable {
 		pages += d.UnreadPages()
 	}
 	return pages

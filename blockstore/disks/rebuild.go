@@ -21,15 +21,15 @@ func (s *Store) onReplay(m *memberDisk, p segment.ReplayProgress) bool {
 	if dropped || s.closing.Load() {
 		return false
 	}
-	if tell := s.o.First.OnReplay; tell != nil && !s.begun.Load() { // Open waits for this disk
-		return tell(p)
+	if report := s.o.First.OnReplay; report != nil && !s.opened.Load() { // Open waits for this disk
+		return report(p)
 	}
 	return true
 }
 
 // isRebuildingLocked reports whether the index of a disk is being rebuilt. A disk that hangs meanwhile is missing.
 func (s *Store) isRebuildingLocked(m *memberDisk) bool {
-	return m.rebuild != nil && s.o.Now().Sub(m.rebuild.at) < hangLooks*lookEvery
+	return m.rebuild != nil && s.o.Now().Sub(m.rebuild.at) < loseAfterChecks*checkInterval
 }
 
 // Trouble is Describe for this disk, under a path that may be shortened.

@@ -17,10 +17,10 @@ import (
 )
 
 const (
-	opRemove  = "disk remove"
-	moveBytes = 64 << 20        // moved between two syncs
-	moveAgain = 5 * time.Second // pause before work that could not be finished is tried again
-	tidyRest  = 10              // after a fruitless tidy, the next one waits for this multiple of its time
+	opRemove          = "disk remove"
+	moveBytes         = 64 << 20        // moved between two syncs
+	moveRetryInterval = 5 * time.Second // pause before work that could not be finished is tried again
+	tidyBackoffFactor = 10              // after a fruitless tidy, the next one waits for this multiple of its time
 )
 
 // othersFull is the problem of a removal that waits for room.
@@ -44,8 +44,8 @@ func (s *Store) Find(name string) (DiskInfo, error) {
 // restart, and then drops the disk. A disk that is out of use is dropped at once, and its files are left as they are.
 // With force, blocks that cannot be read are given up.
 func (s *Store) Remove(id string, force bool) error {
-	s.admin.Lock()
-	defer s.admin.Unlock()
+	s.listMu.Lock()
+	defer s.listMu.Unlock()
 
 	members := s.allMembers()
 	i := slices.IndexFunc(members, func(m *memberDisk) bool { return storeID(m.id).String() == id })
@@ -63,7 +63,7 @@ func (s *Store) Remove(id string, force bool) error {
 	d := m.open
 	usable := m.state == OK
 	path := m.Path
-	begun := m.Removal
+	running := m.Removal
 	s.mu.Unlock()
 	if !usable {
 		if err := s.unlist(m); err != nil {
@@ -75,9 +75,9 @@ func (s *Store) Remove(id string, force bool) error {
 
 	s.measure(s.first.open)
 	order := &removalOrder{Bytes: d.Usage().Live, Force: force}
-	if begun != nil {
-		order.Bytes = begun.Bytes
-		order.Force = force || begun.Force
+	if running != nil {
+		order.Bytes = running.Bytes
+		order.Force = force || running.Force
 	} else if room := s.totalSpace(d).room; room+s.expendable() < order.Bytes {
 		return fault.Advise(fault.New(opRemove, fault.NoSpace,
 			"%s has %s, and this peer's other disks have room for %s", path, cluster.FormatBytes(order.Bytes),
@@ -88,7 +88,7 @@ func (s *Store) Remove(id string, force bool) error {
 	if err := s.updateEntry(m, func(e *listEntry) { e.Removal = order }); err != nil {
 		return err
 	}
-	clock.Wake(s.chores)
+	clock.Wake(s.wakeMover)
 	return nil
 }
 
@@ -108,15 +108,15 @@ func (s *Store) RemovalNeedsRoom() bool {
 	})
 }
 
-// unlist saves the list without a disk. admin is held.
+// unlist saves the list without a disk. listMu is held.
 func (s *Store) unlist(m *memberDisk) error {
 	return s.saveList(func(all []listEntry) []listEntry {
 		return slices.DeleteFunc(all, func(e listEntry) bool { return e.Store == m.id })
 	})
 }
 
-// dropMember forgets an unlisted disk, and closes it if it is still open. admin is held.
-func (s *Store) dropMember(m *memberDisk, how string) {
+// dropMember forgets an unlisted disk, and closes it if it is still open. listMu is held.
+func (s *Store) dropMember(m *memberDisk, outcome string) {
 	s.mu.Lock()
 	m.dropped = true
 	s.members = slices.DeleteFunc(slices.Clone(s.members), func(o *memberDisk) bool { return o == m })
@@ -134,23 +134,23 @@ func (s *Store) dropMember(m *memberDisk, how string) {
 		return disk.RemoveAll(s.stateDir(m.id))
 	})
 
-	s.log.Info("a disk "+how, "dir", path)
-	s.o.Tell("disk "+path+" "+how, path)
+	s.log.Info("a disk "+outcome, "dir", path)
+	s.o.Tell("disk "+path+" "+outcome, path)
 }
 
 // moveLoop empties the disks that are being removed, and tidies those that have come back. It is the only goroutine
 // that deletes an extent because another disk has it, so two disks never rely on each other.
 func (s *Store) moveLoop(ctx context.Context) {
 	for {
-		var again <-chan time.Time
+		var retry <-chan time.Time
 		if !s.runMoves(ctx) {
-			again = time.After(moveAgain)
+			retry = time.After(moveRetryInterval)
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-s.chores:
-		case <-again:
+		case <-s.wakeMover:
+		case <-retry:
 		}
 	}
 }
@@ -158,12 +158,12 @@ func (s *Store) moveLoop(ctx context.Context) {
 // runMoves makes one attempt at all work between disks, and reports whether none is left.
 func (s *Store) runMoves(ctx context.Context) (done bool) {
 	done = true
-	for _, d := range s.now.Load().usable {
-		if d.missed.due.Load() {
+	for _, d := range s.layout.Load().usable {
+		if d.missed.needsCatchUp.Load() {
 			if err := s.dropOutdated(ctx, d); err != nil && ctx.Err() == nil && !errors.Is(err, fault.Busy) {
 				s.log.Warn("cannot delete the outdated copies on a disk", "dir", d.dir, "err", err)
 			}
-			done = done && !d.missed.due.Load()
+			done = done && !d.missed.needsCatchUp.Load()
 		}
 
 		if s.removalOf(d) == nil {
@@ -203,21 +203,21 @@ func (s *Store) dropOutdated(ctx context.Context, d *openDisk) error {
 		if err != nil {
 			return err
 		}
-		all, err := s.o.Outdated(ctx, pending, func(list []blockstore.Span) error {
+		pageDone, err := s.o.Outdated(ctx, pending, func(list []blockstore.Span) error {
 			dropped = dropped || len(list) > 0
 			return s.writeToDisk(d, func() error { return d.missed.apply(ctx, d.Store, list) })
 		})
 		if err != nil {
 			return err
 		}
-		done = done && all
+		done = done && pageDone
 		at = next
 		more = next > 0
 	}
 
 	d.tidyAt = time.Now()
 	if !dropped { // each attempt walks over all maps
-		d.tidyAt = d.tidyAt.Add(tidyRest*time.Since(began) - moveAgain)
+		d.tidyAt = d.tidyAt.Add(tidyBackoffFactor*time.Since(began) - moveRetryInterval)
 	}
 	if !first && !done {
 		return nil
@@ -333,7 +333,7 @@ func (s *Store) copyExtent(ctx context.Context, d *openDisk, id blockstore.ID, f
 			s.o.First.OnBad(id)
 		}
 		lost := s.o.Lost != nil && len(c.Bad.Intersect(c.Live).Minus(s.o.Lost(id))) == 0
-		d.doubted.Store(true)
+		d.needsProbe.Store(true)
 		if !force && !lost {
 			return nil, nil
 		}
@@ -387,7 +387,7 @@ func (s *Store) handOver(ctx context.Context, from, to *openDisk, blocks []block
 		} else if slices.ContainsFunc(spansOf(blocks, b.Extent), func(x blockstore.Span) bool {
 			return c.Bad.Overlaps(blockset.Run{First: x.First, End: x.First + x.Count})
 		}) {
-			to.doubted.Store(true)
+			to.needsProbe.Store(true)
 			return fault.New("disks move", fault.Corrupt, "the new copy of %v in %s is bad", b.Extent, to.dir)
 		}
 	}
@@ -397,8 +397,8 @@ func (s *Store) handOver(ctx context.Context, from, to *openDisk, blocks []block
 
 // finishRemoval closes and drops a disk if it is empty and its removal is still wanted. It deletes the disk's folder.
 func (s *Store) finishRemoval(ctx context.Context, d *openDisk) error {
-	s.admin.Lock()
-	defer s.admin.Unlock()
+	s.listMu.Lock()
+	defer s.listMu.Unlock()
 	s.mu.Lock()
 	d.sealed = d.Removal != nil && d.writers == 0 && d.Usage().Live == 0 && !clock.IsClosed(d.lost)
 	sealed := d.sealed
@@ -438,8 +438,8 @@ func removeStore(dir string) error {
 
 // closeEmptied closes an empty disk without counting it as lost. It reports whether that has succeeded.
 func (s *Store) closeEmptied(d *openDisk) bool {
-	d.busy.Lock()
-	defer d.busy.Unlock()
+	d.opMu.Lock()
+	defer d.opMu.Unlock()
 	s.mu.Lock()
 	if clock.IsClosed(d.lost) {
 		s.mu.Unlock()
@@ -456,7 +456,7 @@ func (s *Store) closeEmptied(d *openDisk) bool {
 // Rescue copies an extent from a failed disk to a usable one, as far as it can still be read. It does nothing if a
 // usable disk has the extent.
 func (s *Store) Rescue(ctx context.Context, id blockstore.ID) error {
-	for _, d := range s.now.Load().failed {
+	for _, d := range s.layout.Load().failed {
 		safe, err := d.Safe(ctx, id)
 		if err != nil || len(safe) == 0 {
 			continue

@@ -11,7 +11,7 @@ import (
 // needed in the maps again, and then calls end. After a restart, a disk that has not caught up is returning again.
 func (s *Store) Returning() (end func()) {
 	var back []*openDisk
-	for _, d := range s.now.Load().usable {
+	for _, d := range s.layout.Load().usable {
 		if s.isReturning(d) {
 			back = append(back, d)
 		}
@@ -23,18 +23,18 @@ func (s *Store) Returning() (end func()) {
 		for _, d := range back {
 			d.reclaimed.Store(true)
 		}
-		clock.Wake(s.chores)
+		clock.Wake(s.wakeMover)
 	}
 }
 
 func (s *Store) isReturning(d *openDisk) bool {
-	return s.o.Reclaims && d.missed.due.Load() && !d.reclaimed.Load()
+	return s.o.Reclaims && d.missed.needsCatchUp.Load() && !d.reclaimed.Load()
 }
 
 // RecordAbsentDisks makes the disks that are out of use count as Returning when they are back, even after a restart
 // that comes before their first missed delete.
 func (s *Store) RecordAbsentDisks() (err error) {
-	for _, m := range s.now.Load().out {
+	for _, m := range s.layout.Load().unusable {
 		err = errors.Join(err, m.missed.add(nil))
 	}
 	return err

@@ -63,69 +63,69 @@ func (s *Store) measure(d *openDisk) {
 
 	u := d.Usage()
 	allowance := d.Allowance()
-	now := diskSpace{capacity: u.Capacity, live: u.Live, excess: max(0, u.Live-u.Capacity)}
+	measured := diskSpace{capacity: u.Capacity, live: u.Live, excess: max(0, u.Live-u.Capacity)}
 	if left, err := d.DiskLeft(); err == nil {
 		left -= allowance
-		now.left = min(max(0, left), 1<<61)
-		now.capacity = min(now.capacity, u.Disk+now.left)
-		now.excess = min(u.Live, max(now.excess, u.Live-u.Disk-min(0, left)))
+		measured.left = min(max(0, left), 1<<61)
+		measured.capacity = min(measured.capacity, u.Disk+measured.left)
+		measured.excess = min(u.Live, max(measured.excess, u.Live-u.Disk-min(0, left)))
 	}
 
 	var err error
-	now.room, err = d.Room()
+	measured.room, err = d.Room()
 	if err != nil || d.Failed() != nil {
-		now.capacity = u.Live
-		now.room = 0
+		measured.capacity = u.Live
+		measured.room = 0
 	} else {
-		now.excess = max(now.excess, min(u.Live, allowance-now.room)) // borrowed room is paid back first
-		now.lendable = min(now.room, allowance-now.excess)
-		now.room = max(0, now.room-allowance)
+		measured.excess = max(measured.excess, min(u.Live, allowance-measured.room)) // borrowed room is paid back first
+		measured.lendable = min(measured.room, allowance-measured.excess)
+		measured.room = max(0, measured.room-allowance)
 	}
-	d.measured.Store(&now)
+	d.measured.Store(&measured)
 }
 
 // space returns the last measurement, corrected by the blocks that were stored since. It does not use the disk.
 func (d *openDisk) space() diskSpace {
-	now := *d.measured.Load()
+	current := *d.measured.Load()
 	live := d.Usage().Live
-	now.room = max(0, now.room-max(0, live-now.live))
-	now.live = live
-	now.capacity = max(now.capacity, live)
-	return now
+	current.room = max(0, current.room-max(0, live-current.live))
+	current.live = live
+	current.capacity = max(current.capacity, live)
+	return current
 }
 
 // totalSpace adds up the disks that take new data, without one that may be nil. Disks on one file system share its free
 // space, and the data of disks that are being removed needs room on the others.
 func (s *Store) totalSpace(without *openDisk) (sum diskSpace) {
-	type fileSystemShare struct{ room, most int64 }
+	type fileSystemShare struct{ room, limit int64 }
 	shares := map[string]fileSystemShare{}
 	var moving int64
-	for _, d := range s.now.Load().usable {
+	for _, d := range s.layout.Load().usable {
 		if d == without {
 			continue
 		}
 
-		one := d.space()
-		sum.live += one.live
+		free := d.space()
+		sum.live += free.live
 		if s.removalOf(d) != nil {
-			moving += one.live
+			moving += free.live
 			continue
 		}
 
-		if len(shares) == 0 || one.excess < sum.excess {
-			sum.excess = one.excess
+		if len(shares) == 0 || free.excess < sum.excess {
+			sum.excess = free.excess
 		}
-		if len(shares) == 0 || one.lendable > sum.lendable {
-			sum.lendable = one.lendable
+		if len(shares) == 0 || free.lendable > sum.lendable {
+			sum.lendable = free.lendable
 		}
 		sh := shares[d.fileSystem]
-		shares[d.fileSystem] = fileSystemShare{sh.room + one.room, max(sh.most, one.shareable())}
-		sum.capacity += one.capacity
+		shares[d.fileSystem] = fileSystemShare{sh.room + free.room, max(sh.limit, free.shareable())}
+		sum.capacity += free.capacity
 	}
 
 	for _, sh := range shares {
-		sum.room += min(sh.room, sh.most)
-		sum.capacity -= sh.room - min(sh.room, sh.most)
+		sum.room += min(sh.room, sh.limit)
+		sum.capacity -= sh.room - min(sh.room, sh.limit)
 	}
 
 	sum.excess += max(0, moving-sum.room)
@@ -165,8 +165,8 @@ func (s *Store) Gain(ctx context.Context, spans []blockstore.Span) (bytes int64,
 	err = s.forEachUsable(reset, func(d *openDisk) error {
 		gain, here, err := d.PredictGain(ctx, spans)
 		bytes += gain
-		for i, is := range here {
-			useful[i] = useful[i] || is
+		for i, isUseful := range here {
+			useful[i] = useful[i] || isUseful
 		}
 		return err
 	})
@@ -175,7 +175,7 @@ func (s *Store) Gain(ctx context.Context, spans []blockstore.Span) (bytes int64,
 
 // Usage implements blockstore.UsageReporter for the usable disks.
 func (s *Store) Usage() (sum blockstore.Usage) {
-	for _, d := range s.now.Load().usable {
+	for _, d := range s.layout.Load().usable {
 		u := d.Usage()
 		sum.Live = sum.Live + u.Live
 		sum.Disk = sum.Disk + u.Disk
@@ -220,7 +220,7 @@ func (s *Store) Disks() []DiskInfo {
 			if m.state == "" {
 				i.State = Missing
 			}
-			i.Copied = m.problem == copied && m.rebuild == nil
+			i.Copied = m.problem == problemCopied && m.rebuild == nil
 			i.Rebuilds = s.isRebuildingLocked(m)
 			if i.Rebuilds {
 				i.Problem = "its index is being rebuilt: " + m.rebuild.String()
@@ -241,7 +241,7 @@ func (s *Store) Disks() []DiskInfo {
 			}
 			i.Hangs = d.isHanging()
 			if i.Hangs {
-				i.Problem = noAnswer
+				i.Problem = problemNoAnswer
 			}
 			if m.Removal != nil {
 				i.State = Removing

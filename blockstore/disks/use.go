@@ -7,17 +7,17 @@ import (
 	"dfs/blockstore"
 )
 
-// inUseFor is how long a disk counts as in use after a read or write. It covers the time between two photos that a
+// inUseWindow is how long a disk counts as in use after a read or write. It covers the time between two photos that a
 // person looks at.
-const inUseFor = 30 * time.Second
+const inUseWindow = 30 * time.Second
 
 // UsableCount returns the number of disks that work.
-func (s *Store) UsableCount() int { return len(s.now.Load().usable) }
+func (s *Store) UsableCount() int { return len(s.layout.Load().usable) }
 
 // DiskOf returns the number of the usable disk that has an extent, or 0 if none has. Directories in one file system
 // share a number. It serves only to spread reads: the numbers change when a disk comes or goes.
 func (s *Store) DiskOf(ctx context.Context, id blockstore.ID) int {
-	usable := s.now.Load().usable
+	usable := s.layout.Load().usable
 	for i := len(usable) - 1; i > 0; i-- {
 		if live, _ := usable[i].Live(ctx, id); len(live) == 0 { // the read reports errors
 			continue
@@ -34,10 +34,10 @@ func (s *Store) DiskOf(ctx context.Context, id blockstore.ID) int {
 
 // InUse reports whether blocks were read or written lately on the disk with a number of DiskOf. Examine does not count.
 func (s *Store) InUse(disk int) bool {
-	usable := s.now.Load().usable
+	usable := s.layout.Load().usable
 	for _, d := range usable {
 		if disk < len(usable) && d.fileSystem == usable[disk].fileSystem &&
-			time.Since(time.Unix(0, d.usedAt.Load())).Abs() < inUseFor {
+			time.Since(time.Unix(0, d.usedAt.Load())).Abs() < inUseWindow {
 			return true
 		}
 	}

@@ -7,12 +7,12 @@ func TestOnlyTheDiskOfAReadIsInUse(t *testing.T) {
 	r := newRig(t)
 	ctx := t.Context()
 	r.fill()
-	usable := r.now.Load().usable
+	usable := r.layout.Load().usable
 	usable[2].fileSystem = "another one"
 	counts := map[int]int{}
 	for _, b := range r.all {
 		for _, d := range usable {
-			d.usedAt.Add(-int64(inUseFor))
+			d.usedAt.Add(-int64(inUseWindow))
 		}
 		disk := r.DiskOf(ctx, b.ID)
 		counts[disk]++

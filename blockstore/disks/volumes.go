@@ -10,16 +10,16 @@ import (
 	"dfs/net/cluster"
 )
 
-var kernelRun = sync.OnceValue(disk.KernelBootID)
+var kernelBootID = sync.OnceValue(disk.KernelBootID)
 
 // Volumes describes the file systems that take new data, as of the last Measure. Cloned machines have equal ids of
 // hosts, devices and file systems. So an ID also depends on the run of the kernel, and without that there is none.
 func (s *Store) Volumes(host string) (all cluster.Volumes) {
-	if kernelRun() == "" {
+	if kernelBootID() == "" {
 		return all
 	}
-	for _, d := range s.now.Load().usable {
-		sum := sha256.Sum256([]byte(kernelRun() + "\x00" + host + "\x00" + d.fileSystem))
+	for _, d := range s.layout.Load().usable {
+		sum := sha256.Sum256([]byte(kernelBootID() + "\x00" + host + "\x00" + d.fileSystem))
 		id := binary.BigEndian.Uint64(sum[:])
 		i := slices.IndexFunc(all[:], func(v cluster.Volume) bool { return v.ID == id || v.ID == 0 })
 		if i < 0 || s.removalOf(d) != nil {

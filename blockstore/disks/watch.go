@@ -18,112 +18,113 @@ import (
 )
 
 const (
-	lookEvery = time.Second
+	checkInterval = time.Second
 	// Looks for which a further disk does not answer, and makes no progress. A sleeping disk needs some to wake up.
-	avoidLooks = 2  // puts go to other disks
-	tellLooks  = 10 // it is reported
-	hangLooks  = 60 // it is lost
+	avoidAfterChecks  = 2  // puts go to other disks
+	reportAfterChecks = 10 // it is reported
+	loseAfterChecks   = 60 // it is lost
 
-	restLooks = 120 // a disk that has synced nothing for so many looks may be asleep
-	wakeLooks = 30  // replaces tellLooks for such a disk
+	asleepAfterChecks = 120 // a disk that has synced nothing for so many looks may be asleep
+	wakeUpChecks      = 30  // replaces reportAfterChecks for such a disk
 
-	busyLooks = 600         // after so many without an answer, the progress of other requests is no excuse
-	retryIn   = time.Minute // after an opening has failed
+	busyChecksMax = 600         // after so many without an answer, the progress of other requests is no excuse
+	reopenDelay   = time.Minute // after an opening has failed
 )
 
-// MountWithin is how long a disk may be missing after a start without an event. systemd waits as long for a device.
-const MountWithin = 90 * time.Second
+// MountTimeout is how long a disk may be missing after a start without an event. systemd waits as long for a device.
+const MountTimeout = 90 * time.Second
 
 const (
-	notThere = "its data is not there; it may not be mounted"
-	copied   = "its data is on another file system now"
-	noAnswer = "it does not answer"
+	problemNotThere = "its data is not there; it may not be mounted"
+	problemCopied   = "its data is on another file system now"
+	problemNoAnswer = "it does not answer"
 )
 
 // Run runs the stores, watches the disks and moves data between them, until ctx ends.
 func (s *Store) Run(ctx context.Context) error {
-	var parts sync.WaitGroup
-	defer parts.Wait()
-	parts.Go(func() { _ = s.first.open.Run(ctx) }) // it returns no error
-	parts.Go(func() { s.moveLoop(ctx) })
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { _ = s.first.open.Run(ctx) }) // it returns no error
+	wg.Go(func() { s.moveLoop(ctx) })
 
 	watched := map[*memberDisk]bool{}
 	hangs := map[*openDisk]hangState{}
 	for {
-		var again <-chan time.Time
-		now := map[*memberDisk]bool{}
-		if s.now.Load().only == nil {
-			again = time.After(lookEvery)
+		var tick <-chan time.Time
+		current := map[*memberDisk]bool{}
+		if s.layout.Load().only == nil {
+			tick = time.After(checkInterval)
 			for _, m := range s.allMembers() {
-				now[m] = true
+				current[m] = true
 				if !watched[m] {
-					parts.Go(func() { s.watchDisk(ctx, m) })
+					wg.Go(func() { s.watchDisk(ctx, m) })
 				}
 			}
-			watched = now
+			watched = current
 			hangs = s.loseHungDisks(hangs)
 		}
 
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-s.kick:
-		case <-again:
+		case <-s.wakeRun:
+		case <-tick:
 		}
 	}
 }
 
 // hangState says for how long a disk has not answered.
 type hangState struct {
-	looking  int64 // openDisk.looking at the last count
-	looks    int
-	progress uint64 // of the disk at the last count
-	synced   uint64 // its SyncedThrough
-	rested   int    // looks since that has changed
+	checkSeq   int64 // openDisk.checkSeq at the last count
+	checks     int
+	progress   uint64 // of the disk at the last count
+	synced     uint64 // its SyncedThrough
+	idleChecks int    // looks since that has changed
 }
 
-// loseHungDisks counts another look, and loses the disks that have stood still for hangLooks. It counts instead of
-// reading the clock, because this process may have been stopped meanwhile.
+// loseHungDisks counts another look, and loses the disks that have stood still for loseAfterChecks. It counts instead
+// of reading the clock, because this process may have been stopped meanwhile.
 func (s *Store) loseHungDisks(before map[*openDisk]hangState) map[*openDisk]hangState {
 	after := map[*openDisk]hangState{}
-	for _, d := range s.now.Load().usable {
+	for _, d := range s.layout.Load().usable {
 		if d.watched == nil { // package stall watches the data directory
 			continue
 		}
-		h := hangState{looking: d.looking.Load(), synced: d.SyncedThrough()}
+		h := hangState{checkSeq: d.checkSeq.Load(), synced: d.SyncedThrough()}
 		if h.synced == before[d].synced {
-			h.rested = before[d].rested + 1
+			h.idleChecks = before[d].idleChecks + 1
 		}
 
-		var still int32
+		var stalled int32
 		waiting := max(d.watched.WriteWait(), d.watched.ReadWait())
-		if waiting >= lookEvery || (h.looking%2 == 1 && h.looking == before[d].looking) {
-			h.looks = before[d].looks + 1
+		if waiting >= checkInterval || (h.checkSeq%2 == 1 && h.checkSeq == before[d].checkSeq) {
+			h.checks = before[d].checks + 1
 			h.progress = d.watched.Progress()
-			if h.looks == 1 || h.progress == before[d].progress || h.looks > busyLooks {
-				still = d.still.Load() + 1
+			if h.checks == 1 || h.progress == before[d].progress || h.checks > busyChecksMax {
+				stalled = d.stalledChecks.Load() + 1
 			}
 		}
 
-		d.still.Store(still)
-		d.overdue.Store(still >= wakeLooks || (still >= tellLooks && h.rested-h.looks < restLooks))
+		d.stalledChecks.Store(stalled)
+		d.overdue.Store(stalled >= wakeUpChecks ||
+			(stalled >= reportAfterChecks && h.idleChecks-h.checks < asleepAfterChecks))
 		after[d] = h
-		if still >= hangLooks {
-			s.loseDisk(d, Missing, noAnswer)
+		if stalled >= loseAfterChecks {
+			s.loseDisk(d, Missing, problemNoAnswer)
 		}
 	}
 	return after
 }
 
 // isStalled reports whether writes should do without the disk if they can.
-func (d *openDisk) isStalled() bool { return d.still.Load() >= avoidLooks }
+func (d *openDisk) isStalled() bool { return d.stalledChecks.Load() >= avoidAfterChecks }
 
 // isHanging reports whether people should know that the disk does not answer.
 func (d *openDisk) isHanging() bool { return d.overdue.Load() }
 
 // AnyDiskHangs reports whether a disk does not answer, and is not lost yet.
 func (s *Store) AnyDiskHangs() bool {
-	return slices.ContainsFunc(s.now.Load().usable, (*openDisk).isHanging)
+	return slices.ContainsFunc(s.layout.Load().usable, (*openDisk).isHanging)
 }
 
 // followProgress reports the progress of a disk to ctx, until stop is called. A nil disk is the first one.
@@ -147,14 +148,14 @@ func (s *Store) watchDisk(ctx context.Context, m *memberDisk) {
 			s.keepRunning(ctx, m)
 			select {
 			case <-ctx.Done():
-				m.busy.Lock()
-				defer m.busy.Unlock()
+				m.opMu.Lock()
+				defer m.opMu.Unlock()
 				if d := s.openOf(m); d != nil {
 					d.stopBackground()
 				}
 				return
 			case <-m.wake:
-			case <-time.After(lookEvery):
+			case <-time.After(checkInterval):
 			}
 		}
 	}()
@@ -171,8 +172,8 @@ func (s *Store) openOf(m *memberDisk) *openDisk {
 
 // keepRunning starts the background work of a usable further disk, and ends that of a lost one.
 func (s *Store) keepRunning(ctx context.Context, m *memberDisk) {
-	m.busy.Lock()
-	defer m.busy.Unlock()
+	m.opMu.Lock()
+	defer m.opMu.Unlock()
 	switch d := s.openOf(m); {
 	case d == nil || m == s.first:
 	case clock.IsClosed(d.lost):
@@ -188,8 +189,8 @@ func (s *Store) keepRunning(ctx context.Context, m *memberDisk) {
 // pollDisk checks a disk once. It closes a disk that is gone, and opens one that is back. It returns false once the
 // disk is not in the list.
 func (s *Store) pollDisk(m *memberDisk) bool {
-	m.busy.Lock()
-	defer m.busy.Unlock()
+	m.opMu.Lock()
+	defer m.opMu.Unlock()
 	if d := s.openOf(m); d != nil && !s.checkOpenDisk(d) {
 		s.mu.Lock()
 		m.open = nil
@@ -213,8 +214,8 @@ func (s *Store) pollDisk(m *memberDisk) bool {
 // checkOpenDisk examines an open disk, and reports whether it stays open. A failed disk stays open while it can be
 // read.
 func (s *Store) checkOpenDisk(d *openDisk) bool {
-	d.looking.Add(1)
-	defer d.looking.Add(1)
+	d.checkSeq.Add(1)
+	defer d.checkSeq.Add(1)
 	if d.memberDisk == s.first {
 		s.handleDiskError(d, d.Failed())
 		return true
@@ -230,7 +231,7 @@ func (s *Store) checkOpenDisk(d *openDisk) bool {
 	}
 
 	s.handleDiskError(d, d.Failed())
-	if d.doubted.Swap(false) && !clock.IsClosed(d.lost) {
+	if d.needsProbe.Swap(false) && !clock.IsClosed(d.lost) {
 		if err := d.probe(); err != nil && !isResourceShortage(err) {
 			s.loseDisk(d, Failed, rootCauseText(err))
 		}
@@ -269,14 +270,14 @@ func (s *Store) handleDiskError(d *openDisk, err error) {
 	case d.Failed() != nil:
 		s.loseDisk(d, Failed, rootCauseText(d.Failed()))
 	case kind == fault.Other || kind == fault.Corrupt:
-		d.doubted.Store(true)
+		d.needsProbe.Store(true)
 	}
 }
 
 // loseDisk stops using a disk.
 func (s *Store) loseDisk(d *openDisk, state DiskState, problem string) {
 	s.mu.Lock()
-	if clock.IsClosed(d.lost) || s.now.Load().only != nil {
+	if clock.IsClosed(d.lost) || s.layout.Load().only != nil {
 		s.mu.Unlock()
 		return
 	}
@@ -284,7 +285,7 @@ func (s *Store) loseDisk(d *openDisk, state DiskState, problem string) {
 	d.state = state
 	d.problem = problem
 	d.since = s.o.Now()
-	d.retry = time.Time{}
+	d.retryAt = time.Time{}
 	s.o.OnChange(s.losses.Add(1))
 	d.missed.away.Store(true)
 	s.publishLocked()
@@ -314,28 +315,28 @@ func Describe(path string, state DiskState) string {
 	return "disk " + path + " is missing"
 }
 
-// tryOpen opens a disk if it is there. busy is held.
+// tryOpen opens a disk if it is there. opMu is held.
 //
 // Only a start or a person opens a copy of the disk. It may still be growing, and opening would cut off its end.
 func (s *Store) tryOpen(m *memberDisk) {
 	s.mu.Lock()
-	at := m.DiskSpec
-	was := m.state
+	setting := m.DiskSpec
+	oldState := m.state
 	starting := m.state == ""
 	added := m.reopen
-	if m.late {
-		was = ""
+	if m.missingSinceStart {
+		oldState = ""
 	}
-	due := added || !s.o.Now().Before(m.retry)
+	due := added || !s.o.Now().Before(m.retryAt)
 	m.reopen = false
 	s.mu.Unlock()
 
 	path, state, problem := s.locateDisk(m)
 	if path != "" && !starting && !added && s.isCopied(m, path) {
-		_ = m.note.set(s.stateDir(m.id)) // for the next start; each look tries again
+		_ = m.changeMark.set(s.stateDir(m.id)) // for the next start; each look tries again
 		path = ""
 		state = Missing
-		problem = copied
+		problem = problemCopied
 	}
 	if path != "" && !due {
 		return
@@ -343,39 +344,39 @@ func (s *Store) tryOpen(m *memberDisk) {
 
 	var d *openDisk
 	var retry time.Time
-	at.Path = path
+	setting.Path = path
 	if path != "" {
 		var err error
-		if d, err = s.openAt(m, at, false); errors.Is(err, segment.ErrStopped) {
+		if d, err = s.openAt(m, setting, false); errors.Is(err, segment.ErrStopped) {
 			return // the peer stops, or the disk was given up
 		} else if err != nil {
 			state = Failed
 			problem = rootCauseText(err)
-			retry = s.o.Now().Add(retryIn)
+			retry = s.o.Now().Add(reopenDelay)
 		} else {
 			s.detectChange(d, added)
 		}
 	}
 
 	s.mu.Lock()
-	m.retry = retry
+	m.retryAt = retry
 	m.rebuild = nil
 	if d == nil {
-		if was != Failed || state == Failed { // unmounting a failed disk gives it no grace time
+		if oldState != Failed || state == Failed { // unmounting a failed disk gives it no grace time
 			m.state = state
 			m.problem = problem
-		} else if problem == copied || m.problem == copied {
+		} else if problem == problemCopied || m.problem == problemCopied {
 			m.problem = problem
 		}
 
-		at.Path = m.Path
+		setting.Path = m.Path
 		state = m.state
-		late := was == "" && state == Missing && s.o.Now().Sub(m.since).Abs() < min(MountWithin, s.o.Grace)
-		m.late = late
+		late := oldState == "" && state == Missing && s.o.Now().Sub(m.since).Abs() < min(MountTimeout, s.o.Grace)
+		m.missingSinceStart = late
 		s.publishLocked()
 		s.mu.Unlock()
-		if state != was && !late {
-			s.reportLost(at.Path, state, problem)
+		if state != oldState && !late {
+			s.reportLost(setting.Path, state, problem)
 		}
 		return
 	}
@@ -384,13 +385,13 @@ func (s *Store) tryOpen(m *memberDisk) {
 	m.open = d
 	m.state = OK
 	m.problem = ""
-	m.late = false
+	m.missingSinceStart = false
 	s.publishLocked()
 	s.o.OnChange(s.losses.Load())
 	s.mu.Unlock()
 
-	clock.Wake(s.chores)
-	if was != "" {
+	clock.Wake(s.wakeMover)
+	if oldState != "" {
 		s.log.Info("a disk is in use again", "dir", path)
 		s.o.Tell("disk "+path+" is in use again", path)
 	}
@@ -432,7 +433,7 @@ func (s *Store) locateDisk(m *memberDisk) (path string, state DiskState, problem
 
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return "", Missing, notThere
+		return "", Missing, problemNotThere
 	case err != nil:
 		return "", Failed, rootCauseText(err)
 	case id.Owner != s.o.First.Owner:

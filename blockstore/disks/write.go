@@ -41,7 +41,7 @@ func (s *Store) PutSynced(ctx context.Context, extents ...blockstore.Extent) err
 }
 
 func (s *Store) put(ctx context.Context, extents []blockstore.Extent, put putFunc) error {
-	if l := s.now.Load(); l.only != nil && !s.first.missed.due.Load() {
+	if l := s.layout.Load(); l.only != nil && !s.first.missed.needsCatchUp.Load() {
 		l.usable[0].markUsed()
 		defer s.followProgress(ctx, nil)()
 		return put(l.only, ctx, extents...)
@@ -98,20 +98,20 @@ func (s *Store) putFresh(ctx context.Context, extents []blockstore.Extent, put p
 		return fault.WrapKind("disks put", fault.Canceled, ctx.Err())
 	}
 
-	var patient, skipped bool
+	var waitForStalled, skipped bool
 	store := func(d *openDisk) error {
 		for _, b := range extents {
 			if err := d.missed.cancel(b.ID, nil); err != nil {
 				return err
 			}
 		}
-		err := s.putOnDisk(ctx, d, put, patient, extents...)
+		err := s.putOnDisk(ctx, d, put, waitForStalled, extents...)
 		skipped = skipped || err == errStalled
 		return err
 	}
 
 	_, err := s.placeExtent(extents[0].ID, nil, store)
-	if patient = err != nil && skipped; patient { // only a stalled disk is left, which may be waking up
+	if waitForStalled = err != nil && skipped; waitForStalled { // only a stalled disk is left, which may be waking up
 		_, err = s.placeExtent(extents[0].ID, nil, store)
 	}
 
@@ -129,30 +129,30 @@ func (s *Store) putFresh(ctx context.Context, extents []blockstore.Extent, put p
 // putOnDisk puts extents on one disk. If a further disk hangs, it returns when ctx ends or the disk is lost, and unless
 // it is patient, when the disk is stalled. The write gets its own copy of the bytes, because the caller may reuse them.
 func (s *Store) putOnDisk(
-	ctx context.Context, d *openDisk, put putFunc, patient bool, extents ...blockstore.Extent,
+	ctx context.Context, d *openDisk, put putFunc, waitForStalled bool, extents ...blockstore.Extent,
 ) error {
 	defer s.followProgress(ctx, d)()
 	if d.watched == nil {
 		return put(d.Store, ctx, extents...)
 	}
-	if !patient && d.isStalled() {
+	if !waitForStalled && d.isStalled() {
 		return errStalled
 	}
 
-	own := slices.Clone(extents)
+	copies := slices.Clone(extents)
 	for i, b := range extents {
 		if err := b.CheckShape(); err != nil {
 			return err
 		}
-		own[i].Data = bufpool.Get(len(b.Data))
-		own[i].Sums = slices.Clone(b.Sums)
-		copy(own[i].Data, b.Data)
+		copies[i].Data = bufpool.Get(len(b.Data))
+		copies[i].Sums = slices.Clone(b.Sums)
+		copy(copies[i].Data, b.Data)
 	}
 
 	done := make(chan error, 1)
 	go func() {
-		done <- put(d.Store, ctx, own...)
-		for _, b := range own {
+		done <- put(d.Store, ctx, copies...)
+		for _, b := range copies {
 			bufpool.Put(b.Data)
 		}
 	}()
@@ -164,8 +164,8 @@ func (s *Store) putOnDisk(
 			return errLost
 		case <-ctx.Done():
 			return fault.WrapKind("disks put", fault.Canceled, ctx.Err())
-		case <-time.After(lookEvery / 4):
-			if !patient && d.isStalled() {
+		case <-time.After(checkInterval / 4):
+			if !waitForStalled && d.isStalled() {
 				return errStalled
 			}
 		}
@@ -202,7 +202,7 @@ func (s *Store) writeToDisk(d *openDisk, fn func() error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err == nil {
-		d.promised.Store(max(d.promised.Load(), mark))
+		d.ackedMark.Store(max(d.ackedMark.Load(), mark))
 	}
 	d.writers--
 	if clock.IsClosed(d.lost) {
@@ -214,7 +214,7 @@ func (s *Store) writeToDisk(d *openDisk, fn func() error) error {
 // placeExtent calls store with one disk after the other, until one takes an extent, and returns that disk. It does not
 // try the disks in avoid.
 func (s *Store) placeExtent(id blockstore.ID, avoid []*openDisk, store func(*openDisk) error) (*openDisk, error) {
-	var full, other error
+	var fullErr, otherErr error
 	for {
 		d := s.chooseDisk(id, avoid)
 		if d == nil {
@@ -225,9 +225,9 @@ func (s *Store) placeExtent(id blockstore.ID, avoid []*openDisk, store func(*ope
 		case fault.Invalid, fault.Corrupt, fault.Exist, fault.Canceled:
 			return nil, err
 		case fault.NoSpace:
-			full = err
+			fullErr = err
 		default:
-			other = err
+			otherErr = err
 			if err == nil {
 				return d, nil
 			}
@@ -235,7 +235,7 @@ func (s *Store) placeExtent(id blockstore.ID, avoid []*openDisk, store func(*ope
 		avoid = append(slices.Clip(avoid), d)
 	}
 
-	for _, err := range []error{full, s.Failed(), other} {
+	for _, err := range []error{fullErr, s.Failed(), otherErr} {
 		if err != nil {
 			return nil, err
 		}
@@ -252,12 +252,12 @@ func (s *Store) chooseDisk(id blockstore.ID, avoid []*openDisk) *openDisk {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	for _, d := range s.now.Load().usable {
+	for _, d := range s.layout.Load().usable {
 		if d.Removal != nil || slices.Contains(avoid, d) {
 			continue
 		}
 		total++
-		if d.watched == nil || d.watched.WriteWait() < 2*lookEvery {
+		if d.watched == nil || d.watched.WriteWait() < 2*checkInterval {
 			total += float64(d.measured.Load().room)
 		}
 		candidates = append(candidates, d)
@@ -273,7 +273,7 @@ func (s *Store) chooseDisk(id blockstore.ID, avoid []*openDisk) *openDisk {
 
 // Mend implements blockstore.Mender. It mends the extent on each disk that has it, or else makes it on any disk.
 func (s *Store) Mend(ctx context.Context, p blockstore.RepairPatch) error {
-	if only := s.now.Load().only; only != nil && !s.first.missed.due.Load() {
+	if only := s.layout.Load().only; only != nil && !s.first.missed.needsCatchUp.Load() {
 		return only.Mend(ctx, p)
 	}
 	holders, err := s.holders(ctx, p.ID)
@@ -318,7 +318,7 @@ func (s *Store) CancelDeletes(ctx context.Context, ids ...blockstore.ID) error {
 
 // Delete implements blockstore.Store. A disk that is away or Returning deletes the blocks later.
 func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
-	if only := s.now.Load().only; only != nil {
+	if only := s.layout.Load().only; only != nil {
 		defer s.followProgress(ctx, nil)()
 		return only.Delete(ctx, spans...)
 	}
@@ -326,23 +326,23 @@ func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
 	for again := true; again; { // an extent that is being moved may reach another disk meanwhile
 		again = false
 		err := s.forEachUsable(func() {}, func(d *openDisk) error {
-			own, err := d.liveSpans(ctx, spans)
-			if err != nil || len(own) == 0 {
+			present, err := d.liveSpans(ctx, spans)
+			if err != nil || len(present) == 0 {
 				return err
 			}
-			if s.isReturning(d) && d.missed.add(own) == nil {
+			if s.isReturning(d) && d.missed.add(present) == nil {
 				return nil
 			}
 			again = true
 			// A delete that is left behind could hit a later put of the same extent.
-			return s.startUnlessLost(context.WithoutCancel(ctx), d, func() error { return d.Delete(ctx, own...) })()
+			return s.startUnlessLost(context.WithoutCancel(ctx), d, func() error { return d.Delete(ctx, present...) })()
 		})
 		if err != nil {
 			return err
 		}
 	}
 
-	for _, m := range s.now.Load().out {
+	for _, m := range s.layout.Load().unusable {
 		if err := m.missed.add(spans); err != nil {
 			s.log.Warn("cannot note deleted blocks for a disk that is away; the sweep will find them", "err", err)
 		}
@@ -351,7 +351,7 @@ func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
 }
 
 // liveSpans returns the spans of which the disk has live blocks. It reads only the index.
-func (d *openDisk) liveSpans(ctx context.Context, spans []blockstore.Span) (own []blockstore.Span, err error) {
+func (d *openDisk) liveSpans(ctx context.Context, spans []blockstore.Span) (present []blockstore.Span, err error) {
 	for _, span := range spans {
 		live, err := d.Live(ctx, span.Extent)
 		if err != nil {
@@ -359,10 +359,10 @@ func (d *openDisk) liveSpans(ctx context.Context, spans []blockstore.Span) (own 
 		}
 		end := uint32(min(uint64(span.First)+uint64(span.Count), blockstore.MaxBlocks))
 		if span.First < end && live.Overlaps(blockset.Run{First: span.First, End: end}) {
-			own = append(own, span)
+			present = append(present, span)
 		}
 	}
-	return own, nil
+	return present, nil
 }
 
 // startUnlessLost starts fn, a call to d, and returns a function that waits for its result. That result is nil once d
@@ -394,7 +394,7 @@ func (s *Store) SyncPatiently(ctx context.Context) error {
 }
 
 func (s *Store) syncWith(ctx context.Context, syncDisk func(*segment.Store, context.Context) error) error {
-	l := s.now.Load()
+	l := s.layout.Load()
 	if l.only != nil {
 		defer s.followProgress(ctx, nil)()
 		return syncDisk(l.only, ctx)
@@ -403,7 +403,7 @@ func (s *Store) syncWith(ctx context.Context, syncDisk func(*segment.Store, cont
 	var waits []func() error
 	for _, d := range l.usable {
 		// A stalled disk may have only puts that went on to another one.
-		if synced := d.SyncedThrough(); d.Mark() > synced && (!d.isStalled() || d.promised.Load() > synced) {
+		if synced := d.SyncedThrough(); d.Mark() > synced && (!d.isStalled() || d.ackedMark.Load() > synced) {
 			waits = append(waits, s.startUnlessLost(ctx, d, func() error { return syncDisk(d.Store, ctx) }))
 		}
 	}
@@ -426,5 +426,5 @@ func (s *Store) Purge(ctx context.Context) (left int, err error) {
 		left += n
 		return err
 	})
-	return left + len(s.now.Load().out), err
+	return left + len(s.layout.Load().unusable), err
 }

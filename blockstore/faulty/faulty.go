@@ -20,7 +20,7 @@ const (
 	Get
 	Delete
 	Sync
-	methods
+	methodCount
 )
 
 func (m Method) String() string { return [...]string{"put", "get", "delete", "sync"}[m] }
@@ -45,7 +45,7 @@ type Store struct {
 
 	mu    sync.Mutex
 	rules []Rule
-	calls [methods]int
+	calls [methodCount]int
 }
 
 var (
@@ -63,7 +63,7 @@ func (s *Store) Set(rules ...Rule) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.rules = rules
-	s.calls = [methods]int{}
+	s.calls = [methodCount]int{}
 }
 
 // Calls returns how often m was called since New or Set.

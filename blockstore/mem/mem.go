@@ -20,22 +20,22 @@ import (
 type Store struct {
 	Capacity int64 // bytes; 0 is unlimited; set before use
 
-	mu      sync.RWMutex
-	extents map[blockstore.ID]storedExtent
-	synced  map[blockstore.ID]storedExtent // the extents that Crash restores
-	live    int64
-	puts    uint64
-	through uint64
+	mu         sync.RWMutex
+	extents    map[blockstore.ID]storedExtent
+	synced     map[blockstore.ID]storedExtent // the extents that Crash restores
+	live       int64
+	puts       uint64
+	syncedPuts uint64
 }
 
 // storedExtent is a value: it is replaced, never changed.
 type storedExtent struct {
-	data []byte
-	sums []blockstore.Sum
-	dead blockset.Set
-	lost blockset.Set // neither present nor deleted: missing from a partly mended extent
-	note blockstore.ExtentOwner
-	key  uint32
+	data  []byte
+	sums  []blockstore.Sum
+	dead  blockset.Set
+	lost  blockset.Set // neither present nor deleted: missing from a partly mended extent
+	owner blockstore.ExtentOwner
+	key   uint32
 }
 
 // offsetOf returns the position of a block in data. In a sealed extent the block must begin a run.
@@ -97,7 +97,7 @@ func (s *Store) Put(ctx context.Context, extents ...blockstore.Extent) error {
 		if s.Capacity > 0 && s.live+int64(len(b.Data)) > s.Capacity {
 			return fault.New("mem put", fault.NoSpace, "%d of %d bytes are taken", s.live, s.Capacity)
 		}
-		s.extents[b.ID] = storedExtent{data: bytes.Clone(b.Data), sums: slices.Clone(b.Sums), note: b.Note, key: b.Key}
+		s.extents[b.ID] = storedExtent{data: bytes.Clone(b.Data), sums: slices.Clone(b.Sums), owner: b.Note, key: b.Key}
 		s.live += int64(len(b.Sums)) * blockstore.Size
 		s.puts++
 	}
@@ -173,7 +173,7 @@ func (s *Store) Sync(ctx context.Context) error {
 	defer s.mu.Unlock()
 	s.synced = make(map[blockstore.ID]storedExtent, len(s.extents))
 	maps.Copy(s.synced, s.extents)
-	s.through = s.puts
+	s.syncedPuts = s.puts
 	return nil
 }
 
@@ -187,7 +187,7 @@ func (s *Store) Mark() uint64 {
 func (s *Store) SyncedThrough() uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.through
+	return s.syncedPuts
 }
 
 // Crash undoes everything since the last Sync, as the crash of a machine may.
@@ -200,7 +200,7 @@ func (s *Store) Crash() {
 		s.extents[id] = e
 		s.live += e.liveBytes()
 	}
-	s.puts = s.through
+	s.puts = s.syncedPuts
 }
 
 // Rot flips one bit of a stored block, to test readers.
@@ -254,7 +254,7 @@ func (s *Store) OwnerOf(_ context.Context, id blockstore.ID) (blockstore.ExtentO
 	if !known {
 		return blockstore.ExtentOwner{}, 0, fault.New("mem note", fault.NotExist, "%v", id)
 	}
-	return e.note, uint32(len(e.sums)), nil
+	return e.owner, uint32(len(e.sums)), nil
 }
 
 func (s *Store) Usage() blockstore.Usage {

@@ -22,7 +22,7 @@ func (s *Store) Examine(ctx context.Context, id blockstore.ID) (c blockstore.Ext
 		return c, nil
 	}
 
-	c = blockstore.ExtentHealth{Blocks: uint32(len(e.sums)), Live: e.liveBlocks(), Note: e.note, Noted: true,
+	c = blockstore.ExtentHealth{Blocks: uint32(len(e.sums)), Live: e.liveBlocks(), Note: e.owner, Noted: true,
 		Key: e.key}
 	for _, run := range e.readable() {
 		for b := run.First; b < run.End; b++ {
@@ -66,7 +66,7 @@ func (s *Store) Mend(ctx context.Context, p blockstore.RepairPatch) error {
 	if !known {
 		n := int(p.Blocks)
 		e = storedExtent{data: make([]byte, blockstore.BytesOf(p.Blocks, p.Key != 0)), sums: make([]blockstore.Sum, n),
-			note: p.Note, lost: blockset.Of(0, p.Blocks), key: p.Key}
+			owner: p.Note, lost: blockset.Of(0, p.Blocks), key: p.Key}
 	} else if len(e.sums) != int(p.Blocks) || e.key != p.Key {
 		return fault.New("mem mend", fault.Exist, "extent %v has %d blocks and key %d, the patch says %d and %d",
 			p.ID, len(e.sums), e.key, p.Blocks, p.Key)

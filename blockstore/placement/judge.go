@@ -15,7 +15,7 @@ import (
 // count: a verdict lists their replicas separately.
 type SafetyJudge struct {
 	members      map[cluster.PeerID]*cluster.Member // those that count
-	all          []*cluster.Member                  // the same as a list
+	counted      []*cluster.Member                  // the same as a list
 	hosts, zones []int                              // number of them in each machine and zone
 
 	// The same with the members that were declared dead. A layout that names a number of zones waits for them.
@@ -56,7 +56,7 @@ func NewSafetyJudge(members []cluster.Member) *SafetyJudge {
 			continue
 		}
 		j.members[m.ID] = m
-		j.all = append(j.all, m)
+		j.counted = append(j.counted, m)
 		zones[m.Zone]++
 		if m.Host == "" {
 			j.hosts = append(j.hosts, 1)
@@ -68,7 +68,7 @@ func NewSafetyJudge(members []cluster.Member) *SafetyJudge {
 	j.hosts = slices.AppendSeq(j.hosts, maps.Values(hosts))
 	j.zones = slices.Collect(maps.Values(zones))
 	j.awaitedZones = len(awaited)
-	j.size = len(j.all) + len(j.drained)
+	j.size = len(j.counted) + len(j.drained)
 	return j
 }
 
@@ -84,9 +84,9 @@ func JudgeOf(v cluster.View) *SafetyJudge {
 // WithAbsent returns the judge for promises to the user. It asks for as many copies as if the members that were
 // declared dead were back. So one copy is not enough while one of two peers is off, although repair can do no more.
 func (j *SafetyJudge) WithAbsent() *SafetyJudge {
-	all := *j
-	all.size = len(j.awaited) + len(j.drained)
-	return &all
+	widened := *j
+	widened.size = len(j.awaited) + len(j.drained)
+	return &widened
 }
 
 // Target returns the number of replicas that a layout asks of the near members.
@@ -102,18 +102,18 @@ func (j *SafetyJudge) HasTooFewMembers(l Layout) bool {
 
 // NeedsDrained reports whether data must not be written anew, because a drained member has a piece of it, and the
 // others are too few to keep it as safe.
-func (j *SafetyJudge) NeedsDrained(l Layout, at Location) bool {
+func (j *SafetyJudge) NeedsDrained(l Layout, loc Location) bool {
 	drained := 0
-	for _, id := range at.Peers {
+	for _, id := range loc.Peers {
 		if slices.Contains(j.drained, id) {
 			drained++
 		}
 	}
-	worth := drained + len(j.countingMembers(at.Peers)) // in replicas
-	if at.IsStriped() {
-		worth -= int(at.Data) - 1
+	worth := drained + len(j.countingMembers(loc.Peers)) // in replicas
+	if loc.IsStriped() {
+		worth -= int(loc.Data) - 1
 	}
-	return drained > 0 && len(j.all) < min(worth, j.Target(l))
+	return drained > 0 && len(j.counted) < min(worth, j.Target(l))
 }
 
 // NamesSafe reports whether the names and maps of files with a layout are safe in the logs of the given peers. If the
@@ -129,7 +129,7 @@ func (j *SafetyJudge) NamesSafe(l Layout, logs []cluster.PeerID) bool {
 }
 
 // MemberCount returns the number of members whose replicas count.
-func (j *SafetyJudge) MemberCount() int { return len(j.all) }
+func (j *SafetyJudge) MemberCount() int { return len(j.counted) }
 
 // ZoneCount returns the number of zones that these members are in.
 func (j *SafetyJudge) ZoneCount() int { return len(j.zones) }
@@ -174,18 +174,18 @@ func (j *SafetyJudge) Verdict(g RedundancyGoal, peers []cluster.PeerID) Verdict 
 		v.Need = int(g.Data)
 	}
 	if v.Have < v.Want {
-		v.Repairable = g.Parity > 0 || v.Have < len(j.all) // a stripe that is too wide becomes replicas
+		v.Repairable = g.Parity > 0 || v.Have < len(j.counted) // a stripe that is too wide becomes replicas
 		return v
 	}
 
 	s, candidates := j.spreadRuleFor(g)
 	set := s.leastCrowded(holders, v.Want)
 	for range v.Want {
-		at, to := s.bestSwap(set, candidates)
+		index, to := s.bestSwap(set, candidates)
 		if to == nil {
 			break
 		}
-		set[at] = to
+		set[index] = to
 		v.Crowded++
 	}
 	v.Repairable = v.Crowded > 0
@@ -205,13 +205,13 @@ func (j *SafetyJudge) FindUncrowdingMove(
 	s, candidates := j.spreadRuleFor(g)
 	holders := j.countingMembers(peers)
 	set := s.leastCrowded(holders, v.Want)
-	at, _ := s.bestSwap(set, candidates)
-	crowded := set[at]
-	rest := slices.Delete(set, at, at+1)
+	index, _ := s.bestSwap(set, candidates)
+	crowded := set[index]
+	rest := slices.Delete(set, index, index+1)
 
-	now := s.crowding(rest, crowded)
-	for _, m := range j.all {
-		if !slices.Contains(holders, m) && s.crowding(rest, m) < now {
+	current := s.crowding(rest, crowded)
+	for _, m := range j.counted {
+		if !slices.Contains(holders, m) && s.crowding(rest, m) < current {
 			to = append(to, m.ID)
 		}
 	}
@@ -229,10 +229,10 @@ func (j *SafetyJudge) MostSpread(g RedundancyGoal, peers []cluster.PeerID, n int
 
 // Weakens reports whether data would be less safe on the peers in "after" than it is on those in "before".
 func (j *SafetyJudge) Weakens(g RedundancyGoal, before, after []cluster.PeerID) bool {
-	was := j.Verdict(g, before)
-	now := j.Verdict(g, after)
-	return now.Have < min(was.Have, was.Want) || (was.Have >= was.Want && now.Crowded > was.Crowded) ||
-		now.Far < was.Far
+	old := j.Verdict(g, before)
+	next := j.Verdict(g, after)
+	return next.Have < min(old.Have, old.Want) || (old.Have >= old.Want && next.Crowded > old.Crowded) ||
+		next.Far < old.Far
 }
 
 // CrowdingFunc returns a function that tells the crowding of a piece on a member, if the other pieces are on the peers
@@ -267,18 +267,18 @@ func (j *SafetyJudge) spreadRuleFor(g RedundancyGoal) (spreadRule, []*cluster.Me
 	case g.Zones > 0:
 		s.zones = min(s.zones, int(g.Zones))
 	}
-	return s, j.all
+	return s, j.counted
 }
 
 // leastCrowded returns n of the holders in a new slice. No swap with another holder would make them less crowded.
 func (s spreadRule) leastCrowded(holders []*cluster.Member, n int) []*cluster.Member {
 	set := slices.Clone(holders[:min(n, len(holders))])
 	for len(holders) > n {
-		at, to := s.bestSwap(set, holders)
+		index, to := s.bestSwap(set, holders)
 		if to == nil {
 			break
 		}
-		set[at] = to
+		set[index] = to
 	}
 	return set
 }

@@ -18,10 +18,10 @@ const (
 	MaxParity = 16
 )
 
-// Names lists the policies, as users write them.
-var Names = []PolicyName{Balanced, LeastStored, LowestLatency, LocalFirst}
+// PolicyNames lists the policies, as users write them.
+var PolicyNames = []PolicyName{Balanced, LeastStored, LowestLatency, LocalFirst}
 
-const known = "known are copies=N|auto, policy=balanced|least-stored|lowest-latency|local-first, " +
+const knownSettingsHint = "known are copies=N|auto, policy=balanced|least-stored|lowest-latency|local-first, " +
 	"unit=512..4M, zones=N, commit=close|auto, ec=DATA+PARITY, trash=TIME|off|inherit"
 
 // PolicyName returns the requested policy, never "".
@@ -92,7 +92,7 @@ func (l Layout) With(text string) (Layout, error) {
 		}
 		if !ok || seen[key] || (key == "ec" && seen["copies"]) || (key == "copies" && seen["ec"]) {
 			return Layout{}, fault.New("layout", fault.Invalid, "%q: name each of them once, as key=value; %s",
-				part, known)
+				part, knownSettingsHint)
 		}
 		seen[key] = true
 		if err := l.set(key, value); err != nil {
@@ -103,7 +103,7 @@ func (l Layout) With(text string) (Layout, error) {
 }
 
 func (l *Layout) set(key, value string) error {
-	bad := func(want string) error {
+	badValue := func(want string) error {
 		return fault.New("layout", fault.Invalid, "%s=%q: want %s", key, value, want)
 	}
 
@@ -111,31 +111,31 @@ func (l *Layout) set(key, value string) error {
 	case "copies":
 		n, ok := parseBounded(value, 1, MaxCopies)
 		if !ok && value != "auto" {
-			return bad(fmt.Sprintf("auto or 1 to %d", MaxCopies))
+			return badValue(fmt.Sprintf("auto or 1 to %d", MaxCopies))
 		}
 		l.Copies = n
 		l.Data = 0
 		l.Parity = 0
 	case "policy":
-		if !slices.Contains(Names, PolicyName(value)) {
-			return bad("balanced, least-stored, lowest-latency or local-first")
+		if !slices.Contains(PolicyNames, PolicyName(value)) {
+			return badValue("balanced, least-stored, lowest-latency or local-first")
 		}
 		l.Policy = PolicyName(value)
 	case "unit":
 		blocks, ok := parseUnit(value)
 		if !ok {
-			return bad("a multiple of 512 bytes from 512 to 4M, for instance 512, 64K or 4M")
+			return badValue("a multiple of 512 bytes from 512 to 4M, for instance 512, 64K or 4M")
 		}
 		l.UnitBlocks = blocks
 	case "zones":
 		n, ok := parseBounded(value, 0, MaxZones)
 		if !ok {
-			return bad(fmt.Sprintf("0 to %d", MaxZones))
+			return badValue(fmt.Sprintf("0 to %d", MaxZones))
 		}
 		l.Zones = n
 	case "commit":
 		if value != "close" && value != "auto" {
-			return bad("close or auto")
+			return badValue("close or auto")
 		}
 		l.CommitClose = value == "close"
 	case "ec":
@@ -143,13 +143,13 @@ func (l *Layout) set(key, value string) error {
 		d, ok1 := parseBounded(data, 2, MaxData)
 		p, ok2 := parseBounded(parity, 1, MaxParity)
 		if !ok1 || !ok2 {
-			return bad(fmt.Sprintf("DATA+PARITY, for instance 4+2, with 2 to %d and 1 to %d", MaxData, MaxParity))
+			return badValue(fmt.Sprintf("DATA+PARITY, for instance 4+2, with 2 to %d and 1 to %d", MaxData, MaxParity))
 		}
 		l.Copies = 0
 		l.Data = d
 		l.Parity = p
 	default:
-		return fault.New("layout", fault.Invalid, "%q: %s", key, known)
+		return fault.New("layout", fault.Invalid, "%q: %s", key, knownSettingsHint)
 	}
 	return nil
 }
@@ -199,12 +199,12 @@ func (l Layout) isValid() bool {
 	coded := l.Copies == 0 && l.Data >= 2 && l.Data <= MaxData && l.Parity >= 1 && l.Parity <= MaxParity
 	copied := l.Copies <= MaxCopies && l.Data == 0 && l.Parity == 0
 	return (coded || copied) && l.Zones <= MaxZones && l.UnitBlocks < blockstore.MaxBlocks &&
-		(l.Policy == "" || (l.Policy != Balanced && slices.Contains(Names, l.Policy)))
+		(l.Policy == "" || (l.Policy != Balanced && slices.Contains(PolicyNames, l.Policy)))
 }
 
 func (l Layout) checkText() error {
-	again, err := ParseLayout(l.String())
-	if err == nil && again != l {
+	parsed, err := ParseLayout(l.String())
+	if err == nil && parsed != l {
 		err = fault.New("layout", fault.Invalid, "not in its plain form: %+v", l)
 	}
 	return err

@@ -126,7 +126,7 @@ func FuzzLayout(f *testing.F) {
 func TestSoundIsCheckText(t *testing.T) {
 	rng := testenv.PCG(t, 5, 6)
 	small := func(n int) uint8 { return uint8(max(0, rng.IntN(n+4)-2)) }
-	names := append([]PolicyName{"", "", "best"}, Names...)
+	names := append([]PolicyName{"", "", "best"}, PolicyNames...)
 	sound := 0
 	for range 20000 {
 		w := Layout{Copies: small(MaxCopies), Zones: small(MaxZones), Policy: names[rng.IntN(len(names))]}

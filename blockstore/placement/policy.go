@@ -32,10 +32,10 @@ func (l Layout) Options(have []cluster.PeerID) Options {
 // is safe for concurrent use only if rng is.
 func PolicyFor(name PolicyName, rng *rand.Rand) Policy { return New(Options{Name: name}, rng) }
 
-// New returns the policy that o describes. It draws from rng.
-func New(o Options, rng *rand.Rand) Policy {
-	o.MaxErrors = cmp.Or(o.MaxErrors, ErrorsMax)
-	return &scoringPolicy{o, rng}
+// New returns the policy that opts describes. It draws from rng.
+func New(opts Options, rng *rand.Rand) Policy {
+	opts.MaxErrors = cmp.Or(opts.MaxErrors, ErrorsMax)
+	return &scoringPolicy{opts, rng}
 }
 
 type scoringPolicy struct {
@@ -55,7 +55,7 @@ func (p *scoringPolicy) Pick(
 ) ([]cluster.PeerID, Explanation, error) {
 	score := p.scorer(&v)
 	why := make(Explanation, len(v.Peers))
-	var left []int // indexes in v.Peers that are eligible and not chosen yet
+	var eligible []int // indexes in v.Peers that are eligible and not chosen yet
 	for i := range v.Peers {
 		peer := &v.Peers[i]
 		why[i] = PeerEvaluation{Peer: peer.ID, Filter: whyIneligible(peer, blocks, p.MaxErrors, avoid)}
@@ -64,31 +64,32 @@ func (p *scoringPolicy) Pick(
 		}
 		if why[i].Filter == "" {
 			why[i].Score = score(peer)
-			left = append(left, i)
+			eligible = append(eligible, i)
 		}
 	}
 
-	if len(left) == 0 && n > 0 {
+	if len(eligible) == 0 && n > 0 {
 		return nil, why, fault.New("place", fault.NoSpace, "none of %d peers can take %d bytes",
 			len(v.Peers), int64(blocks)*blockstore.Size)
 	}
 
 	used := p.holders(&v)
-	apart := p.spreadRule(v)
-	large := p.largePeerThreshold(&v, left, n, blocks)
+	rule := p.spreadRule(v)
+	large := p.largePeerThreshold(&v, eligible, n, blocks)
 	var picked []cluster.PeerID
-	for len(picked) < n && len(left) > 0 {
-		chosen := p.pickLocal(&v, left, used)
+	for len(picked) < n && len(eligible) > 0 {
+		chosen := p.pickLocal(&v, eligible, used)
 		if chosen < 0 {
-			chosen = p.pickOfRandomFew(p.preferFast(&v, preferLarge(&v, bestClass(&v, left, used, apart), large)), why)
+			chosen = p.pickOfRandomFew(p.preferFast(&v, preferLarge(&v, bestClass(&v, eligible, used, rule), large)),
+				why)
 		}
 		why[chosen].Chosen = true
 		picked = append(picked, v.Peers[chosen].ID)
 		used = append(used, &v.Peers[chosen].Member)
-		left = slices.DeleteFunc(left, func(i int) bool { return i == chosen })
+		eligible = slices.DeleteFunc(eligible, func(i int) bool { return i == chosen })
 	}
 
-	for _, i := range left {
+	for _, i := range eligible {
 		if v.Peers[i].InMaintenance {
 			why[i].Filter = FilterMaintenance
 		}
@@ -98,15 +99,15 @@ func (p *scoringPolicy) Pick(
 
 // pickLocal returns the index of this peer if the policy puts the first copy here and left contains this peer, or else
 // -1.
-func (p *scoringPolicy) pickLocal(v *cluster.View, left []int, used []*cluster.Member) int {
+func (p *scoringPolicy) pickLocal(v *cluster.View, eligible []int, used []*cluster.Member) int {
 	if p.Name != LocalFirst || len(used) > 0 {
 		return -1
 	}
-	at := slices.IndexFunc(left, func(i int) bool { return v.Peers[i].ID == v.Self && !v.Peers[i].InMaintenance })
+	at := slices.IndexFunc(eligible, func(i int) bool { return v.Peers[i].ID == v.Self && !v.Peers[i].InMaintenance })
 	if at < 0 {
 		return -1
 	}
-	return left[at]
+	return eligible[at]
 }
 
 // preferFast returns the peers of class that are not slow, or class itself if there are none.
@@ -133,10 +134,10 @@ func (p *scoringPolicy) pickOfRandomFew(class []int, why Explanation) int {
 }
 
 // bestClass returns the members of left that are in the best class, in a new slice.
-func bestClass(v *cluster.View, left []int, used []*cluster.Member, apart spreadRule) []int {
+func bestClass(v *cluster.View, eligible []int, used []*cluster.Member, rule spreadRule) []int {
 	class := func(i int) int {
 		peer := &v.Peers[i]
-		c := int(apart.crowding(used, &peer.Member)) << 2
+		c := int(rule.crowding(used, &peer.Member)) << 2
 		if peer.Seen != cluster.Alive {
 			c += 1 << 10
 		}
@@ -149,15 +150,15 @@ func bestClass(v *cluster.View, left []int, used []*cluster.Member, apart spread
 		return c
 	}
 
-	best := make([]int, 0, len(left))
-	least := class(left[0])
-	for _, i := range left {
+	best := make([]int, 0, len(eligible))
+	lowest := class(eligible[0])
+	for _, i := range eligible {
 		c := class(i)
-		if c < least {
+		if c < lowest {
 			best = best[:0]
-			least = c
+			lowest = c
 		}
-		if c == least {
+		if c == lowest {
 			best = append(best, i)
 		}
 	}

@@ -142,8 +142,8 @@ func TestZones(t *testing.T) {
 	}
 	for _, c := range []struct{ zones, n, want int }{{0, 3, 3}, {2, 3, 2}, {1, 3, 1}, {3, 3, 3}, {9, 3, 3}} {
 		for seed := range uint64(20) {
-			o := Options{Name: LeastStored, Goal: RedundancyGoal{Zones: uint8(c.zones)}}
-			got := pick(t, New(o, rng(seed)), view(peers...), c.n)
+			opts := Options{Name: LeastStored, Goal: RedundancyGoal{Zones: uint8(c.zones)}}
+			got := pick(t, New(opts, rng(seed)), view(peers...), c.n)
 			if n := zones(got); n < c.want {
 				t.Fatalf("zones=%d: %d distinct, want %d", c.zones, n, c.want)
 			}
@@ -212,9 +212,9 @@ func TestPickProperties(t *testing.T) {
 		v := view(peers...)
 		n := 1 + r.IntN(4)
 		avoid := []cluster.PeerID{id(r.IntN(9))}
-		o := Options{Name: Names[r.IntN(len(Names))], Goal: RedundancyGoal{Zones: uint8(r.IntN(4))}}
-		got, why, err := New(o, rng(seed)).Pick(v, n, 8, avoid)
-		again, _, _ := New(o, rng(seed)).Pick(v, n, 8, avoid)
+		opts := Options{Name: PolicyNames[r.IntN(len(PolicyNames))], Goal: RedundancyGoal{Zones: uint8(r.IntN(4))}}
+		got, why, err := New(opts, rng(seed)).Pick(v, n, 8, avoid)
+		again, _, _ := New(opts, rng(seed)).Pick(v, n, 8, avoid)
 		if !slices.Equal(got, again) {
 			t.Fatalf("seed %d: %v then %v", seed, got, again)
 		}

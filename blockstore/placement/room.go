@@ -7,16 +7,16 @@ import (
 	"dfs/net/cluster"
 )
 
-// keptFree is the share of each peer, one part in so many, that data moved by the cluster itself leaves free: a member
-// that is away may come back, and programs go on writing.
-const keptFree = 10
+// freeShareDivisor is the share of each peer, one part in so many, that data moved by the cluster itself leaves free: a
+// member that is away may come back, and programs go on writing.
+const freeShareDivisor = 10
 
 // KeepFree returns v with that share in the reserve of each peer.
 func KeepFree(v cluster.View) cluster.View {
 	v.Peers = slices.Clone(v.Peers)
 	for i := range v.Peers {
 		p := &v.Peers[i]
-		p.Reserve = max(p.Reserve, p.Capacity/keptFree)
+		p.Reserve = max(p.Reserve, p.Capacity/freeShareDivisor)
 	}
 	return v
 }
@@ -34,8 +34,8 @@ type RepairNeed struct {
 func (j *SafetyJudge) RepairNeedOf(g RedundancyGoal, peers []cluster.PeerID, bytes int64) RepairNeed {
 	v := j.Verdict(g, peers)
 	m := RepairNeed{Bytes: bytes, From: peers, Pieces: v.Want - v.Have, Growth: 1}
-	tooWide := g.Parity > 0 && v.Want > len(j.all) // replicas take the place of its shards
-	for _, member := range j.all {
+	tooWide := g.Parity > 0 && v.Want > len(j.counted) // replicas take the place of its shards
+	for _, member := range j.counted {
 		if tooWide || !slices.Contains(peers, member.ID) {
 			m.To = append(m.To, member.ID)
 		}
@@ -45,7 +45,7 @@ func (j *SafetyJudge) RepairNeedOf(g RedundancyGoal, peers []cluster.PeerID, byt
 		m.Pieces = v.Crowded
 		m.Crowded = true
 	} else if tooWide {
-		m.Pieces = max(1, min(int(g.Parity)+1, len(j.all)))
+		m.Pieces = max(1, min(int(g.Parity)+1, len(j.counted)))
 		m.Growth = max(0, float64(g.Data)-float64(v.Have)/float64(m.Pieces))
 	}
 	m.Pieces = min(m.Pieces, len(m.To))
@@ -83,7 +83,7 @@ func (n *RepairNeed) place(v *cluster.View) bool {
 
 	need := each * int64(n.Pieces)
 	rooms := map[*cluster.Peer]int64{}
-	most := int64(0)
+	maxRoom := int64(0)
 	for _, id := range n.To {
 		p := v.Find(id)
 		if !IsRoomKnown(p) {
@@ -92,9 +92,9 @@ func (n *RepairNeed) place(v *cluster.View) bool {
 		}
 		rooms[p] = Room(p)
 		if aroundDead {
-			rooms[p] -= max(0, p.Capacity/keptFree-p.Reserve)
+			rooms[p] -= max(0, p.Capacity/freeShareDivisor-p.Reserve)
 		}
-		most = max(most, rooms[p])
+		maxRoom = max(maxRoom, rooms[p])
 	}
 
 	above := func(level int64) (sum int64) {
@@ -105,11 +105,11 @@ func (n *RepairNeed) place(v *cluster.View) bool {
 	}
 
 	level := int64(0) // the most room that the receivers can keep
-	for level < most {
-		if mid := (level + most + 1) / 2; above(mid) >= need {
+	for level < maxRoom {
+		if mid := (level + maxRoom + 1) / 2; above(mid) >= need {
 			level = mid
 		} else {
-			most = mid - 1
+			maxRoom = mid - 1
 		}
 	}
 

@@ -25,15 +25,15 @@ const (
 
 // scorer returns p's score function for v; lower is better. It computes the usual latency of v once.
 func (p *scoringPolicy) scorer(v *cluster.View) func(*cluster.Peer) float64 {
-	usual := baselineLatency(v)
+	baseline := baselineLatency(v)
 	switch p.Name {
 	case LeastStored:
 		return func(peer *cluster.Peer) float64 { return float64(peer.Stored + peer.InFlight) }
 	case LowestLatency:
-		return func(peer *cluster.Peer) float64 { return expectedWriteTime(peer, usual).Seconds() }
+		return func(peer *cluster.Peer) float64 { return expectedWriteTime(peer, baseline).Seconds() }
 	}
 	return func(peer *cluster.Peer) float64 {
-		slower := max(0, expectedWriteTime(peer, usual).Seconds()/usual.Seconds()/similarLatency-1)
+		slower := max(0, expectedWriteTime(peer, baseline).Seconds()/baseline.Seconds()/similarLatency-1)
 		score := usedShare(peer) + latencyWeight*slower/(slower+1)
 		if len(p.Have) == 0 && peer.ID == v.Self {
 			score -= localWeight
@@ -47,10 +47,10 @@ func usedShare(p *cluster.Peer) float64 { return float64(p.Stored+p.InFlight) / 
 
 // expectedWriteTime returns the expected duration of a write to p, behind the bytes in flight. A peer without a
 // measured latency counts as fast as the fastest, so that it gets measured.
-func expectedWriteTime(p *cluster.Peer, usual time.Duration) time.Duration {
+func expectedWriteTime(p *cluster.Peer, baseline time.Duration) time.Duration {
 	latency := p.Latency
 	if latency <= 0 {
-		latency = usual
+		latency = baseline
 	}
 	return time.Duration(float64(latency) * (1 + float64(p.InFlight)/queueBytes))
 }

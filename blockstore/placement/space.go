@@ -43,14 +43,14 @@ func IsFull(v *cluster.View, w Layout, isFull func(*cluster.Peer) bool) bool {
 	v = &near
 	members := 0
 	full := 0
-	stops := func(p *cluster.Peer) bool {
+	blocks := func(p *cluster.Peer) bool {
 		return p.Seen != cluster.Dead && p.State == cluster.Alive && !p.DiskAway && isFull(p)
 	}
 
 	for i := range v.Peers {
 		if p := &v.Peers[i]; p.Counts() {
 			members++
-			if stops(p) {
+			if blocks(p) {
 				full++
 			}
 		}
@@ -66,7 +66,7 @@ func IsFull(v *cluster.View, w Layout, isFull func(*cluster.Peer) bool) bool {
 	for i := range v.Peers {
 		if p := &v.Peers[i]; p.Counts() {
 			all[p.Zone] = true
-			if !stops(p) {
+			if !blocks(p) {
 				open[p.Zone] = true
 			}
 		}
@@ -157,12 +157,12 @@ func bytesThatFit(rooms []int64, copies int) int64 {
 	for _, r := range rooms {
 		sum += r
 	}
-	most := sum / int64(copies)
+	limit := sum / int64(copies)
 	for k := 1; k < copies; k++ {
 		sum -= rooms[len(rooms)-k]
-		most = min(most, sum/int64(copies-k))
+		limit = min(limit, sum/int64(copies-k))
 	}
-	return most
+	return limit
 }
 
 // isPartlyGrouped reports whether some of the peers that take extents share a machine or a zone, but not all of them.
@@ -190,7 +190,7 @@ const forecastSteps = 64
 // simulateFill fills the peers of v as the policy of w would, with at most so many bytes, and returns how many have
 // fitted. Keeping copies apart matters more to a policy than using all room, and no formula says how much that leaves
 // unused. Real writes draw other random numbers, so the result is lowered by an eighth.
-func simulateFill(v cluster.View, w Layout, copies int, grain, most int64) (placed int64) {
+func simulateFill(v cluster.View, w Layout, copies int, grain, limit int64) (placed int64) {
 	v.Peers = slices.Clone(v.Peers)
 	var avoid []cluster.PeerID
 	for i := range v.Peers {
@@ -204,13 +204,13 @@ func simulateFill(v cluster.View, w Layout, copies int, grain, most int64) (plac
 	}
 
 	policy := New(Options{Name: w.PolicyName(), Goal: w.Goal()}, rand.New(rand.NewPCG(1, 1)))
-	for placed < most && !IsFull(&v, w, func(p *cluster.Peer) bool { return LacksRoom(p, blockstore.Size) }) {
+	for placed < limit && !IsFull(&v, w, func(p *cluster.Peer) bool { return LacksRoom(p, blockstore.Size) }) {
 		picked, _, _ := policy.Pick(v, copies, 1, avoid)
 		if len(picked) < copies {
 			break
 		}
 
-		step := most/forecastSteps + 1
+		step := limit/forecastSteps + 1
 		for _, id := range picked {
 			step = min(step, Room(v.Find(id)))
 		}

@@ -23,9 +23,9 @@ func (l Layout) Goal() RedundancyGoal {
 }
 
 // GoalOf returns the goal of data at a location in a file with the layout l.
-func (l Layout) GoalOf(at Location) RedundancyGoal {
-	if at.IsStriped() {
-		return RedundancyGoal{Data: at.Data, Parity: at.Parity}
+func (l Layout) GoalOf(loc Location) RedundancyGoal {
+	if loc.IsStriped() {
+		return RedundancyGoal{Data: loc.Data, Parity: loc.Parity}
 	}
 	return l.Goal()
 }
@@ -77,24 +77,24 @@ func (s spreadRule) crowding(rest []*cluster.Member, m *cluster.Member) (c Crowd
 
 // bestSwap returns a piece in set, and the candidate that would take it with the largest gain. Each swap lowers the sum
 // of the crowdings in the order in which the pieces were added, so swaps always end.
-func (s spreadRule) bestSwap(set, candidates []*cluster.Member) (at int, to *cluster.Member) {
+func (s spreadRule) bestSwap(set, candidates []*cluster.Member) (index int, to *cluster.Member) {
 	var buffer [8]*cluster.Member
 	gain := 0
 	for i, m := range set {
 		rest := append(append(buffer[:0], set[:i]...), set[i+1:]...)
-		now := int(s.crowding(rest, m))
-		if now <= gain {
+		current := int(s.crowding(rest, m))
+		if current <= gain {
 			continue
 		}
 		for _, c := range candidates {
-			if g := now - int(s.crowding(rest, c)); g > gain && !slices.Contains(set, c) {
-				at = i
+			if g := current - int(s.crowding(rest, c)); g > gain && !slices.Contains(set, c) {
+				index = i
 				to = c
 				gain = g
 			}
 		}
 	}
-	return at, to
+	return index, to
 }
 
 // countSame returns how many members of list are in the same machine or zone as m.

@@ -31,7 +31,8 @@ func TestPromisedSpaceCanBeWritten(t *testing.T) {
 			peers[i] = p
 		}
 		v := view(peers...)
-		w := Layout{Copies: uint8(1 + r.IntN(4)), Policy: Names[r.IntN(len(Names))], Zones: uint8(r.IntN(4))}
+		w := Layout{Copies: uint8(1 + r.IntN(4)), Policy: PolicyNames[r.IntN(len(PolicyNames))],
+			Zones: uint8(r.IntN(4))}
 		if seed%5 == 0 {
 			w = w.As(Redundancy{Data: 2, Parity: uint8(1 + r.IntN(2))})
 		}

@@ -14,11 +14,11 @@ import (
 )
 
 const (
-	muchSlower  = 8                // a factor
-	similarSize = 4                // a put tells the time of puts that are up to so many times larger
-	sampleLife  = 30 * time.Second // and for so long
-	bypassedFor = 30 * time.Second // a bypassed peer is the last choice for so long
-	bypassPoll  = 250 * time.Millisecond
+	slowerFactor       = 8                // a factor
+	similarSizeFactor  = 4                // a put tells the time of puts that are up to so many times larger
+	sampleTTL          = 30 * time.Second // and for so long
+	bypassPenalty      = 30 * time.Second // a bypassed peer is the last choice for so long
+	bypassPollInterval = 250 * time.Millisecond
 )
 
 var errBypassed = fault.New("pool put", fault.Timeout, "given up for a faster peer")
@@ -31,14 +31,14 @@ type putSample struct {
 }
 
 func (s *putSample) update(next putSample) {
-	if next.bytes*similarSize >= s.bytes || next.at.Sub(s.at) > sampleLife {
+	if next.bytes*similarSizeFactor >= s.bytes || next.at.Sub(s.at) > sampleTTL {
 		*s = next
 	}
 }
 
 // expectedTime returns the longest time that the sample suggests for a put of so many bytes, if it suggests any.
 func (s putSample) expectedTime(bytes int64, now time.Time) (time.Duration, bool) {
-	if s.bytes*similarSize < bytes || now.Sub(s.at) > sampleLife {
+	if s.bytes*similarSizeFactor < bytes || now.Sub(s.at) > sampleTTL {
 		return 0, false
 	}
 	return time.Duration(float64(s.took) * max(1, float64(bytes)/float64(s.bytes))), true
@@ -51,9 +51,9 @@ func (p *Pool) putUnlessSlow(
 	spares func() []cluster.PeerID,
 ) error {
 	began := time.Now()
-	patience := p.o.PutTimeout
+	timeout := p.opts.PutTimeout
 	if withSync {
-		patience += p.o.SyncTimeout
+		timeout += p.opts.SyncTimeout
 	}
 
 	bytes := bytesOf(ds)
@@ -61,23 +61,23 @@ func (p *Pool) putUnlessSlow(
 	ctx, cancel := context.WithCancelCause(progress.Observe(ctx, func() { moved.Store(int64(time.Since(began))) }))
 	defer cancel(nil)
 
-	defer progress.Repeat(silentFirst, func() time.Duration {
+	defer progress.Repeat(silentFirstCheck, func() time.Duration {
 		took := time.Since(began)
-		silent := p.o.Silent(peer) && p.o.Loaded(peer)
-		if took < p.o.PutTimeout && !silent {
-			return silentPoll
+		silent := p.opts.Silent(peer) && p.opts.Loaded(peer)
+		if took < p.opts.PutTimeout && !silent {
+			return silentPollInterval
 		}
-		stands := silent || took-time.Duration(moved.Load()) >= p.scaleTimeout(patience, peer)
-		if p.decideBypass(peer, spares(), bytes, took, stands) {
+		stalled := silent || took-time.Duration(moved.Load()) >= p.scaleTimeout(timeout, peer)
+		if p.decideBypass(peer, spares(), bytes, took, stalled) {
 			cancel(errBypassed)
 			return 0
 		}
-		return bypassPoll
+		return bypassPollInterval
 	})()
 
-	ctx, letGo := p.cancelWhenGone(ctx, peer)
-	defer letGo()
-	err := p.putDrafts(ctx, peer, store, ds, withSync, copyPatience)
+	ctx, release := p.cancelWhenGone(ctx, peer)
+	defer release()
+	err := p.putDrafts(ctx, peer, store, ds, withSync, copyIdleTimeout)
 	if fault.KindOf(err) == fault.Canceled && context.Cause(ctx) == errBypassed {
 		return errBypassed
 	}
@@ -87,30 +87,30 @@ func (p *Pool) putUnlessSlow(
 // decideBypass decides whether a put is given up for one of the spares, and records that. A spare without a sample
 // counts as fast if any other peer is, because that shows that this peer's own link is not the cause.
 func (p *Pool) decideBypass(
-	peer cluster.PeerID, spares []cluster.PeerID, bytes int64, took time.Duration, stands bool,
+	peer cluster.PeerID, spares []cluster.PeerID, bytes int64, took time.Duration, stalled bool,
 ) bool {
-	now := p.o.Now()
-	answers := func(id cluster.PeerID) bool { return !p.o.Silent(id) }
-	onlySilent := stands && !answers(peer) && slices.ContainsFunc(spares, answers) // then even a slow spare is better
+	now := p.opts.Now()
+	answers := func(id cluster.PeerID) bool { return !p.opts.Silent(id) }
+	onlySilent := stalled && !answers(peer) && slices.ContainsFunc(spares, answers) // then even a slow spare is better
 
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.isSlowLinkLocked(peer, now) && !stands {
+	if p.isSlowLinkLocked(peer, now) && !stalled {
 		return false // it was chosen although it is slow, because the drive needs its room
 	}
 
 	anyFast := false
 	for id, g := range p.gauges {
 		expected, known := g.sample.expectedTime(bytes, now)
-		anyFast = anyFast || (id != peer && id != p.o.Self && known && took > muchSlower*expected)
+		anyFast = anyFast || (id != peer && id != p.opts.Self && known && took > slowerFactor*expected)
 	}
 
 	for _, id := range spares {
 		g := p.gaugeLocked(id)
 		expected, known := g.sample.expectedTime(bytes, now)
-		faster := stands || (known && took > muchSlower*expected) || (!known && anyFast)
-		if onlySilent || (faster && now.Sub(g.bypassed) >= bypassedFor) {
-			p.gaugeLocked(peer).bypassed = now
+		faster := stalled || (known && took > slowerFactor*expected) || (!known && anyFast)
+		if onlySilent || (faster && now.Sub(g.bypassedAt) >= bypassPenalty) {
+			p.gaugeLocked(peer).bypassedAt = now
 			return true
 		}
 	}
@@ -121,38 +121,40 @@ func (p *Pool) decideBypass(
 // has one. A peer is bypassed only once for a draft.
 func (p *Pool) findSpares(
 	v cluster.View, w *placement.Layout, peer cluster.PeerID, ds []*pendingExtent,
-) (all []cluster.PeerID) {
+) (spares []cluster.PeerID) {
 	if w == nil || len(v.Peers) == 0 {
 		return nil
 	}
 	judge := placement.JudgeOf(v)
 	for _, d := range ds {
-		others := slices.DeleteFunc(slices.Concat(d.have, d.next), func(id cluster.PeerID) bool { return id == peer })
+		others := slices.DeleteFunc(slices.Concat(d.acked, d.chosen), func(id cluster.PeerID) bool {
+			return id == peer
+		})
 		slices.SortFunc(others, cluster.PeerID.Compare)
 		others = slices.Compact(others)
-		avoid := slices.Concat(d.have, d.next, d.failed, d.slow)
+		avoid := slices.Concat(d.acked, d.chosen, d.failed, d.bypassed)
 		picked, _, err := p.Policy(*w, others).Pick(v, 1, spanOf(d).Count, avoid)
-		if err != nil || slices.Contains(d.slow, peer) || !v.Find(picked[0]).Available() {
+		if err != nil || slices.Contains(d.bypassed, peer) || !v.Find(picked[0]).Available() {
 			return nil
 		}
 		safeWith := func(id cluster.PeerID) bool { return judge.Verdict(w.Goal(), append(others, id)).Safe() }
 		if !safeWith(picked[0]) && safeWith(peer) {
 			return nil
 		}
-		if !slices.Contains(all, picked[0]) {
-			all = append(all, picked[0])
+		if !slices.Contains(spares, picked[0]) {
+			spares = append(spares, picked[0])
 		}
 	}
-	return all
+	return spares
 }
 
 // demoteBypassed gives the peers that were lately bypassed the rank of relayed ones: policies choose them only if no
 // other peer keeps the replicas as far apart. They keep their rank if they are the only way to the relayed ones.
 func (p *Pool) demoteBypassed(v cluster.View) {
-	now := p.o.Now()
+	now := p.opts.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	bypassed := func(id cluster.PeerID) bool { return now.Sub(p.gaugeLocked(id).bypassed) < bypassedFor }
+	bypassed := func(id cluster.PeerID) bool { return now.Sub(p.gaugeLocked(id).bypassedAt) < bypassPenalty }
 	relayed := func(q cluster.Peer) bool { return q.Relayed }
 	otherWay := func(q cluster.Peer) bool { return q.ID != v.Self && q.Available() && !q.Relayed && !bypassed(q.ID) }
 	if slices.ContainsFunc(v.Peers, relayed) && !slices.ContainsFunc(v.Peers, otherWay) {

@@ -16,38 +16,38 @@ import (
 )
 
 const (
-	chainBytes = 128 << 10 // a smaller put gains less from a chain than the detour costs
+	chainBytesMin = 128 << 10 // a smaller put gains less from a chain than the detour costs
 
 	// A holder is late if it gets the bytes later than a second put from here would have brought them.
 	lateSlack  = 10 * time.Millisecond  // so much later does not count
 	lateLimit  = 250 * time.Millisecond // so much later, the writer sends the bytes itself
 	lateInARow = 3                      // late puts after which a route rests
 
-	restFirst = time.Second // of a route that has failed; four times as long after each further failure
-	restMost  = 5 * time.Minute
+	routeBackoffFirst = time.Second // of a route that has failed; four times as long after each further failure
+	routeBackoffMax   = 5 * time.Minute
 )
 
-var errUnchained = fault.New("pool put", fault.Canceled, "the chain did not bring the bytes")
+var errChainFailed = fault.New("pool put", fault.Canceled, "the chain did not bring the bytes")
 
 // forwardRoute is the way of forwarded bytes from one holder to the next.
 type forwardRoute struct{ from, to cluster.PeerID }
 
 // routeBackoff describes a route whose last use was late or has failed.
 type routeBackoff struct {
-	late  int
-	rest  time.Duration
-	until time.Time
+	late    int
+	backoff time.Duration
+	until   time.Time
 }
 
 // chainHop is one holder in a chain. As a store, it takes only the put that the chain was made for, and only once.
 type chainHop struct {
 	blockstore.Store
-	pool   *Pool
-	chain  *remote.Chain
-	index  int
-	peer   cluster.PeerID
-	before *chainHop // nil for the first
-	began  time.Time
+	pool  *Pool
+	chain *remote.Chain
+	index int
+	peer  cluster.PeerID
+	prev  *chainHop // nil for the first
+	began time.Time
 
 	once    sync.Once
 	settled chan struct{} // closed when the fields below are set
@@ -59,10 +59,10 @@ var _ blockstore.SyncPutter = (*chainHop)(nil)
 
 // remoteStoreOf returns the store of a peer that answers and takes chains and probes, or nil.
 func (p *Pool) remoteStoreOf(peer *cluster.Peer) *remote.Store {
-	if peer == nil || peer.ID == p.o.Self || !peer.Available() || p.o.Linked == nil || !p.o.Linked(peer.ID) {
+	if peer == nil || peer.ID == p.opts.Self || !peer.Available() || p.opts.Linked == nil || !p.opts.Linked(peer.ID) {
 		return nil
 	}
-	store, _ := p.o.Store(peer.ID).(*remote.Store)
+	store, _ := p.opts.Store(peer.ID).(*remote.Store)
 	return store
 }
 
@@ -72,27 +72,27 @@ func (p *Pool) buildChains(v cluster.View, byPeer map[cluster.PeerID][]*pendingE
 		*cluster.Peer
 		store *remote.Store
 	}
-	var left []chainCandidate
+	var candidates []chainCandidate
 	for id, ds := range byPeer {
-		if peer := v.Find(id); bytesOf(ds) >= chainBytes {
+		if peer := v.Find(id); bytesOf(ds) >= chainBytesMin {
 			if store := p.remoteStoreOf(peer); store != nil {
-				left = append(left, chainCandidate{peer, store})
+				candidates = append(candidates, chainCandidate{peer, store})
 			}
 		}
 	}
 
-	self := v.Find(p.o.Self)
-	if len(left) < 2 || self == nil {
+	self := v.Find(p.opts.Self)
+	if len(candidates) < 2 || self == nil {
 		return nil
 	}
-	slices.SortFunc(left, func(a, b chainCandidate) int { return chainOrder(self.Zone, a.Peer, b.Peer) })
+	slices.SortFunc(candidates, func(a, b chainCandidate) int { return chainOrder(self.Zone, a.Peer, b.Peer) })
 	hops := map[cluster.PeerID]*chainHop{}
-	for len(left) > 1 {
-		last := left[0]
-		ds := byPeer[left[0].ID]
+	for len(candidates) > 1 {
+		last := candidates[0]
+		ds := byPeer[candidates[0].ID]
 		stores := []*remote.Store{last.store}
 		var others []chainCandidate
-		for _, next := range left[1:] {
+		for _, next := range candidates[1:] {
 			// A restricted peer does not forward, because it could then spoil the replicas of others.
 			if last.Role == cluster.Admin && slices.Equal(ds, byPeer[next.ID]) &&
 				!p.isBackedOff(forwardRoute{last.ID, next.ID}) {
@@ -103,7 +103,7 @@ func (p *Pool) buildChains(v cluster.View, byPeer map[cluster.PeerID][]*pendingE
 			}
 		}
 
-		left = others
+		candidates = others
 		if len(stores) > 1 {
 			p.addChain(hops, stores, ds)
 		}
@@ -112,13 +112,13 @@ func (p *Pool) buildChains(v cluster.View, byPeer map[cluster.PeerID][]*pendingE
 }
 
 func (p *Pool) addChain(hops map[cluster.PeerID]*chainHop, stores []*remote.Store, ds []*pendingExtent) {
-	chain := remote.NewChain(p.o.Self, stores, extentsOf(ds))
+	chain := remote.NewChain(p.opts.Self, stores, extentsOf(ds))
 	if chain == nil {
 		return
 	}
 	var h *chainHop
 	for i, s := range stores {
-		h = &chainHop{Store: s, pool: p, chain: chain, index: i, peer: s.Peer(), before: h, began: time.Now(),
+		h = &chainHop{Store: s, pool: p, chain: chain, index: i, peer: s.Peer(), prev: h, began: time.Now(),
 			settled: make(chan struct{})}
 		hops[h.peer] = h
 	}
@@ -151,11 +151,11 @@ func (p *Pool) putInChain(
 			}
 			return spares()
 		})
-		if !errors.Is(err, errUnchained) || ctx.Err() != nil {
+		if !errors.Is(err, errChainFailed) || ctx.Err() != nil {
 			return err
 		}
 	}
-	return p.putUnlessSlow(ctx, peer, p.o.Store(peer), ds, withSync, spares)
+	return p.putUnlessSlow(ctx, peer, p.opts.Store(peer), ds, withSync, spares)
 }
 
 func (h *chainHop) Put(ctx context.Context, _ ...blockstore.Extent) error { return h.put(ctx, false) }
@@ -163,8 +163,8 @@ func (h *chainHop) PutSynced(ctx context.Context, _ ...blockstore.Extent) error 
 	return h.put(ctx, true)
 }
 
-// put returns errUnchained if an ordinary put could do better.
-func (h *chainHop) put(caller context.Context, hard bool) error {
+// put returns errChainFailed if an ordinary put could do better.
+func (h *chainHop) put(caller context.Context, withSync bool) error {
 	ctx, cancel := context.WithCancelCause(caller)
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -174,36 +174,36 @@ func (h *chainHop) put(caller context.Context, hard bool) error {
 			h.settle(true)
 		}
 	})
-	if h.before != nil {
+	if h.prev != nil {
 		wg.Go(func() {
 			if h.awaitOverdue(ctx) {
-				cancel(errUnchained)
+				cancel(errChainFailed)
 			}
 		})
 	}
 
-	err := h.chain.Put(ctx, h.index, hard)
+	err := h.chain.Put(ctx, h.index, withSync)
 	kind := fault.KindOf(err)
 	answered := err == nil || kind == fault.NoSpace || kind == fault.Exist // by the store, which had all bytes
 	h.settle(answered)
 	cancel(err)
 	wg.Wait()
 
-	if h.before != nil && (h.arrived || caller.Err() == nil) {
+	if h.prev != nil && (h.arrived || caller.Err() == nil) {
 		h.recordRouteResult()
 	}
 
 	if answered || (caller.Err() != nil && !h.needsForwarding()) {
 		return err
 	}
-	h.pool.o.Log.Debug("a chain of puts has failed", "peer", h.peer.Short(), "err", context.Cause(ctx))
-	return errUnchained
+	h.pool.opts.Log.Debug("a chain of puts has failed", "peer", h.peer.Short(), "err", context.Cause(ctx))
+	return errChainFailed
 }
 
 func (h *chainHop) settle(arrived bool) {
 	h.once.Do(func() {
-		if arrived && h.before != nil {
-			h.before.settle(true) // its own answer may come later
+		if arrived && h.prev != nil {
+			h.prev.settle(true) // its own answer may come later
 		}
 		h.arrived = arrived
 		h.took = time.Since(h.began)
@@ -213,42 +213,42 @@ func (h *chainHop) settle(arrived bool) {
 
 // needsForwarding reports whether the holder lacks bytes that another one must forward.
 func (h *chainHop) needsForwarding() bool {
-	return h.before != nil && !(clock.IsClosed(h.settled) && h.arrived)
+	return h.prev != nil && !(clock.IsClosed(h.settled) && h.arrived)
 }
 
 // awaitOverdue waits until the holder before has failed, or this one is too late. It returns false if neither happens.
 func (h *chainHop) awaitOverdue(ctx context.Context) bool {
-	if !clock.Await(ctx, h.before.settled) {
+	if !clock.Await(ctx, h.prev.settled) {
 		return false
 	}
-	return (!h.before.arrived || clock.Sleep(ctx, h.before.took+h.pool.scaleTimeout(lateLimit, h.peer))) &&
+	return (!h.prev.arrived || clock.Sleep(ctx, h.prev.took+h.pool.scaleTimeout(lateLimit, h.peer))) &&
 		h.needsForwarding()
 }
 
 // recordRouteResult records how the route to a settled hop has served.
 func (h *chainHop) recordRouteResult() {
 	p := h.pool
-	r := forwardRoute{h.before.peer, h.peer}
-	now := h.pool.o.Now()
+	r := forwardRoute{h.prev.peer, h.peer}
+	now := h.pool.opts.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := p.routes[r]
 	switch {
 	case now.Before(s.until): // puts that began together count once
-	case h.arrived && h.took <= 2*h.before.took+lateSlack:
+	case h.arrived && h.took <= 2*h.prev.took+lateSlack:
 		delete(p.routes, r)
 	default:
 		s.late++
 		if !h.arrived || s.late >= lateInARow {
-			s.rest = min(max(4*s.rest, restFirst+4*h.took), restMost)
-			s.until = now.Add(s.rest)
+			s.backoff = min(max(4*s.backoff, routeBackoffFirst+4*h.took), routeBackoffMax)
+			s.until = now.Add(s.backoff)
 		}
 		p.routes[r] = s
 	}
 }
 
 func (p *Pool) isBackedOff(r forwardRoute) bool {
-	now := p.o.Now()
+	now := p.opts.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return now.Before(p.routes[r].until)

@@ -31,9 +31,9 @@ type mesh struct {
 
 func newMesh(n int) *mesh {
 	m := &mesh{}
-	m.rig = newRig(n, 1, func(o *Options) {
-		o.Linked = func(cluster.PeerID) bool { return !m.old }
-		o.Store = func(id cluster.PeerID) blockstore.Store {
+	m.rig = newRig(n, 1, func(opts *Options) {
+		opts.Linked = func(cluster.PeerID) bool { return !m.old }
+		opts.Store = func(id cluster.PeerID) blockstore.Store {
 			return remote.New(meshEnd{m, 0}, id, remote.Options{OnStart: func(start uint64) {
 				m.RecordStart(id, start)
 			}})
@@ -199,7 +199,7 @@ func TestLateRouteRests(t *testing.T) {
 		for range 2 * lateInARow {
 			m.photo(t, 2)
 		}
-		time.Sleep(restMost)
+		time.Sleep(routeBackoffMax)
 		m.photo(t, 2)
 		if n := m.sent[1].Load() >> 20; n != lateInARow+1 {
 			t.Errorf("%d puts were forwarded", n)
@@ -216,7 +216,7 @@ func TestSlowLinkIsUsedWhenNeeded(t *testing.T) {
 		"another zone":     {func(m *mesh) { m.peers[1].Zone = "shed" }, true},
 		"another machine":  {func(m *mesh) { m.peers[2].Host = m.peers[3].Host }, true},
 		"most of the room": {func(m *mesh) { m.peers[1].Capacity *= 2 }, true},
-		"fast again":       {func(m *mesh) { m.onWay = nil; time.Sleep(2 * probeLife) }, true},
+		"fast again":       {func(m *mesh) { m.onWay = nil; time.Sleep(2 * probeTTL) }, true},
 	} {
 		clocktest.Run(t, func(t *testing.T) {
 			m := newMesh(4)

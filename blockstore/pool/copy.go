@@ -10,9 +10,9 @@ import (
 	"dfs/net/fault"
 )
 
-// pullFrom is the size from which the receiver of a copy reads it by itself. That costs it a sync, so smaller extents
-// pass through the caller, which syncs many at once.
-const pullFrom = 256 << 10
+// pullBytesMin is the size from which the receiver of a copy reads it by itself. That costs it a sync, so smaller
+// extents pass through the caller, which syncs many at once.
+const pullBytesMin = 256 << 10
 
 // CopyRequest describes an extent that is to be copied.
 type CopyRequest struct {
@@ -43,12 +43,12 @@ func (p *Pool) Copy(
 	if err := o.check(); err != nil {
 		return err
 	}
-	if p.o.Ask != nil && to != p.o.Self && s.Bytes() >= pullFrom {
+	if p.opts.Ask != nil && to != p.opts.Self && s.Bytes() >= pullBytesMin {
 		err := p.requestPull(ctx, to, o)
 		if err == nil || ctx.Err() != nil || errors.Is(err, fault.NoSpace) || errors.Is(err, fault.Exist) {
 			return fault.Wrap("pool copy", err)
 		}
-		p.o.Log.Debug("a peer did not read its copy by itself", "peer", to.Short(), "err", err)
+		p.opts.Log.Debug("a peer did not read its copy by itself", "peer", to.Short(), "err", err)
 	}
 	return p.copyThrough(ctx, o, to, false)
 }
@@ -59,7 +59,7 @@ func (p *Pool) Pull(ctx context.Context, o CopyRequest) error {
 	if err := o.check(); err != nil {
 		return err
 	}
-	return p.copyThrough(ctx, o, p.o.Self, true)
+	return p.copyThrough(ctx, o, p.opts.Self, true)
 }
 
 // requestPull makes a peer pull an extent. The bytes count as in flight to it, but the time says nothing about its
@@ -79,15 +79,15 @@ func (p *Pool) requestPull(ctx context.Context, to cluster.PeerID, o CopyRequest
 		}
 	}()
 
-	ctx, cancel := p.withIdleTimeout(ctx, to, pullPatience)
+	ctx, cancel := p.withIdleTimeout(ctx, to, pullIdleTimeout)
 	defer cancel()
-	ctx, letGo := p.cancelWhenGone(ctx, to)
-	defer letGo()
-	return p.o.Ask(ctx, to, o)
+	ctx, release := p.cancelWhenGone(ctx, to)
+	defer release()
+	return p.opts.Ask(ctx, to, o)
 }
 
-func (p *Pool) copyThrough(ctx context.Context, o CopyRequest, to cluster.PeerID, hard bool) error {
-	store := p.o.Store(to)
+func (p *Pool) copyThrough(ctx context.Context, o CopyRequest, to cluster.PeerID, withSync bool) error {
+	store := p.opts.Store(to)
 	if store == nil {
 		return unknownPeer(to)
 	}
@@ -106,8 +106,8 @@ func (p *Pool) copyThrough(ctx context.Context, o CopyRequest, to cluster.PeerID
 
 	b := blockstore.Extent{ID: s.Extent, Data: data, Sums: blockstore.SumsOf(data, s.Count, sealed), Note: o.Note,
 		Key: o.From.Key}
-	ctx, letGo := p.cancelWhenGone(ctx, to)
-	defer letGo()
-	err = p.putExtents(ctx, to, store, s.Bytes(), []blockstore.Extent{b}, hard, copyPatience)
+	ctx, stopWatching := p.cancelWhenGone(ctx, to)
+	defer stopWatching()
+	err = p.putExtents(ctx, to, store, s.Bytes(), []blockstore.Extent{b}, withSync, copyIdleTimeout)
 	return fault.Wrap("pool copy", explainSilence(ctx, err))
 }

@@ -56,8 +56,8 @@ func failingDisk(t *testing.T, failAt int64, errno error, forGood bool) int64 {
 		return nil
 	})
 	stores := map[cluster.PeerID]blockstore.Store{}
-	r := newRig(3, 1, func(o *Options) {
-		o.Store = func(id cluster.PeerID) blockstore.Store { return stores[id] }
+	r := newRig(3, 1, func(opts *Options) {
+		opts.Store = func(id cluster.PeerID) blockstore.Store { return stores[id] }
 	})
 	open := func(d disk.Disk, index *mem.Store) *segment.Store {
 		s, err := segment.Open("", segment.Options{Disk: d, KV: index, SegmentBytes: 32 << 10})

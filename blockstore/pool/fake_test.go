@@ -178,7 +178,7 @@ func newRig(n int, seed uint64, change ...func(*Options)) *rig {
 			notes: map[blockstore.ID]blockstore.ExtentOwner{}, calls: map[string]int{}})
 		r.peers = append(r.peers, cluster.Peer{Member: cluster.Member{ID: id, Host: fmt.Sprint(i), Capacity: 1 << 30}})
 	}
-	o := Options{
+	opts := Options{
 		Self: r.ids[0],
 		View: func() cluster.View {
 			r.mu.Lock()
@@ -200,9 +200,9 @@ func newRig(n int, seed uint64, change ...func(*Options)) *rig {
 		Random: &seeded{r: rand.New(rand.NewPCG(seed, 2))},
 	}
 	for _, f := range change {
-		f(&o)
+		f(&opts)
 	}
-	r.Pool = New(o)
+	r.Pool = New(opts)
 	return r
 }
 
@@ -235,5 +235,5 @@ func (r *rig) whole(t *testing.T, pieces []WrittenExtent) []byte {
 func (p *Pool) forgetting() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return len(p.forget)
+	return len(p.pendingDeletes)
 }

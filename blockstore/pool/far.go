@@ -18,8 +18,8 @@ const slicesPerSecond = 8
 // readCopy reads the extent of an order. A far peer reads its own copy in slices, at its rate. A whole extent would
 // fill its line for seconds, and delay the log, the pings, and everybody else who uses that line.
 func (p *Pool) readCopy(ctx context.Context, o CopyRequest, to cluster.PeerID, dst []byte) error {
-	v := p.o.View()
-	if to != p.o.Self || !v.Far(to) {
+	v := p.opts.View()
+	if to != p.opts.Self || !v.Far(to) {
 		return p.ReadStored(ctx, o.Span, o.From, dst)
 	}
 
@@ -44,12 +44,12 @@ func (p *Pool) readCopy(ctx context.Context, o CopyRequest, to cluster.PeerID, d
 
 // readShardOrFar is readShard with the far copies of the stripe. This peer's own comes first, and the others last.
 func (p *Pool) readShardOrFar(ctx context.Context, s blockstore.Span, l placement.Location, dst []byte) error {
-	if l.HasFarCopy(s.Extent, p.o.Self) && p.getFrom(ctx, p.o.Self, s, dst) == nil {
+	if l.HasFarCopy(s.Extent, p.opts.Self) && p.getFrom(ctx, p.opts.Self, s, dst) == nil {
 		return nil
 	}
 	err := p.readShard(ctx, s, l, dst)
 	for i := 0; i < len(l.Far) && err != nil; i++ {
-		if v := p.o.View(); l.HasFarCopy(s.Extent, l.Far[i]) && v.Find(l.Far[i]) != nil {
+		if v := p.opts.View(); l.HasFarCopy(s.Extent, l.Far[i]) && v.Find(l.Far[i]) != nil {
 			err = lostShardError(ctx, err, p.readWhole(ctx, s, l.Far[i:i+1], dst, blockstore.Store.Get))
 		}
 	}

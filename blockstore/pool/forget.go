@@ -11,13 +11,13 @@ import (
 )
 
 const (
-	forgetMax   = 1 << 16 // spans that wait for deletion; beyond it the oldest is dropped and left to the sweep
-	forgetTries = 5
-	forgetBatch = 1024 // spans in one request
+	pendingDeletesMax = 1 << 16 // spans that wait for deletion; beyond it the oldest is dropped and left to the sweep
+	deleteTries       = 5
+	deleteBatchSize   = 1024 // spans in one request
 
-	discardEvery = time.Minute // discarded spans are collected for this time, and then checked together
+	discardInterval = time.Minute // discarded spans are collected for this time, and then checked together
 
-	lateMax = 5 * time.Minute // the bytes of a bypassed put may still arrive for so long
+	latePutMax = 5 * time.Minute // the bytes of a bypassed put may still arrive for so long
 
 	recheckFirst = time.Minute // wait before a stray whose extent is in use is checked again; doubles
 	recheckMax   = time.Hour
@@ -61,39 +61,40 @@ func (p *Pool) DeleteLater(s blockstore.Span, peers ...cluster.PeerID) {
 // Discard makes Run delete a span that was written with a note but was not, and never will be, committed. Run first
 // checks that no map names it.
 func (p *Pool) Discard(s blockstore.Span, n blockstore.ExtentOwner, peers []cluster.PeerID) {
-	due := p.o.Now().Add(p.o.ForgetAfter).Truncate(discardEvery).Add(discardEvery)
+	due := p.opts.Now().Add(p.opts.ForgetAfter).Truncate(discardInterval).Add(discardInterval)
 	for _, peer := range peers {
 		p.queueDelete(pendingDelete{OrphanReplica: OrphanReplica{s, n}, peer: peer, due: due})
 	}
 }
 
 func (p *Pool) queueOrphan(peer cluster.PeerID, s blockstore.Span, n blockstore.ExtentOwner) {
-	p.queueDelete(pendingDelete{OrphanReplica: OrphanReplica{s, n}, peer: peer, due: p.o.Now().Add(p.o.ForgetAfter)})
+	p.queueDelete(pendingDelete{OrphanReplica: OrphanReplica{s, n}, peer: peer,
+		due: p.opts.Now().Add(p.opts.ForgetAfter)})
 }
 
 func (p *Pool) queueDelete(f pendingDelete) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.forget) >= forgetMax {
-		p.forget = p.forget[1:]
+	if len(p.pendingDeletes) >= pendingDeletesMax {
+		p.pendingDeletes = p.pendingDeletes[1:]
 	}
-	p.forget = append(p.forget, f)
+	p.pendingDeletes = append(p.pendingDeletes, f)
 }
 
 // deleteDue deletes the strays that are due. A failed deletion is due again after twice the time.
 func (p *Pool) deleteDue(ctx context.Context) {
-	now := p.o.Now()
+	now := p.opts.Now()
 	due := map[cluster.PeerID][]pendingDelete{}
 	p.mu.Lock()
 	var later []pendingDelete
-	for _, f := range p.forget {
+	for _, f := range p.pendingDeletes {
 		if f.due.After(now) {
 			later = append(later, f)
 		} else {
 			due[f.peer] = append(due[f.peer], f)
 		}
 	}
-	p.forget = later
+	p.pendingDeletes = later
 	p.mu.Unlock()
 
 	for peer, all := range due {
@@ -101,9 +102,9 @@ func (p *Pool) deleteDue(ctx context.Context) {
 	}
 }
 
-func (p *Pool) deleteOnPeer(ctx context.Context, peer cluster.PeerID, all []pendingDelete, now time.Time) {
-	for fs := range slices.Chunk(all, forgetBatch) {
-		free, err := p.filterUnreferenced(ctx, fs, now)
+func (p *Pool) deleteOnPeer(ctx context.Context, peer cluster.PeerID, due []pendingDelete, now time.Time) {
+	for batch := range slices.Chunk(due, deleteBatchSize) {
+		free, err := p.filterUnreferenced(ctx, batch, now)
 		spans := make([]blockstore.Span, len(free))
 		for i, f := range free {
 			spans[i] = f.Span
@@ -117,8 +118,8 @@ func (p *Pool) deleteOnPeer(ctx context.Context, peer cluster.PeerID, all []pend
 
 		for _, f := range free {
 			f.tries++
-			if f.tries < forgetTries {
-				f.due = now.Add(p.o.ForgetAfter << f.tries)
+			if f.tries < deleteTries {
+				f.due = now.Add(p.opts.ForgetAfter << f.tries)
 				p.queueDelete(f)
 			}
 		}
@@ -128,30 +129,30 @@ func (p *Pool) deleteOnPeer(ctx context.Context, peer cluster.PeerID, all []pend
 // filterUnreferenced returns the strays whose extents are in no file's map. It queues the other strays for a later
 // check. With an error it returns all strays.
 func (p *Pool) filterUnreferenced(
-	ctx context.Context, fs []pendingDelete, now time.Time,
+	ctx context.Context, batch []pendingDelete, now time.Time,
 ) (free []pendingDelete, err error) {
-	var asked []OrphanReplica
-	for _, f := range fs {
+	var toCheck []OrphanReplica
+	for _, f := range batch {
 		if f.Note.Ino != 0 { // without a note the caller has checked already
-			asked = append(asked, f.OrphanReplica)
+			toCheck = append(toCheck, f.OrphanReplica)
 		}
 	}
 
 	var named []bool
-	if len(asked) > 0 && p.o.Named != nil {
-		if named, err = p.o.Named(ctx, asked); err != nil {
-			return fs, err
+	if len(toCheck) > 0 && p.opts.Named != nil {
+		if named, err = p.opts.Named(ctx, toCheck); err != nil {
+			return batch, err
 		}
 	}
 
-	for _, f := range fs {
+	for _, f := range batch {
 		if f.Note.Ino == 0 || len(named) == 0 {
 			free = append(free, f)
 			continue
 		}
-		is := named[0]
+		isNamed := named[0]
 		named = named[1:]
-		if !is {
+		if !isNamed {
 			free = append(free, f)
 			continue
 		}

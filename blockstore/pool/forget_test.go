@@ -19,8 +19,8 @@ func TestWastedExtentsAreDeleted(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var kept blockstore.ID
 		asked := 0
-		r := newRig(1, 1, func(o *Options) {
-			o.Named = func(_ context.Context, strays []OrphanReplica) ([]bool, error) {
+		r := newRig(1, 1, func(opts *Options) {
+			opts.Named = func(_ context.Context, strays []OrphanReplica) ([]bool, error) {
 				asked++
 				named := make([]bool, len(strays))
 				for i, x := range strays {
@@ -56,9 +56,9 @@ func TestStrayThatBecameReplicaIsKept(t *testing.T) {
 		named := true
 		asked := 0
 		fail := error(nil)
-		r := newRig(2, 1, func(o *Options) {
-			o.Tries = 1
-			o.Named = func(_ context.Context, strays []OrphanReplica) ([]bool, error) {
+		r := newRig(2, 1, func(opts *Options) {
+			opts.Tries = 1
+			opts.Named = func(_ context.Context, strays []OrphanReplica) ([]bool, error) {
 				mu.Lock()
 				defer mu.Unlock()
 				asked++

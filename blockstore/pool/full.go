@@ -16,8 +16,8 @@ import (
 // A peer reports the space of deleted extents as room before compaction has freed it. So if a peer refuses a write for
 // which it has reported room, the write is repeated: until the peer takes it, or reports that it is full.
 const (
-	roomWait = 10 * time.Second
-	roomPoll = 250 * time.Millisecond
+	roomTimeout      = 10 * time.Second
+	roomPollInterval = 250 * time.Millisecond
 )
 
 // WriteStrict is like Write, but fails with fault.NoSpace if full peers alone prevent the replicas or the zones that w
@@ -41,14 +41,14 @@ func (p *Pool) awaitRoom(ctx context.Context, drafts []*pendingExtent, bytes int
 		peer := v.Find(id)
 		return peer != nil && !placement.LacksRoom(peer, bytes)
 	}
-	hopeful := func(d *pendingExtent) bool { return d.early || slices.ContainsFunc(d.full, hasRoom) }
-	if !slices.ContainsFunc(drafts, hopeful) || !clock.Sleep(ctx, roomPoll) {
+	mayFitLater := func(d *pendingExtent) bool { return d.awaitsReport || slices.ContainsFunc(d.full, hasRoom) }
+	if !slices.ContainsFunc(drafts, mayFitLater) || !clock.Sleep(ctx, roomPollInterval) {
 		return false
 	}
 	for _, d := range drafts {
 		d.failed = nil
 		d.full = nil
-		d.early = false
+		d.awaitsReport = false
 	}
 	return true
 }
@@ -60,7 +60,7 @@ func markUnreported(v *cluster.View, drafts []*pendingExtent) {
 	for i := range v.Peers {
 		if p := &v.Peers[i]; isUnreported(p) && placement.LacksRoom(p, bytesOf(drafts)) {
 			for _, d := range drafts {
-				d.early = true
+				d.awaitsReport = true
 			}
 		}
 	}
@@ -95,7 +95,7 @@ func checkRoom(v *cluster.View, drafts []*pendingExtent, w placement.Layout) err
 	for _, d := range drafts {
 		bytes := spanOf(d).Bytes()
 		if placement.IsFull(v, w, func(p *cluster.Peer) bool {
-			return !slices.Contains(d.have, p.ID) && (placement.LacksRoom(p, bytes) || slices.Contains(d.full, p.ID))
+			return !slices.Contains(d.acked, p.ID) && (placement.LacksRoom(p, bytes) || slices.Contains(d.full, p.ID))
 		}) {
 			return fault.New("pool write", fault.NoSpace, "too few peers have room for the copies of %d bytes", bytes)
 		}

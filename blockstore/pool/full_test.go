@@ -108,8 +108,8 @@ func TestWriteAwaitsTheFirstReportOfASmallPeer(t *testing.T) {
 		clocktest.Run(t, func(t *testing.T) {
 			r := newRig(2, 1)
 			var looks atomic.Int32
-			reported := r.o.View
-			r.o.View = func() cluster.View {
+			reported := r.opts.View
+			r.opts.View = func() cluster.View {
 				v := reported()
 				if looks.Add(1) <= before {
 					p := v.Find(r.ids[1])

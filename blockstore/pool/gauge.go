@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	ewma       = 0.2              // weight of the latest measurement
-	plainBytes = 256 << 10        // a transfer of so many bytes is expected to take twice as long as an empty one
-	errorHalf  = 10 * time.Second // half-life of the error rate, so that a peer that was avoided is tried again
-	meanHalf   = 30 * time.Second // half-life of measured slowness, for the same reason
-	reportMax  = 5 * time.Second  // after this time without a report, a new report is assumed
+	ewmaWeight      = 0.2              // weight of the latest measurement
+	doubleTimeBytes = 256 << 10        // a transfer of so many bytes is expected to take twice as long as an empty one
+	errorHalfLife   = 10 * time.Second // half-life of the error rate, so that a peer that was avoided is tried again
+	meanHalfLife    = 30 * time.Second // half-life of measured slowness, for the same reason
+	reportTimeout   = 5 * time.Second  // after this time without a report, a new report is assumed
 )
 
 // PeerStats holds this peer's measurements of another peer's store.
@@ -34,8 +34,8 @@ type peerGauge struct {
 	errorsAt    time.Time
 	sending     int64     // bytes of puts in progress
 	sample      putSample // a recent put, a large one if possible
-	bypassed    time.Time // when a put was last given up for another peer
-	probed      time.Time // when its link was last compared with others
+	bypassedAt  time.Time // when a put was last given up for another peer
+	probedAt    time.Time // when its link was last compared with others
 	slowLink    bool      // the result
 	sent        [2]int64  // bytes of finished puts: since the last report, and between the two before
 	reported    int64     // stored bytes in the peer's last report
@@ -45,31 +45,31 @@ type peerGauge struct {
 
 // movingAverage is a moving average of durations, and the time of its last change.
 type movingAverage struct {
-	v  time.Duration // 0: not measured
-	at time.Time
+	value time.Duration // 0: not measured
+	at    time.Time
 }
 
 func (m *movingAverage) add(d time.Duration, now time.Time) {
-	if m.v == 0 {
-		m.v = d
+	if m.value == 0 {
+		m.value = d
 	} else {
-		m.v += time.Duration(ewma * float64(d-m.v))
+		m.value += time.Duration(ewmaWeight * float64(d-m.value))
 	}
-	m.v = max(1, m.v)
+	m.value = max(1, m.value)
 	m.at = now
 }
 
 // decayed returns the mean for choosing a peer. It shrinks with time, so that a peer that was slow and then avoided is
 // tried again.
 func (m *movingAverage) decayed(now time.Time) time.Duration {
-	return time.Duration(float64(m.v) * math.Exp2(-now.Sub(m.at).Seconds()/meanHalf.Seconds()))
+	return time.Duration(float64(m.value) * math.Exp2(-now.Sub(m.at).Seconds()/meanHalfLife.Seconds()))
 }
 
 // Stats returns the measurements of peer.
 func (p *Pool) Stats(peer cluster.PeerID) PeerStats {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.gaugeLocked(peer).stats(p.o.Now())
+	return p.gaugeLocked(peer).stats(p.opts.Now())
 }
 
 // RecordReport records how many stored bytes peer reports. The bytes of a finished write count as in flight until the
@@ -80,24 +80,24 @@ func (p *Pool) RecordReport(peer cluster.PeerID, stored int64) {
 	defer p.mu.Unlock()
 	if g := p.gaugeLocked(peer); g.reported != stored {
 		g.reported = stored
-		g.rotateReport(p.o.Now())
+		g.rotateReport(p.opts.Now())
 	}
 }
 
 // View returns the latest view, completed with this peer's own measurements. The caller owns its Peers.
 func (p *Pool) View() cluster.View {
-	v := p.o.View()
+	v := p.opts.View()
 	v.Peers = slices.Clone(v.Peers)
 	for i := range v.Peers {
 		peer := &v.Peers[i]
-		if (peer.Seen == cluster.Alive && p.o.Silent(peer.ID)) ||
-			(peer.Seen == cluster.Dead && (p.o.Answers(peer.ID) || p.o.Loaded(peer.ID))) {
+		if (peer.Seen == cluster.Alive && p.opts.Silent(peer.ID)) ||
+			(peer.Seen == cluster.Dead && (p.opts.Answers(peer.ID) || p.opts.Loaded(peer.ID))) {
 			peer.Seen = cluster.Suspect
 		}
-		peer.Relayed = p.o.Relayed(peer.ID)
+		peer.Relayed = p.opts.Relayed(peer.ID)
 	}
 
-	now := p.o.Now()
+	now := p.opts.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i := range v.Peers {
@@ -115,7 +115,7 @@ func (p *Pool) View() cluster.View {
 
 // pruneGauges removes the gauges of former members.
 func (p *Pool) pruneGauges() {
-	v := p.o.View()
+	v := p.opts.View()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	maps.DeleteFunc(p.routes, func(r forwardRoute, _ routeBackoff) bool {
@@ -139,10 +139,10 @@ func (p *Pool) gaugeLocked(peer cluster.PeerID) *peerGauge {
 }
 
 func (g *peerGauge) stats(now time.Time) PeerStats {
-	if now.Sub(g.reportedAt) > reportMax {
+	if now.Sub(g.reportedAt) > reportTimeout {
 		g.rotateReport(now)
 	}
-	return PeerStats{Put: g.write.v, Get: g.read.v, Errors: g.errorRate(now),
+	return PeerStats{Put: g.write.value, Get: g.read.value, Errors: g.errorRate(now),
 		InFlight: g.sending + g.sent[0] + g.sent[1]}
 }
 
@@ -153,7 +153,7 @@ func (g *peerGauge) rotateReport(now time.Time) {
 
 // errorRate returns the current error rate.
 func (g *peerGauge) errorRate(now time.Time) float64 {
-	return g.errors * math.Exp2(-now.Sub(g.errorsAt).Seconds()/errorHalf.Seconds())
+	return g.errors * math.Exp2(-now.Sub(g.errorsAt).Seconds()/errorHalfLife.Seconds())
 }
 
 // recordOutcome records the outcome of a request that moved so many bytes in d, for the average m.
@@ -166,7 +166,7 @@ func (g *peerGauge) recordOutcome(m *movingAverage, d time.Duration, bytes int64
 	case isPeerFailure(err):
 		bad = 1
 	case fault.KindOf(err) == fault.Canceled:
-		if d > m.v {
+		if d > m.value {
 			// Another replica has answered first. Record the time so far, so that a peer that always loses counts as
 			// slow.
 			m.add(d, now)
@@ -175,12 +175,12 @@ func (g *peerGauge) recordOutcome(m *movingAverage, d time.Duration, bytes int64
 	default:
 		return // the peer has answered, though with an error
 	}
-	g.errors = (1-ewma)*g.errorRate(now) + ewma*bad
+	g.errors = (1-ewmaWeight)*g.errorRate(now) + ewmaWeight*bad
 	g.errorsAt = now
 }
 
 // sizeFactor returns how many times longer a transfer of so many bytes takes than an empty one.
-func sizeFactor(bytes int64) float64 { return 1 + float64(bytes)/plainBytes }
+func sizeFactor(bytes int64) float64 { return 1 + float64(bytes)/doubleTimeBytes }
 
 // isPeerFailure reports whether err indicates a problem of the peer. A full disk or a missing extent does not.
 func isPeerFailure(err error) bool {
@@ -193,13 +193,13 @@ func isPeerFailure(err error) bool {
 
 // startPut counts bytes as in flight to peer. It returns a function to call with the outcome.
 func (p *Pool) startPut(peer cluster.PeerID, bytes int64) (done func(error)) {
-	start := p.o.Now()
+	start := p.opts.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	g := p.gaugeLocked(peer)
 	g.sending += bytes
 	return func(err error) {
-		now := p.o.Now()
+		now := p.opts.Now()
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		g.sending -= bytes
@@ -213,19 +213,19 @@ func (p *Pool) startPut(peer cluster.PeerID, bytes int64) (done func(error)) {
 
 // startGet counts a get from peer and returns a function to call with the outcome.
 func (p *Pool) startGet(peer cluster.PeerID, s blockstore.Span) (done func(error)) {
-	_, before := p.o.Fetched(peer)
-	start := p.o.Now()
+	_, before := p.opts.Fetched(peer)
+	start := p.opts.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	g := p.gaugeLocked(peer)
 	g.reading++
 	return func(err error) {
-		_, after := p.o.Fetched(peer)
-		now := p.o.Now()
+		_, after := p.opts.Fetched(peer)
+		now := p.opts.Now()
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		g.reading--
-		p.intake.add(after-before, now.Sub(start), now)
+		p.inbound.add(after-before, now.Sub(start), now)
 		g.recordOutcome(&g.read, now.Sub(start), s.Bytes(), err, now)
 	}
 }

@@ -8,12 +8,12 @@ import (
 )
 
 const (
-	rateBytes  = 512 << 10              // fewer may come in one burst, and tell nothing about the link
-	rateHalf   = 10 * time.Second       // half-life of the best rate, because a link may become slower
-	fullShare  = 3                      // the link counts as full at one part in so many of that rate
-	flowBytes  = 512                    // more than pings and receipts between two looks
-	pauseLimit = 500 * time.Millisecond // on a full link, a connection may pause for so long
-	queueLimit = 32 << 20               // a get is stuck if its peer has sent so many other bytes
+	rateBytesMin    = 512 << 10              // fewer may come in one burst, and tell nothing about the link
+	rateHalfLife    = 10 * time.Second       // half-life of the best rate, because a link may become slower
+	fullRateDivisor = 3                      // the link counts as full at one part in so many of that rate
+	flowBytes       = 512                    // more than pings and receipts between two looks
+	pauseLimit      = 500 * time.Millisecond // on a full link, a connection may pause for so long
+	queueLimit      = 32 << 20               // a get is stuck if its peer has sent so many other bytes
 )
 
 // inboundRate is the best recent rate at which answers have arrived, from all peers together. Guarded by Pool.mu.
@@ -23,11 +23,11 @@ type inboundRate struct {
 }
 
 func (i *inboundRate) best(now time.Time) float64 {
-	return i.rate * math.Exp2(-now.Sub(i.at).Seconds()/rateHalf.Seconds())
+	return i.rate * math.Exp2(-now.Sub(i.at).Seconds()/rateHalfLife.Seconds())
 }
 
 func (i *inboundRate) add(bytes uint64, took time.Duration, now time.Time) {
-	if bytes >= rateBytes && took > 0 {
+	if bytes >= rateBytesMin && took > 0 {
 		i.rate = max(i.best(now), float64(bytes)/took.Seconds())
 		i.at = now
 	}
@@ -35,16 +35,16 @@ func (i *inboundRate) add(bytes uint64, took time.Duration, now time.Time) {
 
 // inflowWatch watches the bytes that arrive while a get waits.
 type inflowWatch struct {
-	pool         *Pool
-	peer         cluster.PeerID
-	began, moved time.Time
-	own, all     uint64 // Options.Fetched when it began
-	seen         uint64 // from the peer, when it last moved
+	pool                  *Pool
+	peer                  cluster.PeerID
+	began, moved          time.Time
+	peerBytes, totalBytes uint64 // Options.Fetched when it began
+	seen                  uint64 // from the peer, when it last moved
 }
 
 func (p *Pool) watchInflow(peer cluster.PeerID) inflowWatch {
-	now := p.o.Now()
-	own, all := p.o.Fetched(peer)
+	now := p.opts.Now()
+	own, all := p.opts.Fetched(peer)
 	return inflowWatch{p, peer, now, now, own, all, own}
 }
 
@@ -52,16 +52,17 @@ func (p *Pool) watchInflow(peer cluster.PeerID) inflowWatch {
 // all reads slower.
 func (w *inflowWatch) isQueued() bool {
 	p := w.pool
-	now := w.pool.o.Now()
-	own, all := p.o.Fetched(w.peer)
+	now := w.pool.opts.Now()
+	own, all := p.opts.Fetched(w.peer)
 	if own-w.seen >= flowBytes {
 		w.seen = own
 		w.moved = now
 	}
-	if all-w.all < flowBytes || own-w.own > queueLimit || now.Sub(w.moved) > p.scaleTimeout(pauseLimit, w.peer) {
+	if all-w.totalBytes < flowBytes || own-w.peerBytes > queueLimit ||
+		now.Sub(w.moved) > p.scaleTimeout(pauseLimit, w.peer) {
 		return false
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return float64(all-w.all)*fullShare >= p.intake.best(now)*now.Sub(w.began).Seconds()
+	return float64(all-w.totalBytes)*fullRateDivisor >= p.inbound.best(now)*now.Sub(w.began).Seconds()
 }

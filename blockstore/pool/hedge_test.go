@@ -22,13 +22,13 @@ func TestNoHedgeOnFullLink(t *testing.T) {
 	} {
 		clocktest.Run(t, func(t *testing.T) {
 			began := time.Now()
-			r := newRig(3, 1, func(o *Options) {
-				o.Fetched = func(cluster.PeerID) (own, all uint64) {
+			r := newRig(3, 1, func(opts *Options) {
+				opts.Fetched = func(cluster.PeerID) (own, all uint64) {
 					micros := float64(time.Since(began).Microseconds())
 					return uint64(c.own * micros), uint64(c.all * micros)
 				}
 			})
-			r.intake.add(100e6, time.Second, began)
+			r.inbound.add(100e6, time.Second, began)
 			x, err := r.WriteTo(t.Context(), blocks(8, 1), blockstore.ExtentOwner{}, r.ids[1:])
 			if err != nil {
 				t.Fatal(err)

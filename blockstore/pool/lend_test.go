@@ -37,10 +37,10 @@ func TestRotInLentBlocksIsReported(t *testing.T) {
 		for bad := range 2 { // this peer, and another one
 			stores := map[cluster.PeerID]*lender{}
 			var reported []cluster.PeerID
-			r := newRig(3, 1, func(o *Options) {
-				o.Keys = ring(1)
-				o.Store = func(id cluster.PeerID) blockstore.Store { return stores[id] }
-				o.OnBad = func(id cluster.PeerID, _ blockstore.Span, kind fault.Kind) {
+			r := newRig(3, 1, func(opts *Options) {
+				opts.Keys = ring(1)
+				opts.Store = func(id cluster.PeerID) blockstore.Store { return stores[id] }
+				opts.OnBad = func(id cluster.PeerID, _ blockstore.Span, kind fault.Kind) {
 					if kind == fault.Corrupt {
 						reported = append(reported, id)
 					}

@@ -20,10 +20,10 @@ type LoggedExtents interface {
 }
 
 // The first random byte of a logged extent's ID is fixed, so that reads of other extents seldom ask the state.
-const loggedAt, loggedMark = 6, 0xfe
+const loggedMarkIndex, loggedMark = 6, 0xfe
 
 // MayBeLogged is false for an extent that was never logged.
-func MayBeLogged(id blockstore.ID) bool { return id[loggedAt] == loggedMark }
+func MayBeLogged(id blockstore.ID) bool { return id[loggedMarkIndex] == loggedMark }
 
 // loggedRoom is the room that a peer must have reported to be chosen for a logged extent. It is twice the limit for all
 // logged extents.
@@ -58,7 +58,7 @@ func (p *Pool) SealForLog(
 		return nil, WrittenExtent{}
 	}
 
-	x.ID[loggedAt] = loggedMark
+	x.ID[loggedMarkIndex] = loggedMark
 	if sealer.sealAndSum(x) != nil {
 		return nil, WrittenExtent{}
 	}
@@ -69,12 +69,12 @@ func (p *Pool) SealForLog(
 // readLogged fills dst with whole runs of a logged extent, and reports whether the state had them. If the state cannot
 // be read, the peers may still have the extent.
 func (p *Pool) readLogged(s blockstore.Span, l placement.Location, dst []byte) bool {
-	if p.o.Logged == nil || !MayBeLogged(s.Extent) || !l.IsSealed() || l.IsStriped() {
+	if p.opts.Logged == nil || !MayBeLogged(s.Extent) || !l.IsSealed() || l.IsStriped() {
 		return false
 	}
-	x, err := p.o.Logged.Logged(s.Extent)
+	x, err := p.opts.Logged.Logged(s.Extent)
 	if err != nil {
-		p.o.Log.Warn("cannot read a logged extent; asking its peers", "extent", s.Extent, "err", err)
+		p.opts.Log.Warn("cannot read a logged extent; asking its peers", "extent", s.Extent, "err", err)
 	}
 	if x == nil || s.First+s.Count > uint32(len(x.Sums)) || s.CheckRead(dst, uint32(len(x.Sums)), true) != nil {
 		return false
@@ -84,9 +84,9 @@ func (p *Pool) readLogged(s blockstore.Span, l placement.Location, dst []byte) b
 
 // Awaits reports whether a peer has yet to store a logged extent. The state keeps the bytes until it has.
 func (p *Pool) Awaits(id blockstore.ID, peer cluster.PeerID) bool {
-	if p.o.Logged == nil || !MayBeLogged(id) {
+	if p.opts.Logged == nil || !MayBeLogged(id) {
 		return false
 	}
-	waits, _ := p.o.Logged.Awaits(id, peer) // after an error the caller asks the peer's store
+	waits, _ := p.opts.Logged.Awaits(id, peer) // after an error the caller asks the peer's store
 	return waits
 }

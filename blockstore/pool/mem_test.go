@@ -32,9 +32,9 @@ func TestEncrypted(t *testing.T) {
 	stores := map[cluster.PeerID]*mem.Store{}
 	keys := map[uint32]crypt.Key{1: {1}}
 	both := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return keys, nil })
-	r := newRig(2, 1, func(o *Options) {
-		o.Store = func(id cluster.PeerID) blockstore.Store { return stores[id] }
-		o.Keys = both
+	r := newRig(2, 1, func(opts *Options) {
+		opts.Store = func(id cluster.PeerID) blockstore.Store { return stores[id] }
+		opts.Keys = both
 	})
 	for _, id := range r.ids {
 		stores[id] = mem.New()
@@ -77,7 +77,7 @@ func TestEncrypted(t *testing.T) {
 	}
 	delete(keys, 1)
 	lost := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return keys, nil })
-	r.o.Keys = lost
+	r.opts.Keys = lost
 	if err := r.Read(t.Context(), x.Span, x.Location, make([]byte, len(data))); fault.KindOf(err) != fault.Refused {
 		t.Fatalf("the key is lost: %v", err)
 	}
@@ -104,9 +104,9 @@ func TestOverRealStores(t *testing.T) {
 	for seed := range testenv.Seeds(t, 20) {
 		rng := rand.New(rand.NewPCG(seed, 4))
 		stores := map[cluster.PeerID]*mem.Store{}
-		r := newRig(4, seed, func(o *Options) {
-			o.Store = func(id cluster.PeerID) blockstore.Store { return stores[id] }
-			o.Keys = ring(uint32(seed % 3))
+		r := newRig(4, seed, func(opts *Options) {
+			opts.Store = func(id cluster.PeerID) blockstore.Store { return stores[id] }
+			opts.Keys = ring(uint32(seed % 3))
 		})
 		for _, id := range r.ids {
 			stores[id] = mem.New()
@@ -164,9 +164,9 @@ func TestRotInDifferentPlaces(t *testing.T) {
 
 func testRot(t *testing.T, keys uint32) {
 	stores := map[cluster.PeerID]*mem.Store{}
-	r := newRig(2, 1, func(o *Options) {
-		o.Store = func(id cluster.PeerID) blockstore.Store { return stores[id] }
-		o.Keys = ring(keys)
+	r := newRig(2, 1, func(opts *Options) {
+		opts.Store = func(id cluster.PeerID) blockstore.Store { return stores[id] }
+		opts.Keys = ring(keys)
 	})
 	for _, id := range r.ids {
 		stores[id] = mem.New()

@@ -29,7 +29,7 @@ func crawls(d time.Duration) func(context.Context, string) error {
 // The writer's own link is thin, so all peers are slow. No request is given up or repeated.
 func TestMovingRequestsHaveNoTimeLimit(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(4, 1, func(o *Options) { o.Answers = func(cluster.PeerID) bool { return true } })
+		r := newRig(4, 1, func(opts *Options) { opts.Answers = func(cluster.PeerID) bool { return true } })
 		r.peers[0].NoStore = true
 		for _, s := range r.stores[1:] {
 			s.set(crawls(10 * time.Minute))
@@ -115,7 +115,7 @@ func TestPutsOverThinLink(t *testing.T) {
 		}
 		began := time.Now()
 		_, err := r.Write(t.Context(), blocks(blockstore.MaxBlocks, 9), blockstore.ExtentOwner{}, placement.Layout{})
-		if took := time.Since(began); fault.KindOf(err) != fault.Unreachable || took > 3*lastPatience {
+		if took := time.Since(began); fault.KindOf(err) != fault.Unreachable || took > 3*lastResortTimeout {
 			t.Errorf("%v after %v", err, took)
 		}
 	})
@@ -123,9 +123,9 @@ func TestPutsOverThinLink(t *testing.T) {
 
 func TestBypassedRelayComesBeforeThePeerBehindIt(t *testing.T) {
 	var r *rig
-	r = newRig(3, 1, func(o *Options) { o.Relayed = func(id cluster.PeerID) bool { return id == r.ids[2] } })
+	r = newRig(3, 1, func(opts *Options) { opts.Relayed = func(id cluster.PeerID) bool { return id == r.ids[2] } })
 	r.peers[1].Stored = 1 << 29
-	r.gaugeLocked(r.ids[1]).bypassed = r.o.Now()
+	r.gaugeLocked(r.ids[1]).bypassedAt = r.opts.Now()
 	x, err := r.Write(t.Context(), blocks(64, 1), blockstore.ExtentOwner{},
 		placement.Layout{Copies: 2, Policy: placement.LeastStored})
 	if err != nil || !slices.Contains(x[0].Location.Peers, r.ids[1]) {

@@ -117,79 +117,80 @@ type WrittenExtent struct {
 
 // Pool writes and reads the extents of one peer. Its methods are safe for concurrent use.
 type Pool struct {
-	o     Options
-	bytes *semaphore.Weighted
-	// rebuilding limits the bytes of shards that are read to rebuild lost shards. It is a second semaphore, because
+	opts   Options
+	budget *semaphore.Weighted
+	// rebuildBudget limits the bytes of shards that are read to rebuild lost shards. It is a second semaphore, because
 	// Copy rebuilds shards while it holds a part of the first one. Waiting for the first one again could deadlock.
-	rebuilding *semaphore.Weighted
+	rebuildBudget *semaphore.Weighted
 
-	mu      sync.Mutex // guards the fields below
-	rng     *mathrand.Rand
-	gauges  map[cluster.PeerID]*peerGauge
-	syncs   map[cluster.PeerID]*syncGroup
-	forget  []pendingDelete
-	starts  restartTracker
-	routes  map[forwardRoute]routeBackoff
-	probing probeState
-	intake  inboundRate
+	mu             sync.Mutex // guards the fields below
+	rng            *mathrand.Rand
+	gauges         map[cluster.PeerID]*peerGauge
+	syncs          map[cluster.PeerID]*syncGroup
+	pendingDeletes []pendingDelete
+	restarts       restartTracker
+	routes         map[forwardRoute]routeBackoff
+	probing        probeState
+	inbound        inboundRate
 }
 
 // New returns a Pool. The caller must start Pool.Run, which deletes the extents of failed writes.
-func New(o Options) *Pool {
-	o.PutTimeout = cmp.Or(o.PutTimeout, time.Second)
-	o.GetTimeout = cmp.Or(o.GetTimeout, time.Second)
-	o.SyncTimeout = cmp.Or(o.SyncTimeout, 10*time.Second)
-	o.ForgetAfter = cmp.Or(o.ForgetAfter, 5*time.Second)
-	o.Tries = cmp.Or(o.Tries, 3)
-	if o.Bytes == 0 {
-		o.Bytes = 64 << 20
+func New(opts Options) *Pool {
+	opts.PutTimeout = cmp.Or(opts.PutTimeout, time.Second)
+	opts.GetTimeout = cmp.Or(opts.GetTimeout, time.Second)
+	opts.SyncTimeout = cmp.Or(opts.SyncTimeout, 10*time.Second)
+	opts.ForgetAfter = cmp.Or(opts.ForgetAfter, 5*time.Second)
+	opts.Tries = cmp.Or(opts.Tries, 3)
+	if opts.Bytes == 0 {
+		opts.Bytes = 64 << 20
 	}
 
-	if o.Random == nil {
-		o.Random = rand.Reader
+	if opts.Random == nil {
+		opts.Random = rand.Reader
 	}
-	if o.Now == nil {
-		o.Now = time.Now
+	if opts.Now == nil {
+		opts.Now = time.Now
 	}
-	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
+	opts.Log = cmp.Or(opts.Log, slog.New(slog.DiscardHandler))
 
-	if o.Silent == nil {
-		o.Silent = func(cluster.PeerID) bool { return false }
+	if opts.Silent == nil {
+		opts.Silent = func(cluster.PeerID) bool { return false }
 	}
-	if o.Loaded == nil {
-		o.Loaded = func(cluster.PeerID) bool { return false }
+	if opts.Loaded == nil {
+		opts.Loaded = func(cluster.PeerID) bool { return false }
 	}
-	if o.Relayed == nil {
-		o.Relayed = func(cluster.PeerID) bool { return false }
+	if opts.Relayed == nil {
+		opts.Relayed = func(cluster.PeerID) bool { return false }
 	}
-	if o.Answers == nil {
-		o.Answers = func(cluster.PeerID) bool { return false }
+	if opts.Answers == nil {
+		opts.Answers = func(cluster.PeerID) bool { return false }
 	}
-	if o.Delay == nil {
-		o.Delay = func(cluster.PeerID) time.Duration { return 0 }
+	if opts.Delay == nil {
+		opts.Delay = func(cluster.PeerID) time.Duration { return 0 }
 	}
-	if o.Fetched == nil {
-		o.Fetched = func(cluster.PeerID) (_, _ uint64) { return 0, 0 }
+	if opts.Fetched == nil {
+		opts.Fetched = func(cluster.PeerID) (_, _ uint64) { return 0, 0 }
 	}
 
-	if o.Keys == nil {
-		o.Keys = noKeys{}
+	if opts.Keys == nil {
+		opts.Keys = noKeys{}
 	}
-	if o.OnBad == nil {
-		o.OnBad = func(cluster.PeerID, blockstore.Span, fault.Kind) {}
+	if opts.OnBad == nil {
+		opts.OnBad = func(cluster.PeerID, blockstore.Span, fault.Kind) {}
 	}
 
 	var seed [16]byte
-	io.ReadFull(o.Random, seed[:]) // after a short read the seed is poor, which does no harm
+	io.ReadFull(opts.Random, seed[:]) // after a short read the seed is poor, which does no harm
 	return &Pool{
-		o:          o,
-		bytes:      semaphore.NewWeighted(o.Bytes),
-		rebuilding: semaphore.NewWeighted(o.Bytes),
-		rng:        mathrand.New(mathrand.NewPCG(binary.BigEndian.Uint64(seed[:]), binary.BigEndian.Uint64(seed[8:]))),
-		gauges:     map[cluster.PeerID]*peerGauge{},
-		routes:     map[forwardRoute]routeBackoff{},
-		syncs:      map[cluster.PeerID]*syncGroup{},
-		starts:     restartTracker{last: map[cluster.PeerID]uint64{}, restarted: map[cluster.PeerID]uint64{}},
+		opts:          opts,
+		budget:        semaphore.NewWeighted(opts.Bytes),
+		rebuildBudget: semaphore.NewWeighted(opts.Bytes),
+		rng: mathrand.New(mathrand.NewPCG(binary.BigEndian.Uint64(seed[:]),
+			binary.BigEndian.Uint64(seed[8:]))),
+		gauges:   map[cluster.PeerID]*peerGauge{},
+		routes:   map[forwardRoute]routeBackoff{},
+		syncs:    map[cluster.PeerID]*syncGroup{},
+		restarts: restartTracker{last: map[cluster.PeerID]uint64{}, restarted: map[cluster.PeerID]uint64{}},
 	}
 }
 
@@ -202,11 +203,11 @@ func (p *Pool) Plan(w placement.Layout, blocks uint32) ([]cluster.PeerID, placem
 
 // Delete removes blocks at one peer. It is no error if the peer does not have them.
 func (p *Pool) Delete(ctx context.Context, peer cluster.PeerID, s ...blockstore.Span) error {
-	store := p.o.Store(peer)
+	store := p.opts.Store(peer)
 	if store == nil {
 		return unknownPeer(peer)
 	}
-	ctx, cancel := p.withIdleTimeout(ctx, peer, p.o.PutTimeout)
+	ctx, cancel := p.withIdleTimeout(ctx, peer, p.opts.PutTimeout)
 	defer cancel()
 	return fault.Wrap("pool delete", store.Delete(ctx, s...))
 }
@@ -233,11 +234,11 @@ func targetCopies(w placement.Layout, v *cluster.View) int {
 // reserveBytes reserves n bytes of the budget Options.Bytes, or the whole budget if n is larger. It returns a function
 // that releases the reservation.
 func (p *Pool) reserveBytes(ctx context.Context, n int) (release func(), err error) {
-	weight := min(int64(n), p.o.Bytes)
-	if err := p.bytes.Acquire(ctx, weight); err != nil {
+	weight := min(int64(n), p.opts.Bytes)
+	if err := p.budget.Acquire(ctx, weight); err != nil {
 		return nil, fault.WrapKind("pool", fault.KindOfContext(ctx), err)
 	}
-	return func() { p.bytes.Release(weight) }, nil
+	return func() { p.budget.Release(weight) }, nil
 }
 
 func unknownPeer(peer cluster.PeerID) error {

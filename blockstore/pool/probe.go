@@ -13,28 +13,28 @@ import (
 )
 
 const (
-	probeFrom  = 1 << 20  // bytes of a large write; only such a write waits for probes
-	probeAfter = 64 << 20 // bytes of large writes before a peer is probed again
-	probeEvery = time.Minute
-	probePeers = 4         // at once, or one more than a write needs
-	probeLife  = time.Hour // results are forgotten after so long without a large write
+	probeBytesMin = 1 << 20  // bytes of a large write; only such a write waits for probes
+	reprobeBytes  = 64 << 20 // bytes of large writes before a peer is probed again
+	probeInterval = time.Minute
+	probePeers    = 4         // at once, or one more than a write needs
+	probeTTL      = time.Hour // results are forgotten after so long without a large write
 
-	probeLimit  = time.Second           // of one round
-	probeEnough = 25 * time.Millisecond // a shorter round without a loser is repeated with more bytes
-	probeSlack  = 20 * time.Millisecond // a busy processor may delay an answer by so much
+	probeTimeout = time.Second           // of one round
+	probeEnough  = 25 * time.Millisecond // a shorter round without a loser is repeated with more bytes
+	probeSlack   = 20 * time.Millisecond // a busy processor may delay an answer by so much
 )
 
 // probeState says when links are compared. Guarded by Pool.mu.
 type probeState struct {
-	running chan struct{} // closed at the end of the comparison; nil if there is none
-	began   time.Time     // of the last comparison
-	written int64         // bytes of large writes since then
-	wrote   time.Time     // the last of them
+	running   chan struct{} // closed at the end of the comparison; nil if there is none
+	began     time.Time     // of the last comparison
+	written   int64         // bytes of large writes since then
+	lastWrite time.Time     // the last of them
 }
 
 // compareLinks finds the peers with slow links before a write of so many bytes, if that is due.
 func (p *Pool) compareLinks(ctx context.Context, w placement.Layout, bytes int) {
-	if bytes < probeFrom || w.Policy == placement.LeastStored {
+	if bytes < probeBytesMin || w.Policy == placement.LeastStored {
 		return
 	}
 
@@ -46,7 +46,7 @@ func (p *Pool) compareLinks(ctx context.Context, w placement.Layout, bytes int) 
 		if !peer.Counts() || v.Far(peer.ID) || peer.Relayed || placement.Room(peer) < int64(bytes) {
 			continue
 		}
-		if peer.ID == p.o.Self {
+		if peer.ID == p.opts.Self {
 			need = max(1, need-1)
 		} else if store := p.remoteStoreOf(peer); store != nil {
 			stores = append(stores, store)
@@ -73,8 +73,8 @@ func (p *Pool) compareLinks(ctx context.Context, w placement.Layout, bytes int) 
 
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for id, is := range slow {
-		p.gaugeLocked(id).slowLink = is
+	for id, isSlow := range slow {
+		p.gaugeLocked(id).slowLink = isSlow
 	}
 	p.probing.running = nil
 	close(running)
@@ -82,34 +82,34 @@ func (p *Pool) compareLinks(ctx context.Context, w placement.Layout, bytes int) 
 
 // beginProbes counts a large write. It returns those of the stores that the caller must probe now, and the channel of
 // the comparison in progress, if there is one.
-func (p *Pool) beginProbes(stores []*remote.Store, most, bytes int) ([]*remote.Store, chan struct{}) {
-	now := p.o.Now()
+func (p *Pool) beginProbes(stores []*remote.Store, limit, bytes int) ([]*remote.Store, chan struct{}) {
+	now := p.opts.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := &p.probing
 	busy := false
 	for _, g := range p.gauges {
-		busy = busy || g.sending >= chainBytes
-		if now.Sub(s.wrote) > probeLife {
+		busy = busy || g.sending >= chainBytesMin
+		if now.Sub(s.lastWrite) > probeTTL {
 			g.slowLink = false
-			g.probed = time.Time{}
+			g.probedAt = time.Time{}
 		}
 	}
 
 	s.written = s.written + int64(bytes)
-	s.wrote = now
+	s.lastWrite = now
 	if busy || s.running != nil { // a probe behind other bytes would tell nothing
 		return nil, s.running
 	}
-	probed := func(s *remote.Store) time.Time { return p.gaugeLocked(s.Peer()).probed }
+	probed := func(s *remote.Store) time.Time { return p.gaugeLocked(s.Peer()).probedAt }
 	slices.SortFunc(stores, func(a, b *remote.Store) int { return probed(a).Compare(probed(b)) })
-	if !probed(stores[0]).IsZero() && (s.written < probeAfter || now.Sub(s.began) < probeEvery) {
+	if !probed(stores[0]).IsZero() && (s.written < reprobeBytes || now.Sub(s.began) < probeInterval) {
 		return nil, nil
 	}
 
-	stores = stores[:min(most, len(stores))]
+	stores = stores[:min(limit, len(stores))]
 	for _, store := range stores {
-		p.gaugeLocked(store.Peer()).probed = now
+		p.gaugeLocked(store.Peer()).probedAt = now
 	}
 	s.running = make(chan struct{})
 	s.began = now
@@ -126,7 +126,7 @@ func raceProbes(
 	ctx, cancel := context.WithCancel(caller)
 	defer cancel()
 	began := time.Now()
-	limit := time.NewTimer(probeLimit)
+	limit := time.NewTimer(probeTimeout)
 	defer limit.Stop()
 	type probeResult struct {
 		peer cluster.PeerID
@@ -167,7 +167,7 @@ func raceProbes(
 
 // markSlow marks the peers in v whose links have lost a comparison.
 func (p *Pool) markSlow(v cluster.View) {
-	now := p.o.Now()
+	now := p.opts.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i := range v.Peers {
@@ -176,5 +176,5 @@ func (p *Pool) markSlow(v cluster.View) {
 }
 
 func (p *Pool) isSlowLinkLocked(id cluster.PeerID, now time.Time) bool {
-	return p.gaugeLocked(id).slowLink && now.Sub(p.probing.wrote) <= probeLife
+	return p.gaugeLocked(id).slowLink && now.Sub(p.probing.lastWrite) <= probeTTL
 }

@@ -40,18 +40,20 @@ func (p *Pool) Read(ctx context.Context, s blockstore.Span, l placement.Location
 }
 
 // readWhole reads the whole span from one replica.
-func (p *Pool) readWhole(ctx context.Context, s blockstore.Span, from []cluster.PeerID, dst []byte, by getFunc) error {
+func (p *Pool) readWhole(
+	ctx context.Context, s blockstore.Span, from []cluster.PeerID, dst []byte, fetch getFunc,
+) error {
 	peers := p.sortForRead(from)
 	var causes []error
-	if len(peers) > 0 && peers[0] == p.o.Self {
-		err := p.getWith(ctx, by, p.o.Self, s, dst)
+	if len(peers) > 0 && peers[0] == p.opts.Self {
+		err := p.getWith(ctx, fetch, p.opts.Self, s, dst)
 		if err == nil {
 			return nil
 		}
 		causes = append(causes, err)
 		peers = peers[1:]
 	}
-	return p.hedgedGet(ctx, by, peers, s, dst, causes)
+	return p.hedgedGet(ctx, fetch, peers, s, dst, causes)
 }
 
 // getResult is the result of one get in a race.
@@ -64,7 +66,7 @@ type getResult struct {
 // for hedgeDelay and is not merely queued. Only one get at a time writes to dst; a parallel get has a buffer of its
 // own. hedgedGet returns when every get that it started has returned. causes are the errors of earlier attempts.
 func (p *Pool) hedgedGet(
-	ctx context.Context, by getFunc, peers []cluster.PeerID, s blockstore.Span, dst []byte, causes []error,
+	ctx context.Context, fetch getFunc, peers []cluster.PeerID, s blockstore.Span, dst []byte, causes []error,
 ) error {
 	raceCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -83,17 +85,17 @@ func (p *Pool) hedgedGet(
 	defer hedge.Stop()
 	var last inflowWatch // of the peer that was asked last
 
-	ask := func() {
+	startNext := func() {
 		if len(peers) == 0 || won != nil || raceCtx.Err() != nil {
 			return
 		}
 		into := dst
 		if !dstFree {
-			if !p.bytes.TryAcquire(min(s.Bytes(), p.o.Bytes)) {
+			if !p.budget.TryAcquire(min(s.Bytes(), p.opts.Bytes)) {
 				hedge.Reset(hedgeMin) // too many bytes in use for a second buffer: try again later
 				return
 			}
-			releases = append(releases, func() { p.bytes.Release(min(s.Bytes(), p.o.Bytes)) })
+			releases = append(releases, func() { p.budget.Release(min(s.Bytes(), p.opts.Bytes)) })
 			into = make([]byte, len(dst))
 		}
 
@@ -103,21 +105,22 @@ func (p *Pool) hedgedGet(
 		running++
 
 		delay := p.hedgeDelay(peer, s)
-		if v := p.o.View(); len(peers) > 0 && v.Far(peers[0]) {
+		if v := p.opts.View(); len(peers) > 0 && v.Far(peers[0]) {
 			delay = max(delay, hedgeFar)
 		}
 		hedge.Reset(delay)
 		last = p.watchInflow(peer)
-		go func() { answers <- getResult{p.getWith(raceCtx, by, peer, s, into), into} }() // the loop below waits for it
+		// The loop below waits for it.
+		go func() { answers <- getResult{p.getWith(raceCtx, fetch, peer, s, into), into} }()
 	}
 
-	for ask(); running > 0; {
+	for startNext(); running > 0; {
 		select {
 		case <-hedge.C:
 			if last.isQueued() {
 				hedge.Reset(hedgeMin)
 			} else {
-				ask()
+				startNext()
 			}
 		case a := <-answers:
 			running--
@@ -130,7 +133,7 @@ func (p *Pool) hedgedGet(
 				cancel()
 			case a.err != nil && won == nil:
 				causes = append(causes, a.err)
-				ask()
+				startNext()
 			}
 		}
 	}
@@ -148,7 +151,7 @@ func (p *Pool) hedgedGet(
 
 // hedgeDelay returns how long peer may take to answer before another one is asked too.
 func (p *Pool) hedgeDelay(peer cluster.PeerID, s blockstore.Span) time.Duration {
-	now := p.o.Now()
+	now := p.opts.Now()
 	p.mu.Lock()
 	usual := float64(p.gaugeLocked(peer).read.decayed(now)) * sizeFactor(s.Bytes())
 	p.mu.Unlock()
@@ -163,21 +166,21 @@ func (p *Pool) getFrom(ctx context.Context, peer cluster.PeerID, s blockstore.Sp
 // getFunc is Store.Get, or a function with the same errors.
 type getFunc func(store blockstore.Store, ctx context.Context, s blockstore.Span, into []byte) error
 
-func (p *Pool) getWith(ctx context.Context, by getFunc, peer cluster.PeerID, s blockstore.Span, into []byte) error {
-	store := p.o.Store(peer)
+func (p *Pool) getWith(ctx context.Context, fetch getFunc, peer cluster.PeerID, s blockstore.Span, into []byte) error {
+	store := p.opts.Store(peer)
 	if store == nil {
 		return unknownPeer(peer)
 	}
 	done := p.startGet(peer, s)
 	getCtx, cancel := p.withGetTimeout(ctx, peer)
 	defer cancel()
-	err := classifyError(ctx, getCtx, by(store, getCtx, s, into))
+	err := classifyError(ctx, getCtx, fetch(store, getCtx, s, into))
 	done(err)
 	if err == nil {
 		return nil
 	}
 	if kind := fault.KindOf(err); kind == fault.NotExist || kind == fault.Corrupt {
-		p.o.OnBad(peer, s, kind)
+		p.opts.OnBad(peer, s, kind)
 	}
 	return fault.Wrap("pool get from "+peer.Short(), err)
 }
@@ -203,20 +206,20 @@ func readError(ctx context.Context, causes []error) error {
 // peers, and these before all others. Within each class, near peers come before far ones, direct links before relayed
 // links, and fast peers before slow peers. No peer is left out, because the view may be wrong.
 func (p *Pool) sortForRead(peers []cluster.PeerID) []cluster.PeerID {
-	if len(peers) == 0 || len(peers) == 1 || peers[0] == p.o.Self {
+	if len(peers) == 0 || len(peers) == 1 || peers[0] == p.opts.Self {
 		return peers // the common case must cost nothing; if this peer's replica fails, any order will do
 	}
-	if i := slices.Index(peers, p.o.Self); i > 0 {
+	if i := slices.Index(peers, p.opts.Self); i > 0 {
 		return slices.Concat(peers[i:], peers[:i])
 	}
 
-	v := p.o.View()
-	now := p.o.Now()
+	v := p.opts.View()
+	now := p.opts.Now()
 	silent := make([]bool, len(peers))
 	relayed := make([]bool, len(peers))
 	for i, id := range peers {
-		silent[i] = p.o.Silent(id)
-		relayed[i] = p.o.Relayed(id)
+		silent[i] = p.opts.Silent(id)
+		relayed[i] = p.opts.Relayed(id)
 	}
 
 	type readRank struct {
@@ -228,7 +231,7 @@ func (p *Pool) sortForRead(peers []cluster.PeerID) []cluster.PeerID {
 	for i, id := range peers {
 		r := readRank{class: 2}
 		switch peer := v.Find(id); {
-		case id == p.o.Self:
+		case id == p.opts.Self:
 			r.class = -1
 		case peer == nil:
 			r.class = 3

@@ -191,13 +191,13 @@ func TestCopy(t *testing.T) {
 func TestTheReceiverPullsALargeCopy(t *testing.T) {
 	for _, answer := range []error{nil, fault.Unsupported, fault.Unreachable, fault.NoSpace} {
 		r := newRig(3, 1)
-		data := blocks(pullFrom/blockstore.Size, 1)
-		s := blockstore.Span{Extent: blockstore.ID{1}, Count: pullFrom / blockstore.Size}
+		data := blocks(pullBytesMin/blockstore.Size, 1)
+		s := blockstore.Span{Extent: blockstore.ID{1}, Count: pullBytesMin / blockstore.Size}
 		r.stores[1].extents[s.Extent] = data
-		o := r.o
-		o.Self = r.ids[2]
-		receiver := New(o)
-		r.o.Ask = func(ctx context.Context, _ cluster.PeerID, o CopyRequest) error {
+		opts := r.opts
+		opts.Self = r.ids[2]
+		receiver := New(opts)
+		r.opts.Ask = func(ctx context.Context, _ cluster.PeerID, o CopyRequest) error {
 			if answer != nil {
 				return answer
 			}
@@ -210,7 +210,7 @@ func TestTheReceiverPullsALargeCopy(t *testing.T) {
 		switch answer {
 		case nil:
 			if err != nil || readHere || !copied || r.stores[2].count("sync") == 0 ||
-				r.Stats(r.ids[2]).InFlight != pullFrom {
+				r.Stats(r.ids[2]).InFlight != pullBytesMin {
 				t.Errorf("%v; read by the caller: %v; copied: %v; %+v", err, readHere, copied, r.Stats(r.ids[2]))
 			}
 		case fault.NoSpace:

@@ -53,7 +53,7 @@ type extentSealer struct {
 }
 
 func (p *Pool) newSealer() (*extentSealer, error) {
-	n, k, err := p.o.Keys.Current()
+	n, k, err := p.opts.Keys.Current()
 	return &extentSealer{number: n, key: k}, fault.Wrap("pool write", err)
 }
 
@@ -84,7 +84,7 @@ func (s *extentSealer) sealAndSum(b *blockstore.Extent) error {
 
 // readSealed reads the runs around s and decrypts s into dst.
 func (p *Pool) readSealed(ctx context.Context, s blockstore.Span, l placement.Location, dst []byte) error {
-	key, err := p.o.Keys.Key(crypt.KeyNumber(l.Key))
+	key, err := p.opts.Keys.Key(crypt.KeyNumber(l.Key))
 	if err != nil {
 		return fault.Wrap("pool read", err)
 	}
@@ -171,7 +171,7 @@ func (p *Pool) readReplicas(ctx context.Context, s blockstore.Span, l placement.
 
 // readStoredWith uses the given getter for its first try with replicas.
 func (p *Pool) readStoredWith(
-	ctx context.Context, s blockstore.Span, l placement.Location, dst []byte, by getFunc,
+	ctx context.Context, s blockstore.Span, l placement.Location, dst []byte, fetch getFunc,
 ) error {
 	if s.Count == 0 || s != l.StoredSpan(s) || int64(len(dst)) != blockstore.BytesOf(s.Count, l.IsSealed()) {
 		return fault.New("pool read", fault.Invalid, "%d bytes for %d blocks", len(dst), s.Count)
@@ -181,7 +181,7 @@ func (p *Pool) readStoredWith(
 	if l.IsStriped() {
 		err = p.readShardOrFar(ctx, s, l, dst)
 	} else {
-		err = p.readWhole(ctx, s, l.Peers, dst, by)
+		err = p.readWhole(ctx, s, l.Peers, dst, fetch)
 	}
 
 	if len(l.Peers) < 2 || fault.KindOf(err) != fault.Damaged || !errors.Is(err, fault.Corrupt) {
@@ -205,9 +205,9 @@ func (p *Pool) readStoredWith(
 	left.Count = (s.Count/2 + unit - 1) / unit * unit
 	right.First = s.First + left.Count
 	right.Count = s.Count - left.Count
-	at := blockstore.BytesOf(left.Count, l.IsSealed())
-	if err = p.readReplicas(ctx, left, l, dst[:at:at]); err == nil {
-		err = p.readReplicas(ctx, right, l, dst[at:])
+	split := blockstore.BytesOf(left.Count, l.IsSealed())
+	if err = p.readReplicas(ctx, left, l, dst[:split:split]); err == nil {
+		err = p.readReplicas(ctx, right, l, dst[split:])
 	}
 	return err
 }
@@ -217,7 +217,7 @@ func (p *Pool) assembleRun(ctx context.Context, s blockstore.Span, peers []clust
 	good := make([]bool, s.Count)
 	missing := len(good)
 	for _, peer := range peers {
-		store, can := p.o.Store(peer).(blockstore.RawReader)
+		store, can := p.opts.Store(peer).(blockstore.RawReader)
 		if !can {
 			continue
 		}

@@ -10,18 +10,18 @@ import (
 )
 
 const (
-	silentFirst = 100 * time.Millisecond // most requests are answered before the first check
-	silentPoll  = 25 * time.Millisecond
+	silentFirstCheck   = 100 * time.Millisecond // most requests are answered before the first check
+	silentPollInterval = 25 * time.Millisecond
 )
 
 var errSilent = fault.New("pool", fault.Timeout, "the peer does not answer")
 
 // isGone reports whether a peer is silent, and no full link explains that.
-func (p *Pool) isGone(peer cluster.PeerID) bool { return p.o.Silent(peer) && !p.o.Loaded(peer) }
+func (p *Pool) isGone(peer cluster.PeerID) bool { return p.opts.Silent(peer) && !p.opts.Loaded(peer) }
 
 // cancelWhenGone returns a context that ends when ctx ends or peer is gone, and a function that releases it.
 func (p *Pool) cancelWhenGone(ctx context.Context, peer cluster.PeerID) (context.Context, func()) {
-	if peer == p.o.Self {
+	if peer == p.opts.Self {
 		return ctx, func() {}
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -29,12 +29,12 @@ func (p *Pool) cancelWhenGone(ctx context.Context, peer cluster.PeerID) (context
 		cancel(errSilent)
 		return ctx, func() {}
 	}
-	stop := progress.Repeat(silentFirst, func() time.Duration {
+	stop := progress.Repeat(silentFirstCheck, func() time.Duration {
 		if p.isGone(peer) {
 			cancel(errSilent)
 			return 0
 		}
-		return silentPoll
+		return silentPollInterval
 	})
 	return ctx, func() { stop(); cancel(nil) }
 }

@@ -47,7 +47,7 @@ func TestWriteDoesNotWaitForSilentPeer(t *testing.T) {
 					t.Errorf("%v lacks peer %d", x[0].Location, i)
 				}
 			}
-			if d := time.Since(start); d > 300*time.Millisecond+2*silentPoll {
+			if d := time.Since(start); d > 300*time.Millisecond+2*silentPollInterval {
 				t.Errorf("waited %v", d)
 			}
 			// The next write does not even try peer 1.
@@ -62,9 +62,9 @@ func TestWriteDoesNotWaitForSilentPeer(t *testing.T) {
 
 // The silence of a peer behind a full link costs no copy. A spare takes over at once, or else the write waits.
 func TestSilenceOfAFullLinkCostsNoCopy(t *testing.T) {
-	for peers, want := range map[int]time.Duration{2: 3 * time.Second, 3: silentFirst} {
+	for peers, want := range map[int]time.Duration{2: 3 * time.Second, 3: silentFirstCheck} {
 		clocktest.Run(t, func(t *testing.T) {
-			r := newRig(peers, 1, func(o *Options) { o.Loaded = func(cluster.PeerID) bool { return true } })
+			r := newRig(peers, 1, func(opts *Options) { opts.Loaded = func(cluster.PeerID) bool { return true } })
 			r.peers[peers-1].Stored = 1 << 29
 			r.stores[1].set(takes("put", 3*time.Second))
 			time.AfterFunc(time.Millisecond, func() { r.silent.Store(true) })
@@ -99,7 +99,7 @@ func TestSyncDoesNotWaitForSilentPeer(t *testing.T) {
 		start := time.Now()
 		failed, err := r.SyncLocations(t.Context(), []placement.Location{{Data: 1, Peers: r.ids}})
 		if err != nil || !slices.Equal(failed, []cluster.PeerID{r.ids[1]}) ||
-			time.Since(start) > 300*time.Millisecond+2*silentPoll {
+			time.Since(start) > 300*time.Millisecond+2*silentPollInterval {
 			t.Fatal(failed, err, time.Since(start))
 		}
 		if err := r.Sync(t.Context(), r.ids[1:]); fault.KindOf(err) != fault.Timeout {
@@ -112,7 +112,7 @@ func TestSyncDoesNotWaitForSilentPeer(t *testing.T) {
 // outdated.
 func TestAnsweringPeerIsNotDead(t *testing.T) {
 	for _, answers := range []bool{false, true} {
-		r := newRig(2, 1, func(o *Options) { o.Answers = func(cluster.PeerID) bool { return answers } })
+		r := newRig(2, 1, func(opts *Options) { opts.Answers = func(cluster.PeerID) bool { return answers } })
 		r.peers[1].Seen = cluster.Dead
 		x, err := r.Write(t.Context(), blocks(8, 1), blockstore.ExtentOwner{}, placement.Layout{Copies: 2})
 		if err != nil || x[0].Degraded == answers || slices.Contains(x[0].Location.Peers, r.ids[1]) != answers {
@@ -122,7 +122,9 @@ func TestAnsweringPeerIsNotDead(t *testing.T) {
 }
 
 func TestRelayedPeersAreAskedLast(t *testing.T) {
-	r := newRig(3, 1, func(o *Options) { o.Relayed = func(id cluster.PeerID) bool { return id == cluster.PeerID{2} } })
+	r := newRig(3, 1, func(opts *Options) {
+		opts.Relayed = func(id cluster.PeerID) bool { return id == cluster.PeerID{2} }
+	})
 	if got := r.sortForRead([]cluster.PeerID{r.ids[1], r.ids[2]}); got[0] != r.ids[2] {
 		t.Error(got)
 	}
@@ -142,8 +144,8 @@ func TestSilentPeersAreAskedLast(t *testing.T) {
 // The spare was away itself a moment ago.
 func TestBypassedSpareTakesOverFromSilentPeer(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(3, 1, func(o *Options) { o.Loaded = func(cluster.PeerID) bool { return true } })
-		r.gaugeLocked(r.ids[2]).bypassed = r.o.Now()
+		r := newRig(3, 1, func(opts *Options) { opts.Loaded = func(cluster.PeerID) bool { return true } })
+		r.gaugeLocked(r.ids[2]).bypassedAt = r.opts.Now()
 		r.stores[1].set(takes("put", 3*time.Second))
 		time.AfterFunc(time.Millisecond, func() { r.silent.Store(true) })
 		x, err := r.Write(t.Context(), blocks(8, 1), blockstore.ExtentOwner{}, placement.Layout{Copies: 2})
@@ -156,7 +158,7 @@ func TestBypassedSpareTakesOverFromSilentPeer(t *testing.T) {
 func TestSyncAnsweringWaitsOnlyForALastHolder(t *testing.T) {
 	for first, missed := range []int{1, 0} {
 		clocktest.Run(t, func(t *testing.T) {
-			r := newRig(2, 1, func(o *Options) { o.Loaded = func(cluster.PeerID) bool { return true } })
+			r := newRig(2, 1, func(opts *Options) { opts.Loaded = func(cluster.PeerID) bool { return true } })
 			r.stores[1].set(takes("sync", 3*time.Second))
 			r.silent.Store(true)
 			failed, err := r.SyncAnswering(t.Context(), []placement.Location{{Data: 1, Peers: r.ids[first:]}})

@@ -17,12 +17,12 @@ import (
 // A read waits for the only replica while its peer answers pings, or is known to be slow. It does not wait for ever.
 func TestReadWaitsForASlowPeer(t *testing.T) {
 	for name, change := range map[string]func(*Options){
-		"answers": func(o *Options) { o.Answers = func(cluster.PeerID) bool { return true } },
-		"slow":    func(o *Options) { o.Delay = func(cluster.PeerID) time.Duration { return 2 * latency.Usual } },
+		"answers": func(opts *Options) { opts.Answers = func(cluster.PeerID) bool { return true } },
+		"slow":    func(opts *Options) { opts.Delay = func(cluster.PeerID) time.Duration { return 2 * latency.Usual } },
 	} {
 		clocktest.Run(t, func(t *testing.T) {
 			r := newRig(3, 1)
-			change(&r.o)
+			change(&r.opts)
 			x, _ := kept(t, r, 1)
 			r.stores[1].set(takes("get", time.Minute))
 			if err := r.Read(t.Context(), x.Span, x.Location, make([]byte, 4096)); err != nil {
@@ -42,7 +42,7 @@ func TestReadWaitsForASlowPeer(t *testing.T) {
 func TestWriteWaitsForSlowPeers(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(3, 1)
-		r.o.Delay = func(cluster.PeerID) time.Duration { return time.Second }
+		r.opts.Delay = func(cluster.PeerID) time.Duration { return time.Second }
 		for _, s := range r.stores[1:] {
 			s.set(func(ctx context.Context, op string) error {
 				if _, ok := ctx.Deadline(); !ok {
@@ -66,13 +66,13 @@ func TestWriteWaitsForSlowPeers(t *testing.T) {
 func TestHedgeWaitsForRoom(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(3, 1)
-		r.o.Answers = func(cluster.PeerID) bool { return true }
+		r.opts.Answers = func(cluster.PeerID) bool { return true }
 		x, _ := kept(t, r, 1, 2)
 		r.stores[1].set(hangs("get"))
-		if !r.bytes.TryAcquire(r.o.Bytes) {
+		if !r.budget.TryAcquire(r.opts.Bytes) {
 			t.Fatal("the pool is not idle")
 		}
-		time.AfterFunc(time.Second/2, func() { r.bytes.Release(r.o.Bytes) })
+		time.AfterFunc(time.Second/2, func() { r.budget.Release(r.opts.Bytes) })
 		began := time.Now()
 		err := r.Read(t.Context(), x.Span, x.Location, make([]byte, 4096))
 		if took := time.Since(began); err != nil || took < time.Second/2 || took > time.Second {

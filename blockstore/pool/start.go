@@ -18,14 +18,14 @@ type restartTracker struct {
 func (p *Pool) RestartMark() uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.starts.count + 1
+	return p.restarts.count + 1
 }
 
 // RecordStart records which run of a peer's store has answered a put or a sync.
 func (p *Pool) RecordStart(peer cluster.PeerID, start uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s := &p.starts
+	s := &p.restarts
 	if last, known := s.last[peer]; known && last != start {
 		s.count++
 		s.restarted[peer] = s.count
@@ -35,8 +35,8 @@ func (p *Pool) RecordStart(peer cluster.PeerID, start uint64) {
 
 // RestartedSince reports whether a peer's store was restarted since a RestartMark, as far as its answers show. Extents
 // that were put before and not synced may be lost then. Call it after a sync.
-func (p *Pool) RestartedSince(peer cluster.PeerID, moment uint64) bool {
+func (p *Pool) RestartedSince(peer cluster.PeerID, mark uint64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.starts.restarted[peer] >= moment
+	return p.restarts.restarted[peer] >= mark
 }

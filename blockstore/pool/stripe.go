@@ -15,10 +15,10 @@ import (
 	"dfs/net/fault"
 )
 
-// shardPatience is the factor by which a read waits longer for a shard than for a replica before it asks other peers.
-// Rebuilding a shard costs as many reads as there are data shards. On busy peers that would delay all other reads. A
-// read does not wait for a peer that is known to be silent.
-const shardPatience = 4
+// shardHedgeFactor is the factor by which a read waits longer for a shard than for a replica before it asks other
+// peers. Rebuilding a shard costs as many reads as there are data shards. On busy peers that would delay all other
+// reads. A read does not wait for a peer that is known to be silent.
+const shardHedgeFactor = 4
 
 // Stripe describes the shards that WriteStripe has written to their peers' disks.
 type Stripe struct {
@@ -102,7 +102,7 @@ func (p *Pool) WriteStripe(
 func (p *Pool) putShards(
 	ctx context.Context, s Stripe, shards []blockstore.Extent, w placement.Layout, relieved []cluster.PeerID,
 ) ([]cluster.PeerID, error) {
-	at := make([]cluster.PeerID, len(shards)) // peers that certainly have their shard
+	holders := make([]cluster.PeerID, len(shards)) // peers that certainly have their shard
 	var tried []cluster.PeerID
 	giveUp := func(err error) ([]cluster.PeerID, error) {
 		for i := range shards {
@@ -113,10 +113,10 @@ func (p *Pool) putShards(
 		return nil, err
 	}
 
-	var last error
-	for range p.o.Tries {
-		have := slices.DeleteFunc(slices.Clone(at), cluster.PeerID.IsZero)
-		missing := len(at) - len(have)
+	var lastErr error
+	for range p.opts.Tries {
+		have := slices.DeleteFunc(slices.Clone(holders), cluster.PeerID.IsZero)
+		missing := len(holders) - len(have)
 		if missing == 0 {
 			break
 		}
@@ -124,13 +124,14 @@ func (p *Pool) putShards(
 		v := placement.AssumeRoomOn(placement.SpareMaintenance(p.View()), relieved)
 		picked, _, err := p.Policy(w, have).Pick(v, missing, s.Blocks, tried)
 		if err != nil || len(picked) < missing {
-			if last != nil && !errors.Is(last, fault.NoSpace) { // there were enough peers, but some are busy or silent
-				return giveUp(fault.WrapKind("pool stripe", fault.Unreachable, last))
+			// There were enough peers, but some are busy or silent.
+			if lastErr != nil && !errors.Is(lastErr, fault.NoSpace) {
+				return giveUp(fault.WrapKind("pool stripe", fault.Unreachable, lastErr))
 			}
 			few := fault.New("place", fault.NoSpace,
 				"%d+%d shards need as many peers; %d more can take one, %d are missing",
 				w.Data, w.Parity, len(picked), missing)
-			return giveUp(fault.WrapKind("pool stripe", fault.NoSpace, errors.Join(few, last)))
+			return giveUp(fault.WrapKind("pool stripe", fault.NoSpace, errors.Join(few, lastErr)))
 		}
 
 		tried = append(tried, picked...)
@@ -140,10 +141,10 @@ func (p *Pool) putShards(
 		p.rng.Shuffle(len(picked), func(i, j int) { picked[i], picked[j] = picked[j], picked[i] })
 		p.mu.Unlock()
 
-		errs := make([]error, len(at))
+		errs := make([]error, len(holders))
 		var wg sync.WaitGroup
-		for i := range at {
-			if !at[i].IsZero() {
+		for i := range holders {
+			if !holders[i].IsZero() {
 				continue
 			}
 			peer := picked[0]
@@ -151,22 +152,22 @@ func (p *Pool) putShards(
 			wg.Go(func() {
 				errs[i] = p.putShard(ctx, peer, s.span(i), shards[i])
 				if errs[i] == nil {
-					at[i] = peer
+					holders[i] = peer
 				}
 			})
 		}
 		wg.Wait()
 
-		last = errors.Join(errs...)
+		lastErr = errors.Join(errs...)
 		if ctx.Err() != nil {
-			return giveUp(fault.WrapKind("pool stripe", fault.KindOfContext(ctx), last))
+			return giveUp(fault.WrapKind("pool stripe", fault.KindOfContext(ctx), lastErr))
 		}
 	}
 
-	if slices.ContainsFunc(at, cluster.PeerID.IsZero) {
-		return giveUp(fault.WrapKind("pool stripe", fault.Unreachable, last))
+	if slices.ContainsFunc(holders, cluster.PeerID.IsZero) {
+		return giveUp(fault.WrapKind("pool stripe", fault.Unreachable, lastErr))
 	}
-	return at, nil
+	return holders, nil
 }
 
 func (s Stripe) span(i int) blockstore.Span {
@@ -175,30 +176,30 @@ func (s Stripe) span(i int) blockstore.Span {
 
 // putShard puts a shard on a peer's disk, and has it read back and verified.
 func (p *Pool) putShard(ctx context.Context, peer cluster.PeerID, s blockstore.Span, b blockstore.Extent) error {
-	store := p.o.Store(peer)
+	store := p.opts.Store(peer)
 	if store == nil {
 		return unknownPeer(peer)
 	}
 
-	ctx, letGo := p.cancelWhenGone(ctx, peer)
-	defer letGo()
-	if err := p.putExtents(ctx, peer, store, s.Bytes(), []blockstore.Extent{b}, true, copyPatience); err != nil {
+	ctx, release := p.cancelWhenGone(ctx, peer)
+	defer release()
+	if err := p.putExtents(ctx, peer, store, s.Bytes(), []blockstore.Extent{b}, true, copyIdleTimeout); err != nil {
 		return explainSilence(ctx, err)
 	}
 
-	if p.o.Intact != nil {
-		good, err := p.o.Intact(ctx, peer, s.Extent)
+	if p.opts.Intact != nil {
+		good, err := p.opts.Intact(ctx, peer, s.Extent)
 		if err == nil && good.Len() != s.Count {
 			err = fault.New("read back on "+peer.Short(), fault.Corrupt, "%v is not whole", s.Extent)
 		}
 		return explainSilence(ctx, err)
 	}
 
-	back := make([]byte, len(b.Data))
-	if err := p.getFrom(ctx, peer, s, back); err != nil {
+	readBack := make([]byte, len(b.Data))
+	if err := p.getFrom(ctx, peer, s, readBack); err != nil {
 		return err
 	}
-	if !bytes.Equal(back, b.Data) {
+	if !bytes.Equal(readBack, b.Data) {
 		return fault.New("read back from "+peer.Short(), fault.Corrupt, "%v differs", s.Extent)
 	}
 	return nil
@@ -251,12 +252,12 @@ func lostShardError(ctx context.Context, causes ...error) error {
 
 // isProbablyDown reports whether a peer probably does not answer.
 func (p *Pool) isProbablyDown(id cluster.PeerID) bool {
-	if id == p.o.Self {
+	if id == p.opts.Self {
 		return false
 	}
-	v := p.o.View()
+	v := p.opts.View()
 	peer := v.Find(id)
-	return peer == nil || p.o.Silent(id) || (!peer.Available() && !p.o.Answers(id))
+	return peer == nil || p.opts.Silent(id) || (!peer.Available() && !p.opts.Answers(id))
 }
 
 // readDirect reads blocks from the peer that has them. If that takes much longer than usual, it also rebuilds them,
@@ -264,7 +265,7 @@ func (p *Pool) isProbablyDown(id cluster.PeerID) bool {
 func (p *Pool) readDirect(
 	ctx context.Context, holder cluster.PeerID, s blockstore.Span, l placement.Location, dst []byte,
 ) (done bool, err error) {
-	if holder == p.o.Self {
+	if holder == p.opts.Self {
 		err := p.getFrom(ctx, holder, s, dst)
 		return err == nil, err
 	}
@@ -274,7 +275,7 @@ func (p *Pool) readDirect(
 	got := make(chan error, 1)
 	go func() { got <- p.getFrom(getCtx, holder, s, dst) }() // the code below waits for it, because the caller owns dst
 
-	late := time.NewTimer(shardPatience * p.hedgeDelay(holder, s))
+	late := time.NewTimer(shardHedgeFactor * p.hedgeDelay(holder, s))
 	defer late.Stop()
 	for flow := p.watchInflow(holder); ; late.Reset(hedgeMin) {
 		select {
@@ -290,8 +291,8 @@ func (p *Pool) readDirect(
 	buildCtx, stop := context.WithCancel(ctx)
 	defer stop()
 	built := make(chan error, 1)
-	own := make([]byte, len(dst))
-	go func() { built <- p.rebuildShard(buildCtx, s, l, own) }()
+	rebuilt := make([]byte, len(dst))
+	go func() { built <- p.rebuildShard(buildCtx, s, l, rebuilt) }()
 	select {
 	case err := <-got:
 		if err == nil {
@@ -309,7 +310,7 @@ func (p *Pool) readDirect(
 		cancel()
 		<-got
 	}
-	copy(dst, own)
+	copy(dst, rebuilt)
 	return true, nil
 }
 
@@ -333,11 +334,11 @@ func (p *Pool) rebuildShard(ctx context.Context, s blockstore.Span, l placement.
 		return err
 	}
 
-	weight := min(int64(k)*s.Bytes(), p.o.Bytes)
-	if err := p.rebuilding.Acquire(ctx, weight); err != nil {
+	weight := min(int64(k)*s.Bytes(), p.opts.Bytes)
+	if err := p.rebuildBudget.Acquire(ctx, weight); err != nil {
 		return fault.WrapKind("pool rebuild", fault.KindOfContext(ctx), err)
 	}
-	defer p.rebuilding.Release(weight)
+	defer p.rebuildBudget.Release(weight)
 	shards, err := p.gatherShards(ctx, s, l, p.sortForRead(others), k, len(dst))
 	if err != nil {
 		return err
@@ -375,22 +376,22 @@ func (p *Pool) gatherShards(
 
 	late := time.NewTimer(time.Hour)
 	defer late.Stop()
-	ask := func() {
+	startNext := func() {
 		peer := peers[0]
 		peers = peers[1:]
 		i := slices.Index(l.Peers, peer)
 		running++
-		late.Reset(shardPatience * p.hedgeDelay(peer, s))
+		late.Reset(shardHedgeFactor * p.hedgeDelay(peer, s))
 		go func() {
 			x := shardResult{shard: i, data: make([]byte, bytes)}
-			of := s
-			of.Extent = placement.ShardOf(s.Extent, i)
-			x.err = p.getFrom(ctx, peer, of, x.data)
+			shardSpan := s
+			shardSpan.Extent = placement.ShardOf(s.Extent, i)
+			x.err = p.getFrom(ctx, peer, shardSpan, x.data)
 			answers <- x
 		}()
 	}
 	for range k {
-		ask()
+		startNext()
 	}
 
 	shards := make([][]byte, len(l.Peers))
@@ -402,7 +403,7 @@ func (p *Pool) gatherShards(
 		select {
 		case <-late.C:
 			if len(peers) > 0 {
-				ask()
+				startNext()
 			}
 		case x := <-answers:
 			running--
@@ -413,7 +414,7 @@ func (p *Pool) gatherShards(
 			}
 			causes = append(causes, x.err)
 			if len(peers) > 0 {
-				ask()
+				startNext()
 			}
 		}
 	}

@@ -131,7 +131,7 @@ func TestRotInSeveralShards(t *testing.T) {
 	rot := map[cluster.PeerID]uint32{s.Peers[0]: 1, s.Peers[1]: 5, s.Peers[2]: 7}
 	for p, bad := range rot {
 		st := r.at(p)
-		r.Pool.o.Store = wrapStore(r.Pool.o.Store, p, &rotten{store: st, block: bad})
+		r.Pool.opts.Store = wrapStore(r.Pool.opts.Store, p, &rotten{store: st, block: bad})
 	}
 	r.wantShards(t, s, l, data)
 }

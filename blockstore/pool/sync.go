@@ -66,12 +66,12 @@ func (p *Pool) SyncAnswering(ctx context.Context, locations []placement.Location
 }
 
 func (p *Pool) awaitAnswering(peer cluster.PeerID, result <-chan error) error {
-	for wait := silentFirst; ; wait = silentPoll {
+	for wait := silentFirstCheck; ; wait = silentPollInterval {
 		select {
 		case err := <-result:
 			return err
 		case <-time.After(wait):
-			if peer != p.o.Self && p.o.Silent(peer) {
+			if peer != p.opts.Self && p.opts.Silent(peer) {
 				return errSilent
 			}
 		}
@@ -132,15 +132,15 @@ func (p *Pool) retryStalledSyncs(
 		}
 	}
 
-	v := p.o.View()
+	v := p.opts.View()
 	var wg sync.WaitGroup
 	for i, id := range peers {
 		peer := v.Find(id)
-		store := p.o.Store(id)
+		store := p.opts.Store(id)
 		if needed[id] && errors.Is(errs[i], fault.Timeout) && peer != nil && store != nil &&
-			(peer.Stalled || p.isSlow(id) || !p.o.Silent(id)) {
+			(peer.Stalled || p.isSlow(id) || !p.opts.Silent(id)) {
 			wg.Go(func() {
-				ctx, cancel := p.withIdleTimeout(ctx, id, lastPatience)
+				ctx, cancel := p.withIdleTimeout(ctx, id, lastResortTimeout)
 				defer cancel()
 				errs[i] = fault.Wrap("pool sync of "+id.Short(), store.Sync(ctx))
 			})
@@ -149,12 +149,12 @@ func (p *Pool) retryStalledSyncs(
 	wg.Wait()
 }
 
-// spinUp is the time that a sleeping hard disk takes to wake up. A sync that is given up meanwhile costs a replica.
-const spinUp = 10 * time.Second
+// spinUpTime is the time that a sleeping hard disk takes to wake up. A sync that is given up meanwhile costs a replica.
+const spinUpTime = 10 * time.Second
 
 // syncOne syncs one peer. It gives up if the peer falls silent, because most callers can do without one peer.
 func (p *Pool) syncOne(ctx context.Context, peer cluster.PeerID) error {
-	store := p.o.Store(peer)
+	store := p.opts.Store(peer)
 	if store == nil {
 		return unknownPeer(peer)
 	}
@@ -167,16 +167,16 @@ func (p *Pool) syncOne(ctx context.Context, peer cluster.PeerID) error {
 	}
 	p.mu.Unlock()
 
-	ctx, letGo := p.cancelWhenGone(ctx, peer)
-	defer letGo()
+	ctx, release := p.cancelWhenGone(ctx, peer)
+	defer release()
 	defer progress.Follow(ctx, g.moves.Load)()
 	return explainSilence(ctx, g.do(ctx, func() error {
 		// Other callers share this sync, so it must not end when the caller that runs it gives up.
 		shared := progress.Observe(context.WithoutCancel(ctx), func() { g.moves.Add(1) })
-		ctx, cancel := p.withIdleTimeout(shared, peer, p.o.SyncTimeout+spinUp)
+		ctx, cancel := p.withIdleTimeout(shared, peer, p.opts.SyncTimeout+spinUpTime)
 		defer cancel()
-		ctx, letGo := p.cancelWhenGone(ctx, peer)
-		defer letGo()
+		ctx, release := p.cancelWhenGone(ctx, peer)
+		defer release()
 		return explainSilence(ctx, classifyError(shared, ctx, store.Sync(ctx)))
 	}))
 }

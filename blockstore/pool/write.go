@@ -21,14 +21,14 @@ import (
 // the extent, and the pool later deletes the extent from those that did not acknowledge it. A peer that answers
 // fault.Exist is left out of that list. It has a different extent with the same ID, which must not be deleted.
 type pendingExtent struct {
-	extent blockstore.Extent
-	have   []cluster.PeerID // peers that have acknowledged it
-	failed []cluster.PeerID // peers not to ask again
-	full   []cluster.PeerID // those of them that had no room
-	tried  []cluster.PeerID // peers that may have stored it
-	slow   []cluster.PeerID // peers that were bypassed; they may be asked again
-	next   []cluster.PeerID // peers chosen for this round
-	early  bool             // a peer's first report may yet show room for it
+	extent       blockstore.Extent
+	acked        []cluster.PeerID // peers that have acknowledged it
+	failed       []cluster.PeerID // peers not to ask again
+	full         []cluster.PeerID // those of them that had no room
+	tried        []cluster.PeerID // peers that may have stored it
+	bypassed     []cluster.PeerID // peers that were bypassed; they may be asked again
+	chosen       []cluster.PeerID // peers chosen for this round
+	awaitsReport bool             // a peer's first report may yet show room for it
 
 	borrows bool // see blockstore.Borrows
 }
@@ -98,7 +98,7 @@ func (p *Pool) WriteTo(
 	}
 
 	d := drafts[0]
-	d.next = peers
+	d.chosen = peers
 	if failed := p.putAll(ctx, p.View(), drafts, nil, true); len(failed) > 0 {
 		for _, peer := range d.tried {
 			p.queueOrphan(peer, spanOf(d), note)
@@ -153,8 +153,8 @@ func (p *Pool) write(
 
 	p.compareLinks(ctx, w, bytes)
 	want, err := p.placeReplicas(ctx, drafts, w, m)
-	for left := roomWait; left > 0 && m.strict && len(data) == 1 && errors.Is(err, fault.NoSpace) &&
-		p.awaitRoom(ctx, drafts, int64(bytes)); left -= roomPoll {
+	for left := roomTimeout; left > 0 && m.strict && len(data) == 1 && errors.Is(err, fault.NoSpace) &&
+		p.awaitRoom(ctx, drafts, int64(bytes)); left -= roomPollInterval {
 		want, err = p.placeReplicas(ctx, drafts, w, m)
 	}
 
@@ -168,16 +168,16 @@ func (p *Pool) write(
 		}
 
 		s := spanOf(d)
-		pieces[i] = append(pieces[i], WrittenExtent{off, s, locationOf(&d.extent, d.have), len(d.have) < want})
+		pieces[i] = append(pieces[i], WrittenExtent{off, s, locationOf(&d.extent, d.acked), len(d.acked) < want})
 		off += s.Bytes()
 
 		// Delete the replicas that will not be listed in a location. A bypassed put may arrive much later, so it gets a
 		// second delete.
 		for _, peer := range d.tried {
-			if err != nil || !slices.Contains(d.have, peer) {
+			if err != nil || !slices.Contains(d.acked, peer) {
 				p.queueOrphan(peer, s, d.extent.Note)
-				if slices.Contains(d.slow, peer) {
-					due := p.o.Now().Add(lateMax)
+				if slices.Contains(d.bypassed, peer) {
+					due := p.opts.Now().Add(latePutMax)
 					p.queueDelete(pendingDelete{OrphanReplica: OrphanReplica{s, d.extent.Note}, peer: peer, due: due})
 				}
 			}
@@ -214,8 +214,8 @@ func (p *Pool) splitIntoExtents(
 // newID returns a new extent ID: the current time in milliseconds, followed by random bytes.
 func (p *Pool) newID() (blockstore.ID, error) {
 	var id blockstore.ID
-	binary.BigEndian.PutUint64(id[:8], uint64(p.o.Now().UnixMilli())<<16)
-	if _, err := io.ReadFull(p.o.Random, id[6:]); err != nil {
+	binary.BigEndian.PutUint64(id[:8], uint64(p.opts.Now().UnixMilli())<<16)
+	if _, err := io.ReadFull(p.opts.Random, id[6:]); err != nil {
 		return id, fault.WrapKind("pool id", fault.Other, err)
 	}
 	return id, nil
@@ -237,7 +237,7 @@ func (p *Pool) placeReplicas(
 			}
 		}
 
-		if try == p.o.Tries {
+		if try == p.opts.Tries {
 			break
 		}
 		if m.keepFree {
@@ -251,7 +251,7 @@ func (p *Pool) placeReplicas(
 		if !anyChosen {
 			break
 		}
-		if try == p.o.Tries-1 {
+		if try == p.opts.Tries-1 {
 			// putAll gives up early on a slow or silent peer if v lists another peer that the next round could try.
 			// This is the last round, so hide the other peers.
 			v.Peers = nil
@@ -269,7 +269,7 @@ func (p *Pool) placeReplicas(
 	if slices.ContainsFunc(causes, func(err error) bool { return errors.Is(err, fault.Exist) }) {
 		return want, fault.WrapKind("pool write", fault.Exist, errors.Join(causes...)) // an id was not unique
 	}
-	if !slices.ContainsFunc(drafts, func(d *pendingExtent) bool { return len(d.have) == 0 }) {
+	if !slices.ContainsFunc(drafts, func(d *pendingExtent) bool { return len(d.acked) == 0 }) {
 		return want, nil
 	}
 
@@ -291,53 +291,53 @@ func (p *Pool) pickPeers(
 	want = targetCopies(w, &v)
 	p.demoteBypassed(v)
 	p.markSlow(v)
-	first := p.Policy(w, nil)
+	freshPolicy := p.Policy(w, nil)
 
 	for _, d := range drafts {
-		d.next = nil
-		n := want - len(d.have)
-		if v.Far(v.Self) && slices.Contains(d.have, v.Self) { // want counts only near replicas
+		d.chosen = nil
+		n := want - len(d.acked)
+		if v.Far(v.Self) && slices.Contains(d.acked, v.Self) { // want counts only near replicas
 			n++
 		}
 		if n <= 0 {
 			continue
 		}
 
-		policy := first
-		if len(d.have) > 0 {
-			policy = p.Policy(w, d.have)
+		policy := freshPolicy
+		if len(d.acked) > 0 {
+			policy = p.Policy(w, d.acked)
 		}
 		blocks := uint32(len(d.extent.Sums))
 		if m.strict {
 			trustReports(&v, spanOf(d).Bytes())
 		}
 
-		picked, _, e := policy.Pick(v, n, blocks, slices.Concat(d.have, d.failed))
-		if p.forgiveErrors(v, w, d.have, picked) {
-			picked, _, e = policy.Pick(v, n, blocks, slices.Concat(d.have, d.failed))
+		picked, _, pickErr := policy.Pick(v, n, blocks, slices.Concat(d.acked, d.failed))
+		if p.forgiveErrors(v, w, d.acked, picked) {
+			picked, _, pickErr = policy.Pick(v, n, blocks, slices.Concat(d.acked, d.failed))
 		}
-		if e != nil && len(d.have) == 0 { // no replica yet, so also accept peers with many recent errors
+		if pickErr != nil && len(d.acked) == 0 { // no replica yet, so also accept peers with many recent errors
 			for i := range v.Peers {
 				v.Peers[i].Errors = 0
 			}
-			picked, _, e = policy.Pick(v, n, blocks, d.failed)
+			picked, _, pickErr = policy.Pick(v, n, blocks, d.failed)
 		}
-		if e != nil && len(d.have) == 0 && len(d.failed) > 0 {
+		if pickErr != nil && len(d.acked) == 0 && len(d.failed) > 0 {
 			// No other peer is left: asking the failed ones again is better than losing the bytes.
 			d.failed = slices.Clone(d.full)
-			picked, _, e = policy.Pick(v, n, blocks, d.failed)
+			picked, _, pickErr = policy.Pick(v, n, blocks, d.failed)
 		}
-		if e != nil && len(d.have) == 0 && m.strict { // no near peer takes it
-			picked, _, e = policy.Pick(placement.TreatFarAsNear(v), n, blocks, d.failed)
+		if pickErr != nil && len(d.acked) == 0 && m.strict { // no near peer takes it
+			picked, _, pickErr = policy.Pick(placement.TreatFarAsNear(v), n, blocks, d.failed)
 		} else if len(d.tried) == 0 && placement.KeepsOwnReplica(v, w, blocks) {
 			picked = append(picked, v.Self)
 		}
 
-		if e != nil {
-			err = e
+		if pickErr != nil {
+			err = pickErr
 			continue
 		}
-		d.next = picked
+		d.chosen = picked
 		anyChosen = true
 		for _, id := range picked {
 			v.Find(id).InFlight += int64(len(d.extent.Data))
@@ -349,15 +349,15 @@ func (p *Pool) pickPeers(
 // forgiveErrors clears the recent errors of the peers in v that seem well again, if an extent would be unsafe with only
 // the holders that it has and the picked ones. It reports whether it has cleared any.
 func (p *Pool) forgiveErrors(v cluster.View, w placement.Layout, have, picked []cluster.PeerID) bool {
-	back := func(q cluster.Peer) bool {
-		return q.Errors > placement.ErrorsMax && q.Trouble == "" && (q.Seen == cluster.Alive || p.o.Answers(q.ID))
+	hasRecovered := func(q cluster.Peer) bool {
+		return q.Errors > placement.ErrorsMax && q.Trouble == "" && (q.Seen == cluster.Alive || p.opts.Answers(q.ID))
 	}
-	if !slices.ContainsFunc(v.Peers, back) ||
+	if !slices.ContainsFunc(v.Peers, hasRecovered) ||
 		placement.JudgeOf(v).Verdict(w.Goal(), slices.Concat(have, picked)).Safe() {
 		return false
 	}
 	for i := range v.Peers {
-		if back(v.Peers[i]) {
+		if hasRecovered(v.Peers[i]) {
 			v.Peers[i].Errors = 0
 		}
 	}
@@ -373,7 +373,7 @@ func (p *Pool) putAll(
 ) (failed []error) {
 	byPeer := map[cluster.PeerID][]*pendingExtent{}
 	for _, d := range drafts {
-		for _, peer := range d.next {
+		for _, peer := range d.chosen {
 			byPeer[peer] = append(byPeer[peer], d)
 		}
 	}
@@ -386,10 +386,10 @@ func (p *Pool) putAll(
 	hops := p.buildChains(v, byPeer)
 	var mu sync.Mutex // guards the drafts and the list of failures
 	var wg sync.WaitGroup
-	one := func(peer cluster.PeerID, ds []*pendingExtent) {
+	putOne := func(peer cluster.PeerID, ds []*pendingExtent) {
 		var err error
 		if onlyChoice[peer] && hops[peer] == nil {
-			err = p.putDrafts(ctx, peer, p.o.Store(peer), ds, withSync, lastPatience)
+			err = p.putDrafts(ctx, peer, p.opts.Store(peer), ds, withSync, lastResortTimeout)
 		} else {
 			spares := func() []cluster.PeerID {
 				mu.Lock()
@@ -404,9 +404,9 @@ func (p *Pool) putAll(
 		for _, d := range ds {
 			switch err {
 			case nil:
-				d.have = append(d.have, peer)
+				d.acked = append(d.acked, peer)
 			case errBypassed:
-				d.slow = append(d.slow, peer)
+				d.bypassed = append(d.bypassed, peer)
 			default:
 				d.failed = append(d.failed, peer)
 			}
@@ -423,14 +423,14 @@ func (p *Pool) putAll(
 	}
 
 	for peer, ds := range byPeer {
-		if peer != p.o.Self {
-			wg.Go(func() { one(peer, ds) })
+		if peer != p.opts.Self {
+			wg.Go(func() { putOne(peer, ds) })
 		}
 	}
 
 	// The local put runs in this goroutine, while the others are under way.
-	if ds := byPeer[p.o.Self]; len(ds) > 0 {
-		one(p.o.Self, ds)
+	if ds := byPeer[p.opts.Self]; len(ds) > 0 {
+		putOne(p.opts.Self, ds)
 	}
 	wg.Wait()
 
@@ -444,7 +444,7 @@ func (p *Pool) putAll(
 // other peer is left to take it.
 func isOnlyChoice(v cluster.View, peer cluster.PeerID, ds []*pendingExtent) bool {
 	return slices.ContainsFunc(ds, func(d *pendingExtent) bool {
-		return len(d.have) == 0 && !slices.ContainsFunc(v.Peers, func(q cluster.Peer) bool {
+		return len(d.acked) == 0 && !slices.ContainsFunc(v.Peers, func(q cluster.Peer) bool {
 			return q.ID != peer && q.Counts() && q.Available() && !slices.Contains(d.failed, q.ID) && !v.Far(q.ID)
 		})
 	})
@@ -453,24 +453,24 @@ func isOnlyChoice(v cluster.View, peer cluster.PeerID, ds []*pendingExtent) bool
 // putDrafts sends drafts to one peer. It fails if the request stands still for the patience.
 func (p *Pool) putDrafts(
 	ctx context.Context, peer cluster.PeerID, store blockstore.Store, ds []*pendingExtent, withSync bool,
-	patience time.Duration,
+	timeout time.Duration,
 ) error {
 	if store == nil {
 		return unknownPeer(peer)
 	}
-	err := p.putExtents(ctx, peer, store, bytesOf(ds), extentsOf(ds), withSync, patience)
-	if err != nil && context.Cause(ctx) != errBypassed && !errors.Is(err, errUnchained) {
-		p.o.Log.Warn("put failed", "peer", peer.Short(), "extents", len(ds), "err", err)
+	err := p.putExtents(ctx, peer, store, bytesOf(ds), extentsOf(ds), withSync, timeout)
+	if err != nil && context.Cause(ctx) != errBypassed && !errors.Is(err, errChainFailed) {
+		p.opts.Log.Warn("put failed", "peer", peer.Short(), "extents", len(ds), "err", err)
 	}
 	return err
 }
 
 func (p *Pool) putExtents(
 	ctx context.Context, peer cluster.PeerID, store blockstore.Store, bytes int64, b []blockstore.Extent,
-	withSync bool, patience time.Duration,
+	withSync bool, timeout time.Duration,
 ) error {
 	done := p.startPut(peer, bytes)
-	putCtx, cancel := p.withIdleTimeout(ctx, peer, patience)
+	putCtx, cancel := p.withIdleTimeout(ctx, peer, timeout)
 	defer cancel()
 	var err error
 	if withSync {
@@ -490,7 +490,7 @@ func (p *Pool) putExtents(
 // the caller's context has ended, and fault.Timeout if only the pool's own time limit has passed.
 func classifyError(caller, ours context.Context, err error) error {
 	switch {
-	case err == nil, err == errUnchained:
+	case err == nil, err == errChainFailed:
 		return err
 	case caller.Err() != nil:
 		return fault.WrapKind("the caller stopped waiting", fault.Canceled, err)

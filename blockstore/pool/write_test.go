@@ -231,7 +231,7 @@ func TestStraggler(t *testing.T) {
 			slices.Contains(x[0].Location.Peers, r.ids[1]) {
 			t.Error(x, err)
 		}
-		if d := time.Since(start); d != copyPatience {
+		if d := time.Since(start); d != copyIdleTimeout {
 			t.Errorf("gave up after %v", d)
 		}
 		if r.forgetting() != 1 {
@@ -252,7 +252,7 @@ func TestStraggler(t *testing.T) {
 
 func TestForgottenExtentsAreDeleted(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(2, 1, func(o *Options) { o.Tries = 1 })
+		r := newRig(2, 1, func(opts *Options) { opts.Tries = 1 })
 		r.peers[1].State = cluster.Draining
 		n := 0
 		r.stores[0].set(func(_ context.Context, op string) error {
@@ -299,7 +299,7 @@ func TestCanceledWrite(t *testing.T) {
 // TestBytesAreBounded: writes beyond the limit wait for earlier ones.
 func TestBytesAreBounded(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(1, 1, func(o *Options) { o.Bytes = 10 * blockstore.Size })
+		r := newRig(1, 1, func(opts *Options) { opts.Bytes = 10 * blockstore.Size })
 		r.stores[0].set(takes("put", 100*time.Millisecond))
 		start := time.Now()
 		var wg sync.WaitGroup
@@ -365,7 +365,7 @@ func TestInFlightUntilReported(t *testing.T) {
 			t.Fatal(err)
 		}
 		for range 2 {
-			time.Sleep(reportMax + 1)
+			time.Sleep(reportTimeout + 1)
 			inFlight()
 		}
 		if inFlight() != 0 {
@@ -397,7 +397,7 @@ func TestWriteProperties(t *testing.T) {
 		data := blocks(1+int(seed%7), seed)
 		pieces, err := r.Write(t.Context(), data, blockstore.ExtentOwner{}, w)
 		forgetting := map[cluster.PeerID][]blockstore.ID{}
-		for _, f := range r.forget {
+		for _, f := range r.pendingDeletes {
 			forgetting[f.peer] = append(forgetting[f.peer], f.Span.Extent)
 		}
 		listed := map[cluster.PeerID][]blockstore.ID{}
@@ -436,7 +436,7 @@ func TestWriteProperties(t *testing.T) {
 
 func TestIDsSortByTimeAndDiffer(t *testing.T) {
 	now := time.UnixMilli(1_700_000_000_000)
-	r := newRig(1, 1, func(o *Options) { o.Now = func() time.Time { return now } })
+	r := newRig(1, 1, func(opts *Options) { opts.Now = func() time.Time { return now } })
 	var last blockstore.ID
 	for range 100 {
 		id, err := r.newID()

@@ -59,8 +59,8 @@ func (c *Chain) Feed(ctx context.Context, i int) error {
 }
 
 // Put is Store.Put at store i, or PutSynced if hard is set, with the bytes that Feed brings. The store itself answers.
-func (c *Chain) Put(ctx context.Context, i int, hard bool) error {
-	return c.stores[i].callAndReportStart(ctx, "remote put", &putPartsRequest{c.transferAt(i), hard})
+func (c *Chain) Put(ctx context.Context, i int, withSync bool) error {
+	return c.stores[i].callAndReportStart(ctx, "remote put", &putPartsRequest{c.transferAt(i), withSync})
 }
 
 // sendParts sends all parts of t, in the order in which next names them. It does not read data after its return.
@@ -87,12 +87,12 @@ func (s *Store) sendParts(
 
 		open++
 		parts := w.parts()
-		full := open >= w.parts()
+		windowFull := open >= w.parts()
 		began := time.Now()
 		from, to := t.bounds(i)
 		m := &partRequest{t, uint32(i), sliceRange(data, from, to)}
 		calls.Go(func() error {
-			defer func() { answers <- partRoundTrip{time.Since(began), parts, full} }()
+			defer func() { answers <- partRoundTrip{time.Since(began), parts, windowFull} }()
 			return s.call(ctx, "remote part", m, &emptyReply{})
 		})
 	}

@@ -44,8 +44,8 @@ func (t *chainTransfer) list(f *wire.FieldCodec) {
 	wire.Fixed(f, t.ticket[:])
 	wire.Uint32s(f, &t.payload, &t.fields, &t.sum)
 	wire.Byte(f, &t.further)
-	most := wire.DefaultLimits(kindPut)
-	if f.Reading() && (t.payload == 0 || t.payload > uint32(most.Payload) || t.fields > uint32(most.Fields)) {
+	limit := wire.DefaultLimits(kindPut)
+	if f.Reading() && (t.payload == 0 || t.payload > uint32(limit.Payload) || t.fields > uint32(limit.Fields)) {
 		f.Fail(fault.New("decode transfer", fault.Invalid, "%d+%d bytes", t.fields, t.payload))
 	}
 }
@@ -94,7 +94,7 @@ func (m *forwardRequest) list(f *wire.FieldCodec) {
 // putPartsRequest asks the receiver to await all parts, and then to carry out their put.
 type putPartsRequest struct {
 	chainTransfer
-	hard bool
+	withSync bool
 }
 
 var _ peer.DependentRequest = (*putPartsRequest)(nil)
@@ -108,5 +108,5 @@ func (m *putPartsRequest) AwaitedBytes() int64 { return int64(m.bytes()) }
 
 func (m *putPartsRequest) list(f *wire.FieldCodec) {
 	m.chainTransfer.list(f)
-	wire.Bools(f, &m.hard)
+	wire.Bools(f, &m.withSync)
 }

@@ -18,9 +18,9 @@ import (
 
 // Limits of the transfers in a holder's memory. Beyond them, writers send ordinary puts.
 const (
-	arrivalsMax  = 64 // two requests wait for each, and must leave some of a connection's handlers to the parts
-	arrivalBytes = 128 << 20
-	arrivalIdle  = time.Minute // a transfer without a new part for so long is dropped
+	arrivalsMax        = 64 // two requests wait for each, and must leave some of a connection's handlers to the parts
+	arrivalBytesMax    = 128 << 20
+	arrivalIdleTimeout = time.Minute // a transfer without a new part for so long is dropped
 )
 
 var errIndirect = fault.New("forward", fault.Refused, "no direct link to the next holder")
@@ -99,7 +99,7 @@ func (s *chainServer) storePart(m *partRequest) error {
 	}
 	copy(a.data[i*partBytes:], m.data[0])
 	a.order = append(a.order, i)
-	a.idle.Reset(arrivalIdle)
+	a.idle.Reset(arrivalIdleTimeout)
 	a.changed.Send()
 	return nil
 }
@@ -146,7 +146,7 @@ func (s *chainServer) put(ctx context.Context, from cluster.PeerID, m *putPartsR
 	if uint32(blockstore.SumOf(body.Fields)) != a.sum {
 		return nil, fault.New("remote serve", fault.Corrupt, "a put has changed on its way")
 	}
-	return s.store(ctx, from, (&putRequest{hard: m.hard}).Kind(), body)
+	return s.store(ctx, from, (&putRequest{withSync: m.withSync}).Kind(), body)
 }
 
 // awaitPart returns the number of the part that arrives after n others.
@@ -173,7 +173,7 @@ func (s *chainServer) findOrCreateLocked(t chainTransfer) (*incomingTransfer, er
 	if a := s.arrivals[t]; a != nil {
 		return a, nil
 	}
-	if s.count >= arrivalsMax || s.bytes+t.bytes() > arrivalBytes {
+	if s.count >= arrivalsMax || s.bytes+t.bytes() > arrivalBytesMax {
 		return nil, fault.New("remote serve", fault.Busy, "%d puts are arriving already", s.count)
 	}
 
@@ -181,7 +181,7 @@ func (s *chainServer) findOrCreateLocked(t chainTransfer) (*incomingTransfer, er
 	if t.further > 0 {
 		a.awaited = append(a.awaited, kindForward)
 	}
-	a.idle = time.AfterFunc(arrivalIdle, func() {
+	a.idle = time.AfterFunc(arrivalIdleTimeout, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.dropLocked(a)

@@ -30,7 +30,7 @@ func TestMemoryOfTransfersIsBoundedAndFreed(t *testing.T) {
 				t.Fatalf("abandoned transfer %d: %v", i, err)
 			}
 		}
-		time.Sleep(2 * arrivalIdle)
+		time.Sleep(2 * arrivalIdleTimeout)
 		for i := range arrivalsMax + 1 {
 			c := chainTo(h, 1)
 			if err := errors.Join(c.Feed(t.Context(), 0), c.Put(t.Context(), 0, false)); err != nil {

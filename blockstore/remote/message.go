@@ -14,16 +14,16 @@ type message = wire.Message
 
 // Message kinds, all within wire.KindBlock's range. The numbers are sent: append only.
 const (
-	kindPut    = wire.KindBlock + 0
-	kindGet    = wire.KindBlock + 1
-	kindDelete = wire.KindBlock + 2
-	kindSync   = wire.KindBlock + 3
-	kindList   = wire.KindBlock + 4
-	kindHard   = wire.KindBlock + 5
-	kindDone   = wire.KindBlock + 8
-	kindBlocks = wire.KindBlock + 9
-	kindPage   = wire.KindBlock + 10
-	kindStored = wire.KindBlock + 11
+	kindPut       = wire.KindBlock + 0
+	kindGet       = wire.KindBlock + 1
+	kindDelete    = wire.KindBlock + 2
+	kindSync      = wire.KindBlock + 3
+	kindList      = wire.KindBlock + 4
+	kindPutSynced = wire.KindBlock + 5
+	kindDone      = wire.KindBlock + 8
+	kindBlocks    = wire.KindBlock + 9
+	kindPage      = wire.KindBlock + 10
+	kindStored    = wire.KindBlock + 11
 
 	// Since level.Homes.
 	kindPart     = wire.KindBlock + 12
@@ -53,15 +53,15 @@ func (*emptyReply) Decode(b []byte) error  { return wire.NewReader(b).Done() }
 // putRequest carries whole extents, at most MaxBlocks blocks in all. The fields hold their sums, the payload their
 // bytes.
 type putRequest struct {
-	extents []blockstore.Extent
-	blocks  int   // number of blocks that the fields announce
-	bytes   int64 // length of these blocks
-	hard    bool  // sync after storing; sent as a kind of its own, not as a field
+	extents  []blockstore.Extent
+	blocks   int   // number of blocks that the fields announce
+	bytes    int64 // length of these blocks
+	withSync bool  // sync after storing; sent as a kind of its own, not as a field
 }
 
 func (m *putRequest) Kind() wire.Kind {
-	if m.hard {
-		return kindHard
+	if m.withSync {
+		return kindPutSynced
 	}
 	return kindPut
 }
@@ -177,10 +177,10 @@ func (m *getRequest) Decode(b []byte) error {
 
 // blocksReply answers get with the bytes and the sums they were stored with.
 type blocksReply struct {
-	sums []blockstore.Sum
-	data []byte
-	most uint32    // number of blocks requested
-	body wire.Body // has the memory of data
+	sums  []blockstore.Sum
+	data  []byte
+	limit uint32    // number of blocks requested
+	body  wire.Body // has the memory of data
 }
 
 var _ wire.PayloadCopier = (*blocksReply)(nil)
@@ -196,7 +196,7 @@ func (m *blocksReply) Append(b []byte) []byte {
 
 func (m *blocksReply) Decode(b []byte) error {
 	r := wire.NewReader(b)
-	m.sums = readSums(r, int(m.most))
+	m.sums = readSums(r, int(m.limit))
 	return r.Done()
 }
 
@@ -254,24 +254,24 @@ func (*syncRequest) Decode(b []byte) error  { return wire.NewReader(b).Done() }
 // listRequest asks for one page of the store's extents.
 type listRequest struct {
 	after blockstore.ID
-	most  uint32
+	limit uint32
 }
 
 func (*listRequest) Kind() wire.Kind { return kindList }
 
 func (m *listRequest) Append(b []byte) []byte {
-	return wire.AppendUint(append(b, m.after[:]...), uint64(m.most))
+	return wire.AppendUint(append(b, m.after[:]...), uint64(m.limit))
 }
 
 func (m *listRequest) Decode(b []byte) error {
 	r := wire.NewReader(b)
 	m.after = blockstore.ID(r.Fixed(len(m.after)))
-	m.most = r.Uint32()
+	m.limit = r.Uint32()
 	if err := r.Done(); err != nil {
 		return err
 	}
-	if m.most == 0 || m.most > pageExtents {
-		return fault.New("decode list", fault.Invalid, "page of %d", m.most)
+	if m.limit == 0 || m.limit > pageExtents {
+		return fault.New("decode list", fault.Invalid, "page of %d", m.limit)
 	}
 	return nil
 }
@@ -331,8 +331,8 @@ func appendSums(b []byte, sums []blockstore.Sum) []byte {
 	return b
 }
 
-func readSums(r *wire.Reader, most int) []blockstore.Sum {
-	n := r.Count(most)
+func readSums(r *wire.Reader, limit int) []blockstore.Sum {
+	n := r.Count(limit)
 	b := r.Fixed(4 * n)
 	if r.Err() != nil {
 		return nil

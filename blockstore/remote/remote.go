@@ -31,7 +31,7 @@ type Options struct {
 type Store struct {
 	to     cluster.PeerID
 	caller peer.Caller
-	o      Options
+	opts   Options
 	window atomic.Int64 // sendWindow.extra of the latest transfer, with which the next one begins
 }
 
@@ -44,11 +44,11 @@ var (
 )
 
 // New returns the store of peer to. It does not connect: caller does that.
-func New(caller peer.Caller, to cluster.PeerID, o Options) *Store {
-	if o.OnStart == nil {
-		o.OnStart = func(uint64) {}
+func New(caller peer.Caller, to cluster.PeerID, opts Options) *Store {
+	if opts.OnStart == nil {
+		opts.OnStart = func(uint64) {}
 	}
-	return &Store{to: to, caller: caller, o: o}
+	return &Store{to: to, caller: caller, opts: opts}
 }
 
 // Peer returns the peer that keeps the extents.
@@ -67,7 +67,7 @@ func (s *Store) callAndReportStart(ctx context.Context, op string, req message) 
 	var reply storedReply
 	err := s.call(ctx, op, req, &reply)
 	if err == nil {
-		s.o.OnStart(reply.start)
+		s.opts.OnStart(reply.start)
 	}
 	return err
 }
@@ -99,7 +99,7 @@ func countFitting(extents []blockstore.Extent) int {
 	return n
 }
 
-func (s *Store) put(ctx context.Context, hard bool, extents []blockstore.Extent) error {
+func (s *Store) put(ctx context.Context, withSync bool, extents []blockstore.Extent) error {
 	for i := range extents {
 		if err := extents[i].CheckShape(); err != nil {
 			return err
@@ -108,7 +108,7 @@ func (s *Store) put(ctx context.Context, hard bool, extents []blockstore.Extent)
 
 	for len(extents) > 0 {
 		n := countFitting(extents)
-		m := &putRequest{extents: extents[:n], hard: hard && n == len(extents)}
+		m := &putRequest{extents: extents[:n], withSync: withSync && n == len(extents)}
 		if err := s.callAndReportStart(ctx, "remote put", m); err != nil {
 			return err
 		}
@@ -146,7 +146,7 @@ func (s *Store) Lend(
 		return err
 	}
 
-	reply := &blocksReply{most: span.Count}
+	reply := &blocksReply{limit: span.Count}
 	req := &getRequest{span: span, sealed: span.IsSealed(len(p))}
 	if err := s.call(ctx, "remote get", req, reply); err != nil {
 		return err
@@ -188,7 +188,7 @@ const pageExtents = 4096
 func (s *Store) List(ctx context.Context, after blockstore.ID, fn func(id blockstore.ID, blocks uint32) bool) error {
 	for {
 		var p listReply
-		if err := s.call(ctx, "remote list", &listRequest{after: after, most: pageExtents}, &p); err != nil {
+		if err := s.call(ctx, "remote list", &listRequest{after: after, limit: pageExtents}, &p); err != nil {
 			return err
 		}
 		for _, i := range p.items {

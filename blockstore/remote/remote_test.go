@@ -222,7 +222,7 @@ func FuzzHandler(f *testing.F) {
 		&putRequest{extents: []blockstore.Extent{b, storetest.Sealed(2, 9)}},
 		&getRequest{span: blockstore.Span{Extent: b.ID, First: 1, Count: 2}},
 		&getRequest{span: blockstore.Span{Extent: b.ID, Count: 3}, sealed: true},
-		&deleteRequest{[]blockstore.Span{{Extent: b.ID, Count: 9}}}, &syncRequest{}, &listRequest{most: 5},
+		&deleteRequest{[]blockstore.Span{{Extent: b.ID, Count: 9}}}, &syncRequest{}, &listRequest{limit: 5},
 		&listReply{[]listedExtent{{b.ID, 3}}}, &blocksReply{sums: b.Sums, data: b.Data},
 	} {
 		body, err := travel(m)
@@ -244,9 +244,9 @@ func FuzzHandler(f *testing.F) {
 		body := wire.Body{Fields: fields, Payload: payload}
 		k := wire.KindBlock + wire.Kind(kind)
 		_, _ = Handler(store)(context.Background(), cluster.PeerID{}, k, body)
-		for _, m := range []wire.Message{&putRequest{}, &putRequest{hard: true}, &getRequest{}, &deleteRequest{},
+		for _, m := range []wire.Message{&putRequest{}, &putRequest{withSync: true}, &getRequest{}, &deleteRequest{},
 			&syncRequest{}, &listRequest{}, &listReply{},
-			&blocksReply{most: 100}, &emptyReply{}} {
+			&blocksReply{limit: 100}, &emptyReply{}} {
 			if m.Kind() != k || body.DecodeInto(m) != nil {
 				continue
 			}
@@ -257,10 +257,10 @@ func FuzzHandler(f *testing.F) {
 			other := reflect.New(reflect.TypeOf(m).Elem()).Interface().(wire.Message)
 			switch x := other.(type) {
 			case *blocksReply:
-				x.most = 100
+				x.limit = 100
 				m.(*blocksReply).body = again // the raw bytes may differ, because a number has several encodings
 			case *putRequest:
-				x.hard = m.(*putRequest).hard
+				x.withSync = m.(*putRequest).withSync
 			}
 			if err := again.DecodeInto(other); err != nil || !reflect.DeepEqual(m, other) {
 				t.Fatalf("%#v decodes as %#v, %v", m, other, err)

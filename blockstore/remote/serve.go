@@ -28,26 +28,26 @@ type LossCounter interface {
 // Handler answers one request from s; it checks every request before s sees it. Make a new one each time s is opened:
 // its answers carry a random number that changes with it, by which other peers notice that s was restarted.
 func Handler(s blockstore.Store) peer.Handler {
-	opening := rand.Uint64()
-	start := func() uint64 { return opening }
+	runID := rand.Uint64()
+	start := func() uint64 { return runID }
 	if l, can := s.(LossCounter); can {
-		start = func() uint64 { return opening + l.Losses() }
+		start = func() uint64 { return runID + l.Losses() }
 	}
 
 	return func(ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body) (wire.Message, error) {
 		switch kind {
-		case kindPut, kindHard:
-			m := putRequest{hard: kind == kindHard}
+		case kindPut, kindPutSynced:
+			m := putRequest{withSync: kind == kindPutSynced}
 			defer body.Reuse() // no store keeps the memory of a put
 			if err := body.DecodeInto(&m); err != nil {
 				return nil, err
 			}
 
-			before := &storedReply{start()}
-			if m.hard {
-				return before, blockstore.PutSynced(ctx, s, m.extents...)
+			reply := &storedReply{start()}
+			if m.withSync {
+				return reply, blockstore.PutSynced(ctx, s, m.extents...)
 			}
-			return before, s.Put(ctx, m.extents...)
+			return reply, s.Put(ctx, m.extents...)
 		case kindGet:
 			var m getRequest
 			if err := body.DecodeInto(&m); err != nil {
@@ -105,7 +105,7 @@ func serveList(ctx context.Context, s blockstore.Store, m listRequest) (wire.Mes
 	p := &listReply{}
 	err := l.List(ctx, m.after, func(id blockstore.ID, n uint32) bool {
 		p.items = append(p.items, listedExtent{id, n})
-		return len(p.items) < int(m.most)
+		return len(p.items) < int(m.limit)
 	})
 	return p, err
 }

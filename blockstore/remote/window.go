@@ -3,19 +3,19 @@ package remote
 import "time"
 
 const (
-	windowLeast = 128 << 10
-	windowMost  = 1 << 20
-	queueTime   = 8 * time.Millisecond // parts may wait for so long, plus half a round trip
+	windowMin = 128 << 10
+	windowMax = 1 << 20
+	queueTime = 8 * time.Millisecond // parts may wait for so long, plus half a round trip
 )
 
 // sendWindow limits the unanswered bytes of one transfer, so that they fill the link but not its queue (see DESIGN.md
 // of package pool).
 type sendWindow struct {
-	extra   int           // bytes above windowLeast
+	extra   int           // bytes above windowMin
 	fastest time.Duration // of the answers so far; it includes the queues that other traffic causes
 }
 
-func (w *sendWindow) parts() int { return (windowLeast + w.extra) / partBytes }
+func (w *sendWindow) parts() int { return (windowMin + w.extra) / partBytes }
 
 // partRoundTrip describes an answered part.
 type partRoundTrip struct {
@@ -32,9 +32,9 @@ func (w *sendWindow) adjust(t partRoundTrip) {
 	}
 	limit := w.fastest*3/2 + queueTime
 	fit := int64(t.parts) * int64(limit) / int64(took)
-	if now := int64(w.parts()); took > limit && fit < now {
+	if current := int64(w.parts()); took > limit && fit < current {
 		w.extra = max(w.extra-partBytes/2, 0)
-	} else if t.full && fit >= now && took <= limit {
-		w.extra = min(w.extra+partBytes, windowMost-windowLeast)
+	} else if t.full && fit >= current && took <= limit {
+		w.extra = min(w.extra+partBytes, windowMax-windowMin)
 	}
 }

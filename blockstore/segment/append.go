@@ -17,13 +17,13 @@ import (
 
 // pendingRecord is a record to be appended to the stream.
 type pendingRecord struct {
-	header recordHeader
-	set    blockset.Set // blocks it is about; nil: all
-	sums   []blockstore.Sum
-	data   []byte
-	next   *indexEntry // new entry of the extent; nil: none. append fills in its place
-	before *indexEntry // previous entry; nil: none
-	hard   bool        // a sync follows
+	header      recordHeader
+	set         blockset.Set // blocks it is about; nil: all
+	sums        []blockstore.Sum
+	data        []byte
+	next        *indexEntry // new entry of the extent; nil: none. append fills in its place
+	prev        *indexEntry // previous entry; nil: none
+	syncFollows bool        // a sync follows
 }
 
 func (r pendingRecord) isBulk() bool { return r.header.size() >= bulkBytes }
@@ -34,7 +34,7 @@ func (s *Store) Put(ctx context.Context, extents ...blockstore.Extent) error {
 }
 
 // checkAndPut is Put; hard means that a sync follows.
-func (s *Store) checkAndPut(ctx context.Context, extents []blockstore.Extent, hard bool) error {
+func (s *Store) checkAndPut(ctx context.Context, extents []blockstore.Extent, syncFollows bool) error {
 	if err := ctx.Err(); err != nil {
 		return fault.WrapKind("segment put", fault.Canceled, err)
 	}
@@ -43,13 +43,13 @@ func (s *Store) checkAndPut(ctx context.Context, extents []blockstore.Extent, ha
 			return err
 		}
 	}
-	if err := s.put(ctx, extents, hard); err != nil {
+	if err := s.put(ctx, extents, syncFollows); err != nil {
 		return err
 	}
 	return s.syncIfBacklog(ctx)
 }
 
-func (s *Store) put(ctx context.Context, extents []blockstore.Extent, hard bool) error {
+func (s *Store) put(ctx context.Context, extents []blockstore.Extent, syncFollows bool) error {
 	if slices.ContainsFunc(extents, func(b blockstore.Extent) bool { return len(b.Data) >= bulkBytes }) {
 		s.bulkMu.Lock()
 		defer s.bulkMu.Unlock()
@@ -63,16 +63,16 @@ func (s *Store) put(ctx context.Context, extents []blockstore.Extent, hard bool)
 
 	var records []pendingRecord
 	var need int64
-	use := borrowing
-	mine := map[blockstore.ID][]blockstore.Sum{}
+	use := useAllowance
+	seen := map[blockstore.ID][]blockstore.Sum{}
 	for _, b := range extents {
-		if sums, twice := mine[b.ID]; twice {
+		if sums, duplicate := seen[b.ID]; duplicate {
 			if !slices.Equal(sums, b.Sums) {
 				return fault.New("segment put", fault.Exist, "extent %v twice with different bytes", b.ID)
 			}
 			continue
 		}
-		mine[b.ID] = b.Sums
+		seen[b.ID] = b.Sums
 
 		known, err := s.isStored(b)
 		if err != nil {
@@ -82,22 +82,22 @@ func (s *Store) put(ctx context.Context, extents []blockstore.Extent, hard bool)
 			continue
 		}
 
-		if s.o.Lends && b.Note.Off&blockstore.Borrows != 0 {
+		if s.opts.Lends && b.Note.Off&blockstore.Borrows != 0 {
 			b.Note.Off &^= blockstore.Borrows
 		} else {
-			use = ordinary
+			use = useOrdinary
 		}
 
 		n := uint32(len(b.Sums))
-		r := pendingRecord{header: recordHeader{kind: kindPut, extent: b.ID, note: b.Note, blocks: n, held: n,
+		r := pendingRecord{header: recordHeader{kind: kindPut, extent: b.ID, owner: b.Note, blocks: n, held: n,
 			key: b.Key},
-			sums: b.Sums, data: b.Data, next: &indexEntry{blocks: n, sealed: b.Key != 0}, hard: hard}
+			sums: b.Sums, data: b.Data, next: &indexEntry{blocks: n, sealed: b.Key != 0}, syncFollows: syncFollows}
 		need += r.header.size()
 		records = append(records, r)
 	}
 
-	if len(extents) == 1 && s.o.Frees != nil && s.o.Frees(extents[0].Note) {
-		use = freeing
+	if len(extents) == 1 && s.opts.Frees != nil && s.opts.Frees(extents[0].Note) {
+		use = useCompactionRoom
 	}
 	if err := s.checkRoom(need, use); err != nil {
 		return err
@@ -112,9 +112,9 @@ func (s *Store) isStored(b blockstore.Extent) (bool, error) {
 	if err != nil || e == nil {
 		return false, err
 	}
-	other := fault.New("segment put", fault.Exist, "extent %v has other bytes", b.ID)
+	errDiffers := fault.New("segment put", fault.Exist, "extent %v has other bytes", b.ID)
 	if e.blocks != uint32(len(b.Sums)) || e.sealed != (b.Key != 0) {
-		return false, other
+		return false, errDiffers
 	}
 
 	seg := s.acquire(e.segment)
@@ -131,7 +131,7 @@ func (s *Store) isStored(b blockstore.Extent) (bool, error) {
 	for _, r := range e.heldBlocks() {
 		n := int(r.End - r.First)
 		if !slices.Equal(sums[at:at+n], b.Sums[r.First:r.End]) {
-			return false, other
+			return false, errDiffers
 		}
 		at += n
 	}
@@ -176,13 +176,13 @@ func (s *Store) delete(ctx context.Context, spans []blockstore.Span) error {
 			continue
 		}
 
-		newly := dead[id].Intersect(e.liveBlocks())
-		if len(newly) == 0 {
+		newlyDead := dead[id].Intersect(e.liveBlocks())
+		if len(newlyDead) == 0 {
 			continue
 		}
 		records = append(records, pendingRecord{header: recordHeader{kind: kindTombstone, extent: id, blocks: e.blocks,
 			from: e.segment},
-			set: newly, next: e.without(newly), before: e})
+			set: newlyDead, next: e.without(newlyDead), prev: e})
 	}
 	return s.appendRecords(ctx, "segment delete", records)
 }
@@ -219,7 +219,7 @@ func (s *Store) appendRecords(ctx context.Context, op string, records []pendingR
 func (s *Store) appendChunk(op string, records []pendingRecord) (int, error) {
 	seg := s.active
 	s.mu.Lock()
-	at := seg.size
+	offset := seg.size
 	seq := s.seq
 	s.mu.Unlock()
 
@@ -229,7 +229,7 @@ func (s *Store) appendChunk(op string, records []pendingRecord) (int, error) {
 	for ; n < len(records) && size < chunkBytes && len(parts) < chunkParts; n++ {
 		r := &records[n]
 		r.header.segment = seg.number
-		r.header.offset = at + size
+		r.header.offset = offset + size
 		r.header.cluster = s.id.Cluster
 		seq++
 		r.header.seq = seq
@@ -249,7 +249,7 @@ func (s *Store) appendChunk(op string, records []pendingRecord) (int, error) {
 		size += r.header.size()
 	}
 
-	if err := s.writeAtEnd(seg, at, size, records[:n], parts); err != nil {
+	if err := s.writeAtEnd(seg, offset, size, records[:n], parts); err != nil {
 		// The next append overwrites these bytes. If part of them remains behind it, replay ignores that part,
 		// because its sequence numbers go back.
 		s.mu.Lock()
@@ -260,7 +260,7 @@ func (s *Store) appendChunk(op string, records []pendingRecord) (int, error) {
 
 	for i := range records[:n] {
 		s.writeBehind.add(seg, records[i].header.offset, records[i].header.size())
-		seg.draft.add(&records[i].header, records[i].set, listMax(s.segmentBytes.Load()))
+		seg.list.add(&records[i].header, records[i].set, listMax(s.segmentBytes.Load()))
 	}
 
 	s.mu.Lock()
@@ -269,9 +269,9 @@ func (s *Store) appendChunk(op string, records []pendingRecord) (int, error) {
 	s.addSizeLocked(seg, size)
 	for i := range records[:n] {
 		r := &records[i]
-		s.setEntryLocked(r.header.extent, r.before, r.next)
+		s.setEntryLocked(r.header.extent, r.prev, r.next)
 		if r.isBulk() {
-			s.rhythm.bulk = time.Now()
+			s.times.lastBulk = time.Now()
 		}
 		if r.header.kind == kindTombstone {
 			seg.tombstones += r.header.size()
@@ -284,17 +284,17 @@ func (s *Store) appendChunk(op string, records []pendingRecord) (int, error) {
 
 // writeAtEnd writes size bytes at the end of seg. For a small put that is synced at once, it also writes zeros behind
 // them.
-func (s *Store) writeAtEnd(seg *segmentFile, at, size int64, records []pendingRecord, parts [][]byte) error {
+func (s *Store) writeAtEnd(seg *segmentFile, offset, size int64, records []pendingRecord, parts [][]byte) error {
 	if slices.ContainsFunc(records, pendingRecord.isBulk) {
-		return s.writeBulk(seg, at, size, parts)
+		return s.writeBulk(seg, offset, size, parts)
 	}
-	if records[0].hard && size < bulkBytes {
-		err := seg.ahead.WriteAll(seg.file, s.segmentBytes.Load(), at, parts...)
+	if records[0].syncFollows && size < bulkBytes {
+		err := seg.prealloc.WriteAll(seg.file, s.segmentBytes.Load(), offset, parts...)
 		if err == nil || fault.KindOf(disk.WrapError("", err)) != fault.NoSpace {
 			return err
 		}
 	}
-	return seg.file.WriteAll(at, parts...)
+	return seg.file.WriteAll(offset, parts...)
 }
 
 func (s *Store) addSizeLocked(seg *segmentFile, n int64) {
@@ -304,10 +304,10 @@ func (s *Store) addSizeLocked(seg *segmentFile, n int64) {
 }
 
 // setEntryLocked makes next the entry of id and updates the accounts.
-func (s *Store) setEntryLocked(id blockstore.ID, before, next *indexEntry) {
+func (s *Store) setEntryLocked(id blockstore.ID, prev, next *indexEntry) {
 	s.pending[id] = next
 	s.entries.invalidate(id)
-	s.accountLocked(before, -1)
+	s.accountLocked(prev, -1)
 	s.accountLocked(next, +1)
 }
 
@@ -318,22 +318,22 @@ func (s *Store) accountLocked(e *indexEntry, sign int64) {
 	if seg := s.segments[e.segment]; seg != nil {
 		seg.live += sign * e.neededBytes()
 		s.liveBytes += sign * e.liveBytes()
-		if sign < 0 && float64(seg.live) < mostAlive*float64(seg.size) {
+		if sign < 0 && float64(seg.live) < liveShareEager*float64(seg.size) {
 			s.wakeCompactorLocked()
 		}
 	}
 }
 
-func (s *Store) wakeCompactorLocked() { clock.Wake(s.kick) }
+func (s *Store) wakeCompactorLocked() { clock.Wake(s.wakeCompactor) }
 
-const suffix = ".seg"
+const segmentSuffix = ".seg"
 
-func segmentName(n uint64) string { return fmt.Sprintf("%016x%s", n, suffix) }
+func segmentName(n uint64) string { return fmt.Sprintf("%016x%s", n, segmentSuffix) }
 
 func parseSegmentName(name string) (uint64, bool) {
-	text, is := strings.CutSuffix(name, suffix)
+	text, ok := strings.CutSuffix(name, segmentSuffix)
 	n, err := strconv.ParseUint(text, 16, 64)
-	return n, is && err == nil && n > 0 && segmentName(n) == name
+	return n, ok && err == nil && n > 0 && segmentName(n) == name
 }
 
 // rollIfFull starts a new segment if there is none or the last one is full. It syncs the last one first, so that only
@@ -356,7 +356,7 @@ func (s *Store) nextSegmentAfter(number uint64) error {
 		s.mu.Lock()
 		end := s.active.size
 		s.mu.Unlock()
-		if err := s.active.ahead.Trim(s.active.file, end); err != nil {
+		if err := s.active.prealloc.Trim(s.active.file, end); err != nil {
 			return disk.WrapError("segment create", err)
 		}
 		if err := s.syncLast(); err != nil {

@@ -14,13 +14,13 @@ import (
 
 // A segment is compacted when a smaller share of it than this is alive.
 const (
-	fewAlive  = 0.5
-	mostAlive = 0.9 // when the store is nearly full, or at rest
+	liveShareNormal = 0.5
+	liveShareEager  = 0.9 // when the store is nearly full, or at rest
 )
 
-// lookEvery is the interval at which compaction checks without a signal, because other programs may have filled the
-// disk or freed space.
-const lookEvery = time.Minute
+// compactCheckInterval is the interval at which compaction checks without a signal, because other programs may have
+// filled the disk or freed space.
+const compactCheckInterval = time.Minute
 
 // paceBytes are copied between two waits. A wait takes at least a millisecond, so one after each record would slow
 // down small records.
@@ -31,14 +31,14 @@ func (s *Store) compactLoop(ctx context.Context) {
 	pace := s.newCompactionPacer()
 	// tidied is the newest record when tidying last ended
 	tidying := false
-	tidied := uint64(math.MaxUint64)
+	tidiedSeq := uint64(math.MaxUint64)
 	for {
 		for {
-			did, err := s.compact(ctx, pace)
+			compacted, err := s.compact(ctx, pace)
 			if err != nil && ctx.Err() == nil {
-				s.o.Log.Error("segment: compaction", "err", err)
+				s.opts.Log.Error("segment: compaction", "err", err)
 			}
-			if !did || err != nil {
+			if !compacted || err != nil {
 				break
 			}
 			s.countFreed()
@@ -48,18 +48,18 @@ func (s *Store) compactLoop(ctx context.Context) {
 		newest := s.Mark()
 		if tidying {
 			tidying = false
-			tidied = newest
+			tidiedSeq = newest
 		}
 
 		select {
 		case <-ctx.Done():
 			return
-		case <-s.kick:
-		case <-s.o.After(lookEvery):
-			if s.Mark() == newest && newest != tidied {
+		case <-s.wakeCompactor:
+		case <-s.opts.After(compactCheckInterval):
+			if s.Mark() == newest && newest != tidiedSeq {
 				tidying = true
 				if err := s.markUntidySegments(); err != nil {
-					s.o.Log.Error("segment: compaction", "err", err)
+					s.opts.Log.Error("segment: compaction", "err", err)
 				}
 			}
 		}
@@ -67,7 +67,7 @@ func (s *Store) compactLoop(ctx context.Context) {
 		select { // wait for further signals
 		case <-ctx.Done():
 			return
-		case <-s.o.After(s.o.SyncEvery):
+		case <-s.opts.After(s.opts.SyncEvery):
 		}
 	}
 }
@@ -83,7 +83,7 @@ func (s *Store) markUntidySegments() error {
 	}
 	worth := s.isWorthCompacting(needed, s.diskBytes)
 	for _, seg := range s.segments {
-		seg.untidy = worth && float64(seg.live) < mostAlive*float64(seg.size)
+		seg.untidy = worth && float64(seg.live) < liveShareEager*float64(seg.size)
 	}
 	active := s.active != nil && s.active.untidy
 	s.mu.Unlock()
@@ -104,14 +104,14 @@ func (s *Store) newCompactionPacer() func(ctx context.Context, n int64) error {
 			owed %= paceBytes
 			return fault.WrapKind("segment compact", fault.Canceled, ctx.Err())
 		}
-		wait := time.Duration(float64(owed) / float64(s.o.CompactBytes) * float64(time.Second))
+		wait := time.Duration(float64(owed) / float64(s.opts.CompactBytes) * float64(time.Second))
 		wait = max(0, wait-time.Since(began))
 		owed = 0
 		began = time.Now().Add(wait)
 		select {
 		case <-ctx.Done():
 			return fault.WrapKind("segment compact", fault.Canceled, ctx.Err())
-		case <-s.o.After(wait):
+		case <-s.opts.After(wait):
 			return nil
 		}
 	}
@@ -137,7 +137,7 @@ func (s *Store) compact(ctx context.Context, pace func(context.Context, int64) e
 		return false, nil
 	}
 
-	_, _, err := s.scan(victim, 0, scanOptions{past: true}, func(r *scannedRecord) error {
+	_, _, err := s.scan(victim, 0, scanOptions{skipUnreadable: true}, func(r *scannedRecord) error {
 		n, err := s.copyNeeded(ctx, victim, r)
 		if err != nil || n == 0 {
 			return err
@@ -180,18 +180,18 @@ func (s *Store) reportUnread(victim *segmentFile) {
 	}
 	err := s.forEachEntry(blockstore.ID{}, func(id blockstore.ID, e *indexEntry) bool {
 		if e.segment == victim.number {
-			s.o.OnBad(id)
+			s.opts.OnBad(id)
 		}
 		return true
 	})
 	if err != nil {
-		s.o.Log.Warn("segment: compaction", "err", err)
+		s.opts.Log.Warn("segment: compaction", "err", err)
 	}
 }
 
 // retireActive starts a new segment when the last one is mostly dead or withholds room, so that it can be compacted.
 func (s *Store) retireActive() error {
-	most := s.compactableBytes()
+	liveMax := s.compactableBytes()
 	left, _ := s.DiskLeft() // after an error, nothing is compactable
 	s.appendMu.Lock()
 	defer s.appendMu.Unlock()
@@ -201,7 +201,7 @@ func (s *Store) retireActive() error {
 
 	s.mu.Lock()
 	dead := s.active != nil && s.active.size >= s.segmentBytes.Load()/4 && s.active.live*2 < s.active.size
-	needed := s.active != nil && s.active.live < most && s.withholdsRoomLocked(left)
+	needed := s.active != nil && s.active.live < liveMax && s.withholdsRoomLocked(left)
 	s.mu.Unlock()
 	if !dead && !needed {
 		return nil
@@ -221,37 +221,37 @@ func (s *Store) withholdsRoomLocked(left int64) bool {
 
 // isWorthCompacting reports whether over a tenth of size bytes is not needed, and that is more than a trifle.
 func (s *Store) isWorthCompacting(needed, size int64) bool {
-	return float64(needed) < mostAlive*float64(size) && size-needed >= s.segmentBytes.Load()/256
+	return float64(needed) < liveShareEager*float64(size) && size-needed >= s.segmentBytes.Load()/256
 }
 
 // chooseVictim returns the segment to compact next, with a reference, or nil. It prefers one whose compaction was
 // interrupted.
 func (s *Store) chooseVictim() *segmentFile {
-	most := s.compactableBytes()
+	liveMax := s.compactableBytes()
 	left, err := s.DiskLeft()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if c := s.o.Capacity; c > 0 {
+	if c := s.opts.Capacity; c > 0 {
 		left = min(left, c-s.diskBytes)
 	}
 
-	share := fewAlive
+	share := liveShareNormal
 	if (err == nil && s.diskBytes/3 > left) || s.starved.Load() {
-		share = mostAlive
+		share = liveShareEager
 	}
 
-	first := s.segments[s.victim]
-	best := first
-	if first == nil {
-		best = s.emptiestLocked(share, most)
-	} else if first == s.active || first.live > most {
+	interrupted := s.segments[s.victim]
+	best := interrupted
+	if interrupted == nil {
+		best = s.emptiestLocked(share, liveMax)
+	} else if interrupted == s.active || interrupted.live > liveMax {
 		best = s.emptiestLocked(share, 0) // nothing is moved out of such a segment: only one segment at a time is moved
 	}
 
 	if best == nil {
 		return nil
 	}
-	if first == nil {
+	if interrupted == nil {
 		s.victim = best.number
 	}
 	best.refs++
@@ -260,20 +260,20 @@ func (s *Store) chooseVictim() *segmentFile {
 
 // emptiestLocked returns the segment with the smallest live share, or nil. The share must be below the given one,
 // unless the segment is untidy or must be purged, and the live bytes at most most.
-func (s *Store) emptiestLocked(share float64, most int64) (best *segmentFile) {
-	var least float64
+func (s *Store) emptiestLocked(share float64, liveMax int64) (best *segmentFile) {
+	var lowestShare float64
 	for _, seg := range s.segments {
-		if seg == s.active || (seg.stuck && (seg.live > 0 || seg.spent)) || seg.live > most ||
+		if seg == s.active || (seg.stuck && (seg.live > 0 || seg.spent)) || seg.live > liveMax ||
 			(seg.hidden > 0 && !seg.purge) {
 			continue
 		}
-		mine := float64(seg.live) / float64(max(seg.size, 1))
+		liveShare := float64(seg.live) / float64(max(seg.size, 1))
 		if seg.purge {
-			mine -= 2 // before all others
+			liveShare -= 2 // before all others
 		}
-		if (mine < share || seg.untidy) && (best == nil || mine < least) {
+		if (liveShare < share || seg.untidy) && (best == nil || liveShare < lowestShare) {
 			best = seg
-			least = mine
+			lowestShare = liveShare
 		}
 	}
 	return best
@@ -289,14 +289,14 @@ func (s *Store) clearVictimLocked(seg *segmentFile) {
 // compactableBytes returns how many live bytes a segment may have to be compacted now. They are copied before the old
 // ones are removed, and the log must keep enough room meanwhile.
 func (s *Store) compactableBytes() int64 {
-	if s.o.Free == nil {
+	if s.opts.Free == nil {
 		return math.MaxInt64
 	}
-	free, err := s.o.Free()
+	free, err := s.opts.Free()
 	if err != nil {
 		return 0
 	}
-	return max(0, free-s.o.Reserve/2)
+	return max(0, free-s.opts.Reserve/2)
 }
 
 // copyNeeded appends the part of r that is still needed, and returns the number of bytes appended.
@@ -311,7 +311,7 @@ func (s *Store) copyNeeded(ctx context.Context, victim *segmentFile, r *scannedR
 		}
 		rec, err := s.newMoveRecord(victim, r, e)
 		if errors.Is(err, fault.Corrupt) { // it stays where it is, and so does the segment
-			s.o.OnBad(r.extent)
+			s.opts.OnBad(r.extent)
 			return 0, nil
 		}
 		if err != nil {
@@ -333,13 +333,13 @@ func (s *Store) newMoveRecord(victim *segmentFile, r *scannedRecord, e *indexEnt
 
 	held := e.heldBlocks()
 	alive := e.liveBlocks()
-	left := e.readableBlocks()
+	readable := e.readableBlocks()
 	_, sums, err := r.decodeMeta(r.meta)
 	if err != nil {
 		return nil, err
 	}
 
-	rec := &pendingRecord{header: r.recordHeader, before: e, next: &indexEntry{blocks: e.blocks, sealed: e.sealed}}
+	rec := &pendingRecord{header: r.recordHeader, prev: e, next: &indexEntry{blocks: e.blocks, sealed: e.sealed}}
 	rec.header.kind = kindMove
 	rec.header.from = victim.number
 	if alive.Len() < e.blocks {
@@ -347,16 +347,16 @@ func (s *Store) newMoveRecord(victim *segmentFile, r *scannedRecord, e *indexEnt
 		rec.next.kept = alive
 	}
 
-	rec.data = make([]byte, r.lenOf(left.Len()))
+	rec.data = make([]byte, r.lenOf(readable.Len()))
 	at := 0
 	rotten := false
-	for _, run := range left {
+	for _, run := range readable {
 		first := held.Rank(run.First)
 		n := run.End - run.First
-		own := sums[first : first+n]
-		rec.sums = append(rec.sums, own...)
+		runSums := sums[first : first+n]
+		rec.sums = append(rec.sums, runSums...)
 		part := rec.data[at : at+int(r.lenOf(n))]
-		sound, err := s.readVerified(victim, part, r.offset+r.dataOffset()+r.lenOf(first), own)
+		sound, err := s.readVerified(victim, part, r.offset+r.dataOffset()+r.lenOf(first), runSums)
 		if err != nil {
 			return nil, err
 		}
@@ -365,7 +365,7 @@ func (s *Store) newMoveRecord(victim *segmentFile, r *scannedRecord, e *indexEnt
 	}
 
 	if rotten {
-		s.o.OnBad(r.extent)
+		s.opts.OnBad(r.extent)
 	}
 	rec.header.held = uint32(len(rec.sums))
 	rec.header.runs = uint32(len(rec.set))
@@ -374,7 +374,7 @@ func (s *Store) newMoveRecord(victim *segmentFile, r *scannedRecord, e *indexEnt
 
 // readVerified fills b and reports whether it matches its sums. If it does not, it reads b again from the disk: the old
 // record is about to be removed, so a single misread would become permanent rot.
-func (s *Store) readVerified(seg *segmentFile, b []byte, off int64, sums []blockstore.Sum) (sound bool, err error) {
+func (s *Store) readVerified(seg *segmentFile, b []byte, off int64, sums []blockstore.Sum) (intact bool, err error) {
 	if err := readAt(seg, b, off); err != nil || blockstore.Verify(b, sums) == nil {
 		return err == nil, err
 	}
@@ -391,7 +391,7 @@ func (s *Store) appendMove(ctx context.Context, rec *pendingRecord) (bool, error
 		return false, err
 	}
 	e, err := s.lookup(rec.header.extent)
-	if err != nil || !sameEntry(e, rec.before) {
+	if err != nil || !sameEntry(e, rec.prev) {
 		return false, err
 	}
 	return true, s.appendRecords(ctx, "segment compact", []pendingRecord{*rec})
@@ -419,8 +419,8 @@ func (s *Store) copyTombstone(ctx context.Context, victim *segmentFile, r *scann
 	if err != nil {
 		return 0, err
 	}
-	rec := pendingRecord{header: r.recordHeader, set: r.set, before: e, next: e}
-	rec.header.note = r.writtenAt().asOwner() // the extent may have been put again since
+	rec := pendingRecord{header: r.recordHeader, set: r.set, prev: e, next: e}
+	rec.header.owner = r.writtenAt().asOwner() // the extent may have been put again since
 	if err := s.appendRecords(ctx, "segment compact", []pendingRecord{rec}); err != nil {
 		return 0, err
 	}

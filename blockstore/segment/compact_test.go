@@ -111,7 +111,7 @@ func TestCompactionFreesSpace(t *testing.T) {
 	}
 	u := s.Usage()
 	var files int64
-	names, _ := filepath.Glob(filepath.Join(dir, "*"+suffix))
+	names, _ := filepath.Glob(filepath.Join(dir, "*"+segmentSuffix))
 	for _, n := range names {
 		i, err := os.Stat(n)
 		ok(t, err)
@@ -279,8 +279,8 @@ func TestCompactionSkipsUnreadablePage(t *testing.T) {
 	}
 	e, err := s.lookup(files[1].ID)
 	ok(t, err)
-	d.from = e.offset &^ (page - 1)
-	d.to = d.from + page
+	d.from = e.offset &^ (pageSize - 1)
+	d.to = d.from + pageSize
 	if e.offset+headerSize > d.to || e.segment != 1 {
 		t.Fatalf("the header at %d lies elsewhere", e.offset)
 	}
@@ -354,12 +354,12 @@ func TestStoreAtRestIsCompacted(t *testing.T) {
 			if i%4 == 0 {
 				ok(t, s.Delete(ctx, blockstore.Span{Extent: b.ID, Count: 64}))
 			}
-			time.Sleep(lookEvery / 2)
+			time.Sleep(compactCheckInterval / 2)
 		}
 		if u := s.Usage(); u.Disk < u.Live*13/10 {
 			t.Errorf("a busy store was compacted: %+v", u)
 		}
-		time.Sleep(3 * lookEvery)
+		time.Sleep(3 * compactCheckInterval)
 		if u := s.Usage(); u.Live != 75*64*blockstore.Size || u.Disk > u.Live*113/100 {
 			t.Errorf("at rest: %+v", u)
 		}
@@ -367,7 +367,7 @@ func TestStoreAtRestIsCompacted(t *testing.T) {
 			ok(t, s.Put(ctx, storetest.Extent(1000+i, 64)))
 			ok(t, s.Delete(ctx, blockstore.Span{Extent: storetest.Extent(i+1, 64).ID, Count: 64}))
 		}
-		time.Sleep(3 * lookEvery)
+		time.Sleep(3 * compactCheckInterval)
 		if u := s.Usage(); u.Live != 75*64*blockstore.Size || u.Disk > u.Live*113/100 {
 			t.Errorf("at rest after an overwrite: %+v", u)
 		}

@@ -53,15 +53,15 @@ func (s *Store) examine(
 	read := func(b []byte, off int64) bool { return direct(b, off) || readAt(seg, b, off) == nil }
 	b := make([]byte, h.dataOffset()+h.lenOf(readable.Len()))
 	head := b[:headerSize+h.metaLen()]
-	atOnce := readable.Len() == h.held && direct(b, e.offset)
-	if !atOnce && !read(head, e.offset) {
+	readWhole := readable.Len() == h.held && direct(b, e.offset)
+	if !readWhole && !read(head, e.offset) {
 		c.Bad = readable
 		return c, f
 	}
 
-	got, all, err := s.decodeHead(head, id, e)
+	got, allSums, err := s.decodeHead(head, id, e)
 	if got.extent == id {
-		c.Note = got.note
+		c.Note = got.owner
 		c.Noted = true
 		c.Key = got.key
 	}
@@ -78,11 +78,11 @@ func (s *Store) examine(
 		n := run.End - run.First
 		part := f.data[at : at+int(h.lenOf(n))]
 		from := e.offset + h.dataOffset() + h.lenOf(first)
-		whole := atOnce || read(part, from)
+		whole := readWhole || read(part, from)
 
 		for i := range int(n) {
 			block := blockstore.BlockOf(part, i, e.sealed)
-			sum := all[int(first)+i]
+			sum := allSums[int(first)+i]
 			// If the disk cannot read the whole run, it may still read most of its blocks.
 			unread := !whole && readAt(seg, block, from) != nil
 			from += int64(len(block))

@@ -110,10 +110,10 @@ func TestDeletesMakeRoomOnFullDisk(t *testing.T) {
 func TestNoRoomForInterruptedCompaction(t *testing.T) {
 	free := int64(1 << 30)
 	d := disktest.NewMemory()
-	o := gauged(&free)
-	o.Disk = d
-	o.KV = mem.New()
-	s := open(t, "", o)
+	opts := gauged(&free)
+	opts.Disk = d
+	opts.KV = mem.New()
+	s := open(t, "", opts)
 	moved, left, filler, more := storetest.Extent(1, 400), storetest.Extent(2, 400), storetest.Extent(3, 1400),
 		storetest.Extent(4, 1000)
 	remove := func(b blockstore.Extent) { ok(t, s.Delete(ctx, all(b))) }
@@ -136,8 +136,8 @@ func TestNoRoomForInterruptedCompaction(t *testing.T) {
 	}
 	ok(t, s.Close())
 	free = 1 << 30
-	o.KV = mem.New()
-	s = open(t, "", o)
+	opts.KV = mem.New()
+	s = open(t, "", opts)
 	if err := get(s, moved); fault.KindOf(err) != fault.NotExist {
 		t.Errorf("what was deleted: %v", err)
 	}

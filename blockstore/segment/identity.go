@@ -63,7 +63,7 @@ func HasSegments(dir string) (bool, error) {
 	if errors.Is(err, os.ErrNotExist) {
 		return false, nil
 	}
-	return slices.ContainsFunc(names, func(n string) bool { return strings.HasSuffix(n, suffix) }),
+	return slices.ContainsFunc(names, func(n string) bool { return strings.HasSuffix(n, segmentSuffix) }),
 		disk.WrapError("segment", err)
 }
 
@@ -83,15 +83,15 @@ func readIdentity(d disk.Disk) (id Identity, lost []string, err error) {
 			return id, nil, disk.WrapError("segment open", err)
 		}
 
-		one, err := parseIdentity(text)
+		parsed, err := parseIdentity(text)
 		switch {
 		case err != nil:
 			lost = append(lost, name)
-		case known && one != id:
+		case known && parsed != id:
 			return id, nil, fault.New("segment open", fault.Conflict, "two identities: store %x and store %x",
-				id.Store, one.Store)
+				id.Store, parsed.Store)
 		default:
-			id = one
+			id = parsed
 			known = true
 		}
 	}
@@ -123,28 +123,28 @@ func readSmall(d disk.Disk, name string) (string, error) {
 }
 
 // loadOrCreateIdentity returns the directory's identity, and gives an empty directory a new one.
-func loadOrCreateIdentity(d disk.Disk, o Options) (Identity, error) {
+func loadOrCreateIdentity(d disk.Disk, opts Options) (Identity, error) {
 	id, lost, err := readIdentity(d)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		return newIdentity(d, o)
+		return newIdentity(d, opts)
 	// the machine stopped while the store was being made, or the files are damaged
 	case errors.Is(err, fault.Conflict) && id == Identity{}:
-		return newIdentity(d, o)
+		return newIdentity(d, opts)
 	case err != nil:
 		return Identity{}, err
-	case o.Owner != "" && id.Owner != "" && o.Owner != id.Owner:
-		return Identity{}, fault.New("segment open", fault.Conflict, "the store of %s, not of %s", id.Owner, o.Owner)
-	case o.Store != [16]byte{} && o.Store != id.Store:
+	case opts.Owner != "" && id.Owner != "" && opts.Owner != id.Owner:
+		return Identity{}, fault.New("segment open", fault.Conflict, "the store of %s, not of %s", id.Owner, opts.Owner)
+	case opts.Store != [16]byte{} && opts.Store != id.Store:
 		return Identity{}, fault.New("segment open", fault.Conflict, "store %x here, %x was expected", id.Store,
-			o.Store)
-	case o.Cluster != [16]byte{} && o.Cluster != id.Cluster:
+			opts.Store)
+	case opts.Cluster != [16]byte{} && opts.Cluster != id.Cluster:
 		return Identity{}, fault.New("segment open", fault.Conflict, "cluster %x here, %x was expected", id.Cluster,
-			o.Cluster)
+			opts.Cluster)
 	}
 
 	if len(lost) > 0 {
-		o.Log.Warn("segment: rewriting damaged identity files from the intact copy", "files", lost)
+		opts.Log.Warn("segment: rewriting damaged identity files from the intact copy", "files", lost)
 		err = id.write(d, lost...)
 	}
 	return id, err
@@ -174,22 +174,22 @@ func (id Identity) write(d disk.Disk, names ...string) error {
 	return nil
 }
 
-func newIdentity(d disk.Disk, o Options) (Identity, error) {
-	if o.Store != [16]byte{} {
-		return Identity{}, fault.New("segment open", fault.Conflict, "store %x is not here", o.Store)
+func newIdentity(d disk.Disk, opts Options) (Identity, error) {
+	if opts.Store != [16]byte{} {
+		return Identity{}, fault.New("segment open", fault.Conflict, "store %x is not here", opts.Store)
 	}
 
 	names, err := d.Names()
 	if err != nil {
 		return Identity{}, disk.WrapError("segment open", err)
 	}
-	if slices.ContainsFunc(names, func(n string) bool { return strings.HasSuffix(n, suffix) }) {
+	if slices.ContainsFunc(names, func(n string) bool { return strings.HasSuffix(n, segmentSuffix) }) {
 		return Identity{}, fault.New("segment open", fault.Conflict,
 			"segments are here, but no file %s that can be read", idName)
 	}
 
-	id := Identity{Cluster: o.Cluster, Owner: o.Owner}
-	if _, err := io.ReadFull(o.Rand, id.Store[:]); err != nil {
+	id := Identity{Cluster: opts.Cluster, Owner: opts.Owner}
+	if _, err := io.ReadFull(opts.Rand, id.Store[:]); err != nil {
 		return Identity{}, fault.Wrap("segment open", err)
 	}
 	return id, id.write(d, idNames...)

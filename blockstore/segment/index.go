@@ -109,8 +109,8 @@ func decodeEntry(b []byte) (*indexEntry, error) {
 		return nil, fault.WrapKind("segment index", fault.Corrupt, err)
 	}
 
-	sound := e.blocks > 0 && e.blocks <= blockstore.MaxBlocks && e.offset >= 0 && e.offset%alignment == 0
-	if !sound || len(e.coveredBlocks().Minus(blockset.Of(0, e.blocks))) > 0 ||
+	valid := e.blocks > 0 && e.blocks <= blockstore.MaxBlocks && e.offset >= 0 && e.offset%alignment == 0
+	if !valid || len(e.coveredBlocks().Minus(blockset.Of(0, e.blocks))) > 0 ||
 		len(e.dead.Minus(e.coveredBlocks())) > 0 {
 		return nil, fault.New("segment index", fault.Corrupt, "entry of %d blocks in segment %d at %d", e.blocks,
 			e.segment, e.offset)
@@ -128,9 +128,9 @@ var (
 	entryPrefix = []byte("e")
 )
 
-// newest reads the newest version in one step. A caller that first asked for its number might find that version
+// newestVersion reads the newest version in one step. A caller that first asked for its number might find that version
 // dropped already.
-const newest = math.MaxUint64
+const newestVersion = math.MaxUint64
 
 func entryKey(id blockstore.ID) []byte { return append(append([]byte{}, entryPrefix...), id[:]...) }
 
@@ -150,7 +150,7 @@ func (s *Store) lookup(id blockstore.ID) (*indexEntry, error) {
 	if !known {
 		e, known = s.entries.known[id]
 	}
-	moves := s.entries.moves
+	generation := s.entries.generation
 	s.mu.Unlock()
 	if known {
 		return e, nil
@@ -159,7 +159,7 @@ func (s *Store) lookup(id blockstore.ID) (*indexEntry, error) {
 	e, err := s.readIndexEntry(id)
 	if err == nil && e != nil {
 		s.mu.Lock()
-		s.entries.add(id, e, moves)
+		s.entries.add(id, e, generation)
 		s.mu.Unlock()
 	}
 	return e, err
@@ -167,7 +167,7 @@ func (s *Store) lookup(id blockstore.ID) (*indexEntry, error) {
 
 // readIndexEntry returns the entry of id in the index, or nil.
 func (s *Store) readIndexEntry(id blockstore.ID) (*indexEntry, error) {
-	r := s.index.At(newest)
+	r := s.index.At(newestVersion)
 	defer r.Close()
 	b, found, err := r.Get(entryKey(id))
 	if err != nil || !found {
@@ -230,7 +230,7 @@ func (s *Store) flushIndex(c entryChanges, to streamPosition, victim uint64) err
 
 // readPosition returns the position and the victim stored in the index, or zeros if it is empty.
 func (s *Store) readPosition() (p streamPosition, victim uint64, err error) {
-	r := s.index.At(newest)
+	r := s.index.At(newestVersion)
 	defer r.Close()
 	b, found, err := r.Get(positionKey)
 	if err != nil || !found {
@@ -254,44 +254,44 @@ func (s *Store) readPosition() (p streamPosition, victim uint64, err error) {
 // forEachEntry calls fn for every entry after the given id, in order. Entries in memory replace those in the index.
 func (s *Store) forEachEntry(after blockstore.ID, fn func(id blockstore.ID, e *indexEntry) bool) error {
 	s.mu.Lock()
-	over := maps.Clone(s.flushing)
-	maps.Copy(over, s.pending)
-	r := s.index.At(newest)
+	inMemory := maps.Clone(s.flushing)
+	maps.Copy(inMemory, s.pending)
+	r := s.index.At(newestVersion)
 	s.mu.Unlock()
 	defer r.Close()
-	less := func(a, b blockstore.ID) int { return bytes.Compare(a[:], b[:]) }
-	ids := slices.SortedFunc(maps.Keys(over), less)
+	compare := func(a, b blockstore.ID) int { return bytes.Compare(a[:], b[:]) }
+	ids := slices.SortedFunc(maps.Keys(inMemory), compare)
 	next := 0
-	for next < len(ids) && less(ids[next], after) <= 0 {
+	for next < len(ids) && compare(ids[next], after) <= 0 {
 		next++
 	}
 
 	stopped := false
-	overBefore := func(id *blockstore.ID) {
-		for ; !stopped && next < len(ids) && (id == nil || less(ids[next], *id) < 0); next++ {
-			if e := over[ids[next]]; e != nil {
+	emitBefore := func(id *blockstore.ID) {
+		for ; !stopped && next < len(ids) && (id == nil || compare(ids[next], *id) < 0); next++ {
+			if e := inMemory[ids[next]]; e != nil {
 				stopped = !fn(ids[next], e)
 			}
 		}
 	}
 
-	var bad error
+	var decodeErr error
 	from := append(entryKey(after), 0)
 	err := r.Scan(entryPrefix, from, func(k, v []byte) bool {
 		if len(k) != 1+len(after) {
-			bad = fault.New("segment index", fault.Corrupt, "key of %d bytes", len(k))
+			decodeErr = fault.New("segment index", fault.Corrupt, "key of %d bytes", len(k))
 			return false
 		}
 		id := blockstore.ID(k[1:])
-		overBefore(&id)
+		emitBefore(&id)
 		if stopped {
 			return false
 		}
-		if _, shadowed := over[id]; shadowed {
+		if _, shadowed := inMemory[id]; shadowed {
 			return true
 		}
 		var e *indexEntry
-		if e, bad = decodeEntry(v); bad != nil {
+		if e, decodeErr = decodeEntry(v); decodeErr != nil {
 			return false
 		}
 		stopped = !fn(id, e)
@@ -299,10 +299,10 @@ func (s *Store) forEachEntry(after blockstore.ID, fn func(id blockstore.ID, e *i
 	})
 
 	if err == nil {
-		err = bad
+		err = decodeErr
 	}
 	if err == nil {
-		overBefore(nil)
+		emitBefore(nil)
 	}
 	return s.reportBadIndex(fault.Wrap("segment index", err))
 }

@@ -19,25 +19,25 @@ import (
 // segmentInventory maps the numbers of segments to their sizes.
 type segmentInventory map[uint64]int64
 
-// absent is the size of a segment that leaves the inventory.
-const absent = -1
+// sizeAbsent is the size of a segment that leaves the inventory.
+const sizeAbsent = -1
 
 var inventoryPrefix = []byte("s")
 
 func (s *Store) readInventory() (segmentInventory, error) {
-	r := s.index.At(newest)
+	r := s.index.At(newestVersion)
 	defer r.Close()
 	known := segmentInventory{}
-	sound := true
+	valid := true
 	err := r.Scan(inventoryPrefix, nil, func(k, v []byte) bool {
 		d := wire.NewReader(v)
 		size := d.Int()
-		if sound = len(k) == len(inventoryPrefix)+8 && d.Done() == nil; sound {
+		if valid = len(k) == len(inventoryPrefix)+8 && d.Done() == nil; valid {
 			known[binary.BigEndian.Uint64(k[len(inventoryPrefix):])] = size
 		}
-		return sound
+		return valid
 	})
-	if err == nil && !sound {
+	if err == nil && !valid {
 		err = fault.New("segment index", fault.Corrupt, "its inventory cannot be decoded")
 	}
 	return known, err
@@ -86,7 +86,7 @@ func (s *Store) takeInventory() error {
 	}
 	s.unlisted = segmentInventory{}
 	for n := range known {
-		s.unlisted[n] = absent
+		s.unlisted[n] = sizeAbsent
 	}
 	for n, seg := range s.segments {
 		size := seg.size - seg.hidden
@@ -114,7 +114,7 @@ func (s *Store) writeInventory(numbers []uint64) (err error) {
 	defer x.Close()
 	for _, n := range numbers {
 		key := binary.BigEndian.AppendUint64(slices.Clone(inventoryPrefix), n)
-		if size := s.unlisted[n]; size == absent {
+		if size := s.unlisted[n]; size == sizeAbsent {
 			err = x.Delete(key)
 		} else {
 			err = x.Set(key, wire.AppendInt(nil, size))
@@ -126,8 +126,8 @@ func (s *Store) writeInventory(numbers []uint64) (err error) {
 	return x.Commit()
 }
 
-// lostRecords is more than the number of records that the index can lag behind the stream.
-const lostRecords = 1 << 32
+// lostRecordsMax is more than the number of records that the index can lag behind the stream.
+const lostRecordsMax = 1 << 32
 
 // skipLostRecords makes sure that a lost end of the stream can be put back. The stream had reached the given position.
 // It continues in a later segment, with higher sequence numbers.
@@ -136,12 +136,12 @@ func (s *Store) skipLostRecords(reached streamPosition) error {
 	if s.streamReaches(reached) {
 		return nil
 	}
-	s.seq += lostRecords
+	s.seq += lostRecordsMax
 	return s.nextSegmentAfter(reached.segment)
 }
 
-// listEvery is the number of syncs between two calls of failIfRemoved.
-const listEvery = 5
+// syncsPerRemovalCheck is the number of syncs between two calls of failIfRemoved.
+const syncsPerRemovalCheck = 5
 
 // failIfRemoved stops the store if another program has removed a segment. Its bytes can be read until this process
 // ends, so no read would notice, and a person who is told in time can still drain the peer.
@@ -155,7 +155,7 @@ func (s *Store) failIfRemoved() {
 		return // that proves nothing
 	}
 	for _, name := range names {
-		if n, is := parseSegmentName(name); is {
+		if n, ok := parseSegmentName(name); ok {
 			delete(unseen, n)
 		}
 	}

@@ -34,9 +34,9 @@ func TestSegmentsThatComeBack(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			o := Options{SegmentBytes: 1 << 16}
+			opts := Options{SegmentBytes: 1 << 16}
 			var all []blockstore.Extent
-			s := open(t, dir, o)
+			s := open(t, dir, opts)
 			put := func() {
 				all = append(all, storetest.Extent(uint64(len(all)+1), 50))
 				ok(t, s.Put(ctx, all[len(all)-1]))
@@ -60,15 +60,15 @@ func TestSegmentsThatComeBack(t *testing.T) {
 			if c.noIndex {
 				ok(t, os.RemoveAll(filepath.Join(dir, "index")))
 			}
-			ok(t, open(t, dir, o).Close())
-			s = open(t, dir, o)
+			ok(t, open(t, dir, opts).Close())
+			s = open(t, dir, opts)
 			put()
 			ok(t, s.Close())
 
 			for file, b := range saved {
 				ok(t, os.WriteFile(file, b, 0o600))
 			}
-			s = open(t, dir, o)
+			s = open(t, dir, opts)
 			for more := true; more; {
 				var err error
 				more, err = s.Compact(ctx)

@@ -12,14 +12,14 @@ import (
 func TestKill(t *testing.T) {
 	rng := storetest.Rand(t)
 	dir, left := t.TempDir(), t.TempDir()
-	o := Options{SegmentBytes: 1 << 17}
-	s := open(t, dir, o)
+	opts := Options{SegmentBytes: 1 << 17}
+	s := open(t, dir, opts)
 	m := storetest.NewModel()
 	for range 200 {
 		m.Step(t, rng, s, 20)
 	}
 	ok(t, os.CopyFS(left, os.DirFS(dir)))
-	found := open(t, left, o)
+	found := open(t, left, opts)
 	m.Check(t, found)
 	if found.Usage().Live != s.Usage().Live {
 		t.Fatalf("usage %+v, was %+v", found.Usage(), s.Usage())

@@ -27,10 +27,10 @@ const (
 	listSuffix = ".list"
 )
 
-func listName(n uint64) string { return strings.TrimSuffix(segmentName(n), suffix) + listSuffix }
+func listName(n uint64) string { return strings.TrimSuffix(segmentName(n), segmentSuffix) + listSuffix }
 
 // listMax bounds the list of a segment with so many bytes. Records that need more lie too close to cost seeks.
-func listMax(bytes int64) int64 { return max(bytes/64, page) }
+func listMax(bytes int64) int64 { return max(bytes/64, pageSize) }
 
 // recordListBuilder is the list of the records between two offsets of a segment.
 type recordListBuilder struct {
@@ -39,15 +39,15 @@ type recordListBuilder struct {
 }
 
 // add appends a record, unless it leaves a gap or the list is full. The draft then never reaches the segment's end.
-func (r *recordListBuilder) add(h *recordHeader, set blockset.Set, most int64) {
-	if h.offset != r.to || int64(len(r.records)) > most {
+func (r *recordListBuilder) add(h *recordHeader, set blockset.Set, limit int64) {
+	if h.offset != r.to || int64(len(r.records)) > limit {
 		r.to = -1
 		r.records = nil
 		return
 	}
 	b := append(r.records, h.extent[:]...)
-	for _, n := range [...]uint64{uint64(h.kind), h.seq, h.note.Ino, uint64(h.note.Off), h.note.Session,
-		uint64(h.note.Time), uint64(h.blocks), uint64(h.held), uint64(h.key), h.from, uint64(h.metaSum)} {
+	for _, n := range [...]uint64{uint64(h.kind), h.seq, h.owner.Ino, uint64(h.owner.Off), h.owner.Session,
+		uint64(h.owner.Time), uint64(h.blocks), uint64(h.held), uint64(h.key), h.from, uint64(h.metaSum)} {
 		b = wire.AppendUint(b, n)
 	}
 	r.records = set.Append(b)
@@ -63,14 +63,14 @@ func encodeList(store [16]byte, records []byte) []byte {
 	return binary.LittleEndian.AppendUint32(b, listSum(store, b))
 }
 
-var errList = errors.New("not a list of records")
+var errBadList = errors.New("not a list of records")
 
 // decodeList calls fn for the records in the list of a segment. They have no meta, and are valid only during the call.
 func decodeList(id Identity, number uint64, b []byte, fn func(*scannedRecord) error) error {
 	end := len(b) - 4
 	if end < len(listMagic) || string(b[:len(listMagic)]) != listMagic ||
 		binary.LittleEndian.Uint32(b[end:]) != listSum(id.Store, b[:end]) {
-		return errList
+		return errBadList
 	}
 
 	d := wire.NewReader(b[len(listMagic):end])
@@ -79,7 +79,7 @@ func decodeList(id Identity, number uint64, b []byte, fn func(*scannedRecord) er
 		copy(r.extent[:], d.Fixed(len(r.extent)))
 		r.kind = recordKind(min(d.Uint(), 255))
 		r.seq = d.Uint()
-		r.note = blockstore.ExtentOwner{Ino: d.Uint(), Off: int64(d.Uint()), Session: d.Uint(), Time: int64(d.Uint())}
+		r.owner = blockstore.ExtentOwner{Ino: d.Uint(), Off: int64(d.Uint()), Session: d.Uint(), Time: int64(d.Uint())}
 		r.blocks = d.Uint32()
 		r.held = d.Uint32()
 		r.key = d.Uint32()
@@ -89,7 +89,7 @@ func decodeList(id Identity, number uint64, b []byte, fn func(*scannedRecord) er
 		r.set, err = blockset.Read(d, min(r.blocks, blockstore.MaxBlocks))
 		r.runs = uint32(len(r.set))
 		if err != nil || d.Err() != nil || !r.isValid() || !r.matchesRuns(r.set) {
-			return errList
+			return errBadList
 		}
 		if err := fn(&r); err != nil {
 			return err
@@ -128,15 +128,15 @@ func readList(d disk.Disk, id Identity, seg *segmentFile) []byte {
 
 // finishList saves the list of a segment that is synced and no longer the last. appendMu is held.
 func (s *Store) finishList(seg *segmentFile) {
-	if seg.draft.from > 0 {
+	if seg.list.from > 0 {
 		select {
-		case s.begunEarlier <- seg:
+		case s.listsToComplete <- seg:
 		default: // an opening that has begun again has ended two segments
 		}
 		return
 	}
-	s.saveList(seg, seg.draft)
-	seg.draft = recordListBuilder{}
+	s.saveList(seg, seg.list)
+	seg.list = recordListBuilder{}
 }
 
 // completeList waits for the end of the segment that was the last at the opening. It reads the headers from before the
@@ -146,12 +146,12 @@ func (s *Store) completeList(ctx context.Context) {
 	select {
 	case <-ctx.Done():
 		return
-	case seg = <-s.begunEarlier:
+	case seg = <-s.listsToComplete:
 	}
 
 	var early recordListBuilder
-	late := seg.draft
-	seg.draft = (recordListBuilder{})
+	late := seg.list
+	seg.list = (recordListBuilder{})
 	if late.to != seg.size || s.acquire(seg.number) == nil {
 		return
 	}
@@ -161,7 +161,7 @@ func (s *Store) completeList(ctx context.Context) {
 	_, _, err := s.scan(part, 0, scanOptions{}, func(r *scannedRecord) error {
 		early.add(&r.recordHeader, r.set, listMax(seg.size))
 		if early.records == nil {
-			return errList
+			return errBadList
 		}
 		return ctx.Err()
 	})
@@ -181,13 +181,13 @@ func (s *Store) saveList(seg *segmentFile, d recordListBuilder) {
 		err = errors.Join(f.WriteAll(0, b), f.Close())
 	}
 	if err != nil {
-		s.o.Log.Debug("segment: cannot save a list of records", "err", err)
+		s.opts.Log.Debug("segment: cannot save a list of records", "err", err)
 	}
 }
 
 func (s *Store) removeList(number uint64) {
 	if err := s.disk.Remove(listName(number)); err != nil && !errors.Is(err, os.ErrNotExist) {
-		s.o.Log.Debug("segment: cannot remove a list of records", "err", err)
+		s.opts.Log.Debug("segment: cannot remove a list of records", "err", err)
 	}
 }
 
@@ -195,7 +195,7 @@ func (s *Store) removeList(number uint64) {
 func (s *Store) removeStaleLists(names []string) {
 	for _, name := range names {
 		stem, isList := strings.CutSuffix(name, listSuffix)
-		if n, is := parseSegmentName(stem + suffix); is && isList &&
+		if n, ok := parseSegmentName(stem + segmentSuffix); ok && isList &&
 			(s.segments[n] == nil || s.segments[n] == s.active) {
 			s.removeList(n)
 		}

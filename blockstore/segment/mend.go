@@ -63,15 +63,15 @@ func (s *Store) recordFromPatch(p blockstore.RepairPatch) (*pendingRecord, error
 
 // patchedRecord returns the record that replaces e's.
 func (s *Store) patchedRecord(seg *segmentFile, e *indexEntry, p blockstore.RepairPatch) *pendingRecord {
-	c, own := s.examine(seg, p.ID, e)
-	if own.sums == nil {
+	c, existing := s.examine(seg, p.ID, e)
+	if existing.sums == nil {
 		c.Live = nil // without sums no block can be trusted
 	}
 	note := p.Note
 	if c.Noted {
 		note = c.Note
 	}
-	return newRecord(p, note, c.Live.Union(e.liveAfterPatch(p.Set)), &own, e)
+	return newRecord(p, note, c.Live.Union(e.liveAfterPatch(p.Set)), &existing, e)
 }
 
 // liveAfterPatch returns the blocks of a patch that are alive once it is applied. Deleted ones stay deleted, also those
@@ -82,12 +82,12 @@ func (e *indexEntry) liveAfterPatch(patch blockset.Set) blockset.Set {
 
 // newRecord returns a record about the blocks in set. It takes their bytes from p, and those that p lacks from own.
 func newRecord(
-	p blockstore.RepairPatch, note blockstore.ExtentOwner, set blockset.Set, own *examinedBlocks, before *indexEntry,
+	p blockstore.RepairPatch, note blockstore.ExtentOwner, set blockset.Set, existing *examinedBlocks, prev *indexEntry,
 ) *pendingRecord {
 	sealed := p.Key != 0
 	rec := &pendingRecord{
-		header: recordHeader{kind: kindMove, extent: p.ID, note: note, blocks: p.Blocks, key: p.Key},
-		next:   &indexEntry{blocks: p.Blocks, sealed: sealed}, before: before,
+		header: recordHeader{kind: kindMove, extent: p.ID, owner: note, blocks: p.Blocks, key: p.Key},
+		next:   &indexEntry{blocks: p.Blocks, sealed: sealed}, prev: prev,
 	}
 	if set.Len() < p.Blocks {
 		rec.set = set
@@ -99,7 +99,7 @@ func newRecord(
 		for b := run.First; b < run.End; b++ {
 			block, sum, ok := patch.block(b)
 			if !ok {
-				block, sum, ok = own.block(b)
+				block, sum, ok = existing.block(b)
 			}
 			if ok {
 				rec.data = append(rec.data, block...)
@@ -122,7 +122,7 @@ func (s *Store) appendMended(ctx context.Context, op string, rec *pendingRecord)
 	}
 
 	e, err := s.lookup(rec.header.extent)
-	if err != nil || !sameEntry(e, rec.before) {
+	if err != nil || !sameEntry(e, rec.prev) {
 		return false, err
 	}
 	if len(rec.sums) == 0 {
@@ -133,7 +133,7 @@ func (s *Store) appendMended(ctx context.Context, op string, rec *pendingRecord)
 		return false, fault.New(op, fault.Exist, "extent %v has %d blocks, encrypted: %t, the patch says %d, %t",
 			rec.header.extent, e.blocks, e.sealed, rec.header.blocks, rec.next.sealed)
 	}
-	if err := s.checkRoom(rec.header.size(), ordinary); err != nil {
+	if err := s.checkRoom(rec.header.size(), useOrdinary); err != nil {
 		return false, err
 	}
 

@@ -32,5 +32,5 @@ func (s *Store) readOwner(seg *segmentFile, id blockstore.ID, e *indexEntry) (bl
 	if err == nil && h.extent != id {
 		err = fault.New("header", fault.Corrupt, "of %v, not %v", h.extent, id)
 	}
-	return h.note, err
+	return h.owner, err
 }

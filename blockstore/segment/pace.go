@@ -7,13 +7,13 @@ import (
 )
 
 const (
-	sliceTime  = 12 * time.Millisecond // the disk should take this long for a slice
-	sliceMin   = 128 << 10
-	sliceFirst = 1 << 20
-	sliceFast  = 6 << 20 // 500 MiB a second
-	sliceMax   = 16 << 20
-	crowded    = 4                      // see learn
-	noWait     = 500 * time.Microsecond // after a shorter wait, the disk had probably finished earlier
+	sliceTime      = 12 * time.Millisecond // the disk should take this long for a slice
+	sliceMin       = 128 << 10
+	sliceFirst     = 1 << 20
+	sliceFast      = 6 << 20 // 500 MiB a second
+	sliceMax       = 16 << 20
+	bunchingFactor = 4                      // see learn
+	noWait         = 500 * time.Microsecond // after a shorter wait, the disk had probably finished earlier
 )
 
 // writePacer keeps the queue of the disk short, because a sync of the log waits behind it, and all mounts wait for that
@@ -28,8 +28,8 @@ type writePacer struct {
 
 // inFlightRange is a range of the last segment that the disk may still be writing.
 type inFlightRange struct {
-	off, n int64
-	at     time.Time
+	off, n    int64
+	startedAt time.Time
 }
 
 // writePaced writes parts, which have size bytes, at the end of the last segment. It cannot give them to the page cache
@@ -69,11 +69,11 @@ func (p *writePacer) makeRoom(f disk.WritebackWaiter, n int64) error {
 		b := p.queue[0]
 		p.queue = p.queue[1:]
 		p.queued = p.queued - b.n
-		asked := time.Now()
+		waitStart := time.Now()
 		if err := f.AwaitWriteback(b.off, b.n); err != nil {
 			return err
 		}
-		p.adjustSlice(b, asked, time.Now())
+		p.adjustSlice(b, waitStart, time.Now())
 	}
 	return nil
 }
@@ -82,10 +82,10 @@ func (p *writePacer) makeRoom(f disk.WritebackWaiter, n int64) error {
 //
 // Behind the requests of other programs, ranges finish in bunches: the first one seems slow, and the next one fast.
 // Holding back would then only give the disk away. So a slice may take a part of the time that the first one has lost.
-func (p *writePacer) adjustSlice(b inFlightRange, asked, now time.Time) {
-	took := min(now.Sub(b.at), now.Sub(p.finished))
-	waited := now.Sub(asked) >= noWait
-	limit := max(sliceTime, p.took/crowded)
+func (p *writePacer) adjustSlice(b inFlightRange, waitStart, now time.Time) {
+	took := min(now.Sub(b.startedAt), now.Sub(p.finished))
+	waited := now.Sub(waitStart) >= noWait
+	limit := max(sliceTime, p.took/bunchingFactor)
 	p.took = took
 	switch {
 	case took < limit*time.Duration(b.n)/time.Duration(p.slice):

@@ -39,12 +39,12 @@ type queueFile struct {
 	d *queueDisk
 }
 
-func openQueued(t *testing.T, d *queueDisk, o Options) *Store {
+func openQueued(t *testing.T, d *queueDisk, opts Options) *Store {
 	d.Disk = disktest.NewMemory()
 	d.done = map[int64]time.Time{}
-	o.Disk = d
-	o.KV = mem.New()
-	return open(t, "", o)
+	opts.Disk = d
+	opts.KV = mem.New()
+	return open(t, "", opts)
 }
 
 func (d *queueDisk) Open(name string, create bool) (disk.File, error) {

@@ -11,42 +11,45 @@ import (
 // shares the syncs that happen anyway: that of Run, and the one at the end of each segment.
 
 const (
-	lullFactor  = 10 // a stream has paused if no bulk record came for so many times the duration of the last sync
-	lullMax     = 400 * time.Millisecond
-	patientPoll = 25 * time.Millisecond
-	postponeMax = 5 // Run updates the index after so many times SyncEvery at the latest
+	// a stream has paused if no bulk record came for so many times the duration of the last sync
+	lullFactor         = 10
+	lullMax            = 400 * time.Millisecond
+	streamPollInterval = 25 * time.Millisecond
+	postponeMax        = 5 // Run updates the index after so many times SyncEvery at the latest
 )
 
 // writeTimes has the times of recent writes and syncs. Store.mu guards it.
 type writeTimes struct {
-	bulk     time.Time // end of the last write of a bulk record
-	rolled   time.Time // begin of the sync that ended the previous segment
+	lastBulk time.Time // end of the last write of a bulk record
+	lastRoll time.Time // begin of the sync that ended the previous segment
 	syncTook time.Duration
 }
 
 func (t *writeTimes) isStreaming() bool {
-	return time.Since(t.bulk) < min(lullFactor*t.syncTook, lullMax)
+	return time.Since(t.lastBulk) < min(lullFactor*t.syncTook, lullMax)
 }
 
 // SyncPatiently is Sync for a caller that can wait about SyncEvery.
 func (s *Store) SyncPatiently(ctx context.Context) error {
 	target := s.Mark()
-	s.waitInStream(ctx, 2*s.o.SyncEvery, func() bool { return s.synced < target })
+	s.waitInStream(ctx, 2*s.opts.SyncEvery, func() bool { return s.synced < target })
 	return s.syncThrough(ctx, target, false)
 }
 
 // postponeSync waits while the ends of segments sync every change within SyncEvery.
 func (s *Store) postponeSync(ctx context.Context) {
-	s.waitInStream(ctx, postponeMax*s.o.SyncEvery, func() bool { return time.Since(s.rhythm.rolled) < s.o.SyncEvery })
+	s.waitInStream(ctx, postponeMax*s.opts.SyncEvery, func() bool {
+		return time.Since(s.times.lastRoll) < s.opts.SyncEvery
+	})
 }
 
 // waitInStream waits while a stream goes on and more returns true, but not beyond limit. It calls more with mu held.
 func (s *Store) waitInStream(ctx context.Context, limit time.Duration, more func() bool) {
 	for began := time.Now(); time.Since(began) < limit; {
 		s.mu.Lock()
-		wait := s.rhythm.isStreaming() && more()
+		wait := s.times.isStreaming() && more()
 		s.mu.Unlock()
-		if !wait || !clock.Sleep(ctx, patientPoll) {
+		if !wait || !clock.Sleep(ctx, streamPollInterval) {
 			return
 		}
 	}
@@ -64,8 +67,8 @@ func (s *Store) syncLast() error {
 		s.synced = s.seq
 		s.unsynced = 0
 		s.advanceSafeLocked(streamPosition{segment: s.active.number, offset: s.active.size})
-		s.rhythm.rolled = began
-		s.rhythm.syncTook = time.Since(began)
+		s.times.lastRoll = began
+		s.times.syncTook = time.Since(began)
 	}
 	return nil
 }

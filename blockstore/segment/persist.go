@@ -11,9 +11,9 @@ import (
 // A power cut takes the part of the index that is not in its tables yet. Opening then reads the header of each later
 // record, which costs a seek unless the records are small.
 const (
-	persistLook = 10 * time.Second
-	restRecords = 16   // a store at rest persists its index if it lacks so many records
-	bulkRecords = 1000 // a busy store does so after so many large records
+	persistCheckInterval = 10 * time.Second
+	persistIdleRecords   = 16   // a store at rest persists its index if it lacks so many records
+	persistBulkRecords   = 1000 // a busy store does so after so many large records
 )
 
 // persistLoop makes the index durable whenever that saves many seeks, until ctx ends.
@@ -26,17 +26,18 @@ func (s *Store) persistLoop(ctx context.Context) {
 	var persisted, seen uint64 // sequence numbers; an earlier process may have persisted nothing
 	var grown int64
 	size := s.Usage().Disk
-	for clock.Sleep(ctx, persistLook) {
+	for clock.Sleep(ctx, persistCheckInterval) {
 		s.mu.Lock()
 		indexed := s.indexed
 		grown = grown + max(0, s.diskBytes-size)
 		size = s.diskBytes
 		s.mu.Unlock()
 
-		lacks := indexed - persisted
-		if (indexed == seen && lacks >= restRecords) || (lacks >= bulkRecords && grown >= bulkRecords*bulkBytes) {
+		unpersisted := indexed - persisted
+		if (indexed == seen && unpersisted >= persistIdleRecords) ||
+			(unpersisted >= persistBulkRecords && grown >= persistBulkRecords*bulkBytes) {
 			if err := index.Flush(ctx); err != nil { // the segments have every change
-				s.o.Log.Debug("segment: cannot persist the index", "err", err)
+				s.opts.Log.Debug("segment: cannot persist the index", "err", err)
 			}
 			persisted = indexed
 			grown = 0

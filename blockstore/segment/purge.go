@@ -15,16 +15,16 @@ func (s *Store) Purge(ctx context.Context) (left int, err error) {
 	}
 
 	s.mu.Lock()
-	var all []*segmentFile
+	var finished []*segmentFile
 	for _, seg := range s.segments {
 		if seg != s.active {
 			seg.refs++
-			all = append(all, seg)
+			finished = append(finished, seg)
 		}
 	}
 	s.mu.Unlock()
-	slices.SortFunc(all, func(x, y *segmentFile) int { return int(x.number) - int(y.number) })
-	for _, seg := range all {
+	slices.SortFunc(finished, func(x, y *segmentFile) int { return int(x.number) - int(y.number) })
+	for _, seg := range finished {
 		if err == nil {
 			var plain, dead bool
 			plain, dead, err = s.findPlainExtents(ctx, seg)
@@ -65,7 +65,7 @@ func (s *Store) endActive() error {
 // findPlainExtents reports whether seg has plain extents, and whether any of them was deleted or moved, at least in
 // part.
 func (s *Store) findPlainExtents(ctx context.Context, seg *segmentFile) (plain, dead bool, err error) {
-	_, _, err = s.scan(seg, 0, scanOptions{past: true}, func(r *scannedRecord) error {
+	_, _, err = s.scan(seg, 0, scanOptions{skipUnreadable: true}, func(r *scannedRecord) error {
 		if r.kind == kindTombstone || r.key != 0 {
 			return fault.WrapKind("segment purge", fault.Canceled, ctx.Err())
 		}

@@ -54,7 +54,7 @@ func (s *Store) lendUncached(
 	}
 	first := e.heldBlocks().Rank(span.First)
 	h := e.header()
-	bufpool.WithContiguous(n+disk.Slack, func(b []byte) {
+	bufpool.WithContiguous(n+disk.AlignSlack, func(b []byte) {
 		data, ok := f.ReadUncached(b, e.offset+h.dataOffset()+h.lenOf(first), n)
 		accepted = ok && use(data, sums[first:first+span.Count]) == nil
 	})
@@ -129,8 +129,8 @@ func (s *Store) withRecord(
 
 func (s *Store) isClosed() bool { return fault.KindOf(s.checkUsable()) == fault.Closed }
 
-// wholeBytes is the largest size of a record that is read in one piece when its sums are needed too.
-const wholeBytes = 64 << 10
+// readWholeMax is the largest size of a record that is read in one piece when its sums are needed too.
+const readWholeMax = 64 << 10
 
 func (s *Store) readSpan(
 	seg *segmentFile, span blockstore.Span, e *indexEntry, p []byte, done func([]blockstore.Sum) error,
@@ -141,7 +141,7 @@ func (s *Store) readSpan(
 	at := e.offset + h.dataOffset() + h.lenOf(first)
 
 	sums, cached := s.sums.get(recordAddr{e.segment, e.offset})
-	if !cached && h.size() <= wholeBytes {
+	if !cached && h.size() <= readWholeMax {
 		b := make([]byte, h.size())
 		if readAt(seg, b, e.offset) == nil {
 			var err error
@@ -219,7 +219,7 @@ type recordAddr struct {
 // must not change them.
 type sumCache struct {
 	mu     sync.Mutex
-	most   int64
+	limit  int64
 	bytes  int64
 	order  *list.List // most recently used first
 	places map[recordAddr]*list.Element
@@ -232,8 +232,8 @@ type cachedSums struct {
 
 func (c *cachedSums) bytes() int64 { return 128 + 4*int64(len(c.sums)) }
 
-func newSumCache(most int64) *sumCache {
-	return &sumCache{most: most, order: list.New(), places: map[recordAddr]*list.Element{}}
+func newSumCache(limit int64) *sumCache {
+	return &sumCache{limit: limit, order: list.New(), places: map[recordAddr]*list.Element{}}
 }
 
 func (c *sumCache) get(p recordAddr) ([]blockstore.Sum, bool) {
@@ -255,7 +255,7 @@ func (c *sumCache) add(p recordAddr, sums []blockstore.Sum) {
 	}
 	item := &cachedSums{p, sums}
 	c.places[p] = c.order.PushFront(item)
-	for c.bytes += item.bytes(); c.bytes > c.most; {
+	for c.bytes += item.bytes(); c.bytes > c.limit; {
 		old := c.order.Remove(c.order.Back()).(*cachedSums)
 		delete(c.places, old.place)
 		c.bytes -= old.bytes()

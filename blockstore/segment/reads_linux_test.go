@@ -61,7 +61,7 @@ func TestStartAfterAPowerCutAtRestReadsNoRecords(t *testing.T) {
 		for n := range uint64(extents) {
 			ok(t, s.Put(ctx, storetest.Extent(n+1, 16)))
 		}
-		time.Sleep(3 * persistLook)
+		time.Sleep(3 * persistCheckInterval)
 		stop()
 		run.Wait()
 		ok(t, os.CopyFS(afterCut, os.DirFS(dir)))

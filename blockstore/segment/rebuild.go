@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	tellEvery = time.Second      // between two calls of Options.OnReplay
-	saveEvery = 15 * time.Second // a replay logs its progress, and saves its position at the next segment
+	reportInterval = time.Second      // between two calls of Options.OnReplay
+	saveInterval   = 15 * time.Second // a replay logs its progress, and saves its position at the next segment
 )
 
 // ErrStopped is the error of an opening that Options.OnReplay has stopped.
@@ -40,46 +40,46 @@ func (p ReplayProgress) String() string {
 
 // replayMeter reports the progress of one replay.
 type replayMeter struct {
-	o                   *Options
-	first, total        int64 // bytes that were done before, and all bytes
-	began, told, logged time.Time
+	opts                        *Options
+	doneBefore, total           int64 // bytes that were done before, and all bytes
+	began, reportedAt, loggedAt time.Time
 }
 
 // newReplayMeter returns the meter of a replay from a position. A rebuild is reported at once, others only if they
 // last.
 func (s *Store) newReplayMeter(from streamPosition) *replayMeter {
 	now := time.Now()
-	m := &replayMeter{o: &s.o, total: s.diskBytes, began: now, told: now}
+	m := &replayMeter{opts: &s.opts, total: s.diskBytes, began: now, reportedAt: now}
 	for n, seg := range s.segments {
 		if n < from.segment {
-			m.first += seg.size
+			m.doneBefore += seg.size
 		} else if n == from.segment {
-			m.first += from.offset
+			m.doneBefore += from.offset
 		}
 	}
-	if s.noted || (from == (streamPosition{}) && len(s.segments) > 1) {
-		m.told = time.Time{}
+	if s.hasReplayKey || (from == (streamPosition{}) && len(s.segments) > 1) {
+		m.reportedAt = time.Time{}
 	}
 	return m
 }
 
 // advance notes that so many bytes are done. It returns ErrStopped if the replay must stop.
 func (m *replayMeter) advance(done int64) error {
-	if time.Since(m.told) < tellEvery {
+	if time.Since(m.reportedAt) < reportInterval {
 		return nil
 	}
 
-	m.told = time.Now()
+	m.reportedAt = time.Now()
 	p := ReplayProgress{Done: done, Total: m.total}
-	if spent := time.Since(m.began); done > m.first && spent >= tellEvery {
-		p.Left = time.Duration(min(float64(spent)/float64(done-m.first)*float64(m.total-done), 1<<62))
+	if spent := time.Since(m.began); done > m.doneBefore && spent >= reportInterval {
+		p.Left = time.Duration(min(float64(spent)/float64(done-m.doneBefore)*float64(m.total-done), 1<<62))
 	}
 
-	if time.Since(m.logged) >= saveEvery {
-		m.logged = m.told
-		m.o.Log.Info("segment: rebuilding the index", "progress", p.String())
+	if time.Since(m.loggedAt) >= saveInterval {
+		m.loggedAt = m.reportedAt
+		m.opts.Log.Info("segment: rebuilding the index", "progress", p.String())
 	}
-	if m.o.OnReplay != nil && !m.o.OnReplay(p) {
+	if m.opts.OnReplay != nil && !m.opts.OnReplay(p) {
 		return ErrStopped
 	}
 	return nil
@@ -93,11 +93,11 @@ var replayKey = []byte("r")
 // inventory shows that opening whether an earlier segment has come back.
 func (s *Store) saveReplay(at, reached streamPosition) error {
 	var note []byte
-	for _, n := range []uint64{reached.segment, uint64(reached.offset), reached.seq, uint64(s.unread)} {
+	for _, n := range []uint64{reached.segment, uint64(reached.offset), reached.seq, uint64(s.unreadPages)} {
 		note = wire.AppendUint(note, n)
 	}
 
-	s.noted = true
+	s.hasReplayKey = true
 	err := s.commitToIndex(func(x kv.Txn) error { return x.Set(replayKey, note) })
 	if err == nil {
 		err = s.takeInventory()
@@ -114,7 +114,7 @@ func (s *Store) saveReplay(at, reached streamPosition) error {
 
 // resumeReplay takes over the findings of an unfinished replay. It returns how far the stream is known to have reached.
 func (s *Store) resumeReplay(from streamPosition) (streamPosition, error) {
-	r := s.index.At(newest)
+	r := s.index.At(newestVersion)
 	defer r.Close()
 	note, found, err := r.Get(replayKey)
 	if err != nil || !found {
@@ -126,8 +126,8 @@ func (s *Store) resumeReplay(from streamPosition) (streamPosition, error) {
 	if err := d.Done(); err != nil {
 		return from, fault.WrapKind("segment index", fault.Corrupt, err)
 	}
-	s.noted = true
-	s.unread = int(unread)
+	s.hasReplayKey = true
+	s.unreadPages = int(unread)
 	if reached.seq < from.seq {
 		return from, nil
 	}
@@ -136,10 +136,10 @@ func (s *Store) resumeReplay(from streamPosition) (streamPosition, error) {
 
 // endReplay removes the note of saveReplay.
 func (s *Store) endReplay() error {
-	if !s.noted {
+	if !s.hasReplayKey {
 		return nil
 	}
-	s.o.Log.Info("segment: the index is rebuilt")
+	s.opts.Log.Info("segment: the index is rebuilt")
 	return ignoreNoSpace(s.commitToIndex(func(x kv.Txn) error { return x.Delete(replayKey) }))
 }
 

@@ -48,7 +48,7 @@ func entriesOf(t *testing.T, s *Store) map[blockstore.ID]string {
 func withoutLists(d disk.Disk) disk.Disk {
 	return disktest.Faulty(d, func(_ disktest.Op, name string) error {
 		if strings.HasSuffix(name, listSuffix) {
-			return errList
+			return errBadList
 		}
 		return nil
 	})
@@ -173,7 +173,7 @@ func TestUnfitListIsIgnored(t *testing.T) {
 
 // A listed extent whose header has become unreadable stays known as damaged, as it was in the lost index.
 func TestListOutlivesUnreadableHeader(t *testing.T) {
-	d := &scratched{Disk: disktest.NewMemory(), name: segmentName(1), to: page}
+	d := &scratched{Disk: disktest.NewMemory(), name: segmentName(1), to: pageSize}
 	fillSegments(t, d, 1, perSegment+1)
 	c, err := open(t, "", listOptions(d)).Examine(ctx, storetest.Extent(1, 16).ID)
 	if err != nil || c.Bad.Len() != 16 {
@@ -209,7 +209,7 @@ func rebuildWithCuts(t *testing.T, rng *rand.Rand, d *faults) *Store {
 	index := mem.New()
 	for try := 1; ; try++ {
 		d.offAt = d.calls + 1 + rng.IntN(40*try)
-		s, err := Open("", Options{Disk: slow(d, saveEvery/4), KV: allVersions{index},
+		s, err := Open("", Options{Disk: slow(d, saveInterval/4), KV: allVersions{index},
 			OnReplay: func(ReplayProgress) bool { return rng.IntN(20) > 0 }})
 		d.offAt = 0
 		if err == nil && !d.off {
@@ -238,24 +238,24 @@ func TestRebuildReportsAndResumesAfterPowerCut(t *testing.T) {
 		index := &flushed{allVersions: allVersions{mem.New()}}
 		fillSegments(t, withoutLists(d), 1, 10*perSegment+1)
 		var last ReplayProgress
-		o := Options{Disk: slow(d, time.Second), KV: index,
+		opts := Options{Disk: slow(d, time.Second), KV: index,
 			OnReplay: func(p ReplayProgress) bool { last, d.off = p, p.Done > p.Total/2; return true }}
-		if _, err := Open("", o); err == nil || last.String() != "50 %, about 3 min left" {
+		if _, err := Open("", opts); err == nil || last.String() != "50 %, about 3 min left" {
 			t.Fatalf("%v at %v", err, last)
 		}
 		d.cut()
-		o.KV, o.Disk = index.CloneAt(index.version), onRead(d, func(name string) {
+		opts.KV, opts.Disk = index.CloneAt(index.version), onRead(d, func(name string) {
 			if n, is := parseSegmentName(name); is && n <= 5 {
 				t.Fatalf("%s is read again", name)
 			}
 		})
-		o.OnReplay = func(p ReplayProgress) bool { last = p; return true }
-		likeFullScan(t, d, open(t, "", o))
+		opts.OnReplay = func(p ReplayProgress) bool { last = p; return true }
+		likeFullScan(t, d, open(t, "", opts))
 		if last.String() != "49 %" {
 			t.Errorf("resumed at %v", last)
 		}
-		o.OnReplay = func(ReplayProgress) bool { return false }
-		open(t, "", o)
+		opts.OnReplay = func(ReplayProgress) bool { return false }
+		open(t, "", opts)
 	})
 }
 
@@ -263,25 +263,25 @@ func TestResumedRebuildKeepsItsFindings(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		d := &scratched{Disk: withoutLists(disktest.NewMemory())}
 		fillSegments(t, d, 1, 8*perSegment)
-		stopHalfway := func(o Options) Options {
-			_, err := Open("", Options{Disk: slow(d, time.Second), KV: o.KV,
+		stopHalfway := func(opts Options) Options {
+			_, err := Open("", Options{Disk: slow(d, time.Second), KV: opts.KV,
 				OnReplay: func(p ReplayProgress) bool { return p.Done < p.Total/2 }})
 			if !errors.Is(err, ErrStopped) {
 				t.Fatal(err)
 			}
-			return o
+			return opts
 		}
 		away := contentOf(t, d, segmentName(2))
 		ok(t, d.Remove(segmentName(2)))
-		o := stopHalfway(listOptions(d))
+		opts := stopHalfway(listOptions(d))
 		setContent(t, d, segmentName(2), away)
-		likeFullScan(t, d, open(t, "", o))
+		likeFullScan(t, d, open(t, "", opts))
 
 		ok(t, d.Remove(segmentName(8)))
 		d.name = segmentName(1)
-		d.to = page
-		s := open(t, "", stopHalfway(o))
-		if s.UnreadPages() == 0 || s.segments[1].hidden == 0 || s.segments[8] != nil || s.Mark() < lostRecords {
+		d.to = pageSize
+		s := open(t, "", stopHalfway(opts))
+		if s.UnreadPages() == 0 || s.segments[1].hidden == 0 || s.segments[8] != nil || s.Mark() < lostRecordsMax {
 			t.Errorf("%d unread pages; the stream continues in segment %d at %d", s.UnreadPages(), s.active.number,
 				s.Mark())
 		}

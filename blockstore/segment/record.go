@@ -44,7 +44,7 @@ type recordHeader struct {
 	seq     uint64
 	cluster [16]byte
 	extent  blockstore.ID
-	note    blockstore.ExtentOwner
+	owner   blockstore.ExtentOwner
 	blocks  uint32 // in the whole extent
 	held    uint32 // in this record; 0 in a tombstone
 	runs    uint32 // number of runs that follow; 0 means all blocks
@@ -57,8 +57,8 @@ type recordHeader struct {
 // place, wherever compaction has copied it since. A copied tombstone stores the place in its note, which it does not
 // need otherwise.
 func (h *recordHeader) writtenAt() recordAddr {
-	if h.note.Session != 0 {
-		return recordAddr{h.note.Session, h.note.Off}
+	if h.owner.Session != 0 {
+		return recordAddr{h.owner.Session, h.owner.Off}
 	}
 	return recordAddr{h.segment, h.offset}
 }
@@ -131,10 +131,10 @@ func (h *recordHeader) encode(store [16]byte, set blockset.Set, sums []blockstor
 	le.PutUint64(b[24:], h.seq)
 	copy(b[32:], h.cluster[:])
 	copy(b[48:], h.extent[:])
-	le.PutUint64(b[64:], h.note.Ino)
-	le.PutUint64(b[72:], uint64(h.note.Off))
-	le.PutUint64(b[80:], h.note.Session)
-	le.PutUint64(b[88:], uint64(h.note.Time))
+	le.PutUint64(b[64:], h.owner.Ino)
+	le.PutUint64(b[72:], uint64(h.owner.Off))
+	le.PutUint64(b[80:], h.owner.Session)
+	le.PutUint64(b[88:], uint64(h.owner.Time))
 	le.PutUint32(b[96:], h.blocks)
 	le.PutUint32(b[100:], h.held)
 	le.PutUint32(b[104:], h.runs)
@@ -162,7 +162,7 @@ func decodeHeader(store [16]byte, b []byte) (h recordHeader, err error) {
 	h = recordHeader{
 		kind: recordKind(b[5]), segment: le.Uint64(b[8:]), offset: int64(le.Uint64(b[16:])), seq: le.Uint64(b[24:]),
 		cluster: [16]byte(b[32:]), extent: blockstore.ID(b[48:]),
-		note: blockstore.ExtentOwner{Ino: le.Uint64(b[64:]), Off: int64(le.Uint64(b[72:])),
+		owner: blockstore.ExtentOwner{Ino: le.Uint64(b[64:]), Off: int64(le.Uint64(b[72:])),
 			Session: le.Uint64(b[80:]), Time: int64(le.Uint64(b[88:]))},
 		blocks: le.Uint32(b[96:]), held: le.Uint32(b[100:]), runs: le.Uint32(b[104:]),
 		key: le.Uint32(b[108:]), from: le.Uint64(b[112:]), metaSum: le.Uint32(b[120:]),
@@ -181,18 +181,18 @@ func decodeHeader(store [16]byte, b []byte) (h recordHeader, err error) {
 
 // isValid reports whether the numbers of h fit its kind.
 func (h *recordHeader) isValid() bool {
-	sound := h.blocks > 0 && h.blocks <= blockstore.MaxBlocks && h.held <= h.blocks && h.runs <= runsMax
+	valid := h.blocks > 0 && h.blocks <= blockstore.MaxBlocks && h.held <= h.blocks && h.runs <= runsMax
 	switch h.kind {
 	case kindPut:
-		sound = sound && h.held == h.blocks && h.runs == 0
+		valid = valid && h.held == h.blocks && h.runs == 0
 	case kindMove:
-		sound = sound && h.held > 0
+		valid = valid && h.held > 0
 	case kindTombstone:
-		sound = sound && h.held == 0 && h.runs > 0
+		valid = valid && h.held == 0 && h.runs > 0
 	default:
-		sound = false
+		valid = false
 	}
-	return sound
+	return valid
 }
 
 // matchesRuns reports whether the record has as many blocks as its runs need.

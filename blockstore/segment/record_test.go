@@ -16,7 +16,7 @@ var storeID = [16]byte{7, 7, 7}
 func TestHeader(t *testing.T) {
 	b := storetest.Extent(3, 40)
 	h := recordHeader{kind: kindMove, segment: 9, offset: 4096, seq: 77, cluster: [16]byte{1}, extent: b.ID,
-		note:   b.Note,
+		owner:  b.Note,
 		blocks: 60, from: 8}
 	set := blockset.Set{{First: 0, End: 30}, {First: 50, End: 60}}
 	enc := h.encode(storeID, set, b.Sums)

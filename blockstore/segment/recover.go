@@ -44,8 +44,8 @@ func (s *Store) recoverIndex() error {
 		return err
 	}
 
-	s.o.Log.Warn("segment: the index does not fit the segments and is rebuilt", "err", err)
-	s.o.OnNewIndex(s.id)
+	s.opts.Log.Warn("segment: the index does not fit the segments and is rebuilt", "err", err)
+	s.opts.OnNewIndex(s.id)
 	if err := s.index.Wipe(); err != nil {
 		return err
 	}
@@ -75,7 +75,7 @@ func (s *Store) catchUp(from, reached streamPosition, victim uint64) error {
 		return err
 	}
 	if s.active != nil {
-		s.active.draft = recordListBuilder{from: s.active.size, to: s.active.size}
+		s.active.list = recordListBuilder{from: s.active.size, to: s.active.size}
 	}
 
 	if err := s.skipLostRecords(reached); err != nil {
@@ -92,7 +92,7 @@ func (s *Store) catchUp(from, reached streamPosition, victim uint64) error {
 	}
 
 	if s.active != nil &&
-		(from != streamPosition{s.active.number, s.active.size, s.seq} || s.mended || len(s.pending) > 0) {
+		(from != streamPosition{s.active.number, s.active.size, s.seq} || s.repairedTail || len(s.pending) > 0) {
 		if err := s.syncOnce(true); err != nil {
 			return err
 		}
@@ -109,8 +109,8 @@ func (s *Store) catchUp(from, reached streamPosition, victim uint64) error {
 func (s *Store) mayHaveSegments() bool {
 	names, err := s.disk.Names()
 	return err != nil || slices.ContainsFunc(names, func(name string) bool {
-		_, is := parseSegmentName(name)
-		return is
+		_, ok := parseSegmentName(name)
+		return ok
 	})
 }
 
@@ -121,8 +121,8 @@ func (s *Store) openSegments() error {
 	}
 
 	for _, name := range names {
-		n, is := parseSegmentName(name)
-		if !is {
+		n, ok := parseSegmentName(name)
+		if !ok {
 			continue
 		}
 		f, err := s.disk.Open(name, false)
@@ -185,7 +185,7 @@ func (s *Store) streamReaches(p streamPosition) bool {
 func (s *Store) replay(from, reached streamPosition) error {
 	m := s.newReplayMeter(from)
 	saved := time.Now()
-	done := m.first
+	done := m.doneBefore
 	for _, n := range slices.Sorted(maps.Keys(s.segments)) {
 		if n < from.segment {
 			continue
@@ -195,7 +195,7 @@ func (s *Store) replay(from, reached streamPosition) error {
 		if n == from.segment {
 			at = from
 		}
-		if time.Since(saved) >= saveEvery {
+		if time.Since(saved) >= saveInterval {
 			if err := s.saveReplay(at, reached); err != nil {
 				return err
 			}
@@ -237,12 +237,12 @@ func (s *Store) replaySegment(seg *segmentFile, start int64, apply func(*scanned
 		}
 	}
 
-	unread := s.unread
-	end, torn, err := s.scan(seg, start, scanOptions{whole: seg == s.active, opening: true}, apply)
+	unread := s.unreadPages
+	end, torn, err := s.scan(seg, start, scanOptions{verifyBlocks: seg == s.active, opening: true}, apply)
 	if err != nil {
 		return err
 	}
-	if s.unread > unread {
+	if s.unreadPages > unread {
 		end = seg.size // pages that are unreadable now may be readable at the next start
 	}
 	return s.clearTorn(seg, end, torn)
@@ -251,17 +251,17 @@ func (s *Store) replaySegment(seg *segmentFile, start int64, apply func(*scanned
 // skipUnreadPages makes sure that nothing is written near unreadable pages. The stream continues in a new segment, with
 // higher sequence numbers than any record in those pages can have.
 func (s *Store) skipUnreadPages() error {
-	if s.unread == 0 {
+	if s.unreadPages == 0 {
 		return nil
 	}
-	s.o.Log.Warn("segment: the disk cannot read all of the latest data; the rest is used", "pages", s.unread)
-	s.seq += uint64(s.unread) * page
+	s.opts.Log.Warn("segment: the disk cannot read all of the latest data; the rest is used", "pages", s.unreadPages)
+	s.seq += uint64(s.unreadPages) * pageSize
 	return s.nextSegment()
 }
 
 // UnreadPages returns how many pages were unreadable when the store was opened. If there are any, the store may lack
 // extents that it had, and have blocks that were deleted.
-func (s *Store) UnreadPages() int { return s.unread }
+func (s *Store) UnreadPages() int { return s.unreadPages }
 
 // clearTorn clears the headers of torn records, because a later replay would accept them once another segment is the
 // last. It also cuts off the bytes after the end of the last segment.
@@ -273,7 +273,7 @@ func (s *Store) clearTorn(seg *segmentFile, end int64, torn []int64) error {
 		if err := seg.file.WriteAll(at, make([]byte, headerSize)); err != nil {
 			return disk.WrapError("segment open", err)
 		}
-		s.mended = true
+		s.repairedTail = true
 	}
 	if seg == s.active && end < seg.size {
 		if err := seg.file.Truncate(end); err != nil {
@@ -281,7 +281,7 @@ func (s *Store) clearTorn(seg *segmentFile, end int64, torn []int64) error {
 		}
 		s.diskBytes -= seg.size - end
 		seg.size = end
-		s.mended = true
+		s.repairedTail = true
 	}
 	return nil
 }
@@ -295,52 +295,52 @@ type scannedRecord struct {
 
 // scanOptions configures a scan.
 type scanOptions struct {
-	whole   bool // the blocks must match their sums too
-	past    bool // skip unreadable pages, up to unreadMax of them
-	opening bool // skip and count pages for which the disk reports EIO; any other error ends the opening
+	verifyBlocks   bool // the blocks must match their sums too
+	skipUnreadable bool // skip unreadable pages, up to unreadMax of them
+	opening        bool // skip and count pages for which the disk reports EIO; any other error ends the opening
 }
 
 const (
-	page      = 4096 // unit in which reads of the disk fail
+	pageSize  = 4096 // unit in which reads of the disk fail
 	unreadMax = 256  // in pages: a disk with more unreadable pages is not worth the time
 )
 
 // scan calls fn for each valid record of seg from start on, and returns the end of the last one. It skips other bytes
 // in steps of the alignment. torn lists the records whose blocks do not match their sums.
 func (s *Store) scan(
-	seg *segmentFile, start int64, how scanOptions, fn func(*scannedRecord) error,
+	seg *segmentFile, start int64, opts scanOptions, fn func(*scannedRecord) error,
 ) (end int64, torn []int64, err error) {
 	w := &fileWindow{file: seg.file, size: seg.size}
 	end = start
 	var data []byte
 	unread := 0
 
-	passed := func(err error) error { // returns nil if the page may be skipped
+	skipPage := func(err error) error { // returns nil if the page may be skipped
 		unread++
-		if how.past && unread <= unreadMax {
+		if opts.skipUnreadable && unread <= unreadMax {
 			return nil
 		}
-		if how.opening && unread <= unreadMax && oserr.Is(err, syscall.EIO) {
-			s.unread++
+		if opts.opening && unread <= unreadMax && oserr.Is(err, syscall.EIO) {
+			s.unreadPages++
 			return nil
 		}
-		if how.past {
+		if opts.skipUnreadable {
 			err = fault.WrapKind("segment scan", fault.Corrupt, err)
 		}
 		return disk.WrapError("segment scan", err)
 	}
 
-	passedHeader := func(at int64, err error) error {
-		if how.opening {
+	skipHeader := func(at int64, err error) error {
+		if opts.opening {
 			seg.hidden = max(seg.hidden, seg.size-at)
 		}
-		return passed(err)
+		return skipPage(err)
 	}
 
 	for at := start; at+headerSize <= seg.size; {
 		b, err := w.bytes(at, headerSize)
 		if err != nil {
-			if err := passedHeader(at, err); err != nil {
+			if err := skipHeader(at, err); err != nil {
 				return end, torn, err
 			}
 			at = pageEnd(at + 1)
@@ -361,7 +361,7 @@ func (s *Store) scan(
 		w.ahead = 0
 		meta, err := w.bytes(at+headerSize, int64(h.metaLen()))
 		if err != nil {
-			if err := passedHeader(at, err); err != nil {
+			if err := skipHeader(at, err); err != nil {
 				return end, torn, err
 			}
 			at += alignment
@@ -374,9 +374,9 @@ func (s *Store) scan(
 			continue
 		}
 
-		if how.whole && h.held > 0 {
+		if opts.verifyBlocks && h.held > 0 {
 			data = slices.Grow(data[:0], int(h.dataLen()))[:h.dataLen()]
-			missing, err := readPages(seg.file, data, at+h.dataOffset(), h.key != 0, passed)
+			missing, err := readPages(seg.file, data, at+h.dataOffset(), h.key != 0, skipPage)
 			if err != nil {
 				return end, torn, err
 			}
@@ -402,7 +402,7 @@ func (s *Store) scan(
 // readPages fills data. If it cannot read it as a whole, it reads page by page, and returns the blocks on pages that
 // passed allows it to skip.
 func readPages(
-	f disk.File, data []byte, off int64, sealed bool, passed func(error) error,
+	f disk.File, data []byte, off int64, sealed bool, skipPage func(error) error,
 ) (missing blockset.Set, err error) {
 	if _, err := f.ReadAt(data, off); err == nil || errors.Is(err, io.EOF) {
 		return nil, nil
@@ -410,7 +410,7 @@ func readPages(
 	for at := 0; at < len(data); {
 		end := min(int(pageEnd(off+int64(at)+1)-off), len(data))
 		if _, err := f.ReadAt(data[at:end], off+int64(at)); err != nil && !errors.Is(err, io.EOF) {
-			if err := passed(err); err != nil {
+			if err := skipPage(err); err != nil {
 				return nil, err
 			}
 			missing = missing.Add(blockset.Run{First: blockAt(at, sealed), End: blockAt(end-1, sealed) + 1})
@@ -508,36 +508,36 @@ func (s *Store) countLiveBytes() error {
 
 // fileWindow reads a file through a small buffer.
 type fileWindow struct {
-	file  disk.File
-	size  int64
-	ahead int // bytes to read beyond the requested ones; 0 means 4 KiB in all
-	at    int64
-	buf   []byte
-	near  int64 // end of a range with an unreadable page, in which window does not read ahead
+	file             disk.File
+	size             int64
+	ahead            int // bytes to read beyond the requested ones; 0 means 4 KiB in all
+	offset           int64
+	buf              []byte
+	noReadAheadUntil int64 // end of a range with an unreadable page, in which window does not read ahead
 }
 
 func (w *fileWindow) bytes(at, n int64) ([]byte, error) {
-	if at < w.at || at+n > w.at+int64(len(w.buf)) {
-		want := min(max(n, int64(w.ahead), page), w.size-at)
+	if at < w.offset || at+n > w.offset+int64(len(w.buf)) {
+		want := min(max(n, int64(w.ahead), pageSize), w.size-at)
 		least := min(pageEnd(at+n), w.size) - at
-		if at < w.near {
+		if at < w.noReadAheadUntil {
 			want = least
 		}
 		err := w.read(at, want)
 		if err != nil && want > least {
-			w.near = at + want
+			w.noReadAheadUntil = at + want
 			err = w.read(at, least)
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
-	return w.buf[at-w.at : at-w.at+n], nil
+	return w.buf[at-w.offset : at-w.offset+n], nil
 }
 
 func (w *fileWindow) read(at, n int64) error {
 	w.buf = slices.Grow(w.buf[:0], int(n))[:n]
-	w.at = at
+	w.offset = at
 	if got, err := w.file.ReadAt(w.buf, at); got < len(w.buf) && err != nil && !errors.Is(err, io.EOF) {
 		w.buf = w.buf[:0]
 		return err
@@ -546,4 +546,4 @@ func (w *fileWindow) read(at, n int64) error {
 }
 
 // pageEnd returns the end of the page that contains the byte before off.
-func pageEnd(off int64) int64 { return (off + page - 1) &^ (page - 1) }
+func pageEnd(off int64) int64 { return (off + pageSize - 1) &^ (pageSize - 1) }

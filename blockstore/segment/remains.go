@@ -60,8 +60,8 @@ func (s *SalvageStore) Add(ctx context.Context, d disk.Disk, done func(name stri
 	slices.Sort(names)
 	id, _ := ReadIdentity(d) // without it, each segment tells its own
 	for _, name := range names {
-		number, is := parseSegmentName(name)
-		if !is {
+		number, ok := parseSegmentName(name)
+		if !ok {
 			continue
 		}
 		f, skipped := d.Open(name, false)
@@ -78,7 +78,7 @@ func (s *SalvageStore) Add(ctx context.Context, d disk.Disk, done func(name stri
 }
 
 // recordMax is more than the size of the largest record.
-const recordMax = blockstore.MaxBlocks*(blockstore.Size+16) + page
+const recordMax = blockstore.MaxBlocks*(blockstore.Size+16) + pageSize
 
 // indexBatch is the number of records that SalvageStore enters in one transaction.
 const indexBatch = 2048
@@ -104,12 +104,12 @@ func (s *SalvageStore) addSegment(
 	x := s.index.Begin(s.index.Newest() + 1)
 	pending := 0
 	defer func() { x.Close() }()
-	found := func(rec *scannedRecord) error {
+	indexRecord := func(rec *scannedRecord) error {
 		if err = ctx.Err(); err != nil || rec.kind == kindTombstone {
 			return err
 		}
 		if s.OnExtent != nil {
-			s.OnExtent(rec.extent, rec.note)
+			s.OnExtent(rec.extent, rec.owner)
 		}
 		e := indexEntry{segment: rec.segment, offset: rec.offset, blocks: rec.blocks, kept: rec.set,
 			sealed: rec.key != 0}
@@ -126,7 +126,7 @@ func (s *SalvageStore) addSegment(
 
 	seg.size = size
 	if list := readList(d, id, seg); list != nil {
-		if err := decodeList(id, seg.number, list, found); err != nil {
+		if err := decodeList(id, seg.number, list, indexRecord); err != nil {
 			return nil, err
 		}
 		return nil, x.Commit()
@@ -134,7 +134,7 @@ func (s *SalvageStore) addSegment(
 
 	seg.size = size + recordMax // a truncated file still has the first blocks of its last record
 	for start := int64(0); start < size; {
-		end, _, stopped := reader.scan(seg, start, scanOptions{past: true}, found)
+		end, _, stopped := reader.scan(seg, start, scanOptions{skipUnreadable: true}, indexRecord)
 		if err != nil {
 			return nil, err
 		}
@@ -142,7 +142,7 @@ func (s *SalvageStore) addSegment(
 			break
 		}
 		skipped = stopped
-		start = pageEnd(end + unreadMax*page)
+		start = pageEnd(end + unreadMax*pageSize)
 	}
 	return skipped, x.Commit()
 }
@@ -187,12 +187,12 @@ func (s *SalvageStore) Get(_ context.Context, span blockstore.Span, p []byte) er
 
 	lacking := blockset.Of(span.First, span.Count)
 	kind := fault.NotExist
-	index := s.index.At(newest)
+	index := s.index.At(newestVersion)
 	defer index.Close()
-	var bad error
+	var decodeErr error
 	err := index.Scan(bytes.Clone(span.Extent[:]), nil, func(k, v []byte) bool {
 		var e *indexEntry
-		if e, bad = decodeEntry(v); bad != nil {
+		if e, decodeErr = decodeEntry(v); decodeErr != nil {
 			return false
 		}
 		if span.CheckRead(p, e.blocks, e.sealed) == nil && len(e.heldBlocks().Intersect(lacking)) > 0 {
@@ -202,7 +202,7 @@ func (s *SalvageStore) Get(_ context.Context, span blockstore.Span, p []byte) er
 		return len(lacking) > 0
 	})
 
-	if err = errors.Join(err, bad); err != nil {
+	if err = errors.Join(err, decodeErr); err != nil {
 		return fault.WrapKind(op, fault.Other, err)
 	}
 	if len(lacking) > 0 {
@@ -232,8 +232,8 @@ func (s salvagedSegment) fill(span blockstore.Span, p []byte, e *indexEntry, lac
 	return left
 }
 
-var errRemains = fault.New("segment", fault.ReadOnly, "the remains of a store")
+var errSalvageReadOnly = fault.New("segment", fault.ReadOnly, "the remains of a store")
 
-func (*SalvageStore) Put(context.Context, ...blockstore.Extent) error  { return errRemains }
-func (*SalvageStore) Delete(context.Context, ...blockstore.Span) error { return errRemains }
-func (*SalvageStore) Sync(context.Context) error                       { return errRemains }
+func (*SalvageStore) Put(context.Context, ...blockstore.Extent) error  { return errSalvageReadOnly }
+func (*SalvageStore) Delete(context.Context, ...blockstore.Span) error { return errSalvageReadOnly }
+func (*SalvageStore) Sync(context.Context) error                       { return errSalvageReadOnly }

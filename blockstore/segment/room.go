@@ -16,8 +16,8 @@ import (
 func (s *Store) SetCapacity(bytes int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.o.Capacity = bytes
-	s.segmentBytes.Store(max(s.segmentBytes.Load(), segmentBytes(s.o.SegmentBytes, bytes)))
+	s.opts.Capacity = bytes
+	s.segmentBytes.Store(max(s.segmentBytes.Load(), segmentBytes(s.opts.SegmentBytes, bytes)))
 }
 
 // segmentBytes returns the size of a segment; see Options.SegmentBytes.
@@ -38,8 +38,8 @@ func FilesFor(bytes, capacity int64) int64 { return bytes/segmentBytes(0, capaci
 func Measure(dir string) (files, bytes int64) {
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
-		_, is := parseSegmentName(e.Name())
-		if info, err := e.Info(); is && err == nil {
+		_, ok := parseSegmentName(e.Name())
+		if info, err := e.Info(); ok && err == nil {
 			files = files + 1
 			bytes = bytes + info.Size()
 		}
@@ -51,18 +51,18 @@ func Measure(dir string) (files, bytes int64) {
 // minus one segment, which compaction needs to free any space. The result is negative if other programs have filled the
 // disk further.
 func (s *Store) DiskLeft() (int64, error) {
-	if s.o.Free == nil {
+	if s.opts.Free == nil {
 		return math.MaxInt64, nil
 	}
-	free, err := s.o.Free()
-	return free - s.o.Reserve - s.segmentBytes.Load(), err
+	free, err := s.opts.Free()
+	return free - s.opts.Reserve - s.segmentBytes.Load(), err
 }
 
 // Room returns how many more bytes of blocks the store takes in large extents. That includes the space which compaction
 // frees when it is needed. A put may be refused until then. It also includes the Allowance.
 func (s *Store) Room() (int64, error) {
 	room, err := s.DiskLeft()
-	if err != nil || room < -s.o.Reserve/2 { // there may be no room to compact
+	if err != nil || room < -s.opts.Reserve/2 { // there may be no room to compact
 		return 0, err
 	}
 
@@ -72,7 +72,7 @@ func (s *Store) Room() (int64, error) {
 	// The last segment may be mostly alive by the time it ends. A large room has enough to spare for that.
 	ample := room > 32*s.segmentBytes.Load()
 	for _, seg := range s.segments {
-		if !seg.stuck && (seg != s.active || ample) && float64(seg.live) < mostAlive*float64(seg.size) {
+		if !seg.stuck && (seg != s.active || ample) && float64(seg.live) < liveShareEager*float64(seg.size) {
 			room += seg.size - seg.live
 		}
 	}
@@ -82,8 +82,8 @@ func (s *Store) Room() (int64, error) {
 // PredictGain predicts by how much the deletion of spans would raise the Room of a full store. Dead bytes count only in
 // segments that are worth a compaction. useful says which spans lie in such segments.
 func (s *Store) PredictGain(ctx context.Context, spans []blockstore.Span) (bytes int64, useful []bool, err error) {
-	dying := map[uint64]int64{}              // bytes, by segment
-	homes := make([]*indexEntry, len(spans)) // nil: the store lacks the extent
+	dying := map[uint64]int64{}                // bytes, by segment
+	entries := make([]*indexEntry, len(spans)) // nil: the store lacks the extent
 	after := map[blockstore.ID]*indexEntry{}
 	for i, span := range spans {
 		e := after[span.Extent]
@@ -103,7 +103,7 @@ func (s *Store) PredictGain(ctx context.Context, spans []blockstore.Span) (bytes
 		next.dead = e.coveredBlocks().Minus(e.liveBlocks().Minus(run))
 		dying[e.segment] += e.neededBytes() - next.neededBytes()
 		after[span.Extent] = &next
-		homes[i] = e
+		entries[i] = e
 	}
 
 	gains := map[uint64]int64{}
@@ -117,7 +117,7 @@ func (s *Store) PredictGain(ctx context.Context, spans []blockstore.Span) (bytes
 	s.mu.Unlock()
 
 	useful = make([]bool, len(spans))
-	for i, e := range homes {
+	for i, e := range entries {
 		useful[i] = e != nil && gains[e.segment] > 0
 	}
 	return bytes - bytes/64, useful, nil // as in Room
@@ -125,7 +125,7 @@ func (s *Store) PredictGain(ctx context.Context, spans []blockstore.Span) (bytes
 
 // reclaimableLocked returns the bytes that a full store frees in a segment of which so many are alive.
 func (s *Store) reclaimableLocked(seg *segmentFile, live int64) int64 {
-	worth := float64(live) < mostAlive*float64(seg.size)
+	worth := float64(live) < liveShareEager*float64(seg.size)
 	if seg == s.active {
 		worth = s.isWorthCompacting(live+seg.tombstones, seg.size)
 	}
@@ -142,17 +142,17 @@ func (s *Store) countFreed() {
 		return
 	}
 	if err := d.CountFreed(); err != nil {
-		s.o.Log.Warn("segment: freed space may show late", "err", err)
+		s.opts.Log.Warn("segment: freed space may show late", "err", err)
 	}
 }
 
 // belowCapacityLocked returns how many bytes puts may add without using the capacity that deletes and compaction depend
 // on.
 func (s *Store) belowCapacityLocked() int64 {
-	if s.o.Capacity == 0 {
+	if s.opts.Capacity == 0 {
 		return math.MaxInt64
 	}
-	return s.o.Capacity - 2*s.segmentBytes.Load() - s.diskBytes
+	return s.opts.Capacity - 2*s.segmentBytes.Load() - s.diskBytes
 }
 
 // allowanceBytes has room for the largest save that borrows, and for smaller ones beside it.
@@ -161,7 +161,7 @@ const allowanceBytes = 32 << 20
 // Allowance returns the last part of the room, which ordinary puts leave free. A small store spares only one segment.
 // With large segments it grows, because borrowed bytes come back only once a tenth of a segment is dead.
 func (s *Store) Allowance() int64 {
-	if !s.o.Lends {
+	if !s.opts.Lends {
 		return 0
 	}
 	segment := s.segmentBytes.Load()
@@ -172,9 +172,9 @@ func (s *Store) Allowance() int64 {
 type roomUse uint8
 
 const (
-	ordinary  roomUse = iota
-	borrowing         // the allowance too
-	freeing           // also a part of the room that is kept for compaction; see Options.Frees
+	useOrdinary       roomUse = iota
+	useAllowance              // the allowance too
+	useCompactionRoom         // also a part of the room that is kept for compaction; see Options.Frees
 )
 
 // checkRoom returns fault.NoSpace if a put of need bytes exceeds the capacity, or would use space that is reserved on
@@ -193,16 +193,16 @@ func (s *Store) checkRoom(need int64, use roomUse) error {
 	defer s.mu.Unlock()
 	var ofCapacity, ofDisk int64
 	switch use {
-	case ordinary:
+	case useOrdinary:
 		need += s.Allowance()
-	case freeing:
+	case useCompactionRoom:
 		ofCapacity = s.segmentBytes.Load()
-		ofDisk = s.o.Reserve / 8 * 3
+		ofDisk = s.opts.Reserve / 8 * 3
 	}
 
 	switch {
 	case need-ofCapacity > s.belowCapacityLocked():
-		err = fault.New("segment put", fault.NoSpace, "%d of %d bytes are taken", s.diskBytes, s.o.Capacity)
+		err = fault.New("segment put", fault.NoSpace, "%d of %d bytes are taken", s.diskBytes, s.opts.Capacity)
 	case need-ofDisk > left:
 		err = fault.New("segment put", fault.NoSpace,
 			"what is free on the disk is kept for the log, and for making more room")

@@ -70,8 +70,8 @@ func TestInterruptedCompactionComesFirst(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			m := disktest.NewMemory()
 			index := mem.New()
-			o := Options{Disk: m, KV: index, SegmentBytes: 16 << 10}
-			s := open(t, "", o)
+			opts := Options{Disk: m, KV: index, SegmentBytes: 16 << 10}
+			s := open(t, "", opts)
 			// The victim has few live blocks.
 			moved, stays, filler := storetest.Extent(1, 3), storetest.Extent(2, 10), storetest.Extent(3, 20)
 			ok(t, s.Put(ctx, moved, stays, filler))
@@ -85,8 +85,8 @@ func TestInterruptedCompactionComesFirst(t *testing.T) {
 				ok(t, s.Sync(ctx))
 				m.Cut(nil)
 				index = index.CloneAt(0) // the index is lost; the stream contains the interruption
-				o.KV = index
-				s = open(t, "", o)
+				opts.KV = index
+				s = open(t, "", opts)
 			}
 			ok(t, s.Delete(ctx, all(moved)))
 			// Two segments have no live blocks: the one with the moved extent and the one with its tombstone.
@@ -100,8 +100,8 @@ func TestInterruptedCompactionComesFirst(t *testing.T) {
 			}
 			ok(t, s.Sync(ctx))
 			m.Cut(nil)
-			o.KV = mem.New()
-			s = open(t, "", o)
+			opts.KV = mem.New()
+			s = open(t, "", opts)
 			if err := get(s, moved); fault.KindOf(err) != fault.NotExist {
 				t.Fatalf("a deleted extent is back: %v", err)
 			}
@@ -114,14 +114,14 @@ func TestInterruptedCompactionComesFirst(t *testing.T) {
 func TestSyncAtTheRoll(t *testing.T) {
 	m := disktest.NewMemory()
 	index := mem.New()
-	o := Options{Disk: m, KV: index, SegmentBytes: 8 << 10}
-	s := open(t, "", o)
+	opts := Options{Disk: m, KV: index, SegmentBytes: 8 << 10}
+	s := open(t, "", opts)
 	first, second := storetest.Extent(1, 30), storetest.Extent(2, 1)
 	ok(t, s.Put(ctx, first))
 	ok(t, s.Put(ctx, second))
 	ok(t, s.Sync(ctx))
 	m.Cut(rand.New(rand.NewPCG(1, 1)))
-	s = open(t, "", o)
+	s = open(t, "", opts)
 	ok(t, get(s, first))
 	ok(t, get(s, second))
 }
@@ -139,8 +139,8 @@ func TestNameOfNewSegmentIsSynced(t *testing.T) {
 			}
 			return nil
 		})
-		o := Options{Disk: d, KV: index, SegmentBytes: 8 << 10}
-		s := open(t, "", o)
+		opts := Options{Disk: d, KV: index, SegmentBytes: 8 << 10}
+		s := open(t, "", opts)
 		armed = true
 		b := storetest.Extent(1, 1)
 		if err := s.Put(ctx, b); fault.KindOf(err) != fault.ReadOnly {
@@ -148,11 +148,11 @@ func TestNameOfNewSegmentIsSynced(t *testing.T) {
 		}
 		armed = false
 		m.Cut(nil)
-		s = open(t, "", o)
+		s = open(t, "", opts)
 		ok(t, s.Put(ctx, b))
 		ok(t, s.Sync(ctx))
 		m.Cut(rand.New(rand.NewPCG(seed, 1)))
-		s = open(t, "", o)
+		s = open(t, "", opts)
 		ok(t, get(s, b))
 	}
 }
@@ -161,11 +161,11 @@ func TestNameOfNewSegmentIsSynced(t *testing.T) {
 // there when the page is readable again and the index was lost.
 func TestOpeningSkipsUnreadablePage(t *testing.T) {
 	for segment := uint64(1); segment <= 2; segment++ {
-		for at := int64(0); at < 48<<10; at += page {
+		for at := int64(0); at < 48<<10; at += pageSize {
 			m := disktest.NewMemory()
 			d := &scratched{Disk: withoutLists(m)}
-			o := Options{Disk: d, KV: mem.New(), SegmentBytes: 40 << 10}
-			s := open(t, "", o)
+			opts := Options{Disk: d, KV: mem.New(), SegmentBytes: 40 << 10}
+			s := open(t, "", opts)
 			places := map[blockstore.ID]*indexEntry{}
 			var kept []blockstore.Extent
 			for i := range 20 {
@@ -185,11 +185,11 @@ func TestOpeningSkipsUnreadablePage(t *testing.T) {
 
 			d.name = segmentName(segment)
 			d.from = at
-			d.to = at + page
+			d.to = at + pageSize
 			var reported []blockstore.ID
-			o.KV = mem.New()
-			o.OnBad = func(id blockstore.ID) { reported = append(reported, id) }
-			s = open(t, "", o)
+			opts.KV = mem.New()
+			opts.OnBad = func(id blockstore.ID) { reported = append(reported, id) }
+			s = open(t, "", opts)
 			ended, cancel := context.WithCancel(ctx)
 			cancel()
 			ok(t, s.Run(ended))
@@ -199,7 +199,7 @@ func TestOpeningSkipsUnreadablePage(t *testing.T) {
 				unread := func(from, to int64) bool { return e.segment == segment && from < d.to && to > d.from }
 				if unread(e.offset, e.offset+h.dataOffset()) {
 					if s.UnreadPages() == 0 {
-						t.Errorf("page %d of segment %d: nothing is said", at/page, segment)
+						t.Errorf("page %d of segment %d: nothing is said", at/pageSize, segment)
 					}
 					continue
 				}
@@ -210,14 +210,14 @@ func TestOpeningSkipsUnreadablePage(t *testing.T) {
 					bad = bad || lost
 					err := s.Get(ctx, blockstore.Span{Extent: b.ID, First: i, Count: 1}, make([]byte, blockstore.Size))
 					if (err != nil) != lost {
-						t.Errorf("page %d of segment %d: block %d of %+v: %v", at/page, segment, i, e, err)
+						t.Errorf("page %d of segment %d: block %d of %+v: %v", at/pageSize, segment, i, e, err)
 					}
 				}
 				if live, err := s.Live(ctx, b.ID); err != nil || live.Len() != uint32(len(b.Sums)) {
-					t.Errorf("page %d of segment %d: %v of %+v, %v", at/page, segment, live, e, err)
+					t.Errorf("page %d of segment %d: %v of %+v, %v", at/pageSize, segment, live, e, err)
 				}
 				if segment == 2 && bad != slices.Contains(reported, b.ID) {
-					t.Errorf("page %d: told of %v: %v", at/page, b.ID, !bad)
+					t.Errorf("page %d: told of %v: %v", at/pageSize, b.ID, !bad)
 				}
 			}
 			later := storetest.Extent(1000, 3)
@@ -226,15 +226,15 @@ func TestOpeningSkipsUnreadablePage(t *testing.T) {
 			m.Cut(nil)
 
 			d.name = ""
-			o.KV = mem.New()
-			s = open(t, "", o)
+			opts.KV = mem.New()
+			s = open(t, "", opts)
 			for _, b := range append(kept, later) {
 				if err := get(s, b); err != nil {
-					t.Errorf("page %d of segment %d, readable again: %v", at/page, segment, err)
+					t.Errorf("page %d of segment %d, readable again: %v", at/pageSize, segment, err)
 				}
 			}
 			if n := s.Usage().Live / blockstore.Size; n != blocksOf(append(kept, later)) {
-				t.Errorf("page %d of segment %d, readable again: %d blocks", at/page, segment, n)
+				t.Errorf("page %d of segment %d, readable again: %d blocks", at/pageSize, segment, n)
 			}
 		}
 	}
@@ -251,19 +251,19 @@ func blocksOf(list []blockstore.Extent) (n int64) {
 func TestOpeningNeedsReadableDisk(t *testing.T) {
 	m := disktest.NewMemory()
 	d := &scratched{Disk: m}
-	o := Options{Disk: d, KV: mem.New()}
-	s := open(t, "", o)
+	opts := Options{Disk: d, KV: mem.New()}
+	s := open(t, "", opts)
 	b := storetest.Extent(1, 4096)
 	ok(t, s.Put(ctx, b))
 	ok(t, s.Sync(ctx))
 	m.Cut(nil)
 	d.name = segmentName(1)
 	d.to = 4 << 20
-	if _, err := Open("", o); !errors.Is(err, syscall.EIO) {
+	if _, err := Open("", opts); !errors.Is(err, syscall.EIO) {
 		t.Fatalf("it opens: %v", err)
 	}
 	d.name = ""
-	ok(t, get(open(t, "", o), b))
+	ok(t, get(open(t, "", opts), b))
 }
 
 // Safe returns only blocks that are on disk, also after a failed sync.
@@ -276,8 +276,8 @@ func TestSafe(t *testing.T) {
 		}
 		return nil
 	})
-	o := Options{Disk: d, KV: mem.New(), SegmentBytes: 8 << 10}
-	s := open(t, "", o)
+	opts := Options{Disk: d, KV: mem.New(), SegmentBytes: 8 << 10}
+	s := open(t, "", opts)
 	safe := func(b blockstore.Extent) bool {
 		live, err := s.Safe(ctx, b.ID)
 		ok(t, err)
@@ -308,7 +308,7 @@ func TestSafe(t *testing.T) {
 	check("after it failed")
 	bad = false
 	m.Cut(nil)
-	s = open(t, "", o)
+	s = open(t, "", opts)
 	if !safe(rolled) || !safe(synced) {
 		t.Error("what was found at a start is on disk")
 	}
@@ -318,8 +318,8 @@ func TestSafe(t *testing.T) {
 // kept as long as that record, but must not delete the second record.
 func TestTombstoneAffectsOnlyEarlierRecords(t *testing.T) {
 	m := disktest.NewMemory()
-	o := Options{Disk: m, KV: mem.New(), SegmentBytes: 64 << 10}
-	s := open(t, "", o)
+	opts := Options{Disk: m, KV: mem.New(), SegmentBytes: 64 << 10}
+	s := open(t, "", opts)
 	b, stays := storetest.Extent(1, 3), storetest.Extent(2, 40)
 	filler := func(n uint64) {
 		t.Helper()
@@ -335,8 +335,8 @@ func TestTombstoneAffectsOnlyEarlierRecords(t *testing.T) {
 		t.Helper()
 		ok(t, s.Sync(ctx))
 		m.Cut(nil)
-		o.KV = mem.New()
-		s = open(t, "", o)
+		opts.KV = mem.New()
+		s = open(t, "", opts)
 	}
 	ok(t, s.Put(ctx, b, stays))
 	ok(t, s.nextSegment())
@@ -358,17 +358,17 @@ func TestTombstoneAffectsOnlyEarlierRecords(t *testing.T) {
 func TestRecordsComeBackWhenAReadErrorPasses(t *testing.T) {
 	m := disktest.NewMemory()
 	d := &scratched{Disk: m}
-	o := Options{Disk: d, KV: mem.New()}
-	s := open(t, "", o)
+	opts := Options{Disk: d, KV: mem.New()}
+	s := open(t, "", opts)
 	b := storetest.Extent(1, 6)
 	ok(t, s.Put(ctx, b))
 	ok(t, s.Sync(ctx))
-	o.KV = mem.New()
+	opts.KV = mem.New()
 	d.name = segmentName(1)
-	d.to = page
+	d.to = pageSize
 	for round := range 2 {
 		m.Cut(nil)
-		if s = open(t, "", o); get(s, b) == nil || (s.UnreadPages() > 0) != (round == 0) {
+		if s = open(t, "", opts); get(s, b) == nil || (s.UnreadPages() > 0) != (round == 0) {
 			t.Fatalf("opening %d: %d unread pages, %v", round, s.UnreadPages(), get(s, b))
 		}
 		_, err := s.Compact(ctx)
@@ -376,5 +376,5 @@ func TestRecordsComeBackWhenAReadErrorPasses(t *testing.T) {
 	}
 	m.Cut(nil)
 	d.name = ""
-	ok(t, get(open(t, "", o), b))
+	ok(t, get(open(t, "", opts), b))
 }

@@ -158,48 +158,48 @@ type Options struct {
 	Lends bool
 }
 
-func (o Options) withDefaults() Options {
-	o.SyncEvery = cmp.Or(o.SyncEvery, time.Second)
-	if o.CompactBytes == 0 {
-		o.CompactBytes = 64 << 20
+func (opts Options) withDefaults() Options {
+	opts.SyncEvery = cmp.Or(opts.SyncEvery, time.Second)
+	if opts.CompactBytes == 0 {
+		opts.CompactBytes = 64 << 20
 	}
-	if o.SumsBytes == 0 {
-		o.SumsBytes = 8 << 20
-	}
-
-	if o.OnBad == nil {
-		o.OnBad = func(blockstore.ID) {}
-	}
-	if o.OnIndex == nil {
-		o.OnIndex = func(error) {}
-	}
-	if o.OnNewIndex == nil {
-		o.OnNewIndex = func(Identity) {}
+	if opts.SumsBytes == 0 {
+		opts.SumsBytes = 8 << 20
 	}
 
-	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
-	if o.Rand == nil {
-		o.Rand = rand.Reader
+	if opts.OnBad == nil {
+		opts.OnBad = func(blockstore.ID) {}
 	}
-	if o.After == nil {
-		o.After = time.After
+	if opts.OnIndex == nil {
+		opts.OnIndex = func(error) {}
 	}
-	return o
+	if opts.OnNewIndex == nil {
+		opts.OnNewIndex = func(Identity) {}
+	}
+
+	opts.Log = cmp.Or(opts.Log, slog.New(slog.DiscardHandler))
+	if opts.Rand == nil {
+		opts.Rand = rand.Reader
+	}
+	if opts.After == nil {
+		opts.After = time.After
+	}
+	return opts
 }
 
 // Store is a blockstore.Store on disk. Run must run for background syncs and compaction; everything else works
 // without it.
 type Store struct {
-	o     Options
-	id    Identity
-	disk  disk.Disk
-	lock  io.Closer // nil if the directory is not locked
-	index kv.Store
-	sums  *sumCache
-	heat  *readCounter
-	hot   chan hotRecord
+	opts       Options
+	id         Identity
+	disk       disk.Disk
+	lock       io.Closer // nil if the directory is not locked
+	index      kv.Store
+	sums       *sumCache
+	readCounts *readCounter
+	hot        chan hotRecord
 
-	begunEarlier chan *segmentFile // see completeList
+	listsToComplete chan *segmentFile // see completeList
 
 	segmentBytes atomic.Int64 // see Options.SegmentBytes
 	starved      atomic.Bool  // a put was refused for lack of room, and compaction has not caught up since
@@ -210,48 +210,48 @@ type Store struct {
 	writeBehind writeBehindQueue
 	mu          sync.Mutex
 
-	segments  map[uint64]*segmentFile
-	active    *segmentFile // the last one; nil until the first append
-	seq       uint64       // sequence number of the last record; Mark returns it
-	pending   entryChanges // changes since the last sync began
-	flushing  entryChanges // changes being written to the index
-	entries   entryCache
-	mended    bool   // opening has changed the last segment
-	noted     bool   // opening has found or written replayKey
-	unread    int    // pages that opening could not read
-	victim    uint64 // segment being compacted, or interrupted in it; 0: none
-	toRemove  uint64 // retired segment whose file is not removed yet; 0: none
-	diskBytes int64  // bytes of all segments
-	liveBytes int64  // bytes of all live blocks
-	unsynced  int64  // bytes appended since the last sync began
+	segments     map[uint64]*segmentFile
+	active       *segmentFile // the last one; nil until the first append
+	seq          uint64       // sequence number of the last record; Mark returns it
+	pending      entryChanges // changes since the last sync began
+	flushing     entryChanges // changes being written to the index
+	entries      entryCache
+	repairedTail bool   // opening has changed the last segment
+	hasReplayKey bool   // opening has found or written replayKey
+	unreadPages  int    // pages that opening could not read
+	victim       uint64 // segment being compacted, or interrupted in it; 0: none
+	toRemove     uint64 // retired segment whose file is not removed yet; 0: none
+	diskBytes    int64  // bytes of all segments
+	liveBytes    int64  // bytes of all live blocks
+	unsynced     int64  // bytes appended since the last sync began
 
 	partlyUnreadable []blockstore.ID  // extents with blocks that opening could not read
 	unlisted         segmentInventory // changes that the index's inventory lacks; used only by opening and by flush
 
-	syncing chan struct{}  // closed when the current sync ends; nil: none
-	synced  uint64         // highest sequence number that is durable
-	safe    streamPosition // all records before this place are durable; its seq is not used
-	indexed uint64         // highest sequence number in the index; never above synced
-	rhythm  writeTimes     // see patient.go
-	failed  error          // fault.ReadOnly after a failed sync; fault.Closed after Close
-	kick    chan struct{}  // wakes compaction
+	syncing       chan struct{}  // closed when the current sync ends; nil: none
+	synced        uint64         // highest sequence number that is durable
+	safe          streamPosition // all records before this place are durable; its seq is not used
+	indexed       uint64         // highest sequence number in the index; never above synced
+	times         writeTimes     // see patient.go
+	failed        error          // fault.ReadOnly after a failed sync; fault.Closed after Close
+	wakeCompactor chan struct{}  // wakes compaction
 }
 
 // segmentFile is one file of the stream. mu guards all fields except number, file, ahead and draft.
 type segmentFile struct {
-	number uint64
-	file   disk.File
-	size   int64               // end of the last record
-	live   int64               // bytes that its live blocks need, according to the index
-	refs   int                 // users of file, including the store
-	ahead  disk.PreallocWriter // guarded by appendMu
-	draft  recordListBuilder   // of its list; guarded by appendMu until the segment ends
-	stuck  bool                // compaction could not read all of it: skip it until it has no live blocks
-	purge  bool                // compaction must remove it, because it has plain bytes of deleted extents
-	untidy bool                // compact it although more than half of it is alive: see tidy
-	spent  bool                // it had no live blocks when it got stuck: skip it until the store is reopened
-	hidden int64               // bytes from the first unreadable header on: the index may lack records among them
-	idle   chan struct{}       // closed by the last release while the segment is being retired; otherwise nil
+	number   uint64
+	file     disk.File
+	size     int64               // end of the last record
+	live     int64               // bytes that its live blocks need, according to the index
+	refs     int                 // users of file, including the store
+	prealloc disk.PreallocWriter // guarded by appendMu
+	list     recordListBuilder   // of its list; guarded by appendMu until the segment ends
+	stuck    bool                // compaction could not read all of it: skip it until it has no live blocks
+	purge    bool                // compaction must remove it, because it has plain bytes of deleted extents
+	untidy   bool                // compact it although more than half of it is alive: see tidy
+	spent    bool                // it had no live blocks when it got stuck: skip it until the store is reopened
+	hidden   int64               // bytes from the first unreadable header on: the index may lack records among them
+	idle     chan struct{}       // closed by the last release while the segment is being retired; otherwise nil
 
 	tombstones int64 // bytes of those that were appended since the store was opened
 }
@@ -282,14 +282,14 @@ var (
 // Open opens the store in dir, or makes one in an empty or missing dir. It returns fault.Busy when the store is open
 // already, and fault.Conflict when dir belongs to another store or cluster or has lost its identity. It changes
 // nothing then.
-func Open(dir string, o Options) (*Store, error) {
-	s := &Store{o: o.withDefaults(), segments: map[uint64]*segmentFile{}, kick: make(chan struct{}, 1),
+func Open(dir string, opts Options) (*Store, error) {
+	s := &Store{opts: opts.withDefaults(), segments: map[uint64]*segmentFile{}, wakeCompactor: make(chan struct{}, 1),
 		pending: entryChanges{}, flushing: entryChanges{}, pace: writePacer{slice: sliceFirst}}
-	s.sums = newSumCache(s.o.SumsBytes)
-	s.heat = newReadCounter()
-	s.SetCapacity(o.Capacity)
+	s.sums = newSumCache(s.opts.SumsBytes)
+	s.readCounts = newReadCounter()
+	s.SetCapacity(opts.Capacity)
 	s.hot = make(chan hotRecord, hotQueue)
-	s.begunEarlier = make(chan *segmentFile, 1)
+	s.listsToComplete = make(chan *segmentFile, 1)
 	if err := s.open(dir); err != nil {
 		return nil, errors.Join(err, s.closeFiles())
 	}
@@ -297,10 +297,10 @@ func Open(dir string, o Options) (*Store, error) {
 }
 
 func (s *Store) open(dir string) (err error) {
-	s.disk = s.o.Disk
+	s.disk = s.opts.Disk
 	if s.disk == nil {
-		if _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) && s.o.Store != [16]byte{} {
-			return fault.New("segment open", fault.Conflict, "store %x is not here: %s is missing", s.o.Store, dir)
+		if _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) && s.opts.Store != [16]byte{} {
+			return fault.New("segment open", fault.Conflict, "store %x is not here: %s is missing", s.opts.Store, dir)
 		}
 		s.disk = disk.Dir(dir)
 	}
@@ -309,13 +309,13 @@ func (s *Store) open(dir string) (err error) {
 	if err != nil {
 		return disk.WrapError("segment open", err)
 	}
-	s.id, err = loadOrCreateIdentity(s.disk, s.o)
+	s.id, err = loadOrCreateIdentity(s.disk, s.opts)
 	if err != nil {
 		return err
 	}
 
-	index := cmp.Or(s.o.Index, filepath.Join(dir, "index"))
-	s.index = s.o.KV
+	index := cmp.Or(s.opts.Index, filepath.Join(dir, "index"))
+	s.index = s.opts.KV
 	if s.index == nil {
 		s.index, err = s.openIndex(index)
 		if err != nil {
@@ -323,11 +323,11 @@ func (s *Store) open(dir string) (err error) {
 		}
 	}
 
-	if err := s.recoverIndex(); err != nil || s.o.KV != nil {
+	if err := s.recoverIndex(); err != nil || s.opts.KV != nil {
 		return err
 	}
 	if err := disk.DropQuarantined(index); err != nil {
-		s.o.Log.Warn("segment: cannot remove the damaged index that was replaced", "err", err)
+		s.opts.Log.Warn("segment: cannot remove the damaged index that was replaced", "err", err)
 	}
 	return nil
 }
@@ -335,23 +335,23 @@ func (s *Store) open(dir string) (err error) {
 // openIndex opens the index in badger's directory. It puts a damaged index aside, because the segments contain all its
 // information.
 func (s *Store) openIndex(dir string) (kv.Store, error) {
-	so := s.o
-	log := s.o.Log
+	storeOpts := s.opts
+	log := s.opts.Log
 	if files, _ := os.ReadDir(dir); len(files) == 0 && s.mayHaveSegments() {
-		so.OnNewIndex(s.id)
+		storeOpts.OnNewIndex(s.id)
 	}
 
-	o := badger.Options{Log: log, MemtableBytes: indexMemtable, Free: so.Free, Spare: so.Spare}
-	if so.IndexFree != nil {
-		o.Free = so.IndexFree
+	opts := badger.Options{Log: log, MemtableBytes: indexMemtable, Free: storeOpts.Free, Spare: storeOpts.Spare}
+	if storeOpts.IndexFree != nil {
+		opts.Free = storeOpts.IndexFree
 	}
 
-	index, err := badger.Open(dir, o)
+	index, err := badger.Open(dir, opts)
 	if errors.Is(err, fault.Corrupt) {
 		log.Warn("segment: the index is damaged and will be rebuilt", "err", err)
-		so.OnNewIndex(s.id)
+		storeOpts.OnNewIndex(s.id)
 		if _, err = badger.PutAside(dir); err == nil {
-			index, err = badger.Open(dir, o)
+			index, err = badger.Open(dir, opts)
 		}
 	}
 	if err != nil {
@@ -380,7 +380,7 @@ func (s *Store) SyncedThrough() uint64 {
 func (s *Store) Usage() blockstore.Usage {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return blockstore.Usage{Live: s.liveBytes, Disk: s.diskBytes, Capacity: s.o.Capacity}
+	return blockstore.Usage{Live: s.liveBytes, Disk: s.diskBytes, Capacity: s.opts.Capacity}
 }
 
 // Close syncs and closes the store. Run must have returned. Later calls fail with fault.Closed.
@@ -396,7 +396,7 @@ func (s *Store) Close() error {
 	s.failed = fault.New("segment", fault.Closed, "store is closed")
 	s.mu.Unlock()
 	if seg := s.active; seg != nil {
-		err = errors.Join(err, disk.WrapError("segment close", seg.ahead.Trim(seg.file, seg.size)))
+		err = errors.Join(err, disk.WrapError("segment close", seg.prealloc.Trim(seg.file, seg.size)))
 	}
 	return errors.Join(err, s.closeFiles())
 }
@@ -410,7 +410,7 @@ func (s *Store) closeFiles() error {
 	for _, seg := range segments {
 		errs = append(errs, s.release(seg))
 	}
-	if s.index != nil && s.o.KV == nil {
+	if s.index != nil && s.opts.KV == nil {
 		errs = append(errs, s.index.Close())
 	}
 	if s.lock != nil {
@@ -469,7 +469,7 @@ func (s *Store) fail(cause error) error {
 	defer s.mu.Unlock()
 	if s.failed == nil {
 		s.failed = &fault.Error{Op: "segment", Kind: fault.ReadOnly, Detail: "the disk has failed", Err: cause}
-		s.o.Log.Error("segment: the store is read-only from now on", "err", cause)
+		s.opts.Log.Error("segment: the store is read-only from now on", "err", cause)
 	}
 	return s.failed
 }

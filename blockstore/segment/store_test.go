@@ -18,9 +18,9 @@ import (
 
 var ctx = context.Background()
 
-func open(t testing.TB, dir string, o Options) *Store {
+func open(t testing.TB, dir string, opts Options) *Store {
 	t.Helper()
-	s, err := Open(dir, o)
+	s, err := Open(dir, opts)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,11 +59,11 @@ func TestIdentity(t *testing.T) {
 	id := s.Identity()
 	ok(t, s.Put(ctx, storetest.Extent(1, 1)))
 	ok(t, s.Close())
-	for name, o := range map[string]Options{
+	for name, opts := range map[string]Options{
 		"another store":   {Store: [16]byte{9}},
 		"another cluster": {Cluster: [16]byte{2}},
 	} {
-		if _, err := Open(dir, o); fault.KindOf(err) != fault.Conflict {
+		if _, err := Open(dir, opts); fault.KindOf(err) != fault.Conflict {
 			t.Errorf("%s: %v, want conflict", name, err)
 		}
 	}
@@ -107,7 +107,7 @@ func TestIdentity(t *testing.T) {
 	if _, err := Open(dir, Options{}); fault.KindOf(err) != fault.Conflict {
 		t.Errorf("identity lost: %v, want conflict", err)
 	}
-	if files, _ := filepath.Glob(filepath.Join(dir, "*"+suffix)); len(files) != 1 {
+	if files, _ := filepath.Glob(filepath.Join(dir, "*"+segmentSuffix)); len(files) != 1 {
 		t.Errorf("%d segments are left", len(files))
 	}
 }
@@ -116,8 +116,8 @@ func TestIdentity(t *testing.T) {
 func TestReopen(t *testing.T) {
 	rng := storetest.Rand(t)
 	dir := t.TempDir()
-	o := Options{SegmentBytes: 1 << 17}
-	s := open(t, dir, o)
+	opts := Options{SegmentBytes: 1 << 17}
+	s := open(t, dir, opts)
 	m := storetest.NewModel()
 	for i := range 12 {
 		for range 40 {
@@ -133,7 +133,7 @@ func TestReopen(t *testing.T) {
 		if i%3 == 2 {
 			ok(t, os.RemoveAll(filepath.Join(dir, "index")))
 		}
-		s = open(t, dir, o)
+		s = open(t, dir, opts)
 		if u := s.Usage(); u != live {
 			t.Fatalf("usage %+v after reopening, was %+v", u, live)
 		}

@@ -29,29 +29,30 @@ func (s *Store) PutSynced(ctx context.Context, b ...blockstore.Extent) error {
 // checkpoint is Sync, and also waits for the index.
 func (s *Store) checkpoint(ctx context.Context) error { return s.sync(ctx, true) }
 
-func (s *Store) sync(ctx context.Context, index bool) error {
-	return s.syncThrough(ctx, s.Mark(), index)
+func (s *Store) sync(ctx context.Context, withIndex bool) error {
+	return s.syncThrough(ctx, s.Mark(), withIndex)
 }
 
 // syncThrough returns when the records up to the sequence number target are durable.
-func (s *Store) syncThrough(ctx context.Context, target uint64, index bool) error {
+func (s *Store) syncThrough(ctx context.Context, target uint64, withIndex bool) error {
 	if err := ctx.Err(); err != nil {
 		return fault.WrapKind("segment sync", fault.Canceled, err)
 	}
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for s.failed == nil && (s.synced < target || (index && s.indexed < target)) {
+	for s.failed == nil && (s.synced < target || (withIndex && s.indexed < target)) {
 		if s.syncing == nil {
 			done := make(chan struct{})
 			s.syncing = done
-			much := len(s.pending) > indexLag
+			indexBehind := len(s.pending) > indexLag
 			s.mu.Unlock()
-			err := s.syncOnce(index || much)
+			err := s.syncOnce(withIndex || indexBehind)
 			s.mu.Lock()
 			s.syncing = nil
 			close(done)
-			if err != nil || (index && s.synced >= target) { // do not wait for an index that has no room on the disk
+			// do not wait for an index that has no room on the disk
+			if err != nil || (withIndex && s.synced >= target) {
 				return err
 			}
 			continue
@@ -75,7 +76,7 @@ func (s *Store) syncThrough(ctx context.Context, target uint64, index bool) erro
 // After a failure of either the store stays read-only: the kernel may have dropped the pages, and a second sync would
 // succeed without them. But a write of the index that fails only for lack of space is tried again later. Nothing is
 // lost meanwhile: the stream has every change, and memory keeps those that the index lacks.
-func (s *Store) syncOnce(index bool) error {
+func (s *Store) syncOnce(withIndex bool) error {
 	s.mu.Lock()
 	seg := s.active
 	if seg == nil {
@@ -88,30 +89,30 @@ func (s *Store) syncOnce(index bool) error {
 	seg.refs++
 	to := streamPosition{seg.number, seg.size, s.seq}
 	victim := s.victim
-	fresh := s.synced < s.seq || s.mended
-	if index {
+	dirty := s.synced < s.seq || s.repairedTail
+	if withIndex {
 		s.flushing = s.pending
 		s.pending = entryChanges{}
 	}
 	s.unsynced = 0
 	s.mu.Unlock()
 
-	var err, later error
+	var err, indexErr error
 	began := time.Now()
-	if fresh {
+	if dirty {
 		err = seg.file.Sync()
 	}
 	took := time.Since(began)
 
-	if err == nil && index {
-		later = s.flushIndex(s.flushing, to, victim)
+	if err == nil && withIndex {
+		indexErr = s.flushIndex(s.flushing, to, victim)
 	}
 	s.release(seg)
 
-	if later != nil && fault.KindOf(later) != fault.NoSpace {
-		err = later
+	if indexErr != nil && fault.KindOf(indexErr) != fault.NoSpace {
+		err = indexErr
 	}
-	if err != nil || later != nil {
+	if err != nil || indexErr != nil {
 		s.restoreUnflushed()
 	}
 	if err != nil {
@@ -121,11 +122,11 @@ func (s *Store) syncOnce(index bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.synced = to.seq
-	if fresh {
-		s.rhythm.syncTook = took
+	if dirty {
+		s.times.syncTook = took
 	}
 	s.advanceSafeLocked(to)
-	if index && later == nil {
+	if withIndex && indexErr == nil {
 		s.flushing = entryChanges{}
 		s.indexed = to.seq
 	}
@@ -165,9 +166,9 @@ func (s *Store) restoreUnflushed() {
 // syncIfBacklog syncs when too many changes wait for it.
 func (s *Store) syncIfBacklog(ctx context.Context) error {
 	s.mu.Lock()
-	much := len(s.pending) > pendingMax || s.unsynced > unsyncedMax
+	backlog := len(s.pending) > pendingMax || s.unsynced > unsyncedMax
 	s.mu.Unlock()
-	if much {
+	if backlog {
 		return s.checkpoint(ctx)
 	}
 	return nil
@@ -176,7 +177,7 @@ func (s *Store) syncIfBacklog(ctx context.Context) error {
 // Run syncs changes after SyncEvery and compacts, until ctx ends.
 func (s *Store) Run(ctx context.Context) error {
 	for _, id := range s.partlyUnreadable {
-		s.o.OnBad(id)
+		s.opts.OnBad(id)
 	}
 
 	var loops sync.WaitGroup
@@ -188,8 +189,8 @@ func (s *Store) Run(ctx context.Context) error {
 	for syncs := 1; ctx.Err() == nil; syncs++ {
 		select {
 		case <-ctx.Done():
-		case <-s.o.After(s.o.SyncEvery):
-			if syncs%listEvery == 0 {
+		case <-s.opts.After(s.opts.SyncEvery):
+			if syncs%syncsPerRemovalCheck == 0 {
 				s.failIfRemoved()
 			}
 			s.postponeSync(ctx)

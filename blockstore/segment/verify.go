@@ -19,7 +19,7 @@ func (s *Store) VerifyIndex() error {
 // reportBadIndex reports a damaged index to OnIndex and returns err.
 func (s *Store) reportBadIndex(err error) error {
 	if errors.Is(err, fault.Corrupt) {
-		s.o.OnIndex(err)
+		s.opts.OnIndex(err)
 	}
 	return err
 }

@@ -13,8 +13,9 @@ const (
 	hotReads = 16 // number of small reads of one extent after which all of it is read ahead
 	// number of further reads after which it is read ahead again, because it may have left the page cache; they cost
 	// about as much
-	hotAgain  = 64
-	hotMax    = 256       // extents whose reads are counted: 1 GiB of large ones; the least recently read is dropped
+	hotRepeatReads = 64
+	// extents whose reads are counted: 1 GiB of large ones; the least recently read is dropped
+	hotMax    = 256
 	hotQueue  = 16        // extents that wait to be read ahead; further ones are not
 	warmBytes = 256 << 10 // smaller extents are not read ahead, and larger reads are not counted
 )
@@ -53,7 +54,7 @@ func (h *readCounter) countRead(id blockstore.ID) bool {
 	h.order.MoveToFront(el)
 	w := el.Value.(*extentReads)
 	w.reads++
-	if w.reads == hotReads+hotAgain {
+	if w.reads == hotReads+hotRepeatReads {
 		w.reads = hotReads
 	}
 	return w.reads == hotReads
@@ -69,7 +70,7 @@ type hotRecord struct {
 func (s *Store) queueReadAhead(seg *segmentFile, span blockstore.Span, e *indexEntry) {
 	h := e.header()
 	data := h.dataLen()
-	if data < warmBytes || span.Bytes() >= warmBytes || !s.heat.countRead(span.Extent) {
+	if data < warmBytes || span.Bytes() >= warmBytes || !s.readCounts.countRead(span.Extent) {
 		return
 	}
 	select {

@@ -76,7 +76,7 @@ func TestReadAhead(t *testing.T) {
 	if warmed != int64(len(large.Data)) {
 		t.Errorf("%d bytes, want the extent's %d once", warmed, len(large.Data))
 	}
-	for i := range hotAgain {
+	for i := range hotRepeatReads {
 		read(large, i*8, 8)
 	}
 	if warmed != 2*int64(len(large.Data)) {

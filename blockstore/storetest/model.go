@@ -30,7 +30,7 @@ func NewModel() *Model {
 
 // Put adds an extent. It ignores an extent that already exists.
 func (m *Model) Put(b blockstore.Extent) {
-	if _, met := m.Extents[b.ID]; !met {
+	if _, known := m.Extents[b.ID]; !known {
 		m.ids = append(m.ids, b.ID)
 	}
 	if m.Live[b.ID] == nil {
@@ -50,14 +50,14 @@ func allTrue(n int) []bool {
 // Delete removes blocks.
 func (m *Model) Delete(s blockstore.Span) {
 	live := m.Live[s.Extent]
-	any := false
+	anyLive := false
 	for i := range live {
 		if uint32(i) >= s.First && uint64(i) < uint64(s.First)+uint64(s.Count) {
 			live[i] = false
 		}
-		any = any || live[i]
+		anyLive = anyLive || live[i]
 	}
-	if !any {
+	if !anyLive {
 		delete(m.Live, s.Extent)
 	}
 }
@@ -78,12 +78,12 @@ func (m *Model) Check(t testing.TB, s blockstore.Store) {
 
 		for i := range b.Sums {
 			err := s.Get(ctx, span(b, i, 1), p)
-			switch there := i < len(live) && live[i]; {
-			case there && err != nil:
+			switch exists := i < len(live) && live[i]; {
+			case exists && err != nil:
 				t.Fatalf("block %d of %v: %v", i, id, err)
-			case there && !bytes.Equal(p, b.Data[i*blockstore.Size:(i+1)*blockstore.Size]):
+			case exists && !bytes.Equal(p, b.Data[i*blockstore.Size:(i+1)*blockstore.Size]):
 				t.Fatalf("block %d of %v has other bytes", i, id)
-			case !there && fault.KindOf(err) != fault.NotExist:
+			case !exists && fault.KindOf(err) != fault.NotExist:
 				t.Fatalf("block %d of %v: %v, want not exist", i, id, err)
 			}
 		}

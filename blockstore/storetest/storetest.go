@@ -277,10 +277,10 @@ func testList(t *testing.T, s blockstore.Store) {
 		id     blockstore.ID
 		blocks uint32
 	}
-	list := func(after blockstore.ID, most int) (out []listedExtent) {
+	list := func(after blockstore.ID, limit int) (out []listedExtent) {
 		must(t, l.List(ctx, after, func(id blockstore.ID, blocks uint32) bool {
 			out = append(out, listedExtent{id, blocks})
-			return len(out) < most
+			return len(out) < limit
 		}))
 		return out
 	}
@@ -457,7 +457,7 @@ func testSealed(t *testing.T, s blockstore.Store) {
 }
 
 // checkRuns checks which runs of a sealed extent can be read, and that they have their bytes.
-func checkRuns(t testing.TB, s blockstore.Store, b blockstore.Extent, there func(run int) bool) {
+func checkRuns(t testing.TB, s blockstore.Store, b blockstore.Extent, exists func(run int) bool) {
 	t.Helper()
 	const run = blockstore.RunBlocks
 	for first := 0; first < len(b.Sums); first += run {
@@ -465,7 +465,7 @@ func checkRuns(t testing.TB, s blockstore.Store, b blockstore.Extent, there func
 		p := make([]byte, blockstore.SealedBytes(x.Count))
 		err := s.Get(ctx, x, p)
 		at := blockstore.SealedBytes(x.First)
-		switch there := there(first / run); {
+		switch there := exists(first / run); {
 		case there && err != nil:
 			t.Fatalf("run %d of %v: %v", first/run, b.ID, err)
 		case there && !bytes.Equal(p, b.Data[at:at+int64(len(p))]):

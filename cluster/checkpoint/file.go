@@ -38,7 +38,7 @@ const (
 	magic       = "dfs checkpoint 1"
 	copyMagic   = "dfs checkpoint 2"
 	frameHeader = 8
-	payloadMax  = state.ChunkBytes + crypt.LocalExtra
+	payloadMax  = state.ChunkBytes + crypt.LocalOverhead
 	textMax     = 256
 )
 

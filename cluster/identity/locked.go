@@ -120,7 +120,7 @@ func (d Dir) Relock(on bool) error {
 // removeUnfinished deletes files that disk.Replace did not finish, because they may have secrets.
 func (d Dir) removeUnfinished() error {
 	for _, name := range secrets {
-		left, err := filepath.Glob(filepath.Join(d.Path, name+disk.Unfinished+"*"))
+		left, err := filepath.Glob(filepath.Join(d.Path, name+disk.TempSuffix+"*"))
 		for _, path := range left {
 			err = errors.Join(err, disk.Remove(path))
 		}

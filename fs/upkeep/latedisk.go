@@ -28,9 +28,9 @@ func (d *delayedFindings) hold(f repair.ReplicaFinding) bool {
 	return held
 }
 
-// releaseFindings ends the delay after disks.MountWithin, and reports the replicas that are still bad.
+// releaseFindings ends the delay after disks.MountTimeout, and reports the replicas that are still bad.
 func (sm *StoreMaintainer) releaseFindings(ctx context.Context) error {
-	if !clock.Sleep(ctx, disks.MountWithin) {
+	if !clock.Sleep(ctx, disks.MountTimeout) {
 		return nil
 	}
 	sm.held.mu.Lock()

@@ -26,7 +26,7 @@ import (
 const (
 	convertedMark = 0xff // no stream has this number
 	chunkBytes    = 64 << 10
-	sealedChunk   = chunkBytes + crypt.LocalExtra
+	sealedChunk   = chunkBytes + crypt.LocalOverhead
 
 	encryptEvery      = 2 * time.Second
 	encryptRetryAfter = time.Minute // after a failure

@@ -283,7 +283,7 @@ func (o *outputStore) readPieces(name string, from int64) (ps []Piece, next int6
 	next = from
 	for b = b[:n]; len(b) >= headBytes; {
 		size := int(binary.BigEndian.Uint32(b[1:]))
-		if size > pieceMax+crypt.LocalExtra {
+		if size > pieceMax+crypt.LocalOverhead {
 			return nil, from, fault.New("task output", fault.Corrupt, "%s at %d", path, next)
 		}
 		if len(b) < headBytes+size {

@@ -144,7 +144,7 @@ func TestKill(t *testing.T) {
 	}
 	lost := false
 	for seed := range uint64(20) {
-		c := &Memory{now: map[string]*inode{"f": m.now["f"]}, safe: map[string]*inode{"f": m.now["f"]}}
+		c := &Memory{visible: map[string]*inode{"f": m.visible["f"]}, synced: map[string]*inode{"f": m.visible["f"]}}
 		c.Cut(rand.New(rand.NewPCG(seed, 1)))
 		g, err := c.Open("f", false)
 		ok(t, err)

@@ -119,7 +119,7 @@ func (d *Driver) dropLostWrites(file *os.File) error {
 // sync, but not all at the same moment.
 func (f *dirtyFile) undo(in *os.File, luck SurvivalOdds) error {
 	size, err := in.Seek(0, io.SeekEnd)
-	put := func(at int64, old []byte) {
+	restore := func(at int64, old []byte) {
 		if err == nil && at < size {
 			_, err = in.WriteAt(old, at)
 		}
@@ -131,12 +131,12 @@ func (f *dirtyFile) undo(in *os.File, luck SurvivalOdds) error {
 	}
 
 	for at, old := range f.lost {
-		put(at, old)
+		restore(at, old)
 	}
 	for i, w := range slices.Backward(f.writes) {
 		for at, old := range w.sectors() {
 			if (w.shrinks && i >= sized) || (!w.shrinks && !luck.survives()) {
-				put(at, old)
+				restore(at, old)
 			}
 		}
 	}

@@ -74,10 +74,10 @@ func (d *Driver) Before(h Hook) (remove func()) {
 }
 
 // Fill lets other programs take all but some bytes of the disk at dir. Files that outgrow the rest get ENOSPC.
-func (d *Driver) Fill(dir string, rest int64) (empty func()) {
+func (d *Driver) Fill(dir string, freeBytes int64) (empty func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.free[dir] = rest
+	d.free[dir] = freeBytes
 	return func() {
 		d.mu.Lock()
 		defer d.mu.Unlock()

@@ -20,23 +20,23 @@ const Sector = 512
 // Memory is a Disk in memory that models the end of a process, a loss of power and a failed sync, for tests and
 // simulators. It is deterministic: the same calls and random numbers give the same result.
 type Memory struct {
-	mu     sync.Mutex
-	now    map[string]*inode // the names a process sees
-	safe   map[string]*inode // the names that were synced
-	locked bool
-	era    int // counts cuts: files opened before the last one are dead
+	mu      sync.Mutex
+	visible map[string]*inode // the names a process sees
+	synced  map[string]*inode // the names that were synced
+	locked  bool
+	era     int // counts cuts: files opened before the last one are dead
 }
 
 var _ disk.Disk = (*Memory)(nil)
 
 // NewMemory returns an empty disk.
-func NewMemory() *Memory { return &Memory{now: map[string]*inode{}, safe: map[string]*inode{}} }
+func NewMemory() *Memory { return &Memory{visible: map[string]*inode{}, synced: map[string]*inode{}} }
 
 // inode holds the bytes of a file. A sector that differs between now and disk is dirty, or a failed sync has lost it.
 type inode struct {
-	now   []byte // the bytes a process reads
-	disk  []byte // the bytes that were written out
-	dirty map[int]bool
+	cached []byte // the bytes a process reads
+	disk   []byte // the bytes that were written out
+	dirty  map[int]bool
 }
 
 // Cut ends the process that uses the disk: open files are dead and the lock is free. With a nil rng the process was
@@ -51,30 +51,30 @@ func (m *Memory) Cut(rng *rand.Rand) {
 		return
 	}
 
-	names := slices.Sorted(maps.Keys(m.now))
-	for _, n := range slices.Sorted(maps.Keys(m.safe)) {
-		if m.now[n] == nil {
+	names := slices.Sorted(maps.Keys(m.visible))
+	for _, n := range slices.Sorted(maps.Keys(m.synced)) {
+		if m.visible[n] == nil {
 			names = append(names, n)
 		}
 	}
 
 	after := map[string]*inode{}
 	for _, n := range names {
-		i := m.now[n]
-		if i != m.safe[n] && rng.IntN(2) == 0 {
-			i = m.safe[n]
+		i := m.visible[n]
+		if i != m.synced[n] && rng.IntN(2) == 0 {
+			i = m.synced[n]
 		}
 		if i != nil {
 			after[n] = i.afterPowerLoss(rng)
 		}
 	}
-	m.now, m.safe = after, maps.Clone(after)
+	m.visible, m.synced = after, maps.Clone(after)
 }
 
 // afterPowerLoss returns the file as it is after a loss of power.
 func (i *inode) afterPowerLoss(rng *rand.Rand) *inode {
 	size := len(i.disk)
-	if n := len(i.now); n != size {
+	if n := len(i.cached); n != size {
 		low := min(size, n)
 		size = low + rng.IntN(max(size, n)-low+1)
 	}
@@ -83,22 +83,22 @@ func (i *inode) afterPowerLoss(rng *rand.Rand) *inode {
 	copy(data, i.disk)
 	for _, s := range slices.Sorted(maps.Keys(i.dirty)) {
 		at := s * Sector
-		if end := min(at+Sector, size, len(i.now)); at < end && rng.IntN(2) == 0 {
-			copy(data[at:end], i.now[at:end])
+		if end := min(at+Sector, size, len(i.cached)); at < end && rng.IntN(2) == 0 {
+			copy(data[at:end], i.cached[at:end])
 		}
 	}
-	return &inode{now: data, disk: slices.Clone(data), dirty: map[int]bool{}}
+	return &inode{cached: data, disk: slices.Clone(data), dirty: map[int]bool{}}
 }
 
 // Flip inverts one bit of a file, on the disk too, to model rot.
 func (m *Memory) Flip(name string, off int64, bit uint) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	i := m.now[name]
+	i := m.visible[name]
 	if i == nil {
 		return
 	}
-	for _, b := range [][]byte{i.now, i.disk} {
+	for _, b := range [][]byte{i.cached, i.disk} {
 		if off < int64(len(b)) {
 			b[off] ^= 1 << (bit % 8)
 		}
@@ -134,20 +134,20 @@ func (l memLock) Close() error {
 func (m *Memory) Names() ([]string, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return slices.Sorted(maps.Keys(m.now)), nil
+	return slices.Sorted(maps.Keys(m.visible)), nil
 }
 
 // Open implements Disk.
 func (m *Memory) Open(name string, create bool) (disk.File, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	i := m.now[name]
+	i := m.visible[name]
 	if i == nil {
 		if !create {
 			return nil, os.ErrNotExist
 		}
 		i = &inode{dirty: map[int]bool{}}
-		m.now[name] = i
+		m.visible[name] = i
 	}
 	return &memFile{m, i, m.era}, nil
 }
@@ -156,10 +156,10 @@ func (m *Memory) Open(name string, create bool) (disk.File, error) {
 func (m *Memory) Remove(name string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.now[name] == nil {
+	if m.visible[name] == nil {
 		return os.ErrNotExist
 	}
-	delete(m.now, name)
+	delete(m.visible, name)
 	return nil
 }
 
@@ -167,7 +167,7 @@ func (m *Memory) Remove(name string) error {
 func (m *Memory) Sync() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.safe = maps.Clone(m.now)
+	m.synced = maps.Clone(m.visible)
 	return nil
 }
 
@@ -193,10 +193,10 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 		return 0, err
 	}
 	defer f.m.mu.Unlock()
-	if off >= int64(len(f.i.now)) {
+	if off >= int64(len(f.i.cached)) {
 		return 0, io.EOF
 	}
-	n := copy(p, f.i.now[off:])
+	n := copy(p, f.i.cached[off:])
 	if n < len(p) {
 		return n, io.EOF
 	}
@@ -210,7 +210,7 @@ func (f *memFile) WriteAll(off int64, parts ...[]byte) error {
 	defer f.m.mu.Unlock()
 	for _, p := range parts {
 		f.i.grow(off + int64(len(p)))
-		copy(f.i.now[off:], p)
+		copy(f.i.cached[off:], p)
 		f.i.markDirty(off, off+int64(len(p)))
 		off += int64(len(p))
 	}
@@ -219,12 +219,12 @@ func (f *memFile) WriteAll(off int64, parts ...[]byte) error {
 
 // grow makes the file at least size bytes long. Older bytes that the disk still has there become dirty.
 func (i *inode) grow(size int64) {
-	was := int64(len(i.now))
-	if was >= size {
+	oldSize := int64(len(i.cached))
+	if oldSize >= size {
 		return
 	}
-	i.now = append(i.now, make([]byte, size-was)...)
-	i.markDirty(was, min(size, int64(len(i.disk))))
+	i.cached = append(i.cached, make([]byte, size-oldSize)...)
+	i.markDirty(oldSize, min(size, int64(len(i.disk))))
 }
 
 // markDirty marks the sectors of [from, to) as dirty.
@@ -240,7 +240,7 @@ func (f *memFile) Truncate(size int64) error {
 	}
 	defer f.m.mu.Unlock()
 	f.i.grow(size)
-	f.i.now = f.i.now[:size:size]
+	f.i.cached = f.i.cached[:size:size]
 	return nil
 }
 
@@ -258,7 +258,7 @@ func (f *memFile) Size() (int64, error) {
 		return 0, err
 	}
 	defer f.m.mu.Unlock()
-	return int64(len(f.i.now)), nil
+	return int64(len(f.i.cached)), nil
 }
 
 func (f *memFile) Sync() error {
@@ -271,15 +271,15 @@ func (f *memFile) Sync() error {
 }
 
 func (i *inode) sync() {
-	switch size := len(i.now); {
+	switch size := len(i.cached); {
 	case len(i.disk) > size:
 		i.disk = i.disk[:size:size]
 	case len(i.disk) < size:
 		i.disk = append(i.disk, make([]byte, size-len(i.disk))...)
 	}
 	for s := range i.dirty {
-		if at := s * Sector; at < len(i.now) {
-			copy(i.disk[at:min(at+Sector, len(i.disk))], i.now[at:])
+		if at := s * Sector; at < len(i.cached) {
+			copy(i.disk[at:min(at+Sector, len(i.disk))], i.cached[at:])
 		}
 	}
 	clear(i.dirty)
@@ -300,7 +300,7 @@ func (f *memFile) Refresh() error {
 	}
 	defer f.m.mu.Unlock()
 	f.i.sync()
-	f.i.now = slices.Clone(f.i.disk)
+	f.i.cached = slices.Clone(f.i.disk)
 	return nil
 }
 

@@ -45,7 +45,7 @@ type Options struct {
 	MemtableBytes int64
 
 	// Boot identifies the current boot of the machine and mount of the directory's file system; nil is disk.MountIDOf.
-	// With disk.UnknownBoot every unclean stop counts as a crash of the machine.
+	// With disk.UnknownMount every unclean stop counts as a crash of the machine.
 	Boot func(dir string) disk.MountID
 
 	// Free returns the bytes left on the disk; nil: no check. A commit that finds fewer than Spare fails with
@@ -67,7 +67,7 @@ type Store struct {
 	boot    disk.MountID
 	lock    *dirlock.Lock
 
-	writing sync.Mutex // a commit, or Encrypt. It is locked before mu
+	writeMu sync.Mutex // a commit, or Encrypt. It is locked before mu
 
 	mu      sync.Mutex
 	gen     *generation // nil once closed
@@ -82,8 +82,8 @@ var _ kv.Store = (*Store)(nil)
 // generation is one badger database, from an opening or Wipe to the next. It is closed once neither the store nor a
 // reader uses it. The store's mu guards its fields.
 type generation struct {
-	payload    payloadEstimate // guarded by Store.writing
-	committing sync.Mutex      // held until the result of a commit is in log
+	payload  payloadEstimate // guarded by Store.writeMu
+	commitMu sync.Mutex      // held until the result of a commit is in log
 
 	db      *bdg.DB
 	log     *badgerLogger
@@ -102,23 +102,23 @@ type generation struct {
 // fault.Corrupt when its files are damaged: call PutAside then, and rebuild it. It returns fault.Refused when the store
 // is encrypted with another key than Options.Key. After any other error the store is as good as before. Open reads and
 // verifies every table, at the disk's speed. Badger's own goroutines run until Close.
-func Open(dir string, o Options) (*Store, error) {
-	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
-	if o.MemtableBytes == 0 {
-		o.MemtableBytes = 16 << 20
+func Open(dir string, opts Options) (*Store, error) {
+	opts.Log = cmp.Or(opts.Log, slog.New(slog.DiscardHandler))
+	if opts.MemtableBytes == 0 {
+		opts.MemtableBytes = 16 << 20
 	}
 	if err := disk.MkdirAll(dir); err != nil {
 		return nil, fault.Wrap("kv open", err)
 	}
-	if o.Boot == nil {
-		o.Boot = disk.MountIDOf
+	if opts.Boot == nil {
+		opts.Boot = disk.MountIDOf
 	}
 
 	lock, err := dirlock.Acquire(dir)
 	if err != nil {
 		return nil, err
 	}
-	s := &Store{dir: dir, options: o, boot: o.Boot(dir), lock: lock}
+	s := &Store{dir: dir, options: opts, boot: opts.Boot(dir), lock: lock}
 	if err := s.open(); err != nil {
 		return nil, errors.Join(err, lock.Release())
 	}
@@ -174,8 +174,8 @@ func (s *Store) Encrypted() bool {
 	return s.gen != nil && s.gen.encrypted
 }
 
-// generationsApart is more than the number of wipes that a reader outlives.
-const generationsApart = 1000
+// generationGapMax is more than the number of wipes that a reader outlives.
+const generationGapMax = 1000
 
 // pickGeneration returns the directory with the highest number and removes the others. A Wipe that was interrupted
 // thus counts as done, as its caller wanted. Directories that no Wipe can have made are not touched.
@@ -197,7 +197,7 @@ func (s *Store) pickGeneration() (string, error) {
 
 	slices.Sort(numbers)
 	last := len(numbers) - 1
-	if numbers[last]-numbers[0] > generationsApart {
+	if numbers[last]-numbers[0] > generationGapMax {
 		err := fault.New("kv open", fault.Other, "both %s and %s may be the store",
 			s.generationDir(numbers[0]), s.generationDir(numbers[last]))
 		return "", fault.Advise(err, "move the one that dfs has not made out of %s", s.dir)
@@ -213,29 +213,29 @@ func (s *Store) pickGeneration() (string, error) {
 
 func (s *Store) generationDir(n int) string { return filepath.Join(s.dir, fmt.Sprintf("%06d", n)) }
 
-func openGeneration(dir string, o Options, encrypted bool) (gen *generation, err error) {
-	if gen, err = openWith(dir, o, encrypted, func(*bdg.Options) {}); err == nil {
-		gen.idle.start(gen, func() error { return o.checkSpace(0) })
+func openGeneration(dir string, opts Options, encrypted bool) (gen *generation, err error) {
+	if gen, err = openWith(dir, opts, encrypted, func(*bdg.Options) {}); err == nil {
+		gen.idle.start(gen, func() error { return opts.checkSpace(0) })
 	}
 	return gen, err
 }
 
-func openWith(dir string, o Options, encrypted bool, tune func(*bdg.Options)) (gen *generation, err error) {
+func openWith(dir string, opts Options, encrypted bool, tune func(*bdg.Options)) (gen *generation, err error) {
 	if err := disk.MkdirAll(dir); err != nil {
 		return nil, fault.Wrap("kv open", err)
 	}
 
-	log := &badgerLogger{log: o.Log, flushFailed: make(chan struct{})}
+	log := &badgerLogger{log: opts.Log, flushFailed: make(chan struct{})}
 	log.compactions.dir = dir
 	log.compactions.running = map[int]*runningCompaction{}
 	defer recoverAsError("kv open "+dir, &err)
-	tuning := tunedOptions(dir, o.MemtableBytes, log)
+	tuning := tunedOptions(dir, opts.MemtableBytes, log)
 	if encrypted {
-		tuning = withKey(tuning, *o.Key)
+		tuning = withKey(tuning, *opts.Key)
 	}
 	tune(&tuning)
 
-	files, err := verifyClosed(tuning)
+	catalog, err := verifyClosed(tuning)
 	if err == nil {
 		err = syncLastRecord(dir)
 	}
@@ -243,12 +243,12 @@ func openWith(dir string, o Options, encrypted bool, tune func(*bdg.Options)) (g
 		return nil, fault.WrapKind("kv open "+dir, kindOf(err), err)
 	}
 
-	reverted, err := files.trimLogs()
+	reverted, err := catalog.trimLogs()
 	if err != nil {
 		return nil, fault.Wrap("kv open "+dir, err)
 	}
 	if reverted {
-		o.Log.Warn("kv: a file is damaged; reverted to the last version before the damage", "dir", dir)
+		opts.Log.Warn("kv: a file is damaged; reverted to the last version before the damage", "dir", dir)
 	}
 
 	if encrypted {
@@ -408,12 +408,12 @@ func (s *Store) releaseLocked(gen *generation) error {
 
 // tooFullToClose reports whether the disk may lack room for the tables that closing writes, which would end the process
 // with SIGBUS. The store is then left as after a kill, which loses no commit.
-func (o *Options) tooFullToClose() bool {
-	if o.Free == nil {
+func (opts *Options) tooFullToClose() bool {
+	if opts.Free == nil {
 		return false
 	}
-	free, err := o.Free()
-	return err == nil && free < min(o.Spare, 3*o.MemtableBytes)
+	free, err := opts.Free()
+	return err == nil && free < min(opts.Spare, 3*opts.MemtableBytes)
 }
 
 // close returns once all commits are in tables, or once badger has reported that it cannot write them: it would try

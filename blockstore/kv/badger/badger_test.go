@@ -20,9 +20,9 @@ import (
 // on makes a store treat its directory as one that lies on boot b.
 func onBoot(b disk.MountID) func(string) disk.MountID { return func(string) disk.MountID { return b } }
 
-func open(t *testing.T, dir string, o Options) *Store {
+func open(t *testing.T, dir string, opts Options) *Store {
 	t.Helper()
-	s, err := Open(dir, o)
+	s, err := Open(dir, opts)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,11 +45,11 @@ func (r reopening) Reopen(t *testing.T) kv.Store {
 }
 
 func opened(t *testing.T, dir string, min int) reopening {
-	o := Options{}
+	opts := Options{}
 	if min == 1 {
-		o = encrypting
+		opts = encrypting
 	}
-	s := open(t, dir, o)
+	s := open(t, dir, opts)
 	s.gen.gaps.min = min
 	return reopening{s, dir, min}
 }
@@ -216,8 +216,8 @@ func TestUncleanStops(t *testing.T) {
 
 // Without an id of the mount every unclean stop counts as a crash.
 func TestUncleanStopOnUnknownBootIsCrash(t *testing.T) {
-	left, last, durable := killedOn(t, disk.UnknownBoot)
-	crashed(t, left, disk.UnknownBoot, last, durable)
+	left, last, durable := killedOn(t, disk.UnknownMount)
+	crashed(t, left, disk.UnknownMount, last, durable)
 }
 
 // killedOn returns the files that a killed process left on a boot, its last committed version and its last durable
@@ -312,9 +312,9 @@ func TestVerify(t *testing.T) {
 	t.Run("encrypted", func(t *testing.T) { verify(t, encrypting) })
 }
 
-func verify(t *testing.T, o Options) {
+func verify(t *testing.T, opts Options) {
 	dir := t.TempDir()
-	s := open(t, dir, o)
+	s := open(t, dir, opts)
 	random := testenv.Rand(t)
 	for v := range uint64(100) { // random bytes: in others, damage to a compressed block may change nothing
 		x := s.Begin(v + 1)
@@ -328,7 +328,7 @@ func verify(t *testing.T, o Options) {
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-	s = open(t, dir, o)
+	s = open(t, dir, opts)
 	if err := s.Verify(); err != nil {
 		t.Fatal(err)
 	}

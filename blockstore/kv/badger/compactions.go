@@ -21,10 +21,10 @@ import (
 // If badger cannot create a table during a compaction, it loses the error and deletes the old tables all the same. So
 // the store counts the tables that each compaction builds, and compares that with the manifest. See DESIGN.md.
 
-// lossFile marks a database that has lost a table in a compaction.
-const lossFile = "INCOMPLETE"
+// lostTableFile marks a database that has lost a table in a compaction.
+const lostTableFile = "INCOMPLETE"
 
-var errLoss = corruptError("a compaction could not write a table, and has lost its keys")
+var errTableLost = corruptError("a compaction could not write a table, and has lost its keys")
 
 // compactionTracker follows the compactions of one database through badger's log messages.
 type compactionTracker struct {
@@ -42,9 +42,9 @@ type compactionTracker struct {
 }
 
 type runningCompaction struct {
-	tables int
-	blind  bool // the manifest may not have a record of it
-	ended  chan struct{}
+	tables     int
+	unrecorded bool // the manifest may not have a record of it
+	ended      chan struct{}
 }
 
 // handleLogMessage takes a message of badger. It is called by the goroutine that compacts.
@@ -58,42 +58,42 @@ func (c *compactionTracker) handleLogMessage(format string, v []any) {
 	id, _ := v[0].(int)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	one := c.running[id]
+	current := c.running[id]
 	if built {
-		if one == nil {
-			one = &runningCompaction{blind: c.readManifestLocked() != nil && c.manifest == nil,
+		if current == nil {
+			current = &runningCompaction{unrecorded: c.readManifestLocked() != nil && c.manifest == nil,
 				ended: make(chan struct{})}
-			c.running[id] = one
+			c.running[id] = current
 		}
 		if keys, _ := v[1].(uint64); keys > 0 {
-			one.tables++
+			current.tables++
 		}
 		return
 	}
 
-	if one == nil {
+	if current == nil {
 		return
 	}
 	delete(c.running, id)
-	defer close(one.ended)
+	defer close(current.ended)
 	switch {
-	case one.blind:
+	case current.unrecorded:
 		c.manifest = nil
 	case done:
-		c.done = append(c.done, one.tables)
+		c.done = append(c.done, current.tables)
 	default:
-		c.failed = append(c.failed, one.tables)
+		c.failed = append(c.failed, current.tables)
 	}
 	_ = c.checkLocked() // the next check makes up for it
 }
 
-// check waits for the compactions that run now, and returns errLoss if any so far has lost a table.
+// check waits for the compactions that run now, and returns errTableLost if any so far has lost a table.
 func (c *compactionTracker) check() error {
 	c.mu.Lock()
 	running := slices.Collect(maps.Values(c.running))
 	c.mu.Unlock()
-	for _, one := range running {
-		<-one.ended
+	for _, current := range running {
+		<-current.ended
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -102,13 +102,13 @@ func (c *compactionTracker) check() error {
 
 func (c *compactionTracker) checkLocked() error {
 	if c.lost.Load() {
-		return errLoss
+		return errTableLost
 	}
 	if err := c.readManifestLocked(); err != nil {
 		return err
 	}
 
-	take := func(tables int) bool {
+	consumeRecord := func(tables int) bool {
 		i := slices.Index(c.recorded, tables)
 		if i >= 0 {
 			c.recorded = slices.Delete(c.recorded, i, i+1)
@@ -116,11 +116,11 @@ func (c *compactionTracker) checkLocked() error {
 		return i >= 0
 	}
 
-	c.done = slices.DeleteFunc(c.done, take)
+	c.done = slices.DeleteFunc(c.done, consumeRecord)
 	lost := len(c.done) > 0
 	if len(c.running) == 0 {
 		for _, tables := range c.failed {
-			take(tables)
+			consumeRecord(tables)
 		}
 		lost = lost || len(c.recorded) > 0
 		c.failed = nil
@@ -130,12 +130,12 @@ func (c *compactionTracker) checkLocked() error {
 		return nil
 	}
 	c.lost.Store(true)
-	mark := filepath.Join(c.dir, lossFile)
+	mark := filepath.Join(c.dir, lostTableFile)
 	err := os.WriteFile(mark, nil, 0o600)
 	if err != nil { // a rename needs neither room nor a descriptor, and that file has no data
 		err = os.Rename(filepath.Join(c.dir, "DISCARD"), mark)
 	}
-	return errors.Join(errLoss, err, disk.Dir(c.dir).Sync())
+	return errors.Join(errTableLost, err, disk.Dir(c.dir).Sync())
 }
 
 // readManifestLocked reads the new records of the manifest. A manifest that was rewritten tells nothing about the
@@ -152,8 +152,8 @@ func (c *compactionTracker) readManifestLocked() error {
 	}
 
 	offset := c.offset
-	fresh := c.manifest == nil || !os.SameFile(info, c.manifest) || info.Size() < c.offset
-	if fresh {
+	rewritten := c.manifest == nil || !os.SameFile(info, c.manifest) || info.Size() < c.offset
+	if rewritten {
 		offset = int64(len(manifestMagic))
 	}
 	b, err := io.ReadAll(io.NewSectionReader(f, offset, math.MaxInt32))
@@ -172,12 +172,12 @@ func (c *compactionTracker) readManifestLocked() error {
 
 	c.manifest = info
 	c.offset = offset
-	if fresh {
+	if rewritten {
 		c.done = nil
 		c.failed = nil
 		c.recorded = nil
-		for _, one := range c.running {
-			one.blind = true
+		for _, current := range c.running {
+			current.unrecorded = true
 		}
 	}
 	return nil

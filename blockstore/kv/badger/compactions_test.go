@@ -19,8 +19,8 @@ import (
 func TestCompactionThatLosesATableIsNoticed(t *testing.T) {
 	for _, blocked := range []bool{false, true} {
 		dir := t.TempDir()
-		o := Options{MemtableBytes: 1 << 20}
-		s := open(t, dir, o)
+		opts := Options{MemtableBytes: 1 << 20}
+		s := open(t, dir, opts)
 		if blocked { // the first two tables come from flushes
 			if err := os.WriteFile(filepath.Join(dir, "000001", "000003.sst"), nil, 0o600); err != nil {
 				t.Fatal(err)
@@ -29,7 +29,8 @@ func TestCompactionThatLosesATableIsNoticed(t *testing.T) {
 		for v := uint64(1); v <= 2; v++ {
 			x := s.Begin(v)
 			err := errors.Join(x.Set(fmt.Append(nil, v), nil), x.Commit(), s.Flush(t.Context()))
-			if early := blocked && v == 2 && errors.Is(err, errLoss); err != nil && !early { // before Flush has looked
+			// Before Flush has looked.
+			if early := blocked && v == 2 && errors.Is(err, errTableLost); err != nil && !early {
 				t.Fatal(err)
 			}
 		}
@@ -45,7 +46,7 @@ func TestCompactionThatLosesATableIsNoticed(t *testing.T) {
 		}
 		verified := s.Verify()
 		if blocked {
-			if err := s.awaitDurable(t.Context(), s.gen, 3); !errors.Is(err, errLoss) {
+			if err := s.awaitDurable(t.Context(), s.gen, 3); !errors.Is(err, errTableLost) {
 				t.Errorf("a flush that waits while the table is lost: %v", err)
 			}
 		}
@@ -53,7 +54,7 @@ func TestCompactionThatLosesATableIsNoticed(t *testing.T) {
 		_, found, read := r.Get([]byte("1"))
 		r.Close()
 		s.Close()
-		s, opened := Open(dir, o)
+		s, opened := Open(dir, opts)
 		if opened == nil {
 			s.Close()
 		}

@@ -46,9 +46,9 @@ func Copy(from, to string) (closed bool, err error) {
 
 	// The copy has no BOOT, so Open keeps the logs of memtables. After a crash of the machine a log may have lost its
 	// end unnoticed. The oldest log is then still right as far as it goes, but later ones are not.
-	was, err := disk.ReadOnlyDir(from).ReadFile("BOOT", 1<<10)
+	mountID, err := disk.ReadOnlyDir(from).ReadFile("BOOT", 1<<10)
 	closed = errors.Is(err, os.ErrNotExist)
-	allLogs := closed || disk.MountIDOf(from).SameAs(disk.MountID(was))
+	allLogs := closed || disk.MountIDOf(from).SameAs(disk.MountID(mountID))
 
 	hasLog := false
 	slices.Sort(files)

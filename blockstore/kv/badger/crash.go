@@ -27,14 +27,14 @@ func (s *Store) markClosed() error {
 // dropUnsynced removes the logs of badger's memtables if the machine may have crashed. They were never synced, so an
 // earlier part may be missing while a later one is there. The tables alone are complete up to a version.
 func (s *Store) dropUnsynced(dir string) error {
-	was, err := os.ReadFile(s.bootFile())
+	mountID, err := os.ReadFile(s.bootFile())
 	if errors.Is(err, os.ErrNotExist) {
 		return nil // a clean stop, or the first start
 	}
 	if err != nil {
 		return fault.Wrap("kv open", err)
 	}
-	if s.boot.SameAs(disk.MountID(was)) {
+	if s.boot.SameAs(disk.MountID(mountID)) {
 		return nil // the process stopped but the machine did not: the page cache has all writes
 	}
 	logs, err := filesOf(dir, ".mem")

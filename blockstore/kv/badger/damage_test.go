@@ -67,13 +67,13 @@ const imageVersions = 12
 func valueOf(version uint64) string { return strings.Repeat(fmt.Sprint(version, " "), 20) }
 
 // killedImage returns the files of a killed store with one table and two logs of memtables.
-func killedImage(t *testing.T, o Options) image {
+func killedImage(t *testing.T, opts Options) image {
 	t.Helper()
 	dir := t.TempDir()
 	logs := image{}
 	var files image
 	for part := range uint64(3) {
-		s := open(t, dir, o)
+		s := open(t, dir, opts)
 		for v := part*imageVersions/3 + 1; v <= (part+1)*imageVersions/3; v++ {
 			x := s.Begin(v)
 			if err := errors.Join(x.Set(fmt.Append(nil, v), []byte(valueOf(v))), x.Commit()); err != nil {
@@ -96,7 +96,7 @@ func killedImage(t *testing.T, o Options) image {
 }
 
 // reopen opens an image in dir, and returns its newest version. The store must have all keys up to that version.
-func reopen(t *testing.T, dir string, files image, o Options) (uint64, error) {
+func reopen(t *testing.T, dir string, files image, opts Options) (uint64, error) {
 	t.Helper()
 	if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(filepath.Join(dir, "000001"), 0o700)); err != nil {
 		t.Fatal(err)
@@ -106,7 +106,7 @@ func reopen(t *testing.T, dir string, files image, o Options) (uint64, error) {
 			t.Fatal(err)
 		}
 	}
-	s, err := Open(dir, o)
+	s, err := Open(dir, opts)
 	if err != nil {
 		return 0, err
 	}
@@ -125,11 +125,11 @@ func allocated() uint64 {
 	return sample[0].Value.Uint64()
 }
 
-func plainAndEncrypted(t *testing.T, test func(t *testing.T, o Options)) {
-	for name, o := range map[string]Options{"plain": {}, "encrypted": encrypting} {
-		o.MemtableBytes = 1 << 20
-		o.Boot = onBoot("one")
-		t.Run(name, func(t *testing.T) { test(t, o) })
+func plainAndEncrypted(t *testing.T, test func(t *testing.T, opts Options)) {
+	for name, opts := range map[string]Options{"plain": {}, "encrypted": encrypting} {
+		opts.MemtableBytes = 1 << 20
+		opts.Boot = onBoot("one")
+		t.Run(name, func(t *testing.T) { test(t, opts) })
 	}
 }
 
@@ -150,18 +150,18 @@ func damages(rng *rand.Rand, b []byte, at int) []damage {
 // No damage to any file ends the process or takes much memory. The store is reported as corrupt, or it has all keys
 // up to some version. DFS_SOAK=1 damages every byte.
 func TestDamageAnywhere(t *testing.T) {
-	plainAndEncrypted(t, func(t *testing.T, o Options) {
-		files := killedImage(t, o)
+	plainAndEncrypted(t, func(t *testing.T, opts Options) {
+		files := killedImage(t, opts)
 		dir := t.TempDir()
 		rng := testenv.PCG(t, 1, 2)
-		if newest, err := reopen(t, dir, files, o); newest != imageVersions || err != nil {
+		if newest, err := reopen(t, dir, files, opts); newest != imageVersions || err != nil {
 			t.Fatalf("without damage: version %d, %v", newest, err)
 		}
 		for _, name := range files.named("") {
 			whole := files[name]
 			try := func(what string, content []byte) {
 				before := allocated()
-				_, err := reopen(t, dir, files.with(name, content), o)
+				_, err := reopen(t, dir, files.with(name, content), opts)
 				// A damaged log costs only the versions from the damage on.
 				if isLog := strings.HasSuffix(name, ".mem"); err != nil && (isLog || !errors.Is(err, fault.Corrupt)) {
 					t.Errorf("%s of %d bytes, %s: %v", name, len(whole), what, err)
@@ -189,13 +189,13 @@ func TestDamageAnywhere(t *testing.T) {
 
 // The checks before an opening find damage to every byte of a table, the manifest and the key registry.
 func TestEveryByteIsVerified(t *testing.T) {
-	plainAndEncrypted(t, func(t *testing.T, o Options) {
-		files := killedImage(t, o)
+	plainAndEncrypted(t, func(t *testing.T, opts Options) {
+		files := killedImage(t, opts)
 		dir := t.TempDir()
 		rng := testenv.PCG(t, 3, 4)
-		tuning := tunedOptions(dir, o.MemtableBytes, nil)
-		if o.Key != nil {
-			tuning = withKey(tuning, *o.Key)
+		tuning := tunedOptions(dir, opts.MemtableBytes, nil)
+		if opts.Key != nil {
+			tuning = withKey(tuning, *opts.Key)
 		}
 		write := func(name string, b []byte) {
 			f, err := os.OpenFile(filepath.Join(dir, filepath.Base(name)), os.O_WRONLY|os.O_CREATE, 0o600)
@@ -212,7 +212,7 @@ func TestEveryByteIsVerified(t *testing.T) {
 		for _, name := range slices.Concat(files.named(".sst"), files.named("MANIFEST"), files.named("KEYREGISTRY")) {
 			whole := files[name]
 			first := 0
-			if o.Key == nil && strings.HasSuffix(name, "KEYREGISTRY") {
+			if opts.Key == nil && strings.HasSuffix(name, "KEYREGISTRY") {
 				first = registryNonce // a plain registry does not use its nonce
 			}
 			for at := first; at < len(whole); at++ {
@@ -224,8 +224,8 @@ func TestEveryByteIsVerified(t *testing.T) {
 						continue
 					}
 					// Damage to a compressed block may leave its content the same.
-					newest, err := reopen(t, t.TempDir(), files.with(name, content), o)
-					if o.Key == nil || newest != imageVersions || err != nil {
+					newest, err := reopen(t, t.TempDir(), files.with(name, content), opts)
+					if opts.Key == nil || newest != imageVersions || err != nil {
 						t.Errorf("%s: %s at %d is not found: version %d, %v", name, what, at, newest, err)
 					}
 				}
@@ -238,18 +238,18 @@ func TestEveryByteIsVerified(t *testing.T) {
 // A kill leaves an empty file while badger creates or deletes a log, and a power cut may leave half a record in the
 // manifest. Neither is damage.
 func TestInterruptedWritesAreNoDamage(t *testing.T) {
-	plainAndEncrypted(t, func(t *testing.T, o Options) {
-		files := killedImage(t, o)
+	plainAndEncrypted(t, func(t *testing.T, opts Options) {
+		files := killedImage(t, opts)
 		dir := t.TempDir()
 		torn := append(bytes.Clone(files["000001/MANIFEST"]), 0, 0, 0, 9, 1, 2, 3, 4, 5, 6)
-		newest, err := reopen(t, dir, files.with("000001/MANIFEST", torn), o)
+		newest, err := reopen(t, dir, files.with("000001/MANIFEST", torn), opts)
 		if newest != imageVersions/3 || err != nil {
 			t.Errorf("a torn manifest: version %d, %v", newest, err)
 		}
 		for name, content := range map[string][]byte{
 			"00000.mem": {}, "00003.mem": {}, "00004.mem": make([]byte, 4096), "000009.vlog": {},
 		} {
-			newest, err := reopen(t, dir, files.with("000001/"+name, content), o)
+			newest, err := reopen(t, dir, files.with("000001/"+name, content), opts)
 			if newest != imageVersions || err != nil {
 				t.Errorf("%s: version %d, %v", name, newest, err)
 			}

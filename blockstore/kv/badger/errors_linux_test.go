@@ -38,25 +38,25 @@ func TestSystemErrorIsNoDamage(t *testing.T) {
 		}
 		return
 	}
-	plainAndEncrypted(t, func(t *testing.T, o Options) {
+	plainAndEncrypted(t, func(t *testing.T, opts Options) {
 		dir := filepath.Join(t.TempDir(), "store")
-		if _, err := reopen(t, dir, killedImage(t, o), o); err != nil {
+		if _, err := reopen(t, dir, killedImage(t, opts), opts); err != nil {
 			t.Fatal(err)
 		}
 		whole := func(after string) {
 			t.Helper()
-			if newest, err := reopen(t, t.TempDir(), imageOf(t, dir), o); newest != imageVersions || err != nil {
+			if newest, err := reopen(t, t.TempDir(), imageOf(t, dir), opts); newest != imageVersions || err != nil {
 				t.Fatalf("after %s: version %d, %v", after, newest, err)
 			}
 		}
 		limited(t, syscall.RLIMIT_FSIZE, 100_000, func() {
-			_, err := Open(dir, o)
+			_, err := Open(dir, opts)
 			if err == nil || errors.Is(err, fault.Corrupt) || !strings.Contains(err.Error(), syscall.EFBIG.Error()) {
 				t.Fatalf("want %v, got %v", syscall.EFBIG, err)
 			}
 		})
 		whole("a failed opening")
-		s := open(t, dir, o)
+		s := open(t, dir, opts)
 		limited(t, syscall.RLIMIT_FSIZE, 100_000, func() {
 			if s.Wipe() == nil {
 				t.Error("the wipe did not fail")

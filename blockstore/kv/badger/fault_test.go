@@ -39,8 +39,8 @@ func TestFlushFails(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(dir) // badger may still write there
-	o := Options{MemtableBytes: 1 << 20, Boot: onBoot("one")}
-	s := open(t, dir, o)
+	opts := Options{MemtableBytes: 1 << 20, Boot: onBoot("one")}
+	s := open(t, dir, opts)
 	for i := range 100 { // block the names of badger's next tables
 		if err := os.Mkdir(filepath.Join(s.gen.dir, fmt.Sprintf("%06d.sst", i+1)), 0o700); err != nil {
 			t.Fatal(err)
@@ -70,7 +70,7 @@ func TestFlushFails(t *testing.T) {
 	for _, d := range stale {
 		os.Remove(d)
 	}
-	again := open(t, left, o)
+	again := open(t, left, opts)
 	if n := again.Newest(); n != last && n != last+1 { // the commit that failed may have been stored
 		t.Errorf("newest %d, committed %d", n, last)
 	}

@@ -19,7 +19,8 @@ var fillKey = []byte("fill")
 
 const (
 	fillBytes = 64 << 10
-	flushPoll = 20 * time.Millisecond // badger does not report a finished table, and each check walks over all tables
+	// badger does not report a finished table, and each check walks over all tables
+	flushPollInterval = 20 * time.Millisecond
 )
 
 // Flush makes every version committed so far durable. Badger has no such call: it flushes a memtable when that is
@@ -62,8 +63,8 @@ func (gen *generation) fillMemtable(ctx context.Context, version uint64) error {
 
 	value := make([]byte, fillBytes)
 	for {
-		now, err := gen.activeMemtable()
-		if err != nil || now != before {
+		current, err := gen.activeMemtable()
+		if err != nil || current != before {
 			return err
 		}
 		if err := ctx.Err(); err != nil {
@@ -101,12 +102,12 @@ func (gen *generation) limitPayload(version uint64) error {
 		return nil
 	}
 
-	now, err := gen.activeMemtable()
+	current, err := gen.activeMemtable()
 	if err != nil {
 		return nil // the limit only saves memory
 	}
-	if now != p.memtable {
-		p.memtable = now
+	if current != p.memtable {
+		p.memtable = current
 		p.checked = 0
 	}
 
@@ -129,7 +130,7 @@ func (gen *generation) activeMemtable() (newest string, err error) {
 
 // awaitDurable returns once version is in a synced table of gen.
 func (s *Store) awaitDurable(ctx context.Context, gen *generation, version uint64) error {
-	tick := time.NewTicker(flushPoll)
+	tick := time.NewTicker(flushPollInterval)
 	defer tick.Stop()
 	for {
 		s.mu.Lock()
@@ -140,7 +141,7 @@ func (s *Store) awaitDurable(ctx context.Context, gen *generation, version uint6
 			return nil
 		}
 		if gen.log.compactions.lost.Load() { // the version may have been in the lost table
-			return errLoss
+			return errTableLost
 		}
 		select {
 		case <-tick.C:
@@ -161,8 +162,8 @@ func (gen *generation) commitAt(b *bdg.Txn, version uint64) error {
 // ever if they cannot be flushed; the result is then the error of the flush. If badger cannot create its next memtable,
 // it is left without one, and a further commit would end the process.
 func (gen *generation) commitAwake(b *bdg.Txn, version uint64) error {
-	gen.committing.Lock()
-	defer gen.committing.Unlock()
+	gen.commitMu.Lock()
+	defer gen.commitMu.Unlock()
 	if err := gen.log.flushError(); err != nil {
 		return err
 	}

@@ -86,11 +86,11 @@ func (s *deadRangeSet) record(from, to []byte, version uint64) {
 }
 
 // commit ends gaps before the keys that a commit sets. Call it before a reader can see that version.
-func (s *deadRangeSet) commit(version uint64, own tree.Tree) {
+func (s *deadRangeSet) commit(version uint64, writes tree.Tree) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.newest = version
-	own.Ascend(nil, func(key, value []byte) bool {
+	writes.Ascend(nil, func(key, value []byte) bool {
 		if value != nil {
 			s.cutAtLocked(key)
 		}

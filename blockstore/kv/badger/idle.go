@@ -10,8 +10,9 @@ import (
 	"dfs/blockstore/disk"
 )
 
-// idleAfter is the time between two checks of a database. The database is paused if nothing was written in between.
-const idleAfter = time.Second
+// idleCheckInterval is the time between two checks of a database. The database is paused if nothing was written in
+// between.
+const idleCheckInterval = time.Second
 
 // idlePauser stops badger's compactors while nothing is written, because each of them looks for work 20 times a second.
 // A paused database can be read. See DESIGN.md.
@@ -28,12 +29,12 @@ type idlePauser struct {
 }
 
 // start begins to check gen for idleness.
-func (r *idlePauser) start(gen *generation, spare func() error) {
+func (r *idlePauser) start(gen *generation, checkSpace func() error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.gen = gen
-	r.checkSpace = spare
-	r.timer = time.AfterFunc(idleAfter, r.pauseIfIdle)
+	r.checkSpace = checkSpace
+	r.timer = time.AfterFunc(idleCheckInterval, r.pauseIfIdle)
 }
 
 // whileAwake runs a write, with badger's goroutines running.
@@ -41,7 +42,7 @@ func (r *idlePauser) whileAwake(write func() error) error {
 	r.mu.Lock()
 	r.writers++
 	if r.resumeLocked() {
-		r.timer.Reset(idleAfter)
+		r.timer.Reset(idleCheckInterval)
 	}
 	r.mu.Unlock()
 	err := write()
@@ -64,12 +65,12 @@ func (r *idlePauser) stop() {
 	}
 }
 
-func (r *idlePauser) resumeLocked() (rested bool) {
-	if rested = r.paused != nil; rested {
+func (r *idlePauser) resumeLocked() (wasPaused bool) {
+	if wasPaused = r.paused != nil; wasPaused {
 		r.paused.Cancel()
 		r.paused = nil
 	}
-	return rested
+	return wasPaused
 }
 
 // pauseIfIdle pauses badger's goroutines if the database is idle. Otherwise it schedules the next check.
@@ -81,7 +82,7 @@ func (r *idlePauser) pauseIfIdle() {
 	}
 	if r.written || r.writers > 0 || r.gen.hasPendingWork() || !r.ensureEntryLocked() {
 		r.written = false
-		r.timer.Reset(idleAfter)
+		r.timer.Reset(idleCheckInterval)
 		return
 	}
 	r.paused = r.gen.db.NewStreamWriter()

@@ -64,15 +64,15 @@ func TestIdlePause(t *testing.T) {
 // A store that was only opened rests without rewriting its tables, and loses nothing by a kill or a Close.
 func TestIdlePauseAfterOpening(t *testing.T) {
 	dir := t.TempDir()
-	o := Options{Boot: onBoot("one")}
-	s := open(t, dir, o)
+	opts := Options{Boot: onBoot("one")}
+	s := open(t, dir, opts)
 	rested(t, s)
 	commit(t, s, 1)
 	rested(t, s)
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-	s = open(t, dir, o)
+	s = open(t, dir, opts)
 	rested(t, s)
 	if n := s.gen.db.Levels()[0].NumTables; n != 1 {
 		t.Errorf("%d tables at level 0 instead of the one that Close wrote", n)
@@ -82,7 +82,7 @@ func TestIdlePauseAfterOpening(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, dir := range []string{left, dir} {
-		s := open(t, dir, o)
+		s := open(t, dir, opts)
 		if got, _ := get(t, s, 1, "applied"); got != "1" || s.Newest() != 1 {
 			t.Errorf("version %d, which reads as %q", s.Newest(), got)
 		}

@@ -28,13 +28,13 @@ const (
 )
 
 // isEncrypted reports whether the database in dir is encrypted. A new one is encrypted if that is wanted.
-func (o *Options) isEncrypted(dir string) (bool, error) {
-	if o.Key == nil {
+func (opts *Options) isEncrypted(dir string) (bool, error) {
+	if opts.Key == nil {
 		return false, nil
 	}
 	f, err := os.Open(filepath.Join(dir, bdg.KeyRegistryFileName))
 	if errors.Is(err, os.ErrNotExist) {
-		return o.wantsKey(), nil
+		return opts.wantsKey(), nil
 	}
 	if err != nil {
 		return false, fault.WrapKind("kv open", kindOf(err), err)
@@ -49,7 +49,7 @@ func (o *Options) isEncrypted(dir string) (bool, error) {
 	return string(b[registryNonce:]) != registryText, nil
 }
 
-func (o *Options) wantsKey() bool { return o.Key != nil && o.Encrypt != nil && o.Encrypt() }
+func (opts *Options) wantsKey() bool { return opts.Key != nil && opts.Encrypt != nil && opts.Encrypt() }
 
 const keyName = "KEY"
 
@@ -58,7 +58,7 @@ func (s *Store) keyFile() string { return filepath.Join(s.dir, keyName) }
 
 func (s *Store) writeKeyMark() error {
 	mark := keyMarkOf(*s.options.Key)
-	if is, err := os.ReadFile(s.keyFile()); err == nil && bytes.Equal(is, mark) {
+	if stored, err := os.ReadFile(s.keyFile()); err == nil && bytes.Equal(stored, mark) {
 		return nil
 	}
 	return fault.Wrap("kv open", disk.Replace(s.dir, keyName, mark))
@@ -66,9 +66,10 @@ func (s *Store) writeKeyMark() error {
 
 // hasOtherKey reports whether the store is encrypted with another key. A damaged mark proves nothing.
 func (s *Store) hasOtherKey() bool {
-	is, err := os.ReadFile(s.keyFile())
-	return err == nil && len(is) == markBytes && bytes.Equal(is, appendChecksum(is[:markBytes-crc32.Size])) &&
-		!bytes.Equal(is, keyMarkOf(*s.options.Key))
+	stored, err := os.ReadFile(s.keyFile())
+	return err == nil && len(stored) == markBytes &&
+		bytes.Equal(stored, appendChecksum(stored[:markBytes-crc32.Size])) &&
+		!bytes.Equal(stored, keyMarkOf(*s.options.Key))
 }
 
 const markBytes = 8 + crc32.Size
@@ -108,8 +109,8 @@ const encryptMax = 128 << 20
 // Encrypt copies a plain store into an encrypted one while it is used. Commits wait for that; readers do not. It
 // returns fault.TooBig for a large store, which must be opened anew. After any error the store is as before.
 func (s *Store) Encrypt() error {
-	s.writing.Lock()
-	defer s.writing.Unlock()
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
 	s.mu.Lock()
 	// r keeps the generation open
 	r := s.readerLocked(s.newest)
@@ -166,22 +167,22 @@ func (s *Store) copyEncrypted(old *generation, floor uint64) (string, error) {
 	}
 
 	next := s.generationDir(n + 1)
-	fresh := next + ".new"
-	err = os.RemoveAll(fresh)
+	tmpDir := next + ".new"
+	err = os.RemoveAll(tmpDir)
 	if err == nil {
 		err = s.options.checkSpace(old.size())
 	}
 	if err == nil {
-		err = s.copyTo(fresh, old, floor)
+		err = s.copyTo(tmpDir, old, floor)
 	}
 	if err == nil {
-		err = disk.Dir(fresh).Sync()
+		err = disk.Dir(tmpDir).Sync()
 	}
 	if err == nil {
-		err = errors.Join(disk.Rename(fresh, next), disk.Dir(s.dir).Sync())
+		err = errors.Join(disk.Rename(tmpDir, next), disk.Dir(s.dir).Sync())
 	}
 	if err != nil {
-		return "", errors.Join(fault.Wrap("kv encrypt", err), os.RemoveAll(fresh))
+		return "", errors.Join(fault.Wrap("kv encrypt", err), os.RemoveAll(tmpDir))
 	}
 
 	s.options.Log.Info("kv: the store is encrypted now", "dir", s.dir)
@@ -199,13 +200,13 @@ func (s *Store) copyTo(dir string, from *generation, floor uint64) error {
 	if newest := from.db.MaxVersion(); newest > 0 {
 		w := to.db.NewStreamWriter()
 		if err = w.Prepare(); err == nil {
-			all := from.db.NewStreamAt(newest)
-			all.NumGo = 1
-			all.Send = w.Write
-			all.KeyToList = func(key []byte, it *bdg.Iterator) (*pb.KVList, error) {
+			stream := from.db.NewStreamAt(newest)
+			stream.NumGo = 1
+			stream.Send = w.Write
+			stream.KeyToList = func(key []byte, it *bdg.Iterator) (*pb.KVList, error) {
 				return visibleVersions(key, it, floor)
 			}
-			err = all.Orchestrate(context.Background())
+			err = stream.Orchestrate(context.Background())
 		}
 		if err == nil {
 			err = w.Flush()
@@ -216,27 +217,27 @@ func (s *Store) copyTo(dir string, from *generation, floor uint64) error {
 	return errors.Join(err, to.close())
 }
 
-// deleted is badger's mark of an entry that deletes its key.
-const deleted = 1
+// bitDelete is badger's mark of an entry that deletes its key.
+const bitDelete = 1
 
 // visibleVersions returns the versions of a key that a reader may see from floor on, the newest first.
 func visibleVersions(key []byte, it *bdg.Iterator, floor uint64) (*pb.KVList, error) {
 	list := &pb.KVList{}
 	for ; it.Valid() && bytes.Equal(it.Item().Key(), key); it.Next() {
 		item := it.Item()
-		one := &pb.KV{Key: key, Version: item.Version()}
+		pair := &pb.KV{Key: key, Version: item.Version()}
 		if item.IsDeletedOrExpired() {
-			one.Meta = []byte{deleted}
+			pair.Meta = []byte{bitDelete}
 		} else {
 			value, err := item.ValueCopy(nil)
 			if err != nil {
 				return nil, err
 			}
-			one.Value = value
+			pair.Value = value
 		}
 		last := item.Version() <= floor
-		if !last || one.Meta == nil {
-			list.Kv = append(list.Kv, one)
+		if !last || pair.Meta == nil {
+			list.Kv = append(list.Kv, pair)
 		}
 		if last {
 			break

@@ -96,10 +96,10 @@ func TestAnOldStoreIsEncrypted(t *testing.T) {
 
 func TestKeysOfStores(t *testing.T) {
 	dir := t.TempDir()
-	o := encrypting
+	opts := encrypting
 	on := false
-	o.Encrypt = func() bool { return on }
-	s := open(t, dir, o)
+	opts.Encrypt = func() bool { return on }
+	s := open(t, dir, opts)
 	write := func(version uint64) {
 		t.Helper()
 		x := s.Begin(version)
@@ -152,9 +152,9 @@ func TestKeysOfStores(t *testing.T) {
 func TestEncryptInUse(t *testing.T) {
 	dir := t.TempDir()
 	on := false
-	o := encrypting
-	o.Encrypt = func() bool { return on }
-	s := open(t, dir, o)
+	opts := encrypting
+	opts.Encrypt = func() bool { return on }
+	s := open(t, dir, opts)
 	set := func(version uint64, key, value string) {
 		t.Helper()
 		x := s.Begin(version)
@@ -211,7 +211,7 @@ func TestEncryptInUse(t *testing.T) {
 		if err := s.Encrypt(); err != nil || s.Newest() != 7 || s.Durable() < 6 {
 			t.Errorf("once more: %v, newest %d, durable %d", err, s.Newest(), s.Durable())
 		}
-		s = open(t, killed(t, s), o)
+		s = open(t, killed(t, s), opts)
 	}
 }
 
@@ -219,8 +219,8 @@ func TestEncryptInUse(t *testing.T) {
 // every start.
 func TestEncryptedRotIsFoundAtTheStart(t *testing.T) {
 	dir := t.TempDir()
-	o := encrypting
-	s, err := Open(dir, o)
+	opts := encrypting
+	s, err := Open(dir, opts)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -245,7 +245,7 @@ func TestEncryptedRotIsFoundAtTheStart(t *testing.T) {
 		if err := os.WriteFile(tables[0], rotten, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if s, err := Open(dir, o); !errors.Is(err, fault.Corrupt) {
+		if s, err := Open(dir, opts); !errors.Is(err, fault.Corrupt) {
 			t.Errorf("rot at %d of %d: %v", at, len(whole), err)
 			if err == nil {
 				s.Close()

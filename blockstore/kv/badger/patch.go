@@ -44,14 +44,14 @@ func Patch(dir string, key [32]byte) (gaps []LostKeyRange, err error) {
 	}
 
 	dir = filepath.Dir(manifests[0])
-	o := tunedOptions(dir, 0, nil)
+	opts := tunedOptions(dir, 0, nil)
 	if encrypted, err := (&Options{Key: &key}).isEncrypted(dir); err != nil {
 		return nil, err
 	} else if encrypted {
-		o = withKey(o, key)
+		opts = withKey(opts, key)
 	}
 
-	c, err := readCatalog(o)
+	c, err := readCatalog(opts)
 	if err != nil {
 		return nil, fault.Wrap(op, err)
 	}
@@ -97,11 +97,11 @@ func (p *tablePatcher) patchTable(name string) error {
 
 	blocks := fb.GetRootAsTableIndex(index, 0)
 	p.limit = int64(blocks.UncompressedSize())
-	var at, next fb.BlockOffset
+	var block, next fb.BlockOffset
 	for i := range blocks.OffsetsLength() {
-		blocks.Offsets(&at, i)
-		raw := make([]byte, at.Len())
-		if _, err := f.ReadAt(raw, int64(at.Offset())); err != nil {
+		blocks.Offsets(&block, i)
+		raw := make([]byte, block.Len())
+		if _, err := f.ReadAt(raw, int64(block.Offset())); err != nil {
 			return err
 		}
 		if p.isIntact(raw) {
@@ -109,16 +109,16 @@ func (p *tablePatcher) patchTable(name string) error {
 		}
 
 		if !p.fixFlippedBit(raw) {
-			if raw = p.emptyBlock(at.KeyBytes(), len(raw)); raw == nil {
+			if raw = p.emptyBlock(block.KeyBytes(), len(raw)); raw == nil {
 				return fault.New("block", fault.Corrupt, "it is too short to be replaced")
 			}
-			gap := LostKeyRange{From: callersKey(at.KeyBytes())}
+			gap := LostKeyRange{From: callersKey(block.KeyBytes())}
 			if i+1 < blocks.OffsetsLength() && blocks.Offsets(&next, i+1) {
 				gap.To = callersKey(next.KeyBytes())
 			}
 			p.gaps = append(p.gaps, gap)
 		}
-		if _, err := f.WriteAt(raw, int64(at.Offset())); err != nil {
+		if _, err := f.WriteAt(raw, int64(block.Offset())); err != nil {
 			return err
 		}
 	}
@@ -178,7 +178,7 @@ func (p *tablePatcher) emptyBlock(first []byte, size int) []byte {
 
 	// A block is its entries, their offsets, their number, a sum of six bytes, and the length of the sum.
 	entry := slices.Concat(binary.NativeEndian.AppendUint16([]byte{0, 0}, uint16(len(first))), first,
-		[]byte{deleted, 0, 0})
+		[]byte{bitDelete, 0, 0})
 	const trailer = 4 + 4 + 6 + 4
 	if size < len(entry)+1+trailer {
 		return nil

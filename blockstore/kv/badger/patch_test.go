@@ -22,9 +22,9 @@ func TestPatchOfACopy(t *testing.T) {
 		}
 	}
 	for _, encrypted := range []bool{false, true} {
-		o := Options{Key: &key, Encrypt: func() bool { return encrypted }}
+		opts := Options{Key: &key, Encrypt: func() bool { return encrypted }}
 		from := t.TempDir()
-		s, err := Open(from, o)
+		s, err := Open(from, opts)
 		check(err)
 		x := s.Begin(1)
 		for i := range keys {
@@ -45,12 +45,12 @@ func TestPatchOfACopy(t *testing.T) {
 				clear(b[len(b)/3:][:4096])
 			}
 			check(os.WriteFile(tables[0], b, 0o600))
-			if _, err := Open(dir, o); !errors.Is(err, fault.Corrupt) {
+			if _, err := Open(dir, opts); !errors.Is(err, fault.Corrupt) {
 				t.Fatalf("the damage is not found: %v", err)
 			}
 			gaps, err := Patch(dir, key)
 			check(err)
-			s, err := Open(dir, o)
+			s, err := Open(dir, opts)
 			check(err)
 			r := s.At(1)
 			lost := 0

@@ -14,7 +14,7 @@ import (
 // reopened store find its newest version even if that commit changed nothing or only deleted.
 const keyTag = 'k'
 
-var markKey = []byte("m")
+var versionKey = []byte("m")
 
 func storedKey(key []byte) []byte { return append(append(make([]byte, 0, len(key)+1), keyTag), key...) }
 
@@ -56,7 +56,7 @@ func (r *reader) checkUsable() error {
 		return fault.New("kv read", fault.Closed, "%s", r.store.dir)
 	}
 	if r.gen.log.compactions.lost.Load() {
-		return fault.Wrap("kv read", errLoss)
+		return fault.Wrap("kv read", errTableLost)
 	}
 	return nil
 }
@@ -68,8 +68,8 @@ func (r *reader) recoverMemtablePanic(err *error) {
 	if cause == nil {
 		return
 	}
-	r.gen.committing.Lock()
-	defer r.gen.committing.Unlock()
+	r.gen.commitMu.Lock()
+	defer r.gen.commitMu.Unlock()
 	*err = r.gen.log.flushError()
 	if *err == nil {
 		panic(cause)

@@ -51,8 +51,8 @@ func TestTablesAreSyncedBeforeTheyCount(t *testing.T) {
 		return nil
 	})
 	dir := t.TempDir()
-	o := Options{MemtableBytes: 1 << 20}
-	s := open(t, dir, o)
+	opts := Options{MemtableBytes: 1 << 20}
+	s := open(t, dir, opts)
 	for v := uint64(1); v <= 2; v++ {
 		x := s.Begin(v)
 		err := errors.Join(x.Set(fmt.Append(nil, v), nil), x.Commit(), s.Flush(t.Context()))
@@ -72,7 +72,7 @@ func TestTablesAreSyncedBeforeTheyCount(t *testing.T) {
 		t.Fatal(err)
 	}
 	tableSyncs(t, func(string) error { return errors.New("the disk has failed") })
-	if s, err := Open(dir, o); err == nil {
+	if s, err := Open(dir, opts); err == nil {
 		s.Close()
 		t.Error("an opening has not synced the last table, as it must after a kill")
 	}

@@ -19,7 +19,7 @@ import (
 
 // tunedOptions returns badger's options for an index of small values that is never synced.
 func tunedOptions(dir string, memtableBytes int64, log bdg.Logger) bdg.Options {
-	o := bdg.DefaultOptions(dir).
+	opts := bdg.DefaultOptions(dir).
 		WithSyncWrites(false).
 		WithDetectConflicts(false). // one writer
 		WithMetricsEnabled(false).
@@ -37,8 +37,8 @@ func tunedOptions(dir string, memtableBytes int64, log bdg.Logger) bdg.Options {
 		WithIndexCacheSize(0).
 		WithChecksumVerificationMode(options.OnTableRead). // never OnBlockRead: see DESIGN.md
 		WithValueLogFileSize(1 << 20)
-	o.ValueThreshold = min(1<<20, memtableBytes*15/100) // above kv.MaxValue: the value log stays empty
-	return o
+	opts.ValueThreshold = min(1<<20, memtableBytes*15/100) // above kv.MaxValue: the value log stays empty
+	return opts
 }
 
 // Caches of encrypted databases, in bytes. Badger decrypts the index of a table and each block that it reads, unless
@@ -49,14 +49,14 @@ const (
 )
 
 // withKey returns the options for an encrypted database.
-func withKey(o bdg.Options, key [32]byte) bdg.Options {
+func withKey(opts bdg.Options, key [32]byte) bdg.Options {
 	// Badger makes a database's first key only if more than this time has passed since 1970. Otherwise it would write
 	// plain tables, on a machine with a wrong clock.
 	const decade = 10 * 365 * 24 * time.Hour
-	another := min(decade, time.Duration(time.Now().UnixNano())/2)
-	o.TableSizeMultiplier = 1 // a compaction's memory would double with each level: see DESIGN.md
-	return o.WithEncryptionKey(key[:]).
-		WithEncryptionKeyRotationDuration(another).
+	rotation := min(decade, time.Duration(time.Now().UnixNano())/2)
+	opts.TableSizeMultiplier = 1 // a compaction's memory would double with each level: see DESIGN.md
+	return opts.WithEncryptionKey(key[:]).
+		WithEncryptionKeyRotationDuration(rotation).
 		WithCompression(options.Snappy). // before the encryption, and only of blocks that are not in the cache
 		WithIndexCacheSize(indexCache).
 		WithBlockCacheSize(blockCache)
@@ -97,11 +97,11 @@ func (l *badgerLogger) failFlush(text string) (first bool) {
 func (l *badgerLogger) Warningf(format string, v ...any) {
 	l.compactions.handleLogMessage(format, v)
 	text := formatLine(format, v)
-	to := slog.LevelWarn
+	level := slog.LevelWarn
 	if strings.Contains(text, "cache might be too small") || strings.HasPrefix(text, "Cache life expectancy") {
-		to = slog.LevelDebug
+		level = slog.LevelDebug
 	}
-	l.log.Log(context.Background(), to, "badger", "text", text)
+	l.log.Log(context.Background(), level, "badger", "text", text)
 }
 
 func (l *badgerLogger) Infof(format string, v ...any) {
@@ -116,7 +116,7 @@ func (l *badgerLogger) flushError() error {
 	text := l.unflushed.Load()
 	switch {
 	case l.compactions.lost.Load():
-		return errLoss
+		return errTableLost
 	case text == nil:
 		return nil
 	case oserr.InText(*text, syscall.ENOSPC, syscall.EDQUOT):

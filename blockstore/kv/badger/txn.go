@@ -24,8 +24,8 @@ func (s *Store) Begin(version uint64) kv.Txn {
 }
 
 func (t *txn) Get(key []byte) ([]byte, bool, error) {
-	v, mine := t.writes.Get(key)
-	if !mine {
+	v, buffered := t.writes.Get(key)
+	if !buffered {
 		return t.reader.Get(key)
 	}
 	if v == nil {
@@ -58,8 +58,8 @@ func (t *txn) Delete(key []byte) error {
 // store takes no more commits.
 func (t *txn) Commit() error {
 	s := t.store
-	s.writing.Lock()
-	defer s.writing.Unlock()
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
 
 	s.mu.Lock()
 	gen := s.gen
@@ -116,15 +116,15 @@ func (s *Store) checkSpace() error {
 }
 
 // checkSpace returns fault.NoSpace when the disk would be nearly full after more bytes.
-func (o *Options) checkSpace(more int64) error {
-	if o.Free == nil {
+func (opts *Options) checkSpace(more int64) error {
+	if opts.Free == nil {
 		return nil
 	}
-	free, err := o.Free()
+	free, err := opts.Free()
 	if err != nil {
 		return fault.Wrap("kv commit", err)
 	}
-	if need := o.Spare + more; free < need {
+	if need := opts.Spare + more; free < need {
 		return fault.New("kv commit", fault.NoSpace, "%d MiB are free on the disk, and %d MiB are needed",
 			free>>20, need>>20)
 	}
@@ -139,7 +139,7 @@ func (t *txn) writeToBadger(gen *generation, newest uint64) (err error) {
 
 	b := gen.db.NewTransactionAt(t.number, true)
 	defer b.Discard()
-	if err := b.Set(markKey, nil); err != nil {
+	if err := b.Set(versionKey, nil); err != nil {
 		return err
 	}
 

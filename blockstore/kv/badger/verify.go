@@ -42,8 +42,8 @@ func (s *Store) Verify() error {
 
 // verifyOpen checks the tables that the manifest names. The directory may hold others, which are being written or
 // removed. It does not ask badger for the list, because badger then parses each table's index, and panics on rot.
-func verifyOpen(o bdg.Options) error {
-	c, err := readCatalog(o)
+func verifyOpen(opts bdg.Options) error {
+	c, err := readCatalog(opts)
 	if err != nil {
 		return err
 	}
@@ -52,11 +52,11 @@ func verifyOpen(o bdg.Options) error {
 		if failure == nil {
 			continue
 		}
-		now, err := readCatalog(o)
+		current, err := readCatalog(opts)
 		if err != nil {
 			return err
 		}
-		if _, named := now.tables[id]; named { // or else it was compacted away meanwhile
+		if _, named := current.tables[id]; named { // or else it was compacted away meanwhile
 			return failure
 		}
 	}
@@ -64,7 +64,7 @@ func verifyOpen(o bdg.Options) error {
 }
 
 // corruptError returns the error for damage that a check has proved in bytes which were read without an error.
-func corruptError(what string) error { return fault.New("check", fault.Corrupt, "%s", what) }
+func corruptError(detail string) error { return fault.New("check", fault.Corrupt, "%s", detail) }
 
 // recoverAsError turns a panic into an error. It cannot catch the panics of badger's own goroutines.
 func recoverAsError(op string, err *error) {
@@ -76,11 +76,11 @@ func recoverAsError(op string, err *error) {
 
 // verifyClosed checks a database before badger opens it. Badger uses lengths and offsets from its files before it
 // checks their sums, so damage could end the process at every start.
-func verifyClosed(o bdg.Options) (*tableCatalog, error) {
-	if _, err := os.Lstat(filepath.Join(o.Dir, lossFile)); !errors.Is(err, fs.ErrNotExist) {
-		return nil, cmp.Or(err, errLoss)
+func verifyClosed(opts bdg.Options) (*tableCatalog, error) {
+	if _, err := os.Lstat(filepath.Join(opts.Dir, lostTableFile)); !errors.Is(err, fs.ErrNotExist) {
+		return nil, cmp.Or(err, errTableLost)
 	}
-	c, err := readCatalog(o)
+	c, err := readCatalog(opts)
 	if err != nil {
 		return nil, err
 	}
@@ -101,11 +101,11 @@ type tableCatalog struct {
 	torn      bool // the manifest ends in half a record or in zeros, so it may have lost its newest tables
 }
 
-func readCatalog(o bdg.Options) (c *tableCatalog, err error) {
-	c = &tableCatalog{dir: o.Dir, encrypted: len(o.EncryptionKey) > 0}
-	c.keys, err = readRegistry(o)
+func readCatalog(opts bdg.Options) (c *tableCatalog, err error) {
+	c = &tableCatalog{dir: opts.Dir, encrypted: len(opts.EncryptionKey) > 0}
+	c.keys, err = readRegistry(opts)
 	if err == nil {
-		err = c.readManifest(o)
+		err = c.readManifest(opts)
 	}
 	return c, err
 }
@@ -133,16 +133,17 @@ func (c *tableCatalog) verify(id uint64) error {
 const recordHeader = 8
 
 // readRegistry checks the records first, because badger allocates as much as a length says.
-func readRegistry(o bdg.Options) (*bdg.KeyRegistry, error) {
+func readRegistry(opts bdg.Options) (*bdg.KeyRegistry, error) {
 	const head = registryNonce + len(registryText)
-	b, err := os.ReadFile(filepath.Join(o.Dir, bdg.KeyRegistryFileName))
+	b, err := os.ReadFile(filepath.Join(opts.Dir, bdg.KeyRegistryFileName))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	if err == nil && (len(b) < head || !hasWholeRecords(b[head:])) {
 		return nil, corruptError(bdg.KeyRegistryFileName + " does not match its sums")
 	}
-	r, err := bdg.OpenKeyRegistry(bdg.KeyRegistryOptions{Dir: o.Dir, ReadOnly: true, EncryptionKey: o.EncryptionKey})
+	r, err := bdg.OpenKeyRegistry(bdg.KeyRegistryOptions{Dir: opts.Dir, ReadOnly: true,
+		EncryptionKey: opts.EncryptionKey})
 	if errors.Is(err, bdg.ErrEncryptionKeyMismatch) { // Open tells another key from damage
 		err = fault.WrapKind(bdg.KeyRegistryFileName, fault.Corrupt, err)
 	}
@@ -184,10 +185,10 @@ func manifestError(name string, err error) error {
 
 // readManifest reads the list of tables. Badger deletes every table that the manifest does not name. So a manifest that
 // is missing, or that only seems to end in a torn write, is an error.
-func (c *tableCatalog) readManifest(o bdg.Options) error {
-	f, err := os.Open(filepath.Join(o.Dir, bdg.ManifestFilename))
+func (c *tableCatalog) readManifest(opts bdg.Options) error {
+	f, err := os.Open(filepath.Join(opts.Dir, bdg.ManifestFilename))
 	if errors.Is(err, fs.ErrNotExist) {
-		if tables, err := filesOf(o.Dir, ".sst"); len(tables) == 0 {
+		if tables, err := filesOf(opts.Dir, ".sst"); len(tables) == 0 {
 			return err // a new database
 		}
 		return corruptError(bdg.ManifestFilename + " is missing")
@@ -197,7 +198,7 @@ func (c *tableCatalog) readManifest(o bdg.Options) error {
 	}
 	defer f.Close()
 
-	manifest, end, err := bdg.ReplayManifestFile(f, 0, o)
+	manifest, end, err := bdg.ReplayManifestFile(f, 0, opts)
 	if err != nil {
 		return manifestError(f.Name(), err)
 	}

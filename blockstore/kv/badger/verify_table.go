@@ -19,8 +19,8 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
-// errSum is the error of bytes that do not match their sum, or whose length cannot be right.
-var errSum = corruptError("a checksum does not match")
+// errChecksum is the error of bytes that do not match their sum, or whose length cannot be right.
+var errChecksum = corruptError("a checksum does not match")
 
 // verifyTable checks the sums of a table's index and of all its blocks. A plain table has no key. Badger's own check
 // panics at some damage, and takes blocks and indexes from the caches.
@@ -43,14 +43,14 @@ func verifyTable(name string, key []byte, c options.CompressionType) error {
 	}
 
 	blocks := fb.GetRootAsTableIndex(index, 0)
-	var at fb.BlockOffset
+	var block fb.BlockOffset
 	var raw []byte
 	for i := range blocks.OffsetsLength() {
-		if !blocks.Offsets(&at, i) {
-			return errSum
+		if !blocks.Offsets(&block, i) {
+			return errChecksum
 		}
-		raw = slices.Grow(raw[:0], int(at.Len()))[:at.Len()]
-		if _, err := f.ReadAt(raw, int64(at.Offset())); errors.Is(err, io.EOF) {
+		raw = slices.Grow(raw[:0], int(block.Len()))[:block.Len()]
+		if _, err := f.ReadAt(raw, int64(block.Offset())); errors.Is(err, io.EOF) {
 			return corruptError("the table is cut short")
 		} else if err != nil {
 			return err
@@ -79,9 +79,9 @@ func readIndex(f *os.File) ([]byte, error) {
 	}
 
 	at := info.Size()
-	before := func(n int64) []byte { // reads the n bytes before the last ones read
+	readBackward := func(n int64) []byte { // reads the n bytes before the last ones read
 		if err == nil && n > at {
-			err = errSum
+			err = errChecksum
 		}
 		if err != nil {
 			return nil
@@ -91,15 +91,15 @@ func readIndex(f *os.File) ([]byte, error) {
 		_, err = f.ReadAt(b, at)
 		return b
 	}
-	length := func() int64 {
-		if b := before(4); err == nil {
+	readLength := func() int64 {
+		if b := readBackward(4); err == nil {
 			return int64(binary.BigEndian.Uint32(b))
 		}
 		return 0
 	}
 
-	sum := before(length())
-	index := before(length())
+	sum := readBackward(readLength())
+	index := readBackward(readLength())
 	if err != nil {
 		return nil, err
 	}
@@ -110,7 +110,7 @@ func readIndex(f *os.File) ([]byte, error) {
 func verifyBlock(b []byte) error {
 	end := len(b) - 4
 	if end < 0 || int64(binary.BigEndian.Uint32(b[end:])) > int64(end) {
-		return errSum
+		return errChecksum
 	}
 	begin := end - int(binary.BigEndian.Uint32(b[end:]))
 	return verifySum(b[:begin], b[begin:end])
@@ -125,7 +125,7 @@ func verifySum(b, sum []byte) error {
 		want = binary.AppendUvarint(append(want, sumField), uint64(crc))
 	}
 	if len(b) == 0 || !bytes.Equal(sum, want) { // zeros would pass as no bytes with the sum zero
-		return errSum
+		return errChecksum
 	}
 	return nil
 }
@@ -137,7 +137,7 @@ func decrypt(b, key []byte) ([]byte, error) {
 	}
 	n := len(b) - aes.BlockSize
 	if n < 0 {
-		return nil, errSum
+		return nil, errChecksum
 	}
 	return y.XORBlockAllocate(b[:n], key, b[n:])
 }
@@ -145,11 +145,11 @@ func decrypt(b, key []byte) ([]byte, error) {
 // decompress decompresses a block to at most limit bytes. A damaged block may claim 4 GiB.
 func decompress(b []byte, limit int64) ([]byte, error) {
 	if n, err := s2.DecodedLen(b); err != nil || int64(n) > limit {
-		return nil, errSum
+		return nil, errChecksum
 	}
 	b, err := s2.Decode(nil, b)
 	if err != nil {
-		return nil, errSum
+		return nil, errChecksum
 	}
 	return b, nil
 }

@@ -10,20 +10,20 @@ import (
 // newest first. So it can count dead entries, and badger does not search for another live key behind the last one
 // wanted.
 type liveIterator struct {
-	r      *reader
-	it     *bdg.Iterator
-	prefix []byte
-	begun  bool      // the iterator stands at the entry before at
-	at     []byte    // every key before it has been visited
-	gap    deadRange // the next one to skip, or the zero gap
-	dead   []byte    // first key of the current run of dead entries
+	r          *reader
+	it         *bdg.Iterator
+	prefix     []byte
+	positioned bool      // the iterator stands at the entry before at
+	nextKey    []byte    // every key before it has been visited
+	gap        deadRange // the next one to skip, or the zero gap
+	dead       []byte    // first key of the current run of dead entries
 }
 
 // newIterator returns a walk that starts at from, which must have the prefix.
 func (r *reader) newIterator(prefix, from []byte) (_ *liveIterator, err error) {
 	defer r.recoverMemtablePanic(&err)
 	return &liveIterator{
-		r: r, prefix: prefix, at: bytes.Clone(from), gap: r.gen.gaps.next(from, r.version),
+		r: r, prefix: prefix, nextKey: bytes.Clone(from), gap: r.gen.gaps.next(from, r.version),
 		it: r.view().NewIterator(bdg.IteratorOptions{Prefix: storedKey(prefix), AllVersions: true}),
 	}, nil
 }
@@ -36,16 +36,16 @@ func (l *liveIterator) next() *bdg.Item {
 	for l.step(); l.it.Valid(); l.step() {
 		item := l.it.Item()
 		key := item.Key()[1:]
-		older := bytes.Compare(key, l.at) < 0 // an older version of the previous key
+		older := bytes.Compare(key, l.nextKey) < 0 // an older version of the previous key
 		live := !older && !item.IsDeletedOrExpired()
 		switch {
 		case live:
 			l.recordDeadRun(dead, key)
 		case dead == 0:
-			l.dead = append(l.dead[:0], l.at...)
+			l.dead = append(l.dead[:0], l.nextKey...)
 		}
 		if !older {
-			l.at = append(append(l.at[:0], key...), 0)
+			l.nextKey = append(append(l.nextKey[:0], key...), 0)
 		}
 		if live {
 			return item
@@ -58,21 +58,21 @@ func (l *liveIterator) next() *bdg.Item {
 
 // step moves to the next entry, or past a gap.
 func (l *liveIterator) step() {
-	for l.gap.to != nil && bytes.Compare(l.gap.from, l.at) <= 0 {
+	for l.gap.to != nil && bytes.Compare(l.gap.from, l.nextKey) <= 0 {
 		// If at is past the gap already, a compaction has dropped the gap's entries and the last step went beyond it.
-		leap := bytes.Compare(l.at, l.gap.to) < 0
-		if leap {
-			l.at = append(l.at[:0], l.gap.to...)
+		skip := bytes.Compare(l.nextKey, l.gap.to) < 0
+		if skip {
+			l.nextKey = append(l.nextKey[:0], l.gap.to...)
 		}
-		l.gap = l.r.gen.gaps.next(l.at, l.r.version)
-		l.begun = l.begun && !leap
+		l.gap = l.r.gen.gaps.next(l.nextKey, l.r.version)
+		l.positioned = l.positioned && !skip
 	}
-	if l.begun {
+	if l.positioned {
 		l.it.Next()
 		return
 	}
-	l.it.Seek(storedKey(l.at))
-	l.begun = true
+	l.it.Seek(storedKey(l.nextKey))
+	l.positioned = true
 }
 
 // recordDeadRun records the run of dead entries that ends before to, if it is long enough.

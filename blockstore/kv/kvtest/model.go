@@ -25,11 +25,11 @@ func (m *model) at(version uint64) map[string]string {
 	}
 }
 
-func formatScan(of map[string]string, prefix, from string) string {
+func formatScan(pairs map[string]string, prefix, from string) string {
 	var out []string
-	for _, k := range slices.Sorted(maps.Keys(of)) {
+	for _, k := range slices.Sorted(maps.Keys(pairs)) {
 		if strings.HasPrefix(k, prefix) && k >= from {
-			out = append(out, k+"="+of[k])
+			out = append(out, k+"="+pairs[k])
 		}
 	}
 	return strings.Join(out, " ")
@@ -50,7 +50,7 @@ func testModel(t *testing.T, s kv.Store) {
 	}
 	var open []heldReader
 
-	look := func(r kv.Reader, of map[string]string, what string) {
+	checkReader := func(r kv.Reader, contents map[string]string, what string) {
 		t.Helper()
 		prefix := ""
 		from := ""
@@ -64,14 +64,14 @@ func testModel(t *testing.T, s kv.Store) {
 			from = prefix + "1"
 		}
 
-		if got, want := dump(t, r, prefix, from), formatScan(of, prefix, from); got != want {
+		if got, want := dump(t, r, prefix, from), formatScan(contents, prefix, from); got != want {
 			t.Fatalf("%s, scan(%q, %q):\n got %s\nwant %s", what, prefix, from, got, want)
 		}
 
 		k := key()
 		v, found, err := r.Get([]byte(k))
 		must(t, err)
-		if want, has := of[k]; has != found || string(v) != want {
+		if want, has := contents[k]; has != found || string(v) != want {
 			t.Fatalf("%s, Get(%q) = %q, %v; want %q, %v", what, k, v, found, want, has)
 		}
 	}
@@ -93,7 +93,7 @@ func testModel(t *testing.T, s kv.Store) {
 					next[k] = v
 				}
 				if rng.IntN(4) == 0 {
-					look(x, next, fmt.Sprintf("step %d, inside transaction %d", step, version))
+					checkReader(x, next, fmt.Sprintf("step %d, inside transaction %d", step, version))
 				}
 			}
 
@@ -108,7 +108,7 @@ func testModel(t *testing.T, s kv.Store) {
 		case d < 15: // a read at a kept version
 			version := floor + rng.Uint64N(newest-floor+2)
 			r := s.At(version)
-			look(r, m.at(version), fmt.Sprintf("step %d, at %d of %d", step, version, newest))
+			checkReader(r, m.at(version), fmt.Sprintf("step %d, at %d of %d", step, version, newest))
 			if rng.IntN(3) == 0 && len(open) < 10 {
 				open = append(open, heldReader{min(version, newest), r})
 			} else {
@@ -117,7 +117,7 @@ func testModel(t *testing.T, s kv.Store) {
 		case d < 17: // a reader held since earlier
 			if len(open) > 0 {
 				i := rng.IntN(len(open))
-				look(open[i].r, m.at(open[i].version), fmt.Sprintf("step %d, held at %d", step, open[i].version))
+				checkReader(open[i].r, m.at(open[i].version), fmt.Sprintf("step %d, held at %d", step, open[i].version))
 				open[i].r.Close()
 				open = slices.Delete(open, i, i+1)
 			}

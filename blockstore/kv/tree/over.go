@@ -13,36 +13,36 @@ func (t Tree) ScanOver(below Scanner, prefix, from []byte, fn func(key, value []
 		from = prefix
 	}
 
-	own := t.From(from)
-	left := func() bool { return own.Valid() && bytes.HasPrefix(own.Key(), prefix) }
-	if !left() {
+	cursor := t.From(from)
+	hasMore := func() bool { return cursor.Valid() && bytes.HasPrefix(cursor.Key(), prefix) }
+	if !hasMore() {
 		return below.Scan(prefix, from, fn)
 	}
 
 	stopped := false
-	// ownBefore passes to fn those of t's pairs that come before key (nil: all remaining ones).
-	ownBefore := func(key []byte) {
-		for ; !stopped && left() && (key == nil || bytes.Compare(own.Key(), key) < 0); own.Next() {
-			if v := own.Value(); v != nil {
-				stopped = !fn(own.Key(), v)
+	// emitBefore passes to fn those of t's pairs that come before key (nil: all remaining ones).
+	emitBefore := func(key []byte) {
+		for ; !stopped && hasMore() && (key == nil || bytes.Compare(cursor.Key(), key) < 0); cursor.Next() {
+			if v := cursor.Value(); v != nil {
+				stopped = !fn(cursor.Key(), v)
 			}
 		}
 	}
 
 	err := below.Scan(prefix, from, func(key, value []byte) bool {
-		ownBefore(key)
+		emitBefore(key)
 		if stopped {
 			return false
 		}
-		if left() && bytes.Equal(own.Key(), key) {
-			return true // overwritten or deleted: the next ownBefore handles it
+		if hasMore() && bytes.Equal(cursor.Key(), key) {
+			return true // overwritten or deleted: the next emitBefore handles it
 		}
 		stopped = !fn(key, value)
 		return !stopped
 	})
 
 	if err == nil {
-		ownBefore(nil)
+		emitBefore(nil)
 	}
 	return err
 }

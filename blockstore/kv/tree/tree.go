@@ -26,7 +26,7 @@ type node struct {
 	left, right *node
 	priority    uint64
 	key, value  []byte
-	maker       *editID // marks the Edit that may change the node in place; nil: none
+	owner       *editID // marks the Edit that may change the node in place; nil: none
 }
 
 var seed = maphash.MakeSeed()
@@ -64,47 +64,47 @@ func priority(key []byte) uint64 { return maphash.Bytes(seed, key) }
 type insertion struct {
 	key, value []byte
 	priority   uint64
-	maker      *editID
+	owner      *editID
 }
 
 // insert returns a copy of n's path with c's key set, and whether the key is new. It changes nodes with c's editID in
 // place.
 func insert(n *node, c insertion) (*node, bool) {
 	if n == nil {
-		return &node{priority: c.priority, key: c.key, value: c.value, maker: c.maker}, true
+		return &node{priority: c.priority, key: c.key, value: c.value, owner: c.owner}, true
 	}
 
 	side := bytes.Compare(c.key, n.key)
-	up := n.writable(c.maker)
+	parent := n.writable(c.owner)
 	if side == 0 {
-		up.value = c.value
-		return up, false
+		parent.value = c.value
+		return parent, false
 	}
 
 	if side < 0 {
-		child, grew := insert(up.left, c)
-		up.left = child
-		if child.priority > up.priority { // rotate right; child was made by this insert, so it may change
-			up.left = child.right
-			child.right = up
+		child, grew := insert(parent.left, c)
+		parent.left = child
+		if child.priority > parent.priority { // rotate right; child was made by this insert, so it may change
+			parent.left = child.right
+			child.right = parent
 			return child, grew
 		}
-		return up, grew
+		return parent, grew
 	}
 
-	child, grew := insert(up.right, c)
-	up.right = child
-	if child.priority > up.priority {
-		up.right = child.left
-		child.left = up
+	child, grew := insert(parent.right, c)
+	parent.right = child
+	if child.priority > parent.priority {
+		parent.right = child.left
+		child.left = parent
 		return child, grew
 	}
-	return up, grew
+	return parent, grew
 }
 
 // writable returns n if m has made it, and otherwise a copy that m has made. m may be nil.
 func (n *node) writable(m *editID) *node {
-	if m != nil && n.maker == m {
+	if m != nil && n.owner == m {
 		return n
 	}
 	return &node{n.left, n.right, n.priority, n.key, n.value, m}
@@ -126,13 +126,13 @@ func remove(n *node, key []byte, m *editID) *node {
 	if c == 0 {
 		return merge(n.left, n.right, m)
 	}
-	up := n.writable(m)
+	parent := n.writable(m)
 	if c < 0 {
-		up.left = remove(n.left, key, m)
+		parent.left = remove(n.left, key, m)
 	} else {
-		up.right = remove(n.right, key, m)
+		parent.right = remove(n.right, key, m)
 	}
-	return up
+	return parent
 }
 
 // merge joins two trees, all keys of a below all keys of b.
@@ -143,13 +143,13 @@ func merge(a, b *node, m *editID) *node {
 	case b == nil:
 		return a
 	case a.priority >= b.priority:
-		up := a.writable(m)
-		up.right = merge(a.right, b, m)
-		return up
+		parent := a.writable(m)
+		parent.right = merge(a.right, b, m)
+		return parent
 	}
-	up := b.writable(m)
-	up.left = merge(a, b.left, m)
-	return up
+	parent := b.writable(m)
+	parent.left = merge(a, b.left, m)
+	return parent
 }
 
 // Ascend calls fn for each key >= from in order, until fn returns false. fn must not change the slices.

@@ -13,8 +13,8 @@ type SourceLog interface {
 // GateOnLog keeps each transaction from the store below until log has synced it, because that store may make it
 // durable at any moment. Only a full buffer, a large transaction, Drain, Flush and Close wait for such a sync.
 func (s *Store) GateOnLog(log SourceLog) {
-	s.writing.Lock()
-	defer s.writing.Unlock()
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
 	s.log = log
 }
 

@@ -60,14 +60,14 @@ func (r *reader) Scan(prefix, from []byte, fn func(key, value []byte) bool) erro
 // txn reads the newest state, overlaid with its own writes.
 type txn struct {
 	reader
-	edit   tree.Editor // starts as buffered, and takes the transaction's writes
-	store  *Store
-	after  uint64 // newest version when it began
-	drops  uint64 // Store.drops when it began
-	number uint64
-	writes []keyValue
-	bytes  int
-	done   bool
+	edit        tree.Editor // starts as buffered, and takes the transaction's writes
+	store       *Store
+	baseVersion uint64 // newest version when it began
+	drops       uint64 // Store.drops when it began
+	version     uint64
+	writes      []keyValue
+	bytes       int
+	done        bool
 }
 
 var _ kv.Txn = (*txn)(nil)
@@ -108,7 +108,7 @@ func (t *txn) put(key, value []byte) {
 
 // Commit implements kv.Txn.
 func (t *txn) Commit() error {
-	err := t.store.commit(t.after, t.drops, bufferedTxn{t.number, t.writes, t.edit.Tree(), t.bytes})
+	err := t.store.commit(t.baseVersion, t.drops, bufferedTxn{t.version, t.writes, t.edit.Tree(), t.bytes})
 	if err == nil {
 		t.Close()
 	}

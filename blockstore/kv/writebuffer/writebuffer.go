@@ -39,7 +39,7 @@ type Store struct {
 	o     Options
 	below kv.Store
 
-	writing clock.Mutex // held while transactions are written below; lock it before mu
+	writeMu clock.Mutex // held while transactions are written below; lock it before mu
 	log     SourceLog   // guarded by writing
 
 	mu       sync.Mutex
@@ -70,18 +70,18 @@ type bufferedTxn struct {
 type keyValue struct{ key, value []byte } // value nil: deleted
 
 // New returns a store over below, which it closes.
-func New(below kv.Store, o Options) *Store {
-	def := func(n *int, v int) {
+func New(below kv.Store, opts Options) *Store {
+	setDefault := func(n *int, v int) {
 		if *n == 0 {
 			*n = v
 		}
 	}
-	def(&o.FlushVersions, 64)
-	def(&o.FlushBytes, 256<<10)
-	def(&o.MaxVersions, 1024)
-	def(&o.MaxBytes, 2<<20)
-	def(&o.LargeBytes, 128<<10)
-	return &Store{o: o, below: below, log: syncedLog{}, newest: below.Newest(), cache: newReadCache(below.Newest())}
+	setDefault(&opts.FlushVersions, 64)
+	setDefault(&opts.FlushBytes, 256<<10)
+	setDefault(&opts.MaxVersions, 1024)
+	setDefault(&opts.MaxBytes, 2<<20)
+	setDefault(&opts.LargeBytes, 128<<10)
+	return &Store{o: opts, below: below, log: syncedLog{}, newest: below.Newest(), cache: newReadCache(below.Newest())}
 }
 
 // At implements kv.Store.
@@ -108,7 +108,7 @@ func (s *Store) Begin(version uint64) kv.Txn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := s.readerLocked(s.newest)
-	return &txn{reader: *r, edit: r.buffered.Edit(), store: s, after: s.newest, drops: s.drops, number: version}
+	return &txn{reader: *r, edit: r.buffered.Edit(), store: s, baseVersion: s.newest, drops: s.drops, version: version}
 }
 
 // Newest implements kv.Store.
@@ -143,8 +143,8 @@ func (s *Store) Flush(ctx context.Context) error {
 
 // Drain writes all buffered transactions to the store below. It is safe for concurrent use with the writer.
 func (s *Store) Drain() error {
-	s.writing.Lock()
-	defer s.writing.Unlock()
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
 	return s.flush(0)
 }
 
@@ -161,8 +161,8 @@ func (s *Store) Size() int64 {
 
 // Wipe implements kv.Store.
 func (s *Store) Wipe() error {
-	s.writing.Lock()
-	defer s.writing.Unlock()
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := s.below.Wipe(); err != nil {
@@ -195,8 +195,8 @@ func (s *Store) Close() error {
 // commit buffers c, or writes it below if it is large, and writes older transactions below when that is due. base and
 // drops are Store.newest and Store.drops at the beginning of c.
 func (s *Store) commit(base, drops uint64, c bufferedTxn) error {
-	s.writing.Lock()
-	defer s.writing.Unlock()
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
 
 	failed := s.failed
 	s.mu.Lock()
@@ -372,10 +372,10 @@ func (s *Store) dropOldest(n int) {
 
 	rest := make([]bufferedTxn, len(s.buffered)-n)
 	copy(rest, s.buffered[n:])
-	var all tree.Tree
+	var cumulative tree.Tree
 	for i := range rest {
-		all = withWrites(all, rest[i].writes)
-		rest[i].cumulative = all
+		cumulative = withWrites(cumulative, rest[i].writes)
+		rest[i].cumulative = cumulative
 	}
 	s.buffered = rest
 	s.drops++

@@ -16,37 +16,37 @@ import (
 // reopening is a kvtest.Reopener.
 type reopening struct {
 	*Store
-	dir string
-	o   Options
+	dir  string
+	opts Options
 }
 
 func (r reopening) Reopen(t *testing.T) kv.Store {
 	if err := r.Close(); err != nil {
 		t.Fatal(err)
 	}
-	return open(t, r.dir, r.o)
+	return open(t, r.dir, r.opts)
 }
 
-func open(t *testing.T, dir string, o Options) reopening {
+func open(t *testing.T, dir string, opts Options) reopening {
 	t.Helper()
 	below, err := badger.Open(dir, badger.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := New(below, o)
+	s := New(below, opts)
 	t.Cleanup(func() { s.Close() })
-	return reopening{s, dir, o}
+	return reopening{s, dir, opts}
 }
 
 func TestContract(t *testing.T) {
-	for _, o := range []Options{
+	for _, opts := range []Options{
 		{}, {FlushVersions: 2, FlushBytes: 200, MaxVersions: 5, MaxBytes: 1000, LargeBytes: 300},
 	} {
-		t.Run(fmt.Sprint("badger, ", o.FlushVersions), func(t *testing.T) {
-			kvtest.Run(t, func(t *testing.T) kv.Store { return open(t, t.TempDir(), o) })
+		t.Run(fmt.Sprint("badger, ", opts.FlushVersions), func(t *testing.T) {
+			kvtest.Run(t, func(t *testing.T) kv.Store { return open(t, t.TempDir(), opts) })
 		})
-		t.Run(fmt.Sprint("mem, ", o.FlushVersions), func(t *testing.T) {
-			kvtest.Run(t, func(t *testing.T) kv.Store { return New(mem.New(), o) })
+		t.Run(fmt.Sprint("mem, ", opts.FlushVersions), func(t *testing.T) {
+			kvtest.Run(t, func(t *testing.T) kv.Store { return New(mem.New(), opts) })
 		})
 	}
 }

@@ -26,7 +26,7 @@ const (
 const (
 	headerBytes = 24
 	align       = 8
-	payloadMax  = DataMax + 64 + crypt.LocalExtra
+	payloadMax  = DataMax + 64 + crypt.LocalOverhead
 	magic       = "dfs log 1"
 )
 
@@ -187,7 +187,7 @@ func readEntry(b []byte) (Entry, error) {
 	if err := r.Err(); err != nil {
 		return Entry{}, err
 	}
-	if e.Index == 0 || len(e.Data) > DataMax+crypt.LocalExtra {
+	if e.Index == 0 || len(e.Data) > DataMax+crypt.LocalOverhead {
 		return Entry{}, fault.New("log entry", fault.Corrupt, "entry %d of %d bytes", e.Index, len(e.Data))
 	}
 	return e, nil
@@ -196,7 +196,7 @@ func readEntry(b []byte) (Entry, error) {
 // readEntryAt returns the entry whose record is at off and has n bytes of data.
 func (s *segment) readEntryAt(off int64, n int, c *crypt.LocalCipher) (Entry, error) {
 	const varints = 10 + 10 + 1
-	b := make([]byte, min(int64(headerBytes+varints+n+crypt.LocalExtra+align), s.size-off))
+	b := make([]byte, min(int64(headerBytes+varints+n+crypt.LocalOverhead+align), s.size-off))
 	if _, err := s.file.ReadAt(b, off); errors.Is(err, io.EOF) {
 		return Entry{}, fault.New("log read", fault.Corrupt, "segment %d is cut short", s.seq)
 	} else if err != nil {

@@ -112,7 +112,7 @@ func (l *Log) addEntries(entries []Entry) error {
 		payload := func(p []byte) []byte { return appendEntry(p, e) }
 		if e.Kind == l.o.Secret && len(e.Data) > 0 && l.o.Cipher.Enabled() {
 			k = kindSecret
-			size = size + crypt.LocalExtra
+			size = size + crypt.LocalOverhead
 			payload = func(p []byte) []byte { return appendEncryptedEntry(p, e, l.o.Cipher) }
 		}
 

@@ -77,7 +77,7 @@ type Options struct {
 	Max int64 // bytes of all files; default 256 MiB
 
 	// Boot returns the boot of the machine that the journal's directory lies on; nil means disk.MountIDOf. With
-	// disk.UnknownBoot every unclean stop counts as a crash of the machine: files are ignored unless they were closed.
+	// disk.UnknownMount every unclean stop counts as a crash of the machine: files are ignored unless they were closed.
 	Boot func(dir string) disk.MountID
 
 	Cipher *crypt.LocalCipher // encrypts the bodies of records; nil: they are stored as they are
@@ -152,7 +152,7 @@ func Open(dir string, session uint64, o Options) (*Journal, []Leftover, error) {
 		}
 
 		s, boot, rs, ok := parseFile(b)
-		valid := ok && (boot == closed || (j.boot != disk.UnknownBoot && boot == bootSum(j.boot)))
+		valid := ok && (boot == closed || (j.boot != disk.UnknownMount && boot == bootSum(j.boot)))
 		if (!ok && len(bytes.TrimRight(b, "\x00")) > headLen) || (valid && endsInDamage(b, rs)) {
 			j.damaged = append(j.damaged, filepath.Base(path))
 		} else {
@@ -226,7 +226,7 @@ func parseFile(b []byte) (session, boot uint64, rs []Record, ok bool) {
 	boot = binary.LittleEndian.Uint64(b[13:])
 	for b = b[headLen:]; len(b) >= recordLen; {
 		n := int(binary.LittleEndian.Uint32(b))
-		if n > bodyMax+crypt.LocalExtra || len(b) < recordLen+n ||
+		if n > bodyMax+crypt.LocalOverhead || len(b) < recordLen+n ||
 			binary.LittleEndian.Uint32(b[4:]) != crc32.Checksum(b[8:recordLen+n], castagnoli) {
 			break
 		}
@@ -247,7 +247,7 @@ func endsInDamage(b []byte, rs []Record) bool {
 		return false
 	}
 	n := int64(binary.LittleEndian.Uint32(b))
-	return n > bodyMax+crypt.LocalExtra || recordLen+n <= int64(len(b))
+	return n > bodyMax+crypt.LocalOverhead || recordLen+n <= int64(len(b))
 }
 
 // decrypt replaces the encrypted bodies among those of a session.

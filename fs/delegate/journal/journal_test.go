@@ -74,7 +74,7 @@ func TestClosedJournalSurvivesARestart(t *testing.T) {
 	}
 	j, _ = mustOpen(t, dir, 9, Options{Boot: on("next")})
 	add(t, j, 1, "died with the machine")
-	for _, boot := range []disk.MountID{"third", disk.UnknownBoot} {
+	for _, boot := range []disk.MountID{"third", disk.UnknownMount} {
 		_, left := mustOpen(t, dir, 10, Options{Boot: on(boot)})
 		if len(left) != 3 || len(left[0].Records) != 1 || len(left[1].Records) != 1 || len(left[2].Records) != 0 {
 			t.Errorf("boot %q: left %v", boot, left)
@@ -175,9 +175,9 @@ func FuzzParse(f *testing.F) {
 // On systems that cannot tell one boot from another, every unclean stop counts as a crash. Only closed files are valid.
 func TestUnknownBootIgnoresUnclosedFiles(t *testing.T) {
 	dir := t.TempDir()
-	j, _ := mustOpen(t, dir, 7, Options{Boot: on(disk.UnknownBoot)})
+	j, _ := mustOpen(t, dir, 7, Options{Boot: on(disk.UnknownMount)})
 	add(t, j, 1, "killed")
-	j, left := mustOpen(t, dir, 8, Options{Boot: on(disk.UnknownBoot)})
+	j, left := mustOpen(t, dir, 8, Options{Boot: on(disk.UnknownMount)})
 	if len(left) != 1 || len(left[0].Records) != 0 {
 		t.Errorf("after a kill: %v", left)
 	}
@@ -185,7 +185,8 @@ func TestUnknownBootIgnoresUnclosedFiles(t *testing.T) {
 	if err := j.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, left = mustOpen(t, dir, 9, Options{Boot: on(disk.UnknownBoot)}); len(left) != 2 || len(left[1].Records) != 1 {
+	if _, left = mustOpen(t, dir, 9, Options{Boot: on(disk.UnknownMount)}); len(left) != 2 ||
+		len(left[1].Records) != 1 {
 		t.Errorf("after a clean stop: %v", left)
 	}
 }

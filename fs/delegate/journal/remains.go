@@ -53,7 +53,7 @@ func Inspect(dir string, cipher *crypt.LocalCipher) (left []Leftover, damaged bo
 			l := &left[len(left)-1]
 			l.Records = append(l.Records, rs...)
 			l.Ended = info.ModTime()
-			l.Gaps = l.Gaps || damaged || (boot != closed && (j.boot == disk.UnknownBoot || boot != bootSum(j.boot)))
+			l.Gaps = l.Gaps || damaged || (boot != closed && (j.boot == disk.UnknownMount || boot != bootSum(j.boot)))
 		}
 
 		if damaged {
