@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	notice = 5 * time.Second // time of silence after which the absence is logged
-	// steady is how long a leader itself must miss a member, whatever the log says. After a night without power, all
-	// members have been away for long, and return within a minute of each other.
-	steady = time.Minute
+	logAfter = 5 * time.Second // time of silence after which the absence is logged
+	// leaderWaitMin is how long a leader itself must miss a member, whatever the log says. After a night without power,
+	// all members have been away for long, and return within a minute of each other.
+	leaderWaitMin = time.Minute
 )
 
 // GraceTimes is how long a member may be away before its copies are made elsewhere.
@@ -62,11 +62,11 @@ type WatchedPeer struct {
 
 // Tracker is a leader's memory of silent members. The zero value is ready to use.
 type Tracker struct {
-	silent map[cluster.PeerID]time.Time
+	silentSince map[cluster.PeerID]time.Time
 }
 
 // Reset starts all counts again, because nobody could be heard for a while.
-func (t *Tracker) Reset() { t.silent = nil }
+func (t *Tracker) Reset() { t.silentSince = nil }
 
 // Check returns the facts that must be logged now. members has all members except the leader itself.
 func (t *Tracker) Check(now time.Time, members []WatchedPeer, g GraceTimes) (facts []state.Fact) {
@@ -76,7 +76,7 @@ func (t *Tracker) Check(now time.Time, members []WatchedPeer, g GraceTimes) (fac
 			continue
 		}
 
-		since, known := t.silent[p.ID]
+		since, known := t.silentSince[p.ID]
 		if !known {
 			since = now
 		}
@@ -86,17 +86,17 @@ func (t *Tracker) Check(now time.Time, members []WatchedPeer, g GraceTimes) (fac
 
 		switch {
 		case p.Known.Since == 0:
-			if missed >= min(notice, g.Vanished) {
+			if missed >= min(logAfter, g.Vanished) {
 				facts = append(facts, AbsenceFact(p.ID, since, false))
 			}
 		case p.State != cluster.Alive && p.State != cluster.Maintenance: // its replicas already do not count
 		case clock.IsFarAhead(time.Unix(0, p.Known.Since), now):
 			facts = append(facts, AbsenceFact(p.ID, since, p.Known.Planned))
-		case missed >= min(steady, g.Vanished) && !now.Before(g.Due(p.Known)):
+		case missed >= min(leaderWaitMin, g.Vanished) && !now.Before(g.Due(p.Known)):
 			facts = append(facts, state.SetMember{ID: p.ID, Mask: state.SetState, State: cluster.Dead})
 		}
 	}
 
-	t.silent = silent
+	t.silentSince = silent
 	return facts
 }

@@ -100,7 +100,7 @@ func TestAbsenceIsLoggedOnce(t *testing.T) {
 	p := WatchedPeer{ID: cluster.PeerID{1}, Known: state.Absence{Until: 7}}
 	w.Check(now, []WatchedPeer{p}, Default)
 	want := []state.Fact{AbsenceFact(p.ID, now, false)}
-	if facts := w.Check(now.Add(notice), []WatchedPeer{p}, Default); !reflect.DeepEqual(facts, want) {
+	if facts := w.Check(now.Add(logAfter), []WatchedPeer{p}, Default); !reflect.DeepEqual(facts, want) {
 		t.Errorf("a silent member in maintenance: %v", facts)
 	}
 }

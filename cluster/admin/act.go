@@ -10,13 +10,13 @@ import (
 
 // adminAction is a request that changes the cluster.
 type adminAction struct {
-	what string // the command
-	on   string // a member, a path, the id of a token
-	own  bool   // everyone may do it who owns the machine, or the directory
-	last bool   // this machine can record nothing afterwards
+	command  string // the command
+	target   string // a member, a path, the id of a token
+	ownerMay bool   // everyone may do it who owns the machine, or the directory
+	isFinal  bool   // this machine can record nothing afterwards
 
-	routine bool   // it is not recorded for ordinary users, who must not fill the audit
-	instead string // another way for the people on a peer with the role user
+	routine     bool   // it is not recorded for ordinary users, who must not fill the audit
+	alternative string // another way for the people on a peer with the role user
 }
 
 // flagIf returns the text that a flag adds to a command, if it is set.
@@ -47,18 +47,18 @@ func (c *controlServer) checkRole(ctx context.Context, a adminAction, q requestB
 
 	user, known := ctx.Value(userKey{}).(int)
 	switch {
-	case a.own && q.Path == "":
+	case a.ownerMay && q.Path == "":
 		return nil
-	case a.own && role == "user" && known && user > 0: // 0 is nobody on the drive
+	case a.ownerMay && role == "user" && known && user > 0: // 0 is nobody on the drive
 		if s, err := c.node.Stat(ctx, q.path()); err != nil || int(s.UID) == user {
 			return err
 		}
 	}
 
-	err := fault.New(a.what, fault.Permission, "this peer has the role %s, and only an admin may do that", role)
+	err := fault.New(a.command, fault.Permission, "this peer has the role %s, and only an admin may do that", role)
 	next := "the same command on " + strings.Join(admins[:min(len(admins), 3)], ", or on ")
-	if role == "user" && a.instead != "" {
-		next = a.instead + ", without sudo; for others " + next
+	if role == "user" && a.alternative != "" {
+		next = a.alternative + ", without sudo; for others " + next
 	}
 	return fault.Advise(err, "%s", next)
 }

@@ -15,14 +15,14 @@ type Found struct {
 	Addr string `json:"addr"`
 }
 
-// findMax limits the addresses of one question. A token has three.
-const findMax = 16
+// findAddrsMax limits the addresses of one question. A token has three.
+const findAddrsMax = 16
 
 var findMembersVerb = registerVerb(verbSpec[[]Found]{
 	name: "find",
 	answer: func(r verbRequest) ([]Found, error) {
-		if len(r.Addrs) == 0 || len(r.Addrs) > findMax {
-			return nil, fault.New("join", fault.Invalid, "%d addresses: give 1 to %d", len(r.Addrs), findMax)
+		if len(r.Addrs) == 0 || len(r.Addrs) > findAddrsMax {
+			return nil, fault.New("join", fault.Invalid, "%d addresses: give 1 to %d", len(r.Addrs), findAddrsMax)
 		}
 		return r.node.FindMembers(r.ctx, r.Addrs)
 	},

@@ -47,18 +47,18 @@ func ResultOf(err error) string {
 
 // recordAction remembers an act that was asked for on the control socket.
 func (c *controlServer) recordAction(r *http.Request, a adminAction, err error) {
-	c.node.Record(Act{Who: requester(r), What: a.what, On: a.on, Result: ResultOf(err)})
+	c.node.Record(Act{Who: requester(r), What: a.command, On: a.target, Result: ResultOf(err)})
 }
 
-// through is the header in which a client names the program that asks.
-const through = "Dfs-Through"
+// throughHeader is the header in which a client names the program that asks.
+const throughHeader = "Dfs-Through"
 
 func requester(r *http.Request) string {
 	who := localrpc.Account(r.Context())
 	if id, ok := r.Context().Value(userKey{}).(int); ok && id >= 0 {
 		who = UserName(id)
 	}
-	if by := r.Header.Get(through); by != "" {
+	if by := r.Header.Get(throughHeader); by != "" {
 		who += ", " + by
 	}
 	return Printable(who)
@@ -96,7 +96,7 @@ func (c *Client) Through(program string) *Client {
 	if program == "" {
 		return c
 	}
-	return &Client{c.data, c.rpc.WithHeader(through, program)}
+	return &Client{c.data, c.rpc.WithHeader(throughHeader, program)}
 }
 
 var auditVerb = registerVerb(verbSpec[Audit]{name: "audit", answer: withoutArgs(Node.Audit)})
@@ -107,8 +107,8 @@ func (c *Client) Audit(ctx context.Context) (Audit, error) {
 
 var enteredVerb = registerVerb(verbSpec[noReply]{
 	name: "entered", whenRemoved: always,
-	act: func(q requestBody) (adminAction, bool) {
-		return adminAction{what: "dashboard login", on: q.Text, own: true}, true
+	action: func(q requestBody) (adminAction, bool) {
+		return adminAction{command: "dashboard login", target: q.Text, ownerMay: true}, true
 	},
 	answer: func(r verbRequest) (noReply, error) {
 		if !r.Yes {

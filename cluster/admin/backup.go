@@ -133,11 +133,11 @@ func (r *backupRequest) action() (adminAction, bool) {
 		if keep := r.Set.Rules.Keep; keep > 0 {
 			what += fmt.Sprint(" --keep ", keep)
 		}
-		return adminAction{what: what, on: string(r.Set.Path)}, true
+		return adminAction{command: what, target: string(r.Set.Path)}, true
 	case r.Set != nil:
-		return adminAction{what: "backup run", on: string(r.Set.Path)}, true
+		return adminAction{command: "backup run", target: string(r.Set.Path)}, true
 	}
-	return adminAction{what: "backup remove", on: r.Remove}, r.Remove != ""
+	return adminAction{command: "backup remove", target: r.Remove}, r.Remove != ""
 }
 
 func backupMetrics(all []BackupStatus) (ms []Metric) {
@@ -162,25 +162,25 @@ func backupMetrics(all []BackupStatus) (ms []Metric) {
 // The type of the answer depends on the question.
 var backupVerb = registerVerb(verbSpec[any]{
 	name: "backup", passive: always,
-	act: func(q requestBody) (adminAction, bool) { return q.Backup.action() },
+	action: func(q requestBody) (adminAction, bool) { return q.Backup.action() },
 	// No run succeeds on a removed peer, so its owner must be able to end the schedule.
 	whenRemoved: func(q requestBody) bool { return q.Backup.Set == nil },
 	answer: func(r verbRequest) (any, error) {
-		switch ask := r.Backup; {
-		case ask == nil:
+		switch req := r.Backup; {
+		case req == nil:
 			all, err := r.node.Backups(r.ctx)
 			fillServerFields(&all)
 			return all, err
-		case ask.Snapshots:
+		case req.Snapshots:
 			return r.node.SnapshotStatus(), nil
-		case ask.Set != nil:
-			return r.node.SetBackup(r.ctx, *ask.Set)
-		case ask.Access != "":
-			return r.node.BackupAccess(r.ctx, ask.Access)
-		case ask.Report != nil:
-			return nil, r.node.ReportBackup(r.ctx, *ask.Report)
-		case ask.Remove != "":
-			return nil, r.node.RemoveBackup(r.ctx, ask.Remove)
+		case req.Set != nil:
+			return r.node.SetBackup(r.ctx, *req.Set)
+		case req.Access != "":
+			return r.node.BackupAccess(r.ctx, req.Access)
+		case req.Report != nil:
+			return nil, r.node.ReportBackup(r.ctx, *req.Report)
+		case req.Remove != "":
+			return nil, r.node.RemoveBackup(r.ctx, req.Remove)
 		}
 		return nil, fault.New("backup", fault.Invalid, "which backup?")
 	},

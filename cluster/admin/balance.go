@@ -63,8 +63,8 @@ type RebalanceMove struct {
 
 var rebalanceVerb = registerVerb(verbSpec[Rebalance]{
 	name: "rebalance",
-	act: func(q requestBody) (adminAction, bool) {
-		return adminAction{what: "rebalance " + q.Text}, q.Text == RebalanceStart || q.Text == RebalanceStop
+	action: func(q requestBody) (adminAction, bool) {
+		return adminAction{command: "rebalance " + q.Text}, q.Text == RebalanceStart || q.Text == RebalanceStop
 	},
 	answer: func(r verbRequest) (Rebalance, error) { return r.node.Rebalance(r.ctx, r.Text) },
 })

@@ -42,11 +42,11 @@ type Maintenance struct {
 
 var maintenanceVerb = registerVerb(verbSpec[Maintenance]{
 	name: "maintenance",
-	act: func(q requestBody) (adminAction, bool) {
+	action: func(q requestBody) (adminAction, bool) {
 		if q.Care == nil {
 			return adminAction{}, false
 		}
-		return adminAction{what: "peer maintenance --for " + q.Care.For.String(), on: q.Care.Peer}, true
+		return adminAction{command: "peer maintenance --for " + q.Care.For.String(), target: q.Care.Peer}, true
 	},
 	answer: func(r verbRequest) (Maintenance, error) {
 		if r.Care == nil {
@@ -62,14 +62,14 @@ func (c *Client) MaintainPeer(ctx context.Context, ask Maintenance) (Maintenance
 
 var drainVerb = registerVerb(verbSpec[Drain]{
 	name: "drain",
-	act: func(q requestBody) (adminAction, bool) {
+	action: func(q requestBody) (adminAction, bool) {
 		switch {
 		case q.Drain == nil || q.Drain.Look:
 			return adminAction{}, false
 		case q.Drain.Undo:
-			return adminAction{what: "peer undrain", on: q.Drain.Peer}, true
+			return adminAction{command: "peer undrain", target: q.Drain.Peer}, true
 		}
-		return adminAction{what: "peer drain", on: q.Drain.Peer}, true
+		return adminAction{command: "peer drain", target: q.Drain.Peer}, true
 	},
 	answer: func(r verbRequest) (Drain, error) {
 		if r.Drain == nil {

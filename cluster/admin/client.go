@@ -20,8 +20,9 @@ func NewClient(data string) *Client {
 }
 
 func newClient(data string, connect func(context.Context) (net.Conn, error)) *Client {
-	return &Client{data, localrpc.NewClient(localrpc.Options{Host: "control", Server: "daemon", AnswerMax: answerMax,
-		Dial: connect})}
+	return &Client{data,
+		localrpc.NewClient(localrpc.Options{Host: "control", Server: "daemon", AnswerMax: replyBytesMax,
+			Dial: connect})}
 }
 
 // Data returns the data directory.

@@ -11,8 +11,8 @@ import (
 
 // Limits of the control socket.
 const (
-	askMax    = 64 << 10 // bytes in a question
-	answerMax = 64 << 20 // bytes in an answer, for example `where` of a huge file
+	requestBytesMax = 64 << 10 // bytes in a question
+	replyBytesMax   = 64 << 20 // bytes in an answer, for example `where` of a huge file
 )
 
 // requestBody is the body of every POST on the control socket. Each verb uses some of the fields.
@@ -80,7 +80,7 @@ func (c *controlServer) newMux(offered func(verbRoute) bool) http.Handler {
 }
 
 func readRequestBody(w http.ResponseWriter, r *http.Request) (q requestBody, err error) {
-	more, err := localrpc.ReadRequest(w, r, "control", askMax, &q)
+	more, err := localrpc.ReadRequest(w, r, "control", requestBytesMax, &q)
 	if more {
 		err = fault.New("control", fault.Invalid, "one question a request")
 	}

@@ -20,7 +20,7 @@ type DirSettings struct {
 }
 
 var treeSettingsVerb = registerVerb(verbSpec[TreeSettings]{
-	name: "treesettings", newer: true,
+	name: "treesettings", needsUpdate: true,
 	answer: func(r verbRequest) (TreeSettings, error) { return r.node.TreeSettings(r.ctx, r.path(), r.Quick) },
 })
 

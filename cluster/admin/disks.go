@@ -102,8 +102,8 @@ func withDiskRequest(method func(Node, context.Context, DiskAsk) (Disk, error)) 
 
 var addDiskVerb = registerVerb(verbSpec[Disk]{
 	name: "disk-add", whenRemoved: always,
-	act: func(q requestBody) (adminAction, bool) {
-		return adminAction{what: "disk add", on: q.Disk.Path, own: true}, true
+	action: func(q requestBody) (adminAction, bool) {
+		return adminAction{command: "disk add", target: q.Disk.Path, ownerMay: true}, true
 	},
 	answer: withDiskRequest(Node.AddDisk),
 })
@@ -114,9 +114,9 @@ func (c *Client) AddDisk(ctx context.Context, ask DiskAsk) (Disk, error) {
 
 var removeDiskVerb = registerVerb(verbSpec[Disk]{
 	name: "disk-remove", whenRemoved: always,
-	act: func(q requestBody) (adminAction, bool) {
-		return adminAction{what: "disk remove" + flagIf(q.Disk.ForceLost, "--force-lost"), on: q.Disk.Path, own: true},
-			true
+	action: func(q requestBody) (adminAction, bool) {
+		return adminAction{command: "disk remove" + flagIf(q.Disk.ForceLost, "--force-lost"), target: q.Disk.Path,
+			ownerMay: true}, true
 	},
 	answer: withDiskRequest(Node.RemoveDisk),
 })

@@ -27,8 +27,8 @@ type Encryption struct {
 
 var encryptVerb = registerVerb(verbSpec[Encryption]{
 	name: "encrypt",
-	act: func(q requestBody) (adminAction, bool) {
-		return adminAction{what: "cluster encrypt" + flagIf(q.Yes, "--rotate")}, true
+	action: func(q requestBody) (adminAction, bool) {
+		return adminAction{command: "cluster encrypt" + flagIf(q.Yes, "--rotate")}, true
 	},
 	answer: func(r verbRequest) (Encryption, error) { return r.node.Encrypt(r.ctx, r.Yes) },
 })

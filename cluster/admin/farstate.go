@@ -20,10 +20,10 @@ type StateDropped struct {
 }
 
 var dropStateVerb = registerVerb(verbSpec[StateDropped]{
-	name: "drop-state", newer: true,
-	act: func(q requestBody) (adminAction, bool) {
+	name: "drop-state", needsUpdate: true,
+	action: func(q requestBody) (adminAction, bool) {
 		ask := q.DropState
-		return adminAction{what: "peer drop-state" + flagIf(ask.Force, "--force"), on: ask.Peer}, ask.Yes
+		return adminAction{command: "peer drop-state" + flagIf(ask.Force, "--force"), target: ask.Peer}, ask.Yes
 	},
 	answer: func(r verbRequest) (StateDropped, error) { return r.node.DropFarState(r.ctx, r.DropState) },
 })

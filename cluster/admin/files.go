@@ -45,7 +45,7 @@ type FileEntry struct {
 func streamHandler(answer func(Node, context.Context, FileAsk, FileStream) error) verbHandler {
 	return func(c *controlServer, w http.ResponseWriter, r *http.Request) {
 		var ask FileAsk
-		localrpc.ServeStream(w, r, askMax, &ask, func(s *localrpc.Stream) error {
+		localrpc.ServeStream(w, r, requestBytesMax, &ask, func(s *localrpc.Stream) error {
 			return answer(c.node, r.Context(), ask, s)
 		})
 	}
@@ -89,7 +89,7 @@ func (c *Client) FetchFile(ctx context.Context, ask FileAsk, use func(FileEntry,
 	}
 	defer answer.Close()
 	var e FileEntry
-	rest, err := localrpc.ReadHead(answer, askMax, &e)
+	rest, err := localrpc.ReadHead(answer, requestBytesMax, &e)
 	if err != nil {
 		return fault.Wrap("file get", err)
 	}

@@ -10,9 +10,9 @@ import (
 // CheckForeign returns the HTTP status and the reason for which a request is refused, or 0. After DNS rebinding, a
 // browser sends a host name as Host, never an address. A page of another site sends its own Origin. The argument own is
 // the HOST or HOST:PORT that the server was told to listen on.
-func CheckForeign(r *http.Request, own string) (code int, why string) {
+func CheckForeign(r *http.Request, listenAddr string) (code int, why string) {
 	switch {
-	case !isKnownHost(r.Host, own):
+	case !isKnownHost(r.Host, listenAddr):
 		return http.StatusMisdirectedRequest, "this address is not served under that name"
 	case !isSameOrigin(r.Header.Get("Origin"), r.Host):
 		return http.StatusForbidden, "foreign origin"
@@ -20,12 +20,12 @@ func CheckForeign(r *http.Request, own string) (code int, why string) {
 	return 0, ""
 }
 
-func isKnownHost(hostport, own string) bool {
+func isKnownHost(hostport, listenAddr string) bool {
 	host := hostOf(hostport)
 	if host == "localhost" || net.ParseIP(host) != nil {
 		return true
 	}
-	return host != "" && strings.EqualFold(host, hostOf(own))
+	return host != "" && strings.EqualFold(host, hostOf(listenAddr))
 }
 
 func hostOf(hostport string) string {

@@ -18,7 +18,7 @@ type FsckPart struct {
 }
 
 // Add adds the next part to f, which then lists at most so many files.
-func (f *Fsck) Add(p FsckPart, most int) {
+func (f *Fsck) Add(p FsckPart, limit int) {
 	list := f.Damaged
 	found := p.Damaged
 	if list == nil {
@@ -31,7 +31,7 @@ func (f *Fsck) Add(p FsckPart, most int) {
 		found = found[1:]
 	}
 
-	room := min(len(found), most-len(list))
+	room := min(len(found), limit-len(list))
 	p.Damaged, p.More = append(list, found[:room]...), f.More || p.More || room < len(found)
 	*f = p.Fsck
 }
@@ -53,10 +53,10 @@ func (c *controlServer) handleFsckParts(w http.ResponseWriter, r *http.Request) 
 
 	defer c.node.Attend(r.Context())()
 	lines := json.NewEncoder(w)
-	begun := false
+	started := false
 	err = c.node.FsckParts(r.Context(), q.path(), q.Quick, func(p FsckPart) error {
 		fillServerFields(&p.Fsck)
-		begun = true
+		started = true
 		if err := lines.Encode(fsckLine{Part: &p}); err != nil {
 			return err
 		}
@@ -66,7 +66,7 @@ func (c *controlServer) handleFsckParts(w http.ResponseWriter, r *http.Request) 
 	switch { // an error of Encode means that the client has gone
 	case err == nil:
 		lines.Encode(fsckLine{})
-	case begun:
+	case started:
 		lines.Encode(fsckLine{Kind: fault.KindOf(err), Error: err.Error()})
 	default:
 		localrpc.WriteError(w, err)

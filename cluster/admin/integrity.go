@@ -107,8 +107,8 @@ type Event struct {
 
 var scrubVerb = registerVerb(verbSpec[Scrub]{
 	name: "scrub", whenRemoved: always,
-	act: func(q requestBody) (adminAction, bool) {
-		return adminAction{what: "scrub " + q.Text}, q.Text == ScrubStart || q.Text == ScrubPause
+	action: func(q requestBody) (adminAction, bool) {
+		return adminAction{command: "scrub " + q.Text}, q.Text == ScrubStart || q.Text == ScrubPause
 	},
 	answer: func(r verbRequest) (Scrub, error) { return r.node.Scrub(r.ctx, r.Text) },
 })

@@ -30,10 +30,10 @@ type LayoutPlan struct {
 }
 
 func convertAction(q requestBody) (adminAction, bool) {
-	return adminAction{what: "layout convert", on: q.path(), own: true}, true
+	return adminAction{command: "layout convert", target: q.path(), ownerMay: true}, true
 }
 
-var convertVerb = registerVerb(verbSpec[Conversion]{name: "convert", act: convertAction,
+var convertVerb = registerVerb(verbSpec[Conversion]{name: "convert", action: convertAction,
 	answer: withPath(Node.ConvertLayout)})
 
 func (c *Client) ConvertLayout(ctx context.Context, path string) (Conversion, error) {
@@ -41,7 +41,7 @@ func (c *Client) ConvertLayout(ctx context.Context, path string) (Conversion, er
 }
 
 var applyLayoutsVerb = registerVerb(verbSpec[Conversion]{
-	name: "apply-layouts", act: convertAction,
+	name: "apply-layouts", action: convertAction,
 	answer: withPath(Node.ApplyLayouts),
 })
 
@@ -72,9 +72,9 @@ func (c *Client) Layout(ctx context.Context, path string) (Layout, error) {
 
 var setLayoutVerb = registerVerb(verbSpec[Layout]{
 	name: "setlayout", access: checkedByNode,
-	act: func(q requestBody) (adminAction, bool) {
-		return adminAction{what: "layout set " + q.Text, on: q.path(), own: true, routine: true, instead: ownLayout},
-			true
+	action: func(q requestBody) (adminAction, bool) {
+		return adminAction{command: "layout set " + q.Text, target: q.path(), ownerMay: true, routine: true,
+			alternative: ownLayoutAdvice}, true
 	},
 	answer: func(r verbRequest) (Layout, error) { return r.node.SetLayout(r.ctx, r.path(), r.Text) },
 })
@@ -83,5 +83,5 @@ func (c *Client) SetLayout(ctx context.Context, path, text string) (Layout, erro
 	return setLayoutVerb.call(ctx, c, requestBody{Path: Path(path), Text: text})
 }
 
-// ownLayout is how a user sets the layout of a directory without the daemon's control socket.
-const ownLayout = "for your own directory: setfattr -n user.dfs.layout -v copies=2 DIRECTORY"
+// ownLayoutAdvice is how a user sets the layout of a directory without the daemon's control socket.
+const ownLayoutAdvice = "for your own directory: setfattr -n user.dfs.layout -v copies=2 DIRECTORY"

@@ -74,7 +74,7 @@ type FileEvent struct {
 }
 
 var sizesVerb = registerVerb(verbSpec[Sizes]{
-	name: "du", access: checkedByNode, newer: true,
+	name: "du", access: checkedByNode, needsUpdate: true,
 	answer: func(r verbRequest) (Sizes, error) { return r.node.Sizes(r.ctx, r.path(), min(max(r.Top, 0), SizesMax)) },
 })
 
@@ -83,7 +83,7 @@ func (c *Client) Sizes(ctx context.Context, path string, top int) (Sizes, error)
 }
 
 var watchVerb = registerVerb(verbSpec[FileEvents]{
-	name: "watch", access: checkedByNode, newer: true,
+	name: "watch", access: checkedByNode, needsUpdate: true,
 	passive: func(q requestBody) bool { return q.Watch != nil && q.Watch.Passive },
 	answer: func(r verbRequest) (FileEvents, error) {
 		if r.Watch == nil {

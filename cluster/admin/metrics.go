@@ -17,14 +17,14 @@ func (c metricsCollector) Collect(out chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 
-	figures := c.s.node.Metrics()
+	metrics := c.s.node.Metrics()
 	if st, err := c.s.status(ctx); err == nil {
-		figures = append(figures, statusMetrics(st)...)
+		metrics = append(metrics, statusMetrics(st)...)
 	}
-	figures = append(figures, Metric{Name: "dfs_uptime_seconds", Help: "Time since this daemon started.",
+	metrics = append(metrics, Metric{Name: "dfs_uptime_seconds", Help: "Time since this daemon started.",
 		Value: time.Since(c.s.started).Seconds()})
 
-	for _, m := range figures {
+	for _, m := range metrics {
 		names := make([]string, len(m.Labels))
 		values := make([]string, len(m.Labels))
 		for i, l := range m.Labels {
@@ -43,7 +43,7 @@ func (c metricsCollector) Collect(out chan<- prometheus.Metric) {
 			pm, err = prometheus.NewConstHistogram(desc, m.Times.Count, m.Times.Sum, m.Times.Upto, values...)
 		}
 		if err != nil {
-			c.s.o.Log.Warn("metric left out", "name", m.Name, "err", err)
+			c.s.opts.Log.Warn("metric left out", "name", m.Name, "err", err)
 			continue
 		}
 		out <- pm

@@ -14,7 +14,7 @@ import (
 // wait.
 func (s *Server) SetOpening(reason string) {
 	s.opening.Store(&reason)
-	s.begin.Do(s.serve)
+	s.serveOnce.Do(s.serve)
 }
 
 // IsOpening reports whether this answer of Client.Serving comes from Server.SetOpening.
@@ -35,7 +35,7 @@ func (s *Server) onceOpen(newHandler func() http.Handler) http.Handler {
 			return
 		}
 		// The context shows that a client has left only once the body is read. The handler refuses a broken body.
-		body, _ := io.ReadAll(io.LimitReader(r.Body, askMax+1))
+		body, _ := io.ReadAll(io.LimitReader(r.Body, requestBytesMax+1))
 		r.Body = io.NopCloser(bytes.NewReader(body))
 		select {
 		case <-s.open:
@@ -48,6 +48,6 @@ func (s *Server) onceOpen(newHandler func() http.Handler) http.Handler {
 
 // onControlSocket reports whether a request has come through the control socket, which on Windows is a named pipe.
 func onControlSocket(r *http.Request) bool {
-	at, ok := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
-	return ok && (at.Network() == "unix" || at.Network() == "pipe")
+	addr, ok := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
+	return ok && (addr.Network() == "unix" || addr.Network() == "pipe")
 }

@@ -66,12 +66,12 @@ func (c *Client) PeerInfo(ctx context.Context, peer string) (PeerInfo, error) {
 
 var removePeerVerb = registerVerb(verbSpec[Removal]{
 	name: "remove", whenRemoved: always,
-	act: func(q requestBody) (adminAction, bool) {
+	action: func(q requestBody) (adminAction, bool) {
 		if q.Remove == nil || q.Remove.DryRun {
 			return adminAction{}, false
 		}
 		flags := flagIf(q.Remove.ForceLost, "--force-lost") + flagIf(q.Remove.Cancel, "--cancel")
-		return adminAction{what: "peer remove" + flags, on: q.Remove.Peer}, true
+		return adminAction{command: "peer remove" + flags, target: q.Remove.Peer}, true
 	},
 	answer: func(r verbRequest) (Removal, error) {
 		if r.Remove == nil || r.Remove.Peer == "" {
@@ -87,7 +87,9 @@ func (c *Client) RemovePeer(ctx context.Context, ask RemoveAsk) (Removal, error)
 
 var leaveVerb = registerVerb(verbSpec[noReply]{
 	name: "leave", whenRemoved: always,
-	act:    func(requestBody) (adminAction, bool) { return adminAction{what: "leave", own: true, last: true}, true },
+	action: func(requestBody) (adminAction, bool) {
+		return adminAction{command: "leave", ownerMay: true, isFinal: true}, true
+	},
 	answer: func(r verbRequest) (noReply, error) { return nil, r.node.Leave(r.ctx) },
 })
 

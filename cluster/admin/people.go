@@ -22,9 +22,9 @@ type People struct {
 	People []Person `json:"people"`
 }
 
-const peoplePerAsk = 250 // they fit into askMax
+const peoplePerRequest = 250 // they fit into requestBytesMax
 
-var peopleVerb = registerVerb(verbSpec[People]{name: "people", access: everybody, newer: true,
+var peopleVerb = registerVerb(verbSpec[People]{name: "people", access: everybody, needsUpdate: true,
 	answer: withoutArgs(Node.People)})
 
 func (c *Client) People(ctx context.Context) (People, error) {
@@ -32,14 +32,14 @@ func (c *Client) People(ctx context.Context) (People, error) {
 }
 
 var rememberPeopleVerb = registerVerb(verbSpec[noReply]{
-	name: "people-remember", newer: true,
-	act:    func(requestBody) (adminAction, bool) { return adminAction{what: "people remember"}, true },
+	name: "people-remember", needsUpdate: true,
+	action: func(requestBody) (adminAction, bool) { return adminAction{command: "people remember"}, true },
 	answer: func(r verbRequest) (noReply, error) { return nil, r.node.RememberPeople(r.ctx, r.People) },
 })
 
 func (c *Client) RememberPeople(ctx context.Context, all []Person) error {
-	for some := range slices.Chunk(all, peoplePerAsk) {
-		if err := rememberPeopleVerb.send(ctx, c, requestBody{People: some}, nil); err != nil {
+	for batch := range slices.Chunk(all, peoplePerRequest) {
+		if err := rememberPeopleVerb.send(ctx, c, requestBody{People: batch}, nil); err != nil {
 			return err
 		}
 	}
@@ -47,8 +47,10 @@ func (c *Client) RememberPeople(ctx context.Context, all []Person) error {
 }
 
 var forgetPersonVerb = registerVerb(verbSpec[noReply]{
-	name: "people-forget", newer: true,
-	act:    func(q requestBody) (adminAction, bool) { return adminAction{what: "people forget", on: q.Text}, true },
+	name: "people-forget", needsUpdate: true,
+	action: func(q requestBody) (adminAction, bool) {
+		return adminAction{command: "people forget", target: q.Text}, true
+	},
 	answer: func(r verbRequest) (noReply, error) { return nil, r.node.ForgetPerson(r.ctx, r.Text) },
 })
 

@@ -37,6 +37,6 @@ func Fetch(ctx context.Context, address string) ([]byte, error) {
 	if resp.StatusCode != http.StatusOK {
 		return nil, fault.New("fetch", fault.Refused, "%s", resp.Status)
 	}
-	text, err := io.ReadAll(io.LimitReader(resp.Body, answerMax))
+	text, err := io.ReadAll(io.LimitReader(resp.Body, replyBytesMax))
 	return text, fault.Wrap("fetch", err)
 }

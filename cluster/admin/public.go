@@ -113,7 +113,7 @@ func checkAccess(w http.ResponseWriter, r *http.Request, node Node, user int) er
 			"the same command with sudo")
 	}
 
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, askMax))
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, requestBytesMax))
 	if err != nil {
 		return fault.WrapKind("control", fault.Invalid, err)
 	}

@@ -70,8 +70,8 @@ func (c *Client) Quotas(ctx context.Context, path string) (DirQuotas, error) {
 
 var setQuotaVerb = registerVerb(verbSpec[DirQuotas]{
 	name: "setquota",
-	act: func(q requestBody) (adminAction, bool) {
-		return adminAction{what: "quota set " + q.Quota.String(), on: q.path()}, true
+	action: func(q requestBody) (adminAction, bool) {
+		return adminAction{command: "quota set " + q.Quota.String(), target: q.path()}, true
 	},
 	answer: func(r verbRequest) (DirQuotas, error) { return r.node.SetQuota(r.ctx, r.path(), r.Quota) },
 })

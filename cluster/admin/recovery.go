@@ -97,8 +97,8 @@ func (r Rejoin) OpenWarning() string { return UnsentFiles{Open: r.Open}.Describe
 
 var recoverVerb = registerVerb(verbSpec[Recovery]{
 	name: "recover", whenRemoved: always,
-	act: func(q requestBody) (adminAction, bool) {
-		return adminAction{what: "cluster recover", own: true, last: true}, q.Yes // all admins may be lost
+	action: func(q requestBody) (adminAction, bool) {
+		return adminAction{command: "cluster recover", ownerMay: true, isFinal: true}, q.Yes // all admins may be lost
 	},
 	answer: func(r verbRequest) (Recovery, error) { return r.node.Recover(r.ctx, r.Yes) },
 })
@@ -109,8 +109,8 @@ func (c *Client) Recover(ctx context.Context, yes bool) (Recovery, error) {
 
 var rejoinVerb = registerVerb(verbSpec[Rejoin]{
 	name: "rejoin", whenRemoved: always,
-	act: func(q requestBody) (adminAction, bool) {
-		return adminAction{what: "cluster rejoin", on: q.Text, own: true, last: true}, q.Yes
+	action: func(q requestBody) (adminAction, bool) {
+		return adminAction{command: "cluster rejoin", target: q.Text, ownerMay: true, isFinal: true}, q.Yes
 	},
 	answer: func(r verbRequest) (Rejoin, error) { return r.node.Rejoin(r.ctx, r.Text, r.Yes) },
 })

@@ -15,11 +15,11 @@ type PeerRole struct {
 
 var setRoleVerb = registerVerb(verbSpec[PeerRole]{
 	name: "role",
-	act: func(q requestBody) (adminAction, bool) {
+	action: func(q requestBody) (adminAction, bool) {
 		if q.Role == nil {
 			return adminAction{}, false
 		}
-		return adminAction{what: "peer role " + q.Role.Role, on: q.Role.Peer}, true
+		return adminAction{command: "peer role " + q.Role.Role, target: q.Role.Peer}, true
 	},
 	answer: func(r verbRequest) (PeerRole, error) {
 		if r.Role == nil || r.Role.Peer == "" {

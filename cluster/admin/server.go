@@ -27,48 +27,48 @@ type Options struct {
 
 // Server serves the control socket and the HTTP address of one peer.
 type Server struct {
-	o       Options
+	opts    Options
 	socket  net.Listener
 	public  net.Listener // nil when off
 	web     net.Listener // nil when off
 	started time.Time
 	node    Node // set by Run
 
-	opening atomic.Pointer[string] // see SetOpening
-	open    chan struct{}          // closed when node is set
-	begin   sync.Once              // calls serve
-	end     func()                 // set by serve
-	ended   chan error
+	opening   atomic.Pointer[string] // see SetOpening
+	open      chan struct{}          // closed when node is set
+	serveOnce sync.Once              // calls serve
+	cancel    func()                 // set by serve
+	served    chan error
 }
 
 // NewServer opens the listeners before there is a peer to serve. An address in use is therefore reported before a
 // cluster is created or joined. Questions wait until Run answers them. NewServer returns fault.Busy when another
 // program uses the HTTP address.
-func NewServer(o Options) (*Server, error) {
-	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
-	if o.Stop == nil {
-		o.Stop = func() {}
+func NewServer(opts Options) (*Server, error) {
+	opts.Log = cmp.Or(opts.Log, slog.New(slog.DiscardHandler))
+	if opts.Stop == nil {
+		opts.Stop = func() {}
 	}
 
-	s := &Server{o: o, started: time.Now(), open: make(chan struct{}), ended: make(chan error, 1)}
+	s := &Server{opts: opts, started: time.Now(), open: make(chan struct{}), served: make(chan error, 1)}
 	var err error
-	s.socket, err = ListenSocket(o.Data)
+	s.socket, err = ListenSocket(opts.Data)
 	if err != nil {
 		return nil, err
 	}
 
-	if o.HTTP != "" && o.HTTP != "off" {
-		s.web, err = net.Listen("tcp", o.HTTP)
+	if opts.HTTP != "" && opts.HTTP != "off" {
+		s.web, err = net.Listen("tcp", opts.HTTP)
 		if err != nil {
 			s.socket.Close()
-			return nil, peer.ListenError("--http", o.HTTP, err)
+			return nil, peer.ListenError("--http", opts.HTTP, err)
 		}
 	}
 
-	if o.Public != "" {
-		s.public, err = ListenPublic(o.Public)
+	if opts.Public != "" {
+		s.public, err = ListenPublic(opts.Public)
 		if err != nil { // the peer works without it
-			o.Log.Warn("other users cannot ask this peer for its status", "err", err)
+			opts.Log.Warn("other users cannot ask this peer for its status", "err", err)
 		}
 	}
 	return s, nil
@@ -84,9 +84,9 @@ func (s *Server) HTTP() string {
 
 // Close closes the listeners of a server that will not run. Waiting questions fail.
 func (s *Server) Close() {
-	s.begin.Do(func() {})
-	if s.end != nil {
-		s.end()
+	s.serveOnce.Do(func() {})
+	if s.cancel != nil {
+		s.cancel()
 	}
 	s.socket.Close()
 	if s.public != nil {
@@ -101,21 +101,21 @@ func (s *Server) Close() {
 func (s *Server) Run(ctx context.Context, node Node) error {
 	s.node = node
 	close(s.open)
-	s.begin.Do(s.serve)
-	defer s.end()
-	defer context.AfterFunc(ctx, s.end)()
-	return fault.Wrap("admin", <-s.ended)
+	s.serveOnce.Do(s.serve)
+	defer s.cancel()
+	defer context.AfterFunc(ctx, s.cancel)()
+	return fault.Wrap("admin", <-s.served)
 }
 
 // serve begins to answer on all listeners, until end is called.
 func (s *Server) serve() {
 	ctx, end := context.WithCancel(context.Background())
-	s.end = end
+	s.cancel = end
 	base := func(net.Listener) context.Context { return ctx }
-	newControl := func() *controlServer { return &controlServer{node: s.node, status: s.status, stop: s.o.Stop} }
+	newControl := func() *controlServer { return &controlServer{node: s.node, status: s.status, stop: s.opts.Stop} }
 	private := func() http.Handler { return newControl().privateHandler() }
 	public := func() http.Handler { return newControl().publicHandler() }
-	errs := slog.NewLogLogger(s.o.Log.Handler(), slog.LevelDebug)
+	errs := slog.NewLogLogger(s.opts.Log.Handler(), slog.LevelDebug)
 
 	servers := []*http.Server{{
 		Handler: s.onceOpen(private), BaseContext: base, ConnContext: withUser, ErrorLog: errs,
@@ -138,7 +138,7 @@ func (s *Server) serve() {
 	for _, srv := range servers {
 		localrpc.LimitServer(srv)
 	}
-	go func() { s.ended <- localrpc.Serve(ctx, servers, listeners) }()
+	go func() { s.served <- localrpc.Serve(ctx, servers, listeners) }()
 }
 
 // status returns the node's status with the fields that only the server knows.
@@ -146,7 +146,7 @@ func (s *Server) status(ctx context.Context) (Status, error) {
 	st, err := s.node.Status(ctx)
 	st.Schema = Schema
 	st.Self.HTTP = s.HTTP()
-	st.Self.ByRoot = s.o.Public != ""
+	st.Self.ByRoot = s.opts.Public != ""
 	if st.Peers == nil {
 		st.Peers = []PeerStatus{}
 	}

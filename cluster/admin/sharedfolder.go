@@ -64,7 +64,7 @@ func (a ShareAsk) command() string {
 }
 
 var sharedFoldersVerb = registerVerb(verbSpec[SharedFolders]{
-	name: "shared-list", access: checkedByNode, newer: true,
+	name: "shared-list", access: checkedByNode, needsUpdate: true,
 	answer: withoutArgs(Node.SharedFolders),
 })
 
@@ -73,9 +73,9 @@ func (c *Client) SharedFolders(ctx context.Context) (SharedFolders, error) {
 }
 
 var shareVerb = registerVerb(verbSpec[Sharing]{
-	name: "share", newer: true,
-	act: func(q requestBody) (adminAction, bool) {
-		return adminAction{what: q.Share.command(), on: q.path()}, !q.Share.DryRun
+	name: "share", needsUpdate: true,
+	action: func(q requestBody) (adminAction, bool) {
+		return adminAction{command: q.Share.command(), target: q.path()}, !q.Share.DryRun
 	},
 	answer: func(r verbRequest) (Sharing, error) { return r.node.Share(r.ctx, r.path(), r.Share) },
 })

@@ -11,9 +11,9 @@ type Shortened struct {
 }
 
 var acceptVerb = registerVerb(verbSpec[Shortened]{
-	name: "accept", newer: true,
-	act: func(q requestBody) (adminAction, bool) {
-		return adminAction{what: "repair accept", on: q.path()}, q.Yes
+	name: "accept", needsUpdate: true,
+	action: func(q requestBody) (adminAction, bool) {
+		return adminAction{command: "repair accept", target: q.path()}, q.Yes
 	},
 	answer: func(r verbRequest) (Shortened, error) { return r.node.AcceptShortened(r.ctx, r.path(), r.Yes) },
 })

@@ -136,12 +136,12 @@ func (r snapshotRequest) name(i int) string {
 func snapshotAction(q requestBody, command string, args ...string) adminAction {
 	what := strings.Join(append([]string{"snapshot", command}, args...), " ")
 	what += flagIf(q.Snapshot.Replace, "--replace") + flagIf(q.Snapshot.DryRun, "--dry-run")
-	return adminAction{what: strings.TrimSpace(what), on: q.path(), routine: true}
+	return adminAction{command: strings.TrimSpace(what), target: q.path(), routine: true}
 }
 
 var createSnapshotVerb = registerVerb(verbSpec[SnapshotTaken]{
-	name: "createsnapshot", access: checkedByNode, newer: true,
-	act: func(q requestBody) (adminAction, bool) { return snapshotAction(q, "create", q.Snapshot.Names...), true },
+	name: "createsnapshot", access: checkedByNode, needsUpdate: true,
+	action: func(q requestBody) (adminAction, bool) { return snapshotAction(q, "create", q.Snapshot.Names...), true },
 	answer: func(r verbRequest) (SnapshotTaken, error) {
 		return r.node.CreateSnapshot(r.ctx, r.path(), r.Snapshot.name(0), r.Snapshot.Replace)
 	},
@@ -153,8 +153,8 @@ func (c *Client) CreateSnapshot(ctx context.Context, dir, name string, replace b
 }
 
 var deleteSnapshotsVerb = registerVerb(verbSpec[SnapshotsDeleted]{
-	name: "deletesnapshots", access: checkedByNode, newer: true,
-	act: func(q requestBody) (adminAction, bool) { return snapshotAction(q, "delete", q.Snapshot.Names...), true },
+	name: "deletesnapshots", access: checkedByNode, needsUpdate: true,
+	action: func(q requestBody) (adminAction, bool) { return snapshotAction(q, "delete", q.Snapshot.Names...), true },
 	answer: func(r verbRequest) (SnapshotsDeleted, error) {
 		return r.node.DeleteSnapshots(r.ctx, r.path(), r.Snapshot.Names, r.Snapshot.DryRun)
 	},
@@ -168,8 +168,8 @@ func (c *Client) DeleteSnapshots(
 }
 
 var scheduleVerb = registerVerb(verbSpec[SnapshotSchedule]{
-	name: "schedule", newer: true,
-	act: func(q requestBody) (adminAction, bool) { return snapshotAction(q, "schedule", q.Text), true },
+	name: "schedule", needsUpdate: true,
+	action: func(q requestBody) (adminAction, bool) { return snapshotAction(q, "schedule", q.Text), true },
 	answer: func(r verbRequest) (SnapshotSchedule, error) {
 		return r.node.ScheduleSnapshots(r.ctx, r.path(), r.Text)
 	},
@@ -180,16 +180,16 @@ func (c *Client) ScheduleSnapshots(ctx context.Context, dir, keep string) (Snaps
 }
 
 var excludeVerb = registerVerb(verbSpec[SnapshotExclusion]{
-	name: "exclude", newer: true,
-	act: func(q requestBody) (adminAction, bool) { return snapshotAction(q, "exclude"), true },
+	name: "exclude", needsUpdate: true,
+	action: func(q requestBody) (adminAction, bool) { return snapshotAction(q, "exclude"), true },
 	answer: func(r verbRequest) (SnapshotExclusion, error) {
 		return r.node.ExcludeFromSchedules(r.ctx, r.path(), false)
 	},
 })
 
 var includeVerb = registerVerb(verbSpec[SnapshotExclusion]{
-	name: "include", newer: true,
-	act: func(q requestBody) (adminAction, bool) { return snapshotAction(q, "include"), true },
+	name: "include", needsUpdate: true,
+	action: func(q requestBody) (adminAction, bool) { return snapshotAction(q, "include"), true },
 	answer: func(r verbRequest) (SnapshotExclusion, error) {
 		return r.node.ExcludeFromSchedules(r.ctx, r.path(), true)
 	},
@@ -204,7 +204,7 @@ func (c *Client) ExcludeFromSchedules(ctx context.Context, dir string, undo bool
 }
 
 var snapshotsVerb = registerVerb(verbSpec[Snapshots]{
-	name: "snapshots", access: checkedByNode, newer: true,
+	name: "snapshots", access: checkedByNode, needsUpdate: true,
 	answer: withPath(Node.Snapshots),
 })
 
@@ -213,7 +213,7 @@ func (c *Client) Snapshots(ctx context.Context, path string) (Snapshots, error) 
 }
 
 var findInSnapshotVerb = registerVerb(verbSpec[Version]{
-	name: "findinsnapshot", access: checkedByNode, newer: true,
+	name: "findinsnapshot", access: checkedByNode, needsUpdate: true,
 	answer: func(r verbRequest) (Version, error) {
 		return r.node.FindInSnapshot(r.ctx, r.path(), r.Snapshot.name(0))
 	},
@@ -225,7 +225,7 @@ func (c *Client) FindInSnapshot(ctx context.Context, path, name string) (Version
 }
 
 var diffSnapshotsVerb = registerVerb(verbSpec[SnapshotDiff]{
-	name: "diffsnapshots", access: checkedByNode, newer: true,
+	name: "diffsnapshots", access: checkedByNode, needsUpdate: true,
 	answer: func(r verbRequest) (SnapshotDiff, error) {
 		return r.node.DiffSnapshots(r.ctx, r.path(), r.Snapshot.name(0), r.Snapshot.name(1), r.Snapshot.After)
 	},

@@ -30,11 +30,11 @@ func (t Token) String() string { return "token " + t.ID }
 var createTokenVerb = registerVerb(verbSpec[Token]{
 	name:    "token",
 	created: func(t Token) string { return t.ID },
-	act: func(q requestBody) (adminAction, bool) {
+	action: func(q requestBody) (adminAction, bool) {
 		if q.Token != nil && q.Token.Role != "" {
-			return adminAction{what: "token create --role " + q.Token.Role}, true
+			return adminAction{command: "token create --role " + q.Token.Role}, true
 		}
-		return adminAction{what: "token create"}, true
+		return adminAction{command: "token create"}, true
 	},
 	answer: func(r verbRequest) (Token, error) {
 		if r.Token == nil || r.Token.TTL < 0 || r.Token.Uses < 0 {
@@ -55,8 +55,10 @@ func (c *Client) Tokens(ctx context.Context) ([]Token, error) {
 }
 
 var revokeTokenVerb = registerVerb(verbSpec[noReply]{
-	name:   "revoke",
-	act:    func(q requestBody) (adminAction, bool) { return adminAction{what: "token revoke", on: q.Text}, true },
+	name: "revoke",
+	action: func(q requestBody) (adminAction, bool) {
+		return adminAction{command: "token revoke", target: q.Text}, true
+	},
 	answer: func(r verbRequest) (noReply, error) { return nil, r.node.RevokeToken(r.ctx, r.Text) },
 })
 

@@ -173,11 +173,11 @@ func (c *Client) ListTrash(ctx context.Context, ask TrashAsk) (TrashList, error)
 
 var restoreTrashVerb = registerVerb(verbSpec[Restored]{
 	name: "trash-restore", access: checkedByNode,
-	act: func(q requestBody) (adminAction, bool) {
+	action: func(q requestBody) (adminAction, bool) {
 		if q.Trash == nil {
 			return adminAction{}, false
 		}
-		return adminAction{what: "trash restore", on: string(q.Trash.Path), own: true}, true
+		return adminAction{command: "trash restore", target: string(q.Trash.Path), ownerMay: true}, true
 	},
 	answer: withTrashRequest(Node.RestoreTrash),
 })
@@ -188,11 +188,11 @@ func (c *Client) RestoreTrash(ctx context.Context, ask TrashAsk) (Restored, erro
 
 var emptyTrashVerb = registerVerb(verbSpec[Emptied]{
 	name: "trash-empty", access: checkedByNode,
-	act: func(q requestBody) (adminAction, bool) {
+	action: func(q requestBody) (adminAction, bool) {
 		if q.Trash == nil {
 			return adminAction{}, false
 		}
-		return adminAction{what: "trash empty", on: string(q.Trash.Path), own: true}, q.Trash.Yes
+		return adminAction{command: "trash empty", target: string(q.Trash.Path), ownerMay: true}, q.Trash.Yes
 	},
 	answer: withTrashRequest(Node.EmptyTrash),
 })

@@ -15,7 +15,7 @@ type UnsentFiles struct {
 }
 
 // Describe returns lines for people, with at most so many of the Paths.
-func (u UnsentFiles) Describe(most int) string {
+func (u UnsentFiles) Describe(limit int) string {
 	var lines []string
 	list := func(head string, paths []string) {
 		if len(paths) > 0 {
@@ -26,7 +26,7 @@ func (u UnsentFiles) Describe(most int) string {
 		}
 	}
 
-	shown := min(most, len(u.Paths))
+	shown := min(limit, len(u.Paths))
 	list("The newest version of these files may be only on this machine:", u.Paths[:shown])
 	if u.Files > shown {
 		lines = append(lines, fmt.Sprintf("  and %d more", u.Files-shown))

@@ -47,8 +47,10 @@ func (c *Client) Sessions(ctx context.Context) (Sessions, error) {
 }
 
 var evictVerb = registerVerb(verbSpec[Session]{
-	name:   "evict",
-	act:    func(q requestBody) (adminAction, bool) { return adminAction{what: "session evict", on: q.Text}, true },
+	name: "evict",
+	action: func(q requestBody) (adminAction, bool) {
+		return adminAction{command: "session evict", target: q.Text}, true
+	},
 	answer: func(r verbRequest) (Session, error) { return r.node.EvictSession(r.ctx, r.Text, r.Yes) },
 })
 

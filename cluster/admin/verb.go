@@ -10,20 +10,20 @@ import (
 
 // verbSpec describes a verb of the control socket whose answer has the type D. Server and client both follow it.
 type verbSpec[D any] struct {
-	name   string // its route is POST /v1/NAME
-	access accessLevel
-	newer  bool // if the daemon or its cluster is too old for the verb, the client advises an update
+	name        string // its route is POST /v1/NAME
+	access      accessLevel
+	needsUpdate bool // if the daemon or its cluster is too old for the verb, the client advises an update
 
 	// passive selects the questions that do not wake a resting peer. They are asked all the time, or must also work
 	// without the cluster. Before the others, the peer brings its state up to date.
 	passive func(requestBody) bool
-	// act returns the administrative act of a question, or false if the question only looks. An act needs the right
+	// action returns the administrative act of a question, or false if the question only looks. An act needs the right
 	// role, and goes into the audit. A verb that changes nothing, or only this machine, needs none.
-	act func(requestBody) (adminAction, bool)
+	action func(requestBody) (adminAction, bool)
 	// whenRemoved selects the acts that a peer still allows after its removal from the drive. They concern only that
 	// machine, or can end the removal.
 	whenRemoved func(requestBody) bool
-	// created returns adminAction.on if only the answer has it.
+	// created returns adminAction.target if only the answer has it.
 	created func(D) string
 	// notable selects the results for which a routine act is recorded for all users. It also gets those of failures.
 	notable func(D) bool
@@ -113,17 +113,17 @@ func (s *verbSpec[D]) serveRequest(c *controlServer, w http.ResponseWriter, r *h
 func (s *verbSpec[D]) execute(c *controlServer, r *http.Request, q requestBody) (doc D, err error) {
 	ctx := r.Context()
 	a := adminAction{}
-	acts := false
-	if s.act != nil {
-		a, acts = s.act(q)
+	isAction := false
+	if s.action != nil {
+		a, isAction = s.action(q)
 	}
-	if !acts {
+	if !isAction {
 		return s.answer(verbRequest{q, c, ctx})
 	}
 
-	a.what = Printable(a.what)
-	a.on = Printable(a.on)
-	if a.last {
+	a.command = Printable(a.command)
+	a.target = Printable(a.target)
+	if a.isFinal {
 		c.recordAction(r, a, nil) // afterwards nothing can be recorded here
 	}
 
@@ -135,10 +135,10 @@ func (s *verbSpec[D]) execute(c *controlServer, r *http.Request, q requestBody) 
 		doc, err = s.answer(verbRequest{q, c, ctx})
 	}
 	if s.created != nil {
-		a.on = s.created(doc)
+		a.target = s.created(doc)
 	}
 
-	recorded := a.last && err == nil
+	recorded := a.isFinal && err == nil
 	notable := s.notable != nil && s.notable(doc)
 	exempt := a.routine && CallerOf(ctx).IsOrdinary() && !notable
 	if !recorded && !exempt {
@@ -156,7 +156,7 @@ func (s *verbSpec[D]) call(ctx context.Context, c *Client, q requestBody) (doc D
 // send is like ask, but decodes the answer into doc, unless doc is nil.
 func (s *verbSpec[D]) send(ctx context.Context, c *Client, q requestBody, doc any) error {
 	err := c.rpc.PostJSON(ctx, s.name, q, doc)
-	if s.newer {
+	if s.needsUpdate {
 		return adviseUpdate(err)
 	}
 	return err

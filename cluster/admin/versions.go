@@ -145,7 +145,7 @@ func withVersionRequest[D any](method func(Node, context.Context, VersionAsk) (D
 }
 
 var versionsVerb = registerVerb(verbSpec[FileVersions]{
-	name: "versions", access: checkedByNode, newer: true,
+	name: "versions", access: checkedByNode, needsUpdate: true,
 	answer: withVersionRequest(Node.Versions),
 })
 
@@ -154,7 +154,7 @@ func (c *Client) Versions(ctx context.Context, ask VersionAsk) (FileVersions, er
 }
 
 var sourcesVerb = registerVerb(verbSpec[Sources]{
-	name: "version-sources", access: checkedByNode, newer: true,
+	name: "version-sources", access: checkedByNode, needsUpdate: true,
 	answer: withVersionRequest(Node.Sources),
 })
 
@@ -163,7 +163,7 @@ func (c *Client) Sources(ctx context.Context, ask VersionAsk) (Sources, error) {
 }
 
 var readVersionVerb = registerVerb(verbSpec[VersionPart]{
-	name: "version-read", access: checkedByNode, newer: true,
+	name: "version-read", access: checkedByNode, needsUpdate: true,
 	answer: withVersionRequest(Node.ReadVersion),
 })
 
@@ -172,9 +172,10 @@ func (c *Client) ReadVersion(ctx context.Context, ask VersionAsk) (VersionPart, 
 }
 
 var restoreVersionsVerb = registerVerb(verbSpec[VersionsRestored]{
-	name: "version-restore", access: checkedByNode, newer: true,
-	act: func(q requestBody) (adminAction, bool) {
-		return adminAction{what: "restore", on: string(q.Version.Path), own: true, routine: true}, !q.Version.DryRun
+	name: "version-restore", access: checkedByNode, needsUpdate: true,
+	action: func(q requestBody) (adminAction, bool) {
+		return adminAction{command: "restore", target: string(q.Version.Path), ownerMay: true, routine: true},
+			!q.Version.DryRun
 	},
 	notable: func(doc VersionsRestored) bool { return doc.Replaced > 0 },
 	answer:  withVersionRequest(Node.RestoreVersions),
@@ -191,8 +192,8 @@ type VersionSource interface {
 
 // OpenVersion returns a reader of a version. It is not safe for concurrent use, and need not be closed.
 func OpenVersion(ctx context.Context, from VersionSource, ask VersionAsk) (*io.SectionReader, FileVersion, error) {
-	r := &versionReader{ctx: ctx, from: from, ask: ask}
-	part, err := from.ReadVersion(ctx, r.ask)
+	r := &versionReader{ctx: ctx, from: from, req: ask}
+	part, err := from.ReadVersion(ctx, r.req)
 	return io.NewSectionReader(r, 0, part.Size), part.FileVersion, err
 }
 
@@ -200,18 +201,18 @@ func OpenVersion(ctx context.Context, from VersionSource, ask VersionAsk) (*io.S
 type versionReader struct {
 	ctx  context.Context
 	from VersionSource
-	ask  VersionAsk
+	req  VersionAsk
 	part []byte // at ask.Offset
 }
 
 func (r *versionReader) ReadAt(p []byte, off int64) (n int, err error) {
 	for n < len(p) {
 		at := off + int64(n)
-		if at < r.ask.Offset || at >= r.ask.Offset+int64(len(r.part)) {
-			r.ask.Offset = at
-			r.ask.Length = VersionPartMax
+		if at < r.req.Offset || at >= r.req.Offset+int64(len(r.part)) {
+			r.req.Offset = at
+			r.req.Length = VersionPartMax
 			r.part = nil
-			part, err := r.from.ReadVersion(r.ctx, r.ask)
+			part, err := r.from.ReadVersion(r.ctx, r.req)
 			if err != nil {
 				return n, err
 			}
@@ -220,7 +221,7 @@ func (r *versionReader) ReadAt(p []byte, off int64) (n int, err error) {
 			}
 			r.part = part.Bytes
 		}
-		n += copy(p[n:], r.part[at-r.ask.Offset:])
+		n += copy(p[n:], r.part[at-r.req.Offset:])
 	}
 	return n, nil
 }

@@ -16,7 +16,7 @@ const (
 	WaitDurable = "durable"
 )
 
-const waitPoll = 100 * time.Millisecond
+const waitPollInterval = 100 * time.Millisecond
 
 var durableVerb = registerVerb(verbSpec[bool]{name: "durable", access: fileOwner, answer: withPath(Node.Durable)})
 
@@ -35,8 +35,8 @@ func (c *Client) Wait(ctx context.Context, what, path string, timeout time.Durat
 	return waitVerb.send(ctx, c, requestBody{Text: what, Path: Path(path), Timeout: timeout}, nil)
 }
 
-// wait returns when the condition in q is true. It checks every waitPoll. The conditions depend on many sources, and
-// a delay of a tenth of a second is short enough for people and scripts.
+// wait returns when the condition in q is true. It checks every waitPollInterval. The conditions depend on many
+// sources, and a delay of a tenth of a second is short enough for people and scripts.
 func (c *controlServer) wait(ctx context.Context, q requestBody) error {
 	if q.Timeout > 0 {
 		var cancel context.CancelFunc
@@ -44,7 +44,7 @@ func (c *controlServer) wait(ctx context.Context, q requestBody) error {
 		defer cancel()
 	}
 
-	tick := time.NewTicker(waitPoll)
+	tick := time.NewTicker(waitPollInterval)
 	defer tick.Stop()
 	for why, next := "", ""; ; {
 		ok, reason, advice, err := c.checkCondition(ctx, q)

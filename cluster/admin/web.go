@@ -48,7 +48,7 @@ func (s *Server) handlePage(w http.ResponseWriter, r *http.Request) {
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Refresh", "2")
 	if err := dashboard.Execute(w, st); err != nil {
-		s.o.Log.Debug("dashboard", "err", err)
+		s.opts.Log.Debug("dashboard", "err", err)
 	}
 }
 
@@ -69,7 +69,7 @@ func (s *Server) handleHealth(w http.ResponseWriter, r *http.Request) {
 // requireAuth refuses foreign requests, and clients of other machines without the password.
 func (s *Server) requireAuth(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if code, why := CheckForeign(r, s.o.HTTP); code != 0 {
+		if code, why := CheckForeign(r, s.opts.HTTP); code != 0 {
 			http.Error(w, why, code)
 			return
 		}
@@ -84,5 +84,5 @@ func (s *Server) requireAuth(next http.Handler) http.Handler {
 
 func (s *Server) hasKey(r *http.Request) bool {
 	_, key, ok := r.BasicAuth()
-	return ok && s.o.Key != "" && subtle.ConstantTimeCompare([]byte(key), []byte(s.o.Key)) == 1
+	return ok && s.opts.Key != "" && subtle.ConstantTimeCompare([]byte(key), []byte(s.opts.Key)) == 1
 }

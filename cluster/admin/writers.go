@@ -23,7 +23,7 @@ const (
 )
 
 var writersVerb = registerVerb(verbSpec[[]Writing]{
-	name: "writers", access: checkedByNode, newer: true,
+	name: "writers", access: checkedByNode, needsUpdate: true,
 	answer: func(r verbRequest) ([]Writing, error) {
 		paths := make([]string, len(r.Paths))
 		for i, p := range r.Paths {
@@ -51,7 +51,7 @@ func (c *Client) Writers(ctx context.Context, paths []string) (all []Writing, er
 
 // fittingPaths returns as many of the first paths as fit into a question, and at least one.
 func fittingPaths(paths []string) (first []Path) {
-	room := askMax - len(`{"paths":[]}`)
+	room := requestBytesMax - len(`{"paths":[]}`)
 	for _, p := range paths {
 		text, _ := Path(p).MarshalJSON() // every path has an encoding
 		room -= len(text) + len(",")

@@ -25,14 +25,14 @@ import (
 
 // Limits of the time between two scheduled runs.
 const (
-	EveryMin = time.Second
-	EveryMax = 366 * 24 * time.Hour
+	IntervalMin = time.Second
+	IntervalMax = 366 * 24 * time.Hour
 )
 
 const (
-	progressLife  = 10 * time.Second // a run without a report for so long has died
-	checkEvery    = 5 * time.Second
-	proposeWithin = 30 * time.Second
+	progressTTL    = 10 * time.Second // a run without a report for so long has died
+	checkInterval  = 5 * time.Second
+	proposeTimeout = 30 * time.Second
 	// quietBelow is the shortest schedule whose good runs are all events. Shorter ones would flood the list.
 	quietBelow = time.Hour
 )
@@ -50,10 +50,10 @@ type Registry struct {
 
 	Expected func(missed []string) []string // selects the peers whose missing changes are an event
 
-	changing sync.Mutex // held while the secrets and the records may disagree
+	changeMu sync.Mutex // held while the secrets and the records may disagree
 
-	mu   sync.Mutex
-	news map[state.BackupID]lastReport // of this peer's backups
+	mu      sync.Mutex
+	reports map[state.BackupID]lastReport // of this peer's backups
 }
 
 // lastReport is the last report of a run.
@@ -104,7 +104,7 @@ func (reg *Registry) ownRecord(id string) (state.Backup, error) {
 }
 
 func (reg *Registry) propose(ctx context.Context, c state.BackupChange, b state.Backup) error {
-	ctx, cancel := context.WithTimeout(ctx, proposeWithin)
+	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
 	_, err := reg.Propose(ctx, state.SetBackup{Change: c, Backup: b})
 	return err
@@ -112,8 +112,8 @@ func (reg *Registry) propose(ctx context.Context, c state.BackupChange, b state.
 
 func (reg *Registry) describe(b state.Backup, now time.Time) admin.Backup {
 	peer := b.Peer.Short()
-	m, member := reg.Member(b.Peer)
-	if member {
+	m, isMember := reg.Member(b.Peer)
+	if isMember {
 		peer = m.Name
 	}
 
@@ -123,16 +123,16 @@ func (reg *Registry) describe(b state.Backup, now time.Time) admin.Backup {
 	}
 	doc := admin.Backup{BackupStatus: statusOf(b, rules, peer, now), Path: admin.Path(b.Dir),
 		Repository: admin.Path(b.Repository), Here: b.Peer == reg.Self, Files: b.Files, Bytes: b.Bytes}
-	if !member && !doc.Here && b.Every > 0 { // its peer was removed, so no run will come
+	if !isMember && !doc.Here && b.Every > 0 { // its peer was removed, so no run will come
 		doc.State = admin.BackupOverdue
 		doc.Next = nil
 	}
 
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
-	n := reg.news[b.ID]
+	n := reg.reports[b.ID]
 	doc.Detail = n.detail
-	if now.Sub(n.at) < progressLife {
+	if now.Sub(n.at) < progressTTL {
 		doc.Running = n.progress
 	}
 	return doc
@@ -166,7 +166,7 @@ func (reg *Registry) SetBackup(ctx context.Context, p admin.BackupPlan) (doc adm
 	b := state.Backup{Peer: reg.Self, Dir: string(p.Path), Repository: string(p.Repository), Every: int64(p.Every),
 		Since: time.Now().UnixNano()}
 	switch {
-	case p.Every != 0 && (p.Every < EveryMin || p.Every > EveryMax):
+	case p.Every != 0 && (p.Every < IntervalMin || p.Every > IntervalMax):
 		return doc, fault.New("backup", fault.Invalid, "every %s", p.Every)
 	case max(len(b.Dir), len(b.Repository)) > state.BackupPathMax:
 		return doc, fault.New("backup", fault.NameTooLong, "a path has more than %d bytes", state.BackupPathMax)
@@ -180,8 +180,8 @@ func (reg *Registry) SetBackup(ctx context.Context, p admin.BackupPlan) (doc adm
 		return doc, err
 	}
 
-	reg.changing.Lock()
-	defer reg.changing.Unlock()
+	reg.changeMu.Lock()
+	defer reg.changeMu.Unlock()
 	if p.Every > 0 {
 		if err := reg.Secrets.save(id, p.Access); err != nil {
 			return doc, err
@@ -231,7 +231,7 @@ func (reg *Registry) ReportBackup(ctx context.Context, r admin.BackupReport) err
 	}
 	if r.Retention {
 		if r.Cause != "" {
-			reg.Event(eventKept, fmt.Sprintf("backup %s is good, but old runs stay: %s", r.ID,
+			reg.Event(eventNotThinned, fmt.Sprintf("backup %s is good, but old runs stay: %s", r.ID,
 				admin.Printable(r.Cause)))
 		}
 		return nil
@@ -266,19 +266,19 @@ func (reg *Registry) ReportBackup(ctx context.Context, r admin.BackupReport) err
 func (reg *Registry) rememberReport(id state.BackupID, r admin.BackupReport, now time.Time) {
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
-	if reg.news == nil {
-		reg.news = map[state.BackupID]lastReport{}
+	if reg.reports == nil {
+		reg.reports = map[state.BackupID]lastReport{}
 	}
 	if r.Progress != nil {
-		r.Detail = reg.news[id].detail
+		r.Detail = reg.reports[id].detail
 	}
-	reg.news[id] = lastReport{at: now, progress: r.Progress, detail: admin.Printable(r.Detail)}
+	reg.reports[id] = lastReport{at: now, progress: r.Progress, detail: admin.Printable(r.Detail)}
 }
 
 // RemoveBackup implements admin.Node.
 func (reg *Registry) RemoveBackup(ctx context.Context, id string) error {
-	reg.changing.Lock()
-	defer reg.changing.Unlock()
+	reg.changeMu.Lock()
+	defer reg.changeMu.Unlock()
 	b, err := reg.findRecord(id)
 	if err == nil {
 		err = reg.propose(ctx, state.BackupRemoved, state.Backup{ID: b.ID})
@@ -288,7 +288,7 @@ func (reg *Registry) RemoveBackup(ctx context.Context, id string) error {
 	}
 
 	reg.mu.Lock()
-	delete(reg.news, b.ID)
+	delete(reg.reports, b.ID)
 	reg.mu.Unlock()
 	return reg.Secrets.erase(id)
 }
@@ -296,11 +296,11 @@ func (reg *Registry) RemoveBackup(ctx context.Context, id string) error {
 // Jobs returns the background work for backups.
 func (reg *Registry) Jobs() []job.Job {
 	return []job.Job{
-		{Name: "overdue backups", Failure: "cannot report an overdue backup", Every: checkEvery, Level: level.Safety,
+		{Name: "overdue backups", Failure: "cannot report an overdue backup", Every: checkInterval, Level: level.Safety,
 			Step: func(ctx context.Context) (job.StepResult, error) {
 				return job.Done, reg.reportOverdue(ctx, time.Now())
 			}},
-		{Name: "passwords of backups", Failure: "cannot delete the password of a removed backup", Every: checkEvery,
+		{Name: "passwords of backups", Failure: "cannot delete the password of a removed backup", Every: checkInterval,
 			Level: level.Safety, EveryPeer: true,
 			Step: func(ctx context.Context) (job.StepResult, error) { return job.Done, reg.eraseUnused(ctx) }},
 	}
@@ -327,8 +327,8 @@ func (reg *Registry) reportOverdue(ctx context.Context, now time.Time) error {
 
 // eraseUnused deletes the secrets of schedules that were removed on another peer.
 func (reg *Registry) eraseUnused(ctx context.Context) error {
-	reg.changing.Lock()
-	defer reg.changing.Unlock()
+	reg.changeMu.Lock()
+	defer reg.changeMu.Unlock()
 	ids := ScheduledIDs(reg.Secrets.Data)
 	if len(ids) == 0 || !reg.Serving() {
 		return nil

@@ -11,14 +11,14 @@ import (
 const (
 	retryMin = time.Minute // pause after the first failure; it doubles with each further one
 	retryMax = time.Hour
-	// clocksApart is how far a recorded time may be in the future. A later one came from a wrong clock, and must not
+	// clockSkewMax is how far a recorded time may be in the future. A later one came from a wrong clock, and must not
 	// put off backups until then.
-	clocksApart = 10 * time.Minute
+	clockSkewMax = 10 * time.Minute
 )
 
 // plausibleTime returns a recorded time, or the year 1970 if it is far in the future.
 func plausibleTime(ns int64, now time.Time) time.Time {
-	if t := time.Unix(0, ns); t.Sub(now) <= clocksApart {
+	if t := time.Unix(0, ns); t.Sub(now) <= clockSkewMax {
 		return t.UTC()
 	}
 	return time.Unix(0, 0).UTC()

@@ -57,18 +57,19 @@ func (s SecretStore) saveRules(id string, r admin.BackupRules) error {
 
 // pauseRetention stops the retention of a schedule until a person resumes it.
 func (reg *Registry) pauseRetention(id, cause string) error {
-	reg.changing.Lock()
-	defer reg.changing.Unlock()
+	reg.changeMu.Lock()
+	defer reg.changeMu.Unlock()
 	r := reg.Secrets.rules(id)
 	if r.Keep == 0 || r.Paused != "" {
 		return nil
 	}
 	r.Paused = admin.Printable(cause)
-	reg.Event(eventKept, fmt.Sprintf("backup %s removes no old runs, because %s; see dfsctl backup list", id, r.Paused))
+	reg.Event(eventNotThinned, fmt.Sprintf("backup %s removes no old runs, because %s; see dfsctl backup list", id,
+		r.Paused))
 	return reg.Secrets.saveRules(id, r)
 }
 
-const eventKept = "backup not thinned"
+const eventNotThinned = "backup not thinned"
 
 // nextDueAfter returns when the run after one at the given time is due. A time of day only brings that forward, so
 // peers that do not know it can still tell when the backup is overdue.

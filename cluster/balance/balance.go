@@ -28,29 +28,29 @@ type Plan struct {
 
 // peerLoad is how much a peer holds, and how much it should hold.
 type peerLoad struct {
-	in             bool // it takes part in balancing
-	stored, goal   int64
-	capacity, most int64   // maximum: it takes no more than this
-	unseen         int64   // bytes on the peer whose extents the plan has not seen yet
-	credit         float64 // bytes that the peer should have given by now and has not
-	patience       float64 // it gives an extent if credit is at least this share of the extent's size
+	takesPart       bool // it takes part in balancing
+	stored, goal    int64
+	capacity, limit int64   // maximum: it takes no more than this
+	unseen          int64   // bytes on the peer whose extents the plan has not seen yet
+	credit          float64 // bytes that the peer should have given by now and has not
+	threshold       float64 // it gives an extent if credit is at least this share of the extent's size
 }
 
-// NewPlan creates a plan for the peers in v. A peer holds at most one replica or shard of each extent. distinct is the
-// maximum of bytes that this allows; 0 is no limit.
-func NewPlan(v cluster.View, distinct int64) *Plan {
+// NewPlan creates a plan for the peers in v. A peer holds at most one replica or shard of each extent. perPeerMax is
+// the maximum of bytes that this allows; 0 is no limit.
+func NewPlan(v cluster.View, perPeerMax int64) *Plan {
 	p := &Plan{view: placement.KeepFree(v), judge: placement.JudgeOf(v), loads: make([]peerLoad, len(v.Peers))}
 	for i := range p.view.Peers {
 		peer := &p.view.Peers[i]
-		l := peerLoad{in: takesPart(peer) && !v.Far(peer.ID), capacity: peer.Capacity,
+		l := peerLoad{takesPart: takesPart(peer) && !v.Far(peer.ID), capacity: peer.Capacity,
 			stored: peer.Stored + peer.InFlight}
 		l.unseen = l.stored
-		l.most = max(l.stored, peer.Capacity-peer.Reserve)
+		l.limit = max(l.stored, peer.Capacity-peer.Reserve)
 		// If many peers must each give less than one extent, the right number of them gives one.
-		_, l.patience = math.Modf(float64(i+1) * math.Phi)
+		_, l.threshold = math.Modf(float64(i+1) * math.Phi)
 		p.loads[i] = l
 	}
-	p.setGoals(distinct)
+	p.setGoals(perPeerMax)
 	return p
 }
 
@@ -62,23 +62,23 @@ func takesPart(p *cluster.Peer) bool {
 
 // setGoals computes how full all peers will be at the end, and from that how much each one will hold. If a peer cannot
 // hold that much, it gets what it can hold, and the others share the rest.
-func (p *Plan) setGoals(distinct int64) {
+func (p *Plan) setGoals(perPeerMax int64) {
 	total := int64(0)
 	for i := range p.loads {
 		l := &p.loads[i]
-		l.goal = l.most
-		if distinct > 0 {
-			l.goal = max(l.stored, min(l.goal, distinct))
+		l.goal = l.limit
+		if perPeerMax > 0 {
+			l.goal = max(l.stored, min(l.goal, perPeerMax))
 		}
-		if l.in {
+		if l.takesPart {
 			total += l.stored
 		}
 	}
 
 	// Bisection finds the fill at which the peers together hold all stored bytes.
-	at := func(fill float64) (sum int64) {
+	bytesAtFill := func(fill float64) (sum int64) {
 		for _, l := range p.loads {
-			if l.in {
+			if l.takesPart {
 				sum += min(l.goal, int64(fill*float64(l.capacity)))
 			}
 		}
@@ -87,11 +87,11 @@ func (p *Plan) setGoals(distinct int64) {
 
 	low := 0.0
 	high := 1.0
-	for at(high) < total && high < 1<<20 {
+	for bytesAtFill(high) < total && high < 1<<20 {
 		high *= 2
 	}
 	for range 50 {
-		if mid := (low + high) / 2; at(mid) < total {
+		if mid := (low + high) / 2; bytesAtFill(mid) < total {
 			low = mid
 		} else {
 			high = mid
@@ -113,7 +113,7 @@ func (p *Plan) Spread() float64 {
 	low := 0.0
 	high := 0.0
 	for i := range p.loads {
-		if l := &p.loads[i]; l.in {
+		if l := &p.loads[i]; l.takesPart {
 			low = min(low, l.excess(l.stored))
 			high = max(high, l.excess(l.stored))
 		}
@@ -124,7 +124,7 @@ func (p *Plan) Spread() float64 {
 // BytesLeft returns how many bytes still have to move.
 func (p *Plan) BytesLeft() (bytes int64) {
 	for i := range p.loads {
-		if l := &p.loads[i]; l.in {
+		if l := &p.loads[i]; l.takesPart {
 			bytes += max(0, l.goal-l.stored)
 		}
 	}

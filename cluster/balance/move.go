@@ -26,13 +26,13 @@ func (p *Plan) Move(e Extent) (from, to cluster.PeerID, ok bool) {
 	giver := -1
 	for _, id := range e.Holders {
 		i := p.view.Position(id)
-		if i < 0 || !p.loads[i].in {
+		if i < 0 || !p.loads[i].takesPart {
 			continue
 		}
 		l := &p.loads[i]
 		if surplus := l.stored - l.goal; surplus > 0 {
 			l.credit += float64(e.Bytes) * min(1, float64(surplus)/float64(max(1, l.unseen)))
-			if l.credit >= l.patience*float64(e.Bytes) && (giver < 0 || l.credit > p.loads[giver].credit) {
+			if l.credit >= l.threshold*float64(e.Bytes) && (giver < 0 || l.credit > p.loads[giver].credit) {
 				giver = i
 			}
 		}
@@ -66,21 +66,21 @@ func (p *Plan) Undo(e Extent, from, to cluster.PeerID) {
 // pickReceiver returns the peer that is farthest below its goal among those that may get e from giver, or -1 if there
 // is none.
 func (p *Plan) pickReceiver(e Extent, giver int) int {
-	gives := &p.view.Peers[giver]
-	rest := slices.DeleteFunc(slices.Concat(e.Holders, e.Others),
-		func(id cluster.PeerID) bool { return id == gives.ID })
-	crowding := p.judge.CrowdingFunc(e.Goal, rest)
+	source := &p.view.Peers[giver]
+	remaining := slices.DeleteFunc(slices.Concat(e.Holders, e.Others),
+		func(id cluster.PeerID) bool { return id == source.ID })
+	crowding := p.judge.CrowdingFunc(e.Goal, remaining)
 	from := &p.loads[giver]
-	before := crowding(&gives.Member)
+	before := crowding(&source.Member)
 	after := from.excess(from.stored - e.Bytes)
 
 	best := -1
-	least := 0.0
+	bestExcess := 0.0
 	bestCrowd := placement.Crowding(0)
 	for i := range p.loads {
 		l := &p.loads[i]
 		peer := &p.view.Peers[i]
-		if !l.in || l.stored >= l.goal || l.stored+e.Bytes > l.most || l.excess(l.stored+e.Bytes) > after {
+		if !l.takesPart || l.stored >= l.goal || l.stored+e.Bytes > l.limit || l.excess(l.stored+e.Bytes) > after {
 			continue
 		}
 		if slices.Contains(e.Holders, peer.ID) || slices.Contains(e.Others, peer.ID) {
@@ -90,9 +90,9 @@ func (p *Plan) pickReceiver(e Extent, giver int) int {
 		if c.IsWorseThan(before) {
 			continue
 		}
-		if over := l.excess(l.stored); best < 0 || c < bestCrowd || (c == bestCrowd && over < least) {
+		if over := l.excess(l.stored); best < 0 || c < bestCrowd || (c == bestCrowd && over < bestExcess) {
 			best = i
-			least = over
+			bestExcess = over
 			bestCrowd = c
 		}
 	}

@@ -5,17 +5,17 @@ import "time"
 // Trigger decides when balancing starts automatically. The zero value is ready to use.
 type Trigger struct{ since time.Time }
 
-// Observe records how far the fills are apart now, and reports whether balancing must start. rest is the difference
+// Observe records how far the fills are apart now, and reports whether balancing must start. residual is the difference
 // that the last run could not remove. It is no reason for another run.
-func (t *Trigger) Observe(now time.Time, apart, rest float64, calm time.Duration) bool {
-	if apart < StartSpread || (rest >= StartSpread && apart < rest+StartSpread/2) {
+func (t *Trigger) Observe(now time.Time, spread, residual float64, delay time.Duration) bool {
+	if spread < StartSpread || (residual >= StartSpread && spread < residual+StartSpread/2) {
 		t.since = time.Time{}
 		return false
 	}
 	if t.since.IsZero() {
 		t.since = now
 	}
-	return now.Sub(t.since) >= calm
+	return now.Sub(t.since) >= delay
 }
 
 // IsPending reports whether balancing will start if the fills stay as they are.

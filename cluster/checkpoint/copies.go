@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	copyInUse = time.Hour        // between two copies on a disk whose blocks have changed
-	copyIdle  = 24 * time.Hour   // the longest pause after failures
-	copyRetry = 10 * time.Minute // after a first failure; the pause doubles up to the usual one
+	copyIntervalInUse = time.Hour        // between two copies on a disk whose blocks have changed
+	copyRetryMax      = 24 * time.Hour   // the longest pause after failures
+	copyRetryMin      = 10 * time.Minute // after a first failure; the pause doubles up to the usual one
 )
 
 // Disk is a further disk that gets a copy of the checkpoint. disks.ExtraDisk describes the methods. A disk that has
@@ -33,45 +33,45 @@ type Disk interface {
 
 // diskCopySet is the part of a Saver that serves further disks.
 type diskCopySet struct {
-	mu      clock.Mutex // held for a round over the disks; taken before Saver.mu
-	on      map[Disk]*diskCopy
-	busy    sync.Map // the directories that are being written, perhaps by a call that Disk.Use has abandoned
-	problem atomic.Pointer[error]
-	source  atomic.Pointer[Reader] // the checkpoint, while it is being copied
-	kept    atomic.Pointer[string] // see RollbackDir
-	first   int64                  // the earliest Header.Taken of this run's copies; 0: there is none yet
+	mu          clock.Mutex // held for a round over the disks; taken before Saver.mu
+	byDisk      map[Disk]*diskCopy
+	busy        sync.Map // the directories that are being written, perhaps by a call that Disk.Use has abandoned
+	problem     atomic.Pointer[error]
+	source      atomic.Pointer[Reader] // the checkpoint, while it is being copied
+	rollbackDir atomic.Pointer[string] // see RollbackDir
+	firstTaken  int64                  // the earliest Header.Taken of this run's copies; 0: there is none yet
 }
 
 // copyMode says which copies a round writes.
 type copyMode int
 
 const (
-	whenDue copyMode = iota
-	atStop           // those that lack entries
-	always
+	copyWhenDue copyMode = iota
+	copyAtStop           // those that lack entries
+	copyAlways
 )
 
 // diskCopy describes the copy on one disk.
 type diskCopy struct {
-	read  bool          // the disk was searched for the copy of an earlier run
-	index uint64        // 0: there is none
-	tried time.Time     // when it was taken, or when the last attempt failed
-	used  bool          // the disk was opened or changed since then
-	mark  uint64        // at the last look
-	moved time.Time     // when the mark last changed, or the disk was opened
-	burst time.Time     // the beginning of the latest burst at the last attempt
-	err   error         // of the last attempt
-	retry time.Duration // the pause after err
-	kept  string        // see RollbackDir
+	searched    bool          // the disk was searched for the copy of an earlier run
+	index       uint64        // 0: there is none
+	lastAttempt time.Time     // when it was taken, or when the last attempt failed
+	used        bool          // the disk was opened or changed since then
+	mark        uint64        // at the last look
+	markChanged time.Time     // when the mark last changed, or the disk was opened
+	burst       time.Time     // the beginning of the latest burst at the last attempt
+	err         error         // of the last attempt
+	retry       time.Duration // the pause after err
+	rollbackDir string        // see RollbackDir
 }
 
 // isDue reports whether the disk needs a copy of the state at an index. daily says that it may be woken for that.
 func (c *diskCopy) isDue(now time.Time, index uint64, daily bool) bool {
-	since := now.Sub(c.tried).Abs() // the clock may have been set back
-	if c.err != nil && c.retry < copyIdle && since >= c.retry {
+	since := now.Sub(c.lastAttempt).Abs() // the clock may have been set back
+	if c.err != nil && c.retry < copyRetryMax && since >= c.retry {
 		return true
 	}
-	return (c.index != index || c.err != nil) && (daily || (c.used && since >= copyInUse))
+	return (c.index != index || c.err != nil) && (daily || (c.used && since >= copyIntervalInUse))
 }
 
 // CopyProblem returns why a further disk lacks a recent copy of the checkpoint, or nil.
@@ -83,81 +83,83 @@ func (sv *Saver) CopyProblem() error {
 }
 
 // RenewCopies replaces the copies on all further disks now, and so wakes them. CopyProblem tells of failures.
-func (sv *Saver) RenewCopies(ctx context.Context) { sv.renewCopies(ctx, time.Now().UTC(), always) }
+func (sv *Saver) RenewCopies(ctx context.Context) { sv.renewCopies(ctx, time.Now().UTC(), copyAlways) }
 
 // FinishCopies brings the copies up to date at a clean stop. A copy that is not complete when ctx ends stays as it was.
-func (sv *Saver) FinishCopies(ctx context.Context) { sv.renewCopies(ctx, time.Now().UTC(), atStop) }
+func (sv *Saver) FinishCopies(ctx context.Context) { sv.renewCopies(ctx, time.Now().UTC(), copyAtStop) }
 
 // runCopies keeps the copies recent until ctx ends.
 func (sv *Saver) runCopies(ctx context.Context) {
-	for range clock.Ticks(ctx, lookEvery) {
-		sv.renewCopies(ctx, time.Now().UTC(), whenDue)
+	for range clock.Ticks(ctx, pollInterval) {
+		sv.renewCopies(ctx, time.Now().UTC(), copyWhenDue)
 	}
 }
 
 // renewCopies writes the copies of an occasion. now has no monotonic reading, so that a suspension counts.
-func (sv *Saver) renewCopies(ctx context.Context, now time.Time, on copyMode) {
-	if sv.o.Disks == nil || (!sv.o.Serves() && on != atStop) || sv.Applied() == 0 {
+func (sv *Saver) renewCopies(ctx context.Context, now time.Time, mode copyMode) {
+	if sv.opts.Disks == nil || (!sv.opts.Serves() && mode != copyAtStop) || sv.Applied() == 0 {
 		return
 	}
 
 	sv.copies.mu.Lock()
 	defer sv.copies.mu.Unlock()
-	disks := sv.o.Disks()
-	maps.DeleteFunc(sv.copies.on, func(d Disk, _ *diskCopy) bool { return !slices.Contains(disks, d) })
+	disks := sv.opts.Disks()
+	maps.DeleteFunc(sv.copies.byDisk, func(d Disk, _ *diskCopy) bool { return !slices.Contains(disks, d) })
 	renew := sync.OnceValue(func() error { return sv.renew(ctx, false) })
-	burst, open := sv.o.Burst()
+	burst, open := sv.opts.Burst()
 	for _, d := range disks {
-		c := sv.copies.on[d]
+		c := sv.copies.byDisk[d]
 		if c == nil {
-			c = &diskCopy{used: true, moved: now, burst: burst}
-			sv.copies.on[d] = c
+			c = &diskCopy{used: true, markChanged: now, burst: burst}
+			sv.copies.byDisk[d] = c
 		}
 		if mark := d.Mark(); mark != c.mark {
 			c.used = true
 			c.mark = mark
-			c.moved = now
-		} else if c.index == sv.Applied() && now.Sub(c.moved) >= copyInUse {
+			c.markChanged = now
+		} else if c.index == sv.Applied() && now.Sub(c.markChanged) >= copyIntervalInUse {
 			c.used = false // the copy knows all its blocks, and it may be asleep by now
 		}
 	}
 	// A stop has little time, so the disks that may have to wake up come last.
-	slices.SortStableFunc(disks, func(a, b Disk) int { return sv.copies.on[b].moved.Compare(sv.copies.on[a].moved) })
+	slices.SortStableFunc(disks, func(a, b Disk) int {
+		return sv.copies.byDisk[b].markChanged.Compare(sv.copies.byDisk[a].markChanged)
+	})
 
 	var problem error
-	var kept string
+	var rollbackDir string
 	for _, d := range disks {
-		c := sv.copies.on[d]
-		daily := on == atStop || (open && !c.burst.Equal(burst))
-		due := func() bool { return on == always || c.isDue(now, sv.Applied(), daily) }
-		if due() {
+		c := sv.copies.byDisk[d]
+		daily := mode == copyAtStop || (open && !c.burst.Equal(burst))
+		isDue := func() bool { return mode == copyAlways || c.isDue(now, sv.Applied(), daily) }
+		if isDue() {
 			c.burst = burst
 		}
-		if err := sv.renewCopy(ctx, d, c, now, due, renew); ctx.Err() != nil {
+		if err := sv.renewCopy(ctx, d, c, now, isDue, renew); ctx.Err() != nil {
 			return
 		} else if err != nil {
 			c.err = fmt.Errorf("%s has no recent copy of the metadata: %s", d.Dir(), fault.Text(err))
 			if c.retry == 0 {
-				sv.o.Log.Warn("cannot copy the checkpoint to a disk", "dir", d.Dir(), "err", err)
-				sv.o.OnProblem(c.err)
+				sv.opts.Log.Warn("cannot copy the checkpoint to a disk", "dir", d.Dir(), "err", err)
+				sv.opts.OnProblem(c.err)
 			}
-			c.tried = now
+			c.lastAttempt = now
 			c.used = false
-			c.retry = min(max(2*c.retry, copyRetry), copyIdle)
+			c.retry = min(max(2*c.retry, copyRetryMin), copyRetryMax)
 		}
 		problem = cmp.Or(problem, c.err)
-		kept = cmp.Or(kept, c.kept)
+		rollbackDir = cmp.Or(rollbackDir, c.rollbackDir)
 	}
 
-	sv.copies.kept.Store(&kept)
+	sv.copies.rollbackDir.Store(&rollbackDir)
 	sv.copies.problem.Store(&problem)
 }
 
 // renewCopy does the work of renewCopies for one disk. renew brings the checkpoint itself up to date.
 func (sv *Saver) renewCopy(
-	ctx context.Context, d Disk, c *diskCopy, now time.Time, due func() bool, renew func() error,
+	ctx context.Context, d Disk, c *diskCopy, now time.Time, isDue func() bool, renew func() error,
 ) error {
-	if !c.read && due() {
+	if !c.searched && isDue() {
 		head, err := sv.findCopy(ctx, d)
 		if err == nil {
 			err = sv.findRollbackDir(ctx, d, c)
@@ -165,15 +167,15 @@ func (sv *Saver) renewCopy(
 		if err != nil {
 			return err
 		}
-		c.read = true
+		c.searched = true
 		c.index = head.Index
-		c.tried = time.Unix(0, head.Taken)
+		c.lastAttempt = time.Unix(0, head.Taken)
 		c.err = nil
-	} else if c.kept != "" {
+	} else if c.rollbackDir != "" {
 		_ = sv.findRollbackDir(ctx, d, c) // after an error the finding stands
 	}
 
-	if !due() {
+	if !isDue() {
 		return nil
 	}
 	if err := renew(); err != nil {
@@ -182,7 +184,8 @@ func (sv *Saver) renewCopy(
 
 	index, err := sv.writeCopy(ctx, d, now)
 	if err == nil {
-		*c = diskCopy{read: true, index: index, tried: now, mark: c.mark, burst: c.burst, kept: c.kept}
+		*c = diskCopy{searched: true, index: index, lastAttempt: now, mark: c.mark, burst: c.burst,
+			rollbackDir: c.rollbackDir}
 	}
 	return err
 }
@@ -192,9 +195,9 @@ func (sv *Saver) renewCopy(
 func (sv *Saver) findCopy(ctx context.Context, d Disk) (Header, error) {
 	var head Header
 	lost := sv.lostEntriesTest()
-	alone := sv.o.Alone()
+	alone := sv.opts.Alone()
 	err := d.Use(ctx, func() error {
-		r, err := Open(Path(d.Dir()), sv.o.Cipher)
+		r, err := Open(Path(d.Dir()), sv.opts.Cipher)
 		if errors.Is(err, fault.NotExist) || errors.Is(err, fault.Corrupt) {
 			return nil
 		} else if err != nil {
@@ -204,9 +207,9 @@ func (sv *Saver) findCopy(ctx context.Context, d Disk) (Header, error) {
 		switch {
 		case lost(r.Header) && alone:
 			to, err := disk.QuarantineForGood(d.Dir(), fileName)
-			sv.o.Log.Warn("the checkpoint on a disk is newer than the state, and is put aside", "to", to, "err", err)
+			sv.opts.Log.Warn("the checkpoint on a disk is newer than the state, and is put aside", "to", to, "err", err)
 			return err
-		case !lost(r.Header) && r.Owner == sv.o.Owner:
+		case !lost(r.Header) && r.Owner == sv.opts.Owner:
 			head = r.Header
 		}
 		return nil
@@ -220,7 +223,7 @@ func (sv *Saver) findCopy(ctx context.Context, d Disk) (Header, error) {
 // writeCopy copies the checkpoint to a disk, and returns its index. The copy is encrypted even if the cluster is not.
 func (sv *Saver) writeCopy(ctx context.Context, d Disk, now time.Time) (uint64, error) {
 	sv.mu.Lock()
-	r, err := Open(Path(sv.o.Dir), sv.o.Cipher)
+	r, err := Open(Path(sv.opts.Dir), sv.opts.Cipher)
 	sv.copies.source.Store(r)
 	sv.mu.Unlock() // the disk may hang; a newer checkpoint is another file
 	defer sv.copies.source.Store(nil)
@@ -230,8 +233,8 @@ func (sv *Saver) writeCopy(ctx context.Context, d Disk, now time.Time) (uint64, 
 	defer r.Close() // that also ends an abandoned copy
 
 	head := Header{Owner: r.Owner, Index: r.Index, Encrypted: true, Taken: now.UnixNano()}
-	sv.copies.first = min(cmp.Or(sv.copies.first, head.Taken), head.Taken)
-	room := func(more int64) error {
+	sv.copies.firstTaken = min(cmp.Or(sv.copies.firstTaken, head.Taken), head.Taken)
+	checkRoom := func(more int64) error {
 		left, err := d.Room()
 		if err == nil && left < more {
 			return fault.New("checkpoint", fault.NoSpace, "the disk is full")
@@ -244,7 +247,7 @@ func (sv *Saver) writeCopy(ctx context.Context, d Disk, now time.Time) (uint64, 
 			return fault.New("checkpoint", fault.Busy, "an earlier write to the disk has not returned")
 		}
 		defer sv.copies.busy.Delete(d.Dir())
-		if err := writeTempIn(d.Dir(), head, sv.o.Cipher, r.Next, room); err != nil {
+		if err := writeTempIn(d.Dir(), head, sv.opts.Cipher, r.Next, checkRoom); err != nil {
 			return err
 		}
 		return promote(d.Dir())

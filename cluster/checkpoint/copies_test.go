@@ -31,8 +31,8 @@ func (d *furtherDisk) Use(_ context.Context, fn func() error) error {
 func rigWithDisk(t *testing.T, dir string) (*rig, *furtherDisk) {
 	r := newRig(t, t.TempDir())
 	d := &furtherDisk{dir: dir, room: 1 << 30}
-	r.o.Disks = func() []Disk { return []Disk{d} }
-	r.o.Burst = func() (time.Time, bool) { return time.Time{}, false }
+	r.opts.Disks = func() []Disk { return []Disk{d} }
+	r.opts.Burst = func() (time.Time, bool) { return time.Time{}, false }
 	return r, d
 }
 
@@ -58,7 +58,7 @@ func TestCopiesAreHourlyInUseAndOtherwiseDaily(t *testing.T) {
 		{after: 100 * time.Hour, newDay: true, open: true, want: 3},
 		{apply: 4, open: true, full: true, want: 3, wakes: true},
 		{after: time.Minute, open: true, full: true, want: 3},
-		{after: copyRetry, want: 4, wakes: true},
+		{after: copyRetryMin, want: 4, wakes: true},
 		{after: 30 * time.Minute, start: true, apply: 5, want: 4, wakes: true},
 		{after: 30 * time.Minute, want: 5, wakes: true},
 		{after: -1000 * time.Hour, apply: 6, newDay: true, open: true, want: 6, wakes: true},
@@ -82,9 +82,9 @@ func TestCopiesAreHourlyInUseAndOtherwiseDaily(t *testing.T) {
 		if step.newDay {
 			burst = now
 		}
-		r.o.Burst = func() (time.Time, bool) { return burst, step.open }
-		r.renewCopies(t.Context(), now, whenDue)
-		head, err := Verify(Path(d.dir), r.o.Cipher)
+		r.opts.Burst = func() (time.Time, bool) { return burst, step.open }
+		r.renewCopies(t.Context(), now, copyWhenDue)
+		head, err := Verify(Path(d.dir), r.opts.Cipher)
 		if err != nil || head.Index != step.want || !head.Encrypted || (d.uses > 0) != step.wakes ||
 			(r.CopyProblem() != nil) != step.full {
 			t.Fatalf("step %d: %+v, %v; %d uses; problem: %v", i, head, err, d.uses, r.CopyProblem())
@@ -105,7 +105,7 @@ func TestCopyThatIsNewerThanTheStateIsKept(t *testing.T) {
 		t.Fatalf("put aside: %v", kept)
 	}
 	for dir, want := range map[string]uint64{dir: 5, kept[0]: 9} {
-		if head, err := Verify(Path(dir), r.o.Cipher); err != nil || head.Index != want {
+		if head, err := Verify(Path(dir), r.opts.Cipher); err != nil || head.Index != want {
 			t.Errorf("%s: %+v, %v", dir, head, err)
 		}
 	}
@@ -117,7 +117,7 @@ func TestRollbackIsNoticedAfterTheLogHasGrownAgain(t *testing.T) {
 	r.apply(9)
 	r.RenewCopies(t.Context())
 	returned := *d
-	r.o.Disks = func() []Disk { return []Disk{&returned} }
+	r.opts.Disks = func() []Disk { return []Disk{&returned} }
 	r.RenewCopies(t.Context())
 	if r.RollbackDir() != "" {
 		t.Fatal("a copy of this run counts as a rollback")
@@ -127,11 +127,11 @@ func TestRollbackIsNoticedAfterTheLogHasGrownAgain(t *testing.T) {
 	r.apply(12)
 	r.RenewCopies(t.Context())
 	r.RenewCopies(t.Context())
-	if head, err := Verify(Path(r.RollbackDir()), r.o.Cipher); err != nil || head.Index != 9 || r.problems != 1 {
+	if head, err := Verify(Path(r.RollbackDir()), r.opts.Cipher); err != nil || head.Index != 9 || r.problems != 1 {
 		t.Fatalf("%+v, %v; told %d times", head, err, r.problems)
 	}
 	must(t, os.RemoveAll(r.RollbackDir()))
-	r.renewCopies(t.Context(), time.Now(), whenDue)
+	r.renewCopies(t.Context(), time.Now(), copyWhenDue)
 	if r.RollbackDir() != "" {
 		t.Error("the finding outlasts its directory")
 	}
@@ -145,9 +145,9 @@ func TestStopWithoutTimeKeepsTheOldCopy(t *testing.T) {
 	ctx, timeIsUp := context.WithCancel(t.Context())
 	defer timeIsUp()
 	slow := &hangingDisk{d, timeIsUp}
-	r.o.Disks = func() []Disk { return []Disk{slow} }
+	r.opts.Disks = func() []Disk { return []Disk{slow} }
 	r.FinishCopies(ctx)
-	if head, err := Verify(Path(d.dir), r.o.Cipher); err != nil || head.Index != 1 || ctx.Err() == nil {
+	if head, err := Verify(Path(d.dir), r.opts.Cipher); err != nil || head.Index != 1 || ctx.Err() == nil {
 		t.Errorf("%+v, %v", head, err)
 	}
 }
@@ -181,10 +181,10 @@ func TestSnapshotIsInstalledWhileADiskHangs(t *testing.T) {
 	r, d := rigWithDisk(t, t.TempDir())
 	r.apply(1)
 	hanging := &hangingDisk{d, sync.OnceFunc(func() { must(t, r.Restore(9, s.Next)) })}
-	r.o.Disks = func() []Disk { return []Disk{hanging} }
+	r.opts.Disks = func() []Disk { return []Disk{hanging} }
 	r.RenewCopies(t.Context())
 	r.has(9)
-	if head, err := Verify(Path(d.dir), r.o.Cipher); runtime.GOOS != "windows" && (err != nil || head.Index != 1) {
+	if head, err := Verify(Path(d.dir), r.opts.Cipher); runtime.GOOS != "windows" && (err != nil || head.Index != 1) {
 		t.Errorf("the copy: %+v, %v", head, err)
 	}
 }

@@ -32,8 +32,8 @@ import (
 )
 
 const (
-	fileName  = "state"
-	freshName = fileName + ".new"
+	fileName = "state"
+	tempName = fileName + ".new"
 
 	magic       = "dfs checkpoint 1"
 	copyMagic   = "dfs checkpoint 2"
@@ -126,7 +126,7 @@ func (r *Reader) Next() ([]byte, error) {
 		return nil, nil
 	}
 
-	place := r.associatedData(r.frames)
+	associated := r.associatedData(r.frames)
 	b, err := r.readFrame()
 	if err != nil {
 		return nil, err
@@ -139,7 +139,7 @@ func (r *Reader) Next() ([]byte, error) {
 	if !r.Encrypted {
 		return b, nil
 	}
-	if b, err = r.cipher.Open(nil, b, place); err != nil { // the sum is right, so the bytes are, too
+	if b, err = r.cipher.Open(nil, b, associated); err != nil { // the sum is right, so the bytes are, too
 		return nil, fault.New("checkpoint", fault.Refused, "%s is encrypted with another key", r.f.Name())
 	}
 	return b, nil
@@ -175,8 +175,8 @@ func (r *Reader) readFull(b []byte) error {
 	return disk.WrapError("checkpoint", err)
 }
 
-func (r *Reader) corruptError(how string) error {
-	return fault.New("checkpoint", fault.Corrupt, "%s: frame %d %s", r.f.Name(), r.frames, how)
+func (r *Reader) corruptError(problem string) error {
+	return fault.New("checkpoint", fault.Corrupt, "%s: frame %d %s", r.f.Name(), r.frames, problem)
 }
 
 // Close closes the file.
@@ -196,29 +196,29 @@ func Verify(path string, cipher *crypt.LocalCipher) (Header, error) {
 	}
 }
 
-// writeTemp writes the chunks from next to freshName in dir, syncs them, and verifies them on the disk. It calls room
+// writeTemp writes the chunks from next to tempName in dir, syncs them, and verifies them on the disk. It calls room
 // before it writes more bytes. After an error the file is gone.
 func writeTemp(
-	dir string, h Header, cipher *crypt.LocalCipher, next func() ([]byte, error), room func(int64) error,
+	dir string, h Header, cipher *crypt.LocalCipher, next func() ([]byte, error), checkRoom func(int64) error,
 ) error {
 	if err := disk.MkdirAll(dir); err != nil {
 		return disk.WrapError("checkpoint", err)
 	}
-	return writeTempIn(dir, h, cipher, next, room)
+	return writeTempIn(dir, h, cipher, next, checkRoom)
 }
 
 // writeTempIn is writeTemp for a directory that must exist, because its disk may not be mounted.
 func writeTempIn(
-	dir string, h Header, cipher *crypt.LocalCipher, next func() ([]byte, error), room func(int64) error,
+	dir string, h Header, cipher *crypt.LocalCipher, next func() ([]byte, error), checkRoom func(int64) error,
 ) error {
-	f, err := disk.Dir(dir).Open(freshName, true)
+	f, err := disk.Dir(dir).Open(tempName, true)
 	if err != nil {
 		return disk.WrapError("checkpoint", err)
 	}
-	w := frameWriter{f: f, room: room}
+	w := frameWriter{f: f, checkRoom: checkRoom}
 	err = disk.WrapError("checkpoint", errors.Join(w.writeAll(h, cipher, next), f.Close()))
 	if err == nil {
-		_, err = Verify(filepath.Join(dir, freshName), cipher)
+		_, err = Verify(filepath.Join(dir, tempName), cipher)
 	}
 	if err != nil {
 		removeTemp(dir)
@@ -227,14 +227,14 @@ func writeTempIn(
 }
 
 // removeTemp removes an unfinished checkpoint. If that fails, the next attempt overwrites it.
-func removeTemp(dir string) { disk.Remove(filepath.Join(dir, freshName)) }
+func removeTemp(dir string) { disk.Remove(filepath.Join(dir, tempName)) }
 
 // frameWriter writes the frames of one file.
 type frameWriter struct {
-	f      disk.File
-	room   func(int64) error
-	at     int64
-	frames uint64
+	f         disk.File
+	checkRoom func(int64) error
+	offset    int64
+	frames    uint64
 }
 
 func (w *frameWriter) writeAll(h Header, cipher *crypt.LocalCipher, next func() ([]byte, error)) error {
@@ -263,27 +263,27 @@ func (w *frameWriter) writeAll(h Header, cipher *crypt.LocalCipher, next func() 
 
 func (w *frameWriter) writeFrame(payload []byte) error {
 	size := int64(frameHeader + len(payload))
-	if err := w.room(size); err != nil {
+	if err := w.checkRoom(size); err != nil {
 		return err
 	}
 
 	header := binary.LittleEndian.AppendUint32(nil, uint32(len(payload)))
 	header = binary.LittleEndian.AppendUint32(header, frameChecksum(w.frames, payload))
-	if err := w.f.WriteAll(w.at, header, payload); err != nil {
+	if err := w.f.WriteAll(w.offset, header, payload); err != nil {
 		return err
 	}
 	if h, ok := w.f.(disk.PageCacheHinter); ok { // otherwise one large sync at the end would delay the syncs of the log
-		h.StartWriteback(w.at, size)
+		h.StartWriteback(w.offset, size)
 	}
 
-	w.at += size
+	w.offset += size
 	w.frames++
 	return nil
 }
 
 // promote makes the fresh file the checkpoint.
 func promote(dir string) error {
-	if err := disk.Rename(filepath.Join(dir, freshName), Path(dir)); err != nil {
+	if err := disk.Rename(filepath.Join(dir, tempName), Path(dir)); err != nil {
 		return disk.WrapError("checkpoint", err)
 	}
 	return disk.WrapError("checkpoint", errors.Join(disk.Dir(dir).Sync(), disk.Dir(filepath.Dir(dir)).Sync()))

@@ -12,7 +12,7 @@ import (
 // RollbackDir returns a directory on a further disk with metadata that the state has lost, or "". It does so until a
 // person removes that directory.
 func (sv *Saver) RollbackDir() string {
-	if kept := sv.copies.kept.Load(); kept != nil {
+	if kept := sv.copies.rollbackDir.Load(); kept != nil {
 		return *kept
 	}
 	return ""
@@ -23,14 +23,15 @@ func (sv *Saver) RollbackDir() string {
 // is held.
 func (sv *Saver) lostEntriesTest() func(Header) bool {
 	applied := sv.Applied()
-	first := sv.copies.first
+	first := sv.copies.firstTaken
 	return func(h Header) bool {
 		earlier := first == 0 || h.Taken < first
-		return h.Index > applied || (earlier && h.Owner == sv.o.Owner && sv.began > 0 && h.Index > sv.began)
+		return h.Index > applied ||
+			(earlier && h.Owner == sv.opts.Owner && sv.logEndAtOpen > 0 && h.Index > sv.logEndAtOpen)
 	}
 }
 
-// findRollbackDir updates c.kept, and reports a new finding.
+// findRollbackDir updates c.rollbackDir, and reports a new finding.
 func (sv *Saver) findRollbackDir(ctx context.Context, d Disk, c *diskCopy) error {
 	var kept string
 	if err := d.Use(ctx, func() error {
@@ -41,9 +42,9 @@ func (sv *Saver) findRollbackDir(ctx context.Context, d Disk, c *diskCopy) error
 	}); err != nil {
 		return err
 	}
-	if kept != "" && c.kept == "" {
-		sv.o.OnRollback(kept)
+	if kept != "" && c.rollbackDir == "" {
+		sv.opts.OnRollback(kept)
 	}
-	c.kept = kept
+	c.rollbackDir = kept
 	return nil
 }

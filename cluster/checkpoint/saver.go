@@ -20,9 +20,9 @@ import (
 )
 
 const (
-	lookEvery  = time.Second
-	retryLooks = 30 // between two attempts to write a checkpoint
-	flushLooks = 30 // between two flushes of the state of a cluster's only member
+	pollInterval = time.Second
+	retryPolls   = 30 // between two attempts to write a checkpoint
+	flushPolls   = 30 // between two flushes of the state of a cluster's only member
 )
 
 // Options of a Saver. All but Disks and Burst are required.
@@ -67,8 +67,8 @@ type Options struct {
 // Saver is a state machine with its checkpoint. Give it to raft.Open in place of the machine, call Open, and then Run.
 type Saver struct {
 	*state.Machine
-	o     Options
-	asked chan struct{} // one slot
+	opts      Options
+	requested chan struct{} // one slot
 
 	index   atomic.Uint64 // of the checkpoint; 0: there is none that can be used
 	waived  atomic.Uint64 // the log may be cut up to here without a checkpoint, because the disk has no room for one
@@ -77,8 +77,8 @@ type Saver struct {
 	problem atomic.Pointer[error]
 	copies  diskCopySet
 
-	began    uint64 // the end of the log at Open
-	followed uint64 // used only by Run: the index at the last look
+	logEndAtOpen uint64 // the end of the log at Open
+	followed     uint64 // used only by Run: the index at the last look
 
 	mu clock.Mutex // held while files are read or written, and while the state is replaced
 }
@@ -89,42 +89,43 @@ var (
 )
 
 // NewSaver returns the saver of m's checkpoint. It does not look at the disk.
-func NewSaver(m *state.Machine, o Options) *Saver {
-	o.Parts = append(slices.Clone(o.Parts), o.Dir)
-	return &Saver{Machine: m, o: o, asked: make(chan struct{}, 1), copies: diskCopySet{on: map[Disk]*diskCopy{}}}
+func NewSaver(m *state.Machine, opts Options) *Saver {
+	opts.Parts = append(slices.Clone(opts.Parts), opts.Dir)
+	return &Saver{Machine: m, opts: opts, requested: make(chan struct{}, 1),
+		copies: diskCopySet{byDisk: map[Disk]*diskCopy{}}}
 }
 
 // Open finds the checkpoint of an earlier run. One beyond the log's last entry is from before a backup of log and state
 // was put back, and must never be joined with that log. It moves aside.
 func (sv *Saver) Open(last uint64) error {
-	sv.began = last
-	defer func() { sv.damaged.Store(slices.ContainsFunc(sv.o.Parts, disk.HasDamaged)) }()
+	sv.logEndAtOpen = last
+	defer func() { sv.damaged.Store(slices.ContainsFunc(sv.opts.Parts, disk.HasDamaged)) }()
 
-	r, err := Open(Path(sv.o.Dir), sv.o.Cipher)
+	r, err := Open(Path(sv.opts.Dir), sv.opts.Cipher)
 	if err != nil { // Run reports that, and writes a new one
 		sv.plain.Store(!errors.Is(err, fault.NotExist))
 		return nil
 	}
 	r.Close()
 
-	if r.Owner == sv.o.Owner && r.Index > last {
+	if r.Owner == sv.opts.Owner && r.Index > last {
 		move := disk.Quarantine
-		alone := sv.o.Alone()
+		alone := sv.opts.Alone()
 		if alone { // nothing else has the later changes
 			move = disk.QuarantineForGood
 		}
-		to, err := move(sv.o.Dir, fileName)
+		to, err := move(sv.opts.Dir, fileName)
 		if err == nil {
-			sv.o.Log.Warn("the checkpoint is newer than the log, and was put aside", "index", r.Index, "to", to)
+			sv.opts.Log.Warn("the checkpoint is newer than the log, and was put aside", "index", r.Index, "to", to)
 		}
 		if err == nil && alone {
-			sv.o.OnRollback(to)
+			sv.opts.OnRollback(to)
 		}
 		return err
 	}
 
 	sv.plain.Store(!r.Encrypted)
-	if r.Owner == sv.o.Owner {
+	if r.Owner == sv.opts.Owner {
 		sv.index.Store(r.Index)
 	}
 	return nil
@@ -134,7 +135,7 @@ func (sv *Saver) Open(last uint64) error {
 func (sv *Saver) Checkpointed() uint64 { return max(sv.index.Load(), sv.waived.Load()) }
 
 // RequestCheckpoint implements raft.Checkpointer.
-func (sv *Saver) RequestCheckpoint() { clock.Wake(sv.asked) }
+func (sv *Saver) RequestCheckpoint() { clock.Wake(sv.requested) }
 
 // Index returns the index of the checkpoint, or 0 if there is none that can be used.
 func (sv *Saver) Index() uint64 { return sv.index.Load() }
@@ -158,24 +159,24 @@ func (sv *Saver) Run(ctx context.Context) error {
 	defer copier.Wait()
 	copier.Go(func() { sv.runCopies(ctx) })
 
-	tick := clock.NewTicker(ctx, lookEvery)
+	tick := clock.NewTicker(ctx, pollInterval)
 	defer tick.Stop()
-	for looks, pause, asked := 0, 0, false; ; {
+	for polls, pause, requested := 0, 0, false; ; {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-sv.asked:
-			asked = true
+		case <-sv.requested:
+			requested = true
 		case <-tick.C:
-			looks = looks + 1
+			polls = polls + 1
 			pause = pause - 1
-			sv.followLog(ctx, looks%flushLooks == 0)
+			sv.followLog(ctx, polls%flushPolls == 0)
 		}
-		if pause <= 0 && (asked || sv.needsCheckpoint()) {
-			if sv.renew(ctx, asked) != nil {
-				pause = retryLooks
+		if pause <= 0 && (requested || sv.needsCheckpoint()) {
+			if sv.renew(ctx, requested) != nil {
+				pause = retryPolls
 			}
-			asked = false
+			requested = false
 		}
 	}
 }
@@ -188,15 +189,15 @@ func (sv *Saver) followLog(ctx context.Context, flush bool) {
 		return
 	}
 	sv.followed = applied
-	if !sv.o.Alone() {
+	if !sv.opts.Alone() {
 		return
 	}
-	err := sv.o.Drain()
+	err := sv.opts.Drain()
 	if err == nil && flush {
 		err = sv.Flush(ctx)
 	}
 	if err != nil && flush && ctx.Err() == nil {
-		sv.o.Log.Warn("cannot flush the state", "err", err)
+		sv.opts.Log.Warn("cannot flush the state", "err", err)
 	}
 }
 
@@ -213,7 +214,7 @@ func (sv *Saver) Scrub(ctx context.Context) error {
 func (sv *Saver) verifyFile(ctx context.Context) {
 	sv.mu.Lock()
 	defer sv.mu.Unlock()
-	r, err := Open(Path(sv.o.Dir), sv.o.Cipher)
+	r, err := Open(Path(sv.opts.Dir), sv.opts.Cipher)
 	if err == nil {
 		defer r.Close()
 		for b := []byte{}; b != nil && ctx.Err() == nil; {
@@ -221,22 +222,23 @@ func (sv *Saver) verifyFile(ctx context.Context) {
 		}
 	}
 	if err != nil && (sv.index.Swap(0) > 0 || !errors.Is(err, fault.NotExist)) {
-		sv.o.Log.Warn("the checkpoint cannot be used; a new one is written", "err", err)
+		sv.opts.Log.Warn("the checkpoint cannot be used; a new one is written", "err", err)
 	}
 }
 
 // needsCheckpoint reports whether a new checkpoint is needed although the log has not asked for one.
 func (sv *Saver) needsCheckpoint() bool {
-	return sv.o.Serves() && (sv.index.Load() == 0 || sv.needsEncryption() || sv.damaged.Load() || sv.Problem() != nil)
+	return sv.opts.Serves() &&
+		(sv.index.Load() == 0 || sv.needsEncryption() || sv.damaged.Load() || sv.Problem() != nil)
 }
 
-func (sv *Saver) needsEncryption() bool { return sv.plain.Load() && sv.o.Cipher.Enabled() }
+func (sv *Saver) needsEncryption() bool { return sv.plain.Load() && sv.opts.Cipher.Enabled() }
 
 // renew writes a checkpoint of the newest state, and then removes the damaged parts that it replaces.
-func (sv *Saver) renew(ctx context.Context, asked bool) error {
+func (sv *Saver) renew(ctx context.Context, requested bool) error {
 	sv.mu.Lock()
 	defer sv.mu.Unlock()
-	replaces := sv.damaged.Load() && sv.o.Serves()
+	replaces := sv.damaged.Load() && sv.opts.Serves()
 	applied := sv.Applied()
 	if applied == 0 || (applied == sv.index.Load() && !sv.needsCheckpoint()) {
 		return nil
@@ -254,7 +256,7 @@ func (sv *Saver) renew(ctx context.Context, asked bool) error {
 	}
 
 	// Deleting files needs room in the log, so a full disk must not keep the log from being cut.
-	if asked && errors.Is(err, fault.NoSpace) && sv.o.Verify() == nil {
+	if requested && errors.Is(err, fault.NoSpace) && sv.opts.Verify() == nil {
 		sv.waived.Store(applied)
 	}
 
@@ -266,7 +268,7 @@ func (sv *Saver) renew(ctx context.Context, asked bool) error {
 }
 
 func (sv *Saver) writeCheckpoint(ctx context.Context) error {
-	if err := sv.roomCheck(sv.o.Spare)(sv.Size() / 2); err != nil { // the size includes dead entries
+	if err := sv.roomCheck(sv.opts.Spare)(sv.Size() / 2); err != nil { // the size includes dead entries
 		return err
 	}
 
@@ -275,22 +277,22 @@ func (sv *Saver) writeCheckpoint(ctx context.Context) error {
 		return err
 	}
 	head := sv.newHeader(s.Index())
-	err = writeTemp(sv.o.Dir, head, sv.o.Cipher, func() ([]byte, error) {
+	err = writeTemp(sv.opts.Dir, head, sv.opts.Cipher, func() ([]byte, error) {
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
 		return s.Next()
-	}, sv.roomCheck(sv.o.Spare))
+	}, sv.roomCheck(sv.opts.Spare))
 	s.Close()
 
 	if err == nil {
-		err = sv.o.SyncLog(head.Index)
+		err = sv.opts.SyncLog(head.Index)
 	}
 	if err == nil {
-		err = sv.o.Verify()
+		err = sv.opts.Verify()
 	}
 	if err != nil {
-		removeTemp(sv.o.Dir)
+		removeTemp(sv.opts.Dir)
 		return err
 	}
 
@@ -298,14 +300,14 @@ func (sv *Saver) writeCheckpoint(ctx context.Context) error {
 }
 
 func (sv *Saver) newHeader(index uint64) Header {
-	return Header{Owner: sv.o.Owner, Index: index, Encrypted: sv.o.Cipher.Enabled()}
+	return Header{Owner: sv.opts.Owner, Index: index, Encrypted: sv.opts.Cipher.Enabled()}
 }
 
 func (sv *Saver) promote(h Header) error {
 	if r := sv.copies.source.Load(); r != nil && runtime.GOOS == "windows" {
 		r.Close() // an open file cannot be replaced there; the copy fails, and is tried again
 	}
-	if err := promote(sv.o.Dir); err != nil {
+	if err := promote(sv.opts.Dir); err != nil {
 		return err
 	}
 	sv.index.Store(h.Index)
@@ -316,10 +318,10 @@ func (sv *Saver) promote(h Header) error {
 // roomCheck returns a function that refuses to use the last spare bytes of the disk.
 func (sv *Saver) roomCheck(spare int64) func(more int64) error {
 	return func(more int64) error {
-		free, err := sv.o.Free()
+		free, err := sv.opts.Free()
 		if err == nil && free < spare+more {
 			return fault.New("checkpoint", fault.NoSpace, "the disk of %s has %d MiB left, and more than %d are needed",
-				sv.o.Dir, free>>20, (spare+more)>>20)
+				sv.opts.Dir, free>>20, (spare+more)>>20)
 		}
 		return err
 	}
@@ -328,24 +330,24 @@ func (sv *Saver) roomCheck(spare int64) func(more int64) error {
 func (sv *Saver) reportProblem(err error) {
 	if err == nil {
 		if sv.problem.Swap(nil) != nil {
-			sv.o.Log.Info("the metadata has its second copy again")
+			sv.opts.Log.Info("the metadata has its second copy again")
 		}
 	} else if sv.problem.Swap(&err) == nil {
-		sv.o.Log.Error("cannot write a checkpoint; the metadata may have no second copy on this peer", "err", err)
-		sv.o.OnProblem(err)
+		sv.opts.Log.Error("cannot write a checkpoint; the metadata may have no second copy on this peer", "err", err)
+		sv.opts.OnProblem(err)
 	}
 }
 
 func (sv *Saver) dropDamaged() {
 	sv.damaged.Store(false)
-	for _, dir := range sv.o.Parts {
+	for _, dir := range sv.opts.Parts {
 		if !disk.HasDamaged(dir) {
 			continue
 		}
 		if err := disk.DropQuarantined(dir); err != nil { // the next start tries again
-			sv.o.Log.Warn("cannot remove damaged files that were replaced", "dir", dir, "err", err)
+			sv.opts.Log.Warn("cannot remove damaged files that were replaced", "dir", dir, "err", err)
 		} else {
-			sv.o.Log.Info("damaged files are replaced, and were removed", "dir", dir)
+			sv.opts.Log.Info("damaged files are replaced, and were removed", "dir", dir)
 		}
 	}
 }
@@ -356,13 +358,13 @@ func (sv *Saver) Restore(index uint64, next func() ([]byte, error)) error {
 	sv.mu.Lock()
 	defer sv.mu.Unlock()
 	head := sv.newHeader(index)
-	if err := writeTemp(sv.o.Dir, head, sv.o.Cipher, next, sv.roomCheck(sv.o.SpareLeast)); err != nil {
+	if err := writeTemp(sv.opts.Dir, head, sv.opts.Cipher, next, sv.roomCheck(sv.opts.SpareLeast)); err != nil {
 		return err
 	}
-	if sv.o.OnReplace != nil {
-		sv.o.OnReplace()
+	if sv.opts.OnReplace != nil {
+		sv.opts.OnReplace()
 	}
-	if err := Install(filepath.Join(sv.o.Dir, freshName), sv.o.Cipher, sv.Machine, sv.o.OnChunk); err != nil {
+	if err := Install(filepath.Join(sv.opts.Dir, tempName), sv.opts.Cipher, sv.Machine, sv.opts.OnChunk); err != nil {
 		return err
 	}
 	return sv.promote(head)

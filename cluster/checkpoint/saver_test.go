@@ -50,7 +50,7 @@ func (r *rig) apply(index uint64) {
 // has fails unless the file is a whole checkpoint of index.
 func (r *rig) has(index uint64) Header {
 	r.t.Helper()
-	head, err := Verify(Path(r.o.Dir), r.o.Cipher)
+	head, err := Verify(Path(r.opts.Dir), r.opts.Cipher)
 	if err != nil || head.Index != index || r.Index() != index {
 		r.t.Fatalf("want a checkpoint of %d, have %+v and %d: %v", index, head, r.Index(), err)
 	}
@@ -154,12 +154,12 @@ func TestDamagedOrPlainCheckpointIsReplaced(t *testing.T) {
 	r := newRig(t, t.TempDir())
 	r.apply(1)
 	must(t, r.Scrub(t.Context()))
-	must(t, os.Truncate(Path(r.o.Dir), 40))
+	must(t, os.Truncate(Path(r.opts.Dir), 40))
 	must(t, r.Scrub(t.Context()))
 	if r.has(1).Encrypted || r.Encrypted() {
 		t.Fatal("encrypted too early")
 	}
-	r.o.Cipher.Enable()
+	r.opts.Cipher.Enable()
 	must(t, r.Scrub(t.Context()))
 	if !r.has(1).Encrypted || !r.Encrypted() {
 		t.Fatal("still plain")

@@ -26,16 +26,16 @@ func (d *Dir) AdviseUnreadable(part string, err error) error {
 	if err == nil || fault.NextStep(err) != "" {
 		return err
 	}
-	is := func(no syscall.Errno) bool { return oserr.Is(err, no) || oserr.InText(err.Error(), no) }
-	denied := errors.Is(err, fs.ErrPermission) || is(syscall.EACCES)
-	switch at := d.PartPath(part); {
-	case is(syscall.EIO) && part == "state":
+	isErrno := func(errno syscall.Errno) bool { return oserr.Is(err, errno) || oserr.InText(err.Error(), errno) }
+	denied := errors.Is(err, fs.ErrPermission) || isErrno(syscall.EACCES)
+	switch path := d.PartPath(part); {
+	case isErrno(syscall.EIO) && part == "state":
 		return fault.Advise(err, "look for errors of the disk (dmesg); if only a sector is bad: mv %s %s.bad, and "+
-			"dfsd up rebuilds it", at, at)
-	case is(syscall.EIO):
+			"dfsd up rebuilds it", path, path)
+	case isErrno(syscall.EIO):
 		return fault.Advise(err, "look for errors of the disk (dmesg); if only a sector is bad: replace the file "+
 			"with a copy made by ddrescue, then dfsd up")
-	case is(syscall.EBUSY):
+	case isErrno(syscall.EBUSY):
 		return fault.Advise(err, "another program has the file open: exclude %s from virus scans and backups, then "+
 			"dfsd up", d.Path)
 	case denied && runtime.GOOS == "windows":

@@ -41,14 +41,14 @@ type Dir struct {
 
 	StateTried atomic.Bool // the state is encrypted by now, unless that has failed
 
-	places map[string]fs.FileInfo // used only by GuardParts: the parts at the first check
-	peers  []byte                 // used only by SavePeers: the list of members that was last written
+	partInfos map[string]fs.FileInfo // used only by GuardParts: the parts at the first check
+	peers     []byte                 // used only by SavePeers: the list of members that was last written
 }
 
 // New returns the directory at path, without looking at it. existing says that a peer has lived there, so that
 // no new one may be created.
 func New(path string, lock keylock.Key, existing bool, log *slog.Logger) *Dir {
-	return &Dir{Path: path, Lock: lock, existing: existing, log: log, places: map[string]fs.FileInfo{}}
+	return &Dir{Path: path, Lock: lock, existing: existing, log: log, partInfos: map[string]fs.FileInfo{}}
 }
 
 // Identity returns the directory of this peer's identity.

@@ -34,13 +34,13 @@ const driveType = "fuse.dfs"
 
 // allowDisk refuses a directory in a drive, and one below a mount point of fstab on which nothing is mounted.
 func allowDisk(dir string, mounts []mountinfo.Mount, fstab string) error {
-	below := func(point string) bool {
+	isBelow := func(point string) bool {
 		sep := string(filepath.Separator)
 		return strings.HasPrefix(dir+sep, strings.TrimSuffix(point, sep)+sep)
 	}
 
 	for _, m := range mounts {
-		if m.Type == driveType && below(m.Point) {
+		if m.Type == driveType && isBelow(m.Point) {
 			return fault.Advise(fault.New("disk", fault.Refused,
 				"%s lies in the drive that is mounted at %s: a drive cannot store itself", dir, m.Point),
 				"choose a directory on a disk of this machine")
@@ -53,7 +53,7 @@ func allowDisk(dir string, mounts []mountinfo.Mount, fstab string) error {
 			continue
 		}
 		point := filepath.Clean(strings.ReplaceAll(f[1], `\040`, " "))
-		if point == "/" || !below(point) {
+		if point == "/" || !isBelow(point) {
 			continue
 		}
 

@@ -15,7 +15,7 @@ const (
 	// OldDrives has a whole data directory for each drive that this machine has put aside.
 	OldDrives = "old-drives"
 
-	halfAside = OldDrives + "/unfinished" // no peer starts while it exists
+	unfinishedAside = OldDrives + "/unfinished" // no peer starts while it exists
 )
 
 // PutAside moves the contents of a stopped peer's data directory to OldDrives/name, and returns that path. The entries
@@ -23,11 +23,11 @@ const (
 // moves the others back.
 func PutAside(data, name string, stay []string) (string, error) {
 	const op = "put aside"
-	half := filepath.Join(data, halfAside)
-	whole := filepath.Join(data, OldDrives, name)
+	staging := filepath.Join(data, unfinishedAside)
+	target := filepath.Join(data, OldDrives, name)
 	entries, err := os.ReadDir(data)
 	if err == nil {
-		err = disk.MkdirAll(half)
+		err = disk.MkdirAll(staging)
 	}
 	if err != nil {
 		return "", disk.WrapError(op, err)
@@ -40,21 +40,21 @@ func PutAside(data, name string, stay []string) (string, error) {
 		}
 	}
 
-	if moved, err := moveParts(parts, data, half); err != nil {
-		_, back := moveParts(parts[:moved], half, data)
-		_ = disk.Remove(half) // fails unless it is empty
-		return "", fault.Advise(disk.WrapError(op, errors.Join(err, back)),
+	if moved, err := moveParts(parts, data, staging); err != nil {
+		_, undoErr := moveParts(parts[:moved], staging, data)
+		_ = disk.Remove(staging) // fails unless it is empty
+		return "", fault.Advise(disk.WrapError(op, errors.Join(err, undoErr)),
 			"remove the cause and try again, or join with another --data")
 	}
 
-	err = cmp.Or(disk.Dir(half).Sync(), disk.Dir(data).Sync())
+	err = cmp.Or(disk.Dir(staging).Sync(), disk.Dir(data).Sync())
 	if err == nil {
-		err = cmp.Or(disk.Rename(half, whole), disk.Dir(filepath.Dir(whole)).Sync())
+		err = cmp.Or(disk.Rename(staging, target), disk.Dir(filepath.Dir(target)).Sync())
 	}
 	if err != nil {
 		return "", disk.WrapError(op, err)
 	}
-	return whole, nil
+	return target, nil
 }
 
 // moveParts returns the number of parts that it has moved. It replaces nothing: a name that is taken gets a suffix,
@@ -74,7 +74,7 @@ func moveParts(parts []string, from, to string) (int, error) {
 
 // RefuseIfHalfAside returns an error if PutAside was interrupted in data.
 func RefuseIfHalfAside(data string) error {
-	if !pathExists(filepath.Join(data, halfAside)) {
+	if !pathExists(filepath.Join(data, unfinishedAside)) {
 		return nil
 	}
 	return fault.Advise(fault.New("start", fault.Refused, "the old drive in %s is only partly put aside", data),

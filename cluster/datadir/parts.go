@@ -40,7 +40,7 @@ type partsRecord struct {
 	Store  string         `json:"store"` // of the block store, in hex
 	Sum    string         `json:"sum"`   // CRC-32C of the two, in hex
 
-	rotten bool // the file exists but is damaged
+	damaged bool // the file exists but is damaged
 }
 
 func (p partsRecord) checksum() string {
@@ -52,8 +52,8 @@ type PartMismatchError struct{ error }
 
 func (m *PartMismatchError) Unwrap() error { return m.error }
 
-func newMismatchError(next, format string, args ...any) error {
-	return &PartMismatchError{fault.Advise(fault.New("data directory", fault.Conflict, format, args...), "%s", next)}
+func newMismatchError(advice, format string, args ...any) error {
+	return &PartMismatchError{fault.Advise(fault.New("data directory", fault.Conflict, format, args...), "%s", advice)}
 }
 
 // HasPeerData reports whether a peer has lived in a data directory, even if its identity is missing now.
@@ -74,7 +74,7 @@ func (d *Dir) readParts() (p partsRecord, marked bool, err error) {
 	if err := json.Unmarshal(text, &p); err != nil || p.Schema != 1 || p.Sum != p.checksum() {
 		d.log.Warn("parts.json is damaged; it is replaced if all parts belong to this peer", "file",
 			d.PartPath(partsFile))
-		return partsRecord{rotten: true}, true, nil // every part must be there and name its owner itself
+		return partsRecord{damaged: true}, true, nil // every part must be there and name its owner itself
 	}
 	return p, true, nil
 }
@@ -113,7 +113,7 @@ func (d *Dir) CheckParts() error {
 	if err != nil {
 		return err
 	}
-	if marked && !p.rotten && p.Peer != self {
+	if marked && !p.damaged && p.Peer != self {
 		return newMismatchError(fmt.Sprintf("put the identity of %s back into %s", p.Peer.Short(),
 			d.PartPath("identity")),
 			"%s is the directory of peer %s, but the identity in it is that of %s", d.Path, p.Peer.Short(),
@@ -154,16 +154,16 @@ func (d *Dir) checkBlocks(p partsRecord, marked bool) error {
 		return err
 	}
 
-	const next = "put each peer's blocks back into its own data directory"
+	const advice = "put each peer's blocks back into its own data directory"
 	switch {
 	case store.Cluster != d.id.Cluster:
-		return newMismatchError(next, "%s are blocks of another cluster: %s, and this peer is of %s",
+		return newMismatchError(advice, "%s are blocks of another cluster: %s, and this peer is of %s",
 			d.PartPath("blocks"), identity.ClusterID(store.Cluster), d.id.Cluster)
 	case store.Owner != "" && store.Owner != self.String():
-		return newMismatchError(next, "%s are the blocks of peer %.7s, and this is peer %s", d.PartPath("blocks"),
+		return newMismatchError(advice, "%s are the blocks of peer %.7s, and this is peer %s", d.PartPath("blocks"),
 			store.Owner,
 			self.Short())
-	case marked && !p.rotten && storeText(store) != p.Store:
+	case marked && !p.damaged && storeText(store) != p.Store:
 		return newMismatchError(d.missingPartAdvice(self),
 			"%s is store %.8s, but peer %s keeps its blocks in store %.8s",
 			d.PartPath("blocks"), storeText(store), self.Short(), p.Store)
@@ -240,12 +240,12 @@ func (d *Dir) RemoveUnfinishedPeer() error {
 		disk.RemoveAll(d.PartPath("blocks")))
 }
 
-const guardEvery = 500 * time.Millisecond
+const guardInterval = 500 * time.Millisecond
 
 // GuardParts checks that the data directory stays in place. A deleted file can be used while it is open, and disappears
 // when the process ends. So the peer must then stop promising durability.
 func (d *Dir) GuardParts(ctx context.Context) error {
-	tick := clock.NewTicker(ctx, guardEvery)
+	tick := clock.NewTicker(ctx, guardInterval)
 	defer tick.Stop()
 	for {
 		if err := d.CheckInPlace(); err != nil {
@@ -259,18 +259,17 @@ func (d *Dir) GuardParts(ctx context.Context) error {
 
 // CheckInPlace returns a misfit if a part was deleted or replaced since the first check.
 func (d *Dir) CheckInPlace() error {
-	for _, place := range []string{partsFile, filepath.Join("log", "id"), filepath.Join("blocks", "ID"), "state",
+	for _, part := range []string{partsFile, filepath.Join("log", "id"), filepath.Join("blocks", "ID"), "state",
 		"identity"} {
-		info, err := os.Stat(d.PartPath(place))
-		old := d.places[place]
+		info, err := os.Stat(d.PartPath(part))
+		old := d.partInfos[part]
 		switch {
 		case err == nil && old == nil:
-			d.places[place] = info
+			d.partInfos[part] = info
 		case err == nil && !os.SameFile(old, info):
-			return newMismatchError(d.missingPartAdvice(d.id.ID()), "%s was replaced under this peer",
-				d.PartPath(place))
+			return newMismatchError(d.missingPartAdvice(d.id.ID()), "%s was replaced under this peer", d.PartPath(part))
 		case errors.Is(err, fs.ErrNotExist) && old != nil:
-			return newMismatchError(d.missingPartAdvice(d.id.ID()), "%s was removed under this peer", d.PartPath(place))
+			return newMismatchError(d.missingPartAdvice(d.id.ID()), "%s was removed under this peer", d.PartPath(part))
 		}
 	}
 	return nil

@@ -36,16 +36,16 @@ type knownMember struct {
 // ReadPeers returns the members in the peers file; none if there is no readable peers file.
 func (d *Dir) ReadPeers() (ms []cluster.Member) {
 	text, err := os.ReadFile(d.PartPath(PeersFile))
-	var b peersFileContent
+	var content peersFileContent
 	if err == nil {
-		err = json.Unmarshal(text, &b)
+		err = json.Unmarshal(text, &content)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		d.log.Warn("cannot read the list of members", "err", err)
 		return nil
 	}
 
-	for _, k := range b.Members {
+	for _, k := range content.Members {
 		ms = append(ms, cluster.Member{ID: k.ID, Name: k.Name, Addr: k.Addr, Others: k.Others})
 	}
 	return ms
@@ -53,21 +53,21 @@ func (d *Dir) ReadPeers() (ms []cluster.Member) {
 
 // SavePeers writes the peers file if it is out of date.
 func (d *Dir) SavePeers(members *roster.Roster) error {
-	b := peersFileContent{Schema: 1}
-	all := members.PeersToDial()
-	slices.SortFunc(all, cluster.PeerID.Compare)
-	for _, id := range all {
+	content := peersFileContent{Schema: 1}
+	ids := members.PeersToDial()
+	slices.SortFunc(ids, cluster.PeerID.Compare)
+	for _, id := range ids {
 		m, _ := members.Member(id) // a newcomer has no name yet
 		k := knownMember{ID: id, Name: m.Name}
 		if addrs := members.AddrsOf(id); len(addrs) > 0 {
 			k.Addr = addrs[0]
 			k.Others = addrs[1:]
 		}
-		b.Members = append(b.Members, k)
+		content.Members = append(content.Members, k)
 	}
 
-	text, err := json.Marshal(b)
-	if err != nil || len(b.Members) == 0 || bytes.Equal(text, d.peers) {
+	text, err := json.Marshal(content)
+	if err != nil || len(content.Members) == 0 || bytes.Equal(text, d.peers) {
 		return fault.WrapKind("members", fault.Other, err)
 	}
 	if err := disk.Replace(d.Path, PeersFile, append(text, '\n')); err != nil {

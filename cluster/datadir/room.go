@@ -89,8 +89,8 @@ func (d *Dir) DefaultCapacity() (int64, error) {
 		return nil
 	})
 
-	_, fresh := os.Stat(d.PartPath("blocks"))
-	if have := free + held; have < 2*DiskReserve && errors.Is(fresh, fs.ErrNotExist) {
+	_, statErr := os.Stat(d.PartPath("blocks"))
+	if have := free + held; have < 2*DiskReserve && errors.Is(statErr, fs.ErrNotExist) {
 		return 0, fault.New("capacity", fault.NoSpace,
 			"%d MiB are free at %s; a new peer needs %d MiB, for its log, its state and data: choose another --data",
 			have>>20, d.Path, 2*DiskReserve>>20)

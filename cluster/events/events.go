@@ -21,7 +21,7 @@ type List struct {
 
 // NewList returns an empty list. Its events wait for a Sharer, which may be created much later.
 func NewList() *List {
-	return &List{outbox: &outbox{queue: make(chan admin.Event, queueMax), last: map[string]ratePeriod{}}}
+	return &List{outbox: &outbox{queue: make(chan admin.Event, queueMax), periods: map[string]ratePeriod{}}}
 }
 
 // Add appends an event. pairs are names and values that describe its subject.

@@ -21,7 +21,7 @@ type PathStore struct {
 	Dir    string
 	Cipher *crypt.LocalCipher
 
-	kept []pathRecord // the oldest first
+	records []pathRecord // the oldest first
 }
 
 // pathRecord is the record of one event.
@@ -43,7 +43,7 @@ func (p *PathStore) load() error {
 	if err != nil {
 		return err
 	}
-	return json.Unmarshal(text, &p.kept)
+	return json.Unmarshal(text, &p.records)
 }
 
 // save records the details of e, if they name files.
@@ -51,18 +51,18 @@ func (p *PathStore) save(e admin.Event) error {
 	if e.With["file"] == "" && e.With["files"] == "" {
 		return nil
 	}
-	p.kept = append(p.kept, pathRecord{Time: e.Time, Kind: e.Kind, With: e.With})
-	p.kept = p.kept[max(0, len(p.kept)-eventsMax):]
-	text, _ := json.Marshal(p.kept) // plain data
+	p.records = append(p.records, pathRecord{Time: e.Time, Kind: e.Kind, With: e.With})
+	p.records = p.records[max(0, len(p.records)-eventsMax):]
+	text, _ := json.Marshal(p.records) // plain data
 	return disk.Replace(p.Dir, pathsFile, p.Cipher.Seal(nil, text, []byte(pathsFile)))
 }
 
 // take returns the details of a logged event of this peer, or nil. A coarse clock gives several events the same time,
 // so each record is used once.
 func (p *PathStore) take(e admin.Event) map[string]string {
-	for i, old := range p.kept {
+	for i, old := range p.records {
 		if !old.taken && old.Kind == e.Kind && old.Time.Equal(e.Time) {
-			p.kept[i].taken = true
+			p.records[i].taken = true
 			return old.With
 		}
 	}

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	shareWithin  = 5 * time.Second // limit for logging one event
+	shareTimeout = 5 * time.Second // limit for logging one event
 	queueMax     = 64              // events waiting to be logged; further ones stay on this peer
 	countPeriod  = time.Minute     // period for which the shared events of each kind are counted
 	perPeriodMax = 32              // shared events of a kind in that period: a rack of peers may die at once
@@ -40,8 +40,8 @@ type Sharer struct {
 type outbox struct {
 	queue chan admin.Event
 
-	mu   sync.Mutex
-	last map[string]ratePeriod // by kind
+	mu      sync.Mutex
+	periods map[string]ratePeriod // by kind
 }
 
 // ratePeriod counts the shared events of one kind.
@@ -52,21 +52,21 @@ type ratePeriod struct {
 
 // offer queues an event, unless too many of its kind were shared lately. It never blocks.
 func (b *outbox) offer(e admin.Event) {
-	most := perPeriodMax
+	limit := perPeriodMax
 	if strings.HasPrefix(e.Kind, "replica ") { // rot causes thousands, and one is enough to alarm people
-		most = 1
+		limit = 1
 	}
 
 	b.mu.Lock()
-	p := b.last[e.Kind]
+	p := b.periods[e.Kind]
 	if e.Time.Sub(p.began).Abs() >= countPeriod {
 		p = ratePeriod{began: e.Time}
 	}
 	p.shared++
-	b.last[e.Kind] = p
+	b.periods[e.Kind] = p
 	b.mu.Unlock()
 
-	if p.shared > most {
+	if p.shared > limit {
 		return
 	}
 	select {
@@ -77,7 +77,7 @@ func (b *outbox) offer(e admin.Event) {
 
 // Run logs this peer's events and reads those of the others, until ctx ends.
 func (b *Sharer) Run(ctx context.Context) error {
-	tick := clock.NewTicker(ctx, stage.CheckEvery)
+	tick := clock.NewTicker(ctx, stage.CheckInterval)
 	defer tick.Stop()
 
 	if err := b.Paths.load(); err != nil {
@@ -109,7 +109,7 @@ func (b *Sharer) Run(ctx context.Context) error {
 }
 
 func (b *Sharer) proposeEvent(ctx context.Context, e admin.Event) bool {
-	ctx, cancel := context.WithTimeout(ctx, shareWithin)
+	ctx, cancel := context.WithTimeout(ctx, shareTimeout)
 	defer cancel()
 	_, err := b.State.Propose(ctx,
 		state.AddNotice{Notice: state.Notice{Time: e.Time.UnixNano(), Peer: b.Self, Kind: e.Kind, Text: e.Text}})
@@ -119,30 +119,31 @@ func (b *Sharer) proposeEvent(ctx context.Context, e admin.Event) bool {
 // readShared adds the logged events after the given number, and returns the number of the last one. It also prints the
 // events of other peers that are newer than the given time.
 func (b *Sharer) readShared(after uint64, began time.Time) uint64 {
-	var all []state.Notice
+	var notices []state.Notice
 	err := b.State.ReadFacts(func(v state.View) (err error) {
-		all, err = v.Notices(after)
+		notices, err = v.Notices(after)
 		return err
 	})
 	if err != nil {
 		return after // the state is being fetched
 	}
 
-	for _, e := range all {
+	for _, e := range notices {
 		after = e.Seq
 		if e.Kind == state.Audit {
 			continue
 		}
 
-		who := e.Peer.Short()
+		peerName := e.Peer.Short()
 		if m, ok := b.Roster.Member(e.Peer); ok {
-			who = m.Name
+			peerName = m.Name
 		}
 		if e.Peer != b.Self && e.Time >= began.UnixNano() {
-			b.Log.Info("event", "peer", who, "kind", e.Kind, "text", e.Text)
+			b.Log.Info("event", "peer", peerName, "kind", e.Kind, "text", e.Text)
 		}
 
-		event := admin.Event{Time: time.Unix(0, e.Time).UTC(), Kind: e.Kind, Text: e.Text, Number: e.Seq, Peer: who}
+		event := admin.Event{Time: time.Unix(0, e.Time).UTC(), Kind: e.Kind, Text: e.Text, Number: e.Seq,
+			Peer: peerName}
 		if e.Peer == b.Self {
 			event.With = b.Paths.take(event)
 		}

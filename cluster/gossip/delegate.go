@@ -12,8 +12,8 @@ import (
 // memberlistDelegate receives memberlist's callbacks. memberlist makes some of them under its own lock, so they must
 // not wait or call it back.
 type memberlistDelegate struct {
-	g    *Gossip
-	stay *groupSession
+	g       *Gossip
+	session *groupSession
 }
 
 var (
@@ -35,7 +35,7 @@ func (d memberlistDelegate) NotifyAlive(n *memberlist.Node) error {
 	if err != nil {
 		return err
 	}
-	if id != d.g.o.Self && !d.g.isMember(id) {
+	if id != d.g.opts.Self && !d.g.isMember(id) {
 		return fault.New("gossip", fault.Refused, "%s is no member", id.Short())
 	}
 	return nil
@@ -46,7 +46,7 @@ func (d memberlistDelegate) NotifyUpdate(n *memberlist.Node) { d.recordNode(n, t
 func (d memberlistDelegate) NotifyLeave(n *memberlist.Node)  { d.recordNode(n, false) }
 
 func (d memberlistDelegate) recordNode(n *memberlist.Node, up bool) {
-	if id, err := cluster.ParsePeerID(n.Name); err == nil && !d.stay.over.Load() {
+	if id, err := cluster.ParsePeerID(n.Name); err == nil && !d.session.ended.Load() {
 		d.g.recordStatus(id, up, n.Meta)
 	}
 }

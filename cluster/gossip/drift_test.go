@@ -34,7 +34,7 @@ func TestDriftWaits(t *testing.T) {
 		"stored": {func(r *Report) { r.Stored++ }, false},
 	} {
 		clocktest.Run(t, func(t *testing.T) {
-			g := &Gossip{o: Options{Refresh: time.Second}}
+			g := &Gossip{opts: Options{Refresh: time.Second}}
 			next := first
 			c.change(&next)
 			g.SetReport(first)

@@ -71,62 +71,63 @@ type Options struct {
 
 // Gossip is one peer's end of the gossip. Its methods are safe for concurrent use.
 type Gossip struct {
-	o         Options
-	transport *transport
-	changed   chan struct{} // capacity 1
-	urgent    chan struct{} // capacity 1: send the report now
-	switched  chan struct{} // capacity 1: standby has changed
-	owed      chan struct{} // capacity 1: call startCheckIns now
-	returning atomic.Bool
+	opts       Options
+	transport  *transport
+	changed    chan struct{} // capacity 1
+	urgent     chan struct{} // capacity 1: send the report now
+	switched   chan struct{} // capacity 1: standby has changed
+	checkInDue chan struct{} // capacity 1: call startCheckIns now
+	returning  atomic.Bool
 
 	// guards the fields below; never call memberlist under it, because memberlist calls back under its own lock
-	mu       sync.Mutex
-	list     *memberlist.Memberlist
-	report   Report
-	reported time.Time // when report was set
-	fresh    bool      // report has not been sent yet
-	heard    map[cluster.PeerID]*peerStatus
-	standby  bool
-	leaving  bool             // it is leaving the group for a standby, which may be over already
-	losses   []cluster.PeerID // deaths that the peers on standby have yet to learn of
+	mu           sync.Mutex
+	list         *memberlist.Memberlist
+	report       Report
+	reported     time.Time // when report was set
+	reportUnsent bool      // report has not been sent yet
+	peers        map[cluster.PeerID]*peerStatus
+	standby      bool
+	leaving      bool             // it is leaving the group for a standby, which may be over already
+	losses       []cluster.PeerID // deaths that the peers on standby have yet to learn of
 }
 
-// New returns a Gossip that owns o.Packets. The caller must call Run or Close on it.
-func New(o Options) (*Gossip, error) {
-	if n := len(o.Key); n != 16 && n != 24 && n != 32 {
+// New returns a Gossip that owns opts.Packets. The caller must call Run or Close on it.
+func New(opts Options) (*Gossip, error) {
+	if n := len(opts.Key); n != 16 && n != 24 && n != 32 {
 		return nil, fault.New("gossip", fault.Invalid, "a key of %d bytes", n)
 	}
 
-	o.Probe = cmp.Or(o.Probe, 250*time.Millisecond)
-	o.Refresh = cmp.Or(o.Refresh, time.Second)
-	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
-	if o.At == nil {
-		o.At = func(cluster.PeerID) string { return "" }
+	opts.Probe = cmp.Or(opts.Probe, 250*time.Millisecond)
+	opts.Refresh = cmp.Or(opts.Refresh, time.Second)
+	opts.Log = cmp.Or(opts.Log, slog.New(slog.DiscardHandler))
+	if opts.At == nil {
+		opts.At = func(cluster.PeerID) string { return "" }
 	}
-	if o.Link == nil {
-		o.Link = func(cluster.PeerID, []byte) bool { return false }
+	if opts.Link == nil {
+		opts.Link = func(cluster.PeerID, []byte) bool { return false }
 	}
-	if o.Slow == nil {
-		o.Slow = func(cluster.PeerID) bool { return false }
+	if opts.Slow == nil {
+		opts.Slow = func(cluster.PeerID) bool { return false }
 	}
-	if o.OnChange == nil {
-		o.OnChange = func() {}
+	if opts.OnChange == nil {
+		opts.OnChange = func() {}
 	}
 
 	g := &Gossip{
-		o: o, changed: make(chan struct{}, 1), urgent: make(chan struct{}, 1), heard: map[cluster.PeerID]*peerStatus{},
-		switched: make(chan struct{}, 1), owed: make(chan struct{}, 1),
+		opts: opts, changed: make(chan struct{}, 1), urgent: make(chan struct{}, 1),
+		peers:    map[cluster.PeerID]*peerStatus{},
+		switched: make(chan struct{}, 1), checkInDue: make(chan struct{}, 1),
 	}
-	g.transport = newTransport(o.Self, o.Packets, g.addrs, g.dial)
-	g.transport.link = o.Link
-	g.transport.slow = o.Slow
+	g.transport = newTransport(opts.Self, opts.Packets, g.addrs, g.dial)
+	g.transport.link = opts.Link
+	g.transport.slow = opts.Slow
 	return g, nil
 }
 
 // dial opens a stream. A peer that accepts one counts as answering a probe, because memberlist probes by stream where
 // packets do not get through.
 func (g *Gossip) dial(ctx context.Context, to cluster.PeerID) (net.Conn, error) {
-	conn, err := g.o.Dial(ctx, to)
+	conn, err := g.opts.Dial(ctx, to)
 	if err == nil {
 		g.recordAnswer(to, 0)
 	}
@@ -142,13 +143,13 @@ func (g *Gossip) Close() { g.transport.Shutdown() }
 // Accept takes over a gossip stream that a member opened. It never blocks; it closes a stream that memberlist cannot
 // take.
 func (g *Gossip) Accept(conn net.Conn, from cluster.PeerID) {
-	if g.OnStandby(g.o.Self) { // that member does not know it
-		g.editStatus(from, func(h *peerStatus) { h.owed = true })
+	if g.OnStandby(g.opts.Self) { // that member does not know it
+		g.editStatus(from, func(h *peerStatus) { h.checkInDue = true })
 		conn.Close()
 		return
 	}
-	if g.o.Slow(from) {
-		conn = slowPeerConn{conn, time.Now().Add(streamWithin * latency.ScaleMax)}
+	if g.opts.Slow(from) {
+		conn = slowPeerConn{conn, time.Now().Add(streamTimeout * latency.ScaleMax)}
 	}
 	g.transport.accept(conn)
 }
@@ -184,9 +185,9 @@ func (g *Gossip) SkipLeave() { g.returning.Store(true) }
 
 func (g *Gossip) memberlistConfig(s *groupSession) *memberlist.Config {
 	c := memberlist.DefaultLANConfig()
-	c.Name = g.o.Self.String()
+	c.Name = g.opts.Self.String()
 	c.Transport = s
-	c.SecretKey = g.o.Key
+	c.SecretKey = g.opts.Key
 
 	d := memberlistDelegate{g, s}
 	c.Delegate = d
@@ -194,8 +195,8 @@ func (g *Gossip) memberlistConfig(s *groupSession) *memberlist.Config {
 	c.Alive = d
 	c.Ping = d
 
-	c.ProbeInterval = g.o.Probe
-	c.ProbeTimeout = g.o.Probe * 3 / 5
+	c.ProbeInterval = g.opts.Probe
+	c.ProbeTimeout = g.opts.Probe * 3 / 5
 	// dead after 4 to 8 probes without an answer
 	c.SuspicionMult = 4
 	c.SuspicionMaxTimeoutMult = 2
@@ -203,10 +204,10 @@ func (g *Gossip) memberlistConfig(s *groupSession) *memberlist.Config {
 	c.GossipInterval = 200 * time.Millisecond // the timer runs also when there is nothing to tell
 	c.PushPullInterval = 10 * time.Second
 
-	c.TCPTimeout = streamWithin
+	c.TCPTimeout = streamTimeout
 	c.RequireNodeNames = true
 	c.EnableCompression = false
-	c.LogOutput = &logWriter{log: g.o.Log, now: time.Now}
+	c.LogOutput = &logWriter{log: g.opts.Log, now: time.Now}
 	return c
 }
 
@@ -225,9 +226,9 @@ func (g *Gossip) SetReport(r Report) {
 	if g.standby && !r.equalExceptLoad(g.report) {
 		g.checkInWithAllLocked()
 	}
-	if r != g.report && !(r.differsLittle(g.report) && time.Since(g.reported) < driftRounds*g.o.Refresh) {
+	if r != g.report && !(r.differsLittle(g.report) && time.Since(g.reported) < driftRounds*g.opts.Refresh) {
 		g.report = r
-		g.fresh = true
+		g.reportUnsent = true
 		g.reported = time.Now()
 	}
 }
@@ -251,15 +252,15 @@ func (g *Gossip) Join(peers ...cluster.PeerID) int {
 
 // announceLoop sends the report whenever it has changed.
 func (g *Gossip) announceLoop(ctx context.Context, list *memberlist.Memberlist) {
-	tick := clock.NewTicker(ctx, g.o.Refresh)
+	tick := clock.NewTicker(ctx, g.opts.Refresh)
 	defer tick.Stop()
 	for {
 		g.mu.Lock()
-		fresh := g.fresh
-		g.fresh = false
+		fresh := g.reportUnsent
+		g.reportUnsent = false
 		g.mu.Unlock()
 		if fresh {
-			list.UpdateNode(g.o.Refresh) // an error means that no peer has received it yet; later gossip delivers it
+			list.UpdateNode(g.opts.Refresh) // an error means that no peer has received it yet; later gossip delivers it
 		}
 		select {
 		case <-ctx.Done():
@@ -287,7 +288,7 @@ func (g *Gossip) rejoinLoop(ctx context.Context) {
 	}
 	wg.Wait()
 
-	runEvery(ctx, g.o.Refresh, func() {
+	runEvery(ctx, g.opts.Refresh, func() {
 		if lost := g.lostMembers(); len(lost) > 0 {
 			g.Join(lost[rand.IntN(len(lost))])
 		}
@@ -297,12 +298,12 @@ func (g *Gossip) rejoinLoop(ctx context.Context) {
 // joinsAtOnce is the number of members that rejoin first tries at once: a machine that is off takes two seconds.
 const joinsAtOnce = 8
 
-func (g *Gossip) isMember(id cluster.PeerID) bool { return slices.Contains(g.o.Members(), id) }
+func (g *Gossip) isMember(id cluster.PeerID) bool { return slices.Contains(g.opts.Members(), id) }
 
 // lostMembers returns the members that do not answer.
 func (g *Gossip) lostMembers() []cluster.PeerID {
-	return slices.DeleteFunc(slices.Clone(g.o.Members()), func(id cluster.PeerID) bool {
-		return id == g.o.Self || g.isAlive(id)
+	return slices.DeleteFunc(slices.Clone(g.opts.Members()), func(id cluster.PeerID) bool {
+		return id == g.opts.Self || g.isAlive(id)
 	})
 }
 
@@ -310,7 +311,7 @@ func (g *Gossip) lostMembers() []cluster.PeerID {
 func (g *Gossip) notifyLoop(ctx context.Context) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
-	tick := clock.NewTicker(ctx, g.o.Probe)
+	tick := clock.NewTicker(ctx, g.opts.Probe)
 	defer tick.Stop()
 	for {
 		select {
@@ -319,10 +320,10 @@ func (g *Gossip) notifyLoop(ctx context.Context) {
 		case <-tick.C:
 			g.markSuspects()
 			g.startCheckIns(ctx, &calls)
-		case <-g.owed:
+		case <-g.checkInDue:
 			g.startCheckIns(ctx, &calls)
 		case <-g.changed:
-			g.o.OnChange()
+			g.opts.OnChange()
 		}
 	}
 }

@@ -69,7 +69,7 @@ func (w *testCluster) start(i byte, change ...func(*Options)) *testPeer {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	o := Options{
+	opts := Options{
 		Self: id, Packets: packets, Key: key, Probe: 100 * time.Millisecond, Refresh: 100 * time.Millisecond,
 		Members: w.list,
 		Addrs: func(id cluster.PeerID) []string {
@@ -91,9 +91,9 @@ func (w *testCluster) start(i byte, change ...func(*Options)) *testPeer {
 		},
 	}
 	for _, f := range change {
-		f(&o)
+		f(&opts)
 	}
-	g, err := New(o)
+	g, err := New(opts)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -195,10 +195,10 @@ func TestPacketsUseLinks(t *testing.T) {
 	inCluster(t, func(t *testing.T, w *testCluster) {
 		var mu sync.Mutex
 		all := map[cluster.PeerID]*Gossip{}
-		noUDP := func(o *Options) {
-			from := o.Self
-			o.At = func(cluster.PeerID) string { return w.host.Addr(9) }
-			o.Link = func(to cluster.PeerID, b []byte) bool {
+		noUDP := func(opts *Options) {
+			from := opts.Self
+			opts.At = func(cluster.PeerID) string { return w.host.Addr(9) }
+			opts.Link = func(to cluster.PeerID, b []byte) bool {
 				mu.Lock()
 				g := all[to]
 				mu.Unlock()
@@ -246,7 +246,7 @@ func back(t *testing.T, end func(*testPeer)) {
 		start := time.Now()
 		a.until(t, "stopped", c, dead)
 		b.until(t, "stopped", c, dead)
-		t.Logf("noticed after %v, probing every %v", time.Since(start), a.o.Probe)
+		t.Logf("noticed after %v, probing every %v", time.Since(start), a.opts.Probe)
 		c.stop()
 		c = w.join(3) // on another port
 		back := func(h Hint) bool { return h.Seen == cluster.Alive && h.Report.Addr == c.Addr() }
@@ -278,7 +278,7 @@ func TestStrangersAreIgnored(t *testing.T) {
 	inCluster(t, func(t *testing.T, w *testCluster) {
 		a, b := w.join(1), w.join(2)
 		noMember := w.start(3) // has the key and knows all members
-		noKey := w.join(4, func(o *Options) { o.Key = bytes.Repeat([]byte{8}, 32) })
+		noKey := w.join(4, func(opts *Options) { opts.Key = bytes.Repeat([]byte{8}, 32) })
 		a.until(t, "alive", b, alive)
 		b.until(t, "alive", a, alive)
 		noMember.until(t, "it hears them", a, alive)
@@ -313,8 +313,8 @@ func TestRemovedMemberDisappears(t *testing.T) {
 func TestOnChangeIsCalled(t *testing.T) {
 	inCluster(t, func(t *testing.T, w *testCluster) {
 		calls := make(chan struct{}, 100)
-		a := w.join(1, func(o *Options) {
-			o.OnChange = func() {
+		a := w.join(1, func(opts *Options) {
+			opts.OnChange = func() {
 				select {
 				case calls <- struct{}{}:
 				default:

@@ -16,24 +16,24 @@ import (
 // goroutines outlive it.
 type groupSession struct {
 	*transport
-	over atomic.Bool
+	ended atomic.Bool
 }
 
 // Shutdown ends the stay, and leaves the socket open for the next one.
 func (s *groupSession) Shutdown() error {
-	s.over.Store(true)
+	s.ended.Store(true)
 	return nil
 }
 
 func (s *groupSession) WriteToAddress(b []byte, to memberlist.Address) (time.Time, error) {
-	if s.over.Load() {
+	if s.ended.Load() {
 		return time.Now(), nil
 	}
 	return s.transport.WriteToAddress(b, to)
 }
 
 func (s *groupSession) DialAddressTimeout(to memberlist.Address, timeout time.Duration) (net.Conn, error) {
-	if s.over.Load() {
+	if s.ended.Load() {
 		return nil, net.ErrClosed
 	}
 	return s.transport.DialAddressTimeout(to, timeout)
@@ -65,7 +65,8 @@ func (g *Gossip) stayInGroup(ctx context.Context, wg *sync.WaitGroup) error {
 	}
 
 	if !g.returning.Load() {
-		list.Leave(2 * g.o.Probe) // tells the others to stop probing; after an error some may still wait for this peer
+		// tells the others to stop probing; after an error some may still wait for this peer
+		list.Leave(2 * g.opts.Probe)
 	}
 	list.Shutdown()
 	if standby {
@@ -80,8 +81,8 @@ func (g *Gossip) forgetGroup() {
 	defer g.mu.Unlock()
 	g.list = nil
 	g.leaving = false
-	for _, h := range g.heard {
-		h.owed = h.owed || (h.up && !h.direct)
+	for _, h := range g.peers {
+		h.checkInDue = h.checkInDue || (h.up && !h.direct)
 		h.up, h.direct = false, h.direct || h.up
 	}
 }

@@ -7,9 +7,9 @@ import (
 	"dfs/net/cluster"
 )
 
-// silent is the number of probe rounds without an answer after which this peer suspects another. The other members
-// may still get answers.
-const silent = 3
+// silentRounds is the number of probe rounds without an answer after which this peer suspects another. The other
+// members may still get answers.
+const silentRounds = 3
 
 // peerStatus holds the hints about one peer.
 type peerStatus struct {
@@ -22,24 +22,24 @@ type peerStatus struct {
 	report   Report
 	reports  uint64
 
-	standby bool // it said so at its last check-in
-	direct  bool // check-ins watch it instead of the group, and the last one has succeeded
-	owed    bool // a check-in is due at once
-	calling bool // a check-in is in progress
+	standby    bool // it said so at its last check-in
+	direct     bool // check-ins watch it instead of the group, and the last one has succeeded
+	checkInDue bool // a check-in is due at once
+	checkingIn bool // a check-in is in progress
 }
 
 // Hints returns a hint for every member, this one included.
 func (g *Gossip) Hints() map[cluster.PeerID]Hint {
-	members := g.o.Members()
+	members := g.opts.Members()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	hints := make(map[cluster.PeerID]Hint, len(members))
 	for _, id := range members {
 		hint := Hint{Seen: cluster.Dead}
-		if h := g.heard[id]; h != nil {
+		if h := g.peers[id]; h != nil {
 			hint = Hint{Seen: h.state(), Since: h.since, RTT: h.rtt, Report: h.report, Reports: h.reports}
 		}
-		if id == g.o.Self {
+		if id == g.opts.Self {
 			hint.Seen = cluster.Alive
 			hint.Report = g.report
 		}
@@ -62,9 +62,9 @@ func (s *peerStatus) state() cluster.State {
 
 // update makes a change, and reports whether the peer is in another state then.
 func (s *peerStatus) update(now time.Time, change func()) bool {
-	was := s.state()
+	before := s.state()
 	change()
-	if s.state() == was {
+	if s.state() == before {
 		return false
 	}
 	s.since = now
@@ -74,7 +74,7 @@ func (s *peerStatus) update(now time.Time, change func()) bool {
 func (g *Gossip) isAlive(id cluster.PeerID) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	h := g.heard[id]
+	h := g.peers[id]
 	return h != nil && (h.up || h.standby)
 }
 
@@ -88,10 +88,10 @@ func (g *Gossip) recordStatus(id cluster.PeerID, up bool, meta []byte) {
 			h.suspect = false
 			switch {
 			case up && h.standby: // it has restarted, or the news is old
-				h.owed = true
+				h.checkInDue = true
 			case up:
 				h.direct = h.direct && g.standby
-			case !h.standby && id != g.o.Self:
+			case !h.standby && id != g.opts.Self:
 				h.direct = false
 				g.losses = append(g.losses, id)
 			}
@@ -106,15 +106,15 @@ func (g *Gossip) recordStatus(id cluster.PeerID, up bool, meta []byte) {
 func (g *Gossip) editStatus(id cluster.PeerID, change func(*peerStatus)) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	h := g.heard[id]
+	h := g.peers[id]
 	if h == nil {
 		h = &peerStatus{}
-		g.heard[id] = h
+		g.peers[id] = h
 	}
 	h.update(time.Now(), func() { change(h) })
 	g.signalChange()
-	if h.owed || len(g.losses) > 0 {
-		clock.Wake(g.owed)
+	if h.checkInDue || len(g.losses) > 0 {
+		clock.Wake(g.checkInDue)
 	}
 }
 
@@ -128,7 +128,7 @@ func (s *peerStatus) setReport(r Report) {
 // recordAnswer records an answer of a peer, and the round-trip time if that was measured.
 func (g *Gossip) recordAnswer(id cluster.PeerID, rtt time.Duration) {
 	g.mu.Lock()
-	h := g.heard[id]
+	h := g.peers[id]
 	if h == nil {
 		g.mu.Unlock()
 		return
@@ -149,27 +149,27 @@ func (g *Gossip) recordAnswer(id cluster.PeerID, rtt time.Duration) {
 func (g *Gossip) markSuspects() {
 	members := map[cluster.PeerID]bool{}
 	slow := map[cluster.PeerID]bool{}
-	for _, id := range g.o.Members() {
+	for _, id := range g.opts.Members() {
 		members[id] = true
-		slow[id] = g.o.Slow(id)
+		slow[id] = g.opts.Slow(id)
 	}
 
 	now := time.Now()
 	g.mu.Lock()
 	up := 0
-	for id, h := range g.heard {
+	for id, h := range g.peers {
 		if !members[id] && !h.up {
-			delete(g.heard, id)
+			delete(g.peers, id)
 		}
 		if h.up {
 			up++
 		}
 	}
 
-	patience := silent * g.o.Probe * time.Duration(max(up, 2)) // each probe goes to one peer
+	timeout := silentRounds * g.opts.Probe * time.Duration(max(up, 2)) // each probe goes to one peer
 	changed := false
-	for id, h := range g.heard {
-		late := id != g.o.Self && h.up && now.Sub(h.answered) > patience
+	for id, h := range g.peers {
+		late := id != g.opts.Self && h.up && now.Sub(h.answered) > timeout
 		changed = h.update(now, func() {
 			h.slow = slow[id]
 			h.suspect = h.suspect || late

@@ -70,15 +70,17 @@ func (r Report) equalExceptLoad(old Report) bool {
 
 // differsLittle reports whether two reports differ only in load and free space, and by little.
 func (r Report) differsLittle(old Report) bool {
-	bytes := func(a, b int64) bool { return max(a, b)-min(a, b) <= max(0, min(a, b))/200 }
-	load := func(a, b float64) bool { return max(a, b)-min(a, b) <= 0.05 }
+	closeBytes := func(a, b int64) bool { return max(a, b)-min(a, b) <= max(0, min(a, b))/200 }
+	closeLoad := func(a, b float64) bool { return max(a, b)-min(a, b) <= 0.05 }
 	room := func(r Report) int64 { return r.Capacity - r.Reserve - r.Stored }
-	volume := func(a, b cluster.Volume) bool { return a.ID == b.ID && bytes(a.Room, b.Room) && bytes(a.Left, b.Left) }
+	closeVolume := func(a, b cluster.Volume) bool {
+		return a.ID == b.ID && closeBytes(a.Room, b.Room) && closeBytes(a.Left, b.Left)
+	}
 
-	return r.equalExceptLoad(old) && bytes(r.Free, old.Free) && bytes(room(r), room(old)) &&
-		bytes(r.Allowance, old.Allowance) && slices.EqualFunc(r.Volumes[:], old.Volumes[:], volume) &&
-		bytes(int64(r.Work.Memory), int64(old.Work.Memory)) && load(r.Load, old.Load) &&
-		load(float64(r.Work.Busy)/1000, float64(old.Work.Busy)/1000)
+	return r.equalExceptLoad(old) && closeBytes(r.Free, old.Free) && closeBytes(room(r), room(old)) &&
+		closeBytes(r.Allowance, old.Allowance) && slices.EqualFunc(r.Volumes[:], old.Volumes[:], closeVolume) &&
+		closeBytes(int64(r.Work.Memory), int64(old.Work.Memory)) && closeLoad(r.Load, old.Load) &&
+		closeLoad(float64(r.Work.Busy)/1000, float64(old.Work.Busy)/1000)
 }
 
 // SetAddrs sets the peer's addresses, HOST:PORT, the most promising first. Of those after the first it keeps IP

@@ -11,12 +11,12 @@ import (
 
 // Limits of memberlist's log: a stranger can cause a line with every packet.
 const (
-	logLines = 10
-	logEvery = 10 * time.Second
+	logLines    = 10
+	logInterval = 10 * time.Second
 )
 
-// usual lists what memberlist takes for a misconfigured network.
-var usual = []string{
+// harmlessMessages lists what memberlist takes for a misconfigured network.
+var harmlessMessages = []string{
 	// transport tries all addresses of a peer, and in another network one of them may be a machine of this one
 	"Got ping for unexpected node",
 	// packets to a peer behind a NAT or a firewall go over links
@@ -24,23 +24,23 @@ var usual = []string{
 }
 
 // logWriter turns memberlist's log lines into records. Its errors mostly report failures of other peers, which are
-// normal here. So no record is above Info, at most logLines in logEvery are Info, and lines with one of usual are
+// normal here. So no record is above Info, at most logLines in logInterval are Info, and lines with one of usual are
 // Debug.
 type logWriter struct {
 	log *slog.Logger
 	now func() time.Time
 
-	mu    sync.Mutex
-	since time.Time
-	lines int // written since then
-	left  int // suppressed since then
+	mu         sync.Mutex
+	since      time.Time
+	lines      int // written since then
+	suppressed int // suppressed since then
 }
 
 func (w *logWriter) Write(line []byte) (int, error) {
 	text := string(line)
 	level := slog.LevelDebug
 	if (strings.Contains(text, "[ERR]") || strings.Contains(text, "[WARN]")) &&
-		!slices.ContainsFunc(usual, func(part string) bool { return strings.Contains(text, part) }) {
+		!slices.ContainsFunc(harmlessMessages, func(part string) bool { return strings.Contains(text, part) }) {
 		level = slog.LevelInfo
 	}
 	if level == slog.LevelInfo && !w.allowLine() {
@@ -58,16 +58,16 @@ func (w *logWriter) allowLine() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now := w.now()
-	if now.Sub(w.since) >= logEvery {
-		if w.left > 0 {
-			w.log.Info("gossip: more log lines were suppressed", "lines", w.left)
+	if now.Sub(w.since) >= logInterval {
+		if w.suppressed > 0 {
+			w.log.Info("gossip: more log lines were suppressed", "lines", w.suppressed)
 		}
 		w.since = now
 		w.lines = 0
-		w.left = 0
+		w.suppressed = 0
 	}
 	if w.lines >= logLines {
-		w.left++
+		w.suppressed++
 		return false
 	}
 	w.lines++

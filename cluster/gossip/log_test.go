@@ -20,7 +20,7 @@ func TestLogIsLimited(t *testing.T) {
 			fmt.Fprint(w, "2026/11/21 [DEBUG] memberlist: Initiating\n")
 			fmt.Fprint(w, "2026/11/21 [WARN] memberlist: Got ping for unexpected node 'a' from=192.168.1.7:9001\n")
 		}
-		now = now.Add(logEvery)
+		now = now.Add(logInterval)
 	}
 	text := out.String()
 	if n := strings.Count(text, "Decrypt"); n != 3*logLines {

@@ -15,7 +15,7 @@ func TestSlowPeerStaysAlive(t *testing.T) {
 	inCluster(t, func(t *testing.T, w *testCluster) {
 		var slow atomic.Bool
 		slow.Store(true)
-		a := w.join(1, func(o *Options) { o.Slow = func(cluster.PeerID) bool { return slow.Load() } })
+		a := w.join(1, func(opts *Options) { opts.Slow = func(cluster.PeerID) bool { return slow.Load() } })
 		b := w.join(2)
 		a.until(t, "known", b, func(Hint) bool { return a.isAlive(b.id) })
 		b.stop()
@@ -28,13 +28,13 @@ func TestSlowPeerStaysAlive(t *testing.T) {
 func TestAnAcceptedStreamWaitsForASlowPeer(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		for _, slow := range []bool{false, true} {
-			g := &Gossip{o: Options{Slow: func(cluster.PeerID) bool { return slow }},
+			g := &Gossip{opts: Options{Slow: func(cluster.PeerID) bool { return slow }},
 				transport: newTransport(cluster.PeerID{}, nil, nil, nil)}
 			near, far := net.Pipe()
 			g.Accept(near, cluster.PeerID{1})
 			stream := <-g.transport.StreamCh()
-			stream.SetDeadline(time.Now().Add(streamWithin)) // as memberlist does
-			time.Sleep(streamWithin + time.Second)
+			stream.SetDeadline(time.Now().Add(streamTimeout)) // as memberlist does
+			time.Sleep(streamTimeout + time.Second)
 			go far.Write([]byte{1})
 			if _, err := stream.Read(make([]byte, 1)); (err == nil) != slow {
 				t.Errorf("slow: %v; %v", slow, err)

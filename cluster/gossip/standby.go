@@ -15,11 +15,11 @@ import (
 // now and then: one call exchanges the reports of both. The two regard each other as alive until a check-in fails.
 
 const (
-	checkInEvery = 15 * time.Second
-	checkInLate  = 3 * time.Second // after this further time, the other side calls
-	checkInTries = 2               // the first may only find that an old connection is dead
+	checkInInterval = 15 * time.Second
+	checkInGrace    = 3 * time.Second // after this further time, the other side calls
+	checkInTries    = 2               // the first may only find that an old connection is dead
 
-	starterWithin = time.Second // Refresh waits so long for a peer that has just started
+	starterTimeout = time.Second // Refresh waits so long for a peer that has just started
 )
 
 // Kinds of the messages for Serve. They need level.Programs.
@@ -48,16 +48,16 @@ func (g *Gossip) SetStandby(on bool) {
 func (g *Gossip) OnStandby(id cluster.PeerID) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if id == g.o.Self {
+	if id == g.opts.Self {
 		return g.standby
 	}
-	h := g.heard[id]
+	h := g.peers[id]
 	return h != nil && h.standby
 }
 
 // awaitStandby waits until this peer's standby is on or off. It returns false if ctx has ended.
 func (g *Gossip) awaitStandby(ctx context.Context, on bool) bool {
-	for g.OnStandby(g.o.Self) != on && clock.Await(ctx, g.switched) {
+	for g.OnStandby(g.opts.Self) != on && clock.Await(ctx, g.switched) {
 	}
 	return ctx.Err() == nil
 }
@@ -65,9 +65,9 @@ func (g *Gossip) awaitStandby(ctx context.Context, on bool) bool {
 // Refresh renews the hints that are old because of a standby or a start, and reports whether there were any.
 func (g *Gossip) Refresh(ctx context.Context) bool {
 	resting := g.checkInWith(ctx, func(h *peerStatus) bool {
-		return h.direct && (h.standby || !h.slow) && time.Since(h.answered) > g.o.Refresh
+		return h.direct && (h.standby || !h.slow) && time.Since(h.answered) > g.opts.Refresh
 	})
-	ctx, cancel := context.WithTimeout(ctx, starterWithin)
+	ctx, cancel := context.WithTimeout(ctx, starterTimeout)
 	defer cancel()
 	starting := g.checkInWith(ctx, func(h *peerStatus) bool {
 		return h.up && !h.suspect && !h.slow && h.report.Unchecked()
@@ -76,60 +76,60 @@ func (g *Gossip) Refresh(ctx context.Context) bool {
 }
 
 // checkInWith checks in with the chosen peers, waits for the results, and reports whether there were any.
-func (g *Gossip) checkInWith(ctx context.Context, chosen func(*peerStatus) bool) (some bool) {
+func (g *Gossip) checkInWith(ctx context.Context, chosen func(*peerStatus) bool) (started bool) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for id, h := range g.heard {
-		if id != g.o.Self && chosen(h) {
-			some = true
+	for id, h := range g.peers {
+		if id != g.opts.Self && chosen(h) {
+			started = true
 			calls.Go(func() { g.checkIn(ctx, id) })
 		}
 	}
-	return some
+	return started
 }
 
 func (g *Gossip) checkInWithAllLocked() {
-	for _, h := range g.heard {
-		h.owed = h.owed || h.direct
+	for _, h := range g.peers {
+		h.checkInDue = h.checkInDue || h.direct
 	}
-	clock.Wake(g.owed)
+	clock.Wake(g.checkInDue)
 }
 
 // startCheckIns starts the check-ins that are due, and passes losses on to the peers on standby.
 func (g *Gossip) startCheckIns(ctx context.Context, calls *sync.WaitGroup) {
-	var watched, sleepers []cluster.PeerID
+	var watched, onStandby []cluster.PeerID
 	g.mu.Lock()
 	losses := g.losses
 	g.losses = nil
-	for id, h := range g.heard {
-		if id != g.o.Self && (h.direct || h.owed) {
+	for id, h := range g.peers {
+		if id != g.opts.Self && (h.direct || h.checkInDue) {
 			watched = append(watched, id)
 		}
 		if h.standby {
-			sleepers = append(sleepers, id)
+			onStandby = append(onStandby, id)
 		}
 	}
 	g.mu.Unlock()
 
 	for _, lost := range losses {
-		for _, id := range sleepers {
-			g.o.Links.Send(id, &deathNotice{lost})
+		for _, id := range onStandby {
+			g.opts.Links.Send(id, &deathNotice{lost})
 		}
 	}
 
 	for _, id := range watched {
-		silent := g.o.Links.IsSilent(id)
+		silent := g.opts.Links.IsSilent(id)
 		g.mu.Lock()
-		if h := g.heard[id]; h != nil && !h.calling && (h.owed || silent || g.checkInIsDue(h)) {
-			h.calling = true
-			h.owed = false
+		if h := g.peers[id]; h != nil && !h.checkingIn && (h.checkInDue || silent || g.checkInIsDue(h)) {
+			h.checkingIn = true
+			h.checkInDue = false
 			calls.Go(func() {
 				g.checkIn(ctx, id)
 				g.mu.Lock()
 				defer g.mu.Unlock()
-				h.calling = false
+				h.checkingIn = false
 			})
 		}
 		g.mu.Unlock()
@@ -141,25 +141,25 @@ func (g *Gossip) checkInIsDue(h *peerStatus) bool {
 	age := time.Since(h.answered)
 	switch {
 	case g.standby:
-		return age >= checkInEvery
+		return age >= checkInInterval
 	case h.standby:
-		return age >= checkInEvery+checkInLate
+		return age >= checkInInterval+checkInGrace
 	}
-	return age >= g.o.Probe // one of the two is on its way back into the group
+	return age >= g.opts.Probe // one of the two is on its way back into the group
 }
 
 func (g *Gossip) checkIn(ctx context.Context, id cluster.PeerID) {
 	began := time.Now()
-	within := streamWithin
-	if g.o.Slow(id) {
-		within *= latency.ScaleMax
+	timeout := streamTimeout
+	if g.opts.Slow(id) {
+		timeout *= latency.ScaleMax
 	}
-	call, cancel := context.WithTimeout(ctx, within)
+	call, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 
 	for range checkInTries {
 		var reply checkInMessage
-		if g.o.Links.Call(call, id, g.ownCheckIn(), &reply) == nil {
+		if g.opts.Links.Call(call, id, g.ownCheckIn(), &reply) == nil {
 			g.recordCheckIn(id, &reply)
 			return
 		}
@@ -194,11 +194,11 @@ func (g *Gossip) Serve(_ context.Context, from cluster.PeerID, kind wire.Kind, b
 	if kind == KindLoss {
 		var m deathNotice
 		err := body.DecodeInto(&m)
-		if err == nil && g.OnStandby(g.o.Self) && g.isMember(m.peer) {
+		if err == nil && g.OnStandby(g.opts.Self) && g.isMember(m.peer) {
 			g.editStatus(m.peer, func(h *peerStatus) {
 				h.direct = false
 				h.standby = false
-				h.owed = true
+				h.checkInDue = true
 			})
 		}
 		return nil, err

@@ -25,7 +25,7 @@ const (
 	streamQueue = 16  // streams waiting for memberlist; further ones are closed
 	nameTTL     = time.Minute
 
-	streamWithin = 2 * time.Second // for the exchange on a stream, unless the peer is slow
+	streamTimeout = 2 * time.Second // for the exchange on a stream, unless the peer is slow
 )
 
 // transport carries memberlist's packets and streams. memberlist gets made-up addresses; a peer's name identifies it.
@@ -253,16 +253,16 @@ func (t *transport) resolve(text string) (netip.AddrPort, error) {
 // addrs returns the addresses to which packets for a peer are sent: the one where it answers, else all that it reports
 // and all that are known otherwise.
 func (g *Gossip) addrs(id cluster.PeerID) []string {
-	if at := g.o.At(id); at != "" {
+	if at := g.opts.At(id); at != "" {
 		return []string{at}
 	}
 	var reported []string
 	g.mu.Lock()
-	if h := g.heard[id]; h != nil {
+	if h := g.peers[id]; h != nil {
 		reported = h.report.Addrs()
 	}
 	g.mu.Unlock()
-	return addr.Merge(reported, g.o.Addrs(id))
+	return addr.Merge(reported, g.opts.Addrs(id))
 }
 
 // syntheticIP returns an address that no machine has: an IPv6 unique local address that contains most of the id.

@@ -35,7 +35,7 @@ type Admitter interface {
 
 // AdmissionServer is the members' side of the exchange. It is safe for concurrent use.
 type AdmissionServer struct {
-	o       AdmissionOptions
+	opts    AdmissionOptions
 	limiter failureLimiter
 }
 
@@ -54,24 +54,24 @@ type AdmissionOptions struct {
 }
 
 // NewAdmissionServer returns an AdmissionServer.
-func NewAdmissionServer(o AdmissionOptions) *AdmissionServer {
-	if o.Now == nil {
-		o.Now = time.Now
+func NewAdmissionServer(opts AdmissionOptions) *AdmissionServer {
+	if opts.Now == nil {
+		opts.Now = time.Now
 	}
-	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
-	o.Failures = cmp.Or(o.Failures, 5)
-	o.Window = cmp.Or(o.Window, time.Minute)
-	o.Patience = cmp.Or(o.Patience, 5*time.Second)
-	return &AdmissionServer{o: o, limiter: failureLimiter{most: o.Failures, window: o.Window}}
+	opts.Log = cmp.Or(opts.Log, slog.New(slog.DiscardHandler))
+	opts.Failures = cmp.Or(opts.Failures, 5)
+	opts.Window = cmp.Or(opts.Window, time.Minute)
+	opts.Patience = cmp.Or(opts.Patience, 5*time.Second)
+	return &AdmissionServer{opts: opts, limiter: failureLimiter{limit: opts.Failures, window: opts.Window}}
 }
 
 // Serve does one exchange on a connection whose handshake has ended. It does not close the connection.
 func (a *AdmissionServer) Serve(ctx context.Context, c *tls.Conn) {
 	from := hostOf(c.RemoteAddr())
-	quiet := a.limiter.waitTime(from, a.o.Now()) > 0 // the log has enough warnings about this address
+	quiet := a.limiter.waitTime(from, a.opts.Now()) > 0 // the log has enough warnings about this address
 	req, reply, err := a.exchange(ctx, c, from)
 
-	log := a.o.Log.With("from", from, "token", req.TokenID.String(), "name", req.Name)
+	log := a.opts.Log.With("from", from, "token", req.TokenID.String(), "name", req.Name)
 	switch {
 	case err != nil && quiet:
 		log.Debug("join refused", "err", err)
@@ -81,11 +81,11 @@ func (a *AdmissionServer) Serve(ctx context.Context, c *tls.Conn) {
 		log.Info("joined", "peer", req.ID().Short())
 	}
 
-	if a.o.Told != nil && !quiet && !errors.Is(err, fault.CutOff) { // else another member may decide
-		a.o.Told(from, req, err)
+	if a.opts.Told != nil && !quiet && !errors.Is(err, fault.CutOff) { // else another member may decide
+		a.opts.Told(from, req, err)
 	}
 
-	c.SetWriteDeadline(time.Now().Add(a.o.Patience))
+	c.SetWriteDeadline(time.Now().Add(a.opts.Patience))
 	if err := writeReply(c, reply, err); err != nil {
 		log.Debug("join: cannot send the answer", "err", err)
 		return
@@ -110,20 +110,20 @@ const opOlder = "join a newer cluster"
 
 // checkLevel refuses a joiner that does not support the cluster's format level.
 func (a *AdmissionServer) checkLevel(req JoinRequest) error {
-	if a.o.Level == nil || req.Level >= a.o.Level() {
+	if a.opts.Level == nil || req.Level >= a.opts.Level() {
 		return nil
 	}
 	return fault.New(opOlder, fault.Refused,
 		"the dfs on the machine that joins is older than the cluster's: update it there, then join again")
 }
 
-// encrypts is the ID of the frame of a reply with JoinReply.Encrypts.
-const encrypts = 1
+// encryptsFrameID is the ID of the frame of a reply with JoinReply.Encrypts.
+const encryptsFrameID = 1
 
 func writeReply(c net.Conn, reply JoinReply, err error) error {
 	h := wire.Header{Type: wire.Reply, Kind: kindReply}
 	if reply.Encrypts {
-		h.ID = encrypts
+		h.ID = encryptsFrameID
 	}
 	var m wire.Message = &reply
 	if err != nil {
@@ -142,22 +142,22 @@ func writeReply(c net.Conn, reply JoinReply, err error) error {
 func (a *AdmissionServer) exchange(
 	ctx context.Context, c *tls.Conn, from string,
 ) (req JoinRequest, reply JoinReply, err error) {
-	if wait := a.limiter.waitTime(from, a.o.Now()); wait > 0 {
+	if wait := a.limiter.waitTime(from, a.opts.Now()); wait > 0 {
 		return req, reply, fault.New("join", fault.Busy,
 			"too many failed attempts from %s: wait %v, then try again with a fresh token", from,
 			wait.Round(time.Second))
 	}
 
 	usesLeft := 0
-	c.SetReadDeadline(time.Now().Add(a.o.Patience))
+	c.SetReadDeadline(time.Now().Add(a.opts.Patience))
 	if req, usesLeft, err = a.receiveRequest(c, from); err != nil {
 		if !errors.Is(err, fault.CutOff) {
-			a.limiter.recordFailure(from, a.o.Now())
+			a.limiter.recordFailure(from, a.opts.Now())
 		}
 		return req, reply, err
 	}
 
-	if !a.o.Epoch.IsZero() && c.ConnectionState().NegotiatedProtocol != ProtocolLater {
+	if !a.opts.Epoch.IsZero() && c.ConnectionState().NegotiatedProtocol != ProtocolLater {
 		return req, reply, fault.New(opLater, fault.Refused,
 			"this cluster was recovered from a lost majority, and the dfs on the machine that joins is too old "+
 				"to know of that: update it there, then join again")
@@ -166,11 +166,11 @@ func (a *AdmissionServer) exchange(
 		return req, reply, err
 	}
 
-	reply, err = a.o.Admitter.Admit(ctx, req)
-	reply.Epoch = a.o.Epoch
+	reply, err = a.opts.Admitter.Admit(ctx, req)
+	reply.Epoch = a.opts.Epoch
 	// a used-up token; other errors are passed on, or a member that asks again would be told to get another token
 	if usesLeft == 0 && errors.Is(err, fault.Refused) {
-		a.limiter.recordFailure(from, a.o.Now())
+		a.limiter.recordFailure(from, a.opts.Now())
 		err = fault.New("join", fault.Quota, "token %v is used up", req.TokenID)
 	}
 	return req, reply, err
@@ -212,7 +212,7 @@ func (a *AdmissionServer) receiveRequest(c *tls.Conn, from string) (req JoinRequ
 
 // verifyProofs verifies the proofs of a request against the token it names.
 func (a *AdmissionServer) verifyProofs(req *JoinRequest, m *signedRequest, binding []byte) (usesLeft int, err error) {
-	key, expiry, usesLeft, err := a.o.Admitter.TokenKey(req.TokenID)
+	key, expiry, usesLeft, err := a.opts.Admitter.TokenKey(req.TokenID)
 	want := proofOf(key, binding, m.claims)
 	switch {
 	case errors.Is(err, fault.NotExist):
@@ -225,7 +225,7 @@ func (a *AdmissionServer) verifyProofs(req *JoinRequest, m *signedRequest, bindi
 			"the secret of token %v is wrong", req.TokenID)
 	case !ed25519.Verify(req.PublicKey, signedBytes(binding, m.claims), m.sig[:]):
 		return 0, fault.New("join", fault.Permission, "the joiner does not own the key it names")
-	case !expiry.IsZero() && !a.o.Now().Before(expiry):
+	case !expiry.IsZero() && !a.opts.Now().Before(expiry):
 		return 0, fault.New("join", fault.Stale, "token %v expired at %v",
 			req.TokenID, expiry.UTC().Format(time.DateTime))
 	}
@@ -254,15 +254,15 @@ func hostOf(a net.Addr) string {
 
 // refusalError is the cluster's refusal of a joiner. It matches fault.Refused and the kind of its reason.
 type refusalError struct {
-	why  fault.Kind
-	text string
+	reason fault.Kind
+	text   string
 
 	ofFlag bool // see RefuseNoStore, RefuseCopyLater and RefuseVote
 }
 
 func (r *refusalError) Error() string { return "join: " + r.text }
 
-func (r *refusalError) Unwrap() []error { return []error{fault.Refused, r.why} }
+func (r *refusalError) Unwrap() []error { return []error{fault.Refused, r.reason} }
 
 // asRefusal turns a member's error into a refusal, unless the error reports a problem of that member.
 func asRefusal(err error) (*refusalError, bool) {
@@ -273,7 +273,7 @@ func asRefusal(err error) (*refusalError, bool) {
 	switch e.Kind {
 	case fault.NotExist, fault.Permission, fault.Stale, fault.Quota, fault.Busy, fault.Refused, fault.Invalid,
 		fault.Exist:
-		return &refusalError{why: e.Kind, text: e.Detail}, true
+		return &refusalError{reason: e.Kind, text: e.Detail}, true
 	}
 	return nil, false
 }

@@ -16,10 +16,10 @@ import (
 )
 
 const (
-	caLife   = 10 * 365 * 24 * time.Hour
-	leafLife = 365 * 24 * time.Hour
-	skew     = 10 * time.Minute // largest accepted difference between two clocks
-	scheme   = "dfs"
+	caLifetime   = 10 * 365 * 24 * time.Hour
+	leafLifetime = 365 * 24 * time.Hour
+	clockSkewMax = 10 * time.Minute // largest accepted difference between two clocks
+	scheme       = "dfs"
 )
 
 // CA is a cluster's certificate authority.
@@ -47,8 +47,8 @@ func caTemplate(c ClusterID, now time.Time) *x509.Certificate {
 	return &x509.Certificate{
 		SerialNumber:                randomSerial(),
 		Subject:                     pkix.Name{CommonName: "dfs " + c.Name(), SerialNumber: c.String()},
-		NotBefore:                   now.Add(-skew),
-		NotAfter:                    now.Add(caLife),
+		NotBefore:                   now.Add(-clockSkewMax),
+		NotAfter:                    now.Add(caLifetime),
 		URIs:                        []*url.URL{{Scheme: scheme, Host: c.String(), Path: "/authority"}},
 		IsCA:                        true,
 		BasicConstraintsValid:       true,
@@ -91,7 +91,7 @@ func (ca *CA) Issue(key ed25519.PublicKey, now time.Time) ([]byte, error) {
 		SerialNumber: randomSerial(),
 		Subject:      pkix.Name{CommonName: id.String()},
 		NotBefore:    ca.Cert.NotBefore,
-		NotAfter:     now.Add(leafLife),
+		NotAfter:     now.Add(leafLifetime),
 		URIs:         []*url.URL{{Scheme: scheme, Host: ca.Cluster.String(), Path: "/peer/" + id.String()}},
 		KeyUsage:     x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth},
@@ -170,14 +170,14 @@ func verifyLeaf(
 // start that is the authority's may be missed by half of a certificate's life, because the founder's clock may have
 // been ahead, and no renewal changes that start.
 func clampToValidity(now time.Time, leaf, ca *x509.Certificate) time.Time {
-	early := skew
+	early := clockSkewMax
 	if leaf.NotBefore.Equal(ca.NotBefore) {
-		early = leafLife / 2
+		early = leafLifetime / 2
 	}
 	switch {
 	case now.Before(leaf.NotBefore) && now.After(leaf.NotBefore.Add(-early)):
 		return leaf.NotBefore
-	case now.After(leaf.NotAfter) && now.Before(leaf.NotAfter.Add(skew)):
+	case now.After(leaf.NotAfter) && now.Before(leaf.NotAfter.Add(clockSkewMax)):
 		return leaf.NotAfter
 	}
 	return now

@@ -11,8 +11,8 @@ import (
 // ClusterID identifies a cluster: 128 random bits.
 type ClusterID [16]byte
 
-// text is the base32 encoding of ids and tokens: lower case, without characters that are easily confused.
-var text = base32.NewEncoding("abcdefghijkmnpqrstuvwxyz23456789").WithPadding(base32.NoPadding)
+// textEncoding is the base32 encoding of ids and tokens: lower case, without characters that are easily confused.
+var textEncoding = base32.NewEncoding("abcdefghijkmnpqrstuvwxyz23456789").WithPadding(base32.NoPadding)
 
 // NewClusterID returns a random id.
 func NewClusterID() (id ClusterID) {
@@ -21,7 +21,7 @@ func NewClusterID() (id ClusterID) {
 }
 
 // String returns 26 lower-case characters.
-func (id ClusterID) String() string { return text.EncodeToString(id[:]) }
+func (id ClusterID) String() string { return textEncoding.EncodeToString(id[:]) }
 
 // IsZero reports whether id names no cluster.
 func (id ClusterID) IsZero() bool { return id == ClusterID{} }
@@ -36,7 +36,7 @@ func (id *ClusterID) UnmarshalText(b []byte) (err error) {
 
 // ParseClusterID is the inverse of String. It returns fault.Invalid for other texts.
 func ParseClusterID(s string) (ClusterID, error) {
-	b, err := text.DecodeString(s)
+	b, err := textEncoding.DecodeString(s)
 	if err != nil || len(b) != len(ClusterID{}) {
 		return ClusterID{}, fault.New("parse cluster id", fault.Invalid, "%q", s)
 	}

@@ -40,9 +40,9 @@ type Identity struct {
 	Epoch   cluster.Epoch
 	// Encrypts means that this peer encrypts its log, state, journal and tasks with LocalKey. It never ends. It must be
 	// saved before anything is encrypted, because versions that cannot decrypt refuse such an identity.
-	Encrypts atomic.Bool
-	marked   atomic.Bool // see Dir.MarkNewer
-	saving   sync.Mutex  // held while clusterFile is written
+	Encrypts    atomic.Bool
+	markedNewer atomic.Bool // see Dir.MarkNewer
+	saving      sync.Mutex  // held while clusterFile is written
 
 	key  ed25519.PrivateKey
 	ca   *x509.Certificate
@@ -128,7 +128,7 @@ func (i *Identity) Renew(leaf []byte) error {
 }
 
 // RenewAt returns when a new certificate is due: a third of a certificate's life before the current one ends.
-func (i *Identity) RenewAt() time.Time { return i.cert.Load().Leaf.NotAfter.Add(-leafLife / 3) }
+func (i *Identity) RenewAt() time.Time { return i.cert.Load().Leaf.NotAfter.Add(-leafLifetime / 3) }
 
 // NeedsRenewal reports whether a new certificate is due: after RenewAt, or if the current one is not valid yet and a
 // new one would be. Old versions made certificates valid only from the time of issue, by a clock that may have been

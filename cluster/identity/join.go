@@ -39,9 +39,9 @@ type JoinOptions struct {
 // of another cluster answered). fault.Unreachable means that no address led to a member that could decide; Join may
 // be repeated with the same key at any time.
 func Join(
-	ctx context.Context, t Token, key ed25519.PrivateKey, req JoinRequest, o JoinOptions,
+	ctx context.Context, t Token, key ed25519.PrivateKey, req JoinRequest, opts JoinOptions,
 ) (*Identity, JoinReply, error) {
-	i, reply, err := join(ctx, t, key, req, o)
+	i, reply, err := join(ctx, t, key, req, opts)
 	switch {
 	case req.CopyLater > 0 && isFlagRefusal(err):
 		err = copyLaterRefusal(err)
@@ -55,7 +55,7 @@ func Join(
 	case errors.Is(err, fault.Unsupported):
 		err = fault.Advise(err, "install the dfs that the others run, then dfsd join again")
 	case errors.Is(err, fault.Refused), errors.Is(err, fault.Invalid):
-		err = fault.Advise(err, "%s", newToken)
+		err = fault.Advise(err, "%s", newTokenAdvice)
 	case errors.Is(err, fault.Unreachable):
 		err = fault.Advise(err, "dfsctl status, on a machine of the cluster, shows who runs and at which address")
 	}
@@ -63,17 +63,17 @@ func Join(
 }
 
 func join(
-	ctx context.Context, t Token, key ed25519.PrivateKey, req JoinRequest, o JoinOptions,
+	ctx context.Context, t Token, key ed25519.PrivateKey, req JoinRequest, opts JoinOptions,
 ) (*Identity, JoinReply, error) {
-	if o.Dial == nil {
-		o.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
+	if opts.Dial == nil {
+		opts.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "tcp", addr)
 		}
 	}
-	if o.Now == nil {
-		o.Now = time.Now
+	if opts.Now == nil {
+		opts.Now = time.Now
 	}
-	o.Patience = cmp.Or(o.Patience, 15*time.Second)
+	opts.Patience = cmp.Or(opts.Patience, 15*time.Second)
 
 	req.TokenID = t.ID
 	req.PublicKey = key.Public().(ed25519.PublicKey)
@@ -82,34 +82,34 @@ func join(
 		return nil, JoinReply{}, fault.New("join", fault.Invalid, "the token holds no address")
 	}
 
-	left := slices.Clone(t.Addrs)
+	remaining := slices.Clone(t.Addrs)
 	var tried []string
 	var foreign error
-	failed := func(at string, err error) {
+	recordFailure := func(at string, err error) {
 		if errors.Is(err, fault.Conflict) {
 			foreign = err
 		}
 		tried = append(tried, fmt.Sprintf("%s (%v)", at, err))
 	}
 
-	for len(left) > 0 && ctx.Err() == nil {
-		i, reply, at, errs := joinFirst(ctx, left, Protocol, t, key, req, o)
-		if len(errs) > 0 && errors.Is(errs[0], errLater) {
-			i, reply, _, errs = joinFirst(ctx, []string{at}, ProtocolLater, t, key, req, o)
+	for len(remaining) > 0 && ctx.Err() == nil {
+		i, reply, at, errs := joinFirst(ctx, remaining, Protocol, t, key, req, opts)
+		if len(errs) > 0 && errors.Is(errs[0], errUseLaterProtocol) {
+			i, reply, _, errs = joinFirst(ctx, []string{at}, ProtocolLater, t, key, req, opts)
 		}
 		switch {
 		case len(errs) == 0:
 			return i, reply, nil
 		case at == "": // no server of the cluster was found at any of them
 			for n, err := range errs {
-				failed(left[n], err)
+				recordFailure(remaining[n], err)
 			}
-			left = nil
+			remaining = nil
 		case errors.Is(errs[0], fault.Refused) && !errors.Is(errs[0], fault.Conflict):
 			return nil, JoinReply{}, errs[0]
 		default:
-			failed(at, errs[0])
-			left = slices.DeleteFunc(left, func(a string) bool { return a == at })
+			recordFailure(at, errs[0])
+			remaining = slices.DeleteFunc(remaining, func(a string) bool { return a == at })
 		}
 	}
 
@@ -132,23 +132,24 @@ func portsOf(addrs []string) string {
 	return "its TCP and UDP port " + strings.Join(ports, " or ")
 }
 
-// errLater is the error of a join that must be repeated by ProtocolLater.
-var errLater = errors.New("the cluster was recovered")
+// errUseLaterProtocol is the error of a join that must be repeated by ProtocolLater.
+var errUseLaterProtocol = errors.New("the cluster was recovered")
 
 // joinFirst asks the first of addrs at which a member of the token's cluster answers, and returns that address. If none
 // answers it returns "" and an error for each address.
 func joinFirst(
-	ctx context.Context, addrs []string, proto string, t Token, key ed25519.PrivateKey, req JoinRequest, o JoinOptions,
+	ctx context.Context, addrs []string, proto string, t Token, key ed25519.PrivateKey, req JoinRequest,
+	opts JoinOptions,
 ) (i *Identity, reply JoinReply, at string, errs []error) {
-	ctx, cancel := context.WithTimeout(ctx, o.Patience)
+	ctx, cancel := context.WithTimeout(ctx, opts.Patience)
 	defer cancel()
 
 	c, at, errs := addr.First(ctx, addrs, func(ctx context.Context, at string) (*tls.Conn, error) {
-		raw, err := o.Dial(ctx, at)
+		raw, err := opts.Dial(ctx, at)
 		if err != nil {
 			return nil, fault.WrapKind("connect", fault.Unreachable, err)
 		}
-		c, err := t.connect(ctx, raw, at, proto, o.Now)
+		c, err := t.connect(ctx, raw, at, proto, opts.Now)
 		if err != nil {
 			raw.Close()
 		}
@@ -160,13 +161,13 @@ func joinFirst(
 
 	defer c.NetConn().Close()
 	defer context.AfterFunc(ctx, func() { c.NetConn().Close() })()
-	if o.Addr != nil {
-		req.Addr = o.Addr(c.LocalAddr())
+	if opts.Addr != nil {
+		req.Addr = opts.Addr(c.LocalAddr())
 	}
 
 	reply, err := sendRequest(c, t, key, req)
 	if err == nil {
-		i, err = t.acceptReply(reply, key, o.Now)
+		i, err = t.acceptReply(reply, key, opts.Now)
 	}
 	if err != nil {
 		return nil, reply, at, []error{err}
@@ -189,7 +190,7 @@ func sendRequest(c *tls.Conn, t Token, key ed25519.PrivateKey, req JoinRequest) 
 	h := wire.Header{Type: wire.Request, Kind: kindRequest, ID: uint64(req.Level)}
 	frame, _, err := wire.Encode(nil, h, signRequest(&req, t.Key(), key, binding), messageLimits(kindRequest))
 	if err != nil {
-		return JoinReply{}, &refusalError{why: fault.Invalid, text: "a name or an address is too long"}
+		return JoinReply{}, &refusalError{reason: fault.Invalid, text: "a name or an address is too long"}
 	}
 	if _, err := c.Write(frame); err != nil {
 		return JoinReply{}, fault.WrapKind("ask", fault.Unreachable, err)
@@ -222,20 +223,20 @@ func (t Token) connect(ctx context.Context, raw net.Conn, addr, proto string, no
 
 // verifyPinnedCA checks that chain ends with the authority whose hash is in the token.
 func (t Token) verifyPinnedCA(chain []*x509.Certificate, addr string, now time.Time) error {
-	stranger := func(why string) error {
-		return &refusalError{why: fault.Conflict, text: fmt.Sprintf(
+	refuseForeign := func(why string) error {
+		return &refusalError{reason: fault.Conflict, text: fmt.Sprintf(
 			"the server at %s does not belong to the token's cluster (%s); nothing was sent to it: "+
 				"get a token from a member of the cluster you want to join", addr, why)}
 	}
 	if len(chain) < 2 {
-		return stranger("it shows no authority")
+		return refuseForeign("it shows no authority")
 	}
 	ca := chain[len(chain)-1]
 	if hash, ok := CAHash(ca); !ok || hash != t.CAHash {
-		return stranger("another authority")
+		return refuseForeign("another authority")
 	}
 	if _, err := verifyLeaf(ca, t.Cluster, chain[0], now); err != nil {
-		return stranger(err.Error())
+		return refuseForeign(err.Error())
 	}
 	return nil
 }
@@ -260,13 +261,13 @@ func readReply(c *tls.Conn) (reply JoinReply, err error) {
 
 		var e *fault.Error
 		if errors.As(f.Err, &e) && e.Op == opLater {
-			return reply, errLater
+			return reply, errUseLaterProtocol
 		}
 		if e != nil && (e.Op == opNoStore || e.Op == opCopyLater || e.Op == opVote) {
-			return reply, &refusalError{why: fault.Unsupported, text: e.Detail, ofFlag: true}
+			return reply, &refusalError{reason: fault.Unsupported, text: e.Detail, ofFlag: true}
 		}
 		if e != nil && e.Op == opOlder {
-			return reply, &refusalError{why: fault.Unsupported, text: e.Detail}
+			return reply, &refusalError{reason: fault.Unsupported, text: e.Detail}
 		}
 		if r, ok := asRefusal(f.Err); ok {
 			return reply, r
@@ -278,7 +279,7 @@ func readReply(c *tls.Conn) (reply JoinReply, err error) {
 		return reply, fault.New("answer", fault.Invalid, "%v of kind %v", h.Type, h.Kind)
 	}
 	err = reply.Decode(body.Fields)
-	reply.Encrypts = h.ID == encrypts
+	reply.Encrypts = h.ID == encryptsFrameID
 	return reply, err
 }
 

@@ -6,24 +6,24 @@ import (
 	"time"
 )
 
-// failureLimiter counts failures by address, for at most limiterAddrs addresses. When it is full, it forgets the
+// failureLimiter counts failures by address, for at most limiterAddrsMax addresses. When it is full, it forgets the
 // address whose last failure is oldest.
 type failureLimiter struct {
-	most   int
+	limit  int
 	window time.Duration
 
 	mu       sync.Mutex
 	failures map[string][]time.Time // by address, oldest first, at most `most` each
 }
 
-const limiterAddrs = 1024
+const limiterAddrsMax = 1024
 
 // waitTime returns how long addr must wait before its next attempt; zero means that it need not wait.
 func (l *failureLimiter) waitTime(addr string, now time.Time) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	times := l.failures[addr]
-	if len(times) < l.most {
+	if len(times) < l.limit {
 		return 0
 	}
 	return max(times[0].Add(l.window).Sub(now), 0)
@@ -36,28 +36,28 @@ func (l *failureLimiter) recordFailure(addr string, now time.Time) {
 	if l.failures == nil {
 		l.failures = map[string][]time.Time{}
 	}
-	if _, known := l.failures[addr]; !known && len(l.failures) >= limiterAddrs {
+	if _, known := l.failures[addr]; !known && len(l.failures) >= limiterAddrsMax {
 		l.evictLocked(now)
 	}
 	times := append(l.failures[addr], now)
-	l.failures[addr] = slices.Clone(times[max(len(times)-l.most, 0):])
+	l.failures[addr] = slices.Clone(times[max(len(times)-l.limit, 0):])
 }
 
 // evictLocked makes room. It removes every address whose failures are older than the window, or else the one whose
 // last failure is oldest.
 func (l *failureLimiter) evictLocked(now time.Time) {
 	oldest := ""
-	at := now
+	oldestTime := now
 	for addr, times := range l.failures {
 		last := times[len(times)-1]
 		if now.Sub(last) >= l.window {
 			delete(l.failures, addr)
-		} else if oldest == "" || last.Before(at) {
+		} else if oldest == "" || last.Before(oldestTime) {
 			oldest = addr
-			at = last
+			oldestTime = last
 		}
 	}
-	if len(l.failures) >= limiterAddrs {
+	if len(l.failures) >= limiterAddrsMax {
 		delete(l.failures, oldest)
 	}
 }

@@ -7,7 +7,7 @@ import (
 )
 
 func TestLimiterForgetsAfterWindow(t *testing.T) {
-	l := failureLimiter{most: 3, window: time.Minute}
+	l := failureLimiter{limit: 3, window: time.Minute}
 	now := time.Unix(1000, 0)
 	for i := range 3 {
 		if w := l.waitTime("a", now); w != 0 {
@@ -28,16 +28,16 @@ func TestLimiterForgetsAfterWindow(t *testing.T) {
 }
 
 func TestLimiterIsBounded(t *testing.T) {
-	l := failureLimiter{most: 1, window: time.Hour}
+	l := failureLimiter{limit: 1, window: time.Hour}
 	now := time.Unix(1000, 0)
-	for i := range 5 * limiterAddrs {
+	for i := range 5 * limiterAddrsMax {
 		now = now.Add(time.Millisecond)
 		l.recordFailure(fmt.Sprint(i), now)
-		if len(l.failures) > limiterAddrs {
+		if len(l.failures) > limiterAddrsMax {
 			t.Fatalf("%d addresses are remembered", len(l.failures))
 		}
 	}
-	if l.waitTime(fmt.Sprint(5*limiterAddrs-1), now) == 0 || l.waitTime("0", now) != 0 {
+	if l.waitTime(fmt.Sprint(5*limiterAddrsMax-1), now) == 0 || l.waitTime("0", now) != 0 {
 		t.Error("it forgets the newest, not the oldest")
 	}
 }

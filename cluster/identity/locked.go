@@ -29,8 +29,8 @@ type Dir struct {
 	Lock keylock.Key
 }
 
-// secrets lists the files that a lock encrypts.
-var secrets = []string{keyFile, secretFile}
+// secretFiles lists the files that a lock encrypts.
+var secretFiles = []string{keyFile, secretFile}
 
 // Locked reports whether a passphrase or a key file is needed to load the identity.
 func (d Dir) Locked() (bool, error) {
@@ -40,7 +40,7 @@ func (d Dir) Locked() (bool, error) {
 
 // lockState reports whether any of the secrets is locked, and whether any is plain.
 func (d Dir) lockState() (locked, plain bool, err error) {
-	for _, name := range secrets {
+	for _, name := range secretFiles {
 		raw, err := readFile(d.Path, name)
 		if errors.Is(err, fault.NotExist) {
 			continue
@@ -95,7 +95,7 @@ func (d Dir) Relock(on bool) error {
 		return err
 	}
 
-	for _, name := range secrets {
+	for _, name := range secretFiles {
 		raw, err := readFile(d.Path, name)
 		if errors.Is(err, fault.NotExist) || (err == nil && (lockedBytes(raw) != nil) == on) {
 			continue
@@ -119,7 +119,7 @@ func (d Dir) Relock(on bool) error {
 
 // removeUnfinished deletes files that disk.Replace did not finish, because they may have secrets.
 func (d Dir) removeUnfinished() error {
-	for _, name := range secrets {
+	for _, name := range secretFiles {
 		left, err := filepath.Glob(filepath.Join(d.Path, name+disk.TempSuffix+"*"))
 		for _, path := range left {
 			err = errors.Join(err, disk.Remove(path))

@@ -26,7 +26,7 @@ func isFlagRefusal(err error) bool {
 	if !errors.As(err, &r) {
 		return false
 	}
-	return r.ofFlag || (r.why == fault.Invalid && strings.Contains(r.text, "trailing bytes"))
+	return r.ofFlag || (r.reason == fault.Invalid && strings.Contains(r.text, "trailing bytes"))
 }
 
 // noStoreRefusal returns the error for the user, for an error that satisfies isFlagRefusal.
@@ -34,5 +34,6 @@ func noStoreRefusal(err error) error {
 	if errors.Is(err, fault.Unsupported) {
 		return err
 	}
-	return &refusalError{why: fault.Unsupported, text: NoStoreNeedsUpdate + ": the one that answered runs an older dfs"}
+	return &refusalError{reason: fault.Unsupported,
+		text: NoStoreNeedsUpdate + ": the one that answered runs an older dfs"}
 }

@@ -46,7 +46,7 @@ func (r SalvageReader) Epoch() (e cluster.Epoch, known bool) {
 // fault.NotExist or fault.Corrupt if the private key is lost.
 func (r SalvageReader) Keys(c ClusterID, unlock func(keylock.Slots) (keylock.Key, error)) (*Identity, error) {
 	var lock keylock.Key
-	plain := func(name string) ([]byte, error) {
+	readPlain := func(name string) ([]byte, error) {
 		raw, err := r.readFile(name)
 		sealed := lockedBytes(raw)
 		if sealed == nil {
@@ -68,7 +68,7 @@ func (r SalvageReader) Keys(c ClusterID, unlock func(keylock.Slots) (keylock.Key
 		return lock.Open(name, sealed)
 	}
 
-	raw, err := plain(keyFile)
+	raw, err := readPlain(keyFile)
 	if err == nil {
 		raw, err = parsePEM(r.Path, keyFile, pemKey, raw)
 	}
@@ -83,8 +83,8 @@ func (r SalvageReader) Keys(c ClusterID, unlock func(keylock.Slots) (keylock.Key
 	}
 
 	i := &Identity{Cluster: c, Name: c.Name(), key: key}
-	raw, _ = plain(secretFile) // only clusters without a wrapping key need it
-	if b, err := text.DecodeString(string(bytes.TrimSpace(raw))); err == nil && len(b) == len(i.Secret) {
+	raw, _ = readPlain(secretFile) // only clusters without a wrapping key need it
+	if b, err := textEncoding.DecodeString(string(bytes.TrimSpace(raw))); err == nil && len(b) == len(i.Secret) {
 		i.Secret = Secret(b)
 	}
 	return i, nil

@@ -78,7 +78,7 @@ func (d Dir) Save(i *Identity) error {
 	if err := SaveEpoch(d.Path, i.Epoch); err != nil {
 		return err
 	}
-	if err := d.saveSecret(secretFile, []byte(text.EncodeToString(i.Secret[:])+"\n")); err != nil {
+	if err := d.saveSecret(secretFile, []byte(textEncoding.EncodeToString(i.Secret[:])+"\n")); err != nil {
 		return err
 	}
 
@@ -105,7 +105,7 @@ func (d Dir) saveCluster(i *Identity) error {
 	if i.Encrypts.Load() {
 		schema++
 	}
-	if i.marked.Load() {
+	if i.markedNewer.Load() {
 		schema += 2
 	}
 	c, err := json.Marshal(clusterJSON{Schema: schema, ID: i.Cluster, Name: i.Name})
@@ -118,22 +118,22 @@ func (d Dir) saveCluster(i *Identity) error {
 // MarkNewer makes the releases before 0.3.0 refuse the saved identity for good. They would not find the data on further
 // disks, and the first release would ignore the format level.
 func (d Dir) MarkNewer(i *Identity) error {
-	i.marked.Store(true)
+	i.markedNewer.Store(true)
 	return d.saveCluster(i)
 }
 
 // MissingFile returns the name of the one file that the identity lacks, and "" if it lacks none or several.
 func (d Dir) MissingFile() string {
-	var lacks []string
+	var missing []string
 	for _, name := range []string{keyFile, secretFile, caFile, certFile, clusterFile} {
 		if _, err := os.Stat(filepath.Join(d.Path, name)); errors.Is(err, fs.ErrNotExist) {
-			lacks = append(lacks, name)
+			missing = append(missing, name)
 		}
 	}
-	if len(lacks) != 1 {
+	if len(missing) != 1 {
 		return ""
 	}
-	return lacks[0]
+	return missing[0]
 }
 
 // Load is Dir.Load of a directory that is not locked.
@@ -159,7 +159,7 @@ func (d Dir) Load(now func() time.Time) (*Identity, error) {
 	if err != nil {
 		return nil, err
 	}
-	b, err := text.DecodeString(string(bytes.TrimSpace(raw)))
+	b, err := textEncoding.DecodeString(string(bytes.TrimSpace(raw)))
 	if err != nil || len(b) != len(secret) {
 		return nil, corruptError(dir, secretFile, nil)
 	}
@@ -185,7 +185,7 @@ func (d Dir) Load(now func() time.Time) (*Identity, error) {
 	}
 	i.Epoch = epoch
 	i.Encrypts.Store(c.Schema%2 == 0)
-	i.marked.Store(c.Schema > 2)
+	i.markedNewer.Store(c.Schema > 2)
 	return i, nil
 }
 
@@ -296,9 +296,9 @@ func Password(dir, name string) (string, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", fault.WrapKind("password", fault.Permission, err)
 	}
-	if words := strings.TrimSpace(string(text)); words != "" {
-		return words, nil
+	if password := strings.TrimSpace(string(text)); password != "" {
+		return password, nil
 	}
-	words := rand.Text()
-	return words, disk.Replace(dir, name, []byte(words+"\n"))
+	password := rand.Text()
+	return password, disk.Replace(dir, name, []byte(password+"\n"))
 }

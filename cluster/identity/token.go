@@ -17,11 +17,11 @@ import (
 type TokenID [8]byte
 
 // String returns 13 lower-case characters.
-func (id TokenID) String() string { return text.EncodeToString(id[:]) }
+func (id TokenID) String() string { return textEncoding.EncodeToString(id[:]) }
 
 // ParseTokenID is the inverse of String. It returns fault.Invalid for other texts.
 func ParseTokenID(s string) (TokenID, error) {
-	b, err := text.DecodeString(s)
+	b, err := textEncoding.DecodeString(s)
 	if err != nil || len(b) != len(TokenID{}) {
 		return TokenID{}, fault.New("parse token id", fault.Invalid, "%q", s)
 	}
@@ -40,17 +40,17 @@ type Token struct {
 
 // Limits of a token's text.
 const (
-	tokenPrefix  = "dfs1"
-	tokenVersion = 1
-	tokenAddrs   = 3
-	tokenAddrMax = 255
-	tokenTextMax = 2048
-	tokenSum     = 4 // bytes of SHA-256, which tell a typing error from a refused token
+	tokenPrefix   = "dfs1"
+	tokenVersion  = 1
+	tokenAddrsMax = 3
+	tokenAddrMax  = 255
+	tokenTextMax  = 2048
+	tokenSumBytes = 4 // bytes of SHA-256, which tell a typing error from a refused token
 )
 
 // NewToken returns a token with a random id and secret, and at most the first three of addrs.
 func (i *Identity) NewToken(expiry time.Time, addrs []string) Token {
-	t := Token{Cluster: i.Cluster, Expiry: expiry.Truncate(time.Second), Addrs: addrs[:min(len(addrs), tokenAddrs)]}
+	t := Token{Cluster: i.Cluster, Expiry: expiry.Truncate(time.Second), Addrs: addrs[:min(len(addrs), tokenAddrsMax)]}
 	t.CAHash, _ = CAHash(i.ca)
 	rand.Read(t.ID[:])
 	rand.Read(t.Secret[:])
@@ -79,23 +79,23 @@ func (t Token) Text() string {
 	}
 
 	sum := sha256.Sum256(b)
-	return tokenPrefix + text.EncodeToString(append(b, sum[:tokenSum]...))
+	return tokenPrefix + textEncoding.EncodeToString(append(b, sum[:tokenSumBytes]...))
 }
 
 // ParseToken is the inverse of Text. It ignores white space and accepts capitals. It returns fault.Invalid for a
 // damaged token or any other text, and fault.Unsupported for a token of a newer version.
 func ParseToken(s string) (Token, error) {
 	t, err := parseToken(s)
-	return t, fault.Advise(err, "%s", newToken)
+	return t, fault.Advise(err, "%s", newTokenAdvice)
 }
 
-// newToken is the advice for a token that does not work.
-const newToken = "get a token: `dfsctl token create` on a machine of the cluster prints one"
+// newTokenAdvice is the advice for a token that does not work.
+const newTokenAdvice = "get a token: `dfsctl token create` on a machine of the cluster prints one"
 
 func parseToken(s string) (Token, error) {
-	bad := func(why string) (Token, error) { return Token{}, fault.New("join token", fault.Invalid, "%s", why) }
+	invalid := func(why string) (Token, error) { return Token{}, fault.New("join token", fault.Invalid, "%s", why) }
 	if len(s) > tokenTextMax {
-		return bad("too long to be one")
+		return invalid("too long to be one")
 	}
 
 	s = strings.ToLower(strings.Map(func(r rune) rune {
@@ -106,18 +106,18 @@ func parseToken(s string) (Token, error) {
 	}, s))
 	s, ok := strings.CutPrefix(s, tokenPrefix)
 	if !ok {
-		return bad("a token begins with " + tokenPrefix)
+		return invalid("a token begins with " + tokenPrefix)
 	}
 
 	const damaged = "mistyped or cut off: copy it again, from " + tokenPrefix + " to its last character"
-	b, err := text.DecodeString(s)
-	if err != nil || len(b) <= tokenSum {
-		return bad(damaged)
+	b, err := textEncoding.DecodeString(s)
+	if err != nil || len(b) <= tokenSumBytes {
+		return invalid(damaged)
 	}
 
-	b, got := b[:len(b)-tokenSum], b[len(b)-tokenSum:]
-	if sum := sha256.Sum256(b); string(sum[:tokenSum]) != string(got) {
-		return bad(damaged)
+	b, got := b[:len(b)-tokenSumBytes], b[len(b)-tokenSumBytes:]
+	if sum := sha256.Sum256(b); string(sum[:tokenSumBytes]) != string(got) {
+		return invalid(damaged)
 	}
 	if b[0] != tokenVersion {
 		return Token{}, fault.New("join token", fault.Unsupported,
@@ -140,7 +140,7 @@ func parseTokenFields(b []byte) (Token, error) {
 	} else if expiry != 0 {
 		t.Expiry = time.Unix(int64(expiry), 0).UTC()
 	}
-	for range r.Count(tokenAddrs) {
+	for range r.Count(tokenAddrsMax) {
 		t.Addrs = append(t.Addrs, r.String(tokenAddrMax))
 	}
 	if err := r.Done(); err != nil {

@@ -51,8 +51,8 @@ func (i *Identity) Unwrap(generation uint32, wrapped []byte) (Secret, error) {
 		return Secret{}, fault.WrapKind(op, fault.Other, err)
 	}
 
-	place := wrappingKeyBinding(i.PublicKey(), i.Cluster, generation)
-	b, err := hpke.Open(private, hpke.HKDFSHA256(), hpke.AES256GCM(), place, wrapped[1:])
+	binding := wrappingKeyBinding(i.PublicKey(), i.Cluster, generation)
+	b, err := hpke.Open(private, hpke.HKDFSHA256(), hpke.AES256GCM(), binding, wrapped[1:])
 	if err != nil || len(b) != len(Secret{}) {
 		return Secret{}, fault.New(op, fault.Refused,
 			"generation %d was not encrypted for the private key in identity/", generation)

@@ -7,8 +7,9 @@ import (
 	"dfs/net/clock"
 )
 
-// BurstLook is the interval at which the owner of a DailyBurst must call it. A much longer gap counts as a suspension.
-const BurstLook = time.Minute
+// BurstPollInterval is the interval at which the owner of a DailyBurst must call it. A much longer gap counts as a
+// suspension.
+const BurstPollInterval = time.Minute
 
 // DailyBurst is the time of each day for work that would keep disks awake. It begins with the hours, and ends when the
 // machine has run for their length. So a machine that was off or suspended makes up for them, but for one day at most.
@@ -17,9 +18,9 @@ type DailyBurst struct {
 	Hours clock.DailyWindow
 	Now   func() time.Time // the local wall clock
 
-	mu     sync.Mutex
-	state  BurstState
-	looked time.Time
+	mu       sync.Mutex
+	state    BurstState
+	lastPoll time.Time
 }
 
 // BurstState is the progress of the latest burst.
@@ -44,10 +45,10 @@ func (b *DailyBurst) State() BurstState {
 	if !began.Equal(b.state.Began) {
 		b.state = BurstState{Began: began}
 	}
-	if gap := now.Sub(b.looked); gap > 0 && gap <= 2*BurstLook {
+	if gap := now.Sub(b.lastPoll); gap > 0 && gap <= 2*BurstPollInterval {
 		b.state.Ran += gap
 	}
-	b.looked = now
+	b.lastPoll = now
 	b.state.Ran = min(b.state.Ran, now.Sub(began), b.Hours.Length)
 	return b.state
 }

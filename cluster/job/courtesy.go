@@ -10,7 +10,7 @@ import (
 
 const (
 	busyRate   = 100                    // requests a second from which programs count as busy
-	busyLook   = 100 * time.Millisecond // shortest time over which that rate is measured
+	busyWindow = 100 * time.Millisecond // shortest time over which that rate is measured
 	yieldShare = 19                     // work waits for busy programs for this multiple of its own time
 	yieldMax   = 10 * time.Second       // limits that wait, because work on slow links mostly waits itself
 )
@@ -20,10 +20,10 @@ const (
 type Yielder struct {
 	Requests func() uint64 // counts the requests of programs; nil: there are none
 
-	mu     sync.Mutex
-	looked time.Time
-	count  uint64 // of requests at that time
-	busy   bool
+	mu        sync.Mutex
+	lastCheck time.Time
+	count     uint64 // of requests at that time
+	busy      bool
 }
 
 // Yield pauses after a piece of work that began at the given time, while programs are busy. It returns the error of
@@ -31,7 +31,7 @@ type Yielder struct {
 func (y *Yielder) Yield(ctx context.Context, began time.Time) error {
 	until := time.Now().Add(min(yieldShare*time.Since(began), yieldMax))
 	for y.IsBusy() && time.Now().Before(until) {
-		if !clock.Sleep(ctx, min(busyLook, time.Until(until))) {
+		if !clock.Sleep(ctx, min(busyWindow, time.Until(until))) {
 			break
 		}
 	}
@@ -46,9 +46,9 @@ func (y *Yielder) IsBusy() bool {
 	count := y.Requests()
 	y.mu.Lock()
 	defer y.mu.Unlock()
-	if since := time.Since(y.looked); since >= busyLook {
+	if since := time.Since(y.lastCheck); since >= busyWindow {
 		y.busy = count > y.count && float64(count-y.count) >= busyRate*since.Seconds()
-		y.looked = time.Now()
+		y.lastCheck = time.Now()
 		y.count = count
 	}
 	return y.busy

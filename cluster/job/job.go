@@ -30,8 +30,8 @@ import (
 	"dfs/net/clock"
 )
 
-// Often is the interval of jobs whose work must begin at once.
-const Often = 250 * time.Millisecond
+// ShortInterval is the interval of jobs whose work must begin at once.
+const ShortInterval = 250 * time.Millisecond
 
 // Job is one kind of background work.
 type Job struct {
@@ -41,7 +41,7 @@ type Job struct {
 	Failure string
 	Begin   func() // if set, it is called before the first step of each term, to forget earlier terms
 
-	Every    time.Duration // interval of the steps; 0: Often, or with EveryPeer none, if Step waits for work
+	Every    time.Duration // interval of the steps; 0: ShortInterval, or with EveryPeer none, if Step waits for work
 	Pause    time.Duration // see StepResult
 	PauseMax time.Duration // limits the pauses that grow; 0: no limit
 
@@ -67,7 +67,7 @@ func (j *Job) pauseAfter(r StepResult, took, last time.Duration) (d time.Duratio
 	case More:
 		d = j.Pause
 	case Fruitless:
-		d = max(j.Pause, restShare*took)
+		d = max(j.Pause, throttleFactor*took)
 	case Retry:
 		d = max(j.Pause, 2*last)
 	}
@@ -86,9 +86,9 @@ type Runner struct {
 
 	work sync.Map // an *atomic.Int64 for the name of each job
 
-	mu   sync.Mutex
-	term context.Context // ends with this peer's leadership; nil if it does not lead
-	end  context.CancelFunc
+	mu      sync.Mutex
+	term    context.Context // ends with this peer's leadership; nil if it does not lead
+	endTerm context.CancelFunc
 }
 
 // SetLeading ends the steps of the last term, and says whether this peer leads in the next one. It does not wait.
@@ -96,26 +96,26 @@ func (r *Runner) SetLeading(leading bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.term != nil {
-		r.end()
+		r.endTerm()
 	}
 	r.term = nil
 	if leading {
-		r.term, r.end = context.WithCancel(context.Background())
+		r.term, r.endTerm = context.WithCancel(context.Background())
 	}
 }
 
 // Run runs the jobs until ctx ends, and waits for their steps.
 func (r *Runner) Run(ctx context.Context, jobs ...Job) {
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for _, j := range jobs {
-		all.Go(func() { r.runJob(r.withWorkCounter(ctx, &j), &j) })
+		wg.Go(func() { r.runJob(r.withWorkCounter(ctx, &j), &j) })
 	}
-	all.Wait()
+	wg.Wait()
 }
 
 func (r *Runner) runJob(ctx context.Context, j *Job) {
 	if j.Every == 0 && !j.EveryPeer {
-		j.Every = Often
+		j.Every = ShortInterval
 	}
 	wait := func(ctx context.Context) bool { return ctx.Err() == nil }
 	if j.Every > 0 {
@@ -135,7 +135,7 @@ func (r *Runner) runJob(ctx context.Context, j *Job) {
 			if j.Level == 0 || r.Levels.Level() >= j.Level {
 				r.runStep(ctx, j)
 			} else {
-				clock.Sleep(ctx, Often)
+				clock.Sleep(ctx, ShortInterval)
 			}
 		}
 		return
@@ -160,11 +160,12 @@ func (r *Runner) runTerm(runner, term context.Context, j *Job, wait func(context
 		j.Begin()
 	}
 
-	var done uint64 // index at the beginning of the last step that left nothing
+	var doneIndex uint64 // index at the beginning of the last step that left nothing
 	var backOff time.Duration
 	for ok := ctx.Err() == nil; ok && runner.Err() == nil; ok = wait(ctx) {
-		at := r.Index()
-		if at == 0 || (j.OnChange && at == done) || r.Levels.Level() < j.Level || (!j.Early && !r.Serving()) {
+		index := r.Index()
+		if index == 0 || (j.OnChange && index == doneIndex) || r.Levels.Level() < j.Level ||
+			(!j.Early && !r.Serving()) {
 			continue
 		}
 
@@ -174,7 +175,7 @@ func (r *Runner) runTerm(runner, term context.Context, j *Job, wait func(context
 		backOff = 0
 		switch result {
 		case Done:
-			done = at
+			doneIndex = index
 		case Retry:
 			backOff = pause
 		}

@@ -8,9 +8,9 @@ import (
 )
 
 const (
-	placesMax = 1 << 18 // limits a DirtySet to 10 or 20 MiB
-	// WholeWalkAfter is the time after which a walk covers everything again, if any place has changed.
-	WholeWalkAfter = 24 * time.Hour
+	dirtyMax = 1 << 18 // limits a DirtySet to 10 or 20 MiB
+	// FullWalkAfter is the time after which a walk covers everything again, if any place has changed.
+	FullWalkAfter = 24 * time.Hour
 )
 
 // DirtySet is the set of places that a job's next walk must cover, so that its cost follows the changes and not the
@@ -18,17 +18,17 @@ const (
 // work. The zero value knows nothing, so the first walk covers everything. So does a walk after too many changes. It is
 // safe for concurrent use.
 type DirtySet[P comparable] struct {
-	mu    sync.Mutex
-	set   map[P]struct{} // nil: everything
-	whole time.Time      // beginning of the last walk over everything
-	moved bool           // places have changed since then
+	mu           sync.Mutex
+	set          map[P]struct{} // nil: everything
+	lastFullWalk time.Time      // beginning of the last walk over everything
+	changed      bool           // places have changed since then
 }
 
 // Add makes the next walk cover p.
 func (s *DirtySet[P]) Add(p P) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.set == nil || len(s.set) >= placesMax {
+	if s.set == nil || len(s.set) >= dirtyMax {
 		s.set = nil
 		return
 	}
@@ -48,10 +48,10 @@ func (s *DirtySet[P]) Take(compare func(a, b P) int) (list []P, everything bool)
 	s.mu.Lock()
 	taken := s.set
 	s.set = map[P]struct{}{}
-	s.moved = s.moved || len(taken) > 0
-	if everything = taken == nil || (s.moved && time.Since(s.whole) >= WholeWalkAfter); everything {
-		s.whole = time.Now()
-		s.moved = false
+	s.changed = s.changed || len(taken) > 0
+	if everything = taken == nil || (s.changed && time.Since(s.lastFullWalk) >= FullWalkAfter); everything {
+		s.lastFullWalk = time.Now()
+		s.changed = false
 		taken = nil
 	}
 	s.mu.Unlock()

@@ -9,9 +9,9 @@ const meterWindow = 30 // measurements for the speed
 
 // ProgressMeter measures the progress of work from the amount that is left. It is safe for concurrent use.
 type ProgressMeter struct {
-	mu   sync.Mutex
-	most int64 // since nothing was last left
-	seen []progressSample
+	mu      sync.Mutex
+	total   int64 // since nothing was last left
+	samples []progressSample
 }
 
 type progressSample struct {
@@ -24,18 +24,18 @@ func (m *ProgressMeter) Observe(now time.Time, left int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if left == 0 {
-		m.most = 0
-		m.seen = nil
+		m.total = 0
+		m.samples = nil
 		return
 	}
-	if n := len(m.seen); n > 0 && left > m.seen[n-1].left { // more work has come: measure the speed again
-		m.most = m.most + left - m.seen[n-1].left
-		m.seen = nil
+	if n := len(m.samples); n > 0 && left > m.samples[n-1].left { // more work has come: measure the speed again
+		m.total = m.total + left - m.samples[n-1].left
+		m.samples = nil
 	}
-	m.most = max(m.most, left)
-	m.seen = append(m.seen, progressSample{now, left})
-	if len(m.seen) > meterWindow {
-		m.seen = m.seen[1:]
+	m.total = max(m.total, left)
+	m.samples = append(m.samples, progressSample{now, left})
+	if len(m.samples) > meterWindow {
+		m.samples = m.samples[1:]
 	}
 }
 
@@ -43,23 +43,23 @@ func (m *ProgressMeter) Observe(now time.Time, left int64) {
 func (m *ProgressMeter) Estimate() (done int64, secondsLeft *float64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if len(m.seen) == 0 {
+	if len(m.samples) == 0 {
 		return 0, nil
 	}
-	first, last := m.seen[0], m.seen[len(m.seen)-1]
-	if did := first.left - last.left; did > 0 {
-		left := last.at.Sub(first.at).Seconds() / float64(did) * float64(last.left)
+	first, last := m.samples[0], m.samples[len(m.samples)-1]
+	if progress := first.left - last.left; progress > 0 {
+		left := last.at.Sub(first.at).Seconds() / float64(progress) * float64(last.left)
 		secondsLeft = &left
 	}
-	return m.most - last.left, secondsLeft
+	return m.total - last.left, secondsLeft
 }
 
 // Reporter returns a function that a step calls after each piece of work. It calls record if the interval has passed
 // since the last time. A failure is not handled, because the next record replaces a lost one.
-func Reporter(every time.Duration, record func() error) func() {
+func Reporter(interval time.Duration, record func() error) func() {
 	last := time.Now()
 	return func() {
-		if time.Since(last) >= every {
+		if time.Since(last) >= interval {
 			last = time.Now()
 			_ = record()
 		}

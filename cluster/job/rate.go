@@ -8,12 +8,12 @@ import (
 	"dfs/net/clock"
 )
 
-const restShare = 9 // a walk rests for this multiple of the time that it has worked
+const throttleFactor = 9 // a walk rests for this multiple of the time that it has worked
 
 // Throttle pauses after work that began at the given time, so that the work takes a tenth of a core. It returns the
 // error of ctx.
 func Throttle(ctx context.Context, began time.Time) error {
-	clock.Sleep(ctx, restShare*time.Since(began))
+	clock.Sleep(ctx, throttleFactor*time.Since(began))
 	return ctx.Err()
 }
 

@@ -22,7 +22,7 @@ func WrappingKey(id *identity.Identity, v state.View) (generation uint32, key id
 
 // DataKeys returns all data keys of a state by their generations.
 func DataKeys(id *identity.Identity, v state.View) (map[uint32]crypt.Key, error) {
-	_, under, err := WrappingKey(id, v)
+	_, wrappingKey, err := WrappingKey(id, v)
 	if err != nil {
 		return nil, err
 	}
@@ -30,7 +30,7 @@ func DataKeys(id *identity.Identity, v state.View) (map[uint32]crypt.Key, error)
 	keys := map[uint32]crypt.Key{}
 	for _, k := range all {
 		if err == nil {
-			keys[k.Generation], err = identity.UnwrapDataKey(under, id.Cluster, k.Generation, k.Wrapped)
+			keys[k.Generation], err = identity.UnwrapDataKey(wrappingKey, id.Cluster, k.Generation, k.Wrapped)
 		}
 	}
 	return keys, err

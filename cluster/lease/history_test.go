@@ -61,7 +61,7 @@ func (w *simulation) vary() {
 	i := w.rng.IntN(len(w.holders))
 	switch n := w.rng.IntN(100); {
 	case n < 5:
-		tab.SetNeededLength(id(byte(i)), time.Duration(w.rng.Int64N(int64(Longest))*w.rng.Int64N(2)))
+		tab.SetNeededLength(id(byte(i)), time.Duration(w.rng.Int64N(int64(LengthMax))*w.rng.Int64N(2)))
 	case n < 8:
 		w.deaf[i] = !w.deaf[i]
 		if !w.deaf[i] {
@@ -193,7 +193,7 @@ func TestHistories(t *testing.T) {
 		for range 3 { // every kernel is stuck for good: after one lease no change waits for them
 			w.now += LeaderWait(Length)
 			if w.long {
-				w.now += LeaderWait(Longest)
+				w.now += LeaderWait(LengthMax)
 			}
 			w.tab.Committed(w.now, max(w.commit, w.own), w.own)
 			pass(w.tab, w.now, w.commit)

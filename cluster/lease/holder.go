@@ -14,7 +14,7 @@ const (
 	Joining State = iota // no caches yet; waiting for the first grant of this lease
 	Held                 // may answer until Until
 	Lost                 // the lease ran out or was refused: drop every cache, then Rejoin
-	Resting              // no caches and no lease, because the mount is unused; Rejoin when it is used
+	Idle                 // no caches and no lease, because the mount is unused; Rejoin when it is used
 )
 
 func (s State) String() string { return [...]string{"joining", "held", "lost", "resting"}[s] }
@@ -22,15 +22,16 @@ func (s State) String() string { return [...]string{"joining", "held", "lost", "
 // Holder is one peer's side of a lease. A peer without a mount also has a Holder, which only sends reports. Not safe
 // for concurrent use.
 type Holder struct {
-	mounted      bool
-	state        State
-	lease        uint64
-	seq          uint64
-	sent         map[uint64]time.Duration // when each renewal in flight was sent; those older than Longest are dropped
+	mounted bool
+	state   State
+	lease   uint64
+	seq     uint64
+	// when each renewal in flight was sent; those older than LengthMax are dropped
+	sent         map[uint64]time.Duration
 	until        time.Duration
-	seen         IndexSet      // changes that the kernel has acknowledged
+	acked        IndexSet      // changes that the kernel has acknowledged
 	lostEnd      time.Duration // end of the lost lease: until then the kernel may answer from its caches
-	seenAtLoss   IndexSet      // value of seen when the lease was lost; reports repeat it until the caches are dropped
+	ackedAtLoss  IndexSet      // value of seen when the lease was lost; reports repeat it until the caches are dropped
 	note         []byte        // for the next report
 	lastNote     []byte
 	released     IndexSet
@@ -40,7 +41,7 @@ type Holder struct {
 	lastRenewal, lastReport time.Duration
 	dirty                   bool // send a report before the next renewal
 	mustReport              bool // likewise, even without a mount: the note has changed, for example
-	renewEarly              bool // the next report renews, although Renew has not quite passed
+	renewEarly              bool // the next report renews, although RenewInterval has not quite passed
 	abstains                bool // see Abstain
 	waking                  bool // this lease follows a rest
 	batches                 bool // see WantBatches
@@ -60,8 +61,8 @@ func NewHolder(mounted bool, first uint64) *Holder {
 // the note travels with the next renewal.
 func (h *Holder) SetAcked(seen IndexSet, note []byte) {
 	repeated := note != nil && bytes.Equal(note, h.lastNote) &&
-		seen.Prefix == h.seen.Prefix && slices.Equal(seen.Above, h.seen.Above)
-	h.seen = seen
+		seen.Prefix == h.acked.Prefix && slices.Equal(seen.Above, h.acked.Above)
+	h.acked = seen
 	if !repeated && (len(seen.Above) > 0 || seen.Prefix > h.prepared) {
 		h.dirty = true // not needed if Prepared has already announced these changes
 	}
@@ -72,11 +73,11 @@ func (h *Holder) SetAcked(seen IndexSet, note []byte) {
 	}
 }
 
-// Tick is called at each tick of the caller's clock. Ticks jitter, so a tick may come just before Renew has passed, and
-// the renewal would then wait for the next tick. To avoid that, Tick makes a renewal due once three quarters of Renew
-// have passed.
+// Tick is called at each tick of the caller's clock. Ticks jitter, so a tick may come just before RenewInterval has
+// passed, and the renewal would then wait for the next tick. To avoid that, Tick makes a renewal due once three
+// quarters of RenewInterval have passed.
 func (h *Holder) Tick(now time.Duration) {
-	h.renewEarly = now-h.lastRenewal >= h.reportInterval()-Renew/4
+	h.renewEarly = now-h.lastRenewal >= h.reportInterval()-RenewInterval/4
 }
 
 // Abstain(true) makes the holder ask for no lease and no renewal, because it cannot apply changes for now and every
@@ -86,7 +87,7 @@ func (h *Holder) Abstain(on bool) { h.abstains = on }
 // LeaderChanged makes the next Report due at once: a new leader waits for a report from every member. Grants that
 // are still on their way no longer count, because the new leader relies on that report.
 func (h *Holder) LeaderChanged() {
-	h.lastRenewal = -StandbyReport
+	h.lastRenewal = -StandbyReportInterval
 	h.dirty = true
 	h.prepared = 0
 	clear(h.sent)
@@ -107,7 +108,7 @@ func (h *Holder) AnnouncePrepared(now time.Duration, index, term uint64) (Prepar
 // HasAcknowledged reports whether the holder has the lease with this number, and has acknowledged all entries up to
 // index.
 func (h *Holder) HasAcknowledged(now time.Duration, lease, index uint64) bool {
-	return h.State(now) == Held && h.lease == lease && h.seen.Prefix >= index
+	return h.State(now) == Held && h.lease == lease && h.acked.Prefix >= index
 }
 
 // NextReport returns the report that is due now, if any. The caller must send it to the leader. It must not call
@@ -117,11 +118,11 @@ func (h *Holder) NextReport(now time.Duration) (HolderReport, bool) {
 
 	// The first grant is refused to a mount that has not caught up. A request waits for it, so ask after each step.
 	renew := h.renewEarly || now-h.lastRenewal >= h.reportInterval() || (h.IsWaking() && h.dirty)
-	again := h.seen.Prefix > h.released.Prefix && now-h.lastReport >= Resend
+	resend := h.acked.Prefix > h.released.Prefix && now-h.lastReport >= ResendInterval
 	// A peer without a mount, or one that rests, delays no release. So it need not report its progress early.
-	leases := h.mounted && h.state != Resting
-	news := h.mustReport || (leases && (again || h.dirty))
-	if !renew && !news {
+	needsLease := h.mounted && h.state != Idle
+	hasNews := h.mustReport || (needsLease && (resend || h.dirty))
+	if !renew && !hasNews {
 		return HolderReport{}, false
 	}
 
@@ -129,10 +130,10 @@ func (h *Holder) NextReport(now time.Duration) (HolderReport, bool) {
 	h.dirty = false
 	h.mustReport = false
 	h.renewEarly = false
-	r := HolderReport{Seen: h.seen, Note: h.note, Batches: h.batches, Standby: h.standby, Eager: h.eager}
+	r := HolderReport{Seen: h.acked, Note: h.note, Batches: h.batches, Standby: h.standby, Eager: h.eager}
 	h.note = nil
 
-	if !leases {
+	if !needsLease {
 		if renew {
 			h.lastRenewal = now
 		}
@@ -146,7 +147,7 @@ func (h *Holder) NextReport(now time.Duration) (HolderReport, bool) {
 	// acknowledged.
 	if h.state == Lost {
 		r.Holding = now < h.lostEnd
-		r.Seen = h.seenAtLoss
+		r.Seen = h.ackedAtLoss
 	}
 
 	if renew && h.abstains {
@@ -156,7 +157,7 @@ func (h *Holder) NextReport(now time.Duration) (HolderReport, bool) {
 		h.lastRenewal = now
 		r.Seq = h.seq
 		h.sent[h.seq] = now
-		maps.DeleteFunc(h.sent, func(_ uint64, at time.Duration) bool { return now-at > Longest })
+		maps.DeleteFunc(h.sent, func(_ uint64, at time.Duration) bool { return now-at > LengthMax })
 	}
 	return r, true
 }
@@ -164,7 +165,7 @@ func (h *Holder) NextReport(now time.Duration) (HolderReport, bool) {
 // HandleGrant handles the leader's answer to a renewal.
 func (h *Holder) HandleGrant(now time.Duration, g Grant) {
 	h.HandleRelease(ReleaseNotice{g.Released})
-	if g.Lease != h.lease || h.state == Lost || h.state == Resting {
+	if g.Lease != h.lease || h.state == Lost || h.state == Idle {
 		return
 	}
 	if g.Refused {
@@ -200,7 +201,7 @@ func (h *Holder) SnapshotInstalled(index uint64) {
 	if h.state == Held || (h.state != Lost && h.mounted) {
 		h.loseLease()
 	}
-	h.seen = NewIndexSet(index, nil)
+	h.acked = NewIndexSet(index, nil)
 }
 
 // EntriesUndone records that uncommitted entries were removed from this peer's log, because a snapshot will replace
@@ -208,7 +209,7 @@ func (h *Holder) SnapshotInstalled(index uint64) {
 // still shows the old state. Therefore the holder loses its lease if it has announced a higher index than SetAcked has
 // recorded.
 func (h *Holder) EntriesUndone() {
-	if h.state == Held && h.everPrepared > h.seen.Prefix {
+	if h.state == Held && h.everPrepared > h.acked.Prefix {
 		h.loseLease()
 	}
 }
@@ -222,13 +223,13 @@ func (h *Holder) State(now time.Duration) State {
 // Until returns the end of the lease. It is valid only while the state is Held.
 func (h *Holder) Until() time.Duration { return h.until }
 
-// Rejoin starts a new lease after Lost or Resting. Drop every cache first.
+// Rejoin starts a new lease after Lost or Idle. Drop every cache first.
 func (h *Holder) Rejoin() {
-	if h.state != Lost && h.state != Resting {
+	if h.state != Lost && h.state != Idle {
 		return
 	}
 	h.lease++
-	h.waking = h.state == Resting
+	h.waking = h.state == Idle
 	h.state = Joining
 	h.until = 0
 	h.LeaderChanged()
@@ -251,7 +252,7 @@ func (h *Holder) checkExpiry(now time.Duration) {
 
 func (h *Holder) loseLease() {
 	h.lostEnd = h.until
-	h.seenAtLoss = h.seen
+	h.ackedAtLoss = h.acked
 	h.state = Lost
 	h.until = 0
 	clear(h.sent)

@@ -14,7 +14,7 @@ func TestReportOfAnEarlierTermEndsNoHoldOff(t *testing.T) {
 	}{
 		{"acknowledgement", 0, 7},
 		{"renewal", 2, 7},
-		{"renewal far behind the log", 2, 7 + joinLag},
+		{"renewal far behind the log", 2, 7 + joinLagMax},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			id := cluster.PeerID{1}

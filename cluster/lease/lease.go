@@ -18,8 +18,8 @@
 // A Holder sends Reports. A Report says which changes the kernel has acknowledged. Every 100 ms, a Report also asks for
 // a renewal of the lease. When a renewal has arrived, the leader asks a quorum to confirm that it still leads, and then
 // answers with a Grant. The holder counts its lease from the moment it sent the renewal. The leader counts from the
-// later moment at which the renewal arrived, and adds a margin (Slack). So a lease always ends at the holder before it
-// ends at the leader.
+// later moment at which the renewal arrived, and adds a margin (ClockSlack). So a lease always ends at the holder
+// before it ends at the leader.
 //
 // A leader that was frozen for a while finds all leases expired. But the mounts may have new leases from its successor.
 // So before the leader stops waiting for a mount with an expired lease, it asks a quorum whether it still leads.
@@ -50,7 +50,7 @@
 // So changes stop for up to 3 s, and for 5 s if two candidates collide. Leases that outlast an election would let
 // mounts keep their caches meanwhile. But then every silent mount would delay changes for seconds, so leases are short.
 //
-// A slow machine, or one with a slow link, could not keep such a lease. It gets a longer one, up to Longest. The log
+// A slow machine, or one with a slow link, could not keep such a lease. It gets a longer one, up to LengthMax. The log
 // has a limit for all leases, so that a new leader knows how long to wait. DESIGN.md has the rules.
 //
 // Times are CLOCK_BOOTTIME readings, because a machine that was suspended must notice that its lease is over.
@@ -65,11 +65,12 @@ import (
 )
 
 const (
-	Length = 700 * time.Millisecond // of a lease on healthy machines and links, counted by the holder
-	Renew  = 100 * time.Millisecond // between renewals
-	Slack  = Length / 10            // added by the leader, because clocks of two machines run at different speeds
-	Resend = 100 * time.Millisecond // pause before an unanswered report, or request to a quorum, is repeated
-	Budget = 500 * time.Millisecond // a mount that needs longer to acknowledge a change gets no renewal
+	Length        = 700 * time.Millisecond // of a lease on healthy machines and links, counted by the holder
+	RenewInterval = 100 * time.Millisecond // between renewals
+	// added by the leader, because clocks of two machines run at different speeds
+	ClockSlack     = Length / 10
+	ResendInterval = 100 * time.Millisecond // pause before an unanswered report, or request to a quorum, is repeated
+	AckBudget      = 500 * time.Millisecond // a mount that needs longer to acknowledge a change gets no renewal
 
 	aboveMax = 4096 // maximum indexes of IndexSet.Above in one message
 	noteMax  = 48 << 10
@@ -153,8 +154,8 @@ type HolderReport struct {
 	Seen    IndexSet // changes that its kernel has acknowledged
 	Note    []byte   // extra data for the leader, which this package does not read; empty: no change
 	Batches bool     // the peer rests, and needs the log only in batches; only from level.Safety on
-	Standby bool     // with Batches: it reports only every StandbyReport; only from level.Programs on
-	Eager   bool     // with Standby: it still needs each change within RestReport
+	Standby bool     // with Batches: it reports only every StandbyReportInterval; only from level.Programs on
+	Eager   bool     // with Standby: it still needs each change within IdleReportInterval
 }
 
 // Grant answers a renewal.
@@ -223,7 +224,7 @@ func (m *Grant) fields(f *wire.FieldCodec) {
 	if f.More(m.Extra != 0) {
 		extra := uint64(m.Extra)
 		wire.Uints(f, &extra)
-		m.Extra = time.Duration(min(extra, uint64(Longest-Length)))
+		m.Extra = time.Duration(min(extra, uint64(LengthMax-Length)))
 	}
 }
 

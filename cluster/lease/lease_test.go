@@ -81,11 +81,11 @@ func TestSilentHolderDelaysReleaseForOneLease(t *testing.T) {
 	if s := h.State(h.Until()); s != Lost {
 		t.Fatalf("the holder is %v at its lease's end", s)
 	}
-	tab.Tick(Length + Slack + 1)
+	tab.Tick(Length + ClockSlack + 1)
 	if r, _ := tab.Released(); r.Prefix != 1 {
 		t.Fatal("released by a leader that may have been replaced")
 	}
-	pass(tab, Length+Slack+1, 2)
+	pass(tab, Length+ClockSlack+1, 2)
 	if r, _ := tab.Released(); r.Prefix != 2 {
 		t.Fatal("not released although the lease is over")
 	}
@@ -103,7 +103,7 @@ func TestStuckMountIsNotRenewed(t *testing.T) {
 	grant(t, tab, h, id(1), 0, 1)
 	tab.Committed(0, 2, 1)
 	now := time.Duration(0)
-	for ; now < 2*(Length+Slack+Budget); now += Renew {
+	for ; now < 2*(Length+ClockSlack+AckBudget); now += RenewInterval {
 		grant(t, tab, h, id(1), now, 2)
 		pass(tab, now, 2)
 	}
@@ -119,7 +119,7 @@ func TestStuckMountIsNotRenewed(t *testing.T) {
 		tab.Committed(now, commit, 1)
 		for range 3 {
 			grant(t, tab, h, id(1), now, commit)
-			now += Renew
+			now += RenewInterval
 			pass(tab, now, commit)
 		}
 		if r, _ := tab.Released(); r.Prefix != commit {
@@ -142,13 +142,13 @@ func TestStuckJoinerDelaysOneRelease(t *testing.T) {
 	grant(t, tab, h, id(1), now, 6)
 	for commit := uint64(7); commit < 10; commit++ {
 		tab.Committed(now, commit, 1)
-		for began := now; ; now += Renew {
+		for began := now; ; now += RenewInterval {
 			grant(t, tab, h, id(1), now, commit)
 			pass(tab, now, commit)
 			if r, _ := tab.Released(); r.Prefix == commit {
 				break
 			}
-			if commit > 7 || now-began > 2*(Length+Slack+Budget) {
+			if commit > 7 || now-began > 2*(Length+ClockSlack+AckBudget) {
 				t.Fatalf("%d is not released after %v", commit, now-began)
 			}
 		}
@@ -204,7 +204,7 @@ func TestNewLeaderWaitsForReportsOrOneLease(t *testing.T) {
 		if r, _ := tab.Released(); (r.Prefix == 4) == removedLately {
 			t.Fatalf("removedLately=%v: released %+v after every member reported", removedLately, r)
 		}
-		pass(tab, Length+Slack+1, 4)
+		pass(tab, Length+ClockSlack+1, 4)
 		if r, _ := tab.Released(); r.Prefix != 4 {
 			t.Fatal("not released after the hold-off")
 		}
@@ -322,11 +322,11 @@ func TestPreparedChangeIsReleasedOnCommit(t *testing.T) {
 	if r, due := h.NextReport(moment + 1); due {
 		t.Fatalf("%+v", r)
 	}
-	if _, due := h.NextReport(moment + Resend); !due {
+	if _, due := h.NextReport(moment + ResendInterval); !due {
 		t.Fatal("no repeated report although the release did not come")
 	}
 	h.LeaderChanged()
-	if r, due := h.NextReport(moment + Resend); !due || r.Seen.Prefix != 7 {
+	if r, due := h.NextReport(moment + ResendInterval); !due || r.Seen.Prefix != 7 {
 		t.Fatalf("a new leader is told %+v", r)
 	}
 }
@@ -448,13 +448,13 @@ func TestStoppedLeaderAsksQuorumBeforeRelease(t *testing.T) {
 	if r, _ := tab.Released(); r.Prefix != 5 || !asked {
 		t.Fatalf("released %+v, asked %v", r, asked)
 	}
-	if _, again := tab.NextRound(ages + Resend/2); again {
+	if _, again := tab.NextRound(ages + ResendInterval/2); again {
 		t.Fatal("asked again at once")
 	}
-	if _, again := tab.NextRound(ages + 2*Resend); !again {
+	if _, again := tab.NextRound(ages + 2*ResendInterval); !again {
 		t.Fatal("not asked again after an answer was lost")
 	}
-	tab.RoundConfirmed(ages+3*Resend, n, 6)
+	tab.RoundConfirmed(ages+3*ResendInterval, n, 6)
 	if r, _ := tab.Released(); r.Prefix != 6 {
 		t.Fatalf("released %+v after a quorum confirmed", r)
 	}
@@ -510,8 +510,8 @@ func TestLeaseEndsWithAPreparedEntryOfAnEarlierLeader(t *testing.T) {
 func TestRenewalsStayWithTicks(t *testing.T) {
 	h := NewHolder(true, 1)
 	h.NextReport(0)
-	h.Tick(Renew / 2)
-	const early = Renew - time.Millisecond
+	h.Tick(RenewInterval / 2)
+	const early = RenewInterval - time.Millisecond
 	if r, due := h.NextReport(early); due {
 		t.Errorf("a report between two ticks: %+v", r)
 	}
@@ -539,7 +539,7 @@ func TestRepeatedNoteWaitsForRenewal(t *testing.T) {
 			t.Errorf("%+v: due %v, %+v", step, due, r)
 		}
 	}
-	if r, _ := h.NextReport(Renew); string(r.Note) != "b" {
+	if r, _ := h.NextReport(RenewInterval); string(r.Note) != "b" {
 		t.Errorf("the renewal lacks the note: %+v", r)
 	}
 }
@@ -556,11 +556,13 @@ func TestHasAllRenewalsAndSteady(t *testing.T) {
 		h.SetAcked(NewIndexSet(1, nil), nil)
 		grant(t, tab, h, id(n+1), 0, 1)
 	}
-	if !tab.IsSteady(Renew) || tab.IsSteady(Length-2*Renew) {
-		t.Errorf("calm with fresh leases: %v, with ending ones: %v", tab.IsSteady(Renew), tab.IsSteady(Length-2*Renew))
+	if !tab.IsSteady(RenewInterval) || tab.IsSteady(Length-2*RenewInterval) {
+		t.Errorf("calm with fresh leases: %v, with ending ones: %v", tab.IsSteady(RenewInterval),
+			tab.IsSteady(Length-2*RenewInterval))
 	}
 	for n := range byte(2) {
-		tab.HandleReport(Renew, id(n+1), HolderReport{Lease: 1, Seq: 2, Holding: true, Seen: NewIndexSet(1, nil)})
+		tab.HandleReport(RenewInterval, id(n+1),
+			HolderReport{Lease: 1, Seq: 2, Holding: true, Seen: NewIndexSet(1, nil)})
 		if tab.HasAllRenewals() != (n == 1) {
 			t.Errorf("after %d of 2 renewals all ask: %v", n+1, tab.HasAllRenewals())
 		}

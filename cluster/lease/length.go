@@ -10,9 +10,9 @@ import (
 // This file decides how long leases are. DESIGN.md has the reasons.
 
 const (
-	// Longest is the longest lease, for the slowest machines and links. It is part of the protocol: a leader that does
-	// not know the limit yet assumes this one.
-	Longest = 18 * Length
+	// LengthMax is the longest lease, for the slowest machines and links. It is part of the protocol: a leader that
+	// does not know the limit yet assumes this one.
+	LengthMax = 18 * Length
 
 	lowerAfter = 10 * time.Second // the limit is lowered only so long after its last change, to keep the log quiet
 )
@@ -20,12 +20,12 @@ const (
 // LengthFor returns the length of lease that a mount needs whose renewals meet this delay. A lease must outlast the two
 // round trips of a renewal, and a pause between two renewals. The longer the delays, the more they vary.
 func LengthFor(delay time.Duration) time.Duration {
-	return min(max(latency.ScaleTimeout(Length, delay), 7*delay-2*Length), Longest)
+	return min(max(latency.ScaleTimeout(Length, delay), 7*delay-2*Length), LengthMax)
 }
 
 // LeaderWait returns for how long a leader waits for a lease of this length. The margin grows faster than the lease: on
 // a slow machine, the guard and replies to the kernel are late too.
-func LeaderWait(length time.Duration) time.Duration { return length + Slack + (length-Length)/2 }
+func LeaderWait(length time.Duration) time.Duration { return length + ClockSlack + (length-Length)/2 }
 
 // lengthLimits is the part of a HolderTable that knows how long leases may be. No lease is longer than the limit in the
 // log.
@@ -54,7 +54,7 @@ func (t *HolderTable) SetNeededLength(id cluster.PeerID, length time.Duration) {
 	if length <= Length {
 		delete(t.needs, id)
 	} else {
-		t.needs[id] = min(length, Longest)
+		t.needs[id] = min(length, LengthMax)
 	}
 }
 

@@ -54,13 +54,13 @@ func TestLongLeaseWaitsForTheLimit(t *testing.T) {
 func TestLimitOutlastsLongLeases(t *testing.T) {
 	tab := NewHolderTable(0, nil, false)
 	h := NewHolder(true, 1)
-	tab.LimitApplied(0, Longest)
+	tab.LimitApplied(0, LengthMax)
 	tab.Committed(0, 1, 1)
 	h.SetAcked(IndexSet{Prefix: 1}, nil)
-	tab.SetNeededLength(id(1), Longest)
+	tab.SetNeededLength(id(1), LengthMax)
 	grant(t, tab, h, id(1), ages, 1)
 	tab.SetNeededLength(id(1), Length)
-	from := ages + LeaderWait(Longest) - LeaderWait(Length)
+	from := ages + LeaderWait(LengthMax) - LeaderWait(Length)
 	if limit, wanted := tab.NextLimit(from - 1); wanted {
 		t.Errorf("the limit falls to %v under a long lease", limit)
 	}
@@ -68,7 +68,7 @@ func TestLimitOutlastsLongLeases(t *testing.T) {
 		t.Errorf("the next limit is %v, %v", limit, wanted)
 	}
 	tab.LimitProposed(Length)
-	tab.SetNeededLength(id(1), Longest)
+	tab.SetNeededLength(id(1), LengthMax)
 	grant(t, tab, h, id(1), 2*ages, 1)
 	if h.Until() > 2*ages+Length {
 		t.Error("a long lease although the lower limit may be committed")
@@ -79,7 +79,7 @@ func TestLimitOutlastsLongLeases(t *testing.T) {
 // holds for a mount that has reported once.
 func TestHoldOffFollowsTheLimit(t *testing.T) {
 	for limit, wait := range map[time.Duration]time.Duration{
-		0: LeaderWait(Longest), Length: 770 * time.Millisecond, 3 * Length: LeaderWait(3 * Length),
+		0: LeaderWait(LengthMax), Length: 770 * time.Millisecond, 3 * Length: LeaderWait(3 * Length),
 	} {
 		for _, reports := range []bool{false, true} {
 			tab := NewHolderTable(0, []cluster.PeerID{id(1)}, false)
@@ -112,7 +112,7 @@ func TestGrantOfAnEarlierLeaderIsIgnored(t *testing.T) {
 }
 
 func TestGrantCarriesItsLength(t *testing.T) {
-	for sent, want := range map[time.Duration]time.Duration{0: 0, Length: Length, time.Hour: Longest - Length} {
+	for sent, want := range map[time.Duration]time.Duration{0: 0, Length: Length, time.Hour: LengthMax - Length} {
 		var got Grant
 		if err := got.Decode((&Grant{Lease: 1, Seq: 2, Extra: sent}).Append(nil)); err != nil || got.Extra != want {
 			t.Errorf("%v arrives as %v, %v", sent, got.Extra, err)

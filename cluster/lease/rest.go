@@ -4,8 +4,8 @@ import "time"
 
 // The time between two reports of a peer that rests, and of one on standby.
 const (
-	RestReport    = time.Second
-	StandbyReport = 18 * time.Second
+	IdleReportInterval    = time.Second
+	StandbyReportInterval = 18 * time.Second
 )
 
 // EnterIdle gives up a held lease until Rejoin. The mount must have stopped its answers and dropped every cache. Its
@@ -14,7 +14,7 @@ func (h *Holder) EnterIdle() {
 	if h.state != Held {
 		return
 	}
-	h.state = Resting
+	h.state = Idle
 	h.until = 0
 	h.mustReport = true
 	clear(h.sent)
@@ -22,7 +22,7 @@ func (h *Holder) EnterIdle() {
 
 // AbortIdle ends a rest like the loss of a lease. Call it when this peer could not get a lease at once.
 func (h *Holder) AbortIdle() {
-	if h.state == Resting {
+	if h.state == Idle {
 		h.loseLease()
 	}
 }
@@ -49,10 +49,10 @@ func (t *HolderTable) IsUnused() bool { return t.ready && len(t.holders) == 0 &&
 // reportInterval returns the time between two regular reports.
 func (h *Holder) reportInterval() time.Duration {
 	if h.standby {
-		return StandbyReport
+		return StandbyReportInterval
 	}
-	if h.state == Resting || h.batches {
-		return RestReport
+	if h.state == Idle || h.batches {
+		return IdleReportInterval
 	}
-	return Renew
+	return RenewInterval
 }

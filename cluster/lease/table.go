@@ -32,35 +32,35 @@ type HolderTable struct {
 	shortcut    uint64 // highest index that a distant proposer may itself treat as released; see AllowShortcut
 	holders     map[cluster.PeerID]*holderEntry
 	rounds      map[uint64]quorumRound // quorum rounds in progress, by number
-	round       uint64
+	lastRound   uint64
 	confirmedAt time.Duration                     // the latest time at which this peer certainly still led
 	renewals    map[cluster.PeerID]renewalRequest // renewals that the next round will answer
 	// stuck lists the mounts that got no renewal because they stopped acknowledging changes, with the index that each
 	// had reached.
-	stuck        map[cluster.PeerID]uint64
-	shown        map[cluster.PeerID]uint64 // for each former holder, the highest index that it may have shown
-	released     IndexSet
-	out          []OutgoingGrant
-	releasedGrew bool // more indexes were released since the last call of HolderTable.Released
-	lapsed       bool // since the last call of HolderTable.TakeLapsed, a lease or the hold-off has ended
+	stuck         map[cluster.PeerID]uint64
+	shown         map[cluster.PeerID]uint64 // for each former holder, the highest index that it may have shown
+	released      IndexSet
+	pendingGrants []OutgoingGrant
+	releasedGrew  bool // more indexes were released since the last call of HolderTable.Released
+	lapsed        bool // since the last call of HolderTable.TakeLapsed, a lease or the hold-off has ended
 }
 
-// joinLag is how many entries a mount may lag behind the log when it becomes a holder. A mount that lags further gets
-// no lease yet, because every release would wait for it.
-const joinLag = 1024
+// joinLagMax is how many entries a mount may lag behind the log when it becomes a holder. A mount that lags further
+// gets no lease yet, because every release would wait for it.
+const joinLagMax = 1024
 
 // holderEntry is one mount for which releases wait.
 type holderEntry struct {
 	lease   uint64
 	granted bool // the lease was granted, by this leader or an earlier one
 	end     time.Duration
-	seen    IndexSet
+	acked   IndexSet
 	// Normally only the leader releases entries. With a shortcut, a proposer releases its entry itself (AllowShortcut).
 	// That proposer does not know of mounts that join later. So a new mount must acknowledge the entry of the latest
 	// shortcut before it gets a lease.
-	needs   uint64        // the index of that entry
-	missing uint64        // the first committed index it has not acknowledged; 0: none
-	since   time.Duration // when the field "missing" last changed
+	requiredIndex uint64        // the index of that entry
+	missing       uint64        // the first committed index it has not acknowledged; 0: none
+	missingSince  time.Duration // when the field "missing" last changed
 }
 
 // quorumRound is one request to a quorum to confirm the leader. Its renewals are granted when the quorum has answered.
@@ -87,7 +87,7 @@ type OutgoingGrant struct {
 func NewHolderTable(now time.Duration, members []cluster.PeerID, removedLately bool) *HolderTable {
 	t := &HolderTable{
 		lengthLimits: lengthLimits{elected: now, needs: map[cluster.PeerID]time.Duration{}},
-		holdOff:      now + LeaderWait(Longest),
+		holdOff:      now + LeaderWait(LengthMax),
 		unreported:   map[cluster.PeerID]bool{},
 		holders:      map[cluster.PeerID]*holderEntry{},
 		rounds:       map[uint64]quorumRound{},
@@ -131,9 +131,9 @@ func (t *HolderTable) HandleReport(now time.Duration, from cluster.PeerID, r Hol
 		if r.Seq == 0 && !r.Holding {
 			return
 		}
-		at, stuck := t.stuck[from]
-		stuck = stuck && r.Seen.Prefix <= at && at < t.commit
-		if !r.Holding && (stuck || r.Seen.Prefix+joinLag < t.commit) {
+		stuckAt, stuck := t.stuck[from]
+		stuck = stuck && r.Seen.Prefix <= stuckAt && stuckAt < t.commit
+		if !r.Holding && (stuck || r.Seen.Prefix+joinLagMax < t.commit) {
 			return // every change would wait until the mount has caught up; it asks again later
 		}
 		if r.Holding && t.ready {
@@ -143,7 +143,7 @@ func (t *HolderTable) HandleReport(now time.Duration, from cluster.PeerID, r Hol
 			return
 		}
 
-		h = &holderEntry{lease: r.Lease, granted: r.Holding, end: now + Length + Slack, needs: t.shortcut}
+		h = &holderEntry{lease: r.Lease, granted: r.Holding, end: now + Length + ClockSlack, requiredIndex: t.shortcut}
 		t.holders[from] = h
 		delete(t.unreported, from)
 		delete(t.stuck, from)
@@ -152,14 +152,14 @@ func (t *HolderTable) HandleReport(now time.Duration, from cluster.PeerID, r Hol
 	if r.Lease < h.lease {
 		return
 	}
-	h.seen = h.seen.union(r.Seen)
+	h.acked = h.acked.union(r.Seen)
 	if r.Seq == 0 {
 		return
 	}
 
 	length := t.nextLength(from)
-	if h.seen.Prefix < h.missing && now-h.since > Budget+length-Length {
-		t.stuck[from] = h.seen.Prefix
+	if h.acked.Prefix < h.missing && now-h.missingSince > AckBudget+length-Length {
+		t.stuck[from] = h.acked.Prefix
 		return // The mount is stuck. Without a renewal, it delays changes only until its lease ends.
 	}
 	h.end = max(h.end, now+LeaderWait(length))
@@ -170,7 +170,7 @@ func (t *HolderTable) HandleReport(now time.Duration, from cluster.PeerID, r Hol
 // caller must have checked that the entry at e.Index is of this leader's term, and so is in the leader's log.
 func (t *HolderTable) HandlePrepareAck(now time.Duration, from cluster.PeerID, e PrepareAck) {
 	if h := t.holders[from]; h != nil && h.lease == e.Lease && h.granted {
-		h.seen = h.seen.union(NewIndexSet(e.Index, nil))
+		h.acked = h.acked.union(NewIndexSet(e.Index, nil))
 		t.advance(now)
 	}
 }
@@ -178,7 +178,7 @@ func (t *HolderTable) HandlePrepareAck(now time.Duration, from cluster.PeerID, e
 // LacksAck reports whether id is a holder that has not acknowledged everything up to index.
 func (t *HolderTable) LacksAck(id cluster.PeerID, index uint64) bool {
 	h := t.holders[id]
-	return h != nil && h.seen.Prefix < index
+	return h != nil && h.acked.Prefix < index
 }
 
 // AwaitedHolder is a holder for which a release waits, with the number of its lease.
@@ -217,15 +217,15 @@ func (t *HolderTable) NextRound(now time.Duration) (number uint64, wanted bool) 
 		return 0, false
 	}
 
-	t.round++
-	t.rounds[t.round] = quorumRound{now, t.renewals}
+	t.lastRound++
+	t.rounds[t.lastRound] = quorumRound{now, t.renewals}
 	t.renewals = map[cluster.PeerID]renewalRequest{}
 	for n, r := range t.rounds {
-		if n+64 < t.round && now-r.began > t.limit {
+		if n+64 < t.lastRound && now-r.began > t.limit {
 			delete(t.rounds, n)
 		}
 	}
-	return t.round, true
+	return t.lastRound, true
 }
 
 // IsRoundUrgent reports whether the next quorum round must begin at once. Normally a round waits a little, so that it
@@ -272,18 +272,18 @@ func (t *HolderTable) IsSteady(now time.Duration) bool {
 // holds for the hold-off. No new round is needed if such a round was already confirmed, or began less than 100 ms
 // (Resend) ago.
 func (t *HolderTable) mustConfirm(now time.Duration) bool {
-	asked := t.confirmedAt
+	askedAt := t.confirmedAt
 	for _, r := range t.rounds {
-		if now-r.began < Resend {
-			asked = max(asked, r.began)
+		if now-r.began < ResendInterval {
+			askedAt = max(askedAt, r.began)
 		}
 	}
-	over := func(end time.Duration) bool { return now > end && asked <= end }
-	if !t.ready && over(t.holdOff) {
+	needsProof := func(end time.Duration) bool { return now > end && askedAt <= end }
+	if !t.ready && needsProof(t.holdOff) {
 		return true
 	}
 	for _, h := range t.holders {
-		if over(t.leaseEnd(h)) {
+		if needsProof(t.leaseEnd(h)) {
 			return true
 		}
 	}
@@ -304,7 +304,7 @@ func (t *HolderTable) RoundConfirmed(now time.Duration, number, index uint64) {
 	for from, a := range r.renewals {
 		if a.refuse {
 			refusal := Grant{Lease: a.lease, Seq: a.seq, Refused: true, Released: t.released}
-			t.out = append(t.out, OutgoingGrant{from, refusal})
+			t.pendingGrants = append(t.pendingGrants, OutgoingGrant{from, refusal})
 			continue
 		}
 
@@ -312,13 +312,13 @@ func (t *HolderTable) RoundConfirmed(now time.Duration, number, index uint64) {
 		if h == nil || h.lease != a.lease {
 			continue
 		}
-		if !h.granted && h.seen.Prefix < max(index, h.needs) {
+		if !h.granted && h.acked.Prefix < max(index, h.requiredIndex) {
 			continue // a joining mount that has not caught up; its next renewal asks again
 		}
 
 		h.granted = true
 		grant := Grant{Lease: a.lease, Seq: a.seq, Released: t.released, Extra: a.length - Length}
-		t.out = append(t.out, OutgoingGrant{from, grant})
+		t.pendingGrants = append(t.pendingGrants, OutgoingGrant{from, grant})
 	}
 	delete(t.rounds, number)
 }
@@ -328,8 +328,8 @@ func (t *HolderTable) Tick(now time.Duration) { t.advance(now) }
 
 // TakeGrants returns the grants to send and removes them from the table.
 func (t *HolderTable) TakeGrants() []OutgoingGrant {
-	out := t.out
-	t.out = nil
+	out := t.pendingGrants
+	t.pendingGrants = nil
 	slices.SortStableFunc(out, func(a, b OutgoingGrant) int { return a.To.Compare(b.To) })
 	return out
 }
@@ -344,9 +344,9 @@ func (t *HolderTable) Released() (seen IndexSet, grown bool) {
 // TakeLapsed reports whether the leader should look for peers without a lease. It returns true once after a lease has
 // expired, and once when a new leader first knows all holders.
 func (t *HolderTable) TakeLapsed() bool {
-	was := t.lapsed
+	lapsed := t.lapsed
 	t.lapsed = false
-	return was
+	return lapsed
 }
 
 // Holders returns the peers for which releases wait, sorted. The second result says that the list is complete. It is
@@ -358,7 +358,7 @@ func (t *HolderTable) Holders() (ids []cluster.PeerID, known bool) {
 // drop ends the lease of a peer, if it has one.
 func (t *HolderTable) drop(id cluster.PeerID) {
 	if h := t.holders[id]; h != nil {
-		t.shown[id] = max(t.shown[id], t.shortcut, h.seen.highest(), t.released.highest())
+		t.shown[id] = max(t.shown[id], t.shortcut, h.acked.highest(), t.released.highest())
 		delete(t.holders, id)
 	}
 }
@@ -385,7 +385,7 @@ func (s IndexSet) highest() uint64 {
 func (t *HolderTable) LaggingHolders() []cluster.PeerID {
 	var ids []cluster.PeerID
 	for id, h := range t.holders {
-		if h.seen.Prefix < t.commit {
+		if h.acked.Prefix < t.commit {
 			ids = append(ids, id)
 		}
 	}
@@ -401,13 +401,13 @@ func (t *HolderTable) advance(now time.Duration) {
 			t.lapsed = true
 			continue
 		}
-		missing := h.seen.Prefix + 1
+		missing := h.acked.Prefix + 1
 		if missing > t.commit {
 			missing = 0
 		}
 		if missing != h.missing {
 			h.missing = missing
-			h.since = now
+			h.missingSince = now
 		}
 	}
 
@@ -421,7 +421,7 @@ func (t *HolderTable) advance(now time.Duration) {
 
 	sets := make([]IndexSet, 0, len(t.holders))
 	for _, h := range t.holders {
-		sets = append(sets, h.seen)
+		sets = append(sets, h.acked)
 	}
 	next := NewIndexSet(max(minPrefix(sets, t.commit), t.released.Prefix), t.commonAbove(sets))
 	next = next.union(t.released)

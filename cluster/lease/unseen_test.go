@@ -28,7 +28,7 @@ func TestUnseen(t *testing.T) {
 	table.Committed(now, 20, 10)
 	renew(a, NewIndexSet(20, nil))
 	renew(b, NewIndexSet(12, []uint64{15}))
-	now += Slack + 1
+	now += ClockSlack + 1
 	renew(a, NewIndexSet(20, nil))
 	confirm()
 	check("it has never reported in this term", dead, 11)

@@ -72,7 +72,8 @@ const (
 	//   - The records of a file's map store the number of zones that its layout asks for.
 	//   - A change replaces a ctime or atime that is far in the future, and a cached result from there is not used.
 	//   - Rename and Link give an inode the layout of a safer directory, and Relayout passes it on.
-	//   - A peer whose disk is late asks others to probe theirs (stall.Kind), and may then report that it has stalled.
+	//   - A peer whose disk is late asks others to probe theirs (stall.KindProbe), and may then report that it has
+	//     stalled.
 	//   - The fact SetBackup records the schedules and results of backups.
 	//   - Members can store nothing: NoStore in members, in SetMember and in join requests.
 	//   - A member that was declared dead may declare its return also if it is no admin.

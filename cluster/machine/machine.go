@@ -22,8 +22,8 @@ func (a *loadAverage) add(now, busy time.Duration) float64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if passed := now - a.at; a.busy != 0 && passed > 0 {
-		kept := math.Exp(-passed.Minutes())
-		a.load = kept*a.load + (1-kept)*float64(max(0, busy-a.busy))/float64(passed)
+		decay := math.Exp(-passed.Minutes())
+		a.load = decay*a.load + (1-decay)*float64(max(0, busy-a.busy))/float64(passed)
 	}
 	a.at = now
 	a.busy = busy

@@ -30,11 +30,11 @@ func BusyTime() time.Duration {
 	return time.Duration(kernel-idle+user) * 100
 }
 
-var recent loadAverage
+var recentLoad loadAverage
 
 // Load returns how many CPUs have worked in about the last minute. It must be called regularly. Unlike on Linux,
 // threads that wait for a CPU are not counted.
-func Load() float64 { return recent.add(clock.Boot(), BusyTime()) }
+func Load() float64 { return recentLoad.add(clock.Boot(), BusyTime()) }
 
 // MemoryFree returns the bytes that programs can use without swapping.
 func MemoryFree() uint64 {

@@ -22,7 +22,7 @@ import (
 	"dfs/net/cluster"
 )
 
-const AbsenceWithin = 5 * time.Second // limit for what one check has to log
+const AbsenceTimeout = 5 * time.Second // limit for what one check has to log
 
 // AbsenceTracker records in the log who is away. As the leader this peer reports the others, and every peer reports
 // itself when it ends and when it is back. Package absence makes the decisions.
@@ -42,41 +42,41 @@ type AbsenceTracker struct {
 	// RepairProblem says why the copies of an absent member cannot all be replaced, or returns "".
 	RepairProblem func(cluster.PeerID) string
 
-	Ending sync.WaitGroup // waits for leave
-	asleep atomic.Int64   // by clock.Boot: until then this peer does not note that it is back
-	left   atomic.Uint64  // see voters.LeaderView.Left
+	Ending      sync.WaitGroup // waits for leave
+	asleepUntil atomic.Int64   // by clock.Boot: until then this peer does not note that it is back
+	leftIndex   atomic.Uint64  // see voters.LeaderView.Left
 }
 
 var _ suspend.Sleeper = (*AbsenceTracker)(nil)
 
 // Sleep implements suspend.Sleeper: a suspended machine comes back like one that was stopped.
 func (a *AbsenceTracker) Sleep(ctx context.Context) {
-	a.asleep.Store(int64(clock.Boot() + suspend.Within))
-	ctx, cancel := context.WithTimeout(ctx, AbsenceWithin)
+	a.asleepUntil.Store(int64(clock.Boot() + suspend.SleepTimeout))
+	ctx, cancel := context.WithTimeout(ctx, AbsenceTimeout)
 	defer cancel()
 	a.depart(ctx)
 }
 
 // Wake implements suspend.Sleeper.
 func (a *AbsenceTracker) Wake() {
-	a.left.Store(0)
-	a.asleep.Store(0)
+	a.leftIndex.Store(0)
+	a.asleepUntil.Store(0)
 }
 
 // Run checks for absent members until ctx ends.
 func (a *AbsenceTracker) Run(ctx context.Context) error {
 	var watch absence.Tracker
-	var who memberWatch
-	tick := clock.NewTicker(ctx, stage.CheckEvery)
+	var changes memberWatch
+	tick := clock.NewTicker(ctx, stage.CheckInterval)
 	defer tick.Stop()
 
-	for looked := time.Now(); ; looked = time.Now() {
+	for lastCheck := time.Now(); ; lastCheck = time.Now() {
 		if !clock.Await(ctx, tick.C) {
 			return nil
 		}
-		if time.Since(looked) > stage.StoppedAfter || !a.Leading.Load() {
+		if time.Since(lastCheck) > stage.StoppedAfter || !a.Leading.Load() {
 			watch.Reset() // this process was stopped and heard nobody, so the next term counts anew
-			who = memberWatch{}
+			changes = memberWatch{}
 		}
 
 		if a.Levels.Level() < level.Absences {
@@ -88,12 +88,13 @@ func (a *AbsenceTracker) Run(ctx context.Context) error {
 		}
 
 		var facts []state.Fact
-		if own := known[a.Self]; own.Since != 0 && a.Started.Load() && clock.Boot() > time.Duration(a.asleep.Load()) {
+		if own := known[a.Self]; own.Since != 0 && a.Started.Load() &&
+			clock.Boot() > time.Duration(a.asleepUntil.Load()) {
 			facts = append(facts, absence.AbsenceFact(a.Self, time.Time{}, false))
 		}
 		if a.Leading.Load() {
 			facts = append(facts, watch.Check(time.Now(), a.otherMembers(known), a.Grace)...)
-			for _, n := range who.detectChanges(a.Roster.View().Peers, known) {
+			for _, n := range changes.detectChanges(a.Roster.View().Peers, known) {
 				a.Events.Add(n.kind, n.text)
 			}
 		}
@@ -103,7 +104,7 @@ func (a *AbsenceTracker) Run(ctx context.Context) error {
 }
 
 func (a *AbsenceTracker) propose(ctx context.Context, facts []state.Fact) {
-	ctx, cancel := context.WithTimeout(ctx, AbsenceWithin)
+	ctx, cancel := context.WithTimeout(ctx, AbsenceTimeout)
 	defer cancel()
 	for _, f := range facts {
 		if _, err := a.State.Propose(ctx, f); err != nil {
@@ -115,13 +116,13 @@ func (a *AbsenceTracker) propose(ctx context.Context, facts []state.Fact) {
 
 		if m, ok := f.(state.SetMember); ok {
 			members := a.Roster.View()
-			who := members.Find(m.ID)
-			if who == nil || who.Optional() {
+			member := members.Find(m.ID)
+			if member == nil || member.Optional() {
 				continue
 			}
 			outlook := cmp.Or(a.RepairProblem(m.ID), "its copies are made elsewhere")
-			a.Log.Warn("a member has been away for long: "+outlook, "peer", m.ID.Short(), "name", who.Name)
-			a.Events.Add("peer away", who.Name+" has been away for long: "+outlook)
+			a.Log.Warn("a member has been away for long: "+outlook, "peer", m.ID.Short(), "name", member.Name)
+			a.Events.Add("peer away", member.Name+" has been away for long: "+outlook)
 		}
 	}
 }
@@ -140,8 +141,8 @@ func (a *AbsenceTracker) otherMembers(known map[cluster.PeerID]state.Absence) (a
 	match := a.Group.Status().Match
 	for _, p := range a.Roster.View().Peers {
 		if p.ID != a.Self {
-			there := p.Seen != cluster.Dead || match[p.ID].Recent
-			all = append(all, absence.WatchedPeer{ID: p.ID, State: p.State, There: there, Known: known[p.ID]})
+			present := p.Seen != cluster.Dead || match[p.ID].Recent
+			all = append(all, absence.WatchedPeer{ID: p.ID, State: p.State, There: present, Known: known[p.ID]})
 		}
 	}
 	return all
@@ -151,11 +152,11 @@ func (a *AbsenceTracker) otherMembers(known map[cluster.PeerID]state.Absence) (a
 // bytes.
 func (a *AbsenceTracker) Leave() {
 	a.Ending.Go(func() {
-		within := statelog.EndWithin
+		timeout := statelog.EndTimeout
 		if a.mayMoveVote() {
-			within = handOverWithin
+			timeout = handOverTimeout
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), within)
+		ctx, cancel := context.WithTimeout(context.Background(), timeout)
 		defer cancel()
 		a.depart(ctx)
 	})
@@ -174,10 +175,10 @@ func (a *AbsenceTracker) recordPlannedAbsence(ctx context.Context) (ok bool) {
 }
 
 // setMaintenance keeps the copies of a member as they are for this time, even if the member is away. 0 ends that.
-func (a *AbsenceTracker) setMaintenance(ctx context.Context, p cluster.Peer, last time.Duration) error {
+func (a *AbsenceTracker) setMaintenance(ctx context.Context, p cluster.Peer, duration time.Duration) error {
 	next := state.Absence{Peer: p.ID}
-	if last > 0 {
-		next.Until = time.Now().Add(last).UnixNano()
+	if duration > 0 {
+		next.Until = time.Now().Add(duration).UnixNano()
 	}
 	_, err := a.State.Propose(ctx, state.SetAbsence{Mask: state.SetUntil, Absence: next})
 	return err

@@ -43,8 +43,8 @@ type Admitter struct {
 
 var _ identity.Admitter = (*Admitter)(nil)
 
-// tokenWait is the longest wait for the newest state before a token counts as unknown.
-const tokenWait = 3 * time.Second
+// tokenTimeout is the longest wait for the newest state before a token counts as unknown.
+const tokenTimeout = 3 * time.Second
 
 // TokenKey implements identity.Admitter.
 func (a *Admitter) TokenKey(id identity.TokenID) (key []byte, expiry time.Time, left int, err error) {
@@ -67,7 +67,7 @@ func (a *Admitter) TokenKey(id identity.TokenID) (key []byte, expiry time.Time, 
 	}
 
 	if err = a.State.ReadFacts(find); errors.Is(err, fault.NotExist) { // another peer may have made the token just now
-		ctx, cancel := context.WithTimeout(context.Background(), tokenWait)
+		ctx, cancel := context.WithTimeout(context.Background(), tokenTimeout)
 		defer cancel()
 		if err = a.State.Applied.CatchUp(ctx); err == nil {
 			err = a.State.ReadFacts(find)

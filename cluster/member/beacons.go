@@ -27,8 +27,8 @@ type BeaconService struct {
 	problem  atomic.Pointer[string] // why there are no beacons
 }
 
-// beaconsAgain is how long run waits after it could not open the port.
-const beaconsAgain = 30 * time.Second
+// beaconRetryDelay is how long run waits after it could not open the port.
+const beaconRetryDelay = 30 * time.Second
 
 // NewBeaconService returns the beacons of a peer with the given name and trackers. With off it sends and hears none.
 func NewBeaconService(
@@ -95,7 +95,7 @@ func (s *BeaconService) Run(ctx context.Context) error {
 		if s.problem.Swap(&text) == nil {
 			s.log.Warn("no beacons: other machines do not find this peer by itself", "err", err)
 		}
-		if !clock.Sleep(ctx, beaconsAgain) {
+		if !clock.Sleep(ctx, beaconRetryDelay) {
 			return nil
 		}
 	}

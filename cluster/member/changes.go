@@ -24,37 +24,39 @@ type userEvent struct{ kind, text string }
 
 // detectChanges returns what has happened since the last look, by the names of the members. The first look returns
 // nothing: somebody else was the leader before.
-func (c *memberWatch) detectChanges(members []cluster.Peer, away map[cluster.PeerID]state.Absence) (news []userEvent) {
-	now := map[cluster.PeerID]memberState{}
+func (c *memberWatch) detectChanges(
+	members []cluster.Peer, away map[cluster.PeerID]state.Absence,
+) (events []userEvent) {
+	current := map[cluster.PeerID]memberState{}
 	for _, p := range members {
-		was, known := c.seen[p.ID]
-		is := memberState{name: p.Name, away: away[p.ID].Since != 0}
-		is.dead = is.away && !p.NoStore && (was.dead || p.State == cluster.Dead)
-		now[p.ID] = is
+		before, known := c.seen[p.ID]
+		after := memberState{name: p.Name, away: away[p.ID].Since != 0}
+		after.dead = after.away && !p.NoStore && (before.dead || p.State == cluster.Dead)
+		current[p.ID] = after
 
 		switch {
-		case c.seen == nil || (known && was.away == is.away):
+		case c.seen == nil || (known && before.away == after.away):
 		case !known:
-			news = append(news, userEvent{"peer joined", p.Name + " is a member now"})
-		case is.away && away[p.ID].Planned:
-			news = append(news, userEvent{"peer stopped", p.Name + " was stopped or suspended"})
-		case is.away:
-			news = append(news, userEvent{"peer silent", p.Name + " does not answer"})
-		case was.dead:
-			news = append(news, userEvent{"peer returned",
+			events = append(events, userEvent{"peer joined", p.Name + " is a member now"})
+		case after.away && away[p.ID].Planned:
+			events = append(events, userEvent{"peer stopped", p.Name + " was stopped or suspended"})
+		case after.away:
+			events = append(events, userEvent{"peer silent", p.Name + " does not answer"})
+		case before.dead:
+			events = append(events, userEvent{"peer returned",
 				p.Name + " is back after a long absence: its copies count again"})
-		case was.away:
-			news = append(news, userEvent{"peer back", p.Name + " answers again"})
+		case before.away:
+			events = append(events, userEvent{"peer back", p.Name + " answers again"})
 		}
 	}
 
-	for id, was := range c.seen {
-		if _, there := now[id]; !there {
-			news = append(news, userEvent{"peer removed", was.name + " is no member any more"})
+	for id, before := range c.seen {
+		if _, exists := current[id]; !exists {
+			events = append(events, userEvent{"peer removed", before.name + " is no member any more"})
 		}
 	}
 
-	c.seen = now
-	slices.SortFunc(news, func(a, b userEvent) int { return strings.Compare(a.text, b.text) })
-	return news
+	c.seen = current
+	slices.SortFunc(events, func(a, b userEvent) int { return strings.Compare(a.text, b.text) })
+	return events
 }

@@ -27,11 +27,11 @@ func NewRing(id *identity.Identity, s *statelog.Client) *crypt.KeyRing {
 // NewDataKey returns the fact that adds the next data key, and wraps all data keys under a new wrapping key. The first
 // data key begins the encryption. While some member runs an older dfs, the fact only adds the data key.
 func NewDataKey(id *identity.Identity, v state.View) (state.Fact, error) {
-	now, err := v.Level()
+	current, err := v.Level()
 	if err != nil {
 		return nil, err
 	}
-	if now >= level.Wrapping {
+	if current >= level.Wrapping {
 		return rewrap(id, v, true)
 	}
 	all, err := v.DataKeys()
@@ -57,9 +57,9 @@ func rewrap(id *identity.Identity, v state.View, add bool) (f state.RewrapKeys, 
 	}
 	f.Generation++
 
-	under := identity.NewSecret()
+	wrappingKey := identity.NewSecret()
 	for _, m := range members {
-		wrapped, err := identity.WrapFor(m.Key, id.Cluster, f.Generation, under)
+		wrapped, err := identity.WrapFor(m.Key, id.Cluster, f.Generation, wrappingKey)
 		if err != nil {
 			return f, err
 		}
@@ -68,10 +68,10 @@ func rewrap(id *identity.Identity, v state.View, add bool) (f state.RewrapKeys, 
 
 	next := uint32(len(keys)) + 1
 	for g := uint32(1); g < next; g++ {
-		f.Keys = append(f.Keys, identity.WrapDataKey(under, id.Cluster, g, keys[g]))
+		f.Keys = append(f.Keys, identity.WrapDataKey(wrappingKey, id.Cluster, g, keys[g]))
 	}
 	if add {
-		f.Added = identity.WrapDataKey(under, id.Cluster, next, crypt.NewKey())
+		f.Added = identity.WrapDataKey(wrappingKey, id.Cluster, next, crypt.NewKey())
 	}
 
 	return f, checkRewrap(id, f, keys)
@@ -84,13 +84,13 @@ func checkRewrap(id *identity.Identity, f state.RewrapKeys, keys map[uint32]cryp
 		return fault.New("rewrap", fault.Refused, "this peer is no member")
 	}
 
-	under, err := id.Unwrap(f.Generation, f.Holders[own].Wrapped)
+	wrappingKey, err := id.Unwrap(f.Generation, f.Holders[own].Wrapped)
 	if err != nil {
 		return err
 	}
 	for i, wrapped := range f.Keys {
 		g := uint32(i) + 1
-		got, err := identity.UnwrapDataKey(under, id.Cluster, g, wrapped)
+		got, err := identity.UnwrapDataKey(wrappingKey, id.Cluster, g, wrapped)
 		if want, known := keys[g]; err != nil || !known || got != want {
 			return fault.New("rewrap", fault.Corrupt, "data key %d cannot be read back: %v", g, err)
 		}

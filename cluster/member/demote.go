@@ -14,15 +14,16 @@ import (
 // reader, it also refuses new changes from then on. A machine that does not answer loses its rights all the same.
 
 const (
-	KindSettle   = wire.KindAdmin + 17
-	settleWithin = 5 * time.Second
-	settleHold   = settleWithin + 2*time.Second // how long new changes are refused if the role stays after all
+	KindSendChanges    = wire.KindAdmin + 17
+	sendChangesTimeout = 5 * time.Second
+	// how long new changes are refused if the role stays after all
+	writeHoldTime = sendChangesTimeout + 2*time.Second
 )
 
 // sendChangesRequest asks a peer to send all changes, and is also the answer.
 type sendChangesRequest struct{ Hold bool }
 
-func (*sendChangesRequest) Kind() wire.Kind             { return KindSettle }
+func (*sendChangesRequest) Kind() wire.Kind             { return KindSendChanges }
 func (m *sendChangesRequest) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
 func (m *sendChangesRequest) Decode(b []byte) error     { return wire.ReadFields(b, m.fields) }
 func (m *sendChangesRequest) fields(f *wire.FieldCodec) { wire.Bools(f, &m.Hold) }
@@ -40,13 +41,13 @@ func (mb *Membership) ServeSendChanges(
 	return &m, nil
 }
 
-// SendChanges sends all changes. With hold it refuses new ones for settleHold, and without it accepts them again.
+// SendChanges sends all changes. With hold it refuses new ones for writeHoldTime, and without it accepts them again.
 func (mb *Membership) SendChanges(ctx context.Context, hold bool) {
 	until := time.Duration(0)
 	if hold {
-		until = clock.Boot() + settleHold
+		until = clock.Boot() + writeHoldTime
 	}
-	mb.held.Store(int64(until))
+	mb.writesHeldUntil.Store(int64(until))
 	if mb.Flush != nil {
 		mb.Flush(ctx)
 	}
@@ -57,14 +58,14 @@ func (mb *Membership) flushBeforeDemotion(ctx context.Context, p cluster.Peer, r
 	if role <= p.Role || p.Seen != cluster.Alive {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, settleWithin)
+	ctx, cancel := context.WithTimeout(ctx, sendChangesTimeout)
 	defer cancel()
-	ask := sendChangesRequest{Hold: role == cluster.Reader}
+	req := sendChangesRequest{Hold: role == cluster.Reader}
 	if p.ID == mb.ID.ID() {
-		mb.SendChanges(ctx, ask.Hold)
+		mb.SendChanges(ctx, req.Hold)
 		return
 	}
-	if err := mb.Net.Call(ctx, p.ID, &ask, &sendChangesRequest{}); err != nil {
+	if err := mb.Net.Call(ctx, p.ID, &req, &sendChangesRequest{}); err != nil {
 		mb.Log.Warn("a peer loses rights before it has sent its changes", "peer", p.Name, "err", err)
 	}
 }

@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// handOverWithin limits a stop's wait for the move of the only vote. The move takes about ten syncs in a row.
-	handOverWithin = 5 * time.Second
-	handOverPoll   = 20 * time.Millisecond
+	// handOverTimeout limits a stop's wait for the move of the only vote. The move takes about ten syncs in a row.
+	handOverTimeout = 5 * time.Second
+	handOverPoll    = 20 * time.Millisecond
 )
 
 // depart records that this peer stops or sleeps. In a cluster with a spare, it then waits until another member has the
@@ -32,16 +32,16 @@ func (a *AbsenceTracker) depart(ctx context.Context) {
 		return
 	}
 
-	a.left.Store(a.State.Machine.Applied())
+	a.leftIndex.Store(a.State.Machine.Applied())
 	clock.Wake(a.Moving)
 
-	for had := false; ; had = true {
+	for hadVote := false; ; hadVote = true {
 		s, err := a.voteSituation()
 		switch {
 		case err != nil || len(s.Log.Voters) > 2:
 			return
 		case !slices.Contains(s.Log.Voters, a.Self):
-			if had {
+			if hadVote {
 				a.Log.Info("handed the only vote over", "to", a.Roster.NameOf(s.Log.Voters[0]))
 			}
 			return
@@ -58,7 +58,7 @@ func (a *AbsenceTracker) depart(ctx context.Context) {
 // MoveVote does this leader's part of a hand-over at once, because a machine that falls asleep has little time. It is
 // called between rounds, which complete a slow move.
 func (l *LeaderDuties) MoveVote(ctx context.Context) {
-	for range stage.CheckEvery / handOverPoll {
+	for range stage.CheckInterval / handOverPoll {
 		s, err := l.Absences.voteSituation()
 		if err != nil || !l.Absences.mayMoveVote() || (len(s.Log.Voters) == 1 && (s.Left == 0 || s.Heir() == nil)) {
 			return
@@ -90,7 +90,7 @@ func (a *AbsenceTracker) voteSituation() (voters.LeaderView, error) {
 	})
 	s.Away = slices.Collect(maps.Keys(s.AwayFrom))
 	if slices.Contains(s.Away, a.Self) {
-		s.Left = a.left.Load()
+		s.Left = a.leftIndex.Load()
 	}
 	return s, err
 }

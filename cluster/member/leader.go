@@ -30,7 +30,7 @@ type LeaderDuties struct {
 	// Used only by Round and Follow.
 	voting        voters.Planner
 	noLeaderSince map[cluster.PeerID]time.Time // members that only others hear, and since when
-	handed        time.Time                    // when this peer last handed over leadership
+	handedOverAt  time.Time                    // when this peer last handed over leadership
 
 	mu             sync.Mutex
 	leading        bool

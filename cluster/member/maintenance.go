@@ -22,86 +22,86 @@ type MaintenanceService struct {
 }
 
 // MaintainPeer implements admin.Node.
-func (s *MaintenanceService) MaintainPeer(ctx context.Context, ask admin.Maintenance) (admin.Maintenance, error) {
+func (s *MaintenanceService) MaintainPeer(ctx context.Context, req admin.Maintenance) (admin.Maintenance, error) {
 	const op = "peer maintenance"
-	if ask.For < 0 || ask.For > admin.MaintenanceMax {
-		return ask, fault.New(op, fault.Invalid, "%v: up to %v", ask.For, admin.MaintenanceMax)
+	if req.For < 0 || req.For > admin.MaintenanceMax {
+		return req, fault.New(op, fault.Invalid, "%v: up to %v", req.For, admin.MaintenanceMax)
 	}
 
-	p, err := s.Members.Roster.Find(op, ask.Peer)
+	p, err := s.Members.Roster.Find(op, req.Peer)
 	if err != nil {
-		return ask, err
+		return req, err
 	}
-	if err := s.Absences.setMaintenance(ctx, p, ask.For); err != nil {
-		return ask, err
+	if err := s.Absences.setMaintenance(ctx, p, req.For); err != nil {
+		return req, err
 	}
 
-	ask.Peer = p.Name
-	if ask.For > 0 {
-		until := time.Now().Add(ask.For).UTC()
-		ask.Until = &until
-		ask.Late = p.State == cluster.Dead
+	req.Peer = p.Name
+	if req.For > 0 {
+		until := time.Now().Add(req.For).UTC()
+		req.Until = &until
+		req.Late = p.State == cluster.Dead
 	}
-	return ask, nil
+	return req, nil
 }
 
 // DrainPeer implements admin.Node.
-func (s *MaintenanceService) DrainPeer(ctx context.Context, ask admin.Drain) (admin.Drain, error) {
+func (s *MaintenanceService) DrainPeer(ctx context.Context, req admin.Drain) (admin.Drain, error) {
 	const op = "peer drain"
 	if err := s.Members.State.Applied.CatchUp(ctx); err != nil {
-		return ask, err
+		return req, err
 	}
 
-	p, err := s.Members.Roster.Find(op, ask.Peer)
+	p, err := s.Members.Roster.Find(op, req.Peer)
 	if err != nil {
-		return ask, err
+		return req, err
 	}
 
-	ask.Peer = p.Name
+	req.Peer = p.Name
 	next := cluster.Draining
-	if ask.Undo {
+	if req.Undo {
 		next = cluster.Alive
 	}
 
 	members := s.Members.Roster.View()
 	switch {
-	case ask.Undo && p.NoStore && p.State != cluster.Draining:
-		return ask, fault.Advise(fault.New("peer undrain", fault.Refused, "%s runs with --no-store", p.Name),
+	case req.Undo && p.NoStore && p.State != cluster.Draining:
+		return req, fault.Advise(fault.New("peer undrain", fault.Refused, "%s runs with --no-store", p.Name),
 			"run there: dfsd config set no-store false")
-	case ask.Look, p.State == next, !ask.Undo && p.Drains():
-	case ask.Undo && p.State != cluster.Draining:
-		return ask, fault.New("peer undrain", fault.Invalid, "%s is not being drained", p.Name)
-	case !ask.Undo && p.State != cluster.Alive:
-		return ask, fault.Advise(fault.New(op, fault.Refused, "%s is %s", p.Name, admin.StateText(p.State.String())),
+	case req.Look, p.State == next, !req.Undo && p.Drains():
+	case req.Undo && p.State != cluster.Draining:
+		return req, fault.New("peer undrain", fault.Invalid, "%s is not being drained", p.Name)
+	case !req.Undo && p.State != cluster.Alive:
+		return req, fault.Advise(fault.New(op, fault.Refused, "%s is %s", p.Name, admin.StateText(p.State.String())),
 			"dfsctl status")
-	case !ask.Undo && !roster.OthersAcceptData(&members, p.ID):
-		return ask, fault.Advise(fault.New(op, fault.Refused, "no other peer is there to take what %s holds", p.Name),
+	case !req.Undo && !roster.OthersAcceptData(&members, p.ID):
+		return req, fault.Advise(fault.New(op, fault.Refused, "no other peer is there to take what %s holds", p.Name),
 			"start another peer, then try again")
 	case s.Levels.Level() < level.Absences:
-		return ask, fault.Advise(fault.New(op, fault.Unsupported, "some peers run a dfs that cannot drain"),
+		return req, fault.Advise(fault.New(op, fault.Unsupported, "some peers run a dfs that cannot drain"),
 			"dfsctl status")
 	default:
 		if err := s.Members.ProposeState(ctx, p.ID, next); err != nil {
-			return ask, err
+			return req, err
 		}
 		p.State = next
 	}
 
-	all, _, err := s.Holdings.EffectOfRemoval(p.ID)
-	ask.TooFewPeers = all.TooFew && p.State == cluster.Draining && !p.NoStore
+	effect, _, err := s.Holdings.EffectOfRemoval(p.ID)
+	req.TooFewPeers = effect.TooFew && p.State == cluster.Draining && !p.NoStore
 	if p.Drains() {
 		p.State = cluster.Draining
 	}
-	ask.State = p.State.String()
+	req.State = p.State.String()
 	if p.State == cluster.Lost {
-		ask.Verification = s.Members.verification(ctx, p.ID)
+		req.Verification = s.Members.verification(ctx, p.ID)
 	}
 
-	ask.HeldExtents = all.Held.Extents
-	ask.HeldBytes = int64(all.Held.Blocks) * blockstore.Size
-	ask.CopyBytes = int64(all.Less.Blocks) * blockstore.Size
-	if p.State == cluster.Draining && ask.CopyBytes > 0 {
-		ask.SecondsLeft = s.Copying()
+	req.HeldExtents = effect.Held.Extents
+	req.HeldBytes = int64(effect.Held.Blocks) * blockstore.Size
+	req.CopyBytes = int64(effect.Less.Blocks) * blockstore.Size
+	if p.State == cluster.Draining && req.CopyBytes > 0 {
+		req.SecondsLeft = s.Copying()
 	}
-	return ask, err
+	return req, err
 }

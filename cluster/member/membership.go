@@ -57,11 +57,12 @@ type Dependencies struct {
 type Membership struct {
 	Dependencies
 
-	leaving  atomic.Bool   // this peer's own Leave is running, or done
-	Declared atomic.Bool   // the state says that this peer is to leave
-	held     atomic.Int64  // until then, by clock.Boot, the mount refuses changes because this peer becomes a reader
-	gone     chan struct{} // closed when the state no longer names this peer
-	admitted bool          // used only by the applying goroutine: the state has named this peer before
+	leaving  atomic.Bool // this peer's own Leave is running, or done
+	Declared atomic.Bool // the state says that this peer is to leave
+	// until then, by clock.Boot, the mount refuses changes because this peer becomes a reader
+	writesHeldUntil atomic.Int64
+	gone            chan struct{} // closed when the state no longer names this peer
+	admitted        bool          // used only by the applying goroutine: the state has named this peer before
 }
 
 // NewMembership returns a peer's membership. It learns of changes through ReadMembers.
@@ -112,7 +113,7 @@ type FarOffer = admin.FarOffer
 // DataLocator tells which data depends on which member. The file system knows that.
 type DataLocator interface {
 	// EffectOfRemoval returns the effect of removing a member if all others remain, and if only the present ones do.
-	EffectOfRemoval(id cluster.PeerID) (all, there RemovalEffect, err error)
+	EffectOfRemoval(id cluster.PeerID) (all, present RemovalEffect, err error)
 	// FilesLostWith returns the paths of up to limit files that would lose data with a member.
 	FilesLostWith(id cluster.PeerID, limit int) ([]string, error)
 	// LostWithout returns the data that only the members in gone have, and the paths of up to limit of its files.

@@ -18,8 +18,8 @@ import (
 // who has joined since its own newest entry, and opens links to those.
 
 const (
-	newcomersEvery  = time.Second
-	newcomersWithin = 2 * time.Second
+	newcomersInterval = time.Second
+	newcomersTimeout  = 2 * time.Second
 )
 
 // NewcomerExchange tells other peers who has joined, and asks them.
@@ -43,14 +43,14 @@ func (e *NewcomerExchange) Serve(
 
 // Run regularly asks who has joined, until ctx ends.
 func (e *NewcomerExchange) Run(ctx context.Context) error {
-	tick := clock.NewTicker(ctx, newcomersEvery)
+	tick := clock.NewTicker(ctx, newcomersInterval)
 	defer tick.Stop()
 	for {
 		if from, ok := e.peerToAsk(); ok && !clock.OnStandby(ctx) { // a standby ends when the leader is lost
-			call, cancel := context.WithTimeout(ctx, newcomersWithin)
-			ask := roster.NewcomersRequest{Index: e.State.Machine.Applied()}
+			call, cancel := context.WithTimeout(ctx, newcomersTimeout)
+			req := roster.NewcomersRequest{Index: e.State.Machine.Applied()}
 			reply := roster.NewcomersReply{}
-			if err := e.Net.Call(call, from, &ask, &reply); err == nil {
+			if err := e.Net.Call(call, from, &req, &reply); err == nil {
 				e.Roster.Introduce(reply.Peers)
 			}
 			cancel()
@@ -63,10 +63,10 @@ func (e *NewcomerExchange) Run(ctx context.Context) error {
 
 // peerToAsk returns the peer to ask. It is a member by the facts, never a newcomer. It prefers the leader, to which
 // there is a link anyway. Even a former leader may have news: a learner may not know of the new leader yet.
-func (e *NewcomerExchange) peerToAsk() (who cluster.PeerID, ok bool) {
+func (e *NewcomerExchange) peerToAsk() (target cluster.PeerID, ok bool) {
 	lead := e.State.Group.Status().Leader
 	if lead == e.Self {
-		return who, false
+		return target, false
 	}
 	var others []cluster.PeerID
 	for _, id := range e.Roster.IDs() {
@@ -79,7 +79,7 @@ func (e *NewcomerExchange) peerToAsk() (who cluster.PeerID, ok bool) {
 		}
 	}
 	if len(others) == 0 {
-		return who, false
+		return target, false
 	}
 	return others[rand.IntN(len(others))], true
 }

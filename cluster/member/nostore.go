@@ -15,9 +15,9 @@ import (
 	"dfs/net/fault"
 )
 
-// levelWithin is how long a starting peer waits for the format level. If it was the last one to be updated, the level
+// levelTimeout is how long a starting peer waits for the format level. If it was the last one to be updated, the level
 // rises a few seconds after its start.
-const levelWithin = 20 * time.Second
+const levelTimeout = 20 * time.Second
 
 // AwaitNoStore returns when the log can record that a member stores nothing. It returns fault.Refused if another member
 // prevents that.
@@ -31,10 +31,10 @@ func AwaitNoStore(ctx context.Context, l *roster.LevelTracker) error {
 
 // awaitLevel reports whether the cluster has a format level, or reaches it soon.
 func awaitLevel(ctx context.Context, l *roster.LevelTracker, want uint32) bool {
-	older := func(p cluster.Peer) bool { return p.Seen == cluster.Alive && p.Level > 0 && p.Level < want }
+	isOlder := func(p cluster.Peer) bool { return p.Seen == cluster.Alive && p.Level > 0 && p.Level < want }
 	for began := clock.Boot(); l.Now.Level() < want; {
-		if clock.Boot()-began >= levelWithin || slices.ContainsFunc(l.Roster.View().Peers, older) ||
-			!clock.Sleep(ctx, stage.CheckEvery) {
+		if clock.Boot()-began >= levelTimeout || slices.ContainsFunc(l.Roster.View().Peers, isOlder) ||
+			!clock.Sleep(ctx, stage.CheckInterval) {
 			return false
 		}
 	}

@@ -12,9 +12,9 @@ import (
 	"dfs/net/latency"
 )
 
-// CalledWithin is the time after its start within which a peer should be called by some voter. Usually that happens at
-// once.
-const CalledWithin = 5 * time.Second
+// FirstCallTimeout is the time after its start within which a peer should be called by some voter. Usually that happens
+// at once.
+const FirstCallTimeout = 5 * time.Second
 
 // ExplainNoQuorum explains to people why this peer, with the view v, has no majority of voters, or does not know yet
 // that it has one.
@@ -32,7 +32,7 @@ func (mb *Membership) ExplainNoQuorum(v cluster.View) string {
 	if text := mb.catchUpText(); text != "" {
 		return text
 	}
-	if mb.Net.UnreachedFor() > CalledWithin && othersHaveQuorum(v) {
+	if mb.Net.UnreachedFor() > FirstCallTimeout && othersHaveQuorum(v) {
 		return closedPortText(mb.Location.First())
 	}
 	return explainWithLeader(withSilentAsSuspect(v, mb.Net.IsSilent), mb.State.Group.Status().Leader,
@@ -55,7 +55,7 @@ func withSilentAsSuspect(v cluster.View, silent func(cluster.PeerID) bool) clust
 // and links.
 func explainWithLeader(v cluster.View, leader cluster.PeerID, delay time.Duration) string {
 	text := ExplainNoQuorum(v)
-	if text != noLeader {
+	if text != noLeaderText {
 		return text
 	}
 	if p := v.Find(leader); p != nil && (leader == v.Self || p.Seen == cluster.Alive) {
@@ -68,7 +68,7 @@ func explainWithLeader(v cluster.View, leader cluster.PeerID, delay time.Duratio
 	return text
 }
 
-const noLeader = "the voters are there, and have not agreed on a leader yet that this peer can reach"
+const noLeaderText = "the voters are there, and have not agreed on a leader yet that this peer can reach"
 
 // closedPortText reports that others cannot reach a peer that reaches them.
 func closedPortText(addr string) string {
@@ -80,35 +80,35 @@ func closedPortText(addr string) string {
 // of the voters, or most of the other members while no voter is known.
 func othersHaveQuorum(v cluster.View) bool {
 	known := slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool { return p.Voter })
-	all := 0
-	there := 0
+	total := 0
+	present := 0
 	others := false
 	for _, p := range v.Peers {
 		self := p.ID == v.Self
 		if (known && !p.Voter) || (!known && self) {
 			continue
 		}
-		all++
+		total++
 		if self || p.Seen == cluster.Alive {
-			there++
+			present++
 			others = others || !self
 		}
 	}
 
-	return others && there > all/2
+	return others && present > total/2
 }
 
 // ExplainNoQuorum explains to people why a peer with this view has no majority of voters.
 func ExplainNoQuorum(v cluster.View) string {
 	var missing []string
-	all := 0
-	counting := 0
+	voterCount := 0
+	eligible := 0
 	for _, p := range v.Peers {
 		if voters.StoresAtOnce(&p.Member) && p.MayVote() && p.Vote != cluster.VoteNo {
-			counting++
+			eligible++
 		}
 		if p.Voter {
-			all++
+			voterCount++
 		}
 		if p.Voter && p.ID != v.Self && p.Seen != cluster.Alive {
 			missing = append(missing, p.Name)
@@ -116,23 +116,23 @@ func ExplainNoQuorum(v cluster.View) string {
 	}
 
 	slices.Sort(missing)
-	need := all/2 + 1
+	need := voterCount/2 + 1
 	switch {
-	case all == 0:
+	case voterCount == 0:
 		return "no voter is known yet"
-	case all-len(missing) >= need:
-		return noLeader
-	case all == 1:
+	case voterCount-len(missing) >= need:
+		return noLeaderText
+	case voterCount == 1:
 		text := missing[0] + " has the only vote and does not answer: until it is back this peer can change nothing"
 		switch {
 		case voters.HasSpare(v.Peers):
 			text += "; the machine that went off last must come on first"
-		case counting == 2 && len(v.Peers) == 2:
+		case eligible == 2 && len(v.Peers) == 2:
 			text += "; a third peer would remove this limit"
 		}
 		return text
 	}
-	return fmt.Sprintf("%s not answer, and %d of the %d voters are needed", namesWithVerb(missing), need, all)
+	return fmt.Sprintf("%s not answer, and %d of the %d voters are needed", namesWithVerb(missing), need, voterCount)
 }
 
 // namesWithVerb returns the beginning of a sentence: some peers do not ...

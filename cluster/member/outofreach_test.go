@@ -106,8 +106,8 @@ func TestExplainNamesTheLeader(t *testing.T) {
 	}{
 		{cluster.Alive, b, time.Millisecond, waits},
 		{cluster.Alive, b, 1234 * time.Millisecond, waits + slow},
-		{cluster.Alive, cluster.PeerID{}, 1234 * time.Millisecond, noLeader + slow},
-		{cluster.Dead, b, 0, noLeader},
+		{cluster.Alive, cluster.PeerID{}, 1234 * time.Millisecond, noLeaderText + slow},
+		{cluster.Dead, b, 0, noLeaderText},
 	} {
 		v := cluster.NewView(a, 1, []cluster.Peer{
 			voter('a', cluster.Alive), voter('b', c.seen), voter('c', cluster.Alive),

@@ -15,9 +15,9 @@ import (
 // over. A peer that has just come back will be reached in a moment.
 const handOverAfter = time.Second
 
-// handAgain is how long a peer that has handed over, and leads again, keeps the leadership, so that it settles whatever
-// the peers report.
-const handAgain = 10 * time.Second
+// handOverCooldown is how long a peer that has handed over, and leads again, keeps the leadership, so that it settles
+// whatever the peers report.
+const handOverCooldown = 10 * time.Second
 
 // countMissed counts for misses, with a view and a test for silence. A firewall may let gossip pass but no links.
 func countMissed(v cluster.View, silent func(cluster.PeerID) bool) (count uint64) {
@@ -45,26 +45,26 @@ func (l *LeaderDuties) handOver(ctx context.Context) error {
 		return nil
 	}
 
-	l.handed = now
+	l.handedOverAt = now
 	l.Log.Info("handing leadership over: another voter reaches members that this peer does not", "to", to.Short())
 	return l.State.Group.Transfer(ctx, to)
 }
 
 // pickNextLeader decides whether to hand over, and to whom. It remembers for how long each member has been without this
 // leader.
-func (l *LeaderDuties) pickNextLeader(st raft.Status, all map[cluster.PeerID]roster.PeerHints, silent func(
+func (l *LeaderDuties) pickNextLeader(st raft.Status, hints map[cluster.PeerID]roster.PeerHints, silent func(
 	cluster.PeerID,
 ) bool,
 	now time.Time) (to cluster.PeerID, ok bool) {
 	since := map[cluster.PeerID]time.Time{}
-	long := false
-	mine := uint64(0)
+	overdue := false
+	ownMisses := uint64(0)
 
-	for id, h := range all {
+	for id, h := range hints {
 		if id == st.Self || h.Seen == cluster.Dead || !silent(id) {
 			continue
 		}
-		mine++
+		ownMisses++
 		if !h.NoLeader {
 			continue
 		}
@@ -74,17 +74,17 @@ func (l *LeaderDuties) pickNextLeader(st raft.Status, all map[cluster.PeerID]ros
 			at = now
 		}
 		since[id] = at
-		long = long || now.Sub(at) >= handOverAfter
+		overdue = overdue || now.Sub(at) >= handOverAfter
 	}
 
 	l.noLeaderSince = since
-	if !long || now.Sub(l.handed) < handAgain {
+	if !overdue || now.Sub(l.handedOverAt) < handOverCooldown {
 		return to, false
 	}
 
-	best := mine
+	best := ownMisses
 	for _, id := range slices.SortedFunc(slices.Values(st.Voters), cluster.PeerID.Compare) {
-		h := all[id]
+		h := hints[id]
 		m := st.Match[id]
 		if id != st.Self && h.Seen == cluster.Alive && !h.NoLeader && !silent(id) && m.Recent &&
 			m.Match+voters.LagMax >= st.Commit && h.Misses < best {

@@ -82,11 +82,11 @@ func TestNoSecondHandOverAtOnce(t *testing.T) {
 		pid(3): {Seen: cluster.Alive, NoLeader: true}}
 	silent := func(id cluster.PeerID) bool { return id == pid(3) }
 	now := time.Unix(1000, 0)
-	l := &LeaderDuties{handed: now, noLeaderSince: map[cluster.PeerID]time.Time{pid(3): now}}
-	if to, ok := l.pickNextLeader(st, all, silent, now.Add(handAgain-1)); ok {
+	l := &LeaderDuties{handedOverAt: now, noLeaderSince: map[cluster.PeerID]time.Time{pid(3): now}}
+	if to, ok := l.pickNextLeader(st, all, silent, now.Add(handOverCooldown-1)); ok {
 		t.Errorf("handed over to %d", to[0])
 	}
-	if to, ok := l.pickNextLeader(st, all, silent, now.Add(handAgain)); !ok || to != pid(2) {
+	if to, ok := l.pickNextLeader(st, all, silent, now.Add(handOverCooldown)); !ok || to != pid(2) {
 		t.Errorf("handed over to %d (%v), not 2", to[0], ok)
 	}
 }

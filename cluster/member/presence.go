@@ -48,14 +48,14 @@ type PresenceReporter struct {
 
 	updating clock.Mutex // keeps an older measurement or hint from replacing a newer one
 
-	troubled string // used only by Run: the last reported problem
-	full     bool   // used only by Run: the last report said that no more data fits
+	lastTrouble string // used only by Run: the last reported problem
+	full        bool   // used only by Run: the last report said that no more data fits
 }
 
 // Run reports this peer's condition regularly to the others. It must never wait for the block store,
 // and not for long for the log, because everything that waits for these depends on presence.
 func (p *PresenceReporter) Run(ctx context.Context) error {
-	tick := clock.NewTicker(ctx, stage.CheckEvery)
+	tick := clock.NewTicker(ctx, stage.CheckInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -167,26 +167,26 @@ func (p *PresenceReporter) countMisses() uint64 {
 }
 
 // reportTrouble logs a problem of this peer when it begins and when it ends.
-func (p *PresenceReporter) reportTrouble(now string) {
-	was := p.troubled
-	p.troubled, _, _ = strings.Cut(now, ":") // the details change all the time
+func (p *PresenceReporter) reportTrouble(current string) {
+	previous := p.lastTrouble
+	p.lastTrouble, _, _ = strings.Cut(current, ":") // the details change all the time
 	switch kind := "disk"; {
-	case was == p.troubled:
-	case now == "":
+	case previous == p.lastTrouble:
+	case current == "":
 		p.Log.Info("the problem of this peer is solved")
 		p.Events.Add(kind, "the problem of this peer is solved")
 	default:
-		p.Log.Error("this peer has a problem", "what", now)
-		p.Events.Add(kind, now)
+		p.Log.Error("this peer has a problem", "what", current)
+		p.Events.Add(kind, current)
 	}
 }
 
 // reportFull reports when this peer's room for data runs out, and when it has room again.
 func (p *PresenceReporter) reportFull(room, capacity int64) {
-	was := p.full
-	p.full = isFull(was, room, capacity)
+	wasFull := p.full
+	p.full = isFull(wasFull, room, capacity)
 	switch {
-	case p.full == was:
+	case p.full == wasFull:
 	case p.full:
 		p.Log.Warn("this peer is full and takes no more data")
 		p.Events.Add("disk", "it is full and takes no more data")
@@ -226,7 +226,7 @@ func (p *PresenceReporter) Refresh(ctx context.Context) {
 
 // updateRoster updates the roster from the newest reports, and from this peer's own condition.
 func (p *PresenceReporter) updateRoster(own roster.PeerHints) {
-	all := map[cluster.PeerID]roster.PeerHints{}
+	hints := map[cluster.PeerID]roster.PeerHints{}
 	for id, h := range p.Gossip.Hints() {
 		if h.Report.Addr != "" && id != p.ID {
 			p.Roster.SetReportedAddrs(id, h.Report.Addrs()...)
@@ -243,7 +243,7 @@ func (p *PresenceReporter) updateRoster(own roster.PeerHints) {
 			h.Report.Reserve = 0
 		}
 
-		all[id] = roster.PeerHints{Seen: h.Seen, Stored: h.Report.Stored, Capacity: h.Report.Capacity,
+		hints[id] = roster.PeerHints{Seen: h.Seen, Stored: h.Report.Stored, Capacity: h.Report.Capacity,
 			Load: h.Report.Load,
 			Bad:  h.Report.Bad, Damaged: h.Report.Damaged, Free: h.Report.Free, Trouble: h.Report.Trouble,
 			NoLeader: h.Report.NoLeader, Misses: h.Report.Misses, Work: h.Report.Work, Level: roster.LevelOf(h),
@@ -254,12 +254,12 @@ func (p *PresenceReporter) updateRoster(own roster.PeerHints) {
 			Volumes: h.Report.Volumes, Laggard: h.Report.Laggard}
 	}
 
-	all[p.ID] = own
-	p.Roster.SetHints(all)
+	hints[p.ID] = own
+	p.Roster.SetHints(hints)
 
 	voters := p.State.Group.Status().Voters
 	p.Roster.SetVoters(voters)
-	p.State.Cramped.Store(votersNearlyFull(voters, func(id cluster.PeerID) int64 { return all[id].Free }))
+	p.State.Cramped.Store(votersNearlyFull(voters, func(id cluster.PeerID) int64 { return hints[id].Free }))
 }
 
 // fullBelow is the room below which a peer counts as full: the largest extent does not fit any more.
@@ -267,9 +267,9 @@ const fullBelow = blockstore.MaxBlocks * blockstore.Size
 
 // isFull reports whether a peer that offers so many bytes counts as full with this much room. One that was full needs a
 // twentieth of its offer, so that a peer at the limit causes one event and not many.
-func isFull(was bool, room, offer int64) bool {
-	if was {
-		return room < fullBelow+offer/20
+func isFull(wasFull bool, room, capacity int64) bool {
+	if wasFull {
+		return room < fullBelow+capacity/20
 	}
 	return room < fullBelow
 }

@@ -16,8 +16,8 @@ import (
 // KindReadmit is the kind of a request for readmission, and of its answer.
 const KindReadmit = wire.KindAdmin + 11
 
-// readmitServe is how long the leader tries to change the configuration for a request.
-const readmitServe = 10 * time.Second
+// readmitTimeout is how long the leader tries to change the configuration for a request.
+const readmitTimeout = 10 * time.Second
 
 // ReadmitRequest asks the leader to admit this peer again, see cluster/raft/lost.go. nonce identifies this start:
 // repeated requests with the same nonce mean the same readmission.
@@ -42,9 +42,9 @@ func (r *ReadmitReply) fields(f *wire.FieldCodec) {
 
 // readmission is the leader's record of one peer: pending until the configuration is without the peer, then done.
 type readmission struct {
-	nonce uint64
-	done  bool
-	at    raft.Readmission
+	nonce     uint64
+	done      bool
+	admission raft.Readmission
 }
 
 // ServeReadmit answers once the peer is out of the configuration. Round removes it, and then adds it as a
@@ -57,9 +57,9 @@ func (l *LeaderDuties) ServeReadmit(ctx context.Context, from cluster.PeerID, _ 
 		return nil, err
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, readmitServe)
+	ctx, cancel := context.WithTimeout(ctx, readmitTimeout)
 	defer cancel()
-	tick := time.NewTicker(stage.CheckEvery / 5)
+	tick := time.NewTicker(stage.CheckInterval / 5)
 	defer tick.Stop()
 
 	for {
@@ -72,10 +72,10 @@ func (l *LeaderDuties) ServeReadmit(ctx context.Context, from cluster.PeerID, _ 
 			l.Log.Warn("readmitting a peer that has lost its log", "peer", from.Short())
 		}
 
-		var at raft.Readmission
+		var admission raft.Readmission
 		done := leading && r.done
 		if done {
-			at = r.at
+			admission = r.admission
 		}
 		l.mu.Unlock()
 
@@ -83,7 +83,7 @@ func (l *LeaderDuties) ServeReadmit(ctx context.Context, from cluster.PeerID, _ 
 		case !leading:
 			return nil, fault.New("readmit", fault.NotLeader, "%s does not lead", l.ID.ID().Short())
 		case done:
-			return &ReadmitReply{at}, nil
+			return &ReadmitReply{admission}, nil
 		}
 		if !clock.Await(ctx, tick.C) {
 			return nil, fault.New("readmit", fault.Timeout, "the configuration could not be changed in time")
@@ -103,7 +103,7 @@ func (l *LeaderDuties) pendingReadmissions(st raft.Status) (out []cluster.PeerID
 			out = append(out, id)
 		default:
 			r.done = true
-			r.at = raft.Readmission{Index: st.Applied, Term: st.Term, Leader: st.Self}
+			r.admission = raft.Readmission{Index: st.Applied, Term: st.Term, Leader: st.Self}
 		}
 	}
 	return out

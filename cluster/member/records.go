@@ -19,7 +19,7 @@ import (
 	"dfs/net/fault"
 )
 
-const renewAgain = 10 * time.Second // pause after a failed renewal
+const renewRetryDelay = 10 * time.Second // pause after a failed renewal
 
 // RecordUpdater keeps this peer's identity and its list of members up to date.
 type RecordUpdater struct {
@@ -36,17 +36,17 @@ type RecordUpdater struct {
 // Run keeps the records up to date until ctx ends.
 func (r *RecordUpdater) Run(ctx context.Context) error {
 	var next time.Time // time of the next attempt, after a failure
-	for range clock.Ticks(ctx, stage.CheckEvery) {
+	for range clock.Ticks(ctx, stage.CheckInterval) {
 		if err := r.Data.SavePeers(r.Roster); err != nil {
 			r.Log.Warn("cannot save the list of members", "err", err)
 		}
 		if time.Now().After(next) {
 			if err := r.RenewCertificate(); err != nil {
-				next = time.Now().Add(renewAgain)
+				next = time.Now().Add(renewRetryDelay)
 				r.Log.Warn("cannot renew this peer's certificate", "err", err)
 			}
 			if err := r.EncryptLocalData(); err != nil {
-				next = time.Now().Add(renewAgain)
+				next = time.Now().Add(renewRetryDelay)
 				r.Log.Warn("this peer's own data is not encrypted yet", "err", err)
 			}
 		}

@@ -24,7 +24,7 @@ func (mb *Membership) watchMembership(ms []cluster.Member) {
 		mb.admitted = true
 		mb.Declared.Store(ms[i].State == cluster.Lost)
 		if ms[i].Role == cluster.Reader {
-			mb.held.Store(0) // from now on the role says it
+			mb.writesHeldUntil.Store(0) // from now on the role says it
 		}
 	case mb.admitted:
 		mb.admitted = false

@@ -20,16 +20,16 @@ import (
 	"dfs/net/fault"
 )
 
-const LossPaths = 10 // maximum of files listed in a refusal
+const LossPathsMax = 10 // maximum of files listed in a refusal
 
 // RemovePeer implements admin.Node.
-func (mb *Membership) RemovePeer(ctx context.Context, ask admin.RemoveAsk) (r admin.Removal, err error) {
+func (mb *Membership) RemovePeer(ctx context.Context, req admin.RemoveAsk) (r admin.Removal, err error) {
 	const op = "peer remove"
 	if err := mb.State.Applied.CatchUp(ctx); err != nil {
 		return r, err
 	}
 
-	p, err := mb.Roster.Find(op, ask.Peer)
+	p, err := mb.Roster.Find(op, req.Peer)
 	if err != nil {
 		return r, err
 	}
@@ -37,14 +37,14 @@ func (mb *Membership) RemovePeer(ctx context.Context, ask admin.RemoveAsk) (r ad
 	r.ID = p.ID.String()
 	r.Name = p.Name
 	r.State = roster.StateOf(p).String()
-	alsoLost, err := mb.findAlsoLost(ask)
+	alsoLost, err := mb.findAlsoLost(req)
 	if err != nil {
 		return r, err
 	}
 
 	live := p.Seen != cluster.Dead
 	lacking := ""
-	if !live && !ask.ForceLost && !ask.DryRun && !ask.Cancel {
+	if !live && !req.ForceLost && !req.DryRun && !req.Cancel {
 		if lacking, err = mb.awaitSurveys(ctx, p.ID); err != nil {
 			return r, err
 		}
@@ -55,56 +55,56 @@ func (mb *Membership) RemovePeer(ctx context.Context, ask admin.RemoveAsk) (r ad
 	}
 
 	survivors := absentHolders(mb.Roster.View(), append(alsoLost, p.ID)) // first, because one may rejoin meanwhile
-	all, there, err := mb.Holdings.EffectOfRemoval(p.ID)
+	all, present, err := mb.Holdings.EffectOfRemoval(p.ID)
 	if err != nil {
 		return r, err
 	}
 
 	r.HeldExtents = all.Held.Extents
 	r.HeldBytes = int64(all.Held.Blocks) * blockstore.Size
-	r.LostExtents = there.Only.Extents
-	r.LostBytes = int64(there.Only.Blocks) * blockstore.Size
-	if (!live || p.State == cluster.Dead) && there.Only.Extents > 0 {
+	r.LostExtents = present.Only.Extents
+	r.LostBytes = int64(present.Only.Blocks) * blockstore.Size
+	if (!live || p.State == cluster.Dead) && present.Only.Extents > 0 {
 		r.Survivors = survivors
-		r.Files, err = mb.Holdings.FilesLostWith(p.ID, LossPaths)
+		r.Files, err = mb.Holdings.FilesLostWith(p.ID, LossPathsMax)
 		if err != nil {
 			return r, err
 		}
 	}
 
 	switch {
-	case ask.Cancel:
+	case req.Cancel:
 		return r, mb.cancelRemoval(ctx, p)
 	case p.ID == mb.ID.ID():
 		return r, fault.Advise(fault.New(op, fault.Refused, "%s is this peer", p.Name), "dfsd leave --data %s",
 			mb.Data.Path)
-	case ask.DryRun:
+	case req.DryRun:
 		return r, nil
-	case live && !ask.Yes:
+	case live && !req.Yes:
 		return r, fault.Advise(fault.New(op, fault.Refused,
 			"%s is %s: it would lose its mount and its place in the cluster", p.Name, admin.StateText(r.State)),
 			"dfsd leave, on %s; or dfsctl peer remove %s --yes", p.Name, p.Name)
 	case live:
 		err = mb.retire(ctx, p.ID, 0)
-	case len(survivors) > 0 && !ask.ForceLost && (there.Only.Extents > 0 || lacking != ""):
+	case len(survivors) > 0 && !req.ForceLost && (present.Only.Extents > 0 || lacking != ""):
 		names := strings.Join(survivors, " and ")
 		return r, fault.Advise(fault.New(op, fault.Refused, "some files of %s may have their other copies on %s",
 			p.Name, names), "start %s, and see dfsctl status there; if that is impossible: dfsctl peer remove %s "+
-			"--also-lost %s", names, p.Name, strings.Join(slices.Concat(ask.AlsoLost, survivors), ","))
-	case there.Only.Extents > 0 && !ask.ForceLost:
-		return r, mb.refuseLoss(p, all, there, r)
+			"--also-lost %s", names, p.Name, strings.Join(slices.Concat(req.AlsoLost, survivors), ","))
+	case present.Only.Extents > 0 && !req.ForceLost:
+		return r, mb.refuseLoss(p, all, present, r)
 	case lacking != "":
 		return r, fault.Advise(fault.New(op, fault.Refused, "%s may have the last copies of some data (%s)", p.Name,
 			lacking), "bring %s or a missing disk back; or risk that data: dfsctl peer remove %s --force-lost",
 			p.Name, p.Name)
 	default:
-		if ask.ForceLost && all.Held.Extents > 0 { // the other copies are unchecked, whatever the maps say
+		if req.ForceLost && all.Held.Extents > 0 { // the other copies are unchecked, whatever the maps say
 			if err := mb.State.CountLoss(ctx); err != nil {
 				return r, err
 			}
 		}
 
-		mb.Log.Warn("a member is removed", "peer", p.ID.Short(), "name", p.Name, "lost extents", there.Only.Extents)
+		mb.Log.Warn("a member is removed", "peer", p.ID.Short(), "name", p.Name, "lost extents", present.Only.Extents)
 		_, err = mb.State.Propose(ctx, state.RemoveMember{ID: p.ID})
 		if errors.Is(err, fault.NotExist) { // another request removed it first
 			err = nil
@@ -116,15 +116,15 @@ func (mb *Membership) RemovePeer(ctx context.Context, ask admin.RemoveAsk) (r ad
 }
 
 // findAlsoLost returns the further members that a request gives up. They no longer rejoin by themselves.
-func (mb *Membership) findAlsoLost(ask admin.RemoveAsk) (ids []cluster.PeerID, err error) {
-	for _, name := range ask.AlsoLost {
+func (mb *Membership) findAlsoLost(req admin.RemoveAsk) (ids []cluster.PeerID, err error) {
+	for _, name := range req.AlsoLost {
 		p, err := mb.Roster.Find("peer remove", strings.TrimSpace(name))
 		if err != nil {
 			return nil, err
 		}
 		ids = append(ids, p.ID)
 	}
-	if len(ids) > 0 && !ask.DryRun && !ask.Cancel {
+	if len(ids) > 0 && !req.DryRun && !req.Cancel {
 		err = mb.GiveUp(ids)
 	}
 	return ids, err
@@ -179,14 +179,14 @@ func (mb *Membership) refuseWithoutDisk(id cluster.PeerID) error {
 }
 
 // refuseLoss lists the data that would be lost with p.
-func (mb *Membership) refuseLoss(p cluster.Peer, all, there RemovalEffect, r admin.Removal) error {
+func (mb *Membership) refuseLoss(p cluster.Peer, all, present RemovalEffect, r admin.Removal) error {
 	where := "only there"
-	if all.Only.Extents < there.Only.Extents {
+	if all.Only.Extents < present.Only.Extents {
 		where = "only there or on peers that are away too"
 	}
 
 	files := strings.Join(r.Files, ", ")
-	if len(r.Files) >= LossPaths {
+	if len(r.Files) >= LossPathsMax {
 		files += ", ..."
 	}
 	if files != "" {
@@ -194,7 +194,7 @@ func (mb *Membership) refuseLoss(p cluster.Peer, all, there RemovalEffect, r adm
 	}
 
 	return fault.Advise(fault.New("peer remove", fault.Refused, "%s holds %s that are %s%s",
-		p.Name, cluster.FormatBytes(int64(there.Only.Blocks)*blockstore.Size), where, files),
+		p.Name, cluster.FormatBytes(int64(present.Only.Blocks)*blockstore.Size), where, files),
 		"bring %s back; or give that up: dfsctl peer remove %s --force-lost", p.Name, p.Name)
 }
 
@@ -214,7 +214,7 @@ func (mb *Membership) Leave(ctx context.Context) error {
 	mb.leaving.Store(true) // from now on no program can write data here that would be lost with the membership
 	err := mb.Flush(ctx)
 	if err == nil {
-		err = mb.retire(ctx, mb.ID.ID(), leaveStall)
+		err = mb.retire(ctx, mb.ID.ID(), leaveIdleTimeout)
 	}
 	mb.leaving.Store(err == nil)
 
@@ -251,7 +251,8 @@ func (mb *Membership) ReadOnlyErr() error {
 	if err := cmp.Or(mb.Early(), mb.Removed()); err != nil {
 		return err
 	}
-	if until := mb.held.Load(); mb.Roster.Role() == cluster.Reader || (until != 0 && int64(clock.Boot()) < until) {
+	if until := mb.writesHeldUntil.Load(); mb.Roster.Role() == cluster.Reader ||
+		(until != 0 && int64(clock.Boot()) < until) {
 		return errReader
 	}
 	return nil
@@ -260,8 +261,8 @@ func (mb *Membership) ReadOnlyErr() error {
 var errLeaving = fault.New("change", fault.ReadOnly,
 	"this peer is leaving the drive, which is read-only here until then")
 
-// leaveStall is how long a leaving peer waits while nothing is copied, verified or healed.
-const leaveStall = time.Minute
+// leaveIdleTimeout is how long a leaving peer waits while nothing is copied, verified or healed.
+const leaveIdleTimeout = time.Minute
 
 // stallDetector detects work that makes no progress. Its zero value is ready to use.
 type stallDetector struct {
@@ -270,36 +271,36 @@ type stallDetector struct {
 }
 
 // isStalled reports whether the remaining amount has not decreased for patience. 0 means no limit.
-func (s *stallDetector) isStalled(now time.Time, left uint64, patience time.Duration) bool {
+func (s *stallDetector) isStalled(now time.Time, left uint64, timeout time.Duration) bool {
 	if s.since.IsZero() || left < s.left {
 		s.since = now
 	}
 	s.left = left
-	return patience > 0 && now.Sub(s.since) >= patience
+	return timeout > 0 && now.Sub(s.since) >= timeout
 }
 
 // isLeaveStalled reports whether nothing was done with the data of a leaving member for patience.
 func (mb *Membership) isLeaveStalled(
-	ctx context.Context, id cluster.PeerID, s *stallDetector, patience time.Duration,
+	ctx context.Context, id cluster.PeerID, s *stallDetector, timeout time.Duration,
 ) bool {
-	if patience > 0 && mb.isVerifying(ctx, id) {
+	if timeout > 0 && mb.isVerifying(ctx, id) {
 		*s = stallDetector{}
 	}
 
-	over := func() bool {
+	timedOut := func() bool {
 		all, _, err := mb.Holdings.EffectOfRemoval(id)
-		return err == nil && s.isStalled(time.Now(), all.Less.Extents, patience)
+		return err == nil && s.isStalled(time.Now(), all.Less.Extents, timeout)
 	}
-	if !over() || (s.left > 0 && mb.isLeaderCopying(ctx)) {
+	if !timedOut() || (s.left > 0 && mb.isLeaderCopying(ctx)) {
 		return false
 	}
 	// A long batch may just have ended, and this peer may not have its result yet.
-	return s.left == 0 || mb.State.Applied.CatchUp(ctx) != nil || over()
+	return s.left == 0 || mb.State.Applied.CatchUp(ctx) != nil || timedOut()
 }
 
 // retire declares a member Lost and returns when the leader has removed it. If ctx ends before that, or nothing was
 // copied for patience (0: no limit), the member stays.
-func (mb *Membership) retire(ctx context.Context, id cluster.PeerID, patience time.Duration) error {
+func (mb *Membership) retire(ctx context.Context, id cluster.PeerID, idleTimeout time.Duration) error {
 	if err := mb.refuseWithoutDisk(id); err != nil {
 		return err
 	}
@@ -312,9 +313,9 @@ func (mb *Membership) retire(ctx context.Context, id cluster.PeerID, patience ti
 		defer mb.ForgetCanceledLeave()
 	}
 
-	tick := time.NewTicker(stage.CheckEvery)
+	tick := time.NewTicker(stage.CheckInterval)
 	defer tick.Stop()
-	var slow stallDetector
+	var stall stallDetector
 	for {
 		m, ok, err := mb.LookupMember(id)
 		switch {
@@ -331,20 +332,20 @@ func (mb *Membership) retire(ctx context.Context, id cluster.PeerID, patience ti
 
 		select {
 		case <-tick.C:
-			if !mb.isLeaveStalled(ctx, id, &slow, patience) {
+			if !mb.isLeaveStalled(ctx, id, &stall, idleTimeout) {
 				continue
 			}
 		case <-ctx.Done():
 		}
 
 		// The removal has stalled or was canceled. The member must stay, also if ctx has ended.
-		back, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+		undoCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 		defer cancel()
 		all, _, err := mb.Holdings.EffectOfRemoval(id)
-		ask, asked := context.WithTimeout(back, time.Second) // a silent member must not use up the time
-		verified := mb.verification(ask, id)
-		asked()
-		if derr := mb.ProposeState(back, id, cluster.Alive); derr != nil {
+		verifyCtx, cancelVerify := context.WithTimeout(undoCtx, time.Second) // a silent member must not use up the time
+		verified := mb.verification(verifyCtx, id)
+		cancelVerify()
+		if derr := mb.ProposeState(undoCtx, id, cluster.Alive); derr != nil {
 			return errors.Join(err, derr)
 		}
 
@@ -415,12 +416,12 @@ type leavingMember struct {
 
 // hasFinished reports whether a live member has finished. By its own report it knows that it must leave, so that it
 // refuses new changes, and has no pending ones. Its report also covers Membership.AwaitsVerification.
-func (f leavingMember) hasFinished(now time.Time, acked uint64, owes bool) bool {
-	return now.Sub(f.since) >= leaveAfter && acked >= f.index && !owes
+func (f leavingMember) hasFinished(now time.Time, acked uint64, hasUnsent bool) bool {
+	return now.Sub(f.since) >= leaveAfter && acked >= f.index && !hasUnsent
 }
 
 // finishedLeavers returns the Lost members that have finished. Dead members need not.
-func (l *LeaderDuties) finishedLeavers(now time.Time) (all []cluster.Peer) {
+func (l *LeaderDuties) finishedLeavers(now time.Time) (finished []cluster.Peer) {
 	members := l.Roster.View()
 	lost := slices.DeleteFunc(members.Peers, func(p cluster.Peer) bool { return p.State != cluster.Lost })
 	dead := make([]bool, len(lost))
@@ -429,31 +430,31 @@ func (l *LeaderDuties) finishedLeavers(now time.Time) (all []cluster.Peer) {
 	}
 
 	// Read after the members, so that this state includes everything that the members' reports refer to.
-	at := l.State.Machine.Applied()
+	applied := l.State.Machine.Applied()
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	farewells := map[cluster.PeerID]leavingMember{}
+	leaving := map[cluster.PeerID]leavingMember{}
 	for i, p := range lost {
 		f, known := l.leavingMembers[p.ID]
 		if !known {
-			f = leavingMember{since: now, index: at}
+			f = leavingMember{since: now, index: applied}
 		}
-		farewells[p.ID] = f
+		leaving[p.ID] = f
 
 		acked := l.acked[p.ID]
-		owes := l.hasUnsent[p.ID]
+		hasUnsent := l.hasUnsent[p.ID]
 		if dead[i] {
 			acked = f.index
-			owes = false
+			hasUnsent = false
 		}
-		if f.hasFinished(now, acked, owes) {
-			all = append(all, p)
+		if f.hasFinished(now, acked, hasUnsent) {
+			finished = append(finished, p)
 		}
 	}
 
-	l.leavingMembers = farewells
-	return all
+	l.leavingMembers = leaving
+	return finished
 }
 
 // RemoveLeavers removes the Lost members on which nothing depends any more. Only the leader calls it.
@@ -472,14 +473,14 @@ func (l *LeaderDuties) RemoveLeavers(ctx context.Context) error {
 			continue
 		}
 
-		all, there, err := l.Holdings.EffectOfRemoval(p.ID)
+		all, present, err := l.Holdings.EffectOfRemoval(p.ID)
 		if err != nil {
 			return err
 		}
 
 		v := l.Roster.View()
 		hints := l.Roster.AllHints()
-		if !mayLeave(all, there, l.leavingDuration(p.ID, time.Now())) || lackingDisk(v, hints, p.ID, all) != "" ||
+		if !mayLeave(all, present, l.leavingDuration(p.ID, time.Now())) || lackingDisk(v, hints, p.ID, all) != "" ||
 			awaitsSurvey(v, hints, p.ID, all) || (!VerifiesItself(&p) && !l.Verifier.Verified(p.ID)) {
 			continue
 		}
@@ -504,6 +505,6 @@ const waitForSilent = 10 * time.Second
 
 // mayLeave reports whether a member may go. All its data must have enough copies elsewhere. If absent members do not
 // come back soon, as many copies as the present members can hold are enough. The absent ones get theirs later.
-func mayLeave(all, there RemovalEffect, waited time.Duration) bool {
-	return all.Less.Extents == 0 || (waited >= waitForSilent && there.Less.Extents == 0 && there.Only.Extents == 0)
+func mayLeave(all, present RemovalEffect, waited time.Duration) bool {
+	return all.Less.Extents == 0 || (waited >= waitForSilent && present.Less.Extents == 0 && present.Only.Extents == 0)
 }

@@ -21,20 +21,20 @@ func (a *Admitter) Rank() (role string, admins []string) {
 }
 
 // SetRole implements admin.Node.
-func (a *Admitter) SetRole(ctx context.Context, ask admin.PeerRole) (admin.PeerRole, error) {
+func (a *Admitter) SetRole(ctx context.Context, req admin.PeerRole) (admin.PeerRole, error) {
 	const op = "peer role"
-	role, err := cluster.ParseRole(ask.Role)
+	role, err := cluster.ParseRole(req.Role)
 	if err != nil {
-		return ask, err
+		return req, err
 	}
 
-	p, err := a.Roster.Find(op, ask.Peer)
+	p, err := a.Roster.Find(op, req.Peer)
 	if err != nil {
-		return ask, err
+		return req, err
 	}
 
 	if err := a.checkRolesSupported(op); err != nil {
-		return ask, err
+		return req, err
 	}
 
 	if role != cluster.Admin { // a refused change must not make a mount read-only
@@ -46,7 +46,7 @@ func (a *Admitter) SetRole(ctx context.Context, ask admin.PeerRole) (admin.PeerR
 			return checkAdminRemains(all, p.ID)
 		})
 		if err != nil {
-			return ask, fault.Advise(err, "dfsctl peer list")
+			return req, fault.Advise(err, "dfsctl peer list")
 		}
 	}
 
@@ -55,7 +55,7 @@ func (a *Admitter) SetRole(ctx context.Context, ask admin.PeerRole) (admin.PeerR
 		if role == cluster.Reader && isDefiniteRefusal(err) { // the state here was older than the log
 			a.Members.flushBeforeDemotion(ctx, p, cluster.User)
 		}
-		return ask, fault.Advise(err, "dfsctl peer list")
+		return req, fault.Advise(err, "dfsctl peer list")
 	}
 	return admin.PeerRole{Peer: p.Name, Role: role.String()}, nil
 }

@@ -18,19 +18,19 @@ import (
 const tokenTTL = 24 * time.Hour
 
 // CreateToken implements admin.Node.
-func (a *Admitter) CreateToken(ctx context.Context, ask admin.TokenAsk) (admin.Token, error) {
+func (a *Admitter) CreateToken(ctx context.Context, req admin.TokenAsk) (admin.Token, error) {
 	if err := a.State.CutOff.Err(); err != nil {
 		return admin.Token{}, err
 	}
-	if ask.TTL < 0 || ask.Uses < 0 {
+	if req.TTL < 0 || req.Uses < 0 {
 		return admin.Token{}, fault.New("token create", fault.Invalid, "a negative limit")
 	}
 
-	ask.TTL = cmp.Or(ask.TTL, tokenTTL)
+	req.TTL = cmp.Or(req.TTL, tokenTTL)
 	role := cluster.Admin
-	if ask.Role != "" {
+	if req.Role != "" {
 		var err error
-		if role, err = cluster.ParseRole(ask.Role); err != nil {
+		if role, err = cluster.ParseRole(req.Role); err != nil {
 			return admin.Token{}, err
 		}
 	}
@@ -41,11 +41,11 @@ func (a *Admitter) CreateToken(ctx context.Context, ask admin.TokenAsk) (admin.T
 	}
 
 	now := time.Now()
-	t := a.ID.NewToken(now.Add(ask.TTL), a.reachableAddrs())
+	t := a.ID.NewToken(now.Add(req.TTL), a.reachableAddrs())
 	stored := state.Token{ID: state.TokenID(t.ID), Key: t.Key(), Expiry: t.Expiry.UnixNano(), Uses: anyUses,
 		Created: now.UnixNano(), Role: role}
-	if ask.Uses > 0 {
-		stored.Uses = uint32(min(ask.Uses, anyUses/2))
+	if req.Uses > 0 {
+		stored.Uses = uint32(min(req.Uses, anyUses/2))
 	}
 
 	if _, err := a.State.Propose(ctx, state.CreateToken{Token: stored}); err != nil {

@@ -46,7 +46,7 @@ func (mb *Membership) AwaitsVerification() bool {
 }
 
 // IsFullyCopied reports whether a member's data has as many other copies as all members, or the present ones, can hold.
-func IsFullyCopied(all, there RemovalEffect) bool { return mayLeave(all, there, waitForSilent) }
+func IsFullyCopied(all, present RemovalEffect) bool { return mayLeave(all, present, waitForSilent) }
 
 // verification returns how far the data of a leaving member is verified, or nil if that is unknown or has not begun.
 func (mb *Membership) verification(ctx context.Context, id cluster.PeerID) *cluster.Verification {
@@ -80,13 +80,13 @@ func (mb *Membership) isLeaderCopying(ctx context.Context) bool {
 func (mb *Membership) freshHints(ctx context.Context) (_ map[cluster.PeerID]roster.PeerHints, unverified string) {
 	hints := maps.Clone(mb.Roster.AllHints())
 	var mu sync.Mutex // guards the results
-	var asking sync.WaitGroup
+	var calls sync.WaitGroup
 
 	for _, p := range mb.Roster.View().Peers {
 		if p.NoStore || p.Seen == cluster.Dead {
 			continue
 		}
-		asking.Go(func() {
+		calls.Go(func() {
 			s, err := mb.Verifier.StoreCondition(ctx, p.ID)
 			mu.Lock()
 			defer mu.Unlock()
@@ -107,7 +107,7 @@ func (mb *Membership) freshHints(ctx context.Context) (_ map[cluster.PeerID]rost
 		})
 	}
 
-	asking.Wait()
+	calls.Wait()
 	return hints, unverified
 }
 
@@ -124,7 +124,7 @@ func (mb *Membership) awaitSurveys(ctx context.Context, id cluster.PeerID) (doub
 		if doubt = lackingDisk(v, hints, id, all); doubt != "" || !awaitsSurvey(v, hints, id, all) {
 			return cmp.Or(doubt, unverified, describeUnhealed(v, hints)), mb.State.Applied.CatchUp(ctx)
 		}
-		if !clock.Sleep(ctx, stage.CheckEvery) {
+		if !clock.Sleep(ctx, stage.CheckInterval) {
 			return "",
 				fault.Advise(fault.New("peer remove", fault.KindOfContext(ctx), "another peer still checks its copies"),
 					"try again; or do not wait, with --force-lost")

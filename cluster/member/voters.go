@@ -60,7 +60,7 @@ func (l *LeaderDuties) setVoters(ctx context.Context) error {
 // leader.
 func (l *LeaderDuties) passLeadToStoringVoter(ctx context.Context) error {
 	self, _ := l.Roster.Member(l.ID.ID())
-	if self.Vote != cluster.VoteYes || voters.StoresAtOnce(&self) || time.Since(l.handed) < handAgain {
+	if self.Vote != cluster.VoteYes || voters.StoresAtOnce(&self) || time.Since(l.handedOverAt) < handOverCooldown {
 		return nil
 	}
 
@@ -77,7 +77,7 @@ func (l *LeaderDuties) passLeadToStoringVoter(ctx context.Context) error {
 		m := st.Match[id]
 		if p != nil && voters.StoresAtOnce(&p.Member) && m.Recent && m.Match+voters.LagMax >= st.Commit &&
 			isFitToLead(p, hints[id], known[id], time.Now()) && !roster.LacksDirectLink(l.Net, id) {
-			l.handed = time.Now()
+			l.handedOverAt = time.Now()
 			l.Log.Info("handing leadership over to a voter that stores data", "to", p.Name)
 			return l.State.Group.Transfer(ctx, id)
 		}

@@ -41,14 +41,15 @@ func Parse(table string) (mounts []Mount, err error) {
 		line = strings.TrimSuffix(line, "\n")
 		// Only spaces separate fields: a source may be empty, and the kernel does not escape all other white space.
 		left, right, ok := strings.Cut(line, " - ")
-		l := strings.Split(left, " ")
-		r := append(strings.Split(right, " "), "", "")
-		if !ok || len(l) < 6 || r[0] == "" {
+		before := strings.Split(left, " ")
+		after := append(strings.Split(right, " "), "", "")
+		if !ok || len(before) < 6 || after[0] == "" {
 			err = fault.New("mount table", fault.Invalid, "line %q", line)
 			continue
 		}
-		mounts = append(mounts, Mount{ID: l[0], Parent: l[1], Device: l[2], Root: unescape(l[3]),
-			Point: unescape(l[4]), Options: l[5], Type: r[0], Source: unescape(r[1]), FSOptions: r[2]})
+		mounts = append(mounts, Mount{ID: before[0], Parent: before[1], Device: before[2], Root: unescape(before[3]),
+			Point: unescape(before[4]), Options: before[5], Type: after[0], Source: unescape(after[1]),
+			FSOptions: after[2]})
 	}
 	return mounts, err
 }

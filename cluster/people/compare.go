@@ -167,13 +167,14 @@ func (t *numberTable) addRegistered(reg NumberRegister, all []account) {
 	}
 
 	for _, a := range all {
-		if was := t.person[a.Drive]; was != "" && !present[a.Drive] {
-			t.shared = append(t.shared, Conflict{Shared: true, Peer: a.machine, Former: was,
-				Text: fmt.Sprintf("%s %d was %s and is %s on %s", t.kind, a.Drive, was, a.displayName(), a.machine)})
+		if formerName := t.person[a.Drive]; formerName != "" && !present[a.Drive] {
+			t.shared = append(t.shared, Conflict{Shared: true, Peer: a.machine, Former: formerName,
+				Text: fmt.Sprintf("%s %d was %s and is %s on %s", t.kind, a.Drive, formerName, a.displayName(),
+					a.machine)})
 		}
-		if had := t.number[a.person]; had != 0 && !present[had] {
+		if formerNumber := t.number[a.person]; formerNumber != 0 && !present[formerNumber] {
 			t.split = append(t.split, Conflict{Peer: a.machine, Former: a.person,
-				Text: fmt.Sprintf("%s %s was %d and is %d on %s", t.kind, a.person, had, a.Drive, a.machine)})
+				Text: fmt.Sprintf("%s %s was %d and is %d on %s", t.kind, a.person, formerNumber, a.Drive, a.machine)})
 		}
 	}
 }
@@ -181,35 +182,35 @@ func (t *numberTable) addRegistered(reg NumberRegister, all []account) {
 // settingFor returns the setting that gives the accounts of m their numbers. It names all that need another number than
 // their own, because Parse might give the displaced ones the number of a third person.
 func (t *numberTable) settingFor(m MachineLogins, accounts []account) (_ Fix, needed bool) {
-	var apart, same, guesses []string
+	var ifDistinct, ifSame, guesses []string
 	for _, a := range accounts {
 		p := Pair{a.Here, t.number[a.person], a.Alias}
 		needed = needed || p.Drive != a.Drive
 		if p.Drive == p.Here && p.Alias == "" {
 			continue
 		}
-		apart = append(apart, p.text(a.Name))
+		ifDistinct = append(ifDistinct, p.text(a.Name))
 		other := t.person[a.Drive]
 		if t.invented[a.person] && !slices.ContainsFunc(accounts, func(b account) bool { return b.person == other }) {
 			p.Drive = a.Drive
 			p.Alias = other
 			guesses = append(guesses, a.Name+" is "+other)
 		}
-		same = append(same, p.text(a.Name))
+		ifSame = append(ifSame, p.text(a.Name))
 	}
 
 	for _, l := range m.Of(t.kind) {
 		taken := func(a account) bool { return t.number[a.person] == l.Drive }
 		if l.Name == "" && !slices.ContainsFunc(accounts, taken) {
-			apart = append(apart, l.text(decimal(l.Here)))
-			same = append(same, l.text(decimal(l.Here)))
+			ifDistinct = append(ifDistinct, l.text(decimal(l.Here)))
+			ifSame = append(ifSame, l.text(decimal(l.Here)))
 		}
 	}
 
-	f := Fix{Peer: m.Name, Setting: t.kind.Setting(), Value: cmp.Or(strings.Join(apart, ","), off)}
+	f := Fix{Peer: m.Name, Setting: t.kind.Setting(), Value: cmp.Or(strings.Join(ifDistinct, ","), offText)}
 	if len(guesses) > 0 {
 		f.If = strings.Join(guesses, " and ")
-		f.Instead = strings.Join(same, ",")
+		f.Instead = strings.Join(ifSame, ",")
 	}
 	return f, needed
 }

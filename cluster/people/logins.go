@@ -70,13 +70,13 @@ func (ids IDs) Local(everybody bool) Logins {
 	users, _ := os.ReadFile("/etc/passwd") // without these files there are no names to compare
 	groups, _ := os.ReadFile("/etc/group")
 	further, _ := os.Getgroups()
-	person := func(n int) bool { return firstPerson <= n && n <= lastPerson }
+	isPerson := func(n int) bool { return firstPerson <= n && n <= lastPerson }
 	return Logins{
 		Users: ids.Users.logins(string(users), func(n int) bool {
-			return n == os.Getuid() || (everybody && person(n))
+			return n == os.Getuid() || (everybody && isPerson(n))
 		}),
 		Groups: ids.Groups.logins(string(groups), func(n int) bool {
-			return n == os.Getgid() || (person(n) && (everybody || slices.Contains(further, n)))
+			return n == os.Getgid() || (isPerson(n) && (everybody || slices.Contains(further, n)))
 		}),
 	}.Checked()
 }

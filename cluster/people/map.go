@@ -69,14 +69,14 @@ func ParseIDs(users, groups string) (ids IDs, err error) {
 	return ids, err
 }
 
-// off is the text of a nil Map.
-const off = "off"
+// offText is the text of a nil Map.
+const offText = "off"
 
 // Parse reads pairs HERE=DRIVE with commas between them. Each side is a number or a name of this machine, and DRIVE may
 // be ALIAS:NUMBER. An account that loses its number to a pair gets the number that has become free.
 func Parse(k Kind, text string) (*Map, error) {
 	list := strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(", \n", r) })
-	if len(list) == 0 || (len(list) == 1 && list[0] == off) {
+	if len(list) == 0 || (len(list) == 1 && list[0] == offText) {
 		return nil, nil
 	}
 

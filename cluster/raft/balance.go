@@ -18,41 +18,43 @@ const (
 	stateWeight = 16 << 20 // fixed cost of a snapshot: the follower's kernel drops all its caches
 
 	// The state is flushed when the log since the last flush weighs as much as the state, within these bounds.
-	flushLeast = 128 << 20
-	flushMost  = 512 << 20
+	flushWeightMin = 128 << 20
+	flushWeightMax = 512 << 20
 )
 
 // isFlushDue reports whether a state of that many bytes should be flushed, so that the log before it can be cut and
 // need not be replayed. The argument log is the weight of the entries since the last flush. The argument keep is
 // Options.Keep: a shorter log needs more frequent flushes.
 func isFlushDue(log, state int64, keep uint64) bool {
-	most := min(max(state, flushLeast), flushMost)
+	limit := min(max(state, flushWeightMin), flushWeightMax)
 	if keep > 0 {
-		most = min(most, int64(min(keep, 1<<20))*10*entryWeight)
+		limit = min(limit, int64(min(keep, 1<<20))*10*entryWeight)
 	}
-	return log > most
+	return log > limit
 }
 
 // catchUpChooser decides on the leader which followers get a snapshot instead of the log, because that is less work. It
 // considers only a follower whose position in the log is still being probed. A follower that already accepts entries
 // continues with them, however far behind it is. Otherwise a busy log could send it one snapshot after another.
 type catchUpChooser struct {
-	log   *wal.Log
-	state int64             // size of the state in bytes
-	least int64             // fixed cost of a snapshot
-	match map[uint64]uint64 // newest entry acknowledged by each follower
-	owed  map[uint64]uint64 // followers waiting for a snapshot, with the first entry they will need after it
-	sent  map[uint64]uint64 // followers installing a snapshot, with the index of the first one they were sent
+	log          *wal.Log
+	stateSize    int64             // size of the state in bytes
+	snapshotCost int64             // fixed cost of a snapshot
+	match        map[uint64]uint64 // newest entry acknowledged by each follower
+	owed         map[uint64]uint64 // followers waiting for a snapshot, with the first entry they will need after it
+	sent         map[uint64]uint64 // followers installing a snapshot, with the index of the first one they were sent
 }
 
-func newCatchUpChooser(log *wal.Log, least int64) catchUpChooser {
-	least = cmp.Or(least, stateWeight)
-	return catchUpChooser{log: log, least: least, match: map[uint64]uint64{}, owed: map[uint64]uint64{},
+func newCatchUpChooser(log *wal.Log, snapshotCost int64) catchUpChooser {
+	snapshotCost = cmp.Or(snapshotCost, stateWeight)
+	return catchUpChooser{log: log, snapshotCost: snapshotCost, match: map[uint64]uint64{}, owed: map[uint64]uint64{},
 		sent: map[uint64]uint64{}}
 }
 
 // breakEven returns the index after which the log is cheaper for a follower than a snapshot.
-func (c *catchUpChooser) breakEven() uint64 { return c.log.OldestWithin(c.state+c.least, entryWeight) }
+func (c *catchUpChooser) breakEven() uint64 {
+	return c.log.OldestWithin(c.stateSize+c.snapshotCost, entryWeight)
+}
 
 // reset clears the state of an earlier term.
 func (c *catchUpChooser) reset() {
@@ -80,8 +82,8 @@ func (c *catchUpChooser) firstVisible(node *etcd.RawNode, m *pb.Message, applied
 	}
 
 	var pr tracker.Progress
-	node.WithProgress(func(one uint64, _ etcd.ProgressType, p tracker.Progress) {
-		if one == id {
+	node.WithProgress(func(progressID uint64, _ etcd.ProgressType, p tracker.Progress) {
+		if progressID == id {
 			pr = p
 		}
 	})
@@ -130,23 +132,23 @@ func (c *catchUpChooser) forgetSilent(answers func(id uint64) bool) {
 }
 
 // SetStateSize tells the core the approximate size of a snapshot in bytes.
-func (c *Core) SetStateSize(bytes int64) { c.balance.state = bytes }
+func (c *Core) SetStateSize(bytes int64) { c.catchUps.stateSize = bytes }
 
 // cutLimit returns the index up to which the log may be cut without harm to followers that are catching up. A follower
 // catches up while it installs a snapshot or receives entries. If the log were cut after this index, the follower would
 // need another snapshot, and might never finish while others write.
 func (c *Core) cutLimit() uint64 {
-	needed := c.applied
+	limit := c.applied
 	if !c.leading {
-		return needed
+		return limit
 	}
-	for _, at := range c.balance.sent {
-		needed = min(needed, at)
+	for _, at := range c.catchUps.sent {
+		limit = min(limit, at)
 	}
 	c.node.WithProgress(func(id uint64, _ etcd.ProgressType, pr tracker.Progress) {
 		if id != c.id && pr.State == tracker.StateReplicate && c.isResponsive(id) {
-			needed = min(needed, pr.Match)
+			limit = min(limit, pr.Match)
 		}
 	})
-	return needed
+	return limit
 }

@@ -98,7 +98,7 @@ func TestLongLogFlushesState(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newPeers(t, 1)
 		c.all[0].stop()
-		c.all[0].o.Keep = 20
+		c.all[0].opts.Keep = 20
 		c.all[0].start()
 		c.propose(100)
 		time.Sleep(10 * time.Second)
@@ -121,7 +121,7 @@ func TestLogIsKeptForCatchingUpFollower(t *testing.T) {
 		c := newPeers(t, 2)
 		l, r := c.all[0], c.all[1]
 		l.stop()
-		l.o.Keep = 10
+		l.opts.Keep = 10
 		l.start()
 		cut := func() {
 			t.Helper()

@@ -28,32 +28,32 @@ const (
 
 // idlePeers is the leader's record of the peers without a lease, for one term.
 type idlePeers struct {
-	all    map[uint64]*idlePeer
-	urgent uint64        // the newest entry that no peer may learn late
-	waking time.Duration // until this time a mount may be waiting for its first grant after a rest
+	byID        map[uint64]*idlePeer
+	urgent      uint64        // the newest entry that no peer may learn late
+	wakingUntil time.Duration // until this time a mount may be waiting for its first grant after a rest
 }
 
 // idlePeer is a peer whose last report asked for no lease.
 type idlePeer struct {
-	reported time.Duration
-	batches  bool          // see lease.HolderReport.Batches
-	prompt   time.Duration // until this time it waits for something, and its messages are not held
-	beaten   time.Duration // its last heartbeat
-	told     uint64        // it was sent the entries up to this index, and their commit
-	reads    uint64        // the index of its newest read
+	lastReport    time.Duration
+	batches       bool          // see lease.HolderReport.Batches
+	promptUntil   time.Duration // until this time it waits for something, and its messages are not held
+	lastHeartbeat time.Duration // its last heartbeat
+	sentUpTo      uint64        // it was sent the entries up to this index, and their commit
+	readIndex     uint64        // the index of its newest read
 
 	standby, eager bool          // see lease.HolderReport
-	seen           uint64        // it has reported on the entries up to this index
-	asked          uint64        // see RequestReports
+	ackedUpTo      uint64        // it has reported on the entries up to this index
+	askedUpTo      uint64        // see RequestReports
 	askedAt        time.Duration // since then seen is below asked
 }
 
 // recordIdleReport records at the leader whether a peer rests.
 func (c *Core) recordIdleReport(from cluster.PeerID, r lease.HolderReport) {
 	id := from.Raft()
-	s := c.sleepers.all[id]
+	s := c.idlePeers.byID[id]
 	if s != nil && ((s.batches && !r.Batches) || (s.standby && !r.Standby)) {
-		c.heard[id] = c.now // its last heartbeat may be old
+		c.lastAnswer[id] = c.now // its last heartbeat may be old
 		c.out.Send = append(c.out.Send, c.takeDelayed(from, nil)...)
 	}
 
@@ -61,26 +61,26 @@ func (c *Core) recordIdleReport(from cluster.PeerID, r lease.HolderReport) {
 	case r.Lease != 0 && s == nil:
 		return
 	case r.Lease != 0:
-		delete(c.sleepers.all, id)
-		c.sleepers.waking = c.now + lease.Length
+		delete(c.idlePeers.byID, id)
+		c.idlePeers.wakingUntil = c.now + lease.Length
 		return
 	case s == nil:
 		s = &idlePeer{}
-		c.sleepers.all[id] = s
+		c.idlePeers.byID[id] = s
 	}
 
-	s.reported = c.now
+	s.lastReport = c.now
 	s.batches = r.Batches
 	s.standby = r.Standby
 	s.eager = r.Eager
-	s.seen = r.Seen.Prefix
+	s.ackedUpTo = r.Seen.Prefix
 }
 
 // servePromptly makes the leader serve a resting peer like any other for a while, because that peer waits for
 // something.
 func (c *Core) servePromptly(id cluster.PeerID) {
-	if s := c.sleepers.all[id.Raft()]; s != nil && s.batches {
-		s.prompt = c.now + lease.RestReport
+	if s := c.idlePeers.byID[id.Raft()]; s != nil && s.batches {
+		s.promptUntil = c.now + lease.IdleReportInterval
 		c.out.Send = append(c.out.Send, c.takeDelayed(id, nil)...)
 	}
 }
@@ -88,9 +88,9 @@ func (c *Core) servePromptly(id cluster.PeerID) {
 // dormantLearner returns the record of a learner that needs few messages now, or nil. While the members change, the
 // leader must know at each moment which peers answer.
 func (c *Core) dormantLearner(id uint64) *idlePeer {
-	s := c.sleepers.all[id]
+	s := c.idlePeers.byID[id]
 	if s == nil || !s.batches || c.change != nil || !c.isLearner(id) ||
-		c.now-s.reported >= restSilence+extraSilence(s.standby) {
+		c.now-s.lastReport >= idleSilenceMax+extraSilence(s.standby) {
 		return nil
 	}
 	return s
@@ -98,8 +98,8 @@ func (c *Core) dormantLearner(id uint64) *idlePeer {
 
 // mayDelay reports whether a peer's delayed messages may wait for its next heartbeat.
 func (c *Core) mayDelay(id uint64) bool {
-	s := c.sleepers.all[id]
-	return s != nil && s.batches && c.now >= s.prompt
+	s := c.idlePeers.byID[id]
+	return s != nil && s.batches && c.now >= s.promptUntil
 }
 
 // getsBatches reports whether a peer's entries are delayed, too.
@@ -110,24 +110,24 @@ func (c *Core) getsBatches(id uint64) bool {
 
 // recordUrgent finds the urgent ones among the leader's new entries.
 func (c *Core) recordUrgent(es []*pb.Entry) {
-	if len(c.sleepers.all) == 0 || c.o.Rests == nil {
+	if len(c.idlePeers.byID) == 0 || c.opts.Rests == nil {
 		return
 	}
-	urgent := func(p Proposal) bool { return c.o.Rests.Urgent(p.Body) }
+	urgent := func(p Proposal) bool { return c.opts.Rests.Urgent(p.Body) }
 	for _, e := range es {
 		var ps []Proposal
 		if e.GetType() == pb.EntryNormal {
 			ps, _ = readProposals(e.GetData())
 		}
 		if len(ps) == 0 || slices.ContainsFunc(ps, urgent) {
-			c.sleepers.urgent = e.GetIndex()
+			c.idlePeers.urgent = e.GetIndex()
 		}
 	}
 }
 
 // sendToIdlePeer sends, holds or drops m if its receiver asks for batches. It returns false if m takes the usual way.
-func (c *Core) sendToIdlePeer(to cluster.PeerID, m *pb.Message) (done bool) {
-	s := c.sleepers.all[m.GetTo()]
+func (c *Core) sendToIdlePeer(to cluster.PeerID, m *pb.Message) (handled bool) {
+	s := c.idlePeers.byID[m.GetTo()]
 	if s == nil || !s.batches {
 		return false
 	}
@@ -135,18 +135,18 @@ func (c *Core) sendToIdlePeer(to cluster.PeerID, m *pb.Message) (done bool) {
 	switch m.GetType() {
 	case pb.MsgHeartbeat:
 		dormant := c.dormantLearner(m.GetTo()) != nil
-		if dormant && c.now >= s.prompt && c.now-s.beaten < c.heartbeatInterval(s)-Tick {
+		if dormant && c.now >= s.promptUntil && c.now-s.lastHeartbeat < c.heartbeatInterval(s)-Tick {
 			return true
 		}
 		if dormant && s.standby { // the answer to its next report may be a whole period later
 			c.delayedFor(to).release = &lease.ReleaseNotice{Released: c.holder.Released()}
 		}
-		s.beaten = c.now
+		s.lastHeartbeat = c.now
 	case pb.MsgReadIndexResp:
-		s.reads = m.GetIndex()
+		s.readIndex = m.GetIndex()
 	case pb.MsgApp:
-		owed := s.told < max(c.sleepers.urgent, s.reads)
-		s.told = min(m.GetCommit(), m.GetIndex()+uint64(len(m.GetEntries())))
+		owed := s.sentUpTo < max(c.idlePeers.urgent, s.readIndex)
+		s.sentUpTo = min(m.GetCommit(), m.GetIndex()+uint64(len(m.GetEntries())))
 		if owed {
 			c.sendNow(to, m)
 			return true
@@ -178,11 +178,11 @@ func (c *Core) addToBatch(to cluster.PeerID, m *pb.Message) {
 		w.bytes += len(e.GetData())
 	}
 
-	most := batchEntries
-	if c.sleepers.all[m.GetTo()].standby {
-		most = standbyEntries
+	limit := batchEntries
+	if c.idlePeers.byID[m.GetTo()].standby {
+		limit = standbyEntries
 	}
-	if len(w.app.GetEntries()) >= most || w.bytes >= batchBytes {
+	if len(w.app.GetEntries()) >= limit || w.bytes >= batchBytes {
 		c.out.Send = append(c.out.Send, c.takeDelayed(to, nil)...)
 	}
 }

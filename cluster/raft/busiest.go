@@ -12,11 +12,12 @@ import (
 // A change takes the leader one round trip to the others, and any other peer one more to the leader. So the leadership
 // moves to the peer that proposes more than all others together.
 const (
-	busyEvery = 5 * time.Second // proposals of so long are compared
-	busyLeast = 20              // with fewer proposals in that time nobody is busy
-	busyTimes = 2               // how many times the proposals of all others the busiest peer must make
-	busyStay  = time.Minute     // a peer keeps the leadership for so long, because each move stops the log for a moment
-	busyLag   = 64              // maximum entries that the next leader may lack
+	busyInterval     = 5 * time.Second // proposals of so long are compared
+	busyProposalsMin = 20              // with fewer proposals in that time nobody is busy
+	busyFactor       = 2               // how many times the proposals of all others the busiest peer must make
+	// a peer keeps the leadership for so long, because each move stops the log for a moment
+	busyTenureMin = time.Minute
+	busyLagMax    = 64 // maximum entries that the next leader may lack
 )
 
 // busiestTracker decides when the leadership moves, and to whom. The zero value is ready for use.
@@ -29,7 +30,7 @@ type busiestTracker struct {
 // pickLeader compares the proposals since the last look. It returns the peer that should lead instead of this one. The
 // given function reports whether a peer is fit to lead.
 func (b *busiestTracker) pickLeader(
-	now time.Duration, st Status, may func(cluster.PeerID) bool,
+	now time.Duration, st Status, mayLead func(cluster.PeerID) bool,
 ) (to cluster.PeerID, ok bool) {
 	if !st.Leading {
 		*b = busiestTracker{}
@@ -43,26 +44,26 @@ func (b *busiestTracker) pickLeader(
 		before = nil
 	}
 	b.counts = st.Proposed
-	if before == nil || now-b.since < busyStay || st.Joint {
+	if before == nil || now-b.since < busyTenureMin || st.Joint {
 		return to, false
 	}
 
-	var all, most uint64
+	var total, highest uint64
 	for id, n := range st.Proposed {
 		n -= before[id]
-		all += n
-		if n > most {
+		total += n
+		if n > highest {
 			to = id
-			most = n
+			highest = n
 		}
 	}
-	if to == st.Self || most < busyLeast || most < busyTimes*(all-most) {
+	if to == st.Self || highest < busyProposalsMin || highest < busyFactor*(total-highest) {
 		return cluster.PeerID{}, false
 	}
 
 	m := st.Match[to]
 	for _, id := range st.Voters {
-		if id == to && m.Recent && m.Match+busyLag >= st.Commit && may(to) {
+		if id == to && m.Recent && m.Match+busyLagMax >= st.Commit && mayLead(to) {
 			return to, true
 		}
 	}
@@ -71,10 +72,10 @@ func (b *busiestTracker) pickLeader(
 
 // FollowBusiest hands the leadership to the peer that proposes most, until ctx ends. The given function reports whether
 // a peer is fit to lead.
-func (g *Group) FollowBusiest(ctx context.Context, may func(cluster.PeerID) bool) error {
+func (g *Group) FollowBusiest(ctx context.Context, mayLead func(cluster.PeerID) bool) error {
 	var b busiestTracker
-	for clock.Sleep(ctx, busyEvery) {
-		to, ok := b.pickLeader(g.o.Now(), g.Status(), may)
+	for clock.Sleep(ctx, busyInterval) {
+		to, ok := b.pickLeader(g.o.Now(), g.Status(), mayLead)
 		if !ok {
 			continue
 		}

@@ -17,7 +17,7 @@ func TestWhoShouldLead(t *testing.T) {
 		behind   bool // peer 2 lacks entries
 		silent   bool // peer 2 does not answer
 		joint    bool
-		after    time.Duration // of this term; 0: busyStay
+		after    time.Duration // of this term; 0: busyTenureMin
 		want     byte
 	}{
 		{name: "nobody writes"},
@@ -25,8 +25,8 @@ func TestWhoShouldLead(t *testing.T) {
 		{name: "the leader writes", proposed: [5]uint64{100, 30}},
 		{name: "one writes more than all others", proposed: [5]uint64{20, 100, 30}, want: 2},
 		{name: "one writes hardly more than the others", proposed: [5]uint64{30, 100, 30}},
-		{name: "one writes a little", proposed: [5]uint64{0, busyLeast - 1}},
-		{name: "too early", proposed: [5]uint64{0, 100}, after: busyStay - 1},
+		{name: "one writes a little", proposed: [5]uint64{0, busyProposalsMin - 1}},
+		{name: "too early", proposed: [5]uint64{0, 100}, after: busyTenureMin - 1},
 		{name: "it is unfit", proposed: [5]uint64{0, 100}, unfit: 2},
 		{name: "it is behind", proposed: [5]uint64{0, 100}, behind: true},
 		{name: "it is silent", proposed: [5]uint64{0, 100}, silent: true},
@@ -45,14 +45,14 @@ func TestWhoShouldLead(t *testing.T) {
 			st.Match[id(i+1)] = ReplicaProgress{Match: 5000, Recent: true}
 		}
 		if c.behind {
-			st.Match[id(2)] = ReplicaProgress{Match: 5000 - busyLag - 1, Recent: true}
+			st.Match[id(2)] = ReplicaProgress{Match: 5000 - busyLagMax - 1, Recent: true}
 		}
 		if c.silent {
 			st.Match[id(2)] = ReplicaProgress{Match: 5000}
 		}
 		st.Joint = c.joint
 		if c.after == 0 {
-			c.after = busyStay
+			c.after = busyTenureMin
 		}
 		may := func(p cluster.PeerID) bool { return p != id(c.unfit) }
 		var b busiestTracker
@@ -64,7 +64,7 @@ func TestWhoShouldLead(t *testing.T) {
 		if to, _ := b.pickLeader(time.Hour+c.after, st, may); to[0] != c.want {
 			t.Errorf("%s: %d should lead, not %d", c.name, to[0], c.want)
 		}
-		if to, ok := b.pickLeader(time.Hour+c.after+busyEvery, st, may); ok {
+		if to, ok := b.pickLeader(time.Hour+c.after+busyInterval, st, may); ok {
 			t.Errorf("%s: %d should lead for what it wrote earlier", c.name, to[0])
 		}
 	}

@@ -10,19 +10,19 @@ type Checkpointer interface {
 }
 
 // A checkpoint is due when the log since the last one weighs as much as the state. So checkpoints cost each entry the
-// writing of its weight at most, and the log that they hold back is never larger than the state or checkpointLeast.
+// writing of its weight at most, and the log that they hold back is never larger than the state or checkpointWeightMin.
 const (
-	checkpointEntry = 2 << 10 // weight of an entry, beyond its bytes
-	checkpointLeast = 32 << 20
+	checkpointEntryWeight = 2 << 10 // weight of an entry, beyond its bytes
+	checkpointWeightMin   = 32 << 20
 )
 
 // isCheckpointDue is isFlushDue for checkpoints.
 func isCheckpointDue(log, state int64, keep uint64) bool {
-	most := max(state, checkpointLeast)
+	limit := max(state, checkpointWeightMin)
 	if keep > 0 {
-		most = min(most, int64(min(keep, 1<<20))*10*checkpointEntry)
+		limit = min(limit, int64(min(keep, 1<<20))*10*checkpointEntryWeight)
 	}
-	return log > most
+	return log > limit
 }
 
 // holdForCheckpoint limits a compaction to the machine's checkpoint, and asks for a new one if that is due. plain says
@@ -32,17 +32,18 @@ func (g *Group) holdForCheckpoint(c *compactionJob, plain bool) {
 	if !ok {
 		return
 	}
-	at := m.Checkpointed()
+	checkpointed := m.Checkpointed()
 	applied := g.o.Machine.Applied()
 	size := g.size.Load()
 	if g.o.DiskNearlyFull != nil && g.o.DiskNearlyFull() {
 		size = 0
 	}
 
-	since := g.log.Weight(at, checkpointEntry) - g.log.Weight(max(at, applied), checkpointEntry)
-	if plain || at+1 < g.log.First() || isCheckpointDue(since, size, g.o.Keep) {
+	since := g.log.Weight(checkpointed, checkpointEntryWeight) - g.log.Weight(max(checkpointed, applied),
+		checkpointEntryWeight)
+	if plain || checkpointed+1 < g.log.First() || isCheckpointDue(since, size, g.o.Keep) {
 		m.RequestCheckpoint()
 	}
-	c.to = min(c.to, at)
-	c.most = min(c.most, at)
+	c.to = min(c.to, checkpointed)
+	c.toMax = min(c.toMax, checkpointed)
 }

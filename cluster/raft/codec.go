@@ -14,9 +14,9 @@ import (
 
 // Limits for the contents of the log.
 const (
-	BodyMax  = 1 << 20   // bytes in the body of one proposal
-	batchMax = 256       // proposals in one entry
-	batchSum = 512 << 10 // bytes of bodies in one entry that has several proposals
+	BodyMax       = 1 << 20   // bytes in the body of one proposal
+	batchMax      = 256       // proposals in one entry
+	batchBytesMax = 512 << 10 // bytes of bodies in one entry that has several proposals
 
 	proposalMax = BodyMax + 64
 	membersMax  = 1 << 10 // peers in a configuration
@@ -76,7 +76,7 @@ func newLimitEntry(limit time.Duration) []byte { return wire.AppendUint([]byte{0
 func isLimitEntry(b []byte) bool { return len(b) > 1 && b[0] == 0 }
 
 func readLimit(r *wire.Reader) time.Duration {
-	return time.Duration(min(r.Uint(), uint64(lease.Longest)))
+	return time.Duration(min(r.Uint(), uint64(lease.LengthMax)))
 }
 
 // forwardedProposals carries proposals to the leader.

@@ -22,13 +22,13 @@ const Tick = 50 * time.Millisecond
 
 // Limits of a Core.
 const (
-	WindowMax   = 1024 // proposals of this peer that are not yet applied here
-	queueMax    = 8192 // proposals waiting at the leader; it drops more, and their proposers send them again
-	roundsMax   = 16   // read rounds in progress
-	retryFirst  = 500 * time.Millisecond
-	retryMax    = 4 * time.Second
-	roundRetry  = 400 * time.Millisecond
-	snapSilence = 5 * time.Second // after this time without a pull, a follower is sent its snapshot again
+	WindowMax           = 1024 // proposals of this peer that are not yet applied here
+	queueMax            = 8192 // proposals waiting at the leader; it drops more, and their proposers send them again
+	roundsMax           = 16   // read rounds in progress
+	retryFirst          = 500 * time.Millisecond
+	retryMax            = 4 * time.Second
+	roundRetry          = 400 * time.Millisecond
+	snapshotIdleTimeout = 5 * time.Second // after this time without a pull, a follower is sent its snapshot again
 
 	heartbeatTicks = 2
 	// electionTicks is the shortest election timeout. A random time of up to the same length is added. Ticks are short,
@@ -47,20 +47,20 @@ const (
 //
 // Core is not safe for concurrent use. Call Next after each event or after a few events.
 type Core struct {
-	o    CoreOptions
-	id   uint64
-	node *etcd.RawNode
-	log  *wal.Log
-	view *libraryStorage
-	now  time.Duration
+	opts    CoreOptions
+	id      uint64
+	node    *etcd.RawNode
+	log     *wal.Log
+	storage *libraryStorage
+	now     time.Duration
 
-	conf    groupConfig
-	applied uint64
-	confAt  uint64 // the newest applied entry that changed conf, or the index at which conf was loaded
-	names   map[uint64]cluster.PeerID
+	conf      groupConfig
+	applied   uint64
+	confIndex uint64 // the newest applied entry that changed conf, or the index at which conf was loaded
+	peerIDs   map[uint64]cluster.PeerID
 
-	changes    unsavedConfChanges
-	handedConf uint64 // the newest change of conf that was handed out for applying
+	unsavedConfChanges unsavedConfChanges
+	handedConf         uint64 // the newest change of conf that was handed out for applying
 
 	leader    cluster.PeerID // zero: no known leader
 	term      uint64
@@ -73,30 +73,30 @@ type Core struct {
 	leaseRoundBegan time.Duration      // start of the last lease round
 	// when the next lease round begins; 0: no renewal waits for one
 	nextLeaseRound time.Duration
-	removed        time.Duration // time of the last removal of a peer: it may still hold a lease
+	lastRemoval    time.Duration // time of the last removal of a peer: it may still hold a lease
 	kernelAcked    lease.IndexSet
 	note           []byte
 	emptyEntries   []uint64 // applied entries without proposals, above kernelAcked.Prefix; see updateHolder
 
-	window []*pendingProposal // this peer's proposals, by Seq
-	seq    uint64
-	queue  []Proposal // at the leader
+	inFlight []*pendingProposal // this peer's proposals, by Seq
+	seq      uint64
+	queue    []Proposal // at the leader
 	// at the leader: proposals in queue, or in the log and not yet applied
-	accepted map[proposalKey]struct{}
-	refused  bool // the consensus library refused proposals: try again at the next tick
+	accepted         map[proposalKey]struct{}
+	proposalsRefused bool // the consensus library refused proposals: try again at the next tick
 
-	origin map[uint64]cluster.PeerID // at the leader: the peer that forwards a session's proposals
+	sessionOwner map[uint64]cluster.PeerID // at the leader: the peer that forwards a session's proposals
 	// at the leader, for each peer: the entries that contain its proposals, until the peer is told of their release
 	awaitedBy map[cluster.PeerID][]uint64
 	acksEarly map[cluster.PeerID]bool // at the leader: peers whose kernel acknowledges changes before the commit
 	hurried   map[cluster.PeerID]bool // at the leader: peers that asked to hear of the next release immediately
 	// at the leader: number of proposals that each peer has made in this term
-	proposed  map[cluster.PeerID]uint64
-	soloEntry uint64 // at the leader: the newest entry that was written when all earlier ones were committed
-	delayed   []*delayedMessages
-	acked     uint64 // the newest index acknowledged to this term's leader
+	proposed      map[cluster.PeerID]uint64
+	soloEntry     uint64 // at the leader: the newest entry that was written when all earlier ones were committed
+	delayed       []*delayedMessages
+	ackedToLeader uint64 // the newest index acknowledged to this term's leader
 
-	handed         uint64          // the newest entry that Next has returned for applying
+	handedToApply  uint64          // the newest entry that Next has returned for applying
 	tail           *pb.Entry       // the newest entry written since the last Next; nil if it has no proposals
 	prepared       *PrepareRequest // the entry last handed out for preparing, until it is applied or dropped
 	preparedLogged bool            // the prepared entry is synced, or written if this peer syncs it late
@@ -109,28 +109,28 @@ type Core struct {
 	roundSeq uint64
 	tokens   uint64
 
-	change         *memberChange
-	bid            electionBid // this peer's last request for pre-votes
-	wonTie         electionBid // the last one that has won a tie
-	takeOver       electionBid // see retryTakeOver
-	balance        catchUpChooser
-	active         map[uint64]time.Duration // the last time each follower pulled a part of a snapshot
-	heard          map[uint64]time.Duration // at the leader: the last answer of each follower
-	roundHeartbeat map[uint64]time.Duration // at the leader: the last heartbeat of a round to each follower
-	snapFrom       cluster.PeerID
-	snapSize       int64 // approximate size in bytes of the snapshot at snapFrom; 0: unknown
-	lag            lagTracker
-	laggards       laggardTracker
-	late           lateSyncState
-	pace           delayState
-	rest           idleState
-	sleepers       idlePeers
-	writing        []*LogWrite          // handed out and not yet persisted, oldest first
-	hard           wal.HardState        // the hard state in the newest write, or in the next one
-	unsaved        bool                 // hard has a commit index that is in no write yet
-	waiting        []unreleasedProposal // applied here, not known to be released
-	ticks          int
-	heartbeatTick  int // tick at which the leader's last heartbeat arrived
+	change          *memberChange
+	bid             electionBid // this peer's last request for pre-votes
+	wonTie          electionBid // the last one that has won a tie
+	takeOver        electionBid // see retryTakeOver
+	catchUps        catchUpChooser
+	lastPull        map[uint64]time.Duration // the last time each follower pulled a part of a snapshot
+	lastAnswer      map[uint64]time.Duration // at the leader: the last answer of each follower
+	roundHeartbeat  map[uint64]time.Duration // at the leader: the last heartbeat of a round to each follower
+	snapFrom        cluster.PeerID
+	snapSize        int64 // approximate size in bytes of the snapshot at snapFrom; 0: unknown
+	lag             lagTracker
+	laggards        laggardTracker
+	late            lateSyncState
+	pace            delayState
+	idle            idleState
+	idlePeers       idlePeers
+	pendingWrites   []*LogWrite          // handed out and not yet persisted, oldest first
+	hard            wal.HardState        // the hard state in the newest write, or in the next one
+	hardUnsaved     bool                 // hard has a commit index that is in no write yet
+	awaitingRelease []unreleasedProposal // applied here, not known to be released
+	ticks           int
+	heartbeatTick   int // tick at which the leader's last heartbeat arrived
 
 	out Effects
 }
@@ -167,9 +167,9 @@ type proposalKey struct{ session, seq uint64 }
 
 // pendingProposal is a proposal of this peer that is not yet applied here.
 type pendingProposal struct {
-	p     Proposal
-	next  time.Duration // when it is sent again
-	retry time.Duration
+	proposal Proposal
+	resendAt time.Duration // when it is sent again
+	retry    time.Duration
 }
 
 // unreleasedProposal is a proposal that was applied here.
@@ -184,57 +184,57 @@ type readRound struct {
 	term   uint64
 }
 
-// NewCore returns the replica described by log and o. It returns fault.Conflict when the machine's state does not fit
-// the log.
-func NewCore(o CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
-	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
+// NewCore returns the replica described by log and opts. It returns fault.Conflict when the machine's state does not
+// fit the log.
+func NewCore(opts CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
+	opts.Log = cmp.Or(opts.Log, slog.New(slog.DiscardHandler))
 	conf, err := readConfig(log.Conf().Data)
 	if err != nil {
 		return nil, fault.WrapKind("raft open", fault.Corrupt, err)
 	}
-	if first, last := log.First(), log.Last(); o.Applied+1 < first || o.Applied > last {
+	if first, last := log.First(), log.Last(); opts.Applied+1 < first || opts.Applied > last {
 		return nil, fault.New("raft open", fault.Conflict, "the state of entry %d does not fit the log of %d to %d",
-			o.Applied, first, last)
+			opts.Applied, first, last)
 	}
 
 	start := log.Conf().Index
 	hard := log.Hard()
-	hard.Commit = min(max(hard.Commit, start, o.Applied), log.Last())
+	hard.Commit = min(max(hard.Commit, start, opts.Applied), log.Last())
 	v := &libraryStorage{log: log, conf: conf.state}
 	if hard != (wal.HardState{}) {
 		v.hard = &pb.HardState{Term: new(hard.Term), Vote: new(hard.Vote), Commit: new(hard.Commit)}
 	}
 
 	c := &Core{
-		o: o, id: o.Self.Raft(), log: log, view: v, now: now,
-		conf: conf, applied: start, confAt: start, names: map[uint64]cluster.PeerID{},
-		holder:         lease.NewHolder(o.Mounted, o.Lease),
-		removed:        now - lease.LeaderWait(lease.Longest),
-		balance:        newCatchUpChooser(log, o.SnapshotWeight),
-		accepted:       map[proposalKey]struct{}{},
-		active:         map[uint64]time.Duration{},
-		roundHeartbeat: map[uint64]time.Duration{},
-		heard:          map[uint64]time.Duration{},
-		hard:           hard,
-		changes:        findUnsavedChanges(log),
-		handed:         start,
-		origin:         map[uint64]cluster.PeerID{},
-		awaitedBy:      map[cluster.PeerID][]uint64{},
-		acksEarly:      map[cluster.PeerID]bool{},
-		hurried:        map[cluster.PeerID]bool{},
+		opts: opts, id: opts.Self.Raft(), log: log, storage: v, now: now,
+		conf: conf, applied: start, confIndex: start, peerIDs: map[uint64]cluster.PeerID{},
+		holder:             lease.NewHolder(opts.Mounted, opts.Lease),
+		lastRemoval:        now - lease.LeaderWait(lease.LengthMax),
+		catchUps:           newCatchUpChooser(log, opts.SnapshotWeight),
+		accepted:           map[proposalKey]struct{}{},
+		lastPull:           map[uint64]time.Duration{},
+		roundHeartbeat:     map[uint64]time.Duration{},
+		lastAnswer:         map[uint64]time.Duration{},
+		hard:               hard,
+		unsavedConfChanges: findUnsavedChanges(log),
+		handedToApply:      start,
+		sessionOwner:       map[uint64]cluster.PeerID{},
+		awaitedBy:          map[cluster.PeerID][]uint64{},
+		acksEarly:          map[cluster.PeerID]bool{},
+		hurried:            map[cluster.PeerID]bool{},
 
-		proposed: map[cluster.PeerID]uint64{},
-		matches:  newMatchTracker(),
-		late:     lateSyncState{settled: log.Last()},
-		rest:     idleState{began: now, dozed: -1},
-		sleepers: idlePeers{all: map[uint64]*idlePeer{}},
+		proposed:  map[cluster.PeerID]uint64{},
+		matches:   newMatchTracker(),
+		late:      lateSyncState{settled: log.Last()},
+		idle:      idleState{began: now, lastDoze: -1},
+		idlePeers: idlePeers{byID: map[uint64]*idlePeer{}},
 	}
 
 	c.registerPeers(conf.peers...)
-	c.registerPeers(o.Self)
-	c.kernelAcked.Prefix = o.Applied
+	c.registerPeers(opts.Self)
+	c.kernelAcked.Prefix = opts.Applied
 	if c.logHasRemoval() {
-		c.removed = now
+		c.lastRemoval = now
 	}
 
 	c.node, err = etcd.NewRawNode(&etcd.Config{
@@ -254,7 +254,7 @@ func NewCore(o CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 		ReadOnlyOption:            etcd.ReadOnlySafe,
 		DisableProposalForwarding: true,
 		StepDownOnRemoval:         true,
-		Logger:                    libraryLogger{o.Log},
+		Logger:                    libraryLogger{opts.Log},
 	})
 	if err != nil {
 		return nil, fault.Wrap("raft open", err)
@@ -303,7 +303,7 @@ func removesPeer(cc *pb.ConfChangeV2) bool {
 // registerPeers maps the consensus library's peer numbers to full identities.
 func (c *Core) registerPeers(ids ...cluster.PeerID) {
 	for _, id := range ids {
-		c.names[id.Raft()] = id
+		c.peerIDs[id.Raft()] = id
 	}
 }
 
@@ -326,14 +326,14 @@ func (c *Core) Tick(now time.Duration) {
 	}
 	c.adaptLeases()
 	c.advanceChange()
-	c.refused = false
+	c.proposalsRefused = false
 }
 
 // MaySkipTick reports whether the caller may skip the next tick, and call Tick twice at the following one. That halves
 // the wake-ups of an idle peer. It is allowed while no proposal or write is in progress, heartbeats arrive on time, and
 // no lease is near its end.
 func (c *Core) MaySkipTick() bool {
-	if len(c.window) > 0 || len(c.queue) > 0 || len(c.writing) > 0 || c.change != nil {
+	if len(c.inFlight) > 0 || len(c.queue) > 0 || len(c.pendingWrites) > 0 || c.change != nil {
 		return false
 	}
 	if c.leading {
@@ -424,7 +424,7 @@ func (c *Core) stepLibrary(from cluster.PeerID, m *pb.Message) error {
 	case pb.MsgHeartbeat:
 		if from == c.leader {
 			c.heartbeatTick = c.ticks
-			c.rest.beaten = c.now
+			c.idle.lastHeartbeat = c.now
 		}
 	case pb.MsgReadIndex:
 		// Wait for an entry of this term. A single voter would otherwise answer with a commit index that may be too
@@ -455,18 +455,18 @@ func (c *Core) stepLibrary(from cluster.PeerID, m *pb.Message) error {
 	case pb.MsgApp:
 		c.lag.observe(c.applied, m.GetCommit())
 	case pb.MsgAppResp, pb.MsgHeartbeatResp:
-		c.heard[m.GetFrom()] = c.now
+		c.lastAnswer[m.GetFrom()] = c.now
 		if m.GetReject() {
 			c.servePromptly(from)
 		}
 		if c.leading {
-			c.view.from = c.balance.firstVisible(c.node, m, c.applied)
+			c.storage.firstVisible = c.catchUps.firstVisible(c.node, m, c.applied)
 			c.forwardMatch(m)
 		}
 	}
 
 	_ = c.node.Step(m) // it returns errors only for messages that arrive too late
-	c.view.from = 0
+	c.storage.firstVisible = 0
 	return nil
 }
 
@@ -482,7 +482,7 @@ func isLeaderMessage(m *pb.Message) bool {
 // mayLead reports whether a peer may be a leader or a candidate. A current voter always may, because a leader that has
 // lost its role must still hand over.
 func (c *Core) mayLead(id cluster.PeerID) bool {
-	if c.o.MayLead == nil || c.o.MayLead(id) {
+	if c.opts.MayLead == nil || c.opts.MayLead(id) {
 		return true
 	}
 	return slices.Contains(c.conf.state.GetVoters(), id.Raft()) ||
@@ -491,20 +491,20 @@ func (c *Core) mayLead(id cluster.PeerID) bool {
 
 // isInstalling reports whether a snapshot is being fetched and installed.
 func (c *Core) isInstalling() bool {
-	return slices.ContainsFunc(c.writing, func(w *LogWrite) bool { return w.Install != nil })
+	return slices.ContainsFunc(c.pendingWrites, func(w *LogWrite) bool { return w.Install != nil })
 }
 
 // Persisted reports that w and all writes handed out before it are saved.
 func (c *Core) Persisted(now time.Duration, w *LogWrite) {
 	c.now = now
-	c.writing = slices.Delete(c.writing, 0, 1)
+	c.pendingWrites = slices.Delete(c.pendingWrites, 0, 1)
 	if in := w.Install; in != nil {
 		c.conf = in.conf
 		c.applied = in.Index
-		c.confAt = in.Index
+		c.confIndex = in.Index
 		c.registerPeers(in.conf.peers...)
 		if in.conf.limit > lease.Length { // the snapshot may hide a removal, and a long lease outlasts an election
-			c.removed = now
+			c.lastRemoval = now
 		}
 		c.kernelAcked = lease.NewIndexSet(max(in.Index, c.kernelAcked.Prefix), nil)
 		c.emptyEntries = nil
@@ -527,9 +527,9 @@ func (c *Core) deliverResponses(ms []*pb.Message) {
 }
 
 func (c *Core) send(m *pb.Message) {
-	c.changes.conceal(m)
-	to, ok := c.names[m.GetTo()]
-	if !ok || c.balance.withholds(m) || c.isRedundantHeartbeat(m) || c.isRepeatedHeartbeat(m) {
+	c.unsavedConfChanges.conceal(m)
+	to, ok := c.peerIDs[m.GetTo()]
+	if !ok || c.catchUps.withholds(m) || c.isRedundantHeartbeat(m) || c.isRepeatedHeartbeat(m) {
 		return
 	}
 
@@ -540,8 +540,8 @@ func (c *Core) send(m *pb.Message) {
 		c.bid = electionBid{m, c.now}
 	}
 	if m.GetType() == pb.MsgSnap {
-		c.active[m.GetTo()] = c.now
-		setSnapshotSize(m, c.balance.state)
+		c.lastPull[m.GetTo()] = c.now
+		setSnapshotSize(m, c.catchUps.stateSize)
 	}
 
 	if !c.holdUntilSynced(m) && !c.sendToIdlePeer(to, m) && !c.delayIfNotUrgent(to, m) {
@@ -553,13 +553,13 @@ func (c *Core) send(m *pb.Message) {
 // Applied reports that the machine contains the entries of a, and that their results are filled in.
 func (c *Core) Applied(now time.Duration, a *ApplyBatch) {
 	c.now = now
-	confAt := c.confAt
+	confAt := c.confIndex
 	for i := range a.Entries {
 		c.applyOne(&a.Entries[i])
 	}
 
 	c.deliverResponses(a.responses)
-	if c.confAt != confAt {
+	if c.confIndex != confAt {
 		c.retryTakeOver()
 	}
 	c.advanceChange()
@@ -579,7 +579,7 @@ func (c *Core) applyOne(e *Entry) {
 
 	for i, p := range e.Proposals {
 		delete(c.accepted, proposalKey{p.Session, p.Seq})
-		if p.Session != c.o.Session || i >= len(e.Results) {
+		if p.Session != c.opts.Session || i >= len(e.Results) {
 			continue
 		}
 		n, ok := c.findInFlight(p.Seq)
@@ -587,15 +587,15 @@ func (c *Core) applyOne(e *Entry) {
 			continue
 		}
 
-		c.window = slices.Delete(c.window, n, n+1)
+		c.inFlight = slices.Delete(c.inFlight, n, n+1)
 		c.out.Applied = append(c.out.Applied, ProposalOutcome{Seq: p.Seq, Index: e.Index, Result: e.Results[i]})
-		c.waiting = append(c.waiting, unreleasedProposal{p.Seq, e.Index})
+		c.awaitingRelease = append(c.awaitingRelease, unreleasedProposal{p.Seq, e.Index})
 	}
 }
 
 func (c *Core) findInFlight(seq uint64) (int, bool) {
-	return slices.BinarySearchFunc(c.window, seq, func(p *pendingProposal, seq uint64) int {
-		return int(int64(p.p.Seq) - int64(seq))
+	return slices.BinarySearchFunc(c.inFlight, seq, func(p *pendingProposal, seq uint64) int {
+		return int(int64(p.proposal.Seq) - int64(seq))
 	})
 }
 
@@ -607,7 +607,7 @@ func (c *Core) SnapshotOpened(now time.Duration, index uint64) {
 	if err != nil || index != c.applied {
 		return // too late; the consensus library will ask again
 	}
-	c.view.snap = &pb.Snapshot{
+	c.storage.snap = &pb.Snapshot{
 		Data: c.conf.appendTo(nil),
 		Metadata: &pb.SnapshotMetadata{
 			Index: new(index), Term: new(term),
@@ -619,7 +619,7 @@ func (c *Core) SnapshotOpened(now time.Duration, index uint64) {
 // SnapshotPulled reports that a peer has just requested a chunk.
 func (c *Core) SnapshotPulled(now time.Duration, by cluster.PeerID) {
 	c.now = now
-	c.active[by.Raft()] = now
+	c.lastPull[by.Raft()] = now
 }
 
 // Conf returns the configuration as of the newest applied entry. Compaction of the log needs it.

@@ -32,8 +32,8 @@ func (c *Core) Next() Effects {
 	c.prepareNext()
 	c.syncIfDue()
 	c.out.Wake = c.nextWake()
-	if c.view.want {
-		c.view.want = false
+	if c.storage.wantsSnapshot {
+		c.storage.wantsSnapshot = false
 		c.out.Snapshot = true
 	}
 
@@ -57,7 +57,7 @@ func (c *Core) handleReady(rd etcd.Ready) {
 			c.send(m)
 		}
 	}
-	if c.changes.anyUpTo(c.hard.Commit) {
+	if c.unsavedConfChanges.anyUpTo(c.hard.Commit) {
 		c.saveCommit()
 	}
 }
@@ -66,16 +66,16 @@ func (c *Core) handleReady(rd etcd.Ready) {
 func (c *Core) queueWrite(m *pb.Message) {
 	w := &LogWrite{responses: m.GetResponses(), tick: c.ticks}
 	w.Batch.Entries = toWAL(m.GetEntries())
-	c.changes.append(m.GetEntries())
+	c.unsavedConfChanges.append(m.GetEntries())
 	c.entriesAppended(m.GetEntries())
 
-	votes := false
+	voteChanged := false
 	if m.Term != nil || m.Vote != nil || m.Commit != nil {
 		h := wal.HardState{Term: m.GetTerm(), Vote: m.GetVote(), Commit: m.GetCommit()}
-		votes = h.Term != c.hard.Term || h.Vote != c.hard.Vote
+		voteChanged = h.Term != c.hard.Term || h.Vote != c.hard.Vote
 		c.hard = h
-		c.unsaved = true
-		if !votes && len(w.Batch.Entries) == 0 && etcd.IsEmptySnap(m.GetSnapshot()) {
+		c.hardUnsaved = true
+		if !voteChanged && len(w.Batch.Entries) == 0 && etcd.IsEmptySnap(m.GetSnapshot()) {
 			c.respondAfterWrites(w.responses)
 			return
 		}
@@ -84,9 +84,9 @@ func (c *Core) queueWrite(m *pb.Message) {
 		return
 	}
 
-	if c.unsaved {
+	if c.hardUnsaved {
 		w.Batch.Hard = new(c.hard)
-		c.unsaved = false
+		c.hardUnsaved = false
 	}
 	w.Batch.Lazy = len(w.responses) == 0
 
@@ -100,7 +100,7 @@ func (c *Core) queueWrite(m *pb.Message) {
 		w.Batch.Base = &at
 		w.Batch.Conf = &wal.Conf{Index: at.Index, Data: conf.appendTo(nil)}
 
-		c.handed = max(c.handed, at.Index)
+		c.handedToApply = max(c.handedToApply, at.Index)
 		c.tail = nil
 		c.dropPrepared()
 		// The snapshot contains the dropped entry, which may be released before the snapshot is installed.
@@ -108,14 +108,14 @@ func (c *Core) queueWrite(m *pb.Message) {
 		w.Install = &SnapshotInstall{Index: at.Index, Term: at.Term, From: c.snapFrom, Bytes: c.snapSize, conf: conf}
 	}
 
-	c.emitWrite(w, votes)
+	c.emitWrite(w, voteChanged)
 }
 
 // respondAfterWrites sends responses once the pending writes are on disk, without a write of their own. A new commit
 // index alone needs no sync, so it is stored with the next write.
 func (c *Core) respondAfterWrites(responses []*pb.Message) {
-	if n := len(c.writing); n > 0 {
-		c.writing[n-1].responses = append(c.writing[n-1].responses, responses...)
+	if n := len(c.pendingWrites); n > 0 {
+		c.pendingWrites[n-1].responses = append(c.pendingWrites[n-1].responses, responses...)
 		return
 	}
 	c.deliverResponses(responses)
@@ -130,13 +130,13 @@ func (c *Core) queueApply(m *pb.Message) {
 			panic(libraryPanic{err.Error()})
 		}
 		a.Entries = append(a.Entries, out)
-		c.handed = out.Index
+		c.handedToApply = out.Index
 		if out.change != nil {
 			c.handedConf = out.Index
 		}
 	}
 
-	if c.prepared != nil && c.prepared.Index <= c.handed {
+	if c.prepared != nil && c.prepared.Index <= c.handedToApply {
 		c.prepared = nil
 	}
 	c.out.Apply = append(c.out.Apply, a)
@@ -162,7 +162,7 @@ func (c *Core) observeLeader() {
 	st := c.node.BasicStatus()
 	leading := st.RaftState == etcd.StateLeader
 	term := st.GetTerm()
-	leader := c.names[st.Lead]
+	leader := c.peerIDs[st.Lead]
 	c.commit = st.GetCommit()
 	c.lag.observe(c.applied, c.commit)
 
@@ -183,43 +183,43 @@ func (c *Core) observeLeader() {
 }
 
 func (c *Core) leaderChanged(term uint64, leader cluster.PeerID, leading bool) {
-	fresh := leading && (!c.leading || term != c.term)
+	newlyLeading := leading && (!c.leading || term != c.term)
 	changed := leader != c.leader || term != c.term
 	c.term = term
 	c.leader = leader
 	c.leading = leading
 
 	// The leader's records are valid for one term only.
-	if fresh || !leading {
+	if newlyLeading || !leading {
 		c.termIndex = 0
 		c.table = nil
 		c.nextLeaseRound = 0
 		c.shortcut.offered = nil
 		c.queue = nil
 		clear(c.accepted)
-		clear(c.active)
-		clear(c.heard)
+		clear(c.lastPull)
+		clear(c.lastAnswer)
 		clear(c.roundHeartbeat)
-		c.balance.reset()
-		clear(c.origin)
+		c.catchUps.reset()
+		clear(c.sessionOwner)
 		clear(c.awaitedBy)
 		clear(c.acksEarly)
 		clear(c.hurried)
 		clear(c.proposed)
-		c.sleepers = idlePeers{all: map[uint64]*idlePeer{}}
+		c.idlePeers = idlePeers{byID: map[uint64]*idlePeer{}}
 	}
 
 	if changed {
 		c.delayed = nil
-		c.acked = 0
+		c.ackedToLeader = 0
 		c.preparedLogged = false
 		c.heartbeatTick = c.ticks
 		c.matches = newMatchTracker()
 	}
 
-	if fresh {
-		removedLately := c.now-c.removed < lease.LeaderWait(lease.Longest)
-		c.pace.limited = false
+	if newlyLeading {
+		removedLately := c.now-c.lastRemoval < lease.LeaderWait(lease.LengthMax)
+		c.pace.limitKnown = false
 		c.laggards = laggardTracker{mounts: map[cluster.PeerID]ackLateness{}}
 		c.table = lease.NewHolderTable(c.now, c.conf.peers, removedLately)
 	}
@@ -230,8 +230,8 @@ func (c *Core) leaderChanged(term uint64, leader cluster.PeerID, leading bool) {
 
 	if changed && !leader.IsZero() {
 		c.holder.LeaderChanged()
-		for _, p := range c.window { // proposals sent to the previous leader may be lost
-			p.next = c.now
+		for _, p := range c.inFlight { // proposals sent to the previous leader may be lost
+			p.resendAt = c.now
 			p.retry = c.scaleTimeout(retryFirst)
 		}
 		c.sendDue()

@@ -83,7 +83,7 @@ func TestLeaderOutwaitsPeersThatASnapshotHides(t *testing.T) {
 	err = c.stepLibrary(leader, &pb.Message{
 		Type: pb.MsgSnap.Enum(), From: new(leader.Raft()), To: new(self.Raft()), Term: new(uint64(2)),
 		Snapshot: &pb.Snapshot{
-			Data:     groupConfig{state: state, peers: []cluster.PeerID{self}, limit: lease.Longest}.appendTo(nil),
+			Data:     groupConfig{state: state, peers: []cluster.PeerID{self}, limit: lease.LengthMax}.appendTo(nil),
 			Metadata: &pb.SnapshotMetadata{Index: new(uint64(10)), Term: new(uint64(2)), ConfState: state},
 		},
 	})
@@ -92,7 +92,7 @@ func TestLeaderOutwaitsPeersThatASnapshotHides(t *testing.T) {
 	}
 	var now time.Duration
 	for ; !c.Released().Has(11); now += Tick { // the first entry of its own term
-		if now > 2*lease.LeaderWait(lease.Longest) {
+		if now > 2*lease.LeaderWait(lease.LengthMax) {
 			t.Fatal("nothing is released")
 		}
 		c.Tick(now)
@@ -107,7 +107,7 @@ func TestLeaderOutwaitsPeersThatASnapshotHides(t *testing.T) {
 			c.Applied(now, a)
 		}
 	}
-	if now < lease.LeaderWait(lease.Longest) {
+	if now < lease.LeaderWait(lease.LengthMax) {
 		t.Errorf("an entry was released after %v", now)
 	}
 }

@@ -62,7 +62,7 @@ func (c *Core) Hurry(now time.Duration) {
 
 // takeDelayed removes and returns the delayed messages for a peer. The parameter "first" is the message that the caller
 // is about to send, or nil. takeDelayed omits the delayed messages that this message makes redundant.
-func (c *Core) takeDelayed(to cluster.PeerID, first *pb.Message) (letters []OutgoingMessage) {
+func (c *Core) takeDelayed(to cluster.PeerID, first *pb.Message) (out []OutgoingMessage) {
 	n := slices.IndexFunc(c.delayed, func(w *delayedMessages) bool { return w.to == to })
 	if n < 0 {
 		return nil
@@ -76,15 +76,15 @@ func (c *Core) takeDelayed(to cluster.PeerID, first *pb.Message) (letters []Outg
 	}
 
 	if m := w.app; m != nil && (len(m.GetEntries()) > 0 || !covers(m, pb.MsgApp)) {
-		letters = append(letters, OutgoingMessage{to, &libraryMessage{m}})
+		out = append(out, OutgoingMessage{to, &libraryMessage{m}})
 	}
 	if m := w.resp; m != nil && !covers(m, pb.MsgAppResp) {
-		letters = append(letters, OutgoingMessage{to, &libraryMessage{m}})
+		out = append(out, OutgoingMessage{to, &libraryMessage{m}})
 	}
 	if w.release != nil {
-		letters = append(letters, OutgoingMessage{to, w.release})
+		out = append(out, OutgoingMessage{to, w.release})
 	}
-	return letters
+	return out
 }
 
 // Flush sends the messages whose delay has ended. Call it at Effects.Wake.
@@ -124,9 +124,9 @@ func (c *Core) delayIfNotUrgent(to cluster.PeerID, m *pb.Message) bool {
 		}
 		w.app = m
 	case pb.MsgAppResp:
-		if m.GetReject() || m.GetIndex() > c.acked {
+		if m.GetReject() || m.GetIndex() > c.ackedToLeader {
 			if !m.GetReject() {
-				c.acked = m.GetIndex()
+				c.ackedToLeader = m.GetIndex()
 			}
 			return false
 		}
@@ -140,7 +140,7 @@ func (c *Core) delayIfNotUrgent(to cluster.PeerID, m *pb.Message) bool {
 // isChangingMembers reports whether the membership is about to change or has just changed. The other peers must learn
 // of the commit immediately. If this leader died before that, they might be unable to continue without it.
 func (c *Core) isChangingMembers() bool {
-	return c.change != nil || len(c.conf.state.GetVotersOutgoing()) > 0 || c.confAt == c.commit
+	return c.change != nil || len(c.conf.state.GetVotersOutgoing()) > 0 || c.confIndex == c.commit
 }
 
 // nextWake returns the time for the next Flush, or 0 for never.

@@ -56,7 +56,7 @@ func (g *Group) ForEachUnapplied(fn func(index uint64, ps []Proposal)) error {
 // deposed, or was restored from a backup, and the other peer would take new entries for the continuation of its own. So
 // the leader sends that peer nothing, and accepts only the news of a later term from it.
 func (c *Core) isShunned(id cluster.PeerID) bool {
-	return c.leading && c.o.Ahead != nil && c.o.Ahead(id)
+	return c.leading && c.opts.Ahead != nil && c.opts.Ahead(id)
 }
 
 // withoutShunned removes the messages to shunned peers.

@@ -10,14 +10,14 @@ import (
 // stateFlusher makes the machine's state durable when enough log has accumulated, so that the log can be cut. Entries
 // are applied meanwhile. One flush runs at a time.
 type stateFlusher struct {
-	machine StateFlusher
-	flushed func() // called after each flush
-	log     *slog.Logger
-	due     chan struct{} // one slot
+	machine   StateFlusher
+	onFlushed func() // called after each flush
+	log       *slog.Logger
+	due       chan struct{} // one slot
 }
 
-func newStateFlusher(m StateFlusher, flushed func(), log *slog.Logger) *stateFlusher {
-	return &stateFlusher{machine: m, flushed: flushed, log: log, due: make(chan struct{}, 1)}
+func newStateFlusher(m StateFlusher, onFlushed func(), log *slog.Logger) *stateFlusher {
+	return &stateFlusher{machine: m, onFlushed: onFlushed, log: log, due: make(chan struct{}, 1)}
 }
 
 // request requests a flush, unless one is already requested.
@@ -30,7 +30,7 @@ func (f *stateFlusher) run(ctx context.Context) error {
 			// A warning is enough: if the state is broken, applying the next entry fails.
 			f.log.Warn("cannot flush the state; the log keeps growing", "err", err)
 		}
-		f.flushed()
+		f.onFlushed()
 		select {
 		case <-f.due: // requested during the flush
 		default:

@@ -91,13 +91,13 @@ type Options struct {
 }
 
 const (
-	keepLeast     = 10_000
-	keepMost      = 100_000
-	holdMost      = 400_000 // entries kept for followers that are catching up; each takes 64 bytes of memory
-	inboxMax      = 8192    // waiting events from the network; more are dropped, as a network may do
-	stopTransfer  = time.Second
-	transferTries = 3
-	compactEvery  = 40 // ticks
+	keepEntriesMin      = 10_000
+	keepEntriesMax      = 100_000
+	holdEntriesMax      = 400_000 // entries kept for followers that are catching up; each takes 64 bytes of memory
+	inboxMax            = 8192    // waiting events from the network; more are dropped, as a network may do
+	stopTransferTimeout = time.Second
+	transferTries       = 3
+	compactTicks        = 40 // ticks
 )
 
 // Group is one peer's running replica of the log. It is safe for concurrent use.
@@ -106,51 +106,51 @@ type Group struct {
 	log   *wal.Log
 	slots chan struct{} // one for each proposal that is not yet applied here
 
-	inbox   *eventQueue
-	writer  *jobQueue[writeJob]
-	syncDue chan struct{} // one slot: see Effects.Sync
-	applier *jobQueue[applyJob]
-	repeats repeatFilter
-	served  servedSnapshots
-	durable atomic.Uint64 // the machine's checkpoint
-	size    atomic.Int64  // size of the machine's state in bytes
-	flusher *stateFlusher // nil if the machine cannot flush
-	pulling pullProgress
-	opened  uint64      // newest entry in the machine when the group was opened
-	looping atomic.Bool // the core runs
+	inbox         *eventQueue
+	writer        *jobQueue[writeJob]
+	syncDue       chan struct{} // one slot: see Effects.Sync
+	applier       *jobQueue[applyJob]
+	repeats       repeatFilter
+	served        servedSnapshots
+	durable       atomic.Uint64 // the machine's checkpoint
+	size          atomic.Int64  // size of the machine's state in bytes
+	flusher       *stateFlusher // nil if the machine cannot flush
+	pullProgress  pullProgress
+	appliedAtOpen uint64      // newest entry in the machine when the group was opened
+	looping       atomic.Bool // the core runs
 	// newest index passed to OnApplied; this field and the next two belong to the goroutine that applies
-	lastReported uint64
-	begun        uint64 // index at which the core started
-	prepared     bool   // the machine has prepared an entry
+	lastReported   uint64
+	coreStartIndex uint64 // index at which the core started
+	prepared       bool   // the machine has prepared an entry
 	// newest snapshot installed while the core ran; belongs to the goroutine that applies
 	restored *snapshotOpenReply
 	alarm    *time.Timer   // for Core.Flush
-	alarmed  time.Duration // when the alarm goes off; 0: never. Only used in a turn
+	alarmAt  time.Duration // when the alarm goes off; 0: never. Only used in a turn
 	closed   chan struct{} // closed when Run has ended
 
-	over      chan error  // one slot: ends the loop
+	loopEnd   chan error  // one slot: ends the loop
 	encrypted atomic.Bool // see Encrypted
 
-	pause  atomic.Int64  // see Core.TickInterval
-	repace chan struct{} // one slot: pause has changed
+	tickInterval    atomic.Int64  // see Core.TickInterval
+	intervalChanged chan struct{} // one slot: pause has changed
 
 	// The following fields are only used in a turn. A turn passes the events in the inbox to the core. Only one turn
 	// runs at a time, on the goroutine that has posted an event.
-	core     *Core
-	now      time.Duration // start of the turn
-	leaving  bool
-	failed   bool
-	opening  bool // a snapshot for the core is being opened
-	waiters  map[uint64]*proposalWaiter
-	reads    map[uint64]chan uint64
-	changes  map[uint64]chan error
-	watches  []*conditionWaiter
-	released lease.IndexSet
-	state    lease.State
-	until    time.Duration
-	term     uint64
-	leading  bool
-	standby  bool
+	core       *Core
+	now        time.Duration // start of the turn
+	leaving    bool
+	failed     bool
+	opening    bool // a snapshot for the core is being opened
+	waiters    map[uint64]*proposalWaiter
+	reads      map[uint64]chan uint64
+	changes    map[uint64]chan error
+	watches    []*conditionWaiter
+	released   lease.IndexSet
+	leaseState lease.State
+	leaseUntil time.Duration
+	term       uint64
+	leading    bool
+	standby    bool
 
 	mu     sync.Mutex
 	status Status
@@ -161,39 +161,40 @@ type Group struct {
 // It returns fault.Conflict when the log belongs to another peer or cluster, or does not fit the machine's state:
 // empty the machine and open again. It returns fault.Corrupt when the log is damaged or has lost entries, and
 // fault.Busy when another process has it open.
-func Open(o Options) (*Group, error) {
-	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
-	if o.KeepBytes == 0 {
-		o.KeepBytes = 256 << 20
+func Open(opts Options) (*Group, error) {
+	opts.Log = cmp.Or(opts.Log, slog.New(slog.DiscardHandler))
+	if opts.KeepBytes == 0 {
+		opts.KeepBytes = 256 << 20
 	}
 
-	d := o.Disk
+	d := opts.Disk
 	if d == nil {
-		d = disk.Dir(o.Dir)
+		d = disk.Dir(opts.Dir)
 	}
-	log, err := wal.Open(d, ownerText(o.Cluster, o.Self),
-		wal.Options{SegmentBytes: o.SegmentBytes, CacheBytes: o.CacheBytes, Cipher: o.Cipher, Secret: proposals})
+	log, err := wal.Open(d, ownerText(opts.Cluster, opts.Self),
+		wal.Options{SegmentBytes: opts.SegmentBytes, CacheBytes: opts.CacheBytes, Cipher: opts.Cipher,
+			Secret: proposalsKind})
 	if err != nil {
 		return nil, err
 	}
 
 	g := &Group{
-		o: o, log: log, opened: o.Machine.Applied(),
-		slots:   make(chan struct{}, WindowMax),
-		over:    make(chan error, 1),
-		repace:  make(chan struct{}, 1),
-		syncDue: make(chan struct{}, 1),
-		writer:  newJobQueue[writeJob](),
-		applier: newJobQueue[applyJob](),
-		closed:  make(chan struct{}),
-		waiters: map[uint64]*proposalWaiter{},
-		reads:   map[uint64]chan uint64{},
-		changes: map[uint64]chan error{},
+		o: opts, log: log, appliedAtOpen: opts.Machine.Applied(),
+		slots:           make(chan struct{}, WindowMax),
+		loopEnd:         make(chan error, 1),
+		intervalChanged: make(chan struct{}, 1),
+		syncDue:         make(chan struct{}, 1),
+		writer:          newJobQueue[writeJob](),
+		applier:         newJobQueue[applyJob](),
+		closed:          make(chan struct{}),
+		waiters:         map[uint64]*proposalWaiter{},
+		reads:           map[uint64]chan uint64{},
+		changes:         map[uint64]chan error{},
 	}
-	g.pause.Store(int64(Tick))
+	g.tickInterval.Store(int64(Tick))
 	g.inbox = newEventQueue(g.runTurn)
-	if m, ok := o.Machine.(StateFlusher); ok {
-		g.flusher = newStateFlusher(m, g.measureState, o.Log)
+	if m, ok := opts.Machine.(StateFlusher); ok {
+		g.flusher = newStateFlusher(m, g.measureState, opts.Log)
 	}
 
 	if err := g.createCore(); err != nil {
@@ -201,8 +202,8 @@ func Open(o Options) (*Group, error) {
 		return nil, err
 	}
 
-	o.Transport.Serve(wire.KindRaft, kindLast, g.handleMessage)
-	o.Transport.Serve(wire.KindLease, wire.KindLease+15, g.handleMessage)
+	opts.Transport.Serve(wire.KindRaft, kindLast, g.handleMessage)
+	opts.Transport.Serve(wire.KindLease, wire.KindLease+15, g.handleMessage)
 	return g, nil
 }
 
@@ -250,24 +251,24 @@ func (g *Group) createCore() (err error) {
 			last)
 	}
 
-	o := CoreOptions{
+	opts := CoreOptions{
 		Self: g.o.Self, Session: g.o.Session, Applied: g.o.Machine.Applied(), Mounted: g.o.Mounted,
 		Lease: uint64(g.o.Wall().UnixNano()), Log: g.o.Log, Far: g.o.Far, Stalls: g.o.Stalls,
 		Delays: g.o.Delays, Rests: g.o.Rests, Ahead: g.o.Ahead, StoresNothing: g.o.StoresNothing,
 	}
 
 	if m, ok := g.o.Machine.(OpRecognizer); ok {
-		o.Knows = m.Knows
+		opts.Knows = m.Knows
 	}
 	if m, ok := g.o.Machine.(LevelFilter); ok {
-		o.Admits = m.Admits
+		opts.Admits = m.Admits
 	}
 	if m, ok := g.o.Machine.(SessionAuthority); ok {
-		o.Owns = m.Owns
-		o.MayLead = m.MayLead
+		opts.Owns = m.Owns
+		opts.MayLead = m.MayLead
 	}
 
-	g.core, err = NewCore(o, g.log, g.o.Now())
+	g.core, err = NewCore(opts, g.log, g.o.Now())
 	return err
 }
 
@@ -293,10 +294,10 @@ func (g *Group) handleMessage(
 }
 
 type proposalWaiter struct {
-	applied  chan ProposalOutcome // receives one outcome
-	released chan struct{}        // closed on release
-	done     bool                 // applied has received its outcome; this field and gone are only used in a turn
-	gone     bool                 // the caller stopped waiting
+	applied   chan ProposalOutcome // receives one outcome
+	released  chan struct{}        // closed on release
+	done      bool                 // applied has received its outcome; this field and gone are only used in a turn
+	abandoned bool                 // the caller stopped waiting
 }
 
 // Propose adds body to the log. It returns when body is committed, applied on this peer, and released: every mount that
@@ -345,10 +346,10 @@ func (u *UnknownOutcomeError) Unwrap() error { return u.Err }
 func (g *Group) RenewSession(ctx context.Context, session uint64, first []byte) (result []byte, err error) {
 	// Wait until the applier has reported all applied entries to the core. Otherwise a proposal that was applied just
 	// before the session ended would be reported as ended.
-	heard := make(chan struct{})
-	g.applier.push(applyJob{then: func() { close(heard) }})
+	reported := make(chan struct{})
+	g.applier.push(applyJob{then: func() { close(reported) }})
 	select {
-	case <-heard:
+	case <-reported:
 	case <-g.closed:
 		return nil, fault.New("renew", fault.Closed, "")
 	}
@@ -393,7 +394,7 @@ func (g *Group) propose(ctx context.Context, p proposeArgs) (uint64, []byte, err
 			g.core.RenewSession(g.now, p.renew)
 		}
 
-		if p.session != 0 && p.session != g.core.o.Session {
+		if p.session != 0 && p.session != g.core.opts.Session {
 			<-g.slots
 			w.done = true
 			w.applied <- ProposalOutcome{Ended: true}
@@ -454,7 +455,7 @@ func (g *Group) awaitOutcome(
 // Group.awaitOutcome.
 func (g *Group) abandonWait(w *proposalWaiter, seq *uint64, keepSending bool) {
 	g.inbox.post(func() {
-		w.gone = true
+		w.abandoned = true
 		switch {
 		case w.done:
 			delete(g.waiters, *seq)

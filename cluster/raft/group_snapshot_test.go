@@ -15,7 +15,7 @@ func TestLearnerCatchesUpBySnapshot(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newPeers(t, 3)
 		c.all[0].stop()
-		c.all[0].o.Keep, c.all[0].o.KeepBytes = 1, 1
+		c.all[0].opts.Keep, c.all[0].opts.KeepBytes = 1, 1
 		c.all[0].start()
 		for i := range 300 {
 			c.all[0].mustPropose(fmt.Sprint(i, string(make([]byte, 100))))
@@ -73,7 +73,7 @@ func TestStoppedWhileASnapshotIsInstalled(t *testing.T) {
 		c := newPeers(t, 2)
 		l, r := c.all[0], c.all[1]
 		l.stop()
-		l.o.Keep, l.o.KeepBytes = 1, 1
+		l.opts.Keep, l.opts.KeepBytes = 1, 1
 		l.start()
 		for i := range 100 {
 			l.mustPropose(fmt.Sprint(i, string(make([]byte, 100))))
@@ -112,8 +112,8 @@ func TestLongTransferContinuesAfterAnOutage(t *testing.T) {
 			l.mustPropose(fmt.Sprint(i))
 		}
 		l.stop()
-		l.o.Keep = 1
-		l.o.KeepBytes = 1
+		l.opts.Keep = 1
+		l.opts.KeepBytes = 1
 		l.machine.durable = l.machine.applied
 		l.start()
 		for l.Status().First == 1 {
@@ -121,8 +121,8 @@ func TestLongTransferContinuesAfterAnOutage(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		l.stop()
-		l.o.Keep = 0
-		l.o.KeepBytes = 0
+		l.opts.Keep = 0
+		l.opts.KeepBytes = 0
 		l.start()
 		c.net.SetConditions(simnet.LinkConditions{Min: 50 * time.Millisecond})
 		c.members(1)

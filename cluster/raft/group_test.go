@@ -281,8 +281,8 @@ func TestStoppedReplicaDropsPreparedEntry(t *testing.T) {
 		if err := f.stop(); err != nil {
 			t.Fatal(err)
 		}
-		f.o.OnPrepared = func(uint64) {}
-		f.o.OnUnprepared = func() {}
+		f.opts.OnPrepared = func(uint64) {}
+		f.opts.OnUnprepared = func() {}
 		f.start()
 		l.mustPropose("whole")
 		c.agree() // a follower prepares an entry only if it knows that the one before is committed
@@ -313,9 +313,9 @@ func TestLeasesAndReleases(t *testing.T) {
 		for i, r := range c.all {
 			r.stop()
 			held[i] = make(chan time.Duration, 1000)
-			r.o.Mounted = true
-			r.o.OnLease = func(until time.Duration) { held[i] <- until }
-			r.o.OnNote = func(from cluster.PeerID, note []byte) {
+			r.opts.Mounted = true
+			r.opts.OnLease = func(until time.Duration) { held[i] <- until }
+			r.opts.OnNote = func(from cluster.PeerID, note []byte) {
 				if from == c.all[1].id {
 					select {
 					case notes <- string(note):
@@ -377,7 +377,7 @@ func TestLeasesAndReleases(t *testing.T) {
 		if err := <-done; err != nil {
 			t.Fatal(err)
 		}
-		if d := time.Since(began); d < lease.Length-2*lease.Renew || d > 2*lease.Length {
+		if d := time.Since(began); d < lease.Length-2*lease.RenewInterval || d > 2*lease.Length {
 			t.Errorf("a mount that was cut off was waited for %v", d)
 		}
 		var last time.Duration = 1
@@ -417,8 +417,8 @@ func TestInRealTime(t *testing.T) {
 	for i := range 3 {
 		r := &replica{t: t, net: c.net, id: peerID(i), disk: disktest.NewMemory(), machine: newJournal(),
 			session: uint64(i+1) << 32, boot: time.Now().Add(-time.Hour)}
-		r.o.Bootstrap = i == 0
-		r.o.Dir = t.TempDir()
+		r.opts.Bootstrap = i == 0
+		r.opts.Dir = t.TempDir()
 		r.start()
 		c.all = append(c.all, r)
 		t.Cleanup(func() { r.stop() })
@@ -446,9 +446,9 @@ func BenchmarkPropose(b *testing.B) {
 			for i := range 3 {
 				r := &replica{t: t, net: c.net, id: peerID(i), machine: newJournal(), session: uint64(i+1) << 32,
 					boot: time.Now().Add(-time.Hour)}
-				r.o.Bootstrap = i == 0
-				r.o.Dir = b.TempDir()
-				r.o.SegmentBytes = 16 << 20
+				r.opts.Bootstrap = i == 0
+				r.opts.Dir = b.TempDir()
+				r.opts.SegmentBytes = 16 << 20
 				if err := r.tryStart(); err != nil {
 					b.Fatal(err)
 				}

@@ -26,9 +26,9 @@ type laggardTracker struct {
 
 // ackLateness describes a mount's recent acknowledgements.
 type ackLateness struct {
-	score int           // rises with each late one, and falls with each prompt one
-	wait  time.Duration // moving average of the late ones
-	at    time.Duration // of the last late one
+	score    int           // rises with each late one, and falls with each prompt one
+	wait     time.Duration // moving average of the late ones
+	lastLate time.Duration // of the last late one
 }
 
 // watchLaggards continues the leader's measurement, or begins the next one.
@@ -78,7 +78,8 @@ func (c *Core) worstLaggard() (worst cluster.PeerID) {
 	all := c.laggards.mounts
 	for _, id := range c.conf.peers {
 		m := all[id]
-		if m.score >= laggardScore && c.now-m.at < laggardMemory && c.table.IsHolder(id) && m.wait > all[worst].wait {
+		if m.score >= laggardScore && c.now-m.lastLate < laggardMemory && c.table.IsHolder(id) &&
+			m.wait > all[worst].wait {
 			worst = id
 		}
 	}

@@ -21,9 +21,9 @@ const BystanderVoters = 3
 // A background sync begins at the first of these limits. The leader must get its answer before it runs out of messages
 // or bytes in flight.
 const (
-	lateFor    = time.Second
-	lateWrites = inflightMessages / 4
-	lateBytes  = inflightBytes / 4
+	lateDelayMax  = time.Second
+	lateWritesMax = inflightMessages / 4
+	lateBytesMax  = inflightBytes / 4
 )
 
 // lateSyncState is the part of a Core that syncs late.
@@ -44,15 +44,16 @@ type lateSyncState struct {
 
 // isBystander reports whether no configuration in this peer's log needs its disk.
 func (c *Core) isBystander() bool {
-	settled := c.applied >= c.late.settled && len(c.changes) == 0 && len(c.conf.state.GetVotersOutgoing()) == 0
+	settled := c.applied >= c.late.settled && len(c.unsavedConfChanges) == 0 &&
+		len(c.conf.state.GetVotersOutgoing()) == 0
 	return settled && c.isLearner(c.id) && len(c.conf.state.GetVoters()) >= BystanderVoters &&
-		c.o.StoresNothing != nil && c.o.StoresNothing()
+		c.opts.StoresNothing != nil && c.opts.StoresNothing()
 }
 
 // maySyncLater reports whether the next write may count as done before its sync.
 func (c *Core) maySyncLater() bool {
 	switch {
-	case len(c.window) > 0: // a shortcut or an fsync may count on this log
+	case len(c.inFlight) > 0: // a shortcut or an fsync may count on this log
 		return false
 	case c.shortcut.synced.Term != c.hard.Term, c.late.probed: // the leader searches for the end of this log
 		return false
@@ -60,17 +61,17 @@ func (c *Core) maySyncLater() bool {
 	return c.isBystander() && c.holder.State(c.now) == lease.Held
 }
 
-// emitWrite adds a write to the effects. votes says that it changes the term or the vote.
-func (c *Core) emitWrite(w *LogWrite, votes bool) {
+// emitWrite adds a write to the effects. voteChanged says that it changes the term or the vote.
+func (c *Core) emitWrite(w *LogWrite, voteChanged bool) {
 	s := &c.late
 	if w.Install != nil {
 		s.settled = max(s.settled, w.Install.Index)
 	}
-	if n := len(c.changes); n > 0 {
-		s.settled = max(s.settled, c.changes[n-1])
+	if n := len(c.unsavedConfChanges); n > 0 {
+		s.settled = max(s.settled, c.unsavedConfChanges[n-1])
 	}
 
-	if !votes && !w.Batch.Lazy && c.maySyncLater() {
+	if !voteChanged && !w.Batch.Lazy && c.maySyncLater() {
 		w.Batch.SyncLater = true
 		s.handed++
 	}
@@ -78,7 +79,7 @@ func (c *Core) emitWrite(w *LogWrite, votes bool) {
 		s.probed = false
 	}
 
-	c.writing = append(c.writing, w)
+	c.pendingWrites = append(c.pendingWrites, w)
 	c.out.Write = append(c.out.Write, w)
 }
 
@@ -135,8 +136,8 @@ func (c *Core) sendHeld(held **pb.Message) {
 	m := *held
 	*held = nil
 	if m != nil && m.GetTerm() == c.term {
-		c.acked = max(c.acked, m.GetIndex())
-		c.sendNow(c.names[m.GetTo()], m)
+		c.ackedToLeader = max(c.ackedToLeader, m.GetIndex())
+		c.sendNow(c.peerIDs[m.GetTo()], m)
 	}
 }
 
@@ -146,7 +147,8 @@ func (c *Core) syncIfDue() {
 	if s.running || s.begun == s.written {
 		return
 	}
-	if s.wanted > s.begun || s.written-s.begun >= lateWrites || s.bytes >= lateBytes || c.now-s.since >= lateFor {
+	if s.wanted > s.begun || s.written-s.begun >= lateWritesMax || s.bytes >= lateBytesMax ||
+		c.now-s.since >= lateDelayMax {
 		s.running = true
 		s.begun = s.written
 		s.afterRunning = s.afterNext

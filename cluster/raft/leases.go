@@ -12,9 +12,9 @@ import (
 )
 
 // KernelAcked reports the entries that this peer's kernel has acknowledged.
-func (c *Core) KernelAcked(now time.Duration, seen lease.IndexSet) {
+func (c *Core) KernelAcked(now time.Duration, acked lease.IndexSet) {
 	c.now = now
-	c.kernelAcked = seen
+	c.kernelAcked = acked
 	c.updateHolder()
 }
 
@@ -35,7 +35,7 @@ func (c *Core) Rejoin(now time.Duration) {
 // Resign gives up the lease for good.
 func (c *Core) Resign(now time.Duration) {
 	c.now = now
-	c.rest.resigned = true
+	c.idle.resigned = true
 	c.holder.Resign()
 }
 
@@ -96,7 +96,7 @@ func (c *Core) receiveLease(from cluster.PeerID, kind wire.Kind, body wire.Body)
 			return err
 		}
 		c.holder.HandleRelease(m)
-		c.rest.answered = c.now
+		c.idle.lastRelease = c.now
 	default:
 		return fault.New("raft message", fault.Invalid, "kind %s", kind)
 	}
@@ -113,7 +113,7 @@ func (c *Core) handleReport(from cluster.PeerID, r lease.HolderReport) {
 	if len(r.Note) > 0 {
 		c.out.Reports = append(c.out.Reports, PeerNote{from, r.Note})
 	}
-	if r.Seq == 0 && from != c.o.Self {
+	if r.Seq == 0 && from != c.opts.Self {
 		released := c.collectReleased() // first, because it may send and remove the delayed messages for this peer
 		c.delayedFor(from).release = &lease.ReleaseNotice{Released: released}
 	}
@@ -130,15 +130,15 @@ func (c *Core) collectReleased() lease.IndexSet {
 
 // broadcastRelease tells every peer which entries are released. The message goes out at once to a peer that proposed
 // one of these entries, or that sent Hurry. For other peers it is delayed (see MaxDelay).
-func (c *Core) broadcastRelease(seen lease.IndexSet) {
-	m := &lease.ReleaseNotice{Released: seen}
+func (c *Core) broadcastRelease(released lease.IndexSet) {
+	m := &lease.ReleaseNotice{Released: released}
 	c.holder.HandleRelease(*m)
 	for _, id := range c.conf.peers {
-		if id == c.o.Self {
+		if id == c.opts.Self {
 			continue
 		}
 		c.delayedFor(id).release = m
-		if left := slices.DeleteFunc(c.awaitedBy[id], seen.Has); len(left) < len(c.awaitedBy[id]) || c.hurried[id] {
+		if left := slices.DeleteFunc(c.awaitedBy[id], released.Has); len(left) < len(c.awaitedBy[id]) || c.hurried[id] {
 			c.awaitedBy[id] = left
 			delete(c.hurried, id)
 			c.out.Send = append(c.out.Send, c.takeDelayed(id, nil)...)
@@ -155,7 +155,7 @@ func (c *Core) exchangeLeases() {
 	if !c.leader.IsZero() {
 		if r, due := c.holder.NextReport(c.now); due {
 			if c.leading {
-				c.handleReport(c.o.Self, r)
+				c.handleReport(c.opts.Self, r)
 			} else {
 				c.out.Send = append(c.out.Send, OutgoingMessage{c.leader, &r})
 			}
@@ -172,7 +172,7 @@ func (c *Core) exchangeLeases() {
 	}
 
 	for _, l := range c.table.TakeGrants() {
-		if l.To == c.o.Self {
+		if l.To == c.opts.Self {
 			c.holder.HandleGrant(c.now, l.Grant)
 		} else {
 			c.out.Send = append(c.out.Send, OutgoingMessage{l.To, &l.Grant})
@@ -194,7 +194,7 @@ func (c *Core) startRenewalRound() {
 		return
 	}
 
-	waking := c.now < c.sleepers.waking && c.table.IsRoundUrgent(c.now)
+	waking := c.now < c.idlePeers.wakingUntil && c.table.IsRoundUrgent(c.now)
 	if waking {
 		gap = min(gap, wakeGap)
 	}
@@ -223,11 +223,11 @@ func (c *Core) startRenewalRound() {
 
 // completeReleased adds this peer's proposals to Effects.Released, once their entries are released.
 func (c *Core) completeReleased() {
-	if len(c.waiting) == 0 {
+	if len(c.awaitingRelease) == 0 {
 		return
 	}
 	seen := c.holder.Released()
-	c.waiting = slices.DeleteFunc(c.waiting, func(u unreleasedProposal) bool {
+	c.awaitingRelease = slices.DeleteFunc(c.awaitingRelease, func(u unreleasedProposal) bool {
 		if !seen.Has(u.index) {
 			return false
 		}
@@ -238,7 +238,7 @@ func (c *Core) completeReleased() {
 
 // Forget reports that the caller no longer waits for the release of a proposal.
 func (c *Core) Forget(seq uint64) {
-	c.waiting = slices.DeleteFunc(c.waiting, func(u unreleasedProposal) bool { return u.seq == seq })
+	c.awaitingRelease = slices.DeleteFunc(c.awaitingRelease, func(u unreleasedProposal) bool { return u.seq == seq })
 }
 
 // Lease returns the state of this peer's lease and its end.
@@ -289,7 +289,7 @@ func (c *Core) startRounds() {
 
 func (c *Core) beginRound(r *readRound) {
 	c.roundSeq++
-	ctx := binary.BigEndian.AppendUint64(nil, c.o.Session)
+	ctx := binary.BigEndian.AppendUint64(nil, c.opts.Session)
 	ctx = binary.BigEndian.AppendUint64(ctx, c.roundSeq)
 	r.ctx = string(ctx)
 	r.began = c.now

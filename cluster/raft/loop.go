@@ -27,7 +27,7 @@ func (g *Group) Run(ctx context.Context) error {
 
 	err := g.loadState(ctx)
 	if err == nil {
-		g.begun = g.core.applied
+		g.coreStartIndex = g.core.applied
 		var wg sync.WaitGroup
 		run := func(fn func(context.Context) error) {
 			wg.Go(func() {
@@ -107,15 +107,15 @@ func (g *Group) loadState(ctx context.Context) error {
 // loop drives the ticks until the replica ends.
 func (g *Group) loop(ctx, work context.Context) error {
 	tick := clock.NewTicker(ctx, Tick)
-	every := Tick
+	interval := Tick
 	defer tick.Stop()
-	ticks, last, resting := 0, time.Now(), false // used only in turns
+	ticks, last, steady := 0, time.Now(), false // used only in turns
 	stopping := ctx.Done()
-	patience := (<-chan time.Time)(nil)
+	transferDeadline := (<-chan time.Time)(nil)
 
 	g.alarm = time.AfterFunc(time.Hour, func() {
 		g.inbox.post(func() {
-			g.alarmed = 0
+			g.alarmAt = 0
 			g.core.Flush(g.now)
 		})
 	})
@@ -126,17 +126,17 @@ func (g *Group) loop(ctx, work context.Context) error {
 
 	for {
 		select {
-		case <-g.repace:
-			every = time.Duration(g.pause.Load())
-			tick.SetPeriod(every)
+		case <-g.intervalChanged:
+			interval = time.Duration(g.tickInterval.Load())
+			tick.SetPeriod(interval)
 		case at := <-tick.C:
-			pause := every
+			pause := interval
 			g.inbox.post(func() {
 				switch {
 				case pause != Tick:
 					g.core.SlowTick(g.now)
 					ticks += int(pause/Tick) - 1
-				case resting && at.Sub(last) > Tick*3/2:
+				case steady && at.Sub(last) > Tick*3/2:
 					g.core.Tick(g.now)
 					ticks++
 					fallthrough
@@ -145,27 +145,27 @@ func (g *Group) loop(ctx, work context.Context) error {
 				}
 
 				ticks++
-				if ticks >= compactEvery {
+				if ticks >= compactTicks {
 					ticks = 0
 					g.compact()
 				}
 
 				last = at
-				resting = pause == Tick && g.core.MaySkipTick()
-				tick.SetIdle(resting)
+				steady = pause == Tick && g.core.MaySkipTick()
+				tick.SetIdle(steady)
 			})
 			g.served.expire(g.o.Now())
 		case <-stopping:
 			stopping = nil
-			timer := time.NewTimer(stopTransfer)
+			timer := time.NewTimer(stopTransferTimeout)
 			defer timer.Stop()
-			patience = timer.C
+			transferDeadline = timer.C
 			g.inbox.post(g.beginShutdown)
-		case <-patience:
+		case <-transferDeadline:
 			return nil
 		case <-work.Done():
 			return context.Cause(work)
-		case err := <-g.over:
+		case err := <-g.loopEnd:
 			return err
 		}
 	}
@@ -184,7 +184,7 @@ func (g *Group) beginShutdown() {
 // endLoop makes the loop return.
 func (g *Group) endLoop(err error) {
 	select {
-	case g.over <- err:
+	case g.loopEnd <- err:
 	default:
 	}
 }
@@ -199,7 +199,7 @@ func (g *Group) runTurn(fns []func()) {
 			}
 			g.failed = true
 			err := fault.New("raft", fault.Corrupt, "%s", cp.text)
-			if strings.HasPrefix(cp.text, beyondLog) {
+			if strings.HasPrefix(cp.text, beyondLogPrefix) {
 				err = &RolledBackError{err}
 			}
 			g.endLoop(err)
@@ -244,11 +244,11 @@ func (g *Group) runEffects(e Effects) {
 		g.applier.push(applyJob{prepare: e.Prepare})
 	}
 
-	if e.Wake != 0 && (g.alarmed == 0 || e.Wake < g.alarmed) {
-		g.alarmed = e.Wake
+	if e.Wake != 0 && (g.alarmAt == 0 || e.Wake < g.alarmAt) {
+		g.alarmAt = e.Wake
 		g.alarm.Reset(max(e.Wake-g.now, 0))
-	} else if e.Wake == 0 && g.alarmed != 0 {
-		g.alarmed = 0
+	} else if e.Wake == 0 && g.alarmAt != 0 {
+		g.alarmAt = 0
 		g.alarm.Stop()
 	}
 
@@ -268,7 +268,7 @@ func (g *Group) runEffects(e Effects) {
 		w := g.waiters[out.Seq]
 		w.done = true
 		w.applied <- out
-		if w.gone || out.Ended {
+		if w.abandoned || out.Ended {
 			delete(g.waiters, out.Seq)
 			g.core.Forget(out.Seq)
 		}
@@ -303,12 +303,12 @@ func (g *Group) runEffects(e Effects) {
 	}
 
 	g.callHooks()
-	if pause := int64(g.core.TickInterval()); g.pause.Swap(pause) != pause {
-		clock.Wake(g.repace)
+	if pause := int64(g.core.TickInterval()); g.tickInterval.Swap(pause) != pause {
+		clock.Wake(g.intervalChanged)
 	}
 
 	g.watches = slices.DeleteFunc(g.watches, func(w *conditionWaiter) bool {
-		if !w.gone && !w.met() {
+		if !w.abandoned && !w.isMet() {
 			return false
 		}
 		close(w.done)
@@ -317,12 +317,12 @@ func (g *Group) runEffects(e Effects) {
 }
 
 // send groups the letters by peer, and sends each group in one piece.
-func (g *Group) send(letters []OutgoingMessage) {
-	for len(letters) > 0 {
-		to := letters[0].To
+func (g *Group) send(outgoing []OutgoingMessage) {
+	for len(outgoing) > 0 {
+		to := outgoing[0].To
 		var ms []wire.Message
 		var others []OutgoingMessage
-		for _, l := range letters {
+		for _, l := range outgoing {
 			if l.To != to {
 				others = append(others, l)
 			} else if !g.repeats.isTooSoon(l, g.o.Now) {
@@ -330,29 +330,30 @@ func (g *Group) send(letters []OutgoingMessage) {
 			}
 		}
 		g.o.Transport.Send(to, ms...)
-		letters = others
+		outgoing = others
 	}
 }
 
 // callHooks calls the hooks whose subject has changed.
 func (g *Group) callHooks() {
-	seen := g.core.Released()
-	if g.o.OnReleased != nil && (seen.Prefix != g.released.Prefix || !slices.Equal(seen.Above, g.released.Above)) {
-		g.o.OnReleased(seen)
+	released := g.core.Released()
+	if g.o.OnReleased != nil &&
+		(released.Prefix != g.released.Prefix || !slices.Equal(released.Above, g.released.Above)) {
+		g.o.OnReleased(released)
 	}
-	g.released = seen
+	g.released = released
 
 	state, until := g.core.Lease(g.now)
 	if g.o.OnLease != nil {
 		switch {
-		case state == lease.Held && until != g.until:
+		case state == lease.Held && until != g.leaseUntil:
 			g.o.OnLease(until)
-		case state == lease.Lost && g.state != lease.Lost:
+		case state == lease.Lost && g.leaseState != lease.Lost:
 			g.o.OnLease(0)
 		}
 	}
-	g.state = state
-	g.until = until
+	g.leaseState = state
+	g.leaseUntil = until
 
 	if on := g.core.OnStandby(); on != g.standby && g.o.OnStandby != nil {
 		g.standby = on

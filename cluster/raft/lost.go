@@ -36,9 +36,9 @@ type RolledBackError struct{ error }
 
 func (e *RolledBackError) Unwrap() error { return e.error }
 
-// beyondLog is the beginning of the consensus library's message when the leader relies on entries that the log does not
-// have.
-const beyondLog = "tocommit("
+// beyondLogPrefix is the beginning of the consensus library's message when the leader relies on entries that the log
+// does not have.
+const beyondLogPrefix = "tocommit("
 
 // Readmission is the leader's answer to a peer that lost its log.
 type Readmission struct {
@@ -52,37 +52,37 @@ type localError struct{ error }
 
 func (e localError) Unwrap() error { return e.error }
 
-// readmitAgain is the time between two requests for admission.
-const readmitAgain = 500 * time.Millisecond
+// readmitRetryDelay is the time between two requests for admission.
+const readmitRetryDelay = 500 * time.Millisecond
 
 // readmit rejoins the group after the log was lost, however long that takes.
 func (g *Group) readmit(ctx context.Context) error {
-	said := time.Duration(-time.Hour)
+	lastWarning := time.Duration(-time.Hour)
 	for ctx.Err() == nil {
 		err := g.readmitOnce(ctx)
 		if err == nil || fault.KindOf(err) == fault.Corrupt || errors.As(err, &localError{}) {
 			return err
 		}
-		if now := g.o.Now(); now-said > time.Minute && ctx.Err() == nil {
-			said = now
+		if now := g.o.Now(); now-lastWarning > time.Minute && ctx.Err() == nil {
+			lastWarning = now
 			g.o.Log.Warn("the log is lost; waiting until a leader admits this peer again", "err", err)
 		}
-		clock.Sleep(ctx, readmitAgain)
+		clock.Sleep(ctx, readmitRetryDelay)
 	}
 	return ctx.Err()
 }
 
 func (g *Group) readmitOnce(ctx context.Context) error {
-	at, err := g.o.Readmit(ctx)
+	admission, err := g.o.Readmit(ctx)
 	if err != nil {
 		return err
 	}
 
-	pulling, cancel := progress.WithIdleTimeout(ctx, 5*time.Minute)
+	pullCtx, cancel := progress.WithIdleTimeout(ctx, 5*time.Minute)
 	defer cancel()
-	from := append([]cluster.PeerID{at.Leader}, g.o.Members()...)
-	opened, err := g.pullFromAny(pulling, from, at.Index)
-	if err != nil && pulling.Err() == nil {
+	from := append([]cluster.PeerID{admission.Leader}, g.o.Members()...)
+	opened, err := g.pullFromAny(pullCtx, from, admission.Index)
+	if err != nil && pullCtx.Err() == nil {
 		return localError{err}
 	}
 	if err != nil {
@@ -99,11 +99,11 @@ func (g *Group) readmitOnce(ctx context.Context) error {
 			opened.index)
 	}
 
-	hard := wal.HardState{Term: at.Term, Commit: opened.index}
-	if opened.term > at.Term {
+	hard := wal.HardState{Term: admission.Term, Commit: opened.index}
+	if opened.term > admission.Term {
 		hard.Term = opened.term
 	} else {
-		hard.Vote = at.Leader.Raft() // any other candidate that this peer voted for in that term lost
+		hard.Vote = admission.Leader.Raft() // any other candidate that this peer voted for in that term lost
 	}
 	err = g.log.Save(wal.Batch{
 		Base: &wal.LogPosition{Index: opened.index, Term: opened.term},
@@ -133,10 +133,10 @@ type LogSummary struct {
 	Peers       []cluster.PeerID // voters and learners
 }
 
-// SummarizeLog reads the log in o.Dir. It returns the errors of Open that concern the log alone.
-func SummarizeLog(o Options) (LogSummary, error) {
-	log, err := wal.Open(disk.Dir(o.Dir), ownerText(o.Cluster, o.Self),
-		wal.Options{SegmentBytes: o.SegmentBytes, Cipher: o.Cipher, Secret: proposals})
+// SummarizeLog reads the log in opts.Dir. It returns the errors of Open that concern the log alone.
+func SummarizeLog(opts Options) (LogSummary, error) {
+	log, err := wal.Open(disk.Dir(opts.Dir), ownerText(opts.Cluster, opts.Self),
+		wal.Options{SegmentBytes: opts.SegmentBytes, Cipher: opts.Cipher, Secret: proposalsKind})
 	if err != nil {
 		return LogSummary{}, err
 	}
@@ -147,7 +147,7 @@ func SummarizeLog(o Options) (LogSummary, error) {
 // ReplayRemains applies to m the readable entries after its state of the corrupt log in dir, up to the first one that
 // is lost. Unless all is set, it stops at the last one that is known to be committed. It returns the index at which it
 // would have stopped if no entry were lost.
-func ReplayRemains(dir string, cipher *crypt.LocalCipher, m Machine, all bool) (last uint64, err error) {
+func ReplayRemains(dir string, cipher *crypt.LocalCipher, m Machine, uncommitted bool) (last uint64, err error) {
 	log, err := wal.OpenReadOnly(disk.ReadOnlyDir(dir), cipher)
 	if err != nil {
 		log.Close() // it holds the segments that could be read
@@ -157,7 +157,7 @@ func ReplayRemains(dir string, cipher *crypt.LocalCipher, m Machine, all bool) (
 
 	history := NewMergedLog([]*wal.ReadOnlyLog{log})
 	last = log.Commit
-	if all {
+	if uncommitted {
 		last = history.Last()
 	}
 

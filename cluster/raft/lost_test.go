@@ -22,15 +22,15 @@ func (c *peers) lose(r *replica) {
 	if err := wal.Discard(r.disk); err != nil {
 		c.Fatal(err)
 	}
-	r.o.Lost = true
-	r.o.Members = func() (ids []cluster.PeerID) {
+	r.opts.Lost = true
+	r.opts.Members = func() (ids []cluster.PeerID) {
 		for _, p := range c.all {
 			ids = append(ids, p.id)
 		}
 		return ids
 	}
-	r.o.Readmit = func(ctx context.Context) (raft.Readmission, error) { return c.readmit(ctx, r) }
-	r.o.Readmitted = func() error { r.o.Lost = false; return nil }
+	r.opts.Readmit = func(ctx context.Context) (raft.Readmission, error) { return c.readmit(ctx, r) }
+	r.opts.Readmitted = func() error { r.opts.Lost = false; return nil }
 	r.start()
 }
 
@@ -90,7 +90,7 @@ func TestLostLog(t *testing.T) {
 		if ops := c.agree(); !slices.Equal(ops, []string{"before", "acknowledged by two", "goes on"}) {
 			t.Fatal(ops)
 		}
-		if b.o.Lost {
+		if b.opts.Lost {
 			t.Fatal("it was not admitted again")
 		}
 		c.members(3)
@@ -150,11 +150,11 @@ func TestTruncatedLog(t *testing.T) {
 		if err := wal.Discard(c.all[0].disk); err != nil {
 			t.Fatal(err)
 		}
-		c.all[0].o.Bootstrap = false
+		c.all[0].opts.Bootstrap = false
 		if err := c.all[0].tryStart(); !errors.Is(err, fault.Corrupt) {
 			t.Fatal(err)
 		}
-		c.all[0].o.Bootstrap = true
+		c.all[0].opts.Bootstrap = true
 		c.all[0].machine = newJournal()
 		c.all[0].start()
 	})

@@ -32,12 +32,12 @@ func (c *Core) forwardMatch(m *pb.Message) {
 		return
 	}
 	before := c.matches.synced[m.GetFrom()]
-	if m.GetIndex() <= before || c.o.Delays == nil || !c.o.Delays.PassesMatches() {
+	if m.GetIndex() <= before || c.opts.Delays == nil || !c.opts.Delays.PassesMatches() {
 		return
 	}
 	c.matches.synced[m.GetFrom()] = m.GetIndex()
 	for _, id := range c.conf.peers {
-		if id.Raft() != m.GetFrom() && c.matches.proposed[id] > before && c.o.Far(id) {
+		if id.Raft() != m.GetFrom() && c.matches.proposed[id] > before && c.opts.Far(id) {
 			c.out.Send = append(c.out.Send, OutgoingMessage{id, &matchNotice{c.term, m.GetFrom(), m.GetIndex()}})
 		}
 	}
@@ -46,7 +46,7 @@ func (c *Core) forwardMatch(m *pb.Message) {
 func (c *Core) receiveMatch(from cluster.PeerID, body wire.Body) error {
 	var m matchNotice
 	err := body.DecodeInto(&m)
-	if _, known := c.names[m.peer]; err == nil && known && from == c.leader && m.term == c.term {
+	if _, known := c.peerIDs[m.peer]; err == nil && known && from == c.leader && m.term == c.term {
 		c.matches.synced[m.peer] = max(c.matches.synced[m.peer], m.index)
 	}
 	return err
@@ -75,7 +75,7 @@ func (g *Group) AwaitMatch(ctx context.Context, peer cluster.PeerID, index uint6
 	}
 
 	var reached uint64
-	w := &conditionWaiter{done: make(chan struct{}), met: func() bool {
+	w := &conditionWaiter{done: make(chan struct{}), isMet: func() bool {
 		reached = g.core.Match(peer)
 		return reached >= index || ctx.Err() != nil
 	}}

@@ -15,8 +15,8 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 )
 
-// catchUp is the largest number of entries that a learner may lack when it becomes a voter.
-const catchUp = 1000
+// catchUpLagMax is the largest number of entries that a learner may lack when it becomes a voter.
+const catchUpLagMax = 1000
 
 // memberChange is a requested membership that is not reached yet.
 type memberChange struct {
@@ -26,8 +26,8 @@ type memberChange struct {
 	sent             time.Duration // when the step was proposed
 }
 
-// stepRetry is the time after which a step is proposed again. The first proposal may have been refused.
-const stepRetry = 2 * time.Second
+// stepRetryDelay is the time after which a step is proposed again. The first proposal may have been refused.
+const stepRetryDelay = 2 * time.Second
 
 // SetMembers begins to change the group to exactly these voters and learners. The answer is a MemberChangeResult with
 // the token. New voters are learners until they have caught up. All roles then change together, by joint consensus. A
@@ -75,14 +75,14 @@ func (c *Core) advanceChange() {
 	if c.change == nil || !c.leading || len(c.conf.state.GetVotersOutgoing()) > 0 {
 		return
 	}
-	if c.change.underWay && c.now-c.change.sent < c.scaleTimeout(stepRetry) {
+	if c.change.underWay && c.now-c.change.sent < c.scaleTimeout(stepRetryDelay) {
 		return
 	}
 
-	steps, hand := c.nextConfSteps()
+	steps, successor := c.nextConfSteps()
 	switch {
-	case !hand.IsZero():
-		c.node.TransferLeader(hand.Raft())
+	case !successor.IsZero():
+		c.node.TransferLeader(successor.Raft())
 	case len(steps) > 0 && (c.termIndex == 0 || c.applied < c.termIndex):
 		// The library would drop the step, because an entry of an earlier term might be a change too.
 	case len(steps) > 0:
@@ -98,7 +98,7 @@ func (c *Core) advanceChange() {
 		c.change.underWay = true
 		c.change.sent = c.now
 		_ = c.node.ProposeConfChange(cc)
-	case c.isChangeComplete() && !c.changes.anyUpTo(c.commit): // the others have been told
+	case c.isChangeComplete() && !c.unsavedConfChanges.anyUpTo(c.commit): // the others have been told
 		c.endChange(nil)
 	}
 }
@@ -112,16 +112,16 @@ func (c *Core) advanceChange() {
 //
 // A leader also never creates a configuration whose majority is absent. No peer could change such a configuration
 // again.
-func (c *Core) nextConfSteps() (steps []*pb.ConfChangeSingle, hand cluster.PeerID) {
+func (c *Core) nextConfSteps() (steps []*pb.ConfChangeSingle, successor cluster.PeerID) {
 	add := func(kind pb.ConfChangeType, id cluster.PeerID) {
 		steps = append(steps, &pb.ConfChangeSingle{Type: kind.Enum(), NodeId: new(id.Raft())})
 	}
 	state := c.conf.state
 	has := func(list []uint64, id cluster.PeerID) bool { return slices.Contains(list, id.Raft()) }
 	match := c.progress()
-	able := func(id cluster.PeerID) bool {
+	caughtUp := func(id cluster.PeerID) bool {
 		pr := match[id.Raft()]
-		return pr.RecentActive && pr.Match > 0 && pr.Match+catchUp >= c.commit
+		return pr.RecentActive && pr.Match > 0 && pr.Match+catchUpLagMax >= c.commit
 	}
 
 	// New voters begin as learners, and get their votes only when all of them have caught up.
@@ -133,7 +133,7 @@ func (c *Core) nextConfSteps() (steps []*pb.ConfChangeSingle, hand cluster.PeerI
 		if !has(state.Learners, id) {
 			add(pb.ConfChangeAddLearnerNode, id)
 		}
-		ready = ready && able(id)
+		ready = ready && caughtUp(id)
 	}
 	if len(steps) > 0 || !ready {
 		return steps, cluster.PeerID{}
@@ -141,19 +141,19 @@ func (c *Core) nextConfSteps() (steps []*pb.ConfChangeSingle, hand cluster.PeerI
 
 	// This leader keeps its own vote. A successor must remove it.
 	next := slices.Clone(c.change.voters)
-	keepSelf := !slices.Contains(next, c.o.Self)
+	keepSelf := !slices.Contains(next, c.opts.Self)
 	if keepSelf {
 		for _, id := range next { // one that already votes; if none does, all become voters first
-			if has(state.Voters, id) && able(id) {
+			if has(state.Voters, id) && caughtUp(id) {
 				return nil, id
 			}
 		}
-		next = append(next, c.o.Self)
+		next = append(next, c.opts.Self)
 	}
 
 	// A majority of the next voters must be able to take part.
-	if there := slices.DeleteFunc(slices.Clone(next),
-		func(id cluster.PeerID) bool { return !able(id) }); 2*len(there) <= len(next) {
+	if present := slices.DeleteFunc(slices.Clone(next),
+		func(id cluster.PeerID) bool { return !caughtUp(id) }); 2*len(present) <= len(next) {
 		return nil, cluster.PeerID{}
 	}
 
@@ -163,13 +163,13 @@ func (c *Core) nextConfSteps() (steps []*pb.ConfChangeSingle, hand cluster.PeerI
 		}
 	}
 	for _, id := range c.change.learners {
-		if !has(state.Learners, id) && !has(state.LearnersNext, id) && !(keepSelf && id == c.o.Self) {
+		if !has(state.Learners, id) && !has(state.LearnersNext, id) && !(keepSelf && id == c.opts.Self) {
 			add(pb.ConfChangeAddLearnerNode, id)
 		}
 	}
 	for _, id := range c.conf.peers {
 		gone := !slices.Contains(c.change.voters, id) && !slices.Contains(c.change.learners, id)
-		if gone && (has(state.Voters, id) || has(state.Learners, id)) && !(keepSelf && id == c.o.Self) {
+		if gone && (has(state.Voters, id) || has(state.Learners, id)) && !(keepSelf && id == c.opts.Self) {
 			add(pb.ConfChangeRemoveNode, id)
 		}
 	}
@@ -210,25 +210,25 @@ func (c *Core) Members() (voters, learners []cluster.PeerID) {
 // reconfigure applies a committed change of the configuration.
 func (c *Core) reconfigure(e *Entry) {
 	c.registerPeers(e.peers...)
-	c.confAt = e.Index
+	c.confIndex = e.Index
 	c.conf.state = c.node.ApplyConfChange(e.change)
 	if c.change != nil {
 		c.change.underWay = false
 	}
 	if removesPeer(e.change) {
-		c.removed = c.now
+		c.lastRemoval = c.now
 	}
 
 	known := append(slices.Clone(c.conf.peers), e.peers...)
 	state := c.conf.state
 	// Outgoing voters count, so that Members never omits one. The entry that ends a joint configuration names no
 	// peers.
-	member := func(id cluster.PeerID) bool {
+	isMember := func(id cluster.PeerID) bool {
 		n := id.Raft()
 		return slices.Contains(state.Voters, n) || slices.Contains(state.VotersOutgoing, n) ||
 			slices.Contains(state.Learners, n) || slices.Contains(state.LearnersNext, n)
 	}
-	c.conf.peers = slices.DeleteFunc(sortedIDs(known), func(id cluster.PeerID) bool { return !member(id) })
+	c.conf.peers = slices.DeleteFunc(sortedIDs(known), func(id cluster.PeerID) bool { return !isMember(id) })
 }
 
 // retryTakeOver repeats the leader's recent request to take over. The library ignores the request until this peer has
@@ -256,14 +256,14 @@ func (c *Core) Transfer(now time.Duration, to cluster.PeerID) error {
 		for _, id := range c.conf.peers {
 			pr, ok := progress[id.Raft()]
 			votes := slices.Contains(c.conf.state.Voters, id.Raft())
-			if ok && votes && id != c.o.Self && pr.RecentActive && pr.Match >= best && !c.isStalled(id) {
+			if ok && votes && id != c.opts.Self && pr.RecentActive && pr.Match >= best && !c.isStalled(id) {
 				to = id
 				best = pr.Match
 			}
 		}
 	}
 
-	if to.IsZero() || to == c.o.Self {
+	if to.IsZero() || to == c.opts.Self {
 		return fault.New(op, fault.NotExist, "no other voter can lead")
 	}
 	if !slices.Contains(c.conf.state.Voters, to.Raft()) {
@@ -282,12 +282,12 @@ func (c *Core) watchSnapshots() {
 	if !c.leading {
 		return
 	}
-	c.balance.forgetSilent(c.isResponsive)
+	c.catchUps.forgetSilent(c.isResponsive)
 	c.node.WithProgress(func(id uint64, _ etcd.ProgressType, pr tracker.Progress) {
 		if pr.State == tracker.StateSnapshot &&
-			c.now-c.active[id] > latency.ScaleTimeout(snapSilence, c.delayOf(c.names[id])) {
-			c.active[id] = c.now
-			c.view.snap = nil // the next follower pulls from a new snapshot
+			c.now-c.lastPull[id] > latency.ScaleTimeout(snapshotIdleTimeout, c.delayOf(c.peerIDs[id])) {
+			c.lastPull[id] = c.now
+			c.storage.snap = nil // the next follower pulls from a new snapshot
 			c.node.ReportSnapshot(id, etcd.SnapshotFailure)
 		}
 	})
@@ -343,10 +343,10 @@ type ReplicaProgress struct {
 // Status returns the replica's state.
 func (c *Core) Status(now time.Duration) Status {
 	s := Status{
-		Self: c.o.Self, Leader: c.leader, Leading: c.leading, Term: c.term,
+		Self: c.opts.Self, Leader: c.leader, Leading: c.leading, Term: c.term,
 		Commit: c.commit, Applied: c.applied, First: c.log.First(), Last: c.log.Last(),
 		Joint:    len(c.conf.state.GetVotersOutgoing()) > 0,
-		Released: c.holder.Released(), Window: len(c.window),
+		Released: c.holder.Released(), Window: len(c.inFlight),
 	}
 	s.Voters, s.Learners = c.Members()
 	s.Lease, s.LeaseUntil = c.Lease(now)
@@ -361,7 +361,7 @@ func (c *Core) Status(now time.Duration) Status {
 	s.Proposed = maps.Clone(c.proposed)
 	s.Match = map[cluster.PeerID]ReplicaProgress{}
 	for id, pr := range c.progress() {
-		peer := c.names[id]
+		peer := c.peerIDs[id]
 		s.Match[peer] = ReplicaProgress{pr.Match, pr.RecentActive, c.table.FirstUnseen(peer), c.isPeerIdle(peer),
 			c.getsBatches(id)}
 	}

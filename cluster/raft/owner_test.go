@@ -15,11 +15,12 @@ import (
 func TestProposalsOfForeignSessionsAreSkipped(t *testing.T) {
 	a, b := cluster.PeerID{1}, cluster.PeerID{2}
 	asked := 0
-	c := &Core{origin: map[uint64]cluster.PeerID{}, o: CoreOptions{Session: 9, Log: slog.New(slog.DiscardHandler),
-		Owns: func(peer cluster.PeerID, session uint64, _ []byte) bool {
-			asked++
-			return session > 2 || peer == a == (session == 1)
-		}}}
+	c := &Core{sessionOwner: map[uint64]cluster.PeerID{},
+		opts: CoreOptions{Session: 9, Log: slog.New(slog.DiscardHandler),
+			Owns: func(peer cluster.PeerID, session uint64, _ []byte) bool {
+				asked++
+				return session > 2 || peer == a == (session == 1)
+			}}}
 	for _, x := range []struct {
 		from    cluster.PeerID
 		session uint64
@@ -42,7 +43,7 @@ func TestProposalsOfForeignSessionsAreSkipped(t *testing.T) {
 // A peer that may never lead cannot pose as a leader or candidate, unless it still has a vote to hand over.
 func TestStrangersToLeadershipAreNotFollowed(t *testing.T) {
 	self, peer := cluster.PeerID{1}, cluster.PeerID{2}
-	c := &Core{id: self.Raft(), o: CoreOptions{MayLead: func(id cluster.PeerID) bool { return id == self }},
+	c := &Core{id: self.Raft(), opts: CoreOptions{MayLead: func(id cluster.PeerID) bool { return id == self }},
 		conf: groupConfig{state: &pb.ConfState{}}}
 	for n := range pb.MessageType_name {
 		m := &pb.Message{Type: pb.MessageType(n).Enum(), From: new(peer.Raft()), To: new(self.Raft())}

@@ -265,7 +265,7 @@ type replica struct {
 	fail    func(disktest.Op, string) error
 	machine *journal
 	session uint64
-	o       raft.Options
+	opts    raft.Options
 	stop    func() error
 	resets  int
 	boot    time.Time
@@ -285,7 +285,7 @@ func newPeers(t *testing.T, n int) *peers {
 	for i := range n {
 		r := &replica{t: t, net: c.net, id: peerID(i), disk: disktest.NewMemory(), machine: newJournal(),
 			session: uint64(i+1) << 32, boot: time.Now().Add(-time.Hour)}
-		r.o.Bootstrap = i == 0
+		r.opts.Bootstrap = i == 0
 		r.start()
 		c.all = append(c.all, r)
 	}
@@ -308,29 +308,29 @@ func (r *replica) start() {
 func (r *replica) tryStart() error {
 	r.session++
 	port := r.net.Port(r.id)
-	o := r.o
-	o.Self = r.id
-	o.Cluster = "test"
-	o.Transport = port
-	o.Machine = r.machine
-	o.Session = r.session
-	if o.Dir == "" {
-		o.Disk = disktest.Faulty(r.disk, func(op disktest.Op, name string) error {
+	opts := r.opts
+	opts.Self = r.id
+	opts.Cluster = "test"
+	opts.Transport = port
+	opts.Machine = r.machine
+	opts.Session = r.session
+	if opts.Dir == "" {
+		opts.Disk = disktest.Faulty(r.disk, func(op disktest.Op, name string) error {
 			if r.fail == nil {
 				return nil
 			}
 			return r.fail(op, name)
 		})
 	}
-	o.Now = func() time.Duration { return time.Since(r.boot) }
-	o.Wall = time.Now
-	o.SegmentBytes = max(o.SegmentBytes, 4<<10)
+	opts.Now = func() time.Duration { return time.Since(r.boot) }
+	opts.Wall = time.Now
+	opts.SegmentBytes = max(opts.SegmentBytes, 4<<10)
 	if os.Getenv("RAFT_LOG") != "" {
-		o.Log = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug})).With("self",
+		opts.Log = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug})).With("self",
 			r.id.Short())
 	}
-	o.OnReset = func(uint64) { r.resets++ }
-	g, err := raft.Open(o)
+	opts.OnReset = func(uint64) { r.resets++ }
+	g, err := raft.Open(opts)
 	if err != nil {
 		return err
 	}

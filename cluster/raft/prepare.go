@@ -45,7 +45,7 @@ func (c *Core) recordProposers(es []*pb.Entry) {
 	if es[0].GetIndex() == c.commit+1 && len(es) == 1 {
 		c.soloEntry = c.commit + 1
 	}
-	if len(c.origin) == 0 {
+	if len(c.sessionOwner) == 0 {
 		return
 	}
 
@@ -55,7 +55,7 @@ func (c *Core) recordProposers(es []*pb.Entry) {
 		}
 		ps, _ := readProposals(e.GetData())
 		for _, p := range ps {
-			from, ok := c.origin[p.Session]
+			from, ok := c.sessionOwner[p.Session]
 			if n := len(c.awaitedBy[from]); ok && (n == 0 || c.awaitedBy[from][n-1] != e.GetIndex()) {
 				c.awaitedBy[from] = append(c.awaitedBy[from], e.GetIndex())
 				c.matches.proposed[from] = e.GetIndex()
@@ -84,7 +84,7 @@ func (c *Core) dropPrepared() {
 func (c *Core) prepareNext() {
 	e := c.tail
 	c.tail = nil
-	if e == nil || e.GetIndex() != c.handed+1 || e.GetTerm() != c.term {
+	if e == nil || e.GetIndex() != c.handedToApply+1 || e.GetTerm() != c.term {
 		return
 	}
 	if o := c.shortcut.offered; c.leading && (o == nil || o.index != e.GetIndex()) {
@@ -136,7 +136,7 @@ func (c *Core) sendPrepared() {
 	switch {
 	case !ok:
 	case c.leading:
-		c.peerAckedPrepared(c.o.Self, m)
+		c.peerAckedPrepared(c.opts.Self, m)
 	default:
 		c.out.Send = append(c.out.Send, OutgoingMessage{c.leader, &m})
 		c.copyPrepared(m)

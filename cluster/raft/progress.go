@@ -25,7 +25,7 @@ func (c CatchUpProgress) Percent() (percent int, ok bool) {
 
 // lagTracker measures a replica's progress towards the newest entry that it knows to be committed.
 type lagTracker struct {
-	on       bool
+	active   bool
 	from, to uint64
 }
 
@@ -34,15 +34,15 @@ type lagTracker struct {
 func (l *lagTracker) observe(applied, committed uint64) {
 	l.to = max(l.to, committed)
 	missing := l.to - min(applied, l.to)
-	if !l.on && missing > catchUp {
-		l.on = true
+	if !l.active && missing > catchUpLagMax {
+		l.active = true
 		l.from = applied
 	}
-	l.on = l.on && missing > catchUp/10
+	l.active = l.active && missing > catchUpLagMax/10
 }
 
 func (l *lagTracker) progress(applied uint64) CatchUpProgress {
-	if !l.on {
+	if !l.active {
 		return CatchUpProgress{}
 	}
 	return CatchUpProgress{Active: true, Done: applied - min(l.from, applied), Total: l.to - l.from}

@@ -17,15 +17,15 @@ func (c *Core) Propose(now time.Duration, wallTime int64, body []byte) (seq uint
 	if len(body) > BodyMax {
 		return 0, fault.New("propose", fault.TooBig, "%d bytes", len(body))
 	}
-	if len(c.window) >= WindowMax {
-		return 0, fault.New("propose", fault.Busy, "%d proposals under way", len(c.window))
+	if len(c.inFlight) >= WindowMax {
+		return 0, fault.New("propose", fault.Busy, "%d proposals under way", len(c.inFlight))
 	}
 	c.seq++
 	p := &pendingProposal{
-		p:    Proposal{Session: c.o.Session, Seq: c.seq, Time: wallTime, Body: body},
-		next: now, retry: c.scaleTimeout(retryFirst),
+		proposal: Proposal{Session: c.opts.Session, Seq: c.seq, Time: wallTime, Body: body},
+		resendAt: now, retry: c.scaleTimeout(retryFirst),
 	}
-	c.window = append(c.window, p)
+	c.inFlight = append(c.inFlight, p)
 	return c.seq, nil
 }
 
@@ -34,11 +34,11 @@ func (c *Core) Propose(now time.Duration, wallTime int64, body []byte) (seq uint
 // session.
 func (c *Core) RenewSession(now time.Duration, session uint64) {
 	c.now = now
-	for _, p := range c.window {
-		c.out.Applied = append(c.out.Applied, ProposalOutcome{Seq: p.p.Seq, Ended: true})
+	for _, p := range c.inFlight {
+		c.out.Applied = append(c.out.Applied, ProposalOutcome{Seq: p.proposal.Seq, Ended: true})
 	}
-	c.window = nil
-	c.o.Session = session
+	c.inFlight = nil
+	c.opts.Session = session
 }
 
 // Withdraw stops sending a proposal whose caller no longer waits. It reports whether the proposal was still in
@@ -46,7 +46,7 @@ func (c *Core) RenewSession(now time.Duration, session uint64) {
 func (c *Core) Withdraw(seq uint64) bool {
 	n, ok := c.findInFlight(seq)
 	if ok {
-		c.window = slices.Delete(c.window, n, n+1)
+		c.inFlight = slices.Delete(c.inFlight, n, n+1)
 	}
 	return ok
 }
@@ -58,36 +58,36 @@ func (c *Core) sendDue() {
 	}
 
 	var due []Proposal
-	sum := 0
+	size := 0
 	flush := func() {
 		if len(due) == 0 {
 			return
 		}
 		if c.leading {
-			c.enqueue(c.o.Self, due)
+			c.enqueue(c.opts.Self, due)
 		} else {
 			c.out.Send = append(c.out.Send, OutgoingMessage{c.leader, &forwardedProposals{due}})
 		}
 		due = nil
-		sum = 0
+		size = 0
 	}
 
 	queued := 0 // bytes up to p, which may still be on their way
-	for _, p := range c.window {
-		queued += len(p.p.Body)
-		if p.next > c.now {
+	for _, p := range c.inFlight {
+		queued += len(p.proposal.Body)
+		if p.resendAt > c.now {
 			continue
 		}
 
-		p.next = c.now + p.retry + min(time.Duration(queued/largeBytes)*time.Second, 2*retryMax)
+		p.resendAt = c.now + p.retry + min(time.Duration(queued/largeBytes)*time.Second, 2*retryMax)
 		p.retry = min(2*p.retry, c.scaleTimeout(retryMax))
-		p.p.Low = c.window[0].p.Seq
+		p.proposal.Low = c.inFlight[0].proposal.Seq
 
-		if len(due) == batchMax || sum+len(p.p.Body) > batchSum {
+		if len(due) == batchMax || size+len(p.proposal.Body) > batchBytesMax {
 			flush()
 		}
-		due = append(due, p.p)
-		sum += len(p.p.Body) + 64
+		due = append(due, p.proposal)
+		size += len(p.proposal.Body) + 64
 	}
 	flush()
 }
@@ -95,34 +95,34 @@ func (c *Core) sendDue() {
 // filterProposals returns those of a peer's proposals that may enter the log, and records which peer sent them.
 func (c *Core) filterProposals(from cluster.PeerID, ps []Proposal) []Proposal {
 	return slices.DeleteFunc(ps, func(p Proposal) bool {
-		if c.o.Knows != nil && !c.o.Knows(p.Body) {
-			c.o.Log.Warn("proposal skipped: this version of dfs does not know it; update this machine", "peer",
+		if c.opts.Knows != nil && !c.opts.Knows(p.Body) {
+			c.opts.Log.Warn("proposal skipped: this version of dfs does not know it; update this machine", "peer",
 				from.Short())
 			return true
 		}
-		if c.o.Admits != nil {
+		if c.opts.Admits != nil {
 			// The proposer will retry. It may already know of a higher format level than this peer.
-			if err := c.o.Admits(p.Body); err != nil {
-				c.o.Log.Warn("proposal skipped", "peer", from.Short(), "err", err)
+			if err := c.opts.Admits(p.Body); err != nil {
+				c.opts.Log.Warn("proposal skipped", "peer", from.Short(), "err", err)
 				return true
 			}
 		}
 		if !c.ownsSession(from, p) {
-			c.o.Log.Warn("proposal skipped: its session belongs to another peer", "peer", from.Short())
+			c.opts.Log.Warn("proposal skipped: its session belongs to another peer", "peer", from.Short())
 			return true
 		}
-		c.origin[p.Session] = from
+		c.sessionOwner[p.Session] = from
 		return false
 	})
 }
 
 // ownsSession reports whether the session of p belongs to the peer that sent p. It asks the state machine only until a
-// proposal of the session has been accepted. From then on c.origin has the owner.
+// proposal of the session has been accepted. From then on c.sessionOwner has the owner.
 func (c *Core) ownsSession(from cluster.PeerID, p Proposal) bool {
-	if owner, known := c.origin[p.Session]; known {
+	if owner, known := c.sessionOwner[p.Session]; known {
 		return owner == from
 	}
-	return p.Session != c.o.Session && (c.o.Owns == nil || c.o.Owns(from, p.Session, p.Body))
+	return p.Session != c.opts.Session && (c.opts.Owns == nil || c.opts.Owns(from, p.Session, p.Body))
 }
 
 // enqueue accepts a peer's proposals at the leader. It skips those that are already queued, or that are in the log and
@@ -147,28 +147,28 @@ func (c *Core) enqueue(from cluster.PeerID, ps []Proposal) {
 // because the next write cannot begin before the current one ends.
 func (c *Core) flushQueue() {
 	c.sendDue()
-	if !c.leading || c.refused {
+	if !c.leading || c.proposalsRefused {
 		return
 	}
 
 	for len(c.queue) > 0 {
 		n := 0
-		sum := 0
+		total := 0
 		for n < len(c.queue) && n < batchMax {
 			size := len(c.queue[n].Body) + 64
-			if n > 0 && sum+size > batchSum {
+			if n > 0 && total+size > batchBytesMax {
 				break
 			}
-			sum += size
+			total += size
 			n++
 		}
 
 		full := n == batchMax || n < len(c.queue)
-		if len(c.writing) > 0 && !full {
+		if len(c.pendingWrites) > 0 && !full {
 			return
 		}
-		if err := c.node.Propose(appendProposals(make([]byte, 0, sum), c.queue[:n])); err != nil {
-			c.refused = true // the leadership is being handed over, or too many entries are uncommitted
+		if err := c.node.Propose(appendProposals(make([]byte, 0, total), c.queue[:n])); err != nil {
+			c.proposalsRefused = true // the leadership is being handed over, or too many entries are uncommitted
 			return
 		}
 		c.queue = c.queue[n:]

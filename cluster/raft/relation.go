@@ -42,7 +42,7 @@ func CompareLogs(a, b *wal.ReadOnlyLog) HistoryRelation {
 			found = Unproven
 		case !bytes.Equal(x.Data, y.Data):
 			return TwoHistories
-		case x.Kind == proposals && len(x.Data) > 0 && !isLimitEntry(x.Data): // other entries are equal by chance
+		case x.Kind == proposalsKind && len(x.Data) > 0 && !isLimitEntry(x.Data): // other entries are equal by chance
 			found = OneHistory
 		}
 	}

@@ -42,14 +42,14 @@ func (r *repeatFilter) isTooSoon(l OutgoingMessage, now func() time.Duration) bo
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	this := largeAppend{m.m.GetTerm(), m.m.GetIndex(), now()}
+	current := largeAppend{m.m.GetTerm(), m.m.GetIndex(), now()}
 	last := r.last[l.To]
-	if this.term == last.term && this.index == last.index && this.at-last.at < time.Second {
+	if current.term == last.term && current.index == last.index && current.at-last.at < time.Second {
 		return true
 	}
 	if r.last == nil {
 		r.last = map[cluster.PeerID]largeAppend{}
 	}
-	r.last[l.To] = this
+	r.last[l.To] = current
 	return false
 }

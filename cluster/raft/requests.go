@@ -12,9 +12,9 @@ import (
 
 // conditionWaiter is a caller that waits for a condition. The group calls met after each turn (see Group).
 type conditionWaiter struct {
-	met  func() bool
-	gone bool
-	done chan struct{}
+	isMet     func() bool
+	abandoned bool
+	done      chan struct{}
 }
 
 // runInTurn runs fn in a turn and returns when it has run. It returns fault.Timeout, fault.Canceled or fault.Closed; fn
@@ -48,7 +48,7 @@ func (g *Group) Status() Status {
 			s := g.core.Status(g.now)
 			// the machine's index is more recent, because the core hears of applied entries in batches
 			s.CatchUp = g.core.lag.progress(max(s.Applied, g.o.Machine.Applied()))
-			if p := g.pulling.progress(); p.Active {
+			if p := g.pullProgress.progress(); p.Active {
 				s.CatchUp = p
 			}
 			g.mu.Lock()
@@ -65,13 +65,13 @@ func (g *Group) Status() Status {
 // statusBeforeCore returns the status before the core runs, while the state is being fetched or the log replayed.
 func (g *Group) statusBeforeCore() Status {
 	s := Status{Self: g.o.Self, First: g.log.First(), Last: g.log.Last(), Applied: g.o.Machine.Applied()}
-	s.CatchUp = g.pulling.progress()
+	s.CatchUp = g.pullProgress.progress()
 	if s.CatchUp.Active || g.lacksState() { // without a state nothing is replayed
 		return s
 	}
-	var way lagTracker
-	way.observe(g.opened, s.Last)
-	s.CatchUp = way.progress(s.Applied)
+	var replay lagTracker
+	replay.observe(g.appliedAtOpen, s.Last)
+	s.CatchUp = replay.progress(s.Applied)
 	return s
 }
 
@@ -141,7 +141,7 @@ func (g *Group) Transfer(ctx context.Context, to cluster.PeerID) error {
 			return
 		}
 		tries := 1
-		w.met = func() bool {
+		w.isMet = func() bool {
 			if g.core.leading && !g.core.IsTransferring() { // given up: the other peer was not ready
 				tries++
 				if tries > transferTries || g.core.Transfer(g.now, to) != nil {
@@ -161,7 +161,7 @@ func (g *Group) Transfer(ctx context.Context, to cluster.PeerID) error {
 	case <-w.done:
 		return refused
 	case <-ctx.Done():
-		g.inbox.post(func() { w.gone = true })
+		g.inbox.post(func() { w.abandoned = true })
 		return contextError("transfer", ctx)
 	case <-g.closed:
 		return fault.New("transfer", fault.Closed, "")
@@ -194,7 +194,7 @@ func (g *Group) SendNote(note []byte) {
 func (g *Group) Rejoin() {
 	g.inbox.post(func() {
 		g.core.Rejoin(g.now)
-		g.state, _ = g.core.Lease(g.now) // so that OnLease reports a new loss, even within this turn
+		g.leaseState, _ = g.core.Lease(g.now) // so that OnLease reports a new loss, even within this turn
 	})
 }
 

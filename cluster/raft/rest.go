@@ -14,10 +14,10 @@ import (
 // This file has a peer's own side of a rest. batches.go has the leader's side, and DESIGN.md the reasons.
 
 const (
-	// restSilence is the longest time for which a resting peer and the leader rely on each other without a message.
-	restSilence = 4 * lease.RestReport
-	// dozeFor is the time between the ticks of a resting voter, and between heartbeats while no mount has a lease.
-	dozeFor = 5 * Tick
+	// idleSilenceMax is the longest time for which a resting peer and the leader rely on each other without a message.
+	idleSilenceMax = 4 * lease.IdleReportInterval
+	// dozeInterval is the time between the ticks of a resting voter, and between heartbeats while no mount has a lease.
+	dozeInterval = 5 * Tick
 )
 
 // IdlePolicy tells how peers may rest. Its methods are called in turns, so they must not block.
@@ -36,33 +36,33 @@ type IdlePolicy interface {
 
 // idleState is the part of a Core that lets this peer rest.
 type idleState struct {
-	began    time.Duration // start of the Core
-	answered time.Duration // when the leader last sent its released entries
-	attended int           // callers that need every entry at once
-	resigned bool
-	batches  bool // this peer asks for the log in batches
-	standby  bool
-	needed   time.Duration // the last time at which a standby was ruled out
+	began       time.Duration // start of the Core
+	lastRelease time.Duration // when the leader last sent its released entries
+	watchers    int           // callers that need every entry at once
+	resigned    bool
+	batches     bool // this peer asks for the log in batches
+	standby     bool
+	lastNeeded  time.Duration // the last time at which a standby was ruled out
 
-	beaten  time.Duration // when the leader's last heartbeat arrived
-	dozed   time.Duration // the last call of SlowTick
-	greeted []uint64      // followers that got a heartbeat of that call
+	lastHeartbeat time.Duration // when the leader's last heartbeat arrived
+	lastDoze      time.Duration // the last call of SlowTick
+	heartbeatSent []uint64      // followers that got a heartbeat of that call
 }
 
 // EnterIdle gives up the lease until Rejoin. The mount must have stopped its answers and dropped every cache. If this
 // peer loses touch with the leader meanwhile, the lease counts as lost.
 func (c *Core) EnterIdle(now time.Duration) {
 	c.now = now
-	c.rest.answered = now
+	c.idle.lastRelease = now
 	c.holder.State(now)
 	c.holder.EnterIdle()
 }
 
 // AddWatchers adds n to the number of callers that need every entry at once. It reports whether this peer may lack
 // changes because it rests.
-func (c *Core) AddWatchers(now time.Duration, n int) (rested bool) {
+func (c *Core) AddWatchers(now time.Duration, n int) (wasIdle bool) {
 	c.now = now
-	c.rest.attended += n
+	c.idle.watchers += n
 	return c.isIdle() || c.holder.IsWaking()
 }
 
@@ -70,16 +70,16 @@ func (c *Core) AddWatchers(now time.Duration, n int) (rested bool) {
 // instead of Tick. The result can change with each Next.
 func (c *Core) TickInterval() time.Duration {
 	switch {
-	case !c.rest.batches || len(c.window) > 0:
+	case !c.idle.batches || len(c.inFlight) > 0:
 		return Tick
 	case c.isLearner(c.id):
-		return lease.RestReport
+		return lease.IdleReportInterval
 	case c.scaleTimeout(Tick) != Tick:
 		return Tick
 	case c.leading && c.table.IsUnused() && c.change == nil && !c.IsTransferring():
-		return dozeFor
-	case !c.leading && c.now-c.rest.beaten < 2*dozeFor: // later it counts single ticks towards an election
-		return dozeFor
+		return dozeInterval
+	case !c.leading && c.now-c.idle.lastHeartbeat < 2*dozeInterval: // later it counts single ticks towards an election
+		return dozeInterval
 	}
 	return Tick
 }
@@ -89,54 +89,54 @@ func (c *Core) TickInterval() time.Duration {
 func (c *Core) SlowTick(now time.Duration) {
 	c.now = now
 	if !c.isLearner(c.id) {
-		for range min(now-max(c.rest.dozed, c.rest.beaten)+Tick/2, dozeFor)/Tick - 1 {
+		for range min(now-max(c.idle.lastDoze, c.idle.lastHeartbeat)+Tick/2, dozeInterval)/Tick - 1 {
 			c.ticks++
 			c.tickLibrary()
 		}
 	}
-	c.rest.dozed = now
-	c.rest.greeted = c.rest.greeted[:0]
+	c.idle.lastDoze = now
+	c.idle.heartbeatSent = c.idle.heartbeatSent[:0]
 	c.Tick(now)
 }
 
 // isRepeatedHeartbeat reports whether the ticks of one SlowTick have made an earlier heartbeat like m.
 func (c *Core) isRepeatedHeartbeat(m *pb.Message) bool {
-	if c.now != c.rest.dozed || m.GetType() != pb.MsgHeartbeat || len(m.GetContext()) > 0 {
+	if c.now != c.idle.lastDoze || m.GetType() != pb.MsgHeartbeat || len(m.GetContext()) > 0 {
 		return false
 	}
-	if slices.Contains(c.rest.greeted, m.GetTo()) {
+	if slices.Contains(c.idle.heartbeatSent, m.GetTo()) {
 		return true
 	}
-	c.rest.greeted = append(c.rest.greeted, m.GetTo())
+	c.idle.heartbeatSent = append(c.idle.heartbeatSent, m.GetTo())
 	return false
 }
 
 func (c *Core) isIdle() bool {
-	if c.o.Mounted {
-		return c.holder.State(c.now) == lease.Resting
+	if c.opts.Mounted {
+		return c.holder.State(c.now) == lease.Idle
 	}
-	return c.o.Rests != nil && c.now-c.rest.began >= c.o.Rests.Unmounted() && !c.rest.resigned
+	return c.opts.Rests != nil && c.now-c.idle.began >= c.opts.Rests.Unmounted() && !c.idle.resigned
 }
 
 // updateIdle ends a rest when this peer could not get a lease at once. The mount then asks for one, and so notices that
 // it is cut off as early as a mount in use.
 func (c *Core) updateIdle() {
-	resting := c.isIdle()
-	if resting && !c.isInTouch() {
+	idle := c.isIdle()
+	if idle && !c.isInTouch() {
 		c.holder.AbortIdle()
-		resting = false
+		idle = false
 	}
-	c.rest.batches = resting && c.rest.attended == 0 && c.o.Rests != nil && c.o.Rests.Batches()
-	c.holder.WantBatches(c.rest.batches)
+	c.idle.batches = idle && c.idle.watchers == 0 && c.opts.Rests != nil && c.opts.Rests.Batches()
+	c.holder.WantBatches(c.idle.batches)
 	c.updateStandby()
 }
 
 // isInTouch reports whether the leader answers this peer's reports, and this peer can follow its log.
 func (c *Core) isInTouch() bool {
-	if c.leader.IsZero() || c.isInstalling() || (c.o.Stalls != nil && c.o.Stalls.LogStalled()) {
+	if c.leader.IsZero() || c.isInstalling() || (c.opts.Stalls != nil && c.opts.Stalls.LogStalled()) {
 		return false
 	}
-	return c.leading || c.now-c.rest.answered < c.idleSilenceLimit(c.rest.standby)
+	return c.leading || c.now-c.idle.lastRelease < c.idleSilenceLimit(c.idle.standby)
 }
 
 // isLearner reports whether a peer is a member without a vote.
@@ -155,11 +155,11 @@ func (g *Group) FollowPromptly(catchUp func() error) (end func()) {
 	if !g.looping.Load() {
 		return func() {}
 	}
-	rested := make(chan bool, 1)
-	err := g.runInTurn(context.Background(), func() { rested <- g.core.AddWatchers(g.now, 1) })
-	if err == nil && <-rested && catchUp() != nil {
+	wasIdle := make(chan bool, 1)
+	err := g.runInTurn(context.Background(), func() { wasIdle <- g.core.AddWatchers(g.now, 1) })
+	if err == nil && <-wasIdle && catchUp() != nil {
 		// met after the hooks have run
-		w := &conditionWaiter{met: func() bool { return true }, done: make(chan struct{})}
+		w := &conditionWaiter{isMet: func() bool { return true }, done: make(chan struct{})}
 		g.inbox.post(func() {
 			g.core.holder.AbortIdle()
 			g.watches = append(g.watches, w)
@@ -174,9 +174,9 @@ func (g *Group) FollowPromptly(catchUp func() error) (end func()) {
 
 // isPeerIdle reports whether a peer has just told this leader that it needs no lease.
 func (c *Core) isPeerIdle(id cluster.PeerID) bool {
-	s := c.sleepers.all[id.Raft()]
-	if s == nil || (s.seen < s.asked && c.now-max(s.askedAt, s.reported) >= c.idleSilenceLimit(false)) {
+	s := c.idlePeers.byID[id.Raft()]
+	if s == nil || (s.ackedUpTo < s.askedUpTo && c.now-max(s.askedAt, s.lastReport) >= c.idleSilenceLimit(false)) {
 		return false
 	}
-	return c.now-s.reported < c.idleSilenceLimit(s.standby)
+	return c.now-s.lastReport < c.idleSilenceLimit(s.standby)
 }

@@ -20,7 +20,7 @@ func (g *Group) SaveCommit(ctx context.Context) error {
 	g.inbox.post(func() {
 		last := g.core.saveCommit()
 		synced := g.core.hurrySync()
-		w.met = func() bool { return synced() && !slices.Contains(g.core.writing, last) }
+		w.isMet = func() bool { return synced() && !slices.Contains(g.core.pendingWrites, last) }
 		g.watches = append(g.watches, w)
 	})
 	select {
@@ -35,16 +35,16 @@ func (g *Group) SaveCommit(ctx context.Context) error {
 
 // saveCommit writes the commit index unless a write has it already. It returns the newest unfinished write, or nil.
 func (c *Core) saveCommit() *LogWrite {
-	if c.unsaved {
+	if c.hardUnsaved {
 		w := &LogWrite{tick: c.ticks}
 		w.Batch.Hard = new(c.hard)
-		c.unsaved = false
+		c.hardUnsaved = false
 		c.emitWrite(w, false)
 	}
-	if len(c.writing) == 0 {
+	if len(c.pendingWrites) == 0 {
 		return nil
 	}
-	return c.writing[len(c.writing)-1]
+	return c.pendingWrites[len(c.pendingWrites)-1]
 }
 
 // unsavedConfChanges has the indexes of the changes of members whose commit is not on this peer's disk, in order. Such
@@ -82,13 +82,15 @@ func (u unsavedConfChanges) conceal(m *pb.Message) {
 
 // confChangesSaved is called when b is written. A leader then sends the commit index that it has concealed.
 func (c *Core) confChangesSaved(b *wal.Batch) {
-	if b.Hard == nil || b.Lazy || !c.changes.anyUpTo(b.Hard.Commit) {
+	if b.Hard == nil || b.Lazy || !c.unsavedConfChanges.anyUpTo(b.Hard.Commit) {
 		return
 	}
-	c.changes = slices.DeleteFunc(c.changes, func(index uint64) bool { return index <= b.Hard.Commit })
+	c.unsavedConfChanges = slices.DeleteFunc(c.unsavedConfChanges, func(index uint64) bool {
+		return index <= b.Hard.Commit
+	})
 	st := c.node.BasicStatus()
 	c.node.WithProgress(func(id uint64, _ etcd.ProgressType, pr tracker.Progress) {
-		if to, known := c.names[id]; known && id != c.id && st.RaftState == etcd.StateLeader {
+		if to, known := c.peerIDs[id]; known && id != c.id && st.RaftState == etcd.StateLeader {
 			c.sendNow(to,
 				&pb.Message{Type: pb.MsgHeartbeat.Enum(), From: new(c.id), To: new(id), Term: new(st.GetTerm()),
 					Commit: new(min(pr.Match, b.Hard.Commit))})

@@ -45,8 +45,8 @@ type shortcutState struct {
 
 	copyTo copyAckRequest // at another follower
 
-	conditions *shortcutConditions         // at the proposer, until the entry is released
-	heard      map[uint64]lease.PrepareAck // at the proposer: the newest one of each follower
+	conditions  *shortcutConditions         // at the proposer, until the entry is released
+	prepareAcks map[uint64]lease.PrepareAck // at the proposer: the newest one of each follower
 }
 
 // shortcutOffer is a shortcut at the leader, until the leader has sent all its conditions.
@@ -57,7 +57,7 @@ type shortcutOffer struct {
 	releases  bool // so was a list of holders
 }
 
-func (c *Core) hasShortcuts() bool { return c.o.Far != nil && len(c.conf.peers) <= shortcutPeersMax }
+func (c *Core) hasShortcuts() bool { return c.opts.Far != nil && len(c.conf.peers) <= shortcutPeersMax }
 
 // offerShortcut begins a shortcut at the leader, for an entry whose predecessors are committed.
 func (c *Core) offerShortcut(index uint64) {
@@ -65,7 +65,7 @@ func (c *Core) offerShortcut(index uint64) {
 		return
 	}
 	n := slices.IndexFunc(c.conf.peers, func(id cluster.PeerID) bool {
-		return slices.Contains(c.awaitedBy[id], index) && c.o.Far(id)
+		return slices.Contains(c.awaitedBy[id], index) && c.opts.Far(id)
 	})
 	if n < 0 {
 		return
@@ -74,7 +74,7 @@ func (c *Core) offerShortcut(index uint64) {
 	to := c.conf.peers[n]
 	c.shortcut.offered = &shortcutOffer{index: index, to: to}
 	for _, id := range c.conf.peers {
-		if id != to && id != c.o.Self {
+		if id != to && id != c.opts.Self {
 			c.out.Send = append(c.out.Send, OutgoingMessage{id, &copyAckRequest{index, to.Raft()}})
 		}
 	}
@@ -99,24 +99,24 @@ func (c *Core) sendConditions() {
 		return
 	}
 
-	t := &shortcutConditions{term: c.term, index: o.index, voters: slices.Clone(c.conf.state.GetVoters())}
-	if !c.table.LacksAck(c.o.Self, o.index) {
+	cond := &shortcutConditions{term: c.term, index: o.index, voters: slices.Clone(c.conf.state.GetVoters())}
+	if !c.table.LacksAck(c.opts.Self, o.index) {
 		var holders []lease.AwaitedHolder
-		holders, t.releases = c.table.AllowShortcut(o.index)
+		holders, cond.releases = c.table.AllowShortcut(o.index)
 		for _, h := range holders {
-			t.holders = append(t.holders, leaseHolder{h.Peer.Raft(), h.Lease})
+			cond.holders = append(cond.holders, leaseHolder{h.Peer.Raft(), h.Lease})
 		}
 	}
-	if t.releases && !slices.ContainsFunc(t.holders, func(h leaseHolder) bool { return h.peer != o.to.Raft() }) {
+	if cond.releases && !slices.ContainsFunc(cond.holders, func(h leaseHolder) bool { return h.peer != o.to.Raft() }) {
 		c.shortcut.offered = nil
-	} else if o.committed && (o.releases || !t.releases) {
+	} else if o.committed && (o.releases || !cond.releases) {
 		return
 	}
 
 	o.committed = true
-	o.releases = t.releases
+	o.releases = cond.releases
 	c.shortcut.promised = o.index
-	c.out.Send = append(c.out.Send, OutgoingMessage{o.to, t})
+	c.out.Send = append(c.out.Send, OutgoingMessage{o.to, cond})
 }
 
 // hasSynced reports whether the log on disk has the entry that the leader of term made at index.
@@ -126,68 +126,70 @@ func (c *Core) hasSynced(term, index uint64) bool {
 
 // copyPrepared sends a follower's acknowledgement to the proposer, if the leader has asked for that.
 func (c *Core) copyPrepared(m lease.PrepareAck) {
-	if to, ok := c.names[c.shortcut.copyTo.peer]; ok && c.shortcut.copyTo.index == m.Index {
+	if to, ok := c.peerIDs[c.shortcut.copyTo.peer]; ok && c.shortcut.copyTo.index == m.Index {
 		c.out.Send = append(c.out.Send, OutgoingMessage{to, &m})
 	}
 }
 
 // recordPrepareAck records a copy of another follower's acknowledgement.
 func (c *Core) recordPrepareAck(from cluster.PeerID, m lease.PrepareAck) {
-	if c.shortcut.heard == nil || len(c.shortcut.heard) > 2*shortcutPeersMax { // forget peers that have left
-		c.shortcut.heard = map[uint64]lease.PrepareAck{}
+	// forget peers that have left
+	if c.shortcut.prepareAcks == nil || len(c.shortcut.prepareAcks) > 2*shortcutPeersMax {
+		c.shortcut.prepareAcks = map[uint64]lease.PrepareAck{}
 	}
-	c.shortcut.heard[from.Raft()] = m
+	c.shortcut.prepareAcks[from.Raft()] = m
 }
 
 // takeShortcut runs at the proposer. It treats the entry as committed once a majority of the voters has synced it. It
 // treats the entry as released once it is applied here and all listed holders have acknowledged it.
 func (c *Core) takeShortcut() {
-	t := c.shortcut.conditions
-	if t == nil {
+	cond := c.shortcut.conditions
+	if cond == nil {
 		return
 	}
-	if t.term != c.term || c.leader.IsZero() || c.leading || c.holder.Released().Has(t.index) {
+	if cond.term != c.term || c.leader.IsZero() || c.leading || c.holder.Released().Has(cond.index) {
 		c.shortcut.conditions = nil
 		return
 	}
-	if !c.hasSynced(t.term, t.index) {
+	if !c.hasSynced(cond.term, cond.index) {
 		return
 	}
 
-	if c.commit < t.index && !t.stepped && c.hasMajority(t) {
-		t.stepped = true
+	if c.commit < cond.index && !cond.stepped && c.hasMajority(cond) {
+		cond.stepped = true
 		// Tell the library of the commit with the message that the leader will send anyway.
 		_ = c.node.Step(&pb.Message{
-			Type: pb.MsgApp.Enum(), From: new(c.leader.Raft()), To: new(c.id), Term: new(t.term),
-			Index: new(t.index), LogTerm: new(t.term), Commit: new(t.index),
+			Type: pb.MsgApp.Enum(), From: new(c.leader.Raft()), To: new(c.id), Term: new(cond.term),
+			Index: new(cond.index), LogTerm: new(cond.term), Commit: new(cond.index),
 		})
 	}
-	owes := func(h leaseHolder) bool { return c.lacksAck(t, h) }
-	if c.applied >= t.index && t.releases && !slices.ContainsFunc(t.holders, owes) {
-		c.holder.HandleRelease(lease.ReleaseNotice{Released: lease.NewIndexSet(t.index, nil)})
+	isAwaited := func(h leaseHolder) bool { return c.lacksAck(cond, h) }
+	if c.applied >= cond.index && cond.releases && !slices.ContainsFunc(cond.holders, isAwaited) {
+		c.holder.HandleRelease(lease.ReleaseNotice{Released: lease.NewIndexSet(cond.index, nil)})
 		c.shortcut.conditions = nil
 	}
 }
 
 // hasMajority reports whether a majority of the voters has synced the entry. The caller has checked that the leader and
 // this peer have synced it.
-func (c *Core) hasMajority(t *shortcutConditions) bool {
+func (c *Core) hasMajority(cond *shortcutConditions) bool {
 	n := 0
-	for _, v := range t.voters {
-		if m := c.shortcut.heard[v]; v == c.id || v == c.leader.Raft() || (m.Term == t.term && m.Index >= t.index) {
+	for _, v := range cond.voters {
+		if m := c.shortcut.prepareAcks[v]; v == c.id || v == c.leader.Raft() ||
+			(m.Term == cond.term && m.Index >= cond.index) {
 			n++
 		}
 	}
-	return n > len(t.voters)/2
+	return n > len(cond.voters)/2
 }
 
 // lacksAck reports whether the proposer still waits for a holder's acknowledgement of the entry.
-func (c *Core) lacksAck(t *shortcutConditions, h leaseHolder) bool {
+func (c *Core) lacksAck(cond *shortcutConditions, h leaseHolder) bool {
 	if h.peer == c.id {
-		return !c.holder.HasAcknowledged(c.now, h.lease, t.index)
+		return !c.holder.HasAcknowledged(c.now, h.lease, cond.index)
 	}
-	m := c.shortcut.heard[h.peer]
-	return m.Lease != h.lease || m.Term != t.term || m.Index < t.index
+	m := c.shortcut.prepareAcks[h.peer]
+	return m.Lease != h.lease || m.Term != cond.term || m.Index < cond.index
 }
 
 // copyAckRequest asks a follower to send its lease.PrepareAck of an entry to another peer, too.

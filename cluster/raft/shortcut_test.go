@@ -15,18 +15,18 @@ import (
 func (r *replica) mount(far bool) {
 	const slow = time.Millisecond
 	r.kill(nil)
-	r.o.Mounted = true
-	r.o.Far = func(cluster.PeerID) bool { return far }
-	r.o.OnApplied = func(index uint64) {
+	r.opts.Mounted = true
+	r.opts.Far = func(cluster.PeerID) bool { return far }
+	r.opts.OnApplied = func(index uint64) {
 		g := r.Group
 		time.AfterFunc(slow, func() { g.KernelAcked(lease.NewIndexSet(index, nil)) })
 	}
-	r.o.OnPrepared = func(id uint64) {
+	r.opts.OnPrepared = func(id uint64) {
 		g := r.Group
 		time.AfterFunc(slow, func() { g.KernelAckedPrepared(id) })
 	}
-	r.o.OnUnprepared = func() {}
-	r.o.OnLease = func(until time.Duration) {
+	r.opts.OnUnprepared = func() {}
+	r.opts.OnLease = func(until time.Duration) {
 		if until == 0 {
 			go r.Rejoin()
 		}

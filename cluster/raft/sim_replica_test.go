@@ -56,7 +56,7 @@ func (r *simReplica) propose() {
 	}
 	crowd := time.Duration(max(1, len(s.all)/5)) // it proposes as much as five replicas
 	r.After(s.Between(0, crowd*200*time.Millisecond), r.propose)
-	if r.state() == lease.Resting && s.Rand.IntN(20) != 0 { // background work still proposes
+	if r.state() == lease.Idle && s.Rand.IntN(20) != 0 { // background work still proposes
 		return
 	}
 	if r.StoresNothing && r.N > 1 && s.Rand.IntN(10) != 0 { // a proposer syncs at once

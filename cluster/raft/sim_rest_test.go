@@ -62,7 +62,7 @@ func TestSimulationWithRests(t *testing.T) {
 					case s.Rand.IntN(3) == 0:
 						r.After(0, r.rest)
 					}
-					if r.Core != nil && r.Core.TickInterval() == lease.RestReport {
+					if r.Core != nil && r.Core.TickInterval() == lease.IdleReportInterval {
 						batched++
 					}
 					if r.Core != nil && r.Core.OnStandby() {
@@ -90,7 +90,7 @@ func (r *simReplica) state() lease.State {
 func (r *simReplica) rest() { r.Core.EnterIdle(r.Clock()) }
 
 func (r *simReplica) wake() {
-	if r.state() == lease.Resting {
+	if r.state() == lease.Idle {
 		r.Core.Rejoin(r.Clock())
 	}
 }
@@ -115,7 +115,7 @@ func restingLearnerOf(t *testing.T, voters int) (s *sim, leader, learner *simRep
 	learner.After(0, learner.rest)
 	s.RunUntil(s.Now + 3*time.Second)
 	if m := leader.seenBy(learner); m.Batched != (voters > 1) || !m.Rests ||
-		learner.Core.TickInterval() != lease.RestReport {
+		learner.Core.TickInterval() != lease.IdleReportInterval {
 		t.Fatalf("the leader knows %+v, and the learner is %v", m, learner.state())
 	}
 	return s, leader, learner
@@ -159,7 +159,7 @@ func TestRestingLearnerGetsBatches(t *testing.T) {
 	if steps == 0 || steps > 10 {
 		t.Errorf("it got 100 entries in %d steps", steps)
 	}
-	s.RunUntil(s.Now + lease.RestReport + 100*time.Millisecond)
+	s.RunUntil(s.Now + lease.IdleReportInterval + 100*time.Millisecond)
 	if learner.Through != index {
 		t.Errorf("a second later it has applied %d of %d", learner.Through, index)
 	}
@@ -194,7 +194,7 @@ func TestRestingVotersElect(t *testing.T) {
 	term := leader.Core.Status(leader.Clock()).Term
 	s.RunUntil(s.Now + 20*time.Second)
 	for _, r := range s.all {
-		if st := r.Core.Status(r.Clock()); st.Term != term || st.Lease != lease.Resting ||
+		if st := r.Core.Status(r.Clock()); st.Term != term || st.Lease != lease.Idle ||
 			r.Core.TickInterval() == raft.Tick {
 			t.Fatalf("replica %d is %v, and pauses for %v: %v", r.N, st.Lease, r.Core.TickInterval(), st)
 		}
@@ -228,7 +228,7 @@ func TestLearnerOnStandby(t *testing.T) {
 	for _, reason := range []string{"none", "eager", "asked", "urgent00"} {
 		s, leader, learner := restingLearner(t)
 		*s.Rests.(*simRests) = simRests{standby: true, eager: reason == "eager"}
-		s.RunUntil(s.Now + 3*lease.StandbyReport + 3*time.Second)
+		s.RunUntil(s.Now + 3*lease.StandbyReportInterval + 3*time.Second)
 		s.Net.Cut(leader.ID, learner.ID)
 		index := leader.commit(reason)
 		if reason == "asked" {
@@ -240,7 +240,7 @@ func TestLearnerOnStandby(t *testing.T) {
 		if (learner.Through == index) != (reason != "none") {
 			t.Errorf("%s: it has applied %d of %d", reason, learner.Through, index)
 		}
-		s.RunUntil(s.Now + lease.StandbyReport)
+		s.RunUntil(s.Now + lease.StandbyReportInterval)
 		if m := leader.seenBy(learner); learner.Through != index || !learner.Core.OnStandby() || !m.Recent || !m.Rests {
 			t.Errorf("%s: the leader knows %+v, and the learner is %v", reason, m, learner.state())
 		}
@@ -254,7 +254,7 @@ func TestOnlyOtherLogOnStandby(t *testing.T) {
 	for _, r := range s.all[1:4] {
 		s.Net.Cut(leader.ID, r.ID)
 	}
-	s.RunUntil(s.Now + 3*lease.StandbyReport + 3*time.Second)
+	s.RunUntil(s.Now + 3*lease.StandbyReportInterval + 3*time.Second)
 	if !learner.Core.OnStandby() {
 		t.Fatalf("the learner is %v", learner.state())
 	}

@@ -21,23 +21,23 @@ type DelaySource interface {
 
 // delayState is the part of a Core that follows the delays.
 type delayState struct {
-	delay   time.Duration // of the leader and a majority of the voters
-	ticked  time.Duration // the library has had all ticks up to this time
-	limited bool          // while leading: the lease table knows the limit
+	delay      time.Duration // of the leader and a majority of the voters
+	tickedUpTo time.Duration // the library has had all ticks up to this time
+	limitKnown bool          // while leading: the lease table knows the limit
 }
 
 func (c *Core) delayOf(id cluster.PeerID) time.Duration {
-	if c.o.Delays == nil {
+	if c.opts.Delays == nil {
 		return 0
 	}
-	return c.o.Delays.Delay(id)
+	return c.opts.Delays.Delay(id)
 }
 
 // measureDelay finds the delay on which this peer depends. A slow minority slows only itself.
 func (c *Core) measureDelay() {
 	delays := make([]time.Duration, 0, 8)
 	for _, v := range c.conf.state.GetVoters() {
-		delays = append(delays, c.delayOf(c.names[v]))
+		delays = append(delays, c.delayOf(c.peerIDs[v]))
 	}
 	slices.Sort(delays)
 	c.pace.delay = c.delayOf(c.leader)
@@ -54,13 +54,13 @@ func (c *Core) scaleTimeout(limit time.Duration) time.Duration {
 // isResponsive reports whether the leader has heard from a follower within that follower's election timeout. A resting
 // learner is asked seldom, and has longer.
 func (c *Core) isResponsive(id uint64) bool {
-	at, ok := c.heard[id]
+	at, ok := c.lastAnswer[id]
 	limit := electionTicks * Tick
 	if s := c.dormantLearner(id); s != nil {
-		limit = restSilence
+		limit = idleSilenceMax
 		at = at + extraSilence(s.standby)
 	}
-	return ok && c.now-at < latency.ScaleTimeout(limit, c.delayOf(c.names[id]))
+	return ok && c.now-at < latency.ScaleTimeout(limit, c.delayOf(c.peerIDs[id]))
 }
 
 // tickLibrary passes the time on to the consensus library. Its timeouts are fixed numbers of ticks, so on slow machines
@@ -72,24 +72,24 @@ func (c *Core) tickLibrary() {
 
 	tick := c.scaleTimeout(Tick)
 	if tick == Tick {
-		c.pace.ticked = c.now
+		c.pace.tickedUpTo = c.now
 		c.node.Tick()
 		return
 	}
-	c.pace.ticked = max(c.pace.ticked, c.now-c.pace.delay) // a longer pause says nothing about the other peers
-	for ; c.pace.ticked+tick <= c.now; c.pace.ticked += tick {
+	c.pace.tickedUpTo = max(c.pace.tickedUpTo, c.now-c.pace.delay) // a longer pause says nothing about the other peers
+	for ; c.pace.tickedUpTo+tick <= c.now; c.pace.tickedUpTo += tick {
 		c.node.Tick()
 	}
 
 	// The library's heartbeats are rarer now, but a follower with a fast link still expects them. A round sends some.
-	if c.leading && c.termIndex > 0 && c.ticks%heartbeatTicks == 0 && c.now-c.leaseRoundBegan > 2*lease.Renew {
+	if c.leading && c.termIndex > 0 && c.ticks%heartbeatTicks == 0 && c.now-c.leaseRoundBegan > 2*lease.RenewInterval {
 		c.beginRound(&readRound{})
 	}
 }
 
 // adaptLeases tells the leader's table which leases the mounts need, and logs another limit for them if that is due.
 func (c *Core) adaptLeases() {
-	if !c.leading || c.o.Delays == nil || !c.o.Delays.LongLeases() {
+	if !c.leading || c.opts.Delays == nil || !c.opts.Delays.LongLeases() {
 		return
 	}
 	for _, id := range c.conf.peers {
@@ -106,8 +106,8 @@ func (c *Core) applyLimit(e *Entry) {
 	if e.limit != 0 {
 		c.conf.limit = e.limit
 	}
-	if c.leading && c.termIndex > 0 && e.Index >= c.termIndex && (e.limit != 0 || !c.pace.limited) {
-		c.pace.limited = true
+	if c.leading && c.termIndex > 0 && e.Index >= c.termIndex && (e.limit != 0 || !c.pace.limitKnown) {
+		c.pace.limitKnown = true
 		c.table.LimitApplied(c.now, max(c.conf.limit, lease.Length))
 	}
 }

@@ -82,14 +82,14 @@ func TestNewLeaderOutwaitsLongLeases(t *testing.T) {
 			old.SetDelay(r.ID, 2*time.Second)
 		}
 		s.RunUntil(s.Now + 5*time.Second)
-		if _, until := old.Core.Lease(old.Clock()); until-old.Clock() < lease.Longest-lease.Length {
+		if _, until := old.Core.Lease(old.Clock()); until-old.Clock() < lease.LengthMax-lease.Length {
 			t.Fatalf("the lease lasts for %v", until-old.Clock())
 		}
 		if !slow {
 			for _, r := range s.all {
 				old.SetDelay(r.ID, 0)
 			}
-			s.RunUntil(s.Now + 2*lease.LeaderWait(lease.Longest))
+			s.RunUntil(s.Now + 2*lease.LeaderWait(lease.LengthMax))
 		}
 		for _, r := range s.all[1:] {
 			s.Net.Cut(old.ID, r.ID)
@@ -103,7 +103,7 @@ func TestNewLeaderOutwaitsLongLeases(t *testing.T) {
 		if (s.counts.Released == released) != slow {
 			t.Errorf("slow %v: %d changes were released within five seconds", slow, s.counts.Released-released)
 		}
-		s.RunUntil(s.Now + lease.LeaderWait(lease.Longest))
+		s.RunUntil(s.Now + lease.LeaderWait(lease.LengthMax))
 		if s.counts.Released == released {
 			t.Error("no change is released")
 		}

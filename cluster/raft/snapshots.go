@@ -19,13 +19,13 @@ import (
 // Limits for snapshots that are being sent.
 const (
 	// Open snapshots. When there are more, the idlest one is closed; snapshots that no peer pulls are closed first.
-	servedMax  = 4
-	servedIdle = 30 * time.Second // a snapshot without pulls is closed after this time
-	pulledIdle = 10 * time.Minute // or after this, if a chunk may still be on its way
-	chunkTime  = 5 * time.Second  // for a request that stands still
-	chunkTries = 3
-	chunkAgain = time.Second // between two rounds of such tries
-	chunkMax   = 1<<20 + 64<<10
+	servedMax        = 4
+	unpulledTimeout  = 30 * time.Second // a snapshot without pulls is closed after this time
+	pulledTimeout    = 10 * time.Minute // or after this, if a chunk may still be on its way
+	chunkIdleTimeout = 5 * time.Second  // for a request that stands still
+	chunkTries       = 3
+	chunkRetryDelay  = time.Second // between two rounds of such tries
+	chunkMax         = 1<<20 + 64<<10
 )
 
 // servedSnapshots holds the snapshots that other peers pull from this one.
@@ -37,10 +37,10 @@ type servedSnapshots struct {
 
 // servedSnapshot is one snapshot being pulled.
 type servedSnapshot struct {
-	id     uint64
-	index  uint64
-	puller cluster.PeerID // zero: not pulled yet
-	used   time.Duration
+	id       uint64
+	index    uint64
+	puller   cluster.PeerID // zero: not pulled yet
+	lastUsed time.Duration
 
 	mu    sync.Mutex
 	snap  Snapshot
@@ -55,11 +55,11 @@ func (s *servedSnapshots) add(snap Snapshot, index uint64, now time.Duration) *s
 	defer s.mu.Unlock()
 	for len(s.open) >= servedMax {
 		s.dropLocked(slices.MinFunc(s.open, func(a, b *servedSnapshot) int {
-			return cmp.Or(cmp.Compare(a.pullers(), b.pullers()), cmp.Compare(a.used, b.used))
+			return cmp.Or(cmp.Compare(a.pullers(), b.pullers()), cmp.Compare(a.lastUsed, b.lastUsed))
 		}))
 	}
 	s.next++
-	e := &servedSnapshot{id: s.next, index: index, snap: snap, used: now}
+	e := &servedSnapshot{id: s.next, index: index, snap: snap, lastUsed: now}
 	s.open = append(s.open, e)
 	return e
 }
@@ -79,7 +79,7 @@ func (s *servedSnapshots) claim(by cluster.PeerID, min uint64, now time.Duration
 	for _, e := range s.open {
 		if e.puller.IsZero() && e.index >= min {
 			e.puller = by
-			e.used = now
+			e.lastUsed = now
 			return e
 		}
 	}
@@ -91,7 +91,7 @@ func (s *servedSnapshots) find(id uint64, by cluster.PeerID, now time.Duration) 
 	defer s.mu.Unlock()
 	for _, e := range s.open {
 		if e.id == id && e.puller == by {
-			e.used = now
+			e.lastUsed = now
 			return e
 		}
 	}
@@ -102,7 +102,7 @@ func (s *servedSnapshots) expire(now time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, e := range slices.Clone(s.open) {
-		if idle := now - e.used; idle > pulledIdle || (idle > servedIdle && e.puller.IsZero()) {
+		if idle := now - e.lastUsed; idle > pulledTimeout || (idle > unpulledTimeout && e.puller.IsZero()) {
 			s.dropLocked(e)
 		}
 	}
@@ -251,21 +251,21 @@ func (g *Group) serveSnapshotOpen(ctx context.Context, from cluster.PeerID, body
 
 	reply := &snapshotOpenReply{id: e.id, index: e.index}
 	var err error
-	asked := g.runInTurn(ctx, func() {
+	turnErr := g.runInTurn(ctx, func() {
 		g.core.SnapshotPulled(g.now, from)
 		reply.term, err = g.log.Term(e.index)
 		if err != nil {
 			return
 		}
-		if g.core.confAt > e.index {
+		if g.core.confIndex > e.index {
 			err = fault.New("snapshot", fault.Conflict, "the configuration changed since entry %d", e.index)
 			return
 		}
 		reply.conf = g.core.conf.appendTo(nil)
 	})
 
-	if asked != nil {
-		err = asked
+	if turnErr != nil {
+		err = turnErr
 	}
 	if err != nil {
 		g.served.drop(e)
@@ -302,7 +302,7 @@ func (g *Group) serveChunk(_ context.Context, from cluster.PeerID, body wire.Bod
 // and then all others. It tries until it succeeds, ctx ends, or the machine itself fails.
 func (g *Group) fetchSnapshot(ctx context.Context, in *SnapshotInstall) error {
 	from := append([]cluster.PeerID{in.From}, in.conf.peers...)
-	g.pulling.total.Store(in.Bytes)
+	g.pullProgress.total.Store(in.Bytes)
 	opened, err := g.pullFromAny(ctx, from, in.Index)
 	if err == nil {
 		g.restored = opened
@@ -310,15 +310,15 @@ func (g *Group) fetchSnapshot(ctx context.Context, in *SnapshotInstall) error {
 	return err
 }
 
-func (g *Group) pullFromAny(ctx context.Context, from []cluster.PeerID, least uint64) (*snapshotOpenReply, error) {
+func (g *Group) pullFromAny(ctx context.Context, from []cluster.PeerID, minIndex uint64) (*snapshotOpenReply, error) {
 	wait := 100 * time.Millisecond
 	for {
 		for _, id := range from {
 			if id == g.o.Self || id.IsZero() {
 				continue
 			}
-			opened, broken, err := g.pullSnapshot(ctx, id, least)
-			if broken || err == nil {
+			opened, machineFailed, err := g.pullSnapshot(ctx, id, minIndex)
+			if machineFailed || err == nil {
 				return opened, err
 			}
 			g.o.Log.Info("snapshot not received", "peer", id.Short(), "err", err)
@@ -335,53 +335,53 @@ func (g *Group) pullFromAny(ctx context.Context, from []cluster.PeerID, least ui
 
 // pullSnapshot installs one peer's snapshot. The result broken means that the machine failed, not the peer.
 func (g *Group) pullSnapshot(
-	ctx context.Context, from cluster.PeerID, least uint64,
-) (opened *snapshotOpenReply, broken bool, err error) {
+	ctx context.Context, from cluster.PeerID, minIndex uint64,
+) (opened *snapshotOpenReply, machineFailed bool, err error) {
 	opened = &snapshotOpenReply{}
-	if err := g.callWithRetries(ctx, from, &snapshotOpenRequest{least}, opened); err != nil {
+	if err := g.callWithRetries(ctx, from, &snapshotOpenRequest{minIndex}, opened); err != nil {
 		return nil, false, err
 	}
-	if opened.index < least {
-		return nil, false, fault.New("snapshot", fault.Invalid, "of entry %d, asked for %d", opened.index, least)
+	if opened.index < minIndex {
+		return nil, false, fault.New("snapshot", fault.Invalid, "of entry %d, asked for %d", opened.index, minIndex)
 	}
 
 	g.o.Log.Info("snapshot begins", "peer", from.Short(), "index", opened.index)
-	g.pulling.begin()
-	defer g.pulling.end()
+	g.pullProgress.begin()
+	defer g.pullProgress.end()
 	if g.o.OnFetched != nil {
 		ctx = progress.Observe(ctx, g.o.OnFetched)
 	}
 
-	var lost error
+	var callErr error
 	var n uint64
 	var invested time.Duration // in the chunks so far
 	err = g.o.Machine.Restore(opened.index, func() ([]byte, error) {
 		n++
 		var chunk snapshotChunk
 		// A new pull would begin with the first chunk, so waiting for the peer is worth the time that it would lose.
-		for end := g.o.Now() + min(invested, pulledIdle); ; {
+		for end := g.o.Now() + min(invested, pulledTimeout); ; {
 			began := g.o.Now()
-			if lost = g.callWithRetries(ctx, from, &chunkRequest{opened.id, n}, &chunk); lost == nil {
+			if callErr = g.callWithRetries(ctx, from, &chunkRequest{opened.id, n}, &chunk); callErr == nil {
 				invested += g.o.Now() - began
 			}
-			if !isUnanswered(lost) || g.o.Now()+chunkAgain > end || !clock.Sleep(ctx, chunkAgain) {
+			if !isUnanswered(callErr) || g.o.Now()+chunkRetryDelay > end || !clock.Sleep(ctx, chunkRetryDelay) {
 				break
 			}
 		}
 
-		if lost == nil && chunk.n != n {
-			lost = fault.New("snapshot", fault.Invalid, "chunk %d for %d", chunk.n, n)
+		if callErr == nil && chunk.n != n {
+			callErr = fault.New("snapshot", fault.Invalid, "chunk %d for %d", chunk.n, n)
 		}
-		if lost != nil || len(chunk.data) == 0 {
-			return nil, lost
+		if callErr != nil || len(chunk.data) == 0 {
+			return nil, callErr
 		}
 
-		g.pulling.done.Add(int64(len(chunk.data)))
+		g.pullProgress.done.Add(int64(len(chunk.data)))
 		progress.Report(ctx)
 		return chunk.data, nil
 	})
 	if err != nil {
-		return nil, lost == nil, err
+		return nil, callErr == nil, err
 	}
 
 	g.lastReported = max(g.lastReported, opened.index)
@@ -394,12 +394,12 @@ func (g *Group) pullSnapshot(
 // callWithRetries sends one request of a pull, and repeats it a few times.
 func (g *Group) callWithRetries(ctx context.Context, to cluster.PeerID, req, reply wire.Message) (err error) {
 	for range chunkTries {
-		limit := chunkTime
+		limit := chunkIdleTimeout
 		if g.o.Delays != nil {
 			limit = latency.ScaleTimeout(limit, g.o.Delays.Delay(to))
 		}
-		one, cancel := progress.WithIdleTimeout(ctx, limit)
-		err = g.o.Transport.Call(one, to, req, reply)
+		callCtx, cancel := progress.WithIdleTimeout(ctx, limit)
+		err = g.o.Transport.Call(callCtx, to, req, reply)
 		cancel()
 		if !isUnanswered(err) || ctx.Err() != nil {
 			return err

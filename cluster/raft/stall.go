@@ -20,17 +20,19 @@ const (
 	laggedTicks = 200 // otherwise it does so only if its write lasts for this time after the commit
 )
 
-func (c *Core) isStalled(id cluster.PeerID) bool { return c.o.Stalls != nil && c.o.Stalls.Stalled(id) }
+func (c *Core) isStalled(id cluster.PeerID) bool {
+	return c.opts.Stalls != nil && c.opts.Stalls.Stalled(id)
+}
 
 // watchDisk gives up the lease and the leadership while this peer's disk hangs. The heartbeats continue, so no other
 // peer would take over by itself. The lease goes first, or the next leader would wait for this peer's mount.
 func (c *Core) watchDisk() {
-	c.holder.Abstain(c.o.Stalls != nil && c.o.Stalls.LogStalled())
-	if !c.leading || (!c.isOvertaken() && !c.isStalled(c.o.Self)) || c.IsTransferring() {
+	c.holder.Abstain(c.opts.Stalls != nil && c.opts.Stalls.LogStalled())
+	if !c.leading || (!c.isOvertaken() && !c.isStalled(c.opts.Self)) || c.IsTransferring() {
 		return
 	}
 	if c.Transfer(c.now, cluster.PeerID{}) == nil {
-		c.o.Log.Warn("the disk is far behind those of others: handing over leadership")
+		c.opts.Log.Warn("the disk is far behind those of others: handing over leadership")
 	}
 }
 
@@ -38,7 +40,7 @@ func (c *Core) watchDisk() {
 // slow, another leader would be no better, and its election would wait for the disks too. Ticks do not count the time
 // for which this process was stopped.
 func (c *Core) isOvertaken() bool {
-	for _, w := range c.writing {
+	for _, w := range c.pendingWrites {
 		if len(w.Batch.Entries) == 0 {
 			continue
 		}
@@ -48,7 +50,7 @@ func (c *Core) isOvertaken() bool {
 			}
 			return false
 		}
-		if c.o.Stalls != nil && c.o.Stalls.Shared() { // the others wrote just before a common disk stalled
+		if c.opts.Stalls != nil && c.opts.Stalls.Shared() { // the others wrote just before a common disk stalled
 			return false
 		}
 		return (w.committed-w.tick <= promptTicks && c.ticks-w.tick >= writeTicks) || c.ticks-w.committed >= laggedTicks

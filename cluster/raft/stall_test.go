@@ -30,7 +30,7 @@ func TestStalledLeaderHandsOverToAWellVoter(t *testing.T) {
 		var sick stalls
 		for _, r := range c.all {
 			r.kill(nil)
-			r.o.Stalls = &sick
+			r.opts.Stalls = &sick
 			r.start()
 		}
 		c.agree()
@@ -84,7 +84,7 @@ func TestLeaderStaysWhileAllDisksHang(t *testing.T) {
 		var sick stalls
 		for _, r := range c.all {
 			r.kill(nil)
-			r.o.Stalls = &sick
+			r.opts.Stalls = &sick
 			r.start()
 		}
 		c.agree()

@@ -9,65 +9,66 @@ import (
 )
 
 // Standby is the deepest rest, for a learner on which no data depends. Its reports, heartbeats and batches are
-// lease.StandbyReport apart. DESIGN.md has the reasons.
+// lease.StandbyReportInterval apart. DESIGN.md has the reasons.
 
-// idleSilenceLimit is restSilence for slow machines and links, and for a standby.
+// idleSilenceLimit is idleSilenceMax for slow machines and links, and for a standby.
 func (c *Core) idleSilenceLimit(standby bool) time.Duration {
-	return c.scaleTimeout(restSilence) + extraSilence(standby)
+	return c.scaleTimeout(idleSilenceMax) + extraSilence(standby)
 }
 
 func extraSilence(standby bool) time.Duration {
 	if standby {
-		return lease.StandbyReport
+		return lease.StandbyReportInterval
 	}
 	return 0
 }
 
 // updateStandby begins and ends this peer's standby.
 func (c *Core) updateStandby() {
-	r := &c.rest
+	r := &c.idle
 	var may, eager bool
-	if r.batches && c.isLearner(c.id) && len(c.window) == 0 {
-		may, eager = c.o.Rests.Standby()
+	if r.batches && c.isLearner(c.id) && len(c.inFlight) == 0 {
+		may, eager = c.opts.Rests.Standby()
 	}
 	if !may {
-		r.needed = c.now
+		r.lastNeeded = c.now
 	}
 
-	on := may && c.now-r.needed >= c.o.Rests.StandbyAfter()
+	on := may && c.now-r.lastNeeded >= c.opts.Rests.StandbyAfter()
 	if r.standby && !on {
-		r.answered = c.now // the shorter silence counts from now
+		r.lastRelease = c.now // the shorter silence counts from now
 	}
 	r.standby = on
 	c.holder.SetStandby(on, on && eager)
 }
 
 // OnStandby reports whether this peer is on standby.
-func (c *Core) OnStandby() bool { return c.rest.standby }
+func (c *Core) OnStandby() bool { return c.idle.standby }
 
 // heartbeatInterval returns the time between two heartbeats for a dormant learner. Each takes the learner's batch
 // along, and reveals a lost one.
 func (c *Core) heartbeatInterval(s *idlePeer) time.Duration {
-	lacks := s.seen < max(c.sleepers.urgent, s.asked) || (s.seen < c.commit && (s.eager || !c.logHasCopy()))
+	lacks := s.ackedUpTo < max(c.idlePeers.urgent, s.askedUpTo) ||
+		(s.ackedUpTo < c.commit && (s.eager || !c.logHasCopy()))
 	if s.standby && !lacks {
-		return lease.StandbyReport
+		return lease.StandbyReportInterval
 	}
-	return lease.RestReport
+	return lease.IdleReportInterval
 }
 
 // maxDelayFor returns the longest delay of a message for a peer.
 func (c *Core) maxDelayFor(id uint64) time.Duration {
-	if s := c.sleepers.all[id]; s != nil && s.standby && !s.eager {
-		return lease.StandbyReport
+	if s := c.idlePeers.byID[id]; s != nil && s.standby && !s.eager {
+		return lease.StandbyReportInterval
 	}
-	return lease.RestReport
+	return lease.IdleReportInterval
 }
 
 // logHasCopy reports whether a follower answers that is not on standby.
 func (c *Core) logHasCopy() bool {
 	return slices.ContainsFunc(c.conf.peers, func(id cluster.PeerID) bool {
-		s := c.sleepers.all[id.Raft()]
-		return id != c.o.Self && (s == nil || !s.standby) && c.isResponsive(id.Raft())
+		s := c.idlePeers.byID[id.Raft()]
+		return id != c.opts.Self && (s == nil || !s.standby) && c.isResponsive(id.Raft())
 	})
 }
 
@@ -75,11 +76,11 @@ func (c *Core) logHasCopy() bool {
 // entries up to index.
 func (c *Core) RequestReports(now time.Duration, index uint64) {
 	c.now = now
-	for _, s := range c.sleepers.all {
-		if s.seen >= s.asked {
+	for _, s := range c.idlePeers.byID {
+		if s.ackedUpTo >= s.askedUpTo {
 			s.askedAt = now
 		}
-		s.asked = max(s.asked, index)
+		s.askedUpTo = max(s.askedUpTo, index)
 	}
 }
 

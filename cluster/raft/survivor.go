@@ -14,8 +14,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// proposals is the kind of the entries with proposals. Only their data is encrypted on the disk.
-const proposals = uint8(pb.EntryNormal)
+// proposalsKind is the kind of the entries with proposals. Only their data is encrypted on the disk.
+const proposalsKind = uint8(pb.EntryNormal)
 
 // RecoveryIndexGap is the distance between the survivor's newest entry and the first entry of the recovered cluster's
 // log. Peers that are lost for good may have had more entries than the survivor. The indexes of those entries may have
@@ -36,7 +36,7 @@ type SurvivorLog struct {
 // OpenSurvivor opens the log in dir, which must not be open. The cipher is that of Options. It returns the errors of
 // Open.
 func OpenSurvivor(dir, cluster string, self cluster.PeerID, cipher *crypt.LocalCipher) (*SurvivorLog, error) {
-	log, err := wal.Open(disk.Dir(dir), ownerText(cluster, self), wal.Options{Cipher: cipher, Secret: proposals})
+	log, err := wal.Open(disk.Dir(dir), ownerText(cluster, self), wal.Options{Cipher: cipher, Secret: proposalsKind})
 	if err != nil {
 		return nil, err
 	}
@@ -69,10 +69,10 @@ func (s *SurvivorLog) Check(m Machine) error {
 			applied, s.log.First())
 	}
 
-	knower, asks := m.(OpRecognizer)
+	recognizer, canRecognize := m.(OpRecognizer)
 	return s.forEachEntry(applied, func(e *Entry) error {
 		for _, p := range e.Proposals {
-			if asks && !knower.Knows(p.Body) {
+			if canRecognize && !recognizer.Knows(p.Body) {
 				return fault.Advise(fault.New(op, fault.Unsupported, "entry %d was written by a newer dfs", e.Index),
 					"update dfs on this machine")
 			}
@@ -99,14 +99,14 @@ func (s *SurvivorLog) Find(match func(body []byte) bool) (bool, error) { return 
 func (g *Group) Find(match func(body []byte) bool) (bool, error) { return findIn(g.log, match) }
 
 func findIn(log *wal.Log, match func(body []byte) bool) (bool, error) {
-	found := errors.New("found")
+	errFound := errors.New("found")
 	err := forEachEntry(log, 0, func(e *Entry) error {
 		if slices.ContainsFunc(e.Proposals, func(p Proposal) bool { return match(p.Body) }) {
-			return found
+			return errFound
 		}
 		return nil
 	})
-	if err == found {
+	if err == errFound {
 		return true, nil
 	}
 	return false, err
@@ -156,8 +156,9 @@ type LogTail struct {
 	Written time.Time // when the newest proposal was made, by its proposer's clock; zero: unknown
 }
 
-// tailLook is the number of entries that Tail searches for a proposal. Leaders also write entries without proposals.
-const tailLook = 4096
+// tailSearchMax is the number of entries that Tail searches for a proposal. Leaders also write entries without
+// proposals.
+const tailSearchMax = 4096
 
 // Tail describes the end of the log. It may be called at any time.
 func (g *Group) Tail() LogTail { return tailOf(g.log) }
@@ -165,7 +166,7 @@ func (g *Group) Tail() LogTail { return tailOf(g.log) }
 func tailOf(log *wal.Log) (t LogTail) {
 	t.Last = log.Last()
 	t.Term, _ = log.Term(t.Last) // 0 if the entry has just been removed
-	for i := t.Last; i >= log.First() && t.Last-i < tailLook; i-- {
+	for i := t.Last; i >= log.First() && t.Last-i < tailSearchMax; i-- {
 		es, err := log.Entries(i, i+1, 0)
 		if err != nil {
 			return t

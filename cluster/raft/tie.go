@@ -14,8 +14,8 @@ import (
 // draws no new timeout after a failed pre-vote, so the same tie would repeat without end. Therefore only one bid for
 // each term wins ties.
 
-// tieWithin is far shorter than an election timeout, so that a voter that cannot win holds up nobody for long.
-const tieWithin = 4 * Tick
+// tieWindow is far shorter than an election timeout, so that a voter that cannot win holds up nobody for long.
+const tieWindow = 4 * Tick
 
 // electionBid is a message that begins an election, with its time.
 type electionBid struct {
@@ -36,7 +36,7 @@ func (c *Core) winTie(m *pb.Message) bool {
 // isTie reports whether m asks for a pre-vote at the same time as this peer, and has no better claim.
 func (c *Core) isTie(m *pb.Message) bool {
 	own := c.bid.m
-	return m.GetType() == pb.MsgPreVote && own != nil && c.now-c.bid.at < c.scaleTimeout(tieWithin) &&
+	return m.GetType() == pb.MsgPreVote && own != nil && c.now-c.bid.at < c.scaleTimeout(tieWindow) &&
 		m.GetFrom() < c.id &&
 		m.GetTerm() == own.GetTerm() && m.GetLogTerm() == own.GetLogTerm() && m.GetIndex() == own.GetIndex()
 }

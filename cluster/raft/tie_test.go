@@ -26,7 +26,7 @@ func TestOnlyOneOfTwoEqualPreCandidatesIsAnswered(t *testing.T) {
 		{"a lower id", lower, 0, 0, false, false},
 		{"a higher id", higher, 0, 0, false, true},
 		{"a longer log", lower, 1, 0, false, true},
-		{"later", lower, 0, tieWithin, false, true},
+		{"later", lower, 0, tieWindow, false, true},
 		{"a second tie", lower, 0, 0, true, true},
 	} {
 		c := newLoneCore(t)

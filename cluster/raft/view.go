@@ -16,9 +16,9 @@ type libraryStorage struct {
 	hard *pb.HardState
 	conf *pb.ConfState
 
-	snap *pb.Snapshot // newest opened snapshot; nil: none
-	want bool         // the library asked for a snapshot
-	from uint64       // first entry that the library may see; 0: no restriction
+	snap          *pb.Snapshot // newest opened snapshot; nil: none
+	wantsSnapshot bool         // the library asked for a snapshot
+	firstVisible  uint64       // first entry that the library may see; 0: no restriction
 }
 
 var _ etcd.Storage = (*libraryStorage)(nil)
@@ -64,13 +64,13 @@ func (s *libraryStorage) Term(i uint64) (uint64, error) {
 func (s *libraryStorage) LastIndex() (uint64, error) { return s.log.Last(), nil }
 
 // FirstIndex implements etcd.Storage.
-func (s *libraryStorage) FirstIndex() (uint64, error) { return max(s.log.First(), s.from), nil }
+func (s *libraryStorage) FirstIndex() (uint64, error) { return max(s.log.First(), s.firstVisible), nil }
 
 // Snapshot implements etcd.Storage. It returns only the position of a snapshot. The follower pulls the chunks by
 // itself.
 func (s *libraryStorage) Snapshot() (*pb.Snapshot, error) {
-	if s.snap == nil || s.snap.GetMetadata().GetIndex()+1 < max(s.log.First(), s.from) {
-		s.want = true
+	if s.snap == nil || s.snap.GetMetadata().GetIndex()+1 < max(s.log.First(), s.firstVisible) {
+		s.wantsSnapshot = true
 		return nil, etcd.ErrSnapshotTemporarilyUnavailable
 	}
 	return s.snap, nil

@@ -16,19 +16,19 @@ type writeJob struct {
 }
 
 type compactionJob struct {
-	to, most uint64 // the index up to which the log is cut: normally, and if the disk is nearly full
-	conf     wal.Conf
+	to, toMax uint64 // the index up to which the log is cut: normally, and if the disk is nearly full
+	conf      wal.Conf
 }
 
 // compact marks the log as synced, and deletes entries that neither this machine nor a reasonably slow follower needs.
 func (g *Group) compact() {
-	g.applier.push(applyJob{check: true}) // for the next compaction
+	g.applier.push(applyJob{measure: true}) // for the next compaction
 	g.core.SetStateSize(g.size.Load())
 
 	durable := g.durable.Load()
 	applied := g.core.applied
-	most := min(durable, applied)
-	g.writer.push(writeJob{compact: &compactionJob{min(most, g.compactLimit(applied)), most, g.core.Conf()}})
+	toMax := min(durable, applied)
+	g.writer.push(writeJob{compact: &compactionJob{min(toMax, g.compactLimit(applied)), toMax, g.core.Conf()}})
 
 	unflushed := g.log.Weight(durable, entryWeight) - g.log.Weight(max(durable, applied), entryWeight)
 	if g.flusher != nil && isFlushDue(unflushed, g.size.Load(), g.o.Keep) {
@@ -40,18 +40,18 @@ func (g *Group) compact() {
 // up or were away for a while.
 func (g *Group) compactLimit(applied uint64) uint64 {
 	behind := func(n uint64) uint64 { return applied - min(applied, n) }
-	needed := max(g.core.cutLimit(), behind(holdMost))
+	needed := max(g.core.cutLimit(), behind(holdEntriesMax))
 	if g.o.Keep > 0 {
 		return min(behind(g.o.Keep), needed)
 	}
-	return min(max(g.core.balance.breakEven(), behind(keepMost)), behind(keepLeast), needed)
+	return min(max(g.core.catchUps.breakEven(), behind(keepEntriesMax)), behind(keepEntriesMin), needed)
 }
 
 // writeLoop is the goroutine that persists. It syncs all waiting writes together.
 func (g *Group) writeLoop(ctx context.Context) error {
 	for {
-		list := g.writer.takeAll(ctx.Done())
-		if list == nil {
+		jobs := g.writer.takeAll(ctx.Done())
+		if jobs == nil {
 			return nil
 		}
 
@@ -75,7 +75,7 @@ func (g *Group) writeLoop(ctx context.Context) error {
 			return nil
 		}
 
-		for _, job := range list {
+		for _, job := range jobs {
 			if c := job.compact; c != nil {
 				if err := flush(); err != nil {
 					return err
@@ -120,7 +120,7 @@ func (g *Group) runCompaction(c *compactionJob) error {
 	}
 
 	g.holdForCheckpoint(c, plain)
-	if c.most == 0 {
+	if c.toMax == 0 {
 		return nil
 	}
 
@@ -128,10 +128,10 @@ func (g *Group) runCompaction(c *compactionJob) error {
 		return err
 	}
 	if plain || (g.o.DiskNearlyFull != nil && g.o.DiskNearlyFull()) {
-		return g.log.Compact(c.most, c.conf)
+		return g.log.Compact(c.toMax, c.conf)
 	}
 	if g.log.Size() > g.o.KeepBytes {
-		return g.log.Compact(min(c.most, g.log.OldestWithin(g.o.KeepBytes/2, 0)), c.conf)
+		return g.log.Compact(min(c.toMax, g.log.OldestWithin(g.o.KeepBytes/2, 0)), c.conf)
 	}
 	return nil
 }
@@ -157,7 +157,7 @@ type applyJob struct {
 	prepare *PrepareRequest
 	drop    bool // discard the prepared entry
 	then    func()
-	check   bool // measure how far the machine is durable
+	measure bool // measure how far the machine is durable
 	open    func(s Snapshot, index uint64)
 	install *SnapshotInstall
 	done    chan error
@@ -165,16 +165,16 @@ type applyJob struct {
 
 // applyLoop is the goroutine that owns the machine.
 func (g *Group) applyLoop(ctx context.Context) error {
-	through := g.begun  // newest entry that was handed out
-	defer g.unprepare() // a prepared entry holds the machine's store open
+	through := g.coreStartIndex // newest entry that was handed out
+	defer g.unprepare()         // a prepared entry holds the machine's store open
 
 	for {
-		list := g.applier.takeAll(ctx.Done())
-		if list == nil {
+		jobs := g.applier.takeAll(ctx.Done())
+		if jobs == nil {
 			return nil
 		}
 
-		for _, job := range list {
+		for _, job := range jobs {
 			switch {
 			case job.apply != nil:
 				for i := range job.apply.Entries {
@@ -188,7 +188,7 @@ func (g *Group) applyLoop(ctx context.Context) error {
 				job.then()
 			case job.drop:
 				g.unprepare()
-			case job.check:
+			case job.measure:
 				g.measureState() // not after each entry, because it looks at every table
 			case job.prepare != nil:
 				g.prepareEntry(job.prepare, through)

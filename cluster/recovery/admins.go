@@ -47,8 +47,8 @@ func (l *loggedRoles) add(index uint64, ps []raft.Proposal) {
 }
 
 func recordRole[K comparable](admins map[K]bool, key K, isAdmin bool) {
-	was, known := admins[key]
-	admins[key] = isAdmin && (was || !known)
+	wasAdmin, known := admins[key]
+	admins[key] = isAdmin && (wasAdmin || !known)
 }
 
 // knowsAsAdmin reports whether a member is an admin in this peer's own history. The roster cannot tell: while the state

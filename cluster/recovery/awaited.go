@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	notRejoined = " has not rejoined the recovered drive yet; if that lasts, run `dfsd setup` or `" +
+	notRejoinedText = " has not rejoined the recovered drive yet; if that lasts, run `dfsd setup` or `" +
 		adviceRejoin + "` there"
 	rejoinGrace = time.Minute // most survivors rejoin by themselves in this time, and need no alert
 )
@@ -18,19 +18,19 @@ type awaitedSurvivors map[cluster.PeerID]time.Time
 
 // withhold removes the survivors within rejoinGrace from problems, and returns all that are awaited now.
 func (before awaitedSurvivors) withhold(problems map[cluster.PeerID]string, now time.Time) awaitedSurvivors {
-	all := awaitedSurvivors{}
+	current := awaitedSurvivors{}
 	for id, text := range problems {
-		if !strings.HasSuffix(text, notRejoined) {
+		if !strings.HasSuffix(text, notRejoinedText) {
 			continue
 		}
 		since, known := before[id]
 		if !known {
 			since = now
 		}
-		all[id] = since
+		current[id] = since
 		if now.Sub(since) < rejoinGrace {
 			delete(problems, id)
 		}
 	}
-	return all
+	return current
 }

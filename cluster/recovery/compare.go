@@ -27,19 +27,19 @@ func (g *historyGreeting) fields(f *wire.FieldCodec) {
 type historyRelation uint8
 
 const (
-	contained historyRelation = iota // it is equal or behind
-	ahead                            // it is longer, so only the other peer can compare the two
-	different
+	historyContained historyRelation = iota // it is equal or behind
+	historyAhead                            // it is longer, so only the other peer can compare the two
+	historyDiffers
 )
 
 // ownHistory is the history of this peer. It is safe for concurrent use once replay is complete.
 type ownHistory struct {
-	machine *state.Machine
-	printAt func(index uint64) raft.EntryID
+	machine   *state.Machine
+	entryIDAt func(index uint64) raft.EntryID
 	// The chapters of committed entries that the state lacked at the start. After a power cut they may hold the whole
 	// difference, and other peers call before they are applied.
-	replay []state.HistoryRange
-	whole  bool // replay has all chapters, because the state had none
+	replay         []state.HistoryRange
+	replayComplete bool // replay has all chapters, because the state had none
 }
 
 // addUnapplied adds the entries that unapplied lists to replay.
@@ -48,7 +48,7 @@ func (h *ownHistory) addUnapplied(unapplied func(func(uint64, []raft.Proposal)) 
 	if err != nil {
 		return err
 	}
-	h.whole = tip.First == 0
+	h.replayComplete = tip.First == 0
 	return unapplied(func(index uint64, ps []raft.Proposal) {
 		tip = tip.Next(index, ps)
 		if n := len(h.replay); n > 0 && h.replay[n-1].First == tip.First {
@@ -75,14 +75,14 @@ func (h *ownHistory) tipOf(v state.View) (state.HistoryRange, error) {
 
 // logHasEnd reports whether the log has the last entry of a chapter.
 func (h *ownHistory) logHasEnd(c state.HistoryRange) bool {
-	p := h.printAt(c.Last)
+	p := h.entryIDAt(c.Last)
 	return p.Index != 0 && p.Fingerprint == c.LastPrint
 }
 
 // compare returns the standing of the peer that sent g. It calls a history different only with proof.
 func (h *ownHistory) compare(g historyGreeting) (historyRelation, error) {
-	if p := h.printAt(g.end.Index); g.differs || (p.Index != 0 && p.Term == g.end.Term && p != g.end) {
-		return different, nil // Raft replaces an uncommitted entry only if its term differs
+	if p := h.entryIDAt(g.end.Index); g.differs || (p.Index != 0 && p.Term == g.end.Term && p != g.end) {
+		return historyDiffers, nil // Raft replaces an uncommitted entry only if its term differs
 	}
 
 	r, applied := h.machine.At(0)
@@ -90,25 +90,25 @@ func (h *ownHistory) compare(g historyGreeting) (historyRelation, error) {
 	v := state.NewView(r)
 	own, err := h.tipOf(v)
 	if err != nil || g.tip.Last > max(own.Last, applied) {
-		return ahead, err
+		return historyAhead, err
 	}
 
 	has, err := v.Contains(g.tip)
 	switch {
 	case err != nil:
-		return ahead, err
+		return historyAhead, err
 	case has || slices.ContainsFunc(h.replay, func(c state.HistoryRange) bool { return c.Continues(g.tip) }):
-	case applied == 0 && !h.whole: // a snapshot is being installed, so chapters are missing
-		return ahead, nil
+	case applied == 0 && !h.replayComplete: // a snapshot is being installed, so chapters are missing
+		return historyAhead, nil
 	default:
-		return different, nil
+		return historyDiffers, nil
 	}
 
 	// Only the log knows the inside of a chapter. It has no stale entry before one that is committed.
 	if h.logHasEnd(own) {
-		if p := h.printAt(g.tip.Last); p.Index != 0 && p.Fingerprint != g.tip.LastPrint {
-			return different, nil
+		if p := h.entryIDAt(g.tip.Last); p.Index != 0 && p.Fingerprint != g.tip.LastPrint {
+			return historyDiffers, nil
 		}
 	}
-	return contained, nil
+	return historyContained, nil
 }

@@ -44,7 +44,7 @@ func historyOf(t *testing.T, text string, cut bool) (*ownHistory, historyGreetin
 			}
 		}
 	}
-	h := &ownHistory{machine: m, printAt: func(i uint64) raft.EntryID { return log[i] }}
+	h := &ownHistory{machine: m, entryIDAt: func(i uint64) raft.EntryID { return log[i] }}
 	if err := h.addUnapplied(func(each func(uint64, []raft.Proposal)) error {
 		for i, ps := range committed {
 			each(m.Applied()+uint64(i)+1, ps)
@@ -66,20 +66,20 @@ func TestCompareHistories(t *testing.T) {
 		cut              bool
 		want             historyRelation
 	}{
-		{"equal", "lab", "lab", false, contained},
-		{"behind", "lablcd", "la", false, contained},
-		{"behind the log", "lablcd", "la", true, contained},
-		{"new", "lab", "", false, contained},
-		{"ahead", "la", "lablcd", false, ahead},
-		{"behind entries that are not replayed yet", "la/blcld", "lablc", true, contained},
-		{"behind a state that is rebuilt from the log", "/lablc", "la", false, contained},
-		{"uncommitted entries of a deposed leader there", "laBC", "la//xy", false, contained},
-		{"uncommitted entries of a deposed leader here", "la//xy", "laB", false, ahead},
-		{"a restarted voter", "lalxyz", "lab", true, different},
-		{"the difference is not replayed there", "lalxyz", "la/b", true, different},
-		{"the difference is not replayed here", "la/bcD", "lalX", true, different},
-		{"a difference inside a chapter", "laxyz", "laB", false, different},
-		{"a term was used twice", "laxy", "la//b", false, different},
+		{"equal", "lab", "lab", false, historyContained},
+		{"behind", "lablcd", "la", false, historyContained},
+		{"behind the log", "lablcd", "la", true, historyContained},
+		{"new", "lab", "", false, historyContained},
+		{"ahead", "la", "lablcd", false, historyAhead},
+		{"behind entries that are not replayed yet", "la/blcld", "lablc", true, historyContained},
+		{"behind a state that is rebuilt from the log", "/lablc", "la", false, historyContained},
+		{"uncommitted entries of a deposed leader there", "laBC", "la//xy", false, historyContained},
+		{"uncommitted entries of a deposed leader here", "la//xy", "laB", false, historyAhead},
+		{"a restarted voter", "lalxyz", "lab", true, historyDiffers},
+		{"the difference is not replayed there", "lalxyz", "la/b", true, historyDiffers},
+		{"the difference is not replayed here", "la/bcD", "lalX", true, historyDiffers},
+		{"a difference inside a chapter", "laxyz", "laB", false, historyDiffers},
+		{"a term was used twice", "laxy", "la//b", false, historyDiffers},
 	} {
 		own, _ := historyOf(t, c.own, c.cut)
 		_, g := historyOf(t, c.other, c.cut)
@@ -95,7 +95,7 @@ func TestEmptiedStateJudgesNobody(t *testing.T) {
 	empty, _ := historyOf(t, "", false)
 	own.machine = empty.machine
 	_, g := historyOf(t, "la", false)
-	if got, err := own.compare(g); err != nil || got == different {
+	if got, err := own.compare(g); err != nil || got == historyDiffers {
 		t.Errorf("standing %d, %v", got, err)
 	}
 }

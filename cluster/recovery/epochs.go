@@ -27,8 +27,9 @@ import (
 	"dfs/net/peer"
 )
 
-// ErrAgain ends a daemon that must be restarted at once, because the next start has work to do before it opens its log.
-var ErrAgain = fault.New("daemon", fault.Closed, "it must be restarted")
+// ErrRestart ends a daemon that must be restarted at once, because the next start has work to do before it opens its
+// log.
+var ErrRestart = fault.New("daemon", fault.Closed, "it must be restarted")
 
 // Dependencies are the parts and settings of a peer that EpochManager uses.
 type Dependencies struct {
@@ -59,8 +60,8 @@ type EpochManager struct {
 	// Names of the peers that refused this one before it served; it serves nothing until it rejoins.
 	held []peer.OtherEpochPeer
 
-	told    map[cluster.PeerID]string // last message about each member of another epoch
-	awaited awaitedSurvivors
+	reported map[cluster.PeerID]string // last message about each member of another epoch
+	awaited  awaitedSurvivors
 
 	away             majorityOutage
 	majorityLongAway bool // most voters have been away for long
@@ -79,12 +80,12 @@ func OpenEpochs(p Dependencies) (_ *EpochManager, err error) {
 }
 
 // FinishRequest carries out the request that a person gave to the last daemon. No part of this peer is open yet.
-func FinishRequest(data *datadir.Dir, parts map[byte]state.Part, told *events.List, log *slog.Logger) error {
+func FinishRequest(data *datadir.Dir, parts map[byte]state.Part, eventList *events.List, log *slog.Logger) error {
 	open := func(id *identity.Identity) (kv.Store, error) { return data.OpenState(id) }
 	p := StoppedPeer{Data: data.Path, Lock: data.Lock, Parts: parts, Log: log, State: open,
 		Begun: func() error { return errors.Join(data.FinishRecovery(), clearDivergence(data)) },
 		Dropped: func(why error) {
-			told.Add("recovery dropped", fault.Text(why)+"; if it is still needed, ask again: "+adviceRecover)
+			eventList.Add("recovery dropped", fault.Text(why)+"; if it is still needed, ask again: "+adviceRecover)
 		}}
 
 	if _, err := p.Finish(); err != nil {
@@ -95,22 +96,23 @@ func FinishRequest(data *datadir.Dir, parts map[byte]state.Part, told *events.Li
 		Lost: func(why error) error { return errors.Join(data.MarkRejoin(why), clearDivergence(data)) }}
 	done, err := r.Finish()
 	if done {
-		told.Add("rejoined", "this machine rejoins the drive; once you miss no file, delete "+data.PartPath(asideDir)+
-			" to free its space")
+		eventList.Add("rejoined",
+			"this machine rejoins the drive; once you miss no file, delete "+data.PartPath(asideDir)+
+				" to free its space")
 	}
 	return err
 }
 
 // restartAfter stores a request with ask and ends this daemon. The supervisor starts the next one, which carries out
 // the request. Nothing is stored if this daemon cannot end yet.
-func (e *EpochManager) restartAfter(ask func() error) error {
+func (e *EpochManager) restartAfter(store func() error) error {
 	if !e.Exit.CanQuit() {
 		return fault.New("recover", fault.Busy, "this peer is only just starting")
 	}
-	if err := ask(); err != nil {
+	if err := store(); err != nil {
 		return err
 	}
-	e.Exit.Quit(ErrAgain)
+	e.Exit.Quit(ErrRestart)
 	return nil
 }
 
@@ -187,7 +189,7 @@ func (e *EpochManager) adminOfLaterEpoch(ctx context.Context) string {
 
 // addLoss adds to r the data that would have no copy if only the peers in stay survived.
 func (e *EpochManager) addLoss(r *admin.Recovery, gone, stay []cluster.PeerID) error {
-	only, files, err := e.Members.Holdings.LostWithout(gone, stay, member.LossPaths)
+	only, files, err := e.Members.Holdings.LostWithout(gone, stay, member.LossPathsMax)
 	if errors.Is(err, statelog.ErrFetching) {
 		r.Unread = true
 		return nil
@@ -227,7 +229,7 @@ func whyNotRecover(self surveyedMember, others []surveyedMember) (refused, next 
 	}
 
 	voters := 0
-	there := 0
+	present := 0
 	var names []string
 	best := newestSurvivor(self, others)
 	for _, o := range append([]surveyedMember{self}, others...) {
@@ -242,14 +244,14 @@ func whyNotRecover(self surveyedMember, others []surveyedMember) (refused, next 
 		if o.voter {
 			voters++
 			if o.answers && !o.logless && !o.held {
-				there++
+				present++
 				names = append(names, o.name)
 			}
 		}
 	}
 
 	switch {
-	case voters > 0 && there > voters/2:
+	case voters > 0 && present > voters/2:
 		return "a majority of the voters answers (" + strings.Join(names, ", ") + "), and will agree on a leader",
 			"dfsctl wait ready"
 	case best.id != self.id:
@@ -283,43 +285,44 @@ func (e *EpochManager) otherEpochMembers() []peer.OtherEpochPeer {
 // is held back or read-only already has a message.
 func (e *EpochManager) OtherEpochProblems() map[cluster.PeerID]string {
 	own := e.ID.Epoch
-	words := map[cluster.PeerID]string{}
+	problems := map[cluster.PeerID]string{}
 	if e.HeldBack() != "" || e.RemovedErr() != nil {
 		return nil
 	}
 
 	for _, id := range e.Histories.differentPeers() {
-		words[id] = fmt.Sprintf("%s is refused: it has a different history; `%s` there", e.nameOf(id), adviceRejoin)
+		problems[id] = fmt.Sprintf("%s is refused: it has a different history; `%s` there", e.nameOf(id), adviceRejoin)
 	}
 	for _, a := range e.otherEpochMembers() {
 		name := e.nameOf(a.Peer)
 		switch {
 		case a.Older:
-			words[a.Peer] = fmt.Sprintf("%s is refused: its dfs is too old for a recovered cluster; "+
+			problems[a.Peer] = fmt.Sprintf("%s is refused: its dfs is too old for a recovered cluster; "+
 				"update it, then `%s` there", name, adviceRejoin)
 		case a.Epoch.Number < own.Number:
-			words[a.Peer] = name + notRejoined
+			problems[a.Peer] = name + notRejoinedText
 		case hasRemoved(a):
-			words[a.Peer] = fmt.Sprintf("there are two drives: %s has removed this peer; %s", name, e.adviceRemoved())
+			problems[a.Peer] = fmt.Sprintf("there are two drives: %s has removed this peer; %s", name,
+				e.adviceRemoved())
 		default:
-			words[a.Peer] = fmt.Sprintf("there are two drives: %s has a recovered one; "+
+			problems[a.Peer] = fmt.Sprintf("there are two drives: %s has a recovered one; "+
 				"`%s` on the machine whose drive is to go", name, adviceRejoin)
 		}
 	}
-	return words
+	return problems
 }
 
 // reportOtherEpochs logs changes among the members of other epochs.
 func (e *EpochManager) reportOtherEpochs() {
-	words := e.OtherEpochProblems()
+	problems := e.OtherEpochProblems()
 
 	e.mu.Lock()
-	e.awaited = e.awaited.withhold(words, time.Now())
-	old := e.told
-	e.told = words
+	e.awaited = e.awaited.withhold(problems, time.Now())
+	old := e.reported
+	e.reported = problems
 	e.mu.Unlock()
 
-	for id, text := range words {
+	for id, text := range problems {
 		if old[id] != text {
 			e.Log.Warn("a member belongs to another epoch or history", "peer", id.Short(), "what", text)
 			e.Events.Add("other epoch", text, "peer", id)

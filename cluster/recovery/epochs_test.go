@@ -119,7 +119,7 @@ func TestNoRequestWhileTheDaemonStarts(t *testing.T) {
 	}
 	var why error
 	e.Exit.Set(func(err error) { why = err })
-	if err := e.restartAfter(ask); err != nil || asked != 1 || !errors.Is(why, ErrAgain) {
+	if err := e.restartAfter(ask); err != nil || asked != 1 || !errors.Is(why, ErrRestart) {
 		t.Errorf("%v, asked %d times, ended with %v", err, asked, why)
 	}
 	why = nil

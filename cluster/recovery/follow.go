@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	confirmAfter = 1500 * time.Millisecond // longer than the pause between two dials to a member
-	followEvery  = 5 * time.Second         // while something keeps this peer from rejoining
+	confirmAfter   = 1500 * time.Millisecond // longer than the pause between two dials to a member
+	followInterval = 5 * time.Second         // while something keeps this peer from rejoining
 )
 
 // Follow rejoins a recovered drive as soon as that needs no decision of a person.
@@ -32,7 +32,7 @@ func (e *EpochManager) Follow(ctx context.Context) error {
 				e.Log.Warn("cannot rejoin the recovered drive", "err", err)
 			}
 		}
-		clock.Sleep(ctx, followEvery)
+		clock.Sleep(ctx, followInterval)
 	}
 	return nil
 }

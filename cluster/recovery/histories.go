@@ -29,9 +29,9 @@ import (
 )
 
 const (
-	stopFile     = "diverged.json"
-	compareEvery = 250 * time.Millisecond // while some peer is ahead or different
-	markWithin   = 2 * time.Second
+	stopFile        = "diverged.json"
+	compareInterval = 250 * time.Millisecond // while some peer is ahead or different
+	markTimeout     = 2 * time.Second
 )
 
 var errDifferent = fault.New("link", fault.Refused, "the two peers have different histories")
@@ -62,15 +62,15 @@ type HistoryGuard struct {
 // peerComparison is the last greeting of a peer, and the result.
 type peerComparison struct {
 	historyGreeting
-	standing historyRelation
-	heard    time.Time
+	relation   historyRelation
+	receivedAt time.Time
 }
 
 var _ peer.Greeter = (*HistoryGuard)(nil)
 
 // openHistories returns the histories of e, which greet each new connection.
 func openHistories(e *EpochManager) (*HistoryGuard, error) {
-	h := &HistoryGuard{e: e, own: ownHistory{machine: e.State.Machine, printAt: e.State.Group.EntryIDAt},
+	h := &HistoryGuard{e: e, own: ownHistory{machine: e.State.Machine, entryIDAt: e.State.Group.EntryIDAt},
 		wake: make(chan struct{}, 1), others: map[cluster.PeerID]peerComparison{}}
 
 	unapplied := func(expect func(uint64, []raft.Proposal)) error {
@@ -91,7 +91,7 @@ func openHistories(e *EpochManager) (*HistoryGuard, error) {
 			note.Peers = e.Roster.IDs()
 		}
 		for _, id := range note.Peers {
-			h.others[id] = peerComparison{standing: different}
+			h.others[id] = peerComparison{relation: historyDiffers}
 		}
 		delete(h.others, e.ID.ID())
 		h.voters = note.Voters
@@ -122,34 +122,34 @@ func (h *HistoryGuard) encodeGreeting(g historyGreeting) []byte {
 		return nil
 	}
 	st := h.e.State.Group.Status()
-	g.end = h.own.printAt(st.Last)
+	g.end = h.own.entryIDAt(st.Last)
 	g.serves = !st.Leader.IsZero()
 	return wire.AppendFields(nil, g.fields)
 }
 
 // Greeted implements peer.Greeter.
 func (h *HistoryGuard) Greeted(from cluster.PeerID, b []byte) (answer []byte, err error) {
-	c := peerComparison{heard: time.Now()}
+	c := peerComparison{receivedAt: time.Now()}
 	if err := wire.ReadKnownFields(b, c.fields); err != nil {
 		return nil, err
 	}
 
-	c.standing, err = h.own.compare(c.historyGreeting)
+	c.relation, err = h.own.compare(c.historyGreeting)
 	if err != nil {
 		return nil, err
 	}
 
 	h.mu.Lock()
 	// Often only one side has the proof. So only an answer, for which both have compared, ends a difference.
-	if c.answer || h.others[from].standing != different {
+	if c.answer || h.others[from].relation != historyDiffers {
 		h.others[from] = c
 	}
 	h.mu.Unlock()
 
-	if c.standing != contained {
+	if c.relation != historyContained {
 		clock.Wake(h.wake)
 	}
-	if c.standing == different {
+	if c.relation == historyDiffers {
 		err = errDifferent
 	}
 	if !c.answer {
@@ -163,7 +163,7 @@ func (h *HistoryGuard) Ahead(id cluster.PeerID) bool {
 	h.mu.Lock()
 	c := h.others[id]
 	h.mu.Unlock()
-	return c.standing == different || (c.standing == ahead && !h.own.logHasEnd(c.tip))
+	return c.relation == historyDiffers || (c.relation == historyAhead && !h.own.logHasEnd(c.tip))
 }
 
 // peersWith returns the members of one standing.
@@ -172,13 +172,13 @@ func (h *HistoryGuard) peersWith(s historyRelation) map[cluster.PeerID]peerCompa
 	all := maps.Clone(h.others)
 	h.mu.Unlock()
 	maps.DeleteFunc(all, func(id cluster.PeerID, c peerComparison) bool {
-		return c.standing != s || (!h.stopped && !h.e.Roster.IsMember(id))
+		return c.relation != s || (!h.stopped && !h.e.Roster.IsMember(id))
 	})
 	return all
 }
 
 func (h *HistoryGuard) differentPeers() []cluster.PeerID {
-	return slices.Collect(maps.Keys(h.peersWith(different)))
+	return slices.Collect(maps.Keys(h.peersWith(historyDiffers)))
 }
 
 // Run compares again with the peers that are ahead or different, and stops or releases this peer.
@@ -205,7 +205,7 @@ func (h *HistoryGuard) Run(ctx context.Context) error {
 		if len(longer)+len(others) == 0 {
 			clock.Await(ctx, h.wake)
 		} else {
-			clock.Sleep(ctx, compareEvery)
+			clock.Sleep(ctx, compareInterval)
 		}
 		if ctx.Err() != nil {
 			return nil
@@ -215,10 +215,10 @@ func (h *HistoryGuard) Run(ctx context.Context) error {
 
 // compareAgain judges the peers that were ahead, because this one may have caught up. It returns those that still are.
 func (h *HistoryGuard) compareAgain() (longer []cluster.PeerID) {
-	for id, old := range h.peersWith(ahead) {
+	for id, old := range h.peersWith(historyAhead) {
 		c := old
-		c.standing, _ = h.own.compare(c.historyGreeting)
-		if c.standing == ahead { // also after an error
+		c.relation, _ = h.own.compare(c.historyGreeting)
+		if c.relation == historyAhead { // also after an error
 			longer = append(longer, id)
 		}
 		h.mu.Lock()
@@ -236,7 +236,7 @@ func (h *HistoryGuard) beginHistoryRange(ctx context.Context) bool {
 	if h.e.State.Machine.Level() < level.Homes {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, markWithin)
+	ctx, cancel := context.WithTimeout(ctx, markTimeout)
 	defer cancel()
 	_, err := h.e.State.Propose(ctx, state.SetLevel{Level: level.Homes})
 	return err == nil
@@ -321,7 +321,7 @@ func (h *HistoryGuard) Confirmed() bool {
 	if h.e.State.Machine.Level() < level.Homes || len(h.e.State.Group.Status().Voters) >= 3 {
 		return true
 	}
-	agree := h.peersWith(contained)
+	agree := h.peersWith(historyContained)
 	return !slices.ContainsFunc(h.e.Roster.View().Peers, func(p cluster.Peer) bool {
 		_, ok := agree[p.ID]
 		return !ok && !p.NoStore && p.ID != h.e.ID.ID()
@@ -330,9 +330,9 @@ func (h *HistoryGuard) Confirmed() bool {
 
 // servingRivals returns the names of the admins that have just reported a different history and a leader.
 func (h *HistoryGuard) servingRivals() []string {
-	others := h.peersWith(different)
+	others := h.peersWith(historyDiffers)
 	maps.DeleteFunc(others, func(_ cluster.PeerID, c peerComparison) bool {
-		return !c.serves || time.Since(c.heard) > surveyWithin
+		return !c.serves || time.Since(c.receivedAt) > surveyTimeout
 	})
 	return h.names(h.admins(slices.Collect(maps.Keys(others))))
 }

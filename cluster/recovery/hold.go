@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	heldEvery = 500 * time.Millisecond // time between two checks of the refusals
-	heldFirst = 500 * time.Millisecond // time limit for the first calls, before the log is opened
-	heldLook  = 10 * time.Millisecond
+	holdInterval     = 500 * time.Millisecond // time between two checks of the refusals
+	firstCallTimeout = 500 * time.Millisecond // time limit for the first calls, before the log is opened
+	linkPollInterval = 10 * time.Millisecond
 )
 
 // Rejoin implements admin.Node.
@@ -116,7 +116,7 @@ func (e *EpochManager) driveToRejoin(ctx context.Context, prefix string) (to clu
 		}
 	}
 
-	others := otherDrives{own: e.ID.Epoch, apart: e.otherEpochMembers(), holders: e.holderNames(), asked: asked,
+	others := otherDrives{own: e.ID.Epoch, members: e.otherEpochMembers(), holders: e.holderNames(), asked: asked,
 		name:      e.nameOf,
 		startOver: e.adviceRemoved()}
 	return others.choose(prefix)
@@ -136,22 +136,22 @@ func (e *EpochManager) holderNames() (names []string) {
 // callOtherEpochs calls the members of other epochs or histories. It waits until all of them were heard since asked,
 // for a few seconds at most.
 func (e *EpochManager) callOtherEpochs(ctx context.Context, asked time.Time) {
-	ctx, cancel := context.WithTimeout(ctx, surveyWithin)
+	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
-	silent := func() bool {
-		heard := map[cluster.PeerID]bool{}
-		for id, c := range e.Histories.peersWith(different) {
-			heard[id] = !c.heard.Before(asked)
+	anySilent := func() bool {
+		answered := map[cluster.PeerID]bool{}
+		for id, c := range e.Histories.peersWith(historyDiffers) {
+			answered[id] = !c.receivedAt.Before(asked)
 		}
 		for _, a := range e.otherEpochMembers() {
-			heard[a.Peer] = !a.Heard.Before(asked) && a.Answered
+			answered[a.Peer] = !a.Heard.Before(asked) && a.Answered
 		}
-		return slices.Contains(slices.Collect(maps.Values(heard)), false)
+		return slices.Contains(slices.Collect(maps.Values(answered)), false)
 	}
 
-	for silent() {
+	for anySilent() {
 		e.Members.DialAll()
-		if !clock.Sleep(ctx, heldLook) {
+		if !clock.Sleep(ctx, linkPollInterval) {
 			return
 		}
 	}
@@ -163,7 +163,7 @@ func (e *EpochManager) CountAgain(ctx context.Context) {
 	if m, ok := e.Roster.Member(e.ID.ID()); !ok || m.State != cluster.Dead {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, statelog.OpenWithin)
+	ctx, cancel := context.WithTimeout(ctx, statelog.OpenTimeout)
 	defer cancel()
 	if err := e.Members.ProposeState(ctx, e.ID.ID(), cluster.Alive); err != nil {
 		e.Log.Warn("this peer's replicas do not count yet", "err", err)
@@ -214,7 +214,7 @@ func (e *EpochManager) Hold(ctx context.Context) {
 			e.announceHold()
 		}
 
-		clock.Sleep(ctx, heldEvery)
+		clock.Sleep(ctx, holdInterval)
 		e.Members.DialAll()
 	}
 }
@@ -235,20 +235,20 @@ func (e *EpochManager) announceHold() {
 
 // callAllOnce calls every other member, and waits for a moment until each has answered or failed.
 func (e *EpochManager) callAllOnce(ctx context.Context) {
-	late, cancel := context.WithTimeout(ctx, heldFirst)
+	callCtx, cancel := context.WithTimeout(ctx, firstCallTimeout)
 	defer cancel()
 	e.Members.DialAll()
-	for late.Err() == nil {
-		open := 0
+	for callCtx.Err() == nil {
+		pending := 0
 		for _, l := range e.Net.Links() {
 			if !l.Up && l.Fails == 0 {
-				open++
+				pending++
 			}
 		}
-		if open == 0 {
+		if pending == 0 {
 			return
 		}
-		clock.Sleep(late, heldLook)
+		clock.Sleep(callCtx, linkPollInterval)
 	}
 }
 

@@ -61,7 +61,7 @@ func (e *EpochManager) invite(greeted []byte) []byte {
 		return nil
 	}
 	i := rejoinInvitation{givenUp: e.recovered.Load().GivenUp}
-	if standing == contained {
+	if standing == historyContained {
 		i.contains = g.tip
 	}
 	return wire.AppendFields(nil, i.fields)

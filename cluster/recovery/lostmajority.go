@@ -18,12 +18,12 @@ const adviseRecoveryAfter = time.Minute
 
 // majorityOutage measures for how long a majority of the voters has been away.
 type majorityOutage struct {
-	since time.Time // zero: a majority may be present
-	told  bool
+	since    time.Time // zero: a majority may be present
+	reported bool
 }
 
 // observe records the present state. It returns true once, when people should be told.
-func (o *majorityOutage) observe(v cluster.View, now time.Time, after time.Duration) (tell bool) {
+func (o *majorityOutage) observe(v cluster.View, now time.Time, after time.Duration) (report bool) {
 	if self := v.Find(v.Self); self != nil && self.Optional() { // more likely, this machine is the one that is away
 		*o = majorityOutage{}
 		return false
@@ -47,9 +47,9 @@ func (o *majorityOutage) observe(v cluster.View, now time.Time, after time.Durat
 		o.since = now
 	}
 
-	tell = o.hasLasted(now, after) && !o.told
-	o.told = o.told || tell
-	return tell
+	report = o.hasLasted(now, after) && !o.reported
+	o.reported = o.reported || report
+	return report
 }
 
 // hasLasted reports whether the outage has lasted for adviseRecoveryAfter.
@@ -72,11 +72,11 @@ func (e *EpochManager) Watch() {
 	takeTurns := want == 1 && voters.HasSpare(v.Peers)
 
 	e.mu.Lock()
-	tell := e.away.observe(v, time.Now(), after)
+	report := e.away.observe(v, time.Now(), after)
 	e.majorityLongAway = e.away.hasLasted(time.Now(), after) && !takeTurns
 	e.mu.Unlock()
 
-	if tell && len(e.leftBehindBy()) == 0 {
+	if report && len(e.leftBehindBy()) == 0 {
 		why := member.ExplainNoQuorum(v)
 		e.Log.Error("most voters are away", "why", why, "if they are lost for good", adviceRecover)
 		e.Events.Add("majority away", why+"; "+outageAdvice(v, runtime.GOOS))

@@ -13,7 +13,7 @@ import (
 // otherDrives describes the members of other epochs. A rejoining peer gets its state from them.
 type otherDrives struct {
 	own       cluster.Epoch
-	apart     []peer.OtherEpochPeer
+	members   []peer.OtherEpochPeer
 	holders   []string  // names of the members that keep this peer from serving
 	asked     time.Time // when the members were called; those not heard since do not answer
 	name      func(cluster.PeerID) string
@@ -25,8 +25,8 @@ type otherDrives struct {
 func (o *otherDrives) choose(prefix string) (to cluster.Epoch, by []string, err error) {
 	const op = "rejoin"
 	var found []string
-	there := false
-	for _, a := range o.apart {
+	answers := false
+	for _, a := range o.members {
 		if !a.Answered || !strings.HasPrefix(a.Epoch.String(), prefix) {
 			continue
 		}
@@ -38,7 +38,7 @@ func (o *otherDrives) choose(prefix string) (to cluster.Epoch, by []string, err 
 			found = append(found, a.Epoch.String())
 		}
 		to = a.Epoch
-		there = there || !a.Heard.Before(o.asked)
+		answers = answers || !a.Heard.Before(o.asked)
 		by = append(by, o.name(a.Peer))
 	}
 
@@ -53,7 +53,7 @@ func (o *otherDrives) choose(prefix string) (to cluster.Epoch, by []string, err 
 	case len(found) > 1:
 		return to, nil, fault.Advise(fault.New(op, fault.Refused, "the others belong to several epochs: %s",
 			strings.Join(found, " and ")), "dfsctl cluster rejoin --epoch %s", found[0])
-	case !there:
+	case !answers:
 		return to, nil, fault.Advise(fault.New(op, fault.Refused,
 			"%s does not answer now, and this peer needs the state of that drive", strings.Join(by, " or ")),
 			"start the daemon on %s, then: %s", by[0], adviceRejoin)

@@ -24,8 +24,8 @@ import (
 	"dfs/net/peer"
 )
 
-// readmitWithin is the time limit for the leader's answer, which needs a change of the configuration.
-const readmitWithin = 15 * time.Second
+// readmitTimeout is the time limit for the leader's answer, which needs a change of the configuration.
+const readmitTimeout = 15 * time.Second
 
 // CorruptLogError is the error of a log that has rotted.
 type CorruptLogError struct{ Err error }
@@ -81,7 +81,7 @@ func (l *LogRepairer) readLost() error {
 // until a leader has readmitted it.
 func (l *LogRepairer) HandleCorruption(m *state.Machine, cause error) error {
 	dir := l.Data.PartPath("log")
-	left, err := raft.Salvage(dir)
+	remains, err := raft.Salvage(dir)
 	if err == nil {
 		_, err = raft.ReplayRemains(dir, l.Data.Cipher, m, false)
 	}
@@ -89,7 +89,7 @@ func (l *LogRepairer) HandleCorruption(m *state.Machine, cause error) error {
 	var alone bool
 	var others int
 	if err == nil {
-		alone, others, err = l.votesAlone(m, left)
+		alone, others, err = l.votesAlone(m, remains)
 	}
 
 	var need uint64
@@ -107,8 +107,8 @@ func (l *LogRepairer) HandleCorruption(m *state.Machine, cause error) error {
 		return l.discard(cause)
 	}
 
-	if left.Hole && others > 0 {
-		need = max(need, left.Last+1) // another peer may have the entry
+	if remains.Hole && others > 0 {
+		need = max(need, remains.Last+1) // another peer may have the entry
 	}
 	applied := m.Applied()
 	if applied < need || applied == 0 {
@@ -117,7 +117,7 @@ func (l *LogRepairer) HandleCorruption(m *state.Machine, cause error) error {
 				"voter has the entries between", cause, applied, need)
 	}
 
-	aside, err := raft.RestartLog(dir, l.ID.ID(), applied, left)
+	aside, err := raft.RestartLog(dir, l.ID.ID(), applied, remains)
 	if err != nil {
 		return l.Data.AdviseUnreadable("log", err)
 	}
@@ -129,7 +129,7 @@ func (l *LogRepairer) HandleCorruption(m *state.Machine, cause error) error {
 }
 
 // votesAlone reports whether this peer is certainly the only voter, and returns the number of other members.
-func (l *LogRepairer) votesAlone(m *state.Machine, left raft.SalvagedLog) (alone bool, others int, err error) {
+func (l *LogRepairer) votesAlone(m *state.Machine, remains raft.SalvagedLog) (alone bool, others int, err error) {
 	r, index := m.At(0)
 	defer r.Close()
 	if index == 0 {
@@ -145,7 +145,7 @@ func (l *LogRepairer) votesAlone(m *state.Machine, left raft.SalvagedLog) (alone
 		return !m.MayVote() || m.Vote == cluster.VoteNo ||
 			(m.Vote == cluster.VoteAuto && (m.NoStore || (nearVotes && m.CopyLater > 0)))
 	})
-	return others == 0 || (len(members) <= 2 && slices.Equal(left.Voters, []cluster.PeerID{l.ID.ID()})), others, err
+	return others == 0 || (len(members) <= 2 && slices.Equal(remains.Voters, []cluster.PeerID{l.ID.ID()})), others, err
 }
 
 func (l *LogRepairer) discard(cause error) error {
@@ -166,21 +166,21 @@ func (l *LogRepairer) discard(cause error) error {
 // acknowledgements from earlier terms.
 func (l *LogRepairer) Run(ctx context.Context, g *raft.Group) error {
 	err := g.Run(ctx)
-	var back *raft.RolledBackError
-	if !errors.As(err, &back) {
+	var rolledBack *raft.RolledBackError
+	if !errors.As(err, &rolledBack) {
 		return err
 	}
 
 	l.Log.Error("this peer was set back, as by a backup: it restarts, and the others send what it lacks", "err", err)
-	l.Exit.Quit(ErrAgain) // at once, because other parts now end as a consequence
+	l.Exit.Quit(ErrRestart) // at once, because other parts now end as a consequence
 
-	asking, cancel := context.WithTimeout(context.WithoutCancel(ctx), readmitWithin)
+	requestCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), readmitTimeout)
 	defer cancel()
-	if _, asked := l.RequestReadmission(asking); asked != nil {
-		l.Log.Warn("no leader readmits this peer; the next start tries the log again", "err", asked)
-		return ErrAgain
+	if _, requestErr := l.RequestReadmission(requestCtx); requestErr != nil {
+		l.Log.Warn("no leader readmits this peer; the next start tries the log again", "err", requestErr)
+		return ErrRestart
 	}
-	return errors.Join(ErrAgain, l.Data.MarkLogLost(err))
+	return errors.Join(ErrRestart, l.Data.MarkLogLost(err))
 }
 
 // Readmitted is called when the new log is on disk.
@@ -195,12 +195,12 @@ func (l *LogRepairer) Readmitted() error {
 
 // RequestReadmission asks all members, until one is the leader and agrees.
 func (l *LogRepairer) RequestReadmission(ctx context.Context) (raft.Readmission, error) {
-	last := error(fault.New("readmit", fault.Unreachable, "no other member is known"))
+	lastErr := error(fault.New("readmit", fault.Unreachable, "no other member is known"))
 	for _, id := range l.Roster.PeersToDial() {
 		if id == l.ID.ID() {
 			continue
 		}
-		call, cancel := context.WithTimeout(ctx, readmitWithin)
+		call, cancel := context.WithTimeout(ctx, readmitTimeout)
 		var reply member.ReadmitReply
 		err := l.Net.Call(call, id, &member.ReadmitRequest{Nonce: l.nonce}, &reply)
 		cancel()
@@ -210,12 +210,12 @@ func (l *LogRepairer) RequestReadmission(ctx context.Context) (raft.Readmission,
 		if ctx.Err() != nil {
 			return raft.Readmission{}, ctx.Err()
 		}
-		last = err
+		lastErr = err
 		if fault.KindOf(err) != fault.NotLeader && fault.KindOf(err) != fault.Unreachable {
 			return raft.Readmission{}, err
 		}
 	}
-	return raft.Readmission{}, last
+	return raft.Readmission{}, lastErr
 }
 
 // WaitsFor explains what a peer without a log or a state waits for, and what to do if it never comes. It returns "" if

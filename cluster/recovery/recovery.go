@@ -66,8 +66,8 @@ func StoreRequest(data string, givenUp ...cluster.PeerID) error {
 	return writeRequest(data, recoveryRequest{Schema: 1, Asked: time.Now().UTC(), Boot: bootID(), GivenUp: givenUp})
 }
 
-// askedWithin is the age up to which a request is carried out. The daemon that stored it ends within seconds.
-const askedWithin = time.Minute
+// requestAgeMax is the age up to which a request is carried out. The daemon that stored it ends within seconds.
+const requestAgeMax = time.Minute
 
 // bootID identifies the run of the machine's kernel. It is "" where the system has no such id.
 func bootID() string {
@@ -81,27 +81,29 @@ func bootID() string {
 // checkCurrent returns an error if the request is not meant for a start at the time now. The lost peers may be back by
 // then, and no peer can be asked before the recovery.
 func (w recoveryRequest) checkCurrent(now time.Time, boot string) error {
-	if now.Sub(w.Asked).Abs() > askedWithin || (w.Boot != "" && w.Boot != boot) {
+	if now.Sub(w.Asked).Abs() > requestAgeMax || (w.Boot != "" && w.Boot != boot) {
 		return fault.New("recover", fault.Refused, "the request of %s is too old: the lost peers may be back",
 			w.Asked.Format(time.RFC3339))
 	}
 	return nil
 }
 
-func writeRequest(data string, w recoveryRequest) error { return writeJSONFile(data, requestFile, w) }
+func writeRequest(data string, req recoveryRequest) error {
+	return writeJSONFile(data, requestFile, req)
+}
 
-func readRequest(data string) (w recoveryRequest, asked bool, err error) {
+func readRequest(data string) (req recoveryRequest, found bool, err error) {
 	text, err := os.ReadFile(filepath.Join(data, requestFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return w, false, nil
+		return req, false, nil
 	}
 	if err != nil {
-		return w, false, fault.WrapKind("recover", fault.Permission, err)
+		return req, false, fault.WrapKind("recover", fault.Permission, err)
 	}
-	if err := json.Unmarshal(text, &w); err != nil {
-		return w, false, fault.WrapKind("recover: "+requestFile, fault.Corrupt, err)
+	if err := json.Unmarshal(text, &req); err != nil {
+		return req, false, fault.WrapKind("recover: "+requestFile, fault.Corrupt, err)
 	}
-	return w, true, nil
+	return req, true, nil
 }
 
 // StoppedPeer is the stopped peer from which the cluster restarts.
@@ -115,29 +117,29 @@ type StoppedPeer struct {
 	Dropped func(why error) // called when a request is dropped; nil: none
 	Log     *slog.Logger
 
-	cut func(after string) error // for tests: ends the process after a step
+	interrupt func(after string) error // for tests: ends the process after a step
 }
 
 // stepDone reports the name of a finished step.
 func (p *StoppedPeer) stepDone(name string) error {
-	if p.cut == nil {
+	if p.interrupt == nil {
 		return nil
 	}
-	return p.cut(name)
+	return p.interrupt(name)
 }
 
 // Finish carries out the request. The result done means that a new epoch has begun. It is false if there was no
 // request, or if the request was dropped; the log then gives the reason. After an error, the next start must continue
 // the recovery.
 func (p *StoppedPeer) Finish() (done bool, err error) {
-	w, asked, err := readRequest(p.Data)
-	if err != nil || !asked {
+	req, found, err := readRequest(p.Data)
+	if err != nil || !found {
 		return false, err
 	}
 
-	if w.From == 0 {
-		if err := w.checkCurrent(time.Now(), bootID()); err != nil {
-			return false, p.dropRequest(w, err)
+	if req.From == 0 {
+		if err := req.checkCurrent(time.Now(), bootID()); err != nil {
+			return false, p.dropRequest(req, err)
 		}
 	}
 
@@ -147,7 +149,7 @@ func (p *StoppedPeer) Finish() (done bool, err error) {
 	}
 	survivor, err := raft.OpenSurvivor(p.dir("log"), id.Cluster.String(), id.ID(), crypt.NewLocalCipher(id.LocalKey()))
 	if err != nil {
-		return false, p.dropRequest(w, err)
+		return false, p.dropRequest(req, err)
 	}
 	defer func() {
 		if cerr := survivor.Close(); err == nil {
@@ -155,34 +157,34 @@ func (p *StoppedPeer) Finish() (done bool, err error) {
 		}
 	}()
 
-	if w.From == 0 {
-		if err := p.inspect(survivor, id, &w); err != nil {
-			return false, p.dropRequest(w, err)
+	if req.From == 0 {
+		if err := p.inspect(survivor, id, &req); err != nil {
+			return false, p.dropRequest(req, err)
 		}
 	}
 	if err := p.stepDone("inspect"); err != nil {
 		return false, err
 	}
 
-	applied, err := p.advanceState(survivor, id, w)
+	applied, err := p.advanceState(survivor, id, req)
 	if err == nil {
 		err = p.stepDone("advance")
 	}
 	if err == nil {
-		err = survivor.RestartAfter(wal.LogPosition{Index: applied, Term: w.Term})
+		err = survivor.RestartAfter(wal.LogPosition{Index: applied, Term: req.Term})
 	}
 	if err == nil {
 		err = p.stepDone("begin")
 	}
 
 	if err == nil {
-		err = identity.SaveEpoch(p.dir("identity"), w.Epoch)
+		err = identity.SaveEpoch(p.dir("identity"), req.Epoch)
 	}
 	if err == nil {
 		err = p.stepDone("epoch")
 	}
-	if err == nil && len(w.GivenUp) > 0 { // older versions did not say whom they gave up
-		err = writeJSONFile(p.Data, recoveredFile, recoveryRecord{Schema: 1, Epoch: w.Epoch, GivenUp: w.GivenUp})
+	if err == nil && len(req.GivenUp) > 0 { // older versions did not say whom they gave up
+		err = writeJSONFile(p.Data, recoveredFile, recoveryRecord{Schema: 1, Epoch: req.Epoch, GivenUp: req.GivenUp})
 	}
 	if err == nil && p.Begun != nil {
 		err = p.Begun()
@@ -191,7 +193,7 @@ func (p *StoppedPeer) Finish() (done bool, err error) {
 		return false, err
 	}
 
-	p.Log.Warn("the cluster restarts from this peer in a new epoch", "epoch", w.Epoch, "entries", w.Epoch.Index,
+	p.Log.Warn("the cluster restarts from this peer in a new epoch", "epoch", req.Epoch, "entries", req.Epoch.Index,
 		"now at", applied)
 	return true, removeRequest(p.Data)
 }
@@ -199,8 +201,8 @@ func (p *StoppedPeer) Finish() (done bool, err error) {
 func (p *StoppedPeer) dir(name string) string { return filepath.Join(p.Data, name) }
 
 // dropRequest drops a request of which nothing has been carried out.
-func (p *StoppedPeer) dropRequest(w recoveryRequest, why error) error {
-	if w.From != 0 {
+func (p *StoppedPeer) dropRequest(req recoveryRequest, why error) error {
+	if req.From != 0 {
 		return why
 	}
 	p.Log.Error("the cluster is not recovered from this peer; nothing was changed. If that is still needed, ask again",
@@ -216,7 +218,7 @@ func removeRequest(data string) error {
 }
 
 // inspect determines where the new log will begin, and whether a recovery is possible at all.
-func (p *StoppedPeer) inspect(s *raft.SurvivorLog, id *identity.Identity, w *recoveryRequest) error {
+func (p *StoppedPeer) inspect(s *raft.SurvivorLog, id *identity.Identity, req *recoveryRequest) error {
 	m, close, err := p.openState(id)
 	if err != nil {
 		return err
@@ -226,17 +228,17 @@ func (p *StoppedPeer) inspect(s *raft.SurvivorLog, id *identity.Identity, w *rec
 	if err := s.Check(m); err != nil {
 		return err
 	}
-	if there, err := HasDrive(m, s); err != nil {
+	if found, err := HasDrive(m, s); err != nil {
 		return err
-	} else if !there {
+	} else if !found {
 		return fault.New("recover", fault.Refused, "no state here: neither the log nor the state has a cluster")
 	}
 
 	last, term := s.End()
-	w.Epoch = id.Epoch.Next(max(last.Index, m.Applied()), last.Term, time.Now())
-	w.From = max(last.Index, m.Applied()) + raft.RecoveryIndexGap
-	w.Term = term + 1
-	return writeRequest(p.Data, *w)
+	req.Epoch = id.Epoch.Next(max(last.Index, m.Applied()), last.Term, time.Now())
+	req.From = max(last.Index, m.Applied()) + raft.RecoveryIndexGap
+	req.Term = term + 1
+	return writeRequest(p.Data, *req)
 }
 
 func (p *StoppedPeer) openState(id *identity.Identity) (m *state.Machine, close func() error, err error) {
@@ -253,21 +255,21 @@ func (p *StoppedPeer) openState(id *identity.Identity) (m *state.Machine, close 
 
 // advanceState applies entries up to the beginning of the new log. It returns that index once the state is on disk.
 func (p *StoppedPeer) advanceState(
-	s *raft.SurvivorLog, id *identity.Identity, w recoveryRequest,
+	s *raft.SurvivorLog, id *identity.Identity, req recoveryRequest,
 ) (applied uint64, err error) {
 	m, close, err := p.openState(id)
 	if err != nil {
 		return 0, err
 	}
 
-	if m.Applied() < w.From {
+	if m.Applied() < req.From {
 		err = s.Replay(m)
 	}
 	if err == nil {
 		err = p.stepDone("replay")
 	}
 	if err == nil {
-		err = startEpoch(m, id.ID(), w.From, func() error { return p.stepDone("fact") })
+		err = startEpoch(m, id.ID(), req.From, func() error { return p.stepDone("fact") })
 	}
 
 	if cerr := close(); err == nil {
@@ -287,7 +289,7 @@ func (p *StoppedPeer) advanceState(
 		return 0, err
 	}
 
-	if applied < w.From || durable < applied {
+	if applied < req.From || durable < applied {
 		return 0, fault.New("recover", fault.Corrupt,
 			"the state was written up to entry %d, and the disk has it up to %d", applied, durable)
 	}
@@ -350,19 +352,19 @@ func promoteToAdmin(m *state.Machine, self cluster.PeerID, from uint64) error {
 	if err != nil {
 		return err
 	}
-	by := slices.IndexFunc(members, func(o cluster.Member) bool { return o.Role == cluster.Admin })
+	admin := slices.IndexFunc(members, func(o cluster.Member) bool { return o.Role == cluster.Admin })
 	i := slices.IndexFunc(members, func(o cluster.Member) bool { return o.ID == self })
-	if i < 0 || by < 0 || members[i].Role == cluster.Admin {
+	if i < 0 || admin < 0 || members[i].Role == cluster.Admin {
 		return nil
 	}
 
-	as := state.OpenSession{Peer: members[by].ID, Incarnation: uint64(time.Now().UnixNano())}
+	session := state.OpenSession{Peer: members[admin].ID, Incarnation: uint64(time.Now().UnixNano())}
 	for _, s := range sessions {
-		if s.Peer == as.Peer {
-			as.Incarnation = max(as.Incarnation, s.Incarnation+1)
+		if s.Peer == session.Peer {
+			session.Incarnation = max(session.Incarnation, s.Incarnation+1)
 		}
 	}
-	return applyFacts(m, from, []state.Fact{as, state.SetRole{ID: self, Role: cluster.Admin}}, func() error {
+	return applyFacts(m, from, []state.Fact{session, state.SetRole{ID: self, Role: cluster.Admin}}, func() error {
 		return nil
 	})
 }

@@ -141,7 +141,7 @@ func (h *home) view(inspect func(m *state.Machine, v state.View)) {
 
 func (h *home) peer(cut func(string) error) *StoppedPeer {
 	return &StoppedPeer{Data: h.data, Lock: lock, State: openState(h.data), Log: slog.New(slog.DiscardHandler),
-		cut: cut}
+		interrupt: cut}
 }
 
 // recovered checks that the new epoch has begun with everything in the log, and that the peer can continue alone.

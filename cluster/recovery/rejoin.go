@@ -25,9 +25,9 @@ import (
 // may name the others.
 
 const (
-	returnFile   = "rejoin.json"
-	rejoinedFile = "rejoined.json"
-	asideDir     = "aside"
+	rejoinRequestFile = "rejoin.json"
+	rejoinedFile      = "rejoined.json"
+	asideDir          = "aside"
 )
 
 // asideParts are the directories that are moved aside.
@@ -58,9 +58,9 @@ func RequestRejoin(data string, from, to cluster.Epoch) (aside string, err error
 }
 
 func requestRejoin(data string, from, to cluster.Epoch, byItself bool) (aside string, err error) {
-	c := rejoinRequest{Schema: 1, To: to, Same: from.Same(to), ByItself: byItself,
+	req := rejoinRequest{Schema: 1, To: to, Same: from.Same(to), ByItself: byItself,
 		Aside: "epoch-" + from.String() + "-" + time.Now().UTC().Format("20060102T150405")}
-	return filepath.Join(data, asideDir, c.Aside), writeJSONFile(data, returnFile, c)
+	return filepath.Join(data, asideDir, req.Aside), writeJSONFile(data, rejoinRequestFile, req)
 }
 
 // AsideDirs returns the directories in data that contain logs and states moved aside.
@@ -84,7 +84,7 @@ type Rejoiner struct {
 
 // Finish carries out the request, if there is one. After an error, the next start must continue.
 func (r *Rejoiner) Finish() (done bool, err error) {
-	text, err := os.ReadFile(filepath.Join(r.Data, returnFile))
+	text, err := os.ReadFile(filepath.Join(r.Data, rejoinRequestFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
@@ -92,9 +92,9 @@ func (r *Rejoiner) Finish() (done bool, err error) {
 		return false, fault.WrapKind("rejoin", fault.Permission, err)
 	}
 
-	var c rejoinRequest
-	if err := json.Unmarshal(text, &c); err != nil || c.Aside == "" || strings.ContainsAny(c.Aside, `/\`) {
-		return false, fault.New("rejoin", fault.Corrupt, "%s cannot be read", filepath.Join(r.Data, returnFile))
+	var req rejoinRequest
+	if err := json.Unmarshal(text, &req); err != nil || req.Aside == "" || strings.ContainsAny(req.Aside, `/\`) {
+		return false, fault.New("rejoin", fault.Corrupt, "%s cannot be read", filepath.Join(r.Data, rejoinRequestFile))
 	}
 
 	id, err := identity.Dir{Path: filepath.Join(r.Data, "identity"), Lock: r.Lock}.Load(nil)
@@ -104,14 +104,14 @@ func (r *Rejoiner) Finish() (done bool, err error) {
 
 	var last rejoinRecord
 	_ = readJSONFile(r.Data, rejoinedFile, &last) // a damaged one is replaced
-	note := rejoinRecord{Schema: 1, To: c.To, Highest: max(last.Highest, id.Epoch.Number, c.To.Number),
-		ByItself: c.ByItself}
+	note := rejoinRecord{Schema: 1, To: req.To, Highest: max(last.Highest, id.Epoch.Number, req.To.Number),
+		ByItself: req.ByItself}
 	if err := writeJSONFile(r.Data, rejoinedFile, note); err != nil {
 		return false, err
 	}
 
-	aside := filepath.Join(r.Data, asideDir, c.Aside)
-	if c.Same || !id.Epoch.Same(c.To) {
+	aside := filepath.Join(r.Data, asideDir, req.Aside)
+	if req.Same || !id.Epoch.Same(req.To) {
 		if err := r.putAside(aside, id); err != nil {
 			return false, err
 		}
@@ -121,12 +121,12 @@ func (r *Rejoiner) Finish() (done bool, err error) {
 	if err := r.Lost(why); err != nil {
 		return false, err
 	}
-	if err := identity.SaveEpoch(filepath.Join(r.Data, "identity"), c.To); err != nil {
+	if err := identity.SaveEpoch(filepath.Join(r.Data, "identity"), req.To); err != nil {
 		return false, err
 	}
 
-	r.Log.Warn("this peer rejoins the recovered cluster", "epoch", c.To, "aside", aside)
-	if err := disk.RemoveSynced(filepath.Join(r.Data, returnFile)); err != nil {
+	r.Log.Warn("this peer rejoins the recovered cluster", "epoch", req.To, "aside", aside)
+	if err := disk.RemoveSynced(filepath.Join(r.Data, rejoinRequestFile)); err != nil {
 		return false, fault.WrapKind("rejoin", fault.Permission, err)
 	}
 	return true, nil

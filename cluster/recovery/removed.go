@@ -13,29 +13,29 @@ import (
 	"dfs/net/peer"
 )
 
-// electionWithin is the time for which a removed peer without a leader still counts on its other voters.
-const electionWithin = 15 * time.Second
+// electionGrace is the time for which a removed peer without a leader still counts on its other voters.
+const electionGrace = 15 * time.Second
 
 var errRemoved = fault.New("change", fault.ReadOnly,
 	"this machine was removed from the drive, and is read-only; dfsctl status says how to go on")
 
 // removalState is this peer's knowledge that a recovered drive has removed it.
 type removalState struct {
-	stops atomic.Pointer[datadir.Removal] // known, while it makes this peer read-only
+	enforced atomic.Pointer[datadir.Removal] // known, while it makes this peer read-only
 
-	mu       clock.Mutex
-	known    *datadir.Removal
-	together time.Time // when this peer last served with another voter
+	mu            clock.Mutex
+	known         *datadir.Removal
+	lastWithVoter time.Time // when this peer last served with another voter
 }
 
 func (r *removalState) load(data string) {
 	r.known = datadir.RemovalOf(data)
-	r.stops.Store(r.known)
+	r.enforced.Store(r.known)
 }
 
 // RemovedErr returns fault.ReadOnly if programs must not change anything, because this peer was removed.
 func (e *EpochManager) RemovedErr() error {
-	if e.removal.stops.Load() == nil {
+	if e.removal.enforced.Load() == nil {
 		return nil
 	}
 	return errRemoved
@@ -44,7 +44,7 @@ func (e *EpochManager) RemovedErr() error {
 // RemovalText tells people why RemovedErr refuses changes, or returns "".
 func (e *EpochManager) RemovalText() string {
 	e.watchRemoval() // Watch runs only once this peer has served
-	if r := e.removal.stops.Load(); r != nil {
+	if r := e.removal.enforced.Load(); r != nil {
 		return e.describeRemoval(r)
 	}
 	return ""
@@ -80,18 +80,18 @@ func (e *EpochManager) watchRemoval() {
 	}
 
 	if r.known == nil {
-		r.stops.Store(nil)
+		r.enforced.Store(nil)
 		return
 	}
 
 	g := e.State.Group.Status()
 	if !g.Leader.IsZero() && (g.Leader != e.ID.ID() || len(g.Voters) > 1) {
-		r.together = time.Now()
+		r.lastWithVoter = time.Now()
 	}
 
-	if time.Since(r.together) < electionWithin {
-		r.stops.Store(nil)
-	} else if r.stops.Swap(r.known) == nil && e.HeldBack() == "" { // the hold has an event of its own
+	if time.Since(r.lastWithVoter) < electionGrace {
+		r.enforced.Store(nil)
+	} else if r.enforced.Swap(r.known) == nil && e.HeldBack() == "" { // the hold has an event of its own
 		text := e.describeRemoval(r.known) + "; " + e.adviceRemoved()
 		e.Log.Error("this peer is read-only", "why", text)
 		e.Events.Add("recovered apart", text)

@@ -14,7 +14,7 @@ import (
 
 const (
 	KindLogSummary = wire.KindAdmin + 16
-	surveyWithin   = 3 * time.Second
+	surveyTimeout  = 3 * time.Second
 )
 
 // logSummary is a member's description of its log. It is used when a person looks for the best survivor of a lost
@@ -60,23 +60,23 @@ func (w *logSummary) Decode(b []byte) error {
 // ownLogSummary returns this peer's description.
 func (e *EpochManager) ownLogSummary() logSummary {
 	st := e.State.Group.Status()
-	there, err := HasDrive(e.State.Machine, e.State.Group)
+	hasDrive, err := HasDrive(e.State.Machine, e.State.Group)
 	if err != nil {
 		// the recovery checks this again, and refuses.
 		e.Log.Warn("cannot tell whether this peer has a state", "err", err)
 	}
 
-	w := logSummary{tail: e.State.Group.Tail(), logless: e.OwnLog.Lost.Load(),
+	summary := logSummary{tail: e.State.Group.Tail(), logless: e.OwnLog.Lost.Load(),
 		held: len(e.holderNames()) > 0 || e.Histories.Stopped()}
-	if w.logless { // its state has all that it knows
-		w.tail = raft.LogTail{Last: e.State.Machine.Applied()}
+	if summary.logless { // its state has all that it knows
+		summary.tail = raft.LogTail{Last: e.State.Machine.Applied()}
 	}
 	// An empty state is no loss while the log begins with its first entry.
-	w.stateless = (err == nil && !there) || (e.State.Machine.Applied() == 0 && st.First > 1)
+	summary.stateless = (err == nil && !hasDrive) || (e.State.Machine.Applied() == 0 && st.First > 1)
 	if !st.Leader.IsZero() {
-		w.leader = e.nameOf(st.Leader)
+		summary.leader = e.nameOf(st.Leader)
 	}
-	return w
+	return summary
 }
 
 // ServeLogSummary describes this peer's log to a peer that looks for the best survivor.
@@ -87,10 +87,10 @@ func (e *EpochManager) ServeLogSummary(context.Context, cluster.PeerID, wire.Kin
 
 // survey asks all other members at the same time.
 func (e *EpochManager) survey(ctx context.Context, v cluster.View) (self surveyedMember, others []surveyedMember) {
-	ctx, cancel := context.WithTimeout(ctx, surveyWithin)
+	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 
-	var asked sync.WaitGroup
+	var calls sync.WaitGroup
 	others = make([]surveyedMember, 0, len(v.Peers))
 	// A peer that starts without a leader may not know yet that it was admitted.
 	self = surveyedMember{id: e.ID.ID(), name: e.Name, answers: true, logSummary: e.ownLogSummary()}
@@ -104,7 +104,7 @@ func (e *EpochManager) survey(ctx context.Context, v cluster.View) (self surveye
 	}
 
 	for i := range others {
-		asked.Go(func() {
+		calls.Go(func() {
 			o := &others[i]
 			err := e.Net.Call(ctx, o.id, &logSummaryRequest{}, &o.logSummary)
 			o.answers = err == nil
@@ -114,6 +114,6 @@ func (e *EpochManager) survey(ctx context.Context, v cluster.View) (self surveye
 			}
 		})
 	}
-	asked.Wait()
+	calls.Wait()
 	return self, others
 }

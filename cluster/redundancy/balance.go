@@ -21,16 +21,16 @@ func (w *simulation) newPlan() *balance.Plan {
 // if that can matter.
 func (w *simulation) checkFills() {
 	p := w.newPlan()
-	if w.level.Observe(w.time(), p.Spread(), w.rest, balance.StartAfter) {
-		w.level.Reset()
+	if w.balanceTrigger.Observe(w.time(), p.Spread(), w.residualSpread, balance.StartAfter) {
+		w.balanceTrigger.Reset()
 		w.walks = 0
 		w.startBalanceWalk(p)
 		return
 	}
-	if w.level.IsPending() && !w.looking {
-		w.looking = true
+	if w.balanceTrigger.IsPending() && !w.checkScheduled {
+		w.checkScheduled = true
 		w.schedule(w.now+balance.StartAfter, func() {
-			w.looking = false
+			w.checkScheduled = false
 			w.startNextCopy()
 		})
 	}
@@ -87,31 +87,31 @@ func (w *simulation) finishBalanceWalk() {
 		return
 	}
 	w.plan = nil
-	w.rest = p.Spread()
-	w.r.Rests++
+	w.residualSpread = p.Spread()
+	w.res.Rests++
 }
 
 // prepareMove returns how to move a replica or shard, and how many bytes that copies. It returns nil if the part can no
 // longer move.
 func (w *simulation) prepareMove(m moveJob) (bytes int64, do func()) {
-	may := func() bool {
+	canMove := func() bool {
 		to := w.peer(m.to)
 		return !m.extent.lost && m.extent.bytesPerHolder() == m.item.Bytes &&
 			slices.Contains(m.extent.location.Peers, m.from) &&
 			!slices.Contains(m.extent.location.Peers, m.to) && to != nil && to.State == cluster.Alive &&
 			to.Seen == cluster.Alive
 	}
-	if !may() {
+	if !canMove() {
 		return 0, nil
 	}
 	return m.item.Bytes, func() {
-		if !may() {
+		if !canMove() {
 			return
 		}
 		m.extent.location.Peers[slices.Index(m.extent.location.Peers, m.from)] = m.to
 		w.addStored(m.from, -m.item.Bytes)
 		w.addStored(m.to, m.item.Bytes)
-		w.r.Traffic.Balanced += m.item.Bytes
+		w.res.Traffic.Balanced += m.item.Bytes
 		w.moved++
 	}
 }

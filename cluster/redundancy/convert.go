@@ -30,7 +30,7 @@ func (w *simulation) convert() {
 
 	var collector striping.Collector[*extent]
 	var loads []striping.PendingStripe[*extent]
-	before := w.time().Add(-striping.Calm)
+	before := w.time().Add(-striping.QuietTime)
 	young := false
 	for _, e := range w.extents {
 		switch {
@@ -53,14 +53,14 @@ func (w *simulation) convert() {
 		case err == nil:
 			continue
 		case fault.KindOf(err) == fault.NoSpace: // the next stripe would fail, too
-			w.scheduleConvert(stuckAgain)
+			w.scheduleConvert(retryDelay)
 			return
 		}
 		young = true
 	}
 
 	if young {
-		w.scheduleConvert(striping.Every)
+		w.scheduleConvert(striping.WalkInterval)
 	}
 }
 
@@ -85,7 +85,7 @@ func (w *simulation) makeStripe(load striping.PendingStripe[*extent]) error {
 		e.location = placement.Location{Data: load.Layout.Data, Parity: load.Layout.Parity, Peers: slices.Clone(picked)}
 		for _, id := range picked {
 			w.addStored(id, e.bytesPerHolder())
-			w.r.Traffic.Converted += e.bytesPerHolder()
+			w.res.Traffic.Converted += e.bytesPerHolder()
 		}
 	}
 	return nil

@@ -124,11 +124,11 @@ func Run(c Config) (Result, error) {
 
 // storageShape returns on how many peers an extent is finally stored, and how many bytes each of them stores for a byte
 // of data.
-func storageShape(w placement.Layout, members int) (n int, each float64) {
-	if shards := int(w.Data) + int(w.Parity); w.IsStriped() && shards <= members {
-		return shards, 1 / float64(w.Data)
+func storageShape(layout placement.Layout, members int) (n int, bytesPerByte float64) {
+	if shards := int(layout.Data) + int(layout.Parity); layout.IsStriped() && shards <= members {
+		return shards, 1 / float64(layout.Data)
 	}
-	return min(placement.TargetCopies(w, members), members), 1
+	return min(placement.TargetCopies(layout, members), members), 1
 }
 
 // idOf returns the identity of peer number n. Identities sort like the numbers.

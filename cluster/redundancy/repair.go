@@ -35,9 +35,9 @@ func (w *simulation) peerCounts(id cluster.PeerID) bool {
 	return p != nil && p.Counts()
 }
 
-// partCounts returns how many replicas or shards of e count, and how many there should be. again reports that e is a
-// stripe with more shards than there are members, so that it must become replicas again.
-func (w *simulation) partCounts(e *extent, members int) (have, want int, again bool) {
+// partCounts returns how many replicas or shards of e count, and how many there should be. mustUnstripe reports that e
+// is a stripe with more shards than there are members, so that it must become replicas again.
+func (w *simulation) partCounts(e *extent, members int) (have, want int, mustUnstripe bool) {
 	for _, id := range e.location.Peers {
 		if w.peerCounts(id) {
 			have++
@@ -51,8 +51,8 @@ func (w *simulation) partCounts(e *extent, members int) (have, want int, again b
 
 // needsRepair reports whether e needs repair.
 func (w *simulation) needsRepair(e *extent, members int) bool {
-	have, want, again := w.partCounts(e, members)
-	return !e.lost && (have < want || again)
+	have, want, mustUnstripe := w.partCounts(e, members)
+	return !e.lost && (have < want || mustUnstripe)
 }
 
 // listRepairs finds the extents that lack replicas or shards, the most endangered first.
@@ -62,14 +62,14 @@ func (w *simulation) listRepairs() {
 	w.stuck = 0
 
 	members := w.countingMembers()
-	if few := int(w.Layout.Data)+int(w.Layout.Parity) > members; few != w.few {
-		w.few = few
+	if few := int(w.Layout.Data)+int(w.Layout.Parity) > members; few != w.tooFewMembers {
+		w.tooFewMembers = few
 		if few && w.Layout.IsStriped() {
 			w.logf("%d peers are too few for %d+%d shards: data becomes %d copies again, as far as there is room",
 				members,
 				w.Layout.Data, w.Layout.Parity, min(placement.TargetCopies(w.Layout, members), members))
 		} else if !few && w.Layout.IsStriped() {
-			w.scheduleConvert(striping.Every)
+			w.scheduleConvert(striping.WalkInterval)
 		}
 	}
 
@@ -101,7 +101,7 @@ func (w *simulation) startNextCopy() {
 			}
 		case len(w.dead) > 0 && w.allRepaired():
 			for _, at := range w.dead {
-				w.r.Repairs = append(w.r.Repairs, w.now-at)
+				w.res.Repairs = append(w.res.Repairs, w.now-at)
 			}
 			w.logf("all data has its copies again, %s after the first death", formatDuration(w.now-w.dead[0]))
 			w.dead = nil
@@ -114,7 +114,7 @@ func (w *simulation) startNextCopy() {
 			w.finishBalanceWalk()
 			continue
 		default:
-			if w.stuck > 0 || w.told > 0 {
+			if w.stuck > 0 || w.loggedStuck > 0 {
 				w.scheduleRetry()
 			}
 			w.checkFills()
@@ -147,16 +147,16 @@ func (w *simulation) allRepaired() bool {
 func (w *simulation) scheduleRetry() {
 	if w.stuck == 0 {
 		w.logf("all extents have found room for their copies")
-		w.told = 0
+		w.loggedStuck = 0
 		return
 	}
-	if w.stuck != w.told {
+	if w.stuck != w.loggedStuck {
 		w.logf("%d of %d extents find no room for all their copies", w.stuck, len(w.extents))
-		w.told = w.stuck
+		w.loggedStuck = w.stuck
 	}
 	if !w.retrying {
 		w.retrying = true
-		w.schedule(w.now+stuckAgain, func() { w.retrying = false; w.membersChanged() })
+		w.schedule(w.now+retryDelay, func() { w.retrying = false; w.membersChanged() })
 	}
 }
 
@@ -167,8 +167,8 @@ func (w *simulation) prepareRepair(e *extent) (bytes int64, do func()) {
 		return 0, nil
 	}
 
-	have, want, again := w.partCounts(e, w.countingMembers())
-	if again {
+	have, want, mustUnstripe := w.partCounts(e, w.countingMembers())
+	if mustUnstripe {
 		return w.unstripe(e)
 	}
 
@@ -198,7 +198,7 @@ func (w *simulation) prepareRepair(e *extent) (bytes int64, do func()) {
 				continue
 			}
 			w.addStored(id, e.bytesPerHolder())
-			w.r.Traffic.Repaired += e.bytesPerHolder()
+			w.res.Traffic.Repaired += e.bytesPerHolder()
 			w.replaceHolder(e, id)
 		}
 	}
@@ -237,7 +237,7 @@ func (w *simulation) unstripe(e *extent) (bytes int64, do func()) {
 		e.written = w.time()
 		for _, id := range picked {
 			w.addStored(id, e.bytes)
-			w.r.Traffic.Repaired += e.bytes
+			w.res.Traffic.Repaired += e.bytes
 		}
 	}
 }

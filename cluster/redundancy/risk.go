@@ -30,7 +30,7 @@ func Risk(c Config, runs int) (LossOdds, error) {
 	o := LossOdds{Runs: runs, Formula: r.formula()}
 	rng := newRand(c.Seed)
 	for range runs {
-		l := simulatedCluster{riskModel: r, masses: map[uint64]float64{}}
+		l := simulatedCluster{riskModel: r, shares: map[uint64]float64{}}
 		p := -math.Expm1(-l.simulate(rng))
 		o.Simulated += p / float64(runs)
 		if p > 0 {
@@ -83,7 +83,7 @@ func (r *riskModel) formula() float64 {
 // spread at random.
 type simulatedCluster struct {
 	*riskModel
-	masses map[uint64]float64 // with a bit for each dead peer
+	shares map[uint64]float64 // with a bit for each dead peer
 	dead   []deadPeer
 	hazard float64 // the expected number of losses so far
 }
@@ -125,8 +125,8 @@ func (c *simulatedCluster) killPeer(now float64) {
 
 	healthy := 1.0
 	next := map[uint64]float64{}
-	for _, mask := range slices.Sorted(maps.Keys(c.masses)) {
-		mass := c.masses[mask]
+	for _, mask := range slices.Sorted(maps.Keys(c.shares)) {
+		mass := c.shares[mask]
 		healthy -= mass
 		left := c.n - bits.OnesCount64(mask)
 		hit := mass * min(1, float64(left)/live)
@@ -138,7 +138,7 @@ func (c *simulatedCluster) killPeer(now float64) {
 
 	next[bit] += max(0, healthy) * min(1, float64(c.n)/live)
 	maps.DeleteFunc(next, func(_ uint64, mass float64) bool { return mass*c.extents < negligible })
-	c.masses = next
+	c.shares = next
 	c.dead = append(c.dead, deadPeer{bit, now + c.grace})
 }
 
@@ -162,16 +162,16 @@ func (c *simulatedCluster) passTime(now, until float64) {
 			continue
 		}
 
-		work := c.masses[mask] * float64(lacks) * c.restore
+		work := c.shares[mask] * float64(lacks) * c.restore
 		done := min(1, (step-now)/max(work, math.SmallestNonzeroFloat64))
 		before := c.criticalShare()
-		part := c.masses[mask] * done
-		c.masses[mask] -= part
+		part := c.shares[mask] * done
+		c.shares[mask] -= part
 		if done == 1 {
-			delete(c.masses, mask)
+			delete(c.shares, mask)
 		}
 		if rest := mask &^ known; rest != 0 {
-			c.masses[rest] += part
+			c.shares[rest] += part
 		}
 
 		took := min(step-now, work)
@@ -186,7 +186,7 @@ func (c *simulatedCluster) passTime(now, until float64) {
 
 // nextToRepair returns the group that is repaired next, and how many replicas or shards each of its extents lacks.
 func (c *simulatedCluster) nextToRepair(known uint64) (next uint64, lacks int) {
-	for mask := range c.masses {
+	for mask := range c.shares {
 		if n := bits.OnesCount64(mask & known); n > lacks || (n == lacks && n > 0 && mask < next) {
 			next = mask
 			lacks = n
@@ -197,9 +197,9 @@ func (c *simulatedCluster) nextToRepair(known uint64) (next uint64, lacks int) {
 
 // criticalShare returns the share of extents that cannot lose anything more.
 func (c *simulatedCluster) criticalShare() (sum float64) {
-	for _, mask := range slices.Sorted(maps.Keys(c.masses)) {
+	for _, mask := range slices.Sorted(maps.Keys(c.shares)) {
 		if bits.OnesCount64(mask) == c.n-c.k {
-			sum += c.masses[mask]
+			sum += c.shares[mask]
 		}
 	}
 	if c.n == c.k { // without any redundancy
@@ -214,16 +214,16 @@ func (c *simulatedCluster) addHazard(took, before, after float64) {
 	if (before == 0 && after == 0) || live < 1 {
 		return
 	}
-	at := func(share float64) float64 {
+	hazardAt := func(share float64) float64 {
 		return c.rate * live * -math.Expm1(-c.extents*share*min(1, float64(c.k)/live))
 	}
-	c.hazard += took * (at(before) + 4*at((before+after)/2) + at(after)) / 6
+	c.hazard += took * (hazardAt(before) + 4*hazardAt((before+after)/2) + hazardAt(after)) / 6
 }
 
 // forgetRepaired removes dead peers whose data is complete again.
 func (c *simulatedCluster) forgetRepaired() {
 	c.dead = slices.DeleteFunc(c.dead, func(d deadPeer) bool {
-		for mask := range c.masses {
+		for mask := range c.shares {
 			if mask&d.bit != 0 {
 				return false
 			}

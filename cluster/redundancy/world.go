@@ -21,13 +21,13 @@ import (
 )
 
 const (
-	piecesEach = 60     // replicas or shards on each peer when the data was written,
-	piecesMost = 24_000 // and on all of them
-	fillSteps  = 50     // number of parts in which the data is written
+	piecesPerPeer = 60     // replicas or shards on each peer when the data was written,
+	piecesMax     = 24_000 // and on all of them
+	fillSteps     = 50     // number of parts in which the data is written
 	// time between two parts, so that the last part has become stripes before the next is written.
-	fillEvery  = 2 * time.Hour
-	thinCalm   = time.Hour      // time after which surplus copies are deleted
-	stuckAgain = 24 * time.Hour // time after which a failed repair is tried again
+	fillInterval = 2 * time.Hour
+	surplusDelay = time.Hour      // time after which surplus copies are deleted
+	retryDelay   = 24 * time.Hour // time after which a failed repair is tried again
 )
 
 // extent is data that is stored on the same peers.
@@ -51,34 +51,34 @@ type simulation struct {
 	began time.Duration // when all data was written
 	queue agenda.Queue[func()]
 
-	members cluster.View
-	last    int   // number of the newest peer
-	places  []int // index in members, by number; -1: not a member
-	known   map[cluster.PeerID]state.Absence
-	gone    map[cluster.PeerID]bool // peers whose disks are lost; the others notice that later
-	watch   absence.Tracker
-	extents []*extent
+	members     cluster.View
+	lastNumber  int   // number of the newest peer
+	memberIndex []int // index in members, by number; -1: not a member
+	absences    map[cluster.PeerID]state.Absence
+	gone        map[cluster.PeerID]bool // peers whose disks are lost; the others notice that later
+	watch       absence.Tracker
+	extents     []*extent
 
-	repairs  []repairJob
-	stale    bool // members or their states have changed since the last list of repairs
-	busy     bool // a copy is running
-	stuck    int  // extents that need a part for which no peer has space
-	few      bool // a stripe has more shards than there are members
-	told     int  // how many there are according to the log
-	retrying bool // another attempt is scheduled
+	repairs       []repairJob
+	stale         bool // members or their states have changed since the last list of repairs
+	busy          bool // a copy is running
+	stuck         int  // extents that need a part for which no peer has space
+	tooFewMembers bool // a stripe has more shards than there are members
+	loggedStuck   int  // how many there are according to the log
+	retrying      bool // another attempt is scheduled
 
 	converting bool // the next walk for stripes is scheduled
 
-	level   balance.Trigger
-	looking bool // the next look at how full the peers are is scheduled
-	plan    *balance.Plan
-	moves   []moveJob
-	walks   int
-	moved   int     // in this walk
-	rest    float64 // the difference that balancing could not remove
+	balanceTrigger balance.Trigger
+	checkScheduled bool // the next look at how full the peers are is scheduled
+	plan           *balance.Plan
+	moves          []moveJob
+	walks          int
+	moved          int     // in this walk
+	residualSpread float64 // the difference that balancing could not remove
 
 	dead []time.Duration // failures that are not repaired yet
-	r    Result
+	res  Result
 
 	check func() // called after each event; may be nil (for tests)
 }
@@ -87,7 +87,7 @@ func newSimulation(c Config) (*simulation, error) {
 	if err := c.Check(); err != nil {
 		return nil, err
 	}
-	w := &simulation{Config: c, rng: newRand(c.Seed), known: map[cluster.PeerID]state.Absence{},
+	w := &simulation{Config: c, rng: newRand(c.Seed), absences: map[cluster.PeerID]state.Absence{},
 		gone: map[cluster.PeerID]bool{}}
 	for range c.Peers {
 		w.join(0)
@@ -99,17 +99,17 @@ func newSimulation(c Config) (*simulation, error) {
 func (w *simulation) run() error {
 	n, each := storageShape(w.Layout, w.Peers)
 	total := w.Fill * float64(w.Capacity) * float64(w.Peers) / (float64(n) * each)
-	count := max(fillSteps, min(piecesEach*w.Peers, piecesMost)/n)
+	count := max(fillSteps, min(piecesPerPeer*w.Peers, piecesMax)/n)
 	size := int64(total/float64(count)) / blockstore.Size * blockstore.Size
 
 	if size > 0 {
 		for i := range fillSteps {
 			part := int64(count*(i+1)/fillSteps-count*i/fillSteps) * size
-			w.schedule(time.Duration(i)*fillEvery, func() { w.writeData(part, size) })
+			w.schedule(time.Duration(i)*fillInterval, func() { w.writeData(part, size) })
 		}
 	}
 
-	w.began = fillSteps * fillEvery
+	w.began = fillSteps * fillInterval
 	w.schedule(w.began, w.startStatistics)
 	end := w.began + time.Duration(w.Years*float64(Year))
 	for _, s := range w.Steps {
@@ -134,9 +134,9 @@ func (w *simulation) run() error {
 
 // startStatistics is called when the data is written. Statistics start there.
 func (w *simulation) startStatistics() {
-	w.r.Traffic = Traffic{}
-	w.r.Log = nil
-	w.r.Rests = 0
+	w.res.Traffic = Traffic{}
+	w.res.Log = nil
+	w.res.Rests = 0
 	w.scheduleDeath()
 }
 
@@ -163,7 +163,7 @@ func (w *simulation) applyEvent(s ScenarioEvent) {
 	switch s.Verb {
 	case Join:
 		w.join(s.Bytes)
-		w.logf("p%d joins", w.last)
+		w.logf("p%d joins", w.lastNumber)
 	case Die:
 		w.killPeer(p)
 	case Away, Stop:
@@ -188,11 +188,12 @@ func (w *simulation) applyEvent(s ScenarioEvent) {
 // join adds an empty peer.
 func (w *simulation) join(capacity int64) {
 	capacity = cmp.Or(capacity, w.Capacity)
-	w.last++
-	p := cluster.Peer{Member: cluster.Member{ID: idOf(w.last), Capacity: capacity, Host: fmt.Sprint("host", w.last)},
+	w.lastNumber++
+	p := cluster.Peer{Member: cluster.Member{ID: idOf(w.lastNumber), Capacity: capacity,
+		Host: fmt.Sprint("host", w.lastNumber)},
 		Reserve: capacity / 100}
 	if w.Zones > 0 {
-		p.Zone = fmt.Sprint("zone", w.last%w.Zones)
+		p.Zone = fmt.Sprint("zone", w.lastNumber%w.Zones)
 	}
 	w.members.Peers = append(w.members.Peers, p) // its id is the highest
 	w.reindexMembers()
@@ -200,16 +201,16 @@ func (w *simulation) join(capacity int64) {
 
 // reindexMembers updates the index of all members.
 func (w *simulation) reindexMembers() {
-	w.places = slices.Repeat([]int{-1}, w.last+1)
+	w.memberIndex = slices.Repeat([]int{-1}, w.lastNumber+1)
 	for i := range w.members.Peers {
-		w.places[numberOf(w.members.Peers[i].ID)] = i
+		w.memberIndex[numberOf(w.members.Peers[i].ID)] = i
 	}
 }
 
 // peer returns a member, or nil.
 func (w *simulation) peer(id cluster.PeerID) *cluster.Peer {
-	if n := numberOf(id); n < len(w.places) && w.places[n] >= 0 {
-		return &w.members.Peers[w.places[n]]
+	if n := numberOf(id); n < len(w.memberIndex) && w.memberIndex[n] >= 0 {
+		return &w.members.Peers[w.memberIndex[n]]
 	}
 	return nil
 }
@@ -228,7 +229,7 @@ func (w *simulation) checkAbsences() {
 	var away []absence.WatchedPeer
 	for i := range w.members.Peers {
 		if p := &w.members.Peers[i]; p.Seen == cluster.Dead {
-			away = append(away, absence.WatchedPeer{ID: p.ID, State: p.State, Known: w.known[p.ID]})
+			away = append(away, absence.WatchedPeer{ID: p.ID, State: p.State, Known: w.absences[p.ID]})
 		}
 	}
 
@@ -243,7 +244,7 @@ func (w *simulation) checkAbsences() {
 			continue
 		}
 		at := w.now + 5*time.Second // until the log records its absence
-		if k := w.known[a.ID]; k.Since != 0 {
+		if k := w.absences[a.ID]; k.Since != 0 {
 			at = max(w.Grace.Due(k).Sub(epoch), w.now+time.Minute)
 		}
 		if next == 0 || at < next {
@@ -260,7 +261,7 @@ func (w *simulation) checkAbsences() {
 func (w *simulation) apply(f state.Fact) {
 	switch f := f.(type) {
 	case state.SetAbsence:
-		w.known[f.Peer] = f.Absence
+		w.absences[f.Peer] = f.Absence
 	case state.SetMember:
 		if p := w.peer(f.ID); p != nil && p.State != f.State {
 			p.State = f.State
@@ -273,11 +274,11 @@ func (w *simulation) apply(f state.Fact) {
 // returnPeer returns a peer with all its data.
 func (w *simulation) returnPeer(p *cluster.Peer) {
 	p.Seen = cluster.Alive
-	delete(w.known, p.ID)
+	delete(w.absences, p.ID)
 	if p.State == cluster.Dead {
 		p.State = cluster.Alive
 	}
-	w.schedule(w.now+thinCalm, w.deleteSurplus)
+	w.schedule(w.now+surplusDelay, w.deleteSurplus)
 }
 
 // killPeer loses a peer and its disk.
@@ -288,7 +289,7 @@ func (w *simulation) killPeer(p *cluster.Peer) {
 	}
 
 	w.gone[id] = true
-	w.r.Deaths++
+	w.res.Deaths++
 	w.dead = append(w.dead, w.now)
 	w.logf("p%d dies", numberOf(id))
 
@@ -303,7 +304,7 @@ func (w *simulation) killPeer(p *cluster.Peer) {
 		}
 	}
 	if lost > 0 {
-		w.r.Lost += lost
+		w.res.Lost += lost
 		w.logf("%s are lost", formatSize(lost))
 	}
 
@@ -312,7 +313,7 @@ func (w *simulation) killPeer(p *cluster.Peer) {
 		w.schedule(w.now+w.Replace, func() {
 			w.expel(id)
 			w.join(0)
-			w.logf("p%d replaces p%d", w.last, numberOf(id))
+			w.logf("p%d replaces p%d", w.lastNumber, numberOf(id))
 			w.membersChanged()
 		})
 	}
@@ -331,29 +332,29 @@ func (w *simulation) survivingDisks(e *extent) (n int) {
 // expel ends the membership of a dead peer.
 func (w *simulation) expel(id cluster.PeerID) {
 	w.members.Peers = slices.DeleteFunc(w.members.Peers, func(p cluster.Peer) bool { return p.ID == id })
-	delete(w.known, id)
+	delete(w.absences, id)
 	w.reindexMembers()
 }
 
 // writeData places new data, in extents of a size.
-func (w *simulation) writeData(bytes, each int64) {
-	for ; bytes >= each; bytes -= each {
+func (w *simulation) writeData(bytes, extentSize int64) {
+	for ; bytes >= extentSize; bytes -= extentSize {
 		self := w.members.Peers[w.rng.IntN(len(w.members.Peers))].ID
 		v := cluster.View{Self: self, Peers: w.members.Peers}
 		want := placement.TargetCopies(w.Layout, w.countingMembers())
-		picked, _, err := w.policy(w.Layout, nil).Pick(v, want, blocksOf(each), nil)
+		picked, _, err := w.policy(w.Layout, nil).Pick(v, want, blocksOf(extentSize), nil)
 		if err != nil {
 			w.logf("no room for new data")
 			break
 		}
-		e := &extent{bytes: each, location: placement.Location{Data: 1, Peers: picked}, written: w.time()}
+		e := &extent{bytes: extentSize, location: placement.Location{Data: 1, Peers: picked}, written: w.time()}
 		for _, id := range picked {
-			w.addStored(id, each)
-			w.r.Traffic.Written += each
+			w.addStored(id, extentSize)
+			w.res.Traffic.Written += extentSize
 		}
 		w.extents = append(w.extents, e)
 	}
-	w.scheduleConvert(striping.Every)
+	w.scheduleConvert(striping.WalkInterval)
 }
 
 // deleteOldest deletes the oldest data.
@@ -391,7 +392,7 @@ func (w *simulation) countingMembers() (n int) {
 }
 
 func (w *simulation) result() Result {
-	r := w.r
+	r := w.res
 	r.Peers = len(w.members.Peers)
 	r.Extents = len(w.extents)
 	r.Least = 1
@@ -405,9 +406,9 @@ func (w *simulation) result() Result {
 }
 
 func (w *simulation) logf(format string, args ...any) {
-	w.r.Log = append(w.r.Log, LogEntry{w.now - w.began, fmt.Sprintf(format, args...)})
-	if len(w.r.Log) > logMax {
-		w.r.Log = w.r.Log[1:]
+	w.res.Log = append(w.res.Log, LogEntry{w.now - w.began, fmt.Sprintf(format, args...)})
+	if len(w.res.Log) > logMax {
+		w.res.Log = w.res.Log[1:]
 	}
 }
 

@@ -12,12 +12,12 @@ import (
 	"dfs/net/cluster"
 )
 
-// levelAfter is how long all members must have supported the next format level before it begins. By then every peer has
+// levelDelay is how long all members must have supported the next format level before it begins. By then every peer has
 // heard of a member that another peer admits at the same time.
-const levelAfter = 2 * time.Second
+const levelDelay = 2 * time.Second
 
-// levelAgain is how often the level is logged again for a member that was downgraded.
-const levelAgain = 10 * time.Second
+// levelRepeatInterval is how often the level is logged again for a member that was downgraded.
+const levelRepeatInterval = 10 * time.Second
 
 // LevelTracker knows which format levels the members support, and raises the cluster's level.
 type LevelTracker struct {
@@ -57,21 +57,21 @@ type proposeFunc func(context.Context, state.Fact) ([]byte, error)
 // Raise begins the next level once all members support it, including absent ones. Only the leader calls it.
 func (l *LevelTracker) Raise(ctx context.Context, now time.Time, propose proposeFunc) error {
 	next, _ := l.Roster.Understood()
-	at := l.Now.Level()
-	if l.hasDowngraded(at) && now.Sub(l.warned) >= levelAgain {
+	current := l.Now.Level()
+	if l.hasDowngraded(current) && now.Sub(l.warned) >= levelRepeatInterval {
 		l.warned = now
-		_, err := propose(ctx, state.SetLevel{Level: at})
+		_, err := propose(ctx, state.SetLevel{Level: current})
 		return err
 	}
 
 	switch {
-	case next <= at:
+	case next <= current:
 		l.Since = time.Time{}
 		return nil
 	case l.Since.IsZero():
 		l.Since = now
 		return nil
-	case now.Sub(l.Since) < levelAfter:
+	case now.Sub(l.Since) < levelDelay:
 		return nil
 	}
 
@@ -83,9 +83,9 @@ func (l *LevelTracker) Raise(ctx context.Context, now time.Time, propose propose
 // hasDowngraded reports whether a present member runs a version that does not support the cluster's level. All members
 // supported the level when it began, so such a member was downgraded. It would continue until it misreads something. An
 // op of the cluster's level stops it instead, with an error that says what to do.
-func (l *LevelTracker) hasDowngraded(at uint32) bool {
+func (l *LevelTracker) hasDowngraded(current uint32) bool {
 	return slices.ContainsFunc(l.Roster.View().Peers, func(p cluster.Peer) bool {
-		return p.Seen == cluster.Alive && p.Level > 0 && p.Level < at
+		return p.Seen == cluster.Alive && p.Level > 0 && p.Level < current
 	})
 }
 

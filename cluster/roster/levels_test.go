@@ -52,11 +52,11 @@ func TestTheLevelWaitsForAllMembers(t *testing.T) {
 				t.Errorf("held back by %q, want %q", got, test.says)
 			}
 			start := time.Unix(1e9, 0)
-			for _, after := range []time.Duration{0, levelAfter - 1, levelAfter, 2 * levelAfter} {
+			for _, after := range []time.Duration{0, levelDelay - 1, levelDelay, 2 * levelDelay} {
 				if err := l.Raise(t.Context(), start.Add(after), propose); err != nil {
 					t.Fatal(err)
 				}
-				if raised := now != atLevel(level.First); raised != (test.raised && after >= levelAfter) {
+				if raised := now != atLevel(level.First); raised != (test.raised && after >= levelDelay) {
 					t.Errorf("after %v: level %d", after, now)
 				}
 			}
@@ -76,7 +76,7 @@ func TestAMemberThatJoinsMeanwhileIsWaitedFor(t *testing.T) {
 	start := time.Unix(1e9, 0)
 	for i, ms := range [][]cluster.Member{{a}, {a, b}, {a}} {
 		r.SetMembers(uint64(i), ms)
-		if err := l.Raise(t.Context(), start.Add(time.Duration(i)*levelAfter), propose); err != nil {
+		if err := l.Raise(t.Context(), start.Add(time.Duration(i)*levelDelay), propose); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -106,7 +106,7 @@ func TestAMemberThatWasSetBackIsStopped(t *testing.T) {
 	if len(logged) > 0 {
 		t.Fatal(logged)
 	}
-	for _, after := range []time.Duration{0, time.Second, levelAgain} {
+	for _, after := range []time.Duration{0, time.Second, levelRepeatInterval} {
 		raise(after, PeerHints{Level: level.First})
 	}
 	if want := []state.Fact{state.SetLevel{Level: level.Newest},

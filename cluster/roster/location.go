@@ -51,13 +51,13 @@ func (a *OwnAddresses) Towards(local net.Addr) string {
 
 // Run notices when this machine's addresses change, until ctx ends. follow works like addr.Follow.
 func (a *OwnAddresses) Run(ctx context.Context, follow func(context.Context, func([]netip.Addr))) error {
-	was := a.Addrs()
+	previous := a.Addrs()
 	follow(ctx, func(own []netip.Addr) {
 		a.own.Store(&own)
-		if now := a.Addrs(); !slices.Equal(now, was) {
-			a.Log.Info("this machine's addresses have changed", "now", strings.Join(now, " "),
-				"before", strings.Join(was, " "))
-			was = now
+		if current := a.Addrs(); !slices.Equal(current, previous) {
+			a.Log.Info("this machine's addresses have changed", "now", strings.Join(current, " "),
+				"before", strings.Join(previous, " "))
+			previous = current
 		}
 	})
 	return nil

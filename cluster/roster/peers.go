@@ -9,7 +9,7 @@ import (
 
 // Others returns the other members whose replicas count, and those that can be read now. A member that is being emptied
 // can be read. Members that store nothing are in neither list.
-func Others(v *cluster.View, id cluster.PeerID) (stay, there []cluster.PeerID) {
+func Others(v *cluster.View, id cluster.PeerID) (stay, available []cluster.PeerID) {
 	for _, p := range v.Peers {
 		if p.ID == id || p.NoStore {
 			continue
@@ -18,10 +18,10 @@ func Others(v *cluster.View, id cluster.PeerID) (stay, there []cluster.PeerID) {
 			stay = append(stay, p.ID)
 		}
 		if p.Available() {
-			there = append(there, p.ID)
+			available = append(available, p.ID)
 		}
 	}
-	return stay, there
+	return stay, available
 }
 
 // Storing returns the members that do not run with --no-store.

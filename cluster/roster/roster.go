@@ -54,8 +54,8 @@ type PeerHints struct {
 // Roster lists the members with the newest hints about each. The transport looks up addresses in it, and every
 // cluster.View is made from it. It is safe for concurrent use.
 type Roster struct {
-	Self cluster.PeerID
-	own  atomic.Uint32 // this peer's role
+	Self    cluster.PeerID
+	ownRole atomic.Uint32 // this peer's role
 
 	mu      sync.Mutex
 	index   uint64 // index of the newest facts
@@ -112,7 +112,7 @@ func (r *Roster) SetMembers(index uint64, ms []cluster.Member) {
 		delete(r.newcomers, m.ID)
 	}
 	if m, ok := r.members[r.Self]; ok { // a removed peer gains no rights
-		r.own.Store(uint32(m.Role))
+		r.ownRole.Store(uint32(m.Role))
 	}
 }
 
@@ -179,14 +179,14 @@ func (r *Roster) JoinedSince(index uint64) (all []Newcomer) {
 func (r *Roster) Tick() (cut bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, some := range []map[cluster.PeerID]int{r.leaving, r.newcomers} {
-		for id, left := range some {
+	for _, countdowns := range []map[cluster.PeerID]int{r.leaving, r.newcomers} {
+		for id, left := range countdowns {
 			left--
 			if left <= 0 {
-				delete(some, id)
+				delete(countdowns, id)
 				cut = true
 			} else {
-				some[id] = left
+				countdowns[id] = left
 			}
 		}
 	}
@@ -373,16 +373,16 @@ func (r *Roster) RecordSighting(id cluster.PeerID, at []string) {
 //
 // A dead peer is removed at once, and its data is copied from other replicas.
 
-const idLeast = 4 // minimal number of characters of an id, because fewer might be meant as a name
+const idPrefixMin = 4 // minimal number of characters of an id, because fewer might be meant as a name
 
 // Find looks a member up by its name, its id or the beginning of an id. It returns fault.NotExist or fault.Invalid.
-func (r *Roster) Find(op, who string) (cluster.Peer, error) {
+func (r *Roster) Find(op, name string) (cluster.Peer, error) {
 	var found []cluster.Peer
 	for _, p := range r.View().Peers {
-		if p.Name == who {
+		if p.Name == name {
 			return p, nil
 		}
-		if len(who) >= idLeast && strings.HasPrefix(p.ID.String(), who) {
+		if len(name) >= idPrefixMin && strings.HasPrefix(p.ID.String(), name) {
 			found = append(found, p)
 		}
 	}
@@ -390,12 +390,12 @@ func (r *Roster) Find(op, who string) (cluster.Peer, error) {
 	case 1:
 		return found[0], nil
 	case 0:
-		return cluster.Peer{}, fault.Advise(fault.New(op, fault.NotExist, "no member is called %q", who),
+		return cluster.Peer{}, fault.Advise(fault.New(op, fault.NotExist, "no member is called %q", name),
 			"dfsctl peer list")
 	}
-	return cluster.Peer{}, fault.Advise(fault.New(op, fault.Invalid, "%q begins %d ids; say more of it", who,
+	return cluster.Peer{}, fault.Advise(fault.New(op, fault.Invalid, "%q begins %d ids; say more of it", name,
 		len(found)), "dfsctl peer list")
 }
 
 // Role returns this peer's own role.
-func (r *Roster) Role() cluster.Role { return cluster.Role(r.own.Load()) }
+func (r *Roster) Role() cluster.Role { return cluster.Role(r.ownRole.Load()) }

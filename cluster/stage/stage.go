@@ -10,8 +10,8 @@ import (
 	"dfs/net/fault"
 )
 
-// CheckEvery is the pause between two rounds of a regular check.
-const CheckEvery = 250 * time.Millisecond
+// CheckInterval is the pause between two rounds of a regular check.
+const CheckInterval = 250 * time.Millisecond
 
 // StoppedAfter is the longest pause between two rounds. After a longer one this process was stopped, or its machine was
 // suspended.

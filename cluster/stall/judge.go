@@ -26,13 +26,13 @@ const (
 )
 
 const (
-	every  = 250 * time.Millisecond // between two looks
-	prompt = every                  // a prompt disk answers a probe within this time
+	pollInterval = 250 * time.Millisecond // between two looks
+	promptWithin = pollInterval           // a prompt disk answers a probe within this time
 
-	stalledLooks = 4    // age of a probe from which the disk may count as stalled
-	lateLooks    = 20   // age from which it counts as late, whatever the other disks do
-	calmLooks    = 8    // the disk is well again after so many looks without a probe of the age stalledLooks
-	busyLooks    = 2400 // age from which the progress of other requests is no excuse
+	stalledPolls = 4    // age of a probe from which the disk may count as stalled
+	latePolls    = 20   // age from which it counts as late, whatever the other disks do
+	calmPolls    = 8    // the disk is well again after so many looks without a probe of the age stalledPolls
+	busyPolls    = 2400 // age from which the progress of other requests is no excuse
 	// Successive rounds in which the other disks must be prompt. One round may fall into the moment at which a shared
 	// disk resumes.
 	promptRounds = 2
@@ -46,21 +46,21 @@ type stallJudge struct {
 	age     int  // looks for which the oldest probe has been waiting
 	rounds  int  // successive rounds during that wait in which the other disks were prompt
 	shared  bool // the other disks were not prompt in the latest round of that wait
-	calm    int  // looks since a probe had the age stalledLooks
+	calm    int  // looks since a probe had the age stalledPolls
 }
 
 // update takes the age of the oldest probe, the age by which it is judged, and the part of that since the disk's last
 // progress. It returns the verdict.
-func (j *stallJudge) update(looks, age, still int) Verdict {
-	if looks <= j.age { // that probe has returned
+func (j *stallJudge) update(polls, age, sinceProgress int) Verdict {
+	if polls <= j.age { // that probe has returned
 		j.rounds = 0
 		j.shared = false
 	}
 
-	j.age = looks
-	if age < stalledLooks {
+	j.age = polls
+	if age < stalledPolls {
 		j.calm++
-		if j.calm >= calmLooks && age == 0 {
+		if j.calm >= calmPolls && age == 0 {
 			j.verdict = Well
 			j.busy = false
 			j.behind = false
@@ -70,7 +70,7 @@ func (j *stallJudge) update(looks, age, still int) Verdict {
 
 	j.calm = 0
 	// Flash memory under load pauses for seconds.
-	j.busy = age < busyLooks && (still < stalledLooks || (j.busy && still < lateLooks))
+	j.busy = age < busyPolls && (sinceProgress < stalledPolls || (j.busy && sinceProgress < latePolls))
 	j.behind = j.busy && (j.behind || j.rounds >= promptRounds)
 
 	switch {
@@ -78,7 +78,7 @@ func (j *stallJudge) update(looks, age, still int) Verdict {
 		j.verdict = Well
 	case j.rounds >= promptRounds:
 		j.verdict = Stalled
-	case age >= lateLooks:
+	case age >= latePolls:
 		j.verdict = max(j.verdict, Late)
 	}
 	return j.verdict
@@ -87,7 +87,7 @@ func (j *stallJudge) update(looks, age, still int) Verdict {
 // shouldAskPeers reports whether the other peers should probe their disks now. After the first seconds they are asked
 // less often.
 func (j *stallJudge) shouldAskPeers() bool {
-	return j.verdict != Stalled && j.age > 0 && (j.age < lateLooks || j.age%stalledLooks == 0)
+	return j.verdict != Stalled && j.age > 0 && (j.age < latePolls || j.age%stalledPolls == 0)
 }
 
 // recordRound takes the result of a round: so many peers were asked, and so many of their disks were prompt. Half of

@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	suspicious = 100 * time.Millisecond // a write that has waited for so long causes a probe
-	askMax     = 4                      // peers asked in one round
-	askWithin  = time.Second            // for a round; more than prompt, because peers may be far away
+	probeAfter   = 100 * time.Millisecond // a write that has waited for so long causes a probe
+	askMax       = 4                      // peers asked in one round
+	roundTimeout = time.Second            // for a round; more than prompt, because peers may be far away
 )
 
 // Disk is the disk of one part of the data directory.
@@ -45,7 +45,7 @@ type Options struct {
 
 // DiskMonitor watches this peer's disks. Its methods are safe for concurrent use.
 type DiskMonitor struct {
-	o       Options
+	opts    Options
 	parts   [2]*diskProber // the log, the blocks
 	changed chan struct{}
 
@@ -56,8 +56,8 @@ type DiskMonitor struct {
 }
 
 // New returns a DiskMonitor. The caller must start Run, and pass requests of the kind Kind to Serve.
-func New(o Options) *DiskMonitor {
-	return &DiskMonitor{o: o, parts: [2]*diskProber{newDiskProber(o.Log), newDiskProber(o.Blocks)},
+func New(opts Options) *DiskMonitor {
+	return &DiskMonitor{opts: opts, parts: [2]*diskProber{newDiskProber(opts.Log), newDiskProber(opts.Blocks)},
 		changed: make(chan struct{}, 1)}
 }
 
@@ -88,7 +88,7 @@ func (m *DiskMonitor) Run(ctx context.Context) error {
 		wg.Go(func() { p.run(ctx) })
 	}
 
-	tick := clock.NewTicker(ctx, every)
+	tick := clock.NewTicker(ctx, pollInterval)
 	defer tick.Stop()
 	var j stallJudge
 	var answers chan roundResult // of the round in progress; nil: there is none
@@ -106,12 +106,13 @@ func (m *DiskMonitor) Run(ctx context.Context) error {
 		doubt := j.verdict != Well || j.busy
 		log := m.parts[0].poll(doubt)
 		blocks := m.parts[1].poll(doubt)
-		looks := max(log, blocks)
-		now := j.update(looks, m.scaledAge(looks), m.scaledAge(max(m.parts[0].still, m.parts[1].still)))
+		polls := max(log, blocks)
+		verdict := j.update(polls, m.scaledAge(polls),
+			m.scaledAge(max(m.parts[0].sinceProgress, m.parts[1].sinceProgress)))
 
-		m.logLate.Store(log > 0 && (now == Stalled || j.behind))
+		m.logLate.Store(log > 0 && (verdict == Stalled || j.behind))
 		m.busy.Store(j.busy)
-		if m.verdict.Swap(uint32(now)) != uint32(now) {
+		if m.verdict.Swap(uint32(verdict)) != uint32(verdict) {
 			clock.Wake(m.changed)
 		}
 		m.shared.Store(j.shared)
@@ -128,40 +129,40 @@ func (m *DiskMonitor) Run(ctx context.Context) error {
 
 // scaleTimeout stretches a time limit by the longest delay of this peer and the given ones.
 func (m *DiskMonitor) scaleTimeout(limit time.Duration, others ...cluster.PeerID) time.Duration {
-	if m.o.Delay == nil {
+	if m.opts.Delay == nil {
 		return limit
 	}
-	delay := m.o.Delay(cluster.PeerID{})
+	delay := m.opts.Delay(cluster.PeerID{})
 	for _, id := range others {
-		delay = max(delay, m.o.Delay(id))
+		delay = max(delay, m.opts.Delay(id))
 	}
 	return latency.ScaleTimeout(limit, delay)
 }
 
 // scaledAge returns the age of a probe for the judge. It grows more slowly on a slow machine, where a probe also waits
 // for the processor.
-func (m *DiskMonitor) scaledAge(looks int) int {
-	look := m.scaleTimeout(every)
-	return int((time.Duration(looks)*every + look - 1) / look)
+func (m *DiskMonitor) scaledAge(polls int) int {
+	interval := m.scaleTimeout(pollInterval)
+	return int((time.Duration(polls)*pollInterval + interval - 1) / interval)
 }
 
 // askPeers makes some other peers probe their disks. It returns as soon as half of them were prompt.
 func (m *DiskMonitor) askPeers(ctx context.Context) (r roundResult) {
-	if m.o.Levels.Level() < level.Safety {
+	if m.opts.Levels.Level() < level.Safety {
 		return r
 	}
 
-	others := peersToAsk(m.o.View())
+	others := peersToAsk(m.opts.View())
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	ctx, cancel := context.WithTimeout(ctx, m.scaleTimeout(askWithin, others...))
+	ctx, cancel := context.WithTimeout(ctx, m.scaleTimeout(roundTimeout, others...))
 	defer cancel()
 
 	answers := make(chan bool, len(others))
 	for _, id := range others {
 		wg.Go(func() {
 			var reply probeMessage
-			answers <- m.o.Net.Call(ctx, id, &probeMessage{}, &reply) == nil && reply.prompt
+			answers <- m.opts.Net.Call(ctx, id, &probeMessage{}, &reply) == nil && reply.prompt
 		})
 	}
 
@@ -199,7 +200,7 @@ func (m *DiskMonitor) Serve(ctx context.Context, _ cluster.PeerID, _ wire.Kind, 
 	if err := body.DecodeInto(&probeMessage{}); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, prompt)
+	ctx, cancel := context.WithTimeout(ctx, promptWithin)
 	defer cancel()
 	blocks := make(chan bool, 1)
 	go func() { blocks <- m.parts[1].probeSucceeds(ctx) }()
@@ -207,13 +208,13 @@ func (m *DiskMonitor) Serve(ctx context.Context, _ cluster.PeerID, _ wire.Kind, 
 	return &probeMessage{prompt: <-blocks && log}, nil
 }
 
-// Kind is the kind of the request to probe, which needs level.Safety.
-const Kind = wire.KindAdmin + 30
+// KindProbe is the kind of the request to probe, which needs level.Safety.
+const KindProbe = wire.KindAdmin + 30
 
 // probeMessage is the request to probe, and also the answer.
 type probeMessage struct{ prompt bool }
 
-func (*probeMessage) Kind() wire.Kind             { return Kind }
+func (*probeMessage) Kind() wire.Kind             { return KindProbe }
 func (m *probeMessage) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
 func (m *probeMessage) Decode(b []byte) error     { return wire.ReadKnownFields(b, m.fields) }
 func (m *probeMessage) fields(f *wire.FieldCodec) { wire.Bools(f, &m.prompt) }
@@ -225,10 +226,10 @@ type diskProber struct {
 	returned atomic.Int64  // number of finished jobs
 
 	// Used only by Run.
-	seen     int64 // returned at the last look
-	age      int
-	still    int    // looks of age since the disk's last progress
-	progress uint64 // at the last look
+	lastReturned  int64 // returned at the last look
+	age           int
+	sinceProgress int    // looks of age since the disk's last progress
+	progress      uint64 // at the last look
 }
 
 type probeJob struct {
@@ -237,7 +238,7 @@ type probeJob struct {
 }
 
 func newDiskProber(d Disk) *diskProber {
-	return &diskProber{disk: d, jobs: make(chan probeJob, 1), seen: -1}
+	return &diskProber{disk: d, jobs: make(chan probeJob, 1), lastReturned: -1}
 }
 
 func (p *diskProber) run(ctx context.Context) {
@@ -263,22 +264,22 @@ func (p *diskProber) run(ctx context.Context) {
 // poll begins the next job, and returns for how many looks no job has returned. With doubt the job is always a probe.
 func (p *diskProber) poll(doubt bool) int {
 	p.age++
-	if n := p.returned.Load(); n != p.seen {
-		p.seen = n
+	if n := p.returned.Load(); n != p.lastReturned {
+		p.lastReturned = n
 		p.age = 0
 	}
 
-	p.still = min(p.still+1, p.age)
+	p.sinceProgress = min(p.sinceProgress+1, p.age)
 	if p.age > 0 {
 		before := p.progress
 		p.progress = p.disk.Progress()
 		if p.age > 1 && p.progress != before {
-			p.still = 0
+			p.sinceProgress = 0
 		}
 	}
 
 	select {
-	case p.jobs <- probeJob{write: doubt || p.age > 0 || p.disk.WriteWait() >= suspicious}:
+	case p.jobs <- probeJob{write: doubt || p.age > 0 || p.disk.WriteWait() >= probeAfter}:
 	default:
 	}
 	return p.age

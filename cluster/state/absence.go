@@ -75,12 +75,12 @@ func (a *factApplier) setAbsence(f SetAbsence) error {
 	}
 
 	if f.Mask&SetAway != 0 {
-		switch now, err := (View{r: a.tx}).Level(); {
+		switch current, err := (View{r: a.tx}).Level(); {
 		case err != nil:
 			return err
 		case f.Since == 0:
 			next.Index = 0
-		case now >= level.Programs && (next.Since == 0 || f.Planned):
+		case current >= level.Programs && (next.Since == 0 || f.Planned):
 			next.Index = a.c.Index
 		}
 		next.Since = f.Since

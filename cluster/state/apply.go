@@ -23,7 +23,7 @@ func (m *Machine) Apply(index uint64, ps []raft.Proposal) ([][]byte, error) {
 	p := m.prepared
 	m.prepared = nil
 	if p != nil && !p.matches(index, ps) {
-		p.e.tx.Close()
+		p.entry.tx.Close()
 		p = nil
 	}
 	if p == nil {
@@ -33,8 +33,8 @@ func (m *Machine) Apply(index uint64, ps []raft.Proposal) ([][]byte, error) {
 		}
 	}
 
-	defer p.e.tx.Close()
-	if err := p.e.tx.Commit(); err != nil {
+	defer p.entry.tx.Close()
+	if err := p.entry.tx.Commit(); err != nil {
 		return nil, fault.Wrap("state commit", err)
 	}
 
@@ -54,45 +54,46 @@ func (m *Machine) Apply(index uint64, ps []raft.Proposal) ([][]byte, error) {
 
 // preparedEntry is an entry that was applied in a transaction that is not committed yet.
 type preparedEntry struct {
-	e       entryApplier
+	entry   entryApplier
 	ps      []raft.Proposal
 	results [][]byte
 }
 
 // matches reports whether p is the entry at index with these proposals.
 func (p *preparedEntry) matches(index uint64, ps []raft.Proposal) bool {
-	return p.e.index == index && slices.EqualFunc(p.ps, ps, func(a, b raft.Proposal) bool {
+	return p.entry.index == index && slices.EqualFunc(p.ps, ps, func(a, b raft.Proposal) bool {
 		return a.Session == b.Session && a.Seq == b.Seq && a.Low == b.Low && a.Time == b.Time &&
 			bytes.Equal(a.Body, b.Body)
 	})
 }
 
 func (p *preparedEntry) applied() AppliedEntry {
-	return AppliedEntry{Index: p.e.index, Changes: p.e.changes, Keys: p.e.keys, ShowsEarlier: p.e.showsEarlier,
-		Stamp: p.e.stamp}
+	return AppliedEntry{Index: p.entry.index, Changes: p.entry.changes, Keys: p.entry.keys,
+		ShowsEarlier: p.entry.showsEarlier,
+		Stamp:        p.entry.stamp}
 }
 
 // applyUncommitted applies an entry in a new transaction and does not commit it.
 func (m *Machine) applyUncommitted(index uint64, ps []raft.Proposal) (_ *preparedEntry, err error) {
 	p := &preparedEntry{ps: ps, results: make([][]byte, len(ps)),
-		e: entryApplier{m: m, tx: m.store.Begin(index), index: index}}
+		entry: entryApplier{m: m, tx: m.store.Begin(index), index: index}}
 	defer func() {
 		if err != nil {
-			p.e.tx.Close()
+			p.entry.tx.Close()
 		}
 	}()
 
 	for i, one := range ps {
-		p.results[i], err = p.e.applyProposal(uint32(i), one)
+		p.results[i], err = p.entry.applyProposal(uint32(i), one)
 		if err != nil {
 			return nil, fault.Wrap("state apply", err)
 		}
 	}
 
-	if err := p.e.extendHistory(ps); err != nil {
+	if err := p.entry.extendHistory(ps); err != nil {
 		return nil, fault.Wrap("state apply", err)
 	}
-	if err := p.e.tx.Set(appliedKey, wire.AppendUint(nil, index)); err != nil {
+	if err := p.entry.tx.Set(appliedKey, wire.AppendUint(nil, index)); err != nil {
 		return nil, fault.Wrap("state apply", err)
 	}
 	return p, nil
@@ -122,7 +123,7 @@ func (m *Machine) Prepare(index uint64, ps []raft.Proposal) error {
 // Unprepare implements raft.EntryPreparer.
 func (m *Machine) Unprepare() {
 	if m.prepared != nil {
-		m.prepared.e.tx.Close()
+		m.prepared.entry.tx.Close()
 		m.prepared = nil
 	}
 }

@@ -184,8 +184,8 @@ func (a *factApplier) addMember(m cluster.Member, role cluster.Role) ([]byte, er
 	m.Joined = a.c.Index
 	b, err := a.saveMember(m, cluster.Member{State: m.State, Joined: m.Joined, Key: m.Key, Role: role})
 	if err == nil {
-		now, err := DecodeMember(b)
-		a.changed.Admitted = &now
+		admitted, err := DecodeMember(b)
+		a.changed.Admitted = &admitted
 		return b, err
 	}
 	return nil, err
@@ -225,12 +225,12 @@ func (a *factApplier) uniqueName(name string, id cluster.PeerID) (string, error)
 	if name == "" {
 		name = "peer-" + id.Short()
 	}
-	try := name
-	for n := 2; taken[try]; n++ {
+	candidate := name
+	for n := 2; taken[candidate]; n++ {
 		tail := fmt.Sprintf("-%d", n)
-		try = name[:min(len(name), nameMax-len(tail))] + tail
+		candidate = name[:min(len(name), nameMax-len(tail))] + tail
 	}
-	return try, nil
+	return candidate, nil
 }
 
 func (a *factApplier) setMember(f SetMember) ([]byte, error) {

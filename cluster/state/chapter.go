@@ -11,17 +11,17 @@ import (
 	"dfs/net/wire"
 )
 
-// chapterTime is the time after which an entry begins a new chapter. It is part of the format. A cluster that is never
-// idle stores 3 MB of chapters a year.
-const chapterTime = 10 * time.Minute
+// rangeDuration is the time after which an entry begins a new chapter. It is part of the format. A cluster that is
+// never idle stores 3 MB of chapters a year.
+const rangeDuration = 10 * time.Minute
 
 // HistoryRange is a run of entries with proposals. The state keeps all chapters, by which two peers can tell whether
 // they have applied the same entries, long after their logs were cut. Terms and indexes cannot tell that, because a
 // voter that was restored from a backup uses them again.
 //
 // The first chapter begins with the entry that sets level.Homes. A new one begins with each OpenSession or SetLevel,
-// and after chapterTime. The newest chapter, the tip, identifies the whole history. The zero HistoryRange is the tip of
-// a state without chapters.
+// and after rangeDuration. The newest chapter, the tip, identifies the whole history. The zero HistoryRange is the tip
+// of a state without chapters.
 type HistoryRange struct {
 	First, Last       uint64 // indexes
 	FirstSum, LastSum uint64 // of all entries from the first chapter up to these two
@@ -51,7 +51,7 @@ func (r HistoryRange) Next(index uint64, ps []raft.Proposal) HistoryRange {
 	sum := sha256.Sum256(b)
 	r.LastSum = binary.BigEndian.Uint64(sum[:])
 	opens := func(p raft.Proposal) bool { return isOpenSession(p.Body) || isSetLevel(p.Body) }
-	if r.Ended-r.Began >= int64(chapterTime) || slices.ContainsFunc(ps, opens) {
+	if r.Ended-r.Began >= int64(rangeDuration) || slices.ContainsFunc(ps, opens) {
 		r.First = r.Last
 		r.FirstSum = r.LastSum
 		r.Began = r.Ended

@@ -22,7 +22,7 @@ func TestChaptersTellHistoriesApart(t *testing.T) {
 			case 'o', 'p':
 				p = fact(uint64(c), 1, OpenSession{Peer: member(byte(c), "b").ID})
 			case 'w':
-				now += int64(chapterTime)
+				now += int64(rangeDuration)
 				fallthrough
 			default:
 				p = note(1, seq, 1, "sx")

@@ -28,8 +28,8 @@ func (s *SetLevel) fields(f *wire.FieldCodec) {
 }
 
 func (a *factApplier) setLevel(f SetLevel) error {
-	now, err := View{r: a.tx}.Level()
-	if err != nil || f.Level <= now {
+	current, err := View{r: a.tx}.Level()
+	if err != nil || f.Level <= current {
 		return err
 	}
 	a.changed.Level = f.Level
@@ -74,25 +74,25 @@ func (m *Machine) Level() uint32 { return m.level.Load() }
 func (m *Machine) loadLevel() error {
 	r, _ := m.At(0)
 	defer r.Close()
-	now, err := NewView(r).Level()
-	if err == nil && now > level.Newest {
-		err = NewerVersionError("format level %d", now)
+	current, err := NewView(r).Level()
+	if err == nil && current > level.Newest {
+		err = NewerVersionError("format level %d", current)
 	}
 	if err == nil {
-		m.level.Store(now)
+		m.level.Store(current)
 	}
 	return err
 }
 
 // Admits implements raft.LevelFilter. It returns fault.Unsupported for an op of a later level than the cluster's.
 func (m *Machine) Admits(body []byte) error {
-	now := m.Level()
-	if now >= level.Newest || len(body) == 0 {
+	current := m.Level()
+	if current >= level.Newest || len(body) == 0 {
 		return nil // the cluster is at the highest level that this program supports
 	}
 
 	need := m.levelOf(body)
-	if need <= now {
+	if need <= current {
 		return nil
 	}
 
@@ -107,7 +107,7 @@ func (m *Machine) Admits(body []byte) error {
 
 	behind = cmp.Or(behind, "the next one begins in a moment")
 	return fault.Advise(fault.New("propose", fault.Unsupported,
-		"this needs format level %d, and the cluster is at %d: %s", need, now, behind),
+		"this needs format level %d, and the cluster is at %d: %s", need, current, behind),
 		"install the newest dfs on every peer, or remove those that are gone for good (dfsctl peer remove)")
 }
 

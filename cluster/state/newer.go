@@ -61,7 +61,7 @@ func (m *Machine) Knows(body []byte) bool {
 		return IsKnown(err)
 	}
 	part, ok := m.parts[body[0]]
-	if k, asks := part.(RecognizingPart); asks {
+	if k, canRecognize := part.(RecognizingPart); canRecognize {
 		return k.Knows(body[1:])
 	}
 	return ok

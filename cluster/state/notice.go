@@ -65,11 +65,11 @@ func (a *factApplier) addNotice(f AddNotice) error {
 		list = auditNotices
 	}
 
-	b, some, err := a.tx.Get(list.last)
+	b, found, err := a.tx.Get(list.last)
 	if err != nil {
 		return err
 	}
-	if some {
+	if found {
 		d := wire.NewReader(b)
 		last = d.Uint()
 		if err := wrapCorrupt("number of the last event", d.Done()); err != nil {

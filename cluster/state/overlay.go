@@ -11,13 +11,13 @@ import (
 // proposalTx collects one proposal's writes over the entry's transaction, so that they can be dropped together. It
 // remembers the first failure of the store below. The replica must stop then, whatever the part does with the error.
 type proposalTx struct {
-	below     Tx
-	writes    map[string][]byte // nil: deleted
-	keys      []string          // of writes
-	ordered   int               // so many of the first keys are sorted
-	bytes     int
-	unlimited bool // do not apply OpBytes and OpWrites, for the machine's own writes
-	storeErr  error
+	below       Tx
+	writes      map[string][]byte // nil: deleted
+	keys        []string          // of writes
+	sortedCount int               // so many of the first keys are sorted
+	bytes       int
+	unlimited   bool // do not apply OpBytes and OpWrites, for the machine's own writes
+	storeErr    error
 }
 
 var _ Tx = (*proposalTx)(nil)
@@ -68,14 +68,14 @@ func (t *proposalTx) put(key, value []byte) error {
 // sortedKeys returns the keys of the writes in order. Many proposals never scan, so their keys are sorted only once.
 func (t *proposalTx) sortedKeys() []string {
 	const fewKeys = 32 // inserting them costs less than sorting all
-	if len(t.keys)-t.ordered > fewKeys {
+	if len(t.keys)-t.sortedCount > fewKeys {
 		slices.Sort(t.keys)
-		t.ordered = len(t.keys)
+		t.sortedCount = len(t.keys)
 	}
-	for ; t.ordered < len(t.keys); t.ordered++ {
-		k := t.keys[t.ordered]
-		i, _ := slices.BinarySearch(t.keys[:t.ordered], k)
-		copy(t.keys[i+1:], t.keys[i:t.ordered])
+	for ; t.sortedCount < len(t.keys); t.sortedCount++ {
+		k := t.keys[t.sortedCount]
+		i, _ := slices.BinarySearch(t.keys[:t.sortedCount], k)
+		copy(t.keys[i+1:], t.keys[i:t.sortedCount])
 		t.keys[i] = k
 	}
 	return t.keys
@@ -89,31 +89,31 @@ func (t *proposalTx) Scan(prefix, from []byte, fn func(key, value []byte) bool) 
 
 	begin := string(prefix)
 	i, _ := slices.BinarySearch(t.sortedKeys(), max(begin, string(from)))
-	mine := t.keys[i:]
-	left := func() bool { return len(mine) > 0 && strings.HasPrefix(mine[0], begin) }
-	going := true
+	own := t.keys[i:]
+	hasOwn := func() bool { return len(own) > 0 && strings.HasPrefix(own[0], begin) }
+	wantsMore := true
 	emit := func() { // passes on the first key of mine
-		if v := t.writes[mine[0]]; v != nil {
-			going = fn([]byte(mine[0]), v)
+		if v := t.writes[own[0]]; v != nil {
+			wantsMore = fn([]byte(own[0]), v)
 		}
-		mine = mine[1:]
+		own = own[1:]
 	}
 
 	err := t.below.Scan(prefix, from, func(key, value []byte) bool {
-		for going && left() && mine[0] < string(key) {
+		for wantsMore && hasOwn() && own[0] < string(key) {
 			emit()
 		}
 		switch {
-		case !going:
-		case left() && mine[0] == string(key):
+		case !wantsMore:
+		case hasOwn() && own[0] == string(key):
 			emit()
 		default:
-			going = fn(key, value)
+			wantsMore = fn(key, value)
 		}
-		return going
+		return wantsMore
 	})
 
-	for err == nil && going && left() {
+	for err == nil && wantsMore && hasOwn() {
 		emit()
 	}
 	return t.recordErr(err)

@@ -63,7 +63,7 @@ func (a *factApplier) checkNotLastAdmin(m cluster.Member) error {
 		return err
 	}
 
-	others := false
+	hasOthers := false
 	for _, o := range all {
 		if o.ID == m.ID || o.State == cluster.Lost || o.State == cluster.Dead {
 			continue
@@ -71,9 +71,9 @@ func (a *factApplier) checkNotLastAdmin(m cluster.Member) error {
 		if o.Role == cluster.Admin {
 			return nil
 		}
-		others = true
+		hasOthers = true
 	}
-	if !others {
+	if !hasOthers {
 		return nil
 	}
 	return fault.New("role", fault.Refused, "%s is the last admin: make another member one first", m.Name)
@@ -86,42 +86,42 @@ func (a *factApplier) checkRole(f Fact) error {
 		return nil
 	}
 
-	ok := false
+	allowed := false
 	switch f := f.(type) {
 	case OpenSession:
-		ok = f.Peer == a.c.Peer
+		allowed = f.Peer == a.c.Peer
 	case EndSession:
 		s, known, err := readSession(a.tx, f.Session)
 		if err != nil {
 			return err
 		}
-		ok = !known || s.Peer == a.c.Peer
+		allowed = !known || s.Peer == a.c.Peer
 	case SetMember:
-		ok = f.ID == a.c.Peer
-		if ok && f.Mask&SetState != 0 { // it may leave, change its mind, and return after a long absence
+		allowed = f.ID == a.c.Peer
+		if allowed && f.Mask&SetState != 0 { // it may leave, change its mind, and return after a long absence
 			m, _, err := a.member(f.ID)
 			if err != nil {
 				return err
 			}
 
-			now, err := View{r: a.tx}.Level()
+			current, err := View{r: a.tx}.Level()
 			if err != nil {
 				return err
 			}
-			back := m.State == cluster.Lost || (m.State == cluster.Dead && now >= level.Safety)
-			ok = f.State == cluster.Lost || (back && f.State == cluster.Alive)
+			mayReturn := m.State == cluster.Lost || (m.State == cluster.Dead && current >= level.Safety)
+			allowed = f.State == cluster.Lost || (mayReturn && f.State == cluster.Alive)
 		}
 	case SetAbsence:
-		ok = f.Peer == a.c.Peer && f.Mask == SetAway
+		allowed = f.Peer == a.c.Peer && f.Mask == SetAway
 	case SetNoWriters:
-		ok = true
+		allowed = true
 	case CountLoss: // it may give up a disk of its own
-		ok = true
+		allowed = true
 	case AddNotice:
-		ok = f.Peer == a.c.Peer
+		allowed = f.Peer == a.c.Peer
 	}
 
-	if ok {
+	if allowed {
 		return nil
 	}
 	return fault.New("role", fault.Permission, "this peer has the role %s, and only an admin may do that", a.c.Role)

@@ -51,13 +51,13 @@ func readSession(r kvReader, id uint64) (s Session, ok bool, err error) {
 }
 
 // resultWithoutApplying reports whether p must not be applied, and then returns its result. A repeat gets the stored
-// result. A proposal whose Seq is outside the session's Window gets an error.
+// result. A proposal whose Seq is outside the session's ResultWindow gets an error.
 func (s Session) resultWithoutApplying(r kvReader, p raft.Proposal) (result []byte, done bool, err error) {
 	if p.Seq < s.Low {
 		return EncodeResult(nil, fault.New("apply", fault.Stale,
 			"proposal %d of session %x was answered and forgotten", p.Seq, s.ID)), true, nil
 	}
-	if p.Low > p.Seq || p.Seq-max(s.Low, p.Low) >= Window {
+	if p.Low > p.Seq || p.Seq-max(s.Low, p.Low) >= ResultWindow {
 		return EncodeResult(nil, fault.New("apply", fault.Invalid, "proposal %d is outside the session's window",
 			p.Seq)), true, nil
 	}
@@ -152,11 +152,11 @@ func endSession(tx Tx, index uint64, s Session, silent bool) error {
 		return err
 	}
 
-	var why []byte
+	var value []byte
 	if silent {
-		why = []byte{1}
+		value = []byte{1}
 	}
-	if err := tx.Set(endedKey(index, session), why); err != nil {
+	if err := tx.Set(endedKey(index, session), value); err != nil {
 		return err
 	}
 

@@ -58,11 +58,11 @@ const (
 
 // Limits. They are part of the format: peers with different limits would get different states.
 const (
-	EntryBytes  = 1 << 20 // keys and values that one entry writes after its first proposal
-	EntryWrites = 8192    // keys that one entry writes after its first proposal
-	OpBytes     = 7 << 18 // keys and values that one proposal writes
-	OpWrites    = 12288   // keys that one proposal writes
-	Window      = 4096    // results that a session keeps; Seq must be below Low plus this number
+	EntryBytes   = 1 << 20 // keys and values that one entry writes after its first proposal
+	EntryWrites  = 8192    // keys that one entry writes after its first proposal
+	OpBytes      = 7 << 18 // keys and values that one proposal writes
+	OpWrites     = 12288   // keys that one proposal writes
+	ResultWindow = 4096    // results that a session keeps; Seq must be below Low plus this number
 )
 
 // Options configure a Machine. Parts lists the state machines besides the facts, by tag; it must not change
@@ -137,8 +137,8 @@ type PartChange struct {
 
 // New returns a machine over store. fault.Corrupt means that the process ended while a snapshot was being installed.
 // The state is unusable then: start over with an empty store, from the log or another snapshot.
-func New(store kv.Store, o Options) (*Machine, error) {
-	m := &Machine{store: store, parts: maps.Clone(o.Parts), log: o.Log, members: o.Members}
+func New(store kv.Store, opts Options) (*Machine, error) {
+	m := &Machine{store: store, parts: maps.Clone(opts.Parts), log: opts.Log, members: opts.Members}
 	m.log = cmp.Or(m.log, slog.New(slog.DiscardHandler))
 	m.tags = slices.Sorted(maps.Keys(m.parts))
 	if len(m.tags) > 0 && m.tags[0] <= TagFacts {

@@ -185,9 +185,9 @@ func TestProposalsAreAppliedExactlyOnce(t *testing.T) {
 
 func TestWindowIsLimited(t *testing.T) {
 	l := begun(t)
-	l.want([]string{"invalid", "ok", "invalid"}, note(1, Window+1, 1, "sx"), note(1, Window, 1, "sy"),
+	l.want([]string{"invalid", "ok", "invalid"}, note(1, ResultWindow+1, 1, "sx"), note(1, ResultWindow, 1, "sy"),
 		note(1, 20, 21, "sx"))
-	l.want([]string{"ok"}, note(1, Window+100, 101, "sx"))
+	l.want([]string{"ok"}, note(1, ResultWindow+100, 101, "sx"))
 }
 
 func TestUnknownSessionsChangeNothing(t *testing.T) {

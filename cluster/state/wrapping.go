@@ -68,9 +68,9 @@ func keyCopyKey(id cluster.PeerID) []byte { return append(bytes.Clone(keyCopyPre
 
 // checkWrappingGeneration returns fault.Conflict unless the wrapping key has the given generation. 0 stands for no key.
 func (a *factApplier) checkWrappingGeneration(generation uint32) error {
-	now, err := View{r: a.tx}.WrappingGeneration()
-	if err == nil && now != generation {
-		err = fault.New("wrapping key", fault.Conflict, "it has generation %d, not %d", now, generation)
+	current, err := View{r: a.tx}.WrappingGeneration()
+	if err == nil && current != generation {
+		err = fault.New("wrapping key", fault.Conflict, "it has generation %d, not %d", current, generation)
 	}
 	return err
 }
@@ -96,7 +96,7 @@ func (a *factApplier) rewrap(f RewrapKeys) error {
 	}
 
 	v := View{r: a.tx}
-	had, err := v.DataKeys()
+	oldKeys, err := v.DataKeys()
 	if err != nil {
 		return err
 	}
@@ -105,7 +105,7 @@ func (a *factApplier) rewrap(f RewrapKeys) error {
 		return err
 	}
 	holds := func(m cluster.Member, h KeyCopy) bool { return m.ID == h.Peer }
-	if len(had) != len(f.Keys) || !slices.EqualFunc(members, f.Holders, holds) {
+	if len(oldKeys) != len(f.Keys) || !slices.EqualFunc(members, f.Holders, holds) {
 		return fault.New("rewrap", fault.Conflict, "the data keys or the members have changed")
 	}
 

@@ -13,9 +13,9 @@ import (
 // AppliedIndex tells up to which index the log is applied here, including entries without proposals, which the machine
 // does not see. It is safe for concurrent use.
 type AppliedIndex struct {
-	mu   sync.Mutex
-	at   uint64
-	next clock.Signal // signals that index has grown
+	mu    sync.Mutex
+	index uint64
+	next  clock.Signal // signals that index has grown
 
 	Quorum func(context.Context) (uint64, error) // returns the newest committed index, confirmed by a quorum
 	advice func() string                         // returns the next step for the user without a quorum; "": unknown
@@ -28,7 +28,7 @@ func NewAppliedIndex(
 	at uint64, quorum func(context.Context) (uint64, error), advice func() string,
 	stretch func(time.Duration) time.Duration,
 ) *AppliedIndex {
-	return &AppliedIndex{at: at, Quorum: quorum, advice: advice, Stretch: stretch}
+	return &AppliedIndex{index: at, Quorum: quorum, advice: advice, Stretch: stretch}
 }
 
 // CatchUp returns when this replica includes everything that was committed before the call. It returns fault.CutOff
@@ -52,8 +52,8 @@ func (r *AppliedIndex) CatchUp(ctx context.Context) error {
 func (r *AppliedIndex) Advance(at uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if at > r.at {
-		r.at = at
+	if at > r.index {
+		r.index = at
 		r.next.Send()
 	}
 }
@@ -62,14 +62,14 @@ func (r *AppliedIndex) Advance(at uint64) {
 func (r *AppliedIndex) Index() uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.at
+	return r.index
 }
 
 // Wait returns when index is applied here, or fault.Timeout.
 func (r *AppliedIndex) Wait(ctx context.Context, index uint64) error {
 	for {
 		r.mu.Lock()
-		at := r.at
+		at := r.index
 		next := r.next.C()
 		r.mu.Unlock()
 		if at >= index {

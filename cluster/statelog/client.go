@@ -38,11 +38,11 @@ func (s *Client) ProposeKeys(ctx context.Context, decide func(state.View) (state
 	return raw, err
 }
 
-// EndWithin is the time limit for telling the others that this daemon ends.
-const EndWithin = time.Second
+// EndTimeout is the time limit for telling the others that this daemon ends.
+const EndTimeout = time.Second
 
-// EntryFull is the pause before an op whose log entry was full is proposed again.
-const EntryFull = 5 * time.Millisecond
+// EntryFullDelay is the pause before an op whose log entry was full is proposed again.
+const EntryFullDelay = 5 * time.Millisecond
 
 // Client reads this peer's copy of the replicated state, and proposes facts to the log.
 type Client struct {
@@ -54,7 +54,7 @@ type Client struct {
 	Session  *Session
 	Cramped  atomic.Bool // the voters' disks are nearly full, so ops that need space are refused
 
-	refused atomic.Pointer[time.Time] // when that last happened
+	lastRefusal atomic.Pointer[time.Time] // when that last happened
 }
 
 // ErrFetching says that this peer has no state yet.
@@ -99,6 +99,6 @@ func retryWhileBusy(ctx context.Context, propose func() ([]byte, error)) ([]byte
 		if !errors.Is(err, fault.Busy) {
 			return raw, err
 		}
-		clock.Sleep(ctx, EntryFull) // if ctx has ended, the next try returns its error
+		clock.Sleep(ctx, EntryFullDelay) // if ctx has ended, the next try returns its error
 	}
 }

@@ -12,19 +12,19 @@ import (
 // once, and ends waiting ones when Check finds the peer cut off. A peer whose log has ended is cut off for good. It is
 // safe for concurrent use.
 type CutOffGuard struct {
-	is     func() bool // the peer is cut off now
-	closed atomic.Bool // the log has ended
+	isCutOff func() bool // the peer is cut off now
+	closed   atomic.Bool // the log has ended
 
-	mu      sync.Mutex
-	why     error           // the error for refused changes
-	ctx     context.Context // canceled when look finds the peer cut off
-	release context.CancelCauseFunc
+	mu     sync.Mutex
+	reason error           // the error for refused changes
+	ctx    context.Context // canceled when look finds the peer cut off
+	cancel context.CancelCauseFunc
 }
 
 // NewCutOffGuard returns a CutOff that asks the given function whether the peer is cut off now.
-func NewCutOffGuard(is func() bool) *CutOffGuard {
-	c := &CutOffGuard{is: is, why: fault.CutOff}
-	c.ctx, c.release = context.WithCancelCause(context.Background())
+func NewCutOffGuard(isCutOff func() bool) *CutOffGuard {
+	c := &CutOffGuard{isCutOff: isCutOff, reason: fault.CutOff}
+	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	return c
 }
 
@@ -33,21 +33,21 @@ func (c *CutOffGuard) Err() error {
 	if c.closed.Load() {
 		return errClosed
 	}
-	if !c.is() {
+	if !c.isCutOff() {
 		return nil
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.why
+	return c.reason
 }
 
 // Check ends waiting changes if the peer is cut off. They and later ones fail with why.
-func (c *CutOffGuard) Check(why error) {
+func (c *CutOffGuard) Check(reason error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.why = why
-	if c.is() {
-		c.release(why)
+	c.reason = reason
+	if c.isCutOff() {
+		c.cancel(reason)
 	}
 }
 
@@ -58,7 +58,7 @@ func (c *CutOffGuard) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed.Store(true)
-	c.release(errClosed)
+	c.cancel(errClosed)
 }
 
 // Context returns a context that ends when the peer is cut off, and a function that releases it. It fails if the peer
@@ -70,7 +70,7 @@ func (c *CutOffGuard) Context(ctx context.Context) (context.Context, func(), err
 
 	c.mu.Lock()
 	if c.ctx.Err() != nil && !c.closed.Load() {
-		c.ctx, c.release = context.WithCancelCause(context.Background())
+		c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	}
 	cut := c.ctx
 	c.mu.Unlock()
@@ -89,8 +89,8 @@ type cutOffError struct{ error }
 // CutOffCause returns the error of a change made under a context from within: err, or the reason if the peer was cut
 // off meanwhile.
 func CutOffCause(ctx context.Context, err error) error {
-	if short, ok := context.Cause(ctx).(cutOffError); ok && err != nil {
-		return short.error
+	if cutOff, ok := context.Cause(ctx).(cutOffError); ok && err != nil {
+		return cutOff.error
 	}
 	return err
 }

@@ -9,7 +9,7 @@ import (
 	"dfs/net/fault"
 )
 
-const countWithin = 20 * time.Second
+const countTimeout = 20 * time.Second
 
 // CountLoss must succeed before data is given up, so that no crash leaves a loss uncounted. Below level.Everyday it
 // does nothing.
@@ -17,7 +17,7 @@ func (s *Client) CountLoss(ctx context.Context) error {
 	if s.Machine.Level() < level.Everyday {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, countWithin)
+	ctx, cancel := context.WithTimeout(ctx, countTimeout)
 	defer cancel()
 	if _, err := s.Propose(ctx, state.CountLoss{}); err != nil {
 		return fault.Advise(fault.Wrap("record the loss", err), "dfsctl status; try again when the drive works")

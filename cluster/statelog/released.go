@@ -11,16 +11,16 @@ import (
 
 // ReleaseTracker holds the set of released indexes, and lets callers wait for one.
 type ReleaseTracker struct {
-	mu   sync.Mutex
-	seen lease.IndexSet
-	next clock.Signal // signals that more indexes are released
+	mu       sync.Mutex
+	released lease.IndexSet
+	next     clock.Signal // signals that more indexes are released
 }
 
 // Set replaces the set, and wakes the callers that wait.
-func (g *ReleaseTracker) Set(seen lease.IndexSet) {
+func (g *ReleaseTracker) Set(released lease.IndexSet) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.seen = seen
+	g.released = released
 	g.next.Send()
 }
 
@@ -28,14 +28,14 @@ func (g *ReleaseTracker) Set(seen lease.IndexSet) {
 func (g *ReleaseTracker) Has(index uint64) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.seen.Has(index)
+	return g.released.Has(index)
 }
 
 // Prefix returns the index up to which all are released.
 func (g *ReleaseTracker) Prefix() uint64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.seen.Prefix
+	return g.released.Prefix
 }
 
 // Wait returns when index is released, or fault.Timeout.
@@ -52,7 +52,7 @@ func (g *ReleaseTracker) WaitUpTo(ctx context.Context, index uint64) error {
 func (g *ReleaseTracker) wait(ctx context.Context, enough func(lease.IndexSet) bool) error {
 	for {
 		g.mu.Lock()
-		has := enough(g.seen)
+		has := enough(g.released)
 		next := g.next.C()
 		g.mu.Unlock()
 		if has {

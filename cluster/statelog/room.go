@@ -6,8 +6,8 @@ import (
 	"dfs/net/fault"
 )
 
-// refusedFor is the time for which a refused op counts as waiting for room. The leader needs some looks to make it.
-const refusedFor = 10 * time.Second
+// refusalMemory is the time for which a refused op counts as waiting for room. The leader needs some looks to make it.
+const refusalMemory = 10 * time.Second
 
 // CheckRoom must be asked before an op that takes space permanently. It refuses while the disks of log and state are
 // nearly full.
@@ -15,12 +15,12 @@ func (s *Client) CheckRoom(op string) error {
 	if !s.Cramped.Load() {
 		return nil
 	}
-	s.refused.Store(new(time.Now()))
+	s.lastRefusal.Store(new(time.Now()))
 	return fault.New(op, fault.NoSpace, "the disks of log and state are nearly full: delete something")
 }
 
 // WaitsForRoom reports whether Grow has just refused an op.
 func (s *Client) WaitsForRoom() bool {
-	at := s.refused.Load()
-	return at != nil && time.Since(*at) < refusedFor
+	at := s.lastRefusal.Load()
+	return at != nil && time.Since(*at) < refusalMemory
 }

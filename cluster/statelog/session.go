@@ -15,8 +15,9 @@ import (
 
 const (
 	SessionPoll = 20 * time.Millisecond // pause between two looks for a session
-	OpenWithin  = 5 * time.Second       // after this time, presence continues while the session is still being opened
-	OpenAgain   = 30 * time.Second
+	// after this time, presence continues while the session is still being opened
+	OpenTimeout    = 5 * time.Second
+	OpenRetryDelay = 30 * time.Second
 )
 
 // Session is the session in which this daemon proposes ops. Usually it lasts as long as the process. But the leader

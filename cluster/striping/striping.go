@@ -13,21 +13,21 @@ import (
 )
 
 const (
-	Calm      = time.Hour        // data becomes part of a stripe after this time without writes
-	Every     = 15 * time.Minute // maximal time between two walks over all extents
-	MaxPieces = 1024             // in a stripe
+	QuietTime    = time.Hour        // data becomes part of a stripe after this time without writes
+	WalkInterval = 15 * time.Minute // maximal time between two walks over all extents
+	MaxPieces    = 1024             // in a stripe
 
-	most  = 32 << 20 // maximum data in a stripe, if its shards are not full before
-	least = 1 << 20  // a smaller rest waits for more data, because each stripe costs an op and some keys
+	stripeBytesMax = 32 << 20 // maximum data in a stripe, if its shards are not full before
+	stripeBytesMin = 1 << 20  // a smaller rest waits for more data, because each stripe costs an op and some keys
 )
 
 // Fits reports whether data in a layout is stored as want asks, apart from the number of replicas. sparse says that it
 // is in a stripe of which too little is used.
-func Fits(want placement.Layout, is placement.Location, sparse bool) bool {
-	if !want.IsStriped() || !is.IsStriped() {
-		return want.IsStriped() == is.IsStriped()
+func Fits(want placement.Layout, actual placement.Location, sparse bool) bool {
+	if !want.IsStriped() || !actual.IsStriped() {
+		return want.IsStriped() == actual.IsStriped()
 	}
-	return is.Data == want.Data && is.Parity == want.Parity && !sparse
+	return actual.Data == want.Data && actual.Parity == want.Parity && !sparse
 }
 
 // IsOldEnough reports whether data is old enough to be converted. It is if it was written before the given time.
@@ -40,15 +40,15 @@ func IsSparse(live uint32, data uint8, shard uint32) bool {
 }
 
 // ShardBlocks returns the number of blocks in a shard of a stripe with so many blocks of data.
-func ShardBlocks(blocks uint32, w placement.Layout) uint32 {
-	return uint32((uint64(blocks) + uint64(w.Data) - 1) / uint64(w.Data))
+func ShardBlocks(blocks uint32, layout placement.Layout) uint32 {
+	return uint32((uint64(blocks) + uint64(layout.Data) - 1) / uint64(layout.Data))
 }
 
 // Shape returns the part of a layout that matters for a stripe.
-func Shape(w placement.Layout) placement.Layout {
-	w.CommitClose = false
-	w.UnitBlocks = 0
-	return w
+func Shape(layout placement.Layout) placement.Layout {
+	layout.CommitClose = false
+	layout.UnitBlocks = 0
+	return layout
 }
 
 // PendingStripe is the data of one stripe.
@@ -60,44 +60,44 @@ type PendingStripe[P any] struct {
 
 // Collector collects pieces for stripes, by the shape of their layouts. The zero value is empty.
 type Collector[P any] struct {
-	loads map[placement.Layout]*PendingStripe[P]
+	pending map[placement.Layout]*PendingStripe[P]
 }
 
 // Put adds pieces that name the same blocks. If they do not fit into the stripe that is being filled, it returns that
 // one, which is full, and begins another.
-func (p *Collector[P]) Put(w placement.Layout, blocks uint32, pieces ...P) (full PendingStripe[P], any bool) {
-	w = Shape(w)
-	l := p.loads[w]
+func (p *Collector[P]) Put(layout placement.Layout, blocks uint32, pieces ...P) (full PendingStripe[P], isFull bool) {
+	layout = Shape(layout)
+	l := p.pending[layout]
 	if l == nil {
-		l = &PendingStripe[P]{Layout: w}
-		if p.loads == nil {
-			p.loads = map[placement.Layout]*PendingStripe[P]{}
+		l = &PendingStripe[P]{Layout: layout}
+		if p.pending == nil {
+			p.pending = map[placement.Layout]*PendingStripe[P]{}
 		}
-		p.loads[w] = l
+		p.pending[layout] = l
 	}
 
 	if len(l.Pieces) > 0 &&
-		(len(l.Pieces)+len(pieces) > MaxPieces || uint64(l.Blocks)+uint64(blocks) > uint64(BlocksMax(w))) {
+		(len(l.Pieces)+len(pieces) > MaxPieces || uint64(l.Blocks)+uint64(blocks) > uint64(BlocksMax(layout))) {
 		full = *l
-		any = true
-		*l = PendingStripe[P]{Layout: w}
+		isFull = true
+		*l = PendingStripe[P]{Layout: layout}
 	}
 
 	l.Pieces = append(l.Pieces, pieces...)
 	l.Blocks += blocks
-	return full, any
+	return full, isFull
 }
 
 // BlocksMax returns the most blocks of data in a stripe. It is enough for any extent.
-func BlocksMax(w placement.Layout) uint32 {
-	return min(uint32(w.Data)*blockstore.MaxBlocks, max(blockstore.MaxBlocks, most/blockstore.Size))
+func BlocksMax(layout placement.Layout) uint32 {
+	return min(uint32(layout.Data)*blockstore.MaxBlocks, max(blockstore.MaxBlocks, stripeBytesMax/blockstore.Size))
 }
 
 // Remaining returns the stripes that are not full and still worth their cost. If somebody waits for them, small ones
 // are, too.
 func (p *Collector[P]) Remaining(awaited bool) (list []PendingStripe[P]) {
-	for w, l := range p.loads {
-		if len(l.Pieces) == 0 || (!awaited && int64(l.Blocks)*blockstore.Size < least) {
+	for w, l := range p.pending {
+		if len(l.Pieces) == 0 || (!awaited && int64(l.Blocks)*blockstore.Size < stripeBytesMin) {
 			continue
 		}
 		// A few blocks would leave most data shards empty, and such a stripe is refused. They stay replicated.
@@ -111,9 +111,9 @@ func (p *Collector[P]) Remaining(awaited bool) (list []PendingStripe[P]) {
 // PickPeers chooses a peer for each shard of a stripe, with so many blocks in a shard. If too few can take one, the
 // error is fault.NoSpace, or fault.Unreachable if enough will be there once all members answer again. It also waits for
 // absent members without which the shards would be crowded. A member in maintenance counts as absent.
-func PickPeers(p placement.Policy, v cluster.View, w placement.Layout, blocks uint32) ([]cluster.PeerID, error) {
+func PickPeers(p placement.Policy, v cluster.View, layout placement.Layout, blocks uint32) ([]cluster.PeerID, error) {
 	v = placement.SpareMaintenance(placement.WithoutFar(v))
-	shards := int(w.Data) + int(w.Parity)
+	shards := int(layout.Data) + int(layout.Parity)
 	picked, _, err := p.Pick(v, shards, blocks, nil)
 
 	members := 0
@@ -128,8 +128,8 @@ func PickPeers(p placement.Policy, v cluster.View, w placement.Layout, blocks ui
 	}
 
 	if err == nil && len(picked) >= shards {
-		if silent > 0 &&
-			!placement.JudgeOf(v).Verdict(placement.RedundancyGoal{Data: w.Data, Parity: w.Parity}, picked).Safe() {
+		if silent > 0 && !placement.JudgeOf(v).Verdict(placement.RedundancyGoal{Data: layout.Data,
+			Parity: layout.Parity}, picked).Safe() {
 			return nil, fault.New("convert", fault.Unreachable, "a stripe needs a machine or a zone that is away")
 		}
 		return picked, nil
@@ -140,5 +140,5 @@ func PickPeers(p placement.Policy, v cluster.View, w placement.Layout, blocks ui
 		kind = fault.Unreachable
 	}
 	return nil, fault.New("convert", kind,
-		"%d+%d shards need as many peers; only %d answer and have room", w.Data, w.Parity, len(picked))
+		"%d+%d shards need as many peers; only %d answer and have room", layout.Data, layout.Parity, len(picked))
 }

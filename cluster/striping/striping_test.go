@@ -93,7 +93,7 @@ func TestRest(t *testing.T) {
 		awaited bool
 		packs   bool
 	}{
-		{least/blockstore.Size - 1, false, false}, {least / blockstore.Size, false, true},
+		{stripeBytesMin/blockstore.Size - 1, false, false}, {stripeBytesMin / blockstore.Size, false, true},
 		{8, true, true}, {1, true, false},
 	} {
 		var p Collector[int]

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Within is how long a machine may take to fall asleep. Afterwards it is awake, whether or not it says so.
-const Within = time.Minute
+// SleepTimeout is how long a machine may take to fall asleep. Afterwards it is awake, whether or not it says so.
+const SleepTimeout = time.Minute
 
 // Sleeper is told of suspensions, in turn.
 type Sleeper interface {

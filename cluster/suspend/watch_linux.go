@@ -31,7 +31,7 @@ func watch(ctx context.Context, s Sleeper) error {
 	}
 	defer bus.Close()
 
-	at := bus.Object(logind, "/org/freedesktop/login1")
+	logindObject := bus.Object(logind, "/org/freedesktop/login1")
 	signals := make(chan *dbus.Signal, 8) // a machine that falls asleep and wakes sends two
 	bus.Signal(signals)
 	if err := bus.AddMatchSignalContext(ctx, dbus.WithMatchInterface(manager),
@@ -39,7 +39,7 @@ func watch(ctx context.Context, s Sleeper) error {
 		return fault.WrapKind("logind", fault.Unsupported, err)
 	}
 
-	lock, err := takeDelayLock(ctx, at)
+	lock, err := takeDelayLock(ctx, logindObject)
 	if err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func watch(ctx context.Context, s Sleeper) error {
 				continue
 			}
 
-			if falls, _ := x.Body[0].(bool); falls {
+			if sleeping, _ := x.Body[0].(bool); sleeping {
 				s.Sleep(ctx)
 				lock.Close() // the machine may fall asleep
 				continue
@@ -65,7 +65,7 @@ func watch(ctx context.Context, s Sleeper) error {
 
 			s.Wake()
 			lock.Close()
-			if lock, err = takeDelayLock(ctx, at); err != nil {
+			if lock, err = takeDelayLock(ctx, logindObject); err != nil {
 				return err
 			}
 		}

@@ -24,7 +24,7 @@ const (
 	fallsAsleep = 0x4  // PBT_APMSUSPEND
 	hasWoken    = 0x12 // PBT_APMRESUMEAUTOMATIC, which comes after every suspension
 
-	sleepWithin = 2 * time.Second // Windows waits that long for a program
+	sleepTimeout = 2 * time.Second // Windows waits that long for a program
 )
 
 var (
@@ -34,8 +34,8 @@ var (
 
 // callback is called by a thread of Windows. There is only one, because Go never frees a callback.
 var callback = windows.NewCallback(func(watcher, event, _ uintptr) uintptr {
-	if tell, ok := watchers.Load(watcher); ok {
-		tell.(func(uint32))(uint32(event))
+	if notify, ok := watchers.Load(watcher); ok {
+		notify.(func(uint32))(uint32(event))
 	}
 	return 0
 })
@@ -47,13 +47,13 @@ func Watch(ctx context.Context, s Sleeper) error {
 	}
 
 	var mu sync.Mutex // held while s is told
-	tell := func(event uint32) {
+	notify := func(event uint32) {
 		mu.Lock()
 		defer mu.Unlock()
 		switch {
 		case ctx.Err() != nil:
 		case event == fallsAsleep:
-			ctx, cancel := context.WithTimeout(ctx, sleepWithin)
+			ctx, cancel := context.WithTimeout(ctx, sleepTimeout)
 			defer cancel()
 			s.Sleep(ctx)
 		case event == hasWoken:
@@ -62,7 +62,7 @@ func Watch(ctx context.Context, s Sleeper) error {
 	}
 
 	recipient := &struct{ callback, watcher uintptr }{callback, lastWatcher.Add(1)}
-	watchers.Store(recipient.watcher, tell)
+	watchers.Store(recipient.watcher, notify)
 	defer watchers.Delete(recipient.watcher)
 
 	var handle uintptr

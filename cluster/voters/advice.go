@@ -53,17 +53,19 @@ func soleAdvice(peers []cluster.Peer) string {
 
 	var partner, third string
 	if !HasSpare(peers) {
-		for _, p := range withRanks(peers, wanted, server) {
+		for _, p := range withRanks(peers, rankWanted, rankServer) {
 			if !p.Voter {
 				partner = p.Name
 			}
 		}
 	}
 
-	if len(withRanks(peers, wanted, witness)) == 2 {
-		for _, p := range slices.Concat(withRanks(peers, spare, emptySpare), withRanks(peers, empty, empty)) {
+	if len(withRanks(peers, rankWanted, rankWitness)) == 2 {
+		for _, p := range slices.Concat(withRanks(peers, rankSpare, rankEmptySpare),
+			withRanks(peers, rankNoStore, rankNoStore)) {
 			// With only one copy of the data, three votes would not help.
-			storing := len(withRanks(peers, wanted, server)) + len(withRanks([]cluster.Peer{p}, spare, spare))
+			storing := len(withRanks(peers, rankWanted, rankServer)) +
+				len(withRanks([]cluster.Peer{p}, rankSpare, rankSpare))
 			if third == "" && storing >= 2 && p.Seen == cluster.Alive {
 				third = p.Name
 			}

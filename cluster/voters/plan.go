@@ -35,9 +35,9 @@ func planVoters(
 	peers []cluster.Peer, st raft.Status, absent, steady []cluster.PeerID,
 ) (voters, learners []cluster.PeerID) {
 	chosen, want := voteCandidates(remaining(peers, st))
-	var stay, able []cluster.PeerID // oldest first
+	var staying, able []cluster.PeerID // oldest first
 	for _, p := range chosen {
-		stay = append(stay, p.ID)
+		staying = append(staying, p.ID)
 		if slices.Contains(st.Voters, p.ID) {
 			voters = append(voters, p.ID)
 		}
@@ -54,7 +54,7 @@ func planVoters(
 	}
 
 	// There are too many voters. Those that could not take part now lose their votes first, but never the leader.
-	for _, candidates := range [][]cluster.PeerID{without(stay, able...), without(able, st.Self)} {
+	for _, candidates := range [][]cluster.PeerID{without(staying, able...), without(able, st.Self)} {
 		for ok := true; ok && len(voters) > want; {
 			voters, ok = dropBest(peers, voters, candidates)
 		}

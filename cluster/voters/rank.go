@@ -10,71 +10,71 @@ import (
 type voteRank int
 
 const (
-	wanted  voteRank = iota // --vote yes, and it stores at once
-	server                  // --vote auto, and it stores at once
-	witness                 // any other --vote yes. The ranks up to this one count for the number of voters
-	spare
-	emptySpare // it stores nothing, or later. The ranks up to this one take the vote of a holder that leaves
-	unwilling  // --vote no, and it stores at once
-	far
-	empty // --no-store
-	last  // any other --vote no
-	never
+	rankWanted  voteRank = iota // --vote yes, and it stores at once
+	rankServer                  // --vote auto, and it stores at once
+	rankWitness                 // any other --vote yes. The ranks up to this one count for the number of voters
+	rankSpare
+	rankEmptySpare // it stores nothing, or later. The ranks up to this one take the vote of a holder that leaves
+	rankUnwilling  // --vote no, and it stores at once
+	rankFar
+	rankNoStore // --no-store
+	rankLast    // any other --vote no
+	rankNever
 )
 
 func rankOf(m *cluster.Member) voteRank {
 	switch stores := StoresAtOnce(m); {
 	case !m.MayVote():
-		return never
+		return rankNever
 	case m.Vote == cluster.VoteYes && stores:
-		return wanted
+		return rankWanted
 	case m.Vote == cluster.VoteYes:
-		return witness
+		return rankWitness
 	case m.Vote == cluster.VoteSpare && stores:
-		return spare
+		return rankSpare
 	case m.Vote == cluster.VoteSpare:
-		return emptySpare
+		return rankEmptySpare
 	case m.Vote == cluster.VoteNo && stores:
-		return unwilling
+		return rankUnwilling
 	case m.Vote == cluster.VoteNo:
-		return last
+		return rankLast
 	case stores:
-		return server
+		return rankServer
 	case m.NoStore:
-		return empty
+		return rankNoStore
 	}
-	return far
+	return rankFar
 }
 
 // StoresAtOnce reports whether m runs with neither --no-store nor --copy-later.
 func StoresAtOnce(m *cluster.Member) bool { return !m.NoStore && m.CopyLater == 0 }
 
 // withRanks returns the peers with the ranks from best to worst.
-func withRanks(peers []cluster.Peer, best, worst voteRank) (those []cluster.Peer) {
+func withRanks(peers []cluster.Peer, best, worst voteRank) (matching []cluster.Peer) {
 	for i := range peers {
 		if r := rankOf(&peers[i].Member); best <= r && r <= worst {
-			those = append(those, peers[i])
+			matching = append(matching, peers[i])
 		}
 	}
-	return those
+	return matching
 }
 
 // HasSpare reports whether an admin runs with --vote spare. Only then a stop or a sleep moves the only vote.
-func HasSpare(peers []cluster.Peer) bool { return len(withRanks(peers, spare, emptySpare)) > 0 }
+func HasSpare(peers []cluster.Peer) bool { return len(withRanks(peers, rankSpare, rankEmptySpare)) > 0 }
 
 // MayInherit reports whether m takes the only vote from a holder that leaves, if the cluster has a spare.
-func MayInherit(m *cluster.Member) bool { return rankOf(m) <= emptySpare }
+func MayInherit(m *cluster.Member) bool { return rankOf(m) <= rankEmptySpare }
 
 // voteCandidates returns those of the peers that should get the votes, and how many of them should have one.
 func voteCandidates(peers []cluster.Peer) (chosen []cluster.Peer, want int) {
-	if chosen = withRanks(peers, wanted, witness); cluster.VotersFor(len(chosen)) > 1 {
+	if chosen = withRanks(peers, rankWanted, rankWitness); cluster.VotersFor(len(chosen)) > 1 {
 		return chosen, cluster.VotersFor(len(chosen))
 	}
-	for r := range never {
+	for r := range rankNever {
 		if chosen = withRanks(peers, r, r); len(chosen) == 0 {
 			continue
 		}
-		if r == far {
+		if r == rankFar {
 			return chosen, cluster.VotersFor(len(chosen))
 		}
 		return chosen, 1
@@ -87,7 +87,7 @@ func voteCandidates(peers []cluster.Peer) (chosen []cluster.Peer, want int) {
 func Target(peers []cluster.Peer) (want int, standIns []string) {
 	alive := slices.DeleteFunc(slices.Clone(peers), func(p cluster.Peer) bool { return p.State == cluster.Dead })
 	chosen, want := voteCandidates(alive)
-	for _, p := range withRanks(alive, wanted, last) {
+	for _, p := range withRanks(alive, rankWanted, rankLast) {
 		switch {
 		case !p.Voter || slices.ContainsFunc(chosen, func(c cluster.Peer) bool { return c.ID == p.ID }):
 		case p.NoStore:

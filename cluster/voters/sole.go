@@ -25,21 +25,22 @@ func (v *LeaderView) Heir() *cluster.Peer {
 	}
 
 	peers := remaining(v.Peers, v.Log)
-	bar := never
+	rankToBeat := rankNever
 	if i := slices.IndexFunc(peers, func(p cluster.Peer) bool { return p.ID == v.Log.Self }); i >= 0 {
-		bar = rankOf(&peers[i].Member)
+		rankToBeat = rankOf(&peers[i].Member)
 	}
 	if v.Left != 0 && HasSpare(peers) {
-		bar = max(bar, emptySpare+1)
+		rankToBeat = max(rankToBeat, rankEmptySpare+1)
 	}
 
 	var heir *cluster.Peer
 	for i := range peers {
 		p := &peers[i]
-		there := keepsUp(*p, v.Log) && !slices.Contains(v.Away, p.ID) // gossip hears of a return too late
-		if r := rankOf(&p.Member); r < bar && p.ID != v.Log.Self && there && v.absentStranger(p, v.Log.Self) == nil {
+		present := keepsUp(*p, v.Log) && !slices.Contains(v.Away, p.ID) // gossip hears of a return too late
+		if r := rankOf(&p.Member); r < rankToBeat && p.ID != v.Log.Self && present &&
+			v.absentStranger(p, v.Log.Self) == nil {
 			heir = p
-			bar = r
+			rankToBeat = r
 		}
 	}
 	return heir

@@ -41,18 +41,18 @@ func crowdingOf(peers []cluster.Peer, voters []cluster.PeerID) (c crowdingScore)
 	return c
 }
 
-// leastCrowded returns the first of the choices that leave the voters least crowded, or -1 if there is no choice. with
-// returns the voters for one of them.
-func leastCrowded(peers []cluster.Peer, choices []cluster.PeerID, with func(cluster.PeerID) []cluster.PeerID) int {
-	at := -1
+// leastCrowded returns the first of the choices that leave the voters least crowded, or -1 if there is no choice.
+// votersFor returns the voters for one of them.
+func leastCrowded(peers []cluster.Peer, choices []cluster.PeerID, votersFor func(cluster.PeerID) []cluster.PeerID) int {
+	bestIndex := -1
 	least := crowdingScore{}
 	for i, id := range choices {
-		if c := crowdingOf(peers, with(id)); at < 0 || c.less(least) {
-			at = i
+		if c := crowdingOf(peers, votersFor(id)); bestIndex < 0 || c.less(least) {
+			bestIndex = i
 			least = c
 		}
 	}
-	return at
+	return bestIndex
 }
 
 // addBest returns voters with the first of the candidates that spread them best, or false if all candidates vote.

@@ -64,10 +64,10 @@ func (planner *Planner) Plan(s LeaderView) (voters, learners []cluster.PeerID) {
 	var absent, steady []cluster.PeerID
 	for i := range s.Peers {
 		p := &s.Peers[i]
-		needs := steadyAfter
+		required := steadyAfter
 		unreliable[p.ID] = planner.unreliable[p.ID]
 		if unreliable[p.ID] {
-			needs = trustedAfter
+			required = trustedAfter
 		}
 		switch {
 		case p.Stalled || (p.Seen == cluster.Dead && !s.Log.Match[p.ID].Recent):
@@ -75,7 +75,7 @@ func (planner *Planner) Plan(s LeaderView) (voters, learners []cluster.PeerID) {
 				absent = append(absent, p.ID)
 				unreliable[p.ID] = true
 			}
-		case s.Well(p) && lasted(planner.well, well, p.ID) >= needs:
+		case s.Well(p) && lasted(planner.well, well, p.ID) >= required:
 			steady = append(steady, p.ID)
 			unreliable[p.ID] = false
 		}

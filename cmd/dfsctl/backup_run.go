@@ -122,7 +122,7 @@ func parseInterval(text string) (*time.Duration, error) {
 		text = same
 	}
 	d, err := human.ParseDuration(text)
-	if err == nil && d != 0 && (d < backups.EveryMin || d > backups.EveryMax) {
+	if err == nil && d != 0 && (d < backups.IntervalMin || d > backups.IntervalMax) {
 		err = fault.New("--every", fault.Invalid, "%q: write a time between a second and a year, or off", text)
 	}
 	return &d, err

@@ -26,7 +26,7 @@ const (
 	secretMax      = 1 << 20      // bytes of a key file
 )
 
-var cost = keylock.Usual // a variable for tests
+var cost = keylock.DefaultCost // a variable for tests
 
 // unlockSecret opens the locked identity of a peer.
 type unlockSecret struct {

@@ -65,7 +65,7 @@ import "time"
 
 const (
 	// NameValidity limits the validity of all but long names. A validity is the time for which the kernel may cache an
-	// answer. A conflict waits for it, so it must be well below lease.Budget.
+	// answer. A conflict waits for it, so it must be well below lease.AckBudget.
 	NameValidity = 250 * time.Millisecond
 	// DeliverySlack is the longest time a reply may need to reach the kernel. A validity begins only when the reply
 	// arrives.

@@ -19,7 +19,7 @@ import (
 const RestAfter = 5 * time.Minute
 
 // RestSoon is the shortest Options.RestAfter by which all answers have timed out.
-const RestSoon = max(GuardedValidity, lease.Longest) + deliveredAfter
+const RestSoon = max(GuardedValidity, lease.LengthMax) + deliveredAfter
 
 // idlePhase is a step on a mount's way to a rest and back.
 type idlePhase uint8

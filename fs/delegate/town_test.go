@@ -262,7 +262,7 @@ func (w *town) lead(ctx context.Context) {
 			w.mu.Lock()
 			cut := p.cut
 			holds := p.holds
-			over := p.end != 0 && now > p.end+lease.Slack
+			over := p.end != 0 && now > p.end+lease.ClockSlack
 			if over {
 				p.holds = false
 				p.end = 0

@@ -43,7 +43,7 @@ func (d *Mount) abandonMount(why string) error {
 	d.Log.Error("the mount of the last daemon ends; programs that were using it get errors", "why", why)
 	d.Early.ledger().Void()
 	d.succeeded.Store(true)
-	return recovery.ErrAgain
+	return recovery.ErrRestart
 }
 
 // PassesSession reports whether the session must outlive this daemon, because the next one needs its locks or its

@@ -203,11 +203,11 @@ func (l *LeaderDuties) lastReport(session uint64) time.Time {
 
 // ReportsOnOpenFiles is AllReports for the deletion of files without a name. The last report of a member that stores
 // nothing and is away counts as current. So only the files that it lists wait for that member. On standby, its
-// silence may have begun lease.StandbyReport before its absence.
+// silence may have begun lease.StandbyReportInterval before its absence.
 func (l *LeaderDuties) ReportsOnOpenFiles() []repair.PeerReport {
 	members := l.Roster.View()
 	return excuseStorelessPeers(l.AllReports(), &members, func(session uint64) bool {
-		return time.Since(l.lastReport(session)) >= l.Stretch(lockExpiry)+lease.StandbyReport
+		return time.Since(l.lastReport(session)) >= l.Stretch(lockExpiry)+lease.StandbyReportInterval
 	})
 }
 

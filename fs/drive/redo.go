@@ -96,7 +96,7 @@ func (d *Mount) forgetJournals(ctx context.Context) error {
 
 // EndJournal deletes the record of this daemon's journal from the state, if the log includes all its changes.
 func (d *Mount) EndJournal() {
-	ctx, cancel := context.WithTimeout(context.Background(), statelog.EndWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), statelog.EndTimeout)
 	defer cancel()
 	if err := d.Delegations.EndJournal(ctx); err != nil {
 		d.Log.Info("the journal is not closed in the state; the next start does it", "err", err)

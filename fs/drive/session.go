@@ -28,7 +28,7 @@ func (d *Mount) RenewSessionIfEnded(ctx context.Context, renewed func(session ui
 	// otherwise the last daemon's journal must be replayed first
 	journal := d.Delegations != nil && d.Started.Load()
 	i := d.Store.Session
-	short, cancel := context.WithTimeout(ctx, statelog.OpenWithin)
+	short, cancel := context.WithTimeout(ctx, statelog.OpenTimeout)
 	defer cancel()
 
 	all, err := d.Store.Sessions()
@@ -53,7 +53,7 @@ func (d *Mount) RenewSessionIfEnded(ctx context.Context, renewed func(session ui
 			"another machine runs as this peer by now: the machine was cloned, or its data directory copied"),
 			"on the copy: %s", d.Data.RejoinAdvice())
 	}
-	if _, member := d.Roster.Member(d.ID.ID()); !member || time.Since(i.Asked) < statelog.OpenAgain {
+	if _, member := d.Roster.Member(d.ID.ID()); !member || time.Since(i.Asked) < statelog.OpenRetryDelay {
 		return nil
 	}
 

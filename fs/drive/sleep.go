@@ -62,7 +62,7 @@ func (s *SuspendHandler) Sleep(ctx context.Context) {
 	flushed := make(chan struct{})
 	quiet := make(chan struct{})
 	if e, ok := front.(waitEnder); ok {
-		ctx, s.stop = context.WithTimeout(ctx, suspend.Within)
+		ctx, s.stop = context.WithTimeout(ctx, suspend.SleepTimeout)
 		s.ending.Go(func() { d.endWaits(ctx, e, flushed, sync.OnceFunc(func() { close(quiet) })) })
 	} else {
 		close(quiet)

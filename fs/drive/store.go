@@ -159,7 +159,7 @@ func (s *MetaStore) apply(ctx context.Context, onlySession uint64, op meta.Op,
 		// fault.Busy means that op was not applied, and may succeed a little later. Either its log entry had no room
 		// for more changes, or earlier truncations of the file are unfinished.
 		if errors.Is(err, fault.Busy) && ctx.Err() == nil {
-			clock.Sleep(ctx, statelog.EntryFull)
+			clock.Sleep(ctx, statelog.EntryFullDelay)
 			continue
 		}
 

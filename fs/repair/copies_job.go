@@ -11,7 +11,7 @@ import (
 
 // copiesJob makes missing copies.
 func (j *Jobs) copiesJob() job.Job {
-	return job.Job{Name: "missing copies", Every: job.Often, Pause: 2 * time.Second, PauseMax: time.Minute,
+	return job.Job{Name: "missing copies", Every: job.ShortInterval, Pause: 2 * time.Second, PauseMax: time.Minute,
 		Early: true, Step: j.makeCopies}
 }
 

@@ -69,7 +69,7 @@ func (j *Jobs) Jobs() []job.Job {
 		j.orphansJob(),
 		j.pruneJob(),
 		j.trashJob(),
-		{Name: "end of a repair", Every: job.Often, EveryPeer: true, Step: j.reportEnd},
+		{Name: "end of a repair", Every: job.ShortInterval, EveryPeer: true, Step: j.reportEnd},
 		{Name: "progress of repair", Every: time.Second, EveryPeer: true, Step: j.measureProgress},
 	}
 }

@@ -14,7 +14,8 @@ const reapWithin = 30 * time.Second // time limit of one pass over orphans
 
 // orphansJob deletes files without a name.
 func (j *Jobs) orphansJob() job.Job {
-	return job.Job{Name: "orphans", Every: job.Often, Early: true, Step: j.reap, Failure: "orphans are not reaped"}
+	return job.Job{Name: "orphans", Every: job.ShortInterval, Early: true, Step: j.reap,
+		Failure: "orphans are not reaped"}
 }
 
 func (j *Jobs) reap(ctx context.Context) (job.StepResult, error) {

@@ -53,7 +53,7 @@ func (p *historyPruner) step(ctx context.Context) (job.StepResult, error) {
 	began := time.Now()
 	history := p.rp.o.History
 	if age := began.Sub(p.since); (age > rejudgeEvery && history.Layouts() != p.layouts) ||
-		(age > job.WholeWalkAfter && p.newestIndex() != p.index) {
+		(age > job.FullWalkAfter && p.newestIndex() != p.index) {
 		p.reset()
 	}
 

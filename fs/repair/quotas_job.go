@@ -13,7 +13,7 @@ const uncountedBatch = 256 // directories in one op
 
 // quotasJob counts the files below directories whose quota was set or removed.
 func (j *Jobs) quotasJob() job.Job {
-	return job.Job{Name: "quotas", Level: level.Safety, OnChange: true, Pause: job.Often, PauseMax: time.Minute,
+	return job.Job{Name: "quotas", Level: level.Safety, OnChange: true, Pause: job.ShortInterval, PauseMax: time.Minute,
 		Step: j.countTrees, Failure: "the files below a new quota are not counted yet"}
 }
 

@@ -22,9 +22,9 @@ func TestOneChangeIsFollowedByOneWholeWalk(t *testing.T) {
 		walk("at first", true)
 		c.files.Add(7)
 		walk("after the change", false)
-		time.Sleep(job.WholeWalkAfter)
+		time.Sleep(job.FullWalkAfter)
 		walk("a day later", true)
-		time.Sleep(job.WholeWalkAfter)
+		time.Sleep(job.FullWalkAfter)
 		walk("after a day without changes", false)
 	})
 }

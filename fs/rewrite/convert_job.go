@@ -30,10 +30,10 @@ const (
 
 // convertJob stores files that were left alone as their layouts ask, and packs small ones.
 func (j *Jobs) convertJob() job.Job {
-	calm := cmp.Or(j.o.ConvertAfter, striping.Calm)
+	calm := cmp.Or(j.o.ConvertAfter, striping.QuietTime)
 	var from blockstore.Span
 	return job.Job{
-		Name: "conversion", Every: min(max(calm/4, job.Often), striping.Every), Level: level.Stripes,
+		Name: "conversion", Every: min(max(calm/4, job.ShortInterval), striping.WalkInterval), Level: level.Stripes,
 		Step:    func(ctx context.Context) (job.StepResult, error) { return j.convertAll(ctx, calm, &from) },
 		Failure: "files are not stored as their layouts ask yet",
 	}

@@ -30,7 +30,7 @@ func (j *Jobs) defragJob() job.Job {
 		}
 		return job.Done, nil
 	}
-	return job.Job{Name: "defragmentation", Every: max(calm/2, job.Often), OnChange: true, Step: step,
+	return job.Job{Name: "defragmentation", Every: max(calm/2, job.ShortInterval), OnChange: true, Step: step,
 		Failure: "the walk for defragmentation ended early"}
 }
 

@@ -8,7 +8,9 @@ import (
 )
 
 // movedFilesJob makes the data of moved files want the copies of their new directories.
-func (j *Jobs) movedFilesJob() job.Job { return movedJob("moved files", job.Often, j.rw.FollowMoves) }
+func (j *Jobs) movedFilesJob() job.Job {
+	return movedJob("moved files", job.ShortInterval, j.rw.FollowMoves)
+}
 
 // movedStripesJob does the same for stripes with too little parity. That may take long, so it is a job of its own.
 func (j *Jobs) movedStripesJob() job.Job {

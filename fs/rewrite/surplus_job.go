@@ -33,7 +33,7 @@ type surplusRemover struct {
 // surplusJob deletes surplus copies, and aligns shared extents when there are none.
 func (j *Jobs) surplusJob() job.Job {
 	s := &surplusRemover{Jobs: j, calm: cmp.Or(j.o.SurplusAfter, surplusAfter)}
-	s.every = min(max(s.calm/4, job.Often), surplusEvery)
+	s.every = min(max(s.calm/4, job.ShortInterval), surplusEvery)
 	s.names = replicaAligner{
 		log: j.log, align: j.rw.AlignReplicas, calm: s.calm,
 		known: func() (state.BalanceStatus, error) { return readFact(j, state.View.Balancing) },

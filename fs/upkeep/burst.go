@@ -33,7 +33,7 @@ func (sm *StoreMaintainer) newBurst() *job.DailyBurst {
 func (sm *StoreMaintainer) followBurst(ctx context.Context) error {
 	saved := sm.Burst.State()
 	for running := true; running; {
-		running = clock.Sleep(ctx, job.BurstLook)
+		running = clock.Sleep(ctx, job.BurstPollInterval)
 		st := sm.Burst.State()
 		unsaved := st.Ran
 		if st.Began.Equal(saved.Began) {
@@ -41,7 +41,7 @@ func (sm *StoreMaintainer) followBurst(ctx context.Context) error {
 		}
 
 		over := st.Ran == sm.Burst.Hours.Length
-		if unsaved >= saveBurstEvery || (over && unsaved > 0) || (!running && unsaved >= job.BurstLook) {
+		if unsaved >= saveBurstEvery || (over && unsaved > 0) || (!running && unsaved >= job.BurstPollInterval) {
 			sm.saveProgress(burstFile, st)
 			saved = st
 		}

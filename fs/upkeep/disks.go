@@ -175,7 +175,7 @@ func (sm *StoreMaintainer) AddDisks(ctx context.Context, settings []disks.DiskSp
 			sm.Log.Warn("the disks of --disk are not used until all peers are updated")
 			return
 		}
-		if !clock.Sleep(ctx, stage.CheckEvery) {
+		if !clock.Sleep(ctx, stage.CheckInterval) {
 			return
 		}
 	}

@@ -32,7 +32,7 @@ func (sm *StoreMaintainer) auditLeavers(ctx context.Context) error {
 	}
 
 	holdings := drive.DataHoldings{Store: sm.Store, Roster: sm.Roster}
-	for range clock.Ticks(ctx, stage.CheckEvery) {
+	for range clock.Ticks(ctx, stage.CheckInterval) {
 		members := sm.Roster.View()
 		for id, stop := range stops {
 			if !concerns(members.Find(id)) {

@@ -88,7 +88,7 @@ func (d *MissedDeletions) BeforeSnapshot() {
 // run deletes the leftovers once this peer has started.
 func (d *MissedDeletions) run(ctx context.Context) error {
 	for !d.u.Started.Load() {
-		if !clock.Sleep(ctx, stage.CheckEvery) {
+		if !clock.Sleep(ctx, stage.CheckInterval) {
 			return nil
 		}
 	}

@@ -112,7 +112,7 @@ func (sm *StoreMaintainer) maySweep() bool {
 
 // awaitSweep waits until maySweep is true. It returns false after a time limit.
 func (sm *StoreMaintainer) awaitSweep(ctx context.Context, limit time.Duration) bool {
-	for ; limit > 0 && clock.Sleep(ctx, min(limit, job.BurstLook)); limit -= job.BurstLook {
+	for ; limit > 0 && clock.Sleep(ctx, min(limit, job.BurstPollInterval)); limit -= job.BurstPollInterval {
 		if sm.maySweep() {
 			return true
 		}

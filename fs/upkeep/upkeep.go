@@ -191,7 +191,7 @@ func (sm *StoreMaintainer) run(ctx context.Context) error {
 	if sm.Blocks.UnreadPages() > 0 { // the lost records may name any extent
 		sm.Claims.Reset()
 	}
-	for range clock.Ticks(ctx, stage.CheckEvery) {
+	for range clock.Ticks(ctx, stage.CheckInterval) {
 		if sm.changed.Swap(false) {
 			verified = false
 			sm.Healer.Retry()

@@ -60,7 +60,7 @@ func TestVoteMovesBeforeSleep(t *testing.T) {
 		s, holder, spare := serverAndSpare(h)
 		began := time.Now()
 		wake := holder.Sleep(true, 0)
-		if took := time.Since(began); took >= stage.CheckEvery {
+		if took := time.Since(began); took >= stage.CheckInterval {
 			h.Failf("it took %v, so a step has waited for the leader's next round", took)
 		}
 		h.Must(spare.Use(saveNote))

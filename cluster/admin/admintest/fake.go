@@ -119,12 +119,12 @@ func (f *Fake) SetLayout(_ context.Context, path, text string) (admin.Layout, er
 	return f.layout, nil
 }
 
-func (f *Fake) CreateToken(_ context.Context, ask admin.TokenAsk) (admin.Token, error) {
+func (f *Fake) CreateToken(_ context.Context, req admin.TokenAsk) (admin.Token, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.created++
 	t := admin.Token{ID: fmt.Sprintf("t%d", f.created), Text: fmt.Sprintf("dfs1secret%d", f.created),
-		Expires: time.Unix(0, 0).Add(ask.TTL).UTC(), Uses: ask.Uses}
+		Expires: time.Unix(0, 0).Add(req.TTL).UTC(), Uses: req.Uses}
 	f.tokens = append(f.tokens, admin.Token{ID: t.ID, Expires: t.Expires, Uses: t.Uses})
 	return t, nil
 }
@@ -251,24 +251,24 @@ func (f *Fake) Events(_ context.Context, after uint64) (admin.Events, error) {
 	return e, nil
 }
 
-func (f *Fake) RemovePeer(_ context.Context, ask admin.RemoveAsk) (admin.Removal, error) {
+func (f *Fake) RemovePeer(_ context.Context, req admin.RemoveAsk) (admin.Removal, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for i, p := range f.status.Peers {
-		if p.Name != ask.Peer && p.ID != ask.Peer {
+		if p.Name != req.Peer && p.ID != req.Peer {
 			continue
 		}
 		r := admin.Removal{ID: p.ID, Name: p.Name, State: p.State, HeldExtents: 3, HeldBytes: 3 << 20}
-		if p.State == "alive" && !ask.Yes {
+		if p.State == "alive" && !req.Yes {
 			return r, fault.New("peer remove", fault.Refused, "%s is alive", p.Name)
 		}
-		if !ask.DryRun {
+		if !req.DryRun {
 			f.status.Peers = slices.Delete(slices.Clone(f.status.Peers), i, i+1)
 			r.Removed = true
 		}
 		return r, nil
 	}
-	return admin.Removal{}, fault.New("peer remove", fault.NotExist, "no member is called %q", ask.Peer)
+	return admin.Removal{}, fault.New("peer remove", fault.NotExist, "no member is called %q", req.Peer)
 }
 
 // PeerInfo says that inbound peers reach each other through this one.

@@ -98,8 +98,8 @@ type Cost struct {
 	Threads uint8  `json:"threads"`
 }
 
-// Usual is the second choice of RFC 9106. An attempt takes a tenth of a second.
-var Usual = Cost{Passes: 3, KiB: 64 << 10, Threads: 4}
+// DefaultCost is the second choice of RFC 9106. An attempt takes a tenth of a second.
+var DefaultCost = Cost{Passes: 3, KiB: 64 << 10, Threads: 4}
 
 // A damaged file must not make this process use all memory.
 const (
@@ -137,16 +137,16 @@ func (s Slots) Encode() []byte {
 }
 
 // With returns the slots with one for a secret, which replaces an earlier one of the same way.
-func (s Slots) With(k Key, way UnlockMethod, secret []byte, cost Cost, now time.Time) Slots {
-	x := Slot{Way: way, Created: now.UTC().Truncate(time.Second), Salt: make([]byte, 16), Cost: cost}
+func (s Slots) With(k Key, method UnlockMethod, secret []byte, cost Cost, now time.Time) Slots {
+	x := Slot{Way: method, Created: now.UTC().Truncate(time.Second), Salt: make([]byte, 16), Cost: cost}
 	rand.Read(x.Salt)
-	x.Key = x.wrappingKey(secret).Seal(string(way), k[:])
-	return Slots{List: append(s.Without(way).List, x)}
+	x.Key = x.wrappingKey(secret).Seal(string(method), k[:])
+	return Slots{List: append(s.Without(method).List, x)}
 }
 
 // Without returns the slots without those of a way.
-func (s Slots) Without(way UnlockMethod) Slots {
-	return Slots{List: slices.DeleteFunc(slices.Clone(s.List), func(x Slot) bool { return x.Way == way })}
+func (s Slots) Without(method UnlockMethod) Slots {
+	return Slots{List: slices.DeleteFunc(slices.Clone(s.List), func(x Slot) bool { return x.Way == method })}
 }
 
 // Methods returns the ways that open the slots.

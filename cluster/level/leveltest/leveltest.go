@@ -33,10 +33,10 @@ type OpCodec struct {
 
 // opSample is one line of a file.
 type opSample struct {
-	level uint32
-	body  []byte
-	was   any // the op as JSON, as read by the version that wrote it
-	now   any // the op as JSON, as read by this version
+	level   uint32
+	body    []byte
+	written any // the op as JSON, as read by the version that wrote it
+	decoded any // the op as JSON, as read by this version
 }
 
 // Check fails the test unless this version reads and writes all samples like the earlier versions, and there are
@@ -79,10 +79,10 @@ func (o OpCodec) check(t *testing.T, s *opSample) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.now = parseJSON(t, text)
-	if !sameMeaning(s.was, s.now) {
-		t.Errorf("%x was %v, and is read as %v; a field that was renamed is renamed in testdata too", s.body, s.was,
-			s.now)
+	s.decoded = parseJSON(t, text)
+	if !sameMeaning(s.written, s.decoded) {
+		t.Errorf("%x was %v, and is read as %v; a field that was renamed is renamed in testdata too", s.body, s.written,
+			s.decoded)
 	}
 
 	if again := o.Encode(op); !bytes.Equal(again, s.body) {
@@ -111,7 +111,7 @@ func readSamples(t *testing.T, n uint32) (all []*opSample) {
 			continue
 		}
 		body, meaning, _ := strings.Cut(lines.Text(), " ")
-		s := &opSample{level: n, was: parseJSON(t, []byte(meaning))}
+		s := &opSample{level: n, written: parseJSON(t, []byte(meaning))}
 		s.body, err = hex.DecodeString(body)
 		if err != nil || len(s.body) < 2 {
 			t.Fatalf("level %d: %q: %v", n, body, err)
@@ -183,11 +183,11 @@ func isZero(v any) bool {
 func unsampledFields(all []*opSample) map[string]bool {
 	missing := map[string]bool{}
 	for _, s := range all {
-		addNewFields("", s.was, s.now, missing)
+		addNewFields("", s.written, s.decoded, missing)
 	}
 	for _, s := range all {
 		if s.level > level.First {
-			removeSetFields("", s.now, missing)
+			removeSetFields("", s.decoded, missing)
 		}
 	}
 	return missing

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-const answerWithin = 10 * time.Second
+const getentTimeout = 10 * time.Second
 
 // Lookup is like user.Lookup.
 func Lookup(name string) (*user.User, error) {
@@ -102,7 +102,7 @@ func getent(database, key string) string {
 	if key == "" || key[0] == '-' || program == "" {
 		return ""
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), answerWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), getentTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, program, database, key)
 	cmd.Dir = "/"

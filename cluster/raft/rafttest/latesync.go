@@ -100,7 +100,7 @@ func (r *Replica) checkRestart() {
 	last := r.log.Last()
 	if r.atRisk > last {
 		r.c.Counts.LostTails++
-		if applied := r.machine.Applied(); applied > max(last, r.copied) {
+		if applied := r.machine.Applied(); applied > max(last, r.snapshotIndex) {
 			r.c.failf("replica %d has the state of entry %d, and its log ends at %d", r.N, applied, last)
 		}
 	}

@@ -35,12 +35,12 @@ type Cluster struct {
 	Rests    raft.IdlePolicy // for replicas that start from now on; may be nil
 	Break    BrokenRule
 
-	fail     func(format string, args ...any)
-	failed   bool
-	snapshot int64 // weight of a snapshot
-	far      bool  // proposals take shortcuts
-	events   agenda.Queue[func()]
-	trace    hash.Hash
+	fail           func(format string, args ...any)
+	failed         bool
+	snapshotWeight int64 // weight of a snapshot
+	far            bool  // proposals take shortcuts
+	events         agenda.Queue[func()]
+	trace          hash.Hash
 }
 
 // Counts tells what has happened in a run.
@@ -71,7 +71,7 @@ func (a *Counts) Add(b Counts) {
 func New(rng *rand.Rand, fail func(format string, args ...any)) *Cluster {
 	c := &Cluster{Rand: rng, Net: simnet.NewVirtualNet(rng), History: map[uint64]string{}, fail: fail,
 		trace: sha256.New()}
-	c.snapshot = []int64{16 << 20, 400 << 10, 80 << 10, 1}[rng.IntN(4)] // as heavy as 2000, 50, 10 and no entries
+	c.snapshotWeight = []int64{16 << 20, 400 << 10, 80 << 10, 1}[rng.IntN(4)] // as heavy as 2000, 50, 10 and no entries
 	c.far = rng.IntN(3) != 0
 	c.Net.SetConditions(simnet.LinkConditions{Min: 200 * time.Microsecond, Max: 20 * time.Millisecond, Loss: 0.01})
 	return c

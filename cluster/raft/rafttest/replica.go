@@ -51,28 +51,28 @@ type Replica struct {
 
 	StoresNothing bool // as a learner it may sync late
 
-	c       *Cluster
-	host    Host
-	machine raft.Machine
-	durable uint64        // the machine's index at its last Flush
-	copied  uint64        // the index of the last snapshot
-	atRisk  uint64        // the newest applied entry, if it was not synced at the last crash
-	wasLate bool          // it has had a write with SyncLater
-	hard    wal.HardState // of the newest write
-	log     *wal.Log
-	era     int // counts starts; events of an earlier era are void
-	writes  []*raft.LogWrite
-	busy    bool
-	jobs    []func() // for the machine, in order
-	wake    time.Duration
-	lost    bool
-	delays  map[cluster.PeerID]time.Duration // see SetDelay
-	skew    float64
-	offset  time.Duration
-	term    uint64        // the newest term that this replica led
-	resting bool          // the core was calm at its last tick
-	behind  bool          // a tick was put off
-	skipped time.Duration // time since the last tick of a resting core
+	c             *Cluster
+	host          Host
+	machine       raft.Machine
+	durable       uint64        // the machine's index at its last Flush
+	snapshotIndex uint64        // the index of the last snapshot
+	atRisk        uint64        // the newest applied entry, if it was not synced at the last crash
+	wasLate       bool          // it has had a write with SyncLater
+	hard          wal.HardState // of the newest write
+	log           *wal.Log
+	era           int // counts starts; events of an earlier era are void
+	writes        []*raft.LogWrite
+	writing       bool
+	jobs          []func() // for the machine, in order
+	wake          time.Duration
+	leaseLost     bool
+	delays        map[cluster.PeerID]time.Duration // see SetDelay
+	skew          float64
+	offset        time.Duration
+	term          uint64        // the newest term that this replica led
+	resting       bool          // the core was calm at its last tick
+	tickDeferred  bool          // a tick was put off
+	skipped       time.Duration // time since the last tick of a resting core
 }
 
 // Clock returns the time on this replica's machine.
@@ -93,11 +93,11 @@ func (r *Replica) After(d time.Duration, fn func()) {
 
 // OpenLog opens the log of a stopped replica.
 func (r *Replica) OpenLog() (*wal.Log, error) {
-	o := wal.Options{SegmentBytes: 2 << 10, CacheBytes: 4 << 10}
+	opts := wal.Options{SegmentBytes: 2 << 10, CacheBytes: 4 << 10}
 	if r.StoresNothing {
-		o.SegmentBytes *= 8 // each new segment syncs the log
+		opts.SegmentBytes *= 8 // each new segment syncs the log
 	}
-	return wal.Open(r.Disk, "sim", o)
+	return wal.Open(r.Disk, "sim", opts)
 }
 
 // succeeded reports whether err is nil. Otherwise the run fails.
@@ -120,8 +120,8 @@ func (r *Replica) Start() {
 	r.Session++
 	r.writes = nil
 	r.jobs = nil
-	r.busy = false
-	r.lost = false
+	r.writing = false
+	r.leaseLost = false
 	r.wake = 0
 	r.term = 0
 
@@ -148,7 +148,7 @@ func (r *Replica) Start() {
 
 	r.Core, err = raft.NewCore(raft.CoreOptions{
 		Self: r.ID, Session: r.Session, Applied: r.machine.Applied(), Mounted: true, Lease: r.Session << 8,
-		SnapshotWeight: c.snapshot, Far: func(cluster.PeerID) bool { return c.far }, Delays: r, Rests: c.Rests,
+		SnapshotWeight: c.snapshotWeight, Far: func(cluster.PeerID) bool { return c.far }, Delays: r, Rests: c.Rests,
 		StoresNothing: func() bool { return r.StoresNothing },
 	}, log, r.Clock())
 	if !r.succeeded("start", err) {
@@ -215,7 +215,7 @@ func (r *Replica) copyState(from *Replica) {
 	}
 	defer s.Close()
 	r.succeeded("restore", r.machine.Restore(max(from.Through, s.Index()), s.Next))
-	r.copied = r.machine.Applied()
+	r.snapshotIndex = r.machine.Applied()
 	r.flush()
 }
 
@@ -233,7 +233,7 @@ func (r *Replica) tick() {
 		r.skipped += raft.Tick
 		if r.skipped >= pause {
 			r.resting = false
-			r.behind = false
+			r.tickDeferred = false
 			r.skipped = 0
 			r.Core.SlowTick(r.Clock())
 		}
@@ -241,16 +241,16 @@ func (r *Replica) tick() {
 	}
 
 	// Like raft.Group, a calm replica puts off every other tick.
-	if r.resting && !r.behind {
-		r.behind = true
+	if r.resting && !r.tickDeferred {
+		r.tickDeferred = true
 		return
 	}
-	if r.behind {
+	if r.tickDeferred {
 		r.Core.Tick(r.Clock())
 	}
 	r.Core.Tick(r.Clock())
 	r.resting = r.Core.MaySkipTick()
-	r.behind = false
+	r.tickDeferred = false
 
 	if st := r.Core.Status(r.Clock()); st.Leading && st.Term != r.term {
 		r.c.Counts.Elections++
@@ -260,7 +260,7 @@ func (r *Replica) tick() {
 	if r.c.Rand.IntN(10) == 0 && (!r.HasUnsynced() || r.c.Rand.IntN(4) == 0) { // leave most syncs to the Core
 		r.flush()
 	}
-	if r.c.Rand.IntN(20) == 0 && !r.busy {
+	if r.c.Rand.IntN(20) == 0 && !r.writing {
 		conf := r.Core.Conf()
 		if to := min(r.durable, conf.Index); to > 30 {
 			r.succeeded("compact", r.log.Compact(to-30, conf))
@@ -329,11 +329,11 @@ func (r *Replica) enqueue(job func()) {
 // watchLease asks for a new lease a while after one was lost.
 func (r *Replica) watchLease() {
 	c := r.c
-	if state, _ := r.Core.Lease(r.Clock()); state == lease.Lost && !r.lost {
+	if state, _ := r.Core.Lease(r.Clock()); state == lease.Lost && !r.leaseLost {
 		c.Counts.LostLeases++
-		r.lost = true
+		r.leaseLost = true
 		r.After(c.Between(0, 50*time.Millisecond), func() {
-			r.lost = false
+			r.leaseLost = false
 			r.host.DropCaches()
 			r.Core.Rejoin(r.Clock())
 		})
@@ -342,10 +342,10 @@ func (r *Replica) watchLease() {
 
 // startWrites begins one sync for all waiting writes.
 func (r *Replica) startWrites() {
-	if r.busy || len(r.writes) == 0 {
+	if r.writing || len(r.writes) == 0 {
 		return
 	}
-	r.busy = true
+	r.writing = true
 	r.After(r.c.Between(50*time.Microsecond, 10*time.Millisecond), r.finishWrites)
 }
 
@@ -375,7 +375,7 @@ func (r *Replica) finishWrites() {
 	for _, w := range ws {
 		r.Core.Persisted(r.Clock(), w)
 	}
-	r.busy = false
+	r.writing = false
 }
 
 // install copies the state of the sender, or of another replica that has applied enough entries.
@@ -437,7 +437,7 @@ func (r *Replica) Crash(power bool) {
 	}
 	r.Core = nil
 	r.resting = false
-	r.behind = false
+	r.tickDeferred = false
 	c.Net.Forget(r.ID)
 	c.Net.Down(r.ID)
 	if power {

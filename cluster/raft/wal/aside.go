@@ -30,7 +30,7 @@ func RestartAfter(d disk.Dir, base LogPosition, hard HardState, conf Conf) (asid
 		return "", disk.WrapError("log renew", err)
 	}
 
-	l := &Log{disk: d, o: Options{SegmentBytes: renewedBytes}, hard: hard, conf: conf}
+	l := &Log{disk: d, opts: Options{SegmentBytes: renewedBytes}, hard: hard, conf: conf}
 	if n := len(names); n > 0 {
 		seq, err := parseSegmentName(names[n-1])
 		if err != nil {

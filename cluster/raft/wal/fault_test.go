@@ -94,8 +94,8 @@ func failAt(n int, errno syscall.Errno) (done bool, err error) {
 		}
 		return nil
 	})
-	o := Options{SegmentBytes: 1 << 10, CacheBytes: 1 << 9, Cipher: small.Cipher, Secret: 1}
-	l, err := Open(d, "me", o)
+	opts := Options{SegmentBytes: 1 << 10, CacheBytes: 1 << 9, Cipher: small.Cipher, Secret: 1}
+	l, err := Open(d, "me", opts)
 	var promised []Entry
 	var term uint64
 	if err == nil {
@@ -119,7 +119,7 @@ func failAt(n int, errno syscall.Errno) (done bool, err error) {
 		if again == 2 {
 			m.Cut(rand.New(rand.NewPCG(uint64(n), 7)))
 		}
-		l, err := Open(d, "me", o)
+		l, err := Open(d, "me", opts)
 		if err != nil {
 			return false, fmt.Errorf("opened again: %w", err)
 		}

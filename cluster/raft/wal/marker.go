@@ -143,7 +143,7 @@ func Salvage(d disk.Disk, visit func(Entry)) (r SalvageResult, err error) {
 	return r, nil
 }
 
-func (r *SalvageResult) addRecord(rec record, each func(Entry)) {
+func (r *SalvageResult) addRecord(rec record, visit func(Entry)) {
 	switch rec.kind {
 	case kindHead:
 		if h, err := readHead(rec.payload); err == nil {
@@ -151,12 +151,12 @@ func (r *SalvageResult) addRecord(rec record, each func(Entry)) {
 			r.Last = max(r.Last, h.base.Index)
 			r.updateConf(h.conf)
 		}
-	case kindEntry, kindSecret:
+	case kindEntry, kindEncrypted:
 		if e, err := readEntry(rec.payload); err == nil {
-			if rec.kind == kindSecret {
+			if rec.kind == kindEncrypted {
 				e.Data = nil
 			}
-			each(e)
+			visit(e)
 			r.Term = max(r.Term, e.Term)
 			if e.Index > r.Last {
 				r.Last = e.Index

@@ -21,21 +21,21 @@ const idName = "id"
 // Open returns fault.Conflict when the log has another owner, and changes nothing. It cuts off a torn tail. It
 // returns fault.Corrupt when synced data is missing or damaged, fault.Refused when entries are encrypted with another
 // key than that of Options.Cipher, and fault.Busy when another process has the log open.
-func Open(d disk.Disk, id string, o Options) (*Log, error) {
-	if o.SegmentBytes == 0 {
-		o.SegmentBytes = 16 << 20
+func Open(d disk.Disk, id string, opts Options) (*Log, error) {
+	if opts.SegmentBytes == 0 {
+		opts.SegmentBytes = 16 << 20
 	}
-	if o.CacheBytes == 0 {
-		o.CacheBytes = 8 << 20
+	if opts.CacheBytes == 0 {
+		opts.CacheBytes = 8 << 20
 	}
-	o.SegmentBytes = max(o.SegmentBytes, 1<<10)
+	opts.SegmentBytes = max(opts.SegmentBytes, 1<<10)
 
 	lock, err := d.Lock()
 	if err != nil {
 		return nil, disk.WrapError("log open", err)
 	}
 
-	l := &Log{disk: d, lock: lock, o: o}
+	l := &Log{disk: d, lock: lock, opts: opts}
 	if err := l.open(id); err != nil {
 		for _, s := range l.segs {
 			s.file.Close()
@@ -121,13 +121,13 @@ func readIDFile(d disk.Disk, name string) (id string, err error) {
 
 // checkID compares the id files with id. It writes them if there is no log yet.
 func (l *Log) checkID(id string, used bool) error {
-	is, lost, err := readID(l.disk)
+	stored, lost, err := readID(l.disk)
 	switch {
 	case err != nil:
 		return err
-	case is != "" && is != id:
-		return fault.New("log id", fault.Conflict, "the log belongs to %s, not to %s", is, id)
-	case is == "" && used:
+	case stored != "" && stored != id:
+		return fault.New("log id", fault.Conflict, "the log belongs to %s, not to %s", stored, id)
+	case stored == "" && used:
 		return fault.New("log id", fault.Conflict, "the log does not name its owner")
 	}
 	out := appendRecord(nil, recordPosition{}, 0, kindHead, func(b []byte) []byte { return append(b, id...) })
@@ -328,8 +328,8 @@ func (l *Log) replay(seg *segment, records []locatedRecord) error {
 
 func (l *Log) replayRecord(seg *segment, rec locatedRecord) error {
 	switch rec.kind {
-	case kindEntry, kindSecret:
-		e, err := rec.decodeEntry(l.o.Cipher)
+	case kindEntry, kindEncrypted:
+		e, err := rec.decodeEntry(l.opts.Cipher)
 		if err != nil {
 			return err
 		}

@@ -37,16 +37,16 @@ type entryPosition struct {
 // tells the first segment that could not be read at all. The result is usable in any case, and must be closed.
 func OpenReadOnly(d disk.ReadOnlyDir, cipher *crypt.LocalCipher) (*ReadOnlyLog, error) {
 	l := &ReadOnlyLog{cipher: cipher}
-	names, first := segmentNames(d)
+	names, firstErr := segmentNames(d)
 	for _, name := range names {
 		if err := l.loadSegment(d, name); err != nil {
 			l.Ragged = true
-			if first == nil {
-				first = err
+			if firstErr == nil {
+				firstErr = err
 			}
 		}
 	}
-	return l, first
+	return l, firstErr
 }
 
 func (l *ReadOnlyLog) loadSegment(d disk.ReadOnlyDir, name string) error {
@@ -99,7 +99,7 @@ func (l *ReadOnlyLog) addRecord(seg *segment, rec record, off int64) {
 		if l.Last() != h.base {
 			l.known = append(l.known, entryPosition{LogPosition: h.base})
 		}
-	case kindEntry, kindSecret:
+	case kindEntry, kindEncrypted:
 		if e, err := readEntry(rec.payload); err == nil {
 			l.cutFrom(e.Index)
 			l.known = append(l.known, entryPosition{LogPosition{e.Index, e.Term}, seg, off, len(e.Data)})

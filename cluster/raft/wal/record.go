@@ -16,11 +16,11 @@ import (
 type recordKind uint8
 
 const (
-	kindHead   recordKind = 1 + iota // the first record in a segment, and only there
-	kindEntry                        // one entry
-	kindHard                         // HardState
-	kindConf                         // Conf
-	kindSecret                       // one entry whose data is encrypted
+	kindHead      recordKind = 1 + iota // the first record in a segment, and only there
+	kindEntry                           // one entry
+	kindHard                            // HardState
+	kindConf                            // Conf
+	kindEncrypted                       // one entry whose data is encrypted
 )
 
 const (
@@ -167,11 +167,11 @@ func associatedData(description []byte) []byte { return append([]byte("log "), d
 // encrypted with another key.
 func (r *record) decodeEntry(c *crypt.LocalCipher) (Entry, error) {
 	e, err := readEntry(r.payload)
-	if err != nil || r.kind != kindSecret {
+	if err != nil || r.kind != kindEncrypted {
 		return e, err
 	}
-	place := associatedData(r.payload[:len(r.payload)-len(e.Data)])
-	e.Data, err = c.Open(nil, e.Data, place)
+	associated := associatedData(r.payload[:len(r.payload)-len(e.Data)])
+	e.Data, err = c.Open(nil, e.Data, associated)
 	if err != nil { // the sum is right, so the bytes are, too
 		return Entry{}, fault.New("log entry", fault.Refused,
 			"entry %d is encrypted with another key than that in identity/", e.Index)
@@ -203,7 +203,7 @@ func (s *segment) readEntryAt(off int64, n int, c *crypt.LocalCipher) (Entry, er
 		return Entry{}, disk.WrapError("log read", err)
 	}
 	rec, ok := parseRecord(b, recordPosition{s.seq, off})
-	if !ok || (rec.kind != kindEntry && rec.kind != kindSecret) {
+	if !ok || (rec.kind != kindEntry && rec.kind != kindEncrypted) {
 		return Entry{}, fault.New("log read", fault.Corrupt, "segment %d at %d", s.seq, off)
 	}
 	return rec.decodeEntry(c)

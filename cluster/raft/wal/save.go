@@ -98,7 +98,7 @@ func (l *Log) addEntries(entries []Entry) error {
 			return fault.New("log save", fault.TooBig, "entry of %d bytes", len(e.Data))
 		}
 
-		next := l.last() + uint64(len(l.fresh)) + 1
+		next := l.last() + uint64(len(l.buffered)) + 1
 		if e.Index > next {
 			return fault.New("log save", fault.Invalid, "entry %d after %d", e.Index, next-1)
 		}
@@ -110,10 +110,10 @@ func (l *Log) addEntries(entries []Entry) error {
 		k := kindEntry
 		size := len(e.Data) + 24
 		payload := func(p []byte) []byte { return appendEntry(p, e) }
-		if e.Kind == l.o.Secret && len(e.Data) > 0 && l.o.Cipher.Enabled() {
-			k = kindSecret
+		if e.Kind == l.opts.Secret && len(e.Data) > 0 && l.opts.Cipher.Enabled() {
+			k = kindEncrypted
 			size = size + crypt.LocalOverhead
-			payload = func(p []byte) []byte { return appendEncryptedEntry(p, e, l.o.Cipher) }
+			payload = func(p []byte) []byte { return appendEncryptedEntry(p, e, l.opts.Cipher) }
 		}
 
 		seg, off, err := l.addRecord(k, size, payload)
@@ -126,7 +126,8 @@ func (l *Log) addEntries(entries []Entry) error {
 		if data == nil {
 			data = []byte{} // nil means not cached
 		}
-		l.fresh = append(l.fresh, entrySlot{term: e.Term, seg: seg, off: off, kind: e.Kind, size: uint32(len(data)),
+		l.buffered = append(l.buffered, entrySlot{term: e.Term, seg: seg, off: off, kind: e.Kind,
+			size: uint32(len(data)),
 			data: data})
 	}
 	return nil
@@ -161,13 +162,13 @@ func (l *Log) nextSegment(need int64) error {
 
 // isExposed reports whether an entry with data to encrypt is in a plain record.
 func (l *Log) isExposed(k recordKind, e Entry) bool {
-	return k == kindEntry && e.Kind == l.o.Secret && len(e.Data) > 0
+	return k == kindEntry && e.Kind == l.opts.Secret && len(e.Data) > 0
 }
 
 // HasPlainData reports whether the log still has plain data from before it began to encrypt. No such data is in the
 // newest segment then, so Compact can delete all of it.
 func (l *Log) HasPlainData() (bool, error) {
-	if !l.o.Cipher.Enabled() || !slices.ContainsFunc(l.segs, func(s *segment) bool { return s.plain }) {
+	if !l.opts.Cipher.Enabled() || !slices.ContainsFunc(l.segs, func(s *segment) bool { return s.plain }) {
 		return false, nil
 	}
 	if l.broken == nil && l.segs[len(l.segs)-1].plain {
@@ -200,7 +201,7 @@ func (l *Log) writeBuffer() error {
 	}
 	seg.end += int64(len(l.buf))
 	l.late.recordWrite(writePosition{seg, seg.synced, l.last()},
-		writePosition{seg, seg.end, l.last() + uint64(len(l.fresh))})
+		writePosition{seg, seg.end, l.last() + uint64(len(l.buffered))})
 	l.marked = false
 	return nil
 }
@@ -213,17 +214,17 @@ func (l *Log) publish() {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, s := range l.fresh {
+	for _, s := range l.buffered {
 		l.cachedBytes += int64(s.size)
 	}
-	l.push(l.fresh...)
-	l.fresh = l.fresh[:0]
+	l.push(l.buffered...)
+	l.buffered = l.buffered[:0]
 	l.evictLocked()
 }
 
 // evictLocked drops the data of the oldest entries until the cache is within its limit.
 func (l *Log) evictLocked() {
-	for l.cachedBytes > l.o.CacheBytes && l.firstCached < len(l.slots) {
+	for l.cachedBytes > l.opts.CacheBytes && l.firstCached < len(l.slots) {
 		s := &l.slots[l.firstCached]
 		l.cachedBytes -= int64(len(s.data))
 		s.data = nil
@@ -282,7 +283,7 @@ func (l *Log) beginSegment(base LogPosition, reset bool, need int64) error {
 		h.seq = l.segs[n-1].seq + 1
 	}
 	rec := appendRecord(nil, recordPosition{h.seq, 0}, 0, kindHead, h.appendTo)
-	size := max(l.o.SegmentBytes, int64(len(rec))+need)
+	size := max(l.opts.SegmentBytes, int64(len(rec))+need)
 
 	file, err := l.disk.Open(segmentName(h.seq), true)
 	if err != nil {
@@ -351,10 +352,10 @@ func (l *Log) Compact(index uint64, conf Conf) error {
 // droppableSegments returns how many of the oldest segments can be deleted. The remaining log must begin at index at
 // the latest. No remaining segment may begin earlier than the first of them.
 func (l *Log) droppableSegments(index uint64) int {
-	least := ^uint64(0)
+	lowest := ^uint64(0)
 	for n := len(l.segs) - 1; n > 0; n-- {
-		least = min(least, l.segs[n].base.Index)
-		if l.segs[n].base.Index <= index && l.segs[n].base.Index == least {
+		lowest = min(lowest, l.segs[n].base.Index)
+		if l.segs[n].base.Index <= index && l.segs[n].base.Index == lowest {
 			return n
 		}
 	}

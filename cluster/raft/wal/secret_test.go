@@ -16,10 +16,10 @@ import (
 // needs no key for everything else.
 func TestALogBecomesEncrypted(t *testing.T) {
 	d := disktest.NewMemory()
-	o := Options{SegmentBytes: 4 << 10, CacheBytes: 1, Cipher: crypt.NewLocalCipher(crypt.Key{1})}
+	opts := Options{SegmentBytes: 4 << 10, CacheBytes: 1, Cipher: crypt.NewLocalCipher(crypt.Key{1})}
 	open := func() *Log {
 		t.Helper()
-		l, err := Open(d, "me", o)
+		l, err := Open(d, "me", opts)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -32,7 +32,7 @@ func TestALogBecomesEncrypted(t *testing.T) {
 		{4, 3, 0, []byte{}}}
 	l := open()
 	mustSave(t, l, one(1, 0, "an old name"))
-	o.Cipher.Enable()
+	opts.Cipher.Enable()
 	mustSave(t, l, one(2, 0, "a new name"), one(3, 1, "a member"), one(4, 0, ""))
 	if got := contents(t, l); !same(got, want) {
 		t.Fatalf("before the restart: %v", got)
@@ -61,7 +61,7 @@ func TestALogBecomesEncrypted(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	o.Cipher = crypt.NewLocalCipher(crypt.Key{1})
+	opts.Cipher = crypt.NewLocalCipher(crypt.Key{1})
 	l = open()
 	defer func() { l.Close() }()
 	if got := contents(t, l); !same(got, want) {
@@ -70,7 +70,7 @@ func TestALogBecomesEncrypted(t *testing.T) {
 	if plain, err := l.HasPlainData(); plain || err != nil {
 		t.Errorf("a log that does not encrypt yet has no old data: %v, %v", plain, err)
 	}
-	o.Cipher.Enable()
+	opts.Cipher.Enable()
 	for range 2 {
 		if plain, err := l.HasPlainData(); !plain || err != nil {
 			t.Errorf("the log has plain data: %v, %v", plain, err)

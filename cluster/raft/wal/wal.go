@@ -97,15 +97,15 @@ type Options struct {
 type Log struct {
 	disk disk.Disk
 	lock io.Closer
-	o    Options
+	opts Options
 	late unsyncedRecords
 
 	// The next fields belong to the writing goroutine.
-	segs   []*segment  // the last one is being written
-	buf    []byte      // records not yet written
-	fresh  []entrySlot // the entries in buf
-	broken error
-	marked bool // no save since the last MarkSynced
+	segs     []*segment  // the last one is being written
+	buf      []byte      // records not yet written
+	buffered []entrySlot // the entries in buf
+	broken   error
+	marked   bool // no save since the last MarkSynced
 
 	mu          sync.RWMutex
 	base        LogPosition // the entry before the first
@@ -203,7 +203,7 @@ func (l *Log) Entries(lo, hi, max uint64) ([]Entry, error) {
 
 		data := s.data
 		if data == nil && s.size > 0 {
-			e, err := s.seg.readEntryAt(s.off, int(s.size), l.o.Cipher)
+			e, err := s.seg.readEntryAt(s.off, int(s.size), l.opts.Cipher)
 			if err != nil {
 				return nil, err
 			}

@@ -155,10 +155,10 @@ func powerCuts(t *testing.T, seed uint64) error {
 		var err error
 		if l == nil {
 			var opened *Log
-			o := small
-			o.SegmentBytes = 2 << 10
-			o.CacheBytes = 1 << 10
-			if opened, err = Open(d, "me", o); err == nil {
+			opts := small
+			opts.SegmentBytes = 2 << 10
+			opts.CacheBytes = 1 << 10
+			if opened, err = Open(d, "me", opts); err == nil {
 				l = opened
 				base = LogPosition{l.First() - 1, 0}
 				got := contents(t, l)

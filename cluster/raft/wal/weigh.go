@@ -23,20 +23,20 @@ func (l *Log) Weight(index uint64, overhead int64) int64 {
 	return l.weight(index, overhead)
 }
 
-func (l *Log) weight(index uint64, each int64) int64 {
+func (l *Log) weight(index uint64, overhead int64) int64 {
 	n := len(l.slots)
 	skip := int(min(max(index, l.base.Index)-l.base.Index, uint64(n)))
 	if skip == n {
 		return 0
 	}
 	bytes := l.slots[n-1].sum - l.slots[skip].sum + int64(l.slots[skip].size)
-	return bytes + int64(n-skip)*each
+	return bytes + int64(n-skip)*overhead
 }
 
 // OldestWithin returns the lowest index after which all entries together weigh at most limit.
-func (l *Log) OldestWithin(limit, each int64) uint64 {
+func (l *Log) OldestWithin(limit, overhead int64) uint64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	skip := sort.Search(len(l.slots), func(i int) bool { return l.weight(l.base.Index+uint64(i), each) <= limit })
+	skip := sort.Search(len(l.slots), func(i int) bool { return l.weight(l.base.Index+uint64(i), overhead) <= limit })
 	return l.base.Index + uint64(skip)
 }

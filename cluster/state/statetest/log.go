@@ -27,9 +27,9 @@ type sharedLog struct {
 	peers   []cluster.PeerID
 	now     func() time.Time
 
-	mu    sync.Mutex
-	index uint64
-	kept  []recordedEntry // nil until Record
+	mu       sync.Mutex
+	index    uint64
+	recorded []recordedEntry // nil until Record
 }
 
 // recordedEntry is an entry of the log, and its result.
@@ -95,8 +95,8 @@ func (l *Log) Propose(body []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if l.kept != nil {
-		l.kept = append(l.kept, recordedEntry{l.index, p, results[0]})
+	if l.recorded != nil {
+		l.recorded = append(l.recorded, recordedEntry{l.index, p, results[0]})
 	}
 	return results[0], nil
 }
@@ -105,7 +105,7 @@ func (l *Log) Propose(body []byte) ([]byte, error) {
 func (l *Log) Record() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.kept = []recordedEntry{}
+	l.recorded = []recordedEntry{}
 }
 
 // Replay goes on with a new machine on kvs, as after a crash. kvs has an earlier state, from after Record. The later
@@ -117,7 +117,7 @@ func (l *Log) Replay(kvs kv.Store) (err error) {
 	if err != nil {
 		return err
 	}
-	for _, e := range l.kept {
+	for _, e := range l.recorded {
 		if e.index <= l.machine.Applied() {
 			continue
 		}

@@ -387,7 +387,7 @@ func (o *Observer) Ready() (bool, string) {
 		if text := member.CatchUpText(g.CatchUp); text != "" {
 			return false, text
 		}
-		if g.Leader.IsZero() && (len(g.Voters) > 0 || o.Net.UnreachedFor() > member.CalledWithin) {
+		if g.Leader.IsZero() && (len(g.Voters) > 0 || o.Net.UnreachedFor() > member.FirstCallTimeout) {
 			return false, "starting: " + o.Members.ExplainNoQuorum(v)
 		}
 		return false, "starting"

@@ -131,7 +131,7 @@ func TestAPeerThatFallsAsleepIsExpectedBack(t *testing.T) {
 		if !planned() {
 			t.Fatal("nothing is known of the suspension")
 		}
-		clock.Sleep(t.Context(), 3*stage.CheckEvery) // it would have been taken back by now
+		clock.Sleep(t.Context(), 3*stage.CheckInterval) // it would have been taken back by now
 		if !planned() {
 			t.Fatal("the peer reports itself back before it has slept")
 		}

@@ -117,7 +117,7 @@ func (n *Node) servePeerRequests() {
 	may := roster.RoleChecker{Roster: n.roster}
 	n.net.Serve(wire.KindRecall, wire.KindRecall, n.mounted.ServeRecall)
 	n.net.Serve(message.KindFlush, message.KindFlush, n.Snapshotter.Flushes.Serve)
-	n.net.Serve(stall.Kind, stall.Kind, n.data.Stalls.Serve)
+	n.net.Serve(stall.KindProbe, stall.KindProbe, n.data.Stalls.Serve)
 	n.net.Serve(upkeep.KindSuspect, upkeep.KindSuspect, n.upkeep.ServeSuspect)
 	n.net.Serve(upkeep.KindExamine, upkeep.KindExamine, n.upkeep.ServeExamine)
 	n.net.Serve(upkeep.KindExamineMany, upkeep.KindExamineMany, n.upkeep.ServeExamineMany)
@@ -130,7 +130,8 @@ func (n *Node) servePeerRequests() {
 	n.net.Serve(roster.KindNewcomers, roster.KindNewcomers, n.introductions.Serve)
 	n.net.Serve(inspect.KindScrub, inspect.KindScrub, roster.Guarded(may.RequireAdmin, n.ServeScrub))
 	n.net.Serve(upkeep.KindPull, upkeep.KindPull, roster.Guarded(may.RequireAdmin, n.upkeep.ServePull))
-	n.net.Serve(member.KindSettle, member.KindSettle, roster.Guarded(may.RequireAdmin, n.Membership.ServeSendChanges))
+	n.net.Serve(member.KindSendChanges, member.KindSendChanges,
+		roster.Guarded(may.RequireAdmin, n.Membership.ServeSendChanges))
 	n.net.Serve(inspect.KindDisks, inspect.KindDisks, n.ServeDisks)
 	n.net.Serve(inspect.KindClock, inspect.KindClock, n.Clocks.ServeClock)
 	n.net.Serve(inspect.KindLogins, inspect.KindLogins, n.ServeLogins)

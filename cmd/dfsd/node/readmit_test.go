@@ -40,7 +40,7 @@ func TestPeerThatWasSetBackIsReadmitted(t *testing.T) {
 		must(t, err)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if err := n.Run(ctx); !errors.Is(err, recovery.ErrAgain) {
+		if err := n.Run(ctx); !errors.Is(err, recovery.ErrRestart) {
 			t.Fatalf("it ended with %v", err)
 		}
 		c = up(t, c.data)

@@ -176,7 +176,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 
 	<-ctx.Done()
 	switch why := context.Cause(ctx); {
-	case errors.Is(why, recovery.ErrAgain):
+	case errors.Is(why, recovery.ErrRestart):
 		n.log.Info("stopping for a restart")
 	case !errors.Is(why, context.Canceled):
 		n.log.Error("stopping because of an error", "err", why)
@@ -237,7 +237,7 @@ func (n *Node) resign() {
 		n.presence.Gossip.SkipLeave()
 		return // the session keeps the locks and the unlinked files for the next daemon
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), statelog.EndWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), statelog.EndTimeout)
 	defer cancel()
 	if _, err := n.store.Propose(ctx, state.EndSession{Session: n.session.ID.Load()}); err != nil {
 		n.log.Info("the session was left to expire", "err", err)

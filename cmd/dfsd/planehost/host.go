@@ -268,7 +268,7 @@ func (p *Host) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
 		}
 		switch {
 		case errors.Is(err, fault.Busy): // the log had no room for op, so op was not applied
-			clock.Sleep(ctx, statelog.EntryFull) // if ctx ends, the next proposal fails with the error of ctx
+			clock.Sleep(ctx, statelog.EntryFullDelay) // if ctx ends, the next proposal fails with the error of ctx
 		case errors.Is(err, fault.Ended):
 			// This daemon's session has ended, so op will not be applied any more. It is safe to propose op again
 			// once a new session has begun, provided that op was not applied earlier. If this peer has installed a

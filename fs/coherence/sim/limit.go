@@ -27,7 +27,7 @@ func (l *leader) varyLeases() {
 	}
 	if s.chance(20) {
 		l.table.SetNeededLength(s.peers[s.rng.IntN(len(s.peers))].id,
-			s.between(0, lease.Longest)*time.Duration(s.rng.IntN(2)))
+			s.between(0, lease.LengthMax)*time.Duration(s.rng.IntN(2)))
 	}
 	limit, wanted := l.table.NextLimit(l.p.clock())
 	if !wanted {

@@ -53,7 +53,7 @@ func (c *client) awaitTurn() {
 // markUsed notes a request, which ends a rest.
 func (p *peer) markUsed() {
 	p.rests.used = true
-	if p.s.o.Rests && p.holder.State(p.clock()) == lease.Resting {
+	if p.s.o.Rests && p.holder.State(p.clock()) == lease.Idle {
 		p.s.tracef("mount %d wakes", p.n)
 		p.holder.Rejoin()
 		p.s.wakeAll(&p.work)
