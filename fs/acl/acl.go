@@ -123,20 +123,20 @@ func (a ACL) Mode() (mode uint32) {
 
 // modeEntries returns the indexes of the entries that equal the bits of the mode, each with the shift of its bits.
 func (a ACL) modeEntries() map[int]uint {
-	at := map[int]uint{}
+	shifts := map[int]uint{}
 	group := 0
 	for i, e := range a {
 		switch e.Tag {
 		case UserObj:
-			at[i] = 6
+			shifts[i] = 6
 		case GroupObj, Mask: // the mask follows GroupObj and replaces it
 			group = i
 		case Other:
-			at[i] = 0
+			shifts[i] = 0
 		}
 	}
-	at[group] = 3
-	return at
+	shifts[group] = 3
+	return shifts
 }
 
 // Chmod returns a after the file's mode was set to mode.

@@ -16,23 +16,23 @@ type AccessPath struct {
 // WiderThan reports whether somebody may read p's file who was shut out of an earlier one. The file must be as tight as
 // the earlier one, and some barrier as tight as each of its directories. Root, the earlier file's owner and the
 // restoring user do not count. A directory is read both by listing and by entering it.
-func (p AccessPath) WiderThan(was AccessPath, user uint32) bool {
-	return p.widerFor(MayRead, was, user) || (p.IsDir && p.widerFor(MaySearch, was, user))
+func (p AccessPath) WiderThan(earlier AccessPath, user uint32) bool {
+	return p.widerFor(MayRead, earlier, user) || (p.IsDir && p.widerFor(MaySearch, earlier, user))
 }
 
-func (p AccessPath) widerFor(right uint32, was AccessPath, user uint32) bool {
-	exempt := []uint32{0, was.File.UID, user}
-	now := p.requiredRights(right)
-	before := was.requiredRights(right)
-	if !now[0].AsTightAs(before[0], exempt...) {
+func (p AccessPath) widerFor(right uint32, earlier AccessPath, user uint32) bool {
+	exempt := []uint32{0, earlier.File.UID, user}
+	current := p.requiredRights(right)
+	before := earlier.requiredRights(right)
+	if !current[0].AsTightAs(before[0], exempt...) {
 		return true
 	}
 
 	for _, old := range before[1:] {
-		if slices.ContainsFunc(now, old.Equal) { // the usual case, and cheap
+		if slices.ContainsFunc(current, old.Equal) { // the usual case, and cheap
 			continue
 		}
-		if !slices.ContainsFunc(now, func(b RequiredRight) bool { return b.AsTightAs(old, exempt...) }) {
+		if !slices.ContainsFunc(current, func(b RequiredRight) bool { return b.AsTightAs(old, exempt...) }) {
 			return true
 		}
 	}

@@ -25,12 +25,14 @@ type Checker struct {
 	CatchUp func(context.Context) // waits until the state has the changes that have returned on other machines
 }
 
-// WithoutReplaced returns e without the replicas of former members, if members have as many as w wants. The map goes on
-// naming a member that has left, but nothing is missing then.
-func WithoutReplaced(e extent.Extent, w placement.Layout, v *cluster.View) extent.Extent {
-	now := slices.DeleteFunc(slices.Clone(e.Location.Peers), func(id cluster.PeerID) bool { return v.Find(id) == nil })
-	if !e.Location.IsStriped() && len(now) >= placement.TargetCopies(w, CountStoring(v)) {
-		e.Location.Peers = now
+// WithoutReplaced returns e without the replicas of former members, if members have as many as layout wants. The map
+// goes on naming a member that has left, but nothing is missing then.
+func WithoutReplaced(e extent.Extent, layout placement.Layout, v *cluster.View) extent.Extent {
+	current := slices.DeleteFunc(slices.Clone(e.Location.Peers), func(id cluster.PeerID) bool {
+		return v.Find(id) == nil
+	})
+	if !e.Location.IsStriped() && len(current) >= placement.TargetCopies(layout, CountStoring(v)) {
+		e.Location.Peers = current
 	}
 	return e
 }

@@ -60,7 +60,7 @@ func (d *durabilityCheck) treeDurable(ctx context.Context, top meta.Inode) (ok b
 		return false, err
 	}
 
-	err = filesInTrash(ctx, d.v, top, nil, func(_ string, st meta.Inode) (err error) {
+	err = filesInTrash(ctx, d.view, top, nil, func(_ string, st meta.Inode) (err error) {
 		if ok {
 			ok, err = d.durableBelow(ctx, st)
 		}
@@ -72,23 +72,23 @@ func (d *durabilityCheck) treeDurable(ctx context.Context, top meta.Inode) (ok b
 // durabilityCheck is one answer to Durable.
 type durabilityCheck struct {
 	Checker
-	v       *meta.FullView
-	members cluster.View
-	judge   *placement.SafetyJudge
-	hints   map[cluster.PeerID]roster.PeerHints
-	known   verifiedCache
-	mounts  PendingChanges
-	hurried []cluster.PeerID
+	view     *meta.FullView
+	members  cluster.View
+	judge    *placement.SafetyJudge
+	hints    map[cluster.PeerID]roster.PeerHints
+	verified verifiedCache
+	mounts   PendingChanges
+	hurried  []cluster.PeerID
 
-	unsynced inoListCursor
-	missed   map[cluster.PeerID]*inoListCursor // files with commits that became stable while a member was away
-	safe     map[placementKey]bool             // at most placingsMax
+	unsynced       inoListCursor
+	missed         map[cluster.PeerID]*inoListCursor // files with commits that became stable while a member was away
+	safePlacements map[placementKey]bool             // at most placementsMax
 
-	named   bool                              // two storing members are known to have the log up to v
-	sent    bool                              // so are the far members
-	inlined map[placement.RedundancyGoal]bool // goals that the peers with that log are known to meet
-	hasLog  map[cluster.PeerID]bool           // the answers of single peers about that log
-	changed uint64                            // index of the last change of the inodes seen that far peers get
+	namesOnTwo bool                              // two storing members are known to have the log up to v
+	namesOnFar bool                              // so are the far members
+	inlined    map[placement.RedundancyGoal]bool // goals that the peers with that log are known to meet
+	hasLog     map[cluster.PeerID]bool           // the answers of single peers about that log
+	changed    uint64                            // index of the last change of the inodes seen that far peers get
 }
 
 // placementKey is all that the verdict on an extent depends on.
@@ -98,7 +98,7 @@ type placementKey struct {
 	peers        string // each followed by whether it has its replica or shard
 }
 
-const placingsMax = 1 << 12
+const placementsMax = 1 << 12
 
 func (c Checker) newDurabilityCheck(v *meta.FullView) *durabilityCheck {
 	members := c.Roster.View()
@@ -108,37 +108,39 @@ func (c Checker) newDurabilityCheck(v *meta.FullView) *durabilityCheck {
 			return v.Missed(p.ID, i, n)
 		}}
 	}
-	return &durabilityCheck{Checker: c, v: v, members: members, judge: placement.JudgeOf(members).WithAbsent(),
+	return &durabilityCheck{Checker: c, view: v, members: members, judge: placement.JudgeOf(members).WithAbsent(),
 		hints: c.Roster.AllHints(), inlined: map[placement.RedundancyGoal]bool{}, hasLog: map[cluster.PeerID]bool{},
-		unsynced: inoListCursor{after: v.UnsyncedInos}, missed: missed, safe: map[placementKey]bool{},
-		known: verifiedCache{once: true}}
+		unsynced: inoListCursor{after: v.UnsyncedInos}, missed: missed, safePlacements: map[placementKey]bool{},
+		verified: verifiedCache{once: true}}
 }
 
-// awaitLogCopies reports whether enough peers have the log up to d.v. It waits for those that are present. If that wait
-// fails, the answer is no, and the caller may ask again.
+// awaitLogCopies reports whether enough peers have the log up to d.view. It waits for those that are present. If that
+// wait fails, the answer is no, and the caller may ask again.
 func (d *durabilityCheck) awaitLogCopies(ctx context.Context, enough func([]cluster.PeerID) bool) bool {
-	ok, _ := d.Logs.Await(ctx, d.v.Index(), enough)
+	ok, _ := d.Logs.Await(ctx, d.view.Index(), enough)
 	return ok
 }
 
 // namesSafe reports whether the names and maps of files with a layout are on enough peers.
-func (d *durabilityCheck) namesSafe(ctx context.Context, w placement.Layout) bool {
-	if g := w.Goal(); !d.sent && len(d.judge.FarFor(g)) > 0 {
-		d.sent = d.awaitLogCopies(ctx, func(logs []cluster.PeerID) bool { return d.judge.Verdict(g, logs).Late == 0 })
-		if !d.sent {
+func (d *durabilityCheck) namesSafe(ctx context.Context, layout placement.Layout) bool {
+	if g := layout.Goal(); !d.namesOnFar && len(d.judge.FarFor(g)) > 0 {
+		d.namesOnFar = d.awaitLogCopies(ctx, func(logs []cluster.PeerID) bool {
+			return d.judge.Verdict(g, logs).Late == 0
+		})
+		if !d.namesOnFar {
 			return false
 		}
 	}
-	if d.named || d.judge.NamesSafe(w, nil) {
+	if d.namesOnTwo || d.judge.NamesSafe(layout, nil) {
 		return true
 	}
-	d.named = d.awaitLogCopies(ctx, func(logs []cluster.PeerID) bool { return d.judge.NamesSafe(w, logs) })
-	return d.named
+	d.namesOnTwo = d.awaitLogCopies(ctx, func(logs []cluster.PeerID) bool { return d.judge.NamesSafe(layout, logs) })
+	return d.namesOnTwo
 }
 
 // inlineSafe reports whether bytes in the metadata are as safe as a layout asks. Each log is a copy of them.
-func (d *durabilityCheck) inlineSafe(ctx context.Context, w placement.Layout) bool {
-	g := w.Goal()
+func (d *durabilityCheck) inlineSafe(ctx context.Context, layout placement.Layout) bool {
+	g := layout.Goal()
 	if !d.inlined[g] {
 		d.inlined[g] = d.awaitLogCopies(ctx, func(logs []cluster.PeerID) bool {
 			return d.judge.Verdict(g, logs).Durable()
@@ -149,7 +151,7 @@ func (d *durabilityCheck) inlineSafe(ctx context.Context, w placement.Layout) bo
 
 // durableBelow reports whether a file, or everything below a directory, is durable.
 func (d *durabilityCheck) durableBelow(ctx context.Context, top meta.Inode) (bool, error) {
-	walk := descent.Walker{List: d.v.List}
+	walk := descent.Walker{List: d.view.List}
 	return walk.Run(meta.Dentry{Inode: top}, func(e meta.Dentry) (bool, error) {
 		d.recordChange(&e.Inode)
 		if ok, err := d.inodeDurable(ctx, &top, &e.Inode); err != nil || !ok {
@@ -185,7 +187,7 @@ func (d *durabilityCheck) shadowsDurable(ctx context.Context, dir meta.Inode) (b
 		return true, nil
 	}
 	for after := meta.Ino(0); ctx.Err() == nil; {
-		files, _, last, err := nextShadows(d.v, dir.Ino, after)
+		files, _, last, err := nextShadows(d.view, dir.Ino, after)
 		if err != nil || last == after {
 			return err == nil, err
 		}
@@ -210,7 +212,7 @@ func (d *durabilityCheck) isFlushed(ctx context.Context, i *meta.Inode) (bool, e
 	if listed, err := d.unsynced.has(i.Ino); !listed {
 		return err == nil, err
 	}
-	peers, err := d.v.Unsynced(i.Ino)
+	peers, err := d.view.Unsynced(i.Ino)
 	return err == nil && len(peers) == 0, err
 }
 
@@ -219,7 +221,7 @@ func (d *durabilityCheck) extentsDurable(ctx context.Context, i *meta.Inode) (bo
 	if i.Type == meta.Dir || i.Size == 0 {
 		return true, nil
 	}
-	m, err := d.v.Extents(i.Ino, 0, i.Size)
+	m, err := d.view.Extents(i.Ino, 0, i.Size)
 	ok := err == nil
 	for k := 0; ok && k < len(m); k++ {
 		ok, err = d.extentDurable(ctx, i, m[k])
@@ -246,7 +248,7 @@ func (d *durabilityCheck) extentDurable(ctx context.Context, i *meta.Inode, e ex
 		peers = wire.AppendBool(append(peers, id[:]...), has[k])
 	}
 
-	if !d.safe[placementKey{i.Layout, e.Location.Data, e.Location.Parity, string(peers)}] {
+	if !d.safePlacements[placementKey{i.Layout, e.Location.Data, e.Location.Parity, string(peers)}] {
 		answers := func(k int) bool {
 			p := d.members.Find(e.Location.Peers[k])
 			return p != nil && p.Seen != cluster.Dead
@@ -256,12 +258,12 @@ func (d *durabilityCheck) extentDurable(ctx context.Context, i *meta.Inode, e ex
 		}
 		switch why := whyUnsafe(d.judge, i.Layout, e, func(k int) bool { return has[k] }); {
 		case why == notFarYet && i.InTrash():
-			return d.v.StaysNear(i.Ino, e.End())
+			return d.view.StaysNear(i.Ino, e.End())
 		case why != "":
 			return false, nil
 		}
-		if len(d.safe) < placingsMax {
-			d.safe[placementKey{i.Layout, e.Location.Data, e.Location.Parity, string(peers)}] = true
+		if len(d.safePlacements) < placementsMax {
+			d.safePlacements[placementKey{i.Layout, e.Location.Data, e.Location.Parity, string(peers)}] = true
 		}
 	}
 
@@ -298,7 +300,7 @@ func (d *durabilityCheck) confirmsCopy(ctx context.Context, e extent.Extent, k i
 	if h.Seen == cluster.Dead {
 		return false
 	}
-	lacks, err := d.known.missingBlocks(ctx, d.Upkeep, id, span, trusted)
+	lacks, err := d.verified.missingBlocks(ctx, d.Upkeep, id, span, trusted)
 	return err == nil && len(lacks) == 0
 }
 
@@ -319,7 +321,7 @@ func isStranded(e extent.Extent, answers func(k int) bool) bool {
 
 // whyUnsafe says why an extent is not as safe as its file's layout asks, or returns "". has reports whether the
 // peer at a place of its location has the replica or shard.
-func whyUnsafe(j *placement.SafetyJudge, w placement.Layout, e extent.Extent, has func(k int) bool) string {
+func whyUnsafe(j *placement.SafetyJudge, layout placement.Layout, e extent.Extent, has func(k int) bool) string {
 	if e.Inline != "" { // see inlineSafe
 		return ""
 	}
@@ -335,14 +337,14 @@ func whyUnsafe(j *placement.SafetyJudge, w placement.Layout, e extent.Extent, ha
 	if e.Location.IsStriped() {
 		pieces = "shards"
 	}
-	switch v := j.Verdict(w.GoalOf(e.Location), holders); {
+	switch v := j.Verdict(layout.GoalOf(e.Location), holders); {
 	case v.Have < v.Want:
 		return fmt.Sprintf("has %d of %d %s", v.Have, v.Want, pieces)
 	case !v.Safe():
 		return fmt.Sprintf("has its %s in too few machines or zones", pieces)
 	case v.Late > 0:
 		return notFarYet
-	case v.Spare() < j.Target(w)-1:
+	case v.Spare() < j.Target(layout)-1:
 		return "is in a stripe with less parity than the layout asks for"
 	}
 	return ""

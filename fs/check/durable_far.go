@@ -19,7 +19,7 @@ func (d *durabilityCheck) inFarState(ctx context.Context) (bool, error) {
 		return true, nil
 	}
 
-	f, err := d.v.FarStates()
+	f, err := d.view.FarStates()
 	covers := func(s *meta.FarState) bool {
 		return s != nil && (d.changed < s.Index || (f.Current && s == f.Newest()))
 	}

@@ -25,7 +25,7 @@ type PathResolver func(ctx context.Context, path string, fn func(*meta.FullView,
 // DurableAt is Durable for a path, after the reachable mounts have sent their changes. It returns fault.Busy with the
 // reason if one of them cannot do that yet, or if the whole drive waits for a scrub.
 func (c Checker) DurableAt(
-	ctx context.Context, f *drive.ClusterFlusher, path string, at PathResolver,
+	ctx context.Context, f *drive.ClusterFlusher, path string, resolve PathResolver,
 ) (ok bool, err error) {
 	if err := c.checkReports(ctx, f); err != nil {
 		return false, err
@@ -61,7 +61,7 @@ func (c Checker) DurableAt(
 		mounts.Unflushed = func(ino meta.Ino) bool { return before[ino] || here.FS.Unflushed(ino) }
 	}
 
-	err = at(ctx, path, func(v *meta.FullView, i meta.Inode) error {
+	err = resolve(ctx, path, func(v *meta.FullView, i meta.Inode) error {
 		ok, err = c.Durable(ctx, v, i, mounts)
 		return err
 	})
@@ -102,29 +102,29 @@ func (c Checker) recallBelow(ctx context.Context, here *drive.Mount, top meta.In
 	var requests sync.WaitGroup
 	defer requests.Wait()
 	var silent sync.Map // sessions that are not asked again; the delegations of a dead mount end with its lease
-	turns := make(chan struct{}, drive.RecallsAtOnce)
+	slots := make(chan struct{}, drive.ConcurrentRecallsMax)
 
-	walk := descent.Walker{List: func(dir meta.Ino, after meta.DirCursor, most int) ([]meta.Dentry, error) {
+	walk := descent.Walker{List: func(dir meta.Ino, after meta.DirCursor, limit int) ([]meta.Dentry, error) {
 		requests.Wait()
 		v, err := c.Store.NewestFullView()
 		if err != nil {
 			return nil, err
 		}
 		defer v.Close()
-		entries, _ := v.List(dir, after, most) // it may be gone; the next question reports other errors
+		entries, _ := v.List(dir, after, limit) // it may be gone; the next question reports other errors
 		return entries, nil
 	}}
 
 	_, err := walk.Run(meta.Dentry{Inode: top}, func(e meta.Dentry) (bool, error) {
 		i := e.Inode
 		if _, skip := silent.Load(i.DelegatedTo); i.DelegatedTo != 0 && !c.isOurs(i) && !skip {
-			turns <- struct{}{}
+			slots <- struct{}{}
 			requests.Go(func() {
 				if here.Recalls.Recall(ctx, i.DelegatedTo, i.Ino) != nil {
 					silent.Store(i.DelegatedTo, true)
 				}
 				clock.Sleep(ctx, recallPause)
-				<-turns
+				<-slots
 			})
 		}
 		return ctx.Err() == nil, nil

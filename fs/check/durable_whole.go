@@ -15,15 +15,15 @@ var errNotDurable = errors.New("not durable")
 // wholeDriveDurable is tree for the root. It judges the same inodes by the same rules, but reads them in the order in
 // which they are stored. The histogram would answer sooner, but it does not know the present layouts of the files.
 func (d *durabilityCheck) wholeDriveDurable(ctx context.Context, root meta.Inode) (bool, error) {
-	trash, err := d.v.Trash()
+	trash, err := d.view.Trash()
 	if err != nil {
 		return false, err
 	}
 
-	var file *meta.Inode // nil if its extents do not matter
-	var earlier bool     // only a snapshot or the trash has it
-	history := true      // all such files so far are durable
-	note := func(ok bool, err error) error {
+	var file *meta.Inode   // nil if its extents do not matter
+	var earlier bool       // only a snapshot or the trash has it
+	historyDurable := true // all such files so far are durable
+	record := func(ok bool, err error) error {
 		if ok || err != nil {
 			return err
 		}
@@ -31,30 +31,30 @@ func (d *durabilityCheck) wholeDriveDurable(ctx context.Context, root meta.Inode
 			return errNotDurable
 		}
 		// The far peers must still be asked for a state.
-		history = false
+		historyDurable = false
 		file = nil
 		return nil
 	}
 
-	err = d.v.EachMap(func(i *meta.Inode) error {
+	err = d.view.EachMap(func(i *meta.Inode) error {
 		file = i
 		earlier = i.Ino.IsShadow() || (i.InTrash() && i.Type == meta.File && trash.Blocks > 0)
 		switch {
-		case earlier && !history, !earlier && i.Nlink == 0:
+		case earlier && !historyDurable, !earlier && i.Nlink == 0:
 			file = nil
 			return nil
 		case i.Ino.IsShadow():
-			return note(d.isFlushed(ctx, i))
+			return record(d.isFlushed(ctx, i))
 		case earlier:
-			return note(d.inodeDurable(ctx, i, i))
+			return record(d.inodeDurable(ctx, i, i))
 		}
 		d.recordChange(i)
-		return note(d.inodeDurable(ctx, &root, i))
+		return record(d.inodeDurable(ctx, &root, i))
 	}, func(e extent.Extent) error {
 		if file == nil {
 			return nil
 		}
-		return note(d.extentDurable(ctx, file, e))
+		return record(d.extentDurable(ctx, file, e))
 	})
 
 	if errors.Is(err, errNotDurable) {
@@ -64,7 +64,7 @@ func (d *durabilityCheck) wholeDriveDurable(ctx context.Context, root meta.Inode
 	}
 
 	ok, err := d.inFarState(ctx)
-	return ok && history, err
+	return ok && historyDurable, err
 }
 
 // inoListCursor tells whether a sorted list in the state has an inode. Such lists are mostly empty, so it remembers the

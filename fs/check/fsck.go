@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	reportEvery = time.Second
-	rangeBytes  = 64 // in a report
-	movesMax    = 3  // how often Fsck follows a piece that lacks blocks to other peers
+	reportInterval = time.Second
+	rangeBytes     = 64 // in a report
+	movesMax       = 3  // how often Fsck follows a piece that lacks blocks to other peers
 )
 
 var (
@@ -92,7 +92,7 @@ func (c Checker) Fsck(ctx context.Context, path string, top meta.Inode, quick bo
 	defer cancel(nil)
 
 	f := &fsckRun{Checker: c, replicaReader: replicaReader{stores: c.Upkeep, quick: quick},
-		tick: time.Tick(reportEvery)}
+		tick: time.Tick(reportInterval)}
 	f.send = func(r FsckReport) {
 		if ctx.Err() != nil { // all peers seem to be away then
 			return
@@ -126,7 +126,7 @@ func (f *fsckRun) skipDead() {
 }
 
 func (f *fsckRun) sendReport() {
-	f.out.Checked = f.done.Load()
+	f.out.Checked = f.checkedBytes.Load()
 	f.out.Total = f.total.Load()
 	f.send(f.out)
 	f.out.Damaged = nil
@@ -154,7 +154,7 @@ func (f *fsckRun) addFile(ctx context.Context, x *checkedFile) error {
 			f.out.Extents++
 			f.out.Bytes += e.Span.Bytes()
 			if e.Inline != "" { // its bytes came with the map
-				f.done.Add(e.Span.Bytes())
+				f.checkedBytes.Add(e.Span.Bytes())
 			} else {
 				f.pieces = append(f.pieces, filePiece{x, e})
 			}
@@ -199,7 +199,7 @@ func (f *fsckRun) checkBatch(ctx context.Context) error {
 			f.planQuery(id, p.Span, share)
 			left -= share
 		}
-		f.done.Add(left)
+		f.checkedBytes.Add(left)
 	}
 
 	f.awaitAnswers(ctx)
@@ -253,7 +253,7 @@ func (f *fsckRun) judgePiece(ctx context.Context, p filePiece, members *cluster.
 
 	catchUp()
 	v := f.Store.FullView(0)
-	now, err := v.Extents(p.ino, p.Off, p.Span.Bytes())
+	current, err := v.Extents(p.ino, p.Off, p.Span.Bytes())
 	v.Close()
 	if err != nil {
 		return ignoreNotExist(err)
@@ -261,7 +261,7 @@ func (f *fsckRun) judgePiece(ctx context.Context, p filePiece, members *cluster.
 
 	var kept blockset.Set
 	var moved extent.Map
-	for _, part := range now.Slice(p.Off, p.Span.Bytes()) {
+	for _, part := range current.Slice(p.Off, p.Span.Bytes()) {
 		switch {
 		case part.Block(part.Off) != p.Block(part.Off):
 		case part.Location.Equal(p.Location):
@@ -366,7 +366,7 @@ func (f *fsckRun) asReplicas(e extent.Extent) extent.Extent {
 	}
 	peers := slices.Clone(e.Holders())
 	for _, id := range e.Location.Far {
-		if _, is := f.Roster.Member(id); is {
+		if _, isMember := f.Roster.Member(id); isMember {
 			peers = append(peers, id)
 		}
 	}

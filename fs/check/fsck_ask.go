@@ -34,10 +34,10 @@ type replicaQuery struct {
 // replicaReader reads replicas on all peers and disks at once. Each disk gets one question at a time, in the order of
 // the files, because a hard disk would seek between two streams.
 type replicaReader struct {
-	stores peerStores
-	quick  bool
-	away   sync.Map     // peers that did not answer; they are not asked again
-	done   atomic.Int64 // bytes of files that are checked
+	stores       peerStores
+	quick        bool
+	away         sync.Map     // peers that did not answer; they are not asked again
+	checkedBytes atomic.Int64 // bytes of files that are checked
 
 	known   verifiedCache
 	batch   map[replicaKey]*replicaQuery
@@ -49,7 +49,7 @@ func (rr *replicaReader) planQuery(p cluster.PeerID, s blockstore.Span, bytes in
 	r := replicaKey{p, s.Extent}
 	q := rr.batch[r]
 	if _, away := rr.away.Load(p); away || rr.known.covers(p, s) || (q != nil && q.answered) {
-		rr.done.Add(bytes)
+		rr.checkedBytes.Add(bytes)
 		return
 	}
 	if rr.batch == nil {
@@ -66,11 +66,11 @@ func (rr *replicaReader) planQuery(p cluster.PeerID, s blockstore.Span, bytes in
 }
 
 func (rr *replicaReader) askPlanned(ctx context.Context) {
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for p, list := range rr.planned {
-		all.Go(func() {
+		wg.Go(func() {
 			for _, stream := range rr.splitIntoStreams(ctx, p, list) {
-				all.Go(func() {
+				wg.Go(func() {
 					for _, q := range stream {
 						rr.runQuery(ctx, q)
 					}
@@ -78,7 +78,7 @@ func (rr *replicaReader) askPlanned(ctx context.Context) {
 			}
 		})
 	}
-	all.Wait()
+	wg.Wait()
 	clear(rr.planned)
 }
 
@@ -103,7 +103,7 @@ func (rr *replicaReader) splitIntoStreams(
 }
 
 func (rr *replicaReader) runQuery(ctx context.Context, q *replicaQuery) {
-	defer rr.done.Add(q.bytes)
+	defer rr.checkedBytes.Add(q.bytes)
 	if _, away := rr.away.Load(q.peer); away {
 		return
 	}

@@ -59,7 +59,7 @@ func TestEachDiskReadsOneStream(t *testing.T) {
 				t.Errorf("replica %d lacks %v (%v)", i, lacks, ok)
 			}
 		}
-		got := [4]int64{int64(time.Since(began).Seconds()), s.crowded.Load(), s.reported.Load(), a.done.Load()}
+		got := [4]int64{int64(time.Since(began).Seconds()), s.crowded.Load(), s.reported.Load(), a.checkedBytes.Load()}
 		if got != [4]int64{10, 0, 2, 60} {
 			t.Errorf("rounds, reads beside others, reports, progress: %v", got)
 		}

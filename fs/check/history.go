@@ -84,11 +84,13 @@ func (c Checker) eachInTrash(ctx context.Context, dir meta.Inode, visit fileVisi
 	return err
 }
 
-func (c Checker) eachInTrashPart(ctx context.Context, dir meta.Inode, in func(meta.Ino) bool, visit fileVisitor) error {
+func (c Checker) eachInTrashPart(
+	ctx context.Context, dir meta.Inode, inPart func(meta.Ino) bool, visit fileVisitor,
+) error {
 	var paths []string
 	var inos []meta.Ino
 	v := c.Store.FullView(0)
-	err := filesInTrash(ctx, v, dir, in, func(path string, st meta.Inode) error {
+	err := filesInTrash(ctx, v, dir, inPart, func(path string, st meta.Inode) error {
 		paths = append(paths, path)
 		inos = append(inos, st.Ino)
 		return nil
@@ -97,10 +99,10 @@ func (c Checker) eachInTrashPart(ctx context.Context, dir meta.Inode, in func(me
 
 	for i := 0; i < len(inos) && err == nil; i++ {
 		v := c.Store.FullView(0)
-		st, gone := v.Stat(inos[i])
+		st, statErr := v.Stat(inos[i])
 		v.Close()
-		err = ignoreNotExist(gone)
-		if gone == nil {
+		err = ignoreNotExist(statErr)
+		if statErr == nil {
 			err = visit(pathNode{base: paths[i]}, st, true)
 		}
 	}

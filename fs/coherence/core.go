@@ -68,7 +68,7 @@ type Core struct {
 	order       []uint64                  // their indexes, ascending
 	objects     map[CachedObject][]uint64 // per object, the indexes of the ops that changed it, ascending
 	showEarlier []uint64                  // unacknowledged ops that have showsEarlier set, by ascending index
-	waiting     map[uint64]*pendingNotify // notifies that are not done
+	notifies    map[uint64]*pendingNotify // notifies that are not done
 	dirs        map[meta.Ino]*dirState
 	lastID      uint64
 	out         []Notify
@@ -82,7 +82,7 @@ type Core struct {
 type pendingChange struct {
 	index        uint64
 	objects      []CachedObject
-	open         int        // number of notifies that must be done before the op is acknowledged
+	openNotifies int        // number of notifies that must be done before the op is acknowledged
 	bytes        []meta.Ino // files whose pages the kernel must drop
 	shown        []meta.Ino // inodes whose change this mount shows without a release, as their holder
 	showsEarlier bool       // the op's reply may reveal any earlier change, so it is acknowledged after all of them
@@ -94,21 +94,21 @@ type pendingChange struct {
 // pendingNotify is the state of a Notify that is not done yet.
 type pendingNotify struct {
 	Notify
-	op       *pendingChange
-	begun    bool
-	again    bool          // a request has read old bytes since the notify was sent, so it must be sent again
-	waits    bool          // Core.Tick has seen it unfinished at least once
-	since    time.Duration // when Core.Tick first saw it unfinished
-	obsolete bool          // the op no longer waits for it
-	returned bool          // InvalNames only: the kernel has handled it, but the names must still time out
+	change     *pendingChange
+	begun      bool
+	resend     bool          // a request has read old bytes since the notify was sent, so it must be sent again
+	seenByTick bool          // Core.Tick has seen it unfinished at least once
+	since      time.Duration // when Core.Tick first saw it unfinished
+	obsolete   bool          // the op no longer waits for it
+	returned   bool          // InvalNames only: the kernel has handled it, but the names must still time out
 }
 
 // dirState is a directory that the kernel has locked for a request in progress, or whose names the kernel may have
 // cached.
 type dirState struct {
-	held    int           // number of requests in the daemon for which the kernel locks it exclusively
-	until   time.Duration // latest end of a validity given for one of its names
-	pending int           // number of name notifies that are neither done nor obsolete
+	lockHolders int           // number of requests in the daemon for which the kernel locks it exclusively
+	validUntil  time.Duration // latest end of a validity given for one of its names
+	pending     int           // number of name notifies that are neither done nor obsolete
 
 	conflict bool          // since the last Sweep, a name notify was blocked here (core_contended.go)
 	calmAt   time.Duration // the directory is contended until this time; 0 if it is not
@@ -135,7 +135,7 @@ func (m *Core) Reset(index uint64) {
 	m.showEarlier = nil
 	m.prepared = nil
 	m.objects = map[CachedObject][]uint64{}
-	m.waiting = map[uint64]*pendingNotify{}
+	m.notifies = map[uint64]*pendingNotify{}
 	if m.dirs == nil {
 		m.dirs = map[meta.Ino]*dirState{}
 	}
@@ -194,11 +194,11 @@ func (m *Core) Unprepare() {
 		return
 	}
 	m.prepared = nil
-	for _, n := range m.waiting {
-		if n.op == o && !n.obsolete {
+	for _, n := range m.notifies {
+		if n.change == o && !n.obsolete {
 			n.obsolete = true
 			if n.returned {
-				delete(m.waiting, n.ID)
+				delete(m.notifies, n.ID)
 			}
 			if n.Kind.needsDirLock() {
 				m.dirOf(n.Ino).pending--
@@ -281,7 +281,7 @@ func (m *Core) addChange(o *pendingChange, c meta.Change) {
 
 	for _, n := range c.Names {
 		o.objects = append(o.objects, Entry(n.Dir, n.Name), List(n.Dir))
-		if own && !long && m.dirOf(n.Dir).held > 0 {
+		if own && !long && m.dirOf(n.Dir).lockHolders > 0 {
 			continue // this mount made the change, and the kernel learns of it from the reply
 		}
 		drop := Notify{Kind: InvalEntry, Ino: n.Dir, Name: n.Name, Own: own}
@@ -305,16 +305,16 @@ func (m *Core) addChange(o *pendingChange, c meta.Change) {
 // as a side effect, such as the parent directory.
 func (m *Core) addLocal(o *pendingChange, c meta.Change) {
 	m.carryValidity(c.Names)
-	told := make(map[meta.Ino]bool, len(c.Delegated))
+	handled := make(map[meta.Ino]bool, len(c.Delegated))
 	for _, ino := range c.Delegated {
 		// This mount has created the inode, so no notify is needed. The kernel got the attributes in the reply to the
 		// creation, and has itself requested every later change of them.
-		told[ino] = true
+		handled[ino] = true
 	}
 
 	for _, ino := range c.Attrs {
-		if !told[ino] {
-			told[ino] = true
+		if !handled[ino] {
+			handled[ino] = true
 			o.objects = append(o.objects, Attr(ino))
 			m.queueNotify(o, Notify{Kind: InvalAttr, Ino: ino})
 		}
@@ -328,15 +328,15 @@ func (m *Core) carryValidity(names []meta.NameChange) {
 	var until, late time.Duration
 	for _, n := range names {
 		if d := m.dirs[n.Dir]; d != nil {
-			until = max(until, d.until)
-			late = max(late, d.late)
+			until = max(until, d.validUntil)
+			late = max(late, d.lateUntil)
 		}
 	}
 	for _, n := range names {
 		if until > 0 || late > 0 {
 			d := m.dirOf(n.Dir)
-			d.until = until
-			d.late = late
+			d.validUntil = until
+			d.lateUntil = late
 		}
 	}
 }

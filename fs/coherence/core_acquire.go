@@ -17,7 +17,7 @@ import "dfs/fs/meta"
 
 // allNames is the object that stands for all names of a directory. It changes when another mount acquires the
 // directory. Only IsClean uses it.
-func allNames(dir meta.Ino) CachedObject { return CachedObject{kind: every, ino: dir} }
+func allNames(dir meta.Ino) CachedObject { return CachedObject{kind: kindAllNames, ino: dir} }
 
 // addAcquired records that a mount has got the delegation of existing inodes (meta.AcquireDelegations). It marks the
 // inodes as changed, so that the delegation is released only after all earlier changes of them.
@@ -60,6 +60,6 @@ func (m *Core) isBeingAcquired(inos []meta.Ino) bool {
 // the directory. Otherwise n is done when Tick finds that the names have timed out.
 func (m *Core) namesBarrierDone(n *pendingNotify) (done bool) {
 	d := m.dirs[n.Ino]
-	n.returned = !n.obsolete && (d.until != 0 || d.late != 0)
+	n.returned = !n.obsolete && (d.validUntil != 0 || d.lateUntil != 0)
 	return !n.returned
 }

@@ -46,8 +46,8 @@ func TestAcquiredDirectoryLosesItsNames(t *testing.T) {
 		t.Fatal("acknowledged before the names have timed out")
 	}
 	m.Tick(NameValidity + DeliverySlack + 1)
-	if !m.Acked().Has(2) || len(m.waiting) > 0 {
-		t.Fatalf("acknowledged: %v, waiting: %v", m.Acked(), m.waiting)
+	if !m.Acked().Has(2) || len(m.notifies) > 0 {
+		t.Fatalf("acknowledged: %v, waiting: %v", m.Acked(), m.notifies)
 	}
 	m.Release(lease.NewIndexSet(2, nil))
 	if !m.IsClean(Entry(dirD, "a")) {

@@ -42,15 +42,15 @@ func (m *Core) MayCacheNames(ino meta.Ino) bool {
 // isUncached reports whether the kernel has no valid name in the directory, and gets none from a reply on its way.
 func (m *Core) isUncached(ino meta.Ino) bool {
 	d := m.dirs[ino]
-	return d != nil && d.isContended() && d.until == 0 && !d.hasLateNames()
+	return d != nil && d.isContended() && d.validUntil == 0 && !d.hasLateNames()
 }
 
 // skipUncached marks the directories in which notifies are blocked (see Hold) as contended, and stops waiting for the
 // notifies that have nothing to drop. They are still sent, so that the kernel lets go of removed files.
 func (m *Core) skipUncached() (skipped bool) {
 	var needless []*pendingNotify
-	for _, n := range m.waiting {
-		if d := m.dirs[n.Ino]; n.Kind.needsDirLock() && !n.obsolete && d.held > 0 {
+	for _, n := range m.notifies {
+		if d := m.dirs[n.Ino]; n.Kind.needsDirLock() && !n.obsolete && d.lockHolders > 0 {
 			d.conflict = true
 			if m.isUncached(n.Ino) {
 				needless = append(needless, n)

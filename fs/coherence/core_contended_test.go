@@ -15,7 +15,7 @@ func contended(t *testing.T) (*Core, time.Duration) {
 	m.Apply(create(1, other, "a"))
 	finish(m, dirD)
 	now := time.Duration(0)
-	for ; !m.Acked().Has(1); now += poll {
+	for ; !m.Acked().Has(1); now += pollInterval {
 		m.Tick(now)
 		m.Sweep(now)
 	}

@@ -23,14 +23,14 @@ const quietSweeps = 2
 
 // dirBarrier tracks the late names of one directory.
 type dirBarrier struct {
-	lookups int           // in the daemon
-	sweeps  int           // quiet sweeps that are missing until the last listing counts as entered
-	sweptAt time.Duration // the next quiet sweep counts DeliverySlack after this time
-	late    time.Duration // end of the validity of names that may have waited for a look-up; 0: it has passed
-	closed  bool
+	lookups   int           // in the daemon
+	sweeps    int           // quiet sweeps that are missing until the last listing counts as entered
+	sweptAt   time.Duration // the next quiet sweep counts DeliverySlack after this time
+	lateUntil time.Duration // end of the validity of names that may have waited for a look-up; 0: it has passed
+	closed    bool
 }
 
-func (b *dirBarrier) hasLateNames() bool { return b.sweeps > 0 || b.late != 0 }
+func (b *dirBarrier) hasLateNames() bool { return b.sweeps > 0 || b.lateUntil != 0 }
 
 func (b *dirBarrier) sweep(now time.Duration) {
 	if b.sweeps > 0 && b.lookups > 0 {
@@ -40,8 +40,8 @@ func (b *dirBarrier) sweep(now time.Duration) {
 		b.sweeps = b.sweeps - 1
 		b.sweptAt = now
 	}
-	if now > b.late+DeliverySlack {
-		b.late = 0
+	if now > b.lateUntil+DeliverySlack {
+		b.lateUntil = 0
 	}
 	b.closed = b.closed && b.hasLateNames()
 }
@@ -61,7 +61,7 @@ func (m *Core) EndLookup(dir meta.Ino, now func() time.Duration) {
 	d := m.dirOf(dir)
 	d.lookups--
 	if d.sweeps > 0 {
-		d.late = now() + NameValidity
+		d.lateUntil = now() + NameValidity
 	}
 	m.prune(dir)
 }
@@ -72,5 +72,5 @@ func (d *dirState) closeBarrier() { d.closed = d.hasLateNames() }
 // IsBarrierClosed reports whether obj is the attributes of a directory whose gate is closed.
 func (m *Core) IsBarrierClosed(obj CachedObject) bool {
 	d := m.dirs[obj.ino]
-	return obj.kind == attr && d != nil && d.closed
+	return obj.kind == kindAttr && d != nil && d.closed
 }

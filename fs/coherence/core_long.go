@@ -70,11 +70,11 @@ func (m *Core) outdatesLongName(c meta.Change) bool {
 func (m *Core) abandonNotify(n *pendingNotify) {
 	for _, ino := range slices.Compact(n.files[:]) {
 		if m.marks.Has(ino) {
-			m.queueNotify(n.op, Notify{Kind: Evict, Ino: ino, replaces: n.ID})
+			m.queueNotify(n.change, Notify{Kind: Evict, Ino: ino, replaces: n.ID})
 		}
 	}
 	m.completeNotify(n)
 }
 
 // IsBlocked reports whether the notify that an Evict replaces has still not returned. Otherwise the name is gone.
-func (m *Core) IsBlocked(evict Notify) bool { return m.waiting[evict.replaces] != nil }
+func (m *Core) IsBlocked(evict Notify) bool { return m.notifies[evict.replaces] != nil }

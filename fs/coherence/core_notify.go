@@ -17,8 +17,8 @@ func (m *Core) queueNotify(o *pendingChange, n Notify) {
 
 	m.lastID++
 	n.ID = m.lastID
-	o.open++
-	m.waiting[n.ID] = &pendingNotify{Notify: n, op: o}
+	o.openNotifies++
+	m.notifies[n.ID] = &pendingNotify{Notify: n, change: o}
 	if n.Kind.needsDirLock() {
 		m.dirOf(n.Ino).pending++
 	}
@@ -34,22 +34,22 @@ func (m *Core) TakeNotifies() []Notify {
 
 // NotifyBegun reports that a notify is about to be sent.
 func (m *Core) NotifyBegun(id uint64) {
-	if n := m.waiting[id]; n != nil {
+	if n := m.notifies[id]; n != nil {
 		n.begun = true
-		n.again = false
+		n.resend = false
 	}
 }
 
 // NotifyDone reports that the kernel has acted on a notify.
 func (m *Core) NotifyDone(id uint64) {
-	n := m.waiting[id]
+	n := m.notifies[id]
 	if n == nil {
 		return
 	}
 
-	if n.again {
+	if n.resend {
 		n.begun = false
-		n.again = false
+		n.resend = false
 		m.out = append(m.out, n.Notify)
 		return
 	}
@@ -57,7 +57,7 @@ func (m *Core) NotifyDone(id uint64) {
 	if n.Kind == InvalNames && !m.namesBarrierDone(n) {
 		return
 	}
-	delete(m.waiting, id)
+	delete(m.notifies, id)
 	m.completeNotify(n)
 }
 
@@ -69,15 +69,15 @@ func (m *Core) completeNotify(n *pendingNotify) {
 
 	n.obsolete = true
 	if n.returned {
-		delete(m.waiting, n.ID)
+		delete(m.notifies, n.ID)
 	}
 	if n.Kind.needsDirLock() {
 		m.dirOf(n.Ino).pending--
 		m.prune(n.Ino)
 	}
 
-	n.op.open--
-	m.acknowledgeIfReady(n.op)
+	n.change.openNotifies--
+	m.acknowledgeIfReady(n.change)
 }
 
 // LeaseGranted reports that there is a lease. From now on the kernel may cache answers.
@@ -88,18 +88,18 @@ func (m *Core) LeaseGranted() { m.cacheEmpty = false }
 // still be done: a rename that waits for the next lease keeps the inode that it has looked up.
 func (m *Core) CachesDropped() {
 	m.cacheEmpty = true
-	for id, n := range m.waiting {
+	for id, n := range m.notifies {
 		if n.Kind == Moved {
 			continue
 		}
 		if !n.obsolete {
-			n.op.open--
+			n.change.openNotifies--
 		}
-		delete(m.waiting, id)
+		delete(m.notifies, id)
 	}
 
 	for _, d := range m.dirs {
-		*d = dirState{held: d.held, dirBarrier: d.dirBarrier}
+		*d = dirState{lockHolders: d.lockHolders, dirBarrier: d.dirBarrier}
 		d.closeBarrier()
 	}
 	m.out = slices.DeleteFunc(m.out, func(n Notify) bool { return n.Kind != Moved })
@@ -114,7 +114,7 @@ func (m *Core) CachesDropped() {
 // when the request is answered. Hold reports whether there are notifies to send or acknowledgements to report.
 func (m *Core) Hold(dirs ...meta.Ino) (work bool) {
 	for _, ino := range dirs {
-		m.dirOf(ino).held++
+		m.dirOf(ino).lockHolders++
 	}
 	return m.skipUncached() || len(m.out) > 0
 }
@@ -122,7 +122,7 @@ func (m *Core) Hold(dirs ...meta.Ino) (work bool) {
 // Unhold undoes one Hold.
 func (m *Core) Unhold(dirs ...meta.Ino) {
 	for _, ino := range dirs {
-		m.dirOf(ino).held--
+		m.dirOf(ino).lockHolders--
 		m.prune(ino)
 	}
 }
@@ -131,19 +131,19 @@ func (m *Core) Unhold(dirs ...meta.Ino) {
 // be a deadlock. The daemon may not even know of that lock: a rename locks one directory while it waits for a second
 // one. So Tick stops waiting for the notify once the cached names of the directory have timed out.
 func (m *Core) Tick(now time.Duration) {
-	var over []*pendingNotify
-	for _, n := range m.waiting {
+	var timedOut []*pendingNotify
+	for _, n := range m.notifies {
 		switch {
 		case !n.Kind.needsDirLock() || n.obsolete:
-		case !n.waits:
-			n.waits = true
+		case !n.seenByTick:
+			n.seenByTick = true
 			n.since = now
-		case now > max(m.dirOf(n.Ino).until, n.since)+DeliverySlack: // a reply may have been on its way at n.since
-			over = append(over, n)
+		case now > max(m.dirOf(n.Ino).validUntil, n.since)+DeliverySlack: // a reply may have been on its way at n.since
+			timedOut = append(timedOut, n)
 		}
 	}
 
-	for _, n := range sortedByID(over) {
+	for _, n := range sortedByID(timedOut) {
 		d := m.dirOf(n.Ino)
 		d.conflict = true
 		d.closeBarrier()

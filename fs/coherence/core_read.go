@@ -11,16 +11,16 @@ import (
 // ReadQuery is one request about an object. While Core.Answer tells the request to wait, the request asks again with
 // the same ReadQuery.
 type ReadQuery struct {
-	about CachedObject
-	rest  bool   // it continues a listing
-	asked bool   // the fields below have been set, and do not change any more
-	since uint64 // the answer waits only for the release of changes up to this log index
-	seen  uint64 // programs may have seen the state at this log index, so the answer must not be older
+	object    CachedObject
+	continues bool   // it continues a listing
+	fixed     bool   // the fields below have been set, and do not change any more
+	waitUpTo  uint64 // the answer waits only for the release of changes up to this log index
+	seen      uint64 // programs may have seen the state at this log index, so the answer must not be older
 }
 
 // NewReadQuery returns a question about obj.
 func NewReadQuery(obj CachedObject) *ReadQuery {
-	return &ReadQuery{about: obj.changeKey(), rest: obj.kind == rest, seen: obj.seen}
+	return &ReadQuery{object: obj.changeKey(), continues: obj.kind == kindListRest, seen: obj.seen}
 }
 
 // fixWaitLimit decides for which changes a question may have to wait, and stores the index of the last one in q.since.
@@ -32,18 +32,18 @@ func NewReadQuery(obj CachedObject) *ReadQuery {
 // this mount has acknowledged. For bytes that is necessary: old bytes would stay in the kernel's cache, because an
 // acknowledged change causes no further invalidation. For a name it costs little, because one name seldom changes.
 func (m *Core) fixWaitLimit(q *ReadQuery) {
-	if q.asked {
+	if q.fixed {
 		return
 	}
-	q.asked = true
-	q.seen = max(q.seen, m.lastShown(q.about.ino))
-	switch is := m.objects[q.about]; {
-	case q.rest:
-		q.since = q.seen
-	case q.about.kind == content || q.about.kind == entry:
-		q.since = math.MaxUint64
+	q.fixed = true
+	q.seen = max(q.seen, m.lastShown(q.object.ino))
+	switch is := m.objects[q.object]; {
+	case q.continues:
+		q.waitUpTo = q.seen
+	case q.object.kind == kindBytes || q.object.kind == kindEntry:
+		q.waitUpTo = math.MaxUint64
 	case len(is) > 0:
-		q.since = is[len(is)-1]
+		q.waitUpTo = is[len(is)-1]
 	}
 }
 
@@ -69,14 +69,14 @@ func (m *Core) Read(obj CachedObject) ReadDecision { return m.Answer(NewReadQuer
 // again.
 func (m *Core) Answer(q *ReadQuery) ReadDecision {
 	m.fixWaitLimit(q)
-	obj := q.about
+	obj := q.object
 	if m.released.Prefix < m.barrier || m.applied < q.seen {
 		return ReadDecision{Wait: true}
 	}
 
 	for n, i := range m.objects[obj] {
 		o := m.ops[i]
-		if !o.acked && obj.kind == content { // a read must not wait here, because the notify waits for its pages
+		if !o.acked && obj.kind == kindBytes { // a read must not wait here, because the notify waits for its pages
 			at := max(i-1, q.seen)
 			for _, later := range m.objects[obj][n:] {
 				if later > at {
@@ -90,7 +90,7 @@ func (m *Core) Answer(q *ReadQuery) ReadDecision {
 			return ReadDecision{At: i - 1}
 		}
 		if !o.acked || o.prepared || !m.released.Has(i) {
-			if i > q.since {
+			if i > q.waitUpTo {
 				return ReadDecision{At: i - 1}
 			}
 			return ReadDecision{Wait: true}
@@ -103,9 +103,9 @@ func (m *Core) Answer(q *ReadQuery) ReadDecision {
 // dropAgain makes sure that a notify which drops the pages of ino starts after this call. The op o is not acknowledged
 // until that notify is done.
 func (m *Core) dropAgain(o *pendingChange, ino meta.Ino) {
-	for _, n := range m.waiting {
-		if n.op == o && n.Kind == InvalBytes && n.Ino == ino {
-			n.again = n.begun
+	for _, n := range m.notifies {
+		if n.change == o && n.Kind == InvalBytes && n.Ino == ino {
+			n.resend = n.begun
 			return
 		}
 	}
@@ -116,13 +116,13 @@ func (m *Core) dropAgain(o *pendingChange, ino meta.Ino) {
 
 // IsClean reports whether every change of obj is acknowledged and released.
 func (m *Core) IsClean(obj CachedObject) bool {
-	return len(m.objects[obj]) == 0 && (obj.kind != entry || len(m.objects[allNames(obj.ino)]) == 0)
+	return len(m.objects[obj]) == 0 && (obj.kind != kindEntry || len(m.objects[allNames(obj.ino)]) == 0)
 }
 
 // RecordCachedName records that a reply has allowed the kernel to cache a name in dir until the given time.
 func (m *Core) RecordCachedName(dir meta.Ino, until time.Duration) {
 	d := m.dirOf(dir)
-	d.until = max(d.until, until)
+	d.validUntil = max(d.validUntil, until)
 }
 
 func (m *Core) dirOf(ino meta.Ino) *dirState {
@@ -138,7 +138,8 @@ func (m *Core) dirOf(ino meta.Ino) *dirState {
 // names is recorded as cached. Sweep clears the last two when their time has passed.
 func (m *Core) prune(ino meta.Ino) {
 	d := m.dirs[ino]
-	if d != nil && d.held+d.lookups == 0 && d.pending == 0 && d.until == 0 && !d.isContended() && !d.hasLateNames() {
+	if d != nil && d.lockHolders+d.lookups == 0 && d.pending == 0 && d.validUntil == 0 && !d.isContended() &&
+		!d.hasLateNames() {
 		delete(m.dirs, ino)
 	}
 }
@@ -146,8 +147,8 @@ func (m *Core) prune(ino meta.Ino) {
 // Sweep clears the records of cached names whose validity has ended, and of conflicts that are long past.
 func (m *Core) Sweep(now time.Duration) {
 	for ino, d := range m.dirs {
-		if now > d.until+DeliverySlack {
-			d.until = 0
+		if now > d.validUntil+DeliverySlack {
+			d.validUntil = 0
 		}
 		d.ageContention(now)
 		d.sweep(now)

@@ -10,7 +10,7 @@ import (
 // acknowledged. Then it checks the ops that waited for this one.
 func (m *Core) acknowledgeIfReady(o *pendingChange) {
 	if !o.acked {
-		if o.open > 0 || !m.earlierAcked(o) {
+		if o.openNotifies > 0 || !m.earlierAcked(o) {
 			return
 		}
 		o.acked = true
@@ -92,9 +92,9 @@ func (m *Core) removeChange(o *pendingChange) {
 }
 
 // Release sets the indexes known to be released.
-func (m *Core) Release(seen lease.IndexSet) {
-	m.released = seen
-	if seen.Prefix >= m.barrier {
+func (m *Core) Release(released lease.IndexSet) {
+	m.released = released
+	if released.Prefix >= m.barrier {
 		m.barrier = 0
 	}
 	for _, i := range slices.Clone(m.order) {

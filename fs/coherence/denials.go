@@ -7,9 +7,9 @@ import (
 	"dfs/net/fault"
 )
 
-// denialsWait is the time within which a successful recall shows in the state. A mount that lags further behind the log
-// has no lease.
-const denialsWait = 10 * time.Second
+// denialsTimeout is the time within which a successful recall shows in the state. A mount that lags further behind the
+// log has no lease.
+const denialsTimeout = 10 * time.Second
 
 // DenialTracker ends a recall that can never succeed: this peer's state has a delegation, and the holder's state does
 // not. The zero value is ready for use.
@@ -19,13 +19,14 @@ type DenialTracker struct {
 }
 
 // Add notes a holder's answer that ino is not delegated, and the pause before the next recall. Call it only if this
-// mount has seen the delegation under a lease. It returns an error once the pauses add up to the stretched denialsWait.
+// mount has seen the delegation under a lease. It returns an error once the pauses add up to the stretched
+// denialsTimeout.
 func (d *DenialTracker) Add(ino meta.Ino, pause time.Duration, stretch func(time.Duration) time.Duration) error {
 	if ino != d.ino {
 		*d = DenialTracker{ino: ino}
 	}
 	d.paused += pause
-	if d.paused < stretch(denialsWait) {
+	if d.paused < stretch(denialsTimeout) {
 		return nil
 	}
 	return fault.New("recall", fault.Other,

@@ -24,7 +24,7 @@ type Kernel interface {
 	Has(ino meta.Ino) bool // the kernel knows the inode, or a reply with it is in flight
 	// InvalAttrNow drops the attributes of ino without waiting. It returns false if it would have to wait, or has
 	// failed.
-	InvalAttrNow(ino meta.Ino) (told bool)
+	InvalAttrNow(ino meta.Ino) (done bool)
 	InvalInode(ino meta.Ino, off, n int64) error
 	InvalEntry(dir meta.Ino, name string) error
 	ExpireNames() error // fault.Unsupported before Linux 6.16
@@ -75,11 +75,11 @@ type Options struct {
 }
 
 const (
-	cutOffAfter = 15 * time.Second
-	notifyMax   = 256 // maximum notifies in the kernel at once; each needs a goroutine
-	poll        = 50 * time.Millisecond
+	cutOffAfter  = 15 * time.Second
+	notifyMax    = 256 // maximum notifies in the kernel at once; each needs a goroutine
+	pollInterval = 50 * time.Millisecond
 	// If two ticks of Run are further apart than this, the process or its machine was suspended.
-	stopped = time.Second
+	suspendGap = time.Second
 )
 
 // Options.Views, Kernel.Has, Kernel.Moved and the Guard are called while Driver.mu is held, so they must not call the
@@ -88,68 +88,68 @@ const (
 // Driver runs one Core. It passes applied changes to the Core, and sends the Core's notifies to the kernel. It makes
 // requests wait until they may be answered. It is safe for concurrent use.
 type Driver struct {
-	o Options
+	opts Options
 
 	reporting  sync.Mutex     // serialises calls of Acked; locked before mu
 	reported   lease.IndexSet // last value passed to Acked; guarded by reporting
 	reportedID uint64         // last value passed to AckedPrepared; guarded by reporting
 
-	leases     atomic.Uint64 // number of leases lost; changed under mu
+	leasesLost atomic.Uint64 // number of leases lost; changed under mu
 	shortening atomic.Bool   // a round of shortenNames runs
 
-	mu           sync.Mutex
-	kernel       Kernel        // nil: there is no cache to invalidate
-	pruner       PruningKernel // the kernel, if it can have long names
-	canExpire    bool          // the kernel can expire all names without a lock
-	guard        Guard         // nil: the mount has no guard process
-	guarded      bool          // the guard was working when Run last checked
-	core         *Core
-	pushes       pushTable
-	oldPages     []*oldPageSet
-	rest         idleState
-	early        bool          // Options.Early is set, and Serve has not been called yet
-	newest       time.Duration // end of the newest granted lease, even if it is still ignored; 0 none
-	until        time.Duration // end of the lease under which the mount answers; 0 none
-	held         bool          // the mount got a lease and has not noticed a loss; it may have run out
-	lostAt       time.Duration // Options.CutOffAfter counts from here; usually the end of the last lease
-	lastTick     time.Duration // last tick of Run; 0 never
-	changed      clock.Signal  // wakes waiting requests, which then check again
-	work         chan struct{} // one slot: wakes Run for notifies or a reset
-	due          []Notify      // notifies that Run must send
-	id           uint64        // ID of the last prepared entry
-	drop         bool          // the caches must be dropped
-	dropAt       time.Duration // earliest time to drop them
-	stale        bool          // a read was answered without a lease since the caches were last dropped
-	noStaleUntil time.Duration // no answers without a lease before this time, because a lease is expected
-	hastyUntil   time.Duration // see SkipLeaseWait
-	urgent       bool          // names and attributes must be dropped at once, before dropAt
-	validUntil   time.Duration // latest end of any validity given to the kernel under a guard
-	namesUntil   time.Duration // end of the validity of names that were cached under a guard, and cannot be expired
-	shorten      bool          // the attributes that were cached under a guard must be dropped
-	revoked      time.Duration // end of the last lease that nearly ran out, so that all names were expired
-	renewedLate  bool          // the guard was due before a renewal came; Run logs that
-	dropAgainAt  time.Duration // when to drop the caches once more, because of replies that were in flight; 0 never
+	mu              sync.Mutex
+	kernel          Kernel        // nil: there is no cache to invalidate
+	pruner          PruningKernel // the kernel, if it can have long names
+	canExpire       bool          // the kernel can expire all names without a lock
+	guard           Guard         // nil: the mount has no guard process
+	guarded         bool          // the guard was working when Run last checked
+	core            *Core
+	pushes          pushTable
+	oldPageSets     []*oldPageSet
+	idling          idleState
+	early           bool          // Options.Early is set, and Serve has not been called yet
+	newestLeaseEnd  time.Duration // end of the newest granted lease, even if it is still ignored; 0 none
+	leaseEnd        time.Duration // end of the lease under which the mount answers; 0 none
+	leaseHeld       bool          // the mount got a lease and has not noticed a loss; it may have run out
+	lostAt          time.Duration // Options.CutOffAfter counts from here; usually the end of the last lease
+	lastTick        time.Duration // last tick of Run; 0 never
+	changed         clock.Signal  // wakes waiting requests, which then check again
+	work            chan struct{} // one slot: wakes Run for notifies or a reset
+	due             []Notify      // notifies that Run must send
+	preparedID      uint64        // ID of the last prepared entry
+	mustDrop        bool          // the caches must be dropped
+	dropAt          time.Duration // earliest time to drop them
+	servedStale     bool          // a read was answered without a lease since the caches were last dropped
+	noStaleUntil    time.Duration // no answers without a lease before this time, because a lease is expected
+	hastyUntil      time.Duration // see SkipLeaseWait
+	dropNow         bool          // names and attributes must be dropped at once, before dropAt
+	validUntil      time.Duration // latest end of any validity given to the kernel under a guard
+	namesUntil      time.Duration // end of the validity of names that were cached under a guard, and cannot be expired
+	mustShorten     bool          // the attributes that were cached under a guard must be dropped
+	revokedLeaseEnd time.Duration // end of the last lease that nearly ran out, so that all names were expired
+	renewedLate     bool          // the guard was due before a renewal came; Run logs that
+	dropAgainAt     time.Duration // when to drop the caches once more, because of replies that were in flight; 0 never
 }
 
 // NewDriver returns the driver of a mount whose replica is at index applied. Without a kernel it acknowledges every
 // change at once.
-func NewDriver(applied uint64, o Options) *Driver {
-	o.CutOffAfter = cmp.Or(o.CutOffAfter, cutOffAfter)
-	o.RestAfter = max(cmp.Or(o.RestAfter, RestAfter), deliveredAfter)
-	if o.Stretch == nil {
-		o.Stretch = latency.Unscaled
+func NewDriver(applied uint64, opts Options) *Driver {
+	opts.CutOffAfter = cmp.Or(opts.CutOffAfter, cutOffAfter)
+	opts.RestAfter = max(cmp.Or(opts.RestAfter, IdleAfter), deliveryTimeMax)
+	if opts.Stretch == nil {
+		opts.Stretch = latency.Unscaled
 	}
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
+	if opts.Log == nil {
+		opts.Log = slog.New(slog.DiscardHandler)
 	}
 
 	return &Driver{
-		o:      o,
-		early:  o.Early,
-		core:   NewCore(o.Session, applied),
+		opts:   opts,
+		early:  opts.Early,
+		core:   NewCore(opts.Session, applied),
 		pushes: pushTable{},
-		rest:   idleState{since: o.Now()},
-		lostAt: o.Now(),
+		idling: idleState{since: opts.Now()},
+		lostAt: opts.Now(),
 		work:   make(chan struct{}, 1),
 	}
 }
@@ -200,7 +200,7 @@ func (d *Driver) Prepared(id uint64, cs ...meta.Change) {
 	d.mu.Lock()
 	d.core.Prepare(cs...)
 	d.pushes.changed(cs)
-	d.id = id
+	d.preparedID = id
 	d.mu.Unlock()
 	d.dispatchNotifies()
 }
@@ -225,7 +225,7 @@ func (d *Driver) dispatchNotifies() {
 // notifyNow sends the notifies that cannot block, and reports whether others are left for Run. It skips inodes that the
 // kernel does not know. That is safe: the kernel has cached nothing of such an inode, and may cache a later reply about
 // it only if that reply contains the change.
-func (d *Driver) notifyNow() (left bool) {
+func (d *Driver) notifyNow() (moreLeft bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 
@@ -253,15 +253,15 @@ func (d *Driver) notifyNow() (left bool) {
 	// The kernel must not be called under mu.
 	for _, n := range attrs {
 		d.mu.Unlock()
-		told := k.InvalAttrNow(n.Ino)
+		done := k.InvalAttrNow(n.Ino)
 		d.mu.Lock()
-		if told {
+		if done {
 			d.core.NotifyDone(n.ID)
 		} else {
 			d.due = append(d.due, n)
 		}
 	}
-	return len(d.due) > 0 || d.drop
+	return len(d.due) > 0 || d.mustDrop
 }
 
 // reportAcks passes the acknowledged changes to the leader (Options.Acked), if there are new ones.
@@ -271,16 +271,16 @@ func (d *Driver) reportAcks() {
 	d.mu.Lock()
 	acked := d.core.Acked()
 	ackedPrepared := d.core.AckedPrepared()
-	id := d.id
+	id := d.preparedID
 	d.mu.Unlock()
 
 	if acked.Prefix != d.reported.Prefix || len(acked.Above) != len(d.reported.Above) {
 		d.reported = acked
-		d.o.Acked(acked)
+		d.opts.Acked(acked)
 	}
-	if ackedPrepared && id != d.reportedID && d.o.AckedPrepared != nil {
+	if ackedPrepared && id != d.reportedID && d.opts.AckedPrepared != nil {
 		d.reportedID = id
-		d.o.AckedPrepared(id)
+		d.opts.AckedPrepared(id)
 	}
 }
 
@@ -297,10 +297,10 @@ func (d *Driver) Reset(index uint64) {
 }
 
 // Released records which log entries the leader has released, and wakes the requests that wait for a release.
-func (d *Driver) Released(seen lease.IndexSet) {
+func (d *Driver) Released(released lease.IndexSet) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.core.Release(seen)
+	d.core.Release(released)
 	d.wakeRequests()
 }
 

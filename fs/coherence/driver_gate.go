@@ -30,7 +30,7 @@ func (d *Driver) InheritListings(dirs []meta.Ino) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, dir := range dirs {
-		d.core.RecordListing(dir, d.o.Now())
+		d.core.RecordListing(dir, d.opts.Now())
 		d.core.dirOf(dir).closeBarrier()
 	}
 }
@@ -43,6 +43,6 @@ func (d *Driver) holdLookup(dir meta.Ino) (end func()) {
 	return func() {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		d.core.EndLookup(dir, d.o.Now)
+		d.core.EndLookup(dir, d.opts.Now)
 	}
 }

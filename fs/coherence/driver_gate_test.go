@@ -39,7 +39,7 @@ func TestGateWaitsForTheNamesOfALateListing(t *testing.T) {
 				endLookup()
 				time.Sleep(NameValidity + DeliverySlack)
 				b.pending(mode, "the names are still valid")
-				time.Sleep(4 * poll)
+				time.Sleep(4 * pollInterval)
 				if a := b.got(mode); a.err != nil || b.got(b.ask(Attr(dirD), 0)).valid == 0 {
 					b.t.Error("the gate stays closed", a.err)
 				}

@@ -14,14 +14,14 @@ import (
 // guard is then switched off, see relieveGuard. The caller holds mu.
 func (d *Driver) updateGuard() {
 	switch {
-	case d.guard == nil || !d.held:
+	case d.guard == nil || !d.leaseHeld:
 	case d.canExpire:
-		d.guard.Watch(d.until)
+		d.guard.Watch(d.leaseEnd)
 		if d.guarded {
-			d.validUntil = d.until + GuardedValidity
+			d.validUntil = d.leaseEnd + GuardedValidity
 		}
-	case d.o.Now() < d.validUntil:
-		d.guard.Watch(d.until)
+	case d.opts.Now() < d.validUntil:
+		d.guard.Watch(d.leaseEnd)
 	default:
 		d.guard.Watch(0)
 	}
@@ -39,44 +39,45 @@ func (d *Driver) SetLease(until time.Duration) {
 func (d *Driver) Serve() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	now := d.o.Now()
+	now := d.opts.Now()
 	d.early = false
 	d.lostAt = now
-	if d.newest > now {
-		d.setLeaseLocked(d.newest)
+	if d.newestLeaseEnd > now {
+		d.setLeaseLocked(d.newestLeaseEnd)
 	}
 }
 
 func (d *Driver) setLeaseLocked(until time.Duration) {
-	d.newest = until
+	d.newestLeaseEnd = until
 	switch {
 	case until > 0 && d.early:
-	case until > 0 && (d.rest.phase == asleep || d.rest.phase == called): // a late grant of the lease before the rest
-	case until > 0 && d.stale && !d.drop:
+	case until > 0 && (d.idling.phase == phaseIdle || d.idling.phase == phaseCalled):
+		// a late grant of the lease before the rest
+	case until > 0 && d.servedStale && !d.mustDrop:
 		// The kernel may have cached pages that were read without a lease. Drop them first, and ignore this grant. The
 		// next renewal sets the lease.
-		d.drop = true
-		d.dropAt = d.o.Now()
-		d.noStaleUntil = d.dropAt + d.o.Stretch(lease.Length)
+		d.mustDrop = true
+		d.dropAt = d.opts.Now()
+		d.noStaleUntil = d.dropAt + d.opts.Stretch(lease.Length)
 		d.wakeRun()
-	case until > 0 && !d.drop:
-		before := d.until
-		d.until = until
-		d.held = true
+	case until > 0 && !d.mustDrop:
+		before := d.leaseEnd
+		d.leaseEnd = until
+		d.leaseHeld = true
 		d.lostAt = until
-		if d.rest.phase == waking {
-			d.rest.phase = awake
+		if d.idling.phase == phaseWaking {
+			d.idling.phase = phaseAwake
 		}
 
 		d.updateGuard()
-		if d.guarded && before > 0 && until > before && d.o.Now() >= before-GuardMargin {
+		if d.guarded && before > 0 && until > before && d.opts.Now() >= before-GuardMargin {
 			d.renewedLate = true
 			d.wakeRun()
 		}
 
 		d.core.LeaseGranted()
 		d.wakeRequests()
-	case until == 0 && (d.held || !d.drop):
+	case until == 0 && (d.leaseHeld || !d.mustDrop):
 		d.loseLease()
 		d.wakeRun()
 	}
@@ -85,26 +86,26 @@ func (d *Driver) setLeaseLocked(until time.Duration) {
 // loseLease stops all answers, and schedules the drop of the kernel's caches. The drop is delayed by DeliverySlack, so
 // that replies on their way arrive before it. On old kernels it is also delayed until the cached names have timed out.
 func (d *Driver) loseLease() {
-	if d.rest.phase >= asleep {
-		d.endIdle(awake)
+	if d.idling.phase >= phaseIdle {
+		d.endIdle(phaseAwake)
 	}
 
-	if d.held || !d.drop {
-		d.dropAt = d.o.Now()
-		if d.held {
-			d.leases.Add(1)
-			d.lostAt = min(d.until, d.dropAt)
+	if d.leaseHeld || !d.mustDrop {
+		d.dropAt = d.opts.Now()
+		if d.leaseHeld {
+			d.leasesLost.Add(1)
+			d.lostAt = min(d.leaseEnd, d.dropAt)
 			d.dropAt += DeliverySlack
-			d.urgent = true
+			d.dropNow = true
 			if !d.canExpire {
 				d.dropAt += NameValidity
 			}
 		}
 	}
 
-	d.held = false
-	d.until = 0
-	d.drop = true
+	d.leaseHeld = false
+	d.leaseEnd = 0
+	d.mustDrop = true
 	d.pushes.markAllStale()
 }
 
@@ -114,21 +115,21 @@ func (d *Driver) loseLease() {
 func (d *Driver) dropUrgently() {
 	d.mu.Lock()
 	k := d.kernel
-	urgent := d.urgent
-	d.urgent = false
+	urgent := d.dropNow
+	d.dropNow = false
 	d.mu.Unlock()
 	if k != nil && urgent {
 		d.forgetAttrs(k, d.mayExpire())
 	}
-	if urgent && d.o.Lost != nil {
-		d.o.Lost()
+	if urgent && d.opts.Lost != nil {
+		d.opts.Lost()
 	}
 }
 
 // forgetAttrs makes the kernel forget all attributes, and returns the inodes that the kernel knew. If epoch is true, it
 // also expires all names.
-func (d *Driver) forgetAttrs(k Kernel, epoch bool) []meta.Ino {
-	if epoch {
+func (d *Driver) forgetAttrs(k Kernel, expireNames bool) []meta.Ino {
+	if expireNames {
 		d.expireNames(k)
 	}
 
@@ -141,12 +142,12 @@ func (d *Driver) forgetAttrs(k Kernel, epoch bool) []meta.Ino {
 	}
 
 	// They wait together. The inodes of a late listing arrive only under the next lease, so each wait runs out.
-	for some := range slices.Chunk(inFlight, notifyMax) {
+	for batch := range slices.Chunk(inFlight, notifyMax) {
 		var dropping sync.WaitGroup
-		for _, ino := range some {
+		for _, ino := range batch {
 			dropping.Go(func() {
 				if err := k.InvalInode(ino, -1, 0); err != nil {
-					d.o.Log.Warn("kernel refused to drop attributes", "ino", ino, "err", err)
+					d.opts.Log.Warn("kernel refused to drop attributes", "ino", ino, "err", err)
 				}
 			})
 		}
@@ -157,7 +158,7 @@ func (d *Driver) forgetAttrs(k Kernel, epoch bool) []meta.Ino {
 
 func (d *Driver) expireNames(k Kernel) {
 	if err := k.ExpireNames(); err != nil {
-		d.o.Log.Warn("kernel refused to expire names", "err", err)
+		d.opts.Log.Warn("kernel refused to expire names", "err", err)
 	}
 }
 
@@ -167,17 +168,18 @@ func (d *Driver) expireNames(k Kernel) {
 func (d *Driver) revokeBeforeLeaseEnd(senders *sync.WaitGroup) {
 	d.mu.Lock()
 	k := d.kernel
-	now := d.o.Now()
-	due := d.guarded && d.held && now < d.validUntil && d.revoked != d.until && now >= d.until-GuardMargin
+	now := d.opts.Now()
+	due := d.guarded && d.leaseHeld && now < d.validUntil && d.revokedLeaseEnd != d.leaseEnd &&
+		now >= d.leaseEnd-GuardMargin
 	if due {
-		d.revoked = d.until
+		d.revokedLeaseEnd = d.leaseEnd
 	}
 	late := d.renewedLate
 	d.renewedLate = false
 	d.mu.Unlock()
 
 	if late {
-		d.o.Log.Info("the lease was renewed late, so the kernel may have dropped all names")
+		d.opts.Log.Info("the lease was renewed late, so the kernel may have dropped all names")
 	}
 	if !due {
 		return
@@ -187,20 +189,21 @@ func (d *Driver) revokeBeforeLeaseEnd(senders *sync.WaitGroup) {
 		d.expireNames(k)
 	}
 
-	told := map[meta.Ino]bool{}
-	tell := func(inos []meta.Ino) {
+	dropped := map[meta.Ino]bool{}
+	dropAttrs := func(inos []meta.Ino) {
 		for _, ino := range inos {
-			if !told[ino] {
-				told[ino] = true
+			if !dropped[ino] {
+				dropped[ino] = true
 				// This fails if a reply with the inode is on its way. dropCaches handles such inodes.
 				k.InvalAttrNow(ino)
 			}
 		}
 	}
-	if d.o.Open != nil {
-		tell(d.o.Open())
+	if d.opts.Open != nil {
+		dropAttrs(d.opts.Open())
 	}
-	senders.Go(func() { tell(k.Remembered()) }) // there may be many inodes, and Run must not miss the end of the lease
+	// There may be many inodes, and Run must not miss the end of the lease.
+	senders.Go(func() { dropAttrs(k.Remembered()) })
 }
 
 // checkGuard notices when the guard's process has died or has been restarted. Without a guard, nothing may be cached
@@ -219,7 +222,7 @@ func (d *Driver) checkGuard() {
 	if guarded {
 		d.updateGuard()
 	} else {
-		d.dropAgainAt = d.o.Now() + deliveredAfter
+		d.dropAgainAt = d.opts.Now() + deliveryTimeMax
 	}
 	d.mu.Unlock()
 
@@ -231,13 +234,13 @@ func (d *Driver) checkGuard() {
 // ForgetAll makes the kernel forget all names and attributes during a lease. It is used when earlier replies have
 // turned out to be wrong.
 func (d *Driver) ForgetAll() {
-	epoch := d.mayExpire()
+	expireNames := d.mayExpire()
 	d.mu.Lock()
 	k := d.kernel
-	d.dropAgainAt = d.o.Now() + deliveredAfter
+	d.dropAgainAt = d.opts.Now() + deliveryTimeMax
 	d.mu.Unlock()
 	if k != nil {
-		d.forgetAttrs(k, epoch)
+		d.forgetAttrs(k, expireNames)
 	}
 }
 
@@ -245,21 +248,21 @@ func (d *Driver) ForgetAll() {
 func (d *Driver) LeaseUntil() (until time.Duration, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.until, d.held && d.o.Now() < d.until
+	return d.leaseEnd, d.leaseHeld && d.opts.Now() < d.leaseEnd
 }
 
 // LeaseNumber returns the number of the current lease. One answer may need several reads, and the lease may be lost
 // between them. If LeaseNumber has changed at the end, the kernel must not cache the answer, whatever validities the
 // reads returned.
-func (d *Driver) LeaseNumber() uint64 { return d.leases.Load() }
+func (d *Driver) LeaseNumber() uint64 { return d.leasesLost.Load() }
 
 // CutOff reports whether the mount is cut off: it has had no lease for so long that operations no longer wait for one.
 // The first result is the time at which the last lease ended. A mount whose operations always wait is never cut off.
 func (d *Driver) CutOff() (since time.Duration, cut bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	now := d.o.Now()
-	return d.lostAt, d.o.WhenCutOff != Wait && !(d.held && now < d.until) && d.waitLeft(now) <= 0
+	now := d.opts.Now()
+	return d.lostAt, d.opts.WhenCutOff != Wait && !(d.leaseHeld && now < d.leaseEnd) && d.waitLeft(now) <= 0
 }
 
 // CatchingUp reports that this peer is receiving a snapshot from another peer. So it is not cut off, although it has no
@@ -267,27 +270,27 @@ func (d *Driver) CutOff() (since time.Duration, cut bool) {
 func (d *Driver) CatchingUp() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.lostAt = max(d.lostAt, d.o.Now())
+	d.lostAt = max(d.lostAt, d.opts.Now())
 }
 
 // LeaseTimeout returns how long operations wait for a lease. The default grows on slow machines and links, but a limit
 // that a person has chosen holds.
 func (d *Driver) LeaseTimeout() time.Duration {
-	if d.o.CutOffAfter != cutOffAfter {
-		return d.o.CutOffAfter
+	if d.opts.CutOffAfter != cutOffAfter {
+		return d.opts.CutOffAfter
 	}
-	return d.o.Stretch(cutOffAfter)
+	return d.opts.Stretch(cutOffAfter)
 }
 
 // waitLeft returns how much longer operations wait for a lease. Time during which the process was stopped, or its
 // machine suspended, does not count: the mount could not try to get a lease.
 func (d *Driver) waitLeft(now time.Duration) time.Duration {
-	if d.rest.phase == asleep {
+	if d.idling.phase == phaseIdle {
 		return d.LeaseTimeout()
 	}
 	left := d.lostAt + d.LeaseTimeout() - now
-	if d.lastTick > 0 && now-d.lastTick > stopped {
-		left = max(left, poll)
+	if d.lastTick > 0 && now-d.lastTick > suspendGap {
+		left = max(left, pollInterval)
 	}
 	return left
 }
@@ -296,12 +299,12 @@ func (d *Driver) waitLeft(now time.Duration) time.Duration {
 func (d *Driver) checkLease() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	now := d.o.Now()
-	if d.held && now >= d.until {
+	now := d.opts.Now()
+	if d.leaseHeld && now >= d.leaseEnd {
 		d.loseLease()
 	}
 
-	if gap := now - d.lastTick; d.lastTick > 0 && gap > stopped {
+	if gap := now - d.lastTick; d.lastTick > 0 && gap > suspendGap {
 		d.lostAt += gap
 	}
 	d.lastTick = now
@@ -317,43 +320,43 @@ func (d *Driver) checkLease() {
 func (d *Driver) dropCaches(senders *sync.WaitGroup) bool {
 	d.mu.Lock()
 	k := d.kernel
-	drop := d.drop && (d.kernel == nil || d.o.Now() >= d.dropAt)
+	drop := d.mustDrop && (d.kernel == nil || d.opts.Now() >= d.dropAt)
 	d.mu.Unlock()
 	if !drop {
 		return false
 	}
 
-	epoch := d.mayExpire()
-	if !epoch && d.awaitsNames() {
+	expireNames := d.mayExpire()
+	if !expireNames && d.awaitsNames() {
 		return false
 	}
 	if k != nil {
-		d.dropPages(k, d.forgetAttrs(k, epoch), senders)
+		d.dropPages(k, d.forgetAttrs(k, expireNames), senders)
 	}
 
 	d.mu.Lock()
-	d.drop = false
-	d.stale = false
+	d.mustDrop = false
+	d.servedStale = false
 	d.due = nil
 	// If long validities were ever given, drop again later. A frozen daemon may still send an old reply, and its
 	// validity begins only when it arrives.
 	if d.validUntil > 0 {
-		d.dropAgainAt = d.o.Now() + deliveredAfter
+		d.dropAgainAt = d.opts.Now() + deliveryTimeMax
 	}
 	d.core.CachesDropped()
 	d.mu.Unlock()
 
-	d.o.Log.Info("the kernel's caches of this mount were dropped, because its lease had ended")
-	d.o.Rejoin()
+	d.opts.Log.Info("the kernel's caches of this mount were dropped, because its lease had ended")
+	d.opts.Rejoin()
 	return true
 }
 
-// dropAgain drops names and attributes a second time, deliveredAfter after the first time. This removes replies that
+// dropAgain drops names and attributes a second time, deliveryTimeMax after the first time. This removes replies that
 // took longer than DeliverySlack to reach the kernel.
 func (d *Driver) dropAgain() {
 	d.mu.Lock()
 	k := d.kernel
-	due := d.dropAgainAt > 0 && d.o.Now() >= d.dropAgainAt
+	due := d.dropAgainAt > 0 && d.opts.Now() >= d.dropAgainAt
 	if due {
 		d.dropAgainAt = 0
 	}

@@ -198,7 +198,7 @@ func TestLostLeaseDropsEveryCache(t *testing.T) {
 			if _, held := b.LeaseUntil(); held {
 				t.Fatal("a lease counts before the caches are dropped")
 			}
-			time.Sleep(2 * poll)
+			time.Sleep(2 * pollInterval)
 			synctest.Wait()
 			told = b.k.heard()
 			for _, want := range []string{"attr 10", "attr 11", "bytes 10", "bytes 11"} {
@@ -229,7 +229,7 @@ func TestLostLeaseDropsEveryCache(t *testing.T) {
 func TestDriverNoticesTheEndOfTheLease(t *testing.T) {
 	drive(t, Options{}, true, func(b *bench) {
 		b.lease(time.Second)
-		time.Sleep(time.Second + DeliverySlack + 2*poll)
+		time.Sleep(time.Second + DeliverySlack + 2*pollInterval)
 		synctest.Wait()
 		if b.rejoins != 1 {
 			t.Fatalf("%d rejoins", b.rejoins)
@@ -242,7 +242,7 @@ func TestSnapshotDropsEveryCache(t *testing.T) {
 	drive(t, Options{}, true, func(b *bench) {
 		b.lease(2 * time.Second)
 		b.Reset(9)
-		time.Sleep(DeliverySlack + 2*poll)
+		time.Sleep(DeliverySlack + 2*pollInterval)
 		synctest.Wait()
 		if b.rejoins != 1 || b.Floor() != 9 {
 			t.Fatalf("%d rejoins, floor %d", b.rejoins, b.Floor())

@@ -34,8 +34,8 @@ type LongNameGranter interface {
 	MayGrantLongName() bool
 }
 
-// EvictWithin is how long the kernel may take to forget a pruned file. After that the file counts as in use.
-const EvictWithin = 60 * time.Millisecond
+// EvictTimeout is how long the kernel may take to forget a pruned file. After that the file counts as in use.
+const EvictTimeout = 60 * time.Millisecond
 
 // NameChanges implements LongNameGranter.
 func (d *Driver) NameChanges() uint64 { return d.core.NameChanges() }
@@ -45,7 +45,7 @@ func (d *Driver) Lengthen(ino meta.Ino, name meta.NameInDir, changes uint64) boo
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.markUsed()
-	now := d.o.Now()
+	now := d.opts.Now()
 	return d.mayGrantLongName(now) && d.core.GrantLongName(ino, name, changes, now)
 }
 
@@ -53,11 +53,11 @@ func (d *Driver) Lengthen(ino meta.Ino, name meta.NameInDir, changes uint64) boo
 func (d *Driver) MayGrantLongName() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.mayGrantLongName(d.o.Now())
+	return d.mayGrantLongName(d.opts.Now())
 }
 
 func (d *Driver) mayGrantLongName(now time.Duration) bool {
-	return d.guarded && d.canExpire && d.held && d.until-now > GuardMargin
+	return d.guarded && d.canExpire && d.leaseHeld && d.leaseEnd-now > GuardMargin
 }
 
 // Request implements LongNameGranter.
@@ -79,11 +79,11 @@ func (d *Driver) Replied(names ...meta.NameInDir) {
 func (d *Driver) prune(ino meta.Ino) (gone bool) {
 	pause := 50 * time.Microsecond
 	for waited := time.Duration(0); d.core.marks.Has(ino); waited += pause {
-		if waited >= EvictWithin {
+		if waited >= EvictTimeout {
 			return false
 		}
 		d.pruner.Prune(ino)
-		pause = min(2*pause, EvictWithin/8)
+		pause = min(2*pause, EvictTimeout/8)
 		time.Sleep(pause)
 	}
 	return true
@@ -106,7 +106,7 @@ func (d *Driver) evict(k Kernel, n Notify) error {
 		return fault.New("drop a name", fault.Busy, "its file is in use, and a file system is mounted inside the drive")
 	}
 
-	d.o.Log.Info("all names expire, because the name of a file in use has changed in a busy directory", "ino", n.Ino)
+	d.opts.Log.Info("all names expire, because the name of a file in use has changed in a busy directory", "ino", n.Ino)
 	return k.ExpireNames()
 }
 
@@ -115,7 +115,7 @@ func (d *Driver) evict(k Kernel, n Notify) error {
 func (d *Driver) shortenNames(ctx context.Context, senders *sync.WaitGroup) {
 	d.mu.Lock()
 	marks := d.core.marks
-	all := !d.canExpire
+	endAll := !d.canExpire
 	d.mu.Unlock()
 	if !marks.Any() || d.shortening.Swap(true) {
 		return
@@ -123,16 +123,16 @@ func (d *Driver) shortenNames(ctx context.Context, senders *sync.WaitGroup) {
 
 	senders.Go(func() {
 		defer d.shortening.Store(false)
-		marks.sweep(d.o.Now())
+		marks.sweep(d.opts.Now())
 		var inos []meta.Ino
-		if all {
+		if endAll {
 			inos = marks.All()
-		} else if d.o.Open != nil {
-			inos = d.o.Open()
+		} else if d.opts.Open != nil {
+			inos = d.opts.Open()
 		}
 
 		names := marks.beginEnding(inos)
-		if all { // without a lease a directory may stay locked, so do as much as possible without its lock
+		if endAll { // without a lease a directory may stay locked, so do as much as possible without its lock
 			for _, ino := range inos {
 				d.pruner.Prune(ino)
 			}
@@ -140,7 +140,7 @@ func (d *Driver) shortenNames(ctx context.Context, senders *sync.WaitGroup) {
 
 		// A reply that is on its way would make its name long again. A freeze could use up a single wait.
 		for range 2 {
-			if !clock.Sleep(ctx, deliveredAfter/2) {
+			if !clock.Sleep(ctx, deliveryTimeMax/2) {
 				return
 			}
 		}
@@ -150,9 +150,9 @@ func (d *Driver) shortenNames(ctx context.Context, senders *sync.WaitGroup) {
 
 // shortenEach ends long names. They wait together for the locks of their directories.
 func (d *Driver) shortenEach(names []meta.NameChange) {
-	for some := range slices.Chunk(names, notifyMax) {
+	for batch := range slices.Chunk(names, notifyMax) {
 		var ending sync.WaitGroup
-		for _, name := range some {
+		for _, name := range batch {
 			ending.Go(func() {
 				if d.core.marks.Has(name.Child) && d.pruner.Shorten(name) {
 					d.core.marks.finishEnding(name.Child)

@@ -30,11 +30,11 @@ func (d *Driver) SetCanExpire(ok bool) {
 		return
 	}
 
-	now := d.o.Now()
+	now := d.opts.Now()
 	d.canExpire = ok
-	d.shorten = !ok && d.validUntil > 0
+	d.mustShorten = !ok && d.validUntil > 0
 	d.namesUntil = 0
-	if d.shorten {
+	if d.mustShorten {
 		d.namesUntil = now + NameValidity + DeliverySlack
 		d.wakeRun()
 	}
@@ -59,9 +59,9 @@ func (d *Driver) mayExpire() bool {
 func (d *Driver) relieveGuard(senders *sync.WaitGroup) {
 	d.mu.Lock()
 	k := d.kernel
-	due := d.shorten
+	due := d.mustShorten
 	until := d.namesUntil
-	d.shorten = false
+	d.mustShorten = false
 	d.mu.Unlock()
 	if !due {
 		return
@@ -73,7 +73,7 @@ func (d *Driver) relieveGuard(senders *sync.WaitGroup) {
 		defer d.mu.Unlock()
 		if d.namesUntil == until {
 			d.validUntil = 0
-			d.dropAgainAt = d.o.Now() + deliveredAfter
+			d.dropAgainAt = d.opts.Now() + deliveryTimeMax
 			d.guard.Watch(0)
 		}
 	})
@@ -84,7 +84,7 @@ func (d *Driver) relieveGuard(senders *sync.WaitGroup) {
 func (d *Driver) awaitsNames() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	now := d.o.Now()
+	now := d.opts.Now()
 	if now >= d.namesUntil {
 		return d.core.marks.Any()
 	}

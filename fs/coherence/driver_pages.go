@@ -25,8 +25,8 @@ type oldPageSet struct {
 func (d *Driver) dropPages(k Kernel, inos []meta.Ino, senders *sync.WaitGroup) {
 	old := &oldPageSet{left: make(map[meta.Ino]bool, len(inos))}
 	var open, others []meta.Ino
-	if d.o.Open != nil {
-		open = d.o.Open()
+	if d.opts.Open != nil {
+		open = d.opts.Open()
 	}
 
 	for _, ino := range open {
@@ -41,7 +41,7 @@ func (d *Driver) dropPages(k Kernel, inos []meta.Ino, senders *sync.WaitGroup) {
 	}
 
 	d.mu.Lock()
-	d.oldPages = append(d.oldPages, old)
+	d.oldPageSets = append(d.oldPageSets, old)
 	d.mu.Unlock()
 
 	drop := func(ino meta.Ino) {
@@ -73,17 +73,18 @@ func (d *Driver) dropPages(k Kernel, inos []meta.Ino, senders *sync.WaitGroup) {
 		dropping.Wait()
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		d.oldPages = slices.DeleteFunc(d.oldPages, func(o *oldPageSet) bool { return o == old })
+		d.oldPageSets = slices.DeleteFunc(d.oldPageSets, func(o *oldPageSet) bool { return o == old })
 	})
 }
 
 // hasOldPages reports whether obj is the attributes or bytes of an inode that may have pages of an earlier lease. The
 // caller holds mu.
 func (d *Driver) hasOldPages(obj CachedObject) bool {
-	return (obj.kind == attr || obj.kind == content) && slices.ContainsFunc(d.oldPages, func(o *oldPageSet) bool {
-		_, left := o.left[obj.ino]
-		return left
-	})
+	return (obj.kind == kindAttr || obj.kind == kindBytes) &&
+		slices.ContainsFunc(d.oldPageSets, func(o *oldPageSet) bool {
+			_, left := o.left[obj.ino]
+			return left
+		})
 }
 
 // awaitCache makes a PageCheckRequest wait until the old pages of its open file are gone, or the gate of its directory
@@ -94,7 +95,7 @@ func (d *Driver) awaitCache(ctx context.Context, obj CachedObject) error {
 	}
 	for {
 		d.mu.Lock()
-		if !d.core.IsBarrierClosed(obj) && !slices.ContainsFunc(d.oldPages, func(o *oldPageSet) bool {
+		if !d.core.IsBarrierClosed(obj) && !slices.ContainsFunc(d.oldPageSets, func(o *oldPageSet) bool {
 			return o.left[obj.ino]
 		}) {
 			d.mu.Unlock()
@@ -102,7 +103,7 @@ func (d *Driver) awaitCache(ctx context.Context, obj CachedObject) error {
 		}
 		changed := d.changed.C()
 		d.mu.Unlock()
-		if err := awaitChange(ctx, changed, poll); err != nil {
+		if err := awaitChange(ctx, changed, pollInterval); err != nil {
 			return err
 		}
 	}
@@ -116,13 +117,13 @@ func (d *Driver) AwaitFresh(ctx context.Context) error {
 			return err
 		}
 		d.mu.Lock()
-		if d.held && !slices.ContainsFunc(d.oldPages, func(o *oldPageSet) bool { return o.open > 0 }) {
+		if d.leaseHeld && !slices.ContainsFunc(d.oldPageSets, func(o *oldPageSet) bool { return o.open > 0 }) {
 			d.mu.Unlock()
 			return nil
 		}
 		changed := d.changed.C()
 		d.mu.Unlock()
-		if err := awaitChange(ctx, changed, poll); err != nil {
+		if err := awaitChange(ctx, changed, pollInterval); err != nil {
 			return err
 		}
 	}

@@ -29,7 +29,7 @@ func (d *Driver) Read(
 		if stale {
 			return 0, err
 		}
-		if valid, ok := d.validityAfterRead(q.about, cache); ok {
+		if valid, ok := d.validityAfterRead(q.object, cache); ok {
 			if valid == 0 && err == nil {
 				err = d.awaitCache(ctx, obj)
 			}
@@ -46,7 +46,7 @@ func (d *Driver) ReadDelegated(
 	d.mu.Lock()
 	// The lease may have run out although d.held is true. That is checked only after fn, to save one reading of the
 	// clock.
-	held := d.held
+	held := d.leaseHeld
 	d.markUsed()
 	d.mu.Unlock()
 
@@ -63,8 +63,8 @@ func (d *Driver) ReadDelegated(
 		}
 
 		d.mu.Lock()
-		now := d.o.Now()
-		leased := d.held && now < d.until
+		now := d.opts.Now()
+		leased := d.leaseHeld && now < d.leaseEnd
 		if leased && d.kernel != nil {
 			valid = d.grantValidity(obj.changeKey(), now)
 		}
@@ -89,7 +89,7 @@ func (d *Driver) InvalidateAttrs(ino meta.Ino) {
 		return
 	}
 	if err := k.InvalInode(ino, -1, 0); err != nil {
-		d.o.Log.Warn("kernel refused to drop attributes", "ino", ino, "err", err)
+		d.opts.Log.Warn("kernel refused to drop attributes", "ino", ino, "err", err)
 	}
 }
 
@@ -110,14 +110,14 @@ func (d *Driver) awaitLease(
 	for {
 		d.mu.Lock()
 		d.markUsed()
-		now := d.o.Now()
-		if d.held && now < d.until {
+		now := d.opts.Now()
+		if d.leaseHeld && now < d.leaseEnd {
 			d.mu.Unlock()
 			return false, nil
 		}
 
 		left := time.Duration(1<<63 - 1)
-		if d.o.WhenCutOff != Wait {
+		if d.opts.WhenCutOff != Wait {
 			left = waitLeft(now)
 		}
 		changed := d.changed.C()
@@ -125,7 +125,7 @@ func (d *Driver) awaitLease(
 
 		switch {
 		case left > 0:
-		case d.o.WhenCutOff == Read:
+		case d.opts.WhenCutOff == Read:
 			return true, nil
 		default:
 			return false, d.cutOffError()
@@ -138,11 +138,11 @@ func (d *Driver) awaitLease(
 
 // SkipLeaseWait makes reads do without a lease at once for the given time, if Options.WhenCutOff allows such reads at
 // all. Changes wait as before. A suspension of the machine counts for that time.
-func (d *Driver) SkipLeaseWait(last time.Duration) {
+func (d *Driver) SkipLeaseWait(duration time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.o.WhenCutOff == Read {
-		d.hastyUntil = d.o.Now() + last
+	if d.opts.WhenCutOff == Read {
+		d.hastyUntil = d.opts.Now() + duration
 		d.changed.Send()
 	}
 }
@@ -167,29 +167,29 @@ func (d *Driver) awaitView(ctx context.Context, q *ReadQuery) (v meta.View, cach
 	for {
 		d.mu.Lock()
 		d.markUsed()
-		now := d.o.Now()
-		leased := d.held && now < d.until
-		if leased && !d.hasStalePages(q.about) {
+		now := d.opts.Now()
+		leased := d.leaseHeld && now < d.leaseEnd
+		if leased && !d.hasStalePages(q.object) {
 			if dec := d.core.Answer(q); !dec.Wait {
 				// Open the view while mu is held. Otherwise Driver.Floor could meanwhile report that the state at
 				// dec.At is no longer needed, and that state could be discarded.
-				v, err = d.o.Views(dec.At)
+				v, err = d.opts.Views(dec.At)
 				d.mu.Unlock()
 				return v, dec.Cache, false, err
 			}
 		}
 
 		left := time.Duration(1<<63 - 1)
-		if !leased && d.o.WhenCutOff != Wait {
+		if !leased && d.opts.WhenCutOff != Wait {
 			left = d.readWaitLeft(now)
-			if left <= 0 && d.o.WhenCutOff == Read && !d.drop && now >= d.noStaleUntil {
+			if left <= 0 && d.opts.WhenCutOff == Read && !d.mustDrop && now >= d.noStaleUntil {
 				at := d.core.Applied()
 				if at == 0 { // this peer has just joined; an empty drive would be a wrong answer
 					d.mu.Unlock()
 					return nil, false, false, d.cutOffError()
 				}
-				d.stale = true
-				v, err = d.o.Views(at)
+				d.servedStale = true
+				v, err = d.opts.Views(at)
 				d.mu.Unlock()
 				return v, false, true, err
 			}
@@ -197,12 +197,12 @@ func (d *Driver) awaitView(ctx context.Context, q *ReadQuery) (v meta.View, cach
 
 		changed := d.changed.C()
 		d.mu.Unlock()
-		if leased && d.o.Hurry != nil {
-			d.o.Hurry()
+		if leased && d.opts.Hurry != nil {
+			d.opts.Hurry()
 		}
 
-		if left <= 0 && d.o.WhenCutOff == Read {
-			left = poll // do not answer without a lease yet: caches are being dropped, or a lease is expected
+		if left <= 0 && d.opts.WhenCutOff == Read {
+			left = pollInterval // do not answer without a lease yet: caches are being dropped, or a lease is expected
 		}
 		if left <= 0 {
 			return nil, false, false, d.cutOffError()
@@ -233,8 +233,8 @@ func awaitChange(ctx context.Context, changed <-chan struct{}, left time.Duratio
 func (d *Driver) validityAfterRead(obj CachedObject, cache bool) (time.Duration, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	now := d.o.Now()
-	if !d.held || now >= d.until {
+	now := d.opts.Now()
+	if !d.leaseHeld || now >= d.leaseEnd {
 		return 0, false
 	}
 	if !cache || !d.core.IsClean(obj) || d.kernel == nil {
@@ -251,14 +251,14 @@ func (d *Driver) grantValidity(obj CachedObject, now time.Duration) time.Duratio
 		return 0
 	}
 
-	valid := Validity(obj, now, d.until, d.guarded && d.canExpire)
-	if obj.kind == entry || obj.kind == list {
+	valid := Validity(obj, now, d.leaseEnd, d.guarded && d.canExpire)
+	if obj.kind == kindEntry || obj.kind == kindList {
 		if !d.core.MayCacheNames(obj.ino) {
 			return 0
 		}
 		valid = min(valid, NameValidity)
 		d.core.RecordCachedName(obj.ino, now+valid)
-		if obj.kind == list {
+		if obj.kind == kindList {
 			d.core.RecordListing(obj.ino, now)
 		}
 	}

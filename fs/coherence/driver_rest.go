@@ -15,22 +15,22 @@ import (
 // meanwhile, the attempt ends, and that request has not waited. Otherwise the kernel has nothing left to answer from,
 // and the mount gives up the lease. The next request reaches the daemon, which takes a new lease before it answers.
 
-// RestAfter is the default of Options.RestAfter.
-const RestAfter = 5 * time.Minute
+// IdleAfter is the default of Options.RestAfter.
+const IdleAfter = 5 * time.Minute
 
-// RestSoon is the shortest Options.RestAfter by which all answers have timed out.
-const RestSoon = max(GuardedValidity, lease.LengthMax) + deliveredAfter
+// IdleAfterMin is the shortest Options.RestAfter by which all answers have timed out.
+const IdleAfterMin = max(GuardedValidity, lease.LengthMax) + deliveryTimeMax
 
 // idlePhase is a step on a mount's way to a rest and back.
 type idlePhase uint8
 
 const (
-	awake    idlePhase = iota
-	emptying           // the kernel's cache is being emptied
-	emptied            // that is done; Run gives up the lease unless the mount was used meanwhile
-	asleep
-	called // a request waits; Run has not asked for a lease yet
-	waking // Run has asked for a lease
+	phaseAwake    idlePhase = iota
+	phaseEmptying           // the kernel's cache is being emptied
+	phaseEmptied            // that is done; Run gives up the lease unless the mount was used meanwhile
+	phaseIdle
+	phaseCalled // a request waits; Run has not asked for a lease yet
+	phaseWaking // Run has asked for a lease
 )
 
 // idleState is the part of a Driver that lets an unused mount rest. The driver's mu guards it.
@@ -41,18 +41,18 @@ type idleState struct {
 
 	// A program can work on the cached pages of a mapped file without any request, and must fetch them again after each
 	// attempt to rest. So the wait of a mount with open files doubles whenever a request follows an attempt closely.
-	tried   time.Duration // when the cache was last emptied while files were open; 0: a request has followed
-	doubled int           // only Run uses it
+	lastAttempt time.Duration // when the cache was last emptied while files were open; 0: a request has followed
+	doublings   int           // only Run uses it
 }
 
-const doubledMax = 5 // see idleState.doubled
+const doublingsMax = 5 // see idleState.doublings
 
 // markUsed notes a request. It ends a rest. The caller holds mu.
 func (d *Driver) markUsed() {
-	d.rest.used = true
-	if d.rest.phase == asleep {
-		d.endIdle(called)
-		d.lostAt += d.o.Stretch(lease.Length) // a mount in use would have had its lease for so long
+	d.idling.used = true
+	if d.idling.phase == phaseIdle {
+		d.endIdle(phaseCalled)
+		d.lostAt += d.opts.Stretch(lease.Length) // a mount in use would have had its lease for so long
 		d.wakeRun()
 	}
 }
@@ -63,7 +63,7 @@ func (d *Driver) MarkUsed() (waking bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.markUsed()
-	return d.rest.phase > asleep
+	return d.idling.phase > phaseIdle
 }
 
 // Wake must precede a change, a sync or a lock through an open file. After a rest it waits for the lease. Without it,
@@ -77,93 +77,94 @@ func (d *Driver) Wake(ctx context.Context) {
 
 // endIdle starts the wait for a lease, if the mount rests. The caller holds mu.
 func (d *Driver) endIdle(next idlePhase) {
-	if d.rest.phase == asleep {
-		d.lostAt = d.o.Now()
+	if d.idling.phase == phaseIdle {
+		d.lostAt = d.opts.Now()
 		d.lastTick = d.lostAt
 	}
-	d.rest.phase = next
+	d.idling.phase = next
 }
 
 // IsIdle reports whether the mount rests.
 func (d *Driver) IsIdle() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.rest.phase == asleep
+	return d.idling.phase == phaseIdle
 }
 
 // Serves reports whether the mount has a lease, or lacks one only because it was not used until now.
 func (d *Driver) Serves() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	now := d.o.Now()
-	return (d.held && now < d.until) || d.rest.phase == asleep || (d.rest.phase > asleep && now < d.lostAt)
+	now := d.opts.Now()
+	return (d.leaseHeld && now < d.leaseEnd) || d.idling.phase == phaseIdle ||
+		(d.idling.phase > phaseIdle && now < d.lostAt)
 }
 
 // IsWaking reports whether a request has ended a rest, and still waits for the lease.
 func (d *Driver) IsWaking() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.rest.phase > asleep
+	return d.idling.phase > phaseIdle
 }
 
 // watchUse begins to empty the kernel's cache when the mount has been unused for long.
 func (d *Driver) watchUse(ctx context.Context, senders *sync.WaitGroup) {
-	if d.rest.doubled > 0 && !d.anyOpen() {
-		d.rest.doubled = 0
+	if d.idling.doublings > 0 && !d.anyOpen() {
+		d.idling.doublings = 0
 	}
 
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	r := &d.rest
-	now := d.o.Now()
-	if r.phase != awake || d.o.Rest == nil {
+	r := &d.idling
+	now := d.opts.Now()
+	if r.phase != phaseAwake || d.opts.Rest == nil {
 		return
 	}
 
 	if r.used || d.early {
 		r.used = false
 		r.since = now
-		if r.tried != 0 && now-r.tried < d.o.RestAfter/5 {
-			r.doubled = min(r.doubled+1, doubledMax)
-		} else if r.tried != 0 {
-			r.doubled = 0
+		if r.lastAttempt != 0 && now-r.lastAttempt < d.opts.RestAfter/5 {
+			r.doublings = min(r.doublings+1, doublingsMax)
+		} else if r.lastAttempt != 0 {
+			r.doublings = 0
 		}
-		r.tried = 0
+		r.lastAttempt = 0
 	}
 
-	if now-r.since < d.o.RestAfter<<r.doubled || !d.mayGoIdle(now) {
+	if now-r.since < d.opts.RestAfter<<r.doublings || !d.mayGoIdle(now) {
 		return
 	}
 
-	r.phase = emptying
+	r.phase = phaseEmptying
 	k := d.kernel
 	senders.Go(func() {
-		unused := d.o.Unused(ctx)
+		unused := d.opts.Unused(ctx)
 		open := unused && d.anyOpen()
 		ok := unused && d.emptyKernelCache(ctx, k)
 
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		if open {
-			r.tried = d.o.Now()
+			r.lastAttempt = d.opts.Now()
 		}
 		r.used = r.used || !ok
-		if r.phase == emptying {
-			r.phase = emptied
+		if r.phase == phaseEmptying {
+			r.phase = phaseEmptied
 			d.wakeRun()
 		}
 	})
 }
 
-func (d *Driver) anyOpen() bool { return d.o.Open != nil && len(d.o.Open()) > 0 }
+func (d *Driver) anyOpen() bool { return d.opts.Open != nil && len(d.opts.Open()) > 0 }
 
 // mayGoIdle reports whether the mount has a lease, and nothing is on its way to the kernel. The caller holds mu.
 func (d *Driver) mayGoIdle(now time.Duration) bool {
-	if d.kernel == nil || !d.held || now >= d.until || d.dropAgainAt > 0 || len(d.pushes) > 0 {
+	if d.kernel == nil || !d.leaseHeld || now >= d.leaseEnd || d.dropAgainAt > 0 || len(d.pushes) > 0 {
 		return false
 	}
 	for _, dir := range d.core.dirs {
-		if dir.held > 0 {
+		if dir.lockHolders > 0 {
 			return false
 		}
 	}
@@ -175,7 +176,7 @@ func (d *Driver) mayGoIdle(now time.Duration) bool {
 func (d *Driver) emptyKernelCache(ctx context.Context, k Kernel) (done bool) {
 	for _, ino := range k.Remembered() {
 		d.mu.Lock()
-		used := d.rest.used
+		used := d.idling.used
 		d.mu.Unlock()
 		if used || ctx.Err() != nil || d.forgetBytes(k, ino) != nil || !d.prune(ino) {
 			return false
@@ -186,21 +187,21 @@ func (d *Driver) emptyKernelCache(ctx context.Context, k Kernel) (done bool) {
 
 // advanceIdlePhase gives up the lease or asks for a new one, if that is due. Only Run calls it, so these calls keep
 // their order. It reports whether the mount rests now.
-func (d *Driver) advanceIdlePhase() (rests bool) {
+func (d *Driver) advanceIdlePhase() (idle bool) {
 	d.mu.Lock()
-	r := &d.rest
-	was := d.rest.phase
+	r := &d.idling
+	before := d.idling.phase
 	switch {
-	case was == called:
-		r.phase = waking
-	case was == emptied && (r.used || !d.mayGoIdle(d.o.Now())):
-		r.phase = awake
-	case was == emptied:
-		r.phase = asleep
-		d.leases.Add(1)
-		d.held = false
-		d.until = 0
-		d.newest = 0
+	case before == phaseCalled:
+		r.phase = phaseWaking
+	case before == phaseEmptied && (r.used || !d.mayGoIdle(d.opts.Now())):
+		r.phase = phaseAwake
+	case before == phaseEmptied:
+		r.phase = phaseIdle
+		d.leasesLost.Add(1)
+		d.leaseHeld = false
+		d.leaseEnd = 0
+		d.newestLeaseEnd = 0
 		d.validUntil = 0
 		d.due = nil
 		d.core.CachesDropped()
@@ -208,18 +209,18 @@ func (d *Driver) advanceIdlePhase() (rests bool) {
 			d.guard.Watch(0)
 		}
 	}
-	rests = r.phase == asleep
+	idle = r.phase == phaseIdle
 	d.mu.Unlock()
 
 	switch {
-	case was == called:
-		d.o.Rejoin()
+	case before == phaseCalled:
+		d.opts.Rejoin()
 		d.checkGuard()
-	case was == emptied && rests:
-		d.o.Rest()
-		d.o.Log.Debug("the mount is unused, and has given up its caches and its lease")
+	case before == phaseEmptied && idle:
+		d.opts.Rest()
+		d.opts.Log.Debug("the mount is unused, and has given up its caches and its lease")
 	}
-	return rests
+	return idle
 }
 
 // pausableTicker is the ticker of Run. It stands still while the mount rests.
@@ -232,7 +233,7 @@ func (t *pausableTicker) setPaused(ctx context.Context, on bool) {
 	if on {
 		t.Stop()
 	} else if t.stopped {
-		t.Ticker = clock.NewTicker(ctx, poll)
+		t.Ticker = clock.NewTicker(ctx, pollInterval)
 	}
 	t.stopped = on
 }

@@ -20,11 +20,11 @@ type restBench struct {
 	locked atomic.Bool // a program has a lock
 }
 
-func driveRests(t *testing.T, o Options, test func(*restBench)) {
+func driveRests(t *testing.T, opts Options, test func(*restBench)) {
 	b := &restBench{}
-	o.Rest = func() { b.rests.Add(1) }
-	o.Unused = func(context.Context) bool { return !b.locked.Load() }
-	drive(t, o, true, func(plain *bench) {
+	opts.Rest = func() { b.rests.Add(1) }
+	opts.Unused = func(context.Context) bool { return !b.locked.Load() }
+	drive(t, opts, true, func(plain *bench) {
 		b.bench = plain
 		plain.k.knows = []meta.Ino{fileF}
 		b.lease(24 * time.Hour)

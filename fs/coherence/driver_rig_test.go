@@ -91,20 +91,20 @@ type bench struct {
 }
 
 // drive runs test with a driver at index 4 that has no lease yet.
-func drive(t *testing.T, o Options, epoch bool, test func(*bench)) {
+func drive(t *testing.T, opts Options, epoch bool, test func(*bench)) {
 	clocktest.Run(t, func(t *testing.T) {
 		b := &bench{t: t, start: time.Now(), k: &kernel{stuck: map[string]chan struct{}{}, fails: map[string]bool{}}}
-		o.Session = me
-		o.Views = func(index uint64) (meta.View, error) {
+		opts.Session = me
+		opts.Views = func(index uint64) (meta.View, error) {
 			if floor := b.core.Floor(); index < floor {
 				t.Errorf("asked for index %d below the floor %d", index, floor)
 			}
 			return view{index: index}, nil
 		}
-		o.Now = b.now
-		o.Rejoin = func() { b.rejoins++ }
-		o.Acked = func(s lease.IndexSet) { b.acked = append(b.acked, s) }
-		b.Driver = NewDriver(4, o)
+		opts.Now = b.now
+		opts.Rejoin = func() { b.rejoins++ }
+		opts.Acked = func(s lease.IndexSet) { b.acked = append(b.acked, s) }
+		b.Driver = NewDriver(4, opts)
 		b.Released(lease.NewIndexSet(4, nil))
 		b.Attach(b.k, epoch, nil)
 		ctx, cancel := context.WithCancel(t.Context())

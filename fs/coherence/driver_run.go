@@ -34,8 +34,8 @@ func (d *Driver) Run(ctx context.Context) error {
 	var senders sync.WaitGroup
 	defer senders.Wait()
 	slots := make(chan struct{}, notifyMax)
-	quicks := make(chan struct{}, notifyMax)
-	tick := &pausableTicker{Ticker: clock.NewTicker(ctx, poll)}
+	quickSlots := make(chan struct{}, notifyMax)
+	tick := &pausableTicker{Ticker: clock.NewTicker(ctx, pollInterval)}
 	defer tick.setPaused(ctx, true)
 
 	// jobs holds at most the notifies of one lease, because it is emptied when the lease is lost.
@@ -83,13 +83,13 @@ func (d *Driver) Run(ctx context.Context) error {
 			d.startSender(jobs[0], slots, &senders)
 			jobs = jobs[1:]
 		}
-		if batch := quick; len(batch) > 0 && len(quicks) < cap(quicks) {
+		if batch := quick; len(batch) > 0 && len(quickSlots) < cap(quickSlots) {
 			quick = nil
 			d.startSender(func() {
 				for _, n := range batch {
 					d.sendNotify(n)
 				}
-			}, quicks, &senders)
+			}, quickSlots, &senders)
 		}
 
 		d.reportAcks()
@@ -100,10 +100,10 @@ func (d *Driver) Run(ctx context.Context) error {
 func (d *Driver) hasNoWork() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.drop || d.dropAgainAt > 0 || len(d.core.waiting) > 0 {
+	if d.mustDrop || d.dropAgainAt > 0 || len(d.core.notifies) > 0 {
 		return false
 	}
-	return (d.held && d.until-d.o.Now() > GuardMargin+4*poll) || (!d.held && d.kernel == nil)
+	return (d.leaseHeld && d.leaseEnd-d.opts.Now() > GuardMargin+4*pollInterval) || (!d.leaseHeld && d.kernel == nil)
 }
 
 // startSender runs fn on a new goroutine that occupies a slot. Run waits for it.
@@ -137,7 +137,7 @@ func (d *Driver) sendNotify(n Notify) {
 		if err := d.callKernel(k, n); err != nil {
 			// The change stays unacknowledged, which is safe. The leader waits until this mount's lease has ended, and
 			// the mount then drops its caches.
-			d.o.Log.Warn("kernel refused an invalidation", "ino", n.Ino, "name", n.Name, "err", err)
+			d.opts.Log.Warn("kernel refused an invalidation", "ino", n.Ino, "name", n.Name, "err", err)
 			return
 		}
 	}

@@ -172,7 +172,7 @@ func TestValidityNeverOutlivesTheLease(t *testing.T) {
 		for _, takes := range []time.Duration{0, 300, 700, 900} {
 			ch := b.ask(Attr(fileF), takes*time.Millisecond)
 			time.Sleep(takes * time.Millisecond)
-			if a, left := b.got(ch), b.until-b.now(); a.valid != left-DeliverySlack || a.runs != 1 {
+			if a, left := b.got(ch), b.leaseEnd-b.now(); a.valid != left-DeliverySlack || a.runs != 1 {
 				t.Fatalf("%+v, the lease has %v left", a, left)
 			}
 		}
@@ -229,7 +229,7 @@ func TestStuckNotifiesDelayNoOthers(t *testing.T) {
 		if acked := b.Acked(); !acked.Has(index) || acked.Has(5) {
 			t.Fatalf("acknowledged %d and %d exceptions", acked.Prefix, len(acked.Above))
 		}
-		time.Sleep(NameValidity + DeliverySlack + 3*poll) // all validities have passed
+		time.Sleep(NameValidity + DeliverySlack + 3*pollInterval) // all validities have passed
 		synctest.Wait()
 		if acked := b.Acked(); acked.Prefix != index {
 			t.Fatalf("acknowledged %d of %d", acked.Prefix, index)
@@ -249,7 +249,7 @@ func TestFailedNotifyIsNotTakenIn(t *testing.T) {
 		if b.Acked().Has(5) {
 			t.Fatal("acknowledged after a failed notify")
 		}
-		time.Sleep(time.Second + DeliverySlack + 2*poll)
+		time.Sleep(time.Second + DeliverySlack + 2*pollInterval)
 		synctest.Wait()
 		if b.Acked().Prefix != 5 || b.rejoins != 1 {
 			t.Fatalf("acknowledged %+v, %d rejoins", b.Acked(), b.rejoins)

@@ -44,10 +44,10 @@ const (
 	// guardRepeat is the pause between two expirations of all names. The guard repeats the expiration, because a reply
 	// that was still on its way may put a name back into the cache.
 	guardRepeat = 50 * time.Millisecond
-	// guardIdle is the pause between two checks for a new lease. It is shorter than GuardMargin, so that the guard is
-	// never late.
-	guardIdle      = 100 * time.Millisecond
-	deliveredAfter = time.Second // every reply reaches the kernel within this time
+	// guardPollInterval is the pause between two checks for a new lease. It is shorter than GuardMargin, so that the
+	// guard is never late.
+	guardPollInterval = 100 * time.Millisecond
+	deliveryTimeMax   = time.Second // every reply reaches the kernel within this time
 )
 
 // NextGuardStep decides what the guard does next. leaseEnd is the end of the newest lease that the guard knows; 0 means
@@ -55,8 +55,8 @@ const (
 // guard calls NextGuardStep again.
 func NextGuardStep(now, leaseEnd time.Duration) (expire bool, wait time.Duration) {
 	switch begin := leaseEnd - GuardMargin; {
-	case leaseEnd == 0 || now > leaseEnd+GuardedValidity+deliveredAfter:
-		return false, guardIdle
+	case leaseEnd == 0 || now > leaseEnd+GuardedValidity+deliveryTimeMax:
+		return false, guardPollInterval
 	case now < begin:
 		return false, begin - now
 	default:
@@ -67,19 +67,19 @@ func NextGuardStep(now, leaseEnd time.Duration) (expire bool, wait time.Duration
 // MustDropMarks reports whether the guard must drop the attributes of the marked files, unless it has done so for this
 // lease. There may be many, so it does that once, when no reply is on its way any more.
 func MustDropMarks(now, leaseEnd time.Duration) bool {
-	return leaseEnd != 0 && now > leaseEnd+deliveredAfter
+	return leaseEnd != 0 && now > leaseEnd+deliveryTimeMax
 }
 
 // Validity returns how long a kernel may cache an answer about obj that is given now, under a lease that ends at
 // leaseEnd. Names are also limited to NameValidity.
 func Validity(obj CachedObject, now, leaseEnd time.Duration, guarded bool) time.Duration {
 	left := leaseEnd - now
-	if guarded && left > GuardMargin && (obj.kind == entry || (obj.kind == attr && obj.ino != meta.Root)) {
+	if guarded && left > GuardMargin && (obj.kind == kindEntry || (obj.kind == kindAttr && obj.ino != meta.Root)) {
 		return GuardedValidity
 	}
 	// An expiry does not cover the names in a listing that is on its way, so the reply must arrive before the first
 	// one.
-	if guarded && left > GuardMargin+DeliverySlack && obj.kind == list {
+	if guarded && left > GuardMargin+DeliverySlack && obj.kind == kindList {
 		return GuardedValidity
 	}
 	return max(0, left-DeliverySlack)

@@ -21,12 +21,12 @@ func TestGuardDue(t *testing.T) {
 		expire bool
 		wait   time.Duration
 	}{
-		{"no lease yet", lease, 0, false, guardIdle},
+		{"no lease yet", lease, 0, false, guardPollInterval},
 		{"a lease runs", begin - time.Second, lease, false, time.Second},
 		{"the lease is about to end", begin, lease, true, guardRepeat},
 		{"the lease has ended", lease + time.Millisecond, lease, true, guardRepeat},
 		{"a reply with a long validity may be in flight", lease + GuardedValidity, lease, true, guardRepeat},
-		{"every validity has ended", lease + GuardedValidity + deliveredAfter + 1, lease, false, guardIdle},
+		{"every validity has ended", lease + GuardedValidity + deliveryTimeMax + 1, lease, false, guardPollInterval},
 	} {
 		if expire, wait := NextGuardStep(c.now, c.lease); expire != c.expire || wait != c.wait {
 			t.Errorf("%s: %v, %v", c.what, expire, wait)
@@ -37,7 +37,7 @@ func TestGuardDue(t *testing.T) {
 // Whenever a new lease begins, the guard checks again before a validity beyond it could be given unnoticed.
 func TestGuardNoticesEveryLease(t *testing.T) {
 	const lease = time.Hour
-	for now := lease - GuardMargin; now < lease+2*GuardedValidity; now += poll {
+	for now := lease - GuardMargin; now < lease+2*GuardedValidity; now += pollInterval {
 		if _, wait := NextGuardStep(now, lease); wait >= GuardMargin {
 			t.Fatalf("%v after a lease it sleeps for %v", now-lease, wait)
 		}
@@ -70,8 +70,8 @@ func (g *guard) lease() time.Duration {
 
 // guarded runs test with a driver whose kernel has a guard and the inode fileF open.
 func guarded(t *testing.T, test func(*bench, *guard)) {
-	o := Options{Open: func() []meta.Ino { return []meta.Ino{fileF} }}
-	drive(t, o, true, func(b *bench) {
+	opts := Options{Open: func() []meta.Ino { return []meta.Ino{fileF} }}
+	drive(t, opts, true, func(b *bench) {
 		g := &guard{}
 		g.working.Store(true)
 		b.Attach(b.k, true, g)
@@ -117,19 +117,19 @@ func TestLongValiditiesAreRevokedInTime(t *testing.T) {
 		if told := b.k.heard(); len(told) > 0 {
 			t.Fatalf("notifies during a renewed lease: %q", told)
 		}
-		time.Sleep(time.Second - GuardMargin + poll)
+		time.Sleep(time.Second - GuardMargin + pollInterval)
 		synctest.Wait()
 		if told := b.k.heard(); !slices.Equal(told, []string{"expire", "attr 11"}) {
 			t.Fatalf("notifies before the end of the lease: %q", told)
 		}
-		time.Sleep(GuardMargin + DeliverySlack + poll)
+		time.Sleep(GuardMargin + DeliverySlack + pollInterval)
 		synctest.Wait()
 		if told := b.k.heard(); !slices.Equal(told, []string{
 			"expire", "attr 11", "expire", "attr 11", "bytes 11",
 		}) || b.rejoins != 1 {
 			t.Fatalf("notifies after it: %q", told)
 		}
-		time.Sleep(deliveredAfter + poll)
+		time.Sleep(deliveryTimeMax + pollInterval)
 		synctest.Wait()
 		if told := b.k.heard(); !slices.Equal(told, []string{"expire", "attr 11"}) {
 			t.Fatalf("notifies a while after it: %q", told)
@@ -143,7 +143,7 @@ func TestAttributesOfUnopenedInodesAreRevokedToo(t *testing.T) {
 	guarded(t, func(b *bench, _ *guard) {
 		b.k.knows = []meta.Ino{fileF, dirD}
 		b.lease(time.Second)
-		time.Sleep(time.Second - GuardMargin + poll)
+		time.Sleep(time.Second - GuardMargin + pollInterval)
 		synctest.Wait()
 		if told := b.k.heard(); !slices.Equal(told, []string{"expire", "attr 11", "attr 10"}) {
 			t.Fatalf("notifies before the end of the lease: %q", told)
@@ -157,7 +157,7 @@ func TestReplyInFlightDelaysNoRevocation(t *testing.T) {
 		b.k.knows = []meta.Ino{fileF, dirD}
 		b.k.stuck["attr 11"] = make(chan struct{})
 		b.lease(time.Second)
-		time.Sleep(time.Second + poll)
+		time.Sleep(time.Second + pollInterval)
 		synctest.Wait()
 		if told := b.k.heard(); !slices.Equal(told, []string{"expire", "attr 10", "expire", "attr 10", "attr 11"}) {
 			t.Errorf("notifies %q", told)
@@ -172,13 +172,13 @@ func TestReplyOfAStoppedProcessIsRevoked(t *testing.T) {
 	guarded(t, func(b *bench, _ *guard) {
 		b.lease(time.Second)
 		b.away.Add(int64(3 * GuardedValidity))
-		time.Sleep(DeliverySlack + 2*poll)
+		time.Sleep(DeliverySlack + 2*pollInterval)
 		synctest.Wait()
 		b.k.heard()
 		if b.rejoins != 1 {
 			t.Fatalf("the driver asked for %d leases", b.rejoins)
 		}
-		time.Sleep(deliveredAfter + poll)
+		time.Sleep(deliveryTimeMax + pollInterval)
 		synctest.Wait()
 		if told := b.k.heard(); !slices.Equal(told, []string{"expire", "attr 11"}) {
 			t.Fatalf("notifies a while after it: %q", told)
@@ -190,7 +190,7 @@ func TestNoLongValidityWithoutAGuard(t *testing.T) {
 	guarded(t, func(b *bench, g *guard) {
 		b.lease(time.Minute)
 		g.working.Store(false)
-		time.Sleep(2 * poll)
+		time.Sleep(2 * pollInterval)
 		synctest.Wait()
 		if told := b.k.heard(); !slices.Equal(told, []string{"expire", "attr 11"}) {
 			t.Fatalf("notifies %q", told)
@@ -199,22 +199,22 @@ func TestNoLongValidityWithoutAGuard(t *testing.T) {
 		if a := b.got(b.ask(Attr(fileF), 0)); a.valid != time.Second-DeliverySlack {
 			t.Fatalf("valid for %v", a.valid)
 		}
-		if g.lease() != b.until {
-			t.Fatalf("the next guard gets the lease %v, want %v", g.lease(), b.until)
+		if g.lease() != b.leaseEnd {
+			t.Fatalf("the next guard gets the lease %v, want %v", g.lease(), b.leaseEnd)
 		}
 		g.working.Store(true)
-		time.Sleep(2 * poll)
+		time.Sleep(2 * pollInterval)
 		if a := b.got(b.ask(Attr(fileF), 0)); a.valid != GuardedValidity {
 			t.Fatalf("with another guard it is valid for %v", a.valid)
 		}
-		b.lease(2 * deliveredAfter)
-		time.Sleep(deliveredAfter)
+		b.lease(2 * deliveryTimeMax)
+		time.Sleep(deliveryTimeMax)
 		synctest.Wait()
 		// For replies that were in flight when there was no guard.
 		if told := b.k.heard(); !slices.Equal(told, []string{"expire", "attr 11"}) {
 			t.Fatalf("notifies a while after it: %q", told)
 		}
-		time.Sleep(deliveredAfter - GuardMargin + poll)
+		time.Sleep(deliveryTimeMax - GuardMargin + pollInterval)
 		synctest.Wait()
 		if told := b.k.heard(); !slices.Equal(told, []string{"expire", "attr 11"}) {
 			t.Fatalf("notifies before the end of the lease: %q", told)
@@ -239,8 +239,8 @@ func TestMountInsideEndsTheGuardsWork(t *testing.T) {
 			t.Fatalf("still watches %v at %v", g.lease(), b.now())
 		}
 		b.SetCanExpire(true)
-		if a := b.got(b.ask(Attr(fileF), 0)); a.valid != GuardedValidity || g.lease() != b.until {
-			t.Fatalf("valid for %v, and the guard watches %v of %v", a.valid, g.lease(), b.until)
+		if a := b.got(b.ask(Attr(fileF), 0)); a.valid != GuardedValidity || g.lease() != b.leaseEnd {
+			t.Fatalf("valid for %v, and the guard watches %v of %v", a.valid, g.lease(), b.leaseEnd)
 		}
 	})
 }
@@ -283,7 +283,7 @@ func TestConflictsExpireNoNames(t *testing.T) {
 			if b.Acked().Has(5) {
 				t.Error("acknowledged while the name is cached")
 			}
-			time.Sleep(DeliverySlack + 2*poll)
+			time.Sleep(DeliverySlack + 2*pollInterval)
 			if told := b.k.heard(); !b.Acked().Has(5) || slices.Contains(told, "expire") {
 				t.Errorf("acknowledged %+v after the notifies %q", b.Acked(), told)
 			}

@@ -25,8 +25,8 @@ import (
 // costs far more than a new listing. So an open keeps the pages only while the names that came with them are young,
 // or while all files in them have long names.
 
-// keptFor is that time. The rest of the names' validity is left for the program's calls of stat.
-const keptFor = NameValidity / 2
+// keepPagesFor is that time. The rest of the names' validity is left for the program's calls of stat.
+const keepPagesFor = NameValidity / 2
 
 // keptMax limits the listings that are kept for their long names.
 const keptMax = 1 << 15
@@ -43,11 +43,11 @@ type DirVersion struct {
 // ListingCache decides when the kernel may use its cached listings. The zero value works. It is safe for concurrent
 // use.
 type ListingCache struct {
-	mu          sync.Mutex
-	open        map[meta.Ino]*ListingHandle
-	now, before map[meta.Ino]cachedPages // begun in the current and in the previous period
-	rotated     time.Duration
-	kept        map[meta.Ino]cachedPages // see ListingHandle.Keep
+	mu                sync.Mutex
+	open              map[meta.Ino]*ListingHandle
+	current, previous map[meta.Ino]cachedPages // begun in the current and in the previous period
+	rotated           time.Duration
+	kept              map[meta.Ino]cachedPages // see ListingHandle.Keep
 }
 
 // cachedPages describes the pages of a directory.
@@ -58,11 +58,11 @@ type cachedPages struct {
 
 // ListingHandle is the handle that may use the pages of a directory.
 type ListingHandle struct {
-	all     *ListingCache
-	dir     meta.Ino
-	state   DirVersion // at Open
-	whole   bool       // the kernel may answer from the pages
-	spoiled bool       // a notify has come since Claim
+	cache    *ListingCache
+	dir      meta.Ino
+	state    DirVersion // at Open
+	complete bool       // the kernel may answer from the pages
+	spoiled  bool       // a notify has come since Claim
 }
 
 // Claim returns the ListingHandle for a new handle of dir, or nil if another handle has it. Call it before the
@@ -76,7 +76,7 @@ func (l *ListingCache) Claim(dir meta.Ino) *ListingHandle {
 	if l.open == nil {
 		l.open = map[meta.Ino]*ListingHandle{}
 	}
-	l.open[dir] = &ListingHandle{all: l, dir: dir}
+	l.open[dir] = &ListingHandle{cache: l, dir: dir}
 	return l.open[dir]
 }
 
@@ -86,7 +86,7 @@ func (l *ListingCache) Inherit(dir meta.Ino) *ListingHandle {
 	h := l.Claim(dir)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	h.whole = true
+	h.complete = true
 	h.spoiled = true
 	return h
 }
@@ -94,48 +94,48 @@ func (l *ListingCache) Inherit(dir meta.Ino) *ListingHandle {
 // Open decides whether the handle uses the pages, and whether the kernel keeps those that it has. The directory is in
 // the given state, and its attributes are valid until the given time. If use is false, the caller must call Close.
 func (h *ListingHandle) Open(state DirVersion, now, until time.Duration) (use, keep bool) {
-	l := h.all
+	l := h.cache
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if h.spoiled || until <= now {
 		return false, false
 	}
 
-	if l.now == nil || now-l.rotated > keptFor {
-		l.before = l.now
-		l.now = map[meta.Ino]cachedPages{}
+	if l.current == nil || now-l.rotated > keepPagesFor {
+		l.previous = l.current
+		l.current = map[meta.Ino]cachedPages{}
 		l.rotated = now
 	}
 
-	f, there := l.now[h.dir]
-	if !there {
-		f = l.before[h.dir]
+	f, found := l.current[h.dir]
+	if !found {
+		f = l.previous[h.dir]
 	}
-	if kept, there := l.kept[h.dir]; there {
+	if kept, found := l.kept[h.dir]; found {
 		f = kept
 	}
 
 	h.state = state
-	h.whole = f.state == state && now < f.until
-	if !h.whole {
+	h.complete = f.state == state && now < f.until
+	if !h.complete {
 		delete(l.kept, h.dir)
-		l.now[h.dir] = cachedPages{state, min(until, now+keptFor)}
+		l.current[h.dir] = cachedPages{state, min(until, now+keepPagesFor)}
 	}
-	return true, h.whole
+	return true, h.complete
 }
 
 // End must precede each reply that ends the listing. If it returns true, the pages must be dropped before that reply.
 func (h *ListingHandle) End() (drop bool) {
-	h.all.mu.Lock()
-	defer h.all.mu.Unlock()
-	h.whole = h.whole || !h.spoiled
+	h.cache.mu.Lock()
+	defer h.cache.mu.Unlock()
+	h.complete = h.complete || !h.spoiled
 	return h.spoiled
 }
 
 // Keep lets opens keep the pages until the given time, before which no name of a file in them times out. It may follow
 // an End that has returned false.
 func (h *ListingHandle) Keep(until time.Duration) {
-	l := h.all
+	l := h.cache
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.kept == nil || len(l.kept) >= keptMax {
@@ -146,9 +146,9 @@ func (h *ListingHandle) Keep(until time.Duration) {
 
 // Close lets another handle use the pages.
 func (h *ListingHandle) Close() {
-	h.all.mu.Lock()
-	defer h.all.mu.Unlock()
-	delete(h.all.open, h.dir)
+	h.cache.mu.Lock()
+	defer h.cache.mu.Unlock()
+	delete(h.cache.open, h.dir)
 }
 
 // Changed must precede each notify about the attributes of an inode. If the result is not nil, the notify must drop the
@@ -161,7 +161,7 @@ func (l *ListingCache) Changed(ino meta.Ino) *ListingHandle {
 		return nil
 	}
 	h.spoiled = true
-	if !h.whole {
+	if !h.complete {
 		return nil
 	}
 	return h
@@ -169,7 +169,7 @@ func (l *ListingCache) Changed(ino meta.Ino) *ListingHandle {
 
 // Dropped reports that the pages were dropped after Changed. Further notifies need not drop them.
 func (h *ListingHandle) Dropped() {
-	h.all.mu.Lock()
-	defer h.all.mu.Unlock()
-	h.whole = false
+	h.cache.mu.Lock()
+	defer h.cache.mu.Unlock()
+	h.complete = false
 }

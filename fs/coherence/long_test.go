@@ -156,7 +156,7 @@ func TestExpiryIsTheLastResortOfAConflict(t *testing.T) {
 			b.SetCanExpire(!c.nested)
 			b.Hold(true, dirD)
 			b.Applied(removal(other))
-			idleFor(EvictWithin / 2)
+			idleFor(EvictTimeout / 2)
 			if c.returns {
 				lock <- struct{}{}
 			}
@@ -188,7 +188,7 @@ func TestNewLeaseWaitsForLongNamesThatCannotBeExpired(t *testing.T) {
 func TestMarkOutlastsItsNameAndASuspension(t *testing.T) {
 	withLongName(t, func(b *bench, p *pruner, _ *guard) {
 		b.away.Add(int64(time.Hour))
-		idleFor(LongValidity + RestSoon)
+		idleFor(LongValidity + IdleAfterMin)
 		if !p.marks.Has(fileF) {
 			t.Error("the mark has ended before its name")
 		}

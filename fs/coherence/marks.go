@@ -16,11 +16,11 @@ import (
 const (
 	// LongValidity is the validity of a long name.
 	LongValidity = 4 * time.Minute
-	// MarkLasts is the life of a mark. It is longer, because a validity begins only when its reply arrives, and a lease
-	// may survive a freeze of the daemon before that reply.
-	MarkLasts = LongValidity + 30*time.Second
+	// MarkLifetime is the life of a mark. It is longer, because a validity begins only when its reply arrives, and a
+	// lease may survive a freeze of the daemon before that reply.
+	MarkLifetime = LongValidity + 30*time.Second
 
-	marksSweep = 10 * time.Second // between two searches for marks that have timed out
+	marksSweepInterval = 10 * time.Second // between two searches for marks that have timed out
 )
 
 // LongNameMarks has the files of which the kernel may have a long name. The zero value works. It is safe for concurrent
@@ -203,13 +203,13 @@ func (m *LongNameMarks) finishEnding(ino meta.Ino) {
 func (m *LongNameMarks) sweep(now time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if now-m.swept < marksSweep {
+	if now-m.swept < marksSweepInterval {
 		return
 	}
 	m.swept = now
 	for ino, k := range m.files {
 		k.sweeps++
-		if k.sweeps > int(MarkLasts/marksSweep) {
+		if k.sweeps > int(MarkLifetime/marksSweepInterval) {
 			m.remove(ino)
 		}
 	}

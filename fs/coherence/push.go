@@ -75,8 +75,8 @@ func (t pushTable) markStale(ino meta.Ino) {
 
 // markAllStale marks all pushes as stale when the lease is lost.
 func (t pushTable) markAllStale() {
-	for _, on := range t {
-		for _, p := range on {
+	for _, list := range t {
+		for _, p := range list {
 			p.stale = true
 			p.late = p.delivered != nil
 		}
@@ -86,7 +86,7 @@ func (t pushTable) markAllStale() {
 // hasStalePages reports whether obj is the attributes of a file for which the kernel is still getting pages that were
 // read under a lost lease. The caller holds mu.
 func (d *Driver) hasStalePages(obj CachedObject) bool {
-	return obj.kind == attr && slices.ContainsFunc(d.pushes[obj.ino], func(p *pagePush) bool { return p.late })
+	return obj.kind == kindAttr && slices.ContainsFunc(d.pushes[obj.ino], func(p *pagePush) bool { return p.late })
 }
 
 // Push gives the kernel the bytes that read returns, which are whole pages of ino at off. If the file has changed since
@@ -126,12 +126,12 @@ func (d *Driver) Push(ino meta.Ino, read func() (off int64, p []byte, err error)
 
 	// A change or a lost lease during the read has made the bytes stale.
 	d.mu.Lock()
-	give := !p.stale && d.mayPush(ino)
-	if give {
+	deliver := !p.stale && d.mayPush(ino)
+	if deliver {
 		p.delivered = make(chan struct{})
 	}
 	d.mu.Unlock()
-	if !give {
+	if !deliver {
 		return nil
 	}
 
@@ -150,16 +150,16 @@ func (d *Driver) Push(ino meta.Ino, read func() (off int64, p []byte, err error)
 
 // mayPush reports whether the kernel may get bytes of ino now. The caller holds mu.
 func (d *Driver) mayPush(ino meta.Ino) bool {
-	return d.held && d.o.Now() < d.until && d.core.IsClean(Bytes(ino))
+	return d.leaseHeld && d.opts.Now() < d.leaseEnd && d.core.IsClean(Bytes(ino))
 }
 
 // forgetBytes makes the kernel drop a file's pages, including those that are in flight.
 func (d *Driver) forgetBytes(k Kernel, ino meta.Ino) error {
 	d.mu.Lock()
 	d.pushes.markStale(ino)
-	on := slices.Clone(d.pushes[ino])
+	inFlight := slices.Clone(d.pushes[ino])
 	d.mu.Unlock()
-	for _, p := range on {
+	for _, p := range inFlight {
 		if p.delivered != nil { // no lock is needed: delivered does not change once the push is stale
 			<-p.delivered
 		}

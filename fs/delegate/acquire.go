@@ -16,16 +16,16 @@ import (
 // does not acquire it again for a while. Each recall makes that pause longer.
 
 const (
-	acquireAfter  = 4                // a directory is acquired after this many changes within acquireWithin
-	acquireWithin = time.Second      //
-	acquireFirst  = 32               // most inodes in the first op of a series; each further one doubles it
-	acquireWalk   = 10 * time.Second // an Acquire op continues a series if it follows the last one within this time
-	acquireWait   = 5 * time.Second  // time limit for the release of an Acquire
-	backoffFirst  = 10 * time.Second // pause after the first recall of a directory
-	backoffMax    = 10 * time.Minute
-	trackedMax    = 4096        // maximum directories in each map of acquireState
-	depthMax      = 16          // ancestors of a directory that are checked for recent recalls
-	acquireRetry  = time.Minute // pause after a failure
+	acquireAfter     = 4                // a directory is acquired after this many changes within acquireWindow
+	acquireWindow    = time.Second      //
+	acquireFirst     = 32               // most inodes in the first op of a series; each further one doubles it
+	acquireSeriesGap = 10 * time.Second // an Acquire op continues a series if it follows the last one within this time
+	acquireTimeout   = 5 * time.Second  // time limit for the release of an Acquire
+	backoffFirst     = 10 * time.Second // pause after the first recall of a directory
+	backoffMax       = 10 * time.Minute
+	trackedMax       = 4096        // maximum directories in each map of acquireState
+	depthMax         = 16          // ancestors of a directory that are checked for recent recalls
+	acquireRetry     = time.Minute // pause after a failure
 )
 
 // acquireState decides which directories to acquire. Manager.mu guards it.
@@ -34,9 +34,9 @@ type acquireState struct {
 	uninspected int  // ops in flight whose inodes were not inspected
 	want        meta.Ino
 	files       bool          // also acquire the files below want, because its names are being removed or renamed
-	next        time.Duration // earliest time of the next op
+	nextAt      time.Duration // earliest time of the next op
 	lastSize    int           // inodes in the last op
-	last        time.Duration // its time
+	lastAt      time.Duration // its time
 	changes     map[meta.Ino]changeCount
 	backoff     map[meta.Ino]recallBackoff
 	dirOf       map[meta.Ino]meta.Ino // directories of the inodes in the op under way
@@ -63,7 +63,7 @@ func (t *acquireState) newDelegation(x meta.AcquiredInode, now time.Duration) *d
 // directory.
 func (t *acquireState) recordChange(dir meta.Ino, now time.Duration) bool {
 	h := t.changes[dir]
-	if h.changes == 0 || now-h.since > acquireWithin {
+	if h.changes == 0 || now-h.since > acquireWindow {
 		h = changeCount{since: now}
 	}
 	h.changes++
@@ -71,7 +71,7 @@ func (t *acquireState) recordChange(dir meta.Ino, now time.Duration) bool {
 		t.changes = map[meta.Ino]changeCount{}
 	}
 	t.changes[dir] = h
-	return h.changes >= acquireAfter && !t.inFlight && now >= t.next && t.mayAcquire(dir, now)
+	return h.changes >= acquireAfter && !t.inFlight && now >= t.nextAt && t.mayAcquire(dir, now)
 }
 
 // mayAcquire reports whether no other mount has recalled dir lately.
@@ -104,11 +104,11 @@ func (t *acquireState) recordRecall(now time.Duration, ino meta.Ino, h *delegati
 
 // nextSize returns the number of inodes for the next op.
 func (t *acquireState) nextSize(now time.Duration) int {
-	if t.lastSize == 0 || now-t.last > acquireWalk {
+	if t.lastSize == 0 || now-t.lastAt > acquireSeriesGap {
 		t.lastSize = acquireFirst / 2
 	}
 	t.lastSize = min(2*t.lastSize, meta.ListMax)
-	t.last = now
+	t.lastAt = now
 	return t.lastSize
 }
 
@@ -170,10 +170,10 @@ func (m *Manager) acquireLoop(ctx context.Context) {
 		m.acquiring.inFlight = true
 		m.mu.Unlock()
 
-		all := m.findCandidates(dir, files, now)
+		candidates := m.findCandidates(dir, files, now)
 		var err error
-		if len(all) > 0 {
-			err = m.acquireAll(ctx, all)
+		if len(candidates) > 0 {
+			err = m.acquireAll(ctx, candidates)
 		}
 
 		m.lock()
@@ -181,15 +181,15 @@ func (m *Manager) acquireLoop(ctx context.Context) {
 		m.acquiring.dirOf = nil
 		switch {
 		case err != nil:
-			m.acquiring.next = m.now() + acquireRetry
+			m.acquiring.nextAt = m.now() + acquireRetry
 			m.acquiring.failed = true
-		case len(all) == 0:
-			m.acquiring.next = m.now() + acquireWithin
+		case len(candidates) == 0:
+			m.acquiring.nextAt = m.now() + acquireWindow
 		}
 		m.mu.Unlock()
 
 		if err != nil && ctx.Err() == nil && !isAcquireRefused(err) {
-			m.o.Log.Info("a directory was not delegated", "ino", dir, "err", err)
+			m.opts.Log.Info("a directory was not delegated", "ino", dir, "err", err)
 		}
 	}
 }
@@ -223,19 +223,19 @@ func (m *Manager) endFailedAcquire(ctx context.Context) {
 }
 
 // acquireAll acquires inodes. It returns when they can be changed here.
-func (m *Manager) acquireAll(ctx context.Context, all []acquireCandidate) error {
-	ctx, cancel := context.WithTimeout(ctx, m.o.Stretch(acquireWait))
+func (m *Manager) acquireAll(ctx context.Context, candidates []acquireCandidate) error {
+	ctx, cancel := context.WithTimeout(ctx, m.opts.Stretch(acquireTimeout))
 	defer cancel()
 
 	var op meta.AcquireDelegations
-	in := make(map[meta.Ino]meta.Ino, len(all))
-	for _, c := range all {
+	dirOf := make(map[meta.Ino]meta.Ino, len(candidates))
+	for _, c := range candidates {
 		op.Inos = append(op.Inos, c.ino)
-		in[c.ino] = c.dir
+		dirOf[c.ino] = c.dir
 	}
 
 	m.lock()
-	m.acquiring.dirOf = in
+	m.acquiring.dirOf = dirOf
 	m.mu.Unlock()
 	_, err := m.metadata.Apply(ctx, op) // returns when no other kernel has any of them in its caches
 
@@ -244,7 +244,7 @@ func (m *Manager) acquireAll(ctx context.Context, all []acquireCandidate) error 
 		uninspected := m.acquiring.uninspected
 		progress := m.progress.C()
 		if uninspected == 0 {
-			for _, c := range all {
+			for _, c := range candidates {
 				if h := m.delegations[c.ino]; h != nil {
 					h.unreleased = false
 				}
@@ -304,21 +304,21 @@ func (m *Manager) findCandidates(dir meta.Ino, files bool, now time.Duration) (a
 	}
 
 	limit := m.acquiring.nextSize(now)
-	walks := limit > acquireFirst || m.delegations[top.Parent] != nil
+	walksTree := limit > acquireFirst || m.delegations[top.Parent] != nil
 	dirs := m.addCandidates(nil, &all, now, limit, top.Parent, top)
 	m.mu.Unlock()
-	if up, err := v.Stat(top.Parent); err == nil && walks {
+	if up, err := v.Stat(top.Parent); err == nil && walksTree {
 		m.lock()
 		dirs = m.addCandidates(dirs, &all, now, limit, up.Parent, up)
 		m.mu.Unlock()
 	}
 
-	for looks := lookMax; len(dirs) > 0 && looks > 0 && len(all) < limit; dirs = dirs[1:] {
-		list, err := v.List(dirs[0], 0, looks)
+	for budget := scanNamesMax; len(dirs) > 0 && budget > 0 && len(all) < limit; dirs = dirs[1:] {
+		list, err := v.List(dirs[0], 0, budget)
 		if err != nil {
 			continue // it is gone
 		}
-		looks -= len(list)
+		budget -= len(list)
 
 		in := make([]meta.Inode, 0, len(list))
 		for _, e := range list {
@@ -349,7 +349,7 @@ func (m *Manager) addCandidates(
 			dirs = append(dirs, st.Ino)
 		}
 		// A new delegation would hide from the log that queued ops are late.
-		if st.DelegatedTo == 0 && m.touched[st.Ino] == 0 && len(*all) < limit {
+		if st.DelegatedTo == 0 && m.lastOpOn[st.Ino] == 0 && len(*all) < limit {
 			*all = append(*all, acquireCandidate{st.Ino, dir})
 		}
 	}

@@ -35,7 +35,7 @@ func changesNameOrSize(op meta.Op) bool {
 // isBesideLock reports whether op changes a name or shortens a file in a directory where a program holds an exclusive
 // lock. The caller must not hold mu.
 func (m *Manager) isBesideLock(op meta.Op) bool {
-	if m.o.LockedIn == nil || !changesNameOrSize(op) {
+	if m.opts.LockedIn == nil || !changesNameOrSize(op) {
 		return false
 	}
 	uses := meta.Touches(op)
@@ -43,7 +43,7 @@ func (m *Manager) isBesideLock(op meta.Op) bool {
 	if s, truncates := op.(meta.SetAttr); truncates {
 		entries = m.namesIfShortened(s)
 	}
-	return slices.ContainsFunc(entries, func(e meta.NameInDir) bool { return e.Dir != 0 && m.o.LockedIn(e.Dir) })
+	return slices.ContainsFunc(entries, func(e meta.NameInDir) bool { return e.Dir != 0 && m.opts.LockedIn(e.Dir) })
 }
 
 // namesIfShortened returns the names of a delegated file that op shortens. SQLite sets the size at each checkpoint of
@@ -78,7 +78,7 @@ func (m *Manager) journalOp(q *queuedOp, index uint64) error {
 	if q.isAwaited() {
 		q.replaced = q.ticket
 		if err := m.appendToJournal(q); err != nil { // the first record has used up the op's number
-			m.o.Log.Warn("cannot mark a change in the journal; a crash may apply it although it fails", "err", err)
+			m.opts.Log.Warn("cannot mark a change in the journal; a crash may apply it although it fails", "err", err)
 		}
 	}
 	return nil
@@ -99,8 +99,8 @@ func (m *Manager) withConditions(q *queuedOp, index uint64) meta.Op {
 func (m *Manager) appendToJournal(q *queuedOp) (err error) {
 	enc := meta.Encode(q.sent)
 	q.bytes = len(enc)
-	if m.o.Journal != nil {
-		q.ticket, err = m.o.Journal.Append(KindOp, wire.AppendUint(nil, q.n), enc)
+	if m.opts.Journal != nil {
+		q.ticket, err = m.opts.Journal.Append(KindOp, wire.AppendUint(nil, q.n), enc)
 	}
 	return err
 }
@@ -170,7 +170,7 @@ func (m *Manager) uncoverAccepted(r kv.Reader) {
 	if len(m.undecided) == 0 || m.overlay.Len() == 0 {
 		return
 	}
-	logged, _, err := loggedOpsTest(r, m.o.Session)
+	logged, _, err := loggedOpsTest(r, m.opts.Session)
 	if err != nil {
 		return // the reader of r meets the same error
 	}

@@ -14,13 +14,13 @@ import (
 func (m *Manager) withRemoved(failures []meta.BatchFailure, n int, op func(int) meta.Op) (all []meta.BatchFailure) {
 	m.lock()
 	defer m.mu.Unlock()
-	if len(m.lost) == 0 {
+	if len(m.lostFiles) == 0 {
 		return failures
 	}
 	for i := range n {
 		if len(failures) > 0 && failures[0].At == i {
 			all, failures = append(all, failures[0]), failures[1:]
-		} else if c, is := op(i).(meta.Commit); is && m.lost[c.Ino].Name != "" && m.isNamelessInLog(c.Ino) {
+		} else if c, is := op(i).(meta.Commit); is && m.lostFiles[c.Ino].Name != "" && m.isNamelessInLog(c.Ino) {
 			all = append(all, meta.BatchFailure{At: i,
 				Err: fault.New("batch", fault.Stale, "inode %d was removed", c.Ino)})
 		}
@@ -35,8 +35,8 @@ func (m *Manager) isNamelessInLog(ino meta.Ino) bool {
 // rescuedNames has the inodes that were created after all. Their later ops may come in further batches. Only the sender
 // of batches uses it.
 type rescuedNames struct {
-	names map[meta.Ino]meta.NameInDir // where they are
-	asked map[meta.Ino]meta.NameInDir // where programs have put them
+	actual map[meta.Ino]meta.NameInDir // where they are
+	wanted map[meta.Ino]meta.NameInDir // where programs have put them
 }
 
 // batchRescue keeps the files of one late batch.
@@ -50,10 +50,10 @@ type batchRescue struct {
 // rescueRefused keeps the files of a late batch, whatever other mounts have done to them or their directories. The
 // callers of these ops have been told of success. wait is passed to Options.Overtaken.
 func (m *Manager) rescueRefused(ctx context.Context, refused []refusedOp, wait bool) {
-	if m.o.Overtaken == nil || len(refused) == 0 {
+	if m.opts.Overtaken == nil || len(refused) == 0 {
 		return
 	}
-	if m.rescued.names == nil {
+	if m.rescued.actual == nil {
 		m.rescued = rescuedNames{map[meta.Ino]meta.NameInDir{}, map[meta.Ino]meta.NameInDir{}}
 	}
 	apply := func(op meta.Op) (meta.Result, error) { return m.applyWithRetries(ctx, op) }
@@ -61,20 +61,20 @@ func (m *Manager) rescueRefused(ctx context.Context, refused []refusedOp, wait b
 	wanted := map[meta.Ino]meta.NameInDir{} // the last name of each inode that the log has refused
 	for _, r := range refused {
 		if err := k.rescueOp(r); err != nil {
-			m.o.Log.Error("a conflict copy lacks a change", "op", meta.Describe(r.op), "err", err)
+			m.opts.Log.Error("a conflict copy lacks a change", "op", meta.Describe(r.op), "err", err)
 		}
 		if ino, name := nameGivenBy(r.op); ino != 0 && !r.awaited {
 			wanted[ino] = name
 		}
 	}
 
-	for ino, some := range k.commits {
-		m.copyOvertaken(ctx, m.Label(ino), some, wait)
+	for ino, commits := range k.commits {
+		m.copyOvertaken(ctx, m.Label(ino), commits, wait)
 	}
 
 	for ino, name := range wanted {
-		if m.o.Rescued != nil && k.names[ino] != name && !m.isNamelessInLog(ino) && !m.isWrittenElsewhere(ino) {
-			m.o.Rescued(ino, false)
+		if m.opts.Rescued != nil && k.actual[ino] != name && !m.isNamelessInLog(ino) && !m.isWrittenElsewhere(ino) {
+			m.opts.Rescued(ino, false)
 		}
 	}
 }
@@ -92,14 +92,14 @@ func (k *batchRescue) rescueOp(r refusedOp) (err error) {
 	case meta.Rename:
 		return k.rename(o)
 	case meta.Unlink:
-		if k.isRescued(o.Ino) && k.asked[o.Ino] == (meta.NameInDir{Dir: o.Dir, Name: o.Name}) {
-			o.Dir = k.names[o.Ino].Dir
-			o.Name = k.names[o.Ino].Name
+		if k.isRescued(o.Ino) && k.wanted[o.Ino] == (meta.NameInDir{Dir: o.Dir, Name: o.Name}) {
+			o.Dir = k.actual[o.Ino].Dir
+			o.Name = k.actual[o.Ino].Name
 			_, err = k.apply(o)
 		}
 		return err
 	case meta.Link:
-		delete(k.asked, o.Ino) // the new name may be taken too, so the copy must stay
+		delete(k.wanted, o.Ino) // the new name may be taken too, so the copy must stay
 	}
 
 	if placeIsGone(r.err) && slices.ContainsFunc(meta.Touches(r.op).Inos, k.isRescued) {
@@ -114,7 +114,7 @@ func (k *batchRescue) rescueOp(r refusedOp) (err error) {
 }
 
 func (k *batchRescue) isRescued(ino meta.Ino) bool {
-	return k.names[ino].Dir != 0 && !k.m.isNamelessInLog(ino)
+	return k.actual[ino].Dir != 0 && !k.m.isNamelessInLog(ino)
 }
 
 // placeIsGone reports whether an op has failed because others have removed its inode, or closed it to this peer.
@@ -124,23 +124,23 @@ func placeIsGone(err error) bool {
 }
 
 // create creates an inode that the log has refused for the given reason.
-func (k *batchRescue) create(op meta.Create, why error) (err error) {
+func (k *batchRescue) create(op meta.Create, reason error) (err error) {
 	at := meta.NameInDir{Dir: op.Dir, Name: op.Name}
-	k.asked[op.Ino] = at
+	k.wanted[op.Ino] = at
 	op.Delegate = false
 	switch {
-	case errors.Is(why, fault.Exist):
+	case errors.Is(reason, fault.Exist):
 		at.Name, _, err = meta.CreateConflictCopy(op, k.apply)
 	case k.isRescued(op.Dir):
 		_, err = k.apply(op)
-	case placeIsGone(why):
+	case placeIsGone(reason):
 		at, _, err = meta.CreateInLostFound(op, k.m, k.apply)
 	default:
 		return nil
 	}
 
 	if err == nil {
-		k.names[op.Ino] = at
+		k.actual[op.Ino] = at
 	}
 	return err
 }
@@ -151,9 +151,9 @@ func (k *batchRescue) rename(op meta.Rename) error {
 		return nil
 	}
 
-	k.asked[op.Ino] = meta.NameInDir{Dir: op.NewDir, Name: op.NewName}
-	op.OldDir = k.names[op.Ino].Dir
-	op.OldName = k.names[op.Ino].Name
+	k.wanted[op.Ino] = meta.NameInDir{Dir: op.NewDir, Name: op.NewName}
+	op.OldDir = k.actual[op.Ino].Dir
+	op.OldName = k.actual[op.Ino].Name
 	if k.m.isNamelessInLog(op.NewDir) {
 		op.NewDir = op.OldDir
 	}
@@ -163,7 +163,7 @@ func (k *batchRescue) rename(op meta.Rename) error {
 
 	_, err := k.apply(op)
 	if err == nil {
-		k.names[op.Ino] = meta.NameInDir{Dir: op.NewDir, Name: op.NewName}
+		k.actual[op.Ino] = meta.NameInDir{Dir: op.NewDir, Name: op.NewName}
 	}
 	return err
 }

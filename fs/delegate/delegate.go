@@ -67,7 +67,7 @@ import (
 const (
 	batchKeys    = 4096                   // limit on the keys that the ops of a batch write, as estimated here
 	batchBytes   = 256 << 10              // maximum bytes of a batch's ops, or of their writes
-	batchEvery   = 100 * time.Millisecond // an op waits this long for more ops, unless a caller waits for it
+	batchDelay   = 100 * time.Millisecond // an op waits this long for more ops, unless a caller waits for it
 	syncingMax   = 500 * time.Millisecond // longest wait of a batch for an fsync that is still storing bytes
 	queueMax     = 16384                  // maximum ops that are not applied yet; further ones wait
 	bytesMax     = 16 << 20               // maximum bytes of those ops
@@ -159,39 +159,39 @@ type Manager struct {
 
 	metadata Metadata
 	coh      CoherenceDriver
-	o        Options
+	opts     Options
 	began    time.Time
 	rescued  rescuedNames
 	// unsettled says why the sender has left a rescue to the next daemon. It must not send that batch again.
 	unsettled error
 
-	mu          sync.Mutex
-	session     uint64 // the current session; the journal and the batches always use the first one, Options.Session
-	replaying   bool   // an earlier daemon's journal is being replayed; nothing counts as delegated
-	delegations map[meta.Ino]*delegation
-	lost        map[meta.Ino]meta.LastKnownFile // of files whose delegations were taken away; see labels.go
-	busy        map[meta.Ino]int                // number of ops that go through the log, by inode
-	overlay     *meta.Overlay                   // writes of the ops that the log has not applied yet
-	wrote       map[string]uint64               // for each key of the overlay: number of the newest op that wrote it
-	touched     map[meta.Ino]uint64             // for each inode with unapplied ops: number of the newest one
-	queue       []queuedOp                      // ops that must be sent, in order
-	undecided   []undecidedOp                   // awaited ops that are not applied yet, in order
-	bytes       int                             // size of the ops that are not applied yet
-	fileBytes   int64                           // that these ops commit
-	last        uint64                          // number of the newest op
-	applied     uint64                          // the log has applied all ops up to this number
-	outdated    uint64                          // the overlay is outdated until this op is applied; see retreed
-	oldest      time.Time                       // time of the oldest op that is not applied yet
-	progress    clock.Signal                    // sent when the field "applied" has grown
-	waits       map[*opWaiter]bool              // callers that wait for ops
-	ends        endTracker
-	slots       commitSlots
-	tries       uint64 // number of ops that were tried here
-	acquiring   acquireState
-	nextIno     meta.Ino // reserved inode numbers are [nextIno, endIno)
-	endIno      meta.Ino
-	begun       []uint64      // sessions for which BeginJournal has succeeded
-	recalledAt  time.Duration // time of the last recall (see Manager.now); 0: never
+	mu            sync.Mutex
+	session       uint64 // the current session; the journal and the batches always use the first one, Options.Session
+	replaying     bool   // an earlier daemon's journal is being replayed; nothing counts as delegated
+	delegations   map[meta.Ino]*delegation
+	lostFiles     map[meta.Ino]meta.LastKnownFile // of files whose delegations were taken away; see labels.go
+	busy          map[meta.Ino]int                // number of ops that go through the log, by inode
+	overlay       *meta.Overlay                   // writes of the ops that the log has not applied yet
+	lastWriteOf   map[string]uint64               // for each key of the overlay: number of the newest op that wrote it
+	lastOpOn      map[meta.Ino]uint64             // for each inode with unapplied ops: number of the newest one
+	queue         []queuedOp                      // ops that must be sent, in order
+	undecided     []undecidedOp                   // awaited ops that are not applied yet, in order
+	bytes         int                             // size of the ops that are not applied yet
+	fileBytes     int64                           // that these ops commit
+	lastOp        uint64                          // number of the newest op
+	applied       uint64                          // the log has applied all ops up to this number
+	outdatedUntil uint64                          // the overlay is outdated until this op is applied; see retreed
+	oldest        time.Time                       // time of the oldest op that is not applied yet
+	progress      clock.Signal                    // sent when the field "applied" has grown
+	waiters       map[*opWaiter]bool              // callers that wait for ops
+	ends          endTracker
+	slots         commitSlots
+	tries         uint64 // number of ops that were tried here
+	acquiring     acquireState
+	nextIno       meta.Ino // reserved inode numbers are [nextIno, endIno)
+	endIno        meta.Ino
+	begun         []uint64      // sessions for which BeginJournal has succeeded
+	recalledAt    time.Duration // time of the last recall (see Manager.now); 0: never
 
 	carried []*blockstore.Extent // see carried.go; guarded by mu
 
@@ -201,8 +201,8 @@ type Manager struct {
 	work          chan struct{} // capacity 1: there are ops to send
 	urgent        chan struct{} // capacity 1: a caller waits for queued ops
 	syncing       atomic.Int32  // fsyncs in progress
-	through       atomic.Int32  // callers of WriteThrough
-	copies        atomic.Int32  // conflict copies that wait in the journal
+	writeThrough  atomic.Int32  // callers of WriteThrough
+	owedCopyCount atomic.Int32  // conflict copies that wait in the journal
 	nearLimit     chan struct{} // capacity 1: there are nearly too many delegations
 	acquireWanted chan struct{} // capacity 1: there is a directory to take
 }
@@ -214,16 +214,16 @@ type delegation struct {
 	// oldDir is set for an inode that existed before it was delegated (by an Acquire op). It is also set for a file
 	// that was created in such a directory, or moved into one. Most ops on these inodes are answered only when they are
 	// in the log; removals and changes of the atime are answered at once.
-	oldDir     bool
-	unreleased bool   // its Acquire op is not known to be released, so other kernels may still cache it
-	confirmed  bool   // the state contains the delegation
-	ending     bool   // the end of the delegation was requested
-	cached     bool   // the kernel may have cached its attributes since the newest op
-	harmless   uint64 // the queued ops on it up to this number only create it or set its atime
+	oldDir       bool
+	unreleased   bool   // its Acquire op is not known to be released, so other kernels may still cache it
+	confirmed    bool   // the state contains the delegation
+	ending       bool   // the end of the delegation was requested
+	cached       bool   // the kernel may have cached its attributes since the newest op
+	harmlessUpTo uint64 // the queued ops on it up to this number only create it or set its atime
 	// directory in which this mount created the inode, or to which it moved the inode; 0 if that is not known
-	dir      meta.Ino
-	lastUsed time.Duration      // time of the last op on it (see Manager.now)
-	label    meta.LastKnownFile // of a file in a new directory
+	dir       meta.Ino
+	lastUsed  time.Duration      // time of the last op on it (see Manager.now)
+	lastKnown meta.LastKnownFile // of a file in a new directory
 }
 
 // queuedOp is a local op that the log has not applied yet.
@@ -233,7 +233,7 @@ type queuedOp struct {
 	sent     meta.Op // op with its conditions, as the journal and the log get it
 	waits    bool    // its caller was not answered early
 	bytes    int
-	at       time.Time
+	queuedAt time.Time
 	keys     []string
 	inos     []meta.Ino
 	ticket   journal.Ticket
@@ -245,26 +245,26 @@ type queuedOp struct {
 func (q *queuedOp) isAwaited() bool { return meta.AsConditional(q.sent).IsAwaited() }
 
 // New returns the Manager of a mount.
-func New(below Metadata, coh CoherenceDriver, o Options) *Manager {
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
+func New(below Metadata, coh CoherenceDriver, opts Options) *Manager {
+	if opts.Log == nil {
+		opts.Log = slog.New(slog.DiscardHandler)
 	}
-	if o.Now == nil {
-		o.Now = time.Now
+	if opts.Now == nil {
+		opts.Now = time.Now
 	}
-	if o.Stretch == nil {
-		o.Stretch = latency.Unscaled
+	if opts.Stretch == nil {
+		opts.Stretch = latency.Unscaled
 	}
 
-	o.DelegatedMax = cmp.Or(o.DelegatedMax, delegatedMax)
+	opts.DelegatedMax = cmp.Or(opts.DelegatedMax, delegatedMax)
 	m := &Manager{
-		metadata: below, coh: coh, o: o, began: o.Now(),
+		metadata: below, coh: coh, opts: opts, began: opts.Now(),
 		work: make(chan struct{}, 1), urgent: make(chan struct{}, 1), nearLimit: make(chan struct{}, 1),
 		acquireWanted: make(chan struct{}, 1),
-		slots:         commitSlots{of: map[meta.Ino]uint64{}, flushWanted: make(chan struct{}, 1)},
+		slots:         commitSlots{byFile: map[meta.Ino]uint64{}, flushWanted: make(chan struct{}, 1)},
 		ends:          endTracker{inFlight: map[meta.Ino]int{}, background: make(chan []meta.Ino, 1)},
-		session:       o.Session, waits: map[*opWaiter]bool{},
-		last: beginOp, applied: beginOp,
+		session:       opts.Session, waiters: map[*opWaiter]bool{},
+		lastOp: beginOp, applied: beginOp,
 	}
 	m.ends.anyTrashed = make(chan struct{}, 1)
 	m.initTables()
@@ -272,12 +272,12 @@ func New(below Metadata, coh CoherenceDriver, o Options) *Manager {
 }
 
 func (m *Manager) initTables() {
-	m.lost = map[meta.Ino]meta.LastKnownFile{}
+	m.lostFiles = map[meta.Ino]meta.LastKnownFile{}
 	m.delegations = map[meta.Ino]*delegation{}
 	m.busy = map[meta.Ino]int{}
 	m.overlay = new(meta.Overlay)
-	m.wrote = map[string]uint64{}
-	m.touched = map[meta.Ino]uint64{}
+	m.lastWriteOf = map[string]uint64{}
+	m.lastOpOn = map[meta.Ino]uint64{}
 }
 
 // Applied notes the changes of a log entry; the next call of Manager.lock processes them. Call it in log order, after
@@ -347,13 +347,13 @@ func (m *Manager) processChange(c meta.Change) {
 // addDelegation adds a delegation. The caller holds mu.
 func (m *Manager) addDelegation(ino meta.Ino, h *delegation) {
 	m.delegations[ino] = h
-	if len(m.delegations) > m.o.DelegatedMax/8*7 {
+	if len(m.delegations) > m.opts.DelegatedMax/8*7 {
 		clock.Wake(m.nearLimit)
 	}
 }
 
 // now returns the time since the mount began.
-func (m *Manager) now() time.Duration { return m.o.Now().Sub(m.began) }
+func (m *Manager) now() time.Duration { return m.opts.Now().Sub(m.began) }
 
 // Reset reports that a snapshot has replaced the state. It reads the delegations of this mount from the new state.
 func (m *Manager) Reset() error {
@@ -373,7 +373,7 @@ func (m *Manager) Reset() error {
 	defer m.mu.Unlock()
 	now := m.now()
 	old := m.delegations
-	m.outdated = m.last
+	m.outdatedUntil = m.lastOp
 	m.delegations = map[meta.Ino]*delegation{}
 	for _, ino := range inos {
 		h := old[ino]
@@ -386,7 +386,7 @@ func (m *Manager) Reset() error {
 
 	for ino, h := range old {
 		m.keepLastKnown(ino, h)
-		if m.touched[ino] == 0 || m.delegations[ino] != nil {
+		if m.lastOpOn[ino] == 0 || m.delegations[ino] != nil {
 			continue
 		}
 		if _, err := v.Stat(ino); errors.Is(err, fault.NotExist) { // created here, and not in the log yet
@@ -402,7 +402,7 @@ func (m *Manager) Reset() error {
 // extents are kept until this daemon has no more use for the journal (EndJournal), or a later daemon has replayed it
 // (Redo). Call BeginJournal before the first op, and again for each new session.
 func (m *Manager) BeginJournal(ctx context.Context, session uint64) error {
-	_, err := m.metadata.ApplyBatch(ctx, meta.Batch{For: session, Upto: beginOp, Peer: m.o.Peer, In: m.o.Session})
+	_, err := m.metadata.ApplyBatch(ctx, meta.Batch{For: session, Upto: beginOp, Peer: m.opts.Peer, In: m.opts.Session})
 	if err != nil {
 		return err
 	}
@@ -424,9 +424,9 @@ func (m *Manager) HasJournal(session uint64) bool {
 func (m *Manager) EndJournal(ctx context.Context) error {
 	m.lock()
 	begun := m.begun
-	left := m.last - m.applied
+	unapplied := m.lastOp - m.applied
 	m.mu.Unlock()
-	if left > 0 || (m.o.Journal != nil && m.o.Journal.Live() > 0) {
+	if unapplied > 0 || (m.opts.Journal != nil && m.opts.Journal.Live() > 0) {
 		return nil
 	}
 	for _, s := range begun {
@@ -504,5 +504,5 @@ type Status struct {
 func (m *Manager) Status() Status {
 	m.lock()
 	defer m.mu.Unlock()
-	return Status{Held: len(m.delegations), Queue: int(m.last - m.applied), Bytes: m.fileBytes}
+	return Status{Held: len(m.delegations), Queue: int(m.lastOp - m.applied), Bytes: m.fileBytes}
 }

@@ -15,14 +15,14 @@ import (
 const (
 	// When a directory is recalled, its subdirectories keep their delegations if they were changed within idleAfter. A
 	// local program is probably still working in them.
-	idleAfter = time.Second
-	lookMax   = 4 * meta.ListMax // maximum names that GiveUp looks at
-	// endFirst is the number of further delegations that end in the same op as the recalled one. endLater is the number
-	// that each later op ends. Both are small, because every peer writes a record for each inode.
-	endFirst = 64
-	endLater = 256
+	idleAfter    = time.Second
+	scanNamesMax = 4 * meta.ListMax // maximum names that GiveUp looks at
+	// endFirstCount is the number of further delegations that end in the same op as the recalled one. endLaterCount is
+	// the number that each later op ends. Both are small, because every peer writes a record for each inode.
+	endFirstCount = 64
+	endLaterCount = 256
 	// How long GiveUp continues after its caller has stopped waiting.
-	endWithin = 10 * time.Second
+	endTimeout = 10 * time.Second
 )
 
 // GiveUp ends the delegation of ino, because another mount has recalled it. It also ends the delegations of the inodes
@@ -38,11 +38,11 @@ func (m *Manager) GiveUp(ctx context.Context, ino meta.Ino) error {
 	}
 
 	next := m.likelyNext(ino)
-	first := min(len(next), endFirst)
+	first := min(len(next), endFirstCount)
 
 	// The other mount waits only briefly for an answer, and then repeats its recall. The op must continue meanwhile.
 	// The repeated recall waits for it in awaitEnd.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), m.o.Stretch(endWithin))
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), m.opts.Stretch(endTimeout))
 	defer cancel()
 	err = m.endDelegations(ctx, append([]meta.Ino{ino}, m.claimForEnding(next[:first], false)...))
 	if len(next) > first {
@@ -84,10 +84,10 @@ func (e *endTracker) end(inos []meta.Ino) {
 func (m *Manager) awaitEnd(ctx context.Context, ino meta.Ino) error {
 	for {
 		m.lock()
-		under := m.ends.inFlight[ino] > 0
+		inFlight := m.ends.inFlight[ino] > 0
 		done := m.ends.done.C()
 		m.mu.Unlock()
-		if !under {
+		if !inFlight {
 			return nil
 		}
 		if err := m.metadata.Wait(ctx, done); err != nil {
@@ -101,7 +101,7 @@ func (m *Manager) endInBackground(ctx context.Context) {
 	for {
 		select {
 		case inos := <-m.ends.background:
-			for part := range slices.Chunk(inos, endLater) {
+			for part := range slices.Chunk(inos, endLaterCount) {
 				if claimed := m.claimForEnding(part, false); len(claimed) > 0 {
 					_ = m.endDelegations(ctx, claimed) // after an error they end when they are recalled
 				}
@@ -138,12 +138,12 @@ func (m *Manager) markRecalled(ino meta.Ino) (ours bool, err error) {
 func (m *Manager) likelyNext(ino meta.Ino) []meta.Ino {
 	m.lock()
 	now := m.now()
-	walks := m.recalledAt != 0 && now-m.recalledAt < idleAfter
+	walksTree := m.recalledAt != 0 && now-m.recalledAt < idleAfter
 	m.recalledAt = now
 	m.mu.Unlock()
 
 	inos := m.neighbours(ino)
-	if walks && len(inos) < meta.ListMax {
+	if walksTree && len(inos) < meta.ListMax {
 		inos = append(inos, m.nearNumbers(ino)...)
 	}
 	return inos
@@ -164,15 +164,15 @@ func (m *Manager) neighbours(ino meta.Ino) (inos []meta.Ino) {
 	m.mu.Unlock()
 	defer v.Close()
 
-	looks := lookMax
-	for dirs := []meta.Ino{ino}; len(dirs) > 0 && looks > 0 && len(inos) < meta.ListMax; dirs = dirs[1:] {
-		in, err := v.List(dirs[0], 0, looks)
+	budget := scanNamesMax
+	for dirs := []meta.Ino{ino}; len(dirs) > 0 && budget > 0 && len(inos) < meta.ListMax; dirs = dirs[1:] {
+		entries, err := v.List(dirs[0], 0, budget)
 		if err != nil {
 			continue // it is no directory, or it is gone
 		}
-		looks -= len(in)
+		budget -= len(entries)
 
-		for _, e := range in {
+		for _, e := range entries {
 			if busy := e.Inode.Type == meta.Dir && !m.isIdleDir(e.Inode.Ino); e.Inode.DelegatedTo == 0 || busy {
 				continue
 			}
@@ -227,11 +227,11 @@ func (m *Manager) isIdleDir(dir meta.Ino) bool {
 //
 // If applied is true, claimForEnding also skips inodes with queued ops. The goroutine of Run needs this: ending such a
 // delegation waits for the queued ops, and only that goroutine sends them.
-func (m *Manager) claimForEnding(inos []meta.Ino, applied bool) (claimed []meta.Ino) {
+func (m *Manager) claimForEnding(inos []meta.Ino, skipQueued bool) (claimed []meta.Ino) {
 	m.lock()
 	for _, ino := range inos {
 		h := m.delegations[ino]
-		free := h != nil && !h.ending && m.busy[ino] == 0 && !(applied && m.touched[ino] != 0)
+		free := h != nil && !h.ending && m.busy[ino] == 0 && !(skipQueued && m.lastOpOn[ino] != 0)
 		if free && len(claimed) < meta.ListMax-1 {
 			h.ending = true
 			claimed = append(claimed, ino)
@@ -239,17 +239,17 @@ func (m *Manager) claimForEnding(inos []meta.Ino, applied bool) (claimed []meta.
 	}
 	m.mu.Unlock()
 
-	if m.o.InUse == nil {
+	if m.opts.InUse == nil {
 		return claimed
 	}
 
 	var used []meta.Ino
 	claimed = slices.DeleteFunc(claimed, func(ino meta.Ino) bool {
-		in := m.o.InUse(ino)
-		if in {
+		inUse := m.opts.InUse(ino)
+		if inUse {
 			used = append(used, ino)
 		}
-		return in
+		return inUse
 	})
 
 	m.lock()
@@ -289,7 +289,7 @@ func (m *Manager) makeRoom(ctx context.Context) {
 			continue
 		}
 		if err := m.endDelegations(ctx, inos); err != nil {
-			m.o.Log.Info("delegations did not end; they end when another mount requests the inodes",
+			m.opts.Log.Info("delegations did not end; they end when another mount requests the inodes",
 				"inodes", len(inos), "err", err)
 			return
 		}
@@ -305,7 +305,7 @@ func (m *Manager) leastRecentlyUsed() []meta.Ino {
 
 	var all []held
 	m.lock()
-	excess := len(m.delegations) - m.o.DelegatedMax/4*3
+	excess := len(m.delegations) - m.opts.DelegatedMax/4*3
 	if excess > 0 {
 		for ino, h := range m.delegations {
 			if !h.ending {

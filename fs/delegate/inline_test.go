@@ -23,9 +23,9 @@ func TestInterruptedCloseOfATinyFileKeepsItsBytes(t *testing.T) {
 		}
 		r := newRig(t, t.TempDir())
 		r.begun(t)
-		o := options(r.m, r.log.Session(), r.j)
-		o.Inline = func() bool { return true }
-		fs := fstest.NewFS(r.log.Machine(), r.m, r.blocks, r.m, o)
+		opts := options(r.m, r.log.Session(), r.j)
+		opts.Inline = func() bool { return true }
+		fs := fstest.NewFS(r.log.Machine(), r.m, r.blocks, r.m, opts)
 		go func() { _ = fs.Run(t.Context()) }()
 		dir, err := fs.Lookup(t.Context(), meta.Root, "own", nil)
 		check(err)

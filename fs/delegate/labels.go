@@ -21,11 +21,11 @@ func (m *Manager) updateLastKnown(op meta.Op, st *meta.Inode) {
 	if h == nil || !h.newDir || st.Type != meta.File {
 		return
 	}
-	h.label.UID = st.UID
-	h.label.GID = st.GID
-	h.label.Size = st.Size
+	h.lastKnown.UID = st.UID
+	h.lastKnown.GID = st.GID
+	h.lastKnown.Size = st.Size
 	if _, e := nameGivenBy(op); e.Name != "" || st.Nlink == 0 {
-		h.label.Name = e.Name
+		h.lastKnown.Name = e.Name
 	}
 }
 
@@ -34,7 +34,7 @@ func (m *Manager) updateLastKnownAfter(l *localOp) {
 	m.updateLastKnown(l.op, &l.result.Inode)
 	for _, ino := range l.orphaned { // a rename has replaced it
 		if h := m.delegations[ino]; h != nil {
-			h.label.Name = ""
+			h.lastKnown.Name = ""
 		}
 	}
 }
@@ -54,26 +54,26 @@ func nameGivenBy(op meta.Op) (meta.Ino, meta.NameInDir) {
 
 // keepLastKnown keeps the label of a delegation that is taken from this mount. The caller holds mu.
 func (m *Manager) keepLastKnown(ino meta.Ino, h *delegation) {
-	if h.label.Name != "" {
-		m.lost[ino] = h.label
+	if h.lastKnown.Name != "" {
+		m.lostFiles[ino] = h.lastKnown
 	}
 }
 
 // forgetLostFiles drops the labels of lost files whose changes have all reached the log.
 func (m *Manager) forgetLostFiles() {
 	m.lock()
-	inos := slices.Collect(maps.Keys(m.lost))
+	inos := slices.Collect(maps.Keys(m.lostFiles))
 	m.mu.Unlock()
-	if len(inos) == 0 || m.o.InUse == nil {
+	if len(inos) == 0 || m.opts.InUse == nil {
 		return
 	}
 
-	inos = slices.DeleteFunc(inos, m.o.InUse) // first, because a flush queues its commit before it ends
+	inos = slices.DeleteFunc(inos, m.opts.InUse) // first, because a flush queues its commit before it ends
 	m.lock()
 	defer m.mu.Unlock()
 	for _, ino := range inos {
-		if m.touched[ino] == 0 {
-			delete(m.lost, ino)
+		if m.lastOpOn[ino] == 0 {
+			delete(m.lostFiles, ino)
 		}
 	}
 }
@@ -83,16 +83,16 @@ func (m *Manager) Label(ino meta.Ino) meta.LastKnownFile {
 	m.lock()
 	defer m.mu.Unlock()
 	if h := m.delegations[ino]; h != nil && h.newDir {
-		return h.label
+		return h.lastKnown
 	}
-	return m.lost[ino]
+	return m.lostFiles[ino]
 }
 
 // RemovedByOthers implements vfs.LastKnownFiles.
 func (m *Manager) RemovedByOthers(ino meta.Ino) bool {
 	m.lock()
 	defer m.mu.Unlock()
-	return m.lost[ino].Name != "" && isNameless(m.view(), ino)
+	return m.lostFiles[ino].Name != "" && isNameless(m.view(), ino)
 }
 
 // isNameless reports whether ino is gone in v or has no name there. It closes v.
@@ -107,25 +107,25 @@ func isNameless(v *meta.FullView, ino meta.Ino) bool {
 func (m *Manager) restoreLastKnown(left journal.Leftover, files FileReplayer, logged func(op uint64) bool) {
 	m.lock()
 	defer m.mu.Unlock()
-	m.replayLastKnown(m.lost, left, files, logged)
+	m.replayLastKnown(m.lostFiles, left, files, logged)
 }
 
 func (m *Manager) placeholderLastKnown(ino meta.Ino) meta.LastKnownFile {
-	return meta.LastKnownFile{Name: fmt.Sprint("file-", ino), UID: m.o.UID, GID: m.o.GID, Size: meta.SizeMax}
+	return meta.LastKnownFile{Name: fmt.Sprint("file-", ino), UID: m.opts.UID, GID: m.opts.GID, Size: meta.SizeMax}
 }
 
 // replayLastKnown applies the ops of a journal to labels, and deletes those of the files that they remove.
 func (m *Manager) replayLastKnown(
-	labels map[meta.Ino]meta.LastKnownFile, left journal.Leftover, files FileReplayer, logged func(op uint64) bool,
+	lastKnown map[meta.Ino]meta.LastKnownFile, left journal.Leftover, files FileReplayer, logged func(op uint64) bool,
 ) {
 	links := map[meta.Ino]int{} // beyond the first name
 	change := func(ino meta.Ino, fn func(*meta.LastKnownFile)) {
-		l, known := labels[ino]
-		if !known {
+		l, found := lastKnown[ino]
+		if !found {
 			l = m.placeholderLastKnown(ino)
 		}
 		fn(&l)
-		labels[ino] = l
+		lastKnown[ino] = l
 	}
 
 	for _, rec := range left.Records {
@@ -142,7 +142,7 @@ func (m *Manager) replayLastKnown(
 		_, op := readCompletedOp(rec, logged)
 		switch o := op.(type) {
 		case meta.Create:
-			labels[o.Ino] = meta.LastKnownFile{UID: o.UID, GID: o.GID}
+			lastKnown[o.Ino] = meta.LastKnownFile{UID: o.UID, GID: o.GID}
 		case meta.Commit:
 			change(o.Ino, func(l *meta.LastKnownFile) { l.Set(o.Attrs); l.Size = max(l.Size, o.End) })
 		case meta.SetAttr:
@@ -161,5 +161,5 @@ func (m *Manager) replayLastKnown(
 			change(ino, func(l *meta.LastKnownFile) { l.Name = e.Name })
 		}
 	}
-	maps.DeleteFunc(labels, func(ino meta.Ino, _ meta.LastKnownFile) bool { return links[ino] < 0 })
+	maps.DeleteFunc(lastKnown, func(ino meta.Ino, _ meta.LastKnownFile) bool { return links[ino] < 0 })
 }

@@ -30,7 +30,7 @@ func on(b disk.MountID) func(string) disk.MountID { return func(string) disk.Mou
 
 // built returns the parts of a rig with another coherence and other options.
 func built(
-	t *testing.T, c func(leased) delegate.CoherenceDriver, o delegate.Options, max int64,
+	t *testing.T, c func(leased) delegate.CoherenceDriver, opts delegate.Options, max int64,
 ) (*log, *delegate.Manager, *vfs.FS, *journal.Journal, fstest.Tree) {
 	t.Helper()
 	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{})
@@ -44,9 +44,9 @@ func built(
 	if err != nil {
 		t.Fatal(err)
 	}
-	o.Session = l.Session()
-	o.Journal = j
-	m := delegate.New(l, c(leased{coherencetest.SingleMount{Store: l}}), o)
+	opts.Session = l.Session()
+	opts.Journal = j
+	m := delegate.New(l, c(leased{coherencetest.SingleMount{Store: l}}), opts)
 	l.Machine().Subscribe(follow{m})
 	fs := fstest.NewFS(l.Machine(), m, b, m, options(m, l.Session(), j))
 	ctx, cancel := context.WithCancel(context.Background())

@@ -12,8 +12,8 @@ func (m *Manager) Level() uint32 {
 	if m.level.Load() < level.Newest {
 		r, _ := m.metadata.Newest()
 		defer r.Close()
-		if now, err := state.NewView(r).Level(); err == nil {
-			m.level.Store(now)
+		if current, err := state.NewView(r).Level(); err == nil {
+			m.level.Store(current)
 		}
 	}
 	return m.level.Load()

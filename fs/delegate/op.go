@@ -44,12 +44,12 @@ func (m *Manager) Released(ctx context.Context, index uint64) error {
 type applyFunc func(ctx context.Context, op meta.Op) (meta.Result, error)
 
 func (m *Manager) applyOp(ctx context.Context, op meta.Op, below applyFunc) (meta.Result, error) {
-	var ask recallAttempts
+	var recalls recallAttempts
 	below = m.retryAfterRemovals(m.withRecalls(below))
 
 	if l, ok := op.(meta.Lock); ok { // the file's creation may still be queued, and must reach the log first
 		m.lock()
-		after := m.touched[l.Ino]
+		after := m.lastOpOn[l.Ino]
 		m.mu.Unlock()
 		if err := m.waitApplied(ctx, after); err != nil {
 			return meta.Result{}, err
@@ -72,7 +72,7 @@ func (m *Manager) applyOp(ctx context.Context, op meta.Op, below applyFunc) (met
 
 		c, commit := op.(meta.Commit)
 		fsync := c.Synced && !c.Numbered() && m.syncing.Load() > 0 // overwrites are synced too, but need not wait
-		if commit && (fsync || len(c.Extents) >= directExtents) && m.applied == m.last {
+		if commit && (fsync || len(c.Extents) >= directExtents) && m.applied == m.lastOp {
 			return m.commitDirectly(ctx, c, t, below) // unlocks
 		}
 
@@ -101,7 +101,7 @@ func (m *Manager) applyOp(ctx context.Context, op meta.Op, below applyFunc) (met
 		case errors.Is(err, fault.Delegated):
 			// The log has refused the op, because this mount lost its lease and one of the inodes is now delegated to
 			// another mount. Recall that delegation and start again.
-			if m.o.Recall != nil && m.recallFor(ctx, &ask, op) == nil {
+			if m.opts.Recall != nil && m.recallFor(ctx, &recalls, op) == nil {
 				continue
 			}
 		}
@@ -115,7 +115,7 @@ func (m *Manager) applyOp(ctx context.Context, op meta.Op, below applyFunc) (met
 func (m *Manager) applyLocally(ctx context.Context, op meta.Op, t touchedInodes, besideLock bool) (meta.Result, error) {
 	l := localOp{queuedOp: queuedOp{op: op}}
 	l.n, l.fills = m.numberOf(op)
-	l.waits = besideLock || m.mustLog(op, t) || (m.through.Load() > 0 && !l.fills)
+	l.waits = besideLock || m.mustLog(op, t) || (m.writeThrough.Load() > 0 && !l.fills)
 	if err := m.tryLocally(&l, t); err != nil {
 		m.mu.Unlock()
 		return meta.Result{}, err
@@ -186,8 +186,8 @@ func (m *Manager) invalidateAttrs(ctx context.Context, op meta.Op, inos []meta.I
 // WriteThrough makes the caller of every op wait until the op is in the log, until end is called. The delayed commit of
 // a closed file does not wait: its slot is older, so a WaitLogged after this call covers it.
 func (m *Manager) WriteThrough() (end func()) {
-	m.through.Add(1)
-	return func() { m.through.Add(-1) }
+	m.writeThrough.Add(1)
+	return func() { m.writeThrough.Add(-1) }
 }
 
 // awaitOutcome waits until the log has accepted or refused a queued op. If ctx ends while the outcome of a commit is
@@ -208,11 +208,11 @@ func (m *Manager) awaitOutcome(ctx context.Context, op meta.Op, w *opWaiter) err
 
 // touchedInodes lists the inodes that an op touches.
 type touchedInodes struct {
-	local  bool       // all inodes are delegated to this mount
-	inos   []meta.Ino // all inodes, directories included
-	want   meta.Ino   // the inode whose name the op removes or renames; 0 none
-	over   meta.Ino   // the inode that a rename replaces; 0 none
-	ending []meta.Ino // inodes whose delegation the op ends
+	local    bool       // all inodes are delegated to this mount
+	inos     []meta.Ino // all inodes, directories included
+	source   meta.Ino   // the inode whose name the op removes or renames; 0 none
+	replaced meta.Ino   // the inode that a rename replaces; 0 none
+	ending   []meta.Ino // inodes whose delegation the op ends
 }
 
 // inspectOp returns the inodes that op touches. The caller holds mu. If a name does not exist, the op itself will
@@ -236,8 +236,8 @@ func (m *Manager) inspectOp(op meta.Op) (t touchedInodes, err error) {
 			t.inos = append(t.inos, found[i])
 		}
 	}
-	t.want = found[0]
-	t.over = found[1]
+	t.source = found[0]
+	t.replaced = found[1]
 
 	switch {
 	case meta.TraitsOf(op).Route != meta.Batched || len(t.ending) > 0:
@@ -246,7 +246,7 @@ func (m *Manager) inspectOp(op meta.Op) (t touchedInodes, err error) {
 		// Mounts tell the leader which nameless files they have open, and the leader must already know the file when
 		// that report arrives.
 		return t, nil
-	case len(uses.Old) == 2 && uses.Old[0].Dir != uses.Old[1].Dir && (m.isDir(t.want) || m.isDir(t.over)):
+	case len(uses.Old) == 2 && uses.Old[0].Dir != uses.Old[1].Dir && (m.isDir(t.source) || m.isDir(t.replaced)):
 		return t, nil // only the log can check that a directory is not moved below itself
 	}
 	if r, ok := op.(meta.Rename); ok && r.Flags&meta.RenameWhiteout != 0 {
@@ -267,8 +267,8 @@ func (m *Manager) inspectOp(op meta.Op) (t touchedInodes, err error) {
 func (m *Manager) hasLevel(want uint32) bool {
 	r, _ := m.metadata.Newest()
 	defer r.Close()
-	now, err := state.NewView(r).Level()
-	return err == nil && now >= want
+	current, err := state.NewView(r).Level()
+	return err == nil && current >= want
 }
 
 // lookupNames returns the inodes of up to two names, or 0 for a name that does not exist.
@@ -336,11 +336,11 @@ func (m *Manager) tryLocally(l *localOp, t touchedInodes) error {
 			return errNoNumbers
 		}
 		o.Ino = m.nextIno
-		o.Delegate = len(m.delegations) < m.o.DelegatedMax
+		o.Delegate = len(m.delegations) < m.opts.DelegatedMax
 		op = o
 	case meta.Unlink:
-		o.Ino = t.want
-		o.Unflushed = m.slots.of[t.want] != 0 && o.Origin.Temporary()
+		o.Ino = t.source
+		o.Unflushed = m.slots.byFile[t.source] != 0 && o.Origin.Temporary()
 		op = o
 	case meta.Commit:
 		// A batch has its own check, which knows all sessions of this mount.
@@ -349,12 +349,12 @@ func (m *Manager) tryLocally(l *localOp, t touchedInodes) error {
 		o.Races = 0
 		op = o
 	case meta.Rmdir:
-		o.Ino = t.want
+		o.Ino = t.source
 		op = o
 	case meta.Rename:
-		o.Ino = t.want
-		o.Over = t.over
-		if t.over == 0 {
+		o.Ino = t.source
+		o.Over = t.replaced
+		if t.replaced == 0 {
 			o.Over = meta.Nothing
 		}
 		op = o
@@ -393,8 +393,8 @@ func (m *Manager) tryLocally(l *localOp, t touchedInodes) error {
 // enqueue queues the op of the last try, and adds its writes to the overlay unless it is awaited.
 func (m *Manager) enqueue(q queuedOp, ch *meta.Change, fills bool) {
 	now := m.now()
-	m.last = max(m.last, q.n)
-	q.at = m.o.Now()
+	m.lastOp = max(m.lastOp, q.n)
+	q.queuedAt = m.opts.Now()
 
 	// Count the bytes that the op writes. They can far exceed the op's own size, as when a new file inherits an ACL.
 	keys, wrote := m.overlay.LastTryWrites()
@@ -405,7 +405,7 @@ func (m *Manager) enqueue(q queuedOp, ch *meta.Change, fills bool) {
 	} else {
 		m.overlay.AcceptLastTry()
 		for _, key := range keys {
-			m.wrote[key] = max(m.wrote[key], q.n)
+			m.lastWriteOf[key] = max(m.lastWriteOf[key], q.n)
 		}
 	}
 
@@ -418,13 +418,13 @@ func (m *Manager) enqueue(q queuedOp, ch *meta.Change, fills bool) {
 		if len(ch.Delegated) > 0 {
 			old := o.Type != meta.Dir && m.delegations[o.Dir].oldDir
 			m.addDelegation(o.Ino, &delegation{
-				typ: o.Type, newDir: !old, oldDir: old, lastUsed: now, harmless: q.n, dir: o.Dir,
+				typ: o.Type, newDir: !old, oldDir: old, lastUsed: now, harmlessUpTo: q.n, dir: o.Dir,
 			})
 		}
 	case meta.SetAccessTimes:
 		for _, ino := range ch.Attrs {
-			if h := m.delegations[ino]; h != nil && m.touched[ino] <= h.harmless {
-				h.harmless = q.n
+			if h := m.delegations[ino]; h != nil && m.lastOpOn[ino] <= h.harmlessUpTo {
+				h.harmlessUpTo = q.n
 			}
 		}
 	case meta.Rename:
@@ -438,7 +438,7 @@ func (m *Manager) enqueue(q queuedOp, ch *meta.Change, fills bool) {
 	}
 
 	for _, ino := range ch.Attrs {
-		m.touched[ino] = max(m.touched[ino], q.n)
+		m.lastOpOn[ino] = max(m.lastOpOn[ino], q.n)
 		if h := m.delegations[ino]; h != nil {
 			h.lastUsed = now
 		}
@@ -472,8 +472,8 @@ func (m *Manager) staleAttrs(q *queuedOp) (stale []meta.Ino) {
 
 // appendToQueue appends the newest op to the queue. The caller holds mu.
 func (m *Manager) appendToQueue(q queuedOp) {
-	if len(m.queue) == 0 && m.last == m.applied+1 {
-		m.oldest = q.at
+	if len(m.queue) == 0 && m.lastOp == m.applied+1 {
+		m.oldest = q.queuedAt
 	}
 	m.queue = append(m.queue, q)
 	clock.Wake(m.work)
@@ -499,7 +499,7 @@ func (m *Manager) proposeThroughLog(
 
 	after := uint64(0)
 	for _, ino := range t.inos {
-		after = max(after, m.touched[ino])
+		after = max(after, m.lastOpOn[ino])
 		m.busy[ino]++
 	}
 	for _, ino := range t.ending {
@@ -565,7 +565,7 @@ func (m *Manager) awaitLocalReady(ctx context.Context, op meta.Op) error {
 		_, fills := m.numberOf(op)
 		full := m.isQueueFull() && !fills
 		progress := m.progress.C()
-		numbers := m.nextIno < m.endIno
+		hasNumbers := m.nextIno < m.endIno
 		m.mu.Unlock()
 		switch {
 		case full:
@@ -573,7 +573,7 @@ func (m *Manager) awaitLocalReady(ctx context.Context, op meta.Op) error {
 			if err := m.metadata.Wait(ctx, progress); err != nil {
 				return err
 			}
-		case !numbers:
+		case !hasNumbers:
 			if err := m.reserveInodes(ctx); err != nil {
 				return err
 			}
@@ -586,9 +586,9 @@ func (m *Manager) awaitLocalReady(ctx context.Context, op meta.Op) error {
 // isQueueFull reports whether new ops must wait, because the unapplied ops are too many or too large, or the oldest of
 // them is too old, or some are outdated. The caller holds mu.
 func (m *Manager) isQueueFull() bool {
-	n := m.last - m.applied
-	return n >= queueMax || m.bytes >= bytesMax || (n > 0 && m.o.Now().Sub(m.oldest) >= oldestMax) ||
-		m.applied < m.outdated
+	n := m.lastOp - m.applied
+	return n >= queueMax || m.bytes >= bytesMax || (n > 0 && m.opts.Now().Sub(m.oldest) >= oldestMax) ||
+		m.applied < m.outdatedUntil
 }
 
 // reserveInodes reserves inode numbers. Two concurrent calls reserve two ranges, and the numbers of one range are

@@ -32,7 +32,7 @@ func (h *otherHolderError) Error() string {
 // It returns nil for attributes, whose recall is left to fs/vfs. It also returns nil if this mount has no lease: the
 // holder then cannot be reached, and the answer comes from an old state anyway.
 func (m *Manager) checkOtherHolder(v meta.View, obj coherence.CachedObject) error {
-	if m.o.Recall == nil || obj.IsAttr() {
+	if m.opts.Recall == nil || obj.IsAttr() {
 		return nil
 	}
 	st, err := v.Stat(obj.Ino())
@@ -49,8 +49,8 @@ func (m *Manager) isOtherSession(session uint64) bool {
 }
 
 const (
-	recallTry  = 100 * time.Millisecond // time limit of one request; after it the holder is asked again
-	recallPoll = 20 * time.Millisecond  // longest pause between two requests
+	recallTimeout = 100 * time.Millisecond // time limit of one request; after it the holder is asked again
+	recallPoll    = 20 * time.Millisecond  // longest pause between two requests
 )
 
 // recallAttempts recalls inodes for one request.
@@ -65,8 +65,8 @@ type recallAttempts struct {
 // coherence.DenialTracker.
 func (a *recallAttempts) recall(ctx context.Context, m *Manager, session uint64, ino meta.Ino) error {
 	if ctx.Err() == nil {
-		one, cancel := context.WithTimeout(ctx, recallTry)
-		err := m.o.Recall(one, session, ino)
+		tryCtx, cancel := context.WithTimeout(ctx, recallTimeout)
+		err := m.opts.Recall(tryCtx, session, ino)
 		cancel()
 
 		switch {
@@ -76,8 +76,8 @@ func (a *recallAttempts) recall(ctx context.Context, m *Manager, session uint64,
 			pause := min(recallPoll, time.Millisecond<<min(a.tries-1, 5))
 			if !m.hasLease() {
 				a.denials = coherence.DenialTracker{}
-			} else if err := a.denials.Add(ino, pause, m.o.Stretch); err != nil {
-				m.o.Log.Error("cannot recall a delegation", "err", err)
+			} else if err := a.denials.Add(ino, pause, m.opts.Stretch); err != nil {
+				m.opts.Log.Error("cannot recall a delegation", "err", err)
 				return err
 			}
 			clock.Sleep(ctx, pause)
@@ -95,13 +95,13 @@ func (a *recallAttempts) recall(ctx context.Context, m *Manager, session uint64,
 // another mount, the wrapper recalls the inode and proposes the op again.
 func (m *Manager) withRecalls(below applyFunc) applyFunc {
 	return func(ctx context.Context, op meta.Op) (meta.Result, error) {
-		var ask recallAttempts
+		var recalls recallAttempts
 		for {
 			r, err := below(ctx, op)
-			if !errors.Is(err, fault.Delegated) || m.o.Recall == nil {
+			if !errors.Is(err, fault.Delegated) || m.opts.Recall == nil {
 				return r, err
 			}
-			if err := m.recallFor(ctx, &ask, op); err != nil {
+			if err := m.recallFor(ctx, &recalls, op); err != nil {
 				return r, err
 			}
 		}
@@ -109,18 +109,18 @@ func (m *Manager) withRecalls(below applyFunc) applyFunc {
 }
 
 // recallFor recalls the inodes of op that are delegated to other sessions.
-func (m *Manager) recallFor(ctx context.Context, ask *recallAttempts, op meta.Op) error {
+func (m *Manager) recallFor(ctx context.Context, recalls *recallAttempts, op meta.Op) error {
 	m.lock()
 	t, err := m.inspectOp(op)
 	m.mu.Unlock()
 	if err != nil {
 		return err
 	}
-	return m.recallAll(ctx, ask, t.inos)
+	return m.recallAll(ctx, recalls, t.inos)
 }
 
 // recallAll returns when none of inos is delegated to another session.
-func (m *Manager) recallAll(ctx context.Context, ask *recallAttempts, inos []meta.Ino) error {
+func (m *Manager) recallAll(ctx context.Context, recalls *recallAttempts, inos []meta.Ino) error {
 	for _, ino := range inos {
 		for {
 			r, index := m.metadata.Newest()
@@ -130,7 +130,7 @@ func (m *Manager) recallAll(ctx context.Context, ask *recallAttempts, inos []met
 			if err != nil || st.DelegatedTo == 0 || !m.isOtherSession(st.DelegatedTo) {
 				break
 			}
-			if err := ask.recall(ctx, m, st.DelegatedTo, ino); err != nil {
+			if err := recalls.recall(ctx, m, st.DelegatedTo, ino); err != nil {
 				return err
 			}
 		}
@@ -138,15 +138,15 @@ func (m *Manager) recallAll(ctx context.Context, ask *recallAttempts, inos []met
 	return nil
 }
 
-// recallLostWait limits the total time of the recalls in recallLost and recallLostFor. It is long enough for the leader
-// to end the delegations of a dead mount.
-const recallLostWait = 10 * time.Second
+// recallLostTimeout limits the total time of the recalls in recallLost and recallLostFor. It is long enough for the
+// leader to end the delegations of a dead mount.
+const recallLostTimeout = 10 * time.Second
 
 // recallLost runs before a batch is sent. If this mount has lost its lease since it queued the ops, it may have lost
 // their delegations, too. Another mount may then have taken the inodes, and the log would refuse the ops. So recallLost
 // recalls each inode of the batch that is now delegated to another mount.
 func (m *Manager) recallLost(ctx context.Context, b []queuedOp) {
-	if m.o.Recall == nil {
+	if m.opts.Recall == nil {
 		return
 	}
 
@@ -162,7 +162,7 @@ func (m *Manager) recallLost(ctx context.Context, b []queuedOp) {
 	m.mu.Unlock()
 
 	if len(lost) > 0 {
-		ctx, cancel := context.WithTimeout(ctx, m.o.Stretch(recallLostWait))
+		ctx, cancel := context.WithTimeout(ctx, m.opts.Stretch(recallLostTimeout))
 		defer cancel()
 		_ = m.recallAll(ctx, &recallAttempts{}, lost) // after an error, the log may refuse the ops
 	}
@@ -170,10 +170,10 @@ func (m *Manager) recallLost(ctx context.Context, b []queuedOp) {
 
 // recallLostFor is like recallLost, for ops that are replayed from the journal of an earlier daemon.
 func (m *Manager) recallLostFor(ctx context.Context, ops []meta.Op) {
-	if m.o.Recall == nil {
+	if m.opts.Recall == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, m.o.Stretch(recallLostWait))
+	ctx, cancel := context.WithTimeout(ctx, m.opts.Stretch(recallLostTimeout))
 	defer cancel()
 	for _, op := range ops {
 		_ = m.recallFor(ctx, &recallAttempts{}, op) // after an error, the log may refuse the op

@@ -31,35 +31,35 @@ type ConflictCopier interface {
 }
 
 // journalCopy journals a conflict copy until done is called. The kind of record exists since the given level.
-func (m *Manager) journalCopy(kind byte, since uint32, body []byte) (done func()) {
-	j := m.o.Journal
-	if j == nil || m.Level() < since {
+func (m *Manager) journalCopy(kind byte, minLevel uint32, body []byte) (done func()) {
+	j := m.opts.Journal
+	if j == nil || m.Level() < minLevel {
 		return func() {}
 	}
 
 	number := wire.AppendUint(nil, rand.Uint64())
 	owed, err := j.Append(kind, number, body)
 	if err != nil {
-		m.o.Log.Warn("cannot journal a conflict copy; a crash would lose it", "err", err)
+		m.opts.Log.Warn("cannot journal a conflict copy; a crash would lose it", "err", err)
 		return func() {}
 	}
 
-	m.copies.Add(1)
+	m.owedCopyCount.Add(1)
 	return func() {
 		copied, _ := j.Append(kindCopied, number) // without it, a crash only leads to a second copy
 		j.Done(owed, copied)
-		m.copies.Add(-1)
+		m.owedCopyCount.Add(-1)
 	}
 }
 
 // OwesCopies reports whether the journal has the bytes of conflict copies that are not made yet.
-func (m *Manager) OwesCopies() bool { return m.copies.Load() > 0 }
+func (m *Manager) OwesCopies() bool { return m.owedCopyCount.Load() > 0 }
 
 // copyOvertaken journals the refused commits of one file, and passes them to Options.Overtaken.
 func (m *Manager) copyOvertaken(ctx context.Context, file meta.LastKnownFile, commits []meta.Commit, wait bool) {
 	done := m.journalCopy(kindOvertaken, level.Homes, m.encodeOvertaken(file, commits))
 	end := m.offerCarried(commits)
-	m.o.Overtaken(ctx, file, commits, wait, func() {
+	m.opts.Overtaken(ctx, file, commits, wait, func() {
 		end()
 		done()
 	})
@@ -70,7 +70,7 @@ func (m *Manager) copyOutdated(ctx context.Context, files FileReplayer, body []b
 	if c, ok := files.(ConflictCopier); ok {
 		done := m.journalCopy(kindOutdated, level.Programs, body)
 		if err := c.CopyRecord(ctx, body, rights, done); err != nil {
-			m.o.Log.Error("bytes dropped: the record of a conflict copy cannot be read", "err", err)
+			m.opts.Log.Error("bytes dropped: the record of a conflict copy cannot be read", "err", err)
 			done()
 		}
 	}
@@ -142,8 +142,8 @@ func (m *Manager) redoCopies(ctx context.Context, left journal.Leftover, files F
 		if rec.Kind == kindOutdated {
 			m.copyOutdated(ctx, files, readOutdated(rec).Body, false) // this mount may have set other rights since
 		} else if file, commits, err := readOvertaken(rec); err != nil {
-			m.o.Log.Error("bytes dropped: the record of a conflict copy cannot be read", "err", err)
-		} else if m.o.Overtaken != nil && ctx.Err() == nil {
+			m.opts.Log.Error("bytes dropped: the record of a conflict copy cannot be read", "err", err)
+		} else if m.opts.Overtaken != nil && ctx.Err() == nil {
 			m.copyOvertaken(ctx, cmp.Or(file, m.Label(commits[0].Ino)), commits, true)
 		}
 	}

@@ -17,7 +17,7 @@ var errNearQuota = errors.New("a quota is nearly used up")
 
 // isNearQuota reports whether the queued ops could change the outcome of a try. The caller holds mu.
 func (m *Manager) isNearQuota(ch *meta.Change, err error) bool {
-	queued := int64(m.last - m.applied)
+	queued := int64(m.lastOp - m.applied)
 	if err != nil {
 		return queued > 0 && errors.Is(err, fault.Quota)
 	}
@@ -44,7 +44,7 @@ func (m *Manager) retryAfterRemovals(below applyFunc) applyFunc {
 // noteQuotaChange makes new local ops wait until the overlay is empty, if the log has given delegated inodes another
 // quota. Otherwise each op would pass the old number on to the next one. The caller holds mu.
 func (m *Manager) noteQuotaChange(inos []meta.Ino) {
-	if slices.ContainsFunc(inos, func(ino meta.Ino) bool { return m.touched[ino] != 0 }) {
-		m.outdated = m.last
+	if slices.ContainsFunc(inos, func(ino meta.Ino) bool { return m.lastOpOn[ino] != 0 }) {
+		m.outdatedUntil = m.lastOp
 	}
 }

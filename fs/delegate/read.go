@@ -31,15 +31,15 @@ func (m *Manager) At(index uint64) (meta.View, error) {
 func (m *Manager) Read(
 	ctx context.Context, obj coherence.CachedObject, fn func(meta.View) error,
 ) (time.Duration, error) {
-	var ask recallAttempts
+	var recalls recallAttempts
 	for {
 		m.lock()
-		alone := m.isDelegatedLocked(obj.Ino())
-		after := m.touched[obj.Ino()]
+		delegated := m.isDelegatedLocked(obj.Ino())
+		after := m.lastOpOn[obj.Ino()]
 		failed := m.failedOn(obj.Ino())
 		m.mu.Unlock()
 
-		if !alone {
+		if !delegated {
 			// If this mount is just giving up the inode's delegation, ops on the inode may still be queued. The read
 			// below does not use the overlay, so wait until the log has applied them.
 			if err := m.waitApplied(ctx, after); err != nil {
@@ -52,11 +52,11 @@ func (m *Manager) Read(
 				return fn(v)
 			})
 
-			var held *otherHolderError
-			if !errors.As(err, &held) {
+			var otherHolder *otherHolderError
+			if !errors.As(err, &otherHolder) {
 				return valid, err
 			}
-			if err := ask.recall(ctx, m, held.session, obj.Ino()); err != nil {
+			if err := recalls.recall(ctx, m, otherHolder.session, obj.Ino()); err != nil {
 				return 0, err
 			}
 			continue
@@ -66,7 +66,7 @@ func (m *Manager) Read(
 			return 0, err
 		}
 
-		keep := true
+		mayCache := true
 		valid, err := m.coh.ReadDelegated(ctx, obj, func() error {
 			m.lock()
 			if !m.isDelegatedLocked(obj.Ino()) {
@@ -74,7 +74,7 @@ func (m *Manager) Read(
 				return errEnded
 			}
 			v := m.view()
-			keep = !obj.IsAttr() || m.mayCacheAttrs(obj.Ino())
+			mayCache = !obj.IsAttr() || m.mayCacheAttrs(obj.Ino())
 			m.mu.Unlock()
 			defer v.Close()
 			return fn(v)
@@ -83,7 +83,7 @@ func (m *Manager) Read(
 		if err == errEnded {
 			continue
 		}
-		if !keep {
+		if !mayCache {
 			valid = 0
 		}
 		return valid, err
@@ -128,7 +128,7 @@ func (m *Manager) IsClean(obj coherence.CachedObject) bool {
 	switch {
 	case m.isDelegatedLocked(obj.Ino()):
 		return !obj.IsAttr() || m.mayCacheAttrs(obj.Ino())
-	case m.touched[obj.Ino()] != 0:
+	case m.lastOpOn[obj.Ino()] != 0:
 		return false
 	}
 	return m.coh.IsClean(obj)
@@ -147,7 +147,7 @@ func (m *Manager) mayCacheAttrs(ino meta.Ino) bool {
 		}
 		v.Close()
 	}
-	if last := m.touched[ino]; h.typ == 0 || (h.typ != meta.Dir && last != 0 && last != h.harmless) {
+	if last := m.lastOpOn[ino]; h.typ == 0 || (h.typ != meta.Dir && last != 0 && last != h.harmlessUpTo) {
 		return false
 	}
 	h.cached = true

@@ -49,23 +49,23 @@ func (m *Manager) ForgetJournal(ctx context.Context, session uint64) error {
 // skip reports whether a record of a file was revoked. A later commit, or a later record, of the same file also revokes
 // it.
 func (m *Manager) Redo(
-	ctx context.Context, lefts []journal.Leftover, files FileReplayer, skip func(journal.Record) bool,
+	ctx context.Context, leftovers []journal.Leftover, files FileReplayer, skip func(journal.Record) bool,
 ) error {
 	m.setReplaying(true)
 	defer m.setReplaying(false)
-	for _, left := range lefts {
+	for _, left := range leftovers {
 		if left.Gaps && len(left.Records) == 0 { // the state must know it until its bytes are rescued
 			continue
 		}
 
 		err := m.redoJournal(ctx, left, files, skip)
-		if j := m.o.Journal; err == nil && j != nil && j.Live() > 0 {
+		if j := m.opts.Journal; err == nil && j != nil && j.Live() > 0 {
 			err = j.Sync() // it has the bytes that could not be sent, and their old records are about to end
 		}
 
 		var rescues []uint64
-		if err == nil && m.o.Journal != nil {
-			rescues, err = m.o.Journal.Unsealed()
+		if err == nil && m.opts.Journal != nil {
+			rescues, err = m.opts.Journal.Unsealed()
 		}
 
 		if err == nil && !slices.Contains(rescues, left.Session) {
@@ -118,8 +118,8 @@ func (m *Manager) redoJournal(
 		return ctx.Err()
 	}
 
-	again := redoBatch{m: m, sessions: sessions, b: meta.Batch{For: left.Session, Upto: upto}}
-	if err := again.copyFailedOps(ctx, left); err != nil {
+	batch := redoBatch{m: m, sessions: sessions, batch: meta.Batch{For: left.Session, Upto: upto}}
+	if err := batch.copyFailedOps(ctx, left); err != nil {
 		return err
 	}
 
@@ -135,17 +135,18 @@ func (m *Manager) redoJournal(
 			switch {
 			case n <= upto:
 				continue
-			case n != again.b.Upto+1:
-				m.o.Log.Error("the journal has a gap; later changes are dropped", "after", again.b.Upto, "next", n)
+			case n != batch.batch.Upto+1:
+				m.opts.Log.Error("the journal has a gap; later changes are dropped", "after", batch.batch.Upto, "next",
+					n)
 				m.reportNotRedone(0)
-				return again.send(ctx)
+				return batch.send(ctx)
 			case err != nil:
-				err = again.skipOp(ctx, n, err)
+				err = batch.skipOp(ctx, n, err)
 			case only && changed[ino] && !marked:
-				err = again.skipOp(ctx, n,
+				err = batch.skipOp(ctx, n,
 					fault.New("redo", fault.Conflict, "%s was changed by another mount since", meta.Describe(op)))
 			default:
-				err = again.add(ctx, n, op, len(rec.Body))
+				err = batch.add(ctx, n, op, len(rec.Body))
 			}
 			if err != nil {
 				return err
@@ -159,7 +160,7 @@ func (m *Manager) redoJournal(
 		}
 
 		// The earlier ops go first, so that the journal's order is kept.
-		if err := again.send(ctx); err != nil {
+		if err := batch.send(ctx); err != nil {
 			return err
 		}
 
@@ -170,35 +171,35 @@ func (m *Manager) redoJournal(
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
-			m.o.Log.Warn("a file closed before a crash was changed by another mount since", "err", err)
+			m.opts.Log.Warn("a file closed before a crash was changed by another mount since", "err", err)
 			m.reportTooLate(ino)
 		case fault.Corrupt:
-			m.o.Log.Error("bytes of a file closed before a crash cannot be read", "err", err)
+			m.opts.Log.Error("bytes of a file closed before a crash cannot be read", "err", err)
 			m.reportNotRedone(ino)
 		default:
 			if err != nil {
 				return err
 			}
-			again.files++
+			batch.files++
 		}
 	}
 
-	if err := again.send(ctx); err != nil {
+	if err := batch.send(ctx); err != nil {
 		return err
 	}
-	if again.ops+again.files > 0 {
-		m.o.Log.Info("sent the changes that the last daemon had journaled", "ops", again.ops, "files", again.files)
+	if batch.ops+batch.files > 0 {
+		m.opts.Log.Info("sent the changes that the last daemon had journaled", "ops", batch.ops, "files", batch.files)
 	}
 	return nil
 }
 
 // reportRefused reports that the log has refused an op from before the crash.
-func (m *Manager) reportRefused(op meta.Op, why error) {
+func (m *Manager) reportRefused(op meta.Op, reason error) {
 	ino := meta.Touches(op).Overwrites
 	if rename, is := op.(meta.Rename); is && ino == meta.Nothing {
 		ino = rename.Ino
 	}
-	if ino != 0 && (errors.Is(why, fault.Conflict) || placeIsGone(why)) {
+	if ino != 0 && (errors.Is(reason, fault.Conflict) || placeIsGone(reason)) {
 		m.reportTooLate(ino)
 	} else {
 		m.reportNotRedone(ino)
@@ -206,15 +207,15 @@ func (m *Manager) reportRefused(op meta.Op, why error) {
 }
 
 func (m *Manager) reportTooLate(ino meta.Ino) {
-	if m.o.TooLate != nil {
-		m.o.TooLate(ino)
+	if m.opts.TooLate != nil {
+		m.opts.TooLate(ino)
 	}
 }
 
 // reportNotRedone reports that a change of ino from before the crash is lost; 0: of any file.
 func (m *Manager) reportNotRedone(ino meta.Ino) {
-	if m.o.NotRedone != nil {
-		m.o.NotRedone(ino)
+	if m.opts.NotRedone != nil {
+		m.opts.NotRedone(ino)
 	}
 }
 
@@ -285,7 +286,7 @@ func (m *Manager) journalProgress(journal uint64) (upto uint64, sessions []uint6
 		return 0, nil, err
 	}
 	// This daemon may have a new session by now, and an earlier one may have continued the journal.
-	sessions = []uint64{journal, m.o.Session}
+	sessions = []uint64{journal, m.opts.Session}
 	all, err := v.Journals()
 	for _, j := range all {
 		if j.In == journal {
@@ -302,14 +303,15 @@ func (m *Manager) journalProgress(journal uint64) (upto uint64, sessions []uint6
 // Each call uses up an op number. No other op can get the same number, because there are no local ops during Redo.
 func (m *Manager) continueJournal(ctx context.Context, journal uint64) error {
 	m.lock()
-	n := m.last + 1
+	n := m.lastOp + 1
 	m.mu.Unlock()
-	if _, err := m.sendUntilDone(ctx, meta.Batch{For: m.o.Session, Upto: n, Peer: m.o.Peer, In: journal}); err != nil {
+	if _, err := m.sendUntilDone(ctx, meta.Batch{For: m.opts.Session, Upto: n, Peer: m.opts.Peer, In: journal}); err !=
+		nil {
 		return err
 	}
 	m.lock()
 	defer m.mu.Unlock()
-	m.last = n
+	m.lastOp = n
 	m.applied = n
 	return nil
 }
@@ -317,19 +319,19 @@ func (m *Manager) continueJournal(ctx context.Context, journal uint64) error {
 // sendUntilDone sends a batch to the log and retries for as long as necessary. An error is permanent, or says that
 // ctx or the log has ended.
 func (m *Manager) sendUntilDone(ctx context.Context, b meta.Batch) (failures []meta.BatchFailure, err error) {
-	for told := false; ; told = true {
+	for logged := false; ; logged = true {
 		failures, err = m.sendBatch(ctx, b)
 		switch {
 		case err == nil, ctx.Err() != nil, errors.Is(err, fault.Closed), isPermanent(err):
 			return failures, err
-		case !told:
-			m.o.Log.Warn("changes of the last daemon are not in the log yet; trying again", "err", err)
+		case !logged:
+			m.opts.Log.Warn("changes of the last daemon are not in the log yet; trying again", "err", err)
 		}
 		pauseBeforeRetry(ctx)
 	}
 }
 
-func pauseBeforeRetry(ctx context.Context) { clock.Sleep(ctx, retryAfter) }
+func pauseBeforeRetry(ctx context.Context) { clock.Sleep(ctx, retryDelay) }
 
 // readOp returns the op of a record as the log gets it, so perhaps as a meta.ConditionalOp.
 func readOp(rec journal.Record) (n uint64, op meta.Op, err error) {
@@ -385,7 +387,7 @@ func newestRecords(left journal.Leftover, files FileReplayer) map[meta.Ino]int {
 type redoBatch struct {
 	m        *Manager
 	sessions []uint64 // of the journal
-	b        meta.Batch
+	batch    meta.Batch
 	bytes    int
 	ops      int
 	files    int
@@ -393,35 +395,35 @@ type redoBatch struct {
 
 func (a *redoBatch) add(ctx context.Context, n uint64, op meta.Op, bytes int) error {
 	a.bytes += bytes
-	if a.bytes > batchBytes || len(a.b.Ops) >= batchKeys/16 {
+	if a.bytes > batchBytes || len(a.batch.Ops) >= batchKeys/16 {
 		if err := a.send(ctx); err != nil {
 			return err
 		}
 		a.bytes = bytes
 	}
-	a.b.Ops = append(a.b.Ops, op)
-	a.b.Upto = n
+	a.batch.Ops = append(a.batch.Ops, op)
+	a.batch.Upto = n
 	return nil
 }
 
 // skipOp skips an op that cannot be read or must not be done any more.
-func (a *redoBatch) skipOp(ctx context.Context, n uint64, why error) error {
-	a.m.o.Log.Error("skipped a change from before a crash", "err", why)
+func (a *redoBatch) skipOp(ctx context.Context, n uint64, reason error) error {
+	a.m.opts.Log.Error("skipped a change from before a crash", "err", reason)
 	a.m.reportNotRedone(0)
 	if err := a.send(ctx); err != nil {
 		return err
 	}
-	a.b.Upto = n
+	a.batch.Upto = n
 	return nil
 }
 
 func (a *redoBatch) send(ctx context.Context) error {
-	if len(a.b.Ops) == 0 {
+	if len(a.batch.Ops) == 0 {
 		return nil
 	}
-	a.m.recallLostFor(ctx, a.b.Ops)
-	b := a.b
-	a.b.Ops = nil
+	a.m.recallLostFor(ctx, a.batch.Ops)
+	b := a.batch
+	a.batch.Ops = nil
 	a.bytes = 0
 	return a.sendAndRescue(ctx, b)
 }
@@ -449,7 +451,7 @@ func (a *redoBatch) sendAndRescue(ctx context.Context, b meta.Batch) error {
 		if t.IsAwaited() {
 			continue
 		}
-		a.m.o.Log.Warn("a change from before a crash is no longer possible",
+		a.m.opts.Log.Warn("a change from before a crash is no longer possible",
 			"op", meta.Describe(t.Op), "err", f.Err)
 		a.m.reportRefused(t.Op, f.Err)
 	}
@@ -466,8 +468,8 @@ func (a *redoBatch) sendAndRescue(ctx context.Context, b meta.Batch) error {
 
 // refusalOf describes an op of the journal that the log has refused.
 func (a *redoBatch) refusalOf(sent meta.Op, err error) refusedOp {
-	t, knows := sent.(meta.ConditionalOp)
-	if !knows {
+	t, isTried := sent.(meta.ConditionalOp)
+	if !isTried {
 		return refusedOp{queuedOp{op: sent}, err, a.wasAwaited(sent)}
 	}
 	return refusedOp{queuedOp{op: t.Op}, err, t.IsAwaited()}

@@ -280,13 +280,13 @@ func (r *rig) newFS() *vfs.FS {
 
 // bare returns a file system without delegated directories, in the session of l. It shows only what the log has: its
 // recalls end a delegation without a flush, as the leader does for a silent mount.
-func bare(l *metatest.Local, b vfs.BlockPool, o vfs.Options) *vfs.FS {
-	o.Session = l.Session()
-	o.Recall = func(ctx context.Context, session uint64, ino meta.Ino) error {
+func bare(l *metatest.Local, b vfs.BlockPool, opts vfs.Options) *vfs.FS {
+	opts.Session = l.Session()
+	opts.Recall = func(ctx context.Context, session uint64, ino meta.Ino) error {
 		_, err := l.Apply(ctx, meta.EndDelegation{Session: session, Inos: []meta.Ino{ino}})
 		return err
 	}
-	return fstest.NewFS(l.Machine(), l, b, coherencetest.SingleMount{Store: l}, o)
+	return fstest.NewFS(l.Machine(), l, b, coherencetest.SingleMount{Store: l}, opts)
 }
 
 func newRigOn(t testing.TB, l *log, b *fstest.Blocks, dir string) *rig {

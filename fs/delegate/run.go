@@ -15,17 +15,17 @@ import (
 )
 
 const (
-	sendAfterEnd = 5 * time.Second        // how long Run continues to send after its ctx has ended
-	retryAfter   = 100 * time.Millisecond // after the log has refused a batch
-	sendTries    = 100                    // for a batch that did not fit into the current entry
-	rushEvery    = 2 * time.Millisecond   // replaces batchEvery while a caller waits for ops behind an empty slot
+	finalSendTimeout = 5 * time.Second        // how long Run continues to send after its ctx has ended
+	retryDelay       = 100 * time.Millisecond // after the log has refused a batch
+	sendTries        = 100                    // for a batch that did not fit into the current entry
+	rushDelay        = 2 * time.Millisecond   // replaces batchDelay while a caller waits for ops behind an empty slot
 )
 
-// Run sends the queued ops until ctx ends. Then it tries for sendAfterEnd to send the remaining ops.
+// Run sends the queued ops until ctx ends. Then it tries for finalSendTimeout to send the remaining ops.
 func (m *Manager) Run(ctx context.Context) error {
 	sending, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(sendAfterEnd, stop) })()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(finalSendTimeout, stop) })()
 
 	var others sync.WaitGroup
 	defer others.Wait()
@@ -37,7 +37,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	rush := false        // somebody waits for ops behind an empty slot
 	var awaited uint64   // nobody waits for a later op
 	var resume time.Time // end of the pause after the last batch
-	told := false        // the log has refused the last batch too
+	warned := false      // the log has refused the last batch too
 
 	for {
 		if len(m.nearLimit) > 0 { // first, because new files get no delegation while select happens to prefer work
@@ -47,11 +47,11 @@ func (m *Manager) Run(ctx context.Context) error {
 
 		select {
 		case <-m.work:
-			every := max(batchEvery, time.Until(resume))
+			delay := max(batchDelay, time.Until(resume))
 			if rush {
-				every = rushEvery
+				delay = rushDelay
 			}
-			urgent, err := m.gatherOps(ctx, every)
+			urgent, err := m.gatherOps(ctx, delay)
 			if err == nil {
 				if urgent {
 					_, awaited = m.opProgress()
@@ -65,11 +65,11 @@ func (m *Manager) Run(ctx context.Context) error {
 					m.stoppedAtSlot(rush)
 				}
 
-				if err != nil && !told {
-					m.o.Log.Warn("local changes are not in the log yet; trying again", "err", err)
+				if err != nil && !warned {
+					m.opts.Log.Warn("local changes are not in the log yet; trying again", "err", err)
 				}
-				if told = err != nil; told {
-					time.AfterFunc(retryAfter, func() { clock.Wake(m.work) })
+				if warned = err != nil; warned {
+					time.AfterFunc(retryDelay, func() { clock.Wake(m.work) })
 				}
 				continue
 			}
@@ -81,11 +81,12 @@ func (m *Manager) Run(ctx context.Context) error {
 
 		// The daemon stops, and sends what is left once more.
 		m.lock()
-		clear(m.slots.of) // no file is flushed any more
+		clear(m.slots.byFile) // no file is flushed any more
 		m.mu.Unlock()
 		_, _, err := m.sendQueued(sending, false)
 		if s := m.Status(); s.Queue > 0 {
-			m.o.Log.Error("changes made here are not in the log; they stay in the journal", "ops", s.Queue, "err", err)
+			m.opts.Log.Error("changes made here are not in the log; they stay in the journal", "ops", s.Queue, "err",
+				err)
 		}
 		return nil
 	}
@@ -95,19 +96,19 @@ func (m *Manager) Run(ctx context.Context) error {
 func (m *Manager) opProgress() (applied, last uint64) {
 	m.lock()
 	defer m.mu.Unlock()
-	return m.applied, m.last
+	return m.applied, m.lastOp
 }
 
 // gatherOps waits for more ops to join the batch. It returns at once, with urgent set, if a caller waits for the queued
 // ops. While an fsync is storing bytes, gather waits longer, so that the fsync's commit can join the batch.
-func (m *Manager) gatherOps(ctx context.Context, every time.Duration) (urgent bool, err error) {
-	t := time.NewTimer(every)
+func (m *Manager) gatherOps(ctx context.Context, delay time.Duration) (urgent bool, err error) {
+	t := time.NewTimer(delay)
 	defer t.Stop()
-	for waited := every; ; waited += batchEvery {
+	for waited := delay; ; waited += batchDelay {
 		select {
 		case <-t.C:
-			if m.syncing.Load() > 0 && every >= batchEvery && waited < syncingMax {
-				t.Reset(batchEvery)
+			if m.syncing.Load() > 0 && delay >= batchDelay && waited < syncingMax {
+				t.Reset(batchDelay)
 				continue
 			}
 		case <-m.urgent:
@@ -131,9 +132,9 @@ func (m *Manager) sendQueued(ctx context.Context, mayPause bool) (stopped bool, 
 	if m.unsettled != nil {
 		return false, 0, m.unsettled
 	}
-	for most := meta.BatchMax; ; {
+	for limit := meta.BatchMax; ; {
 		_, last := m.opProgress()
-		b, stopped := m.nextBatch(most)
+		b, stopped := m.nextBatch(limit)
 		if len(b) == 0 {
 			return stopped, 0, nil
 		}
@@ -145,7 +146,7 @@ func (m *Manager) sendQueued(ctx context.Context, mayPause bool) (stopped bool, 
 		}
 
 		began := time.Now()
-		failures, err := m.sendBatch(ctx, meta.Batch{For: m.o.Session, Upto: b[len(b)-1].n, Ops: ops})
+		failures, err := m.sendBatch(ctx, meta.Batch{For: m.opts.Session, Upto: b[len(b)-1].n, Ops: ops})
 		if isPermanent(err) && len(b) == 1 { // the log can never accept it
 			failures = []meta.BatchFailure{{Err: err}}
 			err = nil
@@ -160,16 +161,16 @@ func (m *Manager) sendQueued(ctx context.Context, mayPause bool) (stopped bool, 
 			took := time.Since(began)
 			waited := took // by the oldest op that is left
 			if stopped {
-				waited = m.o.Now().Sub(b[len(b)-1].at)
+				waited = m.opts.Now().Sub(b[len(b)-1].queuedAt)
 			}
 			pause := pauseAfter(b, took, waited)
-			if mayPause && ((pause > 0 && stopped) || ((pause > 0 || took < batchEvery) && b[len(b)-1].n >= last)) {
+			if mayPause && ((pause > 0 && stopped) || ((pause > 0 || took < batchDelay) && b[len(b)-1].n >= last)) {
 				return stopped, pause, nil
 			}
-			most = meta.BatchMax
+			limit = meta.BatchMax
 		case isPermanent(err):
 			m.requeue(b)
-			most = len(b) / 2
+			limit = len(b) / 2
 		default:
 			m.requeue(b)
 			return false, 0, err
@@ -201,14 +202,14 @@ func (m *Manager) sendBatch(ctx context.Context, b meta.Batch) (failures []meta.
 
 // nextBatch removes the next batch from the queue. The parameter most limits its ops. stopped says that an empty slot
 // is next.
-func (m *Manager) nextBatch(most int) (b []queuedOp, stopped bool) {
+func (m *Manager) nextBatch(limit int) (b []queuedOp, stopped bool) {
 	m.lock()
 	defer m.mu.Unlock()
 
 	n := 0
 	keys := 0
 	bytes := 0
-	for n < len(m.queue) && n < most {
+	for n < len(m.queue) && n < limit {
 		q := m.queue[n]
 		keys += len(q.keys) + 8 // 8 more for counters, orphans, delegations and freed spans
 		bytes += q.bytes
@@ -218,8 +219,8 @@ func (m *Manager) nextBatch(most int) (b []queuedOp, stopped bool) {
 		if stopped = m.waitsForCommit(q); stopped {
 			break
 		}
-		if m.slots.of[q.slot] == q.n {
-			delete(m.slots.of, q.slot)
+		if m.slots.byFile[q.slot] == q.n {
+			delete(m.slots.byFile, q.slot)
 		}
 		n++
 	}
@@ -239,7 +240,7 @@ func (m *Manager) finishBatch(ctx context.Context, b []queuedOp, failures []meta
 	m.reportUndone(refused)
 
 	if len(late) > 0 {
-		if err := m.clearFailedOps(ctx, m.o.Session, b[len(b)-1].n); err != nil {
+		if err := m.clearFailedOps(ctx, m.opts.Session, b[len(b)-1].n); err != nil {
 			m.unsettled = err
 			return err
 		}
@@ -253,11 +254,11 @@ func (m *Manager) finishBatch(ctx context.Context, b []queuedOp, failures []meta
 		if r.awaited {
 			continue
 		}
-		m.o.Log.Error("a local change was refused: the mount was cut off and has lost its delegations",
+		m.opts.Log.Error("a local change was refused: the mount was cut off and has lost its delegations",
 			"op", meta.Describe(r.op), "err", r.err)
-		if m.o.Refused != nil {
+		if m.opts.Refused != nil {
 			for _, ino := range r.inos {
-				m.o.Refused(ino, r.err)
+				m.opts.Refused(ino, r.err)
 			}
 		}
 	}
@@ -281,7 +282,7 @@ func (m *Manager) refusedOps(b []queuedOp, failures []meta.BatchFailure) (refuse
 	m.lock()
 	defer m.mu.Unlock()
 	awaited := map[uint64]bool{}
-	for w := range m.waits {
+	for w := range m.waiters {
 		awaited[w.from] = true // 0 for callers that wait for all ops
 	}
 	for _, f := range failures {
@@ -302,14 +303,14 @@ func (m *Manager) dropBatch(b []queuedOp, refused []refusedOp) {
 		m.bytes -= q.bytes
 		m.fileBytes -= committedBy(q.op)
 		for _, k := range q.keys {
-			if m.wrote[k] <= last {
-				delete(m.wrote, k)
+			if m.lastWriteOf[k] <= last {
+				delete(m.lastWriteOf, k)
 				logged = append(logged, k)
 			}
 		}
 		for _, ino := range q.inos {
-			if m.touched[ino] <= last {
-				delete(m.touched, ino)
+			if m.lastOpOn[ino] <= last {
+				delete(m.lastOpOn, ino)
 			}
 		}
 		if o, ok := q.op.(meta.Create); ok {
@@ -324,7 +325,7 @@ func (m *Manager) dropBatch(b []queuedOp, refused []refusedOp) {
 	m.overlay.Drop(logged)
 	m.undecided = slices.DeleteFunc(m.undecided, func(u undecidedOp) bool { return u.n <= last })
 
-	for w := range m.waits {
+	for w := range m.waiters {
 		for _, r := range refused {
 			if w.from == r.n || (w.from < r.n && r.n <= w.upto && !r.awaited) {
 				w.err = r.err
@@ -332,17 +333,17 @@ func (m *Manager) dropBatch(b []queuedOp, refused []refusedOp) {
 		}
 	}
 
-	if m.o.Journal != nil {
+	if m.opts.Journal != nil {
 		tickets := make([]journal.Ticket, 0, 2*len(b))
 		for _, q := range b {
 			tickets = append(tickets, q.ticket, q.replaced)
 		}
-		m.o.Journal.Done(tickets...)
+		m.opts.Journal.Done(tickets...)
 	}
 
 	m.applied = last
 	if len(m.queue) > 0 {
-		m.oldest = m.queue[0].at
+		m.oldest = m.queue[0].queuedAt
 	} else {
 		m.rescued = rescuedNames{}
 	}
@@ -355,7 +356,7 @@ func (m *Manager) waitApplied(ctx context.Context, n uint64) error {
 		m.lock()
 		done := m.applied >= n
 		progress := m.progress.C()
-		empty := len(m.slots.of) > 0
+		empty := len(m.slots.byFile) > 0
 		m.mu.Unlock()
 		if done {
 			return nil
@@ -380,7 +381,7 @@ type opWaiter struct {
 // mu.
 func (m *Manager) beginWaitLocked(from, upto uint64) *opWaiter {
 	w := &opWaiter{from: from, upto: upto}
-	m.waits[w] = true
+	m.waiters[w] = true
 	return w
 }
 
@@ -388,7 +389,7 @@ func (m *Manager) beginWaitLocked(from, upto uint64) *opWaiter {
 func (m *Manager) endWait(w *opWaiter) error {
 	m.lock()
 	defer m.mu.Unlock()
-	delete(m.waits, w)
+	delete(m.waiters, w)
 	return w.err
 }
 
@@ -396,7 +397,7 @@ func (m *Manager) endWait(w *opWaiter) error {
 // some of them.
 func (m *Manager) WaitLogged(ctx context.Context) error {
 	m.lock()
-	w := m.beginWaitLocked(0, m.last)
+	w := m.beginWaitLocked(0, m.lastOp)
 	m.mu.Unlock()
 	err := m.waitApplied(ctx, w.upto)
 	return cmp.Or(err, m.endWait(w))

@@ -17,9 +17,9 @@ func loggedOpsTest(r kv.Reader, session uint64) (logged func(op uint64) bool, up
 	if err != nil {
 		return nil, 0, err
 	}
-	setbacks, err := meta.FailedOpsOf(r, session)
+	failedOps, err := meta.FailedOpsOf(r, session)
 	return func(n uint64) bool {
-		return n <= upto && !slices.ContainsFunc(setbacks, func(s meta.FailedOp) bool { return s.Op == n })
+		return n <= upto && !slices.ContainsFunc(failedOps, func(s meta.FailedOp) bool { return s.Op == n })
 	}, upto, err
 }
 
@@ -37,14 +37,14 @@ func (m *Manager) clearFailedOps(ctx context.Context, session, upto uint64) erro
 // rescue, and no extent may be committed twice. So no op is carried out again, and all bytes are copied.
 func (a *redoBatch) copyFailedOps(ctx context.Context, left journal.Leftover) error {
 	r, _ := a.m.metadata.Newest()
-	setbacks, err := meta.FailedOpsOf(r, left.Session)
+	failedOps, err := meta.FailedOpsOf(r, left.Session)
 	r.Close()
-	if err != nil || len(setbacks) == 0 {
+	if err != nil || len(failedOps) == 0 {
 		return err
 	}
 
 	byNumber := map[uint64]meta.FailedOp{}
-	for _, s := range setbacks {
+	for _, s := range failedOps {
 		byNumber[s.Op] = s
 	}
 
@@ -72,12 +72,12 @@ func (a *redoBatch) copyFailedOps(ctx context.Context, left journal.Leftover) er
 		}
 	}
 
-	if a.m.o.Overtaken != nil {
-		for ino, some := range commits {
-			a.m.copyOvertaken(ctx, a.m.Label(ino), some, true)
+	if a.m.opts.Overtaken != nil {
+		for ino, fileCommits := range commits {
+			a.m.copyOvertaken(ctx, a.m.Label(ino), fileCommits, true)
 		}
 	}
 
 	a.m.reportUndone(refused)
-	return a.m.clearFailedOps(ctx, left.Session, a.b.Upto)
+	return a.m.clearFailedOps(ctx, left.Session, a.batch.Upto)
 }

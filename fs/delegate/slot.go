@@ -14,16 +14,16 @@ import (
 
 // The flush of a closed file may be delayed, so its commit would reach the log after names that were created later. If
 // this machine were lost in between, the log would have these names but not the file's bytes. So the close reserves a
-// slot in the queue for the commit. The sender pauses at the slot until the commit fills it, or slotWait has passed.
+// slot in the queue for the commit. The sender pauses at the slot until the commit fills it, or slotTimeout has passed.
 
-// slotWait is how long an empty slot holds up later ops. It is shorter than oldestMax, so that a slot alone never
+// slotTimeout is how long an empty slot holds up later ops. It is shorter than oldestMax, so that a slot alone never
 // blocks new ops. It is longer than a full backlog of delayed flushes takes: slots that expire one by one would each
 // cost a batch.
-const slotWait = oldestMax * 7 / 8
+const slotTimeout = oldestMax * 7 / 8
 
 // commitSlots are the empty slots in the queue. Manager.mu guards them.
 type commitSlots struct {
-	of          map[meta.Ino]uint64 // the slot of a file's next commit: the number of its op
+	byFile      map[meta.Ino]uint64 // the slot of a file's next commit: the number of its op
 	flushWanted chan struct{}       // capacity 1: the sender has stopped at a slot, and a caller waits for later ops
 }
 
@@ -35,18 +35,18 @@ func placeholderOp() meta.Op { return meta.SetAccessTimes{} }
 func (m *Manager) ReserveSlot(ino meta.Ino) (slot uint64) {
 	m.lock()
 	defer m.mu.Unlock()
-	if !m.isDelegatedLocked(ino) || m.slots.of[ino] != 0 {
+	if !m.isDelegatedLocked(ino) || m.slots.byFile[ino] != 0 {
 		return 0
 	}
 
-	q := queuedOp{n: m.last + 1, op: placeholderOp(), sent: placeholderOp(), slot: ino, at: m.o.Now()}
+	q := queuedOp{n: m.lastOp + 1, op: placeholderOp(), sent: placeholderOp(), slot: ino, queuedAt: m.opts.Now()}
 	if m.appendToJournal(&q) != nil {
 		return 0
 	}
 
 	m.bytes += q.bytes
-	m.last = q.n
-	m.slots.of[ino] = q.n
+	m.lastOp = q.n
+	m.slots.byFile[ino] = q.n
 	m.appendToQueue(q)
 	return q.n
 }
@@ -56,7 +56,7 @@ func (m *Manager) ReserveSlot(ino meta.Ino) (slot uint64) {
 func (m *Manager) FreeSlot(ino meta.Ino, slot uint64) {
 	m.lock()
 	defer m.mu.Unlock()
-	if slot != 0 && m.slots.of[ino] == slot {
+	if slot != 0 && m.slots.byFile[ino] == slot {
 		m.freeSlots(ino)
 	}
 }
@@ -64,8 +64,8 @@ func (m *Manager) FreeSlot(ino meta.Ino, slot uint64) {
 // freeSlots gives up the slots of files that have one. The caller holds mu.
 func (m *Manager) freeSlots(inos ...meta.Ino) {
 	for _, ino := range inos {
-		if m.slots.of[ino] != 0 {
-			delete(m.slots.of, ino)
+		if m.slots.byFile[ino] != 0 {
+			delete(m.slots.byFile, ino)
 			clock.Wake(m.work)
 		}
 	}
@@ -77,27 +77,28 @@ func commutesWithCommit(op meta.Op) bool { return meta.TraitsOf(op).Effect.Chang
 // numberOf returns the number that op gets. A commit whose file has a slot gets the slot's number, and fills is true.
 // The caller holds mu.
 func (m *Manager) numberOf(op meta.Op) (n uint64, fills bool) {
-	if c, ok := op.(meta.Commit); ok && m.slots.of[c.Ino] != 0 {
-		return m.slots.of[c.Ino], true
+	if c, ok := op.(meta.Commit); ok && m.slots.byFile[c.Ino] != 0 {
+		return m.slots.byFile[c.Ino], true
 	}
-	return m.last + 1, false
+	return m.lastOp + 1, false
 }
 
 // fillSlot puts the commit of a file into its slot. The caller holds mu.
 func (m *Manager) fillSlot(ino meta.Ino, q queuedOp) {
 	i, _ := slices.BinarySearchFunc(m.queue, q.n, func(q queuedOp, n uint64) int { return cmp.Compare(q.n, n) })
-	was := m.queue[i]
-	q.at = was.at
-	q.bytes = q.bytes + was.bytes
-	q.replaced = was.ticket
+	slot := m.queue[i]
+	q.queuedAt = slot.queuedAt
+	q.bytes = q.bytes + slot.bytes
+	q.replaced = slot.ticket
 	m.queue[i] = q
-	delete(m.slots.of, ino)
+	delete(m.slots.byFile, ino)
 	clock.Wake(m.work)
 }
 
 // waitsForCommit reports whether the sender must wait for the commit in q. The caller holds mu.
 func (m *Manager) waitsForCommit(q queuedOp) bool {
-	return q.slot != 0 && m.slots.of[q.slot] == q.n && m.isDelegatedLocked(q.slot) && m.o.Now().Sub(q.at) < slotWait
+	return q.slot != 0 && m.slots.byFile[q.slot] == q.n && m.isDelegatedLocked(q.slot) &&
+		m.opts.Now().Sub(q.queuedAt) < slotTimeout
 }
 
 // stoppedAtSlot is called when the sender has stopped at an empty slot. It makes the sender check the slot again soon.
@@ -106,7 +107,7 @@ func (m *Manager) stoppedAtSlot(rush bool) {
 	if rush {
 		clock.Wake(m.slots.flushWanted)
 	}
-	time.AfterFunc(slotWait/8, func() { clock.Wake(m.work) })
+	time.AfterFunc(slotTimeout/8, func() { clock.Wake(m.work) })
 }
 
 // flushClosedLoop asks for the flush of closed files when somebody waits for it, until ctx ends.
@@ -114,8 +115,8 @@ func (m *Manager) flushClosedLoop(ctx context.Context) {
 	for {
 		select {
 		case <-m.slots.flushWanted:
-			if m.o.FlushClosed != nil {
-				m.o.FlushClosed()
+			if m.opts.FlushClosed != nil {
+				m.opts.FlushClosed()
 			}
 		case <-ctx.Done():
 			return
@@ -125,18 +126,18 @@ func (m *Manager) flushClosedLoop(ctx context.Context) {
 
 // mergeSlots replaces each op in a journal by a later one with the same number, such as a placeholder by its commit.
 func mergeSlots(records []journal.Record) []journal.Record {
-	at := map[uint64]int{}
-	in := make([]journal.Record, 0, len(records))
+	indexOf := map[uint64]int{}
+	merged := make([]journal.Record, 0, len(records))
 	for _, rec := range records {
 		if rec.Kind == KindOp {
 			n := wire.NewReader(rec.Body).Uint()
-			if slot, filled := at[n]; filled {
-				in[slot] = rec
+			if slot, filled := indexOf[n]; filled {
+				merged[slot] = rec
 				continue
 			}
-			at[n] = len(in)
+			indexOf[n] = len(merged)
 		}
-		in = append(in, rec)
+		merged = append(merged, rec)
 	}
-	return in
+	return merged
 }

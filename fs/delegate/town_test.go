@@ -208,13 +208,13 @@ func newTown(t *testing.T, seed uint64, mounts int) *town {
 			InUse:       func(ino meta.Ino) bool { return p.fs.InUse(ino) },
 			FlushClosed: func() { p.fs.FlushClosed() },
 		})
-		o := options(p.m, l.Session(), j)
+		opts := options(p.m, l.Session(), j)
 		if skew := time.Duration(l.Session()%3) * 5 * time.Second; seed%4 != 0 {
-			o.Now = func() time.Time { return time.Now().Add(skew) }
+			opts.Now = func() time.Time { return time.Now().Add(skew) }
 		}
-		o.Boot = w.now
-		o.Recall = w.recall
-		fs := fstest.NewFS(l.Machine(), p.m, blocks, p.m, o)
+		opts.Boot = w.now
+		opts.Recall = w.recall
+		fs := fstest.NewFS(l.Machine(), p.m, blocks, p.m, opts)
 		p.kernel = newKernel(w, fs)
 		switch seed % 4 {
 		case 0: // an old kernel

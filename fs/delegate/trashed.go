@@ -14,17 +14,17 @@ import (
 
 // That op costs each peer half as much as the removals. So it waits until they pause, or until there are many.
 const (
-	trashedEvery = 250 * time.Millisecond // the length of such a pause
-	trashedMax   = delegatedMax / 8
-	trashedWait  = 10 * time.Second // the longest wait
+	trashedPause   = 250 * time.Millisecond // the length of such a pause
+	trashedMax     = delegatedMax / 8
+	trashedWaitMax = 10 * time.Second // the longest wait
 )
 
 // awaitTrashed returns the inodes whose delegations must end next. It returns none when ctx ends.
 func (m *Manager) awaitTrashed(ctx context.Context) []meta.Ino {
-	for waited, before := trashedEvery, 0; clock.Sleep(ctx, trashedEvery); waited += trashedEvery {
+	for waited, before := trashedPause, 0; clock.Sleep(ctx, trashedPause); waited += trashedPause {
 		m.lock()
 		inos := m.ends.trashed
-		due := len(inos) == before || len(inos) >= trashedMax || waited >= trashedWait
+		due := len(inos) == before || len(inos) >= trashedMax || waited >= trashedWaitMax
 		before = len(inos)
 		if due {
 			m.ends.trashed = nil

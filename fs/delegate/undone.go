@@ -11,7 +11,7 @@ import (
 // reportUndone passes the paths of refused changes that programs saw succeed to Options.Undone. Refused bytes are
 // reported with their copies instead.
 func (m *Manager) reportUndone(refused []refusedOp) {
-	if m.o.Undone == nil || len(refused) == 0 {
+	if m.opts.Undone == nil || len(refused) == 0 {
 		return
 	}
 	v := meta.NewView(m.metadata.Newest())
@@ -24,7 +24,7 @@ func (m *Manager) reportUndone(refused []refusedOp) {
 	}
 	if len(paths) > 0 {
 		slices.Sort(paths)
-		m.o.Undone(slices.Compact(paths))
+		m.opts.Undone(slices.Compact(paths))
 	}
 }
 
@@ -75,10 +75,10 @@ func (m *Manager) isWrittenElsewhere(ino meta.Ino) bool {
 	v := meta.NewView(m.metadata.Newest())
 	defer v.Close()
 	st, err := v.Stat(ino)
-	if err != nil || st.Writer == 0 || st.Writer == m.o.Session {
+	if err != nil || st.Writer == 0 || st.Writer == m.opts.Session {
 		return false
 	}
 	all, err := v.Journals()
-	ours := func(j meta.JournalInfo) bool { return j.Session == st.Writer && j.Peer == m.o.Peer }
+	ours := func(j meta.JournalInfo) bool { return j.Session == st.Writer && j.Peer == m.opts.Peer }
 	return err == nil && !slices.ContainsFunc(all, ours)
 }

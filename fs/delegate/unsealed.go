@@ -71,7 +71,7 @@ func uncommittedFiles(left journal.Leftover, logged func(op uint64) bool) (all [
 
 	files := map[meta.Ino]*file{}
 	for at, rec := range left.Records {
-		of := func(ino meta.Ino) *file {
+		fileOf := func(ino meta.Ino) *file {
 			if files[ino] == nil {
 				files[ino] = &file{StrandedFile: StrandedFile{Key: at, Ino: ino}}
 			}
@@ -80,25 +80,25 @@ func uncommittedFiles(left journal.Leftover, logged func(op uint64) bool) (all [
 
 		switch ino, number, _ := writeback.ReadNumbers(rec.Body); rec.Kind {
 		case writeback.KindChanges:
-			f := of(ino)
+			f := fileOf(ino)
 			f.newest = []writeback.JournalEntry{{Record: rec.Body}}
 			f.number = number
 		case writeback.KindRevoke:
-			if f := of(ino); f.number <= number {
+			if f := fileOf(ino); f.number <= number {
 				f.newest = nil
 			}
 		case KindOp:
 			n, op := readCompletedOp(rec, logged)
 			switch o := op.(type) {
 			case meta.Commit:
-				if f := of(o.Ino); !logged(n) {
+				if f := fileOf(o.Ino); !logged(n) {
 					f.Changes = append(append(f.Changes, f.newest...), writeback.JournalEntry{Op: o})
 					f.newest = nil
 				} else if o.Record == f.number && !o.Partial {
 					f.newest = nil
 				}
 			case meta.SetAttr:
-				if f := of(o.Ino); o.Mask&meta.SetSize != 0 && len(f.Changes) > 0 {
+				if f := fileOf(o.Ino); o.Mask&meta.SetSize != 0 && len(f.Changes) > 0 {
 					f.Changes = append(f.Changes, writeback.JournalEntry{Op: o})
 				}
 			}

@@ -19,20 +19,20 @@ func (u UnsentCounts) Any() bool { return u.Ops+u.Files > 0 || u.Unknown }
 
 // CountUnsent counts the records in lefts that the state r lacks. The arguments files and skip are those of Redo.
 func CountUnsent(
-	r kv.Reader, lefts []journal.Leftover, files FileReplayer, skip func(journal.Record) bool,
+	r kv.Reader, leftovers []journal.Leftover, files FileReplayer, skip func(journal.Record) bool,
 ) (u UnsentCounts, err error) {
 	owed := map[meta.Ino]bool{}
-	for _, left := range lefts {
+	for _, left := range leftovers {
 		upto, err := meta.LastAppliedOp(r, left.Session)
 		if err != nil {
 			return u, err
 		}
-		setbacks, err := meta.FailedOpsOf(r, left.Session)
+		failedOps, err := meta.FailedOpsOf(r, left.Session)
 		if err != nil {
 			return u, err
 		}
 
-		u.Ops += uint64(len(setbacks))
+		u.Ops += uint64(len(failedOps))
 		u.Unknown = u.Unknown || left.Gaps || (upto == 0 && len(left.Records) > 0)
 		u.Files += uint64(len(owedCopies(left)))
 

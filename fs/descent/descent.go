@@ -7,8 +7,8 @@ import (
 	"dfs/fs/meta"
 )
 
-// page is the number of entries that a Walker reads at once.
-const page = 256
+// pageSize is the number of entries that a Walker reads at once.
+const pageSize = 256
 
 // Walker walks a tree, depth first. Users can build trees of any depth, so it does not recurse, and keeps only a name
 // and a cursor for each level.
@@ -18,14 +18,14 @@ type Walker struct {
 }
 
 type dirLevel struct {
-	name  string
-	dir   meta.Ino
-	after meta.DirCursor
-	read  []meta.Dentry // the entries after that cursor that are read already
+	name     string
+	dir      meta.Ino
+	after    meta.DirCursor
+	buffered []meta.Dentry // the entries after that cursor that are read already
 }
 
-// kept is the number of levels, from the deepest one up, that keep the entries that they have read.
-const kept = 16
+// bufferedLevels is the number of levels, from the deepest one up, that keep the entries that they have read.
+const bufferedLevels = 16
 
 // Run calls fn for top and everything below it, until fn returns false or an error. It reports whether it got through.
 func (d *Walker) Run(top meta.Dentry, fn func(meta.Dentry) (bool, error)) (bool, error) {
@@ -34,8 +34,8 @@ func (d *Walker) Run(top meta.Dentry, fn func(meta.Dentry) (bool, error)) (bool,
 			return false, err
 		}
 		if e.Inode.Type == meta.Dir {
-			if n := len(d.levels) - kept; n >= 0 {
-				d.levels[n].read = nil
+			if n := len(d.levels) - bufferedLevels; n >= 0 {
+				d.levels[n].buffered = nil
 			}
 			d.levels = append(d.levels, dirLevel{name: e.Name, dir: e.Inode.Ino})
 		}
@@ -50,19 +50,19 @@ func (d *Walker) Run(top meta.Dentry, fn func(meta.Dentry) (bool, error)) (bool,
 func (d *Walker) nextEntry() (e meta.Dentry, err error) {
 	for ; len(d.levels) > 0; d.levels = d.levels[:len(d.levels)-1] {
 		l := &d.levels[len(d.levels)-1]
-		if len(l.read) == 0 {
-			l.read, err = d.List(l.dir, l.after, page)
+		if len(l.buffered) == 0 {
+			l.buffered, err = d.List(l.dir, l.after, pageSize)
 			if err != nil {
 				return e, err
 			}
 		}
-		if len(l.read) > 0 {
-			e = l.read[0]
-			l.after = l.read[0].Cursor
-			l.read = l.read[1:]
+		if len(l.buffered) > 0 {
+			e = l.buffered[0]
+			l.after = l.buffered[0].Cursor
+			l.buffered = l.buffered[1:]
 			break
 		}
-		l.read = nil
+		l.buffered = nil
 	}
 	return e, nil
 }

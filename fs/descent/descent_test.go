@@ -25,8 +25,8 @@ func TestDescentOfADeepAndWideTree(t *testing.T) {
 	want := map[string]meta.Ino{"/top": meta.Root}
 	dir := meta.Root
 	at := "/top"
-	for depth := range 3 * kept {
-		for i := range max(3, page+9-depth*page) {
+	for depth := range 3 * bufferedLevels {
+		for i := range max(3, pageSize+9-depth*pageSize) {
 			want[fmt.Sprint(at, "/", i)] = create(meta.Create{Dir: dir, Name: fmt.Sprint(i), Type: meta.File})
 		}
 		dir = create(meta.Create{Dir: dir, Name: "d", Type: meta.Dir})
@@ -43,8 +43,8 @@ func TestDescentOfADeepAndWideTree(t *testing.T) {
 	top := meta.Dentry{Name: "/top", Inode: meta.Inode{Ino: meta.Root, Type: meta.Dir}}
 	whole, err := walk.Run(top, func(e meta.Dentry) (bool, error) {
 		got[walk.Path(e.Name)] += e.Inode.Ino // an entry that comes twice gets a wrong number
-		for depth, l := range walk.levels[:max(0, len(walk.levels)-kept)] {
-			if l.read != nil {
+		for depth, l := range walk.levels[:max(0, len(walk.levels)-bufferedLevels)] {
+			if l.buffered != nil {
 				t.Fatalf("level %d of %d keeps its entries", depth, len(walk.levels))
 			}
 		}

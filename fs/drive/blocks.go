@@ -29,13 +29,13 @@ var (
 )
 
 const (
-	reportedWithin = 3 * time.Second // by then, the report of a peer includes a write
+	reportDelayMax = 3 * time.Second // by then, the report of a peer includes a write
 	reportPoll     = 100 * time.Millisecond
 )
 
 // AwaitReports implements vfs.RoomChecker.
 func (d Blocks) AwaitReports(ctx context.Context, w placement.Layout, bytes int64) {
-	for range reportedWithin / reportPoll {
+	for range reportDelayMax / reportPoll {
 		if certainly, perhaps := d.IsFull(ctx, w, bytes); certainly == perhaps || !clock.Sleep(ctx, reportPoll) {
 			return
 		}
@@ -76,31 +76,31 @@ func (d Blocks) newRoomWaiter(ctx context.Context, w placement.Layout, bytes int
 
 // Write implements vfs.BlockPool. If the drive is full, it waits while the trash gives way.
 func (d Blocks) Write(
-	ctx context.Context, p []byte, n blockstore.ExtentOwner, w placement.Layout, hard bool,
+	ctx context.Context, p []byte, owner blockstore.ExtentOwner, layout placement.Layout, withSync bool,
 ) ([]extent.Extent,
 	error) {
 	write := d.Pool.WriteStrict
-	if hard {
+	if withSync {
 		write = d.Pool.WriteSynced
 	}
 
-	first := ctx
+	firstCtx := ctx
 	if blockstore.LoanOf(ctx) > 0 { // a full peer must not lend while others have room
-		if plain := blockstore.WithLoan(ctx, 0); !d.IsScarce(plain, w, int64(len(p))) {
-			first = plain
+		if plain := blockstore.WithLoan(ctx, 0); !d.IsScarce(plain, layout, int64(len(p))) {
+			firstCtx = plain
 		}
 	}
 
-	pieces, err := write(first, p, n, w)
-	if first != ctx && errors.Is(err, fault.NoSpace) {
-		pieces, err = write(ctx, p, n, w)
+	pieces, err := write(firstCtx, p, owner, layout)
+	if firstCtx != ctx && errors.Is(err, fault.NoSpace) {
+		pieces, err = write(ctx, p, owner, layout)
 	}
 
 	if errors.Is(err, fault.NoSpace) {
-		room := d.newRoomWaiter(ctx, w, len(p))
+		room := d.newRoomWaiter(ctx, layout, len(p))
 		room.OnlyAsks = vfs.IsProbe(ctx)
 		for errors.Is(err, fault.NoSpace) && room.Await(ctx) {
-			pieces, err = write(ctx, p, n, w)
+			pieces, err = write(ctx, p, owner, layout)
 		}
 	}
 
@@ -139,9 +139,11 @@ func (d Blocks) Read(ctx context.Context, s blockstore.Span, l placement.Locatio
 }
 
 // Sync implements vfs.BlockPool.
-func (d Blocks) Sync(ctx context.Context, at []placement.Location, patient bool) (failed []cluster.PeerID, err error) {
+func (d Blocks) Sync(
+	ctx context.Context, locations []placement.Location, patient bool,
+) (failed []cluster.PeerID, err error) {
 	if !patient {
-		return d.Pool.SyncAnswering(ctx, at)
+		return d.Pool.SyncAnswering(ctx, locations)
 	}
-	return d.Pool.SyncLocations(ctx, at)
+	return d.Pool.SyncLocations(ctx, locations)
 }

@@ -13,8 +13,8 @@ import (
 	"dfs/net/fault"
 )
 
-// cutOffAfter is Config.CutOff's default.
-const cutOffAfter = 15 * time.Second
+// defaultCutOff is Config.CutOff's default.
+const defaultCutOff = 15 * time.Second
 
 // Forever is the time limit of operations that wait for the cluster without limit.
 const Forever = 10 * 365 * 24 * time.Hour
@@ -38,10 +38,10 @@ func (d *Mount) ReadsLastState() bool {
 
 // leaseProblem describes a mount without a lease: the reason, and the effect on users.
 type leaseProblem struct {
-	long  bool // for longer than --cut-off-after
-	Busy  bool // the only known reason is a busy disk, which is no fault
-	Why   string
-	State string
+	overdue bool // for longer than --cut-off-after
+	Busy    bool // the only known reason is a busy disk, which is no fault
+	Why     string
+	State   string
 }
 
 // LeaseProblem returns the state of this mount; ok is true while it has its lease, or rests.
@@ -51,8 +51,8 @@ func (d *Mount) LeaseProblem() (p leaseProblem, ok bool) {
 	}
 
 	lost, cut := d.Driver.CutOff()
-	away := clock.Boot() - lost
-	p.long = cut
+	sinceLost := clock.Boot() - lost
+	p.overdue = cut
 	p.Why = d.Members.ExplainNoQuorum(d.Roster.View())
 	if d.Data.Stalls.Verdict() != stall.Well {
 		p.Why = "this peer's " + datadir.NoAnswer
@@ -67,11 +67,11 @@ func (d *Mount) LeaseProblem() (p leaseProblem, ok bool) {
 
 	switch policy := WhenCutOff(d.Config.WhenCutOff); {
 	case policy == coherence.Wait:
-		p.long = away >= d.Driver.LeaseTimeout()
+		p.overdue = sinceLost >= d.Driver.LeaseTimeout()
 		p.State = "operations wait"
-	case !p.long:
-		most := max(d.Config.cutOffTimeout(), d.Driver.LeaseTimeout().Truncate(time.Second))
-		p.State = "operations wait, for " + most.String() + " at most"
+	case !p.overdue:
+		limit := max(d.Config.cutOffTimeout(), d.Driver.LeaseTimeout().Truncate(time.Second))
+		p.State = "operations wait, for " + limit.String() + " at most"
 	case policy == coherence.Read:
 		p.State = "the drive is read-only and shows what this peer last knew"
 	default:
@@ -82,7 +82,7 @@ func (d *Mount) LeaseProblem() (p leaseProblem, ok bool) {
 }
 
 // cutOffTimeout is how long operations wait for the cluster, unless machines or links are slow.
-func (c Config) cutOffTimeout() time.Duration { return cmp.Or(c.CutOff, cutOffAfter) }
+func (c Config) cutOffTimeout() time.Duration { return cmp.Or(c.CutOff, defaultCutOff) }
 
 // cutOffElapsed is like CutOff, but also holds before this peer serves.
 func (d *Mount) cutOffElapsed() bool {
@@ -113,47 +113,49 @@ func (d *Mount) watchCutOff() {
 	leader := d.Store.Group.Status().Leader
 	d.watchedIndex = d.Store.Applied.Index()
 	switch {
-	case !ok && !p.long && d.watchedIndex > before && (d.Net.IsSlow(leader) || d.Net.IsStreaming(leader)):
+	case !ok && !p.overdue && d.watchedIndex > before && (d.Net.IsSlow(leader) || d.Net.IsStreaming(leader)):
 		d.Driver.CatchingUp() // the lease waits behind entries on a thin link
 	case p.Busy:
 		d.Driver.CatchingUp()
-	case ok && d.toldCutOff:
+	case ok && d.cutOffReported:
 		d.Log.Info("the cluster is back: this mount serves again")
 		d.Events.Add("connected", "the cluster is back: this mount serves again")
-	case p.long && !d.toldCutOff:
+	case p.overdue && !d.cutOffReported:
 		d.Log.Warn("cut off from the cluster", "why", p.Why, "now", p.State)
 		d.Events.Add("cut off", p.Why+"; "+p.State)
 	}
-	d.toldCutOff = p.long
+	d.cutOffReported = p.overdue
 
 	kind := fault.CutOff
 	if WhenCutOff(d.Config.WhenCutOff) == coherence.Read {
 		kind = fault.ReadOnly
 	}
-	if p.long {
+	if p.overdue {
 		d.Store.CutOff.Check(fault.New("change", kind, "%s; %s", p.Why, p.State))
 	} else {
 		d.Store.CutOff.Check(kind) // the peer may be cut off before the next call, and the kind decides on EROFS or EIO
 	}
 
-	d.setReadOnly(p.long && kind == fault.ReadOnly)
+	d.setReadOnly(p.overdue && kind == fault.ReadOnly)
 }
 
 // MarkedBriefly reports whether the mount is marked read-only and will not stay so. That of a reader stays.
-func (d *Mount) MarkedBriefly() bool { return d.labelled.Load() && d.Roster.Role() != cluster.Reader }
+func (d *Mount) MarkedBriefly() bool {
+	return d.markedReadOnly.Load() && d.Roster.Role() != cluster.Reader
+}
 
 // setReadOnly marks the mount read-only in the kernel. If the kernel refuses that, because a program has a file open
 // for writing or this process is not root, only writes return the error.
 func (d *Mount) setReadOnly(readOnly bool) {
 	readOnly = readOnly || d.Roster.Role() == cluster.Reader
-	if readOnly == d.labelled.Load() || d.Config.Kernel != nil {
+	if readOnly == d.markedReadOnly.Load() || d.Config.Kernel != nil {
 		return
 	}
 
 	err := mount.SetReadOnly(d.Config.Mount, readOnly)
 	switch {
 	case err == nil:
-		d.labelled.Store(readOnly)
+		d.markedReadOnly.Store(readOnly)
 	case !readOnly:
 		d.Log.Warn("the mount is still marked read-only", "err", err)
 	}

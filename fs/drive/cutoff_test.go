@@ -14,7 +14,7 @@ func TestMountOfAReaderIsReady(t *testing.T) {
 		if d.MarkedBriefly() {
 			t.Errorf("%v: nothing is marked", role)
 		}
-		d.labelled.Store(true)
+		d.markedReadOnly.Store(true)
 		if d.MarkedBriefly() != (role != cluster.Reader) {
 			t.Errorf("%v: the mark passes: %v", role, d.MarkedBriefly())
 		}

@@ -21,8 +21,8 @@ var _ state.Subscriber = (*DemandCounter)(nil)
 func (d *DemandCounter) Applied(e state.AppliedEntry) {
 	for _, c := range e.Changes {
 		// Background work changes neither names nor bytes.
-		if what, ok := c.What.(*meta.Change); ok && len(what.Names)+len(what.Data) > 0 {
-			d.changes.Add(uint64(len(what.Names) + max(len(what.Data), len(what.Added))))
+		if change, ok := c.What.(*meta.Change); ok && len(change.Names)+len(change.Data) > 0 {
+			d.changes.Add(uint64(len(change.Names) + max(len(change.Data), len(change.Added))))
 		}
 	}
 }

@@ -27,9 +27,9 @@ type EarlyMount struct {
 
 // Phases of an early mount.
 const (
-	serving int32 = iota // the last one
-	waiting              // the peer waits for the cluster
-	redoing              // the last daemon's journal is being replayed
+	phaseServing   int32 = iota // the last one
+	phaseWaiting                // the peer waits for the cluster
+	phaseReplaying              // the last daemon's journal is being replayed
 )
 
 // MountEarly makes the drive appear, if c has a mount point. Requests wait until there is a Mount to answer them.
@@ -39,7 +39,7 @@ func MountEarly(ctx context.Context, c Config, members *roster.Roster, log *slog
 		return e, nil
 	}
 
-	e.phase.Store(waiting)
+	e.phase.Store(phaseWaiting)
 	e.unreplayed.Store(true)
 	if c.Kernel == nil {
 		e.server, err = mountFront(ctx, c, members, log)
@@ -55,7 +55,7 @@ var errEarly = fault.New("change", fault.ReadOnly,
 
 // CheckWritable returns the reason why programs cannot change anything yet, or nil.
 func (e *EarlyMount) CheckWritable() error {
-	if e.phase.Load() == serving {
+	if e.phase.Load() == phaseServing {
 		return nil
 	}
 	return errEarly
@@ -71,7 +71,8 @@ func (d *Mount) cutOffErr() error {
 
 // showsLastState reports whether this peer waits for the cluster, and shows its last state meanwhile.
 func (d *Mount) showsLastState() bool {
-	return d.Early.phase.Load() == waiting && WhenCutOff(d.Config.WhenCutOff) == coherence.Read && d.cutOffElapsed()
+	return d.Early.phase.Load() == phaseWaiting && WhenCutOff(d.Config.WhenCutOff) == coherence.Read &&
+		d.cutOffElapsed()
 }
 
 // RemoveMount removes the mount of a peer that never ran. If another daemon follows, the mount stays for it.
@@ -85,8 +86,8 @@ func (e *EarlyMount) RemoveMount(keep bool) error {
 // mountStage is the drive's mount, from its early beginning until the unmount.
 type mountStage struct {
 	*stage.Stage
-	keep  bool // see Config.KeepMount
-	ended bool // guarded by Mount.beginning
+	keepMount bool // see Config.KeepMount
+	ended     bool // guarded by Mount.beginMu
 }
 
 // disconnecter is a mount that can stay in place after its service has ended.
@@ -99,14 +100,14 @@ var _ disconnecter = (*fuse.Server)(nil)
 
 // BeginEarly answers requests as --when-cut-off says, until the drive can be served.
 func (d *Mount) BeginEarly(ctx context.Context, fail context.CancelCauseFunc) (*mountStage, error) {
-	p := &mountStage{Stage: stage.New(ctx, fail), keep: d.Config.KeepMount}
+	p := &mountStage{Stage: stage.New(ctx, fail), keepMount: d.Config.KeepMount}
 	if d.FS == nil {
 		return p, nil
 	}
 
 	begin := func() (Front, error) {
-		d.beginning.Lock()
-		defer d.beginning.Unlock()
+		d.beginMu.Lock()
+		defer d.beginMu.Unlock()
 		if p.ended || d.HandedOver.Load() {
 			return nil, nil
 		}
@@ -146,17 +147,17 @@ func (d *Mount) BeginEarly(ctx context.Context, fail context.CancelCauseFunc) (*
 // daemon has its own, because programs must not see the directory below it. err is the result of the peer's run, and
 // ctx its context.
 func (d *Mount) End(ctx context.Context, p *mountStage, err error) {
-	d.beginning.Lock()
-	again := p.ended
+	d.beginMu.Lock()
+	alreadyEnded := p.ended
 	p.ended = true
-	d.beginning.Unlock()
-	if again {
+	d.beginMu.Unlock()
+	if alreadyEnded {
 		return
 	}
 
-	if s, ok := d.front().(disconnecter); ok && p.keep && runFailed(ctx, err) && !d.HandedOver.Load() {
+	if s, ok := d.front().(disconnecter); ok && p.keepMount && runFailed(ctx, err) && !d.HandedOver.Load() {
 		d.Unmounted.Store(true) // by this peer
-		d.succeeded.Store(true)
+		d.awaitsSuccessor.Store(true)
 		if err := s.Disconnect(); err != nil {
 			d.Log.Warn("the mount answers until this daemon has ended", "err", err)
 		}
@@ -176,7 +177,7 @@ func runFailed(ctx context.Context, err error) bool {
 // Serve replays the last daemon's journal and then lets the mount be served. After an error the mount must not be
 // served: the rest of the journal would be replayed later, over newer changes.
 func (d *Mount) Serve(ctx context.Context) error {
-	d.Early.phase.Store(redoing)
+	d.Early.phase.Store(phaseReplaying)
 	if err := d.replayJournals(ctx); err != nil {
 		return fault.Wrap("redo what the last daemon had done", err)
 	}
@@ -192,7 +193,7 @@ func (d *Mount) Serve(ctx context.Context) error {
 	}
 
 	d.Redone.Store(d.Store.Applied.Index())
-	d.Early.phase.Store(serving)
+	d.Early.phase.Store(phaseServing)
 	d.Driver.Serve()
 	close(d.Early.served)
 	return nil

@@ -17,32 +17,32 @@ import (
 // The text of an event reaches the daemon's log, the other peers and their hooks. So it has no names of files. These
 // are details of the event, which stay on this peer.
 
-// repeatAfter is the pause between two events about one file, because its programs try again and again.
-const repeatAfter = 10 * time.Minute
+// eventRepeatPause is the pause between two events about one file, because its programs try again and again.
+const eventRepeatPause = 10 * time.Minute
 
 // fileEventLimiter has the times of recent events about files.
 type fileEventLimiter struct {
-	mu sync.Mutex
-	at map[meta.Ino]time.Time
+	mu         sync.Mutex
+	lastRaised map[meta.Ino]time.Time
 }
 
 // allow reports whether an event about ino may be raised now, and records it.
 func (l *fileEventLimiter) allow(ino meta.Ino) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	maps.DeleteFunc(l.at, func(_ meta.Ino, at time.Time) bool { return time.Since(at) >= repeatAfter })
-	_, told := l.at[ino]
-	if !told {
-		l.at[ino] = time.Now()
+	maps.DeleteFunc(l.lastRaised, func(_ meta.Ino, at time.Time) bool { return time.Since(at) >= eventRepeatPause })
+	_, recent := l.lastRaised[ino]
+	if !recent {
+		l.lastRaised[ino] = time.Now()
 	}
-	return !told
+	return !recent
 }
 
 // databaseEvents returns a locking.Options.DatabaseInUse that raises events.
 func (d *Mount) databaseEvents() func(meta.Ino, lock.Lock) {
-	told := fileEventLimiter{at: map[meta.Ino]time.Time{}}
+	limiter := fileEventLimiter{lastRaised: map[meta.Ino]time.Time{}}
 	return func(ino meta.Ino, holder lock.Lock) {
-		if told.allow(ino) {
+		if limiter.allow(ino) {
 			d.Events.Add("database in use", fmt.Sprintf("a database is open on %s (process %d), and works on one "+
 				"machine at a time; close it there, or share an SQLite database with PRAGMA journal_mode=DELETE",
 				d.machineOf(holder.Owner.Session), holder.PID), "file", d.pathOf(ino))
@@ -65,10 +65,10 @@ const pathsPerEvent = 100
 
 // reportRefusedChanges implements delegate.Options.Undone.
 func (d *Mount) reportRefusedChanges(paths []string) {
-	for some := range slices.Chunk(paths, pathsPerEvent) {
+	for chunk := range slices.Chunk(paths, pathsPerEvent) {
 		d.Events.Add("changes refused", "while this machine was away, others changed files that it had just "+
 			"removed, renamed or changed; their changes stay, and dfsctl events shows the paths on this machine",
-			"files", strings.Join(some, ", "))
+			"files", strings.Join(chunk, ", "))
 	}
 }
 

@@ -19,11 +19,11 @@ import (
 )
 
 const (
-	answerWithin = 10 * time.Second // for a peer that answers pings
-	silentWithin = time.Second      // for a peer that does not
-	silentLook   = 50 * time.Millisecond
-	holdMax      = 3 * answerWithin // a hold ends by itself after this time, in case its end is lost
-	holdsMax     = 256              // holds of one mount at a time
+	answerTimeout = 10 * time.Second // for a peer that answers pings
+	silentTimeout = time.Second      // for a peer that does not
+	silencePoll   = 50 * time.Millisecond
+	holdTimeout   = 3 * answerTimeout // a hold ends by itself after this time, in case its end is lost
+	holdsMax      = 256               // holds of one mount at a time
 )
 
 // ClusterFlusher brings the changes that mounts have answered into the log, without ending their delegations. A recall
@@ -61,8 +61,8 @@ func (f *ClusterFlusher) Hold(ctx context.Context, fn func() error) (missed []st
 	hold := rand.Uint64() | 1
 	began := time.Now()
 	defer func() {
-		heard := slices.DeleteFunc(peers, f.Net.IsSilent)
-		f.sendToAll(context.WithoutCancel(ctx), heard, &message.FlushRequest{Hold: hold, End: true})
+		reachable := slices.DeleteFunc(peers, f.Net.IsSilent)
+		f.sendToAll(context.WithoutCancel(ctx), reachable, &message.FlushRequest{Hold: hold, End: true})
 	}()
 
 	if missed, err = f.flushPeers(ctx, peers, hold); err != nil {
@@ -72,10 +72,10 @@ func (f *ClusterFlusher) Hold(ctx context.Context, fn func() error) (missed []st
 	return f.missedAfter(time.Since(began), peers, missed), err
 }
 
-// missedAfter returns the names of the peers that may not have held for so long. Each peer stretches holdMax by its own
-// measure, so only the plain limit is certain.
+// missedAfter returns the names of the peers that may not have held for so long. Each peer stretches holdTimeout by its
+// own measure, so only the plain limit is certain.
 func (f *ClusterFlusher) missedAfter(held time.Duration, peers []cluster.PeerID, unflushed []string) (missed []string) {
-	if held < holdMax {
+	if held < holdTimeout {
 		return unflushed
 	}
 	for _, p := range peers {
@@ -96,11 +96,11 @@ func (f *ClusterFlusher) PossibleWriters() ([]cluster.PeerID, error) {
 	return f.peersWith(func(s state.Session) bool { return !s.NoWriters })
 }
 
-func (f *ClusterFlusher) peersWith(counts func(state.Session) bool) (peers []cluster.PeerID, err error) {
+func (f *ClusterFlusher) peersWith(include func(state.Session) bool) (peers []cluster.PeerID, err error) {
 	err = f.Store.ReadFacts(func(v state.View) error {
 		sessions, err := v.Sessions()
 		for _, s := range sessions {
-			if counts(s) && !slices.Contains(peers, s.Peer) {
+			if include(s) && !slices.Contains(peers, s.Peer) {
 				peers = append(peers, s.Peer)
 			}
 		}
@@ -137,32 +137,32 @@ func (f *ClusterFlusher) ForEachPeer(
 	ctx context.Context, peers []cluster.PeerID, fn func(context.Context, cluster.PeerID) error,
 ) []error {
 	errs := make([]error, len(peers))
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, p := range peers {
-		ctx, cancel := progress.WithIdleTimeout(ctx, f.Net.ScaleTimeout(answerWithin))
-		all.Go(func() {
+		ctx, cancel := progress.WithIdleTimeout(ctx, f.Net.ScaleTimeout(answerTimeout))
+		wg.Go(func() {
 			defer cancel()
 			errs[i] = fn(ctx, p)
 		})
-		all.Go(func() {
+		wg.Go(func() {
 			defer cancel()
 			f.awaitSilence(ctx, p)
 		})
 	}
-	all.Wait()
+	wg.Wait()
 	return errs
 }
 
 // awaitSilence returns when ctx ends, or p has been silent for a while, or is silent and taken for dead.
 func (f *ClusterFlusher) awaitSilence(ctx context.Context, p cluster.PeerID) {
-	for heard := time.Now(); clock.Sleep(ctx, silentLook); {
+	for lastHeard := time.Now(); clock.Sleep(ctx, silencePoll); {
 		if !f.Net.IsSilent(p) {
-			heard = time.Now()
+			lastHeard = time.Now()
 			continue
 		}
 		members := f.Roster.View()
 		if m := members.Find(p); m == nil || m.Seen == cluster.Dead ||
-			time.Since(heard) > f.Net.ScaleTimeout(silentWithin) {
+			time.Since(lastHeard) > f.Net.ScaleTimeout(silentTimeout) {
 			return
 		}
 	}
@@ -182,7 +182,7 @@ func (f *ClusterFlusher) Serve(
 		}
 	}
 
-	ctx, cancel := progress.WithIdleTimeout(ctx, f.Net.ScaleTimeout(answerWithin))
+	ctx, cancel := progress.WithIdleTimeout(ctx, f.Net.ScaleTimeout(answerTimeout))
 	defer cancel()
 	return &message.FlushReply{}, f.flushLocal(ctx, m)
 }
@@ -231,13 +231,13 @@ func (f *ClusterFlusher) beginHold(hold uint64) error {
 		f.holds = map[uint64]func(){}
 	}
 
-	ops := f.Mounted.Delegations.WriteThrough()
-	files := f.Mounted.FS.WriteThrough()
-	late := time.AfterFunc(f.Net.ScaleTimeout(holdMax), func() { f.endHold(hold) })
+	resumeOps := f.Mounted.Delegations.WriteThrough()
+	resumeFiles := f.Mounted.FS.WriteThrough()
+	timeout := time.AfterFunc(f.Net.ScaleTimeout(holdTimeout), func() { f.endHold(hold) })
 	f.holds[hold] = func() {
-		late.Stop()
-		files()
-		ops()
+		timeout.Stop()
+		resumeFiles()
+		resumeOps()
 	}
 	return nil
 }

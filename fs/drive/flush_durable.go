@@ -60,7 +60,7 @@ func (f *ClusterFlusher) CheckAbsent(failed map[cluster.PeerID]error) error {
 // FlushDelegated asks the other mounts for all changes of their delegated inodes, also for bytes in open files. It
 // returns the sessions whose changes from before the call are now in this peer's state. The caller must recall the
 // delegations of all other sessions.
-func (f *ClusterFlusher) FlushDelegated(ctx context.Context) (logged []uint64) {
+func (f *ClusterFlusher) FlushDelegated(ctx context.Context) (flushed []uint64) {
 	v, err := f.Store.NewestFullView()
 	if err != nil {
 		return nil
@@ -83,12 +83,12 @@ func (f *ClusterFlusher) FlushDelegated(ctx context.Context) (logged []uint64) {
 		return f.Net.Call(ctx, p, &message.RecallRequest{Session: sessions[p], InUse: true}, &message.RecallReply{})
 	}) {
 		if err == nil {
-			logged = append(logged, sessions[peers[i]])
+			flushed = append(flushed, sessions[peers[i]])
 		}
 	}
 
-	if len(logged) == 0 || f.Store.Barrier(ctx) != nil {
+	if len(flushed) == 0 || f.Store.Barrier(ctx) != nil {
 		return nil
 	}
-	return logged
+	return flushed
 }

@@ -15,14 +15,14 @@ import (
 
 // mountFront makes the drive appear before there is a file system to answer with: requests wait.
 func mountFront(ctx context.Context, c Config, members *roster.Roster, log *slog.Logger) (Front, error) {
-	patience := c.cutOffTimeout()
+	timeout := c.cutOffTimeout()
 	if WhenCutOff(c.WhenCutOff) == coherence.Wait {
-		patience = 0
+		timeout = 0
 	}
 
 	s, err := fuse.Mount(ctx, c.Mount, nil, fuse.Options{
 		Source: c.Data, AllowOther: c.AllowOther, NoExpiry: c.OldKernel, Guard: c.Guard, Echo: c.Echo,
-		Patience: patience, Log: log, IDs: c.IDs, Holder: c.Holder, Identity: c.Identity, OldFiles: c.OldFiles,
+		Patience: timeout, Log: log, IDs: c.IDs, Holder: c.Holder, Identity: c.Identity, OldFiles: c.OldFiles,
 		MayHide: datadir.HasMounted(c.Data, c.Mount),
 		Squash:  func() bool { return members.Role() != cluster.Admin },
 	})

@@ -20,10 +20,10 @@ type DataHoldings struct {
 var _ member.DataLocator = (*DataHoldings)(nil)
 
 // EffectOfRemoval implements member.DataLocator.
-func (h *DataHoldings) EffectOfRemoval(id cluster.PeerID) (all, there member.RemovalEffect, err error) {
+func (h *DataHoldings) EffectOfRemoval(id cluster.PeerID) (amongAll, amongPresent member.RemovalEffect, err error) {
 	v, err := h.Store.NewestFullView()
 	if err != nil {
-		return all, there, err
+		return amongAll, amongPresent, err
 	}
 	defer v.Close()
 
@@ -35,10 +35,10 @@ func (h *DataHoldings) EffectOfRemoval(id cluster.PeerID) (all, there member.Rem
 
 	members := h.Roster.View()
 	stay, present := roster.Others(&members, id)
-	if all, err = without(stay); err == nil {
-		there, err = without(present)
+	if amongAll, err = without(stay); err == nil {
+		amongPresent, err = without(present)
 	}
-	return all, there, err
+	return amongAll, amongPresent, err
 }
 
 // LostWithout implements member.DataLocator.
@@ -83,17 +83,17 @@ func (h *DataHoldings) FilesLostWith(id cluster.PeerID, limit int) (paths []stri
 	}
 	defer v.Close()
 	members := h.Roster.View()
-	_, there := roster.Others(&members, id)
-	return filesWithoutReplica(v, there, limit)
+	_, present := roster.Others(&members, id)
+	return filesWithoutReplica(v, present, limit)
 }
 
 // filesWithoutReplica returns the paths of up to limit files with an extent that has no replica on any of the given
 // peers. For a file whose name it does not find, it returns the inode number.
-func filesWithoutReplica(v *meta.FullView, there []cluster.PeerID, limit int) (paths []string, err error) {
+func filesWithoutReplica(v *meta.FullView, peers []cluster.PeerID, limit int) (paths []string, err error) {
 	var inos []meta.Ino
 	for at, done := (meta.WalkPosition{}), false; !done && len(inos) < limit; {
 		var more []meta.Ino
-		if more, at, done, err = v.WithoutReplicaOn(there, at, 1<<16, limit-len(inos)); err != nil {
+		if more, at, done, err = v.WithoutReplicaOn(peers, at, 1<<16, limit-len(inos)); err != nil {
 			return nil, err
 		}
 		for _, ino := range more {
@@ -115,7 +115,7 @@ func filesWithoutReplica(v *meta.FullView, there []cluster.PeerID, limit int) (p
 	return paths, err
 }
 
-var obstacles = map[meta.RepairObstacle]string{
+var obstacleTexts = map[meta.RepairObstacle]string{
 	meta.NoRoom:     "the other peers lack the room to replace its copies",
 	meta.FewMembers: "too few peers are left to replace its copies",
 	meta.NoSource:   "some of its data cannot be read or copied without it",
@@ -145,7 +145,7 @@ func (h *DataHoldings) RepairProblem(id cluster.PeerID) string {
 	if err != nil {
 		return "cannot tell whether its copies can be replaced: " + err.Error()
 	}
-	return obstacles[worst]
+	return obstacleTexts[worst]
 }
 
 // IsFull reports whether a peer lacks the room for a whole extent.

@@ -42,14 +42,14 @@ func (e *EarlyMount) ledger() *ledger.Ledger {
 func (d *Mount) abandonMount(why string) error {
 	d.Log.Error("the mount of the last daemon ends; programs that were using it get errors", "why", why)
 	d.Early.ledger().Void()
-	d.succeeded.Store(true)
+	d.awaitsSuccessor.Store(true)
 	return recovery.ErrRestart
 }
 
 // PassesSession reports whether the session must outlive this daemon, because the next one needs its locks or its
 // unlinked files.
 func (d *Mount) PassesSession() bool {
-	return d.HandedOver.Load() || (d.succeeded.Load() && d.Early.ledger().Any(ledger.Lock))
+	return d.HandedOver.Load() || (d.awaitsSuccessor.Load() && d.Early.ledger().Any(ledger.Lock))
 }
 
 // continuesEarlierUse reports whether programs may have made changes through this mount under an earlier daemon.
@@ -74,13 +74,15 @@ func (d *Mount) noteTooLate(ino meta.Ino) {
 
 // checkInheritedJournal checks that the journal has all changes that the last daemon has confirmed to programs.
 func (d *Mount) checkInheritedJournal() error {
-	if len(d.Journal.Damaged()) > 0 || slices.ContainsFunc(d.undone, func(l journal.Leftover) bool { return l.Gaps }) {
+	if len(d.Journal.Damaged()) > 0 || slices.ContainsFunc(d.unreplayed, func(l journal.Leftover) bool {
+		return l.Gaps
+	}) {
 		vfs.NoteLoss(d.Early.ledger(), 0)
 		return d.abandonMount("its journal is not whole")
 	}
 
-	at, err := mount.TopMountAt(d.Config.Mount)
-	d.labelled.Store(at != nil && slices.Contains(strings.Split(at.Options, ","), "ro"))
+	entry, err := mount.TopMountAt(d.Config.Mount)
+	d.markedReadOnly.Store(entry != nil && slices.Contains(strings.Split(entry.Options, ","), "ro"))
 	return err
 }
 
@@ -205,18 +207,18 @@ func (d *Mount) flushForHandover(ctx context.Context) error {
 		return fault.New("flush", fault.CutOff, "this peer is cut off, and has written bytes that are not stored yet")
 	}
 
-	locks := d.FS.Locks().CheckHandover()
-	flush := d.FS.PrepareHandover(ctx)
+	locksErr := d.FS.Locks().CheckHandover()
+	flushErr := d.FS.PrepareHandover(ctx)
 	if files := d.describeStuckFiles(); files != "" {
-		flush = fault.New("flush", fault.Busy, "written bytes are not stored yet, in %s; %s", files, StuckAdvice)
+		flushErr = fault.New("flush", fault.Busy, "written bytes are not stored yet, in %s; %s", files, StuckAdvice)
 	}
-	return cmp.Or(locks, flush)
+	return cmp.Or(locksErr, flushErr)
 }
 
 // HandOver implements holder.Daemon.
 func (d *Mount) HandOver(ctx context.Context) error {
-	d.beginning.Lock()
-	defer d.beginning.Unlock()
+	d.beginMu.Lock()
+	defer d.beginMu.Unlock()
 	if h, ok := d.front().(inheritableFront); ok && !d.Unmounted.Load() {
 		if err := h.HandOver(ctx, d.flushForHandover); err != nil {
 			return err

@@ -19,13 +19,13 @@ import (
 )
 
 const (
-	SessionExpiry = 10 * time.Minute // a session ends after this time of silence
-	lockExpiry    = 30 * time.Second // a silent session that has locks, or waits for some, ends earlier
-	waitedExpiry  = 5 * time.Second  // and still earlier if others wait for its locks and its mount has no lease
-	// After settling commits, the leader pauses for so many times as long, up to settleLater. Over long distances the
-	// op delays the changes of programs, and on a hard disk it interrupts their streams.
-	settleShare = 20
-	settleLater = 2 * time.Second
+	SessionExpiry   = 10 * time.Minute // a session ends after this time of silence
+	lockExpiry      = 30 * time.Second // a silent session that has locks, or waits for some, ends earlier
+	contendedExpiry = 5 * time.Second  // and still earlier if others wait for its locks and its mount has no lease
+	// After settling commits, the leader pauses for so many times as long, up to settlePauseMax. Over long distances
+	// the op delays the changes of programs, and on a hard disk it interrupts their streams.
+	settlePauseFactor = 20
+	settlePauseMax    = 2 * time.Second
 )
 
 // LeaderDuties is the leader's work for all mounts. It settles commits, and ends the sessions, delegations and locks of
@@ -37,7 +37,7 @@ type LeaderDuties struct {
 	SessionExpiry time.Duration                     // a session ends after this time of silence
 	Stretch       func(time.Duration) time.Duration // lengthens the shorter times on slow machines and links
 
-	settling time.Time // used only by RunRound: before that, commits are not settled again
+	nextSettle time.Time // used only by RunRound: before that, commits are not settled again
 
 	mu          sync.Mutex
 	peerReports map[cluster.PeerID]repair.PeerReport // reports of the peers in this term
@@ -55,17 +55,17 @@ func (l *LeaderDuties) NewTerm() {
 }
 
 // HandleReport processes a peer's report on the leader.
-func (l *LeaderDuties) HandleReport(from cluster.PeerID, w message.PeerReport) {
+func (l *LeaderDuties) HandleReport(from cluster.PeerID, report message.PeerReport) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.reportedAt[w.Session] = time.Now()
-	session := w.Session
-	if w.Many {
+	l.reportedAt[report.Session] = time.Now()
+	session := report.Session
+	if report.Many {
 		session = 0 // then no deleted file is removed, because the list of this session is missing
 	}
 	l.peerReports[from] = repair.PeerReport{
-		Peer: from, Session: session, Acked: w.Acked, Synced: w.Synced, Dropped: w.Confirmed,
-		Held: slices.Clone(w.Held), NoMount: !w.Mounted,
+		Peer: from, Session: session, Acked: report.Acked, Synced: report.Synced, Dropped: report.Confirmed,
+		Held: slices.Clone(report.Held), NoMount: !report.Mounted,
 	}
 }
 
@@ -80,19 +80,19 @@ func (l *LeaderDuties) RunRound(ctx context.Context, repairer *repair.Repairer, 
 		}
 	}
 
-	if began := time.Now(); began.After(l.settling) {
+	if began := time.Now(); began.After(l.nextSettle) {
 		warn("commits are not settled", repairer.Settle(ctx, reports, absent))
-		l.settling = time.Now().Add(min(settleShare*time.Since(began), settleLater))
+		l.nextSettle = time.Now().Add(min(settlePauseFactor*time.Since(began), settlePauseMax))
 	}
 
 	sessions, err := l.Store.Sessions()
 	warn("cannot read the sessions", err)
 	l.EndDelegations(ctx, repairer)
 
-	lockers, over, err := l.lockingSessions()
+	lockers, ended, err := l.lockingSessions()
 	warn("locks cannot be read", err)
 	warn("sessions are not ended", l.expireSessions(ctx, sessions, lockers))
-	warn("locks of ended sessions are not freed", repairer.EndLocks(ctx, over))
+	warn("locks of ended sessions are not freed", repairer.EndLocks(ctx, ended))
 }
 
 // Unseen implements repair.ClusterHooks.Unseen.
@@ -116,12 +116,12 @@ func (l *LeaderDuties) ResetSilence() {
 
 // leaselessSessions returns the sessions whose leases have certainly ended, so that their mounts answer nothing any
 // more.
-func (l *LeaderDuties) leaselessSessions(all []state.Session) (ids []uint64) {
+func (l *LeaderDuties) leaselessSessions(sessions []state.Session) (ids []uint64) {
 	st := l.Store.Group.Status()
 	if !st.HoldersKnown {
 		return nil
 	}
-	for _, s := range all {
+	for _, s := range sessions {
 		if !slices.Contains(st.Holders, s.Peer) {
 			ids = append(ids, s.ID)
 		}
@@ -131,7 +131,7 @@ func (l *LeaderDuties) leaselessSessions(all []state.Session) (ids []uint64) {
 
 // lockingSessions returns the sessions that have locks or wait for some. It also returns those of them that have ended,
 // and that had too many locks for one entry.
-func (l *LeaderDuties) lockingSessions() (all, over []uint64, err error) {
+func (l *LeaderDuties) lockingSessions() (all, ended []uint64, err error) {
 	r, at := l.Store.Machine.At(0) // both are read from one state, so a session that is missing in it never comes back
 	v := meta.NewView(r, at)
 	defer v.Close()
@@ -147,27 +147,27 @@ func (l *LeaderDuties) lockingSessions() (all, over []uint64, err error) {
 	all, err = v.Lockers()
 	for _, id := range all {
 		if !slices.ContainsFunc(sessions, func(s state.Session) bool { return s.ID == id }) {
-			over = append(over, id)
+			ended = append(ended, id)
 		}
 	}
-	return all, over, err
+	return all, ended, err
 }
 
 // expireSessions ends sessions that have been silent for long: earlier if they have or await locks, and earliest if
 // others wait for their locks.
-func (l *LeaderDuties) expireSessions(ctx context.Context, all []state.Session, lockers []uint64) error {
-	over := l.leaselessSessions(all)
-	for _, s := range all {
-		patience := l.SessionExpiry
+func (l *LeaderDuties) expireSessions(ctx context.Context, sessions []state.Session, lockers []uint64) error {
+	leaseless := l.leaselessSessions(sessions)
+	for _, s := range sessions {
+		timeout := l.SessionExpiry
 		if slices.Contains(lockers, s.ID) {
-			patience = min(patience, l.Stretch(lockExpiry))
+			timeout = min(timeout, l.Stretch(lockExpiry))
 		}
 
 		silent := time.Since(l.lastReport(s.ID))
-		ends := silent >= patience
-		if !ends && silent >= l.Stretch(waitedExpiry) && slices.Contains(over, s.ID) {
+		ends := silent >= timeout
+		if !ends && silent >= l.Stretch(contendedExpiry) && slices.Contains(leaseless, s.ID) {
 			var err error
-			if ends, err = l.hasLiveWaiter(s.ID, over); err != nil {
+			if ends, err = l.hasLiveWaiter(s.ID, leaseless); err != nil {
 				return err
 			}
 		}
@@ -183,11 +183,11 @@ func (l *LeaderDuties) expireSessions(ctx context.Context, all []state.Session, 
 }
 
 // hasLiveWaiter reports whether a live session waits for a lock of this one.
-func (l *LeaderDuties) hasLiveWaiter(session uint64, over []uint64) (bool, error) {
+func (l *LeaderDuties) hasLiveWaiter(session uint64, leaseless []uint64) (bool, error) {
 	v := l.Store.FullView(0)
 	defer v.Close()
 	waiters, err := v.WaitersFor(session)
-	return slices.ContainsFunc(waiters, func(w uint64) bool { return !slices.Contains(over, w) }), err
+	return slices.ContainsFunc(waiters, func(w uint64) bool { return !slices.Contains(leaseless, w) }), err
 }
 
 // lastReport returns the time of a session's last report. The silence of a session that has not reported counts from

@@ -24,14 +24,14 @@ type leaseLapse struct{ began, silentSince time.Time }
 
 // EndDelegations ends the delegations of mounts that stay without a lease.
 func (l *LeaderDuties) EndDelegations(ctx context.Context, repairer *repair.Repairer) {
-	over, files, err := l.expiredDelegations()
+	expired, files, err := l.expiredDelegations()
 	for _, op := range files {
 		if err == nil {
 			_, err = l.Store.ApplyUnreleased(ctx, op)
 		}
 	}
 	if err == nil {
-		err = repairer.EndDelegations(ctx, over)
+		err = repairer.EndDelegations(ctx, expired)
 	}
 	if err != nil && ctx.Err() == nil && !errors.Is(err, statelog.ErrFetching) {
 		l.Log.Warn("cannot end the delegations of lost mounts", "err", err)
@@ -40,7 +40,7 @@ func (l *LeaderDuties) EndDelegations(ctx context.Context, repairer *repair.Repa
 
 // expiredDelegations returns the sessions whose delegations must end: those whose grace is over, and ended sessions
 // that had too many delegations for one entry. It also returns the ops for the files that need no grace.
-func (l *LeaderDuties) expiredDelegations() (over []uint64, files []meta.EndDelegation, err error) {
+func (l *LeaderDuties) expiredDelegations() (expired []uint64, files []meta.EndDelegation, err error) {
 	// Both are read from one state, so a session that is missing in it has no valid delegation.
 	r, at := l.Store.Machine.At(0)
 	v := meta.NewView(r, at)
@@ -61,7 +61,7 @@ func (l *LeaderDuties) expiredDelegations() (over []uint64, files []meta.EndDele
 	lost := slices.DeleteFunc(l.leaselessSessions(sessions), func(id uint64) bool {
 		return !slices.Contains(holders, id)
 	})
-	begun, over := l.noteLapses(lost)
+	begun, expired := l.noteLapses(lost)
 	for _, id := range begun {
 		inos, err := v.DelegatedUntilClose(id, meta.ListMax)
 		if err != nil {
@@ -74,14 +74,14 @@ func (l *LeaderDuties) expiredDelegations() (over []uint64, files []meta.EndDele
 
 	for _, id := range holders {
 		if !slices.ContainsFunc(sessions, func(s state.Session) bool { return s.ID == id }) {
-			over = append(over, id)
+			expired = append(expired, id)
 		}
 	}
-	return over, files, nil
+	return expired, files, nil
 }
 
 // noteLapses takes the sessions without a lease. It returns those whose grace begins, and those whose grace is over.
-func (l *LeaderDuties) noteLapses(lost []uint64) (begun, over []uint64) {
+func (l *LeaderDuties) noteLapses(lost []uint64) (begun, expired []uint64) {
 	now := time.Now()
 	silent := l.Stretch(silentGrace)
 	alive := l.Stretch(aliveGrace)
@@ -100,9 +100,9 @@ func (l *LeaderDuties) noteLapses(lost []uint64) (begun, over []uint64) {
 		}
 		lapses[id] = x
 		if now.Sub(x.silentSince) >= silent || now.Sub(x.began) >= alive {
-			over = append(over, id)
+			expired = append(expired, id)
 		}
 	}
 	l.lapses = lapses
-	return begun, over
+	return begun, expired
 }

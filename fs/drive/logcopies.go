@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	logStuckAfter = 30 * time.Second       // a log that lacks entries and does not grow for so long has stalled
-	logLook       = 100 * time.Millisecond // longest pause between two looks at a peer that is awaited
-	logAskWithin  = time.Second / 2        // time limit of the first question to a peer; it doubles when it passes
+	logStuckAfter   = 30 * time.Second       // a log that lacks entries and does not grow for so long has stalled
+	logPollMax      = 100 * time.Millisecond // longest pause between two looks at a peer that is awaited
+	logQueryTimeout = time.Second / 2        // time limit of the first question to a peer; it doubles when it passes
 )
 
 // ReplicatedLog is the part of raft.Group that LogReplicaWaiter needs.
@@ -46,9 +46,9 @@ type LogReplicaWaiter struct {
 
 // logLag says how long a peer has been awaited while its log ended with the same entry.
 type logLag struct {
-	last   uint64
-	waited time.Duration
-	looked time.Time
+	last      uint64
+	waited    time.Duration
+	checkedAt time.Time
 }
 
 // SecureNames is the last step of an fsync. It returns when the entries up to index are in as many logs as the layout w
@@ -87,8 +87,8 @@ func (l *LogReplicaWaiter) await(
 	peers := l.Members().Peers
 	asked := 0
 	answers := make(chan answer, len(peers))
-	var all sync.WaitGroup
-	defer all.Wait()
+	var wg sync.WaitGroup
+	defer wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
@@ -96,7 +96,7 @@ func (l *LogReplicaWaiter) await(
 	for _, p := range peers {
 		if p.Awaited() && !slices.Contains(have, p.ID) && !slices.Contains(skip, p.ID) {
 			asked++
-			all.Go(func() {
+			wg.Go(func() {
 				has, err := l.awaitPeer(ctx, p.ID, index, s)
 				answers <- answer{p.ID, has, err}
 			})
@@ -123,8 +123,8 @@ func (l *LogReplicaWaiter) awaitPeer(
 	ctx context.Context, id cluster.PeerID, index uint64, s raft.Status,
 ) (has bool, err error) {
 	term := s.Term
-	within := l.Stretch(logAskWithin)
-	for pause := time.Millisecond; !l.isAway(id); pause = min(2*pause, logLook) {
+	timeout := l.Stretch(logQueryTimeout)
+	for pause := time.Millisecond; !l.isAway(id); pause = min(2*pause, logPollMax) {
 		var last uint64
 		if s.Leading {
 			short, cancel := context.WithTimeout(ctx, pause)
@@ -132,10 +132,10 @@ func (l *LogReplicaWaiter) awaitPeer(
 			cancel()
 			has = last >= index
 		} else {
-			short, cancel := context.WithTimeout(ctx, within)
+			short, cancel := context.WithTimeout(ctx, timeout)
 			last, has, err = l.queryTail(short, id, index, term)
 			if short.Err() != nil {
-				within = min(2*within, l.Stretch(logStuckAfter))
+				timeout = min(2*timeout, l.Stretch(logStuckAfter))
 			}
 			cancel()
 		}
@@ -209,10 +209,10 @@ func (l *LogReplicaWaiter) noteLag(id cluster.PeerID, last uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if lag, ok := l.lagging[id]; ok && (last == 0 || last == lag.last) {
-		if pause := time.Since(lag.looked); pause < 2*limit { // after a longer one, nobody has waited meanwhile
+		if pause := time.Since(lag.checkedAt); pause < 2*limit { // after a longer one, nobody has waited meanwhile
 			lag.waited += pause
 		}
-		lag.looked = time.Now()
+		lag.checkedAt = time.Now()
 		l.lagging[id] = lag
 		return lag.waited >= limit
 	}
@@ -220,7 +220,7 @@ func (l *LogReplicaWaiter) noteLag(id cluster.PeerID, last uint64) bool {
 	if l.lagging == nil {
 		l.lagging = map[cluster.PeerID]logLag{}
 	}
-	l.lagging[id] = logLag{last: last, looked: time.Now()}
+	l.lagging[id] = logLag{last: last, checkedAt: time.Now()}
 	return false
 }
 

@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	secureWithin = 15 * time.Second // the pause of a peer that gathers logged extents, and the pool's wait for a sync
-	securePoll   = 20 * time.Millisecond
+	secureTimeout = 15 * time.Second // the pause of a peer that gathers logged extents, and the pool's wait for a sync
+	securePoll    = 20 * time.Millisecond
 )
 
 // broadcastMax limits the bytes of a logged extent times the members, because the leader sends it to each of them. Up
@@ -129,7 +129,7 @@ func (c LogCarrier) Secure(ctx context.Context, ino meta.Ino, w placement.Layout
 		return nil
 	}
 
-	for end := time.Now().Add(secureWithin); time.Now().Before(end); {
+	for end := time.Now().Add(secureTimeout); time.Now().Before(end); {
 		if waits, err := c.hasPendingStore(ino); err != nil || !waits {
 			return err
 		}

@@ -14,21 +14,21 @@ import (
 // Each file that loses accepted bytes gets an event. A daemon cannot report the bytes that end with it. So it marks
 // their files beside the journal, and the next daemon raises the events.
 
-const markEvery = time.Second
+const markInterval = time.Second
 
 // riskMarks has the files that are marked on the disk.
 type riskMarks struct {
-	mu    sync.Mutex
-	ours  bool // the marks of the last daemon have been reported
-	final bool // the stop has taken them over
-	paths map[uint64]string
+	mu                sync.Mutex
+	inheritedReported bool // the marks of the last daemon have been reported
+	final             bool // the stop has taken them over
+	paths             map[uint64]string
 }
 
 // droppedEvents returns a vfs.Options.Dropped that raises events.
 func (d *Mount) droppedEvents() func(meta.Ino, string, string) {
-	told := fileEventLimiter{at: map[meta.Ino]time.Time{}}
+	limiter := fileEventLimiter{lastRaised: map[meta.Ino]time.Time{}}
 	return func(ino meta.Ino, name, why string) {
-		if told.allow(ino) {
+		if limiter.allow(ino) {
 			d.reportLostWrites(d.pathOr(ino, name), why)
 		}
 	}
@@ -62,7 +62,7 @@ func (d *Mount) reportEarlierLosses() {
 
 	d.risks.mu.Lock()
 	defer d.risks.mu.Unlock()
-	d.risks.ours = true
+	d.risks.inheritedReported = true
 	d.risks.paths = marked
 }
 
@@ -81,7 +81,7 @@ func (d *Mount) reportEarlierRefusals(files []uint64) {
 
 // RunMarks keeps the files with stuck bytes marked, until ctx ends. They may wait for days, and meet a power cut.
 func (d *Mount) RunMarks(ctx context.Context) error {
-	tick := clock.NewTicker(ctx, markEvery)
+	tick := clock.NewTicker(ctx, markInterval)
 	defer tick.Stop()
 	for clock.Await(ctx, tick.C) {
 		var files []meta.Ino
@@ -108,7 +108,7 @@ func (d *Mount) markAtRisk(files []meta.Ino, stop bool) {
 	r := &d.risks
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.ours || (r.final && !stop) {
+	if !r.inheritedReported || (r.final && !stop) {
 		return
 	}
 	r.final = stop

@@ -30,16 +30,16 @@ import (
 // Mount is this peer's mount, with its file system, delegations and journal.
 type Mount struct {
 	MountDeps
-	Driver *coherence.Driver
-	Blocks *MountBlocks
-	files  vfs.Options // see commonOptions
+	Driver    *coherence.Driver
+	Blocks    *MountBlocks
+	fsOptions vfs.Options // see commonOptions
 
 	FindPerson func(ctx context.Context, name string) (*mount.DriveUser, error) // for a name in Config.MountAs
 
 	FS          *vfs.FS           // nil without a mount
 	Delegations *delegate.Manager // likewise
 	Journal     *journal.Journal
-	undone      []journal.Leftover // journals of this peer's earlier daemons, until they are replayed
+	unreplayed  []journal.Leftover // journals of this peer's earlier daemons, until they are replayed
 	Redone      atomic.Uint64      // the log index after that replay
 
 	countOnce  sync.Once
@@ -48,10 +48,10 @@ type Mount struct {
 	echoes *echo.Queue // nil unless Config.Inotify is on
 	Echoed echo.ReplayCounts
 
-	Ending     atomic.Bool // the mount has served requests
-	Unmounted  atomic.Bool // the mount ended while this peer served
-	labelled   atomic.Bool // the mount is marked read-only
-	toldCutOff bool        // used only by Watch: the loss of the cluster was reported
+	Ending         atomic.Bool // the mount has served requests
+	Unmounted      atomic.Bool // the mount ended while this peer served
+	markedReadOnly atomic.Bool // the mount is marked read-only
+	cutOffReported bool        // used only by Watch: the loss of the cluster was reported
 
 	caughtUp     uint64 // likewise: see watchWaking
 	watchedIndex uint64 // likewise: the applied index at its last call
@@ -61,9 +61,10 @@ type Mount struct {
 
 	returnsBy atomic.Int64 // see wasRecentlyOffline
 
-	HandedOver atomic.Bool // the next daemon continues the mount, so this one leaves it and the session alone
-	succeeded  atomic.Bool // the mount has ended, and the next daemon makes a new one
-	beginning  sync.Mutex  // held while an inherited mount begins to answer, and by those that must know whether it has
+	HandedOver      atomic.Bool // the next daemon continues the mount, so this one leaves it and the session alone
+	awaitsSuccessor atomic.Bool // the mount has ended, and the next daemon makes a new one
+	// held while an inherited mount begins to answer, and by those that must know whether it has
+	beginMu sync.Mutex
 
 	mu     sync.Mutex
 	server Front // nil before the mount answers requests

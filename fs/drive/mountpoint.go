@@ -19,11 +19,11 @@ func CheckMountPoint(c Config) error {
 		return err
 	}
 
-	at, err := mount.TopMountAt(c.Mount)
+	entry, err := mount.TopMountAt(c.Mount)
 	if err != nil {
 		return err
 	}
-	if at != nil && at.Type == "fuse."+fuse.Subtype && at.Source == c.Data {
+	if entry != nil && entry.Type == "fuse."+fuse.Subtype && entry.Source == c.Data {
 		return nil
 	}
 	return mount.CheckPointOver(c.Mount, datadir.HasMounted(c.Data, c.Mount))

@@ -53,13 +53,13 @@ func OpenMount(p MountDeps, files vfs.Options) (_ *Mount, err error) {
 	d := &Mount{MountDeps: p}
 	d.Driver = d.newDriver()
 	d.Blocks = &MountBlocks{Blocks: Blocks{Pool: p.Pool, Store: p.Store}, Self: p.ID.ID(), Cache: p.Cache,
-		Silent: p.Net.IsSilent, CutOff: d.cutOffElapsed, newest: d.newestView, retry: d.retryAcrossOutages}
-	d.files = d.commonOptions(files)
+		Silent: p.Net.IsSilent, CutOff: d.cutOffElapsed, newestView: d.newestView, retry: d.retryAcrossOutages}
+	d.fsOptions = d.commonOptions(files)
 	if p.Config.Mount == "" {
 		return d, nil
 	}
 
-	d.Journal, d.undone, err = journal.Open(p.Data.PartPath("journal"), p.Store.Session.ID.Load(),
+	d.Journal, d.unreplayed, err = journal.Open(p.Data.PartPath("journal"), p.Store.Session.ID.Load(),
 		journal.Options{Cipher: p.Data.Cipher, Disabling: p.Early.ledger().Void})
 	if err != nil {
 		return nil, err
@@ -140,54 +140,54 @@ func (d *Mount) newDelegations() *delegate.Manager {
 }
 
 // commonOptions adds the options that the file systems of a mount and of a visit share.
-func (d *Mount) commonOptions(o vfs.Options) vfs.Options {
-	o.Self = d.ID.ID()
-	o.Log = d.Log
-	o.Recall = d.Recalls.Recall
-	o.Barrier = d.Store.Barrier
-	o.CatchUp = d.Store.CatchUp
-	o.Applied = d.Store.Machine.Applied
-	o.Leaving = d.leavingErr
-	o.Stretch = d.Net.ScaleTimeout
-	o.Distance = d.distance
-	o.Room = d.Blocks.Blocks
-	o.DiskAway = d.Blocks.Blocks.diskAway
-	o.Origins = func() bool { return d.Store.Machine.Level() >= level.Homes }
-	o.Cramped = d.Store.Cramped.Load
-	o.Space = func(w placement.Layout) placement.DriveSpace { return placement.SpaceOf(d.Pool.View(), w) }
-	o.WithoutTrash = func(w placement.Layout) placement.DriveSpace {
+func (d *Mount) commonOptions(opts vfs.Options) vfs.Options {
+	opts.Self = d.ID.ID()
+	opts.Log = d.Log
+	opts.Recall = d.Recalls.Recall
+	opts.Barrier = d.Store.Barrier
+	opts.CatchUp = d.Store.CatchUp
+	opts.Applied = d.Store.Machine.Applied
+	opts.Leaving = d.leavingErr
+	opts.Stretch = d.Net.ScaleTimeout
+	opts.Distance = d.distance
+	opts.Room = d.Blocks.Blocks
+	opts.DiskAway = d.Blocks.Blocks.diskAway
+	opts.Origins = func() bool { return d.Store.Machine.Level() >= level.Homes }
+	opts.Cramped = d.Store.Cramped.Load
+	opts.Space = func(w placement.Layout) placement.DriveSpace { return placement.SpaceOf(d.Pool.View(), w) }
+	opts.WithoutTrash = func(w placement.Layout) placement.DriveSpace {
 		return d.Store.SpaceWithoutTrash(d.Pool.View(), w)
 	}
-	o.ShownSpace = func(ctx context.Context, w placement.Layout) placement.DriveSpace {
+	opts.ShownSpace = func(ctx context.Context, w placement.Layout) placement.DriveSpace {
 		return d.Store.shownSpace(ctx, d.Pool.View(), w)
 	}
-	return o
+	return opts
 }
 
 func (d *Mount) newFS() *vfs.FS {
-	o := d.files
-	o.Session = d.Store.Session.ID.Load()
-	o.Labels = d.Delegations
-	o.Rescued = d.reportRescued
-	o.Proposer = d.Delegations
-	o.Delegations = d.Delegations
-	o.Pusher = d.Delegations
-	o.Dropped = d.droppedEvents()
-	o.Journal = d.Journal
-	o.Ledger = d.Early.ledger()
-	o.SetNoWriters = d.Store.setNoWriters
-	o.CutOff = d.cutOffErr
-	o.Cached = d.Blocks.isCached
+	opts := d.fsOptions
+	opts.Session = d.Store.Session.ID.Load()
+	opts.Labels = d.Delegations
+	opts.Rescued = d.reportRescued
+	opts.Proposer = d.Delegations
+	opts.Delegations = d.Delegations
+	opts.Pusher = d.Delegations
+	opts.Dropped = d.droppedEvents()
+	opts.Journal = d.Journal
+	opts.Ledger = d.Early.ledger()
+	opts.SetNoWriters = d.Store.setNoWriters
+	opts.CutOff = d.cutOffErr
+	opts.Cached = d.Blocks.isCached
 
-	o.Locks = locking.Options{
+	opts.Locks = locking.Options{
 		History: d.Store, MayReserve: d.mayReserve, DrainCloses: d.Recalls.drainCloses,
 		Processes:     mount.ProcessInspector{Point: d.Config.Mount},
 		DatabaseInUse: d.databaseEvents(), FenceRefused: d.fenceEvents(),
 	}
-	o.Carrier = mountCarrier{LogCarrier{Pool: d.Pool, Store: d.Store, Logs: d.Logs}, d.Blocks}
+	opts.Carrier = mountCarrier{LogCarrier{Pool: d.Pool, Store: d.Store, Logs: d.Logs}, d.Blocks}
 	if WhenCutOff(d.Config.WhenCutOff) == coherence.Wait {
-		o.FlushTimeout = Forever
+		opts.FlushTimeout = Forever
 	}
 
-	return vfs.New(d.Delegations, d.Blocks, d.Delegations, o)
+	return vfs.New(d.Delegations, d.Blocks, d.Delegations, opts)
 }

@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	restartWithin = 10 * time.Second // of another peer's daemon, after a reload or a crash
-	returnWithin  = 4 * time.Second  // of links and gossip, after the lease is back
-	restartPoll   = 100 * time.Millisecond
-	waitPoll      = time.Second // with --when-cut-off wait, an outage may last for days
+	restartTimeout   = 10 * time.Second // of another peer's daemon, after a reload or a crash
+	reconnectTimeout = 4 * time.Second  // of links and gossip, after the lease is back
+	restartPoll      = 100 * time.Millisecond
+	waitPoll         = time.Second // with --when-cut-off wait, an outage may last for days
 )
 
 // retryAcrossOutages runs a request for blocks, and repeats it while it fails and one of its holders may be restarting,
@@ -27,16 +27,16 @@ func (d *Mount) retryAcrossOutages(ctx context.Context, holders []cluster.PeerID
 		return nil
 	}
 
-	limit := min(restartWithin, d.Config.cutOffTimeout())
+	limit := min(restartTimeout, d.Config.cutOffTimeout())
 	wasAbsent := true // unknown for the first request
 	for began := clock.Boot(); err != nil; err = request() {
 		v := d.Pool.View()
 		kind := fault.KindOf(err)
 		// A write that finds no peer to ask fails with NoSpace.
-		absent := !slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool { return p.Counts() && p.Available() })
+		allAbsent := !slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool { return p.Counts() && p.Available() })
 		unanswered := kind == fault.Unreachable || kind == fault.Timeout ||
-			(kind == fault.NoSpace && (absent || wasAbsent))
-		restarts := func(p cluster.Peer) bool {
+			(kind == fault.NoSpace && (allAbsent || wasAbsent))
+		isRestarting := func(p cluster.Peer) bool {
 			needed := (holders == nil && p.Counts()) || slices.Contains(holders, p.ID)
 			return needed && worthAwaiting(v, p) && d.Net.BrokeWithin(p.ID, limit)
 		}
@@ -48,16 +48,16 @@ func (d *Mount) retryAcrossOutages(ctx context.Context, holders []cluster.PeerID
 		}
 
 		waited := clock.Boot() - began
-		passing := (waited < limit && slices.ContainsFunc(v.Peers, restarts)) ||
-			(waited < d.Driver.LeaseTimeout()+returnWithin && d.wasRecentlyOffline())
-		if !unanswered || !passing || d.Ending.Load() || d.cutOffElapsed() || !clock.Sleep(ctx, pause) {
+		transient := (waited < limit && slices.ContainsFunc(v.Peers, isRestarting)) ||
+			(waited < d.Driver.LeaseTimeout()+reconnectTimeout && d.wasRecentlyOffline())
+		if !unanswered || !transient || d.Ending.Load() || d.cutOffElapsed() || !clock.Sleep(ctx, pause) {
 			stores := func(p cluster.Peer) bool { return p.Counts() }
-			if kind == fault.NoSpace && absent && slices.ContainsFunc(v.Peers, stores) {
+			if kind == fault.NoSpace && allAbsent && slices.ContainsFunc(v.Peers, stores) {
 				return fault.New("write", fault.Unreachable, "all peers that store are away")
 			}
 			break
 		}
-		wasAbsent = absent
+		wasAbsent = allAbsent
 	}
 	return err
 }
@@ -77,7 +77,7 @@ func (d *Mount) wasRecentlyOffline() bool {
 	return clock.Boot() < time.Duration(d.returnsBy.Load())
 }
 
-func (d *Mount) noteOffline() { d.returnsBy.Store(int64(clock.Boot() + returnWithin)) }
+func (d *Mount) noteOffline() { d.returnsBy.Store(int64(clock.Boot() + reconnectTimeout)) }
 
 // worthAwaiting reports whether p is not known to be dead, or is the only voter, for which all calls wait anyway.
 func worthAwaiting(v cluster.View, p cluster.Peer) bool {

@@ -25,8 +25,8 @@ type MountBlocks struct {
 	Silent func(cluster.PeerID) bool
 	Pins   PinSet // must be set before the first write, if there is a cache
 
-	newest func() (meta.View, error)
-	retry  func(context.Context, []cluster.PeerID, func() error) error // see Mount.retryAcrossOutages
+	newestView func() (meta.View, error)
+	retry      func(context.Context, []cluster.PeerID, func() error) error // see Mount.retryAcrossOutages
 }
 
 var _ vfs.BlockPool = (*MountBlocks)(nil)

@@ -18,8 +18,8 @@ import (
 	"dfs/net/wire"
 )
 
-// RecallsAtOnce limits the concurrent recalls of one command.
-const RecallsAtOnce = 16
+// ConcurrentRecallsMax limits the concurrent recalls of one command.
+const ConcurrentRecallsMax = 16
 
 // Recaller asks other mounts to end their delegations.
 type Recaller struct {
@@ -39,8 +39,8 @@ func (r *Recaller) Recall(ctx context.Context, session uint64, ino meta.Ino) err
 
 	m := &message.RecallRequest{Session: session, Ino: ino}
 	if r.Net.IsSilent(to) {
-		if bridge, ok := r.findRelay(to); ok {
-			to = bridge
+		if relay, ok := r.findRelay(to); ok {
+			to = relay
 			m.PassOn = true
 		}
 	}
@@ -63,12 +63,12 @@ func (r *Recaller) drainCloses(ctx context.Context, session uint64, ino meta.Ino
 
 // findRelay returns a third peer through which the target may be reachable.
 func (r *Recaller) findRelay(target cluster.PeerID) (cluster.PeerID, bool) {
-	fit := func(id cluster.PeerID) bool { return id != target && id != r.Self && !r.Net.IsSilent(id) }
-	if lead := r.Store.Group.Status().Leader; !lead.IsZero() && fit(lead) {
+	usable := func(id cluster.PeerID) bool { return id != target && id != r.Self && !r.Net.IsSilent(id) }
+	if lead := r.Store.Group.Status().Leader; !lead.IsZero() && usable(lead) {
 		return lead, true
 	}
 	for _, p := range r.Roster.View().Peers {
-		if p.Seen == cluster.Alive && fit(p.ID) {
+		if p.Seen == cluster.Alive && usable(p.ID) {
 			return p.ID, true
 		}
 	}
@@ -76,13 +76,13 @@ func (r *Recaller) findRelay(target cluster.PeerID) (cluster.PeerID, bool) {
 }
 
 // peerOfSession returns the peer of a session.
-func (r *Recaller) peerOfSession(session uint64) (who cluster.PeerID, err error) {
+func (r *Recaller) peerOfSession(session uint64) (peerID cluster.PeerID, err error) {
 	err = r.Store.ReadFacts(func(v state.View) error {
 		s, err := v.Session(session)
-		who = s.Peer
+		peerID = s.Peer
 		return err
 	})
-	return who, err
+	return peerID, err
 }
 
 // ServeRecall answers another mount's recall.
@@ -139,7 +139,7 @@ func (d *Mount) flushDelegated(ctx context.Context, session uint64) error {
 	}
 
 	var recalls errgroup.Group
-	recalls.SetLimit(RecallsAtOnce)
+	recalls.SetLimit(ConcurrentRecallsMax)
 	for _, ino := range inos {
 		if d.FS.InUse(ino) {
 			recalls.Go(func() error { return d.FS.AnswerRecall(ctx, ino) })

@@ -31,15 +31,16 @@ func (d *Mount) replayJournals(ctx context.Context) error {
 		d.Events.Add("journal damaged", loss)
 	}
 
-	if len(d.undone) > 0 {
+	if len(d.unreplayed) > 0 {
 		skip, err := d.revokedRecords(ctx)
 		if err != nil {
 			return err
 		}
-		if err := d.Delegations.Redo(context.WithValue(ctx, replayCtxKey{}, true), d.undone, d.FS, skip); err != nil {
+		if err := d.Delegations.Redo(context.WithValue(ctx, replayCtxKey{}, true), d.unreplayed, d.FS,
+			skip); err != nil {
 			return err
 		}
-		d.undone = nil
+		d.unreplayed = nil
 	}
 
 	if err := d.Journal.Forget(); err != nil { // keep the files but do not replay them, because the state forbids it
@@ -56,7 +57,7 @@ func (d *Mount) revokedRecords(ctx context.Context) (func(journal.Record) bool, 
 		return nil, err
 	}
 	defer v.Close()
-	return vfs.RevokedRecords(d.undone, v)
+	return vfs.RevokedRecords(d.unreplayed, v)
 }
 
 // awaitFullView returns the newest state, as soon as there is one.
@@ -83,11 +84,11 @@ func (d *Mount) forgetJournals(ctx context.Context) error {
 		return err
 	}
 
-	all, err := v.Journals()
+	journals, err := v.Journals()
 	v.Close()
-	for _, j := range all {
-		waits := slices.Contains(unsealed, j.Session) || slices.Contains(unsealed, j.In)
-		if err == nil && !waits && j.Peer == d.ID.ID() && j.Session != d.Store.Session.ID.Load() {
+	for _, j := range journals {
+		awaitsRescue := slices.Contains(unsealed, j.Session) || slices.Contains(unsealed, j.In)
+		if err == nil && !awaitsRescue && j.Peer == d.ID.ID() && j.Session != d.Store.Session.ID.Load() {
 			err = d.Delegations.ForgetJournal(ctx, j.Session)
 		}
 	}

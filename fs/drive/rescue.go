@@ -42,25 +42,25 @@ func (d *Mount) RunRescue(ctx context.Context) error {
 
 // rescueSession handles one journal. The state knows it until the end, which keeps its extents from being swept.
 func (d *Mount) rescueSession(ctx context.Context, session uint64) error {
-	left, err := d.Journal.ReadUnsealed(session)
+	leftover, err := d.Journal.ReadUnsealed(session)
 	if err != nil {
 		return err
 	}
 
-	files, err := d.Delegations.StrandedIn(left, d.FS)
+	files, err := d.Delegations.StrandedIn(leftover, d.FS)
 	for _, s := range files { // after an error, another file may still fit
 		if err := cmp.Or(ctx.Err(), d.FS.Writable()); err != nil {
 			return err
 		}
 		err = cmp.Or(err, d.Journal.RescueOnce(session, s.Key, func() error {
 			defer d.Delegations.OfferStranded(s)()
-			copy, partial, err := d.FS.Rescue(ctx, s.Ino, s.Label, s.Changes)
-			if err == nil && copy != 0 {
+			copyIno, partial, err := d.FS.Rescue(ctx, s.Ino, s.Label, s.Changes)
+			if err == nil && copyIno != 0 {
 				text := afterPowerCut + "its bytes are kept under another name, which dfsctl events shows there"
 				if partial {
 					text += "; they may be partial"
 				}
-				d.Events.Add("file rescued", text, "file", d.pathOf(copy), "original", d.pathOf(s.Ino))
+				d.Events.Add("file rescued", text, "file", d.pathOf(copyIno), "original", d.pathOf(s.Ino))
 			}
 			return err
 		}))

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	giveUpWithin = time.Minute     // time limit for ending all delegations before a rest
-	attendWithin = 2 * time.Second // a resting peer that cannot catch up in this time counts as without a lease
+	giveUpTimeout = time.Minute     // time limit for ending all delegations before a rest
+	attendTimeout = 2 * time.Second // a resting peer that cannot catch up in this time counts as without a lease
 )
 
 // IdlePolicy implements raft.IdlePolicy.
@@ -50,7 +50,7 @@ func (d *Mount) prepareIdle(ctx context.Context) bool {
 		return false
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, giveUpWithin)
+	ctx, cancel := context.WithTimeout(ctx, giveUpTimeout)
 	defer cancel()
 	d.FS.FlushAll(ctx)
 	if d.Delegations.GiveUpAll(ctx) {
@@ -68,7 +68,7 @@ func (d *Mount) prepareIdle(ctx context.Context) bool {
 // Attend makes this peer's state as new as that of a mount in use, until end is called. It takes no lease.
 func (d *Mount) Attend(ctx context.Context) (end func()) {
 	return d.Store.Group.FollowPromptly(func() error {
-		short, cancel := context.WithTimeout(ctx, d.Store.Applied.Stretch(attendWithin))
+		short, cancel := context.WithTimeout(ctx, d.Store.Applied.Stretch(attendTimeout))
 		defer cancel()
 		if err := d.Store.Applied.CatchUp(short); ctx.Err() == nil {
 			return err

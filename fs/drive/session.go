@@ -26,42 +26,44 @@ func (d *Mount) RenewSessionIfEnded(ctx context.Context, renewed func(session ui
 		return nil
 	}
 	// otherwise the last daemon's journal must be replayed first
-	journal := d.Delegations != nil && d.Started.Load()
-	i := d.Store.Session
+	mayBeginJournal := d.Delegations != nil && d.Started.Load()
+	session := d.Store.Session
 	short, cancel := context.WithTimeout(ctx, statelog.OpenTimeout)
 	defer cancel()
 
-	all, err := d.Store.Sessions()
+	sessions, err := d.Store.Sessions()
 	if err != nil {
 		if !errors.Is(err, statelog.ErrFetching) {
 			d.Log.Error("cannot read the sessions", "err", err)
 		}
 		return nil
 	}
-	if slices.ContainsFunc(all, func(s state.Session) bool { return s.ID == i.ID.Load() }) {
-		i.Asked = time.Time{}
+	if slices.ContainsFunc(sessions, func(s state.Session) bool { return s.ID == session.ID.Load() }) {
+		session.Asked = time.Time{}
 		d.regainLocks(short)
-		if journal && !d.Delegations.HasJournal(i.ID.Load()) {
+		if mayBeginJournal && !d.Delegations.HasJournal(session.ID.Load()) {
 			if err := d.beginJournal(short); err != nil {
 				d.Log.Warn("cannot register the journal yet", "err", err)
 			}
 		}
 		return nil
 	}
-	if slices.ContainsFunc(all, func(s state.Session) bool { return s.Peer == d.ID.ID() && s.Incarnation > i.Number }) {
+	if slices.ContainsFunc(sessions, func(s state.Session) bool {
+		return s.Peer == d.ID.ID() && s.Incarnation > session.Number
+	}) {
 		return fault.Advise(fault.New("session", fault.Refused,
 			"another machine runs as this peer by now: the machine was cloned, or its data directory copied"),
 			"on the copy: %s", d.Data.RejoinAdvice())
 	}
-	if _, member := d.Roster.Member(d.ID.ID()); !member || time.Since(i.Asked) < statelog.OpenRetryDelay {
+	if _, member := d.Roster.Member(d.ID.ID()); !member || time.Since(session.Asked) < statelog.OpenRetryDelay {
 		return nil
 	}
 
 	d.Log.Warn("the session ended during a long absence; a new one begins")
 	id := statelog.RandomSession()
-	i.Number = max(i.Number+1, uint64(time.Now().UnixNano()))
-	i.Asked = time.Now()
-	i.ID.Store(id)
+	session.Number = max(session.Number+1, uint64(time.Now().UnixNano()))
+	session.Asked = time.Now()
+	session.ID.Store(id)
 	renewed(id)
 	d.Driver.SetSession(id)
 	if d.FS != nil {
@@ -69,7 +71,7 @@ func (d *Mount) RenewSessionIfEnded(ctx context.Context, renewed func(session ui
 		d.Delegations.SetSession(id)
 	}
 
-	open := state.OpenSession{Peer: d.ID.ID(), Incarnation: i.Number}
+	open := state.OpenSession{Peer: d.ID.ID(), Incarnation: session.Number}
 	raw, err := d.Store.Group.RenewSession(short, id, state.Encode(open))
 	if err == nil {
 		_, err = state.DecodeResult(raw)
@@ -81,7 +83,7 @@ func (d *Mount) RenewSessionIfEnded(ctx context.Context, renewed func(session ui
 	if err == nil {
 		d.regainLocks(short)
 	}
-	if err == nil && journal {
+	if err == nil && mayBeginJournal {
 		err = d.beginJournal(short)
 	}
 	if err != nil {
@@ -108,13 +110,13 @@ func (d *Mount) regainLocks(ctx context.Context) {
 
 // describeLockedFiles returns the paths of the first files, for the event "locks lost".
 func (d *Mount) describeLockedFiles(files []meta.Ino) string {
-	const most = 10
+	const pathsMax = 10
 	var paths []string
-	for _, ino := range files[:min(len(files), most)] {
+	for _, ino := range files[:min(len(files), pathsMax)] {
 		paths = append(paths, d.pathOf(ino))
 	}
-	if len(files) > most {
-		paths = append(paths, fmt.Sprintf("and %d more", len(files)-most))
+	if len(files) > pathsMax {
+		paths = append(paths, fmt.Sprintf("and %d more", len(files)-pathsMax))
 	}
 	return strings.Join(paths, ", ")
 }
@@ -135,9 +137,9 @@ func (d *Mount) describeLockLoss(while string) string {
 
 // fenceEvents returns locking.Options.FenceRefused.
 func (d *Mount) fenceEvents() func(origin.Process, meta.Ino) {
-	told := fileEventLimiter{at: map[meta.Ino]time.Time{}}
+	limiter := fileEventLimiter{lastRaised: map[meta.Ino]time.Time{}}
 	return func(p origin.Process, locked meta.Ino) {
-		if told.allow(locked) {
+		if limiter.allow(locked) {
 			d.Events.Add("locks lost", fmt.Sprintf("%q (process %d) has lost a file lock, or bytes under it, and "+
 				"cannot change that file's folder; restart it", p.Name, p.ID), "file", d.pathOf(locked))
 		}
@@ -167,17 +169,17 @@ func (s *MetaStore) CanReclaim() bool { return s.Machine.Level() >= level.Homes 
 // LeaderReport returns this peer's report to the leader. It reads the mount's progress before the list of open files,
 // so that the list is complete as of that progress.
 func (d *Mount) LeaderReport(synced, dropped uint64, leaving bool) message.PeerReport {
-	w := message.PeerReport{Session: d.Store.Session.ID.Load(), Acked: d.Driver.Acked().Prefix,
+	report := message.PeerReport{Session: d.Store.Session.ID.Load(), Acked: d.Driver.Acked().Prefix,
 		Synced: synced, Confirmed: dropped, Mounted: d.FS != nil}
 	if d.FS != nil {
-		w.Held = d.FS.OpenOrphans()
-		if len(w.Held) > message.HeldMax {
-			w.Held = nil
-			w.Many = true
+		report.Held = d.FS.OpenOrphans()
+		if len(report.Held) > message.HeldMax {
+			report.Held = nil
+			report.Many = true
 		}
-		w.Owes = leaving && (d.hasUnsent() || d.DescribeUnrescued() != "")
+		report.Owes = leaving && (d.hasUnsent() || d.DescribeUnrescued() != "")
 	}
-	return w
+	return report
 }
 
 // Watch does the regular checks of the mount. It lets the state drop the views that the kernel no longer needs.

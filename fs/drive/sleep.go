@@ -17,17 +17,17 @@ import (
 
 // logind waits for five seconds by default. Other programs use that time too, and one of them turns the network off.
 const (
-	sleepFlush = 3 * time.Second // limit for the flush, and for requests to end by themselves
-	sleepEnd   = time.Second     // then the limit for the replies to the requests that were ended
-	sleepPoll  = 20 * time.Millisecond
+	sleepFlushTimeout = 3 * time.Second // limit for the flush, and for requests to end by themselves
+	sleepReplyTimeout = time.Second     // then the limit for the replies to the requests that were ended
+	sleepPoll         = 20 * time.Millisecond
 
 	// Afterwards the machine may be frozen at any moment. New requests may wait so long, with a lease and without one.
 	leasedWait   = time.Second
 	unleasedWait = 100 * time.Millisecond
 
-	hastenFor = 500 * time.Millisecond // renewed at each poll
-	sleptMin  = 500 * time.Millisecond // if the two clocks differ by more, the machine was suspended
-	frozenMin = 10 * time.Second       // a longer pause is a failed suspension: the kernel gives up after 20 s
+	hastenDuration = 500 * time.Millisecond // renewed at each poll
+	sleptMin       = 500 * time.Millisecond // if the two clocks differ by more, the machine was suspended
+	frozenMin      = 10 * time.Second       // a longer pause is a failed suspension: the kernel gives up after 20 s
 )
 
 // waitEnder is a Front whose waiting requests keep the machine awake.
@@ -51,7 +51,7 @@ func (s *SuspendHandler) Sleep(ctx context.Context) {
 	s.Wake()
 	d := s.Mounted
 	front := d.front()
-	limited, cancel := context.WithTimeout(ctx, sleepFlush)
+	limited, cancel := context.WithTimeout(ctx, sleepFlushTimeout)
 	defer cancel()
 	if front == nil {
 		d.promiseNoWriters(limited)
@@ -134,19 +134,19 @@ func (d *Mount) endWaits(ctx context.Context, front waitEnder, flushed <-chan st
 	defer ready()
 	defer d.Driver.SkipLeaseWait(0)
 	began := time.Now()
-	boot := clock.Boot()
+	beganBoot := clock.Boot()
 	for last, released := began, false; clock.Sleep(ctx, sleepPoll); {
 		now := time.Now()
-		passed := now.Sub(began)
-		if clock.Boot()-boot-time.Since(began) > sleptMin || now.Sub(last) > frozenMin {
+		elapsed := now.Sub(began)
+		if clock.Boot()-beganBoot-time.Since(began) > sleptMin || now.Sub(last) > frozenMin {
 			return
 		}
 
 		last = now
-		d.Driver.SkipLeaseWait(hastenFor)
+		d.Driver.SkipLeaseWait(hastenDuration)
 		var before time.Time
 		switch {
-		case WhenCutOff(d.Config.WhenCutOff) == coherence.Wait, !released && passed < sleepFlush:
+		case WhenCutOff(d.Config.WhenCutOff) == coherence.Wait, !released && elapsed < sleepFlushTimeout:
 		case d.Driver.Serves() || d.cutOffElapsed(): // no request waits for the lease
 			before = now.Add(-leasedWait)
 		default:
@@ -154,7 +154,7 @@ func (d *Mount) endWaits(ctx context.Context, front waitEnder, flushed <-chan st
 		}
 
 		waiting := front.EndWaits(before)
-		if released || (waiting > 0 && passed < sleepFlush+sleepEnd) {
+		if released || (waiting > 0 && elapsed < sleepFlushTimeout+sleepReplyTimeout) {
 			continue
 		}
 

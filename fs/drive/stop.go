@@ -28,20 +28,20 @@ type UnsentAtStop struct {
 
 // stopState is the state of a mount after the request to stop.
 type stopState struct {
-	refuses atomic.Bool
+	refusesChanges atomic.Bool
 
-	mu      sync.Mutex
-	counts  bool // the stop has begun, and the state is still open
-	ended   bool
-	dropped []uint64 // files that had lost bytes before the stop
-	last    UnsentAtStop
+	mu         sync.Mutex
+	inProgress bool // the stop has begun, and the state is still open
+	ended      bool
+	dropped    []uint64 // files that had lost bytes before the stop
+	last       UnsentAtStop
 }
 
 var errStopping = fault.New("change", fault.ReadOnly, "this peer is stopping")
 
 // leavingErr implements vfs.Options.Leaving.
 func (d *Mount) leavingErr() error {
-	if d.stop.refuses.Load() {
+	if d.stop.refusesChanges.Load() {
 		return errStopping
 	}
 	return d.Members.ReadOnlyErr()
@@ -64,12 +64,12 @@ func (d *Mount) SealInTime(ctx context.Context) (end func()) {
 
 		dropped, _ := d.Journal.Dropped(time.Time{})
 		d.stop.mu.Lock()
-		d.stop.counts = true
+		d.stop.inProgress = true
 		d.stop.dropped = dropped
 		d.stop.mu.Unlock()
 
 		if clock.Sleep(running, sealAfter) {
-			d.stop.refuses.Store(true)
+			d.stop.refusesChanges.Store(true)
 			if err := d.Journal.Seal(); err != nil {
 				d.Log.Error("cannot seal the journal", "err", err)
 			}
@@ -82,7 +82,7 @@ func (d *Mount) SealInTime(ctx context.Context) (end func()) {
 		d.UnsentAtStop()
 		d.stop.mu.Lock()
 		defer d.stop.mu.Unlock()
-		d.stop.counts = false
+		d.stop.inProgress = false
 		d.stop.ended = true
 	}
 }
@@ -93,7 +93,7 @@ func (d *Mount) UnsentAtStop() UnsentAtStop {
 	s := &d.stop
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.counts {
+	if s.inProgress {
 		bytes, atRisk := d.FS.Unsent()
 		queued := d.Delegations.Status()
 		bytes += queued.Bytes

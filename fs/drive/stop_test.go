@@ -28,7 +28,7 @@ func TestTimerSealsJournalOfStuckStop(t *testing.T) {
 		time.Sleep(time.Minute)
 		stop()
 		time.Sleep(untilUnmount)
-		if j.Sealed() || d.stop.refuses.Load() {
+		if j.Sealed() || d.stop.refusesChanges.Load() {
 			t.Fatal("the journal is sealed while programs may still write")
 		}
 		time.Sleep(untilKill - untilUnmount - time.Second)

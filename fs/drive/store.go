@@ -51,7 +51,7 @@ func (s *MetaStore) FullView(index uint64) *meta.FullView {
 }
 
 // NewestFullView returns the newest state. While this peer is still fetching the state from other peers, its own copy
-// is empty. newest then returns fault.Busy, so that callers do not conclude that everything was deleted.
+// is empty. newestView then returns fault.Busy, so that callers do not conclude that everything was deleted.
 func (s *MetaStore) NewestFullView() (*meta.FullView, error) {
 	v := s.FullView(0)
 	if v.Index() == 0 {
@@ -149,7 +149,7 @@ func (s *MetaStore) apply(ctx context.Context, onlySession uint64, op meta.Op,
 
 	body := meta.Encode(op)
 	for {
-		skips := s.Session.Snapshots.Load()
+		snapshotsBefore := s.Session.Snapshots.Load()
 		raw, err := propose(ctx, body)
 		var res meta.Result
 		if err == nil {
@@ -163,17 +163,17 @@ func (s *MetaStore) apply(ctx context.Context, onlySession uint64, op meta.Op,
 			continue
 		}
 
-		if on, ok := errors.AsType[*raft.UnknownOutcomeError](err); ok {
-			return res, s.unknownOutcome(statelog.CutOffCause(ctx, err), on, skips)
+		if pending, ok := errors.AsType[*raft.UnknownOutcomeError](err); ok {
+			return res, s.unknownOutcome(statelog.CutOffCause(ctx, err), pending, snapshotsBefore)
 		}
 		if !errors.Is(err, fault.Ended) {
 			return res, statelog.CutOffCause(ctx, err)
 		}
 
-		if s.Session.Snapshots.Load() != skips {
+		if s.Session.Snapshots.Load() != snapshotsBefore {
 			// This peer has installed a snapshot meanwhile, and so has not seen some log entries. op may have been
 			// applied in one of them, so it must not be proposed again.
-			return res, fault.New("change", fault.Other, nobodyKnows)
+			return res, fault.New("change", fault.Other, unknownOutcomeText)
 		}
 
 		if err := s.Session.Wait(ctx, s.Client); err != nil {
@@ -185,7 +185,7 @@ func (s *MetaStore) apply(ctx context.Context, onlySession uint64, op meta.Op,
 	}
 }
 
-const nobodyKnows = "this peer was away for so long that nobody knows whether it happened"
+const unknownOutcomeText = "this peer was away for so long that nobody knows whether it happened"
 
 // unknownOutcome returns the error for a caller that has stopped waiting for an op. The error lets the caller ask for
 // the outcome later.
@@ -194,7 +194,7 @@ const nobodyKnows = "this peer was away for so long that nobody knows whether it
 // conclusion fails if this peer has installed a snapshot meanwhile, because the snapshot may contain the op. The
 // outcome then stays unknown. snapshotsBefore is the number of snapshots that were installed before the op was
 // proposed.
-func (s *MetaStore) unknownOutcome(why error, on *raft.UnknownOutcomeError, snapshotsBefore uint64) error {
+func (s *MetaStore) unknownOutcome(why error, pending *raft.UnknownOutcomeError, snapshotsBefore uint64) error {
 	return &meta.UnknownOutcome{Err: why, Outcome: func(ctx context.Context) (happened bool, index uint64, err error) {
 		ctx, end, err := s.CutOff.Context(ctx)
 		if err != nil {
@@ -202,7 +202,7 @@ func (s *MetaStore) unknownOutcome(why error, on *raft.UnknownOutcomeError, snap
 		}
 		defer end()
 
-		raw, err := on.Wait(ctx)
+		raw, err := pending.Wait(ctx)
 		if err != nil && !errors.Is(err, fault.Ended) {
 			return false, 0, statelog.CutOffCause(ctx, err)
 		}
@@ -212,7 +212,7 @@ func (s *MetaStore) unknownOutcome(why error, on *raft.UnknownOutcomeError, snap
 			res, err = meta.DecodeResult(raw)
 		}
 		if errors.Is(err, fault.Ended) && s.Session.Snapshots.Load() != snapshotsBefore {
-			return false, 0, fault.New("change", fault.Ended, nobodyKnows)
+			return false, 0, fault.New("change", fault.Ended, unknownOutcomeText)
 		}
 		return err == nil, res.Index, nil
 	}}
@@ -254,7 +254,7 @@ func (s *MetaStore) CatchUp(ctx context.Context) error { return s.catchUp(ctx, t
 // Barrier is CatchUp without the wait for the release.
 func (s *MetaStore) Barrier(ctx context.Context) error { return s.catchUp(ctx, false) }
 
-func (s *MetaStore) catchUp(ctx context.Context, released bool) error {
+func (s *MetaStore) catchUp(ctx context.Context, awaitRelease bool) error {
 	ctx, end, err := s.CutOff.Context(ctx)
 	if err != nil {
 		return err
@@ -265,7 +265,7 @@ func (s *MetaStore) catchUp(ctx context.Context, released bool) error {
 	if err == nil {
 		err = s.Applied.Wait(ctx, index)
 	}
-	if err != nil || !released {
+	if err != nil || !awaitRelease {
 		return statelog.CutOffCause(ctx, err)
 	}
 	return s.Released(ctx, index)
@@ -330,7 +330,7 @@ func (s *MetaStore) UnderReplicatedBytes() int64 { return s.Safety().Below.Bytes
 // checkRoom refuses an op that takes space permanently while the disks of log and state are nearly full. The rest of
 // the space is for deletes. The block stores refuse file data earlier.
 func (s *MetaStore) checkRoom(op meta.Op) error {
-	if take, is := op.(meta.TakeSnapshot); is && take.Scheduled {
+	if take, ok := op.(meta.TakeSnapshot); ok && take.Scheduled {
 		return nil // a schedule drops an old snapshot only after it has taken the next
 	}
 	if meta.TraitsOf(op).Room == meta.NeedsRoom {

@@ -25,7 +25,7 @@ type LogSubscriber struct {
 	Claims  *repair.HoldingChecker
 	Mounted *Mount
 
-	entry []meta.Change // the changes of the present entry
+	entryChanges []meta.Change // the changes of the present entry
 }
 
 var _ state.PrepareSubscriber = (*LogSubscriber)(nil)
@@ -61,17 +61,17 @@ func (f *LogSubscriber) Applied(e state.AppliedEntry) {
 
 // Prepared implements state.PrepareSubscriber.
 func (f *LogSubscriber) Prepared(e state.AppliedEntry) {
-	f.entry = f.entry[:0]
+	f.entryChanges = f.entryChanges[:0]
 	if e.ShowsEarlier {
-		f.entry = append(f.entry, meta.Change{Index: e.Index, ShowsEarlier: true})
+		f.entryChanges = append(f.entryChanges, meta.Change{Index: e.Index, ShowsEarlier: true})
 	}
 	for _, c := range e.Changes {
 		if what, ok := c.What.(*meta.Change); ok {
-			f.entry = append(f.entry, *what)
+			f.entryChanges = append(f.entryChanges, *what)
 		}
 	}
-	if len(f.entry) == 0 {
-		f.entry = append(f.entry, meta.Change{Index: e.Index})
+	if len(f.entryChanges) == 0 {
+		f.entryChanges = append(f.entryChanges, meta.Change{Index: e.Index})
 	}
 }
 
@@ -80,8 +80,8 @@ func (*LogSubscriber) Reset(uint64) {}
 
 // OnApplied is called after each entry, in order, also after entries without proposals.
 func (f *LogSubscriber) OnApplied(index uint64) {
-	cs := f.entry
-	f.entry = f.entry[:0]
+	cs := f.entryChanges
+	f.entryChanges = f.entryChanges[:0]
 	if len(cs) == 0 {
 		cs = []meta.Change{{Index: index}}
 	}
@@ -97,13 +97,13 @@ func (f *LogSubscriber) OnApplied(index uint64) {
 
 // OnPrepared is called after the next entry was prepared.
 func (f *LogSubscriber) OnPrepared(id uint64) {
-	f.Mounted.Driver.Prepared(id, f.entry...)
-	f.entry = f.entry[:0]
+	f.Mounted.Driver.Prepared(id, f.entryChanges...)
+	f.entryChanges = f.entryChanges[:0]
 }
 
 // OnReset is called after a snapshot was installed.
 func (f *LogSubscriber) OnReset(index uint64) {
-	f.entry = nil
+	f.entryChanges = nil
 	f.Store.Session.Snapshots.Add(1)
 	f.Keys.Invalidate()
 	f.Claims.Reset()

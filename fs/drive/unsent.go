@@ -71,22 +71,22 @@ func (d *Mount) AtRisk() (paths []string) {
 }
 
 // DescribeFiles lists the first few paths for people, and counts the rest of all files.
-func DescribeFiles(paths []string, all int) string {
-	const most = 10
+func DescribeFiles(paths []string, total int) string {
+	const pathsMax = 10
 	var list []string
-	for _, p := range paths[:min(len(paths), most)] {
+	for _, p := range paths[:min(len(paths), pathsMax)] {
 		list = append(list, strconv.Quote(p))
 	}
 
-	switch rest := all - len(list); {
+	switch rest := total - len(list); {
 	case rest == 0:
 		return strings.Join(list, ", ")
-	case rest < all:
+	case rest < total:
 		return fmt.Sprintf("%s and %d more", strings.Join(list, ", "), rest)
-	case all == 1:
+	case total == 1:
 		return "a file"
 	}
-	return fmt.Sprint(all, " files")
+	return fmt.Sprint(total, " files")
 }
 
 // Unsent counts the changes and closed files in this peer's journals that were never logged. If they cannot be counted,
@@ -116,16 +116,16 @@ func (d *Mount) countUnsent() (u delegate.UnsentCounts, err error) {
 	}
 
 	// Opened for reading: only Append would write.
-	j, lefts, err := journal.Open(dir, 0, journal.Options{Cipher: d.Data.Cipher})
+	j, leftovers, err := journal.Open(dir, 0, journal.Options{Cipher: d.Data.Cipher})
 	if err != nil {
 		return u, err
 	}
 
 	unsealed, err := j.Unsealed()
 	for _, s := range unsealed {
-		lefts = append(lefts, journal.Leftover{Session: s, Gaps: true})
+		leftovers = append(leftovers, journal.Leftover{Session: s, Gaps: true})
 	}
-	if err != nil || len(lefts) == 0 {
+	if err != nil || len(leftovers) == 0 {
 		return u, err
 	}
 
@@ -136,9 +136,9 @@ func (d *Mount) countUnsent() (u delegate.UnsentCounts, err error) {
 		return u, statelog.ErrFetching
 	}
 
-	skip, err := vfs.RevokedRecords(lefts, v)
+	skip, err := vfs.RevokedRecords(leftovers, v)
 	if err != nil {
 		return u, err
 	}
-	return delegate.CountUnsent(r, lefts, d.FS, skip) // needs no mount
+	return delegate.CountUnsent(r, leftovers, d.FS, skip) // needs no mount
 }

@@ -29,18 +29,18 @@ func (d *Mount) WithTempFS(ctx context.Context, fn func(context.Context, *vfs.FS
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(errVisitOver)
 
-	v := &visitStore{MetaStore: d.Store, life: ctx, recalls: d.Recalls}
-	o := d.files
-	o.Session = d.Store.Session.ID.Load()
-	o.Proposer = v
-	o.DirtyBytes = visitBytes
-	o.FileBytes = visitBytes
-	o.AheadBytes = visitBytes
-	o.Carrier = LogCarrier{Pool: d.Pool, Store: d.Store, Logs: d.Logs}
-	o.CutOff = func() error { return context.Cause(ctx) }
-	files := vfs.New(v, &d.Blocks.Blocks, v, o)
+	v := &visitStore{MetaStore: d.Store, visitCtx: ctx, recalls: d.Recalls}
+	opts := d.fsOptions
+	opts.Session = d.Store.Session.ID.Load()
+	opts.Proposer = v
+	opts.DirtyBytes = visitBytes
+	opts.FileBytes = visitBytes
+	opts.AheadBytes = visitBytes
+	opts.Carrier = LogCarrier{Pool: d.Pool, Store: d.Store, Logs: d.Logs}
+	opts.CutOff = func() error { return context.Cause(ctx) }
+	files := vfs.New(v, &d.Blocks.Blocks, v, opts)
 	running.Go(func() { end(files.Run(ctx)) })
-	running.Go(func() { end(d.watchVisit(ctx, o.Session)) })
+	running.Go(func() { end(d.watchVisit(ctx, opts.Session)) })
 
 	err := d.Store.CatchUp(ctx)
 	if err == nil {
@@ -56,15 +56,15 @@ var errVisitOver = fault.New("visit", fault.Closed, "")
 
 // watchVisit returns when ctx ends, or with the reason why a visit cannot go on.
 func (d *Mount) watchVisit(ctx context.Context, session uint64) error {
-	led := clock.Boot()
+	leaderSeen := clock.Boot()
 	for clock.Sleep(ctx, visitPoll) {
 		leader := d.Store.Group.Status().Leader
 		switch {
 		case d.Store.Session.ID.Load() != session:
 			return fault.Advise(fault.New("file", fault.Ended, "this peer was away for too long"), "try again")
 		case leader == d.ID.ID() || (!leader.IsZero() && !d.Net.IsSilent(leader)):
-			led = clock.Boot()
-		case clock.Boot()-led >= d.Driver.LeaseTimeout():
+			leaderSeen = clock.Boot()
+		case clock.Boot()-leaderSeen >= d.Driver.LeaseTimeout():
 			err := fault.New("file", fault.CutOff, "%s", d.Members.ExplainNoQuorum(d.Roster.View()))
 			return fault.Advise(err, "dfsctl status")
 		}
@@ -75,8 +75,8 @@ func (d *Mount) watchVisit(ctx context.Context, session uint64) error {
 // visitStore is the metadata of a WithTempFS. No kernel caches its answers, so it reads the newest state.
 type visitStore struct {
 	*MetaStore
-	life    context.Context
-	recalls *Recaller
+	visitCtx context.Context
+	recalls  *Recaller
 }
 
 var (
@@ -128,7 +128,7 @@ func (v *visitStore) Released(ctx context.Context, index uint64) error {
 // boundContext returns a context that also ends with the visit. Flushes in the background bring contexts of their own.
 func (v *visitStore) boundContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
-	stop := context.AfterFunc(v.life, cancel)
+	stop := context.AfterFunc(v.visitCtx, cancel)
 	return ctx, func() {
 		stop()
 		cancel()
@@ -147,8 +147,8 @@ func (v *visitStore) propose(
 			return res, err
 		}
 		for _, st := range v.delegatedInodes(op) {
-			one, cancel := context.WithTimeout(ctx, silentWithin)
-			_ = v.recalls.Recall(one, st.DelegatedTo, st.Ino) // the leader ends the delegations of a dead mount
+			recallCtx, cancel := context.WithTimeout(ctx, silentTimeout)
+			_ = v.recalls.Recall(recallCtx, st.DelegatedTo, st.Ino) // the leader ends the delegations of a dead mount
 			cancel()
 		}
 		if !clock.Sleep(ctx, recallPoll) {
@@ -158,12 +158,12 @@ func (v *visitStore) propose(
 }
 
 // delegatedInodes returns the inodes of op that are delegated.
-func (v *visitStore) delegatedInodes(op meta.Op) (all []meta.Inode) {
+func (v *visitStore) delegatedInodes(op meta.Op) (inodes []meta.Inode) {
 	now := v.FullView(0)
 	defer now.Close()
 	note := func(st meta.Inode, err error) {
 		if err == nil && st.DelegatedTo != 0 {
-			all = append(all, st)
+			inodes = append(inodes, st)
 		}
 	}
 
@@ -175,5 +175,5 @@ func (v *visitStore) delegatedInodes(op meta.Op) (all []meta.Inode) {
 		note(now.Stat(e.Dir))
 		note(now.Lookup(e.Dir, e.Name))
 	}
-	return all
+	return inodes
 }

@@ -19,13 +19,13 @@ type PinSet interface {
 
 // Write implements vfs.BlockPool.
 func (b *MountBlocks) Write(
-	ctx context.Context, p []byte, n blockstore.ExtentOwner, w placement.Layout, hard bool,
+	ctx context.Context, p []byte, owner blockstore.ExtentOwner, layout placement.Layout, withSync bool,
 ) (stored []extent.Extent, err error) {
 	err = b.retry(ctx, nil, func() (err error) {
-		stored, err = b.Blocks.Write(ctx, p, n, w, hard)
+		stored, err = b.Blocks.Write(ctx, p, owner, layout, withSync)
 		return err
 	})
-	b.cachePinned(ctx, p, n, stored)
+	b.cachePinned(ctx, p, owner, stored)
 	return stored, err
 }
 
@@ -45,14 +45,14 @@ func (b *MountBlocks) WriteAll(
 
 // Sync implements vfs.BlockPool.
 func (b *MountBlocks) Sync(
-	ctx context.Context, at []placement.Location, patient bool,
+	ctx context.Context, locations []placement.Location, patient bool,
 ) (failed []cluster.PeerID, err error) {
 	var holders []cluster.PeerID
-	for _, l := range at {
+	for _, l := range locations {
 		holders = append(holders, l.Peers...)
 	}
 	err = b.retry(ctx, holders, func() (err error) {
-		failed, err = b.Blocks.Sync(ctx, at, patient)
+		failed, err = b.Blocks.Sync(ctx, locations, patient)
 		return err
 	})
 	return failed, err
@@ -65,7 +65,7 @@ func (b *MountBlocks) cachePinned(ctx context.Context, p []byte, n blockstore.Ex
 	if b.Cache == nil || !slices.ContainsFunc(stored, elsewhere) {
 		return
 	}
-	covered, fits := b.Pins.Covers(b.newest, meta.Ino(n.Ino))
+	covered, fits := b.Pins.Covers(b.newestView, meta.Ino(n.Ino))
 	for _, e := range stored {
 		if covered && elsewhere(e) {
 			b.Cache.AddWritten(ctx, e.Span, p[e.Off:][:e.Span.Bytes()], !fits)

@@ -78,16 +78,16 @@ func (m Map) Split(off int64) Map {
 // Joined returns m with one piece for each row of pieces that continue each other. Snapshots divide an extent into such
 // rows. The result is for reading: an op must name the pieces of m.
 func (m Map) Joined() Map {
-	apart := 1
-	for apart < len(m) && !m[apart].Continues(m[apart-1]) {
-		apart++
+	unjoined := 1
+	for unjoined < len(m) && !m[unjoined].Continues(m[unjoined-1]) {
+		unjoined++
 	}
-	if apart >= len(m) {
+	if unjoined >= len(m) {
 		return m
 	}
 
-	next := slices.Clone(m[:apart])
-	for _, e := range m[apart:] {
+	next := slices.Clone(m[:unjoined])
+	for _, e := range m[unjoined:] {
 		if last := &next[len(next)-1]; e.Continues(*last) {
 			last.Span.Count = last.Span.Count + e.Span.Count
 			last.Tail = e.Tail

@@ -19,18 +19,18 @@ import (
 // Blocks is a data plane in memory for tests. It has one peer, and cuts extents at the unit of the layout. Set the
 // hooks before use.
 type Blocks struct {
-	Peer     cluster.PeerID
-	OnWrite  func(data []byte) error       // called before bytes are stored; an error fails the Write
-	Lends    func() bool                   // reports whether a Write with a loan skips OnWrite
-	OnRead   func(s blockstore.Span) error // called before bytes are read; an error fails the Read
-	OnSync   func(at []placement.Location) // called for every Sync
-	mu       sync.Mutex
-	extents  map[blockstore.ID][]byte
-	unsynced []blockstore.ID // not synced
-	cuts     uint64          // number of power cuts and restarts of the peer
-	writes   int
-	hard     int // number of writes that were synced, too
-	reads    int
+	Peer         cluster.PeerID
+	OnWrite      func(data []byte) error       // called before bytes are stored; an error fails the Write
+	Lends        func() bool                   // reports whether a Write with a loan skips OnWrite
+	OnRead       func(s blockstore.Span) error // called before bytes are read; an error fails the Read
+	OnSync       func(at []placement.Location) // called for every Sync
+	mu           sync.Mutex
+	extents      map[blockstore.ID][]byte
+	unsynced     []blockstore.ID // not synced
+	cuts         uint64          // number of power cuts and restarts of the peer
+	writes       int
+	syncedWrites int // number of writes that were synced, too
+	reads        int
 }
 
 var _ vfs.BlockPool = (*Blocks)(nil)
@@ -78,7 +78,7 @@ func (b *Blocks) Write(
 	}
 
 	if hard {
-		b.hard++
+		b.syncedWrites++
 		if b.OnSync != nil {
 			b.OnSync([]placement.Location{out[0].Location})
 		}
@@ -114,9 +114,9 @@ func (b *Blocks) Read(_ context.Context, s blockstore.Span, _ placement.Location
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.reads++
-	data, there := b.extents[s.Extent]
+	data, exists := b.extents[s.Extent]
 	from := int(s.First) * blockstore.Size
-	if !there || from+len(p) > len(data) || int64(len(p)) != s.Bytes() {
+	if !exists || from+len(p) > len(data) || int64(len(p)) != s.Bytes() {
 		return fault.New("blocks read", fault.NotExist, "%v into %d bytes", s, len(p))
 	}
 	copy(p, data[from:])
@@ -192,7 +192,7 @@ func (b *Blocks) ExtentCount() int {
 func (b *Blocks) SyncedWrites() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.hard
+	return b.syncedWrites
 }
 
 // Counts returns the number of writes and reads.

@@ -59,11 +59,11 @@ func serveCases(root string, in io.Reader, out io.Writer) error {
 		return err
 	}
 
-	asked := json.NewDecoder(in)
-	answer := json.NewEncoder(out)
+	requests := json.NewDecoder(in)
+	results := json.NewEncoder(out)
 	for {
 		var i int
-		if err := asked.Decode(&i); err == io.EOF {
+		if err := requests.Decode(&i); err == io.EOF {
 			return nil
 		} else if err != nil {
 			return err
@@ -72,7 +72,7 @@ func serveCases(root string, in io.Reader, out io.Writer) error {
 		if err := playIn(filepath.Join(root, fmt.Sprint("case", i)), all[i]); err != nil {
 			v.Failed = err.Error()
 		}
-		if err := answer.Encode(v); err != nil {
+		if err := results.Encode(v); err != nil {
 			return err
 		}
 	}
@@ -88,7 +88,7 @@ func playIn(dir string, s Script) error {
 		return err
 	}
 
-	p := &scriptRunner{as: setCredentials, more: kernelVerbs}
+	p := &scriptRunner{switchUser: setCredentials, extraVerbs: kernelVerbs}
 	p.systemCalls = kernelCalls{p}
 	defer func() {
 		_ = removeSizeLimit()
@@ -134,7 +134,7 @@ func caseTimeout() time.Duration {
 type childProcess struct {
 	root  string
 	cmd   *exec.Cmd // nil if there is none
-	ask   io.WriteCloser
+	stdin io.WriteCloser
 	lines chan string
 }
 
@@ -146,7 +146,7 @@ func (c *childProcess) play(t *testing.T, i int) error {
 		}
 	}
 
-	if _, err := fmt.Fprintln(c.ask, i); err != nil {
+	if _, err := fmt.Fprintln(c.stdin, i); err != nil {
 		c.end()
 		return err
 	}
@@ -154,9 +154,9 @@ func (c *childProcess) play(t *testing.T, i int) error {
 	wait := time.NewTimer(caseTimeout())
 	defer wait.Stop()
 	select {
-	case line, there := <-c.lines:
+	case line, open := <-c.lines:
 		var v caseResult
-		if !there {
+		if !open {
 			c.end()
 			return fmt.Errorf("the child process died")
 		}
@@ -179,7 +179,7 @@ func (c *childProcess) start() error {
 	cmd.Env = append(os.Environ(), childVar+"="+c.root)
 	cmd.Stderr = os.Stderr
 
-	ask, err := cmd.StdinPipe()
+	stdin, err := cmd.StdinPipe()
 	if err != nil {
 		return err
 	}
@@ -199,7 +199,7 @@ func (c *childProcess) start() error {
 		}
 	}()
 	c.cmd = cmd
-	c.ask = ask
+	c.stdin = stdin
 	c.lines = lines
 	return nil
 }
@@ -209,7 +209,7 @@ func (c *childProcess) end() {
 	if c.cmd == nil {
 		return
 	}
-	c.ask.Close()
+	c.stdin.Close()
 	for range c.lines {
 	}
 	_ = c.cmd.Wait()

@@ -36,9 +36,9 @@ var Me = vfs.Caller{UID: uint32(max(os.Getuid(), 0)), GID: uint32(max(os.Getgid(
 // LostFound is the directory into which the late bytes of Me's files are rescued.
 var LostFound = fmt.Sprint("lost+found-", Me.UID)
 
-// NewDrive returns an empty drive. It sets o.Session to the session of the metadata, and lowers the default of
-// o.CloneMin, so that copies of small files share blocks, too.
-func NewDrive(t testing.TB, o vfs.Options) *Drive {
+// NewDrive returns an empty drive. It sets opts.Session to the session of the metadata, and lowers the default of
+// opts.CloneMin, so that copies of small files share blocks, too.
+func NewDrive(t testing.TB, opts vfs.Options) *Drive {
 	t.Helper()
 	m, err := metatest.NewLocal(pruningStore{mem.New()}, metatest.LocalOptions{Peers: 2, UID: Me.UID, GID: Me.GID})
 	d := &Drive{Meta: m, Blocks: NewBlocks(), t: t}
@@ -46,22 +46,22 @@ func NewDrive(t testing.TB, o vfs.Options) *Drive {
 	_, err = m.Propose(state.Encode(state.SetLevel{Level: level.Newest}))
 	d.must(err)
 	m.Machine().Subscribe(&d.mounts)
-	o.CloneMin = cmp.Or(o.CloneMin, 64<<10)
-	d.FS = d.mount(localLog{Store: m, local: m}, d.Blocks, coherencetest.SingleMount{Store: m}, o)
+	opts.CloneMin = cmp.Or(opts.CloneMin, 64<<10)
+	d.FS = d.mount(localLog{Store: m, local: m}, d.Blocks, coherencetest.SingleMount{Store: m}, opts)
 	return d
 }
 
 // Join returns a mount of the second machine, with a session of its own. The two recall each other's delegations.
-func (d *Drive) Join(o vfs.Options) *vfs.FS {
+func (d *Drive) Join(opts vfs.Options) *vfs.FS {
 	d.t.Helper()
 	m, err := d.Meta.Join(d.Meta.Index()+100, 1)
 	d.must(err)
-	return d.mount(localLog{Store: m, local: m}, d.Blocks, coherencetest.SingleMount{Store: m}, o)
+	return d.mount(localLog{Store: m, local: m}, d.Blocks, coherencetest.SingleMount{Store: m}, opts)
 }
 
 // Remount replaces FS, and returns the new one. It runs on a test's stand-ins, which wrap Meta and Blocks. The old one
 // must not be used any more.
-func (d *Drive) Remount(s meta.Store, b vfs.BlockPool, c vfs.Coherence, o vfs.Options) *vfs.FS {
+func (d *Drive) Remount(s meta.Store, b vfs.BlockPool, c vfs.Coherence, opts vfs.Options) *vfs.FS {
 	d.t.Helper()
 	ctx := context.Background()
 	session := d.Meta.Session()
@@ -71,23 +71,23 @@ func (d *Drive) Remount(s meta.Store, b vfs.BlockPool, c vfs.Coherence, o vfs.Op
 	_, err := d.Meta.Apply(ctx, meta.EndDelegation{Session: session})
 	d.must(err)
 	d.must(old.(*sessionMount).delegations.EndJournal(ctx))
-	d.FS = d.mount(localLog{Store: s, local: d.Meta}, b, c, o)
+	d.FS = d.mount(localLog{Store: s, local: d.Meta}, b, c, opts)
 	return d.FS
 }
 
 // Bare returns a further file system on Meta and Blocks. Like that of a visit, it has no delegated directories and no
 // journal, so it queues no ops. By default it shares the session of FS, and therefore recalls nothing from it.
-func (d *Drive) Bare(o vfs.Options) *vfs.FS {
-	return d.BareOn(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, o)
+func (d *Drive) Bare(opts vfs.Options) *vfs.FS {
+	return d.BareOn(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, opts)
 }
 
 // BareOn is like Bare, but runs on a test's stand-ins, which see every op.
-func (d *Drive) BareOn(s meta.Store, b vfs.BlockPool, c vfs.Coherence, o vfs.Options) *vfs.FS {
-	o.Session = cmp.Or(o.Session, d.Meta.Session())
-	if o.Recall == nil {
-		o.Recall = d.mounts.recall
+func (d *Drive) BareOn(s meta.Store, b vfs.BlockPool, c vfs.Coherence, opts vfs.Options) *vfs.FS {
+	opts.Session = cmp.Or(opts.Session, d.Meta.Session())
+	if opts.Recall == nil {
+		opts.Recall = d.mounts.recall
 	}
-	return NewFS(d.Meta.Machine(), s, b, c, o)
+	return NewFS(d.Meta.Machine(), s, b, c, opts)
 }
 
 func (d *Drive) must(err error) {

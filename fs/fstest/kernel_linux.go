@@ -57,9 +57,9 @@ var openFlags = map[string]int{
 }
 
 // sumFlags returns the sum of named flags.
-func sumFlags(of map[string]int, names []string) (sum int) {
+func sumFlags(values map[string]int, names []string) (sum int) {
 	for _, n := range names {
-		b, ok := of[n]
+		b, ok := values[n]
 		if !ok {
 			panic(errUsage("no flag %s", n))
 		}
@@ -339,7 +339,7 @@ func (d *descriptor) close() error {
 }
 
 // setCredentials changes the credentials of the calling thread to ids until back is called.
-func setCredentials(ids []uint32) (back func(), err error) {
+func setCredentials(ids []uint32) (restore func(), err error) {
 	if os.Getuid() != 0 {
 		return nil, unix.EPERM
 	}
@@ -364,7 +364,7 @@ func setCredentials(ids []uint32) (back func(), err error) {
 		return nil
 	}
 
-	back = func() {
+	restore = func() {
 		_, _, no := syscall.RawSyscall(unix.SYS_SETRESUID, ^uintptr(0), 0, ^uintptr(0))
 		if no == 0 {
 			err = set(nil, 0, 0)
@@ -373,5 +373,5 @@ func setCredentials(ids []uint32) (back func(), err error) {
 			panic("cannot become root again")
 		}
 	}
-	return back, set(groups, ids[0], ids[1])
+	return restore, set(groups, ids[0], ids[1])
 }

@@ -104,7 +104,7 @@ func testModelTree(t *testing.T, fs Tree) {
 	pick := func() string { return fmt.Sprintf("%s/%d", dirs[r.IntN(len(dirs))], r.IntN(6)) }
 	for i := range *stepsFlag {
 		p, q := pick(), pick()
-		old, there := files[p]
+		old, exists := files[p]
 		what := ""
 		expect := true
 		var err error
@@ -115,20 +115,20 @@ func testModelTree(t *testing.T, fs Tree) {
 			writeFile(t, fs, p, []byte(files[p]))
 		case 2:
 			what = "remove " + p
-			expect = there
+			expect = exists
 			err = fs.Remove(p)
 			delete(files, p)
 		case 3:
 			what = "rename " + p + " to " + q
-			expect = there
+			expect = exists
 			err = fs.Rename(p, q)
-			if there {
+			if exists {
 				delete(files, p)
 				files[q] = old
 			}
 		case 4:
 			what = "read " + p
-			if !there {
+			if !exists {
 				_, err = fs.Stat(p)
 				expect = false
 			} else {

@@ -27,20 +27,21 @@ type sessionMount struct {
 	stop        func() // sends the queued ops, and closes the journal
 }
 
-// mount wires a file system as drive.OpenMount does. Parts that o names take the place of the real ones.
-func (d *Drive) mount(l localLog, b vfs.BlockPool, c vfs.Coherence, o vfs.Options) *vfs.FS {
+// mount wires a file system as drive.OpenMount does. Parts that opts names take the place of the real ones.
+func (d *Drive) mount(l localLog, b vfs.BlockPool, c vfs.Coherence, opts vfs.Options) *vfs.FS {
 	d.t.Helper()
-	o.Session = l.local.Session()
-	l.Proposer = o.Proposer
+	opts.Session = l.local.Session()
+	l.Proposer = opts.Proposer
 	if l.Proposer == nil {
 		l.Proposer = waitingProposer{l.Store}
 	}
-	d.setDefaults(&o)
+	d.setDefaults(&opts)
 
 	m := &sessionMount{}
 	m.delegations = delegate.New(l, alwaysLeased{c}, delegate.Options{
-		Session: o.Session, Journal: o.Journal, Peer: d.Blocks.Peer, Recall: o.Recall, Log: o.Log, Rescued: o.Rescued,
-		UID: Me.UID, GID: Me.GID,
+		Session: opts.Session, Journal: opts.Journal, Peer: d.Blocks.Peer, Recall: opts.Recall, Log: opts.Log,
+		Rescued: opts.Rescued,
+		UID:     Me.UID, GID: Me.GID,
 
 		LockedIn:    func(dir meta.Ino) bool { return m.fs.Locks().LockedIn(dir) },
 		InUse:       func(ino meta.Ino) bool { return m.fs.InUse(ino) },
@@ -51,12 +52,12 @@ func (d *Drive) mount(l localLog, b vfs.BlockPool, c vfs.Coherence, o vfs.Option
 		},
 	})
 
-	o.Proposer = m.delegations
-	o.Labels = m.delegations
-	if o.Delegations == nil {
-		o.Delegations = m.delegations
+	opts.Proposer = m.delegations
+	opts.Labels = m.delegations
+	if opts.Delegations == nil {
+		opts.Delegations = m.delegations
 	}
-	m.fs = NewFS(d.Meta.Machine(), m.delegations, b, m.delegations, o)
+	m.fs = NewFS(d.Meta.Machine(), m.delegations, b, m.delegations, opts)
 
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error)
@@ -64,31 +65,31 @@ func (d *Drive) mount(l localLog, b vfs.BlockPool, c vfs.Coherence, o vfs.Option
 	m.stop = sync.OnceFunc(func() {
 		cancel()
 		d.must(<-ended)
-		d.must(o.Journal.Close())
+		d.must(opts.Journal.Close())
 	})
 	d.t.Cleanup(m.stop)
 
-	d.mounts.Store(o.Session, m)
-	d.must(m.delegations.BeginJournal(ctx, o.Session))
-	if !o.Ledger.Inherited() {
+	d.mounts.Store(opts.Session, m)
+	d.must(m.delegations.BeginJournal(ctx, opts.Session))
+	if !opts.Ledger.Inherited() {
 		d.must(m.fs.Resume(ctx))
 	}
 	return m.fs
 }
 
-func (d *Drive) setDefaults(o *vfs.Options) {
-	if o.Locks.MayReserve == nil {
-		o.Locks.MayReserve = func() bool { return true }
+func (d *Drive) setDefaults(opts *vfs.Options) {
+	if opts.Locks.MayReserve == nil {
+		opts.Locks.MayReserve = func() bool { return true }
 	}
-	if o.Recall == nil {
-		o.Recall = d.mounts.recall
+	if opts.Recall == nil {
+		opts.Recall = d.mounts.recall
 	}
-	if o.Ledger == nil {
-		o.Ledger = ledger.New(make([]byte, ledgerBytes), ledger.MountTerms{})
+	if opts.Ledger == nil {
+		opts.Ledger = ledger.New(make([]byte, ledgerBytes), ledger.MountTerms{})
 	}
-	if o.Journal == nil {
+	if opts.Journal == nil {
 		var err error
-		o.Journal, _, err = journal.Open(d.t.TempDir(), o.Session, journal.Options{})
+		opts.Journal, _, err = journal.Open(d.t.TempDir(), opts.Session, journal.Options{})
 		d.must(err)
 	}
 }

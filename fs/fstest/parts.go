@@ -18,23 +18,23 @@ import (
 )
 
 // NewFS returns a file system for a test that has its own metadata s, with the state m. The log index and the level
-// come from m. Other required parts that o lacks behave as on a healthy peer that is alone, so nobody answers a recall.
-// NewFS adds none of the parts that only a mount has: NewDrive does.
-func NewFS(m *state.Machine, s meta.Store, b vfs.BlockPool, c vfs.Coherence, o vfs.Options) *vfs.FS {
-	o.Applied = m.Applied
-	o.Origins = func() bool { return m.Level() >= level.Homes }
-	if o.Cramped == nil {
-		o.Cramped = func() bool { return false }
+// come from m. Other required parts that opts lacks behave as on a healthy peer that is alone, so nobody answers a
+// recall. NewFS adds none of the parts that only a mount has: NewDrive does.
+func NewFS(m *state.Machine, s meta.Store, b vfs.BlockPool, c vfs.Coherence, opts vfs.Options) *vfs.FS {
+	opts.Applied = m.Applied
+	opts.Origins = func() bool { return m.Level() >= level.Homes }
+	if opts.Cramped == nil {
+		opts.Cramped = func() bool { return false }
 	}
-	addLog(&o, s)
-	addPeers(&o)
-	addSpace(&o)
-	addListeners(&o)
+	addLog(&opts, s)
+	addPeers(&opts)
+	addSpace(&opts)
+	addListeners(&opts)
 	store, ok := s.(vfs.MetaStore)
 	if !ok {
 		store = leveledStore{s, m}
 	}
-	return vfs.New(store, b, c, o)
+	return vfs.New(store, b, c, opts)
 }
 
 type leveledStore struct {
@@ -42,76 +42,78 @@ type leveledStore struct {
 	level.Source
 }
 
-// addLog completes o with a log that is never behind, and that holds no bytes of files.
-func addLog(o *vfs.Options, s meta.Store) {
-	if o.Proposer == nil {
-		o.Proposer = waitingProposer{s}
+// addLog completes opts with a log that is never behind, and that holds no bytes of files.
+func addLog(opts *vfs.Options, s meta.Store) {
+	if opts.Proposer == nil {
+		opts.Proposer = waitingProposer{s}
 	}
-	if o.Barrier == nil {
-		o.Barrier = func(context.Context) error { return nil }
+	if opts.Barrier == nil {
+		opts.Barrier = func(context.Context) error { return nil }
 	}
-	if o.CatchUp == nil {
-		o.CatchUp = func(context.Context) error { return nil }
+	if opts.CatchUp == nil {
+		opts.CatchUp = func(context.Context) error { return nil }
 	}
-	if o.SecureNames == nil {
-		o.SecureNames = func(context.Context, uint64, placement.Layout) error { return nil }
+	if opts.SecureNames == nil {
+		opts.SecureNames = func(context.Context, uint64, placement.Layout) error { return nil }
 	}
-	if o.Carrier == nil {
-		o.Carrier = decliningCarrier{}
+	if opts.Carrier == nil {
+		opts.Carrier = decliningCarrier{}
 	}
-	if o.Inline == nil {
-		o.Inline = func() bool { return false }
-	}
-}
-
-// addPeers completes o with peers that are near and healthy.
-func addPeers(o *vfs.Options) {
-	if o.Recall == nil {
-		o.Recall = new(mountTable).recall
-	}
-	if o.CutOff == nil {
-		o.CutOff = func() error { return nil }
-	}
-	if o.Leaving == nil {
-		o.Leaving = func() error { return nil }
-	}
-	if o.Stretch == nil {
-		o.Stretch = latency.Unscaled
-	}
-	if o.Distance == nil {
-		o.Distance = func(cluster.PeerID) time.Duration { return 0 }
-	}
-	if o.DiskAway == nil {
-		o.DiskAway = func(placement.Location) bool { return false }
+	if opts.Inline == nil {
+		opts.Inline = func() bool { return false }
 	}
 }
 
-// addSpace completes o with a drive that has 1 TiB free, and no trash.
-func addSpace(o *vfs.Options) {
-	if o.Room == nil {
-		o.Room = ampleRoom{}
+// addPeers completes opts with peers that are near and healthy.
+func addPeers(opts *vfs.Options) {
+	if opts.Recall == nil {
+		opts.Recall = new(mountTable).recall
 	}
-	if o.Space == nil {
-		o.Space = func(placement.Layout) placement.DriveSpace {
+	if opts.CutOff == nil {
+		opts.CutOff = func() error { return nil }
+	}
+	if opts.Leaving == nil {
+		opts.Leaving = func() error { return nil }
+	}
+	if opts.Stretch == nil {
+		opts.Stretch = latency.Unscaled
+	}
+	if opts.Distance == nil {
+		opts.Distance = func(cluster.PeerID) time.Duration { return 0 }
+	}
+	if opts.DiskAway == nil {
+		opts.DiskAway = func(placement.Location) bool { return false }
+	}
+}
+
+// addSpace completes opts with a drive that has 1 TiB free, and no trash.
+func addSpace(opts *vfs.Options) {
+	if opts.Room == nil {
+		opts.Room = ampleRoom{}
+	}
+	if opts.Space == nil {
+		opts.Space = func(placement.Layout) placement.DriveSpace {
 			return placement.DriveSpace{Total: 1 << 40, Free: 1 << 40, Writable: 1 << 40}
 		}
 	}
-	if o.WithoutTrash == nil {
-		o.WithoutTrash = o.Space
+	if opts.WithoutTrash == nil {
+		opts.WithoutTrash = opts.Space
 	}
-	if o.ShownSpace == nil {
-		o.ShownSpace = func(_ context.Context, w placement.Layout) placement.DriveSpace { return o.WithoutTrash(w) }
+	if opts.ShownSpace == nil {
+		opts.ShownSpace = func(_ context.Context, w placement.Layout) placement.DriveSpace {
+			return opts.WithoutTrash(w)
+		}
 	}
 }
 
-// addListeners completes o with listeners that do nothing.
-func addListeners(o *vfs.Options) {
-	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
-	if o.Fragmented == nil {
-		o.Fragmented = func(meta.Ino, int64) {}
+// addListeners completes opts with listeners that do nothing.
+func addListeners(opts *vfs.Options) {
+	opts.Log = cmp.Or(opts.Log, slog.New(slog.DiscardHandler))
+	if opts.Fragmented == nil {
+		opts.Fragmented = func(meta.Ino, int64) {}
 	}
-	if o.LayoutSet == nil {
-		o.LayoutSet = func(vfs.Caller, meta.Ino, string, error) {}
+	if opts.LayoutSet == nil {
+		opts.LayoutSet = func(vfs.Caller, meta.Ino, string, error) {}
 	}
 }
 

@@ -80,11 +80,11 @@ func stampText(t time.Time) string { return fmt.Sprintf("%d.%09d", t.Unix(), t.N
 // scriptRunner runs scripts on one system.
 type scriptRunner struct {
 	systemCalls
-	as    func(ids []uint32) (back func(), err error) // changes the user; nil if that is not supported
-	more  map[string]scriptVerb                       // verbs of this system, in addition to the common ones
-	files map[string]openFile
-	notes map[string]string
-	maps  map[string][]byte // memory mappings
+	switchUser func(ids []uint32) (back func(), err error) // changes the user; nil if that is not supported
+	extraVerbs map[string]scriptVerb                       // verbs of this system, in addition to the common ones
+	files      map[string]openFile
+	notes      map[string]string
+	maps       map[string][]byte // memory mappings
 }
 
 // scriptVerb is a call of a script. It returns nothing, a string, bytes, or named values.
@@ -209,8 +209,8 @@ func parseTimeArg(w string) timeArg {
 	return timeArg{at: time.Unix(s, ns)}
 }
 
-func writeResult(n, of int, err error) (any, error) {
-	if err == nil && n < of {
+func writeResult(n, total int, err error) (any, error) {
+	if err == nil && n < total {
 		return fmt.Sprint(n), nil
 	}
 	return nil, err
@@ -329,7 +329,7 @@ func (sr *scriptRunner) unsupportedVerb(s Script) string {
 func (sr *scriptRunner) verb(name string) (scriptVerb, bool) {
 	v, ok := verbs[name]
 	if !ok {
-		v, ok = sr.more[name]
+		v, ok = sr.extraVerbs[name]
 	}
 	return v, ok
 }
@@ -383,7 +383,7 @@ func (sr *scriptRunner) step(st scriptStep) (err error) {
 		return err
 	}
 	if st.as != nil {
-		back, err := sr.as(st.as)
+		back, err := sr.switchUser(st.as)
 		if err != nil {
 			return err
 		}
@@ -492,8 +492,8 @@ func checkResult(got any, err error, wants []string) error {
 func checkFields(got map[string]string, wants []string) error {
 	for _, w := range wants {
 		key, want, _ := strings.Cut(w, ":")
-		have, there := got[key]
-		if !there {
+		have, exists := got[key]
+		if !exists {
 			return errUsage("there is no %q in %v", key, slices.Sorted(maps.Keys(got)))
 		}
 		good := false

@@ -111,10 +111,10 @@ type randomRun struct {
 
 // modelFile is a file: its expected content and its open handles.
 type modelFile struct {
-	data []byte
-	open []*os.File // by directory; nil if it is not open there
-	kept []*os.File // read-only handles by directory, which stay open after a turn
-	past []string   // the last operations on it
+	data    []byte
+	open    []*os.File // by directory; nil if it is not open there
+	readers []*os.File // read-only handles by directory, which stay open after a turn
+	past    []string   // the last operations on it
 }
 
 func (r *randomRun) run() error {
@@ -222,10 +222,10 @@ func (r *randomRun) reader(m *modelFile, name string) (f *os.File, err error) {
 	if r.r.IntN(2) == 0 {
 		return r.handle(m, name)
 	}
-	if m.kept[r.at] == nil {
-		m.kept[r.at], err = os.Open(r.path(name))
+	if m.readers[r.at] == nil {
+		m.readers[r.at], err = os.Open(r.path(name))
 	}
-	return m.kept[r.at], err
+	return m.readers[r.at], err
 }
 
 func (r *randomRun) offset(max int) int {
@@ -326,7 +326,7 @@ func (r *randomRun) create(name string) error {
 	if err != nil {
 		return err
 	}
-	m := &modelFile{open: make([]*os.File, len(r.Dirs)), kept: make([]*os.File, len(r.Dirs))}
+	m := &modelFile{open: make([]*os.File, len(r.Dirs)), readers: make([]*os.File, len(r.Dirs))}
 	m.open[r.at] = f
 	r.files[name] = m
 	return nil
@@ -335,9 +335,9 @@ func (r *randomRun) create(name string) error {
 func (m *modelFile) closeAll() (err error) {
 	for i := range m.open {
 		err = errors.Join(err, m.close(i))
-		if f := m.kept[i]; f != nil {
+		if f := m.readers[i]; f != nil {
 			err = errors.Join(err, f.Close())
-			m.kept[i] = nil
+			m.readers[i] = nil
 		}
 	}
 	return err

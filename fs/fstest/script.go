@@ -225,12 +225,12 @@ func split(line string) (words []string, err error) {
 	return words, nil
 }
 
-var made = regexp.MustCompile(`@(\d+):(\d+)`)
+var seededBytes = regexp.MustCompile(`@(\d+):(\d+)`)
 
 // expandData returns the bytes that a word stands for.
 func expandData(word string) []byte {
-	return made.ReplaceAllFunc([]byte(word), func(m []byte) []byte {
-		parts := made.FindSubmatch(m)
+	return seededBytes.ReplaceAllFunc([]byte(word), func(m []byte) []byte {
+		parts := seededBytes.FindSubmatch(m)
 		seed, _ := strconv.ParseUint(string(parts[1]), 10, 64)
 		n, _ := strconv.Atoi(string(parts[2]))
 		return Bytes(seed, n)

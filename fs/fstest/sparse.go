@@ -74,15 +74,15 @@ func openSparse(t *testing.T, fs Tree, path string, f Flags) SparseFile {
 	return s
 }
 
-// cuts are ranges at and around the borders of blocks, for a file of 20,000 bytes.
-var cuts = [][2]int64{
+// edgeRanges are ranges at and around the borders of blocks, for a file of 20,000 bytes.
+var edgeRanges = [][2]int64{
 	{0, 512}, {0, 1}, {1, 511}, {0, 20000}, {100, 100}, {500, 24}, {511, 2}, {511, 514}, {512, 512}, {512, 4096},
 	{700, 3000}, {4096, 8192},
 	{4095, 8194}, {4097, 8190}, {19000, 1000}, {19999, 1}, {16384, 3616}, {19900, 5000}, {20000, 10}, {30000, 512},
 }
 
-// states prepare a file with different parts of its bytes flushed.
-var states = []struct {
+// flushStates prepare a file with different parts of its bytes flushed.
+var flushStates = []struct {
 	name string
 	make func(t *testing.T, fs Tree, data []byte) SparseFile
 }{
@@ -117,10 +117,10 @@ func forEachRange(
 	t *testing.T, fs Tree, do func(f SparseFile, off, n int64) error, model func(data []byte, off, n int64) []byte,
 ) {
 	t.Helper()
-	stride := testenv.ByTier(len(states), 1, 1)
-	for first, s := range states {
-		for i := first % stride; i < len(cuts); i += stride {
-			c := cuts[i]
+	stride := testenv.ByTier(len(flushStates), 1, 1)
+	for first, s := range flushStates {
+		for i := first % stride; i < len(edgeRanges); i += stride {
+			c := edgeRanges[i]
 			what := fmt.Sprintf("%s, %d bytes at %d", s.name, c[1], c[0])
 			data := Bytes(uint64(c[0]*31+c[1]), 20000)
 			f := s.make(t, fs, data)

@@ -12,7 +12,7 @@ const (
 	flagWhole = 1 << iota
 	flagWrite
 	flagPolite
-	flags = flagWhole | flagWrite | flagPolite
+	knownFlags = flagWhole | flagWrite | flagPolite
 )
 
 // Append appends l; ReadLock is its inverse.
@@ -53,7 +53,7 @@ func readLock(d *wire.Reader) (l Lock, flag byte, err error) {
 	switch {
 	case d.Err() != nil:
 		return Lock{}, 0, d.Err()
-	case flag&^flags != 0:
+	case flag&^knownFlags != 0:
 		return Lock{}, 0, invalidFlagsErr(flag)
 	case n > EndOfAll || !l.Valid():
 		return Lock{}, 0, fault.New("decode lock", fault.Invalid, "bytes [%d, %d)", l.From, l.End)

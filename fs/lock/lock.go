@@ -206,13 +206,13 @@ func (t *Table) grantWaiters() (woken []Waiter) {
 		}
 		// Requests ahead of w may be grantable now. Either the older lock of its owner has made room, or its session
 		// now holds a lock that another request waits for.
-		again := t.Holds(w.Owner, w.Whole) ||
+		rescan := t.Holds(w.Owner, w.Whole) ||
 			slices.ContainsFunc(t.Waits[:i], func(a Waiter) bool { return a.Owner.Session == w.Owner.Session })
 
 		t.Waits = slices.Delete(t.Waits, i, i+1)
 		t.addHeld(w.Lock)
 		woken = append(woken, w)
-		if again {
+		if rescan {
 			i = 0
 		}
 	}
@@ -257,7 +257,7 @@ func (t *Table) insert(l Lock) {
 
 // removeRange releases an owner's locks on the bytes [from, end). It splits locks that extend beyond them.
 func (t *Table) removeRange(o Owner, whole bool, from, end uint64) {
-	var rest []Lock
+	var remnants []Lock
 	t.Held = slices.DeleteFunc(t.Held, func(h Lock) bool {
 		if h.Owner != o || h.Whole != whole || h.From >= end || from >= h.End {
 			return false
@@ -265,17 +265,17 @@ func (t *Table) removeRange(o Owner, whole bool, from, end uint64) {
 		if h.From < from {
 			left := h
 			left.End = from
-			rest = append(rest, left)
+			remnants = append(remnants, left)
 		}
 		if end < h.End {
 			right := h
 			right.From = end
-			rest = append(rest, right)
+			remnants = append(remnants, right)
 		}
 		return true
 	})
 
-	for _, l := range rest {
+	for _, l := range remnants {
 		t.insert(l)
 	}
 }

@@ -7,8 +7,8 @@ func (v *FullView) Access(n Inode) (acl.FilePerms, error) { return accessOf(v.r,
 
 func accessOf(r stateReader, n *Inode) (acl.FilePerms, error) {
 	f := acl.FilePerms{UID: n.UID, GID: n.GID, Mode: n.Mode}
-	value, there, err := getXattr(r, n, AccessACL)
-	if err != nil || !there {
+	value, found, err := getXattr(r, n, AccessACL)
+	if err != nil || !found {
 		return f, err
 	}
 	f.List, err = acl.Parse(value)

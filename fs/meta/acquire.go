@@ -43,8 +43,8 @@ func (a *opApplier) acquire(op AcquireDelegations) error {
 		}
 
 		// One op may write only a limited amount, so it skips the remaining inodes.
-		bytes += inodeBytes + len(n.Target) + len(n.Aside.Former.Name)
-		if bytes > endBytes {
+		bytes += inodeBytesApprox + len(n.Target) + len(n.Aside.Former.Name)
+		if bytes > opBytesMax {
 			return nil
 		}
 
@@ -57,7 +57,7 @@ func (a *opApplier) acquire(op AcquireDelegations) error {
 			n.replay.rights = a.c.Session
 		}
 
-		a.ch.Acquired = append(a.ch.Acquired, AcquiredInode{n.Ino, n.Type == Dir})
+		a.change.Acquired = append(a.change.Acquired, AcquiredInode{n.Ino, n.Type == Dir})
 		if err := a.tx.Set(delegationKey(n.DelegatedTo, n.Ino), acquiredMark); err != nil {
 			return err
 		}

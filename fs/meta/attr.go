@@ -25,20 +25,20 @@ func (a *opApplier) setAttr(op SetAttr) error {
 
 // applyAttrs sets the attributes in op's mask, except the size, and everything that follows from them.
 func (a *opApplier) applyAttrs(n *loadedInode, op SetAttr) error {
-	if op.Mask&^ofWrites != 0 {
+	if op.Mask&^writeAttrsMask != 0 {
 		if err := a.markSetter(n, op.Mask&SetRights != 0); err != nil {
 			return err
 		}
 	}
 
-	was := n.Layout.Redundancy()
+	oldRedundancy := n.Layout.Redundancy()
 	// A change that waited for a commit may be older than a rename.
 	op.applyWithCtime(&n.Inode, a.nextCtime(n.Ctime, op.Time))
 	a.touch(n)
-	a.ch.NewLayout = a.ch.NewLayout || op.Mask&SetLayout != 0
+	a.change.NewLayout = a.change.NewLayout || op.Mask&SetLayout != 0
 
-	if n.Type == Dir && n.Layout.Redundancy() != was {
-		if err := a.scheduleRelayout(n.Ino, was); err != nil {
+	if n.Type == Dir && n.Layout.Redundancy() != oldRedundancy {
+		if err := a.scheduleRelayout(n.Ino, oldRedundancy); err != nil {
 			return err
 		}
 	}
@@ -107,48 +107,48 @@ func (s SetAttr) applyWithCtime(n *Inode, ctime Time) {
 // Merge returns one change with the effect of s followed by next, except for sizes. A Ctime set by s stays unless next
 // also sets one, whatever next's Time is.
 func (s SetAttr) Merge(next SetAttr) SetAttr {
-	both := s
+	merged := s
 	if next.Mask&(SetUID|SetGID|KillPriv) != 0 {
-		both.Mode = ClearSetID(s.Mode) // On does not change a mode that the same change sets
+		merged.Mode = ClearSetID(s.Mode) // On does not change a mode that the same change sets
 	}
 
-	both.Ino = next.Ino
-	both.Mask = s.Mask | next.Mask
-	both.Time = max(s.Time, next.Time)
+	merged.Ino = next.Ino
+	merged.Mask = s.Mask | next.Mask
+	merged.Time = max(s.Time, next.Time)
 	if next.Mask&SetMode != 0 {
-		both.Mode = next.Mode
+		merged.Mode = next.Mode
 	}
 	if next.Mask&SetUID != 0 {
-		both.UID = next.UID
+		merged.UID = next.UID
 	}
 	if next.Mask&SetGID != 0 {
-		both.GID = next.GID
+		merged.GID = next.GID
 	}
 	if next.Mask&SetAtime != 0 {
-		both.Atime = next.Atime
+		merged.Atime = next.Atime
 	}
 	if next.Mask&SetMtime != 0 {
-		both.Mtime = next.Mtime
+		merged.Mtime = next.Mtime
 	}
 	if next.Mask&SetCtime != 0 {
-		both.Ctime = next.Ctime
+		merged.Ctime = next.Ctime
 	}
 	if next.Mask&SetLayout != 0 {
-		both.Layout = next.Layout
+		merged.Layout = next.Layout
 	}
 	if next.Mask&SetFlags != 0 {
-		both.Flags = next.Flags
+		merged.Flags = next.Flags
 	}
 	if next.Mask&SetBtime != 0 {
-		both.Btime = next.Btime
+		merged.Btime = next.Btime
 	}
-	return both
+	return merged
 }
 
 // ClearSetID returns mode without setuid, and without setgid if the group may execute.
 func ClearSetID(mode uint32) uint32 {
 	mode &^= setuid
-	if mode&groupX != 0 {
+	if mode&groupExec != 0 {
 		mode &^= setgid
 	}
 	return mode
@@ -177,10 +177,11 @@ func (a *opApplier) setAccessTimes(op SetAccessTimes) error {
 	return nil
 }
 
-// noteWrite notes that n's bytes changed at the time "at". The flag "past" says that the write bypassed the page cache
-// of the writer's kernel.
-func (a *opApplier) noteWrite(n *loadedInode, at Time, past bool) {
-	a.ch.Data = append(a.ch.Data, DataChange{Ino: n.Ino, Merged: past || (n.Writer != 0 && n.Writer != a.c.Session)})
+// noteWrite notes that n's bytes changed at the time "at". The flag "bypassedCache" says that the write bypassed the
+// page cache of the writer's kernel.
+func (a *opApplier) noteWrite(n *loadedInode, at Time, bypassedCache bool) {
+	a.change.Data = append(a.change.Data, DataChange{Ino: n.Ino,
+		Merged: bypassedCache || (n.Writer != 0 && n.Writer != a.c.Session)})
 	n.DataGen = a.c.Index
 	n.Writer = a.c.Session
 	a.setDataTime(n, at)
@@ -192,7 +193,7 @@ func (a *opApplier) noteWrite(n *loadedInode, at Time, past bool) {
 // ctime: a delayed flush or a batch arrives later, perhaps after a rename. Flushes can overtake each other, so the
 // latest time stays.
 func (a *opApplier) setDataTime(n *loadedInode, at Time) {
-	now, _ := a.form.levelIn(a.tx) // an error of the store stops the replica anyway
+	now, _ := a.encoder.levelIn(a.tx) // an error of the store stops the replica anyway
 	if now < level.WayBack || at == 0 {
 		n.DataTime = 0
 		return
@@ -228,8 +229,8 @@ func (a *opApplier) isFromFastClock(stored, at Time) bool {
 	if at == 0 || stored-max(at, Time(a.c.Time)) <= clockSkewMax {
 		return false
 	}
-	now, _ := state.NewView(a.tx).Level() // an error of the store stops the replica anyway
-	return now >= level.Safety
+	formatLevel, _ := state.NewView(a.tx).Level() // an error of the store stops the replica anyway
+	return formatLevel >= level.Safety
 }
 
 // MonotonicTime returns the time for a change made at the time "at". The result is not before the time "least", which

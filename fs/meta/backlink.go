@@ -15,14 +15,14 @@ import (
 
 // backlink is the place of a dentry. The zero value is no place.
 type backlink struct {
-	dir Ino
-	at  DirCursor
+	dir    Ino
+	cursor DirCursor
 }
 
 func backlinkPrefix(i Ino) []byte { return appendUint64(keyPrefix('b'), uint64(i)) }
 
 func backlinkKey(i Ino, l backlink) []byte {
-	return appendUint64(appendUint64(backlinkPrefix(i), uint64(l.dir)), uint64(l.at))
+	return appendUint64(appendUint64(backlinkPrefix(i), uint64(l.dir)), uint64(l.cursor))
 }
 
 // A file with one name stores only the first 16 bits of its cursor, because the others would be the largest field of
@@ -33,57 +33,57 @@ const (
 	roughMark  DirCursor = 1 << 63
 )
 
-func (l backlink) isRough() bool { return l.at&roughMark != 0 }
+func (l backlink) isRough() bool { return l.cursor&roughMark != 0 }
 
 // toRough returns the rough form of l, or l if its cursor does not fit.
 func (l backlink) toRough() backlink {
-	if l.at>>roughShift <= math.MaxUint16 {
-		l.at = l.at>>roughShift<<roughShift | roughMark
+	if l.cursor>>roughShift <= math.MaxUint16 {
+		l.cursor = l.cursor>>roughShift<<roughShift | roughMark
 	}
 	return l
 }
 
 // appendDir and appendCursor append the two parts of l in an inode.
 func (l backlink) appendDir(b []byte) []byte {
-	return wire.AppendUint(b, uint64(l.dir)<<1|uint64(l.at>>63))
+	return wire.AppendUint(b, uint64(l.dir)<<1|uint64(l.cursor>>63))
 }
 
 func (l backlink) appendCursor(b []byte) []byte {
 	if l.isRough() {
-		return binary.BigEndian.AppendUint16(b, uint16(l.at>>roughShift))
+		return binary.BigEndian.AppendUint16(b, uint16(l.cursor>>roughShift))
 	}
-	return appendUint64(b, uint64(l.at))
+	return appendUint64(b, uint64(l.cursor))
 }
 
 func (l *backlink) readDir(d *wire.Reader) {
 	head := d.Uint()
 	l.dir = Ino(head >> 1)
-	l.at = DirCursor(head) << 63
+	l.cursor = DirCursor(head) << 63
 }
 
 func (l *backlink) readCursor(d *wire.Reader) {
 	if l.isRough() {
-		l.at |= DirCursor(binary.BigEndian.Uint16(d.Fixed(2))) << roughShift
+		l.cursor |= DirCursor(binary.BigEndian.Uint16(d.Fixed(2))) << roughShift
 	} else {
-		l.at = DirCursor(binary.BigEndian.Uint64(d.Fixed(8))) &^ roughMark
+		l.cursor = DirCursor(binary.BigEndian.Uint64(d.Fixed(8))) &^ roughMark
 	}
 }
 
 // findDentry returns the dentry of ino to which l leads, or one without an inode. all has the backlinks of ino, because
 // further names may be in the range of a rough one.
 func (l backlink) findDentry(r stateReader, ino Ino, all []backlink) (found storedDentry, err error) {
-	key := dentKey(l.dir, l.at&^roughMark)
+	key := dentKey(l.dir, l.cursor&^roughMark)
 	if !l.isRough() {
 		b, _, err := r.Get(key)
 		if err == nil {
-			found, err = decodeDent(l.at, b)
+			found, err = decodeDent(l.cursor, b)
 		}
 		return found, err
 	}
 
 	err = scan(r, key[:12:12], key, func(k, b []byte) (more bool, err error) {
 		e, err := decodeDent(DirCursor(uint64At(k, 10)), b)
-		if e.ino == ino && !slices.Contains(all, backlink{LiveIno(l.dir), e.at}) {
+		if e.ino == ino && !slices.Contains(all, backlink{LiveIno(l.dir), e.cursor}) {
 			found = e
 		}
 		return found.ino == 0, err
@@ -105,8 +105,8 @@ func (n *Inode) nameCount() int {
 // backlinks returns the recorded places of n's names, without reading any dentry. They are complete if they are as many
 // as n has names.
 func backlinks(r stateReader, n *Inode) (list []backlink, complete bool, err error) {
-	if n.back != (backlink{}) {
-		list = append(list, n.back)
+	if n.backlink != (backlink{}) {
+		list = append(list, n.backlink)
 	}
 	if len(list) < n.nameCount() {
 		err = r.Scan(backlinkPrefix(n.Ino), nil, func(k, _ []byte) bool {
@@ -132,33 +132,33 @@ func firstName(r stateReader, n *Inode) (NameInDir, error) {
 
 // addBacklink records a name of n that has no backlink yet. It is no change for programs.
 func (a *opApplier) addBacklink(n *loadedInode, l backlink) error {
-	if now, err := a.form.levelIn(a.tx); err != nil || now < level.Safety {
+	if formatLevel, err := a.encoder.levelIn(a.tx); err != nil || formatLevel < level.Safety {
 		return err
 	}
-	if n.back != (backlink{}) {
+	if n.backlink != (backlink{}) {
 		return a.tx.Set(backlinkKey(n.Ino, l), nil)
 	}
 	if n.Type != Dir && n.Nlink == 1 { // so each other name will have a key, and cannot be taken for this one
 		l = l.toRough()
 	}
-	n.back = l
+	n.backlink = l
 	n.dirty = true
 	return nil
 }
 
 // dropBacklink removes the backlink of a name of n, if it has one. n.Nlink must still count that name.
 func (a *opApplier) dropBacklink(n *loadedInode, l backlink) error {
-	if n.back != l && !(n.back.isRough() && n.Nlink == 1) {
-		switch _, there, err := a.tx.Get(backlinkKey(n.Ino, l)); {
+	if n.backlink != l && !(n.backlink.isRough() && n.Nlink == 1) {
+		switch _, found, err := a.tx.Get(backlinkKey(n.Ino, l)); {
 		case err != nil:
 			return err
-		case there:
+		case found:
 			return a.tx.Delete(backlinkKey(n.Ino, l))
-		case n.back != l.toRough():
+		case n.backlink != l.toRough():
 			return nil
 		}
 	}
-	n.back = backlink{}
+	n.backlink = backlink{}
 	n.dirty = true
 	return nil
 }

@@ -35,7 +35,7 @@ func (w *world) compareNames(v *FullView) {
 			}
 		}
 		keys += len(got)
-		if w.stat(ino).back != (backlink{}) {
+		if w.stat(ino).backlink != (backlink{}) {
 			keys--
 		}
 		paths, err := v.Paths(ino)
@@ -98,7 +98,7 @@ func TestOlderNamesGetBacklinks(t *testing.T) {
 		t.Fatalf("%d names, complete: %v, %v", len(names), complete, err)
 	}
 	after := d.stat(file)
-	after.back = (backlink{})
+	after.backlink = (backlink{})
 	if after != before {
 		t.Fatalf("%+v became %+v", before, after)
 	}

@@ -33,7 +33,7 @@ func allBacklinked(r stateReader) (bool, error) {
 
 // skipBacklinkWalk notes that a new drive has no older names.
 func (a *opApplier) skipBacklinkWalk() error {
-	if now, err := a.form.levelIn(a.tx); err != nil || now < level.Safety {
+	if now, err := a.encoder.levelIn(a.tx); err != nil || now < level.Safety {
 		return err
 	}
 	return a.tx.Set(backlinkWalkKey, nil)
@@ -48,7 +48,7 @@ func (a *opApplier) addBacklinks(AddBacklinks) (Result, error) {
 	var keys [][]byte
 	var inos []Ino
 	err = scan(a.tx, keyPrefix('d'), from, func(k, b []byte) (bool, error) {
-		if Ino(uint64At(k, 2)).slot() != live {
+		if Ino(uint64At(k, 2)).slot() != liveSlot {
 			return false, nil
 		}
 		e, err := decodeDent(0, b)
@@ -62,7 +62,7 @@ func (a *opApplier) addBacklinks(AddBacklinks) (Result, error) {
 
 	bytes := 0
 	for i, k := range keys {
-		if i == DropMax || bytes > endBytes {
+		if i == DropMax || bytes > opBytesMax {
 			return Result{More: true}, a.tx.Set(backlinkWalkKey, k)
 		}
 		n, err := a.loadInode(inos[i])
@@ -71,12 +71,12 @@ func (a *opApplier) addBacklinks(AddBacklinks) (Result, error) {
 		}
 
 		l := backlink{Ino(uint64At(k, 2)), DirCursor(uint64At(k, 10))}
-		if n == nil || n.back == l || n.back == l.toRough() {
+		if n == nil || n.backlink == l || n.backlink == l.toRough() {
 			continue
 		}
 
-		_, there, err := a.tx.Get(backlinkKey(n.Ino, l))
-		if err == nil && !there {
+		_, found, err := a.tx.Get(backlinkKey(n.Ino, l))
+		if err == nil && !found {
 			bytes += n.storedBytes()
 			err = a.addBacklink(n, l)
 		}

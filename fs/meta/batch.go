@@ -11,8 +11,8 @@ import (
 	"dfs/net/wire"
 )
 
-// batchedMax is the largest size of one op in a Batch.
-const batchedMax = 512 << 10
+// batchedOpMax is the largest size of one op in a Batch.
+const batchedOpMax = 512 << 10
 
 // triedWritesMax limits the keys of a tried op, because the log must not refuse an op that was already answered. For a
 // commit it includes the keys for a snapshot, which may be taken before the commit reaches the log. The writer divides
@@ -24,7 +24,7 @@ const triedWritesMax = state.OpWrites * 3 / 4
 // touches. Exceptions are the drive's counters and the log indexes (Inode.Changed and DataGen; Result.Index is 0).
 // After an error l is unchanged.
 func TryOp(l *WriteLayer, session, n uint64, op Op) (Result, *Change, error) {
-	a := opApplier{form: &inodeEncoder{}}
+	a := opApplier{encoder: &inodeEncoder{}}
 	w := opWriteBuffer{below: l}
 	r, ch, err := a.tryOp(&w, session, n, op)
 	if err == nil {
@@ -37,14 +37,14 @@ func TryOp(l *WriteLayer, session, n uint64, op Op) (Result, *Change, error) {
 func (a *opApplier) tryOp(w *opWriteBuffer, session, n uint64, op Op) (Result, *Change, error) {
 	w.reset()
 	a.begin(w, state.ProposalContext{Index: 1<<62 + n, Session: session})
-	a.history.known = true // as if there were no snapshots: only the log saves history
-	a.tried = true
+	a.history.eraLoaded = true // as if there were no snapshots: only the log saves history
+	a.isTry = true
 
 	r, ch, err := applyOne(a, op)
 	switch _, commit := op.(Commit); {
 	case err != nil:
 		return Result{}, nil, err
-	case commit && w.len()+a.mayMove > triedWritesMax:
+	case commit && w.len()+a.potentialWrites > triedWritesMax:
 		return Result{}, nil, fault.New("commit", fault.TooBig, "it replaces too many pieces")
 	case w.len() > triedWritesMax:
 		return Result{}, nil, fault.New("change", fault.TooBig, "one op changes %d records", w.len())
@@ -122,32 +122,32 @@ func DecodeBatchFailures(raw []byte) ([]BatchFailure, error) {
 // applyBatch applies the ops of a Batch one by one. An error means that the whole batch was refused.
 func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, error) {
 	key := journalKey(b.For)
-	known, _, err := tx.Get(key)
+	stored, _, err := tx.Get(key)
 	if err != nil {
 		return nil, nil, err
 	}
 
-	known, earlier := splitFailedOps(known)
-	setbacks, failed := b.repeatedFailures(earlier)
-	if b.Upto > 0 && uint64At(known, 0) >= b.Upto { // it was already applied under another session
-		if len(earlier) > 0 && len(b.Ops) == 0 && uint64At(known, 0) == b.Upto {
-			err = tx.Set(key, slices.Clone(known))
+	stored, earlier := splitFailedOps(stored)
+	failedOps, failed := b.repeatedFailures(earlier)
+	if b.Upto > 0 && uint64At(stored, 0) >= b.Upto { // it was already applied under another session
+		if len(earlier) > 0 && len(b.Ops) == 0 && uint64At(stored, 0) == b.Upto {
+			err = tx.Set(key, slices.Clone(stored))
 		}
 		return encodeFailures(failed), nil, err
 	}
 
-	whose := known[min(uptoLen, len(known)):]
+	ownerBytes := stored[min(uptoLen, len(stored)):]
 	if !b.Peer.IsZero() {
-		whose = b.Peer[:]
+		ownerBytes = b.Peer[:]
 		if b.In != 0 && b.In != b.For {
-			whose = appendUint64(whose[:len(whose):len(whose)], b.In)
+			ownerBytes = appendUint64(ownerBytes[:len(ownerBytes):len(ownerBytes)], b.In)
 		}
 	}
 
 	// This may be inside the batch: its first ops may have come in an earlier one with an unknown outcome.
-	done := uint64At(known, 0)
+	done := uint64At(stored, 0)
 	first := b.Upto - uint64(len(b.Ops))
-	sum := Change{
+	combined := Change{
 		Index: c.Index, Session: c.Session, Local: true, Batched: true,
 		Attrs: make([]Ino, 0, 2*len(b.Ops)), Names: make([]NameChange, 0, len(b.Ops)),
 		Events: make([]Event, 0, len(b.Ops)),
@@ -157,7 +157,7 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 		return nil, nil, err
 	}
 	a := newOpApplier(tx, c)
-	l := &opWriteBuffer{below: tx}
+	writes := &opWriteBuffer{below: tx}
 	snapshots, err := readEra(tx) // no op of a batch changes it
 	if err != nil {
 		return nil, nil, err
@@ -168,11 +168,11 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 		return nil, nil, err
 	}
 
-	late := conflictChecker{journal: b.For, proposer: c.Session, marks: marks,
-		clocks: !readJournal(b.For, known).Marked}
+	late := conflictChecker{journal: b.For, proposer: c.Session, hasMarks: marks,
+		compareCtimes: !readJournal(b.For, stored).Marked}
 	if marks && b.For == c.Session {
-		j := readJournal(b.For, append(appendUint64(nil, b.Upto), whose...))
-		whose = append(appendUint64(j.Peer[:], j.In), 1)
+		j := readJournal(b.For, append(appendUint64(nil, b.Upto), ownerBytes...))
+		ownerBytes = append(appendUint64(j.Peer[:], j.In), 1)
 	}
 
 	// Each op writes into a buffer first, so that a refused op leaves no writes behind.
@@ -185,44 +185,45 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 		// The keys of unsynced commits and of freed blocks contain the number of the op in its entry. Bit 31 separates
 		// the ops of batches from the entry's own proposals; 12 bits are enough for BatchMax. This is part of the
 		// format.
-		one := c
-		one.Op = 1<<31 | c.Op<<12 | uint32(i)
-		l.reset()
+		opCtx := c
+		opCtx.Op = 1<<31 | c.Op<<12 | uint32(i)
+		writes.reset()
 
 		var r Result
 		var ch *Change
-		op, err := late.admitOp(l, op)
+		op, err := late.admitOp(writes, op)
 		if err == nil {
-			a.begin(l, one)
-			a.late = true
+			a.begin(writes, opCtx)
+			a.inBatch = true
 			a.history.era = snapshots
-			a.history.known = true
+			a.history.eraLoaded = true
 			r, ch, err = applyOne(a, op)
 		}
 		if err != nil { // also for an error of the store: then the replica stops, whatever the answer is
 			failed = append(failed, BatchFailure{i, err})
-			setbacks = append(setbacks, FailedOp{n, true, fault.KindOf(err)})
-			sum.ShowsEarlier = true
+			failedOps = append(failedOps, FailedOp{n, true, fault.KindOf(err)})
+			combined.ShowsEarlier = true
 			continue
 		}
 
-		if err := l.flush(); err != nil {
+		if err := writes.flush(); err != nil {
 			return nil, nil, err
 		}
-		if c, is := op.(Commit); is && r.Inode.Ino == c.Ino && r.Inode.Nlink == 0 && r.Inode.DelegatedTo == 0 {
-			setbacks = append(setbacks, FailedOp{Op: n})
+		if c, isCommit := op.(Commit); isCommit && r.Inode.Ino == c.Ino && r.Inode.Nlink == 0 &&
+			r.Inode.DelegatedTo == 0 {
+			failedOps = append(failedOps, FailedOp{Op: n})
 		}
-		sum.Local = sum.Local && ch.Local
-		sum.merge(ch)
+		combined.Local = combined.Local && ch.Local
+		combined.merge(ch)
 	}
 
 	// The journal's record keeps a repeated batch from being applied twice.
-	record := append(appendUint64(nil, b.Upto), whose...)
-	if len(setbacks) > 0 && len(record) == setbacksAt {
-		if now, err := a.form.levelIn(tx); err != nil {
+	record := append(appendUint64(nil, b.Upto), ownerBytes...)
+	if len(failedOps) > 0 && len(record) == failedOpsOffset {
+		if formatLevel, err := a.encoder.levelIn(tx); err != nil {
 			return nil, nil, err
-		} else if now >= level.Programs {
-			record = appendFailedOps(record, setbacks)
+		} else if formatLevel >= level.Programs {
+			record = appendFailedOps(record, failedOps)
 		}
 	}
 
@@ -235,7 +236,7 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 		return nil, nil, err
 	}
 
-	return encodeFailures(failed), sum.orNil(), nil
+	return encodeFailures(failed), combined.orNil(), nil
 }
 
 func encodeFailures(failed []BatchFailure) []byte {
@@ -248,10 +249,10 @@ func encodeFailures(failed []BatchFailure) []byte {
 
 // conflictChecker says how the ops of a batch are checked against the changes of other mounts.
 type conflictChecker struct {
-	journal  uint64 // the session that has carried out the ops
-	proposer uint64 // that session or, after a crash, a later one of the same mount
-	marks    bool   // inodes have replayMarks
-	clocks   bool   // changes from before level.Homes may matter, which only their ctime shows
+	journal       uint64 // the session that has carried out the ops
+	proposer      uint64 // that session or, after a crash, a later one of the same mount
+	hasMarks      bool   // inodes have replayMarks
+	compareCtimes bool   // changes from before level.Homes may matter, which only their ctime shows
 }
 
 // checkConflicts refuses an op that would undo a change that another mount has made since the op was carried out. An op
@@ -275,9 +276,9 @@ func (c conflictChecker) checkConflicts(r stateReader, op Op) (Op, error) {
 		return op, err
 	}
 
-	changed := c.marks && n.ChangedByOthers(ours)
+	changed := c.hasMarks && n.ChangedByOthers(ours)
 	written := n.writtenByOthers(ours)
-	if t.AttrsOnly && changed && !c.clocks && !n.RightsSetByOthers(ours...) {
+	if t.AttrsOnly && changed && !c.compareCtimes && !n.RightsSetByOthers(ours...) {
 		if rights, has := onlyRights(op, written); has {
 			return rights, nil
 		}
@@ -285,7 +286,7 @@ func (c conflictChecker) checkConflicts(r stateReader, op Op) (Op, error) {
 
 	switch {
 	case t.AttrsOnly && (changed || n.RightsSetByOthers(ours...)),
-		at != 0 && c.clocks && c.journal == c.proposer && n.Ctime > at:
+		at != 0 && c.compareCtimes && c.journal == c.proposer && n.Ctime > at:
 		return op, fault.New("batch", fault.Conflict, "inode %d was changed by another mount since", ino)
 	case at == 0 && written:
 		return op, errWrittenSince(ino)

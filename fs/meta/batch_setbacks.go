@@ -16,8 +16,8 @@ type FailedOp struct {
 	Why     fault.Kind
 }
 
-// setbacksAt is the length of the record of a marked journal without setbacks.
-const setbacksAt = uptoLen + len(cluster.PeerID{}) + 8 + 1
+// failedOpsOffset is the length of the record of a marked journal without setbacks.
+const failedOpsOffset = uptoLen + len(cluster.PeerID{}) + 8 + 1
 
 // Err returns the error of a refused op.
 func (o FailedOp) Err() error { return fault.New("batch", o.Why, "op %d was refused earlier", o.Op) }
@@ -25,41 +25,41 @@ func (o FailedOp) Err() error { return fault.New("batch", o.Why, "op %d was refu
 // FailedOpsOf returns the setbacks that the state r has for the journal of session, in order.
 func FailedOpsOf(r kv.Reader, session uint64) ([]FailedOp, error) {
 	b, _, err := r.Get(journalKey(session))
-	_, all := splitFailedOps(b)
-	return all, err
+	_, failedOps := splitFailedOps(b)
+	return failedOps, err
 }
 
 // splitFailedOps divides the record of a journal.
-func splitFailedOps(record []byte) (head []byte, all []FailedOp) {
-	if len(record) <= setbacksAt {
+func splitFailedOps(record []byte) (head []byte, failedOps []FailedOp) {
+	if len(record) <= failedOpsOffset {
 		return record, nil
 	}
-	d := wire.NewReader(record[setbacksAt:])
+	d := wire.NewReader(record[failedOpsOffset:])
 	for range d.Count(BatchMax) {
-		all = append(all, FailedOp{d.Uint(), d.Bool(), fault.Kind(d.Uint())})
+		failedOps = append(failedOps, FailedOp{d.Uint(), d.Bool(), fault.Kind(d.Uint())})
 	}
-	return record[:setbacksAt:setbacksAt], all
+	return record[:failedOpsOffset:failedOpsOffset], failedOps
 }
 
-func appendFailedOps(head []byte, all []FailedOp) []byte {
-	b := wire.AppendUint(head, uint64(len(all)))
-	for _, s := range all {
+func appendFailedOps(head []byte, failedOps []FailedOp) []byte {
+	b := wire.AppendUint(head, uint64(len(failedOps)))
+	for _, s := range failedOps {
 		b = wire.AppendUint(wire.AppendBool(wire.AppendUint(b, s.Op), s.Refused), uint64(s.Why))
 	}
 	return b
 }
 
 // repeatedFailures returns the setbacks of ops that b repeats, and the failures among them.
-func (b Batch) repeatedFailures(all []FailedOp) (some []FailedOp, failed []BatchFailure) {
+func (b Batch) repeatedFailures(earlier []FailedOp) (repeated []FailedOp, failed []BatchFailure) {
 	first := b.Upto - uint64(len(b.Ops)) + 1
-	for _, s := range all {
+	for _, s := range earlier {
 		if s.Op < first || s.Op > b.Upto {
 			continue
 		}
-		some = append(some, s)
+		repeated = append(repeated, s)
 		if s.Refused {
 			failed = append(failed, BatchFailure{int(s.Op - first), s.Err()})
 		}
 	}
-	return some, failed
+	return repeated, failed
 }

@@ -18,9 +18,9 @@ type ConditionalOp struct {
 	Holder uint64
 }
 
-func (ConditionalOp) kind() *opKind { return triedOp }
+func (ConditionalOp) kind() *opKind { return conditionalOp }
 
-var triedOp = registerOp(opSpec[ConditionalOp]{
+var conditionalOp = registerOp(opSpec[ConditionalOp]{
 	number: 151, name: "tried op", OpTraits: OpTraits{Bookkeeping, FitsAlways, Batched}, sender: admins,
 	level: level.NoSurprises, levelOf: func(o ConditionalOp) uint32 { return levelOf(o.Op) },
 	touches: func(o ConditionalOp) TouchedInodes { return Touches(o.Op) },
@@ -35,8 +35,8 @@ var triedOp = registerOp(opSpec[ConditionalOp]{
 
 // readConditionalOp reads ConditionalOp.Op. It looks at the op's number first, so that ops cannot nest without limit.
 func readConditionalOp(d *wire.Reader) (Op, error) {
-	b := d.Bytes(batchedMax)
-	if len(b) > 0 && kinds[b[0]] != nil && kinds[b[0]].Effect == Bookkeeping {
+	b := d.Bytes(batchedOpMax)
+	if len(b) > 0 && opKinds[b[0]] != nil && opKinds[b[0]].Effect == Bookkeeping {
 		return nil, fault.New("decode op", fault.Invalid, "op %d cannot be tried", b[0])
 	}
 	return decodeBatched(b)
@@ -44,7 +44,7 @@ func readConditionalOp(d *wire.Reader) (Op, error) {
 
 // AsConditional returns an op of a Batch with its conditions, which are zero if it has none.
 func AsConditional(op Op) ConditionalOp {
-	if t, is := op.(ConditionalOp); is {
+	if t, ok := op.(ConditionalOp); ok {
 		return t
 	}
 	return ConditionalOp{Op: op}
@@ -88,11 +88,11 @@ func (o ConditionalOp) Inodes() []Ino {
 // checkHolder refuses an awaited op if one of its delegations has ended. Other mounts may have gone on without it.
 func (o ConditionalOp) checkHolder(r stateReader) error {
 	for _, ino := range o.Inodes() {
-		n, there, err := getInode(r, ino)
+		n, found, err := getInode(r, ino)
 		if err != nil {
 			return err
 		}
-		if !there || n.DelegatedTo != o.Holder {
+		if !found || n.DelegatedTo != o.Holder {
 			return fault.New("batch", fault.Conflict, "the delegation of inode %d has ended", ino)
 		}
 	}
@@ -101,8 +101,8 @@ func (o ConditionalOp) checkHolder(r stateReader) error {
 
 // admitOp returns the op that the log applies for an op of a batch, or the reason to refuse it.
 func (c conflictChecker) admitOp(r stateReader, op Op) (Op, error) {
-	t, is := op.(ConditionalOp)
-	if !is {
+	t, ok := op.(ConditionalOp)
+	if !ok {
 		return c.checkConflicts(r, op)
 	}
 	if t.IsAwaited() {
@@ -111,11 +111,11 @@ func (c conflictChecker) admitOp(r stateReader, op Op) (Op, error) {
 
 	op = t.Op
 	for _, ino := range Targets(op) {
-		n, there, err := getInode(r, ino)
+		n, found, err := getInode(r, ino)
 		if err != nil {
 			return op, err
 		}
-		if !there || (n.DataGen <= t.Index && n.replay.rights == 0) {
+		if !found || (n.DataGen <= t.Index && n.replay.rights == 0) {
 			continue
 		}
 

@@ -7,8 +7,8 @@ import (
 	"dfs/cluster/state"
 )
 
-// fewWrites is the number of writes up to which a list is faster than a WriteLayer.
-const fewWrites = 16
+// listWritesMax is the number of writes up to which a list is faster than a WriteLayer.
+const listWritesMax = 16
 
 // opWriteBuffer collects the writes of one op, so that they can be dropped if the op fails. Most ops write a few keys
 // and scan nothing, so it keeps them in a list whose memory serves all ops. For the others it turns into a WriteLayer.
@@ -59,13 +59,13 @@ func (w *opWriteBuffer) Set(key, value []byte) error { return w.add(keyWrite{key
 func (w *opWriteBuffer) Delete(key []byte) error     { return w.add(keyWrite{key: key}) }
 
 func (w *opWriteBuffer) add(x keyWrite) error {
-	if w.layer != nil || len(w.list) == fewWrites {
+	if w.layer != nil || len(w.list) == listWritesMax {
 		return x.applyTo(w.asLayer())
 	}
 
-	at := len(w.bytes)
+	start := len(w.bytes)
 	w.bytes = append(append(w.bytes, x.key...), x.value...)
-	x.key, x.value = w.bytes[at:at+len(x.key)], w.bytes[at+len(x.key):]
+	x.key, x.value = w.bytes[start:start+len(x.key)], w.bytes[start+len(x.key):]
 	if old := w.find(x.key); old != nil {
 		*old = x
 	} else {

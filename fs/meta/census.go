@@ -9,27 +9,27 @@ import (
 	"dfs/net/cluster"
 )
 
-// censusMax limits the changed buckets that a HistogramCache remembers. After more changes it reads the histogram
-// again.
-const censusMax = 1 << 12
+// changedBucketsMax limits the changed buckets that a HistogramCache remembers. After more changes it reads the
+// histogram again.
+const changedBucketsMax = 1 << 12
 
 // HistogramCache answers the questions that are asked all the time about the histogram, which has a bucket for each set
 // of peers. It gives the answers of the view, but reads the histogram again only if a change may have altered them. It
 // must be subscribed to the state to save anything. The zero value is ready, and safe for concurrent use.
 type HistogramCache struct {
-	asking sync.Mutex // held while a view is read; guards the next group; locked before mu
+	queryMu sync.Mutex // held while a view is read; guards the next group; locked before mu
 
-	safety      SafetySummary
-	judged      uint64 // index of the state that safety describes; 0: none
-	exposure    DataExposure
-	exposed     uint64 // the same for exposure
-	sure, maybe []cluster.PeerID
+	safety        SafetySummary
+	safetyIndex   uint64 // index of the state that safety describes; 0: none
+	exposure      DataExposure
+	exposureIndex uint64 // the same for exposure
+	sure, maybe   []cluster.PeerID
 
-	mu      sync.Mutex
-	heard   uint64            // index of the last entry
-	counted uint64            // index of the last entry that has changed a bucket
-	upset   uint64            // the entries up to here may have changed anything
-	changed map[string]uint64 // by the key of a bucket, the index of its last change
+	mu               sync.Mutex
+	lastIndex        uint64            // index of the last entry
+	lastBucketChange uint64            // index of the last entry that has changed a bucket
+	invalidUpTo      uint64            // the entries up to here may have changed anything
+	changed          map[string]uint64 // by the key of a bucket, the index of its last change
 }
 
 var _ state.Subscriber = (*HistogramCache)(nil)
@@ -44,35 +44,35 @@ func (c *HistogramCache) Applied(a state.AppliedEntry) {
 				c.changed = map[string]uint64{}
 			}
 			c.changed[k] = a.Index
-			c.counted = a.Index
+			c.lastBucketChange = a.Index
 		}
 	}
-	if c.heard == 0 || len(c.changed) > censusMax || slices.ContainsFunc(a.Keys, state.IsMemberKey) {
-		c.upset = a.Index
+	if c.lastIndex == 0 || len(c.changed) > changedBucketsMax || slices.ContainsFunc(a.Keys, state.IsMemberKey) {
+		c.invalidUpTo = a.Index
 		c.changed = nil
 	}
-	c.heard = a.Index
+	c.lastIndex = a.Index
 }
 
 // Reset implements state.Subscriber.
 func (c *HistogramCache) Reset(index uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.heard = index
-	c.upset = index
+	c.lastIndex = index
+	c.invalidUpTo = index
 	c.changed = nil
 }
 
 // knowsChangesLocked reports whether c knows all changes from one state to another.
 func (c *HistogramCache) knowsChangesLocked(from, to uint64) bool {
-	return from != 0 && from <= to && c.upset <= from && to <= c.heard
+	return from != 0 && from <= to && c.invalidUpTo <= from && to <= c.lastIndex
 }
 
 // Safety is v.Safety.
 func (c *HistogramCache) Safety(v *FullView) (s SafetySummary, err error) {
-	c.asking.Lock()
-	defer c.asking.Unlock()
-	if v.index == 0 || v.index < c.judged { // another caller has overtaken this one
+	c.queryMu.Lock()
+	defer c.queryMu.Unlock()
+	if v.index == 0 || v.index < c.safetyIndex { // another caller has overtaken this one
 		return v.Safety()
 	}
 
@@ -88,7 +88,7 @@ func (c *HistogramCache) Safety(v *FullView) (s SafetySummary, err error) {
 	}
 
 	c.safety = s
-	c.judged = v.index
+	c.safetyIndex = v.index
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	maps.DeleteFunc(c.changed, func(_ string, index uint64) bool { return index <= v.index })
@@ -98,22 +98,22 @@ func (c *HistogramCache) Safety(v *FullView) (s SafetySummary, err error) {
 
 // isSafetyUnchanged reports whether only buckets that add nothing to a Safety have changed since it was judged.
 func (c *HistogramCache) isSafetyUnchanged(v *FullView) (bool, error) {
-	if v.index == c.judged {
+	if v.index == c.safetyIndex {
 		return true, nil
 	}
 
 	c.mu.Lock()
-	follows := c.knowsChangesLocked(c.judged, v.index)
+	known := c.knowsChangesLocked(c.safetyIndex, v.index)
 	keys := slices.Collect(maps.Keys(c.changed))
 	c.mu.Unlock()
 
-	if follows && c.safety.stripesStayNear {
+	if known && c.safety.stripesStayNear {
 		if copied, err := v.StripesGoFar(); err != nil || copied {
 			return false, err
 		}
 	}
-	if !follows || len(keys) == 0 {
-		return follows, nil
+	if !known || len(keys) == 0 {
+		return known, nil
 	}
 
 	j, err := v.Judge()
@@ -136,12 +136,12 @@ type DataExposure struct {
 
 // Exposure returns the Exposure in v.
 func (c *HistogramCache) Exposure(v *FullView, sure, maybe []cluster.PeerID) (e DataExposure, err error) {
-	c.asking.Lock()
-	defer c.asking.Unlock()
+	c.queryMu.Lock()
+	defer c.queryMu.Unlock()
 
 	c.mu.Lock()
-	same := (v.index != 0 && v.index == c.exposed) ||
-		(c.knowsChangesLocked(c.exposed, v.index) && c.counted <= c.exposed)
+	same := (v.index != 0 && v.index == c.exposureIndex) ||
+		(c.knowsChangesLocked(c.exposureIndex, v.index) && c.lastBucketChange <= c.exposureIndex)
 	c.mu.Unlock()
 	if same && slices.Equal(sure, c.sure) && slices.Equal(maybe, c.maybe) {
 		return c.exposure, nil
@@ -161,7 +161,7 @@ func (c *HistogramCache) Exposure(v *FullView, sure, maybe []cluster.PeerID) (e 
 	}
 
 	c.exposure = e
-	c.exposed = v.index
+	c.exposureIndex = v.index
 	c.sure = slices.Clone(sure)
 	c.maybe = slices.Clone(maybe)
 	return e, nil

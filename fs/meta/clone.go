@@ -84,9 +84,9 @@ func checkClone(src, dst *loadedInode, op CloneRange) error {
 	if err := checkRange("clone", dst, op.DstOff, op.N); err != nil {
 		return err
 	}
-	apart := op.SrcOff - op.DstOff
+	distance := op.SrcOff - op.DstOff
 	switch {
-	case src == dst && max(apart, -apart) < extent.Ceil(op.N):
+	case src == dst && max(distance, -distance) < extent.Ceil(op.N):
 		return fault.New("clone", fault.Invalid, "the ranges of inode %d overlap", src.Ino)
 	case op.SrcOff+op.N > src.Size:
 		return fault.New("clone", fault.Conflict, "inode %d ends at %d", src.Ino, src.Size)
@@ -126,7 +126,7 @@ func (a *opApplier) cloneRecords(
 			return nil, fault.New("clone", fault.Unsupported, "no peer has the bytes of inode %d", op.Src)
 		}
 
-		if err = a.markShared(rec.in, &rec.mapRecord); err != nil {
+		if err = a.markShared(rec.owner, &rec.mapRecord); err != nil {
 			return nil, err
 		}
 
@@ -149,7 +149,7 @@ func (a *opApplier) addCopies(dst *loadedInode, copies []mapRecord) error {
 			if err := a.addRefs(rec.Span, rec.holders()); err != nil {
 				return err
 			}
-			a.ch.Added = append(a.ch.Added, MapEntry{dst.Ino, rec.Extent})
+			a.change.Added = append(a.change.Added, MapEntry{dst.Ino, rec.Extent})
 		}
 		if err := a.addRecord(dst, rec); err != nil {
 			return err
@@ -224,14 +224,14 @@ func (a *opApplier) retireClone(src, dst *loadedInode, copies []mapRecord, repla
 		}
 	}
 
-	waits, err := a.isMissedByAny(LiveIno(src.Ino), peers)
-	if err == nil && !waits && len(copies) > 0 {
-		waits, err = isUnsynced(a.tx, LiveIno(src.Ino))
+	unsynced, err := a.isMissedByAny(LiveIno(src.Ino), peers)
+	if err == nil && !unsynced && len(copies) > 0 {
+		unsynced, err = isUnsynced(a.tx, LiveIno(src.Ino))
 	}
 	switch {
 	case err != nil:
 		return err
-	case !waits:
+	case !unsynced:
 		return a.freeAllBlocks(replaced)
 	}
 	return a.putUnsynced(dst.Ino, unsyncedAppend{peers: sortPeers(peers)}, replaced)

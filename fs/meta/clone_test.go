@@ -447,7 +447,7 @@ func TestLongCountsOfReplacedSharedExtents(t *testing.T) {
 func TestOldStableSettlesWholeParts(t *testing.T) {
 	d := newDrive(t, 3)
 	d.shareAndReplace(1024, 3) // more than a new op does at once
-	if d.do(MarkStable{Marks: d.markAll(d.Index(), d.peers...), unmeasured: true}).More {
+	if d.do(MarkStable{Marks: d.markAll(d.Index(), d.peers...), legacyLimit: true}).More {
 		t.Error("the old op left work to do")
 	}
 	if n := d.freedOn()[d.peers[0]]; n != 1024 {

@@ -18,7 +18,7 @@ func appendInode(b []byte, n Inode) []byte {
 	b = append(b, inodeFormat, byte(n.Type))
 	for _, v := range [...]uint64{uint64(n.Ino), uint64(n.Mode), uint64(n.UID), uint64(n.GID),
 		uint64(n.Nlink), n.Blocks, uint64(n.Rdev),
-		n.TruncGen, n.Changed, n.DataGen, n.Writer, n.DelegatedTo, uint64(n.Parent), uint64(n.cuts)} {
+		n.TruncGen, n.Changed, n.DataGen, n.Writer, n.DelegatedTo, uint64(n.Parent), uint64(n.pendingCuts)} {
 		b = wire.AppendUint(b, v)
 	}
 	for _, v := range [...]int64{n.Size, int64(n.Atime), int64(n.Mtime), int64(n.Ctime), int64(n.Btime)} {
@@ -27,7 +27,7 @@ func appendInode(b []byte, n Inode) []byte {
 	b = n.Layout.Append(wire.AppendString(b, n.Target))
 
 	if n.Xattrs > 0 {
-		b = appendUints(append(b, fieldXattrs, byte(n.Special)), uint64(n.Xattrs), uint64(n.xbytes))
+		b = appendUints(append(b, fieldXattrs, byte(n.Special)), uint64(n.Xattrs), uint64(n.xattrBytes))
 	}
 	if n.Flags != 0 {
 		b = append(b, fieldFlags, byte(n.Flags))
@@ -35,18 +35,18 @@ func appendInode(b []byte, n Inode) []byte {
 	if n.folded {
 		b = append(b, fieldFolded)
 	}
-	if n.doomed > 0 {
-		b = wire.AppendUint(append(b, fieldDoomed), n.doomed)
+	if n.doomedBlocks > 0 {
+		b = wire.AppendUint(append(b, fieldDoomed), n.doomedBlocks)
 	}
-	if n.rough {
+	if n.blocksTooHigh {
 		b = append(b, fieldRough)
 	}
 	if n.inline != "" {
-		b = wire.AppendUint(appendInline(append(b, fieldInline), n.salt, n.inline), n.older)
+		b = wire.AppendUint(appendInline(append(b, fieldInline), n.salt, n.inline), n.inlineAge)
 	}
 
-	if n.back != (backlink{}) {
-		b = n.back.appendCursor(n.back.appendDir(append(b, fieldBacklink)))
+	if n.backlink != (backlink{}) {
+		b = n.backlink.appendCursor(n.backlink.appendDir(append(b, fieldBacklink)))
 	}
 	if n.Tree != 0 {
 		b = wire.AppendUint(append(b, fieldTree), uint64(n.Tree))
@@ -112,21 +112,21 @@ func (n *Inode) readFields(d *wire.Reader) error {
 		case f == fieldXattrs:
 			n.Special = SpecialXattrs(d.Byte())
 			n.Xattrs = d.Uint32()
-			n.xbytes = d.Uint32()
+			n.xattrBytes = d.Uint32()
 		case f == fieldFlags:
 			n.Flags = WindowsFlags(d.Byte())
 		case f == fieldFolded:
 			n.folded = true
 		case f == fieldDoomed:
-			n.doomed = d.Uint()
+			n.doomedBlocks = d.Uint()
 		case f == fieldRough:
-			n.rough = true
+			n.blocksTooHigh = true
 		case f == fieldInline:
 			n.salt, n.inline = readInline(d)
-			n.older = d.Uint()
+			n.inlineAge = d.Uint()
 		case f == fieldBacklink:
-			n.back.readDir(d)
-			n.back.readCursor(d)
+			n.backlink.readDir(d)
+			n.backlink.readCursor(d)
 		case f == fieldTree:
 			n.Tree = Ino(d.Uint())
 		case f == fieldTrash:
@@ -162,7 +162,7 @@ func readInode(d *wire.Reader) (Inode, error) {
 	n := Inode{Type: InodeType(d.Byte()), Ino: Ino(d.Uint()), Mode: d.Uint32(), UID: d.Uint32(),
 		GID: d.Uint32(), Nlink: d.Uint32(),
 		Blocks: d.Uint(), Rdev: d.Uint32(), TruncGen: d.Uint(), Changed: d.Uint(), DataGen: d.Uint(), Writer: d.Uint(),
-		DelegatedTo: d.Uint(), Parent: Ino(d.Uint()), cuts: uint8(d.Uint())}
+		DelegatedTo: d.Uint(), Parent: Ino(d.Uint()), pendingCuts: uint8(d.Uint())}
 	n.Size = d.Int()
 	n.Atime = Time(d.Int())
 	n.Mtime = Time(d.Int())
@@ -180,7 +180,7 @@ func readInode(d *wire.Reader) (Inode, error) {
 // decodeInode decodes the stored inode ino.
 func decodeInode(ino Ino, b []byte) (n Inode, err error) {
 	d := wire.NewReader(b)
-	if len(b) > 0 && (b[0] == shortFormat || hasBacklink(b[0])) {
+	if len(b) > 0 && (b[0] == compactFormat || hasBacklink(b[0])) {
 		n, err = readCompactInode(ino, d)
 	} else {
 		n, err = readInode(d)
@@ -229,7 +229,7 @@ func appendExtents(b []byte, list []extent.Extent) []byte {
 func readExtents(d *wire.Reader) []extent.Extent {
 	var list []extent.Extent
 	var last extent.Extent
-	for range d.Count(CommitExtents) {
+	for range d.Count(CommitExtentsMax) {
 		same := d.Bool()
 		e := extent.Extent{Off: last.End() + d.Int(), Span: readSpan(d),
 			Tail: uint16(min(d.Uint(), 1<<16-1)), Location: last.Location,

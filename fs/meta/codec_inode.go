@@ -12,12 +12,12 @@ import (
 	"dfs/net/wire"
 )
 
-// shortFormat is the format of stored inodes since level.Inline. It has the type with the mode, the index of the last
+// compactFormat is the format of stored inodes since level.Inline. It has the type with the mode, the index of the last
 // change, the time of the creation, and a set of the fields that differ from their most likely values. Only those
 // follow, in this order. Times are differences, and the number of the inode is in its key.
-const shortFormat = 2
+const compactFormat = 2
 
-// backlinkFormat is shortFormat for inodes with a backlink, so since level.Safety. Nearly every inode has one, and a
+// backlinkFormat is compactFormat for inodes with a backlink, so since level.Safety. Nearly every inode has one, and a
 // bit for it would make the set two or three bytes longer. The directory, the owner and the writer come before the time
 // of the creation: neighbours share them, and one long repetition is compressed better than several. The inline bytes
 // come last, so they need no length.
@@ -35,8 +35,8 @@ func hasBacklink(format byte) bool { return backlinkFormat <= format && format <
 // storedFormat returns the format in which appendCompactInode stores n.
 func (n *Inode) storedFormat() byte {
 	switch {
-	case n.back == backlink{}:
-		return shortFormat
+	case n.backlink == backlink{}:
+		return compactFormat
 	case n.DataTime != 0 && n.DataTime == n.Mtime:
 		return dataAtMtimeFormat
 	case n.DataTime != 0 && n.DataTime == n.Ctime:
@@ -107,99 +107,99 @@ func (n *Inode) defaultCounts() (nlink uint32, blocks uint64) {
 
 // appendCompactInode appends the stored form of n.
 func appendCompactInode(to []byte, n *Inode) []byte {
-	set := uint64(0)
+	fieldSet := uint64(0)
 	b := make([]byte, 0, 128+extent.InlineMax) // the fields; a constant size keeps them on the stack
 
-	has := func(bit uint64, differs bool) bool {
+	markField := func(bit uint64, differs bool) bool {
 		if differs {
-			set |= bit
+			fieldSet |= bit
 		}
 		return differs
 	}
-	number := func(bit, v, usual uint64) {
-		if has(bit, v != usual) {
+	putUint := func(bit, v, usual uint64) {
+		if markField(bit, v != usual) {
 			b = wire.AppendUint(b, v)
 		}
 	}
-	since := func(bit uint64, t, usual Time) {
-		if has(bit, t != usual) {
+	putTime := func(bit uint64, t, usual Time) {
+		if markField(bit, t != usual) {
 			b = wire.AppendInt(b, int64(t-usual))
 		}
 	}
 	format := n.storedFormat()
-	inline := has(hasInline, n.inline != "")
-	written := has(hasWritten, n.DataGen != 0 || n.Writer != 0)
+	inline := markField(hasInline, n.inline != "")
+	written := markField(hasWritten, n.DataGen != 0 || n.Writer != 0)
 	if hasBacklink(format) {
-		b = n.back.appendDir(b)
-		number(hasUID, uint64(n.UID), 0)
+		b = n.backlink.appendDir(b)
+		putUint(hasUID, uint64(n.UID), 0)
 		if written {
 			b = appendUint64(wire.AppendInt(b, int64(n.Changed-n.DataGen)), n.Writer)
 		}
-		b = n.back.appendCursor(appendUint64(b, uint64(n.Btime)))
-		since(hasMtime, n.Mtime, n.Btime)
+		b = n.backlink.appendCursor(appendUint64(b, uint64(n.Btime)))
+		putTime(hasMtime, n.Mtime, n.Btime)
 	} else {
 		b = appendUint64(b, uint64(n.Btime))
-		number(hasUID, uint64(n.UID), 0)
+		putUint(hasUID, uint64(n.UID), 0)
 		if inline {
 			b = appendInline(b, n.salt, n.inline)
 		}
-		since(hasMtime, n.Mtime, n.Btime)
+		putTime(hasMtime, n.Mtime, n.Btime)
 		if written {
 			b = wire.AppendUint(wire.AppendInt(b, int64(n.Changed-n.DataGen)), n.Writer)
 		}
 	}
 
-	number(hasSize, uint64(n.Size), uint64(len(n.inline)))
+	putUint(hasSize, uint64(n.Size), uint64(len(n.inline)))
 	nlink, blocks := n.defaultCounts()
-	number(hasBlocks, n.Blocks, blocks)
-	number(hasGID, uint64(n.GID), uint64(n.UID))
-	since(hasCtime, n.Ctime, n.Mtime)
-	since(hasAtime, n.Atime, n.Btime)
-	number(hasNlink, uint64(n.Nlink), uint64(nlink))
-	number(hasDelegation, n.DelegatedTo, 0)
-	number(hasParent, uint64(n.Parent), 0)
-	if has(hasLayout, n.Layout != placement.Layout{}) {
+	putUint(hasBlocks, n.Blocks, blocks)
+	putUint(hasGID, uint64(n.GID), uint64(n.UID))
+	putTime(hasCtime, n.Ctime, n.Mtime)
+	putTime(hasAtime, n.Atime, n.Btime)
+	putUint(hasNlink, uint64(n.Nlink), uint64(nlink))
+	putUint(hasDelegation, n.DelegatedTo, 0)
+	putUint(hasParent, uint64(n.Parent), 0)
+	if markField(hasLayout, n.Layout != placement.Layout{}) {
 		b = n.Layout.Append(b)
 	}
 
-	has(hasFolded, n.folded)
-	number(hasTruncGen, n.TruncGen, 0)
-	number(hasOlder, n.older, 0)
-	if has(hasCuts, n.cuts > 0 || n.doomed > 0 || n.rough) {
-		b = wire.AppendBool(appendUints(b, uint64(n.cuts), n.doomed), n.rough)
+	markField(hasFolded, n.folded)
+	putUint(hasTruncGen, n.TruncGen, 0)
+	putUint(hasOlder, n.inlineAge, 0)
+	if markField(hasCuts, n.pendingCuts > 0 || n.doomedBlocks > 0 || n.blocksTooHigh) {
+		b = wire.AppendBool(appendUints(b, uint64(n.pendingCuts), n.doomedBlocks), n.blocksTooHigh)
 	}
-	number(hasRdev, uint64(n.Rdev), 0)
-	if has(hasTarget, n.Target != "") {
+	putUint(hasRdev, uint64(n.Rdev), 0)
+	if markField(hasTarget, n.Target != "") {
 		b = wire.AppendString(b, n.Target)
 	}
-	if has(hasXattrs, n.Xattrs > 0 || n.Special != 0 || n.xbytes > 0) {
-		b = appendUints(append(b, byte(n.Special)), uint64(n.Xattrs), uint64(n.xbytes))
+	if markField(hasXattrs, n.Xattrs > 0 || n.Special != 0 || n.xattrBytes > 0) {
+		b = appendUints(append(b, byte(n.Special)), uint64(n.Xattrs), uint64(n.xattrBytes))
 	}
-	if has(hasFlags, n.Flags != 0) {
+	if markField(hasFlags, n.Flags != 0) {
 		b = append(b, byte(n.Flags))
 	}
 
-	number(hasTree, uint64(n.Tree), 0)
-	if has(hasTrash, n.trash != trashMarks{}) {
+	putUint(hasTree, uint64(n.Tree), 0)
+	if markField(hasTrash, n.trash != trashMarks{}) {
 		b = n.trash.append(b)
 	}
-	if has(hasReplay, n.replay != replayMarks{}) {
+	if markField(hasReplay, n.replay != replayMarks{}) {
 		b = n.replay.append(b)
 	}
-	if has(hasLineage, n.lineage != fileLineage{}) {
+	if markField(hasLineage, n.lineage != fileLineage{}) {
 		b = n.lineage.append(b)
 	}
-	if has(hasLoss, n.Loss != EndLoss{}) {
+	if markField(hasLoss, n.Loss != EndLoss{}) {
 		b = n.Loss.append(b)
 	}
-	number(hasShared, uint64(n.Shared), 0)
-	if has(hasSaves, n.saves != saveMarks{}) {
+	putUint(hasShared, uint64(n.Shared), 0)
+	if markField(hasSaves, n.saves != saveMarks{}) {
 		b = n.saves.append(b)
 	}
-	if has(hasAside, n.Aside != MovedAsideMarks{}) {
+	if markField(hasAside, n.Aside != MovedAsideMarks{}) {
 		b = n.Aside.append(b)
 	}
-	if has(hasDataTime, n.DataTime != n.impliedDataTime(format)) {
+	if markField(hasDataTime, n.DataTime != n.impliedDataTime(format)) {
 		b = wire.AppendInt(b, int64(n.DataTime-n.Ctime))
 	}
 	if inline && hasBacklink(format) {
@@ -207,115 +207,115 @@ func appendCompactInode(to []byte, n *Inode) []byte {
 	}
 
 	to = append(slices.Grow(to, 24+len(b)), format)
-	return append(appendUints(to, uint64(n.Mode)<<3|uint64(n.Type), n.Changed, set), b...)
+	return append(appendUints(to, uint64(n.Mode)<<3|uint64(n.Type), n.Changed, fieldSet), b...)
 }
 
 // readCompactInode is the inverse of appendCompactInode for the inode ino.
 func readCompactInode(ino Ino, d *wire.Reader) (n Inode, err error) {
 	format := d.Byte()
-	kind := d.Uint32()
-	n = Inode{Ino: ino, Type: InodeType(kind & 7), Mode: kind >> 3, Changed: d.Uint()}
-	set := d.Uint()
-	if set > allFields {
-		return n, fault.New("decode inode", fault.Invalid, "fields %x", set)
+	typeAndMode := d.Uint32()
+	n = Inode{Ino: ino, Type: InodeType(typeAndMode & 7), Mode: typeAndMode >> 3, Changed: d.Uint()}
+	fieldSet := d.Uint()
+	if fieldSet > allFields {
+		return n, fault.New("decode inode", fault.Invalid, "fields %x", fieldSet)
 	}
 	fixed := func() uint64 { return binary.BigEndian.Uint64(d.Fixed(8)) }
-	number := func(bit, usual uint64) uint64 {
-		if set&bit != 0 {
+	getUint := func(bit, usual uint64) uint64 {
+		if fieldSet&bit != 0 {
 			return d.Uint()
 		}
 		return usual
 	}
-	since := func(bit uint64, usual Time) Time {
-		if set&bit != 0 {
+	getTime := func(bit uint64, usual Time) Time {
+		if fieldSet&bit != 0 {
 			return usual + Time(d.Int())
 		}
 		return usual
 	}
 	if hasBacklink(format) {
-		n.back.readDir(d)
-		n.UID = uint32(number(hasUID, 0))
-		if set&hasWritten != 0 {
+		n.backlink.readDir(d)
+		n.UID = uint32(getUint(hasUID, 0))
+		if fieldSet&hasWritten != 0 {
 			n.DataGen = n.Changed - uint64(d.Int())
 			n.Writer = fixed()
 		}
 		n.Btime = Time(fixed())
-		n.back.readCursor(d)
-		n.Mtime = since(hasMtime, n.Btime)
+		n.backlink.readCursor(d)
+		n.Mtime = getTime(hasMtime, n.Btime)
 	} else {
 		n.Btime = Time(fixed())
-		n.UID = uint32(number(hasUID, 0))
-		if set&hasInline != 0 {
+		n.UID = uint32(getUint(hasUID, 0))
+		if fieldSet&hasInline != 0 {
 			n.salt, n.inline = readInline(d)
 		}
-		n.Mtime = since(hasMtime, n.Btime)
-		if set&hasWritten != 0 {
+		n.Mtime = getTime(hasMtime, n.Btime)
+		if fieldSet&hasWritten != 0 {
 			n.DataGen = n.Changed - uint64(d.Int())
 			n.Writer = d.Uint()
 		}
 	}
 
-	n.Size, n.Blocks = int64(number(hasSize, 0)), number(hasBlocks, 0) // their usual values are known at the end
+	n.Size, n.Blocks = int64(getUint(hasSize, 0)), getUint(hasBlocks, 0) // their usual values are known at the end
 	nlink, _ := n.defaultCounts()
-	n.GID = uint32(number(hasGID, uint64(n.UID)))
-	n.Ctime = since(hasCtime, n.Mtime)
-	n.Atime = since(hasAtime, n.Btime)
-	n.Nlink = uint32(number(hasNlink, uint64(nlink)))
-	n.DelegatedTo = number(hasDelegation, 0)
-	n.Parent = Ino(number(hasParent, 0))
-	if set&hasLayout != 0 {
+	n.GID = uint32(getUint(hasGID, uint64(n.UID)))
+	n.Ctime = getTime(hasCtime, n.Mtime)
+	n.Atime = getTime(hasAtime, n.Btime)
+	n.Nlink = uint32(getUint(hasNlink, uint64(nlink)))
+	n.DelegatedTo = getUint(hasDelegation, 0)
+	n.Parent = Ino(getUint(hasParent, 0))
+	if fieldSet&hasLayout != 0 {
 		n.Layout, err = placement.ReadLayout(d)
 		if err != nil {
 			return n, err
 		}
 	}
 
-	n.folded = set&hasFolded != 0
-	n.TruncGen = number(hasTruncGen, 0)
-	n.older = number(hasOlder, 0)
-	if set&hasCuts != 0 {
-		n.cuts = uint8(d.Uint())
-		n.doomed = d.Uint()
-		n.rough = d.Bool()
+	n.folded = fieldSet&hasFolded != 0
+	n.TruncGen = getUint(hasTruncGen, 0)
+	n.inlineAge = getUint(hasOlder, 0)
+	if fieldSet&hasCuts != 0 {
+		n.pendingCuts = uint8(d.Uint())
+		n.doomedBlocks = d.Uint()
+		n.blocksTooHigh = d.Bool()
 	}
-	n.Rdev = uint32(number(hasRdev, 0))
-	if set&hasTarget != 0 {
+	n.Rdev = uint32(getUint(hasRdev, 0))
+	if fieldSet&hasTarget != 0 {
 		n.Target = d.String(TargetMax)
 	}
-	if set&hasXattrs != 0 {
+	if fieldSet&hasXattrs != 0 {
 		n.Special = SpecialXattrs(d.Byte())
 		n.Xattrs = d.Uint32()
-		n.xbytes = d.Uint32()
+		n.xattrBytes = d.Uint32()
 	}
-	if set&hasFlags != 0 {
+	if fieldSet&hasFlags != 0 {
 		n.Flags = WindowsFlags(d.Byte())
 	}
 
-	n.Tree = Ino(number(hasTree, 0))
-	if set&hasTrash != 0 {
+	n.Tree = Ino(getUint(hasTree, 0))
+	if fieldSet&hasTrash != 0 {
 		n.trash = readTrashMarks(d)
 	}
-	if set&hasReplay != 0 {
+	if fieldSet&hasReplay != 0 {
 		n.replay = readReplayMarks(d)
 	}
-	if set&hasLineage != 0 {
+	if fieldSet&hasLineage != 0 {
 		n.lineage = readLineage(d)
 	}
-	if set&hasLoss != 0 {
+	if fieldSet&hasLoss != 0 {
 		n.Loss = readEndLoss(d)
 	}
-	n.Shared = Ino(number(hasShared, 0))
-	if set&hasSaves != 0 {
+	n.Shared = Ino(getUint(hasShared, 0))
+	if fieldSet&hasSaves != 0 {
 		n.saves = readSaveMarks(d)
 	}
-	if set&hasAside != 0 {
+	if fieldSet&hasAside != 0 {
 		n.Aside = readAside(d)
 	}
 	n.DataTime = n.impliedDataTime(format)
-	if set&hasDataTime != 0 {
+	if fieldSet&hasDataTime != 0 {
 		n.DataTime = n.Ctime + Time(d.Int())
 	}
-	if set&hasInline != 0 && hasBacklink(format) {
+	if fieldSet&hasInline != 0 && hasBacklink(format) {
 		n.salt = binary.BigEndian.Uint32(d.Fixed(4))
 		n.inline = string(d.Rest())
 		if d.Err() == nil && (n.inline == "" || len(n.inline) > extent.InlineMax) {
@@ -323,10 +323,10 @@ func readCompactInode(ino Ino, d *wire.Reader) (n Inode, err error) {
 		}
 	}
 
-	if set&hasSize == 0 {
+	if fieldSet&hasSize == 0 {
 		n.Size = int64(len(n.inline))
 	}
-	if set&hasBlocks == 0 {
+	if fieldSet&hasBlocks == 0 {
 		_, n.Blocks = n.defaultCounts()
 	}
 	return n, d.Err()
@@ -339,19 +339,19 @@ type inodeEncoder struct{ level uint32 } // 0: not read yet
 // levelIn returns the format level of the state behind r.
 func (e *inodeEncoder) levelIn(r stateReader) (uint32, error) {
 	if e.level == 0 {
-		now, err := state.NewView(r).Level()
+		formatLevel, err := state.NewView(r).Level()
 		if err != nil {
 			return 0, err
 		}
-		e.level = now
+		e.level = formatLevel
 	}
 	return e.level, nil
 }
 
 // append appends n as the state behind r stores it.
 func (e *inodeEncoder) append(b []byte, r stateReader, n *Inode) ([]byte, error) {
-	now, err := e.levelIn(r)
-	if now >= level.Inline {
+	formatLevel, err := e.levelIn(r)
+	if formatLevel >= level.Inline {
 		return appendCompactInode(b, n), nil
 	}
 	return appendInode(b, *n), err

@@ -117,17 +117,17 @@ func (a *opApplier) checkEdges(n *loadedInode, cs pendingTruncations, op Commit)
 		if e.Off < 0 || e.Off%blockstore.Size != 0 {
 			return fault.New("commit", fault.Invalid, "an edge at %d", e.Off)
 		}
-		var now blockstore.Span
+		var current blockstore.Span
 		err := scanRecords(a.tx, &n.Inode, e.Off, func(rec mapRecord) bool {
 			if rec.Off <= e.Off && !cs.isDoomed(rec) {
-				now = rec.Block(e.Off)
+				current = rec.Block(e.Off)
 			}
 			return false
 		})
 		if err != nil {
 			return err
 		}
-		if now != e.Span {
+		if current != e.Span {
 			return fault.New("commit", fault.Conflict, "inode %d changed at %d", n.Ino, e.Off)
 		}
 	}
@@ -149,54 +149,54 @@ func (a *opApplier) insertExtents(
 
 	// Each round handles one run of adjacent new extents.
 	for len(list) > 0 {
-		run := 1
-		for run < len(list) && list[run].Off == list[run-1].End() {
-			run++
+		runLen := 1
+		for runLen < len(list) && list[runLen].Off == list[runLen-1].End() {
+			runLen++
 		}
 		from := list[0].Off
-		to := list[run-1].End()
+		to := list[runLen-1].End()
 
 		for len(old) > 0 && old[0].End() <= from {
 			old = old[1:]
 		}
-		under := 0
-		for under < len(old) && old[under].Off < to {
-			under++
+		overlapping := 0
+		for overlapping < len(old) && old[overlapping].Off < to {
+			overlapping++
 		}
 
-		gone, err := a.removeRange(n, cs, old[:under], from, to)
+		gone, err := a.removeRange(n, cs, old[:overlapping], from, to)
 		if err != nil {
 			return nil, err
 		}
 		replaced = append(replaced, gone...)
-		if under > 0 && !cs.isDoomed(old[under-1]) {
-			last := &old[under-1]
+		if overlapping > 0 && !cs.isDoomed(old[overlapping-1]) {
+			last := &old[overlapping-1]
 			if rest, ok := last.Clip(to, last.End()); ok { // it is still in the map, perhaps under the next run
 				last.Extent = rest
-				under--
+				overlapping--
 			}
 		}
 
-		old = old[under:]
+		old = old[overlapping:]
 		rec, err := a.newRecord(n)
 		if err != nil {
 			return nil, err
 		}
-		for _, e := range list[:run] {
+		for _, e := range list[:runLen] {
 			if err := a.addNewExtent(n, rec.withExtent(e)); err != nil {
 				return nil, err
 			}
 		}
-		list = list[run:]
+		list = list[runLen:]
 	}
 	return replaced, nil
 }
 
-// passMax is the number of records that cost as much to pass as a new scan costs to begin.
-const passMax = 12
+// scanSkipMax is the number of records that cost as much to pass as a new scan costs to begin.
+const scanSkipMax = 12
 
 // recordsUnder returns the records of n's map that overlap the sorted extents, doomed ones included. One scan serves
-// many extents. It ends where the next extent seems to be more than passMax records away.
+// many extents. It ends where the next extent seems to be more than scanSkipMax records away.
 func recordsUnder(r stateReader, n *Inode, list []extent.Extent) (under []mapRecord, err error) {
 	var seen, size int64 // records, and their bytes
 	skipTo := func(off int64) {
@@ -206,8 +206,8 @@ func recordsUnder(r stateReader, n *Inode, list []extent.Extent) (under []mapRec
 	}
 
 	under = make([]mapRecord, 0, len(list))
-	for far := len(list) > 0; far && err == nil; {
-		far = false
+	for rescan := len(list) > 0; rescan && err == nil; {
+		rescan = false
 		passed := 0
 		err = scanRecords(r, n, list[0].Off, func(rec mapRecord) bool {
 			seen = seen + 1
@@ -224,8 +224,8 @@ func recordsUnder(r stateReader, n *Inode, list []extent.Extent) (under []mapRec
 			}
 
 			gap := list[0].Off - rec.End()
-			far = gap > 0 && (passed > 2*passMax || gap > passMax*(size/seen))
-			return !far
+			rescan = gap > 0 && (passed > 2*scanSkipMax || gap > scanSkipMax*(size/seen))
+			return !rescan
 		})
 	}
 	return under, err
@@ -326,9 +326,9 @@ func withoutReused(replaced []FreedSpan, newExtents []extent.Extent) []FreedSpan
 	if len(replaced) == 0 {
 		return nil
 	}
-	again := map[blockstore.ID][]extent.Extent{}
+	byExtent := map[blockstore.ID][]extent.Extent{}
 	for _, e := range newExtents {
-		again[e.Span.Extent] = append(again[e.Span.Extent], e)
+		byExtent[e.Span.Extent] = append(byExtent[e.Span.Extent], e)
 	}
 
 	var rest []FreedSpan
@@ -337,7 +337,7 @@ func withoutReused(replaced []FreedSpan, newExtents []extent.Extent) []FreedSpan
 			rest = append(rest, f)
 			continue
 		}
-		rest = append(rest, unusedParts(f, again[f.Span.Extent])...)
+		rest = append(rest, unusedParts(f, byExtent[f.Span.Extent])...)
 	}
 	return rest
 }

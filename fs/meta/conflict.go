@@ -19,11 +19,11 @@ func CreateConflictCopy(op Create, apply func(Op) (Result, error)) (name string,
 	stem := strings.TrimSuffix(op.Name, ext)
 	op.Delegate = false
 	for n := 1; ; n++ {
-		end := fmt.Sprintf(".conflict-%d%s", n, ext)
-		if room := NameMax - len(end); len(stem) > room {
+		suffix := fmt.Sprintf(".conflict-%d%s", n, ext)
+		if room := NameMax - len(suffix); len(stem) > room {
 			stem = strings.ToValidUTF8(stem[:room], "")
 		}
-		op.Name = stem + end
+		op.Name = stem + suffix
 		if r, err = apply(op); !errors.Is(err, fault.Exist) {
 			return op.Name, r, err
 		}

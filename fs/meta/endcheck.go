@@ -28,7 +28,7 @@ type UnsyncedEndCheck struct {
 
 // covers reports whether rec, from the map of the file or shadow "in", is one of the checked pieces.
 func (c UnsyncedEndCheck) covers(in Ino, rec mapRecord) bool {
-	return (in.IsShadow() || !c.fsynced) && c.spans(rec) && rec.born >= c.born &&
+	return (in.IsShadow() || !c.fsynced) && c.spans(rec) && rec.bornAfter >= c.born &&
 		bytes.Compare(rec.Span.Extent[:], c.newest[:]) <= 0
 }
 
@@ -64,8 +64,8 @@ const endChecksMax = 16
 func endChecksKey(i Ino) []byte { return appendUint64(keyPrefix('U'), uint64(i)) }
 
 func getEndChecks(r stateReader, ino Ino) (EndCheckList, error) {
-	b, there, err := r.Get(endChecksKey(ino))
-	if err != nil || !there {
+	b, found, err := r.Get(endChecksKey(ino))
+	if err != nil || !found {
 		return nil, err
 	}
 
@@ -75,22 +75,24 @@ func getEndChecks(r stateReader, ino Ino) (EndCheckList, error) {
 	}
 
 	d := wire.NewReader(b)
-	all := make(EndCheckList, d.Count(endChecksMax))
-	for i := range all {
+	checks := make(EndCheckList, d.Count(endChecksMax))
+	for i := range checks {
 		c := readEndCheck(d)
 		c.Waiting = slices.DeleteFunc(c.Waiting, func(p cluster.PeerID) bool { return !isMember(members, p) })
-		all[i] = c
+		checks[i] = c
 	}
-	return all, cmp.Or(err, wrapCorrupt("check of an end", d.Done()))
+	return checks, cmp.Or(err, wrapCorrupt("check of an end", d.Done()))
 }
 
 // putEndChecks stores the checks that wait for a peer.
-func (a *opApplier) putEndChecks(ino Ino, all EndCheckList) error {
-	if all = slices.DeleteFunc(all, func(c UnsyncedEndCheck) bool { return len(c.Waiting) == 0 }); len(all) == 0 {
+func (a *opApplier) putEndChecks(ino Ino, checks EndCheckList) error {
+	if checks = slices.DeleteFunc(checks, func(c UnsyncedEndCheck) bool {
+		return len(c.Waiting) == 0
+	}); len(checks) == 0 {
 		return a.tx.Delete(endChecksKey(ino))
 	}
-	b := wire.AppendUint(nil, uint64(len(all)))
-	for _, c := range all {
+	b := wire.AppendUint(nil, uint64(len(checks)))
+	for _, c := range checks {
 		b = c.append(b)
 	}
 	return a.tx.Set(endChecksKey(ino), b)
@@ -124,7 +126,7 @@ func (all EndCheckList) nextCheck(r stateReader, n *Inode) (UnsyncedEndCheck, er
 	w := newSnapshotAwareReader(r)
 	err = w.eachLiveRecord(n, c.from, c.to, func(rec locatedRecord) bool {
 		if id := rec.Span.Extent; c.spans(rec.mapRecord) {
-			c.born = min(c.born, rec.born)
+			c.born = min(c.born, rec.bornAfter)
 			if bytes.Compare(id[:], c.newest[:]) > 0 {
 				c.newest = id
 			}
@@ -162,10 +164,10 @@ func (v *FullView) CheckedPieces(ino Ino, c UnsyncedEndCheck) (list []MapEntry, 
 	}
 
 	for _, in := range append([]Ino{ino}, shadows...) {
-		n, there, err := getInode(v.r, in)
+		n, found, err := getInode(v.r, in)
 		if err != nil {
 			return nil, false, err
-		} else if !there {
+		} else if !found {
 			continue
 		}
 

@@ -9,8 +9,8 @@ import (
 
 // Limits for the writes that end a session's delegations at once. It may be part of the entry that ends the session.
 const (
-	endBytes   = 256 << 10
-	inodeBytes = 200 // approximate size of an inode and the record of its delegation
+	opBytesMax       = 256 << 10
+	inodeBytesApprox = 200 // approximate size of an inode and the record of its delegation
 )
 
 // endDelegation ends delegations: the named ones, or as many of a session as one op may.
@@ -38,8 +38,8 @@ func (a *opApplier) endDelegation(op EndDelegation) (r Result, err error) {
 			continue
 		}
 
-		bytes += inodeBytes + len(n.Target) + len(n.Aside.Former.Name)
-		if all && bytes > endBytes {
+		bytes += inodeBytesApprox + len(n.Target) + len(n.Aside.Former.Name)
+		if all && bytes > opBytesMax {
 			r.More = true
 			break
 		}
@@ -51,7 +51,7 @@ func (a *opApplier) endDelegation(op EndDelegation) (r Result, err error) {
 }
 
 func (a *opApplier) undelegate(n *loadedInode) error {
-	a.ch.Ended = append(a.ch.Ended, n.Ino)
+	a.change.Ended = append(a.change.Ended, n.Ino)
 	holder := n.DelegatedTo
 	n.DelegatedTo = 0
 	n.dirty = true
@@ -66,7 +66,7 @@ func (n *Inode) IsNewTmpfile() bool {
 
 // reap drops as many orphans as one op may.
 func (a *opApplier) reap(op ReapOrphans) (r Result, err error) {
-	left, err := a.history.dropLimit()
+	budget, err := a.history.dropLimit()
 	if err != nil {
 		return Result{}, err
 	}
@@ -79,25 +79,25 @@ func (a *opApplier) reap(op ReapOrphans) (r Result, err error) {
 		if n == nil || !n.IsOrphan() || n.IsNewTmpfile() {
 			continue
 		}
-		if left <= 0 || a.history.isOverBudget() {
+		if budget <= 0 || a.history.isOverBudget() {
 			return Result{More: true}, nil
 		}
 
 		a.history.chargeInode(n)
-		dropped, err := a.dropOrphanRecords(n, left)
+		dropped, err := a.dropOrphanRecords(n, budget)
 		if err != nil {
 			return Result{}, err
 		}
-		left -= dropped
-		if n.Xattrs > 0 && left > 0 {
-			if dropped, err = a.dropXattrs(n, left); err != nil {
+		budget -= dropped
+		if n.Xattrs > 0 && budget > 0 {
+			if dropped, err = a.dropXattrs(n, budget); err != nil {
 				return Result{}, err
 			}
-			left -= dropped
+			budget -= dropped
 		}
 
 		// The inode goes only when none of its records and attributes are left.
-		if n.Blocks+n.doomed > 0 || n.Xattrs > 0 {
+		if n.Blocks+n.doomedBlocks > 0 || n.Xattrs > 0 {
 			r.More = true
 			continue
 		}
@@ -110,7 +110,7 @@ func (a *opApplier) reap(op ReapOrphans) (r Result, err error) {
 
 // dropOrphanRecords drops up to limit records of an orphan and returns their number. The others are doomed.
 func (a *opApplier) dropOrphanRecords(n *loadedInode, limit int) (int, error) {
-	if n.Blocks+n.doomed == 0 {
+	if n.Blocks+n.doomedBlocks == 0 {
 		return 0, nil
 	}
 	dropped, err := a.truncateRecords(n, 0, limit)
@@ -151,13 +151,13 @@ func (a *opApplier) deleteInode(n *loadedInode) error {
 	}
 	c.inodes--
 	n.gone = true
-	a.ch.Gone = append(a.ch.Gone, n.Ino)
+	a.change.Gone = append(a.change.Gone, n.Ino)
 	return nil
 }
 
 // membersChanged stores the members that count, and deletes the records of blocks freed on removed members.
 func (a *opApplier) membersChanged(all []cluster.Member) error {
-	a.ch.Members = true
+	a.change.Members = true
 	var ids, dead []cluster.PeerID
 	for _, m := range all {
 		if m.Counts() {
@@ -173,7 +173,7 @@ func (a *opApplier) membersChanged(all []cluster.Member) error {
 
 	ids = sortPeers(ids)
 	a.members = ids
-	a.known = true
+	a.membersLoaded = true
 	if err := a.tx.Set(membersKey, appendPeers(nil, ids)); err != nil {
 		return err
 	}
@@ -182,13 +182,13 @@ func (a *opApplier) membersChanged(all []cluster.Member) error {
 
 // setDead records the peers that are away for long or are being drained. Most states have no such key.
 func (a *opApplier) setDead(ids []cluster.PeerID) error {
-	_, some, err := a.tx.Get(deadKey)
+	_, found, err := a.tx.Get(deadKey)
 	switch {
 	case err != nil:
 		return err
 	case len(ids) > 0:
 		return a.tx.Set(deadKey, appendPeers(nil, ids))
-	case some:
+	case found:
 		return a.tx.Delete(deadKey)
 	}
 	return nil
@@ -205,8 +205,8 @@ func (a *opApplier) peersThatFree() ([]cluster.PeerID, error) {
 }
 
 func withDead(r stateReader, members []cluster.PeerID) ([]cluster.PeerID, error) {
-	b, some, err := r.Get(deadKey)
-	if err != nil || !some {
+	b, found, err := r.Get(deadKey)
+	if err != nil || !found {
 		return members, err
 	}
 	d := wire.NewReader(b)
@@ -217,7 +217,7 @@ func withDead(r stateReader, members []cluster.PeerID) ([]cluster.PeerID, error)
 // dropFreedOfNonMembers deletes the lists of freed blocks of peers that are no members. It deletes up to DropMax keys,
 // and the rest at the next change.
 func (a *opApplier) dropFreedOfNonMembers() error {
-	droppers, err := a.peersThatFree()
+	freeingPeers, err := a.peersThatFree()
 	if err != nil {
 		return err
 	}
@@ -229,7 +229,7 @@ func (a *opApplier) dropFreedOfNonMembers() error {
 		found := false
 		err := a.tx.Scan(keyPrefix('f'), from, func(k, _ []byte) bool {
 			p := cluster.PeerID(k[2:22])
-			if isMember(droppers, p) {
+			if isMember(freeingPeers, p) {
 				next = p
 				found = true
 				return false

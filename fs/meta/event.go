@@ -37,7 +37,7 @@ func (a *opApplier) addEvent(kind EventKind, n *loadedInode, from, to NameInDir)
 	if to.Dir == 0 && from.Dir != 0 {
 		e.Was = a.dirAccess(n)
 	}
-	a.ch.Events = append(a.ch.Events, e)
+	a.change.Events = append(a.change.Events, e)
 }
 
 // dirAccess returns the present rights to n, or nil if it is no directory. Events must not make an op fail, so only
@@ -60,23 +60,23 @@ func (a *opApplier) applyWithEvents(op Op) (Result, error) {
 		return k.apply(a, op)
 	}
 
-	var was *acl.FilePerms
+	var accessBefore *acl.FilePerms
 	target := k.touches(op).Overwrites
 	if target != 0 {
 		n, _ := a.loadInode(target) // the op meets the same error
-		was = a.dirAccess(n)
+		accessBefore = a.dirAccess(n)
 	}
 
 	r, err := k.apply(a, op)
-	if len(a.ch.Events) > 0 { // it has changed several inodes, and has listed them
+	if len(a.change.Events) > 0 { // it has changed several inodes, and has listed them
 		return r, err
 	}
 
 	for _, n := range a.nodes {
-		if slices.Contains(a.ch.Attrs, n.Ino) && n.Nlink > 0 {
+		if slices.Contains(a.change.Attrs, n.Ino) && n.Nlink > 0 {
 			a.addEvent(EventChange, n, NameInDir{}, NameInDir{})
 			if n.Ino == target {
-				a.ch.Events[len(a.ch.Events)-1].Was = was
+				a.change.Events[len(a.change.Events)-1].Was = accessBefore
 			}
 		}
 	}

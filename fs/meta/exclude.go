@@ -27,7 +27,7 @@ type ExcludeFromSnapshots struct {
 func (ExcludeFromSnapshots) kind() *opKind { return excludeOp }
 
 var excludeOp = registerOp(opSpec[ExcludeFromSnapshots]{
-	number: 76, name: "exclude from schedules", level: level.NoSurprises, OpTraits: upkeep, sender: admins,
+	number: 76, name: "exclude from schedules", level: level.NoSurprises, OpTraits: upkeepTraits, sender: admins,
 	fields: func(f *wire.FieldCodec, o *ExcludeFromSnapshots) {
 		wire.Uints(f, &o.Dir)
 		wire.Bools(f, &o.Undo)
@@ -100,18 +100,18 @@ type excludedDir struct {
 // excludedDirList is a list of them in its stored form, which keeps a Snapshot comparable.
 type excludedDirList string
 
-const omissionBytes = 3 * 8
+const excludedDirBytes = 3 * 8
 
 func (list excludedDirList) with(o excludedDir) excludedDirList {
 	b := appendUint64(nil, uint64(o.dir))
 	b = appendUint64(b, uint64(o.entry.dir))
-	b = appendUint64(b, uint64(o.entry.at))
+	b = appendUint64(b, uint64(o.entry.cursor))
 	return list + excludedDirList(b)
 }
 
 func (list excludedDirList) all(yield func(excludedDir) bool) {
-	for ; len(list) >= omissionBytes; list = list[omissionBytes:] {
-		b := []byte(list[:omissionBytes])
+	for ; len(list) >= excludedDirBytes; list = list[excludedDirBytes:] {
+		b := []byte(list[:excludedDirBytes])
 		entry := backlink{Ino(uint64At(b, 8)), DirCursor(uint64At(b, 16))}
 		if !yield(excludedDir{Ino(uint64At(b, 0)), entry}) {
 			return
@@ -124,12 +124,12 @@ func excludedDirsBelow(r stateReader, top Ino) (list excludedDirList, err error)
 	excluded, _, err := readExclusions(r)
 	inExcluded := func(l backlink) bool { return l.dir != top && slices.Contains(excluded, l.dir) }
 	for _, dir := range excluded {
-		way, err := backlinksUpTo(r, dir, top)
+		links, err := backlinksUpTo(r, dir, top)
 		if err != nil {
 			return "", err
 		}
-		if len(way) > 0 && !slices.ContainsFunc(way, inExcluded) {
-			list = list.with(excludedDir{dir, way[0]})
+		if len(links) > 0 && !slices.ContainsFunc(links, inExcluded) {
+			list = list.with(excludedDir{dir, links[0]})
 		}
 	}
 	return list, err
@@ -137,20 +137,20 @@ func excludedDirsBelow(r stateReader, top Ino) (list excludedDirList, err error)
 
 // backlinksUpTo returns the places of the entries of dir and of the directories between it and top. It returns none if
 // dir is not below top, or if one of them has no backlink yet.
-func backlinksUpTo(r stateReader, dir, top Ino) (way []backlink, err error) {
+func backlinksUpTo(r stateReader, dir, top Ino) (chain []backlink, err error) {
 	for dir != top {
-		n, there, err := getInode(r, dir)
-		if err != nil || !there || len(way) == depthMax {
+		n, found, err := getInode(r, dir)
+		if err != nil || !found || len(chain) == depthMax {
 			return nil, err
 		}
 		links, _, err := backlinks(r, &n)
 		if err != nil || len(links) == 0 {
 			return nil, err
 		}
-		way = append(way, links[0])
+		chain = append(chain, links[0])
 		dir = links[0].dir
 	}
-	return way, nil
+	return chain, nil
 }
 
 // Excluded returns the live numbers of the directories that s leaves out, with all that was below them.
@@ -183,16 +183,16 @@ func (s Snapshot) subtractExcluded(dir *Inode) {
 
 // ExcludedPaths returns the paths that s.Excluded had when s was taken, relative to its top.
 func (v *FullView) ExcludedPaths(s Snapshot) (paths []string, err error) {
-	then := snapshotReader{v.r.logged, s.Number}
+	atSnapshot := snapshotReader{v.r.logged, s.Number}
 	for o := range s.omitted.all {
-		way, err := backlinksUpTo(then, o.entry.dir, s.Dir)
+		links, err := backlinksUpTo(atSnapshot, o.entry.dir, s.Dir)
 		if err != nil {
 			return nil, err
 		}
 
 		var names []string
-		for _, l := range slices.Backward(slices.Insert(way, 0, o.entry)) {
-			e, err := l.findDentry(then, 0, nil) // the backlink of a directory is never rough
+		for _, l := range slices.Backward(slices.Insert(links, 0, o.entry)) {
+			e, err := l.findDentry(atSnapshot, 0, nil) // the backlink of a directory is never rough
 			if err != nil {
 				return nil, err
 			}

@@ -37,7 +37,7 @@ const FarOnlyMax = DropMax / 4
 func (KeepFarOnly) kind() *opKind { return keepFarOnlyOp }
 
 var keepFarOnlyOp = registerOp(opSpec[KeepFarOnly]{
-	number: 118, name: "leave old bytes to far peers", level: level.Programs, OpTraits: upkeep, sender: admins,
+	number: 118, name: "leave old bytes to far peers", level: level.Programs, OpTraits: upkeepTraits, sender: admins,
 	fields: func(f *wire.FieldCodec, o *KeepFarOnly) {
 		wire.List(f, &o.States, farStatesMax, func(n *uint64) { wire.Uints(f, n) })
 		for _, list := range []*[]WalkPosition{&o.Leave, &o.Return} {
@@ -71,9 +71,9 @@ func (a *opApplier) keepFarOnly(op KeepFarOnly) error {
 
 	for i, at := range slices.Concat(op.Leave, op.Return) {
 		n, nodeErr := a.loadInode(at.Ino)
-		rec, there, err := a.loadRecord(at.Ino, at.End)
+		rec, found, err := a.loadRecord(at.Ino, at.End)
 		switch leaves := i < len(op.Leave); {
-		case err != nil || n == nil || !there || !at.Ino.IsShadow() || rec.isFarOnly() == leaves:
+		case err != nil || n == nil || !found || !at.Ino.IsShadow() || rec.isFarOnly() == leaves:
 		case leaves:
 			err = a.makeFarOnly(n, rec, j)
 		default:
@@ -138,7 +138,7 @@ func (v *FullView) OnlyInFarStates() (func(MapEntry) bool, error) {
 
 // ShadowPlaces returns the places of the next FarOnlyMax records of shadows.
 func (v *FullView) ShadowPlaces(after WalkPosition) (list []WalkPosition, err error) {
-	from := extentKey(max(after.Ino, shadows.inoOf(0)), after.End+1)
+	from := extentKey(max(after.Ino, shadowSlot.inoOf(0)), after.End+1)
 	err = v.r.Scan(keyPrefix('x'), from, func(k, _ []byte) bool {
 		list = append(list, WalkPosition{Ino: Ino(uint64At(k, 2)), End: int64(uint64At(k, 10))})
 		return len(list) < FarOnlyMax
@@ -162,8 +162,8 @@ func (v *FullView) PlanFarOnly(places []WalkPosition) (op KeepFarOnly, err error
 	var shadow Ino
 	var seenBy uint64 // the newest listed snapshot that reads the shadow
 	for _, at := range places {
-		rec, there, err := getRecord(v.r, at.Ino, at.End)
-		if there && at.Ino != shadow {
+		rec, found, err := getRecord(v.r, at.Ino, at.End)
+		if found && at.Ino != shadow {
 			var file Ino
 			if file, seenBy, err = v.fileOfShadow(at.Ino); err == nil {
 				seenBy, err = listed.newestContaining(file, 0, seenBy)
@@ -171,10 +171,10 @@ func (v *FullView) PlanFarOnly(places []WalkPosition) (op KeepFarOnly, err error
 			shadow = at.Ino
 		}
 
-		switch needed := rec.born < seenBy; {
+		switch needed := rec.bornAfter < seenBy; {
 		case err != nil:
 			return op, err
-		case !there || rec.hasNoHolder():
+		case !found || rec.hasNoHolder():
 		case needed && rec.isFarOnly():
 			op.Return = append(op.Return, at)
 		case !needed && !rec.isFarOnly() && len(f.List) > 0:

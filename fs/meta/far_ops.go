@@ -37,8 +37,8 @@ const (
 )
 
 func (TakeFarState) kind() *opKind    { return takeFarStateOp }
-func (RequestFarState) kind() *opKind { return wantFarStateOp }
-func (AdvanceFarState) kind() *opKind { return settleFarStateOp }
+func (RequestFarState) kind() *opKind { return requestFarStateOp }
+func (AdvanceFarState) kind() *opKind { return advanceFarStateOp }
 
 var takeFarStateOp = registerOp(opSpec[TakeFarState]{
 	number: 115, name: "take a far state", level: level.Programs, OpTraits: OpTraits{Bookkeeping, NeedsRoom, Proposed},
@@ -47,8 +47,8 @@ var takeFarStateOp = registerOp(opSpec[TakeFarState]{
 	apply:  onFarStates((*opApplier).takeFarState),
 })
 
-var wantFarStateOp = registerOp(opSpec[RequestFarState]{
-	number: 116, name: "ask for a far state", level: level.Programs, OpTraits: upkeep, sender: users,
+var requestFarStateOp = registerOp(opSpec[RequestFarState]{
+	number: 116, name: "ask for a far state", level: level.Programs, OpTraits: upkeepTraits, sender: users,
 	readerMay: func(RequestFarState, state.ProposalContext) bool { return true },
 	fields:    func(*wire.FieldCodec, *RequestFarState) {},
 	apply: onFarStates(func(_ *opApplier, f *FarStates, _ RequestFarState) error {
@@ -57,8 +57,8 @@ var wantFarStateOp = registerOp(opSpec[RequestFarState]{
 	}),
 })
 
-var settleFarStateOp = registerOp(opSpec[AdvanceFarState]{
-	number: 117, name: "settle a far state", level: level.Programs, OpTraits: upkeep, sender: admins,
+var advanceFarStateOp = registerOp(opSpec[AdvanceFarState]{
+	number: 117, name: "settle a far state", level: level.Programs, OpTraits: upkeepTraits, sender: admins,
 	fields: func(f *wire.FieldCodec, o *AdvanceFarState) {
 		wire.Uints(f, &o.Number)
 		wire.Byte(f, &o.Step)
@@ -92,11 +92,11 @@ func (a *opApplier) takeFarState(f *FarStates, op TakeFarState) error {
 		return err
 	}
 
-	all, err := readSnapshots(a.tx)
+	snapshots, err := readSnapshots(a.tx)
 	if err != nil {
 		return err
 	}
-	s, err := a.beginEra(Snapshot{Dir: Root, Path: "/", Time: op.Time}, all)
+	s, err := a.beginEra(Snapshot{Dir: Root, Path: "/", Time: op.Time}, snapshots)
 	*f = FarStates{List: append(f.List, FarState{Snapshot: s, Index: a.c.Index}), Last: op.Time, Current: true}
 	return cmp.Or(err, a.tx.Set(snapshotKey(s.slot), s.encode()))
 }
@@ -108,7 +108,7 @@ func (a *opApplier) advanceFarState(f *FarStates, op AdvanceFarState) error {
 	}
 
 	s := &f.List[i]
-	all, err := readSnapshots(a.tx)
+	snapshots, err := readSnapshots(a.tx)
 	switch {
 	case err != nil:
 	case op.Step == FarStored:
@@ -128,9 +128,9 @@ func (a *opApplier) advanceFarState(f *FarStates, op AdvanceFarState) error {
 	case op.Step == FarYields && s != f.Unfinished():
 		err = fault.New("far state", fault.Conflict, "number %d has arrived", op.Number)
 	case op.Step == FarYields || op.Step == FarObsolete:
-		err = cmp.Or(a.tx.Delete(snapshotKey(s.slot)), a.leaveEra(s.Snapshot, all))
+		err = cmp.Or(a.tx.Delete(snapshotKey(s.slot)), a.leaveEra(s.Snapshot, snapshots))
 	case op.Step == FarPublished:
-		err = a.publishFarState(s, all)
+		err = a.publishFarState(s, snapshots)
 	default:
 		err = fault.New("far state", fault.Invalid, "step %d", op.Step)
 	}
@@ -140,7 +140,7 @@ func (a *opApplier) advanceFarState(f *FarStates, op AdvanceFarState) error {
 	return err
 }
 
-func (a *opApplier) publishFarState(s *FarState, all []Snapshot) error {
+func (a *opApplier) publishFarState(s *FarState, snapshots []Snapshot) error {
 	root, err := a.snapshotTop(Root)
 	if err != nil {
 		return err
@@ -149,7 +149,7 @@ func (a *opApplier) publishFarState(s *FarState, all []Snapshot) error {
 	if err != nil {
 		return err
 	}
-	for s.Name = s.PublicName(); findSnapshot(all, Root, s.Name) >= 0; {
+	for s.Name = s.PublicName(); findSnapshot(snapshots, Root, s.Name) >= 0; {
 		s.Name += "+"
 	}
 	return a.addToSnapshotDir(shelf, s.Snapshot, Time(a.c.Time))
@@ -179,7 +179,7 @@ func (a *opApplier) noteFarGaps(rec mapRecord, lacks func(cluster.PeerID) bool) 
 	for i := range f.List {
 		s := &f.List[i]
 		for _, id := range slices.Clone(s.Stored) {
-			if rec.born < s.Number && lacks(id) {
+			if rec.bornAfter < s.Number && lacks(id) {
 				if s.IsCompleteOn(id) {
 					s.Gapped = append(s.Gapped, id)
 				}

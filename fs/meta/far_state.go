@@ -67,8 +67,8 @@ func (f *FarStates) encode() []byte {
 }
 
 func readFarStates(r stateReader) (f FarStates, err error) {
-	b, there, err := r.Get(farKey)
-	if err != nil || !there {
+	b, found, err := r.Get(farKey)
+	if err != nil || !found {
 		return f, err
 	}
 
@@ -134,7 +134,7 @@ func (f *FarStates) Unfinished() *FarState {
 // over all maps unless nothing waits for the peer. One view must serve the whole walk, because records move between
 // maps.
 func (v *FullView) HasFarState(id cluster.PeerID, s *FarState) (bool, error) {
-	if lowest, any, err := v.UnsyncedCommits(); err != nil || (any && lowest <= s.Index) {
+	if lowest, found, err := v.UnsyncedCommits(); err != nil || (found && lowest <= s.Index) {
 		return false, err
 	}
 	if missed, err := v.Missed(id, 0, 1); err != nil || len(missed) > 0 {
@@ -156,13 +156,13 @@ func (v *FullView) HasFarState(id cluster.PeerID, s *FarState) (bool, error) {
 	from := extentPrefix(0)
 	lacks := false
 	if sum.Late[id].Extents == 0 { // the histogram leaves out only records of shadows
-		from = extentPrefix(shadows.inoOf(0))
+		from = extentPrefix(shadowSlot.inoOf(0))
 	}
 
 	err = scan(v.r, keyPrefix('x'), from, func(k, b []byte) (bool, error) {
 		rec, err := decodeRecord(int64(uint64At(k, 10)), b)
 		switch {
-		case err != nil || rec.born >= s.Number:
+		case err != nil || rec.bornAfter >= s.Number:
 		case !rec.isFarOnly():
 			lacks, err = v.waitsFor(id, rec)
 		case !rec.hasNoHolder() && (doubted || !slices.Contains(rec.Location.Peers, id)):
@@ -177,10 +177,10 @@ func (v *FullView) HasFarState(id cluster.PeerID, s *FarState) (bool, error) {
 
 // FarOffers returns the states that people need if only the given peers are left, the older first. They need them if
 // the home is gone, or if bytes were lost before they reached a far peer.
-func (v *FullView) FarOffers(left []cluster.PeerID) ([]FarState, error) {
+func (v *FullView) FarOffers(survivors []cluster.PeerID) ([]FarState, error) {
 	f, err := v.FarStates()
-	left = sortPeers(slices.Clone(left))
-	held := slices.DeleteFunc(f.List, func(s FarState) bool { return !anyMember(left, s.OfferingPeers()) })
+	survivors = sortPeers(slices.Clone(survivors))
+	held := slices.DeleteFunc(f.List, func(s FarState) bool { return !anyMember(survivors, s.OfferingPeers()) })
 	if err != nil || len(held) == 0 {
 		return nil, err
 	}
@@ -188,9 +188,9 @@ func (v *FullView) FarOffers(left []cluster.PeerID) ([]FarState, error) {
 	members, err := state.NewView(v.r).Members()
 	homeStays := slices.ContainsFunc(members, func(m cluster.Member) bool {
 		wasFar := slices.ContainsFunc(held, func(s FarState) bool { return slices.Contains(s.OfferingPeers(), m.ID) })
-		return m.CopyLater == 0 && !wasFar && !m.NoStore && isMember(left, m.ID)
+		return m.CopyLater == 0 && !wasFar && !m.NoStore && isMember(survivors, m.ID)
 	})
-	lost, lostErr := v.LostForFar(left)
+	lost, lostErr := v.LostForFar(survivors)
 	if err = cmp.Or(err, lostErr); err != nil || (homeStays && !lost) {
 		return nil, err
 	}
@@ -198,12 +198,12 @@ func (v *FullView) FarOffers(left []cluster.PeerID) ([]FarState, error) {
 }
 
 // LostForFar reports whether the given peers, which are sorted, lack some data that far peers should get.
-func (v *FullView) LostForFar(left []cluster.PeerID) (lost bool, err error) {
+func (v *FullView) LostForFar(survivors []cluster.PeerID) (lost bool, err error) {
 	err = cmp.Or(
 		eachBucket(v.r, func(b replicaBucket) {
-			lost = lost || (!b.goal.MayStayNear() && !b.goal.Version && !anyMember(left, b.peers))
+			lost = lost || (!b.goal.MayStayNear() && !b.goal.Version && !anyMember(survivors, b.peers))
 		}),
-		eachStripeBucket(v.r, func(b stripeBucket) { lost = lost || !b.isReadableFrom(left) }))
+		eachStripeBucket(v.r, func(b stripeBucket) { lost = lost || !b.isReadableFrom(survivors) }))
 	return lost, err
 }
 

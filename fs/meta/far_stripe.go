@@ -25,7 +25,7 @@ type AddFarShards struct {
 func (AddFarShards) kind() *opKind { return addFarShardsOp }
 
 var addFarShardsOp = registerOp(opSpec[AddFarShards]{
-	number: 119, name: "add the far copy of a stripe", level: level.Programs, OpTraits: upkeep, sender: admins,
+	number: 119, name: "add the far copy of a stripe", level: level.Programs, OpTraits: upkeepTraits, sender: admins,
 	fields: func(f *wire.FieldCodec, o *AddFarShards) {
 		wire.Fixed(f, o.Stripe[:])
 		wire.Fixed(f, o.Peer[:])
@@ -47,7 +47,7 @@ func (a *opApplier) addFarShards(s *loadedStripe, id cluster.PeerID) error {
 	s.Far = sortPeers(append(slices.Clone(s.Far), id))
 	for i := 0; i < int(s.Data) && err == nil; i++ {
 		shard, _ := s.ShardOn(i, id)
-		a.ch.Added = append(a.ch.Added, MapEntry{Striped, shard})
+		a.change.Added = append(a.change.Added, MapEntry{Striped, shard})
 		err = a.addRefs(shard.Span, []cluster.PeerID{id})
 	}
 	return err
@@ -75,9 +75,9 @@ func (s *Stripe) needsFarCopy(j *placement.SafetyJudge) bool {
 }
 
 // isReadableFrom reports whether the given peers, which are sorted, have all data of the stripes.
-func (b stripeBucket) isReadableFrom(there []cluster.PeerID) bool {
-	have, _ := b.shardCounts(there)
-	return have >= int(b.data) || anyMember(there, b.far)
+func (b stripeBucket) isReadableFrom(peers []cluster.PeerID) bool {
+	have, _ := b.shardCounts(peers)
+	return have >= int(b.data) || anyMember(peers, b.far)
 }
 
 // wholeCopies returns the peers of rec's replicas, or those with the far copy of its stripe.
@@ -104,7 +104,7 @@ func (a *opApplier) wholeCopies(rec mapRecord) ([]cluster.PeerID, error) {
 // farPeersWithoutCopy returns the far members that get no copy of a new stripe. It must not take a piece that they
 // have.
 func (a *opApplier) farPeersWithoutCopy(s Stripe) ([]cluster.PeerID, error) {
-	if now, err := a.form.levelIn(a.tx); err != nil || now < level.Programs {
+	if formatLevel, err := a.encoder.levelIn(a.tx); err != nil || formatLevel < level.Programs {
 		return nil, err
 	}
 	j, err := a.newJudge()

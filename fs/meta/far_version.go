@@ -30,7 +30,7 @@ const KeepNearMax = DropMax / 4
 func (KeepVersionsNear) kind() *opKind { return keepNearOp }
 
 var keepNearOp = registerOp(opSpec[KeepVersionsNear]{
-	number: 166, name: "keep versions near", level: level.Everyday, OpTraits: upkeep, sender: admins,
+	number: 166, name: "keep versions near", level: level.Everyday, OpTraits: upkeepTraits, sender: admins,
 	fields: func(f *wire.FieldCodec, o *KeepVersionsNear) {
 		wire.List(f, &o.Records, KeepNearMax, func(r *VersionRecord) {
 			trashKeyFields(f, &r.Key)
@@ -57,8 +57,8 @@ func (a *opApplier) keepNear(r VersionRecord) error {
 	if err != nil || n == nil || !e.isSoleHolder(&n.Inode) {
 		return err
 	}
-	rec, there, err := a.loadRecord(n.Ino, r.End)
-	if err != nil || !there || rec.striped() || rec.Inline != "" {
+	rec, found, err := a.loadRecord(n.Ino, r.End)
+	if err != nil || !found || rec.striped() || rec.Inline != "" {
 		return err
 	}
 	return a.markAsVersion(n, rec, true)
@@ -74,7 +74,7 @@ func (a *opApplier) markAsVersion(n *loadedInode, rec mapRecord, mark bool) erro
 
 // clearVersionMarks takes the marks from as many records of an entry's file as are left, and reports whether some
 // remain.
-func (a *opApplier) clearVersionMarks(e TrashEntry, n *loadedInode, left *int) (more bool, err error) {
+func (a *opApplier) clearVersionMarks(e TrashEntry, n *loadedInode, budget *int) (more bool, err error) {
 	if !e.IsVersion() {
 		return false, nil
 	}
@@ -84,10 +84,10 @@ func (a *opApplier) clearVersionMarks(e TrashEntry, n *loadedInode, left *int) (
 		if rec.goal.Version {
 			marked = append(marked, rec)
 		}
-		return len(marked) <= *left
+		return len(marked) <= *budget
 	})
 
-	for ; err == nil && len(marked) > 0 && *left > 0; *left-- {
+	for ; err == nil && len(marked) > 0 && *budget > 0; *budget-- {
 		err = a.markAsVersion(n, marked[0], false)
 		marked = marked[1:]
 	}
@@ -99,10 +99,10 @@ func (a *opApplier) clearVersionMarks(e TrashEntry, n *loadedInode, left *int) (
 func (v *FullView) VersionRecordLister() (func(TrashEntry) ([]VersionRecord, error), error) {
 	all, listErr := readSnapshots(v.r)
 	j, err := v.Judge()
-	f := &FreeingForecast{v: v, staying: newSnapshotMembership(v.r, all)} // with the far states
+	f := &FreeingForecast{v: v, keptSnapshots: newSnapshotMembership(v.r, all)} // with the far states
 	return func(e TrashEntry) (list []VersionRecord, err error) {
-		n, there, err := getInode(v.r, e.Ino)
-		if err != nil || !there || !e.isSoleHolder(&n) {
+		n, found, err := getInode(v.r, e.Ino)
+		if err != nil || !found || !e.isSoleHolder(&n) {
 			return nil, err
 		}
 
@@ -134,9 +134,9 @@ func (v *FullView) LostVersions() (list []TrashEntry, err error) {
 		return !slices.ContainsFunc(members, func(m cluster.Member) bool { return slices.Contains(peers, m.ID) })
 	}
 
-	some := false
-	err = eachBucket(v.r, func(b replicaBucket) { some = some || (b.goal.Version && removed(b.peers)) })
-	if err != nil || !some {
+	anyLost := false
+	err = eachBucket(v.r, func(b replicaBucket) { anyLost = anyLost || (b.goal.Version && removed(b.peers)) })
+	if err != nil || !anyLost {
 		return nil, err
 	}
 

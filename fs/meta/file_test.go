@@ -88,7 +88,7 @@ func TestTruncationIsImmediate(t *testing.T) {
 func TestBlocksOfATruncatedFile(t *testing.T) {
 	d := newDrive(t, 1)
 	f := d.file("f")
-	const all = 2*doomLook + 4*DropMax
+	const all = 2*doomScanMax + 4*DropMax
 	d.fill(f, all)
 	exact := func(want int64) {
 		t.Helper()
@@ -108,7 +108,7 @@ func TestBlocksOfATruncatedFile(t *testing.T) {
 		d.do(SetAttr{Ino: f, Mask: SetSize, Size: to * 512})
 	}
 	cut(size)
-	if !d.stat(f).rough {
+	if !d.stat(f).blocksTooHigh {
 		t.Fatal("the truncation has counted the pieces, so the test proves nothing")
 	}
 	exact(size)
@@ -121,8 +121,8 @@ func TestBlocksOfATruncatedFile(t *testing.T) {
 	for d.do(TrimTruncated{Ino: f}).More {
 		exact(size - 10)
 	}
-	if st := d.stat(f); st.rough || st.Blocks != uint64(size-10) {
-		t.Fatalf("in the end %d blocks, rough: %v", st.Blocks, st.rough)
+	if st := d.stat(f); st.blocksTooHigh || st.Blocks != uint64(size-10) {
+		t.Fatalf("in the end %d blocks, rough: %v", st.Blocks, st.blocksTooHigh)
 	}
 	cut(all)
 	d.write(f, d.extent(all-1, 1, 1))
@@ -244,16 +244,16 @@ func TestTheLargestCommit(t *testing.T) {
 	f := d.file("f")
 	for range 2 {
 		var es []extent.Extent
-		for i := range int64(CommitExtents) {
+		for i := range int64(CommitExtentsMax) {
 			es = append(es, d.extent(i, 1, 2))
 		}
-		op := Commit{Ino: f, Extents: es, End: CommitExtents * 512}
+		op := Commit{Ino: f, Extents: es, End: CommitExtentsMax * 512}
 		if n := len(Encode(op)); n > 256<<10 {
 			t.Fatalf("%d bytes", n)
 		}
 		d.do(op)
 	}
-	if n := d.stat(f); n.Blocks != CommitExtents {
+	if n := d.stat(f); n.Blocks != CommitExtentsMax {
 		t.Fatalf("%d blocks", n.Blocks)
 	}
 	for d.do(MarkStable{Marks: d.markAll(d.Index(), d.peers...)}).More {
@@ -266,7 +266,7 @@ func TestTheLargestCommit(t *testing.T) {
 		for _, l := range list {
 			n += len(l.Spans)
 		}
-		if err != nil || n != CommitExtents {
+		if err != nil || n != CommitExtentsMax {
 			t.Fatalf("%d spans freed on a peer (%v)", n, err)
 		}
 	}

@@ -23,11 +23,11 @@ func (v *FullView) reachableEntries(dir *Inode, after DirCursor, limit int) ([]D
 		return nil, err
 	}
 	for i := range list {
-		stray, ok, err := findMisfolded(v.r, dir, list[i].Name)
+		misfolded, ok, err := findMisfolded(v.r, dir, list[i].Name)
 		if err != nil {
 			return nil, err
 		}
-		if ok && stray.at != list[i].Cursor {
+		if ok && misfolded.cursor != list[i].Cursor {
 			rest, err := v.reachableEntries(dir, list[i].Cursor, limit-i)
 			return append(list[:i], rest...), err
 		}

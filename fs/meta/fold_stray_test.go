@@ -85,7 +85,7 @@ func TestNamesOfBothCompilersStayReachable(t *testing.T) {
 				change(d, dir, file)
 				d.prune()
 				d.shows(s.Root(), strayName, file)
-				d.shows(shelves.inoOf(dir), strayName, dir)
+				d.shows(snapshotDirSlot.inoOf(dir), strayName, dir)
 			})
 		}
 	}

@@ -139,7 +139,7 @@ func TestFoldsInAnOldDirectory(t *testing.T) {
 		}
 		e.ino = Ino(100 + i)
 		e.typ = File
-		if err := tx.Set(dentKey(old.Ino, e.at), e.encode()); err != nil {
+		if err := tx.Set(dentKey(old.Ino, e.cursor), e.encode()); err != nil {
 			t.Fatal(err)
 		}
 	}

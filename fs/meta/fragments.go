@@ -30,14 +30,14 @@ func (v *FullView) FragmentedWindows(
 	done = true
 
 	// The place where the window began; the last extent seen.
-	before := after
+	windowStart := after
 	last := after
-	var at FragmentedWindow
+	var window FragmentedWindow
 	var previous mapRecord
 	g := recordAgeComparer{r: v.r}
-	end := func() {
-		if at.Pieces > limit {
-			list = append(list, at)
+	finishWindow := func() {
+		if window.Pieces > limit {
+			list = append(list, window)
 		}
 	}
 
@@ -49,10 +49,11 @@ func (v *FullView) FragmentedWindows(
 		}
 
 		here := WalkPosition{Ino: Ino(uint64At(k, 2)), End: int64(uint64At(k, 10))}
-		if off := (here.End - 1) / WindowBytes * WindowBytes; at.Pieces == 0 || at.Ino != here.Ino || at.Off != off {
-			end()
-			at = FragmentedWindow{Ino: here.Ino, Off: off}
-			before = last
+		if off := (here.End - 1) / WindowBytes * WindowBytes; window.Pieces == 0 || window.Ino != here.Ino ||
+			window.Off != off {
+			finishWindow()
+			window = FragmentedWindow{Ino: here.Ino, Off: off}
+			windowStart = last
 		}
 
 		rec, err := decodeRecord(here.End, b)
@@ -65,8 +66,8 @@ func (v *FullView) FragmentedWindows(
 		}
 
 		seam := false
-		g.shadow = here.Ino.IsShadow()
-		if at.Pieces > 0 && rec.Continues(previous.Extent) {
+		g.inShadow = here.Ino.IsShadow()
+		if window.Pieces > 0 && rec.Continues(previous.Extent) {
 			if seam, err = g.differInAge(previous, rec); err != nil {
 				return false, err
 			}
@@ -74,10 +75,10 @@ func (v *FullView) FragmentedWindows(
 
 		previous = rec
 		if !seam {
-			at.Pieces++
+			window.Pieces++
 		}
-		if t := extentCreationTime(rec.Span.Extent); t.After(at.Newest) {
-			at.Newest = t
+		if t := extentCreationTime(rec.Span.Extent); t.After(window.Newest) {
+			window.Newest = t
 		}
 		return true, nil
 	})
@@ -86,10 +87,10 @@ func (v *FullView) FragmentedWindows(
 	}
 
 	if done {
-		end()
+		finishWindow()
 		return list, last, true, nil
 	}
-	return list, before, false, nil
+	return list, windowStart, false, nil
 }
 
 // extentCreationTime returns the creation time of an extent from its ID, by the clock of its writer. If that clock was

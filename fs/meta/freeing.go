@@ -21,12 +21,12 @@ type FreeingForecast struct {
 	// Spans has the freed blocks of each peer, if the caller has made the map. A list ends after FreedSpansMax+1.
 	Spans map[cluster.PeerID][]blockstore.Span
 
-	idle    map[peerExtent]bool // see MarkIdle
-	v       *FullView
-	staying *snapshotMembership
-	left    map[peerExtent]refCounts // references that remain
-	live    map[blockstore.ID]uint32 // blocks of stripes that remain
-	missing map[string]int           // places in Missing, by the keys of the histogram
+	idle          map[peerExtent]bool // see MarkIdle
+	v             *FullView
+	keptSnapshots *snapshotMembership
+	remainingRefs map[peerExtent]refCounts // references that remain
+	liveBlocks    map[blockstore.ID]uint32 // blocks of stripes that remain
+	missing       map[string]int           // places in Missing, by the keys of the histogram
 }
 
 // FreedSpansMax is the most spans about which a peer can be asked.
@@ -52,8 +52,9 @@ type peerExtent struct {
 // NewFreeingForecast begins a prediction in which the given snapshots are deleted.
 func (v *FullView) NewFreeingForecast(without []Snapshot) (*FreeingForecast, error) {
 	r, err := v.reachExcluding(without)
-	return &FreeingForecast{v: v, staying: r, Bytes: map[cluster.PeerID]int64{}, left: map[peerExtent]refCounts{},
-		live: map[blockstore.ID]uint32{}, missing: map[string]int{}, idle: map[peerExtent]bool{}}, err
+	return &FreeingForecast{v: v, keptSnapshots: r, Bytes: map[cluster.PeerID]int64{},
+		remainingRefs: map[peerExtent]refCounts{},
+		liveBlocks:    map[blockstore.ID]uint32{}, missing: map[string]int{}, idle: map[peerExtent]bool{}}, err
 }
 
 // reachExcluding leaves out the far states too, because they keep no room on the near peers that is needed.
@@ -102,19 +103,19 @@ func (f *FreeingForecast) CountMissing(j *placement.SafetyJudge) error {
 func eachMultiplyShared(r stateReader, fn func(peers []cluster.PeerID, bytes int64)) error {
 	var id blockstore.ID
 	var peers []cluster.PeerID
-	var most int64
-	end := func() {
-		if most > 0 {
-			fn(peers, most*blockstore.Size)
+	var repeatedBlocks int64
+	finishExtent := func() {
+		if repeatedBlocks > 0 {
+			fn(peers, repeatedBlocks*blockstore.Size)
 		}
 		peers = peers[:0]
-		most = 0
+		repeatedBlocks = 0
 	}
-	defer end()
+	defer finishExtent()
 
 	return scan(r, keyPrefix('s'), nil, func(k, b []byte) (bool, error) {
 		if next := blockstore.ID(k[2:]); next != id {
-			end()
+			finishExtent()
 			id = next
 		}
 
@@ -125,7 +126,7 @@ func eachMultiplyShared(r stateReader, fn func(peers []cluster.PeerID, bytes int
 		}
 		if len(ts) > 0 {
 			peers = append(peers, cluster.PeerID(k[2+len(id):]))
-			most = max(most, blocks)
+			repeatedBlocks = max(repeatedBlocks, blocks)
 		}
 		return true, err
 	})
@@ -146,7 +147,7 @@ func (f *FreeingForecast) deleteShadowsUnder(keys []byte) error {
 			return false, err
 		}
 
-		seenBy, err := f.staying.newestContaining(s.file, 0, s.number)
+		seenBy, err := f.keptSnapshots.newestContaining(s.file, 0, s.number)
 		if err != nil || seenBy == s.number {
 			return true, err
 		}
@@ -175,8 +176,8 @@ func (v *FullView) HeldWith(of []Snapshot, files map[Ino]bool) (int64, error) {
 	}
 
 	for ino := range files {
-		n, there, err := getInode(v.r, ino)
-		if err == nil && there {
+		n, found, err := getInode(v.r, ino)
+		if err == nil && found {
 			err = f.eachUnneededRecord(&n, func(rec mapRecord) error { size += rec.Span.Bytes(); return nil })
 		}
 		if err != nil {
@@ -191,7 +192,7 @@ func (f *FreeingForecast) eachUnneededRecord(n *Inode, fn func(mapRecord) error)
 	if n.Type != File || n.isAllInline() {
 		return nil
 	}
-	seenBy, err := f.staying.newestContaining(n.Ino, 0, math.MaxUint64)
+	seenBy, err := f.keptSnapshots.newestContaining(n.Ino, 0, math.MaxUint64)
 	if err != nil {
 		return err
 	}
@@ -200,7 +201,7 @@ func (f *FreeingForecast) eachUnneededRecord(n *Inode, fn func(mapRecord) error)
 
 func (f *FreeingForecast) eachRecordBornSince(n *Inode, snapshot uint64, fn func(mapRecord) error) (failed error) {
 	if err := scanRecords(f.v.r, n, 0, func(rec mapRecord) bool {
-		if rec.Inline == "" && !rec.isFarOnly() && rec.born >= snapshot {
+		if rec.Inline == "" && !rec.isFarOnly() && rec.bornAfter >= snapshot {
 			failed = fn(rec)
 		}
 		return failed == nil
@@ -211,7 +212,7 @@ func (f *FreeingForecast) eachRecordBornSince(n *Inode, snapshot uint64, fn func
 }
 
 func (f *FreeingForecast) releaseRecord(rec mapRecord) error {
-	var most int64
+	var freedBytes int64
 	for _, p := range rec.holders() {
 		gone, err := f.dropRefs(rec, p)
 		if err != nil {
@@ -225,14 +226,14 @@ func (f *FreeingForecast) releaseRecord(rec mapRecord) error {
 
 		bytes := int64(blocks) * blockstore.Size
 		f.Bytes[p] += bytes
-		most = max(most, bytes)
+		freedBytes = max(freedBytes, bytes)
 		for _, run := range gone {
 			f.noteSpan(p, blockstore.Span{Extent: rec.Span.Extent, First: run.First, Count: run.End - run.First})
 		}
 	}
 
-	f.Size += most
-	f.reduceMissing(bucketKey(rec.goal, rec.Location.Peers), most)
+	f.Size += freedBytes
+	f.reduceMissing(bucketKey(rec.goal, rec.Location.Peers), freedBytes)
 	return nil
 }
 
@@ -243,7 +244,7 @@ func (f *FreeingForecast) dropRefs(rec mapRecord, p cluster.PeerID) (blockset.Se
 	}
 
 	at := peerExtent{rec.Span.Extent, p}
-	ts, known := f.left[at]
+	ts, known := f.remainingRefs[at]
 	if !known {
 		b, _, err := f.v.r.Get(shareKey(at.id, p))
 		if err == nil {
@@ -255,21 +256,21 @@ func (f *FreeingForecast) dropRefs(rec mapRecord, p cluster.PeerID) (blockset.Se
 	}
 
 	ts, gone := ts.dropRef(rec.Span.First, rec.Span.First+rec.Span.Count)
-	f.left[at] = ts
+	f.remainingRefs[at] = ts
 	return gone, nil
 }
 
 func (f *FreeingForecast) releaseShard(shard blockstore.ID, blocks uint32) error {
-	s, there, err := f.v.Stripe(shard)
-	if err != nil || !there {
+	s, found, err := f.v.Stripe(shard)
+	if err != nil || !found {
 		return err
 	}
 
-	live, known := f.live[s.ID]
+	live, known := f.liveBlocks[s.ID]
 	if !known {
 		live = s.Live
 	}
-	f.live[s.ID] = live - blocks
+	f.liveBlocks[s.ID] = live - blocks
 	if blocks > 0 && live == blocks {
 		bytes := int64(s.Blocks) * blockstore.Size
 		for i, p := range s.Peers {
@@ -283,7 +284,7 @@ func (f *FreeingForecast) releaseShard(shard blockstore.ID, blocks uint32) error
 
 // reduceMissing notes that repair need not copy some bytes of a bucket.
 func (f *FreeingForecast) reduceMissing(bucket []byte, bytes int64) {
-	if i, is := f.missing[string(bucket)]; is {
+	if i, ok := f.missing[string(bucket)]; ok {
 		f.Missing[i].Bytes = max(0, f.Missing[i].Bytes-bytes)
 	}
 }
@@ -302,14 +303,14 @@ func (f *FreeingForecast) Helps(n Inode, peers []cluster.PeerID, missing bool) (
 		}
 		if rec.striped() {
 			s, _, err := f.v.Stripe(rec.Span.Extent)
-			for i := 0; i < len(s.Peers) && f.live[s.ID] == 0; i++ {
+			for i := 0; i < len(s.Peers) && f.liveBlocks[s.ID] == 0; i++ {
 				freed(stripeBucketKey(&s), placement.ShardOf(s.ID, i), s.Peers[i])
 			}
 			return err
 		}
 
 		for _, p := range rec.Location.Peers {
-			if !rec.shared || !f.left[peerExtent{rec.Span.Extent, p}].blocks().Covers(rec.blockRun()) {
+			if !rec.shared || !f.remainingRefs[peerExtent{rec.Span.Extent, p}].blocks().Covers(rec.blockRun()) {
 				freed(bucketKey(rec.goal, rec.Location.Peers), rec.Span.Extent, p)
 			}
 		}
@@ -326,14 +327,14 @@ func (rec mapRecord) blockRun() blockset.Run {
 type SharedBlocks map[blockstore.ID]blockset.Set
 
 // Add adds those of another file, and returns the bytes that were there already.
-func (s SharedBlocks) Add(v *FullView, n Inode) (again int64, err error) {
+func (s SharedBlocks) Add(v *FullView, n Inode) (duplicate int64, err error) {
 	err = scanRecords(v.r, &n, 0, func(rec mapRecord) bool {
 		if id := rec.Span.Extent; rec.shared {
 			had := s[id].Len()
 			s[id] = s[id].Add(rec.blockRun())
-			again += int64(had+rec.Span.Count-s[id].Len()) * blockstore.Size
+			duplicate += int64(had+rec.Span.Count-s[id].Len()) * blockstore.Size
 		}
 		return true
 	})
-	return again, err
+	return duplicate, err
 }

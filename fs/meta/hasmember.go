@@ -16,7 +16,7 @@ import (
 // anyway. Their writer has already been told of success and no longer has the bytes, so it could not store them
 // elsewhere. Reads of such an extent fail.
 func (a *opApplier) checkHasMember(peers []cluster.PeerID) error {
-	if a.late || (len(peers) > 0 && slices.Equal(peers, a.house)) {
+	if a.inBatch || (len(peers) > 0 && slices.Equal(peers, a.acceptedPeers)) {
 		return nil
 	}
 
@@ -24,7 +24,7 @@ func (a *opApplier) checkHasMember(peers []cluster.PeerID) error {
 	for _, p := range peers {
 		_, err := facts.Member(p)
 		if err == nil {
-			a.house = peers
+			a.acceptedPeers = peers
 		}
 		if !errors.Is(err, fault.NotExist) {
 			return err

@@ -16,37 +16,37 @@ const peersMax = 1024
 
 // driveCounters are the drive's totals and the next inode number.
 type driveCounters struct {
-	next    Ino
-	inodes  uint64
-	extents uint64
-	blocks  uint64
-	shared  blockstore.ID // the youngest extent that was ever shared; zero if there is none
-	logged  uint64        // see FullView.LoggedBlocks
+	nextIno      Ino
+	inodes       uint64
+	extents      uint64
+	blocks       uint64
+	newestShared blockstore.ID // the youngest extent that was ever shared; zero if there is none
+	loggedBlocks uint64        // see FullView.LoggedBlocks
 }
 
 func readCounters(r stateReader) (c driveCounters, err error) {
 	b, ok, err := r.Get(countersKey)
 	if err != nil || !ok {
-		return driveCounters{next: Root + 1}, err
+		return driveCounters{nextIno: Root + 1}, err
 	}
 	d := wire.NewReader(b)
-	c = driveCounters{next: Ino(d.Uint()), inodes: d.Uint(), extents: d.Uint(), blocks: d.Uint()}
+	c = driveCounters{nextIno: Ino(d.Uint()), inodes: d.Uint(), extents: d.Uint(), blocks: d.Uint()}
 	if d.Err() == nil && d.Len() > 0 {
-		c.shared = blockstore.ID(d.Fixed(len(c.shared)))
+		c.newestShared = blockstore.ID(d.Fixed(len(c.newestShared)))
 	}
 	if d.Err() == nil && d.Len() > 0 {
-		c.logged = d.Uint()
+		c.loggedBlocks = d.Uint()
 	}
 	return c, wrapCorrupt("counters", d.Done())
 }
 
 func (c driveCounters) encode() []byte {
-	b := appendUints(make([]byte, 0, 16), uint64(c.next), c.inodes, c.extents, c.blocks)
-	if c.shared != (blockstore.ID{}) || c.logged > 0 {
-		b = append(b, c.shared[:]...)
+	b := appendUints(make([]byte, 0, 16), uint64(c.nextIno), c.inodes, c.extents, c.blocks)
+	if c.newestShared != (blockstore.ID{}) || c.loggedBlocks > 0 {
+		b = append(b, c.newestShared[:]...)
 	}
-	if c.logged > 0 {
-		b = wire.AppendUint(b, c.logged)
+	if c.loggedBlocks > 0 {
+		b = wire.AppendUint(b, c.loggedBlocks)
 	}
 	return b
 }
@@ -142,7 +142,7 @@ func sortPeers(ps []cluster.PeerID) []cluster.PeerID {
 
 // counterDelta collects the changes of an op to the counters and buckets, and writes them once.
 type counterDelta struct {
-	now     driveCounters
+	totals  driveCounters
 	loaded  bool
 	changed bool
 	buckets map[string]replicaBucket // differences, modulo 1<<64
@@ -201,7 +201,7 @@ func (c *counterDelta) write(tx state.Tx) error {
 	}
 
 	if c.changed {
-		return tx.Set(countersKey, c.now.encode())
+		return tx.Set(countersKey, c.totals.encode())
 	}
 	return nil
 }

@@ -17,7 +17,7 @@ import (
 
 // hasHistory reports whether a key is saved before it changes. All such keys begin with the number of their inode.
 func hasHistory(key []byte) bool {
-	if len(key) < 10 || Ino(uint64At(key, 2)).slot() != live {
+	if len(key) < 10 || Ino(uint64At(key, 2)).slot() != liveSlot {
 		return false
 	}
 	return isOfInode(key[1])
@@ -52,24 +52,24 @@ func overflowKey(versionKey []byte) []byte {
 
 // keyVersion is an old value of a key.
 type keyVersion struct {
-	index uint64 // of the log entry that saved it
-	there bool
-	value []byte
+	index  uint64 // of the log entry that saved it
+	exists bool
+	value  []byte
 }
 
 func (v keyVersion) encode() []byte {
-	return append(wire.AppendBool(wire.AppendUint(make([]byte, 0, 10+len(v.value)), v.index), v.there), v.value...)
+	return append(wire.AppendBool(wire.AppendUint(make([]byte, 0, 10+len(v.value)), v.index), v.exists), v.value...)
 }
 
 // decodeVersion decodes the version b, which r has under k. The value is a copy.
 func decodeVersion(r stateReader, k, b []byte) (keyVersion, error) {
 	d := wire.NewReader(b)
-	v := keyVersion{index: d.Uint(), there: d.Bool(), value: bytes.Clone(d.Rest())}
+	v := keyVersion{index: d.Uint(), exists: d.Bool(), value: bytes.Clone(d.Rest())}
 	if d.Err() != nil || len(b) < kv.MaxValue {
 		return v, wrapCorrupt("history", d.Err())
 	}
-	rest, there, err := r.Get(overflowKey(k))
-	if err == nil && !there {
+	rest, found, err := r.Get(overflowKey(k))
+	if err == nil && !found {
 		err = wrapCorrupt("history", fault.New("version", fault.NotExist, "the end of %x", k))
 	}
 	v.value = append(v.value, rest...)
@@ -79,19 +79,19 @@ func decodeVersion(r stateReader, k, b []byte) (keyVersion, error) {
 // historyTx is a transaction that saves history. Without snapshots it costs one read for each op or batch.
 type historyTx struct {
 	state.Tx
-	index uint64 // of the log entry
-	known bool   // era is loaded
-	era   snapshotEra
-	load  int // approximate number of bytes that the op has written for snapshots
+	index        uint64 // of the log entry
+	eraLoaded    bool   // era is loaded
+	era          snapshotEra
+	bytesWritten int // approximate number of bytes that the op has written for snapshots
 }
 
 var _ state.Tx = (*historyTx)(nil)
 
 // currentEra returns the era in which the op began.
 func (t *historyTx) currentEra() (_ snapshotEra, err error) {
-	if !t.known {
+	if !t.eraLoaded {
 		t.era, err = readEra(t.Tx)
-		t.known = err == nil
+		t.eraLoaded = err == nil
 	}
 	return t.era, err
 }
@@ -121,13 +121,13 @@ func (t *historyTx) saveOldValue(key []byte, deleting bool) error {
 		return err
 	}
 
-	value, there, err := t.Tx.Get(key)
-	if err != nil || (!there && deleting) {
+	value, exists, err := t.Tx.Get(key)
+	if err != nil || (!exists && deleting) {
 		return err
 	}
 	if key[1] == 'i' {
 		// No name in a snapshot leads to a new inode, and an inode that has changed since the snapshot is saved.
-		if !there {
+		if !exists {
 			return nil
 		}
 		if n, err := decodeInode(Ino(uint64At(key, 2)), value); err != nil || n.Changed > e.index {
@@ -142,13 +142,13 @@ func (t *historyTx) saveOldValue(key []byte, deleting bool) error {
 	case err != nil:
 		return err
 	case !saved:
-		return t.putVersion(k, keyVersion{t.index, there, value}.encode())
+		return t.putVersion(k, keyVersion{t.index, exists, value}.encode())
 	case !deleting:
 		return nil
 	}
 
 	v, err := decodeVersion(t.Tx, k, b)
-	if err != nil || v.there {
+	if err != nil || v.exists {
 		return err
 	}
 	return t.Tx.Delete(k) // the key is absent again, so temporary files leave no history
@@ -156,7 +156,7 @@ func (t *historyTx) saveOldValue(key []byte, deleting bool) error {
 
 // putVersion stores an encoded version.
 func (t *historyTx) putVersion(k, b []byte) error {
-	t.load += keyBytes + len(k) + len(b)
+	t.bytesWritten += keyBytes + len(k) + len(b)
 	if len(b) >= kv.MaxValue {
 		if err := t.Tx.Set(overflowKey(k), b[kv.MaxValue:]); err != nil {
 			return err
@@ -169,12 +169,12 @@ func (t *historyTx) putVersion(k, b []byte) error {
 // chargeInode counts the version of an inode, which is saved only when the op finishes.
 func (t *historyTx) chargeInode(n *loadedInode) {
 	if t.era.newest != 0 {
-		t.load += n.storedBytes()
+		t.bytesWritten += n.storedBytes()
 	}
 }
 
 // isOverBudget reports whether a bounded op has written so much for snapshots that it should stop.
-func (t *historyTx) isOverBudget() bool { return t.load >= 256<<10 }
+func (t *historyTx) isOverBudget() bool { return t.bytesWritten >= 256<<10 }
 
 // dropLimit returns how many records a bounded op may drop. Moving a record to a shadow writes more than dropping it.
 func (t *historyTx) dropLimit() (int, error) {
@@ -193,23 +193,23 @@ type snapshotReader struct {
 
 var _ stateReader = snapshotReader{}
 
-func (r snapshotReader) Get(key []byte) (value []byte, there bool, err error) {
+func (r snapshotReader) Get(key []byte) (value []byte, found bool, err error) {
 	saved := false
 	err = scan(r.r, versionPrefix(key), versionKey(key, r.number), func(k, b []byte) (more bool, err error) {
 		v, err := decodeVersion(r.r, k, b)
 		value = v.value
-		there = v.there
+		found = v.exists
 		saved = true
 		return false, err
 	})
 	if err != nil || saved {
-		return value, there, err
+		return value, found, err
 	}
 	return r.r.Get(key)
 }
 
-// pastStep is the number of versions that a scan of the past reads at once.
-const pastStep = 256
+// historyScanBatch is the number of versions that a scan of the past reads at once.
+const historyScanBatch = 256
 
 // Scan reads the history in steps, and lays each step over the live keys of the same range.
 func (r snapshotReader) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
@@ -241,28 +241,28 @@ func (r snapshotReader) Scan(prefix, from []byte, fn func(key, value []byte) boo
 func (r snapshotReader) loadBatch(prefix, from []byte) (l *WriteLayer, next []byte, err error) {
 	l = &WriteLayer{below: r.r}
 	var key []byte
-	looked := 0
+	examined := 0
 	found := false
 
 	err = scan(r.r, historyKey(prefix), historyKey(from), func(k, b []byte) (more bool, err error) {
-		of, n := splitVersionKey(k)
-		if key == nil || !bytes.Equal(of, key[1:]) {
-			key = slices.Concat([]byte{tag}, of)
+		versionedKey, n := splitVersionKey(k)
+		if key == nil || !bytes.Equal(versionedKey, key[1:]) {
+			key = slices.Concat([]byte{tag}, versionedKey)
 			found = false
-			if looked >= pastStep {
+			if examined >= historyScanBatch {
 				next = key
 				return false, nil
 			}
 		}
 
-		looked++
+		examined++
 		if found || n < r.number {
 			return true, nil
 		}
 
 		found = true
 		v, err := decodeVersion(r.r, k, b)
-		if err != nil || !v.there {
+		if err != nil || !v.exists {
 			return true, cmp.Or(err, l.Delete(key))
 		}
 		return true, l.Set(key, v.value)

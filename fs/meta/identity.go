@@ -16,7 +16,7 @@ import (
 const IdentityXattr = ReservedXattrs + "identity"
 
 const (
-	refillWithin = 5 * time.Second // an editor that has moved a file aside fills its name again
+	refillWindow = 5 * time.Second // an editor that has moved a file aside fills its name again
 	vacanciesMax = 4               // in one directory
 )
 
@@ -46,10 +46,10 @@ type fileLineage struct {
 
 // vacatedName is a name from which a file has just moved away.
 type vacatedName struct {
-	key   uint64 // see vacancyKey
-	at    Time
-	was   fileIdentity
-	moved Ino
+	key      uint64 // see vacancyKey
+	movedAt  Time
+	identity fileIdentity
+	moved    Ino
 }
 
 func (l *fileLineage) append(b []byte) []byte {
@@ -65,7 +65,7 @@ func readLineage(d *wire.Reader) fileLineage {
 func (l *fileLineage) recentVacancies(now Time) (list []vacatedName) {
 	for d := wire.NewReader([]byte(l.vacancies)); d.Len() > 0 && d.Err() == nil; {
 		v := vacatedName{d.Uint(), Time(d.Int()), readIdentity(d), Ino(d.Uint())}
-		if time.Duration(now-v.at).Abs() <= refillWithin {
+		if time.Duration(now-v.movedAt).Abs() <= refillWindow {
 			list = append(list, v)
 		}
 	}
@@ -75,8 +75,8 @@ func (l *fileLineage) recentVacancies(now Time) (list []vacatedName) {
 func (l *fileLineage) setVacancies(list []vacatedName) {
 	b := make([]byte, 0, 64*vacanciesMax)
 	for _, v := range list[max(0, len(list)-vacanciesMax):] {
-		b = wire.AppendInt(wire.AppendUint(b, v.key), int64(v.at))
-		b = wire.AppendUint(v.was.append(b), uint64(v.moved))
+		b = wire.AppendInt(wire.AppendUint(b, v.key), int64(v.movedAt))
+		b = wire.AppendUint(v.identity.append(b), uint64(v.moved))
 	}
 	l.vacancies = string(b)
 }
@@ -111,11 +111,11 @@ func (n *Inode) HasReplaced() bool { return n.lineage.inherited.ino != 0 }
 
 // hasLineage reports whether ops maintain the identity of n.
 func (a *opApplier) hasLineage(n *loadedInode) (bool, error) {
-	now, err := a.form.levelIn(a.tx)
-	return n.Type == File && now >= level.Programs, err
+	formatLevel, err := a.encoder.levelIn(a.tx)
+	return n.Type == File && formatLevel >= level.Programs, err
 }
 
-func (d storedDentry) nameHash() uint64 { return uint64(d.at >> 8) }
+func (d storedDentry) nameHash() uint64 { return uint64(d.cursor >> 8) }
 
 // vacancyKey mixes the hash of a name with its mover, which is a user on one mount.
 func (a *opApplier) vacancyKey(e storedDentry, uid uint32) uint64 {
@@ -151,7 +151,7 @@ func (a *opApplier) inheritVacatedName(dir, n *loadedInode, e storedDentry, uid 
 	if !exists || moved.Nlink == 0 {
 		return err
 	}
-	n.takeIdentity(filled.was)
+	n.takeIdentity(filled.identity)
 	return a.setAside(&moved, n, NameInDir{dir.Ino, e.name}, at)
 }
 
@@ -167,7 +167,7 @@ func (a *opApplier) renewIdentity(n *loadedInode) error {
 
 // passIdentities leaves the identities of files with their names, before a rename. target may be nil.
 func (a *opApplier) passIdentities(
-	op Rename, oldDir, newDir *loadedInode, old, place storedDentry, n, target *loadedInode,
+	op Rename, oldDir, newDir *loadedInode, old, newEntry storedDentry, n, target *loadedInode,
 ) error {
 	if has, err := a.hasLineage(n); !has {
 		if err == nil && op.Flags == RenameExchange {
@@ -177,23 +177,23 @@ func (a *opApplier) passIdentities(
 		return err
 	}
 
-	was := n.identity()
+	oldIdentity := n.identity()
 	n.saves.successor = 0
 	from := NameInDir{oldDir.Ino, old.name}
-	to := NameInDir{newDir.Ino, place.name}
+	to := NameInDir{newDir.Ino, newEntry.name}
 	n.Aside.followRename(from, to)
 
 	if err := a.renewIdentity(n); err != nil {
 		return err
 	}
-	if err := a.inheritVacatedName(newDir, n, place, op.UID, op.Time); err != nil {
+	if err := a.inheritVacatedName(newDir, n, newEntry, op.UID, op.Time); err != nil {
 		return err
 	}
 
 	if target != nil && target.Type == File {
 		n.takeIdentity(target.identity())
 		if op.Flags == RenameExchange {
-			target.takeIdentity(was)
+			target.takeIdentity(oldIdentity)
 			target.Aside = MovedAsideMarks{}
 			if err := a.releaseExchanged(target.Ino); err != nil {
 				return err
@@ -203,8 +203,8 @@ func (a *opApplier) passIdentities(
 	}
 
 	if op.Flags != RenameExchange {
-		left := vacatedName{a.vacancyKey(old, op.UID), op.Time, was, n.Ino}
-		oldDir.lineage.setVacancies(append(oldDir.lineage.recentVacancies(op.Time), left))
+		vacated := vacatedName{a.vacancyKey(old, op.UID), op.Time, oldIdentity, n.Ino}
+		oldDir.lineage.setVacancies(append(oldDir.lineage.recentVacancies(op.Time), vacated))
 	}
 	return nil
 }

@@ -14,19 +14,19 @@ import (
 // inlineRecord returns the record that n has instead of one under 'x'. It is never doomed: every truncation drops it at
 // once if it must go, because it comes first.
 func (n *Inode) inlineRecord() mapRecord {
-	return mapRecord{Extent: extent.NewInline(n.salt, n.inline), gen: n.TruncGen - n.older}
+	return mapRecord{Extent: extent.NewInline(n.salt, n.inline), truncGen: n.TruncGen - n.inlineAge}
 }
 
 // isAllInline reports whether n has no record under 'x'.
 func (n *Inode) isAllInline() bool {
-	return n.inline != "" && n.Blocks == 1 && n.doomed == 0 && n.cuts == 0
+	return n.inline != "" && n.Blocks == 1 && n.doomedBlocks == 0 && n.pendingCuts == 0
 }
 
 // setInline stores rec in n, without the bytes that a truncation has removed.
 func (n *Inode) setInline(rec mapRecord) {
 	n.salt = rec.Salt()
 	n.inline = rec.Inline
-	n.older = n.TruncGen - rec.gen
+	n.inlineAge = n.TruncGen - rec.truncGen
 	if tail := int(rec.Tail); tail > 0 && tail < len(n.inline) {
 		n.inline = n.inline[:tail]
 	}

@@ -82,11 +82,11 @@ var (
 
 func appendUint64(b []byte, n uint64) []byte { return binary.BigEndian.AppendUint64(b, n) }
 
-func uint64At(k []byte, at int) uint64 {
-	if len(k) < at+8 {
+func uint64At(k []byte, off int) uint64 {
+	if len(k) < off+8 {
 		return 0
 	}
-	return binary.BigEndian.Uint64(k[at:])
+	return binary.BigEndian.Uint64(k[off:])
 }
 
 func keyPrefix(kind byte) []byte { return append(make([]byte, 0, 24), tag, kind) }

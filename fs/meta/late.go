@@ -12,8 +12,8 @@ import (
 
 // StripesGoFar reports whether the format level allows far copies of stripes.
 func (v *FullView) StripesGoFar() (bool, error) {
-	now, err := state.NewView(v.r).Level()
-	return now >= level.Programs, err
+	formatLevel, err := state.NewView(v.r).Level()
+	return formatLevel >= level.Programs, err
 }
 
 // wantedFarPeers returns the far members that should have the bytes of rec.
@@ -69,7 +69,7 @@ func PlaceOfKey(k string) (WalkPosition, bool) {
 // to continue; done says that there are no more.
 func (v *FullView) WaitingForFar(
 	far cluster.PeerID, after WalkPosition, examine int,
-) (late []UnderReplicated, next WalkPosition, done bool, err error) {
+) (waiting []UnderReplicated, next WalkPosition, done bool, err error) {
 	j, err := v.Judge()
 	if err != nil {
 		return nil, after, false, err
@@ -82,13 +82,14 @@ func (v *FullView) WaitingForFar(
 		failed = cmp.Or(failed, err)
 		if waits {
 			verdict := j.Verdict(rec.goal, rec.Location.Peers)
-			found = append(found, repairCandidate{UnderReplicated{ino, rec.Extent, rec.goal, rec.born, verdict}, rec})
+			found = append(found, repairCandidate{UnderReplicated{ino, rec.Extent, rec.goal, rec.bornAfter, verdict},
+				rec})
 		}
 	})
 
 	if err = cmp.Or(err, failed); err != nil {
 		return nil, after, false, err
 	}
-	late, err = v.withoutDoomed(found)
-	return late, next, done, err
+	waiting, err = v.withoutDoomed(found)
+	return waiting, next, done, err
 }

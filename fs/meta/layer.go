@@ -14,8 +14,8 @@ type WriteSet struct{ t treap.Tree }
 
 // The first byte of a value in the tree.
 const (
-	absent  = 0
-	present = 1
+	tombstoneByte = 0
+	valueByte     = 1
 )
 
 // Len returns the number of changed and deleted keys.
@@ -24,7 +24,7 @@ func (w WriteSet) Len() int { return w.t.Len() }
 // Each calls fn for every key in order. set is false for a deleted key.
 func (w WriteSet) Each(fn func(key, value []byte, set bool)) {
 	w.t.Ascend(nil, func(k, v []byte) bool {
-		fn(k, v[1:], v[0] == present)
+		fn(k, v[1:], v[0] == valueByte)
 		return true
 	})
 }
@@ -50,7 +50,7 @@ func (l *WriteLayer) Writes() WriteSet { return WriteSet{l.writes.Tree()} }
 // Get returns a copy of the value of key.
 func (l *WriteLayer) Get(key []byte) ([]byte, bool, error) {
 	if v, ok := l.writes.Get(key); ok {
-		if v[0] == absent {
+		if v[0] == tombstoneByte {
 			return nil, false, nil
 		}
 		return bytes.Clone(v[1:]), true, nil
@@ -71,9 +71,9 @@ func (l *WriteLayer) Delete(key []byte) error {
 
 // layerPair returns a write as the tree stores it, in one allocation.
 func layerPair(key, value []byte, set bool) (k, v []byte) {
-	b := append(append(make([]byte, 0, len(key)+1+len(value)), key...), absent)
+	b := append(append(make([]byte, 0, len(key)+1+len(value)), key...), tombstoneByte)
 	if set {
-		b[len(key)] = present
+		b[len(key)] = valueByte
 	}
 	return b[:len(key):len(key)], append(b[len(key):], value...)
 }
@@ -85,30 +85,30 @@ func (l *WriteLayer) Scan(prefix, from []byte, fn func(key, value []byte) bool) 
 	}
 
 	c := l.writes.Tree().From(from)
-	mine := func() bool { return c.Valid() && bytes.HasPrefix(c.Key(), prefix) }
-	going := true
+	hasWrite := func() bool { return c.Valid() && bytes.HasPrefix(c.Key(), prefix) }
+	more := true
 	emit := func() {
-		if v := c.Value(); v[0] == present {
-			going = fn(c.Key(), v[1:])
+		if v := c.Value(); v[0] == valueByte {
+			more = fn(c.Key(), v[1:])
 		}
 		c.Next()
 	}
 
 	err := l.below.Scan(prefix, from, func(key, value []byte) bool {
-		for going && mine() && bytes.Compare(c.Key(), key) < 0 {
+		for more && hasWrite() && bytes.Compare(c.Key(), key) < 0 {
 			emit()
 		}
 		switch {
-		case !going:
-		case mine() && bytes.Equal(c.Key(), key):
+		case !more:
+		case hasWrite() && bytes.Equal(c.Key(), key):
 			emit()
 		default:
-			going = fn(key, value)
+			more = fn(key, value)
 		}
-		return going
+		return more
 	})
 
-	for err == nil && going && mine() {
+	for err == nil && more && hasWrite() {
 		emit()
 	}
 	return err

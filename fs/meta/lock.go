@@ -12,12 +12,13 @@ import (
 // Limits of locks, as the number of locks held and requests waiting. Beyond them the error is fault.TooManyLocks. They
 // are part of the format.
 const (
-	LocksOfFile    = 1024
-	LocksOfSession = 8192
+	FileLocksMax    = 1024
+	SessionLocksMax = 8192
 )
 
-// deadlockLook is the most owners that the search for a deadlock visits. After that it gives up, and the request waits.
-const deadlockLook = 1000
+// deadlockSearchMax is the most owners that the search for a deadlock visits. After that it gives up, and the request
+// waits.
+const deadlockSearchMax = 1000
 
 // Lock locks a part of a file, or all of it, for an owner in the proposal's session; Lock.Owner.Session is ignored.
 // With Wait, a request that cannot be granted is queued, and Result.More is true. Woken in a Change, or Unlock, ends
@@ -132,10 +133,10 @@ func (a *opApplier) endLocks(op EndLocks) (Result, error) {
 		if err != nil {
 			return Result{}, err
 		}
-		if bytes > endBytes/2 {
+		if bytes > opBytesMax/2 {
 			return Result{More: true}, nil
 		}
-		bytes += t.bytes + inodeBytes
+		bytes += t.bytes + inodeBytesApprox
 		if err := t.save(t.DropSession(op.Session)); err != nil {
 			return Result{}, err
 		}
@@ -176,10 +177,10 @@ func (a *opApplier) wouldDeadlock(t *lock.Table, l lock.Lock) (bool, error) {
 	}
 
 	seen := map[lock.Owner]bool{}
-	next := t.Blockers(l)
-	for len(next) > 0 && len(seen) < deadlockLook {
-		o := next[len(next)-1].Owner
-		next = next[:len(next)-1]
+	pending := t.Blockers(l)
+	for len(pending) > 0 && len(seen) < deadlockSearchMax {
+		o := pending[len(pending)-1].Owner
+		pending = pending[:len(pending)-1]
 		if o == l.Owner {
 			return true, nil
 		}
@@ -199,7 +200,7 @@ func (a *opApplier) wouldDeadlock(t *lock.Table, l lock.Lock) (bool, error) {
 			}
 			for _, w := range other.Waits {
 				if w.Owner == o && !w.Whole {
-					next = append(next, other.Blockers(w.Lock)...)
+					pending = append(pending, other.Blockers(w.Lock)...)
 				}
 			}
 		}
@@ -233,12 +234,12 @@ func decodeOwnerCount(b []byte) (ownerLockCount, error) {
 // lockTable is the locks of an inode while an op changes them.
 type lockTable struct {
 	lock.Table
-	a      *opApplier
-	ino    Ino
-	before map[lock.Owner]ownerLockCount
-	len    int
-	bytes  int    // stored size
-	locker uint64 // the session that has last got a lock in this op; 0: none
+	a         *opApplier
+	ino       Ino
+	before    map[lock.Owner]ownerLockCount
+	lenBefore int
+	bytes     int    // stored size
+	locker    uint64 // the session that has last got a lock in this op; 0: none
 }
 
 func (a *opApplier) loadLockTable(ino Ino) (*lockTable, error) {
@@ -254,7 +255,7 @@ func (a *opApplier) loadLockTable(ino Ino) (*lockTable, error) {
 		}
 	}
 	t.before = countByOwner(&t.Table)
-	t.len = t.Len()
+	t.lenBefore = t.Len()
 	return t, nil
 }
 
@@ -285,13 +286,13 @@ func countByOwner(t *lock.Table) map[lock.Owner]ownerLockCount {
 // save writes the table, and the counts of its owners and their sessions. It adds woken to the Change.
 func (t *lockTable) save(woken []lock.Waiter) error {
 	a := t.a
-	if t.Len() > LocksOfFile && t.Len() > t.len {
+	if t.Len() > FileLocksMax && t.Len() > t.lenBefore {
 		return fault.New("lock", fault.TooManyLocks, "%d of inode %d", t.Len(), t.ino)
 	}
 
-	a.ch.Locked = append(a.ch.Locked, t.ino)
+	a.change.Locked = append(a.change.Locked, t.ino)
 	for _, w := range woken {
-		a.ch.Woken = append(a.ch.Woken, GrantedLockWait{w.Owner.Session, w.ID})
+		a.change.Woken = append(a.change.Woken, GrantedLockWait{w.Owner.Session, w.ID})
 		t.locker = w.Owner.Session
 	}
 	if err := a.noteLocker(t.ino, t.locker); err != nil {
@@ -302,26 +303,26 @@ func (t *lockTable) save(woken []lock.Waiter) error {
 	after := countByOwner(&t.Table)
 	owners := maps.Clone(t.before)
 	maps.Copy(owners, after)
-	more := map[uint64]int64{}
+	sessionDeltas := map[uint64]int64{}
 	for o := range owners {
-		was := t.before[o]
-		is := after[o]
-		if was == is {
+		before := t.before[o]
+		now := after[o]
+		if before == now {
 			continue
 		}
-		more[o.Session] += int64(is.held+is.waits) - int64(was.held+was.waits)
+		sessionDeltas[o.Session] += int64(now.held+now.waits) - int64(before.held+before.waits)
 		var err error
-		if is == (ownerLockCount{}) {
+		if now == (ownerLockCount{}) {
 			err = a.tx.Delete(ownerKey(o, t.ino))
 		} else {
-			err = a.tx.Set(ownerKey(o, t.ino), is.encode())
+			err = a.tx.Set(ownerKey(o, t.ino), now.encode())
 		}
 		if err != nil {
 			return err
 		}
 	}
 
-	for session, n := range more {
+	for session, n := range sessionDeltas {
 		if err := a.adjustLockCount(session, n); err != nil {
 			return err
 		}
@@ -345,8 +346,8 @@ func sessionLockCount(r stateReader, session uint64) (n uint64, err error) {
 }
 
 // adjustLockCount changes the number of locks of a session.
-func (a *opApplier) adjustLockCount(session uint64, more int64) error {
-	if more == 0 {
+func (a *opApplier) adjustLockCount(session uint64, delta int64) error {
+	if delta == 0 {
 		return nil
 	}
 
@@ -356,8 +357,8 @@ func (a *opApplier) adjustLockCount(session uint64, more int64) error {
 	}
 
 	n := int64(had)
-	n += more
-	if n > LocksOfSession && more > 0 && session == a.c.Session {
+	n += delta
+	if n > SessionLocksMax && delta > 0 && session == a.c.Session {
 		return fault.New("lock", fault.TooManyLocks, "%d of session %x", n, session)
 	}
 	if n <= 0 {
@@ -407,7 +408,7 @@ func lockedBy(r stateReader, session uint64) (inos []Ino, err error) {
 		if len(k) == ownerKeyLen {
 			inos = append(inos, Ino(uint64At(k, 18)))
 		}
-		return len(inos) <= LocksOfSession
+		return len(inos) <= SessionLocksMax
 	})
 	slices.Sort(inos)
 	return slices.Compact(inos), err

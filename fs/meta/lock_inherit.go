@@ -2,9 +2,9 @@ package meta
 
 import "dfs/fs/lock"
 
-// InheritMax is the number of locks that a session can usually pass on. One op must rewrite their tables, which also
-// have the locks of other sessions.
-const InheritMax = 1024
+// InheritedLocksMax is the number of locks that a session can usually pass on. One op must rewrite their tables, which
+// also have the locks of other sessions.
+const InheritedLocksMax = 1024
 
 // inheritLocks gives the locks of an ended session to the proposal's session, as far as one op can. Waiting requests of
 // others stay in their queues.
@@ -24,7 +24,7 @@ func (a *opApplier) inheritLocks(ended uint64) error {
 
 		bytes = bytes + t.bytes
 		locks = locks + t.Transfer(ended, a.c.Session)
-		if bytes > 2*endBytes || locks > InheritMax || i >= 2*InheritMax {
+		if bytes > 2*opBytesMax || locks > InheritedLocksMax || i >= 2*InheritedLocksMax {
 			return nil
 		}
 		if err := t.save(t.DropSession(ended)); err != nil {

@@ -18,45 +18,45 @@ import (
 
 // mappedDBKind describes the map file of one kind of database.
 type mappedDBKind struct {
-	suffix string
-	end    uint64 // of the presence lock
-	data   string // replaces suffix in the name of the data file, which programs write without locking it
-	common bool   // ordinary lock files have this suffix too, but they are empty
+	suffix       string
+	presenceEnd  uint64 // of the presence lock
+	dataSuffix   string // replaces suffix in the name of the data file, which programs write without locking it
+	commonSuffix bool   // ordinary lock files have this suffix too, but they are empty
 }
 
-// mapFiles are part of the format.
-var mapFiles = []mappedDBKind{
-	{suffix: "-shm", end: 129, data: "-wal"},       // SQLite in WAL mode
-	{suffix: "lock.mdb", end: 1, data: "data.mdb"}, // LMDB
-	{suffix: "-lock", end: 1, common: true},        // LMDB with MDB_NOSUBDIR
+// mappedDBKinds are part of the format.
+var mappedDBKinds = []mappedDBKind{
+	{suffix: "-shm", presenceEnd: 129, dataSuffix: "-wal"},       // SQLite in WAL mode
+	{suffix: "lock.mdb", presenceEnd: 1, dataSuffix: "data.mdb"}, // LMDB
+	{suffix: "-lock", presenceEnd: 1, commonSuffix: true},        // LMDB with MDB_NOSUBDIR
 }
 
 // MayBePresenceLock reports whether l would be a presence lock on some kind of map file.
 func MayBePresenceLock(l lock.Lock) bool {
-	return slices.ContainsFunc(mapFiles, func(m mappedDBKind) bool { return l.End == m.end })
+	return slices.ContainsFunc(mappedDBKinds, func(m mappedDBKind) bool { return l.End == m.presenceEnd })
 }
 
 // conflicts reports whether two locks on such a file conflict, whatever their modes are. If b is a reservation, it
 // stands for a presence lock.
 func (m mappedDBKind) conflicts(a, b lock.Lock) bool {
 	if b.Owner.ID == lock.Reservation {
-		b.End = m.end
+		b.End = m.presenceEnd
 	}
 	return a.Owner.Session != b.Owner.Session && !a.Whole && !b.Whole &&
-		min(a.End, b.End) == m.end && max(a.From, b.From) < m.end
+		min(a.End, b.End) == m.presenceEnd && max(a.From, b.From) < m.presenceEnd
 }
 
 // dataName returns the name of the data file, or the zero value if ino is no such map file.
 func (m mappedDBKind) dataName(v *FullView, ino Ino) (NameInDir, error) {
-	st, there, err := getInode(v.r, ino)
-	if err != nil || !there || (m.common && st.Size == 0) {
+	st, found, err := getInode(v.r, ino)
+	if err != nil || !found || (m.commonSuffix && st.Size == 0) {
 		return NameInDir{}, err
 	}
 
 	names, _, err := v.Names(ino)
 	for _, e := range names {
-		if stem, is := strings.CutSuffix(e.Name, m.suffix); is && stem+m.data != "" {
-			return NameInDir{e.Dir, stem + m.data}, nil
+		if stem, ok := strings.CutSuffix(e.Name, m.suffix); ok && stem+m.dataSuffix != "" {
+			return NameInDir{e.Dir, stem + m.dataSuffix}, nil
 		}
 	}
 	return NameInDir{}, err
@@ -80,12 +80,12 @@ func rivalIn(r stateReader, ino Ino, t *lock.Table, l lock.Lock) (rival lock.Loc
 		}
 	}
 
-	for _, m := range mapFiles {
+	for _, m := range mappedDBKinds {
 		i := slices.IndexFunc(others, func(o lock.Lock) bool { return m.conflicts(l, o) })
 		if i < 0 || ino.InSnapshot() {
 			continue
 		}
-		if now, err := state.NewView(r).Level(); err != nil || now < level.Programs {
+		if formatLevel, err := state.NewView(r).Level(); err != nil || formatLevel < level.Programs {
 			return lock.Lock{}, false, err
 		}
 		if data, err := m.dataName(newFullView(r, 0), ino); err != nil || data.Dir != 0 {
@@ -110,8 +110,8 @@ func (t *lockTable) checkRivals(l lock.Lock) error {
 
 // MappedData implements View.
 func (v *FullView) MappedData(ino Ino, written bool) (files []Ino, err error) {
-	for _, m := range mapFiles {
-		m.common = m.common && !written
+	for _, m := range mappedDBKinds {
+		m.commonSuffix = m.commonSuffix && !written
 		data, err := m.dataName(v, ino)
 		if err != nil {
 			return nil, err

@@ -31,9 +31,9 @@ type FileLocks struct {
 	Held []lock.Lock
 }
 
-func (RegainLocks) kind() *opKind { return regainOp }
+func (RegainLocks) kind() *opKind { return regainLocksOp }
 
-var regainOp = registerOp(opSpec[RegainLocks]{
+var regainLocksOp = registerOp(opSpec[RegainLocks]{
 	number: 92, name: "regain locks", level: level.Homes, OpTraits: OpTraits{Bookkeeping, FitsAlways, Proposed},
 	sender: users, readerMay: func(o RegainLocks, _ state.ProposalContext) bool {
 		return !slices.ContainsFunc(o.Files, func(f FileLocks) bool {
@@ -44,7 +44,7 @@ var regainOp = registerOp(opSpec[RegainLocks]{
 		wire.Uints(f, &o.Since)
 		wire.List(f, &o.Files, RegainMax, func(file *FileLocks) {
 			wire.Uints(f, &file.Ino)
-			wire.List(f, &file.Held, LocksOfFile, func(l *lock.Lock) {
+			wire.List(f, &file.Held, FileLocksMax, func(l *lock.Lock) {
 				wire.Checked(f, l, lock.Lock.Append, lock.ReadLock)
 			})
 		})
@@ -67,8 +67,8 @@ func (a *opApplier) regainLocks(op RegainLocks) error {
 			return err
 		}
 
-		bytes += t.bytes + inodeBytes*len(file.Held)
-		if bytes > endBytes {
+		bytes += t.bytes + inodeBytesApprox*len(file.Held)
+		if bytes > opBytesMax {
 			return fault.New("regain locks", fault.TooManyLocks, "more than one op can hold")
 		}
 		if err := t.takeAll(file.Held); err != nil {
@@ -114,8 +114,8 @@ func (a *opApplier) checkUnused(file FileLocks, since uint64) error {
 		return errUsedByOther(file.Ino, "changed")
 	}
 
-	b, there, err := a.tx.Get(lastLockKey(file.Ino))
-	if err != nil || !there {
+	b, found, err := a.tx.Get(lastLockKey(file.Ino))
+	if err != nil || !found {
 		return err
 	}
 	d := wire.NewReader(b)
@@ -125,8 +125,8 @@ func (a *opApplier) checkUnused(file FileLocks, since uint64) error {
 	return wrapCorrupt("last lock", d.Done())
 }
 
-func errUsedByOther(ino Ino, how string) error {
-	return fault.New("regain locks", fault.Locked, "another machine has %s inode %d", how, ino)
+func errUsedByOther(ino Ino, verb string) error {
+	return fault.New("regain locks", fault.Locked, "another machine has %s inode %d", verb, ino)
 }
 
 // noteLocker records that a session has got a lock on a file. The record lasts as long as the file.
@@ -134,7 +134,7 @@ func (a *opApplier) noteLocker(ino Ino, session uint64) error {
 	if session == 0 || ino.InSnapshot() {
 		return nil
 	}
-	if now, err := a.form.levelIn(a.tx); err != nil || now < level.Homes {
+	if formatLevel, err := a.encoder.levelIn(a.tx); err != nil || formatLevel < level.Homes {
 		return err
 	}
 	return a.tx.Set(lastLockKey(ino), appendUints(nil, a.c.Index, session))
@@ -142,7 +142,7 @@ func (a *opApplier) noteLocker(ino Ino, session uint64) error {
 
 // forgetLocker removes that record of a deleted file.
 func (a *opApplier) forgetLocker(ino Ino) error {
-	if _, there, err := a.tx.Get(lastLockKey(ino)); err != nil || !there {
+	if _, found, err := a.tx.Get(lastLockKey(ino)); err != nil || !found {
 		return err
 	}
 	return a.tx.Delete(lastLockKey(ino))

@@ -28,7 +28,7 @@ var reserveLocksOp = registerOp(opSpec[ReserveLocks]{
 	fields: func(f *wire.FieldCodec, o *ReserveLocks) {
 		wire.Uints(f, &o.Ino)
 		wire.Uint32s(f, &o.PID)
-		wire.List(f, &o.Held, LocksOfFile, func(l *lock.Lock) { wire.Checked(f, l, lock.Lock.Append, lock.ReadLock) })
+		wire.List(f, &o.Held, FileLocksMax, func(l *lock.Lock) { wire.Checked(f, l, lock.Lock.Append, lock.ReadLock) })
 	},
 	apply: withoutResult((*opApplier).reserveLocks),
 })
@@ -43,12 +43,12 @@ func (a *opApplier) reserveLocks(op ReserveLocks) error {
 		return fault.New("reserve locks", fault.Locked, "inode %d has other locks", op.Ino)
 	}
 
-	for _, m := range mapFiles {
+	for _, m := range mappedDBKinds {
 		data, err := m.dataName(newFullView(a.tx, 0), op.Ino)
 		if err != nil {
 			return err
 		}
-		if data.Dir != 0 && !slices.ContainsFunc(op.Held, func(l lock.Lock) bool { return l.End == m.end }) {
+		if data.Dir != 0 && !slices.ContainsFunc(op.Held, func(l lock.Lock) bool { return l.End == m.presenceEnd }) {
 			return fault.New("reserve locks", fault.Locked, "the database of inode %d is not open", op.Ino)
 		}
 	}

@@ -209,7 +209,7 @@ func TestLocksAreBounded(t *testing.T) {
 	d := newDrive(t, 2)
 	f := d.file("f")
 	a := d.join(10, 1)
-	for i := range uint64(LocksOfFile) {
+	for i := range uint64(FileLocksMax) {
 		a.must(false)(a.lock(f, 1, 3*i, 3*i+2, false))
 	}
 	before := d.dump()

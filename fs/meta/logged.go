@@ -17,12 +17,12 @@ import (
 // synced them to its store, and has said so with the op Stored.
 
 const (
-	// LoggedBlocks is the size of the largest logged extent: 32 KiB. It is part of the format.
-	LoggedBlocks = 64
+	// LoggedExtentBlocksMax is the size of the largest logged extent: 32 KiB. It is part of the format.
+	LoggedExtentBlocksMax = 64
 	// LoggedMax is the value of FullView.LoggedBlocks from which mounts log no further extents: 32 MiB.
 	LoggedMax = 1 << 16
-	// StoredMax is the most extents in one Stored op.
-	StoredMax = 256
+	// ConfirmStoredMax is the most extents in one Stored op.
+	ConfirmStoredMax = 256
 )
 
 // LoggedExtentInfo describes a logged extent without its bytes.
@@ -43,14 +43,14 @@ type ConfirmStored struct {
 	Extents []blockstore.ID
 }
 
-func (ConfirmStored) kind() *opKind { return storedOp }
+func (ConfirmStored) kind() *opKind { return confirmStoredOp }
 
-var storedOp = registerOp(opSpec[ConfirmStored]{
-	number: 90, name: "confirm logged extents", level: level.Safety, OpTraits: upkeep,
+var confirmStoredOp = registerOp(opSpec[ConfirmStored]{
+	number: 90, name: "confirm logged extents", level: level.Safety, OpTraits: upkeepTraits,
 	sender: admins, readerMay: func(o ConfirmStored, c state.ProposalContext) bool { return o.Peer == c.Peer },
 	fields: func(f *wire.FieldCodec, o *ConfirmStored) {
 		wire.Fixed(f, o.Peer[:])
-		wire.List(f, &o.Extents, StoredMax, func(id *blockstore.ID) { wire.Fixed(f, id[:]) })
+		wire.List(f, &o.Extents, ConfirmStoredMax, func(id *blockstore.ID) { wire.Fixed(f, id[:]) })
 	},
 	apply: withoutResult((*opApplier).confirmStored),
 })
@@ -59,8 +59,8 @@ func loggedFields(f *wire.FieldCodec, x *blockstore.Extent) {
 	wire.Fixed(f, x.ID[:])
 	wire.Uint32s(f, &x.Key)
 	noteFields(f, &x.Note)
-	wire.List(f, &x.Sums, LoggedBlocks, func(s *blockstore.Sum) { wire.Uint32s(f, s) })
-	wire.OwnBytes(f, &x.Data, int(blockstore.SealedBytes(LoggedBlocks)))
+	wire.List(f, &x.Sums, LoggedExtentBlocksMax, func(s *blockstore.Sum) { wire.Uint32s(f, s) })
+	wire.OwnBytes(f, &x.Data, int(blockstore.SealedBytes(LoggedExtentBlocksMax)))
 }
 
 func noteFields(f *wire.FieldCodec, n *blockstore.ExtentOwner) {
@@ -106,8 +106,8 @@ func (a *opApplier) keepLogged(op Commit) error {
 	if i < 0 {
 		return fault.New("commit", fault.Invalid, "no piece names the logged extent %v", x.ID)
 	}
-	at := op.Extents[i].Location
-	if !at.IsSealed() || at.Key != x.Key || int(at.Blocks) != len(x.Sums) {
+	location := op.Extents[i].Location
+	if !location.IsSealed() || location.Key != x.Key || int(location.Blocks) != len(x.Sums) {
 		return fault.New("commit", fault.Invalid, "the logged extent %v does not fit its location", x.ID)
 	}
 
@@ -116,13 +116,14 @@ func (a *opApplier) keepLogged(op Commit) error {
 		return err
 	}
 
-	w := LoggedExtentInfo{Span: blockstore.Span{Extent: x.ID, Count: at.Blocks}, Note: x.Note, Waiting: at.Peers}
+	w := LoggedExtentInfo{Span: blockstore.Span{Extent: x.ID, Count: location.Blocks}, Note: x.Note,
+		Waiting: location.Peers}
 	c, err := a.editCounters()
 	if err != nil {
 		return err
 	}
 
-	c.logged += w.weight()
+	c.loggedBlocks += w.weight()
 	if err := a.tx.Set(loggedInfoKey(x.ID), wire.AppendFields(nil, w.fields)); err != nil {
 		return err
 	}
@@ -159,7 +160,7 @@ func (a *opApplier) dropLogged(w LoggedExtentInfo) error {
 	if err != nil {
 		return err
 	}
-	c.logged -= w.weight()
+	c.loggedBlocks -= w.weight()
 	return a.deleteAll([][]byte{loggedInfoKey(w.Span.Extent), loggedKey(w.Span.Extent)}, nil)
 }
 
@@ -188,7 +189,7 @@ func (v *FullView) Awaits(id blockstore.ID, p cluster.PeerID) (bool, error) {
 // LoggedBlocks returns the size of all logged extents. Each counts as at least 4 KiB.
 func (v *FullView) LoggedBlocks() (uint64, error) {
 	c, err := readCounters(v.r)
-	return c.logged, err
+	return c.loggedBlocks, err
 }
 
 // PeersThatFree returns the members that still follow the log for their stores: all but the lost ones.

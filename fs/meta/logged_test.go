@@ -78,7 +78,7 @@ func TestLoggedExtentsAreChecked(t *testing.T) {
 		"another extent": func(c *Commit) { c.Logged.ID[0] ^= 1 },
 		"another key":    func(c *Commit) { c.Logged.Key++ },
 		"another length": func(c *Commit) { c.Extents[0].Location.Blocks++ },
-		"too large":      func(c *Commit) { *c = carrying(ino, d.extent(0, LoggedBlocks+1, 2)) },
+		"too large":      func(c *Commit) { *c = carrying(ino, d.extent(0, LoggedExtentBlocksMax+1, 2)) },
 	} {
 		op := carrying(ino, d.extent(0, 3, 2))
 		spoil(&op)

@@ -31,10 +31,10 @@ type ReportMissingEnd struct {
 // ReportMax limits the writes of a ReportMissingEnd. It is part of the format.
 const ReportMax = 128
 
-func (ReportMissingEnd) kind() *opKind { return reportEndOp }
+func (ReportMissingEnd) kind() *opKind { return reportMissingEndOp }
 
-var reportEndOp = registerOp(opSpec[ReportMissingEnd]{
-	number: 106, name: "report on an unsynced end", level: level.Programs, OpTraits: upkeep,
+var reportMissingEndOp = registerOp(opSpec[ReportMissingEnd]{
+	number: 106, name: "report on an unsynced end", level: level.Programs, OpTraits: upkeepTraits,
 	sender: admins, readerMay: func(o ReportMissingEnd, c state.ProposalContext) bool { return o.Peer == c.Peer },
 	fields: func(f *wire.FieldCodec, o *ReportMissingEnd) {
 		wire.Uints(f, &o.Ino, &o.In)
@@ -51,12 +51,12 @@ func (a *opApplier) reportMissingEnd(op ReportMissingEnd) error {
 		return fault.New("report", fault.TooBig, "%d pieces", len(op.Missing))
 	}
 
-	all, err := a.endChecksWith(op.Ino, op.DataGen)
+	checks, err := a.endChecksWith(op.Ino, op.DataGen)
 	if err != nil {
 		return err
 	}
 
-	c := all.byDataGen(op.DataGen)
+	c := checks.byDataGen(op.DataGen)
 	reporter := []cluster.PeerID{op.Peer}
 	for _, e := range op.Missing {
 		n, rec, err := a.checkedPiece(op.Ino, c, MapEntry{op.In, e}, op.Peer)
@@ -84,21 +84,21 @@ func (a *opApplier) reportMissingEnd(op ReportMissingEnd) error {
 	if op.Final {
 		c.Waiting = withoutPeers(c.Waiting, reporter)
 	}
-	return a.putEndChecks(op.Ino, all)
+	return a.putEndChecks(op.Ino, checks)
 }
 
 // endChecksWith returns the checks of a file. It adds the one with the given DataGen, if that has not begun.
 func (a *opApplier) endChecksWith(ino Ino, dataGen uint64) (EndCheckList, error) {
-	all, err := getEndChecks(a.tx, ino)
-	if err != nil || all.byDataGen(dataGen) != nil {
-		return all, err
+	checks, err := getEndChecks(a.tx, ino)
+	if err != nil || checks.byDataGen(dataGen) != nil {
+		return checks, err
 	}
 	n, err := a.loadInode(ino)
 	if err != nil || n == nil || n.DataGen != dataGen {
 		return nil, cmp.Or[error](err, fault.New("report", fault.Conflict, "inode %d has changed", ino))
 	}
-	c, err := all.nextCheck(a.tx, &n.Inode)
-	return slices.Insert(all, 0, c), err
+	c, err := checks.nextCheck(a.tx, &n.Inode)
+	return slices.Insert(checks, 0, c), err
 }
 
 // checkedPiece returns the record of m and the inode that has it, if a check of the file covers it and names the peer.
@@ -115,8 +115,8 @@ func (a *opApplier) checkedPiece(
 	if err != nil {
 		return nil, mapRecord{}, err
 	}
-	rec, there, err := a.loadRecord(n.Ino, m.Extent.End())
-	if !there || rec.Span != m.Extent.Span || cs.isDoomed(rec) || !c.covers(n.Ino, rec) ||
+	rec, found, err := a.loadRecord(n.Ino, m.Extent.End())
+	if !found || rec.Span != m.Extent.Span || cs.isDoomed(rec) || !c.covers(n.Ino, rec) ||
 		!slices.Contains(rec.Location.Peers, holder) {
 		return nil, mapRecord{}, cmp.Or[error](err, changed)
 	}
@@ -133,9 +133,9 @@ func (a *opApplier) dropLost(n *loadedInode, rec mapRecord) error {
 // fault.Conflict: nothing is lost, the file is delegated, or its writer has not ended.
 type CutLostEnd struct{ Ino Ino }
 
-func (CutLostEnd) kind() *opKind { return cutEndOp }
+func (CutLostEnd) kind() *opKind { return cutLostEndOp }
 
-var cutEndOp = registerOp(opSpec[CutLostEnd]{
+var cutLostEndOp = registerOp(opSpec[CutLostEnd]{
 	number: 107, name: "cut off a lost end", level: level.Programs, OpTraits: OpTraits{Contents, FitsAlways, Proposed},
 	sender: admins, readerMay: func(CutLostEnd, state.ProposalContext) bool { return true },
 	touches: func(o CutLostEnd) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Ino}} },
@@ -144,12 +144,12 @@ var cutEndOp = registerOp(opSpec[CutLostEnd]{
 })
 
 func (a *opApplier) cutLostEnd(op CutLostEnd) error {
-	n, all, err := a.checkedFile(op.Ino)
+	n, checks, err := a.checkedFile(op.Ino)
 	if err != nil {
 		return err
 	}
 
-	c := all.byDataGen(n.DataGen)
+	c := checks.byDataGen(n.DataGen)
 	if err := a.checkAbandoned(n, c); err != nil {
 		return err
 	}
@@ -165,7 +165,7 @@ func (a *opApplier) cutLostEnd(op CutLostEnd) error {
 	}
 
 	c.DataGen = n.DataGen // another holder may have lost an earlier piece
-	return a.putEndChecks(n.Ino, all)
+	return a.putEndChecks(n.Ino, checks)
 }
 
 // PunchLostEnd makes holes of pieces of an UnsyncedEndCheck that Peer, their last holder, lacks. It takes the place of
@@ -179,9 +179,9 @@ type PunchLostEnd struct {
 	Missing []extent.Extent // at most ReportMax
 }
 
-func (PunchLostEnd) kind() *opKind { return punchEndOp }
+func (PunchLostEnd) kind() *opKind { return punchLostEndOp }
 
-var punchEndOp = registerOp(opSpec[PunchLostEnd]{
+var punchLostEndOp = registerOp(opSpec[PunchLostEnd]{
 	number: 108, name: "punch out a lost end", level: level.Programs,
 	OpTraits: OpTraits{Contents, FitsAlways, Proposed},
 	sender:   admins, readerMay: func(o PunchLostEnd, c state.ProposalContext) bool { return o.Peer == c.Peer },
@@ -200,11 +200,11 @@ func (a *opApplier) punchLostEnd(op PunchLostEnd) error {
 		return fault.New("punch", fault.Invalid, "%d pieces", len(op.Missing))
 	}
 
-	n, all, err := a.checkedFile(op.Ino)
+	n, checks, err := a.checkedFile(op.Ino)
 	if err != nil {
 		return err
 	}
-	c := all.byDataGen(op.DataGen)
+	c := checks.byDataGen(op.DataGen)
 	if err := a.checkAbandoned(n, c); err != nil {
 		return err
 	}
@@ -229,8 +229,8 @@ func (a *opApplier) checkedFile(ino Ino) (*loadedInode, EndCheckList, error) {
 		return nil, nil, err
 	}
 	a.subject = n
-	all, err := getEndChecks(a.tx, ino)
-	return n, all, err
+	checks, err := getEndChecks(a.tx, ino)
+	return n, checks, err
 }
 
 // checkAbandoned returns fault.Conflict if c is nil, or a program may count on its pieces.
@@ -250,7 +250,7 @@ func (a *opApplier) markLoss(n *loadedInode, c *UnsyncedEndCheck) error {
 	n.Writer = CutWriter(c.Writer)
 	n.replay.holder = 0
 	n.Loss = EndLoss{n.Writer, n.DataGen}
-	return a.setLossStatus(&n.Inode, cutOpen)
+	return a.setLossStatus(&n.Inode, lossOpen)
 }
 
 // EndLoss has the fields of a file just after a CutLostEnd or a PunchLostEnd.

@@ -15,8 +15,8 @@ import (
 
 // The values of the key.
 const (
-	cutOpen    = "o"
-	cutSettled = "s" // the file was rewritten, or the loss accepted
+	lossOpen    = "o"
+	lossSettled = "s" // the file was rewritten, or the loss accepted
 )
 
 func lostEndKey(i Ino) []byte { return appendUint64(keyPrefix('c'), uint64(i)) }
@@ -27,10 +27,10 @@ type NoteLostEnds struct {
 	Accept uint64 // losses up to this log index are accepted
 }
 
-func (NoteLostEnds) kind() *opKind { return noteCutsOp }
+func (NoteLostEnds) kind() *opKind { return noteLostEndsOp }
 
-var noteCutsOp = registerOp(opSpec[NoteLostEnds]{
-	number: 150, name: "note lost ends", level: level.OnlyCopy, OpTraits: upkeep,
+var noteLostEndsOp = registerOp(opSpec[NoteLostEnds]{
+	number: 150, name: "note lost ends", level: level.OnlyCopy, OpTraits: upkeepTraits,
 	sender: admins, readerMay: func(o NoteLostEnds, _ state.ProposalContext) bool { return o.Accept == 0 },
 	fields: func(f *wire.FieldCodec, o *NoteLostEnds) {
 		wire.List(f, &o.Inos, ReportMax, func(i *Ino) { wire.Uints(f, i) })
@@ -45,9 +45,9 @@ func (a *opApplier) noteLostEnds(op NoteLostEnds) error {
 		switch {
 		case err != nil || !open:
 		case n.Loss.DataGen <= op.Accept:
-			err = a.setLossStatus(&n, cutSettled)
+			err = a.setLossStatus(&n, lossSettled)
 		default:
-			err = a.setLossStatus(&n, cutOpen)
+			err = a.setLossStatus(&n, lossOpen)
 		}
 		if err != nil {
 			return err
@@ -58,12 +58,12 @@ func (a *opApplier) noteLostEnds(op NoteLostEnds) error {
 
 // hasOpenLoss returns a file, and whether it has a loss that nobody has dealt with.
 func hasOpenLoss(r stateReader, ino Ino) (Inode, bool, error) {
-	n, there, err := getInode(r, ino)
-	if err != nil || !there {
+	n, found, err := getInode(r, ino)
+	if err != nil || !found {
 		return n, false, err
 	}
 	value, listed, err := r.Get(lostEndKey(ino))
-	return n, string(value) == cutOpen || (!listed && n.HasLostEnd()), err
+	return n, string(value) == lossOpen || (!listed && n.HasLostEnd()), err
 }
 
 // setLossStatus sets the key of a file that has ever lost its end. The value "" deletes it.
@@ -71,7 +71,7 @@ func (a *opApplier) setLossStatus(n *Inode, value string) error {
 	if n.Loss == (EndLoss{}) {
 		return nil
 	}
-	if now, err := a.form.levelIn(a.tx); err != nil || now < level.OnlyCopy {
+	if formatLevel, err := a.encoder.levelIn(a.tx); err != nil || formatLevel < level.OnlyCopy {
 		return err
 	}
 	if value == "" {
@@ -85,7 +85,7 @@ func (a *opApplier) settleLossIf(rewritten bool, n *loadedInode) error {
 	if !rewritten {
 		return nil
 	}
-	return a.setLossStatus(&n.Inode, cutSettled)
+	return a.setLossStatus(&n.Inode, lossSettled)
 }
 
 // coverAll reports whether sorted extents leave no byte of a file of this size.
@@ -102,7 +102,7 @@ func coverAll(list []extent.Extent, size int64) bool {
 func (v *FullView) CutFiles(unlisted []Ino) (files []Inode, _ error) {
 	inos := slices.Clone(unlisted)
 	err := v.r.Scan(keyPrefix('c'), lostEndKey(0), func(k, value []byte) bool {
-		if string(value) == cutOpen {
+		if string(value) == lossOpen {
 			inos = append(inos, Ino(uint64At(k, 2)))
 		}
 		return true
@@ -124,7 +124,7 @@ func (v *FullView) CutFiles(unlisted []Ino) (files []Inode, _ error) {
 func (v *FullView) UnlistedCuts(after Ino, limit int) (found []Ino, next Ino, err error) {
 	err = scan(v.r, keyPrefix('i'), inodeKey(after+1), func(k, b []byte) (bool, error) {
 		ino := Ino(uint64At(k, 2))
-		if ino.slot() != live {
+		if ino.slot() != liveSlot {
 			return false, nil
 		}
 		n, err := decodeInode(ino, b)

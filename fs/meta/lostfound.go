@@ -16,8 +16,8 @@ const lostFoundPrefix = "lost+found-"
 
 // IsLostFound reports whether a name is that of such a directory.
 func IsLostFound(name string) bool {
-	numbers, is := strings.CutPrefix(name, lostFoundPrefix)
-	return is && numbers != "" && strings.Trim(numbers, "0123456789-") == ""
+	numbers, ok := strings.CutPrefix(name, lostFoundPrefix)
+	return ok && numbers != "" && strings.Trim(numbers, "0123456789-") == ""
 }
 
 // LastKnownFile is what a mount remembers of a file, in case others remove it.
@@ -90,6 +90,6 @@ func (a *opApplier) createsLostFound(op Create) (bool, error) {
 	if op.Dir != Root || op.Type != Dir || op.Mode != 0o700 || op.GID == 0 || !IsLostFound(op.Name) {
 		return false, nil
 	}
-	now, err := a.form.levelIn(a.tx)
-	return now >= level.Programs, err
+	formatLevel, err := a.encoder.levelIn(a.tx)
+	return formatLevel >= level.Programs, err
 }

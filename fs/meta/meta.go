@@ -68,11 +68,11 @@ type Time int64
 // TimeAt returns the time sec seconds and nsec nanoseconds after 1970. A time before 1677 or after 2262 does not fit,
 // and becomes the first or last possible one, as on any Linux file system.
 func TimeAt(sec, nsec int64) Time {
-	const most = math.MaxInt64/int64(1e9) - 1
+	const secMax = math.MaxInt64/int64(1e9) - 1
 	switch {
-	case sec > most:
+	case sec > secMax:
 		return math.MaxInt64
-	case sec < -most:
+	case sec < -secMax:
 		return math.MinInt64
 	}
 	return Time(sec*1e9 + nsec)
@@ -110,7 +110,7 @@ type Inode struct {
 
 	Aside MovedAsideMarks // of a file that was renamed to make way for another one
 
-	back backlink // leads to one of its names
+	backlink backlink // leads to one of its names
 
 	trash   trashMarks
 	replay  replayMarks
@@ -119,15 +119,15 @@ type Inode struct {
 
 	// A truncation of a large file deletes only some of the records beyond the new end. The others are called doomed:
 	// reads skip them, and later TrimTruncated ops delete them. This field counts their blocks.
-	doomed uint64
-	cuts   uint8   // number of truncations that still have doomed records
-	rough  bool    // the field Blocks is too high, because it includes some doomed blocks
-	xbytes uint32  // bytes of the values of its extended attributes
-	folded bool    // of a directory: its keys support look-ups without regard to case (see FoldCase)
-	inline string  // the file's first bytes, if they are stored in the inode; the rest of that block is zeros
-	salt   uint32  // part of the extent ID of the inline bytes (see extent.NewInline)
-	older  uint64  // number of truncations since the inline bytes were written
-	shown  inoSlot // in a snapshot: see ShownIno; it is not stored
+	doomedBlocks  uint64
+	pendingCuts   uint8   // number of truncations that still have doomed records
+	blocksTooHigh bool    // the field Blocks is too high, because it includes some doomed blocks
+	xattrBytes    uint32  // bytes of the values of its extended attributes
+	folded        bool    // of a directory: its keys support look-ups without regard to case (see FoldCase)
+	inline        string  // the file's first bytes, if they are stored in the inode; the rest of that block is zeros
+	salt          uint32  // part of the extent ID of the inline bytes (see extent.NewInline)
+	inlineAge     uint64  // number of truncations since the inline bytes were written
+	shownSlot     inoSlot // in a snapshot: see ShownIno; it is not stored
 }
 
 // WindowsFlags are attributes that Windows programs set and read. The drive does not obey them. The numbers are stored
@@ -457,8 +457,8 @@ type SetAccessTimes struct {
 // fault.Stale has two causes. Either the inode is gone, or all peers that store one of the Extents have left the
 // cluster. In the second case the writer must store that extent elsewhere. (A commit that was queued under a
 // delegation, and arrives in a Batch, is accepted although the peers have left. Its writer no longer has the bytes, so
-// it could not store them again. Reads of that extent fail.) fault.TooBig means that there are more than CommitExtents
-// extents; commit them in several ops. A commit to an orphan works like any other.
+// it could not store them again. Reads of that extent fail.) fault.TooBig means that there are more than
+// CommitExtentsMax extents; commit them in several ops. A commit to an orphan works like any other.
 //
 // Peers may not have synced the new extents to disk yet. A power cut could still destroy them. So the replaced extents
 // are freed only later, when the leader has learned of the sync and records it in the log (a MarkStable op). If the
@@ -544,7 +544,7 @@ type MarkStable struct {
 	Marks  []SyncMark
 	Absent []cluster.PeerID
 
-	unmeasured bool // the op is from an older version, which limited the keys that it reads but not those it writes
+	legacyLimit bool // the op is from an older version, which limited the keys that it reads but not those it writes
 }
 
 // SyncMark is the report of a peer that all commits up to Index are on its disk.
@@ -600,10 +600,10 @@ type Batch struct {
 
 // Limits of ops. They are part of the format.
 const (
-	BatchMax      = 1024 // ops in a Batch
-	ReserveMax    = 1 << 20
-	CommitExtents = 8192 // extents in a Commit or Replace
-	ListMax       = 1024 // inodes in an EndDelegation or ReapOrphans, peers in a MarkStable
-	DropMax       = 1024 // extents, lists of spans, or delegations that one bounded op drops
-	CutsMax       = 16   // truncations of one file that may wait for TrimTruncated
+	BatchMax         = 1024 // ops in a Batch
+	ReserveMax       = 1 << 20
+	CommitExtentsMax = 8192 // extents in a Commit or Replace
+	ListMax          = 1024 // inodes in an EndDelegation or ReapOrphans, peers in a MarkStable
+	DropMax          = 1024 // extents, lists of spans, or delegations that one bounded op drops
+	CutsMax          = 16   // truncations of one file that may wait for TrimTruncated
 )

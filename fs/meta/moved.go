@@ -41,8 +41,8 @@ func (v *FullView) HasPendingMoves() (bool, error) {
 
 // followsMoves reports whether the cluster has reached the level for these rules.
 func (a *opApplier) followsMoves() (bool, error) {
-	now, err := state.NewView(a.tx).Level()
-	return now >= level.Safety, err
+	formatLevel, err := state.NewView(a.tx).Level()
+	return formatLevel >= level.Safety, err
 }
 
 // adaptMovedLayout adapts the layout of n, which has got a name in the directory "to". from is the directory that it
@@ -62,7 +62,7 @@ func (a *opApplier) adaptMovedLayout(n, from, to *loadedInode) error {
 		if err != nil {
 			return err
 		}
-		inherits = own == from.Layout.Redundancy() || slices.Contains(f.was, own)
+		inherits = own == from.Layout.Redundancy() || slices.Contains(f.oldRedundancies, own)
 	}
 
 	if err := a.adoptLayout(n, n.layoutAfterMove(to.Layout, inherits), nil); err != nil {
@@ -91,25 +91,25 @@ func (l *loadedInode) layoutAfterMove(dir placement.Layout, inherits bool) place
 func (l *loadedInode) isHardLinked() bool { return l.Type == File && l.Nlink > 1 }
 
 // adoptLayout gives n the layout that it has after a move. If left is not nil, it may change so many extents at once.
-func (a *opApplier) adoptLayout(n *loadedInode, next placement.Layout, left *int) error {
-	was := n.Layout
-	if next == was {
+func (a *opApplier) adoptLayout(n *loadedInode, next placement.Layout, budget *int) error {
+	old := n.Layout
+	if next == old {
 		return nil
 	}
 
 	n.Layout = next
 	n.dirty = true
-	a.ch.NewLayout = true
+	a.change.NewLayout = true
 	switch {
 	case n.Type == Dir && n.Size == 0, n.Type == File && (n.Blocks == 0 || n.isAllInline()):
 		return nil
 	case n.Type == Dir:
-		if err := a.scheduleRelayout(n.Ino, was.Redundancy()); err != nil {
+		if err := a.scheduleRelayout(n.Ino, old.Redundancy()); err != nil {
 			return err
 		}
 		return a.tx.Set(movedKey(MovedDirs, n.Ino), nil)
-	case left != nil && *left > 0:
-		_, err := a.raiseGoals(n, 0, left)
+	case budget != nil && *budget > 0:
+		_, err := a.raiseGoals(n, 0, budget)
 		return err
 	}
 	return a.tx.Set(movedKey(MovedFiles, n.Ino), wire.AppendInt(nil, 0))
@@ -129,24 +129,24 @@ func (a *opApplier) relayoutFile(ino Ino, n *loadedInode) (Result, error) {
 		return Result{}, err
 	}
 
-	left := DropMax
-	more, err := a.raiseGoals(n, wire.NewReader(b).Int(), &left)
+	budget := DropMax
+	more, err := a.raiseGoals(n, wire.NewReader(b).Int(), &budget)
 	return Result{More: more}, err
 }
 
 // raiseGoals makes the extents of n after off want what its layout asks for, unless they want more. It looks at so
 // many extents as are left, and lists n in the stages that remain.
-func (a *opApplier) raiseGoals(n *loadedInode, off int64, left *int) (more bool, err error) {
+func (a *opApplier) raiseGoals(n *loadedInode, off int64, budget *int) (more bool, err error) {
 	cs, err := loadTruncations(a.tx, &n.Inode)
 	if err != nil {
 		return false, err
 	}
-	list, more, err := a.firstOverlapping(n, off, math.MaxInt64, *left)
+	list, more, err := a.firstOverlapping(n, off, math.MaxInt64, *budget)
 	if err != nil {
 		return false, err
 	}
 
-	*left -= len(list)
+	*budget -= len(list)
 	goal := n.Layout.Goal()
 	failures := n.Layout.ToleratedFailures()
 	weak := false

@@ -6,10 +6,10 @@ import (
 
 // Mode bits that the machine uses itself.
 const (
-	modeBits = 07777
-	setuid   = 04000
-	setgid   = 02000
-	groupX   = 00010
+	modeBits  = 07777
+	setuid    = 04000
+	setgid    = 02000
+	groupExec = 00010
 )
 
 func (a *opApplier) formatDrive(op FormatDrive) error {
@@ -71,9 +71,9 @@ func (a *opApplier) create(op Create) error {
 	}
 	ino := op.Ino
 	if ino == 0 {
-		ino = c.next
-		c.next++
-	} else if err := a.checkReserved(ino, c.next); err != nil {
+		ino = c.nextIno
+		c.nextIno++
+	} else if err := a.checkReserved(ino, c.nextIno); err != nil {
 		return err
 	}
 
@@ -106,7 +106,7 @@ func (a *opApplier) create(op Create) error {
 
 	if op.Delegate && a.c.Session != 0 && (n.Type != Dir || !n.Layout.CommitClose) {
 		n.DelegatedTo = a.c.Session
-		a.ch.Delegated = append(a.ch.Delegated, n.Ino)
+		a.change.Delegated = append(a.change.Delegated, n.Ino)
 		if err := a.delegateNew(n.Ino, op); err != nil {
 			return err
 		}
@@ -136,7 +136,7 @@ func (a *opApplier) checkReserved(ino, next Ino) error {
 	if ino <= Root || ino >= next {
 		return fault.New("create", fault.Invalid, "inode %d is not reserved", ino)
 	}
-	if _, there, err := getInode(a.tx, ino); err != nil || !there {
+	if _, found, err := getInode(a.tx, ino); err != nil || !found {
 		return err
 	}
 	return fault.New("create", fault.Invalid, "inode %d exists already", ino)
@@ -150,8 +150,8 @@ func (a *opApplier) reserveInos(op ReserveInos) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	first := c.next
-	c.next += Ino(op.Count)
+	first := c.nextIno
+	c.nextIno += Ino(op.Count)
 	return Result{Inode: Inode{Ino: first, Type: File}}, nil
 }
 
@@ -324,15 +324,15 @@ func (a *opApplier) addDirEntry(dir *loadedInode, e storedDentry, at Time) error
 	return a.writeDirEntry(dir, e, e.ino, at)
 }
 
-// writeDirEntry writes an entry. The parameter "was" is the previous inode of the name, or the new one if the name is
-// new. The caller has dropped the backlink of the previous inode.
-func (a *opApplier) writeDirEntry(dir *loadedInode, e storedDentry, was Ino, at Time) error {
+// writeDirEntry writes an entry. The parameter "previous" is the previous inode of the name, or the new one if the name
+// is new. The caller has dropped the backlink of the previous inode.
+func (a *opApplier) writeDirEntry(dir *loadedInode, e storedDentry, previous Ino, at Time) error {
 	a.touchDir(dir, at)
-	a.ch.Names = append(a.ch.Names, NameChange{Dir: dir.Ino, Name: e.name, Child: was})
+	a.change.Names = append(a.change.Names, NameChange{Dir: dir.Ino, Name: e.name, Child: previous})
 
 	n, err := a.requireInode(e.ino)
 	if err == nil {
-		err = a.addBacklink(n, backlink{dir.Ino, e.at})
+		err = a.addBacklink(n, backlink{dir.Ino, e.cursor})
 	}
 	if err == nil {
 		err = a.joinTree(n, dir)
@@ -340,18 +340,18 @@ func (a *opApplier) writeDirEntry(dir *loadedInode, e storedDentry, was Ino, at 
 	if err != nil {
 		return err
 	}
-	return a.tx.Set(dentKey(dir.Ino, e.at), e.encode())
+	return a.tx.Set(dentKey(dir.Ino, e.cursor), e.encode())
 }
 
 // removeDirEntry removes an entry from dir.
 func (a *opApplier) removeDirEntry(dir *loadedInode, e storedDentry, at Time) error {
 	dir.Size--
 	a.touchDir(dir, at)
-	a.ch.Names = append(a.ch.Names, NameChange{Dir: dir.Ino, Name: e.name, Child: e.ino})
+	a.change.Names = append(a.change.Names, NameChange{Dir: dir.Ino, Name: e.name, Child: e.ino})
 
 	n, err := a.requireInode(e.ino)
 	if err == nil {
-		err = a.dropBacklink(n, backlink{dir.Ino, e.at})
+		err = a.dropBacklink(n, backlink{dir.Ino, e.cursor})
 	}
 	if err != nil {
 		return err
@@ -361,20 +361,20 @@ func (a *opApplier) removeDirEntry(dir *loadedInode, e storedDentry, at Time) er
 
 // deleteEntryKey deletes the key of an entry, and the empty values before it that are no longer needed.
 func (a *opApplier) deleteEntryKey(dir *loadedInode, e storedDentry) error {
-	if e.at&0xff != 0xff {
-		if _, more, err := a.tx.Get(dentKey(dir.Ino, e.at+1)); err != nil {
+	if e.cursor&0xff != 0xff {
+		if _, more, err := a.tx.Get(dentKey(dir.Ino, e.cursor+1)); err != nil {
 			return err
 		} else if more {
-			return a.tx.Set(dentKey(dir.Ino, e.at), nil)
+			return a.tx.Set(dentKey(dir.Ino, e.cursor), nil)
 		}
 	}
 
 	for {
-		if err := a.tx.Delete(dentKey(dir.Ino, e.at)); err != nil || e.at&0xff == 0 {
+		if err := a.tx.Delete(dentKey(dir.Ino, e.cursor)); err != nil || e.cursor&0xff == 0 {
 			return err
 		}
-		e.at--
-		if b, _, err := a.tx.Get(dentKey(dir.Ino, e.at)); err != nil || len(b) != 0 {
+		e.cursor--
+		if b, _, err := a.tx.Get(dentKey(dir.Ino, e.cursor)); err != nil || len(b) != 0 {
 			return err
 		}
 	}
@@ -415,9 +415,9 @@ func (a *opApplier) dropName(n *loadedInode, at Time) error {
 
 // markOrphan records that n has no name.
 func (a *opApplier) markOrphan(n *loadedInode) error {
-	a.ch.Orphaned = append(a.ch.Orphaned, n.Ino)
+	a.change.Orphaned = append(a.change.Orphaned, n.Ino)
 	if n.InTrash() {
-		a.ch.Trashed = append(a.ch.Trashed, n.Ino)
+		a.change.Trashed = append(a.change.Trashed, n.Ino)
 		return nil
 	}
 	return a.tx.Set(orphanKey(n.Ino), appendUint64(nil, a.c.Index))

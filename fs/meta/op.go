@@ -113,12 +113,12 @@ type opKind struct {
 	apply     func(*opApplier, Op) (Result, error)
 }
 
-// kinds has the ops by their numbers.
-var kinds [256]*opKind
+// opKinds has the ops by their numbers.
+var opKinds [256]*opKind
 
 // registerOp registers a type of op.
 func registerOp[T Op](s opSpec[T]) *opKind {
-	if other := kinds[s.number]; other != nil {
+	if other := opKinds[s.number]; other != nil {
 		panic(fmt.Sprintf("meta: the ops %+q and %+q both have the number %d", other.name, s.name, s.number))
 	}
 
@@ -154,7 +154,7 @@ func registerOp[T Op](s opSpec[T]) *opKind {
 		return o
 	}
 	k.apply = func(a *opApplier, op Op) (Result, error) { return s.apply(a, op.(T)) }
-	kinds[s.number] = k
+	opKinds[s.number] = k
 	return k
 }
 
@@ -202,10 +202,10 @@ func decodeOp(b []byte) (Op, error) {
 	if err := d.Err(); err != nil {
 		return nil, err
 	}
-	if kinds[n] == nil {
+	if opKinds[n] == nil {
 		return nil, state.NewerVersionError("op %d", n)
 	}
-	op := kinds[n].read(d)
+	op := opKinds[n].read(d)
 	if err := state.CheckNoNewerFields(d); err != nil {
 		return nil, err
 	}

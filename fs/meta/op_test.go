@@ -81,7 +81,7 @@ var releasedOps = []byte{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 
 
 // A field that is missing in an op's codec would be lost on the way to the log.
 func TestOpsEncodeEveryField(t *testing.T) {
-	for _, k := range kinds {
+	for _, k := range opKinds {
 		if k == nil {
 			continue
 		}
@@ -133,7 +133,7 @@ func alter(v reflect.Value) bool {
 
 // Every op has a whole description. Otherwise it would skip a check, such as that of delegations or of a full disk.
 func TestOpsAreComplete(t *testing.T) {
-	for _, k := range kinds {
+	for _, k := range opKinds {
 		if k == nil {
 			continue
 		}
@@ -227,10 +227,12 @@ func TestInodesReadBack(t *testing.T) {
 	n := Inode{Ino: 1, Type: 2, Mode: 3, UID: 4, GID: 5, Nlink: 6, Size: 7, Blocks: 8, Atime: 9, Mtime: 10, Ctime: 11,
 		Btime: -12, Rdev: 13,
 		TruncGen: 14, Changed: 15, DataGen: 16, Writer: 17, DelegatedTo: 18, Parent: 19, Target: "x",
-		Layout: placement.Layout{Copies: 2}, cuts: 3,
-		Xattrs: 20, Special: HasCapability, xbytes: 21, Flags: Archive, folded: true, doomed: 22, rough: true,
-		inline: "y", salt: 23, older: 24, Tree: 28, trash: trashMarks{31, 32, 33}, back: backlink{25, 1<<61 | 26},
-		replay: replayMarks{34, 35, 36, true, 4}, lineage: fileLineage{37, fileIdentity{38, 39, true}, "z", true},
+		Layout: placement.Layout{Copies: 2}, pendingCuts: 3,
+		Xattrs: 20, Special: HasCapability, xattrBytes: 21, Flags: Archive, folded: true, doomedBlocks: 22,
+		blocksTooHigh: true,
+		inline:        "y", salt: 23, inlineAge: 24, Tree: 28, trash: trashMarks{31, 32, 33},
+		backlink: backlink{25, 1<<61 | 26},
+		replay:   replayMarks{34, 35, 36, true, 4}, lineage: fileLineage{37, fileIdentity{38, 39, true}, "z", true},
 		Loss: EndLoss{40, 41}, Shared: 42, saves: saveMarks{43, 44, 45, true, true, 46, 47},
 		Aside: MovedAsideMarks{48, NameInDir{49, "f"}, 50, 52}, DataTime: 51}
 	v := reflect.ValueOf(n)
@@ -246,7 +248,7 @@ func TestInodesReadBack(t *testing.T) {
 	if _, err := decodeInode(1, append(b, b[len(b)-8:]...)); !errors.Is(err, fault.Corrupt) {
 		t.Fatalf("a field twice: %v", err)
 	}
-	for _, n.back = range []backlink{{}, n.back, n.back.toRough()} {
+	for _, n.backlink = range []backlink{{}, n.backlink, n.backlink.toRough()} {
 		if got, err := decodeInode(1, appendCompactInode(nil, &n)); err != nil || got != n {
 			t.Fatalf("%+v %v", got, err)
 		}
@@ -267,7 +269,7 @@ func FuzzInode(f *testing.F) {
 	f.Add(appendCompactInode(nil, &Inode{Type: Dir, Mode: 0o755, Nlink: 2, folded: true, Parent: 1}))
 	f.Add(appendCompactInode(nil,
 		&Inode{Type: File, Nlink: 1, Size: 3, Blocks: 1, inline: "abc", Changed: 7, DataGen: 7,
-			Writer: 9, back: backlink{1, 1 << 60}.toRough()}))
+			Writer: 9, backlink: backlink{1, 1 << 60}.toRough()}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		n, err := decodeInode(5, b)
 		if err != nil || b[0] == inodeFormat {

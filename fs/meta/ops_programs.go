@@ -144,9 +144,9 @@ var renameOp = registerOp(opSpec[Rename]{
 })
 
 // touchedByAttrs returns what an op touches that sets attributes of one inode.
-func touchedByAttrs(ino Ino, only bool, at Time) TouchedInodes {
-	t := TouchedInodes{Inos: []Ino{ino}, Overwrites: ino, AttrsOnly: only}
-	if only {
+func touchedByAttrs(ino Ino, attrsOnly bool, at Time) TouchedInodes {
+	t := TouchedInodes{Inos: []Ino{ino}, Overwrites: ino, AttrsOnly: attrsOnly}
+	if attrsOnly {
 		t.At = at
 	}
 	return t
@@ -227,7 +227,7 @@ func levelOfCommit(o Commit) uint32 {
 func commitFields(f *wire.FieldCodec, o *Commit) {
 	wire.Uints(f, &o.Ino)
 	wire.Uints(f, &o.TruncGen)
-	wire.List(f, &o.Edges, 2*CommitExtents, func(e *PartialBlock) {
+	wire.List(f, &o.Edges, 2*CommitExtentsMax, func(e *PartialBlock) {
 		wire.Ints(f, &e.Off)
 		wire.Field(f, &e.Span, appendSpan, readSpan)
 	})

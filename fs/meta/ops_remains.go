@@ -10,10 +10,10 @@ import (
 // one that has, or had, other parts of their extent. It has mended what was readable into its store.
 type AddRemainsHolder struct{ ReplaceExtents }
 
-func (AddRemainsHolder) kind() *opKind { return nameRemainsOp }
+func (AddRemainsHolder) kind() *opKind { return addRemainsHolderOp }
 
-var nameRemainsOp = registerOp(opSpec[AddRemainsHolder]{
-	number: 97, name: "name the remains of extents", level: level.Homes, OpTraits: upkeep, sender: admins,
+var addRemainsHolderOp = registerOp(opSpec[AddRemainsHolder]{
+	number: 97, name: "name the remains of extents", level: level.Homes, OpTraits: upkeepTraits, sender: admins,
 	fields: func(f *wire.FieldCodec, o *AddRemainsHolder) { replaceFields(f, &o.ReplaceExtents) },
 	apply:  withoutResult((*opApplier).addRemainsHolder),
 })

@@ -74,7 +74,7 @@ type RequestRoom struct {
 func (SetTrash) kind() *opKind { return setTrashOp }
 
 var setTrashOp = registerOp(opSpec[SetTrash]{
-	number: 60, name: "set the trash", level: level.Safety, OpTraits: upkeep,
+	number: 60, name: "set the trash", level: level.Safety, OpTraits: upkeepTraits,
 	sender: users, userMay: func(a *opApplier, o SetTrash) (bool, error) { return a.isOwnedByNonRoot(o.Dir) },
 	touches: func(o SetTrash) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Dir}} },
 	fields: func(f *wire.FieldCodec, o *SetTrash) {
@@ -109,7 +109,7 @@ var restoreOp = registerOp(opSpec[RestoreFromTrash]{
 func (DropTrash) kind() *opKind { return dropTrashOp }
 
 var dropTrashOp = registerOp(opSpec[DropTrash]{
-	number: 62, name: "drop trash", level: level.Safety, levelOf: levelOfDropTrash, OpTraits: upkeep,
+	number: 62, name: "drop trash", level: level.Safety, levelOf: levelOfDropTrash, OpTraits: upkeepTraits,
 	sender: users, userMay: (*opApplier).mayDropTrash,
 	fields: func(f *wire.FieldCodec, o *DropTrash) {
 		wire.List(f, &o.Keys, ListMax, func(k *TrashKey) { trashKeyFields(f, k) })
@@ -125,8 +125,8 @@ var dropTrashOp = registerOp(opSpec[DropTrash]{
 
 // AllowsDropSeen reports whether the format level allows DropTrash.Seen.
 func (v *FullView) AllowsDropSeen() (bool, error) {
-	now, err := state.NewView(v.r).Level()
-	return now >= level.Programs, err
+	formatLevel, err := state.NewView(v.r).Level()
+	return formatLevel >= level.Programs, err
 }
 
 func levelOfDropTrash(o DropTrash) uint32 {
@@ -136,10 +136,11 @@ func levelOfDropTrash(o DropTrash) uint32 {
 	return level.Safety
 }
 
-func (RequestRoom) kind() *opKind { return wantRoomOp }
+func (RequestRoom) kind() *opKind { return requestRoomOp }
 
-var wantRoomOp = registerOp(opSpec[RequestRoom]{
-	number: 63, name: "ask for room", level: level.Safety, levelOf: levelOfRequestRoom, OpTraits: upkeep, sender: users,
+var requestRoomOp = registerOp(opSpec[RequestRoom]{
+	number: 63, name: "ask for room", level: level.Safety, levelOf: levelOfRequestRoom, OpTraits: upkeepTraits,
+	sender: users,
 	fields: func(f *wire.FieldCodec, o *RequestRoom) {
 		wire.Checked(f, &o.Layout, placement.Layout.Append, placement.ReadLayout)
 		wire.Ints(f, &o.Time)
@@ -203,18 +204,18 @@ func (a *opApplier) loadTrashEntry(key TrashKey) (TrashEntry, *loadedInode, erro
 
 // storedBytes returns roughly how many bytes a write of n takes.
 func (n *Inode) storedBytes() int {
-	return inodeBytes + len(n.Target) + len(n.inline) + len(n.Aside.Former.Name)
+	return inodeBytesApprox + len(n.Target) + len(n.inline) + len(n.Aside.Former.Name)
 }
 
 func (a *opApplier) restore(op RestoreFromTrash) (Result, error) {
-	a.ch.Session = 0 // no kernel has asked for these names, so that of the proposer must be told like all others
+	a.change.Session = 0 // no kernel has asked for these names, so that of the proposer must be told like all others
 	if err := a.readRestoredAhead(op.Names); err != nil {
 		return Result{}, err
 	}
 
 	bytes := 0
-	marks := DropMax
-	done := Result{Inode: Inode{Ino: Root, Type: File}}
+	markBudget := DropMax
+	result := Result{Inode: Inode{Ino: Root, Type: File}}
 	for _, r := range op.Names {
 		e, n, err := a.loadTrashEntry(r.Key)
 		if err != nil {
@@ -225,30 +226,30 @@ func (a *opApplier) restore(op RestoreFromTrash) (Result, error) {
 		}
 
 		bytes += n.storedBytes() + len(r.To.Name)
-		if bytes > endBytes {
-			done.More = true
+		if bytes > opBytesMax {
+			result.More = true
 			break
 		}
-		done.More, err = a.clearVersionMarks(e, n, &marks)
-		if err != nil || done.More {
-			return done, err
+		result.More, err = a.clearVersionMarks(e, n, &markBudget)
+		if err != nil || result.More {
+			return result, err
 		}
 
-		left := n.trash.entries
+		entriesBefore := n.trash.entries
 		if err := a.restoreOne(e, n, r.To, op.Time); err != nil {
 			return Result{}, err
 		}
-		if n.trash.entries == left { // skipped entries must not keep a repeated op from its end
+		if n.trash.entries == entriesBefore { // skipped entries must not keep a repeated op from its end
 			bytes -= n.storedBytes() + len(r.To.Name)
 			continue
 		}
 
-		done.Inode.Nlink++
+		result.Inode.Nlink++
 		if n.Type != Dir {
-			done.Inode.Size += min(n.Size, SizeMax-done.Inode.Size)
+			result.Inode.Size += min(n.Size, SizeMax-result.Inode.Size)
 		}
 	}
-	return done, nil
+	return result, nil
 }
 
 // readTrashedAhead reads entries of the trash ahead, and their inodes.
@@ -262,8 +263,8 @@ func (a *opApplier) readTrashedAhead(entries []TrashKey) error {
 	keys = keys[:0]
 	for i := 0; i < len(entries) && err == nil; i++ {
 		var e TrashEntry
-		var there bool
-		if e, there, err = getTrashEntry(a.tx, entries[i]); there {
+		var found bool
+		if e, found, err = getTrashEntry(a.tx, entries[i]); found {
 			keys = append(keys, inodeKey(e.Ino))
 		}
 	}
@@ -283,11 +284,11 @@ func (a *opApplier) readRestoredAhead(names []RestoreTarget) error {
 	}
 
 	for ino, list := range byDir {
-		if len(list) < aheadMin {
+		if len(list) < prefetchKeysMin {
 			continue
 		}
-		dir, there, err := getInode(a.tx, ino)
-		if err == nil && there && dir.Size < int64(aheadWalk*len(list)) {
+		dir, found, err := getInode(a.tx, ino)
+		if err == nil && found && dir.Size < int64(prefetchSkipMax*len(list)) {
 			keys := make([][]byte, len(list))
 			for i, name := range list {
 				keys[i] = dentKey(ino, firstCursor(dir.folded, name))
@@ -303,9 +304,9 @@ func (a *opApplier) readRestoredAhead(names []RestoreTarget) error {
 
 func (a *opApplier) restoreOne(e TrashEntry, n *loadedInode, to NameInDir, at Time) error {
 	dir, err := a.requireDir(to.Dir)
-	var place storedDentry
+	var entry storedDentry
 	if err == nil {
-		place, err = a.vacantEntry(dir, to.Name)
+		entry, err = a.vacantEntry(dir, to.Name)
 	}
 	if kind := fault.KindOf(err); kind == fault.NotExist || kind == fault.Exist {
 		return nil
@@ -357,9 +358,9 @@ func (a *opApplier) restoreOne(e TrashEntry, n *loadedInode, to NameInDir, at Ti
 		return err
 	}
 
-	place.ino = n.Ino
-	place.typ = n.Type
-	return a.addDirEntry(dir, place, at)
+	entry.ino = n.Ino
+	entry.typ = n.Type
+	return a.addDirEntry(dir, entry, at)
 }
 
 func (a *opApplier) dropTrash(op DropTrash) (Result, error) {
@@ -385,7 +386,7 @@ func (a *opApplier) dropTrash(op DropTrash) (Result, error) {
 		}
 
 		bytes += n.storedBytes()
-		if bytes > endBytes {
+		if bytes > opBytesMax {
 			return Result{More: true}, lost.write(a)
 		}
 

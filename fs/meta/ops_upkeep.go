@@ -12,12 +12,12 @@ import (
 
 // The ops of delegations and of background work, which programs do not see.
 
-var upkeep = OpTraits{Bookkeeping, FitsAlways, Proposed}
+var upkeepTraits = OpTraits{Bookkeeping, FitsAlways, Proposed}
 
 func (EndDelegation) kind() *opKind { return endDelegationOp }
 
 var endDelegationOp = registerOp(opSpec[EndDelegation]{
-	number: 8, name: "end delegations", level: level.First, OpTraits: upkeep,
+	number: 8, name: "end delegations", level: level.First, OpTraits: upkeepTraits,
 	sender: admins, readerMay: func(o EndDelegation, c state.ProposalContext) bool { return o.Session == c.Session },
 	touches: func(o EndDelegation) TouchedInodes { return TouchedInodes{Inos: o.Inos, Ending: o.Inos} },
 	fields: func(f *wire.FieldCodec, o *EndDelegation) {
@@ -30,7 +30,7 @@ var endDelegationOp = registerOp(opSpec[EndDelegation]{
 func (ReapOrphans) kind() *opKind { return reapOp }
 
 var reapOp = registerOp(opSpec[ReapOrphans]{
-	number: 9, name: "reap", level: level.First, OpTraits: upkeep, sender: admins,
+	number: 9, name: "reap", level: level.First, OpTraits: upkeepTraits, sender: admins,
 	fields: func(f *wire.FieldCodec, o *ReapOrphans) { inosFields(f, &o.Inos) },
 	apply:  (*opApplier).reap,
 })
@@ -38,26 +38,26 @@ var reapOp = registerOp(opSpec[ReapOrphans]{
 func (TrimTruncated) kind() *opKind { return trimOp }
 
 var trimOp = registerOp(opSpec[TrimTruncated]{
-	number: 10, name: "trim", level: level.First, OpTraits: upkeep, sender: admins,
+	number: 10, name: "trim", level: level.First, OpTraits: upkeepTraits, sender: admins,
 	fields: func(f *wire.FieldCodec, o *TrimTruncated) { wire.Uints(f, &o.Ino) },
 	apply:  (*opApplier).trim,
 })
 
 func (o MarkStable) kind() *opKind {
-	if o.unmeasured {
-		return unmeasuredStableOp
+	if o.legacyLimit {
+		return legacyStableOp
 	}
 	return stableOp
 }
 
 // Stable had another number while only its reads were bounded.
-var unmeasuredStableOp, stableOp = registerOp(stableSpec(11, true)), registerOp(stableSpec(25, false))
+var legacyStableOp, stableOp = registerOp(stableSpec(11, true)), registerOp(stableSpec(25, false))
 
-func stableSpec(number byte, unmeasured bool) opSpec[MarkStable] {
+func stableSpec(number byte, legacyLimit bool) opSpec[MarkStable] {
 	return opSpec[MarkStable]{
-		number: number, name: "settle commits", level: level.First, OpTraits: upkeep, sender: admins,
+		number: number, name: "settle commits", level: level.First, OpTraits: upkeepTraits, sender: admins,
 		fields: func(f *wire.FieldCodec, o *MarkStable) {
-			o.unmeasured = unmeasured
+			o.legacyLimit = legacyLimit
 			wire.List(f, &o.Marks, ListMax, func(m *SyncMark) {
 				wire.Fixed(f, m.Peer[:])
 				wire.Uints(f, &m.Index)
@@ -71,7 +71,7 @@ func stableSpec(number byte, unmeasured bool) opSpec[MarkStable] {
 func (ReplaceExtents) kind() *opKind { return replaceOp }
 
 var replaceOp = registerOp(opSpec[ReplaceExtents]{
-	number: 12, name: "replace extents", level: level.First, levelOf: levelOfReplace, OpTraits: upkeep,
+	number: 12, name: "replace extents", level: level.First, levelOf: levelOfReplace, OpTraits: upkeepTraits,
 	sender: users, userMay: func(a *opApplier, o ReplaceExtents) (bool, error) {
 		return a.nonRootMay(o.Ino, acl.MayWrite)
 	},
@@ -95,7 +95,7 @@ func replaceFields(f *wire.FieldCodec, o *ReplaceExtents) {
 func (ConfirmFreed) kind() *opKind { return confirmOp }
 
 var confirmOp = registerOp(opSpec[ConfirmFreed]{
-	number: 13, name: "confirm deletions", level: level.First, OpTraits: upkeep, sender: admins,
+	number: 13, name: "confirm deletions", level: level.First, OpTraits: upkeepTraits, sender: admins,
 	fields: func(f *wire.FieldCodec, o *ConfirmFreed) {
 		wire.Fixed(f, o.Peer[:])
 		wire.Uints(f, &o.Index)
@@ -106,7 +106,7 @@ var confirmOp = registerOp(opSpec[ConfirmFreed]{
 func (FormatDrive) kind() *opKind { return formatOp }
 
 var formatOp = registerOp(opSpec[FormatDrive]{
-	number: 14, name: "format", level: level.First, OpTraits: upkeep, sender: admins,
+	number: 14, name: "format", level: level.First, OpTraits: upkeepTraits, sender: admins,
 	fields: func(f *wire.FieldCodec, o *FormatDrive) {
 		wire.Uint32s(f, &o.Mode, &o.UID, &o.GID)
 		wire.Ints(f, &o.Time)
@@ -117,7 +117,7 @@ var formatOp = registerOp(opSpec[FormatDrive]{
 func (ReserveInos) kind() *opKind { return reserveOp }
 
 var reserveOp = registerOp(opSpec[ReserveInos]{
-	number: 15, name: "reserve inode numbers", level: level.First, OpTraits: upkeep, sender: users,
+	number: 15, name: "reserve inode numbers", level: level.First, OpTraits: upkeepTraits, sender: users,
 	fields: func(f *wire.FieldCodec, o *ReserveInos) { wire.Uints(f, &o.Count) },
 	apply:  (*opApplier).reserveInos,
 })
@@ -126,7 +126,7 @@ func (Batch) kind() *opKind { return batchOp }
 
 // StatePart.Apply carries out the ops of a batch one by one, each by its own description.
 var batchOp = registerOp(opSpec[Batch]{
-	number: 16, name: "batch", OpTraits: upkeep, sender: admins,
+	number: 16, name: "batch", OpTraits: upkeepTraits, sender: admins,
 	level: level.First, levelOf: func(o Batch) (lowest uint32) {
 		for _, op := range o.Ops {
 			lowest = max(lowest, levelOf(op))
@@ -151,7 +151,7 @@ var batchOp = registerOp(opSpec[Batch]{
 
 func appendBatched(op Op, b []byte) []byte { return wire.AppendBytes(b, op.kind().append(nil, op)) }
 
-func readBatched(d *wire.Reader) (Op, error) { return decodeBatched(d.Bytes(batchedMax)) }
+func readBatched(d *wire.Reader) (Op, error) { return decodeBatched(d.Bytes(batchedOpMax)) }
 
 func decodeBatched(b []byte) (Op, error) {
 	op, err := decodeOp(b)
@@ -164,7 +164,7 @@ func decodeBatched(b []byte) (Op, error) {
 func (EndLocks) kind() *opKind { return endLocksOp }
 
 var endLocksOp = registerOp(opSpec[EndLocks]{
-	number: 19, name: "end locks", level: level.First, OpTraits: upkeep, sender: admins,
+	number: 19, name: "end locks", level: level.First, OpTraits: upkeepTraits, sender: admins,
 	fields: func(f *wire.FieldCodec, o *EndLocks) { wire.Uints(f, &o.Session) },
 	apply:  (*opApplier).endLocks,
 })
@@ -172,7 +172,7 @@ var endLocksOp = registerOp(opSpec[EndLocks]{
 func (MakeStripe) kind() *opKind { return makeStripeOp }
 
 var makeStripeOp = registerOp(opSpec[MakeStripe]{
-	number: 26, name: "make a stripe", OpTraits: upkeep, sender: admins,
+	number: 26, name: "make a stripe", OpTraits: upkeepTraits, sender: admins,
 	level: level.Stripes, levelOf: func(o MakeStripe) uint32 {
 		if len(o.Stripe.Far) > 0 {
 			return level.Programs
@@ -205,7 +205,7 @@ func packedFields(f *wire.FieldCodec, pieces *[]PackedPiece) {
 func (MoveShard) kind() *opKind { return moveShardOp }
 
 var moveShardOp = registerOp(opSpec[MoveShard]{
-	number: 27, name: "move a shard", level: level.Stripes, OpTraits: upkeep, sender: admins,
+	number: 27, name: "move a shard", level: level.Stripes, OpTraits: upkeepTraits, sender: admins,
 	fields: func(f *wire.FieldCodec, o *MoveShard) {
 		wire.Fixed(f, o.Shard[:])
 		wire.Fixed(f, o.From[:])
@@ -217,7 +217,7 @@ var moveShardOp = registerOp(opSpec[MoveShard]{
 func (PropagateLayout) kind() *opKind { return relayoutOp }
 
 var relayoutOp = registerOp(opSpec[PropagateLayout]{
-	number: 28, name: "pass on a layout", level: level.Relayouts, OpTraits: upkeep, sender: admins,
+	number: 28, name: "pass on a layout", level: level.Relayouts, OpTraits: upkeepTraits, sender: admins,
 	fields: func(f *wire.FieldCodec, o *PropagateLayout) { wire.Uints(f, &o.Dir) },
 	apply:  (*opApplier).relayout,
 })
@@ -225,7 +225,7 @@ var relayoutOp = registerOp(opSpec[PropagateLayout]{
 func (UpdateReplicaGoals) kind() *opKind { return recountOp }
 
 var recountOp = registerOp(opSpec[UpdateReplicaGoals]{
-	number: 29, name: "recount replicas", level: level.Relayouts, OpTraits: upkeep, sender: admins,
+	number: 29, name: "recount replicas", level: level.Relayouts, OpTraits: upkeepTraits, sender: admins,
 	fields: func(f *wire.FieldCodec, o *UpdateReplicaGoals) {
 		wire.List(f, &o.Spots, ListMax, func(s *FileOffset) {
 			wire.Uints(f, &s.Ino)
@@ -238,7 +238,7 @@ var recountOp = registerOp(opSpec[UpdateReplicaGoals]{
 func (AcquireDelegations) kind() *opKind { return acquireOp }
 
 var acquireOp = registerOp(opSpec[AcquireDelegations]{
-	number: 30, name: "delegate", level: level.Acquisitions, OpTraits: upkeep, sender: admins,
+	number: 30, name: "delegate", level: level.Acquisitions, OpTraits: upkeepTraits, sender: admins,
 	fields: func(f *wire.FieldCodec, o *AcquireDelegations) { inosFields(f, &o.Inos) },
 	apply:  withoutResult((*opApplier).acquire),
 })
@@ -246,7 +246,7 @@ var acquireOp = registerOp(opSpec[AcquireDelegations]{
 func (ReplaceShared) kind() *opKind { return renewOp }
 
 var renewOp = registerOp(opSpec[ReplaceShared]{
-	number: 31, name: "encrypt shared extents", level: level.Encryption, OpTraits: upkeep, sender: admins,
+	number: 31, name: "encrypt shared extents", level: level.Encryption, OpTraits: upkeepTraits, sender: admins,
 	fields: func(f *wire.FieldCodec, o *ReplaceShared) {
 		wire.Bools(f, &o.Again)
 		replaceFields(f, &o.ReplaceExtents)
@@ -261,7 +261,7 @@ var renewOp = registerOp(opSpec[ReplaceShared]{
 func (PackSmallFiles) kind() *opKind { return packSmallOp }
 
 var packSmallOp = registerOp(opSpec[PackSmallFiles]{
-	number: 32, name: "pack small files", level: level.Packs, OpTraits: upkeep, sender: admins,
+	number: 32, name: "pack small files", level: level.Packs, OpTraits: upkeepTraits, sender: admins,
 	fields: func(f *wire.FieldCodec, o *PackSmallFiles) {
 		wire.Field(f, &o.Span, appendSpan, readSpan)
 		wire.Field(f, &o.Location, func(b []byte, l placement.Location) []byte { return l.Append(b) },

@@ -14,10 +14,10 @@ type Overlay struct {
 	views  atomic.Int32 // open ones
 
 	// All tries use the same memory.
-	under WriteLayer
-	tried opWriteBuffer
-	apply opApplier
-	form  inodeEncoder
+	base       WriteLayer
+	lastWrites opWriteBuffer
+	applier    opApplier
+	encoder    inodeEncoder
 }
 
 // Len returns the number of changed and deleted keys.
@@ -40,18 +40,18 @@ func (o *Overlay) edit() *treap.Editor {
 // Try is the function Try on r with the overlay, but only Keep adds the op's writes. The Change is valid until the
 // next try.
 func (o *Overlay) Try(r kv.Reader, session, n uint64, op Op) (Result, *Change, error) {
-	o.under = WriteLayer{below: r, writes: o.writes.Peek().Edit()}
-	o.tried.below = &o.under
-	o.form, o.apply.form = inodeEncoder{}, &o.form // the level may have risen
-	res, ch, err := o.apply.tryOp(&o.tried, session, n, op)
-	o.under = WriteLayer{}
+	o.base = WriteLayer{below: r, writes: o.writes.Peek().Edit()}
+	o.lastWrites.below = &o.base
+	o.encoder, o.applier.encoder = inodeEncoder{}, &o.encoder // the level may have risen
+	res, ch, err := o.applier.tryOp(&o.lastWrites, session, n, op)
+	o.base = WriteLayer{}
 	return res, ch, err
 }
 
 // AcceptLastTry adds the private writes of the last try, which must have succeeded.
 func (o *Overlay) AcceptLastTry() {
 	e := o.edit()
-	o.tried.each(func(key, value []byte, set bool) {
+	o.lastWrites.each(func(key, value []byte, set bool) {
 		if isPrivateKey(key) {
 			e.Set(layerPair(key, value, set))
 		}
@@ -60,8 +60,8 @@ func (o *Overlay) AcceptLastTry() {
 
 // LastTryWrites returns the keys of the private writes of the last try, and the size of all its writes.
 func (o *Overlay) LastTryWrites() (keys []string, bytes int) {
-	keys = make([]string, 0, o.tried.len())
-	o.tried.each(func(key, value []byte, _ bool) {
+	keys = make([]string, 0, o.lastWrites.len())
+	o.lastWrites.each(func(key, value []byte, _ bool) {
 		bytes += len(key) + len(value)
 		if isPrivateKey(key) {
 			keys = append(keys, string(key))

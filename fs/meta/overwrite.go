@@ -17,7 +17,7 @@ import (
 type ByteRange struct{ Off, End int64 }
 
 // WrittenMax limits Commit.Written.
-const WrittenMax = 2 * CommitExtents
+const WrittenMax = 2 * CommitExtentsMax
 
 // RaceWindow is the time within which two writes count as simultaneous; see Commit.Races. It is part of the format.
 const RaceWindow = Time(2 * time.Second)
@@ -30,7 +30,7 @@ type WrittenRanges struct {
 }
 
 func (a *opApplier) noteReplacedRanges(n *loadedInode, ranges ...ByteRange) {
-	a.ch.Writes = append(a.ch.Writes, WrittenRanges{Ino: n.Ino, Ranges: ranges})
+	a.change.Writes = append(a.change.Writes, WrittenRanges{Ino: n.Ino, Ranges: ranges})
 }
 
 // Ranges returns the bytes that c writes. Without c.Written, they may include the rest of their blocks.

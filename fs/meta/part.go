@@ -59,7 +59,7 @@ func (StatePart) Apply(tx state.Tx, c state.ProposalContext, body []byte) ([]byt
 
 // applyOne applies one op. After an error the caller must discard its writes.
 func applyOne(a *opApplier, op Op) (Result, *Change, error) {
-	a.upkeep = op.kind().Effect == Bookkeeping
+	a.isUpkeep = op.kind().Effect == Bookkeeping
 	if err := a.checkRole(op); err != nil {
 		return Result{}, nil, err
 	}
@@ -86,8 +86,8 @@ func applyOne(a *opApplier, op Op) (Result, *Change, error) {
 	if a.subject != nil {
 		r.Inode = a.subject.Inode
 	}
-	a.ch.Local = a.foreign == 0
-	return r, &a.ch, nil
+	a.change.Local = a.foreignInodes == 0
+	return r, &a.change, nil
 }
 
 // Event follows the facts. Delegations and locks end with their session, and the members determine which extents have
@@ -116,36 +116,36 @@ func (StatePart) Event(tx state.Tx, c state.ProposalContext, e state.FactEvent) 
 	if err != nil {
 		return nil, err
 	}
-	return a.ch.orNil(), nil
+	return a.change.orNil(), nil
 }
 
 // opApplier is the application of one op. Each inode is loaded once and written once at the end, so that an op that
 // uses an inode in two roles changes the same one.
 type opApplier struct {
-	tx      state.Tx // history
-	history historyTx
-	c       state.ProposalContext
-	ch      Change
-	nodes   []*loadedInode
-	memory  *applierScratch
-	used    int          // of memory.nodes
-	subject *loadedInode // the inode in the result
-	count   counterDelta
-	trash   loadedTrashState
-	freed   map[cluster.PeerID][]blockstore.Span
-	shares  map[blockstore.ID][]*peerRefCounts
-	stripes map[blockstore.ID]*loadedStripe // by the ID of shard 0
-	load    int                             // approximate number of bytes that freed and shares will write
-	members []cluster.PeerID
-	known   bool             // members is loaded
-	foreign int              // number of loaded inodes that are not delegated to the session
-	late    bool             // the op belongs to a Batch: it was answered before
-	house   []cluster.PeerID // peers that checkHasMember has already accepted
-	form    *inodeEncoder
-	upkeep  bool // the op may change shadows
-	mayMove int  // further keys that the op would write if snapshots saw all pieces that it has removed
-	trees   []*loadedQuotaTree
-	tried   bool // by Try: only the private keys of its writes are used
+	tx              state.Tx // history
+	history         historyTx
+	c               state.ProposalContext
+	change          Change
+	nodes           []*loadedInode
+	memory          *applierScratch
+	nodesUsed       int          // of memory.nodes
+	subject         *loadedInode // the inode in the result
+	counts          counterDelta
+	trash           loadedTrashState
+	freed           map[cluster.PeerID][]blockstore.Span
+	shares          map[blockstore.ID][]*peerRefCounts
+	stripes         map[blockstore.ID]*loadedStripe // by the ID of shard 0
+	pendingBytes    int                             // approximate number of bytes that freed and shares will write
+	members         []cluster.PeerID
+	membersLoaded   bool             // members is loaded
+	foreignInodes   int              // number of loaded inodes that are not delegated to the session
+	inBatch         bool             // the op belongs to a Batch: it was answered before
+	acceptedPeers   []cluster.PeerID // peers that checkHasMember has already accepted
+	encoder         *inodeEncoder
+	isUpkeep        bool // the op may change shadows
+	potentialWrites int  // further keys that the op would write if snapshots saw all pieces that it has removed
+	trees           []*loadedQuotaTree
+	isTry           bool // by Try: only the private keys of its writes are used
 }
 
 // applierScratch serves one op after the other.
@@ -160,14 +160,14 @@ type loadedInode struct {
 	dirty bool
 	gone  bool
 
-	counted        quotaUsage // before the op
-	links          uint32     // likewise
-	nameless       bool       // likewise: it was a file without a name, below a quota
-	trashBlocksWas uint64     // before the op
+	countedBefore     quotaUsage // before the op
+	nlinkBefore       uint32     // likewise
+	wasNameless       bool       // likewise: it was a file without a name, below a quota
+	trashBlocksBefore uint64     // before the op
 }
 
 func newOpApplier(tx state.Tx, c state.ProposalContext) *opApplier {
-	a := &opApplier{form: &inodeEncoder{}}
+	a := &opApplier{encoder: &inodeEncoder{}}
 	a.begin(tx, c)
 	return a
 }
@@ -178,10 +178,12 @@ func (a *opApplier) begin(tx state.Tx, c state.ProposalContext) {
 		a.memory = new(applierScratch)
 	}
 	*a = opApplier{
-		history: historyTx{Tx: tx, index: c.Index}, c: c, form: a.form, nodes: a.nodes[:0], memory: a.memory,
-		ch: Change{
-			Index: c.Index, Session: c.Session, Attrs: a.ch.Attrs[:0], Names: a.ch.Names[:0], Events: a.ch.Events[:0],
-			Delegated: a.ch.Delegated[:0], Orphaned: a.ch.Orphaned[:0], Trashed: a.ch.Trashed[:0], Data: a.ch.Data[:0],
+		history: historyTx{Tx: tx, index: c.Index}, c: c, encoder: a.encoder, nodes: a.nodes[:0], memory: a.memory,
+		change: Change{
+			Index: c.Index, Session: c.Session, Attrs: a.change.Attrs[:0], Names: a.change.Names[:0],
+			Events:    a.change.Events[:0],
+			Delegated: a.change.Delegated[:0], Orphaned: a.change.Orphaned[:0], Trashed: a.change.Trashed[:0],
+			Data: a.change.Data[:0],
 		},
 	}
 	a.tx = &a.history
@@ -217,7 +219,7 @@ func (a *opApplier) finish() error {
 	if err := a.writeStripes(); err != nil {
 		return err
 	}
-	if err := a.count.write(a.tx); err != nil {
+	if err := a.counts.write(a.tx); err != nil {
 		return err
 	}
 	return a.writeFreed()
@@ -225,7 +227,7 @@ func (a *opApplier) finish() error {
 
 func (a *opApplier) writeInode(n *Inode) error {
 	key := append(a.memory.pair[:0], inodeKey(n.Ino)...)
-	pair, err := a.form.append(key, a.tx, n)
+	pair, err := a.encoder.append(key, a.tx, n)
 	if err != nil {
 		return err
 	}
@@ -235,18 +237,18 @@ func (a *opApplier) writeInode(n *Inode) error {
 
 // allocInode returns a node that is valid until the next op begins.
 func (a *opApplier) allocInode(in Inode) *loadedInode {
-	if a.used == len(a.memory.nodes) {
+	if a.nodesUsed == len(a.memory.nodes) {
 		return &loadedInode{Inode: in}
 	}
-	n := &a.memory.nodes[a.used]
+	n := &a.memory.nodes[a.nodesUsed]
 	*n = loadedInode{Inode: in}
-	a.used++
+	a.nodesUsed++
 	return n
 }
 
 // loadInode returns an inode, or nil if there is none. If it belongs to a snapshot, the error is fault.ReadOnly.
 func (a *opApplier) loadInode(ino Ino) (*loadedInode, error) {
-	if ino.InSnapshot() || (ino.IsShadow() && !a.upkeep) {
+	if ino.InSnapshot() || (ino.IsShadow() && !a.isUpkeep) {
 		return nil, errInSnapshot(ino)
 	}
 	return a.loadAnyInode(ino)
@@ -268,13 +270,13 @@ func (a *opApplier) loadAnyInode(ino Ino) (*loadedInode, error) {
 	}
 
 	n := a.allocInode(in)
-	n.links = in.Nlink
-	n.nameless = in.Type == File && in.Nlink == 0 && in.Tree != 0
-	n.counted = n.usage()
-	n.trashBlocksWas = in.trashBlocks()
+	n.nlinkBefore = in.Nlink
+	n.wasNameless = in.Type == File && in.Nlink == 0 && in.Tree != 0
+	n.countedBefore = n.usage()
+	n.trashBlocksBefore = in.trashBlocks()
 	a.nodes = append(a.nodes, n)
 	if (n.DelegatedTo == 0 || n.DelegatedTo != a.c.Session) && !ino.IsShadow() {
-		a.foreign++
+		a.foreignInodes++
 	}
 	return n, nil
 }
@@ -308,22 +310,22 @@ func (a *opApplier) requireDir(ino Ino) (*loadedInode, error) {
 func (a *opApplier) touch(n *loadedInode) {
 	n.dirty = true
 	n.Changed = a.c.Index
-	if !slices.Contains(a.ch.Attrs, n.Ino) {
-		a.ch.Attrs = append(a.ch.Attrs, n.Ino)
+	if !slices.Contains(a.change.Attrs, n.Ino) {
+		a.change.Attrs = append(a.change.Attrs, n.Ino)
 	}
 }
 
 func (a *opApplier) editCounters() (*driveCounters, error) {
-	if !a.count.loaded {
+	if !a.counts.loaded {
 		c, err := readCounters(a.tx)
 		if err != nil {
 			return nil, err
 		}
-		a.count.now = c
-		a.count.loaded = true
+		a.counts.totals = c
+		a.counts.loaded = true
 	}
-	a.count.changed = true
-	return &a.count.now, nil
+	a.counts.changed = true
+	return &a.counts.totals, nil
 }
 
 // allocIno uses up the number of an inode.
@@ -332,18 +334,18 @@ func (a *opApplier) allocIno() (Ino, error) {
 	if err != nil {
 		return 0, err
 	}
-	c.next++
-	return c.next - 1, nil
+	c.nextIno++
+	return c.nextIno - 1, nil
 }
 
 func (a *opApplier) loadMembers() ([]cluster.PeerID, error) {
-	if !a.known {
+	if !a.membersLoaded {
 		m, err := readMembers(a.tx)
 		if err != nil {
 			return nil, err
 		}
 		a.members = m
-		a.known = true
+		a.membersLoaded = true
 	}
 	return a.members, nil
 }

@@ -38,12 +38,12 @@ func (sar *snapshotAwareReader) Close() {
 }
 
 // snapshot returns the snapshot in a slot, and whether there is one.
-func (sar *snapshotAwareReader) snapshot(at inoSlot) (_ Snapshot, there bool, err error) {
+func (sar *snapshotAwareReader) snapshot(at inoSlot) (_ Snapshot, found bool, err error) {
 	if sar.last.slot == at {
 		return sar.last, true, nil
 	}
-	b, there, err := sar.logged.Get(snapshotKey(at))
-	if err != nil || !there {
+	b, found, err := sar.logged.Get(snapshotKey(at))
+	if err != nil || !found {
 		return Snapshot{}, false, err
 	}
 	s, err := decodeSnapshot(at, b)
@@ -56,7 +56,7 @@ func (sar *snapshotAwareReader) snapshot(at inoSlot) (_ Snapshot, there bool, er
 // slotOfKey returns the slot of the inode that a key, or a prefix of keys, describes.
 func slotOfKey(key []byte) inoSlot {
 	if len(key) < 10 || key[0] != tag || !isOfInode(key[1]) {
-		return live
+		return liveSlot
 	}
 	return Ino(uint64At(key, 2)).slot()
 }
@@ -90,15 +90,15 @@ func (sar *snapshotAwareReader) Get(key []byte) ([]byte, bool, error) {
 	if !at.isSnapshot() {
 		return sar.stateReader.Get(key)
 	}
-	s, there, err := sar.snapshot(at)
-	if err != nil || !there {
+	s, found, err := sar.snapshot(at)
+	if err != nil || !found {
 		return nil, false, err
 	}
-	value, there, err := snapshotReader{sar.logged, s.Number}.Get(inSlot(key, live))
+	value, found, err := snapshotReader{sar.logged, s.Number}.Get(inSlot(key, liveSlot))
 	if err == nil {
 		value, err = s.shownValue(key, value)
 	}
-	return value, there, err
+	return value, found, err
 }
 
 func (sar *snapshotAwareReader) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
@@ -106,11 +106,11 @@ func (sar *snapshotAwareReader) Scan(prefix, from []byte, fn func(key, value []b
 	if !at.isSnapshot() {
 		return sar.stateReader.Scan(prefix, from, fn)
 	}
-	s, there, err := sar.snapshot(at)
-	if err != nil || !there {
+	s, found, err := sar.snapshot(at)
+	if err != nil || !found {
 		return err
 	}
-	return scan(snapshotReader{sar.logged, s.Number}, inSlot(prefix, live), inSlot(from, live),
+	return scan(snapshotReader{sar.logged, s.Number}, inSlot(prefix, liveSlot), inSlot(from, liveSlot),
 		func(k, v []byte) (bool, error) {
 			v, err := s.shownValue(k, v)
 			return err == nil && fn(inSlot(k, at), v), err
@@ -119,12 +119,12 @@ func (sar *snapshotAwareReader) Scan(prefix, from []byte, fn func(key, value []b
 
 // inode is getInode, also for an inode in a snapshot.
 func (sar *snapshotAwareReader) inode(ino Ino) (Inode, bool, error) {
-	n, there, err := getInode(sar, ino)
-	if err == nil && there && ino.slot() == shelves {
+	n, found, err := getInode(sar, ino)
+	if err == nil && found && ino.slot() == snapshotDirSlot {
 		err = closeIfRemoved(sar, &n)
 	}
-	if err != nil || !there || !ino.slot().isSnapshot() {
-		return n, there, err
+	if err != nil || !found || !ino.slot().isSnapshot() {
+		return n, found, err
 	}
 
 	s := sar.last
@@ -136,13 +136,13 @@ func (sar *snapshotAwareReader) inode(ino Ino) (Inode, bool, error) {
 	}
 
 	n.Ino = ino
-	n.shown = s.shown
+	n.shownSlot = s.shownSlot
 	n.DelegatedTo = 0
-	n.rough = false
+	n.blocksTooHigh = false
 	n.replay = replayMarks{}
 	switch {
 	case ino == s.Root():
-		n.Parent = shelves.inoOf(s.Dir)
+		n.Parent = snapshotDirSlot.inoOf(s.Dir)
 	case n.Type == Dir:
 		n.Parent = s.slot.inoOf(n.Parent)
 	}
@@ -155,8 +155,8 @@ func (a *opApplier) requireSource(ino Ino) (*loadedInode, error) {
 		return a.requireInode(ino)
 	}
 	w := newSnapshotAwareReader(a.tx)
-	n, there, err := w.inode(ino)
-	if err == nil && !there {
+	n, found, err := w.inode(ino)
+	if err == nil && !found {
 		err = fault.New("inode", fault.Stale, "%d is gone", ino)
 	}
 	return &loadedInode{Inode: n}, err
@@ -164,7 +164,7 @@ func (a *opApplier) requireSource(ino Ino) (*loadedInode, error) {
 
 // locatedRecord is a record, and the inode whose map has it.
 type locatedRecord struct {
-	in Ino
+	owner Ino
 	mapRecord
 }
 
@@ -176,19 +176,19 @@ func (sar *snapshotAwareReader) eachLiveRecord(n *Inode, off, end int64, fn func
 		return err
 	}
 
-	going := true
+	more := true
 	each := func(rec locatedRecord) bool {
-		going = rec.Off < end && (cs.isDoomed(rec.mapRecord) || fn(rec))
-		return going
+		more = rec.Off < end && (cs.isDoomed(rec.mapRecord) || fn(rec))
+		return more
 	}
 	// In a snapshot this finds only inline bytes.
 	err = scanRecords(sar, n, off, func(rec mapRecord) bool { return each(locatedRecord{n.Ino, rec}) })
-	if err != nil || !going || !n.Ino.slot().isSnapshot() || n.isAllInline() {
+	if err != nil || !more || !n.Ino.slot().isSnapshot() || n.isAllInline() {
 		return err
 	}
 
-	s, there, err := sar.snapshot(n.Ino.slot())
-	if err != nil || !there {
+	s, found, err := sar.snapshot(n.Ino.slot())
+	if err != nil || !found {
 		return cmp.Or[error](err, fault.New("snapshot", fault.NotExist, "inode %d", n.Ino))
 	}
 	maps, err := shadowsFrom(sar.logged, LiveIno(n.Ino), s.Number)
@@ -198,8 +198,8 @@ func (sar *snapshotAwareReader) eachLiveRecord(n *Inode, off, end int64, fn func
 	return mergeMaps(sar.logged, append(maps, LiveIno(n.Ino)), s.Number, off, min(end, extent.Ceil(n.Size)), each)
 }
 
-// mergeStep is the number of records that mergeMaps reads from one map at once.
-const mergeStep = 128
+// mergeBatch is the number of records that mergeMaps reads from one map at once.
+const mergeBatch = 128
 
 // mergeMaps calls fn for the records of several maps that overlap [off, end) and were born before a snapshot, in the
 // order of their ends, until fn returns false.
@@ -208,20 +208,20 @@ func mergeMaps(r stateReader, maps []Ino, snapshot uint64, off, end int64, fn fu
 		var list []locatedRecord
 		upto := SizeMax // every map has been read up to here
 		for _, in := range maps {
-			looked := 0
+			examined := 0
 			err := scan(r, extentPrefix(in), extentKey(in, off+1), func(k, b []byte) (more bool, err error) {
 				rec, err := decodeRecord(int64(uint64At(k, 10)), b)
 				if err != nil || rec.Off >= end || rec.End() > upto {
 					return false, err
 				}
-				if rec.born < snapshot {
+				if rec.bornAfter < snapshot {
 					list = append(list, locatedRecord{in, rec})
 				}
-				looked++
-				if looked == mergeStep {
+				examined++
+				if examined == mergeBatch {
 					upto = rec.End()
 				}
-				return looked < mergeStep, nil
+				return examined < mergeBatch, nil
 			})
 			if err != nil {
 				return err
@@ -244,8 +244,8 @@ func (v *FullView) snapshotDirOf(dir Ino, name string) (Inode, error) {
 	if IsRemovedSnapshotsName(dir, name) {
 		return v.snapshotDirOfRemoved(name)
 	}
-	if name == SnapshotsName && dir.slot() == live {
-		if n, there, err := v.r.inode(shelves.inoOf(dir)); err != nil || there {
+	if name == SnapshotsName && dir.slot() == liveSlot {
+		if n, found, err := v.r.inode(snapshotDirSlot.inoOf(dir)); err != nil || found {
 			return n, err
 		}
 	}

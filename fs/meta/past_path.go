@@ -28,25 +28,25 @@ func (v *FullView) snapshotPath(ino Ino) (string, error) {
 		return "", err
 	}
 	s := all[slices.IndexFunc(all, func(s Snapshot) bool { return s.Number == upto })]
-	below, there, err := r.pathIn(s, ino)
-	if !there {
+	below, found, err := r.pathIn(s, ino)
+	if !found {
 		return "", err
 	}
 	return path.Join(s.Path, SnapshotsName, s.Name, below), nil
 }
 
 // PathIn returns the path that a live inode has below the top of s, if s contains it.
-func (v *FullView) PathIn(s Snapshot, ino Ino) (below string, there bool, err error) {
+func (v *FullView) PathIn(s Snapshot, ino Ino) (below string, found bool, err error) {
 	if s.Omits(ino) {
 		return "", false, nil
 	}
 	return newSnapshotMembership(v.r, nil).pathIn(s, ino)
 }
 
-func (sm *snapshotMembership) pathIn(s Snapshot, ino Ino) (below string, there bool, _ error) {
+func (sm *snapshotMembership) pathIn(s Snapshot, ino Ino) (below string, found bool, _ error) {
 	for depth := 0; ino != s.Dir; depth++ {
-		n, there, err := getInode(snapshotReader{sm.r, s.Number}, ino)
-		if err != nil || !there {
+		n, found, err := getInode(snapshotReader{sm.r, s.Number}, ino)
+		if err != nil || !found {
 			return "", false, err
 		}
 		name, _, err := sm.nameIn(s, &n)

@@ -32,17 +32,17 @@ func (p PruneHistory) Empty() bool { return len(p.Versions)+len(p.Shadows) == 0 
 
 // The most versions and shadows in one PruneHistory.
 const (
-	pruneVersions = ListMax
-	pruneShadows  = DropMax / 4
+	pruneVersionsMax = ListMax
+	pruneShadowsMax  = DropMax / 4
 )
 
 func (PruneHistory) kind() *opKind { return pruneOp }
 
 var pruneOp = registerOp(opSpec[PruneHistory]{
-	number: 72, name: "prune history", level: level.Safety, OpTraits: upkeep, sender: admins,
+	number: 72, name: "prune history", level: level.Safety, OpTraits: upkeepTraits, sender: admins,
 	fields: func(f *wire.FieldCodec, o *PruneHistory) {
-		wire.List(f, &o.Versions, pruneVersions, func(k *[]byte) { wire.Bytes(f, k, kv.MaxKey/2) })
-		wire.List(f, &o.Shadows, pruneShadows, func(m *ShadowMerge) {
+		wire.List(f, &o.Versions, pruneVersionsMax, func(k *[]byte) { wire.Bytes(f, k, kv.MaxKey/2) })
+		wire.List(f, &o.Shadows, pruneShadowsMax, func(m *ShadowMerge) {
 			wire.Uints(f, &m.File)
 			wire.Uints(f, &m.Number, &m.Into)
 			wire.Checked(f, &m.Layout, placement.Layout.Append, placement.ReadLayout)
@@ -54,11 +54,11 @@ var pruneOp = registerOp(opSpec[PruneHistory]{
 func (a *opApplier) prune(op PruneHistory) (Result, error) {
 	for _, k := range op.Versions {
 		k = append(keyPrefix('H'), k...)
-		b, there, err := a.tx.Get(k)
+		b, found, err := a.tx.Get(k)
 		if err == nil && len(b) == kv.MaxValue {
 			err = a.tx.Delete(overflowKey(k))
 		}
-		if err == nil && there {
+		if err == nil && found {
 			err = a.tx.Delete(k)
 		}
 		if err != nil {
@@ -71,9 +71,9 @@ func (a *opApplier) prune(op PruneHistory) (Result, error) {
 		return Result{}, err
 	}
 
-	left := pruneShadows
+	budget := pruneShadowsMax
 	for _, m := range merges {
-		if more, err := a.mergeShadow(m, &left); err != nil || more {
+		if more, err := a.mergeShadow(m, &budget); err != nil || more {
 			return Result{More: more}, err
 		}
 	}
@@ -83,8 +83,8 @@ func (a *opApplier) prune(op PruneHistory) (Result, error) {
 // validMerges leaves out the merges into a snapshot that was deleted since they were found. Records of different ages
 // may have been joined then, and would displace those in its shadow. The pass after the deletion judges them again.
 func (a *opApplier) validMerges(merges []ShadowMerge) ([]ShadowMerge, error) {
-	now, err := a.form.levelIn(a.tx)
-	if err != nil || now < level.Homes || len(merges) == 0 {
+	formatLevel, err := a.encoder.levelIn(a.tx)
+	if err != nil || formatLevel < level.Homes || len(merges) == 0 {
 		return merges, err
 	}
 	all, err := readSnapshots(a.tx)
@@ -95,7 +95,7 @@ func (a *opApplier) validMerges(merges []ShadowMerge) ([]ShadowMerge, error) {
 }
 
 // mergeShadow carries out m for so many records as are left.
-func (a *opApplier) mergeShadow(m ShadowMerge, left *int) (more bool, err error) {
+func (a *opApplier) mergeShadow(m ShadowMerge, budget *int) (more bool, err error) {
 	if m.Into > m.Number {
 		return false, fault.New("prune", fault.Invalid, "snapshot %d is after %d", m.Into, m.Number)
 	}
@@ -110,17 +110,17 @@ func (a *opApplier) mergeShadow(m ShadowMerge, left *int) (more bool, err error)
 		return false, nil
 	}
 
-	list, more, err := a.firstOverlapping(s, 0, math.MaxInt64, *left)
+	list, more, err := a.firstOverlapping(s, 0, math.MaxInt64, *budget)
 	if err != nil {
 		return false, err
 	}
 
-	*left -= len(list)
+	*budget -= len(list)
 	for _, rec := range list {
 		if err := a.dropRecord(s, rec); err != nil {
 			return false, err
 		}
-		if rec.born < m.Into {
+		if rec.bornAfter < m.Into {
 			err = a.moveToShadow(m.File, m.Into, m.Layout, rec)
 		} else {
 			err = a.freeBlocks(rec.toFreedSpan())

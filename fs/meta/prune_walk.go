@@ -16,9 +16,9 @@ import (
 // A verdict holds until a snapshot is deleted. So a pass only judges the history that is newer than the previous pass,
 // or that a deleted snapshot has needed. Only for the latter must it read all history; see Follow.
 type HistoryPruner struct {
-	judged prunePass // the last complete pass
-	now    prunePass // the one in progress
-	from   []byte    // where it goes on; nil before its first step
+	lastPass    prunePass // the last complete pass
+	currentPass prunePass // the one in progress
+	from        []byte    // where it goes on; nil before its first step
 
 	listed bool     // the pass needs only these keys:
 	todo   []string // the history that is newer than the previous pass
@@ -32,7 +32,7 @@ func (p *HistoryPruner) Follow(h *HistoryWatcher) {
 	todo, everything := h.keys.Take(func(a, b string) int { // shadows first
 		return cmp.Or(cmp.Compare(b[1], a[1]), cmp.Compare(a, b))
 	})
-	p.todo, p.listed = todo, !everything && p.judged.index > 0
+	p.todo, p.listed = todo, !everything && p.lastPass.index > 0
 }
 
 // prunePass is the state in which a pass began.
@@ -41,37 +41,37 @@ type prunePass struct {
 	snapshots []uint64
 }
 
-// pruneLook is the number of versions or shadows that one step reads.
-const pruneLook = 4 * DropMax
+// pruneStepMax is the number of versions or shadows that one step reads.
+const pruneStepMax = 4 * DropMax
 
 // Next takes one step. The caller must apply op completely, or else go on with a new HistoryPruner. done ends a pass.
 func (p *HistoryPruner) Next(v *FullView) (op PruneHistory, done bool, err error) {
-	all, err := readSnapshots(v.r)
+	snapshots, err := readSnapshots(v.r)
 	if err != nil {
 		return op, false, err
 	}
 
 	if p.from == nil {
 		// shadows come first, because they hold the space
-		p.now = prunePass{index: v.index}
+		p.currentPass = prunePass{index: v.index}
 		p.from = keyPrefix('Y')
-		for _, s := range all {
-			p.now.snapshots = append(p.now.snapshots, s.Number)
+		for _, s := range snapshots {
+			p.currentPass.snapshots = append(p.currentPass.snapshots, s.Number)
 		}
 	}
 
-	gone := slices.DeleteFunc(slices.Clone(p.judged.snapshots), func(n uint64) bool {
-		_, stays := slices.BinarySearch(p.now.snapshots, n)
+	gone := slices.DeleteFunc(slices.Clone(p.lastPass.snapshots), func(n uint64) bool {
+		_, stays := slices.BinarySearch(p.currentPass.snapshots, n)
 		return stays
 	})
 	stale := func(index, after, upto uint64) bool {
 		needed := func(n uint64) bool { return after < n && n <= upto }
-		return index > p.judged.index || slices.ContainsFunc(gone, needed)
+		return index > p.lastPass.index || slices.ContainsFunc(gone, needed)
 	}
 
-	switch r := newSnapshotMembership(v.r, all); {
+	switch r := newSnapshotMembership(v.r, snapshots); {
 	case p.listed && len(gone) == 0:
-		p.now.index = max(p.judged.index, p.upto)
+		p.currentPass.index = max(p.lastPass.index, p.upto)
 		op, err = p.judgeListed(r)
 	case p.from[1] == 'Y':
 		op.Shadows, err = p.judgeShadows(r, stale)
@@ -80,7 +80,7 @@ func (p *HistoryPruner) Next(v *FullView) (op PruneHistory, done bool, err error
 	}
 
 	if done = err == nil && p.from == nil; done {
-		*p = HistoryPruner{judged: p.now}
+		*p = HistoryPruner{lastPass: p.currentPass}
 	}
 	return op, done, err
 }
@@ -88,7 +88,7 @@ func (p *HistoryPruner) Next(v *FullView) (op PruneHistory, done bool, err error
 // Outdated reports whether a snapshot has been deleted since the last pass began.
 func (p *HistoryPruner) Outdated(v *FullView) (bool, error) {
 	all, err := readSnapshots(v.r)
-	had := p.judged.snapshots
+	had := p.lastPass.snapshots
 	return len(had) > 0 && (len(all) < len(had) || all[len(had)-1].Number != had[len(had)-1]), err
 }
 
@@ -98,8 +98,8 @@ type needsJudgingFunc func(index, after, upto uint64) bool
 
 // judgeListed judges the next of the listed keys.
 func (p *HistoryPruner) judgeListed(r *snapshotMembership) (op PruneHistory, err error) {
-	for n := 0; len(p.todo) > 0 && n < pruneLook && err == nil; n++ {
-		if len(op.Versions) == pruneVersions || len(op.Shadows) == pruneShadows {
+	for n := 0; len(p.todo) > 0 && n < pruneStepMax && err == nil; n++ {
+		if len(op.Versions) == pruneVersionsMax || len(op.Shadows) == pruneShadowsMax {
 			break
 		}
 		err = r.judgeKey([]byte(p.todo[0]), &op)
@@ -113,8 +113,8 @@ func (p *HistoryPruner) judgeListed(r *snapshotMembership) (op PruneHistory, err
 
 // judgeKey adds the version or shadow under a key to op, if it is still there and needs an op.
 func (sm *snapshotMembership) judgeKey(k []byte, op *PruneHistory) error {
-	b, there, err := sm.r.Get(k)
-	if err != nil || !there || bytes.HasPrefix(k, overflowKey(keyPrefix('H'))) {
+	b, found, err := sm.r.Get(k)
+	if err != nil || !found || bytes.HasPrefix(k, overflowKey(keyPrefix('H'))) {
 		return err
 	}
 
@@ -130,8 +130,8 @@ func (sm *snapshotMembership) judgeKey(k []byte, op *PruneHistory) error {
 		return err
 	}
 
-	of, n := splitVersionKey(k)
-	after, err := sm.changedBefore(slices.Concat([]byte{tag}, of), n)
+	versionedKey, n := splitVersionKey(k)
+	after, err := sm.changedBefore(slices.Concat([]byte{tag}, versionedKey), n)
 	if err != nil {
 		return err
 	}
@@ -147,10 +147,10 @@ func (sm *snapshotMembership) judgeKey(k []byte, op *PruneHistory) error {
 func (p *HistoryPruner) judgeShadows(r *snapshotMembership, stale needsJudgingFunc) (list []ShadowMerge, err error) {
 	// The first kind of versions.
 	next := append(keyPrefix('H'), 'a')
-	looked := 0
+	examined := 0
 	err = scan(r.r, keyPrefix('Y'), p.from, func(k, b []byte) (more bool, err error) {
-		looked++
-		if looked > pruneLook || len(list) == pruneShadows {
+		examined++
+		if examined > pruneStepMax || len(list) == pruneShadowsMax {
 			next = bytes.Clone(k)
 			return false, nil
 		}
@@ -172,17 +172,17 @@ func (p *HistoryPruner) judgeShadows(r *snapshotMembership, stale needsJudgingFu
 // follow from the version before it.
 func (p *HistoryPruner) judgeVersions(r *snapshotMembership, stale needsJudgingFunc) (list [][]byte, err error) {
 	var next, key []byte
-	looked := 0
+	examined := 0
 	before := uint64(0)
 	err = scan(r.r, keyPrefix('H'), p.from, func(k, b []byte) (more bool, err error) {
-		of, n := splitVersionKey(k)
-		looked++
-		if !bytes.Equal(of, key) {
-			key = bytes.Clone(of)
+		versionedKey, n := splitVersionKey(k)
+		examined++
+		if !bytes.Equal(versionedKey, key) {
+			key = bytes.Clone(versionedKey)
 			before = 0
 		}
 
-		if len(list) == pruneVersions || (looked > pruneLook && before == 0) {
+		if len(list) == pruneVersionsMax || (examined > pruneStepMax && before == 0) {
 			next = slices.Concat(keyPrefix('H'), key)
 			return false, nil
 		}
@@ -206,9 +206,9 @@ func (p *HistoryPruner) judgeVersions(r *snapshotMembership, stale needsJudgingF
 
 // BytesHeldBy returns how many bytes only the given snapshots hold, without their copies. Deleting these snapshots
 // frees them, except for those that a copy within the drive shares.
-func (v *FullView) BytesHeldBy(of []Snapshot) (size int64, err error) {
-	r, err := v.reachExcluding(of)
-	if err != nil || len(of) == 0 {
+func (v *FullView) BytesHeldBy(snapshots []Snapshot) (size int64, err error) {
+	r, err := v.reachExcluding(snapshots)
+	if err != nil || len(snapshots) == 0 {
 		return 0, err
 	}
 
@@ -229,7 +229,7 @@ func (v *FullView) BytesHeldBy(of []Snapshot) (size int64, err error) {
 			return true, err
 		}
 		return true, scanRecords(v.r, &n, 0, func(rec mapRecord) bool {
-			if rec.born >= into && !rec.isFarOnly() {
+			if rec.bornAfter >= into && !rec.isFarOnly() {
 				size += rec.Span.Bytes()
 			}
 			return true
@@ -255,24 +255,26 @@ func (sm *snapshotMembership) planMerge(s shadowEntry) (m ShadowMerge, needed bo
 // shadowLayout returns the layout that a file's shadow should have instead of its present one. That is the file's. If
 // the file is gone, and had the redundancy of its directory, it is the one that this directory, or the next above, has
 // now.
-func (sm *snapshotMembership) shadowLayout(snapshot uint64, file Ino, now placement.Layout) (placement.Layout, error) {
-	var was placement.Redundancy
+func (sm *snapshotMembership) shadowLayout(
+	snapshot uint64, file Ino, current placement.Layout,
+) (placement.Layout, error) {
+	var oldRedundancy placement.Redundancy
 	for ino, depth := file, 0; ino != 0 && depth < depthMax; depth++ {
-		then, there, err := getInode(snapshotReader{sm.r, snapshot}, ino)
-		if err != nil || !there || (ino != file && then.Layout.Redundancy() != was) {
-			return now, err
+		then, found, err := getInode(snapshotReader{sm.r, snapshot}, ino)
+		if err != nil || !found || (ino != file && then.Layout.Redundancy() != oldRedundancy) {
+			return current, err
 		}
 		n, _, err := getInode(sm.r, ino)
 		switch {
 		case err != nil:
-			return now, err
+			return current, err
 		case n.Nlink > 0 && ino == file:
 			return n.Layout, nil
 		case n.Nlink > 0:
-			return now.As(n.Layout.Redundancy()), nil
+			return current.As(n.Layout.Redundancy()), nil
 		}
-		was = then.Layout.Redundancy()
-		ino = then.back.dir
+		oldRedundancy = then.Layout.Redundancy()
+		ino = then.backlink.dir
 	}
-	return now, nil
+	return current, nil
 }

@@ -41,7 +41,7 @@ func (l *loadedInode) usage() quotaUsage {
 
 // quotaTree is the stored state of a tree. After the removal of its quota, it stays until no inode counts for it.
 type quotaTree struct {
-	outer              Ino   // the tree around it; 0: none
+	parent             Ino   // the tree around it; 0: none
 	blocks, files      int64 // with the top directory
 	maxBytes, maxFiles int64
 }
@@ -57,7 +57,7 @@ var noTree = quotaTree{maxBytes: NoLimit, maxFiles: NoLimit}
 func treeKey(dir Ino) []byte { return appendUint64(keyPrefix('Q'), uint64(dir)) }
 
 func (t *quotaTree) encode() []byte {
-	b := wire.AppendUint(make([]byte, 0, 32), uint64(t.outer))
+	b := wire.AppendUint(make([]byte, 0, 32), uint64(t.parent))
 	for _, v := range [...]int64{t.blocks, t.files, t.maxBytes, t.maxFiles} {
 		b = wire.AppendInt(b, v)
 	}
@@ -66,7 +66,7 @@ func (t *quotaTree) encode() []byte {
 
 func decodeTree(b []byte) (quotaTree, error) {
 	d := wire.NewReader(b)
-	t := quotaTree{outer: Ino(d.Uint()), blocks: d.Int(), files: d.Int(), maxBytes: d.Int(), maxFiles: d.Int()}
+	t := quotaTree{parent: Ino(d.Uint()), blocks: d.Int(), files: d.Int(), maxBytes: d.Int(), maxFiles: d.Int()}
 	return t, wrapCorrupt("quota", d.Done())
 }
 
@@ -83,8 +83,8 @@ var errTreeLoop = fault.New("quota", fault.Corrupt, "a tree lies inside itself")
 // loadedQuotaTree is a tree that an op uses.
 type loadedQuotaTree struct {
 	quotaTree
-	dir Ino
-	was quotaTree
+	dir    Ino
+	before quotaTree
 }
 
 func (a *opApplier) loadTree(dir Ino) (*loadedQuotaTree, error) {
@@ -92,7 +92,7 @@ func (a *opApplier) loadTree(dir Ino) (*loadedQuotaTree, error) {
 		return a.trees[i], nil
 	}
 	stored, err := readTree(a.tx, dir)
-	t := &loadedQuotaTree{quotaTree: stored, dir: dir, was: stored}
+	t := &loadedQuotaTree{quotaTree: stored, dir: dir, before: stored}
 	a.trees = append(a.trees, t)
 	return t, err
 }
@@ -108,7 +108,7 @@ func (a *opApplier) eachEnclosingTree(dir Ino, fn func(*loadedQuotaTree)) error 
 			return err
 		}
 		fn(t)
-		dir = t.outer
+		dir = t.parent
 	}
 	return nil
 }
@@ -133,22 +133,22 @@ func (a *opApplier) moveUsage(from, to quotaUsage) error {
 // written.
 func (a *opApplier) updateQuotaUsage() error {
 	for _, n := range a.nodes {
-		if n.nameless {
+		if n.wasNameless {
 			if err := a.recountNameless(n); err != nil {
 				return err
 			}
 		}
 
-		if n.Tree == 0 && n.counted.tree == 0 {
+		if n.Tree == 0 && n.countedBefore.tree == 0 {
 			continue
 		}
-		if n.Type != Dir && 0 < n.Nlink && n.Nlink < n.links {
+		if n.Type != Dir && 0 < n.Nlink && n.Nlink < n.nlinkBefore {
 			if err := a.chooseTreeOfLinked(n, 0); err != nil {
 				return err
 			}
 		}
 
-		if err := a.moveUsage(n.counted, n.usage()); err != nil {
+		if err := a.moveUsage(n.countedBefore, n.usage()); err != nil {
 			return err
 		}
 		if n.gone && n.Tree == n.Ino { // until then the directory may come back from the trash, with its quota
@@ -164,7 +164,7 @@ func (a *opApplier) updateQuotaUsage() error {
 	for _, t := range a.trees {
 		var err error
 		switch {
-		case t.quotaTree == t.was || a.tried:
+		case t.quotaTree == t.before || a.isTry:
 		case t.files == 0 && t.blocks == 0 && !t.hasLimit():
 			err = a.tx.Delete(treeKey(t.dir))
 		default:
@@ -180,31 +180,31 @@ func (a *opApplier) updateQuotaUsage() error {
 // checkQuotas returns fault.Quota if op has taken a tree over a limit. It follows updateQuotaUsage. Ops that were
 // answered before the log saw them are never refused; that includes each Commit, for which fs/vfs checks the limit.
 func (a *opApplier) checkQuotas(op Op) error {
-	_, commit := op.(Commit)
-	if e := op.kind().Effect; a.late || commit || e == Bookkeeping || e == Removal {
+	_, isCommit := op.(Commit)
+	if e := op.kind().Effect; a.inBatch || isCommit || e == Bookkeeping || e == Removal {
 		return nil
 	}
 
-	_, create := op.(Create)
+	_, isCreate := op.(Create)
 	for _, t := range a.trees {
 		q := t.quota(t.dir)
-		moreBytes := t.blocks > t.was.blocks
-		moreFiles := t.files > t.was.files
+		moreBytes := t.blocks > t.before.blocks
+		moreFiles := t.files > t.before.files
 		fits := int64(0)
 		switch {
 		case moreBytes && q.MaxBytes != NoLimit && q.Bytes > q.MaxBytes:
 			return fault.New("change", fault.Quota, "directory %d may hold %d bytes", q.Dir, q.MaxBytes)
 		case moreFiles && q.MaxFiles != NoLimit && q.Files > q.MaxFiles:
 			return fault.New("change", fault.Quota, "directory %d may hold %d files", q.Dir, q.MaxFiles)
-		case !t.hasLimit() || (!moreBytes && !moreFiles) || (create && q.MaxFiles == NoLimit):
+		case !t.hasLimit() || (!moreBytes && !moreFiles) || (isCreate && q.MaxFiles == NoLimit):
 			continue
-		case create:
+		case isCreate:
 			fits = q.MaxFiles - q.Files + 1
 		}
 
-		if !a.ch.Limited || fits < a.ch.Fits {
-			a.ch.Limited = true
-			a.ch.Fits = fits
+		if !a.change.Limited || fits < a.change.Fits {
+			a.change.Limited = true
+			a.change.Fits = fits
 		}
 	}
 	return nil
@@ -223,7 +223,7 @@ func (v *FullView) QuotasOf(st Inode) (list []Quota, err error) {
 		if t.hasLimit() && t.files > 0 {
 			list = append(list, t.quota(dir))
 		}
-		dir = t.outer
+		dir = t.parent
 	}
 	return list, nil
 }

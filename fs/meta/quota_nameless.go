@@ -26,7 +26,7 @@ const NamelessMax = 256
 func (CountNameless) kind() *opKind { return countNamelessOp }
 
 var countNamelessOp = registerOp(opSpec[CountNameless]{
-	number: 91, name: "count files without a name", level: level.Homes, OpTraits: upkeep,
+	number: 91, name: "count files without a name", level: level.Homes, OpTraits: upkeepTraits,
 	sender: users, userMay: (*opApplier).mayCountNameless,
 	fields: func(f *wire.FieldCodec, o *CountNameless) {
 		wire.List(f, &o.Open, NamelessMax, func(g *NamelessFile) {
@@ -46,9 +46,9 @@ type namelessUsage struct {
 
 func namelessKey(ino Ino) []byte { return appendUint64(keyPrefix('G'), uint64(ino)) }
 
-func readNamelessUsage(r stateReader, ino Ino) (g namelessUsage, there bool, err error) {
-	b, there, err := r.Get(namelessKey(ino))
-	if err != nil || !there {
+func readNamelessUsage(r stateReader, ino Ino) (g namelessUsage, found bool, err error) {
+	b, found, err := r.Get(namelessKey(ino))
+	if err != nil || !found {
 		return g, false, err
 	}
 	d := wire.NewReader(b)
@@ -62,8 +62,8 @@ func (a *opApplier) countNameless(op CountNameless) error {
 		if err != nil {
 			return err
 		}
-		_, there, err := readNamelessUsage(a.tx, file.Ino)
-		if err == nil && !there && n.Type == File && n.Nlink == 0 && n.Tree != 0 {
+		_, found, err := readNamelessUsage(a.tx, file.Ino)
+		if err == nil && !found && n.Type == File && n.Nlink == 0 && n.Tree != 0 {
 			err = a.saveNamelessUsage(&n, namelessUsage{session: a.c.Session, exempt: file.Exempt})
 		}
 		if err != nil {
@@ -76,8 +76,8 @@ func (a *opApplier) countNameless(op CountNameless) error {
 // closeNameless ends the counting of those files for which a session has begun it.
 func (a *opApplier) closeNameless(session uint64, files []Ino) error {
 	for _, ino := range files {
-		g, there, err := readNamelessUsage(a.tx, ino)
-		if err == nil && there && g.session == session {
+		g, found, err := readNamelessUsage(a.tx, ino)
+		if err == nil && found && g.session == session {
 			err = a.dropNamelessUsage(ino, g)
 		}
 		if err != nil {
@@ -104,9 +104,9 @@ func (a *opApplier) endNameless(session uint64) error {
 
 // recountNameless updates the count of a file that had no name before the op.
 func (a *opApplier) recountNameless(n *loadedInode) error {
-	g, there, err := readNamelessUsage(a.tx, n.Ino)
+	g, found, err := readNamelessUsage(a.tx, n.Ino)
 	switch {
-	case err != nil || !there:
+	case err != nil || !found:
 		return err
 	case n.gone || n.Nlink > 0:
 		return a.dropNamelessUsage(n.Ino, g)

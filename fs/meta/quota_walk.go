@@ -25,7 +25,7 @@ type CountQuotaTrees struct{ Dirs []Ino }
 func (SetQuota) kind() *opKind { return setQuotaOp }
 
 var setQuotaOp = registerOp(opSpec[SetQuota]{
-	number: 80, name: "set a quota", level: level.Safety, OpTraits: upkeep, sender: admins,
+	number: 80, name: "set a quota", level: level.Safety, OpTraits: upkeepTraits, sender: admins,
 	fields: func(f *wire.FieldCodec, o *SetQuota) {
 		wire.Uints(f, &o.Dir)
 		wire.Ints(f, &o.MaxBytes, &o.MaxFiles)
@@ -33,10 +33,10 @@ var setQuotaOp = registerOp(opSpec[SetQuota]{
 	apply: withoutResult((*opApplier).setQuota),
 })
 
-func (CountQuotaTrees) kind() *opKind { return walkTreesOp }
+func (CountQuotaTrees) kind() *opKind { return countQuotaTreesOp }
 
-var walkTreesOp = registerOp(opSpec[CountQuotaTrees]{
-	number: 81, name: "count for quotas", level: level.Safety, OpTraits: upkeep, sender: admins,
+var countQuotaTreesOp = registerOp(opSpec[CountQuotaTrees]{
+	number: 81, name: "count for quotas", level: level.Safety, OpTraits: upkeepTraits, sender: admins,
 	fields: func(f *wire.FieldCodec, o *CountQuotaTrees) { inosFields(f, &o.Dirs) },
 	apply:  withoutResult((*opApplier).walkTrees),
 })
@@ -44,7 +44,7 @@ var walkTreesOp = registerOp(opSpec[CountQuotaTrees]{
 // Limits of the walk. They are part of the format.
 const (
 	treeWalkBytes = 128 << 10 // of the inodes that one op looks at
-	treeNames     = 64        // names of a file that decide about its tree
+	treeNamesMax  = 64        // names of a file that decide about its tree
 )
 
 func treeWalkKey(dir Ino) []byte { return appendUint64(keyPrefix('y'), uint64(dir)) }
@@ -76,7 +76,7 @@ func (a *opApplier) setQuota(op SetQuota) error {
 		t.maxFiles = op.MaxFiles
 	}
 
-	if t.hasLimit() == t.was.hasLimit() {
+	if t.hasLimit() == t.before.hasLimit() {
 		return nil
 	}
 
@@ -143,8 +143,8 @@ func (a *opApplier) setTree(n *loadedInode, next Ino) error {
 	}
 	n.Tree = next
 	n.dirty = true
-	if n.DelegatedTo != 0 && n.links > 0 {
-		a.ch.Retreed = append(a.ch.Retreed, n.Ino)
+	if n.DelegatedTo != 0 && n.nlinkBefore > 0 {
+		a.change.Retreed = append(a.change.Retreed, n.Ino)
 	}
 	if n.Type != Dir || n.Size == 0 {
 		return nil
@@ -153,25 +153,25 @@ func (a *opApplier) setTree(n *loadedInode, next Ino) error {
 }
 
 // chooseTreeOfLinked chooses the tree of a file that has, or has just had, several names. The file stays in its tree
-// while it has a name there. Otherwise it takes the first tree in which it has one. found is a directory with a name of
-// the file, or 0 if the file has just lost a name.
-func (a *opApplier) chooseTreeOfLinked(n *loadedInode, found Ino) error {
+// while it has a name there. Otherwise it takes the first tree in which it has one. namedIn is a directory with a name
+// of the file, or 0 if the file has just lost a name.
+func (a *opApplier) chooseTreeOfLinked(n *loadedInode, namedIn Ino) error {
 	var dirs []Ino
-	if n.back.dir != 0 {
-		dirs = append(dirs, n.back.dir)
+	if n.backlink.dir != 0 {
+		dirs = append(dirs, n.backlink.dir)
 	}
 	if len(dirs) < n.nameCount() {
 		err := a.tx.Scan(backlinkPrefix(n.Ino), nil, func(k, _ []byte) bool {
 			dirs = append(dirs, Ino(uint64At(k, 10)))
-			return len(dirs) < treeNames
+			return len(dirs) < treeNamesMax
 		})
 		if err != nil {
 			return err
 		}
 	}
 
-	if found != 0 {
-		dirs = append(dirs, found)
+	if namedIn != 0 {
+		dirs = append(dirs, namedIn)
 	} else if len(dirs) < n.nameCount() {
 		return nil
 	}
@@ -193,7 +193,7 @@ func (a *opApplier) chooseTreeOfLinked(n *loadedInode, found Ino) error {
 // this outer tree lies inside top's. Then top is listed, and the end of its walk tries again.
 func (a *opApplier) nestTree(top *loadedInode, outer Ino) error {
 	t, err := a.loadTree(top.Ino)
-	if err != nil || t.outer == outer {
+	if err != nil || t.parent == outer {
 		return err
 	}
 
@@ -208,8 +208,8 @@ func (a *opApplier) nestTree(top *loadedInode, outer Ino) error {
 		return a.tx.Set(treeWalkKey(top.Ino), wire.AppendUint(nil, 1<<62))
 	}
 
-	from := quotaUsage{t.outer, t.blocks, t.files}
-	t.outer = outer
+	from := quotaUsage{t.parent, t.blocks, t.files}
+	t.parent = outer
 	return a.moveUsage(from, quotaUsage{outer, t.blocks, t.files})
 }
 
@@ -222,7 +222,7 @@ func (a *opApplier) nestAtParent(top *loadedInode) error {
 }
 
 func (a *opApplier) walkTrees(op CountQuotaTrees) error {
-	left := treeWalkBytes
+	budget := treeWalkBytes
 	for _, ino := range op.Dirs {
 		b, listed, err := a.tx.Get(treeWalkKey(ino))
 		if err == nil && listed {
@@ -230,9 +230,9 @@ func (a *opApplier) walkTrees(op CountQuotaTrees) error {
 			if len(b) > 0 {
 				after = DirCursor(wire.NewReader(b).Uint())
 			}
-			err = a.walkTree(ino, after, &left)
+			err = a.walkTree(ino, after, &budget)
 		}
-		if err != nil || left <= 0 {
+		if err != nil || budget <= 0 {
 			return err
 		}
 	}
@@ -240,7 +240,7 @@ func (a *opApplier) walkTrees(op CountQuotaTrees) error {
 }
 
 // walkTree passes a directory's number on to its entries after a cursor, as far as the bytes that are left allow.
-func (a *opApplier) walkTree(ino Ino, after DirCursor, left *int) error {
+func (a *opApplier) walkTree(ino Ino, after DirCursor, budget *int) error {
 	dir, err := a.loadInode(ino)
 	if err != nil {
 		return err
@@ -252,7 +252,7 @@ func (a *opApplier) walkTree(ino Ino, after DirCursor, left *int) error {
 	var list []storedDentry
 	more := false
 	err = scan(a.tx, dirPrefix(ino), dentKey(ino, after+1), func(k, b []byte) (bool, error) {
-		if more = len(list)*inodeBytes >= *left; more {
+		if more = len(list)*inodeBytesApprox >= *budget; more {
 			return false, nil
 		}
 		e, err := decodeDent(DirCursor(uint64At(k, 10)), b)
@@ -266,7 +266,7 @@ func (a *opApplier) walkTree(ino Ino, after DirCursor, left *int) error {
 	}
 
 	for _, e := range list {
-		if *left <= 0 {
+		if *budget <= 0 {
 			more = true
 			break
 		}
@@ -277,8 +277,8 @@ func (a *opApplier) walkTree(ino Ino, after DirCursor, left *int) error {
 		if err != nil {
 			return err
 		}
-		after = e.at
-		*left = *left - n.storedBytes()
+		after = e.cursor
+		*budget = *budget - n.storedBytes()
 	}
 
 	if more {
@@ -297,7 +297,7 @@ func (a *opApplier) walkTree(ino Ino, after DirCursor, left *int) error {
 // checkQuotaBorder returns fault.Cross if a rename would take a directory, or one of a file's several names, to another
 // tree. A move that a mount has answered already is accepted, and a walk counts it.
 func (a *opApplier) checkQuotaBorder(n, from, to *loadedInode) error {
-	if a.late || from.Tree == to.Tree || (n.Type != Dir && n.Nlink < 2) {
+	if a.inBatch || from.Tree == to.Tree || (n.Type != Dir && n.Nlink < 2) {
 		return nil
 	}
 	old, err := a.finalTree(from.Inode)
@@ -330,7 +330,7 @@ func (a *opApplier) finalTree(dir Inode) (Ino, error) {
 // checkLinkBorder returns fault.Cross if a further name of n would be in another tree. During a walk the numbers cannot
 // tell that, and the link is accepted.
 func (a *opApplier) checkLinkBorder(n, dir *loadedInode) error {
-	if a.late || n.Nlink == 0 || n.Tree == dir.Tree {
+	if a.inBatch || n.Nlink == 0 || n.Tree == dir.Tree {
 		return nil
 	}
 	walking := false

@@ -12,9 +12,9 @@ import (
 // therefore counts only if the directory has the entry. The history of an inode inside is whole, so no wrong value
 // makes it look like one outside.
 type snapshotMembership struct {
-	r    stateReader
-	all  []Snapshot
-	dirs map[dirInSnapshot]bool
+	r         stateReader
+	snapshots []Snapshot
+	cache     map[dirInSnapshot]bool
 }
 
 type dirInSnapshot struct {
@@ -22,38 +22,38 @@ type dirInSnapshot struct {
 	dir      Ino
 }
 
-// reachDirs bounds the answers that a reach remembers.
-const reachDirs = 1 << 16
+// membershipCacheMax bounds the answers that a reach remembers.
+const membershipCacheMax = 1 << 16
 
-func newSnapshotMembership(r stateReader, all []Snapshot) *snapshotMembership {
-	return &snapshotMembership{r: r, all: all, dirs: map[dirInSnapshot]bool{}}
+func newSnapshotMembership(r stateReader, snapshots []Snapshot) *snapshotMembership {
+	return &snapshotMembership{r: r, snapshots: snapshots, cache: map[dirInSnapshot]bool{}}
 }
 
 // newestContaining returns the highest number in (after, upto] of a snapshot that contains ino, or 0.
 func (sm *snapshotMembership) newestContaining(ino Ino, after, upto uint64) (uint64, error) {
-	if len(sm.dirs) > reachDirs {
-		clear(sm.dirs)
+	if len(sm.cache) > membershipCacheMax {
+		clear(sm.cache)
 	}
 
 	var n Inode
-	var there bool
+	var found bool
 	since := uint64(math.MaxUint64) // n holds for the snapshots after this number
-	for _, s := range slices.Backward(sm.all) {
+	for _, s := range slices.Backward(sm.snapshots) {
 		if s.Number <= after || s.Number > upto {
 			continue
 		}
 		var err error
 		if s.Number <= since {
-			if n, there, err = getInode(snapshotReader{sm.r, s.Number}, ino); err == nil {
+			if n, found, err = getInode(snapshotReader{sm.r, s.Number}, ino); err == nil {
 				since, err = sm.changedBefore(inodeKey(ino), s.Number)
 			}
 		}
 
-		in := false
-		if err == nil && there {
-			in, err = sm.contains(s, &n)
+		contained := false
+		if err == nil && found {
+			contained, err = sm.contains(s, &n)
 		}
-		if err != nil || in {
+		if err != nil || contained {
 			return s.Number, err
 		}
 	}
@@ -92,8 +92,8 @@ func (sm *snapshotMembership) contains(s Snapshot, n *Inode) (bool, error) {
 
 // nameIn returns a name that n has in s, or the zero value if it finds none. complete says that it knows all names.
 func (sm *snapshotMembership) nameIn(s Snapshot, n *Inode) (name NameInDir, complete bool, err error) {
-	then := snapshotReader{sm.r, s.Number}
-	links, complete, err := backlinks(then, n)
+	atSnapshot := snapshotReader{sm.r, s.Number}
+	links, complete, err := backlinks(atSnapshot, n)
 	for _, l := range links {
 		var in bool
 		var e storedDentry
@@ -101,7 +101,7 @@ func (sm *snapshotMembership) nameIn(s Snapshot, n *Inode) (name NameInDir, comp
 			in, err = sm.containsDir(s, l.dir)
 		}
 		if err == nil && in {
-			e, err = l.findDentry(then, n.Ino, links)
+			e, err = l.findDentry(atSnapshot, n.Ino, links)
 		}
 		if err == nil && e.ino == n.Ino {
 			return NameInDir{l.dir, e.name}, complete, nil
@@ -112,14 +112,14 @@ func (sm *snapshotMembership) nameIn(s Snapshot, n *Inode) (name NameInDir, comp
 
 func (sm *snapshotMembership) containsDir(s Snapshot, dir Ino) (in bool, err error) {
 	key := dirInSnapshot{s.Number, dir}
-	if in, known := sm.dirs[key]; known {
+	if in, known := sm.cache[key]; known {
 		return in, nil
 	}
-	sm.dirs[key] = false // wrong values may form a cycle
-	n, there, err := getInode(snapshotReader{sm.r, s.Number}, dir)
-	if there {
+	sm.cache[key] = false // wrong values may form a cycle
+	n, found, err := getInode(snapshotReader{sm.r, s.Number}, dir)
+	if found {
 		in, err = sm.contains(s, &n)
 	}
-	sm.dirs[key] = in
+	sm.cache[key] = in
 	return in, err
 }

@@ -52,10 +52,10 @@ func checkName(name string) error {
 // storedDentry is a stored directory entry. ino 0 marks a removed one that keeps its place for others with the same
 // hash.
 type storedDentry struct {
-	at   DirCursor
-	name string
-	ino  Ino
-	typ  InodeType
+	cursor DirCursor
+	name   string
+	ino    Ino
+	typ    InodeType
 }
 
 func (d storedDentry) encode() []byte {
@@ -68,10 +68,10 @@ func (d storedDentry) encode() []byte {
 
 func decodeDent(at DirCursor, b []byte) (storedDentry, error) {
 	if len(b) == 0 {
-		return storedDentry{at: at}, nil
+		return storedDentry{cursor: at}, nil
 	}
 	d := wire.NewReader(b)
-	e := storedDentry{at: at, typ: InodeType(d.Byte()), ino: Ino(d.Uint()), name: string(d.Rest())}
+	e := storedDentry{cursor: at, typ: InodeType(d.Byte()), ino: Ino(d.Uint()), name: string(d.Rest())}
 	return e, wrapCorrupt("dentry", d.Err())
 }
 
@@ -88,16 +88,16 @@ func findDent(r stateReader, dir *Inode, name string) (e storedDentry, ok bool, 
 func probeDent(r stateReader, dir Ino, first DirCursor, name string) (e storedDentry, ok bool, err error) {
 	free := DirCursor(0)
 	for at := first; ; at++ {
-		b, there, err := r.Get(dentKey(dir, at))
+		b, found, err := r.Get(dentKey(dir, at))
 		if err != nil {
 			return storedDentry{}, false, err
 		}
 
-		if !there {
+		if !found {
 			if free == 0 {
 				free = at
 			}
-			return storedDentry{at: free, name: name}, false, nil
+			return storedDentry{cursor: free, name: name}, false, nil
 		}
 
 		if e, err = decodeDent(at, b); err != nil {
@@ -112,7 +112,7 @@ func probeDent(r stateReader, dir Ino, first DirCursor, name string) (e storedDe
 
 		if at&0xff == 0xff { // 256 names with one 54-bit hash are no accident
 			if free != 0 {
-				return storedDentry{at: free, name: name}, false, nil
+				return storedDentry{cursor: free, name: name}, false, nil
 			}
 			return storedDentry{}, false, fault.New("name", fault.NoSpace, "%q: its hash is taken", name)
 		}

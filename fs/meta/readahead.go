@@ -11,8 +11,8 @@ import (
 // neighbouring keys therefore scans for them first. This changes no result.
 
 const (
-	aheadMin  = 32 // fewer keys are read one by one
-	aheadWalk = 8  // other keys that a scan may pass for each wanted key that it has decided
+	prefetchKeysMin = 32 // fewer keys are read one by one
+	prefetchSkipMax = 8  // other keys that a scan may pass for each wanted key that it has decided
 )
 
 // prefetchTx is a transaction that remembers the values of some keys, until they are written.
@@ -23,7 +23,7 @@ type prefetchTx struct {
 
 // prefetch makes the op's later reads of the keys cheap. The keys have the same prefix. It sorts them.
 func (a *opApplier) prefetch(prefix []byte, keys [][]byte) error {
-	if len(keys) < aheadMin {
+	if len(keys) < prefetchKeysMin {
 		return nil
 	}
 	r, ok := a.history.Tx.(*prefetchTx)
@@ -38,7 +38,7 @@ func (a *opApplier) prefetch(prefix []byte, keys [][]byte) error {
 // prefetchInodes returns tx, in which reads of the inodes are cheap if they have similar numbers. Files that were
 // created together have such numbers.
 func prefetchInodes(tx state.Tx, inos []Ino) (state.Tx, error) {
-	if len(inos) < aheadMin {
+	if len(inos) < prefetchKeysMin {
 		return tx, nil
 	}
 
@@ -47,10 +47,10 @@ func prefetchInodes(tx state.Tx, inos []Ino) (state.Tx, error) {
 	var run [][]byte
 	for i, ino := range inos {
 		run = append(run, inodeKey(ino))
-		if i+1 < len(inos) && inos[i+1]-ino <= nearInodes {
+		if i+1 < len(inos) && inos[i+1]-ino <= inodeScanGapMax {
 			continue
 		}
-		if len(run) >= nearInodes {
+		if len(run) >= inodeScanGapMax {
 			if err := r.load(keyPrefix('i'), run); err != nil {
 				return nil, err
 			}
@@ -80,7 +80,7 @@ func (b Batch) subjects() []Ino {
 
 // load reads the keys, which are sorted and have the prefix. It gives up if they are too far apart.
 func (t *prefetchTx) load(prefix []byte, keys [][]byte) error {
-	credit := aheadMin
+	credit := prefetchKeysMin
 	stopped := false
 	err := t.Tx.Scan(prefix, keys[0], func(k, v []byte) bool {
 		for ; len(keys) > 0 && bytes.Compare(keys[0], k) <= 0; keys = keys[1:] {
@@ -89,7 +89,7 @@ func (t *prefetchTx) load(prefix []byte, keys [][]byte) error {
 				value = append([]byte{}, v...)
 			}
 			t.values[string(keys[0])] = value
-			credit += aheadWalk
+			credit += prefetchSkipMax
 		}
 		credit--
 		stopped = len(keys) == 0 || credit == 0

@@ -72,7 +72,7 @@ func TestReadAheadChangesNoAnswer(t *testing.T) {
 // A restore of many names says how many it gave, and skips those that are taken.
 func TestRestoreOfManyNames(t *testing.T) {
 	d := newTrashDrive(t)
-	const files = 4 * aheadMin
+	const files = 4 * prefetchKeysMin
 	for i := range files {
 		d.write(d.file(fmt.Sprint(i)), d.extent(0, 1, 2))
 		d.do(Unlink{Dir: Root, Name: fmt.Sprint(i)})

@@ -16,10 +16,11 @@ import (
 // mapRecord is a stored extent of a file.
 type mapRecord struct {
 	extent.Extent
-	gen    uint64                   // the file's TruncGen when it was written
-	goal   placement.RedundancyGoal // of replicas, as the file's layout was then; see goalOf
-	shared bool                     // its blocks are counted, and others may name them (share.go)
-	born   uint64                   // the newest snapshot when a program wrote its bytes; 0: there was none (shadow.go)
+	truncGen uint64                   // the file's TruncGen when it was written
+	goal     placement.RedundancyGoal // of replicas, as the file's layout was then; see goalOf
+	shared   bool                     // its blocks are counted, and others may name them (share.go)
+	// the newest snapshot when a program wrote its bytes; 0: there was none (shadow.go)
+	bornAfter uint64
 }
 
 // One stored number has the copies of a record's goal, and above them these fields.
@@ -39,8 +40,8 @@ func goalOf(r stateReader, file *Inode) (placement.RedundancyGoal, error) {
 	if g.Zones == 0 {
 		return g, nil
 	}
-	now, err := state.NewView(r).Level()
-	if now < level.Safety {
+	formatLevel, err := state.NewView(r).Level()
+	if formatLevel < level.Safety {
 		g.Zones = 0
 	}
 	return g, err
@@ -53,11 +54,11 @@ func (a *opApplier) newRecord(n *loadedInode) (mapRecord, error) {
 		return mapRecord{}, err
 	}
 	e, err := a.history.currentEra()
-	return mapRecord{gen: n.TruncGen, goal: goal, born: e.newest}, err
+	return mapRecord{truncGen: n.TruncGen, goal: goal, bornAfter: e.newest}, err
 }
 
 func (rec mapRecord) encode() []byte {
-	copies := uint64(rec.goal.Copies) | uint64(rec.goal.Zones)<<zonesShift | rec.born<<bornShift
+	copies := uint64(rec.goal.Copies) | uint64(rec.goal.Zones)<<zonesShift | rec.bornAfter<<bornShift
 	if rec.shared {
 		copies |= sharedBit
 	}
@@ -65,17 +66,17 @@ func (rec mapRecord) encode() []byte {
 	if rec.goal.Version {
 		tail |= versionBit
 	}
-	b := appendUints(nil, rec.gen, copies, tail)
+	b := appendUints(nil, rec.truncGen, copies, tail)
 	return rec.Location.Append(appendSpan(b, rec.Span))
 }
 
 func decodeRecord(end int64, b []byte) (mapRecord, error) {
 	d := wire.NewReader(b)
-	rec := mapRecord{gen: d.Uint()}
+	rec := mapRecord{truncGen: d.Uint()}
 	copies := d.Uint()
 	rec.goal = placement.RedundancyGoal{Copies: uint8(copies), Zones: uint8(copies >> zonesShift)}
 	rec.shared = copies&sharedBit != 0
-	rec.born = copies >> bornShift
+	rec.bornAfter = copies >> bornShift
 	tail := d.Uint()
 	rec.Tail = uint16(tail)
 	rec.goal.Version = tail&versionBit != 0
@@ -92,7 +93,7 @@ func scanRecords(r stateReader, n *Inode, off int64, fn func(mapRecord) bool) er
 		return nil
 	}
 	// The first commit of each file comes here, and a scan is slow. Far-only records have no part in Blocks.
-	if n.Blocks+n.doomed == 0 && n.cuts == 0 && !n.Ino.IsShadow() {
+	if n.Blocks+n.doomedBlocks == 0 && n.pendingCuts == 0 && !n.Ino.IsShadow() {
 		return nil
 	}
 	return scan(r, extentPrefix(n.Ino), extentKey(n.Ino, off+1), func(k, v []byte) (more bool, err error) {
@@ -103,8 +104,8 @@ func scanRecords(r stateReader, n *Inode, off int64, fn func(mapRecord) bool) er
 
 // addRecord adds rec to n's map. Its place must be empty.
 func (a *opApplier) addRecord(n *loadedInode, rec mapRecord) error {
-	if all := a.ch.Remapped; len(all) == 0 || all[len(all)-1] != n.Ino {
-		a.ch.Remapped = append(all, n.Ino)
+	if remapped := a.change.Remapped; len(remapped) == 0 || remapped[len(remapped)-1] != n.Ino {
+		a.change.Remapped = append(remapped, n.Ino)
 	}
 	if rec.Inline != "" {
 		n.setInline(rec)
@@ -118,7 +119,7 @@ func (a *opApplier) dropRecord(n *loadedInode, rec mapRecord) error {
 	if rec.Inline != "" {
 		n.inline = ""
 		n.salt = 0
-		n.older = 0
+		n.inlineAge = 0
 		return a.countRecord(n, rec, ^uint64(0), nil)
 	}
 	return a.countRecord(n, rec, ^uint64(0), a.tx.Delete(extentKey(n.Ino, rec.End())))
@@ -126,8 +127,8 @@ func (a *opApplier) dropRecord(n *loadedInode, rec mapRecord) error {
 
 // dropDoomed is dropRecord for a doomed record, which no longer counts for the file.
 func (a *opApplier) dropDoomed(n *loadedInode, rec mapRecord) error {
-	counted := min(n.doomed, uint64(rec.Span.Count))
-	n.doomed -= counted
+	counted := min(n.doomedBlocks, uint64(rec.Span.Count))
+	n.doomedBlocks -= counted
 	n.Blocks += counted
 	return a.dropRecord(n, rec)
 }
@@ -146,13 +147,13 @@ func (a *opApplier) countRecord(n *loadedInode, rec mapRecord, count uint64, err
 	n.Blocks += blocks
 	c.blocks += blocks
 	c.extents += count
-	a.count.add(rec, count)
+	a.counts.add(rec, count)
 	return nil
 }
 
 // checkExtents validates extents that a peer wants to add to a map.
 func checkExtents(list []extent.Extent) error {
-	if len(list) > CommitExtents {
+	if len(list) > CommitExtentsMax {
 		return fault.New("extents", fault.TooBig, "%d extents", len(list))
 	}
 	if err := extent.Map(list).Check(); err != nil {
@@ -188,8 +189,8 @@ func (a *opApplier) freeSpan(s blockstore.Span, peers []cluster.PeerID) {
 		a.freed = map[cluster.PeerID][]blockstore.Span{}
 	}
 
-	a.ch.Freed = append(a.ch.Freed, FreedSpan{Span: s, Peers: peers})
-	a.load += len(peers) * spanBytes
+	a.change.Freed = append(a.change.Freed, FreedSpan{Span: s, Peers: peers})
+	a.pendingBytes += len(peers) * spanBytes
 	for _, p := range peers {
 		list := a.freed[p]
 		if i := len(list) - 1; i >= 0 && list[i].Extent == s.Extent && list[i].First+list[i].Count == s.First {

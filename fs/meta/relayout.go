@@ -30,15 +30,15 @@ type FileOffset struct {
 
 // relayoutProgress is the stored state of a PropagateLayout.
 type relayoutProgress struct {
-	after DirCursor // entries up to here have followed
-	was   []placement.Redundancy
+	after           DirCursor // entries up to here have followed
+	oldRedundancies []placement.Redundancy
 }
 
 func relayoutKey(dir Ino) []byte { return appendUint64(keyPrefix('p'), uint64(dir)) }
 
 func (f relayoutProgress) encode() []byte {
 	b := wire.AppendUint(nil, uint64(f.after))
-	for _, r := range f.was {
+	for _, r := range f.oldRedundancies {
 		b = append(b, r.Copies, r.Data, r.Parity)
 	}
 	return b
@@ -52,15 +52,16 @@ func readRelayoutProgress(r stateReader, dir Ino) (f relayoutProgress, ok bool, 
 	d := wire.NewReader(b)
 	f.after = DirCursor(d.Uint())
 	for d.Err() == nil && d.Len() > 0 {
-		f.was = append(f.was, placement.Redundancy{Copies: d.Byte(), Data: d.Byte(), Parity: d.Byte()})
+		f.oldRedundancies = append(f.oldRedundancies,
+			placement.Redundancy{Copies: d.Byte(), Data: d.Byte(), Parity: d.Byte()})
 	}
 	return f, true, wrapCorrupt("relayout", d.Err())
 }
 
 // scheduleRelayout notes that a directory had another redundancy, so that its entries follow. Before level.Relayouts no
 // member may store that, and the entries keep theirs.
-func (a *opApplier) scheduleRelayout(dir Ino, was placement.Redundancy) error {
-	if now, err := state.NewView(a.tx).Level(); err != nil || now < level.Relayouts {
+func (a *opApplier) scheduleRelayout(dir Ino, old placement.Redundancy) error {
+	if formatLevel, err := state.NewView(a.tx).Level(); err != nil || formatLevel < level.Relayouts {
 		return err
 	}
 
@@ -70,8 +71,8 @@ func (a *opApplier) scheduleRelayout(dir Ino, was placement.Redundancy) error {
 	}
 
 	f.after = 0
-	if !slices.Contains(f.was, was) {
-		f.was = append(f.was, was)
+	if !slices.Contains(f.oldRedundancies, old) {
+		f.oldRedundancies = append(f.oldRedundancies, old)
 	}
 	return a.tx.Set(relayoutKey(dir), f.encode())
 }
@@ -103,21 +104,21 @@ func (a *opApplier) relayout(op PropagateLayout) (Result, error) {
 			return false, nil
 		}
 		e, err := decodeDent(DirCursor(uint64At(k, 10)), b)
-		f.after = e.at
+		f.after = e.cursor
 		if e.ino != 0 && (e.typ == File || e.typ == Dir) {
 			inos = append(inos, e.ino)
 		}
 		return err == nil, err
 	})
 
-	left := DropMax
+	budget := DropMax
 	for _, ino := range inos {
 		var n *loadedInode
 		if err == nil {
 			n, err = a.loadInode(ino)
 		}
 		if n != nil {
-			err = a.followDirLayout(n, dir, f.was, moved, &left)
+			err = a.followDirLayout(n, dir, f.oldRedundancies, moved, &budget)
 		}
 	}
 
@@ -130,21 +131,23 @@ func (a *opApplier) relayout(op PropagateLayout) (Result, error) {
 	return a.endRelayout(op.Dir)
 }
 
-// followDirLayout gives an entry of dir that directory's redundancy, if its present one is in the list "was". If dir
-// was moved, the rules for moves apply first; see adopt for left.
-func (a *opApplier) followDirLayout(n, dir *loadedInode, was []placement.Redundancy, moved bool, left *int) error {
+// followDirLayout gives an entry of dir that directory's redundancy, if its present one is in the list
+// "oldRedundancies". If dir was moved, the rules for moves apply first; see adopt for left.
+func (a *opApplier) followDirLayout(
+	n, dir *loadedInode, oldRedundancies []placement.Redundancy, moved bool, budget *int,
+) error {
 	next := dir.Layout.Redundancy()
-	inherits := slices.Contains(was, n.Layout.Redundancy())
+	inherits := slices.Contains(oldRedundancies, n.Layout.Redundancy())
 	if moved {
-		if err := a.adoptLayout(n, n.layoutAfterMove(dir.Layout, inherits), left); err != nil {
+		if err := a.adoptLayout(n, n.layoutAfterMove(dir.Layout, inherits), budget); err != nil {
 			return err
 		}
 		// dir's layout was also set since
 		inherits = inherits && n.Layout.ToleratedFailures() > dir.Layout.ToleratedFailures()
 	}
 
-	now := n.Layout.Redundancy()
-	if now == next || !inherits {
+	current := n.Layout.Redundancy()
+	if current == next || !inherits {
 		return nil
 	}
 	if spared, err := a.keepsOwnLayout(n, dir); err != nil || spared {
@@ -154,7 +157,7 @@ func (a *opApplier) followDirLayout(n, dir *loadedInode, was []placement.Redunda
 	n.Layout = n.Layout.As(next)
 	n.dirty = true
 	if n.Type == Dir {
-		return a.scheduleRelayout(n.Ino, now)
+		return a.scheduleRelayout(n.Ino, current)
 	}
 	return nil
 }
@@ -162,7 +165,7 @@ func (a *opApplier) followDirLayout(n, dir *loadedInode, was []placement.Redunda
 // protectChosenLayout protects the layout that a directory was just given from weaker ones that are still spreading
 // above it.
 func (a *opApplier) protectChosenLayout(n *loadedInode) error {
-	if now, err := a.form.levelIn(a.tx); err != nil || now < level.Homes {
+	if formatLevel, err := a.encoder.levelIn(a.tx); err != nil || formatLevel < level.Homes {
 		return err
 	}
 
@@ -208,7 +211,7 @@ func (a *opApplier) spreadToParent(n *loadedInode) (*loadedInode, error) {
 
 		_, moved, err := a.tx.Get(movedKey(MovedDirs, dir.Ino))
 		if err == nil {
-			err = a.followDirLayout(entry, dir, f.was, moved, nil)
+			err = a.followDirLayout(entry, dir, f.oldRedundancies, moved, nil)
 		}
 		if err == nil && entry.dirty {
 			err = a.writeInode(&entry.Inode)
@@ -221,7 +224,7 @@ func (a *opApplier) spreadToParent(n *loadedInode) (*loadedInode, error) {
 }
 
 func (a *opApplier) updateReplicaGoals(op UpdateReplicaGoals) error {
-	left := DropMax
+	budget := DropMax
 	for _, s := range op.Spots {
 		n, err := a.loadInode(s.Ino)
 		if err != nil {
@@ -240,7 +243,7 @@ func (a *opApplier) updateReplicaGoals(op UpdateReplicaGoals) error {
 			return err
 		}
 
-		list, _, err := a.firstOverlapping(n, s.Off, math.MaxInt64, left)
+		list, _, err := a.firstOverlapping(n, s.Off, math.MaxInt64, budget)
 		if err != nil {
 			return err
 		}
@@ -253,8 +256,8 @@ func (a *opApplier) updateReplicaGoals(op UpdateReplicaGoals) error {
 			}
 		}
 
-		left -= len(list)
-		if left <= 0 {
+		budget -= len(list)
+		if budget <= 0 {
 			return nil
 		}
 	}

@@ -10,7 +10,7 @@ func (a *opApplier) rename(op Rename) error {
 		return fault.New("rename", fault.Invalid, "flags %#x", op.Flags)
 	}
 
-	oldDir, old, n, err := a.lookupEntry(op.OldDir, op.OldName, op.Ino)
+	oldDir, oldEntry, n, err := a.lookupEntry(op.OldDir, op.OldName, op.Ino)
 	if err != nil {
 		return err
 	}
@@ -22,28 +22,28 @@ func (a *opApplier) rename(op Rename) error {
 	if err := checkName(op.NewName); err != nil {
 		return err
 	}
-	place, there, err := findDent(a.tx, &newDir.Inode, op.NewName)
+	newEntry, exists, err := findDent(a.tx, &newDir.Inode, op.NewName)
 	if err != nil {
 		return err
 	}
 
-	if (op.Over != 0 && op.Over != Nothing && (!there || place.ino != op.Over)) || (op.Over == Nothing && there) {
+	if (op.Over != 0 && op.Over != Nothing && (!exists || newEntry.ino != op.Over)) || (op.Over == Nothing && exists) {
 		return fault.New("rename", fault.Conflict, "%q has another inode now", op.NewName)
 	}
-	if there && op.Flags&RenameNoReplace != 0 {
+	if exists && op.Flags&RenameNoReplace != 0 {
 		return fault.New("rename", fault.Exist, "%q", op.NewName)
 	}
-	if !there && op.Flags == RenameExchange {
+	if !exists && op.Flags == RenameExchange {
 		return fault.New("rename", fault.NotExist, "%q", op.NewName)
 	}
 
 	var target *loadedInode
-	if there {
-		if target, err = a.loadInode(place.ino); err != nil {
+	if exists {
+		if target, err = a.loadInode(newEntry.ino); err != nil {
 			return err
 		}
 		if target == nil {
-			return fault.New("rename", fault.NotExist, "%q: its inode %d is missing", op.NewName, place.ino)
+			return fault.New("rename", fault.NotExist, "%q: its inode %d is missing", op.NewName, newEntry.ino)
 		}
 	}
 
@@ -62,14 +62,15 @@ func (a *opApplier) rename(op Rename) error {
 	case target == n:
 		return nil // two names of one inode, or the same name twice
 	case op.Flags == RenameExchange:
-		return a.exchangeEntries(op, oldDir, newDir, old, place, n, target)
+		return a.exchangeEntries(op, oldDir, newDir, oldEntry, newEntry, n, target)
 	case target != nil:
 		if err := a.checkReplaceable(n, target); err != nil {
 			return err
 		}
 	}
 
-	if err := a.moveEntry(op, oldDir, newDir, old, place, n, target); err != nil || op.Flags&RenameWhiteout == 0 {
+	if err := a.moveEntry(op, oldDir, newDir, oldEntry, newEntry, n, target); err != nil ||
+		op.Flags&RenameWhiteout == 0 {
 		return err
 	}
 	return a.leaveWhiteout(op)
@@ -87,36 +88,36 @@ func (a *opApplier) checkReplaceable(n, target *loadedInode) error {
 }
 
 func (a *opApplier) moveEntry(
-	op Rename, oldDir, newDir *loadedInode, old, place storedDentry, n, target *loadedInode,
+	op Rename, oldDir, newDir *loadedInode, oldEntry, newEntry storedDentry, n, target *loadedInode,
 ) error {
-	if err := a.passIdentities(op, oldDir, newDir, old, place, n, target); err != nil {
+	if err := a.passIdentities(op, oldDir, newDir, oldEntry, newEntry, n, target); err != nil {
 		return err
 	}
 
-	if err := a.removeDirEntry(oldDir, old, op.Time); err != nil {
+	if err := a.removeDirEntry(oldDir, oldEntry, op.Time); err != nil {
 		return err
 	}
 	if target == nil {
 		// If both names have the same hash, leave may have made room before the place that was found.
 		var err error
-		if place, _, err = findDent(a.tx, &newDir.Inode, op.NewName); err != nil {
+		if newEntry, _, err = findDent(a.tx, &newDir.Inode, op.NewName); err != nil {
 			return err
 		}
 	}
 
-	was := n.Ino
-	place.ino = n.Ino
-	place.typ = n.Type
+	previous := n.Ino
+	newEntry.ino = n.Ino
+	newEntry.typ = n.Type
 	if target != nil {
-		was = target.Ino
-		a.addEvent(EventReplace, target, NameInDir{newDir.Ino, place.name}, NameInDir{})
+		previous = target.Ino
+		a.addEvent(EventReplace, target, NameInDir{newDir.Ino, newEntry.name}, NameInDir{})
 		if target.Type == Dir {
 			newDir.Nlink--
 		}
-		if err := a.dropBacklink(target, backlink{newDir.Ino, place.at}); err != nil {
+		if err := a.dropBacklink(target, backlink{newDir.Ino, newEntry.cursor}); err != nil {
 			return err
 		}
-		if err := a.supersede(target, n, newDir, place.name, op); err != nil {
+		if err := a.supersede(target, n, newDir, newEntry.name, op); err != nil {
 			return err
 		}
 	} else {
@@ -126,33 +127,33 @@ func (a *opApplier) moveEntry(
 	if err := a.reparent(n, oldDir, newDir, op.Time); err != nil {
 		return err
 	}
-	a.addEvent(EventRename, n, NameInDir{oldDir.Ino, old.name}, NameInDir{newDir.Ino, place.name})
-	return a.writeDirEntry(newDir, place, was, op.Time)
+	a.addEvent(EventRename, n, NameInDir{oldDir.Ino, oldEntry.name}, NameInDir{newDir.Ino, newEntry.name})
+	return a.writeDirEntry(newDir, newEntry, previous, op.Time)
 }
 
 func (a *opApplier) exchangeEntries(
-	op Rename, oldDir, newDir *loadedInode, old, place storedDentry, n, target *loadedInode,
+	op Rename, oldDir, newDir *loadedInode, oldEntry, newEntry storedDentry, n, target *loadedInode,
 ) error {
-	if err := a.passIdentities(op, oldDir, newDir, old, place, n, target); err != nil {
+	if err := a.passIdentities(op, oldDir, newDir, oldEntry, newEntry, n, target); err != nil {
 		return err
 	}
 
-	if err := a.dropBacklink(n, backlink{oldDir.Ino, old.at}); err != nil {
+	if err := a.dropBacklink(n, backlink{oldDir.Ino, oldEntry.cursor}); err != nil {
 		return err
 	}
-	if err := a.dropBacklink(target, backlink{newDir.Ino, place.at}); err != nil {
+	if err := a.dropBacklink(target, backlink{newDir.Ino, newEntry.cursor}); err != nil {
 		return err
 	}
 
-	from := NameInDir{oldDir.Ino, old.name}
-	to := NameInDir{newDir.Ino, place.name}
+	from := NameInDir{oldDir.Ino, oldEntry.name}
+	to := NameInDir{newDir.Ino, newEntry.name}
 	a.addEvent(EventExchange, n, from, to)
 	a.addEvent(EventExchange, target, to, from)
 
-	old.ino = target.Ino
-	old.typ = target.Type
-	place.ino = n.Ino
-	place.typ = n.Type
+	oldEntry.ino = target.Ino
+	oldEntry.typ = target.Type
+	newEntry.ino = n.Ino
+	newEntry.typ = n.Type
 	if err := a.reparent(n, oldDir, newDir, op.Time); err != nil {
 		return err
 	}
@@ -160,10 +161,10 @@ func (a *opApplier) exchangeEntries(
 		return err
 	}
 
-	if err := a.writeDirEntry(oldDir, old, n.Ino, op.Time); err != nil {
+	if err := a.writeDirEntry(oldDir, oldEntry, n.Ino, op.Time); err != nil {
 		return err
 	}
-	return a.writeDirEntry(newDir, place, target.Ino, op.Time)
+	return a.writeDirEntry(newDir, newEntry, target.Ino, op.Time)
 }
 
 // reparent updates the parents and link counts of directories, and the layout of n.
@@ -191,22 +192,22 @@ func (a *opApplier) checkNoLoop(n, dir *loadedInode) error {
 		return nil
 	}
 
-	at := dir.Inode
+	ancestor := dir.Inode
 	for range depthMax {
-		if at.Ino == n.Ino {
+		if ancestor.Ino == n.Ino {
 			return fault.New("rename", fault.Loop, "inode %d would be below itself", n.Ino)
 		}
-		if at.Ino == Root {
+		if ancestor.Ino == Root {
 			return nil
 		}
-		up, ok, err := getInode(a.tx, at.Parent)
+		up, ok, err := getInode(a.tx, ancestor.Parent)
 		if err != nil {
 			return err
 		}
 		if !ok {
-			return fault.New("rename", fault.Corrupt, "directory %d has no parent", at.Ino)
+			return fault.New("rename", fault.Corrupt, "directory %d has no parent", ancestor.Ino)
 		}
-		at = up
+		ancestor = up
 	}
 	return fault.New("rename", fault.Loop, "more than %d directories deep", depthMax)
 }

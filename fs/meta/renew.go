@@ -24,7 +24,7 @@ func (a *opApplier) addShared(n *loadedInode, rec mapRecord, again bool) error {
 			return err
 		}
 		run := blockset.Run{First: rec.Span.First, End: rec.Span.First + rec.Span.Count}
-		if again && !s.ts.blocks().Covers(run) {
+		if again && !s.counts.blocks().Covers(run) {
 			return fault.New("renew", fault.Conflict, "%v was freed on %s", rec.Span.Extent, p.Short())
 		}
 	}
@@ -33,6 +33,6 @@ func (a *opApplier) addShared(n *loadedInode, rec mapRecord, again bool) error {
 		return err
 	}
 	rec.shared = true
-	a.ch.Added = append(a.ch.Added, MapEntry{n.Ino, rec.Extent})
+	a.change.Added = append(a.change.Added, MapEntry{n.Ino, rec.Extent})
 	return a.addRecord(n, rec)
 }

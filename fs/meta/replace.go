@@ -73,7 +73,7 @@ func (a *opApplier) replaceExtents(op ReplaceExtents, add func(*loadedInode, map
 		}
 	}
 
-	g := recordAgeComparer{r: a.tx, shadow: n.Ino.IsShadow()}
+	seams := recordAgeComparer{r: a.tx, inShadow: n.Ino.IsShadow()}
 	for _, e := range op.New {
 		i, _ := slices.BinarySearchFunc(old, e.Off+1, func(rec mapRecord, off int64) int {
 			if rec.End() < off {
@@ -82,7 +82,7 @@ func (a *opApplier) replaceExtents(op ReplaceExtents, add func(*loadedInode, map
 			return 1
 		})
 
-		heirs, err := g.replacementRecords(n, e, old[i:])
+		heirs, err := seams.replacementRecords(n, e, old[i:])
 		for _, next := range heirs {
 			switch {
 			case err != nil:
@@ -109,7 +109,7 @@ func (a *opApplier) addKeptRecord(n *loadedInode, next, old mapRecord, remains b
 		}
 	}
 
-	a.ch.Added = append(a.ch.Added, MapEntry{n.Ino, next.Extent})
+	a.change.Added = append(a.change.Added, MapEntry{n.Ino, next.Extent})
 	next.shared = old.shared
 	if !old.shared && remains {
 		return a.addRecord(n, next)
@@ -123,7 +123,7 @@ func (a *opApplier) addKeptRecord(n *loadedInode, next, old mapRecord, remains b
 			return err
 		}
 		run := blockset.Run{First: next.Span.First, End: next.Span.First + next.Span.Count}
-		if !remains && s.stored && !s.ts.blocks().Covers(run) {
+		if !remains && s.stored && !s.counts.blocks().Covers(run) {
 			return fault.New("replace", fault.Conflict, "%s has, or had, a part of %v", p.Short(), s.id)
 		}
 		if err := a.addRefs(next.Span, []cluster.PeerID{p}); err != nil {
@@ -137,8 +137,8 @@ func (a *opApplier) addKeptRecord(n *loadedInode, next, old mapRecord, remains b
 // extent for other files. Its store cannot have taken this part, too.
 func (a *opApplier) checkNoOtherPart(next, old mapRecord) error {
 	for _, p := range withoutPeers(next.Location.Peers, old.Location.Peers) {
-		now, err := a.form.levelIn(a.tx)
-		if err != nil || now < level.Safety {
+		formatLevel, err := a.encoder.levelIn(a.tx)
+		if err != nil || formatLevel < level.Safety {
 			return err
 		}
 		if _, counted, err := a.tx.Get(shareKey(next.Span.Extent, p)); err != nil || counted {
@@ -221,9 +221,9 @@ func checkKept(list []extent.Extent, old []mapRecord) error {
 	return nil
 }
 
-func withoutPeers(ps, kept []cluster.PeerID) (rest []cluster.PeerID) {
+func withoutPeers(ps, excluded []cluster.PeerID) (rest []cluster.PeerID) {
 	for _, p := range ps {
-		if !slices.Contains(kept, p) {
+		if !slices.Contains(excluded, p) {
 			rest = append(rest, p)
 		}
 	}

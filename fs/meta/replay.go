@@ -56,29 +56,31 @@ func (c Commit) Numbered() bool { return c.Record != 0 || c.Partial }
 // Attrs.
 func commitOptionalFields(f *wire.FieldCodec, o *Commit) {
 	const hasAttrs, hasRecord, grows, yields, hasOver, hasWritten, races = 1, 2, 4, 8, 16, 32, 64
-	var set byte
+	var fieldSet byte
 	if o.Attrs.Mask != 0 {
-		set |= hasAttrs
+		fieldSet |= hasAttrs
 	}
 	if o.Numbered() {
-		set |= hasRecord
+		fieldSet |= hasRecord
 	}
 	if o.Grows {
-		set |= grows
+		fieldSet |= grows
 	}
 	if o.YieldsFrom != 0 {
-		set |= yields
+		fieldSet |= yields
 	}
 	if o.Over != 0 {
-		set |= hasOver
+		fieldSet |= hasOver
 	}
 	if len(o.Written) > 0 {
-		set |= hasWritten
+		fieldSet |= hasWritten
 	}
 	if o.Races != 0 {
-		set |= races
+		fieldSet |= races
 	}
-	wire.Checked(f, &set, func(s byte, b []byte) []byte { return append(b, s) }, func(d *wire.Reader) (byte, error) {
+	wire.Checked(f, &fieldSet, func(s byte, b []byte) []byte {
+		return append(b, s)
+	}, func(d *wire.Reader) (byte, error) {
 		s := d.Byte()
 		if s > hasAttrs|hasRecord|grows|yields|hasOver|hasWritten|races {
 			return 0, fault.New("decode commit", fault.Invalid, "fields %x", s)
@@ -86,32 +88,32 @@ func commitOptionalFields(f *wire.FieldCodec, o *Commit) {
 		return s, nil
 	})
 
-	o.Grows = set&grows != 0
-	if set&hasAttrs != 0 {
+	o.Grows = fieldSet&grows != 0
+	if fieldSet&hasAttrs != 0 {
 		setAttrFields(f, &o.Attrs)
 	}
-	if set&hasRecord != 0 {
+	if fieldSet&hasRecord != 0 {
 		wire.Uints(f, &o.Record)
 		wire.Bools(f, &o.Partial)
 	}
-	if set&yields != 0 {
+	if fieldSet&yields != 0 {
 		wire.Uints(f, &o.YieldsFrom)
 	}
-	if set&hasOver != 0 {
+	if fieldSet&hasOver != 0 {
 		wire.Uints(f, &o.Over)
 	}
-	if set&hasWritten != 0 {
+	if fieldSet&hasWritten != 0 {
 		wire.List(f, &o.Written, WrittenMax, func(r *ByteRange) { wire.Ints(f, &r.Off, &r.End) })
 	}
-	if set&races != 0 {
+	if fieldSet&races != 0 {
 		wire.Ints(f, &o.Races)
 	}
 }
 
 // usesReplayMarks reports whether inodes get replayMarks.
 func (a *opApplier) usesReplayMarks() (bool, error) {
-	now, err := a.form.levelIn(a.tx)
-	return now >= level.Homes, err
+	formatLevel, err := a.encoder.levelIn(a.tx)
+	return formatLevel >= level.Homes, err
 }
 
 // changedBy notes that a session has changed the inode.
@@ -129,7 +131,7 @@ func (a *opApplier) markSetter(n *loadedInode, rights bool) error {
 			n.replay.rights = a.c.Session
 		}
 		// Late rights are older than the changes of the present setter, which must hold against further late ops.
-		if !a.late || !rights || n.replay.setter == 0 || n.replay.holder == a.c.Session {
+		if !a.inBatch || !rights || n.replay.setter == 0 || n.replay.holder == a.c.Session {
 			n.replay.setter = a.c.Session
 		}
 		n.replay.changedBy(a.c.Session)
@@ -139,7 +141,7 @@ func (a *opApplier) markSetter(n *loadedInode, rights bool) error {
 
 // markRecord notes the journal record that a commit names.
 func (a *opApplier) markRecord(n *loadedInode, op Commit) {
-	batched := a.late || a.tried
+	batched := a.inBatch || a.isTry
 	if op.Record != 0 && ((op.Partial && n.replay.record != op.Record) || (!op.Partial && !batched)) {
 		n.replay.record = op.Record
 		n.replay.partial = op.Partial
@@ -155,19 +157,19 @@ func (a *opApplier) commitAttrs(n *loadedInode, op Commit) error {
 		return a.applyAttrs(n, op.Attrs)
 	}
 
-	written, err := a.isOtherPeerSession(n.Writer)
+	writtenByOther, err := a.isOtherPeerSession(n.Writer)
 	if err != nil {
 		return err
 	}
-	if written {
+	if writtenByOther {
 		op.Attrs.Mode = ClearSetID(op.Attrs.Mode)
 	}
 
-	set, err := a.isOtherPeerSession(n.replay.rights)
+	rightsByOther, err := a.isOtherPeerSession(n.replay.rights)
 	if err != nil {
 		return err
 	}
-	if setter := n.replay.setter; set {
+	if setter := n.replay.setter; rightsByOther {
 		op.Attrs.Mask &^= SetRights
 		defer func() { n.replay.setter = setter }() // it must also hold against further ops
 	}
@@ -209,17 +211,17 @@ func onlyRights(op Op, written bool) (_ Op, has bool) {
 	return op, false
 }
 
-// ofWrites has the attributes that follow from a write or a truncation.
-const ofWrites = SetSize | KillPriv | KeepOld | Saving | SavingAgain
+// writeAttrsMask has the attributes that follow from a write or a truncation.
+const writeAttrsMask = SetSize | KillPriv | KeepOld | Saving | SavingAgain
 
 // withoutAttrs returns an op that writes or truncates without the further attributes that it sets.
 func withoutAttrs(op Op) Op {
 	switch o := op.(type) {
 	case Commit:
-		o.Attrs.Mask &= ofWrites
+		o.Attrs.Mask &= writeAttrsMask
 		return o
 	case SetAttr:
-		o.Mask &= ofWrites
+		o.Mask &= writeAttrsMask
 		return o
 	}
 	return op

@@ -19,11 +19,11 @@ type MapEntry struct {
 // place to continue; done says that there are no more. A zero peer means all extents. Whole shards come last, as parts
 // of the file Striped.
 func (v *FullView) Replicas(
-	of cluster.PeerID, after WalkPosition, examine int,
+	holder cluster.PeerID, after WalkPosition, examine int,
 ) (list []MapEntry, next WalkPosition, done bool, err error) {
 	var found []repairCandidate
 	examine, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec mapRecord) {
-		if !rec.striped() && !rec.hasNoHolder() && (of.IsZero() || slices.Contains(rec.Location.Peers, of)) {
+		if !rec.striped() && !rec.hasNoHolder() && (holder.IsZero() || slices.Contains(rec.Location.Peers, holder)) {
 			found = append(found, repairCandidate{UnderReplicated{Ino: ino, Extent: rec.Extent}, rec})
 		}
 	})
@@ -41,7 +41,7 @@ func (v *FullView) Replicas(
 
 	next, done, err = v.eachStripe(next, examine, func(s Stripe) {
 		for i := range s.Peers {
-			if shard, has := s.ShardOn(i, of); has || of.IsZero() {
+			if shard, has := s.ShardOn(i, holder); has || holder.IsZero() {
 				list = append(list, MapEntry{Striped, shard})
 			}
 		}

@@ -24,17 +24,18 @@ type LocalOptions struct {
 	Now      func() time.Time
 }
 
-func NewLocal(kvs kv.Store, o LocalOptions) (*Local, error) {
-	if o.Now == nil {
-		o.Now = time.Now
+func NewLocal(kvs kv.Store, opts LocalOptions) (*Local, error) {
+	if opts.Now == nil {
+		opts.Now = time.Now
 	}
-	log, err := statetest.New(kvs, map[byte]state.Part{tag: StatePart{}}, max(o.Peers, 1), max(o.Session, 1), o.Now)
+	log, err := statetest.New(kvs, map[byte]state.Part{tag: StatePart{}}, max(opts.Peers, 1), max(opts.Session, 1),
+		opts.Now)
 	if err != nil {
 		return nil, err
 	}
 	l := &Local{log, log.Machine(), log.Peers()}
-	_, err = l.Apply(context.Background(), FormatDrive{Mode: 0o755, UID: o.UID, GID: o.GID,
-		Time: Time(o.Now().UnixNano())})
+	_, err = l.Apply(context.Background(), FormatDrive{Mode: 0o755, UID: opts.UID, GID: opts.GID,
+		Time: Time(opts.Now().UnixNano())})
 	return l, err
 }
 

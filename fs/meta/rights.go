@@ -34,10 +34,10 @@ func reportsLostReplica(op ReplaceExtents, peer cluster.PeerID) bool {
 	if len(op.Old) != 1 || len(op.New) != 1 {
 		return false
 	}
-	was := op.Old[0]
-	was.Location.Peers = slices.DeleteFunc(slices.Clone(was.Location.Peers),
+	expected := op.Old[0]
+	expected.Location.Peers = slices.DeleteFunc(slices.Clone(expected.Location.Peers),
 		func(id cluster.PeerID) bool { return id == peer })
-	return was.Same(op.New[0])
+	return expected.Same(op.New[0])
 }
 
 func (a *opApplier) mayCreate(op Create) (bool, error) {
@@ -127,8 +127,8 @@ func (a *opApplier) mayRemoveName(dir Ino, name string) (bool, error) {
 	if err != nil || d == nil || d.Type != Dir || d.UID != 0 || d.Mode&acl.Sticky == 0 {
 		return err == nil, err
 	}
-	e, there, err := findDent(a.tx, &d.Inode, name)
-	if err != nil || !there {
+	e, found, err := findDent(a.tx, &d.Inode, name)
+	if err != nil || !found {
 		return err == nil, err
 	}
 	return a.isOwnedByNonRoot(e.ino)
@@ -142,7 +142,7 @@ func (a *opApplier) maySetAttrs(ino Ino, s SetAttr) (bool, error) {
 	if (s.Mask&SetUID != 0 && s.UID != n.UID) || (s.Mask&SetGID != 0 && s.GID != n.GID && s.GID == 0) {
 		return false, nil
 	}
-	if s.Mask&^(ofWrites|SetAtime|SetMtime|SetCtime) != 0 {
+	if s.Mask&^(writeAttrsMask|SetAtime|SetMtime|SetCtime) != 0 {
 		return n.UID != 0, nil
 	}
 	return a.nonRootMay(ino, acl.MayWrite)

@@ -14,21 +14,21 @@ import (
 
 // saveMarks are those fields of a file. Unlike its identity, they outlast renames.
 type saveMarks struct {
-	document  Ino  // see Inode.Document; Nothing once a successor has taken it
-	successor Ino  // has taken the name from which the file was last moved
-	emptied   Time // when a save last truncated the file
-	replaces  bool // it has taken the name of another file
-	rested    bool // the contents before the present ones had lasted for BriefLife
+	documentID     Ino  // see Inode.Document; Nothing once a successor has taken it
+	successor      Ino  // has taken the name from which the file was last moved
+	emptiedAt      Time // when a save last truncated the file
+	replaces       bool // it has taken the name of another file
+	previousLasted bool // the contents before the present ones had lasted for BriefLife
 
 	// A directory has only these. They describe its last removal of a file that had lasted for BriefLife.
-	removed   uint64 // the hash of the name
-	removedAt Time
+	removedHash uint64 // the hash of the name
+	removedAt   Time
 }
 
 func (m saveMarks) append(b []byte) []byte {
-	b = wire.AppendInt(appendUints(b, uint64(m.document), uint64(m.successor)), int64(m.emptied))
-	b = wire.AppendBool(wire.AppendBool(b, m.replaces), m.rested)
-	return wire.AppendInt(wire.AppendUint(b, m.removed), int64(m.removedAt))
+	b = wire.AppendInt(appendUints(b, uint64(m.documentID), uint64(m.successor)), int64(m.emptiedAt))
+	b = wire.AppendBool(wire.AppendBool(b, m.replaces), m.previousLasted)
+	return wire.AppendInt(wire.AppendUint(b, m.removedHash), int64(m.removedAt))
 }
 
 func readSaveMarks(d *wire.Reader) saveMarks {
@@ -36,10 +36,10 @@ func readSaveMarks(d *wire.Reader) saveMarks {
 }
 
 // Document returns a number that a file keeps through saves and renames.
-func (n *Inode) Document() Ino { return cmp.Or(n.saves.document, n.Ino) }
+func (n *Inode) Document() Ino { return cmp.Or(n.saves.documentID, n.Ino) }
 
 // ContentsBegan returns the time of the last known save that has emptied the file, or else its birth.
-func (n *Inode) ContentsBegan() Time { return cmp.Or(n.saves.emptied, n.Btime) }
+func (n *Inode) ContentsBegan() Time { return cmp.Or(n.saves.emptiedAt, n.Btime) }
 
 // EverReplaced is HasReplaced for any name that the file has had.
 func (n *Inode) EverReplaced() bool { return n.saves.replaces || n.HasReplaced() }
@@ -69,22 +69,22 @@ func isBrief(from, to Time) bool { return -clockSkewMax < to-from && to-from < B
 
 // usesSaveMarks reports whether ops maintain the saveMarks of n.
 func (a *opApplier) usesSaveMarks(n *Inode) (bool, error) {
-	now, err := a.form.levelIn(a.tx)
-	return n.Type == File && now >= level.NoSurprises, err
+	formatLevel, err := a.encoder.levelIn(a.tx)
+	return n.Type == File && formatLevel >= level.NoSurprises, err
 }
 
 // noteSucceeds notes that n has taken the name of old.
 func (n *Inode) noteSucceeds(old *Inode, at Time) {
 	n.saves.replaces = true
-	n.saves.rested = !isBrief(old.Btime, at)
+	n.saves.previousLasted = !isBrief(old.Btime, at)
 }
 
 // passDocument returns the link to next for the entry of n, which is about to lose a name. A file with further names
 // remains a document of its own.
 func (n *Inode) passDocument(next *Inode) SaveLink {
 	if n.Nlink == 1 {
-		next.saves.document = n.Document()
-		n.saves.document = Nothing
+		next.saves.documentID = n.Document()
+		n.saves.documentID = Nothing
 	}
 	return SaveLink{Successor: next.Ino, Document: next.Document()}
 }
@@ -93,8 +93,8 @@ func (n *Inode) passDocument(next *Inode) SaveLink {
 func (a *opApplier) renewDocument(n *loadedInode) (err error) {
 	n.saves.successor = 0
 	n.Aside = MovedAsideMarks{}
-	if n.saves.document == Nothing {
-		n.saves.document, err = a.allocIno()
+	if n.saves.documentID == Nothing {
+		n.saves.documentID, err = a.allocIno()
 	}
 	return err
 }
@@ -116,7 +116,7 @@ func (a *opApplier) setAside(moved *Inode, n *loadedInode, name NameInDir, at Ti
 func (a *opApplier) noteRemoval(dir, n *loadedInode, e storedDentry, op Unlink) error {
 	marks, err := a.usesSaveMarks(&n.Inode)
 	if marks && !isBrief(n.Btime, op.Time) && !op.Origin.Temporary() {
-		dir.saves.removed = e.nameHash()
+		dir.saves.removedHash = e.nameHash()
 		dir.saves.removedAt = op.Time
 	}
 	return err
@@ -124,7 +124,7 @@ func (a *opApplier) noteRemoval(dir, n *loadedInode, e storedDentry, op Unlink) 
 
 // justRemoved reports whether a directory has lost an old file of this name within BriefLife.
 func (m saveMarks) justRemoved(e storedDentry, at Time) bool {
-	return m.removedAt != 0 && m.removed == e.nameHash() && isBrief(m.removedAt, at)
+	return m.removedAt != 0 && m.removedHash == e.nameHash() && isBrief(m.removedAt, at)
 }
 
 // exchangeSaves notes that two files have exchanged their names. Programs usually name the new contents first.
@@ -161,11 +161,11 @@ func (a *opApplier) endSave(n, dir *loadedInode, at Time) (SaveLink, error) {
 // crossesMinute reports whether contents have lasted over the turn of a minute. Of rapid saves, these get the full
 // time.
 func (a *opApplier) crossesMinute(from, to Time) (bool, error) {
-	now, err := a.form.levelIn(a.tx)
-	return now >= level.Everyday && from/BriefLife < to/BriefLife, err
+	formatLevel, err := a.encoder.levelIn(a.tx)
+	return formatLevel >= level.Everyday && from/BriefLife < to/BriefLife, err
 }
 
-// isShortLived reports whether the entry e of n in dir is kept for BriefKeep at most.
+// isShortLived reports whether the entry e of n in dir is kept for BriefRetention at most.
 func (a *opApplier) isShortLived(n, dir *loadedInode, e *TrashEntry) (bool, error) {
 	marks, err := a.usesSaveMarks(&n.Inode)
 	young := isBrief(n.Btime, e.Time)
@@ -175,10 +175,10 @@ func (a *opApplier) isShortLived(n, dir *loadedInode, e *TrashEntry) (bool, erro
 
 	sampled, err := a.crossesMinute(n.Btime, e.Time)
 	if e.Successor != 0 {
-		return !n.saves.rested && !sampled && !e.byRestore, err
+		return !n.saves.previousLasted && !sampled && !e.byRestore, err
 	}
 	// A file under the name of a removed old one is probably a save of it.
-	sampled = sampled && dir.saves.removed == storedDentry{at: firstCursor(dir.folded, e.Name)}.nameHash()
+	sampled = sampled && dir.saves.removedHash == storedDentry{cursor: firstCursor(dir.folded, e.Name)}.nameHash()
 	return !n.saves.replaces && !sampled, err
 }
 
@@ -193,11 +193,11 @@ func (a *opApplier) amendHiddenMarks(ino Ino, change func(*Inode)) error {
 		}
 	}
 
-	if a.tried {
+	if a.isTry {
 		return nil
 	}
-	n, there, err := getInode(a.tx, ino)
-	if err != nil || !there {
+	n, found, err := getInode(a.tx, ino)
+	if err != nil || !found {
 		return err
 	}
 	change(&n)

@@ -38,8 +38,8 @@ func readAside(d *wire.Reader) MovedAsideMarks {
 
 // noteSuccessor records that next has just taken a name from which n was moved.
 func (a *opApplier) noteSuccessor(n, next *Inode, name NameInDir, at Time) error {
-	now, err := a.form.levelIn(a.tx)
-	if err != nil || now < level.WayBack {
+	formatLevel, err := a.encoder.levelIn(a.tx)
+	if err != nil || formatLevel < level.WayBack {
 		return err
 	}
 

@@ -20,10 +20,10 @@ const (
 	Daily
 	Weekly
 	Monthly
-	periods
+	periodCount
 )
 
-var periodNames = [periods]string{"hourly", "daily", "weekly", "monthly"}
+var periodNames = [periodCount]string{"hourly", "daily", "weekly", "monthly"}
 
 // Limits of schedules. They are part of the format.
 const (
@@ -33,7 +33,7 @@ const (
 
 // SnapshotRetention says, for each SchedulePeriod, of how many of them a snapshot is kept. The zero value is no
 // schedule.
-type SnapshotRetention [periods]uint32
+type SnapshotRetention [periodCount]uint32
 
 // String returns r as ParseRetention reads it.
 func (r SnapshotRetention) String() string {
@@ -56,7 +56,7 @@ func ParseRetention(text string) (r SnapshotRetention, err error) {
 		return r, nil
 	}
 
-	var seen [periods]bool
+	var seen [periodCount]bool
 	for first := true; first || len(words) > 0; first, words = false, words[3:] {
 		if len(words) < 3 || words[1] != "=" {
 			return SnapshotRetention{}, fault.New("schedule", fault.Invalid,
@@ -94,18 +94,18 @@ type SnapshotSchedule struct {
 	Yields bool `json:",omitempty"`
 }
 
-var whenFull = regexp.MustCompile(`(?:^|[\s,])when-full\s*=\s*([^\s,]*)`)
+var whenFullPattern = regexp.MustCompile(`(?:^|[\s,])when-full\s*=\s*([^\s,]*)`)
 
 // ParseSchedule reads a SnapshotRetention, and an optional "when-full=delete" or "when-full=keep". The error is
 // fault.Invalid.
 func ParseSchedule(text string) (s SnapshotSchedule, err error) {
 	lower := strings.ToLower(text)
-	if found := whenFull.FindAllStringSubmatch(lower, 2); found != nil {
+	if found := whenFullPattern.FindAllStringSubmatch(lower, 2); found != nil {
 		s.Yields = found[0][1] == "delete"
 		if len(found) > 1 || (!s.Yields && found[0][1] != "keep") {
 			return SnapshotSchedule{}, fault.New("schedule", fault.Invalid, "when-full is either keep or delete")
 		}
-		text = whenFull.ReplaceAllString(lower, "")
+		text = whenFullPattern.ReplaceAllString(lower, "")
 	}
 
 	s.Keep, err = ParseRetention(text)
@@ -130,7 +130,7 @@ func (s SnapshotSchedule) Text() string {
 func (SnapshotSchedule) kind() *opKind { return scheduleOp }
 
 var scheduleOp = registerOp(opSpec[SnapshotSchedule]{
-	number: 75, name: "schedule snapshots", level: level.Safety, OpTraits: upkeep, sender: admins,
+	number: 75, name: "schedule snapshots", level: level.Safety, OpTraits: upkeepTraits, sender: admins,
 	levelOf: func(o SnapshotSchedule) uint32 {
 		if o.Yields {
 			return level.OnlyCopy

@@ -11,11 +11,11 @@ import (
 	"dfs/net/wire"
 )
 
-// Each record has the number of the newest snapshot at the time when a program wrote its bytes (mapRecord.born). Later
-// snapshots see the record. When a program overwrites or deletes such a piece, its record moves to a shadow: a hidden
-// file with the pieces that one file had in one snapshot. So the map of a file in snapshot s consists of the records
-// born before s, in the live file and in its shadows from s on. Shadows have ordinary maps, and all background work
-// covers them.
+// Each record has the number of the newest snapshot at the time when a program wrote its bytes (mapRecord.bornAfter).
+// Later snapshots see the record. When a program overwrites or deletes such a piece, its record moves to a shadow: a
+// hidden file with the pieces that one file had in one snapshot. So the map of a file in snapshot s consists of the
+// records born before s, in the live file and in its shadows from s on. Shadows have ordinary maps, and all background
+// work covers them.
 
 // shadowEntry is an entry of the index of shadows.
 type shadowEntry struct {
@@ -30,7 +30,7 @@ func shadowKey(file Ino, n uint64) []byte { return appendUint64(shadowPrefix(fil
 
 func decodeShadow(k, b []byte) (shadowEntry, error) {
 	d := wire.NewReader(b)
-	s := shadowEntry{file: Ino(uint64At(k, 2)), number: uint64At(k, 10), ino: shadows.inoOf(Ino(d.Uint())),
+	s := shadowEntry{file: Ino(uint64At(k, 2)), number: uint64At(k, 10), ino: shadowSlot.inoOf(Ino(d.Uint())),
 		index: d.Uint()}
 	return s, wrapCorrupt("shadow", d.Done())
 }
@@ -50,30 +50,31 @@ func (v *FullView) Shadows(file Ino) ([]Ino, error) { return shadowsFrom(v.r, fi
 
 // AllShadows returns, in order, up to limit shadows after the given inode.
 func (v *FullView) AllShadows(after Ino, limit int) ([]Ino, error) {
-	list, err := v.scanInos(keyPrefix('i'), inodeKey(max(after, shadows.inoOf(0))+1), 2, limit)
+	list, err := v.scanInos(keyPrefix('i'), inodeKey(max(after, shadowSlot.inoOf(0))+1), 2, limit)
 	return slices.DeleteFunc(list, func(i Ino) bool { return !i.IsShadow() }), err
 }
 
 // EachShadow calls fn for the shadows with numbers in [from, to), in order.
 func (v *FullView) EachShadow(from, to Ino, fn func(Inode)) error {
-	return scan(v.r, keyPrefix('i'), inodeKey(max(from, shadows.inoOf(0))), func(k, b []byte) (more bool, err error) {
-		ino := Ino(uint64At(k, 2))
-		if ino >= to || !ino.IsShadow() {
-			return false, nil
-		}
-		n, err := decodeInode(ino, b)
-		if err == nil {
-			fn(n)
-		}
-		return true, err
-	})
+	return scan(v.r, keyPrefix('i'), inodeKey(max(from, shadowSlot.inoOf(0))),
+		func(k, b []byte) (more bool, err error) {
+			ino := Ino(uint64At(k, 2))
+			if ino >= to || !ino.IsShadow() {
+				return false, nil
+			}
+			n, err := decodeInode(ino, b)
+			if err == nil {
+				fn(n)
+			}
+			return true, err
+		})
 }
 
 // loadShadow returns the shadow of a file for the snapshot with the number n, or nil if there is none.
 func (a *opApplier) loadShadow(file Ino, n uint64) (*loadedInode, error) {
 	k := shadowKey(file, n)
-	b, there, err := a.tx.Get(k)
-	if err != nil || !there {
+	b, exists, err := a.tx.Get(k)
+	if err != nil || !exists {
 		return nil, err
 	}
 	s, err := decodeShadow(k, b)
@@ -93,10 +94,10 @@ func (a *opApplier) newShadow(file Ino, n uint64, layout placement.Layout) (*loa
 	if err != nil {
 		return nil, err
 	}
-	s := &loadedInode{Inode: Inode{Ino: shadows.inoOf(low), Type: File, Nlink: 1, Parent: file, Layout: layout},
+	s := &loadedInode{Inode: Inode{Ino: shadowSlot.inoOf(low), Type: File, Nlink: 1, Parent: file, Layout: layout},
 		dirty: true}
 	a.nodes = append(a.nodes, s)
-	a.history.load += 2 * keyBytes
+	a.history.bytesWritten += 2 * keyBytes
 	return s, a.tx.Set(shadowKey(file, n), appendUints(nil, uint64(low), a.c.Index))
 }
 
@@ -115,21 +116,21 @@ func (a *opApplier) moveToShadow(file Ino, n uint64, layout placement.Layout, re
 	}
 
 	s.Size = max(s.Size, rec.End())
-	a.history.load += (2 + len(rec.holders())) * keyBytes
-	a.ch.Added = append(a.ch.Added, MapEntry{s.Ino, rec.Extent})
+	a.history.bytesWritten += (2 + len(rec.holders())) * keyBytes
+	a.change.Added = append(a.change.Added, MapEntry{s.Ino, rec.Extent})
 	return a.addRecord(s, rec)
 }
 
 // isSeenBySnapshot reports whether a snapshot sees rec. Inline bytes are in the history of their inode instead.
 func (a *opApplier) isSeenBySnapshot(rec mapRecord) (bool, error) {
 	e, err := a.history.currentEra()
-	return rec.Inline == "" && rec.born < e.newest, err
+	return rec.Inline == "" && rec.bornAfter < e.newest, err
 }
 
 // shadowIfSeen moves a piece that a program has removed from n's map to a shadow, if a snapshot sees it. Otherwise the
 // caller must free its blocks.
 func (a *opApplier) shadowIfSeen(n *loadedInode, rec mapRecord) (moved bool, err error) {
-	a.mayMove += 1 + len(rec.holders())
+	a.potentialWrites += 1 + len(rec.holders())
 	if moved, err = a.isSeenBySnapshot(rec); err != nil || !moved {
 		return false, err
 	}
@@ -164,7 +165,7 @@ func (a *opApplier) addShortened(n *loadedInode, rec mapRecord, tail uint16) err
 		if err := cmp.Or(a.shadowOrFree(n, rec), a.addRefs(rec.Span, rec.holders())); err != nil {
 			return err
 		}
-		rec.born = a.history.era.newest
+		rec.bornAfter = a.history.era.newest
 		rec.shared = true
 	}
 
@@ -174,34 +175,34 @@ func (a *opApplier) addShortened(n *loadedInode, rec mapRecord, tail uint16) err
 
 // recordAgeComparer tells which records of a file the same snapshots see. Only those may be joined.
 type recordAgeComparer struct {
-	r      stateReader
-	shadow bool
-	all    []Snapshot
-	known  bool
+	r         stateReader
+	inShadow  bool
+	snapshots []Snapshot
+	loaded    bool
 }
 
 // differInAge reports whether two records are of different ages. A shadow may have records that a truncation had doomed
 // in some snapshots, so their generations count, too.
 func (c *recordAgeComparer) differInAge(x, y mapRecord) (_ bool, err error) {
-	if c.shadow && x.gen != y.gen {
+	if c.inShadow && x.truncGen != y.truncGen {
 		return true, nil
 	}
-	if x.born == y.born {
+	if x.bornAfter == y.bornAfter {
 		return false, nil
 	}
-	if !c.known {
-		c.all, err = readSnapshots(c.r)
-		c.known = true
+	if !c.loaded {
+		c.snapshots, err = readSnapshots(c.r)
+		c.loaded = true
 	}
-	return slices.ContainsFunc(c.all, func(s Snapshot) bool {
-		return (x.born < s.Number) != (y.born < s.Number)
+	return slices.ContainsFunc(c.snapshots, func(s Snapshot) bool {
+		return (x.bornAfter < s.Number) != (y.bornAfter < s.Number)
 	}), err
 }
 
 // Seams returns the offsets in [off, off+n) at which a file's piece is of another age than the piece before it. A
 // Replace divides the records of its new extents there.
 func (v *FullView) Seams(ino Ino, off, n int64) ([]int64, error) {
-	return v.seams(recordAgeComparer{r: v.r, shadow: ino.IsShadow()}, ino, off, n)
+	return v.seams(recordAgeComparer{r: v.r, inShadow: ino.IsShadow()}, ino, off, n)
 }
 
 // FarSeams returns those of the Seams that far states cause.
@@ -210,7 +211,7 @@ func (v *FullView) FarSeams(ino Ino, off, n int64) ([]int64, error) {
 	if all = slices.DeleteFunc(all, func(s Snapshot) bool { return !s.isFarState() }); err != nil || len(all) == 0 {
 		return nil, err
 	}
-	return v.seams(recordAgeComparer{all: all, known: true}, ino, off, n)
+	return v.seams(recordAgeComparer{snapshots: all, loaded: true}, ino, off, n)
 }
 
 func (v *FullView) seams(g recordAgeComparer, ino Ino, off, n int64) (seams []int64, err error) {
@@ -238,9 +239,9 @@ func (c *recordAgeComparer) replacementRecords(
 	first := old[0]
 	add := func(from, to int64) {
 		part, _ := e.Clip(from, to)
-		rec := mapRecord{Extent: part, gen: n.TruncGen, goal: first.goal, born: first.born}
-		if c.shadow {
-			rec.gen = first.gen
+		rec := mapRecord{Extent: part, truncGen: n.TruncGen, goal: first.goal, bornAfter: first.bornAfter}
+		if c.inShadow {
+			rec.truncGen = first.truncGen
 		}
 		list = append(list, rec)
 	}

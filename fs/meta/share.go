@@ -40,7 +40,7 @@ func (c refCounts) push(t refCountRun) refCounts {
 }
 
 // addRef returns c with one more reference to [first, end), and the highest count in that range.
-func (c refCounts) addRef(first, end uint32) (next refCounts, most uint32) {
+func (c refCounts) addRef(first, end uint32) (next refCounts, refsPeak uint32) {
 	at := first
 	for _, t := range c {
 		if t.first >= end {
@@ -52,11 +52,11 @@ func (c refCounts) addRef(first, end uint32) (next refCounts, most uint32) {
 			next = next.push(refCountRun{at, from, 1})
 			next = next.push(refCountRun{from, to, t.refs + 1})
 			at = to
-			most = max(most, t.refs+1)
+			refsPeak = max(refsPeak, t.refs+1)
 		}
 		next = next.push(refCountRun{max(t.first, end), t.end, t.refs})
 	}
-	return next.push(refCountRun{at, end, 1}), max(most, 1)
+	return next.push(refCountRun{at, end, 1}), max(refsPeak, 1)
 }
 
 // dropRef returns c with one reference less to [first, end), and the blocks without any reference left. It does not
@@ -123,7 +123,7 @@ func decodeRefCounts(b []byte) (ts refCounts, err error) {
 type peerRefCounts struct {
 	id      blockstore.ID
 	peer    cluster.PeerID
-	ts      refCounts
+	counts  refCounts
 	stored  bool
 	changed bool
 }
@@ -142,7 +142,7 @@ func (a *opApplier) loadRefCounts(id blockstore.ID, peer cluster.PeerID) (*peerR
 	}
 	s.stored = ok
 	if ok {
-		s.ts, err = decodeRefCounts(b)
+		s.counts, err = decodeRefCounts(b)
 		if err != nil {
 			return nil, err
 		}
@@ -152,7 +152,7 @@ func (a *opApplier) loadRefCounts(id blockstore.ID, peer cluster.PeerID) (*peerR
 		a.shares = map[blockstore.ID][]*peerRefCounts{}
 	}
 	a.shares[id] = append(a.shares[id], s)
-	a.load += keyBytes + len(b)
+	a.pendingBytes += keyBytes + len(b)
 	return s, nil
 }
 
@@ -160,7 +160,7 @@ func (a *opApplier) loadRefCounts(id blockstore.ID, peer cluster.PeerID) (*peerR
 // are, costs no read.
 func (a *opApplier) isShared(id blockstore.ID) (bool, error) {
 	c, err := a.editCounters()
-	if err != nil || bytes.Compare(id[:], c.shared[:]) > 0 {
+	if err != nil || bytes.Compare(id[:], c.newestShared[:]) > 0 {
 		return false, err
 	}
 	if len(a.shares[id]) > 0 {
@@ -182,8 +182,8 @@ func (a *opApplier) addRefs(s blockstore.Span, peers []cluster.PeerID) error {
 	if err != nil {
 		return err
 	}
-	if !slices.Equal(peers, noPeer) && bytes.Compare(s.Extent[:], c.shared[:]) > 0 {
-		c.shared = s.Extent
+	if !slices.Equal(peers, noPeer) && bytes.Compare(s.Extent[:], c.newestShared[:]) > 0 {
+		c.newestShared = s.Extent
 	}
 
 	for _, p := range peers {
@@ -191,10 +191,10 @@ func (a *opApplier) addRefs(s blockstore.Span, peers []cluster.PeerID) error {
 		if err != nil {
 			return err
 		}
-		var most uint32
-		h.ts, most = h.ts.addRef(s.First, s.First+s.Count)
-		if most > refsMax {
-			return fault.New("share", fault.TooManyLinks, "%d records name %v", most, s.Extent)
+		var refsPeak uint32
+		h.counts, refsPeak = h.counts.addRef(s.First, s.First+s.Count)
+		if refsPeak > refsMax {
+			return fault.New("share", fault.TooManyLinks, "%d records name %v", refsPeak, s.Extent)
 		}
 		h.changed = true
 	}
@@ -204,12 +204,12 @@ func (a *opApplier) addRefs(s blockstore.Span, peers []cluster.PeerID) error {
 // releaseRefs undoes hold. It frees the blocks on each peer that no record places there any more.
 func (a *opApplier) releaseRefs(s blockstore.Span, peers []cluster.PeerID) error {
 	var last blockset.Set
-	var at []cluster.PeerID // the peers on which last is free
+	var freeOn []cluster.PeerID // the peers on which last is free
 	free := func() error {
 		for _, r := range last {
 			gone := blockstore.Span{Extent: s.Extent, First: r.First, Count: r.End - r.First}
-			if !slices.Equal(at, noPeer) {
-				a.freeSpan(gone, at)
+			if !slices.Equal(freeOn, noPeer) {
+				a.freeSpan(gone, freeOn)
 			} else if err := a.releaseShardBlocks(gone); err != nil {
 				return err
 			}
@@ -223,16 +223,16 @@ func (a *opApplier) releaseRefs(s blockstore.Span, peers []cluster.PeerID) error
 			return err
 		}
 		var gone blockset.Set
-		h.ts, gone = h.ts.dropRef(s.First, s.First+s.Count)
+		h.counts, gone = h.counts.dropRef(s.First, s.First+s.Count)
 		h.changed = true
 		if !equalRuns(gone, last) {
 			if err := free(); err != nil {
 				return err
 			}
 			last = gone
-			at = nil
+			freeOn = nil
 		}
-		at = append(at, p)
+		freeOn = append(freeOn, p)
 	}
 	return free()
 }
@@ -289,31 +289,31 @@ func (a *opApplier) addNewExtent(n *loadedInode, rec mapRecord) error {
 		}
 	}
 
-	a.ch.Added = append(a.ch.Added, MapEntry{n.Ino, rec.Extent})
+	a.change.Added = append(a.change.Added, MapEntry{n.Ino, rec.Extent})
 	return a.addRecord(n, rec)
 }
 
 // writeShares writes the changed counts, and deletes those of extents without any reference on any peer.
 func (a *opApplier) writeShares() error {
 	for id, list := range a.shares {
-		over, err := a.isUnshared(id, list)
+		unshared, err := a.isUnshared(id, list)
 		if err != nil {
 			return err
 		}
 		for _, s := range list {
 			key := shareKey(id, s.peer)
 			switch {
-			case over:
+			case unshared:
 				continue
-			case s.changed && (len(s.ts) > 0 || s.stored):
-				err = a.tx.Set(key, s.ts.encode())
+			case s.changed && (len(s.counts) > 0 || s.stored):
+				err = a.tx.Set(key, s.counts.encode())
 			}
 			if err != nil {
 				return err
 			}
 		}
 
-		if over {
+		if unshared {
 			keys, _, err := a.firstKeys(sharePrefix(id), nil, func([]byte) bool { return true })
 			if err := a.deleteAll(keys, err); err != nil {
 				return err
@@ -327,7 +327,7 @@ func (a *opApplier) writeShares() error {
 func (a *opApplier) isUnshared(id blockstore.ID, list []*peerRefCounts) (bool, error) {
 	emptied := false
 	for _, s := range list {
-		if len(s.ts) > 0 {
+		if len(s.counts) > 0 {
 			return false, nil
 		}
 		emptied = emptied || (s.changed && s.stored)
@@ -336,22 +336,22 @@ func (a *opApplier) isUnshared(id blockstore.ID, list []*peerRefCounts) (bool, e
 		return false, nil
 	}
 
-	over := true
+	unshared := true
 	err := a.tx.Scan(sharePrefix(id), nil, func(k, b []byte) bool {
 		known := false
 		for _, s := range list {
 			known = known || bytes.Equal(k, shareKey(id, s.peer))
 		}
-		over = known || len(b) == 0
-		return over
+		unshared = known || len(b) == 0
+		return unshared
 	})
-	return over, err
+	return unshared, err
 }
 
 // EverShared reports whether any replicated extent was ever shared.
 func (v *FullView) EverShared() (bool, error) {
 	c, err := readCounters(v.r)
-	return c.shared != blockstore.ID{}, err
+	return c.newestShared != blockstore.ID{}, err
 }
 
 // PeerBlocks is the blocks of a shared extent that one peer should have.
@@ -377,10 +377,10 @@ func (v *FullView) ClonedBytes(m extent.Map) (int64, error) {
 	var blocks int64
 	known := map[peerExtent]refCounts{}
 	for _, e := range m {
-		var most uint32
+		var shared uint32
 		for _, p := range e.Location.Peers {
 			at := peerExtent{e.Span.Extent, p}
-			if _, is := known[at]; !is {
+			if _, ok := known[at]; !ok {
 				b, _, err := v.r.Get(shareKey(at.id, p))
 				if err == nil {
 					known[at], err = decodeRefCounts(b)
@@ -389,9 +389,9 @@ func (v *FullView) ClonedBytes(m extent.Map) (int64, error) {
 					return 0, err
 				}
 			}
-			most = max(most, known[at].multiplyReferenced(e.Span.First, e.Span.First+e.Span.Count))
+			shared = max(shared, known[at].multiplyReferenced(e.Span.First, e.Span.First+e.Span.Count))
 		}
-		blocks += int64(most)
+		blocks += int64(shared)
 	}
 	return blocks * blockstore.Size, nil
 }

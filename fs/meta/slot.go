@@ -9,14 +9,15 @@ type inoSlot uint16
 const (
 	slotShift = 40
 
-	live    inoSlot = 0
-	shadows inoSlot = 0xfffe // hidden files with the bytes that only snapshots hold
-	shelves inoSlot = 0xffff // the directories with the name SnapshotsName; the low bits are those of the parent
+	liveSlot   inoSlot = 0
+	shadowSlot inoSlot = 0xfffe // hidden files with the bytes that only snapshots hold
+	// the directories with the name SnapshotsName; the low bits are those of the parent
+	snapshotDirSlot inoSlot = 0xffff
 )
 
 func (i Ino) slot() inoSlot {
 	if i>>56 != 0 { // no inode, but a mark such as Striped
-		return live
+		return liveSlot
 	}
 	return inoSlot(i >> slotShift)
 }
@@ -25,15 +26,15 @@ func (i Ino) slot() inoSlot {
 func (s inoSlot) inoOf(i Ino) Ino { return i | Ino(s)<<slotShift }
 
 // isSnapshot reports whether s may belong to a snapshot.
-func (s inoSlot) isSnapshot() bool { return s != live && s < shadows }
+func (s inoSlot) isSnapshot() bool { return s != liveSlot && s < shadowSlot }
 
 // nextFree returns the first slot after s that none of the snapshots uses. Slots are used in turn, so that kernels have
 // long forgotten a slot's inodes when it is used again.
-func (s inoSlot) nextFree(all []Snapshot) inoSlot {
-	used := make(map[inoSlot]bool, len(all))
-	for _, x := range all {
+func (s inoSlot) nextFree(snapshots []Snapshot) inoSlot {
+	used := make(map[inoSlot]bool, len(snapshots))
+	for _, x := range snapshots {
 		used[x.slot] = true
-		used[x.shown] = true
+		used[x.shownSlot] = true
 	}
 	for s++; used[s] || !s.isSnapshot(); {
 		s++
@@ -42,11 +43,11 @@ func (s inoSlot) nextFree(all []Snapshot) inoSlot {
 }
 
 // InSnapshot reports whether i belongs to a snapshot, or is the directory that lists snapshots. No op changes it.
-func (i Ino) InSnapshot() bool { return i.slot().isSnapshot() || i.slot() == shelves }
+func (i Ino) InSnapshot() bool { return i.slot().isSnapshot() || i.slot() == snapshotDirSlot }
 
 // IsShadow reports whether i is a hidden file with bytes that only snapshots hold. Its Inode.Parent is the file that
 // had the bytes.
-func (i Ino) IsShadow() bool { return i.slot() == shadows }
+func (i Ino) IsShadow() bool { return i.slot() == shadowSlot }
 
 // LiveIno returns the number that an inode of a snapshot has, or had, in the live drive.
 func LiveIno(i Ino) Ino {
@@ -59,14 +60,14 @@ func LiveIno(i Ino) Ino {
 // ShownIno returns the inode number that programs see. Backup programs compare it, so it stays the same when a snapshot
 // is replaced, while Ino changes.
 func (n *Inode) ShownIno() uint64 {
-	if n.shown == live {
+	if n.shownSlot == liveSlot {
 		return uint64(n.Ino)
 	}
-	return uint64(n.shown.inoOf(LiveIno(n.Ino)))
+	return uint64(n.shownSlot.inoOf(LiveIno(n.Ino)))
 }
 
 // Bare returns n without anything but its numbers and its type.
-func (n *Inode) Bare() Inode { return Inode{Ino: n.Ino, Type: n.Type, shown: n.shown} }
+func (n *Inode) Bare() Inode { return Inode{Ino: n.Ino, Type: n.Type, shownSlot: n.shownSlot} }
 
 func errInSnapshot(i Ino) error {
 	return fault.New("change", fault.ReadOnly, "inode %d is in a snapshot", i)

@@ -33,8 +33,8 @@ type Snapshot struct {
 	Scheduled bool   // a schedule has taken it, and may drop it
 	Owner     uint32 // the ordinary user who has taken it; 0: an administrator
 
-	slot  inoSlot // in the numbers of its inodes
-	shown inoSlot // in the numbers that programs see; it stays when the snapshot is replaced
+	slot      inoSlot // in the numbers of its inodes
+	shownSlot inoSlot // in the numbers that programs see; it stays when the snapshot is replaced
 
 	backlinked bool            // all its names have backlinks
 	omitted    excludedDirList // see ExcludeFromSnapshots
@@ -89,7 +89,7 @@ var takeSnapshotOp = registerOp(opSpec[TakeSnapshot]{
 func (DropSnapshot) kind() *opKind { return dropSnapshotOp }
 
 var dropSnapshotOp = registerOp(opSpec[DropSnapshot]{
-	number: 71, name: "delete a snapshot", level: level.Safety, OpTraits: upkeep, sender: admins,
+	number: 71, name: "delete a snapshot", level: level.Safety, OpTraits: upkeepTraits, sender: admins,
 	fields: func(f *wire.FieldCodec, o *DropSnapshot) {
 		wire.Uints(f, &o.Dir)
 		wire.String(f, &o.Name, pathMax)
@@ -132,7 +132,7 @@ func (e snapshotEra) encode() []byte {
 }
 
 func (s Snapshot) encode() []byte {
-	b := wire.AppendInt(appendUints(nil, s.Number, uint64(s.Dir), uint64(s.shown)), int64(s.Time))
+	b := wire.AppendInt(appendUints(nil, s.Number, uint64(s.Dir), uint64(s.shownSlot)), int64(s.Time))
 	b = wire.AppendBool(wire.AppendBool(b, s.Scheduled), s.backlinked)
 	b = wire.AppendString(wire.AppendString(b, s.Name), s.Path)
 	if s.Owner != 0 || s.omitted != "" {
@@ -146,13 +146,13 @@ func (s Snapshot) encode() []byte {
 
 func decodeSnapshot(at inoSlot, b []byte) (Snapshot, error) {
 	d := wire.NewReader(b)
-	s := Snapshot{slot: at, Number: d.Uint(), Dir: Ino(d.Uint()), shown: inoSlot(d.Uint()), Time: Time(d.Int()),
+	s := Snapshot{slot: at, Number: d.Uint(), Dir: Ino(d.Uint()), shownSlot: inoSlot(d.Uint()), Time: Time(d.Int()),
 		Scheduled: d.Bool(), backlinked: d.Bool(), Name: d.String(NameMax), Path: d.String(pathMax)}
 	if d.Len() > 0 {
 		s.Owner = d.Uint32()
 	}
 	if d.Len() > 0 {
-		s.omitted = excludedDirList(d.String(ExclusionsMax * omissionBytes))
+		s.omitted = excludedDirList(d.String(ExclusionsMax * excludedDirBytes))
 	}
 	return s, wrapCorrupt("snapshot", d.Done())
 }
@@ -184,16 +184,16 @@ func (a *opApplier) takeSnapshot(op TakeSnapshot) error {
 		return err
 	}
 
-	all, err := readSnapshots(a.tx)
+	snapshots, err := readSnapshots(a.tx)
 	if err != nil {
 		return err
 	}
-	if err := op.checkOwner(dir, all); err != nil {
+	if err := op.checkOwner(dir, snapshots); err != nil {
 		return err
 	}
 
 	s, err := a.beginEra(Snapshot{Dir: op.Dir, Name: op.Name, Path: op.Path, Time: op.Time, Scheduled: op.Scheduled,
-		Owner: op.Owner}, all)
+		Owner: op.Owner}, snapshots)
 	if err == nil && op.Scheduled {
 		s.omitted, err = excludedDirsBelow(a.tx, op.Dir)
 	}
@@ -206,29 +206,29 @@ func (a *opApplier) takeSnapshot(op TakeSnapshot) error {
 		return err
 	}
 
-	switch i := findSnapshot(all, op.Dir, op.Name); {
+	switch i := findSnapshot(snapshots, op.Dir, op.Name); {
 	case i >= 0 && !op.Replace:
 		return fault.New("snapshot", fault.Exist, "%q", op.Name)
 	case i >= 0:
-		s.shown = all[i].shown
-		if err := a.removeFromSnapshotDir(shelf, all[i], op.Time); err != nil {
+		s.shownSlot = snapshots[i].shownSlot
+		if err := a.removeFromSnapshotDir(shelf, snapshots[i], op.Time); err != nil {
 			return err
 		}
-	case len(all) >= SnapshotsMax:
-		return fault.New("snapshot", fault.TooBig, "the drive has %d snapshots", len(all))
+	case len(snapshots) >= SnapshotsMax:
+		return fault.New("snapshot", fault.TooBig, "the drive has %d snapshots", len(snapshots))
 	}
 	return a.addToSnapshotDir(shelf, s, op.Time)
 }
 
 // beginEra gives a new snapshot its number and its slot. Later ops save history for it.
-func (a *opApplier) beginEra(s Snapshot, all []Snapshot) (Snapshot, error) {
+func (a *opApplier) beginEra(s Snapshot, snapshots []Snapshot) (Snapshot, error) {
 	e, err := readEra(a.tx)
 	if err != nil {
 		return s, err
 	}
 	s.Number = e.last + 1
-	s.slot = e.slot.nextFree(all)
-	s.shown = s.slot
+	s.slot = e.slot.nextFree(snapshots)
+	s.shownSlot = s.slot
 	s.backlinked, err = allBacklinked(a.tx)
 	e.last = s.Number
 	e.index = a.c.Index
@@ -248,7 +248,7 @@ func (a *opApplier) addToSnapshotDir(shelf *loadedInode, s Snapshot, now Time) e
 	name.typ = Dir
 	a.subject = shelf
 	a.countInSnapshotDir(shelf, name, 1, now)
-	return cmp.Or(a.tx.Set(dentKey(shelf.Ino, name.at), name.encode()), a.tx.Set(snapshotKey(s.slot), s.encode()))
+	return cmp.Or(a.tx.Set(dentKey(shelf.Ino, name.cursor), name.encode()), a.tx.Set(snapshotKey(s.slot), s.encode()))
 }
 
 // snapshotTop returns a directory of which a snapshot may be taken. It is not loaded as a node, because the op does not
@@ -258,16 +258,16 @@ func (a *opApplier) snapshotTop(ino Ino) (Inode, error) {
 	if err != nil {
 		return Inode{}, err
 	}
-	dir, there, err := getInode(a.tx, ino)
+	dir, found, err := getInode(a.tx, ino)
 	switch {
 	case err != nil:
-	case ino.slot() != live:
+	case ino.slot() != liveSlot:
 		err = errInSnapshot(ino)
-	case !there || dir.Nlink == 0:
+	case !found || dir.Nlink == 0:
 		err = fault.New("snapshot", fault.NotExist, "inode %d", ino)
 	case dir.Type != Dir:
 		err = fault.New("snapshot", fault.NotDir, "inode %d", ino)
-	case c.next.slot() != live:
+	case c.nextIno.slot() != liveSlot:
 		err = fault.New("snapshot", fault.TooBig, "the drive has used more than 2^%d inode numbers", slotShift)
 	}
 	return dir, err
@@ -280,27 +280,27 @@ func findSnapshot(all []Snapshot, dir Ino, name string) int {
 // loadSnapshotDir returns the directory that lists the snapshots of dir, and creates it if there is none. It is stored
 // like any directory, but has no entry in dir.
 func (a *opApplier) loadSnapshotDir(dir Inode, now Time) (*loadedInode, error) {
-	a.ch.Session = 0 // no request of a kernel has caused the op, so the proposer's kernel must be told, too
-	in, there, err := getInode(a.tx, shelves.inoOf(dir.Ino))
+	a.change.Session = 0 // no request of a kernel has caused the op, so the proposer's kernel must be told, too
+	in, found, err := getInode(a.tx, snapshotDirSlot.inoOf(dir.Ino))
 	if err != nil {
 		return nil, err
 	}
-	if !there {
-		in = Inode{Ino: shelves.inoOf(dir.Ino), Type: Dir, Mode: 0o555, UID: dir.UID, GID: dir.GID, Nlink: 2,
+	if !found {
+		in = Inode{Ino: snapshotDirSlot.inoOf(dir.Ino), Type: Dir, Mode: 0o555, UID: dir.UID, GID: dir.GID, Nlink: 2,
 			Parent: dir.Ino, folded: true, Atime: now, Mtime: now, Ctime: now, Btime: now}
-		a.ch.Names = append(a.ch.Names, NameChange{Dir: dir.Ino, Name: SnapshotsName, Child: in.Ino})
+		a.change.Names = append(a.change.Names, NameChange{Dir: dir.Ino, Name: SnapshotsName, Child: in.Ino})
 	}
 
 	n := &loadedInode{Inode: in}
 	a.nodes = append(a.nodes, n)
-	a.foreign++
+	a.foreignInodes++
 	return n, nil
 }
 
 // removeFromSnapshotDir deletes the record and the name of s.
 func (a *opApplier) removeFromSnapshotDir(shelf *loadedInode, s Snapshot, now Time) error {
-	name, there, err := findDent(a.tx, &shelf.Inode, s.Name)
-	if err == nil && !there {
+	name, found, err := findDent(a.tx, &shelf.Inode, s.Name)
+	if err == nil && !found {
 		err = wrapCorrupt("snapshot", fault.New("snapshot", fault.NotExist, "the name %q", s.Name))
 	}
 	if err != nil {
@@ -315,16 +315,16 @@ func (a *opApplier) countInSnapshotDir(shelf *loadedInode, e storedDentry, n int
 	shelf.Size += n
 	shelf.Nlink = uint32(2 + shelf.Size)
 	a.touchDir(shelf, now)
-	a.ch.Names = append(a.ch.Names, NameChange{Dir: shelf.Ino, Name: e.name, Child: e.ino})
+	a.change.Names = append(a.change.Names, NameChange{Dir: shelf.Ino, Name: e.name, Child: e.ino})
 }
 
 func (a *opApplier) dropSnapshot(op DropSnapshot) error {
-	all, err := readSnapshots(a.tx)
+	snapshots, err := readSnapshots(a.tx)
 	if err != nil {
 		return err
 	}
-	i := findSnapshot(all, op.Dir, op.Name)
-	if i < 0 || (op.Number != 0 && op.Number != all[i].Number) {
+	i := findSnapshot(snapshots, op.Dir, op.Name)
+	if i < 0 || (op.Number != 0 && op.Number != snapshots[i].Number) {
 		return fault.New("snapshot", fault.NotExist, "%q", op.Name)
 	}
 
@@ -333,25 +333,25 @@ func (a *opApplier) dropSnapshot(op DropSnapshot) error {
 	if err != nil {
 		return err
 	}
-	if err := a.removeFromSnapshotDir(shelf, all[i], now); err != nil {
+	if err := a.removeFromSnapshotDir(shelf, snapshots[i], now); err != nil {
 		return err
 	}
 
 	shelf.gone = shelf.Size == 0
 	if shelf.gone {
-		a.ch.Names = append(a.ch.Names, NameChange{Dir: op.Dir, Name: SnapshotsName, Child: shelf.Ino})
+		a.change.Names = append(a.change.Names, NameChange{Dir: op.Dir, Name: SnapshotsName, Child: shelf.Ino})
 	}
-	return a.leaveEra(all[i], all)
+	return a.leaveEra(snapshots[i], snapshots)
 }
 
 // leaveEra stops the saving of history for a dropped snapshot.
-func (a *opApplier) leaveEra(dropped Snapshot, all []Snapshot) error {
+func (a *opApplier) leaveEra(dropped Snapshot, snapshots []Snapshot) error {
 	e, err := readEra(a.tx)
 	if err != nil {
 		return err
 	}
 	e.newest = 0
-	for _, s := range all {
+	for _, s := range snapshots {
 		if s.Number != dropped.Number {
 			e.newest = s.Number
 		}

@@ -11,15 +11,17 @@ import (
 // out like SnapshotsName. The directories that once protected them may be gone too, so only root and the owner of the
 // removed directory may enter there.
 
-const shelfPrefix = SnapshotsName + "-"
+const removedSnapshotsPrefix = SnapshotsName + "-"
 
 // RemovedSnapshotsName returns the name in the root under which the snapshots of dir are, once dir is removed.
-func RemovedSnapshotsName(dir Ino) string { return shelfPrefix + strconv.FormatUint(uint64(dir), 10) }
+func RemovedSnapshotsName(dir Ino) string {
+	return removedSnapshotsPrefix + strconv.FormatUint(uint64(dir), 10)
+}
 
 // IsRemovedSnapshotsName reports whether a name may lead to such snapshots. No Change says when it begins or ends to do
 // so.
 func IsRemovedSnapshotsName(dir Ino, name string) bool {
-	return dir == Root && strings.HasPrefix(name, shelfPrefix)
+	return dir == Root && strings.HasPrefix(name, removedSnapshotsPrefix)
 }
 
 // closeIfRemoved closes a shelf to other users if its directory is removed, and moves it into the root.
@@ -34,9 +36,9 @@ func closeIfRemoved(r stateReader, shelf *Inode) error {
 
 // snapshotDirOfRemoved returns the shelf with a RemovedSnapshotsName, or fault.NotExist.
 func (v *FullView) snapshotDirOfRemoved(name string) (Inode, error) {
-	dir, _ := strconv.ParseUint(strings.TrimPrefix(name, shelfPrefix), 10, slotShift)
+	dir, _ := strconv.ParseUint(strings.TrimPrefix(name, removedSnapshotsPrefix), 10, slotShift)
 	if RemovedSnapshotsName(Ino(dir)) == name {
-		if n, there, err := v.r.inode(shelves.inoOf(Ino(dir))); err != nil || (there && n.Parent != Ino(dir)) {
+		if n, found, err := v.r.inode(snapshotDirSlot.inoOf(Ino(dir))); err != nil || (found && n.Parent != Ino(dir)) {
 			return n, err
 		}
 	}

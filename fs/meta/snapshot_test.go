@@ -76,7 +76,7 @@ func TestSnapshotsAreReadOnlyAndUnlisted(t *testing.T) {
 	d.write(f, d.extent(0, 2, 2))
 	s := d.snapshot(dir, "s")
 	old := s.slot.inoOf(f)
-	shelf := shelves.inoOf(dir)
+	shelf := snapshotDirSlot.inoOf(dir)
 	d.write(f, d.extent(0, 2, 2))
 	v := d.view()
 	defer v.Close()
@@ -127,8 +127,8 @@ func TestAReplacedSnapshotShowsTheSameNumbers(t *testing.T) {
 }
 
 func TestSlotsAreUsedInTurn(t *testing.T) {
-	used := []Snapshot{{slot: 1, shown: 2}, {slot: 4, shown: 4}}
-	for last, want := range map[inoSlot]inoSlot{0: 3, 3: 5, 9: 10, shadows - 1: 3} {
+	used := []Snapshot{{slot: 1, shownSlot: 2}, {slot: 4, shownSlot: 4}}
+	for last, want := range map[inoSlot]inoSlot{0: 3, 3: 5, 9: 10, shadowSlot - 1: 3} {
 		if got := last.nextFree(used); got != want {
 			t.Errorf("after %d comes %d, want %d", last, got, want)
 		}

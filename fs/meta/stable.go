@@ -65,14 +65,14 @@ func (w unsyncedCommitPart) encode() []byte {
 	var last []cluster.PeerID
 	for i, f := range w.replaced {
 		same := i > 0 && slices.Equal(last, f.Peers)
-		how := byte(0)
+		flags := byte(0)
 		if same {
-			how |= samePeers
+			flags |= samePeers
 		}
 		if f.shared {
-			how |= sharedPiece
+			flags |= sharedPiece
 		}
-		b = appendSpan(append(b, how), f.Span)
+		b = appendSpan(append(b, flags), f.Span)
 		if !same {
 			b = appendPeers(b, f.Peers)
 		}
@@ -93,12 +93,12 @@ func decodeUnsynced(k, v []byte) (unsyncedCommitPart, error) {
 	w.peers = readPeers(d, peersMax)
 	var last []cluster.PeerID
 	for range d.Count(1 << 16) {
-		how := d.Byte()
-		if d.Err() == nil && how > samePeers|sharedPiece {
-			return w, wrapCorrupt("unsynced commit", fault.New("replaced piece", fault.Invalid, "%d", how))
+		flags := d.Byte()
+		if d.Err() == nil && flags > samePeers|sharedPiece {
+			return w, wrapCorrupt("unsynced commit", fault.New("replaced piece", fault.Invalid, "%d", flags))
 		}
-		f := FreedSpan{Span: readSpan(d), Peers: last, shared: how&sharedPiece != 0}
-		if how&samePeers == 0 {
+		f := FreedSpan{Span: readSpan(d), Peers: last, shared: flags&sharedPiece != 0}
+		if flags&samePeers == 0 {
 			f.Peers = readPeers(d, peersMax)
 		}
 		last = f.Peers
@@ -110,9 +110,9 @@ func decodeUnsynced(k, v []byte) (unsyncedCommitPart, error) {
 // Limits of one MarkStable op: the parts that it reads, the pieces and missed peers in them, and the approximate number
 // of bytes that it writes. They are part of the format.
 const (
-	stableLook  = 4 * DropMax
-	stableFree  = 4 * DropMax
-	stableBytes = 256 << 10
+	stableReadMax  = 4 * DropMax
+	stableFreeMax  = 4 * DropMax
+	stableBytesMax = 256 << 10
 )
 
 // The least cost of a write, whatever its length, and that of a span in a list of freed ones. With these, the limit on
@@ -130,12 +130,12 @@ func (a *opApplier) markStable(op MarkStable) (Result, error) {
 
 	marks := op.highestMarks()
 	var synced []unsyncedCommitPart
-	looked := 0
+	examined := 0
 	freed := 0
 	more := false
 	err = scan(a.tx, keyPrefix('v'), nil, func(k, v []byte) (bool, error) {
-		looked++
-		if looked > stableLook || freed >= stableFree {
+		examined++
+		if examined > stableReadMax || freed >= stableFreeMax {
 			more = true
 			return false, nil
 		}
@@ -150,12 +150,12 @@ func (a *opApplier) markStable(op MarkStable) (Result, error) {
 		return Result{}, err
 	}
 
-	room := stableBytes
-	if op.unmeasured {
+	room := stableBytesMax
+	if op.legacyLimit {
 		room = math.MaxInt
 	}
 	for _, w := range synced {
-		if a.load >= room {
+		if a.pendingBytes >= room {
 			more = true
 			break
 		}
@@ -175,25 +175,25 @@ func (a *opApplier) markStable(op MarkStable) (Result, error) {
 
 // WouldSettle reports whether op, applied to this state, would find commits that are synced now, or a peer that has
 // synced the data that it had missed.
-func (v *FullView) WouldSettle(op MarkStable) (ripe bool, err error) {
+func (v *FullView) WouldSettle(op MarkStable) (settles bool, err error) {
 	members, err := readMembers(v.r)
 	if err != nil {
 		return false, err
 	}
 
 	marks := op.highestMarks()
-	looked := 0
+	examined := 0
 	err = scan(v.r, keyPrefix('v'), nil, func(k, b []byte) (more bool, err error) {
-		looked++
-		if looked > stableLook {
+		examined++
+		if examined > stableReadMax {
 			return false, nil
 		}
 		w, err := decodeUnsynced(k, b)
-		ripe = err == nil && isSynced(w, marks, op.Absent, members)
-		return !ripe, err
+		settles = err == nil && isSynced(w, marks, op.Absent, members)
+		return !settles, err
 	})
-	if err != nil || ripe {
-		return ripe, err
+	if err != nil || settles {
+		return settles, err
 	}
 
 	keys, err := caughtUpKeys(v.r, marks, members, 1)
@@ -231,8 +231,8 @@ func isSynced(w unsyncedCommitPart, marks map[cluster.PeerID]uint64, absent, mem
 // retirePart frees the pieces that a commit has replaced, because it is synced now, and deletes its record. If there is
 // not enough room for all of them, whole is false, and the rest waits for the next op.
 func (a *opApplier) retirePart(w unsyncedCommitPart, room int) (whole bool, err error) {
-	a.load += (2 + len(w.peers)) * keyBytes
-	for len(w.replaced) > 0 && a.load < room {
+	a.pendingBytes += (2 + len(w.peers)) * keyBytes
+	for len(w.replaced) > 0 && a.pendingBytes < room {
 		if err := a.freeBlocks(w.replaced[0]); err != nil {
 			return false, err
 		}

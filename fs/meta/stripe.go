@@ -166,7 +166,7 @@ func (rec mapRecord) holders() []cluster.PeerID {
 // loadedStripe is a stripe that an op uses.
 type loadedStripe struct {
 	Stripe
-	was *Stripe // its stored state; nil if it is new
+	stored *Stripe // its stored state; nil if it is new
 }
 
 // loadStripe returns the stripe that contains a shard, or nil.
@@ -180,7 +180,7 @@ func (a *opApplier) loadStripe(shard blockstore.ID) (*loadedStripe, error) {
 		return nil, err
 	}
 
-	s := &loadedStripe{Stripe: old, was: &old}
+	s := &loadedStripe{Stripe: old, stored: &old}
 	s.Peers = slices.Clone(old.Peers)
 	a.cacheStripe(s)
 	return s, nil
@@ -191,7 +191,7 @@ func (a *opApplier) cacheStripe(s *loadedStripe) {
 		a.stripes = map[blockstore.ID]*loadedStripe{}
 	}
 	a.stripes[s.ID] = s
-	a.load += keyBytes + 20*len(s.Peers)
+	a.pendingBytes += keyBytes + 20*len(s.Peers)
 }
 
 // releaseShardBlocks records that no file names some blocks of a shard any more. The blocks stay until nothing of the
@@ -221,18 +221,19 @@ func (a *opApplier) releaseShardBlocks(gone blockstore.Span) error {
 // writeStripes writes the changed stripes, and deletes those that nothing names.
 func (a *opApplier) writeStripes() error {
 	for _, s := range a.stripes {
-		if s.was != nil && s.was.Live == s.Live && slices.Equal(s.was.Peers, s.Peers) && len(s.was.Far) == len(s.Far) {
+		if s.stored != nil && s.stored.Live == s.Live && slices.Equal(s.stored.Peers, s.Peers) &&
+			len(s.stored.Far) == len(s.Far) {
 			continue
 		}
 
-		if s.was != nil {
-			a.count.addStripe(s.was, ^uint64(0))
+		if s.stored != nil {
+			a.counts.addStripe(s.stored, ^uint64(0))
 		}
 		var err error
 		if s.Live == 0 {
 			err = a.tx.Delete(stripeKey(s.ID))
 		} else {
-			a.count.addStripe(&s.Stripe, 1)
+			a.counts.addStripe(&s.Stripe, 1)
 			err = a.tx.Set(stripeKey(s.ID), s.Stripe.append(nil))
 		}
 		if err != nil {
@@ -279,7 +280,7 @@ func (a *opApplier) makeStripe(op MakeStripe) error {
 	// Changed pieces were skipped, so only the reference counts tell how much is live.
 	for i := range int(s.Data) {
 		for _, h := range a.shares[placement.ShardOf(s.ID, i)] {
-			s.Live += h.ts.blocks().Len()
+			s.Live += h.counts.blocks().Len()
 		}
 	}
 	if s.Sparse() {
@@ -287,7 +288,7 @@ func (a *opApplier) makeStripe(op MakeStripe) error {
 	}
 
 	for i := range s.Peers {
-		a.ch.Added = append(a.ch.Added, MapEntry{Striped, s.Shard(i)})
+		a.change.Added = append(a.change.Added, MapEntry{Striped, s.Shard(i)})
 	}
 	for _, id := range op.Stripe.Far {
 		if err := a.addFarShards(s, id); err != nil {
@@ -345,7 +346,7 @@ func (a *opApplier) loadUnchangedPiece(p PackedPiece) (*loadedInode, mapRecord, 
 		return nil, rec, err
 	}
 
-	if waits, err := isUnsynced(a.tx, n.Ino); err != nil || waits {
+	if unsynced, err := isUnsynced(a.tx, n.Ino); err != nil || unsynced {
 		return nil, rec, err // a later walk finds the file again
 	}
 	return n, rec, nil
@@ -368,8 +369,8 @@ func (a *opApplier) stripePiece(s *loadedStripe, p PackedPiece, leftOut []cluste
 		return err
 	}
 
-	next := mapRecord{gen: rec.gen, born: rec.born, goal: placement.RedundancyGoal{Copies: n.Layout.Replicas()},
-		shared: true}
+	next := mapRecord{truncGen: rec.truncGen, bornAfter: rec.bornAfter,
+		goal: placement.RedundancyGoal{Copies: n.Layout.Replicas()}, shared: true}
 	next.Location = placement.Location{Data: s.Data, Parity: s.Parity}
 
 	// A piece that crosses the end of a shard needs one record for each shard.
@@ -396,12 +397,12 @@ func (a *opApplier) stripePiece(s *loadedStripe, p PackedPiece, leftOut []cluste
 }
 
 // isUnsynced reports whether a file has unsynced commits.
-func isUnsynced(r stateReader, ino Ino) (waits bool, err error) {
+func isUnsynced(r stateReader, ino Ino) (unsynced bool, err error) {
 	err = r.Scan(unsyncedPrefix(ino), nil, func(_, _ []byte) bool {
-		waits = true
+		unsynced = true
 		return false
 	})
-	return waits, err
+	return unsynced, err
 }
 
 func (a *opApplier) moveShard(op MoveShard) error {
@@ -421,7 +422,7 @@ func (a *opApplier) moveShard(op MoveShard) error {
 	s.Peers[i] = op.To
 	whole := s.Shard(i)
 	a.freeSpan(whole.Span, []cluster.PeerID{op.From})
-	a.ch.Added = append(a.ch.Added, MapEntry{Striped, whole})
+	a.change.Added = append(a.change.Added, MapEntry{Striped, whole})
 	return nil
 }
 
@@ -472,13 +473,13 @@ func (c *counterDelta) addStripe(s *Stripe, n uint64) { c.addTo(stripeBucketKey(
 
 // Stripe returns the stripe that contains a shard, and whether there is one.
 func (v *FullView) Stripe(shard blockstore.ID) (s Stripe, ok bool, err error) {
-	if id := placement.ShardOf(shard, 0); v.stripe.ID != id || v.stripe.Data == 0 {
+	if id := placement.ShardOf(shard, 0); v.lastStripe.ID != id || v.lastStripe.Data == 0 {
 		if s, ok, err = getStripe(v.r, id); err != nil || !ok {
 			return s, false, err
 		}
-		v.stripe = s
+		v.lastStripe = s
 	}
-	return v.stripe, true, nil
+	return v.lastStripe, true, nil
 }
 
 // fillStripePeers adds the peers of the stripes to the striped extents of m, because the records of files do not have

@@ -17,9 +17,9 @@ type LinkAndReplace struct {
 	Time      Time
 }
 
-func (LinkAndReplace) kind() *opKind { return supplantOp }
+func (LinkAndReplace) kind() *opKind { return linkAndReplaceOp }
 
-var supplantOp = registerOp(opSpec[LinkAndReplace]{
+var linkAndReplaceOp = registerOp(opSpec[LinkAndReplace]{
 	number: 180, name: "supplant", level: level.WayBack, OpTraits: OpTraits{Naming, NeedsRoom, Proposed},
 	sender: users, userMay: func(a *opApplier, o LinkAndReplace) (bool, error) {
 		return a.mayRemoveName(o.Dir, o.Name)
@@ -48,11 +48,11 @@ func (a *opApplier) linkAndReplace(op LinkAndReplace) error {
 		return fault.New("supplant", fault.Invalid, "both names are %q", op.Name)
 	}
 
-	names := len(a.ch.Names)
+	names := len(a.change.Names)
 	if err := a.link(Link{Ino: op.Ino, Dir: op.Dir, Name: op.Via, Time: op.Time}); err != nil {
 		return err
 	}
-	a.ch.Names = a.ch.Names[:names] // the rename lists that name again, and mounts expect exactly its two
+	a.change.Names = a.change.Names[:names] // the rename lists that name again, and mounts expect exactly its two
 	return a.rename(Rename{OldDir: op.Dir, OldName: op.Via, NewDir: op.Dir, NewName: op.Name, Over: op.Over,
 		Time: op.Time})
 }

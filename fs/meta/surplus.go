@@ -52,7 +52,8 @@ func (v *FullView) SurplusIn(
 	_, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec mapRecord) {
 		verdict := j.Verdict(rec.goal, rec.Location.Peers)
 		if !rec.isFarOnly() && surplusCopies(j, rec.goal, verdict, rec.Location.Peers, leave) > 0 {
-			found = append(found, repairCandidate{UnderReplicated{ino, rec.Extent, rec.goal, rec.born, verdict}, rec})
+			found = append(found, repairCandidate{UnderReplicated{ino, rec.Extent, rec.goal, rec.bornAfter, verdict},
+				rec})
 		}
 	})
 	if err != nil {
@@ -88,7 +89,7 @@ func (v *FullView) CountsOf(ino Ino) (extra []UnderReplicated, lacking int, err 
 		case verdict.Repairable:
 			lacking++
 		case verdict.Have > verdict.Want:
-			extra = append(extra, UnderReplicated{ino, rec.Extent, rec.goal, rec.born, verdict})
+			extra = append(extra, UnderReplicated{ino, rec.Extent, rec.goal, rec.bornAfter, verdict})
 		}
 		return true
 	})

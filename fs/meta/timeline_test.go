@@ -79,7 +79,7 @@ func TestSnapshotsAndTrashKeepTheirFiles(t *testing.T) {
 
 func (w *timeline) travel() {
 	r := w.kv.At(w.kv.Newest())
-	w.m.next = must(readCounters(r)).next // shadows take numbers, too
+	w.m.next = must(readCounters(r)).nextIno // shadows take numbers, too
 	r.Close()
 	w.clock += w.r.Int64N(int64(3 * time.Second))
 	switch n := w.r.IntN(200); {
@@ -127,7 +127,7 @@ func (w *timeline) end() {
 	w.pruneAll()
 	w.settle()
 	for k := range w.dump() {
-		if strings.IndexByte("HYTQy", k[1]) >= 0 || (k[1] == 'S' && len(k) > 2) || slotOfKey([]byte(k)) != live ||
+		if strings.IndexByte("HYTQy", k[1]) >= 0 || (k[1] == 'S' && len(k) > 2) || slotOfKey([]byte(k)) != liveSlot ||
 			(k[1] == 'R' && w.m.files[Ino(uint64At([]byte(k), 2))] == nil) {
 			w.t.Fatalf("%q is left", k)
 		}
@@ -351,7 +351,7 @@ func (w *timeline) compareSnapshots() {
 	v := w.view()
 	defer v.Close()
 	for _, c := range w.copies {
-		if top := must(v.Lookup(shelves.inoOf(c.Dir), c.Name)); top.Ino != c.Root() {
+		if top := must(v.Lookup(snapshotDirSlot.inoOf(c.Dir), c.Name)); top.Ino != c.Root() {
 			w.t.Fatalf("snapshot %d is at %x", c.Number, top.Ino)
 		}
 		w.compareExcluded(v, c)

@@ -21,22 +21,23 @@ type TrashRetention uint32
 // Duration returns k as a duration.
 func (r TrashRetention) Duration() time.Duration { return time.Duration(r) * time.Second }
 
-// A file that has lived less than BriefLife is kept for BriefKeep at most, unless it is part of an older document
+// A file that has lived less than BriefLife is kept for BriefRetention at most, unless it is part of an older document
 // (saves.go) or tree (ProlongTrash). Both are part of the format.
 const (
-	BriefLife                = Time(time.Minute)
-	BriefKeep TrashRetention = 600
+	BriefLife                     = Time(time.Minute)
+	BriefRetention TrashRetention = 600
 )
 
 // trashMarks are the fields of an inode that concern the trash.
 type trashMarks struct {
-	entries  uint32         // of the trash that name the inode
-	longest  TrashRetention // of a directory: the longest Keep of a name that was removed from it; see also prolongKey
-	restores uint32         // of a directory: how often it was restored
+	entries uint32 // of the trash that name the inode
+	// of a directory: the longest Keep of a name that was removed from it; see also prolongKey
+	longestRetention TrashRetention
+	restores         uint32 // of a directory: how often it was restored
 }
 
 func (m trashMarks) append(b []byte) []byte {
-	return appendUints(b, uint64(m.entries), uint64(m.longest), uint64(m.restores))
+	return appendUints(b, uint64(m.entries), uint64(m.longestRetention), uint64(m.restores))
 }
 
 func readTrashMarks(d *wire.Reader) trashMarks {
@@ -176,8 +177,8 @@ type TrashState struct {
 	WantedAt   Time
 	WantedLoan int64
 
-	root  trashRule // the rule of the root is here, so that most removals read no other
-	rules uint64    // of other directories
+	rootRule  trashRule // the rule of the root is here, so that most removals read no other
+	ruleCount uint64    // of other directories
 }
 
 // Bytes returns the size of the blocks.
@@ -193,7 +194,7 @@ var trashStateKey = []byte{tag, 'z'}
 func ruleKey(dir Ino) []byte { return appendUint64(keyPrefix('R'), uint64(dir)) }
 
 func (t *TrashState) encode() []byte {
-	b := appendUints(make([]byte, 0, 64), t.Entries, t.Blocks, uint64(t.root), t.rules)
+	b := appendUints(make([]byte, 0, 64), t.Entries, t.Blocks, uint64(t.rootRule), t.ruleCount)
 	for _, at := range [...]Time{t.DroppedAt, t.OverLimitAt, t.GaveWayAt, t.WantedAt} {
 		b = wire.AppendInt(b, int64(at))
 	}
@@ -211,7 +212,7 @@ func readTrash(r stateReader) (t TrashState, err error) {
 	}
 
 	d := wire.NewReader(b)
-	t = TrashState{Entries: d.Uint(), Blocks: d.Uint(), root: trashRule(d.Uint()), rules: d.Uint(),
+	t = TrashState{Entries: d.Uint(), Blocks: d.Uint(), rootRule: trashRule(d.Uint()), ruleCount: d.Uint(),
 		DroppedAt: Time(d.Int()), OverLimitAt: Time(d.Int()), GaveWayAt: Time(d.Int()), WantedAt: Time(d.Int()),
 		Uptime: time.Duration(d.Int())}
 	t.Wanted, err = placement.ReadLayout(d)
@@ -229,7 +230,7 @@ func readRule(r stateReader, dir Ino) (trashRule, error) {
 // ruleFor returns the rule of dir or of the nearest directory above it, and that directory. It loads no inode into an
 // op, because the op would then count as a change of inodes that are not delegated.
 func (t *TrashState) ruleFor(r stateReader, dir Inode) (trashRule, Ino, error) {
-	for depth := 0; t.rules > 0 && dir.Ino > Root && depth < depthMax; depth++ {
+	for depth := 0; t.ruleCount > 0 && dir.Ino > Root && depth < depthMax; depth++ {
 		own, err := readRule(r, dir.Ino)
 		if err != nil || own != 0 {
 			return own, dir.Ino, err
@@ -238,89 +239,90 @@ func (t *TrashState) ruleFor(r stateReader, dir Inode) (trashRule, Ino, error) {
 			return 0, 0, err
 		}
 	}
-	return t.root, Root, nil
+	return t.rootRule, Root, nil
 }
 
 // loadedTrashState is the state of the trash during one op.
 type loadedTrashState struct {
-	was, now TrashState
-	loaded   bool
-	keeps    []TrashRetention // see prolonged
+	before, current TrashState
+	loaded          bool
+	retentions      []TrashRetention // see prolonged
 }
 
 // trashState returns the state of the trash. finish writes it if the caller has changed it.
 func (a *opApplier) trashState() (_ *TrashState, err error) {
 	if t := &a.trash; !t.loaded {
-		t.was, err = readTrash(a.tx)
-		t.now = t.was
+		t.before, err = readTrash(a.tx)
+		t.current = t.before
 		t.loaded = err == nil
 	}
-	return &a.trash.now, err
+	return &a.trash.current, err
 }
 
 // writeTrash stores the state of the trash. Its size follows the inodes of the op, so that it is also right when a
 // program goes on writing to a removed file.
 func (a *opApplier) writeTrash() error {
 	for _, n := range a.nodes {
-		if now := n.trashBlocks(); now != n.trashBlocksWas {
+		if now := n.trashBlocks(); now != n.trashBlocksBefore {
 			t, err := a.trashState()
 			if err != nil {
 				return err
 			}
-			t.Blocks += now - n.trashBlocksWas
+			t.Blocks += now - n.trashBlocksBefore
 		}
 	}
 
-	if a.trash.now == a.trash.was {
+	if a.trash.current == a.trash.before {
 		return nil
 	}
-	return a.tx.Set(trashStateKey, a.trash.now.encode())
+	return a.tx.Set(trashStateKey, a.trash.current.encode())
 }
 
 // putInTrash gives a name of n that has just left dir an entry of the trash, if a rule asks for that.
 func (a *opApplier) putInTrash(n, dir *loadedInode, e TrashEntry) error {
-	fleeting, err := a.isShortLived(n, dir, &e)
+	shortLived, err := a.isShortLived(n, dir, &e)
 	if err != nil {
 		return err
 	}
 
-	keep, err := a.retentionIn(&dir.Inode, fleeting)
-	keep = max(keep, n.trash.longest) // the paths of other entries lead through a directory
-	if err != nil || keep == 0 {
+	retention, err := a.retentionIn(&dir.Inode, shortLived)
+	retention = max(retention, n.trash.longestRetention) // the paths of other entries lead through a directory
+	if err != nil || retention == 0 {
 		return err
 	}
-	return a.addTrashEntry(n, &dir.Inode, e, keep)
+	return a.addTrashEntry(n, &dir.Inode, e, retention)
 }
 
 // retentionIn returns the time for which the rules keep a new entry of dir.
-func (a *opApplier) retentionIn(dir *Inode, fleeting bool) (TrashRetention, error) {
+func (a *opApplier) retentionIn(dir *Inode, shortLived bool) (TrashRetention, error) {
 	t, err := a.trashState()
 	if err != nil {
 		return 0, err
 	}
 	r, _, err := t.ruleFor(a.tx, *dir)
-	if fleeting {
-		return min(r.retention(), BriefKeep), err
+	if shortLived {
+		return min(r.retention(), BriefRetention), err
 	}
 	return r.retention(), err
 }
 
 // addTrashEntry stores an entry for n. It fills in the fields of e that follow from n, dir and the op.
-func (a *opApplier) addTrashEntry(n *loadedInode, dir *Inode, e TrashEntry, keep TrashRetention) error {
+func (a *opApplier) addTrashEntry(n *loadedInode, dir *Inode, e TrashEntry, retention TrashRetention) error {
 	t, err := a.trashState()
 	if err != nil {
 		return err
 	}
-	now, err := a.form.levelIn(a.tx)
+	formatLevel, err := a.encoder.levelIn(a.tx)
 	if err != nil {
 		return err
 	}
 
-	e.indexed = now >= level.Everyday && e.Successor != 0 && !e.byRestore && n.Nlink <= 1 && n.trash.entries == 0
+	e.indexed = formatLevel >= level.Everyday && e.Successor != 0 && !e.byRestore && n.Nlink <= 1 &&
+		n.trash.entries == 0
 	n.trash.entries++
 	t.Entries++
 
-	e.Key = TrashKey{keep, a.c.Index, a.c.Op}
+	e.Key = TrashKey{retention, a.c.Index, a.c.Op}
 	e.Uptime = t.Uptime
 	e.Ino = n.Ino
 	e.Type = n.Type
@@ -333,8 +335,8 @@ func (a *opApplier) addTrashEntry(n *loadedInode, dir *Inode, e TrashEntry, keep
 
 // storeTrashEntry writes the keys of an entry of dir, whose inode has so many blocks.
 func (a *opApplier) storeTrashEntry(dir *Inode, e TrashEntry, blocks uint64) error {
-	if dir.trash.longest < e.Key.Keep {
-		if err := a.amendHiddenMarks(dir.Ino, func(d *Inode) { d.trash.longest = e.Key.Keep }); err != nil {
+	if dir.trash.longestRetention < e.Key.Keep {
+		if err := a.amendHiddenMarks(dir.Ino, func(d *Inode) { d.trash.longestRetention = e.Key.Keep }); err != nil {
 			return err
 		}
 	}
@@ -379,22 +381,22 @@ func (a *opApplier) deleteTrashEntry(e TrashEntry) error {
 func (a *opApplier) setTrashRule(dir Ino, r trashRule) error {
 	t, err := a.trashState()
 	switch {
-	case err != nil || (r == 0 && t.rules == 0 && dir != Root):
+	case err != nil || (r == 0 && t.ruleCount == 0 && dir != Root):
 		return err
 	case dir == Root:
-		t.root = r
+		t.rootRule = r
 		return nil
 	}
 
-	was, err := readRule(a.tx, dir)
+	old, err := readRule(a.tx, dir)
 	switch {
-	case err != nil || r == was:
+	case err != nil || r == old:
 		return err
 	case r == 0:
-		t.rules--
+		t.ruleCount--
 		return a.tx.Delete(ruleKey(dir))
-	case was == 0:
-		t.rules++
+	case old == 0:
+		t.ruleCount++
 	}
 	return a.tx.Set(ruleKey(dir), appendUint64(nil, uint64(r)))
 }

@@ -35,7 +35,7 @@ func (o *DenyRoom) fields(f *wire.FieldCodec) {
 }
 
 var denyRoomOp = registerOp(opSpec[DenyRoom]{
-	number: 170, name: "deny room", level: level.WayBack, OpTraits: upkeep, sender: admins,
+	number: 170, name: "deny room", level: level.WayBack, OpTraits: upkeepTraits, sender: admins,
 	fields: func(f *wire.FieldCodec, o *DenyRoom) { o.fields(f) },
 	apply: withoutResult(func(a *opApplier, o DenyRoom) error {
 		return a.tx.Set(denialKey, wire.AppendFields(nil, o.fields))
@@ -44,14 +44,14 @@ var denyRoomOp = registerOp(opSpec[DenyRoom]{
 
 // DeniesRoom reports whether the format level has the op DenyRoom.
 func (v *FullView) DeniesRoom() (bool, error) {
-	now, err := state.NewView(v.r).Level()
-	return now >= level.WayBack, err
+	formatLevel, err := state.NewView(v.r).Level()
+	return formatLevel >= level.WayBack, err
 }
 
 // LastDenial returns the last DenyRoom, or the zero value.
 func (v *FullView) LastDenial() (o DenyRoom, err error) {
-	b, there, err := v.r.Get(denialKey)
-	if err != nil || !there {
+	b, found, err := v.r.Get(denialKey)
+	if err != nil || !found {
 		return o, err
 	}
 	err = wire.ReadFields(b, o.fields)

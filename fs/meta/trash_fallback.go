@@ -84,8 +84,8 @@ func decodeFallback(file Ino, b []byte) (*SaveFallback, error) {
 }
 
 func getFallback(r stateReader, file Ino) (*SaveFallback, error) {
-	b, there, err := r.Get(fallbackKey(file))
-	if err != nil || !there {
+	b, found, err := r.Get(fallbackKey(file))
+	if err != nil || !found {
 		return nil, err
 	}
 	return decodeFallback(file, b)
@@ -118,7 +118,7 @@ func (v *FullView) EachFallback(fn func(*SaveFallback)) error {
 
 // beginSave gives n, which is about to be emptied, a fallback. version is zero if its contents are not kept.
 func (a *opApplier) beginSave(n *loadedInode, op SetAttr, version TrashKey) error {
-	if op.Mask&Saving == 0 || a.tried {
+	if op.Mask&Saving == 0 || a.isTry {
 		return nil
 	}
 
@@ -168,7 +168,7 @@ type EndedSave struct {
 }
 
 // fallbackBytes is the share of an op's bytes that a fallback takes in a DropTrash, for the further keys that change.
-const fallbackBytes = 4 * inodeBytes
+const fallbackBytes = 4 * inodeBytesApprox
 
 // EndSavesMax is part of the format.
 const EndSavesMax = 256
@@ -176,7 +176,7 @@ const EndSavesMax = 256
 func (EndSaves) kind() *opKind { return endSavesOp }
 
 var endSavesOp = registerOp(opSpec[EndSaves]{
-	number: 160, name: "end saves", level: level.Everyday, levelOf: levelOfEndSaves, OpTraits: upkeep,
+	number: 160, name: "end saves", level: level.Everyday, levelOf: levelOfEndSaves, OpTraits: upkeepTraits,
 	sender: users,
 	fields: func(f *wire.FieldCodec, o *EndSaves) {
 		wire.List(f, &o.Saves, EndSavesMax, func(s *EndedSave) {
@@ -265,7 +265,7 @@ func (a *opApplier) sparesFallback(e TrashEntry, cause TrashDropCause) (stays bo
 }
 
 // moveFallback lets the fallback of a file follow one of its versions to another Keep.
-func (a *opApplier) moveFallback(e TrashEntry, keep TrashRetention) error {
+func (a *opApplier) moveFallback(e TrashEntry, retention TrashRetention) error {
 	f, err := getFallback(a.tx, e.Successor)
 	if err != nil || f == nil {
 		return err
@@ -277,7 +277,7 @@ func (a *opApplier) moveFallback(e TrashEntry, keep TrashRetention) error {
 	}
 	for _, key := range keys {
 		if *key == e.Key {
-			key.Keep = keep
+			key.Keep = retention
 		}
 	}
 	return a.putFallback(f)

@@ -45,11 +45,11 @@ func (a *opApplier) releaseTexts(f *SaveFallback) error {
 // loseFallback is called when the entry f.Key leaves the trash. Another held text takes its place, if there is one.
 func (a *opApplier) loseFallback(f *SaveFallback) error {
 	for _, key := range f.Held {
-		text, there, err := getHeldText(a.tx, key)
+		text, found, err := getHeldText(a.tx, key)
 		if err != nil {
 			return err
 		}
-		if there && key != f.Key {
+		if found && key != f.Key {
 			lost := f.Key
 			f.Held = slices.DeleteFunc(f.Held, func(k TrashKey) bool { return k == lost })
 			f.Key = key
@@ -63,7 +63,7 @@ func (a *opApplier) loseFallback(f *SaveFallback) error {
 // releaseExchanged ends the hold of a file whose name another one has taken by an exchange. A restore on a full drive
 // replaces a file in that way.
 func (a *opApplier) releaseExchanged(file Ino) error {
-	if a.tried {
+	if a.isTry {
 		return nil
 	}
 	f, err := getFallback(a.tx, file)
@@ -87,8 +87,8 @@ type HeldVersion struct {
 }
 
 func getHeldText(r stateReader, key TrashKey) (HeldVersion, bool, error) {
-	e, there, err := getTrashEntry(r, key)
-	if err != nil || !there {
+	e, found, err := getTrashEntry(r, key)
+	if err != nil || !found {
 		return HeldVersion{}, false, err
 	}
 	text, _, err := getInode(r, e.Ino)
@@ -137,11 +137,11 @@ func (v *FullView) failedSave(ino Ino) (FailedSave, error) {
 
 	s := FailedSave{File: file}
 	for _, key := range f.Held {
-		text, there, err := getHeldText(v.r, key)
+		text, found, err := getHeldText(v.r, key)
 		if err != nil {
 			return FailedSave{}, err
 		}
-		if there {
+		if found {
 			s.Texts = append(s.Texts, text)
 		}
 	}

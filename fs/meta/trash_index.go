@@ -18,8 +18,8 @@ func (e *TrashEntry) IsVersion() bool { return e.indexed || e.isOverwritten() }
 
 // ThinsVersions reports whether the format level has the ops ProlongTrash and KeepVersionsNear.
 func (v *FullView) ThinsVersions() (bool, error) {
-	now, err := state.NewView(v.r).Level()
-	return now >= level.Everyday, err
+	formatLevel, err := state.NewView(v.r).Level()
+	return formatLevel >= level.Everyday, err
 }
 
 // TrashVersion is an entry of that index.
@@ -38,11 +38,11 @@ func (a *opApplier) indexVersion(e TrashEntry, blocks uint64) error {
 		b = appendUint64(appendUint64(b, uint64(e.Document)), blocks)
 	}
 
-	now, err := a.form.levelIn(a.tx)
+	formatLevel, err := a.encoder.levelIn(a.tx)
 	if err != nil {
 		return err
 	}
-	if e.indexed && now >= level.WayBack {
+	if e.indexed && formatLevel >= level.WayBack {
 		n, err := a.peekInode(e.Ino)
 		if err != nil {
 			return err

@@ -52,17 +52,17 @@ func (o *RemovalOrigin) fields(f *wire.FieldCodec) {
 
 // supersede is dropNameToTrash for the target of the rename of next.
 func (a *opApplier) supersede(n, next, dir *loadedInode, name string, op Rename) error {
-	now, err := a.form.levelIn(a.tx)
+	formatLevel, err := a.encoder.levelIn(a.tx)
 	if err != nil {
 		return err
 	}
 
 	e := TrashEntry{NameInDir: NameInDir{dir.Ino, name}, Time: op.Time}
-	e.byRestore = now >= level.Everyday && strings.HasPrefix(op.OldName, cluster.RestorePrefix)
-	if now >= level.Homes {
+	e.byRestore = formatLevel >= level.Everyday && strings.HasPrefix(op.OldName, cluster.RestorePrefix)
+	if formatLevel >= level.Homes {
 		e.Origin.Kind = Superseded
 	}
-	if now >= level.NoSurprises && n.Type == File && next.Type == File {
+	if formatLevel >= level.NoSurprises && n.Type == File && next.Type == File {
 		next.noteSucceeds(&n.Inode, op.Time)
 		e.SaveLink = n.passDocument(&next.Inode)
 	}
@@ -71,7 +71,7 @@ func (a *opApplier) supersede(n, next, dir *loadedInode, name string, op Rename)
 }
 
 // FirstDir returns the directory of one of n's names, or 0 if none is known.
-func (n *Inode) FirstDir() Ino { return n.back.dir }
+func (n *Inode) FirstDir() Ino { return n.backlink.dir }
 
 // DroppedNames counts the names of one removal that the trash has dropped from a directory, and from the dropped
 // directories below it.
@@ -154,14 +154,14 @@ func (d droppedNamesByDir) load(r stateReader, dir Ino) (droppedNamesList, error
 // add counts a dropped entry, and returns about how many more bytes the op will write. A directory passes its own
 // losses on. That is also the end of their key, because a directory that had entries in the trash goes there itself.
 func (d droppedNamesByDir) add(a *opApplier, e TrashEntry, n *Inode) (bytes int, err error) {
-	now, err := a.form.levelIn(a.tx)
+	formatLevel, err := a.encoder.levelIn(a.tx)
 	if err != nil {
 		return 0, err
 	}
 
 	own := DroppedNames{Removal: e.Origin.Removal, Names: 1, Last: e.Key, Time: e.Time}
 	size := lossBytes
-	if now >= level.Everyday {
+	if formatLevel >= level.Everyday {
 		own.Born = n.FirstBirth()
 		size = lossBytes + bornBytes
 	}

@@ -20,7 +20,7 @@ const ProlongMax = 128
 func (ProlongTrash) kind() *opKind { return prolongOp }
 
 var prolongOp = registerOp(opSpec[ProlongTrash]{
-	number: 165, name: "prolong entries", level: level.Everyday, OpTraits: upkeep, sender: admins,
+	number: 165, name: "prolong entries", level: level.Everyday, OpTraits: upkeepTraits, sender: admins,
 	fields: func(f *wire.FieldCodec, o *ProlongTrash) {
 		wire.List(f, &o.Keys, ProlongMax, func(k *TrashKey) { trashKeyFields(f, k) })
 	},
@@ -35,15 +35,15 @@ var prolongOp = registerOp(opSpec[ProlongTrash]{
 })
 
 func (a *opApplier) prolongKey(key TrashKey) error {
-	e, there, err := getTrashEntry(a.tx, key)
-	if there && key.Keep == BriefKeep {
+	e, found, err := getTrashEntry(a.tx, key)
+	if found && key.Keep == BriefRetention {
 		_, err = a.prolong(&e)
 	}
-	if err != nil || !there || e.Type != Dir {
+	if err != nil || !found || e.Type != Dir {
 		return err
 	}
 	// The names in a directory cannot find its entry, so its inode tells them how long they may stay.
-	return a.amendHiddenMarks(e.Ino, func(d *Inode) { d.trash.longest = e.Key.Keep })
+	return a.amendHiddenMarks(e.Ino, func(d *Inode) { d.trash.longestRetention = e.Key.Keep })
 }
 
 // prolong gives e the full time, and reports whether that is longer.
@@ -53,11 +53,11 @@ func (a *opApplier) prolong(e *TrashEntry) (bool, error) {
 		return false, err
 	}
 
-	keep, err := a.retentionIn(&dir, false)
+	retention, err := a.retentionIn(&dir, false)
 	if dir.Nlink == 0 { // no entry may outlive its directory
-		keep = min(keep, dir.trash.longest)
+		retention = min(retention, dir.trash.longestRetention)
 	}
-	if err != nil || keep <= e.Key.Keep {
+	if err != nil || retention <= e.Key.Keep {
 		return false, err
 	}
 
@@ -65,31 +65,31 @@ func (a *opApplier) prolong(e *TrashEntry) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if err := a.moveFallback(*e, keep); err != nil {
+	if err := a.moveFallback(*e, retention); err != nil {
 		return false, err
 	}
 	if err := a.deleteTrashEntry(*e); err != nil {
 		return false, err
 	}
 
-	e.Key.Keep = keep
+	e.Key.Keep = retention
 	return true, a.storeTrashEntry(&dir, *e, n.Blocks)
 }
 
 // findProlonged returns the entry that had a key before it was prolonged. An op may have been planned before that.
-func (a *opApplier) findProlonged(key TrashKey) (e TrashEntry, there bool, err error) {
-	now, err := a.form.levelIn(a.tx)
-	if err != nil || now < level.Everyday || key.Keep != BriefKeep {
+func (a *opApplier) findProlonged(key TrashKey) (e TrashEntry, found bool, err error) {
+	formatLevel, err := a.encoder.levelIn(a.tx)
+	if err != nil || formatLevel < level.Everyday || key.Keep != BriefRetention {
 		return e, false, err
 	}
 
-	if a.trash.keeps == nil {
-		a.trash.keeps, err = trashRetentions(a.tx)
+	if a.trash.retentions == nil {
+		a.trash.retentions, err = trashRetentions(a.tx)
 	}
-	for _, key.Keep = range a.trash.keeps {
-		if err == nil && !there && key.Keep > BriefKeep {
-			e, there, err = getTrashEntry(a.tx, key)
+	for _, key.Keep = range a.trash.retentions {
+		if err == nil && !found && key.Keep > BriefRetention {
+			e, found, err = getTrashEntry(a.tx, key)
 		}
 	}
-	return e, there, err
+	return e, found, err
 }

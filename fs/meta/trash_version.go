@@ -15,8 +15,8 @@ import (
 // A file whose clone would write more than this gets none, so that the truncation itself always fits into its op. The
 // limits are part of the format.
 const (
-	overwrittenKeys  = state.OpWrites / 2
-	overwrittenBytes = 512 << 10 // of reference counts
+	versionCloneKeysMax  = state.OpWrites / 2
+	versionCloneBytesMax = 512 << 10 // of reference counts
 )
 
 // isOverwritten reports whether e is such an entry. The kind alone is not enough, because an Unlink can name any.
@@ -36,17 +36,17 @@ func (a *opApplier) beforeEmptying(n *loadedInode, op SetAttr) (err error) {
 // keepOverwritten keeps the contents of n, which is about to be emptied. It returns their entry, if they get one.
 func (a *opApplier) keepOverwritten(n *loadedInode, at Time) (TrashKey, error) {
 	if n.Size == 0 {
-		n.saves.emptied = at
+		n.saves.emptiedAt = at
 		return TrashKey{}, nil
 	}
 
 	began := n.ContentsBegan()
 	young := isBrief(began, at)
 	sampled, err := a.crossesMinute(began, at)
-	fleeting := young && !n.saves.rested && !sampled
-	n.saves.emptied = at
-	n.saves.rested = !young
-	if err != nil || a.tried {
+	shortLived := young && !n.saves.previousLasted && !sampled
+	n.saves.emptiedAt = at
+	n.saves.previousLasted = !young
+	if err != nil || a.isTry {
 		return TrashKey{}, err
 	}
 
@@ -59,8 +59,8 @@ func (a *opApplier) keepOverwritten(n *loadedInode, at Time) (TrashKey, error) {
 		return TrashKey{}, err
 	}
 
-	keep, err := a.retentionIn(&dir, fleeting)
-	if err != nil || keep == 0 {
+	retention, err := a.retentionIn(&dir, shortLived)
+	if err != nil || retention == 0 {
 		return TrashKey{}, err
 	}
 
@@ -69,10 +69,10 @@ func (a *opApplier) keepOverwritten(n *loadedInode, at Time) (TrashKey, error) {
 		return TrashKey{}, err
 	}
 
-	old.saves.emptied = began
+	old.saves.emptiedAt = began
 	e := TrashEntry{NameInDir: name, Time: at, Origin: RemovalOrigin{Kind: Overwritten},
 		SaveLink: SaveLink{Successor: n.Ino, Document: n.Document()}}
-	return TrashKey{keep, a.c.Index, a.c.Op}, a.addTrashEntry(old, &dir, e, keep)
+	return TrashKey{retention, a.c.Index, a.c.Op}, a.addTrashEntry(old, &dir, e, retention)
 }
 
 // cloneWhole returns a new inode with the bytes, the times and the rights of n, or nil if it cannot be cloned. The
@@ -88,7 +88,7 @@ func (a *opApplier) cloneWhole(n *loadedInode) (*loadedInode, error) {
 		return nil, err
 	}
 
-	a.count.now.inodes++
+	a.counts.totals.inodes++
 	old := a.allocInode(Inode{Ino: ino, Type: File, Mode: ClearSetID(n.Mode), UID: n.UID, GID: n.GID, Size: n.Size,
 		Atime: n.Atime, Mtime: n.Mtime, Ctime: n.Ctime, Btime: n.Btime, Changed: a.c.Index, DataGen: n.DataGen,
 		DataTime: n.DataTime, Writer: n.Writer, Layout: n.Layout, Flags: n.Flags, Shared: n.Shared})
@@ -96,8 +96,8 @@ func (a *opApplier) cloneWhole(n *loadedInode) (*loadedInode, error) {
 	old.dirty = true
 	a.nodes = append(a.nodes, old)
 
-	value, there, err := a.loadXattr(n, AccessACL)
-	if there {
+	value, found, err := a.loadXattr(n, AccessACL)
+	if found {
 		err = a.putXattr(old, AccessACL, value, 0, false)
 	}
 	if err != nil {
@@ -130,12 +130,12 @@ func (a *opApplier) clonableRecords(n *loadedInode) (list []locatedRecord, ok bo
 		keys += 2 + len(rec.holders())
 		for _, p := range rec.holders() {
 			s, err := a.loadRefCounts(rec.Span.Extent, p)
-			if err != nil || slices.ContainsFunc(s.ts, nearLimit) {
+			if err != nil || slices.ContainsFunc(s.counts, nearLimit) {
 				return nil, false, err
 			}
 		}
 	}
-	return list, keys <= overwrittenKeys && a.load <= overwrittenBytes, err
+	return list, keys <= versionCloneKeysMax && a.pendingBytes <= versionCloneBytesMax, err
 }
 
 // closeToOthers leaves n, the restored contents of an overwritten file, only to its owner, unless that file still has
@@ -145,13 +145,13 @@ func (a *opApplier) closeToOthers(n *loadedInode, e TrashEntry, at Time) error {
 	if err != nil {
 		return err
 	}
-	was, wasErr := accessOf(a.tx, &n.Inode)
-	now, nowErr := accessOf(a.tx, &file)
-	if err := cmp.Or(wasErr, nowErr); err != nil {
+	old, oldErr := accessOf(a.tx, &n.Inode)
+	current, currentErr := accessOf(a.tx, &file)
+	if err := cmp.Or(oldErr, currentErr); err != nil {
 		return err
 	}
 
-	same := now.GID == was.GID && ClearSetID(now.Mode) == was.Mode && slices.Equal(now.List, was.List)
+	same := current.GID == old.GID && ClearSetID(current.Mode) == old.Mode && slices.Equal(current.List, old.List)
 	if same && file.Document() == e.Document {
 		return nil
 	}

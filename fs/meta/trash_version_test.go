@@ -70,7 +70,7 @@ func TestSaveByRemovalAndCreationGetsTheFullTime(t *testing.T) {
 		ino := d.do(Create{Dir: Root, Name: c.name, Type: File, Time: c.born * Time(time.Second)}).Inode.Ino
 		d.do(Unlink{Dir: Root, Name: c.name, Time: c.removed * Time(time.Second)})
 		all := d.trashed()
-		if e := all[len(all)-1]; e.Ino != ino || (e.Key.Keep > BriefKeep) != c.full {
+		if e := all[len(all)-1]; e.Ino != ino || (e.Key.Keep > BriefRetention) != c.full {
 			t.Errorf("%+v leaves %+v", c, e)
 		}
 	}

@@ -40,7 +40,7 @@ func (a *opApplier) setSize(n *loadedInode, op SetAttr) error {
 		if err != nil {
 			return err
 		}
-		a.ch.Writes = append(a.ch.Writes, WrittenRanges{Ino: n.Ino, TruncGen: n.TruncGen})
+		a.change.Writes = append(a.change.Writes, WrittenRanges{Ino: n.Ino, TruncGen: n.TruncGen})
 	}
 
 	n.Size = op.Size
@@ -59,7 +59,7 @@ type pendingTruncations []pendingTruncation
 
 func (t pendingTruncations) isDoomed(rec mapRecord) bool {
 	for _, c := range t {
-		if rec.gen < c.gen && rec.Off >= c.from {
+		if rec.truncGen < c.gen && rec.Off >= c.from {
 			return true
 		}
 	}
@@ -68,7 +68,7 @@ func (t pendingTruncations) isDoomed(rec mapRecord) bool {
 
 // loadTruncations returns the file's unfinished truncations, oldest first.
 func loadTruncations(r stateReader, n *Inode) (cs pendingTruncations, err error) {
-	if n.cuts == 0 {
+	if n.pendingCuts == 0 {
 		return nil, nil
 	}
 	err = scan(r, cutPrefix(n.Ino), cutKey(n.Ino, 1), func(k, v []byte) (more bool, err error) {
@@ -89,7 +89,7 @@ func (a *opApplier) truncateRecords(n *loadedInode, size int64, limit int) (drop
 
 	n.TruncGen++
 	if n.inline != "" {
-		n.older++
+		n.inlineAge++
 	}
 	n.dirty = true
 
@@ -107,11 +107,11 @@ func (a *opApplier) truncateRecords(n *loadedInode, size int64, limit int) (drop
 	}
 
 	for _, rec := range drop {
-		take := a.dropRecord
+		remove := a.dropRecord
 		if old.isDoomed(rec) {
-			take = a.dropDoomed
+			remove = a.dropDoomed
 		}
-		if err := take(n, rec); err != nil {
+		if err := remove(n, rec); err != nil {
 			return 0, err
 		}
 
@@ -148,30 +148,30 @@ func (a *opApplier) truncateRecords(n *loadedInode, size int64, limit int) (drop
 	return len(drop), a.putTruncations(n, old, c, more)
 }
 
-// doomLook is the most records that a truncation counts without dropping them. It is part of the format.
-const doomLook = 8 * DropMax
+// doomScanMax is the most records that a truncation counts without dropping them. It is part of the format.
+const doomScanMax = 8 * DropMax
 
 // markDoomed subtracts the blocks doomed by c from n's count. It counts the remaining records or, if there are too
 // many, the doomed ones. If both are too many, in a large fragmented file truncated in the middle, the count is rough
 // until TrimTruncated is done.
 func (a *opApplier) markDoomed(n *loadedInode, old pendingTruncations, c pendingTruncation) error {
-	all := n.Blocks + n.doomed
+	total := n.Blocks + n.doomedBlocks
 	sum := func(from, to int64, ok func(mapRecord) bool) (blocks uint64, whole bool, err error) {
 		if from >= to { // a scan would step over all the records that were just dropped
 			return 0, true, nil
 		}
-		look := doomLook
+		budget := doomScanMax
 		err = scanRecords(a.tx, &n.Inode, from, func(rec mapRecord) bool {
 			if rec.Off >= to {
 				return false
 			}
-			look--
-			if look >= 0 && ok(rec) {
+			budget--
+			if budget >= 0 && ok(rec) {
 				blocks += uint64(rec.Span.Count)
 			}
-			return look >= 0
+			return budget >= 0
 		})
-		return blocks, look >= 0, err
+		return blocks, budget >= 0, err
 	}
 	stay, whole, err := sum(0, c.from, func(rec mapRecord) bool { return !old.isDoomed(rec) })
 	if err != nil {
@@ -179,16 +179,16 @@ func (a *opApplier) markDoomed(n *loadedInode, old pendingTruncations, c pending
 	}
 	if whole {
 		n.Blocks = stay
-		n.doomed = all - stay
-		n.rough = false
+		n.doomedBlocks = total - stay
+		n.blocksTooHigh = false
 		return nil
 	}
 	gone, whole, err := sum(c.from, SizeMax, func(rec mapRecord) bool { return !old.isDoomed(rec) })
 	if err == nil && whole {
 		n.Blocks = n.Blocks - gone
-		n.doomed = n.doomed + gone
+		n.doomedBlocks = n.doomedBlocks + gone
 	}
-	n.rough = n.rough || !whole
+	n.blocksTooHigh = n.blocksTooHigh || !whole
 	return err
 }
 
@@ -201,11 +201,11 @@ func (a *opApplier) putTruncations(n *loadedInode, old pendingTruncations, c pen
 		if err := a.tx.Delete(cutKey(n.Ino, o.gen)); err != nil {
 			return err
 		}
-		n.cuts--
+		n.pendingCuts--
 	}
 
-	n.rough = n.rough && (n.cuts > 0 || more)
-	if len(old) > 0 && (n.cuts == 0 || more) {
+	n.blocksTooHigh = n.blocksTooHigh && (n.pendingCuts > 0 || more)
+	if len(old) > 0 && (n.pendingCuts == 0 || more) {
 		if err := a.tx.Delete(cutKey(n.Ino, 0)); err != nil { // Trim starts again
 			return err
 		}
@@ -214,17 +214,17 @@ func (a *opApplier) putTruncations(n *loadedInode, old pendingTruncations, c pen
 	if !more {
 		return nil
 	}
-	if n.cuts >= CutsMax {
-		return fault.New("set size", fault.Busy, "inode %d: %d truncations wait", n.Ino, n.cuts)
+	if n.pendingCuts >= CutsMax {
+		return fault.New("set size", fault.Busy, "inode %d: %d truncations wait", n.Ino, n.pendingCuts)
 	}
-	n.cuts++
+	n.pendingCuts++
 	return a.tx.Set(cutKey(n.Ino, c.gen), wire.AppendInt(nil, c.from))
 }
 
 // trim applies a TrimTruncated.
 func (a *opApplier) trim(op TrimTruncated) (Result, error) {
 	n, err := a.loadInode(op.Ino)
-	if err != nil || n == nil || n.cuts == 0 {
+	if err != nil || n == nil || n.pendingCuts == 0 {
 		return Result{}, err
 	}
 	a.subject = n
@@ -232,11 +232,11 @@ func (a *opApplier) trim(op TrimTruncated) (Result, error) {
 		return Result{}, err
 	}
 	a.touch(n)
-	return Result{More: n.cuts > 0}, nil
+	return Result{More: n.pendingCuts > 0}, nil
 }
 
-// trimLook is the most records that one TrimTruncated reads.
-const trimLook = 4 * DropMax
+// trimScanMax is the most records that one TrimTruncated reads.
+const trimScanMax = 4 * DropMax
 
 // dropDoomedBatch drops up to DropMax doomed records, from the position of the last TrimTruncated on.
 func (a *opApplier) dropDoomedBatch(n *loadedInode) error {
@@ -266,13 +266,13 @@ func (a *opApplier) dropDoomedBatch(n *loadedInode) error {
 	}
 
 	var drop []mapRecord
-	looked := 0
+	examined := 0
 	more := false
 	err = scanRecords(a.tx, &n.Inode, at, func(rec mapRecord) bool {
-		if more = len(drop) >= limit || looked >= trimLook; more {
+		if more = len(drop) >= limit || examined >= trimScanMax; more {
 			return false
 		}
-		looked++
+		examined++
 		at = rec.End()
 		if cs.isDoomed(rec) {
 			drop = append(drop, rec)
@@ -295,8 +295,8 @@ func (a *opApplier) dropDoomedBatch(n *loadedInode) error {
 	if more {
 		return a.tx.Set(cutKey(n.Ino, 0), wire.AppendInt(nil, at))
 	}
-	n.cuts = 0
-	n.rough = false
+	n.pendingCuts = 0
+	n.blocksTooHigh = false
 	n.dirty = true
 	keys, _, err := a.firstKeys(cutPrefix(n.Ino), nil, func([]byte) bool { return true })
 	return a.deleteAll(keys, err)

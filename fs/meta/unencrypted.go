@@ -11,7 +11,7 @@ func (v *FullView) Unencrypted(
 ) (list []ConvertiblePiece, next WalkPosition, done bool, err error) {
 	next = after
 	done = true
-	at := conversionFinder{v: v}
+	finder := conversionFinder{v: v}
 	err = scan(v.r, keyPrefix('x'), extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
 		examine--
 		if examine < 0 {
@@ -25,10 +25,10 @@ func (v *FullView) Unencrypted(
 			return err == nil, err
 		}
 
-		if err := at.loadFile(next.Ino); err != nil {
+		if err := finder.loadFile(next.Ino); err != nil {
 			return false, err
 		}
-		u, ok, err := at.asUnencrypted(rec)
+		u, ok, err := finder.asUnencrypted(rec)
 		if ok {
 			list = append(list, u)
 		}
@@ -39,7 +39,7 @@ func (v *FullView) Unencrypted(
 
 // asUnencrypted returns rec if its blocks are not encrypted. The records of a stripe do not tell that.
 func (u *conversionFinder) asUnencrypted(rec mapRecord) (ConvertiblePiece, bool, error) {
-	if u.file.IsOrphan() || u.cs.isDoomed(rec) || rec.isFarOnly() { // they are deleted soon
+	if u.file.IsOrphan() || u.truncations.isDoomed(rec) || rec.isFarOnly() { // they are deleted soon
 		return ConvertiblePiece{}, false, nil
 	}
 	m := extent.Map{rec.Extent}

@@ -110,10 +110,10 @@ type RecordFsync struct {
 	Size int64
 }
 
-func (RecordFsync) kind() *opKind { return fsyncedOp }
+func (RecordFsync) kind() *opKind { return recordFsyncOp }
 
-var fsyncedOp = registerOp(opSpec[RecordFsync]{
-	number: 105, name: "record an fsync", level: level.Programs, OpTraits: upkeep,
+var recordFsyncOp = registerOp(opSpec[RecordFsync]{
+	number: 105, name: "record an fsync", level: level.Programs, OpTraits: upkeepTraits,
 	sender: users, readerMay: func(RecordFsync, state.ProposalContext) bool { return true },
 	// it must follow the file's queued commits
 	touches: func(o RecordFsync) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Ino}} },

@@ -12,13 +12,13 @@ import (
 // FullView is the state after one log index. It implements View, and has further queries for background work such as
 // repair.
 type FullView struct {
-	r     *snapshotAwareReader
-	index uint64
-	last  Inode // the inode read last, cached because a read of its map often follows; empty if Ino is 0
+	r         *snapshotAwareReader
+	index     uint64
+	lastInode Inode // the inode read last, cached because a read of its map often follows; empty if Ino is 0
 
-	stripe Stripe                 // the stripe read last, cached; empty if its field Data is 0
-	judge  *placement.SafetyJudge // cached; nil before its first use
-	state  snapshotAwareReader    // r points here, which saves an allocation
+	lastStripe Stripe                 // the stripe read last, cached; empty if its field Data is 0
+	judge      *placement.SafetyJudge // cached; nil before its first use
+	state      snapshotAwareReader    // r points here, which saves an allocation
 }
 
 var _ View = (*FullView)(nil)
@@ -36,8 +36,8 @@ func (v *FullView) Index() uint64 { return v.index }
 func (v *FullView) Close()        { v.r.Close() }
 
 func (v *FullView) Stat(ino Ino) (Inode, error) {
-	if ino != 0 && v.last.Ino == ino {
-		return v.last, nil
+	if ino != 0 && v.lastInode.Ino == ino {
+		return v.lastInode, nil
 	}
 	n, ok, err := v.r.inode(ino)
 	switch {
@@ -45,7 +45,7 @@ func (v *FullView) Stat(ino Ino) (Inode, error) {
 	case !ok:
 		err = fault.New("stat", fault.NotExist, "inode %d", ino)
 	default:
-		v.last = n
+		v.lastInode = n
 	}
 	return n, err
 }
@@ -76,8 +76,8 @@ func (v *FullView) findEntry(dir Ino, name string, find dentryFinder) (_ storedD
 	if len(name) > NameMax {
 		return storedDentry{}, false, checkName(name)
 	}
-	v.last = d // a pointer to d would cost an allocation
-	return find(v.r, &v.last, name)
+	v.lastInode = d // a pointer to d would cost an allocation
+	return find(v.r, &v.lastInode, name)
 }
 
 func (v *FullView) lookupWith(dir Ino, name string, find dentryFinder) (Inode, string, error) {
@@ -137,7 +137,7 @@ func (v *FullView) Entries(dir Ino, after DirCursor, limit int) (list []Dentry, 
 			return false, err
 		}
 		if e.ino != 0 {
-			list = append(list, Dentry{Name: e.name, Inode: Inode{Ino: e.ino, Type: e.typ}, Cursor: e.at})
+			list = append(list, Dentry{Name: e.name, Inode: Inode{Ino: e.ino, Type: e.typ}, Cursor: e.cursor})
 		}
 		return true, nil
 	})
@@ -147,7 +147,7 @@ func (v *FullView) Entries(dir Ino, after DirCursor, limit int) (list []Dentry, 
 // Inodes returns, in order, up to limit inodes of the live drive after the given one.
 func (v *FullView) Inodes(after Ino, limit int) ([]Ino, error) {
 	list, err := v.scanInos(keyPrefix('i'), inodeKey(after+1), 2, limit)
-	return slices.DeleteFunc(list, func(i Ino) bool { return i.slot() != live }), err
+	return slices.DeleteFunc(list, func(i Ino) bool { return i.slot() != liveSlot }), err
 }
 
 func (v *FullView) statDir(dir Ino) (Inode, error) {
@@ -187,12 +187,13 @@ func (v *FullView) extents(ino Ino, off, n int64, withFarOnly bool) (extent.Map,
 	return m, v.fillStripePeers(m)
 }
 
-// blocksLook limits the records that FullView.Blocks reads. So many records take 0.2 s, and describe a tebibyte if the
-// extents have full size. For a file with more records, FullView.Blocks returns Inode.Blocks, which may be too high.
-const blocksLook = 1 << 18
+// blocksScanMax limits the records that FullView.Blocks reads. So many records take 0.2 s, and describe a tebibyte if
+// the extents have full size. For a file with more records, FullView.Blocks returns Inode.Blocks, which may be too
+// high.
+const blocksScanMax = 1 << 18
 
 func (v *FullView) Blocks(st Inode) (uint64, error) {
-	if !st.rough {
+	if !st.blocksTooHigh {
 		return st.Blocks, nil
 	}
 	cs, err := loadTruncations(v.r, &st)
@@ -201,15 +202,15 @@ func (v *FullView) Blocks(st Inode) (uint64, error) {
 	}
 
 	blocks := uint64(0)
-	look := blocksLook
+	budget := blocksScanMax
 	err = scanRecords(v.r, &st, 0, func(rec mapRecord) bool {
-		look--
-		if look >= 0 && !cs.isDoomed(rec) {
+		budget--
+		if budget >= 0 && !cs.isDoomed(rec) {
 			blocks += uint64(rec.Span.Count)
 		}
-		return look >= 0
+		return budget >= 0
 	})
-	if look < 0 {
+	if budget < 0 {
 		blocks = st.Blocks
 	}
 	return blocks, err

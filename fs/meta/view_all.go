@@ -2,8 +2,8 @@ package meta
 
 import "dfs/fs/extent"
 
-// inodePage is the number of inodes whose maps EachMap reads with one scan.
-const inodePage = 256
+// inodePageSize is the number of inodes whose maps EachMap reads with one scan.
+const inodePageSize = 256
 
 // EachMap calls inode for all stored inodes in the order of their numbers, including orphans, the trash and shadows.
 // After each one it calls piece for the extents that Extents returns up to its size. It ends at the first error.
@@ -11,12 +11,12 @@ const inodePage = 256
 //
 // It reads the keys in their order, which is many times faster than a walk through the directories.
 func (v *FullView) EachMap(inode func(*Inode) error, piece func(extent.Extent) error) error {
-	page := make([]Inode, 0, inodePage)
+	page := make([]Inode, 0, inodePageSize)
 	for from := Ino(0); ; from, page = page[len(page)-1].Ino+1, page[:0] {
 		err := scan(v.r, keyPrefix('i'), inodeKey(from), func(k, b []byte) (bool, error) {
 			n, err := decodeInode(Ino(uint64At(k, 2)), b)
 			page = append(page, n)
-			return len(page) < inodePage, err
+			return len(page) < inodePageSize, err
 		})
 		if err != nil || len(page) == 0 {
 			return err

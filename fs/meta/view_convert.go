@@ -41,9 +41,9 @@ func (v *FullView) ToConvert(
 	after WalkPosition, examine int, before time.Time,
 ) (found ConversionWork, next WalkPosition, done bool,
 	err error) {
-	at := conversionFinder{v: v, before: before}
-	next, done, err = at.scan(keyPrefix('x'), after, &examine)
-	return at.found, next, done, err
+	finder := conversionFinder{v: v, before: before}
+	next, done, err = finder.scan(keyPrefix('x'), after, &examine)
+	return finder.found, next, done, err
 }
 
 // ToConvertIn is ToConvert for the given inodes, which are in order, and need not exist.
@@ -51,21 +51,21 @@ func (v *FullView) ToConvertIn(
 	inos []Ino, after WalkPosition, examine int, before time.Time,
 ) (found ConversionWork, next WalkPosition,
 	done bool, err error) {
-	at := conversionFinder{v: v, before: before}
+	finder := conversionFinder{v: v, before: before}
 	first, _ := slices.BinarySearch(inos, after.Ino)
 	for _, ino := range inos[first:] {
 		if ino != after.Ino {
 			after = WalkPosition{Ino: ino}
 			examine--
 			if examine <= 0 {
-				return at.found, after, false, nil
+				return finder.found, after, false, nil
 			}
 		}
-		if after, done, err = at.scan(extentPrefix(ino), after, &examine); err != nil || !done {
-			return at.found, after, false, err
+		if after, done, err = finder.scan(extentPrefix(ino), after, &examine); err != nil || !done {
+			return finder.found, after, false, err
 		}
 	}
-	return at.found, after, true, nil
+	return finder.found, after, true, nil
 }
 
 // scan looks at the extents after a place whose keys have a prefix, and subtracts their number from examine.
@@ -96,18 +96,18 @@ func (u *conversionFinder) scan(
 
 // ToConvertOf is ToConvert for all of one file.
 func (v *FullView) ToConvertOf(ino Ino, before time.Time) (ConversionWork, error) {
-	at := conversionFinder{v: v, before: before}
-	if err := at.loadFile(ino); err != nil {
-		return at.found, err
+	finder := conversionFinder{v: v, before: before}
+	if err := finder.loadFile(ino); err != nil {
+		return finder.found, err
 	}
 	err := scan(v.r, extentPrefix(ino), nil, func(k, b []byte) (more bool, err error) {
 		rec, err := decodeRecord(int64(uint64At(k, 10)), b)
 		if err == nil {
-			err = at.examineRecord(rec)
+			err = finder.examineRecord(rec)
 		}
 		return err == nil, err
 	})
-	return at.found, err
+	return finder.found, err
 }
 
 // conversionFinder collects pieces file by file.
@@ -115,13 +115,13 @@ type conversionFinder struct {
 	v      *FullView
 	before time.Time
 
-	file  Inode
-	cs    pendingTruncations
-	goal  placement.RedundancyGoal // of its new records
-	known bool                     // busy is known
-	busy  bool                     // the file has unsynced commits
-	found ConversionWork
-	live  map[blockstore.ID]uint32 // see liveBlocks
+	file          Inode
+	truncations   pendingTruncations
+	goal          placement.RedundancyGoal // of its new records
+	unsyncedKnown bool                     // busy is known
+	unsynced      bool                     // the file has unsynced commits
+	found         ConversionWork
+	live          map[blockstore.ID]uint32 // see liveBlocks
 }
 
 func (u *conversionFinder) loadFile(ino Ino) (err error) {
@@ -132,17 +132,17 @@ func (u *conversionFinder) loadFile(ino Ino) (err error) {
 	if err != nil {
 		return err
 	}
-	u.known = false
+	u.unsyncedKnown = false
 	u.goal, err = goalOf(u.v.r, &u.file)
 	if err != nil {
 		return err
 	}
-	u.cs, err = loadTruncations(u.v.r, &u.file)
+	u.truncations, err = loadTruncations(u.v.r, &u.file)
 	return err
 }
 
 func (u *conversionFinder) examineRecord(rec mapRecord) error {
-	if u.file.IsOrphan() || u.cs.isDoomed(rec) || rec.isFarOnly() {
+	if u.file.IsOrphan() || u.truncations.isDoomed(rec) || rec.isFarOnly() {
 		return nil
 	}
 
@@ -180,15 +180,15 @@ func (u *conversionFinder) examineRecord(rec mapRecord) error {
 // asRewritable returns rec as a piece that may be written anew, or nil. young says that it may be later.
 func (u *conversionFinder) asRewritable(rec mapRecord) (piece *ConvertiblePiece, young bool, err error) {
 	u.noteFile()
-	if !u.known {
-		u.busy, err = isUnsynced(u.v.r, u.file.Ino)
+	if !u.unsyncedKnown {
+		u.unsynced, err = isUnsynced(u.v.r, u.file.Ino)
 		if err != nil {
 			return nil, false, err
 		}
-		u.known = true
+		u.unsyncedKnown = true
 	}
 
-	if u.busy || !striping.IsOldEnough(extentCreationTime(rec.Span.Extent), u.before) {
+	if u.unsynced || !striping.IsOldEnough(extentCreationTime(rec.Span.Extent), u.before) {
 		return nil, true, nil
 	}
 	names, err := u.v.refCount(rec)

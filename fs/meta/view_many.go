@@ -1,18 +1,18 @@
 package meta
 
-// nearInodes is the distance between inode numbers up to which a scan is cheaper than a look-up.
-const nearInodes = 8
+// inodeScanGapMax is the distance between inode numbers up to which a scan is cheaper than a look-up.
+const inodeScanGapMax = 8
 
 // StatEach calls fn with each of the inodes and its position in inos, which must be in ascending order. It skips those
 // that are gone. For many inodes it is several times faster than Stat, because it scans runs of similar numbers.
 func (v *FullView) StatEach(inos []Ino, fn func(i int, n Inode)) error {
 	for i := 0; i < len(inos); {
 		end := i + 1
-		for end < len(inos) && inos[end]-inos[end-1] <= nearInodes {
+		for end < len(inos) && inos[end]-inos[end-1] <= inodeScanGapMax {
 			end++
 		}
 
-		if end-i < nearInodes || inos[i].InSnapshot() {
+		if end-i < inodeScanGapMax || inos[i].InSnapshot() {
 			for ; i < end; i++ {
 				n, ok, err := v.r.inode(inos[i])
 				if err != nil {

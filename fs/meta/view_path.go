@@ -14,7 +14,7 @@ func (v *FullView) Names(ino Ino) (names []NameInDir, complete bool, err error) 
 	if err != nil {
 		return nil, false, err
 	}
-	if n.Parent.slot() == shelves { // the top of a snapshot has the backlink of the live directory
+	if n.Parent.slot() == snapshotDirSlot { // the top of a snapshot has the backlink of the live directory
 		return nil, false, nil
 	}
 
@@ -45,7 +45,7 @@ func (v *FullView) nameAt(ino Ino, l backlink, all []backlink) (string, error) {
 // Path returns one path of an inode, such as "/docs/a.txt". It returns "" if the inode is gone, or if it or a directory
 // above it has no name that Names knows.
 func (v *FullView) Path(ino Ino) (string, error) {
-	if ino.slot() != live {
+	if ino.slot() != liveSlot {
 		return v.snapshotPath(ino)
 	}
 
@@ -72,8 +72,8 @@ func (v *FullView) Path(ino Ino) (string, error) {
 	return "/" + strings.Join(names, "/"), nil
 }
 
-// pathsLook limits the names that Paths searches.
-const pathsLook = 1 << 18
+// pathsSearchMax limits the names that Paths searches.
+const pathsSearchMax = 1 << 18
 
 // Paths is Path for several inodes. While older names lack backlinks, it also searches a limited part of the tree.
 func (v *FullView) Paths(inos ...Ino) ([]string, error) {
@@ -95,13 +95,14 @@ func (v *FullView) Paths(inos ...Ino) ([]string, error) {
 		ino  Ino
 		path string
 	}
-	looked := 0
-	for todo := []dir{{Root, "/"}}; len(todo) > 0 && slices.Contains(paths, "") && looked < pathsLook; todo = todo[1:] {
-		list, err := v.Entries(todo[0].ino, 0, pathsLook-looked)
+	examined := 0
+	for todo := []dir{{Root, "/"}}; len(todo) > 0 && slices.Contains(paths, "") &&
+		examined < pathsSearchMax; todo = todo[1:] {
+		list, err := v.Entries(todo[0].ino, 0, pathsSearchMax-examined)
 		if err != nil {
 			return nil, err
 		}
-		looked += len(list)
+		examined += len(list)
 		for _, e := range list {
 			if e.Inode.Type == Dir {
 				todo = append(todo, dir{e.Inode.Ino, todo[0].path + e.Name + "/"})

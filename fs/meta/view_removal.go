@@ -66,20 +66,20 @@ func (v *FullView) EffectOfRemoving(gone, stay []cluster.PeerID) (p RemovalEffec
 	}
 
 	err = eachStripeBucket(v.r, func(b stripeBucket) {
-		going := 0
+		leaving := 0
 		for _, id := range b.peers {
 			if slices.Contains(gone, id) {
-				going++
+				leaving++
 			}
 		}
-		if going == 0 && !b.isReadableFrom(stay) && len(withoutPeers(b.far, gone)) < len(b.far) {
-			going = int(b.data)
+		if leaving == 0 && !b.isReadableFrom(stay) && len(withoutPeers(b.far, gone)) < len(b.far) {
+			leaving = int(b.data)
 		}
-		if going == 0 {
+		if leaving == 0 {
 			return
 		}
 
-		p.Held.addAmount(b.shardsSize(going))
+		p.Held.addAmount(b.shardsSize(leaving))
 		p.TooFew = p.TooFew || j.HasTooFewMembers(placement.Layout{Data: b.data, Parity: b.parity})
 		have, want := b.shardCounts(stay)
 		if !b.isReadableFrom(stay) {
@@ -87,7 +87,7 @@ func (v *FullView) EffectOfRemoving(gone, stay []cluster.PeerID) (p RemovalEffec
 			p.Only.addAmount(b.shardsSize(int(b.data)))
 		}
 		if have < want { // a stripe with too many shards for the remaining peers must become replicas again
-			p.Less.addAmount(b.shardsSize(going))
+			p.Less.addAmount(b.shardsSize(leaving))
 		}
 	})
 	return p, err
@@ -95,12 +95,12 @@ func (v *FullView) EffectOfRemoving(gone, stay []cluster.PeerID) (p RemovalEffec
 
 // SoleHolderAmounts returns, for each of the given peers, the amount of data that would be unreachable if only that
 // peer failed. Like EffectOfRemoving it reads the histogram.
-func (v *FullView) SoleHolderAmounts(there []cluster.PeerID) (map[cluster.PeerID]DataAmount, error) {
-	there = sortPeers(slices.Clone(there))
+func (v *FullView) SoleHolderAmounts(present []cluster.PeerID) (map[cluster.PeerID]DataAmount, error) {
+	present = sortPeers(slices.Clone(present))
 	sole := map[cluster.PeerID]DataAmount{}
 	need := func(peers []cluster.PeerID, a DataAmount) {
 		for _, id := range peers {
-			if isMember(there, id) {
+			if isMember(present, id) {
 				sum := sole[id]
 				sum.addAmount(a)
 				sole[id] = sum
@@ -109,7 +109,7 @@ func (v *FullView) SoleHolderAmounts(there []cluster.PeerID) (map[cluster.PeerID
 	}
 
 	err := eachBucket(v.r, func(b replicaBucket) {
-		if have, _ := b.replicaCounts(there); have == 1 {
+		if have, _ := b.replicaCounts(present); have == 1 {
 			need(b.peers, DataAmount{b.extents, b.blocks})
 		}
 	})
@@ -118,8 +118,8 @@ func (v *FullView) SoleHolderAmounts(there []cluster.PeerID) (map[cluster.PeerID
 	}
 
 	err = eachStripeBucket(v.r, func(b stripeBucket) {
-		far, _ := stripeBucket{peers: b.far}.shardCounts(there)
-		if have, _ := b.shardCounts(there); have < int(b.data) && far == 1 {
+		far, _ := stripeBucket{peers: b.far}.shardCounts(present)
+		if have, _ := b.shardCounts(present); have < int(b.data) && far == 1 {
 			need(b.far, b.shardsSize(int(b.data)))
 		} else if have == int(b.data) && far == 0 {
 			gone := len(b.peers) - have // these are rebuilt now, and could not be any more
@@ -131,10 +131,10 @@ func (v *FullView) SoleHolderAmounts(there []cluster.PeerID) (map[cluster.PeerID
 
 // Unreadable returns the amount of data that cannot be read from the given peers. Of a stripe it counts the shards that
 // cannot be rebuilt, as if all of them were data shards. Like EffectOfRemoving it reads the histogram.
-func (v *FullView) Unreadable(there []cluster.PeerID) (a DataAmount, err error) {
-	there = sortPeers(slices.Clone(there))
+func (v *FullView) Unreadable(peers []cluster.PeerID) (a DataAmount, err error) {
+	peers = sortPeers(slices.Clone(peers))
 	err = eachBucket(v.r, func(b replicaBucket) {
-		if have, _ := b.replicaCounts(there); have == 0 {
+		if have, _ := b.replicaCounts(peers); have == 0 {
 			a.addBucket(b)
 		}
 	})
@@ -142,7 +142,7 @@ func (v *FullView) Unreadable(there []cluster.PeerID) (a DataAmount, err error) 
 		return a, err
 	}
 	err = eachStripeBucket(v.r, func(b stripeBucket) {
-		if have, all := b.shardCounts(there); !b.isReadableFrom(there) {
+		if have, all := b.shardCounts(peers); !b.isReadableFrom(peers) {
 			a.addAmount(b.shardsSize(min(all-have, int(b.data))))
 		}
 	})
@@ -184,8 +184,8 @@ func (v *FullView) WithoutReplicaOn(stay []cluster.PeerID, after WalkPosition, e
 		if err != nil {
 			return false, err
 		}
-		home, err := v.isReadableFrom(rec, stay)
-		if err == nil && !home && !rec.isFarOnly() && !rec.goal.Version && !slices.Contains(inos, next.Ino) {
+		readable, err := v.isReadableFrom(rec, stay)
+		if err == nil && !readable && !rec.isFarOnly() && !rec.goal.Version && !slices.Contains(inos, next.Ino) {
 			inos = append(inos, next.Ino)
 		}
 		return err == nil, err

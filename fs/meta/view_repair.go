@@ -46,7 +46,7 @@ func (v *FullView) Repairs(
 	}
 
 	examine, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec mapRecord) {
-		s := UnderReplicated{Ino: ino, Extent: rec.Extent, Goal: rec.goal, Born: rec.born}
+		s := UnderReplicated{Ino: ino, Extent: rec.Extent, Goal: rec.goal, Born: rec.bornAfter}
 		switch l := rec.Location; {
 		case rec.isFarOnly():
 		case !rec.striped():

@@ -31,17 +31,17 @@ func (v *FullView) SettingsBelow(top Ino) ([]Ino, error) {
 	slices.Sort(dirs)
 	below := map[Ino]bool{}
 	for _, at := range slices.Compact(dirs) {
-		var way []Ino
-		for err == nil && at != top && at > Root && len(way) < depthMax {
+		var chain []Ino
+		for err == nil && at != top && at > Root && len(chain) < depthMax {
 			var n Inode
 			if n, _, err = getInode(v.r, at); n.Nlink == 0 {
 				break
 			}
-			way = append(way, at)
+			chain = append(chain, at)
 			at = n.Parent
 		}
-		for i := 0; at == top && i < len(way); i++ {
-			below[way[i]] = true
+		for i := 0; at == top && i < len(chain); i++ {
+			below[chain[i]] = true
 		}
 	}
 	return slices.Sorted(maps.Keys(below)), err

@@ -7,7 +7,7 @@ func (v *FullView) Trash() (TrashState, error) { return readTrash(v.r) }
 
 // TrashRule returns how long the trash keeps the names that are removed from dir. from is the directory that has this
 // rule, or 0 if no directory up to the root has one.
-func (v *FullView) TrashRule(dir Inode) (keep TrashRetention, from Ino, err error) {
+func (v *FullView) TrashRule(dir Inode) (retention TrashRetention, from Ino, err error) {
 	t, err := readTrash(v.r)
 	if err != nil {
 		return 0, 0, err
@@ -36,18 +36,18 @@ func (v *FullView) RetentionOf(file Inode) (TrashRetention, error) {
 // TrashRetentions returns the values of Keep that entries have, in ascending order.
 func (v *FullView) TrashRetentions() ([]TrashRetention, error) { return trashRetentions(v.r) }
 
-func trashRetentions(r stateReader) (keeps []TrashRetention, err error) {
+func trashRetentions(r stateReader) (retentions []TrashRetention, err error) {
 	for next, more := TrashRetention(0), true; more && err == nil; {
 		more = false
 		err = r.Scan(keyPrefix('T'), TrashKey{Keep: next}.encode(), func(k, _ []byte) bool {
 			keep := readTrashKey(k).Keep
-			keeps = append(keeps, keep)
+			retentions = append(retentions, keep)
 			next = keep + 1
 			more = keep < math.MaxUint32
 			return false
 		})
 	}
-	return keeps, err
+	return retentions, err
 }
 
 // TrashAfter returns up to limit entries with the Keep of the given key that were removed after it, the oldest first.

@@ -9,11 +9,11 @@ func (v *FullView) LeastRetentionBelow(dir Inode) (TrashRetention, error) {
 	}
 
 	var shorter []Ino
-	keeps := map[Ino]TrashRetention{}
+	retentions := map[Ino]TrashRetention{}
 	err = scan(v.r, keyPrefix('R'), keyPrefix('R'), func(k, b []byte) (bool, error) {
 		if ino, keep := Ino(uint64At(k, 2)), trashRule(uint64At(b, 0)).retention(); keep < least {
 			shorter = append(shorter, ino)
-			keeps[ino] = keep
+			retentions[ino] = keep
 		}
 		return true, nil
 	})
@@ -28,7 +28,7 @@ func (v *FullView) LeastRetentionBelow(dir Inode) (TrashRetention, error) {
 			at = n.Parent
 		}
 		if at == dir.Ino {
-			least = min(least, keeps[ruled])
+			least = min(least, retentions[ruled])
 		}
 	}
 	return least, err

@@ -14,8 +14,8 @@ func (v *FullView) Orphans(after Ino, limit int) ([]Ino, error) {
 
 // IsOrphan reports whether Orphans lists an inode.
 func (v *FullView) IsOrphan(ino Ino) (bool, error) {
-	_, is, err := v.r.Get(orphanKey(ino))
-	return is, err
+	_, found, err := v.r.Get(orphanKey(ino))
+	return found, err
 }
 
 // TrimPending returns, in order, up to limit inodes after the given one with records left by a truncation.
@@ -59,12 +59,12 @@ func (v *FullView) sessionsUnder(prefix []byte, first func(uint64) []byte) (sess
 	return sessions, err
 }
 
-func (v *FullView) scanInos(prefix, from []byte, at, limit int) (list []Ino, err error) {
+func (v *FullView) scanInos(prefix, from []byte, off, limit int) (list []Ino, err error) {
 	err = v.r.Scan(prefix, from, func(k, _ []byte) bool {
 		if len(list) >= limit {
 			return false
 		}
-		list = append(list, Ino(uint64At(k, at)))
+		list = append(list, Ino(uint64At(k, off)))
 		return true
 	})
 	return list, err
@@ -124,13 +124,13 @@ func (v *FullView) UnsyncedInos(after Ino, limit int) (list []Ino, err error) {
 }
 
 // UnsyncedCommits reports whether there are unsynced commits, and the lowest index of one.
-func (v *FullView) UnsyncedCommits() (lowest uint64, any bool, err error) {
+func (v *FullView) UnsyncedCommits() (lowest uint64, found bool, err error) {
 	err = v.r.Scan(keyPrefix('v'), nil, func(k, _ []byte) bool {
 		lowest = uint64At(k, 2)
-		any = true
+		found = true
 		return false
 	})
-	return lowest, any, err
+	return lowest, found, err
 }
 
 // FreedSpansAtIndex is the spans that one log entry freed on a peer.

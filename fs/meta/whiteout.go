@@ -26,11 +26,12 @@ func levelOfRename(op Rename) uint32 {
 // leaveWhiteout creates a whiteout under the name that a rename has just freed.
 func (a *opApplier) leaveWhiteout(op Rename) error {
 	moved := a.subject
-	names := len(a.ch.Names)
+	names := len(a.change.Names)
 	if err := a.create(op.whiteout()); err != nil {
 		return err
 	}
-	a.subject, a.ch.Names = moved, a.ch.Names[:names] // the name is listed already, and a rename lists exactly two
+	// The name is listed already, and a rename lists exactly two.
+	a.subject, a.change.Names = moved, a.change.Names[:names]
 	return nil
 }
 
@@ -39,6 +40,6 @@ func (a *opApplier) mayCreateType(op Create) (bool, error) {
 	if !IsWhiteout(op.Type, op.Rdev) {
 		return op.Type != CharDev && op.Type != BlockDev, nil
 	}
-	now, err := state.NewView(a.tx).Level()
-	return now >= level.Safety, err
+	formatLevel, err := state.NewView(a.tx).Level()
+	return formatLevel >= level.Safety, err
 }

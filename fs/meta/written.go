@@ -20,7 +20,7 @@ func kindOfKey(k string) byte {
 
 // InodeOfKey returns the inode that is stored under a key, if it is such a key. An inode is also written when its map
 // changes.
-func InodeOfKey(k string) (ino Ino, is bool) {
+func InodeOfKey(k string) (ino Ino, ok bool) {
 	if kindOfKey(k) != 'i' {
 		return 0, false
 	}
@@ -28,7 +28,7 @@ func InodeOfKey(k string) (ino Ino, is bool) {
 }
 
 // OrphanOfKey returns the inode that a key marks as an orphan, if it is such a key.
-func OrphanOfKey(k string) (ino Ino, is bool) {
+func OrphanOfKey(k string) (ino Ino, ok bool) {
 	if kindOfKey(k) != 'o' {
 		return 0, false
 	}

@@ -94,13 +94,13 @@ func (a *opApplier) setXattr(op SetXattr) error {
 		return fault.New("extended attribute", fault.TooBig, "%d bytes", len(op.Value))
 	}
 
-	old, there, err := a.loadXattr(n, op.Name)
+	old, exists, err := a.loadXattr(n, op.Name)
 	switch {
 	case err != nil:
 		return err
-	case there && op.Flags&XattrCreate != 0:
+	case exists && op.Flags&XattrCreate != 0:
 		return fault.New("extended attribute", fault.Exist, "%q", op.Name)
-	case !there && op.Flags&XattrReplace != 0:
+	case !exists && op.Flags&XattrReplace != 0:
 		return fault.New("extended attribute", fault.NotExist, "%q", op.Name)
 	}
 
@@ -117,9 +117,9 @@ func (a *opApplier) setXattr(op SetXattr) error {
 		}
 	}
 	if value == nil && op.Name == AccessACL {
-		return a.dropXattr(n, op.Name, len(old), there)
+		return a.dropXattr(n, op.Name, len(old), exists)
 	}
-	return a.putXattr(n, op.Name, value, len(old), there)
+	return a.putXattr(n, op.Name, value, len(old), exists)
 }
 
 // applyACL applies the other effects of setting an ACL. It returns the value to store, or nil for none.
@@ -160,14 +160,14 @@ func (a *opApplier) removeXattr(op RemoveXattr) error {
 		return err
 	}
 
-	old, there, err := a.loadXattr(n, op.Name)
+	old, exists, err := a.loadXattr(n, op.Name)
 	if err != nil {
 		return err
 	}
 	switch {
-	case !there && IsACL(op.Name):
+	case !exists && IsACL(op.Name):
 		return nil
-	case !there:
+	case !exists:
 		return fault.New("extended attribute", fault.NotExist, "%q", op.Name)
 	}
 
@@ -176,32 +176,32 @@ func (a *opApplier) removeXattr(op RemoveXattr) error {
 	if err := a.markSetter(n, IsACL(op.Name)); err != nil {
 		return err
 	}
-	return a.dropXattr(n, op.Name, len(old), there)
+	return a.dropXattr(n, op.Name, len(old), exists)
 }
 
 // loadXattr returns an extended attribute of n.
-func (a *opApplier) loadXattr(n *loadedInode, name string) (value []byte, there bool, err error) {
+func (a *opApplier) loadXattr(n *loadedInode, name string) (value []byte, exists bool, err error) {
 	return getXattr(a.tx, &n.Inode, name)
 }
 
 // getXattr returns an extended attribute of n. If it does not exist, n usually shows that without a read.
-func getXattr(r stateReader, n *Inode, name string) (value []byte, there bool, err error) {
+func getXattr(r stateReader, n *Inode, name string) (value []byte, exists bool, err error) {
 	if n.Xattrs == 0 || specialOf(name)&^n.Special != 0 {
 		return nil, false, nil
 	}
 	return r.Get(xattrKey(n.Ino, name))
 }
 
-// putXattr stores an extended attribute. If it exists, the parameter "was" is its old size.
-func (a *opApplier) putXattr(n *loadedInode, name string, value []byte, was int, there bool) error {
-	if !there {
+// putXattr stores an extended attribute. If it exists, the parameter "oldSize" is its old size.
+func (a *opApplier) putXattr(n *loadedInode, name string, value []byte, oldSize int, exists bool) error {
+	if !exists {
 		n.Xattrs += uint32(len(name) + 1)
-		was = 0
+		oldSize = 0
 	}
-	n.xbytes = n.xbytes - uint32(was) + uint32(len(value))
-	if n.Xattrs > XattrListMax || n.xbytes > XattrSumMax {
+	n.xattrBytes = n.xattrBytes - uint32(oldSize) + uint32(len(value))
+	if n.Xattrs > XattrListMax || n.xattrBytes > XattrSumMax {
 		return fault.New("extended attribute", fault.NoSpace,
-			"inode %d: %d bytes of names, %d of values", n.Ino, n.Xattrs, n.xbytes)
+			"inode %d: %d bytes of names, %d of values", n.Ino, n.Xattrs, n.xattrBytes)
 	}
 	n.Special |= specialOf(name)
 	n.dirty = true
@@ -209,12 +209,12 @@ func (a *opApplier) putXattr(n *loadedInode, name string, value []byte, was int,
 }
 
 // dropXattr removes an extended attribute of the given size, if it exists.
-func (a *opApplier) dropXattr(n *loadedInode, name string, was int, there bool) error {
-	if !there {
+func (a *opApplier) dropXattr(n *loadedInode, name string, size int, exists bool) error {
+	if !exists {
 		return nil
 	}
 	n.Xattrs -= uint32(len(name) + 1)
-	n.xbytes -= uint32(was)
+	n.xattrBytes -= uint32(size)
 	n.Special &^= specialOf(name)
 	n.dirty = true
 	return a.tx.Delete(xattrKey(n.Ino, name))
@@ -226,17 +226,17 @@ func (a *opApplier) dropXattrs(n *loadedInode, limit int) (dropped int, err erro
 		name string
 		size int
 	}
-	var all []xattrSize
+	var attrs []xattrSize
 	err = a.tx.Scan(xattrPrefix(n.Ino), nil, func(k, v []byte) bool {
-		all = append(all, xattrSize{string(k[10:]), len(v)})
-		return len(all) < limit
+		attrs = append(attrs, xattrSize{string(k[10:]), len(v)})
+		return len(attrs) < limit
 	})
-	for _, x := range all {
+	for _, x := range attrs {
 		if err == nil {
 			err = a.dropXattr(n, x.name, x.size, true)
 		}
 	}
-	return len(all), err
+	return len(attrs), err
 }
 
 // dropCapability removes a program's capabilities from n after a change of its owner or bytes.
@@ -244,11 +244,11 @@ func (a *opApplier) dropCapability(n *loadedInode) error {
 	if n.Special&HasCapability == 0 {
 		return nil
 	}
-	old, there, err := a.loadXattr(n, Capability)
+	old, exists, err := a.loadXattr(n, Capability)
 	if err != nil {
 		return err
 	}
-	return a.dropXattr(n, Capability, len(old), there)
+	return a.dropXattr(n, Capability, len(old), exists)
 }
 
 // syncACLWithMode adapts n's access ACL, if it has one, to its mode.
@@ -256,7 +256,7 @@ func (a *opApplier) syncACLWithMode(n *loadedInode) error {
 	if n.Special&HasAccessACL == 0 {
 		return nil
 	}
-	old, there, err := a.loadXattr(n, AccessACL)
+	old, exists, err := a.loadXattr(n, AccessACL)
 	if err != nil {
 		return err
 	}
@@ -268,7 +268,7 @@ func (a *opApplier) syncACLWithMode(n *loadedInode) error {
 	if list.Mode() == n.Mode&0o777 {
 		return nil
 	}
-	return a.putXattr(n, AccessACL, list.Chmod(n.Mode).Append(nil), len(old), there)
+	return a.putXattr(n, AccessACL, list.Chmod(n.Mode).Append(nil), len(old), exists)
 }
 
 // inheritACL gives n, which is being created in dir with mode, the ACLs from dir's default ACL.
@@ -312,8 +312,8 @@ func (v *FullView) Xattr(ino Ino, name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	value, there, err := getXattr(v.r, &n, name)
-	if err == nil && !there {
+	value, exists, err := getXattr(v.r, &n, name)
+	if err == nil && !exists {
 		err = errNoXattr
 	}
 	return value, err

@@ -128,7 +128,7 @@ func TestXattrTable(t *testing.T) {
 	for _, name := range d.xattrs(ino[File]) {
 		d.do(RemoveXattr{Ino: ino[File], Name: name, Time: 10})
 	}
-	if n := d.stat(ino[File]); n.Xattrs != 0 || n.xbytes != 0 || n.Special != 0 || n.Ctime != 10 {
+	if n := d.stat(ino[File]); n.Xattrs != 0 || n.xattrBytes != 0 || n.Special != 0 || n.Ctime != 10 {
 		t.Errorf("without any: %+v", n)
 	}
 }

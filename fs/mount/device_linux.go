@@ -23,11 +23,11 @@ type AttachOptions struct {
 
 // Attach mounts a new FUSE device at point and returns its descriptor, which is close-on-exec. Root uses mount(2);
 // other users need the setuid helper fusermount3. The kernel has sent INIT and waits for the reply.
-func Attach(point string, o AttachOptions) (fd int, err error) {
+func Attach(point string, opts AttachOptions) (fd int, err error) {
 	if os.Geteuid() == 0 {
-		return attachAsRoot(point, o)
+		return attachAsRoot(point, opts)
 	}
-	return attachViaHelper(point, o)
+	return attachViaHelper(point, opts)
 }
 
 func attachAsRoot(point string, o AttachOptions) (int, error) {
@@ -62,7 +62,7 @@ func attachViaHelper(point string, o AttachOptions) (int, error) {
 	}
 	defer unix.Close(pair[0])
 
-	theirs := os.NewFile(uintptr(pair[1]), "fusermount3")
+	helperEnd := os.NewFile(uintptr(pair[1]), "fusermount3")
 	opts := []string{
 		"default_permissions", "fsname=" + escapeOption(o.Source), "subtype=" + o.Subtype,
 		fmt.Sprintf("max_read=%d", o.MaxRead),
@@ -73,9 +73,9 @@ func attachViaHelper(point string, o AttachOptions) (int, error) {
 
 	cmd := exec.Command(bin, "-o", strings.Join(opts, ","), "--", point)
 	cmd.Env = append(os.Environ(), "_FUSE_COMMFD=3")
-	cmd.ExtraFiles = []*os.File{theirs}
+	cmd.ExtraFiles = []*os.File{helperEnd}
 	out, err := cmd.CombinedOutput()
-	theirs.Close()
+	helperEnd.Close()
 	if err != nil {
 		err := fault.New("mount "+point, fault.Permission, "%s", helperFailure(out, err))
 		if advice, barred := BlockedByAppArmor(point); barred {
@@ -117,7 +117,7 @@ func escapeOption(s string) string {
 // Detach unmounts point. If the mount is busy and force is set, Detach frees the mount point at once; for root it also
 // ends the connection. Without force it returns fault.Busy. A point without a mount is no error.
 func Detach(point string, force bool) error {
-	if at, err := TopMountAt(point); err != nil || at == nil {
+	if entry, err := TopMountAt(point); err != nil || entry == nil {
 		return err
 	}
 	return unmount(point, force)
@@ -157,7 +157,7 @@ func detachViaHelper(point string, force bool) error {
 // its daemon get an error, and so does every later operation. The mount stays in place. Without root this needs the
 // kernel's control file system, which systemd mounts.
 func Abort(point, device string) error {
-	if at, err := TopMountAt(point); err != nil || at == nil || at.Device != device {
+	if entry, err := TopMountAt(point); err != nil || entry == nil || entry.Device != device {
 		return err
 	}
 

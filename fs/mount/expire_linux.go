@@ -32,7 +32,7 @@ var expireMessage = lockInMemory(expireHeader())
 
 // expireHeader returns FUSE_NOTIFY_INC_EPOCH, which is only a header: length, code, and no request number.
 func expireHeader() []byte {
-	var msg [notifyHeader]byte
+	var msg [notifyHeaderLen]byte
 	binary.NativeEndian.PutUint32(msg[0:], uint32(len(msg)))
 	binary.NativeEndian.PutUint32(msg[4:], notifyIncEpoch)
 	return msg[:]

@@ -17,10 +17,10 @@ import (
 type NestedMountFinder struct {
 	point, device string
 
-	mu    sync.Mutex
-	found NestedMounts
-	at    time.Time     // end of the last search
-	took  time.Duration // about the shortest of the recent searches; longer ones have waited for a processor
+	mu         sync.Mutex
+	found      NestedMounts
+	searchedAt time.Time     // end of the last search
+	searchTime time.Duration // about the shortest of the recent searches; longer ones have waited for a processor
 }
 
 // NestedMounts is the result of a search.
@@ -49,13 +49,13 @@ func (f *NestedMountFinder) SearchLazily() NestedMounts {
 	return f.cachedSearch(500, time.Second, 10*time.Second)
 }
 
-func (f *NestedMountFinder) cachedSearch(searches, least, most time.Duration) NestedMounts {
+func (f *NestedMountFinder) cachedSearch(costFactor, ageMin, ageMax time.Duration) NestedMounts {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if began := time.Now(); began.Sub(f.at) >= min(max(searches*f.took, least), most) {
+	if began := time.Now(); began.Sub(f.searchedAt) >= min(max(costFactor*f.searchTime, ageMin), ageMax) {
 		f.found = f.search()
-		f.at = time.Now()
-		f.took = min(f.at.Sub(began), f.took+f.took/4+100*time.Microsecond)
+		f.searchedAt = time.Now()
+		f.searchTime = min(f.searchedAt.Sub(began), f.searchTime+f.searchTime/4+100*time.Microsecond)
 	}
 	return f.found
 }

@@ -8,12 +8,12 @@ import (
 
 // ListedDirSet is the set of open directories that the kernel may list from its cache. Each element is an inode number,
 // or 0. It needs no lock, so the guard can read it in the memory of a frozen daemon.
-type ListedDirSet [ListedMax]atomic.Uint64
+type ListedDirSet [ListedDirsMax]atomic.Uint64
 
 const (
-	// ListedMax is the size of a ListedDirSet. Further open directories must not use the kernel's cache.
-	ListedMax    = 1024
-	listedProbes = 32 // limits the search for a free element
+	// ListedDirsMax is the size of a ListedDirSet. Further open directories must not use the kernel's cache.
+	ListedDirsMax = 1024
+	listedProbes  = 32 // limits the search for a free element
 )
 
 // Add adds a directory and returns its element, or nil if there is no room. Storing 0 in the element removes it.

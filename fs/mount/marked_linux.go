@@ -4,12 +4,12 @@ import "sync/atomic"
 
 // MarkedFileSet is the set of files that may have a long name (coherence.LongNameMarks). The guard reads it like a
 // ListedDirSet.
-type MarkedFileSet [MarkedMax]atomic.Uint64
+type MarkedFileSet [MarkedFilesMax]atomic.Uint64
 
 const (
 	markedBits = 17
-	// MarkedMax is the size of a MarkedFileSet. Further files get no long names.
-	MarkedMax = 1 << markedBits
+	// MarkedFilesMax is the size of a MarkedFileSet. Further files get no long names.
+	MarkedFilesMax = 1 << markedBits
 )
 
 // Add adds a file and returns its element, or nil if there is no room. Storing 0 in the element removes it.

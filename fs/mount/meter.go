@@ -14,14 +14,14 @@ import (
 type RequestMeter struct {
 	Names [64]string // of the kinds of requests, by number; kinds without a name are not counted
 
-	kinds  [64]latency.Histogram
-	read   atomic.Uint64
-	wrote  atomic.Uint64
-	failed [len(Failures)]atomic.Uint64
+	kinds   [64]latency.Histogram
+	read    atomic.Uint64
+	written atomic.Uint64
+	failed  [len(FailureErrnos)]atomic.Uint64
 }
 
-// Failures are the errors that tell of trouble with the drive. Others, such as "no such file", are answers.
-var Failures = [...]syscall.Errno{syscall.EIO, syscall.ENOSPC, syscall.EROFS, syscall.ESTALE}
+// FailureErrnos are the errors that tell of trouble with the drive. Others, such as "no such file", are answers.
+var FailureErrnos = [...]syscall.Errno{syscall.EIO, syscall.ENOSPC, syscall.EROFS, syscall.ESTALE}
 
 // RecordLatency counts one request of the kind with this number.
 func (m *RequestMeter) RecordLatency(number uint32, d time.Duration) {
@@ -34,11 +34,11 @@ func (m *RequestMeter) RecordLatency(number uint32, d time.Duration) {
 func (m *RequestMeter) AddRead(n int) { m.read.Add(uint64(n)) }
 
 // AddWritten counts bytes that programs wrote.
-func (m *RequestMeter) AddWritten(n int) { m.wrote.Add(uint64(n)) }
+func (m *RequestMeter) AddWritten(n int) { m.written.Add(uint64(n)) }
 
-// RecordFailure counts a request that ended with this error, if it is one of Failures.
-func (m *RequestMeter) RecordFailure(no syscall.Errno) {
-	if i := slices.Index(Failures[:], no); i >= 0 {
+// RecordFailure counts a request that ended with this error, if it is one of FailureErrnos.
+func (m *RequestMeter) RecordFailure(errno syscall.Errno) {
+	if i := slices.Index(FailureErrnos[:], errno); i >= 0 {
 		m.failed[i].Add(1)
 	}
 }
@@ -47,7 +47,7 @@ func (m *RequestMeter) RecordFailure(no syscall.Errno) {
 type Stats struct {
 	Kinds       []RequestKindStats // by name
 	Read, Wrote uint64             // bytes
-	Failed      [len(Failures)]uint64
+	Failed      [len(FailureErrnos)]uint64
 }
 
 // RequestKindStats is one kind of request.
@@ -58,24 +58,24 @@ type RequestKindStats struct {
 
 // Stats returns the counts until now. Kinds that never came are left out, and those of one name are added up.
 func (m *RequestMeter) Stats() Stats {
-	f := Stats{Read: m.read.Load(), Wrote: m.wrote.Load()}
+	f := Stats{Read: m.read.Load(), Wrote: m.written.Load()}
 	for i := range m.failed {
 		f.Failed[i] = m.failed[i].Load()
 	}
 
 	for i := range m.kinds {
-		one := RequestKindStats{m.Names[i], m.kinds[i].Stats()}
-		if one.Name == "" || one.Count() == 0 {
+		kind := RequestKindStats{m.Names[i], m.kinds[i].Stats()}
+		if kind.Name == "" || kind.Count() == 0 {
 			continue
 		}
-		same := slices.IndexFunc(f.Kinds, func(k RequestKindStats) bool { return k.Name == one.Name })
+		same := slices.IndexFunc(f.Kinds, func(k RequestKindStats) bool { return k.Name == kind.Name })
 		if same < 0 {
-			f.Kinds = append(f.Kinds, one)
+			f.Kinds = append(f.Kinds, kind)
 			continue
 		}
 
-		f.Kinds[same].Spent += one.Spent
-		for slot, n := range one.Slots {
+		f.Kinds[same].Spent += kind.Spent
+		for slot, n := range kind.Slots {
 			f.Kinds[same].Slots[slot] += n
 		}
 	}

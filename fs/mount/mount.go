@@ -21,7 +21,7 @@ func CheckPoint(point string) error {
 	if err == nil || fault.NextStep(err) != "" {
 		return err
 	}
-	return fault.Advise(err, advice)
+	return fault.Advise(err, mountPointAdvice)
 }
 
 // CheckPointOver is CheckPoint, but accepts files at point if mayHide is set.
@@ -36,17 +36,17 @@ func CheckPointOver(point string, mayHide bool) error {
 // TopMountAt returns the topmost mount at exactly this path, nil if there is none. On systems without a mount table it
 // always returns nil.
 func TopMountAt(point string) (*mountinfo.Mount, error) {
-	all, err := Table()
+	table, err := Table()
 	if err != nil {
 		return nil, err
 	}
-	var at *mountinfo.Mount
-	for i := range all {
-		if all[i].Point == filepath.Clean(point) {
-			at = &all[i] // a later line is mounted over an earlier one
+	var top *mountinfo.Mount
+	for i := range table {
+		if table[i].Point == filepath.Clean(point) {
+			top = &table[i] // a later line is mounted over an earlier one
 		}
 	}
-	return at, nil
+	return top, nil
 }
 
 // ProcessInspector answers questions about the processes that use the mount at Point.

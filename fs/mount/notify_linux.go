@@ -17,8 +17,8 @@ const (
 	notifyPrune      = 9
 )
 
-// notifyHeader is the size of a notify's header: length, code, and no request number.
-const notifyHeader = 16
+// notifyHeaderLen is the size of a notify's header: length, code, and no request number.
+const notifyHeaderLen = 16
 
 var native = binary.NativeEndian
 
@@ -40,7 +40,7 @@ func (d Device) notify(code uint32, msg, data []byte) (err error) {
 // InvalInode drops the attributes of an inode, and n bytes of its pages from off on; 0: all. With a negative offset it
 // drops no pages, and does not wait.
 func (d Device) InvalInode(ino uint64, off, n int64) error {
-	var msg [notifyHeader + 24]byte
+	var msg [notifyHeaderLen + 24]byte
 	native.PutUint64(msg[16:], ino)
 	native.PutUint64(msg[24:], uint64(off))
 	native.PutUint64(msg[32:], uint64(n))
@@ -50,7 +50,7 @@ func (d Device) InvalInode(ino uint64, off, n int64) error {
 // InvalEntry drops a name. It waits for the lock of dir. With expireOnly the kernel looks the name up again instead, so
 // mounts there stay if the answer is the same inode. Before Linux 6.2 it ignores expireOnly.
 func (d Device) InvalEntry(dir uint64, name string, expireOnly bool) error {
-	msg := make([]byte, notifyHeader+16+len(name)+1)
+	msg := make([]byte, notifyHeaderLen+16+len(name)+1)
 	native.PutUint64(msg[16:], dir)
 	native.PutUint32(msg[24:], uint32(copy(msg[32:], name)))
 	if expireOnly {
@@ -62,7 +62,7 @@ func (d Device) InvalEntry(dir uint64, name string, expireOnly bool) error {
 // Prune drops those names of an inode that no program uses. It locks no directory. If no name is left, the kernel
 // forgets the inode with its pages.
 func (d Device) Prune(ino uint64) error {
-	var msg [notifyHeader + 24]byte
+	var msg [notifyHeaderLen + 24]byte
 	native.PutUint32(msg[16:], 1) // the number of inodes
 	native.PutUint64(msg[32:], ino)
 	return d.notify(notifyPrune, msg[:], nil)
@@ -71,12 +71,12 @@ func (d Device) Prune(ino uint64) error {
 // CanPrune reports whether the kernel has Prune (Linux 6.18). It tries that notify with no inodes, so INIT must have
 // been answered.
 func (d Device) CanPrune() bool {
-	return d.notify(notifyPrune, make([]byte, notifyHeader+16), nil) == nil
+	return d.notify(notifyPrune, make([]byte, notifyHeaderLen+16), nil) == nil
 }
 
 // Store puts bytes into the cached pages of a file.
 func (d Device) Store(ino uint64, off int64, p []byte) error {
-	var msg [notifyHeader + 24]byte
+	var msg [notifyHeaderLen + 24]byte
 	native.PutUint64(msg[16:], ino)
 	native.PutUint64(msg[24:], uint64(off))
 	native.PutUint32(msg[32:], uint32(len(p)))
@@ -104,4 +104,4 @@ var unreadableByte = sync.OnceValues(func() ([]byte, error) {
 })
 
 // Resend makes the kernel queue all unanswered requests again, and refuse the replies to the old ones (Linux 6.9).
-func (d Device) Resend() error { return d.notify(notifyResend, make([]byte, notifyHeader), nil) }
+func (d Device) Resend() error { return d.notify(notifyResend, make([]byte, notifyHeaderLen), nil) }

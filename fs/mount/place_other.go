@@ -16,10 +16,10 @@ import (
 	"dfs/net/fault"
 )
 
-const advice = "choose another --mount, or --no-mount"
+const mountPointAdvice = "choose another --mount, or --no-mount"
 
-// barredMode is the mode of a mount point while a user's mount is being replaced.
-const barredMode = os.ModeDir | os.ModeSticky
+// lockedMode is the mode of a mount point while a user's mount is being replaced.
+const lockedMode = os.ModeDir | os.ModeSticky
 
 func checkPoint(point string) error {
 	const op = "mount point"
@@ -27,11 +27,11 @@ func checkPoint(point string) error {
 		return fault.New(op, fault.Invalid, "%s is not an absolute path", point)
 	}
 
-	if at, err := TopMountAt(point); err != nil {
+	if entry, err := TopMountAt(point); err != nil {
 		return err
-	} else if at != nil {
+	} else if entry != nil {
 		return fault.New(op, fault.Busy, "%s is mounted already (%s from %s); unmount it or choose another place",
-			point, at.Type, at.Source)
+			point, entry.Type, entry.Source)
 	}
 
 	fi, err := os.Lstat(point)
@@ -42,7 +42,7 @@ func checkPoint(point string) error {
 		return fault.WrapKind(op, fault.Other, err)
 	case !fi.IsDir():
 		return fault.New(op, fault.NotDir, "%s is not a directory", point)
-	case fi.Mode() == barredMode: // a daemon has died at that moment
+	case fi.Mode() == lockedMode: // a daemon has died at that moment
 		_ = os.Chmod(point, 0o700) // or the open fails
 	}
 
@@ -57,16 +57,16 @@ func checkPoint(point string) error {
 	return nil
 }
 
-// namedMax is the number of files at a mount point that an error lists.
-const namedMax = 3
+// listedNamesMax is the number of files at a mount point that an error lists.
+const listedNamesMax = 3
 
-// emptyMax is the number of directories at a mount point that are searched for files.
-const emptyMax = 10000
+// emptyDirsMax is the number of directories at a mount point that are searched for files.
+const emptyDirsMax = 10000
 
-// namesWithFiles returns up to namedMax+1 entries of dir. It leaves out trees of empty directories, which apps make
-// when they start before the drive.
+// namesWithFiles returns up to listedNamesMax+1 entries of dir. It leaves out trees of empty directories, which apps
+// make when they start before the drive.
 func namesWithFiles(dir *os.File) (names []string) {
-	for budget := emptyMax; len(names) <= namedMax; {
+	for budget := emptyDirsMax; len(names) <= listedNamesMax; {
 		next, err := dir.Readdirnames(1)
 		if err != nil {
 			break
@@ -114,11 +114,11 @@ func errNotEmpty(point string, names []string) error {
 		shellQuote(point), shellQuote(unusedSibling(point)))
 }
 
-// quoteNames lists up to namedMax names.
+// quoteNames lists up to listedNamesMax names.
 func quoteNames(names []string) string {
 	more := ""
-	if len(names) > namedMax {
-		names = names[:namedMax]
+	if len(names) > listedNamesMax {
+		names = names[:listedNamesMax]
 		more = " and more"
 	}
 

@@ -9,7 +9,7 @@ import (
 	"dfs/net/fault"
 )
 
-const advice = "choose another --mount, such as a free drive letter, or --no-mount"
+const mountPointAdvice = "choose another --mount, such as a free drive letter, or --no-mount"
 
 // checkPoint accepts a free drive letter, or a directory that does not exist in a parent that does.
 func checkPoint(point string) error {
@@ -32,12 +32,12 @@ func checkPoint(point string) error {
 		return fault.New(op, fault.Exist, "%s exists already, and WinFsp must create the directory itself", point)
 	}
 
-	up := filepath.Dir(point)
-	switch info, err := os.Stat(up); {
+	parent := filepath.Dir(point)
+	switch info, err := os.Stat(parent); {
 	case err != nil:
-		return fault.New(op, fault.NotExist, "%s does not exist; create it first", up)
+		return fault.New(op, fault.NotExist, "%s does not exist; create it first", parent)
 	case !info.IsDir():
-		return fault.New(op, fault.NotDir, "%s is not a directory", up)
+		return fault.New(op, fault.NotDir, "%s is not a directory", parent)
 	}
 	return nil
 }

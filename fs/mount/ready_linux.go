@@ -15,21 +15,22 @@ import (
 // with a next step.
 func CheckReady() error {
 	const op, device = "mount", "/dev/fuse"
-	const load = "modprobe fuse (in a container: start it with --device /dev/fuse --cap-add SYS_ADMIN), or --no-mount"
+	const loadAdvice = "modprobe fuse (in a container: start it with --device /dev/fuse --cap-add SYS_ADMIN), or --no-mount"
 
 	var st unix.Stat_t
 	err := unix.Stat(device, &st)
 	switch {
 	case errors.Is(err, unix.ENOENT):
-		return fault.Advise(fault.New(op, fault.Unsupported, "there is no %s: this system has no FUSE", device), load)
+		return fault.Advise(fault.New(op, fault.Unsupported, "there is no %s: this system has no FUSE", device),
+			loadAdvice)
 	case err != nil:
-		return fault.Advise(fault.WrapKind(op, fault.Unsupported, err), load)
+		return fault.Advise(fault.WrapKind(op, fault.Unsupported, err), loadAdvice)
 	case st.Mode&unix.S_IFMT != unix.S_IFCHR || unix.Major(st.Rdev) != 10 || unix.Minor(st.Rdev) != 229:
-		return fault.Advise(fault.New(op, fault.Unsupported, "%s is not the FUSE device", device), load)
+		return fault.Advise(fault.New(op, fault.Unsupported, "%s is not the FUSE device", device), loadAdvice)
 	}
 
-	user := os.Geteuid() != 0
-	if user {
+	nonRoot := os.Geteuid() != 0
+	if nonRoot {
 		if _, err := exec.LookPath("fusermount3"); err != nil {
 			return fault.Advise(fault.New(op, fault.Unsupported, "only root can mount without fusermount3"),
 				"apt-get install fuse3, or --no-mount")
@@ -39,11 +40,11 @@ func CheckReady() error {
 	fd, err := unix.Open(device, unix.O_RDWR|unix.O_CLOEXEC, 0)
 	switch {
 	case err == nil:
-	case user && errors.Is(err, unix.EACCES): // the setuid helper opens the device with the rights of its user
+	case nonRoot && errors.Is(err, unix.EACCES): // the setuid helper opens the device with the rights of its user
 		return fault.Advise(fault.New(op, fault.Permission, "only root may open %s (mode %04o)", device, st.Mode&0o777),
 			"sudo chmod 666 /dev/fuse, or --no-mount")
 	default:
-		return fault.Advise(fault.New(op, fault.Unsupported, "%s does not open: %v", device, err), load)
+		return fault.Advise(fault.New(op, fault.Unsupported, "%s does not open: %v", device, err), loadAdvice)
 	}
 
 	unix.Close(fd)
@@ -72,8 +73,8 @@ func TryMount(point string) error {
 	return endTrial(point)
 }
 
-// tableWithin is the time in which the kernel must list its mounts during a trial.
-const tableWithin = 5 * time.Second
+// tableTimeout is the time in which the kernel must list its mounts during a trial.
+const tableTimeout = 5 * time.Second
 
 // endTrial unmounts the trial at point, whose device is closed. For the table of mounts, older gVisors wait for ever
 // for an answer of that mount. It must go even then, because every program that reads the table would hang.
@@ -87,7 +88,7 @@ func endTrial(point string) error {
 	select {
 	case <-listed:
 		return unmount(point, true)
-	case <-time.After(tableWithin):
+	case <-time.After(tableTimeout):
 		return errors.Join(fault.New("mount", fault.Unsupported, "this kernel hangs on a FUSE mount without a daemon"),
 			unmount(point, true))
 	}

@@ -18,8 +18,8 @@ const moveBeneath = 0x200
 // IsDead reports whether a dead daemon has left its mount at point. That is a mount of type fuse.subtype whose root no
 // longer answers. If the root takes longer than a second, IsDead returns false, because a slow daemon may serve it.
 func IsDead(point, subtype string) (bool, error) {
-	at, err := TopMountAt(point)
-	if err != nil || at == nil || at.Type != "fuse."+subtype {
+	entry, err := TopMountAt(point)
+	if err != nil || entry == nil || entry.Type != "fuse."+subtype {
 		return false, err
 	}
 	return isDisconnected(point), nil
@@ -57,8 +57,8 @@ func isDisconnected(point string) bool {
 	wait := time.NewTimer(time.Second)
 	defer wait.Stop()
 	select {
-	case is := <-dead:
-		return is
+	case isDead := <-dead:
+		return isDead
 	case <-wait.C:
 		return false
 	}
@@ -70,11 +70,11 @@ func isDisconnected(point string) bool {
 //
 // Users other than root have other means, see replaceViaHelper. covered is the directory below the dead mount, or nil.
 // The caller closes it, and the result below.
-func Replace(point string, covered *CoveredDir, o AttachOptions) (fd int, below *CoveredDir, err error) {
+func Replace(point string, covered *CoveredDir, opts AttachOptions) (fd int, below *CoveredDir, err error) {
 	if os.Geteuid() != 0 {
-		return replaceViaHelper(point, covered, o)
+		return replaceViaHelper(point, covered, opts)
 	}
-	if fd, err = replaceAsRoot(point, o); err != nil {
+	if fd, err = replaceAsRoot(point, opts); err != nil {
 		return fd, nil, err
 	}
 	if covered == nil {
@@ -83,16 +83,16 @@ func Replace(point string, covered *CoveredDir, o AttachOptions) (fd int, below 
 	return fd, covered.clone(), nil
 }
 
-func replaceAsRoot(point string, o AttachOptions) (fd int, err error) {
+func replaceAsRoot(point string, opts AttachOptions) (fd int, err error) {
 	dead, err := unix.Open(point, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return -1, fault.WrapKind("mount "+point, kindOf(err), err)
 	}
 	defer unix.Close(dead)
 
-	fd, err = attachBeneath(point, o)
+	fd, err = attachBeneath(point, opts)
 	if err != nil {
-		return attachAsRoot(point, o)
+		return attachAsRoot(point, opts)
 	}
 
 	// Use the descriptor. If somebody else has unmounted the dead mount meanwhile, the path leads to the new one.
@@ -105,7 +105,7 @@ func replaceAsRoot(point string, o AttachOptions) (fd int, err error) {
 }
 
 // attachBeneath mounts a new FUSE device under the topmost mount at point.
-func attachBeneath(point string, o AttachOptions) (fd int, err error) {
+func attachBeneath(point string, opts AttachOptions) (fd int, err error) {
 	if fd, err = unix.Open("/dev/fuse", unix.O_RDWR|unix.O_CLOEXEC, 0); err != nil {
 		return -1, err
 	}
@@ -123,8 +123,8 @@ func attachBeneath(point string, o AttachOptions) (fd int, err error) {
 	defer unix.Close(fs)
 
 	for _, s := range [][2]string{
-		{"source", o.Source}, {"subtype", o.Subtype}, {"fd", strconv.Itoa(fd)}, {"rootmode", "40000"},
-		{"user_id", "0"}, {"group_id", "0"}, {"max_read", strconv.Itoa(o.MaxRead)},
+		{"source", opts.Source}, {"subtype", opts.Subtype}, {"fd", strconv.Itoa(fd)}, {"rootmode", "40000"},
+		{"user_id", "0"}, {"group_id", "0"}, {"max_read", strconv.Itoa(opts.MaxRead)},
 	} {
 		if err = unix.FsconfigSetString(fs, s[0], s[1]); err != nil {
 			return fd, fmt.Errorf("%s: %w", s[0], err)
@@ -132,7 +132,7 @@ func attachBeneath(point string, o AttachOptions) (fd int, err error) {
 	}
 
 	flags := []string{"default_permissions"}
-	if o.AllowOther {
+	if opts.AllowOther {
 		flags = append(flags, "allow_other")
 	}
 	for _, f := range flags {
@@ -144,12 +144,12 @@ func attachBeneath(point string, o AttachOptions) (fd int, err error) {
 	if err = unix.FsconfigCreate(fs); err != nil {
 		return fd, err
 	}
-	made, err := unix.Fsmount(fs, unix.FSMOUNT_CLOEXEC, unix.MOUNT_ATTR_NOSUID|unix.MOUNT_ATTR_NODEV)
+	mountFD, err := unix.Fsmount(fs, unix.FSMOUNT_CLOEXEC, unix.MOUNT_ATTR_NOSUID|unix.MOUNT_ATTR_NODEV)
 	if err != nil {
 		return fd, err
 	}
-	defer unix.Close(made)
+	defer unix.Close(mountFD)
 
-	err = unix.MoveMount(made, "", unix.AT_FDCWD, point, unix.MOVE_MOUNT_F_EMPTY_PATH|moveBeneath)
+	err = unix.MoveMount(mountFD, "", unix.AT_FDCWD, point, unix.MOVE_MOUNT_F_EMPTY_PATH|moveBeneath)
 	return fd, err
 }

@@ -19,7 +19,7 @@ func TestNewMountCoversADeadOne(t *testing.T) {
 	}
 
 	point := t.TempDir()
-	o := AttachOptions{Source: "dead", Subtype: "dfs", MaxRead: 1 << 20}
+	opts := AttachOptions{Source: "dead", Subtype: "dfs", MaxRead: 1 << 20}
 	t.Cleanup(func() {
 		for range 2 {
 			if err := Detach(point, true); err != nil {
@@ -32,7 +32,7 @@ func TestNewMountCoversADeadOne(t *testing.T) {
 	})
 	var devices []string
 	for range 2 {
-		fd, err := attachAsRoot(point, o)
+		fd, err := attachAsRoot(point, opts)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -42,7 +42,7 @@ func TestNewMountCoversADeadOne(t *testing.T) {
 		}
 		devices = append(devices, at.Device)
 		unix.Close(fd)
-		if dead, err := IsDead(point, o.Subtype); !dead || err != nil {
+		if dead, err := IsDead(point, opts.Subtype); !dead || err != nil {
 			t.Fatalf("%v, %v", dead, err)
 		}
 	}

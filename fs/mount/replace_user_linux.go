@@ -15,36 +15,36 @@ import (
 // replaceViaHelper is Replace for users other than root. fusermount3 cannot mount over a dead mount, so that is removed
 // first. Meanwhile the directory below it has no permissions. If attachBeside is impossible, the directory is writable
 // while fusermount3 runs, and CoveredDir finds the files that programs put there.
-func replaceViaHelper(point string, covered *CoveredDir, o AttachOptions) (fd int, below *CoveredDir, err error) {
-	mode, barred := covered.lockOut()
+func replaceViaHelper(point string, covered *CoveredDir, opts AttachOptions) (fd int, below *CoveredDir, err error) {
+	mode, locked := covered.lockOut()
 	if err = detachViaHelper(point, true); err == nil && covered == nil {
 		covered = openCovered(point)
 		defer covered.Close()
-		mode, barred = covered.lockOut()
+		mode, locked = covered.lockOut()
 	}
 
-	if err == nil && barred {
-		if fd, below, err := attachBeside(point, mode, o); err == nil {
+	if err == nil && locked {
+		if fd, below, err := attachBeside(point, mode, opts); err == nil {
 			return fd, below, nil
 		}
 	}
 
-	if barred {
+	if locked {
 		err = errors.Join(err, covered.dir.Chmod(mode))
 	}
 	if err != nil {
 		return -1, nil, err
 	}
-	return Cover(point, o)
+	return Cover(point, opts)
 }
 
 // Cover is Attach. For users other than root it also returns the directory below the mount, which Replace needs. For
 // root it does so unless it is empty: it has hidden files, or directories in which programs may go on working.
-func Cover(point string, o AttachOptions) (fd int, below *CoveredDir, err error) {
+func Cover(point string, opts AttachOptions) (fd int, below *CoveredDir, err error) {
 	if entries, _ := os.ReadDir(point); os.Geteuid() != 0 || len(entries) > 0 {
 		below = openCovered(point)
 	}
-	if fd, err = Attach(point, o); err != nil {
+	if fd, err = Attach(point, opts); err != nil {
 		below.Close()
 		return -1, nil, err
 	}
@@ -70,13 +70,13 @@ func (c *CoveredDir) lockOut() (mode fs.FileMode, ok bool) {
 	if err != nil {
 		return 0, false
 	}
-	return info.Mode() | 0o700, c.dir.Chmod(barredMode) == nil // a daemon may have died at this point before
+	return info.Mode() | 0o700, c.dir.Chmod(lockedMode) == nil // a daemon may have died at this point before
 }
 
 // attachBeside mounts at an empty directory that is not writable, which fusermount3 refuses. So it mounts on a new
 // directory, and renames that to point. The kernel lets a process rename a directory only if no mount of its own
 // namespace is on it. So a child does that, whose namespace is older than the mount.
-func attachBeside(point string, mode fs.FileMode, o AttachOptions) (fd int, below *CoveredDir, err error) {
+func attachBeside(point string, mode fs.FileMode, opts AttachOptions) (fd int, below *CoveredDir, err error) {
 	beside, err := os.MkdirTemp(filepath.Dir(point), ".dfs-mount-")
 	if err != nil {
 		return -1, nil, err
@@ -96,14 +96,14 @@ func attachBeside(point string, mode fs.FileMode, o AttachOptions) (fd int, belo
 		return -1, nil, err
 	}
 
-	if fd, below, err = Cover(beside, o); err == nil {
+	if fd, below, err = Cover(beside, opts); err == nil {
 		_, _ = io.WriteString(signal, "\n") // if this fails, so does the child
 	}
 	signal.Close()
-	if moved := mover.Wait(); err == nil && moved != nil {
+	if moveErr := mover.Wait(); err == nil && moveErr != nil {
 		unix.Close(fd)
 		below.Close()
-		return -1, nil, errors.Join(moved, detachViaHelper(beside, true))
+		return -1, nil, errors.Join(moveErr, detachViaHelper(beside, true))
 	}
 
 	if below != nil {

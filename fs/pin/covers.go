@@ -5,21 +5,21 @@ import "dfs/fs/meta"
 // pinIndex says where the pins are. The values tell whether a pin there fits. It never changes.
 type pinIndex struct {
 	roots map[meta.Ino]bool
-	// beside has the directories of pinned files. Editors save a new file there, and rename it to the pinned name.
-	beside map[meta.Ino]bool
+	// parentDirs has the directories of pinned files. Editors save a new file there, and rename it to the pinned name.
+	parentDirs map[meta.Ino]bool
 }
 
 func (set *Set) publishIndex() {
 	if len(set.trees) == 0 {
-		set.places.Store(nil)
+		set.pinIndex.Store(nil)
 		return
 	}
-	p := &pinIndex{roots: map[meta.Ino]bool{}, beside: map[meta.Ino]bool{}}
+	p := &pinIndex{roots: map[meta.Ino]bool{}, parentDirs: map[meta.Ino]bool{}}
 	for _, t := range set.trees {
 		p.roots[t.root] = p.roots[t.root] || t.fits
-		p.beside[t.beside] = p.beside[t.beside] || t.fits
+		p.parentDirs[t.parentDir] = p.parentDirs[t.parentDir] || t.fits
 	}
-	set.places.Store(p)
+	set.pinIndex.Store(p)
 }
 
 // ancestorsMax limits the directories that Covers reads.
@@ -29,7 +29,7 @@ const ancestorsMax = 256
 // into the cache. It does not wait for the trees, which lag behind, and lack the files that are not in the log yet.
 // Instead it looks for a pin above the file, in a view of the writer.
 func (set *Set) Covers(view func() (meta.View, error), ino meta.Ino) (covered, fits bool) {
-	p := set.places.Load()
+	p := set.pinIndex.Load()
 	if p == nil {
 		return false, false
 	}
@@ -40,18 +40,18 @@ func (set *Set) Covers(view func() (meta.View, error), ino meta.Ino) (covered, f
 	}
 	defer v.Close()
 
-	look := func(in map[meta.Ino]bool, at meta.Ino) {
-		fitting, found := in[at]
+	checkPin := func(pins map[meta.Ino]bool, ino meta.Ino) {
+		fitting, found := pins[ino]
 		covered = covered || found
 		fits = fits || fitting
 	}
 	dirs, complete := directoriesOf(v, ino)
-	look(p.roots, ino)
+	checkPin(p.roots, ino)
 
 	left := ancestorsMax
 	for _, dir := range dirs {
-		for look(p.beside, dir); dir != 0 && !fits && left > 0; left-- {
-			look(p.roots, dir)
+		for checkPin(p.parentDirs, dir); dir != 0 && !fits && left > 0; left-- {
+			checkPin(p.roots, dir)
 			st, err := v.Stat(dir)
 			if err != nil || dir == meta.Root {
 				break

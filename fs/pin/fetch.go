@@ -21,7 +21,7 @@ const (
 	batchFiles = 256 // of one tree; then the other trees have their turn
 
 	retryFirst   = time.Second
-	retryMost    = 8 * time.Second
+	retryMax     = 8 * time.Second
 	retryPerFile = 200 * time.Microsecond // more for each failed file, so that many tries keep no processor busy
 )
 
@@ -34,44 +34,44 @@ type fetchAttempt struct {
 
 // runFetcher fetches the wanted files, and repeats failed tries.
 func (set *Set) runFetcher(ctx context.Context) {
-	var again <-chan time.Time // nil if no try has failed since the last repetition
+	var retryTimer <-chan time.Time // nil if no try has failed since the last repetition
 	pause := retryFirst
 	failed := 0
-	told := false
+	warned := false
 
 	for ctx.Err() == nil {
-		tries := set.nextAttempts(ctx)
-		set.fetch(ctx, tries)
-		n, err := set.recordResults(ctx, tries)
+		attempts := set.nextAttempts(ctx)
+		set.fetch(ctx, attempts)
+		n, err := set.recordResults(ctx, attempts)
 		failed += n
-		if err != nil && !told && ctx.Err() == nil {
-			set.o.Log.Warn("pinned files cannot be fetched yet; see dfsctl pin list", "err", err)
-			told = true
+		if err != nil && !warned && ctx.Err() == nil {
+			set.opts.Log.Warn("pinned files cannot be fetched yet; see dfsctl pin list", "err", err)
+			warned = true
 		}
 
-		if len(tries) == 0 {
-			_ = set.o.Cache.Sync(ctx) // after a failure the cache doubts its pieces
+		if len(attempts) == 0 {
+			_ = set.opts.Cache.Sync(ctx) // after a failure the cache doubts its pieces
 		} else {
 			clock.Wake(set.wanted)
 		}
 
 		switch {
-		case again != nil:
+		case retryTimer != nil:
 		case failed > 0:
-			again = time.After(pause + time.Duration(failed)*retryPerFile)
-			pause = min(2*pause, retryMost)
+			retryTimer = time.After(pause + time.Duration(failed)*retryPerFile)
+			pause = min(2*pause, retryMax)
 			failed = 0
-		case len(tries) == 0:
+		case len(attempts) == 0:
 			pause = retryFirst
-			told = false
+			warned = false
 		}
 
 		select {
 		case <-set.wanted:
-		case <-again:
-			again = nil
+		case <-retryTimer:
+			retryTimer = nil
 			_ = set.withTrees(ctx, func() error { set.retry(false); return nil })
-		case <-set.o.Cache.Unverified():
+		case <-set.opts.Cache.Unverified():
 			_ = set.withTrees(ctx, func() error { set.retry(true); return nil })
 		case <-ctx.Done():
 		}
@@ -105,29 +105,29 @@ func (set *Set) forgetFailures() {
 
 // nextAttempts takes some wanted files of each tree. It takes none before the cache may evict, because room could be
 // missing only for that reason.
-func (set *Set) nextAttempts(ctx context.Context) (tries []*fetchAttempt) {
+func (set *Set) nextAttempts(ctx context.Context) (attempts []*fetchAttempt) {
 	_ = set.withTrees(ctx, func() error {
 		for _, t := range set.trees {
-			for i := 0; set.known && i < batchFiles && len(t.wanted) > 0; i++ {
+			for i := 0; set.scanned && i < batchFiles && len(t.wanted) > 0; i++ {
 				if n := t.nodes[t.wanted[0]]; n != nil {
 					n.wanted = false
-					tries = append(tries, &fetchAttempt{tree: t, ino: t.wanted[0]})
+					attempts = append(attempts, &fetchAttempt{tree: t, ino: t.wanted[0]})
 				}
 				t.wanted = t.wanted[1:]
 			}
 		}
 		return nil
 	})
-	return tries
+	return attempts
 }
 
 // fetch carries the tries out. It reads the maps again, because replicas move without a change of the spans.
-func (set *Set) fetch(ctx context.Context, tries []*fetchAttempt) {
-	var all errgroup.Group
-	all.SetLimit(fetchers)
+func (set *Set) fetch(ctx context.Context, attempts []*fetchAttempt) {
+	var group errgroup.Group
+	group.SetLimit(fetchers)
 	var mu sync.Mutex // guards the errors of the tries
 
-	for _, t := range tries {
+	for _, t := range attempts {
 		fail := func(err error) {
 			mu.Lock()
 			defer mu.Unlock()
@@ -141,10 +141,10 @@ func (set *Set) fetch(ctx context.Context, tries []*fetchAttempt) {
 				fail(err)
 			}
 			for _, e := range m {
-				all.Go(func() error {
-					fail(set.o.Cache.Ensure(ctx, e.Span,
+				group.Go(func() error {
+					fail(set.opts.Cache.Ensure(ctx, e.Span,
 						func(ctx context.Context, s blockstore.Span, dst []byte) error {
-							return set.o.Fetch(ctx, s, e.Location, dst)
+							return set.opts.Fetch(ctx, s, e.Location, dst)
 						}))
 					return nil
 				})
@@ -152,11 +152,11 @@ func (set *Set) fetch(ctx context.Context, tries []*fetchAttempt) {
 		}
 	}
 
-	all.Wait()
+	group.Wait()
 }
 
 func (set *Set) extents(ino meta.Ino, from int64) (m extent.Map, next int64, err error) {
-	v, err := set.o.View()
+	v, err := set.opts.View()
 	if err != nil {
 		return nil, -1, err
 	}
@@ -166,9 +166,9 @@ func (set *Set) extents(ino meta.Ino, from int64) (m extent.Map, next int64, err
 
 // recordResults notes the results of tries. It returns the number of files that still lack blocks, and one of their
 // errors.
-func (set *Set) recordResults(ctx context.Context, tries []*fetchAttempt) (failed int, why error) {
+func (set *Set) recordResults(ctx context.Context, attempts []*fetchAttempt) (failed int, firstErr error) {
 	_ = set.withTrees(ctx, func() error {
-		for _, t := range tries {
+		for _, t := range attempts {
 			switch n := t.tree.nodes[t.ino]; {
 			case n == nil:
 			case t.tree.isCached(n):
@@ -177,10 +177,10 @@ func (set *Set) recordResults(ctx context.Context, tries []*fetchAttempt) (faile
 				t.tree.lacking[t.ino] = t.err
 				set.noRoom = set.noRoom || errors.Is(t.err, fault.NoSpace)
 				failed = failed + 1
-				why = cmp.Or(why, t.err)
+				firstErr = cmp.Or(firstErr, t.err)
 			}
 		}
 		return nil
 	})
-	return failed, why
+	return failed, firstErr
 }

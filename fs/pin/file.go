@@ -21,7 +21,7 @@ type pinRecord struct {
 	Groups []uint32 `json:"groups"`
 }
 
-const place = "pins 1" // see crypt.LocalCipher.Seal
+const sealLabel = "pins 1" // see crypt.LocalCipher.Seal
 
 // loadPins returns fault.Corrupt for a damaged list.
 func loadPins(file string, cipher *crypt.LocalCipher) (pins []Pin, err error) {
@@ -34,7 +34,7 @@ func loadPins(file string, cipher *crypt.LocalCipher) (pins []Pin, err error) {
 	}
 
 	var list []pinRecord
-	text, err := cipher.Open(nil, sealed, []byte(place))
+	text, err := cipher.Open(nil, sealed, []byte(sealLabel))
 	if err != nil || json.Unmarshal(text, &list) != nil {
 		return nil, fault.New(what, fault.Corrupt, "the file is damaged")
 	}
@@ -54,5 +54,5 @@ func storePins(file string, cipher *crypt.LocalCipher, pins []Pin) error {
 	if err != nil {
 		return err
 	}
-	return disk.Replace(filepath.Dir(file), filepath.Base(file), cipher.Seal(nil, text, []byte(place)))
+	return disk.Replace(filepath.Dir(file), filepath.Base(file), cipher.Seal(nil, text, []byte(sealLabel)))
 }

@@ -64,30 +64,31 @@ const pinsMax = 256
 
 // Set has the pins of one peer. It is safe for concurrent use.
 type Set struct {
-	o       Options
+	opts    Options
 	changed chan struct{} // wakes follow
 	wanted  chan struct{} // wakes runFetcher
 
 	pins, pending atomic.Int64
-	places        atomic.Pointer[pinIndex] // nil without pins
+	pinIndex      atomic.Pointer[pinIndex] // nil without pins
 
-	turn   chan struct{}
-	trees  []*pinnedTree
-	unread error // why the list of pins could not be read
-	known  bool  // every tree has been walked once, so the cache may evict
-	inodes int   // in all trees
-	dirty  bool  // a tree has changed since SaveState
-	noRoom bool  // a try has failed for lack of room
-	freed  bool  // a hold has ended since the last step
+	turn    chan struct{}
+	trees   []*pinnedTree
+	loadErr error // why the list of pins could not be read
+	scanned bool  // every tree has been walked once, so the cache may evict
+	inodes  int   // in all trees
+	dirty   bool  // a tree has changed since SaveState
+	noRoom  bool  // a try has failed for lack of room
+	freed   bool  // a hold has ended since the last step
 }
 
 // Open reads the list of pins. If that fails, List says so.
-func Open(o Options) *Set {
-	set := &Set{o: o, changed: make(chan struct{}, 1), wanted: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
+func Open(opts Options) *Set {
+	set := &Set{opts: opts, changed: make(chan struct{}, 1), wanted: make(chan struct{}, 1),
+		turn: make(chan struct{}, 1)}
 	var pins []Pin
-	if pins, set.unread = loadPins(o.File, o.Cipher); set.unread != nil {
-		o.Log.Error("cannot read the list of pins: no files are kept for reading without the cluster", "err",
-			set.unread)
+	if pins, set.loadErr = loadPins(opts.File, opts.Cipher); set.loadErr != nil {
+		opts.Log.Error("cannot read the list of pins: no files are kept for reading without the cluster", "err",
+			set.loadErr)
 	}
 	for _, p := range pins {
 		set.trees = append(set.trees, set.newTree(p))
@@ -98,10 +99,10 @@ func Open(o Options) *Set {
 
 // Run follows the drive and fetches, until ctx ends.
 func (set *Set) Run(ctx context.Context) error {
-	var all sync.WaitGroup
-	all.Go(func() { set.runFetcher(ctx) })
+	var wg sync.WaitGroup
+	wg.Go(func() { set.runFetcher(ctx) })
 	set.follow(ctx)
-	all.Wait()
+	wg.Wait()
 	return nil
 }
 
@@ -142,7 +143,7 @@ func (set *Set) Add(ctx context.Context, p Pin) error {
 		if i < 0 {
 			set.trees = append(set.trees, set.newTree(p))
 		} else {
-			set.trees[i].Pin, set.trees[i].rights = p, set.o.RightsOf(p)
+			set.trees[i].Pin, set.trees[i].rights = p, set.opts.RightsOf(p)
 			set.trees[i].markStale(nil, true)
 			set.forgetFailures()
 		}
@@ -156,7 +157,7 @@ func (set *Set) Remove(ctx context.Context, match func(Pin) bool) (removed int, 
 	err = set.withTrees(ctx, func() error {
 		rest := set.pinsExcept(match)
 		if removed = len(set.trees) - len(rest); removed == 0 {
-			return set.unread
+			return set.loadErr
 		}
 		if err := set.save(rest); err != nil {
 			return err
@@ -185,12 +186,12 @@ func (set *Set) pinsExcept(match func(Pin) bool) (rest []Pin) {
 
 // save writes the list of pins. It replaces a damaged one, but none that may become readable again.
 func (set *Set) save(pins []Pin) error {
-	if set.unread != nil && !errors.Is(set.unread, fault.Corrupt) {
-		return fault.Advise(set.unread, "make the file readable, then dfsd reload")
+	if set.loadErr != nil && !errors.Is(set.loadErr, fault.Corrupt) {
+		return fault.Advise(set.loadErr, "make the file readable, then dfsd reload")
 	}
-	err := storePins(set.o.File, set.o.Cipher, pins)
+	err := storePins(set.opts.File, set.opts.Cipher, pins)
 	if err == nil {
-		set.unread = nil
+		set.loadErr = nil
 	}
 	return err
 }
@@ -201,17 +202,18 @@ func (set *Set) listChanged() {
 	})
 	set.pins.Store(int64(len(set.trees)))
 	if len(set.trees) > 0 {
-		set.o.Touched.Follow(set.changed)
+		set.opts.Touched.Follow(set.changed)
 	} else {
-		set.o.Touched.Follow(nil)
+		set.opts.Touched.Follow(nil)
 	}
 	clock.Wake(set.changed)
 }
 
 const (
 	followPause = 100 * time.Millisecond // at least, so that changes come together
-	followRest  = 4                      // times the duration of the last step, so that a busy tree takes no processor
-	failedPause = time.Second
+	// times the duration of the last step, so that a busy tree takes no processor
+	followPauseRatio = 4
+	failedPause      = time.Second
 )
 
 // follow keeps the trees equal to the state.
@@ -226,7 +228,7 @@ func (set *Set) follow(ctx context.Context) {
 			return err
 		})
 
-		pause := max(followPause, followRest*time.Since(began))
+		pause := max(followPause, followPauseRatio*time.Since(began))
 		switch {
 		case err != nil: // List reports it
 			pause = failedPause
@@ -234,7 +236,7 @@ func (set *Set) follow(ctx context.Context) {
 		case more:
 			pause = 0
 		case save:
-			_ = set.o.SaveState(ctx) // it fails only when the peer ends
+			_ = set.opts.SaveState(ctx) // it fails only when the peer ends
 		}
 
 		if more {
@@ -250,11 +252,11 @@ const stepInodes = 2048
 // updateTrees brings the trees nearer to the newest state, and reports whether more steps are needed.
 func (set *Set) updateTrees() (more bool, err error) {
 	if len(set.trees) > 0 {
-		inos, all := set.o.Touched.Take()
+		inos, all := set.opts.Touched.Take()
 		for _, t := range set.trees {
 			t.markStale(inos, all)
 		}
-		v, err := set.o.View()
+		v, err := set.opts.View()
 		if err != nil {
 			return true, err
 		}
@@ -267,7 +269,7 @@ func (set *Set) updateTrees() (more bool, err error) {
 		}
 	}
 
-	if set.known || !more {
+	if set.scanned || !more {
 		set.shareRoom()
 	}
 	set.publishIndex()
@@ -278,9 +280,9 @@ func (set *Set) updateTrees() (more bool, err error) {
 	}
 	set.freed = false
 
-	if !more && !set.known {
-		set.known = true
-		set.o.Cache.BeginEvicting()
+	if !more && !set.scanned {
+		set.scanned = true
+		set.opts.Cache.BeginEvicting()
 		set.retry(true) // a smaller cache has lost held extents
 	}
 	return more, nil

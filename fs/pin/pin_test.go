@@ -188,7 +188,7 @@ func (r *rig) checkWhole(s Status) {
 			m, err := v.Extents(n.Ino, 0, meta.SizeMax)
 			must(r.t, err)
 			for _, e := range m {
-				if !r.o.Cache.Read(e.Span, make([]byte, e.Span.Bytes())) {
+				if !r.opts.Cache.Read(e.Span, make([]byte, e.Span.Bytes())) {
 					r.t.Fatalf("%s, but %v of inode %d is missing", s.State, e.Span, n.Ino)
 				}
 			}
@@ -248,7 +248,7 @@ func TestPinFollowsRandomChanges(t *testing.T) {
 	r.do(meta.Rename{OldDir: meta.Root, OldName: "top", NewDir: meta.Root, NewName: "gone"})
 	r.expect("a renamed root", Missing)
 	r.stop() // a fetch holds its extent until it ends, even if no file has that extent any more
-	if held := r.o.Cache.Usage().Held; held != 0 || r.inodes != 0 {
+	if held := r.opts.Cache.Usage().Held; held != 0 || r.inodes != 0 {
 		t.Errorf("%d bytes and %d inodes are left", held, r.inodes)
 	}
 	r.start()
@@ -280,8 +280,8 @@ func TestPinFollowsRewrittenData(t *testing.T) {
 	r.do(meta.MakeStripe{Stripe: meta.Stripe{ID: blockstore.ID{0xee}, Data: 2, Parity: 1, Blocks: 1, Peers: r.Peers()},
 		Pieces: []meta.PackedPiece{{Ino: ino, Span: old().Span}}})
 	r.expect("striped", Complete)
-	if r.o.Cache.Usage().Held != 2*page {
-		t.Errorf("%+v", r.o.Cache.Usage())
+	if r.opts.Cache.Usage().Held != 2*page {
+		t.Errorf("%+v", r.opts.Cache.Usage())
 	}
 }
 
@@ -346,11 +346,11 @@ func TestListOfPins(t *testing.T) {
 	if err != nil || len(list) != 2 || fmt.Sprint(list[0].Pin) != fmt.Sprint(pins[0]) {
 		t.Errorf("%+v, %v", list, err)
 	}
-	file, err := os.ReadFile(r.o.File)
+	file, err := os.ReadFile(r.opts.File)
 	if err != nil || bytes.Contains(file, []byte("uid")) {
 		t.Errorf("the list is plain: %q, %v", file, err)
 	}
-	must(t, os.WriteFile(r.o.File, file[1:], 0o600))
+	must(t, os.WriteFile(r.opts.File, file[1:], 0o600))
 	r.restart(1 << 20)
 	if _, err := r.List(t.Context(), all); !errors.Is(err, fault.Corrupt) {
 		t.Errorf("a damaged list: %v", err)

@@ -16,8 +16,8 @@ func TestCompletePinOutlastsAPowerCut(t *testing.T) {
 	must(t, r.Add(t.Context(), Pin{Path: "/top"}))
 	r.expect("fetched", Complete)
 	late := r.extent(0).Span // stands for a piece that the background has not synced yet
-	r.o.Cache.Hold(late.Extent)
-	must(t, r.o.Cache.Ensure(t.Context(), late, func(context.Context, blockstore.Span, []byte) error { return nil }))
+	r.opts.Cache.Hold(late.Extent)
+	must(t, r.opts.Cache.Ensure(t.Context(), late, func(context.Context, blockstore.Span, []byte) error { return nil }))
 	_, err := r.List(t.Context(), all)
 	must(t, err)
 	m.MustBeDurable()

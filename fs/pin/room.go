@@ -17,27 +17,29 @@ func (set *Set) shareRoom() {
 	}
 
 	var old, others, fitting []*pinnedTree
-	asks := map[*pinnedTree]int64{}
+	demand := map[*pinnedTree]int64{}
 	for _, t := range set.trees {
 		switch {
 		case t.fits:
 			old = append(old, t)
-			asks[t] = t.need - t.needed
-		case !set.known:
+			demand[t] = t.need - t.lastNeed
+		case !set.scanned:
 			others = append(others, t)
-			asks[t] = t.absentBytes()
+			demand[t] = t.absentBytes()
 		case len(t.stale) == 0: // otherwise its size is not known yet
 			others = append(others, t)
-			asks[t] = t.need
+			demand[t] = t.need
 		}
 	}
-	modest := func(a, b *pinnedTree) int { return cmp.Or(cmp.Compare(asks[a], asks[b]), cmp.Compare(a.need, b.need)) }
-	slices.SortStableFunc(old, modest)
-	slices.SortStableFunc(others, modest)
+	byDemand := func(a, b *pinnedTree) int {
+		return cmp.Or(cmp.Compare(demand[a], demand[b]), cmp.Compare(a.need, b.need))
+	}
+	slices.SortStableFunc(old, byDemand)
+	slices.SortStableFunc(others, byDemand)
 
-	left := set.o.Cache.Capacity()
+	left := set.opts.Cache.Capacity()
 	for _, t := range append(old, others...) {
-		t.needed = t.need
+		t.lastNeed = t.need
 		if slices.ContainsFunc(fitting, t.isWithin) {
 			t.setFits(true)
 			continue
@@ -67,7 +69,7 @@ func (t *pinnedTree) isWithin(outer *pinnedTree) bool {
 func (t *pinnedTree) absentBytes() (bytes int64) {
 	for _, n := range t.nodes {
 		for _, s := range n.spans {
-			present, _ := t.set.o.Cache.Has(s)
+			present, _ := t.set.opts.Cache.Has(s)
 			bytes += int64(s.Count-present) * blockstore.Size
 		}
 	}

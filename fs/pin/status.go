@@ -35,7 +35,7 @@ type Status struct {
 // IsCached reports whether all that the user may read is in the cache.
 func (s *Status) IsCached() bool { return s.State == Complete || s.State == Partial }
 
-var errCrowded = fault.New("pin", fault.TooBig, "the pins of this machine have more than %d files", inodesMax)
+var errTooManyFiles = fault.New("pin", fault.TooBig, "the pins of this machine have more than %d files", inodesMax)
 
 // List describes the pins for which match is true, as of the changes that this peer has applied. It takes time for each
 // of their files.
@@ -47,14 +47,14 @@ func (set *Set) List(ctx context.Context, match func(Pin) bool) (list []Status, 
 				list = append(list, t.status(problem))
 			}
 		}
-		if errors.Is(set.unread, fault.Corrupt) {
-			return fault.Advise(set.unread, "add the pins again with dfsctl pin add")
+		if errors.Is(set.loadErr, fault.Corrupt) {
+			return fault.Advise(set.loadErr, "add the pins again with dfsctl pin add")
 		}
-		return set.unread
+		return set.loadErr
 	})
 	for _, s := range list {
 		if err == nil && s.IsCached() {
-			return list, cmp.Or(set.o.Cache.Sync(ctx), set.o.SaveState(ctx))
+			return list, cmp.Or(set.opts.Cache.Sync(ctx), set.opts.SaveState(ctx))
 		}
 	}
 	return list, err
@@ -69,8 +69,8 @@ func (t *pinnedTree) status(problem error) Status {
 		if n.denied {
 			s.Denied++
 		}
-		if n.crowded {
-			s.Problem = errCrowded
+		if n.truncated {
+			s.Problem = errTooManyFiles
 		}
 		if !n.file {
 			continue
@@ -78,7 +78,7 @@ func (t *pinnedTree) status(problem error) Status {
 
 		var lacking int64
 		for _, span := range n.spans {
-			present, sound := t.set.o.Cache.Has(span)
+			present, sound := t.set.opts.Cache.Has(span)
 			lacking += int64(span.Count-sound) * blockstore.Size
 			absent = absent || present < span.Count
 		}
@@ -103,7 +103,7 @@ func (t *pinnedTree) status(problem error) Status {
 		s.State = Scanning
 	case t.root == 0:
 		s.State = Missing
-		s.Problem = t.lost
+		s.Problem = t.rootErr
 	case untried && absent:
 		s.State = Fetching
 	case untried:

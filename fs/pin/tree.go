@@ -20,16 +20,16 @@ const inodesMax = 1 << 21
 // tree names it. So renames and hard links need no paths: it is enough to list each touched directory again.
 type pinnedTree struct {
 	Pin
-	set    *Set
-	rights Rights
-	root   meta.Ino // 0: there is none
-	lost   error    // why there is no root
-	nodes  map[meta.Ino]*treeNode
-	beside meta.Ino // the directory of the path, unless the root is a directory
+	set       *Set
+	rights    Rights
+	root      meta.Ino // 0: there is none
+	rootErr   error    // why there is no root
+	nodes     map[meta.Ino]*treeNode
+	parentDir meta.Ino // the directory of the path, unless the root is a directory
 
-	fits   bool  // otherwise its holds are loose
-	need   int64 // room for all spans
-	needed int64 // need at the last shareRoom
+	fits     bool  // otherwise its holds are loose
+	need     int64 // room for all spans
+	lastNeed int64 // need at the last shareRoom
 
 	stale   []meta.Ino         // inodes to read again
 	lacking map[meta.Ino]error // files that may lack blocks, with the error of the last try
@@ -38,19 +38,19 @@ type pinnedTree struct {
 
 // treeNode is an inode as it was read last.
 type treeNode struct {
-	names    int               // that the tree has for it
-	children []meta.Ino        // sorted, once for each name
-	spans    []blockstore.Span // each has a hold in the cache
-	size     int64
-	file     bool
-	denied   bool // the user may not read it
-	crowded  bool // its entries are left out because of inodesMax
-	stale    bool // it is in pinnedTree.stale
-	wanted   bool // it is in pinnedTree.wanted
+	names     int               // that the tree has for it
+	children  []meta.Ino        // sorted, once for each name
+	spans     []blockstore.Span // each has a hold in the cache
+	size      int64
+	file      bool
+	denied    bool // the user may not read it
+	truncated bool // its entries are left out because of inodesMax
+	stale     bool // it is in pinnedTree.stale
+	wanted    bool // it is in pinnedTree.wanted
 }
 
 func (set *Set) newTree(p Pin) *pinnedTree {
-	return &pinnedTree{Pin: p, set: set, rights: set.o.RightsOf(p), nodes: map[meta.Ino]*treeNode{},
+	return &pinnedTree{Pin: p, set: set, rights: set.opts.RightsOf(p), nodes: map[meta.Ino]*treeNode{},
 		lacking: map[meta.Ino]error{}}
 }
 
@@ -108,19 +108,19 @@ func (t *pinnedTree) update(v *meta.FullView, limit int) error {
 // findRoot returns the inode at the pin's path, or 0.
 func (t *pinnedTree) findRoot(v *meta.FullView) (meta.Ino, error) {
 	n, err := FindRoot(v, t.rights, t.Path)
-	t.beside = 0
+	t.parentDir = 0
 	if err != nil || n.Type != meta.Dir {
 		if dir, err := t.rights.Find(v, path.Dir(t.Path)); err == nil {
-			t.beside = dir.Ino
+			t.parentDir = dir.Ino
 		}
 	}
 
 	switch fault.KindOf(err) {
 	case fault.NotExist, fault.NotDir, fault.Permission, fault.Loop, fault.NameTooLong, fault.Invalid:
-		t.lost = err
+		t.rootErr = err
 		return 0, nil
 	}
-	t.lost = nil
+	t.rootErr = nil
 	return n.Ino, err
 }
 
@@ -145,8 +145,8 @@ func FindRoot(v *meta.FullView, r Rights, path string) (meta.Inode, error) {
 	return n, err
 }
 
-// readNode returns an inode as v has it. had is the number of its children so far.
-func (t *pinnedTree) readNode(v *meta.FullView, ino meta.Ino, had int) (n treeNode, err error) {
+// readNode returns an inode as v has it. childCount is the number of its children so far.
+func (t *pinnedTree) readNode(v *meta.FullView, ino meta.Ino, childCount int) (n treeNode, err error) {
 	st, err := v.Stat(ino)
 	if errors.Is(err, fault.NotExist) { // its directory is touched too
 		return n, nil
@@ -171,8 +171,8 @@ func (t *pinnedTree) readNode(v *meta.FullView, ino meta.Ino, had int) (n treeNo
 		return n, err
 	}
 
-	n.crowded = st.Size-int64(had) > int64(inodesMax-t.set.inodes)
-	if n.crowded {
+	n.truncated = st.Size-int64(childCount) > int64(inodesMax-t.set.inodes)
+	if n.truncated {
 		return n, nil
 	}
 
@@ -199,24 +199,24 @@ func storedExtents(v *meta.FullView, ino meta.Ino, from int64) (m extent.Map, ne
 }
 
 // replaceNode makes n equal to now, and adds the inodes that have lost a name to unnamed.
-func (t *pinnedTree) replaceNode(ino meta.Ino, n *treeNode, now treeNode, unnamed []meta.Ino) []meta.Ino {
-	was := n.children
-	for _, child := range now.children {
-		for len(was) > 0 && was[0] < child {
-			unnamed = append(unnamed, was[0])
-			was = was[1:]
+func (t *pinnedTree) replaceNode(ino meta.Ino, n *treeNode, fresh treeNode, unnamed []meta.Ino) []meta.Ino {
+	oldChildren := n.children
+	for _, child := range fresh.children {
+		for len(oldChildren) > 0 && oldChildren[0] < child {
+			unnamed = append(unnamed, oldChildren[0])
+			oldChildren = oldChildren[1:]
 		}
-		if len(was) > 0 && was[0] == child {
-			was = was[1:]
+		if len(oldChildren) > 0 && oldChildren[0] == child {
+			oldChildren = oldChildren[1:]
 		} else {
 			t.addName(child)
 		}
 	}
 
 	old := n.spans
-	now.names = n.names
-	now.wanted = n.wanted
-	*n = now
+	fresh.names = n.names
+	fresh.wanted = n.wanted
+	*n = fresh
 	if !slices.Equal(old, n.spans) {
 		t.hold(n.spans, t.fits)
 		t.release(old)
@@ -224,7 +224,7 @@ func (t *pinnedTree) replaceNode(ino meta.Ino, n *treeNode, now treeNode, unname
 		t.queueFetch(ino)
 	}
 	t.set.dirty = true
-	return append(unnamed, was...)
+	return append(unnamed, oldChildren...)
 }
 
 // addName counts a name of an inode.
@@ -272,9 +272,9 @@ func (t *pinnedTree) hold(spans []blockstore.Span, fits bool) {
 	for _, s := range spans {
 		t.need += cache.DiskBytes(s)
 		if fits {
-			t.set.o.Cache.Hold(s.Extent)
+			t.set.opts.Cache.Hold(s.Extent)
 		} else {
-			t.set.o.Cache.HoldLoosely(s.Extent)
+			t.set.opts.Cache.HoldLoosely(s.Extent)
 		}
 	}
 }
@@ -283,9 +283,9 @@ func (t *pinnedTree) release(spans []blockstore.Span) {
 	for _, s := range spans {
 		t.need -= cache.DiskBytes(s)
 		if t.fits {
-			t.set.o.Cache.Release(s.Extent)
+			t.set.opts.Cache.Release(s.Extent)
 		} else {
-			t.set.o.Cache.ReleaseLoose(s.Extent)
+			t.set.opts.Cache.ReleaseLoose(s.Extent)
 		}
 		t.set.freed = true
 	}
@@ -310,7 +310,7 @@ func (t *pinnedTree) queueFetch(ino meta.Ino) {
 
 func (t *pinnedTree) isCached(n *treeNode) bool {
 	return !slices.ContainsFunc(n.spans, func(s blockstore.Span) bool {
-		_, sound := t.set.o.Cache.Has(s)
+		_, sound := t.set.opts.Cache.Has(s)
 		return sound < s.Count
 	})
 }

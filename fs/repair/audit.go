@@ -12,7 +12,7 @@ import (
 	"dfs/net/clock"
 )
 
-const auditAgain = 500 * time.Millisecond // least pause before copies that were refused are checked again
+const auditRetryPause = 500 * time.Millisecond // least pause before copies that were refused are checked again
 
 // CopyAudit takes all copies of a peer or a disk through the Gate, before they are given up at once.
 type CopyAudit struct {
@@ -71,36 +71,36 @@ func (a *CopyAudit) Run(ctx context.Context) error {
 // walk passes the releases to work, part by part. After an error it finds the same part again in a new view, because
 // its files may have been deleted or repaired.
 func (a *CopyAudit) walk(ctx context.Context, work func([]*DropRequest) error) error {
-	var at meta.WalkPosition
+	var pos meta.WalkPosition
 	for tries := 1; ctx.Err() == nil; tries++ {
 		began := time.Now()
-		list, next, done, err := a.findRequests(at)
+		list, next, done, err := a.findRequests(pos)
 		if err == nil {
 			err = work(list)
 		}
 		a.updateProgress(func(p *AuditProgress) { p.Waits = err })
 		switch {
 		case err == nil && !done:
-			at = next
+			pos = next
 			tries = 0
 		case err == nil || tries == a.Tries:
 			return err
 		case tries == 1:
-			clock.Sleep(ctx, auditAgain)
+			clock.Sleep(ctx, auditRetryPause)
 		default:
-			clock.Sleep(ctx, max(auditAgain, time.Since(began))) // leaves the disks time for healing
+			clock.Sleep(ctx, max(auditRetryPause, time.Since(began))) // leaves the disks time for healing
 		}
 	}
 	return ctx.Err()
 }
 
-func (a *CopyAudit) findRequests(at meta.WalkPosition) ([]*DropRequest, meta.WalkPosition, bool, error) {
+func (a *CopyAudit) findRequests(pos meta.WalkPosition) ([]*DropRequest, meta.WalkPosition, bool, error) {
 	v, err := a.View()
 	if err != nil {
-		return nil, at, false, err
+		return nil, pos, false, err
 	}
 	defer v.Close()
-	return a.Find(v, at)
+	return a.Find(v, pos)
 }
 
 // check checks the releases that have not passed yet, and returns a refusal. If there is none, it clears passed.

@@ -11,7 +11,7 @@ import (
 const (
 	batchPieces = 64 // of one file, in one op
 	// So many pieces are proposed at once, and share the syncs of the log. A lease waits until they are applied.
-	flyingPieces = 256
+	inFlightPiecesMax = 256
 )
 
 // proposeInBatches changes the holders of many pieces with few ops, and returns the result for each piece. propose gets
@@ -19,7 +19,7 @@ const (
 func proposeInBatches(pieces []meta.MapEntry, propose func([]meta.MapEntry) error) []error {
 	errs := make([]error, len(pieces))
 	var ops sync.WaitGroup
-	slots := make(chan struct{}, flyingPieces)
+	slots := make(chan struct{}, inFlightPiecesMax)
 
 	for first, end := 0, 1; first < len(pieces); first, end = end, end+1 {
 		for end < min(len(pieces), first+batchPieces) && pieces[end].Ino == pieces[first].Ino &&

@@ -24,7 +24,7 @@ func TestBatchesAreBoundedAndFailPieceByPiece(t *testing.T) {
 		isChanged := func(k meta.MapEntry) bool { return k.Extent.Off == changed*blockstore.Size }
 		var flying, ops atomic.Int64
 		errs := proposeInBatches(pieces, func(part []meta.MapEntry) error {
-			if n := flying.Add(int64(len(part))); n > flyingPieces || part[0].Ino != part[len(part)-1].Ino {
+			if n := flying.Add(int64(len(part))); n > inFlightPiecesMax || part[0].Ino != part[len(part)-1].Ino {
 				t.Errorf("%d pieces at once, of the files %d to %d", n, part[0].Ino, part[len(part)-1].Ino)
 			}
 			defer flying.Add(-int64(len(part)))

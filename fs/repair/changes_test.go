@@ -172,16 +172,16 @@ func TestWaitingOrphansAreNotReadAgain(t *testing.T) {
 		r.do(meta.Unlink{Dir: meta.Root, Name: fmt.Sprint(i)})
 	}
 	var reads int
-	o := r.Options()
-	o.View = func() (*meta.FullView, error) { return metatest.CountingView(r.machine, &reads), nil }
+	opts := r.Options()
+	opts.View = func() (*meta.FullView, error) { return metatest.CountingView(r.machine, &reads), nil }
 	var failure error
-	o.Propose = func(ctx context.Context, op meta.Op) (meta.Result, error) {
+	opts.Propose = func(ctx context.Context, op meta.Op) (meta.Result, error) {
 		if failure != nil {
 			return meta.Result{}, failure
 		}
 		return r.propose(ctx, op)
 	}
-	k := repair.New(o)
+	k := repair.New(opts)
 	r.machine.Subscribe(repair.OrphanSubscriber{Repairer: k, Leading: func() bool { return true }})
 	absent := []repair.AbsentSession{{Session: 7, Unseen: unseen}}
 	away := repair.PeerReport{Session: 7, Acked: unseen - 1}

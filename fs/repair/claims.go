@@ -18,8 +18,8 @@ import (
 
 var (
 	// Most extents that wait for a check. If there are more, all extents that this peer should hold are checked.
-	claimsMax = caps.New("claims", 1<<16, 8)
-	claimStep = caps.New("records in a step of a survey", 1<<14, 32)
+	uncheckedMax = caps.New("claims", 1<<16, 8)
+	surveyStep   = caps.New("records in a step of a survey", 1<<14, 32)
 )
 
 // HoldingChecker checks the extents that log entries place on this peer. A writer first puts an extent and commits it
@@ -53,15 +53,15 @@ type HoldingChecker struct {
 	// Only CheckPending uses these fields.
 	walking bool              // all extents that this peer should hold are being checked
 	urgent  bool              // that walk stands for skipped entries
-	at      meta.WalkPosition // position of that walk
+	walkPos meta.WalkPosition // position of that walk
 
-	mu    sync.Mutex
-	news  []meta.MapEntry // extents that are not checked yet
-	again []meta.MapEntry // extents that the next CheckPending checks again
-	many  bool            // news overflowed, or entries were skipped: all extents must be checked
+	mu         sync.Mutex
+	unchecked  []meta.MapEntry // extents that are not checked yet
+	recheck    []meta.MapEntry // extents that the next CheckPending checks again
+	overflowed bool            // news overflowed, or entries were skipped: all extents must be checked
 	// A survey was requested, and has not begun; it has not ended.
-	survey, surveying bool
-	spared            bool // because of Wait, the maps name this peer for extents that it lacks
+	surveyWanted, surveying bool
+	spared                  bool // because of Wait, the maps name this peer for extents that it lacks
 }
 
 // Applied takes the changes of an entry after its state can be read. It returns quickly.
@@ -72,10 +72,10 @@ func (c *HoldingChecker) Applied(ch *meta.Change) {
 		if !slices.Contains(k.Extent.Holders(), c.Self) {
 			continue
 		}
-		c.news = append(c.news, k)
-		if claimsMax.Full(len(c.news) - 1) {
-			c.news = nil
-			c.many = true
+		c.unchecked = append(c.unchecked, k)
+		if uncheckedMax.Full(len(c.unchecked) - 1) {
+			c.unchecked = nil
+			c.overflowed = true
 		}
 	}
 }
@@ -85,22 +85,22 @@ func (c *HoldingChecker) Applied(ch *meta.Change) {
 func (c *HoldingChecker) queueRecheck(list ...meta.MapEntry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.again = append(c.again, list...)
+	c.recheck = append(c.recheck, list...)
 }
 
 // Reset reports that entries were skipped, so that their extents are unknown.
 func (c *HoldingChecker) Reset() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.news = nil
-	c.many = true
+	c.unchecked = nil
+	c.overflowed = true
 }
 
 // Survey requests a check of all extents that this peer should hold. New commits do not wait for it.
 func (c *HoldingChecker) Survey() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.survey = true
+	c.surveyWanted = true
 	c.surveying = true
 }
 
@@ -152,31 +152,31 @@ func (c *HoldingChecker) takePending() (list []meta.MapEntry) {
 	defer c.mu.Unlock()
 	if c.spared && !waits {
 		c.spared = false
-		c.survey = true
+		c.surveyWanted = true
 		c.surveying = true
 	}
 
-	if c.many {
-		c.again = nil // the walk finds them
+	if c.overflowed {
+		c.recheck = nil // the walk finds them
 	}
-	if c.many || c.survey {
-		c.urgent = c.many || (c.walking && c.urgent)
-		c.many = false
-		c.survey = false
+	if c.overflowed || c.surveyWanted {
+		c.urgent = c.overflowed || (c.walking && c.urgent)
+		c.overflowed = false
+		c.surveyWanted = false
 		c.walking = true
-		c.at = meta.WalkPosition{}
+		c.walkPos = meta.WalkPosition{}
 	}
 
-	list = append(c.again, c.news...)
-	c.news = nil
-	c.again = nil
+	list = append(c.recheck, c.unchecked...)
+	c.unchecked = nil
+	c.recheck = nil
 	return list
 }
 
 func (c *HoldingChecker) endSurvey() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.surveying = c.surveying && (c.survey || c.many)
+	c.surveying = c.surveying && (c.surveyWanted || c.overflowed)
 }
 
 // findMissing returns the pieces that the maps place on this peer and that its store lacks. It checks the given
@@ -191,13 +191,13 @@ func (c *HoldingChecker) findMissing(ctx context.Context, list []meta.MapEntry) 
 	defer v.Close()
 
 	var more []meta.MapEntry
-	next := c.at
+	next := c.walkPos
 	last := true
 	if c.walking {
-		if more, next, last, err = v.Replicas(c.Self, c.at, claimStep.Max()); err != nil {
+		if more, next, last, err = v.Replicas(c.Self, c.walkPos, surveyStep.Max()); err != nil {
 			return nil, false, err
 		}
-		claimStep.Full(len(more))
+		surveyStep.Full(len(more))
 	}
 
 	type piece struct {
@@ -240,7 +240,7 @@ func (c *HoldingChecker) findMissing(ctx context.Context, list []meta.MapEntry) 
 		}
 	}
 
-	c.at = next
+	c.walkPos = next
 	c.walking = !last
 	return missing, listed, nil
 }
@@ -260,18 +260,18 @@ func (c *HoldingChecker) withdrawMissing(ctx context.Context, missing []meta.Map
 		sole[i] = len(p.Extent.Holders()) == 1 || (c.Elsewhere != nil && !c.Elsewhere(ctx, p.Extent))
 	})
 
-	var going []meta.MapEntry
+	var withdrawn []meta.MapEntry
 	for i, p := range missing {
 		if sole[i] {
 			c.Damaged(p)
 		} else if !waits {
-			going = append(going, p)
+			withdrawn = append(withdrawn, p)
 		}
 	}
 	propose := func(part []meta.MapEntry) error { return withdrawHolder(ctx, c.Propose, c.Self, part...) }
-	for i, e := range proposeInBatches(going, propose) {
+	for i, e := range proposeInBatches(withdrawn, propose) {
 		if e != nil {
-			c.queueRecheck(going[i]) // the map may have changed before the op, and may still name this peer
+			c.queueRecheck(withdrawn[i]) // the map may have changed before the op, and may still name this peer
 		}
 		if e == nil || errors.Is(e, fault.Conflict) {
 			lost++

@@ -168,10 +168,10 @@ func TestRivalConversionsWasteNoRoom(t *testing.T) {
 	r := newRig(t, 3)
 	inos, want := r.tree(30)
 	r.settle()
-	o := r.Options()
+	opts := r.Options()
 	puts := r.faults[0].Calls(faulty.Put)
 	overtaken := false
-	o.View = func() (*meta.FullView, error) {
+	opts.View = func() (*meta.FullView, error) {
 		if !overtaken && r.faults[0].Calls(faulty.Put) > puts { // the shards are written
 			overtaken = true
 			r.convert(inos[:10]...)
@@ -179,7 +179,7 @@ func TestRivalConversionsWasteNoRoom(t *testing.T) {
 		return r.newest()
 	}
 	all := rewrite.ConvertOptions{Before: time.Now().Add(time.Minute), Rate: 1 << 40, Files: inos}
-	done, err := rewrite.New(repair.New(o)).Convert(ctx, all)
+	done, err := rewrite.New(repair.New(opts)).Convert(ctx, all)
 	if err != nil || done.Err != nil || done.Stripes != 0 || done.Left == 0 {
 		t.Fatalf("%+v %v", done, err)
 	}

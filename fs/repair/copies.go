@@ -16,49 +16,49 @@ import (
 )
 
 const (
-	WalkStep   = 4096      // records per view
-	Batch      = 1024      // maximum extents that are copied before their peers are synced once
-	BatchBytes = 128 << 20 // maximum bytes of those extents
-	parallel   = 4         // maximum concurrent pieces of work that may take 4 MiB each
-	copies     = 64        // maximum concurrent copies
-	copyBytes  = 16 << 20  // maximum bytes of those copies
+	WalkStep     = 4096      // records per view
+	BatchExtents = 1024      // maximum extents that are copied before their peers are synced once
+	BatchBytes   = 128 << 20 // maximum bytes of those extents
+	parallelMax  = 4         // maximum concurrent pieces of work that may take 4 MiB each
+	copiesMax    = 64        // maximum concurrent copies
+	copyBytesMax = 16 << 20  // maximum bytes of those copies
 
 	// Receivers read their copies by themselves, so a larger cluster repairs more at once.
-	peersPerCopyBytes = 4 // so many peers allow another copyBytes
-	widest            = 8 // the highest multiple of copyBytes
+	peersPerWidth = 4 // so many peers allow another copyBytesMax
+	widthMax      = 8 // the highest multiple of copyBytesMax
 )
 
 // RestoreCopies makes the missing copies of extents if a peer is available, and relieves crowded ones (spread.go). It
 // returns how many extents it has raised, and how many it could not. It walks over all extents once for each degree of
 // danger, the most endangered first. If another failure leaves extents in more danger meanwhile, it begins again.
 // Pieces that must cross the line to a far peer come last.
-func (rp *Repairer) RestoreCopies(ctx context.Context) (raised, left int, err error) {
+func (rp *Repairer) RestoreCopies(ctx context.Context) (restored, left int, err error) {
 	for again := true; again && err == nil; {
 		var spares []int
 		if spares, err = rp.lossMargins(); err != nil {
-			return raised, 0, err
+			return restored, 0, err
 		}
 
-		r := repairRound{Repairer: rp, known: spares}
-		for i := 0; i < len(spares)-1 && !r.worse && err == nil; i++ {
+		r := repairRound{Repairer: rp, startMargins: spares}
+		for i := 0; i < len(spares)-1 && !r.worsened && err == nil; i++ {
 			_, err = r.walk(ctx, spares[i])
 		}
-		if !r.worse && err == nil {
+		if !r.worsened && err == nil {
 			left, err = r.walk(ctx, math.MaxInt)
 		}
 
-		if r.postponed && !r.worse && err == nil {
-			r.overLine = true
-			r.known, err = rp.lossMargins()
+		if r.postponed && !r.worsened && err == nil {
+			r.sendFar = true
+			r.startMargins, err = rp.lossMargins()
 			if err == nil {
 				left, err = r.walk(ctx, math.MaxInt)
 			}
 		}
 
-		raised = raised + r.raised
-		again = r.worse
+		restored = restored + r.restored
+		again = r.worsened
 	}
-	return raised, left, err
+	return restored, left, err
 }
 
 // lossMargins returns how many more replicas or shards the extents below their target can lose, the lowest number
@@ -76,43 +76,43 @@ func (rp *Repairer) lossMargins() ([]int, error) {
 // repairRound is one round of RestoreCopies.
 type repairRound struct {
 	*Repairer
-	known  []int // spares at its beginning
-	raised int
-	worse  bool // some extents are in more danger than any was at its beginning
+	startMargins []int // spares at its beginning
+	restored     int
+	worsened     bool // some extents are in more danger than any was at its beginning
 
-	postponed bool // a plan has failed with errOverLine
-	overLine  bool // this walk carries such plans out
+	postponed bool // a plan has failed with errNeedsFarCopy
+	sendFar   bool // this walk carries such plans out
 }
 
-// walk raises the extents that can lose at most so many replicas or shards. It ends early if it sets r.worse.
+// walk raises the extents that can lose at most so many replicas or shards. It ends early if it sets r.worsened.
 func (r *repairRound) walk(ctx context.Context, spare int) (left int, err error) {
-	var at meta.WalkPosition
+	var pos meta.WalkPosition
 	for done := false; !done; {
 		var below []CopyPlan
-		if below, at, done, err = r.nextPlans(at, spare); err != nil {
+		if below, pos, done, err = r.nextPlans(pos, spare); err != nil {
 			return left, err
 		}
 
 		for len(below) > 0 && ctx.Err() == nil {
 			n := BatchSize(below)
-			if r.overLine {
-				n = min(n, parallel) // so that it soon notices a greater danger
+			if r.sendFar {
+				n = min(n, parallelMax) // so that it soon notices a greater danger
 			}
 			for i := range n {
-				below[i].urgent = !r.overLine
+				below[i].urgent = !r.sendFar
 			}
 
 			ok := r.RestoreBatch(ctx, below[:n])
 			for i := range n {
-				r.postponed = r.postponed || below[i].Err == errOverLine
+				r.postponed = r.postponed || below[i].Err == errNeedsFarCopy
 			}
-			r.raised = r.raised + ok
+			r.restored = r.restored + ok
 			left = left + n - ok
 			below = below[n:]
 
 			now, err := r.lossMargins()
-			r.worse = len(now) > 0 && len(r.known) > 0 && now[0] < r.known[0]
-			if r.worse || err != nil {
+			r.worsened = len(now) > 0 && len(r.startMargins) > 0 && now[0] < r.startMargins[0]
+			if r.worsened || err != nil {
 				return left, err
 			}
 		}
@@ -124,13 +124,13 @@ func (r *repairRound) walk(ctx context.Context, spare int) (left int, err error)
 }
 
 // nextPlans returns the next extents with missing copies that survive the loss of at most so many replicas.
-func (rp *Repairer) nextPlans(at meta.WalkPosition, spare int) ([]CopyPlan, meta.WalkPosition, bool, error) {
+func (rp *Repairer) nextPlans(pos meta.WalkPosition, spare int) ([]CopyPlan, meta.WalkPosition, bool, error) {
 	v, err := rp.o.View()
 	if err != nil {
-		return nil, at, false, err
+		return nil, pos, false, err
 	}
 	defer v.Close()
-	below, next, done, err := v.Repairs(at, WalkStep)
+	below, next, done, err := v.Repairs(pos, WalkStep)
 	below = slices.DeleteFunc(below, func(s meta.UnderReplicated) bool { return !s.Repairable || s.Spare() > spare })
 	if err != nil || len(below) == 0 {
 		return nil, next, done, err
@@ -143,11 +143,11 @@ func (rp *Repairer) nextPlans(at meta.WalkPosition, spare int) ([]CopyPlan, meta
 func (rp *Repairer) plansFor(v *meta.FullView, below []meta.UnderReplicated) (_ []CopyPlan, err error) {
 	plans := make([]CopyPlan, len(below))
 	byID := map[blockstore.ID][]*CopyPlan{}
-	var around PieceCounts
+	var counts PieceCounts
 	for i, s := range below {
 		plans[i].UnderReplicated = s
 		if s.Ino != meta.Striped { // the map always has the whole shard
-			plans[i].Pieces, err = around.Count(v, s)
+			plans[i].Pieces, err = counts.Count(v, s)
 			if err != nil {
 				return nil, err
 			}
@@ -158,7 +158,7 @@ func (rp *Repairer) plansFor(v *meta.FullView, below []meta.UnderReplicated) (_ 
 	var away []cluster.PeerID
 	members := rp.o.Members()
 	for i := range plans {
-		plans[i].around = anyDead(&members, plans[i].Extent.Location.Peers)
+		plans[i].hasDeadHolder = anyDead(&members, plans[i].Extent.Location.Peers)
 	}
 	for _, m := range members.Peers {
 		// An absent peer has the most to delete, and cannot receive a copy. It is left out even if it comes back before
@@ -177,9 +177,9 @@ func (rp *Repairer) plansFor(v *meta.FullView, below []meta.UnderReplicated) (_ 
 }
 
 // RestoreBatch copies a batch of extents, syncs the peers that received copies, and commits the successful ones.
-func (rp *Repairer) RestoreBatch(ctx context.Context, plans []CopyPlan) (raised int) {
+func (rp *Repairer) RestoreBatch(ctx context.Context, plans []CopyPlan) (restored int) {
 	since := rp.o.Pool.RestartMark()
-	width := int64(min(max(len(rp.o.Members().Peers)/peersPerCopyBytes, 1), widest))
+	width := int64(min(max(len(rp.o.Members().Peers)/peersPerWidth, 1), widthMax))
 	size := func(i int) int64 { return plans[i].Extent.Span.Bytes() / width }
 	var taken shardTargets
 
@@ -203,13 +203,13 @@ func (rp *Repairer) RestoreBatch(ctx context.Context, plans []CopyPlan) (raised 
 	for i := range plans {
 		switch p := &plans[i]; {
 		case p.Err == nil:
-			raised++
+			restored++
 		case !errors.Is(p.Err, fault.Conflict) && ctx.Err() == nil:
 			rp.o.Log.Debug("extent still has too few copies",
 				"ino", p.Ino, "extent", p.Extent.Span.Extent, "err", p.Err)
 		}
 	}
-	return raised
+	return restored
 }
 
 // checkReplacements asks the Gate about the plans whose commits free copies: shards that move, and pieces that were
@@ -258,7 +258,7 @@ func (rp *Repairer) copyReplicas(ctx context.Context, p *CopyPlan, taken *shardT
 	if err != nil {
 		return err
 	}
-	if !p.late.IsZero() {
+	if !p.latePeer.IsZero() {
 		return rp.copyLate(ctx, p, note, file, shared)
 	}
 
@@ -324,17 +324,17 @@ func (rp *Repairer) sharingPeers(policy placement.Policy, p *CopyPlan, shared []
 	run := blockset.Run{First: p.Extent.Span.First, End: p.Extent.Span.First + p.Extent.Span.Count}
 	members := rp.targetMembers(p)
 	avoid := slices.Concat(p.Extent.Location.Peers, p.useless)
-	any := false
+	found := false
 	for _, m := range members.Peers {
 		i := slices.IndexFunc(shared, func(h meta.PeerBlocks) bool { return h.Peer == m.ID })
 		if i < 0 || m.Seen != cluster.Alive || !shared[i].Blocks.Covers(run) {
 			avoid = append(slices.Clip(avoid), m.ID)
 		} else {
-			any = any || !slices.Contains(p.Extent.Location.Peers, m.ID)
+			found = found || !slices.Contains(p.Extent.Location.Peers, m.ID)
 		}
 	}
 
-	if !any {
+	if !found {
 		return nil
 	}
 	picked, _, err := policy.Pick(members, p.missingReplicas(), 0, avoid)
@@ -409,20 +409,20 @@ func (rp *Repairer) rewritePiece(ctx context.Context, p *CopyPlan, note blocksto
 }
 
 // checkRewrite returns an error unless new extents could be safer than the replicated piece of p. It sets p.far.
-func (rp *Repairer) checkRewrite(p *CopyPlan, w placement.Layout) error {
+func (rp *Repairer) checkRewrite(p *CopyPlan, layout placement.Layout) error {
 	members := rp.targetMembers(p)
 	have := p.Extent.Location.Peers
 	blocks := p.Extent.Span.Count
 	p.far = placement.JudgeOf(members).FarAmong(p.Goal, have)
-	if !p.late.IsZero() {
-		p.far = append(p.far, p.late)
-		picked, _, _ := rp.o.Pick(w, nil).Pick(members, p.Want, blocks, nil)
+	if !p.latePeer.IsZero() {
+		p.far = append(p.far, p.latePeer)
+		picked, _, _ := rp.o.Pick(layout, nil).Pick(members, p.Want, blocks, nil)
 		if !rp.isSafer(p, append(picked, p.far...)) {
 			return fault.New("raise", fault.Unreachable, "fewer peers are available than it has now")
 		}
 		return rp.checkFarRoom(p.far, blocks)
 	}
-	if _, _, err := rp.o.Pick(w, have).Pick(members, 1, blocks, slices.Concat(have, p.useless)); err != nil {
+	if _, _, err := rp.o.Pick(layout, have).Pick(members, 1, blocks, slices.Concat(have, p.useless)); err != nil {
 		return err // there are only the peers that have it
 	}
 	return rp.skipFarPeers(p, members)
@@ -436,7 +436,7 @@ func (rp *Repairer) skipFarPeers(p *CopyPlan, members cluster.View) error {
 		return !far.Counts() || (far.Available() && placement.LacksRoom(far, p.Extent.Span.Bytes()))
 	})
 	if p.urgent && len(p.far) > 0 {
-		return errOverLine
+		return errNeedsFarCopy
 	}
 	return rp.checkFarRoom(p.far, p.Extent.Span.Count)
 }
@@ -446,7 +446,7 @@ func (rp *Repairer) writePart(
 	ctx context.Context, p *CopyPlan, data []byte, tail uint16, note blockstore.ExtentOwner, file meta.Inode,
 ) error {
 	write := rp.o.Pool.Write
-	if p.around {
+	if p.hasDeadHolder {
 		write = rp.o.Pool.WriteKeepingFree
 	}
 
@@ -470,7 +470,7 @@ func (rp *Repairer) writePart(
 // targetMembers returns the members that may take p's missing copies. A repair around a dead member leaves a tenth of
 // each free.
 func (rp *Repairer) targetMembers(p *CopyPlan) cluster.View {
-	if !p.around {
+	if !p.hasDeadHolder {
 		return rp.o.Members()
 	}
 	return placement.KeepFree(rp.o.Members())

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	fullRest    = 50 // the pause after a walk that found no room, as a multiple of its duration
-	fullRestMax = 6 * time.Hour
+	fullPauseRatio = 50 // the pause after a walk that found no room, as a multiple of its duration
+	fullPauseMax   = 6 * time.Hour
 )
 
 // noRoomBackoff is the result of a walk that made no copy, because all peers that could take one were full.
@@ -24,23 +24,23 @@ type noRoomBackoff struct {
 
 // restoreUnlessFull is raise, but repeats a useless walk only seldom, or when there is more room. A walk over 8 TB
 // takes minutes, and a home may wait days for its new disk.
-func (j *Jobs) restoreUnlessFull(ctx context.Context) (raised, left int, err error) {
+func (j *Jobs) restoreUnlessFull(ctx context.Context) (restored, left int, err error) {
 	began := time.Now()
 	room, roomErr := j.rp.roomForCopies()
-	if roomErr == nil && room <= j.full.room && began.Before(j.full.until) {
+	if roomErr == nil && room <= j.noRoom.room && began.Before(j.noRoom.until) {
 		return 0, 0, nil
 	}
-	raised, left, err = j.restoreCopies(ctx)
-	j.full = (noRoomBackoff{})
-	if raised == 0 && cmp.Or(roomErr, err) == nil && room < blockstore.MaxBlocks*blockstore.Size {
-		j.full = noRoomBackoff{room, time.Now().Add(min(fullRest*time.Since(began), fullRestMax))}
+	restored, left, err = j.restoreCopies(ctx)
+	j.noRoom = (noRoomBackoff{})
+	if restored == 0 && cmp.Or(roomErr, err) == nil && room < blockstore.MaxBlocks*blockstore.Size {
+		j.noRoom = noRoomBackoff{room, time.Now().Add(min(fullPauseRatio*time.Since(began), fullPauseMax))}
 	}
-	return raised, left, err
+	return restored, left, err
 }
 
 // roomForCopies returns the most room that a present peer has for any of the missing copies. It reads only the
 // histogram.
-func (rp *Repairer) roomForCopies() (most int64, err error) {
+func (rp *Repairer) roomForCopies() (largest int64, err error) {
 	v, err := rp.o.View()
 	if err != nil {
 		return 0, err
@@ -52,13 +52,13 @@ func (rp *Repairer) roomForCopies() (most int64, err error) {
 		return 0, err
 	}
 	for _, m := range f.Missing {
-		for _, p := range rp.targetMembers(&CopyPlan{around: anyDead(&members, m.From)}).Peers {
+		for _, p := range rp.targetMembers(&CopyPlan{hasDeadHolder: anyDead(&members, m.From)}).Peers {
 			if p.Available() && slices.Contains(m.To, p.ID) {
-				most = max(most, placement.Room(&p))
+				largest = max(largest, placement.Room(&p))
 			}
 		}
 	}
-	return most, nil
+	return largest, nil
 }
 
 // anyDead reports whether one of the peers stores data, and is away beyond its grace time.

@@ -29,25 +29,25 @@ func (j *Jobs) makeCopies(ctx context.Context) (job.StepResult, error) {
 	j.copying.Store(true)
 	defer j.copying.Store(false)
 	began := time.Now()
-	raised, left, err := j.restoreUnlessFull(ctx)
-	if raised == 0 && ctx.Err() != nil { // an interrupted walk does not show that the repair is stuck
+	restored, left, err := j.restoreUnlessFull(ctx)
+	if restored == 0 && ctx.Err() != nil { // an interrupted walk does not show that the repair is stuck
 		return job.More, nil
 	}
 
-	if raised > 0 || err != nil {
-		j.rp.o.Log.Info("made missing copies", "extents", raised, "left", left,
+	if restored > 0 || err != nil {
+		j.rp.o.Log.Info("made missing copies", "extents", restored, "left", left,
 			"took", time.Since(began).Round(time.Millisecond), "err", err)
 	}
 
-	j.stuck.Store(raised == 0)
+	j.stuck.Store(restored == 0)
 	j.mu.Lock()
-	stuck := j.episode.recordWalk(raised)
+	stuck := j.episode.recordWalk(restored)
 	j.mu.Unlock()
 	if stuck {
 		j.reportStuck()
 	}
 
-	if raised == 0 {
+	if restored == 0 {
 		return job.Fruitless, nil
 	}
 	return job.More, nil
@@ -56,15 +56,15 @@ func (j *Jobs) makeCopies(ctx context.Context) (job.StepResult, error) {
 // restoreCopies is Repairer.RestoreCopies, repeated once if the pool has noticed a restart of a store meanwhile. New
 // copies on that store were not counted, even if the restart came long before them. Such a failure does not mean that
 // the repair is stuck.
-func (j *Jobs) restoreCopies(ctx context.Context) (raised, left int, err error) {
+func (j *Jobs) restoreCopies(ctx context.Context) (restored, left int, err error) {
 	since := j.rp.o.Pool.RestartMark()
 	restarted := func(p cluster.Peer) bool { return j.rp.o.Pool.RestartedSince(p.ID, since) }
-	raised, left, err = j.rp.RestoreCopies(ctx)
+	restored, left, err = j.rp.RestoreCopies(ctx)
 	if left == 0 || err != nil || !slices.ContainsFunc(j.rp.o.Members().Peers, restarted) {
-		return raised, left, err
+		return restored, left, err
 	}
 	more, left, err := j.rp.RestoreCopies(ctx)
-	return raised + more, left, err
+	return restored + more, left, err
 }
 
 // reportStuck records an event for a repair that cannot go on.
@@ -96,23 +96,23 @@ func (j *Jobs) reportEnd(ctx context.Context) (job.StepResult, error) {
 // that a short absence has left missing are not worth an event. Every peer keeps track, because any may lead at the
 // end.
 type repairEpisode struct {
-	counted map[cluster.PeerID]bool // members at the last look, and whether their replicas counted
-	running bool
-	copied  int // extents that this peer has raised since no copy was missing
-	idle    int // walks in a row that raised nothing
+	counted   map[cluster.PeerID]bool // members at the last look, and whether their replicas counted
+	running   bool
+	copied    int // extents that this peer has raised since no copy was missing
+	idleWalks int // walks in a row that raised nothing
 }
 
 // stuckAfter is the number of useless walks after which a repair counts as stuck, and not only as disturbed.
 const stuckAfter = 3
 
 // recordWalk takes the result of a walk. It returns true once when a repair gets stuck.
-func (r *repairEpisode) recordWalk(raised int) (stuck bool) {
-	r.copied += raised
-	r.idle++
-	if raised > 0 || !r.running {
-		r.idle = 0
+func (r *repairEpisode) recordWalk(restored int) (stuck bool) {
+	r.copied += restored
+	r.idleWalks++
+	if restored > 0 || !r.running {
+		r.idleWalks = 0
 	}
-	return r.idle == stuckAfter
+	return r.idleWalks == stuckAfter
 }
 
 // pollEnd takes the members, and a function that reports whether all copies exist. At the end of a repair it returns
@@ -139,6 +139,6 @@ func (r *repairEpisode) pollEnd(members []cluster.Peer, complete func() bool) (c
 
 	r.running = false
 	r.copied = 0
-	r.idle = 0
+	r.idleWalks = 0
 	return copied
 }

@@ -160,11 +160,11 @@ func TestRivalRewritesWasteFewReads(t *testing.T) {
 	for _, onePeer := range []bool{true, false} {
 		clocktest.Run(t, func(t *testing.T) {
 			r, ino, data := scattered(t, two, 300, 200)
-			o := r.Options()
+			opts := r.Options()
 			most := int64(len(r.extents(ino)))
-			reads := &slowReads{Pool: o.Pool}
-			o.Pool = reads
-			slow := rewrite.New(repair.New(o))
+			reads := &slowReads{Pool: opts.Pool}
+			opts.Pool = reads
+			slow := rewrite.New(repair.New(opts))
 			rival := slow
 			if !onePeer {
 				rival = r.Rewriter

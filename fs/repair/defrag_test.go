@@ -326,12 +326,12 @@ func TestARewriteAtTheEndOfATermLeavesNoExtents(t *testing.T) {
 		r.quiet()
 		term, end := context.WithCancel(ctx)
 		defer end()
-		o := r.Options()
-		o.Pool = afterSync{o.Pool, end}
-		o.ProposeUnder = func(ctx context.Context, _ uint64, _ meta.Op) (meta.Result, error) {
+		opts := r.Options()
+		opts.Pool = afterSync{opts.Pool, end}
+		opts.ProposeUnder = func(ctx context.Context, _ uint64, _ meta.Op) (meta.Result, error) {
 			return meta.Result{}, ctx.Err()
 		}
-		if _, err := rewrite.New(repair.New(o)).DefragmentWindow(term, ino, 0); !errors.Is(err, context.Canceled) {
+		if _, err := rewrite.New(repair.New(opts)).DefragmentWindow(term, ino, 0); !errors.Is(err, context.Canceled) {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)

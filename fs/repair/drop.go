@@ -16,7 +16,7 @@ type FreedBlockDeleter struct {
 	Store blockstore.Store
 
 	deleted  uint64 // everything freed up to this index is deleted
-	dropped  uint64 // up to this index the deletions are synced, too, so that a power cut does not undo them
+	synced   uint64 // up to this index the deletions are synced, too, so that a power cut does not undo them
 	unsynced bool   // blocks were deleted since the last sync
 }
 
@@ -27,7 +27,7 @@ const dropSpans = 4096 // spans read at once
 func (d *FreedBlockDeleter) DeleteFreed(ctx context.Context, released uint64) (uint64, error) {
 	v, err := d.View()
 	if err != nil {
-		return d.dropped, err
+		return d.synced, err
 	}
 	defer v.Close()
 
@@ -35,7 +35,7 @@ func (d *FreedBlockDeleter) DeleteFreed(ctx context.Context, released uint64) (u
 	for {
 		list, err := v.FreedFor(d.Self, d.deleted, dropSpans)
 		if err != nil {
-			return d.dropped, err
+			return d.synced, err
 		}
 
 		last := until
@@ -52,17 +52,17 @@ func (d *FreedBlockDeleter) DeleteFreed(ctx context.Context, released uint64) (u
 		if len(spans) == 0 {
 			if d.unsynced {
 				if err := d.Store.Sync(ctx); err != nil {
-					return d.dropped, err
+					return d.synced, err
 				}
 			}
 			d.unsynced = false
-			d.dropped = max(d.dropped, d.deleted, until)
-			d.deleted = d.dropped
-			return d.dropped, nil
+			d.synced = max(d.synced, d.deleted, until)
+			d.deleted = d.synced
+			return d.synced, nil
 		}
 
 		if err := d.Store.Delete(ctx, spans...); err != nil {
-			return d.dropped, err
+			return d.synced, err
 		}
 		d.deleted = last
 		d.unsynced = true

@@ -211,11 +211,11 @@ func (c *FileEndChecker) reportOps(f checkedFile, check meta.UnsyncedEndCheck, f
 	}
 
 	var holes extent.Map
-	news := map[meta.Ino]extent.Map{}
+	unreported := map[meta.Ino]extent.Map{}
 	for _, m := range found.missing {
 		switch e := m.Extent; {
 		case len(e.Holders()) > 1 || m.Ino.IsShadow() || (check.DataGen == f.st.DataGen && e.Off < check.Lost):
-			news[m.Ino] = append(news[m.Ino], e)
+			unreported[m.Ino] = append(unreported[m.Ino], e)
 		case check.DataGen != f.st.DataGen && found.writerEnded:
 			holes = append(holes, e)
 		}
@@ -227,8 +227,8 @@ func (c *FileEndChecker) reportOps(f checkedFile, check meta.UnsyncedEndCheck, f
 		return []meta.Op{op}
 	}
 
-	for _, op.In = range slices.Sorted(maps.Keys(news)) {
-		for part := range slices.Chunk(news[op.In], meta.ReportMax) {
+	for _, op.In = range slices.Sorted(maps.Keys(unreported)) {
+		for part := range slices.Chunk(unreported[op.In], meta.ReportMax) {
 			// After several ops the peer looks again, because it may have become the last holder in an earlier one.
 			op.Missing = part
 			op.Final = len(part) == len(found.missing) && !found.more

@@ -22,7 +22,7 @@ import (
 // Copies for far peers. Bytes that have reached one must stay there. So work that replaces extents by new ones sends
 // these too, before its commit (FarHolders, CopyFar). All such work shares the peer's rate with the late copies.
 
-var errOverLine = fault.New("raise", fault.Busy, "it must be sent to a far peer again")
+var errNeedsFarCopy = fault.New("raise", fault.Busy, "it must be sent to a far peer again")
 
 // farLink limits the copies for one far peer.
 type farLink struct {
@@ -34,22 +34,22 @@ type farLink struct {
 
 // farLinks has the line of each far peer. The zero value is ready, and safe for concurrent use.
 type farLinks struct {
-	mu sync.Mutex
-	by map[cluster.PeerID]*farLink
+	mu     sync.Mutex
+	byPeer map[cluster.PeerID]*farLink
 }
 
 func (f *farLinks) linkTo(p *cluster.Peer) *farLink {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.by == nil {
-		f.by = map[cluster.PeerID]*farLink{}
+	if f.byPeer == nil {
+		f.byPeer = map[cluster.PeerID]*farLink{}
 	}
-	if l := f.by[p.ID]; l == nil || l.rate.Limit != p.CopyLater {
+	if l := f.byPeer[p.ID]; l == nil || l.rate.Limit != p.CopyLater {
 		window := p.CopyLater / 4
-		f.by[p.ID] = &farLink{rate: job.RateLimiter{Limit: p.CopyLater}, window: window,
+		f.byPeer[p.ID] = &farLink{rate: job.RateLimiter{Limit: p.CopyLater}, window: window,
 			sending: semaphore.NewWeighted(window)}
 	}
-	return f.by[p.ID]
+	return f.byPeer[p.ID]
 }
 
 // sendToFar copies a whole extent to a far peer, at its rate.
@@ -60,7 +60,7 @@ func (rp *Repairer) sendToFar(ctx context.Context, o pool.CopyRequest, to cluste
 		return awayOrFullError(to)
 	}
 
-	l := rp.lines.linkTo(p)
+	l := rp.farLinks.linkTo(p)
 	weight := min(o.Span.Bytes(), l.window)
 	if err := l.sending.Acquire(ctx, weight); err != nil {
 		return err
@@ -87,12 +87,12 @@ func (rp *Repairer) checkFarRoom(far []cluster.PeerID, blocks uint32) error {
 }
 
 // FarHolders returns the far peers that must get the extents which replace old. It fails if one cannot take them now.
-func (rp *Repairer) FarHolders(w placement.Layout, old extent.Map) ([]cluster.PeerID, error) {
+func (rp *Repairer) FarHolders(layout placement.Layout, old extent.Map) ([]cluster.PeerID, error) {
 	var holders []cluster.PeerID
 	for _, e := range old {
 		holders = append(append(holders, e.Location.Peers...), e.Location.Far...)
 	}
-	far := placement.JudgeOf(rp.o.Members()).FarAmong(w.Goal(), holders)
+	far := placement.JudgeOf(rp.o.Members()).FarAmong(layout.Goal(), holders)
 	return far, rp.checkFarRoom(far, uint32(old.Bytes()/blockstore.Size))
 }
 
@@ -130,28 +130,28 @@ func (rp *Repairer) copyLate(
 	ctx context.Context, p *CopyPlan, note blockstore.ExtentOwner, file meta.Inode, shared []meta.PeerBlocks,
 ) error {
 	e := p.Extent
-	switch i := slices.Index(PeersOf(shared), p.late); {
+	switch i := slices.Index(PeersOf(shared), p.latePeer); {
 	case i >= 0 && len(blocksOf(e).Minus(shared[i].Blocks)) == 0: // it has them for another file
 	case i >= 0 || !p.CoversExtent(shared):
 		return rp.rewritePiece(ctx, p, note, file)
-	case slices.Contains(p.Dropping, p.late):
-		return fault.New("far copy", fault.Busy, "%s must first delete an earlier copy", p.late.Short())
+	case slices.Contains(p.Dropping, p.latePeer):
+		return fault.New("far copy", fault.Busy, "%s must first delete an earlier copy", p.latePeer.Short())
 	default:
-		err := rp.sendToFar(ctx, pool.CopyRequest{Span: e.Span, Note: note, From: e.Location}, p.late)
+		err := rp.sendToFar(ctx, pool.CopyRequest{Span: e.Span, Note: note, From: e.Location}, p.latePeer)
 		if errors.Is(err, fault.Exist) { // see copy
 			return rp.rewritePiece(ctx, p, note, file)
 		} else if err != nil {
 			return err
 		}
 	}
-	p.New = []cluster.PeerID{p.late}
+	p.New = []cluster.PeerID{p.latePeer}
 	rp.addNewHolders(p)
 	return nil
 }
 
 // StripeHolders returns the far peers that must get the stripe which replaces some pieces. It fails if one cannot take
 // it now.
-func (rp *Repairer) StripeHolders(w placement.Layout, pieces []meta.ConvertiblePiece) ([]cluster.PeerID, error) {
+func (rp *Repairer) StripeHolders(layout placement.Layout, pieces []meta.ConvertiblePiece) ([]cluster.PeerID, error) {
 	v, err := rp.o.View()
 	if err != nil {
 		return nil, err
@@ -164,7 +164,7 @@ func (rp *Repairer) StripeHolders(w placement.Layout, pieces []meta.ConvertibleP
 	for _, u := range pieces {
 		old = append(old, u.Extent)
 	}
-	return rp.FarHolders(w, old)
+	return rp.FarHolders(layout, old)
 }
 
 // SendStripe copies the data shards of a stripe to far peers, and syncs them there.
@@ -198,7 +198,7 @@ func (rp *Repairer) copyStripe(ctx context.Context, id blockstore.ID, to cluster
 	if err != nil {
 		return err
 	}
-	s, there, err := v.Stripe(id)
+	s, found, err := v.Stripe(id)
 	p := new(CopyPlan)
 	shards := map[blockstore.ID][]*CopyPlan{}
 	for i := range int(s.Data) {
@@ -206,7 +206,7 @@ func (rp *Repairer) copyStripe(ctx context.Context, id blockstore.ID, to cluster
 	}
 	err = errors.Join(err, FindDropping(v, to, shards))
 	v.Close()
-	if err != nil || !there {
+	if err != nil || !found {
 		return err
 	}
 

@@ -15,8 +15,8 @@ import (
 	"dfs/net/fault"
 )
 
-// farStateEvery is the least time between two far states for which nobody waits.
-const farStateEvery = time.Hour
+// farStateInterval is the least time between two far states for which nobody waits.
+const farStateInterval = time.Hour
 
 // farStateJob takes, drops and publishes the far states. The late copies report their arrival.
 func (j *Jobs) farStateJob() job.Job {
@@ -50,7 +50,7 @@ func (j *Jobs) renewFarStates(ctx context.Context) error {
 		return j.settleFarState(ctx, s, meta.FarObsolete)
 	}
 
-	if f.Current || (!f.Wanted && time.Since(time.Unix(0, int64(f.Last))).Abs() < farStateEvery) {
+	if f.Current || (!f.Wanted && time.Since(time.Unix(0, int64(f.Last))).Abs() < farStateInterval) {
 		return nil
 	}
 	far := AvailablePeers(members, placement.JudgeOf(members).FarMembers())
@@ -59,8 +59,9 @@ func (j *Jobs) renewFarStates(ctx context.Context) error {
 		return nil
 	case s != nil:
 		// A state that cannot arrive makes way, because the files that hinder it may have been deleted since.
-		moves := func(id cluster.PeerID) bool { return j.Late.forPeer(id).stalled.Load() != s.Number }
-		if lacking := slices.DeleteFunc(far, s.IsCompleteOn); len(lacking) == 0 || slices.ContainsFunc(lacking, moves) {
+		progresses := func(id cluster.PeerID) bool { return j.Late.forPeer(id).stalled.Load() != s.Number }
+		if lacking := slices.DeleteFunc(far, s.IsCompleteOn); len(lacking) == 0 ||
+			slices.ContainsFunc(lacking, progresses) {
 			return nil
 		}
 		return j.settleFarState(ctx, s, meta.FarYields)

@@ -91,8 +91,8 @@ func (h *Healer) countedByOthers(e extent.Extent) bool {
 	if !l.IsStriped() || placement.ShardNumber(e.Span.Extent) < int(l.Data) {
 		return false
 	}
-	there := LivingPeers(h.Members())
-	return !slices.ContainsFunc(l.Peers[:l.Data], func(id cluster.PeerID) bool { return !slices.Contains(there, id) })
+	alive := LivingPeers(h.Members())
+	return !slices.ContainsFunc(l.Peers[:l.Data], func(id cluster.PeerID) bool { return !slices.Contains(alive, id) })
 }
 
 // reportDamage notes that blocks are lost everywhere, and reports that once.

@@ -40,8 +40,8 @@ type DropCheck struct {
 	// that has just been unplugged seems rotten until its peer has noticed the failure.
 	Confirm time.Duration
 
-	mu      sync.Mutex
-	doubted suspectedLosses
+	mu     sync.Mutex
+	losses suspectedLosses
 }
 
 // DropRequest is the wish to give up some copies of a piece or a shard.
@@ -146,7 +146,7 @@ func (c *dropCheckRound) intact(ctx context.Context, p cluster.PeerID, id blocks
 
 // badBlocks returns the blocks of e that a peer cannot read, and reports them to it.
 func (c *dropCheckRound) badBlocks(ctx context.Context, p cluster.PeerID, e extent.Extent) (blockset.Set, error) {
-	if err, is := c.silent.Load(p); is {
+	if err, silent := c.silent.Load(p); silent {
 		return nil, err.(error)
 	}
 
@@ -238,15 +238,15 @@ func (d *DropCheck) confirmLoss(s blockstore.Span, bad blockset.Set, lost bool) 
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !lost {
-		d.doubted.forget(s)
+		d.losses.forget(s)
 		return false
 	}
-	return d.doubted.confirm(s, bad.Len(), d.Confirm)
+	return d.losses.confirm(s, bad.Len(), d.Confirm)
 }
 
 // dropBatchSize returns the number of releases for the next call of Check.
 func dropBatchSize(list []*DropRequest) (n int) {
-	for bytes := int64(0); n < min(Batch, len(list)) && bytes < BatchBytes; n++ {
+	for bytes := int64(0); n < min(BatchExtents, len(list)) && bytes < BatchBytes; n++ {
 		bytes += list[n].Extent.Span.Bytes()
 	}
 	return n

@@ -7,10 +7,10 @@ import (
 	"dfs/net/caps"
 )
 
-var doubtsMax = caps.New("unconfirmed losses", 1<<16, 2) // in each of two tables
+var suspectedLossesMax = caps.New("unconfirmed losses", 1<<16, 2) // in each of two tables
 
-// doubtsStale is the time after which nobody is expected to ask again for the spans of a full table.
-const doubtsStale = 24 * time.Hour
+// lossStaleAfter is the time after which nobody is expected to ask again for the spans of a full table.
+const lossStaleAfter = 24 * time.Hour
 
 // suspectedLoss is the finding that some blocks of a span are bad everywhere.
 type suspectedLoss struct {
@@ -31,7 +31,7 @@ func (l *suspectedLosses) forget(s blockstore.Span) {
 }
 
 // confirm records a finding, and reports whether the same one was made at least so long ago.
-func (l *suspectedLosses) confirm(s blockstore.Span, blocks uint32, ago time.Duration) bool {
+func (l *suspectedLosses) confirm(s blockstore.Span, blocks uint32, minAge time.Duration) bool {
 	found, known := l.first[s]
 	if !known {
 		found = l.latest[s]
@@ -41,17 +41,17 @@ func (l *suspectedLosses) confirm(s blockstore.Span, blocks uint32, ago time.Dur
 	}
 
 	l.forget(s)
-	if l.first == nil || (time.Since(l.admitted) > doubtsStale && doubtsMax.Full(len(l.first))) {
+	if l.first == nil || (time.Since(l.admitted) > lossStaleAfter && suspectedLossesMax.Full(len(l.first))) {
 		l.first = map[blockstore.Span]suspectedLoss{}
 	}
-	confirmed := time.Since(found.since) >= ago
-	if !confirmed && !doubtsMax.Full(len(l.first)) {
+	confirmed := time.Since(found.since) >= minAge
+	if !confirmed && !suspectedLossesMax.Full(len(l.first)) {
 		l.first[s] = found
 		l.admitted = time.Now()
 		return false
 	}
 
-	if l.latest == nil || doubtsMax.Full(len(l.latest)) {
+	if l.latest == nil || suspectedLossesMax.Full(len(l.latest)) {
 		l.latest = map[blockstore.Span]suspectedLoss{}
 	}
 	l.latest[s] = found

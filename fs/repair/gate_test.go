@@ -39,7 +39,7 @@ func (h holders) Intact(ctx context.Context, p cluster.PeerID, id blockstore.ID)
 		return nil, err
 	}
 	if h.pool.Awaits(id, p) {
-		return blockset.Of(0, meta.LoggedBlocks), nil
+		return blockset.Of(0, meta.LoggedExtentBlocksMax), nil
 	}
 	c, err := h.own(p).Examine(ctx, id)
 	good := c.Live.Minus(c.Bad)

@@ -26,11 +26,11 @@ var (
 
 const (
 	// a rotten suspect stays in the table for so many tries, so that LostBlocks can answer
-	rottenTries = 6
-	healBatch   = 64               // suspects checked with one view
-	healAgain   = time.Second      // wait after the first failed try; it doubles with each further one
-	healSeldom  = 10 * time.Minute // the longest such wait
-	walkEvery   = 10 * time.Second // time between two walks over all extents for suspects with an unknown file
+	rottenTries    = 6
+	healBatch      = 64               // suspects checked with one view
+	healRetryFirst = time.Second      // wait after the first failed try; it doubles with each further one
+	healRetryMax   = 10 * time.Minute // the longest such wait
+	walkInterval   = 10 * time.Second // time between two walks over all extents for suspects with an unknown file
 )
 
 // HealableStore is the part of a peer's own store that a Healer uses.
@@ -82,17 +82,17 @@ type Healer struct {
 	overflow suspectOverflow
 	counts   HealStats
 	kick     chan struct{}
-	walked   time.Time // time of the last walk over all extents
+	lastWalk time.Time // time of the last walk over all extents
 
-	fullUntil time.Time // see refusalLasts
+	fullUntil time.Time // see fullDuration
 }
 
 // suspectExtent is an extent that may be bad in this store.
 type suspectExtent struct {
 	id                blockstore.ID
 	ino               meta.Ino        // 0 if it is unknown
-	sought            bool            // a walk over all maps has found ino
-	own               []meta.MapEntry // its pieces in the file located, on any peers
+	searched          bool            // a walk over all maps has found ino
+	filePieces        []meta.MapEntry // its pieces in the file located, on any peers
 	located           meta.Ino
 	recounted         bool         // it belongs to a recount, and not to the table
 	old               bool         // it was counted as bad before that recount
@@ -117,9 +117,9 @@ const (
 	dismissed healOutcome = iota // the replica is good, or nobody needs it
 	mended
 	retired
-	again   // it must be tried again later
-	damaged // it needs another replica that is not there now
-	unknown // the file is not known yet
+	retryLater  // it must be tried again later
+	damaged     // it needs another replica that is not there now
+	fileUnknown // the file is not known yet
 )
 
 // Suspect requests a check of an extent. ino is its file, or 0 if that is unknown. It never blocks.
@@ -160,10 +160,10 @@ func (h *Healer) RottenBlocks(id blockstore.ID) blockset.Set {
 }
 
 // LostBlocks returns the blocks of an extent that were bad everywhere at two tries, at least so far apart.
-func (h *Healer) LostBlocks(id blockstore.ID, apart time.Duration) blockset.Set {
+func (h *Healer) LostBlocks(id blockstore.ID, minGap time.Duration) blockset.Set {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if s := h.suspects[id]; s != nil && s.goneAt.Sub(s.goneSince) >= apart {
+	if s := h.suspects[id]; s != nil && s.goneAt.Sub(s.goneSince) >= minGap {
 		return s.gone
 	}
 	return nil
@@ -199,7 +199,7 @@ func (h *Healer) Retry() {
 	for _, s := range h.suspects {
 		s.due = h.now()
 	}
-	h.overflow.news = h.overflow.marked != nil
+	h.overflow.changed = h.overflow.marked != nil
 	h.fullUntil = time.Time{}
 	clock.Wake(h.kick)
 }
@@ -241,7 +241,7 @@ func (h *Healer) Pending() (n int) {
 	defer h.mu.Unlock()
 	o := &h.overflow
 	n = o.count.waiting - o.count.damaged
-	if (o.marked != nil && o.news) || (o.walk != nil && o.walk.news) {
+	if (o.marked != nil && o.changed) || (o.walk != nil && o.walk.changed) {
 		n = max(n, 1) // unchecked reports are not counted
 	}
 	for _, s := range h.suspects {
@@ -268,18 +268,18 @@ func (h *Healer) Run(ctx context.Context) error {
 		if len(list) > 0 {
 			if err := h.healSuspects(ctx, list, h.recordOutcome); err != nil {
 				for _, s := range list {
-					h.recordOutcome(s, again, err)
+					h.recordOutcome(s, retryLater, err)
 				}
 			}
 		}
 
-		if w, rest := h.recountDue(); w != nil {
+		if w, recountWait := h.recountDue(); w != nil {
 			h.advanceRecount(ctx, w)
 		} else if len(list) == 0 {
 			select {
 			case <-ctx.Done():
 			case <-h.kick:
-			case <-after(min(wait, rest)):
+			case <-after(min(wait, recountWait)):
 			}
 		}
 	}
@@ -332,7 +332,7 @@ func (h *Healer) healSuspects(
 	}
 
 	ForEach(len(list), func(i int) {
-		o := again
+		o := retryLater
 		err := errs[i]
 		if err == nil {
 			o, err = h.healSuspect(ctx, v, list[i], conds[i])
@@ -379,51 +379,51 @@ func (h *Healer) noteCondition(s *suspectExtent, c blockstore.ExtentHealth) {
 // findFiles finds the files of suspects without one. It uses the notes of the extents, and if necessary one walk over
 // all maps.
 func (h *Healer) findFiles(v *meta.FullView, list []*suspectExtent, conds []blockstore.ExtentHealth) {
-	lost := map[blockstore.ID]*suspectExtent{}
+	unplaced := map[blockstore.ID]*suspectExtent{}
 	for i, s := range list {
 		if s.ino == 0 && conds[i].Noted {
 			s.ino = meta.Ino(conds[i].Note.Ino)
 		}
 		if s.ino == 0 {
-			lost[s.id] = s
+			unplaced[s.id] = s
 		}
 	}
 
 	now := h.now()
-	if len(lost) == 0 || now.Sub(h.walked) < walkEvery {
+	if len(unplaced) == 0 || now.Sub(h.lastWalk) < walkInterval {
 		return
 	}
 
 	h.mu.Lock()
 	for id, s := range h.suspects { // one walk for all, including earlier suspects without a note
 		if s.ino == 0 && s.tries > 0 {
-			lost[id] = s
+			unplaced[id] = s
 		}
 	}
 	h.mu.Unlock()
 
-	var at meta.WalkPosition
+	var pos meta.WalkPosition
 	for done := false; !done; {
 		var found []meta.MapEntry
 		var err error
-		if found, at, done, err = v.Replicas(h.Self, at, WalkStep); err != nil {
+		if found, pos, done, err = v.Replicas(h.Self, pos, WalkStep); err != nil {
 			return
 		}
 		for _, k := range found {
-			s := lost[k.Extent.Span.Extent]
+			s := unplaced[k.Extent.Span.Extent]
 			if s == nil {
 				continue
 			}
 			// At most one file has unshared pieces. It is the best choice, because the counts tell of all others.
 			if counted, err := isShared(v, k); s.ino == 0 || (err == nil && !counted) {
 				s.ino = k.Ino
-				s.sought = true
+				s.searched = true
 			}
 		}
 	}
 
-	h.walked = h.now()
-	for _, s := range lost {
+	h.lastWalk = h.now()
+	for _, s := range unplaced {
 		if s.ino == 0 {
 			s.ino = noFile
 		}
@@ -438,14 +438,14 @@ func (h *Healer) recordOutcome(s *suspectExtent, o healOutcome, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.countOutcomeLocked(o) {
-		h.overflow.news = h.overflow.news || (s.ino != noFile && h.overflow.marked.isCounted(s.id))
+		h.overflow.changed = h.overflow.changed || (s.ino != noFile && h.overflow.marked.isCounted(s.id))
 		delete(h.suspects, s.id)
 		return
 	}
 
 	wait := backOff(s.tries)
-	if o == unknown {
-		wait = walkEvery
+	if o == fileUnknown {
+		wait = walkInterval
 	}
 	s.tries++
 	s.due = h.now().Add(wait)
@@ -470,4 +470,4 @@ func (h *Healer) countOutcomeLocked(o healOutcome) bool {
 	return o == mended || o == retired || o == dismissed
 }
 
-func backOff(tries int) time.Duration { return min(healAgain<<min(tries, 12), healSeldom) }
+func backOff(tries int) time.Duration { return min(healRetryFirst<<min(tries, 12), healRetryMax) }

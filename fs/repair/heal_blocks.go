@@ -21,24 +21,24 @@ func (h *Healer) healSuspect(
 ) (healOutcome, error) {
 	switch s.ino {
 	case 0:
-		return unknown, nil
+		return fileUnknown, nil
 	case noFile:
 		return dismissed, nil
 	}
 
 	if waits, err := h.awaitsLogged(v, s); err != nil {
-		return again, err
+		return retryLater, err
 	} else if waits && len(c.Bad) == 0 {
 		return dismissed, nil // the LoggedExtentStorer will put it
 	}
 
 	pieces, own, err := h.expectedPieces(v, s, c)
 	if err != nil {
-		return again, err
+		return retryLater, err
 	}
 	if len(pieces) > 0 && own == 0 && !c.Noted {
 		s.ino = 0 // only the map of another file tells whether the extent is encrypted
-		return unknown, nil
+		return fileUnknown, nil
 	}
 
 	if len(lackingBlocks(pieces, c)) == 0 {
@@ -46,15 +46,15 @@ func (h *Healer) healSuspect(
 	}
 
 	if partial, err := h.mayBePartial(v, s, c, pieces[0]); err != nil {
-		return again, err
+		return retryLater, err
 	} else if partial {
 		s.ino = 0
-		return unknown, nil
+		return fileUnknown, nil
 	}
 
 	// Examine the replica again, because a copy may have arrived between the first check and the view.
 	if c, err = h.Store.Examine(ctx, s.id); err != nil {
-		return again, err
+		return retryLater, err
 	}
 	bad := lackingBlocks(pieces, c)
 	if len(bad) == 0 {
@@ -70,7 +70,7 @@ func (h *Healer) healSuspect(
 	got, gone, err := h.fetchBlocks(ctx, pieces, bad)
 	h.noteUnreadable(s, pieces[0].Extent, bad, gone, bad.Minus(got.set).Minus(gone))
 	if err != nil && len(got.set) == 0 {
-		return again, err
+		return retryLater, err
 	}
 
 	if len(got.set) > 0 {
@@ -83,16 +83,16 @@ func (h *Healer) healSuspect(
 			}
 		}
 		if merr != nil {
-			return again, merr
+			return retryLater, merr
 		}
 		if err := h.deleteFreedBlocks(ctx, s, got.set); err != nil {
-			return again, err
+			return retryLater, err
 		}
 	}
 
 	switch {
 	case err != nil:
-		return again, err
+		return retryLater, err
 	case len(gone) > 0:
 		h.reportDamage(s, pieces, gone)
 		return damaged, h.renewFarState(ctx, v, s, pieces)
@@ -112,7 +112,7 @@ func (h *Healer) awaitsLogged(v *meta.FullView, s *suspectExtent) (bool, error) 
 func (h *Healer) mayBePartial(
 	v *meta.FullView, s *suspectExtent, c blockstore.ExtentHealth, piece meta.MapEntry,
 ) (bool, error) {
-	if l := piece.Extent.Location; c.Noted || s.sought || l.IsSealed() || l.IsStriped() {
+	if l := piece.Extent.Location; c.Noted || s.searched || l.IsSealed() || l.IsStriped() {
 		return false, nil
 	}
 	h.reading.Lock()
@@ -170,14 +170,14 @@ func (h *Healer) sharedPieces(
 		wanted = wanted.Minus(blocksOf(k.Extent))
 	}
 
-	whole := placement.Location{Data: 1}
+	location := placement.Location{Data: 1}
 	switch {
 	case c.Noted && c.Key != 0:
-		whole.Key = c.Key
-		whole.Blocks = c.Blocks
+		location.Key = c.Key
+		location.Blocks = c.Blocks
 	case len(list) > 0:
-		whole.Key = list[0].Extent.Location.Key
-		whole.Blocks = list[0].Extent.Location.Blocks
+		location.Key = list[0].Extent.Location.Key
+		location.Blocks = list[0].Extent.Location.Blocks
 	}
 
 	ino := s.ino
@@ -187,7 +187,7 @@ func (h *Healer) sharedPieces(
 
 	for _, r := range splitByHolders(wanted, shared) {
 		span := blockstore.Span{Extent: s.id, First: r.First, Count: r.End - r.First}
-		e := extent.Extent{Off: int64(r.First) * blockstore.Size, Span: span, Location: whole}
+		e := extent.Extent{Off: int64(r.First) * blockstore.Size, Span: span, Location: location}
 		if c.Noted {
 			e.Off += c.Note.Off &^ blockstore.Gathered
 		}
@@ -231,7 +231,7 @@ func (h *Healer) ownPieces(v *meta.FullView, s *suspectExtent) ([]meta.MapEntry,
 	if s.ino == meta.Striped {
 		return nil, nil
 	}
-	return slices.DeleteFunc(slices.Clone(s.own), func(k meta.MapEntry) bool { return !h.holds(k) }), nil
+	return slices.DeleteFunc(slices.Clone(s.filePieces), func(k meta.MapEntry) bool { return !h.holds(k) }), nil
 }
 
 func coveredBlocks(list []meta.MapEntry) uint32 {
@@ -327,18 +327,18 @@ func (h *Healer) withoutSelf(l placement.Location) placement.Location {
 }
 
 // withoutPeers returns l without some peers. The shards of a stripe keep their numbers.
-func withoutPeers(l placement.Location, out func(cluster.PeerID) bool) placement.Location {
+func withoutPeers(l placement.Location, exclude func(cluster.PeerID) bool) placement.Location {
 	if l.IsStriped() {
 		l.Peers = slices.Clone(l.Peers)
-		l.Far = slices.DeleteFunc(slices.Clone(l.Far), out)
+		l.Far = slices.DeleteFunc(slices.Clone(l.Far), exclude)
 		for i := range l.Peers {
-			if out(l.Peers[i]) {
+			if exclude(l.Peers[i]) {
 				l.Peers[i] = cluster.PeerID{}
 			}
 		}
 		return l
 	}
-	l.Peers = slices.DeleteFunc(slices.Clone(l.Peers), out)
+	l.Peers = slices.DeleteFunc(slices.Clone(l.Peers), exclude)
 	return l
 }
 
@@ -390,10 +390,10 @@ func (h *Healer) deleteFreedBlocks(ctx context.Context, s *suspectExtent, set bl
 	defer v.Close()
 
 	for _, search := range []func() ([]meta.MapEntry, error){
-		func() ([]meta.MapEntry, error) { return refreshPieces(v, s.own) },
+		func() ([]meta.MapEntry, error) { return refreshPieces(v, s.filePieces) },
 		func() ([]meta.MapEntry, error) { return v.Pieces(s.id, s.ino, 0, meta.SizeMax) }, // before any deletion
 	} {
-		s.own, err = search()
+		s.filePieces, err = search()
 		if err != nil {
 			return err
 		}
@@ -419,12 +419,12 @@ func (h *Healer) retireReplica(
 	ctx context.Context, v *meta.FullView, s *suspectExtent, pieces []meta.MapEntry,
 ) (healOutcome, error) {
 	if pieces[0].Extent.Location.HasFarCopy(s.id, h.Self) {
-		return again, fault.New("heal", fault.NoSpace, "no other peer can take the far copy of %v", s.id)
+		return retryLater, fault.New("heal", fault.NoSpace, "no other peer can take the far copy of %v", s.id)
 	}
 
 	if pieces[0].Extent.Location.IsStriped() {
 		if err := h.MoveShard(ctx, pieces[0].Extent); err != nil {
-			return again, err // readers rebuild the shard meanwhile
+			return retryLater, err // readers rebuild the shard meanwhile
 		}
 		h.emitFinding(s, Retired, pieces, lackingBlocks(pieces, blockstore.ExtentHealth{}))
 		return retired, nil
@@ -432,17 +432,17 @@ func (h *Healer) retireReplica(
 
 	all, err := h.allPieces(v, s.id, pieces)
 	if err != nil {
-		return again, err
+		return retryLater, err
 	}
 
 	for _, k := range all {
 		l := h.withoutSelf(k.Extent.Location)
 		span := l.StoredSpan(k.Extent.Span)
 		if err := h.Read(ctx, span, l, make([]byte, blockstore.BytesOf(span.Count, l.IsSealed()))); err != nil {
-			return again, err
+			return retryLater, err
 		}
 		if err := withdrawHolder(ctx, h.Propose, h.Self, k); err != nil {
-			return again, err
+			return retryLater, err
 		}
 	}
 
@@ -462,10 +462,10 @@ func (h *Healer) allPieces(v *meta.FullView, id blockstore.ID, pieces []meta.Map
 
 // piecesInAllMaps returns the same by a walk over all maps.
 func (h *Healer) piecesInAllMaps(v *meta.FullView, id blockstore.ID) (list []meta.MapEntry, err error) {
-	var at meta.WalkPosition
+	var pos meta.WalkPosition
 	for done := false; !done; {
 		var found []meta.MapEntry
-		if found, at, done, err = v.Replicas(h.Self, at, WalkStep); err != nil {
+		if found, pos, done, err = v.Replicas(h.Self, pos, WalkStep); err != nil {
 			return nil, err
 		}
 		for _, k := range found {

@@ -8,14 +8,14 @@ import (
 	"dfs/fs/extent"
 )
 
-// refusalLasts is how long a store counts as full after it has refused healed blocks.
-const refusalLasts = 5 * time.Second
+// fullDuration is how long a store counts as full after it has refused healed blocks.
+const fullDuration = 5 * time.Second
 
 func (h *Healer) noteRefusal() {
 	now := h.now()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.fullUntil = now.Add(refusalLasts)
+	h.fullUntil = now.Add(fullDuration)
 }
 
 // isRebuildUseless reports whether e is a shard that the store would refuse, and that the indexes of other peers show

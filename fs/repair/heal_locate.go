@@ -15,7 +15,7 @@ func newSuspect(k meta.MapEntry) *suspectExtent {
 	s := &suspectExtent{id: k.Extent.Span.Extent, ino: k.Ino}
 	if isWhole(k) {
 		s.located = k.Ino
-		s.own = []meta.MapEntry{k}
+		s.filePieces = []meta.MapEntry{k}
 	}
 	return s
 }
@@ -67,7 +67,7 @@ func (h *Healer) locate(v *meta.FullView, list []*suspectExtent, conds []blockst
 			s.ino = ino
 		}
 		s.located = s.ino
-		s.own = wanted[s.ino][s.id]
+		s.filePieces = wanted[s.ino][s.id]
 	}
 	return nil
 }
@@ -84,9 +84,9 @@ func (s *suspectExtent) locateQuickly(v *meta.FullView, c blockstore.ExtentHealt
 	}
 
 	var list []meta.MapEntry
-	if s.located == s.ino && len(s.own) > 0 {
-		list, err = refreshPieces(v, s.own)
-		found = coveredBlocks(list) == coveredBlocks(s.own)
+	if s.located == s.ino && len(s.filePieces) > 0 {
+		list, err = refreshPieces(v, s.filePieces)
+		found = coveredBlocks(list) == coveredBlocks(s.filePieces)
 	}
 	if !found && err == nil && c.Noted {
 		list, err = v.Pieces(s.id, s.ino, c.Note.Off, int64(c.Blocks)*blockstore.Size)
@@ -95,7 +95,7 @@ func (s *suspectExtent) locateQuickly(v *meta.FullView, c blockstore.ExtentHealt
 
 	if found && err == nil {
 		s.located = s.ino
-		s.own = list
+		s.filePieces = list
 	}
 	return found, err
 }

@@ -14,32 +14,32 @@ import (
 var recountStep = caps.New("records in a step of a recount", WalkStep, 16)
 
 const (
-	recountRest    = 20            // the pause after a recount, as a multiple of its duration
-	recountRestMax = 6 * time.Hour // the longest such pause
+	recountPauseRatio = 20            // the pause after a recount, as a multiple of its duration
+	recountPauseMax   = 6 * time.Hour // the longest such pause
 )
 
 // suspectOverflow stands for the suspects that have no room in a Healer's table. They are marked and counted, in memory
 // of a fixed size. A recount walks over the maps, tries to heal each marked extent, and replaces marks and counts.
 type suspectOverflow struct {
-	marked markFilter
-	count  badReplicaCounts
-	news   bool // a recount may find something that the last one has not found
-	tries  int  // recounts since the last news
-	ended  time.Time
-	took   time.Duration
-	walk   *recountWalk // nil between two recounts; only Run changes it
+	marked  markFilter
+	count   badReplicaCounts
+	changed bool // a recount may find something that the last one has not found
+	tries   int  // recounts since the last news
+	ended   time.Time
+	took    time.Duration
+	walk    *recountWalk // nil between two recounts; only Run changes it
 }
 
 // recountWalk is a walk over the marked extents.
 type recountWalk struct {
-	bad   markFilter       // extents that it could not heal
-	count badReplicaCounts // of those
-	late  markFilter       // extents that were marked since it began
-	news  bool
+	bad     markFilter       // extents that it could not heal
+	count   badReplicaCounts // of those
+	late    markFilter       // extents that were marked since it began
+	changed bool
 
 	// Only Run uses these fields.
 	began, resume time.Time
-	at            meta.WalkPosition
+	pos           meta.WalkPosition
 	done          bool             // at is the end
 	queue         []*suspectExtent // the unchecked ones before at
 	survey        bool             // it has left extents to the survey
@@ -96,8 +96,8 @@ func (h *Healer) spillLocked(s *suspectExtent) {
 	}
 
 	o.marked.add(s.id, s.mark())
-	if !o.news {
-		o.news = true
+	if !o.changed {
+		o.changed = true
 		clock.Wake(h.kick)
 	}
 }
@@ -109,20 +109,20 @@ func (h *Healer) recountDue() (*recountWalk, time.Duration) {
 	defer h.mu.Unlock()
 	o := &h.overflow
 	if o.marked == nil {
-		return nil, healSeldom
+		return nil, healRetryMax
 	}
 
 	if o.walk == nil {
-		pause := max(backOff(o.tries), min(recountRest*o.took, recountRestMax))
-		if o.news {
+		pause := max(backOff(o.tries), min(recountPauseRatio*o.took, recountPauseMax))
+		if o.changed {
 			o.tries = 0
-			pause = min(healAgain+o.took, walkEvery)
+			pause = min(healRetryFirst+o.took, walkInterval)
 		}
 		if left := o.ended.Add(pause).Sub(now); left > 0 {
 			return nil, left
 		}
-		o.walk = &recountWalk{began: now, news: o.news}
-		o.news = false
+		o.walk = &recountWalk{began: now, changed: o.changed}
+		o.changed = false
 	}
 
 	if left := o.walk.resume.Sub(now); left > 0 {
@@ -149,7 +149,7 @@ func (h *Healer) advanceRecount(ctx context.Context, w *recountWalk) {
 	}
 
 	if err != nil {
-		w.resume = h.now().Add(healAgain)
+		w.resume = h.now().Add(healRetryFirst)
 		if h.Log != nil {
 			h.Log.Debug("the recount of bad replicas is interrupted", "err", err)
 		}
@@ -163,20 +163,20 @@ func (h *Healer) queueMarked(ctx context.Context, w *recountWalk) error {
 		return err
 	}
 	defer v.Close()
-	found, next, done, err := v.Replicas(h.Self, w.at, recountStep.Max())
+	found, next, done, err := v.Replicas(h.Self, w.pos, recountStep.Max())
 	if err != nil {
 		return err
 	}
 	recountStep.Full(len(found))
 
 	var queue []*suspectExtent
-	place := map[blockstore.ID]int{}
+	queueIndex := map[blockstore.ID]int{}
 	for i, s := range h.filterMarked(ctx, v, w, found) {
 		if s == nil {
 			continue
 		}
-		if at, queued := place[s.id]; !queued {
-			place[s.id] = len(queue)
+		if at, queued := queueIndex[s.id]; !queued {
+			queueIndex[s.id] = len(queue)
 			queue = append(queue, s)
 		} else if counted, err := isShared(v, found[i]); err == nil && !counted {
 			queue[at] = s // the better file, as in place
@@ -185,7 +185,7 @@ func (h *Healer) queueMarked(ctx context.Context, w *recountWalk) error {
 
 	if err = h.locate(v, queue, make([]blockstore.ExtentHealth, len(queue))); err == nil {
 		w.queue = queue
-		w.at = next
+		w.pos = next
 		w.done = done
 	}
 	return err
@@ -243,7 +243,7 @@ func (h *Healer) markedSuspect(w *recountWalk, k meta.MapEntry) (s *suspectExten
 
 	s = newSuspect(k)
 	s.recounted = true
-	s.sought = true
+	s.searched = true
 	s.rotten = needsRead
 	if counted {
 		// It is not reported again.
@@ -277,7 +277,7 @@ func (h *Healer) endRecount(w *recountWalk) {
 	defer h.mu.Unlock()
 	o := &h.overflow
 	if w.bad.merge(w.late) {
-		o.news = true // the walk has missed some, so the old counts stay
+		o.changed = true // the walk has missed some, so the old counts stay
 	} else {
 		o.count = w.count
 	}

@@ -46,7 +46,7 @@ type Jobs struct {
 	c       ClusterHooks
 	copying atomic.Bool
 	stuck   atomic.Bool
-	full    noRoomBackoff // used only by copiesJob
+	noRoom  noRoomBackoff // used only by copiesJob
 
 	mu      sync.Mutex
 	episode repairEpisode

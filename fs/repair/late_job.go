@@ -33,8 +33,8 @@ const (
 // FarBacklogs is the leader's memory of the data that waits for each far peer. The zero value is ready, and safe for
 // concurrent use.
 type FarBacklogs struct {
-	mu sync.Mutex
-	by map[cluster.PeerID]*farBacklog
+	mu     sync.Mutex
+	byPeer map[cluster.PeerID]*farBacklog
 
 	shadows job.DirtySet[meta.WalkPosition] // records that farOnlyJob has yet to judge
 }
@@ -68,7 +68,7 @@ func (f *FarBacklogs) Applied(e state.AppliedEntry) {
 			}
 
 			if state.IsLevelKey(k) { // far peers may be owed the existing stripes now
-				for _, b := range f.by {
+				for _, b := range f.byPeer {
 					b.records.MarkAll()
 				}
 			}
@@ -78,7 +78,7 @@ func (f *FarBacklogs) Applied(e state.AppliedEntry) {
 		if at.Ino.IsShadow() {
 			f.shadows.Add(at)
 		}
-		for _, b := range f.by {
+		for _, b := range f.byPeer {
 			b.records.Add(at)
 		}
 	}
@@ -94,19 +94,19 @@ func (f *FarBacklogs) Reset(uint64) {
 func (f *FarBacklogs) keepOnly(far []cluster.PeerID) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	maps.DeleteFunc(f.by, func(id cluster.PeerID, _ *farBacklog) bool { return !slices.Contains(far, id) })
+	maps.DeleteFunc(f.byPeer, func(id cluster.PeerID, _ *farBacklog) bool { return !slices.Contains(far, id) })
 }
 
 func (f *FarBacklogs) forPeer(id cluster.PeerID) *farBacklog {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.by == nil {
-		f.by = map[cluster.PeerID]*farBacklog{}
+	if f.byPeer == nil {
+		f.byPeer = map[cluster.PeerID]*farBacklog{}
 	}
-	if f.by[id] == nil {
-		f.by[id] = &farBacklog{}
+	if f.byPeer[id] == nil {
+		f.byPeer[id] = &farBacklog{}
 	}
-	return f.by[id]
+	return f.byPeer[id]
 }
 
 // lateJob gives far peers their replicas. No other job waits for it.
@@ -169,8 +169,8 @@ func (j *Jobs) lateRound(ctx context.Context) (more bool, err error) {
 
 		err = cmp.Or(err, b.near.Mark(ctx, j.rp.o.View, j.rp.o.Propose))
 		if b.pass != nil || time.Since(b.ended) >= latePause {
-			going, failed := j.stepPeer(ctx, b, members.Find(id))
-			more = more || going
+			continues, failed := j.stepPeer(ctx, b, members.Find(id))
+			more = more || continues
 			err = cmp.Or(err, failed)
 			b.ended = time.Now()
 		}
@@ -255,7 +255,7 @@ type lateCopyPass struct {
 	deferred    bool  // some extents were left for after the far state
 
 	everything bool // all records after at are still to be checked
-	at         meta.WalkPosition
+	pos        meta.WalkPosition
 	places     []meta.WalkPosition    // further records to check
 	found      []meta.UnderReplicated // records that wait for their batch
 }
@@ -274,7 +274,7 @@ func (l *lateCopyPass) step(ctx context.Context) error {
 		}
 	}
 
-	for bytes := int64(0); len(l.found) > 0 && len(batch) < Batch && bytes/lateBatch < l.to.CopyLater; {
+	for bytes := int64(0); len(l.found) > 0 && len(batch) < BatchExtents && bytes/lateBatch < l.to.CopyLater; {
 		if s := l.found[0]; s.Born >= l.state && l.state != l.stalled.Load() {
 			l.deferred = true
 			l.records.Add(placeOf(s))
@@ -297,7 +297,7 @@ func (l *lateCopyPass) findWaiting() error {
 	}
 	defer v.Close()
 	if !l.everything {
-		n := min(len(l.places), Batch)
+		n := min(len(l.places), BatchExtents)
 		l.found, err = l.waitingAt(v, l.places[:n])
 		l.places = l.places[n:]
 		return err
@@ -306,7 +306,7 @@ func (l *lateCopyPass) findWaiting() error {
 	sum, err := v.Safety()
 	done := sum.Late[l.to.ID].Extents == 0
 	if err == nil && !done {
-		l.found, l.at, done, err = v.WaitingForFar(l.to.ID, l.at, WalkStep)
+		l.found, l.pos, done, err = v.WaitingForFar(l.to.ID, l.pos, WalkStep)
 	}
 	l.everything = !done
 	return err
@@ -350,7 +350,7 @@ func (l *lateCopyPass) copyBatch(ctx context.Context, batch []meta.WalkPosition)
 	}
 
 	for i := range plans {
-		plans[i].late = l.to.ID
+		plans[i].latePeer = l.to.ID
 	}
 	striped := func(p CopyPlan) bool { return p.Extent.Location.IsStriped() }
 	inStripes := slices.DeleteFunc(slices.Clone(plans), func(p CopyPlan) bool { return !striped(p) })

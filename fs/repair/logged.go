@@ -120,7 +120,7 @@ func confirmStored(
 	ctx context.Context, propose func(context.Context, meta.Op) (meta.Result, error), p cluster.PeerID,
 	ids []blockstore.ID,
 ) error {
-	for some := range slices.Chunk(ids, meta.StoredMax) {
+	for some := range slices.Chunk(ids, meta.ConfirmStoredMax) {
 		if _, err := propose(ctx, meta.ConfirmStored{Peer: p, Extents: some}); err != nil {
 			return err
 		}
@@ -161,11 +161,11 @@ func (rp *Repairer) excusedExtents() (map[cluster.PeerID][]blockstore.ID, error)
 		return nil, err
 	}
 	list = slices.DeleteFunc(list, func(w meta.LoggedExtentInfo) bool { return len(Without(w.Waiting, members)) == 0 })
-	strays := make([]pool.OrphanReplica, len(list))
+	candidates := make([]pool.OrphanReplica, len(list))
 	for i, w := range list {
-		strays[i] = pool.OrphanReplica{Span: w.Span, Note: w.Note}
+		candidates[i] = pool.OrphanReplica{Span: w.Span, Note: w.Note}
 	}
-	named, err := AreReferenced(v, strays)
+	named, err := AreReferenced(v, candidates)
 	if err != nil {
 		return nil, err
 	}

@@ -11,12 +11,12 @@ import (
 	"dfs/net/caps"
 )
 
-const listMax = 512 // inodes in one op
+const opInodesMax = 512 // inodes in one op
 
 var (
 	orphansMax = caps.New("orphans in a pass", 1<<14, 4) // rm -rf makes fewer between two passes
 	// The leader remembers the creation of so many inodes. The others wait for absent mounts.
-	birthsMax = caps.New("remembered creations", 1<<19, 4)
+	creationsMax = caps.New("remembered creations", 1<<19, 4)
 )
 
 // AbsentSession is a session whose mount has no lease. The mount has shown no change from the index Unseen on.
@@ -30,14 +30,16 @@ type AbsentSession struct{ Session, Unseen uint64 }
 // An absent session need not report for files that it has never seen (Repairer.Applied), nor for files that
 // were already in the trash at its last report. The list of absent sessions must be newer than the previous pass.
 func (rp *Repairer) ReapOrphans(
-	ctx context.Context, words []PeerReport, sessions []uint64, absent ...AbsentSession,
+	ctx context.Context, reports []PeerReport, sessions []uint64, absent ...AbsentSession,
 ) error {
-	absent = slices.DeleteFunc(slices.Clone(absent), func(a AbsentSession) bool { return !hasMount(words, a.Session) })
-	sessions = slices.DeleteFunc(slices.Clone(sessions), func(s uint64) bool { return !hasMount(words, s) })
-	seen := seenByAll(words, sessions, absent)
-	rp.births.prune(seen, len(absent) > 0)
-	silent, ready := silentSessions(words, sessions, absent, rp.orphansAt)
-	rp.noteSilentMounts(silent, words)
+	absent = slices.DeleteFunc(slices.Clone(absent), func(a AbsentSession) bool {
+		return !hasMount(reports, a.Session)
+	})
+	sessions = slices.DeleteFunc(slices.Clone(sessions), func(s uint64) bool { return !hasMount(reports, s) })
+	seen := seenByAll(reports, sessions, absent)
+	rp.creations.prune(seen, len(absent) > 0)
+	silent, ready := silentSessions(reports, sessions, absent, rp.orphansAt)
+	rp.noteSilentMounts(silent, reports)
 
 	v, err := rp.o.View()
 	if err != nil {
@@ -48,19 +50,19 @@ func (rp *Repairer) ReapOrphans(
 	mayBeOpen := func(ino meta.Ino) bool {
 		return slices.ContainsFunc(silent, func(a AbsentSession) bool {
 			since, _ := v.NamelessSince(ino) // 0 after an error
-			w, _ := reportOf(words, a.Session)
-			return !rp.births.isUnknownTo(a, ino) && (since == 0 || w.Acked <= since)
+			w, _ := reportOf(reports, a.Session)
+			return !rp.creations.isUnknownTo(a, ino) && (since == 0 || w.Acked <= since)
 		})
 	}
 
 	if ready {
-		held := openOrphans(words, sessions)
+		held := openOrphans(reports, sessions)
 		free := slices.DeleteFunc(rp.orphans, func(ino meta.Ino) bool {
 			rp.unjudged.Add(ino) // it may be open, or its Reap may fail
 			return held[ino] || mayBeOpen(ino)
 		})
 		rp.orphans = nil
-		for some := range slices.Chunk(free, listMax) {
+		for some := range slices.Chunk(free, opInodesMax) {
 			if err := rp.proposeUntilDone(ctx, meta.ReapOrphans{Inos: some}); err != nil {
 				return err
 			}
@@ -71,7 +73,7 @@ func (rp *Repairer) ReapOrphans(
 	all := true
 	if len(rp.orphans) == 0 && rp.lastOrphan == 0 {
 		listed, all = rp.unjudged.Take(cmp.Compare[meta.Ino])
-		rp.births.prune(seen, len(absent) > 0) // of the files that were created during this pass
+		rp.creations.prune(seen, len(absent) > 0) // of the files that were created during this pass
 	}
 
 	newer, err := rp.o.View()
@@ -91,7 +93,7 @@ func (rp *Repairer) ReapOrphans(
 		rp.orphansAt = v.Index()
 	}
 
-	pending, err := v.TrimPending(0, listMax)
+	pending, err := v.TrimPending(0, opInodesMax)
 	for _, ino := range pending {
 		if err == nil {
 			err = rp.proposeUntilDone(ctx, meta.TrimTruncated{Ino: ino})
@@ -108,10 +110,10 @@ type silentMount struct {
 
 // noteSilentMounts notes the mounts for which orphans wait. These orphans may be many, and are not read again until the
 // mounts change. Without such mounts each pass reads all orphans.
-func (rp *Repairer) noteSilentMounts(absent []AbsentSession, words []PeerReport) {
+func (rp *Repairer) noteSilentMounts(absent []AbsentSession, reports []PeerReport) {
 	var silent []silentMount
 	for _, a := range absent {
-		w, _ := reportOf(words, a.Session)
+		w, _ := reportOf(reports, a.Session)
 		silent = append(silent, silentMount{a, w.Acked})
 	}
 	if len(silent) == 0 || !slices.Equal(silent, rp.silent) {
@@ -171,26 +173,26 @@ func listedOrphans(v *meta.FullView, inos []meta.Ino) (list []meta.Ino, err erro
 }
 
 // reportOf returns the report of a session, or the zero report.
-func reportOf(words []PeerReport, session uint64) (w PeerReport, ok bool) {
-	if i := slices.IndexFunc(words, func(w PeerReport) bool { return w.Session == session }); i >= 0 {
-		return words[i], true
+func reportOf(reports []PeerReport, session uint64) (w PeerReport, ok bool) {
+	if i := slices.IndexFunc(reports, func(w PeerReport) bool { return w.Session == session }); i >= 0 {
+		return reports[i], true
 	}
 	return w, false
 }
 
 // hasMount reports whether a session may have a mount.
-func hasMount(words []PeerReport, session uint64) bool {
-	w, _ := reportOf(words, session)
+func hasMount(reports []PeerReport, session uint64) bool {
+	w, _ := reportOf(reports, session)
 	return !w.NoMount
 }
 
 // silentSessions returns the absent sessions that have not reported after index, and whether all other sessions have.
 func silentSessions(
-	words []PeerReport, sessions []uint64, absent []AbsentSession, index uint64,
+	reports []PeerReport, sessions []uint64, absent []AbsentSession, index uint64,
 ) (silent []AbsentSession, ready bool) {
 	ready = true
 	for _, s := range sessions {
-		if w, ok := reportOf(words, s); ok && w.Acked >= index {
+		if w, ok := reportOf(reports, s); ok && w.Acked >= index {
 			continue
 		}
 		if i := slices.IndexFunc(absent, func(a AbsentSession) bool { return a.Session == s }); i >= 0 {
@@ -203,10 +205,10 @@ func silentSessions(
 }
 
 // openOrphans returns the orphans that sessions have reported as open.
-func openOrphans(words []PeerReport, sessions []uint64) map[meta.Ino]bool {
+func openOrphans(reports []PeerReport, sessions []uint64) map[meta.Ino]bool {
 	held := map[meta.Ino]bool{}
 	for _, s := range sessions {
-		w, _ := reportOf(words, s)
+		w, _ := reportOf(reports, s)
 		for _, ino := range w.Held {
 			held[ino] = true
 		}
@@ -215,10 +217,10 @@ func openOrphans(words []PeerReport, sessions []uint64) map[meta.Ino]bool {
 }
 
 // seenByAll returns an index up to which every session may have seen all changes.
-func seenByAll(words []PeerReport, sessions []uint64, absent []AbsentSession) uint64 {
+func seenByAll(reports []PeerReport, sessions []uint64, absent []AbsentSession) uint64 {
 	least := uint64(math.MaxUint64)
 	for _, s := range sessions {
-		w, _ := reportOf(words, s)
+		w, _ := reportOf(reports, s)
 		if i := slices.IndexFunc(absent, func(a AbsentSession) bool { return a.Session == s }); i >= 0 {
 			w.Acked = absent[i].Unseen - 1
 		}
@@ -246,11 +248,11 @@ func (rp *Repairer) Applied(c *meta.Change) {
 	if len(c.Delegated) == 0 || c.Session == 0 { // a mount has each of its new files delegated to it
 		return
 	}
-	b := &rp.births
+	b := &rp.creations
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, ino := range c.Delegated {
-		if birthsMax.Full(len(b.recent)) {
+		if creationsMax.Full(len(b.recent)) {
 			break
 		}
 		b.recent = append(b.recent, inodeCreation{ino, c.Index, c.Session})
@@ -271,7 +273,7 @@ func (l *creationLog) prune(seen uint64, lookups bool) {
 	if !lookups || l.byIno == nil {
 		l.byIno = map[meta.Ino]inodeCreation{}
 	}
-	for _, x := range taken[:min(len(taken), birthsMax.Max()-len(l.byIno))] {
+	for _, x := range taken[:min(len(taken), creationsMax.Max()-len(l.byIno))] {
 		l.byIno[x.ino] = x
 	}
 }

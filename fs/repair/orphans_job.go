@@ -10,7 +10,7 @@ import (
 	"dfs/fs/meta"
 )
 
-const reapWithin = 30 * time.Second // time limit of one pass over orphans
+const reapTimeout = 30 * time.Second // time limit of one pass over orphans
 
 // orphansJob deletes files without a name.
 func (j *Jobs) orphansJob() job.Job {
@@ -19,7 +19,7 @@ func (j *Jobs) orphansJob() job.Job {
 }
 
 func (j *Jobs) reap(ctx context.Context) (job.StepResult, error) {
-	ctx, cancel := context.WithTimeout(ctx, reapWithin)
+	ctx, cancel := context.WithTimeout(ctx, reapTimeout)
 	defer cancel()
 
 	reports := j.c.Reports()

@@ -68,10 +68,10 @@ func (o *OutdatedCopyPruner) withoutOwn(ctx context.Context, spans []blockstore.
 	}
 	slices.SortFunc(spans, order)
 
-	var at meta.WalkPosition
+	var pos meta.WalkPosition
 	for done := len(spans) == 0; !done; {
 		var list []meta.MapEntry
-		list, at, done, err = v.Replicas(o.Self, at, WalkStep)
+		list, pos, done, err = v.Replicas(o.Self, pos, WalkStep)
 		if err = cmp.Or(err, ctx.Err()); err != nil {
 			return nil, err
 		}
@@ -116,7 +116,7 @@ func (o *OutdatedCopyPruner) pruneBatch(
 	done = true
 	for len(plans) > 0 && ctx.Err() == nil {
 		var batch []*CopyPlan
-		for size := int64(0); len(plans) > 0 && len(batch) < Batch && size < BatchBytes; {
+		for size := int64(0); len(plans) > 0 && len(batch) < BatchExtents && size < BatchBytes; {
 			n := 1 // clones may name the same blocks, so all pieces of an extent are decided together
 			for n < len(plans) && plans[n].Extent.Span.Extent == plans[0].Extent.Span.Extent {
 				n++
@@ -235,10 +235,10 @@ func FindUnreferenced(
 		asked.add(s)
 	}
 
-	var at meta.WalkPosition
+	var pos meta.WalkPosition
 	for done := len(spans) == 0; !done; {
 		var list []meta.MapEntry
-		list, at, done, err = v.Replicas(cluster.PeerID{}, at, WalkStep)
+		list, pos, done, err = v.Replicas(cluster.PeerID{}, pos, WalkStep)
 		if err = cmp.Or(err, ctx.Err()); err != nil {
 			return nil, nil, err
 		}

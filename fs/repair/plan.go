@@ -27,14 +27,14 @@ type CopyPlan struct {
 	Next     []extent.Extent  // the extents that replace it in the map
 	New      []cluster.PeerID // peers that got a replica and must sync it
 	// Session in which Next was written as new extents; 0 if Next is the old extent with more replicas.
-	Session uint64
-	Err     error
-	around  bool // it lacks a replica that a dead member has
-	remains bool // the new replica has only the readable blocks
+	Session       uint64
+	Err           error
+	hasDeadHolder bool // it lacks a replica that a dead member has
+	remains       bool // the new replica has only the readable blocks
 
-	late   cluster.PeerID   // if set, the plan only gives this far peer its replica
-	urgent bool             // it fails with errOverLine rather than wait for the line to a far peer
-	far    []cluster.PeerID // far peers that get the new extents too, if it is written anew
+	latePeer cluster.PeerID   // if set, the plan only gives this far peer its replica
+	urgent   bool             // it fails with errNeedsFarCopy rather than wait for the line to a far peer
+	far      []cluster.PeerID // far peers that get the new extents too, if it is written anew
 
 	lost []extent.Extent // fill the gaps in Next, for the blocks that a stripe has lost
 }
@@ -42,7 +42,7 @@ type CopyPlan struct {
 // BatchSize returns the number of plans in the next batch.
 func BatchSize(plans []CopyPlan) (n int) {
 	bytes := int64(0)
-	for n < min(Batch, len(plans)) && bytes < BatchBytes {
+	for n < min(BatchExtents, len(plans)) && bytes < BatchBytes {
 		bytes += plans[n].Extent.Span.Bytes()
 		n++
 	}
@@ -103,15 +103,16 @@ type PieceCounts struct {
 	count    map[blockstore.ID]int
 }
 
-// reach is the largest distance between two pieces of an extent that was written to one place. If an extent was
-// gathered from a larger area, not all of its pieces are seen, and a copy of its first piece may pass for the whole
+// pieceDistanceMax is the largest distance between two pieces of an extent that was written to one place. If an extent
+// was gathered from a larger area, not all of its pieces are seen, and a copy of its first piece may pass for the whole
 // extent. Other pieces for the same peer are then written as new extents.
-const reach = blockstore.MaxBlocks * blockstore.Size
+const pieceDistanceMax = blockstore.MaxBlocks * blockstore.Size
 
 // Count returns the number of pieces of the extent of s in the map. Call it in the order of the map.
 func (w *PieceCounts) Count(v *meta.FullView, s meta.UnderReplicated) (int, error) {
-	if off := s.Extent.Off; s.Ino != w.ino || off+reach > w.end {
-		*w = PieceCounts{ino: s.Ino, off: max(0, off-reach), end: off + 5*reach, count: map[blockstore.ID]int{}}
+	if off := s.Extent.Off; s.Ino != w.ino || off+pieceDistanceMax > w.end {
+		*w = PieceCounts{ino: s.Ino, off: max(0, off-pieceDistanceMax), end: off + 5*pieceDistanceMax,
+			count: map[blockstore.ID]int{}}
 		m, err := v.Extents(w.ino, w.off, w.end-w.off)
 		if err != nil {
 			return 0, err
@@ -247,7 +248,7 @@ func ForEachSized(n int, size func(i int) int64, fn func(i int)) {
 
 	for i := range n {
 		own := size(i)
-		for running == copies || (running > 0 && bytes+own > copyBytes) {
+		for running == copiesMax || (running > 0 && bytes+own > copyBytesMax) {
 			wait()
 		}
 		running++
@@ -270,7 +271,7 @@ func Without(ids, known []cluster.PeerID) []cluster.PeerID {
 
 // ForEach runs fn(0) to fn(n-1), at most parallel at a time, and waits for all.
 func ForEach(n int, fn func(i int)) {
-	slots := make(chan struct{}, parallel)
+	slots := make(chan struct{}, parallelMax)
 	var wg sync.WaitGroup
 	for i := range n {
 		slots <- struct{}{}

@@ -10,11 +10,11 @@ import (
 )
 
 const (
-	// rejudgeEvery is the time after which a pass judges all history again if a layout has changed, so that the data
+	// rejudgeInterval is the time after which a pass judges all history again if a layout has changed, so that the data
 	// that only snapshots hold follows it. After other changes that happens daily.
-	rejudgeEvery = time.Hour
-	// pruneRest is the pause after a pass, as a multiple of its duration. A deleted snapshot ends the pause.
-	pruneRest = 5
+	rejudgeInterval = time.Hour
+	// pruneSleepRatio is the pause after a pass, as a multiple of its duration. A deleted snapshot ends the pause.
+	pruneSleepRatio = 5
 )
 
 // historyPruner is the leader's work on the history of snapshots.
@@ -52,7 +52,7 @@ func (p *historyPruner) newestIndex() uint64 {
 func (p *historyPruner) step(ctx context.Context) (job.StepResult, error) {
 	began := time.Now()
 	history := p.rp.o.History
-	if age := began.Sub(p.since); (age > rejudgeEvery && history.Layouts() != p.layouts) ||
+	if age := began.Sub(p.since); (age > rejudgeInterval && history.Layouts() != p.layouts) ||
 		(age > job.FullWalkAfter && p.newestIndex() != p.index) {
 		p.reset()
 	}
@@ -71,7 +71,7 @@ func (p *historyPruner) step(ctx context.Context) (job.StepResult, error) {
 		return job.Retry, err
 	}
 	p.judged = changes
-	p.next = time.Now().Add(pruneRest * time.Since(began))
+	p.next = time.Now().Add(pruneSleepRatio * time.Since(began))
 	return job.Done, nil
 }
 

@@ -46,10 +46,10 @@ func LivingPeers(members cluster.View) (ids []cluster.PeerID) {
 // Pass adds this peer to the locations of the pieces that its store has, and that need it. It returns their number, and
 // the number of pieces that need another pass.
 func (r *ReplicaReclaimer) Pass(ctx context.Context) (reclaimed, later int, err error) {
-	var at meta.WalkPosition
+	var pos meta.WalkPosition
 	for done := false; !done && err == nil; {
 		var plans []*CopyPlan
-		if plans, at, done, err = r.nextReclaimable(ctx, at); err != nil {
+		if plans, pos, done, err = r.nextReclaimable(ctx, pos); err != nil {
 			break
 		}
 
@@ -76,23 +76,23 @@ func (r *ReplicaReclaimer) Pass(ctx context.Context) (reclaimed, later int, err 
 
 // nextReclaimable returns the next pieces that the store's index has, and that need this peer as a further holder.
 func (r *ReplicaReclaimer) nextReclaimable(
-	ctx context.Context, at meta.WalkPosition,
+	ctx context.Context, pos meta.WalkPosition,
 ) (plans []*CopyPlan, next meta.WalkPosition, done bool, err error) {
 	v, err := r.View()
 	if err != nil {
-		return nil, at, false, err
+		return nil, pos, false, err
 	}
 	defer v.Close()
-	list, next, done, err := v.Replicas(cluster.PeerID{}, at, WalkStep)
+	list, next, done, err := v.Replicas(cluster.PeerID{}, pos, WalkStep)
 	old, oldErr := v.OnlyInFarStates()
 	if err = cmp.Or(err, oldErr, ctx.Err()); err != nil {
-		return nil, at, false, err
+		return nil, pos, false, err
 	}
 
 	members := r.Members()
 	judge := placement.JudgeOf(members)
-	there := LivingPeers(members)
-	isThere := func(id cluster.PeerID) bool { return slices.Contains(there, id) }
+	living := LivingPeers(members)
+	isLiving := func(id cluster.PeerID) bool { return slices.Contains(living, id) }
 	byID := map[blockstore.ID][]*CopyPlan{}
 	var file meta.Inode
 	for _, k := range list {
@@ -102,17 +102,17 @@ func (r *ReplicaReclaimer) nextReclaimable(
 			continue
 		}
 		if live, err := r.Store.Live(ctx, id); err != nil {
-			return nil, at, false, err
+			return nil, pos, false, err
 		} else if len(blocksOf(k.Extent).Minus(live)) > 0 {
 			continue
 		}
 
 		if file.Ino != k.Ino {
 			if file, err = v.Stat(k.Ino); err != nil {
-				return nil, at, false, err
+				return nil, pos, false, err
 			}
 		}
-		if !slices.ContainsFunc(holders, isThere) || r.improvesPlacement(judge, file.Layout.Goal(), holders) {
+		if !slices.ContainsFunc(holders, isLiving) || r.improvesPlacement(judge, file.Layout.Goal(), holders) {
 			p := &CopyPlan{UnderReplicated: meta.UnderReplicated{Ino: k.Ino, Extent: k.Extent}}
 			plans = append(plans, p)
 			byID[id] = append(byID[id], p)
@@ -174,8 +174,9 @@ func (r *ReplicaReclaimer) proposeAsHolder(ctx context.Context, pieces []meta.Ma
 
 	_, err := r.Propose(ctx, op)
 	if errors.Is(err, fault.Conflict) { // Replace refuses a peer that once had a part of a shared extent
-		if _, again := r.Propose(ctx, meta.AddRemainsHolder{ReplaceExtents: op}); !errors.Is(again, fault.Unsupported) {
-			return again
+		if _, retryErr := r.Propose(ctx, meta.AddRemainsHolder{ReplaceExtents: op}); !errors.Is(retryErr,
+			fault.Unsupported) {
+			return retryErr
 		}
 	}
 	return err

@@ -67,8 +67,8 @@ func (rp *Repairer) restoreRemains(ctx context.Context, p *CopyPlan) error {
 	have := p.Extent.Location.Peers
 	picked, _, err := rp.o.Pick(file.Layout, have).Pick(rp.targetMembers(p), 1, p.Extent.Span.Count,
 		slices.Concat(have, p.Dropping, p.useless))
-	if !p.late.IsZero() {
-		picked = []cluster.PeerID{p.late}
+	if !p.latePeer.IsZero() {
+		picked = []cluster.PeerID{p.latePeer}
 		err = nil
 	}
 

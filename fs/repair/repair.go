@@ -77,37 +77,37 @@ type Options struct {
 
 // Repairer runs the leader's passes. Two passes of one kind must not run at the same time.
 type Repairer struct {
-	o       Options
-	session atomic.Uint64
-	rate    job.RateLimiter // of RestoreCopies
-	lines   farLinks
+	o        Options
+	session  atomic.Uint64
+	rate     job.RateLimiter // of RestoreCopies
+	farLinks farLinks
 
 	orphans    []meta.Ino // for ReapOrphans: orphans that were seen, and may still be open
 	orphansAt  uint64     // index of the state in which they were seen
 	lastOrphan meta.Ino
 	silent     []silentMount          // in the last pass
 	unjudged   job.DirtySet[meta.Ino] // orphans that are not known to wait for these mounts
-	births     creationLog
+	creations  creationLog
 }
 
 // New returns a Repairer.
-func New(o Options) *Repairer {
-	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
-	rp := &Repairer{o: o, rate: job.RateLimiter{Limit: o.Rate}}
-	rp.SetSession(o.Session)
+func New(opts Options) *Repairer {
+	opts.Log = cmp.Or(opts.Log, slog.New(slog.DiscardHandler))
+	rp := &Repairer{o: opts, rate: job.RateLimiter{Limit: opts.Rate}}
+	rp.SetSession(opts.Session)
 	return rp
 }
 
-// recallWait is how long a pass waits for a mount's answer. A slower mount continues its flush, and the next pass finds
-// it done.
-const recallWait = time.Second
+// recallTimeout is how long a pass waits for a mount's answer. A slower mount continues its flush, and the next pass
+// finds it done.
+const recallTimeout = time.Second
 
 // Recall ends the delegation of a file, because a delegated file cannot be rewritten.
 func (rp *Repairer) Recall(ctx context.Context, file meta.Inode) error {
 	if file.DelegatedTo == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, recallWait)
+	ctx, cancel := context.WithTimeout(ctx, recallTimeout)
 	defer cancel()
 	return rp.o.Recall(ctx, file.DelegatedTo, file.Ino)
 }

@@ -18,12 +18,12 @@ import (
 )
 
 const (
-	scrubEvery  = 14 * 24 * time.Hour // length of a normal pass
-	scrubShared = 1 << 15             // shared extents that a pass remembers
-	scrubView   = 512                 // records per view
-	scrubSave   = 30 * time.Second    // time between two saves of the position
-	scrubStart  = time.Second         // wait while the peer is starting
-	scrubIdle   = time.Minute         // time between two checks of whether a pass is due
+	scrubInterval     = 14 * 24 * time.Hour // length of a normal pass
+	scrubSharedMax    = 1 << 15             // shared extents that a pass remembers
+	scrubViewRecords  = 512                 // records per view
+	scrubSaveInterval = 30 * time.Second    // time between two saves of the position
+	scrubStartWait    = time.Second         // wait while the peer is starting
+	scrubIdleWait     = time.Minute         // time between two checks of whether a pass is due
 )
 
 // Scrubber slowly reads every replica that this peer should hold according to the state, and reports rotten and missing
@@ -57,12 +57,12 @@ type Scrubber struct {
 	Now   func() time.Time                     // nil: time.Now
 	After func(time.Duration) <-chan time.Time // nil: time.After
 
-	mu      sync.Mutex
-	state   ScrubState
-	kick    chan struct{}
-	asked   chan struct{} // closed and replaced by a request
-	rate    job.RateLimiter
-	checked time.Time // see GiveWay
+	mu        sync.Mutex
+	state     ScrubState
+	kick      chan struct{}
+	requested chan struct{} // closed and replaced by a request
+	rate      job.RateLimiter
+	checked   time.Time // see GiveWay
 
 	// used only by Run
 	shared map[blockstore.ID]blockstore.ExtentHealth // shared extents that this pass has read since the last request
@@ -113,8 +113,8 @@ func (s *Scrubber) updateState(fn func(*ScrubState)) {
 	s.initLocked()
 	fn(&s.state)
 	clock.Wake(s.kick)
-	close(s.asked)
-	s.asked = make(chan struct{})
+	close(s.requested)
+	s.requested = make(chan struct{})
 	s.rate = job.RateLimiter{}
 	s.mu.Unlock()
 	s.save()
@@ -125,7 +125,7 @@ func (s *Scrubber) initLocked() {
 		return
 	}
 	s.kick = make(chan struct{}, 1)
-	s.asked = make(chan struct{})
+	s.requested = make(chan struct{})
 	if s.Now == nil {
 		s.Now = time.Now
 	}
@@ -172,14 +172,14 @@ func (s *Scrubber) Run(ctx context.Context) error {
 			switch {
 			case err == nil || ctx.Err() != nil:
 			case fault.KindOf(err) == fault.Busy: // the peer is starting
-				s.wait(ctx, scrubStart)
+				s.wait(ctx, scrubStartWait)
 			default:
 				s.Log.Warn("scrub: interrupted, continues in a minute", "err", err)
-				s.wait(ctx, scrubIdle)
+				s.wait(ctx, scrubIdleWait)
 			}
 			continue
 		}
-		s.wait(ctx, min(scrubIdle, s.Burst.Next().Sub(s.Burst.Now())))
+		s.wait(ctx, min(scrubIdleWait, s.Burst.Next().Sub(s.Burst.Now())))
 	}
 
 	s.save()
@@ -194,7 +194,7 @@ func (s *Scrubber) beginIfDue() bool {
 	if s.mustWait(*st) {
 		return false
 	}
-	if now := s.Now(); !st.Running && (now.Sub(st.Began) >= scrubEvery || clock.IsFarAhead(st.Began, now)) {
+	if now := s.Now(); !st.Running && (now.Sub(st.Began) >= scrubInterval || clock.IsFarAhead(st.Began, now)) {
 		s.beginLocked()
 	}
 	return st.Running
@@ -237,7 +237,7 @@ func (s *Scrubber) continuePass(ctx context.Context) error {
 			s.save()
 			return ctx.Err()
 		}
-		if s.Now().Sub(saved) >= scrubSave {
+		if s.Now().Sub(saved) >= scrubSaveInterval {
 			s.save()
 			saved = s.Now()
 		}
@@ -269,7 +269,7 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	list, next, done, err := v.Replicas(s.Self, s.State().At, scrubView)
+	list, next, done, err := v.Replicas(s.Self, s.State().At, scrubViewRecords)
 	list = slices.DeleteFunc(list, func(k meta.MapEntry) bool {
 		if !pool.MayBeLogged(k.Extent.Span.Extent) {
 			return false
@@ -300,7 +300,7 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 		bad := false
 		if r := reads[id]; r != nil {
 			<-r.ended
-			if !r.made {
+			if !r.done {
 				return false, r.err
 			}
 			bad = len(lackingBlocks([]meta.MapEntry{k}, r.found)) > 0
@@ -366,7 +366,7 @@ func sharedExtents(v *meta.FullView, list []meta.MapEntry) map[blockstore.ID]boo
 
 // cacheCondition keeps the condition of a shared extent for the other files that name it.
 func (s *Scrubber) cacheCondition(id blockstore.ID, c blockstore.ExtentHealth) {
-	if s.shared == nil || len(s.shared) == scrubShared {
+	if s.shared == nil || len(s.shared) == scrubSharedMax {
 		s.shared = map[blockstore.ID]blockstore.ExtentHealth{}
 	}
 	s.shared[id] = c

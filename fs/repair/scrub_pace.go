@@ -8,14 +8,14 @@ import (
 )
 
 const (
-	scrubBursts = int(scrubEvery/clock.Day) - 1 // over which a normal pass is spread; one is left for delays
+	scrubBursts = int(scrubInterval/clock.Day) - 1 // over which a normal pass is spread; one is left for delays
 
-	scrubSlow  = 1 << 20          // lowest rate, in bytes a second
-	scrubFast  = 64 << 20         // rate for each disk of a requested pass, and of one that is far behind
-	scrubSeek  = 16 << 10         // in a normal pass, a smaller extent counts as so many bytes
-	scrubPause = time.Second / 64 // shorter waits are inexact, so they are added up
+	scrubRateMin   = 1 << 20          // lowest rate, in bytes a second
+	scrubRateFast  = 64 << 20         // rate for each disk of a requested pass, and of one that is far behind
+	scrubSeekBytes = 16 << 10         // in a normal pass, a smaller extent counts as so many bytes
+	scrubPauseMin  = time.Second / 64 // shorter waits are inexact, so they are added up
 
-	scrubRest = 4 // on a disk in use, the pause after a read is so many times as long as the read
+	scrubBusyRatio = 4 // on a disk in use, the pause after a read is so many times as long as the read
 )
 
 // mustWait reports whether the pass has to wait for a person or for the next burst.
@@ -25,7 +25,7 @@ func (s *Scrubber) mustWait(st ScrubState) bool {
 
 // rateOf returns the highest rate of a pass in bytes a second.
 func (s *Scrubber) rateOf(st ScrubState) int64 {
-	fast := scrubFast * int64(max(1, s.Disks.UsableCount()))
+	fast := scrubRateFast * int64(max(1, s.Disks.UsableCount()))
 	if st.Fast {
 		return fast
 	}
@@ -34,7 +34,7 @@ func (s *Scrubber) rateOf(st ScrubState) int64 {
 	}
 	days := int(s.Now().Sub(st.Began) / clock.Day)
 	catchUp := min(spread(st.Total-st.Looked, scrubBursts-days), fast)
-	return max(scrubSlow, spread(st.Total, scrubBursts), catchUp)
+	return max(scrubRateMin, spread(st.Total, scrubBursts), catchUp)
 }
 
 // Forecast returns the rate of a running pass in bytes a second, and the time until its end. resumes is zero unless the
@@ -65,23 +65,23 @@ func (s *Scrubber) pace(ctx context.Context, disk int, n int64, took time.Durati
 	open := s.Burst.IsOpen()
 	s.mu.Lock()
 	st := &s.state
-	asked := s.asked
+	asked := s.requested
 	if !st.Fast {
-		n = max(n, scrubSeek)
+		n = max(n, scrubSeekBytes)
 	}
 
 	s.rate.Limit = s.rateOf(*st)
 	wait := s.rate.Reserve(s.Now(), n)
-	if wait < scrubPause {
+	if wait < scrubPauseMin {
 		wait = 0
 	}
 
 	if inUse || time.Since(s.checked) < time.Second {
-		rest := st.pauseAfter(s.Now(), n, took)
-		if open && rest >= wait {
-			st.owed += max(0, int64((took+rest).Seconds()*float64(s.rate.Limit))-n)
+		pause := st.pauseAfter(s.Now(), n, took)
+		if open && pause >= wait {
+			st.owed += max(0, int64((took+pause).Seconds()*float64(s.rate.Limit))-n)
 		}
-		wait = max(wait, rest)
+		wait = max(wait, pause)
 	}
 
 	if !open {
@@ -108,7 +108,7 @@ func (st ScrubState) bytesBehind(now time.Time) int64 {
 // pauseAfter returns the pause after a read of n bytes from a disk in use. It is shorter if the pass would otherwise
 // not end in time, although it reads day and night.
 func (st ScrubState) pauseAfter(now time.Time, n int64, took time.Duration) time.Duration {
-	left := st.Began.Add(scrubEvery - clock.Day/2).Sub(now)
+	left := st.Began.Add(scrubInterval - clock.Day/2).Sub(now)
 	allowed := time.Duration(float64(left) * float64(n) / float64(max(1, n, st.Total-st.Looked)))
-	return max(0, min(scrubRest*took, allowed-took, scrubIdle))
+	return max(0, min(scrubBusyRatio*took, allowed-took, scrubIdleWait))
 }

@@ -19,7 +19,7 @@ type ScrubDisks interface {
 type scrubRead struct {
 	id    blockstore.ID
 	ended chan struct{} // closed when the fields below are final
-	made  bool          // false if the pass has to wait, or after an error
+	done  bool          // false if the pass has to wait, or after an error
 	found blockstore.ExtentHealth
 	err   error
 }
@@ -54,10 +54,10 @@ func (s *Scrubber) readDisk(ctx context.Context, disk int, list []*scrubRead) {
 		r.err = ctx.Err()
 		if r.err == nil && !s.mustWait(s.State()) {
 			r.found, r.err = s.Store.Examine(ctx, r.id)
-			r.made = r.err == nil
+			r.done = r.err == nil
 		}
 		close(r.ended)
-		if r.made {
+		if r.done {
 			s.pace(ctx, disk, int64(r.found.Live.Len())*blockstore.Size, s.Now().Sub(began))
 		}
 	}

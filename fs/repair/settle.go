@@ -22,7 +22,7 @@ type PeerReport struct {
 
 // Settle proposes that commits are stable, as far as the peers have synced them, and removes the records of freed
 // blocks that they have deleted. It does not wait for peers in absent.
-func (rp *Repairer) Settle(ctx context.Context, words []PeerReport, absent []cluster.PeerID) error {
+func (rp *Repairer) Settle(ctx context.Context, reports []PeerReport, absent []cluster.PeerID) error {
 	v, err := rp.o.View()
 	if err != nil {
 		return err
@@ -30,20 +30,20 @@ func (rp *Repairer) Settle(ctx context.Context, words []PeerReport, absent []clu
 	defer v.Close()
 
 	op := meta.MarkStable{Absent: absent}
-	for _, w := range words {
+	for _, w := range reports {
 		op.Marks = append(op.Marks, meta.SyncMark{Peer: w.Peer, Index: w.Synced})
 	}
 
 	// An op that settles nothing is still a log entry. After it every peer would have something to sync and to report
 	// again.
 	var ops []meta.Op
-	if ripe, err := v.WouldSettle(op); err != nil {
+	if settles, err := v.WouldSettle(op); err != nil {
 		return err
-	} else if ripe {
+	} else if settles {
 		ops = append(ops, op)
 	}
 
-	for _, w := range words {
+	for _, w := range reports {
 		freed, err := v.FreedFor(w.Peer, 0, 1)
 		if err != nil {
 			return err
@@ -60,11 +60,11 @@ func (rp *Repairer) Settle(ctx context.Context, words []PeerReport, absent []clu
 // entries are on their way.
 func (rp *Repairer) proposeAllUntilDone(ctx context.Context, ops []meta.Op) error {
 	errs := make([]error, len(ops))
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, op := range ops {
-		all.Go(func() { errs[i] = rp.proposeUntilDone(ctx, op) })
+		wg.Go(func() { errs[i] = rp.proposeUntilDone(ctx, op) })
 	}
-	all.Wait()
+	wg.Wait()
 	return errors.Join(errs...)
 }
 

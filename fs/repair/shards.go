@@ -17,8 +17,8 @@ import (
 // shardTargets remembers the peers selected for shards of a stripe, so that two shards that are rebuilt at once go to
 // different peers. The zero value is empty.
 type shardTargets struct {
-	mu sync.Mutex
-	by map[blockstore.ID][]cluster.PeerID
+	mu       sync.Mutex
+	byStripe map[blockstore.ID][]cluster.PeerID
 }
 
 // pick selects a peer for a shard of a stripe with fn, which must avoid the peers selected before.
@@ -27,12 +27,12 @@ func (t *shardTargets) pick(
 ) (cluster.PeerID, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.by == nil {
-		t.by = map[blockstore.ID][]cluster.PeerID{}
+	if t.byStripe == nil {
+		t.byStripe = map[blockstore.ID][]cluster.PeerID{}
 	}
-	id, err := fn(t.by[stripe])
+	id, err := fn(t.byStripe[stripe])
 	if err == nil {
-		t.by[stripe] = append(t.by[stripe], id)
+		t.byStripe[stripe] = append(t.byStripe[stripe], id)
 	}
 	return id, err
 }
@@ -66,9 +66,9 @@ func (rp *Repairer) copyShard(ctx context.Context, p *CopyPlan, taken *shardTarg
 
 	members := rp.targetMembers(p)
 	shape := placement.Layout{Data: e.Location.Data, Parity: e.Location.Parity}
-	rest := Without(e.Location.Peers, e.Holders())
+	otherPeers := Without(e.Location.Peers, e.Holders())
 	to, err := taken.pick(placement.ShardOf(e.Span.Extent, 0), func(avoid []cluster.PeerID) (cluster.PeerID, error) {
-		policy := rp.o.Pick(shape, slices.Concat(rest, avoid))
+		policy := rp.o.Pick(shape, slices.Concat(otherPeers, avoid))
 		avoid = slices.Concat(avoid, e.Location.Peers, e.Location.Far, p.Dropping, p.useless)
 		picked, _, err := policy.Pick(members, 1, e.Span.Count, avoid)
 		if err != nil {

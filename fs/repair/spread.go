@@ -40,7 +40,7 @@ func (rp *Repairer) findRelief(p *CopyPlan) error {
 
 // isSafer reports whether replicas on the given peers are safer than those that p has.
 func (rp *Repairer) isSafer(p *CopyPlan, peers []cluster.PeerID) bool {
-	if !p.late.IsZero() {
+	if !p.latePeer.IsZero() {
 		return !placement.JudgeOf(rp.o.Members()).Weakens(p.Goal, p.Extent.Location.Peers, peers)
 	}
 	peers = Without(peers, p.far)

@@ -110,20 +110,20 @@ func (s *OrphanSweeper) Pass(ctx context.Context) (swept int, err error) {
 // mark proves nothing.
 func (s *OrphanSweeper) markMapped(ctx context.Context, batch []storedExtent) error {
 	compare := func(x storedExtent, id blockstore.ID) int { return bytes.Compare(x.id[:], id[:]) }
-	for at := (meta.WalkPosition{}); ; {
+	for pos := (meta.WalkPosition{}); ; {
 		_, v, err := s.Latest(ctx)
 		if err != nil {
 			return err
 		}
 		began := time.Now()
-		list, next, done, err := v.Replicas(cluster.PeerID{}, at, WalkStep)
+		list, next, done, err := v.Replicas(cluster.PeerID{}, pos, WalkStep)
 		v.Close()
 		for _, k := range list {
 			if i, found := slices.BinarySearchFunc(batch, k.Extent.Span.Extent, compare); found {
 				batch[i].mapped = true
 			}
 		}
-		at = next
+		pos = next
 		if err != nil || done {
 			return err
 		}
@@ -189,24 +189,24 @@ func (s *OrphanSweeper) deleteOrphans(ctx context.Context, list []pool.OrphanRep
 func (s *OrphanSweeper) orphansOf(v *meta.FullView, sessions []uint64, list []pool.OrphanReplica) (
 	orphans []blockstore.Span, err error,
 ) {
-	var over []pool.OrphanReplica
+	var ended []pool.OrphanReplica
 	for _, x := range list {
 		if x.Note.Ino == 0 || slices.Contains(sessions, x.Note.Session) {
 			continue
 		}
 		s.State.Missing[x.Note.Session] = true
 		if s.State.Over[x.Note.Session] {
-			over = append(over, x)
+			ended = append(ended, x)
 		}
 	}
 
-	named, err := AreReferenced(v, over)
+	named, err := AreReferenced(v, ended)
 	if err != nil {
 		return nil, err
 	}
 
 	copies := map[blockstore.ID]bool{} // true if a map names it
-	for i, x := range over {
+	for i, x := range ended {
 		if !named[i] && x.Note.Session == 0 {
 			copies[x.Span.Extent] = false
 		}
@@ -215,7 +215,7 @@ func (s *OrphanSweeper) orphansOf(v *meta.FullView, sessions []uint64, list []po
 		return nil, err
 	}
 
-	for i, x := range over {
+	for i, x := range ended {
 		if !named[i] && !copies[x.Span.Extent] {
 			orphans = append(orphans, x.Span)
 		}
@@ -225,15 +225,15 @@ func (s *OrphanSweeper) orphansOf(v *meta.FullView, sessions []uint64, list []po
 
 // findInAllMaps searches the whole drive for replicas that were copied or healed. Their notes may name a file that
 // shared only a part of the extent, and is gone. Few such replicas ever look like orphans.
-func findInAllMaps(v *meta.FullView, shown map[blockstore.ID]bool) error {
+func findInAllMaps(v *meta.FullView, found map[blockstore.ID]bool) error {
 	shared, err := v.EverShared()
-	var at meta.WalkPosition
-	for done := !shared || len(shown) == 0; !done && err == nil; {
+	var pos meta.WalkPosition
+	for done := !shared || len(found) == 0; !done && err == nil; {
 		var list []meta.MapEntry
-		list, at, done, err = v.Replicas(cluster.PeerID{}, at, WalkStep)
+		list, pos, done, err = v.Replicas(cluster.PeerID{}, pos, WalkStep)
 		for _, k := range list {
-			if _, asked := shown[k.Extent.Span.Extent]; asked {
-				shown[k.Extent.Span.Extent] = true
+			if _, asked := found[k.Extent.Span.Extent]; asked {
+				found[k.Extent.Span.Extent] = true
 			}
 		}
 	}
@@ -246,7 +246,7 @@ func AreReferenced(v *meta.FullView, list []pool.OrphanReplica) ([]bool, error) 
 	named := make([]bool, len(list))
 	replaced := map[uint64]map[blockstore.ID]bool{} // by file, extents that unsynced commits have replaced
 	// By file, extents that were not found near their offset; true if found elsewhere.
-	far := map[uint64]map[blockstore.ID]bool{}
+	displaced := map[uint64]map[blockstore.ID]bool{}
 	for i, x := range list {
 		ino := x.Note.Ino
 		var err error
@@ -267,21 +267,21 @@ func AreReferenced(v *meta.FullView, list []pool.OrphanReplica) ([]bool, error) 
 			return nil, err
 		}
 		if !named[i] {
-			if far[x.Note.Ino] == nil {
-				far[x.Note.Ino] = map[blockstore.ID]bool{}
+			if displaced[x.Note.Ino] == nil {
+				displaced[x.Note.Ino] = map[blockstore.ID]bool{}
 			}
-			far[x.Note.Ino][x.Span.Extent] = false
+			displaced[x.Note.Ino][x.Span.Extent] = false
 		}
 	}
 
-	for ino, shown := range far {
+	for ino, shown := range displaced {
 		if err := findInMap(v, meta.Ino(ino), shown); err != nil {
 			return nil, err
 		}
 	}
 
 	for i, x := range list {
-		named[i] = named[i] || far[x.Note.Ino][x.Span.Extent]
+		named[i] = named[i] || displaced[x.Note.Ino][x.Span.Extent]
 	}
 	return named, nil
 }
@@ -312,7 +312,7 @@ func isNamedAtOffset(v *meta.FullView, x pool.OrphanReplica) (bool, error) {
 const mapStep = 4096 // records of a file's map per read
 
 // findInMap searches a file's map once for the given extents.
-func findInMap(v *meta.FullView, ino meta.Ino, shown map[blockstore.ID]bool) error {
+func findInMap(v *meta.FullView, ino meta.Ino, found map[blockstore.ID]bool) error {
 	for off := int64(0); ; {
 		m, err := v.ExtentsFrom(ino, off, mapStep)
 		if errors.Is(err, fault.NotExist) {
@@ -322,8 +322,8 @@ func findInMap(v *meta.FullView, ino meta.Ino, shown map[blockstore.ID]bool) err
 			return err
 		}
 		for _, e := range m {
-			if _, asked := shown[e.Span.Extent]; asked {
-				shown[e.Span.Extent] = true
+			if _, asked := found[e.Span.Extent]; asked {
+				found[e.Span.Extent] = true
 			}
 		}
 		off = m[len(m)-1].End()

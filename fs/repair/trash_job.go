@@ -13,19 +13,19 @@ import (
 // trashJob turns entries of the trash into orphans when their time has come.
 func (j *Jobs) trashJob() job.Job {
 	began := time.Now()
-	rp := &trash.Purger{Running: func() time.Duration { return time.Since(began) },
+	purger := &trash.Purger{Running: func() time.Duration { return time.Since(began) },
 		View: j.rp.o.View, Members: j.c.Roster, Cramped: j.c.Cramped, Open: j.openFiles, Recall: j.rp.Recall,
 		Propose: func(ctx context.Context, op meta.Op) (meta.Result, error) {
-			ctx, cancel := context.WithTimeout(ctx, reapWithin)
+			ctx, cancel := context.WithTimeout(ctx, reapTimeout)
 			defer cancel()
 			return j.rp.o.Propose(ctx, op)
 		},
 		Stuck: func() bool { return j.stuck.Load() && j.c.Safety().Repairable.Extents > 0 },
 		Event: j.c.Event, Now: time.Now, Changes: &j.Trash, Size: j.c.TrashSize, Gain: j.c.Gain}
 
-	return job.Job{Name: "trash", Level: level.Safety, Begin: rp.Begin, Failure: "the trash is not cleared",
+	return job.Job{Name: "trash", Level: level.Safety, Begin: purger.Begin, Failure: "the trash is not cleared",
 		Step: func(ctx context.Context) (job.StepResult, error) {
-			_, err := rp.Step(ctx)
+			_, err := purger.Step(ctx)
 			return job.More, err
 		}}
 }

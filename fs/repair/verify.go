@@ -47,11 +47,11 @@ func (s *StartupVerifier) Run(ctx context.Context) (lost, damaged int, err error
 			return lost, damaged, err
 		}
 
-		var only []meta.MapEntry
+		var soleCopies []meta.MapEntry
 		changed := false
 		for _, m := range missing {
 			if len(m.Extent.Holders()) == 1 || (s.Elsewhere != nil && !s.Elsewhere(ctx, m.Extent)) {
-				only = append(only, m)
+				soleCopies = append(soleCopies, m)
 				continue
 			}
 			switch err := withdrawHolder(ctx, s.Propose, s.Self, m); {
@@ -67,8 +67,8 @@ func (s *StartupVerifier) Run(ctx context.Context) (lost, damaged int, err error
 		if changed {
 			continue // check the same files again
 		}
-		damaged += len(only)
-		for _, m := range only {
+		damaged += len(soleCopies)
+		for _, m := range soleCopies {
 			if s.Damaged != nil {
 				s.Damaged(m)
 			}

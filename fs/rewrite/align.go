@@ -25,34 +25,36 @@ import (
 //
 // The given function is called before each batch, and returns an error if AlignReplicas must end. AlignReplicas returns
 // how many records it has changed, and how many it could not change.
-func (rw *Rewriter) AlignReplicas(ctx context.Context, may func() error) (aligned, left int, err error) {
+func (rw *Rewriter) AlignReplicas(ctx context.Context, mayContinue func() error) (aligned, left int, err error) {
 	for {
-		models := map[blockstore.ID]targetReplicas{}
-		n, left, err := rw.alignBatch(ctx, may, models)
+		targets := map[blockstore.ID]targetReplicas{}
+		n, left, err := rw.alignBatch(ctx, mayContinue, targets)
 		aligned += n
-		if err != nil || n == 0 || !sharedMax.Full(len(models)) {
+		if err != nil || n == 0 || !sharedMax.Full(len(targets)) {
 			return aligned, left, err
 		}
 	}
 }
 
 // alignBatch is AlignReplicas for as many extents as models has room for.
-func (rw *Rewriter) alignBatch(ctx context.Context, may func() error, models map[blockstore.ID]targetReplicas) (
+func (rw *Rewriter) alignBatch(
+	ctx context.Context, mayContinue func() error, targets map[blockstore.ID]targetReplicas,
+) (
 	aligned, left int, err error,
 ) {
-	members := rw.o.Members()
-	if err := rw.forEachShared(ctx, may, func(v *meta.FullView, list []meta.MapEntry) error {
-		return findTargets(v, members, list, models)
-	}); err != nil || len(models) == 0 {
+	members := rw.opts.Members()
+	if err := rw.forEachShared(ctx, mayContinue, func(v *meta.FullView, list []meta.MapEntry) error {
+		return findTargets(v, members, list, targets)
+	}); err != nil || len(targets) == 0 {
 		return 0, 0, err
 	}
 
 	var plans []repair.CopyPlan
-	err = rw.forEachShared(ctx, may, func(v *meta.FullView, list []meta.MapEntry) error {
-		more, err := rw.planAlignments(v, members, list, models)
+	err = rw.forEachShared(ctx, mayContinue, func(v *meta.FullView, list []meta.MapEntry) error {
+		more, err := rw.planAlignments(v, members, list, targets)
 		plans = append(plans, more...)
 		for err == nil && len(plans) > 0 {
-			if err = may(); err != nil {
+			if err = mayContinue(); err != nil {
 				return err
 			}
 			n := repair.BatchSize(plans)
@@ -69,22 +71,22 @@ func (rw *Rewriter) alignBatch(ctx context.Context, may func() error, models map
 
 // forEachShared calls fn for all replicated extents that several records may name, some at a time.
 func (rw *Rewriter) forEachShared(
-	ctx context.Context, may func() error, fn func(*meta.FullView, []meta.MapEntry) error,
+	ctx context.Context, mayContinue func() error, fn func(*meta.FullView, []meta.MapEntry) error,
 ) error {
-	var at meta.WalkPosition
+	var pos meta.WalkPosition
 	for done := false; !done; {
-		if err := may(); err != nil {
+		if err := mayContinue(); err != nil {
 			return err
 		}
 
 		began := time.Now()
-		v, err := rw.o.View()
+		v, err := rw.opts.View()
 		if err != nil {
 			return err
 		}
 
 		var list []meta.MapEntry
-		if list, at, done, err = v.SharedIn(at, repair.WalkStep); err == nil {
+		if list, pos, done, err = v.SharedIn(pos, repair.WalkStep); err == nil {
 			err = fn(v, list)
 		}
 		v.Close()
@@ -120,10 +122,10 @@ func (r targetReplicas) isBetter(o targetReplicas) bool {
 
 // findTargets adds the best replicas of those extents in list that have more replicas than a file of theirs names.
 func findTargets(
-	v *meta.FullView, members cluster.View, list []meta.MapEntry, models map[blockstore.ID]targetReplicas,
+	v *meta.FullView, members cluster.View, list []meta.MapEntry, targets map[blockstore.ID]targetReplicas,
 ) error {
-	for _, kept := range list {
-		e := kept.Extent
+	for _, record := range list {
+		e := record.Extent
 		m := targetReplicas{blocks: e.Span.Count, peers: e.Location.Peers}
 		reliable := true
 		for _, id := range m.peers {
@@ -134,8 +136,8 @@ func findTargets(
 			m.fill += float64(p.Stored) / float64(max(1, p.Capacity))
 		}
 
-		old, known := models[e.Span.Extent]
-		if !reliable || (known && !m.isBetter(old)) || (!known && sharedMax.Full(len(models))) {
+		old, known := targets[e.Span.Extent]
+		if !reliable || (known && !m.isBetter(old)) || (!known && sharedMax.Full(len(targets))) {
 			continue
 		}
 
@@ -144,7 +146,7 @@ func findTargets(
 			return err
 		}
 		if len(holdersOf(shared, e.Span)) > len(m.peers) {
-			models[e.Span.Extent] = m
+			targets[e.Span.Extent] = m
 		}
 	}
 	return nil
@@ -162,24 +164,25 @@ func holdersOf(shared []meta.PeerBlocks, s blockstore.Span) (ids []cluster.PeerI
 
 // planAlignments returns the changes that make the records in list name the replicas of their models.
 func (rw *Rewriter) planAlignments(
-	v *meta.FullView, members cluster.View, list []meta.MapEntry, models map[blockstore.ID]targetReplicas,
+	v *meta.FullView, members cluster.View, list []meta.MapEntry, targets map[blockstore.ID]targetReplicas,
 ) (plans []repair.CopyPlan, err error) {
 	judge := placement.JudgeOf(members)
-	for _, kept := range list {
-		e := kept.Extent
-		m, found := models[e.Span.Extent]
+	for _, record := range list {
+		e := record.Extent
+		m, found := targets[e.Span.Extent]
 		have := e.Location.Peers
 		next := m.peers
 		if !found || len(have) > len(next) || len(repair.Without(have, next)) == 0 {
 			continue
 		}
 
-		file, err := v.Stat(kept.Ino)
+		file, err := v.Stat(record.Ino)
 		if err != nil {
 			return nil, err
 		}
 		if len(have) < len(next) { // its layout asks for fewer
-			if next, err = placement.ChooseKeepers(rw.o.Pick(file.Layout, nil), members, next, len(have)); err != nil {
+			if next, err = placement.ChooseKeepers(rw.opts.Pick(file.Layout, nil), members, next,
+				len(have)); err != nil {
 				continue
 			}
 		}
@@ -192,7 +195,7 @@ func (rw *Rewriter) planAlignments(
 		if err != nil {
 			return nil, err
 		}
-		p := repair.CopyPlan{UnderReplicated: meta.UnderReplicated{Ino: kept.Ino, Extent: e},
+		p := repair.CopyPlan{UnderReplicated: meta.UnderReplicated{Ino: record.Ino, Extent: e},
 			New: repair.Without(next, have)}
 		if len(repair.Without(p.New, holdersOf(shared, e.Span))) > 0 {
 			continue // they have only a part of what this file needs

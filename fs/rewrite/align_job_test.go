@@ -16,9 +16,9 @@ func TestSharedExtentsAreAlignedOnceForEachCause(t *testing.T) {
 	well := true
 	var during func()
 	a := replicaAligner{
-		log: slog.New(slog.DiscardHandler), calm: time.Hour,
-		known: func() (state.BalanceStatus, error) { return run, nil },
-		well:  func() bool { return well },
+		log: slog.New(slog.DiscardHandler), retryPause: time.Hour,
+		balancing: func() (state.BalanceStatus, error) { return run, nil },
+		healthy:   func() bool { return well },
 		align: func(_ context.Context, may func() error) (int, int, error) {
 			walks++
 			if during != nil {

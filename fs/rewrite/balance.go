@@ -73,15 +73,15 @@ func (s *SharedMoves) end(m *replicaMove) {
 var sharedMax = caps.New("shared extents that move", 1<<18, 3)
 
 // priorMove returns the move that another name of an extent has made, if kept can do the same.
-func (s *SharedMoves) priorMove(kept meta.MapEntry) (from, to cluster.PeerID, ok bool) {
-	m := s.moved[kept.Extent.Span.Extent]
-	if m == nil || kept.Ino == meta.Striped {
+func (s *SharedMoves) priorMove(record meta.MapEntry) (from, to cluster.PeerID, ok bool) {
+	m := s.moved[record.Extent.Span.Extent]
+	if m == nil || record.Ino == meta.Striped {
 		return from, to, false
 	}
 	// The move has copied the blocks that are shared. The rest of the extent may belong to one file alone.
 	copied := m.Extent.Span
-	span := kept.Extent.Span
-	have := kept.Extent.Location.Peers
+	span := record.Extent.Span
+	have := record.Extent.Location.Peers
 	if span.First < copied.First || span.First+span.Count > copied.First+copied.Count {
 		return from, to, false
 	}
@@ -110,16 +110,16 @@ func (m *replicaMove) peers() []cluster.PeerID {
 // the gate. Then an op replaces the old peer with the new one in the map, and the old peer deletes its copy.
 // So the number of copies never drops during a move.
 func (rw *Rewriter) Balance(ctx context.Context, o BalanceOptions) error {
-	var at meta.WalkPosition
+	var pos meta.WalkPosition
 	o.Shared.more = false
 	o.Shared.emptied = false
 	for done := false; !done; {
 		began := time.Now()
-		moves, next, last, err := rw.chooseMoves(o, at)
+		moves, next, last, err := rw.chooseMoves(o, pos)
 		if err != nil {
 			return err
 		}
-		at = next
+		pos = next
 		done = last
 
 		if o.Look {
@@ -141,11 +141,11 @@ func (rw *Rewriter) Balance(ctx context.Context, o BalanceOptions) error {
 			}
 
 			n := 0
-			most := int64(moveBytes)
-			if rw.o.Rate > 0 {
-				most = min(most, rw.o.Rate)
+			limit := int64(moveBytes)
+			if rw.opts.Rate > 0 {
+				limit = min(limit, rw.opts.Rate)
 			}
-			for bytes := int64(0); n < len(moves) && bytes < most; n++ {
+			for bytes := int64(0); n < len(moves) && bytes < limit; n++ {
 				bytes += moves[n].item.Bytes
 			}
 
@@ -162,26 +162,26 @@ func (rw *Rewriter) Balance(ctx context.Context, o BalanceOptions) error {
 
 // chooseMoves shows the next extents to a plan and returns what moves.
 func (rw *Rewriter) chooseMoves(
-	o BalanceOptions, at meta.WalkPosition,
+	o BalanceOptions, pos meta.WalkPosition,
 ) (moves []*replicaMove, next meta.WalkPosition, done bool, err error) {
 	p := o.Plan
-	v, err := rw.o.View()
+	v, err := rw.opts.View()
 	if err != nil {
-		return nil, at, false, err
+		return nil, pos, false, err
 	}
 	defer v.Close()
-	list, next, done, err := v.Replicas(cluster.PeerID{}, at, repair.WalkStep)
+	list, next, done, err := v.Replicas(cluster.PeerID{}, pos, repair.WalkStep)
 	if err != nil {
-		return nil, at, false, err
+		return nil, pos, false, err
 	}
 
-	var around repair.PieceCounts
+	var counts repair.PieceCounts
 	var stripe blockstore.ID   // that was seen last, and
 	var taken []cluster.PeerID // peers that get a shard of it
-	for _, kept := range list {
-		m := &replicaMove{CopyPlan: repair.CopyPlan{UnderReplicated: meta.UnderReplicated{Ino: kept.Ino,
-			Extent: kept.Extent}}}
-		m.from, m.to, m.follows = o.Shared.priorMove(kept)
+	for _, record := range list {
+		m := &replicaMove{CopyPlan: repair.CopyPlan{UnderReplicated: meta.UnderReplicated{Ino: record.Ino,
+			Extent: record.Extent}}}
+		m.from, m.to, m.follows = o.Shared.priorMove(record)
 		if m.follows {
 			moves = append(moves, m)
 			continue
@@ -190,12 +190,12 @@ func (rw *Rewriter) chooseMoves(
 		if p == nil {
 			continue
 		}
-		m.item, err = balanceExtentOf(v, kept)
+		m.item, err = balanceExtentOf(v, record)
 		if err != nil {
-			return nil, at, false, err
+			return nil, pos, false, err
 		}
 
-		if id := placement.ShardOf(kept.Extent.Span.Extent, 0); kept.Ino == meta.Striped {
+		if id := placement.ShardOf(record.Extent.Span.Extent, 0); record.Ino == meta.Striped {
 			if id != stripe {
 				stripe = id
 				taken = nil
@@ -209,8 +209,8 @@ func (rw *Rewriter) chooseMoves(
 			continue
 		}
 
-		if ok, err = rw.canMove(v, &around, o, m); err != nil {
-			return nil, at, false, err
+		if ok, err = rw.canMove(v, &counts, o, m); err != nil {
+			return nil, pos, false, err
 		}
 		if !ok {
 			p.Undo(m.item, m.from, m.to)
@@ -221,29 +221,29 @@ func (rw *Rewriter) chooseMoves(
 	}
 
 	if err := rw.noteDropping(v, moves); err != nil {
-		return nil, at, false, err
+		return nil, pos, false, err
 	}
 
 	moves = slices.DeleteFunc(moves, func(m *replicaMove) bool {
-		back := !m.follows && !m.packed && slices.Contains(m.Dropping, m.to)
-		if back {
+		cancelled := !m.follows && !m.packed && slices.Contains(m.Dropping, m.to)
+		if cancelled {
 			p.Undo(m.item, m.from, m.to)
 			delete(o.Shared.moved, m.Extent.Span.Extent)
 		}
-		return back
+		return cancelled
 	})
 	return moves, next, done, nil
 }
 
 // balanceExtentOf returns an extent as a plan wants it.
-func balanceExtentOf(v *meta.FullView, kept meta.MapEntry) (balance.Extent, error) {
-	e := kept.Extent
+func balanceExtentOf(v *meta.FullView, record meta.MapEntry) (balance.Extent, error) {
+	e := record.Extent
 	item := balance.Extent{Bytes: e.Span.Bytes(), Holders: e.Holders()}
-	if kept.Ino == meta.Striped {
+	if record.Ino == meta.Striped {
 		item.Others, item.Goal = slices.Concat(e.Location.Peers, e.Location.Far), placement.Layout{}.GoalOf(e.Location)
 		return item, nil
 	}
-	file, err := v.Stat(kept.Ino)
+	file, err := v.Stat(record.Ino)
 	item.Goal = file.Layout.Goal()
 	if err == nil && file.Layout.PolicyName() == placement.LocalFirst && len(item.Holders) > 0 {
 		item.Others, item.Holders = item.Holders[:1], item.Holders[1:] // the first one is on the writer's machine
@@ -255,13 +255,13 @@ func balanceExtentOf(v *meta.FullView, kept meta.MapEntry) (balance.Extent, erro
 // once. So the record must cover its whole extent, and the new peer must never have had a part of that extent for other
 // records. A file in a pack that has no clones also counts as whole, because the move writes it as a new extent.
 func (rw *Rewriter) canMove(
-	v *meta.FullView, around *repair.PieceCounts, o BalanceOptions, m *replicaMove,
+	v *meta.FullView, counts *repair.PieceCounts, o BalanceOptions, m *replicaMove,
 ) (bool, error) {
 	if m.Ino == meta.Striped {
 		return true, nil
 	}
 	var err error
-	m.Pieces, err = around.Count(v, m.UnderReplicated)
+	m.Pieces, err = counts.Count(v, m.UnderReplicated)
 	if err != nil {
 		return false, err
 	}
@@ -309,7 +309,7 @@ func (rw *Rewriter) moveBatch(ctx context.Context, o BalanceOptions, moves []*re
 		}
 	})
 
-	members := rw.o.Members()
+	members := rw.opts.Members()
 	rw.repairer.CheckDrops(ctx, len(moves), func(i int) (*repair.CopyPlan, []*repair.DropRequest) {
 		m := moves[i]
 		if m.packed {
@@ -339,7 +339,7 @@ func (rw *Rewriter) moveBatch(ctx context.Context, o BalanceOptions, moves []*re
 
 		o.Plan.Undo(m.item, m.from, m.to)
 		if !errors.Is(m.Err, fault.Conflict) && ctx.Err() == nil {
-			rw.o.Log.Debug("an extent was not moved", "extent", m.Extent.Span.Extent, "from", m.from.Short(), "to",
+			rw.opts.Log.Debug("an extent was not moved", "extent", m.Extent.Span.Extent, "from", m.from.Short(), "to",
 				m.to.Short(), "err", m.Err)
 		}
 	}
@@ -347,10 +347,10 @@ func (rw *Rewriter) moveBatch(ctx context.Context, o BalanceOptions, moves []*re
 
 // copyToNewPeer copies the extent of m to its new peer.
 func (rw *Rewriter) copyToNewPeer(ctx context.Context, m *replicaMove) error {
-	if err := rw.moving.Wait(ctx, m.item.Bytes); err != nil {
+	if err := rw.moveRate.Wait(ctx, m.item.Bytes); err != nil {
 		return err
 	}
-	members := rw.o.Members()
+	members := rw.opts.Members()
 	if p := members.Find(m.to); p == nil || p.State != cluster.Alive || !p.Available() || p.InMaintenance {
 		return fault.New("balance", fault.Unreachable, "%s takes nothing any more", m.to.Short())
 	}
@@ -358,7 +358,7 @@ func (rw *Rewriter) copyToNewPeer(ctx context.Context, m *replicaMove) error {
 		return rw.unpack(ctx, m)
 	}
 	note := blockstore.ExtentOwner{Ino: uint64(m.Ino), Off: m.Extent.Off, Time: time.Now().UnixNano()}
-	return rw.o.Pool.Copy(ctx, m.Extent.Span, note, m.Extent.Location, m.to)
+	return rw.opts.Pool.Copy(ctx, m.Extent.Span, note, m.Extent.Location, m.to)
 }
 
 // commitMove names the new peer instead of the old one.
@@ -369,11 +369,11 @@ func (rw *Rewriter) commitMove(ctx context.Context, m *replicaMove) error {
 			meta.ReplaceExtents{Ino: m.Ino, Old: []extent.Extent{e}, New: m.Next})
 	}
 	if m.Ino == meta.Striped {
-		_, err := rw.o.Propose(ctx, meta.MoveShard{Shard: e.Span.Extent, From: m.from, To: m.to})
+		_, err := rw.opts.Propose(ctx, meta.MoveShard{Shard: e.Span.Extent, From: m.from, To: m.to})
 		return err
 	}
 	next := e
 	next.Location.Peers = m.peers()
-	_, err := rw.o.Propose(ctx, meta.ReplaceExtents{Ino: m.Ino, Old: []extent.Extent{e}, New: []extent.Extent{next}})
+	_, err := rw.opts.Propose(ctx, meta.ReplaceExtents{Ino: m.Ino, Old: []extent.Extent{e}, New: []extent.Extent{next}})
 	return err
 }

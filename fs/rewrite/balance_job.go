@@ -18,32 +18,33 @@ import (
 )
 
 const (
-	balanceLook   = time.Second      // maximal time between two looks at how full the peers are
-	balanceSettle = 10 * time.Second // time after a walk in which all peers delete the moved data and report that
-	balanceReport = 5 * time.Second  // time between two records of the progress in the log
-	// balanceWalks limits the walks of a run. Usually the second one finds nothing. More are needed if programs write
-	// faster than data can move.
-	balanceWalks = 8
+	balancePoll = time.Second // maximal time between two looks at how full the peers are
+	// time after a walk in which all peers delete the moved data and report that
+	balanceSettle         = 10 * time.Second
+	balanceReportInterval = 5 * time.Second // time between two records of the progress in the log
+	// balanceWalksMax limits the walks of a run. Usually the second one finds nothing. More are needed if programs
+	// write faster than data can move.
+	balanceWalksMax = 8
 )
 
 // balancer is the memory of balanceJob.
 type balancer struct {
 	*Jobs
-	calm   time.Duration
-	watch  balance.Trigger
-	walks  int       // of this run, under this leader
-	moved  bool      // the last walk has moved data
-	walked time.Time // end of the last walk
-	shared SharedMoves
-	before cluster.View             // the peers before the last walk
-	gained map[cluster.PeerID]int64 // bytes in that walk; negative if a peer has given data away
+	startAfter time.Duration
+	watch      balance.Trigger
+	walks      int       // of this run, under this leader
+	moved      bool      // the last walk has moved data
+	walkEnded  time.Time // end of the last walk
+	shared     SharedMoves
+	before     cluster.View             // the peers before the last walk
+	gained     map[cluster.PeerID]int64 // bytes in that walk; negative if a peer has given data away
 }
 
 // balanceJob moves data from full peers to emptier ones. Package balance makes the decisions.
 func (j *Jobs) balanceJob() job.Job {
-	b := &balancer{Jobs: j, calm: cmp.Or(j.o.BalanceAfter, balance.StartAfter)}
+	b := &balancer{Jobs: j, startAfter: cmp.Or(j.opts.BalanceAfter, balance.StartAfter)}
 	return job.Job{
-		Name: "balancing", Every: min(balanceLook, b.calm/4), Level: level.Balance, Failure: "data is not moved",
+		Name: "balancing", Every: min(balancePoll, b.startAfter/4), Level: level.Balance, Failure: "data is not moved",
 		Step: b.step,
 		Begin: func() {
 			b.watch.Reset()
@@ -90,7 +91,7 @@ func (b *balancer) recordRun(ctx context.Context, run state.BalanceStatus) error
 
 // BalancePlan creates a plan for the present state of the peers.
 func (j *Jobs) BalancePlan() (*balance.Plan, error) {
-	v, err := j.rw.o.View()
+	v, err := j.rw.opts.View()
 	if err != nil {
 		return nil, err
 	}
@@ -110,7 +111,7 @@ func (j *Jobs) Preview(ctx context.Context, plan *balance.Plan, fn func(from, to
 // Peers returns the members with the amounts that they report. Data on its way to a peer is not added, because it would
 // be counted twice for up to ten seconds after its arrival.
 func (j *Jobs) Peers() cluster.View {
-	v := j.rw.o.Members()
+	v := j.rw.opts.Members()
 	for i := range v.Peers {
 		v.Peers[i].InFlight = 0
 	}
@@ -121,12 +122,12 @@ func (j *Jobs) Peers() cluster.View {
 // their data may move anyway.
 func (b *balancer) isDue(known state.BalanceStatus) bool {
 	rest := float64(known.Rest) / 1000
-	if !b.watch.Observe(time.Now(), balance.NewPlan(b.Peers(), 0).Spread(), rest, b.calm) {
+	if !b.watch.Observe(time.Now(), balance.NewPlan(b.Peers(), 0).Spread(), rest, b.startAfter) {
 		return false
 	}
 
 	b.watch.Reset() // the checks below count in the state, so they are not made every second
-	if b.o.Repair.RepairDue() || !b.isSettled() {
+	if b.opts.Repair.RepairDue() || !b.isSettled() {
 		return false
 	}
 	plan, err := b.BalancePlan()
@@ -135,14 +136,14 @@ func (b *balancer) isDue(known state.BalanceStatus) bool {
 
 // isSettled reports whether all members are present or declared dead, and no surplus replicas remain to be deleted.
 func (b *balancer) isSettled() bool {
-	members := b.rw.o.Members()
+	members := b.rw.opts.Members()
 	for _, p := range members.Peers {
 		if p.Seen == cluster.Dead && p.State != cluster.Dead && !p.NoStore && !members.Far(p.ID) {
 			return false
 		}
 	}
-	any, err := b.hasSurplus(repair.DrainedPeers(members))
-	return err == nil && !any
+	found, err := b.hasSurplus(repair.DrainedPeers(members))
+	return err == nil && !found
 }
 
 func (b *balancer) beginRun(ctx context.Context) error {
@@ -155,7 +156,7 @@ func (b *balancer) beginRun(ctx context.Context) error {
 	b.walks = 0
 	run := state.BalanceStatus{Began: time.Now().UnixNano(), Left: plan.BytesLeft()}
 	if plan.Spread() > balance.StopSpread {
-		b.o.Event("rebalance began", fmt.Sprintf("the fills of the peers differ by %.0f %%: %s move",
+		b.opts.Event("rebalance began", fmt.Sprintf("the fills of the peers differ by %.0f %%: %s move",
 			100*plan.Spread(), cluster.FormatBytes(run.Left)))
 	}
 	return b.recordRun(ctx, run)
@@ -163,8 +164,8 @@ func (b *balancer) beginRun(ctx context.Context) error {
 
 // continueRun does the next walk of a run, or ends the run.
 func (b *balancer) continueRun(ctx context.Context, run state.BalanceStatus) error {
-	if since := time.Since(b.walked); b.walks > 0 && since < balanceSettle &&
-		(since < b.calm || !b.amountsAreCurrent()) {
+	if since := time.Since(b.walkEnded); b.walks > 0 && since < balanceSettle &&
+		(since < b.startAfter || !b.amountsAreCurrent()) {
 		return nil
 	}
 
@@ -172,7 +173,7 @@ func (b *balancer) continueRun(ctx context.Context, run state.BalanceStatus) err
 	if err != nil {
 		return err
 	}
-	apart := plan.Spread()
+	spread := plan.Spread()
 	if b.walks == 0 {
 		b.shared = SharedMoves{}
 	}
@@ -180,28 +181,28 @@ func (b *balancer) continueRun(ctx context.Context, run state.BalanceStatus) err
 	walk := BalanceOptions{Plan: plan, Shared: &b.shared, Go: b.awaitRepair}
 	switch {
 	case run.Held:
-		return b.endRun(ctx, run, apart, "somebody has stopped it")
+		return b.endRun(ctx, run, spread, "somebody has stopped it")
 	case b.walks > 0 && b.shared.Unfinished(): // the plan is correct only after these moves
 		walk.Plan = nil
-	case apart <= balance.StopSpread:
-		return b.endRun(ctx, run, apart, "")
+	case spread <= balance.StopSpread:
+		return b.endRun(ctx, run, spread, "")
 	case b.walks > 0 && !b.moved:
-		return b.endRun(ctx, run, apart,
+		return b.endRun(ctx, run, spread,
 			"nothing more can move: copies stay on different machines and in different zones, "+
 				"and a tenth of each peer stays free")
-	case b.walks >= balanceWalks:
-		return b.endRun(ctx, run, apart, "programs write faster than data can move")
+	case b.walks >= balanceWalksMax:
+		return b.endRun(ctx, run, spread, "programs write faster than data can move")
 	}
 
 	b.moved = false
 	b.before = b.Peers()
 	b.gained = map[cluster.PeerID]int64{}
 	left := plan.BytesLeft() + run.Moved
-	note := func() error {
+	record := func() error {
 		run.Left = max(0, left-run.Moved)
 		return b.recordRun(ctx, run)
 	}
-	report := job.Reporter(balanceReport, note)
+	report := job.Reporter(balanceReportInterval, record)
 
 	walk.Moved = func(from, to cluster.PeerID, bytes int64) {
 		b.moved = true
@@ -213,7 +214,7 @@ func (b *balancer) continueRun(ctx context.Context, run state.BalanceStatus) err
 
 	err = b.rw.Balance(ctx, walk)
 	b.walks = b.walks + 1
-	b.walked = time.Now()
+	b.walkEnded = time.Now()
 	if b.shared.emptied { // the table has limited these walks, so they do not count
 		b.walks = 1
 		b.moved = true
@@ -221,7 +222,7 @@ func (b *balancer) continueRun(ctx context.Context, run state.BalanceStatus) err
 	if err != nil && fault.KindOf(err) != fault.Canceled {
 		return err
 	}
-	return note()
+	return record()
 }
 
 // amountsAreCurrent reports whether the amounts of all peers include the last walk. A plan from older ones would move
@@ -229,12 +230,12 @@ func (b *balancer) continueRun(ctx context.Context, run state.BalanceStatus) err
 func (b *balancer) amountsAreCurrent() bool {
 	now := b.Peers()
 	for id, gained := range b.gained {
-		was := b.before.Find(id)
-		is := now.Find(id)
-		if was == nil || is == nil {
+		before := b.before.Find(id)
+		after := now.Find(id)
+		if before == nil || after == nil {
 			continue
 		}
-		if seen := is.Stored - was.Stored; (gained > 0 && seen < gained) || (gained < 0 && seen > gained) {
+		if seen := after.Stored - before.Stored; (gained > 0 && seen < gained) || (gained < 0 && seen > gained) {
 			return false
 		}
 	}
@@ -250,19 +251,19 @@ func (b *balancer) awaitRepair(ctx context.Context) error {
 			return err
 		case known.Held:
 			return fault.New("balance", fault.Canceled, "it was stopped")
-		case !b.o.Repair.RepairDue():
+		case !b.opts.Repair.RepairDue():
 			return ctx.Err()
 		}
-		if !clock.Sleep(ctx, balanceLook) {
+		if !clock.Sleep(ctx, balancePoll) {
 			return ctx.Err()
 		}
 	}
 }
 
-func (b *balancer) endRun(ctx context.Context, run state.BalanceStatus, apart float64, why string) error {
+func (b *balancer) endRun(ctx context.Context, run state.BalanceStatus, spread float64, why string) error {
 	run.Ended = time.Now().UnixNano()
 	run.Left = 0
-	run.Rest = int64(1000 * apart)
+	run.Rest = int64(1000 * spread)
 	run.Note = why
 	if err := b.recordRun(ctx, run); err != nil {
 		return err
@@ -273,11 +274,11 @@ func (b *balancer) endRun(ctx context.Context, run state.BalanceStatus, apart fl
 	if run.Moved > 0 {
 		text := fmt.Sprintf("%s moved in %v: the fills of the peers differ by %.0f %%", cluster.FormatBytes(run.Moved),
 			took,
-			100*apart)
+			100*spread)
 		if why != "" {
 			text += "; " + why
 		}
-		b.o.Event("rebalance done", text)
+		b.opts.Event("rebalance done", text)
 	}
 	return nil
 }
@@ -289,7 +290,7 @@ const steadyRun = 2 * balanceSettle
 // SecondsToMove returns how long it takes to move that many bytes. It uses the rate of this run or the last one, or
 // else the highest allowed rate. It returns nil if the time is unknown.
 func (j *Jobs) SecondsToMove(bytes int64) *float64 {
-	rate := float64(j.rw.o.Rate)
+	rate := float64(j.rw.opts.Rate)
 	if known, err := j.Balancing(); err == nil && known.Moved > 0 {
 		ended := cmp.Or(known.Ended, time.Now().UnixNano())
 		if took := time.Duration(ended - known.Began); took >= steadyRun || (known.IsRunning() && took > 0) {

@@ -31,13 +31,13 @@ import (
 //
 // Package striping decides what shares a stripe, and when.
 const (
-	stripeLook = 4 << 10 // extents per view
+	convertViewExtents = 4 << 10 // extents per view
 
 	_ = uint(meta.PackMax - striping.MaxPieces) // one op can name all pieces of a stripe
 )
 
-// sharedMost limits the spans of which some names are known, and others still looked for.
-var sharedMost = caps.New("shared pieces in a conversion", 1<<16, 4)
+// sharedPiecesMax limits the spans of which some names are known, and others still looked for.
+var sharedPiecesMax = caps.New("shared pieces in a conversion", 1<<16, 4)
 
 // ConvertOptions is the task of Convert.
 type ConvertOptions struct {
@@ -85,25 +85,25 @@ func (rw *Rewriter) Convert(ctx context.Context, o ConvertOptions) (done Convert
 		err = c.flushRemainder(ctx)
 	}
 	err = cmp.Or(err, c.awaitStripes(ctx, 0))
-	return c.done, err
+	return c.result, err
 }
 
 // conversionRun is one run of Convert.
 type conversionRun struct {
 	*Rewriter
-	o         ConvertOptions
-	collector striping.Collector[meta.ConvertiblePiece]
-	shared    map[blockstore.Span][]meta.ConvertiblePiece // pieces with shared blocks, until all were seen
-	packs     map[string]*pendingPack                     // by their peers
-	rate      job.RateLimiter
-	flights   []*stripeInFlight // oldest first
-	flying    int64             // their bytes
-	done      ConvertResult
+	o             ConvertOptions
+	collector     striping.Collector[meta.ConvertiblePiece]
+	shared        map[blockstore.Span][]meta.ConvertiblePiece // pieces with shared blocks, until all were seen
+	packs         map[string]*pendingPack                     // by their peers
+	rate          job.RateLimiter
+	flights       []*stripeInFlight // oldest first
+	bytesInFlight int64             // their bytes
+	result        ConvertResult
 }
 
 func (c *conversionRun) convertAll(ctx context.Context) error {
 	changes := cmp.Or(c.o.Changes, new(ChangedPlaces))
-	v, err := c.Rewriter.o.View()
+	v, err := c.Rewriter.opts.View()
 	if err != nil {
 		return err
 	}
@@ -117,9 +117,9 @@ func (c *conversionRun) convertAll(ctx context.Context) error {
 	err = walkExtents(ctx, c.Rewriter,
 		func(v *meta.FullView, at meta.WalkPosition) (meta.ConversionWork, meta.WalkPosition, bool, error) {
 			if everything {
-				return v.ToConvert(at, stripeLook, c.o.Before)
+				return v.ToConvert(at, convertViewExtents, c.o.Before)
 			}
-			return v.ToConvertIn(todo, at, stripeLook, c.o.Before)
+			return v.ToConvertIn(todo, at, convertViewExtents, c.o.Before)
 		}, func(found meta.ConversionWork) error {
 			for _, ino := range found.Files {
 				changes.files.Add(ino) // until a walk finds nothing left in it
@@ -139,7 +139,7 @@ func (c *conversionRun) convertAll(ctx context.Context) error {
 
 func (c *conversionRun) convertFiles(ctx context.Context) error {
 	for _, ino := range c.o.Files {
-		v, err := c.Rewriter.o.View()
+		v, err := c.Rewriter.opts.View()
 		if err != nil {
 			return err
 		}
@@ -163,7 +163,7 @@ func (c *conversionRun) convertFiles(ctx context.Context) error {
 
 // thinFile gives up the surplus replicas of a file, and counts the missing ones, which the leader makes.
 func (c *conversionRun) thinFile(ctx context.Context, ino meta.Ino) error {
-	v, err := c.Rewriter.o.View()
+	v, err := c.Rewriter.opts.View()
 	if err != nil {
 		return err
 	}
@@ -174,8 +174,8 @@ func (c *conversionRun) thinFile(ctx context.Context, ino meta.Ino) error {
 		return nil
 	}
 
-	c.done.Lacking += lacking
-	members := c.Rewriter.o.Members()
+	c.result.Lacking += lacking
+	members := c.Rewriter.opts.Members()
 	var plans []repair.CopyPlan
 	for _, s := range surplus {
 		plans = append(plans, c.planThinning(members, s, file))
@@ -186,14 +186,14 @@ func (c *conversionRun) thinFile(ctx context.Context, ino meta.Ino) error {
 
 // convertFound converts pieces that were found in a view, except for those that wait for others of the same stripe.
 func (c *conversionRun) convertFound(ctx context.Context, found meta.ConversionWork) error {
-	c.done.Young = c.done.Young || found.Young
-	c.done.Plain = c.done.Plain || found.Plain
+	c.result.Young = c.result.Young || found.Young
+	c.result.Plain = c.result.Plain || found.Plain
 
 	for spots := range slices.Chunk(found.Recount, meta.ListMax) {
-		_, err := c.Rewriter.o.Propose(ctx, meta.UpdateReplicaGoals{Spots: spots})
+		_, err := c.Rewriter.opts.Propose(ctx, meta.UpdateReplicaGoals{Spots: spots})
 		switch {
 		case err == nil:
-			c.done.Recount += len(spots)
+			c.result.Recount += len(spots)
 		// older members do not know the op yet: a later walk sees the files again
 		case !errors.Is(err, fault.Unsupported):
 			return err
@@ -228,12 +228,12 @@ func (c *conversionRun) convertFound(ctx context.Context, found meta.ConversionW
 // collectSharers returns u and all other pieces that name the same blocks, once all of them were seen. Then they can
 // name the same blocks of a stripe. If they have different layouts, they are not converted.
 func (c *conversionRun) collectSharers(u meta.ConvertiblePiece) []meta.ConvertiblePiece {
-	if c.shared[u.Extent.Span] == nil && c.covers(u.Extent.Span) && sharedMost.Full(len(c.shared)) {
+	if c.shared[u.Extent.Span] == nil && c.covers(u.Extent.Span) && sharedPiecesMax.Full(len(c.shared)) {
 		later := slices.SortedFunc(maps.Keys(c.shared), compareSpans)[len(c.shared)*3/4:]
 		for _, s := range later {
 			delete(c.shared, s)
 		}
-		c.done.Next = later[0]
+		c.result.Next = later[0]
 	}
 
 	if !c.covers(u.Extent.Span) {
@@ -257,7 +257,7 @@ func (c *conversionRun) collectSharers(u meta.ConvertiblePiece) []meta.Convertib
 // covers reports whether this walk collects the names of a shared span. Walks take the spans in turns, because those
 // that can never be converted would fill the table each time.
 func (c *conversionRun) covers(s blockstore.Span) bool {
-	return compareSpans(s, c.o.From) >= 0 && (!c.done.Partial() || compareSpans(s, c.done.Next) < 0)
+	return compareSpans(s, c.o.From) >= 0 && (!c.result.Partial() || compareSpans(s, c.result.Next) < 0)
 }
 
 func compareSpans(a, b blockstore.Span) int {
@@ -266,8 +266,8 @@ func compareSpans(a, b blockstore.Span) int {
 
 // addToStripe adds pieces with the same blocks to a stripe, and makes the one before if it is full.
 func (c *conversionRun) addToStripe(ctx context.Context, list []meta.ConvertiblePiece) error {
-	full, any := c.collector.Put(list[0].Layout, list[0].Extent.Span.Count, list...)
-	if !any {
+	full, isFull := c.collector.Put(list[0].Layout, list[0].Extent.Span.Count, list...)
+	if !isFull {
 		return nil
 	}
 	return c.beginStripe(ctx, full)
@@ -276,7 +276,7 @@ func (c *conversionRun) addToStripe(ctx context.Context, list []meta.Convertible
 // replicate turns pieces of stripes into replicas.
 func (c *conversionRun) replicate(ctx context.Context, list []meta.ConvertiblePiece) error {
 	plans := make([]repair.CopyPlan, len(list))
-	view := c.Rewriter.o.Members()
+	view := c.Rewriter.opts.Members()
 	members := countNearMembers(&view)
 	for i, u := range list {
 		want := placement.TargetCopies(u.Layout, members)
@@ -291,12 +291,12 @@ func (c *conversionRun) replicate(ctx context.Context, list []meta.ConvertiblePi
 		for _, p := range plans[:n] {
 			switch {
 			case p.Err == nil:
-				c.done.Bytes += p.Extent.Span.Bytes()
+				c.result.Bytes += p.Extent.Span.Bytes()
 				continue
 			case !errors.Is(p.Err, fault.Conflict):
-				c.done.Err = p.Err
+				c.result.Err = p.Err
 			}
-			c.done.Left++
+			c.result.Left++
 		}
 		plans = plans[n:]
 	}
@@ -330,8 +330,8 @@ func (rw *Rewriter) makeStripe(
 		return 0, err
 	}
 
-	each := striping.ShardBlocks(load.Blocks, w)
-	data := make([]byte, int64(w.Data)*int64(each)*blockstore.Size)
+	shardBlocks := striping.ShardBlocks(load.Blocks, w)
+	data := make([]byte, int64(w.Data)*int64(shardBlocks)*blockstore.Size)
 	op := meta.MakeStripe{Pieces: rw.readPieces(ctx, pieces, data)}
 	if err := rw.checkRivals(pieces); err != nil {
 		return 0, err
@@ -342,7 +342,7 @@ func (rw *Rewriter) makeStripe(
 
 	session := rw.repairer.Session()
 	note := blockstore.ExtentOwner{Ino: uint64(meta.Striped), Session: session, Time: time.Now().UnixNano()}
-	s, err := rw.o.Pool.WriteStripe(ctx, data, note, w, relieved...)
+	s, err := rw.opts.Pool.WriteStripe(ctx, data, note, w, relieved...)
 	if err != nil {
 		return 0, err
 	}
@@ -389,12 +389,12 @@ func (rw *Rewriter) readPieces(
 ) (list []meta.PackedPiece) {
 	var distinct []int // the first piece of each place
 	var places []uint32
-	at := uint32(0)
+	offset := uint32(0)
 	for i, u := range pieces {
 		if i == 0 || u.Extent.Span != pieces[i-1].Extent.Span {
 			distinct = append(distinct, i)
-			places = append(places, at)
-			at += u.Extent.Span.Count
+			places = append(places, offset)
+			offset += u.Extent.Span.Count
 		}
 	}
 
@@ -404,7 +404,7 @@ func (rw *Rewriter) readPieces(
 		u := pieces[distinct[i]]
 		from := int64(places[i]) * blockstore.Size
 		dst := data[from : from+size(i)]
-		errs[i] = rw.o.Pool.Read(ctx, u.Extent.Span, u.Extent.Location, dst)
+		errs[i] = rw.opts.Pool.Read(ctx, u.Extent.Span, u.Extent.Location, dst)
 		if errs[i] != nil {
 			clear(dst)
 		} else if u.Extent.Tail != 0 && u.Names == 1 {
@@ -427,6 +427,6 @@ func (rw *Rewriter) readPieces(
 
 func (rw *Rewriter) forgetStripe(s *meta.Stripe) {
 	for i, p := range s.Peers {
-		rw.o.Pool.DeleteLater(s.Shard(i).Span, append(slices.Clone(s.Far), p)...)
+		rw.opts.Pool.DeleteLater(s.Shard(i).Span, append(slices.Clone(s.Far), p)...)
 	}
 }

@@ -33,10 +33,10 @@ func (c *conversionRun) beginStripe(ctx context.Context, load striping.PendingSt
 		bytes: (int64(w.Data) + int64(w.Parity)) * int64(shard) * blockstore.Size}
 
 	// On a full drive, stripes could take the last room from each other, so that none succeeds.
-	_, tight := striping.PickPeers(c.Rewriter.o.Pick(w, nil), c.Rewriter.o.Members(), w, flightStripes*shard)
-	alone := tight != nil || (c.o.Files == nil && c.courtesy.IsBusy())
+	_, tight := striping.PickPeers(c.Rewriter.opts.Pick(w, nil), c.Rewriter.opts.Members(), w, flightStripes*shard)
+	serial := tight != nil || (c.o.Files == nil && c.courtesy.IsBusy())
 	beside := flightBytes - f.bytes
-	if alone {
+	if serial {
 		beside = 0
 	}
 
@@ -54,14 +54,14 @@ func (c *conversionRun) beginStripe(ctx context.Context, load striping.PendingSt
 
 	began := time.Now()
 	c.flights = append(c.flights, f)
-	c.flying = c.flying + f.bytes
+	c.bytesInFlight = c.bytesInFlight + f.bytes
 	go func() {
 		var err error
 		f.packed, err = c.makeStripe(ctx, load, relieved)
 		f.done <- err
 	}()
 
-	if !alone {
+	if !serial {
 		return nil
 	}
 	if err := c.awaitStripes(ctx, 0); err != nil {
@@ -71,11 +71,11 @@ func (c *conversionRun) beginStripe(ctx context.Context, load striping.PendingSt
 }
 
 // awaitStripes waits until another stripe may begin, and those in flight have at most so many bytes.
-func (c *conversionRun) awaitStripes(ctx context.Context, bytes int64) (err error) {
-	for len(c.flights) == flightStripes || c.flying > max(0, bytes) {
+func (c *conversionRun) awaitStripes(ctx context.Context, maxBytes int64) (err error) {
+	for len(c.flights) == flightStripes || c.bytesInFlight > max(0, maxBytes) {
 		f := c.flights[0]
 		c.flights = c.flights[1:]
-		c.flying = c.flying - f.bytes
+		c.bytesInFlight = c.bytesInFlight - f.bytes
 		err = cmp.Or(err, c.recordStripe(f, <-f.done))
 	}
 	return cmp.Or(ctx.Err(), err)
@@ -84,16 +84,16 @@ func (c *conversionRun) awaitStripes(ctx context.Context, bytes int64) (err erro
 // recordStripe adds the outcome of a stripe to the result. It returns err if the next stripe would fail, too.
 func (c *conversionRun) recordStripe(f *stripeInFlight, err error) error {
 	if err == nil {
-		c.done.Bytes += f.packed
-		c.done.Stripes++
+		c.result.Bytes += f.packed
+		c.result.Stripes++
 		return nil
 	}
-	c.done.Left += f.pieces
+	c.result.Left += f.pieces
 	if err != errNoRoom && (errors.Is(err, fault.NoSpace) || errors.Is(err, fault.Unsupported)) {
 		return err
 	}
 	if !errors.Is(err, fault.Conflict) {
-		c.done.Err = err
+		c.result.Err = err
 	}
 	return nil
 }

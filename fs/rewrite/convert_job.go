@@ -17,30 +17,33 @@ import (
 )
 
 const (
-	convertRate  = 32 << 20    // rate limit of a walk, in bytes per second
-	requestRate  = 256 << 20   // rate limit of requested conversions
-	convertAgain = time.Second // pause between attempts, because commits reach the disk with a delay
-	convertTries = 100         // attempts without progress after which the rest is left to the walk
-	packTries    = 5           // the same if only the packing of small files is left
+	convertRate       = 32 << 20    // rate limit of a walk, in bytes per second
+	requestRate       = 256 << 20   // rate limit of requested conversions
+	convertRetryPause = time.Second // pause between attempts, because commits reach the disk with a delay
+	convertTries      = 100         // attempts without progress after which the rest is left to the walk
+	packTries         = 5           // the same if only the packing of small files is left
 	// Data that is written after a request is left to the walk, or a busy directory would keep the request busy for
 	// ever. The clock of a writer may be ahead by so much.
-	clocksApart  = time.Minute
+	clockSkewMax = time.Minute
 	requestQueue = 64 // maximal number of requests that wait or are remembered
 )
 
 // convertJob stores files that were left alone as their layouts ask, and packs small ones.
 func (j *Jobs) convertJob() job.Job {
-	calm := cmp.Or(j.o.ConvertAfter, striping.QuietTime)
+	quietPeriod := cmp.Or(j.opts.ConvertAfter, striping.QuietTime)
 	var from blockstore.Span
 	return job.Job{
-		Name: "conversion", Every: min(max(calm/4, job.ShortInterval), striping.WalkInterval), Level: level.Stripes,
-		Step:    func(ctx context.Context) (job.StepResult, error) { return j.convertAll(ctx, calm, &from) },
+		Name: "conversion", Every: min(max(quietPeriod/4, job.ShortInterval), striping.WalkInterval),
+		Level:   level.Stripes,
+		Step:    func(ctx context.Context) (job.StepResult, error) { return j.convertAll(ctx, quietPeriod, &from) },
 		Failure: "files are not stored as their layouts ask yet",
 	}
 }
 
 // convertAll is one step of convertJob. It advances from, see ConvertOptions.From.
-func (j *Jobs) convertAll(ctx context.Context, calm time.Duration, from *blockstore.Span) (job.StepResult, error) {
+func (j *Jobs) convertAll(
+	ctx context.Context, quietPeriod time.Duration, from *blockstore.Span,
+) (job.StepResult, error) {
 	began := time.Now()
 	if dirs, err := j.rw.Relayout(ctx); dirs > 0 || (err != nil && ctx.Err() == nil) {
 		j.log.Info("files and directories got the new layouts of the directories above them", "directories", dirs,
@@ -52,7 +55,7 @@ func (j *Jobs) convertAll(ctx context.Context, calm time.Duration, from *blockst
 	for room, again := (roomBackoff{}), true; again; {
 		sum := done
 		done, err = j.rw.Convert(ctx,
-			ConvertOptions{Before: began.Add(-calm), Rate: convertRate, Pack: j.canPack(), Changes: &j.Changes,
+			ConvertOptions{Before: began.Add(-quietPeriod), Rate: convertRate, Pack: j.canPack(), Changes: &j.Changes,
 				From: *from})
 		again = room.awaitRetry(ctx, done, errors.Join(err, done.Err))
 		done.Bytes = done.Bytes + sum.Bytes
@@ -83,7 +86,7 @@ func (j *Jobs) convertAll(ctx context.Context, calm time.Duration, from *blockst
 }
 
 // canPack reports whether all members know packs of small files.
-func (j *Jobs) canPack() bool { return j.o.Levels.Level() >= level.Packs }
+func (j *Jobs) canPack() bool { return j.opts.Levels.Level() >= level.Packs }
 
 // ConvertStatus is the progress of a conversion that a user has asked for.
 type ConvertStatus struct {
@@ -148,7 +151,7 @@ func (j *Jobs) requestsJob() job.Job {
 
 // convertNow converts files until none are left, or no progress is possible.
 func (j *Jobs) convertNow(ctx context.Context, r *convertRequest) {
-	before := time.Now().Add(clocksApart)
+	before := time.Now().Add(clockSkewMax)
 	lacking := 0
 	var room roomBackoff
 	var from blockstore.Span
@@ -194,6 +197,6 @@ func (j *Jobs) convertNow(ctx context.Context, r *convertRequest) {
 		if !running {
 			return
 		}
-		clock.Sleep(ctx, convertAgain)
+		clock.Sleep(ctx, convertRetryPause)
 	}
 }

@@ -26,22 +26,22 @@ import (
 // per copy, and one op of some 70 KiB. The rate of rewriting is limited. The walk that finds windows uses a tenth of a
 // core.
 const (
-	crowdMin  = 64      // a window with at least so many pieces is rewritten when it is quiet
-	crowdMax  = 1024    // a window with more pieces is rewritten at once, even if it is being written to
-	gain      = 4       // the number of pieces must fall by this factor
-	oldMax    = 1024    // maximum pieces in one op
-	crowdLook = 4 << 12 // extents per view
-	quarters  = 4       // number of parts that are tried separately after a conflict
+	fragmentsMin      = 64      // a window with at least so many pieces is rewritten when it is quiet
+	fragmentsMax      = 1024    // a window with more pieces is rewritten at once, even if it is being written to
+	defragGain        = 4       // the number of pieces must fall by this factor
+	opPiecesMax       = 1024    // maximum pieces in one op
+	defragViewExtents = 4 << 12 // extents per view
+	retryParts        = 4       // number of parts that are tried separately after a conflict
 )
 
-// CrowdMax is how many extents a mount may commit to one window before it should call DefragmentWindow.
-const CrowdMax = crowdMax
+// FragmentsMax is how many extents a mount may commit to one window before it should call DefragmentWindow.
+const FragmentsMax = fragmentsMax
 
 // Defragment walks once over the parts of the drive that have changes, and rewrites windows with too many pieces: those
 // that were quiet for calm, and the worst ones at once. It returns the number of rewritten bytes, and whether it has
 // seen windows that are still too young. It rewrites at most rate bytes a second, including failed attempts.
 func (rw *Rewriter) Defragment(
-	ctx context.Context, changes *ChangedPlaces, calm time.Duration, rate int64,
+	ctx context.Context, changes *ChangedPlaces, quietPeriod time.Duration, rate int64,
 ) (bytes int64, young bool, err error) {
 	rw.noteRestored(changes)
 	todo, everything := changes.windows.Take(fileWindow.compare)
@@ -53,7 +53,7 @@ func (rw *Rewriter) Defragment(
 			}
 			at = meta.WalkPosition{Ino: todo[0].ino, End: todo[0].off}
 		}
-		return v.FragmentedWindows(at, crowdLook, crowdMin)
+		return v.FragmentedWindows(at, defragViewExtents, fragmentsMin)
 	}
 
 	err = walkExtents(ctx, rw, find, func(list []meta.FragmentedWindow) error {
@@ -61,7 +61,7 @@ func (rw *Rewriter) Defragment(
 			if rw.setAside(changes, c.Ino) {
 				continue
 			}
-			if c.Pieces <= crowdMax && time.Since(c.Newest) < calm {
+			if c.Pieces <= fragmentsMax && time.Since(c.Newest) < quietPeriod {
 				changes.windows.Add(fileWindow{c.Ino, c.Off})
 				young = true
 				continue
@@ -72,7 +72,7 @@ func (rw *Rewriter) Defragment(
 				changes.windows.Add(fileWindow{c.Ino, c.Off})
 			}
 			if err != nil && ctx.Err() == nil {
-				rw.o.Log.Debug("window not defragmented", "ino", c.Ino, "off", c.Off, "err", err)
+				rw.opts.Log.Debug("window not defragmented", "ino", c.Ino, "off", c.Off, "err", err)
 			}
 			bytes += n
 			if !clock.Sleep(ctx, time.Duration(float64(tried)/float64(rate)*float64(time.Second))) {
@@ -114,7 +114,7 @@ func (rw *Rewriter) noteRestored(changes *ChangedPlaces) {
 }
 
 func (rw *Rewriter) stat(ino meta.Ino) (meta.Inode, error) {
-	v, err := rw.o.View()
+	v, err := rw.opts.View()
 	if err != nil {
 		return meta.Inode{}, err
 	}
@@ -134,8 +134,8 @@ func (rw *Rewriter) DefragmentWindow(ctx context.Context, ino meta.Ino, off int6
 // only at the end, because they may overwrite the pieces that it has listed.
 func (rw *Rewriter) defragWindow(ctx context.Context, ino meta.Ino, off int64) (bytes, tried int64, err error) {
 	select {
-	case rw.gathering <- struct{}{}:
-		defer func() { <-rw.gathering }()
+	case rw.defragSlot <- struct{}{}:
+		defer func() { <-rw.defragSlot }()
 	case <-ctx.Done():
 		return 0, 0, ctx.Err()
 	}
@@ -159,11 +159,11 @@ func (rw *Rewriter) defragWindow(ctx context.Context, ino meta.Ino, off int64) (
 		switch {
 		case e == nil:
 			bytes += s.old.Bytes()
-		case errors.Is(e, fault.Conflict) && len(s.old) >= crowdMin*quarters:
+		case errors.Is(e, fault.Conflict) && len(s.old) >= fragmentsMin*retryParts:
 			// Another writer is active here, but perhaps not in the whole stretch.
-			for part := range slices.Chunk(s.old, (len(s.old)+quarters-1)/quarters) {
+			for part := range slices.Chunk(s.old, (len(s.old)+retryParts-1)/retryParts) {
 				for _, run := range w.stretches(part) {
-					todo = append(todo, defragStretch{run, s.price})
+					todo = append(todo, defragStretch{run, s.cost})
 				}
 			}
 		default:
@@ -177,7 +177,7 @@ func (rw *Rewriter) defragWindow(ctx context.Context, ino meta.Ino, off int64) (
 // findStretches returns the window at off, and its stretches that are worth rewriting. It leaves out stretches for
 // which there are too few peers, or too little room.
 func (rw *Rewriter) findStretches(ino meta.Ino, off int64) (w defragWindow, todo []defragStretch, err error) {
-	v, err := rw.o.View()
+	v, err := rw.opts.View()
 	if err != nil {
 		return w, nil, err
 	}
@@ -192,11 +192,11 @@ func (rw *Rewriter) findStretches(ino meta.Ino, off int64) (w defragWindow, todo
 	}
 
 	layout := w.file.Layout
-	policy := rw.o.Pick(layout, nil)
-	members := placement.SpareMaintenance(rw.o.Members())
+	policy := rw.opts.Pick(layout, nil)
+	members := placement.SpareMaintenance(rw.opts.Members())
 	for _, run := range w.stretchesBetween(cuts) {
 		s := defragStretch{old: run}
-		s.price, err = w.costOf(v, run)
+		s.cost, err = w.costOf(v, run)
 		if err != nil {
 			return w, nil, err
 		}
@@ -214,7 +214,7 @@ func (rw *Rewriter) findStretches(ino meta.Ino, off int64) (w defragWindow, todo
 // mayGain reports whether a window would be rewritten if no removal, far state, absent peer or lack of room prevented
 // that. A layout with a small unit keeps its windows fragmented for ever.
 func (rw *Rewriter) mayGain(ino meta.Ino, off int64) bool {
-	v, err := rw.o.View()
+	v, err := rw.opts.View()
 	if err != nil {
 		return true
 	}
@@ -226,7 +226,7 @@ func (rw *Rewriter) mayGain(ino meta.Ino, off int64) bool {
 // rewriteStretch rewrites one stretch.
 func (rw *Rewriter) rewriteStretch(ctx context.Context, file meta.Inode, s defragStretch) error {
 	old := s.old
-	before := rw.o.Members()
+	before := rw.opts.Members()
 	data := make([]byte, old.Bytes())
 	if err := rw.readAdjacent(ctx, old, data); err != nil {
 		return err
@@ -234,7 +234,7 @@ func (rw *Rewriter) rewriteStretch(ctx context.Context, file meta.Inode, s defra
 
 	note := blockstore.ExtentOwner{Ino: uint64(file.Ino), Off: old[0].Off, Session: rw.repairer.Session(),
 		Time: int64(file.Mtime)}
-	since := rw.o.Pool.RestartMark()
+	since := rw.opts.Pool.RestartMark()
 	pieces, err := rw.writeReplacement(ctx, old, data, note, file.Layout)
 	if err != nil {
 		return err
@@ -242,7 +242,7 @@ func (rw *Rewriter) rewriteStretch(ctx context.Context, file meta.Inode, s defra
 
 	var p repair.CopyPlan
 	p.AddWritten(note.Session, pieces, old[0].Off, old[len(old)-1].Tail)
-	members := rw.o.Members()
+	members := rw.opts.Members()
 	for _, x := range pieces {
 		if !mayReplace(members, file.Layout, old, x.Location.Peers) {
 			rw.repairer.Discard(&p)
@@ -272,7 +272,7 @@ func (rw *Rewriter) writeReplacement(
 	if err != nil {
 		return nil, err
 	}
-	pieces, err := rw.o.Pool.Write(ctx, data, note, w)
+	pieces, err := rw.opts.Pool.Write(ctx, data, note, w)
 	if err != nil {
 		return nil, err
 	}
@@ -301,7 +301,7 @@ func (rw *Rewriter) readAdjacent(ctx context.Context, m extent.Map, data []byte)
 		}
 		e := m[i]
 		from := e.Off - m[0].Off
-		errs[i] = rw.o.Pool.Read(ctx, e.Span, e.Location, data[from:from+e.Span.Bytes()])
+		errs[i] = rw.opts.Pool.Read(ctx, e.Span, e.Location, data[from:from+e.Span.Bytes()])
 		if errs[i] != nil {
 			failed.Store(true)
 		}

@@ -17,10 +17,10 @@ const (
 
 // defragJob rewrites fragmented windows now and then. Only its first walk covers the whole drive.
 func (j *Jobs) defragJob() job.Job {
-	calm := cmp.Or(j.o.DefragAfter, defragAfter)
+	quietPeriod := cmp.Or(j.opts.DefragAfter, defragAfter)
 	step := func(ctx context.Context) (job.StepResult, error) {
 		began := time.Now()
-		bytes, young, err := j.rw.Defragment(ctx, &j.Changes, calm, defragRate)
+		bytes, young, err := j.rw.Defragment(ctx, &j.Changes, quietPeriod, defragRate)
 		j.defragmented.Add(bytes)
 		if bytes > 0 {
 			j.log.Info("defragmented", "bytes", bytes, "took", time.Since(began).Round(time.Millisecond))
@@ -30,7 +30,7 @@ func (j *Jobs) defragJob() job.Job {
 		}
 		return job.Done, nil
 	}
-	return job.Job{Name: "defragmentation", Every: max(calm/2, job.ShortInterval), OnChange: true, Step: step,
+	return job.Job{Name: "defragmentation", Every: max(quietPeriod/2, job.ShortInterval), OnChange: true, Step: step,
 		Failure: "the walk for defragmentation ended early"}
 }
 

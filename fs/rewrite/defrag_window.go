@@ -50,19 +50,19 @@ func (w *defragWindow) hasSeamAt(off int64) bool {
 }
 
 // stretches returns the runs of adjacent records in m that are worth rewriting. A run has no gap or tail inside and at
-// most oldMax records, and its number of pieces must fall by the factor gain. Records that only a seam divides are one
-// piece, because a rewrite would leave them as they are.
+// most opPiecesMax records, and its number of pieces must fall by the factor gain. Records that only a seam divides are
+// one piece, because a rewrite would leave them as they are.
 func (w *defragWindow) stretches(m extent.Map) (list []extent.Map) {
 	unit := int64(w.file.Layout.Unit()) * blockstore.Size
 	for len(m) > 0 {
 		n := 1
 		pieces := int64(1)
-		for ; n < len(m) && n < oldMax && m[n-1].End() == m[n].Off && m[n-1].Tail == 0; n++ {
+		for ; n < len(m) && n < opPiecesMax && m[n-1].End() == m[n].Off && m[n-1].Tail == 0; n++ {
 			if !m[n].Continues(m[n-1]) || !w.hasSeamAt(m[n].Off) {
 				pieces++
 			}
 		}
-		if after := (m[:n].Bytes() + unit - 1) / unit; pieces >= gain*after {
+		if after := (m[:n].Bytes() + unit - 1) / unit; pieces >= defragGain*after {
 			list = append(list, m[:n])
 		}
 		m = m[n:]
@@ -119,19 +119,19 @@ func (w *defragWindow) costOf(v *meta.FullView, m extent.Map) (rewriteCost, erro
 
 // defragStretch is a run of records that is to be rewritten.
 type defragStretch struct {
-	old   extent.Map
-	price rewriteCost
+	old  extent.Map
+	cost rewriteCost
 }
 
 // fits reports whether all the given peers have enough free space for s.
 func (s defragStretch) fits(members cluster.View, peers []cluster.PeerID) bool {
-	return s.price == unlimited || !slices.ContainsFunc(peers, func(id cluster.PeerID) bool {
+	return s.cost == unlimited || !slices.ContainsFunc(peers, func(id cluster.PeerID) bool {
 		p := members.Find(id)
 		bytes := s.old.Bytes()
 		if p == nil {
 			return true
 		}
 		left := placement.Room(p) - bytes
-		return left < p.Capacity/spareShare || (s.price == costly && left < p.Stored+bytes)
+		return left < p.Capacity/spareShare || (s.cost == costly && left < p.Stored+bytes)
 	})
 }

@@ -57,18 +57,18 @@ func (rw *Rewriter) eachPlain(ctx context.Context, fn func([]meta.ConvertiblePie
 func (rw *Rewriter) Encrypt(ctx context.Context, o EncryptOptions) (done EncryptResult, err error) {
 	e := encryptionRun{Rewriter: rw, o: o, shared: map[blockstore.Span][]extent.Extent{}}
 	e.stripes = conversionRun{Rewriter: rw, o: ConvertOptions{Files: []meta.Ino{}}}
-	e.stripes.rate.Limit = rw.o.Rate
+	e.stripes.rate.Limit = rw.opts.Rate
 	if err = rw.eachPlain(ctx, func(list []meta.ConvertiblePiece) error {
 		return e.encryptPieces(ctx, list)
 	}); err == nil {
 		err = e.packStripes(ctx, nil)
 	}
 
-	e.done.Left += e.stripes.done.Left
-	if e.done.Err == nil {
-		e.done.Err = e.stripes.done.Err
+	e.result.Left += e.stripes.result.Left
+	if e.result.Err == nil {
+		e.result.Err = e.stripes.result.Err
 	}
-	return e.done, err
+	return e.result, err
 }
 
 // encryptionRun is one run of Encrypt.
@@ -77,11 +77,11 @@ type encryptionRun struct {
 	o       EncryptOptions
 	stripes conversionRun
 	shared  map[blockstore.Span][]extent.Extent // new extents for shared ones, at offset 0 of a file
-	done    EncryptResult
+	result  EncryptResult
 }
 
 func (e *encryptionRun) encryptPieces(ctx context.Context, list []meta.ConvertiblePiece) error {
-	e.done.Found += len(list)
+	e.result.Found += len(list)
 	var packed, single []meta.ConvertiblePiece
 	for _, u := range list {
 		if u.Layout.IsStriped() && u.Names == 1 {
@@ -94,7 +94,7 @@ func (e *encryptionRun) encryptPieces(ctx context.Context, list []meta.Convertib
 	for len(single) > 0 {
 		n := 0
 		bytes := int64(0)
-		for n < min(repair.Batch, len(single)) && bytes < repair.BatchBytes {
+		for n < min(repair.BatchExtents, len(single)) && bytes < repair.BatchBytes {
 			bytes += single[n].Extent.Span.Bytes()
 			n++
 		}
@@ -119,7 +119,7 @@ func (e *encryptionRun) packStripes(ctx context.Context, list []meta.Convertible
 	if err := e.o.May(); err != nil {
 		return err
 	}
-	before := e.stripes.done.Bytes
+	before := e.stripes.result.Bytes
 	var err error
 	if list == nil {
 		err = e.stripes.flushRemainder(ctx)
@@ -127,7 +127,7 @@ func (e *encryptionRun) packStripes(ctx context.Context, list []meta.Convertible
 		err = e.stripes.convertFound(ctx, meta.ConversionWork{Pieces: list})
 	}
 	err = cmp.Or(err, e.stripes.awaitStripes(ctx, 0))
-	e.o.Done(e.stripes.done.Bytes - before)
+	e.o.Done(e.stripes.result.Bytes - before)
 	return err
 }
 
@@ -135,7 +135,7 @@ func (e *encryptionRun) packStripes(ctx context.Context, list []meta.Convertible
 type pieceEncryption struct {
 	repair.CopyPlan
 	shared bool // other records name the same blocks
-	again  bool // next is already named by another record
+	reused bool // next is already named by another record
 }
 
 // encryptBatch replaces plain pieces by encrypted ones. Pieces that share their blocks come one after the other, so it
@@ -151,20 +151,20 @@ func (e *encryptionRun) encryptBatch(
 		r.Ino = u.Ino
 		r.Extent = u.Extent
 		if next, known := e.shared[span]; known {
-			r.again = true
+			r.reused = true
 			r.Next = placeAt(next, u.Extent)
 		} else if r.shared && begun[span] {
 			later = append(later, u)
 			continue
-		} else if r.shared && sharedMost.Full(len(e.shared)) {
-			e.done.Left++ // the next walk sees it again
+		} else if r.shared && sharedPiecesMax.Full(len(e.shared)) {
+			e.result.Left++ // the next walk sees it again
 			continue
 		}
 		begun[span] = true
 		all = append(all, r)
 	}
 
-	since := e.Rewriter.o.Pool.RestartMark()
+	since := e.Rewriter.opts.Pool.RestartMark()
 	size := func(i int) int64 { return all[i].Extent.Span.Bytes() }
 	repair.ForEachSized(len(all), size, func(i int) { all[i].Err = e.write(ctx, all[i]) })
 	var plans []repair.CopyPlan
@@ -190,12 +190,12 @@ func (e *encryptionRun) encryptBatch(
 			continue
 		}
 
-		e.done.Left++
-		if r.again {
+		e.result.Left++
+		if r.reused {
 			delete(e.shared, span) // the new extents may be gone
 		}
 		if !errors.Is(r.Err, fault.Conflict) && !errors.Is(r.Err, fault.NotExist) && ctx.Err() == nil {
-			e.done.Err = r.Err
+			e.result.Err = r.Err
 		}
 	}
 
@@ -206,9 +206,9 @@ func (e *encryptionRun) encryptBatch(
 // placeAt returns the extents in list for a record with the same blocks in another place.
 func placeAt(list []extent.Extent, old extent.Extent) []extent.Extent {
 	list = slices.Clone(list)
-	by := old.Off - list[0].Off
+	shift := old.Off - list[0].Off
 	for i := range list {
-		list[i].Off += by
+		list[i].Off += shift
 	}
 	list[len(list)-1].Tail = old.Tail
 	return list
@@ -216,7 +216,7 @@ func placeAt(list []extent.Extent, old extent.Extent) []extent.Extent {
 
 // write writes the new extents of a piece, unless another record has them already.
 func (e *encryptionRun) write(ctx context.Context, r *pieceEncryption) error {
-	v, err := e.Rewriter.o.View()
+	v, err := e.Rewriter.opts.View()
 	if err != nil {
 		return err
 	}
@@ -225,16 +225,16 @@ func (e *encryptionRun) write(ctx context.Context, r *pieceEncryption) error {
 	if err == nil {
 		err = e.repairer.Recall(ctx, file)
 	}
-	if err != nil || r.again {
+	if err != nil || r.reused {
 		return err
 	}
 
 	old := r.Extent
-	if err := e.encryption.Wait(ctx, old.Span.Bytes()); err != nil {
+	if err := e.encryptRate.Wait(ctx, old.Span.Bytes()); err != nil {
 		return err
 	}
 	data := make([]byte, old.Span.Bytes())
-	if err := e.Rewriter.o.Pool.Read(ctx, old.Span, old.Location, data); err != nil {
+	if err := e.Rewriter.opts.Pool.Read(ctx, old.Span, old.Location, data); err != nil {
 		return err
 	}
 
@@ -246,7 +246,7 @@ func (e *encryptionRun) write(ctx context.Context, r *pieceEncryption) error {
 	}
 
 	r.AddWritten(note.Session, pieces, old.Off, old.Tail)
-	members := e.Rewriter.o.Members()
+	members := e.Rewriter.opts.Members()
 	for _, x := range pieces {
 		if !mayReplace(members, file.Layout, extent.Map{old}, x.Location.Peers) || !x.Location.IsSealed() {
 			e.repairer.Discard(&r.CopyPlan)
@@ -266,7 +266,7 @@ func (e *encryptionRun) commit(ctx context.Context, r *pieceEncryption, synced m
 	}
 	op := meta.ReplaceExtents{Ino: r.Ino, Old: []extent.Extent{r.Extent}, New: r.Next}
 	if r.shared {
-		return e.repairer.Replace(ctx, &r.CopyPlan, meta.ReplaceShared{ReplaceExtents: op, Again: r.again})
+		return e.repairer.Replace(ctx, &r.CopyPlan, meta.ReplaceShared{ReplaceExtents: op, Again: r.reused})
 	}
 	return e.repairer.Replace(ctx, &r.CopyPlan, op)
 }

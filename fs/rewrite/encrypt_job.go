@@ -14,7 +14,7 @@ import (
 	"dfs/net/fault"
 )
 
-const encryptReport = 2 * time.Second // time between two records of the progress in the log
+const encryptReportInterval = 2 * time.Second // time between two records of the progress in the log
 
 // encryptJob encrypts data that was stored before the cluster had a data key, while the log says that a run goes on.
 func (j *Jobs) encryptJob() job.Job {
@@ -44,7 +44,7 @@ func (j *Jobs) BeginEncryption(ctx context.Context) error {
 // FoundPlain begins a run if a peer stored plain data after the last one: it did not know of the key yet.
 func (j *Jobs) FoundPlain(ctx context.Context) {
 	run, keys, err := j.Encryption()
-	if err == nil && keys > 0 && !run.IsRunning() && j.o.Levels.Level() >= level.Encryption {
+	if err == nil && keys > 0 && !run.IsRunning() && j.opts.Levels.Level() >= level.Encryption {
 		err = j.BeginEncryption(ctx)
 	}
 	if err != nil && ctx.Err() == nil {
@@ -58,7 +58,7 @@ func (j *Jobs) encrypt(ctx context.Context) (job.StepResult, error) {
 	if err != nil || !run.IsRunning() {
 		return job.Done, err
 	}
-	note := func() error { return j.record(ctx, state.SetEncryption{EncryptionProgress: run}) }
+	record := func() error { return j.record(ctx, state.SetEncryption{EncryptionProgress: run}) }
 	run.Left, err = j.rw.PlainBytes(ctx)
 	if err != nil {
 		return job.Retry, err
@@ -68,19 +68,19 @@ func (j *Jobs) encrypt(ctx context.Context) (job.StepResult, error) {
 		run.Ended = time.Now().UnixNano()
 		run.Note = ""
 	}
-	if err := note(); err != nil {
+	if err := record(); err != nil {
 		return job.Retry, err
 	}
 
 	if run.Left == 0 {
 		if run.Done > 0 {
 			took := time.Duration(run.Ended - run.Began).Round(time.Second)
-			j.o.Event("encryption done", fmt.Sprintf("%s were encrypted in %v", cluster.FormatBytes(run.Done), took))
+			j.opts.Event("encryption done", fmt.Sprintf("%s were encrypted in %v", cluster.FormatBytes(run.Done), took))
 		}
 		return job.Done, nil
 	}
 
-	report := job.Reporter(encryptReport, note)
+	report := job.Reporter(encryptReportInterval, record)
 	done, err := j.rw.Encrypt(ctx, EncryptOptions{May: ctx.Err, Done: func(bytes int64) {
 		run.Done = run.Done + bytes
 		run.Left = max(0, run.Left-bytes)
@@ -92,5 +92,5 @@ func (j *Jobs) encrypt(ctx context.Context) (job.StepResult, error) {
 	if err != nil {
 		run.Note = fault.Text(err)
 	}
-	return job.Retry, cmp.Or(err, note())
+	return job.Retry, cmp.Or(err, record())
 }

@@ -32,9 +32,9 @@ type Options struct {
 type Jobs struct {
 	Changes ChangedPlaces // must be subscribed to the state
 
-	rw  *Rewriter
-	o   Options
-	log *slog.Logger
+	rw   *Rewriter
+	opts Options
+	log  *slog.Logger
 
 	fragmented   chan fileWindow
 	defragmented atomic.Int64 // bytes
@@ -45,9 +45,9 @@ type Jobs struct {
 }
 
 // NewJobs returns the jobs of rw.
-func NewJobs(rw *Rewriter, o Options) *Jobs {
-	rw.courtesy.Requests = o.Requests
-	return &Jobs{rw: rw, o: o, log: rw.o.Log, fragmented: make(chan fileWindow, fragmentedQueue),
+func NewJobs(rw *Rewriter, opts Options) *Jobs {
+	rw.courtesy.Requests = opts.Requests
+	return &Jobs{rw: rw, opts: opts, log: rw.opts.Log, fragmented: make(chan fileWindow, fragmentedQueue),
 		requested: make(chan *convertRequest, requestQueue)}
 }
 
@@ -68,19 +68,19 @@ func (j *Jobs) Jobs() []job.Job {
 
 // readFact reads one of the newest facts.
 func readFact[T any](j *Jobs, read func(state.View) (T, error)) (known T, err error) {
-	err = j.o.Facts(func(v state.View) (err error) {
+	err = j.opts.Facts(func(v state.View) (err error) {
 		known, err = read(v)
 		return err
 	})
 	return known, err
 }
 
-const recordWithin = 5 * time.Second
+const recordTimeout = 5 * time.Second
 
 // record proposes a fact about a run. A new leader continues the run from it, and all peers show its progress.
 func (j *Jobs) record(ctx context.Context, f state.Fact) error {
-	ctx, cancel := context.WithTimeout(ctx, recordWithin)
+	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
-	_, err := j.o.Propose(ctx, f)
+	_, err := j.opts.Propose(ctx, f)
 	return err
 }

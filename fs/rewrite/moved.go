@@ -14,7 +14,7 @@ import (
 
 const (
 	movedBatch  = 256 // inodes per view
-	movedAtOnce = 16  // ops under way
+	movedOpsMax = 16  // ops under way
 )
 
 // FollowMoves passes the layouts of moved directories on to their entries, and those of moved files to their extents.
@@ -61,7 +61,7 @@ func (rw *Rewriter) ConvertMoved(ctx context.Context, rate int64) (failed error)
 }
 
 func (rw *Rewriter) listMoved(stage meta.MoveStage, after meta.Ino) ([]meta.Ino, error) {
-	v, err := rw.o.View()
+	v, err := rw.opts.View()
 	if err != nil {
 		return nil, err
 	}
@@ -71,13 +71,13 @@ func (rw *Rewriter) listMoved(stage meta.MoveStage, after meta.Ino) ([]meta.Ino,
 
 // relayoutAll proposes one Relayout for each inode.
 func (rw *Rewriter) relayoutAll(ctx context.Context, list []meta.Ino) error {
-	var all errgroup.Group
-	all.SetLimit(movedAtOnce)
+	var group errgroup.Group
+	group.SetLimit(movedOpsMax)
 	for _, ino := range list {
-		all.Go(func() error {
-			_, err := rw.o.Propose(ctx, meta.PropagateLayout{Dir: ino})
+		group.Go(func() error {
+			_, err := rw.opts.Propose(ctx, meta.PropagateLayout{Dir: ino})
 			return err
 		})
 	}
-	return all.Wait()
+	return group.Wait()
 }

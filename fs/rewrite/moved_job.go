@@ -14,17 +14,17 @@ func (j *Jobs) movedFilesJob() job.Job {
 
 // movedStripesJob does the same for stripes with too little parity. That may take long, so it is a job of its own.
 func (j *Jobs) movedStripesJob() job.Job {
-	return movedJob("moved stripes", convertAgain,
+	return movedJob("moved stripes", convertRetryPause,
 		func(ctx context.Context) error { return j.rw.ConvertMoved(ctx, convertRate) })
 }
 
-func movedJob(name string, every time.Duration, follow func(context.Context) error) job.Job {
+func movedJob(name string, interval time.Duration, follow func(context.Context) error) job.Job {
 	step := func(ctx context.Context) (job.StepResult, error) {
 		if err := follow(ctx); err != nil {
 			return job.Retry, err
 		}
 		return job.Done, nil
 	}
-	return job.Job{Name: name, Every: every, Pause: every, PauseMax: time.Minute, Step: step,
+	return job.Job{Name: name, Every: interval, Pause: interval, PauseMax: time.Minute, Step: step,
 		Failure: "moved files are not stored as their new directories ask yet"}
 }

@@ -21,8 +21,8 @@ import (
 // their replicas on the same peers into one extent on those peers. The pack is on their disks and was read back before
 // an op makes the files name it, and only that op frees the old extents.
 const (
-	packLeast = 16   // fewer pieces wait for more, unless somebody waits for them or they come from a sparse pack
-	loadsMost = 1024 // sets of peers for which pieces are collected at a time
+	packPiecesMin   = 16   // fewer pieces wait for more, unless somebody waits for them or they come from a sparse pack
+	pendingPacksMax = 1024 // sets of peers for which pieces are collected at a time
 )
 
 // pendingPack is the data of one pack.
@@ -46,8 +46,8 @@ func peersKey(peers []cluster.PeerID) string {
 
 // addSmall collects the small pieces that were found in a view, and makes the packs that are full.
 func (c *conversionRun) addSmall(ctx context.Context, found meta.ConversionWork) error {
-	c.done.Unripe = c.done.Unripe || found.Unripe
-	judge := placement.JudgeOf(c.Rewriter.o.Members())
+	c.result.Unripe = c.result.Unripe || found.Unripe
+	judge := placement.JudgeOf(c.Rewriter.opts.Members())
 	for _, s := range found.Small {
 		peers := s.Extent.Location.Peers
 		if len(peers) != judge.Target(s.Layout)+len(judge.FarFor(s.Layout.Goal())) {
@@ -64,30 +64,30 @@ func (c *conversionRun) addSmall(ctx context.Context, found meta.ConversionWork)
 			continue
 		}
 
-		l, err := c.pendingPackFor(ctx, key, len(list))
+		pack, err := c.pendingPackFor(ctx, key, len(list))
 		if err != nil {
 			return err
 		}
-		l.peers = peers
-		l.pieces = append(l.pieces, list...)
-		l.sparse = l.sparse || s.Sparse
-		l.places = l.places + 1
-		l.blocks = l.blocks + s.Extent.Span.Count
+		pack.peers = peers
+		pack.pieces = append(pack.pieces, list...)
+		pack.sparse = pack.sparse || s.Sparse
+		pack.places = pack.places + 1
+		pack.blocks = pack.blocks + s.Extent.Span.Count
 	}
 	return nil
 }
 
 // pendingPackFor returns the load of some peers, with room for so many pieces in one place.
-func (c *conversionRun) pendingPackFor(ctx context.Context, key string, pieces int) (l *pendingPack, err error) {
-	l = c.packs[key]
+func (c *conversionRun) pendingPackFor(ctx context.Context, key string, pieces int) (pack *pendingPack, err error) {
+	pack = c.packs[key]
 	switch {
-	case l == nil && len(c.packs) == loadsMost:
+	case pack == nil && len(c.packs) == pendingPacksMax:
 		err = c.packRemainder(ctx)
-	case l == nil:
-	case l.places == meta.PackPlaces || len(l.pieces)+pieces > meta.PackMax:
-		err = c.packSmall(ctx, l)
+	case pack == nil:
+	case pack.places == meta.PackPlaces || len(pack.pieces)+pieces > meta.PackMax:
+		err = c.packSmall(ctx, pack)
 	default:
-		return l, nil
+		return pack, nil
 	}
 
 	if c.packs == nil {
@@ -110,50 +110,51 @@ func (c *conversionRun) packRemainder(ctx context.Context) error {
 
 // packSmall makes a pack if it is worth it. After a failure the files stay as they are, which is as their layouts ask.
 // So it returns an error only if ctx has ended.
-func (c *conversionRun) packSmall(ctx context.Context, l *pendingPack) error {
-	if !l.sparse && (l.places < 2 || (l.places < packLeast && c.o.Files == nil)) {
+func (c *conversionRun) packSmall(ctx context.Context, pack *pendingPack) error {
+	if !pack.sparse && (pack.places < 2 || (pack.places < packPiecesMin && c.o.Files == nil)) {
 		return nil
 	}
-	if err := c.rate.Wait(ctx, int64(l.blocks)*blockstore.Size); err != nil {
+	if err := c.rate.Wait(ctx, int64(pack.blocks)*blockstore.Size); err != nil {
 		return err
 	}
 
 	began := time.Now()
-	packed, err := c.Rewriter.writePack(ctx, l)
-	c.done.Packed += packed
-	c.done.Unripe = c.done.Unripe || packed < len(l.pieces)
+	packed, err := c.Rewriter.writePack(ctx, pack)
+	c.result.Packed += packed
+	c.result.Unripe = c.result.Unripe || packed < len(pack.pieces)
 	if err != nil && ctx.Err() == nil {
-		c.Rewriter.o.Log.Debug("small files are not packed yet", "pieces", len(l.pieces), "err", err)
+		c.Rewriter.opts.Log.Debug("small files are not packed yet", "pieces", len(pack.pieces), "err", err)
 	}
 	return c.yield(ctx, began)
 }
 
 // writePack makes one pack, and returns the number of pieces that are in it now.
-func (rw *Rewriter) writePack(ctx context.Context, l *pendingPack) (int, error) {
-	if err := rw.checkRoom(l.peers, l.blocks); err != nil {
+func (rw *Rewriter) writePack(ctx context.Context, pack *pendingPack) (int, error) {
+	if err := rw.checkRoom(pack.peers, pack.blocks); err != nil {
 		return 0, err
 	}
-	if err := rw.recallAll(ctx, l.pieces); err != nil {
+	if err := rw.recallAll(ctx, pack.pieces); err != nil {
 		return 0, err
 	}
 
-	data := make([]byte, int64(l.blocks)*blockstore.Size)
-	pieces := rw.readPieces(ctx, l.pieces, data)
+	data := make([]byte, int64(pack.blocks)*blockstore.Size)
+	pieces := rw.readPieces(ctx, pack.pieces, data)
 	if len(pieces) == 0 {
-		return 0, fault.New("pack", fault.Unreachable, "none of %d pieces can be read", len(l.pieces))
+		return 0, fault.New("pack", fault.Unreachable, "none of %d pieces can be read", len(pack.pieces))
 	}
 
 	note := blockstore.ExtentOwner{Ino: uint64(meta.InPack), Session: rw.repairer.Session(),
 		Time: time.Now().UnixNano()}
-	x, err := rw.writeAndVerify(ctx, data, note, l.peers)
+	x, err := rw.writeAndVerify(ctx, data, note, pack.peers)
 	if err != nil {
 		return 0, err
 	}
 
-	r, err := rw.o.ProposeUnder(ctx, note.Session,
+	r, err := rw.opts.ProposeUnder(ctx, note.Session,
 		meta.PackSmallFiles{Span: x.Span, Location: x.Location, Pieces: pieces})
 	if errors.Is(err, fault.Conflict) || errors.Is(err, fault.Stale) || errors.Is(err, fault.Unsupported) {
-		rw.o.Pool.DeleteLater(x.Span, l.peers...) // after other errors the outcome is unknown, and the sweep decides
+		// After other errors the outcome is unknown, and the sweep decides.
+		rw.opts.Pool.DeleteLater(x.Span, pack.peers...)
 	}
 	switch {
 	case err != nil:
@@ -166,7 +167,7 @@ func (rw *Rewriter) writePack(ctx context.Context, l *pendingPack) (int, error) 
 
 // countPacked returns how many of the pieces are in a pack.
 func (rw *Rewriter) countPacked(pack blockstore.ID, pieces []meta.PackedPiece) (n int, err error) {
-	v, err := rw.o.View()
+	v, err := rw.opts.View()
 	if err != nil {
 		return 0, err
 	}
@@ -183,7 +184,7 @@ func (rw *Rewriter) countPacked(pack blockstore.ID, pieces []meta.PackedPiece) (
 
 // checkRoom returns an error unless each peer answers and may take so many blocks without using its reserve.
 func (rw *Rewriter) checkRoom(peers []cluster.PeerID, blocks uint32) error {
-	view := placement.SpareMaintenance(placement.KeepFree(placement.TreatFarAsNear(rw.o.Members())))
+	view := placement.SpareMaintenance(placement.KeepFree(placement.TreatFarAsNear(rw.opts.Members())))
 	for _, id := range peers {
 		var others []cluster.PeerID
 		for _, p := range view.Peers {
@@ -191,7 +192,7 @@ func (rw *Rewriter) checkRoom(peers []cluster.PeerID, blocks uint32) error {
 				others = append(others, p.ID)
 			}
 		}
-		if _, _, err := rw.o.Pick(placement.Layout{}, nil).Pick(view, 1, blocks, others); err != nil {
+		if _, _, err := rw.opts.Pick(placement.Layout{}, nil).Pick(view, 1, blocks, others); err != nil {
 			return fault.Wrap("pack on "+id.Short(), err)
 		}
 	}
@@ -202,16 +203,16 @@ func (rw *Rewriter) checkRoom(peers []cluster.PeerID, blocks uint32) error {
 func (rw *Rewriter) writeAndVerify(
 	ctx context.Context, data []byte, note blockstore.ExtentOwner, peers []cluster.PeerID,
 ) (pool.WrittenExtent, error) {
-	far := placement.JudgeOf(rw.o.Members()).FarAmong(placement.RedundancyGoal{}, peers)
+	far := placement.JudgeOf(rw.opts.Members()).FarAmong(placement.RedundancyGoal{}, peers)
 	peers = repair.Without(peers, far)
-	x, err := rw.o.Pool.WriteTo(ctx, data, note, peers)
+	x, err := rw.opts.Pool.WriteTo(ctx, data, note, peers)
 	if err != nil {
 		return x, err
 	}
 
 	for _, id := range peers {
-		if err := rw.o.Pool.Verify(ctx, x.Span, x.Location, id); err != nil {
-			rw.o.Pool.DeleteLater(x.Span, peers...)
+		if err := rw.opts.Pool.Verify(ctx, x.Span, x.Location, id); err != nil {
+			rw.opts.Pool.DeleteLater(x.Span, peers...)
 			return x, err
 		}
 	}
@@ -229,7 +230,7 @@ func (rw *Rewriter) unpack(ctx context.Context, m *replicaMove) error {
 		return err
 	}
 	data := make([]byte, e.Span.Bytes())
-	if err := rw.o.Pool.Read(ctx, e.Span, e.Location, data); err != nil {
+	if err := rw.opts.Pool.Read(ctx, e.Span, e.Location, data); err != nil {
 		return err
 	}
 

@@ -28,21 +28,21 @@ import (
 
 // Rewriter does the walks. Two walks of one kind must not run at the same time, except for conversions.
 type Rewriter struct {
-	repairer   *repair.Repairer
-	o          repair.Options
-	moving     job.RateLimiter // of Balance, AlignReplicas and DropSurplus
-	encryption job.RateLimiter // of Encrypt
-	courtesy   job.Yielder     // of Defragment and Convert
-	gathering  chan struct{}   // full while a window is defragmented, and during the pause after it
-	committing clock.Mutex     // see commitStripe
+	repairer    *repair.Repairer
+	opts        repair.Options
+	moveRate    job.RateLimiter // of Balance, AlignReplicas and DropSurplus
+	encryptRate job.RateLimiter // of Encrypt
+	courtesy    job.Yielder     // of Defragment and Convert
+	defragSlot  chan struct{}   // full while a window is defragmented, and during the pause after it
+	committing  clock.Mutex     // see commitStripe
 }
 
 // New returns a Rewriter with the options and the session of rp.
 func New(rp *repair.Repairer) *Rewriter {
-	o := rp.Options()
-	return &Rewriter{repairer: rp, o: o, moving: job.RateLimiter{Limit: o.Rate},
-		encryption: job.RateLimiter{Limit: o.Rate},
-		gathering:  make(chan struct{}, 1)}
+	opts := rp.Options()
+	return &Rewriter{repairer: rp, opts: opts, moveRate: job.RateLimiter{Limit: opts.Rate},
+		encryptRate: job.RateLimiter{Limit: opts.Rate},
+		defragSlot:  make(chan struct{}, 1)}
 }
 
 // walkExtents goes over all extents once. For each part, find reads a view and returns the next place and whether that
@@ -51,16 +51,16 @@ func walkExtents[T any](
 	ctx context.Context, rw *Rewriter,
 	find func(*meta.FullView, meta.WalkPosition) (T, meta.WalkPosition, bool, error), work func(T) error,
 ) error {
-	var at meta.WalkPosition
+	var pos meta.WalkPosition
 	for done := false; !done; {
 		began := time.Now()
-		v, err := rw.o.View()
+		v, err := rw.opts.View()
 		if err != nil {
 			return err
 		}
 
 		var found T
-		found, at, done, err = find(v, at)
+		found, pos, done, err = find(v, pos)
 		v.Close()
 		if err == nil {
 			err = job.Throttle(ctx, began)

@@ -15,45 +15,45 @@ import (
 )
 
 const (
-	surplusAfter = time.Hour        // default of Options.SurplusAfter: a member that has returned may leave again
-	surplusEvery = 2 * time.Second  // a drained peer is emptied while its data is copied
-	eagerFor     = 20 * time.Second // so long at least, fruitless walks follow each other without a rest
+	surplusAfter    = time.Hour        // default of Options.SurplusAfter: a member that has returned may leave again
+	surplusInterval = 2 * time.Second  // a drained peer is emptied while its data is copied
+	eagerFor        = 20 * time.Second // so long at least, fruitless walks follow each other without a rest
 )
 
 // surplusRemover is the memory of surplusJob.
 type surplusRemover struct {
 	*Jobs
-	calm  time.Duration
-	since time.Time // since when everything has been well; zero: it is not
-	names replicaAligner
-	every time.Duration // of the steps
-	idle  int           // walks in a row that have thinned nothing
+	startAfter time.Duration
+	since      time.Time // since when everything has been well; zero: it is not
+	aligner    replicaAligner
+	interval   time.Duration // of the steps
+	idleWalks  int           // walks in a row that have thinned nothing
 }
 
 // surplusJob deletes surplus copies, and aligns shared extents when there are none.
 func (j *Jobs) surplusJob() job.Job {
-	s := &surplusRemover{Jobs: j, calm: cmp.Or(j.o.SurplusAfter, surplusAfter)}
-	s.every = min(max(s.calm/4, job.ShortInterval), surplusEvery)
-	s.names = replicaAligner{
-		log: j.log, align: j.rw.AlignReplicas, calm: s.calm,
-		known: func() (state.BalanceStatus, error) { return readFact(j, state.View.Balancing) },
-		well: func() bool { // a drained peer must not wait for a long walk
-			view := j.o.Roster()
+	s := &surplusRemover{Jobs: j, startAfter: cmp.Or(j.opts.SurplusAfter, surplusAfter)}
+	s.interval = min(max(s.startAfter/4, job.ShortInterval), surplusInterval)
+	s.aligner = replicaAligner{
+		log: j.log, align: j.rw.AlignReplicas, retryPause: s.startAfter,
+		balancing: func() (state.BalanceStatus, error) { return readFact(j, state.View.Balancing) },
+		healthy: func() bool { // a drained peer must not wait for a long walk
+			view := j.opts.Roster()
 			return s.isHealthy(view) && len(s.drainingPeers(view)) == 0
 		},
 	}
 	return job.Job{
-		Name: "surplus copies", Every: s.every, Level: level.Absences, Early: true,
+		Name: "surplus copies", Every: s.interval, Level: level.Absences, Early: true,
 		Step: func(ctx context.Context) (job.StepResult, error) { return s.step(ctx), nil },
 		Begin: func() {
 			s.since = time.Time{}
-			s.names.reset()
+			s.aligner.reset()
 		},
 	}
 }
 
 func (s *surplusRemover) step(ctx context.Context) job.StepResult {
-	view := s.o.Roster()
+	view := s.opts.Roster()
 	drained := s.drainingPeers(view)
 	if !s.isHealthy(view) {
 		s.since = time.Time{}
@@ -63,22 +63,22 @@ func (s *surplusRemover) step(ctx context.Context) job.StepResult {
 	if s.since.IsZero() {
 		s.since = time.Now()
 	}
-	calm := time.Since(s.since) >= s.calm
+	calm := time.Since(s.since) >= s.startAfter
 	if !calm && len(drained) == 0 {
 		return job.More
 	}
 
-	switch any, err := s.hasSurplus(drained); {
+	switch found, err := s.hasSurplus(drained); {
 	case err != nil:
-	case any:
-		s.names.reset() // the files of a shared extent may keep different copies
+	case found:
+		s.aligner.reset() // the files of a shared extent may keep different copies
 		n, err := s.rw.DropSurplus(ctx)
 		if n > 0 || (err != nil && ctx.Err() == nil) {
 			s.log.Info("deleted surplus copies", "extents", n, "err", err)
 		}
 		return s.recordWalk(n)
 	case calm:
-		s.names.pass(ctx, time.Now())
+		s.aligner.pass(ctx, time.Now())
 	}
 	return job.More
 }
@@ -90,11 +90,11 @@ func (s *surplusRemover) drainingPeers(members cluster.View) []cluster.PeerID {
 	if len(ids) == 0 {
 		return nil
 	}
-	if !s.o.Safety().Leftover { // none of them has replicas
+	if !s.opts.Safety().Leftover { // none of them has replicas
 		return slices.DeleteFunc(ids, func(id cluster.PeerID) bool { return members.Find(id).NoStore })
 	}
 
-	v, err := s.rw.o.View()
+	v, err := s.rw.opts.View()
 	if err != nil {
 		return nil
 	}
@@ -109,12 +109,12 @@ func (s *surplusRemover) drainingPeers(members cluster.View) []cluster.PeerID {
 }
 
 func (j *Jobs) hasSurplus(drained []cluster.PeerID) (bool, error) {
-	v, err := j.rw.o.View()
+	v, err := j.rw.opts.View()
 	if err != nil {
 		return false, err
 	}
 	defer v.Close()
-	if !j.o.Safety().Leftover {
+	if !j.opts.Safety().Leftover {
 		return false, nil
 	}
 	sum, err := v.Surplus(drained)
@@ -128,7 +128,7 @@ func (s *surplusRemover) emptyDrained(ctx context.Context, drained []cluster.Pee
 		return job.More
 	}
 
-	v, err := s.rw.o.View()
+	v, err := s.rw.opts.View()
 	if err != nil {
 		return job.More
 	}
@@ -148,11 +148,11 @@ func (s *surplusRemover) emptyDrained(ctx context.Context, drained []cluster.Pee
 // recordWalk returns the result of a walk that has thinned so many extents. The first fruitless walks are repeated
 // soon, because the bad copies that the gate has found are being healed.
 func (s *surplusRemover) recordWalk(thinned int) job.StepResult {
-	s.idle++
+	s.idleWalks++
 	if thinned > 0 {
-		s.idle = 0
+		s.idleWalks = 0
 	}
-	if s.idle > int(eagerFor/s.every) {
+	if s.idleWalks > int(eagerFor/s.interval) {
 		return job.Fruitless
 	}
 	return job.More
@@ -165,7 +165,7 @@ func (s *surplusRemover) isHealthy(v cluster.View) bool {
 	}) {
 		return false
 	}
-	sum := s.o.Safety()
+	sum := s.opts.Safety()
 	// The rest may wait for the room that surplus copies take.
-	return sum.Below == sum.Crowded || !s.o.Repair.RepairDue()
+	return sum.Below == sum.Crowded || !s.opts.Repair.RepairDue()
 }

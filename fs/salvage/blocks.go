@@ -33,7 +33,7 @@ type extentReader struct {
 var self = cluster.PeerID{0xff}
 
 func (r *salvageRun) openBlocks(ctx context.Context, m *scratchState, d *driveView) (*extentReader, error) {
-	index, err := r.to.openStore(r.to.scratchPath(), r.to.storeOptions())
+	index, err := r.target.openStore(r.target.scratchPath(), r.target.storeOptions())
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +50,7 @@ func (r *salvageRun) openBlocks(ctx context.Context, m *scratchState, d *driveVi
 		}
 	}
 
-	r.o.Progress(progress)
+	r.opts.Progress(progress)
 	for _, dir := range stores {
 		remains.OnExtent = nil
 		if m.unsure && !m.isForeignStore(dir) {
@@ -61,7 +61,7 @@ func (r *salvageRun) openBlocks(ctx context.Context, m *scratchState, d *driveVi
 				r.report.addNote("%s cannot be read whole: %v", filepath.Join(dir, name), skipped)
 			}
 			progress.Done = min(progress.Done+1, progress.Total)
-			r.o.Progress(progress)
+			r.opts.Progress(progress)
 		})
 		if err != nil {
 			return nil, errors.Join(err, index.Close())

@@ -17,7 +17,7 @@ import (
 // findCheckpoints finds, for each peer, the newest whole checkpoint on its further disks.
 func (r *salvageRun) findCheckpoints() {
 	var all []*sourceDir
-	for _, dir := range r.further {
+	for _, dir := range r.furtherDirs {
 		if s, err := r.checkpointIn(dir); err == nil {
 			all = append(all, s)
 		} else if !errors.Is(err, fault.NotExist) {
@@ -29,12 +29,13 @@ func (r *salvageRun) findCheckpoints() {
 	}
 
 	slices.SortStableFunc(all, func(a, b *sourceDir) int {
-		return cmp.Or(cmp.Compare(b.copy.Index, a.copy.Index), cmp.Compare(b.copy.Taken, a.copy.Taken))
+		return cmp.Or(cmp.Compare(b.checkpoint.Index, a.checkpoint.Index),
+			cmp.Compare(b.checkpoint.Taken, a.checkpoint.Taken))
 	})
 	for _, s := range all {
 		// A checkpoint that was taken later and has fewer entries may be of another history.
-		if slices.ContainsFunc(r.copies, func(o *sourceDir) bool {
-			return o.copy.Owner == s.copy.Owner && o.copy.Taken >= s.copy.Taken
+		if slices.ContainsFunc(r.checkpoints, func(o *sourceDir) bool {
+			return o.checkpoint.Owner == s.checkpoint.Owner && o.checkpoint.Taken >= s.checkpoint.Taken
 		}) {
 			continue
 		}
@@ -42,7 +43,7 @@ func (r *salvageRun) findCheckpoints() {
 			r.report.addNote("the checkpoint in %s is not used: %s", s.path, fault.Text(err))
 			continue
 		}
-		r.copies = append(r.copies, s)
+		r.checkpoints = append(r.checkpoints, s)
 	}
 }
 
@@ -63,12 +64,13 @@ func (r *salvageRun) checkpointIn(dir string) (*sourceDir, error) {
 
 	keys := r.peers[i].keys
 	e, err := cluster.ParseEpoch(epoch) // a saved identity may be from before a recovery
-	return &sourceDir{path: dir, peer: keys.ID(), keys: keys, copy: &file.Header, epoch: e, knowsEpoch: err == nil}, nil
+	return &sourceDir{path: dir, peer: keys.ID(), keys: keys, checkpoint: &file.Header, epoch: e,
+		knowsEpoch: err == nil}, nil
 }
 
 // warnCheckpointAge tells that the metadata ends with the checkpoint on a further disk.
 func (r *salvageRun) warnCheckpointAge(s *sourceDir) {
-	r.report.Checkpoint = time.Unix(0, s.copy.Taken).UTC()
+	r.report.Checkpoint = time.Unix(0, s.checkpoint.Taken).UTC()
 	r.report.addDoubt("the metadata is the checkpoint on %s, taken %s ago (%s): all later changes are missing",
 		filepath.Dir(s.path), max(0, time.Since(r.report.Checkpoint)).Round(time.Second),
 		r.report.Checkpoint.Local().Format(time.DateTime))

@@ -67,11 +67,11 @@ func (c *treeCopier) copyEntry(ctx context.Context, st meta.Inode, from string, 
 
 // displayPath returns a path below Options.Only as a path of the drive, for people.
 func (c *treeCopier) displayPath(from string) string {
-	return printable(path.Join("/", c.o.Only, from))
+	return printable(path.Join("/", c.opts.Only, from))
 }
 
 func (c *treeCopier) copySubdirectory(ctx context.Context, a fileAttributes, from string, at targetEntry) error {
-	to, err := c.to.createEntry(at, c.to.mkdir)
+	to, err := c.target.createEntry(at, c.target.mkdir)
 	if err != nil {
 		return c.recordFailure(LostFile{Path: c.displayPath(from)}, err)
 	}
@@ -86,7 +86,7 @@ func (c *treeCopier) copySubdirectory(ctx context.Context, a fileAttributes, fro
 	if err := c.copyDirectory(ctx, a.Ino, from, to); err != nil {
 		return err
 	}
-	return c.to.setDirectory(to, a)
+	return c.target.setDirectory(to, a)
 }
 
 func (c *treeCopier) noteName(from string, at targetEntry, to string) {
@@ -128,13 +128,13 @@ func (c *treeCopier) copyFile(ctx context.Context, a fileAttributes, from string
 	at.partial = loss.Cause != ""
 
 	if s.path != "" {
-		to, err = c.to.createEntry(at, func(to string) error {
-			if s.names > 1 && c.to.link(s.path, to) == nil {
+		to, err = c.target.createEntry(at, func(to string) error {
+			if s.names > 1 && c.target.link(s.path, to) == nil {
 				s.names--
 				c.links[a.Ino] = s
 				return nil
 			}
-			return c.to.move(s.path, to) // without hard links, the next name gets a copy
+			return c.target.move(s.path, to) // without hard links, the next name gets a copy
 		})
 	}
 
@@ -153,7 +153,7 @@ func (c *treeCopier) copyFile(ctx context.Context, a fileAttributes, from string
 
 // stage makes a file in the scratch directory.
 func (c *treeCopier) stage(ctx context.Context, a fileAttributes) (s *stagedFile, err error) {
-	s = &stagedFile{path: c.to.scratchPath(), names: a.Nlink}
+	s = &stagedFile{path: c.target.scratchPath(), names: a.Nlink}
 	before := c.report.Bytes
 	switch a.Type {
 	case meta.File:
@@ -168,11 +168,11 @@ func (c *treeCopier) stage(ctx context.Context, a fileAttributes) (s *stagedFile
 		s.loss.Cause = c.drive.doubtful[a.Ino]
 	}
 	if err == nil && (len(s.loss.Ranges) == 0 || c.report.Bytes > before) {
-		return s, c.to.setAttributes(attrTarget{path: s.path}, a)
+		return s, c.target.setAttributes(attrTarget{path: s.path}, a)
 	}
 
-	if gone := os.Remove(s.path); err == nil && !errors.Is(gone, fs.ErrNotExist) {
-		err = gone
+	if removeErr := os.Remove(s.path); err == nil && !errors.Is(removeErr, fs.ErrNotExist) {
+		err = removeErr
 	}
 	s.path = ""
 	c.report.Bytes = before
@@ -188,7 +188,7 @@ func (c *treeCopier) writeFile(ctx context.Context, st meta.Inode, s *stagedFile
 
 	defer func() {
 		if err == nil {
-			err = c.to.sync(f)
+			err = c.target.sync(f)
 		}
 		if cerr := f.Close(); err == nil {
 			err = cerr
@@ -199,13 +199,14 @@ func (c *treeCopier) writeFile(ctx context.Context, st meta.Inode, s *stagedFile
 	advance := func(off, n int64) int64 {
 		n = max(0, min(n, end-off))
 		c.done = min(c.done+n, c.total)
-		c.o.Progress(Progress{Files, c.done, c.total})
+		c.opts.Progress(Progress{Files, c.done, c.total})
 		return n
 	}
 
 	good := func(off int64, p []byte) error {
 		// The scratch databases may compact at any moment, so the files must not take their room.
-		if err := c.to.checkSpace(int64(len(p))+scratchSpare/2, "the next blocks and the scratch data"); err != nil {
+		if err := c.target.checkSpace(int64(len(p))+scratchSpare/2,
+			"the next blocks and the scratch data"); err != nil {
 			return err
 		}
 		n, err := f.WriteAt(p[:advance(off, int64(len(p)))], off)
@@ -221,7 +222,7 @@ func (c *treeCopier) writeFile(ctx context.Context, st meta.Inode, s *stagedFile
 
 	for off, more := int64(0), true; more; {
 		var list extent.Map
-		if c.drive.gaps.touchedDuring(func() { list, err = c.drive.view.ExtentsFrom(st.Ino, off, page) }) {
+		if c.drive.gaps.touchedDuring(func() { list, err = c.drive.view.ExtentsFrom(st.Ino, off, pageSize) }) {
 			c.drive.doubtful[st.Ino] = inGap
 		}
 		if err != nil {
@@ -238,7 +239,7 @@ func (c *treeCopier) writeFile(ctx context.Context, st meta.Inode, s *stagedFile
 				err = c.blocks.read(ctx, e, good, lost)
 			}
 		}
-		more = len(list) == page
+		more = len(list) == pageSize
 		if err != nil {
 			return err
 		}

@@ -35,7 +35,7 @@ func (r *salvageRun) storeDirs() (dirs []string) {
 	for _, s := range r.peers {
 		dirs = append(dirs, s.join("blocks"))
 	}
-	return append(dirs, r.further...)
+	return append(dirs, r.furtherDirs...)
 }
 
 // furtherStores returns the folders of the disks in the lists of the data directories, and of the disks that the user

@@ -32,8 +32,8 @@ type driveView struct {
 	seen map[meta.Ino]bool // with gaps: the inodes that the present walk has reached
 }
 
-// page is the number of names or extents that are read at once.
-const page = 256
+// pageSize is the number of names or extents that are read at once.
+const pageSize = 256
 
 // findDirectory returns the directory at a path of the drive.
 func (d *driveView) findDirectory(path string) (meta.Inode, error) {
@@ -81,7 +81,7 @@ func (d *driveView) forEachEntry(
 	whole = true
 	for after := meta.DirCursor(0); ; {
 		var list []meta.Dentry
-		if d.gaps.touchedDuring(func() { list, err = d.view.Entries(dir, after, page) }) {
+		if d.gaps.touchedDuring(func() { list, err = d.view.Entries(dir, after, pageSize) }) {
 			whole = false
 		}
 
@@ -99,7 +99,7 @@ func (d *driveView) forEachEntry(
 			err = fn(e)
 		}
 
-		if err != nil || len(list) < page {
+		if err != nil || len(list) < pageSize {
 			return whole, err
 		}
 	}

@@ -50,15 +50,17 @@ func (g *gappedStore) touchedDuring(fn func()) bool {
 
 type gappedReader struct {
 	kv.Reader
-	of   *gappedStore
-	fail error
+	store *gappedStore
+	fail  error
 }
 
 func (r gappedReader) check(from, to []byte, err error) error {
-	if err != nil || !slices.ContainsFunc(r.of.gaps, func(g badger.LostKeyRange) bool { return g.Overlaps(from, to) }) {
+	if err != nil || !slices.ContainsFunc(r.store.gaps, func(g badger.LostKeyRange) bool {
+		return g.Overlaps(from, to)
+	}) {
 		return err
 	}
-	r.of.touched++
+	r.store.touched++
 	return r.fail
 }
 
@@ -99,7 +101,7 @@ func (c *treeCopier) copyNameless(ctx context.Context) error {
 	into := ""
 	rescue := func(st meta.Inode) (err error) {
 		if into == "" {
-			if into, err = c.to.createEntry(targetEntry{dir: ".", name: namelessName}, c.to.mkdir); err != nil {
+			if into, err = c.target.createEntry(targetEntry{dir: ".", name: namelessName}, c.target.mkdir); err != nil {
 				return err
 			}
 			c.report.addDoubt("files whose names are lost are in %s", into)
@@ -111,7 +113,7 @@ func (c *treeCopier) copyNameless(ctx context.Context) error {
 
 	for _, dirs := range []bool{true, false} { // directories still have the names of their files
 		for after := meta.Ino(0); ; {
-			inos, err := d.view.Inodes(after, page)
+			inos, err := d.view.Inodes(after, pageSize)
 			for _, after = range inos {
 				for err == nil && !d.seen[after] {
 					st := d.stat(after, 0)
@@ -124,7 +126,7 @@ func (c *treeCopier) copyNameless(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			if len(inos) < page {
+			if len(inos) < pageSize {
 				break
 			}
 		}

@@ -38,9 +38,9 @@ func (r *salvageRun) groupByHistory(ctx context.Context, sources []*sourceDir) (
 		}()
 
 		for _, a := range sides {
-			if two, err := r.historiesDiffer(ctx, a, b); err != nil {
+			if differs, err := r.historiesDiffer(ctx, a, b); err != nil {
 				return nil, err
-			} else if two {
+			} else if differs {
 				a.differs = append(a.differs, b)
 				b.differs = append(b.differs, a)
 			}
@@ -142,7 +142,7 @@ func (r *salvageRun) firstHistoryState(ctx context.Context, sources []*sourceDir
 				"not copied; for them, run again with --metadata-from %[1]s", s.path)
 		}
 
-		if m.unsure && r.o.MetadataFrom != "" { // the other directories were not compared yet
+		if m.unsure && r.opts.MetadataFrom != "" { // the other directories were not compared yet
 			others := slices.DeleteFunc(slices.Clone(r.peers), isOfPeer(group[0].peer))
 			all, err := r.groupByHistory(ctx, slices.Concat(group, others))
 			if err != nil {

@@ -38,10 +38,10 @@ func (r *salvageRun) applyJournals(ctx context.Context, m *scratchState) (*drive
 
 	read := map[cluster.PeerID]bool{}
 	for _, s := range m.sources {
-		if s.copy != nil {
+		if s.checkpoint != nil {
 			continue
 		}
-		lefts, damaged, err := journal.Inspect(s.join("journal"), s.cipher())
+		leftovers, damaged, err := journal.Inspect(s.join("journal"), s.cipher())
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			r.report.addNote("%s is not used: %v", s.join("journal"), err)
 		}
@@ -49,7 +49,7 @@ func (r *salvageRun) applyJournals(ctx context.Context, m *scratchState) (*drive
 		waits := journal.AwaitsRescue(s.join("journal"))
 		read[s.peer] = read[s.peer] || (err == nil && !damaged && !waits)
 		p := &journalReplay{drive: d, layer: layer, index: &index}
-		if err := p.run(ctx, lefts); err != nil {
+		if err := p.run(ctx, leftovers); err != nil {
 			layer.Close()
 			return nil, fault.Wrap("replay of "+s.join("journal"), err)
 		}
@@ -80,23 +80,23 @@ func (r *salvageRun) applyJournals(ctx context.Context, m *scratchState) (*drive
 type journalReplay struct {
 	delegate.Metadata // nil: Manager.Redo needs only the methods below
 
-	drive   *driveView
-	layer   *meta.WriteLayer
-	index   *uint64 // of the last op in layer
-	left    journal.Leftover
-	refused int
+	drive    *driveView
+	layer    *meta.WriteLayer
+	index    *uint64 // of the last op in layer
+	leftover journal.Leftover
+	refused  int
 }
 
 var _ delegate.FileReplayer = (*journalReplay)(nil)
 
-func (r *journalReplay) run(ctx context.Context, lefts []journal.Leftover) error {
-	skip, err := vfs.RevokedRecords(lefts, meta.NewView(r.Newest()))
+func (r *journalReplay) run(ctx context.Context, leftovers []journal.Leftover) error {
+	skip, err := vfs.RevokedRecords(leftovers, meta.NewView(r.Newest()))
 	if err != nil {
 		return err
 	}
 	m := delegate.New(r, nil, delegate.Options{Session: rand.Uint64() | 1})
-	for _, r.left = range lefts {
-		if err := m.Redo(ctx, []journal.Leftover{r.left}, r, skip); err != nil {
+	for _, r.leftover = range leftovers {
+		if err := m.Redo(ctx, []journal.Leftover{r.leftover}, r, skip); err != nil {
 			return err
 		}
 	}
@@ -162,7 +162,7 @@ func (r *journalReplay) Redo(_ context.Context, sessions []uint64, body []byte, 
 	}
 
 	// A journal with gaps may have lost the record that revokes this one. Then the state has newer bytes.
-	if r.left.Gaps && st.Writer != 0 && st.Ctime > rec.Commit(st).Time {
+	if r.leftover.Gaps && st.Writer != 0 && st.Ctime > rec.Commit(st).Time {
 		r.drive.doubtful[st.Ino] = "a journal has other bytes for it, and it is unknown which are newer"
 		return nil
 	}
@@ -171,7 +171,7 @@ func (r *journalReplay) Redo(_ context.Context, sessions []uint64, body []byte, 
 	}
 
 	*r.index++
-	if _, _, err := meta.TryOp(r.layer, r.left.Session, *r.index, rec.Commit(st)); err != nil {
+	if _, _, err := meta.TryOp(r.layer, r.leftover.Session, *r.index, rec.Commit(st)); err != nil {
 		r.drive.doubtful[st.Ino] = "its last bytes are in a journal, and do not fit the metadata"
 		return nil
 	}

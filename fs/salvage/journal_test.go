@@ -84,11 +84,11 @@ func file(name string, ino meta.Ino) meta.Create {
 // expect salvages the drive, and compares its files.
 func (c *crashed) expect(want map[string]string) Report {
 	c.Helper()
-	r := &salvageRun{o: Options{Progress: func(Progress) {}}}
+	r := &salvageRun{opts: Options{Progress: func(Progress) {}}}
 	var err error
-	r.to, err = newTarget(c.TempDir(), nil)
+	r.target, err = newTarget(c.TempDir(), nil)
 	must(c.T, err)
-	defer r.to.root.Close()
+	defer r.target.root.Close()
 	d, err := r.applyJournals(c.Context(),
 		&scratchState{machine: c.log.Machine(), sources: []*sourceDir{{path: c.data, peer: c.log.Peers()[0]}}})
 	must(c.T, err)
@@ -97,11 +97,11 @@ func (c *crashed) expect(want map[string]string) Report {
 	}
 	cp := &treeCopier{salvageRun: r, drive: d, blocks: &extentReader{buffer: make([]byte, 512)}}
 	must(c.T, cp.copyDirectory(c.Context(), meta.Root, "", "."))
-	if entries, _ := os.ReadDir(r.to.path); len(entries) != len(want)+1 {
+	if entries, _ := os.ReadDir(r.target.path); len(entries) != len(want)+1 {
 		c.Errorf("the target has %v", entries)
 	}
 	for name, text := range want {
-		if got, err := os.ReadFile(filepath.Join(r.to.path, name)); err != nil || string(got) != text {
+		if got, err := os.ReadFile(filepath.Join(r.target.path, name)); err != nil || string(got) != text {
 			c.Errorf("%s has %q, %v; want %q", name, got, err, text)
 		}
 	}

@@ -98,7 +98,7 @@ const otherMetadata = "%s is from another epoch, or was put aside. Files that on
 
 // noteOthers tells of metadata that was not used, and may have other files.
 func (r *salvageRun) noteOthers(m *scratchState, older []*sourceDir) {
-	if r.o.MetadataFrom != "" {
+	if r.opts.MetadataFrom != "" {
 		return
 	}
 	for _, s := range older {
@@ -138,8 +138,8 @@ func (r *salvageRun) metadataOf(ctx context.Context, sources []*sourceDir) (best
 	sound := true     // every peer's log is whole at its end, so no state can be newer than the logs
 	var copied uint64 // the newest entry in the checkpoint of a further disk
 	for _, s := range sources {
-		if s.copy != nil {
-			copied = max(copied, s.copy.Index)
+		if s.checkpoint != nil {
+			copied = max(copied, s.checkpoint.Index)
 			continue
 		}
 		own := r.openLogs(s)
@@ -162,7 +162,7 @@ func (r *salvageRun) metadataOf(ctx context.Context, sources []*sourceDir) (best
 		}
 		if err != nil && fault.KindOf(err) != fault.NotExist {
 			r.report.addNote("%s cannot be used whole: %s", b.name,
-				strings.ReplaceAll(err.Error(), r.to.lastScratchPath(), b.name))
+				strings.ReplaceAll(err.Error(), r.target.lastScratchPath(), b.name))
 		}
 
 		if m != nil && (best == nil || m.isBetter(best)) {
@@ -184,7 +184,8 @@ func (r *salvageRun) metadataOf(ctx context.Context, sources []*sourceDir) (best
 	}
 
 	onDisk := slices.IndexFunc(sources, func(s *sourceDir) bool {
-		return s.copy != nil && checkpoint.Path(s.path) == best.from && s.copy.Index == best.machine.Applied()
+		return s.checkpoint != nil && checkpoint.Path(s.path) == best.from &&
+			s.checkpoint.Index == best.machine.Applied()
 	})
 	switch {
 	case onDisk >= 0 && !history.EndsAt(best.machine.Applied()):
@@ -250,8 +251,8 @@ func (r *salvageRun) replayBases(sources []*sourceDir) (all []replayBase) {
 func (r *salvageRun) loadAndReplay(
 	ctx context.Context, b replayBase, last uint64, replay func(context.Context, raft.Machine, func(uint64)) error,
 ) (*scratchState, error) {
-	r.o.Progress(Progress{Step: Metadata})
-	m := &scratchState{from: b.name, dir: r.to.scratchPath()}
+	r.opts.Progress(Progress{Step: Metadata})
+	m := &scratchState{from: b.name, dir: r.target.scratchPath()}
 	if err := b.load(m); err != nil {
 		m.close()
 		return nil, err
@@ -260,7 +261,7 @@ func (r *salvageRun) loadAndReplay(
 	from := m.machine.Applied()
 	err := replay(ctx, m.machine, func(index uint64) {
 		m.machine.SetFloor(index)
-		r.o.Progress(Progress{Metadata, int64(index - from), int64(max(last, index) - from)})
+		r.opts.Progress(Progress{Metadata, int64(index - from), int64(max(last, index) - from)})
 	})
 	m.final = m.final && m.machine.Applied() == from
 
@@ -348,10 +349,10 @@ func (r *salvageRun) restoreCheckpoint(m *scratchState, s *sourceDir, path strin
 
 // openState opens the state in the scratch directory. It is always encrypted, because a kill leaves it behind.
 func (r *salvageRun) openState(m *scratchState, key [32]byte) error {
-	o := r.to.storeOptions()
-	o.Key = &key
-	o.Encrypt = func() bool { return true }
-	store, err := r.to.openStore(m.dir, o)
+	opts := r.target.storeOptions()
+	opts.Key = &key
+	opts.Encrypt = func() bool { return true }
+	store, err := r.target.openStore(m.dir, opts)
 	if err != nil {
 		return err
 	}
@@ -361,6 +362,6 @@ func (r *salvageRun) openState(m *scratchState, key [32]byte) error {
 		m.gaps.Store = m.store
 		m.store = m.gaps
 	}
-	m.machine, err = state.New(m.store, state.Options{Parts: r.o.Parts})
+	m.machine, err = state.New(m.store, state.Options{Parts: r.opts.Parts})
 	return err
 }

@@ -58,14 +58,14 @@ type Range struct {
 func (r Report) Whole() bool { return len(r.Missing) == 0 && len(r.Doubts) == 0 }
 
 // WriteList writes the doubts and the losses for people. It shows at most so many ranges of a file.
-func (r Report) WriteList(w io.Writer, ranges int) {
+func (r Report) WriteList(w io.Writer, maxRanges int) {
 	for _, d := range r.Doubts {
 		fmt.Fprintln(w, "warning:", d)
 	}
 	for _, l := range r.Missing {
 		fmt.Fprintf(w, "missing: %s (%d bytes): %s\n", l.Path, l.Size, l.Cause)
 		for i, x := range l.Ranges {
-			if i == ranges {
+			if i == maxRanges {
 				fmt.Fprintf(w, "  and %d more ranges\n", len(l.Ranges)-i)
 				break
 			}

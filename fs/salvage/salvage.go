@@ -69,14 +69,14 @@ type Progress struct {
 
 // salvageRun is one salvage.
 type salvageRun struct {
-	o       Options
-	report  Report
-	peers   []*sourceDir
-	disks   []string           // directories of further disks that the user has named
-	further []string           // the folders with the segments of all further disks
-	copies  []*sourceDir       // checkpoints in those folders
-	cluster identity.ClusterID // zero: unknown
-	to      *targetDir
+	opts        Options
+	report      Report
+	peers       []*sourceDir
+	disks       []string           // directories of further disks that the user has named
+	furtherDirs []string           // the folders with the segments of all further disks
+	checkpoints []*sourceDir       // checkpoints in those folders
+	cluster     identity.ClusterID // zero: unknown
+	target      *targetDir
 }
 
 // Run salvages the files. A drive with losses is no error: the report lists them. After an error the target has only
@@ -84,26 +84,27 @@ type salvageRun struct {
 //
 // Run changes nothing if it returns fault.NotExist (no data directory), Busy (a peer runs), Conflict (several
 // clusters), Invalid or NotEmpty (the target), Refused (a locked identity is needed) or Damaged (no metadata).
-func Run(ctx context.Context, o Options) (_ Report, err error) {
-	if o.Progress == nil {
-		o.Progress = func(Progress) {}
+func Run(ctx context.Context, opts Options) (_ Report, err error) {
+	if opts.Progress == nil {
+		opts.Progress = func(Progress) {}
 	}
-	r := &salvageRun{o: o, report: Report{Schema: 1, Missing: []LostFile{}, Doubts: []string{}, Notes: []string{}}}
+	r := &salvageRun{opts: opts,
+		report: Report{Schema: 1, Missing: []LostFile{}, Doubts: []string{}, Notes: []string{}}}
 	defer r.release()
 	if err := r.findSources(); err != nil {
 		return Report{}, err
 	}
 
-	r.to, err = newTarget(o.To, append(o.Data[:len(o.Data):len(o.Data)], o.MetadataFrom))
+	r.target, err = newTarget(opts.To, append(opts.Data[:len(opts.Data):len(opts.Data)], opts.MetadataFrom))
 	if err != nil {
 		return Report{}, err
 	}
 
 	root, err := r.copyAll(ctx)
-	if err = errors.Join(err, r.to.removeScratch()); err == nil {
+	if err = errors.Join(err, r.target.removeScratch()); err == nil {
 		err = r.finish(root)
 	}
-	if err = errors.Join(err, r.to.close()); err != nil {
+	if err = errors.Join(err, r.target.close()); err != nil {
 		return r.report, r.explain(ctx, err)
 	}
 	return r.report, nil
@@ -122,7 +123,7 @@ func (r *salvageRun) copyAll(ctx context.Context) (root fileAttributes, err erro
 		return root, err
 	}
 
-	r.further = r.furtherStores()
+	r.furtherDirs = r.furtherStores()
 	m, err := r.newestMetadata(ctx)
 	if err != nil {
 		return root, err
@@ -135,7 +136,7 @@ func (r *salvageRun) copyAll(ctx context.Context) (root fileAttributes, err erro
 	}
 	defer d.view.Close()
 
-	top, err := d.findDirectory(r.o.Only)
+	top, err := d.findDirectory(r.opts.Only)
 	if err != nil {
 		return root, err
 	}
@@ -165,44 +166,44 @@ func (r *salvageRun) copyAll(ctx context.Context) (root fileAttributes, err erro
 	}
 
 	// The drive's size alone would be too much if most of its blocks are lost.
-	if err := r.to.checkSpace(min(c.total, c.blocks.stored), "the files"); err != nil {
+	if err := r.target.checkSpace(min(c.total, c.blocks.stored), "the files"); err != nil {
 		return root, err
 	}
 
-	r.to.begun = true
+	r.target.begun = true
 	d.beginWalk(top.Ino)
 	if err = c.copyDirectory(ctx, top.Ino, "", "."); err == nil && d.gaps != nil && top.Ino == meta.Root {
 		err = c.copyNameless(ctx)
 	}
-	if err == nil && r.o.Trash {
+	if err == nil && r.opts.Trash {
 		err = c.copyTrash(ctx)
 	}
 	if err != nil {
 		return root, err
 	}
 
-	r.o.Progress(Progress{Files, c.total, c.total})
+	r.opts.Progress(Progress{Files, c.total, c.total})
 	return d.attributes(top)
 }
 
 // finish completes the target. Its files are on the disk before the mark of an unfinished run goes.
 func (r *salvageRun) finish(root fileAttributes) (err error) {
 	if !r.report.Whole() {
-		r.report.List, err = r.to.writeList(r.report)
+		r.report.List, err = r.target.writeList(r.report)
 		if err != nil {
 			return err
 		}
 	}
-	err = r.to.finish(root)
-	r.report.Notes = append(r.report.Notes, r.to.unsetNotes()...)
+	err = r.target.finish(root)
+	r.report.Notes = append(r.report.Notes, r.target.unsetNotes()...)
 	return err
 }
 
 // explain gives the next step for an error that has ended the run.
 func (r *salvageRun) explain(ctx context.Context, err error) error {
 	again := "run it again"
-	if r.to.begun {
-		again = "remove " + r.to.path + ", which has only some of the files, and " + again
+	if r.target.begun {
+		again = "remove " + r.target.path + ", which has only some of the files, and " + again
 	}
 	switch {
 	case ctx.Err() != nil:
@@ -211,7 +212,7 @@ func (r *salvageRun) explain(ctx context.Context, err error) error {
 		return fault.Advise(fault.WrapKind(op, fault.NoSpace, err),
 			"%s with --to on a larger disk, or for one directory at a time with --only", again)
 	case fault.NextStep(err) == "":
-		return fault.Advise(err, "check the disk of %s; then %s", r.to.path, again)
+		return fault.Advise(err, "check the disk of %s; then %s", r.target.path, again)
 	}
 	return err
 }

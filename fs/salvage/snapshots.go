@@ -15,18 +15,18 @@ func snapshotPath(s meta.Snapshot) string { return path.Join("/", s.Path, meta.S
 
 // startOf returns the inode from which a path is followed, and the rest of the path. A snapshot is found by the path
 // that its directory had, because the directory may be gone.
-func (d *driveView) startOf(where string) (meta.Ino, string) {
+func (d *driveView) startOf(drivePath string) (meta.Ino, string) {
 	all, _ := d.view.Snapshots() // if they are lost, the live tree may still have the path
 	far, _ := d.view.FarStates()
 	for _, s := range far.List {
 		all = append(all, asSnapshot(s))
 	}
 	for _, s := range slices.Backward(all) {
-		if rest, in := strings.CutPrefix(path.Join("/", where)+"/", snapshotPath(s)+"/"); in {
+		if rest, in := strings.CutPrefix(path.Join("/", drivePath)+"/", snapshotPath(s)+"/"); in {
 			return s.Root(), rest
 		}
 	}
-	return meta.Root, where
+	return meta.Root, drivePath
 }
 
 // noteSnapshots tells of the snapshots, because a salvage of the live drive leaves them out.
@@ -52,7 +52,7 @@ func asSnapshot(s meta.FarState) meta.Snapshot {
 func (r *salvageRun) offerFarStates(d *driveView) {
 	far, _ := d.view.FarStates()
 	for _, s := range slices.Backward(far.List) {
-		at := path.Join(snapshotPath(asSnapshot(s)), r.o.Only)
+		at := path.Join(snapshotPath(asSnapshot(s)), r.opts.Only)
 		if _, err := d.findDirectory(at); err == nil && len(s.OfferingPeers()) > 0 {
 			r.report.FarStates = append(r.report.FarStates, FarState{Time: s.TakenAt(), Path: printable(at)})
 		}

@@ -25,10 +25,10 @@ func TestASnapshotOfARemovedDirectoryIsSalvaged(t *testing.T) {
 	c.journaled(meta.Rmdir{Dir: dir, Name: "sub"})
 	c.journaled(meta.Rmdir{Dir: meta.Root, Name: "work"})
 
-	r := &salvageRun{o: Options{Progress: func(Progress) {}}}
-	r.to, err = newTarget(t.TempDir(), nil)
+	r := &salvageRun{opts: Options{Progress: func(Progress) {}}}
+	r.target, err = newTarget(t.TempDir(), nil)
 	must(t, err)
-	defer r.to.root.Close()
+	defer r.target.root.Close()
 	d, err := r.applyJournals(t.Context(),
 		&scratchState{machine: c.log.Machine(), sources: []*sourceDir{{path: c.data, peer: c.log.Peers()[0]}}})
 	must(t, err)
@@ -40,7 +40,7 @@ func TestASnapshotOfARemovedDirectoryIsSalvaged(t *testing.T) {
 	must(t, err)
 	cp := &treeCopier{salvageRun: r, drive: d, blocks: &extentReader{buffer: make([]byte, 512)}}
 	must(t, cp.copyDirectory(t.Context(), top.Ino, "", "."))
-	if got, err := os.ReadFile(filepath.Join(r.to.path, "f")); err != nil || string(got) != "yesterday" {
+	if got, err := os.ReadFile(filepath.Join(r.target.path, "f")); err != nil || string(got) != "yesterday" {
 		t.Errorf("%q, %v", got, err)
 	}
 }

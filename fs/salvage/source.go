@@ -33,8 +33,8 @@ type sourceDir struct {
 	locked  bool
 	damaged map[string]bool // states that have failed their checks
 
-	keysOnly bool               // path is a copy of identity/ itself
-	copy     *checkpoint.Header // not nil: path is a folder on a further disk, and has only this checkpoint
+	keysOnly   bool               // path is a copy of identity/ itself
+	checkpoint *checkpoint.Header // not nil: path is a folder on a further disk, and has only this checkpoint
 
 	epoch      cluster.Epoch
 	knowsEpoch bool
@@ -74,7 +74,7 @@ func (r *salvageRun) findSources() error {
 	var clusters []string
 	var id identity.ClusterID
 	mixed := false
-	for _, path := range r.o.Data {
+	for _, path := range r.opts.Data {
 		if filepath.Base(path) == disks.Folder && !hasAny(path, "blocks", disks.Folder) {
 			path = filepath.Dir(filepath.Clean(path))
 		}
@@ -108,7 +108,7 @@ func (r *salvageRun) findSources() error {
 
 	if len(r.peers) == 0 && len(r.disks) > 0 {
 		return fault.Advise(fault.New(op, fault.NotExist, "%s is a further disk, which cannot be read without a key",
-			r.disks[0]), "%s", disks.SalvageAdvice(r.disks, r.localMember(), r.o.To))
+			r.disks[0]), "%s", disks.SalvageAdvice(r.disks, r.localMember(), r.opts.To))
 	}
 	if mixed {
 		return fault.Advise(fault.New(op, fault.Conflict, "the directories belong to different clusters: %s",
@@ -125,7 +125,7 @@ func (r *salvageRun) findSources() error {
 // localMember returns Options.LocalPeer if it belongs to the cluster of the first disk, or else "".
 func (r *salvageRun) localMember() string {
 	store, err := segment.ReadIdentity(disk.ReadOnlyDir(filepath.Join(r.disks[0], disks.Folder)))
-	local := sourceDir{path: r.o.LocalPeer}
+	local := sourceDir{path: r.opts.LocalPeer}
 	if err != nil || local.identity().Cluster() != store.Cluster {
 		return ""
 	}
@@ -193,8 +193,8 @@ func (r *salvageRun) loadKeys() error {
 		var fatal error
 		s.keys, failures[s] = s.identity().Keys(r.cluster, func(slots keylock.Slots) (k keylock.Key, err error) {
 			err = fault.Locked
-			if r.o.Unlock != nil {
-				k, err = r.o.Unlock(s.path, slots)
+			if r.opts.Unlock != nil {
+				k, err = r.opts.Unlock(s.path, slots)
 			}
 			s.locked = errors.Is(err, fault.Locked)
 			if !s.locked {
@@ -231,13 +231,13 @@ func (r *salvageRun) loadKeys() error {
 // epochs returns the sources of the metadata, grouped by epoch, the newest first. A source of unknown epoch is in every
 // group. That does no harm, because the log indexes of two epochs are far apart.
 func (r *salvageRun) epochs() ([][]*sourceDir, error) {
-	if r.o.MetadataFrom != "" {
+	if r.opts.MetadataFrom != "" {
 		s, err := r.chosenSource()
 		return [][]*sourceDir{{s}}, err
 	}
 
 	r.findCheckpoints()
-	all := slices.Concat(r.peers, r.copies)
+	all := slices.Concat(r.peers, r.checkpoints)
 	var known []cluster.Epoch
 	for _, s := range all {
 		if s.knowsEpoch && !slices.ContainsFunc(known, s.epoch.Same) {
@@ -266,9 +266,9 @@ func (r *salvageRun) epochs() ([][]*sourceDir, error) {
 
 // chosenSource returns Options.MetadataFrom, with the keys of the data directory that it is in.
 func (r *salvageRun) chosenSource() (*sourceDir, error) {
-	for _, dir := range r.further {
+	for _, dir := range r.furtherDirs {
 		info, err := os.Stat(dir)
-		switch from := r.o.MetadataFrom; {
+		switch from := r.opts.MetadataFrom; {
 		case err != nil:
 		case isInside(from, info):
 			return r.checkpointIn(from)
@@ -277,7 +277,7 @@ func (r *salvageRun) chosenSource() (*sourceDir, error) {
 		}
 	}
 
-	s, err := newSource(r.o.MetadataFrom)
+	s, err := newSource(r.opts.MetadataFrom)
 	if err != nil {
 		return nil, err
 	}

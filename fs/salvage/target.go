@@ -120,11 +120,11 @@ func (t *targetDir) storeOptions() badger.Options {
 	}}
 }
 
-func (t *targetDir) openStore(dir string, o badger.Options) (*badger.Store, error) {
+func (t *targetDir) openStore(dir string, opts badger.Options) (*badger.Store, error) {
 	if err := t.checkSpace(scratchSpare, "the scratch data"); err != nil {
 		return nil, err
 	}
-	return badger.Open(dir, o)
+	return badger.Open(dir, opts)
 }
 
 // targetEntry is the place of a name in the target.

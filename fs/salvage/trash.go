@@ -20,7 +20,7 @@ func (c *treeCopier) eachInTrash(
 	ctx context.Context, fn func(it trash.PathEntry, path string, st meta.Inode) error,
 ) error {
 	v := c.drive.view
-	top := path.Join("/", c.o.Only)
+	top := path.Join("/", c.opts.Only)
 	var err error
 	if c.drive.gaps.touchedDuring(func() {
 		var b *trash.UserView
@@ -34,7 +34,7 @@ func (c *treeCopier) eachInTrash(
 			}
 			return fn(it, strings.TrimPrefix(it.Path[len(top):], "/"), st)
 		})
-	}) && c.o.Trash && c.to.begun {
+	}) && c.opts.Trash && c.target.begun {
 		c.report.addDoubt("files of the trash may be missing, because %s", inGap)
 	}
 	return err
@@ -50,7 +50,7 @@ func (c *treeCopier) measureTrash(ctx context.Context) error {
 		return nil
 	})
 	switch {
-	case c.o.Trash:
+	case c.opts.Trash:
 		c.total += bytes
 		return err
 	case files > 0:
@@ -62,10 +62,10 @@ func (c *treeCopier) measureTrash(ctx context.Context) error {
 // copyTrash copies the files of the trash under their old paths. Each name gets the ID of its entry, because a path may
 // have several. The directories are private, because those in the trash may have had other rights each time.
 func (c *treeCopier) copyTrash(ctx context.Context) error {
-	made := map[string]string{} // directories in the target, by their paths in the trash
+	created := map[string]string{} // directories in the target, by their paths in the trash
 	var directory func(rel string, ino meta.Ino) (string, error)
 	directory = func(rel string, ino meta.Ino) (to string, err error) {
-		if to = made[rel]; to != "" {
+		if to = created[rel]; to != "" {
 			return to, nil
 		}
 		at := targetEntry{dir: ".", name: trashName, ino: ino}
@@ -76,8 +76,8 @@ func (c *treeCopier) copyTrash(ctx context.Context) error {
 			}
 			at.name = path.Base(rel)
 		}
-		made[rel], err = c.to.createEntry(at, c.to.mkdir)
-		return made[rel], err
+		created[rel], err = c.target.createEntry(at, c.target.mkdir)
+		return created[rel], err
 	}
 
 	return c.eachInTrash(ctx, func(it trash.PathEntry, rel string, st meta.Inode) error {

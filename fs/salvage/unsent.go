@@ -21,10 +21,11 @@ type UnsentFiles struct {
 	Unsure bool // there may be others
 }
 
-// UnsentOfStopped examines the only data directory in o.Data. It uses o.To for scratch data, and leaves nothing there.
-func UnsentOfStopped(ctx context.Context, o Options) (u UnsentFiles, err error) {
-	o.Progress = func(Progress) {}
-	r := &salvageRun{o: o}
+// UnsentOfStopped examines the only data directory in opts.Data. It uses opts.To for scratch data, and leaves nothing
+// there.
+func UnsentOfStopped(ctx context.Context, opts Options) (u UnsentFiles, err error) {
+	opts.Progress = func(Progress) {}
+	r := &salvageRun{opts: opts}
 	defer r.release()
 	if err := r.findSources(); err != nil {
 		return u, err
@@ -33,18 +34,18 @@ func UnsentOfStopped(ctx context.Context, o Options) (u UnsentFiles, err error) 
 		return u, err
 	}
 
-	r.to, err = newTarget(o.To, o.Data)
+	r.target, err = newTarget(opts.To, opts.Data)
 	if err != nil {
 		return u, err
 	}
-	defer func() { err = errors.Join(err, r.to.removeScratch(), r.to.close()) }()
+	defer func() { err = errors.Join(err, r.target.removeScratch(), r.target.close()) }()
 
 	m, err := r.newestMetadata(ctx)
 	if err != nil {
 		return u, err
 	}
 	defer m.close()
-	return r.findUnsent(ctx, m, o.Data[0])
+	return r.findUnsent(ctx, m, opts.Data[0])
 }
 
 // UnsentOfRunning examines the caller's own data directory, whose state is machine.

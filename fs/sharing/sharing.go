@@ -77,19 +77,19 @@ func (c *FolderConversion) eachUnconverted(
 }
 
 // Survey counts the inodes that Run would change or skip. Each PathSample gets at most so many paths.
-func (c *FolderConversion) Survey(ctx context.Context, v *meta.FullView, most int) (f SurveyResult, err error) {
+func (c *FolderConversion) Survey(ctx context.Context, v *meta.FullView, maxPaths int) (f SurveyResult, err error) {
 	c.listed = map[meta.Ino]bool{}
 	err = c.eachUnconverted(ctx, v, func(d *descent.Walker, e meta.Dentry) error {
-		list := func(in *PathSample) {
-			in.Count++
-			if len(in.Paths) < most {
-				in.Paths = append(in.Paths, d.Path(e.Name))
+		addTo := func(sample *PathSample) {
+			sample.Count++
+			if len(sample.Paths) < maxPaths {
+				sample.Paths = append(sample.Paths, d.Path(e.Name))
 			}
 		}
 
 		if e.Inode.Ino != c.Top.Ino && !e.Inode.CanShareLike(&c.Top) {
 			if e.Inode.Type == meta.File {
-				list(&f.Linked)
+				addTo(&f.Linked)
 			}
 			return nil
 		}
@@ -98,7 +98,7 @@ func (c *FolderConversion) Survey(ctx context.Context, v *meta.FullView, most in
 		private, err := c.isPrivate(v, e.Inode)
 		if private {
 			c.listed[e.Inode.Ino] = true
-			list(&f.Private)
+			addTo(&f.Private)
 		}
 		return err
 	})
@@ -150,7 +150,7 @@ func (c *FolderConversion) convertPass(ctx context.Context) (found bool, err err
 			return nil
 		}
 		entries = append(entries, meta.NameChange{Dir: d.Dir(), Name: e.Name, Child: e.Inode.Ino})
-		if len(entries) < meta.FollowMax {
+		if len(entries) < meta.ConvertSharedMax {
 			return nil
 		}
 		return send()

@@ -49,8 +49,8 @@ type TreeComparison struct {
 	Found func(Difference) bool
 }
 
-// errEnough ends a comparison early.
-var errEnough = errors.New("enough")
+// errStopEarly ends a comparison early.
+var errStopEarly = errors.New("enough")
 
 // Run compares a with b. If after is set, it continues after the difference with that path.
 func (c *TreeComparison) Run(ctx context.Context, a, b meta.Inode, after *string) error {
@@ -58,7 +58,7 @@ func (c *TreeComparison) Run(ctx context.Context, a, b meta.Inode, after *string
 	if after != nil {
 		skip = append([]string{""}, strings.FieldsFunc(*after, func(r rune) bool { return r == '/' })...)
 	}
-	if err := c.compare(ctx, "", a, b, skip); !errors.Is(err, errEnough) {
+	if err := c.compare(ctx, "", a, b, skip); !errors.Is(err, errStopEarly) {
 		return err
 	}
 	return nil
@@ -66,7 +66,7 @@ func (c *TreeComparison) Run(ctx context.Context, a, b meta.Inode, after *string
 
 func (c *TreeComparison) report(kind, path string, t meta.InodeType) error {
 	if kind != "" && !c.Found(Difference{kind, path, t}) {
-		return errEnough
+		return errStopEarly
 	}
 	return nil
 }
@@ -126,7 +126,7 @@ type entryPair struct {
 // pairEntries returns the sorted names of two directories.
 func (c *TreeComparison) pairEntries(dirs ...meta.Ino) (all []entryPair, err error) {
 	const page = 4096
-	at := map[string]int{}
+	indexOf := map[string]int{}
 	for side, dir := range dirs {
 		for after, more := meta.DirCursor(0), true; more; {
 			list, err := c.View.Entries(dir, after, page)
@@ -134,10 +134,10 @@ func (c *TreeComparison) pairEntries(dirs ...meta.Ino) (all []entryPair, err err
 				return nil, err
 			}
 			for _, e := range list {
-				i, known := at[e.Name]
+				i, known := indexOf[e.Name]
 				if !known {
 					i = len(all)
-					at[e.Name] = len(all)
+					indexOf[e.Name] = len(all)
 					all = append(all, entryPair{name: e.Name})
 				}
 				all[i].inos[side] = e.Inode.Ino

@@ -59,19 +59,19 @@ func nextPeriod(keep meta.SnapshotRetention, now meta.Time) meta.Time {
 func expired(keep meta.SnapshotRetention, taken []meta.Snapshot) (drop []meta.Snapshot) {
 	kept := make([]bool, len(taken))
 	for p, n := range keep {
-		of := func(i int) int64 { return periodOf(meta.SchedulePeriod(p), taken[i].Time) }
+		periodAt := func(i int) int64 { return periodOf(meta.SchedulePeriod(p), taken[i].Time) }
 		visits := 0
 		firsts := map[int64]int{}
 		for i := range slices.Backward(taken) {
-			if i > 0 && of(i-1) == of(i) {
+			if i > 0 && periodAt(i-1) == periodAt(i) {
 				continue
 			}
 			visits++
 			if visits <= int(n) {
 				kept[i] = true
 			}
-			if _, counted := firsts[of(i)]; counted || len(firsts) < int(n) {
-				firsts[of(i)] = i
+			if _, counted := firsts[periodAt(i)]; counted || len(firsts) < int(n) {
+				firsts[periodAt(i)] = i
 			}
 		}
 		for _, i := range firsts {

@@ -16,10 +16,10 @@ import (
 )
 
 const (
-	takeWithin = time.Minute
-	failedRest = time.Minute      // after a snapshot has failed, its schedule rests for this time
-	failedTell = time.Hour        // and causes no further event for this time
-	overdue    = 10 * time.Minute // a schedule is reported if a snapshot has been due for this time
+	takeTimeout          = time.Minute
+	failurePause         = time.Minute      // after a snapshot has failed, its schedule rests for this time
+	failureEventInterval = time.Hour        // and causes no further event for this time
+	overdueAfter         = 10 * time.Minute // a schedule is reported if a snapshot has been due for this time
 )
 
 // Scheduler takes and drops the snapshots of schedules. It runs on the leader.
@@ -33,7 +33,7 @@ type Scheduler struct {
 }
 
 // lastFailure says when the snapshot of a schedule has last failed, and when an event has said so.
-type lastFailure struct{ at, told time.Time }
+type lastFailure struct{ at, reported time.Time }
 
 // Job returns the work of s for the runner.
 func (s *Scheduler) Job() job.Job {
@@ -134,7 +134,7 @@ func (t *Taker) Remove(ctx context.Context, s meta.Snapshot, now time.Time) erro
 
 // isOverdue reports whether s should have taken a snapshot a while ago.
 func (s *scheduleState) isOverdue(now time.Time) bool {
-	then := now.Add(-overdue)
+	then := now.Add(-overdueAfter)
 	return !s.gone && s.Time < meta.Time(then.UnixNano()) && s.isDue(now) && s.isDue(then)
 }
 
@@ -147,11 +147,11 @@ func (s *Scheduler) applySchedule(ctx context.Context, p scheduleState) error {
 
 	now := s.Now()
 	f := s.failed[p.Dir]
-	if !p.isDue(now) || now.Sub(f.at).Abs() < failedRest {
+	if !p.isDue(now) || now.Sub(f.at).Abs() < failurePause {
 		return nil
 	}
 
-	limited, cancel := context.WithTimeout(ctx, s.Taker.Stretch(takeWithin))
+	limited, cancel := context.WithTimeout(ctx, s.Taker.Stretch(takeTimeout))
 	defer cancel()
 	path := p.Path
 	taken, err := s.Taker.take(limited, s.Now, func(v *meta.FullView) (meta.TakeSnapshot, error) {
@@ -172,8 +172,8 @@ func (s *Scheduler) applySchedule(ctx context.Context, p scheduleState) error {
 	}
 
 	f.at = now
-	if now.Sub(f.told).Abs() >= failedTell {
-		f.told = now
+	if now.Sub(f.reported).Abs() >= failureEventInterval {
+		f.reported = now
 		s.Event("snapshot failed", fmt.Sprintf("a scheduled snapshot was not taken: %v", fault.KindOf(err)))
 	}
 	s.failed[p.Dir] = f

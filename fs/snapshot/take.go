@@ -19,9 +19,9 @@ import (
 const NameFormat = "2006-01-02T15-04-05Z"
 
 const (
-	stableWithin = 3 * time.Second // how long Take waits for the log to settle commits that a peer has not synced
-	stableLook   = 20 * time.Millisecond
-	nameTries    = 3 // seconds that are tried for a default name
+	stableTimeout = 3 * time.Second // how long Take waits for the log to settle commits that a peer has not synced
+	stablePoll    = 20 * time.Millisecond
+	nameTries     = 3 // seconds that are tried for a default name
 )
 
 // MountFlusher reaches all peers. drive.ClusterFlusher implements it.
@@ -57,21 +57,21 @@ func (t *Taker) Take(ctx context.Context, decide func(*meta.FullView) (meta.Take
 }
 
 func (t *Taker) take(
-	ctx context.Context, wall func() time.Time, decide func(*meta.FullView) (meta.TakeSnapshot, error),
+	ctx context.Context, wallClock func() time.Time, decide func(*meta.FullView) (meta.TakeSnapshot, error),
 ) (s TakeResult, err error) {
 	var index uint64
 	for try := 1; ; try++ {
 		var op meta.TakeSnapshot
 		unnamed := false
 		s.Missed, err = t.Mounts.Hold(ctx, func() error {
-			soon, cancel := context.WithTimeout(ctx, t.Stretch(stableWithin))
+			soon, cancel := context.WithTimeout(ctx, t.Stretch(stableTimeout))
 			defer cancel()
 			t.syncPeers(soon) // a snapshot cannot be shortened like a file, so a power cut must not take its bytes
 			if err := t.withView(func(v *meta.FullView) (err error) { op, err = decide(v); return err }); err != nil {
 				return err
 			}
 
-			now := wall()
+			now := wallClock()
 			op.Time = meta.Time(now.UnixNano())
 			unnamed = op.Name == ""
 			if unnamed {
@@ -140,23 +140,23 @@ func (t *Taker) syncPeers(ctx context.Context) bool {
 // stabilize reports whether the bytes of all commits up to an index are on disk. The peers would sync them within a
 // second by themselves, but a request is faster.
 func (t *Taker) stabilize(ctx context.Context, index uint64) bool {
-	stable := func() (yes bool) {
+	isStable := func() (yes bool) {
 		err := t.withView(func(v *meta.FullView) error {
-			lowest, any, err := v.UnsyncedCommits()
-			yes = !any || lowest > index
+			lowest, found, err := v.UnsyncedCommits()
+			yes = !found || lowest > index
 			return err
 		})
 		return yes && err == nil
 	}
 
-	if stable() || t.syncPeers(ctx) {
+	if isStable() || t.syncPeers(ctx) {
 		return true
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, t.Stretch(stableWithin))
+	ctx, cancel := context.WithTimeout(ctx, t.Stretch(stableTimeout))
 	defer cancel()
-	for !stable() {
-		if !clock.Sleep(ctx, stableLook) {
+	for !isStable() {
+		if !clock.Sleep(ctx, stablePoll) {
 			return false
 		}
 	}

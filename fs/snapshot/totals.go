@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	countEvery = time.Second
-	countRest  = 50 // the pause after a count, as a multiple of its duration
+	countInterval   = time.Second
+	countPauseRatio = 50 // the pause after a count, as a multiple of its duration
 	// groupSize is the range of inode numbers whose shadows are counted together. It saves memory.
 	groupSize = 256
 )
@@ -45,7 +45,7 @@ type SizeCounter struct {
 
 // Job returns the work of c for the runner.
 func (c *SizeCounter) Job() job.Job {
-	return job.Job{Name: "size of snapshots", Level: level.Safety, Every: countEvery, EveryPeer: true, Step: c.count,
+	return job.Job{Name: "size of snapshots", Level: level.Safety, Every: countInterval, EveryPeer: true, Step: c.count,
 		Failure: "the size of the snapshots is not known"}
 }
 
@@ -55,7 +55,7 @@ func (c *SizeCounter) count(ctx context.Context) (job.StepResult, error) {
 	if changes == c.counted {
 		return job.Done, nil
 	}
-	defer func() { clock.Sleep(ctx, countRest*time.Since(began)) }()
+	defer func() { clock.Sleep(ctx, countPauseRatio*time.Since(began)) }()
 	changed, everything := c.Changes.Shadows.Take(cmp.Compare[meta.Ino])
 	v, err := c.View()
 	if err != nil {

@@ -61,7 +61,7 @@ func FuzzReadBase(f *testing.F) {
 		}
 		nodes := -1
 		b.top.walk(".", func(string, *baseNode) { nodes++ })
-		if nodes != b.nodes || nothing.kids != nil {
+		if nodes != b.nodes || absentNode.children != nil {
 			t.Errorf("%d nodes are counted as %d", nodes, b.nodes)
 		}
 	})

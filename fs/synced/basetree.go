@@ -25,22 +25,22 @@ func (e *baseEntry) kind() FileKind { return e.info[local].Kind }
 // baseNode is an entry in the tree of the base. Paths are not stored, so a rename changes one node.
 type baseNode struct {
 	baseEntry
-	kids map[string]*baseNode
+	children map[string]*baseNode
 }
 
-// nothing stands for every path that the base lacks. It is never changed.
-var nothing = &baseNode{}
+// absentNode stands for every path that the base lacks. It is never changed.
+var absentNode = &baseNode{}
 
 func (n *baseNode) child(name string) *baseNode {
-	if kid := n.kids[name]; kid != nil {
+	if kid := n.children[name]; kid != nil {
 		return kid
 	}
-	return nothing
+	return absentNode
 }
 
 func (n *baseNode) walk(path string, visit func(string, *baseNode)) {
 	visit(path, n)
-	for name, kid := range n.kids {
+	for name, kid := range n.children {
 		kid.walk(join(path, name), visit)
 	}
 }
@@ -113,15 +113,15 @@ func (b *baseState) apply(c baseChange) {
 
 	n := &baseNode{baseEntry: c.baseEntry}
 	if c.from != "" {
-		n.kids = b.detach(c.from).kids
+		n.children = b.detach(c.from).children
 	}
 
 	b.detach(c.path)
 	if dir := b.find(path.Dir(c.path)); c.kind() != Absent && dir.kind() == Dir {
-		if dir.kids == nil {
-			dir.kids = map[string]*baseNode{}
+		if dir.children == nil {
+			dir.children = map[string]*baseNode{}
 		}
-		dir.kids[strings.Clone(path.Base(c.path))] = n
+		dir.children[strings.Clone(path.Base(c.path))] = n
 		b.countSubtree(c.path, n, 1)
 	}
 }
@@ -129,8 +129,8 @@ func (b *baseState) apply(c baseChange) {
 func (b *baseState) detach(p string) *baseNode {
 	dir := b.find(path.Dir(p))
 	n := dir.child(path.Base(p))
-	if n != nothing {
-		delete(dir.kids, path.Base(p))
+	if n != absentNode {
+		delete(dir.children, path.Base(p))
 		b.countSubtree(p, n, -1)
 	}
 	return n

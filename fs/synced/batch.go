@@ -73,9 +73,9 @@ func (b *stepBatch) interleave() {
 	turns := map[*stepJob]int{}
 	inDir := map[*diffItem]int{}
 	for _, j := range b.jobs {
-		if !j.it.inGit {
-			inDir[j.it.parent]++
-			turns[j] = inDir[j.it.parent]
+		if !j.item.inGit {
+			inDir[j.item.parent]++
+			turns[j] = inDir[j.item.parent]
 		}
 	}
 	slices.SortStableFunc(b.jobs, func(x, y *stepJob) int { return turns[x] - turns[y] })
@@ -116,7 +116,7 @@ func (b *stepBatch) liveJobs(yield func(*stepJob) bool) {
 
 func (b *stepBatch) forEachJob(work func(*stepJob) error) {
 	b.noteFailures()
-	workers := b.o.Workers
+	workers := b.opts.Workers
 	ordered := b.stage.isOrdered()
 	if ordered {
 		workers = 1
@@ -215,13 +215,13 @@ func (b *stepBatch) finish(err error) error {
 		switch {
 		case j.err == nil:
 			j.followUp()
-		case j.op == move && delayMaxOfFile(j.err) == failurePatience:
+		case j.op == move && delayMaxOfFile(j.err) == failureDelayMax:
 			b.unmovable[j.change.from] = true
 			j.followUp()
 		case j.op == move:
 			b.stuck[j.path] = j.err
 			b.stuck[j.change.from] = j.err
-		case !j.it.parent.anyAbove((*diffItem).isHeld): // or else the directory is listed, and tried again as a whole
+		case !j.item.parent.anyAbove((*diffItem).isHeld): // or else the directory is listed, and tried again as a whole
 			b.stuck[j.path] = j.err
 		}
 	}

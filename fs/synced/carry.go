@@ -142,7 +142,7 @@ func (s *diffScanner) findOrigins(side pairSide) map[uint64][]string {
 	visit = func(dir string, n *baseNode) {
 		if n.kind() == Dir && (dir == "." || len(s.r.rulesIn(dir)) > 0) {
 			origins[n.info[side].Ino] = append(origins[n.info[side].Ino], dir)
-			for name, kid := range n.kids {
+			for name, kid := range n.children {
 				visit(join(dir, name), kid)
 			}
 		}
@@ -158,13 +158,13 @@ func (s *diffScanner) findOrigins(side pairSide) map[uint64][]string {
 
 // carryToConflictCopy comes before a side of the item gets the name of a conflict copy.
 func (j *stepJob) carryToConflictCopy(s pairSide, of, name string) error {
-	if j.it.now[s].Kind != Dir {
+	if j.item.now[s].Kind != Dir {
 		return nil
 	}
-	j.r.noting.Lock()
-	defer j.r.noting.Unlock()
+	j.r.notesMu.Lock()
+	defer j.r.notesMu.Unlock()
 	j.r.carryRules(of, name, true)
-	j.r.notes.Seen = append(j.r.notes.Seen, dirSighting{s, j.it.now[s].Ino, []byte(name)})
+	j.r.notes.Seen = append(j.r.notes.Seen, dirSighting{s, j.item.now[s].Ino, []byte(name)})
 	return j.r.saveNotes(j.r.trees[local])
 }
 
@@ -181,6 +181,6 @@ func (r *syncRound) pruneCarried() {
 	})
 	r.notes.Carried = slices.DeleteFunc(r.notes.Carried, func(u ignoreRule) bool {
 		dir := path.Clean(string(u.Dir))
-		return r.base.find(dir) == nothing && !r.mayExist(dir)
+		return r.base.find(dir) == absentNode && !r.mayExist(dir)
 	})
 }

@@ -56,17 +56,17 @@ func (r *syncRound) classifySidecar(s pairSide, name string, info FileInfo) (sid
 	}
 
 	blank := strings.Trim(head, "\x00") == ""
-	is := slices.Contains([]string{".db", ".sqlite", ".sqlite3"}, path.Ext(database)) ||
+	isSidecar := slices.Contains([]string{".db", ".sqlite", ".sqlite3"}, path.Ext(database)) ||
 		slices.ContainsFunc(sidecarMagic[suffix], func(magic string) bool { return strings.HasPrefix(head, magic) })
-	if !is {
+	if !isSidecar {
 		if info, err = r.stat(s, database); info.Kind == File {
-			is, err = r.isDatabase(s, database)
-			is = is || blank // an encrypted database has no magic
+			isSidecar, err = r.isDatabase(s, database)
+			isSidecar = isSidecar || blank // an encrypted database has no magic
 		}
 	}
 
 	switch {
-	case !is || err != nil:
+	case !isSidecar || err != nil:
 		return noSidecar, err
 	case suffix == "-wal" && head != "", suffix == "-journal" && !blank:
 		return hotSidecar, nil

@@ -45,7 +45,7 @@ func (r *syncRound) examineStaged(list []*tempFile) {
 	}
 
 	q.run(r, Tree.Writers)
-	InParallel(r.o.Workers, len(staged), func(i int) {
+	InParallel(r.opts.Workers, len(staged), func(i int) {
 		if l := staged[i]; l.err == nil {
 			l.err = onSide(l.side, r.checkUnchanged(l))
 			if l.err == nil || l.needsName() {
@@ -58,7 +58,7 @@ func (r *syncRound) examineStaged(list []*tempFile) {
 // absentAsWait keeps a neighbour that has just vanished from being taken for an absent leftover.
 func absentAsWait(err error) error {
 	if isAbsent(err) {
-		return errTurn
+		return errWaitsForOther
 	}
 	return err
 }
@@ -94,7 +94,7 @@ func (r *syncRound) clearTempFiles(list []*tempFile) {
 				l.err = absentAsWait(err)
 			}
 		}
-		InParallel(r.o.Workers, len(list), func(i int) {
+		InParallel(r.opts.Workers, len(list), func(i int) {
 			list[i].err = r.stopIfOffline(ignoreAbsent(r.dispose(list[i])))
 		})
 		for _, l := range list {
@@ -133,7 +133,7 @@ func (r *syncRound) makeConflictCopyAfter(
 	_, _, err := meta.CreateConflictCopy(meta.Create{Name: path.Base(of)}, func(op meta.Op) (meta.Result, error) {
 		name := join(path.Dir(of), op.(meta.Create).Name)
 		other, err := r.stat(s.other(), name)
-		if _, intended := r.base.intents[name]; other.Kind != Absent || r.base.find(name) != nothing || intended {
+		if _, intended := r.base.intents[name]; other.Kind != Absent || r.base.find(name) != absentNode || intended {
 			return meta.Result{}, fault.Exist
 		}
 

@@ -51,12 +51,12 @@ func (it *diffItem) inUse() bool { return isInUse(it.held) || it.open[local] || 
 
 // toleratesWriter reports whether a side is an open document that the job does not change.
 func (j *stepJob) toleratesWriter(s pairSide) bool {
-	return j.it.open[s] && (s != j.target || j.op == agree)
+	return j.item.open[s] && (s != j.target || j.op == agree)
 }
 
 // checkDocument fails unless the draft of an open document is complete.
 func (j *stepJob) checkDocument() error {
-	if s := j.source(); j.draft != "" && j.it.open[s] && !j.r.isArchive(j.target, j.draft, j.it.now[s].Size) {
+	if s := j.source(); j.draft != "" && j.item.open[s] && !j.r.isArchive(j.target, j.draft, j.item.now[s].Size) {
 		return onSide(s, ErrWriter)
 	}
 	return nil

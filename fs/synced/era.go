@@ -41,7 +41,7 @@ func (r *syncRound) recheckEra(top *diffItem) error {
 	if !top.anyBelow(func(it *diffItem) bool { return it.now[local].hasBytes() && !it.untouchedOn(drive) }) {
 		return nil
 	}
-	t, err := r.o.Drive(r.ctx)
+	t, err := r.opts.Drive(r.ctx)
 	if err != nil {
 		return err
 	}

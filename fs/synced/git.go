@@ -53,7 +53,7 @@ func (r *syncRound) inInnerWorkTree(s pairSide, name string) bool {
 // anyGitPart is has for a git directory, without the work trees inside it.
 func (it *diffItem) anyGitPart(test func(*diffItem) bool) bool {
 	return test(it) ||
-		(it.held == nil && slices.ContainsFunc(it.kids, func(k *diffItem) bool {
+		(it.held == nil && slices.ContainsFunc(it.children, func(k *diffItem) bool {
 			return k.inGit && k.anyGitPart(test)
 		}))
 }
@@ -65,20 +65,20 @@ func gitLocked(lock string) error { return fmt.Errorf("%w (%s)", errGitLocked, l
 
 // gitRepo is a git directory with differences.
 type gitRepo struct {
-	git    *diffItem
+	dir    *diffItem
 	failed bool // a step in the git directory has failed, so the later ones must wait
 }
 
 // hasPacks reports whether a side has packs. Then the removal of most other files is the work of "git gc".
 func (r *gitRepo) hasPacks(s pairSide) bool {
-	objects := r.git.child("objects")
+	objects := r.dir.child("objects")
 	if objects == nil || objects.now[s].Kind != Dir {
 		return false
 	}
 	if packs := objects.child("pack"); packs != nil {
 		return packs.anyBelow(func(it *diffItem) bool { return it.now[s].Kind == File })
 	}
-	return len(objects.base.child("pack").kids) > 0
+	return len(objects.base.child("pack").children) > 0
 }
 
 // gitDirOf returns the git directory of a work tree or a bare repository, if it has differences.
@@ -163,8 +163,8 @@ func gitStage(op stepOp, path string) planStage {
 
 // checkRepository fails if git has worked on either side since the scan.
 func (r *syncRound) checkRepository(repo *gitRepo) (err error) {
-	path := repo.git.path()
-	again := &diffItem{name: repo.git.name, base: r.base.find(path)}
+	path := repo.dir.path()
+	again := &diffItem{name: repo.dir.name, base: r.base.find(path)}
 	for _, s := range sides {
 		again.now[s], err = r.stat(s, path)
 		if err != nil {
@@ -175,7 +175,7 @@ func (r *syncRound) checkRepository(repo *gitRepo) (err error) {
 	if err := r.newScanner(r.base).scanDir(again, path, nil); err != nil {
 		return err
 	}
-	return checkNoNewFiles(again, repo.git)
+	return checkNoNewFiles(again, repo.dir)
 }
 
 // checkUnlocked fails if git is about to replace a file. Git may have read the file before it was synced. Then the base
@@ -199,7 +199,7 @@ func checkNoNewFiles(later, earlier *diffItem) error {
 	if later.hasBytes() && !(later.now[local].same(earlier.now[local]) && later.now[drive].same(earlier.now[drive])) {
 		return errChanged
 	}
-	for _, kid := range later.kids {
+	for _, kid := range later.children {
 		if err := checkNoNewFiles(kid, earlier.child(kid.name)); err != nil && kid.inGit {
 			return err
 		}

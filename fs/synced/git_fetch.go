@@ -42,7 +42,7 @@ func (it *diffItem) hasOnlyFetched(s pairSide) bool {
 			return false
 		}
 		path := it.pathInGit()
-		added := it.base == nothing && it.now[s.other()].Kind == Absent
+		added := it.base == absentNode && it.now[s.other()].Kind == Absent
 		fetched := it.recordsRemote() || (added && (gitObject.MatchString(path) || gitTag.MatchString(path)))
 		return !fetched || (pruned && it.name != fetchHead) // the fetched commits may need the removed objects
 	})

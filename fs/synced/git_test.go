@@ -110,7 +110,7 @@ func TestRepositoryAtTheTopPauses(t *testing.T) {
 }
 
 func TestRepackingIsNoMassRemoval(t *testing.T) {
-	w := worldWith(t, manyFiles(".git/objects/ab", 2*guardedFrom)...)
+	w := worldWith(t, manyFiles(".git/objects/ab", 2*guardedFilesMin)...)
 	w.begin(".git/objects/pack/pack-1.idx", "index")
 	w.a.remove(".git/objects/ab")
 	w.converge()

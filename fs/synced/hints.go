@@ -7,12 +7,12 @@ const hintsMax = 4096
 
 // pathHints is a set of subtrees. A nil value has everything.
 type pathHints struct {
-	all  bool
-	kids map[string]*pathHints
+	all      bool
+	children map[string]*pathHints
 }
 
 func (h *pathHints) coversAll() bool { return h == nil || h.all }
-func (h *pathHints) isEmpty() bool   { return !h.all && len(h.kids) == 0 }
+func (h *pathHints) isEmpty() bool   { return !h.all && len(h.children) == 0 }
 
 func (h *pathHints) widen() {
 	if h != nil {
@@ -22,7 +22,7 @@ func (h *pathHints) widen() {
 
 func (h *pathHints) add(path string) {
 	for name := range strings.SplitSeq(path, "/") {
-		if h.all || name == "." || len(h.kids) >= hintsMax {
+		if h.all || name == "." || len(h.children) >= hintsMax {
 			break
 		}
 		h = h.child(name)
@@ -35,20 +35,20 @@ func (h *pathHints) child(name string) *pathHints {
 	if h.coversAll() {
 		return nil
 	}
-	if h.kids == nil {
-		h.kids = map[string]*pathHints{}
+	if h.children == nil {
+		h.children = map[string]*pathHints{}
 	}
-	if h.kids[name] == nil {
-		h.kids[name] = &pathHints{}
+	if h.children[name] == nil {
+		h.children[name] = &pathHints{}
 	}
-	return h.kids[name]
+	return h.children[name]
 }
 
 func (h *pathHints) merge(o *pathHints) {
 	if o.all {
 		h.widen()
 	}
-	for name, kid := range o.kids {
+	for name, kid := range o.children {
 		h.child(name).merge(kid)
 	}
 }
@@ -58,7 +58,7 @@ func (h *pathHints) covers(path string) bool {
 		if h.all {
 			break
 		}
-		if h = h.kids[name]; h == nil {
+		if h = h.children[name]; h == nil {
 			return false
 		}
 	}

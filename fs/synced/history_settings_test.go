@@ -81,7 +81,7 @@ func (h *settingsHistory) roundAndDecide(l *laptop, accidents []accident) {
 			pick(h.world, accidents).strike(h.world, c)
 		}
 	}
-	h.now = h.now.Add(failurePatience)
+	h.now = h.now.Add(failureDelayMax)
 	l.round()
 	h.hook = nil
 	diary := "diary-" + l.name

@@ -13,7 +13,7 @@ func (p *FolderPair) DropPatterns(ctx context.Context, next []string) error {
 	if len(dropped) == 0 {
 		return nil
 	}
-	t, err := p.o.Local(ctx)
+	t, err := p.opts.Local(ctx)
 	if err != nil {
 		return err
 	}
@@ -27,7 +27,7 @@ func (p *FolderPair) DropPatterns(ctx context.Context, next []string) error {
 
 // dropCarried ends the carried rules whose pattern has left the list.
 func (p *FolderPair) dropCarried() {
-	kept, dropped := p.notes.Carried.split(p.o.Ignore)
+	kept, dropped := p.notes.Carried.split(p.opts.Ignore)
 	p.notes.Carried = kept
 	p.notes.Dropped = append(p.notes.Dropped, dropped...)
 }
@@ -45,7 +45,7 @@ func (r *syncRound) spareUnignored(top *diffItem) []baseChange {
 func (r *syncRound) endSparing() {
 	unseen := false
 	for path, pr := range r.problems {
-		if n := r.base.find(path); len(r.notes.Dropped) > 0 && n != nothing && mayHideChanges(pr.err) {
+		if n := r.base.find(path); len(r.notes.Dropped) > 0 && n != absentNode && mayHideChanges(pr.err) {
 			n.walk(path, func(path string, _ *baseNode) { unseen = unseen || r.notes.Dropped.covers(path) })
 		}
 	}
@@ -62,7 +62,7 @@ type PatternMatches struct {
 
 // PreviewChange returns the work of the next round, if the pair has had another list so far. It changes nothing.
 func (p *FolderPair) PreviewChange(ctx context.Context, earlier []string) (v SyncPreview, err error) {
-	before, err := parsePatterns(earlier, p.o.Paths...)
+	before, err := parsePatterns(earlier, p.opts.Paths...)
 	if err != nil {
 		return v, err
 	}
@@ -106,7 +106,7 @@ func (r *syncRound) countMatches(ignored []string) (all []PatternMatches) {
 		}
 	}
 
-	for _, given := range r.o.Ignore {
+	for _, given := range r.opts.Ignore {
 		rules, _ := slices.Concat(r.ignore, r.notes.Carried).split([]string{given})
 		m := PatternMatches{Pattern: given}
 		for path := range files {

@@ -10,7 +10,7 @@ import (
 type diffItem struct {
 	name     string
 	parent   *diffItem
-	kids     []*diffItem // by name
+	children []*diffItem // by name
 	base     *baseNode
 	now      [2]FileInfo
 	hashes   *[2]fileHash // of the sides that were read
@@ -33,13 +33,13 @@ func (it *diffItem) path() string {
 
 // child returns nil for a name that has no item.
 func (it *diffItem) child(name string) *diffItem {
-	i, found := slices.BinarySearchFunc(it.kids, name, func(k *diffItem, n string) int {
+	i, found := slices.BinarySearchFunc(it.children, name, func(k *diffItem, n string) int {
 		return cmp.Compare(k.name, n)
 	})
 	if !found {
 		return nil
 	}
-	return it.kids[i]
+	return it.children[i]
 }
 
 // subtree yields the item and those below it, parents first. It does not enter held items.
@@ -49,7 +49,7 @@ func (it *diffItem) subtree() iter.Seq[*diffItem] {
 
 // anyBelow reports whether an item of all passes the test.
 func (it *diffItem) anyBelow(test func(*diffItem) bool) bool {
-	return test(it) || (it.held == nil && slices.ContainsFunc(it.kids, func(k *diffItem) bool {
+	return test(it) || (it.held == nil && slices.ContainsFunc(it.children, func(k *diffItem) bool {
 		return k.anyBelow(test)
 	}))
 }

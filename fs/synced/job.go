@@ -27,19 +27,19 @@ type stepJob struct {
 }
 
 func newJob(r *syncRound, s planStep) *stepJob {
-	j := &stepJob{planStep: s, r: r, path: s.it.path()}
+	j := &stepJob{planStep: s, r: r, path: s.item.path()}
 	c := baseChange{path: j.path, target: s.target}
 	switch s.op {
 	case agree:
-		c.baseEntry = s.it.entry(s.source())
+		c.baseEntry = s.item.entry(s.source())
 	case copyFile:
-		c.baseEntry = baseEntry{info: s.it.now, hash: s.it.hash(s.source())}
+		c.baseEntry = baseEntry{info: s.item.now, hash: s.item.hash(s.source())}
 	case makeDir:
-		c.info[s.source()] = s.it.now[s.source()]
+		c.info[s.source()] = s.item.now[s.source()]
 		c.info[s.target] = FileInfo{Kind: Dir}
 	case setAttrs:
-		c.baseEntry = s.it.entry(s.source())
-		c.info[s.target] = s.it.wantedAttrs(s.target)
+		c.baseEntry = s.item.entry(s.source())
+		c.info[s.target] = s.item.wantedAttrs(s.target)
 		c.info[s.target].Ctime = 0 // a write at the same moment would leave no other trace
 	case move:
 		c.from = s.from.path()
@@ -47,7 +47,7 @@ func newJob(r *syncRound, s planStep) *stepJob {
 	}
 	j.change = c
 	if s.op == remove {
-		j.err = s.it.checkSuccessor()
+		j.err = s.item.checkSuccessor()
 	}
 	return j
 }
@@ -56,8 +56,8 @@ func (j *stepJob) tree() Tree { return j.r.trees[j.target] }
 
 // checkDependencies fails if a step on which this one depends has failed.
 func (j *stepJob) checkDependencies() error {
-	if j.it.parent.anyAbove((*diffItem).isHeld) || (j.it.inGit && j.repo.failed) {
-		return errTurn
+	if j.item.parent.anyAbove((*diffItem).isHeld) || (j.item.inGit && j.repo.failed) {
+		return errWaitsForOther
 	}
 	return nil
 }
@@ -66,15 +66,15 @@ func (j *stepJob) noteFailure() {
 	if j.err == nil {
 		return
 	}
-	j.it.held = j.err
-	if j.it.inGit && j.op != removeDir {
+	j.item.held = j.err
+	if j.item.inGit && j.op != removeDir {
 		j.repo.failed = true
 	}
 }
 
 // prepare writes the draft of a copy.
 func (j *stepJob) prepare() error {
-	source := j.it.now[j.source()]
+	source := j.item.now[j.source()]
 	if j.op == setAside || j.conflict {
 		if err := j.closeConflict(); err != nil {
 			return err
@@ -101,17 +101,17 @@ func (j *stepJob) prepare() error {
 		return err
 	}
 
-	var written error
-	read := j.r.trees[j.source()].Read(j.path, func(in io.Reader) error {
+	var writeErr error
+	readErr := j.r.trees[j.source()].Read(j.path, func(in io.Reader) error {
 		h := newHashingReader(j.r.ctx, j.path, io.LimitReader(in, source.Size+1))
 		h.progress = func(n int) { j.r.count(&j.r.counts.Done, FileCount{Bytes: int64(n)}) }
 		j.draft = j.r.draftPath(j.path)
-		written = j.tree().Create(j.draft, as, replaces, h)
+		writeErr = j.tree().Create(j.draft, as, replaces, h)
 		j.change.hash = h.digest()
 		j.database = strings.HasPrefix(string(h.head), sqliteMagic)
 		return h.err
 	})
-	if err := cmp.Or(onSide(j.source(), read), onSide(j.target, written)); err != nil {
+	if err := cmp.Or(onSide(j.source(), readErr), onSide(j.target, writeErr)); err != nil {
 		return err
 	}
 
@@ -128,17 +128,17 @@ func (j *stepJob) prepare() error {
 // syncBefore covers the draft, and the source. If a power cut undid a change that has travelled, the old state would
 // travel after it.
 func (j *stepJob) syncBefore(q *pathQueries) {
-	modeOfDir := j.op == agree && j.it.now[local].Kind == Dir
-	j.syncOn(j.source(), q, j.it.now[j.source()].Kind == File || modeOfDir)
-	if j.op == copyFile && j.it.now[j.source()].Kind == File {
+	modeOfDir := j.op == agree && j.item.now[local].Kind == Dir
+	j.syncOn(j.source(), q, j.item.now[j.source()].Kind == File || modeOfDir)
+	if j.op == copyFile && j.item.now[j.source()].Kind == File {
 		q.add(j.target, j.draft, &j.err)
 	} else if j.op == agree {
-		j.syncOn(j.target, q, j.it.now[j.target].Kind == File || modeOfDir)
+		j.syncOn(j.target, q, j.item.now[j.target].Kind == File || modeOfDir)
 	}
 }
 
 func (j *stepJob) syncOn(s pairSide, q *pathQueries, withFile bool) {
-	q.add(s, j.it.dirOn(s), &j.err)
+	q.add(s, j.item.dirOn(s), &j.err)
 	if j.op == move {
 		q.add(s, j.from.dirOn(s), &j.err)
 	}
@@ -161,7 +161,7 @@ func (j *stepJob) intent() (c *baseChange, newSerial bool) {
 
 func (j *stepJob) findWriters(q *pathQueries) {
 	for _, s := range sides {
-		if j.it.now[s].Kind == File && !j.toleratesWriter(s) {
+		if j.item.now[s].Kind == File && !j.toleratesWriter(s) {
 			q.add(s, j.path, &j.err)
 		}
 		if j.op == move && j.from.now[s].Kind == File {
@@ -173,7 +173,7 @@ func (j *stepJob) findWriters(q *pathQueries) {
 // checkUnchanged fails unless both sides are as the scan saw them. The target comes last, right before its change.
 func (j *stepJob) checkUnchanged() error {
 	for _, s := range [...]pairSide{j.source(), j.target} {
-		for _, it := range [...]*diffItem{j.from, j.it} {
+		for _, it := range [...]*diffItem{j.from, j.item} {
 			if it == nil {
 				continue
 			}
@@ -225,7 +225,7 @@ func (j *stepJob) apply() (err error) {
 		err = j.removeDir()
 	}
 
-	if err == nil && j.it.inGit && j.stage() == copying {
+	if err == nil && j.item.inGit && j.stage() == copying {
 		err = j.r.checkUnlocked(j.target, j.path)
 	}
 	if err == nil {
@@ -249,21 +249,21 @@ func (j *stepJob) noteTarget(want *FileInfo) (err error) {
 	case j.op == move && now.Kind == Dir && now.Perm != want.Perm: // the next pass passes the chmod on
 	case j.op == makeDir, now.sameButRenamed(*want):
 		*want = now
-	case j.it.inGit: // see checkUnlocked
+	case j.item.inGit: // see checkUnlocked
 		return errChanged
 	default:
 		return nil // a program has changed the file already, which the next scan finds
 	}
-	j.it.now[j.target] = now
+	j.item.now[j.target] = now
 	return nil
 }
 
 func (j *stepJob) stageName() string {
-	j.staged = &tempFile{side: j.target, inGit: j.it.inGit}
+	j.staged = &tempFile{side: j.target, inGit: j.item.inGit}
 	var old fileHash
 	if !j.conflict { // or else the displaced file counts as unknown, and so gets a name
-		old = j.it.hash(j.target)
-		j.staged.known = j.it.now[j.target]
+		old = j.item.hash(j.target)
+		j.staged.known = j.item.now[j.target]
 	}
 	j.staged.path = j.r.stagedPath(j.path, old, j.change.hash)
 	return j.staged.path
@@ -277,7 +277,7 @@ func (j *stepJob) publish() error {
 	}
 
 	name := j.path
-	if j.it.now[j.target].Kind != Absent {
+	if j.item.now[j.target].Kind != Absent {
 		name = j.stageName()
 	}
 	if err := j.tree().Rename(j.draft, name, NoReplace); err != nil {
@@ -288,11 +288,11 @@ func (j *stepJob) publish() error {
 	if j.staged == nil {
 		return nil
 	}
-	if err := j.r.expectUnchanged(j.target, j.path, j.it.now[j.target]); err != nil { // the rename took a round trip
+	if err := j.r.expectUnchanged(j.target, j.path, j.item.now[j.target]); err != nil { // the rename took a round trip
 		return err
 	}
 
-	if j.database && j.it.now[j.target].Kind == File { // the answer to the batch may be seconds old
+	if j.database && j.item.now[j.target].Kind == File { // the answer to the batch may be seconds old
 		if err := cmp.Or(j.tree().Writers([]string{j.path})[0], j.checkUnchanged()); err != nil {
 			return err
 		}
@@ -305,7 +305,7 @@ func (j *stepJob) removeDir() error {
 	switch {
 	case !errors.Is(err, fs.ErrExist):
 		return err
-	case j.it.now[j.source()].Kind == Absent:
+	case j.item.now[j.source()].Kind == Absent:
 		return errRemains
 	}
 	return errNotEmpty
@@ -329,7 +329,7 @@ func (j *stepJob) followUp() {
 	if j.op == move {
 		j.r.revisit(j.change.from)
 	}
-	if j.op == move || j.change.info != j.it.now {
+	if j.op == move || j.change.info != j.item.now {
 		j.r.revisit(j.path)
 	}
 }

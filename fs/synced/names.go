@@ -44,7 +44,7 @@ func NewID() string {
 	return hex.EncodeToString(id[:])
 }
 
-func (p *FolderPair) marker() string { return StateDir + "-" + cmp.Or(p.notes.ID, p.o.ID) }
+func (p *FolderPair) marker() string { return StateDir + "-" + cmp.Or(p.notes.ID, p.opts.ID) }
 
 // draftPath returns a new name beside a file.
 func (p *FolderPair) draftPath(of string) string {

@@ -43,8 +43,8 @@ func (p *FolderPair) loadNotes(t Tree) error {
 			"dfsctl sync remove DIR; delete that file; then repeat dfsctl sync add, which deletes nothing")
 	}
 
-	if n.Pair != p.o.ID {
-		n = pairNotes{Pair: p.o.ID}
+	if n.Pair != p.opts.ID {
+		n = pairNotes{Pair: p.opts.ID}
 	}
 	n.stored = n.text()
 	p.notes = n
@@ -62,7 +62,7 @@ func (p *FolderPair) saveNotes(t Tree) error {
 
 	p.notes.stored = ""
 	err := cmp.Or(ignoreAbsent(t.Unlink(draft)),
-		t.Create(draft, FileInfo{Kind: File, Perm: 0o600, Mtime: p.o.Now().UnixNano()}, "", strings.NewReader(text)),
+		t.Create(draft, FileInfo{Kind: File, Perm: 0o600, Mtime: p.opts.Now().UnixNano()}, "", strings.NewReader(text)),
 		syncPaths(t, draft))
 	if err == nil {
 		err = cmp.Or(t.Rename(draft, notesPath, Replace), syncPaths(t, StateDir))

@@ -61,7 +61,7 @@ func (r *syncRound) sweepOld() {
 	days, err := r.trees[local].List(oldDir)
 	for _, name := range sortedKeys(days) {
 		if day, bad := time.Parse(time.DateOnly, name); bad == nil {
-			err = cmp.Or(err, s.sweepDir(name, ".", r.o.Now().Sub(day.AddDate(0, 0, 1)) >= keepOldFor))
+			err = cmp.Or(err, s.sweepDir(name, ".", r.opts.Now().Sub(day.AddDate(0, 0, 1)) >= keepOldFor))
 		}
 	}
 	if err = ignoreAbsent(cmp.Or(err, s.trim())); err != nil {
@@ -114,7 +114,7 @@ func (s *oldVersionSweep) sweepFile(v oldVersion, expired bool) (err error) {
 	case changed && v.info.Kind == File && v.ino == fmt.Sprintf("%x", v.info.Ino):
 		err = s.rescue(v)
 	case changed: // a program such as sed has replaced it, so it is no late write
-		if len(s.Changed) < stuckListed {
+		if len(s.Changed) < listedMax {
 			s.Changed = append(s.Changed, v.file)
 		}
 	case expired:

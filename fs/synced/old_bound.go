@@ -55,11 +55,11 @@ func (s *oldVersionSweep) trim() (err error) {
 
 	s.TrimmedOn = s.today()
 	dir := path.Join(oldDir, s.TrimmedOn)
-	mark := FileInfo{Kind: File, Perm: 0o600, Mtime: s.o.Now().UnixNano()}
+	mark := FileInfo{Kind: File, Perm: 0o600, Mtime: s.opts.Now().UnixNano()}
 	return cmp.Or(err, s.makeOldDir(dir), ensureExists(s.trees[local], join(dir, trimmedName), mark))
 }
 
-func (r *syncRound) today() string { return r.o.Now().UTC().Format(time.DateOnly) }
+func (r *syncRound) today() string { return r.opts.Now().UTC().Format(time.DateOnly) }
 
 // byExpendability puts the versions between a file's first and last one first, by age. The others follow by size, so
 // that one video does not push out all documents.

@@ -5,35 +5,35 @@ import "slices"
 // A renamed directory is scanned under both names, so each of its files would take two items. A large scan therefore
 // keeps only an outline of the directories that one side lacks. That is enough to rename them, and for nothing else.
 
-// outlineFrom is the number of items from which on a scan does so.
-const outlineFrom = 20_000
+// outlineItemsMin is the number of items from which on a scan does so.
+const outlineItemsMin = 20_000
 
 // abridge drops the files of a scanned directory that cannot stop its rename, except for one by which to know it.
 func (s *diffScanner) abridge(dir *diffItem) {
-	has := local
+	present := local
 	if dir.now[local].Kind == Absent {
-		has = drive
+		present = drive
 	}
 
-	s.items += len(dir.kids)
-	if !s.mayAbridge || s.items < s.r.outlineFrom || dir.now[has.other()].Kind != Absent || dir.git || dir.inGit {
+	s.items += len(dir.children)
+	if !s.mayAbridge || s.items < s.r.outlineFrom || dir.now[present.other()].Kind != Absent || dir.git || dir.inGit {
 		return
 	}
 
 	matters := func(it *diffItem) bool {
-		return it.held != nil || !it.hasBytes() || (dir.base != nothing && !it.untouchedOn(has))
+		return it.held != nil || !it.hasBytes() || (dir.base != absentNode && !it.untouchedOn(present))
 	}
-	s.r.holdOpenFiles(&diffItem{kids: slices.DeleteFunc(slices.Clone(dir.kids), matters)})
+	s.r.holdOpenFiles(&diffItem{children: slices.DeleteFunc(slices.Clone(dir.children), matters)})
 
 	var kept []*diffItem
 	sampled := false
-	for _, it := range dir.kids {
+	for _, it := range dir.children {
 		if matters(it) || !sampled {
 			kept = append(kept, it)
 			sampled = sampled || !matters(it)
 		}
 	}
-	dir.kids, s.abridged = kept, s.abridged || len(kept) < len(dir.kids)
+	dir.children, s.abridged = kept, s.abridged || len(kept) < len(dir.children)
 }
 
 // renamesOfDirs returns the part of a plan for which an outline is enough: these renames, and their new parents.
@@ -41,14 +41,14 @@ func (p *syncPlan) renamesOfDirs() *syncPlan {
 	var part syncPlan
 	parents := map[*diffItem]bool{}
 	for _, s := range p[moving] {
-		if s.op == move && !s.it.hasBytes() {
+		if s.op == move && !s.item.hasBytes() {
 			part[moving] = append(part[moving], s)
-			for dir := s.it.parent; dir != nil; dir = dir.parent {
+			for dir := s.item.parent; dir != nil; dir = dir.parent {
 				parents[dir] = true
 			}
 		}
 	}
-	part[makingDirs] = slices.DeleteFunc(p[makingDirs], func(s planStep) bool { return !parents[s.it] })
+	part[makingDirs] = slices.DeleteFunc(p[makingDirs], func(s planStep) bool { return !parents[s.item] })
 	return &part
 }
 

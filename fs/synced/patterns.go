@@ -29,7 +29,7 @@ var editorFiles = []string{
 	".*.sw[a-px]", ".#*", "#*#", ".*.kate-swp", ".goutputstream-*", ".~lock.*#", "~$*",
 }
 
-var literal = strings.NewReplacer(`[`, `\[`, `\`, `\\`)
+var escapeLiteral = strings.NewReplacer(`[`, `\[`, `\`, `\\`)
 
 // parsePatterns also reads a pattern that begins with one of tops as the rest of that path.
 func parsePatterns(list []string, tops ...string) (ps ignoreRules, _ error) {
@@ -52,7 +52,7 @@ func parsePatterns(list []string, tops ...string) (ps ignoreRules, _ error) {
 		for _, top := range tops {
 			if rest, inside := strings.CutPrefix(path.Clean(given), top+"/"); inside {
 				ps = append(ps, ignoreRule{Given: given, Parts: strings.Split(rest, "/")})
-				if plain := literal.Replace(rest); plain != rest { // the shell completes a name like "tax [2020]"
+				if plain := escapeLiteral.Replace(rest); plain != rest { // the shell completes a name like "tax [2020]"
 					ps = append(ps, ignoreRule{Given: given, Parts: strings.Split(plain, "/")})
 				}
 			}

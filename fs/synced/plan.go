@@ -28,7 +28,7 @@ const (
 	removingPackIndexes
 	removingObjects
 	removingDirs // parents last
-	stages
+	stageCount
 )
 
 func (s planStage) isOrdered() bool { return s == makingDirs || s == removingDirs }
@@ -37,7 +37,7 @@ type planStep struct {
 	op       stepOp
 	target   pairSide
 	conflict bool // the file that a copy replaces becomes a conflict copy
-	it       *diffItem
+	item     *diffItem
 	from     *diffItem
 	repo     *gitRepo // to which the item belongs, or nil
 }
@@ -46,14 +46,14 @@ func (s planStep) source() pairSide { return s.target.other() }
 
 func (s planStep) stage() planStage {
 	switch {
-	case s.op == makeDir, s.op == agree && !s.it.hasBytes():
+	case s.op == makeDir, s.op == agree && !s.item.hasBytes():
 		return makingDirs
 	case s.op == move, s.op == setAside, s.op == forget:
 		return moving
 	case s.op == removeDir:
 		return removingDirs
-	case s.it.inGit:
-		return gitStage(s.op, s.it.path())
+	case s.item.inGit:
+		return gitStage(s.op, s.item.path())
 	case s.op == remove:
 		return removing
 	}
@@ -65,11 +65,11 @@ func (s planStep) amount() FileCount {
 	if s.op != copyFile {
 		return FileCount{}
 	}
-	return FileCount{1, s.it.now[s.source()].Size}
+	return FileCount{1, s.item.now[s.source()].Size}
 }
 
 // syncPlan has the steps of one pass. A rename, a conflict or a change of kind leaves the rest of its work to the next.
-type syncPlan [stages][]planStep
+type syncPlan [stageCount][]planStep
 
 type planner struct {
 	syncPlan
@@ -91,8 +91,8 @@ func makePlan(top *diffItem, unmovable map[string]bool) (*syncPlan, error) {
 }
 
 func (p *planner) add(s planStep) {
-	if s.op == setAside && s.it.anyBelow((*diffItem).inUse) {
-		s.it.held = errInUseBelow
+	if s.op == setAside && s.item.anyBelow((*diffItem).inUse) {
+		s.item.held = errInUseBelow
 		return
 	}
 	stage := s.stage()
@@ -104,15 +104,15 @@ func (p *planner) decide(it *diffItem, repo *gitRepo) {
 		return
 	}
 	if s, is := p.decided[it]; is {
-		s.it = it
+		s.item = it
 		p.add(s)
 		return
 	}
 
 	if git := gitDirOf(it); git != nil && !p.leaving[git] && !p.isDecided(git) {
-		repo = &gitRepo{git: git}
+		repo = &gitRepo{dir: git}
 	}
-	s := planStep{it: it, repo: repo}
+	s := planStep{item: it, repo: repo}
 	s.op, s.target = p.choose(it)
 	if s.op == setAside && it.now[local].hasBytes() && it.now[drive].hasBytes() {
 		// so the name is never missing
@@ -125,7 +125,7 @@ func (p *planner) decide(it *diffItem, repo *gitRepo) {
 	}
 
 	if s.op == agree || s.op == setAttrs || s.op == makeDir || s.op == removeDir {
-		for _, kid := range it.kids {
+		for _, kid := range it.children {
 			p.decide(kid, repo)
 		}
 	}
@@ -171,7 +171,7 @@ func (p *planner) hasChanges(it *diffItem, s pairSide) bool {
 
 // chooseAttrs is choose for equal bytes.
 func chooseAttrs(it *diffItem) (stepOp, pairSide) {
-	claim := func(s pairSide) int { // without a base, the executable bit counts for more than the mtime
+	weight := func(s pairSide) int { // without a base, the executable bit counts for more than the mtime
 		switch now, was := it.now[s], it.base.info[s]; {
 		case was.Kind != File && now.executable():
 			return 2
@@ -182,11 +182,11 @@ func chooseAttrs(it *diffItem) (stepOp, pairSide) {
 	}
 
 	target := local
-	if claim(local) > claim(drive) {
+	if weight(local) > weight(drive) {
 		target = drive
 	}
 	now := it.now[target]
-	if now.Kind != File || now.Foreign || claim(target.other()) == 0 || it.wantedAttrs(target) == now {
+	if now.Kind != File || now.Foreign || weight(target.other()) == 0 || it.wantedAttrs(target) == now {
 		return agree, target
 	}
 	return setAttrs, target

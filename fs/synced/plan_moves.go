@@ -14,7 +14,7 @@ type sideIno struct {
 func (p *planner) findMoves(top *diffItem, unmovable map[string]bool) {
 	gone := map[sideIno]*diffItem{}
 	p.visitOneSided(top, func(it *diffItem, lacking pairSide) {
-		if it.base != nothing {
+		if it.base != absentNode {
 			gone[sideIno{lacking, it.base.info[lacking].Ino}] = it
 		}
 	})
@@ -23,7 +23,7 @@ func (p *planner) findMoves(top *diffItem, unmovable map[string]bool) {
 	p.visitOneSided(top, func(it *diffItem, target pairSide) {
 		source := target.other()
 		from := gone[sideIno{source, it.now[source].Ino}]
-		if from == nil || it.base != nothing {
+		if from == nil || it.base != absentNode {
 			return
 		}
 		if !resembles(it, from.base, source) { // it may have been renamed and edited
@@ -37,7 +37,7 @@ func (p *planner) findMoves(top *diffItem, unmovable map[string]bool) {
 		if unmovable[from.path()] {
 			return
 		}
-		if s := (planStep{op: move, target: target, it: it, from: from}); it.hasBytes() {
+		if s := (planStep{op: move, target: target, item: it, from: from}); it.hasBytes() {
 			files = append(files, s)
 		} else {
 			dirs = append(dirs, s)
@@ -61,7 +61,7 @@ func (p *planner) visitOneSided(it *diffItem, visit func(it *diffItem, lacking p
 		}
 	}
 	if it.held == nil && !it.git && !it.hasBytes() {
-		for _, kid := range it.kids {
+		for _, kid := range it.children {
 			p.visitOneSided(kid, visit)
 		}
 	}
@@ -70,8 +70,8 @@ func (p *planner) visitOneSided(it *diffItem, visit func(it *diffItem, lacking p
 // resembles reports whether an item is the file or directory of a node. Numbers of inodes are used again, so they alone
 // prove nothing: a directory must still have one of its files.
 func resembles(it *diffItem, n *baseNode, s pairSide) bool {
-	return n != nothing && it.now[s].sameButMode(n.info[s]) &&
-		(n.kind() != Dir || slices.ContainsFunc(it.kids, func(k *diffItem) bool {
+	return n != absentNode && it.now[s].sameButMode(n.info[s]) &&
+		(n.kind() != Dir || slices.ContainsFunc(it.children, func(k *diffItem) bool {
 			return resembles(k, n.child(k.name), s)
 		}))
 }
@@ -79,23 +79,23 @@ func resembles(it *diffItem, n *baseNode, s pairSide) bool {
 // considerMove accepts a move, leaves it to a later pass, or drops it. The moves of one pass do not overlap.
 func (p *planner) considerMove(s planStep) {
 	moves := func(it *diffItem) bool { return p.leaving[it] || p.decided[it].op == move }
-	taken := func(it *diffItem) bool { return moves(it) || it.held == errTurn }
-	silence := cmp.Or(s.from.maybeWriterError(), s.it.maybeWriterError())
+	taken := func(it *diffItem) bool { return moves(it) || it.held == errWaitsForOther }
+	maybeWriter := cmp.Or(s.from.maybeWriterError(), s.item.maybeWriterError())
 	switch {
 	case p.leaving[s.from]: // a further hard link
 	case s.from.anyBelow(func(it *diffItem) bool { return p.decided[it].op == move }): // each would wait for the other
-	case silence != nil, isInUse(s.from.held), isInUse(s.it.held),
-		s.from.anyAbove(taken), s.it.anyAbove(taken), s.from.anyBelow(moves):
-		for _, end := range []*diffItem{s.from, s.it} {
+	case maybeWriter != nil, isInUse(s.from.held), isInUse(s.item.held),
+		s.from.anyAbove(taken), s.item.anyAbove(taken), s.from.anyBelow(moves):
+		for _, end := range []*diffItem{s.from, s.item} {
 			if end.held == nil && !end.anyAbove(taken) {
-				end.held = cmp.Or(silence, errTurn)
+				end.held = cmp.Or(maybeWriter, errWaitsForOther)
 			}
 		}
-	case s.it.anyBelow((*diffItem).isBlocked), s.from.anyBelow(func(it *diffItem) bool {
+	case s.item.anyBelow((*diffItem).isBlocked), s.from.anyBelow(func(it *diffItem) bool {
 		return it.held != nil || it.changed(s.target)
 	}):
 	default:
-		p.decided[s.it] = s
+		p.decided[s.item] = s
 		p.leaving[s.from] = true
 	}
 }
@@ -107,7 +107,7 @@ func (p *planner) holdStrandedMoves() {
 		delete(p.leaving, s.from)
 	}
 	for from := range p.leaving {
-		from.held = errTurn
+		from.held = errWaitsForOther
 	}
 }
 

@@ -34,7 +34,7 @@ func TestPowerCutAfterAFaultAndARound(t *testing.T) {
 		atEveryCall(t, 1, faults, func(w *world) {
 			w.places()[source].write("x", "new")
 		}, func(w *world) {
-			w.now = w.now.Add(failurePatience)
+			w.now = w.now.Add(failureDelayMax)
 			w.must(w.a.round())
 			w.requireDurable()
 		})

@@ -33,22 +33,22 @@ func (r *syncRound) findPrecedence(top *diffItem, serial uint64) (*conflictPrece
 		return nil, err
 	}
 
-	back := driveRollback{complete: serial >= r.base.serial}
-	r.base.top.walk(".", func(_ string, n *baseNode) { back.synced = max(back.synced, n.info[drive].Ctime) })
+	rollback := driveRollback{complete: serial >= r.base.serial}
+	r.base.top.walk(".", func(_ string, n *baseNode) { rollback.synced = max(rollback.synced, n.info[drive].Ctime) })
 	var files []*diffItem
 	for it := range top.subtree() {
 		if it.now[drive].hasBytes() {
 			files = append(files, it)
 		}
 	}
-	if marker.Ctime > back.synced {
-		back.noteRestore(marker, files)
+	if marker.Ctime > rollback.synced {
+		rollback.noteRestore(marker, files)
 	}
 
-	p := &conflictPrecedence{Until: back.synced}
+	p := &conflictPrecedence{Until: rollback.synced}
 	for _, it := range files {
 		p.Until = max(p.Until, it.now[drive].Ctime)
-		if back.isNew(it.now[drive], it.base.info[drive]) {
+		if rollback.isNew(it.now[drive], it.base.info[drive]) {
 			p.Except = append(p.Except, it.now[drive].Ino)
 		}
 	}
@@ -85,26 +85,26 @@ func (b *driveRollback) isNew(now, was FileInfo) bool {
 
 // keepsName reports whether the drive's side of an item keeps its name.
 func (p *conflictPrecedence) keepsName(it *diffItem) bool {
-	there := it.now[drive]
-	_, excepted := slices.BinarySearch(p.Except, there.Ino)
-	return there.Foreign || (there.hasBytes() && (excepted || there.Ctime > p.Until))
+	onDrive := it.now[drive]
+	_, excepted := slices.BinarySearch(p.Except, onDrive.Ino)
+	return onDrive.Foreign || (onDrive.hasBytes() && (excepted || onDrive.Ctime > p.Until))
 }
 
 // apply turns the conflicts of a plan around, so that the drive's versions become the conflict copies.
 func (p *conflictPrecedence) apply(plan *syncPlan) {
 	for i, s := range plan[copying] {
-		if s.conflict && s.it.base == nothing && !p.keepsName(s.it) {
+		if s.conflict && s.item.base == absentNode && !p.keepsName(s.item) {
 			plan[copying][i].target = drive
-			s.it.withheld |= 0o077 &^ s.it.now[drive].Perm
+			s.item.withheld |= 0o077 &^ s.item.now[drive].Perm
 		}
 	}
 	stays := func(it *diffItem) bool { return p.keepsName(it) || it.isBlocked() || closedOnlyOn(drive, it.now) != 0 }
 	exposed := func(it *diffItem) bool { return closedOnlyOn(local, it.now) != 0 }
 	for i, s := range plan[moving] {
-		if s.op == setAside && s.it.base == nothing && !s.it.anyBelow(stays) {
+		if s.op == setAside && s.item.base == absentNode && !s.item.anyBelow(stays) {
 			plan[moving][i].target = drive
-			if s.it.anyBelow(exposed) {
-				s.it.withheld = 0o077 // from the whole conflict copy
+			if s.item.anyBelow(exposed) {
+				s.item.withheld = 0o077 // from the whole conflict copy
 			}
 		}
 	}

@@ -14,9 +14,9 @@ import (
 
 // The reasons for which a path stays as it is, each with its cure.
 var (
-	errChanged = newReason("it is still changing", "it travels once it stays the same for two seconds")
-	errTurn    = newReason("it waits for another file of the same rename or repository", "it follows by itself")
-	errJournal = newReason("the database has changes in its -wal or -journal file",
+	errChanged       = newReason("it is still changing", "it travels once it stays the same for two seconds")
+	errWaitsForOther = newReason("it waits for another file of the same rename or repository", "it follows by itself")
+	errJournal       = newReason("the database has changes in its -wal or -journal file",
 		"close the program that uses it; after a crash, open and close the database once. Do not delete these files")
 	errGitLocked = newReason("git is working in the repository",
 		"let git finish; if no git runs, remove the lock file")
@@ -106,8 +106,8 @@ func cureOf(err error) string {
 // The time between two tries doubles up to a limit, the patience.
 const (
 	firstRetry      = 500 * time.Millisecond
-	waitPatience    = time.Minute
-	failurePatience = 10 * time.Minute
+	waitDelayMax    = time.Minute
+	failureDelayMax = 10 * time.Minute
 	untilHinted     = 0 // the cure is a change of a name, which an event reports
 )
 
@@ -117,44 +117,44 @@ func delayMaxOfFile(err error) time.Duration {
 		errors.Is(err, errMaybeCarried):
 		return untilHinted
 	case errors.Is(err, errJournal), errors.Is(err, errGitLocked), errors.Is(err, errRemains):
-		return scanEvery // likewise, but the event may have come while the round ran
-	case errors.Is(err, ErrWriter), errors.Is(err, ErrMaybeWriter), errors.Is(err, errTurn),
+		return fullScanInterval // likewise, but the event may have come while the round ran
+	case errors.Is(err, ErrWriter), errors.Is(err, ErrMaybeWriter), errors.Is(err, errWaitsForOther),
 		errors.Is(err, errInUseBelow), isRace(err):
-		return waitPatience
+		return waitDelayMax
 	}
-	return failurePatience
+	return failureDelayMax
 }
 
 func delayMaxOfRound(err error) time.Duration {
 	if p, is := errors.AsType[*PauseError](err); is && p.Cause != RootMissing && p.Cause != RootReplaced {
-		return scanEvery // it needs a person
+		return fullScanInterval // it needs a person
 	}
-	return waitPatience
+	return waitDelayMax
 }
 
 // syncProblem is the reason why a path or a round is stuck.
 type syncProblem struct {
 	err             error
 	since, retry    time.Time
-	delay, patience time.Duration
+	delay, delayMax time.Duration
 }
 
 func (p syncProblem) isDue(now time.Time) bool { return p.delay != untilHinted && !now.Before(p.retry) }
 
 // afterFailure returns the problem after a further failure. Tries that hints have caused do not lengthen the delay.
-func (p syncProblem) afterFailure(err error, now time.Time, patience time.Duration) syncProblem {
+func (p syncProblem) afterFailure(err error, now time.Time, delayMax time.Duration) syncProblem {
 	if p.err == nil {
 		p.since = now
 	}
-	if p.patience != patience { // it has another cause now
-		p.patience = patience
+	if p.delayMax != delayMax { // it has another cause now
+		p.delayMax = delayMax
 		p.delay = 0
 	}
 	if p.isDue(now) {
 		p.delay *= 2
 	}
 	p.err = err
-	p.delay = min(max(p.delay, firstRetry), patience)
+	p.delay = min(max(p.delay, firstRetry), delayMax)
 	p.retry = now.Add(p.delay)
 	return p
 }

@@ -68,11 +68,11 @@ func (r *syncRound) belongsBack(l *tempFile) (bool, error) {
 
 func (r *syncRound) putBack(l *tempFile) error {
 	of, tags := parseStaged(l.path)
-	how := Exchange
+	mode := Exchange
 	if tags[1] == (fileHash{}).tag() {
-		how = NoReplace
+		mode = NoReplace
 	}
-	return onSide(l.side, r.trees[l.side].Rename(l.path, of, how))
+	return onSide(l.side, r.trees[l.side].Rename(l.path, of, mode))
 }
 
 // putBackIfNeeded fails if it undoes the step. So soon, a stray journal is taken for that of the displaced file.
@@ -92,7 +92,7 @@ func (r *syncRound) putBackLate(l *tempFile) error {
 
 	of, _ := parseStaged(l.path)
 	r.revisit(of)
-	if _, intended := r.base.intents[of]; intended || r.base.find(of) != nothing {
+	if _, intended := r.base.intents[of]; intended || r.base.find(of) != absentNode {
 		if err := r.save([]baseChange{{path: of}}, false); err != nil {
 			return err
 		}

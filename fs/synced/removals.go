@@ -10,8 +10,8 @@ import (
 // This file guards a folder against the loss of most of its files.
 
 const (
-	guardedFrom = 20          // files in the folder
-	streakGap   = time.Minute // without a removal, after which the count begins anew
+	guardedFilesMin = 20          // files in the folder
+	streakGap       = time.Minute // without a removal, after which the count begins anew
 )
 
 var errWithheld = newReason("it was removed or emptied on one side", "decide with dfsctl sync resume")
@@ -28,13 +28,13 @@ type removalStreak struct {
 // losesFile reports whether a step removes or empties a file.
 func (s planStep) losesFile() bool {
 	return s.op == remove ||
-		(s.op == copyFile && !s.conflict && s.it.now[s.source()].Size == 0 && s.it.now[s.target].Size > 0)
+		(s.op == copyFile && !s.conflict && s.item.now[s.source()].Size == 0 && s.item.now[s.target].Size > 0)
 }
 
 // guardRemovals takes the removals out of a plan while more keep coming, and during a pause.
 func (r *syncRound) guardRemovals(p *syncPlan) {
 	k := &r.streak
-	now := r.o.Now()
+	now := r.opts.Now()
 	if r.mayRemove {
 		*k = removalStreak{}
 		r.notes.Paused = false
@@ -49,25 +49,26 @@ func (r *syncRound) guardRemovals(p *syncPlan) {
 	before := len(k.gone) - k.added
 	for _, steps := range p {
 		for _, s := range steps {
-			if s.op == copyFile && s.it.base == nothing {
+			if s.op == copyFile && s.item.base == absentNode {
 				k.added++
 			} else if s.losesFile() {
-				if !(s.op == remove && s.it.inGit && s.repo.hasPacks(s.source())) {
+				if !(s.op == remove && s.item.inGit && s.repo.hasPacks(s.source())) {
 					lost++
-					if !k.gone[s.it.path()] {
+					if !k.gone[s.item.path()] {
 						k.lost++
 					}
 				}
-				k.gone[s.it.path()] = true
+				k.gone[s.item.path()] = true
 				k.last = now
 			}
 		}
 	}
-	most := func(lost, files int) bool { return files >= guardedFrom && 2*lost > files }
-	r.notes.Paused = r.notes.Paused || most(lost, r.base.files) || (lost > 0 && most(k.lost-k.added, k.files))
+	isMajority := func(lost, files int) bool { return files >= guardedFilesMin && 2*lost > files }
+	r.notes.Paused = r.notes.Paused || isMajority(lost, r.base.files) ||
+		(lost > 0 && isMajority(k.lost-k.added, k.files))
 	more := len(k.gone) - k.added - before
-	k.growing = !r.notes.Paused && k.files >= guardedFrom && more > 0 &&
-		(k.growing || more >= guardedFrom || r.hasNewHints())
+	k.growing = !r.notes.Paused && k.files >= guardedFilesMin && more > 0 &&
+		(k.growing || more >= guardedFilesMin || r.hasNewHints())
 
 	if k.growing || r.notes.Paused {
 		r.withhold(p)
@@ -81,22 +82,22 @@ func (r *syncRound) withhold(p *syncPlan) {
 	some := false
 	for _, steps := range p {
 		for _, s := range steps {
-			if _, known := waits[s.repo]; s.losesFile() && s.it.inGit && !known {
+			if _, known := waits[s.repo]; s.losesFile() && s.item.inGit && !known {
 				waits[s.repo] = r.streak.growing || s.repo.isGutted()
 			}
-			some = some || (s.losesFile() && (!s.it.inGit || waits[s.repo]))
+			some = some || (s.losesFile() && (!s.item.inGit || waits[s.repo]))
 		}
 	}
 
 	for stage := range p {
 		p[stage] = slices.DeleteFunc(p[stage], func(s planStep) bool {
 			switch {
-			case s.it.inGit && !waits[s.repo], !s.it.inGit && !s.losesFile() && !(s.op == removeDir && some):
+			case s.item.inGit && !waits[s.repo], !s.item.inGit && !s.losesFile() && !(s.op == removeDir && some):
 				return false
 			case r.streak.growing:
-				r.revisit(s.it.path())
+				r.revisit(s.item.path())
 			case s.losesFile():
-				r.stuck[s.it.path()] = errWithheld
+				r.stuck[s.item.path()] = errWithheld
 			}
 			return true
 		})
@@ -107,9 +108,9 @@ func (r *syncRound) withhold(p *syncPlan) {
 func (r *gitRepo) isGutted() bool {
 	return slices.ContainsFunc(sides[:], func(s pairSide) bool {
 		packed := r.hasPacks(s)
-		return r.git.anyBelow(func(it *diffItem) bool {
+		return r.dir.anyBelow(func(it *diffItem) bool {
 			return it.base.info[s].Size > 0 && it.base.kind() == File && it.now[s].Size == 0 &&
-				(it == r.git.child(gitHead) ||
+				(it == r.dir.child(gitHead) ||
 					((!packed || it.now[s].Kind == File) && gitObject.MatchString(it.path())))
 		})
 	})
@@ -138,7 +139,7 @@ func (r *syncRound) endPause() {
 		return
 	}
 	for path, pr := range r.problems {
-		if errors.Is(pr.err, errWithheld) || (!r.kept && !isSkipped(pr.err) && r.base.find(path) != nothing) {
+		if errors.Is(pr.err, errWithheld) || (!r.kept && !isSkipped(pr.err) && r.base.find(path) != absentNode) {
 			r.kept = false
 			return
 		}

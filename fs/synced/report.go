@@ -103,7 +103,7 @@ type OldVersionsReport struct {
 	Changed   []string `json:"changed,omitempty"`    // up to 1000 that a program has changed, and which stay
 }
 
-const stuckListed = 1000
+const listedMax = 1000
 
 func (p *FolderPair) count(sum *FileCount, more FileCount) {
 	p.mu.Lock()
@@ -156,7 +156,7 @@ func (p *FolderPair) listStuck() {
 	})
 	p.counts.Stuck = nil
 	p.counts.StuckCount = len(unsent)
-	for _, path := range append(unsent, others...)[:min(len(p.problems), stuckListed)] {
+	for _, path := range append(unsent, others...)[:min(len(p.problems), listedMax)] {
 		p.counts.Stuck = append(p.counts.Stuck, p.problems[path].describe(path))
 	}
 }

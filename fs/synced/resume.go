@@ -78,7 +78,7 @@ func mayHideChanges(err error) bool {
 // spareRemoved returns the changes of the base after which the chosen files that one side has removed look new on the
 // other. With refill, a file that one side has emptied looks as if the other had filled it.
 func spareRemoved(it *diffItem, chosen func(path string) bool, refill bool) (changes []baseChange) {
-	if it.base == nothing || mayHideChanges(it.held) {
+	if it.base == absentNode || mayHideChanges(it.held) {
 		return nil
 	}
 	for _, s := range sides {
@@ -102,10 +102,10 @@ func spareRemoved(it *diffItem, chosen func(path string) bool, refill bool) (cha
 		}
 	}
 
-	if it.git && !(&gitRepo{git: it}).isGutted() {
+	if it.git && !(&gitRepo{dir: it}).isGutted() {
 		return nil
 	}
-	for _, kid := range it.kids {
+	for _, kid := range it.children {
 		changes = append(changes, spareRemoved(kid, chosen, refill)...)
 	}
 	return changes
@@ -119,8 +119,8 @@ func (it *diffItem) needsModesOn(s pairSide) bool {
 		return false
 	}
 	returns := func(kid *diffItem) bool { return kid.held == nil && kid.now[s.other()].Kind != Absent }
-	return (closedOnlyOn(s, it.base.info) != 0 && (kind == File || slices.ContainsFunc(it.kids, returns))) ||
-		slices.ContainsFunc(it.kids, func(kid *diffItem) bool { return kid.needsModesOn(s) })
+	return (closedOnlyOn(s, it.base.info) != 0 && (kind == File || slices.ContainsFunc(it.children, returns))) ||
+		slices.ContainsFunc(it.children, func(kid *diffItem) bool { return kid.needsModesOn(s) })
 }
 
 // reunite gives up a base that no longer describes both sides. The local folder may be a copy of one that is still

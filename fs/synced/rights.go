@@ -51,7 +51,7 @@ func (r *syncRound) passOnModes(top *diffItem) {
 		}
 	}
 
-	InParallel(r.o.Workers, len(items), func(i int) {
+	InParallel(r.opts.Workers, len(items), func(i int) {
 		for _, target := range sides {
 			if it := items[i]; it.held == nil && !it.now[target].Foreign {
 				it.held = r.stopIfOffline(r.passOnMode(it, target))
@@ -59,7 +59,7 @@ func (r *syncRound) passOnModes(top *diffItem) {
 		}
 	})
 	if len(items) > 0 {
-		r.o.Sleep(r.ctx, stampTime)
+		r.opts.Sleep(r.ctx, stampTime)
 	}
 }
 
@@ -134,7 +134,7 @@ func (it *diffItem) blockedBits(s pairSide) (bits uint16) {
 // createArgs returns the arguments of Tree.Create. A new version inherits the rights of the file that it replaces. A
 // new name does not let in users whom only the source's directories or its ACL keep out.
 func (j *stepJob) createArgs() (as FileInfo, replaces string, err error) {
-	it := j.it
+	it := j.item
 	if as = it.now[j.source()]; as.Kind == File && it.now[j.target].Kind == File && it.base.kind() == File {
 		as.Perm = it.followingExecutable(j.target)
 		return as, j.path, nil
@@ -168,9 +168,9 @@ func (j *stepJob) closeConflict() error {
 	if j.target == drive {
 		return j.closeOldVersion()
 	}
-	it := j.it
+	it := j.item
 	bits := closedOnlyOn(drive, it.now)
-	if bits == 0 || it.base == nothing || it.now[local].Foreign || it.now[drive].Foreign {
+	if bits == 0 || it.base == absentNode || it.now[local].Foreign || it.now[drive].Foreign {
 		return nil
 	}
 
@@ -185,7 +185,7 @@ func (j *stepJob) closeConflict() error {
 // closeOldVersion comes before the drive's side of an item becomes a conflict copy. The drive went back, and may have
 // lost a chmod. So that copy keeps no more readers than the local version has.
 func (j *stepJob) closeOldVersion() error {
-	it := j.it
+	it := j.item
 	want := it.now[drive]
 	if want.Kind != it.now[local].Kind || want.Kind == Symlink {
 		return nil
@@ -220,11 +220,11 @@ func (b *baseState) listClosed() (dirs, files []string) {
 	for _, name := range sortedKeys(b.closed) {
 		if b.find(name).kind() == Dir {
 			dirs = append(dirs, name)
-		} else if len(files) < stuckListed && !b.guardedOnDrive(name) {
+		} else if len(files) < listedMax && !b.guardedOnDrive(name) {
 			files = append(files, name)
 		}
 	}
-	return dirs[:min(len(dirs), stuckListed)], files
+	return dirs[:min(len(dirs), listedMax)], files
 }
 
 // guardedOnDrive reports whether an inner directory above a path is private on the drive.

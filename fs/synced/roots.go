@@ -21,7 +21,7 @@ func (p *FolderPair) withTrees(ctx context.Context, work func(*syncRound) error)
 	defer stop(nil)
 	r := &syncRound{FolderPair: p, ctx: ctx, stop: stop, stuck: map[string]error{},
 		large: make(chan struct{}, largeAtOnce)}
-	for s, open := range [...]TreeOpener{p.o.Local, p.o.Drive} {
+	for s, open := range [...]TreeOpener{p.opts.Local, p.opts.Drive} {
 		t, err := open(ctx)
 		if isAbsent(err) {
 			return &PauseError{RootMissing, fmt.Sprintf("the folder %v is missing", pairSide(s)),
@@ -163,7 +163,7 @@ func (r *syncRound) save(changes []baseChange, newSerial bool) error {
 func (r *syncRound) unite() error {
 	r.base = nil
 	r.revisit(".")
-	now := r.o.Now()
+	now := r.opts.Now()
 	if err := ensureExists(r.trees[local], StateDir, FileInfo{Kind: Dir, Perm: 0o700}); err != nil {
 		return err
 	}

@@ -28,7 +28,7 @@ type syncRound struct {
 		err  error
 	}
 
-	noting clock.Mutex // for jobs that change the notes
+	notesMu clock.Mutex // for jobs that change the notes
 
 	quietAt time.Time // see awaitQuiet
 
@@ -109,7 +109,7 @@ func (r *syncRound) pass(h *pathHints, unsettled map[string]error) error {
 		return r.saveInBatches(spared)
 	}
 
-	scanned := r.o.Now()
+	scanned := r.opts.Now()
 	r.outlineOnly = s.abridged
 	r.clearTempFiles(s.leftovers)
 	r.holdOpenFiles(top)
@@ -118,7 +118,7 @@ func (r *syncRound) pass(h *pathHints, unsettled map[string]error) error {
 	if top.anyBelow(func(it *diffItem) bool { return it.held == nil && !it.isUntouched() }) {
 		r.quietAt = scanned.Add(quietTime)
 		if r.mayDraftEarly(top) {
-			r.o.Sleep(r.ctx, stampTime)
+			r.opts.Sleep(r.ctx, stampTime)
 		} else {
 			r.awaitQuiet()
 		}
@@ -147,8 +147,8 @@ func (r *syncRound) pass(h *pathHints, unsettled map[string]error) error {
 
 // awaitQuiet comes before each step checks that its file is still as the scan saw it. So the file was quiet meanwhile.
 func (r *syncRound) awaitQuiet() {
-	if left := r.quietAt.Sub(r.o.Now()); left > 0 {
-		r.o.Sleep(r.ctx, min(quietTime, left))
+	if left := r.quietAt.Sub(r.opts.Now()); left > 0 {
+		r.opts.Sleep(r.ctx, min(quietTime, left))
 	}
 	r.quietAt = time.Time{}
 }
@@ -157,7 +157,7 @@ func (r *syncRound) awaitQuiet() {
 // time, unless a file system counts whole seconds, and so could hide a further write.
 func (r *syncRound) mayDraftEarly(top *diffItem) bool {
 	return r.base.files == 0 && !top.anyBelow(func(it *diffItem) bool {
-		return it != top && (it.base != nothing || (it.now[local].Kind != Absent && it.now[drive].Kind != Absent) ||
+		return it != top && (it.base != absentNode || (it.now[local].Kind != Absent && it.now[drive].Kind != Absent) ||
 			(it.now[local].Ctime+it.now[drive].Ctime)%int64(time.Second) == 0)
 	})
 }
@@ -181,7 +181,7 @@ func (r *syncRound) endPass(h *pathHints, err error) {
 		}
 	}
 	for path, err := range r.stuck {
-		r.problems[path] = r.problems[path].afterFailure(err, r.o.Now(), delayMaxOfFile(err))
+		r.problems[path] = r.problems[path].afterFailure(err, r.opts.Now(), delayMaxOfFile(err))
 	}
 	r.listStuck()
 }
@@ -214,7 +214,7 @@ func (r *syncRound) hashAndPlan(top *diffItem) (*syncPlan, error) {
 	}
 
 	r.findVersions(files)
-	InParallel(r.o.Workers, len(files), func(i int) { files[i].held = r.stopIfOffline(r.hashItem(files[i])) })
+	InParallel(r.opts.Workers, len(files), func(i int) { files[i].held = r.stopIfOffline(r.hashItem(files[i])) })
 	r.holdDocuments(top)
 	if err := context.Cause(r.ctx); err != nil {
 		return nil, err
@@ -250,10 +250,10 @@ func (r *syncRound) hashItem(it *diffItem) error {
 // releaseItems lets the memory of each item go with its step. Git directories stay for checkRepository.
 func releaseItems(it *diffItem) {
 	if !it.git {
-		for _, kid := range it.kids {
+		for _, kid := range it.children {
 			releaseItems(kid)
 		}
-		it.kids = nil
+		it.children = nil
 	}
 }
 
@@ -266,25 +266,25 @@ func (r *syncRound) preview(b *baseState) (v SyncPreview, err error) {
 
 	v.Ignored = r.countMatches(scanner.ignored)
 	for _, s := range slices.Concat(plan[:]...) {
-		if (s.op == copyFile || s.op == setAside) && r.notes.Dropped.covers(s.it.path()) {
-			v.Unignored = append(v.Unignored, s.it.path())
+		if (s.op == copyFile || s.op == setAside) && r.notes.Dropped.covers(s.item.path()) {
+			v.Unignored = append(v.Unignored, s.item.path())
 		}
 		switch {
 		case s.op == setAside, s.conflict:
-			v.Conflicts = append(v.Conflicts, s.it.path())
+			v.Conflicts = append(v.Conflicts, s.item.path())
 		case s.op == copyFile && s.target == drive:
 			v.Upload.add(s.amount())
 		case s.op == copyFile:
 			v.Download.add(s.amount())
-		case s.it.hasBytes():
+		case s.item.hasBytes():
 			v.Equal++
-		case closedOnlyHere(s.it.now):
-			v.ClosedHere = append(v.ClosedHere, s.it.path())
+		case closedOnlyHere(s.item.now):
+			v.ClosedHere = append(v.ClosedHere, s.item.path())
 		}
 	}
 
 	for _, path := range sortedKeys(r.stuck) {
-		v.Stuck = append(v.Stuck, syncProblem{err: r.stuck[path], since: r.o.Now()}.describe(path))
+		v.Stuck = append(v.Stuck, syncProblem{err: r.stuck[path], since: r.opts.Now()}.describe(path))
 	}
 	return v, nil
 }
@@ -311,7 +311,7 @@ func (r *syncRound) expectUnchanged(s pairSide, path string, was FileInfo) error
 // for its own failure.
 func (r *syncRound) stopIfOffline(err error) error {
 	if err != nil && r.ctx.Err() == nil && cureOf(err) == "" {
-		if t, offline := r.o.Drive(r.ctx); offline != nil {
+		if t, offline := r.opts.Drive(r.ctx); offline != nil {
 			r.stop(offline)
 		} else {
 			t.Close()
@@ -334,7 +334,7 @@ func (q *pathQueries) add(s pairSide, path string, result *error) {
 func (q *pathQueries) run(r *syncRound, call func(Tree, []string) []error) {
 	var answers [2][]error
 	paths := [2][]string{sortedKeys(q[local]), sortedKeys(q[drive])}
-	InParallel(r.o.Workers, len(sides), func(s int) {
+	InParallel(r.opts.Workers, len(sides), func(s int) {
 		if err := context.Cause(r.ctx); err != nil {
 			answers[s] = slices.Repeat([]error{err}, len(paths[s]))
 		} else if len(paths[s]) > 0 {

@@ -61,8 +61,8 @@ func (s *diffScanner) scanDir(dir *diffItem, path string, h *pathHints) error {
 		} else {
 			h.child(name).widen()
 		}
-		if it.held != nil || len(it.kids) > 0 || !it.isUntouched() {
-			dir.kids = append(dir.kids, it)
+		if it.held != nil || len(it.children) > 0 || !it.isUntouched() {
+			dir.children = append(dir.children, it)
 		}
 	}
 	s.abridge(dir)
@@ -75,16 +75,16 @@ func (s *diffScanner) widen(dir *diffItem, path string, h *pathHints) {
 	if h.coversAll() {
 		return
 	}
-	if _, stuck := s.r.problems[path]; stuck || dir.git || !dir.isUntouched() || h.kids[gitHead] != nil {
+	if _, stuck := s.r.problems[path]; stuck || dir.git || !dir.isUntouched() || h.children[gitHead] != nil {
 		h.widen()
 		return
 	}
-	for _, name := range sortedKeys(h.kids) {
+	for _, name := range sortedKeys(h.children) {
 		if database, suffix := cutSidecar(name); suffix != "" {
 			h.child(database)
 		}
 	}
-	if dir.base.child(gitDir) != nothing {
+	if dir.base.child(gitDir) != absentNode {
 		h.child(gitDir).widen()
 	}
 }
@@ -92,7 +92,7 @@ func (s *diffScanner) widen(dir *diffItem, path string, h *pathHints) {
 // list returns the entries of a directory, and the names to look at. Entries that are merely hinted are Unknown.
 func (s *diffScanner) list(dir *diffItem, path string, h *pathHints) (list dirListing, names []string, err error) {
 	if h.coversAll() {
-		names = slices.Collect(maps.Keys(dir.base.kids))
+		names = slices.Collect(maps.Keys(dir.base.children))
 		for _, side := range sides {
 			if dir.now[side].Kind == Dir && err == nil {
 				list[side], err = s.r.trees[side].List(path)
@@ -101,7 +101,7 @@ func (s *diffScanner) list(dir *diffItem, path string, h *pathHints) (list dirLi
 		}
 	} else {
 		list[local] = map[string]FileInfo{}
-		for name := range h.kids {
+		for name := range h.children {
 			list[local][name] = FileInfo{Kind: Unknown}
 			if dir.base.child(name).kind() != Dir {
 				for _, journal := range journalsOf(name) {
@@ -152,12 +152,12 @@ func (s *diffScanner) travels(dir *diffItem, dirPath, name string, list dirListi
 			list[side][name] = info
 		}
 		if suffix != "" && !inGit {
-			var is sidecarState
+			var state sidecarState
 			if err == nil {
-				is, err = s.r.classifySidecar(side, path, info)
+				state, err = s.r.classifySidecar(side, path, info)
 			}
-			travels = travels && is == noSidecar
-			if (err != nil || is == hotSidecar) && !s.ignores(join(dirPath, database)) {
+			travels = travels && state == noSidecar
+			if (err != nil || state == hotSidecar) && !s.ignores(join(dirPath, database)) {
 				held[database] = cmp.Or(err, onSide(side, errJournal))
 			}
 		}

@@ -65,7 +65,7 @@ type TreeWriter interface {
 
 // NameChanger is the part of a Tree that changes names.
 type NameChanger interface {
-	Rename(from, to string, how RenameMode) error
+	Rename(from, to string, mode RenameMode) error
 	Unlink(path string) error
 	Rmdir(path string) error
 }

@@ -5,11 +5,11 @@ import "errors"
 // A rename that cannot travel as such becomes a copy and a removal. If a program delays the copy, the removal waits
 // too. Otherwise the other side would have the file under neither name.
 
-// awaitedNameError is the errTurn of an old name. Its value is the new path.
+// awaitedNameError is the errWaitsForOther of an old name. Its value is the new path.
 type awaitedNameError string
 
-func (awaitedNameError) Error() string { return errTurn.Error() }
-func (awaitedNameError) Unwrap() error { return errTurn }
+func (awaitedNameError) Error() string { return errWaitsForOther.Error() }
+func (awaitedNameError) Unwrap() error { return errWaitsForOther }
 
 // findSuccessors links the names that one side has lost to the new names of their inodes. An inode whose number was
 // used again merely delays a removal.
@@ -20,7 +20,7 @@ func findSuccessors(it *diffItem, gone map[sideIno]*diffItem) {
 		}
 	}
 	if !it.git {
-		for _, kid := range it.kids {
+		for _, kid := range it.children {
 			findSuccessors(kid, gone)
 		}
 	}
@@ -32,10 +32,10 @@ func (it *diffItem) linkSuccessor(successor *diffItem) {
 		return
 	}
 	it.successor = successor
-	if err := it.checkSuccessor(); err != nil && (it.held == nil || it.held == errTurn) {
+	if err := it.checkSuccessor(); err != nil && (it.held == nil || it.held == errWaitsForOther) {
 		it.held = err
 	}
-	for _, kid := range it.kids {
+	for _, kid := range it.children {
 		if next := successor.child(kid.name); next != nil {
 			kid.linkSuccessor(next)
 		}

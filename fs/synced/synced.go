@@ -24,10 +24,10 @@ import (
 )
 
 const (
-	quietTime = 2 * time.Second       // for which a change must last before it travels
-	stampTime = 50 * time.Millisecond // after which a write gives a file another ctime
-	scanEvery = 24 * time.Hour
-	passesMax = 8 // of one round; the next round does the rest
+	quietTime        = 2 * time.Second       // for which a change must last before it travels
+	stampTime        = 50 * time.Millisecond // after which a write gives a file another ctime
+	fullScanInterval = 24 * time.Hour
+	passesMax        = 8 // of one round; the next round does the rest
 )
 
 // Options describe a pair of folders.
@@ -47,7 +47,7 @@ type Options struct {
 // FolderPair is a synced folder. Hint, Ignores, Due and Report may be called at any time, the other methods one at a
 // time. Only one process may use a pair.
 type FolderPair struct {
-	o           Options
+	opts        Options
 	ignore      ignoreRules
 	nonce       atomic.Uint32
 	oldBytes    atomic.Int64    // of the old versions that may be dropped
@@ -71,29 +71,29 @@ type FolderPair struct {
 }
 
 // New returns a pair whose first round scans everything. It touches no folder.
-func New(o Options) (*FolderPair, error) {
-	if !validID.MatchString(o.ID) {
-		return nil, fault.New("sync", fault.Invalid, "%q is not the id of a synced folder", o.ID)
+func New(opts Options) (*FolderPair, error) {
+	if !validID.MatchString(opts.ID) {
+		return nil, fault.New("sync", fault.Invalid, "%q is not the id of a synced folder", opts.ID)
 	}
-	ignore, err := parsePatterns(o.Ignore, o.Paths...)
+	ignore, err := parsePatterns(opts.Ignore, opts.Paths...)
 	if err != nil {
 		return nil, err
 	}
 
-	if o.Now == nil {
-		o.Now = time.Now
+	if opts.Now == nil {
+		opts.Now = time.Now
 	}
-	if o.Sleep == nil {
-		o.Sleep = clock.Sleep
+	if opts.Sleep == nil {
+		opts.Sleep = clock.Sleep
 	}
 
-	o.Workers = cmp.Or(o.Workers, 16)
-	p := &FolderPair{o: o, ignore: ignore, batchBytes: batchBytesMax, outlineFrom: outlineFrom,
+	opts.Workers = cmp.Or(opts.Workers, 16)
+	p := &FolderPair{opts: opts, ignore: ignore, batchBytes: batchBytesMax, outlineFrom: outlineItemsMin,
 		hints:     &pathHints{all: true},
 		unmovable: map[string]bool{}, problems: map[string]syncProblem{}}
-	p.notes.Pair = o.ID
+	p.notes.Pair = opts.ID
 	p.notes.stored = p.notes.text()
-	p.nonce.Store(uint32(o.Now().UnixMicro()))
+	p.nonce.Store(uint32(opts.Now().UnixMicro()))
 	return p, nil
 }
 
@@ -132,7 +132,7 @@ func (p *FolderPair) Due() time.Time {
 	case p.failure.err != nil:
 		return p.failure.retry
 	case !p.hints.isEmpty():
-		return p.o.Now()
+		return p.opts.Now()
 	}
 
 	due := p.nextScan
@@ -159,10 +159,10 @@ func (p *FolderPair) Round(ctx context.Context) error {
 func (p *FolderPair) beginRound() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	now := p.o.Now()
+	now := p.opts.Now()
 	if !now.Before(p.nextScan) {
 		p.hints.add(".")
-		p.nextScan = now.Add(scanEvery)
+		p.nextScan = now.Add(fullScanInterval)
 	}
 	for name, pr := range p.problems {
 		if pr.isDue(now) {
@@ -188,7 +188,7 @@ func (p *FolderPair) endRound(err error) {
 	defer p.mu.Unlock()
 	p.running = false
 	if err != nil {
-		p.failure = p.failure.afterFailure(err, p.o.Now(), delayMaxOfRound(err))
+		p.failure = p.failure.afterFailure(err, p.opts.Now(), delayMaxOfRound(err))
 	}
 	if p.base != nil {
 		p.counts.Files = p.base.files
@@ -207,7 +207,7 @@ func (p *FolderPair) resume() {
 	}
 	p.failure = syncProblem{}
 	for name, pr := range p.problems {
-		pr.since = p.o.Now()
+		pr.since = p.opts.Now()
 		p.problems[name] = pr
 	}
 	p.listStuck()

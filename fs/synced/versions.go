@@ -46,7 +46,7 @@ func (it *diffItem) entry(source pairSide) baseEntry {
 func (b *stepBatch) versionCopies(target pairSide) {
 	places := map[string]*uint64{}
 	for j := range b.liveJobs {
-		if j.op == copyFile && j.target == target && j.it.now[j.source()].Kind == File {
+		if j.op == copyFile && j.target == target && j.item.now[j.source()].Kind == File {
 			places[[...]string{local: j.path, drive: j.draft}[target]] = &j.change.version
 		}
 	}

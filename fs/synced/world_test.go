@@ -155,7 +155,7 @@ func (l *laptop) round() error {
 // settle runs rounds until both laptops are idle, or only stuck files can be left.
 func (w *world) settle() {
 	for range 8 {
-		w.now = w.now.Add(failurePatience)
+		w.now = w.now.Add(failureDelayMax)
 		w.a.round()
 		w.b.round()
 		if w.a.pair.Report().State == Equal && w.b.pair.Report().State == Equal {

@@ -16,10 +16,10 @@ import (
 )
 
 const (
-	lowShare    = 10 // a peer is nearly full with less than this part of its room
-	remindAfter = 24 * time.Hour
-	overAfter   = 10 * time.Minute // a shortage that comes back sooner is still the same one
-	savesEvery  = time.Minute      // between two events about failed saves
+	lowShare           = 10 // a peer is nearly full with less than this part of its room
+	remindAfter        = 24 * time.Hour
+	overAfter          = 10 * time.Minute // a shortage that comes back sooner is still the same one
+	failedSaveInterval = time.Minute      // between two events about failed saves
 )
 
 // shortage is the kind of an event, and the beginning of its text.
@@ -39,8 +39,8 @@ type SpaceAlarm struct {
 	Size    *SizeEstimator
 	Event   func(kind, text string, pairs ...any)
 
-	last       []shortage // of the step before
-	seen, told map[shortage]time.Time
+	last           []shortage // of the step before
+	seen, reported map[shortage]time.Time
 
 	failed   map[meta.Ino]bool // the files whose failed saves were reported
 	failedAt time.Time         // of the last such event
@@ -49,7 +49,7 @@ type SpaceAlarm struct {
 // Job returns the work of a for the runner.
 func (a *SpaceAlarm) Job() job.Job {
 	a.seen = map[shortage]time.Time{}
-	a.told = map[shortage]time.Time{}
+	a.reported = map[shortage]time.Time{}
 	return job.Job{Name: "alerts about room", Level: level.Safety, Every: time.Second, PauseMax: time.Minute,
 		Step: a.step, Failure: "the room of the drive is not known"}
 }
@@ -70,13 +70,13 @@ func (a *SpaceAlarm) step(ctx context.Context) (job.StepResult, error) {
 		found = append(found, forCopies)
 	}
 
-	maps.DeleteFunc(a.told, func(s shortage, at time.Time) bool {
+	maps.DeleteFunc(a.reported, func(s shortage, at time.Time) bool {
 		return now.Sub(at) >= remindAfter || now.Sub(a.seen[s]) >= overAfter
 	})
 	for _, s := range found {
 		a.seen[s] = now
-		if a.told[s].IsZero() && slices.Contains(a.last, s) {
-			a.told[s] = now
+		if a.reported[s].IsZero() && slices.Contains(a.last, s) {
+			a.reported[s] = now
 			a.Event(s.kind, s.advice(v))
 			err = job.Count(ctx, err)
 		}
@@ -88,7 +88,7 @@ func (a *SpaceAlarm) step(ctx context.Context) (job.StepResult, error) {
 
 // reportFailedSaves counts the files with held texts, if there is a new one. Like advice, it names no path.
 func (a *SpaceAlarm) reportFailedSaves(v *meta.FullView, now time.Time) error {
-	if now.Sub(a.failedAt) < savesEvery {
+	if now.Sub(a.failedAt) < failedSaveInterval {
 		return nil
 	}
 	saves, err := v.FailedSaves()
@@ -96,14 +96,14 @@ func (a *SpaceAlarm) reportFailedSaves(v *meta.FullView, now time.Time) error {
 		return err
 	}
 
-	news := false
+	hasNew := false
 	failed := map[meta.Ino]bool{}
 	for _, s := range saves {
 		failed[s.File.Ino] = true
-		news = news || !a.failed[s.File.Ino]
+		hasNew = hasNew || !a.failed[s.File.Ino]
 	}
 	a.failed = failed
-	if !news {
+	if !hasNew {
 		return nil
 	}
 

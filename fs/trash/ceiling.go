@@ -55,7 +55,7 @@ func (pg *Purger) enforceCeiling(ctx context.Context, t meta.TrashState, now tim
 	began := pg.Running()
 	earlier := c.exceeded
 	due, limit, err := pg.versionsOverCeiling(ctx, t, now)
-	c.next = began + max(ceilingAfter, restShare*(pg.Running()-began))
+	c.next = began + max(ceilingAfter, pauseRatio*(pg.Running()-began))
 	c.exceeded = 0
 	switch {
 	case err != nil || len(due) == 0:
@@ -93,10 +93,10 @@ func (pg *Purger) versionsOverCeiling(
 		return nil, 0, err
 	}
 
-	among := &evictionChooser{v: v, members: members, order: &evictionOrder{v: v}, open: pg.filesInUse()}
-	coming, err := among.countComingRoom(nil)
+	picker := &evictionChooser{v: v, members: members, order: &evictionOrder{v: v}, open: pg.filesInUse()}
+	coming, err := picker.countComingRoom(nil)
 	if err == nil {
-		err = among.order.findFallbacks(now, t.WantedAt)
+		err = picker.order.findFallbacks(now, t.WantedAt)
 	}
 
 	size := pg.Size
@@ -111,7 +111,7 @@ func (pg *Purger) versionsOverCeiling(
 	}
 
 	limit = max(limitOfVersions(space), c.exceeded)
-	due, err = among.versionsOverLimit(ctx, limit, shareOfVersions(space))
+	due, err = picker.versionsOverLimit(ctx, limit, shareOfVersions(space))
 	if err == nil && len(due) == 0 {
 		c.quietBlocks = t.Blocks
 		c.quietLimit = limit
@@ -125,14 +125,14 @@ func (c *evictionChooser) versionsOverLimit(ctx context.Context, limit, share in
 	// The limit excludes the room that deleted snapshots and files still keep, so the weights must exclude it too.
 	versions, err := c.order.rankedByBytes(ctx, limit, c.v.NewFreeingForecast)
 	surplus := weightOf(versions) - limit
-	older := slices.DeleteFunc(versions, func(v rankedVersion) bool { return v.place != ordinary })
+	older := slices.DeleteFunc(versions, func(v rankedVersion) bool { return v.rank != ordinary })
 	c.order.excess = excessVersions(older, max(weightOf(older)-surplus, share))
 	if err != nil || len(c.order.excess) == 0 {
 		return nil, err
 	}
 	// never reached, so it uses each version, and needs room on each peer
-	all := func(deletionOutcome) bool { return false }
-	t, err := c.runTrial(ctx, all, nil, onlyExcess)
+	never := func(deletionOutcome) bool { return false }
+	t, err := c.runTrial(ctx, never, nil, onlyExcess)
 	if err != nil {
 		return nil, err
 	}

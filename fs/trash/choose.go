@@ -24,8 +24,8 @@ const (
 	withHeld   = math.MaxInt
 )
 
-// askShare limits the questions about the Gain: a trial asks again when it has grown by this part.
-const askShare = 4
+// gainQueryShare limits the questions about the Gain: a trial asks again when it has grown by this part.
+const gainQueryShare = 4
 
 // trialScope is what a trial may delete: a number of snapshots, which are the surplus or all, and entries up to a
 // depth.
@@ -42,10 +42,10 @@ type evictionChooser struct {
 	gain    GainFunc                // may be nil
 	silent  map[cluster.PeerID]bool // gain has failed for them
 
-	// besides is room that no map shows: deletions that peers have not confirmed, or may not have reported.
-	besides map[cluster.PeerID]int64
-	anyway  deletionOutcome                // if nothing more goes
-	utmost  map[trialScope]deletionOutcome // if all of the means are used
+	// unmapped is room that no map shows: deletions that peers have not confirmed, or may not have reported.
+	unmapped    map[cluster.PeerID]int64
+	baseline    deletionOutcome                // if nothing more goes
+	bestOutcome map[trialScope]deletionOutcome // if all of the means are used
 }
 
 // evictionChoice is what goes early.
@@ -66,7 +66,7 @@ func (c *evictionChooser) countFreed(p cluster.PeerID) error {
 			after = f.Index
 			spans = spans + len(f.Spans)
 			for _, s := range f.Spans {
-				c.besides[p] += s.Bytes()
+				c.unmapped[p] += s.Bytes()
 			}
 		}
 		if err != nil || !freedStep.Full(spans) {
@@ -79,8 +79,8 @@ func (c *evictionChooser) countFreed(p cluster.PeerID) error {
 func (c *evictionChooser) countComingRoom(
 	earlier map[cluster.PeerID]int64,
 ) (coming map[cluster.PeerID]int64, err error) {
-	c.besides = map[cluster.PeerID]int64{}
-	c.utmost = map[trialScope]deletionOutcome{}
+	c.unmapped = map[cluster.PeerID]int64{}
+	c.bestOutcome = map[trialScope]deletionOutcome{}
 	c.silent = map[cluster.PeerID]bool{}
 	for _, p := range c.members.Peers {
 		if !placement.IsRoomKnown(&p) {
@@ -98,10 +98,10 @@ func (c *evictionChooser) countComingRoom(
 
 	coming = maps.Clone(f.Bytes)
 	for id, bytes := range earlier {
-		c.besides[id] += max(0, bytes-coming[id])
+		c.unmapped[id] += max(0, bytes-coming[id])
 		f.Bytes[id] = max(bytes, coming[id])
 	}
-	c.anyway = deletionOutcome{f.Bytes, f.Missing}
+	c.baseline = deletionOutcome{f.Bytes, f.Missing}
 	return coming, nil
 }
 
@@ -109,7 +109,7 @@ func (c *evictionChooser) countComingRoom(
 func (c *evictionChooser) predictWithout(snapshots []meta.Snapshot) (*meta.FreeingForecast, error) {
 	f, err := c.v.NewFreeingForecast(snapshots)
 	if err == nil {
-		maps.Copy(f.Bytes, c.besides)
+		maps.Copy(f.Bytes, c.unmapped)
 		f.Spans = map[cluster.PeerID][]blockstore.Span{}
 		err = f.CountMissing(placement.JudgeOf(c.members))
 	}
@@ -125,7 +125,7 @@ func (c *evictionChooser) predictWithout(snapshots []meta.Snapshot) (*meta.Freei
 // choose returns what must go for a need. The trash goes before all snapshots but the surplus. ok is false if nothing
 // would be enough.
 func (c *evictionChooser) choose(ctx context.Context, n roomNeed) (_ evictionChoice, ok bool, err error) {
-	if n.goal(c.anyway) {
+	if n.goal(c.baseline) {
 		return evictionChoice{}, true, nil
 	}
 
@@ -196,10 +196,10 @@ type evictionTrial struct {
 func (c *evictionChooser) firstReachable(
 	ctx context.Context, goals []roomGoal, snapshots []meta.Snapshot, depth int,
 ) (*evictionTrial, error) {
-	with := trialScope{len(snapshots), depth}
+	scope := trialScope{len(snapshots), depth}
 	for _, g := range goals {
 		g = g.without(c.barren)
-		if o, known := c.utmost[with]; known && !g(o) {
+		if o, known := c.bestOutcome[scope]; known && !g(o) {
 			continue
 		}
 		t, err := c.runTrial(ctx, g, snapshots, depth)
@@ -209,7 +209,7 @@ func (c *evictionChooser) firstReachable(
 		if t.reached {
 			return t, nil
 		}
-		c.utmost[with] = t.outcome
+		c.bestOutcome[scope] = t.outcome
 	}
 	return nil, nil
 }
@@ -235,7 +235,7 @@ func (c *evictionChooser) runTrial(
 		return t, err
 	}
 
-	some := map[meta.Ino][]entryRef{} // a file goes with the last of its entries
+	partial := map[meta.Ino][]entryRef{} // a file goes with the last of its entries
 	unchecked := 0
 	t.depth, err = c.order.forEach(ctx, depth, func(e entryRef) (bool, error) {
 		st, kept, err := statKept(c.v, e.ino)
@@ -243,13 +243,13 @@ func (c *evictionChooser) runTrial(
 			return true, err
 		}
 
-		some[e.ino] = append(some[e.ino], e)
-		if len(some[e.ino]) < int(st.TrashEntries()) {
+		partial[e.ino] = append(partial[e.ino], e)
+		if len(partial[e.ino]) < int(st.TrashEntries()) {
 			return true, nil
 		}
 
-		t.entries = append(t.entries, some[e.ino]...)
-		delete(some, e.ino)
+		t.entries = append(t.entries, partial[e.ino]...)
+		delete(partial, e.ino)
 		if err := f.DeleteFile(st); err != nil {
 			return false, err
 		}
@@ -258,7 +258,7 @@ func (c *evictionChooser) runTrial(
 		if unchecked < len(f.Missing) { // a check takes that long
 			return true, nil
 		}
-		if f.Size < asked+asked/askShare {
+		if f.Size < asked+asked/gainQueryShare {
 			return true, nil
 		}
 		unchecked = 0
@@ -291,12 +291,12 @@ func (c *evictionChooser) spareAmong(
 	ctx context.Context, t *evictionTrial, depth int, among func(meta.Snapshot) bool,
 ) (*evictionTrial, error) {
 	var err error
-	those := func(kind bool) []meta.Snapshot {
+	ofKind := func(kind bool) []meta.Snapshot {
 		return slices.DeleteFunc(slices.Clone(t.snapshots), func(s meta.Snapshot) bool { return among(s) != kind })
 	}
 
 	enough := func(list []meta.Snapshot) bool {
-		list = append(those(false), list...)
+		list = append(ofKind(false), list...)
 		slices.SortFunc(list, func(a, b meta.Snapshot) int { return cmp.Compare(a.Number, b.Number) })
 		fewer, tryErr := c.runTrial(ctx, t.goal, list, depth)
 		if err = cmp.Or(err, tryErr); err == nil && fewer.reached {
@@ -305,25 +305,25 @@ func (c *evictionChooser) spareAmong(
 		return t == fewer
 	}
 
-	list := those(true)
+	list := ofKind(true)
 	sort.Search(len(list), func(n int) bool { return enough(list[:n]) })
 
 	tried := map[meta.Ino]bool{}
-	for _, s := range those(true) {
+	for _, s := range ofKind(true) {
 		if !tried[s.Dir] {
 			tried[s.Dir] = true
-			enough(slices.DeleteFunc(those(true), func(o meta.Snapshot) bool { return o.Dir == s.Dir }))
+			enough(slices.DeleteFunc(ofKind(true), func(o meta.Snapshot) bool { return o.Dir == s.Dir }))
 		}
 	}
 
-	list = those(true)
+	list = ofKind(true)
 	sort.Search(len(list), func(n int) bool { return enough(list[len(list)-n:]) })
 	return t, err
 }
 
 // helpfulEntries returns the entries of t without the files that free nothing, or only on peers that need no room.
 func (c *evictionChooser) helpfulEntries(t *evictionTrial) (due []meta.TrashEntry, err error) {
-	o := deletionOutcome{maps.Clone(t.Bytes), c.anyway.missing}
+	o := deletionOutcome{maps.Clone(t.Bytes), c.baseline.missing}
 	forMissing := !t.goal(o)
 	if forMissing {
 		o.missing = t.Missing
@@ -331,7 +331,7 @@ func (c *evictionChooser) helpfulEntries(t *evictionTrial) (due []meta.TrashEntr
 
 	var needy []cluster.PeerID
 	for _, p := range c.members.Peers {
-		o.freed[p.ID] = c.anyway.freed[p.ID]
+		o.freed[p.ID] = c.baseline.freed[p.ID]
 		if !t.goal(o) {
 			o.freed[p.ID] = t.Bytes[p.ID]
 			needy = append(needy, p.ID)
@@ -359,7 +359,7 @@ func (c *evictionChooser) helpfulEntries(t *evictionTrial) (due []meta.TrashEntr
 // eachUnreaped calls fn for the orphans that no program uses. They may wait long for an absent mount.
 func eachUnreaped(v *meta.FullView, open map[meta.Ino]bool, fn func(meta.Inode) error) error {
 	for after := meta.Ino(0); ; {
-		orphans, err := v.Orphans(after, page)
+		orphans, err := v.Orphans(after, pageSize)
 		if err != nil || len(orphans) == 0 {
 			return err
 		}

@@ -20,21 +20,21 @@ const (
 	entryBytes   = 512 // of metadata, roughly
 
 	reportedAfter = 2 * time.Second // the peers have reported freed room, or a lost disk, after this time
-	restShare     = 50              // the pause after a look in vain, as a multiple of its duration
+	pauseRatio    = 50              // the pause after a look in vain, as a multiple of its duration
 )
 
 // evictEarly drops entries and expendable snapshots before their time if that is needed, and reports whether it has.
 func (pg *Purger) evictEarly(ctx context.Context, t meta.TrashState, now time.Time) (dropped bool, err error) {
-	most := cmp.Or(pg.entriesMax, EntriesMax)
+	entriesMax := cmp.Or(pg.entriesMax, EntriesMax)
 	members := pg.Members()
 	needs := pg.pendingNeeds(members)
 	barren := pg.checkYields(members)
-	if len(needs) == 0 && t.Entries <= most {
+	if len(needs) == 0 && t.Entries <= entriesMax {
 		pg.coming = nil
 		return false, nil
 	}
 
-	if pg.running < pg.nextLook || (pg.running < pg.restUntil && len(pg.wanted) == 0) {
+	if pg.running < pg.nextCheck || (pg.running < pg.pausedUntil && len(pg.wanted) == 0) {
 		return false, nil
 	}
 
@@ -45,18 +45,18 @@ func (pg *Purger) evictEarly(ctx context.Context, t meta.TrashState, now time.Ti
 
 	c := evictionChoice{}
 	cause := meta.GaveWay
-	vain := false
+	fruitless := false
 	if t, err = o.v.Trash(); err == nil {
 		err = o.findFallbacks(now, t.WantedAt)
 	}
-	if err == nil && t.Entries > most {
+	if err == nil && t.Entries > entriesMax {
 		cause = meta.OverLimit
-		excess := min(t.Entries-most+most/entriesSlack, 8*uint64(stepMax.Max()))
-		c.entries, err = o.takeFirst(ctx, int(t.Entries-most), int(excess), pg.late.protectedFiles())
+		excess := min(t.Entries-entriesMax+entriesMax/entriesSlack, 8*uint64(stepMax.Max()))
+		c.entries, err = o.takeFirst(ctx, int(t.Entries-entriesMax), int(excess), pg.late.protectedFiles())
 	} else if err == nil {
-		among := &evictionChooser{v: o.v, members: members, order: o, open: pg.filesInUse(), barren: barren,
+		picker := &evictionChooser{v: o.v, members: members, order: o, open: pg.filesInUse(), barren: barren,
 			gain: pg.Gain}
-		c, vain, err = pg.chooseEviction(ctx, among, needs, t)
+		c, fruitless, err = pg.chooseEviction(ctx, picker, needs, t)
 	}
 
 	var held int64
@@ -66,11 +66,11 @@ func (pg *Purger) evictEarly(ctx context.Context, t meta.TrashState, now time.Ti
 	o.v.Close()
 
 	took := pg.Running() - pg.running
-	pg.nextLook = pg.running + took + reportedAfter
-	if vain || err != nil {
-		pg.restUntil = pg.running + restShare*took
+	pg.nextCheck = pg.running + took + reportedAfter
+	if fruitless || err != nil {
+		pg.pausedUntil = pg.running + pauseRatio*took
 	}
-	if pg.restUntil > pg.nextLook && len(pg.wanted) == 0 && len(c.entries)+len(c.snapshots) == 0 {
+	if pg.pausedUntil > pg.nextCheck && len(pg.wanted) == 0 && len(c.entries)+len(c.snapshots) == 0 {
 		pg.coming = nil // it will be outdated
 	}
 
@@ -102,10 +102,11 @@ func (pg *Purger) reportShortage(t meta.TrashState, now time.Time, text string) 
 }
 
 // chooseEviction chooses for the first need that deletions can meet. The first look at a shortage only notes it,
-// because the reports of the peers may be outdated. vain says that another look will probably choose nothing either.
+// because the reports of the peers may be outdated. fruitless says that another look will probably choose nothing
+// either.
 func (pg *Purger) chooseEviction(
 	ctx context.Context, c *evictionChooser, needs []roomNeed, t meta.TrashState,
-) (_ evictionChoice, vain bool, err error) {
+) (_ evictionChoice, fruitless bool, err error) {
 	earlier := pg.coming
 	farState, err := costlyFarState(c.v)
 	if err != nil {
@@ -161,7 +162,7 @@ func (pg *Purger) chooseEviction(
 		}
 
 		for _, p := range c.members.Peers {
-			if bytes := chosen.freed[p.ID] - c.anyway.freed[p.ID]; bytes > 0 {
+			if bytes := chosen.freed[p.ID] - c.baseline.freed[p.ID]; bytes > 0 {
 				pg.coming[p.ID] += bytes
 				pg.expectYield(&p, bytes)
 			}
@@ -176,7 +177,7 @@ func (pg *Purger) chooseEviction(
 			if err != nil {
 				return evictionChoice{}, false, err
 			}
-			pg.namesRest = metadataPause{pg.running + crampedRest, len(all) - len(chosen.snapshots), t.Blocks}
+			pg.metadataPause = metadataPause{pg.running + crampedPause, len(all) - len(chosen.snapshots), t.Blocks}
 		}
 		return chosen, false, nil
 	}
@@ -192,7 +193,7 @@ func (pg *Purger) chooseEviction(
 func (pg *Purger) chooseForMetadata(
 	ctx context.Context, c *evictionChooser, byBlocks evictionChoice, enough bool, t meta.TrashState,
 ) (evictionChoice, error) {
-	lack := lackOfState(c.members, c.anyway.freed)
+	lack := lackOfState(c.members, c.baseline.freed)
 	n := int(lack/entryBytes + 1)
 	if (enough && lack <= 0) || n > int(t.Entries) {
 		return byBlocks, nil

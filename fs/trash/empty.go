@@ -75,9 +75,9 @@ func (p ProposeFunc) Drop(
 }
 
 // dropWithTemplate is Drop with an op that lacks only the keys.
-func (p ProposeFunc) dropWithTemplate(ctx context.Context, model meta.DropTrash, entries []meta.TrashEntry) error {
+func (p ProposeFunc) dropWithTemplate(ctx context.Context, template meta.DropTrash, entries []meta.TrashEntry) error {
 	for some := range slices.Chunk(entries, meta.ListMax/2) {
-		op := model
+		op := template
 		for _, e := range some {
 			op.Keys = append(op.Keys, e.Key)
 		}

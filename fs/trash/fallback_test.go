@@ -114,7 +114,7 @@ func TestTheFallbackOfABusyFileGetsTheFullTime(t *testing.T) {
 	due := []meta.TrashEntry{r.itemsAt("/failed")[0].TrashEntry, r.itemsAt("/saved")[0].TrashEntry}
 	r.must(ProposeFunc(r.Apply).Drop(t.Context(), due, meta.Expired, r.time()))
 	r.after(time.Hour, "/failed")
-	r.after(Default.Duration(), "")
+	r.after(DefaultRetention.Duration(), "")
 }
 
 func TestVersionsGiveWayToASaveThatFindsTheAllowanceUsed(t *testing.T) {

@@ -33,7 +33,7 @@ func (c *evictionChooser) afterCompaction(ctx context.Context, f *meta.FreeingFo
 			gain, answer, err := c.gain(ctx, p.ID, spans)
 			c.silent[p.ID] = err != nil
 			if err == nil {
-				bytes = min(bytes, c.besides[p.ID]+gain)
+				bytes = min(bytes, c.unmapped[p.ID]+gain)
 				useful = answer
 			}
 		}

@@ -75,7 +75,7 @@ func TestTheEndsOfAHold(t *testing.T) {
 		"emptying": save(0),
 		"rename":   func(r *kept) { r.saveByRename("/d/doc") },
 		"own path": func(r *kept) { r.emptyAs(0, "/d/doc") },
-		"time":     func(r *kept) { r.after(Default.Duration(), "") },
+		"time":     func(r *kept) { r.after(DefaultRetention.Duration(), "") },
 		"exchange": func(r *kept) {
 			r.make(0, 0o644, "/d/new")
 			dir := r.stat("/d").Ino
@@ -228,7 +228,7 @@ func TestTheAlarmCountsFailedSavesWithoutPaths(t *testing.T) {
 	var events []string
 	a := SpaceAlarm{Event: func(kind, text string, _ ...any) { events = append(events, kind+": "+text) }}
 	look := func() {
-		r.now = r.now.Add(savesEvery)
+		r.now = r.now.Add(failedSaveInterval)
 		r.must(a.reportFailedSaves(r.view(), r.now))
 	}
 	look()

@@ -39,15 +39,15 @@ type ListRow struct {
 // Replaced reports whether the entry is an earlier version of a file, and not a removed one.
 func (e PathEntry) Replaced() bool { return e.Type == meta.File && e.Origin.Replaced() }
 
-// litterLife is the age from which a file may be a document, even if a program has removed it like a journal.
-const litterLife = meta.Time(time.Minute)
+// tempFileAgeMax is the age from which a file may be a document, even if a program has removed it like a journal.
+const tempFileAgeMax = meta.Time(time.Minute)
 
 // isDisposable reports whether an entry is a temporary file that is surely nobody's work.
 func (v *UserView) isDisposable(it PathEntry) (bool, error) {
 	if !it.Origin.Temporary() {
 		return false, nil
 	}
-	if st, err := v.v.Stat(it.Ino); err != nil || (st.Size > 0 && it.Time-st.Btime >= litterLife) {
+	if st, err := v.v.Stat(it.Ino); err != nil || (st.Size > 0 && it.Time-st.Btime >= tempFileAgeMax) {
 		return false, err
 	}
 	doubtful, err := v.isDoubtful(it)
@@ -67,9 +67,9 @@ func (v *UserView) List(ctx context.Context, q ListQuery) (l Listing, err error)
 			return nil
 		}
 
-		litter, err := v.isDisposable(it)
+		disposable, err := v.isDisposable(it)
 		switch {
-		case litter:
+		case disposable:
 			l.Temporary++
 		case it.Replaced():
 			row, seen := versions[it.NameInDir]

@@ -17,9 +17,9 @@ import (
 const (
 	wantedFor = 10 * time.Second // a RequestRoom counts for this time
 	// crampedSlack is freed beyond the room that new names need. A disk gets that room only by a compaction, so
-	// nothing more goes for it during crampedRest, unless checkMetadataPause ends that.
+	// nothing more goes for it during crampedPause, unless checkMetadataPause ends that.
 	crampedSlack = 8 << 20
-	crampedRest  = 5 * time.Minute
+	crampedPause = 5 * time.Minute
 	// excessSlack takes its place for excess versions. So full a disk may get little of a small deletion.
 	excessSlack = 256 << 20
 )
@@ -131,18 +131,18 @@ func roomFor(members cluster.View, w placement.Layout, room func(*cluster.Peer) 
 // and then for ever less.
 func needOfWrite(members cluster.View, w placement.Layout, streak int) roomNeed {
 	bytes := int64(w.Unit()) * blockstore.Size
-	upTo := func(most int64) roomGoal {
+	upTo := func(limit int64) roomGoal {
 		return roomFor(members, w, func(p *cluster.Peer) int64 {
 			if placement.Room(members.Find(p.ID)) >= bytes {
 				return bytes
 			}
-			return min(batchBytes(p, streak), most)
+			return min(batchBytes(p, streak), limit)
 		})
 	}
 
 	n := roomNeed{goal: upTo(bytes)}
-	for most := int64(batchMax); most > bytes; most /= 2 {
-		n.ample = append(n.ample, upTo(most))
+	for limit := int64(batchMax); limit > bytes; limit /= 2 {
+		n.ample = append(n.ample, upTo(limit))
 	}
 	return n
 }
@@ -172,7 +172,7 @@ type metadataPause struct {
 
 // checkMetadataPause ends that pause if the room has come, or if somebody has made more by removing snapshots or files.
 func (pg *Purger) checkMetadataPause(v *meta.FullView, t meta.TrashState) error {
-	r := &pg.namesRest
+	r := &pg.metadataPause
 	if pg.running >= r.until {
 		return nil
 	}
@@ -185,12 +185,12 @@ func (pg *Purger) checkMetadataPause(v *meta.FullView, t meta.TrashState) error 
 	r.blocks = min(r.blocks, t.Blocks)
 	if !pg.Cramped() || len(snapshots) < r.snapshots || inBytes(t.Blocks-r.blocks) >= crampedSlack {
 		r.until = 0
-		pg.restUntil = 0
+		pg.pausedUntil = 0
 	}
 	return nil
 }
 
-func (pg *Purger) isCramped() bool { return pg.Cramped() && pg.running >= pg.namesRest.until }
+func (pg *Purger) isCramped() bool { return pg.Cramped() && pg.running >= pg.metadataPause.until }
 
 // lackOfState returns how many bytes a majority of the voters lacks on the disks of their metadata, after they have
 // freed some blocks.

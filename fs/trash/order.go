@@ -38,7 +38,7 @@ type evictionOrder struct {
 
 // killedFor is the time for which a fallback stays after its save has ended in doubt, unless a later write asks for
 // room. It would otherwise give way to the write of the very program that was killed.
-const killedFor = wantedFor + wantEvery
+const killedFor = wantedFor + wantInterval
 
 // findFallbacks fills o.fallbacks and o.held. wantedAt is the time at which a write last asked for room.
 func (o *evictionOrder) findFallbacks(now time.Time, wantedAt meta.Time) (err error) {
@@ -81,11 +81,11 @@ func (o *evictionOrder) holdUnmarked(f *meta.SaveFallback) (bool, error) {
 		return false, err
 	}
 
-	text, there, err := o.v.HeldText(f.Key)
-	if there {
+	text, found, err := o.v.HeldText(f.Key)
+	if found {
 		o.held[f.Key] = text
 	}
-	return there, err
+	return found, err
 }
 
 // findFirst completes o.first, unless that was done.
@@ -117,15 +117,15 @@ func (o *evictionOrder) forEach(
 		return 0, nil
 	}
 
-	going := true
+	continuing := true
 	count := func(e entryRef) (bool, error) {
 		further++
 		more, err := fn(e)
-		going = more && further < depth
-		return going, err
+		continuing = more && further < depth
+		return continuing, err
 	}
 	err = o.forEachAfter(ctx, o.excess, count)
-	if err == nil && going && depth == withHeld {
+	if err == nil && continuing && depth == withHeld {
 		err = o.eachHeld(count)
 	}
 	return further, err

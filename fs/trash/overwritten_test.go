@@ -85,7 +85,8 @@ func TestOnlyBusyContentsGoAfterTenMinutes(t *testing.T) {
 		for _, it := range r.itemsAt("/doc") {
 			keeps = append(keeps, it.Key.Keep)
 		}
-		if want := []meta.TrashRetention{Default, Default, 600, 600, Default}; !slices.Equal(keeps, want) {
+		if want := []meta.TrashRetention{DefaultRetention, DefaultRetention, 600, 600,
+			DefaultRetention}; !slices.Equal(keeps, want) {
 			r.t.Errorf("kept for %v, want %v", keeps, want)
 		}
 	})

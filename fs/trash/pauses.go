@@ -14,7 +14,7 @@ import (
 // The last of many rapid saves may be the mistake, so the contents that it has replaced get the full time. The log
 // cannot know that a save is the last one. So the leader reads the briefly kept entries a minute later.
 
-const pause = time.Duration(meta.BriefLife)
+const savePause = time.Duration(meta.BriefLife)
 
 // prolongCursor is the leader's place in these entries.
 type prolongCursor struct {
@@ -26,15 +26,15 @@ type prolongCursor struct {
 
 // prolongEntries judges the entries that are old enough. That includes all in due, which are about to expire.
 func (pg *Purger) prolongEntries(ctx context.Context, due []meta.TrashEntry) error {
-	next := pg.pauses
-	ripe := pg.running-next.notedAt >= pause
+	next := pg.prolonged
+	ripe := pg.running-next.notedAt >= savePause
 	for _, e := range due {
-		if e.Key.Keep == meta.BriefKeep {
+		if e.Key.Keep == meta.BriefRetention {
 			next.judged = max(next.judged, e.Key.Index)
 		}
 	}
 
-	if !ripe && next == pg.pauses {
+	if !ripe && next == pg.prolonged {
 		return nil
 	}
 
@@ -46,8 +46,8 @@ func (pg *Purger) prolongEntries(ctx context.Context, due []meta.TrashEntry) err
 		next = prolongCursor{judged: max(next.judged, next.noted), noted: v.Index(), notedAt: pg.running}
 	}
 
-	last, err := lastBeforePauses(ctx, v, pg.pauses.judged, next.judged)
-	young, treesErr := youngInOldTrees(ctx, v, pg.pauses.trees)
+	last, err := lastBeforePauses(ctx, v, pg.prolonged.judged, next.judged)
+	young, treesErr := youngInOldTrees(ctx, v, pg.prolonged.trees)
 	next.trees = v.Index()
 	v.Close()
 	if err = cmp.Or(err, treesErr); err != nil {
@@ -65,7 +65,7 @@ func (pg *Purger) prolongEntries(ctx context.Context, due []meta.TrashEntry) err
 		}
 	}
 
-	pg.pauses = next
+	pg.prolonged = next
 	return nil
 }
 
@@ -76,7 +76,7 @@ func lastBeforePauses(ctx context.Context, v *meta.FullView, after, upto uint64)
 		return nil, err
 	}
 
-	first, err := v.TrashAfter(meta.TrashKey{Keep: meta.BriefKeep, Index: after, Op: math.MaxUint32}, 1)
+	first, err := v.TrashAfter(meta.TrashKey{Keep: meta.BriefRetention, Index: after, Op: math.MaxUint32}, 1)
 	if err != nil || len(first) == 0 {
 		return nil, err
 	}
@@ -85,11 +85,11 @@ func lastBeforePauses(ctx context.Context, v *meta.FullView, after, upto uint64)
 	err = oldestFirst(ctx, v, first[0].Key.Index, func(e meta.TrashEntry) (bool, error) {
 		if before, follows := open[e.Document]; follows && e.IsVersion() {
 			delete(open, e.Document)
-			if time.Duration(e.Time-before.Time).Abs() >= pause {
+			if time.Duration(e.Time-before.Time).Abs() >= savePause {
 				last = append(last, before)
 			}
 		}
-		if e.Key.Index <= upto && e.Key.Keep == meta.BriefKeep && e.IsVersion() {
+		if e.Key.Index <= upto && e.Key.Keep == meta.BriefRetention && e.IsVersion() {
 			open[e.Document] = e
 		}
 		return e.Key.Index <= upto || len(open) > 0, nil

@@ -15,8 +15,8 @@ import (
 var stepMax = caps.New("entries of the trash in a step", 1<<14, 4)
 
 const (
-	expireEvery = 2 * time.Second
-	uptimeEvery = 10 * time.Minute // how often the uptime is logged
+	expireInterval = 2 * time.Second
+	uptimeInterval = 10 * time.Minute // how often the uptime is logged
 )
 
 // Purger drops the entries whose time has come, and lets entries and expendable snapshots give way. It runs on the
@@ -45,22 +45,22 @@ type purgerState struct {
 	running time.Duration // at the last step
 	uptime  time.Duration // meta.TrashState.Uptime, with the part that is not logged yet
 
-	expired   time.Time
-	intruders writtenFiles
-	late      lateWriteFinder
-	knowsSeen bool                     // the format level has meta.DropTrash.Seen
-	coming    map[cluster.PeerID]int64 // room that was being freed at the last look; nil: there was no shortage
-	wantedAt  meta.Time                // of the last RequestRoom
-	streak    int                      // batches that were freed in a row
-	yields    map[cluster.PeerID]*deletionYield
-	lows      lowCapacities
-	pauses    prolongCursor
-	ceiling   versionCeiling
-	namesRest metadataPause
+	expired       time.Time
+	written       writtenFiles
+	late          lateWriteFinder
+	knowsSeen     bool                     // the format level has meta.DropTrash.Seen
+	coming        map[cluster.PeerID]int64 // room that was being freed at the last look; nil: there was no shortage
+	wantedAt      meta.Time                // of the last RequestRoom
+	streak        int                      // batches that were freed in a row
+	yields        map[cluster.PeerID]*deletionYield
+	lows          lowCapacities
+	prolonged     prolongCursor
+	ceiling       versionCeiling
+	metadataPause metadataPause
 
 	// by the clock Running
-	wanted                       map[meta.RoomRequest]time.Duration // when writes have asked for room
-	nextLook, restUntil, batchAt time.Duration
+	wanted                          map[meta.RoomRequest]time.Duration // when writes have asked for room
+	nextCheck, pausedUntil, batchAt time.Duration
 }
 
 // Begin forgets earlier terms.
@@ -95,7 +95,7 @@ func (pg *Purger) purge(ctx context.Context) (dropped bool, err error) {
 	pg.countUptime(t)
 	pg.noteWants(t, now)
 	var due []meta.TrashEntry
-	if t.Entries > 0 && now.Sub(pg.expired).Abs() >= expireEvery {
+	if t.Entries > 0 && now.Sub(pg.expired).Abs() >= expireInterval {
 		if due, err = expiredEntries(v, now, pg.uptime); err == nil && !stepMax.Full(len(due)) {
 			pg.expired = now
 		}
@@ -106,7 +106,7 @@ func (pg *Purger) purge(ctx context.Context) (dropped bool, err error) {
 	if err == nil && t.Entries > 0 {
 		err = pg.prolongEntries(ctx, due)
 	}
-	if err == nil && pg.uptime-t.Uptime >= uptimeEvery {
+	if err == nil && pg.uptime-t.Uptime >= uptimeInterval {
 		_, err = pg.Propose(ctx, meta.DropTrash{Cause: meta.Expired, Uptime: pg.uptime})
 	}
 
@@ -148,21 +148,21 @@ func expiredEntries(v *meta.FullView, now time.Time, uptime time.Duration) (due 
 	keeps, err := v.TrashRetentions()
 	for _, keep := range keeps {
 		after := meta.TrashKey{Keep: keep}
-		going := true
-		for n := 1; going && err == nil; n = page { // usually the first entry decides
+		more := true
+		for n := 1; more && err == nil; n = pageSize { // usually the first entry decides
 			var list []meta.TrashEntry
 			list, err = v.TrashAfter(after, n)
-			going = len(list) == n
+			more = len(list) == n
 			for _, e := range list {
 				after = e.Key
 				if uptime-e.Uptime < keep.Duration() {
-					going = false
+					more = false
 					break
 				}
 				if e.Expires() <= meta.Time(now.UnixNano()) {
 					due = append(due, e)
 				} else if !clock.IsFarAhead(time.Unix(0, int64(e.Time)), now) {
-					going = false
+					more = false
 					break
 				}
 			}

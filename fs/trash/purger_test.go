@@ -168,7 +168,7 @@ func TestFullTrashIsNotReadAgain(t *testing.T) {
 		r.reads = 0
 		r.running = r.running + reportedAfter
 		dropped, err := r.pg.Step(t.Context())
-		if err != nil || !dropped || r.reads > 2*page {
+		if err != nil || !dropped || r.reads > 2*pageSize {
 			t.Errorf("step %d has read %d keys, dropped: %v, %v", i, r.reads, dropped, err)
 		}
 	}

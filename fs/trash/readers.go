@@ -80,10 +80,10 @@ func moreReadersError(at string) error {
 // accessOnWay returns the rights to a directory and to those above it, also as they were when one of them was removed.
 func (v *UserView) accessOnWay(d *dirInfo) []acl.FilePerms {
 	var way []acl.FilePerms
-	for ; d != nil && len(way) < pathMax; d = d.up { // damage may have made a circle
+	for ; d != nil && len(way) < pathMax; d = d.parent { // damage may have made a circle
 		way = append(way, d.access)
 		if d.removal != nil {
-			way = append(way, accessAtRemoval(*d.removal, d.up))
+			way = append(way, accessAtRemoval(*d.removal, d.parent))
 		}
 	}
 	return way

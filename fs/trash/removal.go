@@ -28,9 +28,9 @@ type removalHistory struct {
 	first  meta.TrashEntry // their oldest entry
 }
 
-// historyOf returns the history of the removed directory top, or if top is empty that of the live one at ask.Path.
+// historyOf returns the history of the removed directory top, or if top is empty that of the live one at req.Path.
 // items are the entries below that path.
-func (v *UserView) historyOf(top PathEntry, ask RestoreRequest, items []PathEntry) (h *removalHistory, err error) {
+func (v *UserView) historyOf(top PathEntry, req RestoreRequest, items []PathEntry) (h *removalHistory, err error) {
 	h = &removalHistory{UserView: v, chosen: map[uint32]bool{}}
 
 	known := map[meta.Ino]bool{}
@@ -45,7 +45,7 @@ func (v *UserView) historyOf(top PathEntry, ask RestoreRequest, items []PathEntr
 			is = dir == top.Ino || (!cluster.IsStaged(e.Name) && inside(e.Dir))
 		} else if top.Ino == 0 {
 			d, failed := v.lookupDir(dir)
-			is = d.live && strings.HasPrefix(d.path+"/", strings.TrimSuffix(ask.Path, "/")+"/")
+			is = d.live && strings.HasPrefix(d.path+"/", strings.TrimSuffix(req.Path, "/")+"/")
 			err = cmp.Or(err, failed)
 		}
 		known[dir] = is
@@ -65,7 +65,7 @@ func (v *UserView) historyOf(top PathEntry, ask RestoreRequest, items []PathEntr
 	err = cmp.Or(err, v.v.EachDroppedNames(func(dir meta.Ino, l meta.DroppedNames) {
 		_, removed := v.removed[dir]
 		later := len(h.items) > 0 && l.Last.Compare(h.items[0].Key) > 0
-		if l.Time >= ask.Since && (removed || later || left[l.Removal] || ask.Since != 0) {
+		if l.Time >= req.Since && (removed || later || left[l.Removal] || req.Since != 0) {
 			byDir[dir] = append(byDir[dir], l)
 		}
 	}))
@@ -229,13 +229,13 @@ func (h *removalHistory) missingNames(all bool) (names int) {
 }
 
 // isWanted reports whether a restore tries to bring an entry back.
-func (h *removalHistory) isWanted(it PathEntry, ask RestoreRequest) (bool, error) {
+func (h *removalHistory) isWanted(it PathEntry, req RestoreRequest) (bool, error) {
 	switch {
-	case ask.All:
+	case req.All:
 		return true, nil
 	case len(h.chosen) == 0 && it.in.live && !it.Origin.Temporary(): // the answer says that the names are taken
 		return h.isNameTaken(it)
-	case ask.Since == 0 && (!h.chosen[it.Origin.Removal] || it.Key.Compare(h.first.Key) < 0):
+	case req.Since == 0 && (!h.chosen[it.Origin.Removal] || it.Key.Compare(h.first.Key) < 0):
 		return false, nil
 	case isDeliberate(it):
 		return true, nil
@@ -244,8 +244,8 @@ func (h *removalHistory) isWanted(it PathEntry, ask RestoreRequest) (bool, error
 }
 
 // chooseEntries fills p.below with the entries that shall come back, and counts the others.
-func (p *restorePlanner) chooseEntries(top PathEntry, ask RestoreRequest, items []PathEntry) error {
-	h, err := p.historyOf(top, ask, items)
+func (p *restorePlanner) chooseEntries(top PathEntry, req RestoreRequest, items []PathEntry) error {
+	h, err := p.historyOf(top, req, items)
 	if err == nil {
 		err = h.chooseLast(top)
 	}
@@ -255,7 +255,7 @@ func (p *restorePlanner) chooseEntries(top PathEntry, ask RestoreRequest, items 
 
 	others := map[meta.NameInDir]PathEntry{}
 	for _, it := range h.items {
-		switch wanted, err := h.isWanted(it, ask); {
+		switch wanted, err := h.isWanted(it, req); {
 		case err != nil:
 			return err
 		case !wanted:
@@ -274,6 +274,6 @@ func (p *restorePlanner) chooseEntries(top PathEntry, ask RestoreRequest, items 
 			p.Earlier++
 		}
 	}
-	p.Missing = h.missingNames(ask.Since != 0)
+	p.Missing = h.missingNames(req.Since != 0)
 	return nil
 }

@@ -59,21 +59,21 @@ type restorePlanner struct {
 // entry and is a directory in the tree, it plans to undo the last removal below. No step replaces anything.
 //
 // Errors: fault.NotExist (also for an entry that the user may not see), Exist, Permission, NotDir, Invalid.
-func (v *UserView) PlanRestore(ctx context.Context, ask RestoreRequest) (RestorePlan, error) {
+func (v *UserView) PlanRestore(ctx context.Context, req RestoreRequest) (RestorePlan, error) {
 	p := restorePlanner{UserView: v, below: map[meta.Ino]map[string]PathEntry{}, shared: map[meta.Ino]meta.Ino{}}
 	var top PathEntry
 	var items []PathEntry
 	fromLive := false // something was removed from a directory that is still in the tree
 
-	err := v.Each(ctx, ask.Path, func(it PathEntry) error {
+	err := v.Each(ctx, req.Path, func(it PathEntry) error {
 		switch {
-		case it.Time < ask.Since:
-		case it.Path != ask.Path && (IsInternalName(it.asRemoved().Name) || isOverwritten(it)):
-		case it.Path != ask.Path:
+		case it.Time < req.Since:
+		case it.Path != req.Path && (IsInternalName(it.asRemoved().Name) || isOverwritten(it)):
+		case it.Path != req.Path:
 			items = append(items, it.asRemoved())
 			fromLive = fromLive || it.in.live
-		case ask.ID == "" && isOverwritten(it) && top.Ino != 0 && !top.Origin.Replaced(): // a removed file comes first
-		case ask.ID == "" || ask.ID == ID(it.Key):
+		case req.ID == "" && isOverwritten(it) && top.Ino != 0 && !top.Origin.Replaced(): // a removed file comes first
+		case req.ID == "" || req.ID == ID(it.Key):
 			top = it
 		}
 		return nil
@@ -86,27 +86,27 @@ func (v *UserView) PlanRestore(ctx context.Context, ask RestoreRequest) (Restore
 		err = p.findUnreadable(ctx, items)
 	}
 	if err == nil {
-		err = p.chooseEntries(top, ask, items)
+		err = p.chooseEntries(top, req, items)
 	}
 
 	switch {
 	case err != nil:
 	case top.Ino != 0:
-		err = p.planEntry(top, ask.To)
-	case ask.ID != "":
+		err = p.planEntry(top, req.To)
+	case req.ID != "":
 		recent := ""
-		if ask.Since != 0 {
+		if req.Since != 0 {
 			recent = " within that time"
 		}
 		err = fault.Advise(fault.New("restore", fault.NotExist, "the trash has no entry with the ID %q for %q%s",
-			ask.ID, ask.Path, recent), "dfsctl trash list --all shows the IDs")
-	case fromLive && ask.To == "":
-		err = p.planBelow(ask.Path)
+			req.ID, req.Path, recent), "dfsctl trash list --all shows the IDs")
+	case fromLive && req.To == "":
+		err = p.planBelow(req.Path)
 	case fromLive:
-		err = fault.Advise(fault.New("restore", fault.Invalid, "the directory %q was not removed", ask.Path),
+		err = fault.Advise(fault.New("restore", fault.Invalid, "the directory %q was not removed", req.Path),
 			"the same command without --to, or with the path of something that was removed from it")
 	default:
-		err = fault.Advise(fault.New("restore", fault.NotExist, "%q is not in the trash", ask.Path),
+		err = fault.Advise(fault.New("restore", fault.NotExist, "%q is not in the trash", req.Path),
 			"dfsctl trash list")
 	}
 	return p.RestorePlan, err

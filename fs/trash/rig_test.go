@@ -39,7 +39,7 @@ func newRig(t *testing.T) *rig {
 	r.must(err)
 	_, err = r.Propose(state.Encode(state.SetLevel{Level: level.Newest}))
 	r.must(err)
-	r.do(meta.SetTrash{Dir: meta.Root, Keep: Default})
+	r.do(meta.SetTrash{Dir: meta.Root, Keep: DefaultRetention})
 	return r
 }
 

@@ -10,12 +10,12 @@ import (
 	"dfs/net/fault"
 )
 
-// Default is the rule of a new drive.
-const Default meta.TrashRetention = 7 * day
+// DefaultRetention is the rule of a new drive.
+const DefaultRetention meta.TrashRetention = 7 * day
 
 const (
-	day     = 24 * 60 * 60
-	keepMax = 3650 * day
+	day          = 24 * 60 * 60
+	retentionMax = 3650 * day
 )
 
 // ParseRetention reads "off" or a duration. The error is fault.Invalid.
@@ -24,7 +24,7 @@ func ParseRetention(text string) (meta.TrashRetention, error) {
 		return 0, nil
 	}
 	d, err := clock.ParseDuration(text)
-	if err != nil || d > keepMax*time.Second {
+	if err != nil || d > retentionMax*time.Second {
 		return 0, fault.New("trash", fault.Invalid,
 			"%q: want a time of up to 10 years, such as 12h, 30d, 6mo or 1y; off keeps nothing", text)
 	}

@@ -29,14 +29,14 @@ type promptCount struct{ base, extended *trashCount }
 
 // trashCount is the result of reading the whole trash once, and its new entries since.
 type trashCount struct {
-	of    trashTotals
-	freed map[cluster.PeerID]int64 // if the whole trash gives way
-	again int64                    // bytes that several of its files have, without the first one
+	totals     trashTotals
+	freed      map[cluster.PeerID]int64 // if the whole trash gives way
+	duplicated int64                    // bytes that several of its files have, without the first one
 
-	index  uint64    // of the state that was read last
-	whole  time.Time // when the whole trash was read
-	shares bool      // some of its files have shared blocks
-	drift  int64     // bytes that may be counted wrongly since
+	index      uint64    // of the state that was read last
+	fullReadAt time.Time // when the whole trash was read
+	shares     bool      // some of its files have shared blocks
+	drift      int64     // bytes that may be counted wrongly since
 
 	began time.Time // of the last reading
 	took  time.Duration
@@ -59,7 +59,7 @@ func (s *SizeEstimator) Job(view func() (*meta.FullView, error), safety func() m
 	var index uint64
 	return job.Job{Name: "size of the trash", Level: level.Safety, Every: time.Second, EveryPeer: true,
 		Failure: "the size of the trash is not known", Step: func(ctx context.Context) (job.StepResult, error) {
-			if last := s.last.Load(); last != nil && time.Since(last.began) < 2*restShare*last.took {
+			if last := s.last.Load(); last != nil && time.Since(last.began) < 2*pauseRatio*last.took {
 				return job.Done, nil
 			}
 			v, err := view()
@@ -95,8 +95,8 @@ func (s *SizeEstimator) recount(ctx context.Context, v *meta.FullView, below met
 	}
 
 	var c *trashCount
-	if last != nil && last.of.snapshots == now.snapshots && time.Since(last.whole) < recountAfter {
-		if last.of == now {
+	if last != nil && last.totals.snapshots == now.snapshots && time.Since(last.fullReadAt) < recountAfter {
+		if last.totals == now {
 			return nil
 		}
 		c, err = last.extended(ctx, v, now)
@@ -116,19 +116,19 @@ func (s *SizeEstimator) recounted(ctx context.Context, v *meta.FullView) (*SizeE
 	now := &SizeEstimator{}
 	last := s.last.Load()
 	now.last.Store(last)
-	return now, now.recount(ctx, v, cmp.Or(last, &trashCount{}).of.below)
+	return now, now.recount(ctx, v, cmp.Or(last, &trashCount{}).totals.below)
 }
 
 // countFrom counts the files that were removed at a log index or later. It also returns their size.
 func countFrom(
-	ctx context.Context, v *meta.FullView, of trashTotals, from uint64,
+	ctx context.Context, v *meta.FullView, sums trashTotals, from uint64,
 ) (c *trashCount, bytes int64, err error) {
 	f, err := v.NewFreeingForecast(nil)
 	if err != nil {
 		return nil, 0, err
 	}
 
-	c = &trashCount{of: of, freed: f.Bytes, index: v.Index(), whole: time.Now(), began: time.Now()}
+	c = &trashCount{totals: sums, freed: f.Bytes, index: v.Index(), fullReadAt: time.Now(), began: time.Now()}
 	held, err := heldTexts(v)
 	if err != nil {
 		return nil, 0, err
@@ -136,8 +136,8 @@ func countFrom(
 
 	shared := meta.SharedBlocks{}
 	err = eachKept(ctx, v, from, held, func(st meta.Inode) error {
-		again, err := shared.Add(v, st)
-		c.again += again
+		duplicated, err := shared.Add(v, st)
+		c.duplicated += duplicated
 		bytes += bytesOf(st)
 		if from > 0 && (len(shared) > 0 || st.Layout.IsStriped()) { // it may share blocks or stripes with earlier files
 			c.drift += bytesOf(st)
@@ -172,14 +172,14 @@ func eachKept(
 }
 
 // extended returns c with the entries that are new in v. Files that have left are assumed to be like all others.
-func (c *trashCount) extended(ctx context.Context, v *meta.FullView, of trashTotals) (*trashCount, error) {
-	next, added, err := countFrom(ctx, v, of, c.index+1)
+func (c *trashCount) extended(ctx context.Context, v *meta.FullView, sums trashTotals) (*trashCount, error) {
+	next, added, err := countFrom(ctx, v, sums, c.index+1)
 	if err != nil {
 		return nil, err
 	}
 
-	was := inBytes(c.of.trash)
-	left := inBytes(of.trash) - added
+	was := inBytes(c.totals.trash)
+	left := inBytes(sums.trash) - added
 	part := min(1, float64(left)/float64(was))
 	var room int64
 	for id, bytes := range c.freed {
@@ -192,13 +192,13 @@ func (c *trashCount) extended(ctx context.Context, v *meta.FullView, of trashTot
 		unknown = min(unknown, room) * (was / room)
 	}
 
-	next.again += int64(part * float64(c.again))
-	next.whole = c.whole
+	next.duplicated += int64(part * float64(c.duplicated))
+	next.fullReadAt = c.fullReadAt
 	next.shares = next.shares || c.shares
-	repaired := max(0, c.of.below.Bytes()-of.below.Bytes())
+	repaired := max(0, c.totals.below.Bytes()-sums.below.Bytes())
 	next.drift += c.drift + unknown + repaired
 	if c.shares { // other files may have given up their part
-		next.drift += max(0, inBytes(c.of.all)-inBytes(of.all))
+		next.drift += max(0, inBytes(c.totals.all)-inBytes(sums.all))
 	}
 	return next, nil
 }
@@ -210,7 +210,7 @@ func (s *SizeEstimator) counted(t meta.TrashState) (c *trashCount, part float64)
 	if c = s.last.Load(); c == nil {
 		return &trashCount{}, 0
 	}
-	return c, min(1, float64(t.Blocks)/float64(c.of.trash))
+	return c, min(1, float64(t.Blocks)/float64(c.totals.trash))
 }
 
 // UpToDate returns a Size that has also counted the newest entries of v, unless they are many.
@@ -225,17 +225,17 @@ func (s *SizeEstimator) UpToDate(ctx context.Context, v *meta.FullView) *SizeEst
 	if p := s.prompt.Load(); p != nil && p.base == base {
 		c = p.extended
 	}
-	if t.Entries > c.of.entries+promptFiles {
+	if t.Entries > c.totals.entries+promptFiles {
 		return s
 	}
 
-	of := c.of
-	of.entries = t.Entries
-	of.trash = t.Blocks
-	if c.of.trash == 0 {
-		c, _, err = countFrom(ctx, v, of, 0)
-	} else if of != c.of && v.Index() > c.index {
-		c, err = c.extended(ctx, v, of)
+	totals := c.totals
+	totals.entries = t.Entries
+	totals.trash = t.Blocks
+	if c.totals.trash == 0 {
+		c, _, err = countFrom(ctx, v, totals, 0)
+	} else if totals != c.totals && v.Index() > c.index {
+		c, err = c.extended(ctx, v, totals)
 	}
 	if err != nil {
 		return s
@@ -253,7 +253,7 @@ func (s *SizeEstimator) UpToDate(ctx context.Context, v *meta.FullView) *SizeEst
 // Bytes returns the size of the files in the trash. Blocks that they share count once.
 func (s *SizeEstimator) Bytes(t meta.TrashState) int64 {
 	c, part := s.counted(t)
-	return max(0, t.Bytes()-int64(part*float64(c.again)))
+	return max(0, t.Bytes()-int64(part*float64(c.duplicated)))
 }
 
 // RoomOn returns the room that the whole trash could give on a peer at the last count, after all missing copies.
@@ -262,7 +262,7 @@ func (s *SizeEstimator) RoomOn(id cluster.PeerID) int64 {
 	if c == nil {
 		return 0
 	}
-	return max(0, c.freed[id]-c.of.below.Bytes())
+	return max(0, c.freed[id]-c.totals.below.Bytes())
 }
 
 // AsFree returns the members as if the spare trash had given way. Files that are not counted yet are assumed to be
@@ -274,7 +274,7 @@ func (s *SizeEstimator) AsFree(members cluster.View, v *meta.FullView) cluster.V
 		return members
 	}
 	c, part := s.counted(t)
-	uncounted := float64(t.Blocks-min(t.Blocks, c.of.trash)) / float64(u.Blocks)
+	uncounted := float64(t.Blocks-min(t.Blocks, c.totals.trash)) / float64(u.Blocks)
 	members.Peers = slices.Clone(members.Peers)
 	for i := range members.Peers {
 		if p := &members.Peers[i]; !p.DiskAway {

@@ -21,7 +21,7 @@ func TestSizeReadsOnlyNewEntries(t *testing.T) {
 		r.must(size.recount(t.Context(), v, meta.DataAmount{}))
 		r.must(whole.recount(t.Context(), r.view(), meta.DataAmount{}))
 		if got, want := size.last.Load(), whole.last.Load(); !maps.Equal(got.freed, want.freed) ||
-			got.again != want.again {
+			got.duplicated != want.duplicated {
 			t.Fatalf("after %s: %+v, want %+v", after, got, want)
 		}
 		return reads

@@ -16,11 +16,11 @@ const (
 // rankedVersion is a version that may be thinned.
 type rankedVersion struct {
 	entryRef
-	document meta.Ino
-	lasted   meta.Time
-	weight   int64 // its bytes, or 1 if the number of entries matters
-	place    versionRank
-	rest     int64 // the weight of its document's versions just before it goes
+	document  meta.Ino
+	lasted    meta.Time
+	weight    int64 // its bytes, or 1 if the number of entries matters
+	rank      versionRank
+	remaining int64 // the weight of its document's versions just before it goes
 }
 
 // versionRank says when a version goes, among those of its document.
@@ -123,8 +123,8 @@ func (o *evictionOrder) measure(list []rankedVersion, base baselineFunc) error {
 // the index, and its favourites last.
 func rankVersions(list []rankedVersion) {
 	for _, f := range findFavourites(list) {
-		f.newest.place = newest
-		f.longest.place = longest
+		f.newest.rank = newest
+		f.longest.rank = longest
 	}
 
 	rests := map[meta.Ino]int64{}
@@ -133,22 +133,23 @@ func rankVersions(list []rankedVersion) {
 	}
 	for _, turn := range []versionRank{ordinary, newest, longest} {
 		for i := range list {
-			if v := &list[i]; v.place == turn {
-				v.rest = rests[v.document]
+			if v := &list[i]; v.rank == turn {
+				v.remaining = rests[v.document]
 				rests[v.document] -= v.weight
 			}
 		}
 	}
 
 	slices.SortFunc(list, func(a, b rankedVersion) int {
-		return cmp.Or(cmp.Compare(b.rest, a.rest), cmp.Compare(a.place, b.place), cmp.Compare(a.key.Keep, b.key.Keep),
+		return cmp.Or(cmp.Compare(b.remaining, a.remaining), cmp.Compare(a.rank, b.rank),
+			cmp.Compare(a.key.Keep, b.key.Keep),
 			a.key.Compare(b.key))
 	})
 }
 
 // excessVersions returns as many of the ranked versions as must go, so that the others weigh no more than most.
-func excessVersions(ranked []rankedVersion, most int64) (due []entryRef) {
-	for total := weightOf(ranked); total > most; ranked = ranked[1:] {
+func excessVersions(ranked []rankedVersion, limit int64) (due []entryRef) {
+	for total := weightOf(ranked); total > limit; ranked = ranked[1:] {
 		due = append(due, ranked[0].entryRef)
 		total -= ranked[0].weight
 	}
@@ -156,9 +157,9 @@ func excessVersions(ranked []rankedVersion, most int64) (due []entryRef) {
 }
 
 // rankedByBytes returns all versions. It may return none if they take at most so many bytes.
-func (o *evictionOrder) rankedByBytes(ctx context.Context, most int64, base baselineFunc) ([]rankedVersion, error) {
+func (o *evictionOrder) rankedByBytes(ctx context.Context, limit int64, base baselineFunc) ([]rankedVersion, error) {
 	list, err := o.readVersions(ctx)
-	if err != nil || weightOf(list) <= most {
+	if err != nil || weightOf(list) <= limit {
 		return nil, err
 	}
 	if err := o.measure(list, base); err != nil {

@@ -61,7 +61,7 @@ func TestRapidSavesLeaveOneEachMinuteAndTheLast(t *testing.T) {
 			if !slices.Equal(seconds, []meta.Time{60, 120, 180, 210}) {
 				t.Errorf("%s: the versions were replaced after %v s", name, seconds)
 			}
-			r.after(Default.Duration(), "")
+			r.after(DefaultRetention.Duration(), "")
 		}
 	}
 }

@@ -23,8 +23,8 @@ import (
 	"dfs/net/fault"
 )
 
-// page is the number of entries that are read at once.
-const page = 256
+// pageSize is the number of entries that are read at once.
+const pageSize = 256
 
 // UserView is the trash in one view of the state, for one user. Its memory grows with the directories of the entries.
 // It is not safe for concurrent use.
@@ -44,7 +44,7 @@ type dirInfo struct {
 	shared  meta.Ino // its shared folder
 	reached bool     // the user may search all directories above it
 
-	up      *dirInfo
+	parent  *dirInfo
 	removal *meta.TrashEntry // its entry, if it is in the trash
 }
 
@@ -108,7 +108,7 @@ func oldestFirst(
 
 	read := func(after meta.TrashKey) {
 		var list []meta.TrashEntry
-		if list, err = v.TrashAfter(after, page); len(list) > 0 {
+		if list, err = v.TrashAfter(after, pageSize); len(list) > 0 {
 			queues = append(queues, list)
 		}
 		if err == nil && ctx.Err() != nil {
@@ -214,7 +214,7 @@ func (v *UserView) lookupDir(ino meta.Ino) (_ *dirInfo, err error) {
 
 	for _, s := range slices.Backward(way) {
 		up := v.dirs[s.Dir]
-		s.up = up
+		s.parent = up
 		if s.removed {
 			s.removal = new(s.TrashEntry)
 		}
@@ -269,14 +269,14 @@ func (v *UserView) nameOf(dir meta.Inode) (meta.NameInDir, error) {
 		return append(names, meta.NameInDir{})[0], err
 	}
 	for after := meta.DirCursor(0); ; { // it has no backlink yet
-		list, err := v.v.Entries(dir.Parent, after, page)
+		list, err := v.v.Entries(dir.Parent, after, pageSize)
 		for _, e := range list {
 			after = e.Cursor
 			if e.Inode.Ino == dir.Ino {
 				return meta.NameInDir{Dir: dir.Parent, Name: e.Name}, nil
 			}
 		}
-		if err != nil || len(list) < page {
+		if err != nil || len(list) < pageSize {
 			return meta.NameInDir{}, err
 		}
 	}

@@ -116,7 +116,7 @@ func TestUsersGetOnlyWhatTheyHadTheRightTo(t *testing.T) {
 func TestEntriesComeInTheOrderOfTheirRemoval(t *testing.T) {
 	r := newRig(t)
 	var want, got []string
-	for i := range 3 * page {
+	for i := range 3 * pageSize {
 		want = append(want, fmt.Sprint("/", i))
 		r.make(0, 0o644, want[i])
 		r.now = r.now.Add(time.Duration(i%2) * time.Hour)

@@ -19,7 +19,7 @@ func youngInOldTrees(ctx context.Context, v *meta.FullView, after uint64) ([]met
 		return nil, err
 	}
 
-	first, err := v.TrashAfter(meta.TrashKey{Keep: meta.BriefKeep}, 1)
+	first, err := v.TrashAfter(meta.TrashKey{Keep: meta.BriefRetention}, 1)
 	if err != nil || len(first) == 0 {
 		return nil, err
 	}
@@ -35,7 +35,7 @@ func youngInOldTrees(ctx context.Context, v *meta.FullView, after uint64) ([]met
 		if e.Type == meta.Dir {
 			dirs[e.Ino] = e
 		}
-		if e.Key.Keep == meta.BriefKeep && partOfRemoval(e) && old[e.Origin.Removal] != nil {
+		if e.Key.Keep == meta.BriefRetention && partOfRemoval(e) && old[e.Origin.Removal] != nil {
 			young = append(young, e)
 		}
 		return true, nil
@@ -59,7 +59,7 @@ func partOfRemoval(e meta.TrashEntry) bool {
 func oldDirectories(ctx context.Context, v *meta.FullView, from uint64) (map[uint32]map[meta.Ino]bool, error) {
 	old := map[uint32]map[meta.Ino]bool{}
 	return old, oldestFirst(ctx, v, from, func(e meta.TrashEntry) (bool, error) {
-		if e.Type != meta.Dir || e.Key.Keep <= meta.BriefKeep || !partOfRemoval(e) {
+		if e.Type != meta.Dir || e.Key.Keep <= meta.BriefRetention || !partOfRemoval(e) {
 			return true, nil
 		}
 		st, err := v.Stat(e.Ino)

@@ -31,7 +31,7 @@ func TestYoungEntriesStayWithTheirOldDirectory(t *testing.T) {
 			r.pg.Begin()
 		}
 		r.after(time.Hour, all)
-		r.after(Default.Duration()-2*time.Hour, all)
+		r.after(DefaultRetention.Duration()-2*time.Hour, all)
 		r.after(2*time.Hour, "")
 	}
 }
@@ -61,10 +61,10 @@ func TestYoungEntriesFollowTheirRuleButDoNotOutliveTheirDirectory(t *testing.T) 
 	r := newProject(t, "/p/f", "/p/short/", "/p/short/f")
 	r.do(meta.SetTrash{Dir: r.stat("/p/short").Ino, Keep: 3600})
 	r.remove("/p")
-	r.do(meta.SetTrash{Dir: meta.Root, Keep: 2 * Default})
+	r.do(meta.SetTrash{Dir: meta.Root, Keep: 2 * DefaultRetention})
 	r.after(30*time.Minute, "/p /p/f /p/short /p/short/f")
 	r.after(time.Hour, "/p /p/f /p/short")
-	r.after(Default.Duration(), "")
+	r.after(DefaultRetention.Duration(), "")
 }
 
 func TestEmptyingFindsAYoungFileThatWasProlongedMeanwhile(t *testing.T) {

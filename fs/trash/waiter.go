@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	awaitPoll  = 250 * time.Millisecond
-	awaitIdle  = 15 * time.Second // a write fails if nothing has given way for this time
-	awaitFreed = 35 * time.Second // or for this time, once something has: a hard disk compacts slowly
-	awaitMax   = 45 * time.Second // and in any case then, which is before the time limit of a flush
-	wantEvery  = 2 * time.Second  // pause between two RequestRoom ops
-	refusedFor = time.Minute      // after a wait in vain, like writes fail at once for this time
+	awaitPoll    = 250 * time.Millisecond
+	awaitIdle    = 15 * time.Second // a write fails if nothing has given way for this time
+	awaitFreed   = 35 * time.Second // or for this time, once something has: a hard disk compacts slowly
+	awaitMax     = 45 * time.Second // and in any case then, which is before the time limit of a flush
+	wantInterval = 2 * time.Second  // pause between two RequestRoom ops
+	refusedFor   = time.Minute      // after a wait in vain, like writes fail at once for this time
 
 	// The leader's denial counts if it has seen the state from so long after the last change of the supply. By then,
 	// mounts have reported the saves that were just closed.
@@ -43,7 +43,7 @@ type RoomWaiter struct {
 	first               time.Time // of the first Await
 	hopeless            bool      // nothing gives way
 	began, moved, asked time.Time
-	patience            time.Duration // after moved; 0: awaitIdle
+	idleTimeout         time.Duration // after moved; 0: awaitIdle
 	last                evictableSupply
 
 	changed time.Time // when last has changed
@@ -108,7 +108,7 @@ func (w *RoomWaiter) Await(ctx context.Context) bool {
 func (w *RoomWaiter) awaitSupply(ctx context.Context) bool {
 	t, s, err := w.readSupply()
 	now := time.Now()
-	some := s.blocks > 0 || s.snapshots > 0
+	hasSupply := s.blocks > 0 || s.snapshots > 0
 	at := meta.Time(now.UnixNano())
 	switch age := time.Duration(at - s.droppedAt); {
 	case err != nil || w.Refusal.covers(w, s, now):
@@ -116,9 +116,9 @@ func (w *RoomWaiter) awaitSupply(ctx context.Context) bool {
 	case !w.began.IsZero():
 		if s.droppedAt != w.last.droppedAt || s.snapshots < w.last.snapshots {
 			w.moved = now
-			w.patience = awaitFreed
+			w.idleTimeout = awaitFreed
 		}
-	case some:
+	case hasSupply:
 		w.began = now
 		w.moved = now
 	case age.Abs() < awaitIdle:
@@ -134,7 +134,7 @@ func (w *RoomWaiter) awaitSupply(ctx context.Context) bool {
 		w.settled = 0
 	}
 
-	if now.Sub(w.moved) > max(awaitIdle, w.patience) {
+	if now.Sub(w.moved) > max(awaitIdle, w.idleTimeout) {
 		return w.giveUp(w.asked.Add(refusedFor))
 	}
 	if now.Sub(w.changed) >= deniedAfter && w.isDenied() {
@@ -144,11 +144,11 @@ func (w *RoomWaiter) awaitSupply(ctx context.Context) bool {
 		return false
 	}
 
-	if now.Sub(w.asked) >= wantEvery { // also if nothing is left, for the denial
+	if now.Sub(w.asked) >= wantInterval { // also if nothing is left, for the denial
 		w.asked = now
 		want := w.want().Layout
 		asked := t.Wanted == want && t.WantedLoan == w.Loan // perhaps by another write
-		if !asked || time.Duration(at-t.WantedAt).Abs() >= wantEvery {
+		if !asked || time.Duration(at-t.WantedAt).Abs() >= wantInterval {
 			if _, err := w.Propose(ctx, meta.RequestRoom{Layout: want, Time: at, Loan: w.Loan}); err != nil {
 				return false
 			}

@@ -66,7 +66,7 @@ type writtenFile struct {
 
 // openOrder returns the order of a trash with about so many entries. The caller must close its view.
 func (pg *Purger) openOrder(ctx context.Context, entries uint64) (*evictionOrder, error) {
-	s := &pg.intruders
+	s := &pg.written
 	changed, everything := pg.Changes.files.Take(cmp.Compare[meta.Ino])
 	v, err := pg.View() // the view of the step may be older than these changes
 	if err != nil {

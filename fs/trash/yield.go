@@ -23,7 +23,7 @@ type deletionYield struct {
 	capacity int64         // the lowest just before
 	freed    int64         // as predicted
 	at       time.Duration // of the last deletion, by the clock Running
-	told     bool
+	reported bool
 }
 
 // capacityOf returns the capacity of p without the bytes that it has in excess.
@@ -89,8 +89,8 @@ func (pg *Purger) checkYields(members cluster.View) (barren []cluster.PeerID) {
 		case !placement.IsRoomKnown(p):
 		case y.isBarren(p):
 			barren = append(barren, id)
-			if age >= yieldLate && !y.told {
-				y.told = true
+			if age >= yieldLate && !y.reported {
+				y.reported = true
 				pg.Event("trash",
 					fmt.Sprintf("deleting %s has brought no room on %s, so the trash and snapshots stay: "+
 						"a snapshot of its own file system (btrfs, ZFS) probably keeps the bytes, or another program "+

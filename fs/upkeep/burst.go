@@ -17,8 +17,8 @@ import (
 var DefaultHours = clock.DailyWindow{From: 2 * time.Hour, Length: 3 * time.Hour}
 
 const (
-	burstFile      = "burst.json" // in the data directory: a restart must not begin the day's burst again
-	saveBurstEvery = 10 * time.Minute
+	burstFile         = "burst.json" // in the data directory: a restart must not begin the day's burst again
+	saveBurstInterval = 10 * time.Minute
 )
 
 func (sm *StoreMaintainer) newBurst() *job.DailyBurst {
@@ -41,7 +41,7 @@ func (sm *StoreMaintainer) followBurst(ctx context.Context) error {
 		}
 
 		over := st.Ran == sm.Burst.Hours.Length
-		if unsaved >= saveBurstEvery || (over && unsaved > 0) || (!running && unsaved >= job.BurstPollInterval) {
+		if unsaved >= saveBurstInterval || (over && unsaved > 0) || (!running && unsaved >= job.BurstPollInterval) {
 			sm.saveProgress(burstFile, st)
 			saved = st
 		}

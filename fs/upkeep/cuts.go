@@ -17,8 +17,8 @@ const (
 
 // legacyCutFiles has the files that have lost their ends before level.OnlyCopy.
 type legacyCutFiles struct {
-	heard   uint64 // the last event that a search has followed
-	entered bool   // the state lists them
+	lastEvent uint64 // the last event that a search has followed
+	entered   bool   // the state lists them
 
 	mu   sync.Mutex
 	inos []meta.Ino
@@ -39,9 +39,9 @@ func (sm *StoreMaintainer) CutFiles(v *meta.FullView) ([]meta.Inode, error) {
 // only the event, which released versions share too, and which each start hears again.
 func (sm *StoreMaintainer) followOlderCuts(ctx context.Context) error {
 	c := &sm.olderCuts
-	news := sm.Events.Since(c.heard)
+	recent := sm.Events.Since(c.lastEvent)
 	due := false
-	for _, e := range news.Events {
+	for _, e := range recent.Events {
 		due = due || e.Kind == filesShortened
 	}
 
@@ -56,7 +56,7 @@ func (sm *StoreMaintainer) followOlderCuts(ctx context.Context) error {
 		c.mu.Unlock()
 	}
 
-	c.heard = news.Next
+	c.lastEvent = recent.Next
 	if c.entered || sm.Store.Machine.Level() < level.OnlyCopy {
 		return nil
 	}

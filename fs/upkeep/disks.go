@@ -45,7 +45,7 @@ func (sm *StoreMaintainer) pruneOutdated(
 
 // settledView returns a view that is at least as new as the call, once nobody reads an older one.
 func (sm *StoreMaintainer) settledView(ctx context.Context) (*meta.FullView, error) {
-	ctx, cancel := context.WithTimeout(ctx, sm.Net.ScaleTimeout(namedWithin))
+	ctx, cancel := context.WithTimeout(ctx, sm.Net.ScaleTimeout(namedTimeout))
 	defer cancel()
 	_, v, err := sm.latestView(ctx)
 	if err == nil {
@@ -70,7 +70,7 @@ func (sm *StoreMaintainer) expendableRoom() int64 {
 
 // lostBlocks is the store's Lost.
 func (sm *StoreMaintainer) lostBlocks(id blockstore.ID) blockset.Set {
-	return sm.Healer.LostBlocks(id, confirmLoss)
+	return sm.Healer.LostBlocks(id, confirmLossAfter)
 }
 
 func (sm *StoreMaintainer) newReclaimer() repair.ReplicaReclaimer {
@@ -79,8 +79,8 @@ func (sm *StoreMaintainer) newReclaimer() repair.ReplicaReclaimer {
 		Propose: sm.Store.Apply}
 }
 
-// reclaimEvery is the time between two looks for data that no present peer is known to have.
-const reclaimEvery = 5 * time.Second
+// reclaimInterval is the time between two looks for data that no present peer is known to have.
+const reclaimInterval = 5 * time.Second
 
 // runReclaimer runs the Reclaimer on a peer with further disks, whenever the unreadable data or the disks have changed.
 func (sm *StoreMaintainer) runReclaimer(ctx context.Context) error {
@@ -89,7 +89,7 @@ func (sm *StoreMaintainer) runReclaimer(ctx context.Context) error {
 		changes    uint64
 	}
 	var last situation // of the last complete pass
-	for range clock.Ticks(ctx, reclaimEvery) {
+	for range clock.Ticks(ctx, reclaimInterval) {
 		if !sm.Started.Load() {
 			continue
 		}
@@ -99,7 +99,7 @@ func (sm *StoreMaintainer) runReclaimer(ctx context.Context) error {
 			sm.Log.Warn("cannot note whether a returned disk is verified", "err", err)
 		}
 		if !sm.Unverified() && sm.Healer.Stats().Waiting == 0 {
-			sm.sound.forget()
+			sm.verified.forget()
 		}
 
 		if len(sm.Blocks.Disks()) == 1 {
@@ -112,9 +112,9 @@ func (sm *StoreMaintainer) runReclaimer(ctx context.Context) error {
 		if err != nil {
 			continue // the state is being fetched
 		}
-		if there := repair.LivingPeers(members); len(there) < len(members.Peers) ||
+		if living := repair.LivingPeers(members); len(living) < len(members.Peers) ||
 			sm.Store.Safety().Below.Extents > 0 {
-			now.unreadable, err = v.Unreadable(there)
+			now.unreadable, err = v.Unreadable(living)
 		}
 		v.Close()
 		if err != nil || now == last {
@@ -136,8 +136,8 @@ func (sm *StoreMaintainer) runReclaimer(ctx context.Context) error {
 	return nil
 }
 
-// takeBackPatience is how long returned disks wait for pieces that cannot be entered in the maps. Repair copies these.
-const takeBackPatience = time.Minute
+// takeBackTimeout is how long returned disks wait for pieces that cannot be entered in the maps. Repair copies these.
+const takeBackTimeout = time.Minute
 
 // takeBackDisks enters the copies on returning disks in the maps. Claims may give up further ones until its survey has
 // ended, so only a later pass that finds nothing ends the return.
@@ -156,7 +156,7 @@ func (sm *StoreMaintainer) takeBackDisks(ctx context.Context) {
 			moved = time.Now()
 		}
 
-		if (err == nil && surveyed && n+later == 0) || began.Sub(moved) > takeBackPatience {
+		if (err == nil && surveyed && n+later == 0) || began.Sub(moved) > takeBackTimeout {
 			sm.Log.Info("the copies on a returned disk count again", "extents", total, "left", later, "err", err)
 			end()
 			return

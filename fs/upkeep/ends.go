@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	endsWithin = 10 * time.Second // the longest time for which lost ends delay a start
-	endsShare  = 100              // a pass is followed by a pause so many times as long
-	endsNamed  = 3                // files that an event names
+	endsTimeout    = 10 * time.Second // the longest time for which lost ends delay a start
+	endsPauseRatio = 100              // a pass is followed by a pause so many times as long
+	endsNamedMax   = 3                // files that an event names
 )
 
 func (sm *StoreMaintainer) endChecker() *repair.FileEndChecker {
@@ -27,7 +27,7 @@ func (sm *StoreMaintainer) endChecker() *repair.FileEndChecker {
 // CutLostEnds shortens the files whose ends a power cut has taken. It is called before this peer serves, so that these
 // files can be read as soon as all their holders serve. Unfinished work continues in the background.
 func (sm *StoreMaintainer) CutLostEnds(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, endsWithin)
+	ctx, cancel := context.WithTimeout(ctx, endsTimeout)
 	defer cancel()
 	sm.endsBegun.Store(sm.endChecker().Begin(ctx) == nil)
 	sm.continueEnds(ctx)
@@ -52,7 +52,7 @@ func (sm *StoreMaintainer) followEnds(ctx context.Context) error {
 				sm.Log.Debug("the list of shortened files is unfinished", "err", err)
 			}
 		}
-		pause = min(max(time.Second, endsShare*time.Since(began)), endsWithin)
+		pause = min(max(time.Second, endsPauseRatio*time.Since(began)), endsTimeout)
 	}
 	return nil
 }
@@ -77,8 +77,8 @@ func (sm *StoreMaintainer) reportShortened(files []meta.Ino) {
 		names[i] = cmp.Or(path, fmt.Sprint("inode ", ino))
 		sm.Log.Warn("a power cut has taken the unsynced end of a file", "file", names[i])
 	}
-	if more := len(names) - endsNamed; more > 0 {
-		names = append(names[:endsNamed], fmt.Sprintf("and %d more in this peer's log", more))
+	if more := len(names) - endsNamedMax; more > 0 {
+		names = append(names[:endsNamedMax], fmt.Sprintf("and %d more in this peer's log", more))
 	}
 	// The text reaches other peers and their hooks, so the names are a detail.
 	sm.Events.Add(filesShortened, "a power cut has taken the unsynced ends of files; dfsctl events on this machine "+

@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	KindExamine = wire.KindAdmin + 9 // of Examine
-	examineLook = 10 * time.Second   // time between two looks whether a peer that has not answered still works
-	examineMax  = time.Hour          // without a deadline, the transport would apply its own, of a few seconds
+	KindExamine    = wire.KindAdmin + 9 // of Examine
+	examinePoll    = 10 * time.Second   // time between two looks whether a peer that has not answered still works
+	examineTimeout = time.Hour          // without a deadline, the transport would apply its own, of a few seconds
 )
 
 // ExamineRequest asks a peer which blocks of an extent its store has.
@@ -79,7 +79,7 @@ func (sm *StoreMaintainer) examineHere(ctx context.Context, m ExamineRequest) (*
 	}
 
 	changes := sm.changes.Load()
-	believed := m.Quick || (m.Once && sm.sound.has(m.Extent, changes))
+	believed := m.Quick || (m.Once && sm.verified.has(m.Extent, changes))
 	if believed && !sm.Healer.IsSuspect(m.Extent) {
 		live, err := sm.Blocks.Live(ctx, m.Extent)
 		return &ExamineReply{Live: live}, err
@@ -95,7 +95,7 @@ func (sm *StoreMaintainer) examineHere(ctx context.Context, m ExamineRequest) (*
 	if c.Bad.Len() > 0 {
 		sm.Healer.Suspect(m.Extent, 0) // that read may have used checksums in memory and missed the damage
 	} else if m.Once && err == nil && len(c.Live) > 0 {
-		sm.sound.add(m.Extent, changes)
+		sm.verified.add(m.Extent, changes)
 	}
 	return &ExamineReply{c.Live, c.Bad}, err
 }
@@ -106,7 +106,7 @@ func (sm *StoreMaintainer) ExamineAt(ctx context.Context, p cluster.PeerID, m Ex
 	waits := sm.Pool.Awaits(m.Extent, p)
 	has, err := sm.askStore(ctx, p, m)
 	if _, member := sm.Roster.Member(p); err == nil && waits && member && len(has.Live) == 0 {
-		has.Live = blockset.Of(0, meta.LoggedBlocks)
+		has.Live = blockset.Of(0, meta.LoggedExtentBlocksMax)
 	}
 	return has, err
 }
@@ -138,12 +138,12 @@ func (sm *StoreMaintainer) ReportBad(ctx context.Context, p cluster.PeerID, id b
 // callWhileAlive waits for an answer that needs a peer's disk, however slow that is. It gives up when the peer is
 // silent, or reports a disk that may never answer.
 func (sm *StoreMaintainer) callWhileAlive(ctx context.Context, p cluster.PeerID, req, reply wire.Message) error {
-	ctx, cancel := context.WithTimeout(ctx, examineMax)
+	ctx, cancel := context.WithTimeout(ctx, examineTimeout)
 	defer cancel()
-	watch := time.AfterFunc(examineLook, func() {
+	watch := time.AfterFunc(examinePoll, func() {
 		for ctx.Err() == nil && !sm.Net.IsSilent(p) && !sm.Roster.Stalled(p) &&
 			sm.Roster.AllHints()[p].DiskTrouble == "" {
-			clock.Sleep(ctx, examineLook)
+			clock.Sleep(ctx, examinePoll)
 		}
 		cancel()
 	})

@@ -21,10 +21,10 @@ const KindExamineMany = wire.KindAdmin + 67
 
 // Limits of one call of ExamineManyAt.
 const (
-	manyExtents = 16 << 10
-	manyRuns    = 64 << 10        // of blocks; a run takes up to four bytes of the answer
-	manyWithin  = examineLook / 5 // no further read begins after it
-	manySingly  = 16              // concurrent requests to an older peer
+	manyExtentsMax    = 16 << 10
+	manyRunsMax       = 64 << 10        // of blocks; a run takes up to four bytes of the answer
+	manyTimeLimit     = examinePoll / 5 // no further read begins after it
+	singleRequestsMax = 16              // concurrent requests to an older peer
 )
 
 // examineManyRequest is the request, and examineManyReply has the result of ExamineManyAt.
@@ -37,7 +37,7 @@ func (*examineManyRequest) Kind() wire.Kind          { return KindExamineMany }
 func (m *examineManyRequest) Append(b []byte) []byte { return appendIDs(b, m.extents) }
 
 func (m *examineManyRequest) Decode(b []byte) (err error) {
-	m.extents, err = decodeIDs(b, manyExtents)
+	m.extents, err = decodeIDs(b, manyExtentsMax)
 	return err
 }
 
@@ -56,7 +56,7 @@ func (m *examineManyReply) Append(b []byte) []byte {
 
 func (m *examineManyReply) Decode(b []byte) error {
 	r := wire.NewReader(b)
-	m.answers = make([]*ExamineReply, r.Count(manyExtents))
+	m.answers = make([]*ExamineReply, r.Count(manyExtentsMax))
 	for i := range m.answers {
 		if !r.Bool() {
 			continue
@@ -94,7 +94,7 @@ func examineFirst(
 			has = nil
 		}
 		answers = append(answers, has)
-		if runs >= manyRuns || time.Since(began) >= manyWithin || ctx.Err() != nil {
+		if runs >= manyRunsMax || time.Since(began) >= manyTimeLimit || ctx.Err() != nil {
 			break
 		}
 	}
@@ -107,10 +107,10 @@ func (sm *StoreMaintainer) ExamineManyAt(
 	ctx context.Context, p cluster.PeerID, ids []blockstore.ID,
 ) ([]*ExamineReply, error) {
 	if _, member := sm.Roster.Member(p); !member || sm.Store.Machine.Level() < level.Everyday {
-		return sm.examineSingly(ctx, p, ids[:min(len(ids), manySingly)])
+		return sm.examineSingly(ctx, p, ids[:min(len(ids), singleRequestsMax)])
 	}
 
-	ids = ids[:min(len(ids), manyExtents)]
+	ids = ids[:min(len(ids), manyExtentsMax)]
 	waits := make([]bool, len(ids))
 	for i, id := range ids {
 		waits[i] = sm.Pool.Awaits(id, p)
@@ -119,7 +119,7 @@ func (sm *StoreMaintainer) ExamineManyAt(
 	answers, err := sm.askStoreMany(ctx, p, ids)
 	for i, has := range answers {
 		if waits[i] && has != nil && len(has.Live) == 0 {
-			has.Live = blockset.Of(0, meta.LoggedBlocks)
+			has.Live = blockset.Of(0, meta.LoggedExtentBlocksMax)
 		}
 	}
 	return answers, err
@@ -146,9 +146,9 @@ func (sm *StoreMaintainer) examineSingly(
 	ctx context.Context, p cluster.PeerID, ids []blockstore.ID,
 ) ([]*ExamineReply, error) {
 	answers := make([]*ExamineReply, len(ids))
-	var asked errgroup.Group
+	var group errgroup.Group
 	for i, id := range ids {
-		asked.Go(func() error {
+		group.Go(func() error {
 			has, err := sm.ExamineAt(ctx, p, ExamineRequest{Extent: id})
 			if err == nil {
 				answers[i] = has
@@ -157,7 +157,7 @@ func (sm *StoreMaintainer) examineSingly(
 		})
 	}
 
-	err := asked.Wait()
+	err := group.Wait()
 	failed := slices.Index(answers, nil)
 	switch {
 	case failed > 0: // the next call repeats that request

@@ -38,7 +38,7 @@ func TestManyAnswersComeInTimeAndFitAFrame(t *testing.T) {
 		for b := uint32(0); b < blockstore.MaxBlocks; b += 2 {
 			comb = append(comb, blockset.Run{First: b, End: b + 1})
 		}
-		ask := &examineManyRequest{make([]blockstore.ID, manyExtents)}
+		ask := &examineManyRequest{make([]blockstore.ID, manyExtentsMax)}
 		for delay, live := range map[time.Duration]blockset.Set{0: comb, time.Second: nil} {
 			began := time.Now()
 			answers := examineFirst(t.Context(), ask.extents,
@@ -47,7 +47,7 @@ func TestManyAnswersComeInTimeAndFitAFrame(t *testing.T) {
 					return &ExamineReply{Live: live}, nil
 				})
 			size := max(len(ask.Append(nil)), len((&examineManyReply{answers}).Append(nil)))
-			if len(answers) == 0 || size > wire.DefaultLimits(ask.Kind()).Fields || time.Since(began) >= examineLook {
+			if len(answers) == 0 || size > wire.DefaultLimits(ask.Kind()).Fields || time.Since(began) >= examinePoll {
 				t.Errorf("%d answers in %d bytes after %v", len(answers), size, time.Since(began))
 			}
 		}

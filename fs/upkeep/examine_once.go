@@ -6,8 +6,8 @@ import (
 	"dfs/blockstore"
 )
 
-// soundMax extents have up to 4 TiB, and take about 40 MB here. Further ones are read for each question.
-const soundMax = 1 << 20
+// verifiedMax extents have up to 4 TiB, and take about 40 MB here. Further ones are read for each question.
+const verifiedMax = 1 << 20
 
 // verifiedExtents are those that were read without a fault for ExamineRequest.Once, since a disk last came or went. The
 // methods take the value that StoreMaintainer.changes had before the read.
@@ -31,7 +31,7 @@ func (e *verifiedExtents) add(id blockstore.ID, changes uint64) {
 		e.ids = map[blockstore.ID]struct{}{}
 		e.changes = changes
 	}
-	if changes == e.changes && len(e.ids) < soundMax {
+	if changes == e.changes && len(e.ids) < verifiedMax {
 		e.ids[id] = struct{}{}
 	}
 }

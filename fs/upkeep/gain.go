@@ -15,8 +15,8 @@ import (
 // KindGain asks a peer how much room a deletion would bring. It needs level.WayBack.
 const KindGain = wire.KindAdmin + 68
 
-// gainWithin limits that question, because a write waits for it.
-const gainWithin = 2 * time.Second
+// gainTimeout limits that question, because a write waits for it.
+const gainTimeout = 2 * time.Second
 
 // gainRequest is the request, and gainReply has the results of GainOn.
 type (
@@ -68,7 +68,7 @@ func (sm *StoreMaintainer) GainOn(
 	if sm.Store.Machine.Level() < level.WayBack {
 		return 0, nil, fault.New("gain", fault.Unsupported, "some peer runs an older version")
 	}
-	ctx, cancel := context.WithTimeout(ctx, sm.Net.ScaleTimeout(gainWithin))
+	ctx, cancel := context.WithTimeout(ctx, sm.Net.ScaleTimeout(gainTimeout))
 	defer cancel()
 
 	var reply gainReply

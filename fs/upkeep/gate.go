@@ -25,8 +25,8 @@ const (
 )
 
 const (
-	standingMax = 64 << 10        // maximal size of an answer
-	confirmLoss = 5 * time.Second // see repair.DropCheck.Confirm
+	standingMax      = 64 << 10        // maximal size of an answer
+	confirmLossAfter = 5 * time.Second // see repair.DropCheck.Confirm
 )
 
 var (
@@ -83,9 +83,9 @@ func (sm *StoreMaintainer) StoreCondition(ctx context.Context, p cluster.PeerID)
 	if sm.Store.Machine.Level() < level.Homes {
 		return s, errOldPeers
 	}
-	var said standingMessage
-	if err = sm.Net.Call(ctx, p, &standingMessage{}, &said); err == nil {
-		err = json.Unmarshal(said.Doc, &s)
+	var reply standingMessage
+	if err = sm.Net.Call(ctx, p, &standingMessage{}, &reply); err == nil {
+		err = json.Unmarshal(reply.Doc, &s)
 	}
 	return s, err
 }

@@ -108,10 +108,10 @@ func (sm *StoreMaintainer) reportFinding(f repair.ReplicaFinding) {
 		"ino", f.Ino, "extent", f.Extent, "offset", f.Off, "blocks", f.Blocks)
 }
 
-// Reports beyond tellMax are left to the next read or scrub.
-var tellMax = caps.New("reports to other peers", 4096, 2)
+// Reports beyond reportsMax are left to the next read or scrub.
+var reportsMax = caps.New("reports to other peers", 4096, 2)
 
-const tellAgain = 5 * time.Second // time between two reports of one replica
+const reportInterval = 5 * time.Second // time between two reports of one replica
 
 // replicaKey is a peer's copy of an extent.
 type replicaKey struct {
@@ -119,39 +119,39 @@ type replicaKey struct {
 	extent blockstore.ID
 }
 
-// badReplicaReports queues reports about other peers' bad replicas, each replica at most once in tellAgain.
+// badReplicaReports queues reports about other peers' bad replicas, each replica at most once in reportInterval.
 type badReplicaReports struct {
 	queue chan replicaKey
 
-	mu   sync.Mutex
-	told map[replicaKey]time.Time
+	mu       sync.Mutex
+	reported map[replicaKey]time.Time
 }
 
 func newBadReplicaReports() *badReplicaReports {
-	return &badReplicaReports{queue: make(chan replicaKey, tellMax.Max()), told: map[replicaKey]time.Time{}}
+	return &badReplicaReports{queue: make(chan replicaKey, reportsMax.Max()), reported: map[replicaKey]time.Time{}}
 }
 
 // shouldReport reports whether r was not reported lately.
 func (t *badReplicaReports) shouldReport(r replicaKey, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if now.Sub(t.told[r]) < tellAgain {
+	if now.Sub(t.reported[r]) < reportInterval {
 		return false
 	}
-	if tellMax.Full(len(t.told)) {
-		maps.DeleteFunc(t.told, func(_ replicaKey, at time.Time) bool { return now.Sub(at) >= tellAgain })
-		if tellMax.Full(len(t.told)) {
+	if reportsMax.Full(len(t.reported)) {
+		maps.DeleteFunc(t.reported, func(_ replicaKey, at time.Time) bool { return now.Sub(at) >= reportInterval })
+		if reportsMax.Full(len(t.reported)) {
 			return false
 		}
 	}
-	t.told[r] = now
+	t.reported[r] = now
 	return true
 }
 
 // OnBad is the pool's OnBad: a read found a replica missing or rotten.
 func (sm *StoreMaintainer) OnBad(p cluster.PeerID, s blockstore.Span, k fault.Kind) {
 	r := replicaKey{p, s.Extent}
-	if !sm.tellers.shouldReport(r, time.Now()) {
+	if !sm.badReports.shouldReport(r, time.Now()) {
 		return
 	}
 	sm.Log.Debug("replica is bad", "peer", p.Short(), "extent", s.Extent, "kind", k)
@@ -166,7 +166,7 @@ func (sm *StoreMaintainer) SuspectAt(p cluster.PeerID, id blockstore.ID) {
 		return
 	}
 	select {
-	case sm.tellers.queue <- r:
+	case sm.badReports.queue <- r:
 	default:
 	}
 }
@@ -177,7 +177,7 @@ func (sm *StoreMaintainer) sendBadReplicaReports(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case r := <-sm.tellers.queue:
+		case r := <-sm.badReports.queue:
 			call, cancel := context.WithTimeout(ctx, time.Second)
 			if err := sm.Net.Call(call, r.peer, &suspectRequest{r.extent}, &suspectReply{}); err != nil {
 				sm.Log.Debug("cannot report a bad replica to its peer", "peer", r.peer.Short(), "err", err)

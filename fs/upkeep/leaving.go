@@ -43,7 +43,8 @@ func (sm *StoreMaintainer) auditLeavers(ctx context.Context) error {
 
 		for i := range members.Peers {
 			if p := &members.Peers[i]; concerns(p) && stops[p.ID] == nil {
-				if all, there, err := holdings.EffectOfRemoval(p.ID); err == nil && member.IsFullyCopied(all, there) {
+				if all, present, err := holdings.EffectOfRemoval(p.ID); err == nil &&
+					member.IsFullyCopied(all, present) {
 					stops[p.ID] = sm.auditLeaver(ctx, p.ID)
 				}
 			}

@@ -19,9 +19,9 @@ import (
 )
 
 const (
-	leftoversMax   = 1 << 22 // spans in memory; further ones are left to the sweep
-	leftoversStep  = 1 << 18 // spans that one walk over all maps looks for
-	leftoversEvery = 5 * time.Second
+	leftoversMax      = 1 << 22 // spans in memory; further ones are left to the sweep
+	leftoversStep     = 1 << 18 // spans that one walk over all maps looks for
+	leftoversInterval = 5 * time.Second
 )
 
 // MissedDeletions remembers committed blocks whose deletion this peer may have missed. A data directory that was
@@ -95,7 +95,7 @@ func (d *MissedDeletions) run(ctx context.Context) error {
 
 	// The ordinary deletes come first. They usually leave nothing.
 	for at := d.u.Store.Applied.Index(); d.u.Dropped.Load() < at; {
-		if !clock.Sleep(ctx, leftoversEvery) {
+		if !clock.Sleep(ctx, leftoversInterval) {
 			return nil
 		}
 	}
@@ -111,7 +111,7 @@ func (d *MissedDeletions) run(ctx context.Context) error {
 
 	for part := range slices.Chunk(spans, leftoversStep) {
 		err := d.deleteUnreferenced(ctx, part)
-		for errors.Is(err, fault.Busy) && clock.Sleep(ctx, leftoversEvery) {
+		for errors.Is(err, fault.Busy) && clock.Sleep(ctx, leftoversInterval) {
 			err = d.deleteUnreferenced(ctx, part)
 		}
 		if err != nil {
@@ -145,7 +145,7 @@ func (d *MissedDeletions) deleteUnreferenced(ctx context.Context, spans []blocks
 	}
 
 	for !u.isStable(index) { // replaced blocks stay until the new ones are on disk
-		if !clock.Sleep(ctx, leftoversEvery) {
+		if !clock.Sleep(ctx, leftoversInterval) {
 			return ctx.Err()
 		}
 	}
@@ -170,6 +170,6 @@ func (sm *StoreMaintainer) isStable(index uint64) bool {
 		return false
 	}
 	defer v.Close()
-	lowest, any, err := v.UnsyncedCommits()
-	return err == nil && (!any || lowest > index)
+	lowest, found, err := v.UnsyncedCommits()
+	return err == nil && (!found || lowest > index)
 }

@@ -38,9 +38,9 @@ func appendIDs(b []byte, ids []blockstore.ID) []byte {
 	return b
 }
 
-func decodeIDs(b []byte, most int) ([]blockstore.ID, error) {
+func decodeIDs(b []byte, limit int) ([]blockstore.ID, error) {
 	r := wire.NewReader(b)
-	ids := make([]blockstore.ID, r.Count(most))
+	ids := make([]blockstore.ID, r.Count(limit))
 	for i := range ids {
 		copy(ids[i][:], r.Fixed(len(ids[i])))
 	}

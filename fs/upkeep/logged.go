@@ -14,19 +14,19 @@ import (
 )
 
 const (
-	// confirmWithin limits the wait for the log, so that a peer that is cut off goes on with its other upkeep.
-	confirmWithin = 5 * time.Second
-	// confirmEvery is the pause after a confirmation. A program's commit that follows another entry closely takes a
+	// confirmTimeout limits the wait for the log, so that a peer that is cut off goes on with its other upkeep.
+	confirmTimeout = 5 * time.Second
+	// confirmInterval is the pause after a confirmation. A program's commit that follows another entry closely takes a
 	// round trip more.
-	confirmEvery = time.Second
+	confirmInterval = time.Second
 
 	// A pass costs a disk about eight flushes, so a lasting trickle of small writes gets a longer pause. It must stay
 	// well below the wait of drive.LogCarrier.Secure.
-	trickleEvery  = 5 * time.Second
-	trickleAfter  = 3                         // confirmations in a row
-	trickleBlocks = 1 << 20 / blockstore.Size // so many logged and freed blocks end the pause
+	trickleInterval = 5 * time.Second
+	trickleAfter    = 3                         // confirmations in a row
+	trickleBlocks   = 1 << 20 / blockstore.Size // so many logged and freed blocks end the pause
 
-	hurryWithin = time.Second
+	hurryTimeout = time.Second
 )
 
 // loggedProgress is the progress of storeLogged.
@@ -48,7 +48,8 @@ func (sm *StoreMaintainer) storeLogged(ctx context.Context) (deletable uint64) {
 		return v.Index()
 	}
 
-	if since := time.Since(sm.storing.confirmed); since < confirmEvery || (since < trickleEvery && sm.isTrickling()) {
+	if since := time.Since(sm.storing.confirmed); since < confirmInterval ||
+		(since < trickleInterval && sm.isTrickling()) {
 		return sm.storing.deletable
 	}
 
@@ -80,15 +81,15 @@ func (sm *StoreMaintainer) isTrickling() bool {
 
 // Hurry asks a member to store a logged extent soon, because a caller waits for that. Any Examine has this effect.
 func (sm *StoreMaintainer) Hurry(ctx context.Context, p cluster.PeerID, id blockstore.ID) {
-	ctx, cancel := context.WithTimeout(ctx, hurryWithin)
+	ctx, cancel := context.WithTimeout(ctx, hurryTimeout)
 	defer cancel()
 	_, _ = sm.askStore(ctx, p, ExamineRequest{Extent: id, Quick: true}) // its pause ends anyway
 }
 
 func (sm *StoreMaintainer) confirmLogged(ctx context.Context, op meta.Op) (meta.Result, error) {
-	ctx, cancel := context.WithTimeout(ctx, sm.Net.ScaleTimeout(confirmWithin))
+	ctx, cancel := context.WithTimeout(ctx, sm.Net.ScaleTimeout(confirmTimeout))
 	defer cancel()
-	if time.Since(sm.storing.confirmed) > 2*trickleEvery {
+	if time.Since(sm.storing.confirmed) > 2*trickleInterval {
 		sm.storing.inARow.Store(0)
 	}
 	sm.storing.inARow.Add(1)

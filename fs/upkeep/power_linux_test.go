@@ -25,9 +25,9 @@ import (
 func TestCommitReportedAsSyncedOutlastsAPowerCut(t *testing.T) {
 	ctx := t.Context()
 	m := disktest.Attach(t, t.TempDir())
-	o := disks.Options{Data: m.Root(), First: segment.Options{Capacity: 256 << 20},
+	opts := disks.Options{Data: m.Root(), First: segment.Options{Capacity: 256 << 20},
 		Free: func(string) (int64, error) { return 1 << 40, nil }}
-	store, err := disks.Open(o)
+	store, err := disks.Open(opts)
 	must(t, err)
 	stored := storetest.Extent(1, 4)
 	span := blockstore.Span{Extent: stored.ID, Count: 4}
@@ -43,7 +43,7 @@ func TestCommitReportedAsSyncedOutlastsAPowerCut(t *testing.T) {
 	}
 
 	m.CutPower(func() { must(t, store.Close()) })
-	store, err = disks.Open(o)
+	store, err = disks.Open(opts)
 	must(t, err)
 	defer store.Close()
 	got := make([]byte, len(stored.Data))

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	purgeLook   = 2 * time.Second  // first pause between two attempts: deleted blocks are still being compacted
-	purgeSeldom = 10 * time.Minute // longest pause
+	purgePauseFirst = 2 * time.Second  // first pause between two attempts: deleted blocks are still being compacted
+	purgePauseMax   = 10 * time.Minute // longest pause
 )
 
 // PurgedFile records for which run of the encryption this peer's blocks have nothing plain any more.
@@ -57,7 +57,7 @@ func (p *plaintextPurger) run(ctx context.Context) (err error) {
 				}
 			}
 		}
-		if !clock.Sleep(ctx, purgeLook) {
+		if !clock.Sleep(ctx, purgePauseFirst) {
 			return nil
 		}
 	}
@@ -72,7 +72,7 @@ func (p *plaintextPurger) purge(ctx context.Context, began int64) error {
 		if err != nil && ctx.Err() == nil {
 			p.Log.Warn("cannot remove the plain bytes of deleted data", "err", err)
 		}
-		p.pause = min(max(2*p.pause, purgeLook), purgeSeldom)
+		p.pause = min(max(2*p.pause, purgePauseFirst), purgePauseMax)
 		p.next = clock.Boot() + p.pause
 		return nil
 	}

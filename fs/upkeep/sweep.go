@@ -20,14 +20,14 @@ import (
 )
 
 const (
-	sweepFirst  = time.Minute // time after the start, when earlier sessions have ended
-	sweepEvery  = time.Hour
-	sweepSeldom = 24 * time.Hour  // while no session ends
-	namedWithin = 5 * time.Second // time limit for finding out which extents are named
+	sweepFirstDelay   = time.Minute // time after the start, when earlier sessions have ended
+	sweepInterval     = time.Hour
+	sweepIdleInterval = 24 * time.Hour  // while no session ends
+	namedTimeout      = 5 * time.Second // time limit for finding out which extents are named
 	// After each step the sweep rests for this multiple of the time that it has worked.
-	sweepShare = 4
-	sweepRest  = 50 * time.Millisecond // minimal rest after each step of 1024 extents
-	sweepPause = 30 * time.Second      // maximal rest, because the sweep of a slow disk must end within days
+	sweepPauseRatio = 4
+	sweepPauseMin   = 50 * time.Millisecond // minimal rest after each step of 1024 extents
+	sweepPauseMax   = 30 * time.Second      // maximal rest, because the sweep of a slow disk must end within days
 
 	ampleRoom = 16 << 30 // with so many free bytes, even a large store can wait for the next burst
 )
@@ -36,15 +36,15 @@ const (
 // and then hourly whether a pass is due, and deletes extents that two passes have found. Passes wait for the daily
 // burst.
 func (sm *StoreMaintainer) runSweeper(ctx context.Context) error {
-	every := cmp.Or(sm.SweepEvery, sweepEvery)
-	next := time.NewTimer(min(sweepFirst, every))
+	interval := cmp.Or(sm.SweepEvery, sweepInterval)
+	next := time.NewTimer(min(sweepFirstDelay, interval))
 	defer next.Stop()
 	var due sweepSchedule
-	notBefore := sm.resumeSweep(every)
+	notBefore := sm.resumeSweep(interval)
 
 	for clock.Await(ctx, next.C) {
 		if err := sm.VerifyMaps(ctx); err != nil {
-			next.Reset(every) // after damage the daemon ends
+			next.Reset(interval) // after damage the daemon ends
 			continue
 		}
 
@@ -55,7 +55,7 @@ func (sm *StoreMaintainer) runSweeper(ctx context.Context) error {
 
 		if !sm.maySweep() {
 			due.idle++
-			if !sm.awaitSweep(ctx, every) {
+			if !sm.awaitSweep(ctx, interval) {
 				next.Reset(0)
 				continue
 			}
@@ -66,7 +66,7 @@ func (sm *StoreMaintainer) runSweeper(ctx context.Context) error {
 		if len(aside) > 0 {
 			sm.Log.Warn("no orphaned extents are deleted while an old log is kept aside, because it may name them",
 				"remove it once nobody needs it", aside[0])
-			next.Reset(every)
+			next.Reset(interval)
 			continue
 		}
 
@@ -74,7 +74,7 @@ func (sm *StoreMaintainer) runSweeper(ctx context.Context) error {
 			index := v.Index()
 			v.Close()
 			if !due.checkDue(sessions, index) {
-				next.Reset(every)
+				next.Reset(interval)
 				continue
 			}
 		}
@@ -96,7 +96,7 @@ func (sm *StoreMaintainer) runSweeper(ctx context.Context) error {
 		if swept > 0 || (err != nil && ctx.Err() == nil) {
 			sm.Log.Info("swept extents that were never committed", "extents", swept, "err", err)
 		}
-		next.Reset(every)
+		next.Reset(interval)
 	}
 	return nil
 }
@@ -129,14 +129,14 @@ type sweepSchedule struct {
 	index    uint64   // of the state when passes were last owed
 }
 
-// checkDue takes the living sessions and the index of the state, once every sweepEvery. It reports whether a pass is
+// checkDue takes the living sessions and the index of the state, once every sweepInterval. It reports whether a pass is
 // due.
 func (s *sweepSchedule) checkDue(sessions []uint64, index uint64) bool {
 	s.idle++
 	if s.index == 0 || !slices.Equal(sessions, s.sessions) {
 		s.owed = 2
 		s.index = index
-	} else if s.owed == 0 && s.idle >= int(sweepSeldom/sweepEvery) && index != s.index {
+	} else if s.owed == 0 && s.idle >= int(sweepIdleInterval/sweepInterval) && index != s.index {
 		s.owed = 1
 		s.index = index
 	}
@@ -185,7 +185,7 @@ func (sm *StoreMaintainer) latestView(ctx context.Context) (sessions []uint64, v
 
 // Named implements pool.Options.Named.
 func (sm *StoreMaintainer) Named(ctx context.Context, strays []pool.OrphanReplica) ([]bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, namedWithin)
+	ctx, cancel := context.WithTimeout(ctx, namedTimeout)
 	defer cancel()
 	_, v, err := sm.latestView(ctx)
 	if err != nil {
@@ -197,10 +197,10 @@ func (sm *StoreMaintainer) Named(ctx context.Context, strays []pool.OrphanReplic
 
 // pauseSweep implements repair.OrphanSweeper.Rest.
 func (sm *StoreMaintainer) pauseSweep(ctx context.Context, worked time.Duration) error {
-	if time.Since(sm.sweepSaved) >= saveSweepEvery {
+	if time.Since(sm.sweepSaved) >= saveSweepInterval {
 		sm.saveSweep()
 	}
-	clock.Sleep(ctx, min(max(sweepShare*worked, sweepRest), sweepPause))
+	clock.Sleep(ctx, min(max(sweepPauseRatio*worked, sweepPauseMin), sweepPauseMax))
 	if ctx.Err() == nil && !sm.maySweep() {
 		return fault.New("sweep", fault.Busy, "it continues in the next upkeep hours")
 	}

@@ -9,8 +9,8 @@ import (
 // sweepFile, in the data directory, has the progress of the sweep. A peer may never run long enough for two passes.
 const sweepFile = "sweep.json"
 
-// saveSweepEvery is the time between two writes of sweepFile within a pass. Each takes two syncs.
-const saveSweepEvery = time.Minute
+// saveSweepInterval is the time between two writes of sweepFile within a pass. Each takes two syncs.
+const saveSweepInterval = time.Minute
 
 // saveSweep writes sweepFile. Without it, the next daemon only needs longer.
 func (sm *StoreMaintainer) saveSweep() {

@@ -26,20 +26,20 @@ func must(t *testing.T, err error) {
 // withNewIndex returns the upkeep of a store whose first disk has lost its index. away takes its further disk away.
 func withNewIndex(t *testing.T, away bool) *StoreMaintainer {
 	further := t.TempDir()
-	o := disks.Options{Data: t.TempDir(), First: segment.Options{Capacity: 256 << 20}, Grace: time.Hour,
+	opts := disks.Options{Data: t.TempDir(), First: segment.Options{Capacity: 256 << 20}, Grace: time.Hour,
 		Free: func(string) (int64, error) { return 1 << 40, nil }}
-	store, err := disks.Open(o)
+	store, err := disks.Open(opts)
 	must(t, err)
 	must(t, store.Put(t.Context(), storetest.Extent(1, 1)))
 	must(t, store.Apply([]disks.DiskSpec{{Path: further, Limit: 256 << 20}}))
-	must(t, errors.Join(store.Close(), os.RemoveAll(filepath.Join(o.Data, "blocks", "index"))))
+	must(t, errors.Join(store.Close(), os.RemoveAll(filepath.Join(opts.Data, "blocks", "index"))))
 	if away {
 		must(t, os.RemoveAll(further))
 	}
-	store, err = disks.Open(o)
+	store, err = disks.Open(opts)
 	must(t, err)
 	t.Cleanup(func() { must(t, store.Close()) })
-	return &StoreMaintainer{Dependencies: Dependencies{Data: &datadir.Dir{Path: o.Data}, Events: events.NewList()},
+	return &StoreMaintainer{Dependencies: Dependencies{Data: &datadir.Dir{Path: opts.Data}, Events: events.NewList()},
 		Blocks: store,
 		Healer: &repair.Healer{}}
 }

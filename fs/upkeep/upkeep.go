@@ -34,8 +34,8 @@ import (
 	"dfs/net/peer"
 )
 
-// disownAgain is the pause between attempts to give up replicas that a stopped block store had not synced.
-const disownAgain = 5 * time.Second
+// disownRetryPause is the pause between attempts to give up replicas that a stopped block store had not synced.
+const disownRetryPause = 5 * time.Second
 
 // Dependencies are the parts and settings of a peer that its StoreMaintainer uses.
 type Dependencies struct {
@@ -82,21 +82,21 @@ type StoreMaintainer struct {
 	dropper    repair.FreedBlockDeleter
 	sweeper    repair.OrphanSweeper
 	sweepSaved time.Time
-	looking    atomic.Bool // checkHoldings runs
-	tellers    *badReplicaReports
+	checking   atomic.Bool // checkHoldings runs
+	badReports *badReplicaReports
 
-	Synced    atomic.Uint64 // all data stored for commits up to this index is on disk
-	Dropped   atomic.Uint64 // all blocks freed up to this index are deleted
-	OnlyHere  atomic.Bool   // the block store has stopped, and no other peer has some of its unsynced extents
-	Encrypted atomic.Bool   // the disk has no plain data of users
-	olderCuts legacyCutFiles
-	endsBegun atomic.Bool    // repair.FileEndChecker.Begin has succeeded
-	storing   loggedProgress // used only by run, except for inARow
-	looked    bool           // used only by run: a stopped block store is being read completely
+	Synced          atomic.Uint64 // all data stored for commits up to this index is on disk
+	Dropped         atomic.Uint64 // all blocks freed up to this index are deleted
+	OnlyHere        atomic.Bool   // the block store has stopped, and no other peer has some of its unsynced extents
+	Encrypted       atomic.Bool   // the disk has no plain data of users
+	olderCuts       legacyCutFiles
+	endsBegun       atomic.Bool    // repair.FileEndChecker.Begin has succeeded
+	storing         loggedProgress // used only by run, except for inARow
+	scrubbedStopped bool           // used only by run: a stopped block store is being read completely
 
 	scrubOwed atomic.Bool // unverifiedFile exists, or could not be written
 	scrubPace scrubPace
-	sound     verifiedExtents
+	verified  verifiedExtents
 
 	changed    atomic.Bool   // a disk was lost or has come back, and run has not reacted yet
 	changes    atomic.Uint64 // counts the calls of disksChanged
@@ -106,10 +106,10 @@ type StoreMaintainer struct {
 	audits     sync.Map // the *repair.CopyAudit of each member or disk that is about to go, by its ID as text
 }
 
-// Open opens the block store with o, to which it adds its own callbacks. The caller runs and closes Blocks, and passes
-// every log entry to Claims and Leftovers.
-func Open(p Dependencies, o disks.Options) (_ *StoreMaintainer, err error) {
-	u := &StoreMaintainer{Dependencies: p, tellers: newBadReplicaReports()}
+// Open opens the block store with opts, to which it adds its own callbacks. The caller runs and closes Blocks, and
+// passes every log entry to Claims and Leftovers.
+func Open(p Dependencies, opts disks.Options) (_ *StoreMaintainer, err error) {
+	u := &StoreMaintainer{Dependencies: p, badReports: newBadReplicaReports()}
 	u.Leftovers.u = u
 	owed, unverified := u.loadUnverified()
 	u.scrubPace.passes.Store(owed.passes)
@@ -119,14 +119,14 @@ func Open(p Dependencies, o disks.Options) (_ *StoreMaintainer, err error) {
 	u.Claims = u.newClaims() // first, because the store reports its disks while it opens
 	u.Claims.Survey()
 
-	o.Outdated = u.pruneOutdated
-	o.Lost = u.lostBlocks
-	o.Expendable = u.expendableRoom
-	o.OnChange = u.disksChanged
-	o.Reclaims = true
-	o.First.OnBad = func(id blockstore.ID) { u.Healer.Suspect(id, 0) } // only while the store runs
-	o.First.OnIndex = func(err error) { u.quitIfCorrupt("the block index", err) }
-	u.Blocks, err = disks.Open(o)
+	opts.Outdated = u.pruneOutdated
+	opts.Lost = u.lostBlocks
+	opts.Expendable = u.expendableRoom
+	opts.OnChange = u.disksChanged
+	opts.Reclaims = true
+	opts.First.OnBad = func(id blockstore.ID) { u.Healer.Suspect(id, 0) } // only while the store runs
+	opts.First.OnIndex = func(err error) { u.quitIfCorrupt("the block index", err) }
+	u.Blocks, err = disks.Open(opts)
 	if err != nil {
 		return nil, err
 	}
@@ -134,7 +134,7 @@ func Open(p Dependencies, o disks.Options) (_ *StoreMaintainer, err error) {
 	u.held.holding = !u.Blocks.AllDisksInUse()
 	u.Pool.RecordStart(u.ID.ID(), u.Blocks.Losses())
 	u.Gate = &repair.DropCheck{Holders: u, Pool: u.Pool, Members: u.Roster.View, Indexed: u.indexedBlocks,
-		Confirm: confirmLoss}
+		Confirm: confirmLossAfter}
 	u.Healer = u.newHealer()
 	u.Scrubber = u.newScrubber() // uses the healer
 
@@ -201,18 +201,18 @@ func (sm *StoreMaintainer) run(ctx context.Context) error {
 			verified = sm.verifyAfterStart(ctx)
 		}
 
-		_, there := roster.Others(new(sm.Roster.View()), sm.ID.ID())
-		if len(there) > present {
+		_, answering := roster.Others(new(sm.Roster.View()), sm.ID.ID())
+		if len(answering) > present {
 			sm.Healer.Retry()
 		}
-		present = len(there)
+		present = len(answering)
 
 		deletable := sm.storeLogged(ctx)
 		at := sm.Store.Applied.Index()
 		if verified && sm.checkHoldings(ctx) {
 			sm.Checked(ctx)
 			if time.Now().After(syncing) && !sm.syncOwn(ctx, at) {
-				syncing = time.Now().Add(disownAgain)
+				syncing = time.Now().Add(disownRetryPause)
 			}
 		}
 
@@ -274,10 +274,10 @@ func (sm *StoreMaintainer) SurveyBriefly(ctx context.Context) {
 // checkHoldings checks that the store has the extents that new commits name, and continues the survey. It reports
 // whether all new ones were checked.
 func (sm *StoreMaintainer) checkHoldings(ctx context.Context) (done bool) {
-	if sm.looking.Swap(true) { // SurveyBriefly runs beside the regular calls
+	if sm.checking.Swap(true) { // SurveyBriefly runs beside the regular calls
 		return false
 	}
-	defer sm.looking.Store(false)
+	defer sm.checking.Store(false)
 
 	lost := 0
 	err := error(nil)
@@ -301,12 +301,12 @@ func (sm *StoreMaintainer) checkHoldings(ctx context.Context) (done bool) {
 
 // syncOwn syncs the extents that were stored for commits up to the given index, if a commit is not known to be on disk.
 // It returns false if the block store has stopped and no other peer has some unsynced extents.
-func (sm *StoreMaintainer) syncOwn(ctx context.Context, at uint64) bool {
+func (sm *StoreMaintainer) syncOwn(ctx context.Context, index uint64) bool {
 	v := sm.Store.FullView(0)
 	_, waiting, err := v.UnsyncedCommits()
 	missed, missedErr := v.Missed(sm.ID.ID(), 0, 1)
 	v.Close()
-	if err != nil || missedErr != nil || (!waiting && len(missed) == 0) || at == sm.Synced.Load() {
+	if err != nil || missedErr != nil || (!waiting && len(missed) == 0) || index == sm.Synced.Load() {
 		return true
 	}
 
@@ -314,7 +314,7 @@ func (sm *StoreMaintainer) syncOwn(ctx context.Context, at uint64) bool {
 		return false // or until this peer ends, which does not change the disk
 	}
 	if !sm.changed.Load() { // a lost disk may have had unsynced extents
-		sm.Synced.Store(at)
+		sm.Synced.Store(index)
 	}
 	return true
 }
@@ -353,17 +353,17 @@ func newElsewhereCheck(view cluster.View,
 	ask func(
 		context.Context, cluster.PeerID, ExamineRequest,
 	) (*ExamineReply, error)) func(context.Context, extent.Extent) bool {
-	there := map[cluster.PeerID]bool{}
+	reachable := map[cluster.PeerID]bool{}
 	for _, p := range view.Peers {
-		there[p.ID] = p.ID != view.Self && p.Seen == cluster.Alive
+		reachable[p.ID] = p.ID != view.Self && p.Seen == cluster.Alive
 	}
 	return func(ctx context.Context, e extent.Extent) bool {
 		return slices.ContainsFunc(e.Holders(), func(id cluster.PeerID) bool {
-			if !there[id] {
+			if !reachable[id] {
 				return false
 			}
 			has, err := ask(ctx, id, ExamineRequest{Extent: e.Span.Extent, Quick: true})
-			there[id] = err == nil
+			reachable[id] = err == nil
 			return err == nil &&
 				has.Live.Minus(has.Bad).Covers(blockset.Run{First: e.Span.First, End: e.Span.First + e.Span.Count})
 		})
@@ -373,9 +373,9 @@ func newElsewhereCheck(view cluster.View,
 // scrubStoppedStore scrubs a stopped block store once. Extents that its disk no longer returns are copied again from
 // others.
 func (sm *StoreMaintainer) scrubStoppedStore() {
-	if sm.looked {
+	if sm.scrubbedStopped {
 		return
 	}
-	sm.looked = true
+	sm.scrubbedStopped = true
 	sm.StartScrub()
 }

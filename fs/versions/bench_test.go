@@ -45,7 +45,7 @@ func newBench(b *testing.B) *bench {
 	r.must(err)
 	_, err = r.Propose(state.Encode(state.SetLevel{Level: level.Newest}))
 	r.must(err)
-	r.do(meta.SetTrash{Dir: meta.Root, Keep: trash.Default})
+	r.do(meta.SetTrash{Dir: meta.Root, Keep: trash.DefaultRetention})
 	return r
 }
 

@@ -20,7 +20,7 @@ func (h *FileHistory) chooseVersion(p pathHistory, at meta.Time) (none Version, 
 	}
 
 	next := p.now // the first inode that had the path after that time
-	for _, v := range slices.Backward(p.kept) {
+	for _, v := range slices.Backward(p.trashed) {
 		if v.Replaced <= at {
 			last = v
 			break
@@ -76,12 +76,12 @@ func (p pathHistory) mayBeNewerThan(at meta.Time, v Version) bool {
 	if v.Snapshot == nil || v.Snapshot.Time >= at || p.now.Btime <= at || p.now.HasReplaced() {
 		return false
 	}
-	return !slices.ContainsFunc(p.kept, func(kept Version) bool { return kept.Btime <= at && at < kept.Replaced })
+	return !slices.ContainsFunc(p.trashed, func(kept Version) bool { return kept.Btime <= at && at < kept.Replaced })
 }
 
 // movedHereAfter reports whether the present file existed at a time, while another file had its path.
 func (p pathHistory) movedHereAfter(at meta.Time) bool {
-	return p.now.Btime <= at && slices.ContainsFunc(p.kept, func(v Version) bool {
+	return p.now.Btime <= at && slices.ContainsFunc(p.trashed, func(v Version) bool {
 		return v.Replaced > at && v.Btime <= at && v.Btime != p.now.Btime
 	})
 }

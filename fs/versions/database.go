@@ -24,8 +24,8 @@ var (
 	journalSuffixes = []string{"-wal", "-journal", "-shm", ".wal"}
 )
 
-// units has the names by which the directory of a database or of a repository is known.
-var units = []struct {
+// unitMarkers has the names by which the directory of a database or of a repository is known.
+var unitMarkers = []struct {
 	cause SkipCause
 	names []string
 }{
@@ -43,7 +43,7 @@ func (h *FileHistory) unitOf(dir pathHistory) (SkipCause, error) {
 	if path.Base(dir.path) == ".git" {
 		return Repository, nil
 	}
-	for _, unit := range units {
+	for _, unit := range unitMarkers {
 		found := 0
 		for _, name := range unit.names {
 			p, err := h.child(dir, name)

@@ -25,7 +25,7 @@ func (pl *restorePlanner) mayDiffer(p pathHistory, v Version) (bool, error) {
 	mayBeNewer := func(entry Version) bool {
 		return saveIDOf(entry) == saveIDOf(v) && entry.DataTime == v.DataTime && !pl.writtenInTime(p, entry)
 	}
-	return slices.ContainsFunc(p.kept, mayBeNewer), nil
+	return slices.ContainsFunc(p.trashed, mayBeNewer), nil
 }
 
 // mayBeOlder reports whether nothing shows that the contents of an earlier snapshot lasted until the time of the plan.

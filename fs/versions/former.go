@@ -127,7 +127,7 @@ func (h *FileHistory) dateBackups(dir pathHistory, p *pathHistory) error {
 	isBackup := func(v Version) bool {
 		return !v.Aside.HasSuccessor() && strings.HasSuffix(v.Entry.LastName(), trash.BackupSuffix)
 	}
-	if !slices.ContainsFunc(p.kept, isBackup) {
+	if !slices.ContainsFunc(p.trashed, isBackup) {
 		return nil
 	}
 
@@ -138,11 +138,11 @@ func (h *FileHistory) dateBackups(dir pathHistory, p *pathHistory) error {
 	}
 
 	slices.Sort(births)
-	for i, v := range p.kept {
+	for i, v := range p.trashed {
 		if next, _ := slices.BinarySearch(births, v.Btime+1); isBackup(v) && next < len(births) {
-			p.kept[i].Replaced = min(v.Replaced, births[next])
+			p.trashed[i].Replaced = min(v.Replaced, births[next])
 		}
 	}
-	slices.SortStableFunc(p.kept, func(a, b Version) int { return cmp.Compare(a.Replaced, b.Replaced) })
+	slices.SortStableFunc(p.trashed, func(a, b Version) int { return cmp.Compare(a.Replaced, b.Replaced) })
 	return err
 }

@@ -150,7 +150,7 @@ func TestABackupStaysARemovedFile(t *testing.T) {
 	s.must(err)
 	e := sources.InTrash.Entry
 	removed := sources.InTrash.Replaced
-	if e == nil || e.Name != "x.bak" || e.IsVersion() || removed != s.now || e.Key.Keep != trash.Default {
+	if e == nil || e.Name != "x.bak" || e.IsVersion() || removed != s.now || e.Key.Keep != trash.DefaultRetention {
 		t.Fatalf("the trash has %+v", e)
 	}
 

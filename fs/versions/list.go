@@ -16,8 +16,8 @@ import (
 	"dfs/net/fault"
 )
 
-// page is the number of names or extents that are read at once.
-const page = 1024
+// pageSize is the number of names or extents that are read at once.
+const pageSize = 1024
 
 // List returns the present file, which may be absent, and the earlier contents that the user may read. Each is listed
 // once, and the newest is first. Errors: fault.NotExist, IsDir, Permission.
@@ -155,7 +155,7 @@ func (h *FileHistory) find(ctx context.Context, at, id string) (p pathHistory, v
 		return p, v, p.needFile()
 	}
 
-	for _, v := range slices.Concat(p.kept, p.snapshots) {
+	for _, v := range slices.Concat(p.trashed, p.snapshots) {
 		if (v.Type != meta.File && v.Type != meta.Symlink) || v.ID() != id {
 			continue
 		}
@@ -188,7 +188,7 @@ func (h *FileHistory) hashMap(v Version) (mapHash, error) {
 	endRun := func() { fmt.Fprintln(sum, run.Off, run.Span.Extent[:], run.Span.First, run.Span.Count, run.Tail) }
 
 	for off := int64(0); ; {
-		pieces, err := h.View.ExtentsFrom(v.Ino, off, page)
+		pieces, err := h.View.ExtentsFrom(v.Ino, off, pageSize)
 		for _, e := range pieces {
 			off = e.End()
 			if e.Inline != "" {
@@ -206,7 +206,7 @@ func (h *FileHistory) hashMap(v Version) (mapHash, error) {
 			endRun()
 			run = e
 		}
-		if err != nil || len(pieces) < page {
+		if err != nil || len(pieces) < pageSize {
 			endRun()
 			return mapHash(sum.Sum(nil)), err
 		}

@@ -54,7 +54,7 @@ func (pl *restorePlanner) versionToRestore(ctx context.Context, p pathHistory) (
 // rights is first.
 func (pl *restorePlanner) directoriesAt(p pathHistory) (list []Version) {
 	removed := meta.Time(math.MinInt64)
-	for _, v := range p.kept {
+	for _, v := range p.trashed {
 		if v.Replaced <= pl.At {
 			removed = v.Replaced
 		} else if v.Type == meta.Dir && v.Btime <= pl.At {
@@ -127,7 +127,7 @@ func (pl *restorePlanner) planDirectory(p pathHistory, s *RestoreStep) error {
 	if err != nil {
 		return err
 	}
-	s.in, err = pl.targetDirAt(s.Path, way)
+	s.dir, err = pl.targetDirAt(s.Path, way)
 	if err != nil {
 		return err
 	}
@@ -187,14 +187,14 @@ func (pl *restorePlanner) droppedFrom(dir meta.Ino, at meta.Time) (names int) {
 func (p pathHistory) onlyInSnapshots(at meta.Time) bool {
 	v := p.newestInSnapshot()
 	return v.Ino != 0 && v.FirstBirth() <= at && meta.LiveIno(v.Ino) != p.now.Ino && !p.now.EverReplaced() &&
-		!slices.ContainsFunc(p.kept, func(kept Version) bool { return !kept.Entry.Origin.Replaced() })
+		!slices.ContainsFunc(p.trashed, func(kept Version) bool { return !kept.Entry.Origin.Replaced() })
 }
 
 // noteDropped names a directory if the trash has dropped more of its names than snapshots have made up for. The trash
 // knows only their number. before is the value of pl.madeUp before the directory was planned.
 func (pl *restorePlanner) noteDropped(dir pathHistory, before int) error {
 	dropped := 0
-	for _, v := range append([]Version{dir.now}, dir.kept...) {
+	for _, v := range append([]Version{dir.now}, dir.trashed...) {
 		dropped += pl.droppedFrom(v.Ino, pl.At)
 	}
 	lacking := dropped - (pl.madeUp - before)

@@ -21,7 +21,7 @@ func (p pathHistory) lastDirectory() meta.Ino {
 	if p.now.Type == meta.Dir {
 		return p.now.Ino
 	}
-	for _, v := range slices.Backward(p.kept) {
+	for _, v := range slices.Backward(p.trashed) {
 		if v.Type == meta.Dir {
 			return v.Ino
 		}
@@ -72,8 +72,8 @@ func (h *FileHistory) followMovedDir(p *pathHistory) error {
 
 // inSnapshot returns a directory as s has it. It is absent unless the user may reach it by its path in s.
 func (h *FileHistory) inSnapshot(s *Snapshot, dir meta.Ino) (v Version, _ error) {
-	below, there, err := h.View.PathIn(s.Snapshot, dir)
-	if err != nil || !there || !isWithin(h.Within, path.Join(s.Top, below)) {
+	below, found, err := h.View.PathIn(s.Snapshot, dir)
+	if err != nil || !found || !isWithin(h.Within, path.Join(s.Top, below)) {
 		return v, err
 	}
 	v.Snapshot = s

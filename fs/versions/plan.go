@@ -68,19 +68,19 @@ type RestoreStep struct {
 	Aside    string     // the new name of that file, if it does not go to the trash
 	Narrowed bool       // fewer people may read it, because they could not read the version
 
-	in         *targetDir // for a directory, itself
+	dir        *targetDir // for a directory, itself
 	attributes inodeAttributes
 	movedHere  bool     // Over is no later save, but another file of that time
 	doubtful   bool     // see mayDiffer
 	hidden     string   // its name until its unit is whole
-	made       meta.Ino // 0 until it is done
+	created    meta.Ino // 0 until it is done
 }
 
 // entry returns the name under which a step that replaces nothing creates its inode.
 func (s *RestoreStep) entry() meta.NameInDir {
-	in := s.in
+	in := s.dir
 	if s.From.Type == meta.Dir {
-		in = in.up
+		in = in.parent
 	}
 	return meta.NameInDir{Dir: in.ino, Name: cmp.Or(s.hidden, path.Base(s.Path))}
 }
@@ -91,7 +91,7 @@ type targetDir struct {
 	ino      meta.Ino   // 0 until it is created
 
 	// Only for one that is missing:
-	up         *targetDir
+	parent     *targetDir
 	name       string
 	attributes inodeAttributes
 }
@@ -118,23 +118,23 @@ type restorePlanner struct {
 }
 
 // PlanRestore plans a restore. Errors: fault.NotExist, IsDir, Exist (To), Permission, Refused (a database), TooBig.
-func (h *FileHistory) PlanRestore(ctx context.Context, ask RestoreRequest) (*RestorePlan, error) {
-	pl := &restorePlanner{FileHistory: h, RestoreRequest: ask, dirs: map[string]*targetDir{},
+func (h *FileHistory) PlanRestore(ctx context.Context, req RestoreRequest) (*RestorePlan, error) {
+	pl := &restorePlanner{FileHistory: h, RestoreRequest: req, dirs: map[string]*targetDir{},
 		moved: map[meta.Ino]bool{}}
-	if ask.Newest {
+	if req.Newest {
 		return &pl.plan, pl.planFromNewest(ctx)
 	}
 
-	if ask.ID != "" {
-		p, v, err := h.find(ctx, ask.Path, ask.ID)
+	if req.ID != "" {
+		p, v, err := h.find(ctx, req.Path, req.ID)
 		if err != nil {
 			return nil, err
 		}
 		return &pl.plan, pl.planSingleFile(ctx, p, v)
 	}
 
-	h.Snapshots = nearestSnapshots(h.Snapshots, ask.At, byCoverage)
-	p, err := h.loadTrash(ctx, ask.Path, ask.At)
+	h.Snapshots = nearestSnapshots(h.Snapshots, req.At, byCoverage)
+	p, err := h.loadTrash(ctx, req.Path, req.At)
 	if err != nil {
 		return nil, err
 	}
@@ -142,14 +142,14 @@ func (h *FileHistory) PlanRestore(ctx context.Context, ask RestoreRequest) (*Res
 	if p.isFolder() {
 		return &pl.plan, pl.planTopFolder(ctx, p)
 	}
-	if ask.OnlyMissing {
+	if req.OnlyMissing {
 		return nil, fault.New("restore", fault.NotDir, "%q", p.path)
 	}
 	if err := p.needFile(); err != nil {
 		return nil, err
 	}
 
-	v, err := h.chooseReadable(ctx, p, ask.At)
+	v, err := h.chooseReadable(ctx, p, req.At)
 	if err != nil {
 		return &pl.plan, pl.skip(p.path, err)
 	}
@@ -355,12 +355,12 @@ func (h *FileHistory) listNames(dir Version, at string) (names []string, _ error
 	err := h.requireRights(dir.Inode, acl.MayRead|acl.MaySearch, at)
 	for after, more := meta.DirCursor(0), true; more && err == nil; {
 		var list []meta.Dentry
-		list, err = h.View.ListBare(dir.Ino, after, page)
+		list, err = h.View.ListBare(dir.Ino, after, pageSize)
 		for _, e := range list {
 			names = append(names, e.Name)
 			after = e.Cursor
 		}
-		more = len(list) == page
+		more = len(list) == pageSize
 	}
 	return names, err
 }
@@ -453,7 +453,7 @@ func (pl *restorePlanner) planFile(ctx context.Context, dir, p pathHistory) erro
 
 // checkNotTaken returns Taken if p was removed after the time of the plan, and has other contents now.
 func (pl *restorePlanner) checkNotTaken(ctx context.Context, p pathHistory) error {
-	for _, v := range p.kept {
+	for _, v := range p.trashed {
 		removed := v.Entry.Path == p.path && !v.Entry.Origin.Replaced() && !v.Entry.Origin.Temporary()
 		if !removed || v.Entry.Time <= pl.At {
 			continue
@@ -497,26 +497,26 @@ func (pl *restorePlanner) addStep(ctx context.Context, p pathHistory, v Version)
 	if err != nil {
 		return err
 	}
-	s.in, err = pl.targetDirAt(path.Dir(s.Path), way)
+	s.dir, err = pl.targetDirAt(path.Dir(s.Path), way)
 	if err != nil {
 		return err
 	}
 
-	if !isCopy && !pl.Newest && s.Over.Ino == 0 && s.in.up == nil && v.hasOtherNames() {
+	if !isCopy && !pl.Newest && s.Over.Ino == 0 && s.dir.parent == nil && v.hasOtherNames() {
 		return HardLinks
 	}
 
 	if s.Over.Ino != 0 {
 		s.movedHere = pl.ID == "" && p.movedHereAfter(pl.At)
-		s.attributes, err = pl.replacementAttrs(p.now, v, s.in.existing)
+		s.attributes, err = pl.replacementAttrs(p.now, v, s.dir.existing)
 	} else {
-		s.attributes, err = pl.newInodeAttrs(v.Inode, s.in.existing, isCopy)
+		s.attributes, err = pl.newInodeAttrs(v.Inode, s.dir.existing, isCopy)
 	}
 	if err != nil {
 		return err
 	}
-	if s.in.up != nil {
-		s.attributes.layout = s.in.attributes.layout
+	if s.dir.parent != nil {
+		s.attributes.layout = s.dir.attributes.layout
 	}
 
 	if err := pl.narrowRights(ctx, p, s); err != nil {
@@ -554,9 +554,9 @@ func (pl *restorePlanner) targetDirAt(at string, models []meta.Inode) (*targetDi
 	case p.now.Ino != 0 || len(models) == 0:
 		err = OtherType
 	default:
-		d.up, err = pl.targetDirAt(path.Dir(at), models[1:])
+		d.parent, err = pl.targetDirAt(path.Dir(at), models[1:])
 		if err == nil {
-			d.existing = d.up.existing
+			d.existing = d.parent.existing
 			d.attributes, err = pl.newInodeAttrs(models[0], d.existing, pl.To != "")
 		}
 	}

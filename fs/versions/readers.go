@@ -10,12 +10,12 @@ import (
 
 // narrowRights takes rights from the file of a step, or returns Readers if that does not help.
 func (h *FileHistory) narrowRights(ctx context.Context, p pathHistory, s *RestoreStep) error {
-	dirs, err := h.accessOnWay(s.in.existing.Ino, nil)
+	dirs, err := h.accessOnWay(s.dir.existing.Ino, nil)
 	if err != nil {
 		return err
 	}
-	for d := s.in; d.up != nil; d = d.up {
-		dirs = append(dirs, s.in.existing.AccessInside(d.attributes.FilePerms, meta.Dir))
+	for d := s.dir; d.parent != nil; d = d.parent {
+		dirs = append(dirs, s.dir.existing.AccessInside(d.attributes.FilePerms, meta.Dir))
 	}
 
 	guards, err := h.guardsOf(ctx, p, s.From)
@@ -38,7 +38,7 @@ func (h *FileHistory) narrowRights(ctx context.Context, p pathHistory, s *Restor
 	for _, bits := range withdrawals {
 		file := s.attributes.FilePerms
 		file.Mode &^= bits
-		now := acl.AccessPath{File: s.in.existing.AccessInside(file, s.From.Type), Way: dirs}
+		now := acl.AccessPath{File: s.dir.existing.AccessInside(file, s.From.Type), Way: dirs}
 		if !slices.ContainsFunc(before, func(was acl.AccessPath) bool { return now.WiderThan(was, h.Who.UID) }) {
 			s.Narrowed = bits != 0
 			s.attributes.Mode = file.Mode
@@ -52,8 +52,8 @@ func (h *FileHistory) narrowRights(ctx context.Context, p pathHistory, s *Restor
 // has become. Somebody may have made that one private since.
 func (h *FileHistory) guardsOf(ctx context.Context, p pathHistory, v Version) ([]Version, error) {
 	guards := []Version{v, p.now}
-	if p.now.Ino == 0 && len(p.kept) > 0 {
-		guards = append(guards, p.kept[len(p.kept)-1])
+	if p.now.Ino == 0 && len(p.trashed) > 0 {
+		guards = append(guards, p.trashed[len(p.trashed)-1])
 	}
 	if v.Entry != nil {
 		file, err := h.bin.FileOf(ctx, *v.Entry)

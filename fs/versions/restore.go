@@ -22,11 +22,11 @@ import (
 )
 
 const (
-	atOnce      = 32   // files that are restored together, after one question about their writers
-	askedAtOnce = 4096 // files in one question of Review
-	asideSuffix = ".before-restore"
+	restoreBatchSize = 32   // files that are restored together, after one question about their writers
+	reviewBatchSize  = 4096 // files in one question of Review
+	asideSuffix      = ".before-restore"
 
-	namingWithin = time.Minute // for the ops that must follow each other even if the user has left
+	namingTimeout = time.Minute // for the ops that must follow each other even if the user has left
 )
 
 // Restorer carries out plans. It checks no rights.
@@ -47,7 +47,7 @@ type Restorer struct {
 
 // Review skips the files that are being written, and sets those aside that must not go to the trash.
 func (r *Restorer) Review(ctx context.Context, p *RestorePlan) error {
-	err := p.forEachBatch(askedAtOnce, func(steps []*RestoreStep, failures []error) error {
+	err := p.forEachBatch(reviewBatchSize, func(steps []*RestoreStep, failures []error) error {
 		return r.findWriters(ctx, steps, failures)
 	})
 	if err != nil {
@@ -69,13 +69,13 @@ func (r *Restorer) Review(ctx context.Context, p *RestorePlan) error {
 		if s.Over.Ino == 0 {
 			continue
 		}
-		if _, known := trashes[s.in]; !known {
-			trashes[s.in], err = r.trashStateOf(v, s.in.existing, replaced)
+		if _, known := trashes[s.dir]; !known {
+			trashes[s.dir], err = r.trashStateOf(v, s.dir.existing, replaced)
 			if err != nil {
 				return err
 			}
 		}
-		if !trashes[s.in].keeps(s.Over) || s.movedHere {
+		if !trashes[s.dir].keeps(s.Over) || s.movedHere {
 			s.Aside = asideName(v, s)
 		}
 	}
@@ -104,7 +104,7 @@ func asideName(v *meta.FullView, s *RestoreStep) string {
 		if room := meta.NameMax - len(suffix); len(name) > room {
 			name = strings.ToValidUTF8(name[:room], "")
 		}
-		if _, err := v.Lookup(s.in.ino, name+suffix); err != nil {
+		if _, err := v.Lookup(s.dir.ino, name+suffix); err != nil {
 			return name + suffix
 		}
 		suffix = fmt.Sprint(asideSuffix, "-", n)
@@ -160,7 +160,7 @@ func (r *Restorer) Run(ctx context.Context, p *RestorePlan) error {
 	p.hideUnits()
 	defer r.finishUnits(ctx, p)
 	linked := map[meta.Ino]*RestoreStep{}
-	return p.forEachBatch(atOnce, func(steps []*RestoreStep, failures []error) error {
+	return p.forEachBatch(restoreBatchSize, func(steps []*RestoreStep, failures []error) error {
 		if err := r.findWriters(ctx, steps, failures); err != nil {
 			return err
 		}
@@ -168,7 +168,7 @@ func (r *Restorer) Run(ctx context.Context, p *RestorePlan) error {
 		var running sync.WaitGroup
 		for i, s := range steps {
 			if failures[i] == nil {
-				failures[i] = r.ensureDir(ctx, s.in)
+				failures[i] = r.ensureDir(ctx, s.dir)
 			}
 			switch {
 			case failures[i] != nil:
@@ -188,7 +188,7 @@ func (r *Restorer) Run(ctx context.Context, p *RestorePlan) error {
 // retrySingly repeats the steps that a quota has refused, because the others may have made room since.
 func (r *Restorer) retrySingly(ctx context.Context, steps []*RestoreStep, failures []error) {
 	for i, s := range steps {
-		if errors.Is(failures[i], fault.Quota) && s.in.ino != 0 && len(steps) > 1 {
+		if errors.Is(failures[i], fault.Quota) && s.dir.ino != 0 && len(steps) > 1 {
 			failures[i] = r.restore(ctx, s)
 		}
 	}
@@ -212,18 +212,18 @@ func (r *Restorer) ensureDir(ctx context.Context, d *targetDir) error {
 	if d.ino != 0 {
 		return nil
 	}
-	if err := r.ensureDir(ctx, d.up); err != nil {
+	if err := r.ensureDir(ctx, d.parent); err != nil {
 		return err
 	}
-	made, err := r.apply(ctx, meta.Create{Dir: d.up.ino, Name: d.name, Type: meta.Dir, Mode: 0o700,
-		UID: d.attributes.UID, GID: d.attributes.GID, Time: r.Now()}, d.up.ino)
+	created, err := r.apply(ctx, meta.Create{Dir: d.parent.ino, Name: d.name, Type: meta.Dir, Mode: 0o700,
+		UID: d.attributes.UID, GID: d.attributes.GID, Time: r.Now()}, d.parent.ino)
 	if err != nil {
 		return err
 	}
-	if err := r.setAttributes(ctx, made.Inode, d.attributes); err != nil {
+	if err := r.setAttributes(ctx, created.Inode, d.attributes); err != nil {
 		return err
 	}
-	d.ino = made.Inode.Ino
+	d.ino = created.Inode.Ino
 	return nil
 }
 
@@ -266,8 +266,8 @@ func (r *Restorer) setAttributes(ctx context.Context, n meta.Inode, a inodeAttri
 // makes a copy. done has those steps by their versions.
 func (r *Restorer) restoreLinked(ctx context.Context, s *RestoreStep, done map[meta.Ino]*RestoreStep) error {
 	first := done[s.From.Ino]
-	if first != nil && first.in.existing.Ino == s.in.existing.Ino && first.attributes.Mode == s.attributes.Mode {
-		return r.linkDraft(ctx, s, first.made)
+	if first != nil && first.dir.existing.Ino == s.dir.existing.Ino && first.attributes.Mode == s.attributes.Mode {
+		return r.linkDraft(ctx, s, first.created)
 	}
 	err := r.restore(ctx, s)
 	if err == nil {
@@ -280,7 +280,7 @@ func (r *Restorer) restoreLinked(ctx context.Context, s *RestoreStep, done map[m
 func (r *Restorer) restore(ctx context.Context, s *RestoreStep) error {
 	switch s.From.Type {
 	case meta.Dir:
-		s.made = s.in.ino
+		s.created = s.dir.ino
 		return nil
 	case meta.Symlink:
 		e := s.entry()
@@ -288,7 +288,7 @@ func (r *Restorer) restore(ctx context.Context, s *RestoreStep) error {
 		link, err := r.apply(ctx, meta.Create{Dir: e.Dir, Name: e.Name, Type: meta.Symlink, Target: s.From.Target,
 			Mode: s.From.Mode, UID: a.UID, GID: a.GID, Time: r.Now()}, e.Dir)
 		if err == nil {
-			s.made = link.Inode.Ino
+			s.created = link.Inode.Ino
 		}
 		return err
 	}
@@ -297,19 +297,19 @@ func (r *Restorer) restore(ctx context.Context, s *RestoreStep) error {
 
 // restoreFile fills a file without a name, and then puts it in place.
 func (r *Restorer) restoreFile(ctx context.Context, s *RestoreStep) error {
-	if err := r.Undelegate(ctx, s.in.ino, meta.LiveIno(s.From.Ino)); err != nil {
+	if err := r.Undelegate(ctx, s.dir.ino, meta.LiveIno(s.From.Ino)); err != nil {
 		return err
 	}
 
 	a := s.attributes
-	file := meta.Create{Dir: s.in.ino, Mode: a.Mode, UID: a.UID, GID: a.GID, Time: r.Now()}
+	file := meta.Create{Dir: s.dir.ino, Mode: a.Mode, UID: a.UID, GID: a.GID, Time: r.Now()}
 	prepare := func(draft meta.Inode) error { return r.setAttributes(ctx, draft, a) }
 	return r.FS.CreateDraft(ctx, s.From.Inode, file, prepare, func(draft meta.Inode) error {
 		_, err := r.Apply(ctx, meta.SetAttr{Ino: draft.Ino, Mask: meta.SetMtime, Mtime: s.From.Mtime, Time: r.Now()})
 		if err != nil {
 			return err
 		}
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), namingWithin)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), namingTimeout)
 		defer cancel()
 		return r.linkDraft(ctx, s, draft.Ino)
 	})
@@ -324,14 +324,14 @@ func (r *Restorer) linkDraft(ctx context.Context, s *RestoreStep, draft meta.Ino
 		err = r.replace(ctx, s, draft)
 	}
 	if err == nil {
-		s.made = draft
+		s.created = draft
 	}
 	return err
 }
 
 // replace puts the draft in the place of the present file, unless that has changed since the plan.
 func (r *Restorer) replace(ctx context.Context, s *RestoreStep, draft meta.Ino) error {
-	dir := s.in.ino
+	dir := s.dir.ino
 	name := path.Base(s.Path)
 	via := cmp.Or(s.Aside, cluster.RestorePrefix+rand.Text())
 	if s.Aside == "" && r.Level.Level() >= level.WayBack {
@@ -360,7 +360,7 @@ func (r *Restorer) replace(ctx context.Context, s *RestoreStep, draft meta.Ino) 
 
 // displace proposes the op that takes the path from the present file, so that this file is kept for the full time.
 func (r *Restorer) displace(ctx context.Context, s *RestoreStep, opAt func(meta.Time) meta.Op) error {
-	if err := r.Undelegate(ctx, s.in.ino, s.Over.Ino); err != nil {
+	if err := r.Undelegate(ctx, s.dir.ino, s.Over.Ino); err != nil {
 		return err
 	}
 	if err := r.checkUnchanged(s); err != nil {
@@ -374,7 +374,7 @@ func (r *Restorer) displace(ctx context.Context, s *RestoreStep, opAt func(meta.
 		}
 		defer r.setBirth(ctx, s.Over.Ino, s.Over.Btime)
 	}
-	_, err := r.apply(ctx, opAt(r.Now()), s.in.ino, s.Over.Ino)
+	_, err := r.apply(ctx, opAt(r.Now()), s.dir.ino, s.Over.Ino)
 	return err
 }
 
@@ -393,7 +393,7 @@ func (r *Restorer) checkUnchanged(s *RestoreStep) error {
 	if err != nil {
 		return err
 	}
-	dir, err := v.Stat(s.in.ino)
+	dir, err := v.Stat(s.dir.ino)
 	if err != nil {
 		return err
 	}

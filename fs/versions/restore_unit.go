@@ -25,7 +25,7 @@ func (p *RestorePlan) hideUnits() {
 			}
 			s.hidden = cluster.RestorePrefix + rand.Text()
 			if s.From.Type == meta.Dir {
-				s.in.name = s.hidden
+				s.dir.name = s.hidden
 			}
 		}
 	}
@@ -35,7 +35,7 @@ func (p *RestorePlan) hideUnits() {
 // is taken. After any other error the unit stays, because its rename may still take effect.
 func (r *Restorer) finishUnits(ctx context.Context, p *RestorePlan) {
 	ctx = context.WithoutCancel(ctx)
-	undone := func(s *RestoreStep) bool { return s.made == 0 }
+	undone := func(s *RestoreStep) bool { return s.created == 0 }
 	for _, unit := range p.units {
 		err := errPartOfUnit
 		if slices.ContainsFunc(unit, undone) {
@@ -47,7 +47,7 @@ func (r *Restorer) finishUnits(ctx context.Context, p *RestorePlan) {
 		}
 		p.Skips = append(p.Skips, skipFor(unit[0].Path, err))
 		for _, s := range unit {
-			s.made = 0
+			s.created = 0
 		}
 	}
 	p.Steps = slices.DeleteFunc(p.Steps, undone)
@@ -55,7 +55,7 @@ func (r *Restorer) finishUnits(ctx context.Context, p *RestorePlan) {
 
 // revealUnit names a database after its journals.
 func (r *Restorer) revealUnit(ctx context.Context, unit []*RestoreStep) error {
-	ctx, cancel := context.WithTimeout(ctx, namingWithin)
+	ctx, cancel := context.WithTimeout(ctx, namingTimeout)
 	defer cancel()
 	tops := slices.DeleteFunc(slices.Clone(unit), func(s *RestoreStep) bool { return s.hidden == "" })
 	for _, s := range tops { // a database that was created since the plan would replay the old journal
@@ -66,7 +66,7 @@ func (r *Restorer) revealUnit(ctx context.Context, unit []*RestoreStep) error {
 	for _, s := range slices.Backward(tops) {
 		e := s.entry()
 		_, err := r.apply(ctx, meta.Rename{OldDir: e.Dir, OldName: e.Name, NewDir: e.Dir, NewName: path.Base(s.Path),
-			Ino: s.made, Flags: meta.RenameNoReplace, Time: r.Now()}, e.Dir)
+			Ino: s.created, Flags: meta.RenameNoReplace, Time: r.Now()}, e.Dir)
 		if err != nil {
 			return err
 		}
@@ -99,16 +99,16 @@ func (r *Restorer) checkNameFree(ctx context.Context, s *RestoreStep) error {
 // discardUnit removes the copies that were made for a unit. It goes on after an error, because SQLite may have removed
 // or replaced a journal that had its name already.
 func (r *Restorer) discardUnit(ctx context.Context, unit []*RestoreStep) {
-	ctx, cancel := context.WithTimeout(ctx, namingWithin)
+	ctx, cancel := context.WithTimeout(ctx, namingTimeout)
 	defer cancel()
 	for _, s := range slices.Backward(unit) {
-		if s.made == 0 {
+		if s.created == 0 {
 			continue
 		}
 		e := s.entry()
-		var op meta.Op = meta.Unlink{Dir: e.Dir, Name: e.Name, Ino: s.made, Time: r.Now()}
+		var op meta.Op = meta.Unlink{Dir: e.Dir, Name: e.Name, Ino: s.created, Time: r.Now()}
 		if s.From.Type == meta.Dir {
-			op = meta.Rmdir{Dir: e.Dir, Name: e.Name, Ino: s.made, Time: r.Now()}
+			op = meta.Rmdir{Dir: e.Dir, Name: e.Name, Ino: s.created, Time: r.Now()}
 		}
 		if _, err := r.apply(ctx, op, e.Dir); err != nil && ctx.Err() != nil {
 			return

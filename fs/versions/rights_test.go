@@ -36,7 +36,7 @@ func newSchoolAt(t *testing.T, format uint32) *school {
 	s.must(err)
 	_, err = s.Propose(state.Encode(state.SetLevel{Level: format}))
 	s.must(err)
-	s.do(meta.SetTrash{Dir: meta.Root, Keep: trash.Default})
+	s.do(meta.SetTrash{Dir: meta.Root, Keep: trash.DefaultRetention})
 	s.do(meta.SetAttr{Ino: meta.Root, Mask: meta.SetUID, UID: teacher})
 	s.create("/out", meta.Dir, 0o777)
 	return s

@@ -55,17 +55,17 @@ func (h *FileHistory) Sources(ctx context.Context, at string) (s RestoreSources,
 	s.Present = p.now.Inode
 	s.InSnapshot = p.newestInSnapshot()
 	if v := s.InSnapshot; v.Type == meta.Dir {
-		below, there, err := h.View.PathIn(v.Snapshot.Snapshot, meta.LiveIno(v.Ino))
+		below, found, err := h.View.PathIn(v.Snapshot.Snapshot, meta.LiveIno(v.Ino))
 		if err != nil {
 			return s, err
 		}
 		s.PathThen = at
-		if there {
+		if found {
 			s.PathThen = path.Join(v.Snapshot.Top, below)
 		}
 	}
 
-	for _, v := range p.kept {
+	for _, v := range p.trashed {
 		if v.Entry.Path == at {
 			s.InTrash = v
 		}

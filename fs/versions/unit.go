@@ -178,11 +178,11 @@ type trashedUnit struct {
 }
 
 func (u *trashedUnit) read(tops []pathHistory) error {
-	i := slices.IndexFunc(tops[0].kept, func(v Version) bool { return v.Replaced > u.At })
+	i := slices.IndexFunc(tops[0].trashed, func(v Version) bool { return v.Replaced > u.At })
 	if i < 0 {
 		return nil
 	}
-	first := tops[0].kept[i]
+	first := tops[0].trashed[i]
 	if first.Type == meta.Dir {
 		return u.add(unitMember{tops[0], first})
 	}
@@ -197,7 +197,7 @@ func (u *trashedUnit) read(tops []pathHistory) error {
 
 // addName adds the entries that a name has in one directory.
 func (u *trashedUnit) addName(p pathHistory, dir meta.Ino) error {
-	entries := slices.DeleteFunc(slices.Clone(p.kept), func(v Version) bool {
+	entries := slices.DeleteFunc(slices.Clone(p.trashed), func(v Version) bool {
 		return v.dir != dir || v.Entry.Path != p.path || trash.IsInternalName(v.Entry.Name) ||
 			(v.Type != meta.Dir && v.Entry.Origin.Temporary())
 	})

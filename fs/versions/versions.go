@@ -90,14 +90,14 @@ func (v Version) Saved() meta.Time {
 type pathHistory struct {
 	path      string
 	now       Version
-	kept      []Version // by the trash, the oldest first
+	trashed   []Version // by the trash, the oldest first
 	snapshots []Version // one for each snapshot that covers the path, the oldest first
 	seconds   []Version // the other one, where a snapshot has two; see follow
 }
 
 // all returns the inodes of p, the present one first.
 func (p pathHistory) all() []Version {
-	all := slices.Concat([]Version{p.now}, p.kept, p.snapshots)
+	all := slices.Concat([]Version{p.now}, p.trashed, p.snapshots)
 	return slices.DeleteFunc(all, func(v Version) bool { return v.Ino == 0 })
 }
 
@@ -211,7 +211,7 @@ func (h *FileHistory) child(dir pathHistory, name string) (p pathHistory, err er
 		if !v.hasOtherNames() { // the marks may be about another name
 			v.arrived = t.arrived
 		}
-		p.kept = append(p.kept, v)
+		p.trashed = append(p.trashed, v)
 	}
 
 	if err := h.dateBackups(dir, &p); err != nil {

@@ -15,17 +15,17 @@ import (
 // one op with the atimes of many files. Reads from the kernel's cache update no atime.
 
 const (
-	accessAge = 24 * time.Hour // a read always changes an older atime
-	accessMax = 4 * meta.ListMax
+	atimeAgeMax      = 24 * time.Hour // a read always changes an older atime
+	pendingAtimesMax = 4 * meta.ListMax
 )
 
 // pendingAtimes has the times of reads that the state does not have yet.
 type pendingAtimes struct {
 	fs *FS
 
-	some atomic.Bool // times is not empty
-	mu   sync.Mutex
-	// times has at most accessMax entries. Beyond that, reads are not recorded until there is room.
+	nonEmpty atomic.Bool // times is not empty
+	mu       sync.Mutex
+	// times has at most pendingAtimesMax entries. Beyond that, reads are not recorded until there is room.
 	times   map[meta.Ino]meta.Time
 	sending map[meta.Ino]bool
 	sent    chan struct{} // closed when all of sending is in the state; nil: nothing is sent
@@ -33,12 +33,12 @@ type pendingAtimes struct {
 
 // applyTo sets the atime in st if the inode was read later.
 func (a *pendingAtimes) applyTo(st *meta.Inode) {
-	if !a.some.Load() {
+	if !a.nonEmpty.Load() {
 		return
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if t, there := a.times[st.Ino]; there && t > st.Atime {
+	if t, found := a.times[st.Ino]; found && t > st.Atime {
 		st.Atime = t
 	}
 }
@@ -46,7 +46,7 @@ func (a *pendingAtimes) applyTo(st *meta.Inode) {
 // forget drops the recorded time of ino, because its atime is about to be set. If the time is being sent, it waits for
 // that op.
 func (a *pendingAtimes) forget(ctx context.Context, ino meta.Ino) error {
-	if !a.some.Load() {
+	if !a.nonEmpty.Load() {
 		return nil
 	}
 
@@ -71,7 +71,7 @@ func (a *pendingAtimes) forget(ctx context.Context, ino meta.Ino) error {
 
 // needsAtimeUpdate reports whether a read at now changes an atime.
 func needsAtimeUpdate(atime, mtime, ctime, now meta.Time) bool {
-	return atime <= mtime || atime <= ctime || now-atime >= meta.Time(accessAge)
+	return atime <= mtime || atime <= ctime || now-atime >= meta.Time(atimeAgeMax)
 }
 
 // noteRead records a read of an inode. st includes all changes of this mount.
@@ -83,8 +83,8 @@ func (a *pendingAtimes) noteRead(st *meta.Inode) {
 
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	t, there := a.times[st.Ino]
-	if (there && !needsAtimeUpdate(t, st.Mtime, st.Ctime, now)) || (!there && len(a.times) >= accessMax) {
+	t, found := a.times[st.Ino]
+	if (found && !needsAtimeUpdate(t, st.Mtime, st.Ctime, now)) || (!found && len(a.times) >= pendingAtimesMax) {
 		return
 	}
 
@@ -92,13 +92,13 @@ func (a *pendingAtimes) noteRead(st *meta.Inode) {
 		a.times = map[meta.Ino]meta.Time{}
 	}
 	a.times[st.Ino] = now
-	a.some.Store(true)
+	a.nonEmpty.Store(true)
 }
 
 // noteFileRead is like note, for a file whose attributes are st in the view with the given index.
-func (a *pendingAtimes) noteFileRead(n *node, st meta.Inode, at uint64) {
+func (a *pendingAtimes) noteFileRead(n *node, st meta.Inode, viewIndex uint64) {
 	n.mu.Lock()
-	n.file.Stat(at, &st)
+	n.file.Stat(viewIndex, &st)
 	n.mu.Unlock()
 	a.noteRead(&st)
 }
@@ -107,7 +107,7 @@ func (a *pendingAtimes) noteFileRead(n *node, st meta.Inode, at uint64) {
 func (a *pendingAtimes) noteBufferRead(n *node) {
 	n.mu.Lock()
 	written := n.file.LastWriteTime()
-	noted := written != 0 && n.read > written
+	noted := written != 0 && n.lastRead > written
 	n.mu.Unlock()
 	if noted {
 		return
@@ -120,7 +120,7 @@ func (a *pendingAtimes) noteBufferRead(n *node) {
 
 	a.noteRead(&st)
 	n.mu.Lock()
-	n.read = a.fs.now()
+	n.lastRead = a.fs.now()
 	n.mu.Unlock()
 }
 
@@ -131,7 +131,7 @@ func (a *pendingAtimes) send() {
 		return
 	}
 
-	ctx, cancel := context.WithTimeout(a.fs.chores, a.fs.o.Stretch(a.fs.o.FlushTimeout))
+	ctx, cancel := context.WithTimeout(a.fs.chores, a.fs.opts.Stretch(a.fs.opts.FlushTimeout))
 	defer cancel()
 	for _, op := range ops {
 		if len(op.Inos) > 0 {
@@ -151,7 +151,7 @@ func (a *pendingAtimes) send() {
 		}
 	}
 
-	a.some.Store(len(a.times) > 0)
+	a.nonEmpty.Store(len(a.times) > 0)
 	close(a.sent)
 	a.sending = nil
 	a.sent = nil
@@ -159,7 +159,7 @@ func (a *pendingAtimes) send() {
 
 // takeOps returns these ops, or nil if there are no times or others are being sent.
 func (a *pendingAtimes) takeOps() []meta.SetAccessTimes {
-	if !a.some.Load() || a.fs.o.CutOff() != nil {
+	if !a.nonEmpty.Load() || a.fs.opts.CutOff() != nil {
 		return nil
 	}
 

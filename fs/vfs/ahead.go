@@ -17,34 +17,34 @@ import (
 )
 
 const (
-	stepBlocks  = 2048      // an extent is read ahead in steps of 1 MiB
-	provenBytes = 256 << 10 // a reader that has read so much in sequence will go on
-	steadyBytes = 1 << 20   // see steady; a kernel that may send large requests has done so after so many bytes
-	headerBytes = 1 << 20   // media servers and file managers read so much of a large file, and then stop or seek
-	headerAhead = 2 << 20   // nothing after this part of a file is read ahead for such a program
-	seekProven  = 128 << 10 // a reader that goes on for so long after a seek...
-	seekAhead   = 640 << 10 // ...gets this part of its sequence in one short step
-	aheadMax    = 12 << 20  // limit on the distance to a sequential reader
-	lendMin     = 32 << 10  // smaller parts are copied, so a reply has far fewer than writev(2) takes
-	nearMax     = 2 << 20   // the same for this peer's disk; bytes that wait longer leave the processor's caches
-	aheadJobs   = 16        // steps that are read at once; further ones are left out
-	slackBytes  = 4 << 20   // reads this far apart still count as sequential: the kernel's arrive in any order
-	backBytes   = 12 << 20  // two parts of a program that walks backwards span at most this
-	aheadWait   = 30 * time.Second
+	stepBlocks    = 2048      // an extent is read ahead in steps of 1 MiB
+	provenBytes   = 256 << 10 // a reader that has read so much in sequence will go on
+	steadyBytes   = 1 << 20   // see steady; a kernel that may send large requests has done so after so many bytes
+	headerBytes   = 1 << 20   // media servers and file managers read so much of a large file, and then stop or seek
+	headerAhead   = 2 << 20   // nothing after this part of a file is read ahead for such a program
+	seekProven    = 128 << 10 // a reader that goes on for so long after a seek...
+	seekAhead     = 640 << 10 // ...gets this part of its sequence in one short step
+	aheadMax      = 12 << 20  // limit on the distance to a sequential reader
+	lendMin       = 32 << 10  // smaller parts are copied, so a reply has far fewer than writev(2) takes
+	localAheadMax = 2 << 20   // the same for this peer's disk; bytes that wait longer leave the processor's caches
+	aheadJobsMax  = 16        // steps that are read at once; further ones are left out
+	slackBytes    = 4 << 20   // reads this far apart still count as sequential: the kernel's arrive in any order
+	backBytes     = 12 << 20  // two parts of a program that walks backwards span at most this
+	aheadTimeout  = 30 * time.Second
 )
 
 // readSequence detects sequential reads through one handle.
 type readSequence struct {
-	mu      sync.Mutex
-	start   int64 // offset at which the sequence began
-	largest int64 // size of its largest read
-	next    int64 // largest end of a read so far
-	run     int64 // bytes read in sequence
-	asked   int64 // bytes before this offset were read ahead already
-	near    int64 // the same for the extents that are read ahead only by nearMax
-	until   int64 // steps that begin before this offset may be read ahead
-	behind  int64 // nothing is read ahead until the reader has passed this offset
-	pace    readPace
+	mu             sync.Mutex
+	start          int64 // offset at which the sequence began
+	largest        int64 // size of its largest read
+	next           int64 // largest end of a read so far
+	length         int64 // bytes read in sequence
+	requested      int64 // bytes before this offset were read ahead already
+	requestedLocal int64 // the same for the extents that are read ahead only by localAheadMax
+	until          int64 // steps that begin before this offset may be read ahead
+	resumeAfter    int64 // nothing is read ahead until the reader has passed this offset
+	pace           readPace
 }
 
 // noteRead records a read and returns how many bytes after it should be read ahead: none until 256 KiB were read in
@@ -64,21 +64,21 @@ func (s *readSequence) noteRead(off int64, n int) int64 {
 	s.largest = max(s.largest, int64(n))
 	s.pace.add(time.Now(), max(0, end-s.next))
 	s.next = max(s.next, end)
-	s.run += min(int64(n), max(0, s.next-s.start-s.run)) // a read that arrives late counts, too
-	if s.next <= s.behind {
+	s.length += min(int64(n), max(0, s.next-s.start-s.length)) // a read that arrives late counts, too
+	if s.next <= s.resumeAfter {
 		return 0
 	}
 
-	if passed := s.next - s.start; s.start > 0 && passed < seekAhead && s.run >= max(seekProven, passed/2) {
+	if passed := s.next - s.start; s.start > 0 && passed < seekAhead && s.length >= max(seekProven, passed/2) {
 		s.until = s.start + seekAhead
 		return s.until - end
 	}
 
-	if s.run < provenBytes {
+	if s.length < provenBytes {
 		return 0
 	}
 
-	s.until = s.next + min(2*s.run, s.pace.distance())
+	s.until = s.next + min(2*s.length, s.pace.distance())
 	if s.next-s.start <= headerBytes+2*s.largest {
 		s.until = min(s.until, headerAhead)
 	}
@@ -88,24 +88,24 @@ func (s *readSequence) noteRead(off int64, n int) int64 {
 // continuesLocked reports whether a read belongs to the sequence. A sequence skips at most half of its bytes.
 func (s *readSequence) continuesLocked(off, end int64) bool {
 	if off > s.next {
-		return off <= s.next+slackBytes && s.run+end-off >= (end-s.start)/2
+		return off <= s.next+slackBytes && s.length+end-off >= (end-s.start)/2
 	}
-	return off == s.next || (s.run > 0 && off >= max(s.start, s.next-slackBytes))
+	return off == s.next || (s.length > 0 && off >= max(s.start, s.next-slackBytes))
 }
 
 // restartLocked begins a new sequence with a read. A program that walks backwards reads each of its parts forwards,
 // but already has the bytes after them.
 func (s *readSequence) restartLocked(off, end int64) {
-	s.behind = 0
-	if off < s.start && s.run >= seekProven && s.next-off <= backBytes {
-		s.behind = s.next
+	s.resumeAfter = 0
+	if off < s.start && s.length >= seekProven && s.next-off <= backBytes {
+		s.resumeAfter = s.next
 	}
 
 	s.start = off
 	s.next = end
-	s.run = 0
-	s.asked = 0
-	s.near = 0
+	s.length = 0
+	s.requested = 0
+	s.requestedLocal = 0
 	s.until = 0
 	s.largest = 0
 	s.pace = readPace{}
@@ -115,27 +115,27 @@ func (s *readSequence) restartLocked(off, end int64) {
 func (s *readSequence) isSequential() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.run >= provenBytes
+	return s.length >= provenBytes
 }
 
 // isSteady reports whether the handle reads most bytes of a long range, and whether it is narrow (narrow.go).
 func (s *readSequence) isSteady() (steady, narrow bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	steady = s.run >= steadyBytes && s.run >= (s.next-s.start)/2
+	steady = s.length >= steadyBytes && s.length >= (s.next-s.start)/2
 	return steady, steady && s.largest <= narrowBytes
 }
 
 // requestAhead reads ahead the part of e that is due, unless this handle has requested it before. It returns false if
-// the extents after e must not be requested, because a part is left. near limits the distance to nearMax.
+// the extents after e must not be requested, because a part is left. local limits the distance to localAheadMax.
 func (s *readSequence) requestAhead(
-	a *readAheadCache, ino meta.Ino, e extent.Extent, near bool, then afterFetchFunc,
+	cache *readAheadCache, ino meta.Ino, e extent.Extent, local bool, then afterFetchFunc,
 ) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if from := max(e.Off, s.next, s.near); near {
-		if until := min(s.until, s.next+nearMax); from < min(e.End(), until) {
-			s.near = a.fetchRange(ino, e, from, until, then)
+	if from := max(e.Off, s.next, s.requestedLocal); local {
+		if until := min(s.until, s.next+localAheadMax); from < min(e.End(), until) {
+			s.requestedLocal = cache.fetchRange(ino, e, from, until, then)
 		}
 		return true
 	}
@@ -144,9 +144,9 @@ func (s *readSequence) requestAhead(
 		e.Span.Count = min(e.Span.Count, uint32((s.until-e.Off)/blockstore.Size))
 	}
 
-	if from := max(e.Off, s.next, s.asked); from < e.End() {
-		s.asked = max(s.asked, a.fetchRange(ino, e, from, s.until, then))
-		return s.asked >= e.End()
+	if from := max(e.Off, s.next, s.requested); from < e.End() {
+		s.requested = max(s.requested, cache.fetchRange(ino, e, from, s.until, then))
+		return s.requested >= e.End()
 	}
 	return true
 }
@@ -155,18 +155,18 @@ func (s *readSequence) requestAhead(
 // never stale. A step is dropped when all of it was read once, because the kernel then has the pages. It is also
 // dropped when its file is closed, or when there is no room.
 type readAheadCache struct {
-	blocks BlockPool
-	limit  int64
-	tasks  *taskGroup
-	some   atomic.Bool // steps is not empty
+	blocks   BlockPool
+	limit    int64
+	tasks    *taskGroup
+	nonEmpty atomic.Bool // steps is not empty
 
-	mu     sync.Mutex
-	steps  map[stepKey]*list.Element // of *fetchedStep
-	order  *list.List                // most recently used first
-	bytes  int64
-	jobs   int
-	coming int64 // bytes that the jobs read
-	heat   hotStepCounter[stepKey]
+	mu            sync.Mutex
+	steps         map[stepKey]*list.Element // of *fetchedStep
+	order         *list.List                // most recently used first
+	bytes         int64
+	jobs          int
+	bytesInFlight int64 // bytes that the jobs read
+	readCounts    hotStepCounter[stepKey]
 }
 
 // stepKey identifies a part of an extent that is read ahead as a whole: stepBlocks blocks.
@@ -219,13 +219,13 @@ func (a *readAheadCache) fetchStep(e extent.Extent, s stepKey, span blockstore.S
 	if a.steps[s] != nil {
 		return true
 	}
-	if a.jobs >= aheadJobs {
+	if a.jobs >= aheadJobsMax {
 		return false
 	}
 
 	x := &fetchedStep{stepKey: s, span: span, left: span.Bytes(), users: 2, done: make(chan struct{})}
 	started := a.tasks.start(func() {
-		ctx, cancel := progress.WithIdleTimeout(context.Background(), aheadWait)
+		ctx, cancel := progress.WithIdleTimeout(context.Background(), aheadTimeout)
 		defer cancel()
 		data := bufpool.Get(int(span.Bytes()))
 		x.err = a.blocks.Read(ctx, span, e.Location, data)
@@ -238,7 +238,7 @@ func (a *readAheadCache) fetchStep(e extent.Extent, s stepKey, span blockstore.S
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		a.jobs--
-		a.coming -= span.Bytes()
+		a.bytesInFlight -= span.Bytes()
 		if x.err != nil {
 			a.dropLocked(x)
 		}
@@ -251,22 +251,22 @@ func (a *readAheadCache) fetchStep(e extent.Extent, s stepKey, span blockstore.S
 	a.steps[s] = a.order.PushFront(x)
 	a.bytes += span.Bytes()
 	a.jobs++
-	a.coming += span.Bytes()
-	a.some.Store(true)
+	a.bytesInFlight += span.Bytes()
+	a.nonEmpty.Store(true)
 	a.shrinkLocked(a.limit)
 	return true
 }
 
 // isBusy reports whether no further step can begin, or so many bytes are being read.
-func (a *readAheadCache) isBusy(bytes int64) bool {
+func (a *readAheadCache) isBusy(maxBytes int64) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.jobs >= aheadJobs || a.coming >= bytes
+	return a.jobs >= aheadJobsMax || a.bytesInFlight >= maxBytes
 }
 
 // hasAny reports whether the first step of a piece of m is cached or being read.
 func (a *readAheadCache) hasAny(ino meta.Ino, m extent.Map) bool {
-	if !a.some.Load() {
+	if !a.nonEmpty.Load() {
 		return false
 	}
 	a.mu.Lock()
@@ -296,7 +296,7 @@ func (a *readAheadCache) dropLocked(x *fetchedStep) {
 	}
 	a.order.Remove(el)
 	delete(a.steps, x.stepKey)
-	a.some.Store(len(a.steps) > 0)
+	a.nonEmpty.Store(len(a.steps) > 0)
 	a.bytes -= x.span.Bytes()
 	x.unrefLocked()
 }
@@ -315,13 +315,13 @@ func (x *fetchedStep) unrefLocked() {
 func (a *readAheadCache) read(
 	ctx context.Context, ino meta.Ino, e extent.Extent, off int64, p []byte, loan *ReadLoan,
 ) (got int, err error) {
-	if !a.some.Load() {
+	if !a.nonEmpty.Load() {
 		return 0, nil
 	}
 
 	pos := int64(e.Span.First)*blockstore.Size + off - e.Off // inside the extent
 	end := pos + int64(len(p))
-	var have []*fetchedStep
+	var steps []*fetchedStep
 	a.mu.Lock()
 	for at := pos; at < end; {
 		el := a.steps[stepKey{ino, e.Span.Extent, uint32(at / (stepBlocks * blockstore.Size))}]
@@ -335,14 +335,14 @@ func (a *readAheadCache) read(
 		}
 		a.order.MoveToFront(el)
 		x.users++
-		have = append(have, x)
+		steps = append(steps, x)
 		at = from + x.span.Bytes()
 	}
 	a.mu.Unlock()
-	defer a.unrefSteps(have)
+	defer a.unrefSteps(steps)
 
 	// The references keep the steps' memory valid, so the wait and the copy need no lock.
-	for _, x := range have {
+	for _, x := range steps {
 		select {
 		case <-x.done:
 		case <-ctx.Done():

@@ -46,11 +46,11 @@ const labExtent = 4 << 20
 func newLab(t *testing.T, extents int, aheadBytes int64) *lab {
 	l := &lab{}
 	l.f = &FS{blocks: &l.peers}
-	l.f.o.Self[0] = 9
+	l.f.opts.Self[0] = 9
 	l.f.ahead = newReadAheadCache(&l.peers, aheadBytes, &l.f.tasks)
 	l.f.siblings.cache = newReadAheadCache(&l.peers, siblingsBytes, &l.f.tasks)
 	l.f.files = newOpenFiles(l.f)
-	l.f.pushing.fs = l.f
+	l.f.pusher.fs = l.f
 	l.h = &openHandle{n: l.f.files.pin(7)}
 	for i := range extents {
 		l.m = append(l.m, extent.Extent{Off: int64(i) * labExtent,
@@ -163,7 +163,7 @@ func TestALookAtTheEndKeepsTheReadAhead(t *testing.T) {
 	for at := int64(0); at < played; at += unit {
 		l.read(t, at, unit)
 	}
-	if sent := l.total(); sent < played+aheadLeast {
+	if sent := l.total(); sent < played+aheadMin {
 		t.Errorf("only %d bytes were read", sent)
 	}
 }
@@ -214,8 +214,8 @@ func testHeaderOfAFilm(t *testing.T) {
 				t.Errorf("%s, peer %d: %d bytes were read for a header", name, holder[0], sent)
 			}
 			readAll()
-			far := int64(nearMax)
-			if holder != l.f.o.Self {
+			far := int64(localAheadMax)
+			if holder != l.f.opts.Self {
 				far = 3 * at / 2
 			}
 			if sent := l.total(); sent < at+far {

@@ -27,7 +27,7 @@ func (f *FS) Getattr(ctx context.Context, ino meta.Ino) (Attr, error) {
 // each view in which it finds the inode.
 func (f *FS) stat(ctx context.Context, ino meta.Ino, refs KernelRefs, onView func(meta.View)) (Attr, error) {
 	obj := coherence.Attr(ino)
-	var ask delegationRecaller
+	var recall delegationRecaller
 	waits := 0
 	if refs != nil && !f.coh.IsClean(obj) {
 		waits++
@@ -56,10 +56,10 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs KernelRefs, onView fun
 		}
 
 		var st meta.Inode
-		var at uint64
+		var viewIndex uint64
 		mergeCount := f.merged.count(ino)
 		until, err := f.readWithDeadline(reading, obj, func(v meta.View) (err error) {
-			at = v.Index()
+			viewIndex = v.Index()
 			if st, err = v.Stat(ino); err == nil {
 				if onView != nil {
 					onView(v)
@@ -79,11 +79,11 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs KernelRefs, onView fun
 			continue
 		}
 
-		if err == nil && (!f.delegatedElsewhere(st) || errors.Is(f.o.CutOff(), fault.ReadOnly)) {
+		if err == nil && (!f.delegatedElsewhere(st) || errors.Is(f.opts.CutOff(), fault.ReadOnly)) {
 			if f.delegatedElsewhere(st) {
 				until = 0
 			}
-			a, err := f.overlayAttrs(ctx, Attr{st, until}, at)
+			a, err := f.overlayAttrs(ctx, Attr{st, until}, viewIndex)
 			if err == nil && mergeCount == f.merged.count(ino) {
 				return a, nil
 			}
@@ -106,7 +106,7 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs KernelRefs, onView fun
 		}
 
 		if err == nil {
-			err = ask.recall(ctx, f, st)
+			err = recall.recall(ctx, f, st)
 		}
 		if err != nil {
 			return Attr{}, err
@@ -186,7 +186,7 @@ func (f *FS) setattr(ctx context.Context, ino meta.Ino, h *openHandle, s meta.Se
 
 	// The pending atime of an earlier read must not overwrite the new one.
 	if s.Mask&meta.SetAtime != 0 {
-		if err := f.accessed.forget(ctx, ino); err != nil {
+		if err := f.atimes.forget(ctx, ino); err != nil {
 			return Attr{}, err
 		}
 	}
@@ -206,9 +206,9 @@ func (f *FS) setattr(ctx context.Context, ino meta.Ino, h *openHandle, s meta.Se
 		// The commit of buffered writes also sets attributes, such as the mtime. If that commit would overwrite the
 		// attributes in s, it must reach the log before s.
 		n.mu.Lock()
-		first := n.file.MustFlushBefore(s)
+		mustFlush := n.file.MustFlushBefore(s)
 		n.mu.Unlock()
-		if first {
+		if mustFlush {
 			if err := f.flushNode(ctx, n, flushOptions{skipRelease: true}); err != nil {
 				return Attr{}, err
 			}
@@ -318,14 +318,14 @@ func (f *FS) resizeUnreleased(ctx context.Context, n *node, h *openHandle, s *me
 // truncateUnflushed ends a truncation whose flush has failed. A stuck file can still be emptied, because that removes
 // all its bytes anyway.
 func (f *FS) truncateUnflushed(
-	ctx context.Context, n *node, h *openHandle, s *meta.SetAttr, failed error,
+	ctx context.Context, n *node, h *openHandle, s *meta.SetAttr, flushErr error,
 ) (uint64, error) {
 	f.lockNode(n)
 	cutTail, ok := n.file.CanEmptyUnflushed()
 	if !ok || s.Size > 0 {
 		n.file.TruncateFailed()
 		f.unlockNode(n)
-		return 0, failed
+		return 0, flushErr
 	}
 	f.unlockNode(n)
 	return f.truncate(ctx, n, h, s, cutTail)
@@ -374,10 +374,10 @@ func asStale(err error) error {
 // localAttrs returns the newest attributes of n, including this mount's uncommitted changes.
 func (f *FS) localAttrs(ctx context.Context, n *node) (st meta.Inode, err error) {
 	for {
-		var at uint64
+		var viewIndex uint64
 		mergeCount := f.merged.count(n.ino)
 		err = f.awaitNewest(ctx, func(v meta.View) (err error) {
-			at = v.Index()
+			viewIndex = v.Index()
 			st, err = v.Stat(n.ino)
 			return err
 		})
@@ -386,7 +386,7 @@ func (f *FS) localAttrs(ctx context.Context, n *node) (st meta.Inode, err error)
 		}
 
 		n.mu.Lock()
-		n.file.Stat(at, &st)
+		n.file.Stat(viewIndex, &st)
 		n.mu.Unlock()
 		if mergeCount == f.merged.count(n.ino) {
 			return st, nil

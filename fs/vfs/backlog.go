@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	backlogAim    = 750 * time.Millisecond // for flushing the backlog; its commits need the rest of a second
+	backlogTarget = 750 * time.Millisecond // for flushing the backlog; its commits need the rest of a second
 	backlogLate   = time.Second            // a flush that takes longer shows that the limit is too high
 	backlogFloor  = 256 << 10              // the limit while the rate is unknown, and the lowest one
 	backlogMax    = 48 << 20               // more would fill the buffers, and writes would flush one file at a time
@@ -21,7 +21,7 @@ const (
 // lock is the innermost one.
 type flushBacklog struct {
 	mu       sync.Mutex
-	debts    []*backlogEntry         // in the order of their closes
+	entries  []*backlogEntry         // in the order of their closes
 	newest   map[*node]*backlogEntry // of each file, until it ends
 	bytes    int64                   // of all debts
 	stored   int64                   // bytes that delayed flushes have stored so far
@@ -53,10 +53,10 @@ func (b *flushBacklog) add(n *node, bytes int64, now time.Time) *backlogEntry {
 	}
 
 	d := &backlogEntry{bytes: bytes, closed: now, stored: b.stored}
-	b.debts = append(b.debts, d)
+	b.entries = append(b.entries, d)
 	b.newest[n] = d
-	d.oldestClosed = b.debts[0].closed
-	d.oldestStored = b.debts[0].stored
+	d.oldestClosed = b.entries[0].closed
+	d.oldestStored = b.entries[0].stored
 	b.bytes += bytes
 	return d
 }
@@ -77,16 +77,16 @@ func (b *flushBacklog) noteFlushed(files []closedFile, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, c := range files {
-		c.debt.ended = true
-		b.bytes -= c.debt.bytes
-		b.stored += c.debt.bytes
-		if b.newest[c.node] == c.debt {
+		c.backlogEntry.ended = true
+		b.bytes -= c.backlogEntry.bytes
+		b.stored += c.backlogEntry.bytes
+		if b.newest[c.node] == c.backlogEntry {
 			delete(b.newest, c.node)
 		}
 	}
-	b.debts = slices.DeleteFunc(b.debts, func(d *backlogEntry) bool { return d.ended })
+	b.entries = slices.DeleteFunc(b.entries, func(d *backlogEntry) bool { return d.ended })
 
-	first := files[0].debt
+	first := files[0].backlogEntry
 	took := now.Sub(first.closed)
 	fits := bytesInTargetTime(b.stored-first.stored, took)
 	if fits >= b.limit { // a quick flush may have seen the end of older ones, whose bytes took much longer
@@ -100,9 +100,9 @@ func (b *flushBacklog) noteFlushed(files []closedFile, now time.Time) {
 	b.shrunk.Send()
 }
 
-// bytesInTargetTime returns the bytes that the peers take in backlogAim, at the given rate.
+// bytesInTargetTime returns the bytes that the peers take in backlogTarget, at the given rate.
 func bytesInTargetTime(bytes int64, took time.Duration) int64 {
-	return int64(float64(bytes) * float64(backlogAim) / float64(max(took, backlogAim/backlogGrowth)))
+	return int64(float64(bytes) * float64(backlogTarget) / float64(max(took, backlogTarget/backlogGrowth)))
 }
 
 // isHalfFull reports whether flushes should start at once, so that closes need not wait.
@@ -124,14 +124,14 @@ func (b *flushBacklog) shouldOvertake(bytes int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return bytes <= backlogFloor && b.bytes > b.limit &&
-		slices.ContainsFunc(b.debts, func(d *backlogEntry) bool { return d.bytes > b.limit })
+		slices.ContainsFunc(b.entries, func(d *backlogEntry) bool { return d.bytes > b.limit })
 }
 
 // closeBlocker returns nil if the close of n may return. Otherwise ask again when the channel is closed.
 func (b *flushBacklog) closeBlocker(n *node, now time.Time) <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.newest[n] == nil || (b.bytes <= b.limit && now.Sub(b.debts[0].closed) <= backlogLate) {
+	if b.newest[n] == nil || (b.bytes <= b.limit && now.Sub(b.entries[0].closed) <= backlogLate) {
 		return nil
 	}
 	return b.shrunk.C()

@@ -10,40 +10,40 @@ import (
 // Overwritten blocks count once. For that it reads the map of every window with such writes, which takes about 5 us per
 // window. With a full buffer of widely scattered writes, the call takes a fraction of a second.
 func (f *FS) countBlocks(v meta.View, st meta.Inode) (uint64, error) {
-	held, err := v.Blocks(st)
+	committed, err := v.Blocks(st)
 	if err != nil {
 		return 0, err
 	}
 
 	n := f.files.pinExisting(st.Ino)
 	if n == nil {
-		return held, nil
+		return committed, nil
 	}
 
 	n.mu.Lock()
-	list := n.file.WrittenBlocks(v.Index(), st)
+	written := n.file.WrittenBlocks(v.Index(), st)
 	n.mu.Unlock()
 	f.files.unpin(n)
 
-	blocks := int64(held)
-	for len(list) > 0 {
+	blocks := int64(committed)
+	for len(written) > 0 {
 		k := 1
-		for k < len(list) && list[k].End-list[0].Off <= writeback.WindowBytes {
+		for k < len(written) && written[k].End-written[0].Off <= writeback.WindowBytes {
 			k++
 		}
 
 		var m extent.Map
-		if held > 0 {
-			if m, err = v.Extents(st.Ino, list[0].Off, list[k-1].End-list[0].Off); err != nil {
+		if committed > 0 {
+			if m, err = v.Extents(st.Ino, written[0].Off, written[k-1].End-written[0].Off); err != nil {
 				return 0, err
 			}
 		}
 
 		// Only the written blocks that the map does not have yet add to the count.
-		for _, s := range list[:k] {
+		for _, s := range written[:k] {
 			blocks += (s.End - s.Off - m.Slice(s.Off, s.End-s.Off).Bytes()) / 512
 		}
-		list = list[k:]
+		written = written[k:]
 	}
 	return uint64(blocks), nil
 }

@@ -7,8 +7,8 @@ import (
 
 // WriteThrough makes every close flush its file at once, until the caller calls end.
 func (f *FS) WriteThrough() (end func()) {
-	f.delayed.off.Add(1)
-	return func() { f.delayed.off.Add(-1) }
+	f.delayed.disabled.Add(1)
+	return func() { f.delayed.disabled.Add(-1) }
 }
 
 // LogClosed returns when the log has all changes that were answered before the call, apart from the bytes of files that

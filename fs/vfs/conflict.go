@@ -26,7 +26,7 @@ type LastKnownFiles interface {
 // conflictCopy has bytes of one file that wait for their copy.
 type conflictCopy struct {
 	rescueCopy
-	label     meta.LastKnownFile
+	original  meta.LastKnownFile
 	attrs     meta.SetAttr
 	more      bool   // further bytes will follow, so the copy is not announced yet
 	replayed  bool   // an earlier daemon may have put the bytes into the file itself
@@ -41,52 +41,52 @@ const (
 )
 
 func (f *FS) newConflictCopy(r writeback.RecordedChanges) *conflictCopy {
-	c := &conflictCopy{label: f.lastKnownFile(r.Ino), attrs: r.Attrs(), done: func() {}}
-	c.of = r.Ino
+	c := &conflictCopy{original: f.lastKnownFile(r.Ino), attrs: r.Attrs(), done: func() {}}
+	c.ino = r.Ino
 	c.add(r)
 	return c
 }
 
 func (f *FS) lastKnownFile(ino meta.Ino) meta.LastKnownFile {
-	if f.o.Labels == nil {
+	if f.opts.Labels == nil {
 		return meta.LastKnownFile{}
 	}
-	return f.o.Labels.Label(ino)
+	return f.opts.Labels.Label(ino)
 }
 
 func (f *FS) removedByOthers(ino meta.Ino) bool {
-	return f.o.Labels != nil && f.o.Labels.RemovedByOthers(ino)
+	return f.opts.Labels != nil && f.opts.Labels.RemovedByOthers(ino)
 }
 
 // rescueIfRemoved sees each answer to a flush, and copies the bytes of a file that others have removed. If that fails
 // and the file is gone, it returns another answer, with which the flush keeps its bytes.
-func (f *FS) rescueIfRemoved(ctx context.Context, t *flushRun, answer writeback.ActionResult) writeback.ActionResult {
+func (f *FS) rescueIfRemoved(ctx context.Context, run *flushRun, answer writeback.ActionResult) writeback.ActionResult {
 	stopped, _ := answer.(writeback.ActionStopped)
-	proposed, is := answer.(writeback.ProposeResult)
+	proposed, isProposed := answer.(writeback.ProposeResult)
 	asked, _ := answer.(writeback.OutcomeResult)
 	gone := stopped.Gone || proposed.Gone
-	committed := (is && proposed.Err == nil) || asked.Happened
+	committed := (isProposed && proposed.Err == nil) || asked.Happened
 	if !gone && !committed {
 		return answer
 	}
 
-	if gone && t.n.private { // the rescue must not count these bytes as stored
-		return writeback.ActionStopped{Err: fault.New("vfs rescue", fault.Busy, "the copy %d is gone", t.n.ino)}
+	if gone && run.n.private { // the rescue must not count these bytes as stored
+		return writeback.ActionStopped{Err: fault.New("vfs rescue", fault.Busy, "the copy %d is gone", run.n.ino)}
 	}
 
-	c, err := f.copyIfRemoved(ctx, t)
-	deleted := gone || f.awaitsDeletion(t.n, proposed.Result.Inode)
-	if err == nil && (deleted || f.isLateForNameless(t)) {
-		c, err = f.copyUnclosed(ctx, t, deleted)
+	c, err := f.copyIfRemoved(ctx, run)
+	deleted := gone || f.awaitsDeletion(run.n, proposed.Result.Inode)
+	if err == nil && (deleted || f.isLateForNameless(run)) {
+		c, err = f.copyUnclosed(ctx, run, deleted)
 	}
 
 	switch {
 	case err == nil:
 	case !gone:
-		t.rescued = true
-		t.copied = true
+		run.rescued = true
+		run.copied = true
 		f.copyFromMemory(c)
-	case is:
+	case isProposed:
 		return rescueFailedAnswer(err)
 	default:
 		return writeback.ActionStopped{Err: err}
@@ -108,43 +108,43 @@ func (f *FS) wasRemovedUnnoticed(n *node) bool {
 	n.mu.Lock()
 	failing := n.file.Failing()
 	n.mu.Unlock()
-	return failing && n.known.Load() != nil && f.lostLastName(n.ino)
+	return failing && n.lastName.Load() != nil && f.lostLastName(n.ino)
 }
 
 // copyIfRemoved copies the closed bytes of a flush once, if others have removed its file. With an error it returns the
 // unfinished copy.
-func (f *FS) copyIfRemoved(ctx context.Context, t *flushRun) (*conflictCopy, error) {
-	if t.rescued || !(f.removedByOthers(t.n.ino) || f.wasRemovedUnnoticed(t.n)) {
+func (f *FS) copyIfRemoved(ctx context.Context, run *flushRun) (*conflictCopy, error) {
+	if run.rescued || !(f.removedByOthers(run.n.ino) || f.wasRemovedUnnoticed(run.n)) {
 		return nil, nil
 	}
 
-	size := f.lastKnownFile(t.n.ino).Size
+	size := f.lastKnownFile(run.n.ino).Size
 	if size == meta.SizeMax {
 		size = 0
 	}
 
-	t.n.mu.Lock()
-	r := t.n.file.Changes(t.flush, size)
-	promised := t.flush.Promised() && !t.flush.Lost()
-	t.n.mu.Unlock()
+	run.n.mu.Lock()
+	r := run.n.file.Changes(run.flush, size)
+	promised := run.flush.Promised() && !run.flush.Lost()
+	run.n.mu.Unlock()
 	if promised {
 		c := f.newConflictCopy(r)
-		if known := t.n.known.Load(); known != nil && c.label.Name == "" {
-			c.label = known.LastKnownFile
+		if known := run.n.lastName.Load(); known != nil && c.original.Name == "" {
+			c.original = known.LastKnownFile
 		}
 		if err := f.makeConflictCopy(ctx, c); err != nil {
 			return c, err
 		}
 	}
 
-	t.rescued = true
+	run.rescued = true
 	return nil, nil
 }
 
 // Overtaken implements delegate.Options.Overtaken. The extents are copied, because their notes name the original file.
 func (f *FS) Overtaken(ctx context.Context, file meta.LastKnownFile, commits []meta.Commit, wait bool, done func()) {
-	c := &conflictCopy{label: file, replayed: wait, done: done}
-	c.of = commits[0].Ino
+	c := &conflictCopy{original: file, replayed: wait, done: done}
+	c.ino = commits[0].Ino
 
 	var end int64
 	for _, op := range commits {
@@ -157,7 +157,7 @@ func (f *FS) Overtaken(ctx context.Context, file meta.LastKnownFile, commits []m
 		}
 	}
 
-	f.failIfOpenForWrite(c.of)
+	f.failIfOpenForWrite(c.ino)
 	f.divertLateChanges(c, end)
 	if wait {
 		f.copyNowOrLater(ctx, c)
@@ -203,26 +203,26 @@ func (f *FS) copyLater(c *conflictCopy) { f.retryCopy(c, conflictPauseMin) }
 func (f *FS) retryCopy(c *conflictCopy, pause time.Duration) {
 	started := f.tasks.start(func() {
 		next := conflictPauseMin
-		if f.o.CutOff() == nil {
+		if f.opts.CutOff() == nil {
 			err := f.makeConflictCopy(f.chores, c)
 			if err == nil {
 				c.done()
 				return
 			}
-			f.o.Log.Warn("cannot make a conflict copy yet", "ino", c.of, "cause", fault.KindOf(err))
+			f.opts.Log.Warn("cannot make a conflict copy yet", "ino", c.ino, "cause", fault.KindOf(err))
 			next = min(2*pause, conflictPauseMax)
 		}
 		time.AfterFunc(pause, func() { f.retryCopy(c, next) })
 	})
 	if !started {
-		f.o.Log.Error("a conflict copy is unfinished at the stop", "ino", c.of)
+		f.opts.Log.Error("a conflict copy is unfinished at the stop", "ino", c.ino)
 	}
 }
 
 // copyFromMemory is copyLater for bytes that neither a journal nor a buffer has any more.
 func (f *FS) copyFromMemory(c *conflictCopy) {
-	f.uncopied.Store(c, nil)
-	c.done = func() { f.uncopied.Delete(c) }
+	f.pendingCopies.Store(c, nil)
+	c.done = func() { f.pendingCopies.Delete(c) }
 	f.copyLater(c)
 }
 
@@ -230,16 +230,16 @@ func (f *FS) copyFromMemory(c *conflictCopy) {
 // names.
 func (f *FS) PendingCopies() map[meta.Ino]string {
 	names := map[meta.Ino]string{}
-	for key := range f.uncopied.Range {
+	for key := range f.pendingCopies.Range {
 		c := key.(*conflictCopy)
-		names[c.of] = c.label.Name
+		names[c.ino] = c.original.Name
 	}
 	return names
 }
 
 // makeConflictCopy returns when the copy has the bytes. A file that this mount has removed gets no copy.
 func (f *FS) makeConflictCopy(ctx context.Context, c *conflictCopy) (err error) {
-	ctx, cancel := progress.WithIdleTimeout(ctx, f.o.Stretch(f.o.FlushTimeout))
+	ctx, cancel := progress.WithIdleTimeout(ctx, f.opts.Stretch(f.opts.FlushTimeout))
 	defer cancel()
 
 	if c.copy != 0 && !f.lostLastName(c.copy) {
@@ -249,8 +249,8 @@ func (f *FS) makeConflictCopy(ctx context.Context, c *conflictCopy) (err error) 
 		err = f.beginCopy(ctx, c)
 	}
 
-	if err == nil && c.copy != 0 && f.o.Rescued != nil && !c.more {
-		f.o.Rescued(c.copy, c.anyLost() || c.completeUpTo() < max(c.end(), c.label.Size))
+	if err == nil && c.copy != 0 && f.opts.Rescued != nil && !c.more {
+		f.opts.Rescued(c.copy, c.anyLost() || c.completeUpTo() < max(c.end(), c.original.Size))
 	}
 	return err
 }
@@ -261,8 +261,8 @@ func (f *FS) beginCopy(ctx context.Context, c *conflictCopy) error {
 	var st, dir meta.Inode
 	var names []meta.NameInDir
 	err := f.awaitNewest(ctx, func(v meta.View) (err error) {
-		if st, err = v.Stat(c.of); err == nil {
-			names, _, err = v.Names(c.of)
+		if st, err = v.Stat(c.ino); err == nil {
+			names, _, err = v.Names(c.ino)
 		}
 		if len(names) > 0 {
 			dir, err = v.Stat(names[0].Dir)
@@ -281,7 +281,7 @@ func (f *FS) beginCopy(ctx context.Context, c *conflictCopy) error {
 	}
 
 	// The original has no name, or the copy may not lie beside it. So the copy goes into lost+found.
-	l := c.label
+	l := c.original
 	if l.Name == "" && len(names) > 0 {
 		l.Name = names[0].Name
 		l.UID = st.UID
@@ -297,11 +297,11 @@ func (f *FS) beginCopy(ctx context.Context, c *conflictCopy) error {
 // beginCopyBeside is beginCopy for an original st that still has a name in dir.
 func (f *FS) beginCopyBeside(ctx context.Context, c *conflictCopy, st, dir meta.Inode, e meta.NameInDir) error {
 	rights := c.attrs
-	rights.Ino = c.of
+	rights.Ino = c.ino
 	rights.Mask = rights.Mask & meta.SetRights
 	if f.store.Level() >= level.Homes && rights.Mask != 0 && !c.rightsSet {
 		// In a numbered commit, they yield to rights that another peer has set.
-		op := meta.Commit{Ino: c.of, TruncGen: st.TruncGen, Attrs: rights, Time: f.now(), Partial: true}
+		op := meta.Commit{Ino: c.ino, TruncGen: st.TruncGen, Attrs: rights, Time: f.now(), Partial: true}
 		if _, err := f.proposer.ApplyUnreleased(ctx, op); err != nil {
 			return err
 		}
@@ -312,7 +312,7 @@ func (f *FS) beginCopyBeside(ctx context.Context, c *conflictCopy, st, dir meta.
 		return nil
 	}
 	if c.replayed && !c.grows {
-		if has, err := f.containsBytes(ctx, c.of, &c.rescuedBytes); err != nil ||
+		if has, err := f.containsBytes(ctx, c.ino, &c.rescuedBytes); err != nil ||
 			(has && !c.anyLost() && st.Size == c.end()) {
 			return err
 		}

@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	copyMax   = 1 << 30 // bytes in one CopyRange
-	copyBytes = 4 << 20 // bytes copied through memory in one CopyRange if blocks cannot be shared
-	cloneMax  = 1000    // extents of both files that one op may touch
+	copyRangeMax    = 1 << 30 // bytes in one CopyRange
+	memoryCopyMax   = 4 << 20 // bytes copied through memory in one CopyRange if blocks cannot be shared
+	cloneExtentsMax = 1000    // extents of both files that one op may touch
 )
 
 // CopyRange copies [fromOff, fromOff+size) of one open file to toOff in another. It returns how many bytes it copied,
@@ -34,7 +34,7 @@ func (f *FS) CopyRange(
 		return 0, err
 	}
 
-	size = min(size, copyMax)
+	size = min(size, copyRangeMax)
 	switch {
 	case fromOff < 0 || toOff < 0 || size < 0:
 		return 0, fault.New("vfs copy", fault.Invalid, "%d bytes from %d to %d", size, fromOff, toOff)
@@ -53,14 +53,14 @@ func (f *FS) CopyRange(
 	}
 
 	c := rangeCopy{f: f, from: from, to: to, src: src.n, dst: dst.n, killPriv: killPriv,
-		ends: []*locking.OpenFile{&src.locks, &dst.locks}}
+		lockFiles: []*locking.OpenFile{&src.locks, &dst.locks}}
 	n, err := c.copy(ctx, fromOff, toOff, size)
 	f.noteWrite(ctx, dst, err)
 	if n == 0 {
 		return 0, err
 	}
 	if err != nil { // the caller gets it when it copies the rest
-		f.o.Log.Debug("a copy ended early", "ino", dst.n.ino, "bytes", n, "err", err)
+		f.opts.Log.Debug("a copy ended early", "ino", dst.n.ino, "bytes", n, "err", err)
 	}
 
 	if dst.mode.Sync {
@@ -92,11 +92,11 @@ func (f *FS) copyHandles(from, to Handle) (src, dst *openHandle, err error) {
 
 // rangeCopy is one CopyRange.
 type rangeCopy struct {
-	f        *FS
-	from, to Handle
-	ends     []*locking.OpenFile // of from and to
-	src, dst *node
-	killPriv bool
+	f         *FS
+	from, to  Handle
+	lockFiles []*locking.OpenFile // of from and to
+	src, dst  *node
+	killPriv  bool
 }
 
 // copy copies as much as possible of a range inside src.
@@ -104,18 +104,18 @@ func (c *rangeCopy) copy(ctx context.Context, fromOff, toOff, size int64) (int64
 	if err := c.f.Writable(); err != nil {
 		return 0, err
 	}
-	if err := c.f.locks.CheckWrite(ctx, c.ends[1]); err != nil {
+	if err := c.f.locks.CheckWrite(ctx, c.lockFiles[1]); err != nil {
 		return 0, err
 	}
 
 	head := extent.Ceil(fromOff) - fromOff
-	alike, err := c.haveSameLayout(ctx)
+	sameLayout, err := c.haveSameLayout(ctx)
 	if err != nil {
 		return 0, err
 	}
 
-	if !alike || size < c.f.o.CloneMin+blockstore.Size || (fromOff-toOff)%blockstore.Size != 0 {
-		return c.copyThroughMemory(ctx, fromOff, toOff, min(size, copyBytes))
+	if !sameLayout || size < c.f.opts.CloneMin+blockstore.Size || (fromOff-toOff)%blockstore.Size != 0 {
+		return c.copyThroughMemory(ctx, fromOff, toOff, min(size, memoryCopyMax))
 	}
 
 	// Only whole blocks can be shared, so the bytes before the first block boundary go through memory.
@@ -128,7 +128,7 @@ func (c *rangeCopy) copy(ctx context.Context, fromOff, toOff, size int64) (int64
 	done += n
 	switch {
 	case errors.Is(err, fault.Unsupported) && n == 0:
-		n, err = c.copyThroughMemory(ctx, fromOff+done, toOff+done, min(size-done, copyBytes))
+		n, err = c.copyThroughMemory(ctx, fromOff+done, toOff+done, min(size-done, memoryCopyMax))
 		return done + n, err
 	case err == nil && size-done < blockstore.Size: // dst has more bytes after the range
 		n, err = c.copyThroughMemory(ctx, fromOff+done, toOff+done, size-done)
@@ -138,17 +138,17 @@ func (c *rangeCopy) copy(ctx context.Context, fromOff, toOff, size int64) (int64
 }
 
 // haveSameLayout reports whether both files have the same layout.
-func (c *rangeCopy) haveSameLayout(ctx context.Context) (yes bool, err error) {
+func (c *rangeCopy) haveSameLayout(ctx context.Context) (same bool, err error) {
 	err = c.f.awaitNewest(ctx, func(v meta.View) error {
 		src, err := v.Stat(c.src.ino)
 		if err != nil {
 			return err
 		}
 		dst, err := v.Stat(c.dst.ino)
-		yes = meta.SameLayout(src, dst)
+		same = meta.SameLayout(src, dst)
 		return err
 	})
-	return yes, asStale(err)
+	return same, asStale(err)
 }
 
 // copyThroughMemory copies bytes through memory.
@@ -183,7 +183,7 @@ func (c *rangeCopy) cloneBlocks(ctx context.Context, fromOff, toOff, size int64)
 			return done, err
 		}
 
-		res, err := c.f.locks.ApplyLocked(ctx, op, c.ends...)
+		res, err := c.f.locks.ApplyLocked(ctx, op, c.lockFiles...)
 		switch {
 		case err == nil:
 			c.f.files.withNode(c.dst.ino, func(n *node) { n.file.Cloned(res.Inode.Size) })
@@ -249,7 +249,7 @@ func (c *rangeCopy) nextCloneOp(ctx context.Context, fromOff, toOff, size int64)
 
 // cloneableBytes returns how much of op's range one op can clone.
 func cloneableBytes(v meta.View, op meta.CloneRange) (size int64, err error) {
-	met := 0
+	extents := 0
 	for step := int64(writeback.WindowBytes); size < op.N; {
 		n := min(step, op.N-size)
 		src, err := v.Extents(op.Src, op.SrcOff+size, n)
@@ -261,12 +261,12 @@ func cloneableBytes(v meta.View, op meta.CloneRange) (size int64, err error) {
 			return 0, err
 		}
 
-		met += len(src) + len(dst)
-		if met > cloneMax && size > 0 {
+		extents += len(src) + len(dst)
+		if extents > cloneExtentsMax && size > 0 {
 			break
-		} else if met > cloneMax && step > blockstore.Size {
+		} else if extents > cloneExtentsMax && step > blockstore.Size {
 			step = extent.Floor(step / 2)
-			met = 0
+			extents = 0
 			continue
 		}
 		size += n

@@ -20,11 +20,11 @@ func (f *FS) timeAfterCtime(n *node, at meta.Time) meta.Time {
 
 		n.mu.Lock()
 		n.file.Stat(index, &st)
-		dated := meta.MonotonicTime(max(st.Ctime, n.dated)+1, at)
-		n.dated = dated
+		ctime := meta.MonotonicTime(max(st.Ctime, n.lastCtime)+1, at)
+		n.lastCtime = ctime
 		n.mu.Unlock()
 		if mergeCount == f.merged.count(n.ino) {
-			return dated
+			return ctime
 		}
 	}
 }

@@ -8,11 +8,11 @@ import (
 )
 
 const (
-	delayAfter   = 100 * time.Millisecond // delay between the close of a file and its flush
-	delayWorkers = 8                      // goroutines that carry out delayed flushes
-	delayFiles   = 64                     // files that a worker flushes together
-	delayBytes   = 32 << 20               // maximum bytes that a worker flushes together; a larger file goes alone
-	delayShare   = 4                      // flushes start at once if the buffers exceed 1/delayShare of their limit
+	flushDelay      = 100 * time.Millisecond // delay between the close of a file and its flush
+	delayWorkersMax = 8                      // goroutines that carry out delayed flushes
+	batchFilesMax   = 64                     // files that a worker flushes together
+	batchBytesMax   = 32 << 20               // maximum bytes that a worker flushes together; a larger file goes alone
+	delayShare      = 4                      // flushes start at once if the buffers exceed 1/delayShare of their limit
 )
 
 // delayedFlushes is the queue of closed files that must be flushed, in the order of their closes.
@@ -20,14 +20,14 @@ type delayedFlushes struct {
 	fs      *FS
 	backlog flushBacklog
 
-	mu      sync.Mutex
-	nodes   []closedFile
-	workers int
-	wanted  time.Time // files that were closed before this time are flushed now
+	mu          sync.Mutex
+	nodes       []closedFile
+	workers     int
+	flushBefore time.Time // files that were closed before this time are flushed now
 	// stuck is set if a file that was restored from the journal after a crash could not be flushed. The replay of the
 	// journal (FS.Redo) then no longer waits for flushes.
-	stuck atomic.Bool
-	off   atomic.Int32 // callers of FS.WriteThrough
+	stuck    atomic.Bool
+	disabled atomic.Int32 // callers of FS.WriteThrough
 }
 
 func (d *delayedFlushes) hasQueued() bool {
@@ -38,10 +38,10 @@ func (d *delayedFlushes) hasQueued() bool {
 
 // closedFile is an entry of delayedFlushes.
 type closedFile struct {
-	*node // pinned
-	at    time.Time
-	slot  uint64 // the place of its commit in the queue of ops; see Delegations.ReserveSlot
-	debt  *backlogEntry
+	*node        // pinned
+	closedAt     time.Time
+	slot         uint64 // the place of its commit in the queue of ops; see Delegations.ReserveSlot
+	backlogEntry *backlogEntry
 }
 
 // inNewDir reports whether n is a delegated file in a delegated directory that this mount has created. The close of
@@ -52,19 +52,19 @@ func (f *FS) inNewDir(n *node) bool { return f.delegations != nil && f.delegatio
 // now. The flush of a file that locks (flock, fcntl) protect is never delayed. If this mount lost the locks, the
 // uncommitted bytes might never reach the file, although close had already reported success for them.
 func (d *delayedFlushes) add(n *node) bool {
-	if d.fs.o.Journal == nil || !d.fs.inNewDir(n) || d.fs.locks.MayDrop(n.ino) || d.fs.flushesInline(n) ||
+	if d.fs.opts.Journal == nil || !d.fs.inNewDir(n) || d.fs.locks.MayDrop(n.ino) || d.fs.flushesInline(n) ||
 		d.fs.isNearlyFull(n.ino) {
 		return false
 	}
 
 	at := d.fs.lockNode(n)
 	overtakes := n.file.AtRisk() && d.backlog.shouldOvertake(n.file.Cost()) // its close would have to wait anyway
-	delayed := d.off.Load() == 0 && !overtakes && n.file.DelayFlush(at) && d.fs.writeJournalRecords(n)
-	add := delayed && n.file.QueueDelayed()
-	c := closedFile{node: n, at: d.fs.o.Now()}
-	if add {
+	delayed := d.disabled.Load() == 0 && !overtakes && n.file.DelayFlush(at) && d.fs.writeJournalRecords(n)
+	enqueue := delayed && n.file.QueueDelayed()
+	c := closedFile{node: n, closedAt: d.fs.opts.Now()}
+	if enqueue {
 		c.slot = d.fs.delegations.ReserveSlot(n.ino) // under the node's lock, so that no flush begins first
-		c.debt = d.backlog.add(n, n.file.Cost(), c.at)
+		c.backlogEntry = d.backlog.add(n, n.file.Cost(), c.closedAt)
 	} else if delayed {
 		d.backlog.resize(n, n.file.Cost())
 	}
@@ -73,7 +73,7 @@ func (d *delayedFlushes) add(n *node) bool {
 	switch {
 	case !delayed:
 		return false // the journal lacks the changes, so the caller must flush them
-	case !add:
+	case !enqueue:
 		// The file is queued already, or has no changes. But the caller must flush if the delegation has ended
 		// meanwhile, as after a lost lease.
 		return d.fs.inNewDir(n)
@@ -97,7 +97,7 @@ func (d *delayedFlushes) add(n *node) bool {
 // awaitBacklog returns when the delayed flush of n has ended, or is likely to end within a second.
 func (d *delayedFlushes) awaitBacklog(ctx context.Context, n *node) error {
 	for {
-		shrunk := d.backlog.closeBlocker(n, d.fs.o.Now())
+		shrunk := d.backlog.closeBlocker(n, d.fs.opts.Now())
 		if shrunk == nil {
 			return nil
 		}
@@ -110,19 +110,19 @@ func (d *delayedFlushes) awaitBacklog(ctx context.Context, n *node) error {
 
 // isUnderPressure reports whether memory or the room in the backlog is getting short.
 func (d *delayedFlushes) isUnderPressure() bool {
-	return d.fs.bufferedBytes() > d.fs.o.DirtyBytes/delayShare || d.backlog.isHalfFull()
+	return d.fs.bufferedBytes() > d.fs.opts.DirtyBytes/delayShare || d.backlog.isHalfFull()
 }
 
 // flushDue starts workers for the delayed flushes that are due.
 func (d *delayedFlushes) flushDue() {
-	for d.startWorker(delayFiles) {
+	for d.startWorker(batchFilesMax) {
 	}
 }
 
 // startWorker starts a worker if a flush is due, and the queue has more than so many files for each running one.
-func (d *delayedFlushes) startWorker(files int) bool {
+func (d *delayedFlushes) startWorker(filesPerWorker int) bool {
 	d.mu.Lock()
-	start := d.workers < delayWorkers && len(d.nodes) > d.workers*files && d.isDue(d.nodes[0], delayAfter)
+	start := d.workers < delayWorkersMax && len(d.nodes) > d.workers*filesPerWorker && d.isDue(d.nodes[0], flushDelay)
 	if start {
 		d.workers++
 	}
@@ -137,14 +137,14 @@ func (d *delayedFlushes) startWorker(files int) bool {
 // isDue reports whether c must be flushed now: c has waited for the given delay, room is short, or FlushClosed was
 // called after its close. The caller holds f.delayed.mu.
 func (d *delayedFlushes) isDue(c closedFile, delay time.Duration) bool {
-	return d.isUnderPressure() || d.fs.o.Now().Sub(c.at) >= delay || !c.at.After(d.wanted)
+	return d.isUnderPressure() || d.fs.opts.Now().Sub(c.closedAt) >= delay || !c.closedAt.After(d.flushBefore)
 }
 
 // FlushClosed starts all delayed flushes now. It is called when an operation cannot proceed before these flushes have
 // ended.
 func (f *FS) FlushClosed() {
 	f.delayed.mu.Lock()
-	f.delayed.wanted = f.o.Now()
+	f.delayed.flushBefore = f.opts.Now()
 	f.delayed.mu.Unlock()
 	f.tasks.start(f.delayed.flushDue) // does nothing once FS.Run has ended; all files are flushed by then
 }
@@ -168,7 +168,7 @@ func (d *delayedFlushes) runWorker() {
 			d.fs.files.unpin(c.node)
 		}
 
-		d.backlog.noteFlushed(files, d.fs.o.Now())
+		d.backlog.noteFlushed(files, d.fs.opts.Now())
 	}
 }
 
@@ -179,15 +179,15 @@ func (d *delayedFlushes) takeBatch() (files []closedFile) {
 	defer d.mu.Unlock()
 
 	bytes := int64(0)
-	more := len(d.nodes) > 0 && d.isDue(d.nodes[0], delayAfter)
-	for more && len(files) < delayFiles {
+	more := len(d.nodes) > 0 && d.isDue(d.nodes[0], flushDelay)
+	for more && len(files) < batchFilesMax {
 		c := d.nodes[0]
 		n := c.node
 
 		n.mu.Lock()
 		cost := n.file.Cost()
 		alone := d.backlog.isOversized(cost) // files that are flushed together wait for the slowest
-		take := len(files) == 0 || (!alone && bytes+cost <= delayBytes)
+		take := len(files) == 0 || (!alone && bytes+cost <= batchBytesMax)
 		if take {
 			n.file.DequeueDelayed()
 		}
@@ -200,7 +200,7 @@ func (d *delayedFlushes) takeBatch() (files []closedFile) {
 		files = append(files, c)
 		d.nodes = d.nodes[1:]
 		// Also take files that have waited for half of the delay, to make the batch larger.
-		more = !alone && len(d.nodes) > 0 && d.isDue(d.nodes[0], delayAfter/2)
+		more = !alone && len(d.nodes) > 0 && d.isDue(d.nodes[0], flushDelay/2)
 	}
 
 	if len(files) == 0 {

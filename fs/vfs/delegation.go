@@ -16,18 +16,18 @@ import (
 )
 
 const (
-	endsMax    = 256                    // delegations given up in one op
-	endsEvery  = 50 * time.Millisecond  // pause between such ops
-	recallLog  = 10                     // tries before a slow recall is logged
-	recallPoll = 20 * time.Millisecond  // longest pause between two tries of a recall
-	recallTry  = 100 * time.Millisecond // time limit of one try; the holder keeps flushing after a time-out
+	delegationEndsMax      = 256                    // delegations given up in one op
+	delegationEndsInterval = 50 * time.Millisecond  // pause between such ops
+	recallLogAfter         = 10                     // tries before a slow recall is logged
+	recallPoll             = 20 * time.Millisecond  // longest pause between two tries of a recall
+	recallTryTimeout       = 100 * time.Millisecond // time limit of one try; the holder keeps flushing after a time-out
 )
 
 // delegationEndQueue queues the delegations that this mount will give up. It also records recalls that arrive during a
 // create, because another mount may recall a new file before this mount has learned the file's inode number.
 type delegationEndQueue struct {
 	mu       sync.Mutex
-	ends     []*node
+	queued   []*node
 	creating int
 	recalled map[meta.Ino]bool // inodes that were recalled while a create was in progress
 }
@@ -36,7 +36,7 @@ type delegationEndQueue struct {
 func (q *delegationEndQueue) hasQueued() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return len(q.ends) > 0
+	return len(q.queued) > 0
 }
 
 func (q *delegationEndQueue) beginCreate() {
@@ -62,7 +62,7 @@ func (q *delegationEndQueue) endCreate(ino meta.Ino) (recalled bool) {
 func (q *delegationEndQueue) noteRecall(ino meta.Ino) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.creating > 0 && len(q.recalled) < endsMax {
+	if q.creating > 0 && len(q.recalled) < delegationEndsMax {
 		q.recalled[ino] = true
 	}
 }
@@ -91,22 +91,22 @@ type delegationRecaller struct {
 // recall returns fault.CutOff after Options.RecallWait without progress of the holder, and fault.Timeout when ctx ends.
 // It also returns the error of coherence.DenialTracker.
 func (r *delegationRecaller) recall(ctx context.Context, f *FS, st meta.Inode) error {
-	now := f.o.Boot()
+	now := f.opts.Boot()
 	r.tries++
 	if r.tries == 1 {
 		r.since = now
-	} else if waited := now - r.since; waited >= f.o.Stretch(cmp.Or(r.limit, f.o.RecallWait)) {
+	} else if waited := now - r.since; waited >= f.opts.Stretch(cmp.Or(r.limit, f.opts.RecallWait)) {
 		return fault.New("vfs recall", fault.CutOff, "another mount has not given up inode %d after %v", st.Ino,
 			waited.Round(time.Second))
 	}
 
-	var moved atomic.Bool
-	patience := max(recallTry, (now-r.since)/8) // in the end long enough for the holder's reports
-	one, cancel := progress.WithIdleTimeout(progress.Observe(ctx, func() { moved.Store(true) }), patience)
+	var progressed atomic.Bool
+	idleTimeout := max(recallTryTimeout, (now-r.since)/8) // in the end long enough for the holder's reports
+	tryCtx, cancel := progress.WithIdleTimeout(progress.Observe(ctx, func() { progressed.Store(true) }), idleTimeout)
 	defer cancel()
-	err := f.o.Recall(one, st.DelegatedTo, st.Ino)
-	if moved.Load() {
-		r.since = f.o.Boot()
+	err := f.opts.Recall(tryCtx, st.DelegatedTo, st.Ino)
+	if progressed.Load() {
+		r.since = f.opts.Boot()
 	}
 
 	if err == nil && r.tries == 1 {
@@ -115,15 +115,15 @@ func (r *delegationRecaller) recall(ctx context.Context, f *FS, st meta.Inode) e
 
 	pause := recallPoll // after an error: the holder may not know of the delegation yet, or may be dead
 	if err == nil {     // the delegation has ended, but this peer has not applied that yet
-		pause = min(pause, time.Millisecond<<min(r.tries-2, recallLog))
-		if err := r.denials.Add(st.Ino, pause, f.o.Stretch); err != nil {
-			f.o.Log.Error("cannot recall a delegation", "err", err)
+		pause = min(pause, time.Millisecond<<min(r.tries-2, recallLogAfter))
+		if err := r.denials.Add(st.Ino, pause, f.opts.Stretch); err != nil {
+			f.opts.Log.Error("cannot recall a delegation", "err", err)
 			return err
 		}
 	}
 
-	if err != nil && r.tries == recallLog {
-		f.o.Log.Info("recall of a file is slow; repeating it", "ino", st.Ino, "err", err)
+	if err != nil && r.tries == recallLogAfter {
+		f.opts.Log.Info("recall of a file is slow; repeating it", "ino", st.Ino, "err", err)
 	}
 	if !clock.Sleep(ctx, pause) {
 		return fault.WrapKind("vfs recall", fault.Timeout, ctx.Err())
@@ -134,7 +134,7 @@ func (r *delegationRecaller) recall(ctx context.Context, f *FS, st meta.Inode) e
 // AnswerRecall flushes ino and gives up its delegation, because another mount wants to look at it. When it returns nil,
 // the file is not delegated. It also replaces the file's reservations.
 func (f *FS) AnswerRecall(ctx context.Context, ino meta.Ino) error {
-	f.endings.noteRecall(ino)
+	f.delegationEnds.noteRecall(ino)
 	if f.delegations != nil {
 		// Mark the delegation as ending before the flush, so that a close from now on commits its bytes at once,
 		// instead of leaving them to a delayed flush.
@@ -205,12 +205,12 @@ func (f *FS) endIfStuck(ctx context.Context, n *node, err error) error {
 func (f *FS) LoseDelegations() {
 	for _, n := range f.files.pinAll() {
 		f.lockNode(n)
-		was := n.file.Delegated()
+		wasDelegated := n.file.Delegated()
 		n.file.MarkLate()
 		n.file.EndDelegation()
 		uncommitted := n.file.Pending()
 		f.unlockNode(n)
-		if was && uncommitted {
+		if wasDelegated && uncommitted {
 			f.runInBackground(n, func(ctx context.Context) { _ = f.flushNode(ctx, n, flushOptions{skipRelease: true}) })
 		}
 		f.files.unpin(n)
@@ -229,9 +229,9 @@ func (f *FS) RenewSession(session uint64) {
 // changes. sendDelegationEnds later gives up many such delegations in one op.
 func (f *FS) queueDelegationEnd(n *node) {
 	n.mu.Lock()
-	leaves := n.file.QueueEnd()
+	queued := n.file.QueueEnd()
 	n.mu.Unlock()
-	if !leaves {
+	if !queued {
 		return
 	}
 
@@ -240,10 +240,10 @@ func (f *FS) queueDelegationEnd(n *node) {
 	n.refs++
 	f.files.mu.Unlock()
 
-	f.endings.mu.Lock()
-	f.endings.ends = append(f.endings.ends, n)
-	full := len(f.endings.ends) >= endsMax
-	f.endings.mu.Unlock()
+	f.delegationEnds.mu.Lock()
+	f.delegationEnds.queued = append(f.delegationEnds.queued, n)
+	full := len(f.delegationEnds.queued) >= delegationEndsMax
+	f.delegationEnds.mu.Unlock()
 	if full {
 		f.tasks.run(f.sendDelegationEnds)
 	}
@@ -251,10 +251,10 @@ func (f *FS) queueDelegationEnd(n *node) {
 
 // sendDelegationEnds gives up the queued delegations of files that have not changed since they were queued.
 func (f *FS) sendDelegationEnds() {
-	f.endings.mu.Lock()
-	nodes := f.endings.ends
-	f.endings.ends = nil
-	f.endings.mu.Unlock()
+	f.delegationEnds.mu.Lock()
+	nodes := f.delegationEnds.queued
+	f.delegationEnds.queued = nil
+	f.delegationEnds.mu.Unlock()
 
 	var inos []meta.Ino
 	for _, n := range nodes {
@@ -266,10 +266,10 @@ func (f *FS) sendDelegationEnds() {
 	}
 
 	if len(inos) > 0 {
-		ctx, cancel := context.WithTimeout(f.chores, f.o.Stretch(f.o.FlushTimeout))
+		ctx, cancel := context.WithTimeout(f.chores, f.opts.Stretch(f.opts.FlushTimeout))
 		defer cancel()
 		if err := f.endDelegations(ctx, inos); err != nil {
-			f.o.Log.Warn("cannot give up delegations; other mounts will recall them", "files", len(inos), "err", err)
+			f.opts.Log.Warn("cannot give up delegations; other mounts will recall them", "files", len(inos), "err", err)
 		}
 	}
 

@@ -19,7 +19,7 @@ type lastKnownName struct {
 }
 
 func (f *FS) rememberName(n *node, st meta.Inode, name string) {
-	n.known.Store(&lastKnownName{meta.LastKnownFile{Name: name, UID: st.UID, GID: st.GID, Size: meta.SizeMax},
+	n.lastName.Store(&lastKnownName{meta.LastKnownFile{Name: name, UID: st.UID, GID: st.GID, Size: meta.SizeMax},
 		f.session.Load()})
 }
 
@@ -35,24 +35,24 @@ func (f *FS) findMissingName(v meta.View, n *node) {
 	n.mu.Lock()
 	written := n.writers > 0
 	n.mu.Unlock()
-	if written && n.known.Load() == nil {
+	if written && n.lastName.Load() == nil {
 		f.refreshName(v, n)
 	}
 }
 
 // awaitsDeletion reports whether a file that was open during an absence is neither in the tree nor in the trash.
 func (f *FS) awaitsDeletion(n *node, st meta.Inode) bool {
-	known := n.known.Load()
+	known := n.lastName.Load()
 	return st.Ino == n.ino && st.IsOrphan() && known != nil && known.session != f.session.Load()
 }
 
 // isLateForNameless reports whether a flush has late bytes of a file that others have removed or replaced. The log
 // takes them while the file is open or in the trash, but nobody would look for them there.
-func (f *FS) isLateForNameless(t *flushRun) bool {
-	t.n.mu.Lock()
-	late := t.flush.Late() && !t.flush.Promised() && !t.flush.Lost()
-	t.n.mu.Unlock()
-	return late && t.n.known.Load() != nil && f.lostLastName(t.n.ino)
+func (f *FS) isLateForNameless(run *flushRun) bool {
+	run.n.mu.Lock()
+	late := run.flush.Late() && !run.flush.Promised() && !run.flush.Lost()
+	run.n.mu.Unlock()
+	return late && run.n.lastName.Load() != nil && f.lostLastName(run.n.ino)
 }
 
 // lostLastName reports whether a file is gone, or has no name.
@@ -83,26 +83,26 @@ func (f *FS) namelessInLog(ino meta.Ino) (nameless bool) {
 
 // copyUnclosed is copyIfRemoved for the bytes that no close has confirmed. deleted says that the file's other bytes are
 // gone, or soon will be.
-func (f *FS) copyUnclosed(ctx context.Context, t *flushRun, deleted bool) (*conflictCopy, error) {
+func (f *FS) copyUnclosed(ctx context.Context, run *flushRun, deleted bool) (*conflictCopy, error) {
 	var r writeback.RecordedChanges
-	t.n.mu.Lock()
-	if !t.flush.Promised() {
-		r = t.n.file.Changes(t.flush, 0)
+	run.n.mu.Lock()
+	if !run.flush.Promised() {
+		r = run.n.file.Changes(run.flush, 0)
 	}
-	t.n.mu.Unlock()
-	if !r.HasBytes() || t.copied {
+	run.n.mu.Unlock()
+	if !r.HasBytes() || run.copied {
 		return nil, nil
 	}
 
 	if deleted {
-		f.breakHandles(t.n.ino)
+		f.breakHandles(run.n.ino)
 	}
 
 	c := f.newConflictCopy(r)
-	if known := t.n.known.Load(); known != nil {
-		c.label = known.LastKnownFile
+	if known := run.n.lastName.Load(); known != nil {
+		c.original = known.LastKnownFile
 	}
 	err := f.makeConflictCopy(ctx, c)
-	t.copied = err == nil
+	run.copied = err == nil
 	return c, err
 }

@@ -53,7 +53,7 @@ func (f *FS) OpendirCached(ctx context.Context, ino meta.Ino, claim *coherence.L
 	if claim != nil && !ino.InSnapshot() { // snapshots come and go without a notify for each of their directories
 		d.UseCache, d.KeepCache = claim.Open(coherence.DirVersion{
 			Mtime: st.Mtime, Ctime: st.Ctime, Entries: st.Size, Parent: st.Parent, Lease: lease,
-		}, f.o.Boot(), a.Until)
+		}, f.opts.Boot(), a.Until)
 	}
 	return d, nil
 }
@@ -71,32 +71,32 @@ func (f *FS) Readdir(
 	}
 
 	ino := h.dir
-	var ds []meta.Dentry
+	var entries []meta.Dentry
 	var st meta.Inode
-	var at uint64
+	var viewIndex uint64
 	names := coherence.List(ino)
 	if after != 0 {
-		names = coherence.ListRest(ino, h.listed.Load())
+		names = coherence.ListRest(ino, h.listedIndex.Load())
 	}
 
 	lease := f.coh.LeaseNumber()
 	until, err := f.readWithDeadline(ctx, names, func(v meta.View) (err error) {
-		at = v.Index()
+		viewIndex = v.Index()
 		if st, err = v.Stat(ino); err != nil {
 			return err
 		}
-		ds, err = v.ListBare(ino, after, max)
+		entries, err = v.ListBare(ino, after, max)
 		return err
 	})
 	if err != nil {
 		return nil, asStale(err)
 	}
 
-	h.listed.Store(at)
-	f.accessed.noteRead(&st)
+	h.listedIndex.Store(viewIndex)
+	f.atimes.noteRead(&st)
 
-	out := make([]ListedEntry, len(ds))
-	for i, d := range ds {
+	out := make([]ListedEntry, len(entries))
+	for i, d := range entries {
 		out[i] = ListedEntry{Name: d.Name, Cursor: d.Cursor, Entry: Entry{Inode: d.Inode}}
 	}
 	if attributes && len(out) > 0 {
@@ -115,20 +115,20 @@ func (f *FS) Readdir(
 // only if it has no such change, both before and after the read. The first check is needed for a change that this mount
 // acknowledged while the kernel did not know the inode, and applied only afterwards. Finally, the lease must still be
 // the one under which the names were read.
-func (f *FS) addAttributes(dir *meta.Inode, ls []ListedEntry, until time.Duration, lease uint64, refs KernelRefs) {
+func (f *FS) addAttributes(dir *meta.Inode, entries []ListedEntry, until time.Duration, lease uint64, refs KernelRefs) {
 	clean := func(l *ListedEntry) bool { return f.coh.IsClean(coherence.Attr(l.Inode.Ino)) }
-	before := make([]bool, len(ls))
-	mergeCount := make([]uint64, len(ls))
-	for i := range ls {
-		addRef(refs, ls[i].Inode.Ino)
-		before[i] = clean(&ls[i])
-		mergeCount[i] = f.merged.count(ls[i].Inode.Ino)
+	cleanBefore := make([]bool, len(entries))
+	mergeCount := make([]uint64, len(entries))
+	for i := range entries {
+		addRef(refs, entries[i].Inode.Ino)
+		cleanBefore[i] = clean(&entries[i])
+		mergeCount[i] = f.merged.count(entries[i].Inode.Ino)
 	}
 
 	names := coherence.List(dir.Ino)
 	ok := f.coh.IsClean(names)
 	err := f.withNewest(func(v meta.View) error {
-		return statListed(v, dir, ls, func(l *ListedEntry, st meta.Inode) (err error) {
+		return statListed(v, dir, entries, func(l *ListedEntry, st meta.Inode) (err error) {
 			st.Blocks, err = f.countBlocks(v, st)
 			if err != nil {
 				return err
@@ -140,9 +140,9 @@ func (f *FS) addAttributes(dir *meta.Inode, ls []ListedEntry, until time.Duratio
 		})
 	})
 
-	for i := range ls {
-		l := &ls[i]
-		l.Full = l.Full && before[i] && clean(l) && mergeCount[i] == f.merged.count(l.Inode.Ino)
+	for i := range entries {
+		l := &entries[i]
+		l.Full = l.Full && cleanBefore[i] && clean(l) && mergeCount[i] == f.merged.count(l.Inode.Ino)
 	}
 
 	// Ask for the validity again, as late as possible. The daemon may have been frozen meanwhile, and an expiry of all
@@ -154,8 +154,8 @@ func (f *FS) addAttributes(dir *meta.Inode, ls []ListedEntry, until time.Duratio
 	}
 	ok = ok && f.coh.LeaseNumber() == lease
 
-	for i := range ls {
-		l := &ls[i]
+	for i := range entries {
+		l := &entries[i]
 		l.EntryUntil = until
 		l.AttrUntil = min(l.AttrUntil, until)
 		l.Full = l.Full && ok
@@ -167,19 +167,19 @@ func (f *FS) addAttributes(dir *meta.Inode, ls []ListedEntry, until time.Duratio
 }
 
 // statListed calls fn with the inode of each entry whose name still has this inode in v.
-func statListed(v meta.View, dir *meta.Inode, ls []ListedEntry, fn func(*ListedEntry, meta.Inode) error) error {
+func statListed(v meta.View, dir *meta.Inode, entries []ListedEntry, fn func(*ListedEntry, meta.Inode) error) error {
 	now, err := v.Stat(dir.Ino)
 	if err != nil {
 		return err
 	}
 	if now.Changed == dir.Changed && !dir.Ino.InSnapshot() {
-		return statAll(v, ls, fn)
+		return statAll(v, entries, fn)
 	}
 
-	for i := range ls {
-		st, err := v.Lookup(dir.Ino, ls[i].Name)
-		if err == nil && st.Ino == ls[i].Inode.Ino {
-			err = fn(&ls[i], st)
+	for i := range entries {
+		st, err := v.Lookup(dir.Ino, entries[i].Name)
+		if err == nil && st.Ino == entries[i].Inode.Ino {
+			err = fn(&entries[i], st)
 		}
 		if err != nil && !errors.Is(err, fault.NotExist) {
 			return err
@@ -189,18 +189,18 @@ func statListed(v meta.View, dir *meta.Inode, ls []ListedEntry, fn func(*ListedE
 }
 
 // statAll calls fn with the inode of each entry, in the order of their numbers, in which they are stored.
-func statAll(v meta.View, ls []ListedEntry, fn func(*ListedEntry, meta.Inode) error) (failed error) {
-	sorted := make([]*ListedEntry, len(ls))
-	inos := make([]meta.Ino, len(ls))
-	for i := range ls {
-		sorted[i] = &ls[i]
+func statAll(v meta.View, entries []ListedEntry, fn func(*ListedEntry, meta.Inode) error) (firstErr error) {
+	sorted := make([]*ListedEntry, len(entries))
+	inos := make([]meta.Ino, len(entries))
+	for i := range entries {
+		sorted[i] = &entries[i]
 	}
 	slices.SortFunc(sorted, func(a, b *ListedEntry) int { return cmp.Compare(a.Inode.Ino, b.Inode.Ino) })
 	for i, l := range sorted {
 		inos[i] = l.Inode.Ino
 	}
-	err := v.StatEach(inos, func(i int, st meta.Inode) { failed = cmp.Or(failed, fn(sorted[i], st)) })
-	return cmp.Or(err, failed)
+	err := v.StatEach(inos, func(i int, st meta.Inode) { firstErr = cmp.Or(firstErr, fn(sorted[i], st)) })
+	return cmp.Or(err, firstErr)
 }
 
 // Parent returns the parent of the directory ino, or ino for the root.
@@ -234,9 +234,9 @@ func (f *FS) Fsyncdir(ctx context.Context, id Handle) error {
 		err = f.delegations.WaitLogged(ctx)
 	}
 
-	h, bad := f.files.handle(id)
-	if bad != nil {
-		return bad
+	h, handleErr := f.files.handle(id)
+	if handleErr != nil {
+		return handleErr
 	}
 
 	if err == nil {

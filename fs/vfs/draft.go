@@ -50,9 +50,9 @@ func (f *FS) cloneWhole(ctx context.Context, src meta.Inode, dst meta.Ino) error
 	for off := int64(0); off < src.Size; {
 		op := meta.CloneRange{Src: src.Ino, Dst: dst, SrcOff: off, DstOff: off, N: src.Size - off, Time: f.now()}
 		err := f.awaitNewest(ctx, func(v meta.View) error {
-			pieces, err := v.ExtentsFrom(src.Ino, off, cloneMax)
-			if len(pieces) == cloneMax {
-				op.N = pieces[cloneMax-1].Off - off
+			pieces, err := v.ExtentsFrom(src.Ino, off, cloneExtentsMax)
+			if len(pieces) == cloneExtentsMax {
+				op.N = pieces[cloneExtentsMax-1].Off - off
 			}
 			return err
 		})
@@ -69,7 +69,7 @@ func (f *FS) cloneWhole(ctx context.Context, src meta.Inode, dst meta.Ino) error
 }
 
 func (f *FS) copyWhole(ctx context.Context, src meta.Inode, dst meta.Ino) error {
-	whole := rescuedBytes{of: src.Ino, size: src.Size, mtime: src.Mtime}
+	whole := rescuedBytes{ino: src.Ino, size: src.Size, mtime: src.Mtime}
 	err := f.awaitNewest(ctx, func(v meta.View) error {
 		pieces, err := v.Extents(src.Ino, 0, src.Size)
 		for _, e := range pieces {
@@ -92,11 +92,11 @@ func (f *FS) copyWhole(ctx context.Context, src meta.Inode, dst meta.Ino) error 
 
 // checkUnchanged returns fault.Conflict unless a file still has all bytes that it had. The map of an orphan may be
 // partly deleted, which would look like holes.
-func (f *FS) checkUnchanged(ctx context.Context, was meta.Inode) error {
+func (f *FS) checkUnchanged(ctx context.Context, before meta.Inode) error {
 	return f.awaitNewest(ctx, func(v meta.View) error {
-		now, err := v.Stat(was.Ino)
-		if err == nil && (now.IsOrphan() || now.DataGen != was.DataGen || now.Size != was.Size) {
-			err = fault.New("vfs", fault.Conflict, "inode %d has just been changed or dropped", was.Ino)
+		now, err := v.Stat(before.Ino)
+		if err == nil && (now.IsOrphan() || now.DataGen != before.DataGen || now.Size != before.Size) {
+			err = fault.New("vfs", fault.Conflict, "inode %d has just been changed or dropped", before.Ino)
 		}
 		return err
 	})

@@ -9,30 +9,30 @@ import (
 )
 
 // failLostWrites tells programs that written bytes of ino are lost: its open handles and its next fsync fail. If a node
-// drops the bytes, record loss.NextSync before it is unlocked, and then call breakHandles.
+// drops the bytes, record loss.FailNextSync before it is unlocked, and then call breakHandles.
 func (f *FS) failLostWrites(ino meta.Ino) {
-	f.losses.Record(ino, loss.NextSync, nil)
+	f.losses.Record(ino, loss.FailNextSync, nil)
 	f.breakHandles(ino)
 }
 
 // reportDropped tells people that accepted bytes of ino are lost. The caller holds no lock.
 func (f *FS) reportDropped(ino meta.Ino, why string) {
-	f.o.Log.Error("bytes dropped: "+why, "ino", ino)
+	f.opts.Log.Error("bytes dropped: "+why, "ino", ino)
 	var name string
 	f.files.withNode(ino, func(n *node) {
-		if known := n.known.Load(); known != nil {
+		if known := n.lastName.Load(); known != nil {
 			name = known.Name
 		}
 	})
-	if f.o.Dropped != nil {
-		f.o.Dropped(ino, name, why)
+	if f.opts.Dropped != nil {
+		f.opts.Dropped(ino, name, why)
 	}
 }
 
 // breakHandles makes the open handles of ino fail for good. The caller holds no lock.
 func (f *FS) breakHandles(ino meta.Ino) {
 	f.locks.WritesLost(ino)
-	f.losses.Record(ino, loss.ForGood, nil)
+	f.losses.Record(ino, loss.FailForGood, nil)
 }
 
 // failIfOpenForWrite is called when bytes of ino have gone into a conflict copy. For a program that is still writing
@@ -49,7 +49,7 @@ func (f *FS) recordLossesAtStop() {
 	for _, n := range f.files.pinAll() {
 		n.mu.Lock()
 		if n.file.AtRisk() {
-			f.losses.Record(n.ino, loss.NextSync, nil)
+			f.losses.Record(n.ino, loss.FailNextSync, nil)
 		}
 		n.mu.Unlock()
 		f.files.unpin(n)
@@ -57,17 +57,17 @@ func (f *FS) recordLossesAtStop() {
 }
 
 // openLosses returns the losses that earlier daemons have not reported.
-func openLosses(o *Options) *loss.Tracker {
-	if o.Journal == nil {
-		return loss.New(o.Ledger, nil, func(meta.Ino, bool) {})
+func openLosses(opts *Options) *loss.Tracker {
+	if opts.Journal == nil {
+		return loss.New(opts.Ledger, nil, func(meta.Ino, bool) {})
 	}
-	stored, err := o.Journal.Dropped(time.Now().Add(-o.Boot()))
+	stored, err := opts.Journal.Dropped(time.Now().Add(-opts.Boot()))
 	if err != nil {
-		o.Log.Warn("cannot list the files that have lost bytes", "err", err)
+		opts.Log.Warn("cannot list the files that have lost bytes", "err", err)
 	}
-	return loss.New(o.Ledger, stored, func(ino meta.Ino, unreported bool) {
-		if err := o.Journal.MarkDropped(uint64(ino), unreported); err != nil {
-			o.Log.Warn("cannot store whether a file has lost bytes", "ino", ino, "err", err)
+	return loss.New(opts.Ledger, stored, func(ino meta.Ino, unreported bool) {
+		if err := opts.Journal.MarkDropped(uint64(ino), unreported); err != nil {
+			opts.Log.Warn("cannot store whether a file has lost bytes", "ino", ino, "err", err)
 		}
 	})
 }

@@ -13,7 +13,7 @@ import (
 // HasLostWrites reports whether written bytes were lost with the last daemon of a ledger.
 func HasLostWrites(l *ledger.Ledger) bool {
 	for _, e := range l.All(ledger.File) {
-		if e.Has(atRisk) && !e.Has(spooled) {
+		if e.Has(flagAtRisk) && !e.Has(flagSpooled) {
 			return true
 		}
 	}
@@ -27,7 +27,7 @@ func (f *FS) LostFiles() (lost, late []uint64) { return f.inherited.lost, f.inhe
 func lostFiles(l *ledger.Ledger) (lost, late []uint64) {
 	for _, e := range l.All(ledger.File) {
 		switch {
-		case e.Has(tooLate):
+		case e.Has(flagTooLate):
 			late = append(late, e.Ino)
 		case e.Has(loss.Unreported):
 			lost = append(lost, e.Ino)
@@ -39,7 +39,7 @@ func lostFiles(l *ledger.Ledger) (lost, late []uint64) {
 // NoteRefusal is NoteLoss for a change that came after that of another mount. Its bytes, if any, are in a copy.
 func NoteRefusal(l *ledger.Ledger, ino meta.Ino) {
 	l.Void()
-	l.Add(ledger.Entry{Kind: ledger.File, Ino: uint64(ino), Flags: loss.Unreported | tooLate})
+	l.Add(ledger.Entry{Kind: ledger.File, Ino: uint64(ino), Flags: loss.Unreported | flagTooLate})
 }
 
 // NoteLoss records that a change of ino was lost between two daemons, so that the mount must end. 0 stands for all
@@ -51,7 +51,7 @@ func NoteLoss(l *ledger.Ledger, ino meta.Ino) {
 		return
 	}
 	for _, e := range l.All(ledger.Handle) {
-		if e.Has(writes) {
+		if e.Has(flagWrite) {
 			NoteLoss(l, meta.Ino(e.Ino))
 		}
 	}
@@ -67,12 +67,12 @@ func CarryOverLedger(ended, next *ledger.Ledger) {
 func carryOverLosses(ended, next *ledger.Ledger) {
 	files := map[uint64]ledger.RecordFlags{}
 	for _, e := range ended.All(ledger.File) {
-		if e.Has(atRisk | loss.Unreported) {
+		if e.Has(flagAtRisk | loss.Unreported) {
 			files[e.Ino] |= e.Flags
 		}
 	}
 	for ino, flags := range files {
-		onlyLate := flags&(tooLate|atRisk) == tooLate
-		next.Add(ledger.Entry{Kind: ledger.File, Ino: ino, Flags: loss.Unreported | tooLate.If(onlyLate)})
+		onlyLate := flags&(flagTooLate|flagAtRisk) == flagTooLate
+		next.Add(ledger.Entry{Kind: ledger.File, Ino: ino, Flags: loss.Unreported | flagTooLate.If(onlyLate)})
 	}
 }

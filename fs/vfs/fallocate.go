@@ -28,7 +28,9 @@ const (
 //
 // fault.Invalid: an empty range, or a handle that cannot write; TooBig; NoSpace and Quota, from Allocate and Zero;
 // Ended: the handle has lost locks.
-func (f *FS) Fallocate(ctx context.Context, id Handle, what FallocateMode, off, size int64, keep, killPriv bool) error {
+func (f *FS) Fallocate(
+	ctx context.Context, id Handle, mode FallocateMode, off, size int64, keepSize, killPriv bool,
+) error {
 	h, err := f.files.handle(id)
 	if err != nil {
 		return err
@@ -54,7 +56,7 @@ func (f *FS) Fallocate(ctx context.Context, id Handle, what FallocateMode, off, 
 		return err
 	}
 
-	if what != Punch {
+	if mode != Punch {
 		if _, err := f.charges.checkQuotas(ctx, n, off, size, false); err != nil {
 			f.noteWrite(ctx, h, err)
 			return err
@@ -69,11 +71,11 @@ func (f *FS) Fallocate(ctx context.Context, id Handle, what FallocateMode, off, 
 		return err
 	}
 
-	if what != Allocate {
+	if mode != Allocate {
 		err = f.zeroRange(ctx, h, off, off+size)
 	}
-	if err == nil && what != Punch {
-		err = f.growFile(ctx, h, off+size, keep)
+	if err == nil && mode != Punch {
+		err = f.growFile(ctx, h, off+size, keepSize)
 	}
 	if err == nil && h.mode.Sync {
 		err = f.Fsync(ctx, id)
@@ -110,10 +112,10 @@ func (f *FS) holeBytes(ctx context.Context, ino meta.Ino, off, end, enough int64
 
 // growFile extends the file to at least end, unless keep is set, and updates its times. For a delegated file the change
 // waits for the next commit.
-func (f *FS) growFile(ctx context.Context, h *openHandle, end int64, keep bool) error {
+func (f *FS) growFile(ctx context.Context, h *openHandle, end int64, keepSize bool) error {
 	n := h.n
 	if err := f.modifyFile(ctx, h, func(at writeback.EventContext) bool {
-		return n.file.Grow(at, end, keep)
+		return n.file.Grow(at, end, keepSize)
 	}); err != nil {
 		return err
 	}

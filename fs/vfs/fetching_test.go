@@ -30,11 +30,11 @@ func (s *fetching) At(index uint64) (meta.View, error) {
 	return s.Local.At(index)
 }
 
-func newFetching(t *testing.T, o vfs.Options) (*vfs.FS, *fetching) {
+func newFetching(t *testing.T, opts vfs.Options) (*vfs.FS, *fetching) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	s := &fetching{Local: d.Meta}
-	o.Session = d.Meta.Session()
-	return d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, o), s
+	opts.Session = d.Meta.Session()
+	return d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, opts), s
 }
 
 // While the state is being fetched, close, fsync and append wait for it, and no file counts as missing.

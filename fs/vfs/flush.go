@@ -21,9 +21,9 @@ type flushOptions struct {
 // a slow link; FS.doAction limits the single steps. If ctx ends, flushNode returns an error, but the flush continues in
 // the background.
 func (f *FS) flushNode(ctx context.Context, n *node, opts flushOptions) error {
-	work := context.WithoutCancel(ctx)
+	flushCtx := context.WithoutCancel(ctx)
 	if ctx.Done() == nil {
-		return f.flushNow(work, n, opts)
+		return f.flushNow(flushCtx, n, opts)
 	}
 
 	// The flush may outlive this call, so it needs a pin of its own.
@@ -33,7 +33,7 @@ func (f *FS) flushNode(ctx context.Context, n *node, opts flushOptions) error {
 	done := make(chan error, 1)
 	f.tasks.run(func() {
 		defer f.files.unpin(n)
-		done <- f.flushNow(work, n, opts)
+		done <- f.flushNow(flushCtx, n, opts)
 	})
 
 	select {
@@ -90,11 +90,11 @@ func (n *node) hurryLocked() *writeback.Flush {
 
 // waitEnded waits until a flush that another caller carries out has ended, and returns its error.
 func (n *node) waitEnded(ctx context.Context, fl *writeback.Flush) (err error) {
-	wait := n.waitUntil(ctx, func() (ended bool) {
+	waitErr := n.waitUntil(ctx, func() (ended bool) {
 		ended, err = fl.Ended()
 		return ended
 	})
-	return cmp.Or(wait, err)
+	return cmp.Or(waitErr, err)
 }
 
 // waitReleased waits until every mount sees the file's commits.
@@ -144,7 +144,7 @@ func (f *FS) flushFullWindows(n *node) {
 
 	for n.tryTurn() {
 		f.lockNode(n)
-		fl := n.file.TakeFullWindow(f.o.FileBytes)
+		fl := n.file.TakeFullWindow(f.opts.FileBytes)
 		if fl != nil && !f.tasks.isRunning() { // the writer itself carries the flush out, so no later one can come
 			n.hurryLocked()
 		}
@@ -184,7 +184,7 @@ func (f *FS) makeBufferRoom(ctx context.Context, n *node, bytes int64) error {
 		return err
 	}
 
-	for f.bufferedBytes()+bytes > f.o.DirtyBytes {
+	for f.bufferedBytes()+bytes > f.opts.DirtyBytes {
 		before := f.bufferedBytes()
 		found, err := f.flushLargest(ctx)
 		if err != nil {
@@ -203,7 +203,7 @@ func (f *FS) makeBufferRoom(ctx context.Context, n *node, bytes int64) error {
 func (f *FS) awaitWindows(ctx context.Context, n *node, bytes int64) (fits bool, err error) {
 	for {
 		n.mu.Lock()
-		fits = n.file.Cost()+bytes <= f.o.FileBytes && f.bufferedBytes()+bytes <= f.o.DirtyBytes
+		fits = n.file.Cost()+bytes <= f.opts.FileBytes && f.bufferedBytes()+bytes <= f.opts.DirtyBytes
 		if fits || !n.file.Streaming() {
 			n.mu.Unlock()
 			return fits, nil
@@ -261,15 +261,15 @@ func (f *FS) lastFailure() (err error) {
 
 // indexOfLargest returns the index of the node with the most bytes, or -1. It skips nodes whose last flush failed.
 func indexOfLargest(nodes []*node) int {
-	most := -1
+	best := -1
 	cost := int64(0)
 	for i, n := range nodes {
 		n.mu.Lock()
 		if c := n.file.Cost(); c > cost && !n.file.Failing() {
-			most = i
+			best = i
 			cost = c
 		}
 		n.mu.Unlock()
 	}
-	return most
+	return best
 }

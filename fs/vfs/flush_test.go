@@ -247,7 +247,7 @@ func TestAHolderThatDoesNotAnswer(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	refs := counted{}
 	tries := 0
-	o := vfs.Options{Session: 99, Recall: func(ctx context.Context, _ uint64, ino meta.Ino) error {
+	opts := vfs.Options{Session: 99, Recall: func(ctx context.Context, _ uint64, ino meta.Ino) error {
 		if refs[ino] != 0 {
 			t.Errorf("%d references during the recall", refs[ino])
 		}
@@ -257,7 +257,7 @@ func TestAHolderThatDoesNotAnswer(t *testing.T) {
 		}
 		return d.FS.AnswerRecall(ctx, ino)
 	}}
-	other := d.Bare(o)
+	other := d.Bare(opts)
 	ino, h := create(t, d.FS, "f")
 	put(t, d.FS, h, 0, "bytes")
 	e, err := other.Lookup(bg, meta.Root, "f", refs)
@@ -266,15 +266,15 @@ func TestAHolderThatDoesNotAnswer(t *testing.T) {
 	}
 	ino, _ = create(t, d.FS, "g")
 	tries = -1 << 30
-	o.RecallWait = time.Nanosecond
-	other = d.Bare(o)
+	opts.RecallWait = time.Nanosecond
+	other = d.Bare(opts)
 	if a, err := other.Getattr(bg, ino); !errors.Is(err, fault.CutOff) {
 		t.Fatalf("%+v, %v", a, err)
 	}
 	ctx, cancel := context.WithCancel(bg)
 	cancel()
-	o.RecallWait = time.Hour
-	other = d.Bare(o)
+	opts.RecallWait = time.Hour
+	other = d.Bare(opts)
 	if a, err := other.Getattr(ctx, ino); !errors.Is(err, fault.Timeout) {
 		t.Fatalf("%+v, %v", a, err)
 	}

@@ -13,7 +13,7 @@ import (
 // usually a single writeback.Payload. All such files are stored together, with few requests to each peer. All
 // files share one sync.
 func (f *FS) flushTogether(ctx context.Context, files []closedFile) {
-	var all []*flushRun
+	var runs []*flushRun
 	var slow []func() error
 	for _, c := range files {
 		n := c.node
@@ -37,65 +37,65 @@ func (f *FS) flushTogether(ctx context.Context, files []closedFile) {
 		}
 
 		// Each flush stops before its first request to a peer, so that the files can share their requests.
-		t := f.startFlush(n, fl)
-		if _, look := t.next.(writeback.ReadFileState); look {
-			f.stepFlush(&t, f.doAction(ctx, &t))
+		run := f.startFlush(n, fl)
+		if _, isLook := run.next.(writeback.ReadFileState); isLook {
+			f.stepFlush(&run, f.doAction(ctx, &run))
 		}
-		if a, place := t.next.(writeback.PlacePayloads); place {
+		if a, isPlace := run.next.(writeback.PlacePayloads); isPlace {
 			if p, ok := f.placeInline(n.ino, a); ok {
-				f.stepFlush(&t, p)
+				f.stepFlush(&run, p)
 			}
 		}
-		all = append(all, &t)
+		runs = append(runs, &run)
 	}
 
-	f.placeTogether(ctx, all)
-	f.syncTogether(ctx, all)
+	f.placeTogether(ctx, runs)
+	f.syncTogether(ctx, runs)
 
-	for _, t := range all {
-		land := func() error {
-			_ = f.finishFlush(ctx, t) // if it fails, the file's next close or fsync reports the error
+	for _, run := range runs {
+		finish := func() error {
+			_ = f.finishFlush(ctx, run) // if it fails, the file's next close or fsync reports the error
 			return nil
 		}
-		if _, propose := t.next.(writeback.ProposeCommit); propose && f.inNewDir(t.n) {
-			_ = land() // the op only enters the local queue, which is too fast to be worth a goroutine
+		if _, isPropose := run.next.(writeback.ProposeCommit); isPropose && f.inNewDir(run.n) {
+			_ = finish() // the op only enters the local queue, which is too fast to be worth a goroutine
 		} else {
-			slow = append(slow, land)
+			slow = append(slow, finish)
 		}
 	}
 
 	_ = inParallel(slow)
 }
 
-// requestBytes limits the bytes of the files that share one request.
-const requestBytes = 1 << 20
+// batchRequestMax limits the bytes of the files that share one request.
+const batchRequestMax = 1 << 20
 
 // placeTogether stores the bytes of all flushes that are ready for that.
-func (f *FS) placeTogether(ctx context.Context, all []*flushRun) {
+func (f *FS) placeTogether(ctx context.Context, runs []*flushRun) {
 	type request struct {
 		flushes []*flushRun
 		bytes   int64
 	}
 
 	var puts []func() error
-	filling := map[placement.Layout]*request{}
-	for _, t := range all {
-		p, ok := t.next.(writeback.PlacePayloads)
+	openRequests := map[placement.Layout]*request{}
+	for _, run := range runs {
+		p, ok := run.next.(writeback.PlacePayloads)
 		if !ok {
 			continue
 		}
 
-		r := filling[p.Layout]
+		r := openRequests[p.Layout]
 		bytes := p.Size
 		if len(p.Payloads) > 1 {
-			bytes = requestBytes // it goes alone
+			bytes = batchRequestMax // it goes alone
 		}
-		if r == nil || r.bytes+bytes > requestBytes {
+		if r == nil || r.bytes+bytes > batchRequestMax {
 			r = &request{}
-			filling[p.Layout] = r
+			openRequests[p.Layout] = r
 			puts = append(puts, func() error { f.placeInOneRequest(ctx, r.flushes, p.Layout); return nil })
 		}
-		r.flushes = append(r.flushes, t)
+		r.flushes = append(r.flushes, run)
 		r.bytes = r.bytes + bytes
 	}
 
@@ -104,19 +104,19 @@ func (f *FS) placeTogether(ctx context.Context, all []*flushRun) {
 
 // placeInOneRequest stores the bytes of one flush, or those of several with one payload each. If their shared request
 // fails, these flushes later store their bytes separately.
-func (f *FS) placeInOneRequest(ctx context.Context, some []*flushRun, layout placement.Layout) {
-	if len(some) == 1 {
-		f.stepFlush(some[0], f.doAction(ctx, some[0]))
+func (f *FS) placeInOneRequest(ctx context.Context, runs []*flushRun, layout placement.Layout) {
+	if len(runs) == 1 {
+		f.stepFlush(runs[0], f.doAction(ctx, runs[0]))
 		return
 	}
 
 	since := f.blocks.RestartMark()
-	data := make([][]byte, len(some))
-	notes := make([]blockstore.ExtentOwner, len(some))
-	for i, t := range some {
-		p := t.next.(writeback.PlacePayloads)
+	data := make([][]byte, len(runs))
+	notes := make([]blockstore.ExtentOwner, len(runs))
+	for i, run := range runs {
+		p := run.next.(writeback.PlacePayloads)
 		data[i] = p.Payloads[0].Bytes()
-		notes[i] = f.extentOwner(t.n.ino, p.Payloads[0], p.Session)
+		notes[i] = f.extentOwner(run.n.ino, p.Payloads[0], p.Session)
 	}
 
 	placed, err := f.blocks.WriteAll(ctx, data, notes, layout)
@@ -124,19 +124,19 @@ func (f *FS) placeInOneRequest(ctx context.Context, some []*flushRun, layout pla
 		return
 	}
 
-	for i, t := range some {
-		f.stepFlush(t, writeback.PlaceResult{Payloads: [][]extent.Extent{placed[i]}, Notes: notes[i : i+1],
+	for i, run := range runs {
+		f.stepFlush(run, writeback.PlaceResult{Payloads: [][]extent.Extent{placed[i]}, Notes: notes[i : i+1],
 			Since: since})
 	}
 }
 
 // syncTogether answers the Sync actions of all flushes with one sync. If that fails, each flush later syncs alone.
-func (f *FS) syncTogether(ctx context.Context, all []*flushRun) {
+func (f *FS) syncTogether(ctx context.Context, runs []*flushRun) {
 	var waiting []*flushRun
 	var sum writeback.SyncExtents
-	for _, t := range all {
-		if a, ok := t.next.(writeback.SyncExtents); ok {
-			waiting = append(waiting, t)
+	for _, run := range runs {
+		if a, ok := run.next.(writeback.SyncExtents); ok {
+			waiting = append(waiting, run)
 			sum = sum.With(a)
 		}
 	}
@@ -145,8 +145,8 @@ func (f *FS) syncTogether(ctx context.Context, all []*flushRun) {
 	}
 
 	if synced, ok := f.doAction(ctx, &flushRun{next: sum}).(writeback.SyncResult); ok {
-		for _, t := range waiting {
-			f.stepFlush(t, synced)
+		for _, run := range waiting {
+			f.stepFlush(run, synced)
 		}
 	}
 }

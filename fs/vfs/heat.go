@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	hotReads = 16       // small reads of a step from other peers before all of it is fetched
-	hotSteps = 1024     // steps whose reads are counted; the least recently read one makes room
-	hotSmall = 64 << 10 // smaller steps are not fetched, and larger reads not counted
+	hotReads       = 16       // small reads of a step from other peers before all of it is fetched
+	hotSteps       = 1024     // steps whose reads are counted; the least recently read one makes room
+	smallReadBytes = 64 << 10 // smaller steps are not fetched, and larger reads not counted
 )
 
 // hotStepCounter counts the small reads of each step (a part of an extent that is fetched as a whole). It finds the
@@ -29,7 +29,7 @@ type readCount[S comparable] struct {
 }
 
 // countRead counts a read of s, and reports whether that makes it hot.
-func (h *hotStepCounter[S]) countRead(s S, hot int) bool {
+func (h *hotStepCounter[S]) countRead(s S, threshold int) bool {
 	if h.reads == nil {
 		h.reads = map[S]*list.Element{}
 		h.order = list.New()
@@ -45,9 +45,9 @@ func (h *hotStepCounter[S]) countRead(s S, hot int) bool {
 	}
 
 	h.order.MoveToFront(el)
-	w := el.Value.(*readCount[S])
-	w.reads++
-	if w.reads < hot {
+	count := el.Value.(*readCount[S])
+	count.reads++
+	if count.reads < threshold {
 		return false
 	}
 
@@ -58,25 +58,25 @@ func (h *hotStepCounter[S]) countRead(s S, hot int) bool {
 
 // isSmallRead reports whether heat counts a read of n bytes. The kernel always reads whole pages, even if a program
 // asks for less.
-func (f *FS) isSmallRead(n int) bool { return n < hotSmall || n <= f.o.PageBytes }
+func (f *FS) isSmallRead(n int) bool { return n < smallReadBytes || n <= f.opts.PageBytes }
 
 // noteCacheMiss counts a read of n bytes at file offset off inside e that was not read ahead. If the step around it is
 // read again and again, all of it is fetched.
 func (f *FS) noteCacheMiss(ino meta.Ino, e extent.Extent, off int64, n int) {
-	if !f.isSmallRead(n) || slices.Contains(e.Holders(), f.o.Self) {
+	if !f.isSmallRead(n) || slices.Contains(e.Holders(), f.opts.Self) {
 		return
 	}
 
 	at := e.Span.First + uint32((off-e.Off)/blockstore.Size)
 	k := at / stepBlocks
 	first, end := max(e.Span.First, k*stepBlocks), min(e.Span.First+e.Span.Count, (k+1)*stepBlocks)
-	if int64(end-first)*blockstore.Size < hotSmall {
+	if int64(end-first)*blockstore.Size < smallReadBytes {
 		return
 	}
 
 	s := stepKey{ino, e.Span.Extent, k}
 	f.ahead.mu.Lock()
-	hot := f.ahead.heat.countRead(s, hotReads)
+	hot := f.ahead.readCounts.countRead(s, hotReads)
 	f.ahead.mu.Unlock()
 	if hot {
 		f.ahead.fetchStep(e, s, blockstore.Span{Extent: e.Span.Extent, First: first, Count: end - first}, nil)

@@ -43,11 +43,11 @@ func TestScatteredReadsFetchHotSteps(t *testing.T) {
 		_, err := d.FS.Write(bg, h, 0, data, false)
 		must(t, err)
 		must(t, d.FS.Flush(bg, h))
-		o := vfs.Options{Self: cluster.PeerID{99}}
+		opts := vfs.Options{Self: cluster.PeerID{99}}
 		if c.self {
-			o.Self = d.Blocks.Peer
+			opts.Self = d.Blocks.Peer
 		}
-		fs := d.Join(o)
+		fs := d.Join(opts)
 		running(t, fs)
 		open, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
 		must(t, err)

@@ -15,29 +15,29 @@ import (
 
 // Flags of ledger.Handle. The next five are those of package loss and of 0.4.0.
 const (
-	isDir ledger.RecordFlags = 1 << iota
-	reads
-	writes
-	appends
-	syncs
-	noAtime
-	uncached
+	flagDir ledger.RecordFlags = 1 << iota
+	flagRead
+	flagWrite
+	flagAppend
+	flagSync
+	flagNoAtime
+	flagUncached
 )
 
 // Flags of ledger.File.
 const (
-	atRisk  ledger.RecordFlags = 1 << iota // it has changes that are neither committed nor in the journal
-	_                                      // used by 0.5.0
-	_                                      // loss.Unreported
-	spooled                                // its spool has all those changes
-	tooLate                                // see NoteRefusal
+	flagAtRisk  ledger.RecordFlags = 1 << iota // it has changes that are neither committed nor in the journal
+	_                                          // used by 0.5.0
+	_                                          // loss.Unreported
+	flagSpooled                                // its spool has all those changes
+	flagTooLate                                // see NoteRefusal
 )
 
 // inheritedState is what remains to be done about the files of the last daemon.
 type inheritedState struct {
-	fresh    chan struct{}               // closed by OpenPagesDropped; nil if nothing was inherited
-	allFresh chan struct{}               // closed by AllPagesDropped; likewise
-	spools   map[meta.Ino]*ledger.Record // the records of the files that were spooled; never changed
+	openPagesDropped chan struct{}               // closed by OpenPagesDropped; nil if nothing was inherited
+	allPagesDropped  chan struct{}               // closed by AllPagesDropped; likewise
+	spools           map[meta.Ino]*ledger.Record // the records of the files that were spooled; never changed
 
 	lost, late []uint64 // see FS.LostFiles
 }
@@ -45,8 +45,9 @@ type inheritedState struct {
 func (h *openHandle) ledgerEntry(id Handle) ledger.Entry {
 	m := h.mode
 	e := ledger.Entry{Kind: ledger.Handle, ID: uint64(id), Ino: uint64(h.dir), PID: m.PID}
-	e.Flags = isDir.If(h.n == nil) | reads.If(m.Read) | writes.If(m.Write) | appends.If(m.Append) | syncs.If(m.Sync) |
-		noAtime.If(m.NoAtime) | uncached.If(m.Uncached)
+	e.Flags = flagDir.If(h.n == nil) | flagRead.If(m.Read) | flagWrite.If(m.Write) | flagAppend.If(m.Append) |
+		flagSync.If(m.Sync) |
+		flagNoAtime.If(m.NoAtime) | flagUncached.If(m.Uncached)
 	if h.n != nil {
 		e.Ino = uint64(h.n.ino)
 	}
@@ -56,7 +57,7 @@ func (h *openHandle) ledgerEntry(id Handle) ledger.Entry {
 // OpenDirs returns the directories that have a handle in the ledger.
 func OpenDirs(l *ledger.Ledger) (dirs []meta.Ino) {
 	for _, e := range l.All(ledger.Handle) {
-		if e.Has(isDir) {
+		if e.Has(flagDir) {
 			dirs = append(dirs, meta.Ino(e.Ino))
 		}
 	}
@@ -65,12 +66,12 @@ func OpenDirs(l *ledger.Ledger) (dirs []meta.Ino) {
 
 // updateLedgerRecord brings the ledger up to date with n.file. The caller holds n.mu.
 func (f *FS) updateLedgerRecord(n *node) {
-	if f.o.Ledger == nil {
+	if f.opts.Ledger == nil {
 		return
 	}
-	flags := (atRisk | spooled.If(f.checkSpool(n))).If(n.file.AtRisk())
+	flags := (flagAtRisk | flagSpooled.If(f.checkSpool(n))).If(n.file.AtRisk())
 	if n.record == nil && flags != 0 {
-		n.record = f.o.Ledger.Add(ledger.Entry{Kind: ledger.File, Ino: uint64(n.ino)})
+		n.record = f.opts.Ledger.Add(ledger.Entry{Kind: ledger.File, Ino: uint64(n.ino)})
 	}
 	n.record.Mark(flags, true)
 	n.record.Mark(^flags, false) // last, so that the record never promises too much
@@ -78,12 +79,12 @@ func (f *FS) updateLedgerRecord(n *node) {
 
 // restoreFromLedger restores the state that the ledger describes. A crash in between loses nothing.
 func (f *FS) restoreFromLedger() {
-	l := f.o.Ledger
+	l := f.opts.Ledger
 	f.inherited.lost, f.inherited.late = lostFiles(l)
 	if l.Inherited() {
 		f.files.last = Handle(l.FirstNumber())
-		f.inherited.fresh = make(chan struct{})
-		f.inherited.allFresh = make(chan struct{})
+		f.inherited.openPagesDropped = make(chan struct{})
+		f.inherited.allPagesDropped = make(chan struct{})
 	}
 
 	for r, e := range l.All(ledger.Handle) {
@@ -112,12 +113,13 @@ func (f *FS) restoreFromLedger() {
 }
 
 func (f *FS) inheritHandle(r *ledger.Record, e ledger.Entry) {
-	if e.Has(isDir) {
+	if e.Has(flagDir) {
 		f.files.handles[Handle(e.ID)] = &openHandle{record: r, dir: meta.Ino(e.Ino)}
 		return
 	}
-	h := newFileHandle(f.files.pin(meta.Ino(e.Ino)), OpenMode{Read: e.Has(reads), Write: e.Has(writes),
-		Append: e.Has(appends), Sync: e.Has(syncs), NoAtime: e.Has(noAtime), Uncached: e.Has(uncached), PID: e.PID})
+	h := newFileHandle(f.files.pin(meta.Ino(e.Ino)), OpenMode{Read: e.Has(flagRead), Write: e.Has(flagWrite),
+		Append: e.Has(flagAppend), Sync: e.Has(flagSync), NoAtime: e.Has(flagNoAtime), Uncached: e.Has(flagUncached),
+		PID: e.PID})
 	f.files.handles[Handle(e.ID)] = h
 	h.record = r
 	h.n.addHandle(h.mode)
@@ -128,10 +130,10 @@ func (f *FS) inheritHandle(r *ledger.Record, e ledger.Entry) {
 func (f *FS) inheritFile(r *ledger.Record, e ledger.Entry) {
 	switch n := f.files.nodes[meta.Ino(e.Ino)]; {
 	case e.Has(loss.Unreported): // FS.losses has it
-	case e.Has(spooled):
+	case e.Has(flagSpooled):
 		f.inherited.spools[meta.Ino(e.Ino)] = r
 	case n == nil:
-		f.o.Ledger.Remove(r)
+		f.opts.Ledger.Remove(r)
 	default:
 		n.record = r
 		f.updateLedgerRecord(n)
@@ -141,7 +143,7 @@ func (f *FS) inheritFile(r *ledger.Record, e ledger.Entry) {
 // Resume finishes the work of the last daemon. Call it after the replay of the journal, and before the mount is served.
 // If changes turn out to be lost, the ledger becomes void.
 func (f *FS) Resume(ctx context.Context) error {
-	if f.inherited.fresh != nil {
+	if f.inherited.openPagesDropped != nil {
 		_ = f.inheritLoggedSaves() // Run looks again
 	}
 	f.saves.inherits.Store(f.delegations != nil)
@@ -151,18 +153,18 @@ func (f *FS) Resume(ctx context.Context) error {
 
 // OpenPagesDropped reports that the kernel has no page of an inherited handle's file from before this daemon. Requests
 // for locks wait for that. Call it once, if the ledger is inherited.
-func (f *FS) OpenPagesDropped() { close(f.inherited.fresh) }
+func (f *FS) OpenPagesDropped() { close(f.inherited.openPagesDropped) }
 
 // awaitOldPages waits for OpenPagesDropped.
 func (f *FS) awaitOldPages(ctx context.Context) error {
-	if !isPending(f.inherited.fresh) {
+	if !isPending(f.inherited.openPagesDropped) {
 		return nil
 	}
-	return await(ctx, f.inherited.fresh)
+	return await(ctx, f.inherited.openPagesDropped)
 }
 
 // AllPagesDropped is OpenPagesDropped for all files. Until then, each open drops the pages of its file.
-func (f *FS) AllPagesDropped() { close(f.inherited.allFresh) }
+func (f *FS) AllPagesDropped() { close(f.inherited.allPagesDropped) }
 
 // isPending reports whether a channel of the inheritance is still open.
 func isPending(c chan struct{}) bool {
@@ -178,7 +180,7 @@ func isPending(c chan struct{}) bool {
 // run meanwhile, the next daemon inherits everything.
 func (f *FS) PrepareHandover(ctx context.Context) error {
 	var err error
-	if f.o.CutOff() == nil {
+	if f.opts.CutOff() == nil {
 		err = cmp.Or(f.LogAll(ctx), f.locks.RecallAll(ctx))
 	}
 

@@ -15,8 +15,8 @@ import (
 
 // fitsInline reports whether the bytes of a file with this size and layout are stored in its inode. A layout with
 // unit=512 turns that off, because users choose this layout to watch which peers get each block.
-func (f *FS) fitsInline(size int64, w placement.Layout) bool {
-	return size <= extent.InlineMax && w.UnitBlocks != 1 && f.o.Inline()
+func (f *FS) fitsInline(size int64, layout placement.Layout) bool {
+	return size <= extent.InlineMax && layout.UnitBlocks != 1 && f.opts.Inline()
 }
 
 // placeInline carries out the action Place for a file that is small enough to be stored in its inode. It contacts no
@@ -35,7 +35,7 @@ func (f *FS) placeInline(ino meta.Ino, a writeback.PlacePayloads) (p writeback.P
 
 // flushesInline reports whether the next flush of n will store the bytes in the inode. Such a flush sends no extents to
 // peers, so delaying it would save nothing, and would cost a journal record.
-func (f *FS) flushesInline(n *node) (yes bool) {
+func (f *FS) flushesInline(n *node) (inline bool) {
 	n.mu.Lock()
 	tiny := n.file.PendingUpTo(extent.InlineMax)
 	n.mu.Unlock()
@@ -45,8 +45,8 @@ func (f *FS) flushesInline(n *node) (yes bool) {
 
 	err := f.withNewest(func(v meta.View) error {
 		st, err := v.Stat(n.ino)
-		yes = f.fitsInline(st.Size, st.Layout)
+		inline = f.fitsInline(st.Size, st.Layout)
 		return err
 	})
-	return yes && err == nil
+	return inline && err == nil
 }

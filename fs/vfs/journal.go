@@ -19,8 +19,8 @@ func (f *FS) writeJournalRecords(n *node) (ok bool) {
 	for _, r := range n.file.TakeJournal() {
 		err := error(fault.Unsupported)
 		var t journal.Ticket
-		if f.o.Journal != nil {
-			t, err = f.o.Journal.Append(r.Kind, r.Parts...)
+		if f.opts.Journal != nil {
+			t, err = f.opts.Journal.Append(r.Kind, r.Parts...)
 		}
 
 		switch {
@@ -29,20 +29,20 @@ func (f *FS) writeJournalRecords(n *node) (ok bool) {
 			ok = false
 		case err != nil:
 			// A revocation was not written. The journal must be given up, or a replay would bring back old bytes.
-			f.o.Log.Error("cannot write to the journal; from now on, closing a file waits for the log", "err", err)
-			f.o.Journal.Disable()
+			f.opts.Log.Error("cannot write to the journal; from now on, closing a file waits for the log", "err", err)
+			f.opts.Journal.Disable()
 			n.file.JournalFailed()
 			n.tickets = nil
 		case r.Kind == writeback.KindChanges:
 			n.tickets = append(n.tickets, journalTicket{r.Number, t})
 		case r.Kind == writeback.KindRevoke:
 			for len(n.tickets) > 0 && n.tickets[0].number <= r.Number {
-				f.o.Journal.Done(n.tickets[0].Ticket)
+				f.opts.Journal.Done(n.tickets[0].Ticket)
 				n.tickets = n.tickets[1:]
 			}
-			f.o.Journal.Done(t)
+			f.opts.Journal.Done(t)
 		default:
-			f.o.Journal.Done(t) // a KindIntent record is needed only while the records that it refers to are live
+			f.opts.Journal.Done(t) // a KindIntent record is needed only while the records that it refers to are live
 		}
 	}
 	return ok
@@ -50,9 +50,9 @@ func (f *FS) writeJournalRecords(n *node) (ok bool) {
 
 // RevokedRecords reads the journals that earlier daemons have left. It returns a function that reports whether a record
 // is obsolete, and so must not be replayed. v is the newest state.
-func RevokedRecords(lefts []journal.Leftover, v meta.View) (func(journal.Record) bool, error) {
-	taken := map[meta.Ino]uint64{}
-	for _, left := range lefts {
+func RevokedRecords(leftovers []journal.Leftover, v meta.View) (func(journal.Record) bool, error) {
+	revokedUpTo := map[meta.Ino]uint64{}
+	for _, left := range leftovers {
 		for _, r := range left.Records {
 			ino, number, err := writeback.ReadNumbers(r.Body)
 			if err != nil {
@@ -73,14 +73,14 @@ func RevokedRecords(lefts []journal.Leftover, v meta.View) (func(journal.Record)
 				return nil, err
 			}
 			if obsolete {
-				taken[ino] = max(taken[ino], number)
+				revokedUpTo[ino] = max(revokedUpTo[ino], number)
 			}
 		}
 	}
 
 	return func(r journal.Record) bool {
 		ino, number, err := writeback.ReadNumbers(r.Body)
-		return err == nil && number <= taken[ino]
+		return err == nil && number <= revokedUpTo[ino]
 	}, nil
 }
 
@@ -143,8 +143,8 @@ func (f *FS) Redo(ctx context.Context, sessions []uint64, body []byte, changed b
 
 	n := f.files.pin(r.Ino)
 	defer f.files.unpin(n)
-	kept, err := f.replayIntoBuffer(ctx, n, r)
-	if err != nil || (kept && f.delayed.stuck.Load()) {
+	journaled, err := f.replayIntoBuffer(ctx, n, r)
+	if err != nil || (journaled && f.delayed.stuck.Load()) {
 		return err
 	}
 
@@ -154,15 +154,16 @@ func (f *FS) Redo(ctx context.Context, sessions []uint64, body []byte, changed b
 
 	// From now on the replay does not wait for flushes, which would probably fail in the same way.
 	f.delayed.stuck.Store(true)
-	if !kept && f.o.Journal != nil { // the old record is the only copy on a disk
-		f.o.Journal.KeepForRescue()
+	if !journaled && f.opts.Journal != nil { // the old record is the only copy on a disk
+		f.opts.Journal.KeepForRescue()
 	}
-	f.o.Log.Error("cannot flush a file that was closed before a crash yet", "ino", n.ino, "kept", kept, "err", err)
+	f.opts.Log.Error("cannot flush a file that was closed before a crash yet", "ino", n.ino, "kept", journaled, "err",
+		err)
 	return nil
 }
 
 // replayIntoBuffer writes r to the buffer of n, and reports whether the journal has it.
-func (f *FS) replayIntoBuffer(ctx context.Context, n *node, r writeback.RecordedChanges) (kept bool, err error) {
+func (f *FS) replayIntoBuffer(ctx context.Context, n *node, r writeback.RecordedChanges) (journaled bool, err error) {
 	if err := n.takeTurnAndDrain(ctx); err != nil {
 		return false, err
 	}
@@ -189,13 +190,13 @@ func (f *FS) Unsent() (journaled int64, atRisk []meta.Ino) {
 }
 
 // JournalWaitsForRoom reports whether the drive has no room for the bytes of some file in the journal.
-func (f *FS) JournalWaitsForRoom() (yes bool) {
+func (f *FS) JournalWaitsForRoom() (waits bool) {
 	for _, n := range f.files.pinAll() {
 		n.mu.Lock()
 		kind := fault.KindOf(n.file.LastError())
-		yes = yes || (n.file.Recorded() && n.file.Failing() && (kind == fault.NoSpace || kind == fault.Quota))
+		waits = waits || (n.file.Recorded() && n.file.Failing() && (kind == fault.NoSpace || kind == fault.Quota))
 		n.mu.Unlock()
 		f.files.unpin(n)
 	}
-	return yes
+	return waits
 }

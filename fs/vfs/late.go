@@ -28,7 +28,7 @@ func (f *FS) Applied(cs ...meta.Change) {
 
 // Reset reports that a snapshot has replaced the state.
 func (f *FS) Reset() {
-	f.heard.to.Store(0)
+	f.observed.to.Store(0)
 	f.locks.Reset()
 }
 
@@ -52,10 +52,10 @@ func (f *FS) noteForeignWrites(cs []meta.Change) {
 		}
 	}
 
-	if f.heard.to.Load() == 0 {
-		f.heard.from.Store(index - 1)
+	if f.observed.to.Load() == 0 {
+		f.observed.from.Store(index - 1)
 	}
-	f.heard.to.Store(index)
+	f.observed.to.Store(index)
 }
 
 // isForeignSession reports whether a session is not one of this daemon.
@@ -66,7 +66,7 @@ func (f *FS) isForeignSession(session uint64) bool {
 
 // appliedIndex returns a log index from before the call.
 func (f *FS) appliedIndex() uint64 {
-	index := f.heard.to.Load()
+	index := f.observed.to.Load()
 	if index == 0 {
 		_ = f.withNewest(func(v meta.View) error { // without a state, all writes count as later ones
 			index = v.Index()
@@ -80,8 +80,8 @@ func (f *FS) appliedIndex() uint64 {
 // heard of the last one.
 func (f *FS) writersOf(st meta.Inode) (writeback.WriterInfo, error) {
 	w := writeback.WriterInfo{Foreign: st.Writer != 0 && f.isForeignSession(st.Writer), HeardFrom: math.MaxUint64}
-	if to := f.heard.to.Load(); to != 0 {
-		w.HeardFrom = f.heard.from.Load()
+	if to := f.observed.to.Load(); to != 0 {
+		w.HeardFrom = f.observed.from.Load()
 		if w.Foreign && st.DataGen > to {
 			return w, fault.New("vfs", fault.Busy, "a write of inode %d is being applied", st.Ino)
 		}
@@ -102,12 +102,12 @@ func (f *FS) observeInode(n *node, st meta.Inode) (diverting bool) {
 // divertLateChanges is called for bytes from a queue or a journal that go into the copy c, and end at the given offset.
 // The file's late changes follow them, and its next fsync fails.
 func (f *FS) divertLateChanges(c *conflictCopy, end int64) {
-	if len(c.pieces) == 0 || f.removedByOthers(c.of) || f.isGone(c.of) {
+	if len(c.pieces) == 0 || f.removedByOthers(c.ino) || f.isGone(c.ino) {
 		return
 	}
 
-	f.losses.Record(c.of, loss.NextSync, nil)
-	n := f.files.pinExisting(c.of)
+	f.losses.Record(c.ino, loss.FailNextSync, nil)
+	n := f.files.pinExisting(c.ino)
 	if n == nil {
 		return
 	}
@@ -136,8 +136,8 @@ func (f *FS) divertToCopy(ctx context.Context, n *node, a writeback.DivertChange
 	}
 
 	c := f.newConflictCopy(a.Changes)
-	if known := n.known.Load(); known != nil && c.label.Name == "" {
-		c.label = known.LastKnownFile
+	if known := n.lastName.Load(); known != nil && c.original.Name == "" {
+		c.original = known.LastKnownFile
 	}
 	c.copy = a.To.Ino
 	c.more = a.More

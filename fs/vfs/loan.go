@@ -10,7 +10,7 @@ import (
 // The zero value is empty.
 type ReadLoan struct {
 	mu    sync.Mutex // a read fills several extents at once
-	ahead *readAheadCache
+	cache *readAheadCache
 	parts []lentPart
 }
 
@@ -18,7 +18,7 @@ type ReadLoan struct {
 type lentPart struct {
 	off  int64
 	data []byte
-	from *fetchedStep
+	step *fetchedStep
 }
 
 // add keeps data, which belongs to x, until Return. The caller is a user of x.
@@ -29,7 +29,7 @@ func (l *ReadLoan) add(a *readAheadCache, x *fetchedStep, off int64, data []byte
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.ahead = a
+	l.cache = a
 	l.parts = append(l.parts, lentPart{off, data, x})
 }
 
@@ -53,10 +53,10 @@ func (l *ReadLoan) Return() {
 	if l == nil || l.Empty() {
 		return
 	}
-	l.ahead.mu.Lock()
-	defer l.ahead.mu.Unlock()
+	l.cache.mu.Lock()
+	defer l.cache.mu.Unlock()
 	for _, part := range l.parts {
-		part.from.unrefLocked()
+		part.step.unrefLocked()
 	}
 	l.parts = nil
 }

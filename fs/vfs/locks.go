@@ -16,12 +16,12 @@ func (f *FS) newLockManager() *locking.Manager {
 	return locking.New(locking.Mount{
 		HandleTable: view, WriteBuffers: view, StateReader: view, SessionInfo: view, Proposer: f.proposer,
 		Coherence: f.coh,
-		Ledger:    f.o.Ledger, Log: f.o.Log,
-		Apply: f.store.Apply, Barrier: f.o.Barrier, CutOff: f.o.CutOff, AwaitOldPages: f.awaitOldPages,
+		Ledger:    f.opts.Ledger, Log: f.opts.Log,
+		Apply: f.store.Apply, Barrier: f.opts.Barrier, CutOff: f.opts.CutOff, AwaitOldPages: f.awaitOldPages,
 		Thread: threadOf, Process: f.callerOf,
 		Go: f.tasks.run, Chores: f.chores,
-		Now: f.o.Now, Boot: f.o.Boot, Stretch: f.o.Stretch, FlushTimeout: f.o.FlushTimeout,
-	}, lockDataHandler{f}, f.o.Locks)
+		Now: f.opts.Now, Boot: f.opts.Boot, Stretch: f.opts.Stretch, FlushTimeout: f.opts.FlushTimeout,
+	}, lockDataHandler{f}, f.opts.Locks)
 }
 
 // lockStateView answers the lock manager's questions. Its interfaces describe the methods.
@@ -59,7 +59,7 @@ func (v lockStateView) Status(ino meta.Ino) (s locking.FileStatus) {
 	v.fs.files.withNode(ino, func(n *node) {
 		s = locking.FileStatus{
 			Journaled: n.file.Recorded(), Stuck: n.file.Stuck(), WaitsForRoom: n.file.WaitsForRoom(),
-			HadName: n.known.Load() != nil, Unlinked: n.nameless.Load(),
+			HadName: n.lastName.Load() != nil, Unlinked: n.nameless.Load(),
 		}
 	})
 	return s
@@ -84,7 +84,7 @@ func (v lockStateView) DirtyFiles() (files []locking.DirtyFile) {
 }
 
 func (v lockStateView) Newest(fn func(meta.View) error) error     { return v.fs.withNewest(fn) }
-func (v lockStateView) AppliedIndex() uint64                      { return v.fs.o.Applied() }
+func (v lockStateView) AppliedIndex() uint64                      { return v.fs.opts.Applied() }
 func (v lockStateView) Lookup(dir meta.Ino, name string) meta.Ino { return v.fs.inoOf(dir, name) }
 func (v lockStateView) Gone(ino meta.Ino) bool                    { return v.fs.isGone(ino) }
 func (v lockStateView) NamelessInLog(ino meta.Ino) bool           { return v.fs.namelessInLog(ino) }

@@ -63,7 +63,7 @@ func (d lockDataHandler) DropUnclosed(ino meta.Ino) {
 	} else {
 		n.file.LoseLocks(locking.RevokedError(ino))
 	}
-	f.losses.Record(ino, loss.NextSync, nil)
+	f.losses.Record(ino, loss.FailNextSync, nil)
 	n.progress.Send()
 	f.unlockNode(n)
 
@@ -87,6 +87,6 @@ func (d lockDataHandler) DivertUnclosed(ino meta.Ino) {
 
 func (d lockDataHandler) FailHandles(ids []Handle) { d.fs.files.failHandles(ids) }
 
-func (d lockDataHandler) FailFile(ino meta.Ino) { d.fs.losses.Record(ino, loss.ForGood, nil) }
+func (d lockDataHandler) FailFile(ino meta.Ino) { d.fs.losses.Record(ino, loss.FailForGood, nil) }
 
 func (d lockDataHandler) CloseOrphan(id Handle) { d.fs.Release(id) }

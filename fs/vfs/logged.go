@@ -28,7 +28,7 @@ func (f *FS) placeInLog(n *node, a writeback.PlacePayloads) (p writeback.PlaceRe
 	}
 
 	note := f.extentOwner(n.ino, a.Payloads[0], a.Session)
-	x, e := f.o.Carrier.Seal(a.Payloads[0].Bytes(), note, a.Layout)
+	x, e := f.opts.Carrier.Seal(a.Payloads[0].Bytes(), note, a.Layout)
 	if x == nil {
 		return p, false
 	}
@@ -43,7 +43,7 @@ func (f *FS) placeInLog(n *node, a writeback.PlacePayloads) (p writeback.PlaceRe
 // secureLogged waits for the copies of the bytes that have travelled in the log.
 func (f *FS) secureLogged(ctx context.Context, n *node) error {
 	if w := n.logged.Load(); w != nil {
-		return f.o.Carrier.Secure(ctx, n.ino, *w)
+		return f.opts.Carrier.Secure(ctx, n.ino, *w)
 	}
 	return nil
 }

@@ -124,11 +124,11 @@ func (r *refilled) Released(ctx context.Context, index uint64) error {
 
 // A writer does not get NoSpace because another writer has taken the room that it made.
 func TestRoomTakenByAnother(t *testing.T) {
-	o := vfs.Options{DirtyBytes: 16 << 10, FileBytes: 8 << 10}
-	d := fstest.NewDrive(t, o)
+	opts := vfs.Options{DirtyBytes: 16 << 10, FileBytes: 8 << 10}
+	d := fstest.NewDrive(t, opts)
 	s := &refilled{slow: newSlow(d.Meta)}
-	o.Proposer = s
-	fs := d.BareOn(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, o)
+	opts.Proposer = s
+	fs := d.BareOn(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, opts)
 	part := strings.Repeat("x", 7<<10)
 	var hs []vfs.Handle
 	for _, name := range []string{"a", "b", "c", "d"} {

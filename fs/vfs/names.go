@@ -119,7 +119,7 @@ func (f *FS) Create(
 	defer f.endOpen(m)
 
 	for try := 0; ; try++ {
-		f.endings.beginCreate()
+		f.delegationEnds.beginCreate()
 		res, err := f.locks.ApplyCreate(ctx, m.Excl, meta.Create{
 			Dir: dir, Name: name, Type: meta.File, Mode: perm, UID: c.UID, GID: c.GID, Umask: c.Umask,
 			Time: f.now(), Delegate: true,
@@ -130,7 +130,7 @@ func (f *FS) Create(
 			return f.entryForNewInode(dir, name, res.Inode), o, nil
 		}
 
-		f.endings.endCreate(0)
+		f.delegationEnds.endCreate(0)
 		if m.Excl || !errors.Is(err, fault.Exist) {
 			return Entry{}, OpenResult{}, err
 		}
@@ -152,13 +152,13 @@ func (f *FS) Tmpfile(
 	}
 	defer f.endOpen(m)
 
-	f.endings.beginCreate()
+	f.delegationEnds.beginCreate()
 	res, err := f.locks.Apply(ctx, meta.Create{
 		Dir: dir, Name: meta.Nameless, Type: meta.File, Mode: perm, UID: c.UID, GID: c.GID, Umask: c.Umask,
 		Time: f.now(), Delegate: true,
 	})
 	if err != nil {
-		f.endings.endCreate(0)
+		f.delegationEnds.endCreate(0)
 		return Entry{}, OpenResult{}, err
 	}
 	return Entry{Inode: res.Inode}, f.openNew(res.Inode, meta.Nameless, m, refs), nil
@@ -174,7 +174,7 @@ func (f *FS) openNew(st meta.Inode, name string, m OpenMode, refs KernelRefs) Op
 	}
 	f.charges.inheritQuotas(n, st)
 
-	recalled := f.endings.endCreate(st.Ino)
+	recalled := f.delegationEnds.endCreate(st.Ino)
 	n.mu.Lock()
 	if st.DelegatedTo != 0 && st.DelegatedTo == f.session.Load() && !recalled {
 		n.file.Delegate(0)
@@ -283,7 +283,7 @@ func (f *FS) Readlink(ctx context.Context, ino meta.Ino) (string, error) {
 	if a.Inode.Type != meta.Symlink {
 		return "", fault.New("vfs readlink", fault.Invalid, "inode %d is no symbolic link", ino)
 	}
-	f.accessed.noteRead(&a.Inode)
+	f.atimes.noteRead(&a.Inode)
 	return a.Inode.Target, nil
 }
 
@@ -325,7 +325,7 @@ func (f *FS) Unlink(ctx context.Context, dir meta.Ino, name string) (err error) 
 	res, err := f.locks.ApplyUnlink(ctx, op)
 	if err == nil && res.Inode.Nlink == 0 {
 		f.noteRemovedHere(res.Inode.Ino)
-		f.unlinks.made.Add(1)
+		f.unlinks.total.Add(1)
 	}
 
 	done(err)

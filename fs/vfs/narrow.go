@@ -45,7 +45,7 @@ func (f *FS) isDistant(st *meta.Inode) bool {
 
 	var trips []time.Duration
 	for _, p := range m[0].Holders() {
-		if trip := f.o.Distance(p); trip > 0 {
+		if trip := f.opts.Distance(p); trip > 0 {
 			trips = append(trips, trip)
 		}
 	}
@@ -56,41 +56,41 @@ func (f *FS) isDistant(st *meta.Inode) bool {
 func (s *readSequence) notePushed(n int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.run >= steadyBytes { // otherwise another sequence has begun since
-		s.run += n
+	if s.length >= steadyBytes { // otherwise another sequence has begun since
+		s.length += n
 	}
 }
 
 // pushStep pushes a step of e that was read ahead for h. The pushed bytes then count as read.
 func (pp *pagePusher) pushStep(h *openHandle, e extent.Extent, x *fetchedStep) {
-	page := int64(pp.fs.o.PageBytes)
+	page := int64(pp.fs.opts.PageBytes)
 	off := e.Off + int64(x.span.First-e.Span.First)*blockstore.Size
 	from, to := (off/page+1)*page, min(off+x.span.Bytes(), e.ValidEnd())/page*page
-	if to-from < hotSmall {
+	if to-from < smallReadBytes {
 		return
 	}
 
-	var given int64
+	var pushedBytes int64
 	pp.pushWith(x.ino, func(ctx context.Context, n *node) (int64, []byte, error) {
 		if same, err := pp.stillMapsTo(ctx, n, e, from, to); err != nil || !same {
 			return 0, nil, err
 		}
-		given = to - from
-		h.seq.notePushed(given)
+		pushedBytes = to - from
+		h.seq.notePushed(pushedBytes)
 		return from, x.data[from-off : to-off], nil
 	})
 
-	pp.fs.ahead.noteConsumed(x, int(given))
+	pp.fs.ahead.noteConsumed(x, int(pushedBytes))
 }
 
 // stillMapsTo reports whether a read of [from, to) would now return the bytes of e.
 func (pp *pagePusher) stillMapsTo(ctx context.Context, n *node, e extent.Extent, from, to int64) (bool, error) {
 	var m extent.Map
 	var st meta.Inode
-	var at uint64
+	var viewIndex uint64
 	mergeCount := pp.fs.merged.count(n.ino)
 	_, err := pp.fs.coh.Read(ctx, coherence.Bytes(n.ino), func(v meta.View) (err error) {
-		at = v.Index()
+		viewIndex = v.Index()
 		if st, err = v.Stat(n.ino); err == nil {
 			m, err = piecesToRead(v, &st, from, to-from, 0)
 		}
@@ -105,6 +105,6 @@ func (pp *pagePusher) stillMapsTo(ctx context.Context, n *node, e extent.Extent,
 	}
 
 	// The file has no unflushed bytes during a push, but the view may still lack a commit.
-	over, err := pp.fs.overlayOf(ctx, n, at, st, from, to-from)
+	over, err := pp.fs.overlayOf(ctx, n, viewIndex, st, from, to-from)
 	return len(over.Committed) == 0 && mergeCount == pp.fs.merged.count(n.ino), err
 }

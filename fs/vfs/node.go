@@ -28,11 +28,11 @@ type node struct {
 
 	private bool // it belongs to a rescue, and neither openFileTable, the ledger nor the counters of FS know it
 
-	quotas atomic.Pointer[knownQuotas]
-	logged atomic.Pointer[placement.Layout] // under which the last extent was logged; nil: none was
-	known  atomic.Pointer[lastKnownName]
-	fsyncs fsyncGroup
-	opens  atomic.Int32 // number of handles
+	quotas   atomic.Pointer[knownQuotas]
+	logged   atomic.Pointer[placement.Layout] // under which the last extent was logged; nil: none was
+	lastName atomic.Pointer[lastKnownName]
+	fsyncs   fsyncGroup
+	opens    atomic.Int32 // number of handles
 
 	emptying atomic.Int32 // calls that begin a save, which may have no handle yet
 
@@ -42,13 +42,13 @@ type node struct {
 	mu        sync.Mutex
 	file      writeback.File // uncommitted writes; lock with FS.lockNode to change them
 	stamp     locking.WriteStamp
-	charged   bufferUsage
+	counted   bufferUsage
 	progress  clock.Signal        // signalled when a flush ends, begins to wait, or gets the answer to its op
 	tickets   []journalTicket     // the file's journal records that are still needed, in order
-	read      meta.Time           // when uncommitted bytes were last read
+	lastRead  meta.Time           // when uncommitted bytes were last read
 	writers   int                 // handles open for writing
 	refills   *refill.FileTracker // nil without writers
-	maps      mappedPages
+	mapped    mappedPages
 	fragments map[int64]int
 	pushed    pushState
 	created   *meta.Inode    // the new inode, if this mount created the file; nil after the last close
@@ -57,7 +57,7 @@ type node struct {
 
 	// The last result of timeAfterCtime, guarded by mu. A write drops an uncommitted change of the mtime with its
 	// ctime.
-	dated meta.Time
+	lastCtime meta.Time
 }
 
 func newNode(ino meta.Ino) *node {
@@ -73,13 +73,13 @@ func (n *node) addHandle(m OpenMode) {
 		n.countWriters(1)
 	}
 	if m.allowsWritableMap() {
-		n.maps.handles++
+		n.mapped.handles++
 	}
 }
 
 // countWriters changes the number of handles that can write. The caller holds n.mu.
-func (n *node) countWriters(more int) {
-	n.writers += more
+func (n *node) countWriters(delta int) {
+	n.writers += delta
 	if n.writers == 0 {
 		n.refills = nil
 	} else if n.refills == nil {
@@ -112,7 +112,8 @@ type journalTicket struct {
 func (f *FS) lockNode(n *node) writeback.EventContext {
 	applied := f.appliedIndex()
 	n.mu.Lock()
-	at := writeback.EventContext{Now: f.o.Now(), Session: f.session.Load(), Record: f.records.Add(1), Applied: applied}
+	at := writeback.EventContext{Now: f.opts.Now(), Session: f.session.Load(), Record: f.records.Add(1),
+		Applied: applied}
 	if n.file.Recorded() {
 		at.Numbered = f.store.Level() >= level.Homes
 	}
@@ -127,20 +128,20 @@ func (f *FS) unlockNode(n *node) {
 	}
 
 	if err := n.file.TakeError(); err != nil {
-		f.losses.Record(n.ino, loss.Once, err)
+		f.losses.Record(n.ino, loss.FailOnce, err)
 	}
 
 	f.writeJournalRecords(n)
 	f.updateLedgerRecord(n)
 
 	now := usageOf(&n.file)
-	f.dirty.Add(now.dirty - n.charged.dirty)
-	f.locks.BufferResized(n.ino, n.charged.dirty, now.dirty)
-	if now.stuck > 0 || n.charged.stuck > 0 {
-		f.stuck.Add(now.stuck - n.charged.stuck)
-		f.roomless.Add(now.roomless - n.charged.roomless)
+	f.dirty.Add(now.dirty - n.counted.dirty)
+	f.locks.BufferResized(n.ino, n.counted.dirty, now.dirty)
+	if now.stuck > 0 || n.counted.stuck > 0 {
+		f.stuck.Add(now.stuck - n.counted.stuck)
+		f.roomless.Add(now.roomless - n.counted.roomless)
 	}
-	n.charged = now
+	n.counted = now
 	n.mu.Unlock()
 }
 
@@ -153,9 +154,9 @@ func (n *node) waitUntil(ctx context.Context, cond func() bool) error {
 			n.mu.Unlock()
 			return nil
 		}
-		news := n.progress.C()
+		progressed := n.progress.C()
 		n.mu.Unlock()
-		if err := await(ctx, news); err != nil {
+		if err := await(ctx, progressed); err != nil {
 			return err
 		}
 	}

@@ -26,15 +26,15 @@ func (p *noWritersPromise) withTurn(ctx context.Context, fn func() error) error 
 }
 
 // PromiseNoWriters gives that promise, unless a file is open for writing or owes reports unlogged changes.
-func (f *FS) PromiseNoWriters(ctx context.Context, owes func() bool) error {
+func (f *FS) PromiseNoWriters(ctx context.Context, hasUnlogged func() bool) error {
 	p := &f.noWriters
 	return p.withTurn(ctx, func() error {
-		was := p.given.Swap(true) // first, so that each open either sees it or is seen here
-		if p.opening.Load() > 0 || f.hasWriter() || owes() {
-			p.given.Store(was)
+		wasGiven := p.given.Swap(true) // first, so that each open either sees it or is seen here
+		if p.opening.Load() > 0 || f.hasWriter() || hasUnlogged() {
+			p.given.Store(wasGiven)
 			return nil
 		}
-		return f.o.SetNoWriters(ctx, true)
+		return f.opts.SetNoWriters(ctx, true)
 	})
 }
 
@@ -58,7 +58,7 @@ func (f *FS) beginOpen(ctx context.Context, m OpenMode) error {
 	f.coh.Wake(ctx)
 	err := p.withTurn(ctx, func() (err error) {
 		if p.given.Load() {
-			err = f.o.SetNoWriters(ctx, false)
+			err = f.opts.SetNoWriters(ctx, false)
 			p.given.Store(err != nil)
 		}
 		return err

@@ -17,8 +17,8 @@ import (
 const (
 	// Blocks of an extent that are at most this far apart are read in one request, because reading the gap costs less
 	// than a second request.
-	nearBlocks   = 32
-	togetherMost = 1 << 20 // limit on the bytes of such a request
+	blockGapMax   = 32
+	groupBytesMax = 1 << 20 // limit on the bytes of such a request
 )
 
 // fetchOldBlocks reads the old bytes of blocks that are overwritten in part, several at once.
@@ -26,9 +26,9 @@ func (f *FS) fetchOldBlocks(ctx context.Context, ino meta.Ino, blocks []writebac
 	var reads []func() error
 	var mu sync.Mutex
 	var answer writeback.FetchResult
-	for _, near := range groupNearBlocks(blocks) {
+	for _, group := range groupNearBlocks(blocks) {
 		reads = append(reads, func() error {
-			missed, err := f.readBlockGroup(ctx, ino, near)
+			missed, err := f.readBlockGroup(ctx, ino, group)
 			mu.Lock()
 			defer mu.Unlock()
 			answer.Missed = append(answer.Missed, missed...)
@@ -52,8 +52,8 @@ func groupNearBlocks(blocks []writeback.PartialBlock) (groups [][]writeback.Part
 		first := blocks[begin].Span
 		last := blocks[i-1].Span
 		b := blocks[i].Span
-		near := b.Extent == last.Extent && b.First > last.First && b.First-last.First <= nearBlocks
-		if !near || (b.First-first.First)*blockstore.Size >= togetherMost {
+		near := b.Extent == last.Extent && b.First > last.First && b.First-last.First <= blockGapMax
+		if !near || (b.First-first.First)*blockstore.Size >= groupBytesMax {
 			groups = append(groups, blocks[begin:i])
 			begin = i
 		}
@@ -64,21 +64,21 @@ func groupNearBlocks(blocks []writeback.PartialBlock) (groups [][]writeback.Part
 // readBlockGroup reads a group of neighbours in one request. If that fails, it reads each block alone. It returns the
 // offsets of blocks that were freed or moved meanwhile.
 func (f *FS) readBlockGroup(
-	ctx context.Context, ino meta.Ino, near []writeback.PartialBlock,
+	ctx context.Context, ino meta.Ino, group []writeback.PartialBlock,
 ) (missed []int64, err error) {
-	if len(near) > 1 {
-		span := near[0].Span
-		span.Count = near[len(near)-1].Span.First + 1 - span.First
+	if len(group) > 1 {
+		span := group[0].Span
+		span.Count = group[len(group)-1].Span.First + 1 - span.First
 		data := make([]byte, span.Bytes())
-		if f.blocks.Read(ctx, span, near[0].Location, data) == nil {
-			for _, b := range near {
+		if f.blocks.Read(ctx, span, group[0].Location, data) == nil {
+			for _, b := range group {
 				copy(b.Block[:b.Shown], data[(b.Span.First-span.First)*blockstore.Size:])
 			}
 			return nil, nil
 		}
 	}
 
-	for _, b := range near {
+	for _, b := range group {
 		err := f.readOldBlock(ctx, ino, b)
 		if errors.Is(err, fault.Conflict) {
 			missed = append(missed, b.Off)
@@ -92,18 +92,18 @@ func (f *FS) readBlockGroup(
 // readOldBlock reads the old bytes of one block. fault.Conflict: the block was freed or moved meanwhile. fault.Damaged:
 // it is lost.
 func (f *FS) readOldBlock(ctx context.Context, ino meta.Ino, b writeback.PartialBlock) error {
-	for again := false; ; again = true {
+	for isRetry := false; ; isRetry = true {
 		err := f.blocks.Read(ctx, b.Span, b.Location, b.Block)
 		clear(b.Block[b.Shown:])
 		switch {
-		case again && fault.KindOf(err) == fault.NotExist:
+		case isRetry && fault.KindOf(err) == fault.NotExist:
 			return fault.WrapKind("vfs read", fault.Damaged, err)
-		case again, !errors.Is(err, fault.NotExist):
+		case isRetry, !errors.Is(err, fault.NotExist):
 			return err
 		}
 
-		if late := f.awaitLease(ctx); late != nil { // an older state may still have the extent
-			return late
+		if leaseErr := f.awaitLease(ctx); leaseErr != nil { // an older state may still have the extent
+			return leaseErr
 		}
 
 		var now extent.Extent

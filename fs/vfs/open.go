@@ -48,16 +48,16 @@ type OpenResult struct {
 }
 
 type openHandle struct {
-	n      *node // nil for a directory
-	dir    meta.Ino
-	listed atomic.Uint64 // log index of the view from which the directory was last listed
-	mode   OpenMode
-	seq    readSequence
-	loss   loss.HandleErrors
-	save   atomic.Pointer[fileSave] // that it has begun; see joinSave
+	n           *node // nil for a directory
+	dir         meta.Ino
+	listedIndex atomic.Uint64 // log index of the view from which the directory was last listed
+	mode        OpenMode
+	seq         readSequence
+	loss        loss.HandleErrors
+	save        atomic.Pointer[fileSave] // that it has begun; see joinSave
 
-	sibling atomic.Bool // FS.siblings has counted its read
-	locks   locking.OpenFile
+	countedAsSibling atomic.Bool // FS.siblings has counted its read
+	locks            locking.OpenFile
 
 	record *ledger.Record
 }
@@ -93,9 +93,9 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m OpenMode) (OpenResult, er
 	// Pin before reading the attributes. If the file loses its last name meanwhile, the pin protects it from deletion
 	// (see OpenOrphans).
 	n := f.files.pin(ino)
-	var at uint64
+	var viewIndex uint64
 	a, err := f.stat(ctx, ino, nil, func(v meta.View) {
-		at = v.Index()
+		viewIndex = v.Index()
 		if m.Write {
 			f.refreshName(v, n)
 		}
@@ -157,8 +157,8 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m OpenMode) (OpenResult, er
 	// If this mount has ever discarded written bytes after a failed flush, cached pages may still show them. From then
 	// on, every open drops the file's pages.
 	o.KeepCache = !o.Direct && !m.Trunc && f.coh.IsClean(coherence.Bytes(ino)) &&
-		(f.Remaining(a.Until) > 0 || f.onlyAttrsChange(a.Inode, at)) &&
-		!f.losses.StalePages() && !isPending(f.inherited.allFresh)
+		(f.Remaining(a.Until) > 0 || f.onlyAttrsChange(a.Inode, viewIndex)) &&
+		!f.losses.StalePages() && !isPending(f.inherited.allPagesDropped)
 
 	// A read from cached pages does not reach the daemon, so it does not update the atime. An atime before the file's
 	// creation was set by a program, which may check that a read updates it. So drop the cached pages of such a file.
@@ -171,12 +171,12 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m OpenMode) (OpenResult, er
 
 // onlyAttrsChange reports whether the pages of a file are current although its attributes may not be cached, as while a
 // new atime awaits its release. st is from the view with the index at.
-func (f *FS) onlyAttrsChange(st meta.Inode, at uint64) bool {
+func (f *FS) onlyAttrsChange(st meta.Inode, viewIndex uint64) bool {
 	if st.DelegatedTo != 0 { // its bytes always count as clean
 		return false
 	}
 	until, err := f.readWithDeadline(noWait, coherence.Bytes(st.Ino), func(meta.View) error { return nil })
-	a, known := f.tryOverlayAttrs(Attr{Inode: st, Until: until}, at)
+	a, known := f.tryOverlayAttrs(Attr{Inode: st, Until: until}, viewIndex)
 	return err == nil && known && f.Remaining(a.Until) > 0
 }
 
@@ -324,7 +324,7 @@ func (f *FS) Release(id Handle) {
 
 	f.locks.Unfence(id)
 	f.losses.Release(&h.loss)
-	f.o.Ledger.Remove(h.record)
+	f.opts.Ledger.Remove(h.record)
 	n := h.n
 	if n == nil {
 		return
@@ -332,7 +332,7 @@ func (f *FS) Release(id Handle) {
 
 	defer f.files.unpin(n)
 	n.opens.Add(-1)
-	if h.sibling.Load() {
+	if h.countedAsSibling.Load() {
 		f.siblings.cache.forget(n.ino)
 	}
 	if h.mode.allowsWritableMap() {
@@ -356,8 +356,8 @@ func (f *FS) Release(id Handle) {
 	uncommitted := n.file.Pending() && !n.file.Failing()
 	n.mu.Unlock()
 	if uncommitted {
-		h := flushOptions{endDelegation: !newDir && !oldDir, skipRelease: newDir}
-		f.runInBackground(n, func(ctx context.Context) { _ = f.flushNode(ctx, n, h) })
+		flushOpts := flushOptions{endDelegation: !newDir && !oldDir, skipRelease: newDir}
+		f.runInBackground(n, func(ctx context.Context) { _ = f.flushNode(ctx, n, flushOpts) })
 	} else if !newDir && !oldDir {
 		f.queueDelegationEnd(n)
 	}

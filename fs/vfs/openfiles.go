@@ -74,7 +74,7 @@ func (t *openFileTable) unpin(n *node) {
 	n.created = nil
 	if n.file.Idle() && (!n.file.Delegated() || (t.fs.delegations != nil && t.fs.delegations.InNewDir(n.ino))) {
 		delete(t.nodes, n.ino)
-		t.fs.o.Ledger.Remove(n.record)
+		t.fs.opts.Ledger.Remove(n.record)
 		n.record = nil
 	}
 }
@@ -112,7 +112,7 @@ func (t *openFileTable) newHandle(h *openHandle) Handle {
 	t.last++
 	e := h.ledgerEntry(t.last)
 	t.handles[t.last] = h
-	h.record = t.fs.o.Ledger.Add(e)
+	h.record = t.fs.opts.Ledger.Add(e)
 	if h.n != nil {
 		t.fs.losses.Open(&h.loss, h.record, e)
 	}

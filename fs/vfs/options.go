@@ -122,32 +122,32 @@ type Options struct {
 	Committing func(op meta.Commit)
 }
 
-// missingParts returns the names of the required parts that o lacks. Some parts are used only after a rare failure,
+// missingParts returns the names of the required parts that opts lacks. Some parts are used only after a rare failure,
 // which would be a bad time to find out.
-func (o *Options) missingParts() (names []string) {
+func (opts *Options) missingParts() (names []string) {
 	present := map[string]bool{
-		"Log":          o.Log != nil,
-		"Stretch":      o.Stretch != nil,
-		"Proposer":     o.Proposer != nil,
-		"Carrier":      o.Carrier != nil,
-		"Applied":      o.Applied != nil,
-		"Barrier":      o.Barrier != nil,
-		"CatchUp":      o.CatchUp != nil,
-		"SecureNames":  o.SecureNames != nil,
-		"Recall":       o.Recall != nil,
-		"CutOff":       o.CutOff != nil,
-		"Leaving":      o.Leaving != nil,
-		"Distance":     o.Distance != nil,
-		"DiskAway":     o.DiskAway != nil,
-		"Room":         o.Room != nil,
-		"Space":        o.Space != nil,
-		"WithoutTrash": o.WithoutTrash != nil,
-		"ShownSpace":   o.ShownSpace != nil,
-		"Origins":      o.Origins != nil,
-		"Cramped":      o.Cramped != nil,
-		"Inline":       o.Inline != nil,
-		"Fragmented":   o.Fragmented != nil,
-		"LayoutSet":    o.LayoutSet != nil,
+		"Log":          opts.Log != nil,
+		"Stretch":      opts.Stretch != nil,
+		"Proposer":     opts.Proposer != nil,
+		"Carrier":      opts.Carrier != nil,
+		"Applied":      opts.Applied != nil,
+		"Barrier":      opts.Barrier != nil,
+		"CatchUp":      opts.CatchUp != nil,
+		"SecureNames":  opts.SecureNames != nil,
+		"Recall":       opts.Recall != nil,
+		"CutOff":       opts.CutOff != nil,
+		"Leaving":      opts.Leaving != nil,
+		"Distance":     opts.Distance != nil,
+		"DiskAway":     opts.DiskAway != nil,
+		"Room":         opts.Room != nil,
+		"Space":        opts.Space != nil,
+		"WithoutTrash": opts.WithoutTrash != nil,
+		"ShownSpace":   opts.ShownSpace != nil,
+		"Origins":      opts.Origins != nil,
+		"Cramped":      opts.Cramped != nil,
+		"Inline":       opts.Inline != nil,
+		"Fragmented":   opts.Fragmented != nil,
+		"LayoutSet":    opts.LayoutSet != nil,
 	}
 
 	for name, ok := range present {
@@ -159,21 +159,21 @@ func (o *Options) missingParts() (names []string) {
 	return names
 }
 
-func (o *Options) setDefaults() {
-	o.DirtyBytes = cmp.Or(o.DirtyBytes, 64<<20)
-	o.FileBytes = cmp.Or(o.FileBytes, o.DirtyBytes/2)
-	o.AheadBytes = cmp.Or(o.AheadBytes, 64<<20)
-	o.PageBytes = cmp.Or(o.PageBytes, os.Getpagesize())
-	o.CloneMin = cmp.Or(o.CloneMin, 1<<20)
-	o.Idle = cmp.Or(o.Idle, time.Second)
-	o.FlushTimeout = cmp.Or(o.FlushTimeout, time.Minute)
-	o.RecallWait = cmp.Or(o.RecallWait, o.FlushTimeout)
-	o.FragmentsMax = cmp.Or(o.FragmentsMax, 1024)
+func (opts *Options) setDefaults() {
+	opts.DirtyBytes = cmp.Or(opts.DirtyBytes, 64<<20)
+	opts.FileBytes = cmp.Or(opts.FileBytes, opts.DirtyBytes/2)
+	opts.AheadBytes = cmp.Or(opts.AheadBytes, 64<<20)
+	opts.PageBytes = cmp.Or(opts.PageBytes, os.Getpagesize())
+	opts.CloneMin = cmp.Or(opts.CloneMin, 1<<20)
+	opts.Idle = cmp.Or(opts.Idle, time.Second)
+	opts.FlushTimeout = cmp.Or(opts.FlushTimeout, time.Minute)
+	opts.RecallWait = cmp.Or(opts.RecallWait, opts.FlushTimeout)
+	opts.FragmentsMax = cmp.Or(opts.FragmentsMax, 1024)
 
-	if o.Now == nil {
-		o.Now = time.Now
+	if opts.Now == nil {
+		opts.Now = time.Now
 	}
-	if o.Boot == nil {
-		o.Boot = clock.Boot
+	if opts.Boot == nil {
+		opts.Boot = clock.Boot
 	}
 }

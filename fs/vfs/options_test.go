@@ -6,8 +6,8 @@ import (
 )
 
 func TestOnlyRequiredPartsAreMissed(t *testing.T) {
-	o := Options{CutOff: func() error { return nil }}
-	missing := o.missingParts()
+	opts := Options{CutOff: func() error { return nil }}
+	missing := opts.missingParts()
 	for name, want := range map[string]bool{"DiskAway": true, "CutOff": false, "Delegations": false, "Now": false} {
 		if got := slices.Contains(missing, name); got != want {
 			t.Errorf("%s is reported as missing: %v, want %v", name, got, want)

@@ -20,7 +20,7 @@ func threadOf(ctx context.Context) uint32 {
 
 // beginRemoval returns the origin of a name that the caller removes; see origin.RemovalTracker.NoteRemoval.
 func (f *FS) beginRemoval(ctx context.Context, n origin.RemovedName) (o meta.RemovalOrigin, done func(error)) {
-	if !f.o.Origins() {
+	if !f.opts.Origins() {
 		return o, func(error) {}
 	}
 	n.Way = func() []meta.Ino { return f.ancestorsOf(n.Dir) }
@@ -39,19 +39,19 @@ func (f *FS) inoOf(dir meta.Ino, name string) (ino meta.Ino) {
 
 // ancestorsOf returns a directory and the nearest ones above it.
 func (f *FS) ancestorsOf(dir meta.Ino) []meta.Ino {
-	const most = 32
-	way := []meta.Ino{dir}
+	const depthMax = 32
+	dirs := []meta.Ino{dir}
 	_ = f.withNewest(func(v meta.View) error { // the op reports errors
-		for dir != meta.Root && len(way) < most {
+		for dir != meta.Root && len(dirs) < depthMax {
 			st, err := v.Stat(dir)
 			if err != nil {
 				return err
 			}
-			dir, way = st.Parent, append(way, st.Parent)
+			dir, dirs = st.Parent, append(dirs, st.Parent)
 		}
 		return nil
 	})
-	return way
+	return dirs
 }
 
 // callerOf returns the process that has made a request. If the kernel names no thread, as for mapped pages, it returns

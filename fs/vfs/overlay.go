@@ -22,17 +22,17 @@ func (h *mergeCounters) count(ino meta.Ino) uint64 { return h[ino%meta.Ino(len(h
 
 func (h *mergeCounters) increment(ino meta.Ino) { h[ino%meta.Ino(len(h))].Add(1) }
 
-// applyOverlay overwrites p, which holds the file's bytes from the offset off on, with this mount's changes in l.
-func (f *FS) applyOverlay(ctx context.Context, ino meta.Ino, l writeback.ReadOverlay, off int64, p []byte) error {
+// applyOverlay overwrites p, which holds the file's bytes from the offset off on, with this mount's changes in overlay.
+func (f *FS) applyOverlay(ctx context.Context, ino meta.Ino, overlay writeback.ReadOverlay, off int64, p []byte) error {
 	end := off + int64(len(p))
-	for _, c := range l.Committed {
+	for _, c := range overlay.Committed {
 		if to := min(c.End, end); c.Off < to {
 			if err := f.readExtent(ctx, ino, c.Extent, c.Off, p[c.Off-off:to-off]); err != nil {
 				return err
 			}
 		}
 	}
-	l.CopyUncommitted(off, p)
+	overlay.CopyUncommitted(off, p)
 	return nil
 }
 
@@ -45,31 +45,31 @@ func (f *FS) overlayAttrs(ctx context.Context, a Attr, viewIndex uint64) (Attr, 
 			return a, err
 		}
 	}
-	f.accessed.applyTo(&a.Inode) // a pending atime does not prevent caching, because it will be committed unchanged
+	f.atimes.applyTo(&a.Inode) // a pending atime does not prevent caching, because it will be committed unchanged
 	return a, nil
 }
 
 // tryOverlayAttrs is like overlay, but returns false instead of waiting.
-func (f *FS) tryOverlayAttrs(a Attr, at uint64) (over Attr, ok bool) {
+func (f *FS) tryOverlayAttrs(a Attr, viewIndex uint64) (result Attr, ok bool) {
 	if n := f.files.pinExisting(a.Inode.Ino); n != nil {
 		defer f.files.unpin(n)
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		if !f.addChanges(n, &a, at) {
+		if !f.addChanges(n, &a, viewIndex) {
 			return a, false
 		}
 	}
-	f.accessed.applyTo(&a.Inode)
+	f.atimes.applyTo(&a.Inode)
 	return a, true
 }
 
 // addChanges adds the file's uncommitted changes to the attributes. It returns false if a commit is in flight, and it
 // is not known yet whether the view that supplied the attributes contains that commit.
-func (f *FS) addChanges(n *node, a *Attr, at uint64) bool {
+func (f *FS) addChanges(n *node, a *Attr, viewIndex uint64) bool {
 	if !n.file.Unambiguous(a.Inode.Changed) {
 		return false
 	}
-	if n.file.Stat(at, &a.Inode) {
+	if n.file.Stat(viewIndex, &a.Inode) {
 		a.Until = 0
 	}
 	f.countDirtyPages(n, a)

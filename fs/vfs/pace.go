@@ -8,7 +8,7 @@ import (
 const (
 	paceMemory = 2 * time.Second // long enough to even out the bursts in which steps from several peers arrive
 	aheadTime  = time.Second / 2
-	aheadLeast = 2 << 20
+	aheadMin   = 2 << 20
 )
 
 // readPace measures the speed of a sequential reader. Every other read waits behind the bytes that are on their way to
@@ -33,5 +33,5 @@ func (p *readPace) distance() int64 {
 	if p.seconds <= 0 {
 		return aheadMax
 	}
-	return int64(min(max(p.bytes/p.seconds*aheadTime.Seconds(), aheadLeast), aheadMax))
+	return int64(min(max(p.bytes/p.seconds*aheadTime.Seconds(), aheadMin), aheadMax))
 }

@@ -24,7 +24,7 @@ import (
 const (
 	pushBytes = 1 << 20
 	pushReads = 4 // small reads of a stretch after which it is pushed
-	pushMax   = 4 // pushes at once
+	pushesMax = 4 // pushes at once
 )
 
 // fileStretch identifies the bytes from n*pushBytes to (n+1)*pushBytes of a file.
@@ -37,17 +37,17 @@ type fileStretch struct {
 type pagePusher struct {
 	fs *FS
 
-	mu     sync.Mutex
-	heat   hotStepCounter[fileStretch]
-	active int
-	free   [][]byte
+	mu         sync.Mutex
+	readCounts hotStepCounter[fileStretch]
+	active     int
+	free       [][]byte
 }
 
 // takeBuffer returns a buffer for a push, or nil if there are too many pushes.
 func (pp *pagePusher) takeBuffer() []byte {
 	pp.mu.Lock()
 	defer pp.mu.Unlock()
-	if pp.active == pushMax {
+	if pp.active == pushesMax {
 		return nil
 	}
 	pp.active++
@@ -72,13 +72,13 @@ func (pp *pagePusher) putBuffer(b []byte) {
 
 // noteScattered counts a small read that is not sequential. After pushReads such reads, their stretch is pushed.
 func (pp *pagePusher) noteScattered(h *openHandle, off int64, size int) {
-	if pp.fs.o.Pusher == nil || h.mode.Uncached || !pp.fs.isSmallRead(size) || h.seq.isSequential() {
+	if pp.fs.opts.Pusher == nil || h.mode.Uncached || !pp.fs.isSmallRead(size) || h.seq.isSequential() {
 		return
 	}
 
 	s := fileStretch{h.n.ino, off / pushBytes}
 	pp.mu.Lock()
-	hot := pp.heat.countRead(s, pushReads)
+	hot := pp.readCounts.countRead(s, pushReads)
 	pp.mu.Unlock()
 	if hot {
 		pp.fs.tasks.start(func() { pp.push(s) })
@@ -97,7 +97,7 @@ func (pp *pagePusher) push(s fileStretch) {
 		h := newFileHandle(n, OpenMode{Read: true, NoAtime: true})
 		h.seq.next = math.MinInt64 / 2
 		got, err := pp.fs.readMapped(ctx, h, s.n*pushBytes, buf, nil)
-		return s.n * pushBytes, buf[:got-got%pp.fs.o.PageBytes], err
+		return s.n * pushBytes, buf[:got-got%pp.fs.opts.PageBytes], err
 	})
 }
 
@@ -106,15 +106,15 @@ func (pp *pagePusher) pushWith(ino meta.Ino, read func(context.Context, *node) (
 	n := pp.fs.files.pin(ino) // keep the node even if the file is closed, so that a new writer finds this push
 	defer pp.fs.files.unpin(n)
 
-	wanted, ok := n.beginPush(true)
+	pushCtx, ok := n.beginPush(true)
 	if !ok {
 		return
 	}
 	defer n.endPush()
 
-	ctx, cancel := progress.WithIdleTimeout(wanted, aheadWait)
+	ctx, cancel := progress.WithIdleTimeout(pushCtx, aheadTimeout)
 	defer cancel()
-	err := pp.fs.o.Pusher.Push(ino, func() (int64, []byte, error) {
+	err := pp.fs.opts.Pusher.Push(ino, func() (int64, []byte, error) {
 		off, p, err := read(ctx, n)
 		if err == nil && len(p) == 0 { // an empty push would set the size
 			err = io.EOF
@@ -122,7 +122,7 @@ func (pp *pagePusher) pushWith(ino meta.Ino, read func(context.Context, *node) (
 		return off, p, err
 	})
 	if err != nil {
-		pp.fs.o.Log.Debug("cannot push pages into the kernel's cache", "ino", ino, "err", err)
+		pp.fs.opts.Log.Debug("cannot push pages into the kernel's cache", "ino", ino, "err", err)
 	}
 }
 
@@ -133,30 +133,30 @@ func (f *FS) PushSize(ctx context.Context, ino meta.Ino) (open bool) {
 		return false
 	}
 	defer f.files.unpin(n)
-	if f.o.Pusher != nil {
+	if f.opts.Pusher != nil {
 		if err := f.pushSize(ctx, n); err != nil {
-			f.o.Log.Debug("cannot push a size into the kernel's cache", "ino", ino, "err", err)
+			f.opts.Log.Debug("cannot push a size into the kernel's cache", "ino", ino, "err", err)
 		}
 	}
 	return true
 }
 
 func (f *FS) pushSize(ctx context.Context, n *node) error {
-	ctx, cancel := context.WithTimeout(ctx, aheadWait)
+	ctx, cancel := context.WithTimeout(ctx, aheadTimeout)
 	defer cancel()
 	// This waits for the release of the last change. Until then the push would be discarded.
 	if _, err := f.Getattr(ctx, n.ino); err != nil {
 		return err
 	}
 
-	wanted, ok := n.beginPush(false)
+	pushCtx, ok := n.beginPush(false)
 	if !ok { // an open or a truncation is under way, for which the kernel gets the size anyway
 		return nil
 	}
 	defer n.endPush()
 
-	defer context.AfterFunc(wanted, cancel)()
-	return f.o.Pusher.Push(n.ino, func() (int64, []byte, error) {
+	defer context.AfterFunc(pushCtx, cancel)()
+	return f.opts.Pusher.Push(n.ino, func() (int64, []byte, error) {
 		a, err := f.Getattr(ctx, n.ino)
 		return a.Inode.Size, nil, err
 	})
@@ -166,14 +166,14 @@ func (f *FS) pushSize(ctx context.Context, n *node) error {
 type pushState struct {
 	active  int
 	done    chan struct{}      // closed when no push is in progress
-	wanted  context.Context    // ends when somebody waits for done
+	ctx     context.Context    // ends when somebody waits for done
 	stop    context.CancelFunc // ends wanted
 	blocked int                // requests that are about to change the file
 }
 
 // beginPush registers a push of n. It returns false if pushes are blocked, and for pages also if programs here may
 // change the file or have uncommitted changes. endPush must follow. When wanted ends, the push must stop reading.
-func (n *node) beginPush(pages bool) (wanted context.Context, ok bool) {
+func (n *node) beginPush(pages bool) (pushCtx context.Context, ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	p := &n.pushed
@@ -184,9 +184,9 @@ func (n *node) beginPush(pages bool) (wanted context.Context, ok bool) {
 	p.active++
 	if p.active == 1 {
 		p.done = make(chan struct{})
-		p.wanted, p.stop = context.WithCancel(context.Background())
+		p.ctx, p.stop = context.WithCancel(context.Background())
 	}
-	return p.wanted, true
+	return p.ctx, true
 }
 
 func (n *node) endPush() {
@@ -211,11 +211,11 @@ func (n *node) blockPushes(ctx context.Context) (end func(), err error) {
 
 	n.mu.Lock()
 	n.pushed.blocked++
-	on := n.pushed.active
+	active := n.pushed.active
 	done := n.pushed.done
 	stop := n.pushed.stop
 	n.mu.Unlock()
-	if on == 0 {
+	if active == 0 {
 		return end, nil
 	}
 

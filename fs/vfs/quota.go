@@ -22,9 +22,9 @@ import (
 // state does not count yet. Each write is charged in full. Settling lowers the charges to the true numbers.
 
 const (
-	chargedMax  = 64 << 20 // all charges of a mount; a quota is passed by at most this for each mount
-	settleEvery = 16 << 20 // new charges after which they are settled in the background
-	settleTries = 3        // before a write is refused although other writes are under way
+	chargedMax       = 64 << 20 // all charges of a mount; a quota is passed by at most this for each mount
+	settleAfterBytes = 16 << 20 // new charges after which they are settled in the background
+	settleTries      = 3        // before a write is refused although other writes are under way
 )
 
 // quotaAccount is the account of this mount's writes below directories with a limit on bytes.
@@ -36,11 +36,11 @@ type quotaAccount struct {
 	unlogged atomic.Uint64 // changes of files without a name that the log index may not show
 	newest   atomic.Pointer[knownQuotas]
 
-	mu    sync.Mutex
-	files map[meta.Ino]*fileCharge
-	dirs  map[meta.Ino]int64 // sums, by the directory with the quota
-	total int64
-	fresh int64 // since the last settling began
+	mu       sync.Mutex
+	files    map[meta.Ino]*fileCharge
+	dirs     map[meta.Ino]int64 // sums, by the directory with the quota
+	total    int64
+	newBytes int64 // since the last settling began
 
 	nameless map[meta.Ino]*namelessFile
 }
@@ -93,7 +93,7 @@ func (a *quotaAccount) addCharge(ino meta.Ino, quotas []meta.Quota, bytes int64)
 	file.quotas = quotas
 	a.adjust(file, before+bytes)
 	file.writing += bytes
-	a.fresh += bytes
+	a.newBytes += bytes
 }
 
 // endWrite ends a write for which bytes were charged.
@@ -103,9 +103,9 @@ func (a *quotaAccount) endWrite(ino meta.Ino, bytes int64) {
 	}
 	a.mu.Lock()
 	a.files[ino].writing -= bytes
-	due := a.fresh >= settleEvery && len(a.turn) == 0
+	due := a.newBytes >= settleAfterBytes && len(a.turn) == 0
 	if due {
-		a.fresh = 0
+		a.newBytes = 0
 	}
 	a.mu.Unlock()
 	if due {
@@ -139,7 +139,7 @@ func (a *quotaAccount) checkQuotas(
 	}
 
 	exact := off == AtEnd // need cannot be lowered
-	for full, crowded := 0, 0; ; {
+	for fullTries, crowdedTries := 0, 0; ; {
 		seen := a.settled.Load()
 		quotas, err := a.byteQuotas(ctx, n)
 		if err != nil || len(quotas) == 0 {
@@ -149,7 +149,7 @@ func (a *quotaAccount) checkQuotas(
 		a.mu.Lock()
 		stale := seen != a.settled.Load() // the usage may lack bytes that are no longer charged
 		over := a.exceededQuota(quotas, need)
-		final := over != nil && (full >= settleTries || (full > 0 && a.dirs[over.Dir] == 0))
+		final := over != nil && (fullTries >= settleTries || (fullTries > 0 && a.dirs[over.Dir] == 0))
 		ok := !stale && over == nil && (!write || a.total+need <= chargedMax)
 		if ok && write {
 			a.addCharge(n.ino, quotas, need)
@@ -162,10 +162,10 @@ func (a *quotaAccount) checkQuotas(
 			return charged, nil
 		case stale:
 		case over == nil:
-			if err := a.settleAtChargedMax(ctx, crowded); err != nil {
+			if err := a.settleAtChargedMax(ctx, crowdedTries); err != nil {
 				return 0, err
 			}
-			crowded++
+			crowdedTries++
 		case !exact:
 			if need, err = a.fs.holeBytes(ctx, n.ino, from, end, 0); err != nil || need == 0 {
 				return 0, err // an overwrite needs no room
@@ -177,10 +177,10 @@ func (a *quotaAccount) checkQuotas(
 			err := a.settle(ctx, func(file *fileCharge) bool {
 				return slices.ContainsFunc(file.quotas, func(q meta.Quota) bool { return q.Dir == over.Dir })
 			})
-			if err != nil && (ctx.Err() != nil || a.fs.o.CutOff() != nil) { // else a flush failed, and stays charged
+			if err != nil && (ctx.Err() != nil || a.fs.opts.CutOff() != nil) { // else a flush failed, and stays charged
 				return 0, err
 			}
-			full = full + 1
+			fullTries = fullTries + 1
 			exact = off == AtEnd
 		}
 	}
@@ -204,7 +204,7 @@ func (a *quotaAccount) settleAtChargedMax(ctx context.Context, try int) error {
 // byteQuotas returns the quotas that limit the bytes of n.
 func (a *quotaAccount) byteQuotas(ctx context.Context, n *node) (quotas []meta.Quota, err error) {
 	unlogged := a.unlogged.Load()
-	index := a.fs.o.Applied()
+	index := a.fs.opts.Applied()
 	known := n.quotas.Load()
 	if known != nil && known.index == index && (known.unlogged == unlogged || len(known.list) == 0) {
 		return known.list, nil
@@ -252,7 +252,7 @@ func (a *quotaAccount) inheritQuotas(n *node, st meta.Inode) {
 
 // settle lowers the charges to the bytes that the state lacks, and brings queued removals into the state. It first
 // flushes the files that the function flush selects; that function may be nil.
-func (a *quotaAccount) settle(ctx context.Context, flush func(*fileCharge) bool) (failed error) {
+func (a *quotaAccount) settle(ctx context.Context, flush func(*fileCharge) bool) (flushErr error) {
 	select {
 	case a.turn <- struct{}{}:
 		defer func() { <-a.turn }()
@@ -271,7 +271,7 @@ func (a *quotaAccount) settle(ctx context.Context, flush func(*fileCharge) bool)
 	for ino, file := range a.files {
 		refunds = append(refunds, refund{ino, file.bytes - file.writing, flush != nil && flush(file)})
 	}
-	a.fresh = 0
+	a.newBytes = 0
 	a.mu.Unlock()
 
 	if flush != nil {
@@ -283,20 +283,20 @@ func (a *quotaAccount) settle(ctx context.Context, flush func(*fileCharge) bool)
 			continue
 		}
 		if r.flush && n.hasUnflushed() {
-			failed = cmp.Or(failed, a.fs.flushNode(ctx, n, flushOptions{skipRelease: true}))
+			flushErr = cmp.Or(flushErr, a.fs.flushNode(ctx, n, flushOptions{skipRelease: true}))
 		}
 		refunds[i].bytes -= min(r.bytes, a.pendingGrowth(n))
 		a.fs.files.unpin(n)
 	}
 
 	// The charges may fall only when the state counts the bytes, so the queued ops must reach the log first.
-	news := a.namelessUpdate(true)
+	pending := a.namelessUpdate(true)
 	if a.fs.delegations != nil {
 		if err := a.fs.delegations.WaitLogged(ctx); err != nil {
 			return err
 		}
 	}
-	if err := a.countNameless(ctx, news); err != nil {
+	if err := a.countNameless(ctx, pending); err != nil {
 		return err
 	}
 
@@ -310,7 +310,7 @@ func (a *quotaAccount) settle(ctx context.Context, flush func(*fileCharge) bool)
 		}
 	}
 	a.settled.Add(1)
-	return failed
+	return flushErr
 }
 
 // pendingGrowth returns the bytes by which the uncommitted writes of n will raise its blocks, or more.
@@ -325,12 +325,12 @@ func (a *quotaAccount) pendingGrowth(n *node) (bytes int64) {
 		if err != nil {
 			return err
 		}
-		now, err := v.Blocks(st)
+		committed, err := v.Blocks(st)
 		if err != nil {
 			return err
 		}
-		then, err := a.fs.countBlocks(v, st)
-		bytes = int64(then-now) * blockstore.Size
+		withPending, err := a.fs.countBlocks(v, st)
+		bytes = int64(withPending-committed) * blockstore.Size
 		return err
 	})
 	if err != nil || merges != a.fs.merged.count(n.ino) {

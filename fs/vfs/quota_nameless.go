@@ -15,11 +15,11 @@ import (
 // like all others. Before the charges are lowered, the log is asked to count the file. So a short-lived one costs no
 // op.
 type namelessFile struct {
-	exempt  uint64 // see meta.NamelessFile
-	asked   bool   // the log may count it
-	counted bool   // it does, as long as the following session lasts
-	session uint64
-	refused bool // the log cannot count it, usually because of older peers; its bytes then limit only its own writes
+	exempt    uint64 // see meta.NamelessFile
+	requested bool   // the log may count it
+	counted   bool   // it does, as long as the following session lasts
+	session   uint64
+	refused   bool // the log cannot count it, usually because of older peers; its bytes then limit only its own writes
 }
 
 // noteNameless remembers a file without a name before its first write. It adds the bytes that the log has refused to
@@ -59,7 +59,7 @@ func (a *quotaAccount) forgetNameless(ino meta.Ino) {
 
 // namelessUpdate returns what the log must learn. With again, that includes the counted files that were written since:
 // the mount that had asked first may have closed them.
-func (a *quotaAccount) namelessUpdate(again bool) (op meta.CountNameless) {
+func (a *quotaAccount) namelessUpdate(recount bool) (op meta.CountNameless) {
 	a.mu.Lock()
 	files := slices.Collect(maps.Keys(a.nameless))
 	a.mu.Unlock()
@@ -76,26 +76,26 @@ func (a *quotaAccount) namelessUpdate(again bool) (op meta.CountNameless) {
 		_, isOpen := slices.BinarySearch(open, ino)
 		switch file := a.nameless[ino]; {
 		case file == nil:
-		case !isOpen && file.asked:
+		case !isOpen && file.requested:
 			op.Closed = append(op.Closed, ino)
 		case !isOpen:
 			delete(a.nameless, ino)
-		case !file.counted || file.session != a.fs.session.Load() || (again && a.files[ino] != nil):
+		case !file.counted || file.session != a.fs.session.Load() || (recount && a.files[ino] != nil):
 			op.Open = append(op.Open, meta.NamelessFile{Ino: ino, Exempt: file.exempt})
-			file.asked = true
+			file.requested = true
 		}
 	}
 	return op
 }
 
 // countNameless tells the log the news. The caller has the turn to settle, and the log has all queued ops.
-func (a *quotaAccount) countNameless(ctx context.Context, news meta.CountNameless) error {
+func (a *quotaAccount) countNameless(ctx context.Context, update meta.CountNameless) error {
 	session := a.fs.session.Load()
-	for len(news.Open)+len(news.Closed) > 0 {
-		op := meta.CountNameless{Open: news.Open[:min(len(news.Open), meta.NamelessMax)],
-			Closed: news.Closed[:min(len(news.Closed), meta.NamelessMax)]}
-		news.Open = news.Open[len(op.Open):]
-		news.Closed = news.Closed[len(op.Closed):]
+	for len(update.Open)+len(update.Closed) > 0 {
+		op := meta.CountNameless{Open: update.Open[:min(len(update.Open), meta.NamelessMax)],
+			Closed: update.Closed[:min(len(update.Closed), meta.NamelessMax)]}
+		update.Open = update.Open[len(op.Open):]
+		update.Closed = update.Closed[len(op.Closed):]
 
 		_, err := a.fs.store.Apply(ctx, op)
 		refused := errors.Is(err, fault.Unsupported) || errors.Is(err, fault.Permission)
@@ -122,7 +122,7 @@ func (a *quotaAccount) countNameless(ctx context.Context, news meta.CountNameles
 
 // checkNameless lets other mounts see such files, and their end.
 func (a *quotaAccount) checkNameless() {
-	if news := a.namelessUpdate(false); len(news.Open)+len(news.Closed) > 0 && len(a.turn) == 0 {
+	if update := a.namelessUpdate(false); len(update.Open)+len(update.Closed) > 0 && len(a.turn) == 0 {
 		a.settleLater()
 	}
 }

@@ -47,12 +47,12 @@ func (f *FS) ReadLending(ctx context.Context, id Handle, off int64, p []byte, lo
 
 	if done, err := f.readDirty(ctx, n, off, p); done || err != nil {
 		if err == nil && !h.mode.NoAtime {
-			f.accessed.noteBufferRead(n)
+			f.atimes.noteBufferRead(n)
 		}
 		return len(p), err
 	}
 
-	f.pushing.noteScattered(h, off, len(p))
+	f.pusher.noteScattered(h, off, len(p))
 	return f.readMapped(ctx, h, off, p, loan)
 }
 
@@ -77,22 +77,22 @@ func (f *FS) readDirty(ctx context.Context, n *node, off int64, p []byte) (done 
 // that this mount does not show yet may have added a replica, or a bad one may have been healed meanwhile.
 func (f *FS) readMapped(ctx context.Context, h *openHandle, off int64, p []byte, loan *ReadLoan) (int, error) {
 	n := h.n
-	far := h.seq.noteRead(off, len(p))
-	var last extent.Map
+	aheadBytes := h.seq.noteRead(off, len(p))
+	var lastMap extent.Map
 	var unreachable error // why last could not be read, if this mount has caught up since
 
 	for try := 0; ; {
 		var m extent.Map
 		var st meta.Inode
-		var at uint64
+		var viewIndex uint64
 		mergeCount := f.merged.count(n.ino)
 		_, err := f.coh.Read(ctx, coherence.Bytes(n.ino), func(v meta.View) (err error) {
-			at = v.Index()
+			viewIndex = v.Index()
 			m = nil
 			if st, err = v.Stat(n.ino); err != nil {
 				return err
 			}
-			m, err = piecesToRead(v, &st, off, int64(len(p)), far)
+			m, err = piecesToRead(v, &st, off, int64(len(p)), aheadBytes)
 			return err
 		})
 		if err != nil {
@@ -103,7 +103,7 @@ func (f *FS) readMapped(ctx context.Context, h *openHandle, off int64, p []byte,
 			return 0, err
 		}
 
-		over, err := f.overlayOf(ctx, n, at, st, off, int64(len(p)))
+		overlay, err := f.overlayOf(ctx, n, viewIndex, st, off, int64(len(p)))
 		if err != nil {
 			return 0, err
 		}
@@ -112,85 +112,86 @@ func (f *FS) readMapped(ctx context.Context, h *openHandle, off int64, p []byte,
 		if mergeCount != f.merged.count(n.ino) {
 			continue // read a newer view
 		}
-		if over.End > 0 && (f.observeInode(n, st) || h.loss.Broken()) {
+		if overlay.End > 0 && (f.observeInode(n, st) || h.loss.Broken()) {
 			return 0, loss.LostBytesError(n.ino)
 		}
 
 		mayBeHealed := errors.Is(unreachable, fault.Corrupt) || errors.Is(unreachable, fault.NotExist)
-		if unreachable != nil && !mayBeHealed && len(m) > 0 && slices.EqualFunc(m, last, extent.Extent.Same) {
+		if unreachable != nil && !mayBeHealed && len(m) > 0 && slices.EqualFunc(m, lastMap, extent.Extent.Same) {
 			f.logReadError(ctx, n, unreachable)
 			return 0, fault.Wrap("vfs read", unreachable)
 		}
 
-		got := int(max(0, min(max(st.Size, over.End)-off, int64(len(p)))))
+		got := int(max(0, min(max(st.Size, overlay.End)-off, int64(len(p)))))
 		loan.Return()
-		if !over.Empty() || st.Size < off+int64(got) {
+		if !overlay.Empty() || st.Size < off+int64(got) {
 			loan = nil // some of the map's bytes are replaced below
 		}
 
 		// The kernel drops a file's pages after each write, so editors often read their own bytes again.
-		old := over.Trim(meta.ByteRange{Off: off, End: off + int64(got)})
+		old := overlay.Trim(meta.ByteRange{Off: off, End: off + int64(got)})
 		if err = f.fillWithPriority(ctx, h, &st, m, old.Off, p[old.Off-off:old.End-off], loan); err == nil {
 			if st.Size < off+int64(got) {
 				clear(p[max(0, st.Size-off):got]) // the last block may still have truncated bytes
 			}
-			err = f.applyOverlay(ctx, n.ino, over, off, p[:got])
+			err = f.applyOverlay(ctx, n.ino, overlay, off, p[:got])
 		}
 
 		if err == nil {
 			if !h.mode.NoAtime {
-				f.accessed.noteFileRead(n, st, at)
+				f.atimes.noteFileRead(n, st, viewIndex)
 			}
 			return got, nil
 		}
 
-		if errors.Is(err, fault.Unreachable) && unreachable == nil && f.o.CatchUp(ctx) == nil {
-			last = m
+		if errors.Is(err, fault.Unreachable) && unreachable == nil && f.opts.CatchUp(ctx) == nil {
+			lastMap = m
 			unreachable = err
 			continue
 		}
 
 		gone := errors.Is(err, fault.NotExist) || errors.Is(err, fault.Damaged)
-		if !gone || try >= rereadsMax || (try > 0 && m.SameSpans(last)) {
+		if !gone || try >= rereadsMax || (try > 0 && m.SameSpans(lastMap)) {
 			f.logReadError(ctx, n, err)
 			return 0, fault.Wrap("vfs read", err)
 		}
-		last = m
+		lastMap = m
 		try++
 	}
 }
 
-// logReadEvery is the shortest time between two log lines about failed reads, because the kernel repeats them and sends
-// many at once.
-const logReadEvery = time.Second
+// readErrorLogInterval is the shortest time between two log lines about failed reads, because the kernel repeats them
+// and sends many at once.
+const readErrorLogInterval = time.Second
 
 // logReadError logs why bytes cannot be read. The program only gets an I/O error.
 func (f *FS) logReadError(ctx context.Context, n *node, err error) {
-	now := int64(f.o.Boot())
-	last := f.loggedRead.Load()
-	if ctx.Err() != nil || (last != 0 && time.Duration(now-last) < logReadEvery) ||
-		!f.loggedRead.CompareAndSwap(last, now) {
+	now := int64(f.opts.Boot())
+	last := f.lastReadErrorLog.Load()
+	if ctx.Err() != nil || (last != 0 && time.Duration(now-last) < readErrorLogInterval) ||
+		!f.lastReadErrorLog.CompareAndSwap(last, now) {
 		return
 	}
-	f.o.Log.Warn("read failed", "ino", n.ino, "err", err)
+	f.opts.Log.Warn("read failed", "ino", n.ino, "err", err)
 }
 
-// overlayOf returns the overlay of a range for the view with the index "at", in which the file has the attributes st.
+// overlayOf returns the overlay of a range for the view with the index "viewIndex", in which the file has the
+// attributes st.
 func (f *FS) overlayOf(
-	ctx context.Context, n *node, at uint64, st meta.Inode, off, size int64,
-) (l writeback.ReadOverlay, err error) {
+	ctx context.Context, n *node, viewIndex uint64, st meta.Inode, off, size int64,
+) (overlay writeback.ReadOverlay, err error) {
 	err = n.waitUntil(ctx, func() (ok bool) {
-		l, ok = n.file.Overlay(at, st, off, size)
+		overlay, ok = n.file.Overlay(viewIndex, st, off, size)
 		return ok
 	})
-	return l, err
+	return overlay, err
 }
 
 // fillWithPriority is fill for the file st. It makes fetching ahead yield to the reads that programs wait for.
 func (f *FS) fillWithPriority(
 	ctx context.Context, h *openHandle, st *meta.Inode, m extent.Map, off int64, p []byte, loan *ReadLoan,
 ) error {
-	if st.Size <= siblingMax {
+	if st.Size <= siblingSizeMax {
 		f.siblings.noteRead(h, st, m)
 	} else if len(m) > 0 && f.isRemote(m[0]) {
 		f.siblings.waiting.Add(1)
@@ -205,24 +206,24 @@ func (f *FS) fillFromMap(ctx context.Context, h *openHandle, m extent.Map, off i
 	end := off + int64(len(p))
 	var reads []func() error
 	at := off
-	full := false
+	aheadFull := false
 
 	steady, narrow := h.seq.isSteady()
 	var then afterFetchFunc
-	if narrow && f.o.Pusher != nil && !h.mode.Uncached {
-		then = func(e extent.Extent, x *fetchedStep) { f.pushing.pushStep(h, e, x) }
+	if narrow && f.opts.Pusher != nil && !h.mode.Uncached {
+		then = func(e extent.Extent, x *fetchedStep) { f.pusher.pushStep(h, e, x) }
 	}
 
 	// A read of this peer's own disk waits less, so reading it ahead must be more likely to pay.
 	readAhead := func(e extent.Extent) {
-		if local := slices.Contains(e.Holders(), f.o.Self); e.Inline == "" && (steady || !local) {
-			full = !h.seq.requestAhead(f.ahead, h.n.ino, e, local && !narrow, then)
+		if local := slices.Contains(e.Holders(), f.opts.Self); e.Inline == "" && (steady || !local) {
+			aheadFull = !h.seq.requestAhead(f.ahead, h.n.ino, e, local && !narrow, then)
 		}
 	}
 
 	for _, e := range m {
 		if e.Off >= end {
-			if full {
+			if aheadFull {
 				break
 			}
 			readAhead(e)
@@ -251,14 +252,14 @@ func (f *FS) fillFromMap(ctx context.Context, h *openHandle, m extent.Map, off i
 	return inParallel(reads)
 }
 
-// inParallel runs fns, at most placesMax at a time, and returns the error of one that fails. Then some of the others
-// might not run.
+// inParallel runs fns, at most parallelExtentsMax at a time, and returns the error of one that fails. Then some of the
+// others might not run.
 func inParallel(fns []func() error) error {
-	errs := make([]error, placesMax)
+	errs := make([]error, parallelExtentsMax)
 	var wg sync.WaitGroup
-	for k := range min(placesMax, len(fns)) {
+	for k := range min(parallelExtentsMax, len(fns)) {
 		wg.Go(func() {
-			for i := k; i < len(fns) && errs[k] == nil; i += placesMax {
+			for i := k; i < len(fns) && errs[k] == nil; i += parallelExtentsMax {
 				errs[k] = fns[i]()
 			}
 		})

@@ -113,14 +113,14 @@ func (p *pinned) Read(_ context.Context, o coherence.CachedObject, fn func(meta.
 }
 
 // two returns a file system on a slow store, and another mount's on the same drive.
-func two(t *testing.T, o vfs.Options) (fs, other *vfs.FS, s *slow, c *pinned) {
-	d := fstest.NewDrive(t, o)
+func two(t *testing.T, opts vfs.Options) (fs, other *vfs.FS, s *slow, c *pinned) {
+	d := fstest.NewDrive(t, opts)
 	s = newSlow(d.Meta)
 	c = &pinned{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 	other = d.Bare(vfs.Options{})
-	o.CloneMin = 64 << 10
-	o.Proposer = s
-	return d.BareOn(s, d.Blocks, c, o), other, s, c
+	opts.CloneMin = 64 << 10
+	opts.Proposer = s
+	return d.BareOn(s, d.Blocks, c, opts), other, s, c
 }
 
 // The kernel locks pages during a WRITE, and another mount's release may need the same pages. So neither a WRITE nor

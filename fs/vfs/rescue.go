@@ -18,8 +18,8 @@ type rescueCopy struct {
 	rescuedBytes
 	copy meta.Ino // 0 until it has a name
 	// grows says that later bytes will be added to the copy. An existing file must then not be taken for it.
-	grows bool
-	named uint64 // log index at which the copy got its name; 0: it had one
+	grows      bool
+	namedIndex uint64 // log index at which the copy got its name; 0: it had one
 }
 
 // rescueBeside makes the copy under the first free name like "letter.conflict-1.txt".
@@ -60,7 +60,7 @@ func (f *FS) rescueAs(ctx context.Context, r *rescueCopy, file meta.Create) erro
 		return err
 	case r.grows || st.Type != meta.File || st.UID != file.UID:
 		return fault.Exist
-	case st.Ino == r.of || st.DelegatedTo != 0: // the view may show queued commits, even the refused ones of r
+	case st.Ino == r.ino || st.DelegatedTo != 0: // the view may show queued commits, even the refused ones of r
 		return fault.Exist
 	}
 
@@ -94,7 +94,7 @@ func (f *FS) draftAndName(ctx context.Context, r *rescueCopy, file meta.Create) 
 	linked, err := f.proposer.ApplyUnder(ctx, session, link)
 	if err == nil {
 		r.copy = link.Ino
-		r.named = linked.Index
+		r.namedIndex = linked.Index
 	}
 	return err
 }
@@ -106,7 +106,7 @@ func (f *FS) storeRescuedBytes(ctx context.Context, ino meta.Ino, v *rescuedByte
 	n.private = true
 	for i := range v.pieces {
 		p := &v.pieces[i]
-		data, err := f.readPiece(ctx, v.of, p)
+		data, err := f.readPiece(ctx, v.ino, p)
 		if err != nil {
 			return err
 		}

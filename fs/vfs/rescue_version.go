@@ -13,7 +13,7 @@ import (
 
 // rescuedBytes has the bytes of one file that need a rescue. They are in memory, or in extents that no file names.
 type rescuedBytes struct {
-	of     meta.Ino
+	ino    meta.Ino
 	pieces []rescuedPiece // later ones replace earlier ones
 	size   int64          // the copy is at least so long
 	mtime  meta.Time
@@ -67,7 +67,7 @@ func (f *FS) readPiece(ctx context.Context, ino meta.Ino, p *rescuedPiece) ([]by
 
 	data := make([]byte, p.end-p.off)
 	err := f.readExtent(ctx, ino, p.extent, p.off, data)
-	if isGoneForGood(err) && f.o.DiskAway(p.extent.Location) {
+	if isGoneForGood(err) && f.opts.DiskAway(p.extent.Location) {
 		return nil, fault.New("vfs rescue", fault.Unreachable, "a disk that may have the bytes is away")
 	}
 
@@ -97,7 +97,7 @@ func isGoneForGood(err error) bool {
 func (f *FS) containsBytes(ctx context.Context, ino meta.Ino, v *rescuedBytes) (bool, error) {
 	for i := len(v.pieces) - 1; i >= 0; i-- {
 		p := &v.pieces[i]
-		want, err := f.readPiece(ctx, v.of, p)
+		want, err := f.readPiece(ctx, v.ino, p)
 		if err != nil {
 			return false, err
 		}

@@ -52,14 +52,14 @@ func (f *FS) acceptedBytes() int64 { return f.claims.granted.Load() + f.dirty.Lo
 func (f *FS) claimRoom(ctx context.Context, h *openHandle, off, size int64) (claimed int64, err error) {
 	n := h.n
 	refused := n.waitsForRoom()
-	if !refused && !f.shortage.some.Load() {
+	if !refused && !f.shortage.anyPeer.Load() {
 		return 0, nil
 	}
 
-	w := f.layoutOf(n.ino)
+	layout := f.layoutOf(n.ino)
 	need := roomForWrite(size)
-	ample := func(ctx context.Context) bool { return !f.o.Room.IsScarce(ctx, w, f.claimedBytes()) }
-	if !refused && f.claims.grantIf(need, func() bool { return ample(ctx) }) {
+	hasRoom := func(ctx context.Context) bool { return !f.opts.Room.IsScarce(ctx, layout, f.claimedBytes()) }
+	if !refused && f.claims.grantIf(need, func() bool { return hasRoom(ctx) }) {
 		return need, nil
 	}
 
@@ -73,20 +73,20 @@ func (f *FS) claimRoom(ctx context.Context, h *openHandle, off, size int64) (cla
 
 	// Bytes that fit into the inode need no room on the peers.
 	end := max(st.Size, off+size)
-	if !refused && f.fitsInline(end, w) {
+	if !refused && f.fitsInline(end, layout) {
 		return 0, nil
 	}
 
-	asking := ctx
+	loanCtx := ctx
 	s := h.save.Load()
 	if s != nil {
 		// Stores lend only after their other room, on which accepted bytes may count.
 		f.flushOthers(ctx, func(o *node) bool { return f.saves.get(o.ino) == nil })
-		asking = blockstore.WithLoan(ctx, s.loan(end))
+		loanCtx = blockstore.WithLoan(ctx, s.loan(end))
 	}
-	fits := func() bool { return ample(asking) || f.trashMakesRoom(asking, w, f.claimedBytes()) }
+	fits := func() bool { return hasRoom(loanCtx) || f.trashMakesRoom(loanCtx, layout, f.claimedBytes()) }
 	if refused || !f.claims.grantIf(need, fits) {
-		if err := f.awaitRoom(asking, n, w, need); err != nil {
+		if err := f.awaitRoom(loanCtx, n, layout, need); err != nil {
 			return 0, err
 		}
 	}
@@ -112,29 +112,29 @@ func (c *roomClaims) grantIf(need int64, fits func() bool) bool {
 
 // awaitRoom stores the accepted bytes of all files, and then claims the room for a write to n if some is left. It
 // begins again only if another write has got room meanwhile.
-func (f *FS) awaitRoom(ctx context.Context, n *node, w placement.Layout, need int64) error {
+func (f *FS) awaitRoom(ctx context.Context, n *node, layout placement.Layout, need int64) error {
 	c := &f.claims
 	c.waiting.Add(need)
 	defer c.waiting.Add(-need)
-	flushing := blockstore.WithLoan(ctx, 0) // each flush finds its own loan
+	flushCtx := blockstore.WithLoan(ctx, 0) // each flush finds its own loan
 
 	for {
 		turn := c.turns.Load()
 		unbuffered := c.granted.Load()
 		if n.hasUnflushed() {
-			if err := f.flushNode(flushing, n, flushOptions{skipRelease: true}); err != nil {
+			if err := f.flushNode(flushCtx, n, flushOptions{skipRelease: true}); err != nil {
 				return err
 			}
 		}
-		f.flushOthers(flushing, func(o *node) bool { return o != n })
+		f.flushOthers(flushCtx, func(o *node) bool { return o != n })
 		f.awaitQueuedOps(ctx)
-		f.o.Room.AwaitReports(ctx, w, need+unbuffered)
-		if err := f.o.Room.AwaitRoom(ctx, w, need); err != nil {
+		f.opts.Room.AwaitReports(ctx, layout, need+unbuffered)
+		if err := f.opts.Room.AwaitRoom(ctx, layout, need); err != nil {
 			return err
 		}
 
 		fits := func() bool {
-			if f.o.Room.IsScarce(ctx, w, f.acceptedBytes()) {
+			if f.opts.Room.IsScarce(ctx, layout, f.acceptedBytes()) {
 				return unbuffered == 0 && c.turns.CompareAndSwap(turn, turn+1)
 			}
 			c.turns.Add(1)
@@ -164,14 +164,17 @@ func (f *FS) flushOthers(ctx context.Context, chosen func(*node) bool) {
 }
 
 // The trash may give less room than its size, because stores keep scattered dead bytes. So no write counts on the last
-// part of that room: one in doubtedShare of the drive, and at most doubtedMax bytes.
-const doubtedShare, doubtedMax = 4, 1 << 30
+// part of that room: one in trashMarginShare of the drive, and at most trashMarginMax bytes.
+const trashMarginShare, trashMarginMax = 4, 1 << 30
 
 // trashMakesRoom is the quick path for a drive that only its trash fills. Only WithoutTrash counts the bytes in flight,
 // and only ShownSpace knows whether a snapshot holds the files that were just removed.
-func (f *FS) trashMakesRoom(ctx context.Context, w placement.Layout, bytes int64) bool {
-	ample := func(s placement.DriveSpace) bool { return s.Writable-min(s.Total/doubtedShare, doubtedMax) >= bytes }
-	return ample(f.o.WithoutTrash(w)) && ample(f.o.ShownSpace(ctx, w)) && f.o.Room.AwaitRoom(ctx, w, bytes) == nil
+func (f *FS) trashMakesRoom(ctx context.Context, layout placement.Layout, bytes int64) bool {
+	isEnough := func(s placement.DriveSpace) bool {
+		return s.Writable-min(s.Total/trashMarginShare, trashMarginMax) >= bytes
+	}
+	return isEnough(f.opts.WithoutTrash(layout)) && isEnough(f.opts.ShownSpace(ctx, layout)) &&
+		f.opts.Room.AwaitRoom(ctx, layout, bytes) == nil
 }
 
 // stillLacksRoom reports whether n waits for room, and even the trash seems too small for its bytes.
@@ -180,7 +183,7 @@ func (f *FS) stillLacksRoom(n *node) bool {
 	bytes := n.file.Cost()
 	refused := n.file.WaitsForRoom()
 	n.mu.Unlock()
-	return refused && f.o.WithoutTrash(f.layoutOf(n.ino)).Writable < bytes
+	return refused && f.opts.WithoutTrash(f.layoutOf(n.ino)).Writable < bytes
 }
 
 type probeKey struct{}

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	rowGap   = 16 // files that are read one after the other are in a row if they are no further apart in some order
-	rowReach = 32 // so many files after the last one may be fetched
+	rowGapMax   = 16 // files that are read one after the other are in a row if they are no further apart in some order
+	rowReachMax = 32 // so many files after the last one may be fetched
 )
 
 // dirReadPredictor follows the reads of one directory's files, and predicts the next ones. Files are numbered by their
@@ -37,7 +37,7 @@ const (
 )
 
 // fileOrder has the numbers of a row's files in one order, and the place of each file in that list.
-type fileOrder struct{ files, places []int32 }
+type fileOrder struct{ files, positions []int32 }
 
 // fileSortKeys has the keys by which programs sort a file.
 type fileSortKeys struct {
@@ -94,7 +94,7 @@ func orderBy[K cmp.Ordered](n int, key func(file int32) K) fileOrder {
 	}
 	slices.SortFunc(o.files, func(a, b int32) int { return cmp.Compare(key(a), key(b)) })
 	for place, file := range o.files {
-		o.places[file] = int32(place)
+		o.positions[file] = int32(place)
 	}
 	return o
 }
@@ -121,20 +121,21 @@ func (r *dirReadPredictor) predictNext(before, ino meta.Ino) []int32 {
 	}
 
 	o := r.orders[r.order]
-	rest := o.files[o.places[to]+1:]
-	return rest[:min(len(rest), rowReach)]
+	rest := o.files[o.positions[to]+1:]
+	return rest[:min(len(rest), rowReachMax)]
 }
 
 // chooseOrder finds the order in which one file follows another most closely, and reports whether they are in a row.
 func (r *dirReadPredictor) chooseOrder(from, to int) bool {
-	gap := func(k int) uint32 { return uint32(r.orders[k].places[to] - r.orders[k].places[from]) } // huge if backwards
+	// huge if backwards
+	gap := func(k int) uint32 { return uint32(r.orders[k].positions[to] - r.orders[k].positions[from]) }
 	best := r.order
 	for k := range r.orders {
 		if gap(k) < gap(best) {
 			best = k
 		}
 	}
-	if gap(best) > rowGap {
+	if gap(best) > rowGapMax {
 		return false
 	}
 	r.order = best

@@ -22,37 +22,37 @@ func (f *FS) Run(ctx context.Context) error {
 	f.tasks.begin()
 	f.checkSpace()
 
-	ends := clock.NewTicker(ctx, endsEvery)
-	defer ends.Stop()
-	idle := clock.NewTicker(ctx, f.o.Idle/4)
-	defer idle.Stop()
+	endsTicker := clock.NewTicker(ctx, delegationEndsInterval)
+	defer endsTicker.Stop()
+	idleTicker := clock.NewTicker(ctx, f.opts.Idle/4)
+	defer idleTicker.Stop()
 
 	for {
 		select {
-		case <-ends.C:
-			ending := f.endings.hasQueued()
+		case <-endsTicker.C:
+			ending := f.delegationEnds.hasQueued()
 			if ending { // an idle mount starts no goroutines
 				f.tasks.run(f.sendDelegationEnds)
 			}
-			ends.SetIdle(!ending && !f.delayed.hasQueued())
+			endsTicker.SetIdle(!ending && !f.delayed.hasQueued())
 			f.delayed.flushDue()
-		case <-idle.C:
-			f.flushIdle(f.o.Now())
+		case <-idleTicker.C:
+			f.flushIdle(f.opts.Now())
 			f.checkSpace()
 			f.charges.checkNameless()
 			f.locks.Tick()
-			if f.saves.isDue(f.o.Now(), f.shortage.some.Load()) {
+			if f.saves.isDue(f.opts.Now(), f.shortage.anyPeer.Load()) {
 				f.tasks.run(f.endSaves)
 			}
-			if f.accessed.some.Load() {
-				f.tasks.run(f.accessed.send)
+			if f.atimes.nonEmpty.Load() {
+				f.tasks.run(f.atimes.send)
 			}
 		case <-ctx.Done():
-			late := time.AfterFunc(f.o.Stretch(choresWaitMax), f.endChores)
+			choresTimer := time.AfterFunc(f.opts.Stretch(choresWaitMax), f.endChores)
 			f.FlushAll(context.WithoutCancel(ctx))
 			f.tasks.end()
 			f.endSaves()
-			late.Stop()
+			choresTimer.Stop()
 			f.recordLossesAtStop()
 			return nil
 		}
@@ -61,13 +61,13 @@ func (f *FS) Run(ctx context.Context) error {
 
 // flushIdle starts the flushes that are due, in the background.
 func (f *FS) flushIdle(now time.Time) {
-	if f.o.CutOff() != nil {
+	if f.opts.CutOff() != nil {
 		return // no commit can succeed, so a flush would only leave orphaned extents
 	}
 	for _, n := range f.files.pinAll() {
 		f.forgetReleased(n)
 		n.mu.Lock()
-		due, failing := n.file.FlushDue(now, f.o.Idle)
+		due, failing := n.file.FlushDue(now, f.opts.Idle)
 		stuck := n.file.Stuck()
 		n.mu.Unlock()
 		switch {
@@ -91,11 +91,11 @@ func (f *FS) FlushAll(ctx context.Context) {
 	}
 
 	f.FlushClosed()
-	var open sync.WaitGroup
+	var wg sync.WaitGroup
 	var others []*node
 	for _, n := range f.files.pinAll() {
 		if n.hasUnflushed() && !n.owesFlush() { // no journal has its bytes, and a stop has little time
-			open.Go(func() { flush(n) })
+			wg.Go(func() { flush(n) })
 		} else {
 			others = append(others, n)
 		}
@@ -104,15 +104,15 @@ func (f *FS) FlushAll(ctx context.Context) {
 	for _, n := range others {
 		flush(n)
 	}
-	open.Wait()
+	wg.Wait()
 
 	f.sendDelegationEnds()
-	f.accessed.send()
+	f.atimes.send()
 	if f.delegations != nil {
 		ctx, cancel := context.WithTimeout(ctx, logWaitMax)
 		defer cancel()
 		if err := f.delegations.WaitLogged(ctx); err != nil {
-			f.o.Log.Warn("some changes are only in the journal; the next start sends them", "err", err)
+			f.opts.Log.Warn("some changes are only in the journal; the next start sends them", "err", err)
 		}
 	}
 }

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	triesMax  = 100 // limit on the retries of a look-up, create or copy that conflicts with other mounts
-	placesMax = 4   // limit on the extents that one flush writes, or one read reads, in parallel
+	triesMax           = 100 // limit on the retries of a look-up, create or copy that conflicts with other mounts
+	parallelExtentsMax = 4   // limit on the extents that one flush writes, or one read reads, in parallel
 )
 
 // flushRun is a flush that is being carried out.
@@ -36,62 +36,62 @@ func (f *FS) runFlush(ctx context.Context, n *node, fl *writeback.Flush) error {
 	if f.stillLacksRoom(n) {
 		ctx = asProbe(ctx)
 	}
-	t := f.startFlush(n, fl)
-	return f.finishFlush(ctx, &t)
+	run := f.startFlush(n, fl)
+	return f.finishFlush(ctx, &run)
 }
 
 // startFlush returns a flushRun with the first action of fl. It does not carry out that action.
 func (f *FS) startFlush(n *node, fl *writeback.Flush) flushRun {
-	t := flushRun{n: n, flush: fl}
-	f.stepFlush(&t, nil)
-	return t
+	run := flushRun{n: n, flush: fl}
+	f.stepFlush(&run, nil)
+	return run
 }
 
 // finishFlush carries out the remaining actions of a flush, and returns the flush's error.
-func (f *FS) finishFlush(ctx context.Context, t *flushRun) error {
+func (f *FS) finishFlush(ctx context.Context, run *flushRun) error {
 	for {
-		if e, ended := t.next.(writeback.EndFlush); ended {
-			return f.afterFlush(t.n, e)
+		if e, ended := run.next.(writeback.EndFlush); ended {
+			return f.afterFlush(run.n, e)
 		}
-		f.stepFlush(t, f.doAction(ctx, t))
+		f.stepFlush(run, f.doAction(ctx, run))
 	}
 }
 
 // doAction carries out the next action of a flush, which may stand still for FlushTimeout. Some actions have limits of
 // their own: Place, which sends bytes to peers, and Await and Gather, which wait for other flushes of the file.
-func (f *FS) doAction(ctx context.Context, t *flushRun) writeback.ActionResult {
-	switch a := t.next.(type) {
+func (f *FS) doAction(ctx context.Context, run *flushRun) writeback.ActionResult {
+	switch a := run.next.(type) {
 	case writeback.AwaitFlush:
-		if err := await(ctx, t.progress); err != nil {
+		if err := await(ctx, run.progress); err != nil {
 			return writeback.ActionStopped{Err: err}
 		}
 		return nil
 	case writeback.AwaitGather:
 		select {
-		case <-t.progress:
+		case <-run.progress:
 			return nil
 		case <-time.After(a.For):
 			return writeback.GatherExpired{}
 		}
 	case writeback.PlacePayloads:
-		return f.placePayloads(ctx, t.n, a)
+		return f.placePayloads(ctx, run.n, a)
 	}
 
-	ctx, cancel := progress.WithIdleTimeout(ctx, f.o.Stretch(f.o.FlushTimeout))
+	ctx, cancel := progress.WithIdleTimeout(ctx, f.opts.Stretch(f.opts.FlushTimeout))
 	defer cancel()
-	switch a := t.next.(type) {
+	switch a := run.next.(type) {
 	case writeback.QueryOutcome:
 		happened, index, err := a.Commit.Outcome(ctx)
-		return f.rescueIfRemoved(ctx, t, writeback.OutcomeResult{Happened: happened, Index: index, Err: err})
+		return f.rescueIfRemoved(ctx, run, writeback.OutcomeResult{Happened: happened, Index: index, Err: err})
 	case writeback.ReadFileState:
-		return f.rescueIfRemoved(ctx, t, f.readFlushState(ctx, t.n.ino, a))
+		return f.rescueIfRemoved(ctx, run, f.readFlushState(ctx, run.n.ino, a))
 	case writeback.FenceHandles:
-		f.failLostWrites(t.n.ino)
+		f.failLostWrites(run.n.ino)
 		return writeback.FenceResult{}
 	case writeback.DivertChanges:
-		return f.divertToCopy(ctx, t.n, a)
+		return f.divertToCopy(ctx, run.n, a)
 	case writeback.FetchBlocks:
-		return f.fetchOldBlocks(ctx, t.n.ino, a.Blocks)
+		return f.fetchOldBlocks(ctx, run.n.ino, a.Blocks)
 	case writeback.SyncExtents:
 		o, err := f.syncExtents(ctx, a.At, a.Since)
 		if err != nil {
@@ -99,38 +99,38 @@ func (f *FS) doAction(ctx context.Context, t *flushRun) writeback.ActionResult {
 		}
 		return writeback.SyncResult{Outcome: o}
 	case writeback.ProposeCommit:
-		if err := f.checkMayCommit(ctx, t); err != nil {
+		if err := f.checkMayCommit(ctx, run); err != nil {
 			return writeback.ProposeResult{Err: err}
 		}
-		if _, err := f.copyIfRemoved(ctx, t); err != nil { // first, because the commit ends the record in the journal
+		if _, err := f.copyIfRemoved(ctx, run); err != nil { // first, because the commit ends the record in the journal
 			return rescueFailedAnswer(err)
 		}
-		return f.rescueIfRemoved(ctx, t, f.proposeCommit(ctx, t.n.ino, a))
+		return f.rescueIfRemoved(ctx, run, f.proposeCommit(ctx, run.n.ino, a))
 	}
 	return nil
 }
 
 // checkMayCommit waits while the locks are unconfirmed. If the bytes may no longer land, it returns fault.Conflict, and
 // the next try ends the flush.
-func (f *FS) checkMayCommit(ctx context.Context, t *flushRun) error {
-	if err := f.locks.AwaitReclaim(ctx, t.n.ino); err != nil {
+func (f *FS) checkMayCommit(ctx context.Context, run *flushRun) error {
+	if err := f.locks.AwaitReclaim(ctx, run.n.ino); err != nil {
 		return err
 	}
-	t.n.mu.Lock()
-	defer t.n.mu.Unlock()
-	if !t.n.file.MayCommit(t.flush) {
+	run.n.mu.Lock()
+	defer run.n.mu.Unlock()
+	if !run.n.file.MayCommit(run.flush) {
 		return fault.Conflict
 	}
 	return nil
 }
 
-// stepFlush passes the result of the last action to package writeback, and stores the flush's next action in t.next.
-func (f *FS) stepFlush(t *flushRun, answer writeback.ActionResult) {
-	n := t.n
+// stepFlush passes the result of the last action to package writeback, and stores the flush's next action in run.next.
+func (f *FS) stepFlush(run *flushRun, answer writeback.ActionResult) {
+	n := run.n
 	var fragmented []int64
 	defer func() {
 		for _, off := range fragmented {
-			f.o.Fragmented(n.ino, off)
+			f.opts.Fragmented(n.ino, off)
 		}
 	}()
 
@@ -145,29 +145,29 @@ func (f *FS) stepFlush(t *flushRun, answer writeback.ActionResult) {
 			// Readers check f.merged after their read, and read again if it has changed.
 			f.merged.increment(n.ino)
 		}
-		if p, is := t.next.(writeback.ProposeCommit); is {
-			fragmented = n.countFragmentsLocked(p.Op.Extents, f.o.FragmentsMax)
+		if p, is := run.next.(writeback.ProposeCommit); is {
+			fragmented = n.countFragmentsLocked(p.Op.Extents, f.opts.FragmentsMax)
 		}
 	}
 
-	_, waited := t.next.(writeback.AwaitFlush)
-	t.next = n.file.Step(at, t.flush, answer)
-	_, ended := t.next.(writeback.EndFlush)
-	if p, _ := t.next.(writeback.ProposeCommit); ok || ended || (p.Op.Append && n.file.Appending()) {
+	_, waited := run.next.(writeback.AwaitFlush)
+	run.next = n.file.Step(at, run.flush, answer)
+	_, ended := run.next.(writeback.EndFlush)
+	if p, _ := run.next.(writeback.ProposeCommit); ok || ended || (p.Op.Append && n.file.Appending()) {
 		f.renewSpool(n)
 	}
 
-	switch a := t.next.(type) {
+	switch a := run.next.(type) {
 	case writeback.AwaitFlush:
 		if !waited { // the flush before this one may be gathering
 			n.progress.Send()
 		}
-		t.progress = n.progress.C()
+		run.progress = n.progress.C()
 	case writeback.AwaitGather:
-		t.progress = n.progress.C()
+		run.progress = n.progress.C()
 	case writeback.EndFlush:
 		if a.Dropped {
-			f.losses.Record(n.ino, loss.NextSync, nil)
+			f.losses.Record(n.ino, loss.FailNextSync, nil)
 		}
 		n.progress.Send()
 	default:
@@ -187,9 +187,9 @@ func (f *FS) afterFlush(n *node, e writeback.EndFlush) error {
 	switch {
 	case e.Dropped:
 		f.breakHandles(n.ino)
-		f.o.Log.Error("flush failed; its bytes are dropped", "ino", n.ino, "err", e.Err)
+		f.opts.Log.Error("flush failed; its bytes are dropped", "ino", n.ino, "err", e.Err)
 	case e.Err != nil:
-		f.o.Log.Warn("flush failed; the bytes stay in memory", "ino", n.ino, "err", e.Err)
+		f.opts.Log.Warn("flush failed; the bytes stay in memory", "ino", n.ino, "err", e.Err)
 	}
 	return e.Err
 }
@@ -198,31 +198,31 @@ func (f *FS) afterFlush(n *node, e writeback.EndFlush) error {
 // overwrites only some bytes of a block, the block's other bytes are needed, so it also finds the extent that holds
 // each such block.
 func (f *FS) readFlushState(ctx context.Context, ino meta.Ino, a writeback.ReadFileState) writeback.ActionResult {
-	var l writeback.FileStateResult
+	var looked writeback.FileStateResult
 	err := f.awaitNewest(ctx, func(v meta.View) (err error) {
-		l = writeback.FileStateResult{Index: v.Index()}
-		l.Inode, err = v.Stat(ino)
+		looked = writeback.FileStateResult{Index: v.Index()}
+		looked.Inode, err = v.Stat(ino)
 		if err != nil {
 			return err
 		}
 
-		l.Level = f.store.Level()
-		l.Writers, err = f.writersOf(l.Inode)
+		looked.Level = f.store.Level()
+		looked.Writers, err = f.writersOf(looked.Inode)
 		if err != nil {
 			return err
 		}
-		l.Under, err = a.ReplacedBlocks(v, l.Inode)
+		looked.Under, err = a.ReplacedBlocks(v, looked.Inode)
 		if err != nil {
 			return err
 		}
 
-		for _, off := range a.PartialBlocks(l.Inode.Size) {
+		for _, off := range a.PartialBlocks(looked.Inode.Size) {
 			m, err := v.Extents(ino, off, blockstore.Size)
 			if err != nil {
 				return err
 			}
 			e, _ := blockAt(m, off)
-			l.Blocks = append(l.Blocks, e)
+			looked.Blocks = append(looked.Blocks, e)
 		}
 		return nil
 	})
@@ -233,7 +233,7 @@ func (f *FS) readFlushState(ctx context.Context, ino meta.Ino, a writeback.ReadF
 	case err != nil:
 		return writeback.ActionStopped{Err: err}
 	}
-	return l
+	return looked
 }
 
 // placePayloads carries out the action Place: it stores the bytes of a flush on peers. The bytes come in portions
@@ -252,10 +252,10 @@ func (f *FS) placePayloads(ctx context.Context, n *node, a writeback.PlacePayloa
 	}
 
 	puts := make([]func() error, len(a.Payloads))
-	for i, l := range a.Payloads {
-		p.Notes[i] = f.extentOwner(n.ino, l, a.Session)
+	for i, payload := range a.Payloads {
+		p.Notes[i] = f.extentOwner(n.ino, payload, a.Session)
 		puts[i] = func() (err error) {
-			p.Payloads[i], err = f.storePayload(ctx, n, a, l.Bytes(), p.Notes[i])
+			p.Payloads[i], err = f.storePayload(ctx, n, a, payload.Bytes(), p.Notes[i])
 			return err
 		}
 	}
@@ -270,16 +270,16 @@ func (f *FS) placePayloads(ctx context.Context, n *node, a writeback.PlacePayloa
 
 // extentOwner returns the note that is stored with the extents of a payload. It says for which file, offset and session
 // they were written.
-func (f *FS) extentOwner(ino meta.Ino, l writeback.Payload, session uint64) blockstore.ExtentOwner {
-	return blockstore.ExtentOwner{Ino: uint64(ino), Off: l.Off(), Session: session, Time: int64(f.now())}
+func (f *FS) extentOwner(ino meta.Ino, payload writeback.Payload, session uint64) blockstore.ExtentOwner {
+	return blockstore.ExtentOwner{Ino: uint64(ino), Off: payload.Off(), Session: session, Time: int64(f.now())}
 }
 
 // proposeCommit carries out the action Propose: it sends the Commit op to the log. If this daemon was cut off for long,
 // the cluster has ended its session and may have deleted its uncommitted extents. So the op is valid only in the
 // session that stored the extents.
 func (f *FS) proposeCommit(ctx context.Context, ino meta.Ino, a writeback.ProposeCommit) writeback.ActionResult {
-	if f.o.Committing != nil {
-		f.o.Committing(a.Op)
+	if f.opts.Committing != nil {
+		f.opts.Committing(a.Op)
 	}
 	var r writeback.ProposeResult
 	r.Result, r.Err = f.proposer.ApplyUnder(ctx, a.Session, a.Op)

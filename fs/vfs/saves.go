@@ -44,11 +44,11 @@ func (f *FS) noteWrite(ctx context.Context, h *openHandle, err error) {
 	}
 
 	s.doubtful.Store(true)
-	if errors.Is(err, fault.Canceled) || s.refused.Swap(true) || f.o.CutOff() != nil {
+	if errors.Is(err, fault.Canceled) || s.refused.Swap(true) || f.opts.CutOff() != nil {
 		return // a program repeats an interrupted write
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, queueWithin)
+	ctx, cancel := context.WithTimeout(ctx, queueTimeout)
 	defer cancel()
 	_ = f.reportRefusal(ctx, h.n.ino, s) // endSaves repeats it
 }
@@ -63,7 +63,7 @@ func (f *FS) reportRefusal(ctx context.Context, ino meta.Ino, s *fileSave) error
 		return err
 	}
 
-	seen := f.o.Applied() // first, as in endSaves
+	seen := f.opts.Applied() // first, as in endSaves
 	if f.saves.get(ino) != s {
 		return nil
 	}
@@ -139,15 +139,15 @@ func (t *saveTable) snapshot() map[meta.Ino]*fileSave {
 	return maps.Clone(t.files)
 }
 
-// endSavesEvery is the pause between reports while there is room, because each costs a sync of the log.
-const endSavesEvery = 5 * time.Second
+// endSavesInterval is the pause between reports while there is room, because each costs a sync of the log.
+const endSavesInterval = 5 * time.Second
 
 // isDue reports whether endSaves shall run now.
 func (t *saveTable) isDue(now time.Time, nearlyFull bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	some := len(t.files) > 0 || t.inherits.Load()
-	if !some || (!nearlyFull && now.Sub(t.last).Abs() < endSavesEvery) {
+	pending := len(t.files) > 0 || t.inherits.Load()
+	if !pending || (!nearlyFull && now.Sub(t.last).Abs() < endSavesInterval) {
 		return false
 	}
 	t.last = now
@@ -322,19 +322,19 @@ func (f *FS) fallbackOf(ino meta.Ino) (st meta.Inode, fallback *meta.SaveFallbac
 
 // saveProgress reports whether s is closed and committed, or else waits for room. It does not wait for the bytes of
 // another program that keeps the file open, because an emptied log must give room.
-func (f *FS) saveProgress(ino meta.Ino, s *fileSave) (over, stuck bool) {
-	over = true
+func (f *FS) saveProgress(ino meta.Ino, s *fileSave) (finished, stuck bool) {
+	finished = true
 	f.files.withNode(ino, func(n *node) {
 		stuck = n.file.WaitsForRoom()
 		ofOthers := n.writers > 0 && !n.file.Failing() && !n.file.Recorded()
-		over = n.emptying.Load() == 0 && s.handles.Load() == 0 && (!n.file.Unflushed() || ofOthers)
+		finished = n.emptying.Load() == 0 && s.handles.Load() == 0 && (!n.file.Unflushed() || ofOthers)
 	})
-	return over, stuck
+	return finished, stuck
 }
 
 // endSaves tells the log of the saves that are over. No close waits for that, and Run repeats it after an error.
 func (f *FS) endSaves() {
-	if f.o.CutOff() != nil || !f.saves.ending.CompareAndSwap(false, true) {
+	if f.opts.CutOff() != nil || !f.saves.ending.CompareAndSwap(false, true) {
 		return
 	}
 	defer f.saves.ending.Store(false)
@@ -346,16 +346,16 @@ func (f *FS) endSaves() {
 	var ended []meta.EndedSave
 	all := f.saves.snapshot()
 	for ino, s := range all {
-		over, stuck := f.saveProgress(ino, s)
-		if stuck || s.refused.Load() || (over && s.failed.Load()) {
+		finished, stuck := f.saveProgress(ino, s)
+		if stuck || s.refused.Load() || (finished && s.failed.Load()) {
 			if err := f.reportRefusal(f.chores, ino, s); err != nil {
-				f.o.Log.Debug("cannot report a refused write", "err", err)
+				f.opts.Log.Debug("cannot report a refused write", "err", err)
 				return
 			}
 		}
 
 		switch {
-		case !over:
+		case !finished:
 		case s.logged:
 			ended = append(ended, meta.EndedSave{File: ino, State: s.outcome()})
 		default:
@@ -368,12 +368,12 @@ func (f *FS) endSaves() {
 		return
 	}
 
-	seen := f.o.Applied() // first, so that a save which the next line misses has a later index
+	seen := f.opts.Applied() // first, so that a save which the next line misses has a later index
 	ended = slices.DeleteFunc(ended, func(e meta.EndedSave) bool { return f.saves.get(e.File) != all[e.File] })
 	for part := range slices.Chunk(ended, meta.EndSavesMax) {
 		op := meta.EndSaves{Saves: part, Seen: seen, Time: f.now()}
 		if _, err := f.proposer.ApplyUnreleased(f.chores, op); err != nil {
-			f.o.Log.Debug("cannot report the end of saves", "err", err)
+			f.opts.Log.Debug("cannot report the end of saves", "err", err)
 			return
 		}
 		for _, e := range part {
@@ -395,7 +395,7 @@ func (f *FS) inheritLoggedSaves() error {
 }
 
 func (f *FS) inheritSave(old *meta.SaveFallback) {
-	if old.State != meta.SaveRuns || old.Peer != f.o.Self {
+	if old.State != meta.SaveRuns || old.Peer != f.opts.Self {
 		return
 	}
 	s := &fileSave{logged: true}

@@ -20,16 +20,16 @@ import (
 // programs use a third of it. Other reads in a row earn a little, which pays for a new attempt now and then.
 
 const (
-	siblingMax    = 256 << 10        // size of the largest file that is fetched ahead
-	siblingsBytes = 4 << 20          // limit on the fetched bytes that wait for their reads
-	siblingsBusy  = 512 << 10        // no fetch begins while so many bytes are on their way
-	siblingsIdle  = 10 * time.Second // after this time without reads, everything is forgotten
+	siblingSizeMax = 256 << 10        // size of the largest file that is fetched ahead
+	siblingsBytes  = 4 << 20          // limit on the fetched bytes that wait for their reads
+	siblingsBusy   = 512 << 10        // no fetch begins while so many bytes are on their way
+	siblingsIdle   = 10 * time.Second // after this time without reads, everything is forgotten
 
 	fetchCost   = 16 << 10  // credit for a file, besides its bytes
 	creditFirst = 128 << 10 // with more credit, the first read in a directory counts as a row
 	creditMax   = 1 << 20
 
-	rowsMax        = 8       // directories that are followed
+	predictorsMax  = 8       // directories that are followed
 	entriesMax     = 100_000 // larger directories are not listed
 	entriesPerRead = 512     // others are listed after a read for so many entries, which limits the wasted work
 )
@@ -40,22 +40,23 @@ type siblingPrefetcher struct {
 	cache   *readAheadCache
 	waiting atomic.Int32 // reads of larger files from other peers; no fetch begins meanwhile
 
-	mu     sync.Mutex
-	rows   []*dirReadPredictor // the most recently used one is last
-	order  int                 // with which a new row begins
-	credit int64
-	idle   *time.Timer // nil before the first read, and after forget
+	mu         sync.Mutex
+	predictors []*dirReadPredictor // the most recently used one is last
+	order      int                 // with which a new row begins
+	credit     int64
+	idle       *time.Timer // nil before the first read, and after forget
 }
 
 // isRemote reports whether a read of e needs another peer.
 func (f *FS) isRemote(e extent.Extent) bool {
-	return e.Inline == "" && !slices.Contains(e.Holders(), f.o.Self) && (f.o.Cached == nil || !f.o.Cached(e.Span))
+	return e.Inline == "" && !slices.Contains(e.Holders(), f.opts.Self) &&
+		(f.opts.Cached == nil || !f.opts.Cached(e.Span))
 }
 
 // noteRead announces a read of m, a part of the small file st.
 func (s *siblingPrefetcher) noteRead(h *openHandle, st *meta.Inode, m extent.Map) {
 	fetched := s.cache.hasAny(st.Ino, m) // Options.Cached is true for such a file, too
-	if (fetched || slices.ContainsFunc(m, s.fs.isRemote)) && !h.sibling.Swap(true) {
+	if (fetched || slices.ContainsFunc(m, s.fs.isRemote)) && !h.countedAsSibling.Swap(true) {
 		_ = s.fs.withNewest(func(v meta.View) error { return s.prefetchAfter(v, st, fetched) }) // the read does without
 	}
 }
@@ -123,7 +124,7 @@ func (s *siblingPrefetcher) prefetchFile(v meta.View, ino meta.Ino) bool {
 	}
 
 	st, err := v.Stat(ino)
-	if err != nil || st.Size > siblingMax || s.fs.delegatedElsewhere(st) {
+	if err != nil || st.Size > siblingSizeMax || s.fs.delegatedElsewhere(st) {
 		return true
 	}
 
@@ -155,16 +156,16 @@ func (s *siblingPrefetcher) takePredictor(dir meta.Ino) (r *dirReadPredictor, pr
 		s.idle = time.AfterFunc(siblingsIdle, s.reset)
 	}
 	s.idle.Reset(siblingsIdle)
-	if i := slices.IndexFunc(s.rows, func(r *dirReadPredictor) bool { return r.dir == dir }); i < 0 {
+	if i := slices.IndexFunc(s.predictors, func(r *dirReadPredictor) bool { return r.dir == dir }); i < 0 {
 		r = &dirReadPredictor{dir: dir, order: s.order}
-		s.rows = slices.Delete(s.rows, 0, max(0, len(s.rows)+1-rowsMax))
-	} else if r = s.rows[i]; r.busy {
+		s.predictors = slices.Delete(s.predictors, 0, max(0, len(s.predictors)+1-predictorsMax))
+	} else if r = s.predictors[i]; r.busy {
 		return nil, false
 	} else {
-		s.rows = slices.Delete(s.rows, i, i+1)
+		s.predictors = slices.Delete(s.predictors, i, i+1)
 	}
 	r.busy = true
-	s.rows = append(s.rows, r)
+	s.predictors = append(s.predictors, r)
 	return r, s.credit > creditFirst
 }
 
@@ -178,7 +179,7 @@ func (s *siblingPrefetcher) returnPredictor(r *dirReadPredictor) {
 // reset frees all memory.
 func (s *siblingPrefetcher) reset() {
 	s.mu.Lock()
-	s.rows = nil
+	s.predictors = nil
 	s.idle = nil
 	s.mu.Unlock()
 	s.cache.dropAll()

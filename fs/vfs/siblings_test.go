@@ -41,7 +41,7 @@ func (c countedViews) At(index uint64) (meta.View, error) {
 	return c.Store.At(index)
 }
 
-func withArchive(t *testing.T, o vfs.Options, test func(*testing.T, *archive)) {
+func withArchive(t *testing.T, opts vfs.Options, test func(*testing.T, *archive)) {
 	clocktest.Run(t, func(t *testing.T) {
 		a := &archive{Drive: fstest.NewDrive(t, vfs.Options{}), t: t, texts: map[meta.Ino]string{}}
 		a.Blocks.OnRead = func(blockstore.Span) error {
@@ -49,8 +49,8 @@ func withArchive(t *testing.T, o vfs.Options, test func(*testing.T, *archive)) {
 			time.Sleep(archiveTrip)
 			return nil
 		}
-		o.Session = a.Meta.Session() + 1
-		a.reader = a.BareOn(countedViews{a.Meta, &a.views}, a.Blocks, coherencetest.SingleMount{Store: a.Meta}, o)
+		opts.Session = a.Meta.Session() + 1
+		a.reader = a.BareOn(countedViews{a.Meta, &a.views}, a.Blocks, coherencetest.SingleMount{Store: a.Meta}, opts)
 		running(t, a.reader)
 		synctest.Wait()
 		test(t, a)
@@ -213,8 +213,8 @@ func TestSiblingsAreNeverStale(t *testing.T) {
 
 func TestSiblingsRecallNothing(t *testing.T) {
 	var recalls atomic.Int64
-	o := vfs.Options{Recall: func(context.Context, uint64, meta.Ino) error { recalls.Add(1); return nil }}
-	withArchive(t, o, func(t *testing.T, a *archive) {
+	opts := vfs.Options{Recall: func(context.Context, uint64, meta.Ino) error { recalls.Add(1); return nil }}
+	withArchive(t, opts, func(t *testing.T, a *archive) {
 		dir, inos := a.folder(5, 1000)
 		_, h := a.write(dir, "still open", 1000)
 		must(t, a.FS.Fsync(bg, h))
@@ -227,11 +227,11 @@ func TestSiblingsRecallNothing(t *testing.T) {
 func TestOnlyLargeFilesOnFarPeersAreDistant(t *testing.T) {
 	trip := archiveTrip
 	cached := false
-	o := vfs.Options{
+	opts := vfs.Options{
 		Distance: func(cluster.PeerID) time.Duration { return trip },
 		Cached:   func(blockstore.Span) bool { return cached },
 	}
-	withArchive(t, o, func(t *testing.T, a *archive) {
+	withArchive(t, opts, func(t *testing.T, a *archive) {
 		expect := func(ino meta.Ino, want bool) {
 			t.Helper()
 			if o, err := a.reader.Open(bg, ino, vfs.OpenMode{Read: true}); err != nil || o.Distant != want {
@@ -252,8 +252,8 @@ func TestOnlyLargeFilesOnFarPeersAreDistant(t *testing.T) {
 
 func TestSiblingsCostLocalReadsNothing(t *testing.T) {
 	always := func(blockstore.Span) bool { return true }
-	for _, o := range []vfs.Options{{Self: fstest.NewBlocks().Peer}, {Cached: always}} {
-		withArchive(t, o, func(t *testing.T, a *archive) {
+	for _, opts := range []vfs.Options{{Self: fstest.NewBlocks().Peer}, {Cached: always}} {
+		withArchive(t, opts, func(t *testing.T, a *archive) {
 			_, inos := a.folder(10, 1000)
 			a.views.Store(0)
 			if _, fetches := a.read(inos[:5]...); fetches != 5 || a.views.Load() > 0 {

@@ -31,7 +31,7 @@ const freeInodes = 1 << 30
 // the limits and the usage of that quota.
 func (f *FS) Statfs(ctx context.Context, ino meta.Ino) (DriveSpace, error) {
 	s := DriveSpace{DriveSpace: f.shownSpace(ctx, ino), FreeInodes: freeInodes}
-	if f.o.CutOff() != nil {
+	if f.opts.CutOff() != nil {
 		s.Free = 0
 		s.Writable = 0
 	}
@@ -55,58 +55,60 @@ func (f *FS) Statfs(ctx context.Context, ino meta.Ino) (DriveSpace, error) {
 
 func (f *FS) shownSpace(ctx context.Context, ino meta.Ino) placement.DriveSpace {
 	f.awaitQueuedOps(ctx)
-	return f.o.ShownSpace(ctx, f.layoutOf(ino))
+	return f.opts.ShownSpace(ctx, f.layoutOf(ino))
 }
 
 // unlinkCounts counts the files that this mount has removed. In a delegated directory, the log learns of that later.
-type unlinkCounts struct{ made, awaited atomic.Uint64 }
+type unlinkCounts struct{ total, awaited atomic.Uint64 }
 
-// queueWithin limits awaitQueuedOps, because df must also answer without the other peers.
-const queueWithin = 5 * time.Second
+// queueTimeout limits awaitQueuedOps, because df must also answer without the other peers.
+const queueTimeout = 5 * time.Second
 
 // awaitQueuedOps waits until the state has this mount's removals, so that their room counts. On a nearly full drive its
 // last commits matter too.
 func (f *FS) awaitQueuedOps(ctx context.Context) {
-	made := f.unlinks.made.Load()
-	matters := made != f.unlinks.awaited.Load() || f.shortage.some.Load()
-	if !matters || f.delegations == nil || f.o.CutOff() != nil {
+	total := f.unlinks.total.Load()
+	matters := total != f.unlinks.awaited.Load() || f.shortage.anyPeer.Load()
+	if !matters || f.delegations == nil || f.opts.CutOff() != nil {
 		return
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, queueWithin)
+	ctx, cancel := context.WithTimeout(ctx, queueTimeout)
 	defer cancel()
 	_ = f.delegations.WaitLogged(ctx) // refused ops are reported to their files
-	f.unlinks.awaited.Store(made)
+	f.unlinks.awaited.Store(total)
 }
 
 // layoutOf returns the layout of an inode, or the default if the inode cannot be read.
-func (f *FS) layoutOf(ino meta.Ino) (w placement.Layout) {
+func (f *FS) layoutOf(ino meta.Ino) (layout placement.Layout) {
 	_ = f.withNewest(func(v meta.View) error {
 		st, err := v.Stat(ino)
-		w = st.Layout
+		layout = st.Layout
 		return err
 	})
-	return w
+	return layout
 }
 
 // spaceShortage remembers the layouts under which the drive is nearly full. checkSpace renews it.
 type spaceShortage struct {
-	some    atomic.Bool // some peer is nearly full; otherwise no layout is
+	anyPeer atomic.Bool // some peer is nearly full; otherwise no layout is
 	layouts sync.Map    // placement.Layout to bool
 }
 
 // checkSpace looks whether some peer is nearly full.
 func (f *FS) checkSpace() {
 	f.shortage.layouts.Clear()
-	f.shortage.some.Store(f.isShortOfSpace(placement.Layout{Copies: math.MaxUint8}))
+	f.shortage.anyPeer.Store(f.isShortOfSpace(placement.Layout{Copies: math.MaxUint8}))
 }
 
-func (f *FS) isShortOfSpace(w placement.Layout) bool { return f.o.Space(w).Writable < 4*f.o.DirtyBytes }
+func (f *FS) isShortOfSpace(layout placement.Layout) bool {
+	return f.opts.Space(layout).Writable < 4*f.opts.DirtyBytes
+}
 
 // isNearlyFull reports whether the drive is nearly full under the layout of ino. A close then flushes at once, so that
 // it can report ENOSPC.
 func (f *FS) isNearlyFull(ino meta.Ino) bool {
-	if !f.shortage.some.Load() {
+	if !f.shortage.anyPeer.Load() {
 		return false
 	}
 
@@ -125,28 +127,28 @@ func (f *FS) isNearlyFull(ino meta.Ino) bool {
 func (f *FS) storePayload(
 	ctx context.Context, n *node, a writeback.PlacePayloads, data []byte, note blockstore.ExtentOwner,
 ) ([]extent.Extent, error) {
-	w := a.Layout
+	layout := a.Layout
 	if f.saves.get(n.ino).mayBorrow(extent.Floor(note.Off) + int64(len(data))) {
 		ctx = blockstore.WithLoan(ctx, placement.WholeAllowance)
 	}
 
-	stored, full := f.blocks.Write(ctx, data, note, w, a.Hard)
-	err := full
-	for a.Promised && errors.Is(err, fault.NoSpace) && w.Replicas() != 1 {
-		if w.Zones > 1 {
-			w.Zones = 0
+	stored, firstErr := f.blocks.Write(ctx, data, note, layout, a.Hard)
+	err := firstErr
+	for a.Promised && errors.Is(err, fault.NoSpace) && layout.Replicas() != 1 {
+		if layout.Zones > 1 {
+			layout.Zones = 0
 		} else {
-			w = w.As(placement.Redundancy{Copies: max(w.Replicas(), 2) - 1})
+			layout = layout.As(placement.Redundancy{Copies: max(layout.Replicas(), 2) - 1})
 		}
-		stored, err = f.blocks.Write(ctx, data, note, w, a.Hard)
+		stored, err = f.blocks.Write(ctx, data, note, layout, a.Hard)
 	}
 
-	if full != nil && err == nil {
-		f.o.Log.Warn("the drive is full; a closed file has fewer copies than its layout asks for", "ino", n.ino)
+	if firstErr != nil && err == nil {
+		f.opts.Log.Warn("the drive is full; a closed file has fewer copies than its layout asks for", "ino", n.ino)
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		if n.writers > 0 {
-			f.losses.Record(n.ino, loss.Once, full)
+			f.losses.Record(n.ino, loss.FailOnce, firstErr)
 		}
 	}
 	return stored, err

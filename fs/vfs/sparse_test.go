@@ -10,11 +10,11 @@ import (
 // TestHoles runs the contract for holes without background work, with buffers so small that writes flush all the time,
 // and on a store that can answer before a release.
 func TestHoles(t *testing.T) {
-	for name, o := range map[string]vfs.Options{"plain": {}, "small buffers": {DirtyBytes: 16 << 10,
+	for name, opts := range map[string]vfs.Options{"plain": {}, "small buffers": {DirtyBytes: 16 << 10,
 		FileBytes: 8 << 10}} {
 		t.Run(name, func(t *testing.T) {
 			fstest.RunSparse(t, 512, false, func(t *testing.T) fstest.Tree {
-				return fstest.Paths(fstest.NewDrive(t, o).FS)
+				return fstest.Paths(fstest.NewDrive(t, opts).FS)
 			})
 		})
 	}

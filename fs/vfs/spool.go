@@ -19,31 +19,31 @@ import (
 // from before the writes, and then the offset and the length of each write, followed by its bytes.
 
 const (
-	spoolWrite = 64 << 10 // the largest write that is copied
-	spoolBytes = 8 << 20  // the longest spool
-	pairBytes  = 16
+	spoolWriteMax = 64 << 10 // the largest write that is copied
+	spoolBytesMax = 8 << 20  // the longest spool
+	pairBytes     = 16
 )
 
 // writeSpool is the copy of a node's uncommitted writes. node.mu guards it.
 type writeSpool struct {
 	ledger.Spool
-	lacking bool   // there are changes, and no copy
-	edits   uint64 // the file's count that the copy includes
-	since   uint64 // the log index
+	incomplete bool   // there are changes, and no copy
+	edits      uint64 // the file's count that the copy includes
+	since      uint64 // the log index
 }
 
 // spoolWrite copies a write that has just gone into the buffer of n. applied is a log index from before the write.
 func (f *FS) spoolWrite(n *node, applied uint64, off int64, p []byte) {
 	s := &n.spool
-	if s.Len() == 0 && !s.lacking {
+	if s.Len() == 0 && !s.incomplete {
 		s.since = applied
 	}
 
 	switch {
-	case s.lacking || !f.spooling.Load():
-	case len(p) > spoolWrite:
+	case s.incomplete || !f.spooling.Load():
+	case len(p) > spoolWriteMax:
 		f.clearSpool(n)
-	case s.Len() > spoolBytes: // many of its writes may have replaced each other
+	case s.Len() > spoolBytesMax: // many of its writes may have replaced each other
 		f.renewSpool(n)
 	default:
 		f.addToSpool(n, off, p)
@@ -53,28 +53,28 @@ func (f *FS) spoolWrite(n *node, applied uint64, off int64, p []byte) {
 
 func (f *FS) addToSpool(n *node, off int64, p []byte) {
 	s := &n.spool
-	l := f.o.Ledger
+	l := f.opts.Ledger
 	native := binary.NativeEndian
 	head := make([]byte, 0, 2*pairBytes)
 	if s.Len() == 0 {
 		head = native.AppendUint64(native.AppendUint64(head, f.session.Load()), s.since)
 	}
 	head = native.AppendUint64(native.AppendUint64(head, uint64(off)), uint64(len(p)))
-	if s.lacking || !l.Append(&s.Spool, uint64(n.ino), head) || !l.Append(&s.Spool, uint64(n.ino), p) {
+	if s.incomplete || !l.Append(&s.Spool, uint64(n.ino), head) || !l.Append(&s.Spool, uint64(n.ino), p) {
 		f.clearSpool(n)
 	}
 }
 
 func (f *FS) clearSpool(n *node) {
-	n.record.Mark(spooled, false) // first, so that nobody repeats a part
-	f.o.Ledger.Clear(&n.spool.Spool)
-	n.spool.lacking = true
+	n.record.Mark(flagSpooled, false) // first, so that nobody repeats a part
+	f.opts.Ledger.Clear(&n.spool.Spool)
+	n.spool.incomplete = true
 }
 
 // renewSpool replaces an existing copy, after a flush has committed some writes or has given them an offset.
 func (f *FS) renewSpool(n *node) {
 	if n.spool.Len() > 0 {
-		f.fillSpool(n, spoolBytes/2)
+		f.fillSpool(n, spoolBytesMax/2)
 	}
 }
 
@@ -82,7 +82,7 @@ func (f *FS) renewSpool(n *node) {
 func (f *FS) fillSpool(n *node, limit int64) {
 	f.clearSpool(n)
 	if !n.file.Unflushed() || (f.spooling.Load() && n.file.Cost() <= limit && n.file.Repeatable()) {
-		n.spool.lacking = false
+		n.spool.incomplete = false
 		n.spool.edits = n.file.Edits()
 		n.file.ForEachWrite(func(off int64, p []byte) { f.addToSpool(n, off, p) })
 	}
@@ -91,10 +91,10 @@ func (f *FS) fillSpool(n *node, limit int64) {
 // checkSpool brings the copy up to date after any event, and reports whether it has all changes.
 func (f *FS) checkSpool(n *node) bool {
 	s := &n.spool
-	if s.lacking || s.edits != n.file.Edits() || !n.file.Unflushed() || !n.file.Repeatable() {
-		f.fillSpool(n, spoolWrite)
+	if s.incomplete || s.edits != n.file.Edits() || !n.file.Unflushed() || !n.file.Repeatable() {
+		f.fillSpool(n, spoolWriteMax)
 	}
-	return !s.lacking
+	return !s.incomplete
 }
 
 // HasSpools reports whether writes of the last daemon wait for Resume.
@@ -102,21 +102,21 @@ func (f *FS) HasSpools() bool { return len(f.inherited.spools) > 0 && !f.spoolin
 
 // repeatSpools repeats the writes of the last daemon. If that fails, or this daemon dies meanwhile, the mount ends.
 func (f *FS) repeatSpools(ctx context.Context) {
-	l := f.o.Ledger
+	l := f.opts.Ledger
 	if !l.Valid() { // the writes may build on a lost change
 		return
 	}
 
 	// Without this flag, a crash during the repetition counts as a loss of the writes.
 	for _, r := range f.inherited.spools {
-		r.Mark(spooled, false)
+		r.Mark(flagSpooled, false)
 	}
 
 	spools := l.TakeSpools()
 	f.spooling.Store(true)
 	for ino, r := range f.inherited.spools {
 		if err := f.repeatSpool(ctx, ino, spools[uint64(ino)]); err != nil {
-			f.o.Log.Error("cannot repeat the unflushed writes of the last daemon", "ino", ino, "err", err)
+			f.opts.Log.Error("cannot repeat the unflushed writes of the last daemon", "ino", ino, "err", err)
 			l.Void()
 		} else {
 			l.Remove(r)
@@ -130,12 +130,12 @@ func (f *FS) repeatSpool(ctx context.Context, ino meta.Ino, spool []byte) error 
 		return nil
 	}
 
-	pair := func() (a, b uint64) {
+	readPair := func() (a, b uint64) {
 		a, b = binary.NativeEndian.Uint64(spool), binary.NativeEndian.Uint64(spool[pairBytes/2:])
 		spool = spool[pairBytes:]
 		return a, b
 	}
-	session, since := pair()
+	session, since := readPair()
 
 	n := f.files.pin(ino)
 	defer f.files.unpin(n)
@@ -152,7 +152,7 @@ func (f *FS) repeatSpool(ctx context.Context, ino meta.Ino, spool []byte) error 
 	overtaken := st.DataGen > since && st.Writer != 0 && st.Writer != session && f.isForeignSession(st.Writer)
 	f.observeInode(n, st)
 	for h := newFileHandle(n, OpenMode{}); err == nil && len(spool) >= pairBytes; {
-		off, size := pair()
+		off, size := readPair()
 		if size > uint64(len(spool)) { // the crash has ended this write, and its program got an error
 			break
 		}
@@ -166,7 +166,7 @@ func (f *FS) repeatSpool(ctx context.Context, ino meta.Ino, spool []byte) error 
 
 	f.lockNode(n)
 	n.spool.since = index
-	f.fillSpool(n, spoolBytes)
+	f.fillSpool(n, spoolBytesMax)
 	f.unlockNode(n)
 	if err == nil {
 		_ = f.flushNode(ctx, n, flushOptions{skipRelease: true}) // Run retries it, and the handles get the error

@@ -15,12 +15,12 @@ import (
 // names.
 type strandedBytes struct {
 	rescueCopy
-	label meta.LastKnownFile
+	original meta.LastKnownFile
 }
 
 // newStrandedBytes leaves out the records that the file st has committed.
-func newStrandedBytes(st meta.Inode, label meta.LastKnownFile, changes []writeback.JournalEntry) strandedBytes {
-	s := strandedBytes{label: label}
+func newStrandedBytes(st meta.Inode, original meta.LastKnownFile, changes []writeback.JournalEntry) strandedBytes {
+	s := strandedBytes{original: original}
 	for _, c := range changes {
 		switch op := c.Op.(type) {
 		case meta.Commit:
@@ -37,7 +37,7 @@ func newStrandedBytes(st meta.Inode, label meta.LastKnownFile, changes []writeba
 		default:
 			_, number, _ := writeback.ReadNumbers(c.Record)
 			if r, err := writeback.ReadChanges(c.Record); err == nil && !writeback.IsRecordCompleted(st, number) {
-				s.label.Set(r.Attrs())
+				s.original.Set(r.Attrs())
 				s.size = max(s.size, r.Commit(st).End)
 				s.add(r)
 			}
@@ -51,7 +51,7 @@ func newStrandedBytes(st meta.Inode, label meta.LastKnownFile, changes []writeba
 // the file itself. It returns the durable copy, or 0 if none is needed. partial says that the copy may lack bytes. A
 // call that has failed or was cut short can be repeated.
 func (f *FS) Rescue(
-	ctx context.Context, ino meta.Ino, label meta.LastKnownFile, changes []writeback.JournalEntry,
+	ctx context.Context, ino meta.Ino, original meta.LastKnownFile, changes []writeback.JournalEntry,
 ) (copy meta.Ino, partial bool, err error) {
 	var st meta.Inode
 	if err := f.withNewest(func(v meta.View) (err error) {
@@ -61,8 +61,8 @@ func (f *FS) Rescue(
 		return 0, false, err
 	}
 
-	s := newStrandedBytes(st, label, changes)
-	s.of = ino
+	s := newStrandedBytes(st, original, changes)
+	s.ino = ino
 	if len(s.pieces) == 0 {
 		return 0, false, nil
 	}
@@ -73,9 +73,9 @@ func (f *FS) Rescue(
 		}
 	}
 
-	if err := f.rescueInLostFound(ctx, &s.rescueCopy, s.label); err != nil {
+	if err := f.rescueInLostFound(ctx, &s.rescueCopy, s.original); err != nil {
 		return 0, false, err
 	}
-	err = cmp.Or(f.proposer.Released(ctx, s.named), f.secureNames(ctx, s.copy))
-	return s.copy, s.completeUpTo() < max(s.size, s.label.Size), err
+	err = cmp.Or(f.proposer.Released(ctx, s.namedIndex), f.secureNames(ctx, s.copy))
+	return s.copy, s.completeUpTo() < max(s.size, s.original.Size), err
 }

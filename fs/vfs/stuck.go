@@ -12,8 +12,8 @@ import (
 // limit, until a retry succeeds, or their file is removed or emptied.
 
 const (
-	probeEvery = time.Minute // pause between the retries of a flush while no room is in sight
-	stuckShare = 3           // bytes without room may take so many times Options.DirtyBytes besides the buffers
+	probeInterval = time.Minute // pause between the retries of a flush while no room is in sight
+	stuckShare    = 3           // bytes without room may take so many times Options.DirtyBytes besides the buffers
 )
 
 // StuckFile is a file with stuck bytes.
@@ -57,18 +57,18 @@ func (n *node) waitsForRoom() bool {
 
 // bufferedBytes returns the bytes that count against Options.DirtyBytes.
 func (f *FS) bufferedBytes() int64 {
-	return f.dirty.Load() - min(f.roomless.Load(), stuckShare*f.o.DirtyBytes)
+	return f.dirty.Load() - min(f.roomless.Load(), stuckShare*f.opts.DirtyBytes)
 }
 
 // mayJoinStuck reports whether n waits for room, and the memory for such bytes can take more.
 func (f *FS) mayJoinStuck(n *node) bool {
-	return n.waitsForRoom() && f.roomless.Load() < stuckShare*f.o.DirtyBytes
+	return n.waitsForRoom() && f.roomless.Load() < stuckShare*f.opts.DirtyBytes
 }
 
 // worthRetrying reports whether Run should repeat the failed flush of n now. A flush that fits only in part would take
 // the last room from other files again and again.
 func (f *FS) worthRetrying(n *node, now time.Time) bool {
-	if f.stillLacksRoom(n) && now.Sub(n.retried).Abs() < probeEvery {
+	if f.stillLacksRoom(n) && now.Sub(n.retried).Abs() < probeInterval {
 		return false
 	}
 	n.retried = now
@@ -82,7 +82,7 @@ func (f *FS) noteRemovedHere(ino meta.Ino) {
 		return
 	}
 	defer f.files.unpin(n)
-	n.known.Store(nil)
+	n.lastName.Store(nil)
 	if n.isStuck() {
 		f.discardAndGiveUp(n)
 	}
@@ -116,8 +116,8 @@ func (f *FS) discardIfRemoved(n *node) bool {
 	confirmed := n.file.Recorded()
 	n.mu.Unlock()
 
-	mayBeOwn := f.removals.Load() > 0          // must be read before n.known
-	unseen := failing && n.known.Load() != nil // another mount has removed the file, or a call that is still running
+	mayBeOwn := f.removals.Load() > 0             // must be read before n.lastName
+	unseen := failing && n.lastName.Load() != nil // another mount has removed the file, or a call that is still running
 	if (unseen && (mayBeOwn || confirmed || !stuck)) || (st.InTrash() && !stuck) {
 		return false
 	}

@@ -81,20 +81,20 @@ func (f *FS) secureNames(ctx context.Context, ino meta.Ino) error {
 	if err != nil && !errors.Is(err, fault.NotExist) { // its removal is secured like a file with the default layout
 		return err
 	}
-	return f.o.SecureNames(ctx, f.o.Applied(), st.Layout)
+	return f.opts.SecureNames(ctx, f.opts.Applied(), st.Layout)
 }
 
 // syncExtents syncs the extents at the given locations. The parameter "since" is a timestamp (Syncer.RestartMark) from
 // before the extents were stored. The result lists the peers that did not sync, and those that have restarted after
 // that timestamp.
 func (f *FS) syncExtents(
-	ctx context.Context, at []placement.Location, since uint64,
+	ctx context.Context, locations []placement.Location, since uint64,
 ) (o writeback.SyncOutcome, err error) {
-	o.Failed, err = f.blocks.Sync(ctx, at, false)
+	o.Failed, err = f.blocks.Sync(ctx, locations, false)
 	if err != nil {
 		return o, err
 	}
-	for _, l := range at {
+	for _, l := range locations {
 		for _, p := range l.Peers {
 			if f.blocks.RestartedSince(p, since) && !slices.Contains(o.Restarted, p) {
 				o.Restarted = append(o.Restarted, p)
@@ -122,8 +122,8 @@ func (f *FS) syncCommitted(ctx context.Context, ino meta.Ino) error {
 
 	var failed []cluster.PeerID
 	if len(peers) > 0 {
-		var none error
-		if failed, none = f.blocks.Sync(ctx, []placement.Location{{Data: 1, Peers: peers}}, true); none != nil {
+		var syncErr error
+		if failed, syncErr = f.blocks.Sync(ctx, []placement.Location{{Data: 1, Peers: peers}}, true); syncErr != nil {
 			failed = peers
 		}
 	}
@@ -166,18 +166,20 @@ func (f *FS) verifyExtentsExist(ctx context.Context, st meta.Inode, failed []clu
 }
 
 func (f *FS) verifyExtentExists(ctx context.Context, ino meta.Ino, e extent.Extent, failed []cluster.PeerID) error {
-	one := e.Span
-	at := e.Location
-	one.Count = 1
-	at.Peers = slices.Clone(at.Peers)
-	at.Peers = slices.DeleteFunc(at.Peers, func(p cluster.PeerID) bool { return slices.Contains(failed, p) })
-	if len(at.Peers) == 0 {
+	firstBlock := e.Span
+	location := e.Location
+	firstBlock.Count = 1
+	location.Peers = slices.Clone(location.Peers)
+	location.Peers = slices.DeleteFunc(location.Peers, func(p cluster.PeerID) bool {
+		return slices.Contains(failed, p)
+	})
+	if len(location.Peers) == 0 {
 		return fault.New("vfs sync", fault.Unreachable, "no holder of inode %d at %d has synced", ino, e.Off)
 	}
 
-	missing := f.blocks.Read(ctx, one, at, make([]byte, blockstore.Size))
-	if !errors.Is(missing, fault.NotExist) && !errors.Is(missing, fault.Damaged) {
-		return missing
+	readErr := f.blocks.Read(ctx, firstBlock, location, make([]byte, blockstore.Size))
+	if !errors.Is(readErr, fault.NotExist) && !errors.Is(readErr, fault.Damaged) {
+		return readErr
 	}
 
 	return f.awaitNewest(ctx, func(v meta.View) error {
@@ -191,6 +193,6 @@ func (f *FS) verifyExtentExists(ctx context.Context, ino meta.Ino, e extent.Exte
 				return nil
 			}
 		}
-		return fault.WrapKind("vfs sync", fault.Damaged, missing)
+		return fault.WrapKind("vfs sync", fault.Damaged, readErr)
 	})
 }

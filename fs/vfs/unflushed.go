@@ -62,5 +62,5 @@ func (f *FS) NoteRefused(ino meta.Ino, err error) {
 		}
 		return
 	}
-	f.losses.Record(ino, loss.Once|loss.DirSync, err)
+	f.losses.Record(ino, loss.FailOnce|loss.FailDirSync, err)
 }

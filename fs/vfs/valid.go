@@ -34,7 +34,7 @@ func (f *FS) Remaining(until time.Duration) time.Duration {
 	if until == 0 {
 		return 0
 	}
-	return max(0, until-f.o.Boot())
+	return max(0, until-f.opts.Boot())
 }
 
 // noWait is a context for calls that must not wait: they fail with fault.Timeout instead.
@@ -51,7 +51,7 @@ func (f *FS) readWithDeadline(
 ) (until time.Duration, err error) {
 	var begun time.Duration // taken before Read computes valid, so the deadline errs on the early side
 	valid, err := f.coh.Read(ctx, obj, func(v meta.View) error {
-		begun = f.o.Boot()
+		begun = f.opts.Boot()
 		return fn(v)
 	})
 	if valid <= 0 {

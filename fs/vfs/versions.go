@@ -16,29 +16,29 @@ func (f *FS) keepsVersion(ctx context.Context, n *node) bool {
 	if f.store.Level() < level.NoSurprises {
 		return false
 	}
-	if f.inNewDir(n) && !f.bursts.admit(n.ino, f.o.Now()) && !f.isNearlyFull(n.ino) {
+	if f.inNewDir(n) && !f.bursts.admit(n.ino, f.opts.Now()) && !f.isNearlyFull(n.ino) {
 		return false
 	}
 
 	var st meta.Inode
-	var keep meta.TrashRetention
+	var retention meta.TrashRetention
 	err := f.withNewest(func(v meta.View) (err error) {
 		if st, err = v.Stat(n.ino); err == nil {
-			keep, err = v.RetentionOf(st)
+			retention, err = v.RetentionOf(st)
 		}
 		return err
 	})
-	if err != nil || keep == 0 {
+	if err != nil || retention == 0 {
 		return false
 	}
 
 	need := roomForWrite(int64(st.Blocks) * blockstore.Size)
-	scarce := func() bool { return f.o.Room.IsScarce(ctx, st.Layout, need) }
+	scarce := func() bool { return f.opts.Room.IsScarce(ctx, st.Layout, need) }
 	if st.Size > meta.FallbackMax { // without room for both texts, the save would only wait until the old one goes
-		return !f.o.Cramped() && (!scarce() || f.o.WithoutTrash(st.Layout).Writable >= need)
+		return !f.opts.Cramped() && (!scarce() || f.opts.WithoutTrash(st.Layout).Writable >= need)
 	}
 
-	if !f.o.Cramped() {
+	if !f.opts.Cramped() {
 		return true
 	}
 	// Only saves that may fail are worth the last room for metadata. Nothing would stop a loop of tiny ones.
@@ -53,7 +53,7 @@ const (
 	burstSample = time.Second // between the later versions
 )
 
-// saveBurst counts the saves of a file that have followed each other within delayAfter.
+// saveBurst counts the saves of a file that have followed each other within flushDelay.
 type saveBurst struct {
 	ino        meta.Ino
 	count      int
@@ -72,7 +72,7 @@ func (s *saveBursts) admit(ino meta.Ino, now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b := &s.slots[ino%meta.Ino(len(s.slots))]
-	if b.ino != ino || now.Sub(b.last).Abs() > delayAfter {
+	if b.ino != ino || now.Sub(b.last).Abs() > flushDelay {
 		*b = saveBurst{ino: ino}
 	}
 

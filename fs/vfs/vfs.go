@@ -218,79 +218,79 @@ type FS struct {
 	losses      *loss.Tracker
 	noWriters   noWritersPromise
 	coh         Coherence
-	o           Options
+	opts        Options
 
-	session    atomic.Uint64
-	sessions   sync.Map     // has the present session and all earlier ones as keys
-	dirty      atomic.Int64 // memory that the buffers of all files use, in bytes
-	stuck      atomic.Int64 // the part of it that the drive refuses (stuck.go)
-	roomless   atomic.Int64 // the part of that which waits for room
-	uncopied   sync.Map     // has the conflicts of copyFromMemory as keys
-	spooling   atomic.Bool  // set by Resume: small writes are copied into the ledger
-	loggedRead atomic.Int64 // when a failed read was last logged
-	tasks      taskGroup
-	chores     context.Context // of access times, ends of delegations and conflict copies; see choresWaitMax
-	endChores  context.CancelFunc
-	ahead      *readAheadCache
-	siblings   siblingPrefetcher
-	pushing    pagePusher
-	endings    delegationEndQueue
-	delayed    delayedFlushes
-	bursts     saveBursts
-	saves      saveTable
-	shortage   spaceShortage
-	claims     roomClaims
-	unlinks    unlinkCounts
-	removals   atomic.Int32 // running calls that may still reach noteRemovedHere
-	charges    quotaAccount
-	records    atomic.Uint64 // number of the newest journal record
-	merged     mergeCounters
-	heard      observedLogRange
-	locks      *locking.Manager
-	accessed   pendingAtimes
-	origins    *origin.RemovalTracker
-	inherited  inheritedState
-	files      openFileTable
+	session          atomic.Uint64
+	sessions         sync.Map     // has the present session and all earlier ones as keys
+	dirty            atomic.Int64 // memory that the buffers of all files use, in bytes
+	stuck            atomic.Int64 // the part of it that the drive refuses (stuck.go)
+	roomless         atomic.Int64 // the part of that which waits for room
+	pendingCopies    sync.Map     // has the conflicts of copyFromMemory as keys
+	spooling         atomic.Bool  // set by Resume: small writes are copied into the ledger
+	lastReadErrorLog atomic.Int64 // when a failed read was last logged
+	tasks            taskGroup
+	chores           context.Context // of access times, ends of delegations and conflict copies; see choresWaitMax
+	endChores        context.CancelFunc
+	ahead            *readAheadCache
+	siblings         siblingPrefetcher
+	pusher           pagePusher
+	delegationEnds   delegationEndQueue
+	delayed          delayedFlushes
+	bursts           saveBursts
+	saves            saveTable
+	shortage         spaceShortage
+	claims           roomClaims
+	unlinks          unlinkCounts
+	removals         atomic.Int32 // running calls that may still reach noteRemovedHere
+	charges          quotaAccount
+	records          atomic.Uint64 // number of the newest journal record
+	merged           mergeCounters
+	observed         observedLogRange
+	locks            *locking.Manager
+	atimes           pendingAtimes
+	origins          *origin.RemovalTracker
+	inherited        inheritedState
+	files            openFileTable
 }
 
-// New returns a file system on metadata m and blocks b. c decides which state of the metadata may answer a request.
-// It panics if o lacks a required part.
-func New(m MetaStore, b BlockPool, c Coherence, o Options) *FS {
-	if names := o.missingParts(); len(names) > 0 {
+// New returns a file system on metadata m and blocks blocks. coh decides which state of the metadata may answer a
+// request. It panics if opts lacks a required part.
+func New(store MetaStore, blocks BlockPool, coh Coherence, opts Options) *FS {
+	if names := opts.missingParts(); len(names) > 0 {
 		panic("vfs: the options lack " + strings.Join(names, ", "))
 	}
 
-	o.setDefaults()
+	opts.setDefaults()
 	f := &FS{
-		store: m, proposer: o.Proposer, delegations: o.Delegations, blocks: b, coh: c, o: o,
+		store: store, proposer: opts.Proposer, delegations: opts.Delegations, blocks: blocks, coh: coh, opts: opts,
 		origins: origin.New(time.Now, origin.Describe),
 	}
 
 	f.chores, f.endChores = context.WithCancel(context.Background())
-	f.accessed.fs = f
+	f.atimes.fs = f
 	f.delayed.fs = f
-	f.pushing.fs = f
+	f.pusher.fs = f
 	f.files = newOpenFiles(f)
 	f.charges = newCharges(f)
 
-	f.sessions.Store(o.Session, nil)
-	f.session.Store(o.Session)
-	f.records.Store(uint64(o.Now().UnixNano())) // above the record numbers of earlier daemons
+	f.sessions.Store(opts.Session, nil)
+	f.session.Store(opts.Session)
+	f.records.Store(uint64(opts.Now().UnixNano())) // above the record numbers of earlier daemons
 
-	f.ahead = newReadAheadCache(b, o.AheadBytes, &f.tasks)
+	f.ahead = newReadAheadCache(blocks, opts.AheadBytes, &f.tasks)
 	f.siblings.fs = f
-	f.siblings.cache = newReadAheadCache(b, siblingsBytes, &f.tasks)
+	f.siblings.cache = newReadAheadCache(blocks, siblingsBytes, &f.tasks)
 	f.saves.files = map[meta.Ino]*fileSave{}
-	f.endings.recalled = map[meta.Ino]bool{}
+	f.delegationEnds.recalled = map[meta.Ino]bool{}
 	f.noWriters.turn = make(chan struct{}, 1)
 
-	f.losses = openLosses(&f.o)
+	f.losses = openLosses(&f.opts)
 	f.restoreFromLedger()
 	f.locks = f.newLockManager()
 	return f
 }
 
-func (f *FS) now() meta.Time { return meta.Time(f.o.Now().UnixNano()) }
+func (f *FS) now() meta.Time { return meta.Time(f.opts.Now().UnixNano()) }
 
 // withNewest calls fn with the newest applied state, even if that state is not released yet. It returns fault.Busy
 // while this peer is still fetching the state from others, because until then the local state is empty, and would make
@@ -318,8 +318,8 @@ func (f *FS) awaitNewest(ctx context.Context, fn func(meta.View) error) error {
 		if !errors.Is(err, fault.Busy) {
 			return err
 		}
-		if cut := f.o.CutOff(); cut != nil {
-			return cut
+		if cutOff := f.opts.CutOff(); cutOff != nil {
+			return cutOff
 		}
 		if !clock.Sleep(ctx, statePoll) {
 			return fault.WrapKind("wait for the state", fault.KindOfContext(ctx), ctx.Err())
@@ -329,4 +329,4 @@ func (f *FS) awaitNewest(ctx context.Context, fn func(meta.View) error) error {
 
 // Writable returns the reason why nothing can be changed now, or nil. Some operating systems do not tell a program that
 // its change has failed. Their mounts call Writable to refuse the change in advance.
-func (f *FS) Writable() error { return cmp.Or(f.o.CutOff(), f.o.Leaving()) }
+func (f *FS) Writable() error { return cmp.Or(f.opts.CutOff(), f.opts.Leaving()) }

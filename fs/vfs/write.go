@@ -23,7 +23,7 @@ const AtEnd = writeback.AtEnd
 // the write removes the file's setuid and setgid bits. A write for which a quota has no room fails with fault.Quota,
 // and one for which the drive is known to have none with fault.NoSpace.
 func (f *FS) Write(ctx context.Context, id Handle, off int64, p []byte, killPriv bool) (int, error) {
-	if err := f.o.Leaving(); err != nil {
+	if err := f.opts.Leaving(); err != nil {
 		return 0, err
 	}
 	return f.writeAndNoteResult(ctx, id, off, p, killPriv, false)
@@ -36,7 +36,7 @@ func (f *FS) WriteMaybeMapped(ctx context.Context, id Handle, off int64, p []byt
 	if err != nil {
 		return 0, err
 	}
-	if err := f.o.Leaving(); err != nil {
+	if err := f.opts.Leaving(); err != nil {
 		return 0, err
 	}
 	return f.writeAndNoteResult(ctx, id, off, p, killPriv, h.mode.Read)
@@ -110,7 +110,7 @@ func (f *FS) checkAndWrite(
 	}
 
 	f.coh.Wake(ctx)
-	if err := f.o.CutOff(); err != nil {
+	if err := f.opts.CutOff(); err != nil {
 		return 0, err
 	}
 	if err := f.locks.CheckWrite(ctx, &h.locks); err != nil {
@@ -135,21 +135,21 @@ func (f *FS) checkAndWrite(
 		}
 	}
 
-	for at := 0; at < len(p); {
+	for done := 0; done < len(p); {
 		// A write that is larger than half of the file's buffer is split.
-		part := p[at:min(int64(len(p)), int64(at)+max(f.o.FileBytes/2, 1))]
-		place := off
+		part := p[done:min(int64(len(p)), int64(done)+max(f.opts.FileBytes/2, 1))]
+		partOff := off
 		if off != AtEnd {
-			place += int64(at)
+			partOff += int64(done)
 		}
 
-		if err := f.writePart(ctx, h, place, part, mapped); err != nil {
-			if at > 0 {
-				return at, nil
+		if err := f.writePart(ctx, h, partOff, part, mapped); err != nil {
+			if done > 0 {
+				return done, nil
 			}
 			return 0, err
 		}
-		at += len(part)
+		done += len(part)
 	}
 
 	if h.mode.Sync {
@@ -163,9 +163,9 @@ func (f *FS) checkAndWrite(
 // writePart makes room for p in the file's buffer, and copies p into the buffer at off. If off is AtEnd, it appends p.
 func (f *FS) writePart(ctx context.Context, h *openHandle, off int64, p []byte, mapped bool) error {
 	n := h.n
-	waitsToo := func() bool { return mapped && f.mayJoinStuck(n) } // the kernel would drop refused pages
-	if !waitsToo() {
-		if err := f.makeBufferRoom(ctx, n, int64(len(p))+writeback.RunCost); err != nil && !waitsToo() {
+	joinsStuck := func() bool { return mapped && f.mayJoinStuck(n) } // the kernel would drop refused pages
+	if !joinsStuck() {
+		if err := f.makeBufferRoom(ctx, n, int64(len(p))+writeback.RunCost); err != nil && !joinsStuck() {
 			return err
 		}
 	}
@@ -190,17 +190,17 @@ func (f *FS) writePart(ctx context.Context, h *openHandle, off int64, p []byte, 
 // copyToBuffer is put without the checks for room.
 func (f *FS) copyToBuffer(ctx context.Context, h *openHandle, off int64, p []byte) error {
 	n := h.n
-	applied := f.o.Applied()
+	applied := f.opts.Applied()
 	return f.modifyFile(ctx, h, func(at writeback.EventContext) (done bool) {
-		place := off
+		writtenOff := off
 		if off == AtEnd {
-			place = n.file.AppendOffset()
+			writtenOff = n.file.AppendOffset()
 			done = n.file.Append(at, p)
 		} else {
 			done = n.file.Write(at, off, p)
 		}
 		if done {
-			f.spoolWrite(n, applied, place, p)
+			f.spoolWrite(n, applied, writtenOff, p)
 		}
 		return done
 	})

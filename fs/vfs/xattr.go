@@ -17,9 +17,9 @@ import (
 // file without them costs only a stat. Each change is an op of its own. For a delegated inode this mount applies it by
 // itself.
 
-// Layout is the attribute of a directory with its layout, in the words of dfsctl layout. It is not listed, so
+// LayoutXattr is the attribute of a directory with its layout, in the words of dfsctl layout. It is not listed, so
 // programs that copy a directory with its attributes do not copy it.
-const Layout = meta.ReservedXattrs + "layout"
+const LayoutXattr = meta.ReservedXattrs + "layout"
 
 // Getxattr returns an extended attribute. fault.NotExist: there is none. fault.Stale: there is no inode. Other
 // errors are those of meta.CheckXattr.
@@ -35,8 +35,8 @@ func (f *FS) Getxattr(ctx context.Context, ino meta.Ino, name string) ([]byte, e
 	}
 
 	var value []byte
-	var missing error
-	a, err := f.stat(ctx, ino, nil, func(v meta.View) { value, missing = v.Xattr(ino, name) })
+	var xattrErr error
+	a, err := f.stat(ctx, ino, nil, func(v meta.View) { value, xattrErr = v.Xattr(ino, name) })
 	if err != nil {
 		return nil, err
 	}
@@ -45,10 +45,10 @@ func (f *FS) Getxattr(ctx context.Context, ino meta.Ino, name string) ([]byte, e
 	}
 
 	switch {
-	case name == Layout && a.Inode.Type == meta.Dir:
+	case name == LayoutXattr && a.Inode.Type == meta.Dir:
 		return []byte(a.Inode.Layout.String()), nil
-	case missing != nil || name != meta.AccessACL:
-		return value, missing
+	case xattrErr != nil || name != meta.AccessACL:
+		return value, xattrErr
 	}
 
 	list, err := acl.Parse(value)
@@ -61,9 +61,9 @@ func (f *FS) Getxattr(ctx context.Context, ino meta.Ino, name string) ([]byte, e
 // pathOf returns the value of meta.PathXattr. fault.Stale: the inode has no name.
 func (f *FS) pathOf(ctx context.Context, ino meta.Ino) ([]byte, error) {
 	var paths []string
-	var failed error
-	_, err := f.stat(ctx, ino, nil, func(v meta.View) { paths, failed = v.Paths(ino) })
-	if err = cmp.Or(err, failed); err != nil {
+	var viewErr error
+	_, err := f.stat(ctx, ino, nil, func(v meta.View) { paths, viewErr = v.Paths(ino) })
+	if err = cmp.Or(err, viewErr); err != nil {
 		return nil, err
 	}
 	if paths[0] == "" {
@@ -79,9 +79,9 @@ func (f *FS) hasIdentities() bool {
 // identityOf returns the value of meta.IdentityXattr.
 func (f *FS) identityOf(ctx context.Context, ino meta.Ino) ([]byte, error) {
 	var root meta.Inode
-	var failed error
-	a, err := f.stat(ctx, ino, nil, func(v meta.View) { root, failed = v.Stat(meta.Root) })
-	if err = cmp.Or(err, failed); err != nil {
+	var viewErr error
+	a, err := f.stat(ctx, ino, nil, func(v meta.View) { root, viewErr = v.Stat(meta.Root) })
+	if err = cmp.Or(err, viewErr); err != nil {
 		return nil, err
 	}
 	return a.Inode.Identity(&root), nil
@@ -90,27 +90,27 @@ func (f *FS) identityOf(ctx context.Context, ino meta.Ino) ([]byte, error) {
 // Listxattr returns the names of an inode's extended attributes that c may see. It may fail with fault.Stale.
 func (f *FS) Listxattr(ctx context.Context, c Caller, ino meta.Ino) ([]string, error) {
 	var names []string
-	var failed error
-	if _, err := f.stat(ctx, ino, nil, func(v meta.View) { names, failed = v.Xattrs(ino) }); err != nil ||
-		failed != nil {
-		return nil, cmp.Or(err, failed)
+	var viewErr error
+	if _, err := f.stat(ctx, ino, nil, func(v meta.View) { names, viewErr = v.Xattrs(ino) }); err != nil ||
+		viewErr != nil {
+		return nil, cmp.Or(err, viewErr)
 	}
-	var seen []string
+	var visible []string
 	for _, name := range names {
 		if c.UID == 0 || !strings.HasPrefix(name, "trusted.") {
-			seen = append(seen, name)
+			visible = append(visible, name)
 		}
 	}
-	return seen, nil
+	return visible, nil
 }
 
 // Setxattr sets an extended attribute. It sets op.Ino and op.Time. Every mount sees the attribute when it returns.
-// Errors are those of meta.SetXattr. The owner of a directory can also set the reserved attribute Layout.
+// Errors are those of meta.SetXattr. The owner of a directory can also set the reserved attribute LayoutXattr.
 func (f *FS) Setxattr(ctx context.Context, c Caller, ino meta.Ino, op meta.SetXattr) error {
-	if op.Name == Layout {
+	if op.Name == LayoutXattr {
 		text := strings.TrimSpace(string(op.Value))
 		err := f.setLayout(ctx, c, ino, text)
-		f.o.LayoutSet(c, ino, text, err)
+		f.opts.LayoutSet(c, ino, text, err)
 		return err
 	}
 	op.Ino = ino
@@ -227,9 +227,9 @@ func (f *FS) setLayout(ctx context.Context, c Caller, ino meta.Ino, text string)
 	}
 
 	rule, text, err := trash.CutRule(ino, text)
-	w := a.Inode.Layout
+	layout := a.Inode.Layout
 	if err == nil && (rule == nil || text != "") {
-		w, err = w.With(text)
+		layout, err = layout.With(text)
 	}
 	if err != nil {
 		return err
@@ -251,6 +251,6 @@ func (f *FS) setLayout(ctx context.Context, c Caller, ino meta.Ino, text string)
 			return asStale(err)
 		}
 	}
-	_, err = f.locks.Apply(ctx, meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: w, Time: f.now()})
+	_, err = f.locks.Apply(ctx, meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: layout, Time: f.now()})
 	return asStale(err)
 }

@@ -163,14 +163,15 @@ func TestXattrErrors(t *testing.T) {
 		"removed of that":       {d.FS.Removexattr(ctx, 999, "user.a"), fault.Stale},
 		"an ACL of that":        {d.FS.Removexattr(ctx, 999, meta.AccessACL), fault.Stale},
 		"removed and not there": {d.FS.Removexattr(ctx, o.ino, "user.a"), fault.NotExist},
-		"the layout of a file":  {get(o.ino, vfs.Layout), fault.NotExist},
-		"a layout for a file": {d.FS.Setxattr(ctx, vfs.Caller{}, o.ino, meta.SetXattr{Name: vfs.Layout}),
+		"the layout of a file":  {get(o.ino, vfs.LayoutXattr), fault.NotExist},
+		"a layout for a file": {d.FS.Setxattr(ctx, vfs.Caller{}, o.ino, meta.SetXattr{Name: vfs.LayoutXattr}),
 			fault.NotDir},
-		"somebody's directory": {d.FS.Setxattr(ctx, vfs.Caller{UID: 5}, meta.Root, meta.SetXattr{Name: vfs.Layout}),
+		"somebody's directory": {d.FS.Setxattr(ctx, vfs.Caller{UID: 5}, meta.Root,
+			meta.SetXattr{Name: vfs.LayoutXattr}),
 			fault.Refused},
-		"a layout that is none": {d.FS.Setxattr(ctx, vfs.Caller{}, meta.Root, meta.SetXattr{Name: vfs.Layout}),
+		"a layout that is none": {d.FS.Setxattr(ctx, vfs.Caller{}, meta.Root, meta.SetXattr{Name: vfs.LayoutXattr}),
 			fault.Invalid},
-		"a layout taken away": {d.FS.Removexattr(ctx, meta.Root, vfs.Layout), fault.Refused},
+		"a layout taken away": {d.FS.Removexattr(ctx, meta.Root, vfs.LayoutXattr), fault.Refused},
 		"a name that is ours": {d.FS.Setxattr(ctx, vfs.Caller{}, meta.Root, meta.SetXattr{Name: "user.dfs.x"}),
 			fault.Refused},
 		"an ACL that is none": {d.FS.Setxattr(ctx, vfs.Caller{}, o.ino, meta.SetXattr{Name: meta.AccessACL}),
@@ -251,7 +252,7 @@ func TestLayoutSetIsReported(t *testing.T) {
 	}})
 	for _, uid := range []uint32{0, 5} {
 		d.FS.Setxattr(t.Context(), vfs.Caller{UID: uid}, meta.Root,
-			meta.SetXattr{Name: vfs.Layout, Value: []byte("copies=1\n")})
+			meta.SetXattr{Name: vfs.LayoutXattr, Value: []byte("copies=1\n")})
 	}
 	want := []string{fmt.Sprint(0, meta.Root, "copies=1", true), fmt.Sprint(5, meta.Root, "copies=1", false)}
 	if !slices.Equal(told, want) {

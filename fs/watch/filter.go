@@ -80,20 +80,20 @@ type pageBuilder struct {
 
 // visiblePath returns the path of e and the number of its names, or "" if the user does not see it.
 func (p *pageBuilder) visiblePath(e meta.NameInDir) (path string, depth int, err error) {
-	way, err := p.past.pathTo(e)
+	elems, err := p.past.pathTo(e)
 	var b strings.Builder
-	for i, at := range way {
+	for i, elem := range elems {
 		want := uint32(acl.MayRead | acl.MaySearch)
 		if i < len(p.top) {
 			want = acl.MaySearch
 		}
-		if (i < len(p.top) && at.name != p.top[i]) || !p.May(*at.dir, want) {
+		if (i < len(p.top) && elem.name != p.top[i]) || !p.May(*elem.dir, want) {
 			return "", 0, nil
 		}
 		b.WriteByte('/')
-		b.WriteString(at.name)
+		b.WriteString(elem.name)
 	}
-	return b.String(), len(way), err
+	return b.String(), len(elems), err
 }
 
 func (p *pageBuilder) add(e LoggedEvent, kind meta.EventKind, path, from string) {

@@ -12,10 +12,10 @@ import (
 // pastTree is the tree as it was before one of the events that have led to a state. It reads only the inodes that it is
 // asked for.
 type pastTree struct {
-	v      *meta.FullView
-	events []LoggedEvent
-	ahead  map[meta.Ino][]int // positions of the events of an inode that have not been passed
-	known  map[meta.Ino]*pastInode
+	view     *meta.FullView
+	events   []LoggedEvent
+	upcoming map[meta.Ino][]int // positions of the events of an inode that have not been passed
+	inodes   map[meta.Ino]*pastInode
 }
 
 // pastInode is an inode in the past.
@@ -26,10 +26,10 @@ type pastInode struct {
 
 // newPastTree returns the tree before events. v is the state after the last one.
 func newPastTree(v *meta.FullView, events []LoggedEvent) *pastTree {
-	p := &pastTree{v: v, events: events, ahead: map[meta.Ino][]int{}, known: map[meta.Ino]*pastInode{}}
+	p := &pastTree{view: v, events: events, upcoming: map[meta.Ino][]int{}, inodes: map[meta.Ino]*pastInode{}}
 	for i, e := range events {
 		if e.Kind != meta.EventChange || e.Was != nil {
-			p.ahead[e.Ino] = append(p.ahead[e.Ino], i)
+			p.upcoming[e.Ino] = append(p.upcoming[e.Ino], i)
 		}
 	}
 	return p
@@ -38,10 +38,10 @@ func newPastTree(v *meta.FullView, events []LoggedEvent) *pastTree {
 // advance moves to the point after the next event, which has the position i.
 func (p *pastTree) advance(i int) {
 	e := p.events[i]
-	if list := p.ahead[e.Ino]; len(list) > 0 && list[0] == i {
-		p.ahead[e.Ino] = list[1:]
+	if list := p.upcoming[e.Ino]; len(list) > 0 && list[0] == i {
+		p.upcoming[e.Ino] = list[1:]
 	}
-	if n := p.known[e.Ino]; n != nil {
+	if n := p.inodes[e.Ino]; n != nil {
 		n.rename(e.From, e.To)
 		if e.Was != nil {
 			n.access = n.access[1:]
@@ -60,24 +60,24 @@ func (p *pastInode) rename(from, to meta.NameInDir) {
 
 // inode returns an inode at the present point.
 func (p *pastTree) inode(ino meta.Ino) (*pastInode, error) {
-	if n := p.known[ino]; n != nil {
+	if n := p.inodes[ino]; n != nil {
 		return n, nil
 	}
 
 	n := &pastInode{access: []acl.FilePerms{{}}}
-	st, err := p.v.Stat(ino)
+	st, err := p.view.Stat(ino)
 	if err == nil && st.Type == meta.Dir {
-		n.access[0], err = p.v.Access(st)
+		n.access[0], err = p.view.Access(st)
 	}
 	if err == nil {
-		n.names, _, err = p.v.Names(ino)
+		n.names, _, err = p.view.Names(ino)
 	}
 	if err != nil && !errors.Is(err, fault.NotExist) {
 		return nil, err
 	}
 
 	// Undo the later events, newest first.
-	for _, i := range slices.Backward(p.ahead[ino]) {
+	for _, i := range slices.Backward(p.upcoming[ino]) {
 		e := p.events[i]
 		n.rename(e.To, e.From)
 		if e.Was != nil {
@@ -86,7 +86,7 @@ func (p *pastTree) inode(ino meta.Ino) (*pastInode, error) {
 	}
 	slices.Reverse(n.access)
 
-	p.known[ino] = n
+	p.inodes[ino] = n
 	return n, nil
 }
 
@@ -100,16 +100,16 @@ type pathElem struct {
 const depthMax = 4096
 
 // pathTo returns the way from the root to e, or nil if there is none.
-func (p *pastTree) pathTo(e meta.NameInDir) (way []pathElem, err error) {
-	for e.Dir != 0 && len(way) < depthMax {
+func (p *pastTree) pathTo(e meta.NameInDir) (elems []pathElem, err error) {
+	for e.Dir != 0 && len(elems) < depthMax {
 		dir, err := p.inode(e.Dir)
 		if err != nil {
 			return nil, err
 		}
-		way = append(way, pathElem{e.Name, &dir.access[0]})
+		elems = append(elems, pathElem{e.Name, &dir.access[0]})
 		if e.Dir == meta.Root {
-			slices.Reverse(way)
-			return way, nil
+			slices.Reverse(elems)
+			return elems, nil
 		}
 		if len(dir.names) == 0 {
 			break

@@ -14,8 +14,8 @@ import (
 	"dfs/net/clock"
 )
 
-// Kept is the number of events in a full EventRing. They take about 7 MB with names of usual length.
-const Kept = 1 << 16
+// RingCapacity is the number of events in a full EventRing. They take about 7 MB with names of usual length.
+const RingCapacity = 1 << 16
 
 // LoggedEvent is an event with the index of its log entry.
 type LoggedEvent struct {
@@ -25,11 +25,11 @@ type LoggedEvent struct {
 
 // EventRing has the latest events. It is safe for concurrent use. Call Reset before the first entry.
 type EventRing struct {
-	mu     sync.Mutex
-	events []LoggedEvent
-	oldest int    // position in events
-	lost   uint64 // entries up to this index may have had events that are not here
-	added  clock.Signal
+	mu       sync.Mutex
+	events   []LoggedEvent
+	oldest   int    // position in events
+	lostUpTo uint64 // entries up to this index may have had events that are not here
+	added    clock.Signal
 }
 
 var _ state.Subscriber = (*EventRing)(nil)
@@ -39,18 +39,18 @@ func (r *EventRing) Applied(a state.AppliedEntry) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, c := range a.Changes {
-		what, ok := c.What.(*meta.Change)
-		if !ok || len(what.Events) == 0 {
+		change, ok := c.What.(*meta.Change)
+		if !ok || len(change.Events) == 0 {
 			continue
 		}
-		for _, e := range what.Events {
-			if len(r.events) < Kept {
+		for _, e := range change.Events {
+			if len(r.events) < RingCapacity {
 				r.events = append(r.events, LoggedEvent{e, a.Index})
 				continue
 			}
-			r.lost = r.events[r.oldest].Index
+			r.lostUpTo = r.events[r.oldest].Index
 			r.events[r.oldest] = LoggedEvent{e, a.Index}
-			r.oldest = (r.oldest + 1) % Kept
+			r.oldest = (r.oldest + 1) % RingCapacity
 		}
 		r.added.Send()
 	}
@@ -62,7 +62,7 @@ func (r *EventRing) Reset(index uint64) {
 	defer r.mu.Unlock()
 	r.events = nil
 	r.oldest = 0
-	r.lost = index
+	r.lostUpTo = index
 	r.added.Send()
 }
 
@@ -75,10 +75,10 @@ func (r *EventRing) Added() <-chan struct{} {
 
 // Between returns the events of the entries from first to last, which must be applied. If some may be missing, it
 // returns none and false.
-func (r *EventRing) Between(first, last uint64) (list []LoggedEvent, whole bool) {
+func (r *EventRing) Between(first, last uint64) (list []LoggedEvent, complete bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if first <= r.lost {
+	if first <= r.lostUpTo {
 		return nil, false
 	}
 	for _, part := range [][]LoggedEvent{r.events[r.oldest:], r.events[:r.oldest]} {

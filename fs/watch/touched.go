@@ -12,10 +12,10 @@ import (
 // again. Unlike an EventRing it also has the changes that programs do not see, such as data that was rewritten into
 // stripes. It is safe for concurrent use. The zero value collects nothing until Follow.
 type TouchedInodes struct {
-	mu    sync.Mutex
-	wake  chan<- struct{} // nil: nobody follows
-	inos  map[meta.Ino]struct{}
-	whole bool // any inode may have changed
+	mu         sync.Mutex
+	wake       chan<- struct{} // nil: nobody follows
+	inos       map[meta.Ino]struct{}
+	overflowed bool // any inode may have changed
 }
 
 var _ state.Subscriber = (*TouchedInodes)(nil)
@@ -35,16 +35,16 @@ func (t *TouchedInodes) Applied(a state.AppliedEntry) {
 		return
 	}
 	for _, c := range a.Changes {
-		what, ok := c.What.(*meta.Change)
+		change, ok := c.What.(*meta.Change)
 		if !ok {
 			continue
 		}
-		t.addLocked(what.Attrs...)
-		t.addLocked(what.Remapped...)
-		for _, d := range what.Data {
+		t.addLocked(change.Attrs...)
+		t.addLocked(change.Remapped...)
+		for _, d := range change.Data {
 			t.addLocked(d.Ino)
 		}
-		for _, n := range what.Names {
+		for _, n := range change.Names {
 			t.addLocked(n.Dir)
 		}
 		clock.Wake(t.wake)
@@ -52,8 +52,8 @@ func (t *TouchedInodes) Applied(a state.AppliedEntry) {
 }
 
 func (t *TouchedInodes) addLocked(inos ...meta.Ino) {
-	t.whole = t.whole || len(t.inos) >= Kept
-	if t.whole {
+	t.overflowed = t.overflowed || len(t.inos) >= RingCapacity
+	if t.overflowed {
 		return
 	}
 	if t.inos == nil {
@@ -68,17 +68,17 @@ func (t *TouchedInodes) addLocked(inos ...meta.Ino) {
 func (t *TouchedInodes) Reset(uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.whole = true
+	t.overflowed = true
 	clock.Wake(t.wake)
 }
 
-// Take returns the inodes that were touched since the last call. If they were more than Kept, or are not known, all is
-// true. A view that is opened after the call has their changes.
+// Take returns the inodes that were touched since the last call. If they were more than RingCapacity, or are not known,
+// all is true. A view that is opened after the call has their changes.
 func (t *TouchedInodes) Take() (inos map[meta.Ino]struct{}, all bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	inos, all = t.inos, t.whole
+	inos, all = t.inos, t.overflowed
 	t.inos = nil
-	t.whole = false
+	t.overflowed = false
 	return inos, all
 }

@@ -237,17 +237,18 @@ func TestUsersSeeWhatTheyMayList(t *testing.T) {
 func TestRingKnowsWhatItLacks(t *testing.T) {
 	r := &rig{t: t}
 	r.ring.Reset(10)
-	const each = 1000 // does not divide Kept, so the oldest entry is there only in part
+	const each = 1000 // does not divide RingCapacity, so the oldest entry is there only in part
 	events := make([]meta.Event, each)
 	last := uint64(10)
-	for range 2 * Kept / each {
+	for range 2 * RingCapacity / each {
 		last++
 		r.ring.Applied(state.AppliedEntry{Index: last,
 			Changes: []state.PartChange{{What: &meta.Change{Events: events}}}})
 	}
-	first := last - Kept/each + 1
+	first := last - RingCapacity/each + 1
 	list, whole := r.ring.Between(first, last-1)
-	if !whole || len(list) != (Kept/each-1)*each || list[0].Index != first || list[len(list)-1].Index != last-1 {
+	if !whole || len(list) != (RingCapacity/each-1)*each || list[0].Index != first ||
+		list[len(list)-1].Index != last-1 {
 		t.Errorf("%d events, whole: %v", len(list), whole)
 	}
 	if _, whole := r.ring.Between(first-1, last); whole {

@@ -31,8 +31,8 @@ func clipRanges(list []Range, from, to int64) (out []Range) {
 // buffer. Bytes inside the ranges are returned as one slice, without offsets.
 func (b *writeBuffer) splitByRanges(list []Range) (outside writeBuffer, inside []byte) {
 	for _, r := range b.allRuns() {
-		at := r.off // the bytes of r before this offset have been handled
-		for len(list) > 0 && list[0].End <= at {
+		handled := r.off // the bytes of r before this offset have been handled
+		for len(list) > 0 && list[0].End <= handled {
 			list = list[1:]
 		}
 
@@ -40,15 +40,15 @@ func (b *writeBuffer) splitByRanges(list []Range) (outside writeBuffer, inside [
 			if a.Off >= r.end() {
 				break
 			}
-			x, _ := r.clip(max(a.Off, at), a.End)
-			if before, ok := r.clip(at, x.off); ok {
+			x, _ := r.clip(max(a.Off, handled), a.End)
+			if before, ok := r.clip(handled, x.off); ok {
 				outside.write(before.off, before.data)
 			}
 			inside = append(inside, x.data...)
-			at = x.end()
+			handled = x.end()
 		}
 
-		if rest, ok := r.clip(at, r.end()); ok {
+		if rest, ok := r.clip(handled, r.end()); ok {
 			outside.write(rest.off, rest.data)
 		}
 	}
@@ -64,7 +64,7 @@ func (c *changeSet) endsWithAppend() bool {
 // splitOffAppends takes the offsets away from the appended bytes of c, by moving these bytes to c.tail. It removes all
 // other bytes from c, and returns them as a change that must be committed before c.
 func (c *changeSet) splitOffAppends() (first changeSet) {
-	first = changeSet{mtime: c.mtime, promised: c.promised, changeAge: c.changeAge}
+	first = changeSet{mtime: c.mtime, closeAcked: c.closeAcked, changeAge: c.changeAge}
 	var tail []byte
 	first.bytes, tail = c.bytes.splitByRanges(c.appends)
 	c.tail = append(c.tail, tail...)
@@ -83,17 +83,17 @@ func (fl *Flush) cost() int64 { return fl.changeSet.cost() + int64(len(fl.moved)
 // mustMoveAppends reports whether appended bytes need other offsets, because another mount has changed the end of the
 // file.
 func (fl *Flush) mustMoveAppends(size int64) bool {
-	return len(fl.appends) > 0 && fl.try.first && size != fl.size
+	return len(fl.appends) > 0 && fl.try.first && size != fl.expectedSize
 }
 
 // moveAppends takes the offsets away from the flush's uncommitted appended bytes, and keeps these bytes in fl.moved.
 // The flush commits its other bytes first, and then appends fl.moved at the end that the file has by then.
 func (fl *Flush) moveAppends() {
-	fl.bytes = fl.bytes.copyAfter(fl.from)
+	fl.bytes = fl.bytes.copyAfter(fl.committedTo)
 	fl.bytes, fl.moved = fl.bytes.splitByRanges(fl.appends)
-	fl.try = commitTry{n: fl.try.n}
+	fl.try = commitTry{retries: fl.try.retries}
 	fl.appends = nil
-	fl.from = 0
+	fl.committedTo = 0
 	fl.end = max(fl.extend, fl.bytes.end())
 	fl.parts = append(slices.DeleteFunc(fl.parts, isPending), newParts(cutIntoPieces(fl.bytes.allRuns()))...)
 	if fl.end == 0 {
@@ -109,6 +109,6 @@ func (fl *Flush) continueWithMoved() {
 	fl.bytes = writeBuffer{}
 	fl.extend = 0
 	fl.end = 0
-	fl.from = 0
-	fl.try = commitTry{n: fl.try.n}
+	fl.committedTo = 0
+	fl.try = commitTry{retries: fl.try.retries}
 }

@@ -56,8 +56,8 @@ func (l *lab) flushAll() {
 // splits has the cases in which writes need two commits. Each calls "after" when it has written all bytes.
 var splits = map[string]func(l *lab, after func()){
 	"an op is too big": func(l *lab, after func()) {
-		l.write(0, strings.Repeat("a", gatherBelow))
-		l.write(1<<20, strings.Repeat("b", gatherBelow))
+		l.write(0, strings.Repeat("a", sharedExtentBelow))
+		l.write(1<<20, strings.Repeat("b", sharedExtentBelow))
 		after()
 		l.refuse(fault.TooBig)
 	},

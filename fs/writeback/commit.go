@@ -12,28 +12,28 @@ import (
 
 // propose returns the op that commits the stored extents. If one op cannot hold all new extents, or would replace too
 // many old ones, propose returns the first of several ops.
-func (f *File) propose(at EventContext, fl *Flush) FlushAction {
+func (f *File) propose(ev EventContext, fl *Flush) FlushAction {
 	t := &fl.try
-	if t.most == 0 {
-		t.most = extentsMax
-		t.chunks = pendingChunks(fl.parts, t.most)
+	if t.extentLimit == 0 {
+		t.extentLimit = extentsMax
+		t.chunks = pendingChunks(fl.parts, t.extentLimit)
 	}
 
-	p := &pendingCommit{over: t.base.index}
+	p := &pendingCommit{baseIndex: t.base.index}
 	extents := 0
 	for p.chunks < len(t.chunks) {
 		next := len(t.chunks[p.chunks].extents)
-		if p.chunks > 0 && len(fl.tail) == 0 && extents+next > t.most {
+		if p.chunks > 0 && len(fl.tail) == 0 && extents+next > t.extentLimit {
 			break
 		}
 		extents += next
 		p.chunks++
 	}
 
-	all := p.chunks == len(t.chunks)
-	p.last = all && len(fl.moved) == 0
-	p.op, p.from = f.buildCommit(at, fl, t.chunks[:p.chunks], all, p.last)
-	if k := len(p.op.Extents); p.last && fl.record > 0 && k > 0 && !at.Numbered {
+	allChunks := p.chunks == len(t.chunks)
+	p.last = allChunks && len(fl.moved) == 0
+	p.op, p.committedTo = f.buildCommit(ev, fl, t.chunks[:p.chunks], allChunks, p.last)
+	if k := len(p.op.Extents); p.last && fl.record > 0 && k > 0 && !ev.Numbered {
 		f.journal = append(f.journal, intentRecord(f.Ino, fl.record, p.op.Extents[k-1]))
 	}
 
@@ -47,7 +47,7 @@ func (f *File) propose(at EventContext, fl *Flush) FlushAction {
 // the flush's last op. The two differ if appended bytes need a new offset (fl.moved), because these bytes get an op of
 // their own.
 func (f *File) buildCommit(
-	at EventContext, fl *Flush, some []commitChunk, all, last bool,
+	ev EventContext, fl *Flush, chunks []commitChunk, all, last bool,
 ) (op *meta.Commit, from int64) {
 	t := &fl.try
 	ino := f.Ino
@@ -55,11 +55,11 @@ func (f *File) buildCommit(
 	if op.Time == 0 { // The program has set the mtime after its last write. Use the time of that call.
 		op.Time = fl.attrs.Time
 		if op.Time == 0 {
-			op.Time = at.time()
+			op.Time = ev.time()
 		}
 	}
 
-	for _, c := range some {
+	for _, c := range chunks {
 		op.Extents = append(op.Extents, c.extents...)
 		op.Edges = append(op.Edges, c.edges...)
 	}
@@ -67,7 +67,7 @@ func (f *File) buildCommit(
 		slices.ContainsFunc(op.Extents, func(e extent.Extent) bool { return e.Span.Extent == x.ID }) {
 		op.Logged = x
 	}
-	if len(op.Extents) == 1 && op.Extents[0].Inline != "" && !fl.syncAsked {
+	if len(op.Extents) == 1 && op.Extents[0].Inline != "" && !fl.syncRequested {
 		// The op carries the bytes itself. In a delegated directory, an op with SyncResult set would wait for the log.
 		// No program has asked for a sync, so avoid that wait.
 		op.Synced = false
@@ -86,7 +86,7 @@ func (f *File) buildCommit(
 		op.AppendAt = size
 		op.End = size + int64(len(fl.tail))
 	case len(fl.appends) > 0:
-		op.AppendAt = fl.size
+		op.AppendAt = fl.expectedSize
 		// fs/meta refuses the op if the file no longer has the size AppendAt. But AppendAt 0 normally means "no check".
 		// So for an empty file, set Append to force the check.
 		op.Append = op.AppendAt == 0
@@ -100,15 +100,15 @@ func (f *File) buildCommit(
 		op.EndDelegation = fl.endDelegation
 	} else {
 		op.Attrs = fl.leading
-		if f.Recorded() && !at.Numbered { // the replay would take a commit with other attributes for the last one
+		if f.Recorded() && !ev.Numbered { // the replay would take a commit with other attributes for the last one
 			op.Attrs.Mask &= meta.KillPriv
 		}
 	}
 
-	if at.Numbered && f.Recorded() {
+	if ev.Numbered && f.Recorded() {
 		op.Record = fl.record
 		if !last || fl.record == 0 {
-			op.Record = fl.follows
+			op.Record = fl.followsRecord
 			op.Partial = true
 		}
 	}
@@ -121,17 +121,17 @@ func (f *File) buildCommit(
 }
 
 // handleProposed handles the answer to the action ProposeCommit, and returns the next action.
-func (f *File) handleProposed(at EventContext, fl *Flush, a ProposeResult) FlushAction {
+func (f *File) handleProposed(ev EventContext, fl *Flush, answer ProposeResult) FlushAction {
 	t := &fl.try
 	p := t.proposal
-	err := a.Err
+	err := answer.Err
 	t.proposal = nil
 	t.maybeApplied = p.op
 
 	var unknown *meta.UnknownOutcome
 	switch {
 	case err == nil:
-		f.recordCommit(fl, p, a)
+		f.recordCommit(fl, p, answer)
 		if p.last {
 			return f.endFlush(fl, nil, false)
 		}
@@ -144,9 +144,10 @@ func (f *File) handleProposed(at EventContext, fl *Flush, a ProposeResult) Flush
 		if len(t.chunks) == 0 {
 			fl.continueWithMoved()
 		}
-		return f.nextAction(at, fl)
+		return f.nextAction(ev, fl)
 	case errors.As(err, &unknown):
-		fl.unknown = &unknownCommit{p.op, p.over, t.base.session, p.from, p.last, len(fl.tail) > 0, *unknown}
+		fl.unknown = &unknownCommit{p.op, p.baseIndex, t.base.session, p.committedTo, p.last, len(fl.tail) > 0,
+			*unknown}
 		if p.op.Appends() {
 			// If the op was applied, the file is longer than this mount knows. So the end of the file is uncertain.
 			// Treat the file as not delegated, so that later appends get their offset only at their commit.
@@ -154,29 +155,29 @@ func (f *File) handleProposed(at EventContext, fl *Flush, a ProposeResult) Flush
 			f.endQueued = false
 		}
 	case errors.Is(err, fault.TooBig) && len(p.op.Extents) > 1 && len(fl.tail) == 0:
-		t.most = len(p.op.Extents) / 2
-		t.chunks = splitChunks(t.chunks, t.most)
-		return f.nextAction(at, fl)
+		t.extentLimit = len(p.op.Extents) / 2
+		t.chunks = splitChunks(t.chunks, t.extentLimit)
+		return f.nextAction(ev, fl)
 	case errors.Is(err, fault.TooBig) && len(p.op.Extents) == 1 && p.op.Extents[0].Span.Count > 1 && len(fl.tail) == 0:
 		// The extent replaces thousands of pieces, and each of them may have to be kept for a snapshot.
-		t.most = 1
+		t.extentLimit = 1
 		t.chunks = splitChunks(halveFirstExtent(t.chunks), 1)
-		return f.nextAction(at, fl)
-	case errors.Is(err, fault.Stale) && !a.Gone: // all peers that stored an extent have left the cluster
+		return f.nextAction(ev, fl)
+	case errors.Is(err, fault.Stale) && !answer.Gone: // all peers that stored an extent have left the cluster
 		unplaceAll(fl.parts)
 		err = fault.WrapKind("vfs flush", fault.Conflict, err)
 	}
 
-	return f.retryOrEnd(at, fl, err, a.Gone)
+	return f.retryOrEnd(ev, fl, err, answer.Gone)
 }
 
 // markCommitted removes committed extents from fl.stored, so that they are not discarded when the flush ends.
-func (fl *Flush) markCommitted(es []extent.Extent) {
-	named := map[blockstore.ID]bool{}
-	for _, e := range es {
-		named[e.Span.Extent] = true
+func (fl *Flush) markCommitted(extents []extent.Extent) {
+	committed := map[blockstore.ID]bool{}
+	for _, e := range extents {
+		committed[e.Span.Extent] = true
 	}
-	fl.stored = slices.DeleteFunc(fl.stored, func(s StoredExtent) bool { return named[s.Span.Extent] })
+	fl.stored = slices.DeleteFunc(fl.stored, func(s StoredExtent) bool { return committed[s.Span.Extent] })
 }
 
 // unusedExtents returns the extents that the flush has stored but no file uses. err is the result of the flush. Extents

@@ -17,7 +17,7 @@ type EventContext struct {
 	Numbered bool   // commits may name journal records (level.Homes)
 }
 
-func (at EventContext) time() meta.Time { return meta.Time(at.Now.UnixNano()) }
+func (ev EventContext) time() meta.Time { return meta.Time(ev.Now.UnixNano()) }
 
 // File holds this mount's writes to one file, until they are committed and every view contains them. The zero value is
 // a file without writes; the caller must only set Ino.
@@ -27,12 +27,12 @@ type File struct {
 	buffered changeSet // written, and not in a flush yet
 	// retries has older changes that must be committed separately, in order, before those in the field "buffered". Most
 	// of them come from failed flushes.
-	retries  []changeSet
-	edits    uint64           // see Edits
-	last     time.Time        // time of the last change
-	first    time.Time        // time of the oldest buffered change, or earlier; zero: none
-	flushes  []*Flush         // in the order of their commits; a failed flush stays here until the others have ended
-	overlays []*commitOverlay // this mount's commits that a view may still lack, in order
+	retries     []changeSet
+	edits       uint64           // see Edits
+	lastChange  time.Time        // time of the last change
+	firstChange time.Time        // time of the oldest buffered change, or earlier; zero: none
+	flushes     []*Flush         // in the order of their commits; a failed flush stays here until the others have ended
+	overlays    []*commitOverlay // this mount's commits that a view may still lack, in order
 
 	delegated     bool  // this mount alone may change the file
 	resizing      bool  // an op that sets the size is in progress
@@ -43,32 +43,32 @@ type File struct {
 	closed        bool  // nothing has changed since such a close
 	rewritten     bool  // the buffer has taken bytes or a size since the last such close
 
-	otherWrote uint64 // log index of another mount's last write while this File existed; 0: none
-	truncGen   uint64 // the highest known Inode.TruncGen
+	otherWriteIndex uint64 // log index of another mount's last write while this File existed; 0: none
+	truncGen        uint64 // the highest known Inode.TruncGen
 
 	records  []uint64        // numbers of the file's journal records that are not revoked, in order
 	recorded bool            // nothing has changed since the newest record was written
 	journal  []JournalRecord // records that fs/vfs has yet to write to the journal
 
-	err      error // the newest error
-	untaken  error // see TakeError
-	failures int   // failed flushes in a row
+	lastErr    error // the newest error
+	untakenErr error // see TakeError
+	failures   int   // failed flushes in a row
 }
 
 // changeSet holds the writes between two flushes. Its bytes are of two kinds: those with known offsets, and the tail,
 // which is appended bytes that have no offset yet. If it has both kinds, the tail is older, and is committed first.
 type changeSet struct {
-	tail     []byte         // appended bytes; the commit determines their offset
-	bytes    writeBuffer    // written bytes with known offsets
-	appends  []Range        // which of them were appended during a delegation; sorted and disjoint
-	unknown  *unknownCommit // an earlier commit that may have applied this change, or a part of it
-	extend   int64          // size to which truncate or fallocate has extended the file; 0: none
-	mtime    meta.Time      // time of the last write; 0: none
-	attrs    meta.SetAttr   // attributes that programs on this mount have set
-	leading  meta.SetAttr   // the value of "attrs" at the last write; see takeLeadingAttrs
-	follows  uint64         // the newest journal record at the last write; "leading" supersedes its attributes
-	covers   uint64         // the journal records up to this number have nothing of later changes
-	promised bool           // a close has reported success for some of it
+	tail          []byte         // appended bytes; the commit determines their offset
+	bytes         writeBuffer    // written bytes with known offsets
+	appends       []Range        // which of them were appended during a delegation; sorted and disjoint
+	unknown       *unknownCommit // an earlier commit that may have applied this change, or a part of it
+	extend        int64          // size to which truncate or fallocate has extended the file; 0: none
+	mtime         meta.Time      // time of the last write; 0: none
+	attrs         meta.SetAttr   // attributes that programs on this mount have set
+	leading       meta.SetAttr   // the value of "attrs" at the last write; see takeLeadingAttrs
+	followsRecord uint64         // the newest journal record at the last write; "leading" supersedes its attributes
+	coversRecord  uint64         // the journal records up to this number have nothing of later changes
+	closeAcked    bool           // a close has reported success for some of it
 	changeAge
 }
 
@@ -77,12 +77,12 @@ type changeSet struct {
 // could overwrite such newer blocks, or append the bytes twice. So the next flush first finds out whether the commit
 // was applied (the action QueryOutcome).
 type unknownCommit struct {
-	op      *meta.Commit
-	over    uint64 // views up to this index do not contain the op
-	session uint64 // in which it was proposed
-	from    int64  // the op commits the flush's bytes before this offset
-	last    bool   // it was the flush's last op, which sets the mtime and all attributes
-	tail    bool   // the op commits only appended bytes that had no offset before
+	op          *meta.Commit
+	notInIndex  uint64 // views up to this index do not contain the op
+	session     uint64 // in which it was proposed
+	committedTo int64  // the op commits the flush's bytes before this offset
+	last        bool   // it was the flush's last op, which sets the mtime and all attributes
+	tail        bool   // the op commits only appended bytes that had no offset before
 	meta.UnknownOutcome
 }
 
@@ -90,7 +90,7 @@ type unknownCommit struct {
 // the case if this mount was the last writer, and the file has exactly the size that the op gives it. Otherwise it
 // returns 0.
 func (u *unknownCommit) appendedBytes(st meta.Inode) int64 {
-	if u == nil || st.Writer != u.session || st.DataGen <= u.over || st.Size != u.op.End {
+	if u == nil || st.Writer != u.session || st.DataGen <= u.notInIndex || st.Size != u.op.End {
 		return 0
 	}
 	return u.op.End - u.op.AppendAt
@@ -128,7 +128,7 @@ func (f *File) Stuck() bool {
 	if f.failures == 0 {
 		return false
 	}
-	switch fault.KindOf(f.err) {
+	switch fault.KindOf(f.lastErr) {
 	case fault.Unreachable, fault.Timeout, fault.CutOff, fault.ReadOnly, fault.Canceled, fault.Closed, fault.Busy,
 		fault.Conflict, fault.Ended, fault.NotLeader:
 		return false
@@ -137,7 +137,7 @@ func (f *File) Stuck() bool {
 }
 
 // WaitsForRoom reports whether the file is stuck because the drive is full.
-func (f *File) WaitsForRoom() bool { return f.Stuck() && fault.KindOf(f.err) == fault.NoSpace }
+func (f *File) WaitsForRoom() bool { return f.Stuck() && fault.KindOf(f.lastErr) == fault.NoSpace }
 
 // Cost returns the memory that the uncommitted bytes take.
 func (f *File) Cost() int64 {
@@ -171,13 +171,13 @@ func (f *File) uncommittedEnd() int64 {
 
 // Write copies p into the buffer at off. If the buffer has appended bytes that have no offset yet, p might overlap
 // them. Write then does nothing and returns false; the caller must flush the file and try again.
-func (f *File) Write(at EventContext, off int64, p []byte) bool {
+func (f *File) Write(ev EventContext, off int64, p []byte) bool {
 	if len(f.buffered.tail) > 0 {
 		return false
 	}
-	f.stampAge(at)
+	f.stampAge(ev)
 	f.buffered.bytes.write(off, p)
-	f.touch(at)
+	f.touch(ev)
 	return true
 }
 
@@ -186,40 +186,40 @@ func (f *File) Write(at EventContext, off int64, p []byte) bool {
 // commit. That requires that no flush is in progress, that the buffer has no other bytes and no new size, and that the
 // tail has room. If a requirement is not met, Append does nothing and returns false; the caller must flush the file and
 // try again.
-func (f *File) Append(at EventContext, p []byte) bool {
-	f.stampAge(at)
+func (f *File) Append(ev EventContext, p []byte) bool {
+	f.stampAge(ev)
 	c := &f.buffered
-	switch place := f.AppendOffset(); {
-	case place != AtEnd:
-		c.markAppended(place, place+int64(len(p)))
-		c.bytes.write(place, p)
+	switch offset := f.AppendOffset(); {
+	case offset != AtEnd:
+		c.markAppended(offset, offset+int64(len(p)))
+		c.bytes.write(offset, p)
 	case c.bytes.empty() && len(f.flushes) == 0 && c.extend == 0 && len(c.tail)+len(p) <= max(tailMax, len(p)):
 		c.tail = append(c.tail, p...)
 	default:
 		return false
 	}
 
-	f.touch(at)
+	f.touch(ev)
 	return true
 }
 
 // Grow extends the file to at least the given size, and updates its times. If keepSize is true, it only updates the
 // times. If the buffer has appended bytes that have no offset yet, Grow does nothing and returns false.
-func (f *File) Grow(at EventContext, end int64, keepSize bool) bool {
+func (f *File) Grow(ev EventContext, end int64, keepSize bool) bool {
 	if len(f.buffered.tail) > 0 {
 		return false
 	}
-	f.stampAge(at)
+	f.stampAge(ev)
 	if !keepSize && (!f.delegated || end > max(f.committedSize, f.uncommittedEnd())) {
 		f.buffered.extend = max(f.buffered.extend, end)
 	}
-	f.touch(at)
+	f.touch(ev)
 	return true
 }
 
 // SetAttrs stores attributes for the next commit. That is allowed only while the file is delegated. Otherwise SetAttrs
 // does nothing and returns false, and the caller must propose an op that sets the attributes.
-func (f *File) SetAttrs(at EventContext, s meta.SetAttr) bool {
+func (f *File) SetAttrs(ev EventContext, s meta.SetAttr) bool {
 	if !f.delegated || f.isEndingDelegation() {
 		return false
 	}
@@ -227,30 +227,30 @@ func (f *File) SetAttrs(at EventContext, s meta.SetAttr) bool {
 		f.buffered.mtime = 0
 	}
 	f.buffered.attrs = f.buffered.attrs.Merge(s)
-	f.noteChange(at)
+	f.noteChange(ev)
 	return true
 }
 
 // KillPriv makes the next commit remove the setuid and setgid bits.
-func (f *File) KillPriv(at EventContext) {
-	f.buffered.attrs = f.buffered.attrs.Merge(meta.SetAttr{Ino: f.Ino, Mask: meta.KillPriv, Time: at.time()})
+func (f *File) KillPriv(ev EventContext) {
+	f.buffered.attrs = f.buffered.attrs.Merge(meta.SetAttr{Ino: f.Ino, Mask: meta.KillPriv, Time: ev.time()})
 }
 
 // touch updates the file's mtime after a write.
-func (f *File) touch(at EventContext) {
-	f.buffered.mtime = max(at.time(), f.buffered.mtime+1)
+func (f *File) touch(ev EventContext) {
+	f.buffered.mtime = max(ev.time(), f.buffered.mtime+1)
 	f.buffered.attrs.Mask &^= meta.SetMtime // this write is newer than an mtime that was set before
 	f.buffered.leading = f.buffered.attrs
-	f.buffered.follows = f.lastRecord()
+	f.buffered.followsRecord = f.lastRecord()
 	f.rewritten = true
-	f.noteChange(at)
+	f.noteChange(ev)
 }
 
-func (f *File) noteChange(at EventContext) {
+func (f *File) noteChange(ev EventContext) {
 	f.edits++
-	f.last = at.Now
-	if f.first.IsZero() {
-		f.first = at.Now
+	f.lastChange = ev.Now
+	if f.firstChange.IsZero() {
+		f.firstChange = ev.Now
 	}
 	f.endQueued = false
 	f.closed = false
@@ -282,7 +282,7 @@ func combineAttrs(a, b meta.SetAttr) meta.SetAttr {
 }
 
 // AttrsCommitted records that an op has set the attributes s, which an earlier call of File.Attrs returned.
-func (f *File) AttrsCommitted(at EventContext, s meta.SetAttr) {
+func (f *File) AttrsCommitted(ev EventContext, s meta.SetAttr) {
 	if f.Attrs() == s {
 		f.buffered.attrs = meta.SetAttr{}
 		f.buffered.leading = meta.SetAttr{}
@@ -291,7 +291,7 @@ func (f *File) AttrsCommitted(at EventContext, s meta.SetAttr) {
 			f.retries[i].leading = meta.SetAttr{}
 		}
 	}
-	f.renewRecord(at)
+	f.renewRecord(ev)
 }
 
 // NoteCtime records that an op has changed an attribute of the file at time t. It keeps the next commit from setting an
@@ -343,20 +343,20 @@ func (f *File) CanEmptyUnflushed() (cutTail int, ok bool) {
 // Truncate tries to set the file's size in the buffer alone, without an op. That works if the file is delegated and the
 // new size cuts off no committed bytes. Otherwise Truncate returns false. The caller must then propose an op that sets
 // the size, and report the result by calling Truncated or TruncateFailed.
-func (f *File) Truncate(at EventContext, size int64) bool {
+func (f *File) Truncate(ev EventContext, size int64) bool {
 	f.resizing = !f.delegated || f.maxLogSize > size
 	if f.resizing {
 		return false
 	}
 
 	f.truncateBuffer(size)
-	f.stampAge(at)
+	f.stampAge(ev)
 	if size > max(f.committedSize, f.uncommittedEnd()) {
 		f.buffered.extend = size
 	}
 
-	f.touch(at)
-	f.renewRecord(at)
+	f.touch(ev)
+	f.renewRecord(ev)
 	return true
 }
 
@@ -366,7 +366,7 @@ func (f *File) MustLogEmptying() { f.maxLogSize = max(f.maxLogSize, 1) }
 // Truncated records that op has changed the file's size. cutTail is the number of appended bytes
 // without an offset that op has made obsolete, as TailCutBy returned it before op. Bytes that were appended during op
 // stay.
-func (f *File) Truncated(at EventContext, op meta.SetAttr, cutTail int) {
+func (f *File) Truncated(ev EventContext, op meta.SetAttr, cutTail int) {
 	size := op.Size
 	cutTail = min(cutTail, len(f.buffered.tail)) // the tail is dropped if the mount loses its locks meanwhile
 	f.buffered.tail = f.buffered.tail[cutTail:]
@@ -381,7 +381,7 @@ func (f *File) Truncated(at EventContext, op meta.SetAttr, cutTail int) {
 	f.buffered.appends = nil
 	f.committedSize = size
 	f.maxLogSize = size
-	f.renewRecord(at)
+	f.renewRecord(ev)
 }
 
 // afterTruncation updates attributes that wait for a commit, and are older than the truncation op. Otherwise the commit
@@ -440,7 +440,7 @@ func (f *File) dropPending() {
 	f.revokeRecords(infinity)
 	f.buffered = changeSet{}
 	f.retries = nil
-	f.first = time.Time{}
+	f.firstChange = time.Time{}
 }
 
 // Discard drops all changes. It is for a file that has been removed and closed. While a flush is in progress, it does
@@ -456,30 +456,30 @@ func (f *File) Discard() bool {
 // LoseLocks is called when this mount has lost its locks on the file. Another mount may hold them by now, so LoseLocks
 // drops the uncommitted changes, and reports whether there were any. If there were, every open handle gets the given
 // error.
-func (f *File) LoseLocks(why error) bool {
+func (f *File) LoseLocks(reason error) bool {
 	if !f.Unflushed() {
 		return false
 	}
 
 	f.dropPending()
 	for _, fl := range f.flushes {
-		fl.lost = why
+		fl.lostErr = reason
 	}
-	f.setError(why)
+	f.setError(reason)
 	return true
 }
 
 func (f *File) setError(err error) {
-	f.err = err
-	f.untaken = err
+	f.lastErr = err
+	f.untakenErr = err
 }
 
 // TakeError returns the newest error since its last call, or nil. The caller must report it to every open handle.
 func (f *File) TakeError() (err error) {
-	err = f.untaken
-	f.untaken = nil
+	err = f.untakenErr
+	f.untakenErr = nil
 	return err
 }
 
 // LastError returns the newest error, which is mostly that of a flush.
-func (f *File) LastError() error { return f.err }
+func (f *File) LastError() error { return f.lastErr }

@@ -235,8 +235,8 @@ func TestAnAppendThatHappenedUnheard(t *testing.T) {
 // The first op of a series has happened without an answer. Only the rest is committed again.
 func TestAPartThatHappenedUnheard(t *testing.T) {
 	l := newLab(t)
-	l.write(0, strings.Repeat("a", gatherBelow))
-	l.write(1<<20, strings.Repeat("b", gatherBelow))
+	l.write(0, strings.Repeat("a", sharedExtentBelow))
+	l.write(1<<20, strings.Repeat("b", sharedExtentBelow))
 	answers := 0
 	l.answer = func(a ActionResult) ActionResult {
 		if _, ok := a.(ProposeResult); !ok {
@@ -270,7 +270,7 @@ func TestAPartThatHappenedUnheard(t *testing.T) {
 // may have freed the extents meanwhile. So the next commit names new ones.
 func TestExtentsOfAnUnknownOutcomeAreNeverProposedAgain(t *testing.T) {
 	l := newLab(t)
-	l.write(0, strings.Repeat("a", gatherBelow))
+	l.write(0, strings.Repeat("a", sharedExtentBelow))
 	l.answer = func(a ActionResult) ActionResult {
 		if _, ok := a.(ProposeResult); !ok {
 			return a
@@ -292,8 +292,8 @@ func TestExtentsOfAnUnknownOutcomeAreNeverProposedAgain(t *testing.T) {
 // A peer that has restarted before it synced may have lost what it was given. It is placed again, and synced then.
 func TestAPeerRestartsBeforeItSyncs(t *testing.T) {
 	l := newLab(t)
-	l.write(0, strings.Repeat("a", gatherBelow))
-	l.write(1<<20, strings.Repeat("b", gatherBelow)) // an extent of its own: the sync is a request of its own
+	l.write(0, strings.Repeat("a", sharedExtentBelow))
+	l.write(1<<20, strings.Repeat("b", sharedExtentBelow)) // an extent of its own: the sync is a request of its own
 	restarts := 0
 	l.answer = func(a ActionResult) ActionResult {
 		if _, ok := a.(SyncResult); !ok || restarts == 1 {

@@ -29,13 +29,13 @@ const infinity = math.MaxInt64
 type Flush struct {
 	changeSet
 	end           int64  // the file has at least this size afterwards; 0: no effect on the size
-	syncAsked     bool   // see FlushOptions.Sync
-	together      bool   // see FlushOptions.Together
+	syncRequested bool   // see FlushOptions.Sync
+	sharesSync    bool   // see FlushOptions.Together
 	endDelegation bool   // give up the delegation with the commit
 	record        uint64 // the commit makes the journal records up to this number obsolete; 0: none
 	shared        bool   // a reader may still use the memory of the bytes, so it must not be reused
-	lost          error  // if not nil, the reason why the bytes must be dropped; see LoseLocks
-	size          int64  // size that the flush's next op expects the file to have
+	lostErr       error  // if not nil, the reason why the bytes must be dropped; see LoseLocks
+	expectedSize  int64  // size that the flush's next op expects the file to have
 	moved         []byte // appended bytes that need a new offset, because another mount changed the size
 
 	// after is an earlier flush that must end before this flush reads old blocks, or nil; see changesBaseOf.
@@ -46,53 +46,53 @@ type Flush struct {
 
 	logged *blockstore.Extent // every op that names this extent carries it; may be nil
 
-	window      bool      // it was started for a full window
+	isWindow    bool      // it was started for a full window
 	gathers     bool      // it may wait for the next flush, and join it; see gather.go
 	gatherUntil time.Time // zero before the first such wait
 
 	try commitTry
 
-	done  bool  // nothing is left to do: an earlier op, whose answer was lost, has committed everything
-	from  int64 // bytes before this offset are committed
-	ended bool
-	err   error
+	allCommitted bool  // nothing is left to do: an earlier op, whose answer was lost, has committed everything
+	committedTo  int64 // bytes before this offset are committed
+	ended        bool
+	err          error
 }
 
 // commitTry has the state of one try to commit a flush. A try fails if another mount changes the file meanwhile.
 type commitTry struct {
-	n            int            // number of earlier tries
+	retries      int            // number of earlier tries
 	first        bool           // no earlier flush was in progress when this try read the file's state
 	contended    bool           // other mounts write to the file, so this try reads FileStateResult.Under
-	built        bool           // this try has read the file's state, and the field "base" is set
+	hasBase      bool           // this try has read the file's state, and the field "base" is set
 	base         commitBase     // the state on which the commit builds
-	old          []PartialBlock // existing blocks that must still be read
-	hard         bool           // see PlacePayloads.Hard
+	toFetch      []PartialBlock // existing blocks that must still be read
+	withSync     bool           // see PlacePayloads.Hard
 	syncDone     bool           // at least one holder of each extent has synced it
 	ready        bool           // the bytes are placed, so the flush can join others
 	maybeApplied *meta.Commit   // a failed op that may still be applied
 
-	chunks   []commitChunk // extents that are still to be committed; nil before the first proposal
-	most     int           // limit on the extents in one op; 0 before the first proposal
-	proposal *pendingCommit
+	chunks      []commitChunk // extents that are still to be committed; nil before the first proposal
+	extentLimit int           // limit on the extents in one op; 0 before the first proposal
+	proposal    *pendingCommit
 }
 
 // commitBase is the state on which a commit builds.
 type commitBase struct {
-	index   uint64 // log index of that state
-	inode   meta.Inode
-	session uint64
-	level   uint32
-	under   extent.Map
+	index    uint64 // log index of that state
+	inode    meta.Inode
+	session  uint64
+	level    uint32
+	replaced extent.Map
 }
 
 // pendingCommit is an op that has been proposed but not answered, so its log index is unknown. The field "over" is the
 // index of the view on which the op builds. Views up to that index do not contain the op.
 type pendingCommit struct {
-	op     *meta.Commit
-	over   uint64
-	chunks int
-	last   bool
-	from   int64 // where the bytes begin that are left for later ops
+	op          *meta.Commit
+	baseIndex   uint64
+	chunks      int
+	last        bool
+	committedTo int64 // where the bytes begin that are left for later ops
 }
 
 // FlushOptions selects what a flush does.
@@ -103,10 +103,10 @@ type FlushOptions struct {
 }
 
 // Delegate records that only this mount may change the file. The argument is the file's committed size.
-func (f *File) Delegate(base int64) {
+func (f *File) Delegate(size int64) {
 	f.delegated = true
-	f.committedSize = base
-	f.maxLogSize = base
+	f.committedSize = size
+	f.maxLogSize = size
 }
 
 // Delegated reports whether this mount alone may change the file.
@@ -147,16 +147,16 @@ func (f *File) QueueEnd() bool {
 
 // EndIfQueued ends the delegation if the mark of QueueEnd is still set, and reports whether it did.
 func (f *File) EndIfQueued() bool {
-	left := f.endQueued && f.delegated && !f.Unflushed()
-	f.delegated = f.delegated && !left
+	ended := f.endQueued && f.delegated && !f.Unflushed()
+	f.delegated = f.delegated && !ended
 	f.endQueued = false
-	return left
+	return ended
 }
 
 // TakeFlush starts a flush of all pending changes, or returns nil if there are none. Some changes must be committed
 // separately, such as those left over from failed flushes (File.retries). In that case it takes only the oldest change,
 // and the caller must call it again while Pending returns true.
-func (f *File) TakeFlush(h FlushOptions) *Flush {
+func (f *File) TakeFlush(opts FlushOptions) *Flush {
 	c := &f.buffered
 	if len(f.retries) > 0 {
 		c = &f.retries[0]
@@ -165,10 +165,10 @@ func (f *File) TakeFlush(h FlushOptions) *Flush {
 		return nil
 	}
 
-	fl := &Flush{syncAsked: h.Sync, together: h.Together}
+	fl := &Flush{syncRequested: opts.Sync, sharesSync: opts.Together}
 	if len(c.tail) > 0 && (!c.bytes.empty() || c.extend > 0) {
 		fl.changeSet = changeSet{
-			tail: c.tail, unknown: c.unknown, mtime: c.mtime, changeAge: c.changeAge, promised: c.promised,
+			tail: c.tail, unknown: c.unknown, mtime: c.mtime, changeAge: c.changeAge, closeAcked: c.closeAcked,
 		}
 		fl.takeLeadingAttrs(c)
 		c.tail = nil
@@ -178,7 +178,7 @@ func (f *File) TakeFlush(h FlushOptions) *Flush {
 
 	fl.changeSet = *c
 	if len(f.retries) > 0 {
-		fl.record = f.recordUpTo(fl.covers)
+		fl.record = f.recordUpTo(fl.coversRecord)
 		f.retries = f.retries[1:]
 		if !f.Pending() {
 			fl.record = f.lastRecord()
@@ -187,8 +187,8 @@ func (f *File) TakeFlush(h FlushOptions) *Flush {
 	}
 
 	f.buffered = changeSet{}
-	f.first = time.Time{}
-	fl.endDelegation = h.EndDelegation && f.delegated
+	f.firstChange = time.Time{}
+	fl.endDelegation = opts.EndDelegation && f.delegated
 	fl.record = f.lastRecord()
 	return f.startFlush(fl)
 }
@@ -221,18 +221,18 @@ func (f *File) TakeFullWindow(maxBytes int64) *Flush {
 
 func (f *File) takeWindow(w int64) *Flush {
 	c := &f.buffered
-	fl := &Flush{window: true}
+	fl := &Flush{isWindow: true}
 	from, to := w*WindowBytes, (w+1)*WindowBytes
 	fl.changeSet = changeSet{bytes: c.bytes.takeWindow(w), appends: clipRanges(c.appends, from, to), mtime: c.mtime}
 	c.appends = append(clipRanges(c.appends, 0, from), clipRanges(c.appends, to, infinity)...)
-	fl.promised = c.promised
+	fl.closeAcked = c.closeAcked
 	fl.changeAge = c.changeAge
 	fl.takeLeadingAttrs(c)
 
 	if c.bytes.empty() {
 		c.mtime = 0
-		c.promised = false
-		f.first = time.Time{}
+		c.closeAcked = false
+		f.firstChange = time.Time{}
 	}
 	return f.startFlush(fl)
 }
@@ -244,7 +244,7 @@ func (f *File) takeWindow(w int64) *Flush {
 func (c *changeSet) takeLeadingAttrs(rest *changeSet) {
 	c.attrs = rest.leading
 	c.leading = rest.leading
-	c.follows = rest.follows
+	c.followsRecord = rest.followsRecord
 	if rest.attrs == rest.leading {
 		rest.attrs = meta.SetAttr{}
 	}
@@ -253,9 +253,9 @@ func (c *changeSet) takeLeadingAttrs(rest *changeSet) {
 
 func (f *File) startFlush(fl *Flush) *Flush {
 	fl.end = max(fl.extend, fl.bytes.end())
-	fl.size = f.committedSize
+	fl.expectedSize = f.committedSize
 	for _, earlier := range f.flushes {
-		fl.size = max(fl.size, earlier.end)
+		fl.expectedSize = max(fl.expectedSize, earlier.end)
 	}
 
 	runs := fl.bytes.allRuns()
@@ -292,13 +292,13 @@ func (f *File) previousFlush(fl *Flush) *Flush {
 // "idle", or if a change has waited for busyMax. The result "failing" says that this flush will be the retry of a
 // failed one. In that case FlushDue also postpones the next retry, for longer after each failure.
 func (f *File) FlushDue(now time.Time, idle time.Duration) (due, failing bool) {
-	rested := len(f.flushes) == 0 && now.Sub(f.last) >= idle
-	busy := f.storingFlushes() < flushesMax && !f.first.IsZero() && now.Sub(f.first) >= busyMax
-	due = f.Pending() && !f.delayed && (rested || busy)
+	isIdle := len(f.flushes) == 0 && now.Sub(f.lastChange) >= idle
+	busy := f.storingFlushes() < flushesMax && !f.firstChange.IsZero() && now.Sub(f.firstChange) >= busyMax
+	due = f.Pending() && !f.delayed && (isIdle || busy)
 	failing = due && f.failures > 0
 	if failing {
-		f.last = now.Add(idle * time.Duration(min(f.failures, 8)-1))
-		f.first = f.last
+		f.lastChange = now.Add(idle * time.Duration(min(f.failures, 8)-1))
+		f.firstChange = f.lastChange
 	}
 	return due, failing
 }
@@ -328,7 +328,7 @@ func (f *File) endFlush(fl *Flush, err error, gone bool) EndFlush {
 		}
 		fl.bytes = writeBuffer{}
 		f.revokeRecords(fl.record)
-	case fl.lost != nil:
+	case fl.lostErr != nil:
 		end.Dropped = true
 		f.removeFlush(fl)
 		f.revokeRecords(fl.record)
@@ -361,15 +361,15 @@ func (f *File) requeueFailed() {
 	f.retries = nil
 
 	for _, fl := range failed {
-		if fl.lost == nil { // otherwise the bytes are dropped; the open handles already have the error
-			covers := fl.covers
-			fl.covers = 0 // only the last part completes a record
-			f.mergeChanges(fl.changeSet, fl.from)
+		if fl.lostErr == nil { // otherwise the bytes are dropped; the open handles already have the error
+			covers := fl.coversRecord
+			fl.coversRecord = 0 // only the last part completes a record
+			f.mergeChanges(fl.changeSet, fl.committedTo)
 			if len(fl.moved) > 0 {
-				f.mergeChanges(changeSet{tail: fl.moved, mtime: fl.mtime, promised: fl.promised,
+				f.mergeChanges(changeSet{tail: fl.moved, mtime: fl.mtime, closeAcked: fl.closeAcked,
 					changeAge: fl.changeAge}, 0)
 			}
-			f.buffered.covers = max(f.buffered.covers, covers)
+			f.buffered.coversRecord = max(f.buffered.coversRecord, covers)
 		}
 	}
 
@@ -394,38 +394,38 @@ func (f *File) mergeChanges(c changeSet, from int64) {
 		}
 	}
 
-	o := &f.buffered
-	apart := !o.empty() && (o.copy != c.copy || o.isUnmergeable() || c.isUnmergeable())
-	if apart || (len(c.tail) > 0 && (!o.bytes.empty() || o.extend > 0)) {
-		f.retries = append(f.retries, *o)
-		*o = changeSet{}
+	older := &f.buffered
+	keepApart := !older.empty() && (older.conflictCopy != c.conflictCopy || older.isUnmergeable() || c.isUnmergeable())
+	if keepApart || (len(c.tail) > 0 && (!older.bytes.empty() || older.extend > 0)) {
+		f.retries = append(f.retries, *older)
+		*older = changeSet{}
 	}
 
-	if !o.hasData() {
-		o.changeAge = c.changeAge
+	if !older.hasData() {
+		older.changeAge = c.changeAge
 	} else if c.hasData() {
-		o.changeAge = o.mergedWith(c.changeAge)
+		older.changeAge = older.mergedWith(c.changeAge)
 	}
 
 	for _, r := range c.bytes.runsAfter(from) {
-		o.bytes.write(r.off, r.data)
+		older.bytes.write(r.off, r.data)
 	}
-	o.appends = mergeRanges(append(o.appends, c.appends...))
-	o.tail = append(o.tail, c.tail...)
-	if o.unknown == nil { // keep the oldest unanswered commit
-		o.unknown = c.unknown
+	older.appends = mergeRanges(append(older.appends, c.appends...))
+	older.tail = append(older.tail, c.tail...)
+	if older.unknown == nil { // keep the oldest unanswered commit
+		older.unknown = c.unknown
 	}
-	o.extend = max(o.extend, c.extend)
-	o.covers = max(o.covers, c.covers)
-	o.promised = o.promised || c.promised
-	o.mergeAttrs(&c)
+	older.extend = max(older.extend, c.extend)
+	older.coversRecord = max(older.coversRecord, c.coversRecord)
+	older.closeAcked = older.closeAcked || c.closeAcked
+	older.mergeAttrs(&c)
 }
 
 // mergeAttrs merges the attributes and the mtime of a newer change into c.
 func (c *changeSet) mergeAttrs(newer *changeSet) {
 	if newer.mtime != 0 || newer.cost() > 0 {
 		c.leading = combineAttrs(c.attrs, newer.leading)
-		c.follows = cmp.Or(newer.follows, c.follows)
+		c.followsRecord = cmp.Or(newer.followsRecord, c.followsRecord)
 		c.leading.Mask &^= meta.SetMtime
 	}
 
@@ -442,41 +442,41 @@ func (c *changeSet) mergeAttrs(newer *changeSet) {
 // handleOutcome handles the answer to the action QueryOutcome, which tells whether an earlier, unanswered commit was
 // applied. If the answer is an error, the flush fails, and the next flush asks again. But fault.Ended means that the
 // outcome can never be found out. The next flush then commits the bytes without asking, perhaps a second time.
-func (f *File) handleOutcome(fl *Flush, t OutcomeResult) error {
-	if t.Err != nil && !errors.Is(t.Err, fault.Ended) {
-		return t.Err
+func (f *File) handleOutcome(fl *Flush, answer OutcomeResult) error {
+	if answer.Err != nil && !errors.Is(answer.Err, fault.Ended) {
+		return answer.Err
 	}
 
 	u := fl.unknown
 	fl.unknown = nil
 	switch {
-	case !t.Happened:
+	case !answer.Happened:
 	case u.tail:
 		fl.tail = fl.tail[u.op.End-u.op.AppendAt:]
-		f.addOverlay(u.op, t.Index, nil)
+		f.addOverlay(u.op, answer.Index, nil)
 		f.growCommittedSize(u.op)
 	default:
-		f.recordApplied(fl, u, t.Index)
+		f.recordApplied(fl, u, answer.Index)
 	}
-	return t.Err
+	return answer.Err
 }
 
 // recordApplied records that the unanswered commit u was applied at index. It may have committed the whole flush, or
 // only the bytes before u.from.
 func (f *File) recordApplied(fl *Flush, u *unknownCommit, index uint64) {
-	f.addOverlay(u.op, index, fl.writtenRanges(u.from))
+	f.addOverlay(u.op, index, fl.writtenRanges(u.committedTo))
 	f.growCommittedSize(u.op)
-	fl.size = max(fl.size, u.op.End)
+	fl.expectedSize = max(fl.expectedSize, u.op.End)
 	f.maxLogSize = max(f.maxLogSize, f.committedSize)
 
-	fl.done = u.last
-	if fl.done {
+	fl.allCommitted = u.last
+	if fl.allCommitted {
 		fl.endDelegation = fl.endDelegation || u.op.EndDelegation
 		return
 	}
-	fl.bytes = fl.bytes.copyAfter(u.from)
+	fl.bytes = fl.bytes.copyAfter(u.committedTo)
 	fl.parts = newParts(cutIntoPieces(fl.bytes.allRuns()))
 }
 
 // Lost reports whether the bytes of the flush must be dropped.
-func (fl *Flush) Lost() bool { return fl.lost != nil }
+func (fl *Flush) Lost() bool { return fl.lostErr != nil }

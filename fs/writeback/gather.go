@@ -27,7 +27,7 @@ func (f *File) Hurry() *Flush {
 // then frees nearly all memory of the file, and saves a commit.
 func (f *File) Streaming() bool {
 	n := len(f.flushes)
-	return n > 0 && f.flushes[n-1].window && !f.flushes[n-1].ended && f.buffered.cost() < WindowBytes
+	return n > 0 && f.flushes[n-1].isWindow && !f.flushes[n-1].ended && f.buffered.cost() < WindowBytes
 }
 
 // storingFlushes returns the number of flushes in progress, without one that only waits for the next.
@@ -40,12 +40,12 @@ func (f *File) storingFlushes() int {
 
 // gather returns the next action of the oldest flush, which is ready for its commit. It returns nil if the flush must
 // propose that commit now.
-func (f *File) gather(at EventContext, fl *Flush) FlushAction {
+func (f *File) gather(ev EventContext, fl *Flush) FlushAction {
 	if !fl.gathers || !fl.isJoinable() {
 		return nil
 	}
 	if fl.gatherUntil.IsZero() {
-		fl.gatherUntil = at.Now.Add(gatherMax)
+		fl.gatherUntil = ev.Now.Add(gatherMax)
 	}
 
 	if len(f.flushes) > 1 {
@@ -59,7 +59,7 @@ func (f *File) gather(at EventContext, fl *Flush) FlushAction {
 		}
 	}
 
-	if left := fl.gatherUntil.Sub(at.Now); left > 0 {
+	if left := fl.gatherUntil.Sub(ev.Now); left > 0 {
 		return AwaitGather{min(left, gatherMax)}
 	}
 	return nil
@@ -67,7 +67,7 @@ func (f *File) gather(at EventContext, fl *Flush) FlushAction {
 
 // isJoinable reports whether the flush is a plain write in its first try.
 func (fl *Flush) isJoinable() bool {
-	return !fl.ended && fl.try.n == 0 && fl.lost == nil && fl.unknown == nil && fl.copy == nil &&
+	return !fl.ended && fl.try.retries == 0 && fl.lostErr == nil && fl.unknown == nil && fl.conflictCopy == nil &&
 		len(fl.tail)+len(fl.appends)+len(fl.moved) == 0
 }
 
@@ -77,29 +77,29 @@ func (fl *Flush) continues(earlier *Flush) bool {
 		return false
 	}
 	a, b := &earlier.try.base, &fl.try.base
-	return !fl.try.built || (a.session == b.session && a.inode.TruncGen == b.inode.TruncGen)
+	return !fl.try.hasBase || (a.session == b.session && a.inode.TruncGen == b.inode.TruncGen)
 }
 
 // joinFlushes moves the changes and extents of fl to the next flush, and ends fl. The bytes of a gathering flush end
 // with a window, so the two flushes share none.
 func (f *File) joinFlushes(fl, next *Flush) {
-	c := fl.changeSet
-	maps.Copy(c.bytes.windows, next.bytes.windows)
-	c.bytes.cost += next.bytes.cost
-	c.extend = next.extend
-	c.covers = next.covers
-	c.promised = c.promised || next.promised
+	joined := fl.changeSet
+	maps.Copy(joined.bytes.windows, next.bytes.windows)
+	joined.bytes.cost += next.bytes.cost
+	joined.extend = next.extend
+	joined.coversRecord = next.coversRecord
+	joined.closeAcked = joined.closeAcked || next.closeAcked
 	if next.hasData() {
-		c.changeAge = c.mergedWith(next.changeAge)
+		joined.changeAge = joined.mergedWith(next.changeAge)
 	}
 
-	next.try.base.under = append(fl.try.base.under, next.try.base.under...)
+	next.try.base.replaced = append(fl.try.base.replaced, next.try.base.replaced...)
 	next.try.contended = next.try.contended && fl.try.contended
 	next.try.base.inode.DataGen = min(next.try.base.inode.DataGen, fl.try.base.inode.DataGen)
 
-	c.mergeAttrs(&next.changeSet)
-	next.changeSet = c
-	next.size = fl.size
+	joined.mergeAttrs(&next.changeSet)
+	next.changeSet = joined
+	next.expectedSize = fl.expectedSize
 	next.end = max(fl.end, next.end)
 	next.parts = append(fl.parts, next.parts...)
 	next.stored = append(fl.stored, next.stored...)

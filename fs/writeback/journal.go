@@ -30,8 +30,8 @@ const (
 )
 
 const (
-	recordBytes = 3 * WindowBytes // limit of one record; a file with more uncommitted bytes is flushed at its close
-	recordRuns  = 256
+	recordBytesMax = 3 * WindowBytes // limit of one record; a file with more uncommitted bytes is flushed at its close
+	recordRunsMax  = 256
 )
 
 // JournalRecord is a journal record. fs/vfs must write it to the journal before it releases its lock on the File.
@@ -52,34 +52,34 @@ func (f *File) TakeJournal() []JournalRecord {
 
 // DelayFlush prepares a KindChanges record with all pending changes of a closed file, so that the flush can be delayed.
 // It returns false if the close must flush the file instead.
-func (f *File) DelayFlush(at EventContext) (ok bool) {
+func (f *File) DelayFlush(ev EventContext) (ok bool) {
 	if f.failures > 0 || len(f.flushes) > 0 {
 		return false
 	}
-	return !f.Pending() || f.prepareRecord(at)
+	return !f.Pending() || f.prepareRecord(ev)
 }
 
 // MayDelay reports whether the file is new, and still so small that its close could leave all bytes to a delayed flush.
 func (f *File) MayDelay() bool {
-	return f.delegated && f.maxLogSize == 0 && len(f.flushes)+len(f.records) == 0 && f.buffered.cost() <= recordBytes
+	return f.delegated && f.maxLogSize == 0 && len(f.flushes)+len(f.records) == 0 && f.buffered.cost() <= recordBytesMax
 }
 
 // QueueDelayed records that the file waits for its delayed flush. It returns false if it waits already, or has no
 // pending changes.
 func (f *File) QueueDelayed() bool {
-	add := f.Pending() && !f.delayed
-	f.delayed = f.delayed || add
+	added := f.Pending() && !f.delayed
+	f.delayed = f.delayed || added
 	f.closed = true
-	f.buffered.promised = f.Pending()
+	f.buffered.closeAcked = f.Pending()
 	f.rewritten = false
-	return add
+	return added
 }
 
 // DequeueDelayed records that the delayed flush begins.
 func (f *File) DequeueDelayed() { f.delayed = false }
 
 // prepareRecord prepares a journal record of all pending changes. It returns false if they do not fit into one record.
-func (f *File) prepareRecord(at EventContext) bool {
+func (f *File) prepareRecord(ev EventContext) bool {
 	if f.recorded && len(f.records) > 0 {
 		return true // the newest record already has all changes
 	}
@@ -88,8 +88,8 @@ func (f *File) prepareRecord(at EventContext) bool {
 	}
 
 	runs := f.buffered.bytes.allRuns()
-	head := wire.AppendUint(wire.AppendUint(nil, uint64(f.Ino)), at.Record)
-	head = wire.AppendUint(head, at.Session)
+	head := wire.AppendUint(wire.AppendUint(nil, uint64(f.Ino)), ev.Record)
+	head = wire.AppendUint(head, ev.Session)
 	head = wire.AppendInt(wire.AppendInt(head, f.buffered.extend), int64(f.buffered.mtime))
 	head = wire.AppendBytes(head, meta.Encode(f.buffered.attrs))
 	head = wire.AppendUint(head, uint64(len(runs)))
@@ -100,29 +100,29 @@ func (f *File) prepareRecord(at EventContext) bool {
 	}
 	parts[0] = head
 
-	f.journal = append(f.journal, JournalRecord{Kind: KindChanges, Parts: parts, Number: at.Record})
-	f.records = append(f.records, at.Record)
+	f.journal = append(f.journal, JournalRecord{Kind: KindChanges, Parts: parts, Number: ev.Record})
+	f.records = append(f.records, ev.Record)
 	f.recorded = true
-	f.buffered.covers = at.Record
+	f.buffered.coversRecord = ev.Record
 	return true
 }
 
 // Recordable reports whether the pending changes fit into one record.
 func (f *File) Recordable() bool {
-	return len(f.retries) == 0 && len(f.buffered.tail) == 0 && f.buffered.bytes.cost <= recordBytes &&
-		len(f.buffered.bytes.allRuns()) <= recordRuns
+	return len(f.retries) == 0 && len(f.buffered.tail) == 0 && f.buffered.bytes.cost <= recordBytesMax &&
+		len(f.buffered.bytes.allRuns()) <= recordRunsMax
 }
 
 // renewRecord replaces the file's journal record after some pending changes were committed or truncated. If the
 // remaining changes do not fit into a record, the old record stays, because it still has the state at the close.
-func (f *File) renewRecord(at EventContext) {
+func (f *File) renewRecord(ev EventContext) {
 	last := f.lastRecord()
 	if last == 0 {
 		return
 	}
 	if f.Pending() {
 		f.recorded = false
-		if !f.prepareRecord(at) {
+		if !f.prepareRecord(ev) {
 			return
 		}
 	}
@@ -214,7 +214,7 @@ func ReadChanges(body []byte) (r RecordedChanges, err error) {
 
 	var runs []byteRun
 	var sizes []int
-	for range d.Count(recordRuns) {
+	for range d.Count(recordRunsMax) {
 		runs = append(runs, byteRun{off: d.Int()})
 		sizes = append(sizes, int(d.Uint32()))
 	}
@@ -248,19 +248,19 @@ func IsRecordCompleted(st meta.Inode, number uint64) bool {
 
 // Replay adds the changes of a record to the File, and reports whether it has prepared a new record for them. No flush
 // may be in progress, because its commit would revoke the new record.
-func (f *File) Replay(at EventContext, r RecordedChanges) bool {
-	f.Adopt(at, r)
-	return f.prepareRecord(at)
+func (f *File) Replay(ev EventContext, r RecordedChanges) bool {
+	f.Adopt(ev, r)
+	return f.prepareRecord(ev)
 }
 
 // Adopt is Replay without a new record.
-func (f *File) Adopt(at EventContext, r RecordedChanges) {
+func (f *File) Adopt(ev EventContext, r RecordedChanges) {
 	rewritten := f.rewritten
-	f.touch(at)
+	f.touch(ev)
 	f.rewritten = rewritten // the record stands for a close
 
-	r.change.promised = true
-	r.change.changeAge = changeAge{index: at.Applied, truncGen: f.truncGen}
+	r.change.closeAcked = true
+	r.change.changeAge = changeAge{index: ev.Applied, truncGen: f.truncGen}
 	r.change.leading = r.change.attrs // the record does not say whether they were set before the bytes
 	f.mergeChanges(r.change, 0)
 	f.buffered.mtime = r.change.mtime

@@ -21,17 +21,17 @@ const yieldTries = 4
 
 // changeAge relates a change to the writes of other mounts.
 type changeAge struct {
-	index     uint64 // a log index from before the change
-	truncGen  uint64 // Inode.TruncGen at that time, or less
-	late      bool
-	overtaken bool
-	copy      *ConflictCopy // if set, the change goes there instead of into the file
+	index        uint64 // a log index from before the change
+	truncGen     uint64 // Inode.TruncGen at that time, or less
+	late         bool
+	overtaken    bool
+	conflictCopy *ConflictCopy // if set, the change goes there instead of into the file
 }
 
 // mergedWith returns the age of two merged changes.
 func (a changeAge) mergedWith(b changeAge) changeAge {
 	return changeAge{min(a.index, b.index), min(a.truncGen, b.truncGen), a.late || b.late, a.overtaken || b.overtaken,
-		a.copy}
+		a.conflictCopy}
 }
 
 // ConflictCopy is a conflict copy that several flushes fill, one after the other.
@@ -43,18 +43,18 @@ type ConflictCopy struct {
 
 func (c *changeSet) hasData() bool { return !c.bytes.empty() || len(c.tail) > 0 || c.extend > 0 }
 
-func (c *changeSet) isLate() bool { return c.late || c.promised }
+func (c *changeSet) isLate() bool { return c.late || c.closeAcked }
 
 // uncommitted returns the changes that are still meant for the file, and for each whether it has bytes or a size.
 func (f *File) uncommitted() iter.Seq2[*changeSet, bool] {
 	return func(yield func(*changeSet, bool) bool) {
 		for _, fl := range f.flushes {
-			if fl.lost == nil && fl.copy == nil && !yield(&fl.changeSet, fl.hasData() || len(fl.moved) > 0) {
+			if fl.lostErr == nil && fl.conflictCopy == nil && !yield(&fl.changeSet, fl.hasData() || len(fl.moved) > 0) {
 				return
 			}
 		}
 		for _, c := range f.pendingChanges() {
-			if !c.empty() && c.copy == nil && !yield(c, c.hasData()) {
+			if !c.empty() && c.conflictCopy == nil && !yield(c, c.hasData()) {
 				return
 			}
 		}
@@ -62,12 +62,12 @@ func (f *File) uncommitted() iter.Seq2[*changeSet, bool] {
 }
 
 // stampAge is called before bytes or a size go into the buffer.
-func (f *File) stampAge(at EventContext) {
+func (f *File) stampAge(ev EventContext) {
 	if f.failures > 0 && f.Cost() == 0 && len(f.flushes) == 0 && !f.hasUnknownCommit() {
 		f.failures = 0 // the bytes that failed were truncated or dropped
 	}
 	if !f.buffered.hasData() {
-		f.buffered.changeAge = changeAge{index: at.Applied, truncGen: f.truncGen}
+		f.buffered.changeAge = changeAge{index: ev.Applied, truncGen: f.truncGen}
 	}
 }
 
@@ -88,7 +88,7 @@ func (f *File) MarkOvertaken() {
 
 // NoteOtherWrite reports a write of another mount, when this peer applies it.
 func (f *File) NoteOtherWrite(index uint64, w meta.WrittenRanges) {
-	f.otherWrote = index
+	f.otherWriteIndex = index
 	f.truncGen = max(f.truncGen, w.TruncGen)
 	for c := range f.uncommitted() {
 		c.overtaken = c.overtaken || w.TruncGen != 0 || c.overlaps(w.Ranges...)
@@ -96,9 +96,11 @@ func (f *File) NoteOtherWrite(index uint64, w meta.WrittenRanges) {
 }
 
 // overlaps reports whether c writes to one of the ranges. Appended bytes do not count, because they move to the end.
-func (c *changeSet) overlaps(ranges ...Range) (yes bool) {
+func (c *changeSet) overlaps(ranges ...Range) (found bool) {
 	check := func(r byteRun) {
-		yes = yes || !slices.ContainsFunc(c.appends, func(a Range) bool { return a.Off <= r.off && r.end() <= a.End })
+		found = found || !slices.ContainsFunc(c.appends, func(a Range) bool {
+			return a.Off <= r.off && r.end() <= a.End
+		})
 	}
 	for _, r := range ranges {
 		if r.End-r.Off <= WindowBytes {
@@ -109,7 +111,7 @@ func (c *changeSet) overlaps(ranges ...Range) (yes bool) {
 			c.bytes.forEachIn(max(r.Off, w*WindowBytes), min(r.End, (w+1)*WindowBytes), check)
 		}
 	}
-	return yes
+	return found
 }
 
 // WriterInfo says what the caller knows about the writes that have led to a state of the file.
@@ -122,7 +124,7 @@ type WriterInfo struct {
 func (f *File) Observe(st meta.Inode, w WriterInfo) {
 	f.truncGen = max(f.truncGen, st.TruncGen)
 	for c := range f.uncommitted() {
-		if c.index < min(w.HeardFrom, st.DataGen) && (w.Foreign || f.otherWrote != 0) {
+		if c.index < min(w.HeardFrom, st.DataGen) && (w.Foreign || f.otherWriteIndex != 0) {
 			c.overtaken = c.overtaken || st.TruncGen > c.truncGen || c.overlaps(Range{End: infinity})
 		}
 	}
@@ -140,12 +142,14 @@ func (f *File) hasConflict() bool {
 
 // Diverting reports whether the file still has changes that belong in a conflict copy.
 func (f *File) Diverting() bool {
-	return f.hasConflict() || (len(f.retries) > 0 && f.retries[0].copy != nil) ||
-		slices.ContainsFunc(f.flushes, func(fl *Flush) bool { return fl.copy != nil })
+	return f.hasConflict() || (len(f.retries) > 0 && f.retries[0].conflictCopy != nil) ||
+		slices.ContainsFunc(f.flushes, func(fl *Flush) bool { return fl.conflictCopy != nil })
 }
 
 // MayCommit reports whether the bytes of fl may still go into the file.
-func (f *File) MayCommit(fl *Flush) bool { return fl.lost == nil && fl.copy == nil && !f.hasConflict() }
+func (f *File) MayCommit(fl *Flush) bool {
+	return fl.lostErr == nil && fl.conflictCopy == nil && !f.hasConflict()
+}
 
 // FollowRefused is called when the log has refused queued commits, which fill a conflict copy up to the offset end. If
 // the uncommitted changes are late, they belong to the same version, and go there too.
@@ -164,7 +168,7 @@ func (f *File) FollowRefused(to *ConflictCopy, end int64) (follows bool) {
 func (f *File) assignToCopy(to *ConflictCopy) {
 	to.size = max(to.size, f.uncommittedEnd())
 	for c := range f.uncommitted() {
-		c.copy = to
+		c.conflictCopy = to
 	}
 
 	f.delegated = false
@@ -175,25 +179,27 @@ func (f *File) assignToCopy(to *ConflictCopy) {
 
 // setAsideDiverted keeps later writes apart from buffered changes that go into a conflict copy.
 func (f *File) setAsideDiverted() {
-	if f.buffered.copy != nil {
+	if f.buffered.conflictCopy != nil {
 		f.retries = append(f.retries, f.buffered)
 		f.buffered = changeSet{}
-		f.first = time.Time{}
+		f.firstChange = time.Time{}
 	}
 }
 
 // divertAction returns the action that puts the changes of the oldest flush into their conflict copy.
 func (f *File) divertAction(fl *Flush) DivertChanges {
-	more := slices.ContainsFunc(f.flushes[1:], func(later *Flush) bool { return later.copy == fl.copy }) ||
-		slices.ContainsFunc(f.retries, func(c changeSet) bool { return c.copy == fl.copy })
-	return DivertChanges{f.Changes(fl, fl.copy.size), fl.copy, more}
+	more := slices.ContainsFunc(f.flushes[1:], func(later *Flush) bool {
+		return later.conflictCopy == fl.conflictCopy
+	}) ||
+		slices.ContainsFunc(f.retries, func(c changeSet) bool { return c.conflictCopy == fl.conflictCopy })
+	return DivertChanges{f.Changes(fl, fl.conflictCopy.size), fl.conflictCopy, more}
 }
 
 // handleDiverted handles the answer to DivertChanges.
 func (fl *Flush) handleDiverted() {
-	fl.copy.size += int64(len(fl.tail) + len(fl.moved))
+	fl.conflictCopy.size += int64(len(fl.tail) + len(fl.moved))
 	unplaceAll(fl.parts) // an earlier try may have stored the bytes for this file
-	fl.done = true
+	fl.allCommitted = true
 	fl.endDelegation = false
 }
 
@@ -205,9 +211,9 @@ func (s ReadFileState) ReplacedBlocks(v meta.View, st meta.Inode) (under extent.
 	}
 
 	read := func(off, n int64) {
-		m, failed := v.Extents(st.Ino, off, n)
+		m, readErr := v.Extents(st.Ino, off, n)
 		under = append(under, m.Slice(off, n)...)
-		err = cmp.Or(err, failed)
+		err = cmp.Or(err, readErr)
 	}
 	if len(s.flush.tail) > 0 {
 		read(extent.Floor(st.Size), extent.Ceil(st.Size)-extent.Floor(st.Size))
@@ -241,21 +247,21 @@ func (f *File) setYield(fl *Flush, op *meta.Commit) {
 	}
 
 	switch {
-	case t.n < yieldTries || fl.isLate():
+	case t.retries < yieldTries || fl.isLate():
 	case t.base.level >= level.OnlyCopy:
 		op.Races = t.base.inode.Ctime
 	default:
-		op.YieldsFrom = t.base.index + 1<<min(t.n, 32)
+		op.YieldsFrom = t.base.index + 1<<min(t.retries, 32)
 	}
 	if t.contended && t.base.level >= level.OnlyCopy {
-		op.Over = meta.Fingerprint(t.base.under, op.Extents)
+		op.Over = meta.Fingerprint(t.base.replaced, op.Extents)
 	}
 }
 
 // setYieldAtOldLevel is yield for a log that can only compare the size and single blocks.
 func (f *File) setYieldAtOldLevel(fl *Flush, op *meta.Commit) {
 	switch st := fl.try.base.inode; {
-	case !fl.isLate() || !fl.try.first || op.Appends() || fl.from > 0 || fl.end <= st.Size:
+	case !fl.isLate() || !fl.try.first || op.Appends() || fl.committedTo > 0 || fl.end <= st.Size:
 	case st.DelegatedTo == 0:
 		op.Append = st.Size == 0
 		op.AppendAt = st.Size

@@ -2,12 +2,12 @@ package writeback
 
 import "sync"
 
-// largeRun is the size from which a run (a range of consecutive written bytes) gets memory for a whole window. Such a
-// run will probably keep growing, and each reallocation would copy it.
-const largeRun = 1 << 20
+// largeRunBytes is the size from which a run (a range of consecutive written bytes) gets memory for a whole window.
+// Such a run will probably keep growing, and each reallocation would copy it.
+const largeRunBytes = 1 << 20
 
-// windows keeps spare arrays of WindowBytes for reuse. The garbage collector frees those that stay unused for long.
-var windows = sync.Pool{New: func() any { return new([WindowBytes]byte) }}
+// windowPool keeps spare arrays of WindowBytes for reuse. The garbage collector frees those that stay unused for long.
+var windowPool = sync.Pool{New: func() any { return new([WindowBytes]byte) }}
 
 // growSlice returns data with room for n more bytes. The capacity doubles, but not beyond limit.
 func growSlice(data []byte, n int, limit int64) []byte {
@@ -15,8 +15,8 @@ func growSlice(data []byte, n int, limit int64) []byte {
 		return data
 	}
 	size := min(int64(max(2*cap(data), len(data)+n)), limit)
-	if size >= largeRun {
-		return append(windows.Get().(*[WindowBytes]byte)[:0], data...)
+	if size >= largeRunBytes {
+		return append(windowPool.Get().(*[WindowBytes]byte)[:0], data...)
 	}
 	return append(make([]byte, 0, size), data...)
 }
@@ -26,7 +26,7 @@ func growSlice(data []byte, n int, limit int64) []byte {
 func recycleWindows(runs []byteRun) {
 	for i := range runs {
 		if cap(runs[i].data) == WindowBytes {
-			windows.Put((*[WindowBytes]byte)(runs[i].data[:WindowBytes]))
+			windowPool.Put((*[WindowBytes]byte)(runs[i].data[:WindowBytes]))
 			runs[i].data = nil
 		}
 	}

@@ -14,34 +14,34 @@ import (
 
 // commitOverlay has the changes of one committed op. It never changes.
 type commitOverlay struct {
-	index   uint64
-	written []Range
-	extents extent.Map
-	end     int64 // the file has at least this size after the op; 0: no effect on the size
-	after   int64 // for an append, the size of the file before it; otherwise 0
-	mtime   meta.Time
-	attrs   meta.SetAttr
+	index    uint64
+	written  []Range
+	extents  extent.Map
+	end      int64 // the file has at least this size after the op; 0: no effect on the size
+	appendAt int64 // for an append, the size of the file before it; otherwise 0
+	mtime    meta.Time
+	attrs    meta.SetAttr
 }
 
 // appliesToSize reports whether the overlay applies to a view in which the file has size bytes. Suppose that another
 // mount has appended, then this mount, and the view has neither append. This mount's overlay alone would leave a gap
 // that reads as zeros, so it does not apply. Hiding this mount's append is allowed, because its writer is still waiting
 // for the release.
-func (o *commitOverlay) appliesToSize(size int64) bool { return o.after <= size }
+func (o *commitOverlay) appliesToSize(size int64) bool { return o.appendAt <= size }
 
 // Range is the bytes [Off, End) of a file.
 type Range = meta.ByteRange
 
 // recordCommit records that this peer has applied the op in p, which belongs to the flush fl.
-func (f *File) recordCommit(fl *Flush, p *pendingCommit, a ProposeResult) {
-	if !a.Visible {
-		f.addOverlay(p.op, a.Result.Index, fl.writtenRanges(p.from))
+func (f *File) recordCommit(fl *Flush, p *pendingCommit, answer ProposeResult) {
+	if !answer.Visible {
+		f.addOverlay(p.op, answer.Result.Index, fl.writtenRanges(p.committedTo))
 	}
-	fl.from = p.from
-	fl.size = max(fl.size, p.op.End)
+	fl.committedTo = p.committedTo
+	fl.expectedSize = max(fl.expectedSize, p.op.End)
 	f.growCommittedSize(p.op)
 	if f.delegated {
-		f.maxLogSize = max(f.committedSize, a.Result.Inode.Size) // earlier unanswered ops can no longer apply
+		f.maxLogSize = max(f.committedSize, answer.Result.Inode.Size) // earlier unanswered ops can no longer apply
 	}
 }
 
@@ -55,7 +55,7 @@ func (f *File) growCommittedSize(op *meta.Commit) {
 // writtenRanges returns the byte ranges that the flush's next op commits: those that are not committed yet, and lie
 // before the given offset.
 func (fl *Flush) writtenRanges(end int64) (list []Range) {
-	for _, r := range fl.bytes.runsAfter(fl.from) {
+	for _, r := range fl.bytes.runsAfter(fl.committedTo) {
 		if c, ok := r.clip(0, end); ok {
 			list = append(list, Range{Off: c.off, End: c.end()})
 		}
@@ -75,7 +75,7 @@ func (f *File) addOverlay(op *meta.Commit, index uint64, written []Range) {
 	o := &commitOverlay{index: index, written: written, extents: op.Extents, end: op.End, mtime: op.Mtime,
 		attrs: op.Attrs}
 	if op.Append {
-		o.after = op.AppendAt
+		o.appendAt = op.AppendAt
 	}
 	f.overlays = append(f.overlays, o)
 }
@@ -102,7 +102,7 @@ func (f *File) Released(index uint64) {
 // the op builds, that change may be the op. lastChange is the log index of the file's last change in the view.
 func (f *File) isAmbiguous(lastChange uint64) bool {
 	for _, fl := range f.flushes {
-		if p := fl.try.proposal; p != nil && lastChange > p.over {
+		if p := fl.try.proposal; p != nil && lastChange > p.baseIndex {
 			return true
 		}
 	}
@@ -155,41 +155,44 @@ func (o ReadOverlay) CopyUncommitted(off int64, p []byte) {
 	}
 }
 
-// Overlay returns the overlay of [off, off+size) for the view with the index "at". st has the file's attributes in that
-// view. ok is false if an op of this mount is still unanswered, and it is uncertain whether the view contains that op.
-// The caller must then wait until a flush has made progress, and call Overlay again.
-func (f *File) Overlay(at uint64, st meta.Inode, off, size int64) (l ReadOverlay, ok bool) {
+// Overlay returns the overlay of [off, off+size) for the view with the index "viewIndex". st has the file's attributes
+// in that view. ok is false if an op of this mount is still unanswered, and it is uncertain whether the view contains
+// that op. The caller must then wait until a flush has made progress, and call Overlay again.
+func (f *File) Overlay(viewIndex uint64, st meta.Inode, off, size int64) (overlay ReadOverlay, ok bool) {
 	if f.isAmbiguous(st.DataGen) {
 		return ReadOverlay{}, false
 	}
 
-	l.End = f.uncommittedEnd()
-	has := st.Size
+	overlay.End = f.uncommittedEnd()
+	viewSize := st.Size
 	for _, o := range f.overlays {
-		if o.index > at && o.appliesToSize(has) {
-			l.Committed = append(l.Committed, o.piecesIn(off, off+size)...)
-			l.End = max(l.End, o.end)
-			has = max(has, o.end)
+		if o.index > viewIndex && o.appliesToSize(viewSize) {
+			overlay.Committed = append(overlay.Committed, o.piecesIn(off, off+size)...)
+			overlay.End = max(overlay.End, o.end)
+			viewSize = max(viewSize, o.end)
 		}
 	}
 
 	for _, fl := range f.flushes {
-		fl.bytes.forEachIn(max(off, fl.from), off+size, func(r byteRun) {
-			l.uncommitted = append(l.uncommitted, r) // a flush's bytes never change, so the reader needs no copy
+		fl.bytes.forEachIn(max(off, fl.committedTo), off+size, func(r byteRun) {
+			// A flush's bytes never change, so the reader needs no copy.
+			overlay.uncommitted = append(overlay.uncommitted, r)
 			fl.shared = true
 		})
 	}
 
 	if f.failures > 0 { // flushes fail, so show the appended bytes without an offset at the file's current end
-		l.End = f.placeTails(st, has, func(tail byteRun) { l.uncommitted = append(l.uncommitted, tail) })
+		overlay.End = f.placeTails(st, viewSize, func(tail byteRun) {
+			overlay.uncommitted = append(overlay.uncommitted, tail)
+		})
 	}
 
 	for _, c := range f.pendingChanges() {
 		c.bytes.forEachIn(off, off+size, func(r byteRun) {
-			l.uncommitted = append(l.uncommitted, byteRun{r.off, slices.Clone(r.data)})
+			overlay.uncommitted = append(overlay.uncommitted, byteRun{r.off, slices.Clone(r.data)})
 		})
 	}
-	return l, true
+	return overlay, true
 }
 
 // placeTails computes where the appended bytes that have no offset yet (the tails) would go if they were committed now.
@@ -224,18 +227,18 @@ func (f *File) pendingChanges() []*changeSet {
 	return append(out, &f.buffered)
 }
 
-func (o *commitOverlay) piecesIn(off, end int64) (ps []ExtentPiece) {
+func (o *commitOverlay) piecesIn(off, end int64) (pieces []ExtentPiece) {
 	for _, w := range o.written {
 		if w.End <= off || w.Off >= end {
 			continue
 		}
 		for _, e := range o.extents {
 			if from, to := max(off, w.Off, e.Off), min(end, w.End, e.End()); from < to {
-				ps = append(ps, ExtentPiece{Range{Off: from, End: to}, e})
+				pieces = append(pieces, ExtentPiece{Range{Off: from, End: to}, e})
 			}
 		}
 	}
-	return ps
+	return pieces
 }
 
 // Read fills p from the offset off, if one run of the buffered bytes covers all of p. It reports whether it did.
@@ -249,12 +252,12 @@ func (f *File) Read(off int64, p []byte) bool {
 	return n == len(p)
 }
 
-// Stat adds this mount's changes to st, which was read from the view with the index "at". It does not update st.Blocks.
-// It reports whether there were any changes.
-func (f *File) Stat(at uint64, st *meta.Inode) (changed bool) {
-	was := *st
+// Stat adds this mount's changes to st, which was read from the view with the index "viewIndex". It does not update
+// st.Blocks. It reports whether there were any changes.
+func (f *File) Stat(viewIndex uint64, st *meta.Inode) (changed bool) {
+	inView := *st
 	for _, o := range f.overlays {
-		if o.index <= at {
+		if o.index <= viewIndex {
 			continue
 		}
 		changed = true
@@ -263,7 +266,7 @@ func (f *File) Stat(at uint64, st *meta.Inode) (changed bool) {
 		} else {
 			// The view lacks an earlier append of another mount. Add only the length of this mount's append, as Stat
 			// did while these bytes were uncommitted.
-			st.Size += o.end - o.after
+			st.Size += o.end - o.appendAt
 		}
 		applyAttrs(st, o.attrs, o.mtime)
 	}
@@ -272,7 +275,7 @@ func (f *File) Stat(at uint64, st *meta.Inode) (changed bool) {
 		return changed
 	}
 
-	st.Size = f.placeTails(was, st.Size, func(byteRun) {})
+	st.Size = f.placeTails(inView, st.Size, func(byteRun) {})
 	for _, fl := range f.flushes {
 		applyAttrs(st, fl.attrs, fl.mtime)
 	}
@@ -298,15 +301,15 @@ func applyAttrs(st *meta.Inode, a meta.SetAttr, written meta.Time) {
 	}
 }
 
-// WrittenBlocks returns the ranges that this mount has written and that the view with the index "at" lacks, rounded to
-// whole blocks. st is the file in that view. The ranges are sorted and disjoint.
-func (f *File) WrittenBlocks(at uint64, st meta.Inode) []Range {
+// WrittenBlocks returns the ranges that this mount has written and that the view with the index "viewIndex" lacks,
+// rounded to whole blocks. st is the file in that view. The ranges are sorted and disjoint.
+func (f *File) WrittenBlocks(viewIndex uint64, st meta.Inode) []Range {
 	var list []Range
 	size := st.Size
 	add := func(off, end int64) { list = append(list, Range{Off: extent.Floor(off), End: extent.Ceil(end)}) }
 
 	for _, o := range f.overlays {
-		if o.index <= at {
+		if o.index <= viewIndex {
 			continue
 		}
 		for _, e := range o.extents {
@@ -316,7 +319,7 @@ func (f *File) WrittenBlocks(at uint64, st meta.Inode) []Range {
 	}
 
 	for _, fl := range f.flushes {
-		for _, r := range fl.bytes.runsAfter(fl.from) {
+		for _, r := range fl.bytes.runsAfter(fl.committedTo) {
 			add(r.off, r.end())
 		}
 	}

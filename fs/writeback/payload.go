@@ -9,26 +9,26 @@ import (
 	"dfs/fs/meta"
 )
 
-// Pieces smaller than gatherBelow share one extent, wherever they are in the file. So a thousand scattered writes of 4
-// KiB need only one request to each peer. The file's map still has an entry for each piece.
-const gatherBelow = 64 << 10
+// Pieces smaller than sharedExtentBelow share one extent, wherever they are in the file. So a thousand scattered writes
+// of 4 KiB need only one request to each peer. The file's map still has an entry for each piece.
+const sharedExtentBelow = 64 << 10
 
 // flushPart is one range of whole blocks that a flush writes (a piece), with its progress. A part is first placed
 // (stored at peers), and then committed. A block of which the program has written only some bytes is called partial.
 // Its other bytes are copied from the file's existing block.
 type flushPart struct {
 	blockRange
-	blocks []int64             // offsets of the partial blocks
-	edges  []meta.PartialBlock // their existing blocks; the commit fails if the file has others by then
-	old    map[int64][]byte    // the existing bytes of the partial blocks, by offset
+	partialBlocks []int64             // offsets of the partial blocks
+	edges         []meta.PartialBlock // their existing blocks; the commit fails if the file has others by then
+	oldBytes      map[int64][]byte    // the existing bytes of the partial blocks, by offset
 	// for each partial block: the existing block at the last call of flushPart.preparePartials
 	oldBlocks []oldBlockState
 	// for each partial block: the existing block now; set only within Flush.handleFileState
-	now         []extent.Extent
+	current     []extent.Extent
 	extents     []extent.Extent // nil until placed
 	samePayload []*flushPart    // parts that were placed in the same payload, including this one
 	session     uint64          // the session in which the part was placed
-	since       uint64          // timestamp (vfs.Syncer.RestartMark) from before the part was placed
+	placedSince uint64          // timestamp (vfs.Syncer.RestartMark) from before the part was placed
 	committed   bool
 }
 
@@ -36,7 +36,7 @@ func newParts(pieces []blockRange) []*flushPart {
 	all := make([]flushPart, len(pieces))
 	out := make([]*flushPart, len(pieces))
 	for i, p := range pieces {
-		all[i] = flushPart{blockRange: p, blocks: p.partialOffsets()}
+		all[i] = flushPart{blockRange: p, partialBlocks: p.partialOffsets()}
 		out[i] = &all[i]
 	}
 	return out
@@ -59,7 +59,7 @@ func groupPayloads(parts []*flushPart) []Payload {
 			continue
 		}
 
-		small := x.n < gatherBelow
+		small := x.n < sharedExtentBelow
 		if small && open >= 0 && out[open].size+x.n <= WindowBytes {
 			out[open].parts = append(out[open].parts, x)
 			out[open].size += x.n
@@ -77,13 +77,13 @@ func groupPayloads(parts []*flushPart) []Payload {
 // it.
 func (l Payload) Bytes() []byte {
 	if len(l.parts) == 1 {
-		return l.parts[0].fill(l.parts[0].old)
+		return l.parts[0].fill(l.parts[0].oldBytes)
 	}
 
 	data := make([]byte, l.size)
 	at := int64(0)
 	for _, x := range l.parts {
-		x.fillInto(data[at:at+x.n], x.old)
+		x.fillInto(data[at:at+x.n], x.oldBytes)
 		at += x.n
 	}
 	return data
@@ -105,7 +105,7 @@ func (l Payload) assignExtents(es []extent.Extent, session, since uint64) {
 	for _, x := range l.parts {
 		x.samePayload = l.parts
 		x.session = session
-		x.since = since
+		x.placedSince = since
 		x.extents = make([]extent.Extent, 0, 1)
 
 		end := from + x.n
@@ -128,62 +128,64 @@ func isPending(x *flushPart) bool   { return !x.committed }
 
 // oldBlockState is an existing block that a flush overwrites in part.
 type oldBlockState struct {
-	span  blockstore.Span
-	shown int64 // file offset at which the block's valid bytes end; the rest counts as zeros
-	read  bool  // the block needs no further read: its bytes are in flushPart.old, or are not needed
+	span     blockstore.Span
+	validEnd int64 // file offset at which the block's valid bytes end; the rest counts as zeros
+	read     bool  // the block needs no further read: its bytes are in flushPart.oldBytes, or are not needed
 }
 
 // oldBlockAt describes e, the existing block at off, in a file of size bytes. Bytes beyond the end of the file count as
 // zeros.
 func oldBlockAt(e extent.Extent, off, size int64) oldBlockState {
-	return oldBlockState{span: e.Span, shown: min(size, e.ValidEnd(), off+blockstore.Size)}
+	return oldBlockState{span: e.Span, validEnd: min(size, e.ValidEnd(), off+blockstore.Size)}
 }
 
 // baseChanged reports whether the existing content of a partial block has changed since the last call of
 // flushPart.preparePartials.
 func (x *flushPart) baseChanged(size int64) bool {
-	for i, e := range x.now {
-		if i >= len(x.oldBlocks) || !x.oldBlocks[i].equal(oldBlockAt(e, x.blocks[i], size)) {
+	for i, e := range x.current {
+		if i >= len(x.oldBlocks) || !x.oldBlocks[i].equal(oldBlockAt(e, x.partialBlocks[i], size)) {
 			return true
 		}
 	}
 	return false
 }
 
-func (u oldBlockState) equal(v oldBlockState) bool { return u.span == v.span && u.shown == v.shown }
+func (u oldBlockState) equal(v oldBlockState) bool {
+	return u.span == v.span && u.validEnd == v.validEnd
+}
 
 // preparePartials prepares the partial blocks for a file of size bytes. It returns the blocks whose old bytes must
 // still be read.
-func (x *flushPart) preparePartials(size int64) (read []PartialBlock) {
-	was := x.oldBlocks
-	had := x.old
-	x.oldBlocks = make([]oldBlockState, len(x.now))
+func (x *flushPart) preparePartials(size int64) (toFetch []PartialBlock) {
+	prevBlocks := x.oldBlocks
+	prevBytes := x.oldBytes
+	x.oldBlocks = make([]oldBlockState, len(x.current))
 	x.edges = nil
-	x.old = map[int64][]byte{}
+	x.oldBytes = map[int64][]byte{}
 
-	for i, e := range x.now {
-		off := x.blocks[i]
-		u := oldBlockAt(e, x.blocks[i], size)
+	for i, e := range x.current {
+		off := x.partialBlocks[i]
+		state := oldBlockAt(e, x.partialBlocks[i], size)
 		x.edges = append(x.edges, meta.PartialBlock{Off: off, Span: e.Span})
-		x.oldBlocks[i] = u
+		x.oldBlocks[i] = state
 
-		if e.Span.Count == 0 || x.covers(off, u.shown) {
+		if e.Span.Count == 0 || x.covers(off, state.validEnd) {
 			continue
 		}
-		if i < len(was) && was[i].read && was[i].equal(u) && had[off] != nil {
-			x.old[off] = had[off]
+		if i < len(prevBlocks) && prevBlocks[i].read && prevBlocks[i].equal(state) && prevBytes[off] != nil {
+			x.oldBytes[off] = prevBytes[off]
 			continue
 		}
 
 		block := make([]byte, blockstore.Size)
-		x.old[off] = block
+		x.oldBytes[off] = block
 		if e.Inline != "" {
-			copy(block[:u.shown-off], e.Inline)
+			copy(block[:state.validEnd-off], e.Inline)
 			continue
 		}
-		read = append(read, PartialBlock{e, block, u.shown - off})
+		toFetch = append(toFetch, PartialBlock{e, block, state.validEnd - off})
 	}
-	return read
+	return toFetch
 }
 
 // unplacePayloads forgets the extents of the parts for which the function "redo" returns true, so that these parts are
@@ -223,20 +225,20 @@ func unplaceAll(parts []*flushPart) {
 
 // AppendLocations adds the locations of es to the given list, without duplicates. It leaves out erasure-coded extents
 // and bytes that are stored in the inode, because both are on disk once they are committed.
-func AppendLocations(at []placement.Location, es ...extent.Extent) []placement.Location {
+func AppendLocations(list []placement.Location, es ...extent.Extent) []placement.Location {
 	for _, e := range es {
 		if !e.Location.IsStriped() && e.Inline == "" {
-			at = appendLocation(at, e.Location)
+			list = appendLocation(list, e.Location)
 		}
 	}
-	return at
+	return list
 }
 
-func appendLocation(all []placement.Location, l placement.Location) []placement.Location {
-	if slices.ContainsFunc(all, func(o placement.Location) bool { return slices.Equal(o.Peers, l.Peers) }) {
-		return all
+func appendLocation(list []placement.Location, l placement.Location) []placement.Location {
+	if slices.ContainsFunc(list, func(o placement.Location) bool { return slices.Equal(o.Peers, l.Peers) }) {
+		return list
 	}
-	return append(all, l)
+	return append(list, l)
 }
 
 // commitChunk has extents of one part that are committed by the same op. A part with too many extents for one op is

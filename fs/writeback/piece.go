@@ -48,19 +48,19 @@ func (br blockRange) partialOffsets() []int64 {
 		}
 	}
 
-	at := br.off // the bytes before this offset have been checked
+	checked := br.off // the bytes before this offset have been checked
 	for _, r := range br.runs {
-		if r.off > at {
+		if r.off > checked {
 			// The gap before r touches at most two blocks, because runs with a whole block between them are in
 			// different pieces.
-			for b := extent.Floor(at); b < r.off; b += blockstore.Size {
+			for b := extent.Floor(checked); b < r.off; b += blockstore.Size {
 				add(b)
 			}
 		}
-		at = r.end()
+		checked = r.end()
 	}
-	if end := br.off + br.n; at < end {
-		add(extent.Floor(at))
+	if end := br.off + br.n; checked < end {
+		add(extent.Floor(checked))
 	}
 	return out
 }

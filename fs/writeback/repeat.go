@@ -21,19 +21,19 @@ func (f *File) AppendOffset() int64 {
 
 // Repeatable reports whether ForEachWrite describes all uncommitted changes, except for the mtime.
 func (f *File) Repeatable() bool {
-	plain := func(c *changeSet) bool {
-		return c.attrs.Mask == 0 && c.unknown == nil && c.copy == nil && (f.delegated || len(c.appends) == 0)
+	isPlain := func(c *changeSet) bool {
+		return c.attrs.Mask == 0 && c.unknown == nil && c.conflictCopy == nil && (f.delegated || len(c.appends) == 0)
 	}
-	return !f.resizing && !f.Recorded() && !f.hasConflict() && len(f.retries) == 0 && plain(&f.buffered) &&
+	return !f.resizing && !f.Recorded() && !f.hasConflict() && len(f.retries) == 0 && isPlain(&f.buffered) &&
 		!slices.ContainsFunc(f.flushes, func(fl *Flush) bool {
-			return !plain(&fl.changeSet) || fl.lost != nil || fl.from > 0 || len(fl.moved) > 0
+			return !isPlain(&fl.changeSet) || fl.lostErr != nil || fl.committedTo > 0 || len(fl.moved) > 0
 		})
 }
 
 // ForEachWrite calls write for the uncommitted changes, in order. A write without bytes extends the file to its offset.
 // Appended bytes have an offset while their commit is being proposed, so they cannot land twice.
 func (f *File) ForEachWrite(write func(off int64, p []byte)) {
-	each := func(c *changeSet, tailAt int64) {
+	visit := func(c *changeSet, tailAt int64) {
 		if len(c.tail) > 0 {
 			write(tailAt, c.tail)
 		}
@@ -47,28 +47,28 @@ func (f *File) ForEachWrite(write func(off int64, p []byte)) {
 
 	for _, fl := range f.flushes {
 		if p := fl.try.proposal; p != nil {
-			each(&fl.changeSet, p.op.AppendAt)
+			visit(&fl.changeSet, p.op.AppendAt)
 		} else {
-			each(&fl.changeSet, AtEnd)
+			visit(&fl.changeSet, AtEnd)
 		}
 	}
-	each(&f.buffered, AtEnd)
+	visit(&f.buffered, AtEnd)
 }
 
 // Repeat makes a late change from a write that ForEachWrite has listed. Its result is that of Write. othersWrote says
-// that another mount has written to unknown bytes of the file between that write and at.Applied.
-func (f *File) Repeat(at EventContext, off int64, p []byte, othersWrote bool) (done bool) {
+// that another mount has written to unknown bytes of the file between that write and ev.Applied.
+func (f *File) Repeat(ev EventContext, off int64, p []byte, othersWrote bool) (done bool) {
 	switch {
 	case off == AtEnd:
-		done = f.Append(at, p)
+		done = f.Append(ev, p)
 	case len(p) == 0:
-		done = f.Grow(at, off, false)
+		done = f.Grow(ev, off, false)
 	default:
-		done = f.Write(at, off, p)
+		done = f.Write(ev, off, p)
 	}
 
 	if done {
-		othersWrote = othersWrote || f.otherWrote > at.Applied
+		othersWrote = othersWrote || f.otherWriteIndex > ev.Applied
 		f.buffered.late = true
 		f.buffered.overtaken = f.buffered.overtaken || (othersWrote && off != AtEnd)
 	}

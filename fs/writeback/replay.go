@@ -47,7 +47,7 @@ func (r RecordedChanges) AfterOthers(st meta.Inode, sessions []uint64) RecordedC
 }
 
 // Promised reports whether a close has reported success for changes of the flush.
-func (fl *Flush) Promised() bool { return fl.promised }
+func (fl *Flush) Promised() bool { return fl.closeAcked }
 
 // Late reports whether the flush has late changes (late.go).
 func (fl *Flush) Late() bool { return fl.isLate() }

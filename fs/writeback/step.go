@@ -184,19 +184,19 @@ type StoredExtent struct {
 }
 
 // Step takes the answer to a flush's last action, or nil if the flush begins, and returns the next action.
-func (f *File) Step(at EventContext, fl *Flush, answer ActionResult) FlushAction {
+func (f *File) Step(ev EventContext, fl *Flush, answer ActionResult) FlushAction {
 	var err error
 	switch a := answer.(type) {
 	case nil:
 	case ActionStopped:
-		return f.retryOrEnd(at, fl, a.Err, a.Gone)
+		return f.retryOrEnd(ev, fl, a.Err, a.Gone)
 	case GatherExpired:
 		fl.gathers = false
 	case OutcomeResult:
 		err = f.handleOutcome(fl, a)
 	case FileStateResult:
 		f.Observe(a.Inode, a.Writers)
-		fl.handleFileState(at, a)
+		fl.handleFileState(ev, a)
 	case FenceResult:
 		f.assignToCopy(&ConflictCopy{})
 	case DivertResult:
@@ -208,74 +208,75 @@ func (f *File) Step(at EventContext, fl *Flush, answer ActionResult) FlushAction
 	case SyncResult:
 		err = fl.handleSynced(a.Outcome)
 	case ProposeResult:
-		return f.handleProposed(at, fl, a)
+		return f.handleProposed(ev, fl, a)
 	}
 
 	if err != nil {
-		return f.retryOrEnd(at, fl, err, false)
+		return f.retryOrEnd(ev, fl, err, false)
 	}
-	return f.nextAction(at, fl)
+	return f.nextAction(ev, fl)
 }
 
 // nextAction returns the next action of a flush. That is the first of these steps that is still to do: read the file's
 // state, read the old bytes of partly overwritten blocks, store the bytes at peers, sync them, wait until earlier
 // flushes are committed, and propose the Commit op. DESIGN.md has the details.
-func (f *File) nextAction(at EventContext, fl *Flush) FlushAction {
+func (f *File) nextAction(ev EventContext, fl *Flush) FlushAction {
 	t := &fl.try
-	before := f.previousFlush(fl)
+	previous := f.previousFlush(fl)
 
-	if fl.lost != nil {
-		return f.endFlush(fl, fl.lost, false)
+	if fl.lostErr != nil {
+		return f.endFlush(fl, fl.lostErr, false)
 	}
-	if before != nil && before.ended {
-		return f.endFlush(fl, before.err, false)
+	if previous != nil && previous.ended {
+		return f.endFlush(fl, previous.err, false)
 	}
-	if fl.done {
+	if fl.allCommitted {
 		return f.endFlush(fl, nil, false)
 	}
 
-	if fl.unknown == nil && (fl.copy != nil || f.hasConflict()) {
+	if fl.unknown == nil && (fl.conflictCopy != nil || f.hasConflict()) {
 		switch {
-		case before != nil:
+		case previous != nil:
 			return AwaitFlush{}
-		case fl.copy == nil:
+		case fl.conflictCopy == nil:
 			return FenceHandles{}
 		}
 		return f.divertAction(fl)
 	}
 
-	if !t.built {
+	if !t.hasBase {
 		switch {
-		case before != nil && (len(fl.tail) > 0 || t.n > 0 || slices.Contains(f.flushes, fl.after)):
+		case previous != nil && (len(fl.tail) > 0 || t.retries > 0 || slices.Contains(f.flushes, fl.after)):
 			return AwaitFlush{}
 		case fl.unknown != nil:
 			return QueryOutcome{fl.unknown.UnknownOutcome}
 		}
-		t.first = before == nil
-		t.contended = f.otherWrote != 0
+		t.first = previous == nil
+		t.contended = f.otherWriteIndex != 0
 		return ReadFileState{fl}
 	}
 
-	if len(t.old) > 0 {
-		return FetchBlocks{t.old}
+	if len(t.toFetch) > 0 {
+		return FetchBlocks{t.toFetch}
 	}
 
-	shares := fl.gathers || (before != nil && before.gathers) // flushes that share a commit also share its sync
-	if ls := groupPayloads(fl.parts); len(ls) > 0 {
+	// flushes that share a commit also share its sync
+	sharesCommit := fl.gathers || (previous != nil && previous.gathers)
+	if toPlace := groupPayloads(fl.parts); len(toPlace) > 0 {
 		size := max(t.base.inode.Size+int64(len(fl.tail)), fl.end)
-		t.hard = len(ls) == 1 && !shares && !fl.together
-		small := len(ls[0].parts) == len(fl.parts) && ls[0].size <= meta.LoggedBlocks*blockstore.Size
+		t.withSync = len(toPlace) == 1 && !sharesCommit && !fl.sharesSync
+		small := len(toPlace[0].parts) == len(fl.parts) && toPlace[0].size <= meta.LoggedExtentBlocksMax*blockstore.Size
 		// If the log refuses a queued commit, its conflict copy needs the bytes from the peers.
-		mayLog := t.hard && small && (fl.syncAsked || t.base.inode.DelegatedTo == 0)
-		return PlacePayloads{ls, t.base.inode.Layout, t.hard, t.base.session, size, fl.promised, mayLog}
+		mayLog := t.withSync && small && (fl.syncRequested || t.base.inode.DelegatedTo == 0)
+		return PlacePayloads{toPlace, t.base.inode.Layout, t.withSync, t.base.session, size, fl.closeAcked, mayLog}
 	}
 
-	if shares {
+	if sharesCommit {
 		t.ready = true
-		if before != nil {
+		if previous != nil {
 			return AwaitFlush{}
 		}
-		if a := f.gather(at, fl); a != nil {
+		if a := f.gather(ev, fl); a != nil {
 			return a
 		}
 		fl.gathers = false
@@ -283,27 +284,27 @@ func (f *File) nextAction(at EventContext, fl *Flush) FlushAction {
 
 	// The commit may name only extents that at least one peer has synced.
 	if !t.syncDone {
-		if at := fl.locations(); len(at) > 0 {
-			return SyncExtents{at, fl.earliestPlaced()}
+		if locations := fl.locations(); len(locations) > 0 {
+			return SyncExtents{locations, fl.earliestPlaced()}
 		}
 		t.syncDone = true
-		fl.synced = fl.syncAsked
+		fl.synced = fl.syncRequested
 	}
 
-	if before != nil {
+	if previous != nil {
 		return AwaitFlush{}
 	}
-	return f.propose(at, fl)
+	return f.propose(ev, fl)
 }
 
 // changesBaseOf reports whether a later flush must wait for fl before it reads old blocks. The argument has the byte
 // ranges of the later flush. Where such a range covers only some bytes of a block, the later flush copies the block's
 // other bytes from the file. It must wait if fl may change that block.
-func (fl *Flush) changesBaseOf(parts []*flushPart) (yes bool) {
+func (fl *Flush) changesBaseOf(parts []*flushPart) (overlaps bool) {
 	for _, x := range parts {
-		for _, off := range x.blocks {
-			fl.bytes.forEachIn(off, off+blockstore.Size, func(byteRun) { yes = true })
-			if yes || len(fl.tail) > 0 { // appended bytes have no offset yet, so they may land in any block
+		for _, off := range x.partialBlocks {
+			fl.bytes.forEachIn(off, off+blockstore.Size, func(byteRun) { overlaps = true })
+			if overlaps || len(fl.tail) > 0 { // appended bytes have no offset yet, so they may land in any block
 				return true
 			}
 		}
@@ -328,7 +329,7 @@ func (s ReadFileState) PartialBlocks(size int64) (blocks []int64) {
 
 	for _, x := range fl.parts {
 		if !x.committed {
-			blocks = append(blocks, x.blocks...)
+			blocks = append(blocks, x.partialBlocks...)
 		}
 	}
 	return blocks
@@ -337,17 +338,17 @@ func (s ReadFileState) PartialBlocks(size int64) (blocks []int64) {
 // handleFileState handles the answer to the action ReadFileState, which is the file's current state. It gives appended
 // bytes their offset, and lists the old blocks that must be read. If an earlier try has stored bytes that do not fit
 // this state, it marks them to be stored again.
-func (fl *Flush) handleFileState(at EventContext, l FileStateResult) {
+func (fl *Flush) handleFileState(ev EventContext, result FileStateResult) {
 	t := &fl.try
-	size := l.Inode.Size
+	size := result.Inode.Size
 	if fl.mustMoveAppends(size) {
-		fl.moveAppends() // fl.try.built stays false, so the next action is another ReadFileState
+		fl.moveAppends() // fl.try.hasBase stays false, so the next action is another ReadFileState
 		return
 	}
 
-	t.built = true
-	t.base = commitBase{l.Index, l.Inode, at.Session, l.Level, l.Under}
-	unplaceExpired(fl.parts, at.Session, fl.from)
+	t.hasBase = true
+	t.base = commitBase{result.Index, result.Inode, ev.Session, result.Level, result.Under}
+	unplaceExpired(fl.parts, ev.Session, fl.committedTo)
 	if len(fl.tail) > 0 {
 		fl.parts = append(slices.DeleteFunc(fl.parts, isPending), newParts(cutDataAt(size, fl.tail))...)
 	}
@@ -356,29 +357,29 @@ func (fl *Flush) handleFileState(at EventContext, l FileStateResult) {
 		if x.committed {
 			continue
 		}
-		x.now, l.Blocks = l.Blocks[:len(x.blocks)], l.Blocks[len(x.blocks):]
+		x.current, result.Blocks = result.Blocks[:len(x.partialBlocks)], result.Blocks[len(x.partialBlocks):]
 	}
 	unplacePayloads(fl.parts, func(x *flushPart) bool { return !x.committed && x.baseChanged(size) })
 	for _, x := range fl.parts {
 		if !x.committed && x.extents == nil {
-			t.old = append(t.old, x.preparePartials(size)...)
+			t.toFetch = append(t.toFetch, x.preparePartials(size)...)
 		}
-		x.now = nil
+		x.current = nil
 	}
 }
 
 // handleFetched handles the answer to the action FetchBlocks: it records which old blocks were read. If some were
 // missed, it returns fault.Conflict, so that the flush starts a new try and finds their new location.
-func (fl *Flush) handleFetched(a FetchResult) error {
-	fl.try.old = nil
+func (fl *Flush) handleFetched(result FetchResult) error {
+	fl.try.toFetch = nil
 	missed := map[int64]bool{}
-	for _, off := range a.Missed {
+	for _, off := range result.Missed {
 		missed[off] = true
 	}
 
 	for _, x := range fl.parts {
 		for i := range x.oldBlocks {
-			x.oldBlocks[i].read = x.oldBlocks[i].read || !missed[x.blocks[i]]
+			x.oldBlocks[i].read = x.oldBlocks[i].read || !missed[x.partialBlocks[i]]
 		}
 	}
 
@@ -390,48 +391,48 @@ func (fl *Flush) handleFetched(a FetchResult) error {
 
 // handlePlaced handles the answer to the action PlacePayloads: it records the extents in which the flush's bytes were
 // stored.
-func (fl *Flush) handlePlaced(p PlaceResult) error {
+func (fl *Flush) handlePlaced(result PlaceResult) error {
 	t := &fl.try
-	again := false
+	placedEarlier := false
 	for _, x := range fl.parts {
-		again = again || x.extents != nil
+		placedEarlier = placedEarlier || x.extents != nil
 	}
 
-	if p.Logged != nil {
-		fl.logged = p.Logged
+	if result.Logged != nil {
+		fl.logged = result.Logged
 	}
 
-	ls := groupPayloads(fl.parts)
-	for i, es := range p.Payloads {
+	toPlace := groupPayloads(fl.parts)
+	for i, es := range result.Payloads {
 		if es == nil {
 			continue
 		}
 		for _, e := range es {
-			if e.Inline != "" || p.Logged != nil {
+			if e.Inline != "" || result.Logged != nil {
 				continue
 			}
-			note := p.Notes[i]
+			note := result.Notes[i]
 			note.Off += e.Off
 			fl.stored = append(fl.stored, StoredExtent{e, note})
 		}
-		ls[i].assignExtents(es, t.base.session, p.Since)
+		toPlace[i].assignExtents(es, t.base.session, result.Since)
 	}
 
 	// PlacePayloads.Hard syncs the new extents, but not those that an earlier try has stored.
-	fl.synced = p.Err == nil && t.hard && (fl.synced || !again)
+	fl.synced = result.Err == nil && t.withSync && (fl.synced || !placedEarlier)
 	t.syncDone = fl.synced
-	return p.Err
+	return result.Err
 }
 
 // handleSynced handles the answer to the action Sync. A peer that has restarted may have lost an extent before the
 // sync. If no other peer has synced that extent, handleSynced returns fault.Conflict, and the next try stores all
 // uncommitted bytes again.
-func (fl *Flush) handleSynced(o SyncOutcome) error {
+func (fl *Flush) handleSynced(outcome SyncOutcome) error {
 	fl.try.syncDone = true
-	fl.synced = o.AllSynced()
+	fl.synced = outcome.AllSynced()
 	for _, x := range fl.parts {
 		for _, e := range x.extents {
-			if !x.committed && e.Inline == "" && !o.covers(e.Location) {
+			if !x.committed && e.Inline == "" && !outcome.covers(e.Location) {
 				unplaceAll(fl.parts)
 				return fault.New("vfs flush", fault.Conflict, "a peer has restarted before it synced")
 			}
@@ -442,27 +443,27 @@ func (fl *Flush) handleSynced(o SyncOutcome) error {
 
 // retryOrEnd handles an error of a flush. After fault.Conflict it starts another try, up to triesMax times. Any other
 // error ends the flush.
-func (f *File) retryOrEnd(at EventContext, fl *Flush, err error, gone bool) FlushAction {
-	if !errors.Is(err, fault.Conflict) || fl.try.n >= triesMax {
+func (f *File) retryOrEnd(ev EventContext, fl *Flush, err error, gone bool) FlushAction {
+	if !errors.Is(err, fault.Conflict) || fl.try.retries >= triesMax {
 		return f.endFlush(fl, err, gone)
 	}
-	fl.try = commitTry{n: fl.try.n + 1}
-	return f.nextAction(at, fl)
+	fl.try = commitTry{retries: fl.try.retries + 1}
+	return f.nextAction(ev, fl)
 }
 
 // locations returns the locations of the flush's extents, without duplicates.
-func (fl *Flush) locations() (at []placement.Location) {
+func (fl *Flush) locations() (list []placement.Location) {
 	for _, x := range fl.parts {
-		at = AppendLocations(at, x.extents...)
+		list = AppendLocations(list, x.extents...)
 	}
-	return at
+	return list
 }
 
 // earliestPlaced returns the earliest timestamp (vfs.Syncer.RestartMark) at which a part of the flush was stored.
 func (fl *Flush) earliestPlaced() (since uint64) {
 	for _, x := range fl.parts {
 		if len(x.extents) > 0 {
-			since = earlierMoment(since, x.since)
+			since = earlierMoment(since, x.placedSince)
 		}
 	}
 	return since

@@ -56,7 +56,7 @@ func (c *standbyCase) info() admin.PeerInfo {
 }
 
 func (c *standbyCase) awaitStandby() {
-	c.within(coherence.RestAfter+time.Minute, "the laptop is on standby", func() bool { return c.info().Batched })
+	c.within(coherence.IdleAfter+time.Minute, "the laptop is on standby", func() bool { return c.info().Batched })
 	time.Sleep(2 * time.Second)
 }
 
@@ -369,7 +369,7 @@ func TestPinsFollowOnStandby(t *testing.T) {
 // Each command changes the pace of a resting leader's ticks twice. Its heartbeats must go on.
 func TestCommandsInARowDoNotSilenceARestingLeader(t *testing.T) {
 	runStandbyCase(t, soon, func(c *standbyCase) {
-		time.Sleep(coherence.RestAfter) // the servers rest, too
+		time.Sleep(coherence.IdleAfter) // the servers rest, too
 		c.awaitStandby()
 		for i := range 400 {
 			c.Must(c.a.Ctl(func(context.Context, *node.Node) error {

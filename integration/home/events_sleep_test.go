@@ -71,7 +71,7 @@ func lidCloses(s *story) {
 
 // nobodyIsHome leaves the machines idle until their mounts rest, or in long runs sometimes until their hourly work.
 func nobodyIsHome(s *story) {
-	time.Sleep(coherence.RestAfter + 30*time.Second)
+	time.Sleep(coherence.IdleAfter + 30*time.Second)
 	if s.dice.oneIn(6) && testenv.Soak() {
 		for range 12 {
 			s.Logf("still nobody") // or a slow processor would look like a stuck clock

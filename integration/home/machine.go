@@ -148,7 +148,8 @@ func (m *Machine) run(ctx context.Context) (err error) {
 	cfg := node.Config{
 		Name: m.Name, Data: filepath.Join(m.dir, "data"), Mount: filepath.Join(m.dir, "drive"),
 		Listen: m.host.Addr(9001), NoBeacon: true, Token: m.token, Zone: m.Zone, CopyLater: m.CopyLater,
-		Capacity: m.Capacity, NoStore: !m.Stores(), Vote: m.Vote, Trash: trash.Default, Log: m.home.logger(m.Name),
+		Capacity: m.Capacity, NoStore: !m.Stores(), Vote: m.Vote, Trash: trash.DefaultRetention,
+		Log: m.home.logger(m.Name),
 		Machine: &node.Machine{
 			ID: m.Name, Network: m.host, Now: m.Now, Kernel: d, Disks: m.disks, Committing: m.home.checkSynced,
 			FollowAddrs: func(context.Context, func([]netip.Addr)) {},

@@ -84,7 +84,7 @@ func mountMetrics(f mount.Stats) []admin.Metric {
 		{Name: "dfs_mount_written_bytes_total", Help: "Bytes that programs have written to this mount.", Counter: true,
 			Value: float64(f.Wrote)},
 	}
-	for i, no := range mount.Failures {
+	for i, no := range mount.FailureErrnos {
 		out = append(out, admin.Metric{Name: "dfs_mount_errors_total",
 			Help: "Requests of programs that failed because of the drive, not by their own fault.", Counter: true,
 			Labels: []admin.MetricLabel{{Name: "error", Value: errorName(no)}}, Value: float64(f.Failed[i])})

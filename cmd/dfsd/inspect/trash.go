@@ -318,7 +318,7 @@ func addTrashRule(l *admin.Layout, v *meta.FullView, dir meta.Inode) error {
 	}
 	keep, from, err := v.TrashRule(dir)
 	l.Trash = trash.FormatRetention(keep)
-	if from > meta.Root || (from == meta.Root && keep != trash.Default) {
+	if from > meta.Root || (from == meta.Root && keep != trash.DefaultRetention) {
 		l.Text += ",trash=" + l.Trash
 	}
 	return err

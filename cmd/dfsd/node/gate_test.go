@@ -58,7 +58,7 @@ func (p *parting) start(name string, size int64, more ...func(*Config)) *live {
 	l := up(p.t, filepath.Join(p.t.TempDir(), name), append(more, func(c *Config) {
 		c.Capacity = max(size/8, 12<<20)
 		c.Disks = []disks.DiskSpec{{Path: p.t.TempDir(), Limit: size}}
-		c.Trash = trash.Default
+		c.Trash = trash.DefaultRetention
 		c.SurplusAfter = time.Second
 	})...)
 	l.upkeep.Gate.Holders = muted{l.upkeep, p}

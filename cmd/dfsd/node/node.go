@@ -212,7 +212,7 @@ func (c *Config) mountConfig() drive.Config {
 // restAfter returns the time after which an unused mount rests. Until then each change waits for the mount's line.
 func (c *Config) restAfter() time.Duration {
 	if c.RestAfter == 0 && c.CopyLater > 0 {
-		return coherence.RestSoon
+		return coherence.IdleAfterMin
 	}
 	return c.RestAfter
 }

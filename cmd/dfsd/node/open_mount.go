@@ -29,7 +29,7 @@ func (n *Node) openMount() (err error) {
 		Now:          n.cfg.Machine.Now,
 		Committing:   n.cfg.Machine.Committing,
 		Fragmented:   lateBinding{n}.fragmented,
-		FragmentsMax: rewrite.CrowdMax,
+		FragmentsMax: rewrite.FragmentsMax,
 		Inline:       member.InlinePolicy(n.store.Machine, n.keys, n.state.Disk.Encrypted),
 		SecureNames:  n.logs.SecureNames,
 		LayoutSet:    n.Auditor.RecordLayoutSet,

@@ -126,7 +126,7 @@ func (n *Node) logOptions() raft.Options {
 func (n *Node) openGroup(m *state.Machine) (*raft.Group, error) {
 	files := n.logOptions()
 	links := linkDelays{n.net, m}
-	rests := drive.IdlePolicy{Levels: m, After: cmp.Or(n.cfg.RestAfter, coherence.RestAfter),
+	rests := drive.IdlePolicy{Levels: m, After: cmp.Or(n.cfg.RestAfter, coherence.IdleAfter),
 		May: lateBinding{n}.mayStandBy}
 
 	group, err := raft.Open(lateBinding{n}.followLog(raft.Options{

@@ -39,7 +39,7 @@ func (r *restoreRun) keepChosenSettings(ctx context.Context) error {
 	if stays("layout", has.Layout, placement.Layout{}.String(), top.Layout) {
 		top.Layout = ""
 	}
-	if stays("trash time", has.Trash, trash.FormatRetention(trash.Default), top.Trash) {
+	if stays("trash time", has.Trash, trash.FormatRetention(trash.DefaultRetention), top.Trash) {
 		top.Trash = ""
 	}
 	if stays("quota", has.Quota.String(), "", top.Quota.String()) {

@@ -137,7 +137,7 @@ var settings = []settingDef{
 		set:   func(c *Config, s string) (err error) { c.Vote, err = cluster.ParseVote(s); return err }},
 	{name: "copies", text: "0", kind: human.Keyword.WithSynonyms("0", "auto"),
 		usage: "copies of each file (0: as many as peers, at most 2)", set: setCopies},
-	{name: "trash", text: trash.FormatRetention(trash.Default), kind: human.Retention,
+	{name: "trash", text: trash.FormatRetention(trash.DefaultRetention), kind: human.Retention,
 		usage: "how long a new cluster keeps removed files, or off",
 		set:   func(c *Config, s string) (err error) { c.Trash, err = trash.ParseRetention(s); return err }},
 	{name: "http", text: "127.0.0.1:7420", kind: human.TextOrOff,

@@ -44,7 +44,7 @@ type pendingAppends struct {
 // applyAppend puts records at the end that the proposer saw, if that is still the end.
 func (h *stateHistory) applyAppend(a *logEntry) {
 	c := a.change
-	index := a.did.Index
+	index := a.effect.Index
 	old := h.at(logAttr, index).text
 	if len(old) != c.at && !c.blind {
 		a.failed = true
@@ -61,8 +61,9 @@ func (h *stateHistory) applyAppend(a *logEntry) {
 	h.order = append(h.order, c.records...)
 
 	last := h.writer[logIno]
-	a.did.Data = append(a.did.Data, meta.DataChange{Ino: logIno, Merged: !h.kept || (last != 0 && last != c.session)})
-	a.did.Attrs = append(a.did.Attrs, logIno)
+	a.effect.Data = append(a.effect.Data, meta.DataChange{Ino: logIno,
+		Merged: !h.keepOwnPages || (last != 0 && last != c.session)})
+	a.effect.Attrs = append(a.effect.Attrs, logIno)
 	h.writer[logIno] = c.session
 	h.addVersion(blockKey{logIno, 0}, objectVersion{index: index, text: now})
 	h.addVersion(logAttr, objectVersion{index: index, mtime: index, text: now})
@@ -106,7 +107,7 @@ func (p *peer) flushTail() (a *logEntry) {
 	for a == nil || a.failed {
 		end := len(p.s.world.at(logAttr, p.applied).text)
 		a = p.propose(&change{
-			kind: opAppend, ino: logIno, at: end, records: records, blind: p.s.o.Break == BlindAppend,
+			kind: opAppend, ino: logIno, at: end, records: records, blind: p.s.opts.Break == BlindAppend,
 		})
 	}
 
@@ -138,9 +139,9 @@ func (c *client) append() {
 	k.sleepInTransit()
 	c.end(l, did)
 	if r.index == 0 {
-		c.floors.fail("%v: closed, and not committed", l)
+		c.checker.fail("%v: closed, and not committed", l)
 	}
-	c.floors.raise(logBytes, r.index)
+	c.checker.raise(logBytes, r.index)
 }
 
 // readLog reads all records through the page cache. Bytes between the end of the page and the end of the file are
@@ -153,14 +154,14 @@ func (c *client) readLog() {
 	order := c.world.order
 	size := len(c.world.at(logAttr, v).text)
 	if size > len(text) {
-		c.floors.fail("%v: %d records and then zeros up to %d", l, len(text), size)
+		c.checker.fail("%v: %d records and then zeros up to %d", l, len(text), size)
 		size = len(text)
 	}
 
 	seen := map[uint64]bool{}
 	for i, r := range text[:size] {
 		if i >= len(order) || order[i] != r || seen[r.number] {
-			c.floors.fail("%v: record %d is number %d, which was not committed there, or twice", l, i, r.number)
+			c.checker.fail("%v: record %d is number %d, which was not committed there, or twice", l, i, r.number)
 			break
 		}
 		seen[r.number] = true
@@ -169,7 +170,7 @@ func (c *client) readLog() {
 	if size > 0 {
 		l.saw = append(l.saw, observation{logBytes, text[size-1].index, nil})
 		if size < len(order) && order[size].index == text[size-1].index {
-			c.floors.fail("%v: ends in the middle of a flush", l)
+			c.checker.fail("%v: ends in the middle of a flush", l)
 		}
 	}
 	c.end(l, nil)

@@ -10,7 +10,7 @@ import (
 // 500 histories. For these the search begins near a known seed.
 var breaks = []struct {
 	rule  BrokenRule
-	o     Options
+	opts  Options
 	seeds int
 	first uint64 // seed; 0: 1
 }{
@@ -53,11 +53,11 @@ func TestSimNoticesBrokenRules(t *testing.T) {
 		t.Run(string(b.rule), func(t *testing.T) {
 			t.Parallel()
 			for i := range b.seeds {
-				o := b.o
-				o.Break = b.rule
-				o.Seed = max(b.first, 1) + uint64(i)
-				if r := Run(o); len(r.Faults) > 0 {
-					t.Logf("seed %d: %s", o.Seed, r.Faults[0])
+				opts := b.opts
+				opts.Break = b.rule
+				opts.Seed = max(b.first, 1) + uint64(i)
+				if r := Run(opts); len(r.Faults) > 0 {
+					t.Logf("seed %d: %s", opts.Seed, r.Faults[0])
 					return
 				}
 			}

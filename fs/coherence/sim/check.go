@@ -17,13 +17,13 @@ type observation struct {
 // freshnessChecker is the state of the checker. For each object it knows the oldest version that an answer may show,
 // from which moment on. A moment is the number of calls begun or ended so far, so no two are equal.
 type freshnessChecker struct {
-	moment uint64
-	at     map[mountView][]versionFloor
-	told   map[uint64]bool // changes whose authors have their result
-	author func(index uint64) (mount int)
-	local  map[localKey]*blockWrite // the last returned write of a block, by mount
-	faults []string
-	shown  int // number of checked versions
+	moment   uint64
+	byView   map[mountView][]versionFloor
+	answered map[uint64]bool // changes whose authors have their result
+	author   func(index uint64) (mount int)
+	local    map[localKey]*blockWrite // the last returned write of a block, by mount
+	faults   []string
+	shown    int // number of checked versions
 }
 
 type versionFloor struct{ moment, index uint64 }
@@ -42,7 +42,7 @@ type localKey struct {
 }
 
 func newFloors() *freshnessChecker {
-	return &freshnessChecker{at: map[mountView][]versionFloor{}, told: map[uint64]bool{},
+	return &freshnessChecker{byView: map[mountView][]versionFloor{}, answered: map[uint64]bool{},
 		local: map[localKey]*blockWrite{}}
 }
 
@@ -54,7 +54,7 @@ func (f *freshnessChecker) begin() uint64 {
 
 // floorAt returns the oldest version of key that a call on a mount may show if it began at the given moment.
 func (f *freshnessChecker) floorAt(key any, mount int, begun uint64) uint64 {
-	all := f.at[mountView{key, mount}]
+	all := f.byView[mountView{key, mount}]
 	n, _ := slices.BinarySearchFunc(all, begun, func(a versionFloor, m uint64) int {
 		if a.moment < m {
 			return -1
@@ -75,13 +75,13 @@ func (f *freshnessChecker) raise(key any, index uint64) {
 	}
 	_, named := dirOf(key)
 	for m := range mountsMax {
-		if named && m == f.author(index) && !f.told[index] {
+		if named && m == f.author(index) && !f.answered[index] {
 			continue
 		}
 		v := mountView{key, m}
-		all := f.at[v]
+		all := f.byView[v]
 		if n := len(all); n == 0 || all[n-1].index < index {
-			f.at[v] = append(all, versionFloor{f.moment, index})
+			f.byView[v] = append(all, versionFloor{f.moment, index})
 		}
 	}
 }
@@ -112,12 +112,12 @@ func (f *freshnessChecker) checkCall(
 	}
 
 	f.moment++
-	f.told[index] = true
+	f.answered[index] = true
 	for _, s := range saw {
 		if s.w == nil {
 			f.raise(s.key, s.index)
 			// A mount sees its own writes before others do.
-		} else if s.w.index != 0 && (s.w.mount != mount || f.told[s.w.index]) {
+		} else if s.w.index != 0 && (s.w.mount != mount || f.answered[s.w.index]) {
 			f.raise(s.key, s.w.index)
 		}
 	}

@@ -13,9 +13,9 @@ import (
 // client is a program on a mount. It makes one call after another, on few names.
 type client struct {
 	*sim
-	k     *kernel
-	n     int         // number among the programs of its mount
-	doing *systemCall // the current call
+	k       *kernel
+	number  int         // number among the programs of its mount
+	current *systemCall // the current call
 }
 
 // systemCall is one system call: its beginning, and the versions it has shown.
@@ -30,7 +30,7 @@ type systemCall struct {
 
 func (c *systemCall) String() string {
 	what := fmt.Sprintf(c.what, c.args...)
-	return fmt.Sprintf("mount %d, program %d: %s since %.3f ms", c.c.k.p.n, c.c.n, what, float64(c.since)/1e6)
+	return fmt.Sprintf("mount %d, program %d: %s since %.3f ms", c.c.k.p.n, c.c.number, what, float64(c.since)/1e6)
 }
 
 // run makes calls until the simulation is to stop.
@@ -49,8 +49,8 @@ func (c *client) run() {
 }
 
 func (c *client) begin(format string, args ...any) *systemCall {
-	c.doing = &systemCall{c: c, what: format, args: args, begun: c.floors.begin(), since: c.now}
-	return c.doing
+	c.current = &systemCall{c: c, what: format, args: args, begun: c.checker.begin(), since: c.now}
+	return c.current
 }
 
 // end passes a finished call to the checker.
@@ -58,7 +58,7 @@ func (c *client) end(l *systemCall, did *logEntry) {
 	var changed []any
 	var index uint64
 	if did != nil {
-		index = did.did.Index
+		index = did.effect.Index
 		l.saw = append(l.saw, did.seen...)
 		for _, o := range did.objects {
 			changed = append(changed, o)
@@ -71,23 +71,23 @@ func (c *client) end(l *systemCall, did *logEntry) {
 	}
 
 	c.tracef("%v saw %v", l, l.saw)
-	c.floors.checkCall(l, c.k.p.n, l.begun, uint64(len(c.world.log)), l.saw, changed, index)
+	c.checker.checkCall(l, c.k.p.n, l.begun, uint64(len(c.world.log)), l.saw, changed, index)
 	c.calls++
-	c.doing = nil
+	c.current = nil
 	if d := c.now - l.since; d > c.longest {
 		c.longest = d
 	}
 }
 
-// habits are the approximate frequencies of the calls. Every history varies them.
-var habits = []int{2, 6, 5, 4, 2, 2, 1, 8, 2, 5, 6, 8}
+// callWeights are the approximate frequencies of the calls. Every history varies them.
+var callWeights = []int{2, 6, 5, 4, 2, 2, 1, 8, 2, 5, 6, 8}
 
-// changes says which calls wait for the log.
-var changes = []bool{true, true, true, true, true, true, true, false, false, false, true, false}
+// waitsForLog says which calls wait for the log.
+var waitsForLog = []bool{true, true, true, true, true, true, true, false, false, false, true, false}
 
 func (c *client) makeRandomCall() {
-	if c.o.Appends && c.chance(3) {
-		if c.n == 0 || c.chance(2) {
+	if c.opts.Appends && c.chance(3) {
+		if c.number == 0 || c.chance(2) {
 			c.readLog()
 		} else {
 			c.append()
@@ -100,23 +100,23 @@ func (c *client) makeRandomCall() {
 	other := entryKey{directories[c.rng.IntN(len(directories))], names[c.rng.IntN(len(names))]}
 
 	sum := 0
-	for _, w := range c.habits {
+	for _, w := range c.callWeights {
 		sum += w
 	}
 	what := 0
 	n := c.rng.IntN(sum)
-	for n >= c.habits[what] {
-		n -= c.habits[what]
+	for n >= c.callWeights[what] {
+		n -= c.callWeights[what]
 		what++
 	}
 
-	if c.n == 0 && changes[what] {
+	if c.number == 0 && waitsForLog[what] {
 		what = 7 // the first program only reads, so it continues while changes wait
 	}
-	if c.o.Guard && c.n == 0 {
+	if c.opts.Guard && c.number == 0 {
 		what = 7 // it only reads objects that its kernel may have cached, so it continues while the daemon is frozen
 	}
-	if c.o.Listings && c.chance(6) {
+	if c.opts.Listings && c.chance(6) {
 		what = 9
 	}
 
@@ -145,7 +145,7 @@ func (c *client) makeRandomCall() {
 		c.read(at)
 	}
 
-	if c.chance(c.memory) {
+	if c.chance(c.callsPerEviction) {
 		if inos := c.cachedInodes(); len(inos) > 0 {
 			c.k.evict(inos[c.rng.IntN(len(inos))])
 		}
@@ -161,7 +161,7 @@ func observeEntry(at entryKey, index uint64) observation {
 // open looks up a file and notes which version that showed.
 func (c *client) open(l *systemCall, at entryKey) meta.Ino {
 	c.k.checkPermission(at.dir)
-	d := c.k.walk(at.dir, at.name, along)
+	d := c.k.walk(at.dir, at.name, forPath)
 	ino := d.ino
 	l.saw = append(l.saw, observeEntry(at, d.version))
 	return ino
@@ -185,7 +185,7 @@ func (c *client) statDir(dir meta.Ino) {
 }
 
 func (c *client) list(dir meta.Ino) {
-	if c.o.Listings && !c.chance(4) {
+	if c.opts.Listings && !c.chance(4) {
 		c.listOpen(dir)
 		return
 	}
@@ -200,7 +200,7 @@ func (c *client) create(at entryKey) {
 	k.checkPermission(at.dir)
 	k.lock(k.dirs[at.dir], true)
 	var did *logEntry
-	if d := k.walk(at.dir, at.name, to); d.ino != 0 {
+	if d := k.walk(at.dir, at.name, forChange); d.ino != 0 {
 		l.saw = append(l.saw, observeEntry(at, d.version))
 	} else {
 		did = c.addName(&change{kind: opCreate, dir: at.dir, name: at.name}, at)
@@ -239,7 +239,7 @@ func (c *client) link(from, at entryKey) {
 	k.checkPermission(at.dir)
 	k.lock(k.dirs[at.dir], true)
 	var did *logEntry
-	if d := k.walk(at.dir, at.name, to); d.ino != 0 {
+	if d := k.walk(at.dir, at.name, forChange); d.ino != 0 {
 		l.saw = append(l.saw, observeEntry(at, d.version))
 	} else {
 		did = c.addName(&change{kind: opLink, dir: at.dir, name: at.name, ino: ino}, at)
@@ -254,7 +254,7 @@ func (c *client) unlink(at entryKey) {
 	k.checkPermission(at.dir)
 	k.lock(k.dirs[at.dir], true)
 	var did *logEntry
-	if d := k.walk(at.dir, at.name, to); d.ino == 0 {
+	if d := k.walk(at.dir, at.name, forChange); d.ino == 0 {
 		l.saw = append(l.saw, observeEntry(at, d.version))
 	} else {
 		k.checkPermission(at.dir)
@@ -295,7 +295,7 @@ func (c *client) renameLocked(l *systemCall, from, to entryKey) (did *logEntry) 
 		defer k.unlock(k.dirs[second], true)
 	}
 
-	old := k.walk(from.dir, from.name, renaming)
+	old := k.walk(from.dir, from.name, forRename)
 	if n := k.inodes[old.ino]; n != nil { // the inode of a name in use stays in the cache
 		n.used++
 		defer func() { n.used-- }()
@@ -303,22 +303,22 @@ func (c *client) renameLocked(l *systemCall, from, to entryKey) (did *logEntry) 
 
 	if old.ino == 0 {
 		l.saw = append(l.saw, observeEntry(from, old.version))
-	} else if there := k.walk(to.dir, to.name, renaming); there.ino != old.ino {
+	} else if target := k.walk(to.dir, to.name, forRename); target.ino != old.ino {
 		k.checkPermission(from.dir, to.dir)
 		k.sleepInTransit()
 		r := k.p.proposeAndReply(&change{kind: opRename, dir: from.dir, name: from.name, dir2: to.dir, name2: to.name})
 		k.sleepInTransit()
 		did = r.did
 		if !r.failed {
-			k.invalidateAttrs(from.dir, to.dir, old.ino, there.ino)
+			k.invalidateAttrs(from.dir, to.dir, old.ino, target.ino)
 			k.move(from, to, old, did)
 		}
 	} else { // two names of one file: the kernel does nothing, and does not ask the daemon
-		l.saw = append(l.saw, observeEntry(from, old.version), observeEntry(to, there.version))
-		both := max(old.version, there.version)
+		l.saw = append(l.saw, observeEntry(from, old.version), observeEntry(to, target.version))
+		both := max(old.version, target.version)
 		if c.world.at(coherence.Entry(from.dir, from.name), both).ino !=
 			c.world.at(coherence.Entry(to.dir, to.name), both).ino {
-			c.floors.fail("%v: it did nothing, but the two were never names of one file at the same time", l)
+			c.checker.fail("%v: it did nothing, but the two were never names of one file at the same time", l)
 		}
 	}
 	return did
@@ -329,10 +329,10 @@ func (k *kernel) move(from, to entryKey, d *dentry, did *logEntry) {
 	if k.names[from] == d {
 		delete(k.names, from)
 	}
-	d.version = did.did.Index
+	d.version = did.effect.Index
 	if did.ino != d.ino {
 		if k.isLong(d) {
-			k.floors.fail("mount %d: a rename has moved a wrong long name to %v", k.p.n, to)
+			k.checker.fail("mount %d: a rename has moved a wrong long name to %v", k.p.n, to)
 		}
 		d.until = 0 // the daemon has moved another file, so the kernel's entry is wrong
 		delete(k.names, to)
@@ -393,7 +393,7 @@ func (c *client) write(at entryKey) {
 		w := &blockWrite{mount: c.k.p.n, ino: ino, block: c.rng.IntN(blocks), order: c.orders}
 		mine = append(mine, w)
 		c.k.write(w)
-		c.floors.local[localKey{w.mount, blockKey{ino, w.block}}] = w
+		c.checker.local[localKey{w.mount, blockKey{ino, w.block}}] = w
 		if c.chance(3) {
 			c.sleep(c.between(0, 5*time.Millisecond))
 		}
@@ -407,11 +407,11 @@ func (c *client) write(at entryKey) {
 	for _, w := range mine {
 		if w = w.last(); w.index == 0 {
 			if did != nil || c.k.p.files[ino] == nil {
-				c.floors.fail("%v: closed, and not committed", l)
+				c.checker.fail("%v: closed, and not committed", l)
 			}
 			continue
 		}
-		c.floors.raise(blockKey{ino, w.block}, w.index)
+		c.checker.raise(blockKey{ino, w.block}, w.index)
 	}
 }
 
@@ -421,14 +421,14 @@ func (c *client) read(at entryKey) {
 	l = c.keepOpen(l, ino)
 	var mine [blocks]*blockWrite
 	for b := range blocks {
-		mine[b] = c.floors.local[localKey{c.k.p.n, blockKey{ino, b}}]
+		mine[b] = c.checker.local[localKey{c.k.p.n, blockKey{ino, b}}]
 	}
 	if ino != 0 {
 		if got, ok := c.k.read(ino); ok {
 			for b, v := range got {
 				s := observation{blockKey{ino, b}, v.index, v.w}
 				l.saw = append(l.saw, s)
-				c.floors.checkOwnWrites(l, c.k.p.n, s, mine[b])
+				c.checker.checkOwnWrites(l, c.k.p.n, s, mine[b])
 			}
 		}
 	}

@@ -14,14 +14,14 @@ func TestSimOfACrowd(t *testing.T) {
 		n = testenv.ByTier(1, 1, 10)
 	}
 	for i := range uint64(n) {
-		for _, o := range []Options{{}, {Rough: true, Guard: true, Prepare: true}, {Rough: true, Rests: true}} {
-			o.Seed = *seed + i
-			o.Crowd = 97
-			r := Run(o)
+		for _, opts := range []Options{{}, {Rough: true, Guard: true, Prepare: true}, {Rough: true, Rests: true}} {
+			opts.Seed = *seed + i
+			opts.Crowd = 97
+			r := Run(opts)
 			if len(r.Faults) > 0 || r.Commits == 0 {
-				t.Fatalf("%+v: %d changes, %v", o, r.Commits, r.Faults)
+				t.Fatalf("%+v: %d changes, %v", opts, r.Commits, r.Faults)
 			}
-			t.Logf("seed %d: %d calls, %d changes, %d leaders, %d leases lost", o.Seed, r.Calls, r.Commits, r.Terms,
+			t.Logf("seed %d: %d calls, %d changes, %d leaders, %d leases lost", opts.Seed, r.Calls, r.Commits, r.Terms,
 				r.Losses)
 		}
 	}

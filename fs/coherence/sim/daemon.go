@@ -66,21 +66,21 @@ func (p *peer) readVisible(obj coherence.CachedObject, fn func(at uint64)) (unti
 func (p *peer) awaitView(obj coherence.CachedObject, q *coherence.ReadQuery) (at uint64, cache bool) {
 	for {
 		p.markUsed()
-		if (p.held && p.clock() < p.until) || p.s.o.Break == IgnoreLease {
+		if (p.held && p.clock() < p.until) || p.s.opts.Break == IgnoreLease {
 			switch d := p.mount.Answer(q); {
-			case p.s.o.Break == ReadApplied:
+			case p.s.opts.Break == ReadApplied:
 				return p.applied, true
-			case d.Wait && (p.s.o.Break == NoWait || (p.s.o.Break == ShowPrepared && p.prepared != nil)):
+			case d.Wait && (p.s.opts.Break == NoWait || (p.s.opts.Break == ShowPrepared && p.prepared != nil)):
 				return p.applied, false
 			case !d.Wait:
 				if d.At > p.applied || d.At < p.mount.Floor() {
-					p.s.floors.fail("peer %d reads %v at %d, outside of %d to %d",
+					p.s.checker.fail("peer %d reads %v at %d, outside of %d to %d",
 						p.n, obj, d.At, p.mount.Floor(), p.applied)
 				}
-				return d.At, d.Cache || p.s.o.Break == CacheOld
+				return d.At, d.Cache || p.s.opts.Break == CacheOld
 			}
 		}
-		p.s.waitFor(&p.look, time.Second)
+		p.s.waitFor(&p.readers, time.Second)
 		p.waitWhileFrozen()
 	}
 }
@@ -88,14 +88,14 @@ func (p *peer) awaitView(obj coherence.CachedObject, q *coherence.ReadQuery) (at
 func (p *peer) validity(obj coherence.CachedObject, cache bool) (until time.Duration, ok bool) {
 	p.markUsed()
 	now := p.clock()
-	if p.s.o.Break == IgnoreLease {
+	if p.s.opts.Break == IgnoreLease {
 		return now + 10*time.Second, true
 	}
 
 	if !p.held || now >= p.until {
 		return 0, false
 	}
-	if !cache || (!p.mount.IsClean(obj) && p.s.o.Break != CacheOld && p.s.o.Break != ReadApplied) {
+	if !cache || (!p.mount.IsClean(obj) && p.s.opts.Break != CacheOld && p.s.opts.Break != ReadApplied) {
 		return 0, true
 	}
 	if (obj.IsAttr() && p.hasOldPages(obj.Ino())) || p.isGateClosed(obj) {
@@ -103,16 +103,16 @@ func (p *peer) validity(obj coherence.CachedObject, cache bool) (until time.Dura
 	}
 
 	until = p.until
-	if p.s.o.Guard && (!isNameless(obj) || p.s.o.Break == NoGuard) {
+	if p.s.opts.Guard && (!isNameless(obj) || p.s.opts.Break == NoGuard) {
 		until = max(until, now+coherence.Validity(obj, now, p.until, true))
 	}
 
 	if dir, ok := dirOf(obj); ok {
 		may := p.mount.MayCacheNames(dir)
-		if !may && p.s.o.Break != CacheContended {
+		if !may && p.s.opts.Break != CacheContended {
 			return 0, true
 		}
-		if !p.s.o.SlowNames {
+		if !p.s.opts.SlowNames {
 			until = min(until, now+coherence.NameValidity)
 		}
 		if may {
@@ -123,14 +123,14 @@ func (p *peer) validity(obj coherence.CachedObject, cache bool) (until time.Dura
 		}
 	}
 
-	if p.s.o.Break == LongValidity {
+	if p.s.opts.Break == LongValidity {
 		until += 5 * time.Second
 	}
 	return until, true
 }
 
 func (p *peer) isGateClosed(obj coherence.CachedObject) bool {
-	return p.mount.IsBarrierClosed(obj) && p.s.o.Break != NoGate
+	return p.mount.IsBarrierClosed(obj) && p.s.opts.Break != NoGate
 }
 
 // replyValidity returns until when the kernel may cache an answer in the reply to a change; 0 forbids it. It never
@@ -152,7 +152,7 @@ func (p *peer) timeLeft(until time.Duration) time.Duration { return max(0, until
 
 // timeLeftInLease is left for an answer that was read under a lease, which may have ended since.
 func (p *peer) timeLeftInLease(lease int, until time.Duration) time.Duration {
-	if p.leases != lease && p.s.o.Break != OutlastLease {
+	if p.leases != lease && p.s.opts.Break != OutlastLease {
 		return 0
 	}
 	return p.timeLeft(until)
@@ -174,21 +174,21 @@ func (p *peer) lookup(dir meta.Ino, name string, w lookupPurpose) (r nameReply) 
 	r.ino, r.version = v.ino, v.index
 	r.valid = p.timeLeft(until)
 	if r.ino != 0 {
-		if p.s.o.Break != CountLate {
+		if p.s.opts.Break != CountLate {
 			// Count it before its attributes are read: a later invalidation then waits until the kernel knows it.
-			p.count[r.ino]++
+			p.lookups[r.ino]++
 		}
-		r.attr = p.attrs(r.ino, p.s.o.Break == ValidTooEarly)
-		if p.s.o.Break == ValidTooEarly {
+		r.attr = p.attrs(r.ino, p.s.opts.Break == ValidTooEarly)
+		if p.s.opts.Break == ValidTooEarly {
 			p.sleep(p.s.between(0, 100*time.Millisecond))
 		}
-		if p.s.o.Break == CountLate {
+		if p.s.opts.Break == CountLate {
 			p.sleep(p.s.between(0, 3*time.Millisecond))
-			p.count[r.ino]++
+			p.lookups[r.ino]++
 		}
 	}
 
-	if p.s.o.Break != ValidTooEarly {
+	if p.s.opts.Break != ValidTooEarly {
 		r.valid = p.timeLeftInLease(lease, until)
 	}
 	if p.mayWaitForPages(r.ino) {
@@ -196,12 +196,12 @@ func (p *peer) lookup(dir meta.Ino, name string, w lookupPurpose) (r nameReply) 
 	}
 
 	// With a count of one, the kernel knows no other name of the inode.
-	if r.ino != 0 && w == renaming && asked < max(p.moved[0], p.moved[r.ino]) && p.count[r.ino] > 1 {
-		p.count[r.ino]--
+	if r.ino != 0 && w == forRename && asked < max(p.moved[0], p.moved[r.ino]) && p.lookups[r.ino] > 1 {
+		p.lookups[r.ino]--
 		p.lastFake++
 		r.ino = p.lastFake
 		r.valid = 0
-		p.count[r.ino]++
+		p.lookups[r.ino]++
 	}
 
 	p.grantLongName(&r, entryKey{dir, name}, changes)
@@ -211,7 +211,7 @@ func (p *peer) lookup(dir meta.Ino, name string, w lookupPurpose) (r nameReply) 
 // mayWaitForPages reports whether a file is open, so that new attributes may make the kernel wait for its page.
 func (p *peer) mayWaitForPages(ino meta.Ino) bool {
 	n := p.kernel.inodes[ino]
-	return n != nil && n.opens > 0 && p.s.o.Break != NameOpenFiles
+	return n != nil && n.opens > 0 && p.s.opts.Break != NameOpenFiles
 }
 
 func (p *peer) getattr(ino meta.Ino) attrReply {
@@ -255,10 +255,10 @@ func (p *peer) readdirplus(dir meta.Ino) (r listReply) {
 			!p.mount.IsClean(coherence.Entry(dir, e.name))
 	})
 	for i := range r.entries {
-		p.count[r.entries[i].ino]++
+		p.lookups[r.entries[i].ino]++
 	}
 
-	if p.s.o.Straddle && until > 0 && len(r.entries) > 0 {
+	if p.s.opts.Straddle && until > 0 && len(r.entries) > 0 {
 		p.s.tracef("peer %d will need a snapshot", p.n)
 		p.behind = true
 		p.sleep(p.s.between(0, coherence.DeliverySlack))
@@ -274,7 +274,7 @@ func (p *peer) readdirplus(dir meta.Ino) (r listReply) {
 	r.entries = slices.DeleteFunc(r.entries, func(e listEntry) bool {
 		open := p.mayWaitForPages(e.ino)
 		if open {
-			p.count[e.ino]--
+			p.lookups[e.ino]--
 		}
 		return open
 	})
@@ -291,7 +291,7 @@ func (p *peer) read(ino meta.Ino) (got page) {
 			if f == nil {
 				continue
 			}
-			if w := f.flushing[b]; w != nil && (w.index == 0 || w.index > at || p.s.o.Break == OverlayLong) {
+			if w := f.flushing[b]; w != nil && (w.index == 0 || w.index > at || p.s.opts.Break == OverlayLong) {
 				got[b] = objectVersion{w: w}
 			}
 			if w := f.dirty[b]; w != nil {
@@ -313,7 +313,7 @@ func (p *peer) write(w *blockWrite) {
 		p.files[w.ino] = f
 	}
 	if old := f.dirty[w.block]; old != nil {
-		old.by = w
+		old.replacedBy = w
 	}
 	f.dirty[w.block] = w
 }
@@ -343,7 +343,7 @@ func (p *peer) flush(ino meta.Ino) *logEntry {
 	}
 
 	a := p.propose(c)
-	if p.s.o.Break == OverlayLong {
+	if p.s.opts.Break == OverlayLong {
 		p.sleep(20 * time.Millisecond)
 	}
 
@@ -358,7 +358,7 @@ func (p *peer) flush(ino meta.Ino) *logEntry {
 
 // hold notes that the daemon has a request for which the kernel locks directories.
 func (p *peer) hold(dirs ...meta.Ino) (end func()) {
-	if p.s.o.Break == NoHold {
+	if p.s.opts.Break == NoHold {
 		return func() {}
 	}
 	p.markUsed()
@@ -384,7 +384,7 @@ func (p *peer) proposeAndReply(c *change) (r nameReply) {
 	defer p.hold(held...)()
 	p.mount.BeginNameChange(c.entries()...)
 	defer p.mount.EndNameChange(c.entries()...)
-	if here := coherence.Entry(c.dir, c.name); c.kind == opRename && p.s.o.Break == LookAhead {
+	if here := coherence.Entry(c.dir, c.name); c.kind == opRename && p.s.opts.Break == LookAhead {
 		if v := p.s.world.at(here, p.applied); v.ino == 0 {
 			return nameReply{failed: true,
 				did: &logEntry{change: c, failed: true, seen: []observation{{here, v.index, nil}}}}
@@ -404,21 +404,21 @@ func (p *peer) proposeAndReply(c *change) (r nameReply) {
 	var until time.Duration
 	if c.kind == opCreate || c.kind == opLink {
 		here := coherence.Entry(c.dir, c.name)
-		p.count[a.ino]++
+		p.lookups[a.ino]++
 		v := p.s.world.at(here, p.applied)
-		r.ino, r.version = a.ino, a.did.Index
-		if v.index == a.did.Index && !p.mayWaitForPages(a.ino) {
+		r.ino, r.version = a.ino, a.effect.Index
+		if v.index == a.effect.Index && !p.mayWaitForPages(a.ino) {
 			until = p.replyValidity(here)
 		}
 	}
 
 	if a.ino != 0 || c.kind == opChmod {
-		v := p.s.world.at(coherence.Attr(max(a.ino, c.ino)), a.did.Index)
+		v := p.s.world.at(coherence.Attr(max(a.ino, c.ino)), a.effect.Index)
 		r.attr = attrReply{version: v.index, mtime: v.mtime}
 		if c.kind == opCreate {
 			r.attr = p.createdAttrs(a)
 		}
-		if p.s.o.Break == KeepAttrs {
+		if p.s.opts.Break == KeepAttrs {
 			r.attr.valid = p.timeLeft(p.until)
 		}
 	}
@@ -432,7 +432,7 @@ func (p *peer) createdAttrs(create *logEntry) attrReply {
 	obj := coherence.Attr(create.ino)
 	v := p.s.world.at(obj, p.applied)
 	r := attrReply{version: v.index, mtime: v.mtime}
-	if v.index == create.did.Index || p.s.o.Break == AlwaysFresh {
+	if v.index == create.effect.Index || p.s.opts.Break == AlwaysFresh {
 		r.valid = p.timeLeft(p.replyValidity(obj))
 	}
 	return r
@@ -450,25 +450,25 @@ func (p *peer) propose(c *change) *logEntry {
 		c.low = min(c.low, other)
 	}
 
-	again := p.s.now
+	retryAt := p.s.now
 	for {
 		a := p.calls[seq]
-		if a == nil && p.s.now >= again {
-			again = p.s.now + retryPropose
+		if a == nil && p.s.now >= retryAt {
+			retryAt = p.s.now + retryPropose
 			p.send(c)
 		}
 		if a != nil && p.isReleased(a) {
 			delete(p.calls, seq)
 			return a.did
 		}
-		p.s.waitFor(&p.look, retryPropose)
+		p.s.waitFor(&p.readers, retryPropose)
 		p.waitWhileFrozen()
 	}
 }
 
 func (p *peer) isReleased(a *proposalOutcome) bool {
 	released := p.holder.Released()
-	return released.Has(a.index) || p.s.o.Break == NoReleaseWait
+	return released.Has(a.index) || p.s.opts.Break == NoReleaseWait
 }
 
 func (p *peer) send(c *change) {

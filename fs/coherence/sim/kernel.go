@@ -16,7 +16,7 @@ type kernel struct {
 	evicted uint64 // counts evictions, like fuse_conn.evict_ctr since Linux 6.13
 	epoch   uint64
 	names   map[entryKey]*dentry
-	looking map[entryKey]*waitQueue // look-ups under a shared lock; a second one of the same name waits
+	lookups map[entryKey]*waitQueue // look-ups under a shared lock; a second one of the same name waits
 	inodes  map[meta.Ino]*inode
 	dirs    map[meta.Ino]*rwSemaphore
 	renames rwSemaphore
@@ -66,15 +66,15 @@ type page [blocks]objectVersion
 
 func newKernel(p *peer) *kernel {
 	k := &kernel{sim: p.s, p: p, version: 1, names: map[entryKey]*dentry{},
-		looking: map[entryKey]*waitQueue{}, inodes: map[meta.Ino]*inode{}, dirs: map[meta.Ino]*rwSemaphore{}}
+		lookups: map[entryKey]*waitQueue{}, inodes: map[meta.Ino]*inode{}, dirs: map[meta.Ino]*rwSemaphore{}}
 	for _, d := range directories {
 		k.dirs[d] = &rwSemaphore{}
 		k.inodes[d] = &inode{lookups: 1, invalid: true}
-		p.count[d] = 1
+		p.lookups[d] = 1
 	}
-	if p.s.o.Appends {
+	if p.s.opts.Appends {
 		k.inodes[logIno] = &inode{lookups: 1, invalid: true, used: 1}
-		p.count[logIno] = 1
+		p.lookups[logIno] = 1
 	}
 	return k
 }
@@ -92,9 +92,9 @@ func (s *sim) sleepInTransit() {
 type lookupPurpose uint8
 
 const (
-	along    lookupPurpose = iota // part of a path: the directory is locked shared
-	to                            // a change of the name: the caller has locked the directory exclusively
-	renaming                      // the same for a rename, which the daemon recognises
+	forPath   lookupPurpose = iota // part of a path: the directory is locked shared
+	forChange                      // a change of the name: the caller has locked the directory exclusively
+	forRename                      // the same for a rename, which the daemon recognises
 )
 
 // checkPermission checks the mode of a directory, like fuse_permission. The kernel does that before it uses a name
@@ -112,25 +112,25 @@ func (k *kernel) walk(dir meta.Ino, name string, w lookupPurpose) *dentry {
 		return d
 	}
 
-	if w == along {
+	if w == forPath {
 		k.lock(k.dirs[dir], false)
 		defer k.unlock(k.dirs[dir], false)
 	}
 	for {
-		if g := k.looking[at]; g != nil {
+		if g := k.lookups[at]; g != nil {
 			k.wait(g)
 			continue
 		}
 		if d := k.revalidate(at, w); d != nil {
 			return d
 		}
-		if k.looking[at] == nil {
+		if k.lookups[at] == nil {
 			break
 		}
 	}
 
 	g := &waitQueue{}
-	k.looking[at] = g
+	k.lookups[at] = g
 	epoch := k.epoch
 	asked := k.stamp()
 	k.sleepInTransit()
@@ -142,7 +142,7 @@ func (k *kernel) walk(dir meta.Ino, name string, w lookupPurpose) *dentry {
 
 	d := &dentry{ino: r.ino, version: r.version, until: k.p.clock() + r.valid, epoch: epoch}
 	k.names[at] = d
-	delete(k.looking, at)
+	delete(k.lookups, at)
 	k.wakeAll(g)
 	return d
 }
@@ -221,12 +221,12 @@ func (k *kernel) storeAttrs(n *inode, a attrReply, asked requestStamp) {
 	n.mtime = a.mtime
 	n.until = k.p.clock() + a.valid
 	n.invalid = false
-	if asked.version != 0 && asked.evicted != k.evicted && k.o.Break != NoEvictions {
+	if asked.version != 0 && asked.evicted != k.evicted && k.opts.Break != NoEvictions {
 		n.invalid = true // the inode may have been evicted and cached again since
 	}
 	k.version++
 	n.taken = k.version
-	if changed && !k.o.Explicit {
+	if changed && !k.opts.Explicit {
 		k.dropPages(n)
 	}
 }
@@ -246,9 +246,9 @@ func (k *kernel) forget(ino meta.Ino, n int) {
 	k.start(func() {
 		k.sleepInTransit()
 		k.p.waitWhileFrozen()
-		k.p.count[ino] -= n
-		if k.p.count[ino] == 0 {
-			delete(k.p.count, ino)
+		k.p.lookups[ino] -= n
+		if k.p.lookups[ino] == 0 {
+			delete(k.p.lookups, ino)
 			k.p.marks.Forget(ino)
 		}
 	})
@@ -300,7 +300,7 @@ func (k *kernel) read(ino meta.Ino) (page, bool) {
 		return page{}, false
 	}
 	defer n.open()()
-	if !k.o.Explicit {
+	if !k.opts.Explicit {
 		k.attr(ino) // AUTO_INVAL_DATA
 	}
 	if n.page != nil {
@@ -357,8 +357,8 @@ func (k *kernel) list(dir meta.Ino) uint64 {
 func (k *kernel) cacheEntries(dir meta.Ino, r listReply, asked requestStamp) {
 	for _, e := range r.entries {
 		at, epoch := entryKey{dir, e.name}, k.epoch // the current epoch, not that of the request
-		for k.looking[at] != nil {
-			k.wait(k.looking[at])
+		for k.lookups[at] != nil {
+			k.wait(k.lookups[at])
 		}
 		d := k.names[at]
 		if d == nil || d.ino != e.ino {

@@ -38,7 +38,7 @@ func (s *sim) hasMajority(p *peer, term uint64) bool {
 	n := 0
 	for _, q := range s.peers {
 		both := q == p || (s.reaches(p.n, q.n) && s.reaches(q.n, p.n))
-		if both && !q.box.frozen && q.term <= term {
+		if both && !q.inbox.frozen && q.term <= term {
 			n++
 		}
 	}
@@ -48,13 +48,13 @@ func (s *sim) hasMajority(p *peer, term uint64) bool {
 // elect makes p the leader of a new term if a majority hears it.
 func (s *sim) elect(p *peer) {
 	term := s.term + 1
-	if p.box.frozen || !s.hasMajority(p, term) {
+	if p.inbox.frozen || !s.hasMajority(p, term) {
 		return
 	}
 
 	s.term = term
 	for _, q := range s.peers {
-		if q == p || (s.reaches(p.n, q.n) && s.reaches(q.n, p.n) && !q.box.frozen) {
+		if q == p || (s.reaches(p.n, q.n) && s.reaches(q.n, p.n) && !q.inbox.frozen) {
 			q.observeTerm(term, -1)
 		}
 	}
@@ -65,7 +65,7 @@ func (s *sim) elect(p *peer) {
 	}
 	l := &leader{p: p, term: term, taken: map[proposalID]bool{}}
 	l.table = lease.NewHolderTable(p.clock(), members, false)
-	if s.o.Break == NoHoldOff {
+	if s.opts.Break == NoHoldOff {
 		l.table = lease.NewHolderTable(p.clock(), nil, false)
 	}
 
@@ -80,26 +80,26 @@ func (s *sim) elect(p *peer) {
 func (s *sim) append(l *leader, c *change) {
 	id := proposalID{c.session, c.seq}
 	if c.kind != opNone {
-		if l.taken[id] || (s.done[id] && !s.o.Machine) { // with Machine, the machine recognises repeats
+		if l.taken[id] || (s.done[id] && !s.opts.Machine) { // with Machine, the machine recognises repeats
 			return
 		}
 		l.taken[id] = true
 	}
 
-	l.busy = max(l.busy, s.now) + s.between(200*time.Microsecond, s.commitSlow)
+	l.busy = max(l.busy, s.now) + s.between(200*time.Microsecond, s.commitDelayMax)
 	// The entry is on the disks of a majority before any peer knows that.
 	at := l.busy
 	lead := time.Duration(0)
-	if s.o.Prepare {
-		lead = s.between(200*time.Microsecond, s.commitSlow)
+	if s.opts.Prepare {
+		lead = s.between(200*time.Microsecond, s.commitDelayMax)
 		l.busy += lead
 	}
 
 	s.after(at-s.now, func() {
-		if l.term != s.term || !s.hasMajority(l.p, l.term) || l.p.box.frozen {
+		if l.term != s.term || !s.hasMajority(l.p, l.term) || l.p.inbox.frozen {
 			delete(l.taken, id)
 			// Only after a new term: within one term an index belongs to one entry.
-			if s.o.Prepare && c.kind != opNone && !l.p.box.frozen && l.term != s.term {
+			if s.opts.Prepare && c.kind != opNone && !l.p.inbox.frozen && l.term != s.term {
 				l.prepare(phantomChange(c, s.committed+1))
 			}
 			return
@@ -110,16 +110,16 @@ func (s *sim) append(l *leader, c *change) {
 		}
 		a := s.world.apply(c)
 		if s.world.differs != nil {
-			s.floors.fail("the machine differs from the world: %v", s.world.differs)
+			s.checker.fail("the machine differs from the world: %v", s.world.differs)
 			return
 		}
-		if s.o.Machine {
+		if s.opts.Machine {
 			delete(l.taken, id)
 		}
 
-		index := a.did.Index
+		index := a.effect.Index
 		s.tracef("%d: %v by %d, failed %v", index, c, c.session, a.failed)
-		if !s.o.Prepare {
+		if !s.opts.Prepare {
 			s.commit(l, a)
 			return
 		}
@@ -130,7 +130,7 @@ func (s *sim) append(l *leader, c *change) {
 
 // commit makes it known that a is committed.
 func (s *sim) commit(l *leader, a *logEntry) {
-	index := a.did.Index
+	index := a.effect.Index
 	s.committed = max(s.committed, index)
 	if l.term != s.term {
 		return // the next leader has the entry and reports it
@@ -159,14 +159,14 @@ func (l *leader) prepare(a *logEntry) {
 
 // phantomChange is a change that is prepared but never committed, because its leader is no longer the leader.
 func phantomChange(c *change, index uint64) *logEntry {
-	a := &logEntry{change: c, did: meta.Change{Index: index, Session: c.session}}
+	a := &logEntry{change: c, effect: meta.Change{Index: index, Session: c.session}}
 	if c.ino != 0 {
-		a.did.Attrs = append(a.did.Attrs, c.ino)
+		a.effect.Attrs = append(a.effect.Attrs, c.ino)
 	}
 	for _, n := range []meta.NameChange{{Dir: c.dir, Name: c.name}, {Dir: c.dir2, Name: c.name2}} {
 		if n.Dir != 0 {
-			a.did.Attrs = append(a.did.Attrs, n.Dir)
-			a.did.Names = append(a.did.Names, n)
+			a.effect.Attrs = append(a.effect.Attrs, n.Dir)
+			a.effect.Names = append(a.effect.Names, n)
 		}
 	}
 	return a
@@ -204,7 +204,7 @@ func (l *leader) run() {
 // sendLeaseMessages sends the messages of the lease table.
 func (l *leader) sendLeaseMessages() {
 	s := l.p.s
-	if l.p.leads != l || l.p.box.frozen {
+	if l.p.leads != l || l.p.inbox.frozen {
 		return
 	}
 	if n, wanted := l.table.NextRound(l.p.clock()); wanted {
@@ -230,7 +230,7 @@ func (l *leader) startQuorumRound(n uint64) {
 	if l.term != s.term {
 		commit = l.own
 	}
-	if s.o.Break == NoQuorumRound {
+	if s.opts.Break == NoQuorumRound {
 		l.table.RoundConfirmed(l.p.clock(), n, commit)
 		return
 	}
@@ -258,17 +258,17 @@ func (l *leader) startQuorumRound(n uint64) {
 // watchLeader elects another leader when the current one was not heard for long.
 func (s *sim) watchLeader() {
 	lost := s.now
-	patience := s.between(electionLo, electionHi)
+	timeout := s.between(electionLo, electionHi)
 	for {
 		s.sleep(50 * time.Millisecond)
 		for _, p := range s.peers {
-			if l := p.leads; l != nil && l.term == s.term && !p.box.frozen && s.hasMajority(p, l.term) {
+			if l := p.leads; l != nil && l.term == s.term && !p.inbox.frozen && s.hasMajority(p, l.term) {
 				lost = s.now
 			}
 		}
-		if s.now-lost > patience {
+		if s.now-lost > timeout {
 			s.elect(s.peers[s.rng.IntN(len(s.peers))])
-			patience = s.between(electionLo, electionHi)
+			timeout = s.between(electionLo, electionHi)
 		}
 	}
 }

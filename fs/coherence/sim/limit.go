@@ -12,7 +12,7 @@ import (
 func (l *leader) learnLimit() {
 	s := l.p.s
 	limit := max(s.limit, lease.Length)
-	if !s.o.Long || s.o.Break == ShortHoldOff {
+	if !s.opts.Long || s.opts.Break == ShortHoldOff {
 		l.table.LimitApplied(l.p.clock(), lease.Length)
 		return
 	}
@@ -22,7 +22,7 @@ func (l *leader) learnLimit() {
 // varyLeases changes the length that some mount needs now and then, and logs the limits that the table asks for.
 func (l *leader) varyLeases() {
 	s := l.p.s
-	if !s.o.Long {
+	if !s.opts.Long {
 		return
 	}
 	if s.chance(20) {
@@ -34,12 +34,12 @@ func (l *leader) varyLeases() {
 		return
 	}
 	l.table.LimitProposed(limit)
-	s.after(s.between(0, s.commitSlow), func() {
+	s.after(s.between(0, s.commitDelayMax), func() {
 		if l.term != s.term || !s.hasMajority(l.p, l.term) {
 			return
 		}
 		s.limit = limit
 		s.tracef("leases are limited to %v", limit)
-		s.after(s.between(0, s.commitSlow), func() { l.table.LimitApplied(l.p.clock(), limit) })
+		s.after(s.between(0, s.commitDelayMax), func() { l.table.LimitApplied(l.p.clock(), limit) })
 	})
 }

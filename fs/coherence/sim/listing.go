@@ -98,7 +98,7 @@ func (k *kernel) getdents(h *openDir, part int) (version uint64) {
 func (p *peer) opendir(dir meta.Ino) (h *openDir, keep bool) {
 	p.waitWhileFrozen()
 	h = &openDir{dir: dir}
-	if p.s.o.Break != ClaimLate {
+	if p.s.opts.Break != ClaimLate {
 		h.claim = p.kernel.listings.Claim(dir)
 	}
 
@@ -106,7 +106,7 @@ func (p *peer) opendir(dir meta.Ino) (h *openDir, keep bool) {
 	until := p.readVisible(coherence.Attr(dir), func(at uint64) {
 		state.Ctime = meta.Time(p.s.world.at(coherence.Attr(dir), at).index)
 	})
-	if p.s.o.Break == ClaimLate {
+	if p.s.opts.Break == ClaimLate {
 		p.sleep(p.s.between(0, 30*time.Millisecond))
 		h.claim = p.kernel.listings.Claim(dir)
 	}
@@ -135,10 +135,10 @@ func (p *peer) readdir(h *openDir, part int) (version uint64) {
 	}
 
 	drop := h.claim.End()
-	if !drop && p.s.o.OldFiles {
+	if !drop && p.s.opts.OldFiles {
 		h.claim.Keep(p.clock() + coherence.LongValidity)
 	}
-	if drop && p.s.o.Break != KeepSpoiled {
+	if drop && p.s.opts.Break != KeepSpoiled {
 		p.s.sleepInTransit()
 		p.kernel.inodes[h.dir].list.pages = [listParts]*uint64{}
 		p.kernel.invalInode(h.dir, false)
@@ -151,7 +151,7 @@ func (p *peer) readdir(h *openDir, part int) (version uint64) {
 // invalListing is the part of a notify about an inode that concerns its cached listing.
 func (k *kernel) invalListing(ino meta.Ino, pages bool) {
 	h := k.listings.Changed(ino)
-	if (h != nil && k.o.Break != KeepListings) || pages {
+	if (h != nil && k.opts.Break != KeepListings) || pages {
 		k.inodes[ino].list.pages = [listParts]*uint64{}
 	}
 	if h != nil {

@@ -12,7 +12,7 @@ import (
 
 // grantLongName gives a long name in the reply to a look-up. changes is Core.NameChanges from before the name was read.
 func (p *peer) grantLongName(r *nameReply, at entryKey, changes uint64) {
-	if !p.s.o.OldFiles || r.ino == 0 || r.valid == 0 || p.until-p.clock() <= coherence.GuardMargin {
+	if !p.s.opts.OldFiles || r.ino == 0 || r.valid == 0 || p.until-p.clock() <= coherence.GuardMargin {
 		return
 	}
 	if !p.mount.GrantLongName(r.ino, meta.NameInDir{Dir: at.dir, Name: at.name}, changes, p.clock()) {
@@ -38,7 +38,7 @@ func (c *change) entries() []meta.NameInDir {
 
 // prune is Driver.prune.
 func (p *peer) prune(ino meta.Ino) (gone bool) {
-	for end := p.clock() + coherence.EvictWithin; p.marks.Has(ino) && p.clock() < end; {
+	for end := p.clock() + coherence.EvictTimeout; p.marks.Has(ino) && p.clock() < end; {
 		p.s.sleepInTransit()
 		p.kernel.evict(ino)
 		p.sleep(2 * time.Millisecond)
@@ -48,10 +48,10 @@ func (p *peer) prune(ino meta.Ino) (gone bool) {
 
 // evict is Driver.evict.
 func (p *peer) evict(n coherence.Notify) {
-	if p.s.o.Break == NoEvict || p.prune(n.Ino) {
+	if p.s.opts.Break == NoEvict || p.prune(n.Ino) {
 		return
 	}
-	if p.mount.IsBlocked(n) && p.s.o.Break != KeepUsedNames {
+	if p.mount.IsBlocked(n) && p.s.opts.Break != KeepUsedNames {
 		p.kernel.epoch++
 	}
 }

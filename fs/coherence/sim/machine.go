@@ -22,15 +22,15 @@ import (
 // not list shows as a stale answer. The results of the machine are compared with those of the world.
 type realMachine struct {
 	*state.Machine
-	index uint64 // of the last entry
-	setup uint64 // number of entries before the simulation begins
-	did   state.AppliedEntry
-	peer  cluster.PeerID
-	modes uint32
+	index       uint64 // of the last entry
+	setup       uint64 // number of entries before the simulation begins
+	lastApplied state.AppliedEntry
+	peer        cluster.PeerID
+	modes       uint32
 }
 
 // Applied implements state.Subscriber.
-func (m *realMachine) Applied(a state.AppliedEntry) { m.did = a }
+func (m *realMachine) Applied(a state.AppliedEntry) { m.lastApplied = a }
 
 // Reset implements state.Subscriber.
 func (m *realMachine) Reset(uint64) {}
@@ -73,7 +73,7 @@ const seqsUsed = 10
 
 func (m *realMachine) applyProposal(p raft.Proposal) (meta.Result, error) {
 	m.index++
-	m.did = state.AppliedEntry{}
+	m.lastApplied = state.AppliedEntry{}
 	raw, err := m.Apply(m.index, []raft.Proposal{p})
 	if err != nil {
 		return meta.Result{}, err
@@ -137,11 +137,11 @@ func (m *realMachine) applyAndCompare(a *logEntry) error {
 	})
 	if a.repeat != nil {
 		if err == nil && a.repeat.failed && c.kind != opRename {
-			return fmt.Errorf("%v: the repeat of a change that failed at %d succeeded", c, a.repeat.did.Index)
+			return fmt.Errorf("%v: the repeat of a change that failed at %d succeeded", c, a.repeat.effect.Index)
 		}
-		a.did = meta.Change{Index: a.did.Index, Session: c.session, ShowsEarlier: m.did.ShowsEarlier}
-		if len(m.did.Changes) > 0 {
-			return fmt.Errorf("%v: the repeat of %d had an effect", c, a.repeat.did.Index)
+		a.effect = meta.Change{Index: a.effect.Index, Session: c.session, ShowsEarlier: m.lastApplied.ShowsEarlier}
+		if len(m.lastApplied.Changes) > 0 {
+			return fmt.Errorf("%v: the repeat of %d had an effect", c, a.repeat.effect.Index)
 		}
 		return nil
 	}
@@ -162,9 +162,9 @@ func (m *realMachine) applyAndCompare(a *logEntry) error {
 		return fmt.Errorf("%v: the file ends at %d, expected %d", c, res.Inode.Size, size)
 	}
 
-	index := a.did.Index
-	a.did = meta.ChangeOf(m.did)
-	a.did.Index = index
-	a.did.Session = c.session
+	index := a.effect.Index
+	a.effect = meta.ChangeOf(m.lastApplied)
+	a.effect.Index = index
+	a.effect.Session = c.session
 	return nil
 }

@@ -8,27 +8,27 @@ type directedLink struct{ from, to int }
 // network delivers messages late, and sometimes not at all, but in order for each direction.
 type network struct {
 	*eventLoop
-	cut   map[directedLink]bool
-	last  map[directedLink]time.Duration
-	slow  time.Duration // longest delay of a message
-	heard func(to int) *inbox
+	cut      map[directedLink]bool
+	last     map[directedLink]time.Duration
+	delayMax time.Duration // longest delay of a message
+	inboxOf  func(to int) *inbox
 }
 
 // inbox holds the messages for a frozen peer.
 type inbox struct {
 	frozen bool
-	kept   []func()
+	held   []func()
 }
 
 func (n *network) reaches(from, to int) bool { return !n.cut[directedLink{from, to}] }
 
 // send calls take at the other peer, or never.
-func (n *network) send(from, to int, take func()) {
+func (n *network) send(from, to int, deliver func()) {
 	w := directedLink{from, to}
 	if n.cut[w] {
 		return
 	}
-	at := max(n.now+n.between(50*time.Microsecond, n.slow), n.last[w])
+	at := max(n.now+n.between(50*time.Microsecond, n.delayMax), n.last[w])
 	if from == to {
 		at = n.now
 	}
@@ -37,11 +37,11 @@ func (n *network) send(from, to int, take func()) {
 		if n.cut[w] {
 			return
 		}
-		if box := n.heard(to); box.frozen {
-			box.kept = append(box.kept, take)
+		if box := n.inboxOf(to); box.frozen {
+			box.held = append(box.held, deliver)
 			return
 		}
-		take()
+		deliver()
 	})
 }
 

@@ -20,26 +20,26 @@ type peer struct {
 	session uint64
 	rate    float64 // speed of this machine's clock
 	offset  time.Duration
-	box     inbox // messages while the process is frozen
+	inbox   inbox // messages while the process is frozen
 	thaw    waitQueue
 
-	term    uint64
-	leader  int // -1 if it is unknown
-	leads   *leader
-	applied uint64
-	known   uint64    // highest index known to be committed
-	news    waitQueue // known has grown
-	behind  bool      // no peer has the missing part of the log any more
+	term      uint64
+	leader    int // -1 if it is unknown
+	leads     *leader
+	applied   uint64
+	known     uint64    // highest index known to be committed
+	committed waitQueue // known has grown
+	behind    bool      // no peer has the missing part of the log any more
 
-	prepared     *logEntry // the prepared entry
-	preparedBy   *leader
-	preparedTold bool // the leader knows that prepared is acknowledged
-	shortcut     releaseShortcut
+	prepared         *logEntry // the prepared entry
+	preparedBy       *leader
+	preparedReported bool // the leader knows that prepared is acknowledged
+	shortcut         releaseShortcut
 
 	holder   *lease.Holder
 	mount    *coherence.Core // nil if there is no mount
 	kernel   *kernel
-	look     waitQueue // wakes waiting readers
+	readers  waitQueue // wakes waiting readers
 	work     waitQueue
 	held     bool
 	drop     bool
@@ -47,7 +47,7 @@ type peer struct {
 	dropAt   time.Duration // time at which the caches are dropped
 	until    time.Duration
 	watched  time.Duration    // newest end of a lease that the guard knows
-	count    map[meta.Ino]int // look-ups that were answered or are being answered
+	lookups  map[meta.Ino]int // look-ups that were answered or are being answered
 	marks    coherence.LongNameMarks
 	files    map[meta.Ino]*unflushedFile
 	calls    map[uint64]*proposalOutcome // current proposals with their outcome; nil if it is unknown
@@ -69,7 +69,7 @@ func newPeer(s *sim, n int, mounted bool) *peer {
 		offset: s.between(0, time.Hour),
 		holder: lease.NewHolder(mounted, uint64(n)*1000+1),
 		moved:  map[meta.Ino]time.Duration{}, lastFake: 1 << 32,
-		count: map[meta.Ino]int{}, files: map[meta.Ino]*unflushedFile{}, calls: map[uint64]*proposalOutcome{},
+		lookups: map[meta.Ino]int{}, files: map[meta.Ino]*unflushedFile{}, calls: map[uint64]*proposalOutcome{},
 		sent: map[uint64]coherence.Notify{},
 	}
 	if mounted {
@@ -87,7 +87,7 @@ func (p *peer) clock() time.Duration {
 
 // waitWhileFrozen suspends a process of the daemon while the daemon is frozen.
 func (p *peer) waitWhileFrozen() {
-	for p.box.frozen {
+	for p.inbox.frozen {
 		p.s.wait(&p.thaw)
 	}
 }
@@ -109,18 +109,18 @@ func (p *peer) spendTime() {
 
 func (p *peer) freeze() {
 	p.s.tracef("peer %d freezes", p.n)
-	p.box.frozen = true
+	p.inbox.frozen = true
 }
 
 func (p *peer) unfreeze() {
-	if !p.box.frozen {
+	if !p.inbox.frozen {
 		return
 	}
 	p.s.tracef("peer %d goes on", p.n)
-	p.box.frozen = false
+	p.inbox.frozen = false
 	p.s.wakeAll(&p.thaw)
-	kept := p.box.kept
-	p.box.kept = nil
+	kept := p.inbox.held
+	p.inbox.held = nil
 	for _, take := range kept {
 		take()
 	}
@@ -149,7 +149,7 @@ func (p *peer) observeTerm(term uint64, leader int) {
 func (p *peer) deliver(index uint64) {
 	if index > p.known {
 		p.known = index
-		p.s.wakeAll(&p.news)
+		p.s.wakeAll(&p.committed)
 	}
 }
 
@@ -157,7 +157,7 @@ func (p *peer) deliver(index uint64) {
 func (p *peer) applyLog() {
 	for {
 		for p.applied >= p.known {
-			p.s.wait(&p.news)
+			p.s.wait(&p.committed)
 			p.waitWhileFrozen()
 		}
 
@@ -172,48 +172,48 @@ func (p *peer) applyLog() {
 		a := p.s.world.log[p.applied]
 		if p.prepared != nil && p.prepared != a {
 			p.mount.Unprepare()
-			p.s.wakeAll(&p.look)
+			p.s.wakeAll(&p.readers)
 		}
 		p.prepared = nil
 		p.applied++
 		p.recordOutcome(a)
 
 		if p.mount != nil {
-			did := a.did
-			did.ShowsEarlier = did.ShowsEarlier && p.s.o.Break != AnswerRefusals
-			if p.s.o.Break == ForgetParents {
+			did := a.effect
+			did.ShowsEarlier = did.ShowsEarlier && p.s.opts.Break != AnswerRefusals
+			if p.s.opts.Break == ForgetParents {
 				did.Attrs = slices.DeleteFunc(slices.Clone(did.Attrs), func(i meta.Ino) bool { return i < firstIno })
 			}
 			p.s.tracef("mount %d applies %d, acknowledged %v", p.n, p.applied, p.mount.Acked())
 			p.mount.Apply(did)
 		}
 
-		p.s.wakeAll(&p.look)
+		p.s.wakeAll(&p.readers)
 		p.s.wakeAll(&p.work)
 	}
 }
 
 // prepare prepares an entry that may never be committed.
 func (p *peer) prepare(l *leader, a *logEntry) {
-	if p.mount == nil || p.term != l.term || p.behind || a.did.Index != p.applied+1 || p.known > p.applied {
+	if p.mount == nil || p.term != l.term || p.behind || a.effect.Index != p.applied+1 || p.known > p.applied {
 		return
 	}
 	p.prepared = a
 	p.preparedBy = l
-	p.preparedTold = false
-	p.s.tracef("mount %d prepares %d", p.n, a.did.Index)
-	p.mount.Prepare(a.did)
-	p.s.wakeAll(&p.look)
+	p.preparedReported = false
+	p.s.tracef("mount %d prepares %d", p.n, a.effect.Index)
+	p.mount.Prepare(a.effect)
+	p.s.wakeAll(&p.readers)
 	p.s.wakeAll(&p.work)
 }
 
 // reportPrepared reports to the leader that the prepared entry is acknowledged.
 func (p *peer) reportPrepared() {
-	if p.prepared == nil || p.preparedTold || !p.mount.AckedPrepared() || p.term != p.preparedBy.term {
+	if p.prepared == nil || p.preparedReported || !p.mount.AckedPrepared() || p.term != p.preparedBy.term {
 		return
 	}
-	e, ok := p.holder.AnnouncePrepared(p.clock(), p.prepared.did.Index, p.preparedBy.term)
-	p.preparedTold = ok
+	e, ok := p.holder.AnnouncePrepared(p.clock(), p.prepared.effect.Index, p.preparedBy.term)
+	p.preparedReported = ok
 	if !ok {
 		return
 	}
@@ -238,9 +238,9 @@ func (p *peer) recordOutcome(a *logEntry) {
 		return
 	}
 	if a.repeat != nil {
-		p.calls[a.seq] = &proposalOutcome{a.repeat, a.did.Index}
+		p.calls[a.seq] = &proposalOutcome{a.repeat, a.effect.Index}
 	} else {
-		p.calls[a.seq] = &proposalOutcome{a, a.did.Index}
+		p.calls[a.seq] = &proposalOutcome{a, a.effect.Index}
 	}
 }
 
@@ -249,7 +249,7 @@ func (p *peer) installSnapshot() {
 	p.behind = false
 	p.s.tracef("peer %d installs a snapshot of %d", p.n, p.known)
 	for _, a := range p.s.world.log[p.applied:p.known] {
-		if !p.s.o.Machine { // with Machine, the peer proposes again
+		if !p.s.opts.Machine { // with Machine, the peer proposes again
 			p.recordOutcome(a)
 		}
 	}
@@ -261,7 +261,7 @@ func (p *peer) installSnapshot() {
 		p.markMoved(0)
 		p.loseLease()
 	}
-	p.s.wakeAll(&p.look)
+	p.s.wakeAll(&p.readers)
 }
 
 // handleGrant processes the leader's reply to a renewal.
@@ -283,15 +283,15 @@ func (p *peer) checkLease() {
 			p.until = p.holder.Until()
 			p.watched = p.holder.Until()
 			p.mount.LeaseGranted()
-			p.s.wakeAll(&p.look)
+			p.s.wakeAll(&p.readers)
 		}
 	case lease.Lost:
 		if p.held || !p.drop {
 			p.s.tracef("peer %d lost its lease; open notifies %v; acknowledged %v of %d",
 				p.n, p.openNotifies(), p.mount.Acked(), p.applied)
 			for _, c := range p.s.clients {
-				if c.doing != nil {
-					p.s.tracef("%v, so far %v", c.doing, c.doing.saw)
+				if c.current != nil {
+					p.s.tracef("%v, so far %v", c.current, c.current.saw)
 				}
 			}
 			p.losses++
@@ -307,10 +307,10 @@ func (p *peer) loseLease() {
 	p.drop = true
 	p.leases++
 	p.dropAt = p.clock() + coherence.DeliverySlack
-	if p.s.o.OldKernel {
+	if p.s.opts.OldKernel {
 		p.dropAt += coherence.NameValidity
 	}
-	if p.s.o.Break == DropAtOnce {
+	if p.s.opts.Break == DropAtOnce {
 		p.dropAt = 0
 	}
 	p.s.wakeAll(&p.work)
@@ -321,12 +321,12 @@ func (p *peer) release(seen lease.IndexSet) {
 	if p.mount != nil {
 		p.mount.Release(p.holder.Released())
 	}
-	p.s.wakeAll(&p.look)
+	p.s.wakeAll(&p.readers)
 }
 
 // run is the loop of Driver.Run and of the replica's reports.
 func (p *peer) run() {
-	var told lease.IndexSet
+	var reported lease.IndexSet
 	for {
 		p.s.waitFor(&p.work, 20*time.Millisecond)
 		p.waitWhileFrozen()
@@ -335,7 +335,7 @@ func (p *peer) run() {
 		seen := lease.NewIndexSet(p.applied, nil)
 		if p.mount != nil {
 			p.checkLease()
-			if p.s.o.Break != NoHold && p.s.o.Break != WaitForLocks {
+			if p.s.opts.Break != NoHold && p.s.opts.Break != WaitForLocks {
 				p.mount.Tick(now)
 			}
 			p.mount.Sweep(now)
@@ -355,8 +355,8 @@ func (p *peer) run() {
 			p.reportPrepared()
 		}
 
-		if seen.Prefix != told.Prefix || !slices.Equal(seen.Above, told.Above) {
-			told = seen
+		if seen.Prefix != reported.Prefix || !slices.Equal(seen.Above, reported.Above) {
+			reported = seen
 			p.holder.SetAcked(seen, nil)
 		}
 
@@ -378,7 +378,7 @@ func (p *peer) run() {
 
 // markMoved is Moved of coherence.Kernel.
 func (p *peer) markMoved(ino meta.Ino) {
-	if p.s.o.Break != HideMoves {
+	if p.s.opts.Break != HideMoves {
 		p.moved[ino] = p.clock() + 10*time.Second
 	}
 }
@@ -387,13 +387,13 @@ func (p *peer) markMoved(ino meta.Ino) {
 // it may be in flight.
 func (p *peer) notify(n coherence.Notify) {
 	p.spendTime()
-	if p.s.o.Break != NeverAgain {
+	if p.s.opts.Break != NeverAgain {
 		p.mount.NotifyBegun(n.ID)
 	}
-	if p.s.o.Break == AcknowledgeAtOnce {
+	if p.s.opts.Break == AcknowledgeAtOnce {
 		p.mount.NotifyDone(n.ID)
 	}
-	if p.s.o.Break == ExpireAlways && n.Kind == coherence.InvalEntry && !p.s.o.OldKernel {
+	if p.s.opts.Break == ExpireAlways && n.Kind == coherence.InvalEntry && !p.s.opts.OldKernel {
 		p.kernel.epoch++
 		p.mount.NotifyDone(n.ID)
 		p.s.wakeAll(&p.work)
@@ -419,10 +419,10 @@ func (p *peer) deliverNotify(n coherence.Notify) {
 		known := p.kernel.handleNotify(n)
 		p.s.sleepInTransit()
 		p.waitWhileFrozen()
-		if known || p.s.o.Break == NoRetry {
+		if known || p.s.opts.Break == NoRetry {
 			return
 		}
-		if p.count[n.Ino] == 0 {
+		if p.lookups[n.Ino] == 0 {
 			return
 		}
 		p.sleep(time.Millisecond)
@@ -435,10 +435,10 @@ func (p *peer) dropCaches() {
 		return
 	}
 
-	if !p.s.o.OldKernel {
+	if !p.s.opts.OldKernel {
 		p.kernel.epoch++
 	}
-	inos := slices.Sorted(maps.Keys(p.count))
+	inos := slices.Sorted(maps.Keys(p.lookups))
 	for _, ino := range inos {
 		p.kernel.invalInode(ino, false)
 	}
@@ -462,7 +462,7 @@ func (p *peer) dropCaches() {
 
 // hasOldPages reports whether the kernel may have pages of a file from an earlier lease. All files count as open.
 func (p *peer) hasOldPages(ino meta.Ino) bool {
-	return ino >= firstIno && slices.Contains(p.oldPages, ino) && p.s.o.Break != TrustMtime
+	return ino >= firstIno && slices.Contains(p.oldPages, ino) && p.s.opts.Break != TrustMtime
 }
 
 // guard is a process of its own, which continues while the daemon is frozen. It may be woken late.

@@ -22,12 +22,12 @@ const pauseWithin = 400 * time.Millisecond
 
 // idleTracker is the part of a peer that lets its mount rest.
 type idleTracker struct {
-	pause    time.Duration // the programs begin no call before this time
-	used     bool          // there was a request after the time "since"
-	since    time.Duration
-	looked   time.Duration // last call of watchUse
-	emptying bool
-	count    int // number of rests
+	pause     time.Duration // the programs begin no call before this time
+	used      bool          // there was a request after the time "since"
+	since     time.Duration
+	lastCheck time.Duration // last call of watchUse
+	emptying  bool
+	count     int // number of rests
 }
 
 // runPauses makes the programs of the mount pause from time to time.
@@ -53,7 +53,7 @@ func (c *client) awaitTurn() {
 // markUsed notes a request, which ends a rest.
 func (p *peer) markUsed() {
 	p.rests.used = true
-	if p.s.o.Rests && p.holder.State(p.clock()) == lease.Idle {
+	if p.s.opts.Rests && p.holder.State(p.clock()) == lease.Idle {
 		p.s.tracef("mount %d wakes", p.n)
 		p.holder.Rejoin()
 		p.s.wakeAll(&p.work)
@@ -62,8 +62,8 @@ func (p *peer) markUsed() {
 
 // wake is Driver.Wake.
 func (p *peer) wake() {
-	for p.markUsed(); p.s.o.Rests && p.holder.IsWaking(); p.waitWhileFrozen() {
-		p.s.waitFor(&p.look, time.Second)
+	for p.markUsed(); p.s.opts.Rests && p.holder.IsWaking(); p.waitWhileFrozen() {
+		p.s.waitFor(&p.readers, time.Second)
 	}
 }
 
@@ -71,7 +71,7 @@ func (p *peer) wake() {
 // returns the call that goes on.
 func (c *client) keepOpen(l *systemCall, ino meta.Ino) *systemCall {
 	n := c.k.inodes[ino]
-	if !c.o.Rests || n == nil || !c.chance(20) {
+	if !c.opts.Rests || n == nil || !c.chance(20) {
 		return l
 	}
 	n.used++
@@ -85,17 +85,17 @@ func (c *client) keepOpen(l *systemCall, ino meta.Ino) *systemCall {
 // usesFile reports whether a program reads or writes a file, or lists a directory.
 func (p *peer) usesFile() bool {
 	return len(p.files) > 0 || slices.ContainsFunc(p.s.clients, func(c *client) bool {
-		if c.k.p != p || c.doing == nil {
+		if c.k.p != p || c.current == nil {
 			return false
 		}
-		verb, _, _ := strings.Cut(c.doing.what, " ")
+		verb, _, _ := strings.Cut(c.current.what, " ")
 		return verb == "read" || verb == "write" || verb == "append" || verb == "list"
 	})
 }
 
 // watchUse begins a rest when the mount has been unused for long, and ends it when there is no leader.
 func (p *peer) watchUse() {
-	if !p.s.o.Rests {
+	if !p.s.opts.Rests {
 		return
 	}
 	r := &p.rests
@@ -104,8 +104,8 @@ func (p *peer) watchUse() {
 		p.holder.AbortIdle()
 	}
 	// The real time before a rest is longer than any freeze that a lease survives.
-	frozen := now-r.looked > coherence.DeliverySlack
-	r.looked = now
+	frozen := now-r.lastCheck > coherence.DeliverySlack
+	r.lastCheck = now
 	if r.emptying {
 		return
 	}
@@ -123,10 +123,10 @@ func (p *peer) watchUse() {
 // beginRest empties the kernel's cache, and then gives up the lease unless the mount was used meanwhile.
 func (p *peer) beginRest() {
 	r := &p.rests
-	broken := p.s.o.Break
+	broken := p.s.opts.Break
 	defer func() { r.emptying = false }()
 
-	inos := slices.Concat(directories, slices.Collect(maps.Keys(p.count)))
+	inos := slices.Concat(directories, slices.Collect(maps.Keys(p.lookups)))
 	slices.Sort(inos)
 	for _, ino := range slices.Compact(inos) {
 		p.sleep(p.s.between(0, 10*time.Millisecond))

@@ -12,7 +12,7 @@ func TestSimWithRests(t *testing.T) {
 	if n == 0 {
 		n = testenv.ByTier(1, 2, 1000)
 	}
-	for name, o := range map[string]Options{
+	for name, opts := range map[string]Options{
 		"CalmExplicit":          {Explicit: true},
 		"CalmGuardedEarly":      {Guard: true, Prepare: true, Listings: true},
 		"RoughGuardedEarly":     {Guard: true, Prepare: true, Rough: true, Listings: true},
@@ -24,15 +24,15 @@ func TestSimWithRests(t *testing.T) {
 			t.Parallel()
 			rests := 0
 			for i := range n {
-				o.Rests = true
-				o.Seed = *seed + uint64(i)
+				opts.Rests = true
+				opts.Seed = *seed + uint64(i)
 				if *runs == 1 {
-					o.Trace = func(line string) { t.Log(line) }
+					opts.Trace = func(line string) { t.Log(line) }
 				}
-				r := Run(o)
+				r := Run(opts)
 				rests += r.Rests
 				if len(r.Faults) > 0 {
-					t.Fatalf("seed %d: %v", o.Seed, r.Faults[0])
+					t.Fatalf("seed %d: %v", opts.Seed, r.Faults[0])
 				}
 			}
 			t.Logf("%d histories, %d rests", n, rests)

@@ -11,7 +11,7 @@ import (
 // seeds. Scripts bring about these races directly.
 var scripts = []struct {
 	rule BrokenRule
-	o    Options
+	opts Options
 	play func(scene)
 }{
 	{NoGate, Options{}, scene.lateListing},
@@ -35,18 +35,18 @@ var scripts = []struct {
 func TestScriptedRaces(t *testing.T) {
 	for _, script := range scripts {
 		t.Run(string(script.rule), func(t *testing.T) {
-			o := script.o
-			o.Rough = true
-			o.Length = time.Second
-			o.script = func(s *sim) { stage(s, script.play) }
-			for o.Seed = range 20 {
-				o.Break = Nothing
-				if r := Run(o); len(r.Faults) > 0 {
-					t.Fatalf("seed %d, with the rule: %v", o.Seed, r.Faults)
+			opts := script.opts
+			opts.Rough = true
+			opts.Length = time.Second
+			opts.script = func(s *sim) { stage(s, script.play) }
+			for opts.Seed = range 20 {
+				opts.Break = Nothing
+				if r := Run(opts); len(r.Faults) > 0 {
+					t.Fatalf("seed %d, with the rule: %v", opts.Seed, r.Faults)
 				}
-				o.Break = script.rule
-				if r := Run(o); len(r.Faults) > 0 {
-					t.Logf("seed %d: %s", o.Seed, r.Faults[0])
+				opts.Break = script.rule
+				if r := Run(opts); len(r.Faults) > 0 {
+					t.Logf("seed %d: %s", opts.Seed, r.Faults[0])
 					return
 				}
 			}
@@ -177,7 +177,7 @@ func (c scene) statAfterSnapshot() {
 // slowLookup looks up the first file, and calls meanwhile before the kernel gets the reply.
 func (c scene) slowLookup(meanwhile func(nameReply)) {
 	asked := c.stamp()
-	r := c.p.lookup(c.first.dir, c.first.name, along)
+	r := c.p.lookup(c.first.dir, c.first.name, forPath)
 	meanwhile(r)
 	c.addLookup(r.ino, r.attr, asked)
 	c.names[c.first] = &dentry{ino: r.ino, version: r.version, until: c.p.clock() + r.valid, epoch: c.epoch}
@@ -210,13 +210,13 @@ func (c scene) knownBeforeCreated() {
 	c.here.stat(former)
 	c.other.unlink(former)
 	c.await(func() bool { return c.p.mount.IsClean(coherence.Attr(did.ino)) })
-	c.p.count[did.ino]++
+	c.p.lookups[did.ino]++
 	attr := c.p.createdAttrs(did)
 	until := c.p.replyValidity(coherence.Entry(at.dir, at.name))
 	free()
 	c.other.chmod(at)
 	c.addLookup(did.ino, attr, requestStamp{})
-	c.names[at] = &dentry{ino: did.ino, version: did.did.Index, until: until, epoch: c.epoch}
+	c.names[at] = &dentry{ino: did.ino, version: did.effect.Index, until: until, epoch: c.epoch}
 	c.unlock(c.dirs[at.dir], true)
 	c.here.stat(at)
 }

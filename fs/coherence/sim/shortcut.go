@@ -9,17 +9,17 @@ type releaseShortcut struct{ index, lease uint64 }
 func (l *leader) offerShortcut() {
 	s := l.p.s
 	a := l.offer
-	if !s.o.Shortcuts || a == nil {
+	if !s.opts.Shortcuts || a == nil {
 		return
 	}
-	holders, _ := l.table.AllowShortcut(a.did.Index)
+	holders, _ := l.table.AllowShortcut(a.effect.Index)
 	if len(holders) != 1 {
 		return
 	}
 	l.offer = nil
 	if q := s.peerByID(holders[0].Peer); q.session == a.session {
 		s.send(l.p.n, q.n, func() {
-			q.shortcut = releaseShortcut{a.did.Index, holders[0].Lease}
+			q.shortcut = releaseShortcut{a.effect.Index, holders[0].Lease}
 			q.takeShortcut()
 		})
 	}

@@ -133,92 +133,92 @@ type Report struct {
 }
 
 const (
-	calmLength  = 3 * time.Second
-	roughLength = 9 * time.Second
-	patience    = 20 * time.Second        // after the last fault every call must end within this time
-	programs    = 4                       // on each mount
-	calmMax     = 2500 * time.Millisecond // longest call in a history without faults; a conflict takes 0.3 s
+	calmLength    = 3 * time.Second
+	roughLength   = 9 * time.Second
+	settleTimeout = 20 * time.Second        // after the last fault every call must end within this time
+	programs      = 4                       // on each mount
+	calmMax       = 2500 * time.Millisecond // longest call in a history without faults; a conflict takes 0.3 s
 )
 
 type sim struct {
 	network
-	o          Options
-	peers      []*peer
-	world      *stateHistory
-	floors     *freshnessChecker
-	term       uint64
-	done       map[proposalID]bool
-	committed  uint64
-	limit      time.Duration // of leases, in the log
-	lag        time.Duration // longest time for a request, reply or notify
-	commitSlow time.Duration
+	opts           Options
+	peers          []*peer
+	world          *stateHistory
+	checker        *freshnessChecker
+	term           uint64
+	done           map[proposalID]bool
+	committed      uint64
+	limit          time.Duration // of leases, in the log
+	lag            time.Duration // longest time for a request, reply or notify
+	commitDelayMax time.Duration
 
-	clients   []*client
-	habits    []int // frequencies of the calls
-	memory    int   // average number of calls between evictions of an inode
-	stopping  bool
-	busy      int // number of current calls
-	calls     int
-	fromCache int
-	longNames int
-	orders    uint64
-	longest   time.Duration
+	clients          []*client
+	callWeights      []int // frequencies of the calls
+	callsPerEviction int   // average number of calls between evictions of an inode
+	stopping         bool
+	busy             int // number of current calls
+	calls            int
+	fromCache        int
+	longNames        int
+	orders           uint64
+	longest          time.Duration
 }
 
 func (s *sim) peerByID(id cluster.PeerID) *peer { return s.peers[int(id[0])-1] }
 
 // Run runs one history.
-func Run(o Options) Report {
-	s := &sim{o: o, world: newWorld(), floors: newFloors(), done: map[proposalID]bool{}}
-	if o.Appends {
+func Run(opts Options) Report {
+	s := &sim{opts: opts, world: newWorld(), checker: newFloors(), done: map[proposalID]bool{}}
+	if opts.Appends {
 		s.world.nextIno++
 	}
-	s.world.dull = o.Break == TrustMtime
-	s.world.kept = o.Break == KeepOwn
-	s.floors.author = func(index uint64) int { return int(s.world.log[index-1].session) - 1 }
-	s.network = network{eventLoop: newQueue(o.Seed), cut: map[directedLink]bool{},
+	s.world.sameMtime = opts.Break == TrustMtime
+	s.world.keepOwnPages = opts.Break == KeepOwn
+	s.checker.author = func(index uint64) int { return int(s.world.log[index-1].session) - 1 }
+	s.network = network{eventLoop: newQueue(opts.Seed), cut: map[directedLink]bool{},
 		last: map[directedLink]time.Duration{}}
-	s.trace = o.Trace
-	s.heard = func(to int) *inbox { return &s.peers[to].box }
+	s.trace = opts.Trace
+	s.inboxOf = func(to int) *inbox { return &s.peers[to].inbox }
 
-	length := o.Length
+	length := opts.Length
 	if length == 0 {
 		length = calmLength
-		if o.Rough {
+		if opts.Rough {
 			length = roughLength
 		}
 	}
 
-	for i, w := range habits {
-		s.habits = append(s.habits, w*(s.rng.IntN(4)+i%2))
+	for i, w := range callWeights {
+		s.callWeights = append(s.callWeights, w*(s.rng.IntN(4)+i%2))
 	}
-	if o.Machine {
-		m, err := newMachine(3, o.Appends)
+	if opts.Machine {
+		m, err := newMachine(3, opts.Appends)
 		if err != nil {
 			return Report{Faults: []string{err.Error()}}
 		}
 		s.world.real = m
 	}
 
-	s.slow = s.between(300*time.Microsecond, 8*time.Millisecond)
+	s.delayMax = s.between(300*time.Microsecond, 8*time.Millisecond)
 	s.lag = s.between(300*time.Microsecond, 12*time.Millisecond)
-	s.commitSlow = s.between(500*time.Microsecond, 8*time.Millisecond)
-	s.memory = 1 + s.rng.IntN(10)
-	mounts := o.Mounts
+	s.commitDelayMax = s.between(500*time.Microsecond, 8*time.Millisecond)
+	s.callsPerEviction = 1 + s.rng.IntN(10)
+	mounts := opts.Mounts
 	if mounts == 0 {
 		mounts = 2 + s.rng.IntN(2)
 	}
 
-	for n := range mountsMax + o.Crowd {
+	for n := range mountsMax + opts.Crowd {
 		s.peers = append(s.peers, newPeer(s, n, n < mounts || n >= mountsMax))
 	}
 	for _, p := range s.peers {
 		s.start(p.applyLog)
 		s.start(p.run)
-		if o.Rests && p.mount != nil {
+		if opts.Rests && p.mount != nil {
 			s.start(p.runPauses)
 		}
-		if o.Guard && p.mount != nil && o.Break != NoGuard {
+		if opts.Guard && p.mount != nil && opts.Break != NoGuard {
 			s.start(p.guard)
 		}
 	}
@@ -226,19 +226,19 @@ func Run(o Options) Report {
 	s.elect(s.peers[s.rng.IntN(len(s.peers))])
 	s.start(s.watchLeader)
 	s.after(300*time.Millisecond, func() {
-		if o.script != nil {
-			s.start(func() { o.script(s) })
+		if opts.script != nil {
+			s.start(func() { opts.script(s) })
 			return
 		}
 		for _, p := range s.peers[:mounts] {
 			for n := range programs {
-				c := &client{sim: s, k: p.kernel, n: n}
+				c := &client{sim: s, k: p.kernel, number: n}
 				s.clients = append(s.clients, c)
 				s.start(c.run)
 			}
 		}
 	})
-	if o.Rough && o.script == nil {
+	if opts.Rough && opts.script == nil {
 		s.start(func() { s.injectFaults(length) })
 	}
 
@@ -246,7 +246,7 @@ func Run(o Options) Report {
 	s.end()
 
 	r := Report{
-		Faults: s.floors.faults, Hash: s.hash, Calls: s.calls, Shown: s.floors.shown,
+		Faults: s.checker.faults, Hash: s.hash, Calls: s.calls, Shown: s.checker.shown,
 		Commits: len(s.world.log), Terms: s.term, Longest: s.longest, Cached: s.fromCache, Long: s.longNames,
 	}
 	for _, p := range s.peers {
@@ -254,7 +254,7 @@ func Run(o Options) Report {
 		r.Rests += p.rests.count
 	}
 
-	if !o.Rough {
+	if !opts.Rough {
 		if r.Losses > 0 {
 			r.Faults = append(r.Faults, fmt.Sprintf("%d leases lost without a fault", r.Losses))
 		}
@@ -267,13 +267,13 @@ func Run(o Options) Report {
 
 // runUntilDone runs until the first broken promise, or until all calls have ended after length.
 func (s *sim) runUntilDone(length time.Duration) {
-	for len(s.floors.faults) == 0 && s.step(length) {
+	for len(s.checker.faults) == 0 && s.step(length) {
 	}
 	s.stopping = true
-	for len(s.floors.faults) == 0 && s.busy > 0 && s.step(length+patience) {
+	for len(s.checker.faults) == 0 && s.busy > 0 && s.step(length+settleTimeout) {
 	}
-	if s.busy > 0 && len(s.floors.faults) == 0 {
-		s.floors.fail("%d calls have not ended %v after the last fault", s.busy, patience)
+	if s.busy > 0 && len(s.checker.faults) == 0 {
+		s.checker.fail("%d calls have not ended %v after the last fault", s.busy, settleTimeout)
 		for _, p := range s.peers {
 			state := p.holder.State(p.clock())
 			s.tracef("peer %d: term %d, leader %d, applied %d of %d, lease %v, released %v",
@@ -290,7 +290,7 @@ func (s *sim) injectFaults(length time.Duration) {
 	s.sleep(s.between(500*time.Millisecond, time.Second))
 	for s.now < length-time.Second {
 		p := s.peers[s.rng.IntN(len(s.peers))]
-		last := s.between(50*time.Millisecond, 5*time.Second)
+		duration := s.between(50*time.Millisecond, 5*time.Second)
 		switch s.rng.IntN(7) {
 		case 0, 1:
 			s.tracef("peer %d is cut off", p.n)
@@ -302,21 +302,21 @@ func (s *sim) injectFaults(length time.Duration) {
 			p.freeze()
 		case 5:
 			s.elect(p)
-			last = s.between(0, 500*time.Millisecond)
+			duration = s.between(0, 500*time.Millisecond)
 		case 6:
 			s.tracef("peer %d hears nothing, and will need a snapshot", p.n)
 			s.isolate(len(s.peers), p.n, true, false)
 			p.behind = true
-			last = s.between(50*time.Millisecond, time.Second)
+			duration = s.between(50*time.Millisecond, time.Second)
 		}
 
 		if s.chance(3) {
 			q := s.peers[s.rng.IntN(len(s.peers))]
-			s.sleep(s.between(0, last/2))
+			s.sleep(s.between(0, duration/2))
 			s.elect(q)
 		}
 
-		s.sleep(min(last, max(0, length-s.now)))
+		s.sleep(min(duration, max(0, length-s.now)))
 		s.tracef("all faults are repaired")
 		s.cut = map[directedLink]bool{}
 		p.unfreeze()

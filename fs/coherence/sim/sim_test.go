@@ -15,7 +15,7 @@ var (
 // kinds of histories.
 var weathers = []struct {
 	name string
-	o    Options
+	opts Options
 }{
 	{"Calm", Options{}},
 	{"CalmOldKernel", Options{OldKernel: true}},
@@ -58,12 +58,12 @@ func TestSim(t *testing.T) {
 			long := 0
 			failed := 0
 			for i := range n {
-				o := w.o
-				o.Seed = *seed + uint64(i)
+				opts := w.opts
+				opts.Seed = *seed + uint64(i)
 				if *runs == 1 {
-					o.Trace = func(line string) { t.Log(line) }
+					opts.Trace = func(line string) { t.Log(line) }
 				}
-				r := Run(o)
+				r := Run(opts)
 				calls = calls + r.Calls
 				shown = shown + r.Shown
 				losses = losses + r.Losses
@@ -71,22 +71,22 @@ func TestSim(t *testing.T) {
 				long += r.Long
 				if len(r.Faults) > 0 {
 					t.Errorf("seed %d: %v\n\tgo test ./fs/coherence/sim -run Sim$/%s$ -sim.seed=%d -sim.runs=1 -v",
-						o.Seed, r.Faults[0], w.name, o.Seed)
+						opts.Seed, r.Faults[0], w.name, opts.Seed)
 					failed++
 					if failed == 3 {
 						break
 					}
 				}
 				if i%50 == 0 && *runs != 1 {
-					if again := Run(o); again.Hash != r.Hash {
-						t.Fatalf("seed %d: two runs of the same seed differ", o.Seed)
+					if again := Run(opts); again.Hash != r.Hash {
+						t.Fatalf("seed %d: two runs of the same seed differ", opts.Seed)
 					}
 				}
 			}
-			if w.o.Listings && cached == 0 {
+			if w.opts.Listings && cached == 0 {
 				t.Error("no listing came from a cache")
 			}
-			if w.o.OldFiles && long == 0 {
+			if w.opts.OldFiles && long == 0 {
 				t.Error("no name was long")
 			}
 			t.Logf("%d histories: %d calls, %d versions judged, %d leases lost", n, calls, shown, losses)

@@ -68,18 +68,18 @@ func (c *change) String() string {
 
 // blockWrite is one write of a block. It becomes a version when it is committed.
 type blockWrite struct {
-	mount int
-	ino   meta.Ino
-	block int
-	index uint64      // 0 if it is not committed
-	order uint64      // number among the writes of one mount
-	by    *blockWrite // the write that replaced it before the flush
+	mount      int
+	ino        meta.Ino
+	block      int
+	index      uint64      // 0 if it is not committed
+	order      uint64      // number among the writes of one mount
+	replacedBy *blockWrite // the write that replaced it before the flush
 }
 
 // last returns the write that finally replaced w, or w.
 func (w *blockWrite) last() *blockWrite {
-	for w != nil && w.by != nil {
-		w = w.by
+	for w != nil && w.replacedBy != nil {
+		w = w.replacedBy
 	}
 	return w
 }
@@ -92,7 +92,7 @@ type logEntry struct {
 	ino     meta.Ino                 // of a create, link, unlink or rename: the file
 	objects []coherence.CachedObject // changed objects
 	seen    []observation            // the versions that a failure shows
-	did     meta.Change
+	effect  meta.Change
 }
 
 // objectVersion is the state of an object after an index.
@@ -112,17 +112,17 @@ type blockKey struct {
 // stateHistory is the complete history of the state: every version of every object. key is a coherence.CachedObject or
 // a blockKey.
 type stateHistory struct {
-	log     []*logEntry // log[i] has index i+1
-	past    map[any][]objectVersion
-	nextIno meta.Ino
-	writer  map[meta.Ino]uint64 // the session that last wrote to a file
-	links   map[meta.Ino]int
-	first   map[proposalID]*logEntry
-	real    *realMachine    // lists the changes; if it is nil, the world does
-	differs error           // a difference between the two
-	order   []*appendRecord // in the order of their commits
-	dull    bool            // the second change of a file has the same time as its first (TrustMtime)
-	kept    bool            // the mount's own appends do not drop its pages (KeepOwn)
+	log          []*logEntry // log[i] has index i+1
+	past         map[any][]objectVersion
+	nextIno      meta.Ino
+	writer       map[meta.Ino]uint64 // the session that last wrote to a file
+	links        map[meta.Ino]int
+	first        map[proposalID]*logEntry
+	real         *realMachine    // lists the changes; if it is nil, the world does
+	differs      error           // a difference between the two
+	order        []*appendRecord // in the order of their commits
+	sameMtime    bool            // the second change of a file has the same time as its first (TrustMtime)
+	keepOwnPages bool            // the mount's own appends do not drop its pages (KeepOwn)
 }
 
 func newWorld() *stateHistory {
@@ -148,7 +148,7 @@ func (h *stateHistory) at(key any, index uint64) objectVersion {
 // apply appends a change to the log and to the history.
 func (h *stateHistory) apply(c *change) *logEntry {
 	index := uint64(len(h.log) + 1)
-	a := &logEntry{change: c, did: meta.Change{Index: index, Session: c.session}}
+	a := &logEntry{change: c, effect: meta.Change{Index: index, Session: c.session}}
 	h.log = append(h.log, a)
 	if c.kind != opNone {
 		id := proposalID{c.session, c.seq}
@@ -160,7 +160,7 @@ func (h *stateHistory) apply(c *change) *logEntry {
 	if a.repeat == nil {
 		h.applyChange(a)
 	}
-	a.did.ShowsEarlier = a.failed || a.repeat != nil
+	a.effect.ShowsEarlier = a.failed || a.repeat != nil
 	if h.real != nil && h.differs == nil {
 		h.differs = h.real.applyAndCompare(a)
 	}
@@ -170,7 +170,7 @@ func (h *stateHistory) apply(c *change) *logEntry {
 // applyChange applies a change to the world.
 func (h *stateHistory) applyChange(a *logEntry) {
 	c := a.change
-	index := a.did.Index
+	index := a.effect.Index
 	here := coherence.Entry(c.dir, c.name)
 	old := h.at(here, index)
 
@@ -203,15 +203,15 @@ func (h *stateHistory) applyChange(a *logEntry) {
 		h.setName(a, c.dir, c.name, 0)
 		h.touchAttrs(a, a.ino)
 	case opRename:
-		there := h.at(coherence.Entry(c.dir2, c.name2), index)
+		target := h.at(coherence.Entry(c.dir2, c.name2), index)
 		if old.ino == 0 {
 			a.fail(here, old)
 			break
 		}
 		a.ino = old.ino
-		if there.ino == old.ino { // renaming between two names of one file does nothing
+		if target.ino == old.ino { // renaming between two names of one file does nothing
 			a.seen = append(a.seen, observation{here, old.index, nil},
-				observation{coherence.Entry(c.dir2, c.name2), there.index, nil})
+				observation{coherence.Entry(c.dir2, c.name2), target.index, nil})
 			a.failed = true
 			break
 		}
@@ -219,9 +219,9 @@ func (h *stateHistory) applyChange(a *logEntry) {
 		h.setName(a, c.dir, c.name, 0)
 		h.setName(a, c.dir2, c.name2, old.ino)
 		h.touchAttrs(a, old.ino)
-		if there.ino != 0 {
-			h.links[there.ino]--
-			h.touchAttrs(a, there.ino)
+		if target.ino != 0 {
+			h.links[target.ino]--
+			h.touchAttrs(a, target.ino)
 		}
 	case opChmod:
 		h.touchAttrs(a, c.ino)
@@ -229,7 +229,7 @@ func (h *stateHistory) applyChange(a *logEntry) {
 		h.applyAppend(a)
 	case opCommit:
 		last := h.writer[c.ino]
-		a.did.Data = append(a.did.Data, meta.DataChange{Ino: c.ino, Merged: last != 0 && last != c.session})
+		a.effect.Data = append(a.effect.Data, meta.DataChange{Ino: c.ino, Merged: last != 0 && last != c.session})
 		h.writer[c.ino] = c.session
 		a.objects = append(a.objects, coherence.Bytes(c.ino))
 
@@ -239,12 +239,12 @@ func (h *stateHistory) applyChange(a *logEntry) {
 		}
 
 		mtime := index
-		if h.dull {
+		if h.sameMtime {
 			mtime = 1
 		}
 		h.addVersion(coherence.Attr(c.ino), objectVersion{index: index, mtime: mtime})
 		a.objects = append(a.objects, coherence.Attr(c.ino))
-		a.did.Attrs = append(a.did.Attrs, c.ino)
+		a.effect.Attrs = append(a.effect.Attrs, c.ino)
 	}
 }
 
@@ -257,25 +257,25 @@ func (e *logEntry) fail(key coherence.CachedObject, v objectVersion) {
 func (h *stateHistory) addVersion(key any, v objectVersion) { h.past[key] = append(h.past[key], v) }
 
 func (h *stateHistory) setName(a *logEntry, dir meta.Ino, name string, ino meta.Ino) {
-	index := a.did.Index
+	index := a.effect.Index
 	child := h.at(coherence.Entry(dir, name), index).ino
 	if child == 0 {
 		child = ino
 	}
 	h.addVersion(coherence.Entry(dir, name), objectVersion{index: index, ino: ino})
 	a.objects = append(a.objects, coherence.Entry(dir, name))
-	if len(a.did.Names) == 0 || a.did.Names[0].Dir != dir {
+	if len(a.effect.Names) == 0 || a.effect.Names[0].Dir != dir {
 		h.addVersion(coherence.List(dir), objectVersion{index: index})
 		h.addVersion(coherence.Attr(dir), objectVersion{index: index, mtime: index})
 		a.objects = append(a.objects, coherence.List(dir), coherence.Attr(dir))
-		a.did.Attrs = append(a.did.Attrs, dir)
+		a.effect.Attrs = append(a.effect.Attrs, dir)
 	}
-	a.did.Names = append(a.did.Names, meta.NameChange{Dir: dir, Name: name, Child: child})
+	a.effect.Names = append(a.effect.Names, meta.NameChange{Dir: dir, Name: name, Child: child})
 }
 
 func (h *stateHistory) touchAttrs(a *logEntry, ino meta.Ino) {
-	index := a.did.Index
+	index := a.effect.Index
 	h.addVersion(coherence.Attr(ino), objectVersion{index: index, mtime: h.at(coherence.Attr(ino), index).mtime})
 	a.objects = append(a.objects, coherence.Attr(ino))
-	a.did.Attrs = append(a.did.Attrs, ino)
+	a.effect.Attrs = append(a.effect.Attrs, ino)
 }

@@ -25,15 +25,15 @@ func (j *Journal) AtRisk() (map[uint64]string, error) {
 	paths := map[uint64]string{}
 	entries, err := os.ReadDir(j.dir)
 	for _, e := range entries {
-		number, is := strings.CutPrefix(e.Name(), atRiskPrefix)
+		number, isMark := strings.CutPrefix(e.Name(), atRiskPrefix)
 		ino, err := strconv.ParseUint(number, 10, 64)
-		if !is || err != nil {
+		if !isMark || err != nil {
 			continue
 		}
 
 		text, _ := os.ReadFile(j.atRiskPath(ino))
-		if j.o.Cipher.Enabled() {
-			text, _ = j.o.Cipher.Open(nil, text, []byte(atRiskPrefix))
+		if j.opts.Cipher.Enabled() {
+			text, _ = j.opts.Cipher.Open(nil, text, []byte(atRiskPrefix))
 		}
 		paths[ino] = strings.Trim(string(text), "\x00")
 	}
@@ -57,8 +57,8 @@ func (j *Journal) SetAtRisk(paths map[uint64]string) error {
 }
 
 func (j *Journal) markAtRisk(ino uint64, path []byte) error {
-	if j.o.Cipher.Enabled() {
-		path = j.o.Cipher.Seal(nil, path, []byte(atRiskPrefix))
+	if j.opts.Cipher.Enabled() {
+		path = j.opts.Cipher.Seal(nil, path, []byte(atRiskPrefix))
 	}
 	f, err := disk.OpenFile(j.atRiskPath(ino), os.O_WRONLY|os.O_CREATE|os.O_TRUNC)
 	if err != nil {

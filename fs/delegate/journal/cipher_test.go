@@ -14,10 +14,10 @@ import (
 // A journal begins to encrypt while it is written. It then shows no new names, and only its own key opens it.
 func TestAJournalBecomesEncrypted(t *testing.T) {
 	dir := t.TempDir()
-	o := Options{Boot: on("this"), Cipher: crypt.NewLocalCipher(crypt.Key{1})}
-	j, _ := mustOpen(t, dir, 7, o)
+	opts := Options{Boot: on("this"), Cipher: crypt.NewLocalCipher(crypt.Key{1})}
+	j, _ := mustOpen(t, dir, 7, opts)
 	add(t, j, 1, "an old name")
-	o.Cipher.Enable()
+	opts.Cipher.Enable()
 	add(t, j, 2, "a new name")
 	add(t, j, 3, "")
 	b, err := os.ReadFile(filepath.Join(dir, "journal.00000000"))
@@ -30,8 +30,8 @@ func TestAJournalBecomesEncrypted(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	o.Cipher = crypt.NewLocalCipher(crypt.Key{1})
-	_, left := mustOpen(t, dir, 8, o)
+	opts.Cipher = crypt.NewLocalCipher(crypt.Key{1})
+	_, left := mustOpen(t, dir, 8, opts)
 	if len(left) != 1 || len(left[0].Records) != 3 {
 		t.Fatalf("left %v", left)
 	}
@@ -45,10 +45,10 @@ func TestAJournalBecomesEncrypted(t *testing.T) {
 // Plain records leave the disk once they do not count any more, also if nothing else is written.
 func TestPurge(t *testing.T) {
 	dir := t.TempDir()
-	o := Options{Boot: on("this"), Cipher: crypt.NewLocalCipher(crypt.Key{1})}
-	j, _ := mustOpen(t, dir, 7, o)
+	opts := Options{Boot: on("this"), Cipher: crypt.NewLocalCipher(crypt.Key{1})}
+	j, _ := mustOpen(t, dir, 7, opts)
 	old := add(t, j, 1, "an old name")
-	o.Cipher.Enable()
+	opts.Cipher.Enable()
 	purge := func(want bool) {
 		t.Helper()
 		left, err := j.Purge()
@@ -65,7 +65,8 @@ func TestPurge(t *testing.T) {
 	purge(false)
 	add(t, j, 3, "the last name")
 	purge(false)
-	if _, left := mustOpen(t, dir, 8, o); len(left) != 1 || len(left[0].Records) != 1 || left[0].Records[0].Kind != 3 {
+	if _, left := mustOpen(t, dir, 8, opts); len(left) != 1 || len(left[0].Records) != 1 ||
+		left[0].Records[0].Kind != 3 {
 		t.Errorf("left %v", left)
 	}
 }

@@ -17,7 +17,7 @@ func TestDamagedFileIsNeverDeleted(t *testing.T) {
 		damaged bool
 	}{
 		"header": {func(b []byte) []byte { b[6] ^= 1; return b }, true},
-		"record": {func(b []byte) []byte { b[headLen+recordLen] ^= 1; return b }, true},
+		"record": {func(b []byte) []byte { b[fileHeaderLen+recordHeaderLen] ^= 1; return b }, true},
 		"torn":   {func(b []byte) []byte { return b[:len(b)-1] }, false},
 	} {
 		dir := t.TempDir()
@@ -29,7 +29,7 @@ func TestDamagedFileIsNeverDeleted(t *testing.T) {
 		if err := errors.Join(err, rerr, j.Close()); err != nil {
 			t.Fatal(err)
 		}
-		b = x.change(append(encodeHeader(1, closed), b[headLen:]...))
+		b = x.change(append(encodeHeader(1, sealedBoot), b[fileHeaderLen:]...))
 		if err := os.WriteFile(j.path(0), b, 0o600); err != nil {
 			t.Fatal(err)
 		}

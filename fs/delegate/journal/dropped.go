@@ -34,9 +34,9 @@ func (j *Journal) MarkDropped(ino uint64, on bool) error {
 func (j *Journal) Dropped(booted time.Time) (inos []uint64, err error) {
 	entries, err := os.ReadDir(j.dir)
 	for _, e := range entries {
-		number, is := strings.CutPrefix(e.Name(), droppedPrefix)
+		number, isMark := strings.CutPrefix(e.Name(), droppedPrefix)
 		ino, err := strconv.ParseUint(number, 10, 64)
-		if !is || err != nil {
+		if !isMark || err != nil {
 			continue
 		}
 		if info, err := e.Info(); err != nil || !info.ModTime().Before(booted) || j.MarkDropped(ino, false) != nil {

@@ -43,17 +43,17 @@ import (
 )
 
 const (
-	version    = 2
-	headLen    = 4 + 1 + 8 + 8 + 4
-	recordLen  = 4 + 4 + 1
-	bodyMax    = 16 << 20
-	rotateAt   = 8 << 20   // a longer file is not continued
-	trimAt     = 256 << 10 // a longer file is truncated when it has no live records
-	defaultMax = 256 << 20
-	closed     = 0       // in place of the boot's checksum: valid after any boot
-	smallMax   = 64      // records of up to so many bytes may exceed Options.Max: they revoke others
-	bufferMax  = 1 << 20 // larger buffers are not kept
-	encrypted  = 1 << 7  // bit of a record's kind
+	version         = 2
+	fileHeaderLen   = 4 + 1 + 8 + 8 + 4
+	recordHeaderLen = 4 + 4 + 1
+	bodyMax         = 16 << 20
+	rotateSize      = 8 << 20   // a longer file is not continued
+	trimSize        = 256 << 10 // a longer file is truncated when it has no live records
+	defaultMax      = 256 << 20
+	sealedBoot      = 0       // in place of the boot's checksum: valid after any boot
+	smallRecordMax  = 64      // records of up to so many bytes may exceed Options.Max: they revoke others
+	bufferMax       = 1 << 20 // larger buffers are not kept
+	encryptedBit    = 1 << 7  // bit of a record's kind
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -88,24 +88,24 @@ type Options struct {
 // Journal is the journal of one session. It is safe for concurrent use.
 type Journal struct {
 	dir  string
-	o    Options
+	opts Options
 	boot disk.MountID
 
-	mu       sync.Mutex
-	session  uint64
-	files    []*journalFile // the last one is written to
-	next     int
-	size     int64
-	buf      []byte
-	plain    []byte
-	old      []string          // files of earlier sessions
-	valid    []string          // the valid ones among them
-	damaged  []string          // names of those that have more than could be read
-	sessions map[string]uint64 // of the old files
-	unsealed map[string]uint64 // the old files that Forget keeps for a rescue, with their sessions
-	disabled bool
-	sealed   bool
-	sealErr  error
+	mu          sync.Mutex
+	session     uint64
+	files       []*journalFile // the last one is written to
+	nextFileNum int
+	size        int64
+	buf         []byte
+	plainBuf    []byte
+	oldPaths    []string          // files of earlier sessions
+	validPaths  []string          // the valid ones among them
+	damaged     []string          // names of those that have more than could be read
+	sessions    map[string]uint64 // of the old files
+	unsealed    map[string]uint64 // the old files that Forget keeps for a rescue, with their sessions
+	disabled    bool
+	sealed      bool
+	sealErr     error
 }
 
 type journalFile struct {
@@ -114,86 +114,86 @@ type journalFile struct {
 	size int64
 	live int // number of live records
 
-	plain bool // some of its records are not encrypted
+	hasPlaintext bool // some of its records are not encrypted
 }
 
 // Ticket identifies a live record.
-type Ticket struct{ in *journalFile }
+type Ticket struct{ file *journalFile }
 
 // Open opens the journal in dir for a new session, and creates dir if necessary. It returns the journals of earlier
 // sessions; their files stay until Forget. Sessions of another run of the machine have no records, unless they were
 // closed. It returns fault.Refused if records are encrypted with another key than that of Options.Cipher.
-func Open(dir string, session uint64, o Options) (*Journal, []Leftover, error) {
-	if o.Max == 0 {
-		o.Max = defaultMax
+func Open(dir string, session uint64, opts Options) (*Journal, []Leftover, error) {
+	if opts.Max == 0 {
+		opts.Max = defaultMax
 	}
 	if err := disk.MkdirAll(dir); err != nil {
 		return nil, nil, fault.WrapKind("journal", fault.KindOf(err), err)
 	}
-	if o.Boot == nil {
-		o.Boot = disk.MountIDOf
+	if opts.Boot == nil {
+		opts.Boot = disk.MountIDOf
 	}
 
-	j := &Journal{dir: dir, o: o, boot: o.Boot(dir), session: session, unsealed: map[string]uint64{},
+	j := &Journal{dir: dir, opts: opts, boot: opts.Boot(dir), session: session, unsealed: map[string]uint64{},
 		sessions: map[string]uint64{}}
 	names, err := j.fileNumbers()
 	if err != nil {
 		return nil, nil, err
 	}
 
-	var left []Leftover
+	var leftovers []Leftover
 	for _, n := range names {
 		path := j.path(n)
-		j.next = n + 1
+		j.nextFileNum = n + 1
 		b, err := os.ReadFile(path)
 		info, serr := os.Stat(path)
 		if err = cmp.Or(err, serr); err != nil {
 			return nil, nil, fault.WrapKind("journal", fault.KindOf(err), err)
 		}
 
-		s, boot, rs, ok := parseFile(b)
-		valid := ok && (boot == closed || (j.boot != disk.UnknownMount && boot == bootSum(j.boot)))
-		if (!ok && len(bytes.TrimRight(b, "\x00")) > headLen) || (valid && endsInDamage(b, rs)) {
+		fileSession, boot, records, ok := parseFile(b)
+		valid := ok && (boot == sealedBoot || (j.boot != disk.UnknownMount && boot == bootSum(j.boot)))
+		if (!ok && len(bytes.TrimRight(b, "\x00")) > fileHeaderLen) || (valid && endsInDamage(b, records)) {
 			j.damaged = append(j.damaged, filepath.Base(path))
 		} else {
-			j.old = append(j.old, path)
-			j.sessions[path] = s
+			j.oldPaths = append(j.oldPaths, path)
+			j.sessions[path] = fileSession
 		}
 		if !ok {
 			continue
 		}
 
-		if slices.Contains(j.old, path) {
-			j.unsealed[path] = s
+		if slices.Contains(j.oldPaths, path) {
+			j.unsealed[path] = fileSession
 		}
 
 		gaps := false
 		if valid {
-			j.valid = append(j.valid, path)
+			j.validPaths = append(j.validPaths, path)
 		} else {
-			rs, gaps = nil, len(rs) > 0
+			records, gaps = nil, len(records) > 0
 		}
-		if err := j.decrypt(s, rs); err != nil {
+		if err := j.decrypt(fileSession, records); err != nil {
 			return nil, nil, err
 		}
 
-		if k := len(left); k > 0 && left[k-1].Session == s {
-			left[k-1].Records = append(left[k-1].Records, rs...)
-			left[k-1].Ended = info.ModTime()
-			left[k-1].Gaps = left[k-1].Gaps || gaps
+		if k := len(leftovers); k > 0 && leftovers[k-1].Session == fileSession {
+			leftovers[k-1].Records = append(leftovers[k-1].Records, records...)
+			leftovers[k-1].Ended = info.ModTime()
+			leftovers[k-1].Gaps = leftovers[k-1].Gaps || gaps
 		} else {
-			left = append(left, Leftover{s, rs, info.ModTime(), gaps})
+			leftovers = append(leftovers, Leftover{fileSession, records, info.ModTime(), gaps})
 		}
 	}
 
-	for i, l := range left {
+	for i, l := range leftovers {
 		if l.Gaps {
-			left[i].Records = nil // the power may have failed when only the newest files were sealed
+			leftovers[i].Records = nil // the power may have failed when only the newest files were sealed
 		} else {
 			maps.DeleteFunc(j.unsealed, func(_ string, s uint64) bool { return s == l.Session })
 		}
 	}
-	return j, left, nil
+	return j, leftovers, nil
 }
 
 func (j *Journal) path(n int) string { return filepath.Join(j.dir, fmt.Sprintf("journal.%08d", n)) }
@@ -215,51 +215,51 @@ func (j *Journal) fileNumbers() (ns []int, err error) {
 }
 
 // parseFile reads the intact records of a file.
-func parseFile(b []byte) (session, boot uint64, rs []Record, ok bool) {
-	const sum = headLen - 4
-	if len(b) < headLen || string(b[:4]) != "dfsj" || b[4] != version ||
+func parseFile(b []byte) (session, boot uint64, records []Record, ok bool) {
+	const sum = fileHeaderLen - 4
+	if len(b) < fileHeaderLen || string(b[:4]) != "dfsj" || b[4] != version ||
 		binary.LittleEndian.Uint32(b[sum:]) != crc32.Checksum(b[:sum], castagnoli) {
 		return 0, 0, nil, false
 	}
 
 	session = binary.LittleEndian.Uint64(b[5:])
 	boot = binary.LittleEndian.Uint64(b[13:])
-	for b = b[headLen:]; len(b) >= recordLen; {
+	for b = b[fileHeaderLen:]; len(b) >= recordHeaderLen; {
 		n := int(binary.LittleEndian.Uint32(b))
-		if n > bodyMax+crypt.LocalOverhead || len(b) < recordLen+n ||
-			binary.LittleEndian.Uint32(b[4:]) != crc32.Checksum(b[8:recordLen+n], castagnoli) {
+		if n > bodyMax+crypt.LocalOverhead || len(b) < recordHeaderLen+n ||
+			binary.LittleEndian.Uint32(b[4:]) != crc32.Checksum(b[8:recordHeaderLen+n], castagnoli) {
 			break
 		}
-		rs = append(rs, Record{Kind: b[8], Body: b[recordLen : recordLen+n]})
-		b = b[recordLen+n:]
+		records = append(records, Record{Kind: b[8], Body: b[recordHeaderLen : recordHeaderLen+n]})
+		b = b[recordHeaderLen+n:]
 	}
-	return session, boot, rs, true
+	return session, boot, records, true
 }
 
 // endsInDamage reports whether the bytes after the intact records rs of the file b are more than a part of one record,
 // which a kill may leave.
 func endsInDamage(b []byte, rs []Record) bool {
-	b = b[headLen:]
+	b = b[fileHeaderLen:]
 	for _, r := range rs {
-		b = b[recordLen+len(r.Body):]
+		b = b[recordHeaderLen+len(r.Body):]
 	}
-	if len(b) < recordLen {
+	if len(b) < recordHeaderLen {
 		return false
 	}
 	n := int64(binary.LittleEndian.Uint32(b))
-	return n > bodyMax+crypt.LocalOverhead || recordLen+n <= int64(len(b))
+	return n > bodyMax+crypt.LocalOverhead || recordHeaderLen+n <= int64(len(b))
 }
 
 // decrypt replaces the encrypted bodies among those of a session.
 func (j *Journal) decrypt(session uint64, rs []Record) error {
 	for i := range rs {
 		r := &rs[i]
-		if r.Kind&encrypted == 0 {
+		if r.Kind&encryptedBit == 0 {
 			continue
 		}
-		r.Kind &^= encrypted
+		r.Kind &^= encryptedBit
 		var err error
-		r.Body, err = j.o.Cipher.Open(nil, r.Body, associatedData(session, r.Kind))
+		r.Body, err = j.opts.Cipher.Open(nil, r.Body, associatedData(session, r.Kind))
 		if err != nil { // its sum is right
 			return fault.Advise(fault.New("journal", fault.Refused,
 				"%s is encrypted with another key than that in identity/", j.dir),
@@ -300,7 +300,7 @@ func (j *Journal) Forget() error {
 	defer j.mu.Unlock()
 	_, err := disk.QuarantineForGood(j.dir, j.damaged...)
 	errs := []error{err}
-	for _, p := range j.old {
+	for _, p := range j.oldPaths {
 		if _, keep := j.unsealed[p]; keep {
 			continue
 		}
@@ -308,8 +308,8 @@ func (j *Journal) Forget() error {
 			errs = append(errs, err)
 		}
 	}
-	j.old = nil
-	j.valid = nil
+	j.oldPaths = nil
+	j.validPaths = nil
 	j.damaged = nil
 	return errors.Join(append(errs, j.moveUnsealed())...)
 }
@@ -332,7 +332,7 @@ func (j *Journal) Append(kind byte, parts ...[]byte) (Ticket, error) {
 	if err != nil {
 		return Ticket{}, err
 	}
-	if n > bodyMax || (n > smallMax && j.size+int64(n) > j.o.Max) {
+	if n > bodyMax || (n > smallRecordMax && j.size+int64(n) > j.opts.Max) {
 		return Ticket{}, fault.New("journal", fault.NoSpace, "%d bytes wait for the log", j.size)
 	}
 
@@ -345,22 +345,22 @@ func (j *Journal) Append(kind byte, parts ...[]byte) (Ticket, error) {
 	f.size += int64(len(b))
 	j.size += int64(len(b))
 	f.live++
-	f.plain = f.plain || b[8]&encrypted == 0
+	f.hasPlaintext = f.hasPlaintext || b[8]&encryptedBit == 0
 	return Ticket{f}, nil
 }
 
 // encodeRecord returns a record. It is valid until the next call. The caller holds mu.
 func (j *Journal) encodeRecord(kind byte, parts [][]byte) []byte {
 	b := append(j.buf[:0], 0, 0, 0, 0, 0, 0, 0, 0, kind)
-	if j.o.Cipher.Enabled() {
-		plain := j.plain[:0]
+	if j.opts.Cipher.Enabled() {
+		plain := j.plainBuf[:0]
 		for _, p := range parts {
 			plain = append(plain, p...)
 		}
-		b[8] |= encrypted
-		b = j.o.Cipher.Seal(b, plain, associatedData(j.session, kind))
+		b[8] |= encryptedBit
+		b = j.opts.Cipher.Seal(b, plain, associatedData(j.session, kind))
 		if cap(plain) <= bufferMax {
-			j.plain = plain
+			j.plainBuf = plain
 		}
 	} else {
 		for _, p := range parts {
@@ -372,7 +372,7 @@ func (j *Journal) encodeRecord(kind byte, parts [][]byte) []byte {
 		j.buf = b
 	}
 
-	binary.LittleEndian.PutUint32(b, uint32(len(b)-recordLen))
+	binary.LittleEndian.PutUint32(b, uint32(len(b)-recordHeaderLen))
 	binary.LittleEndian.PutUint32(b[4:], crc32.Checksum(b[8:], castagnoli))
 	return b
 }
@@ -388,17 +388,17 @@ func kindOf(err error) fault.Kind {
 func (j *Journal) currentFile() (*journalFile, error) {
 	if k := len(j.files); k > 0 {
 		f := j.files[k-1]
-		if k == 1 && f.live == 0 && !j.sealed && f.size > min(trimAt, j.o.Max/2) {
+		if k == 1 && f.live == 0 && !j.sealed && f.size > min(trimSize, j.opts.Max/2) {
 			if err := j.clearFile(f); err != nil {
 				return nil, err
 			}
 		}
-		if f.size < rotateAt || j.sealed {
+		if f.size < rotateSize || j.sealed {
 			return f, nil
 		}
 	}
 
-	path := j.path(j.next)
+	path := j.path(j.nextFileNum)
 	f, err := disk.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_RDWR)
 	if err != nil {
 		return nil, fault.WrapKind("journal", kindOf(err), err)
@@ -406,7 +406,7 @@ func (j *Journal) currentFile() (*journalFile, error) {
 
 	boot := bootSum(j.boot)
 	if j.sealed {
-		boot = closed
+		boot = sealedBoot
 	}
 	if err := cmp.Or(f.WriteAll(0, encodeHeader(j.session, boot)), j.syncIfSealed(disk.Dir(j.dir))); err != nil {
 		f.Close()
@@ -414,9 +414,9 @@ func (j *Journal) currentFile() (*journalFile, error) {
 		return nil, fault.WrapKind("journal", kindOf(err), err)
 	}
 
-	j.next++
-	j.size += headLen
-	n := &journalFile{f: f, path: path, size: headLen}
+	j.nextFileNum++
+	j.size += fileHeaderLen
+	n := &journalFile{f: f, path: path, size: fileHeaderLen}
 	j.files = append(j.files, n)
 	j.deleteDoneFiles()
 	return n, nil
@@ -424,12 +424,12 @@ func (j *Journal) currentFile() (*journalFile, error) {
 
 // clearFile removes all records of the only file. None of them may be live. The caller holds mu.
 func (j *Journal) clearFile(f *journalFile) error {
-	if err := f.f.Truncate(headLen); err != nil {
+	if err := f.f.Truncate(fileHeaderLen); err != nil {
 		return fault.WrapKind("journal", kindOf(err), err)
 	}
-	j.size -= f.size - headLen
-	f.size = headLen
-	f.plain = false
+	j.size -= f.size - fileHeaderLen
+	f.size = fileHeaderLen
+	f.hasPlaintext = false
 	return nil
 }
 
@@ -443,10 +443,10 @@ func (j *Journal) Purge() (left bool, err error) {
 
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if len(j.files) == 1 && j.files[0].plain && j.files[0].live == 0 && !j.sealed {
+	if len(j.files) == 1 && j.files[0].hasPlaintext && j.files[0].live == 0 && !j.sealed {
 		err = j.clearFile(j.files[0])
 	}
-	return slices.ContainsFunc(j.files, func(f *journalFile) bool { return f.plain }), err
+	return slices.ContainsFunc(j.files, func(f *journalFile) bool { return f.hasPlaintext }), err
 }
 
 // Done marks records as no longer needed. It ignores zero Tickets.
@@ -454,8 +454,8 @@ func (j *Journal) Done(ts ...Ticket) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for _, t := range ts {
-		if t.in != nil {
-			t.in.live--
+		if t.file != nil {
+			t.file.live--
 		}
 	}
 	j.deleteDoneFiles()
@@ -475,8 +475,8 @@ func (j *Journal) deleteDoneFiles() {
 
 // Disable gives the journal up: it deletes all records, and Append fails.
 func (j *Journal) Disable() {
-	if j.o.Disabling != nil {
-		j.o.Disabling()
+	if j.opts.Disabling != nil {
+		j.opts.Disabling()
 	}
 
 	j.mu.Lock()
@@ -523,7 +523,7 @@ func (j *Journal) Close() error {
 	}
 	errs = append(errs, j.seal())
 	j.files = nil
-	j.valid = nil
+	j.validPaths = nil
 	return errors.Join(errs...)
 }
 
@@ -549,13 +549,13 @@ func sealFiles(dir string, paths []string) error {
 }
 
 func sealFile(f disk.File) error {
-	head := make([]byte, headLen)
+	head := make([]byte, fileHeaderLen)
 	if _, err := f.ReadAt(head, 0); err != nil {
 		return err
 	}
 
 	session, boot, _, ok := parseFile(head)
-	if !ok || boot == closed {
+	if !ok || boot == sealedBoot {
 		return nil
 	}
 
@@ -563,7 +563,7 @@ func sealFile(f disk.File) error {
 	if err := f.Sync(); err != nil {
 		return err
 	}
-	if err := f.WriteAll(0, encodeHeader(session, closed)); err != nil {
+	if err := f.WriteAll(0, encodeHeader(session, sealedBoot)); err != nil {
 		return err
 	}
 	return f.Sync()

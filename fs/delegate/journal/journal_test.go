@@ -14,9 +14,9 @@ import (
 // on makes a journal believe that its directory lies on boot b.
 func on(b disk.MountID) func(string) disk.MountID { return func(string) disk.MountID { return b } }
 
-func mustOpen(t *testing.T, dir string, session uint64, o Options) (*Journal, []Leftover) {
+func mustOpen(t *testing.T, dir string, session uint64, opts Options) (*Journal, []Leftover) {
 	t.Helper()
-	j, left, err := Open(dir, session, o)
+	j, left, err := Open(dir, session, opts)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -89,7 +89,7 @@ func TestFilesWithoutRecordsAreDeleted(t *testing.T) {
 	for range 40 { // five files
 		j.Done(add(t, j, 1, text))
 	}
-	if size := j.Size(); size > rotateAt+2<<20 {
+	if size := j.Size(); size > rotateSize+2<<20 {
 		t.Errorf("%d bytes without records that count", size)
 	}
 	if err := j.Close(); err != nil {
@@ -114,7 +114,7 @@ func TestFilesAreDeletedInOrder(t *testing.T) {
 		t.Fatalf("%d records after one that counts", len(left[0].Records))
 	}
 	j.Done(stays)
-	if size := j.Size(); size > rotateAt+2<<20 {
+	if size := j.Size(); size > rotateSize+2<<20 {
 		t.Errorf("%d bytes without records that count", size)
 	}
 }
@@ -129,7 +129,7 @@ func TestTornRecordEndsItsFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	whole := len(b) - recordLen - len("torn")
+	whole := len(b) - recordHeaderLen - len("torn")
 	for n := range len(b) {
 		cutOff := bytes.Clone(b[:n])
 		flipped := bytes.Clone(b)

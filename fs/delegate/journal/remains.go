@@ -13,8 +13,8 @@ import (
 // Inspect returns the journals in dir, and changes nothing. Unlike Open it also returns the records from another boot,
 // because a copy of dir, or another mount of its disk, looks like that too. Leftover.Gaps then says that later records
 // may be missing. damaged says that there are bytes which cannot be read; no record after them is returned.
-func Inspect(dir string, cipher *crypt.LocalCipher) (left []Leftover, damaged bool, err error) {
-	j := &Journal{dir: dir, o: Options{Cipher: cipher}, boot: disk.MountIDOf(dir)}
+func Inspect(dir string, cipher *crypt.LocalCipher) (leftovers []Leftover, damaged bool, err error) {
+	j := &Journal{dir: dir, opts: Options{Cipher: cipher}, boot: disk.MountIDOf(dir)}
 	names, err := disk.ReadOnlyDir(dir).Names()
 	if err != nil {
 		return nil, false, err
@@ -36,9 +36,9 @@ func Inspect(dir string, cipher *crypt.LocalCipher) (left []Leftover, damaged bo
 		}
 
 		session, boot, rs, ok := parseFile(b)
-		read := headLen
+		read := fileHeaderLen
 		for _, r := range rs {
-			read += recordLen + len(r.Body)
+			read += recordHeaderLen + len(r.Body)
 		}
 		damaged = read < len(b)
 
@@ -47,24 +47,25 @@ func Inspect(dir string, cipher *crypt.LocalCipher) (left []Leftover, damaged bo
 		}
 
 		if ok {
-			if len(left) == 0 || left[len(left)-1].Session != session {
-				left = append(left, Leftover{Session: session})
+			if len(leftovers) == 0 || leftovers[len(leftovers)-1].Session != session {
+				leftovers = append(leftovers, Leftover{Session: session})
 			}
-			l := &left[len(left)-1]
+			l := &leftovers[len(leftovers)-1]
 			l.Records = append(l.Records, rs...)
 			l.Ended = info.ModTime()
-			l.Gaps = l.Gaps || damaged || (boot != closed && (j.boot == disk.UnknownMount || boot != bootSum(j.boot)))
+			l.Gaps = l.Gaps || damaged ||
+				(boot != sealedBoot && (j.boot == disk.UnknownMount || boot != bootSum(j.boot)))
 		}
 
 		if damaged {
-			for i := range left {
-				left[i].Gaps = true
+			for i := range leftovers {
+				leftovers[i].Gaps = true
 			}
 			break
 		}
 	}
 
-	return left, damaged, nil
+	return leftovers, damaged, nil
 }
 
 // AwaitsRescue reports whether dir has records that wait for a rescue. Remains leaves them out, because the mount has

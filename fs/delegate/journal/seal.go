@@ -34,7 +34,7 @@ func (j *Journal) Sealed() bool {
 
 // replayPaths returns the files that a replay would use, oldest first. The caller holds mu.
 func (j *Journal) replayPaths() []string {
-	paths := slices.Clone(j.valid)
+	paths := slices.Clone(j.validPaths)
 	for _, f := range j.files {
 		paths = append(paths, f.path)
 	}

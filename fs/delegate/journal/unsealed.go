@@ -18,15 +18,15 @@ import (
 
 const unsealedPrefix = "unsealed.%d."
 
-func (j *Journal) unsealedPath(session uint64, rest string) string {
-	return filepath.Join(j.dir, fmt.Sprintf(unsealedPrefix, session)+rest)
+func (j *Journal) unsealedPath(session uint64, suffix string) string {
+	return filepath.Join(j.dir, fmt.Sprintf(unsealedPrefix, session)+suffix)
 }
 
 // KeepForRescue makes Forget keep the files that are being replayed, as if they were unsealed.
 func (j *Journal) KeepForRescue() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	for _, path := range j.valid {
+	for _, path := range j.validPaths {
 		if session, old := j.sessions[path]; old {
 			j.unsealed[path] = session
 		}
@@ -75,10 +75,10 @@ func (j *Journal) unsealedFiles(session uint64, kind string) (paths []string, er
 func (j *Journal) ReadUnsealed(session uint64) (Leftover, error) {
 	left := Leftover{Session: session, Gaps: true}
 	j.mu.Lock()
-	moved := j.moveUnsealed() // Forget may have failed, and a part must not pass for the whole
+	moveErr := j.moveUnsealed() // Forget may have failed, and a part must not pass for the whole
 	j.mu.Unlock()
 	paths, err := j.unsealedFiles(session, "journal.")
-	if err = errors.Join(moved, err); err != nil {
+	if err = errors.Join(moveErr, err); err != nil {
 		return left, err
 	}
 

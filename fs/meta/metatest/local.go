@@ -26,17 +26,17 @@ type Local struct{ *statetest.Log }
 var _ meta.Store = (*Local)(nil)
 
 // NewLocal returns a formatted drive on an empty kv store.
-func NewLocal(kvs kv.Store, o LocalOptions) (*Local, error) {
-	if o.Now == nil {
-		o.Now = time.Now
+func NewLocal(kvs kv.Store, opts LocalOptions) (*Local, error) {
+	if opts.Now == nil {
+		opts.Now = time.Now
 	}
 	parts := map[byte]state.Part{state.TagMeta: meta.StatePart{}}
-	log, err := statetest.New(kvs, parts, max(o.Peers, 1), max(o.Session, 1), o.Now)
+	log, err := statetest.New(kvs, parts, max(opts.Peers, 1), max(opts.Session, 1), opts.Now)
 	if err != nil {
 		return nil, err
 	}
 	l := &Local{log}
-	root := meta.FormatDrive{Mode: 0o755, UID: o.UID, GID: o.GID, Time: meta.Time(o.Now().UnixNano())}
+	root := meta.FormatDrive{Mode: 0o755, UID: opts.UID, GID: opts.GID, Time: meta.Time(opts.Now().UnixNano())}
 	_, err = l.Apply(context.Background(), root)
 	return l, err
 }

@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	stepMax    = time.Minute // a process that needs longer for a step is replaced
-	startEvery = time.Second // least time between two starts
+	stepTimeout      = time.Minute // a process that needs longer for a step is replaced
+	startIntervalMin = time.Second // least time between two starts
 )
 
 // ActiveStep is a step in progress.
@@ -51,18 +51,18 @@ type HelperRunner struct {
 	Program []string // the command that calls Main
 	Threads HelperThreads
 
-	turn atomic.Pointer[ActiveStep]
+	active atomic.Pointer[ActiveStep]
 
-	running sync.Mutex     // held for a whole step
-	process *helperProcess // nil: there is none
-	started time.Time
-	failure error // of that start
+	stepMu   sync.Mutex     // held for a whole step
+	process  *helperProcess // nil: there is none
+	started  time.Time
+	startErr error // of that start
 }
 
 // helperProcess is the daemon's view of dfs-echo.
 type helperProcess struct {
 	cmd     *exec.Cmd
-	line    *os.File
+	conn    *os.File
 	orders  *gob.Encoder
 	answers *gob.Decoder
 	thread  uint32
@@ -70,7 +70,7 @@ type helperProcess struct {
 
 // ActiveStepOf returns the step that a thread has been given, or nil.
 func (r *HelperRunner) ActiveStepOf(thread uint32) *ActiveStep {
-	if t := r.turn.Load(); t != nil && t.thread == thread {
+	if t := r.active.Load(); t != nil && t.thread == thread {
 		return t
 	}
 	return nil
@@ -78,17 +78,17 @@ func (r *HelperRunner) ActiveStepOf(thread uint32) *ActiveStep {
 
 // Repeat runs one step. The error is a Refusal if the daemon has refused it.
 func (r *HelperRunner) Repeat(ctx context.Context, s Step) error {
-	r.running.Lock()
-	defer r.running.Unlock()
+	r.stepMu.Lock()
+	defer r.stepMu.Unlock()
 	if err := r.ensureStarted(ctx); err != nil {
 		return fault.Wrap("start "+processName, err)
 	}
 
 	t := &ActiveStep{Step: s, Token: rand.Uint64() | 1<<62, Ended: make(chan struct{}), thread: r.process.thread}
 	defer close(t.Ended)
-	r.turn.Store(t)
-	no, err := r.process.exchange(ctx, &stepRequest{s, r.Point, t.Token})
-	r.turn.Store(nil)
+	r.active.Store(t)
+	errno, err := r.process.exchange(ctx, &stepRequest{s, r.Point, t.Token})
+	r.active.Store(nil)
 	if err != nil {
 		r.stop()
 		return fault.Wrap(processName, err)
@@ -96,7 +96,7 @@ func (r *HelperRunner) Repeat(ctx context.Context, s Step) error {
 
 	t.Lock()
 	defer t.Unlock()
-	switch no := unix.Errno(no); no {
+	switch no := unix.Errno(errno); no {
 	case 0:
 		return nil
 	case unix.EACCES, unix.EPERM, unix.EROFS, unix.EXDEV, unix.ENAMETOOLONG, unix.ETXTBSY:
@@ -111,8 +111,8 @@ func (r *HelperRunner) Repeat(ctx context.Context, s Step) error {
 
 // Close kills the process. It does not wait, because the process may need the answer of the next daemon to end.
 func (r *HelperRunner) Close() {
-	r.running.Lock()
-	defer r.running.Unlock()
+	r.stepMu.Lock()
+	defer r.stepMu.Unlock()
 	r.stop()
 }
 
@@ -122,20 +122,20 @@ func (r *HelperRunner) ensureStarted(ctx context.Context) error {
 		return ctx.Err()
 	}
 
-	wait := startEvery - time.Since(r.started)
-	if wait > 0 && r.failure != nil {
-		return r.failure
+	wait := startIntervalMin - time.Since(r.started)
+	if wait > 0 && r.startErr != nil {
+		return r.startErr
 	}
 	if wait > 0 && !clock.Sleep(ctx, wait) {
 		return ctx.Err()
 	}
 
 	r.started = time.Now()
-	r.failure = r.launch(ctx)
-	if r.failure != nil {
+	r.startErr = r.launch(ctx)
+	if r.startErr != nil {
 		r.stop()
 	}
-	return r.failure
+	return r.startErr
 }
 
 func (r *HelperRunner) launch(ctx context.Context) error {
@@ -160,7 +160,7 @@ func (r *HelperRunner) launch(ctx context.Context) error {
 		return errors.Join(err, ours.Close())
 	}
 
-	p := &helperProcess{cmd: cmd, line: ours, orders: gob.NewEncoder(ours), answers: gob.NewDecoder(ours)}
+	p := &helperProcess{cmd: cmd, conn: ours, orders: gob.NewEncoder(ours), answers: gob.NewDecoder(ours)}
 	r.process = p
 	var recorded helperThread
 	p.thread, err = p.exchange(ctx, nil)
@@ -178,15 +178,15 @@ func (r *HelperRunner) launch(ctx context.Context) error {
 func (r *HelperRunner) stop() {
 	if p := r.process; p != nil {
 		_ = p.cmd.Process.Kill() // it may have ended
-		p.line.Close()
+		p.conn.Close()
 	}
 	r.process = nil
 }
 
 // exchange sends an order, unless that is nil, and returns the next answer.
 func (p *helperProcess) exchange(ctx context.Context, o *stepRequest) (answer uint32, err error) {
-	err = p.line.SetDeadline(time.Now().Add(stepMax))
-	defer context.AfterFunc(ctx, func() { p.line.Close() })()
+	err = p.conn.SetDeadline(time.Now().Add(stepTimeout))
+	defer context.AfterFunc(ctx, func() { p.conn.Close() })()
 	if err == nil && o != nil {
 		err = p.orders.Encode(o)
 	}

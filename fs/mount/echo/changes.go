@@ -24,7 +24,7 @@ func (r *Replayer) replayChanges(ctx context.Context, items []eventSnapshot) {
 	written := map[Writer][]inodeChange{}
 	for _, it := range items {
 		if r.Queue.awaitsName(it.ino) {
-			r.schedulePass(2 * passEvery)
+			r.schedulePass(2 * passIntervalMin)
 			continue
 		}
 
@@ -74,9 +74,9 @@ func (r *Replayer) statWithNames(ino meta.Ino) (n meta.Inode, names []meta.NameI
 // watchedNames selects the names of an inode that are in watched directories. Any name serves the inode's own watchers.
 func (r *Replayer) watchedNames(it eventSnapshot, names []meta.NameInDir) (selected []meta.NameInDir, v watchStatus) {
 	for _, name := range names {
-		one := r.judgeParent(name.Dir, it)
-		v = max(v, one)
-		if one == watched {
+		parentStatus := r.judgeParent(name.Dir, it)
+		v = max(v, parentStatus)
+		if parentStatus == watched {
 			selected = append(selected, name)
 		}
 	}
@@ -93,12 +93,12 @@ func (r *Replayer) replayCloses(ctx context.Context, w Writer, files []inodeChan
 		inos[i] = c.ino
 	}
 
-	closed, redone, unknown := r.Writers.Closed(ctx, w, inos)
+	closed, redone, closedErr := r.Writers.Closed(ctx, w, inos)
 	for _, c := range files {
 		switch {
-		case errors.Is(unknown, fault.Ended), c.wrote && c.dataGen <= redone:
+		case errors.Is(closedErr, fault.Ended), c.wrote && c.dataGen <= redone:
 			r.finishOrRetry(c.eventSnapshot, cmp.Or[error](r.touch(ctx, c), InUse))
-		case unknown == nil && slices.Contains(closed, c.ino) && r.Queue.stateOf(c.queuedEvent) == c.eventState:
+		case closedErr == nil && slices.Contains(closed, c.ino) && r.Queue.stateOf(c.queuedEvent) == c.eventState:
 			err := error(InUse)
 			if c.closable {
 				err = r.repeatAll(ctx, Close, c)
@@ -116,20 +116,20 @@ func (r *Replayer) replayCloses(ctx context.Context, w Writer, files []inodeChan
 
 // touch gives an inode ATTRIB, if it has changed since the last one.
 func (r *Replayer) touch(ctx context.Context, c inodeChange) (err error) {
-	if c.told != c.changes {
+	if c.notifiedChanges != c.changes {
 		err = r.repeatAll(ctx, Touch, c)
 	}
 	if err == nil {
-		c.told = c.changes
+		c.notifiedChanges = c.changes
 	}
 	return err
 }
 
 func (r *Replayer) repeatAll(ctx context.Context, call CallKind, c inodeChange) (err error) {
 	for _, name := range c.names {
-		if one := r.repeat(ctx, call, c.queuedEvent, meta.NameInDir{}, name, c.dataGen); one != nil &&
+		if stepErr := r.repeat(ctx, call, c.queuedEvent, meta.NameInDir{}, name, c.dataGen); stepErr != nil &&
 			!isTransient(err) {
-			err = one
+			err = stepErr
 		}
 	}
 	return err

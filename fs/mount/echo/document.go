@@ -29,8 +29,8 @@ var containerMagic = map[int][]string{0: {""}, 4: {"\x00"}, 8: {"RIFF", "FORM"},
 // IsNotProgram reports whether the first bytes of a file show that nobody will run it. Unknown bytes do not, because a
 // shell runs any text, and binfmt_misc adds further formats.
 func IsNotProgram(head string) bool {
-	for at, marks := range mediaMagic {
-		if len(head) > at && hasAnyPrefix(head, containerMagic[at]) && hasAnyPrefix(head[at:], marks) {
+	for off, marks := range mediaMagic {
+		if len(head) > off && hasAnyPrefix(head, containerMagic[off]) && hasAnyPrefix(head[off:], marks) {
 			return true
 		}
 	}

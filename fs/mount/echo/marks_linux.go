@@ -47,14 +47,14 @@ func inotifyFDs(pid string) (instances []string) {
 	fds, _ := dir.Readdirnames(-1)
 	target := make([]byte, 32)
 	for _, fd := range fds {
-		if n, err := unix.Readlinkat(int(dir.Fd()), fd, target); err == nil && string(target[:n]) == instance {
+		if n, err := unix.Readlinkat(int(dir.Fd()), fd, target); err == nil && string(target[:n]) == inotifyLinkTarget {
 			instances = append(instances, fd)
 		}
 	}
 	return instances
 }
 
-const instance = "anon_inode:inotify"
+const inotifyLinkTarget = "anon_inode:inotify"
 
 // addMarks reads a proc_pid_fdinfo(5), whose lines begin like "inotify wd:2 ino:7ef82a sdev:800001 mask:".
 func addMarks(marks map[meta.Ino]bool, info string, device uint64) {

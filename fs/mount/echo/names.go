@@ -9,8 +9,8 @@ import (
 
 // An event waits so long for the programs in its directory.
 const (
-	lateAfter = 5 * time.Second  // until it counts as a gap
-	busyMax   = 10 * time.Minute // until it is dropped
+	lateAfter   = 5 * time.Second  // until it counts as a gap
+	busyTimeout = 10 * time.Minute // until it is dropped
 )
 
 // replayNames repeats creates, removals and renames.
@@ -39,14 +39,14 @@ func (r *Replayer) replayNames(ctx context.Context, items []eventSnapshot) {
 
 // postponeBusy leaves the event of a busy directory for another try.
 func (r *Replayer) postponeBusy(ctx context.Context, it eventSnapshot) {
-	if it.busy.IsZero() {
-		it.busy = time.Now()
+	if it.busySince.IsZero() {
+		it.busySince = time.Now()
 	}
-	if time.Since(it.busy) >= lateAfter && !it.late {
-		it.late = true
+	if time.Since(it.busySince) >= lateAfter && !it.countedAsGap {
+		it.countedAsGap = true
 		_ = r.replaceWithAttrib(ctx, it) // the gap is counted
 	}
-	if time.Since(it.busy) < busyMax {
+	if time.Since(it.busySince) < busyTimeout {
 		r.postpone(it)
 	} else {
 		r.finishOrRetry(it, nil)

@@ -34,8 +34,8 @@ func Main() error {
 	for err := answers.Encode(uint32(unix.Gettid())); err == nil; {
 		var o stepRequest
 		if err = orders.Decode(&o); err == nil {
-			no, _ := errors.AsType[unix.Errno](o.run())
-			err = answers.Encode(uint32(no))
+			errno, _ := errors.AsType[unix.Errno](o.run())
+			err = answers.Encode(uint32(errno))
 		}
 	}
 	return nil

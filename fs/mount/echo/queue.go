@@ -12,8 +12,8 @@ import (
 // queueMax is the number of events that may wait. They take about 25 MB.
 const queueMax = 1 << 16
 
-// A flood lasts while floodEvents have arrived within the last floodTime.
-const floodEvents, floodTime = 200, time.Second
+// A flood lasts while floodEvents have arrived within the last floodWindow.
+const floodEvents, floodWindow = 200, time.Second
 
 // queuedEvent is a change of one name, or the joined changes of one inode's bytes and attributes.
 type queuedEvent struct {
@@ -26,11 +26,11 @@ type queuedEvent struct {
 	done   bool
 
 	// Only the Replayer uses these.
-	tries int       // that have failed
-	tried time.Time // when it was last left for another try
-	told  int       // eventState.changes at its last ATTRIB
-	busy  time.Time // when it was first refused as Busy
-	late  bool      // it has been counted as a gap for that
+	tries           int       // that have failed
+	lastTry         time.Time // when it was last left for another try
+	notifiedChanges int       // eventState.changes at its last ATTRIB
+	busySince       time.Time // when it was first refused as Busy
+	countedAsGap    bool      // it has been counted as a gap for that
 }
 
 func (e *queuedEvent) isNameEvent() bool { return e.from.Dir != 0 || e.to.Dir != 0 }
@@ -56,21 +56,22 @@ type pendingName struct {
 type Queue struct {
 	wake chan struct{}
 
-	mu      sync.Mutex
-	open    bool
-	events  []*queuedEvent
-	changed map[meta.Ino]*queuedEvent
-	named   map[meta.Ino]int // the events of each inode's names
-	names   map[meta.NameInDir]pendingName
-	added   int                    // events since the start
-	arrived [floodEvents]time.Time // of the latest events, as a ring
-	lost    bool                   // events are missing since the last call of waiting
+	mu              sync.Mutex
+	open            bool
+	events          []*queuedEvent
+	byInode         map[meta.Ino]*queuedEvent
+	nameEventCounts map[meta.Ino]int // the events of each inode's names
+	names           map[meta.NameInDir]pendingName
+	added           int                    // events since the start
+	arrived         [floodEvents]time.Time // of the latest events, as a ring
+	lost            bool                   // events are missing since the last call of waiting
 }
 
 // NewQueue returns an empty Queue.
 func NewQueue() *Queue {
-	return &Queue{wake: make(chan struct{}, 1), changed: map[meta.Ino]*queuedEvent{}, named: map[meta.Ino]int{},
-		names: map[meta.NameInDir]pendingName{}}
+	return &Queue{wake: make(chan struct{}, 1), byInode: map[meta.Ino]*queuedEvent{},
+		nameEventCounts: map[meta.Ino]int{},
+		names:           map[meta.NameInDir]pendingName{}}
 }
 
 // Add queues the events of another mount's change. Call it before any request can see that change.
@@ -97,7 +98,7 @@ func (q *Queue) Add(c *meta.Change) {
 	}
 
 	for _, d := range c.Data {
-		if e := q.changed[d.Ino]; e != nil && e.latest.index == c.Index {
+		if e := q.byInode[d.Ino]; e != nil && e.latest.index == c.Index {
 			e.latest.noteWrite(c.Session)
 		}
 	}
@@ -110,7 +111,7 @@ func (s *eventState) noteWrite(session uint64) {
 
 // changeLocked returns the news of an inode, for the caller to add to.
 func (q *Queue) changeLocked(ino meta.Ino, typ meta.InodeType, index uint64, now time.Time) *eventState {
-	e := q.changed[ino]
+	e := q.byInode[ino]
 	if e == nil {
 		e = &queuedEvent{ino: ino, typ: typ}
 		q.appendLocked(e)
@@ -134,19 +135,19 @@ func (q *Queue) appendLocked(e *queuedEvent) {
 	if e.isNameEvent() {
 		q.countLocked(e, 1)
 	} else {
-		q.changed[e.ino] = e
+		q.byInode[e.ino] = e
 	}
 }
 
-func (q *Queue) countLocked(e *queuedEvent, more int) {
-	q.named[e.ino] += more
-	if q.named[e.ino] == 0 {
-		delete(q.named, e.ino)
+func (q *Queue) countLocked(e *queuedEvent, delta int) {
+	q.nameEventCounts[e.ino] += delta
+	if q.nameEventCounts[e.ino] == 0 {
+		delete(q.nameEventCounts, e.ino)
 	}
 
 	for _, entry := range []meta.NameInDir{e.from, e.to} {
 		n := q.names[entry]
-		n.events += more
+		n.events += delta
 		if n.events == 0 || entry.Dir == 0 {
 			delete(q.names, entry)
 		} else {
@@ -160,10 +161,10 @@ func (q *Queue) countLocked(e *queuedEvent, more int) {
 func (q *Queue) noteCreated(ino meta.Ino, by eventState) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.changed[ino] == nil {
+	if q.byInode[ino] == nil {
 		q.changeLocked(ino, meta.File, by.index, by.at)
 	}
-	if e := q.changed[ino]; e != nil && !e.latest.wrote {
+	if e := q.byInode[ino]; e != nil && !e.latest.wrote {
 		e.latest.writer = by.writer
 	}
 }
@@ -230,14 +231,14 @@ func (q *Queue) stateOf(e *queuedEvent) eventState {
 func (q *Queue) awaitsName(ino meta.Ino) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.named[ino] > 0
+	return q.nameEventCounts[ino] > 0
 }
 
 // floodEnd returns when the flood ends if no further event arrives. Without a flood, that is in the past.
 func (q *Queue) floodEnd() time.Time {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.arrived[q.added%floodEvents].Add(floodTime)
+	return q.arrived[q.added%floodEvents].Add(floodWindow)
 }
 
 // finish removes an event, unless it has other news than the handled ones.
@@ -250,6 +251,6 @@ func (q *Queue) finish(e *queuedEvent, handled eventState) {
 	case e.isNameEvent():
 		q.countLocked(e, -1)
 	default:
-		delete(q.changed, e.ino)
+		delete(q.byInode, e.ino)
 	}
 }

@@ -19,7 +19,7 @@ func TestQueueJoinsTheChangesOfAnInode(t *testing.T) {
 	var handled eventState
 	for i, c := range []*meta.Change{writeOf(7, 1, 1), writeOf(7, 2, 1), chmod, writeOf(7, 4, 2), writeOf(7, 5, 2)} {
 		q.Add(c)
-		q.finish(q.changed[7], handled) // this change has overtaken the step
+		q.finish(q.byInode[7], handled) // this change has overtaken the step
 		events, _ := q.pendingEvents()
 		if len(events) != 1 {
 			t.Fatalf("%d events after change %d", len(events), i)
@@ -32,8 +32,8 @@ func TestQueueJoinsTheChangesOfAnInode(t *testing.T) {
 			t.Errorf("after change %d: %+v", i, handled)
 		}
 	}
-	q.finish(q.changed[7], handled)
-	if events, _ := q.pendingEvents(); len(events)+len(q.changed) > 0 {
+	q.finish(q.byInode[7], handled)
+	if events, _ := q.pendingEvents(); len(events)+len(q.byInode) > 0 {
 		t.Error("a finished event is left")
 	}
 }
@@ -58,8 +58,8 @@ func TestQueueRemembersALookupUntilTheLastEventOfItsName(t *testing.T) {
 		q.finish(e, e.latest)
 	}
 	expect(false, false)
-	if len(q.names)+len(q.named) > 0 {
-		t.Errorf("left: %v, %v", q.names, q.named)
+	if len(q.names)+len(q.nameEventCounts) > 0 {
+		t.Errorf("left: %v, %v", q.names, q.nameEventCounts)
 	}
 }
 

@@ -14,11 +14,11 @@ import (
 )
 
 const (
-	passEvery  = 50 * time.Millisecond // least time between two passes through the queue
-	retryAfter = 250 * time.Millisecond
-	triesMax   = 4
-	chunkSize  = 128 // events that share a question to their writer
-	floodShare = 30  // during a flood, replays get one part in so many of the time
+	passIntervalMin  = 50 * time.Millisecond // least time between two passes through the queue
+	retryAfter       = 250 * time.Millisecond
+	triesMax         = 4
+	chunkSize        = 128 // events that share a question to their writer
+	floodTimeDivisor = 30  // during a flood, replays get one part in so many of the time
 )
 
 // WatchedMount is the kernel's side of a Replayer.
@@ -67,10 +67,10 @@ type Replayer struct {
 	Counts    *ReplayCounts
 	Log       *slog.Logger
 
-	watches watchTracker
-	next    time.Time // of the pass that the remaining events need; zero: none
-	gap     time.Time // of a loss that the watchers have not heard of; zero: none
-	warned  bool
+	watches  watchTracker
+	nextPass time.Time // of the pass that the remaining events need; zero: none
+	gapSince time.Time // of a loss that the watchers have not heard of; zero: none
+	warned   bool
 
 	undecided map[meta.Ino]bool // directories whose new names this pass has left for a later one
 }
@@ -85,10 +85,10 @@ type eventSnapshot struct {
 func (r *Replayer) Run(ctx context.Context) error {
 	r.watches = watchTracker{mount: r.Mount, all: r.All, announced: map[meta.Ino]time.Time{}}
 	r.Queue.begin(r.Inherited)
-	for r.runPass(ctx); clock.Sleep(ctx, passEvery); r.runPass(ctx) {
+	for r.runPass(ctx); clock.Sleep(ctx, passIntervalMin); r.runPass(ctx) {
 		var due <-chan time.Time
-		if !r.next.IsZero() {
-			due = time.After(time.Until(r.next))
+		if !r.nextPass.IsZero() {
+			due = time.After(time.Until(r.nextPass))
 		}
 		select {
 		case <-ctx.Done():
@@ -103,10 +103,10 @@ func (r *Replayer) Run(ctx context.Context) error {
 // runPass looks at each waiting event once.
 func (r *Replayer) runPass(ctx context.Context) {
 	events, lost := r.Queue.pendingEvents()
-	r.next = time.Time{}
+	r.nextPass = time.Time{}
 	r.undecided = map[meta.Ino]bool{}
 	if lost {
-		r.gap = time.Now()
+		r.gapSince = time.Now()
 	}
 	if len(r.watches.announced) > 0 {
 		r.watches.search()
@@ -125,14 +125,14 @@ func (r *Replayer) runPass(ctx context.Context) {
 		}
 	}
 
-	if !r.gap.IsZero() {
+	if !r.gapSince.IsZero() {
 		r.reportGap(ctx)
 	}
 }
 
 // yield pauses after some work during a flood, because a watcher that follows a copy closely ends its delegations.
 func (r *Replayer) yield(ctx context.Context, began time.Time) {
-	for end := began.Add(floodShare * time.Since(began)); ; {
+	for end := began.Add(floodTimeDivisor * time.Since(began)); ; {
 		if wait := min(time.Until(end), time.Until(r.Queue.floodEnd())); wait <= 0 || !clock.Sleep(ctx, wait) {
 			return
 		}
@@ -140,13 +140,13 @@ func (r *Replayer) yield(ctx context.Context, began time.Time) {
 }
 
 // dueEvents returns the events of names, or the others, without those that wait for their next try.
-func (r *Replayer) dueEvents(events []*queuedEvent, ofNames bool) (items []eventSnapshot) {
+func (r *Replayer) dueEvents(events []*queuedEvent, nameEvents bool) (items []eventSnapshot) {
 	for _, e := range events {
-		if e.isNameEvent() != ofNames {
+		if e.isNameEvent() != nameEvents {
 			continue
 		}
 		it := eventSnapshot{e, r.Queue.stateOf(e)}
-		if wait := time.Until(it.tried.Add(it.retryPause())); wait > 0 {
+		if wait := time.Until(it.lastTry.Add(it.retryPause())); wait > 0 {
 			r.schedulePass(wait)
 		} else {
 			items = append(items, it)
@@ -158,18 +158,18 @@ func (r *Replayer) dueEvents(events []*queuedEvent, ofNames bool) (items []event
 // retryPause is the time between two tries. It grows for a file that stays open without changes, such as an idle
 // database.
 func (s eventSnapshot) retryPause() time.Duration {
-	return min(max(s.tried.Sub(s.at)/40, retryAfter), time.Minute)
+	return min(max(s.lastTry.Sub(s.at)/40, retryAfter), time.Minute)
 }
 
 func (r *Replayer) schedulePass(wait time.Duration) {
-	if at := time.Now().Add(wait); r.next.IsZero() || at.Before(r.next) {
-		r.next = at
+	if at := time.Now().Add(wait); r.nextPass.IsZero() || at.Before(r.nextPass) {
+		r.nextPass = at
 	}
 }
 
 // postpone leaves an event for another try.
 func (r *Replayer) postpone(it eventSnapshot) {
-	it.tried = time.Now()
+	it.lastTry = time.Now()
 	r.schedulePass(it.retryPause())
 }
 
@@ -179,7 +179,7 @@ func (r *Replayer) isReady(ctx context.Context, it eventSnapshot, v watchStatus)
 	case v == unwatched:
 		r.Queue.finish(it.queuedEvent, it.eventState)
 	case v == unknown:
-		r.schedulePass(2 * passEvery)
+		r.schedulePass(2 * passIntervalMin)
 	case r.State.Released(ctx, it.index) != nil: // until then, the watcher would read the old state
 		r.postpone(it)
 	default:
@@ -196,7 +196,7 @@ func (r *Replayer) finishOrRetry(it eventSnapshot, err error) {
 			r.postpone(it)
 			return
 		}
-		r.gap = time.Now()
+		r.gapSince = time.Now()
 		if !r.warned {
 			r.Log.Warn("cannot tell inotify of a change; status counts further gaps", "inode", it.ino, "err", err)
 		}
@@ -259,7 +259,7 @@ func (r *Replayer) resolvePaths(places ...*StepLocation) error {
 // reportGap gives ATTRIB to the watched directories.
 func (r *Replayer) reportGap(ctx context.Context) {
 	r.watches.search()
-	if r.watches.searched.Before(r.gap) {
+	if r.watches.searchedAt.Before(r.gapSince) {
 		r.schedulePass(retryAfter)
 		return
 	}
@@ -268,7 +268,7 @@ func (r *Replayer) reportGap(ctx context.Context) {
 	if r.All {
 		inos = r.Mount.Remembered()
 	}
-	r.gap = (time.Time{})
+	r.gapSince = (time.Time{})
 	if len(inos) > 0 {
 		r.Counts.addGap()
 	}

@@ -151,7 +151,7 @@ func TestOnlyWatchedEventsAreRepeatedAndThenNoTimerRuns(t *testing.T) {
 func TestAnEventIsDiscardedOnlyAfterALaterSearch(t *testing.T) {
 	replaying(t, func(r *rig) {
 		r.marks[meta.Root] = false
-		r.searchCost = searchBurst + 150*time.Second/searchShare
+		r.searchCost = searchBurst + 150*time.Second/searchTimeDivisor
 		r.expect("", r.Mkdir("early"))
 		r.marks[meta.Root] = true
 		r.expect("", r.Mkdir("late"))
@@ -175,7 +175,7 @@ func TestSearchesKeepToTheirShare(t *testing.T) {
 			r.wait(100 * time.Millisecond)
 		}
 		used := time.Duration(r.searches-1) * r.searchCost
-		share := time.Since(began) / searchShare
+		share := time.Since(began) / searchTimeDivisor
 		if used < share || used > share+searchBurst {
 			t.Errorf("searches took %v, and their share is %v", used, share)
 		}
@@ -191,11 +191,11 @@ func TestAFloodInBurstsIsFollowedFromBehind(t *testing.T) {
 				t.Fatal(err)
 			}
 			if i%floodEvents == 0 {
-				r.wait(floodTime / 2)
+				r.wait(floodWindow / 2)
 			}
 		}
 		during := len(r.steps)
-		r.wait(floodTime + events*r.stepCost)
+		r.wait(floodWindow + events*r.stepCost)
 		if during == 0 || during > 2*chunkSize || len(r.steps) != events {
 			t.Errorf("%d steps during the flood, and %d after it", during, len(r.steps))
 		}
@@ -205,7 +205,7 @@ func TestAFloodInBurstsIsFollowedFromBehind(t *testing.T) {
 func TestEventsWaitForARecursiveWatcher(t *testing.T) {
 	replaying(t, func(r *rig) {
 		made := errors.Join(r.Mkdir("d"), r.Mkdir("d/e"))
-		r.wait(watchWithin / 2)
+		r.wait(watchDelayMax / 2)
 		d, err := r.Stat("d")
 		r.marks[meta.Ino(d.Ino)] = true
 		r.expect("create d, create e", made, err)
@@ -306,7 +306,7 @@ func TestEventsWaitForABusyDirectory(t *testing.T) {
 		r.refusals = nil
 		r.expect("create a", err)
 		r.hasGaps(0)
-		for wait, want := range map[time.Duration]string{0: "move a b", busyMax: ""} {
+		for wait, want := range map[time.Duration]string{0: "move a b", busyTimeout: ""} {
 			r.refusals = busy
 			r.expect("touch ., touch b", r.Rename("a", "b"))
 			r.wait(wait)

@@ -6,8 +6,8 @@ import (
 	"dfs/fs/meta"
 )
 
-// visitFor is longer than even a starved thread needs from a look-up to the end of its call.
-const visitFor = time.Second
+// lookupLifetime is longer than even a starved thread needs from a look-up to the end of its call.
+const lookupLifetime = time.Second
 
 // DirLookups are the look-ups of a directory whose name waits for an event.
 type DirLookups struct {
@@ -39,7 +39,7 @@ func (q *Queue) DirLookups(entry meta.NameInDir) DirLookups {
 func (l DirLookups) recent() map[uint32]time.Time {
 	recent := map[uint32]time.Time{}
 	for thread, at := range l.Recent {
-		if time.Since(at) < visitFor {
+		if time.Since(at) < lookupLifetime {
 			recent[thread] = at
 		}
 	}

@@ -8,9 +8,9 @@ import (
 )
 
 const (
-	searchShare = 50                     // searches get one part in so many of a processor's time
-	searchBurst = 500 * time.Millisecond // of that time may be used at once
-	watchWithin = 250 * time.Millisecond // a recursive watcher adds a new directory so soon after its CREATE
+	searchTimeDivisor = 50                     // searches get one part in so many of a processor's time
+	searchBurst       = 500 * time.Millisecond // of that time may be used at once
+	watchDelayMax     = 250 * time.Millisecond // a recursive watcher adds a new directory so soon after its CREATE
 )
 
 // watchStatus says what to do with an event. Of several, the largest counts.
@@ -27,23 +27,23 @@ type watchTracker struct {
 	mount WatchedMount
 	all   bool // every inode that the kernel knows counts as watched
 
-	marks     map[meta.Ino]bool
-	searched  time.Time              // when the search for marks began
-	paid      time.Time              // when the searches so far fit into their share
-	announced map[meta.Ino]time.Time // directories that have just got their event
+	marks           map[meta.Ino]bool
+	searchedAt      time.Time              // when the search for marks began
+	budgetUsedUntil time.Time              // when the searches so far fit into their share
+	announced       map[meta.Ino]time.Time // directories that have just got their event
 }
 
 // statusOf decides on an event of the inode, or of an entry in it, that was queued at the given time.
 func (w *watchTracker) statusOf(ino meta.Ino, queued time.Time) watchStatus {
 	known := ino != 0 && w.mount.Has(ino) // a watch keeps its inode in the kernel
-	if known && w.searched.Before(queued) {
+	if known && w.searchedAt.Before(queued) {
 		w.search()
 	}
 	if known && (w.all || w.marks[ino]) {
 		return watched
 	}
 	_, announced := w.announced[ino]
-	if announced || (known && w.searched.Before(queued)) {
+	if announced || (known && w.searchedAt.Before(queued)) {
 		return unknown
 	}
 	return unwatched
@@ -52,7 +52,7 @@ func (w *watchTracker) statusOf(ino meta.Ino, queued time.Time) watchStatus {
 // search finds the present watches, if its share of time allows that.
 func (w *watchTracker) search() {
 	now := time.Now()
-	if w.paid.Sub(now) > searchShare*searchBurst {
+	if w.budgetUsedUntil.Sub(now) > searchTimeDivisor*searchBurst {
 		return
 	}
 
@@ -60,6 +60,6 @@ func (w *watchTracker) search() {
 	if !w.all {
 		w.marks, took = w.mount.Watches()
 	}
-	w.searched, w.paid = now, now.Add(max(w.paid.Sub(now), 0)+searchShare*took)
-	maps.DeleteFunc(w.announced, func(_ meta.Ino, at time.Time) bool { return now.Sub(at) >= watchWithin })
+	w.searchedAt, w.budgetUsedUntil = now, now.Add(max(w.budgetUsedUntil.Sub(now), 0)+searchTimeDivisor*took)
+	maps.DeleteFunc(w.announced, func(_ meta.Ino, at time.Time) bool { return now.Sub(at) >= watchDelayMax })
 }

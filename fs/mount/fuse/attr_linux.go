@@ -11,8 +11,8 @@ import (
 	"dfs/fs/vfs"
 )
 
-// formats maps inode types to the type bits of st_mode.
-var formats = map[meta.InodeType]uint32{
+// typeBits maps inode types to the type bits of st_mode.
+var typeBits = map[meta.InodeType]uint32{
 	meta.File: syscall.S_IFREG, meta.Dir: syscall.S_IFDIR, meta.Symlink: syscall.S_IFLNK, meta.Fifo: syscall.S_IFIFO,
 	meta.Socket: syscall.S_IFSOCK, meta.CharDev: syscall.S_IFCHR, meta.BlockDev: syscall.S_IFBLK,
 }
@@ -23,7 +23,7 @@ func typeOf(mode uint32) meta.InodeType {
 	if mode&syscall.S_IFMT == 0 {
 		return meta.File
 	}
-	for t, f := range formats {
+	for t, f := range typeBits {
 		if f == mode&syscall.S_IFMT {
 			return t
 		}
@@ -40,7 +40,7 @@ func (r *rawFS) fillAttr(a *fuse.Attr, st *meta.Inode) {
 	a.Atime, a.Atimensec = splitTime(st.Atime)
 	a.Mtime, a.Mtimensec = splitTime(st.Mtime)
 	a.Ctime, a.Ctimensec = splitTime(st.Ctime)
-	a.Mode = formats[st.Type] | st.Mode&07777
+	a.Mode = typeBits[st.Type] | st.Mode&07777
 	a.Nlink = st.Nlink
 	a.Uid = r.ids.Users.Here(st.UID)
 	a.Gid = r.ids.Groups.Here(st.GID)
@@ -75,7 +75,7 @@ func joinTime(sec uint64, nsec uint32) meta.Time { return meta.TimeAt(int64(sec)
 // remaining returns how long the kernel may cache an answer that is valid until the given time. Call it last, just
 // before the reply.
 func (r *rawFS) remaining(until time.Duration) time.Duration {
-	if r.ending.Load() {
+	if r.isEnding.Load() {
 		return 0
 	}
 	return r.fs.Remaining(until)

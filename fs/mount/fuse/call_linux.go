@@ -26,16 +26,16 @@ import (
 // that a signal has ended the process and it is closing its files. A process that exits normally does not count as
 // dying. Many programs leave their last close to exit, and that close must still flush their bytes.
 
-// dyingEvery is the time between two checks of the threads that wait.
-const dyingEvery = 200 * time.Millisecond
+// dyingPollInterval is the time between two checks of the threads that wait.
+const dyingPollInterval = 200 * time.Millisecond
 
 // requestCtx is the context of one request. It ends when the thread that made the request is dying, or before a
 // suspension (sleep_linux.go). It costs nothing until a caller waits for Done.
 type requestCtx struct {
 	requestStamp
-	raw  *rawFS
-	kind uint32
-	node meta.Ino // the inode or directory that the request names
+	raw    *rawFS
+	opcode uint32
+	node   meta.Ino // the inode or directory that the request names
 
 	mapped bool        // a WRITE of mapped pages; set before Done
 	judged atomic.Bool // EndWaits has decided on it
@@ -49,19 +49,20 @@ var _ context.Context = (*requestCtx)(nil)
 
 // waitingRequests are the requests in which a caller waits for Done.
 type waitingRequests struct {
-	mu   sync.Mutex
-	wait map[*requestCtx]struct{}
+	mu      sync.Mutex
+	waiting map[*requestCtx]struct{}
 }
 
 // newRequestCtx returns the context of a new request. The caller must end it, and must not read h.NodeId before.
 func (r *rawFS) newRequestCtx(h *fuse.InHeader) *requestCtx {
 	unaliasRoot(h)
-	return &requestCtx{requestStamp: requestStamp{h.Pid, time.Now()}, raw: r, kind: h.Opcode, node: meta.Ino(h.NodeId)}
+	return &requestCtx{requestStamp: requestStamp{h.Pid, time.Now()}, raw: r, opcode: h.Opcode,
+		node: meta.Ino(h.NodeId)}
 }
 
 // end marks the request as answered.
 func (c *requestCtx) end() {
-	c.raw.meter.RecordLatency(c.kind, time.Since(c.began))
+	c.raw.meter.RecordLatency(c.opcode, time.Since(c.began))
 	c.release()
 }
 
@@ -75,7 +76,7 @@ func (c *requestCtx) release() {
 	}
 	stop()
 	c.raw.calls.mu.Lock()
-	delete(c.raw.calls.wait, c)
+	delete(c.raw.calls.waiting, c)
 	c.raw.calls.mu.Unlock()
 }
 
@@ -86,10 +87,10 @@ func (c *requestCtx) Done() <-chan struct{} {
 	if c.ctx == nil {
 		c.ctx, c.stop = context.WithCancel(background)
 		c.raw.calls.mu.Lock()
-		if c.raw.calls.wait == nil {
-			c.raw.calls.wait = map[*requestCtx]struct{}{}
+		if c.raw.calls.waiting == nil {
+			c.raw.calls.waiting = map[*requestCtx]struct{}{}
 		}
-		c.raw.calls.wait[c] = struct{}{}
+		c.raw.calls.waiting[c] = struct{}{}
 		c.raw.calls.mu.Unlock()
 	}
 	return c.ctx.Done()
@@ -117,22 +118,22 @@ func (c *requestCtx) Deadline() (time.Time, bool) { return time.Time{}, false }
 // run ends the requests of dying threads until ctx ends.
 func (r *waitingRequests) run(ctx context.Context) {
 	var before map[*requestCtx]bool // the requests of the previous check; /proc is read only for those that still wait
-	for range clock.Ticks(ctx, dyingEvery) {
-		now := map[*requestCtx]bool{}
+	for range clock.Ticks(ctx, dyingPollInterval) {
+		current := map[*requestCtx]bool{}
 		for _, c := range r.all() {
-			now[c] = true
+			current[c] = true
 			if before[c] && isDying(c.thread) {
 				c.stop()
 			}
 		}
-		before = now
+		before = current
 	}
 }
 
 func (r *waitingRequests) all() []*requestCtx {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.Collect(maps.Keys(r.wait))
+	return slices.Collect(maps.Keys(r.waiting))
 }
 
 // isDying reports whether the thread has a SIGKILL pending or was ended by a signal. It returns false for a thread that

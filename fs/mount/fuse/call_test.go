@@ -146,7 +146,7 @@ func TestExitWaitsForWrittenFiles(t *testing.T) {
 	select {
 	case err := <-ended:
 		t.Errorf("the program ended (%v) before its bytes were written", err)
-	case <-time.After(4 * dyingEvery): // long enough for some checks
+	case <-time.After(4 * dyingPollInterval): // long enough for some checks
 		release()
 		if err := <-ended; err != nil {
 			t.Error(err)

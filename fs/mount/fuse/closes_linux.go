@@ -19,15 +19,15 @@ const (
 // drainCloses waits until the RELEASE requests for ino that the kernel has queued so far are carried out. A worker may
 // lose its processor right after it has read one, but the kernel has then put the request into an inbox.
 func (l *requestLoop) drainCloses(ctx context.Context, ino meta.Ino) {
-	while := func(busy func() bool) {
+	waitWhile := func(busy func() bool) {
 		for l.halted.Load() == nil && busy() && clock.Sleep(ctx, closesPoll) {
 		}
 	}
 
-	before := l.readers.total()
-	while(func() (queued bool) {
+	before := l.workers.total()
+	waitWhile(func() (queued bool) {
 		_ = l.control(func(int) error { queued = l.hasPending(); return nil }) // fails if the loop has ended
-		return queued && l.readers.total()-before < queuedMax
+		return queued && l.workers.total()-before < queuedMax
 	})
 
 	if l.ledger == nil {
@@ -35,7 +35,7 @@ func (l *requestLoop) drainCloses(ctx context.Context, ino meta.Ino) {
 		return
 	}
 	for _, unique := range l.pendingReleases(ino) {
-		while(func() bool { return slices.Contains(l.pendingReleases(ino), unique) })
+		waitWhile(func() bool { return slices.Contains(l.pendingReleases(ino), unique) })
 	}
 }
 

@@ -20,8 +20,8 @@ const (
 	nameBytes   = direntBytes + 16      // approximate size of an entry in a READDIR reply
 )
 
-// listBytes limits a reply, so that its inodes are still in the caches when a program asks for more about them.
-const listBytes = 128 << 10
+// listReplyMax limits a reply, so that its inodes are still in the caches when a program asks for more about them.
+const listReplyMax = 128 << 10
 
 func (r *rawFS) ReleaseDir(in *fuse.ReleaseIn) {
 	r.dirUsers.open.Delete(in.Fh)
@@ -65,25 +65,25 @@ func (r *rawFS) ReadDirPlus(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEnt
 
 // listCached is fill for a handle that may use the kernel's cache.
 func (r *rawFS) listCached(
-	ctx *requestCtx, in *fuse.ReadIn, each int, plus bool, dot func(fuse.DirEntry) bool,
+	ctx *requestCtx, in *fuse.ReadIn, entrySize int, plus bool, dot func(fuse.DirEntry) bool,
 	add func(fuse.DirEntry, *vfs.ListedEntry) bool,
 ) fuse.Status {
 	l := r.listingOf(in)
 	if l == nil {
-		return r.fillListing(ctx, in, each, plus, dot, add)
+		return r.fillListing(ctx, in, entrySize, plus, dot, add)
 	}
 
 	sent := func(e fuse.DirEntry, fits bool) bool {
 		if fits {
 			l.noteSent(e)
-			if e.Mode != formats[meta.Dir] {
+			if e.Mode != typeBits[meta.Dir] {
 				l.noteSentFile(r.longUntil(meta.Ino(e.Ino)))
 			}
 		}
 		return fits
 	}
 
-	st := r.fillListing(ctx, in, each, plus,
+	st := r.fillListing(ctx, in, entrySize, plus,
 		func(e fuse.DirEntry) bool { return sent(e, dot(e)) },
 		func(e fuse.DirEntry, x *vfs.ListedEntry) bool { return sent(e, add(e, x)) })
 	if st.Ok() && l.next == in.Offset {
@@ -92,21 +92,21 @@ func (r *rawFS) listCached(
 	return st
 }
 
-// fillListing adds entries from in.Offset on until one does not fit. each is the approximate size of an entry.
+// fillListing adds entries from in.Offset on until one does not fit. entrySize is the approximate size of an entry.
 func (r *rawFS) fillListing(
-	ctx *requestCtx, in *fuse.ReadIn, each int, plus bool, dot func(fuse.DirEntry) bool,
+	ctx *requestCtx, in *fuse.ReadIn, entrySize int, plus bool, dot func(fuse.DirEntry) bool,
 	add func(fuse.DirEntry, *vfs.ListedEntry) bool,
 ) fuse.Status {
 	dir := meta.Ino(in.NodeId)
-	at := in.Offset
+	cursor := in.Offset
 	addDot := func(name string, ino meta.Ino, off uint64) bool {
-		return dot(fuse.DirEntry{Name: name, Ino: r.fs.Shown(ctx, ino), Mode: formats[meta.Dir], Off: off})
+		return dot(fuse.DirEntry{Name: name, Ino: r.fs.Shown(ctx, ino), Mode: typeBits[meta.Dir], Off: off})
 	}
 
-	if at < afterDot && !addDot(".", dir, afterDot) {
+	if cursor < afterDot && !addDot(".", dir, afterDot) {
 		return fuse.OK
 	}
-	if at < afterDotDot {
+	if cursor < afterDotDot {
 		parent, err := r.fs.Parent(ctx, dir)
 		if err != nil {
 			return r.status(err)
@@ -114,17 +114,17 @@ func (r *rawFS) fillListing(
 		if !addDot("..", parent, afterDotDot) {
 			return fuse.OK
 		}
-		at = 0
+		cursor = 0
 	}
 
-	if at <= afterDotDot {
-		at = 0
+	if cursor <= afterDotDot {
+		cursor = 0
 	}
 
-	room := min(int(in.Size), listBytes)
+	room := min(int(in.Size), listReplyMax)
 	for room > 0 {
-		want := room/each + 1
-		ls, err := r.fs.Readdir(ctx, vfs.Handle(in.Fh), meta.DirCursor(at), want, plus, &r.refs)
+		want := room/entrySize + 1
+		ls, err := r.fs.Readdir(ctx, vfs.Handle(in.Fh), meta.DirCursor(cursor), want, plus, &r.refs)
 		if err != nil {
 			return r.status(err)
 		}
@@ -132,14 +132,14 @@ func (r *rawFS) fillListing(
 		for i := range ls {
 			l := &ls[i]
 			e := fuse.DirEntry{
-				Name: l.Name, Ino: l.Inode.ShownIno(), Mode: formats[l.Inode.Type], Off: uint64(l.Cursor),
+				Name: l.Name, Ino: l.Inode.ShownIno(), Mode: typeBits[l.Inode.Type], Off: uint64(l.Cursor),
 			}
 			if !add(e, l) {
 				r.dropEntryRefs(ls[i:])
 				return fuse.OK
 			}
-			at = uint64(l.Cursor)
-			room -= each
+			cursor = uint64(l.Cursor)
+			room -= entrySize
 		}
 		if len(ls) < want {
 			return fuse.OK

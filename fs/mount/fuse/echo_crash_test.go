@@ -200,7 +200,7 @@ func (l echoLife) endWithin(r *echoRig, step echo.Step) {
 func (r *echoRig) awaitHalt(busy int32) {
 	until(r.t, "the workers to halt", func() bool {
 		h := r.loop.halted.Load()
-		return h != nil && int(h.parked.Load()+busy) == r.loop.readers.count()
+		return h != nil && int(h.parked.Load()+busy) == r.loop.workers.count()
 	})
 }
 

@@ -65,7 +65,7 @@ func (s *Server) intercept(x *requestBuffer) (reply []byte) {
 // failReplays fails the requests of dfs-echo that wait for the drive.
 func (s *Server) failReplays() {
 	for _, c := range s.raw.calls.all() {
-		if s.caller.Threads.Has(c.thread) && c.kind != opWrite { // those are the pages of other programs
+		if s.caller.Threads.Has(c.thread) && c.opcode != opWrite { // those are the pages of other programs
 			c.stop()
 		}
 	}
@@ -144,7 +144,7 @@ func (r stepResponder) answerPathLookup(h *fuse.InHeader, e meta.NameInDir) ([]b
 	if st := r.s.raw.Lookup(nil, h, e.Name, &out); !st.Ok() {
 		return nil, unix.Errno(st)
 	}
-	if squash := r.s.o.Squash; squash != nil && squash() { // root must not find the name in the cache
+	if squash := r.s.opts.Squash; squash != nil && squash() { // root must not find the name in the cache
 		out.SetEntryTimeout(0)
 	}
 	return bytesOf(&out), nil
@@ -257,7 +257,7 @@ func (r stepResponder) examineHead() error {
 // newGhostEntry returns the entry of a new ghost. It belongs to this user, so that the kernel lets it be moved and
 // removed.
 func (r stepResponder) newGhostEntry() []byte {
-	out := fuse.EntryOut{NodeId: fakeBit | r.s.raw.moves.last.Add(1)}
+	out := fuse.EntryOut{NodeId: fakeBit | r.s.raw.moves.lastFakeIno.Add(1)}
 	out.Ino = out.NodeId
 	out.Nlink = 1
 	out.Mode = unix.S_IFREG | 0o600

@@ -22,8 +22,8 @@ import (
 // running program's path from it. This file finds out whether any program depends on that entry.
 
 const (
-	enterWithin = 50 * time.Millisecond // a thread that gets a processor enters a directory so soon after its look-up
-	barredMax   = time.Second           // the longest wait of a look-up for a step
+	enterDelayMax = 50 * time.Millisecond // a thread that gets a processor enters a directory so soon after its look-up
+	barredTimeout = time.Second           // the longest wait of a look-up for a step
 )
 
 // dirUseTracker tracks the use of directories, while events are on.
@@ -45,8 +45,8 @@ func (r *rawFS) lookupName(ctx *requestCtx, name meta.NameInDir) (vfs.Entry, err
 			return e, nil
 		}
 
-		_, hidden := os.Readlink(fmt.Sprintf("/proc/%d/cwd", ctx.thread))
-		r.events.NoteDirLookup(name, ctx.thread, hidden != nil)
+		_, cwdErr := os.Readlink(fmt.Sprintf("/proc/%d/cwd", ctx.thread))
+		r.events.NoteDirLookup(name, ctx.thread, cwdErr != nil)
 		t := r.dirUsers.barred.Load()
 		if t == nil || t.To.NameInDir != name {
 			return e, nil
@@ -55,7 +55,7 @@ func (r *rawFS) lookupName(ctx *requestCtx, name meta.NameInDir) (vfs.Entry, err
 		r.refs.Drop(e.Inode.Ino)
 		select {
 		case <-t.Ended:
-		case <-time.After(barredMax):
+		case <-time.After(barredTimeout):
 		}
 		r.dirUsers.barred.CompareAndSwap(t, nil)
 	}
@@ -83,7 +83,7 @@ func (r stepResponder) checkUnused(n *meta.Inode) error {
 			return err
 		}
 	}
-	if inner := r.s.raw.inner.SearchNow(); inner.Any || inner.Bound[r.To.Name] || r.s.IsOverlayUpper() {
+	if inner := r.s.raw.nested.SearchNow(); inner.Any || inner.Bound[r.To.Name] || r.s.IsOverlayUpper() {
 		return echo.InUse
 	}
 	return nil
@@ -101,7 +101,7 @@ func (r stepResponder) checkVacant() error {
 	}
 
 	for thread, at := range visits.Recent {
-		if !clock.Sleep(r.ctx, time.Until(at.Add(enterWithin))) || isRunnable(thread) ||
+		if !clock.Sleep(r.ctx, time.Until(at.Add(enterDelayMax))) || isRunnable(thread) ||
 			r.hasCwdOf(fmt.Sprint(thread)) {
 			return echo.Busy
 		}

@@ -40,12 +40,12 @@ type echoRig struct {
 }
 
 // echoing returns a rig that serves, and whose kernel caches all replies.
-func echoing(t *testing.T, o Options) *echoRig {
+func echoing(t *testing.T, opts Options) *echoRig {
 	mounttest.NeedFUSE(t)
 	r := newEchoRig(t)
 	r.drive.FS = r.drive.BareOn(r.drive.Meta, r.drive.Blocks, keeps{coherencetest.SingleMount{Store: r.drive.Meta}},
 		vfs.Options{})
-	r.mount(t.TempDir(), o)
+	r.mount(t.TempDir(), opts)
 	r.openQueue()
 	t.Cleanup(r.serve())
 	touch(t, r.point, r.drive.FS)
@@ -63,9 +63,9 @@ func newEchoRig(t *testing.T) *echoRig {
 	return r
 }
 
-func (r *echoRig) mount(point string, o Options) {
-	o.Echo = []string{"/proc/self/exe", echoArg}
-	s, err := Mount(r.t.Context(), point, r.drive.FS, o)
+func (r *echoRig) mount(point string, opts Options) {
+	opts.Echo = []string{"/proc/self/exe", echoArg}
+	s, err := Mount(r.t.Context(), point, r.drive.FS, opts)
 	r.must(err)
 	r.Server = s
 	s.loop.intercept = func(x *requestBuffer) []byte {

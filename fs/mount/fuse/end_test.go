@@ -36,10 +36,10 @@ func (s strict) ExpireNames() error {
 }
 
 // kernels runs test on this kernel, and on one that refuses notifies after the end.
-func kernels(t *testing.T, test func(t *testing.T, o Options)) {
+func kernels(t *testing.T, test func(t *testing.T, opts Options)) {
 	t.Run("this kernel", func(t *testing.T) { test(t, Options{}) })
 	t.Run("Linux 7", func(t *testing.T) {
-		test(t, Options{link: func(l kernelConn) kernelConn { return strict{l, func() {}} }})
+		test(t, Options{wrapConn: func(l kernelConn) kernelConn { return strict{l, func() {}} }})
 	})
 }
 
@@ -67,8 +67,8 @@ func TestNamesExpireAtTheEnd(t *testing.T) {
 		"unmounted": (*Server).Unmount, "disconnected": (*Server).Disconnect,
 	} {
 		t.Run(name, func(t *testing.T) {
-			kernels(t, func(t *testing.T, o Options) {
-				s, other := cached(t, o)
+			kernels(t, func(t *testing.T, opts Options) {
+				s, other := cached(t, opts)
 				t.Cleanup(func() { _ = mount.Detach(s.Point(), true) }) // Disconnect leaves the mount in place
 				look := insider(t, s)
 				writeFile(t, other, "f", "x")
@@ -106,7 +106,7 @@ func TestCleanStopExpiresNamesFirst(t *testing.T) {
 		return e.EntryTimeout(), max(e.AttrTimeout(), a.Timeout())
 	}
 	var expired atomic.Int32
-	s, err := Mount(t.Context(), point, d.FS, Options{link: func(l kernelConn) kernelConn {
+	s, err := Mount(t.Context(), point, d.FS, Options{wrapConn: func(l kernelConn) kernelConn {
 		return strict{l, func() {
 			expired.Add(1)
 			if entry, attr := answer(); entry != 0 || attr != 0 {

@@ -40,8 +40,8 @@ func toStatus(err error) fuse.Status {
 	if err == nil {
 		return fuse.OK
 	}
-	if no, ok := errnos[fault.KindOf(err)]; ok {
-		return fuse.Status(no)
+	if errno, ok := errnos[fault.KindOf(err)]; ok {
+		return fuse.Status(errno)
 	}
 	return fuse.EIO
 }

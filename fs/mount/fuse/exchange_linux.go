@@ -49,16 +49,16 @@ const (
 )
 
 const (
-	headerBytes = 4096                       // more than any request or reply needs besides its data
-	smallBytes  = 4096 + headerBytes         // a page, a path, or an inode with its name
-	mediumBytes = 128<<10 + headerBytes      // a listing, an extended attribute, or a usual read
-	largeBytes  = requestBytes + headerBytes // the kernel refuses to read a request into less
+	headerBytes = 4096                          // more than any request or reply needs besides its data
+	smallBytes  = 4096 + headerBytes            // a page, a path, or an inode with its name
+	mediumBytes = 128<<10 + headerBytes         // a listing, an extended attribute, or a usual read
+	largeBytes  = requestBytesMax + headerBytes // the kernel refuses to read a request into less
 )
 
 var (
-	mediumBuffers = sync.Pool{New: func() any { return new([mediumBytes]byte) }}
-	largeBuffers  = sync.Pool{New: func() any { return new([largeBytes]byte) }}
-	exchanges     = sync.Pool{New: func() any { return new(requestBuffer) }}
+	mediumBuffers  = sync.Pool{New: func() any { return new([mediumBytes]byte) }}
+	largeBuffers   = sync.Pool{New: func() any { return new([largeBytes]byte) }}
+	requestBuffers = sync.Pool{New: func() any { return new(requestBuffer) }}
 )
 
 // requestBuffer has the memory for one request and its reply. Thousands of requests may wait at once, so an exchange
@@ -68,15 +68,15 @@ type requestBuffer struct {
 	large             *[largeBytes]byte // the memory of request; nil if smallIn suffices
 	smallIn, smallOut [smallBytes]byte
 
-	ledger *ledger.Ledger // has the request until it is carried out; nil unless the kernel would not repeat it
-	loan   uint64
+	ledger    *ledger.Ledger // has the request until it is carried out; nil unless the kernel would not repeat it
+	inboxLoan uint64
 
 	appending *ledger.Record // see noteAppend
 }
 
-func newRequestBuffer() *requestBuffer { return exchanges.Get().(*requestBuffer) }
+func newRequestBuffer() *requestBuffer { return requestBuffers.Get().(*requestBuffer) }
 
-func (r *requestBuffer) release() { exchanges.Put(r) }
+func (r *requestBuffer) release() { requestBuffers.Put(r) }
 
 // read waits for the next request. The caller must answer it.
 func (r *requestBuffer) read(device int, l *ledger.Ledger) error {
@@ -89,7 +89,7 @@ func (r *requestBuffer) read(device int, l *ledger.Ledger) error {
 
 	if err == nil && (isClose(b[:]) || isMappedWrite(b[:]) || isUnlock(b[:])) {
 		r.ledger = l
-		r.loan = loan
+		r.inboxLoan = loan
 	} else {
 		l.ReturnInbox(loan)
 	}
@@ -138,7 +138,7 @@ func (r *requestBuffer) origin() requestOrigin {
 	}
 	// The kernel may send several large or direct transfers of one thread at once. All programs outside the daemon's
 	// process namespace have the number 0.
-	return requestOrigin{thread: h.Pid, locks: locks,
+	return requestOrigin{thread: h.Pid, lockedDir: locks,
 		parallel: size > mediumBytes || flags&unix.O_DIRECT != 0 || h.Pid == 0}
 }
 
@@ -220,7 +220,7 @@ func (r *requestBuffer) dropRequest() {
 	if r.large != nil {
 		largeBuffers.Put(r.large)
 	}
-	r.ledger.ReturnInbox(r.loan)
+	r.ledger.ReturnInbox(r.inboxLoan)
 	r.request = nil
 	r.large = nil
 	r.ledger = nil

@@ -57,8 +57,8 @@ func (r *rawFS) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse
 	m.PID = in.Pid
 	if r.mapsDirect {
 		ago := r.refs.changedAgo(meta.Ino(in.NodeId))
-		m.RecentlyChanged = ago < busyFor
-		m.Changing = ago < changingFor
+		m.RecentlyChanged = ago < busyDuration
+		m.Changing = ago < changingDuration
 	}
 
 	o, err := r.fs.Open(ctx, meta.Ino(in.NodeId), m)
@@ -74,7 +74,7 @@ func (r *rawFS) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse
 // append first, and the daemon then puts the bytes at a later offset.
 func (r *rawFS) fillOpen(out *fuse.OpenOut, o vfs.OpenResult, m vfs.OpenMode, flags uint32) {
 	out.Fh = uint64(o.Handle)
-	r.window.prepare(o.Distant)
+	r.readahead.prepare(o.Distant)
 	if o.Direct || (m.Write && flags&syscall.O_APPEND != 0) {
 		out.OpenFlags |= fuse.FOPEN_DIRECT_IO | fuse.FOPEN_PARALLEL_DIRECT_WRITES
 		r.direct.Store(out.Fh, r.ledger.Add(ledger.Entry{Kind: ledger.Direct, ID: out.Fh}))
@@ -99,7 +99,7 @@ func (r *rawFS) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadR
 
 	n, err := r.fs.ReadLending(ctx, vfs.Handle(in.Fh), l.off, buf[:min(len(buf), int(in.Size))], &l.ReadLoan)
 	if !l.Empty() {
-		loans.Store(&buf[0], l)
+		readLoans.Store(&buf[0], l)
 	}
 	if err != nil {
 		return nil, r.status(err)
@@ -159,7 +159,7 @@ func (r *rawFS) Write(_ <-chan struct{}, in *fuse.WriteIn, p []byte) (written ui
 func (c *requestCtx) dropRange(off, bytes int64) <-chan struct{} {
 	begun := make(chan struct{})
 	done := make(chan struct{})
-	c.raw.forgetting.Go(func() {
+	c.raw.invalidations.Go(func() {
 		defer close(done)
 		close(begun)
 		_ = c.raw.notifier.invalInode(c.node, off, bytes) // fails if the mount has ended

@@ -124,7 +124,7 @@ func TestNamesBehindALockedPageAreNotUsed(t *testing.T) {
 }
 
 // askBehindPage reads a file by its first name, and calls ask with its second name, which it then removes.
-func askBehindPage(t *testing.T, o Options, ask func(dir int, name string)) {
+func askBehindPage(t *testing.T, opts Options, ask func(dir int, name string)) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -149,7 +149,7 @@ func askBehindPage(t *testing.T, o Options, ask func(dir int, name string)) {
 		Views: func(uint64) (meta.View, error) { return d.Meta.At(0) },
 		Acked: func(lease.IndexSet) {}, Rejoin: func() { clock.Wake(rejoined) }, Now: clock.Boot,
 	}), ino, make(chan struct{}, 1), make(chan struct{})}
-	s, err := Mount(ctx, t.TempDir(), d.BareOn(d.Meta, d.Blocks, driver, vfs.Options{}), o)
+	s, err := Mount(ctx, t.TempDir(), d.BareOn(d.Meta, d.Blocks, driver, vfs.Options{}), opts)
 	must(err)
 	driver.Attach(s, s.CanExpire(), nil)
 	driver.SetLease(clock.Boot() + time.Hour)

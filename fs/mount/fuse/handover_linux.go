@@ -19,21 +19,21 @@ import (
 // quiet soon, it reads on and tries again.
 
 const (
-	quietFirst = 200 * time.Millisecond // the wait for quiet in the first try; it doubles
-	quietPause = 50 * time.Millisecond  // between two tries
-	quietPoll  = 2 * time.Millisecond
+	quietFirstTimeout = 200 * time.Millisecond // the wait for quiet in the first try; it doubles
+	quietPause        = 50 * time.Millisecond  // between two tries
+	quietPoll         = 2 * time.Millisecond
 )
 
 // HandOver stops reading requests and sending notifies, for good. Run then ends without an unmount. While no request
 // runs, it calls settle, which must flush. After an error the mount is served as before.
 func (s *Server) HandOver(ctx context.Context, settle func(context.Context) error) error {
-	for within := quietFirst; ; within *= 2 {
+	for timeout := quietFirstTimeout; ; timeout *= 2 {
 		h, err := s.loop.halt()
 		if err != nil {
 			return fault.WrapKind("stop reading requests", fault.Other, err)
 		}
 
-		if err = s.quiesce(ctx, h, within, settle); err == nil {
+		if err = s.quiesce(ctx, h, timeout, settle); err == nil {
 			s.handedOver.Store(true)
 			// Only waits for locks are open. Before Linux 6.9 they fail when this process ends.
 			_ = s.loop.control(func(device int) error { return mount.Device(device).Resend() })
@@ -48,10 +48,10 @@ func (s *Server) HandOver(ctx context.Context, settle func(context.Context) erro
 }
 
 func (s *Server) quiesce(
-	ctx context.Context, h *haltState, within time.Duration, settle func(context.Context) error,
+	ctx context.Context, h *haltState, timeout time.Duration, settle func(context.Context) error,
 ) error {
-	soon := func(done func() bool) bool {
-		for end := time.Now().Add(within); !done(); {
+	waitUntil := func(done func() bool) bool {
+		for end := time.Now().Add(timeout); !done(); {
 			if time.Now().After(end) || !clock.Sleep(ctx, quietPoll) {
 				return false
 			}
@@ -59,10 +59,10 @@ func (s *Server) quiesce(
 		return true
 	}
 
-	if !soon(func() bool {
+	if !waitUntil(func() bool {
 		s.failReplays()
-		workers := s.loop.readers.count()
-		return int(h.parked.Load())+s.raw.fs.Locks().Waiters() == workers && s.loop.readers.count() == workers
+		workers := s.loop.workers.count()
+		return int(h.parked.Load())+s.raw.fs.Locks().Waiters() == workers && s.loop.workers.count() == workers
 	}) {
 		return fault.New("mount", fault.Busy, "calls of programs are still waiting for the drive")
 	}
@@ -75,7 +75,7 @@ func (s *Server) quiesce(
 	if err := s.endLongNames(); err != nil {
 		return err
 	}
-	if !soon(func() bool { return s.notifier.stop(s.raw.fs.Locks().StopGranting) }) {
+	if !waitUntil(func() bool { return s.notifier.stop(s.raw.fs.Locks().StopGranting) }) {
 		return fault.New("mount", fault.Busy, "the kernel is still dropping its caches")
 	}
 	return nil
@@ -83,13 +83,13 @@ func (s *Server) quiesce(
 
 // haltState keeps the workers of a loop from reading.
 type haltState struct {
-	parked atomic.Int32 // workers that wait for over
-	over   chan struct{}
+	parked  atomic.Int32 // workers that wait for over
+	resumed chan struct{}
 }
 
 // halt makes all workers stop before their next request.
 func (l *requestLoop) halt() (*haltState, error) {
-	h := &haltState{over: make(chan struct{})}
+	h := &haltState{resumed: make(chan struct{})}
 	l.halted.Store(h)
 	err := l.control(func(device int) error { return unix.SetNonblock(device, true) })
 	if err == nil {
@@ -105,14 +105,14 @@ func (l *requestLoop) halt() (*haltState, error) {
 func (l *requestLoop) resume(h *haltState) {
 	_ = l.control(func(device int) error { return unix.SetNonblock(device, false) }) // fails if the loop has ended
 	l.halted.Store(nil)
-	close(h.over)
+	close(h.resumed)
 }
 
 // park waits while the loop is halted.
 func (l *requestLoop) park() {
 	for h := l.halted.Load(); h != nil; h = l.halted.Load() {
 		h.parked.Add(1)
-		<-h.over
+		<-h.resumed
 	}
 }
 

@@ -51,7 +51,7 @@ func (s *Server) giveToHolder(t ledger.MountTerms, ended *ledger.Ledger) error {
 		vfs.CarryOverLedger(ended, l)
 	}
 
-	if !s.o.Holder.Hold(holder.HeldMount{Device: s.dup, Ledger: fd, Below: s.below.Descriptor()}) {
+	if !s.opts.Holder.Hold(holder.HeldMount{Device: s.deviceFD, Ledger: fd, Below: s.coveredDir.Descriptor()}) {
 		return errors.New("dfsd up did not get its descriptors")
 	}
 	s.useLedger(l)
@@ -63,7 +63,7 @@ func (s *Server) useLedger(l *ledger.Ledger) {
 	s.raw.refs.ledger = l
 	s.loop.ledger = l
 	s.caller.Threads.Use(l)
-	s.raw.moves.last.Store(l.FirstNumber())
+	s.raw.moves.lastFakeIno.Store(l.FirstNumber())
 }
 
 // KeepWaiting makes requests wait for Run, whatever Options.Patience says.
@@ -81,8 +81,8 @@ type previousMount struct {
 	below  *mount.CoveredDir
 }
 
-func findPreviousMount(point string, o Options) (p previousMount) {
-	held, waited := o.Holder.Take()
+func findPreviousMount(point string, opts Options) (p previousMount) {
+	held, waited := opts.Holder.Take()
 	if held == nil {
 		return p
 	}
@@ -92,7 +92,7 @@ func findPreviousMount(point string, o Options) (p previousMount) {
 	var err error
 	p.memory, err = ledger.Map(held.Ledger)
 	if err != nil {
-		o.Log.Warn("cannot read the ledger of the last daemon", "err", err)
+		opts.Log.Warn("cannot read the ledger of the last daemon", "err", err)
 	}
 
 	p.ledger = ledger.Open(p.memory)
@@ -109,26 +109,26 @@ func (p previousMount) close() {
 }
 
 // takeOver continues the mount. If there is any doubt, it ends the mount's connection and returns nil.
-func (p previousMount) takeOver(point string, fs *vfs.FS, o Options) *Server {
+func (p previousMount) takeOver(point string, fs *vfs.FS, opts Options) *Server {
 	if p.device == 0 {
 		return nil
 	}
 
-	s := newServer(point, p.device, fs, o)
+	s := newServer(point, p.device, fs, opts)
 	err := s.inherit(p.ledger)
 	if err == nil {
-		s.below = p.below
-		o.Log.Info("took over the mount of the last daemon", "point", point, "inodes", s.Inodes())
+		s.coveredDir = p.below
+		opts.Log.Info("took over the mount of the last daemon", "point", point, "inodes", s.Inodes())
 		return s
 	}
 
-	o.Log.Warn("cannot take over the mount of the last daemon; programs that were using it get errors", "why", err)
+	opts.Log.Warn("cannot take over the mount of the last daemon; programs that were using it get errors", "why", err)
 	for _, e := range p.ledger.All(ledger.Inode) { // or the kernel would go on answering from its cache
 		s.dropInode(meta.Ino(e.Ino), -1)
 	}
 	s.dropInode(meta.Root, -1)
 	s.closeUnused()
-	o.Holder.Drop()
+	opts.Holder.Drop()
 
 	for end := time.Now().Add(endWait); s.device != "" && time.Now().Before(end); time.Sleep(quietPoll) {
 		if dead, _ := mount.IsDead(point, Subtype); dead { // the last guard had the device, too
@@ -199,13 +199,13 @@ func (s *Server) resume(ctx context.Context, background *sync.WaitGroup) {
 	}
 
 	dropped := make(chan struct{})
-	all := s.Remembered()
+	remembered := s.Remembered()
 	background.Go(func() {
 		s.dropPages(ctx, open, dropWorkers)
 		close(dropped)
 		r.finishCloses(ctx)
 		r.fs.OpenPagesDropped()
-		s.dropPages(ctx, all, 1)
+		s.dropPages(ctx, remembered, 1)
 		r.fs.AllPagesDropped()
 	})
 

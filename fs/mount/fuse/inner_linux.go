@@ -11,14 +11,14 @@ import (
 var _ coherence.NestingKernel = (*Server)(nil)
 
 // Nested implements coherence.NestingKernel.
-func (s *Server) Nested() bool { return s.IsOverlayUpper() || s.raw.inner.SearchThrottled().Any }
+func (s *Server) Nested() bool { return s.IsOverlayUpper() || s.raw.nested.SearchThrottled().Any }
 
 // NestedLately is Nested for regular checks. It may be some seconds behind.
-func (s *Server) NestedLately() bool { return s.IsOverlayUpper() || s.raw.inner.SearchLazily().Any }
+func (s *Server) NestedLately() bool { return s.IsOverlayUpper() || s.raw.nested.SearchLazily().Any }
 
 // InvalOwnEntry implements coherence.NestingKernel.
 func (s *Server) InvalOwnEntry(dir meta.Ino, name string) error {
-	return s.invalEntry(dir, name, s.raw.inner.SearchThrottled().Names[name])
+	return s.invalEntry(dir, name, s.raw.nested.SearchThrottled().Names[name])
 }
 
 // lookupStatus returns the status of a LOOKUP that has failed. After any error but EINTR and ENOMEM, the kernel takes a
@@ -27,7 +27,7 @@ func (s *Server) InvalOwnEntry(dir meta.Ino, name string) error {
 func (r *rawFS) lookupStatus(name string, err error) fuse.Status {
 	switch fault.KindOf(err) {
 	case fault.CutOff, fault.Timeout, fault.Unreachable, fault.NotLeader:
-		if r.inner.SearchThrottled().Names[name] {
+		if r.nested.SearchThrottled().Names[name] {
 			return fuse.EINTR
 		}
 	}

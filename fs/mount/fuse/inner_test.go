@@ -49,7 +49,7 @@ func TestInnerMountOutlivesALateNotifyAndAFailedLookup(t *testing.T) {
 	go func() { ended <- s.Run(t.Context()) }()
 	t.Cleanup(func() { <-ended })
 	testenv.Need(t, testenv.Mounts)
-	if s.minor < 38 {
+	if s.protocolMinor < 38 {
 		t.Skip("needs Linux 6.2")
 	}
 	in := s.Point() + "/in"

@@ -64,11 +64,11 @@ func (k keeps) Read(ctx context.Context, o coherence.CachedObject, fn func(meta.
 
 // cached mounts a drive whose kernel caches all replies. It also returns a second file system on the same metadata and
 // blocks. The kernel does not notice its changes.
-func cached(t *testing.T, o Options) (*Server, *vfs.FS) { return cachedAt(t, o, nil) }
+func cached(t *testing.T, opts Options) (*Server, *vfs.FS) { return cachedAt(t, opts, nil) }
 
 // cachedAt is cached with another clock for the daemon.
-func cachedAt(t *testing.T, o Options, boot func() time.Duration) (*Server, *vfs.FS) {
-	s, d := mountedWith(t, o, func(d *fstest.Drive) {
+func cachedAt(t *testing.T, opts Options, boot func() time.Duration) (*Server, *vfs.FS) {
+	s, d := mountedWith(t, opts, func(d *fstest.Drive) {
 		d.FS = d.BareOn(d.Meta, d.Blocks, keeps{coherencetest.SingleMount{Store: d.Meta}}, vfs.Options{Boot: boot})
 	})
 	return s, d.Bare(vfs.Options{})
@@ -347,7 +347,7 @@ func TestDeadMount(t *testing.T) {
 	point := t.TempDir()
 	attach := func(attach func(string, mount.AttachOptions) (int, error)) {
 		t.Helper()
-		fd, err := attach(point, mount.AttachOptions{Source: "dead", Subtype: Subtype, MaxRead: requestBytes})
+		fd, err := attach(point, mount.AttachOptions{Source: "dead", Subtype: Subtype, MaxRead: requestBytesMax})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -372,8 +372,8 @@ func TestDeadMount(t *testing.T) {
 		}
 	})
 	var landed string
-	replace := func(point string, o mount.AttachOptions) (fd int, err error) {
-		fd, below, err := mount.Replace(point, nil, o)
+	replace := func(point string, opts mount.AttachOptions) (fd int, err error) {
+		fd, below, err := mount.Replace(point, nil, opts)
 		defer below.Close()
 		landed, _ = below.Problem()
 		return fd, err

@@ -80,7 +80,7 @@ func (r *rawFS) claimListing(dir meta.Ino) *cachedListing {
 	}
 
 	l := &cachedListing{ListingHandle: claim, listed: r.listed.Add(uint64(dir))}
-	if l.listed == nil || r.ending.Load() {
+	if l.listed == nil || r.isEnding.Load() {
 		l.close()
 		return nil
 	}
@@ -157,10 +157,10 @@ func (r *rawFS) endListing(l *cachedListing, dir meta.Ino) error {
 func (s *Server) expireListings() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.dup < 0 {
+	if s.deviceFD < 0 {
 		return nil
 	}
-	if err := mount.Device(s.dup).ExpireListings(s.raw.listed); err != nil && !errors.Is(err, mount.ErrEnded) {
+	if err := mount.Device(s.deviceFD).ExpireListings(s.raw.listed); err != nil && !errors.Is(err, mount.ErrEnded) {
 		return fault.WrapKind("expire listings", fault.Other, err)
 	}
 	return nil
@@ -172,7 +172,7 @@ func (s *Server) dropListing(l *coherence.ListingHandle, dir meta.Ino) error {
 	done := make(chan error, 1)
 	go func() { done <- s.invalInode(dir, 0, 0) }()
 
-	limit := time.NewTimer(installMax)
+	limit := time.NewTimer(installTimeout)
 	defer limit.Stop()
 	select {
 	case err := <-done:

@@ -14,8 +14,8 @@ import (
 // in the read-ahead cache. So rawFS.Read leaves them out of the buffer, and the exchange sends them from where they
 // are.
 
-// loans has a *loan for each READ that is between rawFS.Read and its reply. The key is the address of its buffer.
-var loans sync.Map
+// readLoans has a *loan for each READ that is between rawFS.Read and its reply. The key is the address of its buffer.
+var readLoans sync.Map
 
 // readLoan has the bytes that are missing in the buffer of a READ.
 type readLoan struct {
@@ -27,7 +27,7 @@ const outHeaderBytes = int(unsafe.Sizeof(fuse.OutHeader{}))
 
 // takeLoan returns the loan of the READ that was answered into out, or nil. The caller must return it.
 func takeLoan(out []byte) *readLoan {
-	if l, ok := loans.LoadAndDelete(&out[outHeaderBytes]); ok {
+	if l, ok := readLoans.LoadAndDelete(&out[outHeaderBytes]); ok {
 		return l.(*readLoan)
 	}
 	return nil

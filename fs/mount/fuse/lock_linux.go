@@ -111,9 +111,9 @@ func (r *rawFS) setLock(ctx *requestCtx, in *fuse.LkIn, wait bool, interrupt <-c
 
 // unlockOnClose handles close(2) of a descriptor after its bytes were flushed. The POSIX locks of the owner end, even
 // if the flush failed.
-func (r *rawFS) unlockOnClose(ctx context.Context, in *fuse.FlushIn, flushed error) error {
-	if err := r.fs.Locks().UnlockOnClose(ctx, vfs.Handle(in.Fh), in.LockOwner); flushed == nil {
+func (r *rawFS) unlockOnClose(ctx context.Context, in *fuse.FlushIn, flushErr error) error {
+	if err := r.fs.Locks().UnlockOnClose(ctx, vfs.Handle(in.Fh), in.LockOwner); flushErr == nil {
 		return err
 	}
-	return flushed
+	return flushErr
 }

@@ -295,7 +295,7 @@ func TestLocksOfPrograms(t *testing.T) {
 	t.Run("bounds", func(t *testing.T) {
 		testenv.NeedAll(t, "it takes all locks that a file may have")
 		a, _, _ := three(t, "bounds")
-		for i := range meta.LocksOfFile {
+		for i := range meta.FileLocksMax {
 			a.do("ok", "posix f w %d 1", 2*i)
 		}
 		a.do("ENOLCK", "posix f w 100000 1")

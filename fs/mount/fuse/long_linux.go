@@ -18,16 +18,16 @@ import (
 
 // This file gives long names to old files. DESIGN.md of fs/coherence has the rules.
 
-// oldAfter is how long a file must be unchanged to get a long name. A younger one is likely to change again.
-const oldAfter = time.Minute
+// oldFileAge is how long a file must be unchanged to get a long name. A younger one is likely to change again.
+const oldFileAge = time.Minute
 
 var _ coherence.PruningKernel = (*Server)(nil)
 
 // UseLongNames implements coherence.PruningKernel. Call it after UseEvents and before Run.
 func (s *Server) UseLongNames(names coherence.LongNameGranter) *coherence.LongNameMarks {
 	r := s.raw
-	if s.Guard() != nil && r.events == nil && mount.Device(s.dup).CanPrune() {
-		r.long = names
+	if s.Guard() != nil && r.events == nil && mount.Device(s.deviceFD).CanPrune() {
+		r.longNames = names
 		r.refs.marks.Record = s.recordMark
 	}
 	return &r.refs.marks
@@ -51,29 +51,29 @@ func (r *rawFS) isQuiet(st *meta.Inode) bool {
 	if st.Type != meta.File || st.Nlink != 1 || st.Ino.InSnapshot() {
 		return false
 	}
-	old := r.oldFiles || time.Since(time.Unix(0, int64(st.Ctime))) >= oldAfter
+	old := r.allFilesOld || time.Since(time.Unix(0, int64(st.Ctime))) >= oldFileAge
 	return old && !r.fs.InUse(st.Ino)
 }
 
 // nameChanges must precede the look-up of a name that may become long.
 func (r *rawFS) nameChanges() uint64 {
-	if r.long == nil {
+	if r.longNames == nil {
 		return 0
 	}
-	return r.long.NameChanges()
+	return r.longNames.NameChanges()
 }
 
 // tryLongName reports whether the result of a look-up gets a long name, and then marks its file.
 func (r *rawFS) tryLongName(name meta.NameInDir, e *vfs.Entry, changes uint64, user *accessChecker) bool {
-	if r.long == nil || !r.isQuiet(&e.Inode) || user.isPrivateDir(uint64(name.Dir)) {
+	if r.longNames == nil || !r.isQuiet(&e.Inode) || user.isPrivateDir(uint64(name.Dir)) {
 		return false
 	}
-	return r.remaining(e.EntryUntil) > 0 && r.long.Lengthen(e.Inode.Ino, name, changes)
+	return r.remaining(e.EntryUntil) > 0 && r.longNames.Lengthen(e.Inode.Ino, name, changes)
 }
 
 // longUntil returns the end of the validity of a file's long name, or 0.
 func (r *rawFS) longUntil(ino meta.Ino) time.Duration {
-	if r.long == nil {
+	if r.longNames == nil {
 		return 0
 	}
 	return r.refs.marks.Until(ino)
@@ -84,7 +84,7 @@ func (r *rawFS) longLeft(ino meta.Ino) time.Duration { return r.remaining(r.long
 
 // lengthenAttrs lets attributes that may be cached for the time left last as long as their file's long name.
 func (r *rawFS) lengthenAttrs(st *meta.Inode, left time.Duration) time.Duration {
-	if long := r.longLeft(st.Ino); long > left && r.isQuiet(st) && r.long.MayGrantLongName() {
+	if long := r.longLeft(st.Ino); long > left && r.isQuiet(st) && r.longNames.MayGrantLongName() {
 		return long
 	}
 	return left
@@ -93,17 +93,17 @@ func (r *rawFS) lengthenAttrs(st *meta.Inode, left time.Duration) time.Duration 
 // beginNameChange tells the driver that the kernel learns of a change of these names from a reply. Call end before the
 // reply.
 func (r *rawFS) beginNameChange(names ...meta.NameInDir) (end func()) {
-	if r.long == nil {
+	if r.longNames == nil {
 		return func() {}
 	}
-	r.long.Request(names...)
-	return func() { r.long.Replied(names...) }
+	r.longNames.Request(names...)
+	return func() { r.longNames.Replied(names...) }
 }
 
 // hideLongNames ends the long names in a directory that a squashed root may no longer enter. It must precede each reply
 // with the attributes of dir, which the kernel needs before it uses a name there.
 func (r *rawFS) hideLongNames(dir *meta.Inode) {
-	if r.long == nil || !isPrivate(dir) || r.squashes == nil || !r.squashes() {
+	if r.longNames == nil || !isPrivate(dir) || r.isSquashed == nil || !r.isSquashed() {
 		return
 	}
 	for _, ino := range r.refs.marks.Revoke(dir.Ino) {
@@ -123,7 +123,7 @@ func (s *Server) Prune(ino meta.Ino) { s.notifier.prune(ino) }
 // long name may then wait for a page (mayWaitForPages), and would make the name long again.
 func (s *Server) Shorten(name meta.NameChange) (done bool) {
 	stuck := func(c *requestCtx) bool {
-		return c.node == name.Child && (c.kind == opRead || c.kind == opWrite) && time.Since(c.began) > settleTime/2
+		return c.node == name.Child && (c.opcode == opRead || c.opcode == opWrite) && time.Since(c.began) > settleTime/2
 	}
 	if slices.ContainsFunc(s.raw.calls.all(), stuck) {
 		return false
@@ -156,7 +156,7 @@ func (s *Server) endLongNames() error {
 // prunes their files. The ledger has no names, so for a file in use it can only wait.
 func (s *Server) awaitLongNames(ctx context.Context) {
 	l := s.raw.ledger
-	end := time.Now().Add(coherence.MarkLasts)
+	end := time.Now().Add(coherence.MarkLifetime)
 	for record, e := range l.All(ledger.Mark) {
 		for !s.namesExpired && !s.pruneAndCheckGone(meta.Ino(e.Ino)) && time.Now().Before(end) {
 			if !clock.Sleep(ctx, dropWait) {

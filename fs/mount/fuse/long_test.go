@@ -53,7 +53,7 @@ func (c countedLink) ExpireNames() error {
 	return c.kernelConn.ExpireNames()
 }
 
-func mountLong(t *testing.T, o Options) *longMount {
+func mountLong(t *testing.T, opts Options) *longMount {
 	mounttest.NeedFUSE(t)
 	d := fstest.NewDrive(t, vfs.Options{})
 	m := &longMount{t: t, other: d.FS, stalled: make(chan struct{}), proceed: make(chan struct{})}
@@ -67,9 +67,9 @@ func mountLong(t *testing.T, o Options) *longMount {
 	})
 	m.Released(lease.NewIndexSet(longStart, nil))
 	fs = d.BareOn(d.Meta, d.Blocks, m, vfs.Options{})
-	o.Guard = []string{"/proc/self/exe", guardArg}
-	o.link = func(l kernelConn) kernelConn { return countedLink{l, &m.expiries} }
-	s, err := Mount(t.Context(), t.TempDir(), fs, o)
+	opts.Guard = []string{"/proc/self/exe", guardArg}
+	opts.wrapConn = func(l kernelConn) kernelConn { return countedLink{l, &m.expiries} }
+	s, err := Mount(t.Context(), t.TempDir(), fs, opts)
 	m.must(err)
 	m.s = s
 	m.Attach(s, s.CanExpire(), s.Guard())
@@ -78,7 +78,7 @@ func mountLong(t *testing.T, o Options) *longMount {
 	running.Go(func() { _ = s.Run(t.Context()) })
 	running.Go(func() { _ = m.Run(t.Context()) })
 	t.Cleanup(running.Wait)
-	if !mount.Device(s.dup).CanPrune() {
+	if !mount.Device(s.deviceFD).CanPrune() {
 		t.Skip("needs Linux 6.18")
 	}
 	return m

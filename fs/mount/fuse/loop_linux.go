@@ -18,12 +18,12 @@ import (
 type requestLoop struct {
 	device   int
 	protocol *fuse.ProtocolServer
-	readers  *workerScheduler
+	workers  *workerScheduler
 	log      *slog.Logger
-	ended    func()        // called, perhaps several times, when the connection has ended
+	onEnded  func()        // called, perhaps several times, when the connection has ended
 	done     chan struct{} // closed when the last worker has ended
 	refusals sync.Map      // the opcodes of the requests whose refused reply was logged
-	cut      atomic.Bool   // by cutOff
+	isCutOff atomic.Bool   // by cutOff
 	halted   atomic.Pointer[haltState]
 	ledger   *ledger.Ledger
 
@@ -36,8 +36,9 @@ type requestLoop struct {
 // newRequestLoop takes over the descriptor of a device.
 func newRequestLoop(device int, protocol *fuse.ProtocolServer, log *slog.Logger, ended func()) *requestLoop {
 	return &requestLoop{
-		device: device, protocol: protocol, readers: newWorkerScheduler(runtime.GOMAXPROCS(0)), log: log, ended: ended,
-		done: make(chan struct{}),
+		device: device, protocol: protocol, workers: newWorkerScheduler(runtime.GOMAXPROCS(0)), log: log,
+		onEnded: ended,
+		done:    make(chan struct{}),
 	}
 }
 
@@ -63,8 +64,8 @@ func (l *requestLoop) control(fn func(device int) error) error {
 
 // cutOff makes all further requests fail, and ends the waits for locks. It is for a connection that cannot be aborted.
 func (l *requestLoop) cutOff() {
-	l.cut.Store(true)
-	l.ended()
+	l.isCutOff.Store(true)
+	l.onEnded()
 }
 
 // runWorker is one worker. It reads and answers requests until the connection ends, or enough other workers read.
@@ -77,7 +78,7 @@ func (l *requestLoop) runWorker() {
 		// A request that is there at once says nothing about the use of polls. Its program may have run on this
 		// processor, where a poll would have kept it waiting.
 		if next == stepPoll && !l.hasPending() {
-			l.readers.notePoll(l.poll())
+			l.workers.notePoll(l.poll())
 		}
 
 		l.park()
@@ -88,7 +89,7 @@ func (l *requestLoop) runWorker() {
 			return
 		}
 
-		if l.cut.Load() {
+		if l.isCutOff.Load() {
 			noteUndone(l.ledger, x.request)
 			_ = x.refuse(l.device) // it fails if the connection has ended, and then so does the next read
 			continue
@@ -96,12 +97,12 @@ func (l *requestLoop) runWorker() {
 
 		from := x.origin()
 		opcode := requestAs[fuse.InHeader](x).Opcode
-		l.startAsNeeded(l.readers.noteReceived(from))
+		l.startAsNeeded(l.workers.noteReceived(from))
 		began := time.Now()
 		if err := l.answer(x); err != nil {
 			l.logRefusedReply(opcode, err)
 		}
-		next = l.readers.noteAnswered(from, began, time.Now())
+		next = l.workers.noteAnswered(from, began, time.Now())
 	}
 }
 
@@ -134,7 +135,7 @@ func (l *requestLoop) logRefusedReply(opcode uint32, err error) {
 	if err == unix.ENOENT || mount.Device(l.device).HasEnded() {
 		return
 	}
-	if _, again := l.refusals.LoadOrStore(opcode, nil); !again {
+	if _, logged := l.refusals.LoadOrStore(opcode, nil); !logged {
 		l.log.Error("the kernel refused a reply, so a program gets an error; please report this",
 			"opcode", opcode, "err", err)
 	}
@@ -146,13 +147,13 @@ func (l *requestLoop) startAsNeeded(another, check bool) {
 		go l.runWorker()
 	}
 	if check {
-		time.AfterFunc(stallCheck, func() { l.startAsNeeded(l.readers.checkStall()) })
+		time.AfterFunc(stallCheckInterval, func() { l.startAsNeeded(l.workers.checkStall()) })
 	}
 }
 
-// poll reports whether a request arrives within pollFor. It does not sleep.
+// poll reports whether a request arrives within pollDuration. It does not sleep.
 func (l *requestLoop) poll() bool {
-	for began := time.Now(); time.Since(began) < pollFor; {
+	for began := time.Now(); time.Since(began) < pollDuration; {
 		if l.hasPending() {
 			return true
 		}
@@ -170,11 +171,11 @@ func (l *requestLoop) hasPending() bool {
 // failWorker ends a worker that cannot read.
 func (l *requestLoop) failWorker(err error) {
 	if err == unix.ENODEV || err == unix.ECONNABORTED { // ECONNABORTED: the connection ended during the read
-		l.ended()
+		l.onEnded()
 	} else {
 		l.log.Error("cannot read a request of the kernel", "err", err)
 	}
-	if l.readers.noteFailed() {
+	if l.workers.noteFailed() {
 		close(l.done)
 	}
 }

@@ -48,7 +48,7 @@ func TestNameOfThePhantomFileIsOrdinary(t *testing.T) {
 func TestAbortDuringAReadEndsTheConnection(t *testing.T) {
 	for errno, want := range map[unix.Errno]bool{unix.ENODEV: true, unix.ECONNABORTED: true, unix.EINVAL: false} {
 		ended := false
-		l := &requestLoop{readers: newWorkerScheduler(1), log: slog.New(slog.DiscardHandler), ended: func() {
+		l := &requestLoop{workers: newWorkerScheduler(1), log: slog.New(slog.DiscardHandler), onEnded: func() {
 			ended = true
 		},
 			done: make(chan struct{})}
@@ -62,7 +62,7 @@ func TestAbortDuringAReadEndsTheConnection(t *testing.T) {
 func TestRefusedReplyIsLoggedOnceForEachKind(t *testing.T) {
 	s, _ := mounted(t, Options{})
 	var log bytes.Buffer
-	l := &requestLoop{device: s.dup, log: slog.New(slog.NewTextHandler(&log, nil))}
+	l := &requestLoop{device: s.deviceFD, log: slog.New(slog.NewTextHandler(&log, nil))}
 	l.logRefusedReply(opRead, unix.ENOENT)
 	l.logRefusedReply(opLookup, unix.EINVAL)
 	l.logRefusedReply(opLookup, unix.EINVAL)

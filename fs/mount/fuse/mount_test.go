@@ -92,13 +92,13 @@ func needsAbort(t *testing.T) {
 }
 
 // mounted mounts a new drive for the length of a test. It skips the test if /dev/fuse is missing or must not be used.
-func mounted(t *testing.T, o Options) (*Server, *fstest.Drive) {
+func mounted(t *testing.T, opts Options) (*Server, *fstest.Drive) {
 	t.Helper()
-	return mountedWith(t, o, func(*fstest.Drive) {})
+	return mountedWith(t, opts, func(*fstest.Drive) {})
 }
 
 // mountedWith is mounted after change has modified the drive.
-func mountedWith(t *testing.T, o Options, change func(*fstest.Drive)) (*Server, *fstest.Drive) {
+func mountedWith(t *testing.T, opts Options, change func(*fstest.Drive)) (*Server, *fstest.Drive) {
 	t.Helper()
 	mounttest.NeedFUSE(t)
 	point := filepath.Join(t.TempDir(), "drive")
@@ -107,7 +107,7 @@ func mountedWith(t *testing.T, o Options, change func(*fstest.Drive)) (*Server, 
 	}
 	d := fstest.NewDrive(t, vfs.Options{})
 	change(d)
-	s, err := Mount(context.Background(), point, d.FS, o)
+	s, err := Mount(context.Background(), point, d.FS, opts)
 	if err != nil {
 		t.Fatal(err)
 	}

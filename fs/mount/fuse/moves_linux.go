@@ -26,22 +26,22 @@ import (
 // be on the path to the renamed file, and a fake inode has no content.
 
 const (
-	movesMax = 4096             // maximum inodes remembered; with more, all count as renamed
-	movesFor = 10 * time.Second // longer than the time between the two look-ups of a rename
-	// answerMax is longer than a look-up takes, even with a recall.
-	answerMax = 2 * time.Minute
-	fakeBit   = 1 << 63 // distinguishes fake inode numbers from real ones
+	movesMax   = 4096             // maximum inodes remembered; with more, all count as renamed
+	moveMemory = 10 * time.Second // longer than the time between the two look-ups of a rename
+	// lookupTimeMax is longer than a look-up takes, even with a recall.
+	lookupTimeMax = 2 * time.Minute
+	fakeBit       = 1 << 63 // distinguishes fake inode numbers from real ones
 )
 
 // recentRenames remembers inodes that other mounts have just renamed. See coherence.Kernel.
 type recentRenames struct {
-	some atomic.Bool   // false if the maps are empty: look-ups are frequent, and renames by others are rare
-	last atomic.Uint64 // number of the last fake inode
+	nonEmpty    atomic.Bool   // false if the maps are empty: look-ups are frequent, and renames by others are rare
+	lastFakeIno atomic.Uint64 // number of the last fake inode
 
-	mu    sync.Mutex
-	until time.Time              // end of the last entry
-	all   time.Time              // until then every inode counts as renamed
-	of    map[meta.Ino]time.Time // until when each of these counts as renamed
+	mu       sync.Mutex
+	until    time.Time              // end of the last entry
+	allUntil time.Time              // until then every inode counts as renamed
+	byInode  map[meta.Ino]time.Time // until when each of these counts as renamed
 }
 
 // Moved implements coherence.Kernel.
@@ -51,51 +51,53 @@ func (s *Server) Moved(ino meta.Ino) {
 	defer m.mu.Unlock()
 
 	now := time.Now()
-	m.until = now.Add(movesFor)
-	m.some.Store(true)
-	if len(m.of) >= movesMax {
-		maps.DeleteFunc(m.of, func(_ meta.Ino, until time.Time) bool { return now.After(until.Add(answerMax)) })
+	m.until = now.Add(moveMemory)
+	m.nonEmpty.Store(true)
+	if len(m.byInode) >= movesMax {
+		maps.DeleteFunc(m.byInode, func(_ meta.Ino, until time.Time) bool {
+			return now.After(until.Add(lookupTimeMax))
+		})
 	}
 
 	switch {
-	case ino == 0 || len(m.of) >= movesMax:
-		m.all = m.until
-		m.of = nil
-	case m.of == nil:
-		m.of = map[meta.Ino]time.Time{ino: m.until}
+	case ino == 0 || len(m.byInode) >= movesMax:
+		m.allUntil = m.until
+		m.byInode = nil
+	case m.byInode == nil:
+		m.byInode = map[meta.Ino]time.Time{ino: m.until}
 	default:
-		m.of[ino] = m.until
+		m.byInode[ino] = m.until
 	}
 }
 
 // wasJustRenamed reports whether another mount had just renamed ino when the look-up was asked.
-func (r *recentRenames) wasJustRenamed(ino meta.Ino, asked time.Time) bool {
-	if !r.some.Load() {
+func (r *recentRenames) wasJustRenamed(ino meta.Ino, requestedAt time.Time) bool {
+	if !r.nonEmpty.Load() {
 		return false
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if time.Now().After(r.until.Add(answerMax)) {
-		r.of = nil
-		r.some.Store(false)
+	if time.Now().After(r.until.Add(lookupTimeMax)) {
+		r.byInode = nil
+		r.nonEmpty.Store(false)
 		return false
 	}
-	return asked.Before(r.all) || asked.Before(r.of[ino])
+	return requestedAt.Before(r.allUntil) || requestedAt.Before(r.byInode[ino])
 }
 
 // fakeInodeIfRacing puts a fake inode number into the answer to a rename's look-up if necessary, and reports whether it
 // did.
-func (r *rawFS) fakeInodeIfRacing(e *vfs.Entry, thread uint32, asked time.Time) bool {
+func (r *rawFS) fakeInodeIfRacing(e *vfs.Entry, thread uint32, requestedAt time.Time) bool {
 	ino := e.Inode.Ino
 	// With fewer than two references, the kernel knows the inode by no other name.
 	if e.Inode.Type == meta.Dir || e.Inode.Type == meta.Symlink || r.refs.count(ino) < 2 {
 		return false
 	}
-	if !r.moves.wasJustRenamed(ino, asked) || !isInRename(thread) {
+	if !r.moves.wasJustRenamed(ino, requestedAt) || !isInRename(thread) {
 		return false
 	}
 
-	e.Inode.Ino = meta.Ino(fakeBit | r.moves.last.Add(1))
+	e.Inode.Ino = meta.Ino(fakeBit | r.moves.lastFakeIno.Add(1))
 	e.EntryUntil = 0
 	r.refs.Add(e.Inode.Ino)
 	r.refs.Drop(ino)

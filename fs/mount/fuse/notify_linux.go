@@ -32,11 +32,11 @@ func (n *kernelNotifier) send(notify func(mount.Device) error) (err error) {
 	return err
 }
 
-func (n *kernelNotifier) addSending(more int) (allowed bool) {
+func (n *kernelNotifier) addSending(delta int) (allowed bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !n.stopped {
-		n.sending += more
+		n.sending += delta
 	}
 	return !n.stopped
 }
@@ -73,12 +73,12 @@ func (s *Server) InvalAttrNow(ino meta.Ino) bool {
 	}
 }
 
-// installMax is how long an invalidation waits for the kernel to receive a reply that introduces the inode. That
-// normally takes microseconds. After installMax the change stays unacknowledged, and the mount loses its lease.
-const installMax = 500 * time.Millisecond
+// installTimeout is how long an invalidation waits for the kernel to receive a reply that introduces the inode. That
+// normally takes microseconds. After installTimeout the change stays unacknowledged, and the mount loses its lease.
+const installTimeout = 500 * time.Millisecond
 
-// inheritedMax is that wait for an inode whose count may be too high. It must not cost the lease.
-const inheritedMax = installMax / 2
+// inheritedTimeout is that wait for an inode whose count may be too high. It must not cost the lease.
+const inheritedTimeout = installTimeout / 2
 
 // InvalInode implements coherence.Kernel.
 func (s *Server) InvalInode(ino meta.Ino, off, n int64) error {
@@ -115,10 +115,10 @@ func (s *Server) invalInode(ino meta.Ino, off, n int64) error {
 			return s.wrapNotifyErr("invalidate inode", err)
 		}
 
-		if !counted || (waited >= inheritedMax && s.raw.refs.doubtCount(ino)) {
+		if !counted || (waited >= inheritedTimeout && s.raw.refs.doubtCount(ino)) {
 			return nil
 		}
-		if waited >= installMax {
+		if waited >= installTimeout {
 			return fault.New("invalidate inode", fault.Timeout,
 				"the kernel was given inode %d and does not know it", ino)
 		}
@@ -167,7 +167,7 @@ func (s *Server) wrapNotifyErr(op string, err error) error {
 func (s *Server) hasEnded() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.dup < 0 || s.kernel.HasEnded()
+	return s.deviceFD < 0 || s.kernel.HasEnded()
 }
 
 // ExpireNames implements coherence.Kernel. A connection that has ended is no error.
@@ -177,7 +177,7 @@ func (s *Server) ExpireNames() error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.dup < 0 {
+	if s.deviceFD < 0 {
 		return nil
 	}
 	// Holding mu during this call is harmless, because the kernel answers within microseconds.

@@ -31,7 +31,7 @@ type Options struct {
 	Holder   *holder.DaemonLink // keeps the mount for the next daemon; nil: it ends with this one
 	Identity string             // of the drive; a mount of another one is not taken over
 
-	link func(kernelConn) kernelConn // replaces the mount's link in tests
+	wrapConn func(kernelConn) kernelConn // replaces the mount's link in tests
 }
 
 // kernelConn is the part of the mount's connection to the kernel that tests replace.
@@ -43,8 +43,8 @@ type kernelConn interface {
 const (
 	// Subtype is the subtype of the mount: the table of mounts shows fuse.dfs.
 	Subtype = "dfs"
-	// requestBytes is the size of the largest READ and WRITE.
-	requestBytes = 1 << 20
+	// requestBytesMax is the size of the largest READ and WRITE.
+	requestBytesMax = 1 << 20
 	// readaheadBytes is the kernel's window. The kernel reads a whole one around each page that a memory map misses,
 	// but smaller ones slow sequential readers. Package vfs reads further ahead once the program has gone on.
 	readaheadBytes = 384 << 10
@@ -52,11 +52,11 @@ const (
 	expiryMinor = 44
 )
 
-func (o *Options) setDefaults() {
-	o.Source = cmp.Or(o.Source, "dfs")
-	if o.Readahead == 0 {
-		o.Readahead = readaheadBytes
+func (opts *Options) setDefaults() {
+	opts.Source = cmp.Or(opts.Source, "dfs")
+	if opts.Readahead == 0 {
+		opts.Readahead = readaheadBytes
 	}
-	o.Background = cmp.Or(o.Background, 64)
-	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
+	opts.Background = cmp.Or(opts.Background, 64)
+	opts.Log = cmp.Or(opts.Log, slog.New(slog.DiscardHandler))
 }

@@ -20,32 +20,32 @@ import (
 
 // overlayWorkDirs has the directories in which a rename has left a whiteout.
 type overlayWorkDirs struct {
-	mu   sync.Mutex
-	dirs map[meta.Ino]bool
-	kept int // number of dirs after the last prune
+	mu             sync.Mutex
+	dirs           map[meta.Ino]bool
+	sizeAfterPrune int // number of dirs after the last prune
 }
 
 // add records dir. It prunes whenever the set has doubled, because nobody calls IsOverlayUpper on old kernels.
 func (o *overlayWorkDirs) add(dir meta.Ino, known *kernelRefs) {
-	known.update(dir, func(c *inodeRef) { c.record.Mark(overlaid, true) })
+	known.update(dir, func(c *inodeRef) { c.record.Mark(overlayDirFlag, true) })
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.dirs == nil {
 		o.dirs = map[meta.Ino]bool{}
 	}
 	o.dirs[dir] = true
-	if len(o.dirs) > 2*o.kept {
+	if len(o.dirs) > 2*o.sizeAfterPrune {
 		o.prune(known)
 	}
 }
 
-// overlaid marks the ledger.Inode of such a directory.
-const overlaid ledger.RecordFlags = 1
+// overlayDirFlag marks the ledger.Inode of such a directory.
+const overlayDirFlag ledger.RecordFlags = 1
 
 // inherit adds the directories of the last daemon.
 func (o *overlayWorkDirs) inherit(known *kernelRefs) {
 	for _, e := range known.ledger.All(ledger.Inode) {
-		if e.Has(overlaid) {
+		if e.Has(overlayDirFlag) {
 			o.add(meta.Ino(e.Ino), known)
 		}
 	}
@@ -54,7 +54,7 @@ func (o *overlayWorkDirs) inherit(known *kernelRefs) {
 // prune drops the directories that the kernel has forgotten. The caller holds mu.
 func (o *overlayWorkDirs) prune(known *kernelRefs) {
 	maps.DeleteFunc(o.dirs, func(dir meta.Ino, _ bool) bool { return !known.has(dir) })
-	o.kept = len(o.dirs)
+	o.sizeAfterPrune = len(o.dirs)
 }
 
 // renameWhiteout answers a RENAME with the flag RENAME_WHITEOUT.

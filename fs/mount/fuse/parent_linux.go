@@ -20,11 +20,11 @@ import (
 
 // dirReplyTracker tracks the replies with the attributes of one directory, since this mount last changed a name in it.
 type dirReplyTracker struct {
-	replies  int
-	thread   uint32    // of all these replies; 0 if they had several, or it is unknown
-	last     time.Time // of the last one
-	changed  time.Time
-	notified bool // a notify followed that change
+	replies   int
+	thread    uint32    // of all these replies; 0 if they had several, or it is unknown
+	lastReply time.Time // of the last one
+	changedAt time.Time
+	notified  bool // a notify followed that change
 }
 
 // noteReply notes a reply with the attributes, and reports whether the kernel may cache it.
@@ -35,15 +35,15 @@ func (t *dirReplyTracker) noteReply(to requestStamp, now time.Time) bool {
 		t.thread = to.thread
 	}
 	t.replies++
-	t.last = now
-	return to.began.After(t.changed) // an earlier request may have read the state before the change
+	t.lastReply = now
+	return to.began.After(t.changedAt) // an earlier request may have read the state before the change
 }
 
 // noteChange notes that a thread has changed a name, and reports whether a notify must follow.
 func (t *dirReplyTracker) noteChange(thread uint32, now time.Time) (notify bool) {
-	arrived := t.replies == 0 || (thread != 0 && thread == t.thread) || now.Sub(t.last) >= settleTime ||
+	arrived := t.replies == 0 || (thread != 0 && thread == t.thread) || now.Sub(t.lastReply) >= settleTime ||
 		(t.replies == 1 && t.notified)
-	*t = dirReplyTracker{changed: now, notified: !arrived}
+	*t = dirReplyTracker{changedAt: now, notified: !arrived}
 	return t.notified
 }
 
@@ -52,15 +52,15 @@ func (r *kernelRefs) withDirTracker(dir meta.Ino, f func(p *dirReplyTracker)) {
 	s := &r.shards[dir%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c, there := s.counts[dir]
-	if !there {
+	c, found := s.counts[dir]
+	if !found {
 		return
 	}
-	if c.parent == nil {
-		c.parent = &dirReplyTracker{}
+	if c.dirReplies == nil {
+		c.dirReplies = &dirReplyTracker{}
 		s.counts[dir] = c
 	}
-	f(c.parent)
+	f(c.dirReplies)
 }
 
 var _ coherence.NameChangeRequest = (*requestCtx)(nil)

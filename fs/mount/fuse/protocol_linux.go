@@ -25,7 +25,7 @@ func Protocol() string {
 	in.Length = uint32(unsafe.Sizeof(in))
 
 	var s Server
-	s.o.setDefaults()
+	s.opts.setDefaults()
 	reply := make([]byte, smallBytes)
 	fuse.NewProtocolServer(fuse.NewDefaultRawFileSystem(), s.options()).HandleRequest(
 		[][]byte{bytesOf(&in)}, [][]byte{reply})
@@ -37,8 +37,8 @@ func Protocol() string {
 
 // termsSum returns ledger.MountTerms.Sum.
 func (s *Server) termsSum(request, reply []byte) [32]byte {
-	return sha256.Sum256(fmt.Appendf(nil, "%q %q %q %t %x", s.point, s.device, s.o.Identity,
-		s.o.AllowOther || os.Geteuid() == 0, withoutTuning(request, reply)))
+	return sha256.Sum256(fmt.Appendf(nil, "%q %q %q %t %x", s.point, s.device, s.opts.Identity,
+		s.opts.AllowOther || os.Geteuid() == 0, withoutTuning(request, reply)))
 }
 
 // withoutTuning returns a reply to INIT with fixed values in the fields that may differ. The values are those of 0.4.0,

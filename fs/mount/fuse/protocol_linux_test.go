@@ -18,23 +18,23 @@ func TestOnlyTheProtocolMustStayForAMount(t *testing.T) {
 		in := fuse.InitIn{Major: 7, Minor: 40, MaxReadAhead: 128 << 10, Flags: fuse.CAP_POSIX_LOCKS}
 		in.Opcode, in.Length = opInit, uint32(len(bytesOf(&in)))
 		var s Server
-		s.o.setDefaults()
-		o := s.options()
+		s.opts.setDefaults()
+		opts := s.options()
 		reply := make([]byte, smallBytes)
-		change(o)
-		server := fuse.NewProtocolServer(fuse.NewDefaultRawFileSystem(), o)
+		change(opts)
+		server := fuse.NewProtocolServer(fuse.NewDefaultRawFileSystem(), opts)
 		n, _ := server.HandleRequest([][]byte{bytesOf(&in)}, [][]byte{reply})
 		return s.termsSum(bytesOf(&in), reply[:n])
 	}
 	usual := sum(func(*fuse.MountOptions) {})
-	if sum(func(o *fuse.MountOptions) {
-		o.MaxBackground = 128
-		o.MaxReadAhead = 4096
+	if sum(func(opts *fuse.MountOptions) {
+		opts.MaxBackground = 128
+		opts.MaxReadAhead = 4096
 	}) != usual {
 		t.Error("other tuning ends the mount")
 	}
-	if sum(func(o *fuse.MountOptions) { o.EnableLocks = false }) == usual ||
-		sum(func(o *fuse.MountOptions) { o.MaxWrite /= 2 }) == usual {
+	if sum(func(opts *fuse.MountOptions) { opts.EnableLocks = false }) == usual ||
+		sum(func(opts *fuse.MountOptions) { opts.MaxWrite /= 2 }) == usual {
 		t.Error("a mount with another protocol is taken over")
 	}
 }

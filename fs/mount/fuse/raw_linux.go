@@ -29,7 +29,7 @@ type rawFS struct {
 	refs               kernelRefs
 	moves              recentRenames
 	overlays           overlayWorkDirs
-	inner              *mount.NestedMountFinder
+	nested             *mount.NestedMountFinder
 	events             *echo.Queue // nil: inotify hears nothing of other mounts
 	dirUsers           dirUseTracker
 	calls              waitingRequests
@@ -42,22 +42,22 @@ type rawFS struct {
 	mapsDirect         bool                // the kernel allows mmap through such handles
 	cachesListings     bool                // see dropsAtOpen
 	setxattrExt        bool                // SETXATTR requests have the extended format, with more flags
-	ending             atomic.Bool         // the mount is ending, so no reply may be cached
+	isEnding           atomic.Bool         // the mount is ending, so no reply may be cached
 	disconnected       chan struct{}       // closed when the connection has ended
 
-	long     coherence.LongNameGranter // nil: the mount has no long names
-	oldFiles bool                      // Options.OldFiles
-	squashes func() bool               // Options.Squash
+	longNames   coherence.LongNameGranter // nil: the mount has no long names
+	allFilesOld bool                      // Options.OldFiles
+	isSquashed  func() bool               // Options.Squash
 
 	ledger    *ledger.Ledger
 	inherited map[meta.Ino][]uint64 // the handles of earlier daemons; it does not change
 
-	notifier    *kernelNotifier
-	forgetName  func(dir meta.Ino, name string) error
-	forgetPages func(ino meta.Ino) error
-	forgetting  sync.WaitGroup
+	notifier      *kernelNotifier
+	forgetName    func(dir meta.Ino, name string) error
+	forgetPages   func(ino meta.Ino) error
+	invalidations sync.WaitGroup
 
-	window readaheadWindow
+	readahead readaheadWindow
 }
 
 var _ fuse.RawFileSystem = (*rawFS)(nil)
@@ -106,7 +106,7 @@ func (r *rawFS) nameChangeStatus(err error, names ...nameInNode) fuse.Status {
 	switch fault.KindOf(err) {
 	case fault.Canceled, fault.Timeout, fault.CutOff:
 		for _, n := range names {
-			r.forgetting.Go(func() { _ = r.forgetName(meta.Ino(n.dir), n.name) }) // fails if the mount has ended
+			r.invalidations.Go(func() { _ = r.forgetName(meta.Ino(n.dir), n.name) }) // fails if the mount has ended
 		}
 	}
 	return r.status(err)
@@ -128,15 +128,15 @@ func (r *rawFS) lookup(h *fuse.InHeader, name string, out *fuse.EntryOut, user *
 		return r.lookupDot(ctx, dir, name, out)
 	}
 
-	at := meta.NameInDir{Dir: dir, Name: name}
+	entry := meta.NameInDir{Dir: dir, Name: name}
 	changes := r.nameChanges()
-	e, err := r.lookupName(ctx, at)
+	e, err := r.lookupName(ctx, entry)
 	if err != nil {
 		return r.lookupStatus(name, err)
 	}
 
 	faked := r.fakeInodeIfRacing(&e, h.Pid, ctx.began)
-	long := r.tryLongName(at, &e, changes, user)
+	long := r.tryLongName(entry, &e, changes, user)
 	r.fillEntry(ctx.requestStamp, out, &e)
 	if long && out.EntryTimeout() > 0 {
 		out.SetEntryTimeout(r.longLeft(e.Inode.Ino))

@@ -20,17 +20,17 @@ import (
 // In serial mode nobody reads while the worker answers. So a timer starts another worker if an answer stalls.
 
 const (
-	serialAfter  = 8                      // a thread needs this many quick answers in a row for serial mode
-	trustedAfter = 32                     // after this many, one slow answer does not end serial mode
-	quickAnswer  = 500 * time.Microsecond // an answer that takes longer is slow
-	stallCheck   = time.Millisecond       // period of the timer; it finds a stalled answer at its second check
-	pollFor      = 100 * time.Microsecond // a program needs about half of this to wake up and ask again
-	pauseMax     = 64                     // maximum replies without a poll, after polls that found nothing
+	serialAfter        = 8                      // a thread needs this many quick answers in a row for serial mode
+	trustedAfter       = 32                     // after this many, one slow answer does not end serial mode
+	quickAnswer        = 500 * time.Microsecond // an answer that takes longer is slow
+	stallCheckInterval = time.Millisecond       // period of the timer; it finds a stalled answer at its second check
+	pollDuration       = 100 * time.Microsecond // a program needs about half of this to wake up and ask again
+	pauseMax           = 64                     // maximum replies without a poll, after polls that found nothing
 
-	// A worker is overloaded if answering takes more than overloadAt of loadPeriod. Requests then wait longer for that
-	// worker than it takes to wake another one.
-	loadPeriod = 10 * time.Millisecond
-	overloadAt = 2.0 / 3
+	// A worker is overloaded if answering takes more than overloadRatio of loadPeriod. Requests then wait longer for
+	// that worker than it takes to wake another one.
+	loadPeriod    = 10 * time.Millisecond
+	overloadRatio = 2.0 / 3
 )
 
 // workerAction is what a worker does after a reply.
@@ -38,22 +38,22 @@ type workerAction int
 
 const (
 	stepRead workerAction = iota // wait in read(2)
-	stepPoll                     // poll for up to pollFor, then wait in read(2)
+	stepPoll                     // poll for up to pollDuration, then wait in read(2)
 	stepEnd                      // end, because enough other workers read
 )
 
 // requestOrigin tells who sent a request, and whether it may be answered in serial mode.
 type requestOrigin struct {
-	thread   uint32 // 0 if the kernel has sent the request by itself, or if the thread is unknown
-	locks    uint64 // the directory that the kernel has locked exclusively for the request; 0: none
-	parallel bool   // further requests of the same sender may be waiting, so another worker must read
+	thread    uint32 // 0 if the kernel has sent the request by itself, or if the thread is unknown
+	lockedDir uint64 // the directory that the kernel has locked exclusively for the request; 0: none
+	parallel  bool   // further requests of the same sender may be waiting, so another worker must read
 }
 
 // workerScheduler decides how many workers read a mount's requests. The number of workers that are answering has no
 // limit here: there is one for each request in progress. workerScheduler does no I/O, and is safe for concurrent use.
 type workerScheduler struct {
-	most    int  // maximum workers that wait for requests in parallel mode
-	mayPoll bool // false on one processor, where polling would keep the program from running
+	readersMax int  // maximum workers that wait for requests in parallel mode
+	mayPoll    bool // false on one processor, where polling would keep the program from running
 
 	mu      sync.Mutex
 	workers int
@@ -63,10 +63,10 @@ type workerScheduler struct {
 	thread  uint32          // sender of the last request
 	streaks [64]quickStreak // by thread number; threads that collide replace each other
 
-	period     time.Time     // start of the current loadPeriod
-	answering  time.Duration // time of all answers since then
-	locked     uint64        // requestOrigin.locks of the last request that had one
-	overloaded bool          // in the last period
+	periodStart   time.Time     // start of the current loadPeriod
+	answering     time.Duration // time of all answers since then
+	lastLockedDir uint64        // requestOrigin.lockedDir of the last request that had one
+	overloaded    bool          // in the last period
 
 	checking bool   // the timer will call check
 	requests uint64 // number of requests so far
@@ -80,7 +80,7 @@ type quickStreak struct{ thread, quick uint32 }
 
 // newWorkerScheduler returns the state of a mount whose first worker is about to read.
 func newWorkerScheduler(processors int) *workerScheduler {
-	return &workerScheduler{most: min(max(processors, 2), 16), mayPoll: processors > 1, workers: 1, reading: 1}
+	return &workerScheduler{readersMax: min(max(processors, 2), 16), mayPoll: processors > 1, workers: 1, reading: 1}
 }
 
 func (w *workerScheduler) streakOf(thread uint32) *quickStreak {
@@ -92,8 +92,8 @@ func (w *workerScheduler) streakOf(thread uint32) *quickStreak {
 }
 
 // noteReceived notes that a worker has read a request. If another is true, the caller must start another worker. If
-// check is true, it must call check after stallCheck.
-func (w *workerScheduler) noteReceived(from requestOrigin) (another, check bool) {
+// check is true, it must call check after stallCheckInterval.
+func (w *workerScheduler) noteReceived(from requestOrigin) (startWorker, startTimer bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
@@ -115,9 +115,9 @@ func (w *workerScheduler) noteReceived(from requestOrigin) (another, check bool)
 		return true, false
 	}
 
-	check = !w.checking
+	startTimer = !w.checking
 	w.checking = true
-	return false, check
+	return false, startTimer
 }
 
 func (w *workerScheduler) addWorker() {
@@ -133,7 +133,7 @@ func (w *workerScheduler) count() int {
 }
 
 // checkStall detects a serial worker that is stuck in an answer. Its results are those of received.
-func (w *workerScheduler) checkStall() (another, check bool) {
+func (w *workerScheduler) checkStall() (startWorker, check bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.checked != w.requests {
@@ -159,7 +159,7 @@ func (w *workerScheduler) noteAnswered(from requestOrigin, began, now time.Time)
 	defer w.mu.Unlock()
 
 	w.measure(from, now.Sub(began), now)
-	if w.reading >= w.most || (w.reading > 0 && w.serial) {
+	if w.reading >= w.readersMax || (w.reading > 0 && w.serial) {
 		w.workers-- // not the last one, because another worker reads
 		return stepEnd
 	}
@@ -190,13 +190,13 @@ func (w *workerScheduler) measure(from requestOrigin, took time.Duration, now ti
 	}
 
 	// The kernel sends the changes of one directory one at a time, so further workers would not help with them.
-	if from.locks == 0 || from.locks != w.locked {
+	if from.lockedDir == 0 || from.lockedDir != w.lastLockedDir {
 		w.answering += took
 	}
-	w.locked = cmp.Or(from.locks, w.locked)
-	if elapsed := now.Sub(w.period); elapsed >= loadPeriod {
-		w.overloaded = w.answering.Seconds() > overloadAt*elapsed.Seconds()
-		w.period = now
+	w.lastLockedDir = cmp.Or(from.lockedDir, w.lastLockedDir)
+	if elapsed := now.Sub(w.periodStart); elapsed >= loadPeriod {
+		w.overloaded = w.answering.Seconds() > overloadRatio*elapsed.Seconds()
+		w.periodStart = now
 		w.answering = 0
 	}
 }

@@ -112,7 +112,7 @@ func TestChangesOfOneDirectoryNeedOneWorker(t *testing.T) {
 	for _, dirs := range []uint32{1, 2} {
 		w := newCrew(8)
 		for i := range uint32(3000) {
-			alone, _ := w.play(requestOrigin{thread: 1 + i%8, locks: uint64(1 + i%dirs)}, 20*time.Microsecond)
+			alone, _ := w.play(requestOrigin{thread: 1 + i%8, lockedDir: uint64(1 + i%dirs)}, 20*time.Microsecond)
 			if i > 2000 && alone != (dirs == 1) {
 				t.Fatalf("%d directories: request %d was answered alone: %v", dirs, i, alone)
 			}
@@ -204,7 +204,7 @@ func TestSomebodyAlwaysReads(t *testing.T) {
 			default:
 				w.reply(requestOrigin{thread: 6 + rng.Uint32N(2)}, 0)
 			}
-			if w.idle > w.most || w.idle+w.busy == 0 {
+			if w.idle > w.readersMax || w.idle+w.busy == 0 {
 				t.Fatalf("seed %d: %d workers read and %d answer", seed, w.idle, w.busy)
 			}
 		}

@@ -26,10 +26,10 @@ type kernelRefs struct {
 
 // inodeRef is the state of one inode that the kernel knows.
 type inodeRef struct {
-	n      uint64
-	change *remoteChange    // nil until another mount changes the file's bytes
-	parent *dirReplyTracker // nil unless the inode is a directory
-	record *ledger.Record
+	n            uint64
+	remoteChange *remoteChange    // nil until another mount changes the file's bytes
+	dirReplies   *dirReplyTracker // nil unless the inode is a directory
+	record       *ledger.Record
 
 	inherited bool   // n may be too high: an earlier daemon may have died before a reply, or during a FORGET
 	added     bool   // by this daemon
@@ -38,8 +38,8 @@ type inodeRef struct {
 
 // remoteChange is the state of an inode whose bytes another mount has changed.
 type remoteChange struct {
-	at      time.Time // of the last notify about the bytes
-	refused int64     // 1 + the lowest offset at which mustFailPastEnd has failed a READ since then; 0: none
+	at          time.Time // of the last notify about the bytes
+	refusedFrom int64     // 1 + the lowest offset at which mustFailPastEnd has failed a READ since then; 0: none
 	sizeTracker
 }
 
@@ -106,7 +106,7 @@ func (r *kernelRefs) update(ino meta.Ino, fn func(*inodeRef)) {
 	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if c, there := s.counts[ino]; there {
+	if c, found := s.counts[ino]; found {
 		fn(&c)
 		s.counts[ino] = c
 	}
@@ -146,24 +146,24 @@ func (r *kernelRefs) noteRemoteChange(ino meta.Ino) {
 	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c, there := s.counts[ino]
-	if !there {
+	c, found := s.counts[ino]
+	if !found {
 		return
 	}
 
-	if c.change == nil {
-		c.change = &remoteChange{}
+	if c.remoteChange == nil {
+		c.remoteChange = &remoteChange{}
 		s.counts[ino] = c
 	}
-	c.change.at = time.Now()
-	c.change.refused = 0
-	c.change.notifyBegins()
+	c.remoteChange.at = time.Now()
+	c.remoteChange.refusedFrom = 0
+	c.remoteChange.notifyBegins()
 	r.oldSizes.add(ino)
 }
 
 const (
-	busyFor     = 10 * time.Second // time after a change by others during which a file counts as busy
-	changingFor = time.Second      // for this time after a change, another change is expected
+	busyDuration     = 10 * time.Second // time after a change by others during which a file counts as busy
+	changingDuration = time.Second      // for this time after a change, another change is expected
 )
 
 // changedAgo returns the time since others changed the bytes of ino. If the kernel never got a notify about that, it is
@@ -172,7 +172,7 @@ func (r *kernelRefs) changedAgo(ino meta.Ino) time.Duration {
 	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if c := s.counts[ino].change; c != nil {
+	if c := s.counts[ino].remoteChange; c != nil {
 		return time.Since(c.at)
 	}
 	return math.MaxInt64
@@ -221,10 +221,10 @@ func (r *kernelRefs) mustFailEmptyRead(ino meta.Ino, off int64) bool {
 	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c := s.counts[ino].change
-	if c == nil || (c.refused > 0 && c.refused <= off+1) {
+	c := s.counts[ino].remoteChange
+	if c == nil || (c.refusedFrom > 0 && c.refusedFrom <= off+1) {
 		return false
 	}
-	c.refused = off + 1
+	c.refusedFrom = off + 1
 	return true
 }

@@ -67,8 +67,9 @@ func refuseAll(ctx context.Context, device int, l *ledger.Ledger) error {
 				return err
 			}
 		case unix.EAGAIN:
-			look := unix.NsecToTimespec(int64(refuserPoll))
-			if _, err := unix.Ppoll([]unix.PollFd{{Fd: int32(device), Events: unix.POLLIN}}, &look, nil); err != nil &&
+			timeout := unix.NsecToTimespec(int64(refuserPoll))
+			if _, err := unix.Ppoll([]unix.PollFd{{Fd: int32(device), Events: unix.POLLIN}}, &timeout,
+				nil); err != nil &&
 				err != unix.EINTR {
 				return err
 			}
@@ -90,8 +91,8 @@ func refuseOne(device int, request []byte) error {
 
 	var answer [16]byte
 	binary.NativeEndian.PutUint32(answer[0:], uint32(len(answer)))
-	no := -int32(unix.EIO)
-	binary.NativeEndian.PutUint32(answer[4:], uint32(no))
+	errno := -int32(unix.EIO)
+	binary.NativeEndian.PutUint32(answer[4:], uint32(errno))
 	copy(answer[8:], request[8:16])
 	if _, err := unix.Write(device, answer[:]); err != nil && err != unix.ENOENT { // ENOENT: its program was killed
 		return err

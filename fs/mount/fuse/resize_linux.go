@@ -26,18 +26,18 @@ const settleTime = time.Second
 type sizePhase uint8
 
 const (
-	settled   sizePhase = iota // the kernel has the size
-	notifying                  // a notify about the bytes is being sent
-	notified                   // no request is known to follow the notify
-	answered                   // a reply is on its way, and the kernel will take it
+	sizeSettled   sizePhase = iota // the kernel has the size
+	sizeNotifying                  // a notify about the bytes is being sent
+	sizeNotified                   // no request is known to follow the notify
+	sizeAnswered                   // a reply is on its way, and the kernel will take it
 )
 
 // sizeTracker tracks the kernel's size of one file.
 type sizeTracker struct {
-	phase   sizePhase
-	last    requestStamp // the request that the next one must follow
-	since   time.Time    // the begin of the phase
-	skipped time.Time    // when a notify was last skipped
+	phase     sizePhase
+	last      requestStamp // the request that the next one must follow
+	since     time.Time    // the begin of the phase
+	skippedAt time.Time    // when a notify was last skipped
 }
 
 // requestStamp describes the request that a reply answers.
@@ -47,11 +47,11 @@ type requestStamp struct {
 }
 
 // notifyBegins must be called before a notify about the bytes, and notifyEnded after it.
-func (t *sizeTracker) notifyBegins() { t.phase = notifying }
+func (t *sizeTracker) notifyBegins() { t.phase = sizeNotifying }
 
 func (t *sizeTracker) notifyEnded(now time.Time) {
-	if t.phase != settled {
-		t.phase = notified
+	if t.phase != sizeSettled {
+		t.phase = sizeNotified
 		t.last = requestStamp{}
 		t.since = now
 	}
@@ -59,31 +59,31 @@ func (t *sizeTracker) notifyEnded(now time.Time) {
 
 // mustSkipNotify reports whether a notify about the attributes must be skipped.
 func (t *sizeTracker) mustSkipNotify(now time.Time) bool {
-	if t.phase < notified {
+	if t.phase < sizeNotified {
 		return false
 	}
-	t.skipped = now
+	t.skippedAt = now
 	return true
 }
 
 // noteReply notes a reply with the current size, and reports whether the kernel may cache it.
 func (t *sizeTracker) noteReply(to requestStamp, now time.Time) bool {
-	if t.phase >= notified {
+	if t.phase >= sizeNotified {
 		follows := to.began.Sub(t.since) >= settleTime ||
 			(to.thread != 0 && to.thread == t.last.thread && to.began.After(t.last.began))
 		switch {
-		case follows && t.phase == notified:
-			t.phase = answered
+		case follows && t.phase == sizeNotified:
+			t.phase = sizeAnswered
 			t.last = to
 			t.since = now
 		case follows:
-			t.phase = settled
-		case t.phase == notified:
+			t.phase = sizeSettled
+		case t.phase == sizeNotified:
 			t.last = to
 		}
 	}
 	// A request that began before the last skipped notify may have read the state before that change.
-	return t.phase == settled && to.began.After(t.skipped)
+	return t.phase == sizeSettled && to.began.After(t.skippedAt)
 }
 
 // withSizeTracker calls f with the resize of ino, if others have changed the inode's bytes.
@@ -91,7 +91,7 @@ func (r *kernelRefs) withSizeTracker(ino meta.Ino, f func(z *sizeTracker)) {
 	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if c := s.counts[ino].change; c != nil {
+	if c := s.counts[ino].remoteChange; c != nil {
 		f(&c.sizeTracker)
 	}
 }
@@ -104,7 +104,7 @@ func (r *kernelRefs) skipNotify(ino meta.Ino) (skip bool) {
 
 // markSizeSettled makes the kernel get all further notifies about ino.
 func (r *kernelRefs) markSizeSettled(ino meta.Ino) {
-	r.withSizeTracker(ino, func(z *sizeTracker) { z.phase = settled })
+	r.withSizeTracker(ino, func(z *sizeTracker) { z.phase = sizeSettled })
 }
 
 // attrValidity is like left, for the attributes in a reply. It returns 0 while the file is unsettled.
@@ -129,7 +129,7 @@ func (r *rawFS) attrValidity(to requestStamp, st *meta.Inode, until time.Duratio
 	left = r.lengthenAttrs(st, left)
 	r.refs.withSizeTracker(st.Ino, func(z *sizeTracker) {
 		if st.Type != meta.File {
-			z.phase = settled
+			z.phase = sizeSettled
 		}
 		if !z.noteReply(to, time.Now()) {
 			left = 0

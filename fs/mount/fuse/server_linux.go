@@ -30,28 +30,28 @@ const extraCaps = fuse.CAP_ATOMIC_O_TRUNC | fuse.CAP_HANDLE_KILLPRIV_V2 | fuse.C
 
 // Server is one mount.
 type Server struct {
-	point     string
-	device    string // "major:minor"
-	o         Options
-	raw       *rawFS
-	loop      *requestLoop
-	notifier  kernelNotifier
-	minor     uint32 // of the kernel's protocol
-	cloned    bool   // the loop reads a clone of the device
-	canExpire bool
-	guard     *guard.Guard      // nil if there is none
-	refuser   *startupRefuser   // until Run; nil if requests wait without a limit
-	below     *mount.CoveredDir // usually nil for root
-	caller    echo.HelperRunner
+	point         string
+	device        string // "major:minor"
+	opts          Options
+	raw           *rawFS
+	loop          *requestLoop
+	notifier      kernelNotifier
+	protocolMinor uint32 // of the kernel's protocol
+	cloned        bool   // the loop reads a clone of the device
+	canExpire     bool
+	guard         *guard.Guard      // nil if there is none
+	refuser       *startupRefuser   // until Run; nil if requests wait without a limit
+	coveredDir    *mount.CoveredDir // usually nil for root
+	caller        echo.HelperRunner
 
 	disconnected atomic.Bool // by Disconnect: Run must not unmount
 	handedOver   atomic.Bool // by HandOver: Run must leave the connection alone
 	namesExpired bool        // those that the last daemon has let the kernel cache
 
-	mu     sync.Mutex
-	dup    int        // our own descriptor of the device; -1 after it was closed
-	file   *os.File   // owns dup
-	kernel kernelConn // uses dup
+	mu       sync.Mutex
+	deviceFD int        // our own descriptor of the device; -1 after it was closed
+	file     *os.File   // owns dup
+	kernel   kernelConn // uses dup
 }
 
 var (
@@ -62,53 +62,53 @@ var (
 
 // Mount mounts fs at point. The point must pass mount.CheckPointOver, or have the mount of an earlier daemon, which is
 // taken over or replaced. Requests wait until Run is called. If fs is nil, call Use before Run.
-func Mount(ctx context.Context, point string, fs *vfs.FS, o Options) (_ *Server, err error) {
-	o.setDefaults()
-	last := findPreviousMount(point, o)
-	s := last.takeOver(point, fs, o)
-	waited := last.waited
+func Mount(ctx context.Context, point string, fs *vfs.FS, opts Options) (_ *Server, err error) {
+	opts.setDefaults()
+	previous := findPreviousMount(point, opts)
+	s := previous.takeOver(point, fs, opts)
+	waited := previous.waited
 	if s == nil {
-		defer last.close()
+		defer previous.close()
 		waited = 0
-		if s, err = mountAnew(point, last, fs, o); err != nil {
+		if s, err = mountAnew(point, previous, fs, opts); err != nil {
 			return nil, err
 		}
 	}
 
 	if os.Geteuid() == 0 && s.device != "" {
-		if err := s.raw.window.begin(s.device, o.Readahead); err != nil {
-			o.Log.Warn("the kernel reads ahead only 128 KiB", "err", err)
+		if err := s.raw.readahead.begin(s.device, opts.Readahead); err != nil {
+			opts.Log.Warn("the kernel reads ahead only 128 KiB", "err", err)
 		}
 	}
 
 	s.startGuard(ctx)
-	if o.Patience > 0 {
-		s.refuser = newRefuser(s.loop.device, o.Patience-waited, s.raw.ledger, o.Log)
+	if opts.Patience > 0 {
+		s.refuser = newRefuser(s.loop.device, opts.Patience-waited, s.raw.ledger, opts.Log)
 	}
 	return s, nil
 }
 
-func mountAnew(point string, last previousMount, fs *vfs.FS, o Options) (*Server, error) {
+func mountAnew(point string, previous previousMount, fs *vfs.FS, opts Options) (*Server, error) {
 	dead, err := mount.IsDead(point, Subtype)
 	if err != nil {
 		return nil, err
 	}
 	if !dead {
-		if err := mount.CheckPointOver(point, o.MayHide); err != nil {
+		if err := mount.CheckPointOver(point, opts.MayHide); err != nil {
 			return nil, err
 		}
 	}
 
 	root := os.Geteuid() == 0
-	fd, below, err := attach(point, dead, last.below, mount.AttachOptions{
-		Source: o.Source, Subtype: Subtype, AllowOther: o.AllowOther || root, MaxRead: requestBytes,
-	}, o.Log)
+	fd, below, err := attach(point, dead, previous.below, mount.AttachOptions{
+		Source: opts.Source, Subtype: Subtype, AllowOther: opts.AllowOther || root, MaxRead: requestBytesMax,
+	}, opts.Log)
 	if err != nil {
 		return nil, err
 	}
 
-	s := newServer(point, fd, fs, o)
-	s.below = below
+	s := newServer(point, fd, fs, opts)
+	s.coveredDir = below
 	terms, err := s.connect()
 	if err != nil {
 		s.closeUnused()
@@ -116,38 +116,39 @@ func mountAnew(point string, last previousMount, fs *vfs.FS, o Options) (*Server
 		return nil, fault.WrapKind("mount "+point, fault.Other, err)
 	}
 
-	if o.Holder != nil {
-		if err := s.giveToHolder(terms, last.ledger); err != nil {
-			o.Log.Warn("the mount will end with this daemon", "why", err)
+	if opts.Holder != nil {
+		if err := s.giveToHolder(terms, previous.ledger); err != nil {
+			opts.Log.Warn("the mount will end with this daemon", "why", err)
 		}
 	}
 	return s, nil
 }
 
 // newServer takes over the descriptor of a device that is mounted at point.
-func newServer(point string, device int, fs *vfs.FS, o Options) *Server {
-	s := &Server{point: point, o: o, raw: newRawFS(fs), dup: device, file: os.NewFile(uintptr(device), "/dev/fuse")}
+func newServer(point string, device int, fs *vfs.FS, opts Options) *Server {
+	s := &Server{point: point, opts: opts, raw: newRawFS(fs), deviceFD: device,
+		file: os.NewFile(uintptr(device), "/dev/fuse")}
 
 	s.notifier.device, _ = s.file.SyscallConn() // fails only for a nil file
-	s.raw.ids = o.IDs
-	s.raw.oldFiles = o.OldFiles
-	s.raw.squashes = o.Squash
+	s.raw.ids = opts.IDs
+	s.raw.allFilesOld = opts.OldFiles
+	s.raw.isSquashed = opts.Squash
 	s.caller.Point = point
-	s.caller.Program = o.Echo
+	s.caller.Program = opts.Echo
 	s.caller.Threads.Disconnected = s.hasEnded
 	s.raw.notifier = &s.notifier
 	s.raw.forgetName = s.InvalEntry
 	s.raw.forgetPages = func(ino meta.Ino) error { return s.invalInode(ino, 0, 0) }
 
 	s.kernel = mount.Device(device)
-	if o.link != nil {
-		s.kernel = o.link(s.kernel)
+	if opts.wrapConn != nil {
+		s.kernel = opts.wrapConn(s.kernel)
 	}
 
-	if at, err := mount.TopMountAt(point); err == nil && at != nil {
-		s.device = at.Device
+	if entry, err := mount.TopMountAt(point); err == nil && entry != nil {
+		s.device = entry.Device
 	}
-	s.raw.inner = mount.NewNestedMountFinder(point, s.device)
+	s.raw.nested = mount.NewNestedMountFinder(point, s.device)
 	return s
 }
 
@@ -157,25 +158,25 @@ func (s *Server) closeUnused() {
 		unix.Close(s.loop.device)
 	}
 	s.file.Close()
-	s.below.Close()
+	s.coveredDir.Close()
 }
 
 // openLoop prepares the loop, with a descriptor of its own.
 func (s *Server) openLoop() error {
-	device, err := mount.Device(s.dup).Clone()
+	device, err := mount.Device(s.deviceFD).Clone()
 	s.cloned = err == nil
 	if !s.cloned {
-		if device, err = unix.FcntlInt(uintptr(s.dup), unix.F_DUPFD_CLOEXEC, 0); err != nil {
+		if device, err = unix.FcntlInt(uintptr(s.deviceFD), unix.F_DUPFD_CLOEXEC, 0); err != nil {
 			return err
 		}
 	}
 
 	var answers fuse.RawFileSystem = s.raw
-	if s.o.Squash != nil {
-		answers = &rootSquashFS{s.raw, s.o.Squash}
+	if s.opts.Squash != nil {
+		answers = &rootSquashFS{s.raw, s.opts.Squash}
 	}
 	ended := sync.OnceFunc(func() { close(s.raw.disconnected) })
-	s.loop = newRequestLoop(device, fuse.NewProtocolServer(answers, s.options()), s.o.Log, ended)
+	s.loop = newRequestLoop(device, fuse.NewProtocolServer(answers, s.options()), s.opts.Log, ended)
 	s.loop.intercept = s.intercept
 	return nil
 }
@@ -212,23 +213,23 @@ func (s *Server) initialize(request [256]byte) (reply []byte, err error) {
 		return nil, fault.New("init", fault.Unsupported, "the kernel's protocol is %d.%d", in.Major, in.Minor)
 	}
 
-	s.minor = in.Minor
+	s.protocolMinor = in.Minor
 	s.raw.setxattrExt = in.Flags64()&fuse.CAP_SETXATTR_EXT != 0
 	s.raw.mapsDirect = in.Flags64()&fuse.CAP_DIRECT_IO_ALLOW_MMAP != 0
-	s.raw.cachesListings = dropsAtOpen(s.minor)
-	s.canExpire = !s.o.NoExpiry && s.minor >= expiryMinor
+	s.raw.cachesListings = dropsAtOpen(s.protocolMinor)
+	s.canExpire = !s.opts.NoExpiry && s.protocolMinor >= expiryMinor
 	return reply[:n], nil
 }
 
 // attach mounts a device at point. It replaces a dead mount if there is one.
 func attach(
-	point string, dead bool, covered *mount.CoveredDir, o mount.AttachOptions, log *slog.Logger,
+	point string, dead bool, covered *mount.CoveredDir, opts mount.AttachOptions, log *slog.Logger,
 ) (fd int, below *mount.CoveredDir, err error) {
 	if !dead {
-		return mount.Cover(point, o)
+		return mount.Cover(point, opts)
 	}
 	log.Info("replacing the mount of a dead daemon", "point", point)
-	fd, below, err = mount.Replace(point, covered, o)
+	fd, below, err = mount.Replace(point, covered, opts)
 	if problem, names := below.Problem(); problem != "" {
 		log.Error(problem, "files", names)
 	}
@@ -236,23 +237,23 @@ func attach(
 }
 
 // HiddenFiles is mount.CoveredDir.Problem for the directory below this mount.
-func (s *Server) HiddenFiles() (problem string, names []string) { return s.below.Problem() }
+func (s *Server) HiddenFiles() (problem string, names []string) { return s.coveredDir.Problem() }
 
 // startGuard starts the mount's guard. Without a guard, the kernel caches names and attributes only for the length of a
 // lease.
 func (s *Server) startGuard(ctx context.Context) {
-	if len(s.o.Guard) == 0 {
+	if len(s.opts.Guard) == 0 {
 		return
 	}
 
-	g, err := guard.New(guard.MountInfo{Device: s.dup, Point: s.point, Number: s.device, Names: s.canExpire,
-		Held: s.raw.ledger != nil}, s.o.Log, s.o.Guard...)
+	g, err := guard.New(guard.MountInfo{Device: s.deviceFD, Point: s.point, Number: s.device, Names: s.canExpire,
+		Held: s.raw.ledger != nil}, s.opts.Log, s.opts.Guard...)
 	if err != nil {
-		s.o.Log.Warn("the mount has no guard", "mount", s.point, "err", err)
+		s.opts.Log.Warn("the mount has no guard", "mount", s.point, "err", err)
 		return
 	}
 	if err := g.Begin(ctx); err != nil {
-		s.o.Log.Warn("the mount has no guard yet; trying again", "mount", s.point, "err", err)
+		s.opts.Log.Warn("the mount has no guard yet; trying again", "mount", s.point, "err", err)
 	}
 	s.guard = g
 	s.raw.listed = g.Listed()
@@ -267,9 +268,9 @@ func (s *Server) UseBarriers(g coherence.DirBarriers) { s.raw.gates = g }
 func (s *Server) options() *fuse.MountOptions {
 	return &fuse.MountOptions{
 		Name:              Subtype,
-		FsName:            s.o.Source,
-		MaxWrite:          requestBytes,
-		MaxBackground:     s.o.Background,
+		FsName:            s.opts.Source,
+		MaxWrite:          requestBytesMax,
+		MaxBackground:     s.opts.Background,
 		DisableSplice:     true, // bytes come from memory, so a pipe would only add cost
 		EnableLocks:       true,
 		ExtraCapabilities: extraCaps,
@@ -277,10 +278,10 @@ func (s *Server) options() *fuse.MountOptions {
 		EnableSymlinkCaching: true,
 		// Passthrough is never used, and would take one of the kernel's two levels of stacked file systems.
 		DisabledCapabilities: fuse.CAP_PASSTHROUGH,
-		Debug:                s.o.Debug,
-		Logger:               log.New(fuseLogWriter{s.o.Log}, "", 0),
+		Debug:                s.opts.Debug,
+		Logger:               log.New(fuseLogWriter{s.opts.Log}, "", 0),
 		PanicHandler: func(value any) fuse.Status {
-			mount.Crash(s.o.Log, value)
+			mount.Crash(s.opts.Log, value)
 			return fuse.EIO
 		},
 	}
@@ -299,10 +300,10 @@ func (l fuseLogWriter) Write(p []byte) (int, error) {
 func (s *Server) Run(ctx context.Context) error {
 	s.refuser.end()
 
-	looking, stop := context.WithCancel(context.WithoutCancel(ctx))
-	var looks sync.WaitGroup
+	watchCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
+	var watchers sync.WaitGroup
 	if s.raw.ledger.Inherited() {
-		s.resume(looking, &s.raw.forgetting)
+		s.resume(watchCtx, &s.raw.invalidations)
 	}
 	s.raw.fs.Locks().SetCloseDrain(s.loop.drainCloses)
 
@@ -311,16 +312,16 @@ func (s *Server) Run(ctx context.Context) error {
 		defer close(served)
 		s.loop.run()
 	}()
-	s.o.Holder.Serving()
-	looks.Go(func() { s.raw.calls.run(looking) })
-	looks.Go(func() { s.caller.Threads.Run(looking) })
+	s.opts.Holder.Serving()
+	watchers.Go(func() { s.raw.calls.run(watchCtx) })
+	watchers.Go(func() { s.caller.Threads.Run(watchCtx) })
 	defer s.caller.Close()
 
-	guarded, unguard := context.WithCancel(context.WithoutCancel(ctx))
-	defer unguard()
+	guardCtx, stopGuard := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopGuard()
 	var guards sync.WaitGroup
 	if s.guard != nil {
-		guards.Go(func() { s.guard.Run(guarded) })
+		guards.Go(func() { s.guard.Run(guardCtx) })
 	}
 
 	var err error
@@ -337,57 +338,57 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 
 	stop()
-	looks.Wait()
+	watchers.Wait()
 	if err == nil { // after an error, a notify may be blocked for ever
-		s.raw.forgetting.Wait()
+		s.raw.invalidations.Wait()
 	}
 
 	if !s.handedOver.Load() {
 		// Expire the names even if another process has ended the connection. That works on kernels before Linux 7.
 		s.forgetNames()
 		s.raw.ledger.Void()
-		s.o.Holder.Drop()
+		s.opts.Holder.Drop()
 	}
 
 	// The guard ends last, because it must cover the kernel's caches until the names are expired.
-	unguard()
+	stopGuard()
 	guards.Wait()
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.file.Close()
-	s.dup = -1
-	s.below.Close()
+	s.deviceFD = -1
+	s.coveredDir.Close()
 	return err
 }
 
 const (
-	busyWait  = 2 * time.Second // how long the mount may stay busy before the connection is cut
-	forceWait = 2 * time.Second // how long a cut connection may take to end
+	busyTimeout  = 2 * time.Second // how long the mount may stay busy before the connection is cut
+	abortTimeout = 2 * time.Second // how long a cut connection may take to end
 )
 
 // The names must be expired before the connection ends. Afterwards the kernel still answers from its cache, and from
 // Linux 7 on it refuses to expire the names.
 
-// unmountOrAbort unmounts. If programs stay inside for busyWait, it cuts the connection.
+// unmountOrAbort unmounts. If programs stay inside for busyTimeout, it cuts the connection.
 func (s *Server) unmountOrAbort(served <-chan struct{}) error {
-	s.raw.ending.Store(true)
+	s.raw.isEnding.Store(true)
 
-	try := time.NewTicker(50 * time.Millisecond)
-	defer try.Stop()
-	end := time.NewTimer(busyWait)
-	defer end.Stop()
+	retry := time.NewTicker(50 * time.Millisecond)
+	defer retry.Stop()
+	timeout := time.NewTimer(busyTimeout)
+	defer timeout.Stop()
 
 	for err := s.unmount(false); err != nil; err = s.unmount(false) {
 		select {
 		case <-served:
 			return nil
-		case <-try.C:
+		case <-retry.C:
 			continue
-		case <-end.C:
+		case <-timeout.C:
 		}
 
-		s.o.Log.Warn("cannot unmount; cutting the mount off", "point", s.point, "err", err)
+		s.opts.Log.Warn("cannot unmount; cutting the mount off", "point", s.point, "err", err)
 		if err := s.Unmount(); err != nil {
 			return err
 		}
@@ -410,7 +411,7 @@ func (s *Server) abort() {
 
 // awaitServed returns when the last request has been answered. The connection must have been cut before.
 func (s *Server) awaitServed(served <-chan struct{}) error {
-	t := time.NewTimer(forceWait)
+	t := time.NewTimer(abortTimeout)
 	defer t.Stop()
 	select {
 	case <-served:
@@ -434,7 +435,7 @@ func (s *Server) Unmount() error {
 // prepareEnd makes the kernel forget all names and cache no new ones. Call it before the connection ends.
 func (s *Server) prepareEnd() {
 	s.raw.ledger.Void()
-	s.raw.ending.Store(true)
+	s.raw.isEnding.Store(true)
 	time.Sleep(coherence.DeliverySlack) // replies with a validity may be in flight
 	s.forgetNames()
 }
@@ -451,14 +452,14 @@ func (s *Server) forgetNames() {
 		err = errors.Join(err, s.ExpireNames())
 	}
 	if err != nil {
-		s.o.Log.Warn("the kernel may answer names of the mount for some seconds after its end",
+		s.opts.Log.Warn("the kernel may answer names of the mount for some seconds after its end",
 			"mount", s.point, "err", err)
 	}
 }
 
 func (s *Server) unmount(force bool) error {
-	at, err := mount.TopMountAt(s.point)
-	if err != nil || at == nil || at.Device != s.device {
+	entry, err := mount.TopMountAt(s.point)
+	if err != nil || entry == nil || entry.Device != s.device {
 		return err
 	}
 	return mount.Detach(s.point, force)

@@ -18,11 +18,11 @@ import (
 // It spares the pages of mapped files, although they may keep the machine awake. A failed READ for a page fault kills
 // the program with SIGBUS (filemap_fault), and a failed WRITE of such a page loses its bytes.
 func (s *Server) EndWaits(before time.Time) (waiting int) {
-	all := s.raw.calls.all()
-	for _, c := range all {
+	requests := s.raw.calls.all()
+	for _, c := range requests {
 		switch {
 		case !c.began.Before(before) || c.mapped || c.judged.Swap(true):
-		case c.kind == opRead:
+		case c.opcode == opRead:
 			go func() { // a page fault may block the list of mappings until its request is answered
 				if !mayMap(c.thread, c.node) {
 					c.stop()
@@ -32,7 +32,7 @@ func (s *Server) EndWaits(before time.Time) (waiting int) {
 			c.stop()
 		}
 	}
-	return len(all)
+	return len(requests)
 }
 
 // mayMap is false if a thread has certainly not mapped a file. A READ does not tell whether a page fault has caused it.

@@ -71,7 +71,7 @@ os.posix_fadvise(f, 0, 0, os.POSIX_FADV_DONTNEED)
 		go func() { ended <- cmd.Run() }()
 		until(t, "the read", func() bool {
 			return slices.ContainsFunc(s.raw.calls.all(), func(c *requestCtx) bool {
-				return c.kind == opRead && !slices.Contains(before, c)
+				return c.opcode == opRead && !slices.Contains(before, c)
 			})
 		})
 		return ended

@@ -15,14 +15,14 @@ func (r *rawFS) Fallocate(_ <-chan struct{}, in *fuse.FallocateIn) fuse.Status {
 	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
 
-	what, known := map[uint32]vfs.FallocateMode{
+	mode, known := map[uint32]vfs.FallocateMode{
 		0:                         vfs.Allocate,
 		unix.FALLOC_FL_PUNCH_HOLE: vfs.Punch,
 		unix.FALLOC_FL_ZERO_RANGE: vfs.Zero,
 	}[in.Mode&^unix.FALLOC_FL_KEEP_SIZE]
-	keep := in.Mode&unix.FALLOC_FL_KEEP_SIZE != 0
+	keepSize := in.Mode&unix.FALLOC_FL_KEEP_SIZE != 0
 	switch {
-	case !known || (what == vfs.Punch && !keep):
+	case !known || (mode == vfs.Punch && !keepSize):
 		return fuse.Status(unix.EOPNOTSUPP)
 	case in.Offset > 1<<63-1 || in.Length > 1<<63-1:
 		return fuse.Status(unix.EFBIG)
@@ -30,12 +30,12 @@ func (r *rawFS) Fallocate(_ <-chan struct{}, in *fuse.FallocateIn) fuse.Status {
 
 	off := int64(in.Offset)
 	bytes := int64(in.Length)
-	if what != vfs.Allocate {
+	if mode != vfs.Allocate {
 		ctx.dropSplitPages(off, off+bytes)
 	}
 
-	err := r.fs.Fallocate(ctx, vfs.Handle(in.Fh), what, off, bytes, keep, in.Uid != 0)
-	if err == nil && what != vfs.Allocate {
+	err := r.fs.Fallocate(ctx, vfs.Handle(in.Fh), mode, off, bytes, keepSize, in.Uid != 0)
+	if err == nil && mode != vfs.Allocate {
 		r.fs.PagesDiscarded(ctx.node, off, off+bytes)
 	}
 	return r.status(err)

@@ -33,24 +33,24 @@ const (
 // in a directory that is not open to everybody.
 type rootSquashFS struct {
 	*rawFS
-	on func() bool // may change at any time
+	enabled func() bool // may change at any time
 }
 
 var _ fuse.RawFileSystem = (*rootSquashFS)(nil)
 
 // accessChecker is a request whose user is checked.
 type accessChecker struct {
-	fs     *vfs.FS
-	ctx    *requestCtx
-	who    acl.Subject
-	groups []uint32 // further groups of the program, once read
-	read   bool
+	fs         *vfs.FS
+	ctx        *requestCtx
+	subject    acl.Subject
+	groups     []uint32 // further groups of the program, once read
+	groupsRead bool
 }
 
 // newChecker begins the checks of a request, and makes its root nobody. It returns nil if nothing is squashed.
 func (s *rootSquashFS) newChecker(h *fuse.InHeader) *accessChecker {
 	unaliasRoot(h)
-	if !s.on() {
+	if !s.enabled() {
 		return nil
 	}
 
@@ -59,14 +59,14 @@ func (s *rootSquashFS) newChecker(h *fuse.InHeader) *accessChecker {
 		// root could have chosen any group
 		h.Uid = nobody
 		h.Gid = nobody
-		r.read = true
+		r.groupsRead = true
 	}
 	if h.Gid == 0 {
 		h.Gid = nobody
 	}
 
 	gid := h.Gid
-	r.who = acl.Subject{UID: s.ids.Users.Drive(h.Uid), In: func(g uint32) bool {
+	r.subject = acl.Subject{UID: s.ids.Users.Drive(h.Uid), In: func(g uint32) bool {
 		g = s.ids.Groups.Here(g)
 		return g != 0 && (g == gid || slices.Contains(r.extraGroups(), g))
 	}}
@@ -82,7 +82,7 @@ func (c *accessChecker) end() {
 
 // extraGroups returns the further groups of the program. Only few decisions depend on them.
 func (c *accessChecker) extraGroups() []uint32 {
-	if !c.read && c.ctx.thread != 0 {
+	if !c.groupsRead && c.ctx.thread != 0 {
 		// Without the file there are none.
 		text, _ := os.ReadFile("/proc/" + strconv.FormatUint(uint64(c.ctx.thread), 10) + "/status")
 		for line := range strings.Lines(string(text)) {
@@ -95,7 +95,7 @@ func (c *accessChecker) extraGroups() []uint32 {
 			}
 		}
 	}
-	c.read = true
+	c.groupsRead = true
 	return c.groups
 }
 
@@ -111,7 +111,7 @@ func (c *accessChecker) checkRights(ino uint64, want uint32) fuse.Status {
 		return fuse.OK
 	}
 	_, f, st := c.statAccess(ino)
-	if st.Ok() && !f.May(c.who, want) {
+	if st.Ok() && !f.May(c.subject, want) {
 		return fuse.EACCES
 	}
 	return st
@@ -123,7 +123,7 @@ func (c *accessChecker) checkOwner(ino uint64) fuse.Status {
 		return fuse.OK
 	}
 	i, _, st := c.statAccess(ino)
-	if st.Ok() && i.UID != c.who.UID {
+	if st.Ok() && i.UID != c.subject.UID {
 		return fuse.EPERM
 	}
 	return st
@@ -146,7 +146,7 @@ func (c *accessChecker) checkRemove(dir uint64, name string, move bool) fuse.Sta
 	}
 
 	d, _, st := c.statAccess(dir)
-	sticky := d.Mode&stickyBit != 0 && d.UID != c.who.UID
+	sticky := d.Mode&stickyBit != 0 && d.UID != c.subject.UID
 	if !st.Ok() || (!sticky && !move) {
 		return st
 	}
@@ -157,7 +157,7 @@ func (c *accessChecker) checkRemove(dir uint64, name string, move bool) fuse.Sta
 		return toStatus(err)
 	case e.Ino == 0:
 		return fuse.OK // the request itself fails, or the name is free
-	case sticky && e.UID != c.who.UID:
+	case sticky && e.UID != c.subject.UID:
 		return fuse.EPERM
 	case move && e.Type == meta.Dir: // its ".." changes
 		return c.checkRights(uint64(e.Ino), mayWrite)
@@ -362,8 +362,8 @@ func (c *accessChecker) checkSetAttr(in *fuse.SetAttrIn) fuse.Status {
 		return st
 	}
 
-	owner := i.UID == c.who.UID
-	if _, open := in.GetFh(); in.Valid&fuse.FATTR_SIZE != 0 && !open && !f.May(c.who, mayWrite) {
+	owner := i.UID == c.subject.UID
+	if _, open := in.GetFh(); in.Valid&fuse.FATTR_SIZE != 0 && !open && !f.May(c.subject, mayWrite) {
 		return fuse.EACCES
 	}
 
@@ -372,14 +372,14 @@ func (c *accessChecker) checkSetAttr(in *fuse.SetAttrIn) fuse.Status {
 	const now = fuse.FATTR_ATIME_NOW | fuse.FATTR_MTIME_NOW
 	switch {
 	case in.Valid&fuse.FATTR_UID != 0 && (!owner || uid != i.UID),
-		in.Valid&fuse.FATTR_GID != 0 && (!owner || (gid != i.GID && !c.who.In(gid))),
+		in.Valid&fuse.FATTR_GID != 0 && (!owner || (gid != i.GID && !c.subject.In(gid))),
 		in.Valid&fuse.FATTR_MODE != 0 && !owner:
 		return fuse.EPERM
 	case owner || in.Valid&(fuse.FATTR_ATIME|fuse.FATTR_MTIME) == 0 || in.Valid&fuse.FATTR_SIZE != 0:
 		return fuse.OK
 	case in.Valid&now == 0:
 		return fuse.EPERM
-	case !f.May(c.who, mayWrite):
+	case !f.May(c.subject, mayWrite):
 		return fuse.EACCES
 	}
 	return fuse.OK
@@ -398,11 +398,11 @@ func (c *accessChecker) checkXattr(ino uint64, name string, write bool) fuse.Sta
 		switch {
 		case !st.Ok():
 			return st
-		case i.Type == meta.Dir && i.Mode&stickyBit != 0 && i.UID != c.who.UID:
+		case i.Type == meta.Dir && i.Mode&stickyBit != 0 && i.UID != c.subject.UID:
 			return fuse.EPERM
-		case name == vfs.Layout: // the request itself asks for the owner
+		case name == vfs.LayoutXattr: // the request itself asks for the owner
 			return fuse.OK
-		case !f.May(c.who, mayWrite):
+		case !f.May(c.subject, mayWrite):
 			return fuse.EACCES
 		}
 		return fuse.OK

@@ -6,17 +6,17 @@ import (
 	"dfs/fs/mount"
 )
 
-// distantBytes is the kernel's own default for the window, which the mounts of ordinary users always have.
-const distantBytes = 128 << 10
+// distantReadahead is the kernel's own default for the window, which the mounts of ordinary users always have.
+const distantReadahead = 128 << 10
 
 // readaheadWindow chooses how far the kernel reads ahead in each open file. There is only a setting for the whole
 // mount, but the kernel copies it at the end of each open. Concurrent opens may get each other's window, which only
 // costs speed.
 type readaheadWindow struct {
-	mu      sync.Mutex
-	device  string // "": the setting cannot be changed
-	usual   int
-	distant bool // the setting is distantBytes
+	mu         sync.Mutex
+	device     string // "": the setting cannot be changed
+	usualBytes int
+	distant    bool // the setting is distantReadahead
 }
 
 // begin sets the usual window. Only root may.
@@ -26,7 +26,7 @@ func (w *readaheadWindow) begin(device string, usual int) error {
 	err := mount.SetReadahead(device, usual)
 	if err == nil {
 		w.device = device
-		w.usual = usual
+		w.usualBytes = usual
 	}
 	return err
 }
@@ -39,9 +39,9 @@ func (w *readaheadWindow) prepare(distant bool) {
 		return
 	}
 
-	bytes := w.usual
+	bytes := w.usualBytes
 	if distant {
-		bytes = min(bytes, distantBytes)
+		bytes = min(bytes, distantReadahead)
 	}
 	if mount.SetReadahead(w.device, bytes) == nil {
 		w.distant = distant

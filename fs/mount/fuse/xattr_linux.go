@@ -23,8 +23,8 @@ var xattrErrnos = map[fault.Kind]syscall.Errno{
 }
 
 func xattrStatus(err error) fuse.Status {
-	if no, ok := xattrErrnos[fault.KindOf(err)]; ok && err != nil {
-		return fuse.Status(no)
+	if errno, ok := xattrErrnos[fault.KindOf(err)]; ok && err != nil {
+		return fuse.Status(errno)
 	}
 	return toStatus(err)
 }
@@ -45,8 +45,8 @@ func (r *rawFS) GetXAttr(_ <-chan struct{}, h *fuse.InHeader, name string, dest 
 		defer r.fs.Refills(ctx.node).AboutToWrite(ctx.thread)
 	}
 
-	if asked, ok := strings.CutPrefix(name, spellingXattr); ok {
-		return r.answerSpelling(ctx, meta.Ino(h.NodeId), asked, dest)
+	if target, ok := strings.CutPrefix(name, spellingXattr); ok {
+		return r.answerSpelling(ctx, meta.Ino(h.NodeId), target, dest)
 	}
 
 	if meta.IsACL(name) { // the kernel caches it until a notify

@@ -23,11 +23,11 @@ import (
 )
 
 const (
-	startMax = 10 * time.Second       // until a new process must report that it works
-	pauseMin = 100 * time.Millisecond // before another process is started; doubled each time
-	pauseMax = time.Minute
-	calm     = time.Minute // after a process has worked for so long, the next pause is pauseMin again
-	whyMax   = 4096        // bytes of a process's last message
+	startTimeout   = 10 * time.Second       // until a new process must report that it works
+	pauseMin       = 100 * time.Millisecond // before another process is started; doubled each time
+	pauseMax       = time.Minute
+	stableAfter    = time.Minute // after a process has worked for so long, the next pause is pauseMin again
+	lastMessageMax = 4096        // bytes of a process's last message
 )
 
 // MountInfo describes the mount of a guard.
@@ -41,27 +41,27 @@ type MountInfo struct {
 
 // Guard keeps a guard process running for one mount.
 type Guard struct {
-	mount   MountInfo
-	program []string
-	log     *slog.Logger
-	shared  *os.File                // the memory behind the page; each process gets it
-	lease   *atomic.Int64           // in the page: the end of the lease, by CLOCK_BOOTTIME
-	listed  *mount.ListedDirSet     // in the page
-	marked  *mount.MarkedFileSet    // in the page
-	pid     atomic.Uint32           // of the working process; 0 if there is none
-	life    atomic.Pointer[os.File] // of the newest process, also while it starts
-	process *guardProcess           // the newest one; nil if there is none
+	mount      MountInfo
+	program    []string
+	log        *slog.Logger
+	shared     *os.File                // the memory behind the page; each process gets it
+	lease      *atomic.Int64           // in the page: the end of the lease, by CLOCK_BOOTTIME
+	listed     *mount.ListedDirSet     // in the page
+	marked     *mount.MarkedFileSet    // in the page
+	pid        atomic.Uint32           // of the working process; 0 if there is none
+	lifeSocket atomic.Pointer[os.File] // of the newest process, also while it starts
+	process    *guardProcess           // the newest one; nil if there is none
 }
 
 var _ coherence.Guard = (*Guard)(nil)
 
 // guardProcess is the daemon's view of a guard process.
 type guardProcess struct {
-	pid   uint32
-	life  *os.File // the daemon's end of a socket; the process ends when it is closed
-	began time.Time
-	gone  chan struct{} // closed when the process has ended
-	why   string        // its last message; read it only after gone is closed
+	pid         uint32
+	lifeSocket  *os.File // the daemon's end of a socket; the process ends when it is closed
+	began       time.Time
+	gone        chan struct{} // closed when the process has ended
+	lastMessage string        // its last message; read it only after gone is closed
 }
 
 // New returns a guard of m without a process. program is the command that calls Main. Call Begin, then Run.
@@ -71,7 +71,7 @@ func New(m MountInfo, log *slog.Logger, program ...string) (*Guard, error) {
 		return nil, fault.Wrap("prepare guard", err)
 	}
 
-	memory, err := unix.MemfdCreate(name, unix.MFD_CLOEXEC)
+	memory, err := unix.MemfdCreate(processName, unix.MFD_CLOEXEC)
 	if err != nil {
 		return nil, fault.Wrap("prepare guard", err)
 	}
@@ -81,7 +81,7 @@ func New(m MountInfo, log *slog.Logger, program ...string) (*Guard, error) {
 		return nil, fault.Wrap("prepare guard", errors.Join(err, shared.Close()))
 	}
 
-	copy(page[wardAt:listedAt], about)
+	copy(page[wardOffset:listedOffset], about)
 	return &Guard{
 		mount: m, program: program, log: log, shared: shared,
 		lease: leaseIn(page), listed: listedIn(page), marked: markedIn(page),
@@ -102,11 +102,11 @@ func leaseIn(page []byte) *atomic.Int64 {
 }
 
 func listedIn(page []byte) *mount.ListedDirSet {
-	return (*mount.ListedDirSet)(unsafe.Pointer(&page[listedAt]))
+	return (*mount.ListedDirSet)(unsafe.Pointer(&page[listedOffset]))
 }
 
 func markedIn(page []byte) *mount.MarkedFileSet {
-	return (*mount.MarkedFileSet)(unsafe.Pointer(&page[markedAt]))
+	return (*mount.MarkedFileSet)(unsafe.Pointer(&page[markedOffset]))
 }
 
 // Marked returns the set of files whose attributes the guard drops.
@@ -122,7 +122,7 @@ func (g *Guard) Watch(lease time.Duration) {
 	}
 	before := time.Duration(g.lease.Swap(int64(lease)))
 	if now, err := boottime(); err != nil || before < now {
-		wake(g.life.Load()) // without a lease the process sleeps
+		wake(g.lifeSocket.Load()) // without a lease the process sleeps
 	}
 }
 
@@ -153,7 +153,7 @@ func (g *Guard) Begin(ctx context.Context) error {
 func (g *Guard) Run(ctx context.Context) {
 	defer g.shared.Close()
 	pause := pauseMin
-	told := false
+	warned := false
 	for {
 		if p := g.process; p != nil {
 			select {
@@ -162,18 +162,18 @@ func (g *Guard) Run(ctx context.Context) {
 			}
 
 			g.pid.Store(0)
-			p.life.Close()
+			p.lifeSocket.Close()
 			g.process = nil
 			if ctx.Err() != nil || mount.Device(g.mount.Device).HasEnded() {
 				return
 			}
 
-			if time.Since(p.began) >= calm {
+			if time.Since(p.began) >= stableAfter {
 				pause = pauseMin
 			}
 			g.log.Warn("the guard of the mount ended; starting another",
-				"mount", g.mount.Point, "why", p.why, "in", pause)
-			told = true
+				"mount", g.mount.Point, "why", p.lastMessage, "in", pause)
+			warned = true
 		}
 
 		if !clock.Sleep(ctx, pause) {
@@ -184,10 +184,10 @@ func (g *Guard) Run(ctx context.Context) {
 		switch err := g.Begin(ctx); {
 		case err == nil:
 			g.log.Info("the mount has a guard again", "mount", g.mount.Point, "pid", g.process.pid)
-			told = false
-		case ctx.Err() == nil && !told:
+			warned = false
+		case ctx.Err() == nil && !warned:
 			g.log.Warn("cannot start a guard for the mount; trying again", "mount", g.mount.Point, "err", err)
-			told = true
+			warned = true
 		}
 	}
 }
@@ -201,8 +201,8 @@ func (g *Guard) launch(ctx context.Context) (*guardProcess, error) {
 
 	ours, theirs := os.NewFile(uintptr(pair[0]), "life"), os.NewFile(uintptr(pair[1]), "life")
 	defer theirs.Close()
-	p := &guardProcess{life: ours, began: time.Now(), gone: make(chan struct{})}
-	g.life.Store(ours)
+	p := &guardProcess{lifeSocket: ours, began: time.Now(), gone: make(chan struct{})}
+	g.lifeSocket.Store(ours)
 
 	if err := g.spawn(ctx, theirs); err != nil {
 		return nil, errors.Join(err, ours.Close())
@@ -216,10 +216,10 @@ func (g *Guard) launch(ctx context.Context) (*guardProcess, error) {
 
 	go func() { // ends with the process, or when life is closed
 		defer close(p.gone)
-		why, _ := io.ReadAll(io.LimitReader(ours, whyMax))
-		p.why = string(why)
-		if p.why == "" {
-			p.why = "killed, or crashed"
+		why, _ := io.ReadAll(io.LimitReader(ours, lastMessageMax))
+		p.lastMessage = string(why)
+		if p.lastMessage == "" {
+			p.lastMessage = "killed, or crashed"
 		}
 	}()
 	return p, nil
@@ -237,7 +237,7 @@ func (g *Guard) spawn(ctx context.Context, life *os.File) error {
 
 // awaitReady waits until a new process reports that it works, and returns its ID.
 func awaitReady(ctx context.Context, life *os.File) (pid uint32, err error) {
-	if err := life.SetReadDeadline(time.Now().Add(startMax)); err != nil {
+	if err := life.SetReadDeadline(time.Now().Add(startTimeout)); err != nil {
 		return 0, err
 	}
 	stop := context.AfterFunc(ctx, func() { _ = life.SetReadDeadline(time.Unix(1, 0)) })
@@ -252,7 +252,7 @@ func awaitReady(ctx context.Context, life *os.File) (pid uint32, err error) {
 // newCommand returns a command that passes on the guard's descriptors. The guard needs only one thread.
 func newCommand(ctx context.Context, program []string, files ...*os.File) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, program[0], program[1:]...)
-	cmd.Args[0] = name
+	cmd.Args[0] = processName
 	cmd.Env = []string{"GOMAXPROCS=1"}
 	cmd.Dir = "/"
 	cmd.ExtraFiles = files

@@ -30,16 +30,16 @@ const (
 )
 
 const (
-	wardAt     = 8    // offset of the ward in the page: JSON, followed by zeros
-	listedAt   = 8192 // offset of the mount.ListedDirSet; the ward's path has at most 4096 bytes
-	markedAt   = listedAt + 8*mount.ListedMax
-	pageBytes  = markedAt + 8*mount.MarkedMax
-	detached   = "--detached"           // argument of the second of the two processes that a start needs
-	name       = "dfs-guard"            // shown by ps
-	checkEvery = 500 * time.Millisecond // longest time between two checks of the daemon
-	lookAhead  = 200 * time.Millisecond // before an expiry, the first search for mounts inside the drive begins
-	restEvery  = 2 * time.Second        // checkEvery while the mount has no lease
-	stuckAfter = 2 * time.Second        // a killed daemon that still exists then cannot end by itself
+	wardOffset        = 8    // offset of the ward in the page: JSON, followed by zeros
+	listedOffset      = 8192 // offset of the mount.ListedDirSet; the ward's path has at most 4096 bytes
+	markedOffset      = listedOffset + 8*mount.ListedDirsMax
+	pageBytes         = markedOffset + 8*mount.MarkedFilesMax
+	detachedArg       = "--detached"           // argument of the second of the two processes that a start needs
+	processName       = "dfs-guard"            // shown by ps
+	checkInterval     = 500 * time.Millisecond // longest time between two checks of the daemon
+	searchLead        = 200 * time.Millisecond // before an expiry, the first search for mounts inside the drive begins
+	idleCheckInterval = 2 * time.Second        // checkInterval while the mount has no lease
+	stuckAfter        = 2 * time.Second        // a killed daemon that still exists then cannot end by itself
 )
 
 // guardedDaemon is the description of the daemon and its mount, which the process reads from the page.
@@ -78,13 +78,13 @@ func (d deviceConn) ExpireMarked() { _ = d.Device.ExpireMarked(d.marked) }
 func (d deviceConn) Abort() error { return mount.Abort(d.Point, d.Number) }
 
 // Nested answers false if the search takes so long that the names would expire too late.
-func (d deviceConn) Nested(within time.Duration) bool {
+func (d deviceConn) Nested(timeout time.Duration) bool {
 	found := make(chan bool, 1)
 	go func() { found <- mount.NewNestedMountFinder(d.Point, d.Number).SearchThrottled().Any }() // ends with the search
 	select {
 	case nested := <-found:
 		return nested
-	case <-time.After(within):
+	case <-time.After(timeout):
 		return false
 	}
 }
@@ -92,7 +92,7 @@ func (d deviceConn) Nested(within time.Duration) bool {
 // Main runs the guard process. args are the arguments after the program's name. It returns when the daemon or the
 // mount's connection has ended.
 func Main(args []string) error {
-	if len(args) == 0 || args[len(args)-1] != detached {
+	if len(args) == 0 || args[len(args)-1] != detachedArg {
 		return fault.Wrap("guard", detach(args))
 	}
 	err := runGuard()
@@ -106,7 +106,7 @@ func Main(args []string) error {
 // here.
 func detach(args []string) error {
 	files := []*os.File{os.NewFile(pageFD, "page"), os.NewFile(lifeFD, "life"), os.NewFile(deviceFD, "device")}
-	program := append(append([]string{"/proc/self/exe"}, args...), detached)
+	program := append(append([]string{"/proc/self/exe"}, args...), detachedArg)
 	return newCommand(context.Background(), program, files...).Start()
 }
 
@@ -117,11 +117,11 @@ func runGuard() error {
 	}
 
 	var w guardedDaemon
-	if err := json.Unmarshal(bytes.TrimRight(page[wardAt:listedAt], "\x00"), &w); err != nil {
+	if err := json.Unmarshal(bytes.TrimRight(page[wardOffset:listedOffset], "\x00"), &w); err != nil {
 		return fmt.Errorf("read the shared page: %w", err)
 	}
 
-	_ = os.WriteFile("/proc/self/comm", []byte(name), 0) // only for people who read ps
+	_ = os.WriteFile("/proc/self/comm", []byte(processName), 0) // only for people who read ps
 	// Stopping a service sends a signal to all its processes. The guard must end last.
 	signal.Ignore(unix.SIGTERM, unix.SIGINT, unix.SIGHUP)
 	if _, err := unix.Write(lifeFD, binary.NativeEndian.AppendUint32(nil, uint32(os.Getpid()))); err != nil {
@@ -137,53 +137,54 @@ func runGuard() error {
 func watch(lease *atomic.Int64, w guardedDaemon, life int, c fuseConn) error {
 	// The daemon may not have noticed a new mount inside the drive. The last moment is too short for a search on a busy
 	// machine, so a first one begins when a renewal is overdue.
-	var first, last, nested time.Duration // the leases for which the two searches ran, and for which one found a mount
-	var killed time.Duration              // when the daemon was first seen dying
-	var marked time.Duration              // the last lease after which ExpireMarked ran
-	for resting := false; ; {
+	// The leases for which the two searches ran, and for which one found a mount.
+	var earlySearchFor, lastSearchFor, nestedFor time.Duration
+	var killedAt time.Duration        // when the daemon was first seen dying
+	var marksExpiredFor time.Duration // the last lease after which ExpireMarked ran
+	for idle := false; ; {
 		now, err := boottime()
 		if err != nil {
 			return err
 		}
 
 		expire := false
-		wait := checkEvery
+		wait := checkInterval
 		if w.Names {
 			end := time.Duration(lease.Load())
 			expire, wait = coherence.NextGuardStep(now, end)
-			if !expire && now < end && first != end {
-				if wait <= lookAhead {
-					first = end
+			if !expire && now < end && earlySearchFor != end {
+				if wait <= searchLead {
+					earlySearchFor = end
 					if c.Nested(wait) {
-						nested = end
+						nestedFor = end
 					}
 					continue
 				}
-				wait -= lookAhead
+				wait -= searchLead
 			}
 
-			wait = min(wait, checkEvery)
+			wait = min(wait, checkInterval)
 			if !expire && now > end { // the daemon wakes this process for the next lease
-				wait = checkEvery
-				if resting {
-					wait = restEvery
+				wait = checkInterval
+				if idle {
+					wait = idleCheckInterval
 				}
 			}
 
-			if expire && nested != end && last != end {
-				last = end
+			if expire && nestedFor != end && lastSearchFor != end {
+				lastSearchFor = end
 				if c.Nested(coherence.GuardMargin / 3) {
-					nested = end
+					nestedFor = end
 				}
 			}
-			expire = expire && nested != end
+			expire = expire && nestedFor != end
 		}
 
 		// A killed daemon may be unable to end until its connection is aborted.
-		if killed == 0 && isDying(w.PID) {
-			killed = now
+		if killedAt == 0 && isDying(w.PID) {
+			killedAt = now
 		}
-		stuck := killed != 0 && (!w.Held || now-killed >= stuckAfter)
+		stuck := killedAt != 0 && (!w.Held || now-killedAt >= stuckAfter)
 		if w.Names && (expire || stuck) {
 			if err := c.ExpireNames(); errors.Is(err, mount.ErrEnded) {
 				return nil
@@ -192,8 +193,8 @@ func watch(lease *atomic.Int64, w guardedDaemon, life int, c fuseConn) error {
 			}
 		}
 
-		if end := time.Duration(lease.Load()); marked != end && (stuck || coherence.MustDropMarks(now, end)) {
-			marked = end
+		if end := time.Duration(lease.Load()); marksExpiredFor != end && (stuck || coherence.MustDropMarks(now, end)) {
+			marksExpiredFor = end
 			c.ExpireMarked()
 		}
 		if stuck {
@@ -204,7 +205,7 @@ func watch(lease *atomic.Int64, w guardedDaemon, life int, c fuseConn) error {
 		if err != nil {
 			return err
 		}
-		resting = !woken
+		idle = !woken
 		if ended {
 			// A held mount lives on, and so must the mounts inside it. Without a lease no name is cached for long.
 			if w.Names && (!w.Held || (lease.Load() != 0 && !c.Nested(coherence.GuardMargin))) {

@@ -108,8 +108,8 @@ func TestGuardEndsWithTheConnection(t *testing.T) {
 func TestALeaseAfterAPauseWakesTheGuard(t *testing.T) {
 	daemon, guard := life(t)
 	g := &Guard{lease: new(atomic.Int64)}
-	g.life.Store(os.NewFile(uintptr(daemon), "life"))
-	defer g.life.Load().Close()
+	g.lifeSocket.Store(os.NewFile(uintptr(daemon), "life"))
+	defer g.lifeSocket.Load().Close()
 	now := clock.Boot()
 	for i, c := range []struct {
 		lease time.Duration
@@ -132,8 +132,8 @@ func TestGuardExpiresTheListingsOfOpenDirectories(t *testing.T) {
 	kernel := os.NewFile(uintptr(pair[1]), "kernel")
 	defer kernel.Close()
 	g, stop := start(t, MountInfo{Device: pair[0], Names: true})
-	const open = mount.ListedMax - 1
-	closed := g.Listed().Add(open + mount.ListedMax)
+	const open = mount.ListedDirsMax - 1
+	closed := g.Listed().Add(open + mount.ListedDirsMax)
 	g.Listed().Add(open)
 	closed.Store(0)
 	stop()

@@ -14,26 +14,26 @@ import (
 	"dfs/net/fault"
 )
 
-// variable tells a daemon the descriptor of its line.
-const variable = "DFS_HOLDER"
+// socketEnvVar tells a daemon the descriptor of its line.
+const socketEnvVar = "DFS_HOLDER"
 
 // Holder holds the mount of one peer. It is safe for concurrent use.
 type Holder struct {
-	patience time.Duration
-	log      *slog.Logger
+	timeout time.Duration
+	log     *slog.Logger
 
-	mu       sync.Mutex
-	mount    *HeldMount   // nil: there is none
-	ended    *HeldMount   // the last one, while there is none
-	dropped  bool         // see Dropped
-	unserved time.Time    // since when nobody answers its requests; zero: a daemon does
-	taken    bool         // the present daemon has it, and limits the wait of programs itself
-	daemon   *controlConn // nil unless the present daemon has said hello
+	mu            sync.Mutex
+	mount         *HeldMount   // nil: there is none
+	endedMount    *HeldMount   // the last one, while there is none
+	dropped       bool         // see Dropped
+	unservedSince time.Time    // since when nobody answers its requests; zero: a daemon does
+	taken         bool         // the present daemon has it, and limits the wait of programs itself
+	daemon        *controlConn // nil unless the present daemon has said hello
 }
 
 // New returns a Holder. Programs wait for the next daemon for patience at most.
-func New(patience time.Duration, log *slog.Logger) *Holder {
-	return &Holder{patience: patience, log: log}
+func New(timeout time.Duration, log *slog.Logger) *Holder {
+	return &Holder{timeout: timeout, log: log}
 }
 
 // Connect gives a daemon its line. The caller must call ended when cmd has ended or has failed to start.
@@ -45,7 +45,7 @@ func (h *Holder) Connect(cmd *exec.Cmd) (ended func()) {
 		return func() {}
 	}
 
-	cmd.Env = append(cmd.Environ(), fmt.Sprint(variable, "=", 3+len(cmd.ExtraFiles)))
+	cmd.Env = append(cmd.Environ(), fmt.Sprint(socketEnvVar, "=", 3+len(cmd.ExtraFiles)))
 	cmd.ExtraFiles = append(cmd.ExtraFiles, theirs)
 	var running sync.WaitGroup
 	running.Go(func() { l.run(func(m message) { h.handleRequest(l, m) }) })
@@ -84,23 +84,23 @@ func (h *Holder) handleRequest(l *controlConn, m message) {
 
 	var reply message
 	switch m.Ask {
-	case askHello:
+	case requestHello:
 		h.daemon = l
-	case askTake:
+	case requestTake:
 		reply.mount = h.mount
-		reply.Waited = time.Since(h.unserved)
+		reply.Waited = time.Since(h.unservedSince)
 		h.taken = true
-	case askEnded:
-		reply.mount = h.ended
-	case askDrop:
+	case requestEnded:
+		reply.mount = h.endedMount
+	case requestDrop:
 		h.dropLocked()
-	case askHold:
+	case requestHold:
 		h.dropLocked()
-		h.ended.Close()
+		h.endedMount.Close()
 		h.mount = m.mount
-		h.ended = nil
-	case askServing:
-		h.unserved = time.Time{}
+		h.endedMount = nil
+	case requestServing:
+		h.unservedSince = time.Time{}
 	default:
 		reply = unknownRequestReply(m)
 	}
@@ -112,20 +112,20 @@ func (h *Holder) handleRequest(l *controlConn, m message) {
 // awaitDaemonLocked drops the mount unless a daemon takes it in time. Daemons that die before they serve do not extend
 // that time.
 func (h *Holder) awaitDaemonLocked() {
-	if h.unserved.IsZero() {
-		h.unserved = time.Now()
+	if h.unservedSince.IsZero() {
+		h.unservedSince = time.Now()
 	}
 
-	since := h.unserved
-	time.AfterFunc(h.patience-time.Since(since), func() {
+	since := h.unservedSince
+	time.AfterFunc(h.timeout-time.Since(since), func() {
 		h.mu.Lock()
-		late := h.mount != nil && !h.taken && h.unserved.Equal(since)
-		if late {
+		timedOut := h.mount != nil && !h.taken && h.unservedSince.Equal(since)
+		if timedOut {
 			h.dropLocked()
 		}
 		h.mu.Unlock()
-		if late {
-			h.log.Error("no daemon has taken the mount over; its programs get errors", "after", h.patience)
+		if timedOut {
+			h.log.Error("no daemon has taken the mount over; its programs get errors", "after", h.timeout)
 		}
 	})
 }
@@ -140,11 +140,11 @@ func (h *Holder) Drop() {
 func (h *Holder) dropLocked() {
 	if m := h.mount; m != nil {
 		unix.Close(m.Device)
-		h.ended = &HeldMount{Ledger: m.Ledger, Below: m.Below}
+		h.endedMount = &HeldMount{Ledger: m.Ledger, Below: m.Below}
 		h.dropped = true
 	}
 	h.mount = nil
-	h.unserved = time.Time{}
+	h.unservedSince = time.Time{}
 }
 
 // Dropped reports whether any mount has ended in the hands of this Holder.
@@ -181,14 +181,14 @@ func (h *Holder) Adopt(m *HeldMount) {
 }
 
 // PrepareHandOver calls that method of the Daemon.
-func (h *Holder) PrepareHandOver() error { return h.requestDaemon(askPrepare) }
+func (h *Holder) PrepareHandOver() error { return h.requestDaemon(requestPrepare) }
 
 // HandOver calls that method of the Daemon.
-func (h *Holder) HandOver() error { return h.requestDaemon(askHandOver) }
+func (h *Holder) HandOver() error { return h.requestDaemon(requestHandOver) }
 
 var errStarting = fault.New("reload", fault.Busy, "the daemon is still opening its data")
 
-func (h *Holder) requestDaemon(what string) error {
+func (h *Holder) requestDaemon(request string) error {
 	h.mu.Lock()
 	l := h.daemon
 	h.mu.Unlock()
@@ -196,6 +196,6 @@ func (h *Holder) requestDaemon(what string) error {
 	if l == nil {
 		return errStarting
 	}
-	_, err := l.request(message{Ask: what})
+	_, err := l.request(message{Ask: request})
 	return err
 }

@@ -15,14 +15,14 @@ import (
 
 // Requests. The two sides may run different versions, and answer an unknown request with an error.
 const (
-	askHello    = "hello"     // to the holder: this daemon knows the protocol
-	askTake     = "take"      // the reply has the mount, if there is one
-	askEnded    = "ended"     // the reply has the mount that was dropped, if there is no newer one
-	askHold     = "hold"      // the request has a new mount
-	askDrop     = "drop"      // close the mount's device
-	askServing  = "serving"   // requests are answered again
-	askPrepare  = "prepare"   // to the daemon: Daemon.PrepareHandOver
-	askHandOver = "hand over" // Daemon.HandOver
+	requestHello    = "hello"     // to the holder: this daemon knows the protocol
+	requestTake     = "take"      // the reply has the mount, if there is one
+	requestEnded    = "ended"     // the reply has the mount that was dropped, if there is no newer one
+	requestHold     = "hold"      // the request has a new mount
+	requestDrop     = "drop"      // close the mount's device
+	requestServing  = "serving"   // requests are answered again
+	requestPrepare  = "prepare"   // to the daemon: Daemon.PrepareHandOver
+	requestHandOver = "hand over" // Daemon.HandOver
 )
 
 // message is a request, or the reply to one.
@@ -50,9 +50,9 @@ func unknownRequestReply(m message) message {
 
 // controlConn is one end of the socket between a holder and its daemon. Each side has at most one open request.
 type controlConn struct {
-	conn    *net.UnixConn
-	asking  sync.Mutex
-	replies chan message // closed when the other side has ended
+	conn      *net.UnixConn
+	requestMu sync.Mutex
+	replies   chan message // closed when the other side has ended
 }
 
 // newControlConn takes over a socket.
@@ -135,8 +135,8 @@ func (c *controlConn) send(m message) {
 
 // request sends a request and returns its reply.
 func (c *controlConn) request(m message) (message, error) {
-	c.asking.Lock()
-	defer c.asking.Unlock()
+	c.requestMu.Lock()
+	defer c.requestMu.Unlock()
 
 	c.send(m)
 	reply, ok := <-c.replies

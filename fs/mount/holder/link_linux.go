@@ -8,31 +8,31 @@ import (
 	"time"
 )
 
-// answerWithin limits each request to the Daemon.
-const answerWithin = 20 * time.Second
+// answerTimeout limits each request to the Daemon.
+const answerTimeout = 20 * time.Second
 
 // DaemonLink connects a daemon to its holder, for the life of the process. A nil DaemonLink is a holder that holds
 // nothing. If the holder ends, so does the daemon; so errors of the line are not reported.
 type DaemonLink struct {
-	line   *controlConn
+	conn   *controlConn
 	daemon atomic.Pointer[Daemon]
 }
 
 // Dial returns the link to the holder that has started this process, or nil.
 func Dial() *DaemonLink {
-	socket, err := strconv.Atoi(os.Getenv(variable))
+	socket, err := strconv.Atoi(os.Getenv(socketEnvVar))
 	if err != nil {
 		return nil
 	}
 
-	os.Unsetenv(variable)
+	os.Unsetenv(socketEnvVar)
 	l := &DaemonLink{}
-	l.line, err = newControlConn(socket)
+	l.conn, err = newControlConn(socket)
 	if err != nil {
 		return nil
 	}
-	go l.line.run(func(m message) { go func() { l.line.send(l.handleRequest(m)) }() })
-	l.request(askHello, nil)
+	go l.conn.run(func(m message) { go func() { l.conn.send(l.handleRequest(m)) }() })
+	l.request(requestHello, nil)
 	return l
 }
 
@@ -44,43 +44,43 @@ func (l *DaemonLink) SetDaemon(d Daemon) {
 }
 
 func (l *DaemonLink) handleRequest(m message) message {
-	ctx, cancel := context.WithTimeout(context.Background(), answerWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), answerTimeout)
 	defer cancel()
 	switch d := l.daemon.Load(); {
 	case d == nil:
 		return errorReply(errStarting)
-	case m.Ask == askPrepare:
+	case m.Ask == requestPrepare:
 		return errorReply((*d).PrepareHandOver(ctx))
-	case m.Ask == askHandOver:
+	case m.Ask == requestHandOver:
 		return errorReply((*d).HandOver(ctx))
 	}
 	return unknownRequestReply(m)
 }
 
-func (l *DaemonLink) request(what string, m *HeldMount) (reply message) {
+func (l *DaemonLink) request(kind string, m *HeldMount) (reply message) {
 	if l != nil {
-		reply, _ = l.line.request(message{Ask: what, mount: m})
+		reply, _ = l.conn.request(message{Ask: kind, mount: m})
 	}
 	return reply
 }
 
 // Holds reports whether the holder has a mount.
-func (l *DaemonLink) Holds() bool { return l.request(askHello, nil).Holds }
+func (l *DaemonLink) Holds() bool { return l.request(requestHello, nil).Holds }
 
 // Take returns copies of the held descriptors, or nil, and how long requests have been waiting.
 func (l *DaemonLink) Take() (m *HeldMount, waited time.Duration) {
-	reply := l.request(askTake, nil)
+	reply := l.request(requestTake, nil)
 	if reply.mount == nil {
-		reply = l.request(askEnded, nil)
+		reply = l.request(requestEnded, nil)
 	}
 	return reply.mount, reply.Waited
 }
 
 // Hold gives the holder copies of the descriptors of a new mount, and reports whether it has them.
-func (l *DaemonLink) Hold(m HeldMount) bool { return l.request(askHold, &m).Holds }
+func (l *DaemonLink) Hold(m HeldMount) bool { return l.request(requestHold, &m).Holds }
 
 // Drop makes the holder close the device.
-func (l *DaemonLink) Drop() { l.request(askDrop, nil) }
+func (l *DaemonLink) Drop() { l.request(requestDrop, nil) }
 
 // Serving reports that requests are answered.
-func (l *DaemonLink) Serving() { l.request(askServing, nil) }
+func (l *DaemonLink) Serving() { l.request(requestServing, nil) }

@@ -6,19 +6,19 @@ import "math/bits"
 // FLUSH or the WRITE of mapped pages, so this is the only trace of one that a dying daemon has read.
 type RequestInbox [64]byte
 
-const inboxes = 64 // the bits of Ledger.lent
+const inboxCount = 64 // the bits of Ledger.lentInboxes
 
 // BorrowInbox returns an empty inbox. If all are in use, it returns nil, and records that a request may leave no trace.
 // In both cases the caller must pass the loan to ReturnInbox.
 func (l *Ledger) BorrowInbox() (_ *RequestInbox, loan uint64) {
 	for l != nil {
-		lent := l.lent.Load()
+		lent := l.lentInboxes.Load()
 		i := bits.TrailingZeros64(^lent)
-		if i == inboxes {
+		if i == inboxCount {
 			l.reader.AddCount(1)
 			break
 		}
-		if l.lent.CompareAndSwap(lent, lent|1<<i) {
+		if l.lentInboxes.CompareAndSwap(lent, lent|1<<i) {
 			return &l.inboxes[i], 1 << i
 		}
 	}
@@ -33,7 +33,7 @@ func (l *Ledger) ReturnInbox(loan uint64) {
 		l.reader.AddCount(-1)
 	default:
 		clear(l.inboxes[bits.TrailingZeros64(loan)][:])
-		l.lent.And(^loan)
+		l.lentInboxes.And(^loan)
 	}
 }
 

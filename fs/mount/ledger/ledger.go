@@ -26,8 +26,8 @@ const formatEchoes = 2
 // Readable reports whether this version can continue a ledger of a format.
 func Readable(format int) bool { return format == Format || format == formatEchoes }
 
-// void is set in the stored format when the mount must end.
-const void = 1 << 63
+// voidBit is set in the stored format when the mount must end.
+const voidBit = 1 << 63
 
 // RecordKind is the kind of a record.
 type RecordKind uint8
@@ -127,21 +127,21 @@ type MountTerms struct {
 }
 
 type header struct {
-	format     atomic.Uint64
-	used       atomic.Uint64 // all later records are free
-	daemons    atomic.Uint64 // that have used the ledger before this one
-	namesUntil atomic.Int64
-	terms      MountTerms
-	inboxes    [inboxes]RequestInbox
+	format         atomic.Uint64
+	used           atomic.Uint64 // all later records are free
+	earlierDaemons atomic.Uint64 // that have used the ledger before this one
+	namesUntil     atomic.Int64
+	terms          MountTerms
+	inboxes        [inboxCount]RequestInbox
 }
 
 // Ledger is one daemon's access to a ledger. It is safe for concurrent use.
 type Ledger struct {
 	*header
-	records []Record
-	chunks  []byte
-	lent    atomic.Uint64 // the inboxes in use
-	reader  *Record       // of this daemon
+	records     []Record
+	chunks      []byte
+	lentInboxes atomic.Uint64 // the inboxes in use
+	reader      *Record       // of this daemon
 
 	mu         sync.Mutex
 	free       []*Record // among the used ones
@@ -179,17 +179,17 @@ func Open(memory []byte) *Ledger {
 	}
 
 	l := ledgerIn(memory)
-	if !Readable(int(l.format.Load()&^void)) || l.used.Load() > uint64(len(l.records)) {
+	if !Readable(int(l.format.Load()&^voidBit)) || l.used.Load() > uint64(len(l.records)) {
 		return nil
 	}
 
 	for r, e := range l.All(Reader) {
 		if e.ID >= l.FirstNumber() { // no daemon of 0.4.0 has followed it
-			r.id = l.FirstNumber() + numbersEach
+			r.id = l.FirstNumber() + numbersPerDaemon
 		}
 	}
 
-	l.daemons.Add(1)
+	l.earlierDaemons.Add(1)
 	l.findFreeChunks()
 	for r := range l.All(0) {
 		l.free = append(l.free, r)
@@ -203,12 +203,12 @@ func (l *Ledger) Terms() MountTerms { return l.terms }
 // Void keeps later daemons from taking the mount over.
 func (l *Ledger) Void() {
 	if l != nil {
-		l.format.Or(void)
+		l.format.Or(voidBit)
 	}
 }
 
 // Valid reports whether another daemon could take the mount over.
-func (l *Ledger) Valid() bool { return l != nil && l.format.Load()&void == 0 }
+func (l *Ledger) Valid() bool { return l != nil && l.format.Load()&voidBit == 0 }
 
 // RequireEchoes sets whether the next daemon must know the kind Echo. Call it before such a record is added.
 func (l *Ledger) RequireEchoes(on bool) {
@@ -217,7 +217,7 @@ func (l *Ledger) RequireEchoes(on bool) {
 		format = formatEchoes
 	}
 	for l != nil {
-		if old := l.format.Load(); l.format.CompareAndSwap(old, old&void|format) {
+		if old := l.format.Load(); l.format.CompareAndSwap(old, old&voidBit|format) {
 			return
 		}
 	}
@@ -226,15 +226,15 @@ func (l *Ledger) RequireEchoes(on bool) {
 // Inherited reports whether another daemon has used the ledger before.
 func (l *Ledger) Inherited() bool { return l.FirstNumber() > 0 }
 
-// numbersEach is the distance between the FirstNumbers of two daemons.
-const numbersEach = 1 << 44
+// numbersPerDaemon is the distance between the FirstNumbers of two daemons.
+const numbersPerDaemon = 1 << 44
 
 // FirstNumber returns the start of a counter whose values no earlier daemon of the mount has used.
 func (l *Ledger) FirstNumber() uint64 {
 	if l == nil {
 		return 0
 	}
-	return l.daemons.Load() * numbersEach
+	return l.earlierDaemons.Load() * numbersPerDaemon
 }
 
 // Add writes a record. If the ledger is full, it becomes void, and the result is nil.

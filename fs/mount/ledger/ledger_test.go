@@ -52,7 +52,7 @@ func TestInboxesAreLentOnce(t *testing.T) {
 		loans[inbox] = loan
 	}
 	l.ReturnInbox(loans[&l.inboxes[5]])
-	if again, _ := l.BorrowInbox(); len(loans) != inboxes || again != &l.inboxes[5] {
+	if again, _ := l.BorrowInbox(); len(loans) != inboxCount || again != &l.inboxes[5] {
 		t.Errorf("%d loans", len(loans))
 	}
 }

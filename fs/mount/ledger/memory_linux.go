@@ -26,7 +26,7 @@ func Create() (fd int, err error) {
 func FormatOf(fd int) int {
 	var word [8]byte
 	_, _ = unix.Pread(fd, word[:], 0)
-	return int(binary.NativeEndian.Uint64(word[:]) &^ void)
+	return int(binary.NativeEndian.Uint64(word[:]) &^ voidBit)
 }
 
 // Map maps that memory until unix.Munmap.

@@ -6,8 +6,8 @@ import (
 )
 
 const (
-	chunkBytes = 16 << 10
-	chunkShare = 16 // chunks are the last sixteenth of a ledger: 40 MiB, or 2.5 MiB with 32-bit addresses
+	chunkBytes   = 16 << 10
+	chunkDivisor = 16 // chunks are the last sixteenth of a ledger: 40 MiB, or 2.5 MiB with 32-bit addresses
 )
 
 // Spool is a series of bytes in a ledger that belongs to a file. The zero value is empty. It is not safe for concurrent
@@ -21,8 +21,8 @@ type Spool struct {
 func (s *Spool) Len() int { return s.bytes }
 
 func splitChunks(memory []byte) (rest, chunks []byte) {
-	at := len(memory) - len(memory)/chunkShare/chunkBytes*chunkBytes
-	return memory[:at], memory[at:]
+	split := len(memory) - len(memory)/chunkDivisor/chunkBytes*chunkBytes
+	return memory[:split], memory[split:]
 }
 
 func (l *Ledger) findFreeChunks() {
@@ -54,14 +54,14 @@ func (l *Ledger) chunkOf(r *Record) []byte { return l.chunks[r.end*chunkBytes:][
 // with the beginning of p.
 func (l *Ledger) Append(s *Spool, ino uint64, p []byte) bool {
 	for len(p) > 0 {
-		at := s.bytes % chunkBytes
-		if at == 0 && !l.addPart(s, ino) {
+		off := s.bytes % chunkBytes
+		if off == 0 && !l.addPart(s, ino) {
 			return false
 		}
 
 		r := s.parts[len(s.parts)-1]
-		n := copy(l.chunkOf(r)[at:], p)
-		r.SetCount(uint64(at + n))
+		n := copy(l.chunkOf(r)[off:], p)
+		r.SetCount(uint64(off + n))
 		s.bytes = s.bytes + n
 		p = p[n:]
 	}

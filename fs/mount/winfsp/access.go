@@ -14,15 +14,15 @@ import (
 
 // securityDescriptor returns the security descriptor of every file, in SDDL. Full access includes the right to start
 // programs.
-func (o *Options) securityDescriptor() string {
+func (opts *Options) securityDescriptor() string {
 	const system, administrators, loggedIn = "SY", "BA", "AU"
 	owner := administrators
-	if len(o.Users) > 0 {
-		owner = o.Users[0]
+	if len(opts.Users) > 0 {
+		owner = opts.Users[0]
 	}
 
-	allowed := append([]string{system, administrators}, o.Users...)
-	if o.AllowOther {
+	allowed := append([]string{system, administrators}, opts.Users...)
+	if opts.AllowOther {
 		allowed = append(allowed, loggedIn)
 	}
 
@@ -61,7 +61,7 @@ func (pf *pathFS) checkAccess(st *meta.Inode, need uint32) error {
 	if st.UID != 0 || have&need == need || !pf.isSquashed() {
 		return nil
 	}
-	return errRoots
+	return errOwnedByRoot
 }
 
 // checkReadOpen checks an open for reading. The person needs no right for one that does not ask for the contents.
@@ -73,7 +73,7 @@ func (pf *pathFS) checkReadOpen(st *meta.Inode) (unreadable bool, err error) {
 	return false, err
 }
 
-var errRoots = fault.New("access", fault.Permission, "the file belongs to root, and this peer is no admin")
+var errOwnedByRoot = fault.New("access", fault.Permission, "the file belongs to root, and this peer is no admin")
 
 // checkDeletable returns why a file cannot be deleted now, or nil.
 func (pf *pathFS) checkDeletable(path string) error {
@@ -92,7 +92,7 @@ func (pf *pathFS) checkDeletable(path string) error {
 	case pf.person != nil:
 		return pf.checkNameChange(p)
 	case p.dir.UID == 0 && p.dir.Mode&sticky != 0 && p.node.UID == 0 && pf.isSquashed():
-		return errRoots
+		return errOwnedByRoot
 	}
 	return pf.checkAccess(&p.dir, mayWrite)
 }

@@ -13,7 +13,7 @@ import (
 // integration/wine tries these options with a stand-in for WinFsp.
 func TestArgumentsOnWindows(t *testing.T) {
 	const list = "D:P(A;;FA;;;SY)(A;;FA;;;BA)"
-	for want, o := range map[string]Options{
+	for want, opts := range map[string]Options{
 		"FileSecurity=O:BAG:BA" + list:                                  {},
 		"FileSecurity=O:S-1-5-21-7G:BA" + list + "(A;;FA;;;S-1-5-21-7)": {Users: []string{"S-1-5-21-7"}},
 		"FileSecurity=O:BAG:BA" + list + "(A;;FA;;;AU)":                 {AllowOther: true},
@@ -21,8 +21,8 @@ func TestArgumentsOnWindows(t *testing.T) {
 		"volname=a b":                                                   {Label: "a, b"},
 		"ThreadCount=64":                                                {},
 	} {
-		o.setDefaults()
-		if args := o.arguments(true); !slices.Contains(args, want) {
+		opts.setDefaults()
+		if args := opts.arguments(true); !slices.Contains(args, want) {
 			t.Errorf("no %s in %q", want, args)
 		}
 	}

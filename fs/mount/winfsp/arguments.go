@@ -9,14 +9,14 @@ import (
 	"strings"
 )
 
-func (o *Options) setDefaults() {
-	o.Source = cmp.Or(o.Source, "dfs")
-	o.Label = sanitizeLabel(o.Label)
-	if o.Label == "" {
-		o.Label = "dfs"
+func (opts *Options) setDefaults() {
+	opts.Source = cmp.Or(opts.Source, "dfs")
+	opts.Label = sanitizeLabel(opts.Label)
+	if opts.Label == "" {
+		opts.Label = "dfs"
 	}
-	o.Windows = o.Windows || runtime.GOOS == "windows"
-	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
+	opts.Windows = opts.Windows || runtime.GOOS == "windows"
+	opts.Log = cmp.Or(opts.Log, slog.New(slog.DiscardHandler))
 }
 
 // labelMax is the longest label of a volume.
@@ -33,14 +33,14 @@ func sanitizeLabel(s string) string {
 	return s[:min(len(s), labelMax)]
 }
 
-// threads is the number of requests that WinFsp passes on at once. Its default, 4 to 16, would let a few reads that
+// threadCount is the number of requests that WinFsp passes on at once. Its default, 4 to 16, would let a few reads that
 // wait for other peers stop all programs.
-const threads = 64
+const threadCount = 64
 
 // arguments returns the command line for cgofuse.
-func (o *Options) arguments(windows bool) []string {
+func (opts *Options) arguments(windows bool) []string {
 	if !windows {
-		source := strings.NewReplacer(`\`, `\\`, ",", `\,`).Replace(o.Source)
+		source := strings.NewReplacer(`\`, `\\`, ",", `\,`).Replace(opts.Source)
 		args := []string{"-o", "fsname=" + source, "-o", "subtype=dfs-libfuse", "-o", "default_permissions"}
 		if os.Geteuid() == 0 {
 			args = append(args, "-o", "allow_other")
@@ -49,11 +49,11 @@ func (o *Options) arguments(windows bool) []string {
 	}
 	return []string{
 		"-o", "uid=-1,gid=-1", // the drive's numbers mean nothing to Windows
-		"-o", "FileSecurity=" + o.securityDescriptor(),
-		"-o", "volname=" + o.Label,
-		"-o", fmt.Sprintf("VolumeSerialNumber=%x", o.Serial),
+		"-o", "FileSecurity=" + opts.securityDescriptor(),
+		"-o", "volname=" + opts.Label,
+		"-o", fmt.Sprintf("VolumeSerialNumber=%x", opts.Serial),
 		"-o", "ExactFileSystemName=NTFS", // with another name, no program can be started as administrator
-		"-o", fmt.Sprint("ThreadCount=", threads),
+		"-o", fmt.Sprint("ThreadCount=", threadCount),
 		"-o", "FileInfoTimeout=0", // the kernel caches nothing, not even bytes
 		"-o", "FlushOnCleanup=1", // CloseHandle waits for the flush; WinFsp before 2.2 ignores this option
 	}

@@ -30,10 +30,11 @@ func (pf *pathFS) normalizePath(path string, open bool) (string, error) {
 		}
 
 		name = pf.shownName(p.name)
-		if big := strings.Map(upper, name); big != name && p.node.Type == meta.Dir && (open || i < len(names)-1) {
+		if upperName := strings.Map(upper, name); upperName != name && p.node.Type == meta.Dir &&
+			(open || i < len(names)-1) {
 			// Windows builds further paths from this one, so it must not lead to another spelling's directory.
-			if twin, err := pf.resolveChild(above, big); err == nil && twin.node.Ino == p.node.Ino {
-				name = big
+			if twin, err := pf.resolveChild(above, upperName); err == nil && twin.node.Ino == p.node.Ino {
+				name = upperName
 			}
 		}
 		out += "/" + name

@@ -2,8 +2,8 @@ package winfsp
 
 import "syscall"
 
-// countedErrno returns the error that the metrics count for a result: one of mount.Failures, or another one, which is
-// not counted. On Windows an unreachable cluster has numbers of its own.
+// countedErrno returns the error that the metrics count for a result: one of mount.FailureErrnos, or another one, which
+// is not counted. On Windows an unreachable cluster has numbers of its own.
 func countedErrno(result int, windows bool) syscall.Errno {
 	if !windows {
 		return syscall.Errno(-result)

@@ -19,7 +19,8 @@ func TestFailuresOfTheDriveAreCounted(t *testing.T) {
 	} {
 		for _, windows := range []bool{runtime.GOOS == "windows", true} {
 			got := countedErrno(-errnoOf(kind, windows), windows)
-			if counted := slices.Contains(mount.Failures[:], got); counted != (want != 0) || (counted && got != want) {
+			if counted := slices.Contains(mount.FailureErrnos[:], got); counted != (want != 0) ||
+				(counted && got != want) {
 				t.Errorf("%v, Windows %v: %v, want %v", kind, windows, got, want)
 			}
 		}

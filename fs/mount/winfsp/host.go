@@ -18,10 +18,10 @@ import (
 type cgofuseHost struct {
 	fuse.FileSystemBase
 	*pathFS
-	up   func() // called before the first request
-	down func() // called after the last request
+	onInit    func() // called before the first request
+	onDestroy func() // called after the last request
 
-	asked atomic.Bool // a program's request has arrived
+	sawRequest atomic.Bool // a program's request has arrived
 }
 
 var (
@@ -49,19 +49,19 @@ func caller() vfs.Caller {
 // killPriv reports whether the current request must remove the setuid and setgid bits of the file it changes.
 func (h *cgofuseHost) killPriv() bool { return h.windows || caller().UID != 0 }
 
-func (h *cgofuseHost) Init()    { h.up() }
-func (h *cgofuseHost) Destroy() { h.down() }
+func (h *cgofuseHost) Init()    { h.onInit() }
+func (h *cgofuseHost) Destroy() { h.onDestroy() }
 
 // isProbe reports whether the current call is one of the questions that WinFsp asks before it creates the volume. Their
 // answers must not wait for the cluster: the peer reaches it only after the mount, and perhaps much later.
 func (h *cgofuseHost) isProbe() bool {
-	if runtime.GOOS != "windows" || h.asked.Load() {
+	if runtime.GOOS != "windows" || h.sawRequest.Load() {
 		return false
 	}
 	if currentRequest().kind == noRequest {
 		return true
 	}
-	h.asked.Store(true)
+	h.sawRequest.Store(true)
 	return false
 }
 
@@ -108,7 +108,7 @@ func (h *cgofuseHost) Getpath(path string, fh uint64) (int, string) {
 }
 
 func (h *cgofuseHost) Mknod(path string, mode uint32, dev uint64) int {
-	for typ, bits := range formats {
+	for typ, bits := range typeBits {
 		if bits == mode&fuse.S_IFMT && typ != meta.Dir && typ != meta.Symlink {
 			return errc(h.mknod(caller(), path, typ, mode, uint32(dev)))
 		}
@@ -315,8 +315,8 @@ func (h *cgofuseHost) Fsyncdir(_ string, _ bool, fh uint64) int {
 	return errc(h.fs.Fsyncdir(h.ctx, vfs.Handle(fh)))
 }
 
-// formats maps inode types to the type bits of a mode.
-var formats = map[meta.InodeType]uint32{
+// typeBits maps inode types to the type bits of a mode.
+var typeBits = map[meta.InodeType]uint32{
 	meta.File: fuse.S_IFREG, meta.Dir: fuse.S_IFDIR, meta.Symlink: fuse.S_IFLNK, meta.Fifo: fuse.S_IFIFO,
 	meta.Socket: fuse.S_IFSOCK, meta.CharDev: fuse.S_IFCHR, meta.BlockDev: fuse.S_IFBLK,
 }
@@ -334,7 +334,7 @@ const ioSize = 1 << 20 // the recommended size of reads and writes
 
 func (h *cgofuseHost) fillStat(out *fuse.Stat_t, st *meta.Inode) {
 	*out = fuse.Stat_t{
-		Ino: st.ShownIno(), Mode: formats[st.Type] | st.Mode&0o7777, Nlink: st.Nlink,
+		Ino: st.ShownIno(), Mode: typeBits[st.Type] | st.Mode&0o7777, Nlink: st.Nlink,
 		Uid: st.UID, Gid: st.GID, Rdev: uint64(st.Rdev),
 		Size: st.Size, Blocks: int64(st.Blocks), Blksize: ioSize,
 		Atim: toTimespec(st.Atime), Mtim: toTimespec(st.Mtime), Ctim: toTimespec(st.Ctime),

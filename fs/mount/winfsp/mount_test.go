@@ -58,7 +58,7 @@ func touch(t *testing.T, point string, fs *vfs.FS) {
 }
 
 // mounted mounts a new drive through libfuse for the length of a test.
-func mounted(t *testing.T, o Options) (*Server, *fstest.Drive) {
+func mounted(t *testing.T, opts Options) (*Server, *fstest.Drive) {
 	t.Helper()
 	mounttest.NeedFUSE(t)
 	point := filepath.Join(t.TempDir(), "drive")
@@ -66,7 +66,7 @@ func mounted(t *testing.T, o Options) (*Server, *fstest.Drive) {
 		t.Fatal(err)
 	}
 	d := fstest.NewDrive(t, vfs.Options{})
-	s, err := Mount(context.Background(), point, d.FS, o)
+	s, err := Mount(context.Background(), point, d.FS, opts)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -174,12 +174,12 @@ func TestLibfuseMountIsRefused(t *testing.T) {
 }
 
 func TestLibfuseArguments(t *testing.T) {
-	o := Options{Label: `my, drive: "a"/` + strings.Repeat("x", 40)}
-	o.setDefaults()
-	if want := "my drive a" + strings.Repeat("x", 22); o.Label != want {
-		t.Errorf("label %q, want %q", o.Label, want)
+	opts := Options{Label: `my, drive: "a"/` + strings.Repeat("x", 40)}
+	opts.setDefaults()
+	if want := "my drive a" + strings.Repeat("x", 22); opts.Label != want {
+		t.Errorf("label %q, want %q", opts.Label, want)
 	}
-	if args := o.arguments(true); !slices.Contains(args, "volname="+o.Label) ||
+	if args := opts.arguments(true); !slices.Contains(args, "volname="+opts.Label) ||
 		!slices.Contains(args, "FileInfoTimeout=0") {
 		t.Errorf("%q", args)
 	}

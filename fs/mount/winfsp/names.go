@@ -18,9 +18,9 @@ import (
 // other names alone.
 
 const (
-	private    = 0xf000
-	privateEnd = 0xf0ff
-	reserved   = `<>:"\|?*`
+	privateUseFirst = 0xf000
+	privateUseLast  = 0xf0ff
+	reservedChars   = `<>:"\|?*`
 )
 
 // toWindows returns the Windows name of a file on the drive.
@@ -31,8 +31,8 @@ func fromWindows(shown string) (name string, ok bool) {
 	b := make([]byte, 0, len(shown))
 	for i := 0; i < len(shown); {
 		r, n := utf8.DecodeRuneInString(shown[i:])
-		if private <= r && r <= privateEnd {
-			b = append(b, byte(r-private))
+		if privateUseFirst <= r && r <= privateUseLast {
+			b = append(b, byte(r-privateUseFirst))
 		} else {
 			b = append(b, shown[i:i+n]...)
 		}
@@ -48,9 +48,9 @@ func fromWindows(shown string) (name string, ok bool) {
 	return name, escape(shown, false) == toWindows(name)
 }
 
-// escape replaces characters that Windows does not allow. If the flag "own" is set, it also replaces characters from
-// U+F000 to U+F0FF.
-func escape(s string, own bool) string {
+// escape replaces characters that Windows does not allow. If the flag "escapePrivate" is set, it also replaces
+// characters from U+F000 to U+F0FF.
+func escape(s string, escapePrivate bool) string {
 	if isPlainName(s) {
 		return s
 	}
@@ -61,12 +61,12 @@ func escape(s string, own bool) string {
 	for i := 0; i < len(s); {
 		r, n := utf8.DecodeRuneInString(s[i:])
 		switch {
-		case r == utf8.RuneError && n == 1, own && private <= r && r <= privateEnd:
+		case r == utf8.RuneError && n == 1, escapePrivate && privateUseFirst <= r && r <= privateUseLast:
 			for _, c := range []byte(s[i : i+n]) {
-				b.WriteRune(private + rune(c))
+				b.WriteRune(privateUseFirst + rune(c))
 			}
-		case r < ' ' || strings.ContainsRune(reserved, r), i == last && (r == '.' || r == ' '), i == 0 && dev:
-			b.WriteRune(private + r)
+		case r < ' ' || strings.ContainsRune(reservedChars, r), i == last && (r == '.' || r == ' '), i == 0 && dev:
+			b.WriteRune(privateUseFirst + r)
 		default:
 			b.WriteRune(r)
 		}
@@ -88,8 +88,8 @@ func isPlainName(s string) bool {
 	return s != "" && s[len(s)-1] != '.' && !isDeviceName(s)
 }
 
-// devices are names that Windows reserves in every directory.
-var devices = map[string]bool{
+// deviceNames are names that Windows reserves in every directory.
+var deviceNames = map[string]bool{
 	"con": true, "prn": true, "aux": true, "nul": true, "conin$": true, "conout$": true,
 }
 
@@ -106,7 +106,7 @@ func isDeviceName(name string) bool {
 	}
 
 	stem = strings.ToLower(stem)
-	if devices[stem] {
+	if deviceNames[stem] {
 		return true
 	}
 

@@ -96,8 +96,8 @@ func FuzzNames(f *testing.F) {
 		}
 		// WinFsp restores reserved and control characters.
 		winfsp := strings.Map(func(r rune) rune {
-			if c := r - private; private <= r && r <= privateEnd &&
-				((0 < c && c < ' ') || (c < 0x80 && c > 0 && strings.ContainsRune(reserved, c))) {
+			if c := r - privateUseFirst; privateUseFirst <= r && r <= privateUseLast &&
+				((0 < c && c < ' ') || (c < 0x80 && c > 0 && strings.ContainsRune(reservedChars, c))) {
 				return c
 			}
 			return r

@@ -13,8 +13,8 @@ import (
 // then, or the inode forgotten. Then a program looks in vain, or sees the change when it next looks. Nothing waits for
 // these notifications, and nothing relies on them.
 
-// seenMax is the size of one generation of remembered paths; there are at most two.
-const seenMax = 4096
+// pathCacheMax is the size of one generation of remembered paths; there are at most two.
+const pathCacheMax = 4096
 
 // pathCache remembers the paths of inodes. It is safe for concurrent use.
 type pathCache struct {
@@ -53,7 +53,7 @@ func (c *pathCache) unpin(ino meta.Ino) {
 func (c *pathCache) add(ino meta.Ino, path string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.new) >= seenMax {
+	if len(c.new) >= pathCacheMax {
 		c.old, c.new = c.new, map[meta.Ino]string{}
 	}
 	c.new[ino] = path
@@ -88,11 +88,11 @@ func (c *pathCache) len() int {
 type eventKind uint8
 
 const (
-	changed eventKind = iota
-	fileMade
-	dirMade
-	fileGone
-	dirGone
+	eventChanged eventKind = iota
+	eventFileCreated
+	eventDirCreated
+	eventFileRemoved
+	eventDirRemoved
 )
 
 // changeEvent is a change of an inode's attributes, or of a name in a directory.
@@ -108,11 +108,11 @@ const eventsMax = 1024
 type changeNotifier struct {
 	tree   *pathFS
 	events chan changeEvent
-	tell   func(path string, what eventKind)
+	notify func(path string, what eventKind)
 }
 
-func newChangeNotifier(t *pathFS, tell func(string, eventKind)) *changeNotifier {
-	return &changeNotifier{tree: t, events: make(chan changeEvent, eventsMax), tell: tell}
+func newChangeNotifier(t *pathFS, notify func(string, eventKind)) *changeNotifier {
+	return &changeNotifier{tree: t, events: make(chan changeEvent, eventsMax), notify: notify}
 }
 
 // enqueueChange queues the events of a change.
@@ -127,7 +127,7 @@ func (cn *changeNotifier) enqueueChange(c *meta.Change) {
 
 // enqueue queues an event, or drops it if its path is unknown or the queue is full. It never blocks.
 func (cn *changeNotifier) enqueue(e changeEvent) {
-	if _, known := cn.tree.seen.path(e.ino); !known {
+	if _, known := cn.tree.paths.path(e.ino); !known {
 		return
 	}
 	select {
@@ -149,29 +149,29 @@ func (cn *changeNotifier) run(ctx context.Context) {
 }
 
 func (cn *changeNotifier) handle(ctx context.Context, e changeEvent) {
-	at, ok := cn.tree.seen.path(e.ino)
+	target, ok := cn.tree.paths.path(e.ino)
 	if !ok {
 		return
 	}
 
 	if e.name == "" {
-		cn.tell(at, changed)
+		cn.notify(target, eventChanged)
 		return
 	}
 	if cn.tree.checkList(e.ino) != nil { // a watcher of a directory above would learn the name
 		return
 	}
 
-	at = path.Join(at, cn.tree.shownName(e.name))
-	now, err := cn.tree.fs.Lookup(ctx, e.ino, e.name, nil)
+	target = path.Join(target, cn.tree.shownName(e.name))
+	entry, err := cn.tree.fs.Lookup(ctx, e.ino, e.name, nil)
 	switch {
 	case err != nil:
-	case now.Inode.Ino == 0: // the type of the deleted file is unknown
-		cn.tell(at, fileGone)
-		cn.tell(at, dirGone)
-	case now.Inode.Type == meta.Dir:
-		cn.tell(at, dirMade)
+	case entry.Inode.Ino == 0: // the type of the deleted file is unknown
+		cn.notify(target, eventFileRemoved)
+		cn.notify(target, eventDirRemoved)
+	case entry.Inode.Type == meta.Dir:
+		cn.notify(target, eventDirCreated)
 	default:
-		cn.tell(at, fileMade)
+		cn.notify(target, eventFileCreated)
 	}
 }

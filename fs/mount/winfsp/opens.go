@@ -14,9 +14,9 @@ import (
 
 // openFile is an open file or directory.
 type openFile struct {
-	ino   meta.Ino
-	path  string // as in the request that opened it
-	shown string
+	ino       meta.Ino
+	path      string // as in the request that opened it
+	shownPath string
 
 	handleLimits
 
@@ -32,8 +32,8 @@ type handleLimits struct {
 
 // addOpenFile records the handle of the file at p, which was asked for as path.
 func (pf *pathFS) addOpenFile(h vfs.Handle, path string, p resolvedPath, l handleLimits) uint64 {
-	f := &openFile{ino: p.node.Ino, path: path, shown: p.shown, handleLimits: l, dir: p.dir.Ino, name: p.name}
-	pf.seen.pin(f.ino, f.shown)
+	f := &openFile{ino: p.node.Ino, path: path, shownPath: p.shownPath, handleLimits: l, dir: p.dir.Ino, name: p.name}
+	pf.paths.pin(f.ino, f.shownPath)
 	if p.node.Type == meta.File && !l.readOnly {
 		pf.written.put(f.ino, true)
 	}
@@ -54,7 +54,7 @@ func (pf *pathFS) release(fh uint64) {
 		if len(pf.byPath[f.path]) == 0 {
 			delete(pf.byPath, f.path)
 		}
-		pf.seen.unpin(f.ino)
+		pf.paths.unpin(f.ino)
 	}
 	pf.mu.Unlock()
 	pf.fs.Release(vfs.Handle(fh))

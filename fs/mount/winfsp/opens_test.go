@@ -40,8 +40,8 @@ func TestRequestsByPathFollowTheOpenFile(t *testing.T) {
 	f.want("two files were opened under the path", f.setFlags("/a", 0), fault.Stale)
 	f.release(fh)
 	f.release(second)
-	if len(f.byPath)+len(f.seen.pins) != 0 {
-		t.Errorf("left behind: %v, %v", f.byPath, f.seen.pins)
+	if len(f.byPath)+len(f.paths.pins) != 0 {
+		t.Errorf("left behind: %v, %v", f.byPath, f.paths.pins)
 	}
 }
 
@@ -54,13 +54,13 @@ func TestPathsOfWatchedDirectoriesAreKept(t *testing.T) {
 	f.ok("opendir", err)
 	defer f.release(fh)
 	f.names("/dir")
-	if got, _ := f.seen.path(other.attrs("/Dir/File").Ino); got != "/Dir/File" {
+	if got, _ := f.paths.path(other.attrs("/Dir/File").Ino); got != "/Dir/File" {
 		t.Errorf("a listed file is at %q", got)
 	}
-	for i := range 2 * seenMax {
-		f.seen.add(meta.Ino(1<<40+i), fmt.Sprint(i))
+	for i := range 2 * pathCacheMax {
+		f.paths.add(meta.Ino(1<<40+i), fmt.Sprint(i))
 	}
-	if got, _ := f.seen.path(other.attrs("/Dir").Ino); got != "/Dir" {
+	if got, _ := f.paths.path(other.attrs("/Dir").Ino); got != "/Dir" {
 		t.Errorf("an open directory is at %q", got)
 	}
 }

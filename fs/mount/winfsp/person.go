@@ -58,8 +58,8 @@ func (pf *pathFS) checkPersonByIno(ino meta.Ino, need uint32) error {
 func (pf *pathFS) checkList(dir meta.Ino) error {
 	err := pf.checkPersonByIno(dir, mayRead)
 	for pf.person != nil && err == nil && dir != meta.Root {
-		above, failed := pf.fs.Parent(pf.ctx, dir)
-		if failed != nil || above == dir {
+		above, parentErr := pf.fs.Parent(pf.ctx, dir)
+		if parentErr != nil || above == dir {
 			return errDenied
 		}
 		dir, err = above, pf.checkPersonByIno(above, mayEnter)

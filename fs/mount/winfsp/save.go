@@ -18,8 +18,8 @@ import (
 // owner, the mode and the ACL, so the adapter does.
 
 const (
-	saveTime  = 15 * time.Second // a file that is created this long after a document has left is not its new version
-	recentMax = 4096
+	saveWindow = 15 * time.Second // a file that is created this long after a document has left is not its new version
+	recentMax  = 4096
 )
 
 // recentMap is a map that keeps its last recentMax entries, and at most twice as many. It is safe for concurrent use.
@@ -102,7 +102,7 @@ func (pf *pathFS) noteTwin(p resolvedPath) {
 	if !pf.windows || p.node.Type == meta.Dir {
 		return
 	}
-	other := resolvedPath{dir: p.dir, name: p.name, asked: p.name}
+	other := resolvedPath{dir: p.dir, name: p.name, requestedName: p.name}
 	if pf.findChild(&other) != nil || (other.name != p.name && (other.node.Ino != p.node.Ino || p.node.Nlink > 1)) {
 		pf.twins.Store(p.folded(), true)
 	}
@@ -115,8 +115,8 @@ func (pf *pathFS) hadTwin(p resolvedPath) bool {
 
 // avoidTwin makes p vacant if it has found a file in another spelling, and may mean one that has left.
 func (pf *pathFS) avoidTwin(p *resolvedPath) {
-	if p.name != p.asked && p.node.Type != meta.Dir && pf.hadTwin(*p) {
-		p.name = p.asked
+	if p.name != p.requestedName && p.node.Type != meta.Dir && pf.hadTwin(*p) {
+		p.name = p.requestedName
 		p.node = meta.Inode{}
 	}
 }
@@ -131,7 +131,7 @@ func (pf *pathFS) vacancyKey(p resolvedPath) foldedName {
 
 // vacancyAt returns the zero value unless a file has left the name of p shortly before born, or since then.
 func (pf *pathFS) vacancyAt(p resolvedPath, born time.Time) vacatedName {
-	if v := pf.vacated.get(pf.vacancyKey(p)); born.Sub(v.since) < saveTime {
+	if v := pf.vacated.get(pf.vacancyKey(p)); born.Sub(v.since) < saveWindow {
 		return v
 	}
 	return vacatedName{}

@@ -12,7 +12,7 @@ import (
 
 func TestInterruptedSaveSparesAnotherSpelling(t *testing.T) {
 	for name, meanwhile := range map[string]func(forest){
-		"time passes": func(forest) { time.Sleep(2 * saveTime) },
+		"time passes": func(forest) { time.Sleep(2 * saveWindow) },
 		"many files leave": func(f forest) {
 			for i := range 2 * recentMax {
 				f.vacated.put(foldedName{dir: meta.Ino(i)}, vacatedName{})
@@ -62,7 +62,7 @@ func TestSlowSaveKeepsRights(t *testing.T) {
 		f.plant("/doc", meta.File, owned(ann, ann, 0o600))
 		f.move("/doc", "/doc~")
 		f.write("/tmp", "new")
-		time.Sleep(2 * saveTime)
+		time.Sleep(2 * saveWindow)
 		f.move("/tmp", "/doc")
 		f.wantRights("/doc", owned(ann, ann, 0o600))
 	})

@@ -111,7 +111,7 @@ func TestOnlySavesPassRightsOn(t *testing.T) {
 			f.move("/doc", "/other")
 			name := foldedName{meta.Root, "DOC"}
 			v := f.vacated.get(name)
-			v.since = v.since.Add(-saveTime)
+			v.since = v.since.Add(-saveWindow)
 			f.vacated.put(name, v)
 			f.write("/doc", "")
 			f.wantRights("/doc", usual)

@@ -20,13 +20,13 @@ import (
 
 // Server is one mount.
 type Server struct {
-	point    string
-	o        Options
-	fuse     *fuse.FileSystemHost
-	host     *meteredHost
-	tree     *pathFS
-	notifier *changeNotifier
-	giveUp   context.CancelFunc // cancels waiting requests
+	point          string
+	opts           Options
+	fuse           *fuse.FileSystemHost
+	host           *meteredHost
+	tree           *pathFS
+	notifier       *changeNotifier
+	cancelRequests context.CancelFunc // cancels waiting requests
 
 	ended chan struct{} // closed when cgofuse has returned
 	err   error         // set before ended is closed
@@ -40,8 +40,8 @@ var _ coherence.Kernel = (*Server)(nil)
 // Mount mounts fs at point, which must pass mount.CheckPoint, and answers requests from then on; cgofuse cannot
 // separate the two. It returns when the drive exists, and does not need the cluster for that. Run must follow, because
 // only Run ends the mount. If WinFsp is missing, the error is fault.Unsupported with a next step.
-func Mount(ctx context.Context, point string, fs *vfs.FS, o Options) (*Server, error) {
-	o.setDefaults()
+func Mount(ctx context.Context, point string, fs *vfs.FS, opts Options) (*Server, error) {
+	opts.setDefaults()
 	if err := mount.CheckReady(); err != nil { // cgofuse would panic
 		return nil, err
 	}
@@ -50,22 +50,22 @@ func Mount(ctx context.Context, point string, fs *vfs.FS, o Options) (*Server, e
 	}
 
 	if managed, ok := managedPoint(point); ok {
-		s, err := mountAs(ctx, point, managed, fs, o)
+		s, err := mountAs(ctx, point, managed, fs, opts)
 		if err == nil || ctx.Err() != nil {
 			return s, err
 		}
-		o.Log.Warn("mounting without the mount manager; programs cannot ask for final paths", "err", err)
+		opts.Log.Warn("mounting without the mount manager; programs cannot ask for final paths", "err", err)
 	}
-	return mountAs(ctx, point, point, fs, o)
+	return mountAs(ctx, point, point, fs, opts)
 }
 
 // mountAs is one attempt of Mount. WinFsp gets the mount point in the given spelling.
-func mountAs(ctx context.Context, point, spelling string, fs *vfs.FS, o Options) (*Server, error) {
-	requests, giveUp := context.WithCancel(context.Background())
-	s := &Server{point: point, o: o, tree: newPathFS(requests, fs, o.Windows), giveUp: giveUp,
+func mountAs(ctx context.Context, point, spelling string, fs *vfs.FS, opts Options) (*Server, error) {
+	requests, cancelRequests := context.WithCancel(context.Background())
+	s := &Server{point: point, opts: opts, tree: newPathFS(requests, fs, opts.Windows), cancelRequests: cancelRequests,
 		ended: make(chan struct{})}
-	s.tree.squash = o.Squash
-	s.tree.person = o.Person
+	s.tree.squash = opts.Squash
+	s.tree.person = opts.Person
 	s.tree.driverReads = func(typ meta.InodeType) bool { return currentRequest().readsContents(typ) }
 	s.tree.driverPath = func() string { return currentRequest().path() }
 	s.notifier = newChangeNotifier(s.tree, s.sendNotification)
@@ -73,15 +73,15 @@ func mountAs(ctx context.Context, point, spelling string, fs *vfs.FS, o Options)
 	up := make(chan struct{})
 	s.host = &meteredHost{meter: mount.RequestMeter{Names: requestNames}, cgofuseHost: &cgofuseHost{
 		pathFS: s.tree,
-		up: func() {
+		onInit: func() {
 			s.setLive(true)
 			close(up)
 		},
-		down: func() { s.setLive(false) },
+		onDestroy: func() { s.setLive(false) },
 	}}
 
-	s.fuse = fuse.NewFileSystemHost(crashOnPanicHost{s.host, o.Log})
-	s.fuse.SetCapCaseInsensitive(o.Windows)
+	s.fuse = fuse.NewFileSystemHost(crashOnPanicHost{s.host, opts.Log})
+	s.fuse.SetCapCaseInsensitive(opts.Windows)
 	s.fuse.SetCapReaddirPlus(true)
 	s.fuse.SetCapDeleteAccess(true)
 	s.fuse.SetCapOpenTrunc(true)
@@ -97,7 +97,7 @@ func mountAs(ctx context.Context, point, spelling string, fs *vfs.FS, o Options)
 	case <-s.ended:
 	}
 
-	giveUp()
+	cancelRequests()
 	return nil, cmp.Or(s.err, fault.WrapKind("mount "+point, fault.Canceled, ctx.Err()),
 		fault.New("mount "+point, fault.Other, "the driver removed the drive at once"))
 }
@@ -129,26 +129,27 @@ func (s *Server) serve(spelling string) {
 			s.err = fault.New("mount "+s.point, fault.Unsupported, "%v", r)
 		}
 	}()
-	if !s.fuse.Mount(spelling, s.o.arguments(runtime.GOOS == "windows")) {
-		s.err = fault.Advise(fault.New("mount "+s.point, fault.Other, "the driver refused the file system"), refused)
+	if !s.fuse.Mount(spelling, s.opts.arguments(runtime.GOOS == "windows")) {
+		s.err = fault.Advise(fault.New("mount "+s.point, fault.Other, "the driver refused the file system"),
+			refusedAdvice)
 	}
 }
 
-func (s *Server) setLive(is bool) {
+func (s *Server) setLive(live bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.live = is
+	s.live = live
 }
 
-// leaveWait is how long waiting requests may continue after the unmount has begun.
-const leaveWait = 2 * time.Second
+// unmountTimeout is how long waiting requests may continue after the unmount has begun.
+const unmountTimeout = 2 * time.Second
 
 // Run sends notifications until the file system is unmounted, by the end of ctx or by another process. It returns when
 // the last request has been answered.
 func (s *Server) Run(ctx context.Context) error {
-	telling, stop := context.WithCancel(context.WithoutCancel(ctx))
-	var tells sync.WaitGroup
-	tells.Go(func() { s.notifier.run(telling) })
+	notifyCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
+	var notifying sync.WaitGroup
+	notifying.Go(func() { s.notifier.run(notifyCtx) })
 
 	select {
 	case <-s.ended:
@@ -157,22 +158,22 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 
 	stop()
-	s.giveUp()
-	tells.Wait()
+	s.cancelRequests()
+	notifying.Wait()
 	return s.err
 }
 
 // unmountAndWait unmounts. Requests that wait for an unreachable cluster keep the mount up; leave cancels them after
-// leaveWait.
+// unmountTimeout.
 func (s *Server) unmountAndWait() {
 	_ = s.Unmount()
-	late := time.NewTimer(leaveWait)
-	defer late.Stop()
+	timeout := time.NewTimer(unmountTimeout)
+	defer timeout.Stop()
 	select {
 	case <-s.ended:
-	case <-late.C:
-		s.o.Log.Warn("cancelling requests that still wait", "point", s.point)
-		s.giveUp()
+	case <-timeout.C:
+		s.opts.Log.Warn("cancelling requests that still wait", "point", s.point)
+		s.cancelRequests()
 		<-s.ended
 	}
 }
@@ -205,7 +206,7 @@ func (s *Server) NestedLately() bool { return false }
 func (s *Server) Guard() coherence.Guard { return nil }
 
 // Inodes returns the number of inodes with a known path.
-func (s *Server) Inodes() int { return s.tree.seen.len() }
+func (s *Server) Inodes() int { return s.tree.paths.len() }
 
 // Changed queues notifications about a change that another mount has made. It never blocks.
 func (s *Server) Changed(c *meta.Change) { s.notifier.enqueueChange(c) }
@@ -233,15 +234,15 @@ func (s *Server) Remembered() []meta.Ino { return nil }
 
 // actions maps kinds of events to notifications.
 var actions = map[eventKind]uint32{
-	changed:  fuse.NOTIFY_UTIME | fuse.NOTIFY_TRUNCATE | fuse.NOTIFY_CHFLAGS,
-	fileMade: fuse.NOTIFY_CREATE, dirMade: fuse.NOTIFY_MKDIR,
-	fileGone: fuse.NOTIFY_UNLINK, dirGone: fuse.NOTIFY_RMDIR,
+	eventChanged:     fuse.NOTIFY_UTIME | fuse.NOTIFY_TRUNCATE | fuse.NOTIFY_CHFLAGS,
+	eventFileCreated: fuse.NOTIFY_CREATE, eventDirCreated: fuse.NOTIFY_MKDIR,
+	eventFileRemoved: fuse.NOTIFY_UNLINK, eventDirRemoved: fuse.NOTIFY_RMDIR,
 }
 
-func (s *Server) sendNotification(path string, what eventKind) {
+func (s *Server) sendNotification(path string, kind eventKind) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if s.live {
-		s.fuse.Notify(path, actions[what])
+		s.fuse.Notify(path, actions[kind])
 	}
 }

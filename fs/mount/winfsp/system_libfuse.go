@@ -2,8 +2,8 @@
 
 package winfsp
 
-// refused says where to look when libfuse refuses a mount.
-const refused = "see standard error for the reason from libfuse"
+// refusedAdvice says where to look when libfuse refuses a mount.
+const refusedAdvice = "see standard error for the reason from libfuse"
 
 // currentRequest returns no request: libfuse passes everything as arguments.
 func currentRequest() *driverRequest { return &driverRequest{} }

@@ -22,7 +22,7 @@ type pathFS struct {
 	windows bool
 	squash  func() bool      // see Options.Squash
 	person  *mount.DriveUser // see Options.Person
-	seen    *pathCache
+	paths   *pathCache
 
 	driverPath  func() string             // see driverRequest.path
 	driverReads func(meta.InodeType) bool // see driverRequest.readsContents
@@ -42,19 +42,19 @@ type pathFS struct {
 const noHandle = ^uint64(0)
 
 func newPathFS(ctx context.Context, fs *vfs.FS, windows bool) *pathFS {
-	return &pathFS{fs: fs, ctx: ctx, windows: windows, seen: newPathCache(), opens: map[uint64]*openFile{},
+	return &pathFS{fs: fs, ctx: ctx, windows: windows, paths: newPathCache(), opens: map[uint64]*openFile{},
 		byPath: map[string][]*openFile{}, driverPath: func() string { return "" },
 		driverReads: func(meta.InodeType) bool { return true }}
 }
 
 // resolvedPath is the result of resolving a path.
 type resolvedPath struct {
-	dir   meta.Inode // the directory with the name; Ino 0 for the root
-	name  string     // the name on the drive, or the name that a new file would get
-	asked string     // the name in the spelling of the request
-	node  meta.Inode // the inode under the name; Ino 0 if there is none
-	shown string     // the path with all names as shown
-	never error      // why a file with this name cannot be created
+	dir           meta.Inode // the directory with the name; Ino 0 for the root
+	name          string     // the name on the drive, or the name that a new file would get
+	requestedName string     // the name in the spelling of the request
+	node          meta.Inode // the inode under the name; Ino 0 if there is none
+	shownPath     string     // the path with all names as shown
+	createErr     error      // why a file with this name cannot be created
 }
 
 // walk resolves a path. If the name does not exist, it returns the place for a new file. If a directory on the path
@@ -66,7 +66,7 @@ func (pf *pathFS) walk(path string) (resolvedPath, error) {
 	}
 
 	p := resolvedPath{node: a.Inode}
-	pf.seen.add(meta.Root, "/")
+	pf.paths.add(meta.Root, "/")
 	for _, name := range strings.Split(path, "/") {
 		if name == "" {
 			continue
@@ -76,9 +76,9 @@ func (pf *pathFS) walk(path string) (resolvedPath, error) {
 		}
 	}
 
-	p.shown = cmp.Or(p.shown, "/")
+	p.shownPath = cmp.Or(p.shownPath, "/")
 	if p.node.Ino != 0 {
-		pf.seen.add(p.node.Ino, p.shown)
+		pf.paths.add(p.node.Ino, p.shownPath)
 	}
 	return p, nil
 }
@@ -87,33 +87,33 @@ func (pf *pathFS) walk(path string) (resolvedPath, error) {
 func (pf *pathFS) resolveChild(p resolvedPath, name string) (resolvedPath, error) {
 	switch {
 	case p.node.Ino == 0:
-		return resolvedPath{}, fault.New("walk", fault.NotExist, "%s", p.shown)
+		return resolvedPath{}, fault.New("walk", fault.NotExist, "%s", p.shownPath)
 	case p.node.Type != meta.Dir && pf.windows:
 		// After any other error WinFsp does not look for symbolic links on the path.
-		return resolvedPath{}, fault.New("walk", fault.NotExist, "%s is no directory", p.shown)
+		return resolvedPath{}, fault.New("walk", fault.NotExist, "%s is no directory", p.shownPath)
 	case p.node.Type != meta.Dir:
-		return resolvedPath{}, fault.New("walk", fault.NotDir, "%s", p.shown)
+		return resolvedPath{}, fault.New("walk", fault.NotDir, "%s", p.shownPath)
 	}
 
 	if err := pf.checkAccess(&p.node, mayEnter); err != nil {
 		return resolvedPath{}, err
 	}
 
-	next := resolvedPath{dir: p.node, name: name, asked: name}
+	next := resolvedPath{dir: p.node, name: name, requestedName: name}
 	if pf.windows {
 		real, ok := fromWindows(name)
 		if !ok {
-			next.shown = p.shown + "/" + name
-			next.never = fault.New("name", fault.Invalid, "%q is not a valid name", name)
+			next.shownPath = p.shownPath + "/" + name
+			next.createErr = fault.New("name", fault.Invalid, "%q is not a valid name", name)
 			return next, nil
 		}
 		next.name = real
-		next.asked = real
+		next.requestedName = real
 	}
 
 	err := pf.findChild(&next)
 	pf.avoidTwin(&next)
-	next.shown = p.shown + "/" + pf.shownName(next.name)
+	next.shownPath = p.shownPath + "/" + pf.shownName(next.name)
 	return next, err
 }
 
@@ -136,8 +136,8 @@ func (pf *pathFS) findChild(p *resolvedPath) error {
 			return err
 		}
 
-		p.name = p.asked
-		real, err := pf.fs.LookupSpelling(pf.ctx, p.dir.Ino, p.asked)
+		p.name = p.requestedName
+		real, err := pf.fs.LookupSpelling(pf.ctx, p.dir.Ino, p.requestedName)
 		switch {
 		case errors.Is(err, fault.NotExist):
 			return nil
@@ -146,7 +146,7 @@ func (pf *pathFS) findChild(p *resolvedPath) error {
 		}
 		p.name = real
 	}
-	return fault.New("walk", fault.Busy, "%q is renamed all the time", p.asked)
+	return fault.New("walk", fault.Busy, "%q is renamed all the time", p.requestedName)
 }
 
 // walkExisting is walk for a path that must exist. Otherwise it returns fault.NotExist.
@@ -163,8 +163,8 @@ func (pf *pathFS) walkVacant(path string) (resolvedPath, error) {
 	p, err := pf.walk(path)
 	switch {
 	case err != nil:
-	case p.never != nil:
-		err = p.never
+	case p.createErr != nil:
+		err = p.createErr
 	case p.node.Ino != 0:
 		err = fault.New("create", fault.Exist, "%s", path)
 	default:
@@ -238,43 +238,46 @@ func (pf *pathFS) rmdir(path string) error {
 // rename renames a file, by the rules and flags of meta.Rename. If the target exists in another spelling, that spelling
 // stays. If a file is renamed to another spelling of its own name, it gets that spelling.
 func (pf *pathFS) rename(c vfs.Caller, from, to string, flags uint32) error {
-	a, err := pf.resolveOpenName(from)
+	source, err := pf.resolveOpenName(from)
 	if err != nil {
 		return err
 	}
 
-	b, err := pf.walk(to)
+	target, err := pf.walk(to)
 	switch {
 	case err != nil:
 		return err
-	case b.never != nil:
-		return b.never
-	case a.dir.Ino == 0 || b.dir.Ino == 0:
+	case target.createErr != nil:
+		return target.createErr
+	case source.dir.Ino == 0 || target.dir.Ino == 0:
 		return fault.New("rename", fault.Busy, "the root")
 	}
 
 	// Both paths lead to one name, so the rename can only change its spelling.
-	if a.dir.Ino == b.dir.Ino && a.name == b.name {
-		b.name = b.asked
-		if pf.windows && a.name == b.name {
+	if source.dir.Ino == target.dir.Ino && source.name == target.name {
+		target.name = target.requestedName
+		if pf.windows && source.name == target.name {
 			return nil
 		}
 	}
 
-	if err := pf.checkMove(a, b); err != nil {
+	if err := pf.checkMove(source, target); err != nil {
 		return err
 	}
 
-	c = pf.newFileOwner(c, b) // a document keeps its identity only if the same user moves it aside and fills its name
-	rename := func() error { return pf.fs.RenameAs(pf.ctx, c, a.dir.Ino, a.name, b.dir.Ino, b.name, flags) }
+	// A document keeps its identity only if the same user moves it aside and fills its name.
+	c = pf.newFileOwner(c, target)
+	rename := func() error {
+		return pf.fs.RenameAs(pf.ctx, c, source.dir.Ino, source.name, target.dir.Ino, target.name, flags)
+	}
 	if flags&meta.RenameExchange == 0 {
-		err = pf.vacateName(a, true, func() error { return pf.renameKeepingRights(a, b, rename) })
-	} else if err = pf.checkMove(b, a); err == nil {
+		err = pf.vacateName(source, true, func() error { return pf.renameKeepingRights(source, target, rename) })
+	} else if err = pf.checkMove(target, source); err == nil {
 		err = rename()
 	}
 
 	if err == nil {
-		pf.noteRenamed(from, a.node.Ino, b)
+		pf.noteRenamed(from, source.node.Ino, target)
 	}
 	return err
 }
@@ -407,13 +410,13 @@ func (pf *pathFS) truncate(path string, fh uint64, size int64, killPriv bool) er
 
 // create creates a file and opens it. If the name exists, create opens that file, unless m.Excl is set.
 func (pf *pathFS) create(c vfs.Caller, path string, mode uint32, m vfs.OpenMode) (uint64, vfs.OpenResult, error) {
-	asked := time.Now() // a wait for the cluster must not make a save late
+	began := time.Now() // a wait for the cluster must not make a save late
 	p, err := pf.walk(path)
 	switch {
 	case err != nil:
 		return noHandle, vfs.OpenResult{}, err
-	case p.never != nil:
-		return noHandle, vfs.OpenResult{}, p.never
+	case p.createErr != nil:
+		return noHandle, vfs.OpenResult{}, p.createErr
 	case p.dir.Ino == 0:
 		return noHandle, vfs.OpenResult{}, fault.New("create", fault.IsDir, "the root")
 	case p.node.Ino != 0 && pf.person != nil && m.Excl:
@@ -433,7 +436,7 @@ func (pf *pathFS) create(c vfs.Caller, path string, mode uint32, m vfs.OpenMode)
 	isNew := p.node.Ino == 0
 	p.node = e.Inode
 	if isNew {
-		if err := pf.noteCreated(p, asked); err != nil {
+		if err := pf.noteCreated(p, began); err != nil {
 			pf.fs.Release(o.Handle)
 			return noHandle, vfs.OpenResult{}, err
 		}
@@ -515,7 +518,7 @@ func (pf *pathFS) opendir(path string) (uint64, error) {
 const (
 	afterDot    = 1
 	afterDotDot = 2
-	listStep    = 256 // entries per request to vfs
+	listBatch   = 256 // entries per request to vfs
 )
 
 // list calls fill for the entries from at on until fill reports that there is no more room. st is nil if the attributes
@@ -550,7 +553,7 @@ func (pf *pathFS) list(
 	}
 
 	for {
-		ls, err := pf.fs.Readdir(pf.ctx, vfs.Handle(fh), after, listStep, true, nil)
+		ls, err := pf.fs.Readdir(pf.ctx, vfs.Handle(fh), after, listBatch, true, nil)
 		if err != nil {
 			return err
 		}
@@ -567,10 +570,11 @@ func (pf *pathFS) list(
 			if !fill(name, st, int64(l.Cursor)) {
 				return nil
 			}
-			pf.seen.add(l.Inode.Ino, strings.TrimSuffix(dir.shown, "/")+"/"+name) // Explorer shows its size and time
+			// Explorer shows its size and time
+			pf.paths.add(l.Inode.Ino, strings.TrimSuffix(dir.shownPath, "/")+"/"+name)
 			after = l.Cursor
 		}
-		if len(ls) < listStep {
+		if len(ls) < listBatch {
 			return nil
 		}
 	}

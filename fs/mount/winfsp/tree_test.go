@@ -83,8 +83,8 @@ func (f forest) names(path string) (names []string) {
 
 func (f forest) real(path, want string) {
 	f.t.Helper()
-	if got, err := f.walkExisting(path); err != nil || got.shown != want {
-		f.t.Fatalf("%s is %q, %v; want %q", path, got.shown, err, want)
+	if got, err := f.walkExisting(path); err != nil || got.shownPath != want {
+		f.t.Fatalf("%s is %q, %v; want %q", path, got.shownPath, err, want)
 	}
 }
 
@@ -328,8 +328,9 @@ func TestNotifications(t *testing.T) {
 		tell.enqueue(e)
 	}
 	for _, want := range []told{
-		{"/Dir/a\uf03ab", fileMade}, {"/Dir/sub", dirMade}, {"/Dir/gone", fileGone}, {"/Dir/gone", dirGone},
-		{"/Dir", changed}, {"/Dir", dirMade},
+		{"/Dir/a\uf03ab", eventFileCreated}, {"/Dir/sub", eventDirCreated}, {"/Dir/gone", eventFileRemoved},
+		{"/Dir/gone", eventDirRemoved},
+		{"/Dir", eventChanged}, {"/Dir", eventDirCreated},
 	} {
 		if got := <-tells; got != want {
 			t.Fatalf("%v, want %v", got, want)
@@ -345,13 +346,13 @@ func TestNotifications(t *testing.T) {
 // seen is bounded and keeps the newest paths.
 func TestSeen(t *testing.T) {
 	s := newPathCache()
-	for i := range 5 * seenMax {
+	for i := range 5 * pathCacheMax {
 		s.add(meta.Ino(i), fmt.Sprint(i))
 	}
-	if n := s.len(); n > 2*seenMax {
+	if n := s.len(); n > 2*pathCacheMax {
 		t.Fatalf("%d paths", n)
 	}
-	for i := 4 * seenMax; i < 5*seenMax; i++ {
+	for i := 4 * pathCacheMax; i < 5*pathCacheMax; i++ {
 		if p, ok := s.path(meta.Ino(i)); !ok || p != fmt.Sprint(i) {
 			t.Fatalf("%d: %q, %v", i, p, ok)
 		}

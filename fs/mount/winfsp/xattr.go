@@ -61,15 +61,15 @@ func (h *cgofuseHost) Removexattr(path, name string) int {
 
 func (h *cgofuseHost) Listxattr(path string, add func(name string) bool) int {
 	full := false
-	no := h.onXattrs(path, func(ino meta.Ino) error {
+	result := h.onXattrs(path, func(ino meta.Ino) error {
 		names, err := h.fs.Listxattr(h.ctx, caller(), ino)
 		for _, name := range names {
 			full = full || !add(name)
 		}
 		return err
 	})
-	if full && no == 0 {
+	if full && result == 0 {
 		return -fuse.ERANGE
 	}
-	return no
+	return result
 }

@@ -81,11 +81,11 @@ func (t driveTree) Versions(paths []string) []uint64 {
 func (t driveTree) SharedFolders() ([]string, error) { return t.daemon.SharedFolders(t.ctx) }
 
 func (t driveTree) absolutePaths(paths []string) []string {
-	whole := make([]string, len(paths))
+	absolute := make([]string, len(paths))
 	for i, p := range paths {
-		whole[i] = filepath.Join(t.dir, p)
+		absolute[i] = filepath.Join(t.dir, p)
 	}
-	return whole
+	return absolute
 }
 
 // Local returns the side of a folder on a local disk.

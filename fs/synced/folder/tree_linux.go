@@ -14,8 +14,8 @@ import (
 	"dfs/fs/synced"
 )
 
-// syncsAtOnce lets many fsyncs share one commit of a disk's journal, or of the drive's log.
-const syncsAtOnce = 64
+// parallelSyncsMax lets many fsyncs share one commit of a disk's journal, or of the drive's log.
+const parallelSyncsMax = 64
 
 // fsTree has the calls that are the same on both sides.
 type fsTree struct {
@@ -239,16 +239,16 @@ func setMtime(dir int, base string, mtime int64) error {
 
 func (t *fsTree) Sync(paths []string) []error {
 	errs := make([]error, len(paths))
-	synced.InParallel(syncsAtOnce, len(paths), func(i int) {
+	synced.InParallel(parallelSyncsMax, len(paths), func(i int) {
 		errs[i] = t.withFile(paths[i], unix.O_RDONLY, (*os.File).Sync)
 	})
 	return errs
 }
 
-func (t *fsTree) Rename(from, to string, how synced.RenameMode) error {
+func (t *fsTree) Rename(from, to string, mode synced.RenameMode) error {
 	return t.withParent("rename", from, func(fromDir int, from string) error {
 		return t.withParent("rename to", to, func(toDir int, to string) error {
-			return unix.Renameat2(fromDir, from, toDir, to, uint(how))
+			return unix.Renameat2(fromDir, from, toDir, to, uint(mode))
 		})
 	})
 }

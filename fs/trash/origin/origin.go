@@ -23,11 +23,11 @@ const (
 )
 
 const (
-	series      = 3           // steps that are probably not single commands
-	bulk        = 16          // names from which only a pause ends a removal
-	remembered  = time.Minute // how long an idle process and a closed file are known
-	removalsMax = 32          // that further processes can join
-	dirsMax     = 1 << 14     // that a removal remembers
+	seriesMin      = 3           // steps that are probably not single commands
+	bulkNamesMin   = 16          // names from which only a pause ends a removal
+	memoryDuration = time.Minute // how long an idle process and a closed file are known
+	removalsMax    = 32          // that further processes can join
+	dirsMax        = 1 << 14     // that a removal remembers
 )
 
 // RemovalTracker watches the processes that use one mount. It is safe for concurrent use.
@@ -50,14 +50,14 @@ type removal struct {
 	names, processes int
 	unsynced         bool // no fsync has followed its last name
 	ended            bool
-	line             []Process                // of the newest process
+	lineage          []Process                // of the newest process
 	program          string                   // that removes its files
 	dirs             map[meta.Ino]*removalDir // from which it has removed names, and those above them
 }
 
 // removalDir is a directory of a removal.
 type removalDir struct {
-	up     *removalDir
+	parent *removalDir
 	at     time.Time // when the first name below it was removed
 	names  int       // below it
 	direct bool      // one of them was its own
@@ -74,7 +74,7 @@ func (t *RemovalTracker) open(id uint64, h openHandle, now time.Time) {
 	h.before = h.use.last
 	h.use.last = now
 	h.use.open++
-	h.by.open[h.use] = true
+	h.owner.open[h.use] = true
 	t.handles[id] = h
 }
 
@@ -84,13 +84,14 @@ func (t *RemovalTracker) NoteWriteOpen(thread uint32, id uint64, ino, dir meta.I
 	defer t.mu.Unlock()
 	u := p.written.add(ino, now)
 	u.dir = dir
-	t.open(id, openHandle{by: p, use: u}, now)
+	t.open(id, openHandle{owner: p, use: u}, now)
 	if !created {
 		return
 	}
 
 	for _, r := range t.recent {
-		next := len(r.line) > 1 && (r.line[1].ID == p.id || (r.line[1].ID == p.parent && p.first.After(r.last)))
+		next := len(r.lineage) > 1 &&
+			(r.lineage[1].ID == p.id || (r.lineage[1].ID == p.parent && p.first.After(r.last)))
 		if (r == p.removal || next) && r.has(dir) && r.dirs[dir].direct { // the remover, its shell or its next command
 			r.interrupt(dir, now)
 		}
@@ -105,7 +106,7 @@ func (t *RemovalTracker) NoteDirOpen(thread uint32, id uint64, dir meta.Ino, emp
 	if empty && u.last.IsZero() {
 		u.first = time.Time{} // it has found nothing to begin a removal with
 	}
-	t.open(id, openHandle{by: p, use: u, listed: dir}, now)
+	t.open(id, openHandle{owner: p, use: u, listed: dir}, now)
 	if r := p.removal; r != nil && p.refused == dir && r.has(dir) {
 		r.interrupt(dir, now)
 	}
@@ -124,13 +125,13 @@ func (t *RemovalTracker) NoteDirSync(id uint64) {
 	defer t.mu.Unlock()
 	if h := t.handles[id]; h.listed != 0 {
 		t.endHandle(id)
-		if r := h.by.removal; r != nil && r.unsynced && r.isBusy(h.use.last) { // a slow disk is no pause
+		if r := h.owner.removal; r != nil && r.unsynced && r.isBusy(h.use.last) { // a slow disk is no pause
 			r.last = t.now()
 			r.unsynced = false
 		}
 		h.use.last = h.before
 		if h.before.IsZero() && h.use.open == 0 {
-			delete(h.by.listed.of, h.listed)
+			delete(h.owner.listed.byIno, h.listed)
 		}
 	}
 }
@@ -139,7 +140,7 @@ func (t *RemovalTracker) NoteDirSync(id uint64) {
 func (t *RemovalTracker) NoteClose(thread uint32, id uint64) {
 	p, _ := t.lockProcess(thread)
 	defer t.mu.Unlock()
-	if t.handles[id].by == p { // a child closes its inherited descriptors too
+	if t.handles[id].owner == p { // a child closes its inherited descriptors too
 		t.endHandle(id)
 	}
 }
@@ -159,11 +160,11 @@ func (t *RemovalTracker) endHandle(id uint64) {
 	delete(t.handles, id)
 	h.use.open--
 	if h.use.open == 0 {
-		delete(h.by.open, h.use)
+		delete(h.owner.open, h.use)
 	}
-	h.by.last = t.now()
+	h.owner.last = t.now()
 	if h.listed == 0 {
-		h.use.last = h.by.last
+		h.use.last = h.owner.last
 	}
 }
 
@@ -188,7 +189,7 @@ func (t *RemovalTracker) NoteRemoval(thread uint32, n RemovedName) (o meta.Remov
 	p.refused = 0
 	o.Kind = meta.Deliberate
 	var ino meta.Ino
-	if n.IsDir || len(p.written.of) > 0 {
+	if n.IsDir || len(p.written.byIno) > 0 {
 		unlocked(func() { ino = n.Ino() })
 		o.Kind = p.kindOf(ino, n.Dir, now)
 		if o.Kind == meta.SideFile {
@@ -207,7 +208,7 @@ func (t *RemovalTracker) NoteRemoval(thread uint32, n RemovedName) (o meta.Remov
 		unlocked(func() { way = n.Way() })
 	}
 
-	if p.removal == nil || !p.removal.continuesAfterPause(p, way, p.removal.names >= series, now) {
+	if p.removal == nil || !p.removal.continuesAfterPause(p, way, p.removal.names >= seriesMin, now) {
 		p.removal = t.join(line, way, n.IsDir, now)
 	}
 
@@ -236,7 +237,7 @@ func (t *RemovalTracker) join(line []Process, way []meta.Ino, rmdir bool, now ti
 		}
 	}
 
-	r.line = line
+	r.lineage = line
 	if len(line) > 0 && !rmdir {
 		r.program = line[0].Name
 	}
@@ -246,7 +247,7 @@ func (t *RemovalTracker) join(line []Process, way []meta.Ino, rmdir bool, now ti
 }
 
 func (t *RemovalTracker) continues(r *removal, line []Process, way []meta.Ino, rmdir bool, now time.Time) bool {
-	up := commonAncestor(line, r.line)
+	up := commonAncestor(line, r.lineage)
 	if up == 0 || (!rmdir && r.program != "" && r.program != line[0].Name) {
 		return false
 	}
@@ -258,7 +259,7 @@ func (t *RemovalTracker) continues(r *removal, line []Process, way []meta.Ino, r
 			continue
 		}
 		for _, dir := range way {
-			if u := p.listed.of[dir]; u != nil && r.has(dir) && u.first.After(r.dirs[dir].at) {
+			if u := p.listed.byIno[dir]; u != nil && r.has(dir) && u.first.After(r.dirs[dir].at) {
 				return false // it works from a listing that lacks the names of r
 			}
 		}
@@ -267,9 +268,9 @@ func (t *RemovalTracker) continues(r *removal, line []Process, way []meta.Ino, r
 		}
 	}
 
-	list := driver.listed.of[way[0]]
+	list := driver.listed.byIno[way[0]]
 	loop := list != nil && list.within(shortPause, r.began)
-	return r.continuesAfterPause(driver, way, loop || r.processes >= series, now)
+	return r.continuesAfterPause(driver, way, loop || r.processes >= seriesMin, now)
 }
 
 func (r *removal) has(dir meta.Ino) bool { return r.dirs[dir] != nil }
@@ -287,11 +288,11 @@ func (r *removal) continuesAfterPause(
 		return true
 	}
 	for _, dir := range way {
-		if u := driver.listed.of[dir]; u != nil && r.has(dir) {
+		if u := driver.listed.byIno[dir]; u != nil && r.has(dir) {
 			if u.last.Sub(r.last) > shortPause { // a server has a new request
 				return false
 			}
-			walking = walking || (u.open > 0 && r.began.Sub(u.last) <= remembered)
+			walking = walking || (u.open > 0 && r.began.Sub(u.last) <= memoryDuration)
 		}
 	}
 	return walking
@@ -300,7 +301,7 @@ func (r *removal) continuesAfterPause(
 // interrupt ends r because its remover has turned to something else in dir. A server may do that for another client,
 // so a large removal goes on.
 func (r *removal) interrupt(dir meta.Ino, now time.Time) {
-	r.ended = r.dirs[dir].names < bulk || !r.isBusy(now)
+	r.ended = r.dirs[dir].names < bulkNamesMin || !r.isBusy(now)
 }
 
 // add counts a name of dir. way may be nil if r has that directory.
@@ -316,13 +317,13 @@ func (r *removal) add(dir meta.Ino, way []meta.Ino, now time.Time) {
 	var up *removalDir
 	for _, ino := range slices.Backward(way) {
 		if !r.has(ino) {
-			r.dirs[ino] = &removalDir{at: now, up: up}
+			r.dirs[ino] = &removalDir{at: now, parent: up}
 		}
 		up = r.dirs[ino]
 	}
 
 	own := r.dirs[dir]
-	for d := own; d != nil; d = d.up {
+	for d := own; d != nil; d = d.parent {
 		d.names = d.names + 1
 		d.direct = d.direct || d == own
 	}

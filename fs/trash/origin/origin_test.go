@@ -49,7 +49,7 @@ func TestWhereARemovalEnds(t *testing.T) {
 	nothing := func(*rig) {}
 	pause := func(d time.Duration) func(*rig) { return func(r *rig) { r.wait(d) } }
 	many := func(r *rig) {
-		for range bulk {
+		for range bulkNamesMin {
 			r.remove(2)
 		}
 	}

@@ -34,29 +34,29 @@ type inodeUse struct {
 
 // inodeUses forgets the closed inodes whenever it has grown by usesMax.
 type inodeUses struct {
-	of   map[meta.Ino]*inodeUse
-	kept int
+	byIno map[meta.Ino]*inodeUse
+	kept  int
 }
 
 const usesMax = 4096
 
 func (iu *inodeUses) add(ino meta.Ino, now time.Time) *inodeUse {
-	if iu.of == nil {
-		iu.of = map[meta.Ino]*inodeUse{}
+	if iu.byIno == nil {
+		iu.byIno = map[meta.Ino]*inodeUse{}
 	}
-	if len(iu.of) >= iu.kept+usesMax {
-		maps.DeleteFunc(iu.of, func(_ meta.Ino, u *inodeUse) bool { return u.open == 0 })
-		iu.kept = len(iu.of)
+	if len(iu.byIno) >= iu.kept+usesMax {
+		maps.DeleteFunc(iu.byIno, func(_ meta.Ino, u *inodeUse) bool { return u.open == 0 })
+		iu.kept = len(iu.byIno)
 	}
-	if iu.of[ino] == nil {
-		iu.of[ino] = &inodeUse{first: now}
+	if iu.byIno[ino] == nil {
+		iu.byIno[ino] = &inodeUse{first: now}
 	}
-	return iu.of[ino]
+	return iu.byIno[ino]
 }
 
 // openHandle is an open directory, or a file that is open for writing.
 type openHandle struct {
-	by     *trackedProcess
+	owner  *trackedProcess
 	use    *inodeUse
 	listed meta.Ino  // 0 for a file
 	before time.Time // inodeUse.last before this open
@@ -69,7 +69,7 @@ type cachedThread struct {
 }
 
 func (p *trackedProcess) isIdle(now time.Time) bool {
-	return len(p.open) == 0 && now.Sub(p.last) > remembered
+	return len(p.open) == 0 && now.Sub(p.last) > memoryDuration
 }
 
 // lockProcess locks t, and returns the process of a thread and the time.
@@ -136,9 +136,9 @@ func commonAncestor(a, b []Process) int {
 // kindOf says whether p removes a file as its own housekeeping. A process that lists the directory after writing may
 // have found the file there like any other, as a file server does for its client.
 func (p *trackedProcess) kindOf(ino, dir meta.Ino, now time.Time) meta.OriginKind {
-	file := p.written.of[ino]
-	list := p.listed.of[dir]
-	if file == nil || !file.within(remembered, now) ||
+	file := p.written.byIno[ino]
+	list := p.listed.byIno[dir]
+	if file == nil || !file.within(memoryDuration, now) ||
 		(list != nil && list.last.After(file.last) && list.within(longPause, now)) {
 		return meta.Deliberate
 	}

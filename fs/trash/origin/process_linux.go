@@ -8,9 +8,9 @@ import (
 	"syscall"
 )
 
-// ownNumbers reports whether /proc belongs to the process namespace of this process. Otherwise the numbers in the
+// procIsOurs reports whether /proc belongs to the process namespace of this process. Otherwise the numbers in the
 // kernel's requests name other processes there.
-var ownNumbers = sync.OnceValue(func() bool {
+var procIsOurs = sync.OnceValue(func() bool {
 	self, _ := os.Readlink("/proc/self")
 	return self == strconv.Itoa(os.Getpid())
 })
@@ -18,7 +18,7 @@ var ownNumbers = sync.OnceValue(func() bool {
 // Describe returns the process of a thread, or the zero Process if it has ended or cannot be seen. It reads
 // proc_pid_status(5), because a read of stat blocks during an execve, which may wait for this daemon.
 func Describe(thread uint32) (p Process) {
-	if !ownNumbers() {
+	if !procIsOurs() {
 		return p
 	}
 

@@ -49,7 +49,7 @@ func (m *Manager) ApplyLockedUnreleased(ctx context.Context, op meta.Op, through
 }
 
 func (m *Manager) applyEdit(
-	ctx context.Context, op meta.Op, e inodeEdit, through []*OpenFile,
+	ctx context.Context, op meta.Op, e inodeEdit, handles []*OpenFile,
 ) (res meta.Result, err error) {
 	fences := &m.fences
 	for range 2 { // if the op is refused because its session has ended, the next one is open
@@ -58,12 +58,12 @@ func (m *Manager) applyEdit(
 			return meta.Result{}, err
 		}
 
-		for _, h := range through {
+		for _, h := range handles {
 			if h != nil && h.Health.Failed() {
 				return meta.Result{}, RevokedError(h.Ino)
 			}
 		}
-		p, refusal := fences.check(ctx, m.mount.Thread(ctx), e)
+		permits, refusal := fences.check(ctx, m.mount.Thread(ctx), e)
 		if refusal != nil {
 			return meta.Result{}, refusal
 		}
@@ -71,7 +71,7 @@ func (m *Manager) applyEdit(
 		began := fences.now()
 		if res, err = m.mount.ApplyUnder(ctx, session, op); err == nil {
 			fences.confirm(began)
-			fences.recordEdit(p, e, createdBy(op, res))
+			fences.recordEdit(permits, e, createdBy(op, res))
 		}
 		if !errors.Is(err, fault.Conflict) {
 			break

@@ -53,10 +53,10 @@ func (m *Manager) CheckRead(ctx context.Context, h *OpenFile, st *meta.Inode) er
 	if m.unconfirmed.Load() != nil {
 		m.mu.Lock()
 		u := m.unconfirmed.Load()
-		waits := u != nil && len(m.files[st.Ino]) > 0 && st.DataGen > u.shown[st.Ino] &&
-			(len(u.ended) > 0 || u.shown[st.Ino] > 0)
+		mustWait := u != nil && len(m.files[st.Ino]) > 0 && st.DataGen > u.lockedOffline[st.Ino] &&
+			(len(u.endedSessions) > 0 || u.lockedOffline[st.Ino] > 0)
 		m.mu.Unlock()
-		if waits {
+		if mustWait {
 			if err := m.awaitConfirmed(ctx); err != nil {
 				return fault.WrapKind("vfs read", fault.CutOff, err)
 			}

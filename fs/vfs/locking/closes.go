@@ -12,31 +12,31 @@ import (
 
 // SetCloseDrain sets a function that waits until Release was called for each close of ino that has returned.
 func (m *Manager) SetCloseDrain(drain func(ctx context.Context, ino meta.Ino)) {
-	m.drain.Store(&drain)
+	m.closeDrain.Store(&drain)
 }
 
 // DrainCloses waits until the closes of ino that have returned on this mount have ended their locks.
 func (m *Manager) DrainCloses(ctx context.Context, ino meta.Ino) {
-	ctx, cancel := context.WithTimeout(ctx, m.mount.Stretch(lockRecallWait))
+	ctx, cancel := context.WithTimeout(ctx, m.mount.Stretch(lockRecallTimeout))
 	defer cancel()
-	if drain := m.drain.Load(); drain != nil {
+	if drain := m.closeDrain.Load(); drain != nil {
 		(*drain)(ctx, ino)
 	}
-	for _, over := range m.pendingUnlocksOf(ino) {
-		_ = awaitSignal(ctx, over) // after a time-out the lock still counts
+	for _, done := range m.pendingUnlocksOf(ino) {
+		_ = awaitSignal(ctx, done) // after a time-out the lock still counts
 	}
 }
 
 // pendingUnlocksOf returns the ends of a file's pendingUnlocks.
-func (lr *lockRegistry) pendingUnlocksOf(ino meta.Ino) (all []chan struct{}) {
+func (lr *lockRegistry) pendingUnlocksOf(ino meta.Ino) (signals []chan struct{}) {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
 	for h, u := range lr.unlocking {
 		if h.ino == ino {
-			all = append(all, u.over)
+			signals = append(signals, u.done)
 		}
 	}
-	return all
+	return signals
 }
 
 // blockersAfterCloses is blockers, but the first lock of the result has outlasted DrainCloses, or its mount does not
@@ -61,7 +61,7 @@ func (m *Manager) drainClosesOf(ctx context.Context, session uint64, ino meta.In
 		m.DrainCloses(ctx, ino)
 		return true
 	}
-	ctx, cancel := context.WithTimeout(ctx, m.mount.Stretch(lockRecallWait))
+	ctx, cancel := context.WithTimeout(ctx, m.mount.Stretch(lockRecallTimeout))
 	defer cancel()
-	return m.o.DrainCloses != nil && m.o.DrainCloses(ctx, session, ino) == nil
+	return m.opts.DrainCloses != nil && m.opts.DrainCloses(ctx, session, ino) == nil
 }

@@ -17,7 +17,7 @@ func (m *Manager) grantsOffline() bool { return m.grantsOfflineAfter(m.mount.Cut
 
 // grantsOfflineAfter is grantsOffline for a request that the log cannot get because of err.
 func (m *Manager) grantsOfflineAfter(err error) bool {
-	return errors.Is(err, fault.ReadOnly) && m.o.History != nil && m.o.History.CanReclaim()
+	return errors.Is(err, fault.ReadOnly) && m.opts.History != nil && m.opts.History.CanReclaim()
 }
 
 // blockersOffline returns the locks that conflict with l: those of programs here, and the last known ones of other
@@ -47,35 +47,36 @@ func (m *Manager) blockersOffline(ino meta.Ino, l lock.Lock) (list []lock.Lock, 
 }
 
 // lockOffline grants a shared lock without the log. It never waits, because the holder of a lock may be out of reach.
-func (m *Manager) lockOffline(a *lockRequest) error {
-	blockers, index, err := m.blockersOffline(a.ino, a.lock)
+func (m *Manager) lockOffline(req *lockRequest) error {
+	blockers, index, err := m.blockersOffline(req.ino, req.lock)
 	if err != nil {
 		return err
 	}
 	if len(blockers) > 0 {
-		return fault.New("vfs lock", fault.Locked, "inode %d", a.ino)
+		return fault.New("vfs lock", fault.Locked, "inode %d", req.ino)
 	}
 
 	writers := m.mount.Writers()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if a.session != m.sessions {
-		return errLockAgain
+	if req.sessionNumber != m.sessionCount {
+		return errRetryLock
 	}
 
-	if u := m.markUnconfirmedLocked(writers); u.shown[a.ino] == 0 {
-		u.shown[a.ino] = index
+	if u := m.markUnconfirmedLocked(writers); u.lockedOffline[req.ino] == 0 {
+		u.lockedOffline[req.ino] = index
 	}
-	m.files[a.ino][ownerKey{a.lock.Owner.ID, a.lock.Whole}].recordGrant(a.lock) // now, so that no attempt lacks it
+	// now, so that no attempt lacks it
+	m.files[req.ino][ownerKey{req.lock.Owner.ID, req.lock.Whole}].recordGrant(req.lock)
 	return nil
 }
 
 // forgetIfAllQueued forgets an owner if all its locks have an unlock in the queue. Its bytes must be flushed.
-func (lr *lockRegistry) forgetIfAllQueued(ino meta.Ino, o ownerKey) {
+func (lr *lockRegistry) forgetIfAllQueued(ino meta.Ino, owner ownerKey) {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
-	if x := lr.files[ino][o]; x != nil && x.table.Empty() {
-		x.holds = false
-		lr.forgetIfIdle(ino, o)
+	if x := lr.files[ino][owner]; x != nil && x.table.Empty() {
+		x.holdsLocks = false
+		lr.forgetIfIdle(ino, owner)
 	}
 }

@@ -14,13 +14,13 @@ import (
 // lockedDirs knows the directories of the files on which programs of this mount hold exclusive locks. It looks them up
 // only when it is asked, so a lock costs no read of the state.
 type lockedDirs struct {
-	some atomic.Bool // files is not empty
+	nonEmpty atomic.Bool // files is not empty
 
-	mu     sync.Mutex // taken last
-	files  map[meta.Ino][]meta.Ino
-	counts map[meta.Ino]int    // how often a directory occurs in files
-	stale  map[meta.Ino]uint64 // files that may have other directories, each with the number of its last mark
-	marks  uint64
+	mu       sync.Mutex // taken last
+	files    map[meta.Ino][]meta.Ino
+	counts   map[meta.Ino]int    // how often a directory occurs in files
+	stale    map[meta.Ino]uint64 // files that may have other directories, each with the number of its last mark
+	lastMark uint64
 }
 
 func newLockedDirs() lockedDirs {
@@ -31,7 +31,7 @@ func newLockedDirs() lockedDirs {
 // cannot tell. It may read the newest state.
 func (m *Manager) LockedIn(dir meta.Ino) bool {
 	d := &m.dirs
-	if !d.some.Load() {
+	if !d.nonEmpty.Load() {
 		return false
 	}
 
@@ -56,7 +56,7 @@ func (m *Manager) LockedIn(dir meta.Ino) bool {
 
 // LockedBeside is LockedIn for the directories of a file.
 func (m *Manager) LockedBeside(ino meta.Ino) bool {
-	if !m.dirs.some.Load() {
+	if !m.dirs.nonEmpty.Load() {
 		return false
 	}
 	dirs, err := m.dirsOf(ino)
@@ -91,7 +91,7 @@ func (m *Manager) dirsOf(ino meta.Ino) (dirs []meta.Ino, err error) {
 func (d *lockedDirs) setLocked(ino meta.Ino, locked bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if _, was := d.files[ino]; was == locked {
+	if _, wasLocked := d.files[ino]; wasLocked == locked {
 		return
 	}
 
@@ -102,12 +102,12 @@ func (d *lockedDirs) setLocked(ino meta.Ino, locked bool) {
 		delete(d.files, ino)
 		delete(d.stale, ino)
 	}
-	d.some.Store(len(d.files) > 0)
+	d.nonEmpty.Store(len(d.files) > 0)
 }
 
 // markRenamed marks the files whose names c may have changed.
 func (d *lockedDirs) markRenamed(c meta.Change) {
-	if !d.some.Load() || len(c.Names) == 0 {
+	if !d.nonEmpty.Load() || len(c.Names) == 0 {
 		return
 	}
 	d.mu.Lock()
@@ -129,8 +129,8 @@ func (d *lockedDirs) markAll() {
 }
 
 func (d *lockedDirs) markStaleLocked(ino meta.Ino) {
-	d.marks++
-	d.stale[ino] = d.marks
+	d.lastMark++
+	d.stale[ino] = d.lastMark
 }
 
 // storeDirs stores the directories of a file, unless it was marked again or unlocked meanwhile.

@@ -23,18 +23,18 @@ type fenceSet struct {
 	mount   *Mount
 	armed   atomic.Bool // there are stakes or fences
 
-	mu        sync.Mutex // taken last; it also guards the maps of each fence
-	stakes    map[Handle]fenceCandidate
-	all       []*fence  // replaced for each change
-	confirmed logMoment // the log still had the locks then
+	mu         sync.Mutex // taken last; it also guards the maps of each fence
+	candidates map[Handle]fenceCandidate
+	all        []*fence  // replaced for each change
+	confirmed  logMoment // the log still had the locks then
 }
 
 // fenceCandidate is kept for a handle from its first request for an exclusive lock. By the time that the lock is lost,
 // another machine may have removed the file, and the opening thread may have ended.
 type fenceCandidate struct {
-	dir    meta.Ino      // 0: the file had no name
-	opener uint32        // the process
-	asked  time.Duration // the last request, on the clock Mount.Boot
+	dir         meta.Ino      // 0: the file had no name
+	opener      uint32        // the process
+	requestedAt time.Duration // the last request, on the clock Mount.Boot
 }
 
 // logMoment is a log index, and a time of this machine.
@@ -50,21 +50,21 @@ type fence struct {
 	locker uint32    // the process
 	since  logMoment // later changes may be those of the lock's next holder
 
-	logged   sync.Once   // the first refusal
-	named    atomic.Bool // by ReportFenced
-	record   *ledger.Record
-	notes    map[fenceNoteKey]fenceNote // nil when the fence has ended
-	verdicts map[uint32]uint32          // see fenceSet.coveringProcess
-	judged   time.Time                  // when verdicts was last emptied
+	reportOnce     sync.Once   // the first refusal
+	reported       atomic.Bool // by ReportFenced
+	record         *ledger.Record
+	notes          map[fenceNoteKey]fenceNote // nil when the fence has ended
+	coverCache     map[uint32]uint32          // see fenceSet.coveringProcess
+	cacheClearedAt time.Time                  // when verdicts was last emptied
 }
 
 // Kinds of notes, which are the flags of ledger.FenceNote.
 const (
-	notedStake    ledger.RecordFlags = iota + 1 // has the stake; only in the ledger
-	notedSession                                // a session of this mount
-	notedCreated                                // a file that a covered process has created exclusively
-	notedChanged                                // an inode that it has changed last; the value is its ctime afterwards
-	notedRelocked                               // a descendant that has taken the lock anew; the value is that time
+	notedCandidate ledger.RecordFlags = iota + 1 // has the stake; only in the ledger
+	notedSession                                 // a session of this mount
+	notedCreated                                 // a file that a covered process has created exclusively
+	notedChanged                                 // an inode that it has changed last; the value is its ctime afterwards
+	notedRelocked                                // a descendant that has taken the lock anew; the value is that time
 )
 
 type fenceNoteKey struct {
@@ -100,24 +100,24 @@ func (set *fenceSet) confirm(m logMoment) {
 // addCandidate is called before a handle gets an exclusive lock.
 func (set *fenceSet) addCandidate(id Handle, h *OpenFile) {
 	set.mu.Lock()
-	s, known := set.stakes[id]
+	candidate, known := set.candidates[id]
 	set.mu.Unlock()
 	if !known {
-		s.dir = set.manager.firstDirOf(h.Ino)
-		s.opener = processOf(h.Opener)
+		candidate.dir = set.manager.firstDirOf(h.Ino)
+		candidate.opener = processOf(h.Opener)
 	}
 
-	s.asked = set.mount.Boot()
+	candidate.requestedAt = set.mount.Boot()
 	set.mu.Lock()
 	defer set.mu.Unlock()
-	set.stakes[id] = s
+	set.candidates[id] = candidate
 	set.armed.Store(true)
 }
 
 func (set *fenceSet) candidateOf(id Handle) fenceCandidate {
 	set.mu.Lock()
 	defer set.mu.Unlock()
-	return set.stakes[id]
+	return set.candidates[id]
 }
 
 // raise gives fences to the handles of an owner that has an exclusive lock on ino. The lock has lasted at least until
@@ -130,17 +130,17 @@ func (set *fenceSet) raise(ino meta.Ino, owner *ownerState, index uint64) (raise
 
 	set.mu.Lock()
 	defer set.mu.Unlock()
-	for id := range owner.through {
-		s, there := set.stakes[id]
-		if !there || slices.ContainsFunc(set.all, func(x *fence) bool { return x.handle == id }) {
+	for id := range owner.handles {
+		candidate, found := set.candidates[id]
+		if !found || slices.ContainsFunc(set.all, func(x *fence) bool { return x.handle == id }) {
 			continue
 		}
 
-		x := &fence{fenceCandidate: s, handle: id, ino: ino, locker: owner.table.Held[i].PID,
+		raisedFence := &fence{fenceCandidate: candidate, handle: id, ino: ino, locker: owner.table.Held[i].PID,
 			since: logMoment{max(index, set.confirmed.index), set.confirmed.time}}
-		x.writeToLedger(set.mount.Ledger)
-		set.all = append(slices.Clone(set.all), x)
-		raised = append(raised, x)
+		raisedFence.writeToLedger(set.mount.Ledger)
+		set.all = append(slices.Clone(set.all), raisedFence)
+		raised = append(raised, raisedFence)
 	}
 	return raised
 }
@@ -177,10 +177,10 @@ func (set *fenceSet) stopWriters(raised []*fence) {
 			removed := m.mount.NamelessInLog(h.Ino) || m.firstDirOf(h.Ino) == 0
 			if removed && m.mount.Status(h.Ino).HadName { // nobody would read the bytes
 				m.data.FailFile(h.Ino)
-			} else if j, err := set.judge(x, inodeEdit{ino: h.Ino}); err != nil || j.refused {
+			} else if verdict, err := set.judge(x, inodeEdit{ino: h.Ino}); err != nil || verdict.refused {
 				m.data.DivertUnclosed(h.Ino) // the file may be a document that only lies beside the locked one
 			} else {
-				set.noteChanged(x, j.below)
+				set.noteChanged(x, verdict.below)
 			}
 		}
 	}
@@ -195,7 +195,7 @@ func (m *Manager) Unfence(id Handle) {
 
 	fc.mu.Lock()
 	defer fc.mu.Unlock()
-	delete(fc.stakes, id)
+	delete(fc.candidates, id)
 	if i := slices.IndexFunc(fc.all, func(x *fence) bool { return x.handle == id }); i >= 0 {
 		x := fc.all[i]
 		fc.mount.Ledger.Remove(x.record)
@@ -206,32 +206,32 @@ func (m *Manager) Unfence(id Handle) {
 		fc.all = slices.Delete(slices.Clone(fc.all), i, i+1)
 	}
 
-	fc.armed.Store(len(fc.stakes)+len(fc.all) > 0)
+	fc.armed.Store(len(fc.candidates)+len(fc.all) > 0)
 }
 
 // ReportFenced returns the running processes that have lost an exclusive lock through a handle that is still open.
 // The caller must name them in an event.
-func (m *Manager) ReportFenced() (all []origin.Process) {
+func (m *Manager) ReportFenced() (processes []origin.Process) {
 	for _, x := range m.fences.list() {
-		x.named.Store(true)
+		x.reported.Store(true)
 		for _, id := range []uint32{x.locker, x.opener} {
 			if id != 0 && !processEnded(int(id)) {
-				if p := (origin.Process{ID: id, Name: origin.Describe(id).Name}); !slices.Contains(all, p) {
-					all = append(all, p)
+				if p := (origin.Process{ID: id, Name: origin.Describe(id).Name}); !slices.Contains(processes, p) {
+					processes = append(processes, p)
 				}
 			}
 		}
 	}
-	return all
+	return processes
 }
 
 // reportRefusal tells people why a process and its descendants get errors. A fence that a failed flush has raised has
 // had no event yet.
-func (set *fenceSet) reportRefusal(x *fence, process uint32) {
-	o := &set.manager.o
+func (set *fenceSet) reportRefusal(f *fence, process uint32) {
+	opts := &set.manager.opts
 	set.mount.Log.Warn("changes refused: a process has lost its lock, and must close that file", "process", process,
-		"ino", x.ino)
-	if named := x.named.Load() && (process == x.locker || process == x.opener); !named && o.FenceRefused != nil {
-		o.FenceRefused(origin.Process{ID: process, Name: origin.Describe(process).Name}, x.ino)
+		"ino", f.ino)
+	if named := f.reported.Load() && (process == f.locker || process == f.opener); !named && opts.FenceRefused != nil {
+		opts.FenceRefused(origin.Process{ID: process, Name: origin.Describe(process).Name}, f.ino)
 	}
 }

@@ -9,44 +9,44 @@ import (
 
 // writeToLedger writes a new fence into the ledger.
 func (x *fence) writeToLedger(l *ledger.Ledger) {
-	x.notes = map[fenceNoteKey]fenceNote{{notedStake,
+	x.notes = map[fenceNoteKey]fenceNote{{notedCandidate,
 		uint64(x.dir)}: {record: l.Add(ledger.Entry{Kind: ledger.FenceNote,
-		Flags: notedStake, ID: uint64(x.handle), PID: x.opener, Ino: uint64(x.dir), Count: uint64(x.asked)})}}
+		Flags: notedCandidate, ID: uint64(x.handle), PID: x.opener, Ino: uint64(x.dir), Count: uint64(x.requestedAt)})}}
 	x.record = l.Add(ledger.Entry{Kind: ledger.Fence, ID: uint64(x.handle), PID: x.locker, Ino: uint64(x.ino),
 		Count: x.since.index, End: uint64(x.since.time)})
 }
 
-func (set *fenceSet) setNote(x *fence, kind ledger.RecordFlags, id, value uint64) {
+func (set *fenceSet) setNote(f *fence, kind ledger.RecordFlags, id, value uint64) {
 	set.mu.Lock()
 	defer set.mu.Unlock()
-	n, there := x.notes[fenceNoteKey{kind, id}]
-	if !there {
-		if x.notes == nil || len(x.notes) >= notesMax {
+	n, found := f.notes[fenceNoteKey{kind, id}]
+	if !found {
+		if f.notes == nil || len(f.notes) >= notesMax {
 			return
 		}
-		n.record = set.mount.Ledger.Add(ledger.Entry{Kind: ledger.FenceNote, Flags: kind, ID: uint64(x.handle),
+		n.record = set.mount.Ledger.Add(ledger.Entry{Kind: ledger.FenceNote, Flags: kind, ID: uint64(f.handle),
 			Ino: id})
 	}
 
 	n.record.SetCount(value)
-	x.notes[fenceNoteKey{kind, id}] = fenceNote{value, n.record}
+	f.notes[fenceNoteKey{kind, id}] = fenceNote{value, n.record}
 }
 
-func (set *fenceSet) lookupNote(x *fence, kind ledger.RecordFlags, id uint64) (value uint64, there bool) {
+func (set *fenceSet) lookupNote(f *fence, kind ledger.RecordFlags, id uint64) (value uint64, found bool) {
 	set.mu.Lock()
 	defer set.mu.Unlock()
-	n, there := x.notes[fenceNoteKey{kind, id}]
-	return n.value, there
+	n, found := f.notes[fenceNoteKey{kind, id}]
+	return n.value, found
 }
 
-// forgetChanged is called when a process that x does not cover changes inodes.
-func (set *fenceSet) forgetChanged(x *fence, inos []meta.Ino) {
+// forgetChanged is called when a process that f does not cover changes inodes.
+func (set *fenceSet) forgetChanged(f *fence, inos []meta.Ino) {
 	set.mu.Lock()
 	defer set.mu.Unlock()
 	for _, ino := range inos {
 		key := fenceNoteKey{notedChanged, uint64(ino)}
-		set.mount.Ledger.Remove(x.notes[key].record)
-		delete(x.notes, key)
+		set.mount.Ledger.Remove(f.notes[key].record)
+		delete(f.notes, key)
 	}
 }
 
@@ -72,7 +72,7 @@ func (set *fenceSet) restoreFromLedger(l *ledger.Ledger) {
 			continue
 		}
 		x.notes[fenceNoteKey{e.Flags, e.Ino}] = fenceNote{e.Count, r}
-		if e.Flags == notedStake {
+		if e.Flags == notedCandidate {
 			x.fenceCandidate = fenceCandidate{meta.Ino(e.Ino), e.PID, time.Duration(e.Count)}
 		}
 	}
@@ -90,13 +90,13 @@ func adoptFences(ended, next *ledger.Ledger) {
 	}
 
 	for _, e := range ended.All(ledger.FenceNote) {
-		x, there := fences[e.ID]
-		if !there {
+		x, found := fences[e.ID]
+		if !found {
 			continue
 		}
 		e.ID = x.ID
 		next.Add(e)
-		if e.Flags == notedStake {
+		if e.Flags == notedCandidate {
 			next.Add(ledger.Entry{Kind: ledger.Orphan, ID: x.ID, Ino: x.Ino, PID: x.PID, Count: uint64(e.PID)})
 		}
 	}

@@ -16,8 +16,8 @@ type ProcessInspector interface {
 }
 
 const (
-	verdictsFor  = time.Second // a fence remembers for so long which threads it covers
-	ancestorsMax = 256
+	coverCacheTTL = time.Second // a fence remembers for so long which threads it covers
+	ancestorsMax  = 256
 )
 
 // processOf returns the process of a thread. A thread that cannot be seen counts as a process.
@@ -41,32 +41,32 @@ func lineage(thread uint32) iter.Seq[uint32] {
 	}
 }
 
-// covers reports whether x covers a thread. It uses a cache, so its answer is good enough to permit a change, but not
+// covers reports whether f covers a thread. It uses a cache, so its answer is good enough to permit a change, but not
 // to refuse one.
-func (set *fenceSet) covers(x *fence, thread uint32) bool {
-	return set.coveringProcess(x, thread, true) != 0
+func (set *fenceSet) covers(f *fence, thread uint32) bool {
+	return set.coveringProcess(f, thread, true) != 0
 }
 
-// coveringProcess returns the process because of which x covers a thread, or 0. That is the nearest among the thread's
-// process and its ancestors that keeps the handle of x open, unless a nearer one has taken the lock anew.
-func (set *fenceSet) coveringProcess(x *fence, thread uint32, cached bool) (keeper uint32) {
-	var asked []uint32
-	for thread != 0 && len(asked) < ancestorsMax {
-		if known, there := set.cachedCover(x, thread); there && cached {
-			keeper = known
+// coveringProcess returns the process because of which f covers a thread, or 0. That is the nearest among the thread's
+// process and its ancestors that keeps the handle of f open, unless a nearer one has taken the lock anew.
+func (set *fenceSet) coveringProcess(f *fence, thread uint32, useCache bool) (covering uint32) {
+	var visited []uint32
+	for thread != 0 && len(visited) < ancestorsMax {
+		if known, found := set.cachedCover(f, thread); found && useCache {
+			covering = known
 			break
 		}
 
-		asked = append(asked, thread)
+		visited = append(visited, thread)
 		p := origin.Describe(thread)
 		process := cmp.Or(p.ID, thread)
-		if at, there := set.lookupNote(x, notedRelocked, uint64(process)); there &&
-			set.wasRunningAt(process, time.Duration(at)) {
+		if relockedAt, found := set.lookupNote(f, notedRelocked, uint64(process)); found &&
+			set.wasRunningAt(process, time.Duration(relockedAt)) {
 			break
 		}
 
-		if set.keepsOpen(x, thread, process) {
-			keeper = process
+		if set.keepsOpen(f, thread, process) {
+			covering = process
 			break
 		}
 		thread = p.Parent
@@ -74,22 +74,22 @@ func (set *fenceSet) coveringProcess(x *fence, thread uint32, cached bool) (keep
 
 	set.mu.Lock()
 	defer set.mu.Unlock()
-	for _, thread := range asked {
-		x.verdicts[thread] = keeper
+	for _, thread := range visited {
+		f.coverCache[thread] = covering
 	}
-	return keeper
+	return covering
 }
 
 // cachedCover returns a recent result of coveringProcess.
-func (set *fenceSet) cachedCover(x *fence, thread uint32) (keeper uint32, there bool) {
+func (set *fenceSet) cachedCover(f *fence, thread uint32) (covering uint32, found bool) {
 	set.mu.Lock()
 	defer set.mu.Unlock()
-	if time.Since(x.judged) > verdictsFor {
-		x.verdicts = map[uint32]uint32{}
-		x.judged = time.Now()
+	if time.Since(f.cacheClearedAt) > coverCacheTTL {
+		f.coverCache = map[uint32]uint32{}
+		f.cacheClearedAt = time.Now()
 	}
-	keeper, there = x.verdicts[thread]
-	return keeper, there
+	covering, found = f.coverCache[thread]
+	return covering, found
 }
 
 // noteRelock is called when a process has an exclusive lock on ino through a handle. It and the handle's opener then no
@@ -103,7 +103,7 @@ func (set *fenceSet) noteRelock(ino meta.Ino, id Handle, locker uint32) {
 			if !set.openedOrLocked(x, process) && set.coveringProcess(x, process, false) != 0 {
 				set.setNote(x, notedRelocked, uint64(process), uint64(set.mount.Boot()))
 				set.mu.Lock()
-				clear(x.verdicts)
+				clear(x.coverCache)
 				set.mu.Unlock()
 			}
 		}
@@ -112,53 +112,53 @@ func (set *fenceSet) noteRelock(ino meta.Ino, id Handle, locker uint32) {
 
 // wasRunningAt reports whether a process had its number already at a time of the clock Mount.Boot.
 func (set *fenceSet) wasRunningAt(process uint32, at time.Duration) bool {
-	return set.manager.o.Processes == nil || set.manager.o.Processes.Started(process) <= at
+	return set.manager.opts.Processes == nil || set.manager.opts.Processes.Started(process) <= at
 }
 
-// openedOrLocked reports whether a process has opened or locked the handle of x.
-func (set *fenceSet) openedOrLocked(x *fence, process uint32) bool {
-	return (process == x.locker || process == x.opener) && set.wasRunningAt(process, x.asked)
+// openedOrLocked reports whether a process has opened or locked the handle of f.
+func (set *fenceSet) openedOrLocked(f *fence, process uint32) bool {
+	return (process == f.locker || process == f.opener) && set.wasRunningAt(process, f.requestedAt)
 }
 
-// keepsOpen reports whether a thread of a process has a descriptor of the handle of x.
-func (set *fenceSet) keepsOpen(x *fence, thread, process uint32) bool {
-	if _, err := set.mount.OpenFile(x.handle); err != nil {
+// keepsOpen reports whether a thread of a process has a descriptor of the handle of f.
+func (set *fenceSet) keepsOpen(f *fence, thread, process uint32) bool {
+	if _, err := set.mount.OpenFile(f.handle); err != nil {
 		return false
 	}
-	holder := set.openedOrLocked(x, process)
-	system := set.manager.o.Processes
-	if system == nil {
-		return holder
+	isHolder := set.openedOrLocked(f, process)
+	inspector := set.manager.opts.Processes
+	if inspector == nil {
+		return isHolder
 	}
 
-	open, known := system.HasOpen(thread, uint64(x.ino))
+	open, known := inspector.HasOpen(thread, uint64(f.ino))
 	switch {
 	case !known:
-		return holder
-	case !open || x.handle >= firstOrphan: // the descriptor of an orphan belongs to another mount
+		return isHolder
+	case !open || f.handle >= firstOrphan: // the descriptor of an orphan belongs to another mount
 		return false
 	}
-	return holder || set.inheritedFile(x, process)
+	return isHolder || set.inheritedFile(f, process)
 }
 
-// inheritedFile reports whether a process that has the file of x open has got it from the holder of the lock, like the
+// inheritedFile reports whether a process that has the file of f open has got it from the holder of the lock, like the
 // command of flock(1). The kernel does not tell the handle of a descriptor, so the nearest ancestor decides that has
 // opened the file.
-func (set *fenceSet) inheritedFile(x *fence, process uint32) bool {
+func (set *fenceSet) inheritedFile(f *fence, process uint32) bool {
 	others := map[uint32]bool{}
-	alone := true
-	for id, h := range set.mount.OpenFilesOf(x.ino) {
-		if id != x.handle {
+	onlyHandle := true
+	for id, h := range set.mount.OpenFilesOf(f.ino) {
+		if id != f.handle {
 			others[cmp.Or(set.candidateOf(id).opener, processOf(h.Opener))] = true
-			alone = false
+			onlyHandle = false
 		}
 	}
 
-	for i := 0; !alone && i < ancestorsMax && process != 0 && !others[process]; i++ {
-		if process = origin.Describe(process).Parent; process != 0 && process == x.opener {
+	for i := 0; !onlyHandle && i < ancestorsMax && process != 0 && !others[process]; i++ {
+		if process = origin.Describe(process).Parent; process != 0 && process == f.opener {
 			return true
 		}
 	}
 	// A daemon has no ancestors, but may be the next holder.
-	return alone || (!others[process] && !set.manager.hasLocks(x.ino))
+	return onlyHandle || (!others[process] && !set.manager.hasLocks(f.ino))
 }

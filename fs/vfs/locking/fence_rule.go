@@ -58,25 +58,25 @@ func editOf(op meta.Op) inodeEdit {
 }
 
 // inodes returns the existing inodes that e changes, and the directories of its names.
-func (e inodeEdit) inodes(v meta.View) (subjects, dirs []meta.Inode, failed error) {
-	found := func(st meta.Inode, err error) []meta.Inode {
+func (e inodeEdit) inodes(v meta.View) (subjects, dirs []meta.Inode, statErr error) {
+	existing := func(st meta.Inode, err error) []meta.Inode {
 		if err == nil {
 			return []meta.Inode{st}
 		}
 		if !errors.Is(err, fault.NotExist) {
-			failed = err
+			statErr = err
 		}
 		return nil
 	}
 
 	if e.ino != 0 {
-		subjects = found(v.Stat(e.ino))
+		subjects = existing(v.Stat(e.ino))
 	}
 	for _, n := range e.names {
-		subjects = append(subjects, found(v.Lookup(n.Dir, n.Name))...)
-		dirs = append(dirs, found(v.Stat(n.Dir))...)
+		subjects = append(subjects, existing(v.Lookup(n.Dir, n.Name))...)
+		dirs = append(dirs, existing(v.Stat(n.Dir))...)
 	}
-	return subjects, dirs, failed
+	return subjects, dirs, statErr
 }
 
 // fenceVerdict is the answer of a fence to an edit of a covered process.
@@ -85,30 +85,30 @@ type fenceVerdict struct {
 	below   []meta.Ino // the edit's inodes further down that others have not changed
 }
 
-func (set *fenceSet) judge(x *fence, e inodeEdit) (j fenceVerdict, err error) {
-	if e.opens && e.ino == x.ino { // the program may want to read, or to ask for the lock
-		return j, nil
+func (set *fenceSet) judge(f *fence, e inodeEdit) (verdict fenceVerdict, err error) {
+	if e.opens && e.ino == f.ino { // the program may want to read, or to ask for the lock
+		return verdict, nil
 	}
 
 	err = set.mount.Newest(func(v meta.View) error {
 		subjects, dirs, err := e.inodes(v)
 		exempt := e.exclusive || (len(subjects) > 0 && !slices.ContainsFunc(subjects, func(st meta.Inode) bool {
-			_, created := set.lookupNote(x, notedCreated, uint64(st.Ino))
+			_, created := set.lookupNote(f, notedCreated, uint64(st.Ino))
 			return !created
 		}))
 
 		for _, st := range append(subjects, dirs...) {
-			inside, below, failed := locate(v, st, x.dir)
+			inside, below, failed := locate(v, st, f.dir)
 			err = cmp.Or(err, failed)
-			if inside || (below && set.changedByOthers(x, st)) {
-				j.refused = !exempt
+			if inside || (below && set.changedByOthers(f, st)) {
+				verdict.refused = !exempt
 			} else if below {
-				j.below = append(j.below, st.Ino)
+				verdict.below = append(verdict.below, st.Ino)
 			}
 		}
 		return err
 	})
-	return j, err
+	return verdict, err
 }
 
 // locate reports whether st is the directory top or one of its files, or else lies further down.
@@ -134,11 +134,11 @@ func locate(v meta.View, st meta.Inode, top meta.Ino) (inside, below bool, err e
 	return inside, below, err
 }
 
-// changedByOthers reports whether a process that x does not cover has changed st since the loss of the lock.
-func (set *fenceSet) changedByOthers(x *fence, st meta.Inode) bool {
-	ctime, own := set.lookupNote(x, notedChanged, uint64(st.Ino))
-	_, writtenHere := set.lookupNote(x, notedSession, st.Writer)
-	written := st.Type == meta.File && st.DataGen > x.since.index
+// changedByOthers reports whether a process that f does not cover has changed st since the loss of the lock.
+func (set *fenceSet) changedByOthers(f *fence, st meta.Inode) bool {
+	ctime, own := set.lookupNote(f, notedChanged, uint64(st.Ino))
+	_, writtenHere := set.lookupNote(f, notedSession, st.Writer)
+	written := st.Type == meta.File && st.DataGen > f.since.index
 
 	switch {
 	case own && st.Type == meta.File:
@@ -147,20 +147,20 @@ func (set *fenceSet) changedByOthers(x *fence, st meta.Inode) bool {
 		return st.Ctime != meta.Time(ctime)
 	case written:
 		return true
-	case st.Type == meta.File && st.Ctime == st.Mtime && st.Btime <= x.since.time: // an earlier write set the ctime
+	case st.Type == meta.File && st.Ctime == st.Mtime && st.Btime <= f.since.time: // an earlier write set the ctime
 		return false
 	}
-	return st.Changed > x.since.index && st.Ctime > x.since.time // reads and delegations change only the index
+	return st.Changed > f.since.index && st.Ctime > f.since.time // reads and delegations change only the index
 }
 
 // noteChanged records that a covered process has changed inodes.
-func (set *fenceSet) noteChanged(x *fence, inos []meta.Ino) {
-	set.setNote(x, notedSession, set.mount.Session(), 0)
+func (set *fenceSet) noteChanged(f *fence, inos []meta.Ino) {
+	set.setNote(f, notedSession, set.mount.Session(), 0)
 	for _, ino := range inos {
 		_ = set.mount.Newest(func(v meta.View) error { // without a note, the next change is refused
 			st, err := v.Stat(ino)
 			if err == nil {
-				set.setNote(x, notedChanged, uint64(ino), uint64(st.Ctime))
+				set.setNote(f, notedChanged, uint64(ino), uint64(st.Ctime))
 			}
 			return err
 		})
@@ -171,31 +171,31 @@ func (set *fenceSet) noteChanged(x *fence, inos []meta.Ino) {
 type editPermits map[*fence][]meta.Ino
 
 // check returns fault.Ended if a fence refuses the edit of a thread.
-func (set *fenceSet) check(ctx context.Context, thread uint32, e inodeEdit) (p editPermits, err error) {
+func (set *fenceSet) check(ctx context.Context, thread uint32, e inodeEdit) (permits editPermits, err error) {
 	for _, x := range set.list() {
-		j, err := set.judge(x, e)
+		verdict, err := set.judge(x, e)
 		switch {
-		case err == nil && !j.refused && !e.exclusive && len(j.below) == 0:
+		case err == nil && !verdict.refused && !e.exclusive && len(verdict.below) == 0:
 		case !set.covers(x, thread):
 			if e.isChange() {
-				set.forgetChanged(x, j.below)
+				set.forgetChanged(x, verdict.below)
 			}
 		case err != nil:
 			return nil, err
-		case j.refused:
-			clock.Sleep(ctx, conflictAgain) // the program may just have closed the descriptor
-			if keeper := set.coveringProcess(x, thread, false); keeper != 0 {
-				x.logged.Do(func() { set.reportRefusal(x, keeper) })
+		case verdict.refused:
+			clock.Sleep(ctx, closeSettleDelay) // the program may just have closed the descriptor
+			if covering := set.coveringProcess(x, thread, false); covering != 0 {
+				x.reportOnce.Do(func() { set.reportRefusal(x, covering) })
 				return nil, fault.New("vfs", fault.Ended, "the process has lost its lock on inode %d", x.ino)
 			}
-		case p == nil:
-			p = editPermits{x: j.below}
+		case permits == nil:
+			permits = editPermits{x: verdict.below}
 		default:
-			p[x] = j.below
+			permits[x] = verdict.below
 		}
 	}
 
-	return p, nil
+	return permits, nil
 }
 
 // createdBy returns the inode that op has created, or 0.
@@ -206,13 +206,13 @@ func createdBy(op meta.Op, res meta.Result) meta.Ino {
 	return 0
 }
 
-// recordEdit records a permitted edit. made is the inode that it has created, or 0.
-func (set *fenceSet) recordEdit(p editPermits, e inodeEdit, made meta.Ino) {
-	for x, below := range p {
-		if made != 0 && e.exclusive {
-			set.setNote(x, notedCreated, uint64(made), 0)
-		} else if made != 0 {
-			below = append(below, made)
+// recordEdit records a permitted edit. created is the inode that it has created, or 0.
+func (set *fenceSet) recordEdit(permits editPermits, e inodeEdit, created meta.Ino) {
+	for x, below := range permits {
+		if created != 0 && e.exclusive {
+			set.setNote(x, notedCreated, uint64(created), 0)
+		} else if created != 0 {
+			below = append(below, created)
 		}
 		set.noteChanged(x, below)
 	}

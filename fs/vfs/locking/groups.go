@@ -17,7 +17,7 @@ type fileUse struct {
 	dirs    []meta.Ino // in which the file was locked
 	threads []uint32   // that have opened, locked or written it
 	locks   bool
-	over    bool // its handles have ended, or it has no lock and its processes have ended; so none is hidden
+	ended   bool // its handles have ended, or it has no lock and its processes have ended; so none is hidden
 }
 
 // groupMember is an inode or a process.
@@ -30,8 +30,8 @@ type groupMember struct {
 type disjointSets map[groupMember]groupMember
 
 func (s disjointSets) find(m groupMember) groupMember {
-	next, there := s[m]
-	if !there {
+	next, found := s[m]
+	if !found {
 		return m
 	}
 	s[m] = s.find(next)
@@ -53,7 +53,7 @@ func (m *Manager) groupFiles(c *reclaimAttempt) (groups [][]meta.FileLocks, othe
 		return [][]meta.FileLocks{c.Files}, nil
 	}
 
-	sets := map[groupMember][]meta.FileLocks{}
+	filesBySet := map[groupMember][]meta.FileLocks{}
 	locked := map[groupMember]bool{}
 	for _, u := range uses {
 		if u.locks {
@@ -63,63 +63,63 @@ func (m *Manager) groupFiles(c *reclaimAttempt) (groups [][]meta.FileLocks, othe
 
 	for _, file := range c.Files {
 		if set := p.find(groupMember{ino: file.Ino}); locked[set] {
-			sets[set] = append(sets[set], file)
+			filesBySet[set] = append(filesBySet[set], file)
 		} else {
 			others = append(others, file)
 		}
 	}
-	return slices.Collect(maps.Values(sets)), others
+	return slices.Collect(maps.Values(filesBySet)), others
 }
 
 // listFileUses lists the reasons for the files of c.
-func (m *Manager) listFileUses(c *reclaimAttempt) (all []fileUse) {
+func (m *Manager) listFileUses(c *reclaimAttempt) (uses []fileUse) {
 	for id, h := range c.writers {
 		_, err := m.mount.OpenFile(id)
 		opener := h.Opener
 		writer := h.writer.Load()
-		left := opener != 0 && processEnded(int(opener)) && (writer == 0 || processEnded(int(writer)))
-		all = append(all, fileUse{ino: h.Ino, threads: []uint32{opener, writer}, over: err != nil || left})
+		exited := opener != 0 && processEnded(int(opener)) && (writer == 0 || processEnded(int(writer)))
+		uses = append(uses, fileUse{ino: h.Ino, threads: []uint32{opener, writer}, ended: err != nil || exited})
 	}
 
 	for _, owner := range c.owners {
-		u := fileUse{ino: owner.ino, threads: slices.Clone(owner.lockers), locks: true, over: true}
+		u := fileUse{ino: owner.ino, threads: slices.Clone(owner.lockers), locks: true, ended: true}
 		for _, id := range owner.handles {
 			if h, err := m.mount.OpenFile(id); err == nil {
 				s := m.fences.candidateOf(id)
 				u.dirs = append(u.dirs, s.dir)
 				u.threads = append(u.threads, h.Opener, s.opener)
-				u.over = false
+				u.ended = false
 			}
 		}
-		all = append(all, u)
+		uses = append(uses, u)
 	}
-	return all
+	return uses
 }
 
 // joinByProcess joins each file with the holders of locks among its users and their ancestors. It returns false if
 // all users of an open file may be hidden.
 func (s disjointSets) joinByProcess(uses []fileUse) bool {
-	lines := map[uint32][]uint32{}
+	lineages := map[uint32][]uint32{}
 	holders := map[uint32]bool{}
 	for _, u := range uses {
-		seen := false
+		visible := false
 		for _, thread := range u.threads {
-			if lines[thread] == nil {
-				lines[thread] = slices.Collect(lineage(thread))
+			if lineages[thread] == nil {
+				lineages[thread] = slices.Collect(lineage(thread))
 			}
-			if line := lines[thread]; len(line) > 0 {
-				seen = true
+			if line := lineages[thread]; len(line) > 0 {
+				visible = true
 				holders[line[0]] = holders[line[0]] || u.locks
 			}
 		}
-		if !seen && !u.over {
+		if !visible && !u.ended {
 			return false
 		}
 	}
 
 	for _, u := range uses {
 		for _, thread := range u.threads {
-			for _, process := range lines[thread] {
+			for _, process := range lineages[thread] {
 				if holders[process] {
 					s.join(groupMember{ino: u.ino}, groupMember{process: process})
 				}

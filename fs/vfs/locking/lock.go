@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	// conflictAgain is a pause for the kernel's RELEASE request, which comes after close has returned.
-	conflictAgain = 10 * time.Millisecond
-	// lockTry is the time limit of lock ops for which no program waits, such as the withdrawal of a request.
-	lockTry = 10 * time.Second
-	// lockRepeats limits the repetitions of a refused request whose range then turns out to be free.
-	lockRepeats = 3
+	// closeSettleDelay is a pause for the kernel's RELEASE request, which comes after close has returned.
+	closeSettleDelay = 10 * time.Millisecond
+	// lockOpTimeout is the time limit of lock ops for which no program waits, such as the withdrawal of a request.
+	lockOpTimeout = 10 * time.Second
+	// lockRetriesMax limits the repetitions of a refused request whose range then turns out to be free.
+	lockRetriesMax = 3
 )
 
 // Lock takes a lock on the handle's file for l.Owner.ID in this mount's session. With wait it waits until the lock is
@@ -55,47 +55,47 @@ func (m *Manager) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, i
 
 	for try := 0; ; try++ {
 		began := m.fences.now()
-		a, err := m.newRequest(ctx, h, id, l, interrupt)
+		req, err := m.newRequest(ctx, h, id, l, interrupt)
 		if err != nil {
 			return err
 		}
 
-		if try == 0 && !a.offline {
+		if try == 0 && !req.offline {
 			err = m.commitDelayedFlushes(ctx, h.Ino, l)
 		}
 		if err == nil {
-			err = m.checkRivals(ctx, id, a.ino, l, wait)
+			err = m.checkRivals(ctx, id, req.ino, l, wait)
 		}
 		if err == nil {
-			err = m.sendRequest(ctx, a, wait, interrupt)
+			err = m.sendRequest(ctx, req, wait, interrupt)
 		}
 		if m.retired.Load() {
 			return awaitSignal(ctx, nil)
 		}
 
-		if kept := m.endRequest(a, err == nil); !kept && err == nil {
-			err = errLockAgain // the session that got the lock has ended
+		if sessionAlive := m.endRequest(req, err == nil); !sessionAlive && err == nil {
+			err = errRetryLock // the session that got the lock has ended
 		}
 
 		if err == nil && l.Write {
 			m.fences.confirm(began)
-			m.fences.noteRelock(a.ino, id, l.PID)
+			m.fences.noteRelock(req.ino, id, l.PID)
 		}
 		if err == nil && meta.MayBePresenceLock(l) {
-			m.rememberDataFiles(a.ino)
+			m.rememberDataFiles(req.ino)
 		}
-		if err == nil && l.Write && !h.Health.Failed() && m.isBrokenMap(a.ino, l) {
-			m.brokenMaps.Delete(a.ino)
+		if err == nil && l.Write && !h.Health.Failed() && m.isBrokenMap(req.ino, l) {
+			m.brokenMaps.Delete(req.ino)
 		}
 
 		if l.Whole && errors.Is(err, fault.Locked) { // flock(2) gives up the old lock first
 			_ = m.unlock(ctx, h.Ino, ownerKey{l.Owner.ID, true}, 0, lock.EndOfAll) // a failed unlock is queued
 		}
 		switch {
-		case err == errLockAgain:
-			m.queueUnlock(meta.Unlock{Ino: a.ino, Owner: l.Owner.ID, Cancel: a.id})
+		case err == errRetryLock:
+			m.queueUnlock(meta.Unlock{Ino: req.ino, Owner: l.Owner.ID, Cancel: req.id})
 			continue
-		case !a.offline && !l.Write && errors.Is(err, fault.ReadOnly) && m.grantsOffline(): // cut off meanwhile
+		case !req.offline && !l.Write && errors.Is(err, fault.ReadOnly) && m.grantsOffline(): // cut off meanwhile
 			continue
 		}
 		return err
@@ -139,12 +139,12 @@ func (m *Manager) TestLock(ctx context.Context, id Handle, l lock.Lock) (held lo
 		held.Write = held.Write || (locked && m.isBrokenMap(h.Ino, l))
 	}()
 
-	held, locked, here := m.reserved.findBlocker(h.Ino, l)
+	held, locked, decidedHere := m.reservations.findBlocker(h.Ino, l)
 	if locked {
 		m.DrainCloses(ctx, h.Ino)
-		held, locked, here = m.reserved.findBlocker(h.Ino, l)
+		held, locked, decidedHere = m.reservations.findBlocker(h.Ino, l)
 	}
-	if here {
+	if decidedHere {
 		return held, locked, nil
 	}
 
@@ -188,8 +188,8 @@ func (m *Manager) lockableFile(id Handle) (*OpenFile, error) {
 	return h, err
 }
 
-// errLockAgain means that a request ended with its session. Repeat it in the next one.
-var errLockAgain = errors.New("ask again")
+// errRetryLock means that a request ended with its session. Repeat it in the next one.
+var errRetryLock = errors.New("ask again")
 
 // newRequest registers a request as soon as no unlock of the same owner is pending.
 func (m *Manager) newRequest(
@@ -210,13 +210,13 @@ func (m *Manager) newRequest(
 			return nil, err
 		}
 
-		a, before := m.beginRequest(h.Ino, id, l, offline)
-		if a != nil {
-			a.under = session
-			return a, nil
+		req, unlocksDone := m.beginRequest(h.Ino, id, l, offline)
+		if req != nil {
+			req.sessionID = session
+			return req, nil
 		}
 		select {
-		case <-before:
+		case <-unlocksDone:
 		case <-interrupt:
 			return nil, interruptedError()
 		case <-ctx.Done():
@@ -228,34 +228,34 @@ func (m *Manager) newRequest(
 func interruptedError() error { return fault.New("vfs lock", fault.Canceled, "interrupted") }
 
 // sendRequest sends one request, and returns when the lock is granted.
-func (m *Manager) sendRequest(ctx context.Context, a *lockRequest, wait bool, interrupt <-chan struct{}) error {
-	if a.offline {
-		return m.lockOffline(a)
+func (m *Manager) sendRequest(ctx context.Context, req *lockRequest, wait bool, interrupt <-chan struct{}) error {
+	if req.offline {
+		return m.lockOffline(req)
 	}
 
-	res, here, err := m.decideRequest(ctx, a, wait)
-	for range lockRepeats {
-		if !errors.Is(err, fault.Locked) || !m.isFreeAfterRecall(ctx, a) {
+	res, grantedHere, err := m.decideRequest(ctx, req, wait)
+	for range lockRetriesMax {
+		if !errors.Is(err, fault.Locked) || !m.isFreeAfterRecall(ctx, req) {
 			break
 		}
-		res, here, err = m.decideRequest(ctx, a, wait)
+		res, grantedHere, err = m.decideRequest(ctx, req, wait)
 	}
-	if here || err != nil {
+	if grantedHere || err != nil {
 		return err
 	}
 
 	index := res.Index
 	if res.More {
-		if !a.lock.Whole { // if this recall fails, the holder of a reservation learns of the request from the log
-			m.mount.Go(func() { _, _ = m.blockers(m.mount.Chores, a.ino, a.lock) })
+		if !req.lock.Whole { // if this recall fails, the holder of a reservation learns of the request from the log
+			m.mount.Go(func() { _, _ = m.blockers(m.mount.Chores, req.ino, req.lock) })
 		}
-		if index, err = m.awaitGrant(ctx, a, interrupt); err != nil {
+		if index, err = m.awaitGrant(ctx, req, interrupt); err != nil {
 			return err
 		}
 	}
 
-	if err := m.awaitCaughtUp(ctx, a.ino, index); err != nil {
-		m.withdrawRequest(a)
+	if err := m.awaitCaughtUp(ctx, req.ino, index); err != nil {
+		m.withdrawRequest(req)
 		return err
 	}
 	return nil
@@ -263,39 +263,41 @@ func (m *Manager) sendRequest(ctx context.Context, a *lockRequest, wait bool, in
 
 // decideRequest grants, refuses or queues a request, here or in the log.
 func (m *Manager) decideRequest(
-	ctx context.Context, a *lockRequest, wait bool,
-) (res meta.Result, here bool, err error) {
-	rs := &m.reserved
-	k := reservationKey{a.ino, a.lock.Whole}
+	ctx context.Context, req *lockRequest, wait bool,
+) (res meta.Result, decidedHere bool, err error) {
+	rs := &m.reservations
+	kind := reservationKey{req.ino, req.lock.Whole}
 	for {
-		if here, err = rs.tryLock(ctx, a, wait); !here && wait {
-			err = rs.beforeQueue(ctx, a)
+		if decidedHere, err = rs.tryLock(ctx, req, wait); !decidedHere && wait {
+			err = rs.beforeQueue(ctx, req)
 		}
-		if here || err != nil || rs.sendUnlessReserved(k, func() { res, err = m.proposeLock(ctx, a, wait) }) {
-			return res, here, err
+		if decidedHere || err != nil || rs.sendUnlessReserved(kind, func() {
+			res, err = m.proposeLock(ctx, req, wait)
+		}) {
+			return res, decidedHere, err
 		}
 	}
 }
 
 // proposeLock sends a request to the log.
-func (m *Manager) proposeLock(ctx context.Context, a *lockRequest, wait bool) (meta.Result, error) {
-	if a.hadLocks && !a.lock.Whole {
-		t, err := m.Table(a.ino)
+func (m *Manager) proposeLock(ctx context.Context, req *lockRequest, wait bool) (meta.Result, error) {
+	if req.hadLocks && !req.lock.Whole {
+		t, err := m.Table(req.ino)
 		if err != nil {
 			return meta.Result{}, err
 		}
-		mine := lock.Owner{Session: m.mount.Session(), ID: a.lock.Owner.ID}
-		a.held = slices.DeleteFunc(t.Held, func(l lock.Lock) bool {
-			return l.Owner != mine || l.Whole || l.End <= a.lock.From || a.lock.End <= l.From
+		mine := lock.Owner{Session: m.mount.Session(), ID: req.lock.Owner.ID}
+		req.held = slices.DeleteFunc(t.Held, func(l lock.Lock) bool {
+			return l.Owner != mine || l.Whole || l.End <= req.lock.From || req.lock.End <= l.From
 		})
 	}
 
-	res, err := m.mount.ApplyUnder(ctx, a.under, meta.Lock{Ino: a.ino, Lock: a.lock, Wait: wait, ID: a.id})
+	res, err := m.mount.ApplyUnder(ctx, req.sessionID, meta.Lock{Ino: req.ino, Lock: req.lock, Wait: wait, ID: req.id})
 	if errors.Is(err, fault.Conflict) {
-		return res, errLockAgain
+		return res, errRetryLock
 	}
 	if err != nil && !isRefusal(err) {
-		m.withdrawRequest(a)
+		m.withdrawRequest(req)
 	}
 	return res, err
 }
@@ -310,38 +312,40 @@ func isRefusal(err error) bool {
 }
 
 // awaitGrant waits until a queued request is granted, and returns the index of the op that granted it.
-func (m *Manager) awaitGrant(ctx context.Context, a *lockRequest, interrupt <-chan struct{}) (index uint64, err error) {
-	m.queued.Add(1)
-	defer m.queued.Add(-1)
+func (m *Manager) awaitGrant(
+	ctx context.Context, req *lockRequest, interrupt <-chan struct{},
+) (index uint64, err error) {
+	m.waiters.Add(1)
+	defer m.waiters.Add(-1)
 
-	var over <-chan struct{}
+	var ctxDone <-chan struct{}
 	if interrupt == nil {
-		over = ctx.Done() // with interrupt, ctx need not be watched, which is expensive
+		ctxDone = ctx.Done() // with interrupt, ctx need not be watched, which is expensive
 	}
 	select {
-	case index, ok := <-a.granted:
+	case index, ok := <-req.granted:
 		if !ok {
-			return 0, errLockAgain
+			return 0, errRetryLock
 		}
 		return index, nil
 	case <-interrupt:
 		err = interruptedError()
-	case <-over:
+	case <-ctxDone:
 		err = fault.WrapKind("vfs lock", fault.KindOfContext(ctx), ctx.Err())
 	}
 
 	if interrupt == nil { // otherwise the end of ctx asks for an answer at once, and Tick withdraws the request
 		ctx = context.WithoutCancel(ctx)
 	}
-	work, cancel := context.WithTimeout(ctx, m.mount.Stretch(lockTry))
+	work, cancel := context.WithTimeout(ctx, m.mount.Stretch(lockOpTimeout))
 	defer cancel()
-	res, cerr := m.mount.ApplyUnreleased(work, meta.Unlock{Ino: a.ino, Owner: a.lock.Owner.ID, Cancel: a.id})
+	res, cancelErr := m.mount.ApplyUnreleased(work, meta.Unlock{Ino: req.ino, Owner: req.lock.Owner.ID, Cancel: req.id})
 	switch {
-	case cerr != nil:
-		m.withdrawRequest(a)
+	case cancelErr != nil:
+		m.withdrawRequest(req)
 	case !res.More:
 		select {
-		case index, ok := <-a.granted: // it was granted before the request was withdrawn
+		case index, ok := <-req.granted: // it was granted before the request was withdrawn
 			if ok {
 				return index, nil
 			}
@@ -382,7 +386,7 @@ func (m *Manager) Table(ino meta.Ino) (t lock.Table, err error) {
 			t, err = v.Locks(ino)
 			return err
 		})
-		m.reserved.mergeInto(&t, ino, own.Session)
+		m.reservations.mergeInto(&t, ino, own.Session)
 		if !t.Holds(own, false) {
 			break
 		}
@@ -400,7 +404,7 @@ func (m *Manager) Applied(cs ...meta.Change) {
 		}
 		for _, ino := range c.Locked {
 			if c.Session != m.mount.Session() {
-				m.reserved.markContended(reservationKey{ino: ino})
+				m.reservations.markContended(reservationKey{ino: ino})
 			}
 		}
 	}
@@ -410,19 +414,19 @@ func (m *Manager) Applied(cs ...meta.Change) {
 // was granted.
 func (m *Manager) Reset() {
 	m.dirs.markAll()
-	for _, k := range m.reserved.keys() {
-		m.reserved.markContended(k) // another mount may have begun to wait
+	for _, k := range m.reservations.keys() {
+		m.reservations.markContended(k) // another mount may have begun to wait
 	}
 
-	for _, a := range m.allRequests() {
-		t, err := m.Table(a.ino)
+	for _, req := range m.allRequests() {
+		t, err := m.Table(req.ino)
 		if err != nil {
-			m.mount.Log.Error("cannot read the locks of a file", "ino", a.ino, "err", err)
+			m.mount.Log.Error("cannot read the locks of a file", "ino", req.ino, "err", err)
 			continue
 		}
-		if slices.ContainsFunc(t.Waits, func(w lock.Waiter) bool { return w.ID == a.id }) {
+		if slices.ContainsFunc(t.Waits, func(w lock.Waiter) bool { return w.ID == req.id }) {
 			continue
 		}
-		m.restartRequest(a)
+		m.restartRequest(req)
 	}
 }

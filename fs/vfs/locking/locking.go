@@ -69,26 +69,26 @@ type Options struct {
 // Manager has the file locks and fences of one mount. All methods are safe for concurrent use.
 type Manager struct {
 	lockRegistry
-	o     Options
+	opts  Options
 	mount Mount
 	data  WriteControl
 
-	reserved reservationTable
-	fences   fenceSet
-	recovery lockRecovery
-	drain    atomic.Pointer[func(context.Context, meta.Ino)] // see SetCloseDrain
+	reservations reservationTable
+	fences       fenceSet
+	recovery     lockRecovery
+	closeDrain   atomic.Pointer[func(context.Context, meta.Ino)] // see SetCloseDrain
 }
 
 // New returns the Manager of a mount. The mount must have restored the handles of its ledger.
-func New(mount Mount, data WriteControl, o Options) *Manager {
-	if o.MayReserve == nil {
-		o.MayReserve = func() bool { return false }
+func New(mount Mount, data WriteControl, opts Options) *Manager {
+	if opts.MayReserve == nil {
+		opts.MayReserve = func() bool { return false }
 	}
 
-	m := &Manager{lockRegistry: newLocks(), o: o, mount: mount, data: data}
+	m := &Manager{lockRegistry: newLocks(), opts: opts, mount: mount, data: data}
 	m.ledger = mount.Ledger
-	m.reserved = newReservations(m)
-	m.fences = fenceSet{manager: m, mount: &m.mount, stakes: map[Handle]fenceCandidate{}}
+	m.reservations = newReservations(m)
+	m.fences = fenceSet{manager: m, mount: &m.mount, candidates: map[Handle]fenceCandidate{}}
 	m.readLedger()
 	return m
 }
@@ -99,8 +99,8 @@ func (m *Manager) Tick() {
 	if m.hasQueuedUnlocks() {
 		m.mount.Go(m.sendQueuedUnlocks)
 	}
-	if len(m.reserved.keys()) > 0 {
-		m.mount.Go(m.reserved.expire)
+	if len(m.reservations.keys()) > 0 {
+		m.mount.Go(m.reservations.expire)
 	}
 	if slices.ContainsFunc(m.recovery.liveOrphans(), isOwnerless) && m.mount.CutOff() == nil {
 		m.mount.Go(func() { m.endOrphans(isOwnerless) })
@@ -110,13 +110,13 @@ func (m *Manager) Tick() {
 // Idle reports whether the mount has no locks, requests, queued unlocks or reservations.
 func (m *Manager) Idle() bool {
 	m.mu.Lock()
-	inUse := len(m.files) + len(m.requests) + len(m.unlocks)
+	inUse := len(m.files) + len(m.requests) + len(m.queuedUnlocks)
 	m.mu.Unlock()
-	return inUse == 0 && len(m.reserved.keys()) == 0
+	return inUse == 0 && len(m.reservations.keys()) == 0
 }
 
-// statePoll is the pause between two checks of a condition that gives no signal.
-const statePoll = 20 * time.Millisecond
+// statePollInterval is the pause between two checks of a condition that gives no signal.
+const statePollInterval = 20 * time.Millisecond
 
 // awaitSignal waits until signal is closed or ctx ends.
 func awaitSignal(ctx context.Context, signal <-chan struct{}) error {

@@ -19,7 +19,7 @@ import (
 // findRival returns the lock by which another mount keeps l's program out of a mapped database, and reports that mount
 // to Options.DatabaseInUse. The lock is described as exclusive, so that SQLite does not go on to the shared lock.
 func (m *Manager) findRival(ctx context.Context, ino meta.Ino, l lock.Lock) (rival lock.Lock, found bool, err error) {
-	look := func(v meta.View) (err error) {
+	lookUp := func(v meta.View) (err error) {
 		l.Owner.Session = m.mount.Session()
 		if rival, found, err = v.Rival(ino, l); found {
 			found = !m.mount.OwnSession(rival.Owner.Session)
@@ -27,18 +27,18 @@ func (m *Manager) findRival(ctx context.Context, ino meta.Ino, l lock.Lock) (riv
 		return err
 	}
 
-	err = m.mount.Newest(look)
+	err = m.mount.Newest(lookUp)
 	if found && !m.grantsOffline() {
 		if err = m.mount.Barrier(ctx); err == nil { // the rival may just have left
-			err = m.mount.Newest(look)
+			err = m.mount.Newest(lookUp)
 		}
 	}
 	if err != nil || !found {
 		return lock.Lock{}, false, err
 	}
 
-	if m.o.DatabaseInUse != nil {
-		m.o.DatabaseInUse(ino, rival)
+	if m.opts.DatabaseInUse != nil {
+		m.opts.DatabaseInUse(ino, rival)
 	}
 	rival.Write = true
 	rival.PID = 0
@@ -97,8 +97,10 @@ func (m *Manager) MayDrop(ino meta.Ino) bool {
 
 // flushMappedData flushes and returns the data files, if an unlock of [from, end) ends a presence lock. SQLite closes
 // them only afterwards, when the next machine may already be writing to them.
-func (m *Manager) flushMappedData(ctx context.Context, ino meta.Ino, o ownerKey, from, end uint64) ([]meta.Ino, error) {
-	if !m.ownerHolds(ino, o, func(l lock.Lock) bool {
+func (m *Manager) flushMappedData(
+	ctx context.Context, ino meta.Ino, owner ownerKey, from, end uint64,
+) ([]meta.Ino, error) {
+	if !m.ownerHolds(ino, owner, func(l lock.Lock) bool {
 		return meta.MayBePresenceLock(l) && from < l.End && l.End <= end
 	}) {
 		return nil, nil
@@ -138,15 +140,15 @@ func (lr *lockRegistry) hasPresenceLock(ino meta.Ino) bool {
 }
 
 // anyOwnerHolds reports whether some program of this mount has a fitting lock on a file.
-func (lr *lockRegistry) anyOwnerHolds(ino meta.Ino, fits func(lock.Lock) bool) bool {
+func (lr *lockRegistry) anyOwnerHolds(ino meta.Ino, match func(lock.Lock) bool) bool {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
-	return lr.anyOwnerHoldsLocked(ino, fits)
+	return lr.anyOwnerHoldsLocked(ino, match)
 }
 
-func (lr *lockRegistry) anyOwnerHoldsLocked(ino meta.Ino, fits func(lock.Lock) bool) bool {
+func (lr *lockRegistry) anyOwnerHoldsLocked(ino meta.Ino, match func(lock.Lock) bool) bool {
 	for _, x := range lr.files[ino] {
-		if slices.ContainsFunc(x.table.Held, fits) {
+		if slices.ContainsFunc(x.table.Held, match) {
 			return true
 		}
 	}
@@ -159,7 +161,7 @@ func (m *Manager) checkRivals(ctx context.Context, id Handle, ino meta.Ino, l lo
 	if !meta.MayBePresenceLock(l) {
 		return nil
 	}
-	_, met := m.metRival.LoadAndDelete(id)
+	_, metRival := m.metRival.LoadAndDelete(id)
 	if l.Write && wait {
 		return nil
 	}
@@ -168,7 +170,7 @@ func (m *Manager) checkRivals(ctx context.Context, id Handle, ino meta.Ino, l lo
 	if found && l.Write {
 		m.metRival.Store(id, nil)
 	}
-	if found || (met && wait) || (!l.Write && m.isBrokenMap(ino, l)) {
+	if found || (metRival && wait) || (!l.Write && m.isBrokenMap(ino, l)) {
 		return fault.New("vfs lock", fault.Locked, "the database of inode %d is in use", ino)
 	}
 	return err
@@ -195,7 +197,7 @@ func (m *Manager) breakMaps(selected func(meta.Ino) bool) map[meta.Ino][]Handle 
 }
 
 // mappedDatabases returns the files of each mapped database that has locks here, the map file first.
-func (m *Manager) mappedDatabases() (all [][]meta.Ino) {
+func (m *Manager) mappedDatabases() (databases [][]meta.Ino) {
 	m.mu.Lock()
 	locked := slices.Collect(maps.Keys(m.files))
 	remembered := maps.Clone(m.dataFiles)
@@ -208,10 +210,10 @@ func (m *Manager) mappedDatabases() (all [][]meta.Ino) {
 		}
 		data = append(data, remembered[ino]...)
 		if len(data) > 0 {
-			all = append(all, slices.Insert(data, 0, ino))
+			databases = append(databases, slices.Insert(data, 0, ino))
 		}
 	}
-	return all
+	return databases
 }
 
 // WritesLost reports that written bytes of ino are lost, and that its handles are about to fail. The holders of its

@@ -26,7 +26,7 @@ func AdoptOrphans(ended, next *ledger.Ledger) {
 	adopted := map[holderKey]bool{}
 	for _, e := range ended.All(ledger.Lock) {
 		opener, open := openers[holderOf(e)]
-		if !open || !e.Has(exclusive) {
+		if !open || !e.Has(flagExclusive) {
 			continue
 		}
 		next.Add(e)
@@ -35,11 +35,11 @@ func AdoptOrphans(ended, next *ledger.Ledger) {
 		}
 
 		id := firstOrphan + uint64(len(adopted))
-		kind := e.Flags & wholeFile
+		flags := e.Flags & flagWholeFile
 		adopted[holderOf(e)] = true
-		next.Add(ledger.Entry{Kind: ledger.Locker, Flags: kind, Ino: e.Ino, ID: e.ID, Count: id})
-		orphan := next.Add(ledger.Entry{Kind: ledger.Orphan, Flags: kind, Ino: e.Ino, ID: id, PID: e.PID})
-		if e.Has(wholeFile) { // in `exec 9>file; flock 9`, the lock belongs to the shell
+		next.Add(ledger.Entry{Kind: ledger.Locker, Flags: flags, Ino: e.Ino, ID: e.ID, Count: id})
+		orphan := next.Add(ledger.Entry{Kind: ledger.Orphan, Flags: flags, Ino: e.Ino, ID: id, PID: e.PID})
+		if e.Has(flagWholeFile) { // in `exec 9>file; flock 9`, the lock belongs to the shell
 			orphan.SetCount(uint64(origin.Describe(opener).ID))
 		}
 	}
@@ -81,12 +81,12 @@ func isOwnerless(orphan ledger.Entry) bool {
 func (m *Manager) endOrphansFor(ino meta.Ino, l lock.Lock) {
 	m.endOrphans(func(e ledger.Entry) bool {
 		own := l.PID != 0 && e.PID == l.PID
-		return meta.Ino(e.Ino) == ino && ((own && !l.Whole && !e.Has(wholeFile)) || isOwnerless(e))
+		return meta.Ino(e.Ino) == ino && ((own && !l.Whole && !e.Has(flagWholeFile)) || isOwnerless(e))
 	})
 }
 
 // endOrphans gives up the selected orphans.
-func (m *Manager) endOrphans(over func(ledger.Entry) bool) {
+func (m *Manager) endOrphans(selected func(ledger.Entry) bool) {
 	if len(m.recovery.liveOrphans()) == 0 {
 		return
 	}
@@ -94,7 +94,7 @@ func (m *Manager) endOrphans(over func(ledger.Entry) bool) {
 	m.recovery.ending.Lock() // a second caller must not return before the locks are free
 	defer m.recovery.ending.Unlock()
 	for _, e := range m.recovery.liveOrphans() {
-		if over(e) {
+		if selected(e) {
 			m.data.CloseOrphan(Handle(e.ID))
 			m.recovery.mu.Lock()
 			delete(m.recovery.orphans, Handle(e.ID))
@@ -115,7 +115,7 @@ func (r *lockRecovery) liveOrphans() []ledger.Entry {
 
 // isOrphaned reports whether the locks of x are from an ended mount.
 func (x *ownerState) isOrphaned() bool {
-	for id := range x.through {
+	for id := range x.handles {
 		if id >= firstOrphan {
 			return true
 		}

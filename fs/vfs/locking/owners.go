@@ -19,10 +19,10 @@ const rangeLockedMax = 1 << 16
 // lockRegistry knows which programs of this mount may have locks, so that closing a file that nobody locked costs
 // nothing.
 type lockRegistry struct {
-	sending     chan struct{}                    // a lock: its holder sends the queued unlocks
+	sendLock    chan struct{}                    // a lock: its holder sends the queued unlocks
 	unconfirmed atomic.Pointer[unconfirmedLocks] // nil while the log has all locks; changed under mu
-	queued      atomic.Int32                     // see Manager.Waiters
-	sections    atomic.Uint64                    // number of the newest section
+	waiters     atomic.Int32                     // see Manager.Waiters
+	lastSection atomic.Uint64                    // number of the newest section
 	retired     atomic.Bool                      // see Manager.StopGranting
 	metRival    sync.Map                         // has handles as keys; see Manager.checkRivals
 	brokenMaps  sync.Map                         // has inodes as keys; see lockRegistry.isBrokenMap
@@ -31,13 +31,13 @@ type lockRegistry struct {
 	streams     streamingFiles
 
 	mu             sync.Mutex
-	last           uint64 // number of the newest request
-	sessions       uint64 // number of sessions so far
+	lastRequestID  uint64 // number of the newest request
+	sessionCount   uint64 // number of sessions so far
 	files          map[meta.Ino]map[ownerKey]*ownerState
 	dataFiles      map[meta.Ino][]meta.Ino // of the map files among them; see Manager.rememberDataFiles
 	requests       map[uint64]*lockRequest
 	unlocking      map[holderKey]*pendingUnlocks
-	unlocks        []meta.Unlock         // queued, in order
+	queuedUnlocks  []meta.Unlock         // queued, in order
 	rangeLocked    map[meta.Ino]struct{} // files of which a range was locked here
 	allRangeLocked bool                  // rangeLocked is full: every close is reported
 }
@@ -50,14 +50,14 @@ type ownerKey struct {
 
 // ownerState is an owner that may have locks on a file.
 type ownerState struct {
-	granted  uint64                    // number of locks granted so far
-	section  uint64                    // number of the section of its exclusive locks
-	holds    bool                      // it was granted locks, and has not given up all
-	requests int                       // in progress
-	through  map[Handle]*ledger.Record // open handles through which it has asked for locks
-	table    lock.Table                // the locks on which its program counts; the session of their owner is 0
-	logged   bool                      // the log may have some of them
-	writable bool                      // it got a lock while the mount accepted writes
+	grantCount uint64                    // number of locks granted so far
+	section    uint64                    // number of the section of its exclusive locks
+	holdsLocks bool                      // it was granted locks, and has not given up all
+	requests   int                       // in progress
+	handles    map[Handle]*ledger.Record // open handles through which it has asked for locks
+	table      lock.Table                // the locks on which its program counts; the session of their owner is 0
+	inLog      bool                      // the log may have some of them
+	writable   bool                      // it got a lock while the mount accepted writes
 
 	unprotected fileSet // by its exclusive locks; see lockRegistry.unprotectedFiles
 
@@ -69,8 +69,8 @@ type ownerState struct {
 func (x *ownerState) recordGrant(l lock.Lock) {
 	l.Owner.Session = 0
 	x.table.TryLock(l)
-	x.granted++
-	x.holds = true
+	x.grantCount++
+	x.holdsLocks = true
 }
 
 // holderKey is an owner of locks on one file.
@@ -82,37 +82,38 @@ type holderKey struct {
 // pendingUnlocks are unlocks for which no program waits. A new request of the same holder waits until they have ended.
 // Otherwise they could end the new lock, too.
 type pendingUnlocks struct {
-	n    int
-	over chan struct{} // closed when all have ended
+	count int
+	done  chan struct{} // closed when all have ended
 }
 
 // lockRequest is a request for a lock that is in progress.
 type lockRequest struct {
-	id       uint64
-	session  uint64 // number of the session in which it was made
-	under    uint64 // that session
-	offline  bool   // the mount is cut off, and decides by itself
-	ino      meta.Ino
-	lock     lock.Lock
-	mayQueue atomic.Bool // it goes to the log, and may wait there
-	hadLocks bool        // its owner had locks on the file
-	held     []lock.Lock // the range locks that its owner had on these bytes, sorted
-	granted  chan uint64 // one slot: index of the op that granted it, if it had to wait; closed: repeat the request
+	id            uint64
+	sessionNumber uint64 // number of the session in which it was made
+	sessionID     uint64 // that session
+	offline       bool   // the mount is cut off, and decides by itself
+	ino           meta.Ino
+	lock          lock.Lock
+	mayQueue      atomic.Bool // it goes to the log, and may wait there
+	hadLocks      bool        // its owner had locks on the file
+	held          []lock.Lock // the range locks that its owner had on these bytes, sorted
+	// one slot: index of the op that granted it, if it had to wait; closed: repeat the request
+	granted chan uint64
 
 	reservation *reservation // under which it was granted; nil: the log has granted it
 }
 
 func newLocks() lockRegistry {
 	return lockRegistry{
-		sending: make(chan struct{}, 1),
-		dirs:    newLockedDirs(),
+		sendLock: make(chan struct{}, 1),
+		dirs:     newLockedDirs(),
 
-		last:        rand.Uint64() >> 1, // other daemons of this peer use other numbers
-		files:       map[meta.Ino]map[ownerKey]*ownerState{},
-		dataFiles:   map[meta.Ino][]meta.Ino{},
-		requests:    map[uint64]*lockRequest{},
-		unlocking:   map[holderKey]*pendingUnlocks{},
-		rangeLocked: map[meta.Ino]struct{}{},
+		lastRequestID: rand.Uint64() >> 1, // other daemons of this peer use other numbers
+		files:         map[meta.Ino]map[ownerKey]*ownerState{},
+		dataFiles:     map[meta.Ino][]meta.Ino{},
+		requests:      map[uint64]*lockRequest{},
+		unlocking:     map[holderKey]*pendingUnlocks{},
+		rangeLocked:   map[meta.Ino]struct{}{},
 	}
 }
 
@@ -120,15 +121,15 @@ func newLocks() lockRegistry {
 func (lr *lockRegistry) hasQueuedUnlocks() bool {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
-	return len(lr.unlocks) > 0
+	return len(lr.queuedUnlocks) > 0
 }
 
 // nextRequestID returns a number that no request has.
 func (lr *lockRegistry) nextRequestID() uint64 {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
-	lr.last++
-	return lr.last
+	lr.lastRequestID++
+	return lr.lastRequestID
 }
 
 // beginRequest registers a request for l through a handle. Until the request ends, its owner counts as one that may
@@ -136,18 +137,18 @@ func (lr *lockRegistry) nextRequestID() uint64 {
 // they have ended.
 func (lr *lockRegistry) beginRequest(
 	ino meta.Ino, id Handle, l lock.Lock, offline bool,
-) (a *lockRequest, before <-chan struct{}) {
+) (req *lockRequest, unlocksDone <-chan struct{}) {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
-	o := ownerKey{l.Owner.ID, l.Whole}
-	if e := lr.unlocking[holderKey{ino, o}]; e != nil {
-		return nil, e.over
+	key := ownerKey{l.Owner.ID, l.Whole}
+	if pending := lr.unlocking[holderKey{ino, key}]; pending != nil {
+		return nil, pending.done
 	}
 
-	lr.last++
-	a = &lockRequest{id: lr.last, session: lr.sessions, offline: offline, ino: ino, lock: l,
+	lr.lastRequestID++
+	req = &lockRequest{id: lr.lastRequestID, sessionNumber: lr.sessionCount, offline: offline, ino: ino, lock: l,
 		granted: make(chan uint64, 1)}
-	lr.requests[a.id] = a
+	lr.requests[req.id] = req
 
 	if !l.Whole && !lr.allRangeLocked {
 		lr.rangeLocked[ino] = struct{}{}
@@ -157,26 +158,27 @@ func (lr *lockRegistry) beginRequest(
 	if lr.files[ino] == nil {
 		lr.files[ino] = map[ownerKey]*ownerState{}
 	}
-	x := lr.files[ino][o]
-	if x == nil {
-		x = &ownerState{through: map[Handle]*ledger.Record{}}
-		lr.files[ino][o] = x
+	owner := lr.files[ino][key]
+	if owner == nil {
+		owner = &ownerState{handles: map[Handle]*ledger.Record{}}
+		lr.files[ino][key] = owner
 	}
 
-	x.requests++
-	x.logged = x.logged || !offline
-	if _, known := x.through[id]; !known {
-		x.through[id] = lr.ledger.Add(ledger.Entry{Kind: ledger.Locker, Flags: wholeFile.If(o.whole), Ino: uint64(ino),
-			ID: o.id, Count: uint64(id)})
+	owner.requests++
+	owner.inLog = owner.inLog || !offline
+	if _, known := owner.handles[id]; !known {
+		owner.handles[id] = lr.ledger.Add(ledger.Entry{Kind: ledger.Locker, Flags: flagWholeFile.If(key.whole),
+			Ino: uint64(ino),
+			ID:  key.id, Count: uint64(id)})
 	}
 
-	x.converting = l.Whole && !x.table.Empty() && x.table.Held[0].Write != l.Write
-	if x.converting {
-		lr.recordOwner(ino, x)
+	owner.converting = l.Whole && !owner.table.Empty() && owner.table.Held[0].Write != l.Write
+	if owner.converting {
+		lr.recordOwner(ino, owner)
 	}
 
-	a.hadLocks = x.holds
-	return a, nil
+	req.hadLocks = owner.holdsLocks
+	return req, nil
 }
 
 // handlesOf returns the handles through which an owner has asked for locks.
@@ -184,7 +186,7 @@ func (lr *lockRegistry) handlesOf(ino meta.Ino, o ownerKey) []Handle {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
 	if x := lr.files[ino][o]; x != nil {
-		return slices.Collect(maps.Keys(x.through))
+		return slices.Collect(maps.Keys(x.handles))
 	}
 	return nil
 }
@@ -193,97 +195,97 @@ func (lr *lockRegistry) handlesOf(ino meta.Ino, o ownerKey) []Handle {
 func (lr *lockRegistry) hasQueuedUnlock(ino meta.Ino, l lock.Lock) bool {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
-	return slices.ContainsFunc(lr.unlocks, func(op meta.Unlock) bool {
+	return slices.ContainsFunc(lr.queuedUnlocks, func(op meta.Unlock) bool {
 		return op.Cancel == 0 && op.Ino == ino && op.Owner == l.Owner.ID && op.Whole == l.Whole
 	})
 }
 
 // endRequest records the end of a request. It returns false if its session has ended meanwhile.
-func (lr *lockRegistry) endRequest(a *lockRequest, granted bool) bool {
+func (lr *lockRegistry) endRequest(req *lockRequest, granted bool) bool {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
-	delete(lr.requests, a.id)
-	o := ownerKey{a.lock.Owner.ID, a.lock.Whole}
-	if a.session != lr.sessions {
+	delete(lr.requests, req.id)
+	key := ownerKey{req.lock.Owner.ID, req.lock.Whole}
+	if req.sessionNumber != lr.sessionCount {
 		return false
 	}
 
-	x := lr.files[a.ino][o]
-	x.requests--
+	owner := lr.files[req.ino][key]
+	owner.requests--
 	if granted {
-		if a.lock.Write && !slices.ContainsFunc(x.table.Held, isExclusive) {
-			x.section = lr.sections.Add(1)
-			x.unprotected = lr.unprotectedFilesLocked(a.ino)
-			if a.reservation != nil { // its earlier locks have ended without a flush
-				x.unprotected = x.unprotected.intersect(a.reservation.unprotected)
+		if req.lock.Write && !slices.ContainsFunc(owner.table.Held, isExclusive) {
+			owner.section = lr.lastSection.Add(1)
+			owner.unprotected = lr.unprotectedFilesLocked(req.ino)
+			if req.reservation != nil { // its earlier locks have ended without a flush
+				owner.unprotected = owner.unprotected.intersect(req.reservation.unprotected)
 			}
 		}
-		x.recordGrant(a.lock)
-		x.writable = x.writable || !a.offline
-		x.converting = false
-		lr.recordOwner(a.ino, x)
+		owner.recordGrant(req.lock)
+		owner.writable = owner.writable || !req.offline
+		owner.converting = false
+		lr.recordOwner(req.ino, owner)
 	}
 
-	lr.forgetIfIdle(a.ino, o)
+	lr.forgetIfIdle(req.ino, key)
 	return true
 }
 
 // releaseRange records that an owner no longer counts on its locks on the bytes [from, end). It reports whether the log
 // may have them.
-func (lr *lockRegistry) releaseRange(ino meta.Ino, o ownerKey, from, end uint64) (logged bool) {
+func (lr *lockRegistry) releaseRange(ino meta.Ino, key ownerKey, from, end uint64) (inLog bool) {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
-	x := lr.files[ino][o]
-	if x == nil {
+	owner := lr.files[ino][key]
+	if owner == nil {
 		return false
 	}
 
-	x.table.Release(lock.Owner{ID: o.id}, o.whole, from, end)
-	lr.recordOwner(ino, x)
-	if !x.logged && x.table.Empty() {
-		x.holds = false
-		lr.forgetIfIdle(ino, o)
+	owner.table.Release(lock.Owner{ID: key.id}, key.whole, from, end)
+	lr.recordOwner(ino, owner)
+	if !owner.inLog && owner.table.Empty() {
+		owner.holdsLocks = false
+		lr.forgetIfIdle(ino, key)
 	}
-	return x.logged
+	return owner.inLog
 }
 
-// markHoldsNothing records that an owner has no locks. seen is the owner's count of grants when the caller found that
-// out. If the owner has got another lock since, or has unconfirmed ones, markHoldsNothing does nothing.
-func (lr *lockRegistry) markHoldsNothing(ino meta.Ino, o ownerKey, seen uint64) {
+// markHoldsNothing records that an owner has no locks. grantCount is the owner's count of grants when the caller found
+// that out. If the owner has got another lock since, or has unconfirmed ones, markHoldsNothing does nothing.
+func (lr *lockRegistry) markHoldsNothing(ino meta.Ino, key ownerKey, grantCount uint64) {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
-	if x := lr.files[ino][o]; x != nil && x.requests == 0 && x.granted == seen && x.table.Empty() {
-		x.holds = false
-		lr.forgetIfIdle(ino, o)
+	if x := lr.files[ino][key]; x != nil && x.requests == 0 && x.grantCount == grantCount && x.table.Empty() {
+		x.holdsLocks = false
+		lr.forgetIfIdle(ino, key)
 	}
 }
 
 // forgetIfIdle removes an owner without locks and requests. The caller holds mu.
-func (lr *lockRegistry) forgetIfIdle(ino meta.Ino, o ownerKey) {
-	if x := lr.files[ino][o]; x.holds || x.requests > 0 {
+func (lr *lockRegistry) forgetIfIdle(ino meta.Ino, key ownerKey) {
+	if x := lr.files[ino][key]; x.holdsLocks || x.requests > 0 {
 		return
 	}
 
-	lr.unrecordOwner(lr.files[ino][o])
-	delete(lr.files[ino], o)
+	lr.unrecordOwner(lr.files[ino][key])
+	delete(lr.files[ino], key)
 	if len(lr.files[ino]) == 0 {
 		delete(lr.files, ino)
 		delete(lr.dataFiles, ino)
 		if u := lr.unconfirmed.Load(); u != nil {
-			delete(u.shown, ino)
+			delete(u.lockedOffline, ino)
 		}
 	}
 }
 
 // grantState returns how often an owner was granted locks, and whether it may have some.
-func (lr *lockRegistry) grantState(ino meta.Ino, o ownerKey) (granted uint64, has bool) {
+func (lr *lockRegistry) grantState(ino meta.Ino, o ownerKey) (grantCount uint64, mayHold bool) {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
 	x := lr.files[ino][o]
 	if x == nil {
 		return 0, false
 	}
-	return x.granted, true
+	return x.grantCount, true
 }
 
 // hasLocks reports whether programs may have locks on ino.
@@ -298,11 +300,11 @@ func (lr *lockRegistry) mayHold(ino meta.Ino, o ownerKey) bool {
 	return has
 }
 
-func (lr *lockRegistry) ownerHolds(ino meta.Ino, o ownerKey, fits func(lock.Lock) bool) bool {
+func (lr *lockRegistry) ownerHolds(ino meta.Ino, o ownerKey, match func(lock.Lock) bool) bool {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
 	x := lr.files[ino][o]
-	return x != nil && slices.ContainsFunc(x.table.Held, fits)
+	return x != nil && slices.ContainsFunc(x.table.Held, match)
 }
 
 func isExclusive(l lock.Lock) bool { return l.Write }
@@ -314,12 +316,12 @@ func (lr *lockRegistry) closeHandle(ino meta.Ino, id Handle) (owners []ownerKey)
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
 	for o, x := range lr.files[ino] {
-		if _, ok := x.through[id]; !ok {
+		if _, ok := x.handles[id]; !ok {
 			continue
 		}
-		lr.ledger.Remove(x.through[id])
-		delete(x.through, id)
-		if len(x.through) == 0 {
+		lr.ledger.Remove(x.handles[id])
+		delete(x.handles, id)
+		if len(x.handles) == 0 {
 			lr.beginUnlockLocked(holderKey{ino, o})
 			owners = append(owners, o)
 		}
@@ -336,20 +338,20 @@ func (lr *lockRegistry) beginUnlock(h holderKey) {
 
 func (lr *lockRegistry) beginUnlockLocked(h holderKey) {
 	if lr.unlocking[h] == nil {
-		lr.unlocking[h] = &pendingUnlocks{over: make(chan struct{})}
+		lr.unlocking[h] = &pendingUnlocks{done: make(chan struct{})}
 	}
-	lr.unlocking[h].n++
+	lr.unlocking[h].count++
 }
 
 // endUnlock records the end of such an unlock.
 func (lr *lockRegistry) endUnlock(h holderKey) {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
-	e := lr.unlocking[h]
-	e.n--
-	if e.n == 0 {
+	pending := lr.unlocking[h]
+	pending.count--
+	if pending.count == 0 {
 		delete(lr.unlocking, h)
-		close(e.over)
+		close(pending.done)
 	}
 }
 
@@ -357,29 +359,29 @@ func (lr *lockRegistry) endUnlock(h holderKey) {
 func (m *Manager) NeverRangeLocked(ino meta.Ino) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	_, told := m.rangeLocked[ino]
-	return !told && !m.allRangeLocked
+	_, rangeLocked := m.rangeLocked[ino]
+	return !rangeLocked && !m.allRangeLocked
 }
 
 // wakeGranted wakes the request that w names.
 func (lr *lockRegistry) wakeGranted(w meta.GrantedLockWait, index uint64) {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
-	if a := lr.requests[w.ID]; a != nil {
+	if req := lr.requests[w.ID]; req != nil {
 		select {
-		case a.granted <- index:
+		case req.granted <- index:
 		default: // it knows already
 		}
 	}
 }
 
 // restartRequest makes a waiting request start again.
-func (lr *lockRegistry) restartRequest(a *lockRequest) {
+func (lr *lockRegistry) restartRequest(req *lockRequest) {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
-	if lr.requests[a.id] == a {
-		delete(lr.requests, a.id) // so that grant does not find it
-		close(a.granted)
+	if lr.requests[req.id] == req {
+		delete(lr.requests, req.id) // so that grant does not find it
+		close(req.granted)
 	}
 }
 
@@ -396,7 +398,7 @@ func (lr *lockRegistry) restartRequestsLocked() {
 		close(a.granted)
 	}
 	clear(lr.requests)
-	lr.sessions++
+	lr.sessionCount++
 	for ino, owners := range lr.files {
 		for o, x := range owners {
 			x.requests = 0

@@ -30,19 +30,19 @@ type SessionHistory interface {
 
 // unconfirmedLocks says why the locks of a mount are unconfirmed. lockRegistry.mu guards it.
 type unconfirmedLocks struct {
-	ended   []uint64             // sessions that have ended since the log had the locks
-	shown   map[meta.Ino]uint64  // files that were locked while cut off, and the index of the state at that time
-	writers map[Handle]*OpenFile // those that could write at the beginning; never changed
-	written []meta.Ino           // their files
-	changes int                  // counts the additions to ended and shown
-	decided chan struct{}
+	endedSessions []uint64             // sessions that have ended since the log had the locks
+	lockedOffline map[meta.Ino]uint64  // files that were locked while cut off, and the index of the state at that time
+	writers       map[Handle]*OpenFile // those that could write at the beginning; never changed
+	written       []meta.Ino           // their files
+	changes       int                  // counts the additions to ended and shown
+	decided       chan struct{}
 }
 
 // markUnconfirmedLocked makes the locks unconfirmed, if they are not yet. The caller must add the reason.
 func (lr *lockRegistry) markUnconfirmedLocked(writers map[Handle]*OpenFile) *unconfirmedLocks {
 	u := lr.unconfirmed.Load()
 	if u == nil {
-		u = &unconfirmedLocks{shown: map[meta.Ino]uint64{}, writers: writers, decided: make(chan struct{})}
+		u = &unconfirmedLocks{lockedOffline: map[meta.Ino]uint64{}, writers: writers, decided: make(chan struct{})}
 		for _, h := range writers {
 			u.written = append(u.written, h.Ino)
 		}
@@ -62,11 +62,11 @@ func (lr *lockRegistry) endUnconfirmedLocked() {
 // SessionEnded reports that a session of this mount has ended, and its locks with it. It does not block, and may be
 // repeated.
 func (m *Manager) SessionEnded(session uint64) {
-	if m.o.History == nil {
+	if m.opts.History == nil {
 		m.RevokeAll()
 		return
 	}
-	m.reserved.forgetAll()
+	m.reservations.forgetAll()
 
 	writers := m.mount.Writers()
 	m.mu.Lock()
@@ -74,7 +74,7 @@ func (m *Manager) SessionEnded(session uint64) {
 	m.restartRequestsLocked()
 	if len(m.files) > 0 {
 		u := m.markUnconfirmedLocked(writers)
-		u.ended = slices.Compact(append(u.ended, session))
+		u.endedSessions = slices.Compact(append(u.endedSessions, session))
 	}
 }
 
@@ -85,7 +85,7 @@ func (m *Manager) awaitConfirmed(ctx context.Context) error {
 		return nil
 	}
 
-	tick := clock.NewTicker(ctx, statePoll)
+	tick := clock.NewTicker(ctx, statePollInterval)
 	defer tick.Stop()
 	for {
 		if err := m.mount.CutOff(); err != nil {
@@ -124,11 +124,11 @@ func (lr *lockRegistry) unconfirmedProtects(ino meta.Ino) bool {
 // reclaimAttempt is one try to reclaim the locks.
 type reclaimAttempt struct {
 	meta.RegainLocks
-	ended   []uint64
-	changes int
-	writers map[Handle]*OpenFile
-	owners  []reclaimOwner
-	loss    Revocation
+	endedSessions []uint64
+	changes       int
+	writers       map[Handle]*OpenFile
+	owners        []reclaimOwner
+	loss          Revocation
 }
 
 // reclaimOwner describes an ownerState at the beginning of an attempt.
@@ -152,16 +152,16 @@ func (lr *lockRegistry) newReclaimAttempt() (c reclaimAttempt, ok bool) {
 	if u == nil {
 		return c, false
 	}
-	if len(lr.files) == 0 || len(u.ended)+len(u.shown) == 0 {
+	if len(lr.files) == 0 || len(u.endedSessions)+len(u.lockedOffline) == 0 {
 		lr.endUnconfirmedLocked()
 		return c, false
 	}
 
 	c.Since = math.MaxUint64
-	c.ended = slices.Clone(u.ended)
+	c.endedSessions = slices.Clone(u.endedSessions)
 	c.changes = u.changes
 	c.writers = u.writers
-	for _, index := range u.shown {
+	for _, index := range u.lockedOffline {
 		c.Since = min(c.Since, index)
 	}
 
@@ -171,8 +171,8 @@ func (lr *lockRegistry) newReclaimAttempt() (c reclaimAttempt, ok bool) {
 		file := meta.FileLocks{Ino: ino}
 		for _, x := range lr.files[ino] {
 			file.Held = append(file.Held, x.table.Held...)
-			x.logged = true
-			owner := reclaimOwner{ino: ino, handles: slices.Collect(maps.Keys(x.through))}
+			x.inLog = true
+			owner := reclaimOwner{ino: ino, handles: slices.Collect(maps.Keys(x.handles))}
 			for _, l := range x.table.Held {
 				owner.lockers = append(owner.lockers, l.PID)
 			}
@@ -191,32 +191,32 @@ func (m *Manager) Reclaim(ctx context.Context) Revocation {
 		return Revocation{}
 	}
 
-	c, ok := m.newReclaimAttempt()
+	attempt, ok := m.newReclaimAttempt()
 	if !ok {
 		return Revocation{}
 	}
 
-	if err := m.runReclaim(ctx, &c); err != nil {
+	if err := m.runReclaim(ctx, &attempt); err != nil {
 		m.mount.Log.Info("cannot regain the locks yet", "err", err)
-		return c.loss
+		return attempt.loss
 	}
-	if c.loss.Why == nil {
-		m.mount.Log.Info("regained the locks of this machine's programs", "files", len(c.Files))
+	if attempt.loss.Why == nil {
+		m.mount.Log.Info("regained the locks of this machine's programs", "files", len(attempt.Files))
 	}
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if u := m.unconfirmed.Load(); u != nil && u.changes == c.changes {
+	if u := m.unconfirmed.Load(); u != nil && u.changes == attempt.changes {
 		m.endUnconfirmedLocked()
 	}
-	return c.loss
+	return attempt.loss
 }
 
 // runReclaim completes c and carries it out. If it returns nil, each lock is reclaimed or lost.
 func (m *Manager) runReclaim(ctx context.Context, c *reclaimAttempt) error {
 	evicted := false
-	for i, session := range c.ended {
-		index, silent, err := m.o.History.SessionEnd(session)
+	for i, session := range c.endedSessions {
+		index, silent, err := m.opts.History.SessionEnd(session)
 		if err != nil {
 			return err
 		}
@@ -229,13 +229,14 @@ func (m *Manager) runReclaim(ctx context.Context, c *reclaimAttempt) error {
 	}
 
 	if evicted {
-		why := fault.New("regain locks", fault.Locked, "the session was evicted, or ended long ago or before an update")
-		m.revokeGroup(c, c.Files, why)
+		reason := fault.New("regain locks", fault.Locked,
+			"the session was evicted, or ended long ago or before an update")
+		m.revokeGroup(c, c.Files, reason)
 		return nil
 	}
 
-	for _, k := range m.reserved.keys() {
-		if err := m.reserved.handOver(ctx, k); err != nil {
+	for _, k := range m.reservations.keys() {
+		if err := m.reservations.handOver(ctx, k); err != nil {
 			return err
 		}
 	}
@@ -287,8 +288,8 @@ func cannotReclaim(err error) bool {
 }
 
 // revokeGroup gives up the locks of a group, and notes that in c.
-func (m *Manager) revokeGroup(c *reclaimAttempt, files []meta.FileLocks, why error) {
-	c.loss.Why = cmp.Or(c.loss.Why, why)
+func (m *Manager) revokeGroup(c *reclaimAttempt, files []meta.FileLocks, reason error) {
+	c.loss.Why = cmp.Or(c.loss.Why, reason)
 	for _, file := range files {
 		if len(file.Held) > 0 {
 			c.loss.Files = append(c.loss.Files, file.Ino)
@@ -343,10 +344,10 @@ func (m *Manager) RevokeAll() {
 
 // revoke is RevokeAll for the selected files. Their locks have lasted until the index since.
 func (m *Manager) revoke(selected func(meta.Ino) bool, since uint64) {
-	for _, k := range m.reserved.keys() {
+	for _, k := range m.reservations.keys() {
 		if selected(k.ino) {
 			m.queueUnlock(unreserveOp(k))
-			m.reserved.forget(k)
+			m.reservations.forget(k)
 		}
 	}
 
@@ -355,7 +356,7 @@ func (m *Manager) revoke(selected func(meta.Ino) bool, since uint64) {
 	var raised []*fence
 	m.mu.Lock()
 	for _, a := range m.requests { // first, or an unlock below could grant one
-		m.unlocks = append(m.unlocks, meta.Unlock{Ino: a.ino, Owner: a.lock.Owner.ID, Cancel: a.id})
+		m.queuedUnlocks = append(m.queuedUnlocks, meta.Unlock{Ino: a.ino, Owner: a.lock.Owner.ID, Cancel: a.id})
 	}
 	m.restartRequestsLocked()
 	for ino, owners := range m.files {
@@ -363,13 +364,14 @@ func (m *Manager) revoke(selected func(meta.Ino) bool, since uint64) {
 			continue
 		}
 		for o, x := range owners {
-			failing[ino] = slices.AppendSeq(failing[ino], maps.Keys(x.through))
+			failing[ino] = slices.AppendSeq(failing[ino], maps.Keys(x.handles))
 			raised = append(raised, m.fences.raise(ino, x, since)...)
 			if x.writable {
 				dropping = append(dropping, ino)
 			}
 			// The session may live, and have some of the locks.
-			m.unlocks = append(m.unlocks, meta.Unlock{Ino: ino, Owner: o.id, Whole: o.whole, End: lock.EndOfAll})
+			m.queuedUnlocks = append(m.queuedUnlocks,
+				meta.Unlock{Ino: ino, Owner: o.id, Whole: o.whole, End: lock.EndOfAll})
 		}
 	}
 	m.mu.Unlock()

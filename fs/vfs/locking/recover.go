@@ -45,7 +45,7 @@ func (m *Manager) Resume(ctx context.Context) error {
 	m.endOrphans(isOwnerless)
 	// The shared locks of an ended mount must be gone. SQLite would take them as proof that its index is valid.
 	for m.sendUnlocks(ctx) != nil {
-		if !clock.Sleep(ctx, statePoll) {
+		if !clock.Sleep(ctx, statePollInterval) {
 			return ctx.Err()
 		}
 	}
@@ -54,33 +54,34 @@ func (m *Manager) Resume(ctx context.Context) error {
 
 // Flags of ledger.Lock and ledger.Locker.
 const (
-	wholeFile ledger.RecordFlags = 1 << iota
-	exclusive
+	flagWholeFile ledger.RecordFlags = 1 << iota
+	flagExclusive
 )
 
 // recordOwner brings the ledger and lr.dirs up to date with the locks of an owner. A crash in between leaves the old
 // and the new locks. The caller holds mu.
-func (lr *lockRegistry) recordOwner(ino meta.Ino, x *ownerState) {
+func (lr *lockRegistry) recordOwner(ino meta.Ino, owner *ownerState) {
 	lr.dirs.setLocked(ino, lr.anyOwnerHoldsLocked(ino, isExclusive))
 	if lr.ledger == nil {
 		return
 	}
 
-	held := x.table.Held
-	old := x.records
-	if x.converting {
+	held := owner.table.Held
+	old := owner.records
+	if owner.converting {
 		held = nil
 	}
 
-	x.records = make(map[lock.Lock]*ledger.Record, len(held))
+	owner.records = make(map[lock.Lock]*ledger.Record, len(held))
 	for _, l := range held {
-		r, there := old[l]
+		r, found := old[l]
 		delete(old, l)
-		if !there {
-			r = lr.ledger.Add(ledger.Entry{Kind: ledger.Lock, Flags: wholeFile.If(l.Whole) | exclusive.If(l.Write),
-				PID: l.PID, Ino: uint64(ino), ID: l.Owner.ID, Count: l.From, End: l.End})
+		if !found {
+			r = lr.ledger.Add(ledger.Entry{Kind: ledger.Lock,
+				Flags: flagWholeFile.If(l.Whole) | flagExclusive.If(l.Write),
+				PID:   l.PID, Ino: uint64(ino), ID: l.Owner.ID, Count: l.From, End: l.End})
 		}
-		x.records[l] = r
+		owner.records[l] = r
 	}
 
 	for _, r := range old {
@@ -89,11 +90,11 @@ func (lr *lockRegistry) recordOwner(ino meta.Ino, x *ownerState) {
 }
 
 // unrecordOwner removes an owner from the ledger.
-func (lr *lockRegistry) unrecordOwner(x *ownerState) {
-	for _, r := range x.records {
+func (lr *lockRegistry) unrecordOwner(owner *ownerState) {
+	for _, r := range owner.records {
 		lr.ledger.Remove(r)
 	}
-	for _, r := range x.through {
+	for _, r := range owner.handles {
 		lr.ledger.Remove(r)
 	}
 }
@@ -104,7 +105,7 @@ func (m *Manager) UnlockFailed(id Handle) { m.data.FailHandles([]Handle{id}) }
 
 // holderOf returns the holder in a record of ledger.Lock or ledger.Locker.
 func holderOf(e ledger.Entry) holderKey {
-	return holderKey{meta.Ino(e.Ino), ownerKey{e.ID, e.Has(wholeFile)}}
+	return holderKey{meta.Ino(e.Ino), ownerKey{e.ID, e.Has(flagWholeFile)}}
 }
 
 // recordedOwners returns the owners in the ledger that still have an open handle.
@@ -116,15 +117,16 @@ func (m *Manager) recordedOwners() map[holderKey]*ownerState {
 			continue
 		}
 		if owners[holderOf(e)] == nil {
-			owners[holderOf(e)] = &ownerState{logged: true, writable: e.Count < firstOrphan,
-				through: map[Handle]*ledger.Record{}, records: map[lock.Lock]*ledger.Record{}}
+			owners[holderOf(e)] = &ownerState{inLog: true, writable: e.Count < firstOrphan,
+				handles: map[Handle]*ledger.Record{}, records: map[lock.Lock]*ledger.Record{}}
 		}
-		owners[holderOf(e)].through[Handle(e.Count)] = r
+		owners[holderOf(e)].handles[Handle(e.Count)] = r
 	}
 
 	for r, e := range m.mount.Ledger.All(ledger.Lock) {
-		l := lock.Lock{Owner: lock.Owner{ID: e.ID}, PID: e.PID, Whole: e.Has(wholeFile), Write: e.Has(exclusive),
-			From: e.Count, End: e.End}
+		l := lock.Lock{Owner: lock.Owner{ID: e.ID}, PID: e.PID, Whole: e.Has(flagWholeFile),
+			Write: e.Has(flagExclusive),
+			From:  e.Count, End: e.End}
 		if x := owners[holderOf(e)]; x != nil {
 			x.recordGrant(l)
 			x.records[l] = r
@@ -134,7 +136,7 @@ func (m *Manager) recordedOwners() map[holderKey]*ownerState {
 	}
 
 	for h, x := range owners {
-		if !x.holds {
+		if !x.holdsLocks {
 			m.unrecordOwner(x)
 			delete(owners, h)
 		}
@@ -169,32 +171,33 @@ func (m *Manager) Recover(logged map[meta.Ino][]lock.Lock) (lost bool) {
 	owners := m.recovery.locks
 	m.recovery.locks = nil
 
-	for h, x := range owners {
-		for id := range x.through {
-			if open, err := m.mount.OpenFile(id); err == nil && slices.ContainsFunc(x.table.Held, isExclusive) {
+	for h, owner := range owners {
+		for id := range owner.handles {
+			if open, err := m.mount.OpenFile(id); err == nil && slices.ContainsFunc(owner.table.Held, isExclusive) {
 				m.fences.addCandidate(id, open)
 			}
 		}
 
-		if !coversLocks(x.table.Held, logged[h.ino], true) {
-			m.fences.raise(h.ino, x, 0)
+		if !coversLocks(owner.table.Held, logged[h.ino], true) {
+			m.fences.raise(h.ino, owner, 0)
 		}
-		if x.isOrphaned() && !coversLocks(x.table.Held, logged[h.ino], true) {
+		if owner.isOrphaned() && !coversLocks(owner.table.Held, logged[h.ino], true) {
 			lost = true
-			m.unrecordOwner(x)
+			m.unrecordOwner(owner)
 			delete(owners, h)
 			continue
 		}
-		if !coversLocks(x.table.Held, logged[h.ino], true) { // a call that has failed made a lock shared; see cancel
-			m.data.FailHandles(slices.Collect(maps.Keys(x.through)))
+		// A call that has failed made a lock shared; see cancel.
+		if !coversLocks(owner.table.Held, logged[h.ino], true) {
+			m.data.FailHandles(slices.Collect(maps.Keys(owner.handles)))
 		}
 
-		m.adoptOwner(h, x)
-		if slices.ContainsFunc(x.table.Held, meta.MayBePresenceLock) {
+		m.adoptOwner(h, owner)
+		if slices.ContainsFunc(owner.table.Held, meta.MayBePresenceLock) {
 			m.rememberDataFiles(h.ino)
 		}
 
-		m.inheritRelocks(h.ino, x)
+		m.inheritRelocks(h.ino, owner)
 		if m.anyBroken(m.handlesOf(h.ino, h.ownerKey)) {
 			m.fenceHolders(h.ino)
 			if data, err := m.dataFilesOf(h.ino); len(data) > 0 || err != nil {
@@ -207,7 +210,7 @@ func (m *Manager) Recover(logged map[meta.Ino][]lock.Lock) (lost bool) {
 	for ino, held := range logged {
 		for _, l := range held {
 			if l.Owner.ID == lock.Reservation {
-				m.reserved.inheritReservation(reservationKey{ino, l.Whole}, owners)
+				m.reservations.inheritReservation(reservationKey{ino, l.Whole}, owners)
 				continue
 			}
 
@@ -224,11 +227,11 @@ func (m *Manager) Recover(logged map[meta.Ino][]lock.Lock) (lost bool) {
 }
 
 // inheritRelocks calls fenceSet.noteRelock for the intact exclusive locks of an owner, because 0.6.0 has no such notes.
-func (m *Manager) inheritRelocks(ino meta.Ino, x *ownerState) {
-	i := slices.IndexFunc(x.table.Held, isExclusive)
-	for id := range x.through {
+func (m *Manager) inheritRelocks(ino meta.Ino, owner *ownerState) {
+	i := slices.IndexFunc(owner.table.Held, isExclusive)
+	for id := range owner.handles {
 		if h, err := m.mount.OpenFile(id); i >= 0 && err == nil && !h.Health.Failed() {
-			m.fences.noteRelock(ino, id, x.table.Held[i].PID)
+			m.fences.noteRelock(ino, id, owner.table.Held[i].PID)
 		}
 	}
 }
@@ -253,17 +256,17 @@ func coversLocks(wanted, logged []lock.Lock, exact bool) bool {
 	})
 }
 
-func (lr *lockRegistry) adoptOwner(h holderKey, x *ownerState) {
+func (lr *lockRegistry) adoptOwner(h holderKey, owner *ownerState) {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
 	if lr.files[h.ino] == nil {
 		lr.files[h.ino] = map[ownerKey]*ownerState{}
 	}
-	lr.files[h.ino][h.ownerKey] = x
+	lr.files[h.ino][h.ownerKey] = owner
 	if !h.whole {
 		lr.rangeLocked[h.ino] = struct{}{}
 	}
-	lr.recordOwner(h.ino, x)
+	lr.recordOwner(h.ino, owner)
 }
 
 // inheritReservation restores a reservation. Tick replaces it.
@@ -273,7 +276,7 @@ func (rt *reservationTable) inheritReservation(k reservationKey, owners map[hold
 		if h.ino == k.ino && h.whole == k.whole {
 			for _, l := range x.table.Held {
 				if ok, _ := r.TryLock(l); !ok { // the ledger lacks a call that made another owner's lock shared
-					rt.manager.data.FailHandles(slices.Collect(maps.Keys(x.through)))
+					rt.manager.data.FailHandles(slices.Collect(maps.Keys(x.handles)))
 				}
 			}
 		}
@@ -281,7 +284,7 @@ func (rt *reservationTable) inheritReservation(k reservationKey, owners map[hold
 
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
-	rt.all[k] = r
+	rt.byKey[k] = r
 }
 
 // CheckHandover returns the reason why the next daemon could not inherit the locks of this mount's programs, or nil.
@@ -300,10 +303,10 @@ func (m *Manager) CheckHandover() error {
 	switch {
 	case n == 0:
 		return nil
-	case m.o.History == nil || !m.o.History.CanReclaim():
+	case m.opts.History == nil || !m.opts.History.CanReclaim():
 		return fault.New(op, fault.Unsupported, "programs can keep them only when all peers run this version")
-	case n > meta.InheritMax:
-		return fault.New(op, fault.Unsupported, "programs have %d, and can keep %d", n, meta.InheritMax)
+	case n > meta.InheritedLocksMax:
+		return fault.New(op, fault.Unsupported, "programs have %d, and can keep %d", n, meta.InheritedLocksMax)
 	case k.unconfirmed.Load() != nil || m.mount.CutOff() != nil:
 		return fault.New(op, fault.CutOff, "programs cannot keep them while this peer is cut off, so first close %s",
 			m.lockingPrograms())
@@ -313,13 +316,13 @@ func (m *Manager) CheckHandover() error {
 
 // lockingPrograms names some of the programs that hold locks.
 func (m *Manager) lockingPrograms() string {
-	const shown = 8
+	const namesMax = 8
 	lockers := map[uint32][]Handle{}
 	m.mu.Lock()
 	for _, owners := range m.files {
 		for _, x := range owners {
 			if len(x.table.Held) > 0 {
-				lockers[x.table.Held[0].PID] = slices.Collect(maps.Keys(x.through))
+				lockers[x.table.Held[0].PID] = slices.Collect(maps.Keys(x.handles))
 			}
 		}
 	}
@@ -340,14 +343,14 @@ func (m *Manager) lockingPrograms() string {
 
 	slices.Sort(names)
 	names = slices.Compact(names)
-	if len(names) > shown {
-		names = append(names[:shown], "and others")
+	if len(names) > namesMax {
+		names = append(names[:namesMax], "and others")
 	}
 	return cmp.Or(strings.Join(names, ", "), "the programs that use the drive")
 }
 
 // Waiters returns the number of requests that are queued for a lock.
-func (m *Manager) Waiters() int { return int(m.queued.Load()) }
+func (m *Manager) Waiters() int { return int(m.waiters.Load()) }
 
 // StopGranting makes queued requests wait on even if the log grants them, because the kernel may keep old pages from
 // now on. The next daemon gives such locks up.

@@ -28,10 +28,10 @@ import (
 // Files in other directories have reservations with stricter rules (reservation_tied.go).
 
 const (
-	reservedFor = time.Second // an unused reservation ends after so long
-	reservedMax = 1024        // maximum reservations: beyond that, locks are taken in the log
+	reservationIdleTTL = time.Second // an unused reservation ends after so long
+	reservationsMax    = 1024        // maximum reservations: beyond that, locks are taken in the log
 	// after a program had to wait for a lock, or another mount wanted one, the file is not reserved for so long
-	contendedFor = 10 * time.Second
+	contentionBackoff = 10 * time.Second
 )
 
 // reservationKey is one of the two independent kinds of locks on a file.
@@ -44,7 +44,7 @@ type reservationKey struct {
 type reservation struct {
 	lock.Table               // the locks granted here, without a queue; the session of their owners is 0
 	session    uint64        // in which it was made
-	used       time.Time     // last request
+	lastUsed   time.Time     // last request
 	changing   chan struct{} // it is being made or replaced; closed when that is over
 	leaving    bool          // it was not replaced completely: no more locks are granted here
 
@@ -64,14 +64,14 @@ type reservationTable struct {
 	mount   *Mount
 
 	mu        sync.Mutex
-	all       map[reservationKey]*reservation
-	contended map[reservationKey]time.Time // see contendedFor; at most reservedMax
+	byKey     map[reservationKey]*reservation
+	contended map[reservationKey]time.Time // see contentionBackoff; at most reservationsMax
 	sending   map[reservationKey]int       // locks and unlocks on their way to the log
 	sent      clock.Signal                 // the last of them for some file has returned
 }
 
 func newReservations(m *Manager) reservationTable {
-	return reservationTable{manager: m, mount: &m.mount, all: map[reservationKey]*reservation{},
+	return reservationTable{manager: m, mount: &m.mount, byKey: map[reservationKey]*reservation{},
 		contended: map[reservationKey]time.Time{}, sending: map[reservationKey]int{}}
 }
 
@@ -79,11 +79,11 @@ func newReservations(m *Manager) reservationTable {
 func (rt *reservationTable) markContended(k reservationKey) {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
-	if len(rt.contended) >= reservedMax {
+	if len(rt.contended) >= reservationsMax {
 		clear(rt.contended)
 	}
 	rt.contended[k] = rt.mount.Now()
-	if x := rt.all[k]; x != nil && x.tied {
+	if x := rt.byKey[k]; x != nil && x.tied {
 		x.leaving = true
 	}
 }
@@ -91,7 +91,7 @@ func (rt *reservationTable) markContended(k reservationKey) {
 // sendUnlessReserved calls send, unless there is a reservation of k. A new reservation waits until send has returned.
 func (rt *reservationTable) sendUnlessReserved(k reservationKey, send func()) (called bool) {
 	rt.mu.Lock()
-	if rt.all[k] != nil {
+	if rt.byKey[k] != nil {
 		rt.mu.Unlock()
 		return false
 	}
@@ -132,15 +132,15 @@ func (rt *reservationTable) awaitSent(ctx context.Context, k reservationKey) boo
 func (rt *reservationTable) getSettled(ctx context.Context, k reservationKey) (*reservation, error) {
 	for {
 		rt.mu.Lock()
-		x := rt.all[k]
+		x := rt.byKey[k]
 		if x == nil || x.changing == nil {
 			rt.mu.Unlock()
 			return x, nil
 		}
-		over := x.changing
+		changed := x.changing
 		rt.mu.Unlock()
 		select {
-		case <-over:
+		case <-changed:
 		case <-ctx.Done():
 			return nil, fault.WrapKind("vfs lock", fault.KindOfContext(ctx), ctx.Err())
 		}
@@ -153,12 +153,13 @@ func (rt *reservationTable) beginReserve(k reservationKey, session uint64, tied 
 	unprotected := rt.manager.unprotectedFiles(k.ino)
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
-	if rt.mount.Now().Sub(rt.contended[k]) < contendedFor || rt.all[k] != nil || len(rt.all) >= reservedMax {
+	if rt.mount.Now().Sub(rt.contended[k]) < contentionBackoff || rt.byKey[k] != nil ||
+		len(rt.byKey) >= reservationsMax {
 		return nil
 	}
 
 	x := &reservation{session: session, tied: tied, unprotected: unprotected, changing: make(chan struct{})}
-	rt.all[k] = x
+	rt.byKey[k] = x
 	return x
 }
 
@@ -167,7 +168,7 @@ func (rt *reservationTable) beginReserve(k reservationKey, session uint64, tied 
 func (rt *reservationTable) beginReplace(k reservationKey, x *reservation) *reservation {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
-	if rt.all[k] != x || x.changing != nil {
+	if rt.byKey[k] != x || x.changing != nil {
 		return nil
 	}
 	x.changing = make(chan struct{})
@@ -175,23 +176,23 @@ func (rt *reservationTable) beginReplace(k reservationKey, x *reservation) *rese
 	return x
 }
 
-// endChange ends a change that make or leave has begun. "there" says whether the reservation exists afterwards.
-func (rt *reservationTable) endChange(k reservationKey, x *reservation, there bool, now time.Time) {
+// endChange ends a change that make or leave has begun. "exists" says whether the reservation exists afterwards.
+func (rt *reservationTable) endChange(k reservationKey, x *reservation, exists bool, now time.Time) {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
-	if !there && rt.all[k] == x {
-		delete(rt.all, k)
+	if !exists && rt.byKey[k] == x {
+		delete(rt.byKey, k)
 	}
 	close(x.changing)
 	x.changing = nil
-	x.used = now
+	x.lastUsed = now
 }
 
 // updateIfGranting runs fn on the locks granted here, if locks of k are granted here now.
 func (rt *reservationTable) updateIfGranting(k reservationKey, fn func(*reservation)) (done bool) {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
-	x := rt.all[k]
+	x := rt.byKey[k]
 	if x == nil || x.changing != nil || x.leaving {
 		return false
 	}
@@ -203,21 +204,21 @@ func (rt *reservationTable) updateIfGranting(k reservationKey, fn func(*reservat
 func (rt *reservationTable) forgetAll() {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
-	clear(rt.all)
+	clear(rt.byKey)
 }
 
 // forget forgets a reservation whose locks are lost.
 func (rt *reservationTable) forget(k reservationKey) {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
-	delete(rt.all, k)
+	delete(rt.byKey, k)
 }
 
 // keys returns what is reserved.
-func (rt *reservationTable) keys() (all []reservationKey) {
+func (rt *reservationTable) keys() (keys []reservationKey) {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
-	return slices.Collect(maps.Keys(rt.all))
+	return slices.Collect(maps.Keys(rt.byKey))
 }
 
 // mergeInto puts the locks granted here into t, the locks of an inode in the log, in place of this mount's
@@ -226,7 +227,7 @@ func (rt *reservationTable) mergeInto(t *lock.Table, ino meta.Ino, session uint6
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
 	for _, whole := range []bool{false, true} {
-		if x := rt.all[reservationKey{ino, whole}]; x != nil {
+		if x := rt.byKey[reservationKey{ino, whole}]; x != nil {
 			t.Release(lock.Owner{Session: session, ID: lock.Reservation}, whole, 0, lock.EndOfAll)
 			for _, l := range x.Held {
 				l.Owner.Session = session
@@ -239,47 +240,48 @@ func (rt *reservationTable) mergeInto(t *lock.Table, ino meta.Ino, session uint6
 // isUsable reports whether this mount may now answer from a reservation of k.
 func (rt *reservationTable) isUsable(k reservationKey, tied bool) bool {
 	if tied {
-		return rt.manager.o.MayReserve() && rt.manager.unconfirmed.Load() == nil
+		return rt.manager.opts.MayReserve() && rt.manager.unconfirmed.Load() == nil
 	}
 	return rt.mount.InNewDir(k.ino)
 }
 
 // tryLock decides a request here if the file is reserved, or can be. If decided is false, the log must decide, and has
 // all locks that were granted here.
-func (rt *reservationTable) tryLock(ctx context.Context, a *lockRequest, wait bool) (decided bool, err error) {
-	k := reservationKey{a.ino, a.lock.Whole}
-	x, err := rt.getSettled(ctx, k)
+func (rt *reservationTable) tryLock(ctx context.Context, req *lockRequest, wait bool) (decided bool, err error) {
+	k := reservationKey{req.ino, req.lock.Whole}
+	reserved, err := rt.getSettled(ctx, k)
 	if err != nil {
 		return true, err
 	}
-	if x == nil {
-		if x = rt.reserve(ctx, k, a, wait); x == nil {
+	if reserved == nil {
+		if reserved = rt.reserve(ctx, k, req, wait); reserved == nil {
 			return false, nil
 		}
 	}
 
-	if err := rt.manager.awaitCaughtUp(ctx, a.ino, x.index); err != nil {
+	if err := rt.manager.awaitCaughtUp(ctx, req.ino, reserved.index); err != nil {
 		return true, err
 	}
 
-	l := a.lock
+	l := req.lock
 	granted := false
 	l.Owner.Session = 0
-	if rt.isUsable(k, x.tied) { // a recall that begins from now on brings this lock into the log
-		rt.updateIfGranting(k, func(now *reservation) {
-			if decided = now == x && x.session == a.under && (!x.tied || x.Len() < tiedMax); decided {
-				granted, _ = x.TryLock(l)
-				x.used = rt.mount.Now()
+	if rt.isUsable(k, reserved.tied) { // a recall that begins from now on brings this lock into the log
+		rt.updateIfGranting(k, func(current *reservation) {
+			if decided = current == reserved && reserved.session == req.sessionID &&
+				(!reserved.tied || reserved.Len() < tiedLocksMax); decided {
+				granted, _ = reserved.TryLock(l)
+				reserved.lastUsed = rt.mount.Now()
 			}
 		})
 	}
 
 	switch {
 	case granted:
-		a.reservation = x
+		req.reservation = reserved
 		return true, nil
 	case decided && !wait:
-		return true, fault.New("vfs lock", fault.Locked, "inode %d", a.ino)
+		return true, fault.New("vfs lock", fault.Locked, "inode %d", req.ino)
 	case decided:
 		rt.markContended(k)
 	}
@@ -289,35 +291,35 @@ func (rt *reservationTable) tryLock(ctx context.Context, a *lockRequest, wait bo
 }
 
 // reserve makes a reservation. The result is nil if it could not.
-func (rt *reservationTable) reserve(ctx context.Context, k reservationKey, a *lockRequest, wait bool) *reservation {
-	tied := rt.mayTie(a)
+func (rt *reservationTable) reserve(ctx context.Context, k reservationKey, req *lockRequest, wait bool) *reservation {
+	tied := rt.mayTie(req)
 	if !tied && !rt.isUsable(k, false) {
 		return nil
 	}
 
-	x := rt.beginReserve(k, a.under, tied)
+	x := rt.beginReserve(k, req.sessionID, tied)
 	if x == nil {
 		return nil
 	}
 
-	done := rt.awaitSent(ctx, k) && ((tied && rt.tie(ctx, k, x, a, wait)) || (!tied && rt.reserveUnlocked(ctx, k, a)))
-	rt.endChange(k, x, done, rt.mount.Now())
-	if !done {
+	ok := rt.awaitSent(ctx, k) && ((tied && rt.tie(ctx, k, x, req, wait)) || (!tied && rt.reserveUnlocked(ctx, k, req)))
+	rt.endChange(k, x, ok, rt.mount.Now())
+	if !ok {
 		return nil
 	}
 	return x
 }
 
 // reserveUnlocked enters the reservation of a file without locks in the log, and reports whether it could.
-func (rt *reservationTable) reserveUnlocked(ctx context.Context, k reservationKey, a *lockRequest) bool {
+func (rt *reservationTable) reserveUnlocked(ctx context.Context, k reservationKey, req *lockRequest) bool {
 	t, err := rt.manager.Table(k.ino)
-	l := reservationOf(k, a.lock.PID, true)
-	same := func(l lock.Lock) bool { return l.Whole == k.whole }
-	if err != nil || slices.ContainsFunc(t.Held, same) || len(t.Waits) > 0 || rt.manager.hasQueuedUnlock(k.ino, l) {
+	l := reservationOf(k, req.lock.PID, true)
+	sameKind := func(l lock.Lock) bool { return l.Whole == k.whole }
+	if err != nil || slices.ContainsFunc(t.Held, sameKind) || len(t.Waits) > 0 || rt.manager.hasQueuedUnlock(k.ino, l) {
 		return false // locks of the file are in the log
 	}
 
-	_, err = rt.mount.ApplyUnder(ctx, a.under, meta.Lock{Ino: k.ino, Lock: l, ID: rt.manager.nextRequestID()})
+	_, err = rt.mount.ApplyUnder(ctx, req.sessionID, meta.Lock{Ino: k.ino, Lock: l, ID: rt.manager.nextRequestID()})
 	if err != nil && !isRefusal(err) {
 		rt.manager.queueUnlock(unreserveOp(k))
 	}
@@ -360,15 +362,16 @@ func (rt *reservationTable) handOver(ctx context.Context, k reservationKey) erro
 // An exclusive lock would conflict with the reservation, so one meta.RegainLocks does both. Below its format level the
 // reservation ends first. A mount that waits for it, because this one was cut off, could then get its lock before ours
 // are in the log. This mount then treats its locks as lost. A tied reservation always uses meta.RegainLocks.
-func (rt *reservationTable) replace(ctx context.Context, k reservationKey, x *reservation) error {
-	if err := rt.manager.flushReserved(ctx, k.ino, x); err != nil {
+func (rt *reservationTable) replace(ctx context.Context, k reservationKey, reserved *reservation) error {
+	if err := rt.manager.flushReserved(ctx, k.ino, reserved); err != nil {
 		return err
 	}
 
-	session := x.session
-	held := x.Held
+	session := reserved.session
+	held := reserved.Held
 	shared := len(held) > 0 && !slices.ContainsFunc(held, func(l lock.Lock) bool { return l.Write })
-	if len(held) > 0 && (x.tied || (!shared && rt.manager.o.History != nil && rt.manager.o.History.CanReclaim())) {
+	if len(held) > 0 &&
+		(reserved.tied || (!shared && rt.manager.opts.History != nil && rt.manager.opts.History.CanReclaim())) {
 		op := meta.RegainLocks{Since: math.MaxUint64, Files: []meta.FileLocks{{Ino: k.ino, Held: held}}}
 		if _, err := rt.mount.ApplyUnder(ctx, session, op); !isRefusal(err) {
 			return err
@@ -409,10 +412,10 @@ func (rt *reservationTable) replace(ctx context.Context, k reservationKey, x *re
 // ReturnDelegation replaces the reservations that depend on the delegation of an inode.
 func (m *Manager) ReturnDelegation(ctx context.Context, ino meta.Ino) error {
 	for _, k := range []reservationKey{{ino, false}, {ino, true}} {
-		if m.reserved.isTied(k) {
+		if m.reservations.isTied(k) {
 			continue
 		}
-		if err := m.reserved.handOver(ctx, k); err != nil {
+		if err := m.reservations.handOver(ctx, k); err != nil {
 			return err
 		}
 	}
@@ -421,13 +424,13 @@ func (m *Manager) ReturnDelegation(ctx context.Context, ino meta.Ino) error {
 
 // Recall replaces all reservations of an inode, because another mount needs the file.
 func (m *Manager) Recall(ctx context.Context, ino meta.Ino) error {
-	return cmp.Or(m.reserved.untie(ctx, ino), m.ReturnDelegation(ctx, ino))
+	return cmp.Or(m.reservations.untie(ctx, ino), m.ReturnDelegation(ctx, ino))
 }
 
 // RecallAll replaces every reservation, so that the log has all locks. It returns the first error.
 func (m *Manager) RecallAll(ctx context.Context) (err error) {
-	for _, k := range m.reserved.keys() {
-		err = cmp.Or(err, m.reserved.handOver(ctx, k))
+	for _, k := range m.reservations.keys() {
+		err = cmp.Or(err, m.reservations.handOver(ctx, k))
 	}
 	return err
 }
@@ -435,34 +438,34 @@ func (m *Manager) RecallAll(ctx context.Context) (err error) {
 // unlock gives up locks that were granted here. If it returns false, they are in the log.
 func (rt *reservationTable) unlock(ctx context.Context, op meta.Unlock) (done bool, err error) {
 	k := reservationKey{op.Ino, op.Whole}
-	stays := false
+	remains := false
 	if _, err := rt.getSettled(ctx, k); err != nil {
 		return false, err
 	}
 
 	done = rt.updateIfGranting(k, func(x *reservation) {
 		x.Release(lock.Owner{ID: op.Owner}, op.Whole, op.From, op.End)
-		x.used = rt.mount.Now()
-		x.leaving = x.isUntied() || (x.tied && x.Len() > tiedMax)
-		stays = !x.leaving
+		x.lastUsed = rt.mount.Now()
+		x.leaving = x.isUntied() || (x.tied && x.Len() > tiedLocksMax)
+		remains = !x.leaving
 	})
-	if stays {
+	if remains {
 		return true, nil
 	}
 	return done, rt.handOver(ctx, k)
 }
 
 // findBlocker returns a lock that keeps l's owner from getting l, if locks of the file are granted here.
-func (rt *reservationTable) findBlocker(ino meta.Ino, l lock.Lock) (held lock.Lock, locked, here bool) {
+func (rt *reservationTable) findBlocker(ino meta.Ino, l lock.Lock) (held lock.Lock, locked, decidedHere bool) {
 	k := reservationKey{ino, l.Whole}
 	l.Owner.Session = 0
-	here = rt.isUsable(k, rt.isTied(k)) && rt.updateIfGranting(k, func(x *reservation) {
+	decidedHere = rt.isUsable(k, rt.isTied(k)) && rt.updateIfGranting(k, func(x *reservation) {
 		if list := x.Blockers(l); len(list) > 0 {
 			held = list[0]
 			locked = true
 		}
 	})
-	return held, locked, here
+	return held, locked, decidedHere
 }
 
 // isObsolete reports whether the reservation of k is unused, is wanted by others, or has lost its reason.
@@ -470,12 +473,12 @@ func (rt *reservationTable) isObsolete(k reservationKey) bool {
 	delegated := rt.isUsable(k, false)
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
-	x := rt.all[k]
+	x := rt.byKey[k]
 	if x == nil || x.changing != nil {
 		return false
 	}
 
-	unused := rt.mount.Now().Sub(x.used) >= reservedFor
+	unused := rt.mount.Now().Sub(x.lastUsed) >= reservationIdleTTL
 	if x.tied {
 		return x.leaving || x.isUntied() || (unused && !x.presence.Valid())
 	}
@@ -491,7 +494,7 @@ func (rt *reservationTable) expire() {
 		if !rt.isObsolete(k) {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), rt.mount.Stretch(lockTry))
+		ctx, cancel := context.WithTimeout(context.Background(), rt.mount.Stretch(lockOpTimeout))
 		if err := rt.handOver(ctx, k); err != nil {
 			rt.mount.Log.Info("cannot write the locks of a file to the log yet", "ino", k.ino, "err", err)
 		}
@@ -501,11 +504,11 @@ func (rt *reservationTable) expire() {
 
 // Reserved reports whether there is a reservation of an inode. The caller may hold any mutex of the mount.
 func (m *Manager) Reserved(ino meta.Ino) bool {
-	return m.reserved.has(reservationKey{ino, false}) || m.reserved.has(reservationKey{ino, true})
+	return m.reservations.has(reservationKey{ino, false}) || m.reservations.has(reservationKey{ino, true})
 }
 
 func (rt *reservationTable) has(k reservationKey) bool {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
-	return rt.all[k] != nil
+	return rt.byKey[k] != nil
 }

@@ -19,20 +19,22 @@ import (
 // Other mounts use the file as usual. They recall the reservation when it is in the way of a lock.
 
 const (
-	tiedMax = 64 // locks under a tied reservation: one meta.RegainLocks must hold them
-	// lockRecallWait limits the wait for another mount's reservation. Afterwards it counts as a lock on all bytes.
-	lockRecallWait = 2 * time.Second
+	tiedLocksMax = 64 // locks under a tied reservation: one meta.RegainLocks must hold them
+	// lockRecallTimeout limits the wait for another mount's reservation. Afterwards it counts as a lock on all bytes.
+	lockRecallTimeout = 2 * time.Second
 )
 
 // mayTie reports whether a request is a reason for a tied reservation.
-func (rt *reservationTable) mayTie(a *lockRequest) bool {
-	fits := func(l lock.Lock) bool { return !l.Whole && (a.lock.Write || meta.MayBePresenceLock(l)) }
-	return !a.lock.Whole && rt.manager.anyOwnerHolds(a.ino, fits) && rt.manager.o.MayReserve() &&
+func (rt *reservationTable) mayTie(req *lockRequest) bool {
+	match := func(l lock.Lock) bool { return !l.Whole && (req.lock.Write || meta.MayBePresenceLock(l)) }
+	return !req.lock.Whole && rt.manager.anyOwnerHolds(req.ino, match) && rt.manager.opts.MayReserve() &&
 		!rt.manager.hasQueuedUnlocks()
 }
 
 // tie replaces this mount's locks in the log by the reservation x. It reports whether the log may have x.
-func (rt *reservationTable) tie(ctx context.Context, k reservationKey, x *reservation, a *lockRequest, wait bool) bool {
+func (rt *reservationTable) tie(
+	ctx context.Context, k reservationKey, x *reservation, req *lockRequest, wait bool,
+) bool {
 	var t lock.Table
 	var presence lock.Lock
 	err := rt.mount.Newest(func(v meta.View) (err error) {
@@ -42,8 +44,8 @@ func (rt *reservationTable) tie(ctx context.Context, k reservationKey, x *reserv
 		return err
 	})
 
-	op := meta.ReserveLocks{Ino: k.ino, PID: a.lock.PID, Held: t.Ranges()}
-	l := a.lock
+	op := meta.ReserveLocks{Ino: k.ino, PID: req.lock.PID, Held: t.Ranges()}
+	l := req.lock
 	if presence.Valid() {
 		op.PID = presence.PID
 	}
@@ -52,7 +54,7 @@ func (rt *reservationTable) tie(ctx context.Context, k reservationKey, x *reserv
 	}
 
 	l.Owner.Session = x.session
-	if (!l.Write && !presence.Valid()) || len(op.Held) >= tiedMax || (wait && len(t.Blockers(l)) > 0) ||
+	if (!l.Write && !presence.Valid()) || len(op.Held) >= tiedLocksMax || (wait && len(t.Blockers(l)) > 0) ||
 		rt.manager.anyMayQueue(op.Held) || !t.Reserve(x.session, op.PID) {
 		rt.markContended(k)
 		return false
@@ -99,14 +101,14 @@ func (rt *reservationTable) untie(ctx context.Context, ino meta.Ino) error {
 func (rt *reservationTable) isTied(k reservationKey) bool {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
-	return rt.all[k] != nil && rt.all[k].tied
+	return rt.byKey[k] != nil && rt.byKey[k].tied
 }
 
 // beforeQueue puts the range locks of a request's owner into the log, which needs them to find deadlocks.
-func (rt *reservationTable) beforeQueue(ctx context.Context, a *lockRequest) error {
-	a.mayQueue.Store(true)
+func (rt *reservationTable) beforeQueue(ctx context.Context, req *lockRequest) error {
+	req.mayQueue.Store(true)
 	for _, k := range rt.keys() {
-		if rt.manager.mayHold(k.ino, ownerKey{id: a.lock.Owner.ID}) {
+		if rt.manager.mayHold(k.ino, ownerKey{id: req.lock.Owner.ID}) {
 			if err := rt.untie(ctx, k.ino); err != nil {
 				return err
 			}
@@ -126,7 +128,7 @@ func (lr *lockRegistry) anyMayQueue(held []lock.Lock) bool {
 // blockers returns the locks that conflict with l. It first recalls another mount's reservation among them.
 func (m *Manager) blockers(ctx context.Context, ino meta.Ino, l lock.Lock) ([]lock.Lock, error) {
 	l.Owner.Session = m.mount.Session()
-	for recall := m.mount.NewRecall(ino, lockRecallWait); ; {
+	for recall := m.mount.NewRecall(ino, lockRecallTimeout); ; {
 		t, err := m.Table(ino)
 		list := t.Blockers(l)
 		i := slices.IndexFunc(list, func(b lock.Lock) bool {
@@ -139,10 +141,10 @@ func (m *Manager) blockers(ctx context.Context, ino meta.Ino, l lock.Lock) ([]lo
 }
 
 // isFreeAfterRecall reports whether a refused lock is free once reservations are recalled and closes are finished.
-func (m *Manager) isFreeAfterRecall(ctx context.Context, a *lockRequest) bool {
-	if list, err := m.blockersAfterCloses(ctx, a.ino, a.lock); err != nil || len(list) > 0 {
+func (m *Manager) isFreeAfterRecall(ctx context.Context, req *lockRequest) bool {
+	if list, err := m.blockersAfterCloses(ctx, req.ino, req.lock); err != nil || len(list) > 0 {
 		return false
 	}
-	_, found, err := m.findRival(ctx, a.ino, a.lock)
+	_, found, err := m.findRival(ctx, req.ino, req.lock)
 	return err == nil && !found
 }

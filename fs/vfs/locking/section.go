@@ -16,9 +16,9 @@ import (
 
 const (
 	// bulkBytes is the buffer size above which only the files of holders and their descendants are flushed.
-	bulkBytes      = 256 << 10
-	processesMax   = 64 // in a processSet
-	sectionFlushes = 16 // at a time
+	bulkBytes         = 256 << 10
+	processesMax      = 64 // in a processSet
+	sectionFlushesMax = 16 // at a time
 )
 
 // processSet is a small set of processes. The member 0 stands for unknown ones.
@@ -37,7 +37,7 @@ func (p *processSet) add(process uint32) {
 
 // criticalSection is a critical section: the time since an owner has got an exclusive lock. The zero value is none.
 type criticalSection struct {
-	number  uint64     // see lockRegistry.sections; 0: it began under an earlier daemon
+	number  uint64     // see lockRegistry.lastSection; 0: it began under an earlier daemon
 	holders processSet // that have opened, locked or unlocked the file
 
 	unprotected fileSet // see lockRegistry.unprotectedFiles
@@ -63,13 +63,13 @@ func (s *criticalSection) heldBy(process uint32) bool { return slices.Contains(s
 
 // mayInvolve reports whether a process may be a holder or its descendant.
 func (s *criticalSection) mayInvolve(process uint32) bool {
-	line := slices.Collect(lineage(process))
-	return s.heldBy(0) || len(line) == 0 || slices.ContainsFunc(line, s.heldBy)
+	ancestry := slices.Collect(lineage(process))
+	return s.heldBy(0) || len(ancestry) == 0 || slices.ContainsFunc(ancestry, s.heldBy)
 }
 
 // WriteStamp says when and by whom the unflushed changes of a file were made. The file's mutex guards it.
 type WriteStamp struct {
-	section   uint64 // lockRegistry.sections at the last change
+	section   uint64 // lockRegistry.lastSection at the last change
 	processes processSet
 }
 
@@ -82,7 +82,7 @@ func (m *Manager) Stamp(w *WriteStamp, process uint32, clean bool) {
 	if clean {
 		w.processes = w.processes[:0]
 	}
-	w.section = m.sections.Load()
+	w.section = m.lastSection.Load()
 	w.processes.add(process)
 }
 
@@ -100,7 +100,7 @@ func (m *Manager) sectionOf(ino meta.Ino, o ownerKey, from, end uint64) (s criti
 	}
 
 	s = criticalSection{number: x.section, holders: processSet{x.table.Held[i].PID}, unprotected: x.unprotected}
-	for id := range x.through {
+	for id := range x.handles {
 		if opener := m.fences.candidateOf(id).opener; opener != 0 {
 			s.holders.add(opener)
 		}
@@ -117,7 +117,7 @@ func (m *Manager) leaveSection(ctx context.Context, ino meta.Ino, o ownerKey, fr
 	}
 
 	s.holders.add(m.mount.Process(ctx, s.holders[0]))
-	if m.reserved.updateIfGranting(reservationKey{ino, o.whole}, func(x *reservation) { x.unflushed.include(s) }) {
+	if m.reservations.updateIfGranting(reservationKey{ino, o.whole}, func(x *reservation) { x.unflushed.include(s) }) {
 		return nil
 	}
 	if flushed := m.flushSection(ino, s); flushed != nil {
@@ -163,7 +163,7 @@ func (m *Manager) flushSection(locked meta.Ino, s criticalSection) <-chan struct
 	m.mount.Go(func() {
 		defer close(done)
 		var flushes sync.WaitGroup
-		slots := make(chan struct{}, sectionFlushes)
+		slots := make(chan struct{}, sectionFlushesMax)
 		for _, ino := range changed {
 			slots <- struct{}{}
 			flushes.Go(func() {

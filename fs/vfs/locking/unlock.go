@@ -20,9 +20,9 @@ func (m *Manager) Unlock(ctx context.Context, id Handle, l lock.Lock) error {
 		return err
 	}
 
-	o := ownerKey{l.Owner.ID, l.Whole}
-	onlyReads := m.grantsOffline() && !m.ownerHolds(h.Ino, o, isExclusive)
-	err = m.unlock(ctx, h.Ino, o, l.From, l.End)
+	owner := ownerKey{l.Owner.ID, l.Whole}
+	onlyReads := m.grantsOffline() && !m.ownerHolds(h.Ino, owner, isExclusive)
+	err = m.unlock(ctx, h.Ino, owner, l.From, l.End)
 	if onlyReads && errors.Is(err, fault.ReadOnly) { // the unflushed bytes are older than its lock
 		return nil
 	}
@@ -43,38 +43,38 @@ func (m *Manager) UnlockOnClose(ctx context.Context, id Handle, owner uint64) er
 }
 
 // unlock gives up the locks that an owner has on the bytes [from, end) of a file.
-func (m *Manager) unlock(ctx context.Context, ino meta.Ino, o ownerKey, from, end uint64) error {
-	seen, has := m.grantState(ino, o)
-	if !has {
+func (m *Manager) unlock(ctx context.Context, ino meta.Ino, owner ownerKey, from, end uint64) error {
+	grantCount, mayHold := m.grantState(ino, owner)
+	if !mayHold {
 		return nil
 	}
 
-	data, flushErr := m.flushMappedData(ctx, ino, o, from, end)
-	flushErr = cmp.Or(flushErr, m.publishBeforeUnlock(ctx, ino, o, end))
-	unfinished := cmp.Or(m.leaveSection(ctx, ino, o, from, end), flushErr)
+	data, flushErr := m.flushMappedData(ctx, ino, owner, from, end)
+	flushErr = cmp.Or(flushErr, m.publishBeforeUnlock(ctx, ino, owner, end))
+	unfinished := cmp.Or(m.leaveSection(ctx, ino, owner, from, end), flushErr)
 	if unfinished != nil && ctx.Err() != nil { // the program is dying: keep the lock until the flushes have ended
-		m.beginUnlock(holderKey{ino, o})
+		m.beginUnlock(holderKey{ino, owner})
 		m.data.Background(ino, func(ctx context.Context) {
-			defer m.endUnlock(holderKey{ino, o})
-			if err := m.unlock(ctx, ino, o, from, end); err != nil {
+			defer m.endUnlock(holderKey{ino, owner})
+			if err := m.unlock(ctx, ino, owner, from, end); err != nil {
 				m.mount.Log.Info("cannot give up the lock of a dead program yet", "ino", ino, "err", err)
 			}
 		})
 		return flushErr
 	}
 
-	if flushErr != nil && m.ownerHolds(ino, o, isExclusive) {
+	if flushErr != nil && m.ownerHolds(ino, owner, isExclusive) {
 		m.data.DropUnclosed(ino)
 	}
 
-	op := meta.Unlock{Ino: ino, Owner: o.id, Whole: o.whole, From: from, End: end}
-	logged := m.releaseRange(ino, o, from, end)
+	op := meta.Unlock{Ino: ino, Owner: owner.id, Whole: owner.whole, From: from, End: end}
+	inLog := m.releaseRange(ino, owner, from, end)
 	if flushErr != nil && len(data) > 0 && !m.hasPresenceLock(ino) {
 		for _, file := range append(data, ino) {
 			m.data.DropUnclosed(file)
 		}
 	}
-	if !logged {
+	if !inLog {
 		return flushErr
 	}
 
@@ -88,14 +88,14 @@ func (m *Manager) unlock(ctx context.Context, ino meta.Ino, o ownerKey, from, en
 	if err != nil {
 		m.queueUnlock(op)
 		if flushErr == nil && m.grantsOffline() {
-			m.forgetIfAllQueued(ino, o)
+			m.forgetIfAllQueued(ino, owner)
 		}
 		return flushErr
 	}
 
 	t, err := m.Table(ino)
-	if err == nil && !t.Holds(lock.Owner{Session: m.mount.Session(), ID: o.id}, o.whole) {
-		m.markHoldsNothing(ino, o, seen)
+	if err == nil && !t.Holds(lock.Owner{Session: m.mount.Session(), ID: owner.id}, owner.whole) {
+		m.markHoldsNothing(ino, owner, grantCount)
 	}
 	return flushErr
 }
@@ -107,8 +107,8 @@ func (m *Manager) applyUnlock(ctx context.Context, op meta.Unlock) (err error) {
 		send()
 		return err
 	}
-	for !m.reserved.sendUnlessReserved(reservationKey{op.Ino, op.Whole}, send) {
-		if here, err := m.reserved.unlock(ctx, op); here || err != nil {
+	for !m.reservations.sendUnlessReserved(reservationKey{op.Ino, op.Whole}, send) {
+		if here, err := m.reservations.unlock(ctx, op); here || err != nil {
 			return err
 		}
 	}
@@ -132,39 +132,40 @@ func (m *Manager) Release(id Handle, h *OpenFile) {
 // withdrawRequest withdraws a request that may or may not have been granted. As fcntl(2) demands, the owner keeps the
 // locks that it had before. If the request has made them exclusive, they stay exclusive. If it may have made an
 // exclusive lock shared, another program may have got a shared lock meanwhile. In that case the owner's handles fail.
-func (m *Manager) withdrawRequest(a *lockRequest) {
-	m.queueUnlock(meta.Unlock{Ino: a.ino, Owner: a.lock.Owner.ID, Whole: a.lock.Whole, Cancel: a.id})
-	keep := a.held
-	if !a.lock.Write && slices.ContainsFunc(keep, isExclusive) {
-		m.failOwner(holderKey{a.ino, ownerKey{a.lock.Owner.ID, a.lock.Whole}})
+func (m *Manager) withdrawRequest(req *lockRequest) {
+	m.queueUnlock(meta.Unlock{Ino: req.ino, Owner: req.lock.Owner.ID, Whole: req.lock.Whole, Cancel: req.id})
+	keep := req.held
+	if !req.lock.Write && slices.ContainsFunc(keep, isExclusive) {
+		m.failOwner(holderKey{req.ino, ownerKey{req.lock.Owner.ID, req.lock.Whole}})
 		keep = nil
 	}
 
 	giveUp := func(from, end uint64) {
 		if from < end {
-			m.queueUnlock(meta.Unlock{Ino: a.ino, Owner: a.lock.Owner.ID, Whole: a.lock.Whole, From: from, End: end})
+			m.queueUnlock(meta.Unlock{Ino: req.ino, Owner: req.lock.Owner.ID, Whole: req.lock.Whole, From: from,
+				End: end})
 		}
 	}
-	from := a.lock.From
+	from := req.lock.From
 	for _, l := range keep {
 		giveUp(from, l.From)
 		from = l.End
 	}
-	giveUp(from, a.lock.End)
+	giveUp(from, req.lock.End)
 }
 
 // queueUnlock queues op for Tick, which repeats it until the log takes it.
 func (m *Manager) queueUnlock(op meta.Unlock) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !slices.Contains(m.unlocks[min(1, len(m.unlocks)):], op) { // the first may have been sent
-		m.unlocks = append(m.unlocks, op)
+	if !slices.Contains(m.queuedUnlocks[min(1, len(m.queuedUnlocks)):], op) { // the first may have been sent
+		m.queuedUnlocks = append(m.queuedUnlocks, op)
 	}
 }
 
 // sendQueuedUnlocks sends the queued unlocks unless somebody is doing so or the mount is cut off.
 func (m *Manager) sendQueuedUnlocks() {
-	if m.mount.CutOff() == nil && len(m.sending) == 0 {
+	if m.mount.CutOff() == nil && len(m.sendLock) == 0 {
 		_ = m.sendUnlocks(context.Background()) // Tick tries again
 	}
 }
@@ -172,22 +173,22 @@ func (m *Manager) sendQueuedUnlocks() {
 // sendUnlocks sends the queued unlocks in order. An unlock that fails stays in the queue.
 func (m *Manager) sendUnlocks(ctx context.Context) error {
 	select {
-	case m.sending <- struct{}{}:
-		defer func() { <-m.sending }()
+	case m.sendLock <- struct{}{}:
+		defer func() { <-m.sendLock }()
 	case <-ctx.Done():
 		return fault.WrapKind("vfs lock", fault.KindOfContext(ctx), ctx.Err())
 	}
 
 	for {
 		m.mu.Lock()
-		if len(m.unlocks) == 0 {
+		if len(m.queuedUnlocks) == 0 {
 			m.mu.Unlock()
 			return nil
 		}
-		op := m.unlocks[0]
+		op := m.queuedUnlocks[0]
 		m.mu.Unlock()
 
-		ctx, cancel := context.WithTimeout(ctx, m.mount.Stretch(lockTry))
+		ctx, cancel := context.WithTimeout(ctx, m.mount.Stretch(lockOpTimeout))
 		err := m.applyUnlock(ctx, op)
 		cancel()
 		if err != nil && !isRefusal(err) {
@@ -195,7 +196,7 @@ func (m *Manager) sendUnlocks(ctx context.Context) error {
 		}
 
 		m.mu.Lock()
-		m.unlocks = m.unlocks[1:]
+		m.queuedUnlocks = m.queuedUnlocks[1:]
 		m.mu.Unlock()
 	}
 }

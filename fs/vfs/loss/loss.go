@@ -17,13 +17,13 @@ import (
 type Effect uint8
 
 const (
-	Once    Effect = 1 << iota // the next close or fsync of each handle that is open now
-	ForGood                    // all calls of these handles
-	// NextSync fails the next fsync through any handle, because programs like PostgreSQL open a file again to sync it.
-	// It implies Pages.
-	NextSync
-	DirSync // the next fsync of a directory; a crash forgets it
-	Pages   // none, but the kernel may show bytes that the file lacks
+	FailOnce    Effect = 1 << iota // the next close or fsync of each handle that is open now
+	FailForGood                    // all calls of these handles
+	// FailNextSync fails the next fsync through any handle, because programs like PostgreSQL open a file again to sync
+	// it. It implies Pages.
+	FailNextSync
+	FailDirSync // the next fsync of a directory; a crash forgets it
+	Pages       // none, but the kernel may show bytes that the file lacks
 )
 
 // ReportingCall is a call that reports losses. A rename over another file counts as a Sync.
@@ -37,20 +37,20 @@ const (
 
 // Flags in the ledger. fs/vfs defines the others of the same records.
 const (
-	failed ledger.RecordFlags = 1 << 8  // of a HandleErrors: see HandleErrors.Failed
-	broken ledger.RecordFlags = 1 << 9  // of a HandleErrors: see HandleErrors.Broken
-	untold ledger.RecordFlags = 1 << 11 // of a HandleErrors: it has yet to report an error
+	flagFailed       ledger.RecordFlags = 1 << 8  // of a HandleErrors: see HandleErrors.Failed
+	flagBroken       ledger.RecordFlags = 1 << 9  // of a HandleErrors: see HandleErrors.Broken
+	flagErrorPending ledger.RecordFlags = 1 << 11 // of a HandleErrors: it has yet to report an error
 
-	Unreported ledger.RecordFlags = 1 << 2 // of a File: see NextSync
+	Unreported ledger.RecordFlags = 1 << 2 // of a File: see FailNextSync
 )
 
 const dirsMax = 1024 // beyond that, the errors of directories are forgotten
 
 // Tracker has the losses of one mount.
 type Tracker struct {
-	ledger *ledger.Ledger
-	store  func(ino meta.Ino, unreported bool)
-	pages  atomic.Bool
+	ledger     *ledger.Ledger
+	persist    func(ino meta.Ino, unreported bool)
+	stalePages atomic.Bool
 
 	mu         sync.Mutex
 	open       map[*HandleErrors]meta.Ino
@@ -60,15 +60,15 @@ type Tracker struct {
 
 // HandleErrors has the losses of one open file.
 type HandleErrors struct {
-	flags  atomic.Uint32
-	record *ledger.Record
-	untold error // guarded by Tracker.mu
+	flags      atomic.Uint32
+	record     *ledger.Record
+	pendingErr error // guarded by Tracker.mu
 }
 
 // New returns a book with the losses in l, which may be nil. A ledger ends with its peer, so store must remember the
 // files whose next fsync fails. stored are those that it has from earlier.
 func New(l *ledger.Ledger, stored []uint64, store func(ino meta.Ino, unreported bool)) *Tracker {
-	b := &Tracker{ledger: l, store: store, open: map[*HandleErrors]meta.Ino{},
+	b := &Tracker{ledger: l, persist: store, open: map[*HandleErrors]meta.Ino{},
 		unreported: map[meta.Ino]*ledger.Record{},
 		dirs:       map[meta.Ino]error{}}
 
@@ -81,8 +81,8 @@ func New(l *ledger.Ledger, stored []uint64, store func(ino meta.Ino, unreported 
 	}
 
 	for r, e := range l.All(ledger.Handle) {
-		if e.Has(untold) || e.Count < counts[e.Ino] { // the daemon may have died before it broke the handle
-			r.Mark(untold|(failed|broken).If(b.Owes(meta.Ino(e.Ino))), true)
+		if e.Has(flagErrorPending) || e.Count < counts[e.Ino] { // the daemon may have died before it broke the handle
+			r.Mark(flagErrorPending|(flagFailed|flagBroken).If(b.Owes(meta.Ino(e.Ino))), true)
 		}
 	}
 	for r := range l.All(ledger.File) {
@@ -99,8 +99,8 @@ func New(l *ledger.Ledger, stored []uint64, store func(ino meta.Ino, unreported 
 func (t *Tracker) Open(h *HandleErrors, r *ledger.Record, e ledger.Entry) {
 	h.record = r
 	h.flags.Store(uint32(e.Flags))
-	if e.Has(untold) {
-		h.untold = fault.New("vfs", fault.Ended, "a change of inode %d failed under an earlier daemon", e.Ino)
+	if e.Has(flagErrorPending) {
+		h.pendingErr = fault.New("vfs", fault.Ended, "a change of inode %d failed under an earlier daemon", e.Ino)
 	}
 
 	t.mu.Lock()
@@ -116,37 +116,37 @@ func (t *Tracker) Release(h *HandleErrors) {
 	h.record = nil
 }
 
-// Record notes a loss of ino. Only Once and DirSync need err.
+// Record notes a loss of ino. Only FailOnce and FailDirSync need err.
 func (t *Tracker) Record(ino meta.Ino, effect Effect, err error) {
-	if effect&(NextSync|Pages) != 0 {
-		t.pages.Store(true)
+	if effect&(FailNextSync|Pages) != 0 {
+		t.stalePages.Store(true)
 	}
-	if effect&NextSync != 0 {
+	if effect&FailNextSync != 0 {
 		t.addUnreported(ino, t.ledger.Add(ledger.Entry{Kind: ledger.File, Ino: uint64(ino), Flags: Unreported}))
 	}
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if effect&DirSync != 0 {
+	if effect&FailDirSync != 0 {
 		if len(t.dirs) >= dirsMax {
 			clear(t.dirs)
 		}
 		t.dirs[ino] = err
 	}
 
-	for h, of := range t.open {
-		if of == ino && effect&Once != 0 {
-			h.untold = err
-			h.record.Mark(untold, true)
+	for h, openIno := range t.open {
+		if openIno == ino && effect&FailOnce != 0 {
+			h.pendingErr = err
+			h.record.Mark(flagErrorPending, true)
 		}
-		if of == ino && effect&ForGood != 0 {
-			h.mark(failed | broken)
+		if openIno == ino && effect&FailForGood != 0 {
+			h.mark(flagFailed | flagBroken)
 		}
 	}
 }
 
 func (t *Tracker) addUnreported(ino meta.Ino, r *ledger.Record) {
-	t.store(ino, true)
+	t.persist(ino, true)
 	t.mu.Lock()
 	old := t.unreported[ino]
 	t.unreported[ino] = cmp.Or(old, r)
@@ -159,10 +159,10 @@ func (t *Tracker) addUnreported(ino meta.Ino, r *ledger.Record) {
 // Report returns the error of a call on ino, whose own result is err. h is nil for a call without an open file.
 func (t *Tracker) Report(call ReportingCall, ino meta.Ino, h *HandleErrors, err error) error {
 	t.mu.Lock()
-	if h != nil && h.untold != nil {
-		err = cmp.Or(err, h.untold)
-		h.untold = nil
-		h.record.Mark(untold, false)
+	if h != nil && h.pendingErr != nil {
+		err = cmp.Or(err, h.pendingErr)
+		h.pendingErr = nil
+		h.record.Mark(flagErrorPending, false)
 	}
 
 	if call == SyncDir {
@@ -178,7 +178,7 @@ func (t *Tracker) Report(call ReportingCall, ino meta.Ino, h *HandleErrors, err 
 
 	if owed {
 		t.ledger.Remove(r)
-		t.store(ino, false)
+		t.persist(ino, false)
 	}
 
 	if owed || (h != nil && h.Broken() && (call == Sync || err == nil)) {
@@ -196,10 +196,10 @@ func (t *Tracker) Owes(ino meta.Ino) bool {
 }
 
 // StalePages reports whether any loss had the effect Pages.
-func (t *Tracker) StalePages() bool { return t.pages.Load() }
+func (t *Tracker) StalePages() bool { return t.stalePages.Load() }
 
 // Fail makes one open handle fail, for example because its locks have ended. Report gives no error for it.
-func (h *HandleErrors) Fail() { h.mark(failed) }
+func (h *HandleErrors) Fail() { h.mark(flagFailed) }
 
 func (h *HandleErrors) mark(f ledger.RecordFlags) {
 	h.flags.Or(uint32(f))
@@ -207,10 +207,10 @@ func (h *HandleErrors) mark(f ledger.RecordFlags) {
 }
 
 // Failed reports whether reads, writes and locks through h must fail.
-func (h *HandleErrors) Failed() bool { return h.flags.Load()&uint32(failed) != 0 }
+func (h *HandleErrors) Failed() bool { return h.flags.Load()&uint32(flagFailed) != 0 }
 
 // Broken reports whether its close and fsync must fail too.
-func (h *HandleErrors) Broken() bool { return h.flags.Load()&uint32(broken) != 0 }
+func (h *HandleErrors) Broken() bool { return h.flags.Load()&uint32(flagBroken) != 0 }
 
 // LostBytesError returns the error for lost bytes of ino.
 func LostBytesError(ino meta.Ino) error {

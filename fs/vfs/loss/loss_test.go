@@ -33,13 +33,13 @@ func ledgerWith(entries ...ledger.Entry) []byte {
 func TestEffectsOutliveTheirDaemon(t *testing.T) {
 	calls := [...]ReportingCall{Close, Close, Sync, Sync}
 	for effect, want := range map[Effect][len(calls)]bool{
-		Once: {true}, ForGood: {true, true, true, true}, NextSync: {2: true}, DirSync: {}, Pages: {},
+		FailOnce: {true}, FailForGood: {true, true, true, true}, FailNextSync: {2: true}, FailDirSync: {}, Pages: {},
 	} {
 		for _, crashes := range []bool{false, true} {
 			memory := ledgerWith(ledger.Entry{Kind: ledger.Handle, Ino: ino})
 			b, h := start(memory)
 			b.Record(ino, effect, fault.Quota)
-			b.Record(ino+1, Once|ForGood|NextSync, fault.Quota)
+			b.Record(ino+1, FailOnce|FailForGood|FailNextSync, fault.Quota)
 			for i, call := range calls {
 				if crashes {
 					b, h = start(memory)

@@ -66,11 +66,11 @@ func (w *WriteRequest) byteRange() byteRange { return rangeOf(w.Off, len(w.Data)
 // FileTracker follows the requests for one file that is open for writing. The zero value is ready for use. The methods
 // of a nil FileTracker do nothing.
 type FileTracker struct {
-	mu     sync.Mutex
-	reads  []*cacheRead                // since the previous write
-	write  *WriteRequest               // in progress, or nil
-	mapped map[chan struct{}]byteRange // the mapped writes in progress; each closes its channel when it ends
-	late   []<-chan struct{}           // drops that have outlasted the wait of their write
+	mu        sync.Mutex
+	reads     []*cacheRead                // since the previous write
+	write     *WriteRequest               // in progress, or nil
+	mapped    map[chan struct{}]byteRange // the mapped writes in progress; each closes its channel when it ends
+	lateDrops []<-chan struct{}           // drops that have outlasted the wait of their write
 }
 
 // BeginRead must be called before the bytes for cached pages are read. Call end afterwards.
@@ -153,7 +153,7 @@ func (f *FileTracker) finishWrite(ctx context.Context, w *WriteRequest, written 
 	defer f.mu.Unlock()
 	f.reads = nil
 	f.write = nil
-	f.late = slices.DeleteFunc(append(f.late, drops...), isClosed)
+	f.lateDrops = slices.DeleteFunc(append(f.lateDrops, drops...), isClosed)
 }
 
 // AwaitDrops waits for the drops of answered writes. Call it in an fsync, which also follows each write with O_DSYNC.
@@ -163,7 +163,7 @@ func (f *FileTracker) AwaitDrops(ctx context.Context) {
 		return
 	}
 	f.mu.Lock()
-	late := slices.Clone(f.late)
+	late := slices.Clone(f.lateDrops)
 	f.mu.Unlock()
 	for _, done := range late {
 		await(ctx, done, longWait)
@@ -171,16 +171,16 @@ func (f *FileTracker) AwaitDrops(ctx context.Context) {
 }
 
 // startWrite returns the mapped writes that must end before w, because they may have the old bytes.
-func (f *FileTracker) startWrite(w *WriteRequest) (first []chan struct{}) {
+func (f *FileTracker) startWrite(w *WriteRequest) (mustEnd []chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.write = w
 	for ended, s := range f.mapped {
 		if f.mayBeRefilled(w, s) {
-			first = append(first, ended)
+			mustEnd = append(mustEnd, ended)
 		}
 	}
-	return first
+	return mustEnd
 }
 
 // mayBeRefilled reports whether the cache may lack some of w's bytes in s. The caller holds mu.
@@ -200,10 +200,10 @@ type pendingDrop struct {
 
 // rangesToDrop returns the parts of w that may be refilled. The caller holds mu.
 func (f *FileTracker) rangesToDrop(w *WriteRequest) (parts []pendingDrop) {
-	all := w.byteRange()
-	lastPage := (all.end - 1) / pageBytes * pageBytes
-	front := byteRange{all.from, lastPage}
-	last := byteRange{max(all.from, lastPage), all.end}
+	written := w.byteRange()
+	lastPage := (written.end - 1) / pageBytes * pageBytes
+	front := byteRange{written.from, lastPage}
+	last := byteRange{max(written.from, lastPage), written.end}
 
 	if f.mayBeRefilled(w, front) {
 		parts = append(parts, pendingDrop{front, longWait})

@@ -41,7 +41,7 @@ const SessionOfB = 77
 func NewMountPair(t *testing.T) *MountPair { return NewMountPairWith(t, nil) }
 
 // NewMountPairWith gives B delegations. nil: it has none.
-func NewMountPairWith(t *testing.T, alone func(*MountPair) vfs.Delegations) *MountPair {
+func NewMountPairWith(t *testing.T, delegations func(*MountPair) vfs.Delegations) *MountPair {
 	t.Helper()
 	am, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 3})
 	Must(t, err)
@@ -61,12 +61,12 @@ func NewMountPairWith(t *testing.T, alone func(*MountPair) vfs.Delegations) *Mou
 		vfs.Options{Session: am.Session(), Recall: recall(&m.B), Locks: locking.Options{MayReserve: m.Tying.Load},
 			Now: func() time.Time { return time.Now().Add(time.Duration(m.Skipped.Load())) }})
 
-	o := vfs.Options{Session: SessionOfB, Recall: recall(&m.A), Locks: locking.Options{MayReserve: m.Tying.Load}}
-	if alone != nil {
-		o.Delegations = alone(m)
+	opts := vfs.Options{Session: SessionOfB, Recall: recall(&m.A), Locks: locking.Options{MayReserve: m.Tying.Load}}
+	if delegations != nil {
+		opts.Delegations = delegations(m)
 	}
 	m.B = fstest.NewFS(m.MetaB.Machine(), m.StoreOfB(), blocks,
-		secondCoherence{coherencetest.SingleMount{Store: m.MetaB}, m}, o)
+		secondCoherence{coherencetest.SingleMount{Store: m.MetaB}, m}, opts)
 	return m
 }
 

@@ -49,7 +49,7 @@ func (m *mount) blackout() {
 
 	m.refreshView()
 	committed, _ := m.read()
-	if !m.o.Older {
+	if !m.opts.Older {
 		m.model.syncedSize = committed.size
 	}
 

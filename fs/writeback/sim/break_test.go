@@ -12,7 +12,7 @@ func TestSimNoticesBrokenRules(t *testing.T) {
 	testenv.NeedAll(t, "tests the simulator itself")
 	for _, c := range []struct {
 		rule BrokenRule
-		o    Options
+		opts Options
 	}{
 		{ReleaseEarly, Options{}},
 		{ReleaseEarly, Options{Shared: true}},
@@ -33,15 +33,15 @@ func TestSimNoticesBrokenRules(t *testing.T) {
 		{IgnoreLease, Options{Raft: true, Shared: true, Crashes: true}},
 		{AppendTwice, Options{Raft: true, Appends: true, Faults: true}},
 	} {
-		t.Run(fmt.Sprintf("%s, shared %v, raft %v", c.rule, c.o.Shared, c.o.Raft), func(t *testing.T) {
-			if !c.o.Raft {
+		t.Run(fmt.Sprintf("%s, shared %v, raft %v", c.rule, c.opts.Shared, c.opts.Raft), func(t *testing.T) {
+			if !c.opts.Raft {
 				t.Parallel()
 			}
 			for seed := range uint64(300) {
-				o := c.o
-				o.Seed = seed
-				o.Break = c.rule
-				if r := run(t, o); r.Fault != "" {
+				opts := c.opts
+				opts.Seed = seed
+				opts.Break = c.rule
+				if r := run(t, opts); r.Fault != "" {
 					t.Logf("seed %d: %.200s", seed, r.Fault)
 					return
 				}

@@ -35,11 +35,11 @@ func (c *cellVersions) promise(n int) { c.floor = max(c.floor, n) }
 
 // mountCoherence is a mount's part in the coherence of the drive.
 type mountCoherence struct {
-	core     *coherence.Core
-	have     int                // the first change in sim.changes that this replica does not have
-	sent     []coherence.Notify // to the kernel
-	begun    map[uint64]bool    // those that it is carrying out
-	released lease.IndexSet     // as far as this mount knows
+	core       *coherence.Core
+	nextChange int                // the first change in sim.changes that this replica does not have
+	sent       []coherence.Notify // to the kernel
+	begun      map[uint64]bool    // those that it is carrying out
+	released   lease.IndexSet     // as far as this mount knows
 }
 
 // Applied implements state.Subscriber.
@@ -108,12 +108,12 @@ func (m *mount) catchUp(index uint64) {
 }
 
 func (m *mount) applyNext() bool {
-	if m.have == len(m.changes) {
+	if m.nextChange == len(m.changes) {
 		return false
 	}
-	m.core.Apply(m.changes[m.have])
-	m.receiveChanges(m.changes[m.have])
-	m.have++
+	m.core.Apply(m.changes[m.nextChange])
+	m.receiveChanges(m.changes[m.nextChange])
+	m.nextChange++
 	m.sent = append(m.sent, m.core.TakeNotifies()...)
 	return true
 }
@@ -233,7 +233,7 @@ func (m *mount) closeShared() pendingCall {
 // allReleased reports whether this mount's commits are released. A close waits for that.
 func (m *mount) allReleased() bool {
 	_, newest := m.file.Unreleased()
-	return m.released.Has(newest) || m.o.Break == CloseEarly
+	return m.released.Has(newest) || m.opts.Break == CloseEarly
 }
 
 // readShared reads the file and checks what it shows.
@@ -301,10 +301,10 @@ func (s *sim) settleShared() {
 			for m.stepReplica() {
 				busy = true
 			}
-			if m.file.Unflushed() && len(m.flights) == 0 {
+			if m.file.Unflushed() && len(m.flushes) == 0 {
 				m.flush(writeback.FlushOptions{})
 			}
-			for _, x := range slices.Clone(m.flights) {
+			for _, x := range slices.Clone(m.flushes) {
 				m.stepFlush(x)
 				busy = true
 			}

@@ -19,12 +19,12 @@ import (
 // daemon connects a mount to its raft.Core, as cmd/dfsd/node does. See Options.Raft.
 type daemon struct {
 	*rafttest.Replica
-	m       *mount
-	store   *mem.Store
-	kept    *mem.Store // the store after a power cut
-	machine *state.Machine
-	entry   []meta.Change // of the entry that the machine has just applied or prepared
-	ended   []uint64      // sessions that this entry ends
+	m            *mount
+	store        *mem.Store
+	flushedStore *mem.Store // the store after a power cut
+	machine      *state.Machine
+	entry        []meta.Change // of the entry that the machine has just applied or prepared
+	ended        []uint64      // sessions that this entry ends
 
 	prepared  uint64 // ID of the prepared entry
 	reported  lease.IndexSet
@@ -63,12 +63,12 @@ func (d *daemon) Open() raft.Machine {
 }
 
 // Flush implements rafttest.Storage.
-func (d *daemon) Flush() { d.kept = d.store.Clone() }
+func (d *daemon) Flush() { d.flushedStore = d.store.Clone() }
 
 // Wipe implements rafttest.Storage.
 func (d *daemon) Wipe() {
 	d.store = mem.New()
-	d.kept = mem.New()
+	d.flushedStore = mem.New()
 }
 
 // Crashed implements rafttest.Storage.
@@ -78,12 +78,12 @@ func (d *daemon) Crashed(power bool) {
 	m.report.Crashes++
 	d.Unprepared()
 	if power {
-		d.store = d.kept.Clone()
-		if m.o.Cuts {
+		d.store = d.flushedStore.Clone()
+		if m.opts.Cuts {
 			m.disk.cutPower()
 		}
 	}
-	m.flights = nil
+	m.flushes = nil
 	m.mayLoseUnclosed()
 }
 
@@ -199,7 +199,7 @@ func (d *daemon) Applied(e *raft.Entry) {
 // Reset implements rafttest.Mount.
 func (d *daemon) Reset(index uint64) {
 	d.skips++
-	d.m.blind = d.m.unclosed && !d.m.o.Appends
+	d.m.blind = d.m.unclosed && !d.m.opts.Appends
 	d.m.tracef("mount %d: a snapshot hides the entries after %d up to %d", d.N, d.m.heardTo, index)
 	d.m.heardFrom, d.m.heardTo = index, index
 	d.m.core.Reset(index)
@@ -220,7 +220,7 @@ func (d *daemon) acknowledge() {
 	m := d.m
 	m.sent = append(m.sent, m.core.TakeNotifies()...)
 	acked := m.core.Acked()
-	if m.o.Break == AckEarly {
+	if m.opts.Break == AckEarly {
 		acked = lease.NewIndexSet(m.core.Applied(), nil)
 	}
 	if acked.Prefix != d.reported.Prefix || len(acked.Above) != len(d.reported.Above) {
@@ -257,7 +257,7 @@ func (d *daemon) Worked(e raft.Effects) {
 // hasLease reports whether the mount may answer.
 func (d *daemon) hasLease() bool {
 	st, _ := d.Core.Lease(d.Clock())
-	return st == lease.Held || d.m.o.Break == IgnoreLease
+	return st == lease.Held || d.m.opts.Break == IgnoreLease
 }
 
 // propose sends a body to the log.
@@ -314,7 +314,7 @@ func (d *daemon) commit(x *runningFlush, a writeback.ProposeCommit) writeback.Ac
 func (d *daemon) unknownOutcome(p *proposal, op meta.Commit) error {
 	d.m.disk.markExtents(op, func(x *storedExtent) { x.unknown = true })
 	late := fault.New("propose", fault.Timeout, "no answer yet")
-	if op.Appends() && d.m.o.Break == AppendTwice {
+	if op.Appends() && d.m.opts.Break == AppendTwice {
 		return late
 	}
 	return &meta.UnknownOutcome{Err: late, Outcome: func(context.Context) (bool, uint64, error) {

@@ -20,9 +20,9 @@ import (
 // The file is not delegated, so a crash may lose what its mount has written since the last close, and nothing else.
 
 const (
-	raftPeers = 3
-	raftSteps = 6000        // about nine seconds
-	patience  = time.Minute // for work without faults
+	raftPeers     = 3
+	raftSteps     = 6000        // about nine seconds
+	settleTimeout = time.Minute // for work without faults
 )
 
 // runWithRaft simulates a history with Options.Raft.
@@ -31,24 +31,24 @@ func (s *sim) runWithRaft() {
 	s.startCluster()
 	s.calm = false
 
-	if s.o.Crashes {
+	if s.opts.Crashes {
 		s.cluster.After(s.cluster.Between(0, time.Second), s.cluster.Disturb)
 	}
-	if s.o.Late {
+	if s.opts.Late {
 		s.cluster.CutBystanders()
 	}
-	if s.o.Long {
+	if s.opts.Long {
 		s.cluster.VaryDelays()
 	}
 
-	for step := 0; step < s.o.Steps && s.fault == ""; step++ {
+	for step := 0; step < s.opts.Steps && s.fault == ""; step++ {
 		s.stepCluster(func(m *mount) {
 			if m.daemon.program == nil {
 				m.daemon.program = s.programOf(m)
 			}
 			m.daemon.program()
 		})
-		if s.o.Ends && s.chance(1500) {
+		if s.opts.Ends && s.chance(1500) {
 			s.endSession()
 		}
 	}
@@ -61,9 +61,9 @@ func (s *sim) runWithRaft() {
 
 func (s *sim) programOf(m *mount) func() {
 	switch {
-	case s.o.Shared:
+	case s.opts.Shared:
 		return s.sharedProgram(m)
-	case s.o.Appends:
+	case s.opts.Appends:
 		return s.appendProgram(m)
 	}
 	return s.turnProgram(m)
@@ -75,7 +75,7 @@ func (s *sim) startCluster() {
 	s.commits = map[[2]uint64]meta.Commit{}
 	var ids []cluster.PeerID
 	peers := raftPeers
-	if s.o.Late {
+	if s.opts.Late {
 		peers++
 	}
 
@@ -85,7 +85,7 @@ func (s *sim) startCluster() {
 		m.daemon.Wipe()
 		ids = append(ids, statetest.Member(n).ID)
 		m.daemon.Replica = s.cluster.Add(ids[n], m.daemon)
-		m.daemon.StoresNothing = s.o.Late
+		m.daemon.StoresNothing = s.opts.Late
 		s.mounts = append(s.mounts, m)
 		m.daemon.Start()
 	}
@@ -94,10 +94,10 @@ func (s *sim) startCluster() {
 	d := first.daemon
 	s.await("the first session", nil, d.hasSession)
 	voters := raftPeers
-	if s.o.Sole {
+	if s.opts.Sole {
 		voters = 1
 	}
-	if s.o.Late && s.o.Seed%2 == 1 { // the learner is one of the two mounts that always write
+	if s.opts.Late && s.opts.Seed%2 == 1 { // the learner is one of the two mounts that always write
 		ids[1], ids[voters] = ids[voters], ids[1]
 	}
 	if _, err := d.Core.SetMembers(d.Clock(), ids[:voters], ids[voters:]); err != nil {
@@ -124,7 +124,7 @@ func (s *sim) startCluster() {
 
 	s.ino = res.Inode.Ino
 	s.region.End = 2 << 10
-	if s.o.Tiny {
+	if s.opts.Tiny {
 		s.region.End = 600
 	}
 	s.turn = first
@@ -132,7 +132,7 @@ func (s *sim) startCluster() {
 	for _, m := range s.mounts {
 		m.file.Ino = s.ino
 	}
-	if s.o.Shared {
+	if s.opts.Shared {
 		s.cells = make([]cellVersions, s.size()/cellBytes)
 		first.file.Write(s.eventContext(first), 0, make([]byte, s.size()))
 	}
@@ -162,8 +162,8 @@ func (s *sim) stepCluster(program func(*mount)) {
 			if m.notifyNext() {
 				d.acknowledge()
 			}
-		case len(m.flights) > 0:
-			m.stepFlush(m.flights[s.r.IntN(len(m.flights))])
+		case len(m.flushes) > 0:
+			m.stepFlush(m.flushes[s.r.IntN(len(m.flushes))])
 		}
 		if d.Core != nil { // a program may have let time pass
 			d.Work()
@@ -173,25 +173,25 @@ func (s *sim) stepCluster(program func(*mount)) {
 
 // await runs steps until done returns true.
 func (s *sim) await(what string, program func(*mount), done func() bool) {
-	for end := s.now + patience; s.fault == "" && !done(); s.stepCluster(program) {
+	for end := s.now + settleTimeout; s.fault == "" && !done(); s.stepCluster(program) {
 		if s.now > end {
-			s.fail("%s takes more than %v without faults", what, patience)
+			s.fail("%s takes more than %v without faults", what, settleTimeout)
 		}
 	}
 }
 
 // endSession lets one peer end the session of another, as a leader does with a silent peer.
 func (s *sim) endSession() {
-	by, of := s.mounts[s.r.IntN(len(s.mounts))].daemon, s.mounts[s.r.IntN(len(s.mounts))].daemon
-	if by != of && by.Core != nil && by.hasSession() && of.opening != nil && of.opening.done {
-		by.propose(state.Encode(state.EndSession{Session: of.Session}))
+	by, target := s.mounts[s.r.IntN(len(s.mounts))].daemon, s.mounts[s.r.IntN(len(s.mounts))].daemon
+	if by != target && by.Core != nil && by.hasSession() && target.opening != nil && target.opening.done {
+		by.propose(state.Encode(state.EndSession{Session: target.Session}))
 	}
 }
 
 // commitAll returns when all mounts have a session, and all their changes are committed and released.
 func (s *sim) commitAll() {
 	flush := func(m *mount) {
-		if len(m.flights) == 0 {
+		if len(m.flushes) == 0 {
 			m.flush(writeback.FlushOptions{})
 		}
 	}
@@ -209,7 +209,7 @@ func (s *sim) settleCluster() {
 	for i := range s.cells {
 		s.cells[i].promise(s.cells[i].own)
 	}
-	if !s.o.Shared && !s.o.Appends {
+	if !s.opts.Shared && !s.opts.Appends {
 		s.await("the first read of a daemon", nil, func() bool { return !s.killed || s.turn.resume() })
 		s.model.promise(s.model.newestNumber())
 	}
@@ -218,13 +218,13 @@ func (s *sim) settleCluster() {
 	for _, m := range s.mounts {
 		read := m.observe()
 		switch {
-		case s.o.Shared:
+		case s.opts.Shared:
 			read = m.readShared()
-		case s.o.Appends:
+		case s.opts.Appends:
 			read = func() bool { return m.answer(coherence.NewReadQuery(coherence.Bytes(s.ino))) }
 		}
 		s.await("the last read", nil, read)
-		if s.o.Appends && s.fault == "" {
+		if s.opts.Appends && s.fault == "" {
 			s.compareRecords(m)
 		}
 		sessions = append(sessions, m.session)

@@ -29,7 +29,7 @@ type mount struct {
 	session uint64
 	file    *writeback.File
 	view    meta.View // the state that this mount may show; older than the log
-	flights []*runningFlush
+	flushes []*runningFlush
 	journal []journalEntry // survives the daemon
 	split   bool           // a flush became a series of ops, and has not succeeded yet
 	// appendedInPlace says that uncommitted bytes may have been appended under a delegation.
@@ -65,7 +65,7 @@ type runningFlush struct {
 // restart starts a daemon that has only the journal.
 func (m *mount) restart() {
 	m.file = &writeback.File{Ino: m.ino}
-	m.flights = nil
+	m.flushes = nil
 	m.refreshView()
 }
 
@@ -82,10 +82,10 @@ func (m *mount) refreshView() {
 func (m *mount) releaseOverlays() {
 	for {
 		oldest, _ := m.file.Unreleased()
-		if m.mountCoherence != nil && !m.released.Has(oldest) && m.o.Break != ReleaseEarly {
+		if m.mountCoherence != nil && !m.released.Has(oldest) && m.opts.Break != ReleaseEarly {
 			return
 		}
-		if oldest == 0 || (m.mountCoherence == nil && oldest > m.view.Index() && m.o.Break != ReleaseEarly) {
+		if oldest == 0 || (m.mountCoherence == nil && oldest > m.view.Index() && m.opts.Break != ReleaseEarly) {
 			return
 		}
 		m.file.Released(oldest)
@@ -105,7 +105,7 @@ func (m *mount) flush(h writeback.FlushOptions) *runningFlush {
 
 func (m *mount) trackFlush(fl *writeback.Flush) *runningFlush {
 	x := &runningFlush{fl: fl, state: m.model.newestNumber()}
-	m.flights = append(m.flights, x)
+	m.flushes = append(m.flushes, x)
 	return x
 }
 
@@ -126,7 +126,7 @@ func (m *mount) stepFlush(x *runningFlush) {
 	x.answer = nil
 	m.writeJournal()
 	m.tracef("mount %d: %T", m.n, x.action)
-	if a, is := x.action.(writeback.ProposeCommit); is && m.o.Rivals {
+	if a, is := x.action.(writeback.ProposeCommit); is && m.opts.Rivals {
 		m.excuseIfStarved(x, a.Op)
 	}
 
@@ -141,12 +141,12 @@ func (m *mount) stepFlush(x *runningFlush) {
 	} else {
 		m.markFlushed()
 	}
-	m.flights = slices.DeleteFunc(m.flights, func(o *runningFlush) bool { return o == x })
+	m.flushes = slices.DeleteFunc(m.flushes, func(o *runningFlush) bool { return o == x })
 	m.disk.discard(end.Discard)
-	if !m.o.Blackouts {
+	if !m.opts.Blackouts {
 		m.disk.sync() // as peers do by themselves
 	}
-	if m.o.Break == ReleaseEarly {
+	if m.opts.Break == ReleaseEarly {
 		m.releaseOverlays()
 	}
 }
@@ -202,13 +202,13 @@ func (m *mount) performAction(x *runningFlush) writeback.ActionResult {
 		m.disk.sync()
 		return writeback.SyncResult{Outcome: o}
 	case writeback.ProposeCommit:
-		if m.o.Break == RaceAlways {
+		if m.opts.Break == RaceAlways {
 			a.Op.Races = x.ctime
 		}
 		if m.daemon != nil {
 			return m.daemon.commit(x, a)
 		}
-		if m.o.Older && !x.sync {
+		if m.opts.Older && !x.sync {
 			m.leaveUnsynced(&a.Op)
 		}
 		return m.propose(a)
@@ -227,7 +227,7 @@ func blockAt(list extent.Map, off int64) extent.Extent {
 
 func (m *mount) place(a writeback.PlacePayloads) writeback.ActionResult {
 	p := writeback.PlaceResult{Since: m.disk.restarts + 1}
-	if m.o.Tiny && a.Size <= extent.InlineMax {
+	if m.opts.Tiny && a.Size <= extent.InlineMax {
 		e := extent.NewInline(m.r.Uint32(), string(a.Payloads[0].Bytes()[:a.Size]))
 		p.Payloads = [][]extent.Extent{{e}}
 		p.Notes = make([]blockstore.ExtentOwner, 1)
@@ -235,7 +235,7 @@ func (m *mount) place(a writeback.PlacePayloads) writeback.ActionResult {
 		return p
 	}
 
-	if m.o.Logs && a.MayLog && !m.chance(4) {
+	if m.opts.Logs && a.MayLog && !m.chance(4) {
 		var e extent.Extent
 		p.Logged, e = m.disk.seal(a.Payloads[0].Bytes())
 		p.Payloads = [][]extent.Extent{{e}}
@@ -251,10 +251,10 @@ func (m *mount) place(a writeback.PlacePayloads) writeback.ActionResult {
 			continue
 		}
 		session := a.Session
-		if m.o.Break == KeepPlaces {
+		if m.opts.Break == KeepPlaces {
 			session = m.session
 		}
-		p.Payloads = append(p.Payloads, m.disk.put(l.Bytes(), session, a.Hard && m.o.Break != SkipSync))
+		p.Payloads = append(p.Payloads, m.disk.put(l.Bytes(), session, a.Hard && m.opts.Break != SkipSync))
 	}
 	return p
 }
@@ -266,12 +266,12 @@ func (m *mount) propose(a writeback.ProposeCommit) writeback.ActionResult {
 		m.late()
 	}
 	m.late = nil
-	if a.Session != m.session && m.o.Break != KeepPlaces {
+	if a.Session != m.session && m.opts.Break != KeepPlaces {
 		return writeback.ProposeResult{Err: fault.Conflict}
 	}
 
 	switch {
-	case len(a.Op.Extents) > 1 && !a.Op.Append && !m.o.Crashes &&
+	case len(a.Op.Extents) > 1 && !a.Op.Append && !m.opts.Crashes &&
 		m.unlucky(4): // after a crash, a series of ops may be incomplete
 		m.split = true
 		return writeback.ProposeResult{Err: fault.TooBig}
@@ -303,7 +303,7 @@ func (s *sim) committed(op meta.Commit) {
 		s.disk.store(op.Logged)
 	}
 	s.disk.markExtents(op, func(x *storedExtent) { x.named = true })
-	if s.o.Rivals {
+	if s.opts.Rivals {
 		s.checkRivals(op)
 	}
 }
@@ -325,7 +325,7 @@ func (m *mount) loseAnswer(op meta.Commit) writeback.ActionResult {
 	}
 
 	lost := fault.New("propose", fault.Timeout, "the answer is lost")
-	if op.Appends() && m.o.Break == AppendTwice {
+	if op.Appends() && m.opts.Break == AppendTwice {
 		return writeback.ProposeResult{Err: lost}
 	}
 	outcome := func(context.Context) (bool, uint64, error) {
@@ -341,7 +341,7 @@ func (m *mount) loseAnswer(op meta.Commit) writeback.ActionResult {
 // writeJournal writes the file's new records to the journal.
 func (m *mount) writeJournal() {
 	for _, r := range m.file.TakeJournal() {
-		if r.Kind != writeback.KindChanges && m.o.Break == ForgetRevoke {
+		if r.Kind != writeback.KindChanges && m.opts.Break == ForgetRevoke {
 			continue
 		}
 		m.journal = append(m.journal, journalEntry{r.Kind, slices.Concat(r.Parts...), r.Number})
@@ -370,7 +370,8 @@ func (m *mount) kill() {
 
 	revoked := uint64(0)
 	for _, e := range old {
-		if e.kind == writeback.KindRevoke || (m.o.Break != ForgetRevoke && writeback.IsRecordCompleted(st, e.number)) {
+		if e.kind == writeback.KindRevoke ||
+			(m.opts.Break != ForgetRevoke && writeback.IsRecordCompleted(st, e.number)) {
 			revoked = max(revoked, e.number)
 		}
 	}
@@ -407,19 +408,19 @@ func (m *mount) renewSession() {
 
 // finishFlushes commits all remaining changes of this mount, without faults.
 func (m *mount) finishFlushes() {
-	was := m.calm
+	wasCalm := m.calm
 	m.calm = true
-	for tries := 0; m.fault == "" && (m.file.Unflushed() || len(m.flights) > 0); tries++ {
-		if len(m.flights) == 0 {
+	for tries := 0; m.fault == "" && (m.file.Unflushed() || len(m.flushes) > 0); tries++ {
+		if len(m.flushes) == 0 {
 			m.flush(writeback.FlushOptions{})
 		} else {
-			m.stepFlush(m.flights[m.r.IntN(len(m.flights))])
+			m.stepFlush(m.flushes[m.r.IntN(len(m.flushes))])
 		}
 		if tries > 10000 {
 			m.fail("a flush without faults does not end")
 		}
 	}
-	m.calm = was
+	m.calm = wasCalm
 	m.refreshView()
 }
 

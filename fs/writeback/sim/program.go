@@ -37,7 +37,7 @@ func (s *sim) nextCall(m *mount) pendingCall {
 	m.appendedInPlace = m.appendedInPlace && m.file.Unflushed()
 
 	off := s.r.Int64N(s.size())
-	if end := extent.Ceil(s.model.newest().size); s.o.Blackouts && end < s.size() && s.chance(2) {
+	if end := extent.Ceil(s.model.newest().size); s.opts.Blackouts && end < s.size() && s.chance(2) {
 		off = end
 	}
 	if s.chance(3) {
@@ -70,21 +70,21 @@ func (s *sim) nextCall(m *mount) pendingCall {
 	case k == 10:
 		return m.chmod(uint32(s.r.IntN(0o1000)))
 	case k < 13:
-		return m.close(s.chance(2) && s.o.Crashes && !s.o.Raft)
+		return m.close(s.chance(2) && s.opts.Crashes && !s.opts.Raft)
 	case m.daemon != nil: // its faults come from outside
 		return m.checkRead()
 	case k == 13:
 		m.refreshView()
-	case k == 14 && s.o.Crashes && s.chance(2):
+	case k == 14 && s.opts.Crashes && s.chance(2):
 		m.killAndCompare()
-	case k == 15 && s.o.Ends && s.chance(2):
+	case k == 15 && s.opts.Ends && s.chance(2):
 		s.tracef("mount %d: its session ends", m.n)
 		m.renewSession()
-		if m.o.Break == KeepPlaces {
+		if m.opts.Break == KeepPlaces {
 			return nil
 		}
 		// The program had a lock since its last close. Of a series of ops the first ones may be in the log.
-		if !s.o.Crashes && !m.split && s.chance(3) {
+		if !s.opts.Crashes && !m.split && s.chance(3) {
 			apart := m.commitsApart()
 			m.file.LoseLocks(fault.Ended)
 			m.file.EndDelegation()
@@ -94,12 +94,12 @@ func (s *sim) nextCall(m *mount) pendingCall {
 			return nil
 		}
 		m.file.EndDelegation()
-	case k == 16 && s.o.Cuts:
+	case k == 16 && s.opts.Cuts:
 		s.tracef("power cut")
 		s.disk.cutPower()
-	case (k == 17 || k == 18) && s.o.Blackouts:
+	case (k == 17 || k == 18) && s.opts.Blackouts:
 		m.blackout()
-	case k == 19 && s.o.Blackouts:
+	case k == 19 && s.opts.Blackouts:
 		m.settleCommits()
 	default:
 		return m.checkRead()
@@ -133,10 +133,10 @@ func (m *mount) checkRead() pendingCall {
 
 // flushAll starts a flush of all changes, or returns the running one.
 func (m *mount) flushAll() *runningFlush {
-	if x := m.flush(writeback.FlushOptions{}); x != nil || len(m.flights) == 0 {
+	if x := m.flush(writeback.FlushOptions{}); x != nil || len(m.flushes) == 0 {
 		return x
 	}
-	return m.flights[len(m.flights)-1]
+	return m.flushes[len(m.flushes)-1]
 }
 
 // change carries out an event that may have to wait for a flush, and records it in the model.
@@ -170,7 +170,7 @@ func (m *mount) change(event func(writeback.EventContext) bool, fn func(fileCont
 func (m *mount) truncate(size, off int64) pendingCall {
 	var before *runningFlush
 	return func() bool {
-		if m.file.Flushing() || len(m.flights) > 0 {
+		if m.file.Flushing() || len(m.flushes) > 0 {
 			return false
 		}
 		if before != nil && before.err != nil {
@@ -266,7 +266,7 @@ func (m *mount) close(delayed bool) pendingCall {
 	state := m.model.newestNumber()
 	fences := m.fences
 	if delayed && m.file.DelayFlush(m.eventContext(m)) {
-		if m.o.Break == ForgetRecords {
+		if m.opts.Break == ForgetRecords {
 			m.file.TakeJournal()
 		}
 		m.writeJournal()
@@ -276,8 +276,8 @@ func (m *mount) close(delayed bool) pendingCall {
 	}
 
 	x := m.flush(writeback.FlushOptions{Sync: m.chance(3)})
-	if x == nil && len(m.flights) > 0 {
-		x = m.flights[len(m.flights)-1]
+	if x == nil && len(m.flushes) > 0 {
+		x = m.flushes[len(m.flushes)-1]
 	}
 	return func() bool {
 		if x != nil && !x.ended {

@@ -68,10 +68,10 @@ func (m *mount) receiveChanges(cs ...meta.Change) {
 	for _, c := range cs {
 		m.heardTo = c.Index
 		for _, w := range c.Writes {
-			if m.o.Break == HearNoCuts {
+			if m.opts.Break == HearNoCuts {
 				w.TruncGen = 0
 			}
-			if m.isForeign(c.Session) && m.o.Break != HearNothing {
+			if m.isForeign(c.Session) && m.opts.Break != HearNothing {
 				m.file.NoteOtherWrite(c.Index, w)
 			}
 		}
@@ -103,7 +103,7 @@ func (m *mount) recordFence() {
 // hasConflict reports whether the mount has a late write on its way, and one that a rival has crossed.
 func (m *mount) hasConflict() bool {
 	var late, crossed bool
-	for _, w := range m.stakes {
+	for _, w := range m.rivalWrites {
 		if w.by == m && !w.flushed {
 			late = late || w.late
 			crossed = crossed || w.crossed
@@ -123,8 +123,8 @@ func (m *mount) divert(a writeback.DivertChanges) writeback.ActionResult {
 		return writeback.ActionStopped{Err: fault.NoSpace}
 	}
 	a.Changes.Each(func(_ int64, data []byte) {
-		for ; m.o.Rivals && len(data) > 0; data = data[slotBytes:] {
-			m.markEnded(m.stakes[binary.BigEndian.Uint32(data)-1])
+		for ; m.opts.Rivals && len(data) > 0; data = data[slotBytes:] {
+			m.markEnded(m.rivalWrites[binary.BigEndian.Uint32(data)-1])
 		}
 	})
 	return writeback.DivertResult{}
@@ -135,16 +135,16 @@ func (s *sim) rivalProgram(m *mount) func() {
 	return func() {
 		switch k := s.r.IntN(16); {
 		case k < 5:
-			w := &rivalWrite{by: m, slot: s.r.Int64N(s.size() / slotBytes), number: uint32(len(s.stakes) + 1)}
-			s.stakes = append(s.stakes, w)
+			w := &rivalWrite{by: m, slot: s.r.Int64N(s.size() / slotBytes), number: uint32(len(s.rivalWrites) + 1)}
+			s.rivalWrites = append(s.rivalWrites, w)
 			p := make([]byte, slotBytes)
 			binary.BigEndian.PutUint32(p, w.number)
 			m.file.Write(s.eventContext(m), s.region.Off+w.slot*slotBytes, p)
-		case k < 9 && len(m.flights) < 3:
+		case k < 9 && len(m.flushes) < 3:
 			m.flush(writeback.FlushOptions{})
 		case k == 9:
 			m.loseLease()
-		case k == 10 && s.o.Seed%4 >= 2 && s.chance(4):
+		case k == 10 && s.opts.Seed%4 >= 2 && s.chance(4):
 			m.finishFlushes()
 			m.truncateAsRival(s.r.Int64N(s.size() / slotBytes))
 		}
@@ -153,7 +153,7 @@ func (s *sim) rivalProgram(m *mount) func() {
 
 func (m *mount) loseLease() {
 	m.file.MarkLate()
-	if m.o.Break == CopyAlways {
+	if m.opts.Break == CopyAlways {
 		m.file.MarkOvertaken()
 	}
 	m.markWritesLate()
@@ -161,13 +161,13 @@ func (m *mount) loseLease() {
 
 // markFlushed is called when a flush has succeeded.
 func (m *mount) markFlushed() {
-	for _, w := range m.stakes {
+	for _, w := range m.rivalWrites {
 		w.flushed = w.flushed || (w.by == m && w.ended)
 	}
 }
 
 func (m *mount) markWritesLate() {
-	for _, w := range m.stakes {
+	for _, w := range m.rivalWrites {
 		w.late = w.late || w.by == m
 	}
 }
@@ -184,7 +184,7 @@ func (m *mount) truncateAsRival(slot int64) {
 	}
 	m.file.Truncated(m.eventContext(m), op, 0)
 	m.report.Truncations++
-	for _, w := range m.stakes {
+	for _, w := range m.rivalWrites {
 		w.markCrossed(m)
 	}
 }
@@ -206,7 +206,7 @@ func (w *rivalWrite) markCrossed(by *mount) {
 
 // markEnded notes that a write has landed or is in a copy. So have the earlier writes of its mount to that slot.
 func (s *sim) markEnded(last *rivalWrite) {
-	for _, w := range s.stakes[:last.number] {
+	for _, w := range s.rivalWrites[:last.number] {
 		w.ended = w.ended || (w.by == last.by && w.slot == last.slot)
 	}
 }
@@ -215,8 +215,8 @@ func (s *sim) markEnded(last *rivalWrite) {
 func (s *sim) writesIn(op meta.Commit) (all []*rivalWrite) {
 	for _, e := range op.Extents {
 		for data := range slices.Chunk(s.disk.bytesOf(e), slotBytes) {
-			if n := binary.BigEndian.Uint32(data); n > 0 && !s.stakes[n-1].ended {
-				all = append(all, s.stakes[n-1])
+			if n := binary.BigEndian.Uint32(data); n > 0 && !s.rivalWrites[n-1].ended {
+				all = append(all, s.rivalWrites[n-1])
 			}
 		}
 	}
@@ -238,7 +238,7 @@ func (s *sim) checkRivals(op meta.Commit) {
 		if landed.overtaken && !slices.Contains(s.starved, &op.Extents[0]) {
 			s.fail("late write %d replaces newer bytes", landed.number)
 		}
-		for _, w := range s.stakes {
+		for _, w := range s.rivalWrites {
 			if w.slot == landed.slot {
 				w.markCrossed(landed.by)
 			}
@@ -247,7 +247,7 @@ func (s *sim) checkRivals(op meta.Commit) {
 }
 
 func (s *sim) settleRivals() {
-	for _, w := range s.stakes {
+	for _, w := range s.rivalWrites {
 		if !w.ended {
 			s.fail("write %d has reached neither the file nor a copy", w.number)
 		}

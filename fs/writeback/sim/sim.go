@@ -116,23 +116,23 @@ type Report struct {
 }
 
 type sim struct {
-	o       Options
-	r       *rand.Rand
-	now     time.Duration
-	record  uint64
-	disk    *extentStore
-	mounts  []*mount
-	ino     meta.Ino
-	region  writeback.Range // the region of the file that programs write
-	model   fileModel
-	cells   []cellVersions   // see Options.Shared
-	stakes  []*rivalWrite    // see Options.Rivals
-	starved []*extent.Extent // the first extent of each commit that may pass over newer writes
-	changes []meta.Change    // of the log since then
-	calm    bool             // there are no more faults
-	fault   string
-	report  Report
-	hash    func(string)
+	opts        Options
+	r           *rand.Rand
+	now         time.Duration
+	record      uint64
+	disk        *extentStore
+	mounts      []*mount
+	ino         meta.Ino
+	region      writeback.Range // the region of the file that programs write
+	model       fileModel
+	cells       []cellVersions   // see Options.Shared
+	rivalWrites []*rivalWrite    // see Options.Rivals
+	starved     []*extent.Extent // the first extent of each commit that may pass over newer writes
+	changes     []meta.Change    // of the log since then
+	calm        bool             // there are no more faults
+	fault       string
+	report      Report
+	hash        func(string)
 
 	turn    *mount                    // it writes, see turns.go
 	killed  bool                      // it has lost its unclosed bytes, and has not read the file since
@@ -141,18 +141,18 @@ type sim struct {
 }
 
 // Run simulates one history.
-func Run(o Options) Report {
-	if o.Steps == 0 {
-		o.Steps = 400
-		if o.Raft {
-			o.Steps = raftSteps
+func Run(opts Options) Report {
+	if opts.Steps == 0 {
+		opts.Steps = 400
+		if opts.Raft {
+			opts.Steps = raftSteps
 		}
 	}
 
-	s := &sim{o: o, r: rand.New(rand.NewPCG(o.Seed, 0x5eed)), disk: newDisk()}
+	s := &sim{opts: opts, r: rand.New(rand.NewPCG(opts.Seed, 0x5eed)), disk: newDisk()}
 	h := fnv.New64a()
 	s.hash = func(line string) { h.Write([]byte(line)) }
-	if o.Raft {
+	if opts.Raft {
 		s.runWithRaft()
 		s.hash(s.cluster.Trace())
 	} else {
@@ -165,20 +165,20 @@ func Run(o Options) Report {
 
 // run simulates a history with a simulated log.
 func (s *sim) run() {
-	o := s.o
+	opts := s.opts
 	if err := s.begin(); err != nil {
 		s.fail("begin: %v", err)
 	}
 
 	var programs []func()
 	switch {
-	case o.Shared:
+	case opts.Shared:
 		for _, m := range s.mounts {
 			programs = append(programs, s.sharedProgram(m), func() { m.stepReplica() }, func() { m.stepReplica() })
 		}
-	case o.Rivals:
+	case opts.Rivals:
 		programs = append(programs, s.rivalProgram(s.mounts[0]), s.rivalProgram(s.mounts[1]))
-	case o.Appends:
+	case opts.Appends:
 		for _, m := range s.mounts {
 			programs = append(programs, s.appendProgram(m))
 		}
@@ -186,12 +186,12 @@ func (s *sim) run() {
 		programs = append(programs, s.writerProgram())
 	}
 
-	for step := 0; step < o.Steps && s.fault == ""; step++ {
+	for step := 0; step < opts.Steps && s.fault == ""; step++ {
 		s.step(programs)
 	}
 
 	s.calm = true
-	if o.Shared {
+	if opts.Shared {
 		s.settleShared()
 	} else {
 		s.settle()
@@ -215,7 +215,7 @@ func (s *sim) begin() error {
 	s.mounts = []*mount{{sim: s, n: 0, log: l, session: 1}, {sim: s, n: 1, log: second, session: 2}}
 
 	res, err := l.Apply(bg, meta.Create{Dir: meta.Root, Name: "f", Type: meta.File, Mode: 0o644, Time: 1,
-		Delegate: !s.o.Appends && !s.o.Shared && !s.o.Rivals})
+		Delegate: !s.opts.Appends && !s.opts.Shared && !s.opts.Rivals})
 	if err != nil {
 		return err
 	}
@@ -225,23 +225,23 @@ func (s *sim) begin() error {
 	}
 
 	l.Machine().Subscribe(changeBroadcaster{s})
-	if !s.o.Shared && !s.o.Rivals && (!s.o.Appends || s.o.Seed%2 == 1) {
+	if !s.opts.Shared && !s.opts.Rivals && (!s.opts.Appends || s.opts.Seed%2 == 1) {
 		s.mounts[0].file.Delegate(0)
 	}
 
 	s.region.End = 8 << 10
-	if s.o.Tiny {
+	if s.opts.Tiny {
 		s.region.End = 600
-	} else if s.o.Seed%2 == 1 && !s.o.Shared { // around the border between two windows
+	} else if s.opts.Seed%2 == 1 && !s.opts.Shared { // around the border between two windows
 		s.region.Off = writeback.WindowBytes - s.region.End/2
 		s.region.End += s.region.Off
 	}
 
 	s.model = newModel(s.size(), res.Inode.Mode)
-	if s.o.Shared {
+	if s.opts.Shared {
 		s.setUpShared()
 	}
-	if s.o.Appends && s.o.Seed%2 == 1 {
+	if s.opts.Appends && s.opts.Seed%2 == 1 {
 		s.model.header = strings.Repeat("-", 1+s.r.IntN(1000))
 		s.mounts[0].file.Write(s.eventContext(s.mounts[0]), 0, []byte(s.model.header))
 		s.mounts[0].finishFlushes()
@@ -260,7 +260,7 @@ func (s *sim) step(programs []func()) {
 	var ready []func()
 	ready = append(ready, programs...)
 	for _, m := range s.mounts {
-		for _, x := range m.flights {
+		for _, x := range m.flushes {
 			ready = append(ready, func() { m.stepFlush(x) })
 		}
 	}
@@ -293,11 +293,11 @@ func (s *sim) defragment() {
 // settle completes all remaining work without faults, and compares the log with the model.
 func (s *sim) settle() {
 	for _, m := range s.mounts {
-		for tries := 0; s.fault == "" && (m.file.Unflushed() || len(m.flights) > 0); tries++ {
+		for tries := 0; s.fault == "" && (m.file.Unflushed() || len(m.flushes) > 0); tries++ {
 			if tries > 10000 {
 				s.fail("mount %d still owes a commit", m.n)
 			}
-			if len(m.flights) == 0 {
+			if len(m.flushes) == 0 {
 				m.flush(writeback.FlushOptions{EndDelegation: true})
 			}
 			s.step([]func(){func() {}})
@@ -310,11 +310,11 @@ func (s *sim) settle() {
 	if s.fault != "" {
 		return
 	}
-	if s.o.Rivals {
+	if s.opts.Rivals {
 		s.settleRivals()
 		return
 	}
-	if s.o.Appends {
+	if s.opts.Appends {
 		s.compareRecords(s.mounts[0])
 		return
 	}
@@ -337,13 +337,13 @@ func (s *sim) clock() time.Time { return time.Unix(1000, 0).Add(s.now) }
 
 func (s *sim) eventContext(m *mount) writeback.EventContext {
 	s.record++
-	skew := time.Duration(m.n) * time.Duration(int(s.o.Seed%3)-1) * 5 * time.Second
+	skew := time.Duration(m.n) * time.Duration(int(s.opts.Seed%3)-1) * 5 * time.Second
 	at := writeback.EventContext{Now: s.clock().Add(skew), Session: m.session, Record: s.record, Numbered: true}
 	at.Applied = m.heardTo
 	if !slices.Contains(m.sessions, m.session) {
 		m.sessions = append(m.sessions, m.session)
 	}
-	if s.o.Break == KeepPlaces {
+	if s.opts.Break == KeepPlaces {
 		at.Session = 1
 	}
 	return at
@@ -352,7 +352,7 @@ func (s *sim) eventContext(m *mount) writeback.EventContext {
 func (s *sim) chance(n int) bool { return s.r.IntN(n) == 0 }
 
 // unlucky is the probability of a fault.
-func (s *sim) unlucky(n int) bool { return s.o.Faults && !s.calm && s.chance(n) }
+func (s *sim) unlucky(n int) bool { return s.opts.Faults && !s.calm && s.chance(n) }
 
 func (s *sim) fail(format string, args ...any) {
 	if s.fault == "" {
@@ -364,7 +364,7 @@ func (s *sim) fail(format string, args ...any) {
 func (s *sim) tracef(format string, args ...any) {
 	line := fmt.Sprintf("%v ", s.now) + fmt.Sprintf(format, args...)
 	s.hash(line)
-	if s.o.Trace != nil {
-		s.o.Trace(line)
+	if s.opts.Trace != nil {
+		s.opts.Trace(line)
 	}
 }

@@ -16,7 +16,7 @@ var (
 // kinds of histories.
 var kinds = []struct {
 	name string
-	o    Options
+	opts Options
 }{
 	{"Calm", Options{}},
 	{"Faults", Options{Faults: true}},
@@ -53,19 +53,19 @@ var kinds = []struct {
 
 // run is Run with election timeouts that depend on the seed. They come from a source of the whole process, so
 // histories with Options.Raft cannot run in parallel with others.
-func run(t *testing.T, o Options) Report {
-	if o.Raft {
-		cryptotest.SetGlobalRandom(t, o.Seed)
+func run(t *testing.T, opts Options) Report {
+	if opts.Raft {
+		cryptotest.SetGlobalRandom(t, opts.Seed)
 	}
-	return Run(o)
+	return Run(opts)
 }
 
 // histories returns how many histories of a kind are simulated.
-func histories(o Options) int {
+func histories(opts Options) int {
 	switch {
 	case *runs > 0:
 		return *runs
-	case o.Raft:
+	case opts.Raft:
 		return testenv.ByTier(1, 2, 400)
 	}
 	return testenv.ByTier(2, 25, 5000)
@@ -75,19 +75,19 @@ func histories(o Options) int {
 func TestSim(t *testing.T) {
 	for _, k := range kinds {
 		t.Run(k.name, func(t *testing.T) {
-			if !k.o.Raft {
+			if !k.opts.Raft {
 				t.Parallel()
 			}
-			n := histories(k.o)
+			n := histories(k.opts)
 			var sum Report
 			failed := 0
 			for i := range n {
-				o := k.o
-				o.Seed = *seed + uint64(i)
+				opts := k.opts
+				opts.Seed = *seed + uint64(i)
 				if *runs == 1 {
-					o.Trace = func(line string) { t.Log(line) }
+					opts.Trace = func(line string) { t.Log(line) }
 				}
-				r := run(t, o)
+				r := run(t, opts)
 				sum.Commits = sum.Commits + r.Commits
 				sum.Reads = sum.Reads + r.Reads
 				sum.Crashes = sum.Crashes + r.Crashes
@@ -102,51 +102,51 @@ func TestSim(t *testing.T) {
 				sum.Raft.Add(r.Raft)
 				if r.Fault != "" {
 					t.Errorf("seed %d: %s\n\tgo test ./fs/writeback/sim -run TestSim/%s$ -sim.seed=%d -sim.runs=1 -v",
-						o.Seed, r.Fault, k.name, o.Seed)
+						opts.Seed, r.Fault, k.name, opts.Seed)
 					failed++
 					if failed == 3 {
 						break
 					}
 				}
-				if i%50 == 0 && *runs != 1 && run(t, o).Hash != r.Hash {
-					t.Fatalf("seed %d: two runs of the same seed differ", o.Seed)
+				if i%50 == 0 && *runs != 1 && run(t, opts).Hash != r.Hash {
+					t.Fatalf("seed %d: two runs of the same seed differ", opts.Seed)
 				}
 			}
-			if k.o.Tiny && n > 1 && sum.Inline < n {
+			if k.opts.Tiny && n > 1 && sum.Inline < n {
 				t.Errorf("the file was in its inode only %d times", sum.Inline)
 			}
-			if k.o.Older && n >= 200 && sum.Shortened == 0 {
+			if k.opts.Older && n >= 200 && sum.Shortened == 0 {
 				t.Error("no blackout has shortened the file")
 			}
-			if k.o.Rivals && n > 1 && sum.Conflicts == 0 {
+			if k.opts.Rivals && n > 1 && sum.Conflicts == 0 {
 				t.Error("there was no conflict")
 			}
-			if k.o.Rivals && n >= 25 && sum.Truncations == 0 {
+			if k.opts.Rivals && n >= 25 && sum.Truncations == 0 {
 				t.Error("no rival has truncated the file")
 			}
-			if k.o.Logs && sum.Logged < n {
+			if k.opts.Logs && sum.Logged < n {
 				t.Errorf("only %d commits carried an extent", sum.Logged)
 			}
 			t.Logf("%d histories: %d commits, %d states compared, %d crashes, %d ends lost", n, sum.Commits, sum.Reads,
 				sum.Crashes, sum.Shortened)
-			if k.o.Raft {
-				checkReached(t, k.o, n, sum)
+			if k.opts.Raft {
+				checkReached(t, k.opts, n, sum)
 			}
 		})
 	}
 }
 
 // checkReached expects that n histories with Options.Raft have reached the states for which they exist.
-func checkReached(t *testing.T, o Options, n int, sum Report) {
+func checkReached(t *testing.T, opts Options, n int, sum Report) {
 	c := sum.Raft
 	t.Logf("%d prepared, %d unknown, %d reads from a cache; %+v", sum.Prepared, sum.Unknown, sum.Cached, c)
-	if sum.Commits < 10*n || sum.Prepared == 0 || (o.Shared && sum.Cached == 0) {
+	if sum.Commits < 10*n || sum.Prepared == 0 || (opts.Shared && sum.Cached == 0) {
 		t.Error("the mounts did too little")
 	}
-	if o.Late && n >= 20 && c.LostTails == 0 {
+	if opts.Late && n >= 20 && c.LostTails == 0 {
 		t.Error("no power cut has taken an applied entry")
 	}
-	if o.Crashes && n >= 40 && (c.Elections <= n || c.Crashes == 0 || c.Cuts == 0 || c.Partitions == 0 ||
+	if opts.Crashes && n >= 40 && (c.Elections <= n || c.Crashes == 0 || c.Cuts == 0 || c.Partitions == 0 ||
 		c.LostLeases == 0 || c.Snapshots == 0 || sum.Unknown == 0) {
 		t.Error("a state that must be reached was not")
 	}

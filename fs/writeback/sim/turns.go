@@ -56,7 +56,7 @@ func (m *mount) observe() pendingCall {
 
 // resume finds out which state the last daemon has left. No op of that daemon is applied once the next session is open.
 func (m *mount) resume() bool {
-	if len(m.flights) == 0 && !m.file.Idle() { // a conflict copy is not complete
+	if len(m.flushes) == 0 && !m.file.Idle() { // a conflict copy is not complete
 		m.flush(writeback.FlushOptions{})
 	}
 	if !m.file.Idle() || !m.daemon.hasSession() || m.released.Prefix < m.core.Applied() {
@@ -74,7 +74,7 @@ func (m *mount) resume() bool {
 // passTurn commits all changes, and gives the turn to another mount when they are released.
 func (m *mount) passTurn() pendingCall {
 	return func() bool {
-		if len(m.flights) == 0 {
+		if len(m.flushes) == 0 {
 			m.flush(writeback.FlushOptions{})
 		}
 		if !m.file.Idle() {

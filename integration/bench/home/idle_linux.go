@@ -21,7 +21,7 @@ var letters = fileSet{"letters", 3, 8000}
 
 // startIdle starts a home whose laptop has read some files. It returns the time that the laptop needs to become idle.
 func (t *trial) startIdle(server, laptop *machine) time.Duration {
-	rest := t.shortenWait("DFS_REST_AFTER", coherence.RestAfter, 5*time.Second)
+	rest := t.shortenWait("DFS_REST_AFTER", coherence.IdleAfter, 5*time.Second)
 	t.startHome(server, &machine{}, laptop).storeOld(letters)
 	t.await("the letters", func() bool { return letters.read(laptop.mount) == nil })
 	return rest + calmTime

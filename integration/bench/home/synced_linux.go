@@ -174,7 +174,7 @@ func (p *syncPair) costOfChange() []measurement {
 }
 
 func syncedIdle(t *trial) {
-	rest := t.shortenWait("DFS_REST_AFTER", coherence.RestAfter, 5*time.Second)
+	rest := t.shortenWait("DFS_REST_AFTER", coherence.IdleAfter, 5*time.Second)
 	p := t.newPair(0)
 	p.beginWith(letters)
 	time.Sleep(rest + calmTime)
