@@ -15,7 +15,7 @@ type Options struct {
 // Fit allocates from a list of holes in order of addresses.
 type Fit struct {
 	name    Name
-	o       Options
+	opts    Options
 	regions []Block // the memory; regions do not touch
 	holes   []Block // in order of addresses; holes do not touch
 	rover   int64   // next fit: the end of the last allocation
@@ -26,19 +26,19 @@ var _ Allocator = (*Fit)(nil)
 
 // NewFit makes a memory of one or more regions. They lie in order from address 0 on, one unit apart, so that they never
 // merge.
-func NewFit(n Name, regions []int64, o Options) (*Fit, error) {
+func NewFit(n Name, regions []int64, opts Options) (*Fit, error) {
 	if !slices.Contains([]Name{First, Best, Worst, Next}, n) {
 		return nil, fmt.Errorf("alloc: %q is no fit", n)
 	}
-	o.Align = cmp.Or(o.Align, 1)
-	if o.Align < 0 || o.Align > MaxSize || o.Align&(o.Align-1) != 0 {
-		return nil, fmt.Errorf("alloc: an alignment of %d is no power of two", o.Align)
+	opts.Align = cmp.Or(opts.Align, 1)
+	if opts.Align < 0 || opts.Align > MaxSize || opts.Align&(opts.Align-1) != 0 {
+		return nil, fmt.Errorf("alloc: an alignment of %d is no power of two", opts.Align)
 	}
-	if o.Header < 0 || o.Header > MaxSize {
-		return nil, fmt.Errorf("alloc: a header of %d", o.Header)
+	if opts.Header < 0 || opts.Header > MaxSize {
+		return nil, fmt.Errorf("alloc: a header of %d", opts.Header)
 	}
 
-	f := &Fit{name: n, o: o, ledger: newLedger()}
+	f := &Fit{name: n, opts: opts, ledger: newLedger()}
 	var at int64
 	for _, size := range regions {
 		if size < 1 || size > MaxSize-at {
@@ -53,10 +53,10 @@ func NewFit(n Name, regions []int64, o Options) (*Fit, error) {
 
 // placeInHole returns the begin of a request in hole h and the units that it takes, or false if it does not fit.
 func (f *Fit) placeInHole(h Block, size int64) (start, need int64, ok bool) {
-	align := f.o.Align
-	address := (h.Start + f.o.Header + align - 1) / align * align
-	start = address - f.o.Header
-	need = (f.o.Header + size + align - 1) / align * align
+	align := f.opts.Align
+	address := (h.Start + f.opts.Header + align - 1) / align * align
+	start = address - f.opts.Header
+	need = (f.opts.Header + size + align - 1) / align * align
 	return start, need, start+need <= h.End()
 }
 
@@ -90,7 +90,7 @@ func (f *Fit) chooseHole(size int64) int {
 func (f *Fit) Allocate(size int64) (Grant, error) {
 	var limit int64
 	for _, r := range f.regions {
-		limit = max(limit, r.Size-f.o.Header)
+		limit = max(limit, r.Size-f.opts.Header)
 	}
 	if err := checkSize(size, limit); err != nil {
 		return Grant{}, err
@@ -103,18 +103,18 @@ func (f *Fit) Allocate(size int64) (Grant, error) {
 
 	h := f.holes[i]
 	start, need, _ := f.placeInHole(h, size)
-	var rest []Block
+	var leftovers []Block
 	if start > h.Start {
-		rest = append(rest, Block{Start: h.Start, Size: start - h.Start})
+		leftovers = append(leftovers, Block{Start: h.Start, Size: start - h.Start})
 	}
 	if start+need < h.End() {
-		rest = append(rest, Block{Start: start + need, Size: h.End() - start - need})
+		leftovers = append(leftovers, Block{Start: start + need, Size: h.End() - start - need})
 	}
-	f.holes = slices.Replace(f.holes, i, i+1, rest...)
+	f.holes = slices.Replace(f.holes, i, i+1, leftovers...)
 
 	f.rover = start + need
-	f.markUsed(start+f.o.Header, Block{Start: start, Size: need, Requested: size})
-	return Grant{Address: start + f.o.Header, Hole: h.Size, Block: need}, nil
+	f.markUsed(start+f.opts.Header, Block{Start: start, Size: need, Requested: size})
+	return Grant{Address: start + f.opts.Header, Hole: h.Size, Block: need}, nil
 }
 
 // Free implements Allocator.
@@ -171,11 +171,11 @@ func (f *Fit) Compact() []Move {
 				f.holes = append(f.holes, Block{Start: at, Size: start - at})
 			}
 			if start != b.Start {
-				from := b.Start + f.o.Header
-				moves = append(moves, Move{from, start + f.o.Header, b.Size})
+				from := b.Start + f.opts.Header
+				moves = append(moves, Move{from, start + f.opts.Header, b.Size})
 				delete(f.used, from)
 				b.Start = start
-				f.used[start+f.o.Header] = b
+				f.used[start+f.opts.Header] = b
 			}
 			at = b.End()
 		}

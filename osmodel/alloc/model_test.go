@@ -224,8 +224,8 @@ func TestTLSFFindsWhatFits(t *testing.T) {
 func TestAlignmentAndHeaders(t *testing.T) {
 	for s := *seed; s < *seed+200; s++ {
 		r := rand.New(rand.NewPCG(s, 3))
-		o := Options{Align: 1 << r.IntN(5), Header: r.Int64N(9)}
-		f, err := NewFit(Names[r.IntN(4)], []int64{100 + r.Int64N(200), 77}, o)
+		opts := Options{Align: 1 << r.IntN(5), Header: r.Int64N(9)}
+		f, err := NewFit(Names[r.IntN(4)], []int64{100 + r.Int64N(200), 77}, opts)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -234,8 +234,8 @@ func TestAlignmentAndHeaders(t *testing.T) {
 			if size := 1 + r.Int64N(20); r.IntN(3) > 0 {
 				if g, err := f.Allocate(size); err == nil {
 					held[g.Address] = size
-					if g.Address%o.Align != 0 || g.Block < size+o.Header {
-						t.Fatalf("seed %d: %+v for %d with %+v", s, g, size, o)
+					if g.Address%opts.Align != 0 || g.Block < size+opts.Header {
+						t.Fatalf("seed %d: %+v for %d with %+v", s, g, size, opts)
 					}
 				}
 			} else {
@@ -249,7 +249,7 @@ func TestAlignmentAndHeaders(t *testing.T) {
 			}
 			if r.IntN(10) == 0 {
 				for _, m := range f.Compact() {
-					if m.To >= m.From || m.To%o.Align != 0 {
+					if m.To >= m.From || m.To%opts.Align != 0 {
 						t.Fatalf("seed %d: move %+v", s, m)
 					}
 					held[m.To] = held[m.From]
@@ -262,7 +262,7 @@ func TestAlignmentAndHeaders(t *testing.T) {
 					t.Fatalf("seed %d: block %+v after %d", s, b, end)
 				}
 				end = b.End()
-				if b.Used && held[b.Start+o.Header] != b.Requested {
+				if b.Used && held[b.Start+opts.Header] != b.Requested {
 					t.Fatalf("seed %d: block %+v, held %v", s, b, held)
 				}
 			}

@@ -19,8 +19,8 @@ type Op struct {
 	Size int64 // of allocate
 }
 
-// form is the table in which requests are saved. A request such as "free A" has no digit.
-var form = trace.Form{
+// requestForm is the table in which requests are saved. A request such as "free A" has no digit.
+var requestForm = trace.Form{
 	Columns: []trace.Column{
 		{Names: []string{"op", "operation", "request", "action", "verb"}, Default: "allocate",
 			Also: []string{"command", "cmd", "call", "event", "request type", "type", "kind"}},
@@ -67,9 +67,9 @@ var sizeList = trace.List{
 }
 
 // implicitAllocations returns the requests of a trace without verbs, or nil if text is none.
-func implicitAllocations(text string) (all []trace.Line) {
+func implicitAllocations(text string) (requests []trace.Line) {
 	add := func(l trace.Line, name, size string) {
-		all = append(all, trace.Line{Number: l.Number, Words: []string{"allocate", name, size}})
+		requests = append(requests, trace.Line{Number: l.Number, Words: []string{"allocate", name, size}})
 	}
 
 	lines := sizeList.Read(text)
@@ -79,10 +79,10 @@ func implicitAllocations(text string) (all []trace.Line) {
 		}
 		for _, l := range lines {
 			for _, size := range l.Words {
-				add(l, fmt.Sprintf("P%d", len(all)+1), size)
+				add(l, fmt.Sprintf("P%d", len(requests)+1), size)
 			}
 		}
-		return all
+		return requests
 	}
 
 	lines, _ = trace.Lines(strings.NewReader(text))
@@ -96,7 +96,7 @@ func implicitAllocations(text string) (all []trace.Line) {
 		}
 		add(l, name, l.Words[1])
 	}
-	return all
+	return requests
 }
 
 // areNumberedRows reports whether lines are rows of a table, whose first words count from 1.
@@ -115,7 +115,7 @@ var shortName = regexp.MustCompile(`^(\pL|\pL+\pN+)$`)
 var spacedUnit = regexp.MustCompile(`(?i)\b(\d+)\p{Zs}([kmgt](?:i?b)?|bytes)\b`)
 
 func readOps(text string) ([]Op, error) {
-	t, err := form.ReadTable(strings.NewReader(text))
+	t, err := requestForm.ReadTable(strings.NewReader(text))
 	if err != nil {
 		return nil, err
 	}
@@ -124,7 +124,7 @@ func readOps(text string) ([]Op, error) {
 
 func parseOps(t trace.Table) (_ []Op, err error) {
 	lines := t.Lines
-	headed := t.Header.Words != nil
+	hasHeader := t.Header.Words != nil
 	if len(lines) == 0 {
 		return nil, trace.Errorf("no request in it: a line is allocate NAME SIZE or free NAME")
 	}
@@ -132,24 +132,24 @@ func parseOps(t trace.Table) (_ []Op, err error) {
 	ops := make([]Op, 0, len(lines))
 	for _, l := range lines {
 		op := Op{Verb: strings.ToLower(l.Words[0])}
-		want := map[string]int{"allocate": 3, "free": 2, "compact": 1}[op.Verb]
-		if headed && want == 3 && t.Header.Word(2) == "" {
-			return nil, t.Header.Missing(form.Columns[2])
+		wantWords := map[string]int{"allocate": 3, "free": 2, "compact": 1}[op.Verb]
+		if hasHeader && wantWords == 3 && t.Header.Word(2) == "" {
+			return nil, t.Header.Missing(requestForm.Columns[2])
 		}
-		if headed && want > 0 { // a table may repeat the size of a block that is freed
-			l.Words = []string{op.Verb, l.Word(1), l.Word(2)}[:want]
+		if hasHeader && wantWords > 0 { // a table may repeat the size of a block that is freed
+			l.Words = []string{op.Verb, l.Word(1), l.Word(2)}[:wantWords]
 		}
-		if want == 0 || len(l.Words) != want {
+		if wantWords == 0 || len(l.Words) != wantWords {
 			return nil, l.Errorf("want allocate NAME SIZE, free NAME or compact")
 		}
 
-		if want > 1 {
+		if wantWords > 1 {
 			op.Name, err = l.Name(l.Words[1], "NAME")
 			if err != nil {
 				return nil, err
 			}
 		}
-		if want > 2 {
+		if wantWords > 2 {
 			op.Size, err = l.Number64(trace.PlainSize(l.Words[2]), "SIZE", 0)
 			if err != nil {
 				return nil, err
@@ -172,10 +172,10 @@ var (
 type Replay struct {
 	Unit Unit // of its drawings
 
-	a     Allocator
-	names map[string]namedAllocation
-	owner map[int64]string // by address
-	stats struct{ failed, fragmented int }
+	allocator Allocator
+	names     map[string]namedAllocation
+	owner     map[int64]string // by address
+	stats     struct{ failed, fragmented int }
 }
 
 type namedAllocation struct {
@@ -195,7 +195,7 @@ type Step struct {
 
 // NewReplay starts with an allocator that has no other user.
 func NewReplay(a Allocator) *Replay {
-	return &Replay{a: a, names: map[string]namedAllocation{}, owner: map[int64]string{}}
+	return &Replay{allocator: a, names: map[string]namedAllocation{}, owner: map[int64]string{}}
 }
 
 // Do carries out a request.
@@ -209,10 +209,10 @@ func (r *Replay) Do(op Op) Step {
 			return s
 		}
 
-		s.Grant, s.Err = r.a.Allocate(op.Size)
+		s.Grant, s.Err = r.allocator.Allocate(op.Size)
 		if s.Err != nil {
 			r.stats.failed++
-			if Measure(r.a.Blocks()).Free >= op.Size {
+			if Measure(r.allocator.Blocks()).Free >= op.Size {
 				r.stats.fragmented++
 			}
 			return s
@@ -232,7 +232,7 @@ func (r *Replay) Do(op Op) Step {
 		default:
 			s.Size = h.size
 			s.Address = h.address
-			if _, s.Err = r.a.Free(h.address); s.Err == nil {
+			if _, s.Err = r.allocator.Free(h.address); s.Err == nil {
 				h.freed = true
 				r.names[op.Name] = h
 				delete(r.owner, h.address)
@@ -240,7 +240,7 @@ func (r *Replay) Do(op Op) Step {
 		}
 
 	case "compact":
-		f, ok := r.a.(*Fit)
+		f, ok := r.allocator.(*Fit)
 		if !ok {
 			s.Err = ErrFixed
 			return s
@@ -267,8 +267,8 @@ func (r *Replay) Failed() (all, fragmented int) { return r.stats.failed, r.stats
 
 // headerSize returns the units between the start of a block and the address that its user knows.
 func (r *Replay) headerSize() int64 {
-	if f, ok := r.a.(*Fit); ok {
-		return f.o.Header
+	if f, ok := r.allocator.(*Fit); ok {
+		return f.opts.Header
 	}
 	return 0
 }
@@ -282,7 +282,7 @@ type Named struct {
 // Blocks returns the current memory.
 func (r *Replay) Blocks() []Named {
 	var named []Named
-	for _, b := range r.a.Blocks() {
+	for _, b := range r.allocator.Blocks() {
 		n := Named{Block: b}
 		if b.Used {
 			n.Name = r.owner[b.Start+r.headerSize()]
@@ -293,7 +293,7 @@ func (r *Replay) Blocks() []Named {
 }
 
 // Stats measures the current memory.
-func (r *Replay) Stats() Stats { return Measure(r.a.Blocks()) }
+func (r *Replay) Stats() Stats { return Measure(r.allocator.Blocks()) }
 
 // WriteMap draws the memory as text. Dots are holes.
 func (r *Replay) WriteMap(w io.Writer, width int) error {
@@ -321,7 +321,7 @@ func SVG(r *Replay, ops []Op, title string) *draw.Picture {
 	start := r.Blocks()
 	end := float64(start[len(start)-1].End())
 	colours := map[string]int{}
-	line := func(i int, words string, colour string) {
+	drawRow := func(i int, words string, colour string) {
 		y := float64(top + row*i)
 		p.Text(left-8, y+20, "end", 12, colour, words)
 		last := -1e9
@@ -343,7 +343,7 @@ func SVG(r *Replay, ops []Op, title string) *draw.Picture {
 		}
 	}
 
-	line(0, "empty", draw.Ink)
+	drawRow(0, "empty", draw.Ink)
 	for i, op := range ops[:shown] {
 		s := r.Do(op)
 		words := strings.TrimSpace(op.Verb + " " + op.Name)
@@ -355,7 +355,7 @@ func SVG(r *Replay, ops []Op, title string) *draw.Picture {
 			words = words + ": fails"
 			colour = draw.Alarm
 		}
-		line(i+1, words, colour)
+		drawRow(i+1, words, colour)
 	}
 
 	s := r.Stats()

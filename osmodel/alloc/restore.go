@@ -66,8 +66,8 @@ func holesBetween(used []Block, size int64) (holes []Block) {
 
 // restore divides a new memory into used blocks and the holes between them.
 func (t *tlsfAllocator) restore(used []Block) {
-	t.remove(t.pieces[0])
-	t.pieces = map[int64]*linkedBlock{}
+	t.remove(t.blocksAt[0])
+	t.blocksAt = map[int64]*linkedBlock{}
 	all := append(slices.Clone(used), holesBetween(used, t.size)...)
 	slices.SortFunc(all, func(a, b Block) int { return cmp.Compare(a.Start, b.Start) })
 
@@ -77,7 +77,7 @@ func (t *tlsfAllocator) restore(used []Block) {
 		if below != nil {
 			below.above = p
 		}
-		t.pieces[b.Start] = p
+		t.blocksAt[b.Start] = p
 		below = p
 		if b.Requested > 0 {
 			p.Used = true

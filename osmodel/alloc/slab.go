@@ -6,18 +6,18 @@ import "fmt"
 // 1994). A slab is on one of three lists: full, partial, empty. Objects come from a partial slab first, so that empty
 // slabs can be given back. A new slab is cut from the memory only if no slab has room.
 type Slab struct {
-	object  int64
-	perSlab int
-	memory  int64
-	slabs   []slab
+	objectSize int64
+	perSlab    int
+	memorySize int64
+	slabs      []slab
 	ledger
 }
 
 type slab struct {
-	start int64
-	inUse []bool
-	count int
-	gone  bool
+	start  int64
+	inUse  []bool
+	count  int
+	reaped bool
 }
 
 var _ Allocator = (*Slab)(nil)
@@ -31,14 +31,14 @@ func NewSlab(memory, object int64, perSlab int) (*Slab, error) {
 		object > memory/int64(perSlab) {
 		return nil, fmt.Errorf("alloc: no slab of %d objects of %d units fits into %d", perSlab, object, memory)
 	}
-	return &Slab{object: object, perSlab: perSlab, memory: memory, ledger: newLedger()}, nil
+	return &Slab{objectSize: object, perSlab: perSlab, memorySize: memory, ledger: newLedger()}, nil
 }
 
 // Lists returns the numbers of full, partial and empty slabs.
 func (s *Slab) Lists() (full, partial, empty int) {
 	for _, sl := range s.slabs {
 		switch {
-		case sl.gone:
+		case sl.reaped:
 		case sl.count == s.perSlab:
 			full++
 		case sl.count == 0:
@@ -52,13 +52,13 @@ func (s *Slab) Lists() (full, partial, empty int) {
 
 // Allocate takes an object. A smaller size is served too; the rest of the object is internal fragmentation.
 func (s *Slab) Allocate(size int64) (Grant, error) {
-	if err := checkSize(size, s.object); err != nil {
+	if err := checkSize(size, s.objectSize); err != nil {
 		return Grant{}, err
 	}
 
 	chosen := -1
 	for i, sl := range s.slabs {
-		if sl.gone || sl.count == s.perSlab {
+		if sl.reaped || sl.count == s.perSlab {
 			continue
 		}
 		if chosen < 0 || (s.slabs[chosen].count == 0 && sl.count > 0) {
@@ -79,23 +79,23 @@ func (s *Slab) Allocate(size int64) (Grant, error) {
 	sl.inUse[k] = true
 	sl.count++
 
-	at := sl.start + int64(k)*s.object
-	s.markUsed(at, Block{Start: at, Size: s.object, Requested: size})
-	return Grant{Address: at, Hole: s.object, Block: s.object}, nil
+	at := sl.start + int64(k)*s.objectSize
+	s.markUsed(at, Block{Start: at, Size: s.objectSize, Requested: size})
+	return Grant{Address: at, Hole: s.objectSize, Block: s.objectSize}, nil
 }
 
 // grow cuts a slab from the memory and returns its index, or -1 if there is no room.
 func (s *Slab) grow() int {
 	for i := range s.slabs {
-		if s.slabs[i].gone {
-			s.slabs[i].gone = false
+		if s.slabs[i].reaped {
+			s.slabs[i].reaped = false
 			return i
 		}
 	}
 
-	bytes := s.object * int64(s.perSlab)
+	bytes := s.objectSize * int64(s.perSlab)
 	start := bytes * int64(len(s.slabs))
-	if start+bytes > s.memory {
+	if start+bytes > s.memorySize {
 		return -1
 	}
 	s.slabs = append(s.slabs, slab{start: start, inUse: make([]bool, s.perSlab)})
@@ -108,8 +108,8 @@ func (s *Slab) Free(address int64) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	sl := &s.slabs[address/(s.object*int64(s.perSlab))]
-	sl.inUse[(address-sl.start)/s.object] = false
+	sl := &s.slabs[address/(s.objectSize*int64(s.perSlab))]
+	sl.inUse[(address-sl.start)/s.objectSize] = false
 	sl.count--
 	return b.Size, nil
 }
@@ -118,8 +118,8 @@ func (s *Slab) Free(address int64) (int64, error) {
 func (s *Slab) Reap() int {
 	n := 0
 	for i := range s.slabs {
-		if sl := &s.slabs[i]; !sl.gone && sl.count == 0 {
-			sl.gone = true
+		if sl := &s.slabs[i]; !sl.reaped && sl.count == 0 {
+			sl.reaped = true
 			n++
 		}
 	}
@@ -129,24 +129,24 @@ func (s *Slab) Reap() int {
 // Blocks implements Allocator. Holes end with their slab; the rest of the memory is one hole.
 func (s *Slab) Blocks() []Block {
 	var holes []Block
-	bytes := s.object * int64(s.perSlab)
+	bytes := s.objectSize * int64(s.perSlab)
 	for _, sl := range s.slabs {
-		open := false
+		inHole := false
 		for k, used := range sl.inUse {
 			switch {
 			case used:
-				open = false
-			case open:
-				holes[len(holes)-1].Size += s.object
+				inHole = false
+			case inHole:
+				holes[len(holes)-1].Size += s.objectSize
 			default:
-				holes = append(holes, Block{Start: sl.start + int64(k)*s.object, Size: s.object})
-				open = true
+				holes = append(holes, Block{Start: sl.start + int64(k)*s.objectSize, Size: s.objectSize})
+				inHole = true
 			}
 		}
 	}
 
-	if end := bytes * int64(len(s.slabs)); end < s.memory {
-		holes = append(holes, Block{Start: end, Size: s.memory - end})
+	if end := bytes * int64(len(s.slabs)); end < s.memorySize {
+		holes = append(holes, Block{Start: end, Size: s.memorySize - end})
 	}
 	return s.blocks(holes)
 }

@@ -7,11 +7,11 @@ import "math/bits"
 // allocating and freeing take a constant number of steps. A request is rounded up to a list whose blocks all fit. The
 // list below may have a block that fits, but is not searched.
 type tlsfAllocator struct {
-	size   int64
-	first  uint64     // bit f: some list of row f is not empty
-	second [64]uint16 // bit s of row f: list f, s is not empty
-	lists  [64][16]*linkedBlock
-	pieces map[int64]*linkedBlock // by address, used and free
+	size        int64
+	firstLevel  uint64     // bit f: some list of row f is not empty
+	secondLevel [64]uint16 // bit s of row f: list f, s is not empty
+	lists       [64][16]*linkedBlock
+	blocksAt    map[int64]*linkedBlock // by address, used and free
 	ledger
 }
 
@@ -25,9 +25,9 @@ type linkedBlock struct {
 var _ Allocator = (*tlsfAllocator)(nil)
 
 func newTLSF(size int64) *tlsfAllocator {
-	t := &tlsfAllocator{size: size, pieces: map[int64]*linkedBlock{}, ledger: newLedger()}
+	t := &tlsfAllocator{size: size, blocksAt: map[int64]*linkedBlock{}, ledger: newLedger()}
 	p := &linkedBlock{Block: Block{Size: size}}
-	t.pieces[0] = p
+	t.blocksAt[0] = p
 	t.insert(p)
 	return t
 }
@@ -59,8 +59,8 @@ func (t *tlsfAllocator) insert(p *linkedBlock) {
 		p.next.prev = p
 	}
 	t.lists[f][s] = p
-	t.second[f] |= 1 << s
-	t.first |= 1 << f
+	t.secondLevel[f] |= 1 << s
+	t.firstLevel |= 1 << f
 }
 
 func (t *tlsfAllocator) remove(p *linkedBlock) {
@@ -73,9 +73,9 @@ func (t *tlsfAllocator) remove(p *linkedBlock) {
 	} else {
 		t.lists[f][s] = p.next
 		if p.next == nil {
-			t.second[f] &^= 1 << s
-			if t.second[f] == 0 {
-				t.first &^= 1 << f
+			t.secondLevel[f] &^= 1 << s
+			if t.secondLevel[f] == 0 {
+				t.firstLevel &^= 1 << f
 			}
 		}
 	}
@@ -86,15 +86,15 @@ func (t *tlsfAllocator) remove(p *linkedBlock) {
 // findFree returns a free piece from the lists at or above the class of size.
 func (t *tlsfAllocator) findFree(size int64) *linkedBlock {
 	f, s := sizeClass(roundUp(size))
-	if row := t.second[f] >> s << s; row != 0 {
+	if row := t.secondLevel[f] >> s << s; row != 0 {
 		return t.lists[f][bits.TrailingZeros16(row)]
 	}
-	rows := t.first >> (f + 1) << (f + 1)
+	rows := t.firstLevel >> (f + 1) << (f + 1)
 	if rows == 0 {
 		return nil
 	}
 	f = bits.TrailingZeros64(rows)
-	return t.lists[f][bits.TrailingZeros16(t.second[f])]
+	return t.lists[f][bits.TrailingZeros16(t.secondLevel[f])]
 }
 
 // Allocate implements Allocator.
@@ -116,7 +116,7 @@ func (t *tlsfAllocator) Allocate(size int64) (Grant, error) {
 		}
 		p.above = rest
 		p.Size = size
-		t.pieces[rest.Start] = rest
+		t.blocksAt[rest.Start] = rest
 		t.insert(rest)
 	}
 
@@ -132,7 +132,7 @@ func (t *tlsfAllocator) Free(address int64) (int64, error) {
 		return 0, err
 	}
 
-	p := t.pieces[address]
+	p := t.blocksAt[address]
 	if o := p.above; o != nil && !o.Used {
 		t.remove(o)
 		t.merge(p, o)
@@ -149,7 +149,7 @@ func (t *tlsfAllocator) Free(address int64) (int64, error) {
 
 // merge joins low and the piece right above it.
 func (t *tlsfAllocator) merge(low, high *linkedBlock) {
-	delete(t.pieces, high.Start)
+	delete(t.blocksAt, high.Start)
 	low.Size += high.Size
 	low.above = high.above
 	if low.above != nil {
@@ -160,7 +160,7 @@ func (t *tlsfAllocator) merge(low, high *linkedBlock) {
 // Blocks implements Allocator.
 func (t *tlsfAllocator) Blocks() []Block {
 	var holes []Block
-	for p := t.pieces[0]; p != nil; p = p.above {
+	for p := t.blocksAt[0]; p != nil; p = p.above {
 		if !p.Used {
 			holes = append(holes, p.Block)
 		}

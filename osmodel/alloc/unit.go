@@ -23,7 +23,7 @@ func (u Unit) Text(n int64) string {
 // AddressText writes an address in r.Unit. With a unit, the single bytes between the regions of a Fit do not count,
 // unless an alignment depends on them.
 func (r *Replay) AddressText(at int64) string {
-	if f, ok := r.a.(*Fit); ok && r.Unit.Size > 0 && f.o.Align == 1 {
+	if f, ok := r.allocator.(*Fit); ok && r.Unit.Size > 0 && f.opts.Align == 1 {
 		gaps, _ := slices.BinarySearchFunc(f.regions, at, func(b Block, at int64) int {
 			return cmp.Compare(b.End(), at)
 		})

@@ -58,8 +58,8 @@ func Recover(available []int64, holders []Holder) (victims []string) {
 		}
 
 		worst := -1
-		for i, h := range rest {
-			if slices.Contains(deadlocked, h.ID) && (worst < 0 || isBetterVictim(h, rest[worst])) {
+		for i, holder := range rest {
+			if slices.Contains(deadlocked, holder.ID) && (worst < 0 || isBetterVictim(holder, rest[worst])) {
 				worst = i
 			}
 		}

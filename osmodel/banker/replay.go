@@ -45,8 +45,8 @@ func ReadTrace(r io.Reader) (Problem, error) {
 		return Problem{}, err
 	}
 
-	p, wrong := parseProblem(lines)
-	if wrong == nil {
+	p, parseErr := parseProblem(lines)
+	if parseErr == nil {
 		return p, nil
 	}
 
@@ -55,7 +55,7 @@ func ReadTrace(r io.Reader) (Problem, error) {
 		return Problem{}, err
 	}
 	if lines == nil {
-		return Problem{}, wrong
+		return Problem{}, parseErr
 	}
 	return parseProblem(lines)
 }
@@ -104,7 +104,7 @@ func splitAtCommas(words []string) (cut []string) {
 	return cut
 }
 
-func parseOp(l trace.Line, verb string, rest []string, m int) (op Op, err error) {
+func parseOp(l trace.Line, verb string, rest []string, types int) (op Op, err error) {
 	op.Verb = verb
 	if len(rest) == 0 {
 		return op, l.Errorf("want process, request, release or exit, and an ID")
@@ -117,16 +117,17 @@ func parseOp(l trace.Line, verb string, rest []string, m int) (op Op, err error)
 
 	switch verb {
 	case "process":
-		if len(rest) != 2*m+2 || !strings.EqualFold(rest[0], "max") || !strings.EqualFold(rest[m+1], "allocated") {
-			return op, l.Errorf("want process ID max and %d numbers, allocated and %d numbers", m, m)
+		if len(rest) != 2*types+2 || !strings.EqualFold(rest[0], "max") ||
+			!strings.EqualFold(rest[types+1], "allocated") {
+			return op, l.Errorf("want process ID max and %d numbers, allocated and %d numbers", types, types)
 		}
-		op.Max, err = parseVector(l, rest[1:m+1], m)
+		op.Max, err = parseVector(l, rest[1:types+1], types)
 		if err != nil {
 			return op, err
 		}
-		op.Allocated, err = parseVector(l, rest[m+2:], m)
+		op.Allocated, err = parseVector(l, rest[types+2:], types)
 	case "request", "release":
-		op.Amount, err = parseVector(l, rest, m)
+		op.Amount, err = parseVector(l, rest, types)
 	case "exit":
 		_, err = parseVector(l, rest, 0)
 	default:
@@ -135,11 +136,11 @@ func parseOp(l trace.Line, verb string, rest []string, m int) (op Op, err error)
 	return op, err
 }
 
-func parseVector(l trace.Line, words []string, m int) ([]int64, error) {
-	if len(words) != m {
-		return nil, l.Errorf("%d numbers, want %d", len(words), m)
+func parseVector(l trace.Line, words []string, length int) ([]int64, error) {
+	if len(words) != length {
+		return nil, l.Errorf("%d numbers, want %d", len(words), length)
 	}
-	v := make([]int64, m)
+	v := make([]int64, length)
 	for i, w := range words {
 		var err error
 		v[i], err = l.Number64(w, "R", 0)

@@ -14,7 +14,7 @@ func TableFacts(text string) ([]trace.Line, error) {
 	if h := t.Header; h.Word(allocatedColumn) == "" || h.Word(amountColumn) == "" || h.Word(verbColumn) != "" {
 		return nil, nil
 	}
-	totals := t.Header.Word(availableColumn)+t.Header.Word(totalColumn) != "" || len(t.beside) > 0
+	totals := t.Header.Word(availableColumn)+t.Header.Word(totalColumn) != "" || len(t.verbLines) > 0
 	if !totals && !trace.Like(t.Header.Word(allocatedColumn), "allocation", "alloc") { // cells of Holds name resources
 		return nil, nil
 	}
@@ -46,9 +46,9 @@ func (t processTable) toFacts(lines []trace.Line) (facts []trace.Line, err error
 
 	names := t.resourceNames(len(p.Total))
 	known := map[string]bool{}
-	say := func(l trace.Line, words ...string) { facts = append(facts, trace.Line{Number: l.Number, Words: words}) }
+	addFact := func(l trace.Line, words ...string) { facts = append(facts, trace.Line{Number: l.Number, Words: words}) }
 	for k, n := range p.Total {
-		say(lines[0], names[k], "has", fmt.Sprint(n))
+		addFact(lines[0], names[k], "has", fmt.Sprint(n))
 	}
 
 	for i, op := range p.Ops {
@@ -63,7 +63,7 @@ func (t processTable) toFacts(lines []trace.Line) (facts []trace.Line, err error
 			verb = "holds"
 			units = op.Allocated
 			if isZero(units) { // it still belongs to the answer
-				say(l, op.ID, verb, names[0], "0")
+				addFact(l, op.ID, verb, names[0], "0")
 			}
 		case op.Verb != "request" || !known[op.ID]:
 			return nil, l.Errorf("want a request by a process of the table")
@@ -71,7 +71,7 @@ func (t processTable) toFacts(lines []trace.Line) (facts []trace.Line, err error
 
 		for k, n := range units {
 			if n > 0 {
-				say(l, op.ID, verb, names[k], fmt.Sprint(n))
+				addFact(l, op.ID, verb, names[k], fmt.Sprint(n))
 			}
 		}
 	}

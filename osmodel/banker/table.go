@@ -23,7 +23,7 @@ const (
 	totalColumn
 )
 
-var form = trace.Form{
+var processForm = trace.Form{
 	Columns: []trace.Column{
 		verbColumn: {Names: []string{"op", "operation", "action", "verb"}, Optional: true,
 			Also: []string{"command", "event"}},
@@ -57,20 +57,20 @@ func splitVector(cell string) []string {
 // processTable is a table of processes, and the lines with a verb above and below it.
 type processTable struct {
 	trace.Table
-	beside    []trace.Line
+	verbLines []trace.Line
 	resources []string // the words in the second line of the header, if there is one
 }
 
 func readTable(text string) (t processTable, err error) {
-	t.Table, err = form.ReadTable(strings.NewReader(text))
+	t.Table, err = processForm.ReadTable(strings.NewReader(text))
 	if t.Header.Word(verbColumn) != "" {
 		return t, err
 	}
-	if text, t.beside, err = extractVerbLines(text); err != nil {
+	if text, t.verbLines, err = extractVerbLines(text); err != nil {
 		return t, err
 	}
 
-	t.Table, err = form.ReadTable(strings.NewReader(text))
+	t.Table, err = processForm.ReadTable(strings.NewReader(text))
 	if t.Header.Words != nil && len(t.Lines) > 0 && namesResources(t.Lines[0]) {
 		line := strings.Split(text, "\n")[t.Lines[0].Number-1]
 		t.resources = slices.DeleteFunc(strings.FieldsFunc(line, notInName), heading.MatchString)
@@ -98,9 +98,9 @@ func tableLines(text string) ([]trace.Line, error) {
 	case err != nil || h.Words == nil:
 		return nil, err
 	case h.Word(allocatedColumn) == "":
-		return nil, h.Missing(form.Columns[allocatedColumn])
+		return nil, h.Missing(processForm.Columns[allocatedColumn])
 	case h.Word(maxColumn)+h.Word(needColumn) == "":
-		return nil, h.Missing(form.Columns[maxColumn])
+		return nil, h.Missing(processForm.Columns[maxColumn])
 	}
 	return t.traceLines(claimOf)
 }
@@ -115,7 +115,7 @@ func (t processTable) traceLines(claim func(trace.Line, []int64) ([]int64, error
 	}
 
 	s.lines = append(s.lines, s.requests...)
-	for _, l := range t.beside {
+	for _, l := range t.verbLines {
 		s.addLine(l, verbOf(l.Words[0]), strings.Join(l.Words[1:], " "))
 	}
 	total, err := s.totalLine(t.Header)
@@ -150,8 +150,8 @@ func extractVerbLines(text string) (rest string, taken []trace.Line, err error) 
 	return strings.Join(texts, "\n"), taken, err
 }
 
-// packed matches a vector without spaces, such as 010 for 0 1 0.
-var packed = regexp.MustCompile(`^0\d+$`)
+// packedVector matches a vector without spaces, such as 010 for 0 1 0.
+var packedVector = regexp.MustCompile(`^0\d+$`)
 
 // traceBuilder collects the lines of a table.
 type traceBuilder struct {
@@ -160,7 +160,7 @@ type traceBuilder struct {
 	lines, requests  []trace.Line
 	total, available trace.Line // with numbers only
 	allocated        []int64    // by all processes
-	again            error      // about a second total
+	duplicateErr     error      // about a second total
 }
 
 // addLine adds a line that is not a process.
@@ -174,7 +174,7 @@ func (b *traceBuilder) addLine(l trace.Line, verb, rest string) {
 	case to.Words == nil:
 		*to = trace.Line{Number: l.Number, Words: words}
 	case !slices.Equal(to.Words, words):
-		b.again = cmp.Or(b.again, l.Errorf("%s differs from line %d: give it once", verb, to.Number))
+		b.duplicateErr = cmp.Or(b.duplicateErr, l.Errorf("%s differs from line %d: give it once", verb, to.Number))
 	}
 }
 
@@ -240,13 +240,13 @@ func claimOf(l trace.Line, allocated []int64) ([]int64, error) {
 
 // parseVectorCell returns the vector in a column. It must be as long as like, unless like is nil.
 func parseVectorCell(l trace.Line, column int, like []int64) ([]int64, error) {
-	words, name := splitVector(l.Word(column)), form.Columns[column].Names[0]
+	words, name := splitVector(l.Word(column)), processForm.Columns[column].Names[0]
 	switch {
 	case len(words) == 0:
 		return nil, l.Errorf("%s is missing", name)
 	case like != nil && len(words) != len(like):
 		return nil, l.Errorf("%s has %d numbers, want %d", name, len(words), len(like))
-	case slices.ContainsFunc(words, packed.MatchString):
+	case slices.ContainsFunc(words, packedVector.MatchString):
 		return nil, l.Errorf("%s %s can be one number or several: put spaces between them", name, l.Word(column))
 	}
 	return parseVector(l, words, len(words))
@@ -256,8 +256,8 @@ func parseVectorCell(l trace.Line, column int, like []int64) ([]int64, error) {
 func (b *traceBuilder) totalLine(header trace.Line) (trace.Line, error) {
 	total := b.total
 	switch {
-	case b.again != nil:
-		return total, b.again
+	case b.duplicateErr != nil:
+		return total, b.duplicateErr
 	case b.available.Words == nil && total.Words == nil:
 		return total, header.Missing(trace.Column{Names: []string{"available", "total"}})
 	case b.available.Words != nil:

@@ -23,19 +23,19 @@ type Entry struct {
 
 // Compare runs processes under every discipline with the same options. Each ignores the options of others. The quantum
 // applies only to disciplines that need one: priority and cfs run with their defaults.
-func Compare(processes []Process, o Options) (c Comparison) {
-	return CompareEach(func(discipline.Name) []Process { return processes }, o)
+func Compare(processes []Process, opts Options) (c Comparison) {
+	return CompareEach(func(discipline.Name) []Process { return processes }, opts)
 }
 
 // CompareEach is Compare with processes that depend on the discipline, because each reads priorities in its own way.
-func CompareEach(processes func(discipline.Name) []Process, o Options) (c Comparison) {
+func CompareEach(processes func(discipline.Name) []Process, opts Options) (c Comparison) {
 	for _, n := range discipline.Names {
-		mine := o
-		mine.Name = n
+		runOpts := opts
+		runOpts.Name = n
 		if n == discipline.Priority || n == discipline.CFS {
-			mine.Quantum = 0
+			runOpts.Quantum = 0
 		}
-		r, err := Simulate(processes(n), mine)
+		r, err := Simulate(processes(n), runOpts)
 		if err != nil {
 			c.Skipped = append(c.Skipped, fmt.Errorf("%s: %w", n, err))
 			continue
@@ -79,36 +79,36 @@ func (c Comparison) WriteTable(w io.Writer) error {
 // to be seen.
 func (c Comparison) SVG(title string) *draw.Picture {
 	cpus := c.cpuCount()
-	bottom := float64(top + row*len(c.Entries)*cpus)
-	p := &draw.Picture{Width: left + chart + 110, Height: bottom + 40}
-	p.Text(left, 28, "start", 15, draw.Ink, title)
+	bottom := float64(chartTop + rowHeight*len(c.Entries)*cpus)
+	p := &draw.Picture{Width: chartLeft + chartWidth + 110, Height: bottom + 40}
+	p.Text(chartLeft, 28, "start", 15, draw.Ink, title)
 	if cpus == 0 {
 		return p
 	}
 
-	p.Text(left+chart+10, 42, "start", 11, draw.Faint, "mean waiting")
+	p.Text(chartLeft+chartWidth+10, 42, "start", 11, draw.Faint, "mean waiting")
 	start := c.Entries[0].Result.Gantt[0].Start
 	end := int64(0)
 	for _, e := range c.Entries {
 		end = max(end, start+e.Result.Makespan)
 	}
-	x := func(t int64) float64 { return left + float64(t-start)/float64(max(end-start, 1))*chart }
+	x := func(t int64) float64 { return chartLeft + float64(t-start)/float64(max(end-start, 1))*chartWidth }
 	rows := map[string]int{}
 	for i, t := range c.Entries[0].Result.Processes {
 		rows[t.ID] = i
 	}
 
 	for i, e := range c.Entries {
-		y := float64(top + row*i*cpus)
-		p.Text(left-8, y+18, "end", 12, draw.Ink, string(e.Name))
+		y := float64(chartTop + rowHeight*i*cpus)
+		p.Text(chartLeft-8, y+18, "end", 12, draw.Ink, string(e.Name))
 		drawn := make([]float64, cpus)
 		for _, s := range e.Result.Gantt {
 			if x(s.End) >= drawn[s.CPU]+0.5 {
 				drawn[s.CPU] = x(s.End)
-				s.drawBox(p, x, y+float64(row*s.CPU), rows, true)
+				s.drawBox(p, x, y+float64(rowHeight*s.CPU), rows, true)
 			}
 		}
-		p.Text(left+chart+10, y+18, "start", 12, draw.Ink, fmt.Sprintf("%.4g", e.Result.Mean.Waiting))
+		p.Text(chartLeft+chartWidth+10, y+18, "start", 12, draw.Ink, fmt.Sprintf("%.4g", e.Result.Mean.Waiting))
 	}
 
 	drawAxis(p, []Span{{Start: start, End: end}}, c.Entries[0].Result.Decimals, x, bottom)

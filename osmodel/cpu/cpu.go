@@ -103,22 +103,22 @@ const (
 var ErrTooLong = errors.New("cpu: the schedule has too many slices, take a longer quantum")
 
 // Simulate runs processes to completion. Equal arguments give equal results.
-func Simulate(processes []Process, o Options) (Result, error) {
-	return runSimulation(processes, o, nil)
+func Simulate(processes []Process, opts Options) (Result, error) {
+	return runSimulation(processes, opts, nil)
 }
 
-func runSimulation(processes []Process, o Options, see func(Moment) bool) (Result, error) {
-	if err := Validate(processes, o); err != nil {
+func runSimulation(processes []Process, opts Options, observe func(Moment) bool) (Result, error) {
+	if err := Validate(processes, opts); err != nil {
 		return Result{}, err
 	}
-	q, err := discipline.New(o.Options)
+	q, err := discipline.New(opts.Options)
 	if err != nil {
 		return Result{}, err
 	}
 
-	m := newSimulator(processes, o, q)
-	m.see = see
-	for m.left > 0 {
+	m := newSimulator(processes, opts, q)
+	m.observe = observe
+	for m.unfinished > 0 {
 		m.decisions++
 		if m.decisions > MaxDecisions {
 			return Result{}, ErrTooLong
@@ -129,14 +129,15 @@ func runSimulation(processes []Process, o Options, see func(Moment) bool) (Resul
 }
 
 // Validate returns an error if processes cannot run with these options.
-func Validate(processes []Process, o Options) error {
+func Validate(processes []Process, opts Options) error {
 	if len(processes) > MaxProcesses {
 		return fmt.Errorf("cpu: %d processes, at most %d", len(processes), MaxProcesses)
 	}
-	if o.CPUs < 0 || o.CPUs > MaxCPUs || (o.CPUs > 1 && (o.SwitchCost > 0 || o.Trace)) {
+	if opts.CPUs < 0 || opts.CPUs > MaxCPUs || (opts.CPUs > 1 && (opts.SwitchCost > 0 || opts.Trace)) {
 		return fmt.Errorf("cpu: 1 to %d CPUs, and one alone if switches cost something or steps are kept", MaxCPUs)
 	}
-	for _, n := range []int64{o.SwitchCost, o.Quantum, o.Aging, o.Allotment, o.Boost, o.Latency, o.Granularity} {
+	for _, n := range []int64{opts.SwitchCost, opts.Quantum, opts.Aging, opts.Allotment, opts.Boost, opts.Latency,
+		opts.Granularity} {
 		if n < 0 || n > MaxTicks {
 			return fmt.Errorf("cpu: an option is %d, want 0 to %d", n, int64(MaxTicks))
 		}
@@ -166,7 +167,7 @@ func Validate(processes []Process, o Options) error {
 			}
 		}
 
-		if err := discipline.Validate(o.Name, discipline.Item{ID: p.ID, Priority: p.Priority}); err != nil {
+		if err := discipline.Validate(opts.Name, discipline.Item{ID: p.ID, Priority: p.Priority}); err != nil {
 			return fmt.Errorf("cpu: %w", err)
 		}
 	}

@@ -33,23 +33,23 @@ func (s Span) label() string {
 	return s.ID
 }
 
-// drawnMax is the number of slices in a picture. The picture says if later ones are left out.
-const drawnMax = 2000
+// slicesMax is the number of slices in a picture. The picture says if later ones are left out.
+const slicesMax = 2000
 
 // Sizes of a picture in pixels.
 const (
-	left  = 110
-	top   = 50
-	row   = 26
-	chart = 800
+	chartLeft  = 110
+	chartTop   = 50
+	rowHeight  = 26
+	chartWidth = 800
 )
 
 // SVG draws a row for each process, in the order of the trace, above one axis of time. A thin line goes from the
 // arrival of a process to its completion. Where no box covers the line, the process waits.
 func (r Result) SVG(title string) *draw.Picture {
 	left := r.labelMargin()
-	bottom := float64(top + row*(len(r.Processes)+1))
-	p := &draw.Picture{Width: left + chart + 40, Height: bottom + 80}
+	bottom := float64(chartTop + rowHeight*(len(r.Processes)+1))
+	p := &draw.Picture{Width: left + chartWidth + 40, Height: bottom + 80}
 	p.Text(left, 28, "start", 15, draw.Ink, title)
 	if len(r.Gantt) == 0 {
 		return p
@@ -57,31 +57,32 @@ func (r Result) SVG(title string) *draw.Picture {
 
 	start := r.Gantt[0].Start
 	span := float64(max(r.Makespan, 1))
-	x := func(t int64) float64 { return left + float64(t-start)/span*chart }
+	x := func(t int64) float64 { return left + float64(t-start)/span*chartWidth }
 	drawAxis(p, r.Gantt, r.Decimals, x, bottom)
-	p.Text(left-8, top+18, "end", 12, draw.Faint, "CPU")
+	p.Text(left-8, chartTop+18, "end", 12, draw.Faint, "CPU")
 
 	rows := map[string]int{}
 	for i, t := range r.Processes {
 		rows[t.ID] = i
-		y := float64(top + row*(i+1))
+		y := float64(chartTop + rowHeight*(i+1))
 		p.Text(left-8, y+18, "end", 12, draw.Ink, draw.Short(t.ID, left-16))
-		p.Line(x(t.Completion-t.Turnaround), y+row/2, x(t.Completion), y+row/2, draw.Faint, 1.5)
+		p.Line(x(t.Completion-t.Turnaround), y+rowHeight/2, x(t.Completion), y+rowHeight/2, draw.Faint, 1.5)
 	}
 
-	for _, s := range r.Away[:min(len(r.Away), drawnMax)] {
-		p.Box(x(s.Start), float64(top+row*(rows[s.ID]+1)+7), x(s.End)-x(s.Start), row-14, draw.Empty,
+	for _, s := range r.Away[:min(len(r.Away), slicesMax)] {
+		p.Box(x(s.Start), float64(chartTop+rowHeight*(rows[s.ID]+1)+7), x(s.End)-x(s.Start), rowHeight-14, draw.Empty,
 			labelIfFits("I/O", x(s.End)-x(s.Start)))
 	}
-	for _, s := range r.Gantt[:min(len(r.Gantt), drawnMax)] {
-		s.drawBox(p, x, top, rows, false)
+	for _, s := range r.Gantt[:min(len(r.Gantt), slicesMax)] {
+		s.drawBox(p, x, chartTop, rows, false)
 		if s.Kind == Run {
-			s.drawBox(p, x, float64(top+row*(rows[s.ID]+1)), rows, true)
+			s.drawBox(p, x, float64(chartTop+rowHeight*(rows[s.ID]+1)), rows, true)
 		}
 	}
 
-	if len(r.Gantt) > drawnMax {
-		p.Text(left+chart, 28, "end", 12, draw.Alarm, fmt.Sprintf("the first %d of %d slices", drawnMax, len(r.Gantt)))
+	if len(r.Gantt) > slicesMax {
+		p.Text(left+chartWidth, 28, "end", 12, draw.Alarm,
+			fmt.Sprintf("the first %d of %d slices", slicesMax, len(r.Gantt)))
 	}
 	p.Text(left, bottom+45, "start", 12, draw.Ink,
 		fmt.Sprintf("mean waiting %.2f, turnaround %.2f, response %.2f; "+
@@ -97,7 +98,7 @@ func (r Result) labelMargin() float64 {
 	for _, t := range r.Processes {
 		longest = max(longest, utf8.RuneCountInString(t.ID))
 	}
-	return max(left, min(240, float64(7*longest+24)))
+	return max(chartLeft, min(240, float64(7*longest+24)))
 }
 
 // drawBox draws s in the row at y, in the colour of its process.
@@ -115,7 +116,7 @@ func (s Span) drawBox(p *draw.Picture, x func(int64) float64, y float64, rows ma
 		fill = draw.Empty
 		label = "idle"
 	}
-	p.Box(x(s.Start), y+4, w, row-8, fill, labelIfFits(label, w))
+	p.Box(x(s.Start), y+4, w, rowHeight-8, fill, labelIfFits(label, w))
 }
 
 // labelIfFits returns words if they fit into w pixels, otherwise "": row and colour name the process too.
@@ -142,12 +143,12 @@ func (r Result) legend() string {
 func drawAxis(p *draw.Picture, gantt []Span, d Decimals, x func(int64) float64, bottom float64) {
 	lastText := -1e9
 	lastLine := -1e9
-	at := func(t int64) {
+	drawTick := func(t int64) {
 		if x(t)-lastLine < 2 {
 			return
 		}
 		lastLine = x(t)
-		p.Line(x(t), top, x(t), bottom+4, "#dddddd", 1)
+		p.Line(x(t), chartTop, x(t), bottom+4, "#dddddd", 1)
 		words := d.Text(t)
 		if need := float64(4*len(words)) + 6; x(t)-need > lastText {
 			lastText = x(t) + need - 4
@@ -155,8 +156,8 @@ func drawAxis(p *draw.Picture, gantt []Span, d Decimals, x func(int64) float64, 
 		}
 	}
 
-	at(gantt[0].Start)
+	drawTick(gantt[0].Start)
 	for _, s := range gantt {
-		at(s.End)
+		drawTick(s.End)
 	}
 }

@@ -23,9 +23,9 @@ func arriving(first int, arrivals []int64, bursts ...int64) []Process {
 	return ps
 }
 
-func simulate(t *testing.T, ps []Process, o d.Options) Result {
+func simulate(t *testing.T, ps []Process, opts d.Options) Result {
 	t.Helper()
-	r, err := Simulate(ps, Options{Options: o})
+	r, err := Simulate(ps, Options{Options: opts})
 	if err != nil {
 		t.Fatal(err)
 	}

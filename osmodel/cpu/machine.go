@@ -10,39 +10,39 @@ import (
 
 // simulator is a schedule in progress. It jumps from event to event; between two events each CPU keeps its process.
 type simulator struct {
-	o         Options
-	q         *discipline.Queue
-	all       []simProcess
-	events    eventHeap // arrivals and ends of I/O
-	now       int64
-	left      int // processes that have not completed
-	decisions int
+	opts       Options
+	queue      *discipline.Queue
+	tasks      []simProcess
+	events     eventHeap // arrivals and ends of I/O
+	now        int64
+	unfinished int // processes that have not completed
+	decisions  int
 
 	cores []core
 
-	r   Result
-	see func(Moment) bool // of Watch
+	outcome Result
+	observe func(Moment) bool // of Watch
 }
 
 // core is one CPU.
 type core struct {
-	running  int   // index in all, or -1
-	sliceEnd int64 // when the slice ends; 0: with the burst
-	last     int   // the process that ran before, or -1
-	number   int
-	span     int // index in the chart of its last span, or -1
-	decided  int // the last decision that looked at this CPU
+	running      int   // index in all, or -1
+	sliceEnd     int64 // when the slice ends; 0: with the burst
+	last         int   // the process that ran before, or -1
+	number       int
+	lastSpan     int // index in the chart of its last span, or -1
+	lastDecision int // the last decision that looked at this CPU
 }
 
 // simProcess is a process and its progress.
 type simProcess struct {
 	Process
-	burst   int   // index in Bursts of the current or next burst
-	rest    int64 // ticks left of that burst
-	started bool
-	done    bool
-	tau     float64 // prediction for the next CPU burst
-	ready   bool    // it was pushed at least once
+	burst     int   // index in Bursts of the current or next burst
+	ticksLeft int64 // ticks left of that burst
+	started   bool
+	done      bool
+	tau       float64 // prediction for the next CPU burst
+	arrived   bool    // it was pushed at least once
 }
 
 // readyEvent makes a process ready at a time. Events at one time are in the order of the trace.
@@ -69,14 +69,15 @@ func (h *eventHeap) Pop() any {
 	return e
 }
 
-func newSimulator(processes []Process, o Options, q *discipline.Queue) *simulator {
-	m := &simulator{o: o, q: q, left: len(processes), cores: slices.Repeat([]core{{running: -1, last: -1, span: -1}},
-		max(o.CPUs, 1))}
-	m.all = make([]simProcess, len(processes))
-	m.r.Processes = make([]Times, len(processes))
+func newSimulator(processes []Process, opts Options, q *discipline.Queue) *simulator {
+	m := &simulator{opts: opts, queue: q, unfinished: len(processes),
+		cores: slices.Repeat([]core{{running: -1, last: -1, lastSpan: -1}},
+			max(opts.CPUs, 1))}
+	m.tasks = make([]simProcess, len(processes))
+	m.outcome.Processes = make([]Times, len(processes))
 	for i, p := range processes {
-		m.all[i] = simProcess{Process: p, rest: p.Bursts[0], tau: firstGuess * o.Decimals.Unit()}
-		m.r.Processes[i].ID = p.ID
+		m.tasks[i] = simProcess{Process: p, ticksLeft: p.Bursts[0], tau: firstGuess * opts.Decimals.Unit()}
+		m.outcome.Processes[i].ID = p.ID
 		m.events = append(m.events, readyEvent{p.Arrival, i})
 	}
 
@@ -99,10 +100,10 @@ func (m *simulator) step() {
 	for _, idle := range []bool{true, false} { // idle CPUs first: no process is preempted while a CPU is free
 		for i := range m.cores {
 			c := &m.cores[i]
-			if (c.running < 0) != idle || c.decided == m.decisions {
+			if (c.running < 0) != idle || c.lastDecision == m.decisions {
 				continue
 			}
-			c.decided = m.decisions
+			c.lastDecision = m.decisions
 			m.releaseCPU(c)
 			if c.running < 0 {
 				m.dispatch(c)
@@ -114,18 +115,18 @@ func (m *simulator) step() {
 }
 
 func (m *simulator) makeReady(i int) {
-	t := &m.all[i]
-	burst := t.rest
-	if m.o.Predict {
+	t := &m.tasks[i]
+	burst := t.ticksLeft
+	if m.opts.Predict {
 		burst = max(1, int64(t.tau+0.5))
 	}
-	m.q.Push(m.now, discipline.Item{ID: t.ID, Seq: i, Arrival: t.Arrival, Burst: burst, Priority: t.Priority})
-	if t.ready {
+	m.queue.Push(m.now, discipline.Item{ID: t.ID, Seq: i, Arrival: t.Arrival, Burst: burst, Priority: t.Priority})
+	if t.arrived {
 		m.traceEvent("%s is back from I/O", t.ID)
 	} else {
 		m.traceEvent("%s arrives", t.ID)
 	}
-	t.ready = true
+	t.arrived = true
 }
 
 // releaseCPU takes the CPU from the running process if its burst or slice is over, or if a better process waits.
@@ -135,60 +136,60 @@ func (m *simulator) releaseCPU(c *core) {
 	}
 
 	i := c.running
-	t := &m.all[i]
+	t := &m.tasks[i]
 	switch {
-	case t.rest == 0 && t.burst == len(t.Bursts)-1:
+	case t.ticksLeft == 0 && t.burst == len(t.Bursts)-1:
 		c.running = -1
-		m.q.Leave(m.now, t.ID, false)
-		p := &m.r.Processes[i]
+		m.queue.Leave(m.now, t.ID, false)
+		p := &m.outcome.Processes[i]
 		p.Completion = m.now
 		p.Turnaround = m.now - t.Arrival
 		p.Waiting = p.Turnaround
 		for _, b := range t.Bursts {
 			p.Waiting -= b
 		}
-		m.left--
+		m.unfinished--
 		t.done = true
 		m.traceEvent("%s is done", t.ID)
 
-	case t.rest == 0:
+	case t.ticksLeft == 0:
 		c.running = -1
-		m.q.Leave(m.now, t.ID, true)
+		m.queue.Leave(m.now, t.ID, true)
 		t.tau = exponentialAverage(0.5, t.tau, float64(t.Bursts[t.burst]))
 		back := m.now + t.Bursts[t.burst+1]
-		m.r.Away = append(m.r.Away, Span{ID: t.ID, Kind: IO, Start: m.now, End: back})
+		m.outcome.Away = append(m.outcome.Away, Span{ID: t.ID, Kind: IO, Start: m.now, End: back})
 		heap.Push(&m.events, readyEvent{back, i})
 		t.burst += 2
-		t.rest = t.Bursts[t.burst]
+		t.ticksLeft = t.Bursts[t.burst]
 		m.traceEvent("%s waits for I/O", t.ID)
 
 	case c.sliceEnd > 0 && m.now >= c.sliceEnd:
 		c.running = -1
-		m.q.Return(m.now, t.ID)
-		if m.q.Len() > 1 {
+		m.queue.Return(m.now, t.ID)
+		if m.queue.Len() > 1 {
 			m.traceEvent("the slice of %s is over", t.ID)
 		}
 
-	case m.q.Preempts(m.now, t.ID):
+	case m.queue.Preempts(m.now, t.ID):
 		c.running = -1
-		m.q.Return(m.now, t.ID)
+		m.queue.Return(m.now, t.ID)
 		m.traceEvent("%s is preempted", t.ID)
 	}
 }
 
 // dispatch gives the CPU to the process that the queue picks, after a context switch if that costs time.
 func (m *simulator) dispatch(c *core) {
-	it, slice, ok := m.q.Pop(m.now)
+	it, slice, ok := m.queue.Pop(m.now)
 	if !ok {
 		return
 	}
 
 	i := it.Seq
 	if c.last >= 0 && c.last != i {
-		m.r.Switches++
-		if m.o.SwitchCost > 0 {
-			m.appendSpan(c, Switch, "", m.o.SwitchCost)
-			m.now += m.o.SwitchCost
+		m.outcome.Switches++
+		if m.opts.SwitchCost > 0 {
+			m.appendSpan(c, Switch, "", m.opts.SwitchCost)
+			m.now += m.opts.SwitchCost
 		}
 	}
 	if c.last != i || m.wasIdle(c) {
@@ -204,20 +205,20 @@ func (m *simulator) dispatch(c *core) {
 }
 
 func (m *simulator) wasIdle(c *core) bool {
-	return c.span < 0 || m.r.Gantt[c.span].Kind != Run
+	return c.lastSpan < 0 || m.outcome.Gantt[c.lastSpan].Kind != Run
 }
 
 // advanceTime moves the time to the next event.
 func (m *simulator) advanceTime() {
 	next := int64(-1)
-	sooner := func(at int64) {
+	consider := func(at int64) {
 		if next < 0 || at < next {
 			next = at
 		}
 	}
 
 	if len(m.events) > 0 {
-		sooner(max(m.events[0].at, m.now)) // an event may have come during a context switch
+		consider(max(m.events[0].at, m.now)) // an event may have come during a context switch
 	}
 	busy := false
 	for _, c := range m.cores {
@@ -225,13 +226,13 @@ func (m *simulator) advanceTime() {
 			continue
 		}
 		busy = true
-		sooner(m.now + m.all[c.running].rest)
+		consider(m.now + m.tasks[c.running].ticksLeft)
 		if c.sliceEnd > 0 {
-			sooner(c.sliceEnd)
+			consider(c.sliceEnd)
 		}
 	}
-	if at := m.q.Next(m.now); busy && at > m.now {
-		sooner(at)
+	if at := m.queue.Next(m.now); busy && at > m.now {
+		consider(at)
 	}
 
 	ticks := next - m.now
@@ -245,7 +246,7 @@ func (m *simulator) advanceTime() {
 	m.now = next
 	for _, c := range m.cores {
 		if c.running >= 0 {
-			m.q.Charge(m.now, m.all[c.running].ID, ticks)
+			m.queue.Charge(m.now, m.tasks[c.running].ID, ticks)
 		}
 	}
 }
@@ -256,69 +257,69 @@ func (m *simulator) runCore(c *core, ticks int64) {
 		m.appendSpan(c, Idle, "", ticks)
 		return
 	}
-	t := &m.all[c.running]
+	t := &m.tasks[c.running]
 	if !t.started {
 		t.started = true
-		m.r.Processes[c.running].Response = m.now - t.Arrival
+		m.outcome.Processes[c.running].Response = m.now - t.Arrival
 	}
 	m.appendSpan(c, Run, t.ID, ticks)
-	t.rest -= ticks
+	t.ticksLeft -= ticks
 }
 
 // appendSpan appends an activity to the chart. It joins a neighbour with the same activity.
 func (m *simulator) appendSpan(c *core, k Kind, id string, ticks int64) {
 	if k == Run {
-		m.r.Busy += ticks
+		m.outcome.Busy += ticks
 	}
-	if c.span >= 0 {
-		if s := &m.r.Gantt[c.span]; s.Kind == k && s.ID == id && k != Switch {
+	if c.lastSpan >= 0 {
+		if s := &m.outcome.Gantt[c.lastSpan]; s.Kind == k && s.ID == id && k != Switch {
 			s.End += ticks
 			return
 		}
 	}
-	c.span = len(m.r.Gantt)
-	m.r.Gantt = append(m.r.Gantt, Span{id, k, m.now, m.now + ticks, c.number})
+	c.lastSpan = len(m.outcome.Gantt)
+	m.outcome.Gantt = append(m.outcome.Gantt, Span{id, k, m.now, m.now + ticks, c.number})
 }
 
 func (m *simulator) traceEvent(format string, args ...any) {
-	if m.o.Trace || m.see != nil {
+	if m.opts.Trace || m.observe != nil {
 		m.recordStep(fmt.Sprintf(format, args...), m.cores[0].running)
 	}
 }
 
 func (m *simulator) traceRun(i int) {
-	if m.o.Trace || m.see != nil {
-		m.recordStep(m.all[i].ID+" runs", i)
+	if m.opts.Trace || m.observe != nil {
+		m.recordStep(m.tasks[i].ID+" runs", i)
 	}
 }
 
 func (m *simulator) recordStep(event string, running int) {
 	s := Step{Time: m.now, Event: event}
 	if running >= 0 {
-		s.Running = m.all[running].ID
+		s.Running = m.tasks[running].ID
 	}
-	for _, it := range m.q.Waiting() {
+	for _, it := range m.queue.Waiting() {
 		s.Ready = append(s.Ready, it.ID)
 	}
 
-	if m.o.Trace {
-		m.r.Steps = append(m.r.Steps, s)
+	if m.opts.Trace {
+		m.outcome.Steps = append(m.outcome.Steps, s)
 	}
-	if m.see != nil && !m.see(m.snapshot(s)) {
-		m.see = nil
+	if m.observe != nil && !m.observe(m.snapshot(s)) {
+		m.observe = nil
 	}
 }
 
 func (m *simulator) result() Result {
-	r := m.r
-	r.Decimals = m.o.Decimals
+	r := m.outcome
+	r.Decimals = m.opts.Decimals
 	if len(r.Processes) == 0 {
 		return r
 	}
 
-	first := m.all[0].Arrival
+	first := m.tasks[0].Arrival
 	for i, p := range r.Processes {
-		first = min(first, m.all[i].Arrival)
+		first = min(first, m.tasks[i].Arrival)
 		r.Mean.Waiting += float64(p.Waiting)
 		r.Mean.Turnaround += float64(p.Turnaround)
 		r.Mean.Response += float64(p.Response)

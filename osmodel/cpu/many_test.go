@@ -28,12 +28,12 @@ func TestEveryScheduleOfManyCPUs(t *testing.T) {
 	for s := *seed; s < *seed+2000; s++ {
 		r := rand.New(rand.NewPCG(s, 3))
 		ps := random(r)
-		o := Options{Options: randomOptions(r), CPUs: 1 + r.IntN(4)}
+		opts := Options{Options: randomOptions(r), CPUs: 1 + r.IntN(4)}
 		for i := range ps {
 			ps[i].Bursts = ps[i].Bursts[:1]
 		}
-		o.Name = d.Names[r.IntN(len(d.Names))]
-		got, err := Simulate(ps, o)
+		opts.Name = d.Names[r.IntN(len(d.Names))]
+		got, err := Simulate(ps, opts)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -63,9 +63,9 @@ func TestEveryScheduleOfManyCPUs(t *testing.T) {
 					running++
 				}
 			}
-			if running != min(there, o.CPUs) || covered[tick] != o.CPUs {
-				t.Fatalf("seed %d: %s runs %d of %d on %d of %d CPUs at %d\n%+v", s, o.Name, running, there,
-					covered[tick], o.CPUs, tick, got.Gantt)
+			if running != min(there, opts.CPUs) || covered[tick] != opts.CPUs {
+				t.Fatalf("seed %d: %s runs %d of %d on %d of %d CPUs at %d\n%+v", s, opts.Name, running, there,
+					covered[tick], opts.CPUs, tick, got.Gantt)
 			}
 		}
 	}

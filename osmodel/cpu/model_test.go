@@ -15,7 +15,7 @@ var seed = flag.Uint64("seed", testseed.First(), "first seed of the random tests
 
 // byTicks is a slow and simple scheduler: it goes through every tick and states every rule again. It knows fcfs, sjf,
 // srtf, all forms of priority, rr and mlfq, with I/O and free context switches.
-func byTicks(ps []Process, o d.Options) (waits []int64, chart []int) {
+func byTicks(ps []Process, opts d.Options) (waits []int64, chart []int) {
 	type state struct {
 		burst             int
 		rest, wake, since int64
@@ -31,33 +31,33 @@ func byTicks(ps []Process, o d.Options) (waits []int64, chart []int) {
 	for i, p := range ps {
 		st[i].rest, st[i].wake = p.Bursts[0], p.Arrival
 	}
-	quantum := max(o.Quantum, 1)
-	allotment := o.Allotment
+	quantum := max(opts.Quantum, 1)
+	allotment := opts.Allotment
 	if allotment == 0 {
 		allotment = quantum
 	}
-	levels := o.Levels
+	levels := opts.Levels
 	if levels == 0 {
 		levels = 3
 	}
 	base := func(i int) int64 {
-		if o.LowerFirst {
+		if opts.LowerFirst {
 			return -int64(ps[i].Priority)
 		}
 		return int64(ps[i].Priority)
 	}
 	better := func(now int64, a, b int) bool { // a runs before b; the search goes from the front of ready
 		tie := ps[a].Arrival < ps[b].Arrival || (ps[a].Arrival == ps[b].Arrival && a < b)
-		switch o.Name {
+		switch opts.Name {
 		case d.SJF, d.SRTF:
 			return st[a].rest < st[b].rest || (st[a].rest == st[b].rest && tie)
 		case d.Priority:
 			ra, rb := base(a), base(b)
-			if o.Aging > 0 {
-				ra += (now - st[a].since) / o.Aging
-				rb += (now - st[b].since) / o.Aging
+			if opts.Aging > 0 {
+				ra += (now - st[a].since) / opts.Aging
+				rb += (now - st[b].since) / opts.Aging
 			}
-			return ra > rb || (ra == rb && o.Quantum == 0 && tie)
+			return ra > rb || (ra == rb && opts.Quantum == 0 && tie)
 		case d.MLFQ:
 			return st[a].level < st[b].level
 		}
@@ -74,7 +74,7 @@ func byTicks(ps []Process, o d.Options) (waits []int64, chart []int) {
 	}
 	waits = make([]int64, len(ps))
 	for now := int64(0); left > 0; now++ {
-		if o.Name == d.MLFQ && o.Boost > 0 && now > 0 && now%o.Boost == 0 {
+		if opts.Name == d.MLFQ && opts.Boost > 0 && now > 0 && now%opts.Boost == 0 {
 			for i := range st {
 				st[i].level, st[i].used = 0, 0
 			}
@@ -89,24 +89,24 @@ func byTicks(ps []Process, o d.Options) (waits []int64, chart []int) {
 			s := &st[running]
 			expired := false
 			switch {
-			case o.Name == d.RR, o.Name == d.Priority && o.Quantum > 0:
+			case opts.Name == d.RR, opts.Name == d.Priority && opts.Quantum > 0:
 				expired = s.ran >= quantum
-			case o.Name == d.MLFQ:
+			case opts.Name == d.MLFQ:
 				expired = s.ran >= s.slice
 			}
 			give := expired
 			if !give && s.rest > 0 && len(ready) > 0 {
 				b := ready[first(now)]
 				switch {
-				case o.Name == d.SRTF:
+				case opts.Name == d.SRTF:
 					give = st[b].rest < s.rest
-				case o.Name == d.Priority && o.Preemptive:
+				case opts.Name == d.Priority && opts.Preemptive:
 					rank := base(b)
-					if o.Aging > 0 {
-						rank += (now - st[b].since) / o.Aging
+					if opts.Aging > 0 {
+						rank += (now - st[b].since) / opts.Aging
 					}
 					give = rank > base(running)+s.raised
-				case o.Name == d.MLFQ:
+				case opts.Name == d.MLFQ:
 					give = st[b].level < s.level
 				}
 			}
@@ -138,8 +138,8 @@ func byTicks(ps []Process, o d.Options) (waits []int64, chart []int) {
 			s.ran = 0
 			s.slice = min(quantum, allotment-s.used)
 			s.raised = 0
-			if o.Aging > 0 {
-				s.raised = (now - s.since) / o.Aging
+			if opts.Aging > 0 {
+				s.raised = (now - s.since) / opts.Aging
 			}
 		}
 		if left > 0 {
@@ -200,11 +200,11 @@ func TestAgainstATickByTickScheduler(t *testing.T) {
 	for s := *seed; s < *seed+4000; s++ {
 		r := rand.New(rand.NewPCG(s, 1))
 		ps := random(r)
-		o := randomOptions(r)
-		waits, chart := byTicks(ps, o)
-		got := simulate(t, ps, o)
+		opts := randomOptions(r)
+		waits, chart := byTicks(ps, opts)
+		got := simulate(t, ps, opts)
 		if !reflect.DeepEqual(got.waits(), waits) || !reflect.DeepEqual(got.ticks(ps), chart) {
-			t.Fatalf("seed %d: %+v\n%+v\ngot  %v %v\nwant %v %v", s, o, ps, got.waits(), got.ticks(ps), waits, chart)
+			t.Fatalf("seed %d: %+v\n%+v\ngot  %v %v\nwant %v %v", s, opts, ps, got.waits(), got.ticks(ps), waits, chart)
 		}
 	}
 }
@@ -213,15 +213,15 @@ func TestEverySchedule(t *testing.T) {
 	for s := *seed; s < *seed+2000; s++ {
 		r := rand.New(rand.NewPCG(s, 2))
 		ps := random(r)
-		o := randomOptions(r)
-		o.Name = d.Names[r.IntN(len(d.Names))]
+		opts := randomOptions(r)
+		opts.Name = d.Names[r.IntN(len(d.Names))]
 		cost := max(0, r.Int64N(4)-2)
-		got, err := Simulate(ps, Options{Options: o, SwitchCost: cost, Predict: r.IntN(4) == 0})
+		got, err := Simulate(ps, Options{Options: opts, SwitchCost: cost, Predict: r.IntN(4) == 0})
 		if err != nil {
 			t.Fatal(err)
 		}
 		fail := func(what string) {
-			t.Fatalf("seed %d: %s\n%+v cost %d\n%+v\n%s", s, what, o, cost, ps, got.chart())
+			t.Fatalf("seed %d: %s\n%+v cost %d\n%+v\n%s", s, what, opts, cost, ps, got.chart())
 		}
 		var cpu, busy, idle, switching int64
 		ran := map[string]int64{}

@@ -10,8 +10,8 @@ import (
 	"dfs/osmodel/trace"
 )
 
-// form is a table of processes, with the names that textbooks give its columns.
-var form = trace.Form{Columns: []trace.Column{
+// processForm is a table of processes, with the names that textbooks give its columns.
+var processForm = trace.Form{Columns: []trace.Column{
 	{Names: []string{"id", "pid", "process", "process id", "name", "job", "task"},
 		Also: []string{"process name", "job id", "job name", "task id", "task name", "proc", "processes", "jobs",
 			"tasks", "thread", "tid", "program", "prozess", "proceso", "processus", "processo", "p", "no", "s no",
@@ -80,9 +80,9 @@ func ReadProblem(r io.Reader, least Decimals) (Problem, error) {
 }
 
 var (
-	timeWithUnit = regexp.MustCompile(`\b(\d+)\p{Zs}?([mnuµ]?s|m?secs?|(?:milli)?seconds|min|minutes)\b`)
-	fraction     = regexp.MustCompile(`^(\d*)[.,](\d{1,6})$`)
-	thousand     = regexp.MustCompile(`^[1-9]\d{0,2}[.,]\d{3}$`)
+	timeWithUnit      = regexp.MustCompile(`\b(\d+)\p{Zs}?([mnuµ]?s|m?secs?|(?:milli)?seconds|min|minutes)\b`)
+	fraction          = regexp.MustCompile(`^(\d*)[.,](\d{1,6})$`)
+	ambiguousThousand = regexp.MustCompile(`^[1-9]\d{0,2}[.,]\d{3}$`)
 )
 
 func readProblem(text string, least Decimals) (Problem, error) {
@@ -109,7 +109,7 @@ func cutFraction(word string) (whole, places string) {
 		plain = strconv.FormatFloat(f, 'f', -1, 64)
 	}
 	m := fraction.FindStringSubmatch(plain)
-	if m == nil || thousand.MatchString(word) {
+	if m == nil || ambiguousThousand.MatchString(word) {
 		return word, ""
 	}
 	return "0" + m[1], strings.TrimRight(m[2], "0")
@@ -119,7 +119,7 @@ func cutFraction(word string) (whole, places string) {
 func (d Decimals) parseTicks(l trace.Line, word, what string, low int64) (int64, error) {
 	whole, places := cutFraction(word)
 	switch {
-	case thousand.MatchString(word):
+	case ambiguousThousand.MatchString(word):
 		return 0, l.Errorf("%s %q can be read in two ways: write it without separators, or as %[2]s0", what, word)
 	case len(places) > int(d):
 		return l.Number64(word, what, low)
@@ -131,7 +131,7 @@ func (d Decimals) parseTicks(l trace.Line, word, what string, low int64) (int64,
 }
 
 func readTable(r io.Reader) (trace.Table, error) {
-	t, err := form.ReadTable(r)
+	t, err := processForm.ReadTable(r)
 	for i, l := range t.Lines {
 		if t.Header.Words != nil && len(l.Words) < 3 { // the error then names the empty cell
 			t.Lines[i].Words = []string{l.Word(0), l.Word(1), ""}

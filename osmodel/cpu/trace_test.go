@@ -31,8 +31,8 @@ func TestReadTrace(t *testing.T) {
 
 func TestInvalidProcessesAndOptions(t *testing.T) {
 	for _, c := range []struct {
-		p Process
-		o Options
+		p    Process
+		opts Options
 	}{
 		{Process{"P", 0, []int64{1, 1}, 0}, Options{}},
 		{Process{"P", 0, []int64{0}, 0}, Options{}},
@@ -44,8 +44,8 @@ func TestInvalidProcessesAndOptions(t *testing.T) {
 		{Process{"P", 0, []int64{1}, -1}, Options{Options: d.Options{Name: d.Lottery}}},
 		{Process{"P", 0, []int64{1}, 0}, Options{Options: d.Options{Name: d.MLFQ, Levels: 5000}}},
 	} {
-		if _, err := Simulate([]Process{c.p}, c.o); err == nil {
-			t.Errorf("%+v with %+v: no error", c.p, c.o)
+		if _, err := Simulate([]Process{c.p}, c.opts); err == nil {
+			t.Errorf("%+v with %+v: no error", c.p, c.opts)
 		}
 	}
 	if _, err := Simulate(at0(1, 1<<30, 1<<30), Options{Options: d.Options{Name: d.RR}}); !errors.Is(err, ErrTooLong) {
@@ -61,8 +61,8 @@ func FuzzReadTrace(f *testing.F) {
 		if err != nil {
 			return
 		}
-		o := Options{Options: d.Options{Name: d.Names[int(n)%len(d.Names)], Quantum: 1 << 30}}
-		r, err := Simulate(ps, o)
+		opts := Options{Options: d.Options{Name: d.Names[int(n)%len(d.Names)], Quantum: 1 << 30}}
+		r, err := Simulate(ps, opts)
 		if err != nil {
 			return
 		}

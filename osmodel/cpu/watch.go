@@ -32,23 +32,23 @@ const (
 )
 
 // Watch is like Simulate on one CPU. It also calls see at each Step, until see returns false.
-func Watch(processes []Process, o Options, see func(Moment) bool) (Result, error) {
-	if o.CPUs > 1 {
+func Watch(processes []Process, opts Options, observe func(Moment) bool) (Result, error) {
+	if opts.CPUs > 1 {
 		return Result{}, errors.New("cpu: only one CPU can be watched")
 	}
-	return runSimulation(processes, o, see)
+	return runSimulation(processes, opts, observe)
 }
 
 func (m *simulator) snapshot(s Step) Moment {
-	standings := m.q.Standings(m.now)
+	standings := m.queue.Standings(m.now)
 	ready := map[string]bool{}
 	for _, id := range s.Ready {
 		ready[id] = true
 	}
 
-	all := make([]Progress, len(m.all))
-	for i, t := range m.all {
-		p := Progress{State: InIO, Left: t.rest, Standing: standings[t.ID]}
+	progress := make([]Progress, len(m.tasks))
+	for i, t := range m.tasks {
+		p := Progress{State: InIO, Left: t.ticksLeft, Standing: standings[t.ID]}
 		switch {
 		case t.done:
 			p.State = Done
@@ -59,7 +59,7 @@ func (m *simulator) snapshot(s Step) Moment {
 		case t.burst == 0:
 			p.State = Coming
 		}
-		all[i] = p
+		progress[i] = p
 	}
-	return Moment{s, all}
+	return Moment{s, progress}
 }

@@ -26,7 +26,7 @@ func Bars(w io.Writer, bars []Bar, width int) error {
 }
 
 // BarsOnAxis is like Bars. It writes the positions with place.
-func BarsOnAxis(w io.Writer, bars []Bar, width int, place func(int64) string) error {
+func BarsOnAxis(w io.Writer, bars []Bar, width int, formatPos func(int64) string) error {
 	if len(bars) == 0 {
 		return nil
 	}
@@ -35,7 +35,7 @@ func BarsOnAxis(w io.Writer, bars []Bar, width int, place func(int64) string) er
 	full := float64(width) / float64(max(1, bars[len(bars)-1].End-bars[0].Start))
 	scale := full
 	for try := 20; try >= 0; try-- { // shrink the bars if all of them then fit into one row
-		if s := full * float64(try) / 20; drawRow(bars, s, 0, place, nil) <= width {
+		if s := full * float64(try) / 20; drawRow(bars, s, 0, formatPos, nil) <= width {
 			scale = s
 			break
 		}
@@ -43,7 +43,7 @@ func BarsOnAxis(w io.Writer, bars []Bar, width int, place func(int64) string) er
 
 	var b strings.Builder
 	for rest := bars; len(rest) > 0; {
-		n := drawRow(rest, scale, width, place, &b)
+		n := drawRow(rest, scale, width, formatPos, &b)
 		rest = rest[n:]
 	}
 	_, err := io.WriteString(w, b.String())
@@ -51,20 +51,20 @@ func BarsOnAxis(w io.Writer, bars []Bar, width int, place func(int64) string) er
 }
 
 // drawRow draws bars up to width columns into b and returns their number. Without b it returns the columns of all bars.
-func drawRow(bars []Bar, scale float64, width int, place func(int64) string, b *strings.Builder) int {
+func drawRow(bars []Bar, scale float64, width int, formatPos func(int64) string, b *strings.Builder) int {
 	line := "|"
-	places := place(bars[0].Start)
+	axis := formatPos(bars[0].Start)
 	n := 0
 	for i, s := range bars {
 		if i > 0 && s.Start != bars[i-1].End { // there is a gap between the bars
-			line, places = line+" |", places+strings.Repeat(" ",
-				max(1, utf8.RuneCountInString(line)+1-len(places)))+place(s.Start)
+			line, axis = line+" |", axis+strings.Repeat(" ",
+				max(1, utf8.RuneCountInString(line)+1-len(axis)))+formatPos(s.Start)
 		}
 
 		label := s.Label
-		end := place(s.End)
+		end := formatPos(s.End)
 		at := utf8.RuneCountInString(line)
-		cells := max(int(float64(s.End-s.Start)*scale)-1, utf8.RuneCountInString(label)+2, len(places)+1-at)
+		cells := max(int(float64(s.End-s.Start)*scale)-1, utf8.RuneCountInString(label)+2, len(axis)+1-at)
 		if b != nil && n > 0 && at+cells+1 > width {
 			break
 		}
@@ -74,7 +74,7 @@ func drawRow(bars []Bar, scale float64, width int, place func(int64) string, b *
 		}
 		pad := cells - utf8.RuneCountInString(label)
 		line += strings.Repeat(" ", pad/2) + label + strings.Repeat(" ", pad-pad/2) + "|"
-		places += strings.Repeat(" ", max(1, at+cells-len(places))) + end
+		axis += strings.Repeat(" ", max(1, at+cells-len(axis))) + end
 		n++
 		if b == nil && len(line) > 4000 {
 			break // it is too long for any row
@@ -82,8 +82,8 @@ func drawRow(bars []Bar, scale float64, width int, place func(int64) string, b *
 	}
 
 	if b == nil {
-		return max(utf8.RuneCountInString(line), len(places))
+		return max(utf8.RuneCountInString(line), len(axis))
 	}
-	fmt.Fprintf(b, "%s\n%s\n", line, places)
+	fmt.Fprintf(b, "%s\n%s\n", line, axis)
 	return n
 }

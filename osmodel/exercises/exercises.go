@@ -144,12 +144,12 @@ func generateBanker(b *strings.Builder, r *rand.Rand) {
 			held[i][k] = r.IntN(claim[i][k]/2 + 1)
 		}
 		// Some order is safe if the largest need is available beside what the processes hold.
-		most := 0
+		maxNeed := 0
 		for i := range n {
 			total[k] += held[i][k]
-			most = max(most, claim[i][k]-held[i][k])
+			maxNeed = max(maxNeed, claim[i][k]-held[i][k])
 		}
-		total[k] += most
+		total[k] += maxNeed
 	}
 
 	fmt.Fprintf(b, "total %s\n", formatVector(total[:]))

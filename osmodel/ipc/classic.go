@@ -39,11 +39,11 @@ func Buffer(makers, goods, places int, wrong bool) *Stage {
 		limit: 1}
 	s := &Stage{}
 	var shelf []string
-	made := 0
+	produced := 0
 	put := s.actionLine(func(who string) {
-		made++
-		shelf = append(shelf, fmt.Sprintf("%d", made))
-		s.Say("%s puts %d", who, made)
+		produced++
+		shelf = append(shelf, fmt.Sprintf("%d", produced))
+		s.Say("%s puts %d", who, produced)
 	})
 
 	first, second := s.waitLine(free, "a free place"), s.waitLine(lock, "the lock")
@@ -77,18 +77,18 @@ func ReadersWriters(readers, writers, rounds int, p Preference, upgrades bool) *
 	s := &Stage{}
 	text := 0
 
-	ask := func(how func(string) (bool, error), what string) Line {
+	acquire := func(lockFunc func(string) (bool, error), what string) Line {
 		return func(who string) (Next, []Wake) {
-			s.doing = "wants " + what
-			if blocked, _ := how(who); blocked {
+			s.currentAction = "wants " + what
+			if blocked, _ := lockFunc(who); blocked {
 				return Blocks, nil
 			}
-			s.doing = "takes " + what
+			s.currentAction = "takes " + what
 			return Goes, nil
 		}
 	}
 	release := func(who string) (Next, []Wake) {
-		s.doing = "lets go"
+		s.currentAction = "lets go"
 		wakes, _ := lock.Release(who)
 		return Goes, wakes
 	}
@@ -96,7 +96,7 @@ func ReadersWriters(readers, writers, rounds int, p Preference, upgrades bool) *
 	for i := range readers {
 		s.actors = append(s.actors, &runningActor{Actor: Actor{
 			Name: fmt.Sprintf("reader%d", i+1),
-			Script: repeat(rounds, ask(lock.Read, "the lock to read"), s.actionLine(func(who string) {
+			Script: repeat(rounds, acquire(lock.Read, "the lock to read"), s.actionLine(func(who string) {
 				s.Say("%s reads %d", who, text)
 			}), release),
 		}})
@@ -104,9 +104,10 @@ func ReadersWriters(readers, writers, rounds int, p Preference, upgrades bool) *
 
 	for i := range writers {
 		write := []Line{s.actionLine(func(who string) { text++; s.Say("%s writes %d", who, text) }), release}
-		script := append([]Line{ask(lock.Write, "the lock to write")}, write...)
+		script := append([]Line{acquire(lock.Write, "the lock to write")}, write...)
 		if upgrades {
-			script = append([]Line{ask(lock.Read, "the lock to read"), ask(lock.Upgrade, "to write as well")}, write...)
+			script = append([]Line{acquire(lock.Read, "the lock to read"), acquire(lock.Upgrade, "to write as well")},
+				write...)
 		}
 		s.actors = append(s.actors, &runningActor{Actor: Actor{Name: fmt.Sprintf("writer%d", i+1),
 			Script: repeat(rounds, script...)}})
@@ -133,26 +134,29 @@ func Barber(customers, chairs int, wrong bool) *Stage {
 		Name: "barber",
 		Script: []Line{first, second, s.actionLine(func(string) {
 			seated--
-			s.doing = "calls the next one"
+			s.currentAction = "calls the next one"
 		}), s.postLine(ready, "a haircut"), s.postLine(lock, "the lock")},
 		Endless: true,
 	}})
 
 	for i := range customers {
 		s.actors = append(s.actors, &runningActor{Actor: Actor{Name: fmt.Sprintf("customer%d", i+1)}})
-		me := s.actors[i+1]
-		away := func(who string) (Next, []Wake) { // leave if all chairs are taken: skip the rest of the script
+		customer := s.actors[i+1]
+		leaveIfFull := func(who string) (Next, []Wake) { // leave if all chairs are taken: skip the rest of the script
 			if seated < chairs {
-				s.doing = "finds a chair"
+				s.currentAction = "finds a chair"
 				return Goes, nil
 			}
 			s.Say("%s goes away", who)
 			wakes, _ := lock.Post()
-			me.at = len(me.Script) - 1 // this line is the last one
+			customer.nextLine = len(customer.Script) - 1 // this line is the last one
 			return Goes, wakes
 		}
-		me.Script = []Line{
-			s.waitLine(lock, "the lock"), away, s.actionLine(func(string) { seated++; s.doing = "sits down" }),
+		customer.Script = []Line{
+			s.waitLine(lock, "the lock"), leaveIfFull, s.actionLine(func(string) {
+				seated++
+				s.currentAction = "sits down"
+			}),
 			s.postLine(waiting, "the barber a sign"),
 			s.postLine(lock, "the lock"), s.waitLine(ready, "a haircut"),
 			s.actionLine(func(who string) { s.Say("%s is served", who) }),

@@ -14,7 +14,7 @@ const (
 
 // Monitor is a lock with conditions. One caller at a time is inside.
 type Monitor struct {
-	how        Discipline
+	discipline Discipline
 	inside     string
 	entry      []string // wait to enter, for the first time or again
 	urgent     []string // Hoare: signallers that wait; they enter before the others, the last one first
@@ -22,8 +22,8 @@ type Monitor struct {
 }
 
 // NewMonitor makes a free monitor.
-func NewMonitor(how Discipline) *Monitor {
-	return &Monitor{how: how, conditions: map[string][]string{}}
+func NewMonitor(discipline Discipline) *Monitor {
+	return &Monitor{discipline: discipline, conditions: map[string][]string{}}
 }
 
 // Inside returns the caller in the monitor, "" if it is free.
@@ -101,7 +101,7 @@ func (m *Monitor) Signal(who, condition string) (blocked bool, wakes []Wake, err
 	}
 	first := waiting[0]
 	m.conditions[condition] = waiting[1:]
-	if m.how == Mesa {
+	if m.discipline == Mesa {
 		m.entry = append(m.entry, first)
 		return false, nil, nil
 	}
@@ -115,7 +115,7 @@ func (m *Monitor) Broadcast(who, condition string) error {
 	switch {
 	case m.inside != who:
 		return ErrNotOwner
-	case m.how == Hoare:
+	case m.discipline == Hoare:
 		return ErrInvalid
 	}
 	m.entry = append(m.entry, m.conditions[condition]...)

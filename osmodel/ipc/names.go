@@ -19,7 +19,7 @@ type namedQueue struct {
 // Handle is an open queue.
 type Handle struct {
 	*Queue
-	n      *namedQueue
+	entry  *namedQueue
 	closed bool
 }
 
@@ -32,13 +32,13 @@ func (n *Names) Open(name string, create, exclusive bool, messages, bytes int) (
 		return nil, fmt.Errorf("%w: name %.20q", ErrInvalid, name)
 	}
 
-	q, there := n.queues[name]
+	q, exists := n.queues[name]
 	switch {
-	case there && create && exclusive:
+	case exists && create && exclusive:
 		return nil, ErrExist
-	case !there && !create:
+	case !exists && !create:
 		return nil, ErrNoEntry
-	case !there:
+	case !exists:
 		fresh, err := NewQueue(messages, bytes)
 		if err != nil {
 			return nil, err
@@ -48,7 +48,7 @@ func (n *Names) Open(name string, create, exclusive bool, messages, bytes int) (
 	}
 
 	q.opens++
-	return &Handle{Queue: q.Queue, n: q}, nil
+	return &Handle{Queue: q.Queue, entry: q}, nil
 }
 
 // Unlink removes the name at once. Open handles keep the queue.
@@ -64,7 +64,7 @@ func (n *Names) Unlink(name string) error {
 func (h *Handle) Close() int {
 	if !h.closed {
 		h.closed = true
-		h.n.opens--
+		h.entry.opens--
 	}
-	return h.n.opens
+	return h.entry.opens
 }

@@ -59,15 +59,15 @@ type Options struct {
 }
 
 // NewObject makes an object for a trace.
-func NewObject(o Options) (Object, error) {
-	switch o.Object {
+func NewObject(opts Options) (Object, error) {
+	switch opts.Object {
 	case MonitorObject:
-		return monitorAdapter{NewMonitor(o.Signal)}, nil
+		return monitorAdapter{NewMonitor(opts.Signal)}, nil
 	case POSIXObject:
-		q, err := NewQueue(o.Messages, o.Bytes)
+		q, err := NewQueue(opts.Messages, opts.Bytes)
 		return posixQueueAdapter{q}, err
 	case SystemVObject:
-		q, err := NewTypedQueue(o.Bytes)
+		q, err := NewTypedQueue(opts.Bytes)
 		return sysvQueueAdapter{q}, err
 	}
 	return nil, ErrInvalid

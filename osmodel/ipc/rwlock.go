@@ -23,9 +23,9 @@ type RWLock struct {
 type lockMode uint8
 
 const (
-	read lockMode = iota
-	write
-	upgrade // a reader asks to write without releasing the lock
+	modeRead lockMode = iota
+	modeWrite
+	modeUpgrade // a reader asks to write without releasing the lock
 )
 
 // NewRWLock makes a free lock.
@@ -39,21 +39,21 @@ func (l *RWLock) Holders() (readers []string, writer string) {
 func (l *RWLock) holds(who string) bool { return l.writer == who || slices.Contains(l.readers, who) }
 
 // Read takes the lock to read, or waits.
-func (l *RWLock) Read(who string) (blocked bool, err error) { return l.acquire(who, read) }
+func (l *RWLock) Read(who string) (blocked bool, err error) { return l.acquire(who, modeRead) }
 
 // Write takes the lock to write, or waits.
-func (l *RWLock) Write(who string) (blocked bool, err error) { return l.acquire(who, write) }
+func (l *RWLock) Write(who string) (blocked bool, err error) { return l.acquire(who, modeWrite) }
 
 // Upgrade turns a reader into a writer without releasing the lock. Two upgrades wait for each other for ever.
-func (l *RWLock) Upgrade(who string) (blocked bool, err error) { return l.acquire(who, upgrade) }
+func (l *RWLock) Upgrade(who string) (blocked bool, err error) { return l.acquire(who, modeUpgrade) }
 
 func (l *RWLock) acquire(who string, want lockMode) (blocked bool, err error) {
 	switch {
 	case l.waiting.has(who):
 		return false, ErrWaiting
-	case want == upgrade && !slices.Contains(l.readers, who):
+	case want == modeUpgrade && !slices.Contains(l.readers, who):
 		return false, ErrNotOwner
-	case want != upgrade && l.holds(who):
+	case want != modeUpgrade && l.holds(who):
 		return false, ErrDeadlock
 	}
 	l.waiting = append(l.waiting, waiter[lockMode]{who, want})
@@ -85,12 +85,12 @@ func (l *RWLock) grantWaiting() (wakes []Wake) {
 		w := l.waiting[i]
 		l.waiting = slices.Delete(l.waiting, i, i+1)
 		switch w.want {
-		case read:
+		case modeRead:
 			l.readers = append(l.readers, w.who)
-		case upgrade:
+		case modeUpgrade:
 			l.readers = nil
 			l.writer = w.who
-		case write:
+		case modeWrite:
 			l.writer = w.who
 		}
 		wakes = append(wakes, Wake{Who: w.who})
@@ -100,9 +100,9 @@ func (l *RWLock) grantWaiting() (wakes []Wake) {
 // canGrant reports whether w can have the lock now.
 func (l *RWLock) canGrant(w waiter[lockMode]) bool {
 	switch w.want {
-	case read:
+	case modeRead:
 		return l.writer == ""
-	case upgrade:
+	case modeUpgrade:
 		return len(l.readers) == 1
 	}
 	return l.writer == "" && len(l.readers) == 0
@@ -112,7 +112,7 @@ func (l *RWLock) canGrant(w waiter[lockMode]) bool {
 // others.
 func (l *RWLock) nextGrantable() int {
 	if i := slices.IndexFunc(l.waiting, func(w waiter[lockMode]) bool {
-		return w.want == upgrade && l.canGrant(w)
+		return w.want == modeUpgrade && l.canGrant(w)
 	}); i >= 0 {
 		return i
 	}
@@ -123,13 +123,13 @@ func (l *RWLock) nextGrantable() int {
 	var order []int
 	switch l.prefer {
 	case Fair:
-		order = []int{slices.IndexFunc(l.waiting, func(w waiter[lockMode]) bool { return w.want != upgrade })}
+		order = []int{slices.IndexFunc(l.waiting, func(w waiter[lockMode]) bool { return w.want != modeUpgrade })}
 	case ReadersFirst:
-		order = []int{first(read), first(write)}
+		order = []int{first(modeRead), first(modeWrite)}
 	case WritersFirst:
-		order = []int{first(write)}
+		order = []int{first(modeWrite)}
 		if order[0] < 0 {
-			order[0] = first(read)
+			order[0] = first(modeRead)
 		}
 	}
 

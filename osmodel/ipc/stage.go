@@ -28,10 +28,10 @@ type Actor struct {
 
 // Stage lets actors play one line at a time, in turns or in a random order, until all are done or none can go on.
 type Stage struct {
-	actors []*runningActor
-	Log    []string // the remarks of Say
-	Moves  []Move   // every played line
-	doing  string   // describes the current line
+	actors        []*runningActor
+	Log           []string // the remarks of Say
+	Moves         []Move   // every played line
+	currentAction string   // describes the current line
 }
 
 // Move is a played line.
@@ -44,8 +44,8 @@ type Move struct {
 
 type runningActor struct {
 	Actor
-	at      int
-	blocked bool
+	nextLine int
+	blocked  bool
 }
 
 // Outcome is the end of a play.
@@ -66,7 +66,7 @@ func NewStage(actors ...Actor) *Stage {
 // Say adds a remark.
 func (s *Stage) Say(format string, args ...any) {
 	s.Log = append(s.Log, fmt.Sprintf(format, args...))
-	s.doing = s.Log[len(s.Log)-1]
+	s.currentAction = s.Log[len(s.Log)-1]
 }
 
 // Play plays to the end. If random is nil, the actors that can go on take turns; otherwise random picks one for each
@@ -95,7 +95,7 @@ func (s *Stage) Play(random *rand.Rand, limit int) (o Outcome) {
 
 	stuck := false
 	for _, p := range s.actors {
-		if p.blocked && p.at < len(p.Script) {
+		if p.blocked && p.nextLine < len(p.Script) {
 			o.Blocked = append(o.Blocked, p.Name)
 			stuck = stuck || !p.Endless
 		}
@@ -108,7 +108,7 @@ func (s *Stage) Play(random *rand.Rand, limit int) (o Outcome) {
 
 func (s *Stage) canRun(k int) bool {
 	p := s.actors[k]
-	return !p.blocked && p.at < len(p.Script)
+	return !p.blocked && p.nextLine < len(p.Script)
 }
 
 func (s *Stage) readyActors() (ks []int) {
@@ -121,15 +121,16 @@ func (s *Stage) readyActors() (ks []int) {
 }
 
 func (s *Stage) playLine(p *runningActor) {
-	s.doing = ""
-	next, wakes := p.Script[p.at](p.Name)
-	s.Moves = append(s.Moves, Move{p.Name, strings.TrimPrefix(s.doing, p.Name+" "), next != Goes, wokenNames(wakes)})
+	s.currentAction = ""
+	next, wakes := p.Script[p.nextLine](p.Name)
+	s.Moves = append(s.Moves, Move{p.Name, strings.TrimPrefix(s.currentAction, p.Name+" "), next != Goes,
+		wokenNames(wakes)})
 
 	if next != Again {
-		p.at++
+		p.nextLine++
 	}
 	if p.Endless {
-		p.at %= len(p.Script)
+		p.nextLine %= len(p.Script)
 	}
 	p.blocked = next != Goes
 
@@ -153,11 +154,11 @@ func repeat(n int, lines ...Line) (script []Line) {
 // waitLine returns a line that waits for a semaphore. The name of the semaphore appears in the moves.
 func (s *Stage) waitLine(sem *Semaphore, name string) Line {
 	return func(who string) (Next, []Wake) {
-		s.doing = "wants " + name
+		s.currentAction = "wants " + name
 		if blocked, _ := sem.Wait(who); blocked {
 			return Blocks, nil
 		}
-		s.doing = "takes " + name
+		s.currentAction = "takes " + name
 		return Goes, nil
 	}
 }
@@ -165,7 +166,7 @@ func (s *Stage) waitLine(sem *Semaphore, name string) Line {
 // postLine returns a line that posts to a semaphore.
 func (s *Stage) postLine(sem *Semaphore, name string) Line {
 	return func(string) (Next, []Wake) {
-		s.doing = "gives " + name
+		s.currentAction = "gives " + name
 		wakes, _ := sem.Post()
 		return Goes, wakes
 	}

@@ -21,7 +21,7 @@ const (
 	truncateColumn
 )
 
-var form = trace.Form{
+var callForm = trace.Form{
 	Columns: []trace.Column{
 		whoColumn: {Names: []string{"process", "who", "from"},
 			Also: []string{"pid", "thread", "id", "process id", "process name", "caller", "actor", "task", "proc",
@@ -46,7 +46,7 @@ var form = trace.Form{
 
 // readLines returns the calls of a trace with their verbs in lower case. It turns rows of a table into such lines.
 func readLines(r io.Reader, object string) ([]trace.Line, error) {
-	t, err := form.ReadTable(r)
+	t, err := callForm.ReadTable(r)
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +86,7 @@ func rowArguments(header, l trace.Line, object string) ([]string, error) {
 
 	case "send", "wait", "signal", "broadcast":
 		if header.Word(textColumn) == "" {
-			column := form.Columns[textColumn]
+			column := callForm.Columns[textColumn]
 			if verb != "send" {
 				column = trace.Column{Names: []string{"condition"}}
 			}
@@ -101,7 +101,7 @@ func rowArguments(header, l trace.Line, object string) ([]string, error) {
 			words[1] = cmp.Or(l.Word(priorityColumn), number)
 		case SystemVObject:
 			if header.Word(typeColumn)+header.Word(numberColumn) == "" {
-				return nil, header.Missing(form.Columns[typeColumn])
+				return nil, header.Missing(callForm.Columns[typeColumn])
 			}
 			words[1] = cmp.Or(l.Word(typeColumn), number)
 		}

@@ -4,9 +4,9 @@ import "slices"
 
 // Topic is a broadcast: each current subscriber gets a copy of each message. Later subscribers do not get it.
 type Topic struct {
-	limit  int
-	boxes  map[string][]Message
-	losses map[string]int
+	limit     int
+	mailboxes map[string][]Message
+	losses    map[string]int
 }
 
 // NewTopic makes a topic. Each subscriber has room for limit messages; 0 means the default of a queue.
@@ -19,30 +19,30 @@ func NewTopic(limit int) *Topic {
 
 // Subscribe adds a subscriber without messages.
 func (t *Topic) Subscribe(who string) error {
-	if _, there := t.boxes[who]; there {
+	if _, exists := t.mailboxes[who]; exists {
 		return ErrExist
 	}
-	t.boxes[who] = nil
+	t.mailboxes[who] = nil
 	return nil
 }
 
 // Unsubscribe removes a subscriber and its messages.
 func (t *Topic) Unsubscribe(who string) {
-	delete(t.boxes, who)
+	delete(t.mailboxes, who)
 	delete(t.losses, who)
 }
 
 // Publish gives each subscriber a copy, and returns the number of copies. A subscriber without room loses the message,
 // which is counted.
 func (t *Topic) Publish(m Message) (copies int) {
-	for who, box := range t.boxes {
+	for who, box := range t.mailboxes {
 		if len(box) == t.limit {
 			t.losses[who]++
 			continue
 		}
 		c := m
 		c.Body = slices.Clone(m.Body)
-		t.boxes[who] = append(box, c)
+		t.mailboxes[who] = append(box, c)
 		copies++
 	}
 	return copies
@@ -51,14 +51,14 @@ func (t *Topic) Publish(m Message) (copies int) {
 // Receive takes the oldest message of who, and returns how many were lost since the last one. The error is ErrAgain if
 // there is none, and ErrNoEntry if who is not a subscriber.
 func (t *Topic) Receive(who string) (m Message, lost int, err error) {
-	box, there := t.boxes[who]
+	box, exists := t.mailboxes[who]
 	switch {
-	case !there:
+	case !exists:
 		return Message{}, 0, ErrNoEntry
 	case len(box) == 0:
 		return Message{}, 0, ErrAgain
 	}
-	t.boxes[who] = box[1:]
+	t.mailboxes[who] = box[1:]
 	lost = t.losses[who]
 	delete(t.losses, who)
 	return box[0], lost, nil

@@ -7,8 +7,8 @@ import (
 	"dfs/osmodel/trace"
 )
 
-// shapes are the lines of a trace, by object.
-var shapes = map[string]string{
+// lineSyntax are the lines of a trace, by object.
+var lineSyntax = map[string]string{
 	MonitorObject: "WHO enter, WHO leave, WHO wait CONDITION, WHO signal CONDITION or WHO broadcast CONDITION",
 	POSIXObject:   "WHO send TEXT [PRIORITY], WHO receive [BUFFER], WHO notify or WHO expire",
 	SystemVObject: "WHO send TEXT TYPE, WHO receive [TYPE [BUFFER [truncate]]] or WHO remove",
@@ -29,7 +29,7 @@ var shapes = map[string]string{
 // With try-send and try-receive a call fails instead of waiting. Mistakes in the trace are errors of type *trace.Error.
 // Calls that the object refuses are results instead.
 func ReadTrace(r io.Reader, object string) ([]Call, error) {
-	want := shapes[object]
+	want := lineSyntax[object]
 	if want == "" {
 		return nil, ErrInvalid
 	}
@@ -77,7 +77,7 @@ func ReadTrace(r io.Reader, object string) ([]Call, error) {
 func (c *Call) parseMonitorArgs(l trace.Line, rest []string) (err error) {
 	conditions := map[string]int{"enter": 0, "leave": 0, "wait": 1, "signal": 1, "broadcast": 1}
 	if n, known := conditions[c.Verb]; !known || n != len(rest) {
-		return l.Errorf("want %s", shapes[MonitorObject])
+		return l.Errorf("want %s", lineSyntax[MonitorObject])
 	}
 	if len(rest) == 1 {
 		c.Text, err = l.Name(rest[0], "CONDITION")
@@ -87,7 +87,7 @@ func (c *Call) parseMonitorArgs(l trace.Line, rest []string) (err error) {
 
 func (c *Call) parseSendArgs(l trace.Line, rest []string, object string) (err error) {
 	if len(rest) < 1 || len(rest) > 2 || (len(rest) == 1 && object == SystemVObject) {
-		return l.Errorf("want %s", shapes[object])
+		return l.Errorf("want %s", lineSyntax[object])
 	}
 	c.Text = rest[0]
 	if len(rest) == 2 {
@@ -120,7 +120,7 @@ func (c *Call) parseReceiveArgs(l trace.Line, rest []string, object string) (err
 		rest = nil
 	}
 	if len(rest) > 0 {
-		return l.Errorf("want %s", shapes[object])
+		return l.Errorf("want %s", lineSyntax[object])
 	}
 	return nil
 }

@@ -145,9 +145,9 @@ func Deletion(e Entry, revision uint64) Event {
 }
 
 // Holds reports whether the condition holds for e, or for a missing key.
-func (c Condition) Holds(e Entry, there bool) bool {
-	if c.Field == Value && (c.Absent || !there) {
-		return (c.Absent && !there) == (c.Is == Equal)
+func (c Condition) Holds(e Entry, exists bool) bool {
+	if c.Field == Value && (c.Absent || !exists) {
+		return (c.Absent && !exists) == (c.Is == Equal)
 	}
 
 	var sign int

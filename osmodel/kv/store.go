@@ -32,7 +32,7 @@ type Options struct {
 
 // Store is a Memory with a history. Not safe for concurrent use.
 type Store struct {
-	o         Options
+	opts      Options
 	entries   map[string]Entry
 	bytes     int
 	revision  uint64
@@ -41,13 +41,13 @@ type Store struct {
 }
 
 // NewStore makes an empty store.
-func NewStore(o Options) *Store {
-	o.Keys = cmp.Or(o.Keys, 10_000)
-	if o.Bytes == 0 {
-		o.Bytes = 16 << 20
+func NewStore(opts Options) *Store {
+	opts.Keys = cmp.Or(opts.Keys, 10_000)
+	if opts.Bytes == 0 {
+		opts.Bytes = 16 << 20
 	}
-	o.History = cmp.Or(o.History, 1_000)
-	return &Store{o: o, entries: map[string]Entry{}}
+	opts.History = cmp.Or(opts.History, 1_000)
+	return &Store{opts: opts, entries: map[string]Entry{}}
 }
 
 // Check returns the error of an invalid key or value.
@@ -88,7 +88,7 @@ func (s *Store) Commit(t Txn) (Outcome, error) {
 	before := maps.Clone(s.entries)
 	size := s.bytes
 	o := Run(s, t, s.revision+1)
-	if len(s.entries) > max(s.o.Keys, len(before)) || s.bytes > max(s.o.Bytes, size) {
+	if len(s.entries) > max(s.opts.Keys, len(before)) || s.bytes > max(s.opts.Bytes, size) {
 		s.entries = before
 		s.bytes = size
 		return Outcome{}, ErrFull
@@ -117,7 +117,7 @@ func (s *Store) recordRevision(events []Event) {
 	}
 	s.revision++
 	s.history = append(s.history, events...)
-	for len(s.history) > s.o.History { // a revision is removed as a whole
+	for len(s.history) > s.opts.History { // a revision is removed as a whole
 		s.compacted = s.history[0].Modified
 		n := slices.IndexFunc(s.history, func(e Event) bool { return e.Modified > s.compacted })
 		if n < 0 {

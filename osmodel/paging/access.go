@@ -39,17 +39,17 @@ func (r Result) Translate(addresses []Ref, pageBytes int64, levelBits []int, tlb
 
 // WatchTranslation is like Translate. It also calls see after each access.
 func (r Result) WatchTranslation(addresses []Ref, pageBytes int64, levelBits []int, tlbSize int,
-	see func(*Space)) ([]Translated, *Space, error) {
+	observe func(*Space)) ([]Translated, *Space, error) {
 	s, err := NewSpace(bits.Len64(uint64(pageBytes))-1, levelBits, tlbSize)
 	if err != nil {
 		return nil, nil, err
 	}
 
-	all := make([]Translated, len(r.Steps))
+	results := make([]Translated, len(r.Steps))
 	for i, step := range r.Steps {
 		logical := addresses[i].Page
 		first, err := s.Translate(logical)
-		w := first
+		walk := first
 		if errors.Is(err, ErrNotMapped) {
 			if step.Replaced {
 				s.Unmap(step.Evicted)
@@ -57,18 +57,18 @@ func (r Result) WatchTranslation(addresses []Ref, pageBytes int64, levelBits []i
 			if err := s.Map(step.Page, int64(step.Frame)); err != nil {
 				return nil, nil, err
 			}
-			w, err = s.Translate(logical)
-			w.Accesses += first.Accesses
+			walk, err = s.Translate(logical)
+			walk.Accesses += first.Accesses
 		}
 		if err != nil {
 			return nil, nil, fmt.Errorf("%w: %d", err, logical)
 		}
 
-		all[i] = Translated{Step: step, Logical: logical, Physical: w.Address, Offset: w.Offset,
-			Indices: s.indices(w.Page), TLBHit: w.TLBHit, Accesses: w.Accesses}
-		see(s)
+		results[i] = Translated{Step: step, Logical: logical, Physical: walk.Address, Offset: walk.Offset,
+			Indices: s.indices(walk.Page), TLBHit: walk.TLBHit, Accesses: walk.Accesses}
+		observe(s)
 	}
-	return all, s, nil
+	return results, s, nil
 }
 
 // MeanAccess returns the mean time of accesses. A fault takes the time fault; another access takes the time memory for

@@ -11,43 +11,43 @@ import (
 // WriteTable draws the frames after every reference, one column each. A star marks a fault. Rows have at most width
 // columns.
 func (r Result) WriteTable(w io.Writer, width int) error {
-	cell := 2
+	cellWidth := 2
 	for _, s := range r.Steps {
-		cell = max(cell, len(r.Labels.Text(s.Page))+1)
+		cellWidth = max(cellWidth, len(r.Labels.Text(s.Page))+1)
 	}
 
-	label := len(fmt.Sprintf("frame %d", r.Frames-1))
-	perRow := max(1, (width-label)/cell)
-	rows := min(r.Frames, shownMax)
+	labelWidth := len(fmt.Sprintf("frame %d", r.Frames-1))
+	perRow := max(1, (width-labelWidth)/cellWidth)
+	rows := min(r.Frames, framesShownMax)
 	pages := make([]int64, r.Frames)
-	ok := make([]bool, r.Frames)
+	inUse := make([]bool, r.Frames)
 	var b strings.Builder
 
 	for from := 0; from < len(r.Steps); from += perRow {
 		steps := r.Steps[from:min(from+perRow, len(r.Steps))]
 		lines := make([]strings.Builder, rows+2)
-		fmt.Fprintf(&lines[0], "%-*s", label, "page")
+		fmt.Fprintf(&lines[0], "%-*s", labelWidth, "page")
 		for f := range rows {
-			fmt.Fprintf(&lines[f+1], "%-*s", label, fmt.Sprintf("frame %d", f))
+			fmt.Fprintf(&lines[f+1], "%-*s", labelWidth, fmt.Sprintf("frame %d", f))
 		}
-		fmt.Fprintf(&lines[rows+1], "%-*s", label, "fault")
+		fmt.Fprintf(&lines[rows+1], "%-*s", labelWidth, "fault")
 
 		for _, s := range steps {
 			pages[s.Frame] = s.Page
-			ok[s.Frame] = true
-			fmt.Fprintf(&lines[0], "%*s", cell, r.Labels.Text(s.Page))
+			inUse[s.Frame] = true
+			fmt.Fprintf(&lines[0], "%*s", cellWidth, r.Labels.Text(s.Page))
 			for f := range rows {
-				if ok[f] {
-					fmt.Fprintf(&lines[f+1], "%*s", cell, r.Labels.Text(pages[f]))
+				if inUse[f] {
+					fmt.Fprintf(&lines[f+1], "%*s", cellWidth, r.Labels.Text(pages[f]))
 				} else {
-					fmt.Fprintf(&lines[f+1], "%*s", cell, "-")
+					fmt.Fprintf(&lines[f+1], "%*s", cellWidth, "-")
 				}
 			}
 			mark := ""
 			if s.Fault {
 				mark = "*"
 			}
-			fmt.Fprintf(&lines[rows+1], "%*s", cell, mark)
+			fmt.Fprintf(&lines[rows+1], "%*s", cellWidth, mark)
 		}
 
 		if from > 0 {
@@ -63,21 +63,21 @@ func (r Result) WriteTable(w io.Writer, width int) error {
 
 // Limits of tables and pictures: frames and references.
 const (
-	shownMax   = 64
-	columnsMax = 400
+	framesShownMax = 64
+	columnsMax     = 400
 )
 
 // SVG draws the same table. A page that came in by a fault is red.
 func (r Result) SVG(title string) *draw.Picture {
-	cell := 24.0
+	cellWidth := 24.0
 	for _, s := range r.Steps {
-		cell = max(cell, float64(8*len(r.Labels.Text(s.Page))+8))
+		cellWidth = max(cellWidth, float64(8*len(r.Labels.Text(s.Page))+8))
 	}
 
 	const left, top, height = 80, 60, 24
 	columns := min(len(r.Steps), columnsMax)
-	rows := min(r.Frames, shownMax)
-	p := &draw.Picture{Width: max(left+cell*float64(columns)+40, 460), Height: float64(top + height*rows + 50)}
+	rows := min(r.Frames, framesShownMax)
+	p := &draw.Picture{Width: max(left+cellWidth*float64(columns)+40, 460), Height: float64(top + height*rows + 50)}
 	p.Width = max(p.Width, 420)
 	p.Text(left, 28, "start", 15, draw.Ink, title)
 	for f := range rows {
@@ -85,21 +85,21 @@ func (r Result) SVG(title string) *draw.Picture {
 	}
 
 	pages := make([]int64, r.Frames)
-	ok := make([]bool, r.Frames)
+	inUse := make([]bool, r.Frames)
 	for i, s := range r.Steps[:columns] {
-		x := left + cell*float64(i)
+		x := left + cellWidth*float64(i)
 		page := r.Labels.Text(s.Page)
 		if s.Write {
 			page += "w"
 		}
-		p.Text(x+cell/2, top-8, "middle", 12, draw.Ink, page)
+		p.Text(x+cellWidth/2, top-8, "middle", 12, draw.Ink, page)
 
 		pages[s.Frame] = s.Page
-		ok[s.Frame] = true
+		inUse[s.Frame] = true
 		for f := range rows {
 			fill := draw.Empty
 			words := ""
-			if ok[f] {
+			if inUse[f] {
 				fill = "#ffffff"
 				words = r.Labels.Text(pages[f])
 			}
@@ -109,7 +109,7 @@ func (r Result) SVG(title string) *draw.Picture {
 					fill = draw.Alarm
 				}
 			}
-			p.Box(x, float64(top+height*f), cell, height, fill, words)
+			p.Box(x, float64(top+height*f), cellWidth, height, fill, words)
 		}
 	}
 

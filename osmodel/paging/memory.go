@@ -44,14 +44,14 @@ func (p *lruPolicy) describe(m *Memory) {
 
 func (p *clockPolicy) describe(m *Memory) {
 	m.Hand = p.hand
-	for f, used := range p.used {
+	for f, used := range p.referenced {
 		m.Frames[f].Referenced = used
 	}
 }
 
 func (p *secondChancePolicy) describe(m *Memory) {
 	m.Queue = slices.Clone(p.queue)
-	for f, used := range p.used {
+	for f, used := range p.referenced {
 		m.Frames[f].Referenced = used
 	}
 }

@@ -94,7 +94,7 @@ func (r Result) HitRatio() float64 {
 func Simulate(refs []Ref, frames int, n Name) (Result, error) { return Watch(refs, frames, n, nil) }
 
 // Watch is like Simulate. It also calls see after each reference, until see returns false.
-func Watch(refs []Ref, frames int, n Name, see func(Step, Memory) bool) (Result, error) {
+func Watch(refs []Ref, frames int, n Name, observe func(Step, Memory) bool) (Result, error) {
 	if frames < 1 || frames > MaxFrames {
 		return Result{}, fmt.Errorf("paging: %d frames, want 1 to %d", frames, MaxFrames)
 	}
@@ -108,12 +108,12 @@ func Watch(refs []Ref, frames int, n Name, see func(Step, Memory) bool) (Result,
 	}
 
 	r := Result{Policy: n, Frames: frames, Steps: make([]Step, len(refs))}
-	where := map[int64]int{}
+	frameOf := map[int64]int{}
 	var inFrame []int64
 	var dirty []bool
 	for i, ref := range refs {
 		s := Step{Ref: ref}
-		f, present := where[ref.Page]
+		f, present := frameOf[ref.Page]
 		switch {
 		case present:
 			r.Hits++
@@ -135,18 +135,18 @@ func Watch(refs []Ref, frames int, n Name, see func(Step, Memory) bool) (Result,
 			if dirty[f] {
 				r.WriteBacks++
 			}
-			delete(where, inFrame[f])
+			delete(frameOf, inFrame[f])
 			inFrame[f] = ref.Page
 			dirty[f] = false
 			p.onFill(i, f, ref.Page)
 		}
 
-		where[ref.Page] = f
+		frameOf[ref.Page] = f
 		dirty[f] = dirty[f] || ref.Write
 		s.Frame = f
 		r.Steps[i] = s
-		if see != nil && !see(s, snapshotMemory(p, inFrame, dirty)) {
-			see = nil
+		if observe != nil && !observe(s, snapshotMemory(p, inFrame, dirty)) {
+			observe = nil
 		}
 	}
 	return r, nil

@@ -41,40 +41,40 @@ func (p *fifoPolicy) chooseVictim(int) int {
 
 // lruPolicy replaces the least recently used page.
 type lruPolicy struct {
-	order *list.List // of frames, the least recently used first
-	at    []*list.Element
+	order    *list.List // of frames, the least recently used first
+	elements []*list.Element
 }
 
-func (p *lruPolicy) onHit(_, frame int) { p.order.MoveToBack(p.at[frame]) }
+func (p *lruPolicy) onHit(_, frame int) { p.order.MoveToBack(p.elements[frame]) }
 
 func (p *lruPolicy) onFill(_, frame int, _ int64) {
-	if frame == len(p.at) {
-		p.at = append(p.at, nil)
+	if frame == len(p.elements) {
+		p.elements = append(p.elements, nil)
 	}
-	p.at[frame] = p.order.PushBack(frame)
+	p.elements[frame] = p.order.PushBack(frame)
 }
 
 func (p *lruPolicy) chooseVictim(int) int { return p.order.Remove(p.order.Front()).(int) }
 
 // clockPolicy gives a second chance to pages that were used since the hand last passed.
 type clockPolicy struct {
-	used         []bool
+	referenced   []bool
 	hand, frames int
 }
 
-func (p *clockPolicy) onHit(_, frame int) { p.used[frame] = true }
+func (p *clockPolicy) onHit(_, frame int) { p.referenced[frame] = true }
 
 func (p *clockPolicy) onFill(_, frame int, _ int64) {
-	if frame == len(p.used) {
-		p.used = append(p.used, true)
+	if frame == len(p.referenced) {
+		p.referenced = append(p.referenced, true)
 	}
-	p.used[frame] = true
+	p.referenced[frame] = true
 	p.hand = (frame + 1) % p.frames
 }
 
 func (p *clockPolicy) chooseVictim(int) int {
-	for p.used[p.hand] {
-		p.used[p.hand] = false
+	for p.referenced[p.hand] {
+		p.referenced[p.hand] = false
 		p.hand = (p.hand + 1) % p.frames
 	}
 	return p.hand
@@ -83,17 +83,17 @@ func (p *clockPolicy) chooseVictim(int) int {
 // secondChancePolicy keeps the frames in a queue. The first one is the victim unless its bit is set. Then the bit is
 // cleared, and the frame moves to the end.
 type secondChancePolicy struct {
-	queue []int
-	used  []bool
+	queue      []int
+	referenced []bool
 }
 
-func (p *secondChancePolicy) onHit(_, frame int) { p.used[frame] = true }
+func (p *secondChancePolicy) onHit(_, frame int) { p.referenced[frame] = true }
 
 func (p *secondChancePolicy) onFill(_, frame int, _ int64) {
-	if frame == len(p.used) {
-		p.used = append(p.used, true)
+	if frame == len(p.referenced) {
+		p.referenced = append(p.referenced, true)
 	}
-	p.used[frame] = true
+	p.referenced[frame] = true
 	p.queue = append(p.queue, frame)
 }
 
@@ -101,10 +101,10 @@ func (p *secondChancePolicy) chooseVictim(int) int {
 	for {
 		f := p.queue[0]
 		p.queue = p.queue[1:]
-		if !p.used[f] {
+		if !p.referenced[f] {
 			return f
 		}
-		p.used[f] = false
+		p.referenced[f] = false
 		p.queue = append(p.queue, f)
 	}
 }
@@ -156,26 +156,26 @@ func (h *frameHeap) popFrame() int {
 
 // optPolicy replaces the page whose next use is furthest away.
 type optPolicy struct {
-	next  []int // for each reference the next one to the same page
-	ranks frameHeap
+	nextUse []int // for each reference the next one to the same page
+	ranks   frameHeap
 }
 
 func newOPT(refs []Ref) *optPolicy {
-	p := &optPolicy{next: make([]int, len(refs))}
+	p := &optPolicy{nextUse: make([]int, len(refs))}
 	seen := map[int64]int{}
 	for i := len(refs) - 1; i >= 0; i-- {
 		if at, ok := seen[refs[i].Page]; ok {
-			p.next[i] = at
+			p.nextUse[i] = at
 		} else {
-			p.next[i] = math.MaxInt
+			p.nextUse[i] = math.MaxInt
 		}
 		seen[refs[i].Page] = i
 	}
 	return p
 }
 
-func (p *optPolicy) onHit(i, frame int)           { p.ranks.set(frame, -p.next[i], frame) }
-func (p *optPolicy) onFill(i, frame int, _ int64) { p.ranks.set(frame, -p.next[i], frame) }
+func (p *optPolicy) onHit(i, frame int)           { p.ranks.set(frame, -p.nextUse[i], frame) }
+func (p *optPolicy) onFill(i, frame int, _ int64) { p.ranks.set(frame, -p.nextUse[i], frame) }
 func (p *optPolicy) chooseVictim(int) int         { return p.ranks.popFrame() }
 
 // lfuPolicy replaces the page with the fewest uses since it came in.

@@ -10,8 +10,8 @@ import (
 	"dfs/osmodel/trace"
 )
 
-// form is the table that references are saved as. Either of its last two columns may mark the writes.
-var form = trace.Form{Columns: []trace.Column{
+// referenceForm is the table that references are saved as. Either of its last two columns may mark the writes.
+var referenceForm = trace.Form{Columns: []trace.Column{
 	{Names: []string{"page", "pages", "page number", "reference", "references", "reference string", "address",
 		"addresses"},
 		Also: []string{"vpn", "ref", "refs", "page id", "page reference", "page references", "page reference string",
@@ -110,7 +110,7 @@ var (
 	unseparated = regexp.MustCompile(`^(0\d+|\d{5,}|[A-Z]{5,})$`)
 	padded      = regexp.MustCompile(`^0\d{3,}$`)
 
-	sentence = trace.List{
+	referenceList = trace.List{
 		Label: regexp.MustCompile(`(?i)^\D*(string|sequence|stream|references|requests|pages|addresses)( is| are)?$`),
 		Item:  regexp.MustCompile(`^(\d+[wW]?|[A-Za-z]\d{0,9}w?)$`),
 	}
@@ -125,14 +125,14 @@ func readLines(r io.Reader) (_ []trace.Line, notes []string, _ error) {
 		return nil, nil, err
 	}
 
-	t, err := form.ReadTable(strings.NewReader(text))
+	t, err := referenceForm.ReadTable(strings.NewReader(text))
 	if err == nil && t.Header.Words != nil {
 		for i, l := range t.Lines {
 			t.Lines[i].Words = []string{referenceWord(l)}
 		}
-	} else if lines := sentence.Read(text); lines != nil {
-		_, wrong := parseRefs(t.Lines, parsePageNumber)
-		titled := len(t.Lines) > 0 && wrong == nil && len(lines[0].Words) == 1 // such as "p" above numbers
+	} else if lines := referenceList.Read(text); lines != nil {
+		_, parseErr := parseRefs(t.Lines, parsePageNumber)
+		titled := len(t.Lines) > 0 && parseErr == nil && len(lines[0].Words) == 1 // such as "p" above numbers
 		if !titled && (err == nil || t.Header.Number >= lines[0].Number) {
 			return lines, tableNotes(t), nil
 		}

@@ -18,12 +18,12 @@ type Space struct {
 	root       *pageTable
 	tlb        []tlbEntry // the least recently used first
 	tlbSize    int
-	tables     int
+	tableCount int
 }
 
 type pageTable struct {
-	below  map[int64]*pageTable // of inner levels
-	frames map[int64]int64      // of the last level
+	children map[int64]*pageTable // of inner levels
+	frames   map[int64]int64      // of the last level
 }
 
 type tlbEntry struct{ page, frame int64 }
@@ -53,8 +53,8 @@ func NewSpace(offsetBits int, levelBits []int, tlbSize int) (*Space, error) {
 			levelBits, tlbSize)
 	}
 	return &Space{offsetBits: offsetBits, levelBits: append([]int(nil), levelBits...), root: &pageTable{},
-		tlbSize: tlbSize,
-		tables:  1}, nil
+		tlbSize:    tlbSize,
+		tableCount: 1}, nil
 }
 
 func (s *Space) pageBits() (bits int) {
@@ -66,12 +66,12 @@ func (s *Space) pageBits() (bits int) {
 
 // indices returns the index of a page in the table of each level.
 func (s *Space) indices(page int64) []int64 {
-	at := make([]int64, len(s.levelBits))
+	indices := make([]int64, len(s.levelBits))
 	for i := len(s.levelBits) - 1; i >= 0; i-- {
-		at[i] = page & (1<<s.levelBits[i] - 1)
+		indices[i] = page & (1<<s.levelBits[i] - 1)
 		page >>= s.levelBits[i]
 	}
-	return at
+	return indices
 }
 
 // Map maps page to frame. It makes the missing tables.
@@ -82,22 +82,22 @@ func (s *Space) Map(page, frame int64) error {
 
 	s.evictFromTLB(page)
 	t := s.root
-	at := s.indices(page)
-	for _, i := range at[:len(at)-1] {
-		if t.below == nil {
-			t.below = map[int64]*pageTable{}
+	indices := s.indices(page)
+	for _, i := range indices[:len(indices)-1] {
+		if t.children == nil {
+			t.children = map[int64]*pageTable{}
 		}
-		if t.below[i] == nil {
-			t.below[i] = &pageTable{}
-			s.tables++
+		if t.children[i] == nil {
+			t.children[i] = &pageTable{}
+			s.tableCount++
 		}
-		t = t.below[i]
+		t = t.children[i]
 	}
 
 	if t.frames == nil {
 		t.frames = map[int64]int64{}
 	}
-	t.frames[at[len(at)-1]] = frame
+	t.frames[indices[len(indices)-1]] = frame
 	return nil
 }
 
@@ -108,17 +108,17 @@ const MaxAddress = 1<<62 - 1
 func (s *Space) Unmap(page int64) {
 	s.evictFromTLB(page)
 	t := s.root
-	at := s.indices(page)
-	for _, i := range at[:len(at)-1] {
-		if t = t.below[i]; t == nil {
+	indices := s.indices(page)
+	for _, i := range indices[:len(indices)-1] {
+		if t = t.children[i]; t == nil {
 			return
 		}
 	}
-	delete(t.frames, at[len(at)-1])
+	delete(t.frames, indices[len(indices)-1])
 }
 
 // Tables returns the number of page tables, with the root. Levels save tables in a sparse space.
-func (s *Space) Tables() int { return s.tables }
+func (s *Space) Tables() int { return s.tableCount }
 
 func (s *Space) evictFromTLB(page int64) {
 	for i, e := range s.tlb {
@@ -151,7 +151,7 @@ func (s *Space) Translate(logical int64) (Walk, error) {
 	t := s.root
 	for _, i := range w.Indices[:len(w.Indices)-1] {
 		w.Accesses++
-		if t = t.below[i]; t == nil {
+		if t = t.children[i]; t == nil {
 			return w, ErrNotMapped
 		}
 	}

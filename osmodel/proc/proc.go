@@ -43,8 +43,8 @@ func (s State) String() string {
 	return fmt.Sprintf("state %d", uint8(s))
 }
 
-// moves has the changes of state that Move allows. Exit, signals and Terminate make the others.
-var moves = map[State][]State{
+// allowedMoves has the changes of state that Move allows. Exit, signals and Terminate make the others.
+var allowedMoves = map[State][]State{
 	New:     {Ready},
 	Ready:   {Running},
 	Running: {Ready, Waiting},
@@ -108,7 +108,7 @@ type Options struct {
 
 // Table is the process table of a cluster.
 type Table struct {
-	o     Options
+	opts  Options
 	next  PID
 	procs map[PID]*Process
 	inits map[string]PID // by node
@@ -117,19 +117,19 @@ type Table struct {
 }
 
 // NewTable makes an empty table.
-func NewTable(o Options) *Table {
-	if o.Max <= 0 {
-		o.Max = 100_000
+func NewTable(opts Options) *Table {
+	if opts.Max <= 0 {
+		opts.Max = 100_000
 	}
-	if o.Keep <= 0 {
-		o.Keep = 1000
+	if opts.Keep <= 0 {
+		opts.Keep = 1000
 	}
-	return &Table{o: o, next: 1, procs: map[PID]*Process{}, inits: map[string]PID{}}
+	return &Table{opts: opts, next: 1, procs: map[PID]*Process{}, inits: map[string]PID{}}
 }
 
 // AddNode makes the init process of a node, which is RUNNING at once.
 func (t *Table) AddNode(node string) (PID, error) {
-	if _, there := t.inits[node]; there {
+	if _, exists := t.inits[node]; exists {
 		return 0, ErrNode
 	}
 	p, err := t.add(nil, node, "init")
@@ -145,7 +145,7 @@ func (t *Table) AddNode(node string) (PID, error) {
 func (t *Table) Init(node string) PID { return t.inits[node] }
 
 func (t *Table) add(parent *Process, node, name string) (*Process, error) {
-	if t.live >= t.o.Max {
+	if t.live >= t.opts.Max {
 		return nil, ErrFull
 	}
 	p := &Process{PID: t.next, Group: t.next, Node: node, Name: name, State: New}
@@ -168,7 +168,7 @@ func (t *Table) Fork(parent PID, node, name string) (PID, error) {
 		return 0, err
 	}
 	node = cmp.Or(node, p.Node)
-	if _, there := t.inits[node]; !there {
+	if _, exists := t.inits[node]; !exists {
 		return 0, ErrNode
 	}
 
@@ -214,7 +214,7 @@ func (t *Table) Move(pid PID, to State) error {
 	switch {
 	case err != nil:
 		return err
-	case !slices.Contains(moves[p.State], to):
+	case !slices.Contains(allowedMoves[p.State], to):
 		return ErrMove
 	case to == Running && p.Stopped:
 		return ErrStopped
@@ -259,7 +259,7 @@ func (t *Table) reap(parent, p *Process) {
 	p.State = Terminated
 	t.live--
 	t.dead = append(t.dead, p.PID)
-	if len(t.dead) > t.o.Keep {
+	if len(t.dead) > t.opts.Keep {
 		delete(t.procs, t.dead[0])
 		t.dead = t.dead[1:]
 	}
@@ -311,24 +311,24 @@ func (t *Table) Terminate(pid PID) ([]PID, error) {
 	}
 
 	var ended []PID
-	var down func(p *Process)
-	down = func(p *Process) {
+	var endSubtree func(p *Process)
+	endSubtree = func(p *Process) {
 		for _, id := range slices.Clone(p.Children) {
-			down(t.procs[id])
+			endSubtree(t.procs[id])
 		}
 		if p.Alive() {
 			t.makeZombie(p, StatusKill)
 			ended = append(ended, p.PID)
 		}
 	}
-	down(p)
+	endSubtree(p)
 	return ended, nil
 }
 
 // RemoveNode ends all processes of a node that is gone, with its init. Their children on other nodes go to the init of
 // their node; their parents on other nodes learn of the end by Wait.
 func (t *Table) RemoveNode(node string) ([]PID, error) {
-	if _, there := t.inits[node]; !there {
+	if _, exists := t.inits[node]; !exists {
 		return nil, ErrNode
 	}
 

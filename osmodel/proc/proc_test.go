@@ -64,7 +64,7 @@ func TestStates(t *testing.T) {
 			w, init := world(t)
 			id := fork(t, w, init, "p")
 			w.procs[id].State = from
-			allowed := slices.Contains(moves[from], to)
+			allowed := slices.Contains(allowedMoves[from], to)
 			if err := w.Move(id, to); (err == nil) != allowed {
 				t.Errorf("%s -> %s: %v", from, to, err)
 			}

@@ -13,8 +13,8 @@ func (t *Table) Next() PID { return t.next }
 
 // Restore makes a table with these processes, as List returned them, and this Next. From then on, TERMINATED processes
 // with the lowest numbers are forgotten first.
-func Restore(o Options, next PID, processes []Process) (*Table, error) {
-	t := NewTable(o)
+func Restore(opts Options, next PID, processes []Process) (*Table, error) {
+	t := NewTable(opts)
 	t.next = next
 
 	for _, p := range processes {
@@ -31,7 +31,7 @@ func Restore(o Options, next PID, processes []Process) (*Table, error) {
 			t.dead = append(t.dead, p.PID)
 			continue
 		case p.Parent == 0:
-			if _, there := t.inits[p.Node]; there {
+			if _, exists := t.inits[p.Node]; exists {
 				return nil, ErrTable
 			}
 			t.inits[p.Node] = p.PID

@@ -16,7 +16,7 @@ func (ci columnIndex) fillCorner(cells []string, indent int, below []rawRow, sep
 
 	h := ci.locateColumns(cells)
 	name := ci.columns[k].Names[:1]
-	if h.at[k] != nil || h.columnCount() == 0 {
+	if h.cellIndices[k] != nil || h.columnCount() == 0 {
 		return cells, indent
 	}
 	if cells[0] == "" {

@@ -8,12 +8,12 @@ import (
 )
 
 var (
-	subject = Column{Names: []string{"process", "who", "from"},
+	subjectColumn = Column{Names: []string{"process", "who", "from"},
 		Also: []string{"pid", "id", "process id", "process name", "thread", "task", "job", "transaction", "proc",
 			"name"}}
 
 	factColumns = []Column{
-		subject,
+		subjectColumn,
 		{Names: []string{"relation", "verb", "state", "holds/wants", "holds or wants"},
 			Also: []string{"action", "op", "operation", "relationship", "status", "edge", "event", "type", "kind"}},
 		{Names: []string{"resource", "what", "to"},
@@ -22,9 +22,9 @@ var (
 			Also: []string{"count", "units", "quantity", "qty"}},
 	}
 
-	// byProcess is a table with one row for each process. A cell lists resources.
-	byProcess = Form{Columns: []Column{
-		subject,
+	// perProcessForm is a table with one row for each process. A cell lists resources.
+	perProcessForm = Form{Columns: []Column{
+		subjectColumn,
 		{Names: []string{"holds"}, Also: []string{"holding", "held", "owns", "holds resource", "resources held"}},
 		{Names: []string{"wants"}, Also: []string{"waits for", "waiting for", "requests", "requesting", "requested",
 			"wanted", "needs", "waits", "wants resource", "resources requested"}},
@@ -47,7 +47,7 @@ func Facts(r io.Reader, verbs ...string) ([]Line, error) {
 	t, err := f.ReadTable(strings.NewReader(text))
 	if t.Header.Word(1) == "" && slices.Contains(verbs, "holds") && slices.Contains(verbs, "wants") {
 		// The fact "process holds R" looks like such a header without its last column.
-		wide, err := byProcess.ReadTable(strings.NewReader(text))
+		wide, err := perProcessForm.ReadTable(strings.NewReader(text))
 		if h := wide.Header; h.Word(1) != "" && h.Word(2) != "" {
 			return factsFromRows(wide.Lines), err
 		}
@@ -71,7 +71,7 @@ func isBlankCell(cell string) bool {
 	return strings.Trim(cell, "-–—") == "" || strings.EqualFold(cell, "none")
 }
 
-// factsFromRows returns the facts in the rows of byProcess.
+// factsFromRows returns the facts in the rows of perProcessForm.
 func factsFromRows(rows []Line) (facts []Line) {
 	for _, l := range rows {
 		for i, verb := range []string{"holds", "wants"} {

@@ -99,7 +99,7 @@ func (f Form) ReadTable(r io.Reader) (t Table, err error) {
 
 func (f Form) headerLine(h headerLayout, r rawRow) Line {
 	l := Line{r.number, make([]string, len(f.Columns))}
-	for k, at := range h.at {
+	for k, at := range h.cellIndices {
 		if at != nil {
 			l.Words[k] = h.cells[at[0]]
 		}
@@ -134,10 +134,10 @@ func (f Form) readList(rows []rawRow, sep rune) ([]Line, error) {
 
 // rawRow is a line without its comment.
 type rawRow struct {
-	number int
-	text   string
-	indent int  // tabs before the text
-	last   bool // an empty line follows
+	number        int
+	text          string
+	indent        int  // tabs before the text
+	endsParagraph bool // an empty line follows
 }
 
 // splitRows returns the lines that are not empty. The separator is that of a first line like "sep=;", which
@@ -146,7 +146,7 @@ func splitRows(text string) (rows []rawRow, sep rune, err error) {
 	number := 0
 	for line := range strings.SplitSeq(text, "\n") {
 		number++
-		if len(rows) < headerWithin {
+		if len(rows) < headerSearchRows {
 			line = numberSign.ReplaceAllString(line, "$1$2")
 		}
 
@@ -165,7 +165,7 @@ func splitRows(text string) (rows []rawRow, sep rune, err error) {
 		case data == "" && commented, strings.HasPrefix(data, "```"), piped && strings.Trim(data, "-:; ") == "":
 		case strings.Trim(data, "\",; \t") == "":
 			if len(rows) > 0 {
-				rows[len(rows)-1].last = true
+				rows[len(rows)-1].endsParagraph = true
 			}
 		case len(rows) == 0 && len(data) == 5 && strings.EqualFold(data[:4], "sep="):
 			sep = rune(data[4])
@@ -194,7 +194,7 @@ func (f Form) countTitles(rows []rawRow, sep rune) int {
 			return 0
 		case f.Data != nil && len(words) > 0 && f.Data(words):
 			return 0
-		case f.Data != nil && r.last && i+1 < len(rows):
+		case f.Data != nil && r.endsParagraph && i+1 < len(rows):
 			return i + 1
 		}
 	}
@@ -230,7 +230,7 @@ func (f Form) readRows(above []rawRow, h headerLayout, below []rawRow) (lines []
 			return nil, err
 		}
 
-		for _, at := range h.at {
+		for _, at := range h.cellIndices {
 			var parts []string
 			for _, i := range at {
 				if cell := all.Word(i); len(at) > 1 { // the cell is one element of a vector
@@ -246,7 +246,7 @@ func (f Form) readRows(above []rawRow, h headerLayout, below []rawRow) (lines []
 		}
 
 		for k, c := range f.Columns {
-			if h.at[k] == nil {
+			if h.cellIndices[k] == nil {
 				l.Words[k] = c.Default
 			}
 		}

@@ -11,17 +11,17 @@ import (
 
 // Limits of the search for a header: the lines that are looked at, and the bytes of one.
 const (
-	headerWithin = 20
-	headerBytes  = 64 << 10
+	headerSearchRows = 20
+	headerBytesMax   = 64 << 10
 )
 
 // headerLayout describes the positions of a Form's columns in a table.
 type headerLayout struct {
-	sep    rune
-	cells  []string
-	at     [][]int // for each column the indices of its cells: none if it is missing, several only for a Vector
-	indent int     // tabs before the header that are white space
-	width  int     // cells in the widest of the next rows
+	sep         rune
+	cells       []string
+	cellIndices [][]int // for each column the indices of its cells: none if it is missing, several only for a Vector
+	indent      int     // tabs before the header that are white space
+	width       int     // cells in the widest of the next rows
 
 	named   int  // cells that name a column
 	ignored int  // cells with a usual name of another column
@@ -48,7 +48,7 @@ func (h headerLayout) fitsRows(below []rawRow) bool {
 
 // isInDefaultOrder reports whether all named columns stand where they stand without a header.
 func (h headerLayout) isInDefaultOrder() bool {
-	for k, at := range h.at {
+	for k, at := range h.cellIndices {
 		if len(at) > 0 && at[0] != k {
 			return false
 		}
@@ -75,7 +75,7 @@ func (f Form) findHeader(rows []rawRow, sep rune) (best headerLayout, index int)
 		return best, index
 	}
 	n := newColumnIndex(f.Columns)
-	for i, r := range rows[:min(len(rows), headerWithin)] {
+	for i, r := range rows[:min(len(rows), headerSearchRows)] {
 		h, ok := n.parseHeader(r, rows[i+1:], sep)
 		if ok && !f.isTitleOrData(h) && !f.isSeparateTitle(h, rows[i:], sep) &&
 			(index < 0 || h.confidence() > best.confidence()) {
@@ -89,7 +89,7 @@ func (f Form) findHeader(rows []rawRow, sep rune) (best headerLayout, index int)
 // parseHeader returns the best way to read top as a header of the rows below it.
 func (ci columnIndex) parseHeader(top rawRow, below []rawRow, sep rune) (best headerLayout, ok bool) {
 	text := top.text
-	if len(text) > headerBytes {
+	if len(text) > headerBytesMax {
 		return best, false
 	}
 	fit := func(h headerLayout) int { return -max(h.width-len(h.cells), len(h.cells)-h.width) }
@@ -105,14 +105,14 @@ func (ci columnIndex) parseHeader(top rawRow, below []rawRow, sep rune) (best he
 		if slices.ContainsFunc(cells, numeric.MatchString) {
 			continue
 		}
-		ways := [][]string{cells}
+		candidates := [][]string{cells}
 		if s == space {
-			ways = [][]string{joinNames(cells, func(name string) bool {
+			candidates = [][]string{joinNames(cells, func(name string) bool {
 				return ci.literalColumn(name) >= 0
 			}), joinNames(cells, ci.isKnown)}
 		}
 
-		for _, cells := range ways {
+		for _, cells := range candidates {
 			cells, indent := ci.fillCorner(cells, top.indent, below, s)
 			h := ci.locateColumns(cells)
 			if h.named+h.ignored == 0 {
@@ -120,7 +120,7 @@ func (ci columnIndex) parseHeader(top rawRow, below []rawRow, sep rune) (best he
 			}
 
 			h.sep = s
-			for _, r := range below[:min(len(below), headerWithin)] {
+			for _, r := range below[:min(len(below), headerSearchRows)] {
 				h.width = max(h.width, len(h.cellsOf(rawRow{text: r.text})))
 			}
 			if s == '\t' && slices.Contains(cells, "") && isAlignedByHand(h, below) {
@@ -151,7 +151,7 @@ func (ci columnIndex) parseHeader(top rawRow, below []rawRow, sep rune) (best he
 // isAlignedByHand reports whether the tabs of a header with empty cells are white space. In a saved sheet, the column
 // below an empty cell has values, such as the numbers of the rows, in rows as wide as the header.
 func isAlignedByHand(h headerLayout, below []rawRow) bool {
-	if slices.ContainsFunc(h.at, func(at []int) bool { return len(at) > 1 }) {
+	if slices.ContainsFunc(h.cellIndices, func(at []int) bool { return len(at) > 1 }) {
 		return false
 	}
 	return len(below) == 0 || h.width != len(h.cells) || slices.Contains(splitWords(below[0].text, '\t'), "")
@@ -159,7 +159,7 @@ func isAlignedByHand(h headerLayout, below []rawRow) bool {
 
 // columnCount returns how many columns the header has found.
 func (h headerLayout) columnCount() (n int) {
-	for _, at := range h.at {
+	for _, at := range h.cellIndices {
 		n += min(1, len(at))
 	}
 	return n
@@ -167,7 +167,7 @@ func (h headerLayout) columnCount() (n int) {
 
 // locateColumns finds the columns among the cells of a header.
 func (ci columnIndex) locateColumns(cells []string) headerLayout {
-	h := headerLayout{cells: cells, at: make([][]int, len(ci.columns)), missing: -1, literal: true}
+	h := headerLayout{cells: cells, cellIndices: make([][]int, len(ci.columns)), missing: -1, literal: true}
 	ranks := make([]int, len(ci.columns))
 	elements := make([]string, len(cells))
 	vector := -1 // the Vector column of the cell before
@@ -189,34 +189,34 @@ func (ci columnIndex) locateColumns(cells []string) headerLayout {
 		h.named++
 		switch k := m.column; {
 		case ci.columns[k].Vector:
-			h.at[k] = append(h.at[k], i)
+			h.cellIndices[k] = append(h.cellIndices[k], i)
 			elements[i] = m.element
 			vector = k
-		case h.at[k] == nil || m.rank < ranks[k]:
-			h.at[k] = []int{i}
+		case h.cellIndices[k] == nil || m.rank < ranks[k]:
+			h.cellIndices[k] = []int{i}
 			ranks[k] = m.rank
 		}
 	}
 
 	for k, c := range ci.columns {
-		sortVectorCells(h.at[k], elements)
-		if !c.Optional && (h.at[k] == nil || ranks[k] > 0) {
+		sortVectorCells(h.cellIndices[k], elements)
+		if !c.Optional && (h.cellIndices[k] == nil || ranks[k] > 0) {
 			h.literal = false
 		}
-		if !c.Optional && c.Default == "" && h.at[k] == nil && h.missing < 0 {
+		if !c.Optional && c.Default == "" && h.cellIndices[k] == nil && h.missing < 0 {
 			h.missing = k
 		}
 	}
 	return h
 }
 
-// counted matches elements with an order of their own: A, B, C or R1, R2.
-var counted = regexp.MustCompile(`^(\pL|(\pL+ )?\d+)$`)
+// orderedElement matches elements with an order of their own: A, B, C or R1, R2.
+var orderedElement = regexp.MustCompile(`^(\pL|(\pL+ )?\d+)$`)
 
 // sortVectorCells sorts the cells of a Vector, so that all vectors have their elements in one order: the counted one,
 // or else that of the first mention.
 func sortVectorCells(at []int, elements []string) {
-	own := !slices.ContainsFunc(at, func(i int) bool { return !counted.MatchString(elements[i]) })
+	own := !slices.ContainsFunc(at, func(i int) bool { return !orderedElement.MatchString(elements[i]) })
 	slices.SortStableFunc(at, func(i, j int) int {
 		a, b := elements[i], elements[j]
 		if own {
@@ -238,7 +238,7 @@ func (ci columnIndex) widenVectors(h headerLayout, sep rune) headerLayout {
 	}
 
 	more := h.width - len(h.cells)
-	if vectors == 0 || more <= 0 || more > headerBytes {
+	if vectors == 0 || more <= 0 || more > headerBytesMax {
 		return h
 	}
 
@@ -291,7 +291,8 @@ func (f Form) isTitleOrData(h headerLayout) bool {
 // isSeparateTitle reports whether the first of rows, with header h that does not fit, is a title: an empty line and a
 // plain line of data follow it.
 func (f Form) isSeparateTitle(h headerLayout, rows []rawRow, sep rune) bool {
-	if f.Data == nil || h.literal || !rows[0].last || len(rows) == 1 || (h.missing < 0 && len(h.cells) >= h.width) {
+	if f.Data == nil || h.literal || !rows[0].endsParagraph || len(rows) == 1 ||
+		(h.missing < 0 && len(h.cells) >= h.width) {
 		return false
 	}
 	words := splitWords(rows[1].text, sep)
@@ -318,7 +319,7 @@ func (f Form) guessColumnsByPlace(h headerLayout, line int, below []rawRow) (not
 
 	n := newColumnIndex(f.Columns)
 	for k, c := range f.Columns[:len(h.cells)] {
-		if h.at[k] != nil || !numeric.MatchString(c.Default) ||
+		if h.cellIndices[k] != nil || !numeric.MatchString(c.Default) ||
 			(n.isKnown(h.cells[k]) && nameKey(h.cells[k]) != "time") {
 			continue
 		}
@@ -329,7 +330,7 @@ func (f Form) guessColumnsByPlace(h headerLayout, line int, below []rawRow) (not
 			continue
 		}
 
-		h.at[k] = []int{k}
+		h.cellIndices[k] = []int{k}
 		notes = append(notes, fmt.Sprintf("line %d: column %q is read as %s because of its place; to ignore it, add a "+
 			"column %[3]s", line, h.cells[k], c.Names[0]))
 	}

@@ -8,11 +8,13 @@ import (
 )
 
 var (
-	// fillers do not change the meaning of a name: "Time of arrival in ms" is "arrival".
-	fillers = strings.Fields("time of in the no nr num number value ms msec s sec seconds ticks units cycles kb mb gb")
+	// fillerWords do not change the meaning of a name: "Time of arrival in ms" is "arrival".
+	fillerWords = strings.Fields(
+		"time of in the no nr num number value ms msec s sec seconds ticks units cycles kb mb gb")
 
-	// others are usual columns that a simulator ignores unless its Form names them.
-	others = strings.Fields(`class color colour comment comments completion core cores cost count ct date deadline
+	// ignoredColumns are usual columns that a simulator ignores unless its Form names them.
+	ignoredColumns = strings.Fields(
+		`class color colour comment comments completion core cores cost count ct date deadline
 		description end exit fault finish frame frames group hit index io mem memory note notes owner period quantum
 		queue remaining remark remarks response result room row rt score size state status step tat time turnaround type
 		user waiting weight wt year`)
@@ -21,15 +23,15 @@ var (
 	titleWords = strings.Fields(`and assignment data example exercise for graph homework list order problem replacement
 		scheduling sequence table times trace with`)
 
-	brackets = regexp.MustCompile(`\(.*?\)|\[.*?\]`)
-	wordOf   = regexp.MustCompile(`\p{Lu}+\p{Ll}*|[\p{Ll}\p{Lo}\p{M}]+|\d+`)
-	numeric  = regexp.MustCompile(`^[+-]?\d[\d.,eE+ ]*$`)
+	brackets    = regexp.MustCompile(`\(.*?\)|\[.*?\]`)
+	wordPattern = regexp.MustCompile(`\p{Lu}+\p{Ll}*|[\p{Ll}\p{Lo}\p{M}]+|\d+`)
+	numeric     = regexp.MustCompile(`^[+-]?\d[\d.,eE+ ]*$`)
 )
 
 // nameWords returns the words of a name in lower case, without a unit in brackets. A capital letter begins a word, as
 // in "ArrivalTime".
 func nameWords(name string) []string {
-	words := wordOf.FindAllString(brackets.ReplaceAllString(name, " "), -1)
+	words := wordPattern.FindAllString(brackets.ReplaceAllString(name, " "), -1)
 	for i, w := range words {
 		words[i] = strings.ToLower(w)
 	}
@@ -40,7 +42,7 @@ func nameWords(name string) []string {
 func nameKey(name string) string {
 	words := nameWords(name)
 	whole := strings.Join(words, "")
-	k := strings.Join(slices.DeleteFunc(words, func(w string) bool { return slices.Contains(fillers, w) }), "")
+	k := strings.Join(slices.DeleteFunc(words, func(w string) bool { return slices.Contains(fillerWords, w) }), "")
 	if k == "" || k == "time" {
 		return whole
 	}
@@ -109,7 +111,7 @@ func (ci columnIndex) find(name string) (columnMatch, bool) {
 // isKnown reports whether name is that of a column, or a usual one of those that are ignored.
 func (ci columnIndex) isKnown(name string) bool {
 	_, ok := ci.byKey[nameKey(name)]
-	return ok || slices.Contains(others, nameKey(name))
+	return ok || slices.Contains(ignoredColumns, nameKey(name))
 }
 
 // joinNames joins neighbouring words that form one name, such as "arrival time". A unit in brackets belongs to the name

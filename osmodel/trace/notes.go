@@ -41,7 +41,7 @@ func hasCellSeparators(r rawRow) bool {
 func (f Form) ignoredColumnNotes(h headerLayout, line int) (notes []string) {
 	var missing []string
 	for k, c := range f.Columns {
-		if h.at[k] == nil {
+		if h.cellIndices[k] == nil {
 			missing = append(missing, c.Names[0])
 		}
 	}
@@ -51,7 +51,7 @@ func (f Form) ignoredColumnNotes(h headerLayout, line int) (notes []string) {
 
 	n := newColumnIndex(f.Columns)
 	for i, cell := range h.cells {
-		used := slices.ContainsFunc(h.at, func(at []int) bool { return slices.Contains(at, i) })
+		used := slices.ContainsFunc(h.cellIndices, func(at []int) bool { return slices.Contains(at, i) })
 		nameless := cell == "" || strings.HasPrefix(cell, "Unnamed: ") // as pandas saves it
 		if used || nameless || n.isKnown(cell) || len(notes) == ignoredNotesMax {
 			continue

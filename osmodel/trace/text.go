@@ -49,10 +49,10 @@ func utf16Order(data []byte) binary.ByteOrder {
 		}
 	}
 
-	switch most := len(head) / 4; {
-	case zeros[1] > most && zeros[0] == 0:
+	switch threshold := len(head) / 4; {
+	case zeros[1] > threshold && zeros[0] == 0:
 		return binary.LittleEndian
-	case zeros[0] > most && zeros[1] == 0:
+	case zeros[0] > threshold && zeros[1] == 0:
 		return binary.BigEndian
 	}
 	return nil

@@ -50,14 +50,14 @@ func (l Line) Errorf(format string, args ...any) error {
 }
 
 var (
-	whole     = regexp.MustCompile(`^([+-]?\d+)[.,]0{1,2}$`)       // 3.0 and 3,0
-	thousands = regexp.MustCompile(`^[+-]?\d{1,3}([.,'’]\d{3})+$`) // 1.000: 1 here, 1000 there
-	exponent  = regexp.MustCompile(`^[+-]?\d+([.,]\d+)?[eE][+-]?\d+$`)
+	wholeDecimal = regexp.MustCompile(`^([+-]?\d+)[.,]0{1,2}$`)       // 3.0 and 3,0
+	thousands    = regexp.MustCompile(`^[+-]?\d{1,3}([.,'’]\d{3})+$`) // 1.000: 1 here, 1000 there
+	exponent     = regexp.MustCompile(`^[+-]?\d+([.,]\d+)?[eE][+-]?\d+$`)
 )
 
 // Decimal reports whether a word is a whole number with a decimal comma, such as "3,0".
 func Decimal(word string) bool {
-	return strings.Contains(word, ",") && whole.MatchString(ungroupDigits(word))
+	return strings.Contains(word, ",") && wholeDecimal.MatchString(ungroupDigits(word))
 }
 
 // Number64 reads a whole number from low to MaxNumber. It accepts the forms of spreadsheets, such as 3.0, 3,0,
@@ -86,7 +86,7 @@ func (l Line) Number64(word, what string, low int64) (int64, error) {
 
 // parseSpreadsheetInt reads a whole number that was written as a decimal fraction or with an exponent.
 func parseSpreadsheetInt(word string) (int64, error) {
-	if m := whole.FindStringSubmatch(word); m != nil {
+	if m := wholeDecimal.FindStringSubmatch(word); m != nil {
 		return strconv.ParseInt(m[1], 10, 64)
 	}
 	if exponent.MatchString(word) {

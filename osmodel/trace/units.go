@@ -14,17 +14,17 @@ var (
 	unitCell = regexp.MustCompile(`^[(\[]?(?:in )?([shd%]|(?i:[mnuµ]s|m?secs?|(?:milli)?seconds|min|minutes|hours|` +
 		`days|ticks|cycles|(?:time )?units|bytes|[kmgtp]i?b|pages))[)\]]?$`)
 
-	// spaced matches a number with spaces between its thousands, such as "1 200".
-	spaced = regexp.MustCompile(`^[+-]?[1-9]\d{0,2}(\p{Zs}\d{3})+([.,]0{1,2})?$`)
+	// spacedThousands matches a number with spaces between its thousands, such as "1 200".
+	spacedThousands = regexp.MustCompile(`^[+-]?[1-9]\d{0,2}(\p{Zs}\d{3})+([.,]0{1,2})?$`)
 
-	// sized matches a size of memory with its unit, in lower case.
-	sized = regexp.MustCompile(`^(\d+(?:\.\d{1,2})?)\p{Zs}*(?:([kmgt])(?:i?b)?|b|bytes)$`)
+	// sizeWithUnit matches a size of memory with its unit, in lower case.
+	sizeWithUnit = regexp.MustCompile(`^(\d+(?:\.\d{1,2})?)\p{Zs}*(?:([kmgt])(?:i?b)?|b|bytes)$`)
 )
 
 // PlainSize returns a size of memory such as 212K or "1.5 MB" as a number, and any other word unchanged. As in
 // textbooks, K, KB and KiB all stand for 1024.
 func PlainSize(word string) string {
-	m := sized.FindStringSubmatch(strings.ToLower(word))
+	m := sizeWithUnit.FindStringSubmatch(strings.ToLower(word))
 	if m == nil {
 		return word
 	}
@@ -38,7 +38,7 @@ func PlainSize(word string) string {
 
 // ungroupDigits removes the spaces between the thousands of a number. Other words stay as they are.
 func ungroupDigits(word string) string {
-	if strings.ContainsFunc(word, unicode.IsSpace) && spaced.MatchString(word) {
+	if strings.ContainsFunc(word, unicode.IsSpace) && spacedThousands.MatchString(word) {
 		return strings.Join(strings.Fields(word), "")
 	}
 	return word

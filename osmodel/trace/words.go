@@ -27,15 +27,15 @@ func splitWords(line string, sep rune) []string {
 		sep = ','
 	}
 	words := bySpace
-	all := !slices.ContainsFunc(bySpace, func(w string) bool { return !isQuoted(w) })
+	unquoteAll := !slices.ContainsFunc(bySpace, func(w string) bool { return !isQuoted(w) })
 	if sep != 0 && sep != space {
 		words = cutOutsideQuotes(line, sep)
-		all = true
+		unquoteAll = true
 	}
 
 	for i, w := range words {
 		w = strings.TrimSpace(w)
-		if isQuoted(w) && (all || strings.ContainsFunc(w, unicode.IsSpace)) {
+		if isQuoted(w) && (unquoteAll || strings.ContainsFunc(w, unicode.IsSpace)) {
 			w = strings.TrimSpace(strings.ReplaceAll(w[1:len(w)-1], `""`, `"`))
 		}
 		words[i] = w
@@ -53,23 +53,23 @@ func splitWords(line string, sep rune) []string {
 // cutOutsideQuotes divides a line at each sep, or at white space of any length, but not within double quotes.
 func cutOutsideQuotes(line string, sep rune) []string {
 	quoted := false
-	at := func(r rune) bool {
+	isSeparator := func(r rune) bool {
 		if r == '"' {
 			quoted = !quoted
 		}
 		return !quoted && (r == sep || (sep == space && unicode.IsSpace(r)))
 	}
 	if strings.Count(line, `"`)%2 != 0 { // a quote without an end is an ordinary character
-		at = func(r rune) bool { return r == sep || (sep == space && unicode.IsSpace(r)) }
+		isSeparator = func(r rune) bool { return r == sep || (sep == space && unicode.IsSpace(r)) }
 	}
 
 	if sep == space {
-		return strings.FieldsFunc(line, at)
+		return strings.FieldsFunc(line, isSeparator)
 	}
 	var words []string
 	begin := 0
 	for i, r := range line {
-		if at(r) {
+		if isSeparator(r) {
 			words = append(words, line[begin:i])
 			begin = i + len(string(r))
 		}

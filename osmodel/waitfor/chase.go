@@ -65,12 +65,12 @@ func (s *Sites) Deliver() (p Probe, ok bool) {
 
 	p = s.queue[0]
 	s.queue = s.queue[1:]
-	told := s.dependent[p.Initiator]
-	if _, before := told[p.To]; before || len(s.waits[p.To]) == 0 {
+	probes := s.dependent[p.Initiator]
+	if _, before := probes[p.To]; before || len(s.waits[p.To]) == 0 {
 		return p, true
 	}
 
-	told[p.To] = p
+	probes[p.To] = p
 	if p.To == p.Initiator {
 		s.declared = append(s.declared, p.Initiator)
 		return p, true
@@ -93,10 +93,10 @@ func (s *Sites) Declared() []string { return slices.Clone(s.declared) }
 // Confirm checks that every wait on the way of the returned probe is still the same. It returns the cycle if all are;
 // otherwise the deadlock was a phantom.
 func (s *Sites) Confirm(initiator string) (cycle []string, real bool) {
-	told := s.dependent[initiator]
+	probes := s.dependent[initiator]
 	at := initiator
 	for {
-		p, ok := told[at]
+		p, ok := probes[at]
 		if !ok || !slices.Contains(s.waits[p.From], waitEdge{p.To, p.epoch}) {
 			return nil, false
 		}

@@ -24,8 +24,10 @@ func (g *Graph) Prevent(rule func(requester, holder Stamp) Verdict) Prevention {
 }
 
 // WatchPrevention is like Prevent. It also calls see with each meeting and the graph after it, until see returns false.
-func (g *Graph) WatchPrevention(rule func(requester, holder Stamp) Verdict, see func(Meeting, *Graph) bool) Prevention {
-	m := &preventionRun{rule: rule, see: see, processes: g.processes, age: map[string]Stamp{},
+func (g *Graph) WatchPrevention(
+	rule func(requester, holder Stamp) Verdict, observe func(Meeting, *Graph) bool,
+) Prevention {
+	m := &preventionRun{rule: rule, observe: observe, processes: g.processes, age: map[string]Stamp{},
 		holder: map[string]string{}}
 	for i, p := range g.processes {
 		m.age[p] = Stamp{Time: uint64(i), Node: p}
@@ -58,14 +60,14 @@ type preventionRun struct {
 	held   []string          // resources in the order in which they were first held
 	waits  []Edge            // From and Over, in the order in which the waits began
 
-	see       func(Meeting, *Graph) bool
+	observe   func(Meeting, *Graph) bool
 	processes []string
-	again     []Edge // waits for a released resource that have yet to meet its new holder
+	toRetry   []Edge // waits for a released resource that have yet to meet its new holder
 }
 
 // notifyObserver calls see with the last meeting. A process that was rolled back holds and wants nothing.
 func (pr *preventionRun) notifyObserver() {
-	if pr.see == nil {
+	if pr.observe == nil {
 		return
 	}
 
@@ -78,14 +80,14 @@ func (pr *preventionRun) notifyObserver() {
 			_ = g.Holds(h, r) // each resource is listed once
 		}
 	}
-	for _, w := range slices.Concat(pr.waits, pr.again) {
+	for _, w := range slices.Concat(pr.waits, pr.toRetry) {
 		if !slices.Contains(pr.RolledBack, w.From) {
 			g.Wants(w.From, w.Over)
 		}
 	}
 
-	if !pr.see(pr.Meetings[len(pr.Meetings)-1], g) {
-		pr.see = nil
+	if !pr.observe(pr.Meetings[len(pr.Meetings)-1], g) {
+		pr.observe = nil
 	}
 }
 
@@ -136,17 +138,17 @@ func (pr *preventionRun) rollback(process string) {
 
 // handOver gives a free resource to the first process that waits for it. The others meet the new holder.
 func (pr *preventionRun) handOver(resource string) {
-	var line []Edge
+	var waiters []Edge
 	pr.waits = slices.DeleteFunc(pr.waits, func(w Edge) bool {
 		if w.Over == resource {
-			line = append(line, w)
+			waiters = append(waiters, w)
 		}
 		return w.Over == resource
 	})
 
-	pr.again = append(pr.again, line...)
-	for _, w := range line {
-		pr.again = slices.DeleteFunc(pr.again, func(o Edge) bool { return o == w })
+	pr.toRetry = append(pr.toRetry, waiters...)
+	for _, w := range waiters {
+		pr.toRetry = slices.DeleteFunc(pr.toRetry, func(o Edge) bool { return o == w })
 		if !slices.Contains(pr.RolledBack, w.From) {
 			pr.decideRequest(w.From, resource)
 		}

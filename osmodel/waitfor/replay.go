@@ -69,7 +69,7 @@ func (g *Graph) WriteDOT(w io.Writer) error {
 	}
 
 	seen := map[string]bool{}
-	resource := func(r string) string {
+	resourceNode := func(r string) string {
 		if !seen[r] {
 			seen[r] = true
 			fmt.Fprintf(&b, "  %s [label=%s, shape=box];\n", quote("r:"+r), quote(r))
@@ -79,10 +79,10 @@ func (g *Graph) WriteDOT(w io.Writer) error {
 
 	for _, p := range g.processes {
 		for _, r := range g.holds[p] {
-			fmt.Fprintf(&b, "  %s -> %s;\n", resource(r), quote("p:"+p))
+			fmt.Fprintf(&b, "  %s -> %s;\n", resourceNode(r), quote("p:"+p))
 		}
 		for _, r := range g.wants[p] {
-			fmt.Fprintf(&b, "  %s -> %s [style=dashed];\n", quote("p:"+p), resource(r))
+			fmt.Fprintf(&b, "  %s -> %s [style=dashed];\n", quote("p:"+p), resourceNode(r))
 		}
 	}
 
@@ -95,28 +95,28 @@ func quote(s string) string {
 	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", " ").Replace(s) + `"`
 }
 
-// drawnMax is the number of processes in a picture.
-const drawnMax = 60
+// processesShownMax is the number of processes in a picture.
+const processesShownMax = 60
 
 // SVG draws the wait-for graph on a circle. Each arrow has the name of the resource.
 func (g *Graph) SVG(title string) *draw.Picture {
 	report := g.Analyse()
-	shown := g.processes[:min(len(g.processes), drawnMax)]
+	shown := g.processes[:min(len(g.processes), processesShownMax)]
 	radius := max(120, 52*float64(len(shown))/math.Pi)
 	const r, margin, top = 22, 110, 40
 	p := &draw.Picture{Width: max(2*radius+2*margin, 460), Height: 2*radius + margin + top}
 	p.Text(20, 28, "start", 15, draw.Ink, title)
 
 	cx, cy := p.Width/2, top+margin/2+5+radius
-	at := map[string][2]float64{}
+	position := map[string][2]float64{}
 	for i, id := range shown {
 		a := 2*math.Pi*float64(i)/float64(len(shown)) - math.Pi/2
-		at[id] = [2]float64{cx + radius*math.Cos(a), cy + radius*math.Sin(a)}
+		position[id] = [2]float64{cx + radius*math.Cos(a), cy + radius*math.Sin(a)}
 	}
 
 	for _, e := range g.Edges() {
-		a, okA := at[e.From]
-		b, okB := at[e.To]
+		a, okA := position[e.From]
+		b, okB := position[e.To]
 		if !okA || !okB {
 			continue
 		}
@@ -146,7 +146,7 @@ func (g *Graph) SVG(title string) *draw.Picture {
 		case slices.Contains(report.BlockedBehind, id):
 			fill = draw.Behind
 		}
-		p.Circle(at[id][0], at[id][1], r, fill, id)
+		p.Circle(position[id][0], position[id][1], r, fill, id)
 	}
 
 	words := fmt.Sprintf("%d deadlocked (red), %d blocked behind them (orange)", len(report.Deadlocked),

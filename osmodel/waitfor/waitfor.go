@@ -56,9 +56,9 @@ func AnalyseAny(processes []string, edges []Edge) (deadlocked []string) {
 	for i := range processes {
 		active[i] = len(g.out[i]) == 0
 	}
-	hope := g.reaching(active)
+	reachesActive := g.reaching(active)
 	for i, id := range processes {
-		if !hope[i] {
+		if !reachesActive[i] {
 			deadlocked = append(deadlocked, id)
 		}
 	}

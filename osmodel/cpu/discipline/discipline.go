@@ -83,20 +83,20 @@ type policyRule interface {
 // queueEntry is an Item with the state that the rules keep for it.
 type queueEntry struct {
 	Item
-	since    int64 // when it began to wait
-	raised   int   // priority: steps gained by aging; it keeps them while it runs
-	level    int   // mlfq
-	used     int64 // mlfq: ticks used of the allotment on this level
-	pass     int64 // stride: in units of 1/Quantum
-	vruntime int64 // cfs, eevdf: in units of 1/vUnit ticks
+	waitingSince  int64 // when it began to wait
+	agingSteps    int   // priority: steps gained by aging; it keeps them while it runs
+	level         int   // mlfq
+	allotmentUsed int64 // mlfq: ticks used of the allotment on this level
+	pass          int64 // stride: in units of 1/Quantum
+	vruntime      int64 // cfs, eevdf: in units of 1/vUnit ticks
 }
 
 // arrivedBefore is the order of equal items.
-func (e *queueEntry) arrivedBefore(o *queueEntry) bool {
-	if e.Arrival != o.Arrival {
-		return e.Arrival < o.Arrival
+func (e *queueEntry) arrivedBefore(other *queueEntry) bool {
+	if e.Arrival != other.Arrival {
+		return e.Arrival < other.Arrival
 	}
-	return e.Seq < o.Seq
+	return e.Seq < other.Seq
 }
 
 // Queue is a run queue. It is not safe for concurrent use.
@@ -108,25 +108,26 @@ type Queue struct {
 }
 
 // New makes an empty queue. It returns an error for invalid options.
-func New(o Options) (*Queue, error) {
-	r, err := newRule(&o)
+func New(opts Options) (*Queue, error) {
+	r, err := newRule(&opts)
 	if err != nil {
 		return nil, err
 	}
 	return &Queue{rule: r, running: map[string]*queueEntry{}, away: map[string]*queueEntry{}}, nil
 }
 
-func newRule(o *Options) (policyRule, error) {
-	if o.Quantum < 0 || o.Aging < 0 || o.Levels < 0 || o.Allotment < 0 || o.Boost < 0 || o.Latency < 0 ||
-		o.Granularity < 0 {
-		return nil, fmt.Errorf("discipline: a number below 0 in %+v", *o)
+func newRule(opts *Options) (policyRule, error) {
+	if opts.Quantum < 0 || opts.Aging < 0 || opts.Levels < 0 || opts.Allotment < 0 || opts.Boost < 0 ||
+		opts.Latency < 0 ||
+		opts.Granularity < 0 {
+		return nil, fmt.Errorf("discipline: a number below 0 in %+v", *opts)
 	}
-	if o.Levels > levelsMax {
-		return nil, fmt.Errorf("discipline: %d levels, at most %d", o.Levels, levelsMax)
+	if opts.Levels > levelsMax {
+		return nil, fmt.Errorf("discipline: %d levels, at most %d", opts.Levels, levelsMax)
 	}
 
-	quantum := max(o.Quantum, 1)
-	switch o.Name {
+	quantum := max(opts.Quantum, 1)
+	switch opts.Name {
 	case FCFS, "":
 		return fcfsRule{}, nil
 	case SJF:
@@ -134,21 +135,22 @@ func newRule(o *Options) (policyRule, error) {
 	case SRTF:
 		return shortestJobRule{preemptive: true}, nil
 	case Priority:
-		return priorityRule{lowerFirst: o.LowerFirst, preemptive: o.Preemptive, aging: o.Aging, quantum: o.Quantum}, nil
+		return priorityRule{lowerFirst: opts.LowerFirst, preemptive: opts.Preemptive, aging: opts.Aging,
+			quantum: opts.Quantum}, nil
 	case RR:
 		return roundRobinRule{quantum: quantum}, nil
 	case MLFQ:
-		return newMLFQRule(quantum, o.Levels, o.Allotment, o.Boost), nil
+		return newMLFQRule(quantum, opts.Levels, opts.Allotment, opts.Boost), nil
 	case Lottery:
-		return newLotteryRule(quantum, o.Seed), nil
+		return newLotteryRule(quantum, opts.Seed), nil
 	case Stride:
 		return &strideRule{quantum: quantum}, nil
 	case CFS:
-		return newCFSRule(o.Latency, o.Granularity, o.Quantum), nil
+		return newCFSRule(opts.Latency, opts.Granularity, opts.Quantum), nil
 	case EEVDF:
 		return eevdfRule{request: quantum}, nil
 	}
-	return nil, fmt.Errorf("discipline: %q is none of %v", o.Name, Names)
+	return nil, fmt.Errorf("discipline: %q is none of %v", opts.Name, Names)
 }
 
 // Validate returns an error if it does not fit the discipline: tickets below 0, a nice value outside [-20, 19].
@@ -180,8 +182,8 @@ func (q *Queue) Push(now int64, it Item) {
 		e = &queueEntry{Item: it}
 	}
 
-	e.since = now
-	e.raised = 0
+	e.waitingSince = now
+	e.agingSteps = 0
 	q.rule.join(e, q.activeEntries, again)
 	q.waiting = append(q.waiting, e)
 }
@@ -214,8 +216,8 @@ func (q *Queue) Return(now int64, id string) {
 	q.rule.advance(now, q.allEntries)
 	if e := q.running[id]; e != nil {
 		delete(q.running, id)
-		e.since = now
-		e.raised = 0
+		e.waitingSince = now
+		e.agingSteps = 0
 		q.waiting = append(q.waiting, e)
 	}
 }

@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-func queue(t *testing.T, o Options) *Queue {
+func queue(t *testing.T, opts Options) *Queue {
 	t.Helper()
-	q, err := New(o)
+	q, err := New(opts)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -118,9 +118,9 @@ func TestQueueKeepsItsItems(t *testing.T) {
 }
 
 func TestInvalidOptions(t *testing.T) {
-	for _, o := range []Options{{Name: "?"}, {Quantum: -1}, {Name: MLFQ, Levels: 1 << 20}} {
-		if _, err := New(o); err == nil {
-			t.Errorf("%+v: no error", o)
+	for _, opts := range []Options{{Name: "?"}, {Quantum: -1}, {Name: MLFQ, Levels: 1 << 20}} {
+		if _, err := New(opts); err == nil {
+			t.Errorf("%+v: no error", opts)
 		}
 	}
 }

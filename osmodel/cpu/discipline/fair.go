@@ -47,8 +47,8 @@ func virtualTime(e *queueEntry, ticks int64) int64 {
 // ends of slices.
 type cfsRule struct {
 	fcfsRule
-	latency, granularity, fixed int64
-	floor                       *int64 // the least virtual run time; it never falls
+	latency, granularity, fixedSlice int64
+	minVruntime                      *int64 // the least virtual run time; it never falls
 }
 
 func newCFSRule(latency, granularity, fixed int64) cfsRule {
@@ -56,7 +56,7 @@ func newCFSRule(latency, granularity, fixed int64) cfsRule {
 	if granularity == 0 {
 		granularity = min(6, latency)
 	}
-	return cfsRule{latency: latency, granularity: granularity, fixed: fixed, floor: new(int64)}
+	return cfsRule{latency: latency, granularity: granularity, fixedSlice: fixed, minVruntime: new(int64)}
 }
 
 func (r cfsRule) pick(_ int64, waiting []*queueEntry) int {
@@ -66,13 +66,13 @@ func (r cfsRule) pick(_ int64, waiting []*queueEntry) int {
 		}
 		return a.arrivedBefore(b)
 	})
-	*r.floor = max(*r.floor, waiting[i].vruntime)
+	*r.minVruntime = max(*r.minVruntime, waiting[i].vruntime)
 	return i
 }
 
 func (r cfsRule) slice(_ int64, e *queueEntry, waiting []*queueEntry) int64 {
-	if r.fixed > 0 {
-		return r.fixed
+	if r.fixedSlice > 0 {
+		return r.fixedSlice
 	}
 	total := Weight(e.Priority)
 	for _, o := range waiting {
@@ -83,7 +83,7 @@ func (r cfsRule) slice(_ int64, e *queueEntry, waiting []*queueEntry) int64 {
 }
 
 func (r cfsRule) join(e *queueEntry, _ func(func(*queueEntry) bool), _ bool) {
-	e.vruntime = max(e.vruntime, *r.floor)
+	e.vruntime = max(e.vruntime, *r.minVruntime)
 }
 
 func (r cfsRule) charge(e *queueEntry, ticks int64) { e.vruntime += virtualTime(e, ticks) }

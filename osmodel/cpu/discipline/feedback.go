@@ -23,7 +23,7 @@ func (r mlfqRule) pick(_ int64, waiting []*queueEntry) int {
 }
 
 func (r mlfqRule) slice(_ int64, e *queueEntry, _ []*queueEntry) int64 {
-	return min(r.quantum, r.allotment-e.used)
+	return min(r.quantum, r.allotment-e.allotmentUsed)
 }
 
 func (r mlfqRule) shouldPreempt(now int64, waiting []*queueEntry, running *queueEntry) bool {
@@ -31,10 +31,10 @@ func (r mlfqRule) shouldPreempt(now int64, waiting []*queueEntry, running *queue
 }
 
 func (r mlfqRule) charge(e *queueEntry, ticks int64) {
-	e.used += ticks
-	if e.used >= r.allotment {
+	e.allotmentUsed += ticks
+	if e.allotmentUsed >= r.allotment {
 		e.level = min(e.level+1, r.levels-1)
-		e.used = 0
+		e.allotmentUsed = 0
 	}
 }
 
@@ -52,6 +52,6 @@ func (r mlfqRule) advance(now int64, everyone func(func(*queueEntry) bool)) {
 	*r.boosts = now / r.boost
 	for e := range everyone {
 		e.level = 0
-		e.used = 0
+		e.allotmentUsed = 0
 	}
 }

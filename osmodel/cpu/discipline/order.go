@@ -64,7 +64,7 @@ func (r priorityRule) rank(now int64, e *queueEntry) int64 {
 		rank = -rank
 	}
 	if r.aging > 0 {
-		rank += (now - e.since) / r.aging
+		rank += (now - e.waitingSince) / r.aging
 	}
 	return rank
 }
@@ -81,7 +81,7 @@ func (r priorityRule) pick(now int64, waiting []*queueEntry) int {
 
 func (r priorityRule) slice(now int64, e *queueEntry, _ []*queueEntry) int64 {
 	if r.aging > 0 {
-		e.raised = int((now - e.since) / r.aging)
+		e.agingSteps = int((now - e.waitingSince) / r.aging)
 	}
 	return r.quantum
 }
@@ -90,11 +90,11 @@ func (r priorityRule) shouldPreempt(now int64, waiting []*queueEntry, running *q
 	if !r.preemptive {
 		return false
 	}
-	mine := int64(running.Priority)
+	runningRank := int64(running.Priority)
 	if r.lowerFirst {
-		mine = -mine
+		runningRank = -runningRank
 	}
-	return r.rank(now, waiting[r.pick(now, waiting)]) > mine+int64(running.raised)
+	return r.rank(now, waiting[r.pick(now, waiting)]) > runningRank+int64(running.agingSteps)
 }
 
 func (r priorityRule) nextChange(now int64, waiting []*queueEntry) int64 {
@@ -103,7 +103,7 @@ func (r priorityRule) nextChange(now int64, waiting []*queueEntry) int64 {
 	}
 	var next int64
 	for _, e := range waiting {
-		if at := e.since + ((now-e.since)/r.aging+1)*r.aging; next == 0 || at < next {
+		if at := e.waitingSince + ((now-e.waitingSince)/r.aging+1)*r.aging; next == 0 || at < next {
 			next = at
 		}
 	}

@@ -41,8 +41,8 @@ func (r lotteryRule) slice(int64, *queueEntry, []*queueEntry) int64 { return r.q
 // not catch up.
 type strideRule struct {
 	fcfsRule
-	quantum int64
-	global  int64
+	quantum    int64
+	globalPass int64
 }
 
 func stride(e *queueEntry) int64 { return strideOne / tickets(e) }
@@ -54,14 +54,14 @@ func (r *strideRule) pick(_ int64, waiting []*queueEntry) int {
 		}
 		return a.arrivedBefore(b)
 	})
-	r.global = max(r.global, waiting[i].pass)
+	r.globalPass = max(r.globalPass, waiting[i].pass)
 	return i
 }
 
 func (r *strideRule) slice(int64, *queueEntry, []*queueEntry) int64 { return r.quantum }
 
 func (r *strideRule) join(e *queueEntry, _ func(func(*queueEntry) bool), _ bool) {
-	e.pass = max(e.pass, r.global)
+	e.pass = max(e.pass, r.globalPass)
 }
 
 func (r *strideRule) charge(e *queueEntry, ticks int64) { e.pass += stride(e) * ticks }

@@ -22,9 +22,9 @@ func (q *Queue) standing(now int64, e *queueEntry) Standing {
 	case priorityRule:
 		var raised int64
 		if q.running[e.ID] != nil {
-			raised = int64(e.raised)
+			raised = int64(e.agingSteps)
 		} else if r.aging > 0 && q.away[e.ID] == nil {
-			raised = (now - e.since) / r.aging
+			raised = (now - e.waitingSince) / r.aging
 		}
 
 		if r.lowerFirst {
