@@ -32,17 +32,17 @@ func TestPlaneIsLinearizable(t *testing.T) {
 	}
 	rng := rand.New(rand.NewPCG(seed, 0))
 	for range rounds {
-		histories := make([][]porcupine.Operation, len(linear.Kinds))
+		histories := make([][]porcupine.Operation, len(linear.Workloads))
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
-		for i, kind := range linear.Kinds {
+		for i, kind := range linear.Workloads {
 			seed := rng.Uint64()
 			wg.Go(func() { histories[i] = kind.Run(ctx, t, peers, seed) })
 		}
 		harm(c, rng)
 		cancel()
 		wg.Wait()
-		for i, kind := range linear.Kinds {
+		for i, kind := range linear.Workloads {
 			kind.Check(t, histories[i])
 		}
 	}

@@ -35,12 +35,12 @@ const tasksPerSlot = 8
 // terminalsMax is the number of tasks with a terminal that one peer may run.
 const terminalsMax = 32
 
-// Candidates returns the peers that may run tasks, each with its capacity and its number of running tasks. r is the
+// Candidates returns the peers that may run tasks, each with its capacity and its number of running tasks. reply is the
 // daemon's answer to the question plane.AskWork, which lists the peers' gossiped reports and all running attempts.
-func Candidates(r plane.Reply) (peers []Candidate) {
+func Candidates(reply plane.Reply) (peers []Candidate) {
 	running := map[string]uint64{}
 	terminals := map[string]uint64{}
-	for _, a := range r.Attempts {
+	for _, a := range reply.Attempts {
 		if a.Terminal {
 			terminals[a.Peer]++
 		} else {
@@ -48,11 +48,12 @@ func Candidates(r plane.Reply) (peers []Candidate) {
 		}
 	}
 
-	for _, w := range r.Reports {
-		if r.Schedule.TimeSliced() {
-			w.Capacity = tasksPerSlot * w.Slots
+	for _, report := range reply.Reports {
+		if reply.Schedule.TimeSliced() {
+			report.Capacity = tasksPerSlot * report.Slots
 		}
-		peers = append(peers, Candidate{Report: w, Running: running[w.Peer], Terminals: terminals[w.Peer]})
+		peers = append(peers, Candidate{Report: report, Running: running[report.Peer],
+			Terminals: terminals[report.Peer]})
 	}
 	return peers
 }
@@ -78,7 +79,7 @@ func (c *Candidate) Refusals(t plane.Ready) iter.Seq[string] {
 			return
 		}
 
-		if why := c.Lacks(t); why != "" && !yield(why) {
+		if reason := c.Lacks(t); reason != "" && !yield(reason) {
 			return
 		}
 		if t.Memory > 0 && uint64(t.Memory) > c.Memory &&
@@ -117,13 +118,13 @@ type Assignment struct {
 
 // UnmetClaims returns the claims of t that exceed the free amount of their resource. A claim is an amount of a
 // cluster-wide resource that a task holds while it runs (dfsctl run --claim).
-func UnmetClaims(t plane.Ready, free map[string]int64) (short []plane.Amount) {
+func UnmetClaims(t plane.Ready, free map[string]int64) (unmet []plane.Amount) {
 	for _, c := range t.Claims {
 		if free[c.Resource] < c.N {
-			short = append(short, c)
+			unmet = append(unmet, c)
 		}
 	}
-	return short
+	return unmet
 }
 
 // Plan chooses a peer for each task, in the order of the list. It skips a task if no peer can run the task now, or if
@@ -144,12 +145,12 @@ func Plan(
 	for t := waiting.next(fits); t != nil; t = waiting.next(fits) {
 		// The task fits, so at least one peer accepts it.
 		best := -1
-		able := 0
+		eligible := 0
 		for i := range peers {
 			if peers[i].Refuses(*t) {
 				continue
 			}
-			able++
+			eligible++
 			if best < 0 || suitsBetter(&peers[i], &peers[best], t) {
 				best = i
 			}
@@ -160,7 +161,7 @@ func Plan(
 		}
 
 		p := &peers[best]
-		plan = append(plan, Assignment{t.ID, p.Peer, explainChoice(p, t, able)})
+		plan = append(plan, Assignment{t.ID, p.Peer, explainChoice(p, t, eligible)})
 		p.AddTask(*t)
 	}
 	return plan
@@ -175,16 +176,16 @@ const loadStep = 250
 // equal, a hash of the peer's name and the task's id decides. The hash spreads tasks over equal peers, and is the same
 // on every machine.
 func suitsBetter(a, b *Candidate, t *plane.Ready) bool {
-	la := a.loadWithTask()
-	lb := b.loadWithTask()
-	if la/loadStep == lb/loadStep {
-		if sa, sb := t.Share(a.Peer), t.Share(b.Peer); sa != sb {
-			return sa > sb
+	loadA := a.loadWithTask()
+	loadB := b.loadWithTask()
+	if loadA/loadStep == loadB/loadStep {
+		if shareA, shareB := t.Share(a.Peer), t.Share(b.Peer); shareA != shareB {
+			return shareA > shareB
 		}
 	}
 
-	if la != lb {
-		return la < lb
+	if loadA != loadB {
+		return loadA < loadB
 	}
 	return tieBreak(a.Peer, t.ID) < tieBreak(b.Peer, t.ID)
 }
@@ -206,11 +207,11 @@ func tieBreak(peer string, task uint64) uint64 {
 	return rand.NewPCG(task, h.Sum64()).Uint64()
 }
 
-func explainChoice(p *Candidate, t *plane.Ready, able int) string {
-	if able == 1 {
+func explainChoice(p *Candidate, t *plane.Ready, eligible int) string {
+	if eligible == 1 {
 		return "the only peer that can run it"
 	}
-	text := fmt.Sprintf("least loaded of %d: %d tasks and %.1f CPUs of other work on %d", able, p.Running,
+	text := fmt.Sprintf("least loaded of %d: %d tasks and %.1f CPUs of other work on %d", eligible, p.Running,
 		float64(p.OtherLoad)/1000, p.Slots)
 	if t.Input > 0 {
 		text += fmt.Sprintf("; it has %d%% of the input", t.Share(p.Peer))

@@ -23,20 +23,20 @@ type fairQueues struct {
 }
 
 func newFairQueues(tasks []plane.Ready, turns []plane.Task) *fairQueues {
-	all := &fairQueues{tasks: tasks, members: map[string]*ownerQueue{}}
+	qs := &fairQueues{tasks: tasks, members: map[string]*ownerQueue{}}
 	for i := range tasks {
-		q := &all.others
+		q := &qs.others
 		if member := tasks[i].Member(); member != "" {
-			if all.members[member] == nil {
-				all.members[member] = &ownerQueue{}
+			if qs.members[member] == nil {
+				qs.members[member] = &ownerQueue{}
 			}
-			q = all.members[member]
+			q = qs.members[member]
 		}
 		q.waiting = append(q.waiting, i)
 	}
 
 	for _, t := range turns {
-		switch q := all.members[plane.OwnerName(t.Owner)]; {
+		switch q := qs.members[plane.OwnerName(t.Owner)]; {
 		case q == nil:
 		case t.State == plane.TaskRunning:
 			q.running++
@@ -44,16 +44,16 @@ func newFairQueues(tasks []plane.Ready, turns []plane.Task) *fairQueues {
 			q.served = t.Token
 		}
 	}
-	return all
+	return qs
 }
 
 // next returns the next task that fits, and counts it as running. It returns nil if there is none. A task that does
 // not fit is dropped, because a plan only uses up room.
-func (all *fairQueues) next(fits func(plane.Ready) bool) *plane.Ready {
+func (qs *fairQueues) next(fits func(plane.Ready) bool) *plane.Ready {
 	var first *ownerQueue
-	earliest := len(all.tasks) // of any member
-	for _, q := range all.members {
-		if !all.skipToFitting(q, fits) {
+	earliest := len(qs.tasks) // of any member
+	for _, q := range qs.members {
+		if !qs.skipToFitting(q, fits) {
 			continue
 		}
 		earliest = min(earliest, q.waiting[0])
@@ -62,14 +62,14 @@ func (all *fairQueues) next(fits func(plane.Ready) bool) *plane.Ready {
 		}
 	}
 
-	if q := &all.others; all.skipToFitting(q, fits) && q.waiting[0] < earliest {
+	if q := &qs.others; qs.skipToFitting(q, fits) && q.waiting[0] < earliest {
 		first = q
 	}
 	if first == nil {
 		return nil
 	}
 
-	t := &all.tasks[first.waiting[0]]
+	t := &qs.tasks[first.waiting[0]]
 	first.waiting = first.waiting[1:]
 	if !t.Terminal {
 		first.running++
@@ -78,13 +78,13 @@ func (all *fairQueues) next(fits func(plane.Ready) bool) *plane.Ready {
 }
 
 // skipToFitting drops the tasks before the first one that fits, and reports whether there is one.
-func (all *fairQueues) skipToFitting(q *ownerQueue, fits func(plane.Ready) bool) bool {
-	at := slices.IndexFunc(q.waiting, func(i int) bool { return fits(all.tasks[i]) })
-	if at < 0 {
+func (qs *fairQueues) skipToFitting(q *ownerQueue, fits func(plane.Ready) bool) bool {
+	first := slices.IndexFunc(q.waiting, func(i int) bool { return fits(qs.tasks[i]) })
+	if first < 0 {
 		q.waiting = nil
 		return false
 	}
-	q.waiting = q.waiting[at:]
+	q.waiting = q.waiting[first:]
 	return true
 }
 

@@ -61,10 +61,10 @@ func (c *Client) Run(ctx context.Context, t Task) (r Result, err error) {
 // Start submits a program. Result and Cancel take its id.
 func (c *Client) Start(ctx context.Context, t Task) (id string, err error) {
 	f := t.fields()
-	r := Result{}
+	result := Result{}
 	f["wait"] = false
-	err = c.Ask(ctx, "CPU_TASK", f, &r)
-	return r.ID, err
+	err = c.Ask(ctx, "CPU_TASK", f, &result)
+	return result.ID, err
 }
 
 // Result returns the state of a task.

@@ -24,8 +24,8 @@ import (
 )
 
 const (
-	answerMax = 256 << 20 // bytes
-	firstMax  = 64 << 10  // bytes of a message before the cluster knows the token
+	answerBytesMax   = 256 << 20 // bytes
+	preLoginBytesMax = 64 << 10  // bytes of a message before the cluster knows the token
 )
 
 // Fields are those of a message, by their names in docs/json-protocol.md.
@@ -48,11 +48,11 @@ func (e *Error) Error() string {
 
 // Client is a connection to a cluster. Safe for concurrent use: calls follow one another.
 type Client struct {
-	conn  net.Conn
-	token string
-	turn  chan struct{} // has a value while a call uses conn
-	lost  error         // why conn cannot be used any more
-	known bool          // the cluster has accepted a message, and so the token
+	conn     net.Conn
+	token    string
+	turn     chan struct{} // has a value while a call uses conn
+	connErr  error         // why conn cannot be used any more
+	loggedIn bool          // the cluster has accepted a message, and so the token
 }
 
 // Token returns the token in the data directory of a peer of this machine.
@@ -94,7 +94,7 @@ func (c *Client) Ask(ctx context.Context, kind string, f Fields, answer any) err
 		return ctx.Err()
 	}
 
-	if len(text) > firstMax && !c.known {
+	if len(text) > preLoginBytesMax && !c.loggedIn {
 		login, err := c.encodeMessage("GET_MEM", Fields{"key": "login"}) // any small message shows the token
 		if err == nil {
 			_, err = c.roundTrip(ctx, login)
@@ -104,11 +104,11 @@ func (c *Client) Ask(ctx context.Context, kind string, f Fields, answer any) err
 		}
 	}
 
-	said, err := c.roundTrip(ctx, text)
+	reply, err := c.roundTrip(ctx, text)
 	if err != nil || answer == nil {
 		return err
 	}
-	return json.Unmarshal(said, answer)
+	return json.Unmarshal(reply, answer)
 }
 
 func (c *Client) encodeMessage(kind string, f Fields) ([]byte, error) {
@@ -123,31 +123,31 @@ func (c *Client) encodeMessage(kind string, f Fields) ([]byte, error) {
 
 // roundTrip sends a message and returns its answer. A refusal is an *Error. The caller has the turn.
 func (c *Client) roundTrip(ctx context.Context, text []byte) ([]byte, error) {
-	if c.lost != nil {
-		return nil, c.lost
+	if c.connErr != nil {
+		return nil, c.connErr
 	}
 
-	said, err := c.exchange(ctx, text)
+	reply, err := c.exchange(ctx, text)
 	if err != nil {
-		c.lost = fmt.Errorf("the connection has ended: %w", errors.Join(ctx.Err(), err))
+		c.connErr = fmt.Errorf("the connection has ended: %w", errors.Join(ctx.Err(), err))
 		c.conn.Close()
-		return nil, c.lost
+		return nil, c.connErr
 	}
 
-	var is struct{ Type string }
-	if err := json.Unmarshal(said, &is); err != nil {
+	var header struct{ Type string }
+	if err := json.Unmarshal(reply, &header); err != nil {
 		return nil, err
 	}
-	if is.Type == "ERROR" {
+	if header.Type == "ERROR" {
 		refusal := &Error{}
-		if err := json.Unmarshal(said, refusal); err != nil {
+		if err := json.Unmarshal(reply, refusal); err != nil {
 			return nil, err
 		}
 		return nil, refusal
 	}
 
-	c.known = true
-	return said, nil
+	c.loggedIn = true
+	return reply, nil
 }
 
 func (c *Client) exchange(ctx context.Context, text []byte) ([]byte, error) {
@@ -162,11 +162,11 @@ func (c *Client) exchange(ctx context.Context, text []byte) ([]byte, error) {
 		return nil, err
 	}
 	size := binary.BigEndian.Uint32(head[:])
-	if size > answerMax {
+	if size > answerBytesMax {
 		return nil, fmt.Errorf("an answer of %d bytes", size)
 	}
 
-	said := make([]byte, size)
-	_, err := io.ReadFull(c.conn, said)
-	return said, err
+	reply := make([]byte, size)
+	_, err := io.ReadFull(c.conn, reply)
+	return reply, err
 }

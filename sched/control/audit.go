@@ -22,10 +22,11 @@ type actRecorder interface {
 
 var _ actRecorder = (*admin.Client)(nil)
 
-const recordWithin = 2 * time.Second
+const recordTimeout = 2 * time.Second
 
-// record adds an act to the audit, also a refused one. The parameter "what" is the command, and "on" is its object.
-func (a *auditLog) record(ctx context.Context, what, on string, result error) {
+// record adds an act to the audit, also a refused one. The parameter "command" is the command, and "object" is its
+// object.
+func (a *auditLog) record(ctx context.Context, command, object string, result error) {
 	if a.acts == nil {
 		return
 	}
@@ -34,9 +35,10 @@ func (a *auditLog) record(ctx context.Context, what, on string, result error) {
 		who = admin.UserName(int(id.UID))
 	}
 
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordWithin)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
 	defer cancel()
-	if err := a.acts.Record(ctx, admin.Act{Who: who, What: what, On: on, Result: admin.ResultOf(result)}); err != nil {
-		a.logger.Warn("an act is missing in the audit", "what", what, "err", err)
+	if err := a.acts.Record(ctx, admin.Act{Who: who, What: command, On: object, Result: admin.ResultOf(result)}); err !=
+		nil {
+		a.logger.Warn("an act is missing in the audit", "what", command, "err", err)
 	}
 }

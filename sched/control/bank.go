@@ -75,43 +75,44 @@ func (b *bankHandler) registerRoutes(mux *http.ServeMux) {
 }
 
 // sortedAmounts returns the amounts of m, sorted by resource.
-func sortedAmounts(m map[string]int64) (as []plane.Amount) {
+func sortedAmounts(m map[string]int64) (list []plane.Amount) {
 	for _, name := range slices.Sorted(maps.Keys(m)) {
-		as = append(as, plane.Amount{Resource: name, N: m[name]})
+		list = append(list, plane.Amount{Resource: name, N: m[name]})
 	}
-	return as
+	return list
 }
 
 // setResource sets how many units there are.
-func (b *bankHandler) setResource(ctx context.Context, a BankAsk) (BankState, error) {
-	for _, x := range sortedAmounts(a.Amounts) {
+func (b *bankHandler) setResource(ctx context.Context, req BankAsk) (BankState, error) {
+	for _, x := range sortedAmounts(req.Amounts) {
 		if _, err := b.log.propose(ctx, &plane.SetResource{Name: x.Resource, Total: x.N}); err != nil {
 			return BankState{}, err
 		}
 	}
-	return b.state(ctx, a)
+	return b.state(ctx, req)
 }
 
-func (b *bankHandler) register(ctx context.Context, a BankAsk) (BankDone, error) {
-	op := &plane.Register{Name: a.Process, Claim: sortedAmounts(a.Amounts)}
-	if a.Hold != nil {
-		open, cancel := withTimeoutOrDefault(ctx, 0)
+func (b *bankHandler) register(ctx context.Context, req BankAsk) (BankDone, error) {
+	op := &plane.Register{Name: req.Process, Claim: sortedAmounts(req.Amounts)}
+	if req.Hold != nil {
+		openCtx, cancel := withTimeoutOrDefault(ctx, 0)
 		defer cancel()
 		var err error
-		op.Session, _, err = b.sessions.sessionFor(open, *a.Hold)
+		op.Session, _, err = b.sessions.sessionFor(openCtx, *req.Hold)
 		if err != nil {
 			return BankDone{}, err
 		}
 	}
 
 	_, err := b.log.propose(ctx, op)
-	return BankDone{Schema: Schema, Process: a.Process, Outcome: "done"}, err
+	return BankDone{Schema: Schema, Process: req.Process, Outcome: "done"}, err
 }
 
 // request asks for more units and waits until they are available.
-func (b *bankHandler) request(ctx context.Context, a BankAsk) (BankDone, error) {
-	doc := BankDone{Schema: Schema, Process: a.Process, Outcome: "granted"}
-	res, err := b.log.propose(ctx, &plane.RequestUnits{Name: a.Process, Want: sortedAmounts(a.Amounts), Try: a.Try})
+func (b *bankHandler) request(ctx context.Context, req BankAsk) (BankDone, error) {
+	doc := BankDone{Schema: Schema, Process: req.Process, Outcome: "granted"}
+	res, err := b.log.propose(ctx,
+		&plane.RequestUnits{Name: req.Process, Want: sortedAmounts(req.Amounts), Try: req.Try})
 	if err != nil {
 		return doc, err
 	}
@@ -119,18 +120,18 @@ func (b *bankHandler) request(ctx context.Context, a BankAsk) (BankDone, error) 
 	switch res.Outcome {
 	case plane.Denied:
 		err := fault.New("bank request", fault.Refused,
-			"granting it to %s would be unsafe: there may be no order in which all can finish", a.Process)
+			"granting it to %s would be unsafe: there may be no order in which all can finish", req.Process)
 		return doc, fault.Advise(err, "ask again when others have released something; dfsctl bank safe")
 	case plane.Waits:
-		bound, cancel := withClientTimeout(ctx, a.Timeout)
+		waitCtx, cancel := withClientTimeout(ctx, req.Timeout)
 		defer cancel()
-		err = b.awaitGrant(bound, a.Process)
+		err = b.awaitGrant(waitCtx, req.Process)
 	}
 
 	if err == nil || (!outcomeUnknown(err) && fault.KindOf(err) != fault.Canceled) {
 		return doc, err
 	}
-	return doc, b.cancelRequest(ctx, a.Process, err)
+	return doc, b.cancelRequest(ctx, req.Process, err)
 }
 
 // awaitGrant returns when the request of process no longer waits, that is when it was granted.
@@ -149,23 +150,24 @@ func (b *bankHandler) awaitGrant(ctx context.Context, process string) error {
 
 // cancelRequest cancels a request that failed with why. If no request waits any more it was granted, and cancelRequest
 // returns nil.
-func (b *bankHandler) cancelRequest(ctx context.Context, process string, why error) error {
-	bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), endWithin)
+func (b *bankHandler) cancelRequest(ctx context.Context, process string, cause error) error {
+	cancelCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
-	res, err := b.log.proposeUntilKnown(bound, &plane.CancelRequest{Name: process})
+	res, err := b.log.proposeUntilKnown(cancelCtx, &plane.CancelRequest{Name: process})
 	if err == nil && res.Outcome == plane.Empty && ctx.Err() == nil {
 		return nil
 	}
 
-	if fault.KindOf(why) == fault.Timeout {
+	if fault.KindOf(cause) == fault.Timeout {
 		return fault.Advise(fault.New("bank request", fault.Timeout, "%s still waited", process), "dfsctl bank state")
 	}
-	return why
+	return cause
 }
 
-func (b *bankHandler) release(ctx context.Context, a BankAsk) (BankDone, error) {
-	res, err := b.log.propose(ctx, &plane.ReleaseUnits{Name: a.Process, Give: sortedAmounts(a.Amounts), All: a.All})
-	return BankDone{Schema: Schema, Process: a.Process, Outcome: "done", Granted: res.Names}, err
+func (b *bankHandler) release(ctx context.Context, req BankAsk) (BankDone, error) {
+	res, err := b.log.propose(ctx,
+		&plane.ReleaseUnits{Name: req.Process, Give: sortedAmounts(req.Amounts), All: req.All})
+	return BankDone{Schema: Schema, Process: req.Process, Outcome: "done", Granted: res.Names}, err
 }
 
 func (b *bankHandler) state(ctx context.Context, _ BankAsk) (BankState, error) {
@@ -184,7 +186,7 @@ func (b *bankHandler) state(ctx context.Context, _ BankAsk) (BankState, error) {
 	}
 
 	available := model.Available()
-	named := func(v []int64) map[string]int64 {
+	byResource := func(v []int64) map[string]int64 {
 		m := map[string]int64{}
 		for i, n := range v {
 			m[r.Bank.Types[i]] = n
@@ -196,10 +198,10 @@ func (b *bankHandler) state(ctx context.Context, _ BankAsk) (BankState, error) {
 		doc.Resources = append(doc.Resources, Resource{name, r.Bank.Total[i], available[i]})
 	}
 	for _, p := range r.Bank.Processes {
-		doc.Processes = append(doc.Processes, Banker{p.Name, named(p.Claim), named(p.Allocated)})
+		doc.Processes = append(doc.Processes, Banker{p.Name, byResource(p.Claim), byResource(p.Allocated)})
 	}
 	for _, w := range r.Bank.Waiting {
-		doc.Waiting = append(doc.Waiting, BankWait{w.Name, named(w.Want)})
+		doc.Waiting = append(doc.Waiting, BankWait{w.Name, byResource(w.Want)})
 	}
 
 	if order, safe := model.Safe(); safe {

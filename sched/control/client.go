@@ -14,7 +14,7 @@ import (
 // SocketName is the sidecar's socket in the data directory.
 const SocketName = "plane.sock"
 
-const answerMax = 256 << 20
+const answerBytesMax = 256 << 20
 
 // Client asks the sidecar of a data directory. Safe for concurrent use.
 type Client struct {
@@ -23,26 +23,26 @@ type Client struct {
 
 // dial connects to the sidecar's socket, or to that for members if data belongs to another user. A member cannot tell
 // a restarting sidecar from one without a task group, so wasMember remembers an earlier success.
-func dial(ctx context.Context, data string, wasMember *atomic.Bool) (net.Conn, error) {
-	c, err := localrpc.Dial(ctx, data, SocketName)
+func dial(ctx context.Context, dataDir string, wasMember *atomic.Bool) (net.Conn, error) {
+	c, err := localrpc.Dial(ctx, dataDir, SocketName)
 	if !errors.Is(err, fault.Permission) {
 		return c, err
 	}
 
-	dir, name := filepath.Split(MemberSocket(data))
-	c, second := localrpc.Dial(ctx, dir, name)
-	if second != nil && !wasMember.Load() {
+	dir, name := filepath.Split(MemberSocket(dataDir))
+	c, memberErr := localrpc.Dial(ctx, dir, name)
+	if memberErr != nil && !wasMember.Load() {
 		return nil, err
 	}
 	wasMember.Store(true)
-	return c, second
+	return c, memberErr
 }
 
 // NewClient returns a client, which connects when it sends its first request.
 func NewClient(data string) *Client {
 	var wasMember atomic.Bool
 	return &Client{localrpc.NewClient(localrpc.Options{
-		Host: "plane", Server: "control plane", AnswerMax: answerMax,
+		Host: "plane", Server: "control plane", AnswerMax: answerBytesMax,
 		Dial: func(ctx context.Context) (net.Conn, error) { return dial(ctx, data, &wasMember) },
 		Explain: func(verb string, err error) error {
 			if !errors.Is(err, fault.NotExist) && !errors.Is(err, fault.Unreachable) {
@@ -56,6 +56,6 @@ func NewClient(data string) *Client {
 
 // Ask sends the request verb, such as "task/info", and decodes the answer into doc. An error has the fault.Kind that
 // the sidecar gave it. After fault.Timeout or fault.Unreachable, the request may or may not have been carried out.
-func (c *Client) Ask(ctx context.Context, verb string, ask, doc any) error {
-	return c.rpc.PostJSON(ctx, verb, ask, doc)
+func (c *Client) Ask(ctx context.Context, verb string, request, answer any) error {
+	return c.rpc.PostJSON(ctx, verb, request, answer)
 }

@@ -54,10 +54,10 @@ func (d *deadlockHandler) check(ctx context.Context, _ struct{}) (Deadlock, erro
 		return Deadlock{}, err
 	}
 	found := r.Graph().Check()
-	list := func(names []string) []string { return append([]string{}, names...) } // [] in JSON instead of null
+	nonNil := func(names []string) []string { return append([]string{}, names...) } // [] in JSON instead of null
 	return Deadlock{
-		Schema: Schema, Deadlocked: list(found.Deadlocked), BlockedBehind: list(found.BlockedBehind),
-		Cycles: append([][]string{}, found.Cycles...), Victims: list(found.Victims),
+		Schema: Schema, Deadlocked: nonNil(found.Deadlocked), BlockedBehind: nonNil(found.BlockedBehind),
+		Cycles: append([][]string{}, found.Cycles...), Victims: nonNil(found.Victims),
 	}, nil
 }
 

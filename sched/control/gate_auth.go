@@ -18,24 +18,25 @@ import (
 )
 
 const (
-	tlsHello    = 0x16             // the first byte of TLS; a message that began with it would be longer than frameMax
-	greetWithin = 5 * time.Second  // a TLS handshake
-	memberFor   = 10 * time.Second // how long the gate trusts its last check that a peer is an admin
+	// the first byte of TLS; a message that began with it would be longer than frameMax
+	tlsHello         = 0x16
+	handshakeTimeout = 5 * time.Second  // a TLS handshake
+	adminCheckTTL    = 10 * time.Second // how long the gate trusts its last check that a peer is an admin
 )
 
 // clientAuth says how the client of a connection has proved its identity.
 type clientAuth struct {
-	known  bool           // it has shown the token, or needs none
-	peer   cluster.PeerID // the peer whose certificate it has shown, or zero
-	member time.Time      // when peer was last known to be an admin
+	trusted   bool           // it has shown the token, or needs none
+	peer      cluster.PeerID // the peer whose certificate it has shown, or zero
+	checkedAt time.Time      // when peer was last known to be an admin
 }
 
 // handshake identifies a client, with or without TLS, and returns the connection to use. If it returns a connection and
 // an error, the error is the answer for the client.
 func (g *Gate) handshake(ctx context.Context, raw net.Conn) (net.Conn, *clientAuth, error) {
-	who := &clientAuth{known: g.token == ""}
+	auth := &clientAuth{trusted: g.token == ""}
 	in := bufio.NewReader(raw)
-	raw.SetReadDeadline(time.Now().Add(idleGate))
+	raw.SetReadDeadline(time.Now().Add(gateIdleTimeout))
 	first, err := in.Peek(1)
 	if err != nil {
 		return nil, nil, fault.WrapKind("plane", fault.Other, err)
@@ -43,11 +44,11 @@ func (g *Gate) handshake(ctx context.Context, raw net.Conn) (net.Conn, *clientAu
 
 	conn := net.Conn(peekedConn{raw, in})
 	if first[0] != tlsHello {
-		return conn, who, nil
+		return conn, auth, nil
 	}
 
 	// Each time anew, because certificates are renewed.
-	self, err := identity.Dir{Path: filepath.Join(g.data, "identity"), Lock: g.Lock}.Load(nil)
+	self, err := identity.Dir{Path: filepath.Join(g.dataDir, "identity"), Lock: g.Lock}.Load(nil)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -56,19 +57,19 @@ func (g *Gate) handshake(ctx context.Context, raw net.Conn) (net.Conn, *clientAu
 		ClientAuth: tls.RequestClientCert, SessionTicketsDisabled: true,
 	})
 
-	bound, cancel := context.WithTimeout(ctx, greetWithin)
+	handshakeCtx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	if err := secure.HandshakeContext(bound); err != nil {
+	if err := secure.HandshakeContext(handshakeCtx); err != nil {
 		return nil, nil, fault.WrapKind("plane", fault.Other, err)
 	}
 
-	if chain := secure.ConnectionState().PeerCertificates; len(chain) > 0 && !who.known {
-		who.peer, err = self.Verify(chain)
+	if chain := secure.ConnectionState().PeerCertificates; len(chain) > 0 && !auth.trusted {
+		auth.peer, err = self.Verify(chain)
 		if err == nil {
-			err = g.checkAdmin(ctx, who)
+			err = g.checkAdmin(ctx, auth)
 		}
 	}
-	return secure, who, err
+	return secure, auth, err
 }
 
 // peekedConn is a connection whose first bytes are in a buffer.
@@ -81,33 +82,33 @@ type peekedConn struct {
 func (p peekedConn) Read(b []byte) (int, error) { return p.in.Read(b) }
 
 // admit returns an error if the client has no right to ask.
-func (g *Gate) admit(ctx context.Context, who *clientAuth, m map[string]any) error {
+func (g *Gate) admit(ctx context.Context, auth *clientAuth, m map[string]any) error {
 	token, _ := m["token"].(string)
 	token = strings.TrimSpace(token) // a file that is read whole ends with a line break
-	who.known = who.known || subtle.ConstantTimeCompare([]byte(token), []byte(g.token)) == 1
-	if who.known {
+	auth.trusted = auth.trusted || subtle.ConstantTimeCompare([]byte(token), []byte(g.token)) == 1
+	if auth.trusted {
 		return nil
 	}
-	if who.peer.IsZero() {
+	if auth.peer.IsZero() {
 		return fault.New("plane", fault.Permission, tokenMessage)
 	}
-	return g.checkAdmin(ctx, who)
+	return g.checkAdmin(ctx, auth)
 }
 
 // checkAdmin returns an error if the peer is not a member, or no longer one.
-func (g *Gate) checkAdmin(ctx context.Context, who *clientAuth) error {
-	if time.Since(who.member) < memberFor {
+func (g *Gate) checkAdmin(ctx context.Context, auth *clientAuth) error {
+	if time.Since(auth.checkedAt) < adminCheckTTL {
 		return nil
 	}
 
-	members, err := g.members(ctx)
+	members, err := g.listAdmins(ctx)
 	if err != nil {
 		return err
 	}
-	if !slices.Contains(members, who.peer) {
-		return fault.New("plane", fault.Refused, "%s is not a member with the role admin", who.peer.Short())
+	if !slices.Contains(members, auth.peer) {
+		return fault.New("plane", fault.Refused, "%s is not a member with the role admin", auth.peer.Short())
 	}
-	who.member = time.Now()
+	auth.checkedAt = time.Now()
 	return nil
 }
 
@@ -116,16 +117,16 @@ func (g *Gate) checkAdmin(ctx context.Context, who *clientAuth) error {
 func adminLister(data string) func(context.Context) ([]cluster.PeerID, error) {
 	daemon := admin.NewClient(data)
 	return func(ctx context.Context) (ids []cluster.PeerID, err error) {
-		ctx, cancel := context.WithTimeout(ctx, greetWithin)
+		ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 		defer cancel()
 		s, err := daemon.Status(ctx)
 		for _, p := range s.Peers {
 			if p.Role != "" && p.Role != cluster.Admin.String() {
 				continue
 			}
-			id, perr := cluster.ParsePeerID(p.ID)
-			if perr != nil {
-				return nil, perr
+			id, parseErr := cluster.ParsePeerID(p.ID)
+			if parseErr != nil {
+				return nil, parseErr
 			}
 			ids = append(ids, id)
 		}

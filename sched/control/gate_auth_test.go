@@ -70,7 +70,7 @@ func newDoor(t *testing.T, members func() []cluster.PeerID) *door {
 		t.Fatal(err)
 	}
 	d.Lock = lock
-	d.members = func(context.Context) ([]cluster.PeerID, error) { return members(), nil }
+	d.listAdmins = func(context.Context) ([]cluster.PeerID, error) { return members(), nil }
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -160,7 +160,7 @@ func TestWhoMayAsk(t *testing.T) {
 	members = []cluster.PeerID{d.self.ID(), member}
 	_, removed := certificate(t, d.ca)
 	_, foreign := certificate(t, newDoor(t, nil).ca)
-	text, err := os.ReadFile(filepath.Join(d.data, tokenName))
+	text, err := os.ReadFile(filepath.Join(d.dataDir, tokenFileName))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -209,7 +209,7 @@ func TestARemovedPeerIsRefused(t *testing.T) {
 	if err := d.admit(t.Context(), who, nil); err != nil {
 		t.Errorf("it was asked again at once: %v", err)
 	}
-	who.member = who.member.Add(-memberFor)
+	who.checkedAt = who.checkedAt.Add(-adminCheckTTL)
 	if err := d.admit(t.Context(), who, nil); err == nil {
 		t.Error("it may still ask")
 	}
@@ -223,7 +223,7 @@ func TestIdleStrangersKeepNobodyOut(t *testing.T) {
 	if got := ask(t, early, set); got != "MEM_RESPONSE" {
 		t.Fatal(got)
 	}
-	for range gateConns {
+	for range gateConnsMax {
 		d.connect()
 	}
 	for who, conn := range map[string]net.Conn{"early": early, "late": d.connect()} {

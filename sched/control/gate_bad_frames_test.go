@@ -47,7 +47,7 @@ func TestFirstFramesThatAreWrong(t *testing.T) {
 		{frame(`{"type": "STATUS"}`), `permission denied`},
 		{frame(good), `"found":false`},
 		{frame(`{"type": "GET_MEM", "key": "k"}`) + "\r\n", `"found":false`},
-		{frame(`{}`), `"next":"` + lengthAbout}, // the line break is no part of a frame
+		{frame(`{}`), `"next":"` + framingAdvice}, // the line break is no part of a frame
 	} {
 		if got := sends(t, conn, x.text); !strings.Contains(got, x.want) {
 			t.Errorf("%q: %s, want %s", x.text, got, x.want)
@@ -61,7 +61,7 @@ func TestFirstFramesThatAreWrong(t *testing.T) {
 		little := d.connect()
 		little.Write(binary.LittleEndian.AppendUint32(nil, size))
 		little.SetDeadline(time.Now().Add(time.Minute))
-		if got, _ := io.ReadAll(little); !strings.Contains(string(got), lengthAbout) {
+		if got, _ := io.ReadAll(little); !strings.Contains(string(got), framingAdvice) {
 			t.Errorf("little-endian %d: %s", size, got)
 		}
 	}

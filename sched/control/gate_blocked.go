@@ -9,16 +9,16 @@ import (
 	"dfs/sched/plane"
 )
 
-// pauseAfter is how long a call must block before the process table shows the caller as WAITING.
-const pauseAfter = 50 * time.Millisecond
+// showWaitingAfter is how long a call must block before the process table shows the caller as WAITING.
+const showWaitingAfter = 50 * time.Millisecond
 
-// showWaiting is called before a call that may block. If the call takes longer than pauseAfter, the process table shows
-// the calling process as WAITING. Calling done shows the process as RUNNING again. The function find selects the
+// showWaiting is called before a call that may block. If the call takes longer than showWaitingAfter, the process table
+// shows the calling process as WAITING. Calling done shows the process as RUNNING again. The function find selects the
 // process in the table; if it selects none, nothing happens.
-func (p *processHandler) showWaiting(ctx context.Context, find func(plane.Process) bool) (done func()) {
+func (p *processHandler) showWaiting(ctx context.Context, match func(plane.Process) bool) (done func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	paused := make(chan uint64, 1)
-	go func() { paused <- p.markWaiting(ctx, find) }()
+	go func() { paused <- p.markWaiting(ctx, match) }()
 	return func() {
 		cancel()
 		if pid := <-paused; pid != 0 {
@@ -27,10 +27,10 @@ func (p *processHandler) showWaiting(ctx context.Context, find func(plane.Proces
 	}
 }
 
-// markWaiting waits for pauseAfter, marks the process as WAITING, and returns its pid. It returns 0 if it has marked no
-// process.
-func (p *processHandler) markWaiting(ctx context.Context, find func(plane.Process) bool) uint64 {
-	if !clock.Sleep(ctx, pauseAfter) {
+// markWaiting waits for showWaitingAfter, marks the process as WAITING, and returns its pid. It returns 0 if it has
+// marked no process.
+func (p *processHandler) markWaiting(ctx context.Context, match func(plane.Process) bool) uint64 {
+	if !clock.Sleep(ctx, showWaitingAfter) {
 		return 0
 	}
 
@@ -40,7 +40,7 @@ func (p *processHandler) markWaiting(ctx context.Context, find func(plane.Proces
 	}
 
 	for _, x := range r.Processes {
-		if !x.Alive() || !find(x) {
+		if !x.Alive() || !match(x) {
 			continue
 		}
 		op := &plane.Processes{Do: plane.ProcessPause, PID: uint64(x.PID), Status: 1}

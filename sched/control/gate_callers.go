@@ -13,15 +13,15 @@ import (
 )
 
 const (
-	// namedTTL is how long a named process outlives its last connection, so that it may connect for each message.
-	namedTTL  = time.Minute
-	namedMax  = 1_000           // processes that a connection names
-	namedHome = "JSON protocol" // Session.Home of named processes; any gate may renew their sessions
+	// namedCallerTTL is how long a named process outlives its last connection, so that it may connect for each message.
+	namedCallerTTL  = time.Minute
+	namedCallersMax = 1_000           // processes that a connection names
+	namedHome       = "JSON protocol" // Session.Home of named processes; any gate may renew their sessions
 )
 
 // callerTable has the callers of a gate. A caller is the process that a message names, or else the connection. All
 // grants of a caller belong to one session. The session lasts as long as the caller has a connection. For a named
-// process it lasts namedTTL longer.
+// process it lasts namedCallerTTL longer.
 type callerTable struct {
 	log       stateClient
 	sessions  *sessionRenewer
@@ -42,7 +42,7 @@ type callerState struct {
 
 // connState is the state of one connection. It belongs to one goroutine.
 type connState struct {
-	all        *callerTable
+	table      *callerTable
 	self       *callerState
 	addr       string                  // of the gate, as the client knows it
 	named      map[string]*callerState // the processes that this connection has named
@@ -57,7 +57,7 @@ func newCallerTable(s *Service) *callerTable {
 // must call leave when the connection ends.
 func (v *callerTable) newConnState(from, addr string) *connState {
 	return &connState{
-		all: v, self: &callerState{name: v.log.Self() + "/" + from, opening: newCtxMutex()}, addr: addr,
+		table: v, self: &callerState{name: v.log.Self() + "/" + from, opening: newCtxMutex()}, addr: addr,
 		named: map[string]*callerState{}, subscribed: map[string]bool{},
 	}
 }
@@ -70,16 +70,16 @@ func (x *connState) callerNamed(name string) (*callerState, error) {
 	if p := x.named[name]; p != nil {
 		return p, nil
 	}
-	if len(x.named) >= namedMax {
-		return nil, fault.New("plane", fault.Quota, "at most %d processes on one connection", namedMax)
+	if len(x.named) >= namedCallersMax {
+		return nil, fault.New("plane", fault.Quota, "at most %d processes on one connection", namedCallersMax)
 	}
 
-	x.all.mu.Lock()
-	defer x.all.mu.Unlock()
-	p := x.all.named[name]
+	x.table.mu.Lock()
+	defer x.table.mu.Unlock()
+	p := x.table.named[name]
 	if p == nil {
 		p = &callerState{name: name, opening: newCtxMutex()}
-		x.all.named[name] = p
+		x.table.named[name] = p
 	}
 	p.conns++
 	x.named[name] = p
@@ -97,22 +97,22 @@ func (x *connState) session(ctx context.Context, name string) (uint64, error) {
 		return 0, err
 	}
 	defer p.opening.unlock()
-	if p.session != 0 && x.all.sessions.isRenewed(p.session) {
+	if p.session != 0 && x.table.sessions.isRenewed(p.session) {
 		return p.session, nil
 	}
 
 	ctx, cancel := withTimeoutOrDefault(ctx, 0)
 	defer cancel()
 	if p == x.self {
-		p.session, _, err = x.all.sessions.sessionFor(ctx, Hold{PID: os.Getpid(), Owner: p.name})
+		p.session, _, err = x.table.sessions.sessionFor(ctx, Hold{PID: os.Getpid(), Owner: p.name})
 		return p.session, err
 	}
 
-	p.session, err = x.all.findNamedSession(ctx, name)
+	p.session, err = x.table.findNamedSession(ctx, name)
 	if err != nil {
 		return 0, err
 	}
-	x.all.sessions.startRenewing(p.session)
+	x.table.sessions.startRenewing(p.session)
 	return p.session, nil
 }
 
@@ -133,7 +133,7 @@ func (v *callerTable) findNamedSession(ctx context.Context, name string) (uint64
 		}
 	}
 
-	res, err := v.log.Propose(ctx, &plane.Open{TTL: int64(namedTTL), Owner: name, Home: namedHome})
+	res, err := v.log.Propose(ctx, &plane.Open{TTL: int64(namedCallerTTL), Owner: name, Home: namedHome})
 	return res.ID, err
 }
 
@@ -141,28 +141,28 @@ func (v *callerTable) findNamedSession(ctx context.Context, name string) (uint64
 func (x *connState) holdsGrants() bool { return x.self.session != 0 || len(x.named) > 0 }
 
 // disconnect is called when the connection ends. It releases the grants of the unnamed caller. A named process keeps
-// its grants for namedTTL after its last connection.
+// its grants for namedCallerTTL after its last connection.
 func (x *connState) disconnect() {
-	x.all.mu.Lock()
+	x.table.mu.Lock()
 	for name, p := range x.named {
 		p.conns--
 		if p.conns == 0 {
-			delete(x.all.named, name)
-			x.all.sessions.stopRenewing(p.session)
+			delete(x.table.named, name)
+			x.table.sessions.stopRenewing(p.session)
 		}
 	}
-	x.all.mu.Unlock()
+	x.table.mu.Unlock()
 
 	if id := x.self.session; id != 0 {
-		x.all.sessions.forget(id)
-		x.all.log.cleanUp(&plane.Close{Session: id})
+		x.table.sessions.forget(id)
+		x.table.log.cleanUp(&plane.Close{Session: id})
 	}
 }
 
 // caller returns the name of the caller of a message.
 func (f *messageFields) caller() string {
-	if f.m["process"] == nil {
-		return f.from.self.name
+	if f.values["process"] == nil {
+		return f.conn.self.name
 	}
 	name := f.id("process")
 	if name == "" {
@@ -180,17 +180,17 @@ func (f *messageFields) hold(ctx context.Context, caller string) (Hold, error) {
 	if f.err != nil {
 		return Hold{}, f.err
 	}
-	id, err := f.from.session(ctx, caller)
+	id, err := f.conn.session(ctx, caller)
 	return Hold{session: id}, fault.Wrap(fmt.Sprintf("session of %s", caller), err)
 }
 
 // showWaiting shows the caller as WAITING, if the process table has a process with the caller's pid or name. Call done
 // when the wait is over.
 func (f *messageFields) showWaiting(ctx context.Context, caller string) (done func()) {
-	if caller == f.from.self.name {
+	if caller == f.conn.self.name {
 		return func() {}
 	}
-	return f.from.all.processes.showWaiting(ctx, func(x plane.Process) bool {
+	return f.conn.table.processes.showWaiting(ctx, func(x plane.Process) bool {
 		return strconv.FormatInt(int64(x.PID), 10) == caller || (x.Name == caller && x.Task == 0)
 	})
 }

@@ -6,11 +6,11 @@ import (
 	"sync"
 )
 
-// connTable lists the connections of a gate, oldest first, at most gateConns. If the table is full, a new connection
+// connTable lists the connections of a gate, oldest first, at most gateConnsMax. If the table is full, a new connection
 // replaces the oldest one that has not been admitted yet. So idle connections without a token cannot keep clients out.
 type connTable struct {
-	mu  sync.Mutex
-	all []*connEntry
+	mu      sync.Mutex
+	entries []*connEntry
 }
 
 type connEntry struct {
@@ -20,20 +20,20 @@ type connEntry struct {
 
 // add adds a connection and returns its entry as in. If another connection had to make room, enter returns that one
 // as out, and the caller must close it. Both results are nil if the table is full of admitted connections.
-func (c *connTable) add(conn net.Conn) (in, out *connEntry) {
+func (c *connTable) add(conn net.Conn) (added, evicted *connEntry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.all) >= gateConns {
-		i := slices.IndexFunc(c.all, func(x *connEntry) bool { return !x.admitted })
+	if len(c.entries) >= gateConnsMax {
+		i := slices.IndexFunc(c.entries, func(x *connEntry) bool { return !x.admitted })
 		if i < 0 {
 			return nil, nil
 		}
-		out = c.all[i]
-		c.all = slices.Delete(c.all, i, i+1)
+		evicted = c.entries[i]
+		c.entries = slices.Delete(c.entries, i, i+1)
 	}
-	in = &connEntry{conn: conn}
-	c.all = append(c.all, in)
-	return in, out
+	added = &connEntry{conn: conn}
+	c.entries = append(c.entries, added)
+	return added, evicted
 }
 
 // markAdmitted notes that x was admitted.
@@ -47,7 +47,7 @@ func (c *connTable) markAdmitted(x *connEntry) {
 func (c *connTable) remove(x *connEntry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if i := slices.Index(c.all, x); i >= 0 {
-		c.all = slices.Delete(c.all, i, i+1)
+	if i := slices.Index(c.entries, x); i >= 0 {
+		c.entries = slices.Delete(c.entries, i, i+1)
 	}
 }

@@ -14,19 +14,19 @@ import (
 
 // messageFields reads the fields of a message. The first error stays in err.
 type messageFields struct {
-	m       map[string]any
-	body    []byte // the message as it was sent, nil if it is large
-	err     error
-	own     map[string]string // ids of the tasks submitted on this connection, by the client's names for them
-	from    *connState
-	written func(ok bool) // set by an answer: called when it was written, or could not be
+	values    map[string]any
+	body      []byte // the message as it was sent, nil if it is large
+	err       error
+	taskIDs   map[string]string // ids of the tasks submitted on this connection, by the client's names for them
+	conn      *connState
+	onWritten func(ok bool) // set by an answer: called when it was written, or could not be
 }
 
 // field returns a field of type T. A field that is missing or null is an error only if need is true.
-func field[T any](f *messageFields, name string, need bool) (v T) {
-	x, there := f.m[name]
-	if !there || x == nil {
-		if need {
+func field[T any](f *messageFields, name string, required bool) (v T) {
+	x, found := f.values[name]
+	if !found || x == nil {
+		if required {
 			f.fail("the field %s is missing", name)
 		}
 		return v
@@ -62,7 +62,7 @@ func (f *messageFields) text(name string) string { return field[string](f, name,
 // firstText returns the first of several fields that is there: they are names for the same thing.
 func (f *messageFields) firstText(names ...string) string {
 	for _, name := range names {
-		if f.m[name] != nil {
+		if f.values[name] != nil {
 			return f.text(name)
 		}
 	}
@@ -70,27 +70,27 @@ func (f *messageFields) firstText(names ...string) string {
 }
 
 // choice returns a text that must be one of some, "" if it is missing.
-func (f *messageFields) choice(name string, of ...string) string {
+func (f *messageFields) choice(name string, choices ...string) string {
 	v := field[string](f, name, false)
-	if v != "" && !slices.Contains(of, v) {
-		f.fail("the field %s is %q: it is one of %s", name, v, strings.Join(of, ", "))
+	if v != "" && !slices.Contains(choices, v) {
+		f.fail("the field %s is %q: it is one of %s", name, v, strings.Join(choices, ", "))
 	}
 	return v
 }
 
 // boolean returns a boolean field, or usual if it is missing.
-func (f *messageFields) boolean(name string, usual bool) bool {
-	if f.m[name] == nil {
-		return usual
+func (f *messageFields) boolean(name string, fallback bool) bool {
+	if f.values[name] == nil {
+		return fallback
 	}
 	return field[bool](f, name, true)
 }
 
 // number returns a number, or usual if it is missing.
-func (f *messageFields) number(name string, usual float64) float64 {
+func (f *messageFields) number(name string, fallback float64) float64 {
 	text := field[json.Number](f, name, false)
 	if text == "" {
-		return usual
+		return fallback
 	}
 	n, err := text.Float64()
 	if err != nil {
@@ -100,8 +100,8 @@ func (f *messageFields) number(name string, usual float64) float64 {
 }
 
 // unsigned returns a whole number from 0 on, or usual if it is missing.
-func (f *messageFields) unsigned(name string, usual uint64) uint64 {
-	n := f.integer(name, int64(usual))
+func (f *messageFields) unsigned(name string, fallback uint64) uint64 {
+	n := f.integer(name, int64(fallback))
 	if n < 0 {
 		f.fail("the field %s is a whole number from 0 on, not %d", name, n)
 	}
@@ -109,10 +109,10 @@ func (f *messageFields) unsigned(name string, usual uint64) uint64 {
 }
 
 // integer returns a whole number, or usual if it is missing. Some languages write 1 as 1.0.
-func (f *messageFields) integer(name string, usual int64) int64 {
+func (f *messageFields) integer(name string, fallback int64) int64 {
 	text := field[json.Number](f, name, false)
 	if text == "" {
-		return usual
+		return fallback
 	}
 	if n, err := text.Int64(); err == nil {
 		return n
@@ -120,7 +120,7 @@ func (f *messageFields) integer(name string, usual int64) int64 {
 	x, err := text.Float64()
 	if err != nil || x != math.Trunc(x) || math.Abs(x) > 1<<53 {
 		f.fail("the field %s is a whole number, not %s", name, text)
-		return usual
+		return fallback
 	}
 	return int64(x)
 }
@@ -134,15 +134,15 @@ func (f *messageFields) pid() uint64 {
 // seconds returns a time, 0 if it is missing.
 func (f *messageFields) seconds(name string) time.Duration {
 	n := f.number(name, 0)
-	if most := plane.TTLMax.Seconds(); n < 0 || n > most {
-		f.fail("the field %s is a number of seconds from 0 to %.0f, not %s", name, most, abbreviate(f.m[name]))
+	if limit := plane.TTLMax.Seconds(); n < 0 || n > limit {
+		f.fail("the field %s is a number of seconds from 0 to %.0f, not %s", name, limit, abbreviate(f.values[name]))
 	}
 	return time.Duration(n * float64(time.Second))
 }
 
 // id returns a text, or the text of a number.
 func (f *messageFields) id(name string) string {
-	switch v := f.m[name].(type) {
+	switch v := f.values[name].(type) {
 	case string:
 		return v
 	case json.Number:
@@ -153,7 +153,7 @@ func (f *messageFields) id(name string) string {
 
 // value returns any value as JSON. It may be null, but must not be missing.
 func (f *messageFields) value(name string) json.RawMessage {
-	if _, there := f.m[name]; !there {
+	if _, found := f.values[name]; !found {
 		f.fail("the field %s is missing", name)
 	}
 	return f.raw(name)
@@ -161,13 +161,13 @@ func (f *messageFields) value(name string) json.RawMessage {
 
 // raw returns any value as JSON, nil if it is missing. Numbers and the order of fields are as the client wrote them.
 func (f *messageFields) raw(name string) json.RawMessage {
-	v, there := f.m[name]
-	if !there {
+	v, found := f.values[name]
+	if !found {
 		return nil
 	}
-	var as map[string]json.RawMessage
-	if len(f.body) > 0 && json.Unmarshal(f.body, &as) == nil {
-		return compactJSON(as[name])
+	var rawFields map[string]json.RawMessage
+	if len(f.body) > 0 && json.Unmarshal(f.body, &rawFields) == nil {
+		return compactJSON(rawFields[name])
 	}
 	return compactJSON(v)
 }

@@ -29,7 +29,7 @@ func writeAnswer(conn net.Conn, answer map[string]any, plain bool) error {
 	}
 
 	for part := range slices.Chunk(b, partBytes) {
-		conn.SetWriteDeadline(time.Now().Add(partWithin))
+		conn.SetWriteDeadline(time.Now().Add(partTimeout))
 		if _, err := conn.Write(part); err != nil {
 			return err
 		}

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	heartbeat   = time.Second // to a client that has ended its text and waits
-	lengthAbout = "the 4 bytes before a message are its length in bytes, most significant first"
+	heartbeatInterval = time.Second // to a client that has ended its text and waits
+	framingAdvice     = "the 4 bytes before a message are its length in bytes, most significant first"
 )
 
 var byteOrderMark = []byte("\uFEFF")
@@ -26,33 +26,33 @@ var byteOrderMark = []byte("\uFEFF")
 // messageReader reads the messages of a client. They come in frames, or as plain JSON text; the first byte tells which,
 // because a frame that began like a text would be longer than frameMax.
 type messageReader struct {
-	conn  net.Conn
-	in    *bufio.Reader // reads conn
-	large chan struct{} // one slot for each large message in memory
+	conn       net.Conn
+	in         *bufio.Reader // reads conn
+	largeSlots chan struct{} // one slot for each large message in memory
 
-	plain bool // the client sends text, and gets a line for each answer
-	begun bool
-	next  []clientMessage // further objects of the last frame
+	plain       bool // the client sends text, and gets a line for each answer
+	formatKnown bool
+	queued      []clientMessage // further objects of the last frame
 }
 
 // clientMessage is a JSON object that a client has sent, or the reason why its bytes are not such an object.
 type clientMessage struct {
-	m    map[string]any
-	body []byte
-	bad  error
+	values   map[string]any
+	body     []byte
+	parseErr error
 }
 
 // read reads a message. An error of kind fault.Other means that the client has gone. Other errors are for the client,
 // and nothing more can be read from it. A client that holds something may be silent for as long as it lives.
-func (r *messageReader) read(known, holds bool) (clientMessage, error) {
-	if len(r.next) > 0 {
-		x := r.next[0]
-		r.next = r.next[1:]
+func (r *messageReader) read(trusted, holdsGrants bool) (clientMessage, error) {
+	if len(r.queued) > 0 {
+		x := r.queued[0]
+		r.queued = r.queued[1:]
 		return x, nil
 	}
 
-	r.conn.SetReadDeadline(time.Now().Add(idleGate))
-	if holds {
+	r.conn.SetReadDeadline(time.Now().Add(gateIdleTimeout))
+	if holdsGrants {
 		r.conn.SetReadDeadline(time.Time{})
 	}
 	first, err := r.in.Peek(1)
@@ -60,55 +60,55 @@ func (r *messageReader) read(known, holds bool) (clientMessage, error) {
 		return clientMessage{}, fault.WrapKind("plane", fault.Other, err)
 	}
 
-	if !r.begun {
+	if !r.formatKnown {
 		const noText = 0xF5 // no UTF-8 text has this byte, or one above it
-		r.begun = true
+		r.formatKnown = true
 		r.plain = first[0] > frameMax>>24 && first[0] < noText
 	}
 
-	most := int64(frameMax)
-	if !known {
-		most = unauthenticatedMax
+	limit := int64(frameMax)
+	if !trusted {
+		limit = unauthenticatedMax
 	}
 	if r.plain {
-		return r.readText(int(most))
+		return r.readText(int(limit))
 	}
 
-	body, err := r.readFrame(most)
+	body, err := r.readFrame(limit)
 	if err != nil {
 		return clientMessage{}, err
 	}
-	all := parseMessages(body)
-	r.next = all[1:]
-	return all[0], nil
+	messages := parseMessages(body)
+	r.queued = messages[1:]
+	return messages[0], nil
 }
 
-func (r *messageReader) readFrame(most int64) ([]byte, error) {
+func (r *messageReader) readFrame(limit int64) ([]byte, error) {
 	var head [4]byte
-	r.conn.SetReadDeadline(time.Now().Add(partWithin))
+	r.conn.SetReadDeadline(time.Now().Add(partTimeout))
 	if _, err := io.ReadFull(r.in, head[:]); err != nil {
 		return nil, fault.WrapKind("plane", fault.Other, err)
 	}
 
 	size := int64(binary.BigEndian.Uint32(head[:]))
 	switch reversed := binary.LittleEndian.Uint32(head[:]); {
-	case size > frameMax, size > most && reversed <= unauthenticatedMax: // probably no length, or a reversed one
-		return nil, fault.Advise(tooLongError(size, most), lengthAbout)
-	case size > most:
-		return nil, tooLongError(size, most)
+	case size > frameMax, size > limit && reversed <= unauthenticatedMax: // probably no length, or a reversed one
+		return nil, fault.Advise(tooLongError(size, limit), framingAdvice)
+	case size > limit:
+		return nil, tooLongError(size, limit)
 	}
 
-	if size > askMax {
-		r.large <- struct{}{}
-		defer func() { <-r.large }()
+	if size > requestBytesMax {
+		r.largeSlots <- struct{}{}
+		defer func() { <-r.largeSlots }()
 	}
 	return r.readBody(size)
 }
 
 // tooLongError is the error of a message of size bytes.
-func tooLongError(size, most int64) error {
-	err := fault.New("plane", fault.TooBig, "a message of %d bytes, at most %d", size, most)
-	if most == unauthenticatedMax && size <= frameMax {
+func tooLongError(size, limit int64) error {
+	err := fault.New("plane", fault.TooBig, "a message of %d bytes, at most %d", size, limit)
+	if limit == unauthenticatedMax && size <= frameMax {
 		err = fault.Advise(err, "send the token in a small message first")
 	}
 	return err
@@ -117,7 +117,7 @@ func tooLongError(size, most int64) error {
 // readBody reads the size bytes of a message. Its memory grows with the bytes that arrive.
 func (r *messageReader) readBody(size int64) (body []byte, err error) {
 	for left := size; left > 0; left = size - int64(len(body)) {
-		r.conn.SetReadDeadline(time.Now().Add(partWithin))
+		r.conn.SetReadDeadline(time.Now().Add(partTimeout))
 		part, err := io.ReadAll(io.LimitReader(r.in, min(left, partBytes)))
 		if err != nil || len(part) == 0 {
 			return nil, fault.New("plane", fault.Other, "the client has gone")
@@ -129,29 +129,29 @@ func (r *messageReader) readBody(size int64) (body []byte, err error) {
 
 // readText reads the next object of a text. The text may break it over lines, or have several on one. Text that is no
 // object ends the connection: so no web page can send messages inside an HTTP request.
-func (r *messageReader) readText(most int) (clientMessage, error) {
+func (r *messageReader) readText(limit int) (clientMessage, error) {
 	if err := r.skipSeparators(); err != nil {
 		return clientMessage{}, fault.WrapKind("plane", fault.Other, err)
 	}
 
 	parts := 0
-	body, err := readObject(r.in, most, func() {
-		r.conn.SetReadDeadline(time.Now().Add(partWithin))
+	body, err := readObject(r.in, limit, func() {
+		r.conn.SetReadDeadline(time.Now().Add(partTimeout))
 		parts++
 		if parts == 2 {
-			r.large <- struct{}{}
+			r.largeSlots <- struct{}{}
 		}
 	})
 	if parts > 1 {
-		defer func() { <-r.large }()
+		defer func() { <-r.largeSlots }()
 	}
 
 	switch {
 	case errors.Is(err, errNoObject):
 		return clientMessage{}, fault.Advise(fault.New("plane", fault.Unsupported, "%v", err),
-			"send JSON objects as text, or in frames: "+lengthAbout)
+			"send JSON objects as text, or in frames: "+framingAdvice)
 	case errors.Is(err, errTooLong):
-		return clientMessage{}, tooLongError(int64(most)+1, int64(most))
+		return clientMessage{}, tooLongError(int64(limit)+1, int64(limit))
 	case err != nil:
 		return clientMessage{}, fault.WrapKind("plane", fault.Other, err)
 	}
@@ -187,14 +187,14 @@ var (
 
 // readObject reads a JSON object up to its closing brace, and at most limit bytes. It calls part whenever partBytes
 // more are about to be read. The text between the braces may be invalid.
-func readObject(in io.ByteReader, limit int, part func()) (body []byte, err error) {
+func readObject(in io.ByteReader, limit int, onPart func()) (body []byte, err error) {
 	depth := 0
 	quoted := false
 	escaped := false
 
 	for {
 		if len(body)%partBytes == 0 {
-			part()
+			onPart()
 		}
 		c, err := in.ReadByte()
 		if err != nil {
@@ -227,10 +227,10 @@ func readObject(in io.ByteReader, limit int, part func()) (body []byte, err erro
 }
 
 // parseMessages returns the objects in the body of a frame, at least one. Mostly it is one.
-func parseMessages(body []byte) (all []clientMessage) {
+func parseMessages(body []byte) (messages []clientMessage) {
 	body = bytes.TrimPrefix(body, byteOrderMark)
 	if !utf8.Valid(body) {
-		return []clientMessage{{bad: fault.New("plane", fault.Unsupported, "the message is not UTF-8")}}
+		return []clientMessage{{parseErr: fault.New("plane", fault.Unsupported, "the message is not UTF-8")}}
 	}
 
 	d := json.NewDecoder(bytes.NewReader(body))
@@ -240,17 +240,17 @@ func parseMessages(body []byte) (all []clientMessage) {
 		var m map[string]any
 		err := d.Decode(&m)
 		switch {
-		case err == io.EOF && len(all) > 0:
-			return all
+		case err == io.EOF && len(messages) > 0:
+			return messages
 		case err != nil || m == nil:
-			return []clientMessage{{bad: notObjectError(err)}}
+			return []clientMessage{{parseErr: notObjectError(err)}}
 		}
 
-		x := clientMessage{m: m}
-		if end := d.InputOffset(); end-begin <= askMax { // the fields of larger messages are no small values
+		x := clientMessage{values: m}
+		if end := d.InputOffset(); end-begin <= requestBytesMax { // the fields of larger messages are no small values
 			x.body = body[begin:end]
 		}
-		all = append(all, x)
+		messages = append(messages, x)
 	}
 }
 
@@ -261,7 +261,7 @@ func notObjectError(err error) error {
 	case errors.As(err, &syntax):
 		return fault.New("plane", fault.Unsupported, "%s: %v, at byte %d", what, err, syntax.Offset)
 	case errors.Is(err, io.ErrUnexpectedEOF):
-		return fault.Advise(fault.New("plane", fault.Unsupported, "%s: it ends in the middle", what), lengthAbout)
+		return fault.Advise(fault.New("plane", fault.Unsupported, "%s: it ends in the middle", what), framingAdvice)
 	case err == io.EOF:
 		return fault.New("plane", fault.Unsupported, "%s: it is empty", what)
 	}
@@ -271,7 +271,7 @@ func notObjectError(err error) error {
 // parseObject returns a JSON object, nil if body is something else.
 func parseObject(body []byte) map[string]any {
 	if all := parseMessages(body); len(all) == 1 {
-		return all[0].m
+		return all[0].values
 	}
 	return nil
 }
@@ -288,10 +288,10 @@ func (r *messageReader) awaitClose(ctx context.Context) bool {
 		return err != nil
 	}
 
-	tick := time.NewTicker(heartbeat)
+	tick := time.NewTicker(heartbeatInterval)
 	defer tick.Stop()
 	for clock.Await(ctx, tick.C) {
-		r.conn.SetWriteDeadline(time.Now().Add(partWithin))
+		r.conn.SetWriteDeadline(time.Now().Add(partTimeout))
 		if _, err := r.conn.Write([]byte{' '}); err != nil {
 			return true
 		}

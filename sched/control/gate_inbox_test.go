@@ -21,17 +21,17 @@ func heardAll(t testing.TB, text []byte) (all []string, err error) {
 		there.Close()
 	}()
 	defer here.Close()
-	box := &messageReader{conn: here, in: bufio.NewReader(here), large: make(chan struct{}, largeAtOnce)}
+	box := &messageReader{conn: here, in: bufio.NewReader(here), largeSlots: make(chan struct{}, largeMessagesMax)}
 	for {
 		x, err := box.read(true, false)
 		if err != nil {
 			return all, err
 		}
-		if x.bad != nil {
-			all = append(all, fault.KindOf(x.bad).String())
+		if x.parseErr != nil {
+			all = append(all, fault.KindOf(x.parseErr).String())
 			continue
 		}
-		all = append(all, string(compactJSON(x.m)))
+		all = append(all, string(compactJSON(x.values)))
 	}
 }
 

@@ -9,30 +9,30 @@ import (
 
 // errorAnswer is the answer to a message that failed.
 func errorAnswer(m map[string]any, err error) map[string]any {
-	f := messageFields{m: m}
-	a := map[string]any{
+	f := messageFields{values: m}
+	answer := map[string]any{
 		"type": "ERROR", "error": fault.Text(err), "kind": fault.KindOf(err).String(),
 		"next": cmp.Or(commandToMessage(fault.NextStep(err)), defaultNextStep(f.kind(), fault.KindOf(err))),
 	}
-	if kind, there := m["type"]; there {
-		a["of"] = kind
+	if kind, found := m["type"]; found {
+		answer["of"] = kind
 	}
-	if id, there := m["task_id"]; there {
-		a["task_id"] = id
+	if id, found := m["task_id"]; found {
+		answer["task_id"] = id
 	}
-	return a
+	return answer
 }
 
-// lists has, for each kind of object, the message that creates one and the way to see those that exist.
-var lists = []struct{ of, makes, shows string }{
+// objectHints has, for each kind of object, the message that creates one and the way to see those that exist.
+var objectHints = []struct{ keyword, create, list string }{
 	{"QUEUE", "CREATE_QUEUE", "LIST_QUEUES"}, {"MESSAGE", "CREATE_QUEUE", "LIST_QUEUES"},
 	{"SEMAPHORE", "CREATE_SEMAPHORE", "LIST_SEMAPHORES"}, {"PROCESS", "CREATE_PROCESS", "PROCESS_TREE"},
 	{"RESOURCE", "SET_RESOURCE", "LIST_RESOURCES"}, {"CPU_", "CPU_TASK", "HISTORY"},
 	{"_MEMORY", "ALLOCATE_MEMORY", "dfsctl mem show NAME"}, {"_FILE", "PUT_FILE", "ls on a mount"},
 }
 
-// commands are those of next steps that have a message which does the same.
-var commands = []struct{ command, message string }{
+// commandMessages are those of next steps that have a message which does the same.
+var commandMessages = []struct{ command, message string }{
 	{"dfsctl sem info", "LIST_SEMAPHORES"}, {"dfsctl sem list", "LIST_SEMAPHORES"},
 	{"dfsctl bank state", "LIST_RESOURCES"}, {"dfsctl bank safe", "LIST_RESOURCES"},
 	{"dfsctl bank resource", "SET_RESOURCE"}, {"dfsctl deadlock check", "DEADLOCK_CHECK"},
@@ -41,8 +41,8 @@ var commands = []struct{ command, message string }{
 
 // commandToMessage returns a next step that names a message in place of the command at its end, if there is one.
 func commandToMessage(next string) string {
-	for _, c := range commands {
-		if before, _, there := strings.Cut(next, c.command); there {
+	for _, c := range commandMessages {
+		if before, _, found := strings.Cut(next, c.command); found {
 			return before + c.message
 		}
 	}
@@ -50,23 +50,23 @@ func commandToMessage(next string) string {
 }
 
 // defaultNextStep returns what to do after an error that does not say it.
-func defaultNextStep(of string, kind fault.Kind) string {
+func defaultNextStep(messageType string, kind fault.Kind) string {
 	switch kind {
 	case fault.Invalid:
-		return "correct the field, as docs/json-protocol.md explains it at " + cmp.Or(of, "its type")
+		return "correct the field, as docs/json-protocol.md explains it at " + cmp.Or(messageType, "its type")
 	case fault.Unsupported:
 		return "docs/json-protocol.md explains each type of message"
 	case fault.Permission:
-		return "read the token again: cat DATA/" + tokenName
+		return "read the token again: cat DATA/" + tokenFileName
 	case fault.NotExist, fault.Exist, fault.Refused, fault.Stale, fault.Conflict:
-		for _, l := range lists {
-			if !strings.Contains(of, l.of) {
+		for _, l := range objectHints {
+			if !strings.Contains(messageType, l.keyword) {
 				continue
 			}
 			if kind != fault.NotExist {
-				return "look first: " + l.shows
+				return "look first: " + l.list
 			}
-			return l.makes + ", or " + l.shows
+			return l.create + ", or " + l.list
 		}
 	case fault.TooBig:
 		return "write it to the drive with PUT_FILE or on a mount, and send its path"

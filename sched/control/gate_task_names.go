@@ -8,16 +8,16 @@ import (
 	"dfs/sched/plane"
 )
 
-// unnamed is the name of a task whose client gave no task_id.
-const unnamed = "program"
+// defaultTaskName is the name of a task whose client gave no task_id.
+const defaultTaskName = "program"
 
-const ownMax = 10_000 // tasks that a connection remembers
+const connTaskIDsMax = 10_000 // tasks that a connection remembers
 
 // taskName returns the client's name for its task. It becomes the name of the task in the log, which is remembered as
 // long as the task.
 func (f *messageFields) taskName() string {
-	if f.m["task_id"] == nil {
-		return unnamed
+	if f.values["task_id"] == nil {
+		return defaultTaskName
 	}
 	name := f.id("task_id")
 	if client := field[string](f, "client", false); client != "" {
@@ -28,7 +28,8 @@ func (f *messageFields) taskName() string {
 
 // clientName returns the task_id of a task as taskName made it, or its id if its client gave none.
 func clientName(x TaskInfo) string {
-	if x.Owner != protocolUser || x.Name == unnamed || x.Name == "" { // other peers do not see a confidential name
+	// Other peers do not see a confidential name.
+	if x.Owner != protocolUser || x.Name == defaultTaskName || x.Name == "" {
 		return x.ID
 	}
 	return x.Name
@@ -36,17 +37,17 @@ func clientName(x TaskInfo) string {
 
 // rememberTask notes the id of a task that was submitted on this connection with a name.
 func (f *messageFields) rememberTask(name, id string) {
-	if len(f.own) >= ownMax {
-		clear(f.own) // taskNameIndex.find still finds them in the log
+	if len(f.taskIDs) >= connTaskIDsMax {
+		clear(f.taskIDs) // taskNameIndex.find still finds them in the log
 	}
-	if f.own != nil && f.m["task_id"] != nil {
-		f.own[name] = id
+	if f.taskIDs != nil && f.values["task_id"] != nil {
+		f.taskIDs[name] = id
 	}
 }
 
 // withTaskID puts the task_id of the client into an answer.
 func (f *messageFields) withTaskID(answer map[string]any) map[string]any {
-	if id := f.m["task_id"]; id != nil {
+	if id := f.values["task_id"]; id != nil {
 		answer["task_id"] = id
 	}
 	return answer
@@ -76,7 +77,7 @@ func (n *taskNameIndex) find(ctx context.Context, name string) (uint64, error) {
 	next := n.next
 	err := n.tasks.forEachTask(ctx, next, func(t plane.Task) {
 		next = t.ID + 1
-		if x := n.tasks.describe(t); t.Owner == protocolUser && x.Name != unnamed {
+		if x := n.tasks.describe(t); t.Owner == protocolUser && x.Name != defaultTaskName {
 			ids[x.Name] = t.ID
 		}
 	})

@@ -28,10 +28,10 @@ func TestSlowSendersAreDisconnected(t *testing.T) {
 		first  []byte
 		within time.Duration
 	}{
-		{"nothing", nil, idleGate},
-		{"a part of a length", []byte{0}, partWithin},
-		{"a part of a message", framed(unauthenticatedMax, "{"), partWithin},
-		{"a part of a TLS hello", []byte{tlsHello, 3, 1, 1, 0}, greetWithin},
+		{"nothing", nil, gateIdleTimeout},
+		{"a part of a length", []byte{0}, partTimeout},
+		{"a part of a message", framed(unauthenticatedMax, "{"), partTimeout},
+		{"a part of a TLS hello", []byte{tlsHello, 3, 1, 1, 0}, handshakeTimeout},
 	} {
 		t.Run(x.what, func(t *testing.T) {
 			clocktest.Run(t, func(t *testing.T) {
@@ -65,7 +65,7 @@ func TestLargeMessagesOnSlowLines(t *testing.T) {
 		const rate = 100 << 10 // bytes a second
 		text := `{"data": "` + strings.Repeat("x", 3*partBytes) + `"}`
 		here, there := net.Pipe()
-		box := &messageReader{conn: here, in: bufio.NewReader(here), large: make(chan struct{}, largeAtOnce)}
+		box := &messageReader{conn: here, in: bufio.NewReader(here), largeSlots: make(chan struct{}, largeMessagesMax)}
 		var sender sync.WaitGroup
 		defer sender.Wait()
 		sender.Go(func() {
@@ -76,12 +76,12 @@ func TestLargeMessagesOnSlowLines(t *testing.T) {
 				b = b[n:]
 			}
 		})
-		if x, err := box.read(true, false); err != nil || len(x.m["data"].(string)) != 3*partBytes {
+		if x, err := box.read(true, false); err != nil || len(x.values["data"].(string)) != 3*partBytes {
 			t.Error(err)
 		}
 		sender.Go(func() { there.Write(framed(len(text), text[:2*partBytes])) })
 		began := time.Now()
-		if _, err := box.read(true, false); fault.KindOf(err) != fault.Other || time.Since(began) != partWithin {
+		if _, err := box.read(true, false); fault.KindOf(err) != fault.Other || time.Since(began) != partTimeout {
 			t.Errorf("%v after %v", err, time.Since(began))
 		}
 	})

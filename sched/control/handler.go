@@ -8,7 +8,7 @@ import (
 	"dfs/sched/plane"
 )
 
-const askMax = 4 << 20 // bytes in a request
+const requestBytesMax = 4 << 20 // bytes in a request
 
 // Done answers verbs that have no result.
 type Done struct {
@@ -19,14 +19,14 @@ type Done struct {
 
 // handle registers fn for path. The JSON request is decoded into an A, and fn's result is sent back as JSON.
 func handle[A, D any](mux *http.ServeMux, path string, fn func(context.Context, A) (D, error)) {
-	handleUpTo(mux, path, askMax, fn)
+	handleUpTo(mux, path, requestBytesMax, fn)
 }
 
 // handleUpTo is like handle, but with a different limit on the bytes of a request.
-func handleUpTo[A, D any](mux *http.ServeMux, path string, most int64, fn func(context.Context, A) (D, error)) {
+func handleUpTo[A, D any](mux *http.ServeMux, path string, limit int64, fn func(context.Context, A) (D, error)) {
 	handleRaw(mux, path, func(w http.ResponseWriter, r *http.Request) {
 		var a A
-		if _, err := localrpc.ReadRequest(w, r, "plane", most, &a); err != nil {
+		if _, err := localrpc.ReadRequest(w, r, "plane", limit, &a); err != nil {
 			localrpc.WriteError(w, err)
 			return
 		}

@@ -108,16 +108,16 @@ func (k *kvHandler) watch(ctx context.Context, q KVAsk) (doc Entries, err error)
 
 	next := q.From
 	if next == 0 {
-		now, _, err := k.query(ctx, KVAsk{}, plane.Ask{What: plane.AskList, Limit: 1})
+		current, _, err := k.query(ctx, KVAsk{}, plane.Ask{What: plane.AskList, Limit: 1})
 		if err != nil {
 			return doc, err
 		}
-		next = now.Revision + 1
+		next = current.Revision + 1
 	}
 
-	bound, cancel := withClientTimeout(ctx, q.Timeout)
+	waitCtx, cancel := withClientTimeout(ctx, q.Timeout)
 	defer cancel()
-	err = k.topics.waitUntil(bound, plane.TopicKeys, func(ctx context.Context) (bool, error) {
+	err = k.topics.waitUntil(waitCtx, plane.TopicKeys, func(ctx context.Context) (bool, error) {
 		for {
 			var r plane.Reply
 			doc, r, err = k.query(ctx, KVAsk{Stale: true}, plane.Ask{What: plane.AskSince, From: next})

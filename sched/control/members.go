@@ -114,44 +114,45 @@ func (l memberState) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Re
 }
 
 // restrictForMember returns a member's request without the choices that members do not have.
-func (s *taskSubmitter) restrictForMember(ctx context.Context, a TaskAsk) (TaskAsk, error) {
+func (s *taskSubmitter) restrictForMember(ctx context.Context, req TaskAsk) (TaskAsk, error) {
 	switch {
 	case s.readable == nil:
-		return a, fault.New("task submit", fault.Refused, "this peer runs no tasks")
-	case len(a.Claims) > 0:
-		return a, fault.Advise(notForMembers("the bank"), "the same command without --claim")
-	case a.Priority > 0:
-		return a, fault.Advise(notForMembers("priorities above 0"), "the same command without --priority")
+		return req, fault.New("task submit", fault.Refused, "this peer runs no tasks")
+	case len(req.Claims) > 0:
+		return req, fault.Advise(notForMembers("the bank"), "the same command without --claim")
+	case req.Priority > 0:
+		return req, fault.Advise(notForMembers("priorities above 0"), "the same command without --priority")
 	}
 
-	if spawned := a.Owner == memberOf(ctx); !spawned { // no client can send such an owner
+	if spawned := req.Owner == memberOf(ctx); !spawned { // no client can send such an owner
 		// A drive at a place of the member's choice could cover the system's files in the sandbox.
-		a.Owner = memberOf(ctx)
-		a.Mount = s.mount()
-		a.Parent = 0
+		req.Owner = memberOf(ctx)
+		req.Mount = s.mount()
+		req.Parent = 0
 	}
-	if a.Key != "" {
-		a.Key = hex.EncodeToString(scopedKey(a.Owner, a.Key))
+	if req.Key != "" {
+		req.Key = hex.EncodeToString(scopedKey(req.Owner, req.Key))
 	}
 
-	for _, name := range a.Inputs {
+	for _, name := range req.Inputs {
 		if !path.IsAbs(name) || path.Clean(name) != name {
-			return a, fault.New("task input", fault.Invalid, "%q is not an absolute path on the drive", name)
+			return req, fault.New("task input", fault.Invalid, "%q is not an absolute path on the drive", name)
 		}
 		if err := s.readable(identityOf(ctx), name); err != nil {
-			return a, fault.Advise(fault.WrapKind("task input", fault.Refused, err), "name an input that you can read")
+			return req, fault.Advise(fault.WrapKind("task input", fault.Refused, err),
+				"name an input that you can read")
 		}
 	}
-	return a, nil
+	return req, nil
 }
 
 // scopeToMember keeps a member's task from sharing results and run times with the tasks of others.
-func scopeToMember(x *plane.Spec, member string) {
-	if len(x.Same) > 0 {
-		x.Same = scopedKey(member, string(x.Same))
+func scopeToMember(spec *plane.Spec, member string) {
+	if len(spec.Same) > 0 {
+		spec.Same = scopedKey(member, string(spec.Same))
 	}
-	for i, hash := range x.Like {
-		x.Like[i] = binary.BigEndian.Uint64(scopedKey(member, fmt.Sprint(hash)))
+	for i, hash := range spec.Like {
+		spec.Like[i] = binary.BigEndian.Uint64(scopedKey(member, fmt.Sprint(hash)))
 	}
 }
 

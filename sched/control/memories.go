@@ -125,11 +125,11 @@ func (m *memoryHandler) list(ctx context.Context, _ struct{}) (Arenas, error) {
 	doc := Arenas{Schema: Schema, Memories: []ArenaInfo{}}
 	r, err := m.log.askFresh(ctx, plane.Ask{What: plane.AskArenas})
 	for _, a := range r.Arenas {
-		i, err := arenaInfo(a)
+		info, err := arenaInfo(a)
 		if err != nil {
 			return doc, err
 		}
-		doc.Memories = append(doc.Memories, i)
+		doc.Memories = append(doc.Memories, info)
 	}
 	return doc, err
 }

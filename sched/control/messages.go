@@ -14,8 +14,8 @@ type messageHandler func(context.Context, *messageFields) (map[string]any, error
 const protocolUser = "protocol"
 
 // newMessageHandlers returns the messages of the package comment by their type.
-func newMessageHandlers(s *Service, data string, open bool, mount func() string) map[string]messageHandler {
-	daemon := admin.NewClient(data)
+func newMessageHandlers(s *Service, dataDir string, open bool, mount func() string) map[string]messageHandler {
+	daemon := admin.NewClient(dataDir)
 	all := map[string]messageHandler{}
 	for _, group := range []interface {
 		handlers() map[string]messageHandler

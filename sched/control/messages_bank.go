@@ -28,7 +28,7 @@ func (b bankMessages) request(ctx context.Context, f *messageFields) (map[string
 	process := f.caller()
 	resource := f.text("resource")
 	amount := int64(f.unsigned("amount", 1))
-	a := BankAsk{
+	req := BankAsk{
 		Process: process, Amounts: map[string]int64{resource: amount}, Try: !f.boolean("wait", false),
 		Timeout: f.seconds("timeout"),
 	}
@@ -37,21 +37,21 @@ func (b bankMessages) request(ctx context.Context, f *messageFields) (map[string
 		return nil, f.err
 	}
 
-	if !a.Try {
+	if !req.Try {
 		defer f.showWaiting(ctx, process)()
 	}
 
-	doc, err := b.bank.request(ctx, a)
+	doc, err := b.bank.request(ctx, req)
 	if fault.KindOf(err) == fault.NotExist {
-		if f.m["process"] == nil {
-			id, err := f.from.session(ctx, process)
+		if f.values["process"] == nil {
+			id, err := f.conn.session(ctx, process)
 			if err != nil {
 				return nil, err
 			}
 			claim.Hold = &Hold{session: id}
 		}
 		if _, err = b.bank.register(ctx, claim); err == nil {
-			doc, err = b.bank.request(ctx, a)
+			doc, err = b.bank.request(ctx, req)
 		}
 	}
 
@@ -69,13 +69,13 @@ func (b bankMessages) request(ctx context.Context, f *messageFields) (map[string
 
 // claimOf returns the claim in the field max: a number for the requested resource, or an object with one for each.
 func claimOf(f *messageFields, resource string, amount int64) map[string]int64 {
-	each, ok := f.m["max"].(map[string]any)
+	perResource, ok := f.values["max"].(map[string]any)
 	if !ok {
 		return map[string]int64{resource: int64(f.unsigned("max", uint64(amount)))}
 	}
 	claim := map[string]int64{resource: amount}
-	for name, n := range each {
-		one := messageFields{m: map[string]any{"max." + name: n}}
+	for name, n := range perResource {
+		one := messageFields{values: map[string]any{"max." + name: n}}
 		claim[name] = int64(one.unsigned("max."+name, 0))
 		f.err = cmp.Or(f.err, one.err)
 	}

@@ -13,34 +13,34 @@ import (
 // batch submits the tasks of an array, each with the fields of a CPU_TASK. If one of them is wrong, none is submitted.
 // It answers when all have ended, or at once if the client does not wait.
 func (t *taskMessages) batch(ctx context.Context, f *messageFields) (map[string]any, error) {
-	var all []json.RawMessage
+	var rawTasks []json.RawMessage
 	field[[]any](f, "tasks", true)
 	if f.err == nil {
-		_ = json.Unmarshal(f.raw("tasks"), &all) // it is an array
+		_ = json.Unmarshal(f.raw("tasks"), &rawTasks) // it is an array
 	}
 	wait := f.boolean("wait", true)
-	if len(all) == 0 || len(all) > plane.TasksAtOnce {
-		f.fail("the field tasks has %d tasks: 1 to %d can be submitted at once", len(all), plane.TasksAtOnce)
+	if len(rawTasks) == 0 || len(rawTasks) > plane.TasksAtOnce {
+		f.fail("the field tasks has %d tasks: 1 to %d can be submitted at once", len(rawTasks), plane.TasksAtOnce)
 	}
 	if f.err != nil {
 		return nil, f.err
 	}
 
 	var b Batch
-	var each []*messageFields
-	for i, text := range all {
+	var taskFields []*messageFields
+	for i, text := range rawTasks {
 		x := parseMessages(text)[0]
-		one := &messageFields{m: x.m, body: x.body, own: f.own, from: f.from, err: x.bad}
-		if x.bad == nil {
-			b.Tasks = append(b.Tasks, BatchTask{TaskAsk: t.taskRequest(one)})
+		entry := &messageFields{values: x.values, body: x.body, taskIDs: f.taskIDs, conn: f.conn, err: x.parseErr}
+		if x.parseErr == nil {
+			b.Tasks = append(b.Tasks, BatchTask{TaskAsk: t.taskRequest(entry)})
 		}
-		if one.m["peer"] != nil {
-			one.fail("the field peer is for CPU_TASK alone")
+		if entry.values["peer"] != nil {
+			entry.fail("the field peer is for CPU_TASK alone")
 		}
-		if one.err != nil {
-			return nil, fault.Wrap(fmt.Sprintf("task %d of the batch", i+1), one.err)
+		if entry.err != nil {
+			return nil, fault.Wrap(fmt.Sprintf("task %d of the batch", i+1), entry.err)
 		}
-		each = append(each, one)
+		taskFields = append(taskFields, entry)
 	}
 
 	doc, err := t.submitter.batch(ctx, b)
@@ -50,9 +50,9 @@ func (t *taskMessages) batch(ctx context.Context, f *messageFields) (map[string]
 
 	results := []map[string]any{}
 	for i, id := range doc.IDs {
-		each[i].rememberTask(b.Tasks[i].Name, id)
+		taskFields[i].rememberTask(b.Tasks[i].Name, id)
 		if !wait {
-			results = append(results, each[i].withTaskID(pendingAnswer(id)))
+			results = append(results, taskFields[i].withTaskID(pendingAnswer(id)))
 			continue
 		}
 
@@ -63,7 +63,7 @@ func (t *taskMessages) batch(ctx context.Context, f *messageFields) (map[string]
 			}
 			return nil, err
 		}
-		results = append(results, each[i].withTaskID(t.resultAnswer(ctx, x)))
+		results = append(results, taskFields[i].withTaskID(t.resultAnswer(ctx, x)))
 	}
 	return map[string]any{"type": "CPU_BATCH", "results": results}, nil
 }
@@ -89,13 +89,13 @@ func (t *taskMessages) history(ctx context.Context, f *messageFields) (map[strin
 	}
 
 	doc, err := t.tasks.history(ctx, a)
-	all := []map[string]any{}
+	summaries := []map[string]any{}
 	for _, x := range doc.Tasks {
-		one := taskSummary(x)
-		one["name"] = x.Name
-		one["owner"] = x.Owner
-		one["submitted"] = x.Submitted
-		all = append(all, one)
+		entry := taskSummary(x)
+		entry["name"] = x.Name
+		entry["owner"] = x.Owner
+		entry["submitted"] = x.Submitted
+		summaries = append(summaries, entry)
 	}
-	return map[string]any{"type": "HISTORY", "tasks": all}, err
+	return map[string]any{"type": "HISTORY", "tasks": summaries}, err
 }

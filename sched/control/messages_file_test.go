@@ -45,8 +45,8 @@ func TestAnOpenPortServesNoFilesWithoutAMount(t *testing.T) {
 	daemon := &oneFile{t: t, path: "/a"}
 	files := fileMessages{mount: func() string { return "" }, daemon: daemon, open: true}
 
-	_, getErr := files.get(t.Context(), &messageFields{m: map[string]any{"path": "a"}})
-	_, putErr := files.put(t.Context(), &messageFields{m: map[string]any{"path": "a", "data": "aGk="}})
+	_, getErr := files.get(t.Context(), &messageFields{values: map[string]any{"path": "a"}})
+	_, putErr := files.put(t.Context(), &messageFields{values: map[string]any{"path": "a", "data": "aGk="}})
 	if fault.KindOf(getErr) != fault.Permission || fault.KindOf(putErr) != fault.Permission || daemon.data != nil {
 		t.Errorf("get: %v; put: %v; stored %q", getErr, putErr, daemon.data)
 	}
@@ -56,10 +56,11 @@ func TestFilesWithoutAMount(t *testing.T) {
 	daemon := &oneFile{t: t}
 	files := fileMessages{mount: func() string { return "" }, daemon: daemon}
 	get := func(path string) (map[string]any, error) {
-		return files.get(t.Context(), &messageFields{m: map[string]any{"path": path}})
+		return files.get(t.Context(), &messageFields{values: map[string]any{"path": path}})
 	}
 
-	if _, err := files.put(t.Context(), &messageFields{m: map[string]any{"path": "a/b", "data": "aGk="}}); err != nil {
+	if _, err := files.put(t.Context(), &messageFields{values: map[string]any{"path": "a/b", "data": "aGk="}}); err !=
+		nil {
 		t.Fatal(err)
 	}
 	if answer, err := get("/a/b"); err != nil || answer["data"] != "aGk=" {

@@ -29,11 +29,11 @@ func (d fileMessages) putUnmounted(ctx context.Context, name string, data []byte
 		return errOpenPort
 	}
 
-	ask := admin.FileAsk{
+	req := admin.FileAsk{
 		Path: admin.Path("/" + name), Mode: 0o644, Umask: 0o022, Size: int64(len(data)), Replace: true,
 		CheckRights: true,
 	}
-	return daemonFileError(name, d.daemon.PutFile(ctx, ask, bytes.NewReader(data)))
+	return daemonFileError(name, d.daemon.PutFile(ctx, req, bytes.NewReader(data)))
 }
 
 // getUnmounted reads a file through the daemon, with the same rights as putUnmounted.
@@ -42,8 +42,8 @@ func (d fileMessages) getUnmounted(ctx context.Context, name string) (data []byt
 		return nil, errOpenPort
 	}
 
-	ask := admin.FileAsk{Path: admin.Path("/" + name), CheckRights: true}
-	err = d.daemon.FetchFile(ctx, ask, func(file admin.FileEntry, content io.Reader) (err error) {
+	req := admin.FileAsk{Path: admin.Path("/" + name), CheckRights: true}
+	err = d.daemon.FetchFile(ctx, req, func(file admin.FileEntry, content io.Reader) (err error) {
 		if file.Size > FileMax {
 			return tooBigError(name, file.Size)
 		}

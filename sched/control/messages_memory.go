@@ -88,9 +88,9 @@ func (m memoryMessages) place(ctx context.Context, op *plane.Place) (plane.Resul
 	if fault.KindOf(err) != fault.Unsupported {
 		return res, err
 	}
-	r, aerr := m.log.askFresh(ctx, plane.Ask{What: plane.AskArena, Name: op.Arena})
-	if aerr != nil || (op.Fit != "" && op.Fit != r.Arenas[0].Fit) {
-		return res, cmp.Or(aerr, err)
+	r, askErr := m.log.askFresh(ctx, plane.Ask{What: plane.AskArena, Name: op.Arena})
+	if askErr != nil || (op.Fit != "" && op.Fit != r.Arenas[0].Fit) {
+		return res, cmp.Or(askErr, err)
 	}
 	return m.log.propose(ctx, &plane.Allocate{Arena: op.Arena, Name: op.Process, Size: op.Size})
 }
@@ -98,9 +98,9 @@ func (m memoryMessages) place(ctx context.Context, op *plane.Place) (plane.Resul
 // free frees the block of a process at an address, or all its blocks.
 func (m memoryMessages) free(ctx context.Context, f *messageFields) (map[string]any, error) {
 	a := ArenaAsk{Name: memoryName(f), Block: f.id("process")}
-	if f.m["address"] != nil {
-		at := int64(f.unsigned("address", 0))
-		a.Address = &at
+	if f.values["address"] != nil {
+		address := int64(f.unsigned("address", 0))
+		a.Address = &address
 	}
 	if f.err != nil {
 		return nil, f.err

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	registered    = "register/" // prefix of the keys of registered programs
-	registeredFor = 30 * time.Second
+	presencePrefix = "register/" // prefix of the keys of registered programs
+	presenceTTL    = 30 * time.Second
 )
 
 // presenceMessages registers programs outside the cluster, and names the peer that would run a task now.
@@ -36,7 +36,7 @@ func (p presenceMessages) register(ctx context.Context, f *messageFields) (map[s
 	if f.err != nil {
 		return nil, f.err
 	}
-	_, err := p.storePresence(ctx, name, f.m)
+	_, err := p.storePresence(ctx, name, f.values)
 	return presenceAnswer(f, name), err
 }
 
@@ -49,48 +49,48 @@ func (p presenceMessages) updateLoad(ctx context.Context, f *messageFields) (map
 
 	for {
 		var before kv.Entry
-		r, err := p.log.askFresh(ctx, plane.Ask{What: plane.AskEntry, Name: registered + name})
+		r, err := p.log.askFresh(ctx, plane.Ask{What: plane.AskEntry, Name: presencePrefix + name})
 		if err == nil {
 			before = r.Entries[0]
 		} else if fault.KindOf(err) != fault.NotExist {
 			return nil, err
 		}
 
-		about := maps.Clone(f.m)
+		report := maps.Clone(f.values)
 		if old := parseObject(before.Value); old != nil {
-			delete(about, "type")
-			maps.Copy(old, about)
-			about = old
+			delete(report, "type")
+			maps.Copy(old, report)
+			report = old
 		}
 
-		unchanged := kv.Condition{Key: registered + name, Field: kv.Modified, Number: before.Modified}
-		done, err := p.storePresence(ctx, name, about, unchanged)
-		if done || err != nil {
+		unchanged := kv.Condition{Key: presencePrefix + name, Field: kv.Modified, Number: before.Modified}
+		stored, err := p.storePresence(ctx, name, report, unchanged)
+		if stored || err != nil {
 			return presenceAnswer(f, name), err
 		}
 	}
 }
 
 // storePresence stores a program's report about itself if the conditions hold. It reports whether they did.
-func (p presenceMessages) storePresence(ctx context.Context, name string, about map[string]any,
+func (p presenceMessages) storePresence(ctx context.Context, name string, report map[string]any,
 	conditions ...kv.Condition) (bool, error) {
-	about = maps.Clone(about)
-	delete(about, "token")
-	delete(about, "request_id")
-	b, _ := json.Marshal(about) // it was parsed from JSON
+	report = maps.Clone(report)
+	delete(report, "token")
+	delete(report, "request_id")
+	b, _ := json.Marshal(report) // it was parsed from JSON
 
-	open, err := p.log.propose(ctx, &plane.Open{TTL: int64(registeredFor)})
+	open, err := p.log.propose(ctx, &plane.Open{TTL: int64(presenceTTL)})
 	if err != nil {
 		return false, err
 	}
 
-	set := []kv.Step{{Do: kv.Set, Key: registered + name, Value: b, Lease: open.ID}}
+	set := []kv.Step{{Do: kv.Set, Key: presencePrefix + name, Value: b, Lease: open.ID}}
 	res, err := p.log.propose(ctx, &plane.Commit{User: protocolUser, Txn: kv.Txn{If: conditions, Then: set}})
 	return err == nil && res.KV.Held, err
 }
 
 func presenceAnswer(f *messageFields, name string) map[string]any {
-	return map[string]any{"type": f.kind(), "name": name, "seconds": registeredFor.Seconds()}
+	return map[string]any{"type": f.kind(), "name": name, "seconds": presenceTTL.Seconds()}
 }
 
 func (p presenceMessages) unregister(ctx context.Context, f *messageFields) (map[string]any, error) {
@@ -98,7 +98,8 @@ func (p presenceMessages) unregister(ctx context.Context, f *messageFields) (map
 	if f.err != nil {
 		return nil, f.err
 	}
-	_, err := p.log.propose(ctx, &plane.Commit{Txn: kv.Txn{Then: []kv.Step{{Do: kv.Delete, Key: registered + name}}}})
+	_, err := p.log.propose(ctx,
+		&plane.Commit{Txn: kv.Txn{Then: []kv.Step{{Do: kv.Delete, Key: presencePrefix + name}}}})
 	return map[string]any{"type": "UNREGISTER", "name": name}, err
 }
 
@@ -110,13 +111,13 @@ func (p presenceMessages) requestCPU(ctx context.Context, f *messageFields) (map
 		return nil, err
 	}
 
-	answer := map[string]any{"type": "CPU_RESPONSE", "peer": nil, "address": f.from.addr}
+	answer := map[string]any{"type": "CPU_RESPONSE", "peer": nil, "address": f.conn.addr}
 	if plan := assign.Plan([]plane.Ready{{Runtime: "auto"}}, assign.Candidates(r), nil); len(plan) > 0 {
 		answer["peer"] = plan[0].Peer
 		answer["reason"] = plan[0].Why
 	}
 
-	doc, err := p.keys.list(ctx, KVAsk{Prefix: registered})
+	doc, err := p.keys.list(ctx, KVAsk{Prefix: presencePrefix})
 	others := []any{}
 	for _, e := range doc.Entries {
 		others = append(others, decodeValue(e.Raw()))

@@ -23,11 +23,13 @@ func (p processMessages) handlers() map[string]messageHandler {
 	}
 }
 
-func (p processMessages) change(ctx context.Context, f *messageFields, do uint8, a ProcessAsk) (map[string]any, error) {
+func (p processMessages) change(
+	ctx context.Context, f *messageFields, action uint8, a ProcessAsk,
+) (map[string]any, error) {
 	if f.err != nil {
 		return nil, f.err
 	}
-	doc, err := p.processes.change(ctx, do, a)
+	doc, err := p.processes.change(ctx, action, a)
 	return map[string]any{"type": f.kind(), "pid": doc.PID, "pids": doc.PIDs}, err
 }
 
@@ -48,7 +50,7 @@ func (p processMessages) wait(ctx context.Context, f *messageFields) (map[string
 	if f.err != nil {
 		return nil, f.err
 	}
-	defer f.from.all.processes.showWaiting(ctx, func(x plane.Process) bool { return uint64(x.PID) == a.PID })()
+	defer f.conn.table.processes.showWaiting(ctx, func(x plane.Process) bool { return uint64(x.PID) == a.PID })()
 	doc, err := p.processes.wait(ctx, a)
 	return map[string]any{"type": "WAIT_PROCESS", "pid": doc.PID, "status": doc.Status}, err
 }

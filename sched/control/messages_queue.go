@@ -7,8 +7,8 @@ import (
 	"dfs/sched/plane"
 )
 
-// everybody is the receiver of a broadcast.
-const everybody = "*"
+// broadcastReceiver is the receiver of a broadcast.
+const broadcastReceiver = "*"
 
 // queueMessages sends and receives messages of queues.
 type queueMessages struct {
@@ -24,16 +24,16 @@ func (q queueMessages) handlers() map[string]messageHandler {
 
 func (q queueMessages) create(ctx context.Context, f *messageFields) (map[string]any, error) {
 	name := f.text("name")
-	most := f.unsigned("max", 0)
+	limit := f.unsigned("max", 0)
 	if f.err != nil {
 		return nil, f.err
 	}
-	res, err := q.log.propose(ctx, &plane.CreateQueue{Name: name, MessagesMax: most})
+	res, err := q.log.propose(ctx, &plane.CreateQueue{Name: name, MessagesMax: limit})
 	return map[string]any{"type": "CREATE_QUEUE", "name": name, "existed": res.Outcome == plane.Repeat}, err
 }
 
 // queueOf returns the queue that a message names. A receiver has a queue of its own name; the second result says so.
-func queueOf(f *messageFields) (name string, own bool) {
+func queueOf(f *messageFields) (name string, isMailbox bool) {
 	name = field[string](f, "queue", false)
 	to := field[string](f, "receiver", false)
 	switch {
@@ -41,8 +41,9 @@ func queueOf(f *messageFields) (name string, own bool) {
 		return f.text("queue"), false
 	case name == "":
 		return to, true
-	case to != "" && to != everybody && to != name:
-		f.fail("the field receiver is %q: with a queue it is %q, for all who receive from the queue", to, everybody)
+	case to != "" && to != broadcastReceiver && to != name:
+		f.fail("the field receiver is %q: with a queue it is %q, for all who receive from the queue", to,
+			broadcastReceiver)
 	}
 	return name, false
 }
@@ -57,16 +58,16 @@ func (q queueMessages) ensureMailbox(ctx context.Context, name string) error {
 }
 
 func (q queueMessages) send(ctx context.Context, f *messageFields) (map[string]any, error) {
-	name, own := queueOf(f)
+	name, isMailbox := queueOf(f)
 	body := encodeValue(f.value("message"))
 	if f.err != nil {
 		return nil, f.err
 	}
 
-	if f.m["receiver"] == everybody {
-		return q.broadcast(ctx, name, own, body)
+	if f.values["receiver"] == broadcastReceiver {
+		return q.broadcast(ctx, name, isMailbox, body)
 	}
-	if own {
+	if isMailbox {
 		if err := q.ensureMailbox(ctx, name); err != nil {
 			return nil, err
 		}
@@ -105,25 +106,25 @@ func (q queueMessages) broadcast(ctx context.Context, name string, all bool, bod
 // receive receives a message, null if none came in time. The message is acknowledged once the answer was written. From
 // then on the caller gets a copy of each broadcast.
 func (q queueMessages) receive(ctx context.Context, f *messageFields) (map[string]any, error) {
-	name, own := queueOf(f)
+	name, isMailbox := queueOf(f)
 	timeout := f.seconds("timeout")
 	caller := f.caller()
-	if own && name == everybody {
-		f.fail("the field receiver is %q: only a sender can say that; receive with your own name", everybody)
+	if isMailbox && name == broadcastReceiver {
+		f.fail("the field receiver is %q: only a sender can say that; receive with your own name", broadcastReceiver)
 	}
 	if f.err != nil {
 		return nil, f.err
 	}
 
-	if own {
+	if isMailbox {
 		if err := q.ensureMailbox(ctx, name); err != nil {
 			return nil, err
 		}
 	}
 
 	a := QueueAsk{Name: name, Timeout: -1}
-	if f.from.subscribed[caller+"\x00"+name] {
-		a.session, _ = f.from.session(ctx, caller) // an error: it hears no broadcasts this time
+	if f.conn.subscribed[caller+"\x00"+name] {
+		a.session, _ = f.conn.session(ctx, caller) // an error: it hears no broadcasts this time
 	}
 	m, err := q.queues.receive(ctx, a)
 	if fault.KindOf(err) == fault.Timeout {
@@ -137,7 +138,7 @@ func (q queueMessages) receive(ctx context.Context, f *messageFields) (map[strin
 			done := f.showWaiting(ctx, caller)
 			m, err = q.queues.receive(ctx, a)
 			done()
-		case first && f.m["process"] != nil: // it may have copies since an earlier connection
+		case first && f.values["process"] != nil: // it may have copies since an earlier connection
 			m, err = q.queues.receive(ctx, a)
 		}
 	}
@@ -152,7 +153,7 @@ func (q queueMessages) receive(ctx context.Context, f *messageFields) (map[strin
 
 	setAnswerValue(answer, "message", m.stored)
 	answer["number"] = m.Number
-	f.written = func(ok bool) {
+	f.onWritten = func(ok bool) {
 		settle := &plane.Settle{Name: name, Receipt: m.Receipt, How: plane.Back}
 		if ok {
 			settle.How = plane.Ack
@@ -165,14 +166,14 @@ func (q queueMessages) receive(ctx context.Context, f *messageFields) (map[strin
 // subscribe lets a caller receive the broadcasts of a queue, and returns the caller's session. The session is 0 if the
 // queue has too many subscribers; the caller still gets messages.
 func (q queueMessages) subscribe(ctx context.Context, f *messageFields, caller, name string) uint64 {
-	id, err := f.from.session(ctx, caller)
+	id, err := f.conn.session(ctx, caller)
 	if err == nil {
 		_, err = q.log.propose(ctx, &plane.Subscribe{Name: name, Session: id})
 	}
 	if err != nil {
 		return 0
 	}
-	f.from.subscribed[caller+"\x00"+name] = true
+	f.conn.subscribed[caller+"\x00"+name] = true
 	return id
 }
 

@@ -55,7 +55,7 @@ func (s semaphoreMessages) wait(ctx context.Context, f *messageFields) (map[stri
 	if a.Consume {
 		giveBack = &plane.Signal{Name: a.Name, Permits: 1}
 	}
-	f.written = func(ok bool) {
+	f.onWritten = func(ok bool) {
 		if !ok {
 			s.log.cleanUp(giveBack)
 		}

@@ -22,13 +22,13 @@ func (s statusMessages) status(ctx context.Context, f *messageFields) (map[strin
 		return nil, err
 	}
 	answer := map[string]any{
-		"type": "STATUS", "peer": s.schedule.log.Self(), "address": f.from.addr, "health": "unknown",
+		"type": "STATUS", "peer": s.schedule.log.Self(), "address": f.conn.addr, "health": "unknown",
 		"discipline": doc.Discipline, "pending": doc.Pending, "running": doc.Running, "peers": doc.Peers,
 	}
 
-	bound, cancel := context.WithTimeout(ctx, greetWithin)
+	statusCtx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	if st, err := s.daemon.Status(bound); err == nil {
+	if st, err := s.daemon.Status(statusCtx); err == nil {
 		answer["health"] = st.Cluster.Health
 	}
 	return answer, nil

@@ -31,57 +31,57 @@ func (t *taskMessages) handlers() map[string]messageHandler {
 
 // taskRequest returns the task of a CPU_TASK.
 func (t *taskMessages) taskRequest(f *messageFields) TaskAsk {
-	a := TaskAsk{
+	req := TaskAsk{
 		Name: f.taskName(), Program: []byte(f.text("program")), Function: field[string](f, "function", false),
 		Args: f.raw("args"), Confidential: f.boolean("confidential", false), Priority: f.integer("priority", 0),
 		Retries: f.unsigned("max_retries", 0), Timeout: f.seconds("timeout"), Owner: protocolUser,
 		Runtime: field[string](f, "runtime", false),
 	}
-	if a.Timeout > time.Minute {
-		a.CPU = Unlimited // the protocol has no field for it, so its default must not end the task before the timeout
+	if req.Timeout > time.Minute {
+		req.CPU = Unlimited // the protocol has no field for it, so its default must not end the task before the timeout
 	}
 	field[[]any](f, "args", false) // ignored without a function
-	if f.m["cached"] != nil {
+	if f.values["cached"] != nil {
 		cached := f.boolean("cached", true)
-		a.Cached = &cached
+		req.Cached = &cached
 	}
-	return a
+	return req
 }
 
 // submit runs a program. It answers when the program has ended, or at once if the client does not wait.
 func (t *taskMessages) submit(ctx context.Context, f *messageFields) (map[string]any, error) {
-	a := t.taskRequest(f)
+	req := t.taskRequest(f)
 	wait := f.boolean("wait", true)
 	peer := field[string](f, "peer", false)
 	if f.err != nil {
 		return nil, f.err
 	}
 
-	doc, err := t.submitTo(ctx, a, peer)
+	doc, err := t.submitTo(ctx, req, peer)
 	if err != nil {
 		return nil, err
 	}
 
 	id := doc.IDs[0]
-	f.rememberTask(a.Name, id)
+	f.rememberTask(req.Name, id)
 	if !wait {
 		return f.withTaskID(pendingAnswer(id)), nil
 	}
 
-	x, err := t.tasks.wait(ctx, TaskName{ID: id})
+	info, err := t.tasks.wait(ctx, TaskName{ID: id})
 	if err != nil {
 		t.cancelAbandoned(ctx, id)
 		return nil, err
 	}
-	return f.withTaskID(t.resultAnswer(ctx, x)), nil
+	return f.withTaskID(t.resultAnswer(ctx, info)), nil
 }
 
 // submitTo submits a task to a peer, "" for any.
-func (t *taskMessages) submitTo(ctx context.Context, a TaskAsk, peer string) (Submitted, error) {
-	if peer == "" || (a.Confidential && peer == t.log.Self()) { // where a confidential task runs anyway
-		return t.submitter.submit(ctx, a)
+func (t *taskMessages) submitTo(ctx context.Context, req TaskAsk, peer string) (Submitted, error) {
+	if peer == "" || (req.Confidential && peer == t.log.Self()) { // where a confidential task runs anyway
+		return t.submitter.submit(ctx, req)
 	}
-	if a.Confidential {
+	if req.Confidential {
 		return Submitted{}, fault.New("task", fault.Refused, "a confidential task runs on %s, not on %s",
 			t.log.Self(), peer)
 	}
@@ -93,7 +93,7 @@ func (t *taskMessages) submitTo(ctx context.Context, a TaskAsk, peer string) (Su
 
 	languages := t.submitter.newLanguageChooser()
 	languages.onlyPeer = peer
-	op, err := t.submitter.buildSubmitOp(ctx, a, languages)
+	op, err := t.submitter.buildSubmitOp(ctx, req, languages)
 	if err != nil {
 		return Submitted{}, err
 	}
@@ -109,9 +109,9 @@ func pendingAnswer(id string) map[string]any {
 
 // cancelAbandoned cancels the task of a client that has gone.
 func (t *taskMessages) cancelAbandoned(ctx context.Context, id string) {
-	bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), endWithin)
+	cancelCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
-	if _, err := t.tasks.cancel(bound, TaskName{ID: id, Now: true}); err != nil {
+	if _, err := t.tasks.cancel(cancelCtx, TaskName{ID: id, Now: true}); err != nil {
 		t.log.logger.Warn("cannot cancel the task of a client that has gone", "task", id, "err", err)
 	}
 }
@@ -125,53 +125,54 @@ func (t *taskMessages) result(ctx context.Context, f *messageFields) (map[string
 	return f.withTaskID(t.resultAnswer(ctx, x)), nil
 }
 
-func (t *taskMessages) resultAnswer(ctx context.Context, x TaskInfo) map[string]any {
-	a := taskSummary(x)
-	a["type"] = "CPU_RESULT"
-	if x.ExitCode == nil || (len(x.Result) > 0 && string(x.Result) != "null") {
-		return a
+func (t *taskMessages) resultAnswer(ctx context.Context, info TaskInfo) map[string]any {
+	answer := taskSummary(info)
+	answer["type"] = "CPU_RESULT"
+	if info.ExitCode == nil || (len(info.Result) > 0 && string(info.Result) != "null") {
+		return answer
 	}
 
-	output, errors := t.readOutput(ctx, x.ID)
-	if len(x.Result) == 0 || (output != nil && output != "") { // a function that returned nothing may print nothing
-		a["output"] = output
+	output, stderr := t.readOutput(ctx, info.ID)
+	if len(info.Result) == 0 || (output != nil && output != "") { // a function that returned nothing may print nothing
+		answer["output"] = output
 	}
-	if errors != "" {
-		a["stderr"] = errors
+	if stderr != "" {
+		answer["stderr"] = stderr
 	}
-	return a
+	return answer
 }
 
 // taskSummary returns the fields of a CPU_RESULT, except for what the program printed.
-func taskSummary(x TaskInfo) map[string]any {
-	a := map[string]any{
-		"task_id": clientName(x), "id": x.ID, "state": x.State, "result": x.Result, "error": nil,
-		"exit_code": x.ExitCode, "peer": x.Peer, "attempt": x.Attempt,
-		"execution_time": x.Execution, "waiting_time": x.Waiting, "turnaround_time": x.Turnaround,
+func taskSummary(info TaskInfo) map[string]any {
+	answer := map[string]any{
+		"task_id": clientName(info), "id": info.ID, "state": info.State, "result": info.Result, "error": nil,
+		"exit_code": info.ExitCode, "peer": info.Peer, "attempt": info.Attempt,
+		"execution_time": info.Execution, "waiting_time": info.Waiting, "turnaround_time": info.Turnaround,
 	}
-	if x.WhyStarlark != "" {
-		a["why_starlark"] = x.WhyStarlark
+	if info.WhyStarlark != "" {
+		answer["why_starlark"] = info.WhyStarlark
 	}
 
 	switch {
-	case x.State != "failed" && x.State != "cancelled":
-	case x.Error == "" && x.Cause == plane.Exited && x.ExitCode != nil:
-		a["error"] = fmt.Sprintf("exited with code %d", *x.ExitCode)
-	case x.Cause == plane.Exited:
-		a["error"] = cmp.Or(x.Error, x.Cause)
+	case info.State != "failed" && info.State != "cancelled":
+	case info.Error == "" && info.Cause == plane.Exited && info.ExitCode != nil:
+		answer["error"] = fmt.Sprintf("exited with code %d", *info.ExitCode)
+	case info.Cause == plane.Exited:
+		answer["error"] = cmp.Or(info.Error, info.Cause)
 	default: // the error is the runner's, which names the flag of dfsctl
-		a["error"] = strings.Replace(cmp.Or(x.Error, x.Cause), "--timeout gives", "the field timeout gives", 1)
+		answer["error"] = strings.Replace(cmp.Or(info.Error, info.Cause), "--timeout gives", "the field timeout gives",
+			1)
 	}
-	return a
+	return answer
 }
 
-const printedMax = 1 << 20
+const outputBytesMax = 1 << 20
 
-// readOutput returns the first printedMax bytes that a task that has ended wrote to standard output, nil if they are
-// not available, and the same of standard error.
-func (t *taskMessages) readOutput(ctx context.Context, id string) (output any, errors string) {
+// readOutput returns the first outputBytesMax bytes that a task that has ended wrote to standard output, nil if they
+// are not available, and the same of standard error.
+func (t *taskMessages) readOutput(ctx context.Context, id string) (output any, stderr string) {
 	var out, errs []byte
-	for ask := (OutputAsk{ID: id, Now: true}); len(out) < printedMax; {
+	for ask := (OutputAsk{ID: id, Now: true}); len(out) < outputBytesMax; {
 		doc, err := t.outputs.nextOutput(ctx, ask)
 		if err != nil || doc.Missing != "" {
 			return nil, ""
@@ -179,7 +180,7 @@ func (t *taskMessages) readOutput(ctx context.Context, id string) (output any, e
 		for _, p := range doc.Pieces {
 			if p.Stream == worker.Stdout {
 				out = append(out, p.Data...)
-			} else if len(errs) < printedMax {
+			} else if len(errs) < outputBytesMax {
 				errs = append(errs, p.Data...)
 			}
 		}
@@ -189,7 +190,7 @@ func (t *taskMessages) readOutput(ctx context.Context, id string) (output any, e
 		ask.Attempt = doc.Attempt
 		ask.From = doc.Next
 	}
-	text := func(b []byte) string { return strings.ToValidUTF8(string(b[:min(len(b), printedMax)]), "\uFFFD") }
+	text := func(b []byte) string { return strings.ToValidUTF8(string(b[:min(len(b), outputBytesMax)]), "\uFFFD") }
 	return text(out), text(errs)
 }
 
@@ -198,7 +199,7 @@ func (t *taskMessages) readOutput(ctx context.Context, id string) (output any, e
 // same name. A task of this connection is then preferred, and otherwise the newest. The error is fault.NotExist, or
 // fault.Conflict if task_id is the name of one task and the id of another.
 func (t *taskMessages) findTask(ctx context.Context, f *messageFields) (TaskInfo, error) {
-	if f.m["id"] != nil {
+	if f.values["id"] != nil {
 		return t.taskByID(ctx, f, f.id("id"))
 	}
 	id := f.id("task_id")
@@ -207,24 +208,24 @@ func (t *taskMessages) findTask(ctx context.Context, f *messageFields) (TaskInfo
 	}
 
 	name := f.taskName()
-	if own := f.own[name]; own != "" {
+	if own := f.taskIDs[name]; own != "" {
 		return t.taskByID(ctx, f, own)
 	}
 
-	named, err := t.names.find(ctx, name)
+	byName, err := t.names.find(ctx, name)
 	switch {
 	case err != nil:
 		return TaskInfo{}, err
-	case named == 0:
+	case byName == 0:
 		return t.taskByID(ctx, f, id)
-	case f.m["client"] == nil && id != taskID(named):
+	case f.values["client"] == nil && id != taskID(byName):
 		if _, err := t.taskByID(ctx, f, id); err == nil {
 			err = fault.New("task", fault.Conflict, "%s is the id of one task, and a client's name for task %d", id,
-				named)
+				byName)
 			return TaskInfo{}, fault.Advise(err, "ask by the field id")
 		}
 	}
-	return t.taskByID(ctx, f, taskID(named))
+	return t.taskByID(ctx, f, taskID(byName))
 }
 
 // taskByID returns the task with this whole id. The error is of kind fault.NotExist.

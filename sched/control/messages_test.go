@@ -18,11 +18,12 @@ import (
 // heardBy returns the fields of a message from a connection of its own.
 func heardBy(g *Gate, text string) *messageFields {
 	x := parseMessages([]byte(text))[0]
-	return &messageFields{m: x.m, body: x.body, err: x.bad, from: g.callers.newConnState("test", "gate:9000")}
+	return &messageFields{values: x.values, body: x.body, err: x.parseErr,
+		conn: g.callers.newConnState("test", "gate:9000")}
 }
 
 func owned(f *messageFields, own map[string]string) *messageFields {
-	f.own = own
+	f.taskIDs = own
 	return f
 }
 
@@ -39,7 +40,7 @@ func TestProtocolHasAQuota(t *testing.T) {
 	}
 	for _, m := range []map[string]any{{"type": "SET_MEM", "key": "k", "value": 1.0},
 		{"type": "REGISTER", "name": "n"}} {
-		f := &messageFields{m: m, from: g.callers.newConnState("test", "")}
+		f := &messageFields{values: m, conn: g.callers.newConnState("test", "")}
 		if _, err := g.answer(t.Context(), f); fault.KindOf(err) != fault.Quota {
 			t.Errorf("%v: %v", m, err)
 		}

@@ -59,7 +59,7 @@ type processHandler struct {
 	topics   *topicWatcher
 	sessions *sessionRenewer
 	tasks    taskWaiter
-	binding  ctxMutex
+	bindMu   ctxMutex
 	peers    peerLister // nil: nobody says which peers are dead
 
 	signals *signalSender
@@ -72,12 +72,12 @@ type taskWaiter interface {
 }
 
 func (p *processHandler) registerRoutes(mux *http.ServeMux) {
-	for verb, do := range map[string]uint8{
+	for verb, action := range map[string]uint8{
 		"create": plane.ProcessCreate, "terminate": plane.ProcessTerminate, "join": plane.ProcessGroup,
 		"exit": plane.ProcessExit,
 	} {
 		handle(mux, "proc/"+verb, func(ctx context.Context, a ProcessAsk) (ProcessDone, error) {
-			return p.change(ctx, do, a)
+			return p.change(ctx, action, a)
 		})
 	}
 	handle(mux, "proc/signal", func(ctx context.Context, a ProcessAsk) (ProcessDone, error) {
@@ -92,43 +92,43 @@ func (p *processHandler) registerRoutes(mux *http.ServeMux) {
 }
 
 // change changes the table. If it ends processes that are tasks, it returns when these no longer run.
-func (p *processHandler) change(ctx context.Context, do uint8, a ProcessAsk) (ProcessDone, error) {
+func (p *processHandler) change(ctx context.Context, action uint8, req ProcessAsk) (ProcessDone, error) {
 	op := &plane.Processes{
-		Do: do, PID: a.PID, Other: a.Other, Node: a.Peer, Name: a.Name, Status: a.Status,
-		Signal: strings.TrimPrefix(strings.ToUpper(a.Signal), "SIG"),
+		Do: action, PID: req.PID, Other: req.Other, Node: req.Peer, Name: req.Name, Status: req.Status,
+		Signal: strings.TrimPrefix(strings.ToUpper(req.Signal), "SIG"),
 	}
 	if op.Node == "" {
 		op.Node = p.log.Self()
 	}
-	if a.PID >= pendingPID {
-		return p.cancelPending(ctx, do, op)
+	if req.PID >= pendingPIDBase {
+		return p.cancelPending(ctx, action, op)
 	}
 
 	res, err := p.log.propose(ctx, op)
-	doc := ProcessDone{Schema: Schema, PID: a.PID, PIDs: res.Gone}
-	if do == plane.ProcessCreate {
+	doc := ProcessDone{Schema: Schema, PID: req.PID, PIDs: res.Gone}
+	if action == plane.ProcessCreate {
 		doc.PID = res.ID
 		if err == nil && op.Node == p.log.Self() {
 			p.bind(ctx)
 		}
 	}
-	if err != nil || (do != plane.ProcessTerminate && op.Signal != string(proc.Kill)) {
+	if err != nil || (action != plane.ProcessTerminate && op.Signal != string(proc.Kill)) {
 		return doc, err
 	}
 
-	bound, cancel := withTimeoutOrDefault(ctx, a.Timeout)
+	waitCtx, cancel := withTimeoutOrDefault(ctx, req.Timeout)
 	defer cancel()
-	r, err := p.log.askFresh(bound, plane.Ask{What: plane.AskProcesses})
+	r, err := p.log.askFresh(waitCtx, plane.Ask{What: plane.AskProcesses})
 	r.Processes = slices.DeleteFunc(r.Processes, func(x plane.Process) bool {
 		return x.Task == 0 || !slices.Contains(res.Gone, uint64(x.PID))
 	})
 
 	for _, x := range r.Processes {
-		p.signals.setGrace(bound, x.Task, 0) // KILL leaves no time
+		p.signals.setGrace(waitCtx, x.Task, 0) // KILL leaves no time
 	}
 	for _, x := range r.Processes {
 		if err == nil {
-			_, err = p.tasks.awaitState(bound, x.Task, func(t plane.TaskState) bool { return t != plane.TaskRunning })
+			_, err = p.tasks.awaitState(waitCtx, x.Task, func(t plane.TaskState) bool { return t != plane.TaskRunning })
 		}
 	}
 	return doc, err
@@ -136,16 +136,16 @@ func (p *processHandler) change(ctx context.Context, do uint8, a ProcessAsk) (Pr
 
 // wait waits until a child has ended, and takes its status.
 func (p *processHandler) wait(ctx context.Context, a ProcessAsk) (doc ProcessDone, err error) {
-	bound, cancel := withClientTimeout(ctx, a.Timeout)
+	waitCtx, cancel := withClientTimeout(ctx, a.Timeout)
 	defer cancel()
 
-	asked := false
-	err = p.topics.waitUntil(bound, plane.TopicProcesses, func(ctx context.Context) (bool, error) {
+	proposed := false
+	err = p.topics.waitUntil(waitCtx, plane.TopicProcesses, func(ctx context.Context) (bool, error) {
 		r, _, err := p.log.Ask(ctx, plane.Ask{What: plane.AskProcesses}, false)
-		if err != nil || (asked && !waitWouldEnd(r.Processes, a)) {
+		if err != nil || (proposed && !waitWouldEnd(r.Processes, a)) {
 			return false, err
 		}
-		asked = true
+		proposed = true
 		res, err := p.log.propose(ctx, &plane.Processes{Do: plane.ProcessWait, PID: a.PID, Other: a.Other})
 		doc = ProcessDone{Schema: Schema, PID: res.ID, Status: res.Count}
 		return err == nil && res.Outcome != plane.Waits, err
@@ -158,12 +158,12 @@ func (p *processHandler) wait(ctx context.Context, a ProcessAsk) (doc ProcessDon
 }
 
 // waitWouldEnd reports whether a wait would end now: a child has ended, or an error says why none will.
-func waitWouldEnd(all []plane.Process, a ProcessAsk) bool {
-	i := slices.IndexFunc(all, func(x plane.Process) bool { return uint64(x.PID) == a.PID && x.Alive() })
-	if i < 0 || (a.Other != 0 && !slices.Contains(all[i].Children, proc.PID(a.Other))) {
+func waitWouldEnd(table []plane.Process, a ProcessAsk) bool {
+	i := slices.IndexFunc(table, func(x plane.Process) bool { return uint64(x.PID) == a.PID && x.Alive() })
+	if i < 0 || (a.Other != 0 && !slices.Contains(table[i].Children, proc.PID(a.Other))) {
 		return true
 	}
-	return slices.ContainsFunc(all, func(x plane.Process) bool {
+	return slices.ContainsFunc(table, func(x plane.Process) bool {
 		return uint64(x.Parent) == a.PID && x.State == proc.Zombie && (a.Other == 0 || uint64(x.PID) == a.Other)
 	})
 }

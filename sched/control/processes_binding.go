@@ -15,7 +15,7 @@ import (
 // A process that "dfsctl proc create" adds to the process table must end when its machine dies. So the process is bound
 // to a session of the machine. The sidecar renews this session for as long as the machine's process 1 lives.
 
-const unbindEvery = 30 * time.Second // interval of checks whether the machine's session is still needed
+const unbindInterval = 30 * time.Second // interval of checks whether the machine's session is still needed
 
 func (p *processHandler) machineHold() Hold { return Hold{PID: 1, Owner: "machine"} }
 
@@ -27,10 +27,10 @@ func (p *processHandler) machineSession() uint64 {
 
 // bind binds this peer's created processes to the machine's session. It fails if a member's version is too old.
 func (p *processHandler) bind(ctx context.Context) {
-	if p.binding.lock(ctx) != nil {
+	if p.bindMu.lock(ctx) != nil {
 		return
 	}
-	defer p.binding.unlock()
+	defer p.bindMu.unlock()
 	if p.machineSession() != 0 {
 		return
 	}
@@ -51,9 +51,9 @@ func (p *processHandler) unbind(id uint64) {
 		return
 	}
 	op := &plane.Processes{Do: plane.ProcessBind, Other: id, Node: p.log.Self(), Status: 1}
-	bound, cancel := context.WithTimeout(context.Background(), endWithin)
+	opCtx, cancel := context.WithTimeout(context.Background(), cleanupTimeout)
 	defer cancel()
-	if _, err := p.log.Propose(bound, op); err != nil && fault.KindOf(err) != fault.Unsupported {
+	if _, err := p.log.Propose(opCtx, op); err != nil && fault.KindOf(err) != fault.Unsupported {
 		return // it is tried again
 	}
 
@@ -63,7 +63,7 @@ func (p *processHandler) unbind(id uint64) {
 
 // run ends the session of the machine once nothing needs it, until ctx ends.
 func (p *processHandler) run(ctx context.Context) {
-	tick := time.NewTicker(unbindEvery)
+	tick := time.NewTicker(unbindInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -77,10 +77,10 @@ func (p *processHandler) run(ctx context.Context) {
 
 // unbindIfUnused closes the session of the machine if no process that "dfsctl proc create" added on this peer is alive.
 func (p *processHandler) unbindIfUnused(ctx context.Context) {
-	if p.machineSession() == 0 || p.binding.lock(ctx) != nil {
+	if p.machineSession() == 0 || p.bindMu.lock(ctx) != nil {
 		return
 	}
-	defer p.binding.unlock()
+	defer p.bindMu.unlock()
 	r, _, err := p.log.Ask(ctx, plane.Ask{What: plane.AskProcesses}, true)
 	if err == nil && !slices.ContainsFunc(r.Processes, func(x plane.Process) bool {
 		return x.Node == p.log.Self() && x.Parent != 0 && x.Task == 0 && x.Alive()
@@ -100,9 +100,9 @@ func (p *processHandler) deadPeers(ctx context.Context) (names []string) {
 		return nil
 	}
 
-	bound, cancel := context.WithTimeout(ctx, greetWithin)
+	statusCtx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	s, err := p.peers.Status(bound)
+	s, err := p.peers.Status(statusCtx)
 	if err != nil {
 		p.log.logger.Debug("nobody says which peers are dead", "err", err)
 	}
@@ -117,14 +117,14 @@ func (p *processHandler) deadPeers(ctx context.Context) (names []string) {
 
 // markDeadRoots shows the root process of a dead peer as terminated, once all other processes of that peer have ended.
 // The stored table keeps the root process, because the peer may come back.
-func markDeadRoots(all []plane.Process, dead []string) []plane.Process {
-	for i := range all {
-		x := &all[i]
-		left := func(o plane.Process) bool { return o.Node == x.Node && o.Parent != 0 && o.Alive() }
-		if x.Parent == 0 && slices.Contains(dead, x.Node) && !slices.ContainsFunc(all, left) {
+func markDeadRoots(table []plane.Process, dead []string) []plane.Process {
+	for i := range table {
+		x := &table[i]
+		stillRuns := func(o plane.Process) bool { return o.Node == x.Node && o.Parent != 0 && o.Alive() }
+		if x.Parent == 0 && slices.Contains(dead, x.Node) && !slices.ContainsFunc(table, stillRuns) {
 			x.State = proc.Terminated
 			x.Status = proc.StatusKill
 		}
 	}
-	return all
+	return table
 }

@@ -60,7 +60,7 @@ func TestStatesOfProcesses(t *testing.T) {
 	ann.wants(`{"type": "PROCESS_TREE"}`, `then NEW`)
 	var id uint64
 	fmt.Sscan(task.ID, &id)
-	ann.wants(fmt.Sprintf(`{"type": "TERMINATE_PROCESS", "pid": %d}`, pendingPID+id), `"pids":[`)
+	ann.wants(fmt.Sprintf(`{"type": "TERMINATE_PROCESS", "pid": %d}`, pendingPIDBase+id), `"pids":[`)
 	ann.wants(`{"type": "CPU_RESULT", "task_id": "first"}`, `"state":"cancelled"`)
 }
 
@@ -104,13 +104,13 @@ func TestProcessesOfADeadMachine(t *testing.T) {
 func TestSessionsOfOneProcess(t *testing.T) {
 	s := newSessionRenewer(stateClient{State: newLog(t)})
 	for i := range 1000 {
-		s.open[sessionHome("host-a", os.Getpid(), fmt.Sprint("client ", i))] = uint64(i)
+		s.byHome[sessionHome("host-a", os.Getpid(), fmt.Sprint("client ", i))] = uint64(i)
 	}
 	looks := 0
-	s.started = func(pid int) string { looks++; return processStartStamp(pid) }
+	s.startStamp = func(pid int) string { looks++; return processStartStamp(pid) }
 	s.closeEnded(t.Context())
-	if looks != 1 || len(s.open) != 1000 {
-		t.Errorf("%d looks, %d sessions are left", looks, len(s.open))
+	if looks != 1 || len(s.byHome) != 1000 {
+		t.Errorf("%d looks, %d sessions are left", looks, len(s.byHome))
 	}
 }
 

@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	opWithin     = 30 * time.Second       // time limit of an op or a query, if the client sets none
-	endWithin    = 5 * time.Second        // time limit for cleaning up after a client that has gone
-	proposeAgain = 200 * time.Millisecond // between the tries of proposeUntilKnown
+	opTimeout         = 30 * time.Second       // time limit of an op or a query, if the client sets none
+	cleanupTimeout    = 5 * time.Second        // time limit for cleaning up after a client that has gone
+	proposeRetryDelay = 200 * time.Millisecond // between the tries of proposeUntilKnown
 )
 
 // stateClient adds time limits and retries to the connection to the daemon.
@@ -25,9 +25,9 @@ type stateClient struct {
 	logger *slog.Logger
 }
 
-// propose proposes op once, with the time limit opWithin.
+// propose proposes op once, with the time limit opTimeout.
 func (c stateClient) propose(ctx context.Context, op plane.Op) (plane.Result, error) {
-	ctx, cancel := context.WithTimeout(ctx, opWithin)
+	ctx, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
 	return c.Propose(ctx, op)
 }
@@ -47,13 +47,13 @@ func (c stateClient) proposeRepeatedly(ctx context.Context, op plane.Op) (res pl
 			return res, pending || outcomeUnknown(err), err
 		}
 		pending = true
-		clock.Sleep(ctx, proposeAgain)
+		clock.Sleep(ctx, proposeRetryDelay)
 	}
 }
 
 // askFresh reads the current state of the cluster. It needs a quorum.
 func (c stateClient) askFresh(ctx context.Context, a plane.Ask) (plane.Reply, error) {
-	ctx, cancel := context.WithTimeout(ctx, opWithin)
+	ctx, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
 	r, _, err := c.Ask(ctx, a, true)
 	return r, err
@@ -87,7 +87,7 @@ func (c stateClient) findMember(ctx context.Context, op, name string) (string, e
 // cleanUp proposes an op that cleans up after a client. A failure is only logged, because the client's grants and
 // messages also expire by themselves.
 func (c stateClient) cleanUp(op plane.Op) {
-	ctx, cancel := context.WithTimeout(context.Background(), endWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), cleanupTimeout)
 	defer cancel()
 	if _, err := c.Propose(ctx, op); err != nil {
 		c.logger.Warn("cannot clean up after a client: left to expire", "err", err)
@@ -107,10 +107,10 @@ func withClientTimeout(ctx context.Context, d time.Duration) (context.Context, c
 	return context.WithCancel(ctx)
 }
 
-// withTimeoutOrDefault is like within, but 0 means opWithin.
+// withTimeoutOrDefault is like within, but 0 means opTimeout.
 func withTimeoutOrDefault(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	if d <= 0 {
-		d = opWithin
+		d = opTimeout
 	}
 	return context.WithTimeout(ctx, d)
 }

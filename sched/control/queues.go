@@ -78,10 +78,10 @@ type Queues struct {
 
 // queueHandler serves the message queues of the cluster.
 type queueHandler struct {
-	log      stateClient
-	topics   *topicWatcher
-	sessions *sessionRenewer
-	lines    *waitLines // of receivers, by queue
+	log       stateClient
+	topics    *topicWatcher
+	sessions  *sessionRenewer
+	receivers *waitLines // of receivers, by queue
 }
 
 func (q *queueHandler) registerRoutes(mux *http.ServeMux) {
@@ -90,9 +90,9 @@ func (q *queueHandler) registerRoutes(mux *http.ServeMux) {
 			Name: a.Name, MessagesMax: a.Messages, Visible: int64(a.Visible), TriesMax: a.Tries, Dead: a.Dead,
 		}, a.Name
 	})
-	for verb, how := range map[string]uint8{"ack": plane.Ack, "back": plane.Back, "extend": plane.Extend} {
+	for verb, action := range map[string]uint8{"ack": plane.Ack, "back": plane.Back, "extend": plane.Extend} {
 		handleOp(q.log, mux, "queue/"+verb, func(a QueueAsk) (plane.Op, string) {
-			return &plane.Settle{Name: a.Name, Receipt: a.Receipt, How: how, Visible: int64(a.Visible)}, a.Name
+			return &plane.Settle{Name: a.Name, Receipt: a.Receipt, How: action, Visible: int64(a.Visible)}, a.Name
 		})
 	}
 	handle(mux, "queue/delete", q.delete)
@@ -114,13 +114,13 @@ func (q *queueHandler) delete(ctx context.Context, a QueueAsk) (Done, error) {
 
 func (q *queueHandler) send(ctx context.Context, a QueueAsk) (doc Sent, err error) {
 	op := &plane.Send{Name: a.Name, Body: a.Body, Key: a.Key}
-	bound, cancel := withTimeoutOrDefault(ctx, a.Timeout)
+	opCtx, cancel := withTimeoutOrDefault(ctx, a.Timeout)
 	defer cancel()
 	var res plane.Result
 	if a.Key != "" { // the key makes a repetition harmless
-		res, err = q.log.proposeUntilKnown(bound, op)
+		res, err = q.log.proposeUntilKnown(opCtx, op)
 	} else {
-		res, err = q.log.Propose(bound, op)
+		res, err = q.log.Propose(opCtx, op)
 	}
 	return Sent{Schema: Schema, Number: res.ID, Again: res.Outcome == plane.Repeat}, err
 }
@@ -131,47 +131,47 @@ func (q *queueHandler) broadcast(ctx context.Context, a QueueAsk) (Sent, error) 
 }
 
 // receive waits for a message. A message that was received for a client that has gone is given back at once.
-func (q *queueHandler) receive(ctx context.Context, a QueueAsk) (Message, error) {
-	op := &plane.Receive{Name: a.Name, Session: a.session, Visible: int64(a.Visible), Own: a.Subscribe}
-	if (a.Subscribe || a.isSenderKnown()) && a.Hold == nil {
+func (q *queueHandler) receive(ctx context.Context, req QueueAsk) (Message, error) {
+	op := &plane.Receive{Name: req.Name, Session: req.session, Visible: int64(req.Visible), Own: req.Subscribe}
+	if (req.Subscribe || req.isSenderKnown()) && req.Hold == nil {
 		return Message{}, fault.New("queue receive", fault.Invalid,
 			"a subscription, or a wait for a named sender, needs the process that it belongs to")
 	}
 
-	if a.Hold != nil {
-		open, cancel := withTimeoutOrDefault(ctx, 0)
+	if req.Hold != nil {
+		openCtx, cancel := withTimeoutOrDefault(ctx, 0)
 		defer cancel()
-		id, _, err := q.sessions.sessionFor(open, *a.Hold)
+		id, _, err := q.sessions.sessionFor(openCtx, *req.Hold)
 		if err != nil {
 			return Message{}, err
 		}
 		op.Session = id
-		if a.Subscribe {
-			if _, err := q.log.propose(ctx, &plane.Subscribe{Name: a.Name, Session: id}); err != nil {
+		if req.Subscribe {
+			if _, err := q.log.propose(ctx, &plane.Subscribe{Name: req.Name, Session: id}); err != nil {
 				return Message{}, err
 			}
 		}
 	}
 
 	res, err := q.log.propose(ctx, op)
-	if err == nil && res.Outcome == plane.Empty && a.Timeout >= 0 {
-		bound, cancel := withClientTimeout(ctx, a.Timeout)
+	if err == nil && res.Outcome == plane.Empty && req.Timeout >= 0 {
+		waitCtx, cancel := withClientTimeout(ctx, req.Timeout)
 		defer cancel()
-		if a.isSenderKnown() {
-			res, err = q.awaitFrom(bound, op, a.From)
+		if req.isSenderKnown() {
+			res, err = q.awaitFrom(waitCtx, op, req.From)
 		} else {
-			res, err = q.awaitMessage(bound, op)
+			res, err = q.awaitMessage(waitCtx, op)
 		}
 	}
 
 	switch {
 	case (err == nil && res.Outcome == plane.Empty) || fault.KindOf(err) == fault.Timeout:
-		err = fault.New("queue receive", fault.Timeout, "%s has nothing to receive", a.Name)
+		err = fault.New("queue receive", fault.Timeout, "%s has nothing to receive", req.Name)
 		return Message{}, fault.Advise(err, "dfsctl queue list")
 	case err != nil:
 		return Message{}, err
 	case ctx.Err() != nil:
-		q.log.cleanUp(&plane.Settle{Name: a.Name, Receipt: res.ID, How: plane.Back})
+		q.log.cleanUp(&plane.Settle{Name: req.Name, Receipt: res.ID, How: plane.Back})
 		return Message{}, waitError(ctx)
 	}
 
@@ -206,10 +206,10 @@ func (q *queueHandler) awaitMessage(ctx context.Context, op *plane.Receive) (pla
 		return q.awaitOnTopic(ctx, plane.TopicCopies(op.Session), op)
 	}
 
-	first, leave := q.lines.join(op.Name)
+	turn, leave := q.receivers.join(op.Name)
 	defer leave()
-	copies, off := q.topics.subscribe(plane.TopicCopies(op.Session))
-	defer off()
+	copies, unsubscribe := q.topics.subscribe(plane.TopicCopies(op.Session))
+	defer unsubscribe()
 
 	for {
 		if op.Session != 0 {
@@ -220,8 +220,8 @@ func (q *queueHandler) awaitMessage(ctx context.Context, op *plane.Receive) (pla
 			}
 		}
 		select {
-		case first <- struct{}{}:
-			defer first.unlock()
+		case turn <- struct{}{}:
+			defer turn.unlock()
 			return q.awaitOnTopic(ctx, plane.TopicQueue(op.Name), op)
 		case <-copies:
 		case <-ctx.Done():
@@ -251,9 +251,9 @@ func (q *queueHandler) tryReceive(ctx context.Context, op *plane.Receive) (res p
 
 	// The op continues when its client goes: a message received with an unknown outcome would be stuck until its
 	// visibility time is over.
-	bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), opWithin)
+	opCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), opTimeout)
 	defer cancel()
-	res, err = q.log.Propose(bound, op)
+	res, err = q.log.Propose(opCtx, op)
 	return res, err == nil && res.Outcome != plane.Empty, err
 }
 

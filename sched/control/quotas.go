@@ -58,11 +58,11 @@ func (q *quotaHandler) registerRoutes(mux *http.ServeMux) {
 
 func (q *quotaHandler) set(ctx context.Context, a QuotaAsk) (Quota, error) {
 	op := &plane.SetQuota{Account: a.Account}
-	for of, l := range a.Limits {
+	for resource, l := range a.Limits {
 		if l == nil {
-			op.Lift = append(op.Lift, of)
+			op.Lift = append(op.Lift, resource)
 		} else {
-			op.Limits = append(op.Limits, plane.Limit{Of: of, Most: l.Most, Within: int64(l.Within)})
+			op.Limits = append(op.Limits, plane.Limit{Of: resource, Most: l.Most, Within: int64(l.Within)})
 		}
 	}
 
@@ -77,8 +77,8 @@ func (q *quotaHandler) set(ctx context.Context, a QuotaAsk) (Quota, error) {
 // limitsText returns limits in the form of the command line.
 func limitsText(limits map[string]*QuotaLimit) string {
 	var parts []string
-	for _, of := range slices.Sorted(maps.Keys(limits)) {
-		l := limits[of]
+	for _, resource := range slices.Sorted(maps.Keys(limits)) {
+		l := limits[resource]
 		value := "none"
 		if l != nil {
 			value = strconv.FormatUint(l.Most, 10)
@@ -86,7 +86,7 @@ func limitsText(limits map[string]*QuotaLimit) string {
 				value += "/" + l.Within.String()
 			}
 		}
-		parts = append(parts, of+"="+value)
+		parts = append(parts, resource+"="+value)
 	}
 	return strings.Join(parts, ",")
 }
@@ -122,21 +122,21 @@ func (q *quotaHandler) list(ctx context.Context, _ struct{}) (Quotas, error) {
 }
 
 func quotaOf(a plane.Account, all []plane.Account) Quota {
-	var anybody plane.Account
+	var wildcard plane.Account
 	for _, x := range all {
 		if x.Name == a.Anybody() {
-			anybody = x
+			wildcard = x
 		}
 	}
 
 	q := Quota{Account: a.Name, Limits: map[string]QuotaLimit{}, Keys: a.Keys, Bytes: a.Bytes}
-	for _, of := range []string{plane.OfTasks, plane.OfKeys, plane.OfBytes} {
-		l, ok := a.Limit(of, &anybody)
+	for _, resource := range []string{plane.OfTasks, plane.OfKeys, plane.OfBytes} {
+		l, ok := a.Limit(resource, &wildcard)
 		if !ok {
 			continue
 		}
-		q.Limits[of] = QuotaLimit{Most: l.Most, Within: time.Duration(l.Within)}
-		if of == plane.OfTasks {
+		q.Limits[resource] = QuotaLimit{Most: l.Most, Within: time.Duration(l.Within)}
+		if resource == plane.OfTasks {
 			q.Tasks = a.Submitted(l, time.Now().UnixNano())
 		}
 	}
@@ -155,10 +155,10 @@ func (l accountingState) Propose(ctx context.Context, op plane.Op) (plane.Result
 
 	res, err := l.State.Propose(ctx, op)
 	if e, ok := errors.AsType[*fault.Error](err); ok && strings.HasPrefix(e.Op, plane.QuotaOp) {
-		whose := strings.TrimPrefix(e.Op, plane.QuotaOp)
-		i := strings.LastIndexByte(whose, ' ')
-		account := whose[:i]
-		limit := whose[i+1:] + "=NUMBER"
+		subject := strings.TrimPrefix(e.Op, plane.QuotaOp)
+		i := strings.LastIndexByte(subject, ' ')
+		account := subject[:i]
+		limit := subject[i+1:] + "=NUMBER"
 		if strings.Contains(account, " ") {
 			account = strconv.Quote(account)
 		}

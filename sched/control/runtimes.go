@@ -11,39 +11,39 @@ import (
 	"dfs/sched/plane"
 )
 
-const reportsCachedFor = time.Second // how long reports are cached; peers renew them about as often
+const reportsCacheTTL = time.Second // how long reports are cached; peers renew them about as often
 
 // runtimeCache knows which runtimes the peers have. Safe for concurrent use.
 type runtimeCache struct {
 	log stateClient
 
-	mu      sync.Mutex
-	at      time.Time
-	workers []plane.Report
+	mu        sync.Mutex
+	fetchedAt time.Time
+	workers   []plane.Report
 }
 
 // runtimeToStore returns the runtime to store in the task, so that only peers with that runtime take the task. It may
 // be that no peer has the runtime. If the submitter chose it against the program's type (--runtime), the result is
 // normally an error. If the runtime follows from the program's type, the result is "auto": any peer may then take the
 // task, and fails it with an explanation.
-func (o *runtimeCache) runtimeToStore(ctx context.Context, a TaskAsk) (string, error) {
-	need := neededRuntime(a)
+func (o *runtimeCache) runtimeToStore(ctx context.Context, req TaskAsk) (string, error) {
+	need := neededRuntime(req)
 	if need == "auto" {
 		return need, nil
 	}
 
-	answers := false
+	anyAvailable := false
 	for _, w := range o.reports(ctx) {
 		if w.Available && w.Has(need) {
 			return need, nil
 		}
-		answers = answers || w.Available
+		anyAvailable = anyAvailable || w.Available
 	}
 
-	if need == neededRuntime(TaskAsk{Program: a.Program, Columns: a.Columns}) {
+	if need == neededRuntime(TaskAsk{Program: req.Program, Columns: req.Columns}) {
 		return "auto", nil
 	}
-	if !answers || a.Confidential {
+	if !anyAvailable || req.Confidential {
 		return need, nil
 	}
 	return "", fault.Advise(fault.New("task submit", fault.Unsupported, "no peer can run %s programs", need),
@@ -66,7 +66,7 @@ func neededRuntime(a TaskAsk) string {
 
 func (o *runtimeCache) reports(ctx context.Context) []plane.Report {
 	o.mu.Lock()
-	if time.Since(o.at) < reportsCachedFor {
+	if time.Since(o.fetchedAt) < reportsCacheTTL {
 		defer o.mu.Unlock()
 		return o.workers
 	}
@@ -79,7 +79,7 @@ func (o *runtimeCache) reports(ctx context.Context) []plane.Report {
 
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.at = time.Now()
+	o.fetchedAt = time.Now()
 	o.workers = r.Reports
 	return r.Reports
 }

@@ -83,48 +83,49 @@ func (s *semaphoreHandler) registerRoutes(mux *http.ServeMux) {
 }
 
 // wait waits for permits. If the client gives up, permits that were granted meanwhile are given back.
-func (s *semaphoreHandler) wait(ctx context.Context, a SemaphoreAsk) (Grant, error) {
-	g := Grant{Schema: Schema, Name: a.Name, Process: a.Hold.Owner}
-	if g.Process == "" && a.Hold.PID != 0 {
-		g.Process = processName(s.log.Self(), a.Hold.PID)
+func (s *semaphoreHandler) wait(ctx context.Context, req SemaphoreAsk) (Grant, error) {
+	grant := Grant{Schema: Schema, Name: req.Name, Process: req.Hold.Owner}
+	if grant.Process == "" && req.Hold.PID != 0 {
+		grant.Process = processName(s.log.Self(), req.Hold.PID)
 	}
 
-	open, cancel := withTimeoutOrDefault(ctx, 0)
-	id, renewed, err := s.sessions.sessionFor(open, a.Hold)
+	openCtx, cancel := withTimeoutOrDefault(ctx, 0)
+	id, renewed, err := s.sessions.sessionFor(openCtx, req.Hold)
 	cancel()
 	if err != nil {
-		return g, err
+		return grant, err
 	}
 
-	g.Session = id
+	grant.Session = id
 	op := &plane.Wait{
-		Name: a.Name, Session: id, Ask: rand.Uint64(), Permits: max(a.Permits, 1), Try: a.Try, Avoid: a.Avoid,
+		Name: req.Name, Session: id, Ask: rand.Uint64(), Permits: max(req.Permits, 1), Try: req.Try, Avoid: req.Avoid,
 	}
-	bound, cancel := withClientTimeout(ctx, a.Timeout)
+	waitCtx, cancel := withClientTimeout(ctx, req.Timeout)
 	defer cancel()
 	var pending bool
-	g.Token, pending, err = s.awaitGrant(bound, op)
+	grant.Token, pending, err = s.awaitGrant(waitCtx, op)
 	if ctx.Err() != nil || (err != nil && (pending || outcomeUnknown(err) || fault.KindOf(err) == fault.Canceled)) {
-		g.Token, err = s.cancelWait(ctx, op, err)
+		grant.Token, err = s.cancelWait(ctx, op, err)
 	}
 
-	if err == nil && a.Consume {
-		err = s.consume(ctx, op, g.Token)
+	if err == nil && req.Consume {
+		err = s.consume(ctx, op, grant.Token)
 	}
-	if (err != nil || a.Consume) && !renewed {
+	if (err != nil || req.Consume) && !renewed {
 		s.log.cleanUp(&plane.Close{Session: id})
 	}
-	return g, err
+	return grant, err
 }
 
 // consume uses up the permits of a grant. If the client has gone meanwhile, it adds them again for the next consumer.
 func (s *semaphoreHandler) consume(ctx context.Context, op *plane.Wait, token uint64) error {
-	bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), opWithin)
+	opCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), opTimeout)
 	defer cancel()
-	_, repeated, err := s.log.proposeRepeatedly(bound, &plane.UseUp{Name: op.Name, Token: token})
+	_, repeated, err := s.log.proposeRepeatedly(opCtx, &plane.UseUp{Name: op.Name, Token: token})
 	if repeated && fault.KindOf(err) == fault.Stale {
 		// The grant has ended with an earlier try whose answer was lost, unless it has ended with its session.
-		if _, ended := s.log.askFresh(bound, plane.Ask{What: plane.AskSession, Number: op.Session}); ended == nil {
+		if _, sessionErr := s.log.askFresh(opCtx,
+			plane.Ask{What: plane.AskSession, Number: op.Session}); sessionErr == nil {
 			err = nil
 		}
 	}
@@ -158,12 +159,12 @@ func (s *semaphoreHandler) awaitGrant(ctx context.Context, op *plane.Wait) (toke
 		if err != nil {
 			return false, err
 		}
-		own := func(c plane.Claimant) bool { return c.Session == op.Session && c.Ask == op.Ask }
-		if i := slices.IndexFunc(r.Semaphores[0].Holders, own); i >= 0 {
+		isOwn := func(c plane.Claimant) bool { return c.Session == op.Session && c.Ask == op.Ask }
+		if i := slices.IndexFunc(r.Semaphores[0].Holders, isOwn); i >= 0 {
 			token = r.Semaphores[0].Holders[i].Token
 			return true, nil
 		}
-		if !slices.ContainsFunc(r.Semaphores[0].Waiters, own) {
+		if !slices.ContainsFunc(r.Semaphores[0].Waiters, isOwn) {
 			return false, fault.New("sem wait", fault.Stale, "the session that waited has ended")
 		}
 		return false, nil
@@ -173,16 +174,16 @@ func (s *semaphoreHandler) awaitGrant(ctx context.Context, op *plane.Wait) (toke
 
 // cancelWait cancels a wait that has failed with the error why. The wait may have been granted in the meantime. In that
 // case a client that is still connected gets the grant; otherwise the grant is given back.
-func (s *semaphoreHandler) cancelWait(ctx context.Context, op *plane.Wait, why error) (uint64, error) {
-	bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), endWithin)
+func (s *semaphoreHandler) cancelWait(ctx context.Context, op *plane.Wait, cause error) (uint64, error) {
+	cancelCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
-	res, err := s.log.proposeUntilKnown(bound, &plane.CancelWait{Name: op.Name, Session: op.Session, Ask: op.Ask})
+	res, err := s.log.proposeUntilKnown(cancelCtx, &plane.CancelWait{Name: op.Name, Session: op.Session, Ask: op.Ask})
 	switch {
 	case err != nil || res.Outcome == plane.Waits:
-		if fault.KindOf(why) == fault.Timeout {
-			why = fault.Advise(fault.New("sem wait", fault.Timeout, "%s", op.Name), "dfsctl sem info %s", op.Name)
+		if fault.KindOf(cause) == fault.Timeout {
+			cause = fault.Advise(fault.New("sem wait", fault.Timeout, "%s", op.Name), "dfsctl sem info %s", op.Name)
 		}
-		return 0, why
+		return 0, cause
 	case ctx.Err() != nil:
 		s.log.cleanUp(&plane.Signal{Name: op.Name, Token: res.ID})
 		return 0, waitError(ctx)
@@ -191,19 +192,19 @@ func (s *semaphoreHandler) cancelWait(ctx context.Context, op *plane.Wait, why e
 }
 
 // signal gives back the grant with the token, or without a token the newest grant of the client's process.
-func (s *semaphoreHandler) signal(ctx context.Context, a SemaphoreAsk) (SemaphoreInfo, error) {
-	op := &plane.Signal{Name: a.Name, Token: a.Token}
-	if a.Add {
-		op.Permits = max(a.Permits, 1)
-	} else if a.Token == 0 {
-		info, err := s.info(ctx, a)
+func (s *semaphoreHandler) signal(ctx context.Context, req SemaphoreAsk) (SemaphoreInfo, error) {
+	op := &plane.Signal{Name: req.Name, Token: req.Token}
+	if req.Add {
+		op.Permits = max(req.Permits, 1)
+	} else if req.Token == 0 {
+		info, err := s.info(ctx, req)
 		if err != nil {
 			return info, err
 		}
 
-		me := a.Hold.Owner
+		me := req.Hold.Owner
 		if me == "" {
-			me = processName(s.log.Self(), a.Hold.PID)
+			me = processName(s.log.Self(), req.Hold.PID)
 		}
 		for _, h := range info.Holders {
 			if h.Process == me {
@@ -211,15 +212,15 @@ func (s *semaphoreHandler) signal(ctx context.Context, a SemaphoreAsk) (Semaphor
 			}
 		}
 		if op.Token == 0 {
-			err := fault.New("sem signal", fault.Refused, "%s holds nothing of %s", me, a.Name)
-			return info, fault.Advise(err, "dfsctl sem signal %s --token TOKEN, or --add to add a permit", a.Name)
+			err := fault.New("sem signal", fault.Refused, "%s holds nothing of %s", me, req.Name)
+			return info, fault.Advise(err, "dfsctl sem signal %s --token TOKEN, or --add to add a permit", req.Name)
 		}
 	}
 
 	if _, err := s.log.propose(ctx, op); err != nil {
 		return SemaphoreInfo{}, err
 	}
-	return s.info(ctx, a)
+	return s.info(ctx, req)
 }
 
 func (s *semaphoreHandler) info(ctx context.Context, a SemaphoreAsk) (SemaphoreInfo, error) {

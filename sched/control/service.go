@@ -61,7 +61,7 @@ func New(daemon link.State, logger *slog.Logger) *Service {
 	s.signals = &signalSender{log: l}
 	s.tasks = &taskHandler{log: l, topics: s.topics, signals: s.signals}
 	s.processes = &processHandler{
-		log: l, topics: s.topics, sessions: s.sessions, tasks: s.tasks, binding: newCtxMutex(), signals: s.signals,
+		log: l, topics: s.topics, sessions: s.sessions, tasks: s.tasks, bindMu: newCtxMutex(), signals: s.signals,
 	}
 
 	s.submitter = &taskSubmitter{log: l, tasks: s.tasks, runtimes: &runtimeCache{log: l}}
@@ -104,7 +104,7 @@ func (s *Service) Run(ctx context.Context) error {
 	var loops sync.WaitGroup
 	loops.Go(func() { s.sessions.run(ctx) })
 	loops.Go(func() { s.processes.run(ctx) })
-	loops.Go(func() { s.tasks.sweepSecrets(ctx, secretsEvery) })
+	loops.Go(func() { s.tasks.sweepSecrets(ctx, secretSweepInterval) })
 	loops.Go(func() { s.topics.run(ctx, s.log) })
 	loops.Wait()
 	return nil

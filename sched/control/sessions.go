@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	sessionTTL    = 15 * time.Second // how long a session lasts after its last renewal
-	renewEvery    = sessionTTL / 5
-	lookEvery     = 500 * time.Millisecond // interval of checks for processes that have ended
-	renewedAtOnce = 500                    // sessions in one op
+	sessionTTL          = 15 * time.Second // how long a session lasts after its last renewal
+	renewInterval       = sessionTTL / 5
+	processPollInterval = 500 * time.Millisecond // interval of checks for processes that have ended
+	renewBatchMax       = 500                    // sessions in one op
 )
 
 // Hold says how long a permit, message or claim is held: while the local process PID lives, or for the time TTL.
@@ -32,18 +32,18 @@ type Hold struct {
 
 // sessionRenewer opens sessions, renews those of living local processes, and closes those of processes that have ended.
 type sessionRenewer struct {
-	log     stateClient
-	started func(pid int) string // the start time of a process
-	added   chan struct{}        // capacity 1: there is a new session to renew
+	log        stateClient
+	startStamp func(pid int) string // the start time of a process
+	added      chan struct{}        // capacity 1: there is a new session to renew
 
-	mu    sync.Mutex
-	open  map[string]uint64   // session by the home of its process
-	extra map[uint64]struct{} // further sessions that are renewed
+	mu     sync.Mutex
+	byHome map[string]uint64   // session by the home of its process
+	extra  map[uint64]struct{} // further sessions that are renewed
 }
 
 func newSessionRenewer(log stateClient) *sessionRenewer {
-	return &sessionRenewer{log: log, started: processStartStamp, added: make(chan struct{}, 1),
-		open: map[string]uint64{}, extra: map[uint64]struct{}{}}
+	return &sessionRenewer{log: log, startStamp: processStartStamp, added: make(chan struct{}, 1),
+		byHome: map[string]uint64{}, extra: map[uint64]struct{}{}}
 }
 
 // startRenewing renews a session until stopRenewing is called for it.
@@ -65,24 +65,24 @@ func (s *sessionRenewer) stopRenewing(id uint64) {
 func (s *sessionRenewer) forget(id uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	maps.DeleteFunc(s.open, func(_ string, open uint64) bool { return open == id })
+	maps.DeleteFunc(s.byHome, func(_ string, open uint64) bool { return open == id })
 }
 
 // sessionOfHome returns the open session of a home, 0 if there is none.
 func (s *sessionRenewer) sessionOfHome(home string) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.open[home]
+	return s.byHome[home]
 }
 
 // isRenewed reports whether a session is renewed.
 func (s *sessionRenewer) isRenewed(id uint64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, kept := s.extra[id]; kept {
+	if _, found := s.extra[id]; found {
 		return true
 	}
-	for _, open := range s.open {
+	for _, open := range s.byHome {
 		if open == id {
 			return true
 		}
@@ -135,7 +135,7 @@ func (s *sessionRenewer) sessionFor(ctx context.Context, h Hold) (id uint64, ren
 	home := sessionHome(peer, h.PID, owner)
 
 	s.mu.Lock()
-	id, ok := s.open[home]
+	id, ok := s.byHome[home]
 	s.mu.Unlock()
 	if ok {
 		if _, _, err := s.log.Ask(ctx, plane.Ask{What: plane.AskSession, Number: id}, true); err == nil {
@@ -150,7 +150,7 @@ func (s *sessionRenewer) sessionFor(ctx context.Context, h Hold) (id uint64, ren
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.open[home] = res.ID
+	s.byHome[home] = res.ID
 	clock.Wake(s.added)
 	return res.ID, true, nil
 }
@@ -163,9 +163,9 @@ func (s *sessionRenewer) run(ctx context.Context) {
 }
 
 func (s *sessionRenewer) runUntilNone(ctx context.Context, adopted bool) {
-	look := clock.NewTicker(ctx, lookEvery)
-	renew := time.NewTicker(renewEvery)
-	defer look.Stop()
+	poll := clock.NewTicker(ctx, processPollInterval)
+	renew := time.NewTicker(renewInterval)
+	defer poll.Stop()
 	defer renew.Stop()
 
 	for {
@@ -173,7 +173,7 @@ func (s *sessionRenewer) runUntilNone(ctx context.Context, adopted bool) {
 			adopted = s.adopt(ctx)
 		}
 		s.mu.Lock()
-		none := len(s.open)+len(s.extra) == 0
+		none := len(s.byHome)+len(s.extra) == 0
 		s.mu.Unlock()
 		if adopted && none {
 			return
@@ -182,7 +182,7 @@ func (s *sessionRenewer) runUntilNone(ctx context.Context, adopted bool) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-look.C:
+		case <-poll.C:
 			s.closeEnded(ctx)
 		case <-renew.C:
 			s.renew(ctx)
@@ -205,11 +205,11 @@ func (s *sessionRenewer) adopt(ctx context.Context) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, x := range r.Sessions {
-		if _, known := s.open[x.Home]; known || x.Home == "" {
+		if _, known := s.byHome[x.Home]; known || x.Home == "" {
 			continue
 		}
 		if mine, _ := checkHome(x.Home, peer); mine {
-			s.open[x.Home] = x.ID
+			s.byHome[x.Home] = x.ID
 		}
 	}
 	return true
@@ -219,28 +219,28 @@ func (s *sessionRenewer) adopt(ctx context.Context) bool {
 func (s *sessionRenewer) closeEnded(ctx context.Context) {
 	peer := s.log.Self()
 	s.mu.Lock()
-	open := maps.Clone(s.open)
+	open := maps.Clone(s.byHome)
 	s.mu.Unlock()
 
-	now := map[int]string{} // read each start time once, because one process may have a thousand sessions
+	stamps := map[int]string{} // read each start time once, because one process may have a thousand sessions
 	for home, id := range open {
 		pid, start, mine := parseHome(home, peer)
-		if _, known := now[pid]; !known {
-			now[pid] = s.started(pid)
+		if _, known := stamps[pid]; !known {
+			stamps[pid] = s.startStamp(pid)
 		}
-		if mine && now[pid] == start {
+		if mine && stamps[pid] == start {
 			continue
 		}
 
-		bound, cancel := context.WithTimeout(ctx, endWithin)
-		_, err := s.log.Propose(bound, &plane.Close{Session: id})
+		opCtx, cancel := context.WithTimeout(ctx, cleanupTimeout)
+		_, err := s.log.Propose(opCtx, &plane.Close{Session: id})
 		cancel()
 		if err != nil {
 			s.log.logger.Warn("cannot close a session: left to expire", "session", id, "err", err)
 		}
 
 		s.mu.Lock()
-		delete(s.open, home)
+		delete(s.byHome, home)
 		s.mu.Unlock()
 	}
 }
@@ -248,12 +248,12 @@ func (s *sessionRenewer) closeEnded(ctx context.Context) {
 // renew renews all sessions, and forgets those that the state no longer has.
 func (s *sessionRenewer) renew(ctx context.Context) {
 	s.mu.Lock()
-	ids := slices.AppendSeq(slices.Collect(maps.Keys(s.extra)), maps.Values(s.open))
+	ids := slices.AppendSeq(slices.Collect(maps.Keys(s.extra)), maps.Values(s.byHome))
 	s.mu.Unlock()
 
-	for chunk := range slices.Chunk(ids, renewedAtOnce) {
-		bound, cancel := context.WithTimeout(ctx, renewEvery)
-		res, err := s.log.Propose(bound, &plane.Renew{Sessions: chunk})
+	for chunk := range slices.Chunk(ids, renewBatchMax) {
+		opCtx, cancel := context.WithTimeout(ctx, renewInterval)
+		res, err := s.log.Propose(opCtx, &plane.Renew{Sessions: chunk})
 		cancel()
 		if err != nil {
 			s.log.logger.Warn("cannot renew sessions", "sessions", len(chunk), "err", err)
@@ -261,7 +261,7 @@ func (s *sessionRenewer) renew(ctx context.Context) {
 		}
 
 		s.mu.Lock()
-		maps.DeleteFunc(s.open, func(_ string, id uint64) bool { return slices.Contains(res.Gone, id) })
+		maps.DeleteFunc(s.byHome, func(_ string, id uint64) bool { return slices.Contains(res.Gone, id) })
 		maps.DeleteFunc(s.extra, func(id uint64, _ struct{}) bool { return slices.Contains(res.Gone, id) })
 		s.mu.Unlock()
 	}

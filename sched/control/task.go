@@ -154,20 +154,21 @@ func describeTask(t plane.Task) TaskInfo {
 	}
 
 	now := time.Now().UnixNano()
-	between := func(a, b int64) float64 { // not negative, although the times come from the clocks of several machines
+	// Not negative, although the times come from the clocks of several machines.
+	secondsBetween := func(a, b int64) float64 {
 		return max(0, time.Duration(b-a).Seconds())
 	}
 	switch {
 	case t.State.Ended():
 		doc.ExitCode = &t.ExitCode
 		doc.Execution = time.Duration(t.Ran).Seconds()
-		doc.Turnaround = between(t.Submitted, t.Ended)
+		doc.Turnaround = secondsBetween(t.Submitted, t.Ended)
 		doc.Waiting = max(0, doc.Turnaround-doc.Execution)
 	case t.State == plane.TaskRunning:
-		doc.Waiting = between(t.Submitted, t.Started)
-		doc.Execution = between(t.Started, now)
+		doc.Waiting = secondsBetween(t.Submitted, t.Started)
+		doc.Execution = secondsBetween(t.Started, now)
 	default:
-		doc.Waiting = between(t.Submitted, now)
+		doc.Waiting = secondsBetween(t.Submitted, now)
 	}
 	return doc
 }

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	diesWithin = 2 * time.Second // a killed process closes its connections a moment before it ends
-	diesLook   = 50 * time.Millisecond
+	exitWaitMax      = 2 * time.Second // a killed process closes its connections a moment before it ends
+	exitPollInterval = 50 * time.Millisecond
 )
 
 // Attach ties tasks to a process of this machine, usually the one that shows their output.
@@ -24,7 +24,7 @@ type Attach struct {
 // An interim answer tells it that it is being watched.
 func (t *taskHandler) attach(w http.ResponseWriter, r *http.Request) {
 	var a Attach
-	if _, err := localrpc.ReadRequest(w, r, "plane", askMax, &a); err != nil {
+	if _, err := localrpc.ReadRequest(w, r, "plane", requestBytesMax, &a); err != nil {
 		localrpc.WriteError(w, err)
 		return
 	}
@@ -36,16 +36,16 @@ func (t *taskHandler) attach(w http.ResponseWriter, r *http.Request) {
 	localrpc.WriteReply(w, Done{Schema: Schema}, nil)
 }
 
-// cancelIfKilled cancels the unfinished tasks if process a.PID dies within diesWithin. The end of its request proves
+// cancelIfKilled cancels the unfinished tasks if process a.PID dies within exitWaitMax. The end of its request proves
 // nothing: the client may have withdrawn it, or the sidecar may be shutting down.
 func (t *taskHandler) cancelIfKilled(ctx context.Context, a Attach, start string) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), endWithin)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	if doc, err := t.listEnded(ctx, a.IDs, false); err == nil && len(doc.Tasks) == len(a.IDs) {
 		return
 	}
-	for late := time.Now().Add(diesWithin); processStartStamp(a.PID) == start; {
-		if time.Now().After(late) || !clock.Sleep(ctx, diesLook) {
+	for deadline := time.Now().Add(exitWaitMax); processStartStamp(a.PID) == start; {
+		if time.Now().After(deadline) || !clock.Sleep(ctx, exitPollInterval) {
 			return
 		}
 	}

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	batchMax   = 64 << 20  // bytes of a request
-	batchBytes = 512 << 10 // of tasks in one op
+	batchRequestMax = 64 << 20  // bytes of a request
+	batchOpBytesMax = 512 << 10 // of tasks in one op
 )
 
 // Batch submits many tasks in one request. Programs holds files that several tasks share, so that each is sent once.
@@ -30,35 +30,35 @@ type BatchTask struct {
 type batchOp struct {
 	*plane.Submit
 	confidential bool
-	alone        bool // no other tasks may join it
+	exclusive    bool // no other tasks may join it
 	size         int
 }
 
 // batch submits tasks in order. If one of them is invalid, none is submitted.
 func (s *taskSubmitter) batch(ctx context.Context, b Batch) (Submitted, error) {
-	all := Submitted{Schema: Schema, IDs: []string{}}
+	result := Submitted{Schema: Schema, IDs: []string{}}
 	ops, err := s.buildBatchOps(ctx, b)
 	if err != nil {
-		return all, err
+		return result, err
 	}
 
 	for _, op := range ops {
-		all.Notes = withLanguageNotes(all.Notes, op.Submit)
+		result.Notes = withLanguageNotes(result.Notes, op.Submit)
 		propose := s.propose
 		if op.confidential {
 			propose = s.proposeConfidential
 		}
 		doc, err := s.tasks.submitUnlessClosed(ctx, op.Submit, propose)
-		all.IDs = append(all.IDs, doc.IDs...)
+		result.IDs = append(result.IDs, doc.IDs...)
 		if err != nil {
-			if n := len(all.IDs); n > 0 {
+			if n := len(result.IDs); n > 0 {
 				err = fault.Advise(err, "dfsctl task list: the first %d of the batch were submitted, %s to %s",
-					n, all.IDs[0], all.IDs[n-1])
+					n, result.IDs[0], result.IDs[n-1])
 			}
-			return all, err
+			return result, err
 		}
 	}
-	return all, nil
+	return result, nil
 }
 
 // buildBatchOps returns the ops for a batch. Neighbours with the same program and owner share an op.
@@ -80,7 +80,7 @@ func (s *taskSubmitter) buildBatchOps(ctx context.Context, b Batch) (ops []batch
 		}
 
 		next := batchOp{
-			Submit: op, confidential: t.Confidential, alone: t.Confidential || t.Array != nil || t.Key != "",
+			Submit: op, confidential: t.Confidential, exclusive: t.Confidential || t.Array != nil || t.Key != "",
 			size: len(plane.Encode(&plane.Submit{Tasks: op.Tasks})),
 		}
 		if n := len(ops); n > 0 && ops[n-1].canMerge(&next) {
@@ -96,6 +96,6 @@ func (s *taskSubmitter) buildBatchOps(ctx context.Context, b Batch) (ops []batch
 
 // canMerge reports whether the tasks of x can join those of o.
 func (o *batchOp) canMerge(x *batchOp) bool {
-	return !o.alone && !x.alone && bytes.Equal(o.Program, x.Program) && o.Owner == x.Owner &&
-		len(o.Tasks) < plane.TasksAtOnce && o.size+x.size <= batchBytes
+	return !o.exclusive && !x.exclusive && bytes.Equal(o.Program, x.Program) && o.Owner == x.Owner &&
+		len(o.Tasks) < plane.TasksAtOnce && o.size+x.size <= batchOpBytesMax
 }

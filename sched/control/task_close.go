@@ -12,7 +12,7 @@ import (
 // "dfsctl run --each" submits its batch in parts. To cancel the whole, the sidecar that gets these parts must refuse
 // the rest: it closes the batch.
 
-const closedMax = 1000 // batches that a sidecar remembers
+const closedBatchesMax = 1000 // batches that a sidecar remembers
 
 // batchKey identifies a batch. It includes the member, who could copy the name of another's batch.
 type batchKey struct {
@@ -24,8 +24,8 @@ func batchKeyOf(owner string, x *plane.Spec) batchKey {
 	if !plane.IsMember(owner) {
 		owner = ""
 	}
-	o, _ := x.RunOptions()
-	return batchKey{owner, o.Batch}
+	opts, _ := x.RunOptions()
+	return batchKey{owner, opts.Batch}
 }
 
 // closedBatches are the newest batches that accept no more tasks.
@@ -38,7 +38,7 @@ func (c *closedBatches) add(k batchKey) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.keys = append(c.keys, k)
-	c.keys = c.keys[max(0, len(c.keys)-closedMax):]
+	c.keys = c.keys[max(0, len(c.keys)-closedBatchesMax):]
 }
 
 func (c *closedBatches) has(k batchKey) bool {
@@ -49,7 +49,7 @@ func (c *closedBatches) has(k batchKey) bool {
 
 // closeBatch serves "task/close-batch".
 func (t *taskHandler) closeBatch(ctx context.Context, a TaskName) (Done, error) {
-	ctx, cancel := context.WithTimeout(ctx, endWithin)
+	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
 	defer cancel()
 	x, err := t.find(ctx, a.ID)
 	if err != nil {

@@ -28,37 +28,38 @@ func similarityHashes(a TaskAsk) []uint64 {
 // returns nil if the task must run.
 //
 // With --cached, the submitter promises that the result depends only on program, arguments and inputs. Without
-// --cached, a result is reused only if the runtime has verified that. a.Runtime is the chosen language.
-func cacheKey(a TaskAsk, options plane.RunOptions, inputs []plane.Input) ([]byte, error) {
-	verifies := a.Runtime != "native" && a.Runtime != "wasm"
-	observable := a.Function != "" && len(a.Inputs) == 0 && verifies
-	effects := a.Confidential || a.Network || a.Fed || a.Array != nil || a.Out != "" || len(a.After)+len(a.Claims) > 0
+// --cached, a result is reused only if the runtime has verified that. req.Runtime is the chosen language.
+func cacheKey(req TaskAsk, options plane.RunOptions, inputs []plane.Input) ([]byte, error) {
+	verifies := req.Runtime != "native" && req.Runtime != "wasm"
+	observable := req.Function != "" && len(req.Inputs) == 0 && verifies
+	hasEffects := req.Confidential || req.Network || req.Fed || req.Array != nil || req.Out != "" ||
+		len(req.After)+len(req.Claims) > 0
 	switch {
-	case a.Cached == nil && (effects || !observable), a.Cached != nil && !*a.Cached:
+	case req.Cached == nil && (hasEffects || !observable), req.Cached != nil && !*req.Cached:
 		return nil, nil
-	case a.Cached != nil && (effects || a.Dir != ""):
+	case req.Cached != nil && (hasEffects || req.Dir != ""):
 		return nil, fault.New("task submit", fault.Invalid,
 			"a result can be used again only if it depends on program, arguments and inputs alone")
 	}
 
 	parts := []string{
-		string(a.Program), a.Function, string(a.Args), a.Runtime, fmt.Sprint(len(a.Command), len(a.Env)),
-		a.Owner, fmt.Sprint(options.As),
+		string(req.Program), req.Function, string(req.Args), req.Runtime, fmt.Sprint(len(req.Command), len(req.Env)),
+		req.Owner, fmt.Sprint(options.As),
 	}
-	parts = append(append(parts, a.Command...), a.Env...)
-	if a.Cached != nil && a.Owner != protocolUser { // in the JSON protocol, the name is a task_id
-		parts = append(parts, a.Name, options.Script) // equal scripts have other modules beside them
+	parts = append(append(parts, req.Command...), req.Env...)
+	if req.Cached != nil && req.Owner != protocolUser { // in the JSON protocol, the name is a task_id
+		parts = append(parts, req.Name, options.Script) // equal scripts have other modules beside them
 	}
 
 	for i, in := range inputs {
 		if in.Dir {
 			return nil, fault.New("task submit", fault.Invalid,
-				"%s is a directory: a result can be used again only if all inputs are files", a.Inputs[i])
+				"%s is a directory: a result can be used again only if all inputs are files", req.Inputs[i])
 		}
-		parts = append(parts, a.Inputs[i], fmt.Sprint(in.Ino, in.Written))
+		parts = append(parts, req.Inputs[i], fmt.Sprint(in.Ino, in.Written))
 	}
-	if a.Peer != "" {
-		parts = append(parts, "on "+a.Peer)
+	if req.Peer != "" {
+		parts = append(parts, "on "+req.Peer)
 	}
 
 	sum := digest(parts...)

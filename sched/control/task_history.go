@@ -20,7 +20,7 @@ type TaskFilter struct {
 	Brief bool   `json:"brief,omitempty"` // without results and errors
 }
 
-const historyDefault = 1_000
+const defaultHistoryLimit = 1_000
 
 func (f *TaskFilter) matches(x *TaskInfo) bool {
 	return (f.State == "" || f.State == x.State) && (f.Owner == "" || f.Owner == x.Owner) &&
@@ -35,7 +35,7 @@ func (t *taskHandler) history(ctx context.Context, f TaskFilter) (Tasks, error) 
 			f.State, strings.Join(states[1:], ", "))
 	}
 
-	most := int(min(cmp.Or(f.Limit, historyDefault), plane.TasksRemembered))
+	limit := int(min(cmp.Or(f.Limit, defaultHistoryLimit), plane.TasksRemembered))
 	for ask := (plane.Ask{What: plane.AskEnded}); ; {
 		r, err := t.log.askFresh(ctx, ask)
 		if err != nil {
@@ -43,7 +43,7 @@ func (t *taskHandler) history(ctx context.Context, f TaskFilter) (Tasks, error) 
 		}
 
 		for _, ended := range slices.Backward(r.Tasks) {
-			if x := t.describe(ended); len(doc.Tasks) < most && isVisible(ctx, &ended) && f.matches(&x) {
+			if x := t.describe(ended); len(doc.Tasks) < limit && isVisible(ctx, &ended) && f.matches(&x) {
 				if f.Brief {
 					x.Result = nil
 					x.Error = ""
@@ -52,7 +52,7 @@ func (t *taskHandler) history(ctx context.Context, f TaskFilter) (Tasks, error) 
 				doc.Tasks = append(doc.Tasks, x)
 			}
 		}
-		if !r.More || len(doc.Tasks) == most {
+		if !r.More || len(doc.Tasks) == limit {
 			slices.Reverse(doc.Tasks)
 			return doc, nil
 		}

@@ -32,11 +32,11 @@ import (
 // Grants and unacknowledged messages are given back when the attempt ends. The task of a task group's member may call
 // only checkpoint and spawn.
 type Host struct {
-	s      *Service
-	job    worker.Job
-	hold   Hold
-	held   bool                // the attempt may hold grants or messages
-	tokens map[string][]uint64 // of the grants, by semaphore
+	service *Service
+	job     worker.Job
+	hold    Hold
+	mayHold bool                // the attempt may hold grants or messages
+	tokens  map[string][]uint64 // of the grants, by semaphore
 }
 
 // NewHost returns the Host of an attempt. Close it when the attempt has ended.
@@ -44,18 +44,18 @@ func (s *Service) NewHost(j worker.Job) *Host {
 	if j.SaveCheckpoint == nil {
 		j.SaveCheckpoint = j.Keep
 	}
-	return &Host{s: s, job: j, hold: Hold{PID: os.Getpid(), Owner: "task " + j.ID}, tokens: map[string][]uint64{}}
+	return &Host{service: s, job: j, hold: Hold{PID: os.Getpid(), Owner: "task " + j.ID}, tokens: map[string][]uint64{}}
 }
 
 // Close gives back the grants and messages that the program holds.
 func (h *Host) Close() {
-	if !h.held {
+	if !h.mayHold {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), endWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), cleanupTimeout)
 	defer cancel()
-	if id, _, err := h.s.sessions.sessionFor(ctx, h.hold); err == nil {
-		h.s.log.cleanUp(&plane.Close{Session: id})
+	if id, _, err := h.service.sessions.sessionFor(ctx, h.hold); err == nil {
+		h.service.log.cleanUp(&plane.Close{Session: id})
 	}
 }
 
@@ -90,28 +90,30 @@ func (h *Host) dispatch(ctx context.Context, name string, a hostCallArgs) (any, 
 	}
 
 	if name == "queue.receive" || name == "sem.wait" {
-		defer h.s.processes.showWaiting(ctx, func(p plane.Process) bool { return uint64(p.PID) == h.job.Task.PID })()
+		defer h.service.processes.showWaiting(ctx, func(p plane.Process) bool {
+			return uint64(p.PID) == h.job.Task.PID
+		})()
 	}
 
 	switch name {
 	case "kv.get", "kv.set", "kv.cas", "kv.delete", "kv.list":
 		return h.kv(ctx, name, a)
 	case "queue.send":
-		doc, err := h.s.queues.send(ctx, QueueAsk{Name: a.Queue, Body: unquoteJSON(a.Message)})
+		doc, err := h.service.queues.send(ctx, QueueAsk{Name: a.Queue, Body: unquoteJSON(a.Message)})
 		return doc.Number, err
 	case "queue.receive":
-		h.held = true
-		m, err := h.s.queues.receive(ctx, QueueAsk{Name: a.Queue, Timeout: a.waitTimeout(), Hold: &h.hold})
+		h.mayHold = true
+		m, err := h.service.queues.receive(ctx, QueueAsk{Name: a.Queue, Timeout: a.waitTimeout(), Hold: &h.hold})
 		if fault.KindOf(err) == fault.Timeout {
 			return nil, nil
 		}
 		return map[string]any{"id": m.Receipt, "message": string(m.Raw())}, err
 	case "queue.ack":
-		_, err := h.s.log.propose(ctx, &plane.Settle{Name: a.Queue, Receipt: a.ID, How: plane.Ack})
+		_, err := h.service.log.propose(ctx, &plane.Settle{Name: a.Queue, Receipt: a.ID, How: plane.Ack})
 		return nil, err
 	case "sem.wait":
-		h.held = true
-		g, err := h.s.semaphores.wait(ctx, SemaphoreAsk{
+		h.mayHold = true
+		g, err := h.service.semaphores.wait(ctx, SemaphoreAsk{
 			Name: a.Name, Permits: a.Count, Hold: h.hold, Timeout: a.waitTimeout(),
 			Try: a.Timeout != nil && *a.Timeout <= 0, Consume: a.Consume,
 		})
@@ -130,7 +132,7 @@ func (h *Host) dispatch(ctx context.Context, name string, a hostCallArgs) (any, 
 		} else {
 			op.Permits = max(a.Count, 1)
 		}
-		_, err := h.s.log.propose(ctx, op)
+		_, err := h.service.log.propose(ctx, op)
 		return nil, err
 	case "checkpoint":
 		return nil, h.job.SaveCheckpoint(ctx, a.State)
@@ -155,7 +157,7 @@ func (h *Host) kv(ctx context.Context, name string, a hostCallArgs) (any, error)
 	op := &plane.Commit{User: h.job.Task.Owner}
 	switch name {
 	case "kv.get":
-		doc, err := h.s.keys.get(ctx, KVAsk{Key: a.Key})
+		doc, err := h.service.keys.get(ctx, KVAsk{Key: a.Key})
 		if fault.KindOf(err) == fault.NotExist {
 			return nil, nil
 		}
@@ -164,7 +166,7 @@ func (h *Host) kv(ctx context.Context, name string, a hostCallArgs) (any, error)
 		}
 		return string(doc.Entries[0].Raw()), nil
 	case "kv.list":
-		doc, err := h.s.keys.list(ctx, KVAsk{Prefix: a.Prefix})
+		doc, err := h.service.keys.list(ctx, KVAsk{Prefix: a.Prefix})
 		found := map[string]string{}
 		for _, e := range doc.Entries {
 			found[e.Key] = string(e.Raw())
@@ -175,20 +177,20 @@ func (h *Host) kv(ctx context.Context, name string, a hostCallArgs) (any, error)
 	case "kv.delete":
 		op.Then = []kv.Step{{Do: kv.Delete, Key: a.Key}}
 	case "kv.cas":
-		is := kv.Condition{Key: a.Key, Field: kv.Value, Value: unquoteJSON(a.Old)}
+		condition := kv.Condition{Key: a.Key, Field: kv.Value, Value: unquoteJSON(a.Old)}
 		if len(a.Old) == 0 || string(a.Old) == "null" {
-			is.Value = nil
-			is.Absent = true
+			condition.Value = nil
+			condition.Absent = true
 		}
-		op.If = []kv.Condition{is}
+		op.If = []kv.Condition{condition}
 		op.Then = []kv.Step{{Do: kv.Set, Key: a.Key, Value: unquoteJSON(a.New)}}
 	}
 
-	if err := h.s.keys.matchStoredText(ctx, op.If); err != nil {
+	if err := h.service.keys.matchStoredText(ctx, op.If); err != nil {
 		return nil, err
 	}
 
-	res, err := h.s.log.propose(ctx, op)
+	res, err := h.service.log.propose(ctx, op)
 	if name != "kv.cas" || err != nil {
 		return nil, err
 	}
@@ -197,29 +199,30 @@ func (h *Host) kv(ctx context.Context, name string, a hostCallArgs) (any, error)
 
 func (h *Host) spawn(ctx context.Context, a hostCallArgs) (any, error) {
 	t := h.job.Task
-	ask := TaskAsk{
+	req := TaskAsk{
 		Name: t.Name, Program: h.job.Program, Function: a.Function, Args: a.Args, Dir: t.Dir,
 		Mount: t.Mount, Priority: t.Priority, Owner: t.Owner, Parent: t.PID, Confidential: t.Private != "",
 	}
-	if most := time.Duration(t.Timeout); most > time.Minute { // a child inherits time limits that exceed the default
-		ask.Timeout = most
-		ask.CPU = time.Duration(t.CPU)
+	// A child inherits time limits that exceed the default.
+	if timeout := time.Duration(t.Timeout); timeout > time.Minute {
+		req.Timeout = timeout
+		req.CPU = time.Duration(t.CPU)
 	}
 
-	orders, _ := t.RunOptions()
-	languages := h.s.submitter.newLanguageChooser()
+	opts, _ := t.RunOptions()
+	languages := h.service.submitter.newLanguageChooser()
 	if a.Program == "" {
-		languages.inherited = &taskLanguage{t.PlainRuntime(), orders.WhyStarlark}
+		languages.inherited = &taskLanguage{t.PlainRuntime(), opts.WhyStarlark}
 	} else {
-		ask.Program = []byte(a.Program)
-		ask.Name = fmt.Sprintf("child of %d", t.ID)
-		orders.Script = ""
+		req.Program = []byte(a.Program)
+		req.Name = fmt.Sprintf("child of %d", t.ID)
+		opts.Script = ""
 	}
 
-	ask.Grace = orders.Grace
-	ask.Env = plane.RunOptions{Umask: orders.Umask, Script: orders.Script}.Variables(nil)
-	ctx = h.s.withTrust(ctx, h.job.Trusted)
-	doc, err := h.s.submitter.submitWith(withIdentity(ctx, orders.As), ask, languages)
+	req.Grace = opts.Grace
+	req.Env = plane.RunOptions{Umask: opts.Umask, Script: opts.Script}.Variables(nil)
+	ctx = h.service.withTrust(ctx, h.job.Trusted)
+	doc, err := h.service.submitter.submitWith(withIdentity(ctx, opts.As), req, languages)
 	if err != nil {
 		return nil, err
 	}

@@ -12,7 +12,7 @@ import (
 
 // lookUpInputs looks up the input files of a task, and the peers that hold their blocks. Later attempts reuse the
 // answer.
-func (s *taskSubmitter) lookUpInputs(ctx context.Context, a TaskAsk) (all []plane.Input, err error) {
+func (s *taskSubmitter) lookUpInputs(ctx context.Context, a TaskAsk) (inputs []plane.Input, err error) {
 	if len(a.Inputs) > 0 && a.Mount == "" {
 		return nil, fault.New("task input", fault.Invalid,
 			"a task with inputs needs the path where the drive is mounted")
@@ -22,9 +22,9 @@ func (s *taskSubmitter) lookUpInputs(ctx context.Context, a TaskAsk) (all []plan
 		if err != nil {
 			return nil, fault.Wrap("task input", err)
 		}
-		all = append(all, r.Input)
+		inputs = append(inputs, r.Input)
 	}
-	return all, nil
+	return inputs, nil
 }
 
 // inputDirs returns the directories that the sandbox must show so that the task can read its inputs. For an input file,

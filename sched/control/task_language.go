@@ -25,13 +25,13 @@ type languageChooser struct {
 	onlyPeer  string        // the only peer that may run the tasks; "": any
 	inherited *taskLanguage // of the task that spawns its own program
 
-	members *plane.Reply      // the answer to plane.AskAbilities; nil until it is needed
-	names   map[string]string // results of starlarkName, by program
-	peers   map[string]string // names of members, by the spelling in the request
+	members       *plane.Reply      // the answer to plane.AskAbilities; nil until it is needed
+	starlarkNames map[string]string // results of starlarkName, by program
+	peers         map[string]string // names of members, by the spelling in the request
 }
 
 func (s *taskSubmitter) newLanguageChooser() *languageChooser {
-	return &languageChooser{taskSubmitter: s, names: map[string]string{}, peers: map[string]string{}}
+	return &languageChooser{taskSubmitter: s, starlarkNames: map[string]string{}, peers: map[string]string{}}
 }
 
 // choose returns the language of a task.
@@ -75,8 +75,8 @@ func (c *languageChooser) chooseByType(ctx context.Context, a TaskAsk) (taskLang
 
 // chooseForScript chooses between python3 and Starlark.
 func (c *languageChooser) chooseForScript(ctx context.Context, a TaskAsk) (taskLanguage, error) {
-	open := a.Runtime == "auto" && a.Columns == 0 // Starlark cannot use a terminal
-	if open {
+	undecided := a.Runtime == "auto" && a.Columns == 0 // Starlark cannot use a terminal
+	if undecided {
 		// In the JSON protocol, the name is a task_id and not that of a file.
 		if a.Owner != protocolUser && strings.EqualFold(path.Ext(a.Name), ".star") {
 			return taskLanguage{runtime: "starlark"}, nil
@@ -91,7 +91,7 @@ func (c *languageChooser) chooseForScript(ctx context.Context, a TaskAsk) (taskL
 		return taskLanguage{runtime: plane.Python}, nil
 	case a.Runtime == plane.Python:
 		return taskLanguage{}, c.noPythonError(a)
-	case !open:
+	case !undecided:
 		return c.chooseByType(ctx, a)
 	case !c.anyMemberRuns(a, "starlark"): // the task has to wait in either language
 		return taskLanguage{runtime: plane.Python}, nil
@@ -127,10 +127,10 @@ func mayBePython(a TaskAsk) bool {
 
 // starlarkNameIn returns a name that makes program Starlark, or "".
 func (c *languageChooser) starlarkNameIn(program []byte) string {
-	name, known := c.names[string(program)]
+	name, known := c.starlarkNames[string(program)]
 	if !known && c.starlarkName != nil {
 		name = c.starlarkName(program)
-		c.names[string(program)] = name
+		c.starlarkNames[string(program)] = name
 	}
 	return name
 }
@@ -183,7 +183,7 @@ func (c *languageChooser) anyMemberRuns(a TaskAsk, runtime string) bool {
 func withLanguageNotes(notes []string, op *plane.Submit) []string {
 	for i := range op.Tasks {
 		options, _ := op.Tasks[i].RunOptions()
-		if options.WhyStarlark == "" || len(notes) == notesMax {
+		if options.WhyStarlark == "" || len(notes) == languageNotesMax {
 			continue
 		}
 		note := op.Tasks[i].Name + " runs as Starlark, not with python3: " + options.WhyStarlark
@@ -194,4 +194,4 @@ func withLanguageNotes(notes []string, op *plane.Submit) []string {
 	return notes
 }
 
-const notesMax = 20 // of one request
+const languageNotesMax = 20 // of one request

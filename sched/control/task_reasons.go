@@ -13,8 +13,8 @@ import (
 
 // pendingReasons explains why a task is pending. It lists the tasks and resources that the task waits for. For each
 // peer, it also lists why the peer cannot run the task.
-func (t *taskHandler) pendingReasons(ctx context.Context, x plane.Task) ([]string, error) {
-	reasons, err := t.prerequisites(ctx, x)
+func (t *taskHandler) pendingReasons(ctx context.Context, task plane.Task) ([]string, error) {
+	reasons, err := t.prerequisites(ctx, task)
 	if err != nil {
 		return nil, err
 	}
@@ -23,45 +23,45 @@ func (t *taskHandler) pendingReasons(ctx context.Context, x plane.Task) ([]strin
 	if err != nil {
 		return nil, err
 	}
-	reasons = append(reasons, missingResources(x.Ready(), r.Bank)...)
+	reasons = append(reasons, missingResources(task.Ready(), r.Bank)...)
 
-	able := "it is about to take it, or another that is before it"
+	eligibleNote := "it is about to take it, or another that is before it"
 	if len(reasons) > 0 {
-		able = "it could run it"
+		eligibleNote = "it could run it"
 	}
 
 	peers := assign.Candidates(r)
-	if x.ChosenPeer() != "" {
-		peers = slices.DeleteFunc(peers, func(p assign.Candidate) bool { return p.Peer != x.OnlyPeer })
+	if task.ChosenPeer() != "" {
+		peers = slices.DeleteFunc(peers, func(p assign.Candidate) bool { return p.Peer != task.OnlyPeer })
 		if len(peers) == 0 {
-			reasons = append(reasons, fmt.Sprintf("%s is no longer a member: dfsctl task move %d PEER", x.OnlyPeer,
-				x.ID))
+			reasons = append(reasons, fmt.Sprintf("%s is no longer a member: dfsctl task move %d PEER", task.OnlyPeer,
+				task.ID))
 		}
 	}
 
 	for _, p := range peers {
-		if p.Available && x.OnDrive() && p.Runtimes&plane.Unmounted != 0 {
+		if p.Available && task.OnDrive() && p.Runtimes&plane.Unmounted != 0 {
 			reasons = append(reasons, p.Peer+": it has not mounted the drive, on which the task works")
-		} else if !p.Refuses(x.Ready()) {
-			reasons = append(reasons, p.Peer+": "+able)
+		} else if !p.Refuses(task.Ready()) {
+			reasons = append(reasons, p.Peer+": "+eligibleNote)
 		}
-		for why := range p.Refusals(x.Ready()) {
-			reasons = append(reasons, p.Peer+": "+why)
+		for refusal := range p.Refusals(task.Ready()) {
+			reasons = append(reasons, p.Peer+": "+refusal)
 		}
 	}
 	return reasons, nil
 }
 
 // prerequisites returns what must happen before any peer may take the task.
-func (t *taskHandler) prerequisites(ctx context.Context, x plane.Task) (reasons []string, err error) {
-	switch x.Waits {
+func (t *taskHandler) prerequisites(ctx context.Context, task plane.Task) (reasons []string, err error) {
+	switch task.Waits {
 	case plane.ForBackoff:
-		return []string{fmt.Sprintf("attempt %d has failed; it rests %v before the next", x.Attempt,
-			x.Backoff().Round(time.Second))}, nil
+		return []string{fmt.Sprintf("attempt %d has failed; it rests %v before the next", task.Attempt,
+			task.Backoff().Round(time.Second))}, nil
 	case plane.ForArray:
 		return []string{"as many tasks of its array run as may at once"}, nil
 	case plane.ForDependency:
-		for _, id := range x.After {
+		for _, id := range task.After {
 			r, err := t.log.askFresh(ctx, plane.Ask{What: plane.AskTask, Number: id})
 			if err != nil && fault.KindOf(err) != fault.NotExist { // a task that the log has forgotten ended long ago
 				return nil, err

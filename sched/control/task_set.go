@@ -18,9 +18,9 @@ import (
 // The verbs in this file handle many tasks as a whole.
 
 const (
-	endedWithin   = 2 * time.Second        // longest wait of "task/ended"
-	lookupPause   = 200 * time.Microsecond // for each task that "task/ended" has read in vain
-	cancelsAtOnce = 128                    // single Cancel ops that are under way together
+	endedWaitMax       = 2 * time.Second        // longest wait of "task/ended"
+	lookupPause        = 200 * time.Microsecond // for each task that "task/ended" has read in vain
+	parallelCancelsMax = 128                    // single Cancel ops that are under way together
 )
 
 // InputVariable begins the variable that names the input of a task of "dfsctl run --each".
@@ -65,12 +65,12 @@ func (t *taskHandler) tasksByIDs(ctx context.Context, texts []string, fresh bool
 	}
 
 	for slices.Sort(ids); len(ids) > 0; fresh = false {
-		run := 1 // of consecutive ids, which one question covers
-		for run < len(ids) && ids[run] == ids[run-1]+1 {
-			run++
+		runLength := 1 // of consecutive ids, which one question covers
+		for runLength < len(ids) && ids[runLength] == ids[runLength-1]+1 {
+			runLength++
 		}
 
-		r, _, err := t.log.Ask(ctx, plane.Ask{What: plane.AskTasks, From: ids[0], Limit: uint64(run)}, fresh)
+		r, _, err := t.log.Ask(ctx, plane.Ask{What: plane.AskTasks, From: ids[0], Limit: uint64(runLength)}, fresh)
 		if err != nil || len(r.Tasks) == 0 {
 			return found, err
 		}
@@ -88,9 +88,9 @@ func (t *taskHandler) tasksByIDs(ctx context.Context, texts []string, fresh bool
 
 // awaitAnyEnded serves "task/ended". It waits a short time for the end of any of the tasks.
 func (t *taskHandler) awaitAnyEnded(ctx context.Context, a TaskSet) (Ended, error) {
-	changed, off := t.topics.subscribe(plane.TopicTasks)
-	defer off()
-	bound, cancel := context.WithTimeout(ctx, endedWithin)
+	changed, unsubscribe := t.topics.subscribe(plane.TopicTasks)
+	defer unsubscribe()
+	waitCtx, cancel := context.WithTimeout(ctx, endedWaitMax)
 	defer cancel()
 
 	for {
@@ -99,7 +99,7 @@ func (t *taskHandler) awaitAnyEnded(ctx context.Context, a TaskSet) (Ended, erro
 			doc, err = t.listEnded(ctx, a.IDs, true)
 		}
 		if err != nil || len(doc.Tasks)+len(doc.Forgotten) > 0 ||
-			!clock.Sleep(bound, time.Duration(len(a.IDs))*lookupPause) || !clock.Await(bound, changed) {
+			!clock.Sleep(waitCtx, time.Duration(len(a.IDs))*lookupPause) || !clock.Await(waitCtx, changed) {
 			return doc, err
 		}
 	}
@@ -128,17 +128,17 @@ func (t *taskHandler) listEnded(ctx context.Context, ids []string, fresh bool) (
 // siblings serves "task/siblings". A task without the name of a batch has the siblings of its Submit op.
 func (t *taskHandler) siblings(ctx context.Context, a TaskName) (Siblings, error) {
 	doc := Siblings{Schema: Schema}
-	one, err := t.find(ctx, a.ID)
+	task, err := t.find(ctx, a.ID)
 	if err != nil {
 		return doc, err
 	}
 
-	wanted := batchKeyOf(one.Owner, t.specOf(one))
+	wanted := batchKeyOf(task.Owner, t.specOf(task))
 	done := map[uint64]bool{}
 	err = t.forEachTask(ctx, 0, func(x plane.Task) {
 		done[x.ID] = x.State == plane.TaskDone
 		spec := t.specOf(x)
-		if batchKeyOf(x.Owner, spec) != wanted || (wanted.name.Size == 0 && x.Batch != one.Batch) {
+		if batchKeyOf(x.Owner, spec) != wanted || (wanted.name.Size == 0 && x.Batch != task.Batch) {
 			return
 		}
 		sibling := Sibling{ID: taskID(x.ID), State: x.State.String(), Input: bytetext.Text(inputOf(spec))}
@@ -204,13 +204,13 @@ func (t *taskHandler) cancelAll(ctx context.Context, a TaskSet) (Done, error) {
 
 // cancelTogether cancels tasks with as few ops as the log allows.
 func (t *taskHandler) cancelTogether(ctx context.Context, ids []uint64) error {
-	for most := plane.TasksAtOnce; len(ids) > 0; {
-		n := min(most, len(ids))
+	for limit := plane.TasksAtOnce; len(ids) > 0; {
+		n := min(limit, len(ids))
 		switch err := t.proposeCancel(ctx, &plane.CancelAll{IDs: ids[:n]}); {
 		case err == nil:
 			ids = ids[n:]
 		case fault.KindOf(err) == fault.TooBig && n > 1:
-			most = n / 2
+			limit = n / 2
 		default:
 			return err
 		}
@@ -220,10 +220,10 @@ func (t *taskHandler) cancelTogether(ctx context.Context, ids []uint64) error {
 
 // cancelSingly proposes many Cancel ops at the same time, so that they share entries of the log.
 func (t *taskHandler) cancelSingly(ctx context.Context, ids []uint64) error {
-	for some := range slices.Chunk(ids, cancelsAtOnce) {
-		errs := make([]error, len(some))
+	for chunk := range slices.Chunk(ids, parallelCancelsMax) {
+		errs := make([]error, len(chunk))
 		var ops sync.WaitGroup
-		for i, id := range some {
+		for i, id := range chunk {
 			ops.Go(func() { errs[i] = t.proposeCancel(ctx, &plane.Cancel{ID: id}) })
 		}
 		ops.Wait()
@@ -235,7 +235,7 @@ func (t *taskHandler) cancelSingly(ctx context.Context, ids []uint64) error {
 }
 
 func (t *taskHandler) proposeCancel(ctx context.Context, op plane.Op) error {
-	ctx, cancel := context.WithTimeout(ctx, opWithin)
+	ctx, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
 	_, err := t.log.proposeUntilKnown(ctx, op)
 	return err

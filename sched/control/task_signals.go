@@ -51,9 +51,9 @@ func (s *signalSender) setGrace(ctx context.Context, task uint64, grace time.Dur
 }
 
 func (s *signalSender) deliver(ctx context.Context, a remoteSignalRequest) error {
-	bound, cancel := context.WithTimeout(ctx, endWithin)
+	opCtx, cancel := context.WithTimeout(ctx, cleanupTimeout)
 	defer cancel()
-	r, err := s.log.askFresh(bound, plane.Ask{What: plane.AskTask, Number: a.Task})
+	r, err := s.log.askFresh(opCtx, plane.Ask{What: plane.AskTask, Number: a.Task})
 	if err != nil {
 		return err
 	}
@@ -62,34 +62,34 @@ func (s *signalSender) deliver(ctx context.Context, a remoteSignalRequest) error
 	if t.State != plane.TaskRunning {
 		return adviseTaskInfo(t.ID, fault.New("signal", fault.Conflict, "task %d is %s", t.ID, t.State))
 	}
-	_, err = askRemote(bound, s.log, t.Peer, "signal", a, s.deliverLocal)
+	_, err = askRemote(opCtx, s.log, t.Peer, "signal", a, s.deliverLocal)
 	return err
 }
 
-// modeled lists the signals that the process table can apply by itself, even to a process without a program.
-var modeled = []string{string(proc.Stop), string(proc.Cont), string(proc.Term), string(proc.Kill)}
+// tableSignals lists the signals that the process table can apply by itself, even to a process without a program.
+var tableSignals = []string{string(proc.Stop), string(proc.Cont), string(proc.Term), string(proc.Kill)}
 
-// handled are the signals that only a program can receive.
-var handled = []string{"INT", "HUP", "USR1", "USR2"}
+// programSignals are the signals that only a program can receive.
+var programSignals = []string{"INT", "HUP", "USR1", "USR2"}
 
 // signal sends a signal to a process, or to all members of a group. If the process is a task, TERM and the signals in
 // handled go to the real program. All other signals are applied by the process table.
 func (p *processHandler) signal(ctx context.Context, a ProcessAsk, group bool) (ProcessDone, error) {
 	name := strings.TrimPrefix(strings.ToUpper(a.Signal), "SIG")
-	do := plane.ProcessSignal
+	action := plane.ProcessSignal
 	if group {
-		do = plane.ProcessSignalAll
+		action = plane.ProcessSignalAll
 	}
 
-	if a.PID >= pendingPID {
-		return p.change(ctx, do, a)
+	if a.PID >= pendingPIDBase {
+		return p.change(ctx, action, a)
 	}
-	if name != string(proc.Term) && !slices.Contains(handled, name) {
-		if !slices.Contains(modeled, name) {
+	if name != string(proc.Term) && !slices.Contains(programSignals, name) {
+		if !slices.Contains(tableSignals, name) {
 			return ProcessDone{}, fault.New("process", fault.Invalid, "there is no signal %q: use one of %s", a.Signal,
-				strings.Join(slices.Concat(modeled, handled), " "))
+				strings.Join(slices.Concat(tableSignals, programSignals), " "))
 		}
-		return p.change(ctx, do, a)
+		return p.change(ctx, action, a)
 	}
 
 	members, err := p.signalTargets(ctx, a.PID, group)
@@ -129,7 +129,7 @@ func (p *processHandler) signalOne(ctx context.Context, x plane.Process, name st
 	case name != string(proc.Term):
 		return fault.New("process", fault.Refused, "%d has no program of ours that could receive %s: use %s", x.PID,
 			name,
-			strings.Join(modeled, ", "))
+			strings.Join(tableSignals, ", "))
 	}
 	_, err := p.log.propose(ctx, &plane.Processes{Do: plane.ProcessSignal, PID: uint64(x.PID), Node: p.log.Self(),
 		Signal: name})

@@ -64,10 +64,11 @@ func (p *PeerStats) toAverages() {
 
 func (t *taskHandler) stats(ctx context.Context, _ struct{}) (TaskStats, error) {
 	r, err := t.log.askFresh(ctx, plane.Ask{What: plane.AskEnded})
-	q := r.Schedule
+	sched := r.Schedule
 	doc := TaskStats{
-		Schema: Schema, Pending: q.Pending, Running: q.Running, Done: q.Done, Failed: q.Failed, Cancelled: q.Canceled,
-		Hits: q.Hits, Misses: q.Misses, All: PeerStats{Peer: "all"}, Peers: []PeerStats{},
+		Schema: Schema, Pending: sched.Pending, Running: sched.Running, Done: sched.Done, Failed: sched.Failed,
+		Cancelled: sched.Canceled,
+		Hits:      sched.Hits, Misses: sched.Misses, All: PeerStats{Peer: "all"}, Peers: []PeerStats{},
 	}
 
 	for _, ended := range r.Tasks {

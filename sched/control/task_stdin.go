@@ -56,50 +56,50 @@ func (f *stdinFeeder) feedLocal(ctx context.Context, a remoteFeedRequest) (int64
 	if f.attempts == nil {
 		return 0, fault.New("task feed", fault.NotExist, "this peer runs no tasks")
 	}
-	bound, cancel := context.WithTimeout(ctx, outputWithin/2)
+	waitCtx, cancel := context.WithTimeout(ctx, outputWaitMax/2)
 	defer cancel()
-	if err := f.checkOrigin(bound, a); err != nil {
+	if err := f.checkOrigin(waitCtx, a); err != nil {
 		return 0, err
 	}
-	return f.attempts.Feed(bound, a.Task, a.StdinChunk)
+	return f.attempts.Feed(waitCtx, a.Task, a.StdinChunk)
 }
 
-// feed forwards a part to the peer that runs the task. It waits up to outputWithin for the task to start and to read
+// feed forwards a part to the peer that runs the task. It waits up to outputWaitMax for the task to start and to read
 // earlier parts.
-func (f *stdinFeeder) feed(ctx context.Context, a FeedAsk) (doc Fed, err error) {
-	id, err := strconv.ParseUint(a.ID, 10, 64)
+func (f *stdinFeeder) feed(ctx context.Context, req FeedAsk) (doc Fed, err error) {
+	id, err := strconv.ParseUint(req.ID, 10, 64)
 	if err != nil {
-		return doc, fault.New("task feed", fault.Invalid, "%q is not the id of a task", a.ID)
+		return doc, fault.New("task feed", fault.Invalid, "%q is not the id of a task", req.ID)
 	}
 
 	if registry := trustOf(ctx); registry != nil {
-		end, err := registry.Lend(ctx, remoteFeedRequest{id, a.Food}.mark())
+		end, err := registry.Lend(ctx, remoteFeedRequest{id, req.Food}.mark())
 		if err != nil {
 			return doc, err
 		}
 		defer end()
 	}
 
-	bound, cancel := context.WithTimeout(ctx, outputWithin)
+	waitCtx, cancel := context.WithTimeout(ctx, outputWaitMax)
 	defer cancel()
-	err = f.topics.waitUntil(bound, plane.TopicTask(id), func(bound context.Context) (bool, error) {
+	err = f.topics.waitUntil(waitCtx, plane.TopicTask(id), func(waitCtx context.Context) (bool, error) {
 		for {
-			r, _, err := f.log.Ask(bound, plane.Ask{What: plane.AskTask, Number: id}, false)
+			r, _, err := f.log.Ask(waitCtx, plane.Ask{What: plane.AskTask, Number: id}, false)
 			if err != nil {
 				return false, err
 			}
 
 			t := r.Tasks[0]
-			doc = Fed{Schema: Schema, State: t.State.String(), Next: a.From}
+			doc = Fed{Schema: Schema, State: t.State.String(), Next: req.From}
 			if t.State != plane.TaskRunning {
 				return t.State.Ended(), nil
 			}
 
 			// The transfer may outlast bound. The daemon ends it if no bytes move.
-			next, err := askRemote(ctx, f.log, t.Peer, "feed", remoteFeedRequest{t.ID, a.Food}, f.feedLocal)
+			next, err := askRemote(ctx, f.log, t.Peer, "feed", remoteFeedRequest{t.ID, req.Food}, f.feedLocal)
 			switch fault.KindOf(err) {
 			case fault.NotExist, fault.Unreachable, fault.Timeout: // the task is starting, or its peer is not reachable
-				if !clock.Sleep(bound, retrySoon) {
+				if !clock.Sleep(waitCtx, noOutputDelay) {
 					return false, nil
 				}
 				continue

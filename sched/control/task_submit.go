@@ -32,7 +32,7 @@ type taskSubmitter struct {
 
 func (s *taskSubmitter) registerRoutes(mux *http.ServeMux) {
 	handle(mux, "task/submit", s.submit)
-	handleUpTo(mux, "task/batch", batchMax, s.batch)
+	handleUpTo(mux, "task/batch", batchRequestMax, s.batch)
 }
 
 // submit serves "task/submit". It creates one task, or an array: several tasks that differ only in their index.
@@ -60,21 +60,21 @@ func (s *taskSubmitter) submitWith(ctx context.Context, a TaskAsk, languages *la
 
 // buildSubmitOp builds the Submit op for one task or for an array of tasks, and checks that the op is valid.
 func (s *taskSubmitter) buildSubmitOp(
-	ctx context.Context, a TaskAsk, languages *languageChooser,
+	ctx context.Context, req TaskAsk, languages *languageChooser,
 ) (op *plane.Submit, err error) {
 	member := memberOf(ctx)
 	if member != "" {
-		if a, err = s.restrictForMember(ctx, a); err != nil {
+		if req, err = s.restrictForMember(ctx, req); err != nil {
 			return nil, err
 		}
 	}
 
-	a.Peer, err = languages.chosenPeer(ctx, a)
+	req.Peer, err = languages.chosenPeer(ctx, req)
 	if err != nil {
 		return nil, err
 	}
 
-	spec, err := s.buildSpec(ctx, a, languages)
+	spec, err := s.buildSpec(ctx, req, languages)
 	if err != nil {
 		return nil, err
 	}
@@ -82,22 +82,22 @@ func (s *taskSubmitter) buildSubmitOp(
 		scopeToMember(&spec, member)
 	}
 
-	op = &plane.Submit{Owner: a.Owner, Key: a.Key, Program: a.Program, Tasks: []plane.Spec{spec}}
-	if a.Array != nil {
-		if a.Array.Last < a.Array.First || a.Array.Last-a.Array.First >= plane.TasksAtOnce {
+	op = &plane.Submit{Owner: req.Owner, Key: req.Key, Program: req.Program, Tasks: []plane.Spec{spec}}
+	if req.Array != nil {
+		if req.Array.Last < req.Array.First || req.Array.Last-req.Array.First >= plane.TasksAtOnce {
 			return nil, fault.New("task submit", fault.Invalid, "an array has 1 to %d tasks", plane.TasksAtOnce)
 		}
-		op.AtOnce = a.Array.AtOnce
+		op.AtOnce = req.Array.AtOnce
 		op.Tasks = nil
 		shared := spec.Env
-		for i := range a.Array.Last - a.Array.First + 1 {
-			spec.Index = a.Array.First + i
+		for i := range req.Array.Last - req.Array.First + 1 {
+			spec.Index = req.Array.First + i
 			spec.Env = append(slices.Clip(shared), fmt.Sprintf("DFS_INDEX=%d", spec.Index))
 			op.Tasks = append(op.Tasks, spec)
 		}
 	}
 
-	if a.Confidential && member == "" {
+	if req.Confidential && member == "" {
 		return op, nil // proposeConfidential rewrites op first; the daemon checks it when it is proposed
 	}
 	return op, plane.Check(op)
@@ -105,65 +105,66 @@ func (s *taskSubmitter) buildSubmitOp(
 
 // buildSpec translates a request into a plane.Spec. For that it asks the daemon which peers store the task's input
 // files, and looks up the tasks that the new task must wait for (--after).
-func (s *taskSubmitter) buildSpec(ctx context.Context, a TaskAsk, languages *languageChooser) (plane.Spec, error) {
-	chosen, err := languages.choose(ctx, a)
+func (s *taskSubmitter) buildSpec(ctx context.Context, req TaskAsk, languages *languageChooser) (plane.Spec, error) {
+	chosen, err := languages.choose(ctx, req)
 	if err != nil {
 		return plane.Spec{}, err
 	}
 
 	var options plane.RunOptions
-	options, a.Env = plane.SplitOptions(a.Env) // the client may set options, but never the user
+	options, req.Env = plane.SplitOptions(req.Env) // the client may set options, but never the user
 	options.As = identityOf(ctx).Renumbered(s.ids.Users.Drive, s.ids.Groups.Drive)
-	options.Grace = a.Grace
-	a.Runtime = chosen.runtime
+	options.Grace = req.Grace
+	req.Runtime = chosen.runtime
 	options.WhyStarlark = chosen.whyStarlark
-	options.Peer = a.Peer
+	options.Peer = req.Peer
 
-	x := plane.Spec{
-		Name: a.Name, Runtime: s.trustedRuntime(ctx, a.Runtime), Function: a.Function, Args: a.Args, Command: a.Command,
-		Dir: a.Dir, Mount: a.Mount, Out: a.Out,
-		Env:      options.Variables(a.Env),
-		Priority: a.Priority, Estimate: int64(a.Estimate), Retries: a.Retries, Timeout: int64(a.Timeout),
-		CPU: int64(a.CPU), Memory: a.Memory, Output: a.Output, Network: a.Network, Once: a.Once || a.Fed,
-		Fed: a.Fed, Columns: uint64(a.Columns), Rows: uint64(a.Rows), Home: s.log.Self(), Parent: a.Parent,
-		Claims: sortedAmounts(a.Claims), Like: similarityHashes(a), TrustCache: a.Cached != nil && *a.Cached,
+	spec := plane.Spec{
+		Name: req.Name, Runtime: s.trustedRuntime(ctx, req.Runtime), Function: req.Function, Args: req.Args,
+		Command: req.Command,
+		Dir:     req.Dir, Mount: req.Mount, Out: req.Out,
+		Env:      options.Variables(req.Env),
+		Priority: req.Priority, Estimate: int64(req.Estimate), Retries: req.Retries, Timeout: int64(req.Timeout),
+		CPU: int64(req.CPU), Memory: req.Memory, Output: req.Output, Network: req.Network, Once: req.Once || req.Fed,
+		Fed: req.Fed, Columns: uint64(req.Columns), Rows: uint64(req.Rows), Home: s.log.Self(), Parent: req.Parent,
+		Claims: sortedAmounts(req.Claims), Like: similarityHashes(req), TrustCache: req.Cached != nil && *req.Cached,
 	}
 
-	if a.Fed && (a.Retries > 0 || a.Array != nil) {
-		return x, fault.New("task submit", fault.Invalid,
+	if req.Fed && (req.Retries > 0 || req.Array != nil) {
+		return spec, fault.New("task submit", fault.Invalid,
 			"a task with standard input can have neither retries nor an array")
 	}
 
-	if x.Name == "" && len(a.Command) > 0 {
-		x.Name = a.Command[0]
+	if spec.Name == "" && len(req.Command) > 0 {
+		spec.Name = req.Command[0]
 	}
-	x.Name = cmp.Or(printableName(x.Name), "program")
+	spec.Name = cmp.Or(printableName(spec.Name), "program")
 
-	inputs, err := s.lookUpInputs(ctx, a)
+	inputs, err := s.lookUpInputs(ctx, req)
 	if err != nil {
-		return x, err
+		return spec, err
 	}
 
-	if x.Mount == "" && s.mount != nil {
-		x.Mount = s.mount()
+	if spec.Mount == "" && s.mount != nil {
+		spec.Mount = s.mount()
 	}
-	x.Mount = plane.SeenAs(x.Mount)
+	spec.Mount = plane.SeenAs(spec.Mount)
 
-	x.Near, x.Input = plane.Nearest(inputs)
-	x.Reads = inputDirs(a, inputs)
-	x.Same, err = cacheKey(a, options, inputs)
+	spec.Near, spec.Input = plane.Nearest(inputs)
+	spec.Reads = inputDirs(req, inputs)
+	spec.Same, err = cacheKey(req, options, inputs)
 	if err != nil {
-		return x, err
+		return spec, err
 	}
 
-	for _, id := range a.After {
+	for _, id := range req.After {
 		t, err := s.tasks.find(ctx, id)
 		if err != nil {
-			return x, err
+			return spec, err
 		}
-		x.After = append(x.After, t.ID)
+		spec.After = append(spec.After, t.ID)
 	}
-	return x, nil
+	return spec, nil
 }
 
 // printableName replaces unprintable characters in name by U+FFFD. If name is too long, printable keeps its end.
@@ -185,13 +186,13 @@ func printableName(name string) string {
 // and a second try could create them twice. So propose tries again only if op has an idempotency key: the state
 // remembers such keys, and creates no tasks for a key that it has seen before.
 func (s *taskSubmitter) propose(ctx context.Context, op *plane.Submit) (doc Submitted, err error) {
-	bound, cancel := withTimeoutOrDefault(ctx, 0)
+	opCtx, cancel := withTimeoutOrDefault(ctx, 0)
 	defer cancel()
-	res, err := proposeAndMark(bound, op, func() (plane.Result, error) {
+	res, err := proposeAndMark(opCtx, op, func() (plane.Result, error) {
 		if op.Key != "" {
-			return s.log.proposeUntilKnown(bound, op)
+			return s.log.proposeUntilKnown(opCtx, op)
 		}
-		return s.log.Propose(bound, op)
+		return s.log.Propose(opCtx, op)
 	})
 
 	doc = Submitted{Schema: Schema, IDs: []string{}, Again: res.Outcome == plane.Repeat, first: res.ID}

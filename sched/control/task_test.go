@@ -69,7 +69,7 @@ func TestHistoryFindsOldTasks(t *testing.T) {
 	}
 	run("a", 1)
 	run("b", 1)
-	for range historyDefault {
+	for range defaultHistoryLimit {
 		run("c", 0)
 	}
 	for _, x := range []struct {

@@ -152,19 +152,19 @@ func (t *taskHandler) list(ctx context.Context, a TaskPage) (Tasks, error) {
 
 // wait returns a task once it has ended.
 func (t *taskHandler) wait(ctx context.Context, a TaskName) (TaskInfo, error) {
-	bound, cancel := withClientTimeout(ctx, a.Timeout)
+	waitCtx, cancel := withClientTimeout(ctx, a.Timeout)
 	defer cancel()
 
 	id, err := strconv.ParseUint(a.ID, 10, 64)
 	var x plane.Task
 	if err == nil {
-		x, err = t.awaitEnded(bound, id)
+		x, err = t.awaitEnded(waitCtx, id)
 	}
-	if err != nil && bound.Err() == nil { // a.ID may be a prefix, or this replica may not know the task yet
+	if err != nil && waitCtx.Err() == nil { // a.ID may be a prefix, or this replica may not know the task yet
 		if x, err = t.find(ctx, a.ID); err != nil {
 			return TaskInfo{}, err
 		}
-		x, err = t.awaitEnded(bound, x.ID)
+		x, err = t.awaitEnded(waitCtx, x.ID)
 	}
 
 	if fault.KindOf(err) == fault.Timeout {
@@ -177,22 +177,22 @@ func (t *taskHandler) wait(ctx context.Context, a TaskName) (TaskInfo, error) {
 // cluster nothing. But a user may have run "dfsctl task retry" a moment ago, while the replica still shows the old
 // failure. So if the first read shows a failed or cancelled task, ended reads again with a quorum.
 func (t *taskHandler) awaitEnded(ctx context.Context, id uint64) (x plane.Task, err error) {
-	var failed error // error of the first read; after errors of later reads, ended keeps waiting
-	again := false
+	var firstErr error // error of the first read; after errors of later reads, ended keeps waiting
+	polled := false
 	err = t.topics.waitUntil(ctx, plane.TopicTask(id), func(ctx context.Context) (bool, error) {
 		r, _, err := t.log.Ask(ctx, plane.Ask{What: plane.AskTask, Number: id}, false)
-		if x = firstTask(r.Tasks); err == nil && x.State.Ended() && x.State != plane.TaskDone && !again {
+		if x = firstTask(r.Tasks); err == nil && x.State.Ended() && x.State != plane.TaskDone && !polled {
 			r, err = t.log.askFresh(ctx, plane.Ask{What: plane.AskTask, Number: id})
 			x = firstTask(r.Tasks)
 		}
-		if err != nil && !again {
-			failed = err
+		if err != nil && !polled {
+			firstErr = err
 			return true, nil
 		}
-		again = true
+		polled = true
 		return err == nil && x.State.Ended(), err
 	})
-	return x, cmp.Or(failed, err)
+	return x, cmp.Or(firstErr, err)
 }
 
 // awaitState waits until wanted accepts the state of a task, and returns the task.
@@ -215,15 +215,15 @@ func (t *taskHandler) cancel(ctx context.Context, a TaskName) (TaskInfo, error) 
 		return TaskInfo{}, err
 	}
 
-	patience := a.Timeout
+	timeout := a.Timeout
 	if a.Grace != nil && x.State == plane.TaskRunning {
 		t.signals.setGrace(ctx, x.ID, *a.Grace)
-		patience = max(patience, *a.Grace+opWithin)
+		timeout = max(timeout, *a.Grace+opTimeout)
 	}
 
-	bound, cancel := withTimeoutOrDefault(ctx, patience)
+	opCtx, cancel := withTimeoutOrDefault(ctx, timeout)
 	defer cancel()
-	res, err := t.log.proposeUntilKnown(bound, &plane.Cancel{ID: x.ID})
+	res, err := t.log.proposeUntilKnown(opCtx, &plane.Cancel{ID: x.ID})
 	if err != nil {
 		return TaskInfo{}, err
 	}
@@ -235,7 +235,7 @@ func (t *taskHandler) cancel(ctx context.Context, a TaskName) (TaskInfo, error) 
 		return t.describeWithSchema(x), nil
 	}
 
-	x, err = t.awaitState(bound, x.ID, plane.TaskState.Ended)
+	x, err = t.awaitState(opCtx, x.ID, plane.TaskState.Ended)
 	// Repeat means that the task ended after find, or that an earlier try of this op cancelled it.
 	if err == nil && res.Outcome == plane.Repeat && x.State != plane.TaskCancelled {
 		err = alreadyEndedError(x)

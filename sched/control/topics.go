@@ -10,7 +10,7 @@ import (
 	"dfs/sched/plane/link"
 )
 
-const followAgain = 200 * time.Millisecond // after the stream of changes broke
+const followRetryDelay = 200 * time.Millisecond // after the stream of changes broke
 
 // topicWatcher wakes the calls that wait for a change of a topic of the state.
 type topicWatcher struct {
@@ -26,7 +26,7 @@ func newTopicWatcher() *topicWatcher {
 func (t *topicWatcher) run(ctx context.Context, daemon link.State) {
 	for ctx.Err() == nil {
 		_ = daemon.Follow(ctx, t.notify) // a new stream first wakes all waiters, so no change is missed
-		clock.Sleep(ctx, followAgain)
+		clock.Sleep(ctx, followRetryDelay)
 	}
 }
 
@@ -72,12 +72,12 @@ func (t *topicWatcher) wakeLocked(topic string) {
 // waitUntil calls look once and after every change of topic, until look is done or fails. It keeps waiting while the
 // daemon cannot be reached. The error is of kind fault.Timeout if the time limit of ctx has passed.
 func (t *topicWatcher) waitUntil(
-	ctx context.Context, topic string, look func(context.Context) (done bool, err error),
+	ctx context.Context, topic string, check func(context.Context) (done bool, err error),
 ) error {
-	changed, off := t.subscribe(topic)
-	defer off()
+	changed, unsubscribe := t.subscribe(topic)
+	defer unsubscribe()
 	for {
-		done, err := look(ctx)
+		done, err := check(ctx)
 		if done || (err != nil && !outcomeUnknown(err)) {
 			return err
 		}

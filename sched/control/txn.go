@@ -63,22 +63,22 @@ func (k *kvHandler) txn(ctx context.Context, q KVTxn) (doc Committed, err error)
 		return doc, err
 	}
 
-	bound, cancel := withTimeoutOrDefault(ctx, q.Timeout)
+	opCtx, cancel := withTimeoutOrDefault(ctx, q.Timeout)
 	defer cancel()
 	doc.Schema = Schema
 	if q.Peer != nil {
 		if q.TTL > 0 || q.Hold != nil {
 			return doc, fault.New("kv", fault.Unsupported, "the memory of a single peer has no leases")
 		}
-		res, err := k.log.ProposeAt(bound, *q.Peer, op)
+		res, err := k.log.ProposeAt(opCtx, *q.Peer, op)
 		return doc.withResult(res), err
 	}
 
-	if err := k.matchStoredText(bound, op.If); err != nil {
+	if err := k.matchStoredText(opCtx, op.If); err != nil {
 		return doc, err
 	}
 
-	doc.Lease, err = k.lease(bound, q)
+	doc.Lease, err = k.lease(opCtx, q)
 	if err != nil {
 		return doc, err
 	}
@@ -90,7 +90,7 @@ func (k *kvHandler) txn(ctx context.Context, q KVTxn) (doc Committed, err error)
 		}
 	}
 
-	res, err := k.log.Propose(bound, op)
+	res, err := k.log.Propose(opCtx, op)
 	if doc.Lease != 0 && q.TTL > 0 && !outcomeUnknown(err) && (err != nil || !res.KV.Held) {
 		k.log.cleanUp(&plane.Close{Session: doc.Lease}) // no key is bound to it
 		doc.Lease = 0
@@ -142,14 +142,14 @@ var (
 func (q KVTxn) toOp() (op *plane.Commit, err error) {
 	op = &plane.Commit{User: q.Owner}
 	for _, c := range q.If {
-		field, known := fieldNames[c.Field]
-		is, also := relationNames[c.Is]
-		if !known || !also {
+		field, fieldKnown := fieldNames[c.Field]
+		relation, relationKnown := relationNames[c.Is]
+		if !fieldKnown || !relationKnown {
 			return nil, fault.New("kv", fault.Invalid,
 				"a condition on %q that is %q: value, version, created or modified; = != < >", c.Field, c.Is)
 		}
 		op.If = append(op.If, kv.Condition{
-			Key: c.Key, Field: field, Is: is, Number: c.Number, Value: c.Value, Absent: c.Absent,
+			Key: c.Key, Field: field, Is: relation, Number: c.Number, Value: c.Value, Absent: c.Absent,
 		})
 	}
 
@@ -170,11 +170,11 @@ func (q KVTxn) toOp() (op *plane.Commit, err error) {
 
 func stepsOf(named []KVStep) (steps []kv.Step, err error) {
 	for _, x := range named {
-		do, known := actionNames[x.Do]
+		action, known := actionNames[x.Do]
 		if !known {
 			return nil, fault.New("kv", fault.Invalid, "%q is not one of get, set, delete", x.Do)
 		}
-		steps = append(steps, kv.Step{Do: do, Key: x.Key, Value: x.Value})
+		steps = append(steps, kv.Step{Do: action, Key: x.Key, Value: x.Value})
 	}
 	return steps, nil
 }

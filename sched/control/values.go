@@ -73,7 +73,7 @@ func (k *kvHandler) matchStoredText(ctx context.Context, conditions []kv.Conditi
 		if err != nil {
 			return err
 		}
-		if is := r.Entries[0].Value; len(stripTextMark(is)) < len(is) {
+		if current := r.Entries[0].Value; len(stripTextMark(current)) < len(current) {
 			conditions[i].Value = append(bytes.Clone(c.Value), textMark...)
 		}
 	}

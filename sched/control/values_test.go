@@ -75,10 +75,10 @@ func FuzzValues(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, v []byte) {
 		all := parseMessages([]byte(`{"v":` + string(v) + `}`))
-		if len(all) != 1 || all[0].bad != nil {
+		if len(all) != 1 || all[0].parseErr != nil {
 			t.Skip()
 		}
-		in := (&messageFields{m: all[0].m, body: all[0].body}).raw("v")
+		in := (&messageFields{values: all[0].values, body: all[0].body}).raw("v")
 		if out := compactJSON(decodeValue(encodeValue(in))); !same1(in, out) {
 			t.Errorf("%s came back as %s", in, out)
 		}

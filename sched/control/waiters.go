@@ -12,8 +12,8 @@ import (
 // line, only the call that holds the line's lock checks the state. So a change of the state costs the same for one
 // waiting call and for a thousand.
 type waitLines struct {
-	mu  sync.Mutex
-	all map[string]*waitLine
+	mu     sync.Mutex
+	byName map[string]*waitLine
 }
 
 type waitLine struct {
@@ -21,16 +21,16 @@ type waitLine struct {
 	members int
 }
 
-func newWaitLines() *waitLines { return &waitLines{all: map[string]*waitLine{}} }
+func newWaitLines() *waitLines { return &waitLines{byName: map[string]*waitLine{}} }
 
 // join returns the line with a name. The caller must leave it.
-func (l *waitLines) join(name string) (its ctxMutex, leave func()) {
+func (l *waitLines) join(name string) (turn ctxMutex, leave func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	x := l.all[name]
+	x := l.byName[name]
 	if x == nil {
 		x = &waitLine{ctxMutex: newCtxMutex()}
-		l.all[name] = x
+		l.byName[name] = x
 	}
 
 	x.members++
@@ -39,7 +39,7 @@ func (l *waitLines) join(name string) (its ctxMutex, leave func()) {
 		defer l.mu.Unlock()
 		x.members--
 		if x.members == 0 {
-			delete(l.all, name)
+			delete(l.byName, name)
 		}
 	}
 }
@@ -68,10 +68,10 @@ func newReadCoalescer(log stateClient) *readCoalescer {
 func (q *readCoalescer) ask(ctx context.Context, topic string, a plane.Ask) (plane.Reply, error) {
 	q.mu.Lock()
 	x := q.last[topic]
-	if before := x; x == nil || clock.IsClosed(x.begun) {
+	if previous := x; x == nil || clock.IsClosed(x.begun) {
 		x = &sharedRead{begun: make(chan struct{}), ended: make(chan struct{})}
 		q.last[topic] = x
-		go q.run(context.WithoutCancel(ctx), topic, a, x, before) // it ends within opWithin after the one before
+		go q.run(context.WithoutCancel(ctx), topic, a, x, previous) // it ends within opTimeout after the one before
 	}
 	q.mu.Unlock()
 
@@ -83,16 +83,16 @@ func (q *readCoalescer) ask(ctx context.Context, topic string, a plane.Ask) (pla
 	}
 }
 
-func (q *readCoalescer) run(ctx context.Context, topic string, a plane.Ask, x, before *sharedRead) {
-	if before != nil {
-		<-before.ended
+func (q *readCoalescer) run(ctx context.Context, topic string, a plane.Ask, x, previous *sharedRead) {
+	if previous != nil {
+		<-previous.ended
 	}
 
 	q.mu.Lock()
 	close(x.begun)
 	q.mu.Unlock()
 
-	ctx, cancel := context.WithTimeout(ctx, opWithin)
+	ctx, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
 	x.reply, _, x.err = q.log.Ask(ctx, a, false)
 	close(x.ended)

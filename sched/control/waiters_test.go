@@ -27,9 +27,9 @@ func TestManyWaitForMessages(t *testing.T) {
 		})
 	}
 	eventually(t, func() bool {
-		s.queues.lines.mu.Lock()
-		defer s.queues.lines.mu.Unlock()
-		return s.queues.lines.all["q"] != nil && s.queues.lines.all["q"].members == callers
+		s.queues.receivers.mu.Lock()
+		defer s.queues.receivers.mu.Unlock()
+		return s.queues.receivers.byName["q"] != nil && s.queues.receivers.byName["q"].members == callers
 	})
 	before := entries()
 	for range callers {
@@ -43,8 +43,8 @@ func TestManyWaitForMessages(t *testing.T) {
 	for range callers {
 		seen[<-got] = true
 	}
-	if len(seen) != callers || len(s.queues.lines.all) != 0 {
-		t.Errorf("%d messages, %d lines", len(seen), len(s.queues.lines.all))
+	if len(seen) != callers || len(s.queues.receivers.byName) != 0 {
+		t.Errorf("%d messages, %d lines", len(seen), len(s.queues.receivers.byName))
 	}
 }
 

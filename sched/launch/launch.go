@@ -42,13 +42,13 @@ func New(r *runner.Runner, s *control.Service) *Launcher {
 
 // Abilities returns those of the runner, but describes trusted jobs only if there can be any.
 func (s *Launcher) Abilities() []runner.Ability {
-	all := slices.Clone(s.runner.Abilities())
+	abilities := slices.Clone(s.runner.Abilities())
 	if !s.Trusting {
-		for i := range all {
-			all[i].Trusted = ""
+		for i := range abilities {
+			abilities[i].Trusted = ""
 		}
 	}
-	return all
+	return abilities
 }
 
 // Runtimes implements worker.Launcher.
@@ -75,28 +75,29 @@ func (s *Launcher) Runtimes() (names []string) {
 }
 
 // Start implements worker.Launcher.
-func (s *Launcher) Start(ctx context.Context, j worker.Job) (worker.Process, error) {
-	t := j.Task
-	if t.OnDrive() && j.Mount == "" {
+func (s *Launcher) Start(ctx context.Context, attempt worker.Job) (worker.Process, error) {
+	t := attempt.Task
+	if t.OnDrive() && attempt.Mount == "" {
 		return nil, fault.New("task", fault.Unsupported, "the drive is not mounted on this peer")
 	}
 
 	options, env := t.RunOptions()
 	// A program without namespaces uses the submitter's mount itself. While that peer stops or starts, its mount point
 	// is a directory of the local disk.
-	if j.Trusted && s.runner.Bare() && !isMounted(t.Mount) {
-		j.Task.Mount = ""
+	if attempt.Trusted && s.runner.Bare() && !isMounted(t.Mount) {
+		attempt.Task.Mount = ""
 	}
 
-	host := s.service.NewHost(j)
+	host := s.service.NewHost(attempt)
 	job := runner.Job{
-		ID: j.ID, User: t.Owner, Runtime: t.PlainRuntime(), Trusted: j.Trusted, Command: t.Command,
-		Code:  runner.Code{Name: t.Name, Program: j.Program, Function: t.Function, Args: t.Args, Restored: j.Restored},
-		View:  sandboxView(j, env, options.As),
+		ID: attempt.ID, User: t.Owner, Runtime: t.PlainRuntime(), Trusted: attempt.Trusted, Command: t.Command,
+		Code: runner.Code{Name: t.Name, Program: attempt.Program, Function: t.Function, Args: t.Args,
+			Restored: attempt.Restored},
+		View:  sandboxView(attempt, env, options.As),
 		Grace: options.Grace, Network: t.Network, Host: host,
 		Limits: runner.Limits{Time: time.Duration(t.Timeout), CPU: time.Duration(t.CPU), Memory: t.Memory,
 			Output: t.Output},
-		Stdout: j.Output.Writer(worker.Stdout), Stderr: j.Output.Writer(worker.Stderr),
+		Stdout: attempt.Output.Writer(worker.Stdout), Stderr: attempt.Output.Writer(worker.Stderr),
 	}
 
 	job.Umask = options.Umask
@@ -106,26 +107,26 @@ func (s *Launcher) Start(ctx context.Context, j worker.Job) (worker.Process, err
 	if job.Limits.CPU >= control.Unlimited {
 		job.Limits.Steps = math.MaxUint64 // without a limit on CPU time, do not limit the interpreter's steps either
 	}
-	if j.Feed != nil {
-		job.Stdin = j.Feed
+	if attempt.Feed != nil {
+		job.Stdin = attempt.Feed
 	}
 	if t.Columns > 0 {
 		job.Terminal = &runner.Size{Columns: uint16(t.Columns), Rows: uint16(t.Rows)}
 	}
 
 	p, err := s.runner.Start(ctx, job)
-	if fault.KindOf(err) == fault.Unsupported && s.needsTrust(j, runner.Native) {
+	if fault.KindOf(err) == fault.Unsupported && s.needsTrust(attempt, runner.Native) {
 		return nil, fmt.Errorf("%w; %s", err, plane.OnlyForOwnTasks)
 	}
 	if err != nil {
 		return nil, err
 	}
 
-	if job.Terminal != nil && j.Feed != nil {
+	if job.Terminal != nil && attempt.Feed != nil {
 		// Resize fails only if the program has ended.
-		j.Feed.Resized(func(columns, rows uint16) { _ = p.Resize(runner.Size{Columns: columns, Rows: rows}) })
+		attempt.Feed.Resized(func(columns, rows uint16) { _ = p.Resize(runner.Size{Columns: columns, Rows: rows}) })
 	}
-	return taskProcess{p, host, j.Feed, s.pythonAdvice(j, options)}, nil
+	return taskProcess{p, host, attempt.Feed, s.pythonAdvice(attempt, options)}, nil
 }
 
 // pythonAdvice returns the first line for the error of a script that Starlark has run in place of python3, or "".
@@ -147,9 +148,9 @@ func (s *Launcher) needsTrust(j worker.Job, runtime string) bool {
 
 // sandboxView returns the directories and environment variables that the job's program sees, and the user as whom it
 // runs.
-func sandboxView(j worker.Job, env []string, as *plane.Identity) runner.View {
+func sandboxView(j worker.Job, env []string, identity *plane.Identity) runner.View {
 	t := j.Task
-	v := runner.View{Env: append([]string{"DFS_PEER=" + t.Peer}, env...), As: (*runner.Identity)(as),
+	v := runner.View{Env: append([]string{"DFS_PEER=" + t.Peer}, env...), As: (*runner.Identity)(identity),
 		Hostname: hostname(t.Peer, t.Token), Serial: t.Token}
 
 	// The program sees the drive under the same path as the submitter does. If the submitter has not mounted the drive,
@@ -198,13 +199,13 @@ func scriptPath(v runner.View, script string) string {
 	return script
 }
 
-var notInHostnames = regexp.MustCompile(`[^A-Za-z0-9-]+`)
+var invalidHostnameChars = regexp.MustCompile(`[^A-Za-z0-9-]+`)
 
 // hostname returns the host name of an attempt. Attempts cannot see each other's processes, so under a common name
 // they would take each other's lock files for stale.
 func hostname(peer string, token uint64) string {
 	const lengthMax = 63
-	name := notInHostnames.ReplaceAllString(peer, "-")
+	name := invalidHostnameChars.ReplaceAllString(peer, "-")
 	suffix := fmt.Sprint("-task-", token)
 	return strings.TrimLeft(name[:min(len(name), lengthMax-len(suffix))]+suffix, "-")
 }
@@ -237,15 +238,16 @@ func (p taskProcess) LackedRuntime() bool { return p.Process.Wait().LackedRuntim
 
 // Wait implements worker.Process.
 func (p taskProcess) Wait() plane.Ending {
-	o := p.Process.Wait()
+	outcome := p.Process.Wait()
 	p.host.Close()
-	if p.feed != nil && o.Cause == runner.Killed {
-		o.Err = cmp.Or(p.feed.Lost(), o.Err)
+	if p.feed != nil && outcome.Cause == runner.Killed {
+		outcome.Err = cmp.Or(p.feed.Lost(), outcome.Err)
 	}
-	if o.Cause == runner.Exited && o.Err != "" {
-		o.Err = p.advice + o.Err
+	if outcome.Cause == runner.Exited && outcome.Err != "" {
+		outcome.Err = p.advice + outcome.Err
 	}
 
-	return plane.Ending{Cause: o.Cause.String(), ExitCode: int64(o.ExitCode), Result: o.Result, Error: o.Err,
-		Used: int64(o.CPU), Peak: o.MemoryPeak, Repeatable: o.Repeatable}
+	return plane.Ending{Cause: outcome.Cause.String(), ExitCode: int64(outcome.ExitCode), Result: outcome.Result,
+		Error: outcome.Err,
+		Used:  int64(outcome.CPU), Peak: outcome.MemoryPeak, Repeatable: outcome.Repeatable}
 }

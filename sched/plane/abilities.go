@@ -22,7 +22,7 @@ func (*SetAbilities) check() error                { return nil }
 func (*SetAbilities) level() uint32               { return level.NoSurprises }
 
 func (o *SetAbilities) apply(m *stateMutator) (Result, error) {
-	m.save(key(keyAbilities, string(m.c.Peer[:])), o)
+	m.save(key(keyAbilities, string(m.opCtx.Peer[:])), o)
 	return Result{}, nil
 }
 

@@ -52,22 +52,22 @@ func (a *Arena) allocate(m *stateMutator, name string, size int64, fit string) (
 		return Result{}, limitError("memory", BlocksMax, "blocks in one memory")
 	}
 
-	by := *a
+	chooser := *a
 	if fit != "" && fit != a.Fit {
 		if hasOwnLayout(a.Fit) || hasOwnLayout(fit) {
 			return Result{}, fault.New("memory", fault.Refused, "%s is divided by %s, so %s cannot choose in it",
 				a.Name,
 				a.Fit, fit)
 		}
-		by.Fit = fit
+		chooser.Fit = fit
 	}
 
-	model, err := by.Model()
+	model, err := chooser.Model()
 	if err != nil {
 		return Result{}, err
 	}
 
-	g, err := model.Allocate(size)
+	granted, err := model.Allocate(size)
 	switch {
 	case errors.Is(err, alloc.ErrNoSpace):
 		a.Failed++
@@ -79,10 +79,10 @@ func (a *Arena) allocate(m *stateMutator, name string, size int64, fit string) (
 		return Result{}, fault.New("memory", fault.Invalid, "%d units: %v", size, err)
 	}
 
-	a.Blocks = append(a.Blocks, ArenaBlock{name, g.Address, g.Block, size})
+	a.Blocks = append(a.Blocks, ArenaBlock{name, granted.Address, granted.Block, size})
 	a.Rover = alloc.Rover(model)
 	m.save(key(keyArena, a.Name), a)
-	return Result{Count: g.Address}, nil
+	return Result{Count: granted.Address}, nil
 }
 
 // Vacate frees the block of a process at Address, or with All each of its blocks. Result: Count is the freed units.
@@ -109,10 +109,10 @@ func (o *Vacate) apply(m *stateMutator) (res Result, err error) {
 		return Result{}, err
 	}
 
-	other := ""
+	otherOwner := ""
 	a.Blocks = slices.DeleteFunc(a.Blocks, func(b ArenaBlock) bool {
 		if !o.All && b.Start == o.Address && b.Name != o.Process {
-			other = b.Name
+			otherOwner = b.Name
 		}
 		if b.Name != o.Process || (!o.All && b.Start != o.Address) {
 			return false
@@ -122,9 +122,9 @@ func (o *Vacate) apply(m *stateMutator) (res Result, err error) {
 	})
 
 	switch {
-	case other != "":
+	case otherOwner != "":
 		return Result{}, fault.New("memory", fault.Refused, "the block at %d of %s belongs to %s", o.Address, o.Arena,
-			other)
+			otherOwner)
 	case res.Count == 0 && o.All:
 		return Result{}, fault.New("memory", fault.NotExist, "%s in %s: never allocated, or freed already", o.Process,
 			o.Arena)

@@ -36,8 +36,8 @@ const (
 )
 
 const (
-	askedMax   = 1_000   // items in an answer
-	askedBytes = 1 << 20 // bytes of keys, values and bodies in an answer
+	answerItemsMax = 1_000   // items in an answer
+	answerBytesMax = 1 << 20 // bytes of keys, values and bodies in an answer
 )
 
 // Ask is a question about the state.
@@ -107,35 +107,35 @@ type Lock struct {
 func (r *Reply) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &r.Revision)
 	wire.Bools(f, &r.More, &r.Ready)
-	wire.List(f, &r.Entries, replyMax, func(e *kv.Entry) { (*kvEntry)(e).fields(f) })
-	wire.List(f, &r.Events, replyMax, func(e *kv.Event) { (*kvEvent)(e).fields(f) })
+	wire.List(f, &r.Entries, replyItemsMax, func(e *kv.Entry) { (*kvEntry)(e).fields(f) })
+	wire.List(f, &r.Events, replyItemsMax, func(e *kv.Event) { (*kvEvent)(e).fields(f) })
 	wire.List(f, &r.Sessions, SessionsMax, func(s *Session) { s.fields(f) })
 	wire.List(f, &r.Semaphores, SemaphoresMax, func(s *Semaphore) { s.fields(f) })
 	wire.List(f, &r.Queues, QueuesMax, func(q *Queue) { q.fields(f) })
-	wire.List(f, &r.Messages, replyMax, func(m *Message) { m.fields(f) })
-	wire.List(f, &r.InFlight, replyMax, func(m *Message) { m.fields(f) })
+	wire.List(f, &r.Messages, replyItemsMax, func(m *Message) { m.fields(f) })
+	wire.List(f, &r.InFlight, replyItemsMax, func(m *Message) { m.fields(f) })
 
 	r.Bank.fields(f)
 	wire.List(f, &r.Arenas, ArenasMax, func(a *Arena) { a.fields(f) })
-	wire.List(f, &r.Locks, replyMax, func(l *Lock) {
+	wire.List(f, &r.Locks, replyItemsMax, func(l *Lock) {
 		wire.String(f, &l.Process, KeyMax)
 		wire.String(f, &l.Resource, 4*KeyMax)
 		wire.Bools(f, &l.Waits)
 	})
-	wire.List(f, &r.Listeners, replyMax, func(l *Listener) { l.fields(f) })
-	wire.List(f, &r.Tasks, replyMax, func(t *Task) { t.fields(f) })
+	wire.List(f, &r.Listeners, replyItemsMax, func(l *Listener) { l.fields(f) })
+	wire.List(f, &r.Tasks, replyItemsMax, func(t *Task) { t.fields(f) })
 	wire.OwnBytes(f, &r.Program, ProgramMax)
 	wire.OwnBytes(f, &r.Checkpoint, ValueMax)
-	wire.List(f, &r.Work, replyMax, func(x *Ready) { x.fields(f) })
-	wire.List(f, &r.Attempts, replyMax, func(a *Attempt) { a.fields(f) })
-	wire.List(f, &r.Reports, replyMax, func(w *Report) { w.fields(f) })
-	wire.List(f, &r.Processes, replyMax, func(p *Process) { p.fields(f) })
+	wire.List(f, &r.Work, replyItemsMax, func(x *Ready) { x.fields(f) })
+	wire.List(f, &r.Attempts, replyItemsMax, func(a *Attempt) { a.fields(f) })
+	wire.List(f, &r.Reports, replyItemsMax, func(w *Report) { w.fields(f) })
+	wire.List(f, &r.Processes, replyItemsMax, func(p *Process) { p.fields(f) })
 	r.Schedule.fields(f)
 	wire.List(f, &r.Accounts, AccountsMax, func(a *Account) { a.fields(f) })
 	r.Input.fields(f)
 }
 
-const replyMax = 100_000
+const replyItemsMax = 100_000
 
 // EncodeAsk encodes a question for another process.
 func EncodeAsk(a Ask) []byte { return encode(&a) }
@@ -150,17 +150,17 @@ func EncodeReply(r Reply) []byte { return encode(&r) }
 func DecodeReply(b []byte) (r Reply, err error) { return r, decode(b, &r) }
 
 func (a Ask) limit() int {
-	if a.Limit == 0 || a.Limit > askedMax {
-		return askedMax
+	if a.Limit == 0 || a.Limit > answerItemsMax {
+		return answerItemsMax
 	}
 	return int(a.Limit)
 }
 
 // Answer answers a question. Its errors are of kind fault.NotExist, fault.Stale or fault.Invalid.
 func (v View) Answer(a Ask) (r Reply, err error) {
-	if why, stopped, err := v.Stopped(); err != nil || stopped {
+	if reason, stopped, err := v.Stopped(); err != nil || stopped {
 		if err == nil {
-			err = stoppedError(why)
+			err = stoppedError(reason)
 		}
 		return r, err
 	}
@@ -228,15 +228,15 @@ func (v View) answerKeys(a Ask) (r Reply, err error) {
 }
 
 // limitList limits a list by number and bytes, but keeps one item at least. It reports whether the list was longer.
-func limitList[T any](all []T, limit int, size func(T) int) ([]T, bool) {
+func limitList[T any](list []T, limit int, size func(T) int) ([]T, bool) {
 	sum := 0
-	for i, e := range all {
+	for i, e := range list {
 		sum += size(e)
-		if i == limit || (sum > askedBytes && i > 0) {
-			return all[:i], true
+		if i == limit || (sum > answerBytesMax && i > 0) {
+			return list[:i], true
 		}
 	}
-	return all, false
+	return list, false
 }
 
 func (v View) answerQueue(a Ask) (r Reply, err error) {

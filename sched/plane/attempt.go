@@ -26,8 +26,8 @@ type Take struct {
 func (o *Take) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &o.Session)
 	wire.String(f, &o.Peer, OwnerMax)
-	wire.List(f, &o.IDs, renewedMax, func(v *uint64) { wire.Uints(f, v) })
-	wire.List(f, &o.Why, renewedMax, func(s *string) { wire.String(f, s, WhyMax) })
+	wire.List(f, &o.IDs, idsPerOpMax, func(v *uint64) { wire.Uints(f, v) })
+	wire.List(f, &o.Why, idsPerOpMax, func(s *string) { wire.String(f, s, WhyMax) })
 }
 
 func (o *Take) check() error {
@@ -42,8 +42,8 @@ func (o *Take) apply(m *stateMutator) (Result, error) {
 		return Result{}, err
 	}
 
-	s := m.loadSchedule()
-	ps := m.loadProcesses()
+	sched := m.loadSchedule()
+	procs := m.loadProcesses()
 	res := Result{Tokens: make([]uint64, len(o.IDs))}
 	for i, id := range o.IDs {
 		var t Task
@@ -56,8 +56,8 @@ func (o *Take) apply(m *stateMutator) (Result, error) {
 		}
 
 		m.removeReady(&t)
-		s.Pending--
-		s.Running++
+		sched.Pending--
+		sched.Running++
 
 		t.State = TaskRunning
 		t.Token = m.nextToken()
@@ -65,22 +65,22 @@ func (o *Take) apply(m *stateMutator) (Result, error) {
 		t.Peer = o.Peer
 		t.Why = o.Why[i]
 		t.Attempt++
-		t.Started = m.c.Time
+		t.Started = m.opCtx.Time
 		t.Ended = 0
 		t.Ending = Ending{}
 		t.Stopped = false
 
-		ps.addProcessOf(&t)
+		procs.addProcessOf(&t)
 		m.noteTurn(&t)
 		m.saveTask(&t)
 		m.saveAttempt(&t)
 		res.Tokens[i] = t.Token
 	}
 
-	if ps.added {
-		m.saveProcesses(ps)
+	if procs.added {
+		m.saveProcesses(procs)
 	}
-	m.saveSchedule(s)
+	m.saveSchedule(sched)
 	return res, nil
 }
 
@@ -191,7 +191,7 @@ func (m *stateMutator) endAttempt(s *Schedule, t *Task) {
 	s.Running--
 	t.Token = 0
 	t.Session = 0
-	t.Ended = m.c.Time
+	t.Ended = m.opCtx.Time
 	m.notifyTopic(TopicTasks)
 }
 
@@ -294,7 +294,7 @@ func (m *stateMutator) removePending(s *Schedule, t *Task) {
 		m.delete(key(keyParked, t.Batch, t.ID))
 	}
 	s.Pending--
-	t.Ended = m.c.Time
+	t.Ended = m.opCtx.Time
 }
 
 // Move makes Peer the only peer that may run a task. If the task is running on another peer, that peer stops the
@@ -366,7 +366,7 @@ func (o *Retry) apply(m *stateMutator) (Result, error) {
 
 	var b Batch
 	m.load(key(keyBatch, t.Batch), &b)
-	m.delete(key(keyEnded, t.end, t.ID))
+	m.delete(key(keyEnded, t.endSeq, t.ID))
 	s.Remembered--
 	s.Pending++
 
@@ -375,8 +375,8 @@ func (o *Retry) apply(m *stateMutator) (Result, error) {
 	t.Moving = false
 	t.Failures = 0
 	t.Lost = 0
-	t.end = 0
-	t.Submitted = m.c.Time
+	t.endSeq = 0
+	t.Submitted = m.opCtx.Time
 	t.After = nil
 	if !m.waitsForItsPeer(&t) {
 		t.OnlyPeer = ""

@@ -83,9 +83,9 @@ func amountFields(f *wire.FieldCodec, v *[]Amount) {
 }
 
 // unitVector returns the amounts as a number for each resource. Its error is of kind fault.NotExist.
-func (b *Bank) unitVector(as []Amount) ([]int64, error) {
+func (b *Bank) unitVector(amounts []Amount) ([]int64, error) {
 	v := make([]int64, len(b.Types))
-	for _, a := range as {
+	for _, a := range amounts {
 		i := slices.Index(b.Types, a.Resource)
 		if i < 0 {
 			return nil, fault.New("bank", fault.NotExist, "resource %s", a.Resource)
@@ -166,13 +166,13 @@ func (o *Register) check() error {
 	return cmp.Or(checkBank(o.Name, o.Claim), checkName("bank", o.Name))
 }
 
-func checkBank(name string, as []Amount) error {
-	for _, a := range as {
+func checkBank(name string, amounts []Amount) error {
+	for _, a := range amounts {
 		if a.N < 0 || a.N > banker.MaxUnits {
 			return fault.New("bank", fault.Invalid, "0 to %d units", int64(banker.MaxUnits))
 		}
 	}
-	if len(as) > ResourcesMax {
+	if len(amounts) > ResourcesMax {
 		return limitError("bank", ResourcesMax, "resources")
 	}
 	return checkReference("bank", name)

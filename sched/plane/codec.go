@@ -21,14 +21,14 @@ func encode(m encodable) []byte { return wire.AppendFields(nil, m.fields) }
 func decode(b []byte, m encodable) error { return wire.ReadFields(b, m.fields) }
 
 // optionalField is a value that may be missing.
-func optionalField[T any](f *wire.FieldCodec, v **T, one func(*T)) {
-	there := *v != nil
-	wire.Bools(f, &there)
-	if there && *v == nil {
+func optionalField[T any](f *wire.FieldCodec, v **T, visit func(*T)) {
+	present := *v != nil
+	wire.Bools(f, &present)
+	if present && *v == nil {
 		*v = new(T)
 	}
-	if there {
-		one(*v)
+	if present {
+		visit(*v)
 	}
 }
 
@@ -39,8 +39,9 @@ type Op interface {
 	apply(m *stateMutator) (Result, error)
 }
 
-// verbs has the ops by their number in the log: append only. New ops and new fields have a level method, see leveled.
-var verbs = []func() Op{
+// opsByNumber has the ops by their number in the log: append only. New ops and new fields have a level method, see
+// leveled.
+var opsByNumber = []func() Op{
 	1:  func() Op { return &Resume{} },
 	2:  func() Op { return &Open{} },
 	3:  func() Op { return &Renew{} },
@@ -110,11 +111,11 @@ func decodeOp(b []byte) (Op, error) {
 	if len(b) == 0 {
 		return nil, fault.New("decode op", fault.Invalid, "no op")
 	}
-	if int(b[0]) >= len(verbs) || verbs[b[0]] == nil {
+	if int(b[0]) >= len(opsByNumber) || opsByNumber[b[0]] == nil {
 		return nil, state.NewerVersionError("op %d of the control plane", b[0])
 	}
 
-	op := verbs[b[0]]()
+	op := opsByNumber[b[0]]()
 	d := wire.NewReader(b[1:])
 	op.fields(d.Fields())
 	if err := state.CheckNoNewerFields(d); err != nil {
@@ -125,20 +126,20 @@ func decodeOp(b []byte) (Op, error) {
 
 func opNumber(op Op) byte {
 	kind := reflect.TypeOf(op)
-	if n, known := numbers.Load(kind); known {
+	if n, known := opNumberCache.Load(kind); known {
 		return n.(byte)
 	}
 
-	for n, fresh := range verbs {
-		if fresh != nil && reflect.TypeOf(fresh()) == kind {
-			numbers.Store(kind, byte(n))
+	for n, newOp := range opsByNumber {
+		if newOp != nil && reflect.TypeOf(newOp()) == kind {
+			opNumberCache.Store(kind, byte(n))
 			return byte(n)
 		}
 	}
 	panic("plane: an op without a number: " + opName(op))
 }
 
-var numbers sync.Map // caches opNumber by reflect.Type
+var opNumberCache sync.Map // caches opNumber by reflect.Type
 
 func opName(op Op) string { return strings.TrimPrefix(fmt.Sprintf("%T", op), "*plane.") }
 

@@ -61,7 +61,7 @@ func encodings() map[string]string {
 		}
 		all[fmt.Sprintf("%T", m)] = hex.EncodeToString(encode(m))
 	}
-	for _, fresh := range verbs {
+	for _, fresh := range opsByNumber {
 		if fresh != nil {
 			add(fresh())
 		}

@@ -14,11 +14,11 @@ import (
 // else that is added. A process that wants one of several units that others hold waits for any one of them. A process
 // that wants several things waits for all of them.
 type Graph struct {
-	resources []string
-	free      []int64
-	processes []graphProcess
-	resource  map[string]int // index by name
-	process   map[string]int
+	resources     []string
+	free          []int64
+	processes     []graphProcess
+	resourceIndex map[string]int // index by name
+	processIndex  map[string]int
 }
 
 // graphProcess is a node. It holds and wants units of resources, which it names by their index.
@@ -34,14 +34,16 @@ type resourceUnits struct {
 }
 
 // NewGraph makes an empty graph.
-func NewGraph() *Graph { return &Graph{resource: map[string]int{}, process: map[string]int{}} }
+func NewGraph() *Graph {
+	return &Graph{resourceIndex: map[string]int{}, processIndex: map[string]int{}}
+}
 
 // Resource adds n free units of a resource, and returns its index.
 func (g *Graph) Resource(name string, n int64) int {
-	i, known := g.resource[name]
+	i, known := g.resourceIndex[name]
 	if !known {
 		i = len(g.resources)
-		g.resource[name] = i
+		g.resourceIndex[name] = i
 		g.resources = append(g.resources, name)
 		g.free = append(g.free, 0)
 	}
@@ -62,10 +64,10 @@ func (g *Graph) Wants(process, resource string, n int64, born uint64) {
 }
 
 func (g *Graph) addProcess(name string, born uint64) *graphProcess {
-	i, known := g.process[name]
+	i, known := g.processIndex[name]
 	if !known {
 		i = len(g.processes)
-		g.process[name] = i
+		g.processIndex[name] = i
 		g.processes = append(g.processes, graphProcess{name: name})
 	}
 	p := &g.processes[i]
@@ -135,7 +137,7 @@ func (g *Graph) findStuck() (left []int, free []int64) {
 }
 
 // findCycles returns the stuck processes that are on a cycle, and the cycles.
-func (g *Graph) findCycles(stuck []int) (on []string, circles [][]string) {
+func (g *Graph) findCycles(stuck []int) (deadlocked []string, cycles [][]string) {
 	r := waitfor.Analyse(g.namesOf(stuck), g.edgesAmong(stuck))
 	return r.Deadlocked, r.Cycles
 }
@@ -165,8 +167,8 @@ func (g *Graph) edgesAmong(among []int) (edges []waitfor.Edge) {
 	return edges
 }
 
-func (g *Graph) namesOf(of []int) (names []string) {
-	for _, i := range of {
+func (g *Graph) namesOf(indexes []int) (names []string) {
+	for _, i := range indexes {
 		names = append(names, g.processes[i].name)
 	}
 	return names
@@ -290,7 +292,7 @@ func (g *Graph) addListener(l Listener, process string) {
 }
 
 func (g *Graph) addBank(b Bank, owner func(uint64) string) {
-	process := func(p string) (string, uint64) {
+	nodeOf := func(p string) (string, uint64) {
 		if s := b.sessionOf(p); s != 0 && owner(s) != "" {
 			return owner(s), s
 		}
@@ -302,13 +304,13 @@ func (g *Graph) addBank(b Bank, owner func(uint64) string) {
 		for _, p := range b.Processes {
 			free -= p.Allocated[i]
 			if p.Allocated[i] > 0 {
-				name, born := process(p.Name)
+				name, born := nodeOf(p.Name)
 				g.Holds(name, r, p.Allocated[i], born)
 			}
 		}
 		for _, w := range b.Waiting {
 			if w.Want[i] > 0 {
-				name, born := process(w.Name)
+				name, born := nodeOf(w.Name)
 				g.Wants(name, r, w.Want[i], born)
 			}
 		}
@@ -331,8 +333,8 @@ func (m *stateMutator) cycleOf(session uint64) []string {
 
 	g := r.Graph()
 	stuck, _ := g.findStuck()
-	_, circles := g.findCycles(stuck)
-	for _, c := range circles {
+	_, cycles := g.findCycles(stuck)
+	for _, c := range cycles {
 		if slices.Contains(c, s.Process()) {
 			return c
 		}
@@ -340,9 +342,9 @@ func (m *stateMutator) cycleOf(session uint64) []string {
 	return nil
 }
 
-func deadlockError(circle []string) error {
+func deadlockError(cycle []string) error {
 	err := fault.New("semaphore", fault.Refused, "waiting would be a deadlock: %s",
-		strings.Join(append(circle, circle[0]), " waits for "))
+		strings.Join(append(cycle, cycle[0]), " waits for "))
 	return fault.Advise(err, "give back what this process holds, or dfsctl deadlock check")
 }
 

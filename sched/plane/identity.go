@@ -60,37 +60,37 @@ func isRunOption(v string) bool {
 
 // Variables returns env with the options added. It first removes any options that env already has, so that a user
 // cannot choose another identity with --env.
-func (o RunOptions) Variables(env []string) []string {
+func (opts RunOptions) Variables(env []string) []string {
 	env = slices.DeleteFunc(slices.Clone(env), isRunOption)
 
-	if o.As != nil {
-		numbers := fmt.Sprintf("%d:%d", o.As.UID, o.As.GID)
-		for _, g := range o.As.Groups[:min(len(o.As.Groups), GroupsMax)] {
+	if opts.As != nil {
+		numbers := fmt.Sprintf("%d:%d", opts.As.UID, opts.As.GID)
+		for _, g := range opts.As.Groups[:min(len(opts.As.Groups), GroupsMax)] {
 			numbers += ":" + strconv.FormatUint(uint64(g), 10)
 		}
 		env = append(env, optionAs+numbers)
 	}
 
-	if o.Peer != "" {
-		env = append(env, optionPeer+o.Peer)
+	if opts.Peer != "" {
+		env = append(env, optionPeer+opts.Peer)
 	}
-	if o.Grace != 0 {
-		env = append(env, optionGrace+o.Grace.String())
+	if opts.Grace != 0 {
+		env = append(env, optionGrace+opts.Grace.String())
 	}
-	if o.Umask != nil {
-		env = append(env, fmt.Sprintf("%s%o", optionUmask, *o.Umask))
+	if opts.Umask != nil {
+		env = append(env, fmt.Sprintf("%s%o", optionUmask, *opts.Umask))
 	}
 
-	if o.Batch.Size > 0 {
-		env = append(env, fmt.Sprintf("%s%x/%d", optionBatch, o.Batch.Random, o.Batch.Size))
+	if opts.Batch.Size > 0 {
+		env = append(env, fmt.Sprintf("%s%x/%d", optionBatch, opts.Batch.Random, opts.Batch.Size))
 	}
-	if o.WhyStarlark != "" {
-		env = append(env, optionWhy+o.WhyStarlark)
+	if opts.WhyStarlark != "" {
+		env = append(env, optionWhy+opts.WhyStarlark)
 	}
-	if o.Script != "" {
-		env = append(env, optionScript+o.Script)
+	if opts.Script != "" {
+		env = append(env, optionScript+opts.Script)
 	}
-	if o.Notes {
+	if opts.Notes {
 		env = append(env, optionNotes)
 	}
 
@@ -98,34 +98,34 @@ func (o RunOptions) Variables(env []string) []string {
 }
 
 // RunOptions splits s.Env into the options and the variables for the program.
-func (s *Spec) RunOptions() (o RunOptions, env []string) { return SplitOptions(s.Env) }
+func (s *Spec) RunOptions() (opts RunOptions, env []string) { return SplitOptions(s.Env) }
 
 // SplitOptions is the inverse of RunOptions.Variables.
-func SplitOptions(variables []string) (o RunOptions, env []string) {
+func SplitOptions(variables []string) (opts RunOptions, env []string) {
 	for _, v := range variables {
 		if text, ok := strings.CutPrefix(v, optionAs); ok {
-			o.As = parseIdentity(text)
+			opts.As = parseIdentity(text)
 		} else if text, ok := strings.CutPrefix(v, optionPeer); ok && len(text) <= OwnerMax {
-			o.Peer = text
+			opts.Peer = text
 		} else if text, ok := strings.CutPrefix(v, optionGrace); ok {
-			o.Grace, _ = time.ParseDuration(text) // an error: the usual time
+			opts.Grace, _ = time.ParseDuration(text) // an error: the usual time
 		} else if text, ok := strings.CutPrefix(v, optionUmask); ok {
 			if mask, err := strconv.ParseUint(text, 8, 9); err == nil {
-				o.Umask = new(uint32(mask))
+				opts.Umask = new(uint32(mask))
 			}
 		} else if text, ok := strings.CutPrefix(v, optionBatch); ok {
-			_, _ = fmt.Sscanf(text, "%x/%d", &o.Batch.Random, &o.Batch.Size) // an error: no size, and so no batch
+			_, _ = fmt.Sscanf(text, "%x/%d", &opts.Batch.Random, &opts.Batch.Size) // an error: no size, and so no batch
 		} else if text, ok := strings.CutPrefix(v, optionWhy); ok {
-			o.WhyStarlark = text
+			opts.WhyStarlark = text
 		} else if text, ok := strings.CutPrefix(v, optionScript); ok {
-			o.Script = text
+			opts.Script = text
 		} else if v == optionNotes {
-			o.Notes = true
+			opts.Notes = true
 		} else {
 			env = append(env, v)
 		}
 	}
-	return o, env
+	return opts, env
 }
 
 // parseIdentity parses UID:GID:GROUP:... If text is malformed, identity returns the user nobody.

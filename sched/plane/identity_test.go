@@ -7,10 +7,10 @@ import (
 )
 
 func TestRunOptionsTravelWithTheVariables(t *testing.T) {
-	o := RunOptions{As: &Identity{UID: 1000, GID: 100, Groups: []uint32{4, 27}}, Grace: 3 * time.Second}
-	s := Spec{Env: o.Variables([]string{"A=b", "DFS_TASK_AS=0:0", "DFS_TASK_GRACE=1h"})}
+	opts := RunOptions{As: &Identity{UID: 1000, GID: 100, Groups: []uint32{4, 27}}, Grace: 3 * time.Second}
+	s := Spec{Env: opts.Variables([]string{"A=b", "DFS_TASK_AS=0:0", "DFS_TASK_GRACE=1h"})}
 	got, env := s.RunOptions()
-	if !reflect.DeepEqual(got, o) || !reflect.DeepEqual(env, []string{"A=b"}) {
+	if !reflect.DeepEqual(got, opts) || !reflect.DeepEqual(env, []string{"A=b"}) {
 		t.Errorf("%+v %q", got, env)
 	}
 	for _, text := range []string{"", "0", "x:0", "0:0:", "-1:0"} {

@@ -126,18 +126,18 @@ func (o *Commit) apply(m *stateMutator) (Result, error) {
 		}
 	}
 
-	var had []Account
+	var accountsBefore []Account
 	for _, name := range accountsOf(o.User, o.Peer) {
-		had = append(had, *m.account(name))
+		accountsBefore = append(accountsBefore, *m.account(name))
 	}
 
 	mem := &kvMemory{m: m, user: o.User, peer: o.Peer}
 	out := kv.Run(mem, t, c.Revision+1)
-	if mem.refused != nil {
-		return Result{}, mem.refused
+	if mem.bindErr != nil {
+		return Result{}, mem.bindErr
 	}
 
-	if err := m.checkMemory(had); err != nil {
+	if err := m.checkMemory(accountsBefore); err != nil {
 		return Result{}, err
 	}
 	if c.Keys > KeysMax && c.Keys > before.Keys {
@@ -171,7 +171,7 @@ func answerEntries(t kv.Txn, o kv.Outcome) []*kv.Entry {
 type kvMemory struct {
 	m          *stateMutator
 	user, peer string // who sets keys
-	refused    error  // why a key could not be bound to a session
+	bindErr    error  // why a key could not be bound to a session
 }
 
 var _ kv.Memory = (*kvMemory)(nil)
@@ -189,8 +189,8 @@ func (x *kvMemory) load(k string) (e ownedEntry, ok bool) {
 
 // Store implements kv.Memory.
 func (x *kvMemory) Store(e kv.Entry) {
-	old, there := x.load(e.Key)
-	if there {
+	old, found := x.load(e.Key)
+	if found {
 		x.addUsage(old, -1)
 		if old.Lease != 0 && old.Lease != e.Lease {
 			x.m.removeOwned(old.Lease, keyEntry, e.Key)
@@ -198,14 +198,14 @@ func (x *kvMemory) Store(e kv.Entry) {
 	}
 
 	if e.Lease != 0 {
-		if err := x.m.addOwned(e.Lease, keyEntry, e.Key); err != nil && x.refused == nil {
-			x.refused = err
+		if err := x.m.addOwned(e.Lease, keyEntry, e.Key); err != nil && x.bindErr == nil {
+			x.bindErr = err
 		}
 	}
 
-	now := ownedEntry{kvEntry(e), x.user, x.peer}
-	x.addUsage(now, 1)
-	x.m.save(key(keyEntry, e.Key), &now)
+	updated := ownedEntry{kvEntry(e), x.user, x.peer}
+	x.addUsage(updated, 1)
+	x.m.save(key(keyEntry, e.Key), &updated)
 }
 
 // Remove implements kv.Memory.
@@ -268,11 +268,11 @@ func (m *stateMutator) recordRevision(events []kv.Event) {
 func (m *stateMutator) forgetRevision() {
 	c := m.counters()
 	oldest := c.Compacted + 1
-	ks, vs := m.scanKeys(key(keyEvent, oldest), nil, OwnedMax)
-	for i, k := range ks {
+	keys, values := m.scanKeys(key(keyEvent, oldest), nil, OwnedMax)
+	for i, k := range keys {
 		m.delete(k)
 		c.Events--
-		c.EventLen -= uint64(len(vs[i]))
+		c.EventLen -= uint64(len(values[i]))
 	}
 	c.Compacted = oldest
 }

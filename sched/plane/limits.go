@@ -41,13 +41,13 @@ const (
 	SendersMax      = 100   // senders that a receiver can name
 	RepeatsKept     = 1_000 // idempotency keys that a queue remembers
 	VisibleDefault  = 30 * time.Second
-	deletedAtOnce   = 2_000
+	deleteBatchMax  = 2_000
 
 	ResourcesMax = 16
 	BankersMax   = 200 // processes with a claim
 
-	AccountsMax = 10_000 // users and peers with a quota or with counted usage
-	accountMax  = NameMax + len(UserAccount)
+	AccountsMax    = 10_000 // users and peers with a quota or with counted usage
+	accountNameMax = NameMax + len(UserAccount)
 
 	ArenasMax = 100
 	BlocksMax = 500 // in one arena
@@ -62,10 +62,10 @@ const (
 	ProgramMax      = 60 << 10
 	WordsMax        = 1_000 // words of a command line, and variables
 	AfterMax        = 100
-	likeMax         = 4
+	likeHashesMax   = 4
 	ReadsMax        = 100
 	ResultsMax      = 1_000 // results that can be used again
-	sameMax         = 64
+	cacheKeyMax     = 64
 	RetriesMax      = 100
 	PriorityMax     = 1_000_000
 	LostMax         = 5 // lost attempts after which a task fails, because it may be the reason why peers die
@@ -79,7 +79,7 @@ const (
 
 	readyPerList = 64 // tasks that View.Work returns from each list of ready tasks
 
-	renewedMax = 1_000
+	idsPerOpMax = 1_000
 )
 
 // checkName returns the error of an invalid name.
@@ -110,6 +110,6 @@ func checkTTL(what string, ttl int64) error {
 	return nil
 }
 
-func limitError(what string, limit int, of string) error {
-	return fault.New(what, fault.Quota, "at most %d %s", limit, of)
+func limitError(what string, limit int, things string) error {
+	return fault.New(what, fault.Quota, "at most %d %s", limit, things)
 }

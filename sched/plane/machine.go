@@ -51,7 +51,7 @@ func key(kind byte, parts ...any) []byte {
 	return k
 }
 
-const end = byte(0) // of a name
+const nameEnd = byte(0) // of a name
 
 type stateReader interface {
 	Get(key []byte) ([]byte, bool, error)
@@ -60,14 +60,15 @@ type stateReader interface {
 
 // stateMutator applies one op. The first error of the store is kept in err, and makes the whole op fail.
 type stateMutator struct {
-	tx       state.Tx
-	c        state.ProposalContext
-	ch       Change
-	count    stateCounters
-	loaded   bool
-	accounts map[string]*Account // the accounts that the op has used
-	table    *processTable       // cached by an op that ends many tasks; nil: each change loads and stores the table
-	err      error
+	tx             state.Tx
+	opCtx          state.ProposalContext
+	change         Change
+	counterValues  stateCounters
+	countersLoaded bool
+	accounts       map[string]*Account // the accounts that the op has used
+	// cached by an op that ends many tasks; nil: each change loads and stores the table
+	table *processTable
+	err   error
 
 	pruneLater bool // the op ends many tasks, and calls pruneEnded once
 }
@@ -96,31 +97,31 @@ func (c *stateCounters) fields(f *wire.FieldCodec) {
 }
 
 func (m *stateMutator) counters() *stateCounters {
-	if !m.loaded {
-		m.load(countersKey, &m.count)
-		m.loaded = true
+	if !m.countersLoaded {
+		m.load(countersKey, &m.counterValues)
+		m.countersLoaded = true
 	}
-	return &m.count
+	return &m.counterValues
 }
 
 // finish stores the counters.
 func (m *stateMutator) finish() {
 	m.saveAccounts()
-	if m.loaded {
-		m.save(countersKey, &m.count)
+	if m.countersLoaded {
+		m.save(countersKey, &m.counterValues)
 	}
 }
 
 // nextToken returns a number that is higher than all earlier tokens, and at least the log index.
 func (m *stateMutator) nextToken() uint64 {
 	c := m.counters()
-	c.Last = max(c.Last+1, m.c.Index)
+	c.Last = max(c.Last+1, m.opCtx.Index)
 	return c.Last
 }
 
 func (m *stateMutator) notifyTopic(t string) {
-	if !slices.Contains(m.ch.Topics, t) {
-		m.ch.Topics = append(m.ch.Topics, t)
+	if !slices.Contains(m.change.Topics, t) {
+		m.change.Topics = append(m.change.Topics, t)
 	}
 }
 
@@ -152,8 +153,8 @@ func loadRecord(tx stateReader, k []byte, r encodable) (bool, error) {
 func (m *stateMutator) save(k []byte, r encodable) { m.putRaw(k, encode(r)) }
 
 func (m *stateMutator) putRaw(k, v []byte) {
-	if len(v) > valueMax {
-		m.fail(fault.New("plane", fault.TooBig, "one record of more than %d bytes", valueMax))
+	if len(v) > recordBytesMax {
+		m.fail(fault.New("plane", fault.TooBig, "one record of more than %d bytes", recordBytesMax))
 		return
 	}
 	if err := m.tx.Set(k, v); err != nil {
@@ -161,7 +162,7 @@ func (m *stateMutator) putRaw(k, v []byte) {
 	}
 }
 
-const valueMax = 64 << 10 // of the replicated map
+const recordBytesMax = 64 << 10 // of the replicated map
 
 func (m *stateMutator) delete(k []byte) {
 	if err := m.tx.Delete(k); err != nil {
@@ -170,19 +171,19 @@ func (m *stateMutator) delete(k []byte) {
 }
 
 // scanKeys returns at most limit keys below prefix, starting at from (nil: at the first), with their values.
-func (m *stateMutator) scanKeys(prefix, from []byte, limit int) (ks, vs [][]byte) {
+func (m *stateMutator) scanKeys(prefix, from []byte, limit int) (keys, values [][]byte) {
 	err := m.tx.Scan(prefix, from, func(k, v []byte) bool {
-		if len(ks) == limit {
+		if len(keys) == limit {
 			return false
 		}
-		ks = append(ks, bytes.Clone(k))
-		vs = append(vs, bytes.Clone(v))
+		keys = append(keys, bytes.Clone(k))
+		values = append(values, bytes.Clone(v))
 		return true
 	})
 	if err != nil {
 		m.fail(err)
 	}
-	return ks, vs
+	return keys, values
 }
 
 // Alarm is a time limit. It rings when its Stamp has been unchanged for the time After.
@@ -203,14 +204,14 @@ func (a *Alarm) fields(f *wire.FieldCodec) {
 func (m *stateMutator) arm(a Alarm) {
 	a.Stamp = m.nextToken()
 	m.save(key(keyAlarm, a.ID), &a)
-	m.ch.Disarmed = slices.DeleteFunc(m.ch.Disarmed, func(id uint64) bool { return id == a.ID })
-	m.ch.Armed = append(m.ch.Armed, a)
+	m.change.Disarmed = slices.DeleteFunc(m.change.Disarmed, func(id uint64) bool { return id == a.ID })
+	m.change.Armed = append(m.change.Armed, a)
 }
 
 func (m *stateMutator) disarm(id uint64) {
 	m.delete(key(keyAlarm, id))
-	m.ch.Armed = slices.DeleteFunc(m.ch.Armed, func(a Alarm) bool { return a.ID == id })
-	m.ch.Disarmed = append(m.ch.Disarmed, id)
+	m.change.Armed = slices.DeleteFunc(m.change.Armed, func(a Alarm) bool { return a.ID == id })
+	m.change.Disarmed = append(m.change.Disarmed, id)
 }
 
 // Ring says that the time of an alarm is over. It does nothing if the stamp has changed.
@@ -238,6 +239,6 @@ func (o *Ring) apply(m *stateMutator) (Result, error) {
 
 // hasLevel reports whether the cluster has reached a format level.
 func (m *stateMutator) hasLevel(format uint32) bool {
-	now, _ := state.NewView(m.tx).Level() // an error of the store stops the replica anyway
-	return now >= format
+	current, _ := state.NewView(m.tx).Level() // an error of the store stops the replica anyway
+	return current >= format
 }

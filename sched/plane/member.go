@@ -21,8 +21,8 @@ func OwnerName(owner string) string { return strings.TrimPrefix(owner, memberMar
 
 // Ends of Ready.Runtime.
 const (
-	withNetwork = "+network" // a member's task uses the network
-	withRoot    = "+root"    // root's task uses the drive
+	suffixNetwork = "+network" // a member's task uses the network
+	suffixRoot    = "+root"    // root's task uses the drive
 )
 
 // requiredRuntime returns Ready.Runtime. Each value has its own list of ready tasks, so tasks that no peer accepts hide
@@ -30,11 +30,11 @@ const (
 func (t *Task) requiredRuntime() string {
 	switch {
 	case t.needsRoot():
-		return t.Runtime + withRoot
+		return t.Runtime + suffixRoot
 	case !IsMember(t.Owner):
 		return t.Runtime
 	case t.Network:
-		return t.Runtime + t.Owner + withNetwork
+		return t.Runtime + t.Owner + suffixNetwork
 	}
 	return t.Runtime + t.Owner
 }
@@ -45,14 +45,14 @@ func (t *Task) needsRoot() bool {
 	if !t.OnDrive() || t.OnlyPeer != "" || IsMember(t.Owner) {
 		return false
 	}
-	o, _ := t.RunOptions()
-	return o.As != nil && o.As.UID == 0
+	opts, _ := t.RunOptions()
+	return opts.As != nil && opts.As.UID == 0
 }
 
 // Member returns the OwnerName of the member whose task is ready, or "" if its owner is no member.
 func (r *Ready) Member() string {
 	_, member, _ := strings.Cut(r.Runtime, memberMark)
-	return strings.TrimSuffix(member, withNetwork)
+	return strings.TrimSuffix(member, suffixNetwork)
 }
 
 // Bits of Report.Runtimes that concern members' tasks. Earlier versions set none, and so get no such tasks.
@@ -68,8 +68,8 @@ func RunBy(uid uint32) uint64 { return uint64(uid) << userShift }
 // Lacks says why the peer cannot run t however idle it is, or returns "".
 func (w *Report) Lacks(t Ready) string {
 	runtime, member, _ := strings.Cut(t.Runtime, memberMark)
-	member, network := strings.CutSuffix(member, withNetwork)
-	runtime, root := strings.CutSuffix(runtime, withRoot)
+	member, network := strings.CutSuffix(member, suffixNetwork)
+	runtime, root := strings.CutSuffix(runtime, suffixRoot)
 	switch user := w.Runtimes >> userShift; {
 	case !w.Has(runtime):
 		return "it cannot run " + strings.TrimSuffix(runtime, ForTrusting) + " programs"

@@ -110,12 +110,12 @@ func (p Part) Apply(tx state.Tx, c state.ProposalContext, body []byte) ([]byte, 
 	}
 
 	if _, ok := op.(*Resume); !ok {
-		if why, stopped, err := stopReason(tx); err != nil || stopped {
-			return nil, nil, errors.Join(err, stoppedError(why))
+		if reason, stopped, err := stopReason(tx); err != nil || stopped {
+			return nil, nil, errors.Join(err, stoppedError(reason))
 		}
 	}
 
-	m := &stateMutator{c: c}
+	m := &stateMutator{opCtx: c}
 	var res Result
 	err = state.Try(tx, func(tx state.Tx) (err error) {
 		m.tx = tx
@@ -135,11 +135,11 @@ func (p Part) Apply(tx state.Tx, c state.ProposalContext, body []byte) ([]byte, 
 
 	res.Index = c.Index
 	answer := encode(&res)
-	if len(answer) > answerMax {
+	if len(answer) > resultBytesMax {
 		return nil, nil, fault.New("plane", fault.TooBig, "the answer is of more than %d bytes: ask for less at once",
-			answerMax)
+			resultBytesMax)
 	}
-	return answer, m.ch.orNil(), nil
+	return answer, m.change.orNil(), nil
 }
 
 // Event implements state.Part. It is called when a daemon's session ends, and does nothing. This package has sessions
@@ -154,23 +154,23 @@ func (c *Change) orNil() any {
 }
 
 const (
-	whyMax    = 512
-	answerMax = 60 << 10 // the log stores an answer as a single value
+	stopReasonMax  = 512
+	resultBytesMax = 60 << 10 // the log stores an answer as a single value
 )
 
 // stop records in the state that the control plane has stopped, because op has panicked. It must return a nil error to
 // keep that record: the changes of an op that returns an error are undone. So the proposer of op learns of the stop
 // from the field Result.Stopped.
 func (p Part) stop(tx state.Tx, op Op, bug *state.PanicError) ([]byte, any, error) {
-	why := opName(op) + ": " + bug.Error()
-	why = why[:min(len(why), whyMax)]
+	reason := opName(op) + ": " + bug.Error()
+	reason = reason[:min(len(reason), stopReasonMax)]
 	if p.Log != nil {
-		p.Log.Error("the control plane's state has stopped: a bug", "why", why, "stack", string(bug.Stack))
+		p.Log.Error("the control plane's state has stopped: a bug", "why", reason, "stack", string(bug.Stack))
 	}
-	if err := tx.Set(stoppedKey, []byte(why)); err != nil {
+	if err := tx.Set(stoppedKey, []byte(reason)); err != nil {
 		return nil, nil, err
 	}
-	return encode(&Result{Stopped: why}), &Change{Topics: []string{TopicPlane}}, nil
+	return encode(&Result{Stopped: reason}), &Change{Topics: []string{TopicPlane}}, nil
 }
 
 func stopReason(tx stateReader) (string, bool, error) {
@@ -178,8 +178,8 @@ func stopReason(tx stateReader) (string, bool, error) {
 	return string(b), ok, err
 }
 
-func stoppedError(why string) error {
-	err := fault.New("plane", fault.Closed, "its state has stopped after a bug (%s)", why)
+func stoppedError(reason string) error {
+	err := fault.New("plane", fault.Closed, "its state has stopped after a bug (%s)", reason)
 	return fault.Advise(err, "report the bug, install what mends it, then dfsctl plane resume")
 }
 

@@ -180,8 +180,8 @@ func (*broken) apply(m *stateMutator) (Result, error) {
 func TestAPanicStopsThePlaneAlone(t *testing.T) {
 	w := newWorld(t)
 	w.ok(set("k", "v"))
-	verbs = append(verbs, func() Op { return &broken{} })
-	defer func() { verbs = verbs[:len(verbs)-1] }()
+	opsByNumber = append(opsByNumber, func() Op { return &broken{} })
+	defer func() { opsByNumber = opsByNumber[:len(opsByNumber)-1] }()
 	w.fails(fault.Closed, &broken{})
 	if w.get("half") != "-" || w.get("k") != "v" {
 		t.Fatal("what the panic had written is kept")

@@ -66,7 +66,7 @@ func (m *stateMutator) loadProcesses() *processTable {
 	const usual = 2 * ProcessesKept
 	ps := &processTable{tasks: make(map[proc.PID]uint64, usual), stored: make(map[proc.PID]*Process, usual)}
 	all := make([]proc.Process, 0, usual)
-	if err := forEachRecord(m.tx, key(keyProcess), nil, unbounded, func(p *Process) bool {
+	if err := forEachRecord(m.tx, key(keyProcess), nil, noLimit, func(p *Process) bool {
 		all = append(all, p.Process)
 		ps.tasks[p.PID] = p.Task
 		ps.stored[p.PID] = p
@@ -96,8 +96,8 @@ func (m *stateMutator) saveProcesses(ps *processTable) {
 	m.save(key(keyNextProcess), &next)
 
 	for _, p := range ps.List() {
-		if is := (Process{p, ps.tasks[p.PID]}); !is.equal(ps.stored[p.PID]) {
-			changed := is // copy here, so that only changed processes are allocated
+		if current := (Process{p, ps.tasks[p.PID]}); !current.equal(ps.stored[p.PID]) {
+			changed := current // copy here, so that only changed processes are allocated
 			m.save(key(keyProcess, uint64(p.PID)), &changed)
 		}
 		delete(ps.stored, p.PID)
@@ -225,19 +225,19 @@ func (o *Processes) apply(m *stateMutator) (Result, error) {
 func (o *Processes) applyToTable(m *stateMutator, ps *processTable) (res Result, err error) {
 	pid := proc.PID(o.PID)
 	signal := proc.Signal(o.Signal)
-	var hit []proc.PID
+	var affected []proc.PID
 
 	switch o.Do {
 	case ProcessCreate:
 		return o.create(ps)
 	case ProcessSignal:
-		hit = []proc.PID{pid}
+		affected = []proc.PID{pid}
 		err = ps.Signal(pid, signal)
 	case ProcessSignalAll:
-		hit, err = ps.SignalGroup(pid, signal)
+		affected, err = ps.SignalGroup(pid, signal)
 	case ProcessTerminate:
 		signal = proc.Kill
-		hit, err = ps.Terminate(pid)
+		affected, err = ps.Terminate(pid)
 	case ProcessGroup:
 		err = ps.SetGroup(pid, proc.PID(o.Other))
 	case ProcessExit:
@@ -263,7 +263,7 @@ func (o *Processes) applyToTable(m *stateMutator, ps *processTable) (res Result,
 		err = fault.New("process", fault.Invalid, "no such request")
 	}
 
-	for _, p := range hit {
+	for _, p := range affected {
 		res.Gone = append(res.Gone, uint64(p))
 		if err == nil {
 			m.signalTask(ps.tasks[p], signal)
@@ -294,18 +294,18 @@ func setWaiting(ps *proc.Table, pid proc.PID, waits bool) error {
 // loseNode ends the processes of a peer that are not tasks, because the machine has failed or restarted.
 func (m *stateMutator) loseNode(node string) {
 	ps := m.loadProcesses()
-	left := false
+	hasTasks := false
 	for _, p := range ps.List() {
 		if p.Node == node && p.Alive() && p.Parent != 0 {
 			if ps.tasks[p.PID] != 0 {
-				left = true // its own session ends it
+				hasTasks = true // its own session ends it
 			} else if err := ps.Exit(p.PID, proc.StatusKill); err != nil {
 				panic("processes: " + err.Error())
 			}
 		}
 	}
 
-	if !left {
+	if !hasTasks {
 		_, _ = ps.RemoveNode(node) // an error: it has no processes
 	}
 	m.saveProcesses(ps)
@@ -365,7 +365,7 @@ func processError(pid uint64, err error) error {
 
 // Processes returns the process table by number.
 func (v View) Processes() (all []Process, err error) {
-	err = forEachRecord(v.r, key(keyProcess), nil, unbounded, func(p *Process) bool {
+	err = forEachRecord(v.r, key(keyProcess), nil, noLimit, func(p *Process) bool {
 		all = append(all, *p)
 		return true
 	})

@@ -117,12 +117,12 @@ func (o *CreateQueue) check() error {
 
 func (o *CreateQueue) apply(m *stateMutator) (Result, error) {
 	var q Queue
-	there := m.load(key(keyQueue, o.Name), &q)
-	if there && q.Ending {
+	exists := m.load(key(keyQueue, o.Name), &q)
+	if exists && q.Ending {
 		return Result{}, fault.New("queue", fault.Conflict, "%s is being deleted", o.Name)
 	}
 
-	if c := m.counters(); !there {
+	if c := m.counters(); !exists {
 		if c.Queues >= QueuesMax {
 			return Result{}, limitError("queue", QueuesMax, "queues")
 		}
@@ -148,7 +148,7 @@ func (o *CreateQueue) apply(m *stateMutator) (Result, error) {
 	}
 
 	m.saveQueue(&q)
-	if there {
+	if exists {
 		return Result{Outcome: Repeat}, nil
 	}
 	return Result{}, nil
@@ -178,14 +178,14 @@ func (o *DeleteQueue) apply(m *stateMutator) (Result, error) {
 	}
 
 	q.Ending = true
-	left := deletedAtOnce
+	left := deleteBatchMax
 	for _, kind := range []byte{keyMessage, keyFlight, keyRepeat, keyRepeated} {
-		ks, vs := m.scanKeys(key(kind, o.Name, end), nil, left)
-		left -= len(ks)
-		for i, k := range ks {
+		keys, values := m.scanKeys(key(kind, o.Name, nameEnd), nil, left)
+		left -= len(keys)
+		for i, k := range keys {
 			m.delete(k)
 			if kind == keyFlight {
-				m.clearInFlight(o.Name, vs[i])
+				m.clearInFlight(o.Name, values[i])
 			}
 		}
 	}

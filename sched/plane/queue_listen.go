@@ -29,7 +29,7 @@ func (l *Listener) fields(f *wire.FieldCodec) {
 	wire.String(f, &l.Queue, NameMax)
 	wire.Uints(f, &l.Session)
 	wire.Uints(f, &l.Ask)
-	wire.List(f, &l.From, replyMax, func(s *string) { wire.String(f, s, OwnerMax) })
+	wire.List(f, &l.From, replyItemsMax, func(s *string) { wire.String(f, s, OwnerMax) })
 	wire.Bools(f, &l.Open)
 }
 
@@ -73,7 +73,7 @@ func (o *Listen) apply(m *stateMutator) (Result, error) {
 
 		m.recordCancelledWait(o.Session, o.Ask)
 		var l Listener
-		if m.load(key(keyListener, o.Name, end, o.Session), &l) && l.Ask == o.Ask {
+		if m.load(key(keyListener, o.Name, nameEnd, o.Session), &l) && l.Ask == o.Ask {
 			m.endListen(o.Name, o.Session)
 		}
 		return Result{}, nil
@@ -94,7 +94,7 @@ func (o *Listen) apply(m *stateMutator) (Result, error) {
 	if err := m.addOwned(o.Session, keyListener, o.Name); err != nil {
 		return Result{}, err
 	}
-	m.save(key(keyListener, o.Name, end, o.Session), &Listener{Queue: o.Name, Session: o.Session, Ask: o.Ask,
+	m.save(key(keyListener, o.Name, nameEnd, o.Session), &Listener{Queue: o.Name, Session: o.Session, Ask: o.Ask,
 		From: o.From})
 	return Result{}, nil
 }
@@ -102,12 +102,12 @@ func (o *Listen) apply(m *stateMutator) (Result, error) {
 // endListen ends the wait of a session for a message, if there is one.
 func (m *stateMutator) endListen(queue string, session uint64) {
 	m.removeOwned(session, keyListener, queue)
-	m.delete(key(keyListener, queue, end, session))
+	m.delete(key(keyListener, queue, nameEnd, session))
 }
 
 // listeners returns the sessions that wait for named senders, with everything that may end their wait.
 func (v View) listeners(sessions []Session) (all []Listener, err error) {
-	err = forEachRecord(v.r, key(keyListener), nil, replyMax, func(l *Listener) bool {
+	err = forEachRecord(v.r, key(keyListener), nil, replyItemsMax, func(l *Listener) bool {
 		all = append(all, *l)
 		return true
 	})
@@ -123,23 +123,23 @@ func (v View) listeners(sessions []Session) (all []Listener, err error) {
 // session holds comes back by itself.
 func (v View) addHolders(l *Listener, sessions []Session) error {
 	var q Queue
-	there, err := loadRecord(v.r, key(keyQueue, l.Queue), &q)
+	exists, err := loadRecord(v.r, key(keyQueue, l.Queue), &q)
 	if err != nil {
 		return err
 	}
 
-	l.Open = !there || q.Ready > 0
+	l.Open = !exists || q.Ready > 0
 	if l.Open {
 		return nil
 	}
 
-	flying, err := v.InFlight(q, askedMax+1)
-	l.Open = len(flying) > askedMax
+	inFlight, err := v.InFlight(q, answerItemsMax+1)
+	l.Open = len(inFlight) > answerItemsMax
 	if l.Open {
 		return err // there are too many to list
 	}
 
-	for _, msg := range flying {
+	for _, msg := range inFlight {
 		i, known := slices.BinarySearchFunc(sessions, msg.Holder, func(s Session, id uint64) int {
 			return cmp.Compare(s.ID, id)
 		})

@@ -57,7 +57,7 @@ func (o *Receive) apply(m *stateMutator) (Result, error) {
 		}
 	}
 
-	m.save(key(keyFlight, o.Name, end, msg.Receipt), &msg)
+	m.save(key(keyFlight, o.Name, nameEnd, msg.Receipt), &msg)
 	after := cmp.Or(o.Visible, q.Visible)
 	m.arm(Alarm{ID: msg.Receipt, After: after, Queue: o.Name})
 
@@ -70,7 +70,7 @@ func (o *Receive) apply(m *stateMutator) (Result, error) {
 // nextMessage returns the first message that may be received, and its key.
 func (m *stateMutator) nextMessage(q *Queue, o *Receive) (k []byte, msg Message, ok bool) {
 	if o.Session != 0 && slices.Contains(q.Subscribers, o.Session) {
-		if ks, vs := m.scanKeys(key(keyMessage, q.Name, end, o.Session), nil, 1); len(ks) > 0 {
+		if ks, vs := m.scanKeys(key(keyMessage, q.Name, nameEnd, o.Session), nil, 1); len(ks) > 0 {
 			return ks[0], m.decodeMessage(vs[0]), true
 		}
 	}
@@ -78,8 +78,8 @@ func (m *stateMutator) nextMessage(q *Queue, o *Receive) (k []byte, msg Message,
 		return nil, msg, false
 	}
 
-	any := key(keyMessage, q.Name, end, uint64(0))
-	ks, vs := m.scanKeys(any, key(keyMessage, q.Name, end, uint64(0), q.Low), 1)
+	sharedPrefix := key(keyMessage, q.Name, nameEnd, uint64(0))
+	ks, vs := m.scanKeys(sharedPrefix, key(keyMessage, q.Name, nameEnd, uint64(0), q.Low), 1)
 	if len(ks) == 0 {
 		return nil, msg, false
 	}
@@ -97,7 +97,7 @@ func (m *stateMutator) decodeMessage(b []byte) (msg Message) {
 }
 
 func flightName(queue string, receipt uint64) string {
-	return string(binary.BigEndian.AppendUint64(append([]byte(queue), end), receipt))
+	return string(binary.BigEndian.AppendUint64(append([]byte(queue), nameEnd), receipt))
 }
 
 // The ways to settle a received message.
@@ -136,7 +136,7 @@ func (o *Settle) apply(m *stateMutator) (Result, error) {
 	}
 
 	var msg Message
-	k := key(keyFlight, o.Name, end, o.Receipt)
+	k := key(keyFlight, o.Name, nameEnd, o.Receipt)
 	if !m.load(k, &msg) {
 		return Result{}, fault.New("queue", fault.Stale,
 			"receipt %d of %s: the message was settled, or is another's by now", o.Receipt, o.Name)
@@ -162,7 +162,7 @@ func (o *Settle) apply(m *stateMutator) (Result, error) {
 // requeueMessage makes a received message ready again, at its old place, or makes it a dead letter.
 func (m *stateMutator) requeueMessage(name string, receipt uint64) {
 	var msg Message
-	k := key(keyFlight, name, end, receipt)
+	k := key(keyFlight, name, nameEnd, receipt)
 	q, err := m.loadQueue(name)
 	if err != nil || !m.load(k, &msg) {
 		return
@@ -208,7 +208,7 @@ func (m *stateMutator) moveToDeadLetters(dead string, msg Message, from string) 
 
 // storeReady stores a message as ready.
 func (m *stateMutator) storeReady(q *Queue, msg Message) {
-	m.save(key(keyMessage, q.Name, end, msg.For, msg.Number), &msg)
+	m.save(key(keyMessage, q.Name, nameEnd, msg.For, msg.Number), &msg)
 	q.Ready++
 	q.Bytes += uint64(len(msg.Body))
 	if msg.For == 0 {

@@ -41,14 +41,14 @@ func (o *Send) apply(m *stateMutator) (Result, error) {
 	}
 
 	var old Message // only its number is needed
-	if o.Key != "" && m.load(key(keyRepeat, o.Name, end, o.Key), &old) {
+	if o.Key != "" && m.load(key(keyRepeat, o.Name, nameEnd, o.Key), &old) {
 		return Result{ID: old.Number, Outcome: Repeat}, nil
 	}
 	if err := q.checkRoom(len(o.Body), 1); err != nil {
 		return Result{}, err
 	}
 
-	msg := Message{Number: m.nextToken(), Body: o.Body, Sent: m.c.Time, Key: o.Key}
+	msg := Message{Number: m.nextToken(), Body: o.Body, Sent: m.opCtx.Time, Key: o.Key}
 	m.storeReady(&q, msg)
 	q.Sent++
 	if o.Key != "" {
@@ -74,8 +74,8 @@ func (q *Queue) checkRoom(bytes, n int) error {
 
 // rememberKey stores an idempotency key, and removes the oldest one above the limit.
 func (m *stateMutator) rememberKey(q *Queue, k string, number uint64) {
-	m.save(key(keyRepeat, q.Name, end, k), &Message{Number: number})
-	m.putRaw(key(keyRepeated, q.Name, end, number), []byte(k))
+	m.save(key(keyRepeat, q.Name, nameEnd, k), &Message{Number: number})
+	m.putRaw(key(keyRepeated, q.Name, nameEnd, number), []byte(k))
 	q.Repeats++
 	if q.Repeats == 1 {
 		q.FirstRepeat = number
@@ -84,12 +84,12 @@ func (m *stateMutator) rememberKey(q *Queue, k string, number uint64) {
 		return
 	}
 
-	ks, vs := m.scanKeys(key(keyRepeated, q.Name, end), key(keyRepeated, q.Name, end, q.FirstRepeat), 2)
+	ks, vs := m.scanKeys(key(keyRepeated, q.Name, nameEnd), key(keyRepeated, q.Name, nameEnd, q.FirstRepeat), 2)
 	if len(ks) < 2 {
 		return
 	}
 	m.delete(ks[0])
-	m.delete(key(keyRepeat, q.Name, end, string(vs[0])))
+	m.delete(key(keyRepeat, q.Name, nameEnd, string(vs[0])))
 	q.Repeats--
 	q.FirstRepeat = binary.BigEndian.Uint64(ks[1][len(ks[1])-8:])
 }
@@ -116,7 +116,7 @@ func (o *Broadcast) apply(m *stateMutator) (Result, error) {
 		return Result{}, err
 	}
 	for _, s := range q.Subscribers {
-		m.storeReady(&q, Message{Number: m.nextToken(), Body: o.Body, Sent: m.c.Time, For: s})
+		m.storeReady(&q, Message{Number: m.nextToken(), Body: o.Body, Sent: m.opCtx.Time, For: s})
 		q.Sent++
 	}
 	m.saveQueue(&q)
@@ -159,7 +159,7 @@ func (m *stateMutator) unsubscribe(name string, session uint64) {
 		return
 	}
 	q.Subscribers = slices.DeleteFunc(q.Subscribers, func(s uint64) bool { return s == session })
-	ks, vs := m.scanKeys(key(keyMessage, name, end, session), nil, deletedAtOnce)
+	ks, vs := m.scanKeys(key(keyMessage, name, nameEnd, session), nil, deleteBatchMax)
 	for i, k := range ks {
 		m.delete(k)
 		q.Ready--

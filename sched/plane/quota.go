@@ -56,7 +56,7 @@ type Account struct {
 }
 
 func (a *Account) fields(f *wire.FieldCodec) {
-	wire.String(f, &a.Name, accountMax)
+	wire.String(f, &a.Name, accountNameMax)
 	wire.List(f, &a.Limits, 3, func(l *Limit) { l.fields(f) })
 	wire.Uints(f, &a.Keys)
 	wire.Uints(f, &a.Bytes)
@@ -97,7 +97,7 @@ type SetQuota struct {
 }
 
 func (o *SetQuota) fields(f *wire.FieldCodec) {
-	wire.String(f, &o.Account, accountMax)
+	wire.String(f, &o.Account, accountNameMax)
 	wire.List(f, &o.Limits, 3, func(l *Limit) { l.fields(f) })
 	wire.List(f, &o.Lift, 3, func(s *string) { wire.String(f, s, NameMax) })
 }
@@ -115,9 +115,9 @@ func (o *SetQuota) check() error {
 		}
 	}
 
-	all := append(o.limitedThings(), o.Lift...)
-	for i, of := range all {
-		if (of != OfTasks && of != OfKeys && of != OfBytes) || slices.Contains(all[:i], of) {
+	named := append(o.limitedThings(), o.Lift...)
+	for i, of := range named {
+		if (of != OfTasks && of != OfKeys && of != OfBytes) || slices.Contains(named[:i], of) {
 			return fault.New("quota", fault.Invalid, "%q: each of %s, %s and %s once", of, OfTasks, OfKeys, OfBytes)
 		}
 	}
@@ -133,8 +133,8 @@ func (o *SetQuota) limitedThings() (of []string) {
 
 func (o *SetQuota) apply(m *stateMutator) (Result, error) {
 	a := m.account(o.Account)
-	gone := append(o.limitedThings(), o.Lift...)
-	a.Limits = slices.DeleteFunc(a.Limits, func(l Limit) bool { return slices.Contains(gone, l.Of) })
+	replaced := append(o.limitedThings(), o.Lift...)
+	a.Limits = slices.DeleteFunc(a.Limits, func(l Limit) bool { return slices.Contains(replaced, l.Of) })
 	a.Limits = append(a.Limits, o.Limits...)
 	slices.SortFunc(a.Limits, func(x, y Limit) int { return strings.Compare(x.Of, y.Of) })
 	return Result{}, nil
@@ -160,18 +160,18 @@ func (m *stateMutator) saveAccounts() {
 	c := m.counters
 	for _, name := range slices.Sorted(maps.Keys(m.accounts)) {
 		a := m.accounts[name]
-		there := len(a.Limits) > 0 || a.Keys+a.Tasks > 0
+		needed := len(a.Limits) > 0 || a.Keys+a.Tasks > 0
 		switch {
-		case !there && a.stored:
+		case !needed && a.stored:
 			m.delete(key(keyAccount, name))
 			c().Accounts--
-		case there && !a.stored:
+		case needed && !a.stored:
 			c().Accounts++
 			if c().Accounts > AccountsMax {
 				m.forgetAccount()
 			}
 		}
-		if there {
+		if needed {
 			m.save(key(keyAccount, name), a)
 		}
 	}
@@ -185,7 +185,7 @@ func (m *stateMutator) forgetAccount() {
 		if err := decode(v, &a); err != nil || len(a.Limits) > 0 || a.Keys > 0 || m.accounts[a.Name] != nil {
 			continue
 		}
-		if l, ok := m.limitOf(&a, OfTasks); !ok || a.Submitted(l, m.c.Time) == 0 {
+		if l, ok := m.limitOf(&a, OfTasks); !ok || a.Submitted(l, m.opCtx.Time) == 0 {
 			m.delete(key(keyAccount, a.Name))
 			m.counters().Accounts--
 			return
@@ -194,10 +194,10 @@ func (m *stateMutator) forgetAccount() {
 	m.fail(limitError("quota", AccountsMax, "users and peers that have something"))
 }
 
-func (m *stateMutator) limitOf(a *Account, of string) (Limit, bool) {
+func (m *stateMutator) limitOf(a *Account, thing string) (Limit, bool) {
 	var anybody Account
 	m.load(key(keyAccount, a.Anybody()), &anybody)
-	return a.Limit(of, &anybody)
+	return a.Limit(thing, &anybody)
 }
 
 // chargeTasks counts tasks that a user submits at a peer. fault.Quota: one of the two may not submit so many.
@@ -210,13 +210,13 @@ func (m *stateMutator) chargeTasks(user, peer string, tasks uint64) error {
 			continue
 		}
 
-		a.Tasks = a.Submitted(l, m.c.Time)
+		a.Tasks = a.Submitted(l, m.opCtx.Time)
 		if a.Tasks == 0 {
-			a.Since = m.c.Time
+			a.Since = m.opCtx.Time
 		}
 
 		if a.Tasks+tasks > l.Most {
-			left := time.Duration(a.Since + l.Within - m.c.Time).Round(time.Second)
+			left := time.Duration(a.Since + l.Within - m.opCtx.Time).Round(time.Second)
 			return quotaError(a, l, "at most %d within %v, and it has submitted %d; the count begins anew in %v",
 				l.Most,
 				time.Duration(l.Within), a.Tasks, left)
@@ -229,12 +229,12 @@ func (m *stateMutator) chargeTasks(user, peer string, tasks uint64) error {
 // checkMemory refuses an op that raises an account's use of the shared memory above its limit. before has the accounts
 // as they were before the op. An account that was already above its limit may stay there, but must not grow.
 func (m *stateMutator) checkMemory(before []Account) error {
-	for _, was := range before {
-		a := m.account(was.Name)
+	for _, old := range before {
+		a := m.account(old.Name)
 		for _, x := range []struct {
 			of       string
 			had, has uint64
-		}{{OfKeys, was.Keys, a.Keys}, {OfBytes, was.Bytes, a.Bytes}} {
+		}{{OfKeys, old.Keys, a.Keys}, {OfBytes, old.Bytes, a.Bytes}} {
 			if x.has <= x.had {
 				continue
 			}

@@ -35,7 +35,7 @@ type Result struct {
 
 func (r *Result) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &r.Index)
-	wire.String(f, &r.Stopped, whyMax)
+	wire.String(f, &r.Stopped, stopReasonMax)
 	wire.Uints(f, &r.ID)
 	wire.Byte(f, &r.Outcome)
 	wire.Uints(f, &r.Revision)
@@ -45,8 +45,8 @@ func (r *Result) fields(f *wire.FieldCodec) {
 			func(e **kv.Entry) { optionalField(f, e, func(e *kv.Entry) { (*kvEntry)(e).fields(f) }) })
 	})
 	optionalField(f, &r.Message, func(m *Message) { m.fields(f) })
-	wire.List(f, &r.Gone, renewedMax, func(v *uint64) { wire.Uints(f, v) })
+	wire.List(f, &r.Gone, idsPerOpMax, func(v *uint64) { wire.Uints(f, v) })
 	wire.Ints(f, &r.Count)
 	wire.List(f, &r.Names, HoldersMax, func(s *string) { wire.String(f, s, NameMax) })
-	wire.List(f, &r.Tokens, renewedMax, func(v *uint64) { wire.Uints(f, v) })
+	wire.List(f, &r.Tokens, idsPerOpMax, func(v *uint64) { wire.Uints(f, v) })
 }

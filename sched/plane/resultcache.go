@@ -21,8 +21,8 @@ const (
 
 // The defaults of SetResults.
 const (
-	defaultResults = 100
-	defaultFresh   = time.Hour
+	defaultResults   = 100
+	defaultResultTTL = time.Hour
 )
 
 // cachedResult is an entry of the cache of results. It refers to the task whose record has the result.
@@ -51,7 +51,7 @@ func (m *stateMutator) cacheResult(s *Schedule, t *Task) {
 		s.cached++
 	}
 
-	x := cachedResult{Task: t.ID, At: m.c.Time, Number: m.nextToken()}
+	x := cachedResult{Task: t.ID, At: m.opCtx.Time, Number: m.nextToken()}
 	m.save(key(keyCached, string(t.Same)), &x)
 	m.putRaw(key(keyCachedOrder, x.Number), t.Same)
 	m.pruneResults(s)
@@ -62,10 +62,10 @@ func (m *stateMutator) pruneResults(s *Schedule) {
 	if s.cached <= s.Results {
 		return
 	}
-	ks, sames := m.scanKeys(key(keyCachedOrder), nil, int(s.cached-s.Results))
-	for i, k := range ks {
+	keys, digests := m.scanKeys(key(keyCachedOrder), nil, int(s.cached-s.Results))
+	for i, k := range keys {
 		m.delete(k)
-		m.delete(key(keyCached, string(sames[i])))
+		m.delete(key(keyCached, string(digests[i])))
 		s.cached--
 	}
 }
@@ -78,30 +78,31 @@ func (m *stateMutator) reuseResult(s *Schedule, t *Task) bool {
 		return false
 	}
 
-	var x cachedResult
-	var was Task
-	if !m.load(key(keyCached, string(t.Same)), &x) || !m.isFresh(x, s) || !m.load(key(keyTask, x.Task), &was) ||
-		(!t.TrustCache && !was.Repeatable) {
+	var entry cachedResult
+	var earlier Task
+	if !m.load(key(keyCached, string(t.Same)), &entry) || !m.isFresh(entry, s) ||
+		!m.load(key(keyTask, entry.Task), &earlier) ||
+		(!t.TrustCache && !earlier.Repeatable) {
 		s.Misses++
 		return false
 	}
 
 	s.Hits++
-	t.ResultFrom = was.ID
-	t.Peer = was.Peer
-	t.Attempt = was.Attempt
-	t.Why = fmt.Sprintf("it had this result as task %d", was.ID)
-	t.Ending = Ending{Cause: was.Cause, Result: was.Result}
-	t.Started = m.c.Time
-	t.Ended = m.c.Time
+	t.ResultFrom = earlier.ID
+	t.Peer = earlier.Peer
+	t.Attempt = earlier.Attempt
+	t.Why = fmt.Sprintf("it had this result as task %d", earlier.ID)
+	t.Ending = Ending{Cause: earlier.Cause, Result: earlier.Result}
+	t.Started = m.opCtx.Time
+	t.Ended = m.opCtx.Time
 	t.Waits = ForArray // it does not count as an active task of its array
 	return true
 }
 
 // isFresh reports whether a result is young enough. Since level.Safety, one that was stored by a wrong clock is not.
 func (m *stateMutator) isFresh(x cachedResult, s *Schedule) bool {
-	if !clock.IsFarAhead(time.Unix(0, x.At), time.Unix(0, m.c.Time)) {
-		return m.c.Time-x.At < s.Fresh
+	if !clock.IsFarAhead(time.Unix(0, x.At), time.Unix(0, m.opCtx.Time)) {
+		return m.opCtx.Time-x.At < s.Fresh
 	}
 	return !m.hasLevel(level.Safety)
 }

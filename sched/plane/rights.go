@@ -25,7 +25,7 @@ func checkPermission(role cluster.Role, op Op) error {
 	}
 
 	for _, s := range specsOf(op) {
-		if o, _ := s.RunOptions(); !o.As.isUnprivileged() {
+		if opts, _ := s.RunOptions(); !opts.As.isUnprivileged() {
 			return fault.New("plane", fault.Permission, "tasks of this machine never run as root")
 		}
 	}
@@ -40,22 +40,22 @@ func (i *Identity) isUnprivileged() bool {
 // Squash makes the tasks that op submits run as nobody where they would run as root, or as an unknown user.
 func Squash(op Op) {
 	for _, s := range specsOf(op) {
-		o, env := s.RunOptions()
-		if o.As.isUnprivileged() {
+		opts, env := s.RunOptions()
+		if opts.As.isUnprivileged() {
 			continue
 		}
 
-		as := Identity{UID: nobody, GID: nobody}
-		if o.As != nil && o.As.UID != 0 {
-			as = *o.As
-			as.Groups = slices.DeleteFunc(slices.Clone(as.Groups), func(g uint32) bool { return g == 0 })
-			if as.GID == 0 {
-				as.GID = nobody
+		user := Identity{UID: nobody, GID: nobody}
+		if opts.As != nil && opts.As.UID != 0 {
+			user = *opts.As
+			user.Groups = slices.DeleteFunc(slices.Clone(user.Groups), func(g uint32) bool { return g == 0 })
+			if user.GID == 0 {
+				user.GID = nobody
 			}
 		}
 
-		o.As = &as
-		s.Env = o.Variables(env)
+		opts.As = &user
+		s.Env = opts.Variables(env)
 	}
 }
 

@@ -51,10 +51,10 @@ func TestSquashKeepsOtherUsers(t *testing.T) {
 	} {
 		s := submits(x.as)
 		Squash(s)
-		o, env := s.Tasks[0].RunOptions()
-		if o.As == nil || o.As.UID != x.want.UID || o.As.GID != x.want.GID ||
-			!slices.Equal(o.As.Groups, x.want.Groups) || !slices.Equal(env, []string{"A=1"}) {
-			t.Errorf("%+v became %+v, with %q", x.as, o.As, env)
+		opts, env := s.Tasks[0].RunOptions()
+		if opts.As == nil || opts.As.UID != x.want.UID || opts.As.GID != x.want.GID ||
+			!slices.Equal(opts.As.Groups, x.want.Groups) || !slices.Equal(env, []string{"A=1"}) {
+			t.Errorf("%+v became %+v, with %q", x.as, opts.As, env)
 		}
 	}
 }

@@ -53,7 +53,7 @@ const (
 
 func defaultSchedule() Schedule {
 	return Schedule{Discipline: defaultDiscipline, Quantum: int64(defaultQuantum), Aging: int64(defaultAging),
-		Results: defaultResults, Fresh: int64(defaultFresh)}
+		Results: defaultResults, Fresh: int64(defaultResultTTL)}
 }
 
 // TimeSliced reports whether running tasks take turns.
@@ -105,7 +105,9 @@ func (t *Task) readyLists() (list, earlier string) {
 	return needs, needs
 }
 
-func (t *Task) readyKey(list string) []byte { return key(keyReady, t.order, list, end, t.rank, t.ID) }
+func (t *Task) readyKey(list string) []byte {
+	return key(keyReady, t.order, list, nameEnd, t.rank, t.ID)
+}
 
 // makeReady makes t ready to be taken.
 func (m *stateMutator) makeReady(s *Schedule, t *Task) {
@@ -201,14 +203,14 @@ func (o *SetDiscipline) apply(m *stateMutator) (Result, error) {
 	return Result{}, nil
 }
 
-const reorderedAtOnce = 1_000
+const reorderBatchMax = 1_000
 
 // reorderReady moves some ready tasks to the new order. It reports whether they were the last.
 func (m *stateMutator) reorderReady(s *Schedule) bool {
-	ks, _ := m.scanKeys(key(keyReady, s.oldest), nil, reorderedAtOnce)
+	ks, _ := m.scanKeys(key(keyReady, s.oldest), nil, reorderBatchMax)
 	size := 0
 	for _, k := range ks {
-		if size > askedBytes {
+		if size > answerBytesMax {
 			return false
 		}
 		var t Task
@@ -222,5 +224,5 @@ func (m *stateMutator) reorderReady(s *Schedule) bool {
 		m.putRaw(key(keyTask, t.ID), b)
 		size += len(b)
 	}
-	return len(ks) < reorderedAtOnce
+	return len(ks) < reorderBatchMax
 }

@@ -199,8 +199,8 @@ func (o *Wait) apply(m *stateMutator) (Result, error) {
 	}
 
 	if o.Avoid {
-		if circle := m.cycleOf(o.Session); len(circle) > 0 {
-			return Result{}, deadlockError(circle)
+		if cycle := m.cycleOf(o.Session); len(cycle) > 0 {
+			return Result{}, deadlockError(cycle)
 		}
 	}
 	return Result{Outcome: Waits}, nil
@@ -357,9 +357,9 @@ func (m *stateMutator) leaveSemaphore(name string, session uint64) {
 	if err != nil {
 		return
 	}
-	its := func(c Claimant) bool { return c.Session == session }
-	s.Holders = slices.DeleteFunc(s.Holders, its)
-	s.Waiters = slices.DeleteFunc(s.Waiters, its)
+	ofSession := func(c Claimant) bool { return c.Session == session }
+	s.Holders = slices.DeleteFunc(s.Holders, ofSession)
+	s.Waiters = slices.DeleteFunc(s.Waiters, ofSession)
 	m.settleSemaphore(&s, session)
 }
 

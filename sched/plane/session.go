@@ -77,7 +77,7 @@ func (o *Open) apply(m *stateMutator) (Result, error) {
 type Renew struct{ Sessions []uint64 }
 
 func (o *Renew) fields(f *wire.FieldCodec) {
-	wire.List(f, &o.Sessions, renewedMax, func(v *uint64) { wire.Uints(f, v) })
+	wire.List(f, &o.Sessions, idsPerOpMax, func(v *uint64) { wire.Uints(f, v) })
 }
 func (*Renew) check() error { return nil }
 
@@ -177,12 +177,12 @@ func (m *stateMutator) endSession(id uint64) {
 	m.disarm(id)
 	m.counters().Sessions--
 
-	var bound []string
+	var boundKeys []string
 	for _, k := range ks {
 		m.delete(k)
 		switch kind, name := k[len(prefix)], string(k[len(prefix)+1:]); kind {
 		case keyEntry:
-			bound = append(bound, name)
+			boundKeys = append(boundKeys, name)
 		case keySemaphore:
 			m.leaveSemaphore(name, id)
 		case keyFlight:
@@ -191,7 +191,7 @@ func (m *stateMutator) endSession(id uint64) {
 		case keyQueue:
 			m.unsubscribe(name, id)
 		case keyListener:
-			m.delete(key(keyListener, name, end, id))
+			m.delete(key(keyListener, name, nameEnd, id))
 		case keyBank:
 			m.leaveBank(name)
 		case keyTask:
@@ -204,8 +204,8 @@ func (m *stateMutator) endSession(id uint64) {
 	if m.isExcused(id) {
 		m.delete(key(keyExcused, id))
 	}
-	m.dropKeys(bound)
-	slices.Sort(m.ch.Topics)
+	m.dropKeys(boundKeys)
+	slices.Sort(m.change.Topics)
 }
 
 // nanos returns a time in the form that ops have.

@@ -94,7 +94,7 @@ func (o *Submit) apply(m *stateMutator) (Result, error) {
 	// also yields the ids (m.nextToken), so doing it earlier would leave a gap in the ids.
 	var reused []Task
 	for i := range o.Tasks {
-		t := Task{ID: m.nextToken(), Owner: o.Owner, Spec: o.Tasks[i], Submitted: m.c.Time, OnlyPeer: o.onlyPeer}
+		t := Task{ID: m.nextToken(), Owner: o.Owner, Spec: o.Tasks[i], Submitted: m.opCtx.Time, OnlyPeer: o.onlyPeer}
 		if m.waitsForItsPeer(&t) {
 			t.OnlyPeer = t.ChosenPeer()
 		}
@@ -166,8 +166,8 @@ func (o *SubmitTo) apply(m *stateMutator) (Result, error) {
 
 // ChosenPeer returns RunOptions.Peer.
 func (s *Spec) ChosenPeer() string {
-	o, _ := s.RunOptions()
-	return o.Peer
+	opts, _ := s.RunOptions()
+	return opts.Peer
 }
 
 // waitsForItsPeer reports whether t keeps its OnlyPeer after a lost attempt and a Retry. Below level.Everyday, the
@@ -203,14 +203,14 @@ func (m *stateMutator) awaitDependencies(t *Task) error {
 	slices.Sort(t.After)
 	t.After = slices.Compact(t.After)
 	for _, id := range t.After {
-		before, err := m.loadTask(id)
+		dependency, err := m.loadTask(id)
 		switch {
 		case err != nil:
 			return err
-		case before.State == TaskDone:
+		case dependency.State == TaskDone:
 			continue
-		case before.State.Ended():
-			return fault.New("task submit", fault.Refused, "task %d, which it follows, has %s", id, before.State)
+		case dependency.State.Ended():
+			return fault.New("task submit", fault.Refused, "task %d, which it follows, has %s", id, dependency.State)
 		}
 		m.putRaw(key(keyDependent, id, t.ID), nil)
 		t.Waits = ForDependency

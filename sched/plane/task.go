@@ -163,9 +163,9 @@ func (s *Spec) fields(f *wire.FieldCodec) {
 	amountFields(f, &s.Claims)
 	wire.Uints(f, &s.Index)
 	wire.Uints(f, &s.Parent)
-	wire.OwnBytes(f, &s.Same, sameMax)
+	wire.OwnBytes(f, &s.Same, cacheKeyMax)
 	wire.Bools(f, &s.TrustCache)
-	wire.List(f, &s.Like, likeMax, func(v *uint64) { wire.Uints(f, v) })
+	wire.List(f, &s.Like, likeHashesMax, func(v *uint64) { wire.Uints(f, v) })
 
 	wire.Uints(f, &s.Input)
 	peerBlocksFields(f, &s.Near)
@@ -297,9 +297,9 @@ type Task struct {
 	Submitted, Started, Ended int64
 	Ending
 
-	order uint64 // part of the task's key among the ready tasks: the version of the discipline (Schedule.order)
-	rank  uint64 // part of the same key: tasks with a lower rank run first
-	end   uint64 // sequence number among ended tasks
+	order  uint64 // part of the task's key among the ready tasks: the version of the discipline (Schedule.order)
+	rank   uint64 // part of the same key: tasks with a lower rank run first
+	endSeq uint64 // sequence number among ended tasks
 }
 
 func (t *Task) fields(f *wire.FieldCodec) {
@@ -309,7 +309,7 @@ func (t *Task) fields(f *wire.FieldCodec) {
 	t.Spec.fields(f)
 	wire.Byte(f, &t.State)
 	wire.Byte(f, &t.Waits)
-	for _, v := range []*uint64{&t.Attempt, &t.Failures, &t.Lost, &t.Token, &t.Session, &t.order, &t.rank, &t.end} {
+	for _, v := range []*uint64{&t.Attempt, &t.Failures, &t.Lost, &t.Token, &t.Session, &t.order, &t.rank, &t.endSeq} {
 		wire.Uints(f, v)
 	}
 

@@ -7,12 +7,12 @@ import (
 
 // endTask gives a task its final state. It then admits the next task of the array, and makes the dependents of t ready
 // or cancels them. The dependents are the tasks that name t in After (dfsctl run --after).
-func (m *stateMutator) endTask(s *Schedule, t *Task, how TaskState) {
+func (m *stateMutator) endTask(s *Schedule, t *Task, state TaskState) {
 	active := t.Waits == ForPeer || t.Waits == ForBackoff
-	t.State = how
+	t.State = state
 	t.Waits = ForPeer
-	t.end = m.nextToken()
-	switch how {
+	t.endSeq = m.nextToken()
+	switch state {
 	case TaskDone:
 		s.Done++
 	case TaskFailed:
@@ -22,7 +22,7 @@ func (m *stateMutator) endTask(s *Schedule, t *Task, how TaskState) {
 	}
 
 	m.delete(key(keyCheckpoint, t.ID))
-	m.putRaw(key(keyEnded, t.end, t.ID), nil)
+	m.putRaw(key(keyEnded, t.endSeq, t.ID), nil)
 	m.saveTask(t)
 	s.Remembered++
 
@@ -56,14 +56,14 @@ func (m *stateMutator) admitNextOfBatch(s *Schedule, batch uint64) {
 
 func lastID(k []byte) uint64 { return binary.BigEndian.Uint64(k[len(k)-8:]) }
 
-// dependentsAtOnce limits the changes of one op. A task may have thousands of dependents, which have dependents
+// dependentsPerOpMax limits the changes of one op. A task may have thousands of dependents, which have dependents
 // themselves.
-const dependentsAtOnce = 100
+const dependentsPerOpMax = 100
 
 // updateDependents handles the tasks that wait for the ended task t. If t has succeeded, each of them becomes ready,
 // unless it waits for another task too. If t has not succeeded, they are cancelled.
 //
-// The work is spread over several ops, so that no op becomes huge. One op handles at most dependentsAtOnce tasks. If
+// The work is spread over several ops, so that no op becomes huge. One op handles at most dependentsPerOpMax tasks. If
 // more are left, it sets an alarm without delay, and the Ring op of that alarm continues. Cancelling a dependent also
 // cancels its own dependents, and so on down the chain. Therefore the op that ends t cancels nothing itself, and only
 // sets the alarm.
@@ -73,37 +73,39 @@ func (m *stateMutator) updateDependents(s *Schedule, t *Task) {
 		return
 	}
 
-	ks, _ := m.scanKeys(key(keyDependent, t.ID), nil, dependentsAtOnce)
+	ks, _ := m.scanKeys(key(keyDependent, t.ID), nil, dependentsPerOpMax)
 	for _, k := range ks {
 		m.delete(k)
-		var f Task
-		if m.load(key(keyTask, lastID(k)), &f) && f.State == TaskPending && f.Waits == ForDependency {
-			m.updateDependent(s, t, &f)
+		var dependent Task
+		if m.load(key(keyTask, lastID(k)), &dependent) && dependent.State == TaskPending &&
+			dependent.Waits == ForDependency {
+			m.updateDependent(s, t, &dependent)
 		}
 	}
 
-	if len(ks) == dependentsAtOnce {
+	if len(ks) == dependentsPerOpMax {
 		m.arm(Alarm{ID: t.ID})
 	} else {
 		m.disarm(t.ID)
 	}
 }
 
-func (m *stateMutator) updateDependent(s *Schedule, t, f *Task) {
+func (m *stateMutator) updateDependent(s *Schedule, t, dependent *Task) {
 	if t.State != TaskDone {
-		m.removePending(s, f)
-		f.Ending = Ending{Cause: "cancelled", Error: fmt.Sprintf("task %d, which it follows, has %s", t.ID, t.State)}
-		m.endTask(s, f, TaskCancelled)
+		m.removePending(s, dependent)
+		dependent.Ending = Ending{Cause: "cancelled",
+			Error: fmt.Sprintf("task %d, which it follows, has %s", t.ID, t.State)}
+		m.endTask(s, dependent, TaskCancelled)
 		return
 	}
-	if m.hasOpenDependency(f) {
+	if m.hasOpenDependency(dependent) {
 		return
 	}
 
 	var b Batch
-	m.load(key(keyBatch, f.Batch), &b)
-	m.admitTask(s, &b, f)
-	m.saveTask(f)
+	m.load(key(keyBatch, dependent.Batch), &b)
+	m.admitTask(s, &b, dependent)
+	m.saveTask(dependent)
 	m.save(key(keyBatch, b.First), &b)
 }
 

@@ -10,8 +10,8 @@ import (
 //	03 'H' place    time of the tasks with one hash
 const keyRunTime = 'H'
 
-// runTimePlaces is the size of the hash table of execution times. After a collision, the newer hash replaces the older.
-const runTimePlaces = 4096
+// runTimeSlots is the size of the hash table of execution times. After a collision, the newer hash replaces the older.
+const runTimeSlots = 4096
 
 // newestWeight is the weight of the newest run in the exponential average. Multiplying by 0.5 is exact on every
 // processor, so all peers get the same state.
@@ -43,7 +43,7 @@ func (m *stateMutator) expectedRunTime(t *Task) int64 {
 }
 
 func (m *stateMutator) loadRunTime(hash uint64) (h runTimeEstimate) {
-	m.load(key(keyRunTime, hash%runTimePlaces), &h)
+	m.load(key(keyRunTime, hash%runTimeSlots), &h)
 	return h
 }
 
@@ -60,6 +60,6 @@ func (m *stateMutator) recordRunTime(s *Schedule, t *Task) {
 			h = runTimeEstimate{hash, took}
 		}
 		h.Takes = int64(cpu.Predictions(newestWeight, float64(h.Takes), []float64{float64(took)})[1])
-		m.save(key(keyRunTime, hash%runTimePlaces), &h)
+		m.save(key(keyRunTime, hash%runTimeSlots), &h)
 	}
 }

@@ -30,14 +30,14 @@ type PeerBlocks struct {
 }
 
 func peerBlocksFields(f *wire.FieldCodec, v *[]PeerBlocks) {
-	wire.List(f, v, replyMax, func(h *PeerBlocks) {
+	wire.List(f, v, replyItemsMax, func(h *PeerBlocks) {
 		wire.String(f, &h.Peer, OwnerMax)
 		wire.Uints(f, &h.Blocks)
 	})
 }
 
-// nearMax is the number of peers that are named: those that hold most.
-const nearMax = 8
+// nearPeersMax is the number of peers that are named: those that hold most.
+const nearPeersMax = 8
 
 // Nearest returns the peers that hold most of several inputs, and the number of blocks of all inputs.
 func Nearest(inputs []Input) (near []PeerBlocks, blocks uint64) {
@@ -55,7 +55,7 @@ func Nearest(inputs []Input) (near []PeerBlocks, blocks uint64) {
 	slices.SortFunc(near, func(a, b PeerBlocks) int {
 		return cmp.Or(cmp.Compare(b.Blocks, a.Blocks), cmp.Compare(a.Peer, b.Peer))
 	})
-	return near[:min(len(near), nearMax)], blocks
+	return near[:min(len(near), nearPeersMax)], blocks
 }
 
 // Share returns how much of the input a peer holds, in percent.

@@ -13,9 +13,9 @@ func (w *world) raiseLevel(format uint32) {
 	w.raw(state.Encode(state.SetLevel{Level: format})) // its result is not one of the plane
 }
 
-func programWith(o RunOptions) Spec {
+func programWith(opts RunOptions) Spec {
 	s := program("job")
-	s.Env = o.Variables(nil)
+	s.Env = opts.Variables(nil)
 	return s
 }
 

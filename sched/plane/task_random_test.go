@@ -106,7 +106,7 @@ func playTasks(t *testing.T, r *rand.Rand) {
 		step(false)
 	}
 	w.tasksHold(tokens)
-	all, _ := w.view().Tasks(0, unbounded)
+	all, _ := w.view().Tasks(0, noLimit)
 	for _, x := range all {
 		if !x.State.Ended() {
 			t.Errorf("it never ends: %+v", x)

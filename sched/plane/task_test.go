@@ -358,7 +358,7 @@ func (w *world) tasksHold(tokens map[uint64]uint64) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	all, err := v.Tasks(0, unbounded)
+	all, err := v.Tasks(0, noLimit)
 	if err != nil {
 		w.t.Fatal(err)
 	}

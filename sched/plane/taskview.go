@@ -76,18 +76,18 @@ func (v View) Tasks(from uint64, limit int) (all []Task, err error) {
 func (v View) Ended(before uint64, limit int) (all []Task, more bool, err error) {
 	var ids []uint64
 	if err := v.r.Scan(key(keyEnded), nil, func(k, _ []byte) bool {
-		at := binary.BigEndian.Uint64(k[len(k)-16:])
-		if before == 0 || at < before {
+		endSeq := binary.BigEndian.Uint64(k[len(k)-16:])
+		if before == 0 || endSeq < before {
 			ids = append(ids, lastID(k))
 		}
-		return before == 0 || at < before
+		return before == 0 || endSeq < before
 	}); err != nil {
 		return nil, false, err
 	}
 
 	size := 0
 	for _, id := range slices.Backward(ids) {
-		if len(all) == limit || size > askedBytes {
+		if len(all) == limit || size > answerBytesMax {
 			more = true
 			break
 		}
@@ -104,7 +104,7 @@ func (v View) Ended(before uint64, limit int) (all []Task, more bool, err error)
 }
 
 // End returns a number that grows with each ended task. It is 0 for a task that has not ended.
-func (t *Task) End() uint64 { return t.end }
+func (t *Task) End() uint64 { return t.endSeq }
 
 // Work returns ready tasks in the order of the discipline, and reports whether it has left out any. The index of ready
 // tasks has one list for each combination of runtime, member and peer to which tasks are bound. Normally Work returns
@@ -113,17 +113,17 @@ func (t *Task) End() uint64 { return t.end }
 // These first tasks may all be blocked by a lack of memory or of the bank's resources, while a later task could run. To
 // find such a task, set behind. Work then reads the whole lists, and returns from each list up to readyPerList tasks
 // for each combination of memory, terminal and claims.
-func (v View) Work(behind bool) (all []Ready, more bool, err error) {
+func (v View) Work(scanAll bool) (all []Ready, more bool, err error) {
 	var from []byte
 	for {
-		var kind []byte
+		var listPrefix []byte
 		n := 0
-		alike := map[string]int{} // by need
+		countByNeed := map[string]int{} // by need
 		err := v.r.Scan(key(keyReady), from, func(k, b []byte) bool {
-			switch its := k[:len(k)-16]; {
-			case kind == nil:
-				kind = bytes.Clone(its)
-			case !bytes.Equal(kind, its):
+			switch prefix := k[:len(k)-16]; {
+			case listPrefix == nil:
+				listPrefix = bytes.Clone(prefix)
+			case !bytes.Equal(listPrefix, prefix):
 				return false
 			case n == readyPerList:
 				more = true
@@ -134,10 +134,10 @@ func (v View) Work(behind bool) (all []Ready, more bool, err error) {
 			if err = decode(b, &r); err != nil {
 				return false
 			}
-			if behind {
+			if scanAll {
 				need := fmt.Sprint(r.Runtime, r.Memory, r.Terminal, r.Claims)
-				alike[need]++
-				if alike[need] > readyPerList {
+				countByNeed[need]++
+				if countByNeed[need] > readyPerList {
 					more = true
 					return true
 				}
@@ -153,10 +153,10 @@ func (v View) Work(behind bool) (all []Ready, more bool, err error) {
 		if err != nil {
 			return nil, false, err
 		}
-		if kind == nil {
+		if listPrefix == nil {
 			break
 		}
-		from = append(kind[:len(kind)-1], end+1)
+		from = append(listPrefix[:len(listPrefix)-1], nameEnd+1)
 	}
 	slices.SortFunc(all, func(a, b Ready) int { return bytes.Compare(a.sortKey, b.sortKey) })
 	return all, more, nil

@@ -55,9 +55,9 @@ func (v View) Since(from uint64, limit int) (es []kv.Event, err error) {
 
 	size := 0
 	full := false
-	err = forEachRecord(v.r, key(keyEvent), key(keyEvent, from), unbounded, func(e *kvEvent) bool {
+	err = forEachRecord(v.r, key(keyEvent), key(keyEvent, from), noLimit, func(e *kvEvent) bool {
 		if full = full || (len(es) > 0 && e.Modified != es[len(es)-1].Modified &&
-			(len(es) >= limit || size > askedBytes)); full {
+			(len(es) >= limit || size > answerBytesMax)); full {
 			return false
 		}
 		size += len(e.Key) + len(e.Value)
@@ -83,7 +83,7 @@ func (v View) Sessions() (all []Session, err error) {
 
 // Alarms returns all alarms by id.
 func (v View) Alarms() (all []Alarm, err error) {
-	err = forEachRecord(v.r, key(keyAlarm), nil, unbounded, func(a *Alarm) bool { all = append(all, *a); return true })
+	err = forEachRecord(v.r, key(keyAlarm), nil, noLimit, func(a *Alarm) bool { all = append(all, *a); return true })
 	return all, err
 }
 
@@ -114,7 +114,7 @@ func (v View) Queues() (all []Queue, err error) {
 
 // Ready returns at most limit messages of a queue that any session may receive, in order.
 func (v View) Ready(q Queue, limit int) (all []Message, err error) {
-	prefix := key(keyMessage, q.Name, end, uint64(0))
+	prefix := key(keyMessage, q.Name, nameEnd, uint64(0))
 	err = forEachRecord(v.r, prefix, binary.BigEndian.AppendUint64(prefix[:len(prefix):len(prefix)], q.Low), limit,
 		func(m *Message) bool {
 			all = append(all, *m)
@@ -125,7 +125,7 @@ func (v View) Ready(q Queue, limit int) (all []Message, err error) {
 
 // InFlight returns at most limit received messages of a queue that are not settled.
 func (v View) InFlight(q Queue, limit int) (all []Message, err error) {
-	err = forEachRecord(v.r, key(keyFlight, q.Name, end), nil, limit, func(m *Message) bool {
+	err = forEachRecord(v.r, key(keyFlight, q.Name, nameEnd), nil, limit, func(m *Message) bool {
 		all = append(all, *m)
 		return true
 	})
@@ -134,7 +134,7 @@ func (v View) InFlight(q Queue, limit int) (all []Message, err error) {
 
 // HasCopy reports whether a session can receive a copy of a broadcast.
 func (v View) HasCopy(queue string, session uint64) (has bool, err error) {
-	err = forEachRecord(v.r, key(keyMessage, queue, end, session), nil, 1, func(*Message) bool {
+	err = forEachRecord(v.r, key(keyMessage, queue, nameEnd, session), nil, 1, func(*Message) bool {
 		has = session != 0
 		return true
 	})
@@ -163,7 +163,7 @@ func (v View) counters() (c stateCounters, err error) {
 	return c, err
 }
 
-const unbounded = 1 << 30
+const noLimit = 1 << 30
 
 // forEachRecord decodes at most limit values of the keys below prefix, starting at from (nil: at the first), until fn
 // returns false.
@@ -171,7 +171,7 @@ func forEachRecord[T any, P interface {
 	*T
 	encodable
 }](r stateReader, prefix, from []byte, limit int, fn func(P) bool) error {
-	var bad error
+	var decodeErr error
 	err := r.Scan(prefix, from, func(_, v []byte) bool {
 		if limit <= 0 {
 			return false
@@ -179,8 +179,8 @@ func forEachRecord[T any, P interface {
 		limit--
 
 		x := P(new(T))
-		if bad = decode(v, x); bad != nil {
-			bad = fault.WrapKind("plane read", fault.Corrupt, bad)
+		if decodeErr = decode(v, x); decodeErr != nil {
+			decodeErr = fault.WrapKind("plane read", fault.Corrupt, decodeErr)
 			return false
 		}
 		return fn(x)
@@ -188,7 +188,7 @@ func forEachRecord[T any, P interface {
 	if err != nil {
 		return err
 	}
-	return bad
+	return decodeErr
 }
 
 func loadExisting(r stateReader, k []byte, m encodable, what string) error {

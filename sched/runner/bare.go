@@ -17,12 +17,12 @@ func (r *Runner) probeTrusted() string {
 	if runtime.GOOS != "linux" {
 		return ""
 	}
-	lack := jail.SandboxMissing(r.o.Binary, false)
+	lack := jail.SandboxMissing(r.opts.Binary, false)
 	if lack.Problem == "" {
 		return ""
 	}
 
-	r.bare = jail.SandboxMissing(r.o.Binary, true).Problem != ""
+	r.bare = jail.SandboxMissing(r.opts.Binary, true).Problem != ""
 	if r.bare {
 		return "with little or no sandbox: " + lack.Problem
 	}

@@ -46,7 +46,7 @@ func (p *Process) answerCall(call *protocol.HostCall) protocol.CallAnswer {
 	case protocol.Calls[call.Name] == nil:
 		err = fmt.Errorf("there is no call %q", call.Name)
 	case p.job.Host != nil:
-		result, err = p.job.Host.Call(p.calls, call.Name, call.Args)
+		result, err = p.job.Host.Call(p.callsCtx, call.Name, call.Args)
 	}
 	if err != nil {
 		return protocol.CallAnswer{Err: err.Error()}
@@ -72,8 +72,8 @@ func (p *Process) readInput() (json.RawMessage, error) {
 	}()
 
 	select {
-	case <-p.calls.Done():
-		return nil, p.calls.Err()
+	case <-p.callsCtx.Done():
+		return nil, p.callsCtx.Err()
 	case got := <-read:
 		if len(got.bytes) == 0 && got.err != nil && got.err != io.EOF {
 			return nil, got.err

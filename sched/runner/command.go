@@ -17,8 +17,9 @@ const startPrelude = `import sys; names = {"PRELUDE": sys.argv[1]}; exec(sys.arg
 	`sys.exit(names["main"](*sys.argv[2:]))`
 
 // pythonCommand returns the command line for a Python script, without its arguments. original may be "".
-func pythonCommand(python []string, talks bool, copied, original string) []string {
-	return slices.Concat(python, []string{"-c", startPrelude, prelude, strconv.FormatBool(talks), copied, original})
+func pythonCommand(python []string, usesProtocol bool, copied, original string) []string {
+	return slices.Concat(python, []string{"-c", startPrelude, pythonPrelude, strconv.FormatBool(usesProtocol), copied,
+		original})
 }
 
 // These commands get the original as $0, and the copy as $1. The text is no argument, because ps would show it to all.
@@ -44,8 +45,8 @@ _copy=$1; shift 3
 exec "$_copy" "$@"`
 )
 
-// knownLine matches the #! lines of shells and of Python to which -c can be added. Its group is the interpreter.
-var knownLine = regexp.MustCompile(`^(?:\S*/env\s+(?:-S\s*(?:\w+=\S*\s+)*)?)?(?:\S*/)?` +
+// knownShebang matches the #! lines of shells and of Python to which -c can be added. Its group is the interpreter.
+var knownShebang = regexp.MustCompile(`^(?:\S*/env\s+(?:-S\s*(?:\w+=\S*\s+)*)?)?(?:\S*/)?` +
 	`(python(?:3[.\d]*t?)?|(?:a|ba|da|k|mk|z)?sh)(?:[ \t]+(?:-[abd-ln-zA-Z]+|--login|pipefail))*$`)
 
 // executableCommand returns the command line for a program that the kernel could start, without its arguments, and
@@ -76,7 +77,7 @@ func executableCommand(program []byte, copied, original string) (argv, env []str
 		original = "./" + original // as in a shell, so that the script can start itself
 	}
 
-	known := knownLine.FindStringSubmatch(line)
+	known := knownShebang.FindStringSubmatch(line)
 	switch {
 	case known != nil && strings.HasPrefix(known[1], "python"):
 		return pythonCommand(argv, false, copied, original), nil

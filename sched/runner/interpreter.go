@@ -36,13 +36,13 @@ func (r *Runner) runInWorker(p *Process, runtime string) workerOutcome {
 	}
 
 	w.beginTask(p)
-	order := j.runMessage()
-	order.Runtime = runtime
-	order.Env = j.Env
-	order.Dir = j.Dir
-	order.Binds = j.Binds
-	order.Steps = j.Limits.Steps
-	err = w.conn.Write(protocol.Message{Run: order})
+	runMsg := j.runMessage()
+	runMsg.Runtime = runtime
+	runMsg.Env = j.Env
+	runMsg.Dir = j.Dir
+	runMsg.Binds = j.Binds
+	runMsg.Steps = j.Limits.Steps
+	err = w.conn.Write(protocol.Message{Run: runMsg})
 
 	var done protocol.DoneReport
 	if !errors.Is(err, fault.Invalid) {
@@ -53,18 +53,18 @@ func (r *Runner) runInWorker(p *Process, runtime string) workerOutcome {
 		<-w.exited
 	}
 
-	whole := w.endTask(p)
+	reusable := w.endTask(p)
 	out := p.outcomeOf(done)
 	if err != nil {
 		out = w.deathOutcome(err)
 	}
 
-	if whole && out.Cause == Exited && w.tasks < tasksMax {
+	if reusable && out.Cause == Exited && w.tasks < tasksPerWorkerMax {
 		r.pool.put(w)
 	} else {
 		w.quit()
 	}
-	if whole && out.Cause == Refused && w.tasks > 1 {
+	if reusable && out.Cause == Refused && w.tasks > 1 {
 		// A reused worker cannot open directories that were replaced since its start, for example by a new mount. Try
 		// again with another worker.
 		return r.runInWorker(p, runtime)
@@ -86,13 +86,13 @@ type workerProcess struct {
 	exited chan struct{}
 	closed sync.Once // closes our ends once
 
-	key     workerKey
-	tasks   int // number of started tasks
-	since   time.Time
-	cpuThen time.Duration // CPU time when its task started
+	key        workerKey
+	tasks      int // number of started tasks
+	idleSince  time.Time
+	cpuAtStart time.Duration // CPU time when its task started
 
-	mu     sync.Mutex
-	orphan func() // called if the worker dies; cancels the task's pending call
+	mu      sync.Mutex
+	onDeath func() // called if the worker dies; cancels the task's pending call
 }
 
 func startWorker(binary string) (*workerProcess, error) {
@@ -129,8 +129,8 @@ func startWorker(binary string) (*workerProcess, error) {
 		close(w.exited)
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if w.orphan != nil {
-			w.orphan()
+		if w.onDeath != nil {
+			w.onDeath()
 		}
 	}()
 	return w, nil
@@ -138,9 +138,9 @@ func startWorker(binary string) (*workerProcess, error) {
 
 func (w *workerProcess) beginTask(p *Process) {
 	w.tasks++
-	w.cpuThen = w.totalCPU()
+	w.cpuAtStart = w.totalCPU()
 	w.mu.Lock()
-	w.orphan = p.hangUp
+	w.onDeath = p.cancelCalls
 	w.mu.Unlock()
 	p.attach(w)
 }
@@ -148,7 +148,7 @@ func (w *workerProcess) beginTask(p *Process) {
 // endTask separates p from the worker. It reports whether the worker can run another program.
 func (w *workerProcess) endTask(p *Process) bool {
 	w.mu.Lock()
-	w.orphan = nil
+	w.onDeath = nil
 	w.mu.Unlock()
 	return p.detach()
 }
@@ -170,7 +170,7 @@ func (w *workerProcess) Freeze() error       { return w.limits.Freeze() }
 func (w *workerProcess) Thaw() error         { return w.limits.Thaw() }
 func (w *workerProcess) Signal(string) error { return errNoSignals }
 func (w *workerProcess) Kill()               { w.cmd.Process.Kill() }
-func (w *workerProcess) CPU() time.Duration  { return w.totalCPU() - w.cpuThen }
+func (w *workerProcess) CPU() time.Duration  { return w.totalCPU() - w.cpuAtStart }
 
 // totalCPU returns the CPU time of the worker since its start.
 func (w *workerProcess) totalCPU() time.Duration {

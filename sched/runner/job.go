@@ -40,7 +40,7 @@ type Job struct {
 	View
 
 	Limits   Limits
-	Grace    time.Duration // between TERM and KILL after Limits.Time; 0 is limitGrace, below 0 is none
+	Grace    time.Duration // between TERM and KILL after Limits.Time; 0 is defaultGrace, below 0 is none
 	Network  bool          // allow the machine's network, including its loopback services
 	Weaker   bool          // allow this machine to lack a layer of the sandbox
 	Trusted  bool          // allow it to lack any, also the namespaces; As must be the user of this process
@@ -90,14 +90,15 @@ var DefaultLimits = Limits{
 	Time: time.Minute, CPU: time.Hour, Steps: 10_000_000_000, Memory: 512 << 20, Output: 64 << 20, Processes: 4096,
 }
 
-// limitGrace is the time that a program has to end after TERM.
-const limitGrace = 10 * time.Second
+// defaultGrace is the time that a program has to end after TERM.
+const defaultGrace = 10 * time.Second
 
-func (l Limits) withDefaults(d Limits) Limits {
+func (l Limits) withDefaults(defaults Limits) Limits {
 	return Limits{
-		Time: firstNonZero(l.Time, d.Time), CPU: firstNonZero(l.CPU, d.CPU), Steps: firstNonZero(l.Steps, d.Steps),
-		Memory: firstNonZero(l.Memory, d.Memory), Output: firstNonZero(l.Output, d.Output),
-		Processes: firstNonZero(l.Processes, d.Processes),
+		Time: firstNonZero(l.Time, defaults.Time), CPU: firstNonZero(l.CPU, defaults.CPU),
+		Steps:  firstNonZero(l.Steps, defaults.Steps),
+		Memory: firstNonZero(l.Memory, defaults.Memory), Output: firstNonZero(l.Output, defaults.Output),
+		Processes: firstNonZero(l.Processes, defaults.Processes),
 	}
 }
 
@@ -130,11 +131,11 @@ func (j *Job) runMessage() *protocol.RunRequest {
 const programMax = 64 << 20
 
 // withDefaults fills in the defaults of j. It returns fault.Invalid or fault.TooBig if no machine could run the job.
-func (j Job) withDefaults(d Limits) (Job, error) {
+func (j Job) withDefaults(defaults Limits) (Job, error) {
 	const op = "runner"
-	j.Limits = j.Limits.withDefaults(d.withDefaults(DefaultLimits))
+	j.Limits = j.Limits.withDefaults(defaults.withDefaults(DefaultLimits))
 	l := j.Limits
-	j.Grace = firstNonZero(j.Grace, limitGrace)
+	j.Grace = firstNonZero(j.Grace, defaultGrace)
 	if os.Getuid() != 0 || (j.As != nil && j.As.UID == 0) {
 		j.As = nil
 	}

@@ -15,7 +15,7 @@ const lastOutputMax = 4 << 10
 // only some refusals, and a failing program often removes its temporary files. So its last words count as a sign, too.
 func explainLimits(out *Outcome, spec *jail.Spec, end jail.ExitInfo, lastOutput string) {
 	words := strings.ToLower(lastOutput + out.Err)
-	said := func(signs ...string) bool {
+	mentions := func(signs ...string) bool {
 		return slices.ContainsFunc(signs, func(sign string) bool { return strings.Contains(words, sign) })
 	}
 
@@ -27,22 +27,22 @@ func explainLimits(out *Outcome, spec *jail.Spec, end jail.ExitInfo, lastOutput 
 	}
 
 	switch {
-	case end.RlimitOnly && said("memoryerror", "cannot allocate", "out of memory", "bad_alloc", "start new thread"):
+	case end.RlimitOnly && mentions("memoryerror", "cannot allocate", "out of memory", "bad_alloc", "start new thread"):
 		add("without control groups, each process may reserve %s of memory, with the stacks of its threads: "+
 			"--memory gives it more", formatSize(spec.Memory))
 	case out.Cause == OutOfMemory && !end.OutOfMemory:
 		add("%s", outOfMemoryOutcome(spec.Memory).Err)
 	}
 
-	if end.OutOfProcesses || (end.RlimitOnly && said("cannot fork", "fork: retry")) {
+	if end.OutOfProcesses || (end.RlimitOnly && mentions("cannot fork", "fork: retry")) {
 		add("a task may have %d processes and threads at once: start fewer, as with --env OMP_NUM_THREADS=1, "+
 			"or divide the work among tasks", end.Processes)
 	}
-	if end.ScratchFull || (end.HadScratch && said("no space left on device")) {
+	if end.ScratchFull || (end.HadScratch && mentions("no space left on device")) {
 		add("a task's /tmp holds at most %s, half of its memory: --memory gives it more, "+
 			"and --env TMPDIR=DIR puts temporary files into a directory of the drive", formatSize(spec.Scratch))
 	}
-	if said("too many open files") {
+	if mentions("too many open files") {
 		add("a process of a task may have %d open files: ulimit -n %d in the task allows more",
 			jail.OpenFiles, jail.OpenFilesMax)
 	}

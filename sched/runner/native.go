@@ -17,17 +17,17 @@ import (
 )
 
 //go:embed python.py
-var prelude string
+var pythonPrelude string
 
 //go:embed pure.py
-var checker string
+var purityChecker string
 
 // Only the directories of the system are searched for python3. PATH may lead to the shim of a version manager, which
 // takes a third of a second, and needs a home directory that the sandbox hides.
-var pythonFiles = []string{"/usr/bin/python3", "/usr/local/bin/python3"}
+var pythonPaths = []string{"/usr/bin/python3", "/usr/local/bin/python3"}
 
 func findPython() string {
-	for _, file := range pythonFiles {
+	for _, file := range pythonPaths {
 		f, err := os.Open(file)
 		if err != nil {
 			continue
@@ -51,15 +51,15 @@ func isExecutable(program []byte) bool {
 // runNative runs a command, a program with an interpreter line, or python3 in a sandbox.
 func (r *Runner) runNative(p *Process) Outcome {
 	j := &p.job
-	refused := func(why string) Outcome { return Outcome{Cause: Refused, ExitCode: 1, Err: why, Runtime: Native} }
+	refused := func(reason string) Outcome { return Outcome{Cause: Refused, ExitCode: 1, Err: reason, Runtime: Native} }
 
 	spec := jail.Spec{
 		Argv: j.Command, ProgramView: j.View, Network: j.Network, Terminal: j.Terminal != nil, Weaker: j.Weaker,
 		Memory: j.Limits.Memory, Scratch: j.Limits.Memory / 2, Processes: j.Limits.Processes,
 	}
 	spec.Binds = slices.Clone(j.Binds)
-	if r.o.Further != nil {
-		spec.Further = r.o.Further()
+	if r.opts.Further != nil {
+		spec.Further = r.opts.Further()
 	}
 
 	spec.Name = safeFileName(j.Name)
@@ -67,17 +67,17 @@ func (r *Runner) runNative(p *Process) Outcome {
 	home := "/tmp"
 	copied := jail.ProgramPath(spec.Name)
 	if j.Trusted && r.bare && j.As == nil {
-		own, err := newAttemptDir(&spec)
+		dir, err := newAttemptDir(&spec)
 		if err != nil {
 			return refused(fault.Text(err))
 		}
-		defer own.remove()
-		home = own.home()
-		copied = own.program(spec.Name)
+		defer dir.remove()
+		home = dir.home()
+		copied = dir.program(spec.Name)
 	}
 
-	if j.Trusted && r.trusted != "" {
-		j.note("this task runs " + r.trusted)
+	if j.Trusted && r.trustedNote != "" {
+		j.note("this task runs " + r.trustedNote)
 	}
 
 	spec.Env = append([]string{"PATH=" + jail.Path, "HOME=" + home, "LANG=C.UTF-8", "TMPDIR=" + home,
@@ -95,15 +95,15 @@ func (r *Runner) runNative(p *Process) Outcome {
 		spec.Argv = append(pythonCommand([]string{r.python, "-B"}, true, copied, j.Path), j.Command...)
 	}
 
-	s := &sandboxStdio{p: p}
-	defer s.close()
-	pipes, conn, err := s.open(spec.Talk)
+	streams := &sandboxStdio{p: p}
+	defer streams.close()
+	pipes, conn, err := streams.open(spec.Talk)
 	if err != nil {
 		return refused(fault.Text(err))
 	}
 
-	box, err := jail.Start(r.o.Binary, spec, pipes)
-	s.closeTheirs()
+	box, err := jail.Start(r.opts.Binary, spec, pipes)
+	streams.closeTheirs()
 	if err != nil {
 		return refused(fault.Text(err))
 	}
@@ -111,7 +111,7 @@ func (r *Runner) runNative(p *Process) Outcome {
 	p.attach(sandboxControl{box})
 	var done *protocol.DoneReport
 	if conn != nil {
-		go func() { box.Wait(); p.hangUp() }() // ends a call whose program has gone
+		go func() { box.Wait(); p.cancelCalls() }() // ends a call whose program has gone
 		if done, err = p.talkToPython(conn); err != nil && !errors.Is(err, io.EOF) {
 			box.Kill()
 		}
@@ -119,7 +119,7 @@ func (r *Runner) runNative(p *Process) Outcome {
 
 	end := box.Wait()
 	p.detach()
-	s.drain()
+	streams.drain()
 
 	out := sandboxOutcome(p, end, done)
 	if end.OutOfMemory && out.Cause == Exited && out.Err == "" {
@@ -176,15 +176,15 @@ func sandboxOutcome(p *Process, end jail.ExitInfo, done *protocol.DoneReport) Ou
 // talkToPython talks with a python3 program until it ends. It returns nil if the program ended without a report, for
 // example by os._exit.
 func (p *Process) talkToPython(conn *protocol.Conn) (*protocol.DoneReport, error) {
-	order := p.job.runMessage()
+	runMsg := p.job.runMessage()
 	// the program is a file of the sandbox
-	order.Program = nil
-	order.Calls = protocol.Calls
+	runMsg.Program = nil
+	runMsg.Calls = protocol.Calls
 	if p.job.Reusable && p.job.Function != "" {
-		order.Checker = checker
+		runMsg.Checker = purityChecker
 	}
 
-	if err := conn.Write(protocol.Message{Run: order}); err != nil {
+	if err := conn.Write(protocol.Message{Run: runMsg}); err != nil {
 		return nil, err
 	}
 

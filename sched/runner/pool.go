@@ -11,22 +11,22 @@ import (
 
 // Limits of idle workers. A worker keeps the memory of its programs, so it is not kept for long.
 const (
-	idleMax  = 16
-	idleTime = time.Minute
-	tasksMax = 1000
+	idleWorkersMax    = 16
+	workerIdleTimeout = time.Minute
+	tasksPerWorkerMax = 1000
 )
 
 // workerKey selects the programs that a used worker may run: those of the same user with the same isolation.
 type workerKey struct {
-	user   string
-	as     string
-	memory int64
-	binds  string
+	user     string
+	identity string
+	memory   int64
+	binds    string
 }
 
 // workerPool has workers that wait for programs.
 type workerPool struct {
-	o    Options
+	opts Options
 	wake chan struct{} // a new worker was taken, or a used one must be watched
 
 	mu      sync.Mutex
@@ -35,16 +35,18 @@ type workerPool struct {
 	idle    []*workerProcess // the longest idle one first
 }
 
-func newWorkerPool(o Options) *workerPool { return &workerPool{o: o, wake: make(chan struct{}, 1)} }
+func newWorkerPool(opts Options) *workerPool {
+	return &workerPool{opts: opts, wake: make(chan struct{}, 1)}
+}
 
 // run keeps new workers ready, and ends those that are idle for too long, until ctx ends.
 func (p *workerPool) run(ctx context.Context) {
-	var look <-chan time.Time // nil while no used worker is idle
+	var expiryCheck <-chan time.Time // nil while no used worker is idle
 	for ctx.Err() == nil {
-		for p.unusedCount() < p.o.Warm && ctx.Err() == nil {
-			w, err := startWorker(p.o.Binary)
+		for p.unusedCount() < p.opts.Warm && ctx.Err() == nil {
+			w, err := startWorker(p.opts.Binary)
 			if err != nil {
-				p.o.Log.Warn("cannot start a worker in advance", "err", err)
+				p.opts.Log.Warn("cannot start a worker in advance", "err", err)
 				break
 			}
 			p.put(w)
@@ -53,12 +55,12 @@ func (p *workerPool) run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 		case <-p.wake:
-		case <-look:
-			look = nil
+		case <-expiryCheck:
+			expiryCheck = nil
 			p.quitExpired(time.Now())
 		}
-		if look == nil && p.watchUsed() {
-			look = time.After(idleTime / 4)
+		if expiryCheck == nil && p.watchUsed() {
+			expiryCheck = time.After(workerIdleTimeout / 4)
 		}
 	}
 }
@@ -122,7 +124,7 @@ func (p *workerPool) pickOrStart(k workerKey) (*workerProcess, error) {
 	clock.Wake(p.wake)
 	if w == nil {
 		var err error
-		if w, err = startWorker(p.o.Binary); err != nil {
+		if w, err = startWorker(p.opts.Binary); err != nil {
 			return nil, err
 		}
 	}
@@ -132,7 +134,7 @@ func (p *workerPool) pickOrStart(k workerKey) (*workerProcess, error) {
 
 // put returns a worker to the pool. If too many are idle, the longest idle one is ended.
 func (p *workerPool) put(w *workerProcess) {
-	w.since = time.Now()
+	w.idleSince = time.Now()
 	p.mu.Lock()
 	var surplus *workerProcess
 	p.idle = append(p.idle, w)
@@ -143,7 +145,7 @@ func (p *workerPool) put(w *workerProcess) {
 	case p.closed:
 		surplus = w
 		p.idle = nil
-	case len(p.idle) > idleMax+max(0, p.o.Warm) && used >= 0:
+	case len(p.idle) > idleWorkersMax+max(0, p.opts.Warm) && used >= 0:
 		surplus = p.idle[used]
 		p.idle = slices.Delete(p.idle, used, used+1)
 	}
@@ -158,7 +160,7 @@ func (p *workerPool) quitExpired(now time.Time) {
 	p.mu.Lock()
 	var old, kept []*workerProcess
 	for _, w := range p.idle {
-		if w.tasks > 0 && now.Sub(w.since) > idleTime {
+		if w.tasks > 0 && now.Sub(w.idleSince) > workerIdleTimeout {
 			old = append(old, w)
 		} else {
 			kept = append(kept, w)

@@ -16,27 +16,27 @@ import (
 
 // Process is an attempt after Start. Safe for concurrent use.
 type Process struct {
-	job    Job
-	ctx    context.Context // ends with the attempt at the latest
-	cancel context.CancelFunc
-	calls  context.Context // for calls to the Host; ends with ctx, or when the calling process dies
-	hangUp context.CancelFunc
-	done   chan struct{}
-	out    Outcome // valid once done is closed
+	job         Job
+	ctx         context.Context // ends with the attempt at the latest
+	cancel      context.CancelFunc
+	callsCtx    context.Context // for calls to the Host; ends with ctx, or when the calling process dies
+	cancelCalls context.CancelFunc
+	done        chan struct{}
+	result      Outcome // valid once done is closed
 
 	changed chan struct{} // tells watch that frozen has changed
 
-	mu     sync.Mutex     // may be held during system calls on body, but never while waiting for the program
-	body   processControl // nil before its processes start and after they end
-	spent  time.Duration
-	cause  Cause // why the attempt is being killed; Exited if it is not
-	why    string
-	asked  *termRequest // set once the program has been sent TERM
-	frozen bool
-	ran    time.Duration // wall time that the attempt had run at the time since
-	since  time.Time     // when the attempt started or was last thawed
-	output int64         // bytes passed on
-	screen *os.File      // our end of its terminal, or nil
+	mu       sync.Mutex     // may be held during system calls on body, but never while waiting for the program
+	procs    processControl // nil before its processes start and after they end
+	cpuSpent time.Duration
+	cause    Cause // why the attempt is being killed; Exited if it is not
+	reason   string
+	term     *termRequest // set once the program has been sent TERM
+	frozen   bool
+	ran      time.Duration // wall time that the attempt had run at the time since
+	since    time.Time     // when the attempt started or was last thawed
+	output   int64         // bytes passed on
+	screen   *os.File      // our end of its terminal, or nil
 
 	lastOutput []byte // at most lastOutputMax bytes; guarded by mu while the program runs
 }
@@ -54,65 +54,65 @@ var errNoSignals = errors.New("cannot receive signals")
 
 // termRequest records that the program was sent TERM, and why.
 type termRequest struct {
-	cause Cause
-	why   string
-	until time.Time // deadline at which the timer kills the program
-	kill  *time.Timer
+	cause    Cause
+	reason   string
+	deadline time.Time // deadline at which the timer kills the program
+	kill     *time.Timer
 }
 
 func newProcess(ctx context.Context, j Job) *Process {
 	p := &Process{job: j, done: make(chan struct{}), changed: make(chan struct{}, 1), since: time.Now()}
 	p.ctx, p.cancel = context.WithCancel(ctx)
-	p.calls, p.hangUp = context.WithCancel(p.ctx)
+	p.callsCtx, p.cancelCalls = context.WithCancel(p.ctx)
 	return p
 }
 
 // run calls begin, which runs the program. Meanwhile run enforces the time limits.
-func (p *Process) run(begin runFunc) Outcome {
+func (p *Process) run(runProgram runFunc) Outcome {
 	stop := context.AfterFunc(p.ctx, func() { p.kill(Killed, "cancelled") })
-	watched := make(chan struct{})
-	over := make(chan struct{})
-	go func() { defer close(watched); p.watchLimits(over) }()
+	watchDone := make(chan struct{})
+	programDone := make(chan struct{})
+	go func() { defer close(watchDone); p.watchLimits(programDone) }()
 
-	out := begin(p)
+	out := runProgram(p)
 	stop()
-	close(over)
-	<-watched
+	close(programDone)
+	<-watchDone
 
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
 	case p.cause != Exited:
 		// Keep the exit code if the program exited after TERM, and only its children had to be killed.
-		if p.asked == nil || p.cause != p.asked.cause || out.Cause != Exited {
+		if p.term == nil || p.cause != p.term.cause || out.Cause != Exited {
 			out.ExitCode = 128 + 9
 		}
 		out.Cause = p.cause
-		out.Err = p.why
+		out.Err = p.reason
 		out.Result = nil
-	case p.asked != nil && out.Cause != Refused: // the program ended after TERM, and keeps its exit code
-		out.Cause = p.asked.cause
-		out.Err = p.asked.why
+	case p.term != nil && out.Cause != Refused: // the program ended after TERM, and keeps its exit code
+		out.Cause = p.term.cause
+		out.Err = p.term.reason
 		out.Result = nil
 	}
 
-	if p.asked != nil {
-		p.asked.kill.Stop()
+	if p.term != nil {
+		p.term.kill.Stop()
 	}
-	out.CPU = p.spent
+	out.CPU = p.cpuSpent
 	return out
 }
 
 func (p *Process) finish(out Outcome) {
 	p.cancel()
-	p.out = out
+	p.result = out
 	close(p.done)
 }
 
 // Wait returns when no process of the attempt is left.
 func (p *Process) Wait() Outcome {
 	<-p.done
-	return p.out
+	return p.result
 }
 
 // Kill ends the attempt and returns when none of its processes is left. This takes less than a second, unless a process
@@ -143,13 +143,13 @@ func (p *Process) setFrozen(frozen bool) error {
 	}
 	clock.Wake(p.changed)
 
-	if p.body == nil {
+	if p.procs == nil {
 		return nil
 	}
 	if frozen {
-		return fault.Wrap("runner freeze", p.body.Freeze())
+		return fault.Wrap("runner freeze", p.procs.Freeze())
 	}
-	return fault.Wrap("runner thaw", p.body.Thaw())
+	return fault.Wrap("runner thaw", p.procs.Thaw())
 }
 
 // Signal carries out a signal of the process table. It does not wait.
@@ -166,8 +166,8 @@ func (p *Process) Signal(s Signal) error {
 
 	p.mu.Lock()
 	err := errNoSignals
-	if p.body != nil {
-		err = p.body.Signal(s.String())
+	if p.procs != nil {
+		err = p.procs.Signal(s.String())
 	}
 	p.mu.Unlock()
 
@@ -183,24 +183,26 @@ func (p *Process) Signal(s Signal) error {
 // grace.
 func (p *Process) Stop(grace time.Duration) { p.stop(Killed, "cancelled", grace) }
 
-func (p *Process) stop(cause Cause, why string, grace time.Duration) {
+func (p *Process) stop(cause Cause, reason string, grace time.Duration) {
 	p.mu.Lock()
-	if p.asked != nil || p.cause != Exited {
-		if p.asked != nil && time.Now().Add(grace).Before(p.asked.until) {
-			p.asked.until = time.Now().Add(grace)
-			p.asked.kill.Reset(max(grace, 0))
+	if p.term != nil || p.cause != Exited {
+		if p.term != nil && time.Now().Add(grace).Before(p.term.deadline) {
+			p.term.deadline = time.Now().Add(grace)
+			p.term.kill.Reset(max(grace, 0))
 		}
 		p.mu.Unlock()
 		return
 	}
 
-	deaf := p.body == nil || grace <= 0 || p.body.Signal(TERM.String()) != nil
-	if !deaf {
-		p.asked = &termRequest{cause, why, time.Now().Add(grace), time.AfterFunc(grace, func() { p.kill(cause, why) })}
+	mustKill := p.procs == nil || grace <= 0 || p.procs.Signal(TERM.String()) != nil
+	if !mustKill {
+		p.term = &termRequest{cause, reason, time.Now().Add(grace), time.AfterFunc(grace, func() {
+			p.kill(cause, reason)
+		})}
 	}
 	p.mu.Unlock()
-	if deaf {
-		p.kill(cause, why)
+	if mustKill {
+		p.kill(cause, reason)
 	}
 }
 
@@ -229,21 +231,21 @@ func (p *Process) CPU() time.Duration {
 }
 
 func (p *Process) cpuLocked() time.Duration {
-	if p.body == nil {
-		return p.spent
+	if p.procs == nil {
+		return p.cpuSpent
 	}
-	return p.spent + p.body.CPU()
+	return p.cpuSpent + p.procs.CPU()
 }
 
 // kill kills the attempt. Only the first cause counts.
-func (p *Process) kill(cause Cause, why string) {
+func (p *Process) kill(cause Cause, reason string) {
 	p.mu.Lock()
 	if p.cause == Exited {
 		p.cause = cause
-		p.why = why
+		p.reason = reason
 	}
-	if p.body != nil {
-		p.body.Kill()
+	if p.procs != nil {
+		p.procs.Kill()
 	}
 	p.mu.Unlock()
 	p.cancel()
@@ -253,7 +255,7 @@ func (p *Process) kill(cause Cause, why string) {
 func (p *Process) attach(b processControl) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.body = b
+	p.procs = b
 	switch {
 	case p.cause != Exited:
 		b.Kill()
@@ -267,16 +269,16 @@ func (p *Process) attach(b processControl) {
 func (p *Process) detach() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.spent += p.body.CPU()
+	p.cpuSpent += p.procs.CPU()
 	if p.frozen && p.cause == Exited {
-		p.body.Thaw()
+		p.procs.Thaw()
 	}
-	p.body = nil
+	p.procs = nil
 	return p.cause == Exited
 }
 
 // watchLimits ends the attempt at its limits of time.
-func (p *Process) watchLimits(over <-chan struct{}) {
+func (p *Process) watchLimits(programDone <-chan struct{}) {
 	for {
 		p.mu.Lock()
 		ran := p.ran
@@ -298,7 +300,7 @@ func (p *Process) watchLimits(over <-chan struct{}) {
 
 		t := time.NewTimer(wait)
 		select {
-		case <-over:
+		case <-programDone:
 			t.Stop()
 			return
 		case <-p.changed:
@@ -308,8 +310,8 @@ func (p *Process) watchLimits(over <-chan struct{}) {
 	}
 }
 
-// lookMin keeps the last checks before a limit of CPU time from becoming a busy loop.
-const lookMin = 5 * time.Millisecond
+// cpuCheckMin keeps the last checks before a limit of CPU time from becoming a busy loop.
+const cpuCheckMin = 5 * time.Millisecond
 
 // checkLimits returns the cause if a time limit is exceeded. Otherwise it returns Exited, and the time until the next
 // check.
@@ -322,7 +324,7 @@ func checkLimits(l Limits, ran, cpu time.Duration, frozen bool) (time.Duration, 
 	case ran >= l.Time:
 		return 0, TimedOut
 	}
-	return min(l.Time-ran, max(lookMin, (l.CPU-cpu)/time.Duration(runtime.NumCPU()))), Exited
+	return min(l.Time-ran, max(cpuCheckMin, (l.CPU-cpu)/time.Duration(runtime.NumCPU()))), Exited
 }
 
 // writeOutput passes output of the program on, up to the limit.

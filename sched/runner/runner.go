@@ -43,12 +43,12 @@ type Options struct {
 
 // Runner runs programs. Safe for concurrent use.
 type Runner struct {
-	o         Options
-	abilities []Ability
-	python    string // path of python3; "" if it is not installed
-	pool      *workerPool
-	trusted   string // see Ability.Trusted
-	bare      bool   // see Bare
+	opts        Options
+	abilities   []Ability
+	python      string // path of python3; "" if it is not installed
+	pool        *workerPool
+	trustedNote string // see Ability.Trusted
+	bare        bool   // see Bare
 
 	mu      sync.Mutex
 	closed  bool
@@ -58,27 +58,27 @@ type Runner struct {
 
 // New returns a Runner. It finds out which runtimes work on this machine, and runs a trial command in a sandbox for
 // that purpose. The caller must also call Run.
-func New(o Options) (*Runner, error) {
+func New(opts Options) (*Runner, error) {
 	switch {
-	case o.Binary != "":
+	case opts.Binary != "":
 	case runtime.GOOS == "linux":
-		o.Binary = "/proc/self/exe" // the running binary, even if an upgrade has replaced its file
+		opts.Binary = "/proc/self/exe" // the running binary, even if an upgrade has replaced its file
 	default:
 		self, err := os.Executable()
 		if err != nil {
 			return nil, fault.WrapKind("runner", fault.Unsupported, err)
 		}
-		o.Binary = self
+		opts.Binary = self
 	}
 
-	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
-	o.Warm = cmp.Or(o.Warm, 2)
-	r := &Runner{o: o, pool: newWorkerPool(o), running: map[string]*Process{}}
+	opts.Log = cmp.Or(opts.Log, slog.New(slog.DiscardHandler))
+	opts.Warm = cmp.Or(opts.Warm, 2)
+	r := &Runner{opts: opts, pool: newWorkerPool(opts), running: map[string]*Process{}}
 
 	worker := jail.WorkerMissing()
-	sandbox := jail.SandboxMissing(o.Binary, o.Weaker)
-	if sandbox.Problem != "" || o.Weaker {
-		r.trusted = r.probeTrusted()
+	sandbox := jail.SandboxMissing(opts.Binary, opts.Weaker)
+	if sandbox.Problem != "" || opts.Weaker {
+		r.trustedNote = r.probeTrusted()
 	}
 
 	python := Ability{Runtime: Python}
@@ -95,7 +95,7 @@ func New(o Options) (*Runner, error) {
 
 	r.abilities = []Ability{
 		{Runtime: Starlark, Missing: worker}, {Runtime: Wasm, Missing: worker},
-		{Runtime: Native, Missing: sandbox.Problem, Fix: sandbox.Fix, Trusted: r.trusted}, python,
+		{Runtime: Native, Missing: sandbox.Problem, Fix: sandbox.Fix, Trusted: r.trustedNote}, python,
 	}
 	return r, nil
 }
@@ -123,7 +123,7 @@ func (r *Runner) Abilities() []Ability { return r.abilities }
 
 // WholeSandbox reports whether programs get every layer of the sandbox of Linux.
 func (r *Runner) WholeSandbox() bool {
-	return runtime.GOOS == "linux" && r.missingReason(Native) == "" && r.trusted == ""
+	return runtime.GOOS == "linux" && r.missingReason(Native) == "" && r.trustedNote == ""
 }
 
 // PythonMissing says why this machine runs no python3 programs, with the remedy; "" if it does.
@@ -147,13 +147,13 @@ func (r *Runner) missingReason(runtime string) string {
 // that the job needs. It is fault.Exist if an attempt with the same id is running, and fault.Closed once Run has shut
 // down.
 func (r *Runner) Start(ctx context.Context, j Job) (*Process, error) {
-	j.Weaker = j.Weaker || r.o.Weaker || j.Trusted
-	j, err := j.withDefaults(r.o.Limits)
+	j.Weaker = j.Weaker || r.opts.Weaker || j.Trusted
+	j, err := j.withDefaults(r.opts.Limits)
 	if err != nil {
 		return nil, err
 	}
 
-	begin, err := r.chooseRunFunc(j)
+	runProgram, err := r.chooseRunFunc(j)
 	if err != nil {
 		return nil, err
 	}
@@ -172,7 +172,7 @@ func (r *Runner) Start(ctx context.Context, j Job) (*Process, error) {
 	r.ended.Add(1)
 	go func() { // this goroutine ends with the attempt; at shutdown, Run waits for it
 		defer r.ended.Done()
-		out := p.run(begin)
+		out := p.run(runProgram)
 		r.mu.Lock()
 		delete(r.running, j.ID)
 		r.mu.Unlock()

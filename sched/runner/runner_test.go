@@ -26,9 +26,9 @@ func TestMain(m *testing.M) {
 }
 
 // start returns a runner that ends with all its processes before the test does.
-func start(t testing.TB, o Options) *Runner {
+func start(t testing.TB, opts Options) *Runner {
 	t.Helper()
-	r, err := New(o)
+	r, err := New(opts)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -18,10 +18,10 @@ type sandboxStdio struct {
 }
 
 // open creates the pipes of the program. If talks is true, it also creates a connection for calls.
-func (s *sandboxStdio) open(talks bool) (jail.Pipes, *protocol.Conn, error) {
+func (s *sandboxStdio) open(usesProtocol bool) (jail.Pipes, *protocol.Conn, error) {
 	var p jail.Pipes
 	var conn *protocol.Conn
-	if talks {
+	if usesProtocol {
 		in, to, err := os.Pipe()
 		if err != nil {
 			return p, nil, err

@@ -16,7 +16,7 @@ func TestTaskFromADifferentMachine(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := sandboxed(t)
-	r.o.Further = func() map[string]string { return map[string]string{"/srv": "/usr", "/srv/d": "/usr"} }
+	r.opts.Further = func() map[string]string { return map[string]string{"/srv": "/usr", "/srv/d": "/usr"} }
 	var text buffer
 	out := run(t, r, Job{Stdout: &text, Stderr: &text,
 		Command: []string{"sh", "-c", "id -un; id -un 0; ls -d /srv/d/bin /srv/dfs/*"},

@@ -33,11 +33,11 @@ type Task struct {
 
 // Queue is a run queue. Safe for concurrent use. No call blocks.
 type Queue struct {
-	o     Options
+	opts  Options
 	start time.Time
 
 	mu    sync.Mutex
-	q     *discipline.Queue
+	ready *discipline.Queue
 	tasks map[string]*taskEntry // waiting and running
 	seq   int
 }
@@ -47,32 +47,32 @@ type taskEntry struct {
 	running bool
 }
 
-// unknown is the burst of a task without an estimate, in ticks.
-const unknown = 1 << 40
+// unknownBurst is the burst of a task without an estimate, in ticks.
+const unknownBurst = 1 << 40
 
 // New makes an empty queue. fault.Invalid: the options of the discipline are invalid.
-func New(o Options) (*Queue, error) {
-	if o.Tick <= 0 {
-		o.Tick = time.Millisecond
+func New(opts Options) (*Queue, error) {
+	if opts.Tick <= 0 {
+		opts.Tick = time.Millisecond
 	}
-	if o.Max <= 0 {
-		o.Max = 100_000
+	if opts.Max <= 0 {
+		opts.Max = 100_000
 	}
-	if o.Now == nil {
-		o.Now = time.Now
+	if opts.Now == nil {
+		opts.Now = time.Now
 	}
 
-	q, err := discipline.New(o.Discipline)
+	q, err := discipline.New(opts.Discipline)
 	if err != nil {
 		return nil, fault.WrapKind("queue", fault.Invalid, err)
 	}
-	return &Queue{o: o, start: o.Now(), q: q, tasks: map[string]*taskEntry{}}, nil
+	return &Queue{opts: opts, start: opts.Now(), ready: q, tasks: map[string]*taskEntry{}}, nil
 }
 
-func (q *Queue) nowLocked() int64 { return int64(q.o.Now().Sub(q.start) / q.o.Tick) }
+func (q *Queue) nowLocked() int64 { return int64(q.opts.Now().Sub(q.start) / q.opts.Tick) }
 
 // ticks rounds up, so that every run counts.
-func (q *Queue) ticks(d time.Duration) int64 { return int64((d + q.o.Tick - 1) / q.o.Tick) }
+func (q *Queue) ticks(d time.Duration) int64 { return int64((d + q.opts.Tick - 1) / q.opts.Tick) }
 
 // Push makes t ready. fault.Exist: it is in the queue already; fault.Quota: the queue is full; fault.Invalid: its
 // priority is invalid for the discipline.
@@ -82,24 +82,24 @@ func (q *Queue) Push(t Task) error {
 	switch {
 	case q.tasks[t.ID] != nil:
 		return fault.New("queue push", fault.Exist, "task %s", t.ID)
-	case len(q.tasks) >= q.o.Max:
+	case len(q.tasks) >= q.opts.Max:
 		return fault.New("queue push", fault.Quota, "%d tasks wait or run", len(q.tasks))
 	}
 
-	burst := int64(unknown)
+	burst := int64(unknownBurst)
 	if t.Estimate > 0 {
 		burst = q.ticks(t.Estimate)
 	}
 
 	now := q.nowLocked()
-	it := discipline.Item{ID: t.ID, Seq: q.seq, Arrival: now, Burst: burst, Priority: t.Priority}
-	if err := discipline.Validate(q.o.Discipline.Name, it); err != nil {
+	item := discipline.Item{ID: t.ID, Seq: q.seq, Arrival: now, Burst: burst, Priority: t.Priority}
+	if err := discipline.Validate(q.opts.Discipline.Name, item); err != nil {
 		return fault.WrapKind("queue push", fault.Invalid, err)
 	}
 
 	q.seq++
-	q.tasks[t.ID] = &taskEntry{Item: it}
-	q.q.Push(now, it)
+	q.tasks[t.ID] = &taskEntry{Item: item}
+	q.ready.Push(now, item)
 	return nil
 }
 
@@ -108,11 +108,11 @@ func (q *Queue) Push(t Task) error {
 func (q *Queue) Pop() (id string, slice time.Duration, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	it, ticks, ok := q.q.Pop(q.nowLocked())
+	item, ticks, ok := q.ready.Pop(q.nowLocked())
 	if ok {
-		q.tasks[it.ID].running = true
+		q.tasks[item.ID].running = true
 	}
-	return it.ID, time.Duration(ticks) * q.o.Tick, ok
+	return item.ID, time.Duration(ticks) * q.opts.Tick, ok
 }
 
 // Charge notes how long the running task id had the CPU since Pop or the last Charge. A part of a tick counts as a
@@ -122,7 +122,7 @@ func (q *Queue) Charge(id string, d time.Duration) {
 	defer q.mu.Unlock()
 	if e := q.tasks[id]; e != nil && e.running {
 		e.Burst = max(0, e.Burst-q.ticks(d))
-		q.q.Charge(q.nowLocked(), id, q.ticks(d))
+		q.ready.Charge(q.nowLocked(), id, q.ticks(d))
 	}
 }
 
@@ -132,7 +132,7 @@ func (q *Queue) Return(id string) {
 	defer q.mu.Unlock()
 	if e := q.tasks[id]; e != nil && e.running {
 		e.running = false
-		q.q.Return(q.nowLocked(), id)
+		q.ready.Return(q.nowLocked(), id)
 	}
 }
 
@@ -141,21 +141,21 @@ func (q *Queue) Done(id string) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	delete(q.tasks, id)
-	return q.q.Remove(id)
+	return q.ready.Remove(id)
 }
 
 // Preempts reports whether the running task id should give up the CPU now.
 func (q *Queue) Preempts(id string) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.q.Preempts(q.nowLocked(), id)
+	return q.ready.Preempts(q.nowLocked(), id)
 }
 
 // Len returns the number of waiting tasks.
 func (q *Queue) Len() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.q.Len()
+	return q.ready.Len()
 }
 
 // Waiting returns the ids of the waiting tasks in the order of entry.
@@ -163,25 +163,25 @@ func (q *Queue) Waiting() []string {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	var ids []string
-	for _, it := range q.q.Waiting() {
-		ids = append(ids, it.ID)
+	for _, item := range q.ready.Waiting() {
+		ids = append(ids, item.ID)
 	}
 	return ids
 }
 
 // Switch changes the discipline. Running tasks continue. fault.Invalid: the options are invalid, or the priority of a
 // task is invalid for the new discipline; then nothing changes.
-func (q *Queue) Switch(o discipline.Options) error {
+func (q *Queue) Switch(opts discipline.Options) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	next, err := discipline.New(o)
+	next, err := discipline.New(opts)
 	if err != nil {
 		return fault.WrapKind("queue switch", fault.Invalid, err)
 	}
 
 	for _, e := range q.tasks {
-		if err := discipline.Validate(o.Name, e.Item); err != nil {
-			return fault.WrapKind("queue switch", fault.Invalid, fmt.Errorf("%s: %w", o.Name, err))
+		if err := discipline.Validate(opts.Name, e.Item); err != nil {
+			return fault.WrapKind("queue switch", fault.Invalid, fmt.Errorf("%s: %w", opts.Name, err))
 		}
 	}
 
@@ -194,12 +194,12 @@ func (q *Queue) Switch(o discipline.Options) error {
 		}
 	}
 
-	for _, it := range q.q.Waiting() {
-		next.Push(now, it)
+	for _, item := range q.ready.Waiting() {
+		next.Push(now, item)
 	}
 
-	q.q = next
-	q.o.Discipline = o
+	q.ready = next
+	q.opts.Discipline = opts
 	return nil
 }
 

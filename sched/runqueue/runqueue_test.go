@@ -48,7 +48,8 @@ func TestRealTasksRunInTheSimulatorsOrder(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		names := []discipline.Name{discipline.FCFS, discipline.SJF, discipline.SRTF, discipline.Priority, discipline.RR,
 			discipline.MLFQ}
-		o := discipline.Options{Name: names[r.IntN(len(names))], Quantum: 1 + r.Int64N(4), Preemptive: r.IntN(2) == 0}
+		opts := discipline.Options{Name: names[r.IntN(len(names))], Quantum: 1 + r.Int64N(4),
+			Preemptive: r.IntN(2) == 0}
 		var ps []cpu.Process
 		var at int64
 		for i := range 1 + r.IntN(6) {
@@ -56,7 +57,7 @@ func TestRealTasksRunInTheSimulatorsOrder(t *testing.T) {
 				Priority: r.IntN(4)})
 			at += r.Int64N(4)
 		}
-		result, err := cpu.Simulate(ps, cpu.Options{Options: o})
+		result, err := cpu.Simulate(ps, cpu.Options{Options: opts})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -66,16 +67,16 @@ func TestRealTasksRunInTheSimulatorsOrder(t *testing.T) {
 				want = append(want, s.ID)
 			}
 		}
-		if got := drive(t, o, ps); !slices.Equal(got, want) {
-			t.Fatalf("seed %d: %+v\n%+v\ngot  %q\nwant %q", seed, o, ps, got, want)
+		if got := drive(t, opts, ps); !slices.Equal(got, want) {
+			t.Fatalf("seed %d: %+v\n%+v\ngot  %q\nwant %q", seed, opts, ps, got, want)
 		}
 	}
 }
 
 // drive runs ps on one CPU with a Queue, tick by tick.
-func drive(t *testing.T, o discipline.Options, ps []cpu.Process) (chart []string) {
+func drive(t *testing.T, opts discipline.Options, ps []cpu.Process) (chart []string) {
 	t.Helper()
-	q, c := newQueue(t, Options{Discipline: o})
+	q, c := newQueue(t, Options{Discipline: opts})
 	start := c.now
 	left := map[string]int64{}
 	done := 0
@@ -123,11 +124,11 @@ type clock struct{ now time.Time }
 
 func (c *clock) Now() time.Time { return c.now }
 
-func newQueue(t *testing.T, o Options) (*Queue, *clock) {
+func newQueue(t *testing.T, opts Options) (*Queue, *clock) {
 	t.Helper()
 	c := &clock{time.Unix(1_000_000, 0)}
-	o.Now = c.Now
-	q, err := New(o)
+	opts.Now = c.Now
+	q, err := New(opts)
 	if err != nil {
 		t.Fatal(err)
 	}

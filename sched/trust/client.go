@@ -12,60 +12,60 @@ import (
 
 // Client is a sidecar's access to the Registry. Safe for concurrent use.
 type Client struct {
-	data string
-	life *registryConn // stays open, to show the end of the Registry
+	dataDir  string
+	lifeline *registryConn // stays open, to show the end of the Registry
 }
 
 // Find returns a Client that lasts until ctx ends, or nil if no Registry of this user serves the data directory.
-func Find(ctx context.Context, data string) *Client {
-	life, err := dial(ctx, data)
+func Find(ctx context.Context, dataDir string) *Client {
+	life, err := dial(ctx, dataDir)
 	if err != nil {
 		return nil
 	}
-	return &Client{data, life}
+	return &Client{dataDir, life}
 }
 
 // Wait returns when the Registry or the Client has ended.
-func (c *Client) Wait() { _, _ = io.Copy(io.Discard, c.life.conn) } // an error is an end, too
+func (c *Client) Wait() { _, _ = io.Copy(io.Discard, c.lifeline.conn) } // an error is an end, too
 
 // Has reports whether the Registry has a mark. A nil Client has none.
 func (c *Client) Has(ctx context.Context, m Mark) (bool, error) {
 	if c == nil {
 		return false, nil
 	}
-	x, err := dial(ctx, c.data)
+	x, err := dial(ctx, c.dataDir)
 	if err != nil {
 		return false, err
 	}
 	defer x.close()
-	return x.send(ask, m)
+	return x.send(verbAsk, m)
 }
 
 // Grant adds the marks that submit returns. Questions about them wait meanwhile.
 func (c *Client) Grant(ctx context.Context, submit func() ([]Mark, error)) error {
-	x, err := dial(ctx, c.data)
+	x, err := dial(ctx, c.dataDir)
 	if err != nil {
 		return err
 	}
 	defer x.close()
-	if _, err := x.send(announce); err != nil {
+	if _, err := x.send(verbAnnounce); err != nil {
 		return err
 	}
 
 	marks, err := submit()
 	if err == nil {
-		_, _ = x.send(grant, marks...) // the tasks exist anyway, and then fail with an explanation
+		_, _ = x.send(verbGrant, marks...) // the tasks exist anyway, and then fail with an explanation
 	}
 	return err
 }
 
 // Lend adds a mark until end is called.
 func (c *Client) Lend(ctx context.Context, m Mark) (end func(), err error) {
-	x, err := dial(ctx, c.data)
+	x, err := dial(ctx, c.dataDir)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := x.send(lend, m); err != nil {
+	if _, err := x.send(verbLend, m); err != nil {
 		x.close()
 		return nil, err
 	}
@@ -79,8 +79,8 @@ type registryConn struct {
 	close context.CancelFunc
 }
 
-func dial(ctx context.Context, data string) (*registryConn, error) {
-	conn, err := localrpc.Dial(ctx, data, socketName)
+func dial(ctx context.Context, dataDir string) (*registryConn, error) {
+	conn, err := localrpc.Dial(ctx, dataDir, socketName)
 	if err != nil {
 		return nil, fault.Wrap("dfsd dev", err)
 	}

@@ -43,8 +43,8 @@ func (r *Registry) Close() {
 }
 
 // ServeDir serves the sidecars that start in a data directory from now on.
-func (r *Registry) ServeDir(data string) error {
-	l, err := localrpc.Listen(data, socketName)
+func (r *Registry) ServeDir(dataDir string) error {
+	l, err := localrpc.Listen(dataDir, socketName)
 	if err != nil {
 		return err
 	}
@@ -77,22 +77,22 @@ func (r *Registry) serve(conn net.Conn) {
 	}
 
 	for in := json.NewDecoder(conn); ; {
-		var q registryRequest
-		if in.Decode(&q) != nil {
+		var req registryRequest
+		if in.Decode(&req) != nil {
 			return
 		}
 
 		answer := true
 		switch {
-		case q.Verb == announce:
+		case req.Verb == verbAnnounce:
 			defer r.announce()()
-		case q.Verb == grant:
-			r.grant(q.Marks)
-		case q.Verb == lend && len(q.Marks) == 1:
-			r.lend(q.Marks[0], 1)
-			defer r.lend(q.Marks[0], -1)
-		case q.Verb == ask && len(q.Marks) == 1:
-			answer = r.awaitMark(q.Marks[0])
+		case req.Verb == verbGrant:
+			r.grant(req.Marks)
+		case req.Verb == verbLend && len(req.Marks) == 1:
+			r.lend(req.Marks[0], 1)
+			defer r.lend(req.Marks[0], -1)
+		case req.Verb == verbAsk && len(req.Marks) == 1:
+			answer = r.awaitMark(req.Marks[0])
 		default:
 			return
 		}

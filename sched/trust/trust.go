@@ -51,8 +51,8 @@ type registryRequest struct {
 
 // The verbs. The effects of announce and lend end with their connection.
 const (
-	announce = "announce" // marks may follow, so that questions must wait
-	grant    = "grant"    // adds marks
-	lend     = "lend"     // adds one mark
-	ask      = "ask"      // about one mark
+	verbAnnounce = "announce" // marks may follow, so that questions must wait
+	verbGrant    = "grant"    // adds marks
+	verbLend     = "lend"     // adds one mark
+	verbAsk      = "ask"      // about one mark
 )

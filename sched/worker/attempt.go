@@ -23,7 +23,7 @@ type localAttempt struct {
 
 	// guarded by the worker's mu
 	launched   bool           // the program may have started
-	once       bool           // it is launched, and no other attempt may follow; so a drain lets it finish
+	atMostOnce bool           // it is launched, and no other attempt may follow; so a drain lets it finish
 	repeatable bool           // it is launched, and another attempt follows if this one is lost
 	proc       Process        // set once the program has started
 	ending     bool           // the worker has decided to stop the program, for example after a cancellation
@@ -42,24 +42,24 @@ func (a *localAttempt) isDone() bool { return clock.IsClosed(a.done) }
 func (w *Worker) reconcile(ctx context.Context, listed []plane.Attempt, upToDate bool) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	known := map[uint64]bool{}
+	isListed := map[uint64]bool{}
 	for _, a := range listed {
 		if a.Session != w.session || w.session == 0 {
 			continue
 		}
-		known[a.Token] = true
+		isListed[a.Token] = true
 		if w.attempts[a.Token] == nil {
 			w.startAttemptLocked(ctx, a)
 		}
 		if a.Cancelled {
 			w.endAttemptLocked(w.attempts[a.Token])
 		}
-		w.turns.setStopped(jobID(a.ID, a.Token), a.Stopped && !a.Cancelled)
+		w.slots.setStopped(jobID(a.ID, a.Token), a.Stopped && !a.Cancelled)
 	}
 
 	for token, a := range w.attempts {
 		switch {
-		case known[token], a.reporting.Load() && !a.isDone(): // listed, or just reporting its end: leave it alone
+		case isListed[token], a.reporting.Load() && !a.isDone(): // listed, or just reporting its end: leave it alone
 		case a.isDone():
 			delete(w.attempts, token)
 			w.lastActive = w.clock()
@@ -72,21 +72,21 @@ func (w *Worker) reconcile(ctx context.Context, listed []plane.Attempt, upToDate
 	return true
 }
 
-func (w *Worker) startAttemptLocked(ctx context.Context, x plane.Attempt) {
-	a := &localAttempt{Attempt: x, done: make(chan struct{})}
+func (w *Worker) startAttemptLocked(ctx context.Context, listed plane.Attempt) {
+	a := &localAttempt{Attempt: listed, done: make(chan struct{})}
 
 	// The end of the worker's context must not kill the program at once: at shutdown, Worker.Run sends it SIGTERM
 	// first.
 	ctx, a.abandon = context.WithCancel(context.WithoutCancel(ctx))
-	program, cancel := context.WithCancel(ctx)
+	programCtx, cancel := context.WithCancel(ctx)
 	a.cancel = cancel
-	w.attempts[x.Token] = a
+	w.attempts[listed.Token] = a
 
-	w.ended.Go(func() {
+	w.attemptsWG.Go(func() {
 		defer w.requestStep()
 		defer close(a.done)
 		defer a.abandon()
-		op := w.runAttempt(program, a)
+		op := w.runAttempt(programCtx, a)
 		if w.isGivingBack(a) && !op.OK() {
 			// The worker has stopped the program itself, for a shutdown or a drain, so a Finish op would wrongly report
 			// a failure.
@@ -109,42 +109,43 @@ func (w *Worker) runAttempt(ctx context.Context, a *localAttempt) *plane.Finish 
 		return markRefused(op, err)
 	}
 
-	j := Job{ID: jobID(a.ID, a.Token), Task: r.Tasks[0], Program: r.Program, Restored: r.Checkpoint, Mount: w.o.Mount()}
-	private := j.Task.Private
-	j.SaveCheckpoint = func(ctx context.Context, state []byte) error {
+	job := Job{ID: jobID(a.ID, a.Token), Task: r.Tasks[0], Program: r.Program, Restored: r.Checkpoint,
+		Mount: w.opts.Mount()}
+	secretName := job.Task.Private
+	job.SaveCheckpoint = func(ctx context.Context, state []byte) error {
 		op := &plane.Keep{ID: a.ID, Token: a.Token, State: state}
-		if private != "" {
-			return w.saveSecretCheckpoint(private, op)
+		if secretName != "" {
+			return w.saveSecretCheckpoint(secretName, op)
 		}
-		_, err := w.o.Daemon.Propose(ctx, op)
+		_, err := w.opts.Daemon.Propose(ctx, op)
 		return err
 	}
 
-	if w.o.Trust != nil {
-		j.Trusted, err = w.o.Trust.Has(ctx, trust.TaskMarks(a.ID, j.Program, j.Task.Spec)[0])
+	if w.opts.Trust != nil {
+		job.Trusted, err = w.opts.Trust.Has(ctx, trust.TaskMarks(a.ID, job.Program, job.Task.Spec)[0])
 		if err != nil {
-			return w.redact(private, markRefused(op, err))
+			return w.redact(secretName, markRefused(op, err))
 		}
 	}
 
-	if private != "" {
-		if err := w.loadSecret(&j); err != nil {
+	if secretName != "" {
+		if err := w.loadSecret(&job); err != nil {
 			return markRefused(op, err)
 		}
 	}
-	if err := w.checkMember(&j.Task); err != nil {
-		return w.redact(private, markRefused(op, err))
+	if err := w.checkMember(&job.Task); err != nil {
+		return w.redact(secretName, markRefused(op, err))
 	}
 
-	options, env := j.Task.RunOptions()
-	options.As = options.As.Renumbered(w.o.IDs.Users.Here, w.o.IDs.Groups.Here)
-	j.Task.Env = options.Variables(env)
+	options, env := job.Task.RunOptions()
+	options.As = options.As.Renumbered(w.opts.IDs.Users.Here, w.opts.IDs.Groups.Here)
+	job.Task.Env = options.Variables(env)
 
-	turn, err := w.turns.awaitSlot(ctx, j.ID, j.Task)
+	turn, err := w.slots.awaitSlot(ctx, job.ID, job.Task)
 	if err != nil {
 		return markRefused(op, err)
 	}
-	defer w.turns.leave(j.ID)
+	defer w.slots.leave(job.ID)
 	if turn.gaveUp {
 		// No slot became free in time, so the task goes back to the cluster. This peer has taken too many tasks in
 		// advance. Recording a long duration raises the average run time, which makes the peer take fewer.
@@ -153,30 +154,30 @@ func (w *Worker) runAttempt(ctx context.Context, a *localAttempt) *plane.Finish 
 		return op
 	}
 
-	j.Output = w.outputs.create(a.ID, j.Task.Attempt)
-	defer j.Output.Close()
-	if j.Task.Fed {
+	job.Output = w.outputs.create(a.ID, job.Task.Attempt)
+	defer job.Output.Close()
+	if job.Task.Fed {
 		feed, done := w.openFeed(a.ID, func() { w.endAttempt(a) })
 		defer done()
-		j.Feed = feed
+		job.Feed = feed
 	}
 
-	if err := w.prepareOutDir(&j, a.Token); err != nil {
-		return w.redact(private, markRefused(op, fault.Wrap(w.o.Daemon.Self(), err)))
+	if err := w.prepareOutDir(&job, a.Token); err != nil {
+		return w.redact(secretName, markRefused(op, fault.Wrap(w.opts.Daemon.Self(), err)))
 	}
 
 	// If the session is about to expire, another peer may soon take the task, so wait for a renewal before starting the
 	// program. The wait fails only if ctx has ended. That needs no check, because Start kills a program whose context
 	// has ended.
 	w.awaitSession(ctx, a.Session)
-	if !w.markLaunched(a, &j.Task) {
+	if !w.markLaunched(a, &job.Task) {
 		return markRefused(op, context.Canceled)
 	}
 
-	began := w.clock()
-	p, err := w.o.Launcher.Start(ctx, j)
+	startedAt := w.clock()
+	p, err := w.opts.Launcher.Start(ctx, job)
 	if err != nil {
-		return w.redact(private, markRefused(op, fault.Wrap(w.o.Daemon.Self(), err)))
+		return w.redact(secretName, markRefused(op, fault.Wrap(w.opts.Daemon.Self(), err)))
 	}
 
 	turn.setProcess(p)
@@ -191,24 +192,24 @@ func (w *Worker) runAttempt(ctx context.Context, a *localAttempt) *plane.Finish 
 	w.mu.Unlock()
 
 	op.Ending = p.Wait()
-	if x, ok := p.(RuntimeReporter); ok && x.LackedRuntime() && private == "" &&
+	if x, ok := p.(RuntimeReporter); ok && x.LackedRuntime() && secretName == "" &&
 		w.missingRuntime.recordFirst(a.ID, w.clock()) {
 		return &plane.Finish{ID: a.ID, Token: a.Token, GiveBack: true}
 	}
 
 	if op.Cause == refusedCause {
-		op.Error = w.o.Daemon.Self() + ": " + op.Error
+		op.Error = w.opts.Daemon.Self() + ": " + op.Error
 	}
-	if err := j.Output.Lost(); err != nil && op.Error == "" {
+	if err := job.Output.Lost(); err != nil && op.Error == "" {
 		op.Error = "some of its output was not stored: " + fault.Text(err)
 	}
-	op.Ran = int64(w.clock() - began)
+	op.Ran = int64(w.clock() - startedAt)
 	if !a.Terminal {
 		w.recordDuration(time.Duration(op.Ran))
 	}
 
-	w.publishOutDir(ctx, a, &j, op)
-	return w.redact(private, op)
+	w.publishOutDir(ctx, a, &job, op)
+	return w.redact(secretName, op)
 }
 
 // markLaunched notes that the program of an attempt starts now. It returns false if the attempt is being given back.
@@ -220,7 +221,7 @@ func (w *Worker) markLaunched(a *localAttempt, t *plane.Task) bool {
 	}
 	// a task that reads input may never end
 	a.launched = true
-	a.once = t.Once && !t.Fed && !t.HasTerminal()
+	a.atMostOnce = t.Once && !t.Fed && !t.HasTerminal()
 	a.repeatable = !t.Once
 	w.setDeadlineLocked()
 	return true
@@ -229,13 +230,13 @@ func (w *Worker) markLaunched(a *localAttempt, t *plane.Task) bool {
 // readTask reads a task with its program and checkpoint. It retries until the daemon answers.
 func (w *Worker) readTask(ctx context.Context, id uint64) (plane.Reply, error) {
 	for {
-		bound, cancel := context.WithTimeout(ctx, opWithin)
-		r, _, err := w.o.Daemon.Ask(bound, plane.AskTaskWithProgram(id), false)
+		opCtx, cancel := context.WithTimeout(ctx, opTimeout)
+		r, _, err := w.opts.Daemon.Ask(opCtx, plane.AskTaskWithProgram(id), false)
 		cancel()
 		if kind := fault.KindOf(err); ctx.Err() != nil || (kind != fault.Unreachable && kind != fault.Timeout) {
 			return r, err
 		}
-		clock.Sleep(ctx, retryAfter)
+		clock.Sleep(ctx, retryDelay)
 	}
 }
 
@@ -263,21 +264,21 @@ func (w *Worker) reportFinish(ctx context.Context, op *plane.Finish) {
 	}
 
 	for ctx.Err() == nil {
-		bound, cancel := context.WithTimeout(ctx, opWithin)
-		_, err := w.o.Daemon.Propose(bound, op)
+		opCtx, cancel := context.WithTimeout(ctx, opTimeout)
+		_, err := w.opts.Daemon.Propose(opCtx, op)
 		cancel()
 		switch fault.KindOf(err) {
 		case fault.Stale:
-			w.o.Logger.Warn("late result discarded: the task was reassigned", "task", op.ID)
+			w.opts.Logger.Warn("late result discarded: the task was reassigned", "task", op.ID)
 			return
 		case fault.Unreachable, fault.Timeout:
 		default:
 			if err == nil {
 				return
 			}
-			w.o.Logger.Warn("cannot report the end of a task: trying again", "task", op.ID, "err", err)
+			w.opts.Logger.Warn("cannot report the end of a task: trying again", "task", op.ID, "err", err)
 		}
-		clock.Sleep(ctx, retryAfter)
+		clock.Sleep(ctx, retryDelay)
 	}
 }
 

@@ -19,19 +19,19 @@ import (
 // a turn lasts one time slice, and the attempt is frozen between its turns. Without time slices, an attempt keeps its
 // slot until it ends. Safe for concurrent use.
 type slotScheduler struct {
-	q *runqueue.Queue
+	queue *runqueue.Queue
 
 	mu       sync.Mutex
 	schedule plane.Schedule
-	all      map[string]*slotState
+	byJobID  map[string]*slotState
 	halted   bool
 	changed  clock.Signal // an attempt joins or the discipline changes
 }
 
 // slotState is the scheduling state of one attempt.
 type slotState struct {
-	begin chan struct{} // closed when the attempt first gets a slot
-	done  chan struct{} // closed when the attempt has ended
+	firstSlot chan struct{} // closed when the attempt first gets a slot
+	done      chan struct{} // closed when the attempt has ended
 
 	mu      sync.Mutex
 	proc    Process // nil until the program has started
@@ -48,7 +48,7 @@ func newSlotScheduler() *slotScheduler {
 	if err != nil {
 		panic(err) // the zero value is valid
 	}
-	return &slotScheduler{q: q, all: map[string]*slotState{}}
+	return &slotScheduler{queue: q, byJobID: map[string]*slotState{}}
 }
 
 // setDiscipline changes the discipline.
@@ -60,12 +60,12 @@ func (ss *slotScheduler) setDiscipline(s plane.Schedule) error {
 	}
 
 	ms := int64(time.Millisecond) // a tick of the queue
-	o := discipline.Options{Name: discipline.Name(s.Discipline), Aging: s.Aging / ms}
+	opts := discipline.Options{Name: discipline.Name(s.Discipline), Aging: s.Aging / ms}
 	if s.TimeSliced() { // other disciplines get no quantum, or tasks of equal priority would take turns
-		o.Quantum = max(1, s.Quantum/ms)
-		o.Boost = boostTurns * s.Quantum / ms
+		opts.Quantum = max(1, s.Quantum/ms)
+		opts.Boost = boostQuanta * s.Quantum / ms
 	}
-	if err := ss.q.Switch(o); err != nil {
+	if err := ss.queue.Switch(opts); err != nil {
 		return err
 	}
 
@@ -74,7 +74,7 @@ func (ss *slotScheduler) setDiscipline(s plane.Schedule) error {
 	return nil
 }
 
-const boostTurns = 100 // mlfq: quanta between moves of all tasks to the top
+const boostQuanta = 100 // mlfq: quanta between moves of all tasks to the top
 
 func (ss *slotScheduler) notifyLocked() {
 	ss.changed.Send()
@@ -85,46 +85,46 @@ func (ss *slotScheduler) notifyLocked() {
 // This peer may have taken the task in advance, and the task before it may turn out to be long. Without time slices,
 // the new attempt would wait for that task's end, although another peer may be idle. So in that case join waits at most
 // giveBackAfter. Then it sets slotState.gaveUp, and the caller gives the task back to the cluster.
-func (ss *slotScheduler) awaitSlot(ctx context.Context, id string, x plane.Task) (*slotState, error) {
-	e := &slotState{begin: make(chan struct{}), done: make(chan struct{})}
+func (ss *slotScheduler) awaitSlot(ctx context.Context, id string, task plane.Task) (*slotState, error) {
+	state := &slotState{firstSlot: make(chan struct{}), done: make(chan struct{})}
 	ss.mu.Lock()
-	e.halted = ss.halted
+	state.halted = ss.halted
 
-	if x.HasTerminal() { // a task with a terminal needs no slot, and runs at once
-		ss.all[id] = e
+	if task.HasTerminal() { // a task with a terminal needs no slot, and runs at once
+		ss.byJobID[id] = state
 		ss.mu.Unlock()
-		e.resume()
-		return e, nil
+		state.resume()
+		return state, nil
 	}
 
-	if err := ss.q.Push(runqueue.Task{ID: id, Priority: int(x.Priority),
-		Estimate: time.Duration(cmp.Or(x.Estimate, x.Expected))}); err != nil {
+	if err := ss.queue.Push(runqueue.Task{ID: id, Priority: int(task.Priority),
+		Estimate: time.Duration(cmp.Or(task.Estimate, task.Expected))}); err != nil {
 		ss.mu.Unlock()
 		return nil, err
 	}
-	ss.all[id] = e
-	shared := ss.schedule.TimeSliced()
+	ss.byJobID[id] = state
+	timeSliced := ss.schedule.TimeSliced()
 	ss.notifyLocked()
 	ss.mu.Unlock()
 
-	patience := time.NewTimer(giveBackAfter)
-	defer patience.Stop()
+	giveUpTimer := time.NewTimer(giveBackAfter)
+	defer giveUpTimer.Stop()
 	select {
-	case <-e.begin:
-		return e, nil
+	case <-state.firstSlot:
+		return state, nil
 	case <-ctx.Done():
-		return e, nil
-	case <-patience.C:
+		return state, nil
+	case <-giveUpTimer.C:
 	}
 
-	if !shared && e.giveUp() {
-		return e, nil
+	if !timeSliced && state.giveUp() {
+		return state, nil
 	}
 	select {
-	case <-e.begin:
+	case <-state.firstSlot:
 	case <-ctx.Done():
 	}
-	return e, nil
+	return state, nil
 }
 
 // giveUp stops waiting for the first turn. It returns false if that turn has already begun.
@@ -132,7 +132,7 @@ func (e *slotState) giveUp() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	select {
-	case <-e.begin:
+	case <-e.firstSlot:
 	default:
 		e.gaveUp = true
 	}
@@ -143,15 +143,15 @@ func (e *slotState) giveUp() bool {
 func (ss *slotScheduler) leave(id string) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
-	ss.q.Done(id)
-	close(ss.all[id].done)
-	delete(ss.all, id)
+	ss.queue.Done(id)
+	close(ss.byJobID[id].done)
+	delete(ss.byJobID, id)
 }
 
 // setStopped freezes an attempt even during its turns, or lets it continue.
 func (ss *slotScheduler) setStopped(id string, frozen bool) {
 	ss.mu.Lock()
-	e := ss.all[id]
+	e := ss.byJobID[id]
 	ss.mu.Unlock()
 	if e != nil {
 		e.setFrozenBy(&e.stopped, frozen)
@@ -161,7 +161,7 @@ func (ss *slotScheduler) setStopped(id string, frozen bool) {
 // letFinish lets an attempt that got TERM run until it ends, even without a slot. Only halt can still freeze it.
 func (ss *slotScheduler) letFinish(id string) {
 	ss.mu.Lock()
-	e := ss.all[id]
+	e := ss.byJobID[id]
 	ss.mu.Unlock()
 	if e == nil {
 		return
@@ -198,15 +198,15 @@ func (ss *slotScheduler) setHalted(halted bool) {
 	}
 
 	ss.halted = halted
-	all := slices.Collect(maps.Values(ss.all))
+	states := slices.Collect(maps.Values(ss.byJobID))
 	ss.mu.Unlock()
 
-	var done sync.WaitGroup
-	for _, e := range all {
+	var wg sync.WaitGroup
+	for _, e := range states {
 		// In parallel, because a process inside a system call is slow to freeze.
-		done.Go(func() { e.setFrozenBy(&e.halted, halted) })
+		wg.Go(func() { e.setFrozenBy(&e.halted, halted) })
 	}
-	done.Wait()
+	wg.Wait()
 }
 
 // runSlot gives one slot to attempts, one after the other, until ctx ends.
@@ -214,8 +214,8 @@ func (ss *slotScheduler) runSlot(ctx context.Context) {
 	for ctx.Err() == nil {
 		ss.mu.Lock()
 		changed := ss.changed.C()
-		id, slice, ok := ss.q.Pop()
-		e := ss.all[id]
+		id, slice, ok := ss.queue.Pop()
+		state := ss.byJobID[id]
 		ss.mu.Unlock()
 		if !ok {
 			select {
@@ -225,19 +225,19 @@ func (ss *slotScheduler) runSlot(ctx context.Context) {
 			continue
 		}
 
-		if e == nil {
+		if state == nil {
 			continue // the attempt has just ended
 		}
-		e.resume()
-		if ss.awaitTurnEnd(ctx, id, e, slice) {
-			ss.q.Charge(id, e.suspend())
-			ss.q.Return(id)
+		state.resume()
+		if ss.awaitTurnEnd(ctx, id, state, slice) {
+			ss.queue.Charge(id, state.suspend())
+			ss.queue.Return(id)
 		}
 	}
 }
 
 // awaitTurnEnd waits for the end of a turn. It returns true if the attempt has not ended, and needs another turn.
-func (ss *slotScheduler) awaitTurnEnd(ctx context.Context, id string, e *slotState, slice time.Duration) bool {
+func (ss *slotScheduler) awaitTurnEnd(ctx context.Context, id string, state *slotState, slice time.Duration) bool {
 	var end <-chan time.Time
 	if slice > 0 {
 		timer := time.NewTimer(slice)
@@ -249,17 +249,17 @@ func (ss *slotScheduler) awaitTurnEnd(ctx context.Context, id string, e *slotSta
 		ss.mu.Lock()
 		changed := ss.changed.C()
 		ss.mu.Unlock()
-		if ss.q.Preempts(id) {
+		if ss.queue.Preempts(id) {
 			return true
 		}
 		select {
-		case <-e.done:
+		case <-state.done:
 			return false
 		case <-ctx.Done():
 			return false
 		case <-changed:
 		case <-end:
-			if ss.q.Len() > 0 {
+			if ss.queue.Len() > 0 {
 				return true
 			}
 			end = time.After(slice) // no other attempt waits for the slot
@@ -268,13 +268,13 @@ func (ss *slotScheduler) awaitTurnEnd(ctx context.Context, id string, e *slotSta
 }
 
 // setFrozenBy sets or clears reason, which points to e.stopped or e.halted. The attempt is frozen while either is set.
-func (e *slotState) setFrozenBy(reason *bool, still bool) {
+func (e *slotState) setFrozenBy(reason *bool, set bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if *reason == still {
+	if *reason == set {
 		return
 	}
-	*reason = still
+	*reason = set
 	switch {
 	case e.proc == nil:
 	case e.stopped || e.halted:
@@ -302,12 +302,12 @@ func (e *slotState) resume() {
 	}
 	e.hasSlot = true
 	select {
-	case <-e.begin:
+	case <-e.firstSlot:
 		if e.proc != nil && !e.stopped && !e.halted {
 			_ = e.proc.Thaw() // fails only if the program has ended
 		}
 	default:
-		close(e.begin)
+		close(e.firstSlot)
 	}
 }
 

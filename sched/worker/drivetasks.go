@@ -8,7 +8,7 @@ import (
 	"dfs/sched/plane"
 )
 
-const needDriveMax = 10_000
+const driveTasksMax = 10_000
 
 // driveTaskSet is the set of ready tasks that are known to need the drive. Only a peer without a mount uses the set: it
 // must leave these tasks to other peers. The list of ready tasks (plane.Ready) does not say whether a task needs the
@@ -26,27 +26,27 @@ func (u driveTaskSet) filterOut(work []plane.Ready) []plane.Ready {
 // dropDriveTasks removes from mine the tasks that need the drive, if this peer has no mount. After a removal it
 // requests another step, because this peer may have room for a different task.
 func (w *Worker) dropDriveTasks(ctx context.Context, mine []assign.Assignment) ([]assign.Assignment, error) {
-	if w.o.Mount() != "" {
-		clear(w.needDrive)
+	if w.opts.Mount() != "" {
+		clear(w.driveTasks)
 		return mine, nil
 	}
-	if len(w.needDrive) > needDriveMax {
-		clear(w.needDrive)
+	if len(w.driveTasks) > driveTasksMax {
+		clear(w.driveTasks)
 	}
 
-	var able []assign.Assignment
+	var runnable []assign.Assignment
 	for _, c := range mine {
-		r, _, err := w.o.Daemon.Ask(ctx, plane.Ask{What: plane.AskTask, Number: c.Task}, false)
+		r, _, err := w.opts.Daemon.Ask(ctx, plane.Ask{What: plane.AskTask, Number: c.Task}, false)
 		if err != nil {
 			return nil, err
 		}
 		// A task that is bound to this peer is taken anyway, and fails with an explanation.
 		if t := &r.Tasks[0]; t.OnDrive() && t.OnlyPeer == "" {
-			w.needDrive[c.Task] = true
+			w.driveTasks[c.Task] = true
 			w.requestStep()
 			continue
 		}
-		able = append(able, c)
+		runnable = append(runnable, c)
 	}
-	return able, nil
+	return runnable, nil
 }

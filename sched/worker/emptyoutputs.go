@@ -17,8 +17,8 @@ const emptyOutputsMax = 10_000
 // emptyOutputList lists the attempts that wrote no output, so that Read can tell them from attempts whose output was
 // removed. A line in one file costs less than an empty file for each attempt. Safe for concurrent use.
 type emptyOutputList struct {
-	path string
-	most int // names
+	path  string
+	limit int // names
 
 	mu    sync.Mutex
 	file  *os.File
@@ -45,7 +45,7 @@ func (l *emptyOutputList) rememberLocked(name string) {
 	if l.names[name] {
 		return
 	}
-	if len(l.order) == l.most {
+	if len(l.order) == l.limit {
 		delete(l.names, l.order[0])
 		l.order = l.order[1:]
 	}
@@ -58,7 +58,7 @@ func (l *emptyOutputList) add(name string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.rememberLocked(name)
-	if l.lines >= 2*l.most && l.rewriteLocked() == nil {
+	if l.lines >= 2*l.limit && l.rewriteLocked() == nil {
 		return
 	}
 	if _, err := l.file.WriteString(name + "\n"); err == nil {
@@ -68,15 +68,15 @@ func (l *emptyOutputList) add(name string) {
 
 // rewriteLocked rewrites the file with only the names that are still remembered.
 func (l *emptyOutputList) rewriteLocked() error {
-	fresh := l.path + ".new"
+	tmpPath := l.path + ".new"
 	text := strings.Join(l.order, "\n")
 	if text != "" {
 		text += "\n"
 	}
 
-	err := os.WriteFile(fresh, []byte(text), 0o600)
+	err := os.WriteFile(tmpPath, []byte(text), 0o600)
 	if err == nil {
-		err = os.Rename(fresh, l.path)
+		err = os.Rename(tmpPath, l.path)
 	}
 	if err != nil {
 		return fault.WrapKind("task output", fault.NoSpace, err)

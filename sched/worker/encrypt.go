@@ -24,37 +24,37 @@ import (
 // byte convertedMark, and then the old file's bytes, encrypted in chunks of a fixed size. readAt translates the
 // positions.
 const (
-	convertedMark = 0xff // no stream has this number
-	chunkBytes    = 64 << 10
-	sealedChunk   = chunkBytes + crypt.LocalOverhead
+	convertedMark    = 0xff // no stream has this number
+	chunkBytes       = 64 << 10
+	sealedChunkBytes = chunkBytes + crypt.LocalOverhead
 
-	encryptEvery      = 2 * time.Second
+	encryptInterval   = 2 * time.Second
 	encryptRetryAfter = time.Minute // after a failure
 )
 
 // encryptOldFiles waits until the peer encrypts, and then encrypts the output and the secrets that were stored before.
 // When nothing plain is left, it creates link.EncryptedFile and returns.
 func (w *Worker) encryptOldFiles(ctx context.Context) {
-	done := filepath.Join(w.o.Dir, link.EncryptedFile)
-	if _, err := os.Stat(done); err == nil {
+	markerPath := filepath.Join(w.opts.Dir, link.EncryptedFile)
+	if _, err := os.Stat(markerPath); err == nil {
 		return
 	}
 
 	for pause := time.Duration(0); clock.Sleep(ctx, pause); {
-		pause = encryptEvery
-		cipher, err := w.o.Cipher(ctx)
+		pause = encryptInterval
+		cipher, err := w.opts.Cipher(ctx)
 		if err != nil || !cipher.Enabled() {
 			continue // the daemon is not there yet, or does not encrypt
 		}
 
 		left, err := w.outputs.encryptAll(ctx, cipher)
 		if err = errors.Join(err, w.encryptSecrets(cipher)); err == nil && left == 0 {
-			if err = os.WriteFile(done, nil, 0o600); err == nil {
+			if err = os.WriteFile(markerPath, nil, 0o600); err == nil {
 				return
 			}
 		}
 		if err != nil && ctx.Err() == nil {
-			w.o.Logger.Warn("cannot encrypt the data of earlier tasks yet", "err", err)
+			w.opts.Logger.Warn("cannot encrypt the data of earlier tasks yet", "err", err)
 			pause = encryptRetryAfter
 		}
 	}
@@ -74,12 +74,12 @@ func (o *outputStore) encryptAll(ctx context.Context, cipher *crypt.LocalCipher)
 		if ctx.Err() != nil {
 			return left, ctx.Err()
 		}
-		running, ferr := o.encryptFile(e.Name(), cipher)
+		running, fileErr := o.encryptFile(e.Name(), cipher)
 		if running {
 			left++
 		}
-		if !errors.Is(ferr, fs.ErrNotExist) { // else it was pruned meanwhile
-			err = errors.Join(err, ferr)
+		if !errors.Is(fileErr, fs.ErrNotExist) { // else it was pruned meanwhile
+			err = errors.Join(err, fileErr)
 		}
 	}
 	return left, errors.Join(err, disk.Dir(o.dir).Sync())
@@ -92,14 +92,14 @@ func (o *outputStore) encryptFile(name string, cipher *crypt.LocalCipher) (runni
 	o.mu.Unlock()
 
 	path := filepath.Join(o.dir, name)
-	fresh := o.dir + ".new"
+	tmpPath := o.dir + ".new"
 	old, err := os.Open(path)
 	if err != nil {
 		return false, err
 	}
 	defer old.Close()
 
-	if first, err := firstByte(old); err != nil || first == 0 || first&encrypted != 0 {
+	if first, err := firstByte(old); err != nil || first == 0 || first&encryptedFlag != 0 {
 		return false, err
 	}
 	if running {
@@ -111,19 +111,19 @@ func (o *outputStore) encryptFile(name string, cipher *crypt.LocalCipher) (runni
 		return false, err
 	}
 
-	f, err := os.OpenFile(fresh, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	f, err := os.OpenFile(tmpPath, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {
 		return false, err
 	}
-	defer os.Remove(fresh)
+	defer os.Remove(tmpPath)
 
 	if err := errors.Join(encryptChunks(f, old, name, cipher), f.Sync(), f.Close(), old.Close()); err != nil {
 		return false, err
 	}
-	if err := os.Chtimes(fresh, info.ModTime(), info.ModTime()); err != nil { // the oldest files are pruned first
+	if err := os.Chtimes(tmpPath, info.ModTime(), info.ModTime()); err != nil { // the oldest files are pruned first
 		return false, err
 	}
-	return false, disk.Rename(fresh, path)
+	return false, disk.Rename(tmpPath, path)
 }
 
 // firstByte returns 0 for an empty file.
@@ -163,7 +163,7 @@ func chunkAssocData(name string, chunk int64) []byte {
 // readAt fills b with the pieces of a file from a position on, whether it was converted or not. It returns fewer bytes
 // at the end of the file.
 func (o *outputStore) readAt(f io.ReaderAt, name string, b []byte, from int64) (n int, err error) {
-	failed := func(err error) error {
+	wrapErr := func(err error) error {
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
@@ -172,17 +172,17 @@ func (o *outputStore) readAt(f io.ReaderAt, name string, b []byte, from int64) (
 
 	first, err := firstByte(f)
 	if err != nil {
-		return 0, failed(err)
+		return 0, wrapErr(err)
 	}
 	if first != convertedMark || from < 0 || from > math.MaxInt64/2 { // the file itself answers impossible positions
 		n, err = f.ReadAt(b, from)
-		return n, failed(err)
+		return n, wrapErr(err)
 	}
 
 	for chunk, skip := from/chunkBytes, int(from%chunkBytes); n < len(b); chunk, skip = chunk+1, 0 {
-		sealed := make([]byte, sealedChunk)
-		size, err := f.ReadAt(sealed, 1+chunk*sealedChunk)
-		if err = failed(err); err != nil || size == 0 {
+		sealed := make([]byte, sealedChunkBytes)
+		size, err := f.ReadAt(sealed, 1+chunk*sealedChunkBytes)
+		if err = wrapErr(err); err != nil || size == 0 {
 			return n, err
 		}
 		plain, err := o.decrypt(sealed[:size], chunkAssocData(name, chunk))
@@ -196,18 +196,18 @@ func (o *outputStore) readAt(f io.ReaderAt, name string, b []byte, from int64) (
 
 // encryptSecrets encrypts the plain files of confidential tasks.
 func (w *Worker) encryptSecrets(cipher *crypt.LocalCipher) error {
-	w.secrets.Lock()
-	defer w.secrets.Unlock()
+	w.secretsMu.Lock()
+	defer w.secretsMu.Unlock()
 	entries, err := os.ReadDir(filepath.Dir(w.secretPath("x")))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	for _, e := range entries {
-		b, ferr := os.ReadFile(w.secretPath(e.Name()))
-		if ferr == nil && len(b) > 0 && b[0] != secretMark {
-			ferr = w.storeSecret(e.Name(), b, cipher)
+		b, fileErr := os.ReadFile(w.secretPath(e.Name()))
+		if fileErr == nil && len(b) > 0 && b[0] != secretMark {
+			fileErr = w.storeSecret(e.Name(), b, cipher)
 		}
-		err = errors.Join(err, ferr)
+		err = errors.Join(err, fileErr)
 	}
 	return err
 }

@@ -65,7 +65,7 @@ func TestOlderTasksAreEncrypted(t *testing.T) {
 	for i := range 20 {
 		write(long, byte(Stdout+i%2), bytes.Repeat(text, 1+i*400))
 	}
-	write(exact, Stdout, append(make([]byte, chunkBytes-headBytes-len(text)), text...))
+	write(exact, Stdout, append(make([]byte, chunkBytes-headerBytes-len(text)), text...))
 	write(running, Stdout, text)
 	must(errors.Join(long.Close(), exact.Close()))
 	name, err := w.SaveSecret(Secret{Spec: plane.Spec{Command: []string{string(text)}}})

@@ -184,12 +184,12 @@ type host struct {
 func (h *host) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	begun := time.Now()
-	o := Options{Daemon: h.log, Launcher: h.m, Dir: h.dir, Slots: 2, Rest: h.log.Remaining,
+	opts := Options{Daemon: h.log, Launcher: h.m, Dir: h.dir, Slots: 2, Rest: h.log.Remaining,
 		Mount: func() string { return h.mount }}
 	if h.options != nil {
-		h.options(&o)
+		h.options(&opts)
 	}
-	h.worker = New(o)
+	h.worker = New(opts)
 	h.worker.clock = func() time.Duration { return time.Since(begun) + 1 }
 	ended := make(chan struct{})
 	go func() {

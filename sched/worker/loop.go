@@ -31,7 +31,7 @@ func (w *Worker) requestStepIn(d time.Duration) {
 // watchTasks wakes the work loop whenever tasks have changed.
 func (w *Worker) watchTasks(ctx context.Context) {
 	for ctx.Err() == nil {
-		_ = w.o.Daemon.Follow(ctx, func(topics []string) { // after an error, the loop subscribes again
+		_ = w.opts.Daemon.Follow(ctx, func(topics []string) { // after an error, the loop subscribes again
 			for _, t := range topics {
 				if t == plane.TopicTasks {
 					clock.Wake(w.tasksChanged)
@@ -41,7 +41,7 @@ func (w *Worker) watchTasks(ctx context.Context) {
 				clock.Wake(w.tasksChanged)
 			}
 		})
-		clock.Sleep(ctx, retryAfter)
+		clock.Sleep(ctx, retryDelay)
 	}
 }
 
@@ -51,7 +51,7 @@ func (w *Worker) workLoop(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		clock.Sleep(ctx, retryAfter)
+		clock.Sleep(ctx, retryDelay)
 	}
 
 	w.reportCapacity(ctx)
@@ -63,35 +63,35 @@ func (w *Worker) workLoop(ctx context.Context) {
 // workUntilIdle calls w.step whenever the list of tasks changes, or requestStep asks for it. While there are tasks,
 // it also calls w.step every second, because a change in the peers' loads can change which peer should take a task.
 func (w *Worker) workUntilIdle(ctx context.Context) {
-	tick := clock.NewTicker(ctx, reportEvery)
+	tick := clock.NewTicker(ctx, reportInterval)
 	defer tick.Stop()
-	for quiet, began := 0, w.clock(); ; {
+	for quietTicks, began := 0, w.clock(); ; {
 		select {
 		case <-ctx.Done():
 			return
 		case <-w.changed:
-			quiet = 0
+			quietTicks = 0
 			continue
 		case <-tick.C:
-			quiet++
-			if w.unused && quiet >= restAfter && w.o.Rest != nil {
+			quietTicks++
+			if w.idle && quietTicks >= idleAfterReports && w.opts.Rest != nil {
 				return
 			}
-			if w.clock()-began > reportEvery/2 { // before that, the meter still has the load from before the rest
+			if w.clock()-began > reportInterval/2 { // before that, the meter still has the load from before the rest
 				w.reportCapacity(ctx)
 			}
-			if w.unused {
+			if w.idle {
 				continue
 			}
 		case <-w.wake:
 		case <-w.tasksChanged:
 		}
 
-		quiet = 0
+		quietTicks = 0
 		if err := w.step(ctx, false); err != nil && ctx.Err() == nil && !errors.Is(err, fault.Unreachable) {
-			w.o.Logger.Warn("cannot read the list of tasks", "err", err)
+			w.opts.Logger.Warn("cannot read the list of tasks", "err", err)
 		}
-		clock.Sleep(ctx, stepEvery)
+		clock.Sleep(ctx, stepPauseMin)
 		if w.full {
 			w.awaitRoom(ctx)
 		}
@@ -102,11 +102,11 @@ func (w *Worker) workUntilIdle(ctx context.Context) {
 // pause ends when a step is requested, which happens when an attempt of this peer ends. The pause lasts at most 25 ms
 // (pauseWhenFull), because only a step notices that a running task was cancelled.
 func (w *Worker) awaitRoom(ctx context.Context) {
-	over := time.NewTimer(pauseWhenFull)
-	defer over.Stop()
+	timer := time.NewTimer(pauseWhenFull)
+	defer timer.Stop()
 	select {
 	case <-ctx.Done():
-	case <-over.C:
+	case <-timer.C:
 	case <-w.wake:
 		w.requestStep()
 	}
@@ -114,30 +114,30 @@ func (w *Worker) awaitRoom(ctx context.Context) {
 
 // reportCapacity sends the capacity of this machine to the daemon, which gossips it to the other peers.
 func (w *Worker) reportCapacity(ctx context.Context) {
-	bound, cancel := context.WithTimeout(ctx, reportEvery)
+	opCtx, cancel := context.WithTimeout(ctx, reportInterval)
 	defer cancel()
-	_ = w.o.Daemon.ReportCapacity(bound, w.capacityReport()) // no retry: the next report follows in a second
+	_ = w.opts.Daemon.ReportCapacity(opCtx, w.capacityReport()) // no retry: the next report follows in a second
 }
 
 func (w *Worker) capacityReport() plane.Report {
 	return plane.Report{
-		Slots: uint64(w.o.Slots), Capacity: w.capacity(), OtherLoad: w.meter.OtherLoad(w.cpuTime()),
-		Memory: machine.MemoryFree(), Runtimes: w.Abilities(), Gate: w.o.Gate(),
+		Slots: uint64(w.opts.Slots), Capacity: w.capacity(), OtherLoad: w.meter.OtherLoad(w.cpuTime()),
+		Memory: machine.MemoryFree(), Runtimes: w.Abilities(), Gate: w.opts.Gate(),
 	}
 }
 
 // capacity returns how many tasks this peer accepts at one time. Normally that is one task for each slot. But after
 // each task, a slot would be idle while the Take op for the next task goes through the log. With very short tasks that
 // wastes much of the time. So the peer takes some tasks in advance: for each slot, as many tasks of average duration as
-// fit into 100 ms (prefetchFor), and at most prefetchMax.
+// fit into 100 ms (prefetchWindow), and at most prefetchMax.
 func (w *Worker) capacity() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	ahead := 0
+	prefetch := 0
 	if w.meanDuration > 0 {
-		ahead = min(int(prefetchFor/w.meanDuration), prefetchMax)
+		prefetch = min(int(prefetchWindow/w.meanDuration), prefetchMax)
 	}
-	return uint64(w.o.Slots * (1 + ahead))
+	return uint64(w.opts.Slots * (1 + prefetch))
 }
 
 // recordDuration adds the duration of an attempt to the moving average, which decides how many tasks this peer takes in
@@ -153,20 +153,20 @@ func (w *Worker) recordDuration(d time.Duration) {
 // quorum. Otherwise it reads this peer's copy of the state as it is, although that copy may lag.
 func (w *Worker) step(ctx context.Context, upToDate bool) error {
 	w.full = false
-	w.unused = false
+	w.idle = false
 	if w.stepTimer != nil {
 		w.stepTimer.Stop()
 		w.stepTimer = nil
 	}
 
-	bound, cancel := context.WithTimeout(ctx, opWithin)
+	opCtx, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
-	r, _, err := w.o.Daemon.Ask(bound, plane.Ask{What: plane.AskWork}, upToDate)
+	r, _, err := w.opts.Daemon.Ask(opCtx, plane.Ask{What: plane.AskWork}, upToDate)
 	if err != nil {
 		return err
 	}
 
-	if err := w.turns.setDiscipline(r.Schedule); err != nil {
+	if err := w.slots.setDiscipline(r.Schedule); err != nil {
 		return err
 	}
 	if !w.reconcile(ctx, r.Attempts, upToDate) {
@@ -175,8 +175,8 @@ func (w *Worker) step(ctx context.Context, upToDate bool) error {
 		return w.step(ctx, true)
 	}
 
-	w.unused = len(r.Work) == 0 && w.isIdle()
-	self := w.o.Daemon.Self()
+	w.idle = len(r.Work) == 0 && w.isIdle()
+	self := w.opts.Daemon.Self()
 	if w.endIfDrained(ctx, slices.ContainsFunc(r.Reports,
 		func(x plane.Report) bool { return x.Peer == self && x.Draining() })) {
 		return nil
@@ -185,19 +185,19 @@ func (w *Worker) step(ctx context.Context, upToDate bool) error {
 	mine, hasRoom := w.tasksToTake(r, self)
 	// The answer above may list only the first ready tasks; r.More says so. These may all need more memory than this
 	// peer has, while a later task would fit. So if this peer has room but got no task, it asks for the whole list.
-	// That is expensive, so it happens at most once in fullReadEvery.
+	// That is expensive, so it happens at most once in fullReadInterval.
 	if now := w.clock(); len(mine) > 0 || !r.More || !hasRoom {
-	} else if left := w.lastFullRead + fullReadEvery - now; left > 0 {
+	} else if left := w.lastFullRead + fullReadInterval - now; left > 0 {
 		w.requestStepIn(left)
 	} else {
 		w.lastFullRead = now
-		if r, _, err = w.o.Daemon.Ask(bound, plane.AskAllWork(), upToDate); err != nil {
+		if r, _, err = w.opts.Daemon.Ask(opCtx, plane.AskAllWork(), upToDate); err != nil {
 			return err
 		}
 		mine, _ = w.tasksToTake(r, self)
 	}
 
-	if mine, err = w.dropDriveTasks(bound, mine); err != nil {
+	if mine, err = w.dropDriveTasks(opCtx, mine); err != nil {
 		return err
 	}
 
@@ -210,12 +210,12 @@ func (w *Worker) step(ctx context.Context, upToDate bool) error {
 		return nil
 	}
 
-	take.Session, err = w.ensureSession(bound, self)
+	take.Session, err = w.ensureSession(opCtx, self)
 	if err != nil {
 		return err
 	}
 
-	res, err := w.o.Daemon.Propose(bound, take)
+	res, err := w.opts.Daemon.Propose(opCtx, take)
 	if err != nil || slices.ContainsFunc(res.Tokens, func(t uint64) bool { return t != 0 }) {
 		// This peer has won a task, or may have won one if the answer was lost. Either way, the next step finds the new
 		// attempts in the state, and starts them.
@@ -240,22 +240,22 @@ func (w *Worker) isIdle() bool {
 // more tasks.
 func (w *Worker) tasksToTake(r plane.Reply, self string) (mine []assign.Assignment, hasRoom bool) {
 	now := w.clock()
-	r.Work = w.needDrive.filterOut(r.Work)
+	r.Work = w.driveTasks.filterOut(r.Work)
 	ready := map[uint64]plane.Ready{}
 	for _, t := range r.Work {
 		ready[t.ID] = t
 	}
 
 	peers := assign.Candidates(r)
-	plan := assign.Plan(r.Work, peers, r.Bank.Free(), r.Tasks...)
+	assignments := assign.Plan(r.Work, peers, r.Bank.Free(), r.Tasks...)
 	me := slices.IndexFunc(peers, func(p assign.Candidate) bool { return p.Peer == self })
 	if me < 0 {
 		return nil, false // this peer is not a member yet
 	}
 
 	waiting := map[uint64]time.Duration{}
-	next := time.Duration(0)
-	for _, c := range plan {
+	nextCheck := time.Duration(0)
+	for _, c := range assignments {
 		if w.missingRuntime.shouldAvoid(c.Task, now) {
 			continue
 		}
@@ -270,11 +270,11 @@ func (w *Worker) tasksToTake(r plane.Reply, self string) (mine []assign.Assignme
 		}
 		waiting[c.Task] = since
 
-		delay := takeWithin + time.Duration(assign.FallbackRank(self, peers, c.Task))*takeNextEvery
+		delay := takeTimeout + time.Duration(assign.FallbackRank(self, peers, c.Task))*fallbackInterval
 		switch left := delay - (now - since); {
 		case left > 0:
-			if next == 0 || left < next {
-				next = left
+			if nextCheck == 0 || left < nextCheck {
+				nextCheck = left
 			}
 		case !peers[me].Refuses(ready[c.Task]):
 			why := c.Peer + " was chosen and did not take it"
@@ -284,8 +284,8 @@ func (w *Worker) tasksToTake(r plane.Reply, self string) (mine []assign.Assignme
 	}
 
 	w.plannedSince = waiting
-	if next > 0 {
-		w.requestStepIn(next)
+	if nextCheck > 0 {
+		w.requestStepIn(nextCheck)
 	}
 	w.full = peers[me].Running >= peers[me].Capacity
 	return mine, peers[me].Available && !w.full

@@ -11,14 +11,14 @@ import (
 
 // Abilities returns Report.Runtimes.
 func (w *Worker) Abilities() uint64 {
-	bits := plane.RuntimesOf(w.o.Launcher.Runtimes()...)
-	if w.o.Mount() == "" {
+	bits := plane.RuntimesOf(w.opts.Launcher.Runtimes()...)
+	if w.opts.Mount() == "" {
 		bits |= plane.Unmounted
 	}
-	if w.o.WholeSandbox {
-		bits |= plane.WholeSandbox | plane.RunBy(w.o.IDs.Users.Drive(uint32(os.Getuid())))
+	if w.opts.WholeSandbox {
+		bits |= plane.WholeSandbox | plane.RunBy(w.opts.IDs.Users.Drive(uint32(os.Getuid())))
 	}
-	if w.o.MemberNetwork {
+	if w.opts.MemberNetwork {
 		bits |= plane.MemberNetwork
 	}
 	return bits
@@ -30,18 +30,18 @@ func (w *Worker) checkMember(t *plane.Task) error {
 	if !plane.IsMember(t.Owner) {
 		return nil
 	}
-	if o, _ := t.RunOptions(); o.As == nil || o.As.UID == 0 || plane.MemberOwner(o.As.UID) != t.Owner {
+	if opts, _ := t.RunOptions(); opts.As == nil || opts.As.UID == 0 || plane.MemberOwner(opts.As.UID) != t.Owner {
 		return fault.New("task", fault.Permission, "it would not run as its owner")
 	}
-	if why := (&plane.Report{Runtimes: w.Abilities()}).Lacks(t.Ready()); why != "" {
-		return fault.New(w.o.Daemon.Self(), fault.Refused, "%s", why)
+	if reason := (&plane.Report{Runtimes: w.Abilities()}).Lacks(t.Ready()); reason != "" {
+		return fault.New(w.opts.Daemon.Self(), fault.Refused, "%s", reason)
 	}
 	return nil
 }
 
 // Readable returns an error unless a user of this machine may read a path of the drive.
 func (w *Worker) Readable(id *plane.Identity, name string) error {
-	mount := w.o.Mount()
+	mount := w.opts.Mount()
 	if mount == "" {
 		return fault.New("task", fault.Unsupported, "the drive is not mounted on this peer")
 	}

@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// avoidFor is how long this peer leaves a task to the other peers after it has lacked the task's runtime.
-const avoidFor = 2 * time.Second
+// avoidTaskFor is how long this peer leaves a task to the other peers after it has lacked the task's runtime.
+const avoidTaskFor = 2 * time.Second
 
 // missingRuntimeTasks lists the tasks that this peer has started and then given back, because they need a runtime that
-// this machine lacks. Other peers get avoidFor to take such a task. If none does, this peer takes the task again, and
-// this time lets it fail with an explanation. Safe for concurrent use.
+// this machine lacks. Other peers get avoidTaskFor to take such a task. If none does, this peer takes the task again,
+// and this time lets it fail with an explanation. Safe for concurrent use.
 type missingRuntimeTasks struct {
 	mu    sync.Mutex
 	since map[uint64]time.Duration // by task
@@ -40,5 +40,5 @@ func (t *missingRuntimeTasks) shouldAvoid(task uint64, now time.Duration) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	since, known := t.since[task]
-	return known && now-since < avoidFor
+	return known && now-since < avoidTaskFor
 }

@@ -32,13 +32,13 @@ type Piece struct {
 }
 
 const (
-	headBytes      = 5         // size of the header of a piece: stream and length
-	encrypted      = 1 << 7    // set in the stream byte of an encrypted piece
+	headerBytes    = 5         // size of the header of a piece: stream and length
+	encryptedFlag  = 1 << 7    // set in the stream byte of an encrypted piece
 	pieceMax       = 64 << 10  // bytes of a piece
 	readMax        = 256 << 10 // bytes of one read
 	outputFilesMax = 1_000
 	outputBytesMax = 256 << 20
-	pruneAfter     = 50 // attempts between two rounds of removing old files
+	pruneInterval  = 50 // attempts between two rounds of removing old files
 )
 
 // outputStore stores the output of attempts, in one file for each attempt that has written something. A file is a
@@ -68,8 +68,8 @@ func outputName(task, attempt uint64) string { return fmt.Sprintf("%d.%d", task,
 func (o *outputStore) create(task, attempt uint64) *Output {
 	name := outputName(task, attempt)
 	out := &Output{name: name}
-	out.create = func() (*os.File, *crypt.LocalCipher, error) { return o.createFile(name) }
-	out.done = func(silent bool) {
+	out.createFile = func() (*os.File, *crypt.LocalCipher, error) { return o.createFile(name) }
+	out.onClose = func(silent bool) {
 		if silent {
 			o.empty.add(name)
 		}
@@ -92,7 +92,7 @@ func (o *outputStore) createFile(name string) (*os.File, *crypt.LocalCipher, err
 
 	o.mu.Lock()
 	o.created++
-	if o.created%pruneAfter == 0 {
+	if o.created%pruneInterval == 0 {
 		o.pruneLocked()
 	}
 	o.mu.Unlock()
@@ -108,9 +108,9 @@ func (o *outputStore) createFile(name string) (*os.File, *crypt.LocalCipher, err
 func (o *outputStore) pruneLocked() {
 	entries, _ := os.ReadDir(o.dir) // an unreadable directory is pruned later
 	type file struct {
-		name string
-		at   time.Time
-		size int64
+		name    string
+		modTime time.Time
+		size    int64
 	}
 
 	var files []file
@@ -119,7 +119,7 @@ func (o *outputStore) pruneLocked() {
 			files = append(files, file{e.Name(), i.ModTime(), i.Size()})
 		}
 	}
-	slices.SortFunc(files, func(a, b file) int { return b.at.Compare(a.at) })
+	slices.SortFunc(files, func(a, b file) int { return b.modTime.Compare(a.modTime) })
 	sum := int64(0)
 	for i, f := range files {
 		sum += f.size
@@ -131,17 +131,17 @@ func (o *outputStore) pruneLocked() {
 
 // Output is the output of an attempt. Safe for concurrent use.
 type Output struct {
-	name   string
-	create func() (*os.File, *crypt.LocalCipher, error)
-	done   func(silent bool)
+	name       string
+	createFile func() (*os.File, *crypt.LocalCipher, error)
+	onClose    func(silent bool)
 
-	mu     sync.Mutex
-	f      *os.File // nil before the first write
-	cipher *crypt.LocalCipher
-	size   int64
-	closed bool
-	lost   error        // of the first write that failed
-	more   clock.Signal // signalled when output is added, and on Close
+	mu       sync.Mutex
+	f        *os.File // nil before the first write
+	cipher   *crypt.LocalCipher
+	size     int64
+	closed   bool
+	writeErr error        // of the first write that failed
+	more     clock.Signal // signalled when output is added, and on Close
 }
 
 // Writer returns the writer of a stream.
@@ -168,7 +168,7 @@ func (o *Output) write(stream byte, b []byte) error {
 		return fs.ErrClosed
 	}
 	if err := o.appendLocked(stream, b); err != nil {
-		o.lost = cmp.Or(o.lost, err)
+		o.writeErr = cmp.Or(o.writeErr, err)
 		return err
 	}
 	o.notifyLocked()
@@ -177,7 +177,7 @@ func (o *Output) write(stream byte, b []byte) error {
 
 func (o *Output) appendLocked(stream byte, b []byte) (err error) {
 	if o.f == nil {
-		o.f, o.cipher, err = o.create()
+		o.f, o.cipher, err = o.createFile()
 		if err != nil {
 			return err
 		}
@@ -185,7 +185,7 @@ func (o *Output) appendLocked(stream byte, b []byte) (err error) {
 
 	if o.cipher.Enabled() {
 		b = o.cipher.Seal(nil, b, pieceAssocData(o.name, o.size, stream))
-		stream |= encrypted
+		stream |= encryptedFlag
 	}
 
 	framed := append(binary.BigEndian.AppendUint32([]byte{stream}, uint32(len(b))), b...)
@@ -197,15 +197,15 @@ func (o *Output) appendLocked(stream byte, b []byte) (err error) {
 }
 
 // pieceAssocData returns the associated data of an encrypted piece.
-func pieceAssocData(name string, at int64, stream byte) []byte {
-	return fmt.Appendf(nil, "output %s %d %d", name, at, stream)
+func pieceAssocData(name string, offset int64, stream byte) []byte {
+	return fmt.Appendf(nil, "output %s %d %d", name, offset, stream)
 }
 
 // Lost returns the error of the first write that failed, or nil if the output is complete.
 func (o *Output) Lost() error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.lost
+	return o.writeErr
 }
 
 func (o *Output) notifyLocked() {
@@ -221,7 +221,7 @@ func (o *Output) Close() error {
 	}
 
 	o.closed = true
-	o.done(o.f == nil && o.lost == nil)
+	o.onClose(o.f == nil && o.writeErr == nil)
 	o.notifyLocked()
 	if o.f == nil {
 		return nil
@@ -233,7 +233,7 @@ func (o *Output) Close() error {
 // reports whether all output has been returned. If there is no new output, Read waits. If ctx ends during that wait,
 // Read returns no pieces and no error. The error is fault.NotExist if the attempt did not run here, or if its output
 // was removed.
-func (w *Worker) Read(ctx context.Context, task, attempt uint64, from int64) (ps []Piece, next int64, ended bool,
+func (w *Worker) Read(ctx context.Context, task, attempt uint64, from int64) (pieces []Piece, next int64, ended bool,
 	err error) {
 	name := outputName(task, attempt)
 	for {
@@ -248,7 +248,7 @@ func (w *Worker) Read(ctx context.Context, task, attempt uint64, from int64) (ps
 			live.mu.Unlock()
 		}
 
-		ps, next, err = w.outputs.readPieces(name, from)
+		pieces, next, err = w.outputs.readPieces(name, from)
 		if errors.Is(err, fs.ErrNotExist) && (live != nil || w.outputs.empty.has(name)) {
 			err = nil // nothing was written yet
 		} else if errors.Is(err, fs.ErrNotExist) {
@@ -256,8 +256,8 @@ func (w *Worker) Read(ctx context.Context, task, attempt uint64, from int64) (ps
 				attempt, task)
 		}
 
-		if err != nil || len(ps) > 0 || live == nil {
-			return ps, next, live == nil && len(ps) == 0, err
+		if err != nil || len(pieces) > 0 || live == nil {
+			return pieces, next, live == nil && len(pieces) == 0, err
 		}
 		if !clock.Await(ctx, more) {
 			return nil, from, false, nil
@@ -266,7 +266,7 @@ func (w *Worker) Read(ctx context.Context, task, attempt uint64, from int64) (ps
 }
 
 // readPieces reads whole pieces. It leaves out a last piece that is not complete yet.
-func (o *outputStore) readPieces(name string, from int64) (ps []Piece, next int64, err error) {
+func (o *outputStore) readPieces(name string, from int64) (pieces []Piece, next int64, err error) {
 	path := filepath.Join(o.dir, name)
 	f, err := os.Open(path)
 	if err != nil {
@@ -281,36 +281,36 @@ func (o *outputStore) readPieces(name string, from int64) (ps []Piece, next int6
 	}
 
 	next = from
-	for b = b[:n]; len(b) >= headBytes; {
+	for b = b[:n]; len(b) >= headerBytes; {
 		size := int(binary.BigEndian.Uint32(b[1:]))
 		if size > pieceMax+crypt.LocalOverhead {
 			return nil, from, fault.New("task output", fault.Corrupt, "%s at %d", path, next)
 		}
-		if len(b) < headBytes+size {
+		if len(b) < headerBytes+size {
 			break
 		}
 
-		p := Piece{b[0], b[headBytes : headBytes+size]}
-		if p.Stream&encrypted != 0 {
-			p.Stream &^= encrypted
+		p := Piece{b[0], b[headerBytes : headerBytes+size]}
+		if p.Stream&encryptedFlag != 0 {
+			p.Stream &^= encryptedFlag
 			p.Data, err = o.decrypt(p.Data, pieceAssocData(name, next, p.Stream))
 			if err != nil {
 				return nil, from, err
 			}
 		}
 
-		ps = append(ps, p)
-		next += int64(headBytes + size)
-		b = b[headBytes+size:]
+		pieces = append(pieces, p)
+		next += int64(headerBytes + size)
+		b = b[headerBytes+size:]
 	}
-	return ps, next, nil
+	return pieces, next, nil
 }
 
-func (o *outputStore) decrypt(b, place []byte) ([]byte, error) {
+func (o *outputStore) decrypt(b, assocData []byte) ([]byte, error) {
 	cipher, err := o.cipher(context.Background())
 	if err != nil {
 		return nil, err
 	}
-	b, err = cipher.Open(nil, b, place)
+	b, err = cipher.Open(nil, b, assocData)
 	return b, fault.Wrap("task output", err)
 }

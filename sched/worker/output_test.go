@@ -51,7 +51,7 @@ func TestSilentAttempts(t *testing.T) {
 
 func TestSilentAttemptsAreBounded(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "silent")
-	s := emptyOutputList{most: 10}
+	s := emptyOutputList{limit: 10}
 	if err := s.open(path); err != nil {
 		t.Fatal(err)
 	}

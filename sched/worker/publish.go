@@ -42,15 +42,15 @@ func (w *Worker) prepareOutDir(j *Job, token uint64) error {
 
 // asOwner calls fn with the rights of the task. A member of a task group has none outside the drive.
 func (j *Job) asOwner(fn func(mount string) error) error {
-	o, _ := j.Task.RunOptions()
-	return asUser(o.As, j.Mount, plane.IsMember(j.Task.Owner), fn)
+	opts, _ := j.Task.RunOptions()
+	return asUser(opts.As, j.Mount, plane.IsMember(j.Task.Owner), fn)
 }
 
 func makeAttemptDir(j *Job, mount string, token uint64) error {
 	out := j.Task.Out
 	mode := fs.FileMode(0o755)
-	if o, _ := j.Task.RunOptions(); o.Umask != nil {
-		mode = fs.ModePerm &^ fs.FileMode(*o.Umask)
+	if opts, _ := j.Task.RunOptions(); opts.Umask != nil {
+		mode = fs.ModePerm &^ fs.FileMode(*opts.Umask)
 	}
 
 	parent := filepath.Join(mount, path.Dir(out))
@@ -91,7 +91,8 @@ func (w *Worker) publishOutDir(ctx context.Context, a *localAttempt, j *Job, op 
 		op.NoRetry = false
 	}
 	if err := j.asOwner(func(mount string) error { return os.RemoveAll(filepath.Join(mount, j.Out)) }); err != nil {
-		w.o.Logger.Warn("cannot publish or remove the files of an attempt", "task", j.Task.ID, "dir", j.Out, "err", err)
+		w.opts.Logger.Warn("cannot publish or remove the files of an attempt", "task", j.Task.ID, "dir", j.Out, "err",
+			err)
 	}
 }
 

@@ -6,9 +6,9 @@ import (
 	"dfs/net/clock"
 )
 
-// restAfter is the number of reports without tasks after which the work loop sleeps. The last of them has the current
-// mount point, although Options.Mount may remember one for a second.
-const restAfter = 3
+// idleAfterReports is the number of reports without tasks after which the work loop sleeps. The last of them has the
+// current mount point, although Options.Mount may remember one for a second.
+const idleAfterReports = 3
 
 // Changed tells the worker that the result of Options.Mount or Options.Gate may have changed.
 func (w *Worker) Changed() { clock.Wake(w.changed) }
@@ -16,15 +16,15 @@ func (w *Worker) Changed() { clock.Wake(w.changed) }
 // sleepUntilChange sleeps until something has changed. Meanwhile the daemon keeps this peer's report valid.
 func (w *Worker) sleepUntilChange(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
-	over := make(chan struct{})
+	restDone := make(chan struct{})
 	report := w.capacityReport()
 	go func() {
-		defer close(over)
-		_ = w.o.Rest(ctx, report) // after an error the work loop reports every second again
+		defer close(restDone)
+		_ = w.opts.Rest(ctx, report) // after an error the work loop reports every second again
 	}()
 
 	select {
-	case <-over:
+	case <-restDone:
 	case <-w.changed:
 	case <-w.wake:
 		w.requestStep()
@@ -33,6 +33,6 @@ func (w *Worker) sleepUntilChange(ctx context.Context) {
 	}
 
 	cancel()
-	<-over
+	<-restDone
 	w.meter.Restart() // the average of the whole rest says nothing about the present load
 }

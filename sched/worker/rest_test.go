@@ -40,13 +40,13 @@ func TestAnUnusedWorkerSleeps(t *testing.T) {
 		var calls atomic.Int64
 		var gate atomic.Value
 		gate.Store("")
-		h.options = func(o *Options) {
-			o.Daemon = counted{o.Daemon, &calls}
-			o.Gate = func() string { return gate.Load().(string) }
+		h.options = func(opts *Options) {
+			opts.Daemon = counted{opts.Daemon, &calls}
+			opts.Gate = func() string { return gate.Load().(string) }
 		}
 		h.start()
 		for _, address := range []string{"host-a:1", "host-a:2"} {
-			time.Sleep(idleFor + 10*time.Second)
+			time.Sleep(sessionIdleTimeout + 10*time.Second)
 			before := calls.Load()
 			time.Sleep(time.Minute)
 			if n := calls.Load() - before; n != 0 {
@@ -60,7 +60,7 @@ func TestAnUnusedWorkerSleeps(t *testing.T) {
 				t.Errorf("%+v, %v", r.Reports, err)
 			}
 			id := l.submit(sleep(10 * time.Second)) // longer than a session without renewals
-			time.Sleep(takeWithin)
+			time.Sleep(takeTimeout)
 			if x := l.task(id); x.State != plane.TaskRunning {
 				t.Errorf("after a rest: %v", x.State)
 			}

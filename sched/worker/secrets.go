@@ -68,7 +68,7 @@ func (s *Secret) UnmarshalJSON(b []byte) error {
 }
 
 func (w *Worker) secretPath(name string) string {
-	return filepath.Join(w.o.Dir, "private", filepath.Base(name))
+	return filepath.Join(w.opts.Dir, "private", filepath.Base(name))
 }
 
 // SaveSecret stores s on this peer, and returns its name for the log.
@@ -89,7 +89,7 @@ func (w *Worker) Secret(name string) (s Secret, err error) {
 
 	if err == nil && len(b) > 0 && b[0] == secretMark {
 		var cipher *crypt.LocalCipher
-		if cipher, err = w.o.Cipher(context.Background()); err == nil {
+		if cipher, err = w.opts.Cipher(context.Background()); err == nil {
 			b, err = cipher.Open(nil, b[1:], secretAssocData(name))
 		}
 	}
@@ -101,8 +101,8 @@ func (w *Worker) Secret(name string) (s Secret, err error) {
 
 // DeleteSecret removes the secret with a name.
 func (w *Worker) DeleteSecret(name string) {
-	w.secrets.RLock()
-	defer w.secrets.RUnlock()
+	w.secretsMu.RLock()
+	defer w.secretsMu.RUnlock()
 	os.Remove(w.secretPath(name))
 }
 
@@ -124,17 +124,17 @@ func (w *Worker) writeSecret(name string, s Secret) error {
 		return fault.WrapKind("confidential task", fault.Invalid, err)
 	}
 
-	cipher, err := w.o.Cipher(context.Background())
+	cipher, err := w.opts.Cipher(context.Background())
 	if err != nil {
 		return err
 	}
 
-	w.secrets.RLock()
-	defer w.secrets.RUnlock()
+	w.secretsMu.RLock()
+	defer w.secretsMu.RUnlock()
 	return w.storeSecret(name, b, cipher)
 }
 
-// storeSecret writes the file of a secret whose JSON is b. The caller holds w.secrets.
+// storeSecret writes the file of a secret whose JSON is b. The caller holds w.secretsMu.
 func (w *Worker) storeSecret(name string, b []byte, cipher *crypt.LocalCipher) error {
 	if cipher.Enabled() {
 		b = cipher.Seal([]byte{secretMark}, b, secretAssocData(name))
@@ -166,38 +166,38 @@ func (w *Worker) loadSecret(j *Job) error {
 }
 
 // saveSecretCheckpoint stores a checkpoint of a confidential task.
-func (w *Worker) saveSecretCheckpoint(private string, op *plane.Keep) error {
+func (w *Worker) saveSecretCheckpoint(secretName string, op *plane.Keep) error {
 	if err := plane.Check(op); err != nil {
 		return err
 	}
-	s, err := w.Secret(private)
+	s, err := w.Secret(secretName)
 	if err != nil {
 		return err
 	}
 	s.Checkpoint = op.State
-	return w.writeSecret(private, s)
+	return w.writeSecret(secretName, s)
 }
 
 // redact stores the result of a confidential attempt on this peer. It returns an op for the log that tells only whether
 // the attempt succeeded, and how long it ran. For other attempts private is "", and redact returns op unchanged.
-func (w *Worker) redact(private string, op *plane.Finish) *plane.Finish {
-	if private == "" {
+func (w *Worker) redact(secretName string, op *plane.Finish) *plane.Finish {
+	if secretName == "" {
 		return op
 	}
 
-	s, err := w.Secret(private)
+	s, err := w.Secret(secretName)
 	if err == nil {
 		s.Ending = &op.Ending
-		err = w.writeSecret(private, s)
+		err = w.writeSecret(secretName, s)
 	}
 	if err != nil {
-		w.o.Logger.Error("cannot store the end of a confidential task", "task", op.ID, "err", err)
+		w.opts.Logger.Error("cannot store the end of a confidential task", "task", op.ID, "err", err)
 	}
 
-	told := *op
-	told.Ending = plane.Ending{Cause: plane.Exited, Ran: op.Ran}
+	redacted := *op
+	redacted.Ending = plane.Ending{Cause: plane.Exited, Ran: op.Ran}
 	if !op.OK() {
-		told.ExitCode = 1
+		redacted.ExitCode = 1
 	}
-	return &told
+	return &redacted
 }

@@ -13,17 +13,17 @@ import (
 
 // closeOldSessions closes the sessions of earlier sidecars of this machine. It reports whether it succeeded.
 func (w *Worker) closeOldSessions(ctx context.Context) bool {
-	bound, cancel := context.WithTimeout(ctx, opWithin)
+	opCtx, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
-	self := w.o.Daemon.Self()
+	self := w.opts.Daemon.Self()
 	if self == "" {
 		return false
 	}
 
-	r, _, err := w.o.Daemon.Ask(bound, plane.Ask{What: plane.AskSessions}, true)
+	r, _, err := w.opts.Daemon.Ask(opCtx, plane.Ask{What: plane.AskSessions}, true)
 	for _, s := range r.Sessions {
 		if err == nil && s.Home == plane.WorkerHome(self) {
-			_, err = w.o.Daemon.Propose(bound, &plane.Close{Session: s.ID})
+			_, err = w.opts.Daemon.Propose(opCtx, &plane.Close{Session: s.ID})
 		}
 	}
 	return err == nil
@@ -45,13 +45,13 @@ func (w *Worker) ensureSession(ctx context.Context, self string) (uint64, error)
 
 	began := w.clock()
 	home := plane.WorkerHome(self)
-	res, err := w.o.Daemon.Propose(ctx, &plane.Open{TTL: int64(sessionTTL), Owner: home, Home: home})
+	res, err := w.opts.Daemon.Propose(ctx, &plane.Open{TTL: int64(sessionTTL), Owner: home, Home: home})
 	if err != nil {
 		return 0, err
 	}
 
 	ttl := sessionTTL // the daemon grants more on slow machines and links
-	r, _, err := w.o.Daemon.Ask(ctx, plane.Ask{What: plane.AskSession, Number: res.ID}, false)
+	r, _, err := w.opts.Daemon.Ask(ctx, plane.Ask{What: plane.AskSession, Number: res.ID}, false)
 	if err == nil && len(r.Sessions) == 1 {
 		ttl = time.Duration(r.Sessions[0].TTL)
 	}
@@ -59,13 +59,14 @@ func (w *Worker) ensureSession(ctx context.Context, self string) (uint64, error)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.session = res.ID
-	w.renewed = began
-	w.extra = ttl - sessionTTL
+	w.renewedAt = began
+	w.extraTTL = ttl - sessionTTL
 	clock.Wake(w.opened)
 	return res.ID, nil
 }
 
-// keepSession renews the session every second. It closes the session when this peer has had no attempt for idleFor.
+// keepSession renews the session every second. It closes the session when this peer has had no attempt for
+// sessionIdleTimeout.
 func (w *Worker) keepSession(ctx context.Context) {
 	for clock.Await(ctx, w.opened) {
 		w.keepUntilClosed(ctx)
@@ -73,10 +74,10 @@ func (w *Worker) keepSession(ctx context.Context) {
 }
 
 func (w *Worker) keepUntilClosed(ctx context.Context) {
-	for range clock.Ticks(ctx, renewEvery) {
+	for range clock.Ticks(ctx, renewInterval) {
 		w.mu.Lock()
 		id := w.session
-		idle := len(w.attempts) == 0 && w.clock()-w.lastActive > idleFor
+		idle := len(w.attempts) == 0 && w.clock()-w.lastActive > sessionIdleTimeout
 		w.mu.Unlock()
 		switch {
 		case id == 0:
@@ -103,16 +104,16 @@ func (w *Worker) renew(ctx context.Context, id uint64) {
 			return
 		case err == nil:
 			if w.noteRenewal(id, began, time.Duration(res.Count)) {
-				w.turns.resumeAll()
+				w.slots.resumeAll()
 				return
 			}
 			continue // the answer took so long that the next renewal is due
 		case ctx.Err() != nil:
 			return
 		case !errors.Is(err, fault.Unreachable) && !errors.Is(err, fault.Timeout):
-			w.o.Logger.Warn("cannot renew the session of tasks", "err", err)
+			w.opts.Logger.Warn("cannot renew the session of tasks", "err", err)
 		}
-		clock.Sleep(ctx, retryAfter)
+		clock.Sleep(ctx, retryDelay)
 	}
 }
 
@@ -125,7 +126,7 @@ func (w *Worker) proposeRenewal(ctx context.Context, id uint64) (res plane.Resul
 	answered := make(chan struct{})
 	go func() {
 		defer close(answered)
-		res, err = w.o.Daemon.Propose(ctx, &plane.Renew{Sessions: []uint64{id}})
+		res, err = w.opts.Daemon.Propose(ctx, &plane.Renew{Sessions: []uint64{id}})
 	}()
 
 	for {
@@ -148,19 +149,19 @@ func (w *Worker) proposeRenewal(ctx context.Context, id uint64) (res plane.Resul
 // expired. enforceExpiry returns the time of its next call, or false if the session must be given up.
 func (w *Worker) enforceExpiry(id uint64) (next time.Duration, held bool) {
 	w.mu.Lock()
-	end := w.renewed + sessionTTL + w.extra
+	expiry := w.renewedAt + sessionTTL + w.extraTTL
 	closed := w.session != id
 	w.mu.Unlock()
-	if closed || w.clock() < end-freezeMargin {
-		return end - freezeMargin, !closed
+	if closed || w.clock() < expiry-freezeMargin {
+		return expiry - freezeMargin, !closed
 	}
 
-	w.turns.halt()
-	w.o.Deadline(0) // frozen programs do no harm
-	if w.clock() < end {
-		return end, true
+	w.slots.halt()
+	w.opts.Deadline(0) // frozen programs do no harm
+	if w.clock() < expiry {
+		return expiry, true
 	}
-	return end + unansweredMax, w.clock() < end+unansweredMax && w.killRepeatable()
+	return expiry + unansweredMax, w.clock() < expiry+unansweredMax && w.killRepeatable()
 }
 
 // killRepeatable kills the programs that other peers start again if the session has expired. If all attempts are such
@@ -168,21 +169,21 @@ func (w *Worker) enforceExpiry(id uint64) (next time.Duration, held bool) {
 func (w *Worker) killRepeatable() (keep bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	var doomed []*localAttempt
+	var toKill []*localAttempt
 	for _, a := range w.attempts {
 		switch {
 		case a.isDone():
 		case a.repeatable && !a.reporting.Load():
-			doomed = append(doomed, a)
+			toKill = append(toKill, a)
 		default:
 			keep = true
 		}
 	}
 
 	if !keep {
-		return len(doomed) == 0 // a Take op may be on its way
+		return len(toKill) == 0 // a Take op may be on its way
 	}
-	for _, a := range doomed {
+	for _, a := range toKill {
 		a.giveBack = true
 		a.cancel()
 	}
@@ -195,8 +196,8 @@ func (w *Worker) noteRenewal(id uint64, began, ttl time.Duration) (safe bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.session == id {
-		w.renewed = began
-		w.extra = max(w.extra, ttl-sessionTTL)
+		w.renewedAt = began
+		w.extraTTL = max(w.extraTTL, ttl-sessionTTL)
 	}
 	if safe = w.safeLocked(id); safe { // otherwise the programs stay frozen, and need no deadline
 		w.setDeadlineLocked()
@@ -209,11 +210,11 @@ func (w *Worker) noteRenewal(id uint64, began, ttl time.Duration) (safe bool) {
 func (w *Worker) setDeadlineLocked() {
 	for _, a := range w.attempts {
 		if a.launched && a.Session == w.session && !a.isDone() {
-			w.o.Deadline(max(w.renewed+sessionTTL+w.extra-killMargin-w.clock(), 1))
+			w.opts.Deadline(max(w.renewedAt+sessionTTL+w.extraTTL-killMargin-w.clock(), 1))
 			return
 		}
 	}
-	w.o.Deadline(0)
+	w.opts.Deadline(0)
 }
 
 // sessionIsSafe reports whether the session is sure to last for at least freezeMargin. For that time no other peer can
@@ -225,7 +226,7 @@ func (w *Worker) sessionIsSafe(session uint64) bool {
 }
 
 func (w *Worker) safeLocked(session uint64) bool {
-	return w.session == session && w.clock()-w.renewed < sessionTTL+w.extra-freezeMargin
+	return w.session == session && w.clock()-w.renewedAt < sessionTTL+w.extraTTL-freezeMargin
 }
 
 // awaitSession waits until sessionIsSafe is true. It returns false if ctx ends first.
@@ -234,13 +235,13 @@ func (w *Worker) awaitSession(ctx context.Context, session uint64) bool {
 		if ctx.Err() != nil {
 			return false
 		}
-		clock.Sleep(ctx, retryAfter)
+		clock.Sleep(ctx, retryDelay)
 	}
 	return true
 }
 
 // loseSession gives up the session and kills all attempts, because other peers may now run their tasks.
-func (w *Worker) loseSession(id uint64, why string) {
+func (w *Worker) loseSession(id uint64, reason string) {
 	w.mu.Lock()
 	closed := w.session != id // after its last attempt; present attempts belong to the next session
 	if !closed {
@@ -248,14 +249,14 @@ func (w *Worker) loseSession(id uint64, why string) {
 	}
 	w.mu.Unlock()
 	if closed {
-		w.turns.resumeAll()
+		w.slots.resumeAll()
 		return
 	}
 
-	w.o.Logger.Warn("running tasks abandoned: other peers may run them now", "why", why)
+	w.opts.Logger.Warn("running tasks abandoned: other peers may run them now", "why", reason)
 	w.abandonAll()
-	w.o.Deadline(0)
-	w.turns.resetHalt()
+	w.opts.Deadline(0)
+	w.slots.resetHalt()
 }
 
 // abandonAll ends all attempts without telling the log.
@@ -277,10 +278,10 @@ func (w *Worker) excuseSession(ctx context.Context) {
 		return
 	}
 
-	bound, cancel := context.WithTimeout(ctx, closeWithin)
+	opCtx, cancel := context.WithTimeout(ctx, closeTimeout)
 	defer cancel()
-	if _, err := w.o.Daemon.Propose(bound, &plane.Excuse{Session: id}); err != nil {
-		w.o.Logger.Info("cannot announce the stop: the running attempts count as lost", "err", err)
+	if _, err := w.opts.Daemon.Propose(opCtx, &plane.Excuse{Session: id}); err != nil {
+		w.opts.Logger.Info("cannot announce the stop: the running attempts count as lost", "err", err)
 	}
 }
 
@@ -295,9 +296,9 @@ func (w *Worker) closeSession(ctx context.Context) {
 		return
 	}
 
-	bound, cancel := context.WithTimeout(ctx, closeWithin)
+	opCtx, cancel := context.WithTimeout(ctx, closeTimeout)
 	defer cancel()
-	if _, err := w.o.Daemon.Propose(bound, &plane.Close{Session: id}); err != nil {
-		w.o.Logger.Warn("cannot close the session of tasks: left to expire", "err", err)
+	if _, err := w.opts.Daemon.Propose(opCtx, &plane.Close{Session: id}); err != nil {
+		w.opts.Logger.Warn("cannot close the session of tasks: left to expire", "err", err)
 	}
 }

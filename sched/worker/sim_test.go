@@ -110,7 +110,8 @@ func TestTasksWithAMissingRuntimeGoToOtherPeers(t *testing.T) {
 		time.Sleep(time.Second)
 		begun := time.Now()
 		x := l.wait(l.submit(picky))
-		if took := time.Since(begun); x.State != plane.TaskFailed || x.ExitCode != 1 || took > avoidFor+2*time.Second {
+		if took := time.Since(begun); x.State != plane.TaskFailed || x.ExitCode != 1 ||
+			took > avoidTaskFor+2*time.Second {
 			t.Errorf("%v after %v: %+v", x.State, took, x)
 		}
 	})
@@ -204,9 +205,9 @@ func TestAShortOutageCostsNoAttempt(t *testing.T) {
 		l.hosts[0].log.Cut(true)
 		time.Sleep(sessionTTL - freezeMargin + time.Second)
 		w := l.hosts[0].worker
-		w.turns.mu.Lock()
-		halted := w.turns.halted
-		w.turns.mu.Unlock()
+		w.slots.mu.Lock()
+		halted := w.slots.halted
+		w.slots.mu.Unlock()
 		if !halted {
 			t.Error("it goes on, and may soon be another's")
 		}
@@ -251,7 +252,7 @@ func TestAPeerThatEndsWaitsForItsPrograms(t *testing.T) {
 			}
 			begun := time.Now()
 			h.stop()
-			if took := time.Since(begun); took < graceMax || took > graceMax+time.Second {
+			if took := time.Since(begun); took < shutdownGrace || took > shutdownGrace+time.Second {
 				t.Errorf("a program that does not end holds the worker for %v", took)
 			}
 		}
@@ -371,10 +372,10 @@ func TestOutputIsReadWhileItRuns(t *testing.T) {
 func TestATaskOfAnIdlePeerStartsAtOnce(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		l := newLab(t, 1)
-		time.Sleep(2*time.Second + reportEvery/2)
+		time.Sleep(2*time.Second + reportInterval/2)
 		begun := time.Now()
 		for id := l.submit(sleep(0)); !l.task(id).State.Ended(); time.Sleep(time.Microsecond) {
-			if time.Since(begun) >= stepEvery/2 {
+			if time.Since(begun) >= stepPauseMin/2 {
 				t.Fatal("it waits for the next look at the list of tasks")
 			}
 		}

@@ -50,9 +50,9 @@ func TestSlowRenewalsFailNoTask(t *testing.T) {
 			kill := time.AfterFunc(time.Hour, func() { t.Error("the kernel kills the sidecar") })
 			defer kill.Stop()
 			h.stop()
-			h.options = func(o *Options) {
-				o.Daemon = d
-				o.Deadline = func(after time.Duration) {
+			h.options = func(opts *Options) {
+				opts.Daemon = d
+				opts.Deadline = func(after time.Duration) {
 					kill.Stop()
 					if after > 0 {
 						kill.Reset(after)
@@ -81,7 +81,7 @@ func TestLostTaskNeverContinues(t *testing.T) {
 			id := l.submit(sleepOnce(time.Hour))
 			time.Sleep(5 * time.Second)
 			h.log.Cut(true)
-			time.Sleep(freezeMargin + renewEvery)
+			time.Sleep(freezeMargin + renewInterval)
 			l.m.runs(id, "nobody", true) // fails the test if the program runs from now on
 			time.Sleep(sessionTTL)
 			h.log.Cut(!returns)

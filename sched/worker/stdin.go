@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	feedRoom   = 256 << 10        // limit on the bytes that the program has not read yet
-	feedWithin = 30 * time.Second // the task is ended if no part, not even an empty one, arrives for this long
+	feedBufferMax   = 256 << 10        // limit on the bytes that the program has not read yet
+	feedIdleTimeout = 30 * time.Second // the task is ended if no part, not even an empty one, arrives for this long
 )
 
 // StdinChunk is the next part of the standard input of a task.
@@ -33,15 +33,15 @@ type Food = StdinChunk
 type Feed struct {
 	timeout *time.Timer // ends the attempt
 
-	mu      sync.Mutex
-	data    []byte // not read yet
-	next    int64  // position after the last byte
-	ended   bool   // the last part has arrived
-	closed  bool   // the attempt has ended
-	lost    bool   // no part came in time
-	changed clock.Signal
-	size    [2]uint16
-	resize  func(columns, rows uint16)
+	mu       sync.Mutex
+	data     []byte // not read yet
+	next     int64  // position after the last byte
+	ended    bool   // the last part has arrived
+	closed   bool   // the attempt has ended
+	timedOut bool   // no part came in time
+	changed  clock.Signal
+	size     [2]uint16
+	resize   func(columns, rows uint16)
 }
 
 var _ io.Reader = (*Feed)(nil)
@@ -49,9 +49,9 @@ var _ io.Reader = (*Feed)(nil)
 // newFeed makes a Feed that calls end if no part comes in time.
 func newFeed(end func()) *Feed {
 	f := &Feed{}
-	f.timeout = time.AfterFunc(feedWithin, func() {
+	f.timeout = time.AfterFunc(feedIdleTimeout, func() {
 		f.mu.Lock()
-		f.lost = true
+		f.timedOut = true
 		f.mu.Unlock()
 		end()
 	})
@@ -62,8 +62,8 @@ func newFeed(end func()) *Feed {
 func (f *Feed) Lost() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.lost {
-		return fmt.Sprintf("whoever gave it its standard input has not been heard for %v", feedWithin)
+	if f.timedOut {
+		return fmt.Sprintf("whoever gave it its standard input has not been heard for %v", feedIdleTimeout)
 	}
 	return ""
 }
@@ -74,7 +74,7 @@ func (f *Feed) Read(b []byte) (int, error) {
 	for {
 		f.mu.Lock()
 		n := copy(b, f.data)
-		over := f.ended || f.closed
+		finished := f.ended || f.closed
 		changed := f.changed.C()
 		if n > 0 {
 			f.data = f.data[n:]
@@ -85,31 +85,31 @@ func (f *Feed) Read(b []byte) (int, error) {
 		switch {
 		case n > 0 || len(b) == 0:
 			return n, nil
-		case over:
+		case finished:
 			return 0, io.EOF
 		}
 		<-changed
 	}
 }
 
-// appendChunk waits for room in the buffer, appends x, and returns the position of the next part. If ctx ends first,
-// take appends nothing.
-func (f *Feed) appendChunk(ctx context.Context, x StdinChunk) (next int64, err error) {
+// appendChunk waits for room in the buffer, appends chunk, and returns the position of the next part. If ctx ends
+// first, take appends nothing.
+func (f *Feed) appendChunk(ctx context.Context, chunk StdinChunk) (next int64, err error) {
 	for {
 		f.mu.Lock()
 		if !f.closed {
-			f.timeout.Reset(feedWithin)
+			f.timeout.Reset(feedIdleTimeout)
 		}
-		room := len(f.data) < feedRoom || f.closed
+		hasRoom := len(f.data) < feedBufferMax || f.closed
 		changed := f.changed.C()
-		if room {
-			next, err = f.appendChunkLocked(x)
+		if hasRoom {
+			next, err = f.appendChunkLocked(chunk)
 		} else {
 			next = f.next
 		}
 		f.mu.Unlock()
 
-		if room {
+		if hasRoom {
 			return next, err
 		}
 		if !clock.Await(ctx, changed) {
@@ -118,20 +118,20 @@ func (f *Feed) appendChunk(ctx context.Context, x StdinChunk) (next int64, err e
 	}
 }
 
-func (f *Feed) appendChunkLocked(x StdinChunk) (int64, error) {
-	if x.From > f.next {
-		return f.next, fault.New("task input", fault.Invalid, "it goes on at %d, not at %d", f.next, x.From)
+func (f *Feed) appendChunkLocked(chunk StdinChunk) (int64, error) {
+	if chunk.From > f.next {
+		return f.next, fault.New("task input", fault.Invalid, "it goes on at %d, not at %d", f.next, chunk.From)
 	}
-	if known := f.next - x.From; known < int64(len(x.Data)) {
-		f.data = append(f.data, x.Data[known:]...)
-		f.next = x.From + int64(len(x.Data))
+	if known := f.next - chunk.From; known < int64(len(chunk.Data)) {
+		f.data = append(f.data, chunk.Data[known:]...)
+		f.next = chunk.From + int64(len(chunk.Data))
 	}
 
-	f.ended = f.ended || x.End
-	if size := [2]uint16{x.Columns, x.Rows}; x.Columns > 0 && size != f.size {
+	f.ended = f.ended || chunk.End
+	if size := [2]uint16{chunk.Columns, chunk.Rows}; chunk.Columns > 0 && size != f.size {
 		f.size = size
 		if f.resize != nil {
-			f.resize(x.Columns, x.Rows) // this system call does not block
+			f.resize(chunk.Columns, chunk.Rows) // this system call does not block
 		}
 	}
 

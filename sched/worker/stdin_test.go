@@ -15,7 +15,7 @@ import (
 func TestFeedIsReadOnceAndWhole(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		f := newFeed(func() { t.Error("it was given up") })
-		sent := bytes.Repeat([]byte("0123456789"), feedRoom/5)
+		sent := bytes.Repeat([]byte("0123456789"), feedBufferMax/5)
 		go func() {
 			for next := int64(0); next < int64(len(sent)); {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -40,7 +40,7 @@ func TestFeedIsReadOnceAndWhole(t *testing.T) {
 			t.Error(err)
 		}
 		f.close()
-		time.Sleep(2 * feedWithin)
+		time.Sleep(2 * feedIdleTimeout)
 	})
 }
 
@@ -50,12 +50,12 @@ func TestFeedEndsWithoutItsSubmitter(t *testing.T) {
 		ctx, end := context.WithCancel(t.Context())
 		f := newFeed(end)
 		for range 5 {
-			time.Sleep(feedWithin / 2)
+			time.Sleep(feedIdleTimeout / 2)
 			if _, err := f.appendChunk(ctx, StdinChunk{}); err != nil || ctx.Err() != nil || f.Lost() != "" {
 				t.Fatal(err, ctx.Err())
 			}
 		}
-		time.Sleep(feedWithin + time.Second)
+		time.Sleep(feedIdleTimeout + time.Second)
 		if ctx.Err() == nil || f.Lost() == "" {
 			t.Error("it goes on")
 		}

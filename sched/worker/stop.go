@@ -38,7 +38,7 @@ func (w *Worker) stopProgramLocked(a *localAttempt) {
 	if a.grace != nil {
 		grace = *a.grace
 	}
-	w.turns.letFinish(jobID(a.ID, a.Token))
+	w.slots.letFinish(jobID(a.ID, a.Token))
 	a.proc.Stop(grace)
 }
 
@@ -53,7 +53,7 @@ func (w *Worker) endAll() {
 // evenOnce.
 func (w *Worker) endAllLocked(evenOnce bool) {
 	for _, a := range w.attempts {
-		if !a.isDone() && (evenOnce || !a.once) {
+		if !a.isDone() && (evenOnce || !a.atMostOnce) {
 			a.giveBack = true
 			w.endAttemptLocked(a)
 		}
@@ -70,20 +70,20 @@ func (w *Worker) endIfDrained(ctx context.Context, drained bool) bool {
 	}
 
 	left := 0
-	back := false
+	givingBack := false
 	for _, a := range w.attempts {
-		back = back || a.giveBack
+		givingBack = givingBack || a.giveBack
 		if !a.isDone() {
 			left++
 		}
 	}
 	w.mu.Unlock()
 
-	if back && left == 0 {
+	if givingBack && left == 0 {
 		w.closeSession(ctx)
 		w.requestStep()
 	}
-	return drained || back
+	return drained || givingBack
 }
 
 func (w *Worker) isGivingBack(a *localAttempt) bool {
@@ -108,13 +108,13 @@ func (w *Worker) handOver(ctx context.Context, a *localAttempt) {
 	w.mu.Unlock()
 
 	for op != nil && ctx.Err() == nil {
-		bound, cancel := context.WithTimeout(ctx, opWithin)
-		_, err := w.o.Daemon.Propose(bound, op)
+		opCtx, cancel := context.WithTimeout(ctx, opTimeout)
+		_, err := w.opts.Daemon.Propose(opCtx, op)
 		cancel()
 		if kind := fault.KindOf(err); kind != fault.Unreachable && kind != fault.Timeout {
 			return
 		}
-		clock.Sleep(ctx, retryAfter)
+		clock.Sleep(ctx, retryDelay)
 	}
 }
 

@@ -62,7 +62,7 @@ func switchThread(id *plane.Identity) error {
 	}
 	unix.RawSyscall(unix.SYS_SETFSGID, uintptr(id.GID), 0, 0)
 	unix.RawSyscall(unix.SYS_SETFSUID, uintptr(id.UID), 0, 0)
-	if now, _, _ := unix.RawSyscall(unix.SYS_SETFSUID, uintptr(id.UID), 0, 0); uint32(now) != id.UID {
+	if current, _, _ := unix.RawSyscall(unix.SYS_SETFSUID, uintptr(id.UID), 0, 0); uint32(current) != id.UID {
 		return unix.EPERM
 	}
 	return nil

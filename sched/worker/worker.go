@@ -64,10 +64,10 @@ type Options struct {
 }
 
 // IDs returns Options.IDs.
-func (w *Worker) IDs() people.IDs { return w.o.IDs }
+func (w *Worker) IDs() people.IDs { return w.opts.IDs }
 
 // Trust returns Options.Trust.
-func (w *Worker) Trust() *trust.Client { return w.o.Trust }
+func (w *Worker) Trust() *trust.Client { return w.opts.Trust }
 
 // Launcher starts attempts on this machine.
 type Launcher interface {
@@ -119,30 +119,30 @@ type Job struct {
 
 // Times of a worker.
 const (
-	sessionTTL    = 6 * time.Second // the session expires after this time without a renewal
-	renewEvery    = time.Second
-	freezeMargin  = 3 * time.Second // attempts are frozen this long before the session expires
-	killMargin    = time.Second / 4 // and killed this long before, if the worker hangs
-	unansweredMax = time.Minute     // frozen attempts wait this long after a possible expiry for an answer
-	idleFor       = time.Minute     // the session is closed after this time without attempts
-	closeWithin   = 2 * time.Second
-	graceMax      = 4 * time.Second // time between TERM and KILL when the worker shuts down
-	opWithin      = 10 * time.Second
-	reportEvery   = time.Second
-	retryAfter    = 200 * time.Millisecond
-	stepEvery     = 5 * time.Millisecond   // shortest pause between two steps of the work loop
-	pauseWhenFull = 25 * time.Millisecond  // additional pause while this peer has no room for more tasks
-	prefetchFor   = 100 * time.Millisecond // total run time of the tasks taken in advance for each slot
-	prefetchMax   = 8                      // limit on the tasks taken in advance for each slot
-	giveBackAfter = 500 * time.Millisecond // a task that waits this long for a slot may be given to other peers
-	takeWithin    = 150 * time.Millisecond // if the chosen peer has not taken a task by then, other peers try
-	takeNextEvery = 50 * time.Millisecond  // those other peers try one after the other, this far apart
-	fullReadEvery = 100 * time.Millisecond // pause between two reads of the whole list of ready tasks
+	sessionTTL         = 6 * time.Second // the session expires after this time without a renewal
+	renewInterval      = time.Second
+	freezeMargin       = 3 * time.Second // attempts are frozen this long before the session expires
+	killMargin         = time.Second / 4 // and killed this long before, if the worker hangs
+	unansweredMax      = time.Minute     // frozen attempts wait this long after a possible expiry for an answer
+	sessionIdleTimeout = time.Minute     // the session is closed after this time without attempts
+	closeTimeout       = 2 * time.Second
+	shutdownGrace      = 4 * time.Second // time between TERM and KILL when the worker shuts down
+	opTimeout          = 10 * time.Second
+	reportInterval     = time.Second
+	retryDelay         = 200 * time.Millisecond
+	stepPauseMin       = 5 * time.Millisecond   // shortest pause between two steps of the work loop
+	pauseWhenFull      = 25 * time.Millisecond  // additional pause while this peer has no room for more tasks
+	prefetchWindow     = 100 * time.Millisecond // total run time of the tasks taken in advance for each slot
+	prefetchMax        = 8                      // limit on the tasks taken in advance for each slot
+	giveBackAfter      = 500 * time.Millisecond // a task that waits this long for a slot may be given to other peers
+	takeTimeout        = 150 * time.Millisecond // if the chosen peer has not taken a task by then, other peers try
+	fallbackInterval   = 50 * time.Millisecond  // those other peers try one after the other, this far apart
+	fullReadInterval   = 100 * time.Millisecond // pause between two reads of the whole list of ready tasks
 )
 
 // Worker runs tasks. Safe for concurrent use.
 type Worker struct {
-	o            Options
+	opts         Options
 	clock        func() time.Duration
 	wake         chan struct{} // capacity 1: asks the work loop for another step
 	tasksChanged chan struct{} // capacity 1: the list of tasks has changed
@@ -150,101 +150,101 @@ type Worker struct {
 	opened       chan struct{} // capacity 1: a session was opened
 	meter        link.Meter
 	outputs      outputStore
-	turns        *slotScheduler
-	ended        sync.WaitGroup // counts the goroutines that run attempts
-	secrets      sync.RWMutex   // for confidential tasks' files: shared to change one, exclusive to encrypt all
+	slots        *slotScheduler
+	attemptsWG   sync.WaitGroup // counts the goroutines that run attempts
+	secretsMu    sync.RWMutex   // for confidential tasks' files: shared to change one, exclusive to encrypt all
 
 	mu           sync.Mutex
 	session      uint64
-	renewed      time.Duration            // when the last successful renewal of the session was sent, by w.clock
-	extra        time.Duration            // by which the session lasts longer than sessionTTL
+	renewedAt    time.Duration            // when the last successful renewal of the session was sent, by w.clock
+	extraTTL     time.Duration            // by which the session lasts longer than sessionTTL
 	lastActive   time.Duration            // when this peer last had an attempt
 	meanDuration time.Duration            // average duration of attempts
 	attempts     map[uint64]*localAttempt // by fencing token; an attempt stays until the state no longer lists it
 	feeds        map[uint64]*Feed         // by task id: the standard input of running tasks
 
 	// Only the work loop (Worker.workLoop) uses the following fields, so they need no lock.
-	unused         bool                     // the last step found no ready task, and no attempt on this peer
+	idle           bool                     // the last step found no ready task, and no attempt on this peer
 	full           bool                     // this peer has no room for more tasks
 	stepTimer      *time.Timer              // calls requestStep; nil if no step is scheduled
 	stepAt         time.Duration            // when stepTimer fires
 	lastFullRead   time.Duration            // when step last read the whole list of ready tasks
 	plannedSince   map[uint64]time.Duration // by task id: since when this peer has waited for another to take it
 	missingRuntime missingRuntimeTasks
-	needDrive      driveTaskSet
+	driveTasks     driveTaskSet
 }
 
 // New returns a Worker, which does nothing until Run is called.
-func New(o Options) *Worker {
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
+func New(opts Options) *Worker {
+	if opts.Logger == nil {
+		opts.Logger = slog.New(slog.DiscardHandler)
 	}
-	if o.Mount == nil {
-		o.Mount = func() string { return "" }
+	if opts.Mount == nil {
+		opts.Mount = func() string { return "" }
 	}
-	if o.Gate == nil {
-		o.Gate = func() string { return "" }
+	if opts.Gate == nil {
+		opts.Gate = func() string { return "" }
 	}
-	if o.Deadline == nil {
-		o.Deadline = func(time.Duration) {}
+	if opts.Deadline == nil {
+		opts.Deadline = func(time.Duration) {}
 	}
-	if o.Slots <= 0 {
-		o.Slots = machine.CPUs()
+	if opts.Slots <= 0 {
+		opts.Slots = machine.CPUs()
 	}
-	if o.Cipher == nil {
-		o.Cipher = func(context.Context) (*crypt.LocalCipher, error) { return nil, nil }
+	if opts.Cipher == nil {
+		opts.Cipher = func(context.Context) (*crypt.LocalCipher, error) { return nil, nil }
 	}
 
-	return &Worker{o: o, clock: clock.Boot, wake: make(chan struct{}, 1),
+	return &Worker{opts: opts, clock: clock.Boot, wake: make(chan struct{}, 1),
 		tasksChanged: make(chan struct{}, 1), changed: make(chan struct{}, 1), opened: make(chan struct{}, 1),
-		turns: newSlotScheduler(),
-		outputs: outputStore{dir: filepath.Join(o.Dir, "output"), cipher: o.Cipher,
-			empty: emptyOutputList{most: emptyOutputsMax}},
-		attempts: map[uint64]*localAttempt{}, feeds: map[uint64]*Feed{}, needDrive: driveTaskSet{}}
+		slots: newSlotScheduler(),
+		outputs: outputStore{dir: filepath.Join(opts.Dir, "output"), cipher: opts.Cipher,
+			empty: emptyOutputList{limit: emptyOutputsMax}},
+		attempts: map[uint64]*localAttempt{}, feeds: map[uint64]*Feed{}, driveTasks: driveTaskSet{}}
 }
 
 // Run takes and runs tasks until ctx ends. Then it sends SIGTERM to the running programs, and kills those that are left
-// after four seconds (graceMax). Finally it closes the session, so that other peers can take the unfinished tasks.
+// after four seconds (shutdownGrace). Finally it closes the session, so that other peers can take the unfinished tasks.
 func (w *Worker) Run(ctx context.Context) error {
 	if err := w.outputs.open(); err != nil {
 		return err
 	}
 	defer w.outputs.empty.close()
 
-	var all sync.WaitGroup
-	all.Go(func() { w.watchTasks(ctx) })
-	all.Go(func() { w.encryptOldFiles(ctx) })
+	var background sync.WaitGroup
+	background.Go(func() { w.watchTasks(ctx) })
+	background.Go(func() { w.encryptOldFiles(ctx) })
 
 	// The session is still renewed after ctx has ended. Otherwise it could expire, and another peer could start a task
 	// whose program is still shutting down on this machine.
-	renewed, expire := context.WithCancel(context.WithoutCancel(ctx))
-	var lease sync.WaitGroup
-	lease.Go(func() { w.keepSession(renewed) })
+	sessionCtx, stopRenewing := context.WithCancel(context.WithoutCancel(ctx))
+	var renewer sync.WaitGroup
+	renewer.Go(func() { w.keepSession(sessionCtx) })
 
 	// The goroutines that hand out CPU slots also keep running after ctx has ended. With time slices, a program is
 	// frozen while it has no slot, and a frozen program could not shut down.
-	slots, stop := context.WithCancel(context.WithoutCancel(ctx))
-	var cpus sync.WaitGroup
-	for range w.o.Slots {
-		cpus.Go(func() { w.turns.runSlot(slots) })
+	slotsCtx, stopSlots := context.WithCancel(context.WithoutCancel(ctx))
+	var slotRunners sync.WaitGroup
+	for range w.opts.Slots {
+		slotRunners.Go(func() { w.slots.runSlot(slotsCtx) })
 	}
 
 	w.workLoop(ctx)
-	all.Wait()
+	background.Wait()
 
 	w.endAll()
-	late := time.AfterFunc(graceMax, w.abandonAll)
-	w.excuseSession(renewed)
-	w.ended.Wait()
-	late.Stop()
+	killTimer := time.AfterFunc(shutdownGrace, w.abandonAll)
+	w.excuseSession(sessionCtx)
+	w.attemptsWG.Wait()
+	killTimer.Stop()
 
-	expire()
-	lease.Wait()
-	stop()
-	cpus.Wait()
+	stopRenewing()
+	renewer.Wait()
+	stopSlots()
+	slotRunners.Wait()
 	w.closeSession(context.WithoutCancel(ctx))
 	return nil
 }
 
 // Mount returns where the drive is mounted on this peer, "" if it is not.
-func (w *Worker) Mount() string { return w.o.Mount() }
+func (w *Worker) Mount() string { return w.opts.Mount() }

@@ -28,12 +28,12 @@ var Memory = Workload{
 	Name: "memory", clients: 6, work: (*historyRun).useMemory,
 	model: porcupine.Model{
 		Partition: func(h []porcupine.Operation) (all [][]porcupine.Operation) {
-			by := map[string][]porcupine.Operation{}
+			byKey := map[string][]porcupine.Operation{}
 			for _, o := range h {
 				k := o.Input.(keyCall).key
-				by[k] = append(by[k], o)
+				byKey[k] = append(byKey[k], o)
 			}
-			for _, ops := range by {
+			for _, ops := range byKey {
 				all = append(all, ops)
 			}
 			return all
@@ -58,7 +58,7 @@ var Memory = Workload{
 
 func (r *historyRun) useMemory(c *testClient) {
 	op := keyCall{do: []string{"get", "get", "set", "cas"}[c.rng.IntN(4)], key: fmt.Sprint(r.name, c.rng.IntN(3)),
-		old: c.seen, new: r.uniqueText()}
+		old: c.lastRead, new: r.uniqueText()}
 
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
@@ -69,7 +69,7 @@ func (r *historyRun) useMemory(c *testClient) {
 		reply, _, err := c.peer.Ask(ctx, plane.Ask{What: plane.AskEntry, Name: op.key}, true)
 		if err == nil {
 			got.value = string(reply.Entries[0].Value)
-			c.seen = got.value
+			c.lastRead = got.value
 		}
 		if err == nil || errors.Is(err, fault.NotExist) {
 			r.add(c.name, op, call, got)

@@ -36,8 +36,8 @@ type Workload struct {
 	after   func(*historyRun) // called when all clients have ended; may be nil
 }
 
-// Kinds has all kinds. They can run at the same time.
-var Kinds = []Workload{Memory, Semaphores, Queues}
+// Workloads has all kinds. They can run at the same time.
+var Workloads = []Workload{Memory, Semaphores, Queues}
 
 // historyRun is the state that the clients of one history share.
 type historyRun struct {
@@ -46,19 +46,19 @@ type historyRun struct {
 	peers []PlanePeer
 	began time.Time
 
-	mu      sync.Mutex
-	ops     []porcupine.Operation
-	names   int // of clients
-	token   uint64
-	texts   int
-	unknown map[uint64]unknownReceive // by session
+	mu          sync.Mutex
+	ops         []porcupine.Operation
+	clientCount int // of clients
+	token       uint64
+	textCount   int
+	unknown     map[uint64]unknownReceive // by session
 }
 
 type testClient struct {
-	name int
-	rng  *rand.Rand
-	peer PlanePeer // another one for each operation
-	seen string    // the value that it read last
+	name     int
+	rng      *rand.Rand
+	peer     PlanePeer // another one for each operation
+	lastRead string    // the value that it read last
 }
 
 // Run lets clients work until ctx ends, and returns the history. The caller must have repaired all faults by then, so
@@ -115,16 +115,16 @@ func (w Workload) Check(t testing.TB, ops []porcupine.Operation) {
 func (r *historyRun) newName() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.names++
-	return r.names
+	r.clientCount++
+	return r.clientCount
 }
 
 // uniqueText returns a text that was not written before.
 func (r *historyRun) uniqueText() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.texts++
-	return fmt.Sprint(r.texts)
+	r.textCount++
+	return fmt.Sprint(r.textCount)
 }
 
 // add adds an operation that was answered now.
@@ -139,11 +139,11 @@ func (r *historyRun) addUnknown(c *testClient, in any, call time.Time, out any) 
 	c.name = r.newName()
 }
 
-func (r *historyRun) addOperation(client int, in any, call time.Time, out any, back int64) {
+func (r *historyRun) addOperation(client int, in any, call time.Time, out any, returnedAt int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.ops = append(r.ops, porcupine.Operation{ClientId: client, Input: in, Call: int64(call.Sub(r.began)), Output: out,
-		Return: back})
+		Return: returnedAt})
 }
 
 // proposeUntilKnown proposes on one peer after the other until the outcome is known.

@@ -10,18 +10,18 @@ import (
 	"dfs/sched/plane"
 )
 
-// uncombinedFor is how long ops are proposed one by one after the cluster has refused a combined op as unsupported.
-const uncombinedFor = 10 * time.Second
+// combineBackoff is how long ops are proposed one by one after the cluster has refused a combined op as unsupported.
+const combineBackoff = 10 * time.Second
 
-// joinedMax limits the bytes of a combined op.
-const joinedMax = 256 << 10
+// combinedBytesMax limits the bytes of a combined op.
+const combinedBytesMax = 256 << 10
 
 // CombineOps wraps l so that Propose combines ops. While one Finish is being proposed, further Finish ops wait, and are
 // then proposed as one FinishAll. Submit ops are combined in the same way. An op that finds no other op under way is
 // proposed at once.
 func CombineOps(l Daemon) Daemon {
-	return &combiningDaemon{Daemon: l, ends: opCombiner{log: l, join: joinEnds},
-		submits: opCombiner{log: l, join: joinSubmits}}
+	return &combiningDaemon{Daemon: l, ends: opCombiner{daemon: l, join: joinEnds},
+		submits: opCombiner{daemon: l, join: joinSubmits}}
 }
 
 type combiningDaemon struct {
@@ -43,10 +43,10 @@ func (t *combiningDaemon) Propose(ctx context.Context, op plane.Op) (plane.Resul
 
 // waitingOp is an op whose proposer waits for the answer.
 type waitingOp struct {
-	op   plane.Op
-	size int
-	done chan opAnswer // one slot
-	gone chan struct{}
+	op        plane.Op
+	size      int
+	done      chan opAnswer // one slot
+	abandoned chan struct{}
 }
 
 type opAnswer struct {
@@ -56,8 +56,8 @@ type opAnswer struct {
 
 // opCombiner combines the ops of one kind. It has at most one proposal under way.
 type opCombiner struct {
-	log  Daemon
-	join func([]*waitingOp) (op plane.Op, split func(plane.Result) []opAnswer)
+	daemon Daemon
+	join   func([]*waitingOp) (op plane.Op, split func(plane.Result) []opAnswer)
 
 	mu              sync.Mutex
 	proposing       bool
@@ -70,11 +70,11 @@ func (c *opCombiner) propose(ctx context.Context, op plane.Op) (plane.Result, er
 		return plane.Result{}, err
 	}
 
-	p := &waitingOp{op: op, size: len(plane.Encode(op)), done: make(chan opAnswer, 1), gone: make(chan struct{})}
+	p := &waitingOp{op: op, size: len(plane.Encode(op)), done: make(chan opAnswer, 1), abandoned: make(chan struct{})}
 	c.mu.Lock()
 	if time.Now().Before(c.uncombinedUntil) {
 		c.mu.Unlock()
-		return c.log.Propose(ctx, op)
+		return c.daemon.Propose(ctx, op)
 	}
 
 	c.waiting = append(c.waiting, p)
@@ -88,7 +88,7 @@ func (c *opCombiner) propose(ctx context.Context, op plane.Op) (plane.Result, er
 	case a := <-p.done:
 		return a.Result, a.err
 	case <-ctx.Done():
-		close(p.gone)
+		close(p.abandoned)
 		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			return plane.Result{}, fault.New("plane", fault.Timeout, "the cluster did not answer in time")
 		}
@@ -100,120 +100,120 @@ func (c *opCombiner) propose(ctx context.Context, op plane.Op) (plane.Result, er
 func (c *opCombiner) proposeWaiting() {
 	for {
 		c.mu.Lock()
-		all := c.nextLocked()
-		c.proposing = len(all) > 0
+		batch := c.nextLocked()
+		c.proposing = len(batch) > 0
 		c.mu.Unlock()
-		if len(all) == 0 {
+		if len(batch) == 0 {
 			return
 		}
-		c.proposeCombined(all)
+		c.proposeCombined(batch)
 	}
 }
 
 // nextLocked removes and returns the next ops to combine. It drops ops whose proposer has stopped waiting.
-func (c *opCombiner) nextLocked() (all []*waitingOp) {
+func (c *opCombiner) nextLocked() (batch []*waitingOp) {
 	size := 0
-	for len(c.waiting) > 0 && len(all) < plane.TogetherMax {
+	for len(c.waiting) > 0 && len(batch) < plane.TogetherMax {
 		p := c.waiting[0]
 		size += p.size
-		if size > joinedMax && len(all) > 0 {
+		if size > combinedBytesMax && len(batch) > 0 {
 			break
 		}
 		c.waiting = c.waiting[1:]
 		select {
-		case <-p.gone:
+		case <-p.abandoned:
 			size -= p.size
 		default:
-			all = append(all, p)
+			batch = append(batch, p)
 		}
 	}
-	return all
+	return batch
 }
 
 // proposeCombined proposes the ops as one op. It returns when every proposer has its answer or has stopped waiting.
-func (c *opCombiner) proposeCombined(all []*waitingOp) {
+func (c *opCombiner) proposeCombined(batch []*waitingOp) {
 	ctx, cancel := context.WithCancel(context.Background())
-	over := make(chan struct{})
-	defer func() { cancel(); <-over }()
+	watcherDone := make(chan struct{})
+	defer func() { cancel(); <-watcherDone }()
 
 	// The combined op is cancelled only when all its proposers have stopped waiting.
 	go func() {
-		defer close(over)
+		defer close(watcherDone)
 		defer cancel()
-		for _, p := range all {
+		for _, p := range batch {
 			select {
-			case <-p.gone:
+			case <-p.abandoned:
 			case <-ctx.Done():
 				return
 			}
 		}
 	}()
 
-	if len(all) > 1 {
-		op, split := c.join(all)
-		res, err := c.log.Propose(ctx, op)
+	if len(batch) > 1 {
+		op, split := c.join(batch)
+		res, err := c.daemon.Propose(ctx, op)
 		switch fault.KindOf(err) {
 		case fault.Timeout, fault.Unreachable, fault.Canceled: // nobody knows whether it happened
-			for _, p := range all {
+			for _, p := range batch {
 				p.done <- opAnswer{err: err}
 			}
 			return
 		case fault.Unsupported:
 			c.mu.Lock()
-			c.uncombinedUntil = time.Now().Add(uncombinedFor)
+			c.uncombinedUntil = time.Now().Add(combineBackoff)
 			c.mu.Unlock()
 		default:
 			if err == nil {
 				for i, a := range split(res) {
 					a.Index = res.Index
-					all[i].done <- a
+					batch[i].done <- a
 				}
 				return
 			}
 		}
 	}
 
-	var each sync.WaitGroup // propose the ops one by one, so that a refused op does not block the others
-	for _, p := range all {
-		each.Go(func() {
-			res, err := c.log.Propose(ctx, p.op)
+	var wg sync.WaitGroup // propose the ops one by one, so that a refused op does not block the others
+	for _, p := range batch {
+		wg.Go(func() {
+			res, err := c.daemon.Propose(ctx, p.op)
 			p.done <- opAnswer{res, err}
 		})
 	}
-	each.Wait()
+	wg.Wait()
 }
 
-func joinEnds(all []*waitingOp) (plane.Op, func(plane.Result) []opAnswer) {
+func joinEnds(batch []*waitingOp) (plane.Op, func(plane.Result) []opAnswer) {
 	op := &plane.FinishAll{}
-	for _, p := range all {
+	for _, p := range batch {
 		op.Ends = append(op.Ends, *p.op.(*plane.Finish))
 	}
-	return op, func(r plane.Result) (as []opAnswer) {
-		late := map[uint64]bool{}
+	return op, func(r plane.Result) (answers []opAnswer) {
+		stale := map[uint64]bool{}
 		for _, id := range r.Gone {
-			late[id] = true
+			stale[id] = true
 		}
 
 		for _, e := range op.Ends {
 			a := opAnswer{Result: plane.Result{ID: e.ID}}
-			if late[e.ID] {
+			if stale[e.ID] {
 				a = opAnswer{err: fault.New("task", fault.Stale, "%d is not this attempt's any more", e.ID)}
 			}
-			as = append(as, a)
+			answers = append(answers, a)
 		}
-		return as
+		return answers
 	}
 }
 
-func joinSubmits(all []*waitingOp) (plane.Op, func(plane.Result) []opAnswer) {
+func joinSubmits(batch []*waitingOp) (plane.Op, func(plane.Result) []opAnswer) {
 	op := &plane.SubmitAll{}
-	for _, p := range all {
+	for _, p := range batch {
 		op.All = append(op.All, *p.op.(*plane.Submit))
 	}
-	return op, func(r plane.Result) (as []opAnswer) {
+	return op, func(r plane.Result) (answers []opAnswer) {
 		for i, s := range op.All {
-			as = append(as, opAnswer{Result: plane.Result{ID: r.Tokens[i], Count: int64(len(s.Tasks))}})
+			answers = append(answers, opAnswer{Result: plane.Result{ID: r.Tokens[i], Count: int64(len(s.Tasks))}})
 		}
-		return as
+		return answers
 	}
 }

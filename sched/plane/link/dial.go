@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	connsMax  = 64
-	answerMax = 256 << 20
-	lineMax   = 1 << 20
+	connsMax       = 64
+	answerBytesMax = 256 << 20
+	lineBytesMax   = 1 << 20
 )
 
 // Remote is a Daemon in another process.
@@ -39,7 +39,7 @@ func Dial(data string) *Remote {
 // DialWith is Dial for a daemon that dial reaches.
 func DialWith(dial func(context.Context) (net.Conn, error)) *Remote {
 	return &Remote{rpc: localrpc.NewClient(localrpc.Options{
-		Host: "machine", Server: "daemon", Slow: "cluster", Conns: connsMax, AnswerMax: answerMax,
+		Host: "machine", Server: "daemon", Slow: "cluster", Conns: connsMax, AnswerMax: answerBytesMax,
 		Dial: dial,
 		Explain: func(op string, err error) error {
 			if errors.Is(err, fault.NotExist) {
@@ -141,16 +141,16 @@ func (r *Remote) Follow(ctx context.Context, fn func([]string)) error {
 	}
 
 	lines := bufio.NewScanner(resp.Body)
-	lines.Buffer(nil, lineMax)
+	lines.Buffer(nil, lineBytesMax)
 	for lines.Scan() {
-		var i changeNotice
-		if err := json.Unmarshal(lines.Bytes(), &i); err != nil {
+		var news changeNotice
+		if err := json.Unmarshal(lines.Bytes(), &news); err != nil {
 			return fault.WrapKind("plane news", fault.Invalid, err)
 		}
-		if i.All {
+		if news.All {
 			fn(nil)
-		} else if len(i.Topics) > 0 {
-			fn(i.Topics)
+		} else if len(news.Topics) > 0 {
+			fn(news.Topics)
 		}
 	}
 	return r.rpc.ExchangeError(ctx, "plane", lines.Err())

@@ -31,10 +31,10 @@ type localKeyAnswer struct {
 }
 
 const (
-	keyPath   = "/localkey"
-	keyWithin = 5 * time.Second // a daemon that restarts is waited for
-	keyAgain  = 100 * time.Millisecond
-	keyFresh  = 10 * time.Second // then a daemon that does not encrypt is asked again
+	keyPath         = "/localkey"
+	keyFetchTimeout = 5 * time.Second // a daemon that restarts is waited for
+	keyRetryDelay   = 100 * time.Millisecond
+	keyRecheckAfter = 10 * time.Second // then a daemon that does not encrypt is asked again
 )
 
 func serveKey(mux *http.ServeMux, h Holder) {
@@ -48,9 +48,9 @@ func serveKey(mux *http.ServeMux, h Holder) {
 type Cipher struct {
 	r *Remote
 
-	mu    sync.Mutex
-	local *crypt.LocalCipher
-	asked time.Duration // by clock.Boot
+	mu        sync.Mutex
+	local     *crypt.LocalCipher
+	fetchedAt time.Duration // by clock.Boot
 }
 
 // Cipher returns the cipher of this daemon. It asks for the key when that is needed.
@@ -60,17 +60,17 @@ func (r *Remote) Cipher() *Cipher { return &Cipher{r: r} }
 func (c *Cipher) Local(ctx context.Context) (*crypt.LocalCipher, error) {
 	c.mu.Lock()
 	local := c.local
-	fresh := local.Enabled() || (local != nil && clock.Boot()-c.asked < keyFresh)
+	fresh := local.Enabled() || (local != nil && clock.Boot()-c.fetchedAt < keyRecheckAfter)
 	c.mu.Unlock()
 	if fresh {
 		return local, nil
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, keyWithin)
+	ctx, cancel := context.WithTimeout(ctx, keyFetchTimeout)
 	defer cancel()
 	k, err := c.r.fetchLocalKey(ctx)
 	for local == nil && errors.Is(err, fault.Unreachable) && ctx.Err() == nil {
-		clock.Sleep(ctx, keyAgain)
+		clock.Sleep(ctx, keyRetryDelay)
 		k, err = c.r.fetchLocalKey(ctx)
 	}
 
@@ -91,7 +91,7 @@ func (c *Cipher) Local(ctx context.Context) (*crypt.LocalCipher, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.local = local
-	c.asked = clock.Boot()
+	c.fetchedAt = clock.Boot()
 	return local, nil
 }
 

@@ -14,8 +14,8 @@ type Meter struct {
 }
 
 const (
-	coarse   = 50                     // thousandths of a CPU: smaller changes are not reported
-	meterMin = 500 * time.Millisecond // the kernel counts in steps of 10 ms, which distort a shorter interval
+	loadResolution   = 50                     // thousandths of a CPU: smaller changes are not reported
+	meterIntervalMin = 500 * time.Millisecond // the kernel counts in steps of 10 ms, which distort a shorter interval
 )
 
 // Restart begins a new interval. No task may be running.
@@ -25,7 +25,7 @@ func (m *Meter) Restart() {
 	m.own = 0
 }
 
-func (m *Meter) isDue() bool { return m.at == 0 || clock.Boot()-m.at >= meterMin }
+func (m *Meter) isDue() bool { return m.at == 0 || clock.Boot()-m.at >= meterIntervalMin }
 
 // OtherLoad returns the CPU load that did not come from tasks since the last reading, in thousandths of a CPU. own is
 // the CPU time that the running tasks have used so far.
@@ -39,7 +39,7 @@ func (m *Meter) OtherLoad(own time.Duration) uint64 {
 	if last.at != 0 {
 		used := m.busy - last.busy - max(0, m.own-last.own) // the time of an ended task counts as other work
 		share := 1000 * max(0, used) / (m.at - last.at)
-		m.load = uint64((share + coarse/2) / coarse * coarse)
+		m.load = uint64((share + loadResolution/2) / loadResolution * loadResolution)
 	}
 	return m.load
 }

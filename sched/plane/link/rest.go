@@ -29,11 +29,11 @@ func (r *Remote) Remaining(ctx context.Context, w plane.Report) error {
 
 // LastReport is the daemon's record of its sidecar's capacity. The zero value works. Safe for concurrent use.
 type LastReport struct {
-	mu      sync.Mutex
-	report  plane.Report
-	at      time.Duration // by clock.Boot
-	resting int           // calls of Rest
-	meter   Meter
+	mu         sync.Mutex
+	report     plane.Report
+	reportedAt time.Duration // by clock.Boot
+	resting    int           // calls of Rest
+	meter      Meter
 }
 
 // Set implements Daemon.ReportCapacity.
@@ -41,7 +41,7 @@ func (l *LastReport) Set(w plane.Report) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.report = w
-	l.at = clock.Boot()
+	l.reportedAt = clock.Boot()
 }
 
 // Rest implements Rester.Remaining for a daemon whose changes come from hub.
@@ -55,16 +55,16 @@ func (l *LastReport) Rest(ctx context.Context, w plane.Report, hub *Hub) error {
 	defer func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.at = clock.Boot()
+		l.reportedAt = clock.Boot()
 		l.resting = l.resting - 1
 	}()
 
-	ctx, end := context.WithCancel(ctx)
-	defer end()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	begun := false // the first call always gets nil
 	return hub.Follow(ctx, func(topics []string) {
 		if begun && (topics == nil || slices.Contains(topics, plane.TopicTasks)) {
-			end()
+			cancel()
 		}
 		begun = true
 	})
@@ -78,7 +78,7 @@ func (l *LastReport) Get() plane.Report {
 	case l.resting > 0 && l.meter.isDue():
 		l.report.OtherLoad = l.meter.OtherLoad(0)
 		l.report.Memory = machine.MemoryFree()
-	case l.resting == 0 && clock.Boot()-l.at > ReportTTL:
+	case l.resting == 0 && clock.Boot()-l.reportedAt > ReportTTL:
 		return plane.Report{}
 	}
 	return l.report

@@ -16,7 +16,7 @@ func TestAReportLastsUntilTasksChange(t *testing.T) {
 		var hub Hub
 		age := func() {
 			synctest.Wait()
-			l.at = l.at - 2*ReportTTL
+			l.reportedAt = l.reportedAt - 2*ReportTTL
 			l.meter.at = l.meter.at - 2*ReportTTL
 		}
 		const impossible = 1 << 60

@@ -14,13 +14,13 @@ import (
 )
 
 const (
-	bodyMax   = 2 << 20
-	beatEvery = time.Second // interval of the heartbeats that earlier sidecars expect in the stream of changes
-	ageHeader = "Dfs-Age"   // age of an answer in nanoseconds
+	bodyMax           = 2 << 20
+	heartbeatInterval = time.Second // interval of the heartbeats that earlier sidecars expect in the stream of changes
+	ageHeader         = "Dfs-Age"   // age of an answer in nanoseconds
 )
 
-// Serve returns the handler for the requests of a Remote. l may also be a Holder and a Rester.
-func Serve(l Daemon) http.Handler {
+// Serve returns the handler for the requests of a Remote. daemon may also be a Holder and a Rester.
+func Serve(daemon Daemon) http.Handler {
 	mux := http.NewServeMux()
 	handle := func(path string, answer func(w http.ResponseWriter, r *http.Request, body []byte) ([]byte, error)) {
 		mux.HandleFunc("POST "+path, func(w http.ResponseWriter, r *http.Request) {
@@ -44,7 +44,7 @@ func Serve(l Daemon) http.Handler {
 		if err != nil {
 			return nil, err
 		}
-		res, err := propose(r, l, op)
+		res, err := propose(r, daemon, op)
 		return plane.EncodeResult(res), err
 	})
 
@@ -54,10 +54,10 @@ func Serve(l Daemon) http.Handler {
 			return nil, err
 		}
 		if r.URL.Query().Has("peer") {
-			reply, err := l.AskAt(r.Context(), r.URL.Query().Get("peer"), a)
+			reply, err := daemon.AskAt(r.Context(), r.URL.Query().Get("peer"), a)
 			return plane.EncodeReply(reply), err
 		}
-		reply, age, err := l.Ask(r.Context(), a, r.URL.Query().Has("fresh"))
+		reply, age, err := daemon.Ask(r.Context(), a, r.URL.Query().Has("fresh"))
 		w.Header().Set(ageHeader, strconv.FormatInt(int64(age), 10))
 		return plane.EncodeReply(reply), err
 	})
@@ -67,10 +67,10 @@ func Serve(l Daemon) http.Handler {
 		if err != nil {
 			return nil, err
 		}
-		return nil, l.ReportCapacity(r.Context(), w)
+		return nil, daemon.ReportCapacity(r.Context(), w)
 	})
 
-	if rester, ok := l.(Rester); ok {
+	if rester, ok := daemon.(Rester); ok {
 		handle("/rest", func(_ http.ResponseWriter, r *http.Request, body []byte) ([]byte, error) {
 			w, err := plane.DecodeReport(body)
 			if err != nil {
@@ -81,28 +81,28 @@ func Serve(l Daemon) http.Handler {
 	}
 
 	handle("/relay", func(_ http.ResponseWriter, r *http.Request, body []byte) ([]byte, error) {
-		return l.Relay(r.Context(), r.URL.Query().Get("peer"), r.URL.Query().Get("verb"), body)
+		return daemon.Relay(r.Context(), r.URL.Query().Get("peer"), r.URL.Query().Get("verb"), body)
 	})
-	mux.HandleFunc("GET /self", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, l.Self()) })
+	mux.HandleFunc("GET /self", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, daemon.Self()) })
 	mux.HandleFunc("GET /news", func(w http.ResponseWriter, r *http.Request) {
 		localrpc.ClearDeadline(w)
-		streamChanges(w, r, l)
+		streamChanges(w, r, daemon)
 	})
-	if h, ok := l.(Holder); ok {
+	if h, ok := daemon.(Holder); ok {
 		serveKey(mux, h)
 	}
 	return localrpc.LimitRequestTime(mux)
 }
 
-func propose(r *http.Request, l Daemon, op plane.Op) (plane.Result, error) {
+func propose(r *http.Request, daemon Daemon, op plane.Op) (plane.Result, error) {
 	if !r.URL.Query().Has("peer") {
-		return l.Propose(r.Context(), op)
+		return daemon.Propose(r.Context(), op)
 	}
 	c, ok := op.(*plane.Commit)
 	if !ok {
 		return plane.Result{}, fault.New("plane", fault.Unsupported, "a peer's own memory has only keys and values")
 	}
-	return l.ProposeAt(r.Context(), r.URL.Query().Get("peer"), c)
+	return daemon.ProposeAt(r.Context(), r.URL.Query().Get("peer"), c)
 }
 
 // changeNotice is a line of the stream of changes.
@@ -112,37 +112,37 @@ type changeNotice struct {
 }
 
 // streamChanges streams changes until the follower has gone.
-func streamChanges(w http.ResponseWriter, r *http.Request, l Daemon) {
-	told := make(chan changeNotice)
+func streamChanges(w http.ResponseWriter, r *http.Request, daemon Daemon) {
+	notices := make(chan changeNotice)
 	ended := make(chan struct{})
 	go func() { // it ends with the context of the request
 		defer close(ended)
-		_ = l.Follow(r.Context(), func(topics []string) {
+		_ = daemon.Follow(r.Context(), func(topics []string) {
 			select {
-			case told <- changeNotice{All: topics == nil, Topics: topics}:
+			case notices <- changeNotice{All: topics == nil, Topics: topics}:
 			case <-r.Context().Done():
 			}
 		})
 	}()
 
-	var beats <-chan time.Time
+	var heartbeats <-chan time.Time
 	if !r.URL.Query().Has("quiet") {
-		tick := clock.NewTicker(r.Context(), beatEvery)
+		tick := clock.NewTicker(r.Context(), heartbeatInterval)
 		defer tick.Stop()
-		beats = tick.C
+		heartbeats = tick.C
 	}
 
 	out := json.NewEncoder(w)
 	flush := http.NewResponseController(w)
 	for {
-		var i changeNotice
+		var notice changeNotice
 		select {
-		case i = <-told:
-		case <-beats:
+		case notice = <-notices:
+		case <-heartbeats:
 		case <-ended:
 			return
 		}
-		if out.Encode(i) != nil || flush.Flush() != nil {
+		if out.Encode(notice) != nil || flush.Flush() != nil {
 			break
 		}
 	}

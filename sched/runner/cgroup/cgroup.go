@@ -17,8 +17,8 @@ import (
 	"dfs/net/fault"
 )
 
-// own is the name of the child for the processes of dfs itself.
-const own = "dfs"
+// ownGroupName is the name of the child for the processes of dfs itself.
+const ownGroupName = "dfs"
 
 // Path returns the directory of this process's own group for a controller; "" means version 2. Self is
 // /proc/self/cgroup; root and mount are fields of the file system in /proc/self/mountinfo.
@@ -59,20 +59,20 @@ func MoveIntoChild(controllers ...string) error {
 		return nil // the root of all groups
 	}
 
-	has, _ := os.ReadFile(filepath.Join(dir, "cgroup.controllers"))
+	available, _ := os.ReadFile(filepath.Join(dir, "cgroup.controllers"))
 	for _, c := range controllers {
-		if !slices.Contains(strings.Fields(string(has)), c) {
+		if !slices.Contains(strings.Fields(string(available)), c) {
 			return nil
 		}
 	}
 
 	self := strconv.Itoa(os.Getpid())
-	if all, err := os.ReadFile(filepath.Join(dir, "cgroup.procs")); err != nil ||
-		strings.TrimSpace(string(all)) != self {
+	if procs, err := os.ReadFile(filepath.Join(dir, "cgroup.procs")); err != nil ||
+		strings.TrimSpace(string(procs)) != self {
 		return nil
 	}
 
-	child := filepath.Join(dir, own)
+	child := filepath.Join(dir, ownGroupName)
 	err := os.Mkdir(child, 0o755)
 	if err == nil || errors.Is(err, fs.ErrExist) {
 		err = os.WriteFile(filepath.Join(child, "cgroup.procs"), []byte(self), 0)

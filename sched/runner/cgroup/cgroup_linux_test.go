@@ -43,7 +43,7 @@ func TestSettle(t *testing.T) {
 		testenv.Lacks(t, testenv.UnifiedGroups, err)
 	}
 	t.Cleanup(func() {
-		os.Remove(filepath.Join(group, own))
+		os.Remove(filepath.Join(group, ownGroupName))
 		for range 100 { // the kernel needs a moment after the last process has ended
 			if os.Remove(group) == nil {
 				return
@@ -77,7 +77,7 @@ func TestSettle(t *testing.T) {
 	if got := first(); got != filepath.Base(group) {
 		t.Errorf("with company it is in %s", got)
 	}
-	if got := second(); got != own {
+	if got := second(); got != ownGroupName {
 		t.Errorf("alone it is in %s", got)
 	}
 }

@@ -45,11 +45,11 @@ func Main() int {
 	}
 }
 
-var machine wasm.ModuleRunner
+var wasmMachine wasm.ModuleRunner
 
 func run(j *protocol.RunRequest, tree *files.BindTree, h runnerHost) protocol.DoneReport {
 	if j.Runtime == "wasm" {
-		return machine.Run(j, tree, wasm.Stdio{In: &stdinReader{runnerHost: h}, Out: outputWriter{h, false},
+		return wasmMachine.Run(j, tree, wasm.Stdio{In: &stdinReader{runnerHost: h}, Out: outputWriter{h, false},
 			Err: outputWriter{h, true}})
 	}
 	return script.Run(j, tree, h)
@@ -67,34 +67,34 @@ func (h runnerHost) Print(text string) { outputWriter{h, false}.Write([]byte(tex
 // outputWriter is the standard output or error of a module.
 type outputWriter struct {
 	runnerHost
-	err bool
+	isStderr bool
 }
 
 func (o outputWriter) Write(b []byte) (int, error) {
-	return len(b), o.conn.Write(protocol.Message{Output: &protocol.OutputChunk{Error: o.err, Bytes: b}})
+	return len(b), o.conn.Write(protocol.Message{Output: &protocol.OutputChunk{Error: o.isStderr, Bytes: b}})
 }
 
 // stdinReader is the standard input of a module.
 type stdinReader struct {
 	runnerHost
-	rest []byte
+	unread []byte
 }
 
 func (r *stdinReader) Read(b []byte) (int, error) {
-	if len(r.rest) == 0 {
+	if len(r.unread) == 0 {
 		answer, err := r.Ask(protocol.Input, nil)
 		if err == nil {
-			err = json.Unmarshal(answer, &r.rest)
+			err = json.Unmarshal(answer, &r.unread)
 		}
 		if err != nil {
 			return 0, err
 		}
-		if len(r.rest) == 0 {
+		if len(r.unread) == 0 {
 			return 0, io.EOF
 		}
 	}
 
-	n := copy(b, r.rest)
-	r.rest = r.rest[n:]
+	n := copy(b, r.unread)
+	r.unread = r.unread[n:]
 	return n, nil
 }

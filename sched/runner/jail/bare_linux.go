@@ -50,7 +50,7 @@ func (s *Spec) bareScript(abi int) *syscallScript {
 
 	t.execute(s.Argv, dedupeEnv(s.Env))
 	fork.onSuccessJumpHere()
-	t.measure = uint32(len(t.list))
+	t.measure = uint32(len(t.calls))
 	t.call(stopStep)
 	return t
 }
@@ -63,7 +63,8 @@ func (s *Spec) allowBare(rules landlockRuleset) {
 		}
 	}
 
-	for _, name := range slices.Concat(system, packaged, []string{"etc", "proc", "sys", "run/systemd/resolve"}) {
+	for _, name := range slices.Concat(systemDirs, packagedFiles,
+		[]string{"etc", "proc", "sys", "run/systemd/resolve"}) {
 		allow("/"+name, readRights)
 	}
 	for _, name := range s.Further {
@@ -92,7 +93,7 @@ func (b *Sandbox) killBare() {
 	if conn, err := b.socket.SyscallConn(); err == nil {
 		_ = conn.Control(func(fd uintptr) { unix.Shutdown(int(fd), unix.SHUT_WR) }) // fails after the end
 	}
-	b.first.Signal(unix.SIGCONT)
+	b.pid1.Signal(unix.SIGCONT)
 }
 
 // killChildren runs in the first process, under the rules of first_linux.go. The children of a killed child become its
@@ -101,7 +102,7 @@ func (b *Sandbox) killBare() {
 //go:nosplit
 //go:norace
 func killChildren(list uintptr) {
-	for text := &first.numbers; ; {
+	for text := &pid1.numbers; ; {
 		n, errno := rawSyscall(unix.SYS_PREAD64, list, uintptr(unsafe.Pointer(text)), unsafe.Sizeof(*text), 0)
 		if errno != 0 {
 			return

@@ -26,9 +26,9 @@ import (
 // If version 2 has the controllers, one group is enough. If version 1 has them, most machines also mount version 2
 // without controllers, which can still freeze, kill and count CPU time.
 type cgroupHierarchy struct {
-	unified      string // version 2
-	controllers  bool   // unified has the controllers for memory and processes
-	memory, pids string // version 1
+	unified        string // version 2
+	hasControllers bool   // unified has the controllers for memory and processes
+	memory, pids   string // version 1
 }
 
 // findHierarchy reads /proc/self/cgroup and /proc/self/mountinfo. It may turn on controllers for our groups.
@@ -42,7 +42,7 @@ func findHierarchy(self, table []byte) cgroupHierarchy {
 		case m.Type == "cgroup2":
 			own := cgroup.Path(self, "", root, mount)
 			if dir := findControllerDir(own, mount); dir != "" {
-				return cgroupHierarchy{unified: dir, controllers: true}
+				return cgroupHierarchy{unified: dir, hasControllers: true}
 			}
 			h.unified = dirIfWritable(own)
 		case m.Type == "cgroup" && slices.Contains(options, "memory"):
@@ -59,9 +59,9 @@ func findHierarchy(self, table []byte) cgroupHierarchy {
 func findControllerDir(dir, top string) string {
 	for ; len(dir) >= len(top); dir = filepath.Dir(dir) {
 		control := filepath.Join(dir, "cgroup.subtree_control")
-		on, _ := os.ReadFile(control)
-		if !hasMemoryAndPids(on) {
-			if all, _ := os.ReadFile(filepath.Join(dir, "cgroup.controllers")); !hasMemoryAndPids(all) ||
+		enabled, _ := os.ReadFile(control)
+		if !hasMemoryAndPids(enabled) {
+			if available, _ := os.ReadFile(filepath.Join(dir, "cgroup.controllers")); !hasMemoryAndPids(available) ||
 				os.WriteFile(control, []byte("+memory +pids"), 0) != nil {
 				continue
 			}
@@ -86,7 +86,7 @@ func dirIfWritable(dir string) string {
 }
 
 // canLimit reports whether groups can limit memory and processes.
-func (h cgroupHierarchy) canLimit() bool { return h.controllers || (h.memory != "" && h.pids != "") }
+func (h cgroupHierarchy) canLimit() bool { return h.hasControllers || (h.memory != "" && h.pids != "") }
 
 // processShare returns a quarter of the processes that the machine and the groups above ours allow, but at least 128.
 // The daemon is under the same limits, and dies if it gets no thread.
@@ -124,10 +124,10 @@ func (h cgroupHierarchy) removeStaleGroups() {
 type controlGroup struct {
 	unified, memory, pids string
 	bounded               bool
-	born                  bool // the first process began in unified
+	startedInside         bool // the first process began in unified
 }
 
-var groups atomic.Int64
+var groupCounter atomic.Int64
 
 // newGroup makes a group with a limit of memory in bytes and of processes.
 func (h cgroupHierarchy) newGroup(memory int64, processes int) (*controlGroup, error) {
@@ -135,11 +135,11 @@ func (h cgroupHierarchy) newGroup(memory int64, processes int) (*controlGroup, e
 	// that dies before its greeting, nor tell why it died.
 	memory = max(memory, 128<<10)
 
-	name := fmt.Sprintf("%s%d.%d", groupPrefix, os.Getpid(), groups.Add(1))
+	name := fmt.Sprintf("%s%d.%d", groupPrefix, os.Getpid(), groupCounter.Add(1))
 	g := &controlGroup{bounded: h.canLimit()}
 
 	var errs []error
-	dir := func(parent string) string {
+	mkdir := func(parent string) string {
 		if parent == "" {
 			return ""
 		}
@@ -153,15 +153,15 @@ func (h cgroupHierarchy) newGroup(memory int64, processes int) (*controlGroup, e
 		}
 	}
 
-	g.unified = dir(h.unified)
-	if h.controllers {
+	g.unified = mkdir(h.unified)
+	if h.hasControllers {
 		set(g.unified, "memory.max", memory)
 		set(g.unified, "pids.max", int64(processes))
 		writeSetting(filepath.Join(g.unified, "memory.swap.max"), "0") // missing on machines without swap
 		writeSetting(filepath.Join(g.unified, "memory.oom.group"), "1")
 	} else if g.bounded {
-		g.memory = dir(h.memory)
-		g.pids = dir(h.pids)
+		g.memory = mkdir(h.memory)
+		g.pids = mkdir(h.pids)
 		set(g.memory, "memory.limit_in_bytes", memory)
 		set(g.pids, "pids.max", int64(processes))
 		writeSetting(filepath.Join(g.memory, "memory.memsw.limit_in_bytes"), strconv.FormatInt(memory, 10))
@@ -230,16 +230,16 @@ func (g *controlGroup) remove() {
 	}
 }
 
-// freezeMax limits the wait for a process in a system call that does not end. Freezing usually takes 0.1 ms, and longer
-// on an overloaded machine, because each process needs a processor to stop on.
-const freezeMax = time.Second
+// freezeTimeout limits the wait for a process in a system call that does not end. Freezing usually takes 0.1 ms, and
+// longer on an overloaded machine, because each process needs a processor to stop on.
+const freezeTimeout = time.Second
 
 // freeze returns when all processes of the group are frozen.
 func (g *controlGroup) freeze() error {
 	if err := writeSetting(filepath.Join(g.unified, "cgroup.freeze"), "1"); err != nil {
 		return err
 	}
-	for start := time.Now(); time.Since(start) < freezeMax; time.Sleep(50 * time.Microsecond) {
+	for start := time.Now(); time.Since(start) < freezeTimeout; time.Sleep(50 * time.Microsecond) {
 		events, err := os.ReadFile(filepath.Join(g.unified, "cgroup.events"))
 		if err != nil || bytes.Contains(events, []byte("frozen 1")) || bytes.Contains(events, []byte("populated 0")) {
 			return err

@@ -50,9 +50,9 @@ func TestWhereGroupsGo(t *testing.T) {
 	}{
 		{"version 2, beside our own busy group", "0::/user.slice/a.scope\n",
 			fmt.Sprintf(mount, "/", v2, "cgroup2", "rw"),
-			cgroupHierarchy{unified: v2 + "/user.slice", controllers: true}},
+			cgroupHierarchy{unified: v2 + "/user.slice", hasControllers: true}},
 		{"version 2, below a group that is free", "0::/user.slice/free\n", fmt.Sprintf(mount, "/", v2, "cgroup2", "rw"),
-			cgroupHierarchy{unified: v2 + "/user.slice/free", controllers: true}},
+			cgroupHierarchy{unified: v2 + "/user.slice/free", hasControllers: true}},
 		{"both, in a container that sees its own part", "4:memory:/box/own\n3:pids:/\n0::/\n",
 			fmt.Sprintf(mount, "/", bare, "cgroup2", "rw") + fmt.Sprintf(mount, "/box", memory, "cgroup", "rw,memory") +
 				fmt.Sprintf(mount, "/", pids, "cgroup", "rw,pids"),
@@ -74,14 +74,14 @@ func TestWhereGroupsGo(t *testing.T) {
 
 // With groups of version 2 alone, no process of a sandbox is ever outside of its group.
 func TestSandboxesBeginInTheirGroup(t *testing.T) {
-	h, was := ours(), ours
+	h, was := ownHierarchy(), ownHierarchy
 	if h.unified == "" {
 		testenv.Lacks(t, testenv.UnifiedGroups, "this user has no such group")
 	}
 	h.memory = ""
 	h.pids = ""
-	ours = func() cgroupHierarchy { return h }
-	defer func() { ours = was }()
+	ownHierarchy = func() cgroupHierarchy { return h }
+	defer func() { ownHierarchy = was }()
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -95,8 +95,8 @@ func TestSandboxesBeginInTheirGroup(t *testing.T) {
 		t.Fatal(err)
 	}
 	in, err := os.ReadFile(filepath.Join(b.group.unified, "cgroup.procs"))
-	if !b.group.born || err != nil || strings.Fields(string(in))[0] != strconv.Itoa(b.first.Pid) {
-		t.Errorf("born %v; the group has %q, want %d, %v", b.group.born, in, b.first.Pid, err)
+	if !b.group.startedInside || err != nil || strings.Fields(string(in))[0] != strconv.Itoa(b.pid1.Pid) {
+		t.Errorf("born %v; the group has %q, want %d, %v", b.group.startedInside, in, b.pid1.Pid, err)
 	}
 	b.Kill()
 	if end := b.Wait(); end.Refused != "" {
@@ -121,7 +121,7 @@ func TestSandboxWithoutItsGroup(t *testing.T) {
 
 // A runner in a container sees the groups of the machine, but not their runners, and removes one that is still empty.
 func TestARemovedGroupIsMadeAgain(t *testing.T) {
-	h := ours()
+	h := ownHierarchy()
 	if !h.canLimit() {
 		testenv.Lacks(t, testenv.ControlGroups, prereq.Groups(localMachine{}))
 	}

@@ -44,7 +44,7 @@ const connectsMax = 8 // at once; each needs a thread, and the others wait
 
 // connectProxy carries out the connects of a sandbox.
 type connectProxy struct {
-	tmp uint64 // device of the scratch file system: every socket there was made inside
+	scratchDev uint64 // device of the scratch file system: every socket there was made inside
 }
 
 // serveConnects is the main function of the connector. It answers the filter until the sandbox ends.
@@ -58,7 +58,7 @@ func serveConnects() int {
 		return 1
 	}
 
-	c := &connectProxy{tmp: s.Dev}
+	c := &connectProxy{scratchDev: s.Dev}
 	free := make(chan *seccompNotif, connectsMax)
 	for i := range calls {
 		free <- &calls[i]
@@ -147,7 +147,7 @@ func (c *connectProxy) openOwnSocket(pid uint32, name string) (int, error) {
 	}
 
 	var s unix.Stat_t
-	if err = unix.Fstat(file, &s); err == nil && s.Dev != c.tmp && !isOwnSocket(s.Dev, s.Ino) {
+	if err = unix.Fstat(file, &s); err == nil && s.Dev != c.scratchDev && !isOwnSocket(s.Dev, s.Ino) {
 		err = unix.EACCES
 	}
 	if err != nil {
@@ -157,13 +157,13 @@ func (c *connectProxy) openOwnSocket(pid uint32, name string) (int, error) {
 }
 
 // readMemory reads memory of a thread of the program.
-func readMemory(pid uint32, at uint64, b []byte) error {
+func readMemory(pid uint32, address uint64, b []byte) error {
 	m, err := os.Open(fmt.Sprintf("/proc/%d/mem", pid))
 	if err != nil {
 		return err
 	}
 	defer m.Close()
-	_, err = m.ReadAt(b, int64(at))
+	_, err = m.ReadAt(b, int64(address))
 	return err
 }
 
@@ -207,16 +207,16 @@ func isOwnSocket(dev, ino uint64) bool {
 	)
 
 	order := binary.NativeEndian
-	ask := order.AppendUint32(nil, header+24)
-	ask = order.AppendUint16(ask, unix.SOCK_DIAG_BY_FAMILY)
-	ask = order.AppendUint16(ask, dump)
-	ask = append(ask, make([]byte, 8)...)
-	ask = append(ask, unix.AF_UNIX, 0, 0, 0)
-	ask = order.AppendUint32(ask, ^uint32(0)) // in any state
-	ask = order.AppendUint32(ask, 0)
-	ask = order.AppendUint32(ask, showFiles)
-	ask = append(ask, make([]byte, 8)...)
-	if unix.Sendto(s, ask, 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}) != nil {
+	request := order.AppendUint32(nil, header+24)
+	request = order.AppendUint16(request, unix.SOCK_DIAG_BY_FAMILY)
+	request = order.AppendUint16(request, dump)
+	request = append(request, make([]byte, 8)...)
+	request = append(request, unix.AF_UNIX, 0, 0, 0)
+	request = order.AppendUint32(request, ^uint32(0)) // in any state
+	request = order.AppendUint32(request, 0)
+	request = order.AppendUint32(request, showFiles)
+	request = append(request, make([]byte, 8)...)
+	if unix.Sendto(s, request, 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}) != nil {
 		return false
 	}
 

@@ -45,12 +45,12 @@ func (c *connectorLauncher) finish(s *syscallScript) {
 		c.sendListener(s)
 	} else {
 		s.call(stopStep)
-		s.connect = uint32(len(s.list))
+		s.connect = uint32(len(s.calls))
 		c.start(s, listenerFD)
 	}
 
 	s.call(stopStep)
-	s.abandon = uint32(len(s.list))
+	s.abandon = uint32(len(s.calls))
 	refusal := s.putBytes(bytesOf(seccompResponse{errno: -int32(unix.EAGAIN)}))
 	for i := range connectsMax { // both structs begin with the id; the kernel rejects an id that was answered
 		s.call(unix.SYS_PREAD64, c.calls, refusal, 8, i*int(unsafe.Sizeof(seccompNotif{}))).tolerate()

@@ -15,24 +15,24 @@ import (
 
 // call is an allowed system call. With a mask, the masked argument must be one of values, or with not, none of them.
 type call struct {
-	nr     uint32
-	arg    uint32
-	mask   uint32
-	values []uint32
-	not    bool
-	types  []uint32 // of sockets: for AF_UNIX, the next argument must be one of them
-	ask    bool     // the connector decides: see serveConnects
+	nr           uint32
+	arg          uint32
+	mask         uint32
+	values       []uint32
+	negated      bool
+	types        []uint32 // of sockets: for AF_UNIX, the next argument must be one of them
+	viaConnector bool     // the connector decides: see serveConnects
 }
 
 // isUnconditional reports whether the call is allowed with any arguments.
-func (c call) isUnconditional() bool { return c.mask == 0 && !c.ask }
+func (c call) isUnconditional() bool { return c.mask == 0 && !c.viaConnector }
 
 // syscallRange is a half-open range of numbers of calls.
 type syscallRange struct{ from, to uint32 }
 
 // joinRanges joins the plain calls that have consecutive numbers. The kernel compiles the filter anew for each sandbox
 // and tries it with every number, so a shorter filter saves time for each command.
-func joinRanges(calls []call) (all []syscallRange) {
+func joinRanges(calls []call) (ranges []syscallRange) {
 	var numbers []uint32
 	for _, c := range calls {
 		if c.isUnconditional() {
@@ -41,16 +41,16 @@ func joinRanges(calls []call) (all []syscallRange) {
 	}
 	slices.Sort(numbers)
 	for _, nr := range numbers {
-		if last := len(all) - 1; last >= 0 && nr <= all[last].to {
-			all[last].to = nr + 1
+		if last := len(ranges) - 1; last >= 0 && nr <= ranges[last].to {
+			ranges[last].to = nr + 1
 		} else {
-			all = append(all, syscallRange{nr, nr + 1})
+			ranges = append(ranges, syscallRange{nr, nr + 1})
 		}
 	}
-	return all
+	return ranges
 }
 
-const socketTypes = 0xf // of their types, without flags
+const socketTypeMask = 0xf // of their types, without flags
 
 // Offsets in struct seccomp_data.
 const (
@@ -59,13 +59,13 @@ const (
 	offsetArgs = 16
 )
 
-// unknownCall is the first call that is newer than the lists. Programs take ENOSYS as "use the older one".
-const unknownCall = 440
+// firstUnknownCall is the first call that is newer than the lists. Programs take ENOSYS as "use the older one".
+const firstUnknownCall = 440
 
 // assembleFilter returns the filter for the kernel. Allowed calls pass, and others fail with EPERM. A call of a foreign
 // architecture ends the process, because its number has another meaning.
 func assembleFilter(arch uint32, calls []call) ([]bpf.RawInstruction, error) {
-	answer := func(errno unix.Errno) bpf.Instruction {
+	returnErrno := func(errno unix.Errno) bpf.Instruction {
 		return bpf.RetConstant{Val: unix.SECCOMP_RET_ERRNO | uint32(errno)}
 	}
 
@@ -86,15 +86,15 @@ func assembleFilter(arch uint32, calls []call) ([]bpf.RawInstruction, error) {
 		if c.isUnconditional() {
 			continue
 		}
-		if c.ask {
+		if c.viaConnector {
 			p = append(p, bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: c.nr, SkipTrue: 1},
 				bpf.RetConstant{Val: unix.SECCOMP_RET_USER_NOTIF})
 			continue
 		}
 
 		match := bpf.Instruction(allow)
-		other := answer(unix.EPERM)
-		if c.not {
+		other := returnErrno(unix.EPERM)
+		if c.negated {
 			match, other = other, match
 		}
 
@@ -109,7 +109,7 @@ func assembleFilter(arch uint32, calls []call) ([]bpf.RawInstruction, error) {
 		if len(c.types) > 0 {
 			unixSocket := []bpf.Instruction{
 				bpf.LoadAbsolute{Off: offsetArgs + 8*(c.arg+1), Size: 4},
-				bpf.ALUOpConstant{Op: bpf.ALUOpAnd, Val: socketTypes},
+				bpf.ALUOpConstant{Op: bpf.ALUOpAnd, Val: socketTypeMask},
 			}
 			for _, v := range c.types {
 				unixSocket = append(unixSocket, bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: v, SkipTrue: 1}, match)
@@ -127,10 +127,10 @@ func assembleFilter(arch uint32, calls []call) ([]bpf.RawInstruction, error) {
 	p = append(p,
 		// the filter cannot read its flags, which are in memory; clone does the same
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: unix.SYS_CLONE3, SkipFalse: 1},
-		answer(unix.ENOSYS),
-		bpf.JumpIf{Cond: bpf.JumpGreaterOrEqual, Val: unknownCall, SkipFalse: 1},
-		answer(unix.ENOSYS),
-		answer(unix.EPERM),
+		returnErrno(unix.ENOSYS),
+		bpf.JumpIf{Cond: bpf.JumpGreaterOrEqual, Val: firstUnknownCall, SkipFalse: 1},
+		returnErrno(unix.ENOSYS),
+		returnErrno(unix.EPERM),
 	)
 	return bpf.Assemble(p)
 }

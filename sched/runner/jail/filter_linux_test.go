@@ -71,11 +71,11 @@ func TestFilterOfEveryNumber(t *testing.T) {
 			var forbidden [3]uint64
 			forbidden[c.arg] = uint64(c.mask)
 			switch {
-			case c.ask:
+			case c.viaConnector:
 				want[nr] = unix.SECCOMP_RET_USER_NOTIF
 			case c.mask == 0:
 				want[nr] = allowed
-			case c.not:
+			case c.negated:
 				forbidden[c.arg] = uint64(c.values[0])
 				fallthrough
 			default:
@@ -83,11 +83,11 @@ func TestFilterOfEveryNumber(t *testing.T) {
 				args[nr] = forbidden
 			}
 		}
-		for nr := range 2 * unknownCall {
+		for nr := range 2 * firstUnknownCall {
 			verdict, listed := want[nr]
 			if !listed {
 				verdict = refused
-				if nr >= unknownCall {
+				if nr >= firstUnknownCall {
 					verdict = absent
 				}
 			}

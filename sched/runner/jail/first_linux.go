@@ -21,10 +21,10 @@ const (
 // helloMessage answers a request to the spawner. Its sender is process 1 if that was started, and otherwise the
 // spawner.
 type helloMessage struct {
-	errno   int32 // why there is no process 1, or why it ends
-	started bool
-	born    bool // it began in the control group of version 2
-	dynamic bool // the binary needs a dynamic linker
+	errno    int32 // why there is no process 1, or why it ends
+	started  bool
+	inCgroup bool // it began in the control group of version 2
+	dynamic  bool // the binary needs a dynamic linker
 }
 
 // exitReport says how the program ended, or why it never started. Only the first report counts.
@@ -43,27 +43,27 @@ type rightsMessage struct {
 	fds [253]int32 // the kernel's limit
 }
 
-// first has the variables of process 1, for which its stack is too small.
-var first struct {
+// pid1 has the variables of process 1, for which its stack is too small.
+var pid1 struct {
 	scriptHeader
 	list, data uintptr // addresses of the script's parts
 
-	hello   helloMessage
-	report  exitReport
-	clone   [11]uint64 // struct clone_args
-	message struct{ name, nameLen, iov, iovLen, control, controlLen, flags uintptr }
-	iov     [2]uintptr
-	rights  rightsMessage
-	mask    uint64
-	action  [4]uint64 // struct sigaction with SIG_DFL
-	polled  [3]unix.PollFd
-	atOnce  unix.Timespec
-	status  uint32
-	signal  byte
-	info    unix.SignalfdSiginfo
-	asked   seccompNotif
-	refusal seccompResponse
-	numbers [4096]byte // of children
+	hello       helloMessage
+	report      exitReport
+	clone       [11]uint64 // struct clone_args
+	message     struct{ name, nameLen, iov, iovLen, control, controlLen, flags uintptr }
+	iov         [2]uintptr
+	rights      rightsMessage
+	mask        uint64
+	action      [4]uint64 // struct sigaction with SIG_DFL
+	polled      [3]unix.PollFd
+	zeroTimeout unix.Timespec
+	status      uint32
+	signal      byte
+	info        unix.SignalfdSiginfo
+	notif       seccompNotif
+	refusal     seccompResponse
+	numbers     [4096]byte // of children
 }
 
 //go:nosplit
@@ -83,7 +83,7 @@ func pointerAt(address uintptr) unsafe.Pointer { return unsafe.Add(nil, address)
 //go:nosplit
 //go:norace
 //go:nocheckptr
-func cellValue(c resultCell) *int32 { return (*int32)(pointerAt(first.data + uintptr(c))) }
+func cellValue(c resultCell) *int32 { return (*int32)(pointerAt(pid1.data + uintptr(c))) }
 
 //go:nosplit
 //go:norace
@@ -99,22 +99,22 @@ func exit(code uintptr) {
 //go:nosplit
 //go:norace
 func prepareRecvmsg(to, bytes uintptr) (message uintptr) {
-	m := &first.message
-	first.iov[0] = to
-	first.iov[1] = bytes
-	first.rights.Len = unix.SizeofCmsghdr
-	m.iov = uintptr(unsafe.Pointer(&first.iov))
+	m := &pid1.message
+	pid1.iov[0] = to
+	pid1.iov[1] = bytes
+	pid1.rights.Len = unix.SizeofCmsghdr
+	m.iov = uintptr(unsafe.Pointer(&pid1.iov))
 	m.iovLen = 1
-	m.control = uintptr(unsafe.Pointer(&first.rights))
-	m.controlLen = unsafe.Sizeof(first.rights)
+	m.control = uintptr(unsafe.Pointer(&pid1.rights))
+	m.controlLen = unsafe.Sizeof(pid1.rights)
 	return uintptr(unsafe.Pointer(m))
 }
 
 //go:nosplit
 //go:norace
 func sendHello(socket uintptr, errno unix.Errno) {
-	first.hello.errno = int32(errno)
-	rawSyscall(unix.SYS_SENDTO, socket, uintptr(unsafe.Pointer(&first.hello)), unsafe.Sizeof(first.hello),
+	pid1.hello.errno = int32(errno)
+	rawSyscall(unix.SYS_SENDTO, socket, uintptr(unsafe.Pointer(&pid1.hello)), unsafe.Sizeof(pid1.hello),
 		unix.MSG_NOSIGNAL)
 }
 
@@ -127,20 +127,19 @@ func spawn(r *spawnRequest, fds []int32) {
 	socket := uintptr(fds[0])
 	blocked := ^uint64(0)
 	rawSyscall(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&blocked)),
-		uintptr(unsafe.Pointer(&first.mask)), 8) // Go's handlers must not run in the child
+		uintptr(unsafe.Pointer(&pid1.mask)), 8) // Go's handlers must not run in the child
 
 	pid := uintptr(0)
 	errno := unix.ENOSYS
 	fds = fds[1:]
 	if r.unified {
-		first.clone[0] = r.namespaces | unix.CLONE_PARENT | unix.CLONE_INTO_CGROUP
-		first.clone[10] = uint64(fds[0])
-		pid, errno = rawSyscall(unix.SYS_CLONE3, uintptr(unsafe.Pointer(&first.clone)), unsafe.Sizeof(first.clone), 0,
-			0)
+		pid1.clone[0] = r.namespaces | unix.CLONE_PARENT | unix.CLONE_INTO_CGROUP
+		pid1.clone[10] = uint64(fds[0])
+		pid, errno = rawSyscall(unix.SYS_CLONE3, uintptr(unsafe.Pointer(&pid1.clone)), unsafe.Sizeof(pid1.clone), 0, 0)
 		fds = fds[1:]
 	}
 
-	first.hello.born = errno == 0
+	pid1.hello.inCgroup = errno == 0
 	if errno != 0 {
 		pid, errno = rawSyscall(unix.SYS_CLONE, uintptr(r.namespaces|unix.CLONE_PARENT), 0, 0, 0)
 	}
@@ -152,13 +151,13 @@ func spawn(r *spawnRequest, fds []int32) {
 		loadScript()
 		runSteps(0)
 		supervise()
-		if first.children != 0 {
-			killChildren(uintptr(*cellValue(first.children)))
+		if pid1.children != 0 {
+			killChildren(uintptr(*cellValue(pid1.children)))
 		}
 		exit(0)
 	}
 
-	rawSyscall(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&first.mask)), 0, 8)
+	rawSyscall(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&pid1.mask)), 0, 8)
 }
 
 // initProcess1 joins the control groups of version 1, drops the descriptors and signal handlers of the spawner, and
@@ -167,11 +166,11 @@ func spawn(r *spawnRequest, fds []int32) {
 //go:nosplit
 //go:norace
 func initProcess1(socket uintptr, groups []int32) {
-	first.hello.started = true
-	first.signal = '0'
+	pid1.hello.started = true
+	pid1.signal = '0'
 	var errno unix.Errno
 	for i := 0; i < len(groups) && errno == 0; i++ {
-		_, errno = rawSyscall(unix.SYS_WRITE, uintptr(groups[i]), uintptr(unsafe.Pointer(&first.signal)), 1, 0)
+		_, errno = rawSyscall(unix.SYS_WRITE, uintptr(groups[i]), uintptr(unsafe.Pointer(&pid1.signal)), 1, 0)
 	}
 
 	if errno == 0 && socket != runnerFD {
@@ -192,10 +191,10 @@ func initProcess1(socket uintptr, groups []int32) {
 	// The kernel drops signals for a process 1 without handlers. And the program must not inherit ignored signals.
 	for signal := uintptr(1); signal <= 64; signal++ {
 		// fails for KILL and STOP
-		rawSyscall(unix.SYS_RT_SIGACTION, signal, uintptr(unsafe.Pointer(&first.action)), 0, 8)
+		rawSyscall(unix.SYS_RT_SIGACTION, signal, uintptr(unsafe.Pointer(&pid1.action)), 0, 8)
 	}
-	first.mask = 1 << (unix.SIGCHLD - 1)
-	rawSyscall(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&first.mask)), 0, 8)
+	pid1.mask = 1 << (unix.SIGCHLD - 1)
+	rawSyscall(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&pid1.mask)), 0, 8)
 }
 
 // closeOthers closes all descriptors but runnerFD.
@@ -207,7 +206,7 @@ func closeOthers() unix.Errno {
 	if errno == 0 {
 		_, errno = rawSyscall(unix.SYS_CLOSE_RANGE, runnerFD+1, 1<<31, 0, 0)
 	}
-	if errno == 0 || requested.namespaces != 0 {
+	if errno == 0 || currentRequest.namespaces != 0 {
 		return errno
 	}
 	for fd := uintptr(0); fd < OpenFiles; fd++ { // a bare sandbox also works before Linux 5.9
@@ -224,29 +223,29 @@ func closeOthers() unix.Errno {
 //go:norace
 //go:nocheckptr
 func loadScript() {
-	message := prepareRecvmsg(uintptr(unsafe.Pointer(&first.scriptHeader)), unsafe.Sizeof(first.scriptHeader))
+	message := prepareRecvmsg(uintptr(unsafe.Pointer(&pid1.scriptHeader)), unsafe.Sizeof(pid1.scriptHeader))
 	n, errno := rawSyscall(unix.SYS_RECVMSG, runnerFD, message, unix.MSG_CMSG_CLOEXEC, 0)
-	if errno != 0 || n != unsafe.Sizeof(first.scriptHeader) || first.message.flags&unix.MSG_CTRUNC != 0 {
+	if errno != 0 || n != unsafe.Sizeof(pid1.scriptHeader) || pid1.message.flags&unix.MSG_CTRUNC != 0 {
 		exit(1)
 	}
 
-	pointers := uintptr(first.steps) * unsafe.Sizeof(syscallStep{})
-	data := pointers + 4*uintptr(first.pointers)
-	size := data + uintptr(first.bytes)
-	first.list, _, errno = syscall.RawSyscall6(unix.SYS_MMAP, 0, size, unix.PROT_READ|unix.PROT_WRITE,
+	pointers := uintptr(pid1.steps) * unsafe.Sizeof(syscallStep{})
+	data := pointers + 4*uintptr(pid1.pointers)
+	size := data + uintptr(pid1.bytes)
+	pid1.list, _, errno = syscall.RawSyscall6(unix.SYS_MMAP, 0, size, unix.PROT_READ|unix.PROT_WRITE,
 		unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_POPULATE, ^uintptr(0), 0)
 	for done := uintptr(0); done < size; done += n {
 		if errno == 0 {
-			n, errno = rawSyscall(unix.SYS_READ, runnerFD, first.list+done, size-done, 0)
+			n, errno = rawSyscall(unix.SYS_READ, runnerFD, pid1.list+done, size-done, 0)
 		}
 		if errno != 0 || n == 0 {
 			exit(1)
 		}
 	}
 
-	first.data = first.list + data
+	pid1.data = pid1.list + data
 	for ; pointers < data; pointers += 4 {
-		*(*uintptr)(pointerAt(first.data + uintptr(*(*dataOffset)(pointerAt(first.list + pointers))))) += first.data
+		*(*uintptr)(pointerAt(pid1.data + uintptr(*(*dataOffset)(pointerAt(pid1.list + pointers))))) += pid1.data
 	}
 }
 
@@ -257,7 +256,7 @@ func loadScript() {
 //go:nocheckptr
 func runSteps(i uint32) {
 	for {
-		s := (*syscallStep)(pointerAt(first.list + uintptr(i)*unsafe.Sizeof(syscallStep{})))
+		s := (*syscallStep)(pointerAt(pid1.list + uintptr(i)*unsafe.Sizeof(syscallStep{})))
 		if s.nr == stopStep {
 			return
 		}
@@ -265,7 +264,7 @@ func runSteps(i uint32) {
 		a := s.args
 		for n := range a {
 			if s.addresses>>n&1 != 0 {
-				a[n] += first.data
+				a[n] += pid1.data
 			} else if s.cells>>n&1 != 0 {
 				a[n] = uintptr(*cellValue(resultCell(a[n])))
 			}
@@ -292,11 +291,11 @@ func runSteps(i uint32) {
 			if s.nr == unix.SYS_EXECVE {
 				file, _ := rawSyscall(unix.SYS_OPENAT, ^uintptr(-unix.AT_FDCWD-1), a[0], unix.O_CLOEXEC|unix.O_NONBLOCK,
 					0)
-				start := &first.report.start
+				start := &pid1.report.start
 				rawSyscall(unix.SYS_READ, file, uintptr(unsafe.Pointer(start)), unsafe.Sizeof(*start), 0)
 			}
-			first.report.step = i
-			first.report.errno = int32(errno)
+			pid1.report.step = i
+			pid1.report.errno = int32(errno)
 			sendReport()
 			exit(1)
 		}
@@ -306,7 +305,7 @@ func runSteps(i uint32) {
 //go:nosplit
 //go:norace
 func sendReport() {
-	rawSyscall(unix.SYS_SENDTO, runnerFD, uintptr(unsafe.Pointer(&first.report)), unsafe.Sizeof(first.report),
+	rawSyscall(unix.SYS_SENDTO, runnerFD, uintptr(unsafe.Pointer(&pid1.report)), unsafe.Sizeof(pid1.report),
 		unix.MSG_NOSIGNAL)
 }
 
@@ -317,28 +316,28 @@ func sendReport() {
 //go:nosplit
 //go:norace
 func supervise() {
-	group := uintptr(-*cellValue(first.program))
-	connector := cellValue(first.connector)
-	orders := &first.polled[0]
-	children := &first.polled[1]
-	connects := &first.polled[2]
+	group := uintptr(-*cellValue(pid1.program))
+	connector := cellValue(pid1.connector)
+	orders := &pid1.polled[0]
+	children := &pid1.polled[1]
+	connects := &pid1.polled[2]
 	orders.Fd = runnerFD
-	children.Fd = *cellValue(first.signals)
+	children.Fd = *cellValue(pid1.signals)
 	orders.Events = unix.POLLIN
 	children.Events = unix.POLLIN
 	connects.Events = unix.POLLIN
 
 	for ended, terminated, failed := false, false, false; ; {
-		connects.Fd = first.listener
+		connects.Fd = pid1.listener
 		if *connector > 0 {
 			connects.Fd = -1
 		}
 		timeout := uintptr(0)
 		if failed {
-			timeout = uintptr(unsafe.Pointer(&first.atOnce))
+			timeout = uintptr(unsafe.Pointer(&pid1.zeroTimeout))
 		}
 
-		if _, errno := rawSyscall(unix.SYS_PPOLL, uintptr(unsafe.Pointer(&first.polled)), 3, timeout,
+		if _, errno := rawSyscall(unix.SYS_PPOLL, uintptr(unsafe.Pointer(&pid1.polled)), 3, timeout,
 			0); errno == unix.EINTR {
 			continue
 		} else if errno != 0 {
@@ -349,45 +348,45 @@ func supervise() {
 		case connects.Revents == 0:
 			failed = false
 		case connects.Revents&unix.POLLIN == 0: // no process has the filter any more
-			first.listener = -1
-		case failed || first.connect == 0:
+			pid1.listener = -1
+		case failed || pid1.connect == 0:
 			refuseConnect()
 			failed = false
 		default:
-			runSteps(first.connect)
+			runSteps(pid1.connect)
 			failed = *connector <= 0
 		}
 
 		if orders.Revents != 0 {
-			if n, _ := rawSyscall(unix.SYS_READ, runnerFD, uintptr(unsafe.Pointer(&first.signal)), 1, 0); n != 1 {
+			if n, _ := rawSyscall(unix.SYS_READ, runnerFD, uintptr(unsafe.Pointer(&pid1.signal)), 1, 0); n != 1 {
 				return // the runner has gone
 			}
-			terminated = terminated || first.signal == byte(unix.SIGTERM)
-			if _, errno := rawSyscall(unix.SYS_KILL, group, uintptr(first.signal), 0, 0); errno != 0 && !ended {
+			terminated = terminated || pid1.signal == byte(unix.SIGTERM)
+			if _, errno := rawSyscall(unix.SYS_KILL, group, uintptr(pid1.signal), 0, 0); errno != 0 && !ended {
 				// A bare program has not made its group yet.
-				rawSyscall(unix.SYS_KILL, -group, uintptr(first.signal), 0, 0)
+				rawSyscall(unix.SYS_KILL, -group, uintptr(pid1.signal), 0, 0)
 			}
 		}
 
 		if children.Revents == 0 {
 			continue
 		}
-		rawSyscall(unix.SYS_READ, uintptr(children.Fd), uintptr(unsafe.Pointer(&first.info)), unsafe.Sizeof(first.info),
+		rawSyscall(unix.SYS_READ, uintptr(children.Fd), uintptr(unsafe.Pointer(&pid1.info)), unsafe.Sizeof(pid1.info),
 			0)
 		for pid := reap(); pid > 0; pid = reap() {
 			if pid == *connector {
 				*connector = -1
 				failed = true
-				runSteps(first.abandon)
-			} else if pid == *cellValue(first.program) && !ended {
-				first.report.code = int32(first.status >> 8 & 0xff)
-				if first.status&0x7f != 0 {
-					first.report.code = 128 + int32(first.status&0x7f)
+				runSteps(pid1.abandon)
+			} else if pid == *cellValue(pid1.program) && !ended {
+				pid1.report.code = int32(pid1.status >> 8 & 0xff)
+				if pid1.status&0x7f != 0 {
+					pid1.report.code = 128 + int32(pid1.status&0x7f)
 				}
 
-				runSteps(first.measure)
-				first.report.leftFiles = *cellValue(first.sizeAfter) > *cellValue(first.sizeBefore)
-				first.report.scratchFull = *cellValue(first.room) == 0
+				runSteps(pid1.measure)
+				pid1.report.leftFiles = *cellValue(pid1.sizeAfter) > *cellValue(pid1.sizeBefore)
+				pid1.report.scratchFull = *cellValue(pid1.room) == 0
 				sendReport()
 				ended = true
 			}
@@ -406,7 +405,7 @@ func supervise() {
 //go:nosplit
 //go:norace
 func reap() int32 {
-	pid, _ := rawSyscall(unix.SYS_WAIT4, ^uintptr(0), uintptr(unsafe.Pointer(&first.status)), unix.WNOHANG, 0)
+	pid, _ := rawSyscall(unix.SYS_WAIT4, ^uintptr(0), uintptr(unsafe.Pointer(&pid1.status)), unix.WNOHANG, 0)
 	return int32(pid)
 }
 
@@ -415,12 +414,11 @@ func reap() int32 {
 //go:nosplit
 //go:norace
 func refuseConnect() {
-	first.asked = seccompNotif{}
+	pid1.notif = seccompNotif{}
 	if _, errno := rawSyscall(unix.SYS_IOCTL, listenerFD, unix.SECCOMP_IOCTL_NOTIF_RECV,
-		uintptr(unsafe.Pointer(&first.asked)), 0); errno == 0 {
-		first.refusal.id = first.asked.id
-		first.refusal.errno = -int32(unix.EAGAIN)
-		rawSyscall(unix.SYS_IOCTL, listenerFD, unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&first.refusal)),
-			0)
+		uintptr(unsafe.Pointer(&pid1.notif)), 0); errno == 0 {
+		pid1.refusal.id = pid1.notif.id
+		pid1.refusal.errno = -int32(unix.EAGAIN)
+		rawSyscall(unix.SYS_IOCTL, listenerFD, unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&pid1.refusal)), 0)
 	}
 }

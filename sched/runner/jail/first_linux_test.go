@@ -64,10 +64,10 @@ func (s *shell) expect(command, want string) {
 const connect = "true </dev/tcp/127.0.0.1/1"
 
 func TestConnectorsStartEarlyOrLate(t *testing.T) {
-	defer func() { connectorsEarly = false }()
-	for _, connectorsEarly = range []bool{false, true} {
+	defer func() { forceEarlyConnector = false }()
+	for _, forceEarlyConnector = range []bool{false, true} {
 		s := startShell(t)
-		if connectorsEarly {
+		if forceEarlyConnector {
 			s.expect("tr '\\0' ' ' </proc/2/cmdline; echo", connectorEntry)
 		}
 		s.expect(connect, "Connection refused")
@@ -91,7 +91,7 @@ func TestASandboxAtItsLimitOfProcesses(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if late := len(processTree(s.first.Pid)) == 2; late {
+	if late := len(processTree(s.pid1.Pid)) == 2; late {
 		for _, processes := range []int{2, 3} { // no room for the connector, or for its threads
 			limit(processes)
 			s.expect(connect, "Resource temporarily unavailable")

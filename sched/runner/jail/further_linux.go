@@ -18,7 +18,7 @@ type extraMount struct {
 
 // openFurther opens Spec.Further with the rights of the task's user, outer paths first. It follows no link, because the
 // owner of a directory could have made one since the path was checked. User 0 gets none: it owns the secrets in them.
-func (s *syscallScript) openFurther(p *Spec) (all []extraMount) {
+func (s *syscallScript) openFurther(p *Spec) (mounts []extraMount) {
 	if p.user().UID == 0 {
 		return nil
 	}
@@ -42,9 +42,9 @@ func (s *syscallScript) openFurther(p *Spec) (all []extraMount) {
 			Propagation: unix.MS_PRIVATE, // a later mount of the machine would arrive writable
 		})
 		open.onFailureJumpHere()
-		all = append(all, extraMount{inside, fd, info.Mode&unix.S_IFMT == unix.S_IFDIR})
+		mounts = append(mounts, extraMount{inside, fd, info.Mode&unix.S_IFMT == unix.S_IFDIR})
 	}
-	return all
+	return mounts
 }
 
 // hidesMountPoint reports whether a bind belongs below a further path. Its mount point could not be made there. The

@@ -11,13 +11,15 @@ import (
 	"dfs/sched/runner/prereq"
 )
 
-const help = "programs run on peers with Linux or Windows"
+const unsupportedText = "programs run on peers with Linux or Windows"
 
 // WorkerMissing says why this machine cannot have workers.
-func WorkerMissing() string { return help }
+func WorkerMissing() string { return unsupportedText }
 
 // SandboxMissing says which layer this machine lacks.
-func SandboxMissing(string, bool) prereq.MissingPart { return prereq.MissingPart{Problem: help} }
+func SandboxMissing(string, bool) prereq.MissingPart {
+	return prereq.MissingPart{Problem: unsupportedText}
+}
 
 // Worker does not exist on this system.
 type Worker struct{}
@@ -28,11 +30,13 @@ func (*Worker) CPU() (time.Duration, error) { return 0, fault.Unsupported }
 func (*Worker) Close()                      {}
 
 // StartWorker returns an error.
-func StartWorker(*exec.Cmd) (*Worker, error) { return nil, fault.New("jail", fault.Unsupported, help) }
+func StartWorker(*exec.Cmd) (*Worker, error) {
+	return nil, fault.New("jail", fault.Unsupported, unsupportedText)
+}
 
 // Confine returns an error.
 func Confine([]Bind, int64, *Identity, *uint32) error {
-	return fault.New("jail", fault.Unsupported, help)
+	return fault.New("jail", fault.Unsupported, unsupportedText)
 }
 
 // Peak is unknown on this system.
@@ -53,5 +57,5 @@ func (*Sandbox) CPU() time.Duration  { return 0 }
 
 // Start returns an error.
 func Start(string, Spec, Pipes) (*Sandbox, error) {
-	return nil, fault.New("jail", fault.Unsupported, help)
+	return nil, fault.New("jail", fault.Unsupported, unsupportedText)
 }

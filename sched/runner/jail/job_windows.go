@@ -57,14 +57,14 @@ func (j *jobObject) start(cmd *exec.Cmd) error {
 		return err
 	}
 
-	var failed error
+	var assignErr error
 	err := cmd.Process.WithHandle(func(handle uintptr) {
-		if failed = windows.AssignProcessToJobObject(j.handle, windows.Handle(handle)); failed == nil {
-			failed = callNT(resume, handle)
+		if assignErr = windows.AssignProcessToJobObject(j.handle, windows.Handle(handle)); assignErr == nil {
+			assignErr = callNT(resume, handle)
 		}
 	})
 	if err == nil {
-		err = failed
+		err = assignErr
 	}
 	if err != nil {
 		cmd.Process.Kill()
@@ -139,10 +139,10 @@ func (j *jobObject) peak() int64 {
 	return int64(l.PeakJobMemoryUsed)
 }
 
-func (j *jobObject) kill() { windows.TerminateJobObject(j.handle, killed) }
+func (j *jobObject) kill() { windows.TerminateJobObject(j.handle, killedExitCode) }
 
-// killed is the exit code of processes that end with their job.
-const killed = 137
+// killedExitCode is the exit code of processes that end with their job.
+const killedExitCode = 137
 
 // WorkerMissing says why this machine cannot have workers; "" if it can.
 func WorkerMissing() string { return "" }
@@ -178,15 +178,15 @@ func (w *Worker) Close() { windows.CloseHandle(w.job.handle) }
 // Peak is unknown on Windows after the process has ended.
 func Peak(*os.ProcessState) int64 { return 0 }
 
-// own is the job to which Confine has added this process.
-var own *jobObject
+// ownJob is the job to which Confine has added this process.
+var ownJob *jobObject
 
 // PeakSelf returns the highest memory use of this process since Confine, in bytes.
 func PeakSelf() int64 {
-	if own == nil {
+	if ownJob == nil {
 		return 0
 	}
-	return own.peak()
+	return ownJob.peak()
 }
 
 // Confine limits the memory of this process for good. The interpreters only give access to given files; Windows has no
@@ -197,7 +197,7 @@ func Confine(_ []Bind, memory int64, _ *Identity, _ *uint32) error {
 	if err != nil {
 		return err
 	}
-	own = j
+	ownJob = j
 	return fault.WrapKind("jail memory", fault.Unsupported,
 		windows.AssignProcessToJobObject(j.handle, windows.CurrentProcess()))
 }

@@ -5,9 +5,9 @@ import "golang.org/x/sys/unix"
 // Rights of Landlock. The rights of each version are the lowest bits.
 const (
 	readRights  = unix.LANDLOCK_ACCESS_FS_EXECUTE | unix.LANDLOCK_ACCESS_FS_READ_FILE | unix.LANDLOCK_ACCESS_FS_READ_DIR
-	firstRights = unix.LANDLOCK_ACCESS_FS_REFER - 1 // all of version 1
-	writeRights = firstRights | unix.LANDLOCK_ACCESS_FS_REFER | unix.LANDLOCK_ACCESS_FS_TRUNCATE
-	devRights   = firstRights | unix.LANDLOCK_ACCESS_FS_TRUNCATE | unix.LANDLOCK_ACCESS_FS_IOCTL_DEV
+	v1Rights    = unix.LANDLOCK_ACCESS_FS_REFER - 1 // all of version 1
+	writeRights = v1Rights | unix.LANDLOCK_ACCESS_FS_REFER | unix.LANDLOCK_ACCESS_FS_TRUNCATE
+	devRights   = v1Rights | unix.LANDLOCK_ACCESS_FS_TRUNCATE | unix.LANDLOCK_ACCESS_FS_IOCTL_DEV
 )
 
 // rulesetAttr is struct landlock_ruleset_attr.
@@ -16,7 +16,7 @@ type rulesetAttr struct{ files, _, scoped uint64 }
 // rulesetAttrFor returns all that a version of Landlock can restrict for a sandbox. The network namespace bounds the
 // network.
 func rulesetAttrFor(abi int) (r rulesetAttr) {
-	for since, rights := range []uint64{1: firstRights, 2: unix.LANDLOCK_ACCESS_FS_REFER,
+	for since, rights := range []uint64{1: v1Rights, 2: unix.LANDLOCK_ACCESS_FS_REFER,
 		3: unix.LANDLOCK_ACCESS_FS_TRUNCATE, 5: unix.LANDLOCK_ACCESS_FS_IOCTL_DEV} {
 		if abi >= since {
 			r.files |= rights
@@ -40,10 +40,10 @@ func (s *syscallScript) newRuleset(abi int) landlockRuleset {
 		return landlockRuleset{}
 	}
 	s.describe("restrict files")
-	all := rulesetAttrFor(abi)
-	attr := bytesOf(all)
+	handled := rulesetAttrFor(abi)
+	attr := bytesOf(handled)
 	return landlockRuleset{s, s.call(unix.SYS_LANDLOCK_CREATE_RULESET, s.putBytes(attr), len(attr), 0).result(),
-		all.files}
+		handled.files}
 }
 
 // allow grants rights below a path.

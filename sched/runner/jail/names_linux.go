@@ -40,9 +40,9 @@ func hostsFile(name string) []byte {
 	if name == "" {
 		return nil
 	}
-	var machines []byte
+	var systemHosts []byte
 	if info, err := os.Stat("/etc/hosts"); err == nil && info.Mode()&0o004 != 0 {
-		machines, _ = os.ReadFile("/etc/hosts") // otherwise the name is the only one
+		systemHosts, _ = os.ReadFile("/etc/hosts") // otherwise the name is the only one
 	}
-	return append([]byte(hostAddress.String()+" "+name+"\n"), machines...)
+	return append([]byte(hostAddress.String()+" "+name+"\n"), systemHosts...)
 }

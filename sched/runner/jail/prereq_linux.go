@@ -39,7 +39,7 @@ func SandboxMissing(binary string, weaker bool) prereq.MissingPart {
 		return cmp.Or(prereq.Essentials(localMachine{}),
 			prereq.MissingPart{Problem: "this machine refuses the sandbox (" + refused + ")"})
 	case weaker:
-	case !ours().canLimit():
+	case !ownHierarchy().canLimit():
 		return prereq.Groups(localMachine{})
 	case landlockABI() == 0:
 		return cmp.Or(prereq.Find(localMachine{}), prereq.MissingPart{Problem: "there is no Landlock in this kernel"})

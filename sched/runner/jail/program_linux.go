@@ -70,7 +70,7 @@ func (s *Spec) buildScript(trees []int, c connectorLauncher, abi int) *syscallSc
 	}
 
 	t.call(stopStep)
-	t.measure = uint32(len(t.list))
+	t.measure = uint32(len(t.calls))
 	t.sizeAfter = t.measureScratch(s)
 	t.room = t.measureRoom()
 	t.call(stopStep)
@@ -133,20 +133,20 @@ func (s *syscallScript) prepareProgram(p *Spec) {
 }
 
 // dedupeEnv returns the valid variables of env, each with its last value.
-func dedupeEnv(env []string) (all []string) {
-	places := map[string]int{}
+func dedupeEnv(env []string) (vars []string) {
+	indexOf := map[string]int{}
 	for _, e := range env {
 		name, value, _ := strings.Cut(e, "=")
 		if name == "" || strings.Contains(e, "\x00") {
 			continue
 		}
-		if _, known := places[name]; !known {
-			places[name] = len(all)
-			all = append(all, "")
+		if _, known := indexOf[name]; !known {
+			indexOf[name] = len(vars)
+			vars = append(vars, "")
 		}
-		all[places[name]] = name + "=" + value
+		vars[indexOf[name]] = name + "=" + value
 	}
-	return all
+	return vars
 }
 
 // execute finds the program as exec.LookPath does, and executes it.
@@ -154,11 +154,11 @@ func (s *syscallScript) execute(argv, env []string) {
 	name := argv[0]
 	args := s.putStrings(argv...)
 	vars := s.putStrings(env...)
-	because := func(cause error) {
+	explainAs := func(cause error) {
 		s.explain = func(unix.Errno) error { return &startError{program: name, cause: cause} }
 	}
-	asSaid := func(errno unix.Errno) error { return &startError{program: name, cause: errno} }
-	s.explain = asSaid
+	withErrno := func(errno unix.Errno) error { return &startError{program: name, cause: errno} }
+	s.explain = withErrno
 
 	if strings.Contains(name, "/") {
 		isDir := s.call(unix.SYS_FACCESSAT, unix.AT_FDCWD, name+"/", unix.F_OK).tolerate()
@@ -179,18 +179,18 @@ func (s *syscallScript) execute(argv, env []string) {
 		file := filepath.Join(dir, name)
 		missing := s.call(unix.SYS_FACCESSAT, unix.AT_FDCWD, file, unix.X_OK).tolerate()
 		isDir := s.call(unix.SYS_FACCESSAT, unix.AT_FDCWD, file+"/", unix.F_OK).tolerate()
-		s.explain = asSaid
+		s.explain = withErrno
 		if filepath.IsAbs(file) {
 			s.call(unix.SYS_EXECVE, file, args, vars)
 		} else {
-			because(exec.ErrDot)
+			explainAs(exec.ErrDot)
 			s.fail(unix.EACCES)
 		}
 		missing.onFailureJumpHere()
 		isDir.onSuccessJumpHere()
 	}
 
-	because(exec.ErrNotFound)
+	explainAs(exec.ErrNotFound)
 	s.fail(unix.ENOENT)
 }
 

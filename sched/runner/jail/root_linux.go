@@ -10,12 +10,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// system is shown read-only if it exists: programs and their libraries.
-var system = []string{"usr", "bin", "sbin", "lib", "lib32", "lib64", "libx32"}
+// systemDirs is shown read-only if it exists: programs and their libraries.
+var systemDirs = []string{"usr", "bin", "sbin", "lib", "lib32", "lib64", "libx32"}
 
-// settings are the files below /etc that programs read. Secrets of accounts, keys, and the configuration of services
+// etcFiles are the files below /etc that programs read. Secrets of accounts, keys, and the configuration of services
 // are not among them.
-var settings = []string{
+var etcFiles = []string{
 	"alternatives", "ca-certificates", "ca-certificates.conf", "crypto-policies", "fonts", "gai.conf", "group",
 	"host.conf",
 	"inputrc", "java-17-openjdk", "java-21-openjdk", "ld.so.cache", "ld.so.conf", "ld.so.conf.d", "locale.alias",
@@ -26,8 +26,8 @@ var settings = []string{
 	"timezone",
 }
 
-// packaged are the files outside /usr that Debian's programs for science, documents and media need.
-var packaged = []string{
+// packagedFiles are the files outside /usr that Debian's programs for science, documents and media need.
+var packagedFiles = []string{
 	"etc/R", "etc/octaverc", "etc/matplotlibrc",
 	"etc/libreoffice", "var/lib/libreoffice", "var/spool/libreoffice",
 	"etc/texmf", "var/lib/texmf", "etc/groff", "etc/papersize",
@@ -39,8 +39,8 @@ var packaged = []string{
 // devices are the harmless devices.
 var devices = []string{"null", "zero", "full", "random", "urandom", "tty"}
 
-// rootsOnly are files that tell user 0 about the whole machine, even without capabilities.
-var rootsOnly = []string{"kcore", "kmsg", "kpagecgroup", "kpagecount", "kpageflags", "slabinfo", "timer_list",
+// rootOnlyProcFiles are files that tell user 0 about the whole machine, even without capabilities.
+var rootOnlyProcFiles = []string{"kcore", "kmsg", "kpagecgroup", "kpagecount", "kpageflags", "slabinfo", "timer_list",
 	"vmallocinfo"}
 
 const (
@@ -104,7 +104,7 @@ func (s *syscallScript) setAttributes(dir any, name string, flags int, a unix.Mo
 
 // showMachine shows the system, the settings and the devices, all read-only. A device on a read-only mount can still be
 // written, but its owner cannot change its mode.
-func (s *syscallScript) showMachine(who Identity, hosts []byte) {
+func (s *syscallScript) showMachine(user Identity, hosts []byte) {
 	s.describe("make /etc and /dev")
 	s.call(unix.SYS_MKDIRAT, cwd, "etc", 0o755)
 	s.call(unix.SYS_MKDIRAT, cwd, "dev", 0o755)
@@ -112,13 +112,13 @@ func (s *syscallScript) showMachine(who Identity, hosts []byte) {
 	for _, part := range []struct {
 		dir   string
 		names []string
-	}{{"/", system}, {"/etc/", settings}, {"/", packaged}, {"/dev/", devices}} {
+	}{{"/", systemDirs}, {"/etc/", etcFiles}, {"/", packagedFiles}, {"/dev/", devices}} {
 		for _, name := range part.names {
 			s.showPath(part.dir + name)
 		}
 	}
 
-	s.showAccounts(who)
+	s.showAccounts(user)
 	if hosts == nil {
 		s.showPath("/etc/hosts")
 	} else {
@@ -135,9 +135,9 @@ func (s *syscallScript) showMachine(who Identity, hosts []byte) {
 
 // showAccounts shows /etc/passwd, with a line for the user if it has none. The account may exist only on another peer
 // or in a directory service, and programs such as LibreOffice do not start without it.
-func (s *syscallScript) showAccounts(who Identity) {
+func (s *syscallScript) showAccounts(user Identity) {
 	text, _ := os.ReadFile("/etc/passwd") // otherwise the user is the only one
-	uid := fmt.Sprint(who.UID)
+	uid := fmt.Sprint(user.UID)
 	for line := range strings.Lines(string(text)) {
 		if fields := strings.Split(line, ":"); len(fields) > 2 && fields[2] == uid && line[0] != '#' {
 			s.showPath("/etc/passwd")
@@ -145,7 +145,7 @@ func (s *syscallScript) showAccounts(who Identity) {
 		}
 	}
 	s.describe("add the user's account")
-	s.storeFile("etc/passwd", fmt.Appendf(nil, "user%s:x:%[1]s:%d::/tmp:/bin/sh\n%s", uid, who.GID, text), 0o444)
+	s.storeFile("etc/passwd", fmt.Appendf(nil, "user%s:x:%[1]s:%d::/tmp:/bin/sh\n%s", uid, user.GID, text), 0o444)
 }
 
 // showPath shows a path of the machine at the same place of the new root. A path that is missing, or that the user
@@ -193,13 +193,13 @@ func (s *syscallScript) fillDev() {
 }
 
 // fillProc shows the processes of the sandbox. It is read-only, because some of its switches only check the user.
-func (s *syscallScript) fillProc(who Identity) {
+func (s *syscallScript) fillProc(user Identity) {
 	s.describe("make /proc")
 	s.call(unix.SYS_MKDIRAT, cwd, "proc", 0o555)
 	refused := s.call(unix.SYS_MOUNT, "proc", "proc", "proc",
 		unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC).tolerate() // in a container: /proc stays empty
-	if who.UID == 0 {
-		for _, name := range rootsOnly {
+	if user.UID == 0 {
+		for _, name := range rootOnlyProcFiles {
 			s.describe("hide", "/proc/"+name)
 			// read-only, like its source
 			s.call(unix.SYS_MOUNT, "dev/null", "proc/"+name, "", unix.MS_BIND).tolerate(unix.ENOENT)
@@ -241,12 +241,12 @@ func (s *Spec) binds() []Bind {
 	return append(slices.Clip(s.Binds), *s.Drive)
 }
 
-// unavailable are the errors after which an optional bind is left out.
-var unavailable = []unix.Errno{unix.EACCES, unix.ENOENT, unix.ENOTCONN}
+// unavailableErrors are the errors after which an optional bind is left out.
+var unavailableErrors = []unix.Errno{unix.EACCES, unix.ENOENT, unix.ENOTCONN}
 
 // openBinds opens the directories of the binds, unless the runner has passed their descriptors. It returns them in the
 // order in which they are mounted.
-func (s *syscallScript) openBinds(p *Spec, passed []int) (all []openBind) {
+func (s *syscallScript) openBinds(p *Spec, passed []int) (binds []openBind) {
 	for i, b := range p.binds() {
 		t := openBind{Bind: b, optional: i == len(p.Binds)}
 		if passed != nil {
@@ -258,14 +258,14 @@ func (s *syscallScript) openBinds(p *Spec, passed []int) (all []openBind) {
 			t.fd = s.call(unix.SYS_OPEN_TREE, source, "", cloneTree).result()
 			s.call(unix.SYS_CLOSE, source)
 			if t.optional {
-				open.tolerate(unavailable...).onFailureJumpHere()
+				open.tolerate(unavailableErrors...).onFailureJumpHere()
 			}
 		}
-		all = append(all, t)
+		binds = append(binds, t)
 	}
 	// outer directories first
-	slices.SortStableFunc(all[:len(p.Binds)], func(a, b openBind) int { return len(a.Inside) - len(b.Inside) })
-	return all
+	slices.SortStableFunc(binds[:len(p.Binds)], func(a, b openBind) int { return len(a.Inside) - len(b.Inside) })
+	return binds
 }
 
 func (s *syscallScript) openDir(dir any, name string) stepRef {
@@ -299,7 +299,7 @@ func (s *syscallScript) mountBind(t openBind, rules landlockRuleset) {
 	held := []resultCell{t.fd}
 	for name := range strings.SplitSeq(path.Clean("/" + t.Inside)[1:], "/") {
 		if mkdir := s.call(unix.SYS_MKDIRAT, dir, name, 0o755).tolerate(unix.EEXIST); t.optional {
-			mkdir.tolerate(append(unavailable, unix.EEXIST)...)
+			mkdir.tolerate(append(unavailableErrors, unix.EEXIST)...)
 		}
 		open := s.openDir(dir, name)
 		fd := open.result()
@@ -317,7 +317,7 @@ func (s *syscallScript) mountBind(t openBind, rules landlockRuleset) {
 	if t.optional {
 		unopened.tolerate(unix.EBADF).onFailureJumpHere()
 		for _, step := range append(opens, move) {
-			step.tolerate(unavailable...).onFailureJumpHere()
+			step.tolerate(unavailableErrors...).onFailureJumpHere()
 		}
 	}
 

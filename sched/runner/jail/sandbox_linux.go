@@ -24,8 +24,8 @@ import (
 	"dfs/sched/runner/prereq"
 )
 
-// ours is the place in which this process creates control groups.
-var ours = sync.OnceValue(func() cgroupHierarchy {
+// ownHierarchy is the place in which this process creates control groups.
+var ownHierarchy = sync.OnceValue(func() cgroupHierarchy {
 	self, _ := os.ReadFile("/proc/self/cgroup")
 	mounts, _ := os.ReadFile(mountinfo.Self)
 	h := findHierarchy(self, mounts)
@@ -34,16 +34,16 @@ var ours = sync.OnceValue(func() cgroupHierarchy {
 })
 
 // processShare is the most processes that a sandbox gets on this machine.
-var processShare = sync.OnceValue(func() int { return ours().processShare() })
+var processShare = sync.OnceValue(func() int { return ownHierarchy().processShare() })
 
 // Sandbox is an isolated program with all processes that it starts. Safe for concurrent use.
 type Sandbox struct {
-	first  *os.Process // process 1
+	pid1   *os.Process // process 1
 	socket *os.File    // to process 1
 	group  *controlGroup
 	bare   bool // see bare_linux.go
 
-	used atomic.Int64 // nanoseconds of CPU time at the last reading
+	cpuUsed atomic.Int64 // nanoseconds of CPU time at the last reading
 
 	ended chan struct{}
 	end   ExitInfo // valid once ended is closed
@@ -55,7 +55,7 @@ const ownThreads = 12 + connectsMax
 // Start starts a sandbox by running binary, which must import this package. If this machine lacks a layer of the
 // isolation, the error is fault.Unsupported. Failures inside the sandbox are reported by Wait.
 func Start(binary string, s Spec, p Pipes) (*Sandbox, error) {
-	h := ours()
+	h := ownHierarchy()
 	if !h.canLimit() && !s.Weaker {
 		return nil, fault.New("sandbox", fault.Unsupported, "%v", prereq.Groups(localMachine{}))
 	}
@@ -110,24 +110,24 @@ func (b *Sandbox) start(binary string, s Spec, p Pipes) error {
 
 	h, err := b.spawn(binary, s.Network)
 	if err == nil && !b.bare {
-		err = mapUser(b.first.Pid, s.user())
+		err = mapUser(b.pid1.Pid, s.user())
 	}
-	if err == nil && !h.born {
-		err = b.group.addProcess(b.first.Pid)
+	if err == nil && !h.inCgroup {
+		err = b.group.addProcess(b.pid1.Pid)
 	}
 	var reasons []func(unix.Errno) error
 	if err == nil {
-		reasons, err = b.sendScript(&s, p, trees, (h.dynamic || connectorsEarly) && !b.bare)
+		reasons, err = b.sendScript(&s, p, trees, (h.dynamic || forceEarlyConnector) && !b.bare)
 	}
 
-	if err == nil || (b.first != nil && errors.Is(err, unix.EPIPE)) { // it may have been killed already
+	if err == nil || (b.pid1 != nil && errors.Is(err, unix.EPIPE)) { // it may have been killed already
 		go b.wait(&s, reasons) // it ends with the sandbox
 		return nil
 	}
 
-	if b.first != nil {
-		b.first.Kill()
-		b.first.Wait()
+	if b.pid1 != nil {
+		b.pid1.Kill()
+		b.pid1.Wait()
 	}
 	if lack := prereq.Essentials(localMachine{}); lack.Problem != "" && !isTransient(err) && !b.bare {
 		err = fmt.Errorf("%w; probably %v", err, lack)
@@ -135,8 +135,8 @@ func (b *Sandbox) start(binary string, s Spec, p Pipes) error {
 	return fault.WrapKind("sandbox", fault.Unsupported, err)
 }
 
-// connectorsEarly lets tests start connectors as in a dynamic binary.
-var connectorsEarly bool
+// forceEarlyConnector lets tests start connectors as in a dynamic binary.
+var forceEarlyConnector bool
 
 func closeAll(fds []int) {
 	for _, fd := range fds {
@@ -168,9 +168,9 @@ func (b *Sandbox) spawn(binary string, network bool) (h helloMessage, err error)
 		err = unix.SetsockoptInt(pair[0], unix.SOL_SOCKET, unix.SO_PASSCRED, 1) // tells the number of the process
 	}
 
-	var asked *exec.Cmd
+	var spawnerCmd *exec.Cmd
 	if err == nil {
-		asked, err = spawnerOf(binary).sendRequest(r, fds)
+		spawnerCmd, err = spawnerOf(binary).sendRequest(r, fds)
 	}
 	closeAll(fds)
 	if err != nil {
@@ -186,7 +186,7 @@ func (b *Sandbox) spawn(binary string, network bool) (h helloMessage, err error)
 	}
 	messages, _ := unix.ParseSocketControlMessage(control[:size])
 	if n <= 0 || len(messages) != 1 {
-		spawnerOf(binary).discard(asked)
+		spawnerOf(binary).discard(spawnerCmd)
 		return h, errNoSpawner
 	}
 
@@ -195,9 +195,9 @@ func (b *Sandbox) spawn(binary string, network bool) (h helloMessage, err error)
 		if err != nil {
 			return h, err
 		}
-		b.first, _ = os.FindProcess(int(sender.Pid)) // always succeeds on Linux
+		b.pid1, _ = os.FindProcess(int(sender.Pid)) // always succeeds on Linux
 	}
-	b.group.born = h.born
+	b.group.startedInside = h.inCgroup
 	if h.errno != 0 {
 		return h, fmt.Errorf("start a process in new namespaces: %w", unix.Errno(h.errno))
 	}
@@ -274,7 +274,7 @@ func (s *Spec) openTrees() (trees []int, err error) {
 }
 
 func (b *Sandbox) wait(s *Spec, reasons []func(unix.Errno) error) {
-	state, err := b.first.Wait()
+	state, err := b.pid1.Wait()
 	b.end.Code = -1 // without a report it was killed
 	if r, ok := b.readReport(!errors.Is(err, unix.ECHILD)); ok {
 		b.end = r.toEnd(reasons)
@@ -328,7 +328,7 @@ func (b *Sandbox) Kill() {
 	if b.group.unified != "" {
 		os.WriteFile(filepath.Join(b.group.unified, "cgroup.kill"), []byte("1"), 0)
 	}
-	b.first.Kill() // the other processes end with the first one of their namespace
+	b.pid1.Kill() // the other processes end with the first one of their namespace
 }
 
 // Signal sends a signal, such as TERM, to the program and its process group.
@@ -348,8 +348,8 @@ func (b *Sandbox) Freeze() error {
 		return b.group.freeze()
 	}
 	err := b.signalAll(unix.SIGSTOP)
-	for start := time.Now(); time.Since(start) < freezeMax &&
-		slices.ContainsFunc(processTree(b.first.Pid), isRunning); {
+	for start := time.Now(); time.Since(start) < freezeTimeout &&
+		slices.ContainsFunc(processTree(b.pid1.Pid), isRunning); {
 		time.Sleep(50 * time.Microsecond)
 	}
 	return err
@@ -369,7 +369,7 @@ func (b *Sandbox) CPU() time.Duration {
 		return b.recordCPU(b.group.cpu())
 	}
 	var sum time.Duration
-	for _, pid := range processTree(b.first.Pid) {
+	for _, pid := range processTree(b.pid1.Pid) {
 		sum += processCPUTime(pid)
 	}
 	return b.recordCPU(sum)
@@ -379,11 +379,11 @@ func (b *Sandbox) CPU() time.Duration {
 // ends.
 func (b *Sandbox) recordCPU(d time.Duration) time.Duration {
 	for {
-		last := b.used.Load()
+		last := b.cpuUsed.Load()
 		if int64(d) <= last {
 			return time.Duration(last)
 		}
-		if b.used.CompareAndSwap(last, int64(d)) {
+		if b.cpuUsed.CompareAndSwap(last, int64(d)) {
 			return d
 		}
 	}
@@ -392,30 +392,30 @@ func (b *Sandbox) recordCPU(d time.Duration) time.Duration {
 // signalAll sends a signal to every process, until no new ones appear.
 func (b *Sandbox) signalAll(s unix.Signal) error {
 	for seen := 0; ; {
-		all := processTree(b.first.Pid)
-		for _, pid := range all {
+		pids := processTree(b.pid1.Pid)
+		for _, pid := range pids {
 			unix.Kill(pid, s)
 		}
-		if len(all) <= seen {
+		if len(pids) <= seen {
 			return nil
 		}
-		seen = len(all)
+		seen = len(pids)
 	}
 }
 
 // processTree returns pid and all its descendants.
 func processTree(pid int) []int {
-	all := []int{pid}
+	pids := []int{pid}
 	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid))
 	for _, file := range threads {
 		text, _ := os.ReadFile(file)
 		for _, f := range strings.Fields(string(text)) {
 			if child, err := strconv.Atoi(f); err == nil {
-				all = append(all, processTree(child)...)
+				pids = append(pids, processTree(child)...)
 			}
 		}
 	}
-	return all
+	return pids
 }
 
 // statFields returns the fields of proc_pid_stat(5) that follow the name, which may contain anything.

@@ -59,13 +59,13 @@ func Start(_ string, s Spec, p Pipes) (*Sandbox, error) {
 			"python3 programs and terminals need a peer with Linux; starlark, wasm and commands run here")
 	}
 
-	own, err := os.MkdirTemp("", "dfs-task")
+	tempDir, err := os.MkdirTemp("", "dfs-task")
 	if err != nil {
 		return nil, fault.WrapKind(op, fault.Unsupported, err)
 	}
-	b := &Sandbox{dir: own, ended: make(chan struct{})}
+	b := &Sandbox{dir: tempDir, ended: make(chan struct{})}
 	if err := b.start(s, p); err != nil {
-		os.RemoveAll(own)
+		os.RemoveAll(tempDir)
 		return nil, fault.WrapKind(op, fault.Unsupported, err)
 	}
 	go b.wait() // it ends with the sandbox

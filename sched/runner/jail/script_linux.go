@@ -56,7 +56,7 @@ type (
 // syscallScript is a list of system calls with their data.
 type syscallScript struct {
 	scriptHeader
-	list     []syscallStep
+	calls    []syscallStep
 	data     []byte
 	pointers []dataOffset // words of the data that are offsets; process 1 turns them into addresses
 
@@ -66,7 +66,7 @@ type syscallScript struct {
 
 func newScript() *syscallScript {
 	const steps, bytes = 400, 8 << 10 // enough for most
-	return &syscallScript{list: make([]syscallStep, 0, steps), reasons: make([]func(unix.Errno) error, 0, steps),
+	return &syscallScript{calls: make([]syscallStep, 0, steps), reasons: make([]func(unix.Errno) error, 0, steps),
 		data: make([]byte, 8, bytes)} // no cell has the offset 0
 }
 
@@ -88,13 +88,13 @@ func bytesOf[T any](values ...T) []byte {
 	return unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(values))), len(values)*int(unsafe.Sizeof(values[0])))
 }
 
-// nowhere is the offset of a string that the kernel cannot take. No memory is there, so the call fails.
-const nowhere = 1 << 55
+// badStringOffset is the offset of a string that the kernel cannot take. No memory is there, so the call fails.
+const badStringOffset = 1 << 55
 
 // putString adds a string to the data, and returns its offset.
 func (s *syscallScript) putString(t string) uintptr {
 	if strings.IndexByte(t, 0) >= 0 {
-		return nowhere
+		return badStringOffset
 	}
 	at := len(s.data)
 	s.data = append(append(s.data, t...), 0)
@@ -102,9 +102,9 @@ func (s *syscallScript) putString(t string) uintptr {
 }
 
 // putStrings adds a list of strings, as execve takes it.
-func (s *syscallScript) putStrings(all ...string) dataOffset {
-	list := s.putBytes(make([]byte, 8*(len(all)+1)))
-	for i, t := range all {
+func (s *syscallScript) putStrings(values ...string) dataOffset {
+	list := s.putBytes(make([]byte, 8*(len(values)+1)))
+	for i, t := range values {
 		s.setPointer(list+dataOffset(8*i), s.putString(t))
 	}
 	return list
@@ -129,7 +129,7 @@ type stepRef struct {
 
 // call adds a system call. Its arguments are ints, strings, addresses and cells.
 func (s *syscallScript) call(nr uint16, args ...any) stepRef {
-	i := len(s.list)
+	i := len(s.calls)
 	c := syscallStep{nr: nr, next: uint32(i + 1), otherwise: uint32(i + 1)}
 	for n, arg := range args {
 		switch arg := arg.(type) {
@@ -148,7 +148,7 @@ func (s *syscallScript) call(nr uint16, args ...any) stepRef {
 			panic("jail: a system call cannot take this type")
 		}
 	}
-	s.list = append(s.list, c)
+	s.calls = append(s.calls, c)
 	s.reasons = append(s.reasons, s.explain)
 	return stepRef{s, i}
 }
@@ -158,7 +158,7 @@ func (s *syscallScript) fail(errno unix.Errno) { s.call(failStep, int(errno)) }
 
 // into stores the result of the call in c, which it returns.
 func (r stepRef) into(c resultCell) resultCell {
-	r.s.list[r.i].result = c
+	r.s.calls[r.i].result = c
 	return c
 }
 
@@ -171,25 +171,25 @@ func (r stepRef) tolerate(errors ...unix.Errno) stepRef {
 		errors = []unix.Errno{anyError}
 	}
 	for i, e := range errors {
-		r.s.list[r.i].tolerated[i] = uint8(e)
+		r.s.calls[r.i].tolerated[i] = uint8(e)
 	}
 	return r
 }
 
 // onFailureJumpHere makes the script continue with the step that is added next, after a tolerated error of the call.
-func (r stepRef) onFailureJumpHere() { r.s.list[r.i].otherwise = uint32(len(r.s.list)) }
+func (r stepRef) onFailureJumpHere() { r.s.calls[r.i].otherwise = uint32(len(r.s.calls)) }
 
 // onSuccessJumpHere makes the script continue with the step that is added next, after the call has succeeded. The child
 // of a clone call continues with the step after the call.
-func (r stepRef) onSuccessJumpHere() { r.s.list[r.i].next = uint32(len(r.s.list)) }
+func (r stepRef) onSuccessJumpHere() { r.s.calls[r.i].next = uint32(len(r.s.calls)) }
 
 // encode returns the script as process 1 reads it.
 func (s *syscallScript) encode() [][]byte {
 	if len(s.pointers)%2 != 0 { // keeps the data aligned
 		s.setPointer(s.putBytes(make([]byte, 8)), 0)
 	}
-	s.scriptHeader.steps = uint32(len(s.list))
+	s.scriptHeader.steps = uint32(len(s.calls))
 	s.scriptHeader.pointers = uint32(len(s.pointers))
 	s.scriptHeader.bytes = uint32(len(s.data))
-	return [][]byte{bytesOf(s.scriptHeader), bytesOf(s.list...), bytesOf(s.pointers...), s.data}
+	return [][]byte{bytesOf(s.scriptHeader), bytesOf(s.calls...), bytesOf(s.pointers...), s.data}
 }

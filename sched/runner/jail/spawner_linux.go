@@ -15,11 +15,11 @@ import (
 
 // The spawner is a process of this binary that forks process 1 of each sandbox, as a child of the runner. A fork costs
 // a tenth of a start of this binary. The spawner learns nothing about a task, so no fork of it can know of another
-// task. The runner starts it on demand, and ends it when it has not been used for spawnerIdle.
+// task. The runner starts it on demand, and ends it when it has not been used for spawnerIdleTimeout.
 
 const (
-	requestsFD  = 3 // of the spawner
-	spawnerIdle = time.Minute
+	requestsFD         = 3 // of the spawner
+	spawnerIdleTimeout = time.Minute
 )
 
 // spawnRequest asks the spawner for a process. It comes with descriptors: the socket of process 1, the directory of its
@@ -40,30 +40,30 @@ func init() {
 	}
 }
 
-var requested spawnRequest
+var currentRequest spawnRequest
 
 // serveSpawns is the main function of the spawner. It ends when the runner closes its socket.
 func serveSpawns() int {
 	runtime.LockOSThread()
 	const linker = 7 // AT_BASE
 	vector, err := unix.Auxv()
-	first.hello.dynamic = err != nil
+	pid1.hello.dynamic = err != nil
 	for _, entry := range vector {
-		first.hello.dynamic = first.hello.dynamic || (entry[0] == linker && entry[1] != 0)
+		pid1.hello.dynamic = pid1.hello.dynamic || (entry[0] == linker && entry[1] != 0)
 	}
 
 	for {
 		n, _, errno := unix.Syscall(unix.SYS_RECVMSG, requestsFD,
-			prepareRecvmsg(uintptr(unsafe.Pointer(&requested)), unsafe.Sizeof(requested)), 0)
+			prepareRecvmsg(uintptr(unsafe.Pointer(&currentRequest)), unsafe.Sizeof(currentRequest)), 0)
 		if errno == unix.EINTR {
 			continue
 		}
-		if errno != 0 || n != unsafe.Sizeof(requested) || first.message.flags != 0 {
+		if errno != 0 || n != unsafe.Sizeof(currentRequest) || pid1.message.flags != 0 {
 			return 1
 		}
 
-		fds := first.rights.fds[:(first.rights.Len-unix.SizeofCmsghdr)/4]
-		spawn(&requested, fds)
+		fds := pid1.rights.fds[:(pid1.rights.Len-unix.SizeofCmsghdr)/4]
+		spawn(&currentRequest, fds)
 		for _, fd := range fds {
 			unix.Close(int(fd))
 		}
@@ -96,7 +96,7 @@ func (s *spawnerClient) sendRequest(r spawnRequest, fds []int) (*exec.Cmd, error
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	send := func() error {
-		s.idle.Reset(spawnerIdle)
+		s.idle.Reset(spawnerIdleTimeout)
 		return unix.Sendmsg(s.socket, bytesOf(r), unix.UnixRights(fds...), nil, unix.MSG_NOSIGNAL|unix.MSG_DONTWAIT)
 	}
 
@@ -132,7 +132,7 @@ func (s *spawnerClient) startLocked() error {
 	}
 	s.cmd = c
 	s.socket = pair[0]
-	s.idle = time.AfterFunc(spawnerIdle, func() { s.discard(c) })
+	s.idle = time.AfterFunc(spawnerIdleTimeout, func() { s.discard(c) })
 	return nil
 }
 

@@ -78,17 +78,19 @@ var socketCalls = []uint32{
 	unix.SYS_BIND, unix.SYS_LISTEN, unix.SYS_ACCEPT, unix.SYS_ACCEPT4,
 }
 
-const namespaces = unix.CLONE_NEWUSER | unix.CLONE_NEWNS | unix.CLONE_NEWPID | unix.CLONE_NEWNET | unix.CLONE_NEWIPC |
+const namespaceFlags = unix.CLONE_NEWUSER | unix.CLONE_NEWNS | unix.CLONE_NEWPID | unix.CLONE_NEWNET |
+	unix.CLONE_NEWIPC |
 	unix.CLONE_NEWUTS | unix.CLONE_NEWCGROUP | unix.CLONE_NEWTIME
 
-// threads is clone without new namespaces.
-var threads = call{nr: unix.SYS_CLONE, mask: namespaces, values: []uint32{0}}
+// threadsOnlyClone is clone without new namespaces.
+var threadsOnlyClone = call{nr: unix.SYS_CLONE, mask: namespaceFlags, values: []uint32{0}}
 
 // interpreterCalls are those of a worker: for the Go runtime and the files of a task. It can only send signals to
 // itself, by which the runtime preempts its threads.
 var interpreterCalls = func() []call {
 	calls := allowAll(basicCalls, fileCalls, oldCalls)
-	return append(calls, threads, call{nr: unix.SYS_TGKILL, mask: ^uint32(0), values: []uint32{uint32(os.Getpid())}})
+	return append(calls, threadsOnlyClone, call{nr: unix.SYS_TGKILL, mask: ^uint32(0),
+		values: []uint32{uint32(os.Getpid())}})
 }()
 
 // diskOrTerminal are the file types of devices.
@@ -102,12 +104,13 @@ func sandboxCalls(network bool) []call {
 	if !network { // the network has only this sandbox; a datagram could be sent outside without a connect
 		sockets.types = []uint32{unix.SOCK_STREAM, unix.SOCK_SEQPACKET}
 	}
-	return append(append(calls, oldNodes...), threads,
-		call{nr: unix.SYS_MKNODAT, arg: 2, mask: unix.S_IFMT, values: diskOrTerminal, not: true},
+	return append(append(calls, oldNodes...), threadsOnlyClone,
+		call{nr: unix.SYS_MKNODAT, arg: 2, mask: unix.S_IFMT, values: diskOrTerminal, negated: true},
 		call{nr: unix.SYS_SOCKETPAIR, mask: ^uint32(0), values: []uint32{unix.AF_UNIX}},
-		sockets, call{nr: unix.SYS_CONNECT, ask: !network},
+		sockets, call{nr: unix.SYS_CONNECT, viaConnector: !network},
 		// These two would type keys into the terminal of the reader.
-		call{nr: unix.SYS_IOCTL, arg: 1, mask: ^uint32(0), values: []uint32{unix.TIOCSTI, unix.TIOCLINUX}, not: true},
+		call{nr: unix.SYS_IOCTL, arg: 1, mask: ^uint32(0), values: []uint32{unix.TIOCSTI, unix.TIOCLINUX},
+			negated: true},
 	)
 }
 

@@ -22,8 +22,8 @@ func TestTheConnectorMayDieDuringACall(t *testing.T) {
 	if _, err := os.Stat("/usr/bin/python3"); err != nil {
 		t.Skip("needs /usr/bin/python3")
 	}
-	defer func() { connectorsEarly = false }()
-	for _, connectorsEarly = range []bool{false, true} {
+	defer func() { forceEarlyConnector = false }()
+	for _, forceEarlyConnector = range []bool{false, true} {
 		s := startShell(t)
 		// The first connection fills the queue, so the second one waits.
 		s.expect(`/usr/bin/python3 -I -S -u -c 'from _socket import *
@@ -31,7 +31,7 @@ l, a, b = (socket(AF_UNIX) for _ in "lab")
 l.bind("/tmp/s"); l.listen(0); a.connect("/tmp/s")
 print("full\nEND"); print("errno", b.connect_ex("/tmp/s"))'`, "full")
 		for began := time.Now(); ; time.Sleep(time.Millisecond) {
-			all := processTree(s.first.Pid)
+			all := processTree(s.pid1.Pid)
 			if i := slices.IndexFunc(all, connectsForAProgram); i >= 0 {
 				unix.Kill(all[i], unix.SIGKILL)
 				break
@@ -86,7 +86,7 @@ func TestAnInterruptedStepIsRepeated(t *testing.T) {
 	ready := s.call(unix.SYS_PPOLL, 0, 0, s.putBytes(bytesOf(unix.Timespec{})), none, 8).tolerate().result()
 	s.call(unix.SYS_RT_SIGPROCMASK, unix.SIG_UNBLOCK, urgent, 0, 8)
 	s.call(stopStep)
-	steps := bytesOf(s.list...)
+	steps := bytesOf(s.calls...)
 	memory, err := unix.Mmap(-1, 0, len(steps)+len(s.data), unix.PROT_READ|unix.PROT_WRITE,
 		unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
 	if err != nil {
@@ -94,8 +94,8 @@ func TestAnInterruptedStepIsRepeated(t *testing.T) {
 	}
 	defer unix.Munmap(memory)
 	copy(memory, slices.Concat(steps, s.data))
-	first.list = uintptr(unsafe.Pointer(&memory[0]))
-	first.data = first.list + uintptr(len(steps))
+	pid1.list = uintptr(unsafe.Pointer(&memory[0]))
+	pid1.data = pid1.list + uintptr(len(steps))
 	runSteps(0)
 	if *cellValue(ready) != 0 {
 		t.Error("the interrupted call was not repeated")
@@ -112,7 +112,7 @@ func TestAFirstProcessThatIsNoChild(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := &Sandbox{first: noChild, socket: os.NewFile(uintptr(pair[0]), "sandbox"), group: &controlGroup{},
+	b := &Sandbox{pid1: noChild, socket: os.NewFile(uintptr(pair[0]), "sandbox"), group: &controlGroup{},
 		ended: make(chan struct{})}
 	go b.wait(&Spec{}, nil)
 	select {

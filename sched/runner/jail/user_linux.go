@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// setsGroups reports whether this process can drop the groups with which it was started. Root can, unless it is only
+// canSetGroups reports whether this process can drop the groups with which it was started. Root can, unless it is only
 // root of a user namespace.
-var setsGroups = sync.OnceValue(func() bool {
+var canSetGroups = sync.OnceValue(func() bool {
 	rule, _ := os.ReadFile("/proc/self/setgroups")
 	return os.Getuid() == 0 && strings.TrimSpace(string(rule)) != "deny"
 })
@@ -26,46 +26,46 @@ func (s *Spec) user() Identity {
 }
 
 // mapUser gives a new user namespace its only user and that user's groups, with the same numbers as outside.
-func mapUser(pid int, who Identity) error {
+func mapUser(pid int, user Identity) error {
 	line := func(id uint32) string { return fmt.Sprintf("%d %d 1\n", id, id) }
-	groups := line(who.GID)
-	for i, g := range who.Groups {
-		if g != who.GID && !slices.Contains(who.Groups[:i], g) {
+	groups := line(user.GID)
+	for i, g := range user.Groups {
+		if g != user.GID && !slices.Contains(user.Groups[:i], g) {
 			groups += line(g)
 		}
 	}
 
 	dir := fmt.Sprintf("/proc/%d/", pid)
-	if !setsGroups() {
+	if !canSetGroups() {
 		if err := writeSetting(dir+"setgroups", "deny"); err != nil {
 			return err
 		}
 	}
-	if err := writeSetting(dir+"uid_map", line(who.UID)); err != nil {
+	if err := writeSetting(dir+"uid_map", line(user.UID)); err != nil {
 		return err
 	}
 	return writeSetting(dir+"gid_map", groups)
 }
 
-// powers are the capabilities in the sandbox that process 1 and the connector need.
-var powers = []int{unix.CAP_SYS_ADMIN, unix.CAP_SETPCAP, unix.CAP_NET_ADMIN, unix.CAP_SYS_PTRACE}
+// neededCapabilities are the capabilities in the sandbox that process 1 and the connector need.
+var neededCapabilities = []int{unix.CAP_SYS_ADMIN, unix.CAP_SETPCAP, unix.CAP_NET_ADMIN, unix.CAP_SYS_PTRACE}
 
 // becomeUser makes process 1 a process of the user.
-func (s *syscallScript) becomeUser(who Identity) {
+func (s *syscallScript) becomeUser(user Identity) {
 	s.describe("become the task's user")
-	if uid, gid := int(who.UID), int(who.GID); setsGroups() {
-		s.call(unix.SYS_SETGROUPS, len(who.Groups), s.putBytes(bytesOf(who.Groups...)))
+	if uid, gid := int(user.UID), int(user.GID); canSetGroups() {
+		s.call(unix.SYS_SETGROUPS, len(user.Groups), s.putBytes(bytesOf(user.Groups...)))
 		s.call(unix.SYS_SETRESGID, gid, gid, gid)
 		s.call(unix.SYS_SETRESUID, uid, uid, uid)
 	}
 
-	if who.UID != 0 {
+	if user.UID != 0 {
 		var set uint32
-		for _, c := range powers {
+		for _, c := range neededCapabilities {
 			set |= 1 << c
 		}
 		s.setCapabilities(set)
-		for _, c := range powers { // otherwise the connector would lose them when it starts the binary
+		for _, c := range neededCapabilities { // otherwise the connector would lose them when it starts the binary
 			s.call(unix.SYS_PRCTL, unix.PR_CAP_AMBIENT, unix.PR_CAP_AMBIENT_RAISE, c)
 		}
 	}

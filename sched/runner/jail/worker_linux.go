@@ -32,12 +32,12 @@ func StartWorker(cmd *exec.Cmd) (*Worker, error) {
 	return &Worker{cmd.Process}, nil
 }
 
-// Freeze returns when the worker is frozen or has ended. It waits for freezeMax at most.
+// Freeze returns when the worker is frozen or has ended. It waits for freezeTimeout at most.
 func (w *Worker) Freeze() error {
 	if err := w.process.Signal(unix.SIGSTOP); err != nil {
 		return err
 	}
-	for start := time.Now(); time.Since(start) < freezeMax; time.Sleep(50 * time.Microsecond) {
+	for start := time.Now(); time.Since(start) < freezeTimeout; time.Sleep(50 * time.Microsecond) {
 		var info unix.Siginfo
 		err := unix.Waitid(unix.P_PID, w.process.Pid, &info, unix.WSTOPPED|unix.WEXITED|unix.WNOWAIT|unix.WNOHANG, nil)
 		if info.Signo != 0 || (err != nil && err != unix.EINTR) {
@@ -102,7 +102,7 @@ func switchUser(i *Identity) error {
 // binds, and the system calls of an interpreter, and has the rights of the given identity. Landlock and seccomp are
 // used as far as the kernel has them, because the interpreters give no access without them either. The limit of memory
 // is required.
-func Confine(binds []Bind, memory int64, as *Identity, umask *uint32) error {
+func Confine(binds []Bind, memory int64, user *Identity, umask *uint32) error {
 	if umask != nil {
 		unix.Umask(int(*umask))
 	}
@@ -122,7 +122,7 @@ func Confine(binds []Bind, memory int64, as *Identity, umask *uint32) error {
 	if err := landlock.V6.BestEffort().Restrict(bindRules(binds)...); err != nil {
 		return fault.WrapKind("jail landlock", fault.Unsupported, err)
 	}
-	if err := switchUser(as); err != nil {
+	if err := switchUser(user); err != nil {
 		return err
 	}
 

@@ -133,14 +133,14 @@ const Input = "stdin"
 
 // Conn is one end of the connection. One goroutine may read while another writes.
 type Conn struct {
-	r   *bufio.Reader
-	w   io.Writer
-	max int
+	r       *bufio.Reader
+	w       io.Writer
+	lineMax int
 }
 
 // New makes an end that accepts lines of up to max bytes.
-func New(r io.Reader, w io.Writer, max int) *Conn {
-	return &Conn{r: bufio.NewReaderSize(r, 16<<10), w: w, max: max}
+func New(r io.Reader, w io.Writer, lineMax int) *Conn {
+	return &Conn{r: bufio.NewReaderSize(r, 16<<10), w: w, lineMax: lineMax}
 }
 
 // Read returns the next message. io.EOF: the other end has gone, between two lines or within one. fault.TooBig and
@@ -172,8 +172,8 @@ func (c *Conn) readLine() ([]byte, error) {
 
 	line := bytes.Clone(part)
 	for err == bufio.ErrBufferFull {
-		if len(line) > c.max {
-			return nil, fault.New("talk", fault.TooBig, "a line of more than %d bytes", c.max)
+		if len(line) > c.lineMax {
+			return nil, fault.New("talk", fault.TooBig, "a line of more than %d bytes", c.lineMax)
 		}
 		part, err = c.r.ReadSlice('\n')
 		line = append(line, part...)

@@ -9,27 +9,29 @@ import (
 	"go.starlark.net/syntax"
 )
 
-// ownNames has the names that a program finds in Starlark, but not in python3. Those with a leading dot are methods.
-var ownNames = []string{
+// starlarkOnlyNames has the names that a program finds in Starlark, but not in python3. Those with a leading dot are
+// methods.
+var starlarkOnlyNames = []string{
 	"fail", "json.decode", "json.encode", "json.encode_indent", "json.indent", "math.mod", "math.round",
 	".codepoint_ords", ".codepoints", ".elem_ords", ".elems",
 }
 
-// parsedMax limits the source that StarlarkOnlyName parses, because its caller has no limit on memory as a worker has.
-const parsedMax = 64 << 10
+// parsedBytesMax limits the source that StarlarkOnlyName parses, because its caller has no limit on memory as a worker
+// has.
+const parsedBytesMax = 64 << 10
 
 // StarlarkOnlyName returns the first name in program that Starlark has and Python lacks. It returns "" if there is
 // none, or if program is not valid Starlark. It runs nothing.
 func StarlarkOnlyName(program []byte) (name string) {
-	if len(program) > parsedMax {
+	if len(program) > parsedBytesMax {
 		return ""
 	}
 
-	file, err := language.Parse("program", stripBOM(program), 0)
+	file, err := dialectOptions.Parse("program", stripBOM(program), 0)
 	if err != nil {
 		return ""
 	}
-	inLibrary := func(name string) bool { return name == "restored" || shared.Has(name) }
+	inLibrary := func(name string) bool { return name == "restored" || sharedGlobals.Has(name) }
 	if resolve.File(file, inLibrary, starlark.Universe.Has) != nil {
 		return ""
 	}
@@ -38,11 +40,11 @@ func StarlarkOnlyName(program []byte) (name string) {
 		used := builtinName(n)
 		if dot, ok := n.(*syntax.DotExpr); ok {
 			used = "." + dot.Name.Name
-			if module := builtinName(dot.X); shared.Has(module) {
+			if module := builtinName(dot.X); sharedGlobals.Has(module) {
 				used = module + used
 			}
 		}
-		if name == "" && slices.Contains(ownNames, used) {
+		if name == "" && slices.Contains(starlarkOnlyNames, used) {
 			name = used
 		}
 		return name == ""

@@ -39,8 +39,9 @@ func TestOwnNamesAreComplete(t *testing.T) {
 	}
 	names := starlark.Universe.Keys()
 	for owner, v := range map[string]starlark.Value{
-		"json": shared["json"], "math": shared["math"], "str": starlark.String(""), "bytes": starlark.Bytes(""),
-		"list": new(starlark.List), "dict": new(starlark.Dict), "set": new(starlark.Set),
+		"json": sharedGlobals["json"], "math": sharedGlobals["math"], "str": starlark.String(""),
+		"bytes": starlark.Bytes(""),
+		"list":  new(starlark.List), "dict": new(starlark.Dict), "set": new(starlark.Set),
 	} {
 		for _, member := range v.(starlark.HasAttrs).AttrNames() {
 			names = append(names, owner+"."+member)
@@ -54,7 +55,7 @@ for name in sys.argv[1:]:
         print(re.sub(r"^(str|bytes|list|dict|set)\.", ".", name))`
 	out, err := exec.Command(python, append([]string{"-c", program}, names...)...).Output()
 	lacked := slices.Compact(slices.Sorted(strings.FieldsSeq(string(out))))
-	if err != nil || !slices.Equal(lacked, slices.Sorted(slices.Values(ownNames))) {
+	if err != nil || !slices.Equal(lacked, slices.Sorted(slices.Values(starlarkOnlyNames))) {
 		t.Errorf("python3 lacks %q: %v", lacked, err)
 	}
 }

@@ -27,19 +27,19 @@ import (
 
 // runLibrary is the library of one run. Its functions are made once for all runs, and find their run by its thread.
 type runLibrary struct {
-	host    Host
-	tree    *files.BindTree
-	effects bool // the run has had an effect outside
-	looked  bool // the run has read something outside: a clock or a file
+	host        Host
+	tree        *files.BindTree
+	hadEffects  bool // the run has had an effect outside
+	readOutside bool // the run has read something outside: a clock or a file
 }
 
-const threadLibrary = "library"
+const libraryThreadKey = "library"
 
 type builtinFunc = func(l *runLibrary, t *starlark.Thread, name string, args starlark.Tuple,
 	kwargs []starlark.Tuple) (starlark.Value, error)
 
-// shared is the library without `restored`.
-var shared = func() starlark.StringDict {
+// sharedGlobals is the library without `restored`.
+var sharedGlobals = func() starlark.StringDict {
 	names := starlark.StringDict{"exit": newBuiltin("exit", builtinExit)}
 	modules := map[string]starlark.StringDict{
 		"json": {"dumps": starjson.Module.Members["encode"], "loads": starjson.Module.Members["decode"]},
@@ -99,22 +99,22 @@ var shared = func() starlark.StringDict {
 
 // globals returns the library of a run.
 func (l *runLibrary) globals(restored json.RawMessage) (starlark.StringDict, error) {
-	names := make(starlark.StringDict, len(shared)+1)
-	maps.Copy(names, shared)
+	names := make(starlark.StringDict, len(sharedGlobals)+1)
+	maps.Copy(names, sharedGlobals)
 	state, err := decodeJSON(new(starlark.Thread), restored)
 	names["restored"] = state
 	return names, err
 }
 
 func (l *runLibrary) print(text string) {
-	l.effects = true
+	l.hadEffects = true
 	l.host.Print(text + "\n")
 }
 
 func newBuiltin(name string, f builtinFunc) *starlark.Builtin {
 	return starlark.NewBuiltin(name, func(t *starlark.Thread, b *starlark.Builtin, args starlark.Tuple,
 		kwargs []starlark.Tuple) (starlark.Value, error) {
-		return f(t.Local(threadLibrary).(*runLibrary), t, b.Name(), args, kwargs)
+		return f(t.Local(libraryThreadKey).(*runLibrary), t, b.Name(), args, kwargs)
 	})
 }
 
@@ -159,7 +159,7 @@ func hostCall(parameters []string) builtinFunc {
 			return nil, err
 		}
 
-		l.effects = true
+		l.hadEffects = true
 		answer, err := l.host.Ask(name, question)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
@@ -175,7 +175,7 @@ func timeNow(
 	if err := starlark.UnpackArgs(name, args, kwargs); err != nil {
 		return nil, err
 	}
-	l.looked = true
+	l.readOutside = true
 	return starlark.Float(float64(time.Now().UnixNano()) / 1e9), nil
 }
 
@@ -191,7 +191,7 @@ func timeSleep(
 	if !ok || !(s >= 0 && s < 1e9) {
 		return nil, fmt.Errorf("%s: not a time: %v", name, seconds)
 	}
-	l.looked = true // a program that sleeps depends on the clock
+	l.readOutside = true // a program that sleeps depends on the clock
 	time.Sleep(time.Duration(s * float64(time.Second)))
 	return starlark.None, nil
 }
@@ -239,7 +239,7 @@ func readableArg(l *runLibrary, name string, args starlark.Tuple, kwargs []starl
 	if err := starlark.UnpackArgs(name, args, kwargs, "name?", &file); err != nil {
 		return files.RootedPath{}, err
 	}
-	l.looked = true
+	l.readOutside = true
 	return l.tree.Find(file)
 }
 
@@ -248,7 +248,7 @@ func writableArg(l *runLibrary, name string, args starlark.Tuple, kwargs []starl
 	if err := starlark.UnpackArgs(name, args, kwargs, "name", &file); err != nil {
 		return files.RootedPath{}, err
 	}
-	l.effects = true
+	l.hadEffects = true
 	return l.tree.FindWritable(file)
 }
 
@@ -279,17 +279,17 @@ func filesWrite(
 		return nil, err
 	}
 
-	l.effects = true
+	l.hadEffects = true
 	p, err := l.tree.FindWritable(file)
 	if err != nil {
 		return nil, err
 	}
 
-	how := os.O_TRUNC
+	flag := os.O_TRUNC
 	if name == "files.append" {
-		how = os.O_APPEND
+		flag = os.O_APPEND
 	}
-	f, err := p.Root.OpenFile(p.Name, os.O_WRONLY|os.O_CREATE|how, 0o666)
+	f, err := p.Root.OpenFile(p.Name, os.O_WRONLY|os.O_CREATE|flag, 0o666)
 	if err != nil {
 		return nil, err
 	}
@@ -376,7 +376,7 @@ func filesRename(
 		return nil, err
 	}
 
-	l.effects = true
+	l.hadEffects = true
 	old, err := l.tree.FindWritable(from)
 	if err != nil {
 		return nil, err

@@ -42,7 +42,8 @@ type Host interface {
 	Print(text string)
 }
 
-var language = &syntax.FileOptions{Set: true, While: true, TopLevelControl: true, GlobalReassign: true, Recursion: true}
+var dialectOptions = &syntax.FileOptions{Set: true, While: true, TopLevelControl: true, GlobalReassign: true,
+	Recursion: true}
 
 // tracebackMax is a number of bytes. Endless recursion has a long traceback, and its end tells most.
 const tracebackMax = 16 << 10
@@ -55,12 +56,12 @@ func Run(j *protocol.RunRequest, tree *files.BindTree, host Host) protocol.DoneR
 		return failedReport(err)
 	}
 
-	_, program, err := starlark.SourceProgramOptions(language, j.Name, stripBOM(j.Program), names.Has)
+	_, program, err := starlark.SourceProgramOptions(dialectOptions, j.Name, stripBOM(j.Program), names.Has)
 	if err != nil {
 		return protocol.DoneReport{End: protocol.Syntax, ExitCode: 1, Err: err.Error()}
 	}
 	thread := &starlark.Thread{Name: j.Name, Print: func(_ *starlark.Thread, text string) { l.print(text) }}
-	thread.SetLocal(threadLibrary, l)
+	thread.SetLocal(libraryThreadKey, l)
 	outOfSteps := false
 	if j.Steps > 0 {
 		thread.SetMaxExecutionSteps(j.Steps)
@@ -71,19 +72,19 @@ func Run(j *protocol.RunRequest, tree *files.BindTree, host Host) protocol.DoneR
 	}
 
 	result, err := runProgram(thread, program, names, j)
-	var end exitError
+	var exitErr exitError
 	switch {
 	case err == nil:
 		return protocol.DoneReport{End: protocol.Exited, Result: result,
-			Same: !l.effects && !l.looked && len(j.Restored) == 0}
+			Same: !l.hadEffects && !l.readOutside && len(j.Restored) == 0}
 	case outOfSteps:
 		return protocol.DoneReport{End: protocol.Steps, ExitCode: 1, Err: errorText(err)}
-	case errors.As(err, &end):
-		return protocol.DoneReport{End: protocol.Exited, ExitCode: int(end)}
+	case errors.As(err, &exitErr):
+		return protocol.DoneReport{End: protocol.Exited, ExitCode: int(exitErr)}
 	}
 
 	done := failedReport(err)
-	done.Pure = !l.effects && !strings.Contains(err.Error(), "fail: ")
+	done.Pure = !l.hadEffects && !strings.Contains(err.Error(), "fail: ")
 	return done
 }
 

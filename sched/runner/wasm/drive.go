@@ -188,13 +188,13 @@ func (d *driveFS) Utimens(name string, atime, mtime int64) esys.Errno {
 }
 
 func setTimes(p files.RootedPath, atime, mtime int64) error {
-	at := func(ns int64) time.Time {
+	toTime := func(ns int64) time.Time {
 		if ns == esys.UTIME_OMIT {
 			return time.Time{}
 		}
 		return time.Unix(0, ns)
 	}
-	return p.Root.Chtimes(p.Name, at(atime), at(mtime))
+	return p.Root.Chtimes(p.Name, toTime(atime), toTime(mtime))
 }
 
 // driveFile is an open file or directory of wazero, with the methods that it lacks. A module has one thread.
@@ -247,7 +247,7 @@ func (f *driveFile) SetAppend(on bool) esys.Errno {
 	if err != nil {
 		return toErrno(err)
 	}
-	if now, err := opened.Stat(); err != nil || !os.SameFile(before, now) {
+	if after, err := opened.Stat(); err != nil || !os.SameFile(before, after) {
 		opened.Close()
 		return esys.ENOENT
 	}

@@ -11,8 +11,8 @@ import (
 // process reaches its limit, and the memory is returned with the module.
 func withMmapAllocator(ctx context.Context) context.Context {
 	return experimental.WithMemoryAllocator(ctx, experimental.MemoryAllocatorFunc(func(_,
-		most uint64) experimental.LinearMemory {
-		reserved, err := unix.Mmap(-1, 0, int(max(most, 1)), unix.PROT_NONE, unix.MAP_PRIVATE|unix.MAP_ANON)
+		limit uint64) experimental.LinearMemory {
+		reserved, err := unix.Mmap(-1, 0, int(max(limit, 1)), unix.PROT_NONE, unix.MAP_PRIVATE|unix.MAP_ANON)
 		if err != nil {
 			return &mmapMemory{}
 		}

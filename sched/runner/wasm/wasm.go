@@ -39,32 +39,32 @@ type Stdio struct {
 // ModuleRunner runs modules one after the other. It caches some compiled ones, because compiling takes most of the time
 // of a short run.
 type ModuleRunner struct {
-	cache wazero.CompilationCache
-	seen  map[string]bool
+	cache  wazero.CompilationCache
+	cached map[string]bool
 }
 
-// cacheMax is a number of modules. Machine code is about four times as large as its module.
-const cacheMax = 8
+// cachedModulesMax is a number of modules. Machine code is about four times as large as its module.
+const cachedModulesMax = 8
 
 const pageBytes = 64 << 10
 
 // Run runs j.Program. It calls j.Function, whose arguments and result are numbers, or _start with the arguments
 // j.Command.
 func (m *ModuleRunner) Run(j *protocol.RunRequest, tree *files.BindTree, io Stdio) protocol.DoneReport {
-	if m.cache == nil || (!m.seen[string(j.Program)] && len(m.seen) >= cacheMax) {
+	if m.cache == nil || (!m.cached[string(j.Program)] && len(m.cached) >= cachedModulesMax) {
 		if m.cache != nil {
 			m.cache.Close(context.Background())
 		}
 		m.cache = wazero.NewCompilationCache()
-		m.seen = map[string]bool{}
+		m.cached = map[string]bool{}
 	}
 
-	m.seen[string(j.Program)] = true
+	m.cached[string(j.Program)] = true
 	result, err := m.run(withMmapAllocator(context.Background()), j, tree, io)
-	var end *sys.ExitError
+	var exit *sys.ExitError
 	switch {
-	case errors.As(err, &end):
-		return protocol.DoneReport{End: protocol.Exited, ExitCode: int(end.ExitCode() & 0xff)}
+	case errors.As(err, &exit):
+		return protocol.DoneReport{End: protocol.Exited, ExitCode: int(exit.ExitCode() & 0xff)}
 	case err != nil:
 		return protocol.DoneReport{End: protocol.Exited, ExitCode: 1, Err: err.Error()}
 	}

@@ -21,7 +21,7 @@ import (
 	"dfs/sched/plane/link"
 )
 
-const ringEvery = 250 * time.Millisecond
+const ringInterval = 250 * time.Millisecond
 
 // Cluster is the state with its peers. Safe for concurrent use.
 type Cluster struct {
@@ -94,7 +94,7 @@ func (*Cluster) Reset(uint64) {}
 
 // Ring rings alarms until ctx ends.
 func (c *Cluster) Ring(ctx context.Context) {
-	tick := time.NewTicker(ringEvery)
+	tick := time.NewTicker(ringInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -132,8 +132,8 @@ func (c *Cluster) Put(path string, in plane.Input) {
 func (c *Cluster) input(path string) (r plane.Reply, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	in, there := c.inputs[path]
-	if !there {
+	in, exists := c.inputs[path]
+	if !exists {
 		err = fault.New("path", fault.NotExist, "%q", path)
 	}
 	return plane.Reply{Input: in}, err
@@ -160,12 +160,12 @@ type Peer struct {
 	Near func(ctx context.Context, verb string, ask []byte) ([]byte, error)
 
 	// Guarded by the cluster's mu.
-	cut    bool
-	drains bool
-	broken int
-	worker plane.Report
-	told   time.Time
-	rests  bool
+	cut           bool
+	drains        bool
+	answersToLose int
+	worker        plane.Report
+	reportedAt    time.Time
+	rests         bool
 }
 
 var _ link.Daemon = (*Peer)(nil)
@@ -191,7 +191,7 @@ func (p *Peer) Drain(on bool) {
 func (p *Peer) LoseAnswers(answers int) {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
-	p.broken = answers
+	p.answersToLose = answers
 }
 
 // checkReachable returns an error if the peer cannot reach the cluster.
@@ -224,8 +224,8 @@ func (p *Peer) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
 
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
-	if p.broken > 0 {
-		p.broken--
+	if p.answersToLose > 0 {
+		p.answersToLose--
 		return plane.Result{}, fault.New("log", fault.Unreachable, "the answer is lost")
 	}
 	return plane.ResultOf(raw)
@@ -260,7 +260,7 @@ func (c *Cluster) workers() (all []plane.Report) {
 		p := c.peers[name]
 		w := p.worker
 		w.Peer = name
-		w.Available = !p.cut && (p.rests || (!p.told.IsZero() && time.Since(p.told) < link.ReportTTL))
+		w.Available = !p.cut && (p.rests || (!p.reportedAt.IsZero() && time.Since(p.reportedAt) < link.ReportTTL))
 		if p.drains {
 			w.Available = false
 			w.Capacity = 0
@@ -275,7 +275,7 @@ func (p *Peer) ReportCapacity(_ context.Context, w plane.Report) error {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
 	p.worker = w
-	p.told = time.Now()
+	p.reportedAt = time.Now()
 	return nil
 }
 
@@ -285,7 +285,7 @@ func (p *Peer) Remaining(ctx context.Context, w plane.Report) error {
 		p.c.mu.Lock()
 		defer p.c.mu.Unlock()
 		p.worker = w
-		p.told = time.Now()
+		p.reportedAt = time.Now()
 		p.rests = rests
 	}
 	set(true)
