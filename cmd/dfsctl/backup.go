@@ -48,24 +48,24 @@ func (x *app) backupListCmd() *cobra.Command {
 	return c
 }
 
-func printBackups(w io.Writer, all []admin.Backup) {
-	if len(all) == 0 {
+func printBackups(w io.Writer, list []admin.Backup) {
+	if len(list) == 0 {
 		fmt.Fprintln(w, "no backups: dfsctl backup run DIR --to REPOSITORY makes one")
 		return
 	}
 
 	fmt.Fprintln(w, "ID\tDIRECTORY\tREPOSITORY\tPEER\tSTATE\tAGE\tSIZE\tEVERY\tNEXT")
-	for _, b := range all {
+	for _, b := range list {
 		age := "-"
 		size := "-"
-		every := "-"
+		interval := "-"
 		next := "-"
 		if b.AgeSeconds != nil {
 			age = backups.FormatAge(*b.AgeSeconds)
 			size = cluster.FormatBytes(b.Bytes)
 		}
 		if b.Next != nil {
-			every = backups.FormatAge(b.EverySeconds)
+			interval = backups.FormatAge(b.EverySeconds)
 			next = "now"
 			if wait := time.Until(*b.Next); wait >= time.Second && b.Here {
 				next = "in " + backups.FormatAge(wait.Seconds())
@@ -75,10 +75,10 @@ func printBackups(w io.Writer, all []admin.Backup) {
 		}
 
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", b.ID, cli.Printable(string(b.Path)),
-			cli.Printable(string(b.Repository)), b.Peer, b.State, age, size, every, next)
+			cli.Printable(string(b.Repository)), b.Peer, b.State, age, size, interval, next)
 	}
 
-	for _, b := range all {
+	for _, b := range list {
 		if b.FailedAt != nil {
 			why := b.Cause
 			if b.Detail != "" {
@@ -111,19 +111,19 @@ func formatBackupRules(r admin.BackupRules) string {
 }
 
 // printBackupStatus prints the backups in the status. Only the peer's owner learns their directories.
-func printBackupStatus(ctx context.Context, w io.Writer, client *admin.Client, all []admin.BackupStatus) {
-	if len(all) == 0 {
+func printBackupStatus(ctx context.Context, w io.Writer, client *admin.Client, statuses []admin.BackupStatus) {
+	if len(statuses) == 0 {
 		return
 	}
 
 	details, _ := client.Backups(ctx)
-	for _, s := range all {
-		what := s.ID
+	for _, s := range statuses {
+		subject := s.ID
 		if b, ok := backup.Find(details, s.ID); ok {
-			what += " of " + cli.Printable(string(b.Path))
+			subject += " of " + cli.Printable(string(b.Path))
 		}
 
-		fmt.Fprintf(w, "backup %s by %s: ", what, s.Peer)
+		fmt.Fprintf(w, "backup %s by %s: ", subject, s.Peer)
 		if s.State == admin.BackupOverdue {
 			fmt.Fprint(w, "overdue; ")
 		}
@@ -153,7 +153,7 @@ made the backup is gone.`,
 
 	c.RunE = func(c *cobra.Command, args []string) error {
 		client, dir, err := x.resolvePath(c, args[0])
-		if err != nil || (!x.mounted && !filepath.IsAbs(args[0])) {
+		if err != nil || (!x.pathInMount && !filepath.IsAbs(args[0])) {
 			if client, err = x.client(c); err != nil {
 				return err
 			}

@@ -56,9 +56,9 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 			return err
 		}
 
-		var compared *admin.Client
+		var missingFromClient *admin.Client
 		if c.Flags().Changed("missing-from") {
-			if compared, job.MissingFrom, err = x.resolveRealPath(c, *missing); err != nil {
+			if missingFromClient, job.MissingFrom, err = x.resolveRealPath(c, *missing); err != nil {
 				return err
 			}
 		}
@@ -67,7 +67,7 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 		if err != nil {
 			return err
 		}
-		if compared != nil && compared.Data() != job.Client.Data() {
+		if missingFromClient != nil && missingFromClient.Data() != job.Client.Data() {
 			return fault.New("--missing-from", fault.Invalid, "it must be in the same mount as DIR")
 		}
 
@@ -80,27 +80,27 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 		}
 
 		st, _ := job.Client.Status(c.Context()) // only for the text
-		place := args[0]
-		if !x.mounted { // the argument was a path within the drive
-			place = filepath.Join(st.Self.Mount, job.Dir)
+		destination := args[0]
+		if !x.pathInMount { // the argument was a path within the drive
+			destination = filepath.Join(st.Self.Mount, job.Dir)
 		}
 		return x.printResult(c, doc, func(w io.Writer) {
-			if compared != nil && doc.Files == 0 {
+			if missingFromClient != nil && doc.Files == 0 {
 				fmt.Fprintln(w, "nothing to restore; --snapshot compares an earlier run, which restic snapshots lists")
 				return
-			} else if compared != nil {
-				fmt.Fprintln(w, backup.MissingText(doc.Files, place))
+			} else if missingFromClient != nil {
+				fmt.Fprintln(w, backup.MissingText(doc.Files, destination))
 				return
 			}
 
-			fmt.Fprintf(w, "restored %s from the backup of %s, with the settings of %s\n", cli.Printable(place),
+			fmt.Fprintf(w, "restored %s from the backup of %s, with the settings of %s\n", cli.Printable(destination),
 				doc.Taken.Local().Format(time.DateTime), cli.Count(len(doc.Settings), "folder"))
 			if len(doc.Exclude) > 0 {
 				fmt.Fprintln(w, "the backup has left out:", backup.PatternsText(doc.Exclude))
 			}
 			if doc.EverySeconds > 0 {
 				fmt.Fprintf(w, "to resume the backups: %s backup run %s --to %s --every %s%s\n", adminCommand(st),
-					cli.ShellQuote(place), cli.ShellQuote(string(job.Repository)),
+					cli.ShellQuote(destination), cli.ShellQuote(string(job.Repository)),
 					trash.FormatRetention(meta.TrashRetention(doc.EverySeconds)), formatBackupFlags(doc.Options))
 			}
 		})
@@ -142,14 +142,14 @@ func newRestorePrompt(c *cobra.Command) func(context.Context, string) (string, e
 	}
 }
 
-func formatBackupFlags(o backup.Options) (text string) {
-	if o.At != "" {
-		text += " --at " + cli.ShellQuote(o.At)
+func formatBackupFlags(opts backup.Options) (text string) {
+	if opts.At != "" {
+		text += " --at " + cli.ShellQuote(opts.At)
 	}
-	if o.Keep > 0 {
-		text += fmt.Sprint(" --keep ", o.Keep)
+	if opts.Keep > 0 {
+		text += fmt.Sprint(" --keep ", opts.Keep)
 	}
-	for _, pattern := range o.Exclude {
+	for _, pattern := range opts.Exclude {
 		text += " --exclude " + cli.ShellQuote(pattern)
 	}
 	return text

@@ -44,7 +44,7 @@ from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_AC
 
 	to := peerconf.PathFlag(c.Flags(), "to", "",
 		"the repository: a directory, s3:https://HOST/BUCKET, or another of restic")
-	every := c.Flags().String("every", "", "repeat it at this interval, such as 24h or 7d; off ends that")
+	interval := c.Flags().String("every", "", "repeat it at this interval, such as 24h or 7d; off ends that")
 	at := c.Flags().String("at", "", "repeat it at this time of day, such as 03:00 or 3am; off: at any time")
 	human.Duration.OrOff("off").ApplyTo(c.Flags(), "every")
 	human.TimeOfDay.OrOff("off").ApplyTo(c.Flags(), "at")
@@ -64,7 +64,7 @@ from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_AC
 		}
 
 		if c.Flags().Changed("every") {
-			job.Every, err = parseInterval(*every)
+			job.Every, err = parseInterval(*interval)
 			if err != nil {
 				return err
 			}
@@ -172,17 +172,17 @@ func promptRepoPassword(ctx context.Context, c *cobra.Command, twice bool) ([]by
 // promptPassword asks for a password that is not shown. Standard input must be a terminal.
 func promptPassword(ctx context.Context, c *cobra.Command, op, question string, twice bool) ([]byte, error) {
 	tty := terminalOf(c.InOrStdin())
-	before, err := term.MakeRaw(int(tty.Fd()))
+	oldState, err := term.MakeRaw(int(tty.Fd()))
 	if err != nil {
 		return nil, fault.WrapKind("terminal", fault.Other, err)
 	}
-	defer term.Restore(int(tty.Fd()), before)
+	defer term.Restore(int(tty.Fd()), oldState)
 
 	screen := term.NewTerminal(struct {
 		io.Reader
 		io.Writer
 	}{tty, c.ErrOrStderr()}, "")
-	ask := func(prompt string) []byte {
+	readPassword := func(prompt string) []byte {
 		answer := make(chan string, 1)
 		go func() { // ends with the answer, or with the process
 			text, _ := screen.ReadPassword(prompt) // empty after Ctrl-C
@@ -196,11 +196,11 @@ func promptPassword(ctx context.Context, c *cobra.Command, op, question string, 
 		}
 	}
 
-	password := ask(question)
+	password := readPassword(question)
 	switch {
 	case len(password) == 0:
 		return nil, cli.Hint(fault.New(op, fault.Invalid, "no password was given"), "try again")
-	case twice && !bytes.Equal(password, ask("once more: ")):
+	case twice && !bytes.Equal(password, readPassword("once more: ")):
 		return nil, cli.Hint(fault.New(op, fault.Invalid, "the two passwords differ"), "try again")
 	}
 	return password, nil

@@ -29,9 +29,9 @@ import (
 	"dfs/net/fault"
 )
 
-// bundled lists the commands whose output is in a support archive. None of them prints a secret, or names keys, queues
-// or programs. withoutPaths removes the names of files.
-var bundled = [][]string{
+// bundleCommands lists the commands whose output is in a support archive. None of them prints a secret, or names keys,
+// queues or programs. withoutPaths removes the names of files.
+var bundleCommands = [][]string{
 	{"status"}, {"peer", "list"}, {"repair", "status"}, {"scrub", "status"}, {"events"}, {"session", "list"},
 	{"task", "stats"}, {"sched", "queue"}, {"sched", "discipline", "get"}, {"sched", "cache", "get"},
 }
@@ -48,11 +48,11 @@ before you send it. If the daemon does not answer, the archive has the versions 
 	}
 
 	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
-		ctx, cancel := context.WithTimeout(c.Context(), bundlePatience)
+		ctx, cancel := context.WithTimeout(c.Context(), bundlePartTimeout)
 		defer cancel()
-		st, silent := client.Status(ctx)
-		if silent != nil && (peerconf.HasNoPeer(client.Data()) || c.Context().Err() != nil) {
-			return hintIfNotRunning(client, silent)
+		st, statusErr := client.Status(ctx)
+		if statusErr != nil && (peerconf.HasNoPeer(client.Data()) || c.Context().Err() != nil) {
+			return hintIfNotRunning(client, statusErr)
 		}
 
 		name := fmt.Sprintf("dfs-%s-%s.tar.gz", cmp.Or(st.Self.Name, "peer"), time.Now().Format("20060102-150405"))
@@ -67,12 +67,12 @@ before you send it. If the daemon does not answer, the archive has the versions 
 		}
 
 		parts := machineParts(client.Data())
-		if silent == nil {
+		if statusErr == nil {
 			parts = append(parts, x.daemonParts(client, st)...)
 		} else {
 			fmt.Fprintln(c.ErrOrStderr(), "dfsctl: the daemon does not answer; the archive describes only this machine")
-			why := func(context.Context) []byte { return appendError(nil, silent) }
-			parts = append(parts, bundlePart{"status.txt", why})
+			readError := func(context.Context) []byte { return appendError(nil, statusErr) }
+			parts = append(parts, bundlePart{"status.txt", readError})
 		}
 
 		if err := errors.Join(writeBundle(c.Context(), f, parts), f.Close()); err != nil {
@@ -89,9 +89,9 @@ before you send it. If the daemon does not answer, the archive has the versions 
 	return c
 }
 
-// bundlePatience is the time limit for each part of an archive. People make an archive when something hangs, and one
+// bundlePartTimeout is the time limit for each part of an archive. People make an archive when something hangs, and one
 // part that hangs must not prevent the others.
-const bundlePatience = 15 * time.Second
+const bundlePartTimeout = 15 * time.Second
 
 // bundlePart is a file of the archive. If its content cannot be read, read returns the reason.
 type bundlePart struct {
@@ -120,7 +120,7 @@ func (x *app) daemonParts(client *admin.Client, st admin.Status) []bundlePart {
 		}},
 	}
 
-	commands := slices.Clone(bundled)
+	commands := slices.Clone(bundleCommands)
 	for _, p := range st.Peers {
 		commands = append(commands, []string{"peer", "info", p.ID})
 	}
@@ -140,12 +140,12 @@ func (x *app) daemonParts(client *admin.Client, st admin.Status) []bundlePart {
 func writeBundle(ctx context.Context, w io.Writer, parts []bundlePart) error {
 	contents := make([][]byte, len(parts))
 	var readers sync.WaitGroup
-	turns := make(chan struct{}, 16)
+	slots := make(chan struct{}, 16)
 	for i, p := range parts {
-		turns <- struct{}{}
+		slots <- struct{}{}
 		readers.Go(func() {
-			defer func() { <-turns }()
-			ctx, cancel := context.WithTimeout(ctx, bundlePatience)
+			defer func() { <-slots }()
+			ctx, cancel := context.WithTimeout(ctx, bundlePartTimeout)
 			defer cancel()
 			contents[i] = p.read(ctx)
 		})
@@ -225,10 +225,10 @@ func withoutPaths(text []byte) []byte {
 
 	delete(doc, "synced_folders_problem")
 	folders, _ := doc["synced_folders"].([]any)
-	nameless := []string{"state", "cause", "files", "done", "total", "stuck_count"}
+	keptKeys := []string{"state", "cause", "files", "done", "total", "stuck_count"}
 	for _, f := range folders {
 		folder, _ := f.(object)
-		maps.DeleteFunc(folder, func(key string, _ any) bool { return !slices.Contains(nameless, key) })
+		maps.DeleteFunc(folder, func(key string, _ any) bool { return !slices.Contains(keptKeys, key) })
 	}
 
 	events, _ := doc["events"].([]any)

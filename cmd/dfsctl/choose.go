@@ -23,12 +23,12 @@ import (
 
 // peerCandidates holds the facts from which dfsctl selects a peer when the user has named none.
 type peerCandidates struct {
-	dir     string           // the current directory
-	mounts  []mounttab.Mount // the mounts of dfs drives
-	daemons []string         // data directories of running peers
-	home    string           // the default data directory
-	known   bool             // home has a peer
-	service string           // data directory of the machine's service; "": none
+	dir         string           // the current directory
+	mounts      []mounttab.Mount // the mounts of dfs drives
+	daemons     []string         // data directories of running peers
+	home        string           // the default data directory
+	homeHasPeer bool             // home has a peer
+	service     string           // data directory of the machine's service; "": none
 }
 
 // pick returns the data directory of the peer to ask. It prefers the peer whose mount contains the current directory,
@@ -39,12 +39,13 @@ func (s peerCandidates) pick() (data string, err error) {
 		return m.Data, nil
 	}
 	switch others := len(s.daemons); {
-	case !s.known && others == 0 && s.service != "": // do not advise "dfsd up", which would create a second cluster
+	case !s.homeHasPeer && others == 0 && s.service != "":
+		// do not advise "dfsd up", which would create a second cluster
 		return "", cli.Hint(fault.New("dfsctl", fault.NotExist, "no daemon runs on %s", s.service), "%s",
 			peerconf.StartCommand(s.service))
-	case s.known && (others == 0 || slices.Contains(s.daemons, s.home)), others == 0:
+	case s.homeHasPeer && (others == 0 || slices.Contains(s.daemons, s.home)), others == 0:
 		return s.home, nil
-	case s.known:
+	case s.homeHasPeer:
 		return "", fault.New("dfsctl", fault.NotExist, "no daemon runs on %s, but others run here: %s",
 			s.home, s.describePeers())
 	case others == 1:
@@ -68,7 +69,7 @@ func (s peerCandidates) describePeers() string {
 
 // ambiguousPeers returns the data directories among which pick could not decide.
 func (s peerCandidates) ambiguousPeers() []string {
-	if s.known {
+	if s.homeHasPeer {
 		return append([]string{s.home}, s.daemons...)
 	}
 	return s.daemons
@@ -87,7 +88,7 @@ func (x *app) findPeer(c *cobra.Command, args []string) (string, error) {
 		return "", err
 	}
 
-	s := peerCandidates{home: home, known: peerconf.IsKnownPeer(home)}
+	s := peerCandidates{home: home, homeHasPeer: peerconf.IsKnownPeer(home)}
 	s.mounts, err = x.mounts()
 	if err != nil {
 		return home, nil
@@ -166,24 +167,24 @@ func (x *app) resolvePath(c *cobra.Command, path string) (*admin.Client, string,
 	}
 
 	client, err := x.client(c)
-	hidden := err == nil && !lacksControlSocket(client) &&
+	runsUnmounted := err == nil && !lacksControlSocket(client) &&
 		!slices.ContainsFunc(mounts, func(m mounttab.Mount) bool { return m.Data == client.Data() })
-	relative := hidden && path != "" && !beginsLocally(path) && isAmongCommands(c, relativeCommands)
-	if relative || (strings.HasPrefix(path, "/") && err == nil && (peerconf.IsPeerNamed(c) || hidden)) {
+	relative := runsUnmounted && path != "" && !beginsLocally(path) && isAmongCommands(c, relativeCommands)
+	if relative || (strings.HasPrefix(path, "/") && err == nil && (peerconf.IsPeerNamed(c) || runsUnmounted)) {
 		return client, pathFromDriveRoot(path), nil
 	}
 
 	if abs, err := absolutePath(resolveSymlinks(path, true)); err == nil {
-		twin := synccmd.DrivePathOf(abs)
-		if _, _, mounted := mounttab.Containing(mounts, twin); twin != "" && mounted {
+		drivePath := synccmd.DrivePathOf(abs)
+		if _, _, mounted := mounttab.Containing(mounts, drivePath); drivePath != "" && mounted {
 			return nil, "", cli.Hint(fault.New(c.Name(), fault.NotExist,
 				"%s lies in a synced folder, not on the drive itself", cli.Printable(path)),
-				"the same command with %s", cli.ShellQuote(twin))
+				"the same command with %s", cli.ShellQuote(drivePath))
 		}
 	}
 
 	err = fault.New(c.Name(), fault.NotExist, "%s lies in no drive that is mounted here", cli.Printable(path))
-	if hidden && len(mounts) == 0 {
+	if runsUnmounted && len(mounts) == 0 {
 		return nil, "", cli.Hint(err, "give a path in the drive that begins with /")
 	}
 	if len(mounts) == 0 {
@@ -230,7 +231,7 @@ func pathFromDriveRoot(typed string) string { return path.Join("/", filepath.ToS
 
 // resolveInMount is resolvePath for a path below the mount point of m.
 func (x *app) resolveInMount(m mounttab.Mount, below string) (*admin.Client, string, error) {
-	x.mounted = true
+	x.pathInMount = true
 	inside, err := m.Locate(below)
 	return admin.NewClient(m.Data).Through(x.through), inside, err
 }

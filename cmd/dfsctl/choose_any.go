@@ -23,7 +23,8 @@ var clusterCommands = []string{
 
 // isClusterCommand reports whether any peer of a cluster may be asked for c.
 func isClusterCommand(c *cobra.Command, args []string) bool {
-	if own, _ := c.Flags().GetBool("confidential"); own { // such a task runs on the peer that is asked
+	// such a task runs on the peer that is asked
+	if confidential, _ := c.Flags().GetBool("confidential"); confidential {
 		return false
 	}
 	_, path, _ := strings.Cut(c.CommandPath(), " ")
@@ -39,16 +40,16 @@ func isAmongCommands(c *cobra.Command, commands []string) bool {
 	return slices.ContainsFunc(commands, func(s string) bool { return strings.HasPrefix(path+" ", s+" ") })
 }
 
-// probePatience is how long fittest waits for each peer.
-const probePatience = time.Second
+// probeTimeout is how long fittest waits for each peer.
+const probeTimeout = time.Second
 
 // bestPeerToAsk returns the peer to ask among those of one cluster: the first that serves and is an admin, or else the
 // one that comes nearest. It avoids the peer with the name or id subject, because a peer cannot remove itself.
 func bestPeerToAsk(ctx context.Context, daemons []string, subject string) string {
 	best := daemons[0]
-	most := 0
+	bestFitness := 0
 	for _, data := range daemons {
-		ctx, cancel := context.WithTimeout(ctx, probePatience)
+		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 		st, err := admin.NewClient(data).Status(ctx)
 		cancel()
 		if err != nil {
@@ -58,22 +59,22 @@ func bestPeerToAsk(ctx context.Context, daemons []string, subject string) string
 		restricted := slices.ContainsFunc(st.Peers, func(p admin.PeerStatus) bool {
 			return p.ID == st.Self.ID && p.Role != "" && p.Role != cluster.Admin.String()
 		})
-		meant := subject != "" && (st.Self.Name == subject || strings.HasPrefix(st.Self.ID, subject))
+		isSubject := subject != "" && (st.Self.Name == subject || strings.HasPrefix(st.Self.ID, subject))
 		fitness := 0
 		switch {
 		case !st.Self.Ready:
 			fitness = 1
 		case restricted:
 			fitness = 2
-		case meant:
+		case isSubject:
 			fitness = 3
 		default:
 			return data
 		}
 
-		if fitness > most {
+		if fitness > bestFitness {
 			best = data
-			most = fitness
+			bestFitness = fitness
 		}
 	}
 	return best

@@ -12,8 +12,8 @@ import (
 	"dfs/cmd/internal/cli"
 )
 
-// clocksWithin limits the wait for a note about clocks.
-const clocksWithin = 3 * time.Second
+// clockCheckTimeout limits the wait for a note about clocks.
+const clockCheckTimeout = 3 * time.Second
 
 // printClockProblem names the peers whose clocks differ, if there are any.
 func printClockProblem(w io.Writer, st admin.Status) {
@@ -26,7 +26,7 @@ func printClockProblem(w io.Writer, st admin.Status) {
 // warnOfClockProblem ends a restore. A wrong clock can be the reason why it has found nothing, or not all. The note
 // goes to the standard error, so that it also accompanies JSON and errors.
 func warnOfClockProblem(c *cobra.Command, client *admin.Client) {
-	ctx, cancel := context.WithTimeout(c.Context(), clocksWithin)
+	ctx, cancel := context.WithTimeout(c.Context(), clockCheckTimeout)
 	defer cancel()
 	st, err := client.Status(ctx)
 	if err == nil {

@@ -117,38 +117,38 @@ func (x *app) commandRunner(data string) dashboard.CommandFunc {
 }
 
 // servePage serves a page until the context of c ends.
-func (x *app) servePage(c *cobra.Command, address string, browse bool, o dashboard.Options) error {
+func (x *app) servePage(c *cobra.Command, address string, browse bool, opts dashboard.Options) error {
 	l, err := listenForPage(c, address)
 	if err != nil {
 		return err
 	}
 	defer l.Close()
 
-	at := l.Addr().(*net.TCPAddr)
+	listenAddr := l.Addr().(*net.TCPAddr)
 	out := c.OutOrStdout()
 	scheme := "http"
-	host := at.String()
-	if !at.IP.IsLoopback() {
+	host := listenAddr.String()
+	if !listenAddr.IP.IsLoopback() {
 		scheme = "https"
-		o.Host, _, _ = net.SplitHostPort(address)
-		if at.IP.IsUnspecified() {
-			o.Host, _ = os.Hostname()
-			host = addr.ForListener(at.String(), addr.Own())[0] // few networks know the names of their machines
+		opts.Host, _, _ = net.SplitHostPort(address)
+		if listenAddr.IP.IsUnspecified() {
+			opts.Host, _ = os.Hostname()
+			host = addr.ForListener(listenAddr.String(), addr.Own())[0] // few networks know the names of their machines
 		}
 
-		o.Password = strings.ToLower(rand.Text()[:12])
+		opts.Password = strings.ToLower(rand.Text()[:12])
 		shown, _, _ := net.SplitHostPort(host)
 		certificate, fingerprint, err := dashboard.NewCertificate(shown)
 		if err != nil {
 			return err
 		}
-		o.TLS = &tls.Config{Certificates: []tls.Certificate{certificate}, MinVersion: tls.VersionTLS13}
-		fmt.Fprintf(out, "password for other machines: %s\ncertificate: SHA-256 %s\n", o.Password, fingerprint)
+		opts.TLS = &tls.Config{Certificates: []tls.Certificate{certificate}, MinVersion: tls.VersionTLS13}
+		fmt.Fprintf(out, "password for other machines: %s\ncertificate: SHA-256 %s\n", opts.Password, fingerprint)
 	}
 
-	s := dashboard.New(o)
+	s := dashboard.New(opts)
 	link := func() string {
-		if o.Mount == nil && at.IP.IsLoopback() {
+		if opts.Mount == nil && listenAddr.IP.IsLoopback() {
 			return fmt.Sprintf("%s://%s/", scheme, host)
 		}
 		return fmt.Sprintf("%s://%s%s", scheme, host, s.NewLoginLink())
@@ -176,12 +176,12 @@ func (x *app) servePage(c *cobra.Command, address string, browse bool, o dashboa
 
 // listenForPage listens on address. If the user gave no address and the default port is in use, it takes another port.
 func listenForPage(c *cobra.Command, address string) (net.Listener, error) {
-	usual := address == ""
-	if usual {
+	useDefault := address == ""
+	if useDefault {
 		address = defaultDashboardAddr
 	}
 	l, err := net.Listen("tcp", address)
-	if usual && oserr.Is(err, syscall.EADDRINUSE, syscall.EACCES) { // Windows denies ports that are reserved
+	if useDefault && oserr.Is(err, syscall.EADDRINUSE, syscall.EACCES) { // Windows denies ports that are reserved
 		l, err = net.Listen("tcp", "127.0.0.1:0")
 	}
 	if err != nil {

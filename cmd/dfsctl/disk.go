@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	diskPoll     = 200 * time.Millisecond
-	diskProgress = 2 * time.Second // time between two lines of progress
+	diskPollInterval     = 200 * time.Millisecond
+	diskProgressInterval = 2 * time.Second // time between two lines of progress
 )
 
 func (x *app) diskCmd() *cobra.Command {
@@ -96,9 +96,9 @@ func formatDiskMoved(d admin.Disk) string {
 }
 
 // printOwnDisks prints the lines of the status about this peer's disks, if it has several.
-func printOwnDisks(w io.Writer, all []admin.Disk, now time.Time) {
-	for _, d := range all {
-		if len(all) > 1 && d.State != admin.DiskOK {
+func printOwnDisks(w io.Writer, disks []admin.Disk, now time.Time) {
+	for _, d := range disks {
+		if len(disks) > 1 && d.State != admin.DiskOK {
 			fmt.Fprintln(w, diskNote(d, now))
 		}
 	}
@@ -117,11 +117,11 @@ For a disk that the peer has already, add sets the size, ends a removal, or tell
 	}
 
 	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
-		ask, err := peerconf.ParseDisk(args[0], "")
+		req, err := peerconf.ParseDisk(args[0], "")
 		if err != nil {
 			return err
 		}
-		d, err := client.AddDisk(c.Context(), ask)
+		d, err := client.AddDisk(c.Context(), req)
 		if err != nil {
 			return hintIfNotRunning(client, err)
 		}
@@ -155,26 +155,26 @@ remove refuses that if some data has no other good copy. Nothing on such a disk 
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
 
 	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
-		patience, err := human.ParseDuration(*timeout)
+		waitLimit, err := human.ParseDuration(*timeout)
 		if err != nil {
 			return err
 		}
 		ctx := c.Context()
-		if patience > 0 {
+		if waitLimit > 0 {
 			var cancel context.CancelFunc
-			ctx, cancel = context.WithTimeout(ctx, patience)
+			ctx, cancel = context.WithTimeout(ctx, waitLimit)
 			defer cancel()
 		}
 
-		ask, err := peerconf.ParseDisk(args[0], "")
+		req, err := peerconf.ParseDisk(args[0], "")
 		if err != nil {
 			return err
 		}
-		ask.ForceLost = *force
-		d, err := beginDiskRemoval(ctx, client, ask, c.ErrOrStderr())
+		req.ForceLost = *force
+		d, err := beginDiskRemoval(ctx, client, req, c.ErrOrStderr())
 		if fault.KindOf(err) == fault.NotExist && strings.Trim(args[0], "0123456789abcdefABCDEF") == "" {
-			ask.Path = strings.ToLower(args[0])
-			d, err = beginDiskRemoval(ctx, client, ask, c.ErrOrStderr())
+			req.Path = strings.ToLower(args[0])
+			d, err = beginDiskRemoval(ctx, client, req, c.ErrOrStderr())
 		}
 		if err == nil && !*noWait {
 			d, err = followDiskRemoval(ctx, client, d, c.ErrOrStderr())
@@ -200,7 +200,7 @@ remove refuses that if some data has no other good copy. Nothing on such a disk 
 
 // beginDiskRemoval asks for the removal, and prints the progress of the verification that a lost disk needs first.
 func beginDiskRemoval(
-	ctx context.Context, client *admin.Client, ask admin.DiskAsk, w io.Writer,
+	ctx context.Context, client *admin.Client, req admin.DiskAsk, w io.Writer,
 ) (d admin.Disk, err error) {
 	line := func(ctx context.Context) string {
 		if doc, err := client.Disks(ctx, true); err == nil {
@@ -214,7 +214,7 @@ func beginDiskRemoval(
 	}
 
 	err = cli.WithProgress(ctx, w, line, func() (err error) {
-		d, err = client.RemoveDisk(ctx, ask)
+		d, err = client.RemoveDisk(ctx, req)
 		return err
 	})
 	return d, err
@@ -224,10 +224,10 @@ func beginDiskRemoval(
 func followDiskRemoval(ctx context.Context, client *admin.Client, d admin.Disk, w io.Writer) (admin.Disk, error) {
 	const op = "disk remove"
 	began := time.Now()
-	told := time.Now()
-	first := d.MovedBytes
+	lastReport := time.Now()
+	movedAtStart := d.MovedBytes
 	for d.State == admin.DiskRemoving {
-		clock.Sleep(ctx, diskPoll)
+		clock.Sleep(ctx, diskPollInterval)
 		doc, err := client.Disks(ctx, true)
 		if ctx.Err() != nil {
 			return d, cli.Hint(fault.New(op, fault.KindOfContext(ctx), "%s", formatDiskMoved(d)),
@@ -246,10 +246,10 @@ func followDiskRemoval(ctx context.Context, client *admin.Client, d admin.Disk, 
 		own[i].Schema = d.Schema
 		d = own[i]
 
-		if time.Since(told) >= diskProgress {
-			told = time.Now()
+		if time.Since(lastReport) >= diskProgressInterval {
+			lastReport = time.Now()
 			var left *float64
-			if moved := d.MovedBytes - first; moved > 0 && d.Problem == "" {
+			if moved := d.MovedBytes - movedAtStart; moved > 0 && d.Problem == "" {
 				left = new(time.Since(began).Seconds() * float64(d.StoredBytes) / float64(moved))
 			}
 			fmt.Fprintln(w, formatDiskMoved(d)+formatTimeLeft(left))

@@ -17,13 +17,13 @@ import (
 )
 
 const (
-	drainPoll  = time.Second
-	drainStall = 30 * time.Second // time without progress after which the likely reasons are printed
+	drainPollInterval = time.Second
+	drainStallAfter   = 30 * time.Second // time without progress after which the likely reasons are printed
 )
 
 const (
-	tooFewPeers     = "%s keeps data, because the other peers are too few for its copies; new files lack a copy"
-	tooFewPeersNext = "add a peer, and draining goes on; or dfsctl peer undrain %[1]s; " +
+	tooFewPeersFormat = "%s keeps data, because the other peers are too few for its copies; new files lack a copy"
+	tooFewPeersHint   = "add a peer, and draining goes on; or dfsctl peer undrain %[1]s; " +
 		"or, to accept fewer copies by default, run on %[1]s: dfsd config set no-store true"
 )
 
@@ -45,7 +45,7 @@ While the other peers are too few for the copies, the data stays, new files lack
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
 
 	c.RunE = func(c *cobra.Command, args []string) error {
-		patience, err := human.ParseDuration(*timeout)
+		waitLimit, err := human.ParseDuration(*timeout)
 		if err != nil {
 			return err
 		}
@@ -59,7 +59,7 @@ While the other peers are too few for the copies, the data stays, new files lack
 			return hintIfNotRunning(client, err)
 		}
 		if *wait {
-			if d, err = followDrain(c.Context(), client, d, patience, c.ErrOrStderr()); err != nil {
+			if d, err = followDrain(c.Context(), client, d, waitLimit, c.ErrOrStderr()); err != nil {
 				return err
 			}
 			cli.WarnOfDamage(c.Context(), c.ErrOrStderr(), client)
@@ -71,19 +71,20 @@ While the other peers are too few for the copies, the data stays, new files lack
 
 // followDrain waits until the peer of d is empty. Every few seconds it prints how much is left.
 func followDrain(
-	ctx context.Context, client *admin.Client, d admin.Drain, patience time.Duration, w io.Writer,
+	ctx context.Context, client *admin.Client, d admin.Drain, timeout time.Duration, w io.Writer,
 ) (admin.Drain, error) {
 	began := time.Now()
-	told := time.Now()
-	moved := time.Now()
-	tick := time.NewTicker(drainPoll)
+	lastReport := time.Now()
+	lastProgress := time.Now()
+	tick := time.NewTicker(drainPollInterval)
 	defer tick.Stop()
 
 	for d.HeldExtents > 0 && d.State == "draining" {
 		if d.TooFewPeers {
-			return d, cli.Hint(fault.New("peer drain", fault.Refused, tooFewPeers, d.Peer), tooFewPeersNext, d.Peer)
+			return d, cli.Hint(fault.New("peer drain", fault.Refused, tooFewPeersFormat, d.Peer), tooFewPeersHint,
+				d.Peer)
 		}
-		if patience > 0 && time.Since(began) >= patience {
+		if timeout > 0 && time.Since(began) >= timeout {
 			return d, cli.Hint(fault.New("peer drain", fault.Timeout, "%s still holds %s", d.Peer,
 				cluster.FormatBytes(d.HeldBytes)),
 				"dfsctl status; draining goes on")
@@ -98,16 +99,16 @@ func followDrain(
 		}
 
 		if next.HeldBytes != d.HeldBytes || next.CopyBytes != d.CopyBytes {
-			moved = time.Now()
+			lastProgress = time.Now()
 		}
 		d = next
 
-		if time.Since(moved) >= drainStall {
-			moved = time.Now()
+		if time.Since(lastProgress) >= drainStallAfter {
+			lastProgress = time.Now()
 			fmt.Fprintln(w, "no progress: the other peers may be too few, full or away; see dfsctl status")
 		}
-		if time.Since(told) >= 5*time.Second {
-			told = time.Now()
+		if time.Since(lastReport) >= 5*time.Second {
+			lastReport = time.Now()
 			fmt.Fprintf(w, "%s to be copied from %s%s; %s to be verified\n", cluster.FormatBytes(d.CopyBytes), d.Peer,
 				formatTimeLeft(d.SecondsLeft), cluster.FormatBytes(d.HeldBytes))
 		}
@@ -122,7 +123,7 @@ func printDrain(w io.Writer, d admin.Drain) {
 	case d.HeldExtents == 0:
 		fmt.Fprintf(w, "%s is empty\n", d.Peer)
 	case d.TooFewPeers:
-		fmt.Fprintf(w, tooFewPeers+"\nnext: "+tooFewPeersNext+"\n", d.Peer)
+		fmt.Fprintf(w, tooFewPeersFormat+"\nnext: "+tooFewPeersHint+"\n", d.Peer)
 	default:
 		fmt.Fprintf(w, "%s is being emptied: it has %d extents, %s, of which %s are to be copied%s\n",
 			d.Peer, d.HeldExtents,

@@ -30,16 +30,16 @@ counts once. Directories that you may not list are left out.`,
 		}
 
 		arg := append(args, ".")[0]
-		client, at, err := x.resolvePath(c, arg)
+		client, dir, err := x.resolvePath(c, arg)
 		if len(args) == 0 && fault.KindOf(err) == fault.NotExist {
-			at = "/"
+			dir = "/"
 			client, err = x.client(c)
 		}
 		if err != nil {
 			return err
 		}
 
-		doc, err := client.Sizes(c.Context(), at, *top)
+		doc, err := client.Sizes(c.Context(), dir, *top)
 		if err != nil {
 			return x.addPathHint(c, client, arg, err)
 		}

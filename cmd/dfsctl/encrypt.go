@@ -35,7 +35,7 @@ wrapped anew, under a key that only the present members get. No file is written 
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "with --wait: how long to wait (default, or 0: for ever)")
 
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		patience, err := human.ParseDuration(*timeout)
+		waitLimit, err := human.ParseDuration(*timeout)
 		if err != nil {
 			return err
 		}
@@ -51,7 +51,7 @@ wrapped anew, under a key that only the present members get. No file is written 
 
 		e, err := client.Encrypt(c.Context(), *rotate)
 		if err == nil && *wait {
-			e, err = awaitEncryption(c.Context(), client, patience, c.ErrOrStderr())
+			e, err = awaitEncryption(c.Context(), client, waitLimit, c.ErrOrStderr())
 		} else if err == nil && !*rotate {
 			e = awaitPlainCount(c.Context(), client, e)
 		}
@@ -63,14 +63,15 @@ wrapped anew, under a key that only the present members get. No file is written 
 	return c
 }
 
-// countWithin is how long "cluster encrypt" waits until the leader knows how much is plain. It usually takes a second.
-const countWithin = 5 * time.Second
+// plainCountTimeout is how long "cluster encrypt" waits until the leader knows how much is plain. It usually takes a
+// second.
+const plainCountTimeout = 5 * time.Second
 
 // awaitPlainCount returns the progress once the leader has looked for plain files, or e if that takes long.
 func awaitPlainCount(ctx context.Context, client *admin.Client, e admin.Encryption) admin.Encryption {
-	ctx, cancel := context.WithTimeout(ctx, countWithin)
+	ctx, cancel := context.WithTimeout(ctx, plainCountTimeout)
 	defer cancel()
-	for isSearchingPlain(e) && clock.Sleep(ctx, convertLook) {
+	for isSearchingPlain(e) && clock.Sleep(ctx, convertPollInterval) {
 		if st, err := client.Status(ctx); err == nil {
 			e = st.Encryption
 			e.Schema = admin.Schema
@@ -86,13 +87,13 @@ func mayHavePlainData(e admin.Encryption) bool { return e.Running || len(e.Remai
 func isSearchingPlain(e admin.Encryption) bool { return e.Running && e.DoneBytes+e.LeftBytes == 0 }
 
 // awaitEncryption returns when no peer has plain data any more. It prints the progress every few seconds.
-func awaitEncryption(ctx context.Context, client *admin.Client, patience time.Duration, w io.Writer) (
+func awaitEncryption(ctx context.Context, client *admin.Client, timeout time.Duration, w io.Writer) (
 	e admin.Encryption, err error,
 ) {
-	ctx, cancel := withOptionalTimeout(ctx, patience)
+	ctx, cancel := withOptionalTimeout(ctx, timeout)
 	defer cancel()
 
-	for told := time.Now(); ; {
+	for lastReport := time.Now(); ; {
 		st, err := client.Status(ctx)
 		if err != nil && ctx.Err() == nil {
 			return e, err
@@ -105,11 +106,11 @@ func awaitEncryption(ctx context.Context, client *admin.Client, patience time.Du
 			}
 		}
 
-		if time.Since(told) >= 5*time.Second {
-			told = time.Now()
+		if time.Since(lastReport) >= 5*time.Second {
+			lastReport = time.Now()
 			fmt.Fprintln(w, formatEncryption(e))
 		}
-		if !clock.Sleep(ctx, convertLook) {
+		if !clock.Sleep(ctx, convertPollInterval) {
 			return e, cli.Hint(fault.New("cluster encrypt", fault.Timeout, "%s", formatEncryption(e)),
 				"dfsctl status; the encryption continues")
 		}

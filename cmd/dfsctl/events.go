@@ -23,11 +23,12 @@ import (
 func (x *app) eventsCmd() *cobra.Command {
 	c := &cobra.Command{Use: "events", Short: "recent events on all peers", Args: cobra.NoArgs}
 	follow := c.Flags().BoolP("follow", "f", false, "continue, and print new events")
-	acts := c.Flags().Bool("audit", false, "who did what instead: the last 1000 administrative acts, also refused ones")
+	audit := c.Flags().Bool("audit", false,
+		"who did what instead: the last 1000 administrative acts, also refused ones")
 	c.MarkFlagsMutuallyExclusive("follow", "audit")
 
 	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
-		if *acts {
+		if *audit {
 			doc, err := client.Audit(c.Context())
 			if err != nil {
 				return hintIfNotRunning(client, err)
@@ -108,14 +109,14 @@ func printEvents(w io.Writer, doc admin.Events) {
 		fmt.Fprintln(w, "no events yet")
 	}
 	for _, e := range doc.Events {
-		var with []string
+		var details []string
 		if e.Peer != "" {
-			with = append(with, "peer="+e.Peer)
+			details = append(details, "peer="+e.Peer)
 		}
 		for _, k := range slices.Sorted(maps.Keys(e.With)) {
-			with = append(with, k+"="+e.With[k])
+			details = append(details, k+"="+e.With[k])
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", e.Time.Local().Format(time.DateTime), e.Severity, e.Kind, e.Text,
-			strings.Join(with, " "))
+			strings.Join(details, " "))
 	}
 }

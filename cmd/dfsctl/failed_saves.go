@@ -9,7 +9,7 @@ import (
 	"dfs/cmd/internal/cli"
 )
 
-const failedSavesShown = 20
+const failedSavesShownMax = 20
 
 // printFailedSaves prints the command that restores each file, if there are any. p has the mount point.
 func printFailedSaves(w io.Writer, saves admin.FailedSaves, p drivePath) {
@@ -19,7 +19,7 @@ func printFailedSaves(w io.Writer, saves admin.FailedSaves, p drivePath) {
 	fmt.Fprintf(w, "a failed save has left %s incomplete, and the trash holds the old contents; to get them back:\n",
 		cli.Count(saves.Count, "file"))
 
-	shown := saves.Files[:min(len(saves.Files), failedSavesShown)]
+	shown := saves.Files[:min(len(saves.Files), failedSavesShownMax)]
 	for _, f := range shown {
 		file := cli.ShellQuote(p.localPath(f.Path))
 		beside := cli.ShellQuote(p.localPath(f.Path + ".restored"))
@@ -35,7 +35,7 @@ func printFailedSaves(w io.Writer, saves admin.FailedSaves, p drivePath) {
 	}
 
 	switch more := saves.Count - len(shown); {
-	case more > 0 && len(shown) < failedSavesShown:
+	case more > 0 && len(shown) < failedSavesShownMax:
 		fmt.Fprintf(w, "  %d not shown, for lack of rights; dfsctl status names them to their owners and root\n", more)
 	case more > 0:
 		fmt.Fprintf(w, "  %d more, which appear here once these are restored\n", more)

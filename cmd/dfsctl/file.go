@@ -61,46 +61,46 @@ the standard input. A default ACL of the directory limits the mode.`,
 	force := c.Flags().BoolP("force", "f", false, "replace an existing file, and keep its owner, mode and ACL")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		local := args[0]
-		src, ask, err := openSource(local)
+		src, req, err := openSource(local)
 		if err != nil {
 			return cli.Hint(fileError(local, err), "name one local file that you may read")
 		}
 		defer src.Close()
 
-		at, err := x.locateFile(c, args[1])
+		target, err := x.locateFile(c, args[1])
 		if err != nil {
 			return err
 		}
-		if err := at.refuseLocal(args[1]); err != nil {
+		if err := target.refuseLocal(args[1]); err != nil {
 			return err
 		}
 
-		if endsWithSlash(args[1]) || at.files.isDir(c.Context(), at.path) {
+		if endsWithSlash(args[1]) || target.files.isDir(c.Context(), target.path) {
 			if local == "-" {
 				return cli.Hint(fault.New("file put", fault.IsDir, "%q", args[1]), "add the file's name to the path")
 			}
-			at.path = path.Join(at.path, filepath.Base(local))
+			target.path = path.Join(target.path, filepath.Base(local))
 		}
 
-		ask.Path = admin.Path(at.path)
-		ask.Replace = *force
-		size, err := copyWithProgress(c, local, src, ask.Size, func(r io.Reader) error {
-			return at.files.PutFile(c.Context(), ask, r)
+		req.Path = admin.Path(target.path)
+		req.Replace = *force
+		size, err := copyWithProgress(c, local, src, req.Size, func(r io.Reader) error {
+			return target.files.PutFile(c.Context(), req, r)
 		})
 		if err != nil {
-			return at.addHint(c, err)
+			return target.addHint(c, err)
 		}
-		return x.printCopyResult(c, at.inDrive(), local, size, "stored "+cli.Printable(at.inDrive()))
+		return x.printCopyResult(c, target.inDrive(), local, size, "stored "+cli.Printable(target.inDrive()))
 	}
 	return c
 }
 
 // openSource opens the LOCAL of put, and describes it.
-func openSource(local string) (f *os.File, ask admin.FileAsk, err error) {
+func openSource(local string) (f *os.File, req admin.FileAsk, err error) {
 	f = os.Stdin
 	if local != "-" {
 		if f, err = os.Open(local); err != nil {
-			return nil, ask, err
+			return nil, req, err
 		}
 	}
 
@@ -110,18 +110,18 @@ func openSource(local string) (f *os.File, ask admin.FileAsk, err error) {
 	}
 	if err != nil {
 		f.Close()
-		return nil, ask, err
+		return nil, req, err
 	}
 
-	ask = admin.FileAsk{Mode: 0o666 &^ umask, Umask: umask}
+	req = admin.FileAsk{Mode: 0o666 &^ umask, Umask: umask}
 	if info.Mode().IsRegular() {
-		ask.Mode = info.Mode().Perm()
-		ask.Size = info.Size()
+		req.Mode = info.Mode().Perm()
+		req.Size = info.Size()
 	}
 	if runtime.GOOS == "windows" { // all its files seem writable for everybody
-		ask.Mode &^= umask
+		req.Mode &^= umask
 	}
-	return f, ask, nil
+	return f, req, nil
 }
 
 func endsWithSlash(name string) bool { return name != "" && os.IsPathSeparator(name[len(name)-1]) }
@@ -143,32 +143,32 @@ directory, the file goes into it. A new file gets the mode of PATH. The LOCAL - 
 			return cli.Hint(fault.New("file get", fault.Invalid, "the bytes need a local file"), "name one as LOCAL")
 		}
 
-		at, err := x.locateFile(c, args[0])
+		source, err := x.locateFile(c, args[0])
 		if err != nil {
 			return err
 		}
 
 		kind := localType(local)
 		if kind.IsDir() || endsWithSlash(local) {
-			local = filepath.Join(local, path.Base(at.path))
+			local = filepath.Join(local, path.Base(source.path))
 		}
-		streams := kind&(fs.ModeCharDevice|fs.ModeNamedPipe) != 0
+		isStream := kind&(fs.ModeCharDevice|fs.ModeNamedPipe) != 0
 
 		var size int64
-		err = at.files.GetFile(c.Context(), at.path, func(e admin.FileEntry, src io.Reader) (err error) {
-			size, err = copyWithProgress(c, at.path, src, e.Size, func(r io.Reader) error {
-				if streams {
+		err = source.files.GetFile(c.Context(), source.path, func(e admin.FileEntry, src io.Reader) (err error) {
+			size, err = copyWithProgress(c, source.path, src, e.Size, func(r io.Reader) error {
+				if isStream {
 					return writeStream(c, local, r)
 				}
-				o := drafts.Options{Mode: e.Mode.Perm(), Size: e.Size, Replace: *force}
-				return storeLocal(c.Context(), local, r, o)
+				opts := drafts.Options{Mode: e.Mode.Perm(), Size: e.Size, Replace: *force}
+				return storeLocal(c.Context(), local, r, opts)
 			})
 			return err
 		})
-		if err != nil || (streams && !x.json) { // the stream may be the standard output
-			return at.addHint(c, err)
+		if err != nil || (isStream && !x.json) { // the stream may be the standard output
+			return source.addHint(c, err)
 		}
-		return x.printCopyResult(c, at.inDrive(), local, size, "wrote "+cli.Printable(local))
+		return x.printCopyResult(c, source.inDrive(), local, size, "wrote "+cli.Printable(local))
 	}
 	return c
 }
@@ -200,13 +200,13 @@ func writeStream(c *cobra.Command, local string, src io.Reader) error {
 	return localError(local, err)
 }
 
-func storeLocal(ctx context.Context, local string, src io.Reader, o drafts.Options) error {
+func storeLocal(ctx context.Context, local string, src io.Reader, opts drafts.Options) error {
 	dir, err := os.OpenRoot(filepath.Dir(local))
 	if err != nil {
 		return cli.Hint(fileError(filepath.Dir(local), err), "name a local directory that exists")
 	}
 	defer dir.Close()
-	_, err = drafts.Store(ctx, dir, filepath.Base(local), src, o)
+	_, err = drafts.Store(ctx, dir, filepath.Base(local), src, opts)
 	return localError(local, err)
 }
 

@@ -45,16 +45,16 @@ func (x *app) fileListCmd() *cobra.Command {
 			name = args[0]
 		}
 
-		at, err := x.locateFile(c, name)
+		loc, err := x.locateFile(c, name)
 		if err != nil {
 			return err
 		}
-		entries, err := at.files.ListFiles(c.Context(), at.path)
+		entries, err := loc.files.ListFiles(c.Context(), loc.path)
 		if err != nil {
-			return at.addHint(c, err)
+			return loc.addHint(c, err)
 		}
 		slices.SortFunc(entries, func(a, b admin.FileEntry) int { return cmp.Compare(a.Name, b.Name) })
-		doc := fileListing{admin.Schema, bytetext.Text(at.inDrive()), []fileListEntry{}}
+		doc := fileListing{admin.Schema, bytetext.Text(loc.inDrive()), []fileListEntry{}}
 		for _, e := range entries {
 			if !e.Mode.IsRegular() {
 				e.Size = 0

@@ -35,17 +35,17 @@ func (m mountedFiles) isDir(_ context.Context, name string) bool {
 	return err == nil && info.IsDir()
 }
 
-func (m mountedFiles) PutFile(ctx context.Context, ask admin.FileAsk, src io.Reader) error {
-	return m.withRoot(string(ask.Path), func(root *os.Root, below string) error {
+func (m mountedFiles) PutFile(ctx context.Context, req admin.FileAsk, src io.Reader) error {
+	return m.withRoot(string(req.Path), func(root *os.Root, below string) error {
 		err := root.MkdirAll(path.Dir(below), 0o777)
 		if errors.Is(err, fs.ErrExist) {
-			return fault.New("path", fault.NotDir, "%q", path.Dir(string(ask.Path)))
+			return fault.New("path", fault.NotDir, "%q", path.Dir(string(req.Path)))
 		}
 		if err != nil {
 			return err
 		}
-		o := drafts.Options{Mode: ask.Mode, Size: ask.Size, Replace: ask.Replace}
-		_, err = drafts.Store(ctx, root, below, src, o)
+		opts := drafts.Options{Mode: req.Mode, Size: req.Size, Replace: req.Replace}
+		_, err = drafts.Store(ctx, root, below, src, opts)
 		return err
 	})
 }

@@ -16,7 +16,7 @@ import (
 	"dfs/net/fault"
 )
 
-const copyProgressEvery = 250 * time.Millisecond
+const copyProgressInterval = 250 * time.Millisecond
 
 // signalDelay is the wait after the end of a source of unknown size. Ctrl-C ends all programs of a pipeline, and the
 // end of the input may be noticed before the signal.
@@ -50,7 +50,7 @@ func copyWithProgress(
 		line := newProgressLine(c.ErrOrStderr())
 		began := time.Now()
 		defer line.clear()
-		for clock.Sleep(ctx, copyProgressEvery) {
+		for clock.Sleep(ctx, copyProgressInterval) {
 			line.show(formatCopyProgress(counted.n.Load(), total, time.Since(began)))
 		}
 	})
@@ -59,14 +59,14 @@ func copyWithProgress(
 	return counted.n.Load(), err
 }
 
-func formatCopyProgress(done, total int64, spent time.Duration) string {
+func formatCopyProgress(done, total int64, elapsed time.Duration) string {
 	switch {
 	case total == 0 || done > total:
 		return cluster.FormatBytes(done)
 	case done == total:
 		return cluster.FormatBytes(done) + ", waiting for the sync"
 	}
-	bar := cli.ProgressLine(total, total-done, spent)
+	bar := cli.ProgressLine(total, total-done, elapsed)
 	return fmt.Sprintf("%s of %s  %s", cluster.FormatBytes(done), cluster.FormatBytes(total), bar)
 }
 

@@ -34,44 +34,46 @@ off, it needs --force. A PATH outside all mounts must begin with a slash.`,
 
 	force := c.Flags().BoolP("force", "f", false, "remove it even if the trash does not keep it")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		at, err := x.locateFile(c, args[0])
+		target, err := x.locateFile(c, args[0])
 		switch {
 		case err != nil:
 			return err
-		case !at.inMount && !strings.HasPrefix(args[0], "/"): // it may be meant for a local file
+		case !target.inMount && !strings.HasPrefix(args[0], "/"): // it may be meant for a local file
 			err := fault.New("file remove", fault.Invalid, "%q is in no mount", args[0])
 			return cli.Hint(err, "name a path in the drive that begins with /")
-		case at.path == "/":
-			return at.addHint(c, fault.New("file remove", fault.Refused, "%q is the top directory", args[0]))
+		case target.path == "/":
+			return target.addHint(c, fault.New("file remove", fault.Refused, "%q is the top directory", args[0]))
 		case !*force:
-			err = at.requireTrash(c.Context())
+			err = target.requireTrash(c.Context())
 		}
 
 		if err == nil {
-			err = at.files.RemoveFile(c.Context(), at.path)
+			err = target.files.RemoveFile(c.Context(), target.path)
 		}
 		if err != nil {
-			return at.addHint(c, err)
+			return target.addHint(c, err)
 		}
 
-		doc := fileRemoveResult{admin.Schema, bytetext.Text(at.inDrive())}
-		return x.printResult(c, doc, func(w io.Writer) { fmt.Fprintf(w, "removed %s\n", cli.Printable(at.inDrive())) })
+		doc := fileRemoveResult{admin.Schema, bytetext.Text(target.inDrive())}
+		return x.printResult(c, doc, func(w io.Writer) {
+			fmt.Fprintf(w, "removed %s\n", cli.Printable(target.inDrive()))
+		})
 	}
 	return c
 }
 
 // requireTrash returns an error unless the trash is known to keep the names that leave the directory of l.
 func (l fileLocation) requireTrash(ctx context.Context) error {
-	keep, err := trashRetentionOf(ctx, l.peer, path.Dir(l.inDrive()))
+	retention, err := trashRetentionOf(ctx, l.peer, path.Dir(l.inDrive()))
 	why := "the trash is off there"
 	switch {
 	case errors.Is(err, fault.NotExist):
 		return fault.New("path", fault.NotExist, "%q", l.inDrive())
 	case err != nil:
 		return err
-	case keep == "":
+	case retention == "":
 		why = "it is not known whether the trash would keep it"
-	case keep != "off":
+	case retention != "off":
 		return nil
 	}
 	err = fault.New("file remove", fault.Refused, "%q stays, because %s", l.inDrive(), why)

@@ -64,16 +64,16 @@ file is damaged. The progress and the time left go to standard error.`,
 
 // runFsck collects the result of a check, and shows its progress.
 func runFsck(c *cobra.Command, client *admin.Client, path string, quick, all bool) (doc admin.Fsck, err error) {
-	most := admin.DamagedMax
+	limit := admin.DamagedMax
 	if all {
-		most = math.MaxInt
+		limit = math.MaxInt
 	}
 
 	line := newProgressLine(c.ErrOrStderr())
 	began := time.Now()
 	defer line.clear()
 	err = client.FsckParts(c.Context(), path, quick, func(p admin.FsckPart) error {
-		doc.Add(p, most)
+		doc.Add(p, limit)
 		if p.Checked > 0 {
 			line.show(formatFsckProgress(p, time.Since(began)))
 		}
@@ -82,10 +82,10 @@ func runFsck(c *cobra.Command, client *admin.Client, path string, quick, all boo
 	return doc, err
 }
 
-func formatFsckProgress(p admin.FsckPart, spent time.Duration) string {
+func formatFsckProgress(p admin.FsckPart, elapsed time.Duration) string {
 	text := "checked " + cluster.FormatBytes(p.Checked)
 	if p.Total > p.Checked {
-		text += " of " + cluster.FormatBytes(p.Total) + "  " + cli.ProgressLine(p.Total, p.Total-p.Checked, spent)
+		text += " of " + cluster.FormatBytes(p.Total) + "  " + cli.ProgressLine(p.Total, p.Total-p.Checked, elapsed)
 	}
 	return text
 }

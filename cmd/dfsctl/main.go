@@ -39,11 +39,11 @@ func main() {
 
 // app is the state that all commands share.
 type app struct {
-	json    bool
-	mounts  func() ([]mounttab.Mount, error)
-	daemons func([]mounttab.Mount) []string // data directories of the peers that run here; nil: those with mounts
-	mounted bool                            // the path argument lies in a mount
-	through string                          // the program that runs the command, if it is not dfsctl itself
+	json        bool
+	mounts      func() ([]mounttab.Mount, error)
+	daemons     func([]mounttab.Mount) []string // data directories of the peers that run here; nil: those with mounts
+	pathInMount bool                            // the path argument lies in a mount
+	through     string                          // the program that runs the command, if it is not dfsctl itself
 }
 
 func newRootCmd(x *app) *cobra.Command {

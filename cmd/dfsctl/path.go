@@ -154,9 +154,9 @@ func printLayout(w io.Writer, l admin.Layout) {
 }
 
 // printablePath returns a path in printable form. The field bytes, if set, has the exact name.
-func printablePath(path string, bytes []byte) string {
-	if bytes != nil {
-		path = string(bytes)
+func printablePath(path string, exactName []byte) string {
+	if exactName != nil {
+		path = string(exactName)
 	}
 	return cli.Printable(path)
 }
@@ -171,7 +171,7 @@ func formatLayout(l admin.Layout) string {
 // addPathHint adds a next step to the error of a request about path.
 func (x *app) addPathHint(c *cobra.Command, client *admin.Client, path string, err error) error {
 	err = hintIfNotRunning(client, err)
-	if fault.NextStep(err) != "" || !x.mounted { // else path need not exist on this machine
+	if fault.NextStep(err) != "" || !x.pathInMount { // else path need not exist on this machine
 		return err
 	}
 	switch fault.KindOf(err) {

@@ -70,11 +70,11 @@ func (x *app) peerInfoCmd() *cobra.Command {
 	c := &cobra.Command{Use: "info PEER", Short: "the details of a member", Args: cobra.ExactArgs(1),
 		ValidArgsFunction: x.completePeerNames}
 	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
-		i, err := client.PeerInfo(c.Context(), args[0])
+		info, err := client.PeerInfo(c.Context(), args[0])
 		if err != nil {
 			return hintIfNotRunning(client, err)
 		}
-		return x.printResult(c, i, func(w io.Writer) { printPeerInfo(w, i) })
+		return x.printResult(c, info, func(w io.Writer) { printPeerInfo(w, info) })
 	})
 	return c
 }
@@ -86,38 +86,40 @@ func formatStored(p admin.PeerStatus) string {
 	return human.FormatUsedOf(p.StoredBytes, p.CapacityBytes)
 }
 
-func printPeerInfo(w io.Writer, i admin.PeerInfo) {
-	fmt.Fprintf(w, "%s is %s, %s\n", i.Name, i.StateText(), formatVote(i.PeerStatus, i.Leader))
-	fmt.Fprintf(w, "id\t%s\n", i.ID)
-	fmt.Fprintf(w, "role\t%s\n", formatRole(i.PeerStatus))
-	fmt.Fprintf(w, "version\t%s\n", orDash(i.Version))
-	fmt.Fprintf(w, "address\t%s\n", i.Addr)
-	if others := slices.DeleteFunc(slices.Clone(i.Addrs), func(a string) bool { return a == i.Addr }); len(others) > 0 {
+func printPeerInfo(w io.Writer, info admin.PeerInfo) {
+	fmt.Fprintf(w, "%s is %s, %s\n", info.Name, info.StateText(), formatVote(info.PeerStatus, info.Leader))
+	fmt.Fprintf(w, "id\t%s\n", info.ID)
+	fmt.Fprintf(w, "role\t%s\n", formatRole(info.PeerStatus))
+	fmt.Fprintf(w, "version\t%s\n", orDash(info.Version))
+	fmt.Fprintf(w, "address\t%s\n", info.Addr)
+	if others := slices.DeleteFunc(slices.Clone(info.Addrs), func(a string) bool {
+		return a == info.Addr
+	}); len(others) > 0 {
 		fmt.Fprintf(w, "further addresses\t%s\n", strings.Join(others, ", "))
 	}
-	fmt.Fprintf(w, "link\t%s\n", formatLink(i.PeerStatus))
-	if i.Relayed > 0 {
-		fmt.Fprintf(w, "relayed here\t%s between it and others\n", cluster.FormatBytes(int64(i.Relayed)))
+	fmt.Fprintf(w, "link\t%s\n", formatLink(info.PeerStatus))
+	if info.Relayed > 0 {
+		fmt.Fprintf(w, "relayed here\t%s between it and others\n", cluster.FormatBytes(int64(info.Relayed)))
 	}
 
-	fmt.Fprintf(w, "zone\t%s\n", orDash(i.Zone))
-	fmt.Fprintf(w, "host\t%s\n", orDash(i.Host))
-	fmt.Fprintf(w, "joined at\tlog index %d\n", i.Joined)
-	fmt.Fprintf(w, "stored\t%s\n", formatStored(i.PeerStatus))
-	fmt.Fprintf(w, "replicas\t%d extents, %s\n", i.HeldExtents, cluster.FormatBytes(i.HeldBytes))
-	fmt.Fprintf(w, "only here\t%d extents, %s\n", i.OnlyExtents, cluster.FormatBytes(i.OnlyBytes))
+	fmt.Fprintf(w, "zone\t%s\n", orDash(info.Zone))
+	fmt.Fprintf(w, "host\t%s\n", orDash(info.Host))
+	fmt.Fprintf(w, "joined at\tlog index %d\n", info.Joined)
+	fmt.Fprintf(w, "stored\t%s\n", formatStored(info.PeerStatus))
+	fmt.Fprintf(w, "replicas\t%d extents, %s\n", info.HeldExtents, cluster.FormatBytes(info.HeldBytes))
+	fmt.Fprintf(w, "only here\t%d extents, %s\n", info.OnlyExtents, cluster.FormatBytes(info.OnlyBytes))
 
-	if i.RTTNS > 0 {
-		fmt.Fprintf(w, "round trip\t%s\n", time.Duration(i.RTTNS).Round(time.Microsecond))
+	if info.RTTNS > 0 {
+		fmt.Fprintf(w, "round trip\t%s\n", time.Duration(info.RTTNS).Round(time.Microsecond))
 	}
-	if i.LatencyNS > 0 {
-		fmt.Fprintf(w, "block write\t%s\n", time.Duration(i.LatencyNS).Round(time.Microsecond))
+	if info.LatencyNS > 0 {
+		fmt.Fprintf(w, "block write\t%s\n", time.Duration(info.LatencyNS).Round(time.Microsecond))
 	}
 	switch { // only the leader knows
-	case i.Batched:
-		fmt.Fprintf(w, "log\tindex %d, %d behind; it rests, and gets the log in batches\n", i.Log, i.Behind)
-	case i.Log > 0:
-		fmt.Fprintf(w, "log\tindex %d, %d behind\n", i.Log, i.Behind)
+	case info.Batched:
+		fmt.Fprintf(w, "log\tindex %d, %d behind; it rests, and gets the log in batches\n", info.Log, info.Behind)
+	case info.Log > 0:
+		fmt.Fprintf(w, "log\tindex %d, %d behind\n", info.Log, info.Behind)
 	}
 }
 
@@ -132,9 +134,9 @@ but gets new data only if that data would be less safe without it.`,
 		Args: cobra.ExactArgs(1), ValidArgsFunction: x.completePeerNames,
 	}
 
-	last := human.Duration.OrOff("0").Flag(c.Flags(), "for", "2h", "how long, from now; 0 ends the maintenance")
+	duration := human.Duration.OrOff("0").Flag(c.Flags(), "for", "2h", "how long, from now; 0 ends the maintenance")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		d, err := human.ParseDuration(*last)
+		d, err := human.ParseDuration(*duration)
 		if err != nil {
 			return err
 		}
@@ -183,12 +185,12 @@ A removed peer that comes back learns that it was removed. It can join again as 
 		ValidArgsFunction: x.completePeerNames,
 	}
 
-	var ask admin.RemoveAsk
-	c.Flags().BoolVar(&ask.Yes, "yes", false, "remove it even if it is alive")
-	c.Flags().BoolVar(&ask.ForceLost, "force-lost", false, "accept the loss of data that only this member has")
-	c.Flags().StringSliceVar(&ask.AlsoLost, "also-lost", nil, "other absent members that will not come back")
-	c.Flags().BoolVar(&ask.DryRun, "dry-run", false, "change nothing, and list the data that would be lost")
-	c.Flags().BoolVar(&ask.Cancel, "cancel", false, "cancel a removal that was interrupted")
+	var req admin.RemoveAsk
+	c.Flags().BoolVar(&req.Yes, "yes", false, "remove it even if it is alive")
+	c.Flags().BoolVar(&req.ForceLost, "force-lost", false, "accept the loss of data that only this member has")
+	c.Flags().StringSliceVar(&req.AlsoLost, "also-lost", nil, "other absent members that will not come back")
+	c.Flags().BoolVar(&req.DryRun, "dry-run", false, "change nothing, and list the data that would be lost")
+	c.Flags().BoolVar(&req.Cancel, "cancel", false, "cancel a removal that was interrupted")
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0",
 		"how long copying the data of a living member may take (default, or 0: for ever)")
 
@@ -200,12 +202,12 @@ A removed peer that comes back learns that it was removed. It can join again as 
 		ctx, cancel := withOptionalTimeout(c.Context(), d)
 		defer cancel()
 
-		ask.Peer = args[0]
+		req.Peer = args[0]
 		var r admin.Removal
 		err = cli.WithProgress(ctx, c.ErrOrStderr(),
-			func(ctx context.Context) string { return cli.LeavingLine(ctx, client, ask.Peer) },
+			func(ctx context.Context) string { return cli.LeavingLine(ctx, client, req.Peer) },
 			func() (err error) {
-				r, err = client.RemovePeer(ctx, ask)
+				r, err = client.RemovePeer(ctx, req)
 				return err
 			})
 		if err != nil {
@@ -213,21 +215,21 @@ A removed peer that comes back learns that it was removed. It can join again as 
 		}
 
 		cli.WarnOfDamage(ctx, c.ErrOrStderr(), client)
-		return x.printResult(c, r, func(w io.Writer) { printRemoval(w, ask, r) })
+		return x.printResult(c, r, func(w io.Writer) { printRemoval(w, req, r) })
 	})
 	return c
 }
 
-func printRemoval(w io.Writer, ask admin.RemoveAsk, r admin.Removal) {
+func printRemoval(w io.Writer, req admin.RemoveAsk, r admin.Removal) {
 	switch {
-	case ask.Cancel:
+	case req.Cancel:
 		fmt.Fprintf(w, "%s stays\n", r.Name)
 	case r.Removed:
 		fmt.Fprintf(w, "removed %s\n", r.Name)
 	default:
 		fmt.Fprintf(w, "%s is %s and was not removed\n", r.Name, admin.StateText(r.State))
 	}
-	if ask.Cancel {
+	if req.Cancel {
 		return
 	}
 

@@ -24,13 +24,13 @@ Without --yes the command only says which state it would delete.`,
 		Args: cobra.ExactArgs(1), ValidArgsFunction: x.completePeerNames,
 	}
 
-	var ask admin.DropStateAsk
-	c.Flags().BoolVar(&ask.Yes, "yes", false, "confirm the deletion")
-	c.Flags().BoolVar(&ask.Force, "force", false, "delete it even if data at home is unreadable")
+	var req admin.DropStateAsk
+	c.Flags().BoolVar(&req.Yes, "yes", false, "confirm the deletion")
+	c.Flags().BoolVar(&req.Force, "force", false, "delete it even if data at home is unreadable")
 
 	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
-		ask.Peer = args[0]
-		doc, err := client.DropFarState(c.Context(), ask)
+		req.Peer = args[0]
+		doc, err := client.DropFarState(c.Context(), req)
 		if err != nil {
 			return hintIfNotRunning(client, err)
 		}

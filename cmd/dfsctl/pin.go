@@ -40,13 +40,13 @@ counts as a copy.`,
 	noWait := c.Flags().Bool("no-wait", false, "return at once")
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		patience, err := human.ParseDuration(*timeout)
+		waitLimit, err := human.ParseDuration(*timeout)
 		if err != nil {
 			return err
 		}
 		client, doc, err := x.sendPinRequest(c, admin.PinAdd, resolveSymlinks(args[0], true))
 		if err == nil && !*noWait && len(doc.Pins) > 0 {
-			return x.awaitPins(c, client, doc.Pins[0].Path, doc, patience)
+			return x.awaitPins(c, client, doc.Pins[0].Path, doc, waitLimit)
 		}
 		return x.showPins(c, doc, err)
 	}
@@ -72,29 +72,29 @@ func (x *app) pinListCmd() *cobra.Command {
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
 
 	c.RunE = func(c *cobra.Command, args []string) error {
-		patience, err := human.ParseDuration(*timeout)
+		waitLimit, err := human.ParseDuration(*timeout)
 		if err != nil {
 			return err
 		}
 
-		ask := admin.PinAsk{Do: admin.PinList}
+		req := admin.PinAsk{Do: admin.PinList}
 		if *check {
-			ask.Do = admin.PinCheck
+			req.Do = admin.PinCheck
 		}
 
 		var client *admin.Client
 		var doc admin.Pins
 		if len(args) == 1 {
-			if client, doc, err = x.sendToExistingPin(c, ask.Do, args[0]); err == nil {
-				ask.Path = doc.Pins[0].Path
+			if client, doc, err = x.sendToExistingPin(c, req.Do, args[0]); err == nil {
+				req.Path = doc.Pins[0].Path
 			}
 		} else if client, err = x.client(c); err == nil {
-			doc, err = client.Pin(c.Context(), ask)
+			doc, err = client.Pin(c.Context(), req)
 			err = hintIfNotRunning(client, err)
 		}
 
 		if err == nil && (*wait || *check) {
-			return x.awaitPins(c, client, ask.Path, doc, patience)
+			return x.awaitPins(c, client, req.Path, doc, waitLimit)
 		}
 		return x.showPins(c, doc, err)
 	}
@@ -120,13 +120,13 @@ func (x *app) pinRemoveCmd() *cobra.Command {
 }
 
 // sendPinRequest sends a request about the path in an argument.
-func (x *app) sendPinRequest(c *cobra.Command, do, arg string) (*admin.Client, admin.Pins, error) {
+func (x *app) sendPinRequest(c *cobra.Command, action, arg string) (*admin.Client, admin.Pins, error) {
 	client, path, err := x.resolvePath(c, arg)
 	if err != nil {
 		return nil, admin.Pins{}, err
 	}
-	doc, err := client.Pin(c.Context(), admin.PinAsk{Do: do, Path: admin.Path(path)})
-	if err == nil && len(doc.Pins) == 0 && do != admin.PinRemove {
+	doc, err := client.Pin(c.Context(), admin.PinAsk{Do: action, Path: admin.Path(path)})
+	if err == nil && len(doc.Pins) == 0 && action != admin.PinRemove {
 		err = cli.Hint(fault.New("pin", fault.NotExist, "you have no pin of %s", cli.Printable(arg)),
 			"dfsctl pin list without a path")
 	}
@@ -138,45 +138,45 @@ func (x *app) sendPinRequest(c *cobra.Command, do, arg string) (*admin.Client, a
 
 // sendToExistingPin is sendPinRequest for an existing pin. The argument may also be a link that leads to the pinned
 // path.
-func (x *app) sendToExistingPin(c *cobra.Command, do, arg string) (*admin.Client, admin.Pins, error) {
-	client, doc, err := x.sendPinRequest(c, do, arg)
+func (x *app) sendToExistingPin(c *cobra.Command, action, arg string) (*admin.Client, admin.Pins, error) {
+	client, doc, err := x.sendPinRequest(c, action, arg)
 	if !errors.Is(err, fault.NotExist) {
 		return client, doc, err
 	}
 	if real := resolveSymlinks(arg, true); real != arg {
-		return x.sendPinRequest(c, do, real)
+		return x.sendPinRequest(c, action, real)
 	}
 	return client, doc, err
 }
 
 const (
-	pinPollFirst = 20 * time.Millisecond
-	pinPollMost  = time.Second
-	pinStuck     = 30 * time.Second // a command gives up on a pin that stays incomplete for so long
+	pinPollFirst  = 20 * time.Millisecond
+	pinPollMax    = time.Second
+	pinStuckAfter = 30 * time.Second // a command gives up on a pin that stays incomplete for so long
 )
 
 // awaitPins shows the progress until the pins of a path, or all, are complete. Then it prints them.
 func (x *app) awaitPins(
-	c *cobra.Command, client *admin.Client, path admin.Path, doc admin.Pins, patience time.Duration,
+	c *cobra.Command, client *admin.Client, path admin.Path, doc admin.Pins, timeout time.Duration,
 ) error {
-	ctx, cancel := withOptionalTimeout(c.Context(), patience)
+	ctx, cancel := withOptionalTimeout(c.Context(), timeout)
 	defer cancel()
 
 	line := newProgressLine(c.ErrOrStderr())
 	began := time.Now()
-	moved := time.Now()
-	first := sumOfPins(doc)
-	for pause := pinPollFirst; ; pause = min(2*pause, pinPollMost) {
+	lastProgress := time.Now()
+	atStart := sumOfPins(doc)
+	for pause := pinPollFirst; ; pause = min(2*pause, pinPollMax) {
 		if slices.ContainsFunc(doc.Pins, isPinBusy) {
-			moved = time.Now()
+			lastProgress = time.Now()
 		}
-		if over, err := pinWaitResult(ctx, doc, time.Since(moved) >= pinStuck); over {
+		if over, err := pinWaitResult(ctx, doc, time.Since(lastProgress) >= pinStuckAfter); over {
 			line.clear()
 			return cmp.Or(x.showPins(c, doc, nil), err)
 		}
 
-		if pause == pinPollMost {
-			line.show(formatPinProgress(first, sumOfPins(doc), time.Since(began)))
+		if pause == pinPollMax {
+			line.show(formatPinProgress(atStart, sumOfPins(doc), time.Since(began)))
 		}
 
 		clock.Sleep(ctx, pause)
@@ -186,7 +186,7 @@ func (x *app) awaitPins(
 		}
 		if err == nil {
 			if sumOfPins(next).BytesHere > sumOfPins(doc).BytesHere {
-				moved = time.Now()
+				lastProgress = time.Now()
 			}
 			doc = next
 		} else if ctx.Err() == nil {
@@ -206,20 +206,21 @@ func isPinBusy(p admin.Pin) bool {
 
 // pinWaitResult reports whether the wait for pins is over, and its result.
 func pinWaitResult(ctx context.Context, doc admin.Pins, stuck bool) (over bool, err error) {
-	open := slices.DeleteFunc(slices.Clone(doc.Pins), isPinComplete)
+	incomplete := slices.DeleteFunc(slices.Clone(doc.Pins), isPinComplete)
 	mayHeal := func(p admin.Pin) bool { return isPinBusy(p) || (p.State == admin.PinIncomplete && !p.NoRoom && !stuck) }
 	switch {
-	case len(open) == 0:
+	case len(incomplete) == 0:
 		return true, nil
 	case ctx.Err() != nil:
-		return true, cli.Hint(fault.New("pin", fault.KindOfContext(ctx), "%s is not complete yet", pinPath(open[0])),
-			"dfsctl pin list; the fetching goes on")
-	case slices.ContainsFunc(open, mayHeal):
+		return true,
+			cli.Hint(fault.New("pin", fault.KindOfContext(ctx), "%s is not complete yet", pinPath(incomplete[0])),
+				"dfsctl pin list; the fetching goes on")
+	case slices.ContainsFunc(incomplete, mayHeal):
 		return false, nil
 	}
-	err = fmt.Errorf("%s is not complete: %s", pinPath(open[0]), admin.Printable(open[0].Problem))
-	if open[0].Next != "" {
-		err = cli.Hint(err, "%s", open[0].Next)
+	err = fmt.Errorf("%s is not complete: %s", pinPath(incomplete[0]), admin.Printable(incomplete[0].Problem))
+	if incomplete[0].Next != "" {
+		err = cli.Hint(err, "%s", incomplete[0].Next)
 	}
 	return true, err
 }
@@ -242,10 +243,10 @@ func sumOfPins(doc admin.Pins) (sum admin.Pin) {
 }
 
 // formatPinProgress describes the way from first to now.
-func formatPinProgress(first, now admin.Pin, took time.Duration) string {
+func formatPinProgress(first, now admin.Pin, elapsed time.Duration) string {
 	p := admin.BackupProgress{Files: now.Files, FilesDone: now.FilesHere, Bytes: now.Bytes, BytesDone: now.BytesHere}
 	if done := now.BytesHere - first.BytesHere; done > 0 && now.State != admin.PinScanning && now.Problem == "" {
-		p.SecondsLeft = int64(took.Seconds() * float64(now.Bytes-now.BytesHere) / float64(done))
+		p.SecondsLeft = int64(elapsed.Seconds() * float64(now.Bytes-now.BytesHere) / float64(done))
 	}
 	text := now.State + ": " + formatBackupProgress(p)
 	if now.Problem != "" {

@@ -8,15 +8,15 @@ import (
 	"dfs/cmd/internal/cli"
 )
 
-// progressLineEvery is the time between two lines of progress if they go to no terminal.
-const progressLineEvery = 10 * time.Second
+// progressLineInterval is the time between two lines of progress if they go to no terminal.
+const progressLineInterval = 10 * time.Second
 
 // progressLine shows the progress of long work: on a terminal in one line, and elsewhere in a new line now and then.
 type progressLine struct {
 	w        io.Writer
 	terminal bool
 	last     time.Time // of the last line
-	open     bool      // the cursor is in the line of progress
+	lineOpen bool      // the cursor is in the line of progress
 }
 
 func newProgressLine(w io.Writer) *progressLine {
@@ -32,8 +32,8 @@ func syncProgress(w io.Writer) (show func(string), remove func()) {
 func (v *progressLine) show(text string) {
 	if v.terminal {
 		fmt.Fprintf(v.w, "\r%s\x1b[K", cli.PrintableText(text))
-		v.open = true
-	} else if time.Since(v.last) >= progressLineEvery {
+		v.lineOpen = true
+	} else if time.Since(v.last) >= progressLineInterval {
 		fmt.Fprintln(v.w, cli.PrintableText(text))
 		v.last = time.Now()
 	}
@@ -45,8 +45,8 @@ func (v *progressLine) printNote(text string) {
 }
 
 func (v *progressLine) clear() {
-	if v.open {
+	if v.lineOpen {
 		fmt.Fprint(v.w, "\r\x1b[K")
-		v.open = false
+		v.lineOpen = false
 	}
 }

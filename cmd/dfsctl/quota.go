@@ -149,8 +149,8 @@ func (x *app) getQuota(c *cobra.Command, client *admin.Client, path string, args
 }
 
 const (
-	countingPoll = 100 * time.Millisecond
-	countingTell = 20 // polls after which the user is told why the command waits
+	quotaPollInterval    = 100 * time.Millisecond
+	quotaPollsBeforeNote = 20 // polls after which the user is told why the command waits
 )
 
 // setQuota changes limits, and waits until the usage is exact. arg is the path as the user has written it.
@@ -161,8 +161,8 @@ func (x *app) setQuota(c *cobra.Command, client *admin.Client, path, arg, limits
 	}
 
 	doc, err := client.SetQuota(c.Context(), path, l)
-	for polls := 1; err == nil && doc.Counting && clock.Sleep(c.Context(), countingPoll); polls++ {
-		if polls == countingTell {
+	for polls := 1; err == nil && doc.Counting && clock.Sleep(c.Context(), quotaPollInterval); polls++ {
+		if polls == quotaPollsBeforeNote {
 			fmt.Fprintln(c.ErrOrStderr(), "the limits are changed; counting the files, which goes on after Ctrl-C")
 		}
 		doc, err = client.Quotas(c.Context(), cmp.Or(path, "/"))

@@ -15,16 +15,16 @@ import (
 	"dfs/net/fault"
 )
 
-const rebalancePoll = time.Second
+const rebalancePollInterval = time.Second
 
 func (x *app) rebalanceCmd() *cobra.Command {
-	verb := func(use, short, long string) *cobra.Command {
+	newVerbCmd := func(use, short, long string) *cobra.Command {
 		c := &cobra.Command{Use: use, Short: short, Long: long, Args: cobra.NoArgs}
 		c.RunE = func(c *cobra.Command, _ []string) error {
-			var patience time.Duration
+			var waitLimit time.Duration
 			if timeout := c.Flags().Lookup("timeout"); timeout != nil {
 				var err error
-				if patience, err = human.ParseDuration(timeout.Value.String()); err != nil {
+				if waitLimit, err = human.ParseDuration(timeout.Value.String()); err != nil {
 					return err
 				}
 			}
@@ -39,7 +39,7 @@ func (x *app) rebalanceCmd() *cobra.Command {
 			}
 
 			if wait := c.Flags().Lookup("wait"); wait != nil && wait.Value.String() == "true" {
-				if r, err = followRebalance(c, client, patience); err != nil {
+				if r, err = followRebalance(c, client, waitLimit); err != nil {
 					return err
 				}
 			}
@@ -48,7 +48,7 @@ func (x *app) rebalanceCmd() *cobra.Command {
 		return c
 	}
 
-	start := verb(admin.RebalanceStart, "move data now, and allow automatic moves again", "")
+	start := newVerbCmd(admin.RebalanceStart, "move data now, and allow automatic moves again", "")
 	start.Flags().Bool("wait", false, "return when the peers are equally full, and print the progress")
 	human.Timeout.Flag(start.Flags(), "timeout", "0", "with --wait: how long to wait (default, or 0: for ever)")
 
@@ -58,20 +58,20 @@ func (x *app) rebalanceCmd() *cobra.Command {
 		Long: `dfs moves data from full peers to emptier ones. This begins automatically when one peer has been 10
 percentage points fuller than another for 10 minutes (--rebalance-after of dfsd), and ends when the difference is at
 most 2 points. A tenth of each peer stays free. Missing copies are repaired first.`,
-	}, verb(admin.RebalancePlan, "which data would move now, from which peer to which", ""), start,
-		verb(admin.RebalanceStatus, "the progress, and how full the peers are", ""),
-		verb(admin.RebalanceStop, "stop moving data, until the next start",
+	}, newVerbCmd(admin.RebalancePlan, "which data would move now, from which peer to which", ""), start,
+		newVerbCmd(admin.RebalanceStatus, "the progress, and how full the peers are", ""),
+		newVerbCmd(admin.RebalanceStop, "stop moving data, until the next start",
 			`stop ends the current moves. There are no automatic moves either, until "dfsctl rebalance start".`))
 }
 
 // followRebalance returns when no data moves any more. It prints the progress every few seconds.
-func followRebalance(c *cobra.Command, client *admin.Client, patience time.Duration) (r admin.Rebalance, err error) {
-	ctx, cancel := withOptionalTimeout(c.Context(), patience)
+func followRebalance(c *cobra.Command, client *admin.Client, timeout time.Duration) (r admin.Rebalance, err error) {
+	ctx, cancel := withOptionalTimeout(c.Context(), timeout)
 	defer cancel()
-	tick := time.NewTicker(rebalancePoll)
+	tick := time.NewTicker(rebalancePollInterval)
 	defer tick.Stop()
 
-	for told := time.Now(); ; {
+	for lastReport := time.Now(); ; {
 		r, err = client.Rebalance(ctx, admin.RebalanceStatus)
 		if err != nil && ctx.Err() == nil {
 			return r, hintIfNotRunning(client, err)
@@ -80,8 +80,8 @@ func followRebalance(c *cobra.Command, client *admin.Client, patience time.Durat
 			return r, nil
 		}
 
-		if time.Since(told) >= 5*time.Second {
-			told = time.Now()
+		if time.Since(lastReport) >= 5*time.Second {
+			lastReport = time.Now()
 			fmt.Fprintln(c.ErrOrStderr(), formatRebalanceProgress(r.Balancing))
 		}
 		if !clock.Await(ctx, tick.C) {

@@ -294,14 +294,14 @@ exists. Those of files that it has deleted or changed are freed: to keep them, r
 func rejoin(ctx context.Context, client *admin.Client, epoch string, yes bool, timeout time.Duration) (
 	admin.Rejoin, error,
 ) {
-	patience, cancel := withOptionalTimeout(ctx, timeout)
+	retryCtx, cancel := withOptionalTimeout(ctx, timeout)
 	defer cancel()
 	for {
 		r, err := client.Rejoin(ctx, epoch, yes)
 		restarts := slices.Contains([]fault.Kind{fault.NotExist, fault.Unreachable, fault.Closed, fault.Busy},
 			fault.KindOf(err))
-		if !restarts || peerconf.UpClient(client.Data()).PostJSON(patience, "config", struct{}{}, &struct{}{}) != nil ||
-			!clock.Sleep(patience, 100*time.Millisecond) {
+		if !restarts || peerconf.UpClient(client.Data()).PostJSON(retryCtx, "config", struct{}{}, &struct{}{}) != nil ||
+			!clock.Sleep(retryCtx, 100*time.Millisecond) {
 			return r, err
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"dfs/cmd/internal/cli"
 )
 
-const shortenedShown = 10 // files in the text of a status
+const shortenedShownMax = 10 // files in the text of a status
 
 func (x *app) repairAcceptCmd() *cobra.Command {
 	c := &cobra.Command{
@@ -45,14 +45,14 @@ accept takes the files at PATH and below it off that list. It changes no file.`,
 // printShortened prints the lines of the status about shortened files, if there are any.
 func printShortened(w io.Writer, st admin.Status) {
 	s := st.Shortened
-	p := drivePath{point: st.Self.Mount}
+	p := drivePath{mountPoint: st.Self.Mount}
 	if s.Count == 0 {
 		return
 	}
 
 	fmt.Fprintf(w, "a power cut has shortened %s; write anew, remove, or dfsctl repair accept PATH:\n",
 		cli.Count(s.Count, "file"))
-	shown := s.Files[:min(len(s.Files), shortenedShown)]
+	shown := s.Files[:min(len(s.Files), shortenedShownMax)]
 	for _, f := range shown {
 		fmt.Fprintf(w, "  %s\n", p.displayPath(f))
 	}

@@ -17,7 +17,7 @@ import (
 )
 
 func (x *app) scrubCmd() *cobra.Command {
-	verb := func(use, verb, short string) *cobra.Command {
+	newVerbCmd := func(use, verb, short string) *cobra.Command {
 		c := &cobra.Command{Use: use, Short: short, Args: cobra.NoArgs}
 		c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 			doc, err := client.Scrub(c.Context(), verb)
@@ -34,7 +34,7 @@ func (x *app) scrubCmd() *cobra.Command {
 		return c
 	}
 
-	start := verb("start", admin.ScrubStart, "verify all data on all peers now")
+	start := newVerbCmd("start", admin.ScrubStart, "verify all data on all peers now")
 	start.Flags().Bool("wait", false, "return when all data is verified and repaired")
 	human.Timeout.Flag(start.Flags(), "timeout", "0", "with --wait: how long to wait (default, or 0: for ever)")
 
@@ -44,8 +44,8 @@ func (x *app) scrubCmd() *cobra.Command {
 		Long: `Every peer reads all its replicas once in two weeks, in the --upkeep-hours of dfsd. It compares each
 block with its checksum, and replaces rotten and missing replicas with copies from other peers. start begins such a
 pass at once, at 64 MiB/s and without pauses.`,
-	}, start, verb("status", admin.ScrubStatus, "the progress and the results of the scrub"),
-		verb("pause", admin.ScrubPause, "stop until the next start, which continues there"))
+	}, start, newVerbCmd("status", admin.ScrubStatus, "the progress and the results of the scrub"),
+		newVerbCmd("pause", admin.ScrubPause, "stop until the next start, which continues there"))
 }
 
 // awaitScrub waits until no peer scrubs any more and all possible repairs are done.

@@ -21,10 +21,10 @@ func (x *app) serveCmd() *cobra.Command {
 
 // servedDir is a directory of the drive that other devices get.
 type servedDir struct {
-	path          string // without symbolic links
-	point, inside string // the mount point, and the path below it
-	mounts        func() ([]mounttab.Mount, error)
-	checked       atomic.Pointer[os.FileInfo] // the directory, when it was last found in the drive
+	path               string // without symbolic links
+	mountPoint, inside string // the mount point, and the path below it
+	mounts             func() ([]mounttab.Mount, error)
+	checked            atomic.Pointer[os.FileInfo] // the directory, when it was last found in the drive
 }
 
 // locateServed returns the place in the drive that a user means. Links that lead into the drive are followed. Links
@@ -60,7 +60,7 @@ func (x *app) locateServed(arg string) (*servedDir, error) {
 		return d, cli.Hint(err, "give a path below %s", mounts[0].Point)
 	}
 
-	d.point = m.Point
+	d.mountPoint = m.Point
 	d.inside = inside
 	return d, nil
 }
@@ -137,7 +137,7 @@ var errNotMounted = fault.New("serve", fault.Other, "the drive is not mounted")
 func (d *servedDir) currentMount() *mounttab.Mount {
 	mounts, _ := d.mounts() // without the table, no mount is known
 	for _, m := range slices.Backward(mounts) {
-		if m.Point == d.point {
+		if m.Point == d.mountPoint {
 			return &m
 		}
 	}
@@ -146,7 +146,7 @@ func (d *servedDir) currentMount() *mounttab.Mount {
 
 // allMounts returns all mounts through which the files of the drive can be reached.
 func (d *servedDir) allMounts() []mounttab.Mount {
-	places := []mounttab.Mount{{Point: d.point}}
+	places := []mounttab.Mount{{Point: d.mountPoint}}
 	mounts, _ := d.mounts()
 	own := d.currentMount()
 	for _, m := range mounts {
@@ -158,7 +158,7 @@ func (d *servedDir) allMounts() []mounttab.Mount {
 }
 
 func (d *servedDir) openUnchecked() (*os.Root, os.FileInfo, error) {
-	dir, _, err := mounttab.OpenInDrive(d.point, d.inside, false)
+	dir, _, err := mounttab.OpenInDrive(d.mountPoint, d.inside, false)
 	if err != nil {
 		return nil, nil, err
 	}

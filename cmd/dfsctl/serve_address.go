@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	warnOfRenewal = 30 * 24 * time.Hour
-	reviewEvery   = 10 * time.Minute
+	renewalWarningLead = 30 * 24 * time.Hour
+	certCheckInterval  = 10 * time.Minute
 )
 
 // urls returns the present addresses of the server, and prints the warnings about its certificate.
@@ -81,7 +81,7 @@ func (r serverRecord) checkCertificate(own []netip.Addr, now time.Time) (covered
 	} else if covered == nil {
 		warnings = append(warnings, uncovered+"; clients must use one of its names instead")
 	}
-	if renewal := webdav.RenewalTime(leaf); r.OwnCertificate && renewal.Sub(now) < warnOfRenewal {
+	if renewal := webdav.RenewalTime(leaf); r.OwnCertificate && renewal.Sub(now) < renewalWarningLead {
 		warnings = append(warnings, fmt.Sprintf("the certificate will be replaced on %s; each device must then trust "+
 			"the new one", renewal.Local().Format(time.DateOnly)))
 	}
@@ -114,14 +114,14 @@ func isLoopback(host string) bool { return host == "localhost" || net.ParseIP(ho
 
 // watchCertificate logs the warnings that arise while the server runs, until ctx ends.
 func (s *webdavServer) watchCertificate(ctx context.Context, n serverRecord) {
-	_, told := n.checkCertificate(addr.Own(), time.Now())
-	for clock.Sleep(ctx, reviewEvery) {
+	_, logged := n.checkCertificate(addr.Own(), time.Now())
+	for clock.Sleep(ctx, certCheckInterval) {
 		_, warnings := n.checkCertificate(addr.Own(), time.Now())
 		for _, text := range warnings {
-			if !slices.Contains(told, text) {
+			if !slices.Contains(logged, text) {
 				s.log.Warn(text)
 			}
 		}
-		told = warnings
+		logged = warnings
 	}
 }

@@ -47,13 +47,13 @@ With --ask-password or --password-file, visitors also need a password. Programs 
 	}
 
 	f := c.Flags()
-	lasts := human.Duration.Flag(f, "for", "7d", "how long the link works")
+	lifetime := human.Duration.Flag(f, "for", "7d", "how long the link works")
 	until := f.String("until", "", `the link's last day or minute: today, friday, 2026-12-28 or "tomorrow 6pm"`)
 	upload := f.Bool("upload", false, "collect uploads")
 	limit := human.Size.Flag(f, "limit", "",
 		"size of all uploads together (default "+human.FormatLimit(access.DefaultLimit)+")")
 	account := f.String("account", "", "for root: the account whose rights apply, or UID:GID")
-	ask := f.Bool("ask-password", false, "ask for a password that visitors must give")
+	askPassword := f.Bool("ask-password", false, "ask for a password that visitors must give")
 	peerconf.PathFlag(f, "password-file", "", "file with a password that visitors must give")
 
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
@@ -64,7 +64,7 @@ With --ask-password or --password-file, visitors also need a password. Programs 
 			return fault.New("link", fault.Invalid, "--for and --until exclude each other")
 		case *limit != "" && !*upload:
 			return fault.New("link", fault.Invalid, "--limit needs --upload")
-		case *ask && f.Changed("password-file"):
+		case *askPassword && f.Changed("password-file"):
 			return fault.New("link", fault.Invalid, "--ask-password and --password-file exclude each other")
 		case *upload:
 			row.Kind = access.Upload
@@ -73,7 +73,7 @@ With --ask-password or --password-file, visitors also need a password. Programs 
 				return err
 			}
 		}
-		row.Until, err = parseLinkExpiry(*lasts, *until, now)
+		row.Until, err = parseLinkExpiry(*lifetime, *until, now)
 		if err != nil {
 			return err
 		}
@@ -91,7 +91,7 @@ With --ask-password or --password-file, visitors also need a password. Programs 
 		if err != nil {
 			return err
 		}
-		password, err := linkPassword(c, s, *ask)
+		password, err := linkPassword(c, s, *askPassword)
 		if err != nil {
 			return err
 		}
@@ -108,9 +108,9 @@ With --ask-password or --password-file, visitors also need a password. Programs 
 
 // linkPassword returns the password for a new link, or "" if none is wanted. No flag takes the password itself, because
 // all users can read the arguments of a process.
-func linkPassword(c *cobra.Command, s knownServer, ask bool) (string, error) {
+func linkPassword(c *cobra.Command, s knownServer, prompt bool) (string, error) {
 	switch file := c.Flag("password-file"); {
-	case !ask && !file.Changed:
+	case !prompt && !file.Changed:
 		return "", nil
 	case !s.LinkPasswords && s.isRunning():
 		return "", cli.Hint(fault.New("link", fault.Refused, "the running server is too old for passwords"),
@@ -146,9 +146,9 @@ func parseUploadLimit(text string) (int64, error) {
 	return limit, err
 }
 
-func parseLinkExpiry(lasts, until string, now time.Time) (time.Time, error) {
+func parseLinkExpiry(lifetime, until string, now time.Time) (time.Time, error) {
 	if until == "" {
-		d, err := human.ParseDuration(lasts)
+		d, err := human.ParseDuration(lifetime)
 		return now.Add(d).Truncate(time.Second).UTC(), err
 	}
 	end, ok := human.EndOf(withDate(until, now), now)

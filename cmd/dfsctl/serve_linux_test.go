@@ -82,7 +82,7 @@ func TestSharesStayText(t *testing.T) {
 		}
 	}
 	good.path = `/a'; echo $(echo b) "c`
-	good.top = true
+	good.isMountPoint = true
 	text, err := good.render()
 	_, rest, _ := strings.Cut(text, "preexec = mountpoint -q ")
 	word, _, _ := strings.Cut(rest, "\n")

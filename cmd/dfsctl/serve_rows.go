@@ -26,7 +26,7 @@ import (
 	"dfs/net/fault/oserr"
 )
 
-const serverNoteFile = "server.json"
+const serverRecordFile = "server.json"
 
 // serverRecord has the settings of a WebDAV server at its last start, for the commands that add logins and links.
 type serverRecord struct {
@@ -56,7 +56,7 @@ func (s *webdavServer) saveRecord(port string) error {
 	if err != nil {
 		return err
 	}
-	return disk.Replace(s.state, serverNoteFile, text)
+	return disk.Replace(s.state, serverRecordFile, text)
 }
 
 // knownServer is a WebDAV server that this user has started at least once.
@@ -100,7 +100,7 @@ func knownServers(c *cobra.Command) ([]knownServer, error) {
 	var all []knownServer
 	for _, state := range states {
 		s := knownServer{table: &access.GrantTable{Dir: state}}
-		file := filepath.Join(state, serverNoteFile)
+		file := filepath.Join(state, serverRecordFile)
 		info, err := os.Stat(file)
 		if errors.Is(err, fs.ErrNotExist) || oserr.Is(err, syscall.ENOTDIR) {
 			continue

@@ -30,7 +30,7 @@ default names as Previous Versions. Each user needs a password for Samba, which 
 		Args:    cobra.ExactArgs(1),
 	}
 
-	printed := c.Flags().Bool("print", false, "print the share")
+	printShare := c.Flags().Bool("print", false, "print the share")
 	name := c.Flags().String("name", "", "name of the share (default: that of DIR)")
 	users := c.Flags().StringSlice("user", nil, "a user or @group that may connect; can be repeated (default: you)")
 	readOnly := c.Flags().Bool("read-only", false, "refuse all changes")
@@ -38,7 +38,7 @@ default names as Previous Versions. Each user needs a password for Samba, which 
 		"show names with characters such as : or ?; not if a Mac has already stored such names in the share")
 
 	c.RunE = func(c *cobra.Command, args []string) error {
-		if !*printed {
+		if !*printShare {
 			return cli.Hint(fault.New("serve", fault.Invalid, "dfsctl does not run Samba, but prints a share for it"),
 				"add --print, and append the output to /etc/samba/smb.conf")
 		}
@@ -47,9 +47,9 @@ default names as Previous Versions. Each user needs a password for Samba, which 
 			return err
 		}
 
-		_, canAsk := samba.Installed()
+		_, hasModule := samba.Installed()
 		s := sambaShare{name: cmp.Or(*name, dir.title()), path: dir.path, users: *users, readOnly: *readOnly,
-			top: dir.inside == "/", mapNames: *mapNames, canAsk: canAsk}
+			isMountPoint: dir.inside == "/", mapNames: *mapNames, hasModule: hasModule}
 		if len(s.users) == 0 {
 			s.users = []string{currentUserName()}
 		}
@@ -58,10 +58,10 @@ default names as Previous Versions. Each user needs a password for Samba, which 
 			return err
 		}
 
-		if isClosedToOthers(dir.point) {
+		if isClosedToOthers(dir.mountPoint) {
 			fmt.Fprintln(c.ErrOrStderr(), "note: Samba cannot enter this mount until its peer runs with --allow-other")
 		}
-		if !s.canAsk && !s.mapNames {
+		if !s.hasModule && !s.mapNames {
 			fmt.Fprintln(c.ErrOrStderr(), "note: large folders will be slow without Samba's module "+samba.Module+
 				"; install it ("+samba.Packages+"), and print the share again")
 		}
@@ -99,11 +99,11 @@ func isClosedToOthers(point string) bool {
 
 // sambaShare is a section of smb.conf.
 type sambaShare struct {
-	name, path    string
-	users         []string
-	readOnly, top bool // top: path is the mount point
-	mapNames      bool
-	canAsk        bool // Samba has samba.Module
+	name, path             string
+	users                  []string
+	readOnly, isMountPoint bool // top: path is the mount point
+	mapNames               bool
+	hasModule              bool // Samba has samba.Module
 }
 
 // isSafeSambaValue reports whether Samba reads text as it is. smb.conf has no escapes: it replaces what follows a
@@ -136,7 +136,7 @@ func (s sambaShare) validate() error {
 	return nil
 }
 
-const shareText = `
+const shareTemplate = `
 # Printed by dfsctl serve samba.
 # Under SELinux, Samba needs: sudo setsebool -P samba_share_fusefs on
 [%s]
@@ -160,7 +160,7 @@ const shareText = `
    shadow:format = %%Y-%%m-%%dT%%H-%%M-%%SZ
 `
 
-const onlyMounted = `   # Without the drive, clients would write into the local directory beneath it.
+const mountCheckTemplate = `   # Without the drive, clients would write into the local directory beneath it.
    preexec = mountpoint -q '%s'
    preexec close = yes
 `
@@ -173,7 +173,7 @@ func (s sambaShare) moduleLines() []string {
 		// This is no default, because it would hide the names that Macs have stored without it. It excludes
 		// samba.Module, whose questions catia does not translate.
 		return []string{"fruit:encoding = native", "vfs objects = catia " + always}
-	case s.canAsk:
+	case s.hasModule:
 		return []string{
 			"# The last module makes large folders fast. After an upgrade, dfsd doctor checks that it is there.",
 			"# Remove it if names exceed 227 bytes, or if a share without it serves the same files.",
@@ -199,10 +199,10 @@ func (s sambaShare) render() (string, error) {
 		dirs = "0775"
 	}
 
-	text := fmt.Sprintf(shareText, s.name, s.path, strings.Join(s.users, " "), readOnly, files, dirs,
+	text := fmt.Sprintf(shareTemplate, s.name, s.path, strings.Join(s.users, " "), readOnly, files, dirs,
 		strings.Join(s.moduleLines(), "\n   "))
-	if s.top {
-		text += fmt.Sprintf(onlyMounted, strings.ReplaceAll(s.path, "'", `'\''`))
+	if s.isMountPoint {
+		text += fmt.Sprintf(mountCheckTemplate, strings.ReplaceAll(s.path, "'", `'\''`))
 	}
 	return text, nil
 }

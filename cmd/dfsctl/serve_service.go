@@ -21,8 +21,8 @@ import (
 	"dfs/net/fault"
 )
 
-// webdavUnit does not depend on the peer's service: the server outlives the daemon's restarts.
-const webdavUnit = `# Written by dfsctl serve webdav --install.
+// webdavUnitTemplate does not depend on the peer's service: the server outlives the daemon's restarts.
+const webdavUnitTemplate = `# Written by dfsctl serve webdav --install.
 [Unit]
 Description=WebDAV server for a directory of dfs (%s)
 Documentation=man:dfsctl(1)
@@ -73,7 +73,7 @@ func (s *webdavServer) renderUnit(program string, user bool) string {
 	if user {
 		target = "default.target"
 	}
-	return fmt.Sprintf(webdavUnit, s.id(), strings.Join(words, " "), target)
+	return fmt.Sprintf(webdavUnitTemplate, s.id(), strings.Join(words, " "), target)
 }
 
 // install starts the service. If that fails, the earlier service comes back, or none stays.
@@ -85,11 +85,11 @@ func (s *webdavServer) install(c *cobra.Command) error {
 		return fault.New("serve", fault.Invalid, "a service needs a fixed port")
 	}
 
-	known, err := service.Properties(ctx)
+	properties, err := service.Properties(ctx)
 	if err != nil {
 		return err
 	}
-	if pid := pidlock.Holder(s.lockFile()); pid != 0 && strconv.Itoa(pid) != known["MainPID"] {
+	if pid := pidlock.Holder(s.lockFile()); pid != 0 && strconv.Itoa(pid) != properties["MainPID"] {
 		return s.errAlreadyServed()
 	}
 	if err := s.loadSecrets(); err != nil {
@@ -106,20 +106,20 @@ func (s *webdavServer) install(c *cobra.Command) error {
 	}
 
 	file := filepath.Join(dir, service.Unit)
-	earlier, err := os.ReadFile(file)
+	oldUnit, err := os.ReadFile(file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fault.WrapKind("service", fault.Permission, err)
 	}
 
 	began := time.Now()
 	if err := service.Install(ctx, file, s.renderUnit(program, service.User)); err != nil {
-		why := cmp.Or(service.Reason(ctx, began), cli.Hint(err, "%s", service.LogCommand()))
-		if earlier != nil { // the first error says more
-			_ = service.Install(ctx, file, string(earlier))
+		cause := cmp.Or(service.Reason(ctx, began), cli.Hint(err, "%s", service.LogCommand()))
+		if oldUnit != nil { // the first error says more
+			_ = service.Install(ctx, file, string(oldUnit))
 		} else {
 			_ = service.Remove(ctx, file)
 		}
-		return why
+		return cause
 	}
 	return s.printConnectionInfo(c, port, service.Unit)
 }

@@ -101,11 +101,11 @@ With --install, systemd runs the server with the same flags, now and whenever th
 	return c
 }
 
-var notPlain = regexp.MustCompile(`[^a-zA-Z0-9]+`)
+var nonAlphanumeric = regexp.MustCompile(`[^a-zA-Z0-9]+`)
 
 // id names the state directory and the service of the served directory.
 func (s *webdavServer) id() string {
-	plain := strings.Trim(notPlain.ReplaceAllString(s.dir.title(), "-"), "-")
+	plain := strings.Trim(nonAlphanumeric.ReplaceAllString(s.dir.title(), "-"), "-")
 	return strings.TrimPrefix(fmt.Sprintf("%.40s-%.4x", plain, sha256.Sum256([]byte(s.dir.path))), "-")
 }
 
@@ -278,16 +278,16 @@ func (s *webdavServer) run(c *cobra.Command) error {
 	}
 	defer l.Close()
 
-	o := webdav.Options{Open: s.dir.open, Title: s.dir.title(), Password: s.password, ReadOnly: s.readOnly,
+	opts := webdav.Options{Open: s.dir.open, Title: s.dir.title(), Password: s.password, ReadOnly: s.readOnly,
 		Pending: filepath.Join(s.state, "pending"), Log: s.log, Now: time.Now}
 	if s.certificate != nil {
-		o.TLS = s.certificate.Config()
+		opts.TLS = s.certificate.Config()
 	}
 
 	port := strconv.Itoa(l.Addr().(*net.TCPAddr).Port)
 	if runtime.GOOS == "linux" {
-		o.Path = s.dir.path
-		o.Table = &access.GrantTable{Dir: s.state}
+		opts.Path = s.dir.path
+		opts.Table = &access.GrantTable{Dir: s.state}
 		if err := s.saveRecord(port); err != nil { // a full disk must not stop the server
 			s.log.Warn("dfsctl serve user and link may not find this server", "error", err)
 		}
@@ -304,7 +304,7 @@ func (s *webdavServer) run(c *cobra.Command) error {
 	}
 
 	systemd.Notify(os.Getenv("NOTIFY_SOCKET"), "READY=1")
-	return webdav.New(o).Serve(ctx, l)
+	return webdav.New(opts).Serve(ctx, l)
 }
 
 // printConnectionInfo prints what clients need. service is the name of the unit that runs the server, or "".

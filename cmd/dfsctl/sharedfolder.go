@@ -50,24 +50,24 @@ keep their rights. Repeat the command after an interruption, or to choose anothe
 		Args:    cobra.ExactArgs(1),
 	}
 
-	var ask admin.ShareAsk
+	var req admin.ShareAsk
 	group := c.Flags().String("group", "", "the name or number of a group of this machine")
-	c.Flags().BoolVar(&ask.Yes, "yes", false, "also share the files that are private now")
-	c.Flags().BoolVar(&ask.DryRun, "dry-run", false, "only say what would change")
+	c.Flags().BoolVar(&req.Yes, "yes", false, "also share the files that are private now")
+	c.Flags().BoolVar(&req.DryRun, "dry-run", false, "only say what would change")
 
 	c.RunE = x.withPath(func(c *cobra.Command, client *admin.Client, path string, args []string) (err error) {
-		ask.GID, err = lookupGID(strings.TrimSpace(*group))
+		req.GID, err = lookupGID(strings.TrimSpace(*group))
 		if err != nil {
 			return err
 		}
 
-		s, err := requestSharing(c, client, path, ask)
+		s, err := requestSharing(c, client, path, req)
 		if err != nil {
 			return x.addPathHint(c, client, args[0], err)
 		}
 		if err := x.printResult(c, s, func(w io.Writer) {
 			printSharing(w, args[0], s)
-		}); err != nil || s.Done || ask.DryRun {
+		}); err != nil || s.Done || req.DryRun {
 			return err
 		}
 		return cli.Hint(fault.New("shared add", fault.Refused, "nothing was changed, because of the private files"),
@@ -93,11 +93,11 @@ func lookupGID(name string) (uint32, error) {
 }
 
 // requestSharing asks the daemon, and tells the user if that takes long.
-func requestSharing(c *cobra.Command, client *admin.Client, path string, ask admin.ShareAsk) (admin.Sharing, error) {
+func requestSharing(c *cobra.Command, client *admin.Client, path string, req admin.ShareAsk) (admin.Sharing, error) {
 	defer time.AfterFunc(3*time.Second, func() {
 		fmt.Fprintln(c.ErrOrStderr(), "going through the files; after Ctrl-C, the same command does the rest")
 	}).Stop()
-	s, err := client.Share(c.Context(), path, ask)
+	s, err := client.Share(c.Context(), path, req)
 	if err != nil && c.Context().Err() != nil {
 		err = cli.Hint(fault.New("shared", fault.Canceled, "it was interrupted"), "the same command again")
 	}
@@ -106,7 +106,7 @@ func requestSharing(c *cobra.Command, client *admin.Client, path string, ask adm
 
 // printSharing describes the outcome of shared add. dir is the folder as the user has written it.
 func printSharing(w io.Writer, dir string, s admin.Sharing) {
-	list := func(title string, count int, paths []admin.Path) {
+	printPaths := func(title string, count int, paths []admin.Path) {
 		if count > 0 {
 			fmt.Fprintln(w, title)
 		}
@@ -118,16 +118,17 @@ func printSharing(w io.Writer, dir string, s admin.Sharing) {
 		}
 	}
 
-	first := "%s would be shared by the group %s: %s to change\n"
+	headline := "%s would be shared by the group %s: %s to change\n"
 	private := "private now, and then open to the group:"
 	if s.Done {
-		first = "%s is shared by the group %s: %s changed\n"
+		headline = "%s is shared by the group %s: %s changed\n"
 		private = "private before, and now open to the group:"
 	}
 
-	fmt.Fprintf(w, first, cli.Printable(dir), groupName(s.Group), formatEntryCount(s.Changed))
-	list(private, s.Private, s.PrivatePaths)
-	list("left out, because they have several names; to share one, replace it by a copy:", s.Linked, s.LinkedPaths)
+	fmt.Fprintf(w, headline, cli.Printable(dir), groupName(s.Group), formatEntryCount(s.Changed))
+	printPaths(private, s.Private, s.PrivatePaths)
+	printPaths("left out, because they have several names; to share one, replace it by a copy:", s.Linked,
+		s.LinkedPaths)
 	if s.Unreachable {
 		fmt.Fprintln(w, "warning: the group may not enter a directory above it; move the folder out of that directory")
 	}

@@ -31,17 +31,17 @@ DIR/.snapshots/NAME, which ls does not list. It takes space only for what change
 
 // drivePath is a path argument of a command about snapshots.
 type drivePath struct {
-	client *admin.Client
-	path   string // within the drive
-	point  string // where the whole drive is mounted here; "": nowhere
+	client     *admin.Client
+	path       string // within the drive
+	mountPoint string // where the whole drive is mounted here; "": nowhere
 }
 
 // localPath returns the path that a path of the drive has on this machine, or itself without a mount.
 func (p drivePath) localPath(path admin.Path) string {
-	if p.point == "" {
+	if p.mountPoint == "" {
 		return string(path)
 	}
-	return filepath.Join(p.point, filepath.FromSlash(string(path)))
+	return filepath.Join(p.mountPoint, filepath.FromSlash(string(path)))
 }
 
 // displayPath returns local for people.
@@ -66,30 +66,30 @@ func (x *app) resolveDrivePath(c *cobra.Command, arg string, directory bool) (p 
 
 	mounts, err := x.mounts()
 	whole, _ := mounttab.WholeDrive(mounts, p.client.Data())
-	p.point = whole.Point
+	p.mountPoint = whole.Point
 	abs, _ := absolutePath(arg)
 	if m, below, _ := mounttab.Containing(mounts, abs); m.Root == "" && below == p.path && m.Data == p.client.Data() {
-		p.point = m.Point // a drive may be mounted at several places
+		p.mountPoint = m.Point // a drive may be mounted at several places
 	}
 	return p, err
 }
 
 // resolveSymlinks resolves the symbolic links in the part of a path that exists.
-func resolveSymlinks(path string, last bool) string {
+func resolveSymlinks(path string, followLast bool) string {
 	abs, err := absolutePath(path)
 	if err != nil {
 		return path
 	}
-	there := abs
-	if !last {
-		there = filepath.Dir(abs)
+	existing := abs
+	if !followLast {
+		existing = filepath.Dir(abs)
 	}
-	there = peerconf.NearestExisting(there)
-	real, err := filepath.EvalSymlinks(there)
-	if err != nil || real == there {
+	existing = peerconf.NearestExisting(existing)
+	real, err := filepath.EvalSymlinks(existing)
+	if err != nil || real == existing {
 		return path
 	}
-	return filepath.Join(real, abs[len(there):])
+	return filepath.Join(real, abs[len(existing):])
 }
 
 // withDrivePath returns the body of a command whose first argument, if it has one, is a path.
@@ -298,6 +298,6 @@ func printSnapshotStatus(w io.Writer, st admin.Status) {
 	fmt.Fprintln(w, strings.Join(parts, "; "))
 	if len(s.Excluded) > 0 {
 		fmt.Fprintf(w, "scheduled snapshots leave out %s\n",
-			drivePath{point: st.Self.Mount}.formatFirstPaths(s.Excluded))
+			drivePath{mountPoint: st.Self.Mount}.formatFirstPaths(s.Excluded))
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"dfs/net/fault"
 )
 
-// snapshotTimes is the part of the help that describes chooseSnapshot.
-const snapshotTimes = `
+// snapshotTimesHelp is the part of the help that describes chooseSnapshot.
+const snapshotTimesHelp = `
 
 In place of a name you may write latest, today, yesterday, 2026-12-28 or "2026-12-28 14:30", in local time. That means
 the newest snapshot up to then that has the path, unless a snapshot has this name.`

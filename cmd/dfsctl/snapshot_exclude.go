@@ -84,13 +84,13 @@ func printInheritedSchedules(w io.Writer, p drivePath, off admin.SnapshotSchedul
 
 // formatFirstPaths returns the first paths of a list, for one line.
 func (p drivePath) formatFirstPaths(paths []admin.Path) string {
-	const most = 5
+	const limit = 5
 	var shown []string
-	for _, path := range paths[:min(len(paths), most)] {
+	for _, path := range paths[:min(len(paths), limit)] {
 		shown = append(shown, p.displayPath(path))
 	}
-	if len(paths) > most {
-		shown = append(shown, fmt.Sprintf("and %d more (--json)", len(paths)-most))
+	if len(paths) > limit {
+		shown = append(shown, fmt.Sprintf("and %d more (--json)", len(paths)-limit))
 	}
 	return strings.Join(shown, ", ")
 }

@@ -97,7 +97,7 @@ func (x *app) snapshotDiffCmd() *cobra.Command {
   replaced        the name belongs to another file, whose contents may be the same
   attributes      only the owner, mode, time or extended attributes differ
   excluded        one of the snapshots leaves the directory out
-  unreadable      you may not list the directory, or its path is over 8 KiB long` + snapshotTimes,
+  unreadable      you may not list the directory, or its path is over 8 KiB long` + snapshotTimesHelp,
 		Args: cobra.RangeArgs(2, 3),
 	}
 	c.RunE = x.withDrivePath(true, func(c *cobra.Command, p drivePath, args []string) error {

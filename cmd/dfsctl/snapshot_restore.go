@@ -43,7 +43,7 @@ type snapshotRestoreResult struct {
 	LeftAlone []admin.Path `json:"left_alone,omitempty"` // excluded directories, or new ones above them
 	Narrowed  bool         `json:"narrowed,omitempty"`   // its mode shuts out those who could not read it
 
-	left restore.Leftovers
+	leftovers restore.Leftovers
 }
 
 func (x *app) snapshotRestoreCmd() *cobra.Command {
@@ -56,7 +56,7 @@ PATH first. Directories keep their quotas, schedules and trash settings. If ther
 unchanged files stay in place. Directories that the snapshot leaves out stay as they are.
 
 It copies with your rights. If you may not read some files, it restores the others, and the exit code is 4.
-With --skip-damaged, the same goes for files whose bytes are lost.` + addsNoReaders + snapshotTimes,
+With --skip-damaged, the same goes for files whose bytes are lost.` + addsNoReadersHelp + snapshotTimesHelp,
 		Example: "  dfsctl snapshot restore ~/dfs/thesis/main.tex before-review\n" +
 			"  dfsctl snapshot restore ~/dfs/thesis before-review --to ~/dfs/old-thesis",
 		Args: cobra.ExactArgs(2),
@@ -79,7 +79,7 @@ With --skip-damaged, the same goes for files whose bytes are lost.` + addsNoRead
 			return err
 		}
 
-		if p.point == "" {
+		if p.mountPoint == "" {
 			return cli.Hint(fault.New("snapshot restore", fault.Unsupported, "the drive is not mounted here"),
 				"the same command on a machine with a mount")
 		}
@@ -87,13 +87,13 @@ With --skip-damaged, the same goes for files whose bytes are lost.` + addsNoRead
 			return err
 		}
 
-		_, absent := os.Lstat(p.localPath(admin.Path(p.path)))
+		_, statErr := os.Lstat(p.localPath(admin.Path(p.path)))
 		doc, err := restoreVersion(c, p, v, *to, *skipDamaged)
 		if err != nil {
-			return restoreError(err, p.localPath(v.At), doc.left)
+			return restoreError(err, p.localPath(v.At), doc.leftovers)
 		}
-		if len(doc.left.Stages) > 0 {
-			found, next := describeLeftovers(doc.left)
+		if len(doc.leftovers.Stages) > 0 {
+			found, next := describeLeftovers(doc.leftovers)
 			fmt.Fprintf(c.ErrOrStderr(), "note: %s; %s\n", found, next)
 		}
 
@@ -101,7 +101,7 @@ With --skip-damaged, the same goes for files whose bytes are lost.` + addsNoRead
 			printSnapshotRestore(w, doc)
 			from.printChoice(w)
 			printMovedSettings(c.Context(), w, p, string(doc.Aside))
-			if absent != nil && *to == "" && v.Type == "directory" {
+			if statErr != nil && *to == "" && v.Type == "directory" {
 				fmt.Fprintln(w,
 					"note: it is a new directory, without the quota, sharing, schedule and snapshots of the old one")
 			}
@@ -118,19 +118,20 @@ With --skip-damaged, the same goes for files whose bytes are lost.` + addsNoRead
 func restoreVersion(
 	c *cobra.Command, p drivePath, v admin.Version, to string, skipDamaged bool,
 ) (doc snapshotRestoreResult, err error) {
-	told := time.Now()
-	o := restore.Options{InPlace: to == "", Depth: strings.Count(string(v.At[len(v.Snapshot.At):]), "/"),
-		Mount: p.point, Ino: v.Ino, Anchored: v.Anchored, SkipDamaged: skipDamaged, Progress: func(r restore.Result) {
-			if time.Since(told) >= 5*time.Second {
-				told = time.Now()
+	lastReport := time.Now()
+	opts := restore.Options{InPlace: to == "", Depth: strings.Count(string(v.At[len(v.Snapshot.At):]), "/"),
+		Mount: p.mountPoint, Ino: v.Ino, Anchored: v.Anchored, SkipDamaged: skipDamaged,
+		Progress: func(r restore.Result) {
+			if time.Since(lastReport) >= 5*time.Second {
+				lastReport = time.Now()
 				fmt.Fprintf(c.ErrOrStderr(), "%s, %s so far\n", cli.Count(r.Files, "file"),
 					cluster.FormatBytes(r.Bytes))
 			}
 		}}
 
-	if o.InPlace {
+	if opts.InPlace {
 		to = p.localPath(admin.Path(p.path))
-		o.Excluded = v.Excluded
+		opts.Excluded = v.Excluded
 	} else if info, err := os.Stat(to); err == nil && info.IsDir() && v.Type != "directory" {
 		to = filepath.Join(to, filepath.Base(p.path))
 	}
@@ -138,12 +139,12 @@ func restoreVersion(
 		return doc, err
 	}
 
-	r, err := restore.Run(c.Context(), p.localPath(v.At), to, o)
+	r, err := restore.Run(c.Context(), p.localPath(v.At), to, opts)
 	doc = snapshotRestoreResult{Schema: admin.Schema, Snapshot: v.Snapshot, To: admin.Path(to),
 		Aside: admin.Path(r.Aside),
 		Files: r.Files, Bytes: r.Bytes, Unreadable: r.Unreadable, Skipped: []admin.Path{}, Unset: r.Unset}
 	doc.Unchanged = r.Unchanged
-	doc.left = r.Left
+	doc.leftovers = r.Left
 	doc.Narrowed = r.Narrowed
 
 	for _, path := range r.AsideToo {
@@ -231,7 +232,7 @@ func describeLeftovers(l restore.Leftovers) (found, next string) {
 
 // printMovedSettings names the settings that have moved aside with directories that the snapshot lacks.
 func printMovedSettings(ctx context.Context, w io.Writer, p drivePath, aside string) {
-	below, err := filepath.Rel(p.point, aside)
+	below, err := filepath.Rel(p.mountPoint, aside)
 	if aside == "" || err != nil {
 		return
 	}

@@ -19,7 +19,7 @@ import (
 	"dfs/net/cluster"
 )
 
-const watchEvery = time.Second
+const statusWatchInterval = time.Second
 
 func (x *app) statusCmd() *cobra.Command {
 	c := &cobra.Command{
@@ -34,7 +34,7 @@ func (x *app) statusCmd() *cobra.Command {
 			return x.showStatus(c, client)
 		}
 
-		tick := time.NewTicker(watchEvery)
+		tick := time.NewTicker(statusWatchInterval)
 		defer tick.Stop()
 		for {
 			if !x.json {
@@ -103,7 +103,7 @@ func printStatus(w io.Writer, st admin.Status) {
 
 	printBackupWarnings(w, st)
 	printShortened(w, st)
-	printFailedSaves(w, st.FailedSaves, drivePath{point: st.Self.Mount})
+	printFailedSaves(w, st.FailedSaves, drivePath{mountPoint: st.Self.Mount})
 	printStuckFiles(w, st)
 	printHiddenFiles(w, st)
 
@@ -223,7 +223,7 @@ func printStuckFiles(w io.Writer, st admin.Status) {
 		fmt.Fprintln(w, "not stored yet; make room on the drive before this peer stops:")
 	}
 	for _, f := range st.StuckFiles {
-		fmt.Fprintf(w, "  %s\n", drivePath{point: st.Self.Mount}.displayPath(f))
+		fmt.Fprintf(w, "  %s\n", drivePath{mountPoint: st.Self.Mount}.displayPath(f))
 	}
 }
 
@@ -296,19 +296,19 @@ func formatLink(p admin.PeerStatus) string {
 
 // printAbsence tells whether and when the copies of a member that is away are made elsewhere.
 func printAbsence(w io.Writer, p admin.PeerStatus, now time.Time) {
-	in := func(t *time.Time) time.Duration { return t.Sub(now).Abs().Round(time.Second) }
+	distance := func(t *time.Time) time.Duration { return t.Sub(now).Abs().Round(time.Second) }
 	switch {
 	case p.AwaySince != nil && p.RepairProblem != "":
-		fmt.Fprintf(w, "%s has been away for %s; %s\n", p.Name, in(p.AwaySince), p.RepairProblem)
+		fmt.Fprintf(w, "%s has been away for %s; %s\n", p.Name, distance(p.AwaySince), p.RepairProblem)
 	case p.AwaySince != nil && p.RepairDone:
-		fmt.Fprintf(w, "%s has been away for %s; nothing is left to copy\n", p.Name, in(p.AwaySince))
+		fmt.Fprintf(w, "%s has been away for %s; nothing is left to copy\n", p.Name, distance(p.AwaySince))
 	case p.AwaySince != nil && p.RepairAt.After(now):
-		fmt.Fprintf(w, "%s has been away for %s; its copies are made elsewhere in %s\n", p.Name, in(p.AwaySince),
-			in(p.RepairAt))
+		fmt.Fprintf(w, "%s has been away for %s; its copies are made elsewhere in %s\n", p.Name, distance(p.AwaySince),
+			distance(p.RepairAt))
 	case p.AwaySince != nil:
-		fmt.Fprintf(w, "%s has been away for %s; its copies are made elsewhere\n", p.Name, in(p.AwaySince))
+		fmt.Fprintf(w, "%s has been away for %s; its copies are made elsewhere\n", p.Name, distance(p.AwaySince))
 	case p.MaintenanceUntil != nil:
-		fmt.Fprintf(w, "%s is in maintenance for another %s\n", p.Name, in(p.MaintenanceUntil))
+		fmt.Fprintf(w, "%s is in maintenance for another %s\n", p.Name, distance(p.MaintenanceUntil))
 	}
 }
 

@@ -50,11 +50,11 @@ func printProtectionAdvice(w io.Writer, st admin.Status) {
 
 	top := cli.ShellQuote(cmp.Or(st.Self.Mount, "DIR"))
 	storing := 0
-	ctl := adminCommand(st)
+	command := adminCommand(st)
 	for _, p := range st.Peers {
 		if p.ID == st.Self.ID && p.Role != "" && p.Role != "admin" {
 			top = "DIR"
-			ctl = "on an admin's machine, dfsctl"
+			command = "on an admin's machine, dfsctl"
 		}
 		if !p.NoStore && p.Far == nil {
 			storing++
@@ -64,16 +64,17 @@ func printProtectionAdvice(w io.Writer, st admin.Status) {
 	switch {
 	case st.Cluster.Copies > 1:
 	case storing < 2:
-		fmt.Fprintf(w, "for another copy, add a machine that stores data: %s token create\n", ctl)
+		fmt.Fprintf(w, "for another copy, add a machine that stores data: %s token create\n", command)
 	case st.Cluster.Health == admin.Healthy: // otherwise a dead peer may have lowered the number
-		fmt.Fprintf(w, "for another copy: %s layout set %s copies=2\n", ctl, top)
+		fmt.Fprintf(w, "for another copy: %s layout set %s copies=2\n", command, top)
 	}
 
 	if st.Snapshots.Schedules == st.Snapshots.Resting {
-		fmt.Fprintf(w, "no snapshots are scheduled: %s snapshot schedule %s hourly=24,daily=7,monthly=12\n", ctl, top)
+		fmt.Fprintf(w, "no snapshots are scheduled: %s snapshot schedule %s hourly=24,daily=7,monthly=12\n", command,
+			top)
 	}
 	if len(st.Backups) == 0 {
-		fmt.Fprintf(w, "no backup is set up: %s backup run %s --to REPOSITORY --every 24h\n", ctl, top)
+		fmt.Fprintf(w, "no backup is set up: %s backup run %s --to REPOSITORY --every 24h\n", command, top)
 	} else if !slices.ContainsFunc(st.Backups, func(b admin.BackupStatus) bool { return b.EverySeconds > 0 }) {
 		fmt.Fprintln(w, "no backup has a schedule: repeat its command with --every 24h")
 	}

@@ -52,8 +52,8 @@ func printLayoutPlan(w io.Writer, p admin.LayoutPlan) {
 		cli.Count(int(math.Round(p.Repair)), "byte"))
 }
 
-// convertLook is the time between two requests for the progress of a conversion.
-const convertLook = 500 * time.Millisecond
+// convertPollInterval is the time between two requests for the progress of a conversion.
+const convertPollInterval = 500 * time.Millisecond
 
 func (x *app) layoutConvertCmd() *cobra.Command {
 	c := &cobra.Command{
@@ -95,7 +95,7 @@ func awaitConversion(ctx context.Context, client *admin.Client, path string) (ad
 		if err != nil || !doc.Running {
 			return doc, err
 		}
-		if !clock.Sleep(ctx, convertLook) {
+		if !clock.Sleep(ctx, convertPollInterval) {
 			return doc, fault.WrapKind("convert", fault.Canceled, ctx.Err())
 		}
 	}

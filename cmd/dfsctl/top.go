@@ -23,8 +23,8 @@ import (
 )
 
 const (
-	topEvery    = 2 * time.Second  // between two pictures
-	topPatience = 10 * time.Second // for the status, and again for the tasks
+	topRefreshInterval = 2 * time.Second  // between two pictures
+	topRequestTimeout  = 10 * time.Second // for the status, and again for the tasks
 )
 
 // topReport is what top shows.
@@ -55,26 +55,26 @@ func (x *app) topCmd() *cobra.Command {
 	}
 
 	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
-		f, screen := c.OutOrStdout().(*os.File)
-		screen = screen && !x.json && term.IsTerminal(int(f.Fd()))
+		f, interactive := c.OutOrStdout().(*os.File)
+		interactive = interactive && !x.json && term.IsTerminal(int(f.Fd()))
 		for {
 			doc, err := fetchTopReport(c, client)
-			if screen && c.Context().Err() != nil {
+			if interactive && c.Context().Err() != nil {
 				return nil
 			}
-			if err != nil && !screen {
+			if err != nil && !interactive {
 				return hintIfNotRunning(client, err)
 			}
 
-			if screen {
+			if interactive {
 				fmt.Fprint(f, "\033[H\033[2J")
 			}
 			if err != nil { // a daemon that restarts comes back
 				cli.PrintError(c.ErrOrStderr(), "dfsctl", hintIfNotRunning(client, err))
-			} else if err := x.printResult(c, doc, func(w io.Writer) { printTop(w, doc) }); err != nil || !screen {
+			} else if err := x.printResult(c, doc, func(w io.Writer) { printTop(w, doc) }); err != nil || !interactive {
 				return err
 			}
-			if !clock.Sleep(c.Context(), topEvery) {
+			if !clock.Sleep(c.Context(), topRefreshInterval) {
 				return nil
 			}
 		}
@@ -84,7 +84,7 @@ func (x *app) topCmd() *cobra.Command {
 
 func fetchTopReport(c *cobra.Command, client *admin.Client) (doc topReport, err error) {
 	doc = topReport{Schema: admin.Schema, Tasks: []topTask{}}
-	ctx, cancel := context.WithTimeout(c.Context(), topPatience)
+	ctx, cancel := context.WithTimeout(c.Context(), topRequestTimeout)
 	defer cancel()
 	doc.Status, err = client.Status(ctx)
 	if err != nil {
@@ -112,7 +112,7 @@ func fetchRunQueue(c *cobra.Command) (queue control.RunQueue, tasks control.Task
 		return queue, tasks, err
 	}
 	client := control.NewClient(data)
-	ctx, cancel := context.WithTimeout(c.Context(), topPatience)
+	ctx, cancel := context.WithTimeout(c.Context(), topRequestTimeout)
 	defer cancel()
 	if err = client.Ask(ctx, "sched/queue", struct{}{}, &queue); err == nil && queue.Running > 0 {
 		err = client.Ask(ctx, "task/list", struct{}{}, &tasks)
@@ -144,10 +144,10 @@ func printTop(w io.Writer, doc topReport) {
 		memory := "-"
 		i := slices.IndexFunc(doc.Work.Peers, func(w control.WorkingPeer) bool { return w.Peer == p.Name })
 		if i >= 0 && p.State != cluster.Dead.String() {
-			at := doc.Work.Peers[i]
-			tasks = fmt.Sprintf("%d of %d", len(at.Running), at.Slots)
-			busy = fmt.Sprintf("%.1f CPUs", at.Busy)
-			memory = cluster.FormatBytes(int64(at.Memory))
+			worker := doc.Work.Peers[i]
+			tasks = fmt.Sprintf("%d of %d", len(worker.Running), worker.Slots)
+			busy = fmt.Sprintf("%.1f CPUs", worker.Busy)
+			memory = cluster.FormatBytes(int64(worker.Memory))
 		}
 
 		fmt.Fprintf(w, "%s\t%s\t%s\t%d %%\t%-10s\t%s\t%s\t%s\n", p.Name, p.StateText(),

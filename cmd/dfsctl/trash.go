@@ -111,13 +111,13 @@ they may be somebody's work.`,
 			return err
 		}
 
-		ask := admin.TrashAsk{Path: path, Limit: int(*limit), Shallow: *shallow, Brief: !*unfolded && !cli.WantsJSON(c)}
-		all, err := client.ListTrash(c.Context(), ask)
+		req := admin.TrashAsk{Path: path, Limit: int(*limit), Shallow: *shallow, Brief: !*unfolded && !cli.WantsJSON(c)}
+		all, err := client.ListTrash(c.Context(), req)
 		for err == nil && all.More && len(all.Entries) != int(*limit) {
 			var next admin.TrashList
-			ask.Before = all.Entries[len(all.Entries)-1].ID
-			ask.Limit = max(0, int(*limit)-len(all.Entries))
-			next, err = client.ListTrash(c.Context(), ask)
+			req.Before = all.Entries[len(all.Entries)-1].ID
+			req.Limit = max(0, int(*limit)-len(all.Entries))
+			next, err = client.ListTrash(c.Context(), req)
 			all.Entries = append(all.Entries, next.Entries...)
 			all.Bytes = all.Bytes + next.Bytes
 			all.More = next.More
@@ -140,8 +140,8 @@ func formatEntryCount(n int) string {
 // trashRow is an entry, with the number and the size of the entries that it stands for.
 type trashRow struct {
 	admin.TrashEntry
-	below int
-	bytes int64
+	foldedEntries int
+	foldedBytes   int64
 }
 
 // foldTrashRows folds entries into the topmost removed directory below l.Path. The list has the newest first, so a
@@ -159,9 +159,9 @@ func foldTrashRows(l admin.TrashList, unfolded bool) (rows []*trashRow) {
 			top = cmp.Or(dirs[up], top)
 		}
 		if top != nil {
-			top.below++
+			top.foldedEntries++
 			if e.Type == "file" {
-				top.bytes += e.Size
+				top.foldedBytes += e.Size
 			}
 			continue
 		}
@@ -175,8 +175,8 @@ func foldTrashRows(l admin.TrashList, unfolded bool) (rows []*trashRow) {
 	return rows
 }
 
-func printTrashList(w io.Writer, l admin.TrashList, unfolded bool, shown func(string, []byte) string) {
-	switch dir := shown(l.Path, nil); {
+func printTrashList(w io.Writer, l admin.TrashList, unfolded bool, formatPath func(string, []byte) string) {
+	switch dir := formatPath(l.Path, nil); {
 	case len(l.Entries) == 0 && l.Temporary > 0:
 		fmt.Fprintf(w, "the trash has only temporary files from %s\n", dir)
 	case len(l.Entries) == 0:
@@ -187,7 +187,8 @@ func printTrashList(w io.Writer, l admin.TrashList, unfolded bool, shown func(st
 		fmt.Fprintf(w, "%s from %s, %s\n", formatEntryCount(len(l.Entries)), dir, cluster.FormatBytes(l.Bytes))
 	}
 	if l.Keep == "off" {
-		fmt.Fprintf(w, "note: the trash is off there; to turn it on: dfsctl trash keep %s 7d\n", shown(l.Path, nil))
+		fmt.Fprintf(w, "note: the trash is off there; to turn it on: dfsctl trash keep %s 7d\n",
+			formatPath(l.Path, nil))
 	}
 
 	if len(l.Entries) > 0 {
@@ -197,14 +198,14 @@ func printTrashList(w io.Writer, l admin.TrashList, unfolded bool, shown func(st
 		size := e.Type
 		if e.Type == "file" {
 			size = cluster.FormatBytes(e.Size)
-		} else if e.below > 0 {
-			size = fmt.Sprintf("%s in %s", cluster.FormatBytes(e.bytes), formatEntryCount(e.below))
+		} else if e.foldedEntries > 0 {
+			size = fmt.Sprintf("%s in %s", cluster.FormatBytes(e.foldedBytes), formatEntryCount(e.foldedEntries))
 		}
 		if e.Older > 0 {
 			size += fmt.Sprintf(", newest of %d", e.Older+1)
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", e.Removed.Local().Format(time.DateTime),
-			e.Expires.Local().Format("2006-01-02 15:04"), size, e.ID, shown(e.Path, e.Name))
+			e.Expires.Local().Format("2006-01-02 15:04"), size, e.ID, formatPath(e.Path, e.Name))
 	}
 
 	if l.Temporary > 0 {
@@ -225,7 +226,7 @@ below it. Names that were removed earlier, such as old journals and locks, stay 
 
 restore never overwrites. If PATH is taken, or nothing below it can come back because the names are taken, the exit
 code is 7. If parts of the removal are no longer in the trash, the rest comes back and the exit code is 6.` +
-			addsNoReaders,
+			addsNoReadersHelp,
 		Example: "  dfsctl trash restore ~/dfs/photos\n  dfsctl trash restore report.txt --to report-old.txt",
 		Args:    cobra.ExactArgs(1),
 	}
@@ -238,13 +239,13 @@ code is 7. If parts of the removal are no longer in the trash, the rest comes ba
 
 	c.RunE = func(c *cobra.Command, args []string) error {
 		client, path, err := x.resolveTrashPath(c, args)
-		ask := admin.TrashAsk{Path: path, ID: *id, All: *all}
+		req := admin.TrashAsk{Path: path, ID: *id, All: *all}
 		if err == nil && *within != "" {
-			ask.Within, err = human.ParseDuration(*within)
+			req.Within, err = human.ParseDuration(*within)
 		}
 		if err == nil && c.Flags().Changed("to") {
 			var other *admin.Client
-			if other, ask.To, err = x.resolveTrashPath(c, []string{*to}); err == nil && other.Data() != client.Data() {
+			if other, req.To, err = x.resolveTrashPath(c, []string{*to}); err == nil && other.Data() != client.Data() {
 				err = fault.New("trash restore", fault.Invalid, "%s lies in another mount", cli.Printable(*to))
 			}
 			err = cmp.Or(withNextStep(err, "restore it inside the same mount, and then move it"), checkTargetDir(*to))
@@ -253,7 +254,7 @@ code is 7. If parts of the removal are no longer in the trash, the rest comes ba
 			return err
 		}
 
-		r, err := client.RestoreTrash(c.Context(), ask)
+		r, err := client.RestoreTrash(c.Context(), req)
 		if err != nil {
 			if p, unknown := x.resolveDrivePath(c, args[0], false); unknown == nil {
 				err = p.addDesktopTrashHint(c.Context(), err)
@@ -277,8 +278,8 @@ code is 7. If parts of the removal are no longer in the trash, the rest comes ba
 	return c
 }
 
-// addsNoReaders ends the help of the restores from the trash and from a snapshot.
-const addsNoReaders = `
+// addsNoReadersHelp ends the help of the restores from the trash and from a snapshot.
+const addsNoReadersHelp = `
 
 --to adds no readers: in a more open folder, the file or directory gets a narrower mode. If no mode keeps it closed, as
 in a shared folder, nothing is restored, and the exit code is 4.`
@@ -315,21 +316,21 @@ func withNextStep(err error, next string) error {
 	return cli.Hint(err, "%s", next)
 }
 
-func printTrashRestore(w io.Writer, r admin.Restored, shown func(string, []byte) string) {
+func printTrashRestore(w io.Writer, r admin.Restored, formatPath func(string, []byte) string) {
 	const examples = 10
 	directories := fmt.Sprint(r.Directories, " directories")
 	if r.Directories == 1 {
 		directories = "1 directory"
 	}
 
-	fmt.Fprintf(w, "restored %s: %s and %s, %s\n", shown(r.Path, r.Name), cli.Count(r.Files, "file"), directories,
+	fmt.Fprintf(w, "restored %s: %s and %s, %s\n", formatPath(r.Path, r.Name), cli.Count(r.Files, "file"), directories,
 		cluster.FormatBytes(r.Bytes))
 	if r.Narrowed {
-		printNarrowedNote(w, shown(r.Path, r.Name))
+		printNarrowedNote(w, formatPath(r.Path, r.Name))
 	}
 
 	for _, s := range r.Examples[:min(examples, len(r.Examples))] {
-		fmt.Fprintf(w, "not restored: %s: %s\n", shown(s.Path, s.Name), s.Cause)
+		fmt.Fprintf(w, "not restored: %s: %s\n", formatPath(s.Path, s.Name), s.Cause)
 	}
 	if r.Skipped > examples {
 		fmt.Fprintf(w, "and %d more, which dfsctl trash list --all shows\n", r.Skipped-examples)
@@ -389,7 +390,7 @@ and named, and the exit code is 6.`,
 					"dfsctl wait durable asks for one now\n", cluster.FormatBytes(e.FarBytes))
 			}
 			if e.Held.Count > 0 {
-				printFailedSaves(w, e.Held, drivePath{point: x.mountPointOf(client)})
+				printFailedSaves(w, e.Held, drivePath{mountPoint: x.mountPointOf(client)})
 				fmt.Fprintln(w, "they were not deleted; for that, give each file's own path to dfsctl trash empty")
 			}
 		})
@@ -417,12 +418,12 @@ func printTrashStatus(w io.Writer, t admin.TrashStatus, now time.Time) {
 			clock.InWords(t.Keep))
 	}
 
-	early := func(at *time.Time, why string) {
+	printEarlyLoss := func(at *time.Time, why string) {
 		if at != nil && now.Sub(*at) < 7*24*time.Hour {
 			fmt.Fprintf(w, "entries of the trash went early, last at %s: %s\n",
 				at.Local().Format(time.DateTime), why)
 		}
 	}
-	early(t.GaveWay, "space was short")
-	early(t.OverLimit, "the trash was at its limit")
+	printEarlyLoss(t.GaveWay, "space was short")
+	printEarlyLoss(t.OverLimit, "the trash was at its limit")
 }

@@ -20,20 +20,20 @@ func (p drivePath) findInDesktopTrash() *desktoptrash.Entry {
 	if !p.isMissing() {
 		return nil
 	}
-	return desktoptrash.Find(p.point, p.localPath(admin.Path(p.path)))
+	return desktoptrash.Find(p.mountPoint, p.localPath(admin.Path(p.path)))
 }
 
 func (p drivePath) isMissing() bool {
 	_, err := os.Lstat(p.localPath(admin.Path(p.path)))
-	return p.point != "" && errors.Is(err, fs.ErrNotExist)
+	return p.mountPoint != "" && errors.Is(err, fs.ErrNotExist)
 }
 
 func (p drivePath) errInDesktopTrash(e *desktoptrash.Entry, code int) error {
-	was := p.localPath(admin.Path(p.path))
-	err := fmt.Errorf("%s lies in your desktop's trash, as %s", cli.Printable(was), cli.Printable(e.Path))
+	original := p.localPath(admin.Path(p.path))
+	err := fmt.Errorf("%s lies in your desktop's trash, as %s", cli.Printable(original), cli.Printable(e.Path))
 	return cli.Hint(cli.WithExitCode(err, code), "restore it in your file manager, or: mv -n %s %s",
 		cli.ShellQuote(e.Path),
-		cli.ShellQuote(was))
+		cli.ShellQuote(original))
 }
 
 func (p drivePath) printDesktopTrashNote(w io.Writer) {
@@ -54,7 +54,7 @@ func (p drivePath) addDesktopTrashHint(ctx context.Context, err error) error {
 		emptied, _ := p.client.ListTrash(ctx, admin.TrashAsk{Path: admin.Path(dir), Limit: 1}) // most do not exist
 		if emptied.Total > 0 {
 			return cli.Hint(err, "%s; if you have emptied your desktop's trash: dfsctl trash list %s",
-				fault.NextStep(err), cli.ShellQuote(filepath.Join(p.point, dir)))
+				fault.NextStep(err), cli.ShellQuote(filepath.Join(p.mountPoint, dir)))
 		}
 	}
 	return err

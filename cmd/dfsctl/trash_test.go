@@ -29,7 +29,7 @@ func TestTrashListFoldsRemovedDirectories(t *testing.T) {
 	} {
 		var got []string
 		for _, r := range foldTrashRows(admin.TrashList{Path: c.dir, Entries: entries}, c.unfolded) {
-			got = append(got, fmt.Sprintf("%s:%d:%d", r.Path, r.below, r.bytes))
+			got = append(got, fmt.Sprintf("%s:%d:%d", r.Path, r.foldedEntries, r.foldedBytes))
 		}
 		if strings.Join(got, " ") != c.want {
 			t.Errorf("%+v: %q", c, got)

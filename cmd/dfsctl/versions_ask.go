@@ -14,20 +14,20 @@ import (
 	"dfs/net/fault"
 )
 
-// offeredVersions is the number of versions that fit on the screen with the question.
-const offeredVersions = 15
+// offeredVersionsMax is the number of versions that fit on the screen with the question.
+const offeredVersionsMax = 15
 
 var versionID = regexp.MustCompile(`^(@\d{1,8}|\w+\.\w+)$`)
 
 // promptForVersion lets the user choose a version of a present file.
 func (r restoreRun) promptForVersion() error {
-	doc, err := r.client.Versions(r.c.Context(), r.ask)
+	doc, err := r.client.Versions(r.cmd.Context(), r.req)
 	if err != nil {
 		return err
 	}
 
 	all := doc.Versions
-	doc.Versions = all[:min(len(all), offeredVersions)]
+	doc.Versions = all[:min(len(all), offeredVersionsMax)]
 	if err := r.printChoices(func(w io.Writer) { printFileVersions(w, r.drivePath, doc) }); err != nil {
 		return err
 	}
@@ -41,11 +41,11 @@ func (r restoreRun) promptForVersion() error {
 		return err
 	}
 	if isYes(answer) {
-		r.ask.ID = all[0].ID
+		r.req.ID = all[0].ID
 	} else if versionID.MatchString(answer) {
-		r.ask.ID = answer
+		r.req.ID = answer
 	} else {
-		r.ask.At, err = parseRestoreTime(answer)
+		r.req.At, err = parseRestoreTime(answer)
 		if err != nil {
 			return err
 		}
@@ -65,7 +65,7 @@ func (r restoreRun) promptForTime(s admin.Sources) error {
 	case len(s.Changes) == 0:
 		question = "Go back to which time?"
 		next = r.commandWithFlag(`--at "10 minutes ago"`)
-	case s.Changes[0].Removal && r.ask.To == "":
+	case s.Changes[0].Removal && r.req.To == "":
 		next = r.trashRestoreCommand()
 	default:
 		next = r.commandWithFlag("--at " + formatExactTime(before(s.Changes[0])))
@@ -77,15 +77,15 @@ func (r restoreRun) promptForTime(s admin.Sources) error {
 	}
 
 	typed, err := parseRestoreTime(answer)
-	r.ask.At = typed
+	r.req.At = typed
 	for i, c := range s.Changes { // the end of the second in the table would be too late
 		chosen := answer == strconv.Itoa(i+1)
 		if chosen || formatLocalTime(typed) == formatLocalTime(c.Began) {
-			r.ask.At = before(c)
+			r.req.At = before(c)
 			err = nil
 		}
 		if chosen {
-			r.ask.OnlyMissing = c.Removal && r.ask.To == ""
+			r.req.OnlyMissing = c.Removal && r.req.To == ""
 			break
 		}
 	}
@@ -97,9 +97,9 @@ func (r restoreRun) promptForTime(s admin.Sources) error {
 
 func (r restoreRun) printChanges(w io.Writer, s admin.Sources) {
 	if len(s.Changes) == 0 {
-		fmt.Fprintf(w, "the trash shows no replaced or removed files in %s\n", r.displayPath(r.ask.Path))
+		fmt.Fprintf(w, "the trash shows no replaced or removed files in %s\n", r.displayPath(r.req.Path))
 	} else {
-		fmt.Fprintf(w, "the last changes in %s\nNUMBER\tBEGAN\tCHANGE\tFOR EXAMPLE\n", r.displayPath(r.ask.Path))
+		fmt.Fprintf(w, "the last changes in %s\nNUMBER\tBEGAN\tCHANGE\tFOR EXAMPLE\n", r.displayPath(r.req.Path))
 	}
 
 	joined := 0
@@ -119,7 +119,7 @@ func (r restoreRun) printChanges(w io.Writer, s admin.Sources) {
 		fmt.Fprintf(w, "the list is cut by %s: it offers only the beginning of each run, but any time is an answer\n",
 			cli.Count(joined, "row"))
 	}
-	if slices.ContainsFunc(s.Changes, func(c admin.FolderChange) bool { return c.Removal }) && r.ask.To == "" {
+	if slices.ContainsFunc(s.Changes, func(c admin.FolderChange) bool { return c.Removal }) && r.req.To == "" {
 		fmt.Fprintln(w, "a removal's number brings back only missing files; other answers also undo later saves")
 	}
 	if s.Snapshot != nil {
@@ -133,30 +133,30 @@ func formatExactTime(t time.Time) string { return t.Local().Format(time.RFC3339N
 
 // printChoices prints the choices, which only people get.
 func (r restoreRun) printChoices(text func(io.Writer)) error {
-	if r.x.json {
+	if r.app.json {
 		return nil
 	}
-	return r.x.printResult(r.c, nil, text)
+	return r.app.printResult(r.cmd, nil, text)
 }
 
 // commandWithFlag returns the user's command with a further flag.
 func (r restoreRun) commandWithFlag(flag string) string {
-	return cli.CorrectedCommand(r.c, r.c.CommandPath(), r.localPath(r.ask.Path)) + " " + flag
+	return cli.CorrectedCommand(r.cmd, r.cmd.CommandPath(), r.localPath(r.req.Path)) + " " + flag
 }
 
 // trashRestoreCommand returns the command that undoes the last removal in the folder.
 func (r restoreRun) trashRestoreCommand() string {
-	return "dfsctl trash restore " + cli.ShellQuote(r.localPath(r.ask.Path))
+	return "dfsctl trash restore " + cli.ShellQuote(r.localPath(r.req.Path))
 }
 
 // prompt returns the user's answer, unless that is no. next is a command for scripts.
 func (r restoreRun) prompt(text, next string) (string, error) {
-	ask := newRestorePrompt(r.c)
-	if ask == nil || r.x.json {
+	ask := newRestorePrompt(r.cmd)
+	if ask == nil || r.app.json {
 		return "", cli.Hint(cli.AsUsage(fault.New("restore", fault.Invalid,
-			"%s exists, so use a terminal, or give either --at or --id", r.displayPath(r.ask.Path))), "%s", next)
+			"%s exists, so use a terminal, or give either --at or --id", r.displayPath(r.req.Path))), "%s", next)
 	}
-	answer, _ := ask(r.c.Context(), text) // no answer means no
+	answer, _ := ask(r.cmd.Context(), text) // no answer means no
 	if answer == "" || human.NormalizeWord(answer) == "n" || human.IsOff(answer) {
 		return "", cli.Hint(fault.New("restore", fault.Refused, "nothing has changed"), "%s", next)
 	}

@@ -52,13 +52,13 @@ or second means its end. A time with a zone, such as "14:00 UTC", is exact.`,
 	yes := c.Flags().Bool("yes", false, "do not ask before restoring a folder")
 
 	c.RunE = x.withDrivePath(true, func(c *cobra.Command, p drivePath, _ []string) error {
-		ask, err := x.parseRestoreRequest(c, p, *at, *id, *to)
+		req, err := x.parseRestoreRequest(c, p, *at, *id, *to)
 		if err != nil {
 			return err
 		}
 
 		defer warnOfClockProblem(c, p.client)
-		r := restoreRun{x: x, c: c, drivePath: p, ask: ask, dryRun: *dryRun, yes: *yes}
+		r := restoreRun{app: x, cmd: c, drivePath: p, req: req, dryRun: *dryRun, yes: *yes}
 		if *at == "" && *id == "" {
 			return r.restoreFromBestSource()
 		}
@@ -69,37 +69,37 @@ or second means its end. A time with a zone, such as "14:00 UTC", is exact.`,
 
 // restoreRun is one call of dfsctl restore.
 type restoreRun struct {
-	x *app
-	c *cobra.Command
+	app *app
+	cmd *cobra.Command
 	drivePath
-	ask         admin.VersionAsk
+	req         admin.VersionAsk
 	dryRun, yes bool
 }
 
 // run restores a version or a time.
 func (r restoreRun) run() error {
-	ask := r.ask
-	info, err := os.Lstat(r.localPath(ask.Path))
-	isFile := ask.ID != "" || (r.point != "" && err == nil && info.Mode().IsRegular())
-	ask.DryRun = r.dryRun || (!isFile && !r.yes) // only the daemon knows whether a removed path was a folder
-	doc, err := r.client.RestoreVersions(r.c.Context(), ask)
+	req := r.req
+	info, err := os.Lstat(r.localPath(req.Path))
+	isFile := req.ID != "" || (r.mountPoint != "" && err == nil && info.Mode().IsRegular())
+	req.DryRun = r.dryRun || (!isFile && !r.yes) // only the daemon knows whether a removed path was a folder
+	doc, err := r.client.RestoreVersions(r.cmd.Context(), req)
 	if err != nil {
 		return err
 	}
 
-	report := restoreReport{r.drivePath, ask, plannedFiles}
+	report := restoreReport{r.drivePath, req, plannedFilesMax}
 	if r.dryRun {
-		report.most = admin.VersionsMax
+		report.rowsMax = admin.VersionsMax
 	} else if doc.DryRun && doc.Restored+doc.Directories > 0 {
 		if doc.Directory {
-			if err := r.x.confirmRestore(r.c, report, doc); err != nil {
+			if err := r.app.confirmRestore(r.cmd, report, doc); err != nil {
 				return err
 			}
-			ask.Plan = doc.Plan
-			report.most = 0
+			req.Plan = doc.Plan
+			report.rowsMax = 0
 		}
-		ask.DryRun = false
-		if doc, err = r.client.RestoreVersions(r.c.Context(), ask); err != nil {
+		req.DryRun = false
+		if doc, err = r.client.RestoreVersions(r.cmd.Context(), req); err != nil {
 			return err
 		}
 	}
@@ -110,7 +110,7 @@ func (r restoreRun) run() error {
 
 // finish prints a result, and returns its exit code.
 func (r restoreRun) finish(doc admin.VersionsRestored, text func(io.Writer)) error {
-	if err := r.x.printResult(r.c, doc, text); err != nil || doc.Skipped == 0 {
+	if err := r.app.printResult(r.cmd, doc, text); err != nil || doc.Skipped == 0 {
 		return err
 	}
 	return cli.ExitError(cli.Degraded)
@@ -125,22 +125,22 @@ func parseRestoreTime(text string) (time.Time, error) {
 }
 
 // parseRestoreRequest reads the flags that say what to restore.
-func (x *app) parseRestoreRequest(c *cobra.Command, p drivePath, at, id, to string) (ask admin.VersionAsk, err error) {
-	ask = admin.VersionAsk{Path: admin.Path(p.path), ID: id, Within: "/"}
+func (x *app) parseRestoreRequest(c *cobra.Command, p drivePath, at, id, to string) (req admin.VersionAsk, err error) {
+	req = admin.VersionAsk{Path: admin.Path(p.path), ID: id, Within: "/"}
 	if (c.Flags().Changed("at") || c.Flags().Changed("id")) && (at == "") == (id == "") {
-		return ask, cli.Hint(cli.AsUsage(fault.New("restore", fault.Invalid, "give either --at or --id")),
+		return req, cli.Hint(cli.AsUsage(fault.New("restore", fault.Invalid, "give either --at or --id")),
 			`write --at "10 minutes ago", or leave both out`)
 	}
 
 	if at != "" {
-		ask.At, err = parseRestoreTime(at)
+		req.At, err = parseRestoreTime(at)
 		if err != nil {
-			return ask, err
+			return req, err
 		}
 	}
 
 	if !c.Flags().Changed("to") {
-		return ask, nil
+		return req, nil
 	}
 	const next = "give --to a new path in the same drive, and move it from there"
 	target, err := x.resolveDrivePath(c, to, true)
@@ -148,11 +148,11 @@ func (x *app) parseRestoreRequest(c *cobra.Command, p drivePath, at, id, to stri
 		err = fault.New("restore", fault.Invalid, "%s lies in another mount", cli.Printable(to))
 	}
 	if err != nil {
-		return ask, cli.Hint(err, next)
+		return req, cli.Hint(err, next)
 	}
 
-	ask.To = admin.Path(target.path)
-	return ask, checkTargetDir(to)
+	req.To = admin.Path(target.path)
+	return req, checkTargetDir(to)
 }
 
 // confirmRestore shows the plan for a folder, and returns nil if the user agrees.
@@ -196,14 +196,14 @@ func formatReplacedCount(doc admin.VersionsRestored) string {
 	return ", replacing " + cli.Count(doc.Replaced, "present file")
 }
 
-// plannedFiles is the number of files that a plan names, except in a dry run.
-const plannedFiles = 20
+// plannedFilesMax is the number of files that a plan names, except in a dry run.
+const plannedFilesMax = 20
 
 // restoreReport describes a plan or its result.
 type restoreReport struct {
 	drivePath
-	ask  admin.VersionAsk
-	most int // rows in the table of files
+	req     admin.VersionAsk
+	rowsMax int // rows in the table of files
 }
 
 func (r restoreReport) write(w io.Writer, doc admin.VersionsRestored) {
@@ -212,7 +212,7 @@ func (r restoreReport) write(w io.Writer, doc admin.VersionsRestored) {
 		r.printFilesTable(w, doc)
 	}
 
-	if doc.Directory && doc.Unchanged+doc.Newer > 0 && !r.ask.OnlyMissing {
+	if doc.Directory && doc.Unchanged+doc.Newer > 0 && !r.req.OnlyMissing {
 		fmt.Fprintf(w, "left as they are: %d unchanged, %d created later\n", doc.Unchanged, doc.Newer)
 	}
 	for _, dir := range doc.LeftOut {
@@ -228,7 +228,7 @@ func (r restoreReport) write(w io.Writer, doc admin.VersionsRestored) {
 		}
 	}
 
-	r.printSkipped(w, doc, r.ask)
+	r.printSkipped(w, doc, r.req)
 	inTrash := func(f admin.RestoredFile) bool { return !f.New && f.Aside == "" }
 	if !doc.DryRun && slices.ContainsFunc(doc.Files, inTrash) {
 		fmt.Fprintf(w, "to undo: dfsctl restore %s --at %s\n", cli.ShellQuote(r.localPath(doc.Path)),
@@ -240,7 +240,7 @@ func (r restoreReport) write(w io.Writer, doc admin.VersionsRestored) {
 func (r restoreReport) printFilesTable(w io.Writer, doc admin.VersionsRestored) {
 	replacing := slices.DeleteFunc(slices.Clone(doc.Files), func(f admin.RestoredFile) bool { return f.New })
 	missing := slices.DeleteFunc(slices.Clone(doc.Files), func(f admin.RestoredFile) bool { return !f.New })
-	rows := slices.Concat(replacing, missing)[:min(len(doc.Files), r.most)]
+	rows := slices.Concat(replacing, missing)[:min(len(doc.Files), r.rowsMax)]
 	if len(rows) == 0 {
 		return
 	}
@@ -259,7 +259,7 @@ func (r restoreReport) printFilesTable(w io.Writer, doc admin.VersionsRestored) 
 	}
 }
 
-func (p drivePath) printSkipped(w io.Writer, doc admin.VersionsRestored, ask admin.VersionAsk) {
+func (p drivePath) printSkipped(w io.Writer, doc admin.VersionsRestored, req admin.VersionAsk) {
 	var hints []string
 	for _, s := range doc.Skips {
 		switch {
@@ -268,7 +268,7 @@ func (p drivePath) printSkipped(w io.Writer, doc admin.VersionsRestored, ask adm
 		case s.Cause == causeDropped || s.Cause == causeOtherTime:
 			fmt.Fprintf(w, "check %s: %s\n", p.displayPath(s.Path), admin.Printable(s.Reason))
 		default:
-			hints = append(hints, copyHint(s.Cause, ask.To != ""))
+			hints = append(hints, copyHint(s.Cause, req.To != ""))
 			fmt.Fprintf(w, "skipped %s: %s\n", p.displayPath(s.Path), admin.Printable(s.Reason))
 		}
 	}
@@ -318,7 +318,7 @@ func (r restoreReport) printHeadline(w io.Writer, doc admin.VersionsRestored) {
 	switch {
 	case doc.Restored+doc.Directories > 0 && doc.Directory:
 		fmt.Fprintf(w, "%s %s of %s as of %s, %s%s\n", verb, formatRestoredCount(doc), r.displayPath(doc.Path),
-			formatLocalTime(r.ask.At), cluster.FormatBytes(doc.Bytes), formatReplacedCount(doc))
+			formatLocalTime(r.req.At), cluster.FormatBytes(doc.Bytes), formatReplacedCount(doc))
 	case doc.Restored > 0:
 		for _, f := range doc.Files { // a database may come with its journal
 			fmt.Fprintf(w, "%s %s from the %s: saved %s, %s\n", verb, r.displayPath(f.Path), versionSource(f.Version),
@@ -326,17 +326,17 @@ func (r restoreReport) printHeadline(w io.Writer, doc admin.VersionsRestored) {
 		}
 	case doc.Skipped > 0:
 		fmt.Fprintln(w, verb, "nothing")
-	case r.ask.ID != "":
+	case r.req.ID != "":
 		fmt.Fprintf(w, "nothing to restore: %s has these contents already\n", r.displayPath(doc.Path))
-	case r.ask.OnlyMissing:
+	case r.req.OnlyMissing:
 		fmt.Fprintf(w, "nothing to restore: %s lacks no file that it had at %s\n", r.displayPath(doc.Path),
-			formatLocalTime(r.ask.At))
+			formatLocalTime(r.req.At))
 	case doc.Directory:
-		fmt.Fprintf(w, "nothing to restore in %s as of %s\n", r.displayPath(doc.Path), formatLocalTime(r.ask.At))
+		fmt.Fprintf(w, "nothing to restore in %s as of %s\n", r.displayPath(doc.Path), formatLocalTime(r.req.At))
 		fmt.Fprintln(w, "note: files and folders that were moved out of it are found only if a snapshot has them")
 	default:
 		fmt.Fprintf(w, "nothing to restore: %s is as it was at %s\n", r.displayPath(doc.Path),
-			formatLocalTime(r.ask.At))
+			formatLocalTime(r.req.At))
 	}
 }
 

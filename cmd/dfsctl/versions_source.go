@@ -27,7 +27,7 @@ const (
 
 // restoreFromBestSource is a restore without a time or an ID.
 func (r restoreRun) restoreFromBestSource() error {
-	s, err := r.client.Sources(r.c.Context(), r.ask)
+	s, err := r.client.Sources(r.cmd.Context(), r.req)
 	switch {
 	case err != nil:
 		return err
@@ -41,7 +41,7 @@ func (r restoreRun) restoreFromBestSource() error {
 
 // restoreMissing brings a path back. If it was only moved, an older copy would stand in the way of moving it back.
 func (r restoreRun) restoreMissing(s admin.Sources) error {
-	if r.ask.To == "" || s.Type == "" {
+	if r.req.To == "" || s.Type == "" {
 		if e := r.findInDesktopTrash(); e != nil &&
 			(s.Trash == nil || s.Move != nil || e.Time.After(s.Trash.Replaced)) {
 			return r.errInDesktopTrash(e, cli.Degraded)
@@ -49,7 +49,7 @@ func (r restoreRun) restoreMissing(s admin.Sources) error {
 		if s.Move != nil && !s.Move.Removed {
 			doc := r.newResult(s)
 			return r.finish(doc, func(w io.Writer) {
-				r.printSkipped(w, doc, r.ask)
+				r.printSkipped(w, doc, r.req)
 				fmt.Fprintln(w, "for an earlier copy: the same command with --to NEW")
 			})
 		}
@@ -64,14 +64,14 @@ func (r restoreRun) restoreMissing(s admin.Sources) error {
 		return r.restoreFromSnapshot(s)
 	}
 
-	return r.addDesktopTrashHint(r.c.Context(), cli.Hint(fault.New("restore", fault.NotExist,
-		"neither the trash nor a snapshot has %s, or you may not see it", r.displayPath(r.ask.Path)),
+	return r.addDesktopTrashHint(r.cmd.Context(), cli.Hint(fault.New("restore", fault.NotExist,
+		"neither the trash nor a snapshot has %s, or you may not see it", r.displayPath(r.req.Path)),
 		"check the name with dfsctl trash list, or %s", r.backupAdvice()))
 }
 
 // backupAdvice names the backup of the path, if the user may know of it.
 func (r restoreRun) backupAdvice() string {
-	doc, _ := r.client.Backups(r.c.Context()) // ordinary users get no list
+	doc, _ := r.client.Backups(r.cmd.Context()) // ordinary users get no list
 	for _, b := range doc.Backups {
 		if b.LastGood != nil && (b.Path == "/" || strings.HasPrefix(r.path+"/", string(b.Path)+"/")) {
 			return fmt.Sprintf("look in the backup on %s: dfsctl backup restore NEW --from %s --missing-from %s",
@@ -83,7 +83,7 @@ func (r restoreRun) backupAdvice() string {
 
 // newResult returns the result of a restore that has done nothing yet.
 func (r restoreRun) newResult(s admin.Sources) admin.VersionsRestored {
-	doc := admin.VersionsRestored{Schema: admin.Schema, Path: r.ask.Path, Directory: s.Type == "directory",
+	doc := admin.VersionsRestored{Schema: admin.Schema, Path: r.req.Path, Directory: s.Type == "directory",
 		DryRun: r.dryRun, Began: time.Now().UTC(), Files: []admin.RestoredFile{}, Skips: []admin.SkippedFile{}}
 	r.addMove(&doc, s.Move)
 	return doc
@@ -102,16 +102,16 @@ func (r restoreRun) addMove(doc *admin.VersionsRestored, m *admin.Move) {
 // copyFromTrash serves --to, where moving the entry could add readers. It also brings the journal of a database.
 func (r restoreRun) copyFromTrash(s admin.Sources) error {
 	if s.Type == "directory" {
-		r.ask.At = s.Trash.Replaced.Add(-time.Nanosecond)
+		r.req.At = s.Trash.Replaced.Add(-time.Nanosecond)
 		r.yes = true
 	} else {
-		r.ask.ID = s.Trash.ID
+		r.req.ID = s.Trash.ID
 	}
 	return r.run()
 }
 
 func (r restoreRun) restoreFromTrash(s admin.Sources) error {
-	if r.ask.To != "" || s.Journal {
+	if r.req.To != "" || s.Journal {
 		return r.copyFromTrash(s)
 	}
 
@@ -121,19 +121,19 @@ func (r restoreRun) restoreFromTrash(s admin.Sources) error {
 		return r.finish(doc, func(w io.Writer) {
 			fmt.Fprintf(w, "would restore %s from the trash, where it is since %s\n", r.displayPath(doc.Path),
 				formatLocalTime(s.Trash.Replaced))
-			r.printSkipped(w, moves, r.ask)
+			r.printSkipped(w, moves, r.req)
 		})
 	}
 
-	done, err := r.client.RestoreTrash(r.c.Context(), admin.TrashAsk{Path: r.ask.Path})
+	done, err := r.client.RestoreTrash(r.cmd.Context(), admin.TrashAsk{Path: r.req.Path})
 	if err != nil {
 		return err
 	}
 
 	addTrashResult(&doc, done)
 	return r.finish(doc, func(w io.Writer) {
-		printTrashRestore(w, done, r.x.pathFormatter(r.client))
-		r.printSkipped(w, moves, r.ask)
+		printTrashRestore(w, done, r.app.pathFormatter(r.client))
+		r.printSkipped(w, moves, r.req)
 		switch {
 		case done.Missing == 0:
 		case s.Snapshot == nil:
@@ -167,13 +167,13 @@ func addTrashResult(doc *admin.VersionsRestored, done admin.Restored) {
 }
 
 func (r restoreRun) restoreFromSnapshot(s admin.Sources) error {
-	r.ask.Newest = true
-	r.ask.DryRun = r.dryRun
-	doc, err := r.client.RestoreVersions(r.c.Context(), r.ask)
+	r.req.Newest = true
+	r.req.DryRun = r.dryRun
+	doc, err := r.client.RestoreVersions(r.cmd.Context(), r.req)
 	if err != nil {
 		return err
 	}
 	r.addMove(&doc, s.Move)
-	r.ask.At = s.Taken
-	return r.finish(doc, func(w io.Writer) { restoreReport{r.drivePath, r.ask, plannedFiles}.write(w, doc) })
+	r.req.At = s.Taken
+	return r.finish(doc, func(w io.Writer) { restoreReport{r.drivePath, r.req, plannedFilesMax}.write(w, doc) })
 }

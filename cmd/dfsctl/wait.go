@@ -88,23 +88,23 @@ func withOptionalTimeout(ctx context.Context, timeout time.Duration) (context.Co
 }
 
 const (
-	waitPoll    = 100 * time.Millisecond
-	reasonGrace = time.Second // after the timeout, for a busy daemon to say what it was waiting for
+	waitPollInterval = 100 * time.Millisecond
+	reasonGrace      = time.Second // after the timeout, for a busy daemon to say what it was waiting for
 )
 
 // waitFor asks the daemon to wait for a state. If no daemon answers, or it ends meanwhile, waitFor tries again until
 // the time is over.
-func waitFor(ctx context.Context, client *admin.Client, what, path string, timeout time.Duration) error {
-	patience := timeout
+func waitFor(ctx context.Context, client *admin.Client, state, path string, timeout time.Duration) error {
+	answerTimeout := timeout
 	if timeout > 0 {
-		patience += reasonGrace
+		answerTimeout += reasonGrace
 	}
-	answer, giveUp := withOptionalTimeout(ctx, patience)
-	defer giveUp()
+	answerCtx, cancelAnswer := withOptionalTimeout(ctx, answerTimeout)
+	defer cancelAnswer()
 	ctx, cancel := withOptionalTimeout(ctx, timeout)
 	defer cancel()
 
-	var why error
+	var lastErr error
 	for {
 		_, err := client.Status(ctx)
 		left := time.Duration(0)
@@ -114,18 +114,19 @@ func waitFor(ctx context.Context, client *admin.Client, what, path string, timeo
 
 		if err == nil {
 			asked := time.Now()
-			err = client.Wait(answer, what, path, left)
+			err = client.Wait(answerCtx, state, path, left)
 			restarts := fault.KindOf(err) == fault.Timeout && (left == 0 || time.Since(asked) < left)
 			if fault.KindOf(err) != fault.Unreachable && !restarts {
 				return err
 			}
 		}
 
-		if why == nil || left > waitPoll || timeout <= 0 { // the last try may fail only because its time is short
-			why = err
+		// The last try may fail only because its time is short.
+		if lastErr == nil || left > waitPollInterval || timeout <= 0 {
+			lastErr = err
 		}
-		if !clock.Sleep(ctx, waitPoll) {
-			return fault.New("wait "+what, fault.Timeout, "%v", why)
+		if !clock.Sleep(ctx, waitPollInterval) {
+			return fault.New("wait "+state, fault.Timeout, "%v", lastErr)
 		}
 	}
 }

@@ -16,13 +16,13 @@ import (
 	"dfs/net/fault"
 )
 
-// watchTurn is how long one request waits for events.
-const watchTurn = 20 * time.Second
+// watchRequestWait is how long one request waits for events.
+const watchRequestWait = 20 * time.Second
 
 // watchRun is one run of dfsctl watch.
 type watchRun struct {
 	client  *admin.Client
-	ask     admin.WatchAsk
+	req     admin.WatchAsk
 	count   int           // events until the end; 0: no limit
 	timeout time.Duration // without events until the end; 0: no limit
 }
@@ -40,7 +40,7 @@ With --from it begins at an earlier index. If events were missed, it says so and
 	}
 
 	var w watchRun
-	c.Flags().Uint64Var(&w.ask.From, "from", 0, "from this index on (0: from now on)")
+	c.Flags().Uint64Var(&w.req.From, "from", 0, "from this index on (0: from now on)")
 	c.Flags().IntVar(&w.count, "count", 0, "end after this many changes")
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "",
 		"end with exit code 5 when nothing has changed for this time")
@@ -57,13 +57,13 @@ With --from it begins at an earlier index. If events were missed, it says so and
 		}
 
 		w.client = client
-		w.ask.Path = admin.Path(path)
+		w.req.Path = admin.Path(path)
 		err = w.run(c)
 		switch {
 		case err == nil || c.Context().Err() != nil:
 			return nil
-		case w.ask.Again:
-			return cli.Hint(err, "to go on from here: dfsctl watch %s --from %d", cli.Printable(args[0]), w.ask.From)
+		case w.req.Again:
+			return cli.Hint(err, "to go on from here: dfsctl watch %s --from %d", cli.Printable(args[0]), w.req.From)
 		}
 		return x.addPathHint(c, client, args[0], err)
 	})
@@ -72,21 +72,21 @@ With --from it begins at an earlier index. If events were missed, it says so and
 
 func (w *watchRun) run(c *cobra.Command) error {
 	out := bufio.NewWriter(c.OutOrStdout())
-	for last := time.Now(); ; {
-		doc, err := w.client.Watch(c.Context(), w.ask)
+	for lastEvent := time.Now(); ; {
+		doc, err := w.client.Watch(c.Context(), w.req)
 		if err != nil {
 			return err
 		}
 
-		if !w.ask.Again && !doc.Missed && !cli.WantsJSON(c) {
+		if !w.req.Again && !doc.Missed && !cli.WantsJSON(c) {
 			fmt.Fprintf(c.ErrOrStderr(), "watching %s from index %d\n", cli.Printable(string(doc.Path)),
-				cmp.Or(w.ask.From, firstIndex(doc)))
+				cmp.Or(w.req.From, firstIndex(doc)))
 		}
-		if len(doc.Events) > 0 || !w.ask.Again {
-			last = time.Now()
+		if len(doc.Events) > 0 || !w.req.Again {
+			lastEvent = time.Now()
 		}
 
-		w.ask = admin.WatchAsk{Path: doc.Path, From: doc.Next, Wait: watchTurn, Again: true}
+		w.req = admin.WatchAsk{Path: doc.Path, From: doc.Next, Wait: watchRequestWait, Again: true}
 		for _, e := range doc.Events {
 			printFileEvent(c, out, e)
 			w.count--
@@ -100,8 +100,8 @@ func (w *watchRun) run(c *cobra.Command) error {
 				Event: "missed", Path: string(doc.Path)})
 			err = fault.New("watch", fault.Conflict,
 				"changes up to index %d were missed, so read the files again", doc.Next-1)
-		} else if left := w.timeout - time.Since(last); w.timeout > 0 {
-			w.ask.Wait = min(watchTurn, left)
+		} else if left := w.timeout - time.Since(lastEvent); w.timeout > 0 {
+			w.req.Wait = min(watchRequestWait, left)
 			if left <= 0 {
 				err = fault.New("watch", fault.Timeout, "nothing has changed")
 			}

@@ -78,14 +78,14 @@ func showConfig(c *cobra.Command, names []string) error {
 		return err
 	}
 
-	ctx, cancel := context.WithTimeout(c.Context(), upsocket.AnswerWithin)
+	ctx, cancel := context.WithTimeout(c.Context(), upsocket.RequestTimeout)
 	defer cancel()
 	var doc upsocket.Settings
-	var in *peerconf.SettingSources
+	var sources *peerconf.SettingSources
 	if answers {
 		err = peerconf.UpClient(data).PostJSON(ctx, "config", struct{}{}, &doc)
-	} else if in, err = storedSources(data); err == nil {
-		doc = upsocket.DescribeSettings(in.Values(), in, nil)
+	} else if sources, err = storedSources(data); err == nil {
+		doc = upsocket.DescribeSettings(sources.Values(), sources, nil)
 	}
 	if err != nil {
 		return err

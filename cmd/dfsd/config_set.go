@@ -72,14 +72,14 @@ func changeConfig(c *cobra.Command, ch peerconf.SettingsChange) error {
 		return err
 	}
 
-	ctx, cancel := context.WithTimeout(c.Context(), upsocket.ReloadWithin)
+	ctx, cancel := context.WithTimeout(c.Context(), upsocket.ReloadTimeout)
 	defer cancel()
-	ask := upsocket.ChangeRequest{Reload: upsocket.ReloadRequest{ID: time.Now().UnixNano()}, Change: ch}
-	var done upsocket.ChangeOutcome
+	req := upsocket.ChangeRequest{Reload: upsocket.ReloadRequest{ID: time.Now().UnixNano()}, Change: ch}
+	var outcome upsocket.ChangeOutcome
 	if answers {
-		err = peerconf.UpClient(data).PostJSON(ctx, "set", ask, &done)
+		err = peerconf.UpClient(data).PostJSON(ctx, "set", req, &outcome)
 	} else {
-		done, err = changeStoppedPeer(ctx, data, ch)
+		outcome, err = changeStoppedPeer(ctx, data, ch)
 	}
 
 	var effect strings.Builder
@@ -87,10 +87,10 @@ func changeConfig(c *cobra.Command, ch peerconf.SettingsChange) error {
 	case err != nil:
 	case !answers:
 		fmt.Fprintf(&effect, "this applies from the peer's next start\nnext: %s\n", peerconf.StartCommand(data))
-	case done.Restart != "":
-		fmt.Fprintf(&effect, "a restart is needed, because %s\nnext: %s\n", done.Restart, peerdir.RemountHint(data))
-	case done.Reloads:
-		err = upsocket.AwaitReload(ctx, &effect, data, ask.Reload)
+	case outcome.Restart != "":
+		fmt.Fprintf(&effect, "a restart is needed, because %s\nnext: %s\n", outcome.Restart, peerdir.RemountHint(data))
+	case outcome.Reloads:
+		err = upsocket.AwaitReload(ctx, &effect, data, req.Reload)
 	default:
 		effect.WriteString("this is in effect already\n")
 	}
@@ -98,11 +98,11 @@ func changeConfig(c *cobra.Command, ch peerconf.SettingsChange) error {
 		return err
 	}
 
-	for _, warning := range done.Warnings {
+	for _, warning := range outcome.Warnings {
 		fmt.Fprintf(c.ErrOrStderr(), "warning: %s\n", cli.PrintableText(warning))
 	}
 	for _, name := range ch.Names() {
-		v := done.Values[name]
+		v := outcome.Values[name]
 		if name == peerconf.SecretSetting {
 			hideSecret(&v)
 		}
@@ -117,7 +117,7 @@ func changeConfig(c *cobra.Command, ch peerconf.SettingsChange) error {
 // changeStoppedPeer changes the settings of a peer that does not run.
 func changeStoppedPeer(
 	ctx context.Context, data string, ch peerconf.SettingsChange,
-) (done upsocket.ChangeOutcome, err error) {
+) (outcome upsocket.ChangeOutcome, err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	lock, err := pidlock.TakeWithin(ctx, filepath.Join(data, peerconf.UpLock))
@@ -126,30 +126,30 @@ func changeStoppedPeer(
 			"try again, if need be after dfsd stop --data %s", data)
 	}
 	if err != nil {
-		return done, err
+		return outcome, err
 	}
 	defer lock.Release()
 
-	in, err := storedSources(data)
+	sources, err := storedSources(data)
 	if err == nil {
-		done, _, err = storeChange(in, ch)
+		outcome, _, err = storeChange(sources, ch)
 	}
-	return done, err
+	return outcome, err
 }
 
 // storeChange checks a change as far as that is possible without a daemon, and writes it.
 func storeChange(
-	in *peerconf.SettingSources, ch peerconf.SettingsChange,
-) (done upsocket.ChangeOutcome, edits peerconf.FileEdits, err error) {
-	if edits, err = in.Apply(ch); err != nil {
-		return done, nil, err
+	sources *peerconf.SettingSources, ch peerconf.SettingsChange,
+) (outcome upsocket.ChangeOutcome, edits peerconf.FileEdits, err error) {
+	if edits, err = sources.Apply(ch); err != nil {
+		return outcome, nil, err
 	}
-	cfg, err := in.Config()
+	cfg, err := sources.Config()
 	if err != nil {
-		return done, nil, err
+		return outcome, nil, err
 	}
 
-	done = upsocket.ChangeOutcome{Values: in.Values(), Warnings: cfg.Warnings(false)}
+	outcome = upsocket.ChangeOutcome{Values: sources.Values(), Warnings: cfg.Warnings(false)}
 	for _, name := range ch.Names() {
 		switch name {
 		case "mount", "no-mount":
@@ -164,14 +164,15 @@ func storeChange(
 			_, err = cfg.ShownToTasks()
 		case "disk":
 			err = peerdir.CheckNewDisks(cfg)
-			done.Warnings = append(done.Warnings, "this setting only adds disks; dfsctl disk remove takes one away")
+			outcome.Warnings = append(outcome.Warnings,
+				"this setting only adds disks; dfsctl disk remove takes one away")
 		}
 		if err != nil {
-			return done, nil, err
+			return outcome, nil, err
 		}
 	}
 
-	return done, edits, edits.Write()
+	return outcome, edits, edits.Write()
 }
 
 func checkNewMount(cfg peerconf.Config, ch peerconf.SettingsChange) error {

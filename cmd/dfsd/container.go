@@ -9,9 +9,9 @@ import (
 
 // The kernel gives the number 0 to all callers outside the daemon's process namespace.
 const (
-	callersUnknown = "this peer cannot see the programs outside its container: after a crash their locks may stay, " +
+	callersUnknownProblem = "this peer cannot see the programs outside its container: after a crash their locks may stay, " +
 		"and they cannot be killed while they wait for the drive"
-	shareProcesses = "create the container with --pid host"
+	shareProcessesFix = "create the container with --pid host"
 )
 
 // inOwnPIDNamespace reports whether this process namespace was made for a peer. Its first process is then dfsd, or an

@@ -34,15 +34,15 @@ import (
 
 // Bounds of `dfsd dev`.
 const (
-	devPeersMax   = 64
-	devTrial      = 10 * time.Second // for the trial mount
-	devStep       = 30 * time.Second // for each step of the start that has no bound of its own
-	devReady      = 60 * time.Second // time in which a peer must serve after its start
-	devHealthy    = 20 * time.Second // time from then until the cluster is healthy, for the last peer
-	devPlane      = 3 * time.Second  // for the sidecars to say where they listen
-	devDashboard  = 20 * time.Second // for the dashboard to print its link
-	devUnmount    = 5 * time.Second  // time in which all mounts must flush and end, while all peers still serve
-	devStopWithin = 11 * time.Second // time in which `dfsd up` must end after SIGTERM
+	devPeersMax         = 64
+	devTrialTimeout     = 10 * time.Second // for the trial mount
+	devStepTimeout      = 30 * time.Second // for each step of the start that has no bound of its own
+	devReadyTimeout     = 60 * time.Second // time in which a peer must serve after its start
+	devHealthyTimeout   = 20 * time.Second // time from then until the cluster is healthy, for the last peer
+	devPlaneTimeout     = 3 * time.Second  // for the sidecars to say where they listen
+	devDashboardTimeout = 20 * time.Second // for the dashboard to print its link
+	devUnmountTimeout   = 5 * time.Second  // time in which all mounts must flush and end, while all peers still serve
+	devStopTimeout      = 11 * time.Second // time in which `dfsd up` must end after SIGTERM
 )
 
 func devCommand() *cobra.Command {
@@ -78,7 +78,7 @@ files. It decides that anew at each start. It also serves the dashboard, and pri
 			return fault.New("dev", fault.Invalid, "--peers must be 1 to %d", devPeersMax)
 		}
 
-		d := &devCluster{copies: *copies, noMount: *noMount, fileManagers: *fileManagers, shown: *dir,
+		d := &devCluster{copies: *copies, noMount: *noMount, fileManagers: *fileManagers, displayDir: *dir,
 			out: c.OutOrStdout()}
 		d.sample = *sample
 		if c.Flags().Changed("weaker-sandbox") {
@@ -89,18 +89,18 @@ files. It decides that anew at each start. It also serves the dashboard, and pri
 		if err != nil {
 			return fault.WrapKind("dev", fault.Invalid, err)
 		}
-		d.self, err = os.Executable()
+		d.executable, err = os.Executable()
 		if err != nil {
 			return fault.WrapKind("dev", fault.Other, err)
 		}
 
-		if err := runStep(c.Context(), "the check of "+d.shown, devStep, d.prepareDir); err != nil {
-			return cli.Hint(err, "%s", otherDir)
+		if err := runStep(c.Context(), "the check of "+d.displayDir, devStepTimeout, d.prepareDir); err != nil {
+			return cli.Hint(err, "%s", otherDirHint)
 		}
 
 		lock, err := pidlock.Take(filepath.Join(d.dir, peerconf.DevLock))
 		if err != nil {
-			return cli.Hint(err, "end that dfsd dev first, or %s", otherDir)
+			return cli.Hint(err, "end that dfsd dev first, or %s", otherDirHint)
 		}
 		defer lock.Release()
 
@@ -113,19 +113,19 @@ files. It decides that anew at each start. It also serves the dashboard, and pri
 	return c
 }
 
-// otherDir is the remedy for a directory that cannot hold the peers.
-const otherDir = "choose another directory, on a Linux file system: make run RUN=DIR, or dfsd dev --dir DIR"
+// otherDirHint is the remedy for a directory that cannot hold the peers.
+const otherDirHint = "choose another directory, on a Linux file system: make run RUN=DIR, or dfsd dev --dir DIR"
 
 // devCluster is one `dfsd dev`. Peers are numbered from 1.
 type devCluster struct {
-	dir, shown, self string
-	copies           int
-	noMount          bool     // as the user has asked
-	fileManagers     bool     // likewise
-	sample           bool     // likewise
-	mounts           bool     // the peers of this start mount the drive
-	flags            []string // for new and existing peers
-	out              io.Writer
+	dir, displayDir, executable string
+	copies                      int
+	noMount                     bool     // as the user has asked
+	fileManagers                bool     // likewise
+	sample                      bool     // likewise
+	usesMounts                  bool     // the peers of this start mount the drive
+	flags                       []string // for new and existing peers
+	out                         io.Writer
 
 	trust *trust.Registry // nil without --trust-own-tasks
 
@@ -149,8 +149,8 @@ func (d *devCluster) isNewDrive() bool { return !slices.ContainsFunc(d.peerNumbe
 
 // runStep runs one step of the start, and returns when the limit has passed or ctx has ended, at the latest. A step
 // that hangs in a system call is left behind, and ends with the process.
-func runStep(ctx context.Context, name string, limit time.Duration, step func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+func runStep(ctx context.Context, name string, timeout time.Duration, step func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	result := make(chan error, 1)
 	go func() { result <- step(ctx) }()
@@ -165,7 +165,7 @@ func runStep(ctx context.Context, name string, limit time.Duration, step func(co
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return fault.WrapKind("dev", fault.Canceled, ctx.Err())
 	}
-	return fault.New("dev", fault.Timeout, "%s did not end within %s", name, limit)
+	return fault.New("dev", fault.Timeout, "%s did not end within %s", name, timeout)
 }
 
 // prepareDir makes the directory. For a new drive, it checks that the directory can hold peers.
@@ -185,7 +185,7 @@ func (d *devCluster) prepareDir(context.Context) error {
 func (d *devCluster) run(ctx context.Context, n int) error {
 	d.ended = map[int]<-chan struct{}{}
 	// Peers end in stop, in order, and not with ctx.
-	peers, endAll := context.WithCancel(context.WithoutCancel(ctx))
+	peersCtx, endAll := context.WithCancel(context.WithoutCancel(ctx))
 	defer endAll()
 
 	started := time.Now()
@@ -197,24 +197,24 @@ func (d *devCluster) run(ctx context.Context, n int) error {
 		return err
 	}
 
-	err := d.startPeers(ctx, peers, n)
+	err := d.startPeers(ctx, peersCtx, n)
 	if err == nil {
 		d.announce(ctx, n, started, withSample)
 		d.watchPeers(ctx)
 		d.dashboard.Wait()
 	}
-	if serr := d.stop(n, endAll); err == nil || ctx.Err() != nil {
-		err = serr
+	if stopErr := d.stop(n, endAll); err == nil || ctx.Err() != nil {
+		err = stopErr
 	}
 	return err
 }
 
 // startPeers starts all n peers: existing ones at the same time, then new ones one after the other.
-func (d *devCluster) startPeers(ctx, peers context.Context, n int) error {
+func (d *devCluster) startPeers(ctx, peersCtx context.Context, n int) error {
 	var known, fresh []int
 	for i := 1; i <= n; i++ {
 		if err := d.prepareData(i); err != nil {
-			return cli.Hint(err, "%s", otherDir)
+			return cli.Hint(err, "%s", otherDirHint)
 		}
 		if d.hasJoined(i) {
 			known = append(known, i)
@@ -234,12 +234,12 @@ func (d *devCluster) startPeers(ctx, peers context.Context, n int) error {
 		return true
 	})
 	if len(known) == 0 && locked > 0 {
-		return cli.Hint(fault.New("dev", fault.Refused, "no peer in %s starts without its passphrase", d.shown),
+		return cli.Hint(fault.New("dev", fault.Refused, "no peer in %s starts without its passphrase", d.displayDir),
 			"%s lock --data %s --remove", d.commandName("dfsd"), d.displayDataDir(1))
 	}
 
 	for _, i := range known {
-		if err := d.startPeer(peers, i, ""); err != nil {
+		if err := d.startPeer(peersCtx, i, ""); err != nil {
 			return err
 		}
 	}
@@ -262,7 +262,7 @@ func (d *devCluster) startPeers(ctx, peers context.Context, n int) error {
 				return err
 			}
 		}
-		if err := d.startPeer(peers, i, token); err != nil {
+		if err := d.startPeer(peersCtx, i, token); err != nil {
 			return err
 		}
 		if err := d.awaitPeer(ctx, i); err != nil {
@@ -274,7 +274,7 @@ func (d *devCluster) startPeers(ctx, peers context.Context, n int) error {
 
 // createToken asks peer i for a token with which one peer can join.
 func (d *devCluster) createToken(ctx context.Context, i int) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, devStep)
+	ctx, cancel := context.WithTimeout(ctx, devStepTimeout)
 	defer cancel()
 	token, err := admin.NewClient(d.dataDir(i)).CreateToken(ctx, admin.TokenAsk{TTL: time.Hour, Uses: 1})
 	return token.Text, cli.Hint(err, "see %s", d.logPath(i))
@@ -302,10 +302,10 @@ func needsPassphrase(data string) bool {
 		return false
 	}
 	s, err := configuredSecret(cfg.UnlockFile, "", os.LookupEnv)
-	if err == nil && s.way != "" {
+	if err == nil && s.kind != "" {
 		_, err = openIdentity(dir, s)
 	}
-	return err != nil || s.way == ""
+	return err != nil || s.kind == ""
 }
 
 // startPeer starts peer i. A new peer gets all flags, and the token to join with on standard input. An existing one
@@ -327,13 +327,13 @@ func (d *devCluster) startPeer(ctx context.Context, i int, token string) error {
 	}
 	defer logFile.Close()
 
-	cmd := exec.CommandContext(ctx, d.self, args...)
+	cmd := exec.CommandContext(ctx, d.executable, args...)
 	cmd.Stdout = logFile
 	cmd.Stderr = logFile
 	cmd.Stdin = strings.NewReader(token + "\n")
 	cmd.SysProcAttr = child.EndWithParent()
 	cmd.Cancel = func() error { return child.Terminate(cmd.Process) }
-	cmd.WaitDelay = devStopWithin
+	cmd.WaitDelay = devStopTimeout
 	ended, err := startChild(cmd)
 	if err != nil {
 		return err
@@ -365,7 +365,7 @@ func startChild(cmd *exec.Cmd) (<-chan struct{}, error) {
 
 // awaitPeer returns when peer i serves, or an error with the reason why it does not.
 func (d *devCluster) awaitPeer(ctx context.Context, i int) error {
-	ctx, cancel := context.WithTimeout(ctx, devReady)
+	ctx, cancel := context.WithTimeout(ctx, devReadyTimeout)
 	defer cancel()
 	d.mu.Lock()
 	ended := d.ended[i]
@@ -382,30 +382,30 @@ func (d *devCluster) awaitPeer(ctx context.Context, i int) error {
 		cancel()
 		<-ready
 		err = fault.New("dev", fault.Other, "peer %d ended while it started:\n%s", i, logTail(d.logPath(i)))
-	case rerr := <-ready:
-		if errors.Is(rerr, context.DeadlineExceeded) {
-			err = fault.New("dev", fault.Timeout, "peer %d was not ready after %s:\n%s", i, devReady,
+	case readyErr := <-ready:
+		if errors.Is(readyErr, context.DeadlineExceeded) {
+			err = fault.New("dev", fault.Timeout, "peer %d was not ready after %s:\n%s", i, devReadyTimeout,
 				logTail(d.logPath(i)))
-		} else if rerr != nil {
-			err = fault.WrapKind("dev", fault.Canceled, rerr)
+		} else if readyErr != nil {
+			err = fault.WrapKind("dev", fault.Canceled, readyErr)
 		}
 	}
 
 	if d.hasJoined(i) {
 		return cli.Hint(err, "see %s", d.logPath(i))
 	}
-	return cli.Hint(err, "see %s; if the disk is the cause, %s", d.logPath(i), otherDir)
+	return cli.Hint(err, "see %s; if the disk is the cause, %s", d.logPath(i), otherDirHint)
 }
 
 // logTail returns the last lines of a log.
 func logTail(path string) string {
-	const most = 2 << 10
+	const tailMax = 2 << 10
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return err.Error()
 	}
-	if len(text) > most {
-		text = text[len(text)-most:]
+	if len(text) > tailMax {
+		text = text[len(text)-tailMax:]
 		_, text, _ = bytes.Cut(text, []byte("\n"))
 	}
 	return strings.TrimSpace(string(text))
@@ -437,18 +437,18 @@ func (d *devCluster) watchPeers(ctx context.Context) {
 // stop ends all mounts and processes of this directory, including those that were started separately. Mounts end first,
 // because dirty bytes can be placed while every peer still serves.
 func (d *devCluster) stop(n int, endAll func()) error {
-	all := d.peerNumbers(n)
-	ctx, cancel := context.WithTimeout(context.Background(), devUnmount)
+	peers := d.peerNumbers(n)
+	ctx, cancel := context.WithTimeout(context.Background(), devUnmountTimeout)
 	var work sync.WaitGroup
-	for _, i := range all {
+	for _, i := range peers {
 		work.Go(func() { admin.NewClient(d.dataDir(i)).Unmount(ctx) }) // the mount of a dead peer is detached below
 	}
 	work.Wait()
 	cancel()
 	d.detachMounts()
 
-	failed := make([]error, len(all))
-	for k, i := range all {
+	failed := make([]error, len(peers))
+	for k, i := range peers {
 		work.Go(func() { failed[k] = stopPeer(d.dataDir(i)) })
 	}
 	work.Wait()
@@ -459,7 +459,7 @@ func (d *devCluster) stop(n int, endAll func()) error {
 	for _, end := range d.ended {
 		<-end
 	}
-	for _, i := range all {
+	for _, i := range peers {
 		d.removeMountPoint(i)
 	}
 	return errors.Join(failed...)
@@ -467,13 +467,13 @@ func (d *devCluster) stop(n int, endAll func()) error {
 
 // peerNumbers returns the peers of the directory: those started here, and those of earlier starts with more peers.
 func (d *devCluster) peerNumbers(n int) []int {
-	var all []int
+	var numbers []int
 	for i := 1; i <= devPeersMax; i++ {
 		if _, err := os.Stat(d.dataDir(i)); err == nil || i <= n {
-			all = append(all, i)
+			numbers = append(numbers, i)
 		}
 	}
-	return all
+	return numbers
 }
 
 // detachMounts detaches the remaining mounts that this directory's peers have made.
@@ -511,7 +511,7 @@ func stopPeer(data string) error {
 			cancel()
 		}
 
-		if !awaitUnlocked(path, devStopWithin) {
+		if !awaitUnlocked(path, devStopTimeout) {
 			p.Kill()
 			if !awaitUnlocked(path, time.Second) {
 				return fault.New("stop", fault.Timeout, "process %d of %s does not end", pid, data)
@@ -522,8 +522,8 @@ func stopPeer(data string) error {
 }
 
 // awaitUnlocked waits until nobody holds the lock.
-func awaitUnlocked(path string, within time.Duration) bool {
-	end := time.NewTimer(within)
+func awaitUnlocked(path string, timeout time.Duration) bool {
+	end := time.NewTimer(timeout)
 	defer end.Stop()
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()

@@ -25,29 +25,29 @@ import (
 // announce says how to use the n peers that have started. With withSample, it stores the sample on them.
 func (d *devCluster) announce(ctx context.Context, n int, started time.Time, withSample bool) {
 	d.mu.Lock()
-	one := slices.Min(slices.Collect(maps.Keys(d.ended)))
-	all := len(d.ended) == n
+	first := slices.Min(slices.Collect(maps.Keys(d.ended)))
+	allStarted := len(d.ended) == n
 	d.mu.Unlock()
 
-	var werr error
-	if all {
-		werr = runStep(ctx, "the wait for health", devHealthy, func(ctx context.Context) error {
-			return admin.NewClient(d.dataDir(one)).Wait(ctx, admin.WaitHealthy, "", devHealthy)
+	var waitErr error
+	if allStarted {
+		waitErr = runStep(ctx, "the wait for health", devHealthyTimeout, func(ctx context.Context) error {
+			return admin.NewClient(d.dataDir(first)).Wait(ctx, admin.WaitHealthy, "", devHealthyTimeout)
 		})
 	}
 
-	st, err := d.peerStatus(ctx, one)
+	st, err := d.peerStatus(ctx, first)
 	if err != nil {
 		return
 	}
 	fmt.Fprintf(d.out, "cluster %s: %s, %s after %.1f s\n", st.Cluster.Name, cli.Count(len(st.Peers), "peer"),
 		st.Cluster.Health,
 		time.Since(started).Seconds())
-	if werr != nil && st.Cluster.Reason != "" {
+	if waitErr != nil && st.Cluster.Reason != "" {
 		fmt.Fprintf(d.out, "note: %s\n", st.Cluster.Reason)
 	}
 
-	sidecars, cancel := context.WithTimeout(ctx, devPlane) // they start after the daemons
+	sidecars, cancel := context.WithTimeout(ctx, devPlaneTimeout) // they start after the daemons
 	defer cancel()
 	for i := 1; i <= n; i++ {
 		st, err := d.peerStatus(ctx, i)
@@ -58,28 +58,28 @@ func (d *devCluster) announce(ctx context.Context, n int, started time.Time, wit
 		if st.Self.HTTP != "" {
 			line += "   status page http://" + st.Self.HTTP + "/"
 		}
-		if at := d.awaitPlaneAddr(sidecars, i); at != "" {
-			line += "   JSON protocol " + at
+		if addr := d.awaitPlaneAddr(sidecars, i); addr != "" {
+			line += "   JSON protocol " + addr
 		}
 		fmt.Fprintln(d.out, line)
 	}
 
 	if withSample {
-		d.announceSample(ctx, one, n, st)
+		d.announceSample(ctx, first, n, st)
 	}
 	if d.trust != nil {
 		d.noteTrust(ctx)
 	} else {
-		d.noteSandbox(ctx, one, n)
+		d.noteSandbox(ctx, first, n)
 	}
 	if st.Self.Mount == "" {
-		d.announceFileCommands(one)
+		d.announceFileCommands(first)
 	}
 
-	fmt.Fprintf(d.out, "Ask it with: %s status --data %s\n", d.commandName("dfsctl"), d.displayDataDir(one))
-	d.announceDashboard(ctx, one)
+	fmt.Fprintf(d.out, "Ask it with: %s status --data %s\n", d.commandName("dfsctl"), d.displayDataDir(first))
+	d.announceDashboard(ctx, first)
 	ends := "stops"
-	if d.mounts {
+	if d.usesMounts {
 		ends = "unmounts and stops"
 	}
 	fmt.Fprintf(d.out, "Ctrl-C %s everything. A killed peer starts again with: %s up --data %s\n", ends,
@@ -88,11 +88,11 @@ func (d *devCluster) announce(ctx context.Context, n int, started time.Time, wit
 
 // peerStatus returns the status of peer i. It reports a peer that hangs; watch reports those that have ended.
 func (d *devCluster) peerStatus(ctx context.Context, i int) (admin.Status, error) {
-	ctx, cancel := context.WithTimeout(ctx, devStep)
+	ctx, cancel := context.WithTimeout(ctx, devStepTimeout)
 	defer cancel()
 	st, err := admin.NewClient(d.dataDir(i)).Status(ctx)
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		fmt.Fprintf(d.out, "note: peer %d did not answer within %s; see %s\n", i, devStep, d.logPath(i))
+		fmt.Fprintf(d.out, "note: peer %d did not answer within %s; see %s\n", i, devStepTimeout, d.logPath(i))
 	}
 	return st, err
 }
@@ -113,38 +113,38 @@ func (d *devCluster) mountText(i int, self admin.SelfStatus) string {
 // announceFileCommands shows how to use peer i without a mount. The example is its log, a file that certainly exists.
 // With --force the commands also work after the next start.
 func (d *devCluster) announceFileCommands(i int) {
-	log := filepath.Join(d.shown, strconv.Itoa(i), "log")
+	log := filepath.Join(d.displayDir, strconv.Itoa(i), "log")
 	ctl := d.commandName("dfsctl")
 	data := d.displayDataDir(i)
 	fmt.Fprintf(d.out, "Store a file: %s file put --force %s /example.log --data %s\n", ctl, cli.ShellQuote(log), data)
 	fmt.Fprintf(d.out, "List the files: %s file list / --data %s\n", ctl, data)
 	fmt.Fprintf(d.out, "Read it back: %s file get --force /example.log %s --data %s\n", ctl,
-		cli.ShellQuote(filepath.Join(d.shown, "example.log")), data)
+		cli.ShellQuote(filepath.Join(d.displayDir, "example.log")), data)
 }
 
 // noteSandbox says so if peer i of n cannot run commands.
 func (d *devCluster) noteSandbox(ctx context.Context, i, n int) {
-	all, err := queryRuntimes(ctx, peerconf.Config{Data: d.dataDir(i)}, true)
+	runtimes, err := queryRuntimes(ctx, peerconf.Config{Data: d.dataDir(i)}, true)
 	if err != nil { // on a busy machine the sidecar may not listen yet
 		cfg, _, _ := peerconf.Resolve(d.dataDir(i), pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
-		all, err = queryRuntimes(ctx, cfg, false)
+		runtimes, err = queryRuntimes(ctx, cfg, false)
 	}
 
-	lack := nativeRuntime(all)
-	if err != nil || lack.Missing == "" {
+	commands := nativeRuntime(runtimes)
+	if err != nil || commands.Missing == "" {
 		return
 	}
-	fmt.Fprintf(d.out, "note: \"dfsctl run -- COMMAND\" ends with 126 here: %s\n", lack.Missing)
+	fmt.Fprintf(d.out, "note: \"dfsctl run -- COMMAND\" ends with 126 here: %s\n", commands.Missing)
 
 	flag := "--trust-own-tasks"
-	if all, err = queryRuntimes(ctx, peerconf.Config{Weaker: true}, false); err == nil &&
-		nativeRuntime(all).Missing == "" {
+	if runtimes, err = queryRuntimes(ctx, peerconf.Config{Weaker: true}, false); err == nil &&
+		nativeRuntime(runtimes).Missing == "" {
 		flag = "--weaker-sandbox"
 	} else if runtime.GOOS != "linux" {
 		return
 	}
 
-	again := fmt.Sprintf("%s dev --peers %d --dir %s", d.commandName("dfsd"), n, cli.ShellQuote(d.shown))
+	again := fmt.Sprintf("%s dev --peers %d --dir %s", d.commandName("dfsd"), n, cli.ShellQuote(d.displayDir))
 	if d.noMount {
 		again += " --no-mount"
 	}
@@ -153,15 +153,15 @@ func (d *devCluster) noteSandbox(ctx context.Context, i, n int) {
 
 // noteTrust says which part of the sandbox the user's tasks lack, if any.
 func (d *devCluster) noteTrust(ctx context.Context) {
-	all, err := queryRuntimes(ctx, peerconf.Config{}, false)
-	if how := nativeRuntime(all).Trusted; err == nil && how != "" {
+	runtimes, err := queryRuntimes(ctx, peerconf.Config{}, false)
+	if how := nativeRuntime(runtimes).Trusted; err == nil && how != "" {
 		fmt.Fprintf(d.out, "note: your own tasks run %s\n", how)
 	}
 }
 
 // nativeRuntime returns the ability to run commands.
-func nativeRuntime(all []runtimeStatus) runtimeStatus {
-	for _, a := range all {
+func nativeRuntime(runtimes []runtimeStatus) runtimeStatus {
+	for _, a := range runtimes {
 		if a.Runtime == "native" {
 			return a
 		}
@@ -186,7 +186,7 @@ func (d *devCluster) awaitPlaneAddr(ctx context.Context, i int) string {
 
 // siblingProgram returns the path of another program of dfs.
 func (d *devCluster) siblingProgram(program string) string {
-	return filepath.Join(filepath.Dir(d.self), program+filepath.Ext(d.self))
+	return filepath.Join(filepath.Dir(d.executable), program+filepath.Ext(d.executable))
 }
 
 // commandName returns how to call a program that lies beside this one: by its name if the shell finds it there, else by
@@ -211,9 +211,9 @@ func (d *devCluster) commandName(program string) string {
 
 // displayDataDir returns the data directory of peer i for a command line.
 func (d *devCluster) displayDataDir(i int) string {
-	return cli.ShellQuote(filepath.Join(d.shown, strconv.Itoa(i), "data"))
+	return cli.ShellQuote(filepath.Join(d.displayDir, strconv.Itoa(i), "data"))
 }
 
 func (d *devCluster) displayMountDir(i int) string {
-	return filepath.Join(d.shown, strconv.Itoa(i), "mnt")
+	return filepath.Join(d.displayDir, strconv.Itoa(i), "mnt")
 }

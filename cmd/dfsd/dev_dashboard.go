@@ -54,8 +54,8 @@ func (d *devCluster) serveDashboard(ctx context.Context, i int, atTerminal bool)
 		fmt.Fprintf(d.out, "See the dashboard: %s\n", links.Text())
 		return true
 	}
-	late := time.AfterFunc(devDashboard, func() { output.Close() })
-	defer late.Stop()
+	timeout := time.AfterFunc(devDashboardTimeout, func() { output.Close() })
+	defer timeout.Stop()
 	serves := printLink()
 	d.dashboard.Go(func() {
 		defer output.Close()

@@ -27,10 +27,10 @@ import (
 func (d *devCluster) prepareMounts(ctx context.Context, n int) error {
 	if !d.noMount {
 		// Ctrl-C waits for the trial, which would otherwise leave its mount behind.
-		err := runStep(context.WithoutCancel(ctx), "a trial mount", devTrial, func(context.Context) error {
+		err := runStep(context.WithoutCancel(ctx), "a trial mount", devTrialTimeout, func(context.Context) error {
 			return mount.TryMount(peerconf.ResolveMountPoint(filepath.Join(d.dir, ".trial")))
 		})
-		d.mounts = err == nil
+		d.usesMounts = err == nil
 		if err != nil {
 			fmt.Fprintf(d.out, "note: FUSE cannot be used here, so the peers start without mounts (%s)\n",
 				fault.Text(err))
@@ -41,11 +41,11 @@ func (d *devCluster) prepareMounts(ctx context.Context, n int) error {
 	}
 
 	for _, i := range d.peerNumbers(n) {
-		err := runStep(ctx, "the check of "+d.displayMountDir(i), devStep, func(context.Context) error {
+		err := runStep(ctx, "the check of "+d.displayMountDir(i), devStepTimeout, func(context.Context) error {
 			return d.clearMountPoint(i)
 		})
 		if errors.Is(err, fault.Timeout) {
-			return cli.Hint(err, "unmount it, or %s", otherDir)
+			return cli.Hint(err, "unmount it, or %s", otherDirHint)
 		}
 		if err != nil {
 			return err
@@ -57,12 +57,12 @@ func (d *devCluster) prepareMounts(ctx context.Context, n int) error {
 // mountFlag returns the flag that replaces the mount which peer i remembers: the directory may have been renamed since.
 // A mount point that the user has chosen stays.
 func (d *devCluster) mountFlag(i int) string {
-	if !d.mounts {
+	if !d.usesMounts {
 		return "--no-mount"
 	}
-	in, err := peerconf.ReadSources(d.dataDir(i), pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
+	sources, err := peerconf.ReadSources(d.dataDir(i), pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
 	if err == nil {
-		v := in.Values()["mount"]
+		v := sources.Values()["mount"]
 		chosen := v.Source == peerconf.FromStored && v.Text != "" &&
 			!strings.HasSuffix(filepath.ToSlash(v.Text), fmt.Sprintf("/%d/mnt", i))
 		if chosen || v.Where == filepath.Join(d.dataDir(i), "dfsd.toml") {
@@ -74,11 +74,11 @@ func (d *devCluster) mountFlag(i int) string {
 
 // inotifyFlags turns the events of peer i on. A value that the user has chosen stays.
 func (d *devCluster) inotifyFlags(i int) []string {
-	if !d.fileManagers || !d.mounts || echo.CheckSupport() != nil {
+	if !d.fileManagers || !d.usesMounts || echo.CheckSupport() != nil {
 		return nil
 	}
-	in, err := peerconf.ReadSources(d.dataDir(i), pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
-	if err != nil || in.Values()["inotify"].Source != peerconf.FromDefault {
+	sources, err := peerconf.ReadSources(d.dataDir(i), pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
+	if err != nil || sources.Values()["inotify"].Source != peerconf.FromDefault {
 		return nil
 	}
 	return []string{"--inotify=" + echo.Watched}

@@ -70,7 +70,7 @@ func (d *devCluster) checkSampleDue() bool {
 // next, spreads a file evenly as soon as it has the others' reports.
 func (d *devCluster) announceSample(ctx context.Context, i, n int, st admin.Status) {
 	var where admin.Where
-	err := runStep(ctx, "storing it", devStep, func(ctx context.Context) (err error) {
+	err := runStep(ctx, "storing it", devStepTimeout, func(ctx context.Context) (err error) {
 		if err := storeSample(ctx, admin.NewClient(d.dataDir(n))); err != nil {
 			return err
 		}

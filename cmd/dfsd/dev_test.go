@@ -247,7 +247,7 @@ func TestDevPrintsCommandsThatWork(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	d := devCluster{self: filepath.Join(dir, "dfsd"), shown: "my run"}
+	d := devCluster{executable: filepath.Join(dir, "dfsd"), displayDir: "my run"}
 	t.Setenv("PATH", "/nowhere")
 	if got := d.commandName("dfsctl"); got != filepath.Join(dir, "dfsctl") {
 		t.Errorf("elsewhere: %s", got)

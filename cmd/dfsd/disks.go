@@ -28,35 +28,35 @@ func printDisksHint(out io.Writer, cfg peerconf.Config) {
 }
 
 // checkDisks returns the doctor's findings about the further disks. It asks the peer if that runs.
-func checkDisks(ctx context.Context, cfg peerconf.Config, running bool) (found []checkResult) {
+func checkDisks(ctx context.Context, cfg peerconf.Config, running bool) (findings []checkResult) {
 	if err := peerdir.CheckNewDisks(cfg); err != nil {
-		found = append(found, failedCheck("disk", fault.NextStep(err), "%v", fault.WithoutAdvice(err)))
+		findings = append(findings, failedCheck("disk", fault.NextStep(err), "%v", fault.WithoutAdvice(err)))
 	}
 
-	var all []admin.Disk
+	var peerDisks []admin.Disk
 	if running {
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
 		st, _ := admin.NewClient(cfg.Data).Status(ctx) // checkPeer reports the error
-		all = st.Self.Disks
+		peerDisks = st.Self.Disks
 	} else {
 		listed, _ := disks.ListOffline(cfg.Data) // peerdir.CheckNewDisks has reported the error
 		for _, i := range listed {
-			all = append(all, inspect.DescribeDisk(i))
+			peerDisks = append(peerDisks, inspect.DescribeDisk(i))
 		}
 	}
 
-	for _, d := range all {
+	for _, d := range peerDisks {
 		switch {
 		case d.Out():
-			found = append(found, failedCheck("disk", d.Advice(), "%s is out of use: %s", d.Path, d.Problem))
+			findings = append(findings, failedCheck("disk", d.Advice(), "%s is out of use: %s", d.Path, d.Problem))
 		case d.Data:
 		case running:
-			found = append(found, passedCheck("disk", "%s of %s used at %s", cluster.FormatBytes(d.StoredBytes),
+			findings = append(findings, passedCheck("disk", "%s of %s used at %s", cluster.FormatBytes(d.StoredBytes),
 				cluster.FormatBytes(d.CapacityBytes), d.Path))
 		default:
-			found = append(found, passedCheck("disk", "%s is there", d.Path))
+			findings = append(findings, passedCheck("disk", "%s is there", d.Path))
 		}
 	}
-	return found
+	return findings
 }

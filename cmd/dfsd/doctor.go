@@ -70,13 +70,13 @@ flags as "dfsd up". The exit code is 6 if it finds a problem.`,
 	asJSON := c.Flags().Bool("json", false, "as JSON")
 
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		found, err := diagnose(c)
+		results, err := diagnose(c)
 		if err != nil {
 			return err
 		}
 
 		problems := 0
-		for _, f := range found {
+		for _, f := range results {
 			if !f.OK {
 				problems++
 			}
@@ -85,11 +85,11 @@ flags as "dfsd up". The exit code is 6 if it finds a problem.`,
 		out := c.OutOrStdout()
 		if *asJSON {
 			if err := json.NewEncoder(out).Encode(map[string]any{"schema": 1, "problems": problems,
-				"checks": found}); err != nil {
+				"checks": results}); err != nil {
 				return err
 			}
 		} else {
-			printFindings(out, found, problems)
+			printFindings(out, results, problems)
 		}
 
 		if problems > 0 {
@@ -127,13 +127,13 @@ func diagnose(c *cobra.Command) ([]checkResult, error) {
 
 // examineService runs the checks of the machine's service for which an ordinary user has the rights.
 func examineService(ctx context.Context, data string) []checkResult {
-	found := []checkResult{passedCheck("data", "%s belongs to the machine's service; sudo dfsd doctor checks more",
+	results := []checkResult{passedCheck("data", "%s belongs to the machine's service; sudo dfsd doctor checks more",
 		data),
 		checkMemory(), checkClock(), checkMounts(data)}
 	if _, err := os.Stat(admin.PublicSocket(data)); err != nil {
-		return append(found, failedCheck("peer", peerconf.StartCommand(data), "the machine's service does not run"))
+		return append(results, failedCheck("peer", peerconf.StartCommand(data), "the machine's service does not run"))
 	}
-	return append(found, examineRunning(ctx, data)...)
+	return append(results, examineRunning(ctx, data)...)
 }
 
 // examineRunning runs the checks that ask the daemon.
@@ -142,7 +142,7 @@ func examineRunning(ctx context.Context, data string) []checkResult {
 		checkPeerClocks(ctx, data)}
 }
 
-func printFindings(out io.Writer, found []checkResult, problems int) {
+func printFindings(out io.Writer, results []checkResult, problems int) {
 	switch problems {
 	case 0:
 		fmt.Fprintln(out, "no problem found")
@@ -151,7 +151,7 @@ func printFindings(out io.Writer, found []checkResult, problems int) {
 	default:
 		fmt.Fprintf(out, "%d problems\n", problems)
 	}
-	for _, f := range found {
+	for _, f := range results {
 		if f.OK {
 			fmt.Fprintf(out, "  ok       %-8s %s\n", f.Name, cli.PrintableText(f.Note))
 		} else {
@@ -164,37 +164,37 @@ func printFindings(out io.Writer, found []checkResult, problems int) {
 // examinePeer runs all checks. It leaves nothing changed.
 func examinePeer(ctx context.Context, cfg peerconf.Config) []checkResult {
 	running := pidlock.Holder(filepath.Join(cfg.Data, peerdir.ServeLock)) != 0
-	found := []checkResult{checkData(cfg.Data), checkFreeSpace(cfg.Data), checkMemory(), checkOpenFileLimit(cfg),
+	results := []checkResult{checkData(cfg.Data), checkFreeSpace(cfg.Data), checkMemory(), checkOpenFileLimit(cfg),
 		checkClock()}
-	found = append(found, checkDisks(ctx, cfg, running)...)
-	found = append(found, checkSystem(cfg)...)
+	results = append(results, checkDisks(ctx, cfg, running)...)
+	results = append(results, checkSystem(cfg)...)
 	if !cfg.NoMount {
-		found = append(found, checkFUSE(), checkMounts(cfg.Data), checkRestic(ctx, cfg.Data))
+		results = append(results, checkFUSE(), checkMounts(cfg.Data), checkRestic(ctx, cfg.Data))
 	}
 	if cfg.Plane != "off" {
-		found = append(found, checkPrograms(ctx, cfg, running))
+		results = append(results, checkPrograms(ctx, cfg, running))
 	}
 
 	if !running && cfg.Mount != "" {
 		if err := peerconf.CheckMount(cfg.Data, cfg.Mount, peerdir.HasIdentity(cfg.Data)); err != nil {
-			found = append(found, failedCheck("mount", fault.NextStep(err), "%v", fault.WithoutAdvice(err)))
+			results = append(results, failedCheck("mount", fault.NextStep(err), "%v", fault.WithoutAdvice(err)))
 		} else {
-			found = append(found, checkMountPoint(cfg.Mount))
+			results = append(results, checkMountPoint(cfg.Mount))
 		}
 	}
 
 	if running {
-		return append(found, examineRunning(ctx, cfg.Data)...)
+		return append(results, examineRunning(ctx, cfg.Data)...)
 	}
 
-	found = append(found, checkPort(ctx, "listen", cfg.Listen, true))
+	results = append(results, checkPort(ctx, "listen", cfg.Listen, true))
 	if cfg.HTTP != "off" {
-		found = append(found, checkPort(ctx, "http", cfg.HTTP, false))
+		results = append(results, checkPort(ctx, "http", cfg.HTTP, false))
 	}
 	if cfg.Plane != "off" {
-		found = append(found, checkPort(ctx, "plane", cfg.Plane, false))
+		results = append(results, checkPort(ctx, "plane", cfg.Plane, false))
 	}
-	return found
+	return results
 }
 
 // checkPeer asks the running daemon.

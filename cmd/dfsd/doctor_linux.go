@@ -69,7 +69,7 @@ func checkFUSE() checkResult {
 // more, and so does fs/coherence/DESIGN.md.
 var kernelFeatures = []struct {
 	major, minor int
-	what         string
+	description  string
 }{
 	{6, 16, "names that change at once on all mounts (6.16)"},
 	{6, 13, "noticing late answers about files that left its memory (6.13)"},
@@ -79,17 +79,17 @@ var kernelFeatures = []struct {
 }
 
 // missingKernelFeatures returns what a kernel of this release does not have. It is empty if the release cannot be read.
-func missingKernelFeatures(release string) (lacks []string) {
+func missingKernelFeatures(release string) (missing []string) {
 	var major, minor int
 	if _, err := fmt.Sscanf(release, "%d.%d", &major, &minor); err != nil {
 		return nil
 	}
 	for _, n := range kernelFeatures {
 		if major < n.major || (major == n.major && minor < n.minor) {
-			lacks = append(lacks, n.what)
+			missing = append(missing, n.description)
 		}
 	}
-	return lacks
+	return missing
 }
 
 func kernelRelease() string {
@@ -106,14 +106,14 @@ func checkMountPoint(point string) checkResult {
 		return failedCheck("mount", advice, "AppArmor does not let users mount at %s", point)
 	}
 
-	at := peerconf.NearestExisting(point)
-	if at != point {
-		info, err := os.Stat(at)
+	existing := peerconf.NearestExisting(point)
+	if existing != point {
+		info, err := os.Stat(existing)
 		if err == nil && info.IsDir() &&
-			unix.Faccessat(unix.AT_FDCWD, at, unix.W_OK|unix.X_OK, unix.AT_EACCESS) == nil {
+			unix.Faccessat(unix.AT_FDCWD, existing, unix.W_OK|unix.X_OK, unix.AT_EACCESS) == nil {
 			return passedCheck("mount", "%s will be made", point)
 		}
-		return failedCheck("mount", "choose another --mount", "%s cannot be made in %s", point, at)
+		return failedCheck("mount", "choose another --mount", "%s cannot be made in %s", point, existing)
 	}
 
 	if err := mount.CheckPoint(point); err != nil {
@@ -149,7 +149,7 @@ func checkMounts(data string) checkResult {
 			origin.Describe(uint32(pid)).Name)
 	}
 	if inOwnPIDNamespace() {
-		return failedCheck("mounts", shareProcesses, callersUnknown)
+		return failedCheck("mounts", shareProcessesFix, callersUnknownProblem)
 	}
 
 	return passedCheck("mounts", "%d of dfs on this machine", len(mounts))
@@ -188,8 +188,8 @@ func memoryAvailable() (int64, bool) {
 	return 0, false
 }
 
-// otherFiles is the number of descriptors that a peer needs beside those of its segments.
-const otherFiles = 1024
+// baseDescriptors is the number of descriptors that a peer needs beside those of its segments.
+const baseDescriptors = 1024
 
 // checkOpenFileLimit checks the limit of the daemon if that runs, and otherwise the one that it would inherit. Only the
 // hard limit counts, because Go raises the soft one.
@@ -204,7 +204,7 @@ func checkOpenFileLimit(cfg peerconf.Config) checkResult {
 }
 
 func evaluateFileLimit(cfg peerconf.Config, limit uint64) checkResult {
-	need := uint64(otherFiles)
+	need := uint64(baseDescriptors)
 	if !cfg.NoStore {
 		free := func(dir string) int64 {
 			bytes, _ := datadir.FreeSpace(peerconf.NearestExisting(dir)) // other checks report the error

@@ -22,7 +22,7 @@ import (
 	"dfs/sched/control"
 )
 
-const programsWithin = 20 * time.Second // a sandbox is tried, on a machine that may be busy
+const runtimeProbeTimeout = 20 * time.Second // a sandbox is tried, on a machine that may be busy
 
 // runtimeStatus is a runtime of the sidecar; see runner.Ability, whose package has all interpreters.
 type runtimeStatus struct {
@@ -34,7 +34,7 @@ type runtimeStatus struct {
 
 // queryRuntimes asks the sidecar which programs it can run. If none runs, one is started for that.
 func queryRuntimes(ctx context.Context, cfg peerconf.Config, running bool) ([]runtimeStatus, error) {
-	ctx, cancel := context.WithTimeout(ctx, programsWithin)
+	ctx, cancel := context.WithTimeout(ctx, runtimeProbeTimeout)
 	defer cancel()
 	var text []byte
 	var err error
@@ -54,25 +54,25 @@ func queryRuntimes(ctx context.Context, cfg peerconf.Config, running bool) ([]ru
 }
 
 func checkPrograms(ctx context.Context, cfg peerconf.Config, running bool) checkResult {
-	all, err := queryRuntimes(ctx, cfg, running)
+	runtimes, err := queryRuntimes(ctx, cfg, running)
 	if err != nil {
 		return failedCheck("programs", "look into the log of dfsd up",
 			"the control plane does not say which it can run: %v", err)
 	}
-	if commands := nativeRuntime(all); running && commands.Missing != "" && commands.Trusted != "" {
-		return evaluateTrusted(all)
+	if commands := nativeRuntime(runtimes); running && commands.Missing != "" && commands.Trusted != "" {
+		return evaluateTrusted(runtimes)
 	}
-	return evaluateRuntimes(all, runtime.GOOS)
+	return evaluateRuntimes(runtimes, runtime.GOOS)
 }
 
 // evaluateTrusted describes a peer that runs commands only because of `dfsd dev --trust-own-tasks`.
-func evaluateTrusted(all []runtimeStatus) checkResult {
-	commands := nativeRuntime(all)
+func evaluateTrusted(runtimes []runtimeStatus) checkResult {
+	commands := nativeRuntime(runtimes)
 	note := "until dfsd dev ends, your own commands run " + commands.Trusted + "; those of others are refused"
 	if commands.Fix != "" {
 		note += " (to allow them: " + commands.Fix + ")"
 	}
-	for _, a := range all {
+	for _, a := range runtimes {
 		if a != commands && a.Missing != "" {
 			note += "; " + a.Missing
 		}
@@ -80,10 +80,10 @@ func evaluateTrusted(all []runtimeStatus) checkResult {
 	return passedCheck("programs", "%s", note)
 }
 
-func evaluateRuntimes(all []runtimeStatus, system string) checkResult {
+func evaluateRuntimes(runtimes []runtimeStatus, system string) checkResult {
 	if system != "linux" { // the user cannot change what these systems lack
 		var works []string
-		for _, a := range all {
+		for _, a := range runtimes {
 			if a.Missing == "" {
 				works = append(works, a.Runtime)
 			}
@@ -93,7 +93,7 @@ func evaluateRuntimes(all []runtimeStatus, system string) checkResult {
 	}
 
 	note := "commands and python3 run in a sandbox"
-	for _, a := range all {
+	for _, a := range runtimes {
 		switch {
 		case a.Missing == "":
 		case a.Runtime == "python3":

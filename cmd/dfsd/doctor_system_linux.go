@@ -65,8 +65,8 @@ type timeshiftConfig struct {
 	Filters   []string `json:"exclude"` // patterns of rsync; those that begin with "+ " include
 }
 
-// timeshiftSpares are those of Timeshift's own filters below which people may keep a drive.
-var timeshiftSpares = []string{"/home/*/**", "/root/**", "/mnt/*", "/media/*", "/data/*", "/tmp/*", "/run/*"}
+// timeshiftExcludes are those of Timeshift's own filters below which people may keep a drive.
+var timeshiftExcludes = []string{"/home/*/**", "/root/**", "/mnt/*", "/media/*", "/data/*", "/tmp/*", "/run/*"}
 
 // checkTimeshift reports the directories of a peer that a rollback of the system would take along.
 func checkTimeshift(root fs.FS, mounts []mountinfo.Mount, cfg peerconf.Config) []checkResult {
@@ -76,8 +76,8 @@ func checkTimeshift(root fs.FS, mounts []mountinfo.Mount, cfg peerconf.Config) [
 	}
 
 	dirs := []string{cfg.Data}
-	further, _ := disks.ListOffline(cfg.Data) // checkDisks reports the error
-	for _, d := range further {
+	extraDisks, _ := disks.ListOffline(cfg.Data) // checkDisks reports the error
+	for _, d := range extraDisks {
 		dirs = append(dirs, d.Path)
 	}
 	for i, dir := range dirs {
@@ -105,20 +105,20 @@ func checkTimeshift(root fs.FS, mounts []mountinfo.Mount, cfg peerconf.Config) [
 
 // snapshotsDir reports whether dir is mounted from a subvolume that Timeshift replaces.
 func (t timeshiftConfig) snapshotsDir(mounts []mountinfo.Mount, dir string) bool {
-	var at mountinfo.Mount
+	var containing mountinfo.Mount
 	for _, m := range mounts {
-		if strings.HasPrefix(dir+"/", strings.TrimSuffix(m.Point, "/")+"/") && len(m.Point) >= len(at.Point) {
-			at = m
+		if strings.HasPrefix(dir+"/", strings.TrimSuffix(m.Point, "/")+"/") && len(m.Point) >= len(containing.Point) {
+			containing = m
 		}
 	}
-	top, _, _ := strings.Cut(strings.TrimPrefix(at.Root, "/"), "/")
-	return at.Type == "btrfs" && (top == "@" || (top == "@home" && t.BtrfsHome))
+	top, _, _ := strings.Cut(strings.TrimPrefix(containing.Root, "/"), "/")
+	return containing.Type == "btrfs" && (top == "@" || (top == "@home" && t.BtrfsHome))
 }
 
 // copiesDir reports whether rsync takes the files in dir. The first filter that matches decides.
 func (t timeshiftConfig) copiesDir(dir string) bool {
 	wildcards := strings.NewReplacer(`\*\*\*`, ".*", `\*\*`, ".*", `\*`, "[^/]*")
-	for _, filter := range slices.Concat(t.Filters, timeshiftSpares) {
+	for _, filter := range slices.Concat(t.Filters, timeshiftExcludes) {
 		pattern, includes := strings.CutPrefix(filter, "+ ")
 		pattern = wildcards.Replace(regexp.QuoteMeta(strings.TrimSuffix(pattern, "/")))
 		if matches, _ := regexp.MatchString("^"+pattern+"(/|$)", dir+"/file"); matches && pattern != "" {

@@ -21,7 +21,7 @@ import (
 
 // A member that joins its own cluster again only takes the addresses from the token. The token's secret is not used.
 
-const findWithin = 30 * time.Second // time limit for a running daemon's answer
+const findMembersTimeout = 30 * time.Second // time limit for a running daemon's answer
 
 // tokenAddresses returns the addresses in a token, if it is of the cluster that the peer in data belongs to.
 func tokenAddresses(data, token string) []string {
@@ -35,10 +35,10 @@ func tokenAddresses(data, token string) []string {
 	return t.Addrs
 }
 
-// sendAddresses passes addresses to the running peer in data. keep has the flags of this command and the remembered
+// sendAddresses passes addresses to the running peer in data. settings has the flags of this command and the remembered
 // ones.
-func sendAddresses(c *cobra.Command, data string, addrs []string, keep map[string]string) error {
-	ctx, cancel := context.WithTimeout(c.Context(), findWithin)
+func sendAddresses(c *cobra.Command, data string, addrs []string, settings map[string]string) error {
+	ctx, cancel := context.WithTimeout(c.Context(), findMembersTimeout)
 	defer cancel()
 	found, err := admin.NewClient(data).FindMembers(ctx, addrs)
 	switch {
@@ -53,7 +53,7 @@ func sendAddresses(c *cobra.Command, data string, addrs []string, keep map[strin
 
 	cli.PrintFound(c.OutOrStdout(), found)
 	fmt.Fprintf(c.OutOrStdout(), "the peer in %s runs already, and connects now\n", cli.Printable(data))
-	if before, err := peerconf.RememberedFlags(data); err == nil && settingsDiffer(before, keep) {
+	if before, err := peerconf.RememberedFlags(data); err == nil && settingsDiffer(before, settings) {
 		fmt.Fprintln(c.OutOrStdout(), "note: other flags have no effect on a peer that runs")
 	}
 	return nil
@@ -61,10 +61,10 @@ func sendAddresses(c *cobra.Command, data string, addrs []string, keep map[strin
 
 // settingsDiffer reports whether keep has settings that before lacks. A port that was left to the kernel is no
 // difference.
-func settingsDiffer(before, keep map[string]string) bool {
-	keep = maps.Clone(keep)
-	if strings.HasSuffix(keep["listen"], ":0") {
-		keep["listen"] = before["listen"]
+func settingsDiffer(before, after map[string]string) bool {
+	after = maps.Clone(after)
+	if strings.HasSuffix(after["listen"], ":0") {
+		after["listen"] = before["listen"]
 	}
-	return !maps.Equal(before, keep)
+	return !maps.Equal(before, after)
 }

@@ -120,35 +120,35 @@ func errorUnlessLeft(c *cobra.Command, data string, err error) error {
 // checkCanLeave refuses if this peer relays between others now, and one of them cannot be dialled from here: probably
 // no other machine can dial it either.
 func checkCanLeave(ctx context.Context, client *admin.Client, st admin.Status) error {
-	closed := func(p admin.PeerStatus) bool { return p.Link == "inbound" || p.Link == "relayed" }
-	if !slices.ContainsFunc(st.Peers, closed) {
+	unreachable := func(p admin.PeerStatus) bool { return p.Link == "inbound" || p.Link == "relayed" }
+	if !slices.ContainsFunc(st.Peers, unreachable) {
 		return nil
 	}
 
-	var through []string
+	var relayed []string
 	found := false
 	for _, p := range st.Peers {
 		if p.ID == st.Self.ID {
 			continue
 		}
 		if i, err := client.PeerInfo(ctx, p.ID); err == nil && i.RelayedNow > 0 {
-			through = append(through, p.Name)
-			found = found || closed(p)
+			relayed = append(relayed, p.Name)
+			found = found || unreachable(p)
 		}
 	}
 
-	if !found || len(through) < 2 {
+	if !found || len(relayed) < 2 {
 		return nil
 	}
 	return cli.Hint(fault.New("leave", fault.Refused,
 		"%s reach each other through this machine, and may be cut off from each other without it",
-		strings.Join(through, ", ")),
+		strings.Join(relayed, ", ")),
 		"let a machine join that all of them can reach; or dfsd leave --yes")
 }
 
 // awaitStop returns when the daemon of a data directory and its supervisor have ended.
 func awaitStop(ctx context.Context, data string) error {
-	ctx, cancel := context.WithTimeout(ctx, devStopWithin)
+	ctx, cancel := context.WithTimeout(ctx, devStopTimeout)
 	defer cancel()
 	for _, name := range []string{peerdir.ServeLock, peerconf.UpLock} {
 		lock, err := pidlock.TakeWithin(ctx, filepath.Join(data, name))

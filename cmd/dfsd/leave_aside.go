@@ -28,7 +28,7 @@ func putAside(c *cobra.Command, data string, yes bool) error {
 	}
 
 	point := peerdir.DefaultMountPoint(data)
-	ran := peerdir.IsRunning(data)
+	wasRunning := peerdir.IsRunning(data)
 	if err := stopPeer(data); err != nil {
 		return err
 	}
@@ -38,19 +38,19 @@ func putAside(c *cobra.Command, data string, yes bool) error {
 		return err
 	}
 	defer lock.Release()
-	if s, _ := peerdir.ReadStopReport(data); ran && s.Lost > 0 {
+	if s, _ := peerdir.ReadStopReport(data); wasRunning && s.Lost > 0 {
 		fmt.Fprintf(c.ErrOrStderr(), "warning: the last writes to %d of the files in use are lost\n", s.Lost)
 	}
 
 	peerdir.DetachOwnMounts(data, point, cli.NewLog(slog.LevelWarn))
-	stay := []string{peerconf.UpLock, peerconf.ServiceLog, "lost+found"}
+	keepNames := []string{peerconf.UpLock, peerconf.ServiceLog, "lost+found"}
 	if inner, ok := strings.CutPrefix(point, data+string(filepath.Separator)); ok {
 		top, _, _ := strings.Cut(inner, string(filepath.Separator))
-		stay = append(stay, top)
+		keepNames = append(keepNames, top)
 	}
 
 	_, name, _ := peerdir.Identity(data).Cluster() // an interrupted run may have moved it
-	old, err := datadir.PutAside(data, cmp.Or(name, "drive")+time.Now().Format("-20060102-150405"), stay)
+	old, err := datadir.PutAside(data, cmp.Or(name, "drive")+time.Now().Format("-20060102-150405"), keepNames)
 	if err != nil {
 		return err
 	}
@@ -64,7 +64,7 @@ func checkCanPutAside(c *cobra.Command, data string, yes bool) error {
 		return err
 	}
 	if !peerdir.HasIdentity(data) && datadir.RefuseIfHalfAside(data) == nil {
-		return cli.Hint(fault.New("leave", fault.NotExist, "%s has no drive", data), findPeers)
+		return cli.Hint(fault.New("leave", fault.NotExist, "%s has no drive", data), findPeersHint)
 	}
 
 	client := admin.NewClient(data)
@@ -85,20 +85,22 @@ func checkCanPutAside(c *cobra.Command, data string, yes bool) error {
 
 // describeOldDrive names the files that only a drive which was put aside may have, and the way to get them.
 func describeOldDrive(c *cobra.Command, old string) {
-	say := func(format string, args ...any) {
+	printLine := func(format string, args ...any) {
 		fmt.Fprintln(c.OutOrStdout(), cli.PrintableText(fmt.Sprintf(format, args...)))
 	}
-	say("The old drive and its settings are now in %s. Nothing was deleted.", old)
+	printLine("The old drive and its settings are now in %s. Nothing was deleted.", old)
 	u, err := salvage.UnsentOfStopped(c.Context(), salvage.Options{Data: []string{old}, To: old + ".scratch",
 		Parts: node.StateParts(), Unlock: (&identityUnlocker{c: c}).unlock})
-	say("%s", admin.UnsentFiles{Paths: u.Paths, Files: u.Files, Unsure: u.Unsure || err != nil}.Describe(len(u.Paths)))
-	say("To copy its files out: dfsd salvage %s --to DIR", cli.ShellQuote(old))
+	printLine("%s",
+		admin.UnsentFiles{Paths: u.Paths, Files: u.Files, Unsure: u.Unsure || err != nil}.Describe(len(u.Paths)))
+	printLine("To copy its files out: dfsd salvage %s --to DIR", cli.ShellQuote(old))
 	if locked, _ := peerdir.Identity(old).Locked(); locked {
-		say("Keep its passphrase or key file. The next drive has no lock on this machine until you run dfsd lock.")
+		printLine(
+			"Keep its passphrase or key file. The next drive has no lock on this machine until you run dfsd lock.")
 	}
-	further, _ := disks.ListOffline(old) // salvage reports a damaged list
-	for _, d := range further {
-		say("%s belongs to it too. To use that disk for another drive, add a new folder on it.",
+	extraDisks, _ := disks.ListOffline(old) // salvage reports a damaged list
+	for _, d := range extraDisks {
+		printLine("%s belongs to it too. To use that disk for another drive, add a new folder on it.",
 			filepath.Join(d.Path, disks.Folder))
 	}
 }

@@ -72,18 +72,18 @@ The peer must be stopped when its key is locked for the first time, and for --re
 
 // keyLockChange is one change of an identity's lock.
 type keyLockChange struct {
-	c       *cobra.Command
-	data    string
-	dir     identity.Dir
-	locked  bool
-	cfg     peerconf.Config
-	holding []*pidlock.Lock
-	talk    *passphrasePrompter
-	present unlockSecret // the present passphrase, if a pipe had it together with the new one
+	c         *cobra.Command
+	data      string
+	dir       identity.Dir
+	locked    bool
+	cfg       peerconf.Config
+	heldLocks []*pidlock.Lock
+	prompter  *passphrasePrompter
+	current   unlockSecret // the present passphrase, if a pipe had it together with the new one
 }
 
 func newKeyLockChange(c *cobra.Command, data string) (*keyLockChange, error) {
-	l := &keyLockChange{c: c, data: data, dir: peerdir.Identity(data), talk: newPrompter(c)}
+	l := &keyLockChange{c: c, data: data, dir: peerdir.Identity(data), prompter: newPrompter(c)}
 	var err error
 	l.cfg, _, err = peerconf.Resolve(data, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
 	if err != nil {
@@ -97,22 +97,22 @@ func newKeyLockChange(c *cobra.Command, data string) (*keyLockChange, error) {
 }
 
 // takeLock takes a lock until the end of the change.
-func (l *keyLockChange) takeLock(path, next string) error {
+func (l *keyLockChange) takeLock(path, hint string) error {
 	lock, err := pidlock.Take(path)
 	if err != nil {
 		l.release()
-		return cli.Hint(err, "%s", next)
+		return cli.Hint(err, "%s", hint)
 	}
-	l.holding = append(l.holding, lock)
+	l.heldLocks = append(l.heldLocks, lock)
 	return nil
 }
 
 func (l *keyLockChange) release() {
-	l.talk.restore()
-	for _, lock := range l.holding {
+	l.prompter.restore()
+	for _, lock := range l.heldLocks {
 		lock.Release()
 	}
-	l.holding = nil
+	l.heldLocks = nil
 }
 
 // requireStopped makes sure that no process runs the peer while the files change: it would not know their key.
@@ -127,12 +127,12 @@ func (l *keyLockChange) requireStopped() error {
 
 // openKey finds the key of a locked identity: with the present passphrase if a pipe had it, or else with the key file
 // if that is there, or else it asks for the passphrase. It cannot ask a pipe that has ended.
-func (l *keyLockChange) openKey(ended bool) (slots keylock.Slots, err error) {
+func (l *keyLockChange) openKey(pipeEnded bool) (slots keylock.Slots, err error) {
 	if slots, err = readKeySlots(l.dir); err != nil {
 		return slots, err
 	}
-	if l.present.way == "" {
-		if s, err := configuredSecret(l.cfg.UnlockFile, "", os.LookupEnv); err == nil && s.way != "" {
+	if l.current.kind == "" {
+		if s, err := configuredSecret(l.cfg.UnlockFile, "", os.LookupEnv); err == nil && s.kind != "" {
 			l.dir.Lock, err = s.open(slots)
 			if err == nil {
 				return slots, nil
@@ -140,17 +140,17 @@ func (l *keyLockChange) openKey(ended bool) (slots keylock.Slots, err error) {
 		}
 
 		switch {
-		case ended:
+		case pipeEnded:
 			return slots, cli.Hint(fault.New("lock", fault.Invalid,
 				"the present passphrase is missing: standard input has one line, which is the new one"),
 				"write two lines: %s, then %s; or name the present key file in DFS_UNLOCK_FILE",
-				presentPassphrase, nextPassphrase)
-		case l.talk.tty != nil:
-			l.present, err = l.talk.ask("present passphrase: ")
+				presentPassphraseName, newPassphraseName)
+		case l.prompter.tty != nil:
+			l.current, err = l.prompter.ask("present passphrase: ")
 		default:
-			var all []unlockSecret
-			if all, err = readPassphrases(l.talk.in, presentPassphrase); err == nil {
-				l.present = all[0]
+			var secrets []unlockSecret
+			if secrets, err = readPassphrases(l.prompter.in, presentPassphraseName); err == nil {
+				l.current = secrets[0]
 			}
 		}
 		if err != nil {
@@ -158,27 +158,27 @@ func (l *keyLockChange) openKey(ended bool) (slots keylock.Slots, err error) {
 		}
 	}
 
-	l.dir.Lock, err = openIdentity(l.dir, l.present)
+	l.dir.Lock, err = openIdentity(l.dir, l.current)
 	return slots, err
 }
 
-const presentPassphrase, nextPassphrase = "the present passphrase", "the new passphrase"
+const presentPassphraseName, newPassphraseName = "the present passphrase", "the new passphrase"
 
 // readPipedPassphrase reads the new passphrase from a pipe. It is the last line, and a line before it is the present
 // one.
 func (l *keyLockChange) readPipedPassphrase() (unlockSecret, error) {
-	wanted := []string{nextPassphrase}
+	wanted := []string{newPassphraseName}
 	if l.locked {
-		wanted = []string{presentPassphrase, nextPassphrase}
+		wanted = []string{presentPassphraseName, newPassphraseName}
 	}
-	all, err := readPassphrases(l.talk.in, wanted...)
+	secrets, err := readPassphrases(l.prompter.in, wanted...)
 	if err != nil {
 		return unlockSecret{}, err
 	}
-	if len(all) > 1 {
-		l.present = all[0]
+	if len(secrets) > 1 {
+		l.current = secrets[0]
 	}
-	return all[len(all)-1], nil
+	return secrets[len(secrets)-1], nil
 }
 
 const noStartWarning = `warning: with only a passphrase, the service will not start by itself. After each reboot,
@@ -204,7 +204,7 @@ func (l *keyLockChange) setSecret(file string, only bool) (err error) {
 		if err == nil {
 			s, err = readKeyFile(file, "")
 		}
-	} else if l.talk.tty == nil {
+	} else if l.prompter.tty == nil {
 		s, err = l.readPipedPassphrase()
 	}
 	if err != nil {
@@ -213,23 +213,23 @@ func (l *keyLockChange) setSecret(file string, only bool) (err error) {
 
 	var slots keylock.Slots
 	if l.locked {
-		slots, err = l.openKey(s.way == keylock.Passphrase)
+		slots, err = l.openKey(s.kind == keylock.Passphrase)
 	} else {
 		l.dir.Lock = keylock.NewKey()
 	}
-	if err == nil && s.way == "" {
-		s, err = l.talk.ask(newPassphrase...)
+	if err == nil && s.kind == "" {
+		s, err = l.prompter.ask(newPassphrasePrompts...)
 	}
-	l.talk.restore()
+	l.prompter.restore()
 	if err != nil {
 		return err
 	}
 
-	did := secretChangeText(slots, s)
+	summary := secretChangeText(slots, s)
 	if only {
 		slots = keylock.Slots{}
 	}
-	slots = slots.With(l.dir.Lock, s.way, s.text, cost, time.Now())
+	slots = slots.With(l.dir.Lock, s.kind, s.text, keyLockCost, time.Now())
 	if err := l.dir.SaveSlots(slots); err != nil {
 		return err
 	}
@@ -239,13 +239,13 @@ func (l *keyLockChange) setSecret(file string, only bool) (err error) {
 		}
 	}
 
-	if s.way == keylock.KeyFile || only {
+	if s.kind == keylock.KeyFile || only {
 		if err := l.rememberKeyFile(file); err != nil {
 			return err
 		}
 	}
 
-	fmt.Fprintf(l.c.OutOrStdout(), "%s: the private key in %s is locked with %s\nto start the peer: %s\n", did,
+	fmt.Fprintf(l.c.OutOrStdout(), "%s: the private key in %s is locked with %s\nto start the peer: %s\n", summary,
 		l.dir.Path, secretKindsText(slots), peerconf.StartCommand(l.data))
 	l.warnOfOldDrives()
 	return nil
@@ -273,7 +273,7 @@ func (l *keyLockChange) removeLock() error {
 		return err
 	}
 
-	l.talk.restore()
+	l.prompter.restore()
 	if err := l.dir.Relock(false); err != nil {
 		return err
 	}
@@ -300,10 +300,10 @@ func (l *keyLockChange) rememberKeyFile(file string) error {
 		return err
 	}
 
-	now, _, err := peerconf.Resolve(l.data, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
-	if err == nil && now.UnlockFile != file {
+	effective, _, err := peerconf.Resolve(l.data, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
+	if err == nil && effective.UnlockFile != file {
 		fmt.Fprintf(l.c.OutOrStdout(), "change %s in dfsd.toml or in the environment, which say %s\n", name,
-			now.UnlockFile)
+			effective.UnlockFile)
 	}
 	return err
 }

@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	loginsWithin = 30 * time.Second
-	conflictsTop = 4 // conflicts of logins that are printed
+	loginsTimeout     = 30 * time.Second
+	conflictsShownMax = 4 // conflicts of logins that are printed
 )
 
 func compareLogins(ctx context.Context, data string) (admin.Logins, error) {
-	ctx, cancel := context.WithTimeout(ctx, loginsWithin)
+	ctx, cancel := context.WithTimeout(ctx, loginsTimeout)
 	defer cancel()
 	return admin.NewClient(data).CompareLogins(ctx)
 }
@@ -52,10 +52,10 @@ func loginsWarning(ctx context.Context, data string) string {
 
 func loginsText(doc admin.Logins) string {
 	var parts []string
-	for _, c := range doc.Conflicts[:min(len(doc.Conflicts), conflictsTop)] {
+	for _, c := range doc.Conflicts[:min(len(doc.Conflicts), conflictsShownMax)] {
 		parts = append(parts, c.Text)
 	}
-	if more := len(doc.Conflicts) - conflictsTop; more > 0 {
+	if more := len(doc.Conflicts) - conflictsShownMax; more > 0 {
 		parts = append(parts, fmt.Sprintf("and %d more", more))
 	}
 

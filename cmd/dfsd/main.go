@@ -24,7 +24,7 @@ import (
 
 func main() {
 	ctx, stop := cli.UntilSignal(context.Background())
-	if code, is := runAsService(ctx); is {
+	if code, isService := runAsService(ctx); isService {
 		stop()
 		os.Exit(code)
 	}

@@ -16,9 +16,9 @@ import (
 const heapGrowth = 50
 
 const (
-	heapRoom  = 24 << 20 // growth that is enough for a heap with few pointers
-	heapLeast = 80 << 20 // memory that the runtime may always keep
-	heapRest  = 24 << 20 // stacks, partly used spans and the runtime's own memory
+	heapHeadroom = 24 << 20 // growth that is enough for a heap with few pointers
+	heapLimitMin = 80 << 20 // memory that the runtime may always keep
+	heapOverhead = 24 << 20 // stacks, partly used spans and the runtime's own memory
 )
 
 // heapStats is the result of a collection, in bytes.
@@ -31,7 +31,7 @@ type heapStats struct {
 // scanned part. So memory without pointers, such as the buffers of a large write, adds less to the allowed growth. It
 // still adds something, because otherwise a large heap on a busy machine would be collected all the time.
 func (h heapStats) headroom() int64 {
-	return min(h.live*heapGrowth/100, max(heapRoom, 2*h.scanned, h.live/4))
+	return min(h.live*heapGrowth/100, max(heapHeadroom, 2*h.scanned, h.live/4))
 }
 
 // gcPercent returns room as a GOGC.
@@ -43,7 +43,7 @@ func (h heapStats) gcPercent() int {
 }
 
 // memoryLimit returns the memory that the runtime may keep.
-func (h heapStats) memoryLimit() int64 { return max(heapLeast, h.live+h.headroom()+heapRest) }
+func (h heapStats) memoryLimit() int64 { return max(heapLimitMin, h.live+h.headroom()+heapOverhead) }
 
 // boundHeap sets the growth and the runtime's memory limit, and again after each collection until ctx ends. The limit
 // makes the runtime return the memory of a peak at once instead of after minutes. GOGC or GOMEMLIMIT in the daemon's
@@ -55,7 +55,7 @@ func boundHeap(ctx context.Context, env peerconf.EnvLookup) {
 		debug.SetGCPercent(heapGrowth)
 	}
 	if !ownLimit {
-		debug.SetMemoryLimit(heapLeast)
+		debug.SetMemoryLimit(heapLimitMin)
 	}
 
 	afterCollections(ctx, func() {

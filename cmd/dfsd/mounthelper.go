@@ -31,8 +31,8 @@ import (
 const mountHelperName = "mount.dfs"
 
 const (
-	mountWithin = time.Minute // time limit until the peer serves; systemd gives a mount 90 s
-	mountLogMax = 16 << 20    // a larger log is deleted at the start
+	mountTimeout = time.Minute // time limit until the peer serves; systemd gives a mount 90 s
+	mountLogMax  = 16 << 20    // a larger log is deleted at the start
 )
 
 // mountHelperCommand is the main function when the program is called mount.dfs. It accepts the arguments that mount(8)
@@ -74,25 +74,25 @@ when-cut-off=wait. The peer must exist already: create it with "dfsd service ins
 			return fault.WrapKind("mount", fault.Invalid, err)
 		}
 
-		up := pflag.NewFlagSet("up", pflag.ContinueOnError)
-		peerconf.AddFlags(up)
+		upFlags := pflag.NewFlagSet("up", pflag.ContinueOnError)
+		peerconf.AddFlags(upFlags)
 		if isDataDirArg(args[0], point) {
-			up.Set("data", args[0])
+			upFlags.Set("data", args[0])
 		}
 		// mount(8) passes no HOME either. It matters only if the machine has no peer of its own.
 		if u, err := user.Current(); err == nil && os.Getenv("HOME") == "" && !peerdir.HasIdentity(machineDataDir()) {
 			os.Setenv("HOME", u.HomeDir)
 		}
-		data, err := peerconf.ResolveData(up, os.LookupEnv)
+		data, err := peerconf.ResolveData(upFlags, os.LookupEnv)
 		if err != nil {
 			return err
 		}
 
 		// Check the values now, because a peer that runs without its mount is about to be stopped.
-		if err := up.Parse(settings); err != nil {
+		if err := upFlags.Parse(settings); err != nil {
 			return fault.WrapKind("mount", fault.Invalid, err)
 		}
-		if _, _, err := peerconf.Resolve(data, up, os.LookupEnv); err != nil || *fake {
+		if _, _, err := peerconf.Resolve(data, upFlags, os.LookupEnv); err != nil || *fake {
 			return err
 		}
 		return mountPeer(c.Context(), data, peerconf.ResolveMountPoint(point), settings)
@@ -109,8 +109,9 @@ func isDataDirArg(word, point string) bool {
 	return filepath.IsAbs(word) && word != point && (filepath.Base(word) != "dfs" || peerdir.HasIdentity(word))
 }
 
-// ours lists options that mount(8) or systemd handle, or that always hold for this drive.
-var ours = []string{"defaults", "rw", "auto", "noauto", "user", "users", "nouser", "owner", "group", "nofail",
+// ignoredMountOptions lists options that mount(8) or systemd handle, or that always hold for this drive.
+var ignoredMountOptions = []string{"defaults", "rw", "auto", "noauto", "user", "users", "nouser", "owner", "group",
+	"nofail",
 	"_netdev",
 	"suid", "nosuid", "dev", "nodev", "exec", "async", "atime", "noatime", "relatime", "diratime", "nodiratime",
 	"allow_other"}
@@ -124,7 +125,8 @@ func mountSettings(options []string, sloppy bool) (flags []string, err error) {
 		name, value, given := strings.Cut(option, "=")
 		flag := known.Lookup(name)
 		switch {
-		case option == "" || slices.Contains(ours, name) || strings.HasPrefix(name, "x-") || name == "comment":
+		case option == "" || slices.Contains(ignoredMountOptions, name) || strings.HasPrefix(name, "x-") ||
+			name == "comment":
 		case flag != nil && name != "data" && name != "mount" && name != "no-mount" &&
 			(given || flag.Value.Type() == "bool"):
 			if !given {
@@ -146,15 +148,16 @@ func mountPeer(ctx context.Context, data, point string, settings []string) error
 			"dfsd service install --mount %s", point)
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, mountWithin)
+	ctx, cancel := context.WithTimeout(ctx, mountTimeout)
 	defer cancel()
 	if peerdir.IsRunning(data) {
-		switch at := awaitMount(ctx, data); at {
+		switch current := awaitMount(ctx, data); current {
 		case point:
 			return nil
 		case "": // the drive was unmounted by hand
 		default:
-			return cli.Hint(fault.New("mount", fault.Busy, "the drive is mounted at %s", at), "mount --bind %s %s", at,
+			return cli.Hint(fault.New("mount", fault.Busy, "the drive is mounted at %s", current), "mount --bind %s %s",
+				current,
 				point)
 		}
 	}
@@ -177,11 +180,11 @@ func mountPeer(ctx context.Context, data, point string, settings []string) error
 	case err = <-serves:
 	}
 
-	switch at := liveMountPoint(data); {
-	case at != "" && at != point:
-		return cli.Hint(fault.New("mount", fault.Conflict, "the drive is mounted at %s", at),
+	switch current := liveMountPoint(data); {
+	case current != "" && current != point:
+		return cli.Hint(fault.New("mount", fault.Conflict, "the drive is mounted at %s", current),
 			"remove \"mount\" from %s", filepath.Join(data, "dfsd.toml"))
-	case at == "":
+	case current == "":
 		return cli.Hint(fault.New("mount", fault.Timeout, "the peer in %s has not mounted its drive", data),
 			"dfsctl status --data %s", data)
 	case err != nil: // requests wait in the mount until it serves
@@ -195,7 +198,7 @@ func mountPeer(ctx context.Context, data, point string, settings []string) error
 // While the machine starts, the peer may be about to mount it.
 func awaitMount(ctx context.Context, data string) string {
 	client := admin.NewClient(data)
-	tick := time.NewTicker(upsocket.ReadyPoll)
+	tick := time.NewTicker(upsocket.ReadyPollInterval)
 	defer tick.Stop()
 	for {
 		if at := liveMountPoint(data); at != "" {
@@ -235,14 +238,14 @@ func startMountedPeer(ctx context.Context, data, point string, settings []string
 	args := append([]string{"up", "--data", data, "--mount", point}, settings...)
 	if data == machineDataDir() {
 		manager := newPeerUnit(false)
-		if known, err := manager.Properties(ctx); err == nil && known["LoadState"] == "loaded" {
+		if props, err := manager.Properties(ctx); err == nil && props["LoadState"] == "loaded" {
 			up := upCommand()
 			if err := up.ParseFlags(args[1:]); err != nil {
 				return nil, fault.WrapKind("mount", fault.Invalid, err)
 			}
-			if _, keep, err := peerconf.Resolve(data, up.Flags(), os.LookupEnv); err != nil {
+			if _, remembered, err := peerconf.Resolve(data, up.Flags(), os.LookupEnv); err != nil {
 				return nil, err
-			} else if err := peerconf.RememberFlags(data, keep); err != nil {
+			} else if err := peerconf.RememberFlags(data, remembered); err != nil {
 				return nil, err
 			}
 

@@ -15,12 +15,12 @@ import (
 	"dfs/net/fault"
 )
 
-// listenFor is a little longer than the time between two beacons.
-const listenFor = 6 * time.Second
+// beaconListenTime is a little longer than the time between two beacons.
+const beaconListenTime = 6 * time.Second
 
 // nearbyPeers listens for beacons. It is a variable for tests.
 var nearbyPeers = func(ctx context.Context) []discover.NearbyPeer {
-	ctx, cancel := context.WithTimeout(ctx, listenFor)
+	ctx, cancel := context.WithTimeout(ctx, beaconListenTime)
 	defer cancel()
 	d := discover.New(discover.Options{})
 	if d.Run(ctx) != nil { // the port is taken: the user is asked all the same
@@ -52,26 +52,26 @@ func askForToken(c *cobra.Command) (string, error) {
 }
 
 // describeClusters describes each cluster in a line: its name and its peers.
-func describeClusters(all []discover.NearbyPeer) (lines []string) {
-	const most = 8 // peers named for one cluster
+func describeClusters(peersSeen []discover.NearbyPeer) (lines []string) {
+	const namesMax = 8 // peers named for one cluster
 	peers := map[[16]byte][]string{}
 	var order []discover.NearbyPeer
-	for _, h := range all {
+	for _, h := range peersSeen {
 		if peers[h.Cluster] == nil {
 			order = append(order, h)
 		}
-		at := ""
+		addr := ""
 		if i := slices.IndexFunc(h.At, func(a string) bool { return !strings.Contains(a, "%") }); i >= 0 {
-			at = " (" + h.At[i] + ")" // people do not know their machines by link-local addresses
+			addr = " (" + h.At[i] + ")" // people do not know their machines by link-local addresses
 		}
-		peers[h.Cluster] = append(peers[h.Cluster], cli.Printable(h.PeerName)+at)
+		peers[h.Cluster] = append(peers[h.Cluster], cli.Printable(h.PeerName)+addr)
 	}
 
 	for _, h := range order {
 		names := peers[h.Cluster]
 		more := ""
-		if len(names) > most {
-			names, more = names[:most], fmt.Sprintf(" and %d more", len(names)-most)
+		if len(names) > namesMax {
+			names, more = names[:namesMax], fmt.Sprintf(" and %d more", len(names)-namesMax)
 		}
 		lines = append(lines, cli.Printable(h.Name)+": "+strings.Join(names, ", ")+more)
 	}

@@ -22,12 +22,12 @@ import (
 // passphrasePrompter asks for passphrases on a terminal, which shows no typed character from the first question until
 // end. If standard input is no terminal, it reads lines from there.
 type passphrasePrompter struct {
-	ctx    context.Context
-	in     io.Reader
-	out    io.Writer
-	tty    *os.File // nil: standard input is no terminal
-	before *term.State
-	screen *term.Terminal
+	ctx        context.Context
+	in         io.Reader
+	out        io.Writer
+	tty        *os.File // nil: standard input is no terminal
+	savedState *term.State
+	screen     *term.Terminal
 }
 
 func newPrompter(c *cobra.Command) *passphrasePrompter {
@@ -40,9 +40,9 @@ func newPrompter(c *cobra.Command) *passphrasePrompter {
 
 // restore restores the terminal. It may be called again.
 func (p *passphrasePrompter) restore() {
-	if p.before != nil {
-		term.Restore(int(p.tty.Fd()), p.before)
-		p.before = nil
+	if p.savedState != nil {
+		term.Restore(int(p.tty.Fd()), p.savedState)
+		p.savedState = nil
 	}
 }
 
@@ -60,15 +60,15 @@ func (p *passphrasePrompter) ask(prompts ...string) (s unlockSecret, err error) 
 	return passphraseSecret(text)
 }
 
-// newPassphrase has the prompts for a new passphrase.
-var newPassphrase = []string{"new passphrase: ", "once more: "}
+// newPassphrasePrompts has the prompts for a new passphrase.
+var newPassphrasePrompts = []string{"new passphrase: ", "once more: "}
 
 func passphraseSecret(text string) (unlockSecret, error) {
 	if text == "" {
 		return unlockSecret{}, cli.Hint(fault.New("unlock", fault.Invalid, "no passphrase was given"),
 			"type it, or write it to standard input")
 	}
-	return unlockSecret{way: keylock.Passphrase, text: []byte(text), from: "this passphrase"}, nil
+	return unlockSecret{kind: keylock.Passphrase, text: []byte(text), source: "this passphrase"}, nil
 }
 
 // open returns the key of slots. Keyboards encode accents in two ways, and a slot has the one in which its passphrase
@@ -85,8 +85,8 @@ func (s unlockSecret) open(slots keylock.Slots) (keylock.Key, error) {
 
 // askHidden asks on the terminal. All answers must be the same. It also returns when the context ends.
 func (p *passphrasePrompter) askHidden(prompts []string) (text string, err error) {
-	if p.before == nil {
-		p.before, err = term.MakeRaw(int(p.tty.Fd()))
+	if p.savedState == nil {
+		p.savedState, err = term.MakeRaw(int(p.tty.Fd()))
 		if err != nil {
 			return "", fault.WrapKind("terminal", fault.Other, err)
 		}
@@ -124,7 +124,7 @@ func (p *passphrasePrompter) askHidden(prompts []string) (text string, err error
 
 // readPassphrases reads all of standard input: one passphrase a line, and at most as many as are wanted. The names of
 // the wanted ones are for the error.
-func readPassphrases(in io.Reader, wanted ...string) (all []unlockSecret, err error) {
+func readPassphrases(in io.Reader, wanted ...string) (secrets []unlockSecret, err error) {
 	text, err := io.ReadAll(io.LimitReader(in, int64(len(wanted)*lineMax+1)))
 	if err != nil {
 		return nil, fault.WrapKind("standard input", fault.Other, err)
@@ -140,9 +140,9 @@ func readPassphrases(in io.Reader, wanted ...string) (all []unlockSecret, err er
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, s)
+		secrets = append(secrets, s)
 	}
-	return all, nil
+	return secrets, nil
 }
 
 // readLine reads a line of at most lineMax bytes, and nothing after it, because another line may be for somebody else.
@@ -163,8 +163,8 @@ func readLine(in io.Reader) (string, error) {
 
 // secretChangeText tells which secret of a lock a command has set.
 func secretChangeText(before keylock.Slots, s unlockSecret) string {
-	if slices.Contains(before.Methods(), s.way) {
-		return fmt.Sprintf("%s changed", s.way)
+	if slices.Contains(before.Methods(), s.kind) {
+		return fmt.Sprintf("%s changed", s.kind)
 	}
-	return fmt.Sprintf("%s set", s.way)
+	return fmt.Sprintf("%s set", s.kind)
 }

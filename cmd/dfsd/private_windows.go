@@ -14,9 +14,9 @@ import (
 
 // makeDataDir creates a missing data directory, closed to other users.
 func makeDataDir(data string) error {
-	_, before := os.Stat(data)
+	_, statErr := os.Stat(data)
 	err := os.MkdirAll(data, 0o700)
-	if err == nil && errors.Is(before, fs.ErrNotExist) {
+	if err == nil && errors.Is(statErr, fs.ErrNotExist) {
 		_ = makePrivate(data) // some file systems have no access lists
 	}
 	return err
@@ -47,12 +47,12 @@ func makePrivate(data string) error {
 // dfsd.toml as the system.
 func checkOwners(data string) error {
 	const op = "data directory"
-	user, err1 := windows.GetCurrentProcessToken().GetTokenUser()
-	entries, err2 := os.ReadDir(data)
-	if errors.Is(err2, fs.ErrNotExist) {
+	user, userErr := windows.GetCurrentProcessToken().GetTokenUser()
+	entries, readErr := os.ReadDir(data)
+	if errors.Is(readErr, fs.ErrNotExist) {
 		return nil
 	}
-	if err := errors.Join(err1, err2); err != nil {
+	if err := errors.Join(userErr, readErr); err != nil {
 		return fault.WrapKind(op, fault.Permission, err)
 	}
 

@@ -42,7 +42,7 @@ that list in DIR. The exit code is then 6.`,
 	only := f.String("only", "", "copy only this directory of the drive, such as /photos")
 	from := peerconf.PathFlag(f, "metadata-from", "",
 		"use only the metadata of this DATA, or of a directory in its aside/")
-	asks := f.Bool("unlock", false, "ask for the passphrase of each locked identity; an empty one skips it")
+	prompts := f.Bool("unlock", false, "ask for the passphrase of each locked identity; an empty one skips it")
 	files := f.StringArray("unlock-file", nil, "a key file of locked identities; may be repeated")
 	trash := f.Bool("trash", false, "also copy the files of the trash, into dfs-salvage.trash")
 	asJSON := f.Bool("json", false, "as JSON")
@@ -52,24 +52,24 @@ that list in DIR. The exit code is then 6.`,
 			return fault.New("salvage", fault.Invalid, "--to is missing")
 		}
 
-		keys := &identityUnlocker{c: c, asks: *asks}
+		keys := &identityUnlocker{c: c, mayPrompt: *prompts}
 		for _, file := range *files {
 			s, err := readKeyFile(file, "name the key file that the peer was locked with")
 			if err != nil {
 				return err
 			}
-			keys.known = append(keys.known, s)
+			keys.secrets = append(keys.secrets, s)
 		}
 
-		lines := &salvageProgress{out: c.ErrOrStderr()}
-		if f, ok := lines.out.(*os.File); ok {
-			lines.terminal = cli.IsTerminal(f)
+		progress := &salvageProgress{out: c.ErrOrStderr()}
+		if f, ok := progress.out.(*os.File); ok {
+			progress.terminal = cli.IsTerminal(f)
 		}
 
 		local, _ := peerconf.ExistingData(f, os.LookupEnv) // salvage needs no peer here
 		r, err := salvage.Run(c.Context(), salvage.Options{Data: args, To: *to, Only: *only, MetadataFrom: *from,
-			Parts: node.StateParts(), Unlock: keys.unlock, Progress: lines.show, Trash: *trash, LocalPeer: local})
-		lines.end()
+			Parts: node.StateParts(), Unlock: keys.unlock, Progress: progress.show, Trash: *trash, LocalPeer: local})
+		progress.end()
 		if err != nil {
 			return err
 		}
@@ -136,29 +136,29 @@ func countText(n int64, one, many string) string {
 
 // identityUnlocker opens the locked identities of several peers, which often have the same secret.
 type identityUnlocker struct {
-	c     *cobra.Command
-	asks  bool
-	known []unlockSecret
+	c         *cobra.Command
+	mayPrompt bool
+	secrets   []unlockSecret
 }
 
 func (u *identityUnlocker) unlock(data string, slots keylock.Slots) (keylock.Key, error) {
 	cfg, _, _ := peerconf.Resolve(data, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv) // may be damaged
-	if s, err := configuredSecret(cfg.UnlockFile, "", os.LookupEnv); err == nil && s.way != "" {
-		u.known = append(u.known, s)
+	if s, err := configuredSecret(cfg.UnlockFile, "", os.LookupEnv); err == nil && s.kind != "" {
+		u.secrets = append(u.secrets, s)
 	}
 
-	for _, s := range u.known {
+	for _, s := range u.secrets {
 		if k, err := s.open(slots); err == nil {
 			return k, nil
 		}
 	}
 
-	if !u.asks {
+	if !u.mayPrompt {
 		return keylock.Key{}, fault.Locked
 	}
-	talk := newPrompter(u.c)
-	defer talk.restore()
-	s, err := talk.ask("passphrase of " + data + ": ")
+	prompter := newPrompter(u.c)
+	defer prompter.restore()
+	s, err := prompter.ask("passphrase of " + data + ": ")
 	if fault.KindOf(err) == fault.Invalid { // none was typed
 		return keylock.Key{}, fault.Locked
 	} else if err != nil {
@@ -170,32 +170,32 @@ func (u *identityUnlocker) unlock(data string, slots keylock.Slots) (keylock.Key
 		return k, cli.Hint(fault.New("unlock", fault.Refused, "this passphrase does not open the private key in %s",
 			data), "try again; an empty passphrase leaves that key out")
 	}
-	u.known = append(u.known, s)
+	u.secrets = append(u.secrets, s)
 	return k, nil
 }
 
 // salvageProgress shows progress: a bar on a terminal, and otherwise a line for each step and every few seconds.
 type salvageProgress struct {
-	out          io.Writer
-	terminal     bool
-	step         salvage.Step
-	began, shown time.Time
+	out              io.Writer
+	terminal         bool
+	step             salvage.Step
+	began, lastShown time.Time
 }
 
 func (s *salvageProgress) show(p salvage.Progress) {
 	now := time.Now()
-	every := 10 * time.Second
+	interval := 10 * time.Second
 	if s.terminal {
-		every = cli.ProgressEvery
+		interval = cli.ProgressInterval
 	}
 	if p.Step != s.step {
 		s.step = p.Step
 		s.began = now
-	} else if now.Sub(s.shown) < every {
+	} else if now.Sub(s.lastShown) < interval {
 		return
 	}
 
-	s.shown = now
+	s.lastShown = now
 	line := string(p.Step)
 	if p.Step == salvage.Files {
 		line += fmt.Sprintf(": %s of %s", cluster.FormatBytes(p.Done), cluster.FormatBytes(p.Total))

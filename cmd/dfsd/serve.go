@@ -32,8 +32,8 @@ import (
 )
 
 const (
-	endWithin  = 8500 * time.Millisecond // time limit for the daemon's end
-	lockWithin = 5 * time.Second         // time in which a killed predecessor releases its lock
+	daemonStopTimeout = 8500 * time.Millisecond // time limit for the daemon's end
+	serveLockTimeout  = 5 * time.Second         // time in which a killed predecessor releases its lock
 )
 
 // serveCommand is the daemon itself. `dfsd up` starts it with --supervised and passes its configuration as one line of
@@ -104,8 +104,8 @@ func readServeConfig(c *cobra.Command, supervised bool, ended func()) (cfg super
 
 // serve runs the peer and its admin server until ctx ends or one of them fails.
 func serve(ctx context.Context, stop func(), cfg supervisor.DaemonConfig, log *slog.Logger) error {
-	patience, cancel := context.WithTimeout(ctx, lockWithin)
-	lock, err := pidlock.TakeWithin(patience, filepath.Join(cfg.Data, peerdir.ServeLock))
+	lockCtx, cancel := context.WithTimeout(ctx, serveLockTimeout)
+	lock, err := pidlock.TakeWithin(lockCtx, filepath.Join(cfg.Data, peerdir.ServeLock))
 	cancel()
 	if err != nil {
 		return cli.Hint(err, "dfsctl status --data %s", cfg.Data)
@@ -160,8 +160,8 @@ func serve(ctx context.Context, stop func(), cfg supervisor.DaemonConfig, log *s
 		err = loss
 	}
 	endServer()
-	if serr := <-serverEnded; err == nil {
-		err = serr
+	if serverErr := <-serverEnded; err == nil {
+		err = serverErr
 	}
 	return err
 }
@@ -173,13 +173,13 @@ func awaitPeerEnd(ctx context.Context, ended <-chan error, cfg supervisor.Daemon
 		return err
 	case <-ctx.Done():
 	}
-	late := time.NewTimer(endWithin)
-	defer late.Stop()
+	timeout := time.NewTimer(daemonStopTimeout)
+	defer timeout.Stop()
 	select {
 	case err := <-ended:
 		return err
-	case <-late.C:
-		log.Warn("the peer did not end in time", "after", endWithin)
+	case <-timeout.C:
+		log.Warn("the peer did not end in time", "after", daemonStopTimeout)
 		if !cfg.KeepMount {
 			peerdir.DetachOwnMounts(cfg.Data, cfg.Mount, log)
 		}

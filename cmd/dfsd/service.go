@@ -66,12 +66,12 @@ dfsd.`,
 	asJSON := status.Flags().Bool("json", false, "as JSON")
 	status.RunE = func(c *cobra.Command, _ []string) error { return serviceStatus(c, *asJSON) }
 
-	printed := &cobra.Command{Use: "unit", Short: "print the systemd unit, for packages", Hidden: true,
+	unit := &cobra.Command{Use: "unit", Short: "print the systemd unit, for packages", Hidden: true,
 		Args: cobra.NoArgs}
-	program := printed.Flags().String("program", "/usr/bin/dfsd", "path of dfsd on the machine")
-	user := printed.Flags().Bool("user", false, "the unit of a user's own manager")
-	ready := printed.Flags().Bool("ready", false, "the unit that waits until the drive works")
-	printed.RunE = func(c *cobra.Command, _ []string) error {
+	program := unit.Flags().String("program", "/usr/bin/dfsd", "path of dfsd on the machine")
+	user := unit.Flags().Bool("user", false, "the unit of a user's own manager")
+	ready := unit.Flags().Bool("ready", false, "the unit that waits until the drive works")
+	unit.RunE = func(c *cobra.Command, _ []string) error {
 		data := admin.MachineData
 		if *user {
 			data = "%h/.local/share/dfs"
@@ -85,7 +85,7 @@ dfsd.`,
 	}
 
 	return cli.Group(&cobra.Command{Use: "service", Short: "run this peer as a service of the machine or the user"},
-		install, remove, status, printed, sleepScriptCommand(), awaitOthersCommand())
+		install, remove, status, unit, sleepScriptCommand(), awaitOthersCommand())
 }
 
 const installSleepScript = "dfsd service sleep-script | sudo install -D /dev/stdin /etc/" + suspend.NetworkScriptPath
@@ -112,7 +112,7 @@ func prepareService(c *cobra.Command, data, token, main string) (undo func() boo
 		return nil, err
 	}
 
-	cfg, keep, err := peerconf.Resolve(data, c.Flags(), os.LookupEnv)
+	cfg, remembered, err := peerconf.Resolve(data, c.Flags(), os.LookupEnv)
 	if err != nil {
 		return nil, err
 	}
@@ -155,7 +155,7 @@ func prepareService(c *cobra.Command, data, token, main string) (undo func() boo
 	if sid, err := mount.Account(cfg.MountUser); err != nil {
 		return nil, err
 	} else if sid != "" {
-		keep["mount-user"] = sid
+		remembered["mount-user"] = sid
 	}
 
 	if err := checkOwners(data); err != nil {
@@ -191,5 +191,5 @@ func prepareService(c *cobra.Command, data, token, main string) (undo func() boo
 			_ = errors.Join(peerconf.ForgetFlags(data), os.Remove(filepath.Join(data, peerconf.TokenFile)))
 		}
 		return false
-	}, peerconf.RememberFlags(data, keep)
+	}, peerconf.RememberFlags(data, remembered)
 }

@@ -29,7 +29,7 @@ import (
 )
 
 // runAsService does nothing: systemd runs "dfsd up" like anybody else.
-func runAsService(context.Context) (code int, is bool) { return 0, false }
+func runAsService(context.Context) (code int, isService bool) { return 0, false }
 
 // makeDataDir creates a missing data directory, closed to other users.
 func makeDataDir(data string) error { return os.MkdirAll(data, 0o700) }
@@ -46,7 +46,7 @@ func installService(c *cobra.Command, token string) error {
 	}
 
 	manager := ownUnit()
-	known, err := manager.Properties(c.Context())
+	props, err := manager.Properties(c.Context())
 	if err != nil {
 		return err
 	}
@@ -55,7 +55,7 @@ func installService(c *cobra.Command, token string) error {
 	if err != nil {
 		return err
 	}
-	undo, err := prepareService(c, data, token, known["MainPID"])
+	undo, err := prepareService(c, data, token, props["MainPID"])
 	if err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ func installService(c *cobra.Command, token string) error {
 
 	began := time.Now()
 	verb := "restart"
-	if keepsMount(known, data) {
+	if keepsMount(props, data) {
 		if err := upsocket.Reload(c.Context(), io.Discard, data); err == nil {
 			verb = "start"
 		} else if !errors.Is(err, fault.Refused) {
@@ -76,18 +76,18 @@ func installService(c *cobra.Command, token string) error {
 
 	st, err := manager.startAndWait(c.Context(), verb, data, c.ErrOrStderr())
 	if err != nil {
-		why := manager.Reason(c.Context(), began)
+		reason := manager.Reason(c.Context(), began)
 		switch now, _ := manager.Properties(c.Context()); {
 		case now["ActiveState"] == "activating":
 			fmt.Fprintln(c.ErrOrStderr(), "the service is installed and tries again until dfsd service remove")
 		case now["ActiveState"] != "failed":
 		case undo(): // systemd has given up, so the flags are wrong, or the token
 			_, _ = manager.Systemctl(c.Context(), "restart", unitName) // the peer ran before
-		case !isUnitEnabled(known) && !peerdir.HasIdentity(data):
+		case !isUnitEnabled(props) && !peerdir.HasIdentity(data):
 			_ = manager.remove(c.Context()) // the first error says more
 		}
-		if why != nil {
-			return why
+		if reason != nil {
+			return reason
 		}
 		return cli.Hint(err, "%s", manager.LogCommand())
 	}
@@ -125,28 +125,28 @@ func (s peerUnit) startAndWait(ctx context.Context, verb, data string, out io.Wr
 	}
 
 	client := admin.NewClient(data)
-	process := ""
-	told := false
+	mainPID := ""
+	reported := false
 	for {
-		asking, cancel := context.WithTimeout(ctx, upsocket.AnswerWithin)
-		st, err := client.Status(asking)
+		statusCtx, cancel := context.WithTimeout(ctx, upsocket.RequestTimeout)
+		st, err := client.Status(statusCtx)
 		cancel()
 		if err == nil && st.Self.Ready {
 			return st, nil
 		}
-		if err == nil && !told {
-			told = true
+		if err == nil && !reported {
+			reported = true
 			fmt.Fprintf(out, "the service runs, and is %s\nwaiting until it serves; Ctrl-C leaves it running\n",
 				supervisor.StatusText(st.Self))
 		}
 
-		now, err := s.Properties(ctx)
+		props, err := s.Properties(ctx)
 		if err != nil {
 			return st, err
 		}
-		process = cmp.Or(process, now["MainPID"])
-		state := now["ActiveState"]
-		if state != "deactivating" && (state != "active" || now["MainPID"] != process) {
+		mainPID = cmp.Or(mainPID, props["MainPID"])
+		state := props["ActiveState"]
+		if state != "deactivating" && (state != "active" || props["MainPID"] != mainPID) {
 			return st, fault.New("service", fault.Other, "the peer ended before it served")
 		}
 		if !clock.Sleep(ctx, 500*time.Millisecond) {
@@ -155,8 +155,8 @@ func (s peerUnit) startAndWait(ctx context.Context, verb, data string, out io.Wr
 	}
 }
 
-// packaged lists the directories for units of packages and of `make install`.
-var packaged = []string{"/usr/lib/systemd", "/lib/systemd", "/usr/local/lib/systemd"}
+// packagedUnitDirs lists the directories for units of packages and of `make install`.
+var packagedUnitDirs = []string{"/usr/lib/systemd", "/lib/systemd", "/usr/local/lib/systemd"}
 
 // installUnits writes the units, unless a package has installed the same ones.
 func (s peerUnit) installUnits(data string) error {
@@ -178,8 +178,8 @@ func (s peerUnit) installUnits(data string) error {
 
 func (s peerUnit) installUnit(dir, name, text string) error {
 	path := filepath.Join(dir, name)
-	for _, brought := range packaged {
-		if have, err := os.ReadFile(filepath.Join(brought, "system", name)); err == nil && !s.User &&
+	for _, packagedDir := range packagedUnitDirs {
+		if have, err := os.ReadFile(filepath.Join(packagedDir, "system", name)); err == nil && !s.User &&
 			string(have) == text {
 			return removeOwnUnit(path)
 		}
@@ -228,11 +228,11 @@ func removeService(c *cobra.Command) error {
 		return ownUnit().MissingError("this is " + runtime.GOOS)
 	}
 	manager := ownUnit()
-	known, err := manager.Properties(c.Context())
+	props, err := manager.Properties(c.Context())
 	if err != nil {
 		return err
 	}
-	if known["LoadState"] == "not-found" {
+	if props["LoadState"] == "not-found" {
 		return cli.Hint(fault.New("service", fault.NotExist, "it is not installed"),
 			"dfsd service install --mount /dfs")
 	}
@@ -254,28 +254,28 @@ func serviceStatus(c *cobra.Command, asJSON bool) error {
 	if runtime.GOOS != "linux" {
 		return ownUnit().MissingError("this is " + runtime.GOOS)
 	}
-	known, err := ownUnit().Properties(c.Context())
-	if ownUnit().User && peerconf.MachineServiceData() != "" && !isUnitEnabled(known) &&
-		known["ActiveState"] != "active" {
-		known, err = newPeerUnit(false).Properties(c.Context()) // the user has no service of their own
+	props, err := ownUnit().Properties(c.Context())
+	if ownUnit().User && peerconf.MachineServiceData() != "" && !isUnitEnabled(props) &&
+		props["ActiveState"] != "active" {
+		props, err = newPeerUnit(false).Properties(c.Context()) // the user has no service of their own
 	}
 	if err != nil {
 		return err
 	}
 
-	installed := known["LoadState"] == "loaded"
-	active := known["ActiveState"]
-	boot := isUnitEnabled(known)
+	installed := props["LoadState"] == "loaded"
+	active := props["ActiveState"]
+	boot := isUnitEnabled(props)
 	if asJSON {
 		err = json.NewEncoder(c.OutOrStdout()).Encode(map[string]any{"schema": 1, "installed": installed,
 			"state":          active,
-			"starts_at_boot": boot, "unit": known["FragmentPath"]})
+			"starts_at_boot": boot, "unit": props["FragmentPath"]})
 	} else if installed {
 		when := "starts with the machine"
 		if !boot {
 			when = "does not start with the machine"
 		}
-		_, err = fmt.Fprintf(c.OutOrStdout(), "%s; %s (%s)\n", active, when, known["FragmentPath"])
+		_, err = fmt.Fprintf(c.OutOrStdout(), "%s; %s (%s)\n", active, when, props["FragmentPath"])
 	} else {
 		_, err = fmt.Fprintln(c.OutOrStdout(), "not installed")
 	}

@@ -28,14 +28,14 @@ import (
 const serviceName = peerconf.ServiceName
 
 const (
-	serviceLog    = peerconf.ServiceLog // a service has no terminal
-	serviceLogMax = 10 << 20            // bytes after which it begins anew; the one before is kept
-	serviceStarts = time.Minute         // how long a start may take
-	serviceStops  = 30 * time.Second
+	serviceLog          = peerconf.ServiceLog // a service has no terminal
+	serviceLogMax       = 10 << 20            // bytes after which it begins anew; the one before is kept
+	serviceStartTimeout = time.Minute         // how long a start may take
+	serviceStopTimeout  = 30 * time.Second
 )
 
 // runAsService runs "dfsd up" for the service manager of Windows, if that has started this process.
-func runAsService(ctx context.Context) (code int, is bool) {
+func runAsService(ctx context.Context) (code int, isService bool) {
 	if is, err := svc.IsWindowsService(); err != nil || !is {
 		return 0, false
 	}
@@ -53,8 +53,10 @@ type windowsService struct {
 }
 
 // Execute runs the command line of this process until the manager says stop.
-func (s *windowsService) Execute(_ []string, asked <-chan svc.ChangeRequest, tell chan<- svc.Status) (bool, uint32) {
-	tell <- svc.Status{State: svc.StartPending}
+func (s *windowsService) Execute(
+	_ []string, requests <-chan svc.ChangeRequest, status chan<- svc.Status,
+) (bool, uint32) {
+	status <- svc.Status{State: svc.StartPending}
 
 	ctx, stop := context.WithCancel(s.ctx)
 	defer stop()
@@ -72,17 +74,17 @@ func (s *windowsService) Execute(_ []string, asked <-chan svc.ChangeRequest, tel
 	}()
 
 	const accepts = svc.AcceptStop | svc.AcceptShutdown
-	tell <- svc.Status{State: svc.Running, Accepts: accepts}
+	status <- svc.Status{State: svc.Running, Accepts: accepts}
 	for {
 		select {
 		case s.code = <-ended:
 			return s.code != 0, uint32(s.code) // the manager starts it again
-		case r := <-asked:
+		case r := <-requests:
 			switch r.Cmd {
 			case svc.Interrogate:
-				tell <- r.CurrentStatus
+				status <- r.CurrentStatus
 			case svc.Stop, svc.Shutdown:
-				tell <- svc.Status{State: svc.StopPending, WaitHint: uint32(serviceStops.Milliseconds())}
+				status <- svc.Status{State: svc.StopPending, WaitHint: uint32(serviceStopTimeout.Milliseconds())}
 				stop()
 				s.code = <-ended
 				return false, 0
@@ -110,7 +112,7 @@ func openServiceLog(args []string) *os.File {
 }
 
 // withService opens the service and calls do with it. Without rights the error says what is needed.
-func withService(c *cobra.Command, do func(m *mgr.Mgr, s *mgr.Service) error) error {
+func withService(c *cobra.Command, fn func(m *mgr.Mgr, s *mgr.Service) error) error {
 	m, err := mgr.Connect()
 	if err != nil {
 		return withAdminHint(c, err)
@@ -118,12 +120,12 @@ func withService(c *cobra.Command, do func(m *mgr.Mgr, s *mgr.Service) error) er
 	defer m.Disconnect()
 	s, err := m.OpenService(serviceName)
 	if errors.Is(err, windows.ERROR_SERVICE_DOES_NOT_EXIST) {
-		return do(m, nil)
+		return fn(m, nil)
 	} else if err != nil {
 		return withAdminHint(c, err)
 	}
 	defer s.Close()
-	return do(m, s)
+	return fn(m, s)
 }
 
 func withAdminHint(c *cobra.Command, err error) error {
@@ -145,10 +147,10 @@ func installService(c *cobra.Command, token string) error {
 	}
 
 	return withService(c, func(m *mgr.Mgr, s *mgr.Service) error {
-		ran := false
+		wasRunning := false
 		if s != nil {
 			_, ended := serviceExitCode(s)
-			ran = !ended
+			wasRunning = !ended
 			if err := stopService(s); err != nil {
 				return err
 			}
@@ -156,15 +158,15 @@ func installService(c *cobra.Command, token string) error {
 
 		undo, err := prepareService(c, data, token, "")
 		if err != nil {
-			if ran {
+			if wasRunning {
 				_ = s.Start() // as it was; the first error says more
 			}
 			return err
 		}
 
-		var logged int64
+		var logOffset int64
 		if info, err := os.Stat(filepath.Join(data, serviceLog)); err == nil {
-			logged = info.Size()
+			logOffset = info.Size()
 		}
 
 		command := []string{self, "up", "--data", data}
@@ -188,9 +190,9 @@ func installService(c *cobra.Command, token string) error {
 		}
 
 		_ = changeFirewallRule("delete") // the rules of an earlier install, if there are any
-		again := []mgr.RecoveryAction{{Type: mgr.ServiceRestart, Delay: 5 * time.Second}}
+		recovery := []mgr.RecoveryAction{{Type: mgr.ServiceRestart, Delay: 5 * time.Second}}
 		if err := errors.Join(
-			s.SetRecoveryActions(again, 3600),
+			s.SetRecoveryActions(recovery, 3600),
 			s.SetRecoveryActionsOnNonCrashFailures(true), // otherwise an exit code is no reason for a restart
 			changeFirewallRule("add", "dir=in", "action=allow", "program="+self, "profile=private,domain"),
 			// Windows 11 calls every new network public, also that of a home.
@@ -202,7 +204,7 @@ func installService(c *cobra.Command, token string) error {
 				filepath.Join(data, serviceLog))
 		}
 
-		refused, err := awaitService(c, s, data, logged)
+		refused, err := awaitService(c, s, data, logOffset)
 		switch {
 		case err == nil:
 			printRights(c, data)
@@ -237,7 +239,7 @@ func serviceDataDir(c *cobra.Command) (string, error) {
 // awaitService returns when the peer answers, or when the service has ended. The log of this start begins at offset.
 // refused means that the same flags and token would fail again.
 func awaitService(c *cobra.Command, s *mgr.Service, data string, offset int64) (refused bool, err error) {
-	ctx, cancel := context.WithTimeout(c.Context(), serviceStarts)
+	ctx, cancel := context.WithTimeout(c.Context(), serviceStartTimeout)
 	defer cancel()
 	client := admin.NewClient(data)
 	log := filepath.Join(data, serviceLog)
@@ -284,9 +286,9 @@ func stopService(s *mgr.Service) error {
 	if err == nil && st.State != svc.Stopped {
 		st, err = s.Control(svc.Stop)
 	}
-	for end := time.Now().Add(serviceStops); err == nil && st.State != svc.Stopped; st, err = s.Query() {
+	for end := time.Now().Add(serviceStopTimeout); err == nil && st.State != svc.Stopped; st, err = s.Query() {
 		if time.Now().After(end) {
-			return fault.New("service", fault.Timeout, "it has not stopped within %v", serviceStops)
+			return fault.New("service", fault.Timeout, "it has not stopped within %v", serviceStopTimeout)
 		}
 		time.Sleep(100 * time.Millisecond)
 	}

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	othersWithin = 15 * time.Second // less than the unit's TimeoutStopSec
-	othersPoll   = 100 * time.Millisecond
+	awaitOthersTimeout = 15 * time.Second // less than the unit's TimeoutStopSec
+	othersPollInterval = 100 * time.Millisecond
 )
 
 // awaitOthersCommand is the unit's ExecStop. systemd stops units without a mutual order at the same time. The unit
@@ -31,7 +31,7 @@ func awaitOthersCommand() *cobra.Command {
 
 // awaitOthers returns when the manager stops no other programs, or at once if the manager itself goes on.
 func (s peerUnit) awaitOthers(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, othersWithin)
+	ctx, cancel := context.WithTimeout(ctx, awaitOthersTimeout)
 	defer cancel()
 	if !s.isStoppingOthers(ctx) {
 		return
@@ -44,7 +44,7 @@ func (s peerUnit) awaitOthers(ctx context.Context) {
 			defer time.AfterFunc(limit/2, cancel).Stop()
 		}
 	}
-	for clock.Sleep(ctx, othersPoll) && s.isStoppingOthers(ctx) {
+	for clock.Sleep(ctx, othersPollInterval) && s.isStoppingOthers(ctx) {
 	}
 }
 

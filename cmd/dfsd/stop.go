@@ -44,7 +44,7 @@ stop fails if writes are lost, such as those to a file that was still open while
 				fmt.Fprintf(c.OutOrStdout(), "unmounting %s, which a failed peer has left\n", cli.Printable(point))
 				peerdir.DetachOwnMounts(data, point, cli.NewLog(slog.LevelWarn))
 			}
-			return cli.Hint(fault.New("stop", fault.NotExist, "no peer runs in %s", data), findPeers)
+			return cli.Hint(fault.New("stop", fault.NotExist, "no peer runs in %s", data), findPeersHint)
 		}
 
 		cost := costOfStop(c.Context(), data)
@@ -81,13 +81,13 @@ func costOfStop(ctx context.Context, data string) string {
 	return st.Self.IfStopped
 }
 
-const findPeers = "dfsctl status, which also finds peers with other data directories"
+const findPeersHint = "dfsctl status, which also finds peers with other data directories"
 
 // startOrFindHint returns the next step if no peer runs in data. In a mistyped directory, a start would create a
 // cluster.
 func startOrFindHint(data string) string {
 	if peerconf.HasNoPeer(data) {
-		return findPeers
+		return findPeersHint
 	}
 	return peerconf.StartCommand(data)
 }

@@ -15,13 +15,13 @@ import (
 )
 
 const (
-	reportEvery  = 250 * time.Millisecond
-	reportWithin = 3 * time.Second // for the last report; the disk may hang
+	stopReportInterval = 250 * time.Millisecond
+	stopReportTimeout  = 3 * time.Second // for the last report; the disk may hang
 )
 
-// startStopReports keeps the daemon's peerdir.StopReport up to date from the end of ctx on. last writes the final one,
-// and returns its loss.
-func startStopReports(ctx context.Context, d Daemon, data string, log *slog.Logger) (last func() error) {
+// startStopReports keeps the daemon's peerdir.StopReport up to date from the end of ctx on. finish writes the final
+// one, and returns its loss.
+func startStopReports(ctx context.Context, d Daemon, data string, log *slog.Logger) (finish func() error) {
 	running, ended := context.WithCancel(context.Background())
 	final := make(chan peerdir.StopReport, 1)
 	go func() { // owned by the process
@@ -31,7 +31,7 @@ func startStopReports(ctx context.Context, d Daemon, data string, log *slog.Logg
 		case <-running.Done():
 		}
 
-		for clock.Sleep(running, reportEvery) {
+		for clock.Sleep(running, stopReportInterval) {
 			_ = peerdir.StopReport(d.Remainder()).Save(data)
 		}
 
@@ -50,7 +50,7 @@ func startStopReports(ctx context.Context, d Daemon, data string, log *slog.Logg
 				log.Warn("the next start sends the rest of the journal", "bytes", s.Bytes, "records", s.Changes)
 			}
 			return s.LossError(data)
-		case <-time.After(reportWithin):
+		case <-time.After(stopReportTimeout):
 			return unsealedError(data)
 		}
 	}

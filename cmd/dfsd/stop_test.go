@@ -17,7 +17,7 @@ func TestAMistypedDirectoryIsNotToBeStarted(t *testing.T) {
 		c.SetArgs([]string{"--data", filepath.Join(t.TempDir(), "typo")})
 		c.SetOut(io.Discard)
 		c.SetErr(io.Discard)
-		if err := c.ExecuteContext(t.Context()); fault.NextStep(err) != findPeers {
+		if err := c.ExecuteContext(t.Context()); fault.NextStep(err) != findPeersHint {
 			t.Errorf("%s: %v; next: %s", c.Name(), err, fault.NextStep(err))
 		}
 	}

@@ -18,7 +18,7 @@ const (
 var unitText string
 
 //go:embed unit_ready.service
-var readyText string
+var readyUnitText string
 
 // unitFiles returns the systemd units by their names. They run program on data, for the machine or for a user's own
 // manager.
@@ -37,6 +37,6 @@ func unitFiles(program, data string, user bool) map[string]string {
 	}
 	return map[string]string{
 		unitName:  fill(text, program),
-		readyUnit: fill(readyText, path.Join(path.Dir(program), "dfsctl")),
+		readyUnit: fill(readyUnitText, path.Join(path.Dir(program), "dfsctl")),
 	}
 }

@@ -26,19 +26,19 @@ const (
 	secretMax      = 1 << 20      // bytes of a key file
 )
 
-var cost = keylock.DefaultCost // a variable for tests
+var keyLockCost = keylock.DefaultCost // a variable for tests
 
 // unlockSecret opens the locked identity of a peer.
 type unlockSecret struct {
-	way  keylock.UnlockMethod // "": there is none
-	text []byte
-	from string // for messages
+	kind   keylock.UnlockMethod // "": there is none
+	text   []byte
+	source string // for messages
 }
 
 // unlockIdentity returns the key of the identity in cfg.Data, or zero if it is not locked. With asks it asks for a
 // passphrase; otherwise it reads the key file, if there is one. The identity of a new peer is locked from the start if
 // either was given.
-func unlockIdentity(c *cobra.Command, cfg peerconf.Config, asks, fresh bool) (k keylock.Key, err error) {
+func unlockIdentity(c *cobra.Command, cfg peerconf.Config, prompt, fresh bool) (k keylock.Key, err error) {
 	d := peerdir.Identity(cfg.Data)
 	locked, err := d.Locked()
 	if err != nil {
@@ -49,7 +49,7 @@ func unlockIdentity(c *cobra.Command, cfg peerconf.Config, asks, fresh bool) (k 
 		return k, nil // the daemon reports the missing identity; new slots would replace those that open it
 	}
 	if !locked && !fresh {
-		if asks {
+		if prompt {
 			return k, cli.Hint(fault.New("unlock", fault.Invalid, "the private key in %s is not locked", d.Path),
 				"dfsd lock --data %s", cfg.Data)
 		}
@@ -57,12 +57,12 @@ func unlockIdentity(c *cobra.Command, cfg peerconf.Config, asks, fresh bool) (k 
 	}
 
 	var s unlockSecret
-	talk := newPrompter(c)
+	prompter := newPrompter(c)
 	switch {
-	case asks && locked:
-		s, err = talk.ask("passphrase: ")
-	case asks:
-		s, err = talk.ask(newPassphrase...)
+	case prompt && locked:
+		s, err = prompter.ask("passphrase: ")
+	case prompt:
+		s, err = prompter.ask(newPassphrasePrompts...)
 	default:
 		next := ""
 		if locked {
@@ -70,12 +70,12 @@ func unlockIdentity(c *cobra.Command, cfg peerconf.Config, asks, fresh bool) (k 
 		}
 		s, err = configuredSecret(cfg.UnlockFile, next, os.LookupEnv)
 	}
-	talk.restore()
+	prompter.restore()
 
 	switch {
 	case err != nil:
 		return k, err
-	case locked && s.way == "":
+	case locked && s.kind == "":
 		return k, cli.Hint(fault.New("unlock", fault.Refused,
 			"the private key in %s is locked, and no passphrase was given", d.Path),
 			"dfsd up --data %s --unlock; a service needs --unlock-file or the credential %s", cfg.Data, credentialName)
@@ -85,12 +85,12 @@ func unlockIdentity(c *cobra.Command, cfg peerconf.Config, asks, fresh bool) (k 
 			return k, err
 		}
 		return d.Lock, d.Relock(true) // an interrupted "dfsd lock" may have left a part
-	case s.way == "":
+	case s.kind == "":
 		return k, nil
 	}
 
 	k = keylock.NewKey()
-	return k, d.SaveSlots(keylock.Slots{}.With(k, s.way, s.text, cost, time.Now()))
+	return k, d.SaveSlots(keylock.Slots{}.With(k, s.kind, s.text, keyLockCost, time.Now()))
 }
 
 // openIdentity returns the key of a locked identity.
@@ -101,8 +101,8 @@ func openIdentity(d identity.Dir, s unlockSecret) (k keylock.Key, err error) {
 	}
 	if k, err = s.open(slots); err != nil {
 		return k, cli.Hint(fault.New("unlock", fault.Refused, "%s does not open the private key in %s, which is "+
-			"locked with %s", s.from, d.Path, secretKindsText(slots)), "try again. If nothing opens it any more: %s",
-			anew)
+			"locked with %s", s.source, d.Path, secretKindsText(slots)), "try again. If nothing opens it any more: %s",
+			startAnewHint)
 	}
 	return k, nil
 }
@@ -112,7 +112,7 @@ func readKeySlots(d identity.Dir) (keylock.Slots, error) {
 	slots, err := d.Slots()
 	if errors.Is(err, fault.NotExist) {
 		err = cli.Hint(err, "put lock.json back from a copy: nothing else opens the private key. If there is none: %s",
-			anew)
+			startAnewHint)
 	}
 	return slots, err
 }
@@ -124,11 +124,11 @@ func missingKeyFileHint(d identity.Dir, data string) string {
 		return fmt.Sprintf("put its contents back, or type the passphrase: dfsd up --data %s --unlock", data)
 	}
 	return "put its contents back from a copy, or start the service that has the credential " + credentialName +
-		". If there is neither: " + anew
+		". If there is neither: " + startAnewHint
 }
 
-// anew is the way out if a locked peer is lost.
-const anew = "remove the peer (dfsctl peer remove, on another one), move its data directory away and join again"
+// startAnewHint is the way out if a locked peer is lost.
+const startAnewHint = "remove the peer (dfsctl peer remove, on another one), move its data directory away and join again"
 
 func secretKindsText(slots keylock.Slots) string {
 	if ways := slots.Methods(); len(ways) == 1 {
@@ -179,5 +179,5 @@ func readKeyFile(file, next string) (s unlockSecret, err error) {
 		return s, cli.Hint(fault.New("unlock", fault.Invalid, "the key file %s is empty", file),
 			"%s", next)
 	}
-	return unlockSecret{way: keylock.KeyFile, text: text, from: "the key file " + file}, nil
+	return unlockSecret{kind: keylock.KeyFile, text: text, source: "the key file " + file}, nil
 }

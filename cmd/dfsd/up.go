@@ -45,7 +45,7 @@ ends, it writes all data and unmounts the drive. The peer remains a member of it
 	peerconf.AddFlags(c.Flags())
 	addUnlockFlag(c)
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		if is, err := supervisor.ContinueReload(c, storeChange); is {
+		if isReload, err := supervisor.ContinueReload(c, storeChange); isReload {
 			return err
 		}
 		return runUp(c, "")
@@ -85,7 +85,7 @@ func runUp(c *cobra.Command, token string) (err error) {
 		return err
 	}
 
-	cfg, keep, err := peerconf.Resolve(data, c.Flags(), os.LookupEnv)
+	cfg, remembered, err := peerconf.Resolve(data, c.Flags(), os.LookupEnv)
 	if err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ func runUp(c *cobra.Command, token string) (err error) {
 	addrs := tokenAddresses(data, token)
 	if len(addrs) > 0 && peerdir.HasIdentity(data) {
 		if peerdir.IsRunning(data) {
-			return sendAddresses(c, data, addrs, keep)
+			return sendAddresses(c, data, addrs, remembered)
 		}
 		token = ""
 	}
@@ -138,19 +138,20 @@ func runUp(c *cobra.Command, token string) (err error) {
 		return err
 	}
 
-	with := supervisor.StartOptions{DataLock: lock, Fresh: fresh, Token: token, Flags: keep, JoinWarning: loginsWarning}
-	with.Key, err = prepareStart(c, cfg, token, fresh, log)
+	start := supervisor.StartOptions{DataLock: lock, Fresh: fresh, Token: token, Flags: remembered,
+		JoinWarning: loginsWarning}
+	start.Key, err = prepareStart(c, cfg, token, fresh, log)
 	if err != nil {
 		return err
 	}
 	if fresh {
 		printDisksHint(c.ErrOrStderr(), cfg)
 	} else {
-		with.Addrs = addrs
+		start.Addrs = addrs
 	}
 
 	started(nil)
-	return s.Run(c.Context(), with)
+	return s.Run(c.Context(), start)
 }
 
 // requireMountChoice returns an error if the user has given neither a mount point nor --no-mount.
@@ -237,7 +238,7 @@ func prepareStart(
 		log.Warn(warning)
 	}
 	if cfg.Mount != "" && inOwnPIDNamespace() {
-		log.Warn(callersUnknown, "next", shareProcesses)
+		log.Warn(callersUnknownProblem, "next", shareProcessesFix)
 	}
 	if cfg.HasTinyCapacity() {
 		log.Warn("this peer's capacity is too small for files: give --capacity with a unit, such as 200G",

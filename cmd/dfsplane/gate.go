@@ -14,7 +14,7 @@ import (
 	"dfs/sched/control"
 )
 
-const listenAgain = 5 * time.Second
+const listenRetryDelay = 5 * time.Second
 
 // addressName is the file in the data directory from which clients of this machine learn the port.
 const addressName = "plane.addr"
@@ -39,7 +39,7 @@ func (s *jsonServer) Addr() string {
 
 // Run serves until ctx ends. A port that is taken is tried again every few seconds; tasks run meanwhile.
 func (s *jsonServer) Run(ctx context.Context) error {
-	for told := false; s.listen != "off" && ctx.Err() == nil; {
+	for reported := false; s.listen != "off" && ctx.Err() == nil; {
 		l, err := net.Listen("tcp", s.listen)
 		if err == nil {
 			addr := l.Addr().String()
@@ -50,15 +50,15 @@ func (s *jsonServer) Run(ctx context.Context) error {
 			withdrawAddress(s.data)
 			s.addr.Store(nil)
 			s.changed()
-			told = false
+			reported = false
 		}
 
-		if err != nil && !told {
+		if err != nil && !reported {
 			s.log.Warn("the JSON protocol is not served", "listen", s.listen, "err", err, "next",
 				"dfsd config set plane HOST:PORT")
-			told = true
+			reported = true
 		}
-		clock.Sleep(ctx, listenAgain)
+		clock.Sleep(ctx, listenRetryDelay)
 	}
 	return nil
 }

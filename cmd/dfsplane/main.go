@@ -97,7 +97,7 @@ use it. It also runs those tasks of "dfsctl run" that the cluster has given to t
 		}
 
 		if *locked {
-			if _, err := io.ReadFull(c.InOrStdin(), s.lock[:]); err != nil {
+			if _, err := io.ReadFull(c.InOrStdin(), s.lockKey[:]); err != nil {
 				return fault.New("plane", fault.Invalid, "no key on standard input: %v", err)
 			}
 		}
@@ -140,15 +140,15 @@ type sidecarSettings struct {
 	taskNetwork  bool
 	paths        peerconf.Config // for ShownToTasks
 	ids          people.IDs
-	lock         keylock.Key // of the peer's identity; zero if it is not locked
+	lockKey      keylock.Key // of the peer's identity; zero if it is not locked
 }
 
 // run serves until ctx ends.
 func run(ctx context.Context, c sidecarSettings) error {
 	data := c.data
 	// a killed sidecar may need a moment to release the lock
-	patience, cancel := context.WithTimeout(ctx, 5*time.Second)
-	lock, err := pidlock.TakeWithin(patience, filepath.Join(data, lockName))
+	lockCtx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	lock, err := pidlock.TakeWithin(lockCtx, filepath.Join(data, lockName))
 	cancel()
 	if err != nil {
 		return err
@@ -169,12 +169,12 @@ func run(ctx context.Context, c sidecarSettings) error {
 
 	service := control.New(link.CombineOps(link.Dial(data)), logger)
 	mount := mountFinder(data)
-	door := &jsonServer{data: data, listen: c.listen, log: logger}
-	door.Gate, err = service.NewGate(data, c.open, mount)
+	server := &jsonServer{data: data, listen: c.listen, log: logger}
+	server.Gate, err = service.NewGate(data, c.open, mount)
 	if err != nil {
 		return err
 	}
-	door.Lock = c.lock
+	server.Lock = c.lockKey
 
 	deadline, err := newDeadline()
 	if err != nil {
@@ -182,14 +182,14 @@ func run(ctx context.Context, c sidecarSettings) error {
 	}
 
 	launcher := launch.New(tasks, service)
-	whole := tasks.WholeSandbox()
+	wholeSandbox := tasks.WholeSandbox()
 	ctx, stop := context.WithCancel(ctx)
 	var parts sync.WaitGroup
 	defer parts.Wait()
 	defer stop()
 
 	var registry *trust.Client
-	if !whole {
+	if !wholeSandbox {
 		registry = trust.Find(ctx, data)
 	}
 	if registry != nil {
@@ -202,12 +202,12 @@ func run(ctx context.Context, c sidecarSettings) error {
 
 	work := worker.New(worker.Options{
 		Daemon: link.CombineOps(link.Dial(data)), Launcher: launcher, Trust: registry,
-		Dir: filepath.Join(data, "tasks"), Mount: mount, Gate: door.Addr, Logger: logger, IDs: c.ids,
+		Dir: filepath.Join(data, "tasks"), Mount: mount, Gate: server.Addr, Logger: logger, IDs: c.ids,
 		Cipher: link.Dial(data).Cipher().Local, Deadline: deadline, Rest: link.Dial(data).Remaining,
-		WholeSandbox: whole, MemberNetwork: c.taskNetwork,
+		WholeSandbox: wholeSandbox, MemberNetwork: c.taskNetwork,
 	})
 
-	door.changed = work.Changed
+	server.changed = work.Changed
 	service.Work(work)
 	service.UseDaemon(admin.NewClient(data))
 
@@ -232,7 +232,7 @@ func run(ctx context.Context, c sidecarSettings) error {
 	needed, release := context.WithCancel(context.WithoutCancel(ctx))
 	start(needed, service.Run)
 	start(needed, tasks.Run)
-	start(ctx, door.Run)
+	start(ctx, server.Run)
 	start(ctx, func(ctx context.Context) error { return watchMount(ctx, mount, work.Changed) })
 	start(ctx, func(ctx context.Context) error {
 		defer release()

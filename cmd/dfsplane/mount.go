@@ -21,8 +21,8 @@ func mountFinder(data string) func() string {
 	return (&mountCache{data: data}).mount
 }
 
-// statusWithin limits the wait for the daemon's answer.
-const statusWithin = 2 * time.Second
+// statusTimeout limits the wait for the daemon's answer.
+const statusTimeout = 2 * time.Second
 
 // daemonMountFinder is mountFinder without a table of mounts. Once the daemon has been ready, its answer holds: the
 // mount point changes only with a new `dfsd up`, which starts a new sidecar.
@@ -32,7 +32,7 @@ func daemonMountFinder(status func(context.Context) (admin.Status, error)) func(
 		if point := known.Load(); point != nil {
 			return *point
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), statusWithin)
+		ctx, cancel := context.WithTimeout(context.Background(), statusTimeout)
 		defer cancel()
 		st, err := status(ctx)
 		if err != nil || !st.Self.Ready {
@@ -47,8 +47,8 @@ func daemonMountFinder(status func(context.Context) (admin.Status, error)) func(
 	}
 }
 
-// mountCachedFor is how long a mount point is remembered: every task needs it, and the table of mounts may be long.
-const mountCachedFor = time.Second
+// mountCacheTTL is how long a mount point is remembered: every task needs it, and the table of mounts may be long.
+const mountCacheTTL = time.Second
 
 // mountCache remembers where the drive of a data directory is mounted. Safe for concurrent use.
 type mountCache struct {
@@ -65,7 +65,7 @@ func (p *mountCache) mount() string {
 	defer p.mu.Unlock()
 	if p.point == "" || time.Now().After(p.until) {
 		p.point = mountPointOf(p.data)
-		p.until = time.Now().Add(mountCachedFor)
+		p.until = time.Now().Add(mountCacheTTL)
 	}
 	return p.point
 }

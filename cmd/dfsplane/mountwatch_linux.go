@@ -25,7 +25,7 @@ func watchMount(ctx context.Context, _ func() string, changed func()) error {
 	for {
 		unix.Poll([]unix.PollFd{{Fd: int32(table), Events: unix.POLLPRI}, {Fd: int32(end[0])}}, -1)
 		changed()
-		if !clock.Sleep(ctx, mountCachedFor) {
+		if !clock.Sleep(ctx, mountCacheTTL) {
 			return nil
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 // watchMount calls changed when the drive has been mounted. It stays mounted for the life of this process.
 func watchMount(ctx context.Context, mount func() string, changed func()) error {
-	for mount() == "" && clock.Sleep(ctx, mountCachedFor) {
+	for mount() == "" && clock.Sleep(ctx, mountCacheTTL) {
 	}
 	changed()
 	return nil

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-const infoMax = 32 << 10
+const infoSizeMax = 32 << 10
 
 // Entry is a file or directory in the trash.
 type Entry struct {
@@ -50,7 +50,7 @@ func entriesFor(path, trash, top string) (found []Entry) {
 	for _, file := range infos {
 		name, isInfo := strings.CutSuffix(file.Name(), ".trashinfo")
 		info, err := file.Info()
-		if !isInfo || err != nil || !info.Mode().IsRegular() || info.Size() > infoMax {
+		if !isInfo || err != nil || !info.Mode().IsRegular() || info.Size() > infoSizeMax {
 			continue
 		}
 

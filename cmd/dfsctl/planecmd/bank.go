@@ -27,7 +27,7 @@ is refused if it could lead to a deadlock.`,
 	}, bankStateCmd(), bankResourceCmd(), bankRegisterCmd(), bankRequestCmd(), bankReleaseCmd(), bankSafeCmd())
 }
 
-var completeBanker = newCompleter("bank/state", func(d control.BankState) (names []string) {
+var completeBankProcess = newCompleter("bank/state", func(d control.BankState) (names []string) {
 	for _, p := range d.Processes {
 		names = append(names, p.Process)
 	}
@@ -127,15 +127,15 @@ everything the process holds is given back, with "bank release PROCESS --all"; w
 			return err
 		}
 
-		ask := control.BankAsk{Process: args[0], Amounts: m}
+		req := control.BankAsk{Process: args[0], Amounts: m}
 		if *caller {
 			*pid = os.Getppid()
 		}
 		if *pid != 0 {
-			ask.Hold = &control.Hold{PID: *pid, Owner: args[0]}
+			req.Hold = &control.Hold{PID: *pid, Owner: args[0]}
 		}
 
-		doc, err := callPlane[control.BankDone](c, "bank/register", ask)
+		doc, err := callPlane[control.BankDone](c, "bank/register", req)
 		if err != nil {
 			return addBankHint(err)
 		}
@@ -148,7 +148,7 @@ func bankRequestCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "request PROCESS NAME=N...",
 		Short: "request units, and wait until they are available; exit code 4 if it would be unsafe",
-		Args:  cobra.MinimumNArgs(2), ValidArgsFunction: completeBanker,
+		Args:  cobra.MinimumNArgs(2), ValidArgsFunction: completeBankProcess,
 	}
 
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "", "how long to wait (default: for ever)")
@@ -177,7 +177,7 @@ func bankRequestCmd() *cobra.Command {
 
 func bankReleaseCmd() *cobra.Command {
 	c := &cobra.Command{Use: "release PROCESS NAME=N... | PROCESS --all", Short: "give units back",
-		Args: cobra.MinimumNArgs(1), ValidArgsFunction: completeBanker}
+		Args: cobra.MinimumNArgs(1), ValidArgsFunction: completeBankProcess}
 	all := c.Flags().Bool("all", false, "give everything back, and end the registration")
 
 	c.RunE = func(c *cobra.Command, args []string) error {

@@ -142,8 +142,8 @@ func (x *Commands) readBatch(c *cobra.Command, in io.Reader) (b control.Batch, e
 			t.Dir = cmp.Or(dir, t.Dir)
 		}
 
-		ask := &t.TaskAsk
-		for _, note := range []string{x.confidentialNote(t.File, ask), ignoredCallWarning(ask, len(t.Args) > 0)} {
+		req := &t.TaskAsk
+		for _, note := range []string{x.confidentialNote(t.File, req), ignoredCallWarning(req, len(t.Args) > 0)} {
 			if note != "" && !slices.Contains(notes, note) {
 				notes = append(notes, note)
 				fmt.Fprintln(c.ErrOrStderr(), note)
@@ -173,36 +173,36 @@ func forEachJSONObject(text []byte, fn func(json.RawMessage) error) error {
 		return 1 + bytes.Count(text[:len(text)-len(bytes.TrimLeft(rest, " \t\r\n,"))], []byte("\n"))
 	}
 
-	array := false
+	inArray := false
 	for {
-		if array && !d.More() {
-			array = false
+		if inArray && !d.More() {
+			inArray = false
 			if _, err := d.Token(); err != nil {
 				return fault.New("task batch", fault.Invalid, "line %d: the array does not end", line())
 			}
 			continue
 		}
 
-		if next := bytes.TrimLeft(text[d.InputOffset():], " \t\r\n"); !array && len(next) > 0 && next[0] == '[' {
-			array = true
+		if next := bytes.TrimLeft(text[d.InputOffset():], " \t\r\n"); !inArray && len(next) > 0 && next[0] == '[' {
+			inArray = true
 			if _, err := d.Token(); err != nil {
 				return fault.WrapKind("task batch", fault.Invalid, err)
 			}
 			continue
 		}
 
-		at := line()
+		lineNumber := line()
 		var object json.RawMessage
 		err := d.Decode(&object)
 		switch {
-		case errors.Is(err, io.EOF) && !array:
+		case errors.Is(err, io.EOF) && !inArray:
 			return nil
 		case err == nil:
 			err = fn(object)
 		}
 
-		if wrong := taskSpecError(""); err != nil && (object == nil || errors.As(err, &wrong)) {
-			return fault.New("task batch", fault.Invalid, "line %d: %v", at, err)
+		if specErr := taskSpecError(""); err != nil && (object == nil || errors.As(err, &specErr)) {
+			return fault.New("task batch", fault.Invalid, "line %d: %v", lineNumber, err)
 		}
 		if err != nil {
 			return err

@@ -19,10 +19,10 @@ import (
 
 // batchField is a field of a task in a batch. Its name is that of a field of the request, or of a flag of "dfsctl run".
 type batchField struct {
-	as       string                         // the field of the request that a flag sets; "": the one of this name
-	read     func(text string) (any, error) // reads a text as the flag does; nil: texts stay as they are
-	repeated bool                           // an array of texts is the same as one text with commas
-	want     string                         // what to write, for errors
+	requestField string                         // the field of the request that a flag sets; "": the one of this name
+	parse        func(text string) (any, error) // reads a text as the flag does; nil: texts stay as they are
+	repeated     bool                           // an array of texts is the same as one text with commas
+	want         string                         // what to write, for errors
 }
 
 const (
@@ -36,35 +36,39 @@ const (
 )
 
 var batchFields = map[string]batchField{
-	"program": {read: parseSource, want: "the text of a program, or base64"},
+	"program": {parse: parseSource, want: "the text of a program, or base64"},
 	"file":    {want: wantText}, "name": {want: wantText},
 	"function": {want: wantText}, "runtime": {want: wantText}, "dir": {want: wantText}, "mount": {want: wantText},
 	"out": {want: wantText}, "key": {want: wantText}, "owner": {want: wantText}, "peer": {want: wantText},
 
-	"args":    {read: parseRawJSON, want: "a JSON array, such as [5]"},
+	"args":    {parse: parseRawJSON, want: "a JSON array, such as [5]"},
 	"command": {want: `an array of texts, such as ["echo", "hello"]`},
-	"env":     {read: parseSingleWord, want: `texts in an array, such as ["NAME=VALUE"]`},
-	"after":   {read: parseCommaList, want: `ids of tasks in an array, such as ["12"]`},
-	"input":   {read: parseSingleWord, want: wantTexts}, "inputs": {want: wantTexts},
+	"env":     {parse: parseSingleWord, want: `texts in an array, such as ["NAME=VALUE"]`},
+	"after":   {parse: parseCommaList, want: `ids of tasks in an array, such as ["12"]`},
+	"input":   {parse: parseSingleWord, want: wantTexts}, "inputs": {want: wantTexts},
 
-	"priority": {read: parseRawJSON, want: wantWhole}, "retries": {read: parseRawJSON, want: wantWhole + " from 0 on"},
-	"columns": {want: wantWhole}, "rows": {want: wantWhole}, "parent": {want: wantWhole},
+	"priority": {parse: parseRawJSON, want: wantWhole},
+	"retries":  {parse: parseRawJSON, want: wantWhole + " from 0 on"},
+	"columns":  {want: wantWhole}, "rows": {want: wantWhole}, "parent": {want: wantWhole},
 
-	"network": {read: parseOnOff, want: wantBool}, "confidential": {read: parseOnOff, want: wantBool},
-	"cached": {read: parseOnOff, want: wantBool}, "fed": {want: wantBool}, "at_most_once": {want: wantBool},
-	"at-most-once": {as: "at_most_once", read: parseOnOff, want: wantBool},
+	"network": {parse: parseOnOff, want: wantBool}, "confidential": {parse: parseOnOff, want: wantBool},
+	"cached": {parse: parseOnOff, want: wantBool}, "fed": {want: wantBool}, "at_most_once": {want: wantBool},
+	"at-most-once": {requestField: "at_most_once", parse: parseOnOff, want: wantBool},
 
-	"estimate":    {as: "estimate_ns", read: untyped(parseOptionalDuration), want: wantTime},
+	"estimate":    {requestField: "estimate_ns", parse: untyped(parseOptionalDuration), want: wantTime},
 	"estimate_ns": {want: wantNanos},
-	"timeout":     {as: "timeout_ns", read: untyped(parseTimeLimit), want: wantTime}, "timeout_ns": {want: wantNanos},
-	"cpu": {as: "cpu_ns", read: untyped(parseTimeLimit), want: wantTime}, "cpu_ns": {want: wantNanos},
-	"grace": {as: "grace_ns", read: untyped(parseGraceTime), want: wantTime}, "grace_ns": {want: wantNanos},
+	"timeout":     {requestField: "timeout_ns", parse: untyped(parseTimeLimit), want: wantTime},
+	"timeout_ns":  {want: wantNanos},
+	"cpu":         {requestField: "cpu_ns", parse: untyped(parseTimeLimit), want: wantTime},
+	"cpu_ns":      {want: wantNanos},
+	"grace":       {requestField: "grace_ns", parse: untyped(parseGraceTime), want: wantTime},
+	"grace_ns":    {want: wantNanos},
 
-	"memory": {read: untyped(human.ParseSize), want: wantSize},
-	"output": {read: untyped(human.ParseSize), want: wantSize},
-	"claim":  {as: "claims", read: untyped(parseClaims), repeated: true, want: `a text, such as "cpu=2"`},
+	"memory": {parse: untyped(human.ParseSize), want: wantSize},
+	"output": {parse: untyped(human.ParseSize), want: wantSize},
+	"claim":  {requestField: "claims", parse: untyped(parseClaims), repeated: true, want: `a text, such as "cpu=2"`},
 	"claims": {want: `an object, such as {"cpu": 2}`},
-	"array":  {read: untyped(parseArray), want: `a text, such as "1-100%4"`},
+	"array":  {parse: untyped(parseArray), want: `a text, such as "1-100%4"`},
 }
 
 func untyped[T any](parse func(string) (T, error)) func(string) (any, error) {
@@ -101,7 +105,7 @@ func (f batchField) requestValue(v json.RawMessage) (json.RawMessage, error) {
 	var text bytetext.Text
 	var texts []string
 	switch {
-	case f.read == nil || bytes.Equal(v, []byte("null")):
+	case f.parse == nil || bytes.Equal(v, []byte("null")):
 		return v, nil
 	case v[0] == '"':
 		if err := json.Unmarshal(v, &text); err != nil {
@@ -109,13 +113,13 @@ func (f batchField) requestValue(v json.RawMessage) (json.RawMessage, error) {
 		}
 	case f.repeated && json.Unmarshal(v, &texts) == nil:
 		text = bytetext.Text(strings.Join(texts, ","))
-	case strings.HasSuffix(f.as, "_ns"):
+	case strings.HasSuffix(f.requestField, "_ns"):
 		return nil, errNoUnit
 	default:
 		return v, nil
 	}
 
-	x, err := f.read(string(text))
+	x, err := f.parse(string(text))
 	if err != nil {
 		return nil, err
 	}
@@ -137,13 +141,13 @@ func parseBatchTask(object json.RawMessage) (t control.BatchTask, files *taskFla
 			return t, nil, taskSpecError(fmt.Sprintf("there is no field %q: dfsctl task batch --help", name))
 		}
 
-		f.as = cmp.Or(f.as, lower)
-		if request[f.as] != nil {
+		f.requestField = cmp.Or(f.requestField, lower)
+		if request[f.requestField] != nil {
 			return t, nil, taskSpecError(fmt.Sprintf("the field %s is there twice", name))
 		}
 
-		request[f.as], err = f.requestValue(given[name])
-		if err != nil || !acceptsField(f.as, request[f.as]) {
+		request[f.requestField], err = f.requestValue(given[name])
+		if err != nil || !acceptsField(f.requestField, request[f.requestField]) {
 			return t, nil,
 				taskSpecError(fmt.Sprintf("the field %s is %s: write %s", name, excerpt(given[name]), f.want))
 		}
@@ -179,9 +183,9 @@ func acceptsField(name string, v json.RawMessage) bool {
 
 // excerpt returns a value for an error.
 func excerpt(v json.RawMessage) string {
-	const most = 60
-	if text := []rune(string(v)); len(text) > most {
-		return string(text[:most-3]) + "..."
+	const limit = 60
+	if text := []rune(string(v)); len(text) > limit {
+		return string(text[:limit-3]) + "..."
 	}
 	return string(v)
 }

@@ -18,8 +18,8 @@ import (
 
 // States of a batchResult besides those of ended tasks.
 const (
-	notSubmitted = "not submitted"
-	unknown      = "unknown" // its end was not seen
+	stateNotSubmitted = "not submitted"
+	stateUnknown      = "unknown" // its end was not seen
 )
 
 // batchResult is the fate of one input.
@@ -32,11 +32,11 @@ type batchResult struct {
 
 // batchWatcher collects the results of a batch as its tasks end, and shows the progress.
 type batchWatcher struct {
-	c      *cobra.Command
-	client *control.Client
-	output *outputViewer // nil: the output of the tasks is not shown
-	show   func(string)
-	clear  func()
+	c             *cobra.Command
+	client        *control.Client
+	output        *outputViewer // nil: the output of the tasks is not shown
+	showProgress  func(string)
+	clearProgress func()
 
 	results   []batchResult
 	counts    map[string]int    // of results, by state
@@ -49,11 +49,11 @@ type batchWatcher struct {
 
 func (x *Commands) newBatchWatcher(c *cobra.Command, inputs []string) (b *batchWatcher, err error) {
 	b = &batchWatcher{c: c, results: make([]batchResult, len(inputs)), open: map[string]int{},
-		counts: map[string]int{notSubmitted: len(inputs)}}
+		counts: map[string]int{stateNotSubmitted: len(inputs)}}
 	for i, input := range inputs {
-		b.results[i] = batchResult{Input: bytetext.Text(input), State: notSubmitted}
+		b.results[i] = batchResult{Input: bytetext.Text(input), State: stateNotSubmitted}
 	}
-	b.show, b.clear = x.Progress(c.ErrOrStderr())
+	b.showProgress, b.clearProgress = x.Progress(c.ErrOrStderr())
 	b.client, err = newPlaneClient(c)
 	return b, err
 }
@@ -64,10 +64,10 @@ func (b *batchWatcher) add(submit func() (ids []string, err error)) error {
 	defer b.mu.Unlock()
 	ids, err := submit()
 	for _, id := range ids {
-		next := len(b.results) - b.counts[notSubmitted]
+		next := len(b.results) - b.counts[stateNotSubmitted]
 		b.open[id] = next
 		b.results[next].ID = id
-		b.setState(&b.results[next], unknown)
+		b.setState(&b.results[next], stateUnknown)
 	}
 	return err
 }
@@ -97,7 +97,7 @@ func (b *batchWatcher) collect(ctx context.Context) error {
 	var doc control.Ended
 	ids := b.openIDs()
 	err := b.client.Ask(ctx, "task/ended", control.TaskSet{IDs: ids}, &doc)
-	b.clear()
+	b.clearProgress()
 	if awaitRestart(ctx, err) {
 		return nil
 	}
@@ -118,7 +118,7 @@ func (b *batchWatcher) collect(ctx context.Context) error {
 		b.explained = true
 		explainWait(b.c, b.client, ids[0])
 	}
-	b.show(fmt.Sprintf("%s, %d running", b.formatCounts("failed", "cancelled"), doc.Running))
+	b.showProgress(fmt.Sprintf("%s, %d running", b.formatCounts("failed", "cancelled"), doc.Running))
 	return nil
 }
 
@@ -159,12 +159,12 @@ func (b *batchWatcher) formatCounts(states ...string) string {
 // summarize prints the counts to w, or all results with --json. missing is the number of further tasks in the batch, of
 // which nothing is known.
 func (b *batchWatcher) summarize(w io.Writer, missing int) error {
-	b.clear()
+	b.clearProgress()
 	if cli.WantsJSON(b.c) {
 		return cli.PrintResult(b.c, map[string]any{"schema": control.Schema, "tasks": b.results, "missing": missing},
 			nil)
 	}
-	_, err := fmt.Fprintln(w, b.formatCounts("failed", "cancelled", unknown, notSubmitted))
+	_, err := fmt.Fprintln(w, b.formatCounts("failed", "cancelled", stateUnknown, stateNotSubmitted))
 	return err
 }
 
@@ -172,7 +172,7 @@ func (b *batchWatcher) summarize(w io.Writer, missing int) error {
 func (b *batchWatcher) exitCode() int {
 	for _, r := range b.results {
 		if r.ExitCode == nil {
-			return runFailed
+			return exitRunFailed
 		} else if *r.ExitCode != 0 {
 			return *r.ExitCode
 		}

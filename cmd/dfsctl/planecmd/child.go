@@ -59,11 +59,11 @@ func runCommand(c *cobra.Command, command []string, stdin io.Reader, env ...stri
 }
 
 // callPlaneUncancelled is like callPlane, but sends the request even after Ctrl-C.
-func callPlaneUncancelled[D any](c *cobra.Command, verb string, ask any) (doc D, err error) {
+func callPlaneUncancelled[D any](c *cobra.Command, verb string, req any) (doc D, err error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.Context()), 10*time.Second)
 	defer cancel()
 	before := c.Context()
 	c.SetContext(ctx)
 	defer c.SetContext(before)
-	return callPlane[D](c, verb, ask)
+	return callPlane[D](c, verb, req)
 }

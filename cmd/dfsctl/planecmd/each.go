@@ -20,11 +20,11 @@ import (
 )
 
 const (
-	// eachWindow limits the tasks that are submitted and whose results dfsctl has not collected. So the history and the
-	// peers still have these results, however long the list is, and one op cancels all of them.
-	eachWindow = 400
+	// eachPendingMax limits the tasks that are submitted and whose results dfsctl has not collected. So the history and
+	// the peers still have these results, however long the list is, and one op cancels all of them.
+	eachPendingMax = 400
 
-	outputPatience = 60 // seconds for which a batch waits for the output on one peer, in all
+	outputWaitSeconds = 60 // seconds for which a batch waits for the output on one peer, in all
 )
 
 // eachFlags are the flags that need --each.
@@ -39,29 +39,29 @@ type eachRun struct {
 	*Commands
 	c        *cobra.Command
 	typed    []string        // the program or command, as it was typed
-	ask      control.TaskAsk // with placeholders
+	req      control.TaskAsk // with placeholders
 	paths    taskFlags       // --input and --out, if they have placeholders
 	inputs   []string
 	numbers  []int // of the inputs
 	numbered bool  // {#} is used
 
-	untilSignal context.Context
-	waited      map[string]int // seconds spent on missing output, by peer
-	lostOutput  bool
-	closed      bool // by "task cancel --batch"
+	signalCtx  context.Context
+	waited     map[string]int // seconds spent on missing output, by peer
+	lostOutput bool
+	closed     bool // by "task cancel --batch"
 }
 
 // runEach runs a task for each input.
-func (x *Commands) runEach(c *cobra.Command, f *taskFlags, args []string, how eachFlags, detach bool) error {
-	e := &eachRun{Commands: x, c: c, untilSignal: c.Context(), waited: map[string]int{}}
-	if err := e.prepare(f, args, how.numbers); err != nil {
+func (x *Commands) runEach(c *cobra.Command, f *taskFlags, args []string, each eachFlags, detach bool) error {
+	e := &eachRun{Commands: x, c: c, signalCtx: c.Context(), waited: map[string]int{}}
+	if err := e.prepare(f, args, each.numbers); err != nil {
 		return runError(err)
 	}
 
 	if len(e.inputs) == 0 {
 		printNote(c, "there are no inputs")
 	}
-	if how.dryRun {
+	if each.dryRun {
 		return runError(e.dryRun())
 	}
 	if detach {
@@ -77,17 +77,17 @@ func (x *Commands) runEach(c *cobra.Command, f *taskFlags, args []string, how ea
 	if cli.WantsJSON(c) {
 		c.SetOut(c.ErrOrStderr())
 	}
-	b.output = &outputViewer{client: b.client, askAgain: e.awaitOutput}
+	b.output = &outputViewer{client: b.client, retryMissing: e.awaitOutput}
 	signalled, err := watchOrCancel(c, b.openIDs, func(i *interruptHandler) error {
-		return e.submitAll(b, i, int(how.jobs))
+		return e.submitAll(b, i, int(each.jobs))
 	})
 	c.SetOut(out)
 	err = cmp.Or(err, b.summarize(c.ErrOrStderr(), 0))
-	x.printTaskNotes(c, &e.ask, b.output)
+	x.printTaskNotes(c, &e.req, b.output)
 	e.printRepeatCommand(b.results)
 
 	if signalled || e.closed {
-		return exitWith(runCancelled, err)
+		return exitWith(exitCancelled, err)
 	}
 	if e.lostOutput && err == nil {
 		err = cli.Hint(fault.New("run", fault.Other, "the output of some tasks is missing"), "dfsctl status")
@@ -101,7 +101,7 @@ func (e *eachRun) awaitOutput(doc control.Output) bool {
 		return false
 	}
 	e.waited[doc.Peer]++
-	if e.waited[doc.Peer] <= outputPatience && clock.Sleep(e.untilSignal, time.Second) {
+	if e.waited[doc.Peer] <= outputWaitSeconds && clock.Sleep(e.signalCtx, time.Second) {
 		return true
 	}
 	e.lostOutput = true
@@ -127,34 +127,34 @@ func (e *eachRun) prepare(f *taskFlags, args []string, numbers string) (err erro
 		f.inputs = nil
 	}
 
-	e.ask, err = f.buildRequest(e.Commands, e.c, e.typed, e.c.ArgsLenAtDash() == 0)
+	e.req, err = f.buildRequest(e.Commands, e.c, e.typed, e.c.ArgsLenAtDash() == 0)
 	if err != nil {
 		return err
 	}
-	if text := e.confidentialNote(e.typed[0], &e.ask); text != "" {
+	if text := e.confidentialNote(e.typed[0], &e.req); text != "" {
 		fmt.Fprintln(e.c.ErrOrStderr(), text)
 	}
 
-	words := slices.Concat(e.ask.Command, paths)
+	words := slices.Concat(e.req.Command, paths)
 	_, e.numbered = hasPlaceholders(words...)
 	for _, text := range unsupportedFormWarnings(words) {
 		fmt.Fprintln(e.c.ErrOrStderr(), "warning:", text)
 	}
-	if input, number := hasPlaceholders(e.ask.Command...); !input && !number {
-		e.ask.Command = append(slices.Clip(e.ask.Command), "{}")
+	if input, number := hasPlaceholders(e.req.Command...); !input && !number {
+		e.req.Command = append(slices.Clip(e.req.Command), "{}")
 	}
 
-	e.ask.Env = append(e.ask.Env, newBatchEnv(len(e.inputs))...)
-	return checkScript(e.ask.Command)
+	e.req.Env = append(e.req.Env, newBatchEnv(len(e.inputs))...)
+	return checkScript(e.req.Command)
 }
 
 // buildBatch returns the tasks for a range of the inputs.
 func (e *eachRun) buildBatch(from, to int) (control.Batch, error) {
-	b := control.Batch{Programs: map[string][]byte{"program": e.ask.Program}}
+	b := control.Batch{Programs: map[string][]byte{"program": e.req.Program}}
 	for i := from; i < to; i++ {
 		input := e.inputs[i]
 		number := e.numbers[i]
-		t := control.BatchTask{TaskAsk: e.ask, File: "program"}
+		t := control.BatchTask{TaskAsk: e.req, File: "program"}
 		t.Program = nil
 		t.Command = expandPlaceholders(t.Command, input, number)
 		t.Env = append(slices.Clip(t.Env), control.InputVariable+input)
@@ -175,11 +175,11 @@ func (e *eachRun) detach() error {
 		return cli.Hint(fault.New("run", fault.TooBig, "%d inputs: the cluster remembers the results of %d tasks",
 			len(e.inputs), plane.TasksRemembered), "the same command without --detach, for example under nohup")
 	}
-	ask, err := e.buildBatch(0, len(e.inputs))
+	req, err := e.buildBatch(0, len(e.inputs))
 	if err != nil {
 		return err
 	}
-	return submitBatch(e.c, ask, func(w io.Writer, d control.Submitted) {
+	return submitBatch(e.c, req, func(w io.Writer, d control.Submitted) {
 		if len(d.IDs) > 0 {
 			fmt.Fprintln(w, strings.Join(d.IDs, "\n"))
 			printNote(e.c, "dfsctl task wait --batch "+d.IDs[0]+" waits for all of them")
@@ -190,7 +190,7 @@ func (e *eachRun) detach() error {
 // submitAll submits tasks as others end, and returns when all have ended. After a refusal or a cancellation it submits
 // no more.
 func (e *eachRun) submitAll(b *batchWatcher, i *interruptHandler, jobs int) (refusal error) {
-	window := min(cmp.Or(jobs, eachWindow), eachWindow)
+	window := min(cmp.Or(jobs, eachPendingMax), eachPendingMax)
 	detach := func() {}
 	defer func() { detach() }()
 
@@ -216,13 +216,13 @@ func (e *eachRun) submitAll(b *batchWatcher, i *interruptHandler, jobs int) (ref
 }
 
 func (e *eachRun) submit(client *control.Client, i *interruptHandler, from, to int) ([]string, error) {
-	ask, err := e.buildBatch(from, to)
+	req, err := e.buildBatch(from, to)
 	if err != nil || i.signalled() {
 		return nil, err
 	}
 
 	var doc control.Submitted
-	err = client.Ask(e.c.Context(), "task/batch", ask, &doc)
+	err = client.Ask(e.c.Context(), "task/batch", req, &doc)
 	e.closed = fault.KindOf(err) == fault.Stale
 	if e.closed {
 		return nil, nil
@@ -245,12 +245,12 @@ type plannedTask struct {
 func (e *eachRun) dryRun() error {
 	planned := make([]plannedTask, len(e.inputs))
 	for i, input := range e.inputs {
-		ask, err := e.buildBatch(i, i+1)
+		req, err := e.buildBatch(i, i+1)
 		if err != nil {
 			return err
 		}
-		t := ask.Tasks[0]
-		if e.ask.Program != nil {
+		t := req.Tasks[0]
+		if e.req.Program != nil {
 			t.Command = slices.Insert(t.Command, 0, e.typed[0])
 		}
 		planned[i] = plannedTask{bytetext.Text(input), e.numbers[i], t.Command, bytetext.Text(t.Out)}

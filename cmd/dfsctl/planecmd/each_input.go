@@ -15,20 +15,22 @@ import (
 
 // As in GNU parallel, these words end the command of "run --each".
 const (
-	beforeInputs = ":::"
-	beforeList   = "::::"
+	inputsSeparator   = ":::"
+	listFileSeparator = "::::"
 )
 
 func isSeparator(word string) bool {
-	return word == beforeInputs || word == beforeList || isLinkSeparator(word)
+	return word == inputsSeparator || word == listFileSeparator || isLinkSeparator(word)
 }
 
 // isLinkSeparator reports whether GNU parallel would pair the list after a word with the list before it.
-func isLinkSeparator(word string) bool { return word == beforeInputs+"+" || word == beforeList+"+" }
+func isLinkSeparator(word string) bool {
+	return word == inputsSeparator+"+" || word == listFileSeparator+"+"
+}
 
 // splitInputs divides the arguments of "run --each". Without a separator, the inputs are the lines of stdin.
 func splitInputs(args []string, stdin io.Reader) (command, inputs []string, err error) {
-	wrong := func(why string) error {
+	usageError := func(why string) error {
 		return cli.Hint(fault.New("run", fault.Invalid, "%s", why),
 			"dfsctl run --each -- COMMAND {} ::: INPUT..., or :::: FILE with an input on each line")
 	}
@@ -37,15 +39,16 @@ func splitInputs(args []string, stdin io.Reader) (command, inputs []string, err 
 	switch at := slices.IndexFunc(args, isSeparator); {
 	case at < 0:
 		if f, ok := stdin.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
-			return nil, nil, wrong("--each needs inputs")
+			return nil, nil, usageError("--each needs inputs")
 		}
 		command = args
 		list, err = io.ReadAll(stdin)
 	case slices.ContainsFunc(args, isLinkSeparator):
-		return nil, nil, wrong("--each takes one list of inputs, and cannot link lists with :::+ or ::::+")
-	case at == 0 || slices.ContainsFunc(args[at+1:], isSeparator) || (args[at] == beforeList && len(args) != at+2):
-		return nil, nil, wrong("--each takes one command and one list of inputs")
-	case args[at] == beforeInputs:
+		return nil, nil, usageError("--each takes one list of inputs, and cannot link lists with :::+ or ::::+")
+	case at == 0 || slices.ContainsFunc(args[at+1:], isSeparator) ||
+		(args[at] == listFileSeparator && len(args) != at+2):
+		return nil, nil, usageError("--each takes one command and one list of inputs")
+	case args[at] == inputsSeparator:
 		return args[:at], args[at+1:], nil
 	default:
 		command = args[:at]

@@ -48,12 +48,12 @@ func hasPlaceholders(words ...string) (input, number bool) {
 }
 
 // unsupportedFormWarnings returns a warning for each form in words that stays text, although it works in GNU parallel.
-func unsupportedFormWarnings(words []string) (all []string) {
+func unsupportedFormWarnings(words []string) (warnings []string) {
 	const known = "{} is the input and {#} its number, and --dry-run shows the commands"
 	warn := func(form, advice string) {
 		text := cli.ShellQuote(form) + " stays text, unlike in GNU parallel; " + advice
-		if !slices.Contains(all, text) {
-			all = append(all, text)
+		if !slices.Contains(warnings, text) {
+			warnings = append(warnings, text)
 		}
 	}
 
@@ -70,7 +70,7 @@ func unsupportedFormWarnings(words []string) (all []string) {
 			}
 		}
 	}
-	return all
+	return warnings
 }
 
 const shellExample = `sh -c 'gzip <"$1" >"$2"' sh {} {.}.gz`

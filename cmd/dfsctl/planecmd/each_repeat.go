@@ -29,11 +29,11 @@ func (e *eachRun) printRepeatCommand(results []batchResult) {
 		return
 	}
 
-	tail := append([]string{beforeInputs}, inputs...)
+	tail := append([]string{inputsSeparator}, inputs...)
 	awkward := slices.ContainsFunc(inputs, func(s string) bool { return cli.Printable(s) != s || isSeparator(s) })
 	if (len(inputs) > retypedMax || awkward) && !slices.Contains(inputs, "") { // a list has no empty inputs
 		if file, err := writeTempFile("dfs-inputs-", formatList(inputs)); err == nil { // otherwise the command has them
-			tail = []string{beforeList, file}
+			tail = []string{listFileSeparator, file}
 		}
 	}
 
@@ -48,7 +48,7 @@ func (e *eachRun) printRepeatCommand(results []batchResult) {
 	}
 
 	dash := 1
-	if e.ask.Program == nil {
+	if e.req.Program == nil {
 		dash = 0
 	}
 	args := slices.Concat(e.typed[:dash], []string{"--"}, e.typed[dash:], tail)
@@ -79,7 +79,8 @@ func parseNumbers(text string, count int) (numbers []int, err error) {
 		text = string(content)
 	}
 
-	wrong := cli.Hint(fault.New("run", fault.Invalid, "--numbers needs one number for each input, %d in all", count),
+	errBadNumbers := cli.Hint(fault.New("run", fault.Invalid, "--numbers needs one number for each input, %d in all",
+		count),
 		"write them in rising order, such as 2,5-7")
 	for span := range strings.SplitSeq(text, ",") {
 		ends := strings.SplitN(strings.TrimSpace(span), "-", 2)
@@ -87,14 +88,14 @@ func parseNumbers(text string, count int) (numbers []int, err error) {
 		last, err2 := strconv.Atoi(ends[len(ends)-1])
 		if err1 != nil || err2 != nil || last < first || last-first >= count-len(numbers) ||
 			(len(numbers) > 0 && first <= numbers[len(numbers)-1]) {
-			return nil, wrong
+			return nil, errBadNumbers
 		}
 		for i := range last - first + 1 {
 			numbers = append(numbers, first+i)
 		}
 	}
 	if len(numbers) < count {
-		return nil, wrong
+		return nil, errBadNumbers
 	}
 	return numbers, nil
 }

@@ -15,7 +15,7 @@ import (
 	"dfs/sched/plane"
 )
 
-const watchTurn = 30 * time.Second // for a single request of a watch
+const watchRequestWait = 30 * time.Second // for a single request of a watch
 
 func (x *Commands) kvCmd() *cobra.Command {
 	return cli.Group(&cobra.Command{
@@ -251,11 +251,11 @@ func (x *Commands) kvListCmd() *cobra.Command {
 	peer := x.addPeerFlag(c)
 
 	c.RunE = func(c *cobra.Command, args []string) error {
-		ask := control.KVAsk{After: *after, Limit: *limit, Stale: *stale, Peer: peer()}
+		req := control.KVAsk{After: *after, Limit: *limit, Stale: *stale, Peer: peer()}
 		if len(args) > 0 {
-			ask.Prefix = args[0]
+			req.Prefix = args[0]
 		}
-		doc, err := fetchAllKeys(c, ask)
+		doc, err := fetchAllKeys(c, req)
 		if err != nil {
 			return err
 		}
@@ -288,13 +288,13 @@ func (x *Commands) kvListCmd() *cobra.Command {
 }
 
 // fetchAllKeys reads the keys page by page. Each page is a consistent snapshot, but keys may change between pages.
-func fetchAllKeys(c *cobra.Command, ask control.KVAsk) (control.Entries, error) {
-	doc, err := callPlane[control.Entries](c, "kv/list", ask)
-	for err == nil && doc.More && (ask.Limit == 0 || uint64(len(doc.Entries)) < ask.Limit) {
-		next := ask
+func fetchAllKeys(c *cobra.Command, req control.KVAsk) (control.Entries, error) {
+	doc, err := callPlane[control.Entries](c, "kv/list", req)
+	for err == nil && doc.More && (req.Limit == 0 || uint64(len(doc.Entries)) < req.Limit) {
+		next := req
 		next.After = doc.Entries[len(doc.Entries)-1].Key
-		if ask.Limit > 0 {
-			next.Limit = ask.Limit - uint64(len(doc.Entries))
+		if req.Limit > 0 {
+			next.Limit = req.Limit - uint64(len(doc.Entries))
 		}
 		var page control.Entries
 		page, err = callPlane[control.Entries](c, "kv/list", next)

@@ -101,28 +101,28 @@ func parseEach[T any](texts []string, parse func(string) (T, error)) (all []T, e
 	return all, nil
 }
 
-func parseStep(s string) (x control.KVStep, err error) {
+func parseStep(s string) (step control.KVStep, err error) {
 	do, rest, _ := strings.Cut(s, " ")
-	x = control.KVStep{Do: do, Key: rest}
+	step = control.KVStep{Do: do, Key: rest}
 	switch do {
 	case "set":
 		key, value, ok := strings.Cut(rest, "=")
-		x.Key = key
-		x.Value = []byte(value)
+		step.Key = key
+		step.Value = []byte(value)
 		if ok {
-			return x, nil
+			return step, nil
 		}
 	case "remove":
-		x.Do = "delete"
-		return x, nil
+		step.Do = "delete"
+		return step, nil
 	case "get", "delete":
-		return x, nil
+		return step, nil
 	}
-	return x, fault.New("kv txn", fault.Invalid, "%q is not a step: write set KEY=VALUE, remove KEY or get KEY", s)
+	return step, fault.New("kv txn", fault.Invalid, "%q is not a step: write set KEY=VALUE, remove KEY or get KEY", s)
 }
 
-func parseCondition(s string) (x control.KVIf, err error) {
-	bad := fault.New("kv txn", fault.Invalid,
+func parseCondition(s string) (cond control.KVIf, err error) {
+	errSyntax := fault.New("kv txn", fault.Invalid,
 		"%q is no condition: KEY=VALUE, KEY!=VALUE, KEY@version=N, KEY@absent, KEY@present", s)
 
 	if key, ok := strings.CutSuffix(s, "@absent"); ok {
@@ -134,21 +134,21 @@ func parseCondition(s string) (x control.KVIf, err error) {
 
 	i := strings.IndexAny(s, "=<>")
 	if i <= 0 {
-		return x, bad
+		return cond, errSyntax
 	}
-	x = control.KVIf{Key: s[:i], Is: s[i : i+1], Value: []byte(s[i+1:])}
-	if key, ok := strings.CutSuffix(x.Key, "!"); ok && x.Is == "=" {
-		x.Key = key
-		x.Is = "!="
+	cond = control.KVIf{Key: s[:i], Is: s[i : i+1], Value: []byte(s[i+1:])}
+	if key, ok := strings.CutSuffix(cond.Key, "!"); ok && cond.Is == "=" {
+		cond.Key = key
+		cond.Is = "!="
 	}
 
-	if key, field, ok := strings.Cut(x.Key, "@"); ok {
-		x.Key = key
-		x.Field = field
-		if _, err := fmt.Sscan(human.StripSeparators(string(x.Value)), &x.Number); err != nil {
-			return x, bad
+	if key, field, ok := strings.Cut(cond.Key, "@"); ok {
+		cond.Key = key
+		cond.Field = field
+		if _, err := fmt.Sscan(human.StripSeparators(string(cond.Value)), &cond.Number); err != nil {
+			return cond, errSyntax
 		}
-		x.Value = nil
+		cond.Value = nil
 	}
-	return x, nil
+	return cond, nil
 }

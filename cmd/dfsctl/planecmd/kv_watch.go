@@ -30,27 +30,27 @@ code 7 if the history does not go back that far.`,
 		"end with exit code 5 when nothing has changed for this time")
 
 	c.RunE = func(c *cobra.Command, args []string) error {
-		ask := control.KVAsk{From: *from, Timeout: watchTurn}
+		req := control.KVAsk{From: *from, Timeout: watchRequestWait}
 		if len(args) > 0 {
-			ask.Prefix = args[0]
+			req.Prefix = args[0]
 		}
 		d, err := parseOptionalDuration(*timeout)
 		if err != nil {
 			return err
 		}
-		return followKeys(c, ask, *count, d)
+		return followKeys(c, req, *count, d)
 	}
 	return c
 }
 
-func followKeys(c *cobra.Command, ask control.KVAsk, count int, timeout time.Duration) error {
+func followKeys(c *cobra.Command, req control.KVAsk, count int, timeout time.Duration) error {
 	if timeout > 0 {
-		ask.Timeout = min(ask.Timeout, timeout)
+		req.Timeout = min(req.Timeout, timeout)
 	}
 
-	last := time.Now()
+	lastChange := time.Now()
 	for seen := 0; ; {
-		doc, err := callPlane[control.Entries](c, "kv/watch", ask)
+		doc, err := callPlane[control.Entries](c, "kv/watch", req)
 		if c.Context().Err() != nil {
 			return nil
 		}
@@ -58,16 +58,16 @@ func followKeys(c *cobra.Command, ask control.KVAsk, count int, timeout time.Dur
 			return err
 		}
 
-		ask.From = doc.Next
+		req.From = doc.Next
 		for _, e := range doc.Entries {
-			last = time.Now()
+			lastChange = time.Now()
 			printChange(c, c.OutOrStdout(), e)
 			seen++
 			if seen == count {
 				return nil
 			}
 		}
-		if timeout > 0 && time.Since(last) >= timeout {
+		if timeout > 0 && time.Since(lastChange) >= timeout {
 			return cli.Hint(fault.New("kv watch", fault.Timeout, "nothing has changed"), "dfsctl kv list")
 		}
 	}

@@ -98,11 +98,11 @@ func memFreeCmd() *cobra.Command {
 		Args: cobra.ExactArgs(2), ValidArgsFunction: completeMem}
 	at := c.Flags().Int64("address", 0, "only the block that begins there")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		ask := control.ArenaAsk{Name: args[0], Block: args[1]}
+		req := control.ArenaAsk{Name: args[0], Block: args[1]}
 		if c.Flags().Changed("address") {
-			ask.Address = at
+			req.Address = at
 		}
-		doc, err := callPlane[control.Allocated](c, "mem/free", ask)
+		doc, err := callPlane[control.Allocated](c, "mem/free", req)
 		if err != nil {
 			return addMemHint(err)
 		}

@@ -57,30 +57,30 @@ func parsePID(text string) (uint64, error) {
 	return n, nil
 }
 
-// newProcActionCmd makes a command for a process with up to maxN arguments. The function more reads those after the
+// newProcActionCmd makes a command for a process with up to maxArgs arguments. The function more reads those after the
 // first.
 func newProcActionCmd(
-	use, short, verb string, maxN int, more func(*control.ProcessAsk, []string) error,
+	use, short, verb string, maxArgs int, parseRest func(*control.ProcessAsk, []string) error,
 ) *cobra.Command {
-	least := maxN
+	minArgs := maxArgs
 	if verb == "proc/exit" {
-		least = 1
+		minArgs = 1
 	}
 
-	c := &cobra.Command{Use: use, Short: short, Args: cobra.RangeArgs(least, maxN)}
+	c := &cobra.Command{Use: use, Short: short, Args: cobra.RangeArgs(minArgs, maxArgs)}
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
-		var ask control.ProcessAsk
-		ask.PID, err = parsePID(args[0])
+		var req control.ProcessAsk
+		req.PID, err = parsePID(args[0])
 		if err != nil {
 			return err
 		}
-		if more != nil && len(args) > 1 {
-			if err := more(&ask, args); err != nil {
+		if parseRest != nil && len(args) > 1 {
+			if err := parseRest(&req, args); err != nil {
 				return err
 			}
 		}
 
-		return callAndPrint(c, verb, ask, func(w io.Writer, d control.ProcessDone) {
+		return callAndPrint(c, verb, req, func(w io.Writer, d control.ProcessDone) {
 			if len(d.PIDs) > 1 {
 				fmt.Fprintln(w, "done:", d.PIDs)
 				return
@@ -93,12 +93,12 @@ func newProcActionCmd(
 
 func procCreateCmd() *cobra.Command {
 	c := &cobra.Command{Use: "create NAME", Short: "add a process; prints its number", Args: cobra.ExactArgs(1)}
-	ask := control.ProcessAsk{}
-	c.Flags().Uint64Var(&ask.PID, "parent", 0, "its parent (default: the peer's first process)")
-	c.Flags().StringVar(&ask.Peer, "peer", "", "where it runs (default: here)")
+	req := control.ProcessAsk{}
+	c.Flags().Uint64Var(&req.PID, "parent", 0, "its parent (default: the peer's first process)")
+	c.Flags().StringVar(&req.Peer, "peer", "", "where it runs (default: here)")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		ask.Name = args[0]
-		return callAndPrint(c, "proc/create", ask, func(w io.Writer, d control.ProcessDone) { fmt.Fprintln(w, d.PID) })
+		req.Name = args[0]
+		return callAndPrint(c, "proc/create", req, func(w io.Writer, d control.ProcessDone) { fmt.Fprintln(w, d.PID) })
 	}
 	return c
 }
@@ -159,24 +159,24 @@ func procWaitCmd() *cobra.Command {
 
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "", "how long to wait (default: for ever)")
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
-		var ask control.ProcessAsk
-		ask.PID, err = parsePID(args[0])
+		var req control.ProcessAsk
+		req.PID, err = parsePID(args[0])
 		if err != nil {
 			return err
 		}
 		if len(args) > 1 {
-			ask.Other, err = parsePID(args[1])
+			req.Other, err = parsePID(args[1])
 			if err != nil {
 				return err
 			}
 		}
 
-		ask.Timeout, err = parseOptionalDuration(*timeout)
+		req.Timeout, err = parseOptionalDuration(*timeout)
 		if err != nil {
 			return err
 		}
 
-		return callAndPrint(c, "proc/wait", ask, func(w io.Writer, d control.ProcessDone) {
+		return callAndPrint(c, "proc/wait", req, func(w io.Writer, d control.ProcessDone) {
 			fmt.Fprintf(w, "%d ended with %d\n", d.PID, d.Status)
 		})
 	}

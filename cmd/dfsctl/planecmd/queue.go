@@ -58,21 +58,21 @@ func addQueueHint(err error) error {
 
 func queueCreateCmd() *cobra.Command {
 	c := &cobra.Command{Use: "create NAME", Short: "make a queue, or change its settings", Args: cobra.ExactArgs(1)}
-	var ask control.QueueAsk
-	c.Flags().Uint64Var(&ask.Messages, "max", plane.MessagesDefault, "the most messages it holds")
+	var req control.QueueAsk
+	c.Flags().Uint64Var(&req.Messages, "max", plane.MessagesDefault, "the most messages it holds")
 	visible := human.Duration.Flag(c.Flags(), "visible", plane.VisibleDefault.String(),
 		"time after which a message that was not acknowledged is delivered again")
-	c.Flags().Uint64Var(&ask.Tries, "tries", 0, "deliveries after which a message goes to --dead")
-	c.Flags().StringVar(&ask.Dead, "dead", "", "the queue for dead letters")
+	c.Flags().Uint64Var(&req.Tries, "tries", 0, "deliveries after which a message goes to --dead")
+	c.Flags().StringVar(&req.Dead, "dead", "", "the queue for dead letters")
 
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
-		ask.Name = args[0]
-		ask.Visible, err = parseOptionalDuration(*visible)
+		req.Name = args[0]
+		req.Visible, err = parseOptionalDuration(*visible)
 		if err != nil {
 			return err
 		}
 
-		doc, err := callPlane[control.Done](c, "queue/create", ask)
+		doc, err := callPlane[control.Done](c, "queue/create", req)
 		if err != nil {
 			return addQueueHint(err)
 		}
@@ -166,28 +166,28 @@ in the check; the message then belongs to the process, and is given back when th
 	count := c.Flags().Int("count", 0, "with --subscribe: end after this many")
 
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
-		ask := control.QueueAsk{Name: args[0], Subscribe: *subscribe, From: from, Lent: *lent}
-		ask.Timeout, err = parseOptionalDuration(*timeout)
+		req := control.QueueAsk{Name: args[0], Subscribe: *subscribe, From: from, Lent: *lent}
+		req.Timeout, err = parseOptionalDuration(*timeout)
 		if err != nil {
 			return err
 		}
-		if *timeout != "" && ask.Timeout == 0 {
-			ask.Timeout = -1
+		if *timeout != "" && req.Timeout == 0 {
+			req.Timeout = -1
 		}
-		ask.Visible, err = parseOptionalDuration(*visible)
+		req.Visible, err = parseOptionalDuration(*visible)
 		if err != nil {
 			return err
 		}
 
 		command := args[1:]
 		if len(command) > 0 || *subscribe {
-			ask.Hold = &control.Hold{PID: os.Getpid(), Owner: *as}
+			req.Hold = &control.Hold{PID: os.Getpid(), Owner: *as}
 		} else if len(from) > 0 || *lent || *as != "" {
-			ask.Hold = &control.Hold{PID: os.Getppid(), Owner: *as}
+			req.Hold = &control.Hold{PID: os.Getppid(), Owner: *as}
 		}
 
 		for n := 1; ; n++ {
-			if err := receiveOne(c, ask, command, *ack || *subscribe); err != nil || !*subscribe || n == *count {
+			if err := receiveOne(c, req, command, *ack || *subscribe); err != nil || !*subscribe || n == *count {
 				if *subscribe && c.Context().Err() != nil {
 					return nil
 				}
@@ -198,15 +198,15 @@ in the check; the message then belongs to the process, and is given back when th
 	return c
 }
 
-func receiveOne(c *cobra.Command, ask control.QueueAsk, command []string, ack bool) error {
-	m, err := callPlane[control.Message](c, "queue/receive", ask)
+func receiveOne(c *cobra.Command, req control.QueueAsk, command []string, ack bool) error {
+	m, err := callPlane[control.Message](c, "queue/receive", req)
 	if err != nil {
 		return addQueueHint(err)
 	}
 
-	settle := func(how string) error {
-		_, err := callPlaneUncancelled[control.Done](c, "queue/"+how,
-			control.QueueAsk{Name: ask.Name, Receipt: m.Receipt})
+	settle := func(verb string) error {
+		_, err := callPlaneUncancelled[control.Done](c, "queue/"+verb,
+			control.QueueAsk{Name: req.Name, Receipt: m.Receipt})
 		return addQueueHint(err)
 	}
 
@@ -235,8 +235,8 @@ func receiveOne(c *cobra.Command, ask control.QueueAsk, command []string, ack bo
 	return err
 }
 
-func queueSettleCmd(verb, what string) *cobra.Command {
-	c := &cobra.Command{Use: verb + " NAME RECEIPT", Short: what + "; exit code 7 if the receipt is no longer valid",
+func queueSettleCmd(verb, short string) *cobra.Command {
+	c := &cobra.Command{Use: verb + " NAME RECEIPT", Short: short + "; exit code 7 if the receipt is no longer valid",
 		Args: cobra.ExactArgs(2), ValidArgsFunction: completeQueue}
 	visible := new(string)
 	if verb == "extend" {

@@ -39,8 +39,8 @@ func SetQuota(c *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	ask := control.QuotaAsk{Account: args[0], Limits: limits}
-	return callAndPrint(c, "quota/set", ask, func(w io.Writer, q control.Quota) {
+	req := control.QuotaAsk{Account: args[0], Limits: limits}
+	return callAndPrint(c, "quota/set", req, func(w io.Writer, q control.Quota) {
 		WriteQuotas(w, q)
 		if limits[plane.OfBytes] != nil {
 			fmt.Fprintln(w, "note: this limits the bytes in dfsctl kv, and is no limit on files; "+
@@ -66,15 +66,15 @@ var CompleteAccount = newCompleter("quota/list", func(d control.Quotas) (names [
 func parseLimits(text string) (map[string]*control.QuotaLimit, error) {
 	limits := map[string]*control.QuotaLimit{}
 	for _, part := range human.SplitSettings(text) {
-		of, value, _ := strings.Cut(part, "=")
-		of = strings.ToLower(strings.TrimSpace(of))
+		resource, value, _ := strings.Cut(part, "=")
+		resource = strings.ToLower(strings.TrimSpace(resource))
 		value = strings.TrimSpace(value)
-		if of == "files" {
+		if resource == "files" {
 			return nil, cli.Hint(fault.New("quota", fault.Invalid, "an account has no limit on files"),
 				"dfsctl quota set DIR %s", cli.Printable(part))
 		}
 		if human.IsNoLimit(value) {
-			limits[of] = nil
+			limits[resource] = nil
 			continue
 		}
 
@@ -87,12 +87,12 @@ func parseLimits(text string) (map[string]*control.QuotaLimit, error) {
 		if err == nil && timed {
 			l.Within, err = human.ParseDuration(within)
 		}
-		if err != nil || timed != (of == plane.OfTasks) {
+		if err != nil || timed != (resource == plane.OfTasks) {
 			return nil, fault.New("quota", fault.Invalid, "%q: write tasks=100/1h, keys=1000, bytes=4M, or =none", part)
 		}
 
 		l.Most = uint64(n)
-		limits[of] = l
+		limits[resource] = l
 	}
 	return limits, nil
 }
@@ -107,21 +107,21 @@ func WriteQuotas(w io.Writer, qs ...control.Quota) {
 }
 
 // formatUsage returns the usage and the limit of an account.
-func formatUsage(q control.Quota, of string, has uint64) string {
-	l, limited := q.Limits[of]
+func formatUsage(q control.Quota, resource string, used uint64) string {
+	l, limited := q.Limits[resource]
 	switch {
-	case !limited && of == plane.OfTasks:
+	case !limited && resource == plane.OfTasks:
 		return "-" // usage is not counted without a limit
 	case !limited:
-		return strconv.FormatUint(has, 10)
+		return strconv.FormatUint(used, 10)
 	case l.Within > 0:
 		within := l.Within.String()
 		if day := 24 * time.Hour; l.Within%day == 0 {
 			within = fmt.Sprintf("%dd", l.Within/day)
 		}
-		return fmt.Sprintf("%d of %d within %s", has, l.Most, clock.InWords(within))
-	case of == plane.OfBytes:
-		return human.FormatUsedOf(int64(has), int64(l.Most))
+		return fmt.Sprintf("%d of %d within %s", used, l.Most, clock.InWords(within))
+	case resource == plane.OfBytes:
+		return human.FormatUsedOf(int64(used), int64(l.Most))
 	}
-	return fmt.Sprintf("%d of %d", has, l.Most)
+	return fmt.Sprintf("%d of %d", used, l.Most)
 }

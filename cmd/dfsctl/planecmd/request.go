@@ -18,8 +18,8 @@ import (
 )
 
 // callAndPrint sends a request to the sidecar and prints the answer: as JSON with --json, otherwise by calling text.
-func callAndPrint[D any](c *cobra.Command, verb string, ask any, text func(w io.Writer, doc D)) error {
-	doc, err := callPlane[D](c, verb, ask)
+func callAndPrint[D any](c *cobra.Command, verb string, req any, text func(w io.Writer, doc D)) error {
+	doc, err := callPlane[D](c, verb, req)
 	if err != nil {
 		return err
 	}
@@ -27,12 +27,12 @@ func callAndPrint[D any](c *cobra.Command, verb string, ask any, text func(w io.
 }
 
 // callPlane sends a request to the sidecar of the selected peer. verb names the request, such as "task/submit".
-func callPlane[D any](c *cobra.Command, verb string, ask any) (doc D, err error) {
+func callPlane[D any](c *cobra.Command, verb string, req any) (doc D, err error) {
 	client, err := newPlaneClient(c)
 	if err != nil {
 		return doc, err
 	}
-	err = client.Ask(c.Context(), verb, ask, &doc)
+	err = client.Ask(c.Context(), verb, req, &doc)
 	return doc, addPlaneHint(err)
 }
 

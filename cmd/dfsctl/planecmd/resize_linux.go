@@ -7,7 +7,7 @@ import (
 )
 
 // notifyResize sends to its channel when the terminal changes its size, until forget is called.
-func notifyResize() (changed <-chan os.Signal, forget func()) {
+func notifyResize() (changed <-chan os.Signal, stop func()) {
 	ch := make(chan os.Signal, 1)
 	signal.Notify(ch, syscall.SIGWINCH)
 	return ch, func() { signal.Stop(ch) }

@@ -20,9 +20,9 @@ import (
 
 // Exit codes that dfsctl run uses in place of the program's exit code.
 const (
-	runFailed    = 125 // dfsctl could not submit or watch the task
-	runTimedOut  = 124
-	runCancelled = 130
+	exitRunFailed = 125 // dfsctl could not submit or watch the task
+	exitTimedOut  = 124
+	exitCancelled = 130
 )
 
 // runCmd returns the command "dfsctl run". The command works in three steps. First it builds a request from the flags
@@ -101,11 +101,11 @@ with --dry-run it has input, number, command and out.`,
 	c.MarkFlagsMutuallyExclusive("detach", "terminal")
 
 	each := c.Flags().Bool("each", false, "run a task for each file or line; {} stands for it")
-	var how eachFlags
-	c.Flags().Uint16VarP(&how.jobs, "jobs", "j", 0,
+	var eachOpts eachFlags
+	c.Flags().Uint16VarP(&eachOpts.jobs, "jobs", "j", 0,
 		"with --each: at most so many tasks at once (default: one for each CPU)")
-	c.Flags().BoolVar(&how.dryRun, "dry-run", false, "with --each: print the commands, and run nothing")
-	c.Flags().StringVar(&how.numbers, "numbers", "",
+	c.Flags().BoolVar(&eachOpts.dryRun, "dry-run", false, "with --each: print the commands, and run nothing")
+	c.Flags().StringVar(&eachOpts.numbers, "numbers", "",
 		"with --each: the inputs' numbers for {#}, such as 2,5-7, or @FILE with that text (default: from 1)")
 	for _, other := range []string{"array", "function", "key", "stdin", "terminal"} {
 		c.MarkFlagsMutuallyExclusive("each", other)
@@ -114,29 +114,29 @@ with --dry-run it has input, number, command and out.`,
 
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if *each {
-			return x.runEach(c, f, args, how, *detach)
-		} else if how != (eachFlags{}) {
+			return x.runEach(c, f, args, eachOpts, *detach)
+		} else if eachOpts != (eachFlags{}) {
 			return runError(fault.New("run", fault.Invalid, "--jobs, --numbers and --dry-run need --each"))
 		}
 
-		ask, err := f.buildRequest(x, c, args, c.ArgsLenAtDash() == 0)
+		req, err := f.buildRequest(x, c, args, c.ArgsLenAtDash() == 0)
 		if err != nil {
 			return runError(err)
 		}
-		if note := x.confidentialNote(args[0], &ask); note != "" {
+		if note := x.confidentialNote(args[0], &req); note != "" {
 			fmt.Fprintln(c.ErrOrStderr(), note)
 		}
 
 		termFD := -1
 		if *stdin || *terminal {
-			if termFD, err = connectInput(c, &ask, *terminal); err != nil {
+			if termFD, err = connectInput(c, &req, *terminal); err != nil {
 				return runError(err)
 			}
 		} else {
 			printNote(c, unreadInputNote(c.InOrStdin()))
 		}
 
-		doc, err := submitTask(c, ask)
+		doc, err := submitTask(c, req)
 		if err != nil {
 			return runError(err)
 		}
@@ -145,11 +145,11 @@ with --dry-run it has input, number, command and out.`,
 			return cli.PrintResult(c, doc, func(w io.Writer) { fmt.Fprintln(w, strings.Join(doc.IDs, "\n")) })
 		}
 
-		if ask.Fed {
-			return x.showWithInput(c, doc.IDs, &ask, termFD)
+		if req.Fed {
+			return x.showWithInput(c, doc.IDs, &req, termFD)
 		}
 		v := &outputViewer{explainAfter: explainWaitAfter}
-		return x.showTasks(c, doc.IDs, &ask, v, v.stream)
+		return x.showTasks(c, doc.IDs, &req, v, v.stream)
 	}
 	return c
 }
@@ -157,31 +157,31 @@ with --dry-run it has input, number, command and out.`,
 // submitTask submits one task, or all tasks of --array, and returns their ids. If the user presses Ctrl-C while the
 // request is under way, the sidecar may still create the task, and dfsctl needs the id to cancel it. So Ctrl-C does not
 // abort the request at once: submitTask waits up to three more seconds (submitGrace) for the answer.
-func submitTask(c *cobra.Command, ask control.TaskAsk) (control.Submitted, error) {
-	before := c.Context()
-	ctx, cancel := context.WithCancel(context.WithoutCancel(before))
+func submitTask(c *cobra.Command, req control.TaskAsk) (control.Submitted, error) {
+	parent := c.Context()
+	ctx, cancel := context.WithCancel(context.WithoutCancel(parent))
 	defer cancel()
-	stop := context.AfterFunc(before, func() {
+	stop := context.AfterFunc(parent, func() {
 		clock.Sleep(ctx, submitGrace)
 		cancel()
 	})
 	defer stop()
 
 	c.SetContext(ctx)
-	defer c.SetContext(before)
-	return callPlane[control.Submitted](c, "task/submit", ask)
+	defer c.SetContext(parent)
+	return callPlane[control.Submitted](c, "task/submit", req)
 }
 
 const submitGrace = 3 * time.Second
 
 // showWithInput is like showTasks, but also sends the standard input of dfsctl to the running task. termFD is the file
 // descriptor of the user's terminal, or -1 if the task has no terminal.
-func (x *Commands) showWithInput(c *cobra.Command, ids []string, ask *control.TaskAsk, termFD int) error {
+func (x *Commands) showWithInput(c *cobra.Command, ids []string, req *control.TaskAsk, termFD int) error {
 	ctx, interrupt := context.WithCancel(c.Context())
 	defer interrupt()
 	c.SetContext(ctx)
 	v := &outputViewer{explainAfter: explainWaitAfter}
-	return x.showTasks(c, ids, ask, v, func(c *cobra.Command, id string) (control.TaskInfo, error) {
+	return x.showTasks(c, ids, req, v, func(c *cobra.Command, id string) (control.TaskInfo, error) {
 		a, err := sendInput(c, id, termFD, interrupt)
 		if err != nil {
 			return control.TaskInfo{}, err
@@ -206,6 +206,6 @@ func connectInput(c *cobra.Command, req *control.TaskAsk, withTerminal bool) (te
 	return termFD, err
 }
 
-// runError makes dfsctl exit with code 125 (runFailed) for err, so that scripts can tell a failure of dfsctl from a
+// runError makes dfsctl exit with code 125 (exitRunFailed) for err, so that scripts can tell a failure of dfsctl from a
 // failure of the task.
-func runError(err error) error { return cli.WithExitCode(err, runFailed) }
+func runError(err error) error { return cli.WithExitCode(err, exitRunFailed) }

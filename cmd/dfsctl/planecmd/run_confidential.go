@@ -11,26 +11,26 @@ import (
 
 // confidentialNote returns a warning if a confidential task uses files on the drive, because other peers have copies of
 // such files. Otherwise it returns "". program is the path of the task's program.
-func (x *Commands) confidentialNote(program string, ask *control.TaskAsk) string {
-	if !ask.Confidential {
+func (x *Commands) confidentialNote(program string, req *control.TaskAsk) string {
+	if !req.Confidential {
 		return ""
 	}
 
 	var parts []string
-	if mounts, err := x.Mounts(); err == nil && len(ask.Program) > 0 {
+	if mounts, err := x.Mounts(); err == nil && len(req.Program) > 0 {
 		if abs, err := filepath.Abs(program); err == nil {
 			if _, _, ok := mounttab.Containing(mounts, peerconf.ResolveParent(abs)); ok {
 				parts = append(parts, "its program")
 			}
 		}
 	}
-	if len(ask.Inputs) > 0 {
+	if len(req.Inputs) > 0 {
 		parts = append(parts, "its inputs")
 	}
-	if ask.Dir != "" {
+	if req.Dir != "" {
 		parts = append(parts, "the directory it works in")
 	}
-	if ask.Out != "" {
+	if req.Out != "" {
 		parts = append(parts, "its output directory")
 	}
 

@@ -18,8 +18,8 @@ import (
 
 // setWorkDir makes the current directory the task's working directory, if the directory is on the drive. With --cached
 // the task gets no working directory, because a reusable result must not depend on the files there.
-func (x *Commands) setWorkDir(c *cobra.Command, ask *control.TaskAsk) error {
-	here, err := os.Getwd()
+func (x *Commands) setWorkDir(c *cobra.Command, req *control.TaskAsk) error {
+	cwd, err := os.Getwd()
 	if err != nil {
 		return nil // the current directory was removed, so the task gets no working directory
 	}
@@ -29,7 +29,7 @@ func (x *Commands) setWorkDir(c *cobra.Command, ask *control.TaskAsk) error {
 		return err
 	}
 
-	m, below, ok := mounttab.Containing(mounts, here)
+	m, below, ok := mounttab.Containing(mounts, cwd)
 	if !ok {
 		return nil
 	}
@@ -37,16 +37,16 @@ func (x *Commands) setWorkDir(c *cobra.Command, ask *control.TaskAsk) error {
 		return err
 	}
 
-	inside, err := setTaskMount(ask, mounts, m, below)
-	if !trustsCache(ask) {
-		ask.Dir = inside
+	inside, err := setTaskMount(req, mounts, m, below)
+	if !trustsCache(req) {
+		req.Dir = inside
 	}
 	return err
 }
 
 // setTaskMount sets where the task finds the drive, and returns the path within the drive for one below the mount m. A
 // task gets the whole drive, so it cannot get it at the place of a bound directory.
-func setTaskMount(ask *control.TaskAsk, mounts []mounttab.Mount, m mounttab.Mount, below string) (string, error) {
+func setTaskMount(req *control.TaskAsk, mounts []mounttab.Mount, m mounttab.Mount, below string) (string, error) {
 	whole := m
 	ok := true
 	if m.Root != "" {
@@ -56,7 +56,7 @@ func setTaskMount(ask *control.TaskAsk, mounts []mounttab.Mount, m mounttab.Moun
 		return "", cli.Hint(fault.New("run", fault.Invalid, "%s shows only a part of the drive", m.Point),
 			"the same command where the whole drive is mounted")
 	}
-	ask.Mount = whole.Point
+	req.Mount = whole.Point
 	return m.Locate(below)
 }
 
@@ -82,7 +82,7 @@ func (x *Commands) choosePeerByFile(c *cobra.Command, name string) {
 }
 
 // setScript tells a task where its program lies, if that is on its drive. It comes after all that selects the peer.
-func (x *Commands) setScript(c *cobra.Command, ask *control.TaskAsk, file string) {
+func (x *Commands) setScript(c *cobra.Command, req *control.TaskAsk, file string) {
 	target, err := filepath.EvalSymlinks(file)
 	if err != nil || !x.isOnDrive(target) {
 		return
@@ -97,17 +97,17 @@ func (x *Commands) setScript(c *cobra.Command, ask *control.TaskAsk, file string
 		return // it is on another drive
 	}
 	// The script keeps the name that was typed, unless that leads out of the mount and back.
-	if typed := filepath.ToSlash(file); ask.Dir != "" && path.Join(".", ask.Dir, typed) == path.Join(".", script) {
+	if typed := filepath.ToSlash(file); req.Dir != "" && path.Join(".", req.Dir, typed) == path.Join(".", script) {
 		script = typed
 	}
 
-	ask.Mount = cmp.Or(ask.Mount, placed.Mount)
-	ask.Env = append(ask.Env, plane.RunOptions{Script: script}.Variables(nil)...)
+	req.Mount = cmp.Or(req.Mount, placed.Mount)
+	req.Env = append(req.Env, plane.RunOptions{Script: script}.Variables(nil)...)
 }
 
 // pathOnDrive returns the path of a file relative to the root of the drive. It also stores this machine's mount point
 // in ask, so that the task finds the drive at the same path.
-func (x *Commands) pathOnDrive(c *cobra.Command, ask *control.TaskAsk, name string) (string, error) {
+func (x *Commands) pathOnDrive(c *cobra.Command, req *control.TaskAsk, name string) (string, error) {
 	abs, err := filepath.Abs(name)
 	if err != nil {
 		return "", fault.WrapKind("run", fault.Invalid, err)
@@ -129,5 +129,5 @@ func (x *Commands) pathOnDrive(c *cobra.Command, ask *control.TaskAsk, name stri
 		return "", fault.New("run", fault.Invalid,
 			"%s is on the drive of another cluster than the one that runs the task", name)
 	}
-	return setTaskMount(ask, mounts, m, below)
+	return setTaskMount(req, mounts, m, below)
 }

@@ -11,14 +11,14 @@ import (
 )
 
 // inheritEnv returns the variables for a task. A bare NAME gets the caller's value, and the caller's umask is added.
-func inheritEnv(env []string) (all []string) {
+func inheritEnv(env []string) (vars []string) {
 	for _, v := range env {
 		if value, ok := os.LookupEnv(v); ok && !strings.Contains(v, "=") {
 			v += "=" + value
 		}
-		all = append(all, v)
+		vars = append(vars, v)
 	}
-	return plane.RunOptions{Umask: umask(), Notes: true}.Variables(all)
+	return plane.RunOptions{Umask: umask(), Notes: true}.Variables(vars)
 }
 
 // umask returns the umask of this process, or nil on other systems than Linux. The system call would change it.

@@ -22,13 +22,13 @@ type failedTask struct {
 }
 
 // explainFailure prints the likely reasons why a task has failed although its command works in the caller's shell.
-func (x *Commands) explainFailure(c *cobra.Command, ask *control.TaskAsk, t *failedTask) {
-	words := t.lastOutput + "\n" + t.Error
-	printNote(c, cmp.Or(x.hiddenFileNote(ask, t.Peer, words), refusedSocketNote(ask, words)))
-	if !startsPython(ask) && missingModule.MatchString(words) { // otherwise the note came before the start
-		printNote(c, x.unusedVenvNote(ask))
+func (x *Commands) explainFailure(c *cobra.Command, req *control.TaskAsk, t *failedTask) {
+	messages := t.lastOutput + "\n" + t.Error
+	printNote(c, cmp.Or(x.hiddenFileNote(req, t.Peer, messages), refusedSocketNote(req, messages)))
+	if !startsPython(req) && missingModule.MatchString(messages) { // otherwise the note came before the start
+		printNote(c, x.unusedVenvNote(req))
 	}
-	if slices.ContainsFunc(ask.Command, isSeparator) {
+	if slices.ContainsFunc(req.Command, isSeparator) {
 		printNote(c, "the program got ::: as an argument; for a task for each input, use dfsctl run --each")
 	}
 	if os.Getuid() == 0 && strings.Contains(t.Error, "working directory") &&
@@ -39,7 +39,7 @@ func (x *Commands) explainFailure(c *cobra.Command, ask *control.TaskAsk, t *fai
 }
 
 var (
-	complaint = regexp.MustCompile(
+	notFoundMessage = regexp.MustCompile(
 		`(?i)no such file|not found|(cannot|can't) (open|find)|does not exist|that tasks can see`)
 	absolutePath   = regexp.MustCompile(`(?:^|\s)(/[^\s:,'"]+)`)
 	missingProgram = regexp.MustCompile(`(\S+): (?:command )?not found|there is no program (\S+)|env: ‘(.+)’`)
@@ -48,13 +48,13 @@ var (
 )
 
 // missingFileNames returns the names that a program's messages may call missing.
-func missingFileNames(words string) (names []string) {
-	for line := range strings.Lines(words) {
+func missingFileNames(messages string) (names []string) {
+	for line := range strings.Lines(messages) {
 		if m := missingModule.FindStringSubmatch(line); m != nil {
 			names = append(names, m[1]+".py", m[1])
 		}
 
-		if !complaint.MatchString(line) {
+		if !notFoundMessage.MatchString(line) {
 			continue
 		}
 		if m := missingProgram.FindStringSubmatch(line); m != nil {
@@ -77,15 +77,15 @@ func missingFileNames(words string) (names []string) {
 }
 
 // hiddenFileNote returns a note if a task has missed a file that the caller has, and that the sandbox hides.
-func (x *Commands) hiddenFileNote(ask *control.TaskAsk, peer, words string) string {
-	for _, name := range missingFileNames(words) {
+func (x *Commands) hiddenFileNote(req *control.TaskAsk, peer, messages string) string {
+	for _, name := range missingFileNames(messages) {
 		file, err := filepath.EvalSymlinks(name)
 		if err != nil || name == "" || name == "." || systemPath.MatchString(file) {
 			continue
 		}
 		unseen := "the task cannot see " + cli.ShellQuote(name)
 		switch onDrive := x.isOnDrive(file); {
-		case onDrive && trustsCache(ask) && len(ask.Inputs) == 0:
+		case onDrive && trustsCache(req) && len(req.Inputs) == 0:
 			return unseen + ", because --cached shows the drive only with --input"
 		case onDrive:
 		case !filepath.IsAbs(name) && !x.isOnDrive("."):
@@ -101,9 +101,9 @@ func (x *Commands) hiddenFileNote(ask *control.TaskAsk, peer, words string) stri
 	return ""
 }
 
-func refusedSocketNote(ask *control.TaskAsk, words string) string {
-	words = strings.ToLower(words)
-	if !ask.Network || !strings.Contains(words, "not permitted") || !strings.Contains(words, "socket") {
+func refusedSocketNote(req *control.TaskAsk, messages string) string {
+	messages = strings.ToLower(messages)
+	if !req.Network || !strings.Contains(messages, "not permitted") || !strings.Contains(messages, "socket") {
 		return ""
 	}
 	return "the sandbox refuses a unix socket because of --network; leave that flag out if the task can do without"

@@ -25,91 +25,94 @@ import (
 // taskFlags holds the flags that describe a task. Most flags set a field of ask directly. The paths of --out and
 // --input are first stored as typed; setPaths later translates them into paths on the drive.
 type taskFlags struct {
-	ask    control.TaskAsk
-	parse  []func() error // parsers of the flags that were added as text
-	cached bool
-	out    string
-	inputs []string
+	req     control.TaskAsk
+	parsers []func() error // parsers of the flags that were added as text
+	cached  bool
+	out     string
+	inputs  []string
 }
 
 func (f *taskFlags) register(c *cobra.Command) {
-	s := c.Flags()
-	a := &f.ask
-	s.StringVar(&a.Function, "function", "",
+	flags := c.Flags()
+	req := &f.req
+	flags.StringVar(&req.Function, "function", "",
 		"call this function of PROGRAM; its result is the last line on standard output, as JSON")
-	f.addTextFlag(s, "args", "[]", "arguments of the function: a JSON array", func(text string) error {
-		a.Args = json.RawMessage(text)
-		if !json.Valid(a.Args) || !strings.HasPrefix(strings.TrimSpace(text), "[") {
+	f.addTextFlag(flags, "args", "[]", "arguments of the function: a JSON array", func(text string) error {
+		req.Args = json.RawMessage(text)
+		if !json.Valid(req.Args) || !strings.HasPrefix(strings.TrimSpace(text), "[") {
 			return fault.New("run", fault.Invalid, "--args is a JSON array, such as '[5, \"five\"]'")
 		}
 		return nil
 	})
 
-	s.StringVar(&a.Runtime, "runtime", "auto", strings.Join(plane.Runtimes, ", ")+"; auto runs scripts with python3")
-	s.Int64Var(&a.Priority, "priority", 0, "higher runs first")
-	f.addTextFlag(s, "estimate", "",
+	flags.StringVar(&req.Runtime, "runtime", "auto",
+		strings.Join(plane.Runtimes, ", ")+"; auto runs scripts with python3")
+	flags.Int64Var(&req.Priority, "priority", 0, "higher runs first")
+	f.addTextFlag(flags, "estimate", "",
 		"expected running time, such as 10s, for the discipline sjf "+
-			"(default: the time it took before)", parseInto(&a.Estimate, parseOptionalDuration))
-	s.Uint64Var(&a.Retries, "retries", 0, "how often to try again after a failure, with growing pauses")
-	f.addTextFlag(s, "timeout", "", "how long it may run; exit code 124 if it takes longer (default: no limit)",
-		parseInto(&a.Timeout, parseOptionalDuration))
-	f.addTextFlag(s, "grace", "", "time between SIGTERM and SIGKILL when it has to end (default: 10s)",
+			"(default: the time it took before)", parseInto(&req.Estimate, parseOptionalDuration))
+	flags.Uint64Var(&req.Retries, "retries", 0, "how often to try again after a failure, with growing pauses")
+	f.addTextFlag(flags, "timeout", "", "how long it may run; exit code 124 if it takes longer (default: no limit)",
+		parseInto(&req.Timeout, parseOptionalDuration))
+	f.addTextFlag(flags, "grace", "", "time between SIGTERM and SIGKILL when it has to end (default: 10s)",
 		func(text string) error {
 			d, err := parseOptionalDuration(text)
-			a.Grace = d
+			req.Grace = d
 			if d == 0 {
-				a.Grace = -1
+				req.Grace = -1
 			}
 			return err
 		})
 
-	f.addTextFlag(s, "cpu", "", "CPU time it may use (default: no limit)", parseInto(&a.CPU, parseOptionalDuration))
-	f.addTextFlag(s, "memory", "", "memory it may use, such as 2G (default: 512M)",
-		parseInto(&a.Memory, human.ParseSize))
-	f.addTextFlag(s, "output", "", "bytes it may write to its output (default: 64M)",
-		parseInto(&a.Output, human.ParseSize))
+	f.addTextFlag(flags, "cpu", "", "CPU time it may use (default: no limit)",
+		parseInto(&req.CPU, parseOptionalDuration))
+	f.addTextFlag(flags, "memory", "", "memory it may use, such as 2G (default: 512M)",
+		parseInto(&req.Memory, human.ParseSize))
+	f.addTextFlag(flags, "output", "", "bytes it may write to its output (default: 64M)",
+		parseInto(&req.Output, human.ParseSize))
 
-	human.Keyword.ApplyTo(s, "runtime")
-	human.Duration.ApplyTo(s, "estimate", "grace")
-	human.Timeout.ApplyTo(s, "timeout", "cpu")
-	human.Size.ApplyTo(s, "memory", "output")
+	human.Keyword.ApplyTo(flags, "runtime")
+	human.Duration.ApplyTo(flags, "estimate", "grace")
+	human.Timeout.ApplyTo(flags, "timeout", "cpu")
+	human.Size.ApplyTo(flags, "memory", "output")
 
-	s.BoolVar(&a.Network, "network", false, "let it use the network")
-	s.StringVar(&a.Peer, "peer", "", "run it on this peer, and wait while that is away (default: the least loaded)")
-	s.BoolVar(&a.Once, "at-most-once", false, "if its peer is lost, fail instead of running again")
-	s.BoolVar(&a.Confidential, "confidential", false,
+	flags.BoolVar(&req.Network, "network", false, "let it use the network")
+	flags.StringVar(&req.Peer, "peer", "",
+		"run it on this peer, and wait while that is away (default: the least loaded)")
+	flags.BoolVar(&req.Once, "at-most-once", false, "if its peer is lost, fail instead of running again")
+	flags.BoolVar(&req.Confidential, "confidential", false,
 		"run it on this peer, and show no other peer its program and arguments")
-	s.StringSliceVar(&a.After, "after", nil, "ids of tasks that have to succeed first")
-	s.StringVar(&f.out, "out", "",
+	flags.StringSliceVar(&req.After, "after", nil, "ids of tasks that have to succeed first")
+	flags.StringVar(&f.out, "out", "",
 		"directory on the drive for the files that the task wrote into $DFS_OUT, copied when it has succeeded")
-	s.StringArrayVar(&f.inputs, "input", nil,
+	flags.StringArrayVar(&f.inputs, "input", nil,
 		"file or directory on the drive that it reads; peers that have its blocks are preferred")
 
-	claims := s.StringSlice("claim", nil, "NAME=NUMBER of the bank's resources, held while it runs")
-	f.parse = append(f.parse, func() (err error) {
+	claims := flags.StringSlice("claim", nil, "NAME=NUMBER of the bank's resources, held while it runs")
+	f.parsers = append(f.parsers, func() (err error) {
 		if len(*claims) > 0 {
-			a.Claims, err = parseAmounts(human.JoinNumbers(*claims))
+			req.Claims, err = parseAmounts(human.JoinNumbers(*claims))
 		}
 		return err
 	})
 
-	f.addTextFlag(s, "array", "",
+	f.addTextFlag(flags, "array", "",
 		"FIRST-LAST or FIRST-LAST%N: submit a task for each number, with the number in DFS_INDEX; "+
-			"run at most N at once", parseInto(&a.Array, parseArray))
-	s.BoolVar(&f.cached, "cached", false,
+			"run at most N at once", parseInto(&req.Array, parseArray))
+	flags.BoolVar(&f.cached, "cached", false,
 		"accept an earlier result of the same program, arguments and inputs; "+
 			"=false: never (default: only if it is certain to be the same)")
-	s.StringVar(&a.Key, "key", "", "submit nothing if a task was submitted under this key before")
-	s.StringArrayVar(&a.Env, "env", nil, "NAME=VALUE for its environment; NAME alone passes your value")
+	flags.StringVar(&req.Key, "key", "", "submit nothing if a task was submitted under this key before")
+	flags.StringArrayVar(&req.Env, "env", nil, "NAME=VALUE for its environment; NAME alone passes your value")
 }
 
 // addTextFlag adds a flag whose value must be parsed, such as a duration. If cobra parsed the value, a bad value would
 // give exit code 2, which the task's program may use too. So cobra stores only the string. The method request later
-// calls set to parse it, and a bad value gives runFailed.
-func (f *taskFlags) addTextFlag(s *pflag.FlagSet, name, usual, usage string, set func(text string) error) {
-	text := s.String(name, usual, usage)
-	f.parse = append(f.parse, func() error {
-		if *text == "" && usual == "" { // the flag was not given
+// calls set to parse it, and a bad value gives exitRunFailed.
+func (f *taskFlags) addTextFlag(s *pflag.FlagSet, name, defaultValue, usage string, set func(text string) error) {
+	text := s.String(name, defaultValue, usage)
+	f.parsers = append(f.parsers, func() error {
+		if *text == "" && defaultValue == "" { // the flag was not given
 			return nil
 		}
 		return set(*text)
@@ -127,50 +130,50 @@ func parseInto[T any](to *T, parse func(string) (T, error)) func(string) error {
 // buildRequest builds the request that submits the task. If command is true, args is a command line. Otherwise args[0]
 // is a program file, followed by its arguments.
 func (f *taskFlags) buildRequest(x *Commands, c *cobra.Command, args []string,
-	command bool) (ask control.TaskAsk, err error) {
+	isCommand bool) (req control.TaskAsk, err error) {
 	file := args[0]
-	if !command {
-		f.ask.Program, err = readProgram(file)
+	if !isCommand {
+		f.req.Program, err = readProgram(file)
 		if err != nil {
-			return f.ask, hintAsCommand(c, err, args)
+			return f.req, hintAsCommand(c, err, args)
 		}
-		f.ask.Name = filepath.Base(file)
+		f.req.Name = filepath.Base(file)
 		args = args[1:]
 	}
 
-	for _, parse := range f.parse {
+	for _, parse := range f.parsers {
 		if err := parse(); err != nil {
-			return f.ask, err
+			return f.req, err
 		}
 	}
 
-	ask = f.ask
-	printNote(c, unsetVariableNote(ask.Env))
-	if text := ignoredCallWarning(&ask, c.Flags().Changed("args")); text != "" {
+	req = f.req
+	printNote(c, unsetVariableNote(req.Env))
+	if text := ignoredCallWarning(&req, c.Flags().Changed("args")); text != "" {
 		fmt.Fprintln(c.ErrOrStderr(), text)
 	}
 
-	ask.Command = args
-	ask.Owner = currentUserName()
-	ask.Env = inheritEnv(ask.Env)
-	if ask.Array != nil {
-		ask.Env = append(ask.Env, newBatchEnv(int(ask.Array.Last-ask.Array.First)+1)...)
+	req.Command = args
+	req.Owner = currentUserName()
+	req.Env = inheritEnv(req.Env)
+	if req.Array != nil {
+		req.Env = append(req.Env, newBatchEnv(int(req.Array.Last-req.Array.First)+1)...)
 	}
-	liftDefaultLimits(&ask)
+	liftDefaultLimits(&req)
 	if c.Flags().Changed("cached") {
-		ask.Cached = &f.cached
+		req.Cached = &f.cached
 	}
 
-	err = f.setPaths(x, c, &ask)
+	err = f.setPaths(x, c, &req)
 	x.choosePeerByFile(c, file)
-	if !command {
-		x.setScript(c, &ask, file)
-		printNote(c, takenFlagNote(c, os.Args[1:], file, &ask))
+	if !isCommand {
+		x.setScript(c, &req, file)
+		printNote(c, takenFlagNote(c, os.Args[1:], file, &req))
 	}
-	if startsPython(&ask) {
-		printNote(c, x.unusedVenvNote(&ask))
+	if startsPython(&req) {
+		printNote(c, x.unusedVenvNote(&req))
 	}
-	return ask, err
+	return req, err
 }
 
 // hintAsCommand advises to run args as a command line, if args[0] is a bare name and no file: the user may have meant a
@@ -184,14 +187,14 @@ func hintAsCommand(c *cobra.Command, err error, args []string) error {
 
 // liftDefaultLimits makes wall time and CPU time unlimited, unless the user has set a limit. Without this, the task
 // would get the runner's default limits, such as one minute of wall time.
-func liftDefaultLimits(a *control.TaskAsk) {
-	a.Timeout = cmp.Or(a.Timeout, control.Unlimited)
-	a.CPU = cmp.Or(a.CPU, control.Unlimited)
+func liftDefaultLimits(req *control.TaskAsk) {
+	req.Timeout = cmp.Or(req.Timeout, control.Unlimited)
+	req.CPU = cmp.Or(req.CPU, control.Unlimited)
 }
 
 // setPaths sets the task's working directory, inputs and output directory.
-func (f *taskFlags) setPaths(x *Commands, c *cobra.Command, ask *control.TaskAsk) error {
-	if err := x.setWorkDir(c, ask); err != nil {
+func (f *taskFlags) setPaths(x *Commands, c *cobra.Command, req *control.TaskAsk) error {
+	if err := x.setWorkDir(c, req); err != nil {
 		return err
 	}
 
@@ -200,17 +203,17 @@ func (f *taskFlags) setPaths(x *Commands, c *cobra.Command, ask *control.TaskAsk
 		if err != nil {
 			return fault.New("run", fault.NotExist, "input %s", name)
 		}
-		if file, err = x.pathOnDrive(c, ask, file); err != nil {
+		if file, err = x.pathOnDrive(c, req, file); err != nil {
 			return err
 		}
-		ask.Inputs = append(ask.Inputs, file)
+		req.Inputs = append(req.Inputs, file)
 	}
 
 	if f.out == "" {
 		return nil
 	}
-	out, err := x.pathOnDrive(c, ask, f.out)
-	ask.Out = out
+	out, err := x.pathOnDrive(c, req, f.out)
+	req.Out = out
 	return err
 }
 

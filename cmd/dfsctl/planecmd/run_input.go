@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	feedPiece         = 32 << 10        // bytes of one request
-	feedAhead         = 256             // pieces of input that may wait to be sent
-	feedEvery         = 5 * time.Second // longest pause between requests; without requests the task is ended
+	feedChunkSize     = 32 << 10        // bytes of one request
+	feedChunksMax     = 256             // pieces of input that may wait to be sent
+	feedInterval      = 5 * time.Second // longest pause between requests; without requests the task is ended
 	unresponsiveAfter = 3 * time.Second // see inputSender
 	ctrlC             = 3
 )
@@ -32,14 +32,14 @@ const (
 type inputSender struct {
 	client    *control.Client
 	in        io.Reader
-	screen    int // descriptor of the terminal, or -1
+	termFD    int // descriptor of the terminal, or -1
 	interrupt func()
 
-	chunks     chan []byte  // closed at the end of standard input
-	askedAt    atomic.Int64 // when the unanswered request was first sent, in UTC nanoseconds; 0: none
-	savedState *term.State  // earlier state of the terminal; nil: it was not changed
-	cancel     context.CancelFunc
-	ended      chan struct{}
+	chunks       chan []byte  // closed at the end of standard input
+	pendingSince atomic.Int64 // when the unanswered request was first sent, in UTC nanoseconds; 0: none
+	savedState   *term.State  // earlier state of the terminal; nil: it was not changed
+	cancel       context.CancelFunc
+	ended        chan struct{}
 }
 
 // stdinTerminal returns the descriptor and the size of the terminal that is the standard input of c.
@@ -58,14 +58,14 @@ func stdinTerminal(c *cobra.Command) (fd int, columns, rows uint16, err error) {
 }
 
 // sendInput starts to send the standard input of c to a task. The caller must call stop.
-func sendInput(c *cobra.Command, id string, screen int, interrupt func()) (*inputSender, error) {
+func sendInput(c *cobra.Command, id string, termFD int, interrupt func()) (*inputSender, error) {
 	client, err := newPlaneClient(c)
 	if err != nil {
 		return nil, err
 	}
 
-	a := &inputSender{client: client, in: c.InOrStdin(), screen: screen, interrupt: interrupt,
-		chunks: make(chan []byte, feedAhead), ended: make(chan struct{})}
+	a := &inputSender{client: client, in: c.InOrStdin(), termFD: termFD, interrupt: interrupt,
+		chunks: make(chan []byte, feedChunksMax), ended: make(chan struct{})}
 	ctx, cancel := context.WithCancel(c.Context())
 	a.cancel = cancel
 	go a.read(ctx) // this goroutine may stay blocked in Read until dfsctl exits
@@ -78,16 +78,16 @@ func (a *inputSender) stop() {
 	a.cancel()
 	<-a.ended
 	if a.savedState != nil {
-		_ = term.Restore(a.screen, a.savedState) // fails only if the terminal is gone
+		_ = term.Restore(a.termFD, a.savedState) // fails only if the terminal is gone
 	}
 }
 
 func (a *inputSender) read(ctx context.Context) {
 	defer close(a.chunks)
-	b := make([]byte, feedPiece)
+	b := make([]byte, feedChunkSize)
 	for {
 		n, err := a.in.Read(b)
-		if since := a.askedAt.Load(); a.screen >= 0 && bytes.IndexByte(b[:n], ctrlC) >= 0 && since > 0 &&
+		if since := a.pendingSince.Load(); a.termFD >= 0 && bytes.IndexByte(b[:n], ctrlC) >= 0 && since > 0 &&
 			time.Since(time.Unix(0, since)) > unresponsiveAfter {
 			a.interrupt()
 		}
@@ -106,32 +106,32 @@ func (a *inputSender) read(ctx context.Context) {
 // the same task, and reports them.
 func (a *inputSender) send(ctx context.Context, id string) {
 	defer close(a.ended)
-	resized, forget := notifyResize()
-	defer forget()
-	tick := time.NewTicker(feedEvery)
+	resized, stopResize := notifyResize()
+	defer stopResize()
+	tick := time.NewTicker(feedInterval)
 	defer tick.Stop()
 
 	typed := a.chunks
-	ask := control.FeedAsk{ID: id}
+	req := control.FeedAsk{ID: id}
 	for {
-		if a.screen >= 0 {
-			if width, height, err := term.GetSize(a.screen); err == nil {
-				ask.Columns, ask.Rows = uint16(width), uint16(height)
+		if a.termFD >= 0 {
+			if width, height, err := term.GetSize(a.termFD); err == nil {
+				req.Columns, req.Rows = uint16(width), uint16(height)
 			}
 		}
 
-		if !a.feed(ctx, &ask) {
+		if !a.feed(ctx, &req) {
 			return
 		}
-		if len(ask.Data) > 0 {
+		if len(req.Data) > 0 {
 			continue
 		}
 
 		select {
 		case b, more := <-typed:
-			ask.Data = b
+			req.Data = b
 			if !more {
-				ask.End = true
+				req.End = true
 				typed = nil
 			}
 		case <-resized:
@@ -142,13 +142,13 @@ func (a *inputSender) send(ctx context.Context, id string) {
 	}
 }
 
-// feed sends ask.Data, and then removes from ask.Data the bytes that the task has accepted. It returns false if the
+// feed sends req.Data, and then removes from req.Data the bytes that the task has accepted. It returns false if the
 // task or ctx has ended.
-func (a *inputSender) feed(ctx context.Context, ask *control.FeedAsk) bool {
+func (a *inputSender) feed(ctx context.Context, req *control.FeedAsk) bool {
 	for ctx.Err() == nil {
-		a.askedAt.CompareAndSwap(0, time.Now().UnixNano())
+		a.pendingSince.CompareAndSwap(0, time.Now().UnixNano())
 		var doc control.Fed
-		err := a.client.Ask(ctx, "task/feed", ask, &doc)
+		err := a.client.Ask(ctx, "task/feed", req, &doc)
 		switch {
 		case err != nil: // the sidecar may be restarting, so try again
 			clock.Sleep(ctx, time.Second)
@@ -157,17 +157,17 @@ func (a *inputSender) feed(ctx context.Context, ask *control.FeedAsk) bool {
 			continue
 		}
 
-		a.askedAt.Store(0)
+		a.pendingSince.Store(0)
 		if doc.State != "running" {
 			return false
 		}
-		if a.screen >= 0 && a.savedState == nil {
-			a.savedState, _ = term.MakeRaw(a.screen) // if this fails, whole lines are sent
+		if a.termFD >= 0 && a.savedState == nil {
+			a.savedState, _ = term.MakeRaw(a.termFD) // if this fails, whole lines are sent
 		}
 
-		arrived := min(max(0, doc.Next-ask.From), int64(len(ask.Data)))
-		ask.Data = ask.Data[arrived:]
-		ask.From = ask.From + arrived
+		arrived := min(max(0, doc.Next-req.From), int64(len(req.Data)))
+		req.Data = req.Data[arrived:]
+		req.From = req.From + arrived
 		return true
 	}
 	return false

@@ -20,9 +20,9 @@ import (
 )
 
 const (
-	cancelWithin = 10 * time.Second       // time limit for the requests that cancel all tasks of a command
-	attachWithin = 3 * time.Second        // sidecars up to 0.4.0 do not confirm that they watch
-	sameSignal   = 500 * time.Millisecond // signals this close together count as one: timeout(1) sends two
+	cancelTimeout    = 10 * time.Second       // time limit for the requests that cancel all tasks of a command
+	attachTimeout    = 3 * time.Second        // sidecars up to 0.4.0 do not confirm that they watch
+	sameSignalWindow = 500 * time.Millisecond // signals this close together count as one: timeout(1) sends two
 )
 
 // interruptHandler cancels tasks when dfsctl gets Ctrl-C, SIGTERM or SIGHUP. The programs get time to clean up, and
@@ -81,7 +81,7 @@ func cancelOnInterrupt(c *cobra.Command, ids func() []string) *interruptHandler 
 
 // killOnSecondSignal kills the tasks when another signal comes.
 func (i *interruptHandler) killOnSecondSignal(c *cobra.Command, ids func() []string) {
-	if !clock.Sleep(i.ctx, sameSignal) {
+	if !clock.Sleep(i.ctx, sameSignalWindow) {
 		return
 	}
 	again := make(chan os.Signal, 1)
@@ -106,14 +106,14 @@ func attachTasks(c *cobra.Command, ids []string) (detach func()) {
 	}
 
 	ctx, cancel := context.WithCancel(context.WithoutCancel(c.Context()))
-	waiting, answered := context.WithTimeout(c.Context(), attachWithin)
+	waiting, answered := context.WithTimeout(c.Context(), attachTimeout)
 	defer answered()
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		Got1xxResponse: func(int, textproto.MIMEHeader) error { answered(); return nil },
 	})
 
-	var asks sync.WaitGroup
-	asks.Go(func() {
+	var requests sync.WaitGroup
+	requests.Go(func() {
 		for ctx.Err() == nil { // a restarted sidecar has to be asked again
 			var doc control.Done
 			_ = client.Ask(ctx, "task/attach", control.Attach{IDs: ids, PID: os.Getpid()}, &doc)
@@ -125,7 +125,7 @@ func attachTasks(c *cobra.Command, ids []string) (detach func()) {
 	<-waiting.Done()
 	return func() {
 		cancel()
-		asks.Wait()
+		requests.Wait()
 	}
 }
 
@@ -156,7 +156,7 @@ func cancelTasks(c *cobra.Command, ids []string, grace *time.Duration) error {
 // cancelAll cancels tasks. grace is the time between SIGTERM and SIGKILL; nil means the task's own setting. Tasks that
 // have already ended cause no error.
 func cancelAll(ctx context.Context, client *control.Client, ids []string, grace *time.Duration) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, cancelWithin)
+	ctx, cancel := context.WithTimeout(ctx, cancelTimeout)
 	defer cancel()
 	if err := client.Ask(ctx, "task/cancel-all", control.TaskSet{IDs: ids, Grace: grace}, nil); err == nil ||
 		fault.KindOf(err) != fault.Other {

@@ -37,12 +37,12 @@ func printLanguageNotes(c *cobra.Command, doc control.Submitted) {
 }
 
 // ignoredCallWarning returns a warning if the task will ignore --args or --function.
-func ignoredCallWarning(ask *control.TaskAsk, hasArgs bool) string {
-	byFirstLine := slices.Contains([]string{"", "auto", "native"}, ask.Runtime)
+func ignoredCallWarning(req *control.TaskAsk, hasArgs bool) string {
+	byFirstLine := slices.Contains([]string{"", "auto", "native"}, req.Runtime)
 	switch {
-	case hasArgs && ask.Function == "":
+	case hasArgs && req.Function == "":
 		return "warning: --args is ignored without --function; name the function, as in --function main"
-	case ask.Function != "" && byFirstLine && bytes.HasPrefix(ask.Program, []byte("#!")):
+	case req.Function != "" && byFirstLine && bytes.HasPrefix(req.Program, []byte("#!")):
 		return "warning: --function is ignored for a script with a #! line; if it is Python, add --runtime python3"
 	}
 	return ""
@@ -82,17 +82,17 @@ func unsetVariableNote(env []string) string {
 }
 
 // takenFlagNote returns a note if dfsctl has taken a flag that stands behind the script in words, its command line.
-func takenFlagNote(c *cobra.Command, words []string, script string, ask *control.TaskAsk) string {
+func takenFlagNote(c *cobra.Command, words []string, script string, req *control.TaskAsk) string {
 	end := slices.Index(words, "--")
 	if end < 0 {
 		end = len(words)
 	}
 
-	behind := false
+	afterScript := false
 	for i := 0; i < end; i++ {
 		name, _, hasValue := strings.Cut(words[i], "=")
 		if len(name) < 2 || name[0] != '-' {
-			behind = behind || words[i] == script
+			afterScript = afterScript || words[i] == script
 			continue
 		}
 
@@ -105,8 +105,8 @@ func takenFlagNote(c *cobra.Command, words []string, script string, ask *control
 			continue
 		}
 
-		meant := ask.Function != "" || end < len(words) || c.InheritedFlags().Lookup(flag.Name) != nil
-		if behind && (!meant || bytes.Contains(ask.Program, []byte(name))) {
+		meantForDfsctl := req.Function != "" || end < len(words) || c.InheritedFlags().Lookup(flag.Name) != nil
+		if afterScript && (!meantForDfsctl || bytes.Contains(req.Program, []byte(name))) {
 			return "dfsctl took " + name + " for itself; write it before the script, or pass it on with: dfsctl run " +
 				cli.ShellQuote(script) + " -- " + name + " ..."
 		}
@@ -118,43 +118,43 @@ func takenFlagNote(c *cobra.Command, words []string, script string, ask *control
 }
 
 // printTaskNotes prints the notes on the tasks that v has shown.
-func (x *Commands) printTaskNotes(c *cobra.Command, ask *control.TaskAsk, v *outputViewer) {
-	if v.reused && trustsCache(ask) {
+func (x *Commands) printTaskNotes(c *cobra.Command, req *control.TaskAsk, v *outputViewer) {
+	if v.reused && trustsCache(req) {
 		printNote(c, "--cached reused an earlier result; of the files that the program reads, "+
 			"only the --input files were checked")
 	}
 	if v.failure != nil {
-		x.explainFailure(c, ask, v.failure)
+		x.explainFailure(c, req, v.failure)
 	}
 }
 
-func trustsCache(ask *control.TaskAsk) bool { return ask.Cached != nil && *ask.Cached }
+func trustsCache(req *control.TaskAsk) bool { return req.Cached != nil && *req.Cached }
 
 var pythonByPath = regexp.MustCompile(`^#!.*/env\s.*python`)
 
 // startsPython reports whether a shell would take the task's Python from PATH.
-func startsPython(ask *control.TaskAsk) bool {
+func startsPython(req *control.TaskAsk) bool {
 	switch {
-	case ask.Program == nil:
-		return len(ask.Command) > 0 && strings.HasPrefix(ask.Command[0], "python")
-	case bytes.HasPrefix(ask.Program, []byte("#!")):
-		return pythonByPath.Match(ask.Program)
+	case req.Program == nil:
+		return len(req.Command) > 0 && strings.HasPrefix(req.Command[0], "python")
+	case bytes.HasPrefix(req.Program, []byte("#!")):
+		return pythonByPath.Match(req.Program)
 	}
-	return strings.HasSuffix(ask.Name, ".py") && ask.Runtime != "starlark"
+	return strings.HasSuffix(req.Name, ".py") && req.Runtime != "starlark"
 }
 
 // unusedVenvNote returns a note if the caller has activated a venv or a conda environment that the task lacks.
-func (x *Commands) unusedVenvNote(ask *control.TaskAsk) string {
+func (x *Commands) unusedVenvNote(req *control.TaskAsk) string {
 	venv := os.Getenv("VIRTUAL_ENV")
 	dir := cmp.Or(venv, os.Getenv("CONDA_PREFIX"))
-	passed := slices.ContainsFunc(ask.Env, func(v string) bool {
-		searched := ask.Program == nil || bytes.HasPrefix(ask.Program, []byte("#!"))
+	passed := slices.ContainsFunc(req.Env, func(v string) bool {
+		searched := req.Program == nil || bytes.HasPrefix(req.Program, []byte("#!"))
 		return strings.Contains(v, dir) && (searched || strings.HasPrefix(v, "PYTHONPATH="))
 	})
 
 	const use = "use dfsctl run --env PATH -- python"
 	switch {
-	case dir == "", len(ask.Command) > 0 && strings.Contains(ask.Command[0], filepath.Base(dir)+"/bin/"):
+	case dir == "", len(req.Command) > 0 && strings.Contains(req.Command[0], filepath.Base(dir)+"/bin/"):
 		return ""
 	case x.isOnDrive(dir) && passed:
 		return ""

@@ -25,10 +25,10 @@ import (
 //
 // With --json, the tasks' output goes to standard error, and standard output gets one JSON document that describes the
 // ended tasks.
-func (x *Commands) showTasks(c *cobra.Command, ids []string, ask *control.TaskAsk, v *outputViewer,
+func (x *Commands) showTasks(c *cobra.Command, ids []string, req *control.TaskAsk, v *outputViewer,
 	printOutput func(*cobra.Command, string) (control.TaskInfo, error)) error {
 	out := c.OutOrStdout()
-	printResults := ask.Function != ""
+	printResults := req.Function != ""
 	if cli.WantsJSON(c) {
 		printResults = false // the JSON document contains the results
 		c.SetOut(c.ErrOrStderr())
@@ -40,7 +40,7 @@ func (x *Commands) showTasks(c *cobra.Command, ids []string, ask *control.TaskAs
 		c.SetOut(out)
 		err = cli.PrintResult(c, endedTasksDoc(ended), nil)
 	}
-	x.printTaskNotes(c, ask, v)
+	x.printTaskNotes(c, req, v)
 	return exitWith(code, err)
 }
 
@@ -48,7 +48,7 @@ func (x *Commands) showTasks(c *cobra.Command, ids []string, ask *control.TaskAs
 func exitWith(code int, err error) error {
 	switch {
 	case oserr.Is(err, syscall.EPIPE): // the reader of the output has exited, as in "dfsctl run ... | head"
-		return cli.ExitError(runCancelled)
+		return cli.ExitError(exitCancelled)
 	case err != nil:
 		return runError(err)
 	}
@@ -90,7 +90,7 @@ func followTasks(c *cobra.Command, ids []string, printResults bool,
 		return nil
 	})
 	if signalled {
-		code = runCancelled
+		code = exitCancelled
 	}
 	return ended, code, err
 }
@@ -101,7 +101,7 @@ type outputViewer struct {
 	// field to 0, which turns the explanation off.
 	explainAfter time.Duration
 	client       *control.Client           // nil until it is needed
-	askAgain     func(control.Output) bool // is called if output is missing; may be nil
+	retryMissing func(control.Output) bool // is called if output is missing; may be nil
 
 	failure *failedTask // the first task that has failed
 	reused  bool        // a task got the result of an earlier one
@@ -126,7 +126,7 @@ func (v *outputViewer) stream(c *cobra.Command, id string) (control.TaskInfo, er
 	return v.streamFrom(c, control.OutputAsk{ID: id})
 }
 
-func (v *outputViewer) streamFrom(c *cobra.Command, ask control.OutputAsk) (_ control.TaskInfo, err error) {
+func (v *outputViewer) streamFrom(c *cobra.Command, req control.OutputAsk) (_ control.TaskInfo, err error) {
 	if v.client == nil {
 		v.client, err = newPlaneClient(c)
 		if err != nil {
@@ -134,7 +134,7 @@ func (v *outputViewer) streamFrom(c *cobra.Command, ask control.OutputAsk) (_ co
 		}
 	}
 
-	var last []byte
+	var lastOutput []byte
 	for {
 		ctx := c.Context()
 		cancel := func() {}
@@ -144,12 +144,12 @@ func (v *outputViewer) streamFrom(c *cobra.Command, ask control.OutputAsk) (_ co
 		}
 
 		var doc control.Output
-		err := v.client.Ask(ctx, "task/output", ask, &doc)
+		err := v.client.Ask(ctx, "task/output", req, &doc)
 		timeToExplain := ctx.Err() != nil && c.Context().Err() == nil
 		cancel()
 
 		if timeToExplain && err != nil {
-			explainWait(c, v.client, ask.ID)
+			explainWait(c, v.client, req.ID)
 			continue
 		}
 		if awaitRestart(c.Context(), err) {
@@ -159,31 +159,31 @@ func (v *outputViewer) streamFrom(c *cobra.Command, ask control.OutputAsk) (_ co
 			return control.TaskInfo{}, addPlaneHint(err)
 		}
 
-		if ask.Attempt != 0 && doc.Attempt != ask.Attempt {
+		if req.Attempt != 0 && doc.Attempt != req.Attempt {
 			fmt.Fprintf(c.ErrOrStderr(), "dfsctl: attempt %d on %s\n", doc.Attempt, doc.Peer)
 		}
 		if err := writePieces(c, doc.Pieces); err != nil {
 			return control.TaskInfo{}, err
 		}
 		for _, p := range doc.Pieces {
-			last = append(last, p.Data...)
-			last = last[max(0, len(last)-lastOutputMax):]
+			lastOutput = append(lastOutput, p.Data...)
+			lastOutput = lastOutput[max(0, len(lastOutput)-lastOutputMax):]
 		}
 
 		if doc.Task != nil {
-			if doc.Missing != "" && v.askAgain != nil && v.askAgain(doc) {
+			if doc.Missing != "" && v.retryMissing != nil && v.retryMissing(doc) {
 				continue
 			}
 			if doc.Missing != "" {
 				fmt.Fprintf(c.ErrOrStderr(), "dfsctl: cannot show the output of the task: %s\n",
 					cli.PrintableText(doc.Missing))
 			}
-			v.recordEnd(*doc.Task, last)
+			v.recordEnd(*doc.Task, lastOutput)
 			return *doc.Task, nil
 		}
 
-		ask.Attempt = doc.Attempt
-		ask.From = doc.Next
+		req.Attempt = doc.Attempt
+		req.From = doc.Next
 	}
 }
 
@@ -240,9 +240,9 @@ func exitCode(t control.TaskInfo) int {
 	case t.State == "done":
 		return 0
 	case t.State == "cancelled":
-		return runCancelled
+		return exitCancelled
 	case t.Cause == "timed out":
-		return runTimedOut
+		return exitTimedOut
 	case t.ExitCode != nil && *t.ExitCode > 0 && *t.ExitCode < 256:
 		return int(*t.ExitCode)
 	}

@@ -35,19 +35,19 @@ func schedCmd() *cobra.Command {
 	aging := human.Duration.OrOff("0").Flag(set.Flags(), "aging", "",
 		"priority: a task that has waited this long gains one step of priority (default 10s; 0 never)")
 	set.RunE = func(c *cobra.Command, args []string) (err error) {
-		ask := control.DisciplineAsk{Discipline: human.Discipline.Normalize(args[0])}
-		ask.Quantum, err = parseOptionalDuration(*quantum)
+		req := control.DisciplineAsk{Discipline: human.Discipline.Normalize(args[0])}
+		req.Quantum, err = parseOptionalDuration(*quantum)
 		if err != nil {
 			return err
 		}
-		ask.Aging, err = parseOptionalDuration(*aging)
+		req.Aging, err = parseOptionalDuration(*aging)
 		if err != nil {
 			return err
 		}
-		if *aging != "" && ask.Aging == 0 {
-			ask.Aging = -1
+		if *aging != "" && req.Aging == 0 {
+			req.Aging = -1
 		}
-		return callAndPrint(c, "sched/set", ask, func(w io.Writer, d control.Done) { fmt.Fprintln(w, d.Name) })
+		return callAndPrint(c, "sched/set", req, func(w io.Writer, d control.Done) { fmt.Fprintln(w, d.Name) })
 	}
 
 	queue := &cobra.Command{Use: "queue", Short: "running and waiting tasks, in order", Args: cobra.NoArgs}
@@ -88,15 +88,15 @@ func schedCacheCmd() *cobra.Command {
 	get.RunE = func(c *cobra.Command, _ []string) error { return callAndPrint(c, "cache/get", struct{}{}, show) }
 
 	set := &cobra.Command{Use: "set", Short: "change how many results are kept, and how long", Args: cobra.NoArgs}
-	ask := control.Results{}
-	set.Flags().Uint64Var(&ask.Most, "entries", 100, "how many results are kept; 0: none, so that every task runs")
+	req := control.Results{}
+	set.Flags().Uint64Var(&req.Most, "entries", 100, "how many results are kept; 0: none, so that every task runs")
 	keep := human.Retention.Flag(set.Flags(), "keep", "1h", "how long they are kept")
 	set.RunE = func(c *cobra.Command, _ []string) (err error) {
-		ask.Fresh, err = parseOptionalDuration(*keep)
+		req.Fresh, err = parseOptionalDuration(*keep)
 		if err != nil {
 			return err
 		}
-		return callAndPrint(c, "cache/set", ask, show)
+		return callAndPrint(c, "cache/set", req, show)
 	}
 
 	return cli.Group(&cobra.Command{
@@ -112,8 +112,8 @@ task in any case.`,
 }
 
 // addHistoryFlags adds the flags that select ended tasks.
-func addHistoryFlags(c *cobra.Command, f *control.TaskFilter, usual uint64) (svg *string) {
-	c.Flags().Uint64Var(&f.Limit, "limit", usual, "how many of the newest tasks to look at")
+func addHistoryFlags(c *cobra.Command, f *control.TaskFilter, defaultLimit uint64) (svg *string) {
+	c.Flags().Uint64Var(&f.Limit, "limit", defaultLimit, "how many of the newest tasks to look at")
 	c.Flags().StringVar(&f.Peer, "peer", "", "only tasks that ran on this peer")
 	human.Duration.Flag(c.Flags(), "since", "",
 		"only tasks that have ended within this time, such as 1h (default: all)")

@@ -54,27 +54,27 @@ many CPUs as the cluster runs tasks at once. A tick is a millisecond; idle times
 		}
 
 		ps := workloadOf(ts)
-		o, err := clusterSimOptions(c, f.Peer)
+		opts, err := clusterSimOptions(c, f.Peer)
 		if err != nil {
 			return err
 		}
-		o.CPUs = cmp.Or(*cpus, o.CPUs)
-		o = withQuantum(o, cmp.Or(q.Milliseconds(), o.Quantum), ps)
+		opts.CPUs = cmp.Or(*cpus, opts.CPUs)
+		opts = withQuantum(opts, cmp.Or(q.Milliseconds(), opts.Quantum), ps)
 
-		results := compareTasks(ps, o)
-		doc, err := simcmd.NewComparison(results, o)
+		results := compareTasks(ps, opts)
+		doc, err := simcmd.NewComparison(results, opts)
 		if err != nil {
 			return fault.WrapKind(c.CommandPath(), fault.Invalid, err)
 		}
 
 		if *svg != "" {
-			if err := simcmd.WritePicture(c, *svg, simcmd.DrawComparison(results, o)); err != nil {
+			if err := simcmd.WritePicture(c, *svg, simcmd.DrawComparison(results, opts)); err != nil {
 				return err
 			}
 		}
-		err = cli.PrintResult(c, doc, func(w io.Writer) { writeDisciplines(w, results, o) })
+		err = cli.PrintResult(c, doc, func(w io.Writer) { writeDisciplines(w, results, opts) })
 		if err == nil && *gantt && !cli.WantsJSON(c) {
-			writeComparisonChart(c.OutOrStdout(), results, o.CPUs, terminalWidth(c))
+			writeComparisonChart(c.OutOrStdout(), results, opts.CPUs, terminalWidth(c))
 		}
 		return err
 	}
@@ -82,20 +82,20 @@ many CPUs as the cluster runs tasks at once. A tick is a millisecond; idle times
 }
 
 // compareTasks runs every discipline on processes with the priorities of tasks.
-func compareTasks(ps []cpu.Process, o cpu.Options) cpu.Comparison {
-	o.Quantum = max(o.Quantum, 1)
+func compareTasks(ps []cpu.Process, opts cpu.Options) cpu.Comparison {
+	opts.Quantum = max(opts.Quantum, 1)
 	each := func(n discipline.Name) []cpu.Process { return withScaledPriorities(ps, n) }
-	return cpu.CompareEach(each, o)
+	return cpu.CompareEach(each, opts)
 }
 
 // withScaledPriorities translates the priorities of tasks into tickets or nice values for the disciplines that need
 // them. Tasks of higher priority get a larger share of the CPU.
 func withScaledPriorities(ps []cpu.Process, n discipline.Name) []cpu.Process {
 	const ticketsMax, niceMax = 10_000, 19
-	var least, most int64
+	var lowest, highest int64
 	for _, p := range ps {
-		least = min(least, int64(p.Priority))
-		most = max(most, int64(p.Priority))
+		lowest = min(lowest, int64(p.Priority))
+		highest = max(highest, int64(p.Priority))
 	}
 
 	ps = slices.Clone(ps)
@@ -103,9 +103,10 @@ func withScaledPriorities(ps []cpu.Process, n discipline.Name) []cpu.Process {
 		v := int64(ps[i].Priority)
 		switch n {
 		case discipline.Lottery, discipline.Stride:
-			v = (v + 1 - least) * ticketsMax / max(ticketsMax, most+1-least) // at least one, unless they are scaled
+			// at least one, unless they are scaled
+			v = (v + 1 - lowest) * ticketsMax / max(ticketsMax, highest+1-lowest)
 		case discipline.CFS, discipline.EEVDF:
-			v = -v * niceMax / max(niceMax, most, -least)
+			v = -v * niceMax / max(niceMax, highest, -lowest)
 		}
 		ps[i].Priority = int(v)
 	}
@@ -135,38 +136,38 @@ func workloadOf(ts []control.TaskInfo) (ps []cpu.Process) {
 }
 
 // withQuantum sets the quantum. It is longer than the given one if there would be more than slicesMax turns.
-func withQuantum(o cpu.Options, quantum int64, ps []cpu.Process) cpu.Options {
+func withQuantum(opts cpu.Options, quantum int64, ps []cpu.Process) cpu.Options {
 	var work int64
 	for _, p := range ps {
 		work += p.Bursts[0]
 	}
-	o.Quantum = max(quantum, work/slicesMax)
-	o.Latency = 8 * o.Quantum
-	o.Granularity = o.Quantum
-	return o
+	opts.Quantum = max(quantum, work/slicesMax)
+	opts.Latency = 8 * opts.Quantum
+	opts.Granularity = opts.Quantum
+	return opts
 }
 
 // clusterSimOptions returns the quantum and aging of the cluster, and the number of tasks that the cluster or one peer
 // runs at once.
-func clusterSimOptions(c *cobra.Command, peer string) (o cpu.Options, err error) {
+func clusterSimOptions(c *cobra.Command, peer string) (opts cpu.Options, err error) {
 	d, err := callPlane[control.Discipline](c, "sched/get", struct{}{})
 	if err != nil {
-		return o, err
+		return opts, err
 	}
 	q, err := callPlane[control.RunQueue](c, "sched/queue", struct{}{})
 	for _, p := range q.Peers {
 		if peer == "" || peer == p.Peer {
-			o.CPUs += int(p.Slots)
+			opts.CPUs += int(p.Slots)
 		}
 	}
-	o.CPUs = min(max(o.CPUs, 1), cpu.MaxCPUs)
-	o.Quantum = d.Quantum.Milliseconds()
-	o.Aging = d.Aging.Milliseconds()
-	return o, err
+	opts.CPUs = min(max(opts.CPUs, 1), cpu.MaxCPUs)
+	opts.Quantum = d.Quantum.Milliseconds()
+	opts.Aging = d.Aging.Milliseconds()
+	return opts, err
 }
 
 // writeDisciplines writes a line for each discipline.
-func writeDisciplines(w io.Writer, c cpu.Comparison, o cpu.Options) {
+func writeDisciplines(w io.Writer, c cpu.Comparison, opts cpu.Options) {
 	ms := func(ticks float64) string { return formatBrief(time.Duration(ticks * float64(time.Millisecond))) }
 	names, least := c.Best()
 	best := "all alike"
@@ -187,7 +188,7 @@ func writeDisciplines(w io.Writer, c cpu.Comparison, o cpu.Options) {
 	}
 
 	fmt.Fprintf(w, "%d tasks on %d CPUs, quantum %s where there is one\n", len(c.Entries[0].Result.Processes),
-		max(o.CPUs, 1), ms(float64(o.Quantum)))
+		max(opts.CPUs, 1), ms(float64(opts.Quantum)))
 	for _, err := range c.Skipped {
 		fmt.Fprintf(w, "not run: %v\n", err)
 	}
@@ -197,19 +198,19 @@ func writeDisciplines(w io.Writer, c cpu.Comparison, o cpu.Options) {
 func writeComparisonChart(w io.Writer, c cpu.Comparison, cpus, width int) {
 	const name = 10 // characters before each row
 	ps := c.Entries[0].Result.Processes
-	if len(ps) > len(marks) || cpus*len(c.Entries) > comparedRows {
+	if len(ps) > len(taskMarks) || cpus*len(c.Entries) > comparisonRowsMax {
 		writeWaitingChart(w, c, width-name)
 		return
 	}
-	_ = c.WriteRows(w, width-name, func(i int) byte { return marks[i] })
+	_ = c.WriteRows(w, width-name, func(i int) byte { return taskMarks[i] })
 	var legend []string
 	for i, p := range ps {
-		legend = append(legend, fmt.Sprintf("%c %s", marks[i], cli.Printable(p.ID)))
+		legend = append(legend, fmt.Sprintf("%c %s", taskMarks[i], cli.Printable(p.ID)))
 	}
 	writeWrapped(w, legend, width)
 }
 
-const comparedRows = 40
+const comparisonRowsMax = 40
 
 // writeWaitingChart draws a curve of the waiting tasks for each discipline.
 func writeWaitingChart(w io.Writer, c cpu.Comparison, width int) {

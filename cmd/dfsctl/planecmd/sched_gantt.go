@@ -38,29 +38,29 @@ type ganttChart struct {
 }
 
 // assignLanes puts tasks into as few rows as possible, so that tasks of one row did not run at the same time.
-func assignLanes(ts []control.TaskInfo) (all []ganttLane) {
+func assignLanes(ts []control.TaskInfo) (lanes []ganttLane) {
 	first := startMillis(ts[0])
 	for _, t := range ts {
 		s := ganttBar{t.ID, t.Name, startMillis(t) - first, startMillis(t) - first + max(1, int64(t.Execution*1000)),
 			t.State == "running"}
-		i := slices.IndexFunc(all, func(l ganttLane) bool {
+		i := slices.IndexFunc(lanes, func(l ganttLane) bool {
 			return l.Peer == t.Peer && l.Tasks[len(l.Tasks)-1].End <= s.Start
 		})
 		if i < 0 {
-			i = len(all)
-			all = append(all, ganttLane{Peer: t.Peer})
+			i = len(lanes)
+			lanes = append(lanes, ganttLane{Peer: t.Peer})
 		}
-		all[i].Tasks = append(all[i].Tasks, s)
+		lanes[i].Tasks = append(lanes[i].Tasks, s)
 	}
-	slices.SortStableFunc(all, func(a, b ganttLane) int { return cmp.Compare(a.Peer, b.Peer) })
-	return all
+	slices.SortStableFunc(lanes, func(a, b ganttLane) int { return cmp.Compare(a.Peer, b.Peer) })
+	return lanes
 }
 
 const (
-	marks    = "123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
-	rowsMax  = 24 // more rows, or more tasks than marks, are drawn as one curve for each peer
-	peersMax = 24 // rows of curves
-	nameMax  = 20 // characters of a task's name below a drawing
+	taskMarks = "123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
+	rowsMax   = 24 // more rows, or more tasks than marks, are drawn as one curve for each peer
+	peersMax  = 24 // rows of curves
+	nameMax   = 20 // characters of a task's name below a drawing
 )
 
 func schedGanttCmd() *cobra.Command {
@@ -91,13 +91,13 @@ tasks it draws how many ran on each peer. The drawing is as wide as the terminal
 			return err
 		}
 
-		all := assignLanes(ts)
+		chart := assignLanes(ts)
 		if *svg != "" {
-			if err := simcmd.WritePicture(c, *svg, drawLanes(all)); err != nil {
+			if err := simcmd.WritePicture(c, *svg, drawLanes(chart)); err != nil {
 				return err
 			}
 		}
-		return cli.PrintResult(c, ganttChart{1, all}, func(w io.Writer) { writeGantt(w, all, terminalWidth(c)) })
+		return cli.PrintResult(c, ganttChart{1, chart}, func(w io.Writer) { writeGantt(w, chart, terminalWidth(c)) })
 	}
 	return c
 }
@@ -110,8 +110,8 @@ func runningTasks(c *cobra.Command, peer string) ([]control.TaskInfo, error) {
 	}), err
 }
 
-func chartEnd(all []ganttLane) (end int64) {
-	for _, l := range all {
+func chartEnd(lanes []ganttLane) (end int64) {
+	for _, l := range lanes {
 		end = max(end, l.Tasks[len(l.Tasks)-1].End)
 	}
 	return end
@@ -119,36 +119,36 @@ func chartEnd(all []ganttLane) (end int64) {
 
 // writeGantt draws tasks in lines of at most width characters. The number of lines is limited, however many tasks there
 // are.
-func writeGantt(w io.Writer, all []ganttLane, width int) {
+func writeGantt(w io.Writer, lanes []ganttLane, width int) {
 	tasks := 0
-	name := 0
-	for _, l := range all {
+	nameWidth := 0
+	for _, l := range lanes {
 		tasks += len(l.Tasks)
-		name = max(name, len(l.Peer))
+		nameWidth = max(nameWidth, len(l.Peer))
 	}
 
-	fmt.Fprintf(w, "%d tasks in %s\n", tasks, formatBrief(time.Duration(chartEnd(all))*time.Millisecond))
-	if tasks <= len(marks) && len(all) <= rowsMax {
-		writeLanes(w, all, max(width-name-2, 20), width)
+	fmt.Fprintf(w, "%d tasks in %s\n", tasks, formatBrief(time.Duration(chartEnd(lanes))*time.Millisecond))
+	if tasks <= len(taskMarks) && len(lanes) <= rowsMax {
+		writeLanes(w, lanes, max(width-nameWidth-2, 20), width)
 	} else {
-		writeLoads(w, all, max(width-name-2, 20))
+		writeLoads(w, lanes, max(width-nameWidth-2, 20))
 	}
 }
 
 // writeLanes draws a row for each lane. Each task has its character.
-func writeLanes(w io.Writer, all []ganttLane, chart, width int) {
-	end := chartEnd(all)
+func writeLanes(w io.Writer, lanes []ganttLane, chartWidth, width int) {
+	end := chartEnd(lanes)
 	n := 0
-	wide := int64(chart)
+	wide := int64(chartWidth)
 	var legend []string
-	for _, l := range all {
-		row := []byte(strings.Repeat(".", chart))
+	for _, l := range lanes {
+		row := []byte(strings.Repeat(".", chartWidth))
 		for _, s := range l.Tasks {
-			mark := marks[n]
+			mark := taskMarks[n]
 			n++
 			legend = append(legend, fmt.Sprintf("%c %s %s", mark, s.Task, shorten(cli.Printable(s.Name), nameMax)))
 			from := int(s.Start * wide / max(end, 1))
-			for i := from; i < min(chart, max(from+1, int(s.End*wide/max(end, 1)))); i++ {
+			for i := from; i < min(chartWidth, max(from+1, int(s.End*wide/max(end, 1)))); i++ {
 				row[i] = mark
 			}
 		}
@@ -158,7 +158,7 @@ func writeLanes(w io.Writer, all []ganttLane, chart, width int) {
 }
 
 // writeLoads draws for each peer how many tasks it ran over time. Of very many peers it draws the busiest.
-func writeLoads(w io.Writer, all []ganttLane, chart int) {
+func writeLoads(w io.Writer, lanes []ganttLane, chartWidth int) {
 	type peerLoad struct {
 		peer  string
 		tasks int
@@ -167,11 +167,11 @@ func writeLoads(w io.Writer, all []ganttLane, chart int) {
 	}
 
 	var peers []*peerLoad
-	end := chartEnd(all)
+	end := chartEnd(lanes)
 	peak := 0.0
-	for _, l := range all { // ordered by peer
+	for _, l := range lanes { // ordered by peer
 		if len(peers) == 0 || peers[len(peers)-1].peer != l.Peer {
-			peers = append(peers, &peerLoad{peer: l.Peer, curve: newSparkline(chart, end)})
+			peers = append(peers, &peerLoad{peer: l.Peer, curve: newSparkline(chartWidth, end)})
 		}
 		p := peers[len(peers)-1]
 		for _, s := range l.Tasks {
@@ -187,7 +187,7 @@ func writeLoads(w io.Writer, all []ganttLane, chart int) {
 	for _, p := range shown {
 		fmt.Fprintf(w, "%s\t%s\n", p.peer, p.curve.render(peak))
 	}
-	writeScale(w, "running tasks", peak, chart, end)
+	writeScale(w, "running tasks", peak, chartWidth, end)
 
 	fmt.Fprintln(w, "\nPEER\tTASKS\tAT ONCE\tMEAN TIME")
 	for _, p := range shown {
@@ -223,15 +223,15 @@ func shorten(name string, limit int) string {
 	return name
 }
 
-func drawLanes(all []ganttLane) *draw.Picture {
+func drawLanes(lanes []ganttLane) *draw.Picture {
 	const left, width, height, top = 110, 800, 30, 40
-	end := chartEnd(all)
-	p := &draw.Picture{Width: left + width + 20, Height: float64(top + height*len(all) + 30)}
+	end := chartEnd(lanes)
+	p := &draw.Picture{Width: left + width + 20, Height: float64(top + height*len(lanes) + 30)}
 	p.Text(left, 24, "start", 15, draw.Ink, fmt.Sprintf("tasks by peer, %s in all",
 		time.Duration(end)*time.Millisecond))
 	at := func(t int64) float64 { return left + float64(t)/float64(max(end, 1))*width }
 	n := 0
-	for i, l := range all {
+	for i, l := range lanes {
 		y := float64(top + height*i)
 		p.Text(left-8, y+18, "end", 12, draw.Ink, l.Peer)
 		for _, s := range l.Tasks {

@@ -63,13 +63,13 @@ func TestDrawingsOfManyTasks(t *testing.T) {
 	for _, n := range []int{1, 30, 61, len(many)} {
 		ts := slices.Clone(many[:n])
 		ps := workloadOf(ts)
-		o := withQuantum(cpu.Options{CPUs: 8}, 50, ps)
-		results := compareTasks(ps, o)
+		opts := withQuantum(cpu.Options{CPUs: 8}, 50, ps)
+		results := compareTasks(ps, opts)
 		for _, width := range []int{60, 80, 200} {
 			for name, write := range map[string]func(io.Writer){
 				"gantt":    func(w io.Writer) { writeGantt(w, assignLanes(ts), width) },
-				"compare":  func(w io.Writer) { writeDisciplines(w, results, o) },
-				"compared": func(w io.Writer) { writeComparisonChart(w, results, o.CPUs, width) },
+				"compare":  func(w io.Writer) { writeDisciplines(w, results, opts) },
+				"compared": func(w io.Writer) { writeComparisonChart(w, results, opts.CPUs, width) },
 			} {
 				var b bytes.Buffer
 				w := tabwriter.NewWriter(&b, 0, 8, 2, ' ', 0)

@@ -47,8 +47,8 @@ func semCreateCmd() *cobra.Command {
 	permits := c.Flags().Uint64("permits", 1, "how many may hold it at once")
 	binary := c.Flags().Bool("binary", false, "a binary semaphore: never more than one permit")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		ask := control.SemaphoreAsk{Name: args[0], Permits: *permits, Binary: *binary}
-		return callAndPrint(c, "sem/create", ask, func(w io.Writer, d control.Done) {
+		req := control.SemaphoreAsk{Name: args[0], Permits: *permits, Binary: *binary}
+		return callAndPrint(c, "sem/create", req, func(w io.Writer, d control.Done) {
 			if d.Again {
 				fmt.Fprintf(w, "%s was there\n", args[0])
 				return
@@ -89,18 +89,18 @@ func processName(as string) string { return cmp.Or(as, os.Getenv(processVariable
 
 // parse returns how long a permit or message is held. Without --hold or --pid, it is held while the process that called
 // dfsctl lives. If dfsctl runs a command, it is held while dfsctl itself lives.
-func (h holdFlags) parse(command bool) (hold control.Hold, err error) {
+func (h holdFlags) parse(hasCommand bool) (hold control.Hold, err error) {
 	hold = control.Hold{Owner: processName(*h.owner), PID: *h.pid}
 	hold.TTL, err = parseOptionalDuration(*h.ttl)
 	if err != nil {
 		return hold, err
 	}
 	switch {
-	case hold.TTL > 0 && (hold.PID != 0 || command):
+	case hold.TTL > 0 && (hold.PID != 0 || hasCommand):
 		return hold, fault.New("hold", fault.Invalid,
 			"--hold holds it for a time, so it goes with neither --pid nor a COMMAND")
 	case hold.TTL > 0 || hold.PID != 0:
-	case command:
+	case hasCommand:
 		hold.PID = os.Getpid()
 	default:
 		hold.PID = os.Getppid()
@@ -127,39 +127,39 @@ Only "sem signal --add" adds a new one. No grant is left, so there is no token.`
 		Args: argsThenCommand(1), ValidArgsFunction: completeSem,
 	}
 
-	ask := control.SemaphoreAsk{}
+	req := control.SemaphoreAsk{}
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "", "how long to wait (default: for ever)")
-	c.Flags().Uint64Var(&ask.Permits, "permits", 1, "how many permits to take at once")
-	c.Flags().BoolVar(&ask.Consume, "consume", false, "use the permit up, as a consumer does")
-	c.Flags().BoolVar(&ask.Try, "try", false, "do not wait")
-	c.Flags().BoolVar(&ask.Avoid, "refuse-deadlock", false, "fail instead of waiting if that would be a deadlock")
+	c.Flags().Uint64Var(&req.Permits, "permits", 1, "how many permits to take at once")
+	c.Flags().BoolVar(&req.Consume, "consume", false, "use the permit up, as a consumer does")
+	c.Flags().BoolVar(&req.Try, "try", false, "do not wait")
+	c.Flags().BoolVar(&req.Avoid, "refuse-deadlock", false, "fail instead of waiting if that would be a deadlock")
 	h := addHoldFlags(c)
 
 	c.RunE = func(c *cobra.Command, args []string) error {
 		var err error
-		ask.Name = args[0]
+		req.Name = args[0]
 		command := args[1:]
-		ask.Hold, err = h.parse(len(command) > 0)
+		req.Hold, err = h.parse(len(command) > 0)
 		if err != nil {
 			return err
 		}
-		if ask.Consume && ask.Hold.TTL > 0 {
+		if req.Consume && req.Hold.TTL > 0 {
 			return fault.New("sem wait", fault.Invalid, "--consume and --hold exclude each other")
 		}
-		ask.Timeout, err = parseOptionalDuration(*timeout)
+		req.Timeout, err = parseOptionalDuration(*timeout)
 		if err != nil {
 			return err
 		}
 
-		g, err := callPlane[control.Grant](c, "sem/wait", ask)
+		g, err := callPlane[control.Grant](c, "sem/wait", req)
 		if err != nil {
 			return addSemHint(err)
 		}
 
 		switch {
-		case ask.Consume && len(command) == 0:
+		case req.Consume && len(command) == 0:
 			return cli.PrintResult(c, g, func(io.Writer) {})
-		case ask.Consume:
+		case req.Consume:
 			return runCommand(c, command, nil, processVariable+"="+g.Process)
 		case len(command) == 0:
 			return cli.PrintResult(c, g, func(w io.Writer) { fmt.Fprintln(w, g.Token) })
@@ -168,7 +168,7 @@ Only "sem signal --add" adds a new one. No grant is left, so there is no token.`
 		err = runCommand(c, command, nil, fmt.Sprintf("DFS_TOKEN=%d", g.Token),
 			processVariable+"="+g.Process)
 		_, serr := callPlaneUncancelled[control.SemaphoreInfo](c, "sem/signal",
-			control.SemaphoreAsk{Name: ask.Name, Token: g.Token})
+			control.SemaphoreAsk{Name: req.Name, Token: g.Token})
 		if serr != nil && err == nil {
 			err = serr
 		}
@@ -197,24 +197,24 @@ does.`,
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeSem,
 	}
 
-	ask := control.SemaphoreAsk{}
-	c.Flags().Uint64Var(&ask.Token, "token", 0, "the token of the grant to give back")
-	c.Flags().BoolVar(&ask.Add, "add", false, "add a permit instead")
-	c.Flags().Uint64Var(&ask.Permits, "permits", 1, "with --add: how many")
-	c.Flags().StringVar(&ask.Hold.Owner, "as", "", "the process's name")
-	c.Flags().IntVar(&ask.Hold.PID, "pid", 0, "the process (default: the one that called dfsctl)")
+	req := control.SemaphoreAsk{}
+	c.Flags().Uint64Var(&req.Token, "token", 0, "the token of the grant to give back")
+	c.Flags().BoolVar(&req.Add, "add", false, "add a permit instead")
+	c.Flags().Uint64Var(&req.Permits, "permits", 1, "with --add: how many")
+	c.Flags().StringVar(&req.Hold.Owner, "as", "", "the process's name")
+	c.Flags().IntVar(&req.Hold.PID, "pid", 0, "the process (default: the one that called dfsctl)")
 
 	c.RunE = func(c *cobra.Command, args []string) error {
-		ask.Name = args[0]
-		ask.Hold.Owner = processName(ask.Hold.Owner)
-		if ask.Hold.PID == 0 {
-			ask.Hold.PID = os.Getppid()
+		req.Name = args[0]
+		req.Hold.Owner = processName(req.Hold.Owner)
+		if req.Hold.PID == 0 {
+			req.Hold.PID = os.Getppid()
 		}
-		if ask.Add && ask.Token != 0 {
+		if req.Add && req.Token != 0 {
 			return fault.New("sem signal", fault.Invalid, "--token and --add exclude each other")
 		}
 
-		doc, err := callPlane[control.SemaphoreInfo](c, "sem/signal", ask)
+		doc, err := callPlane[control.SemaphoreInfo](c, "sem/signal", req)
 		if fault.KindOf(err) == fault.Stale {
 			err = cli.Hint(err, "dfsctl sem info %s", args[0])
 		}

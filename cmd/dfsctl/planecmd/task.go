@@ -149,15 +149,15 @@ or --grace, is killed.`,
 	grace := human.Duration.Flag(c.Flags(), "grace", "",
 		"time between SIGTERM and SIGKILL, such as 30s; 0s kills at once")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		ask := control.TaskName{ID: args[0]}
+		req := control.TaskName{ID: args[0]}
 		if *grace != "" {
 			d, err := parseOptionalDuration(*grace)
 			if err != nil {
 				return err
 			}
-			ask.Grace = &d
+			req.Grace = &d
 		}
-		return callAndPrint(c, "task/cancel", ask, func(w io.Writer, t control.TaskInfo) {
+		return callAndPrint(c, "task/cancel", req, func(w io.Writer, t control.TaskInfo) {
 			fmt.Fprintf(w, "%s is %s\n", t.ID, t.State)
 		})
 	}
@@ -194,11 +194,11 @@ func taskWaitCmd() *cobra.Command {
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeTask}
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "", "how long to wait (default: for ever)")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		within, err := parseOptionalDuration(*timeout)
+		waitLimit, err := parseOptionalDuration(*timeout)
 		if err != nil {
 			return err
 		}
-		t, err := callPlane[control.TaskInfo](c, "task/wait", control.TaskName{ID: args[0], Timeout: within})
+		t, err := callPlane[control.TaskInfo](c, "task/wait", control.TaskName{ID: args[0], Timeout: waitLimit})
 		if err != nil {
 			return err
 		}
@@ -224,8 +224,8 @@ func taskLogsCmd() *cobra.Command {
 			return err
 		}
 
-		for ask := (control.OutputAsk{ID: args[0], Now: true}); ; {
-			doc, err := callPlane[control.Output](c, "task/output", ask)
+		for req := (control.OutputAsk{ID: args[0], Now: true}); ; {
+			doc, err := callPlane[control.Output](c, "task/output", req)
 			if err != nil {
 				return err
 			}
@@ -240,8 +240,8 @@ func taskLogsCmd() *cobra.Command {
 			if len(doc.Pieces) == 0 {
 				return nil
 			}
-			ask.Attempt = doc.Attempt
-			ask.From = doc.Next
+			req.Attempt = doc.Attempt
+			req.From = doc.Next
 		}
 	}
 	return c

@@ -14,7 +14,7 @@ import (
 )
 
 // withBatchFlag adds the flag --batch to a command for one task. With the flag, whole runs in place of the command.
-func withBatchFlag(c *cobra.Command, whole func(*cobra.Command, control.Siblings) error) *cobra.Command {
+func withBatchFlag(c *cobra.Command, runBatch func(*cobra.Command, control.Siblings) error) *cobra.Command {
 	batch := c.Flags().Bool("batch", false, "all tasks that were submitted with ID, by --each, --array or task batch")
 	if c.Flags().Lookup("grace") != nil {
 		c.MarkFlagsMutuallyExclusive("batch", "grace")
@@ -33,15 +33,15 @@ func withBatchFlag(c *cobra.Command, whole func(*cobra.Command, control.Siblings
 			printNote(c, fmt.Sprintf("%d of the batch's %d tasks have left the history, or were not submitted", n,
 				all.Size))
 		}
-		return whole(c, all)
+		return runBatch(c, all)
 	}
 	return c
 }
 
-func missingTaskCount(all control.Siblings) int { return all.Size - len(all.Tasks) }
+func missingTaskCount(batch control.Siblings) int { return batch.Size - len(batch.Tasks) }
 
-func idsAndInputs(all control.Siblings) (ids, inputs []string) {
-	for _, t := range all.Tasks {
+func idsAndInputs(batch control.Siblings) (ids, inputs []string) {
+	for _, t := range batch.Tasks {
 		ids = append(ids, t.ID)
 		inputs = append(inputs, string(t.Input))
 	}
@@ -49,8 +49,8 @@ func idsAndInputs(all control.Siblings) (ids, inputs []string) {
 }
 
 // awaitBatch waits until all tasks have ended, and prints how.
-func (x *Commands) awaitBatch(ctx context.Context, c *cobra.Command, all control.Siblings) (*batchWatcher, error) {
-	ids, inputs := idsAndInputs(all)
+func (x *Commands) awaitBatch(ctx context.Context, c *cobra.Command, batch control.Siblings) (*batchWatcher, error) {
+	ids, inputs := idsAndInputs(batch)
 	b, err := x.newBatchWatcher(c, inputs)
 	if err == nil {
 		err = b.add(func() ([]string, error) { return ids, nil })
@@ -66,18 +66,18 @@ func (x *Commands) awaitBatch(ctx context.Context, c *cobra.Command, all control
 	if err != nil {
 		return nil, err
 	}
-	return b, b.summarize(c.OutOrStdout(), missingTaskCount(all))
+	return b, b.summarize(c.OutOrStdout(), missingTaskCount(batch))
 }
 
-func (x *Commands) waitBatch(c *cobra.Command, all control.Siblings) error {
-	within, err := parseOptionalDuration(c.Flag("timeout").Value.String())
+func (x *Commands) waitBatch(c *cobra.Command, batch control.Siblings) error {
+	waitLimit, err := parseOptionalDuration(c.Flag("timeout").Value.String())
 	if err != nil {
 		return err
 	}
 
-	ctx, cancel := context.WithTimeout(c.Context(), cmp.Or(within, control.Unlimited))
+	ctx, cancel := context.WithTimeout(c.Context(), cmp.Or(waitLimit, control.Unlimited))
 	defer cancel()
-	b, err := x.awaitBatch(ctx, c, all)
+	b, err := x.awaitBatch(ctx, c, batch)
 	if err != nil {
 		return err
 	}
@@ -85,39 +85,39 @@ func (x *Commands) waitBatch(c *cobra.Command, all control.Siblings) error {
 	if b.failure != nil {
 		fmt.Fprintln(c.ErrOrStderr(), "to repeat only the rest: dfsctl task retry --batch", b.failure.ID)
 	}
-	if missingTaskCount(all) > 0 { // they may have failed
-		return exitWith(cmp.Or(b.exitCode(), runFailed), nil)
+	if missingTaskCount(batch) > 0 { // they may have failed
+		return exitWith(cmp.Or(b.exitCode(), exitRunFailed), nil)
 	}
 	return exitWith(b.exitCode(), nil)
 }
 
-func (x *Commands) cancelBatch(c *cobra.Command, all control.Siblings) (err error) {
-	if missingTaskCount(all) > 0 && len(all.Tasks) > 0 { // "run --each" may be about to submit them
-		one := control.TaskName{ID: all.Tasks[len(all.Tasks)-1].ID}
+func (x *Commands) cancelBatch(c *cobra.Command, batch control.Siblings) (err error) {
+	if missingTaskCount(batch) > 0 && len(batch.Tasks) > 0 { // "run --each" may be about to submit them
+		one := control.TaskName{ID: batch.Tasks[len(batch.Tasks)-1].ID}
 		if _, err := callPlane[control.Done](c, "task/close-batch", one); err != nil {
 			printNote(c, "if its dfsctl run has not ended, press Ctrl-C there: "+cli.PrintableText(fault.Text(err)))
 		}
-		if all, err = callPlane[control.Siblings](c, "task/siblings", one); err != nil {
+		if batch, err = callPlane[control.Siblings](c, "task/siblings", one); err != nil {
 			return err
 		}
 	}
 
-	ids, _ := idsAndInputs(all)
+	ids, _ := idsAndInputs(batch)
 	_, err = callPlane[control.Done](c, "task/cancel-all", control.TaskSet{IDs: ids})
 	if err == nil {
-		_, err = x.awaitBatch(c.Context(), c, all)
+		_, err = x.awaitBatch(c.Context(), c, batch)
 	}
 	return err
 }
 
-func retryBatch(c *cobra.Command, all control.Siblings) error {
+func retryBatch(c *cobra.Command, batch control.Siblings) error {
 	client, err := newPlaneClient(c)
 	if err != nil {
 		return err
 	}
 
 	doc := control.Submitted{Schema: control.Schema, IDs: []string{}}
-	for _, t := range all.Tasks {
+	for _, t := range batch.Tasks {
 		if t.State != "failed" && t.State != "cancelled" {
 			continue
 		}

@@ -14,20 +14,20 @@ import (
 	"dfs/net/fault/oserr"
 )
 
-// copyStep limits the bytes between two looks at the context.
-const copyStep = 256 << 20
+// copyChunkSize limits the bytes between two looks at the context.
+const copyChunkSize = 256 << 20
 
 // copier is one attempt of Run.
 type copier struct {
 	Options
 	Result
-	ctx       context.Context
-	stage     *openDir            // the one that is being filled
-	links     map[uint64]dirEntry // by inode of the source: the restored version of a file with several names
-	spared    map[uint64]uint64   // by inode of an unchanged file with several names: that of its source
-	begun     bool                // the source itself could be read
-	committed bool                // the copies have begun to take their places
-	withdrawn uint32              // the bits that the top of the copy loses from its mode
+	ctx            context.Context
+	stage          *openDir            // the one that is being filled
+	links          map[uint64]dirEntry // by inode of the source: the restored version of a file with several names
+	sparedInodes   map[uint64]uint64   // by inode of an unchanged file with several names: that of its source
+	sourceReadable bool                // the source itself could be read
+	committed      bool                // the copies have begun to take their places
+	withdrawnBits  uint32              // the bits that the top of the copy loses from its mode
 }
 
 // fileAttrs are those of a file or directory.
@@ -51,7 +51,7 @@ var errUnreadable = errors.New("unreadable")
 
 // readError returns the error for a source that could not be read.
 func (c *copier) readError(e dirEntry, err error) error {
-	if c.begun && (errors.Is(err, fs.ErrPermission) || (c.SkipDamaged && oserr.Is(err, syscall.EIO))) {
+	if c.sourceReadable && (errors.Is(err, fs.ErrPermission) || (c.SkipDamaged && oserr.Is(err, syscall.EIO))) {
 		return errUnreadable
 	}
 	return e.wrapError(err)
@@ -155,7 +155,7 @@ func (c *copier) forEachName(src *openDir, restore func(name string) error) erro
 	if err != nil {
 		return src.self().wrapError(err)
 	}
-	c.begun = true
+	c.sourceReadable = true
 	for _, name := range names {
 		switch err := restore(name); {
 		case errors.Is(err, errUnreadable):
@@ -190,9 +190,9 @@ func (c *copier) copyFile(from, to dirEntry, size int64) (err error) {
 	}
 	defer func() { err = from.wrapError(cmp.Or(err, dst.Close())) }()
 
-	at := int64(0)
-	for at < size {
-		begin, end, err := nextData(src, at, size)
+	offset := int64(0)
+	for offset < size {
+		begin, end, err := nextData(src, offset, size)
 		if err != nil {
 			return err
 		}
@@ -200,14 +200,14 @@ func (c *copier) copyFile(from, to dirEntry, size int64) (err error) {
 			return dst.Truncate(size)
 		}
 
-		at = min(end, begin+copyStep)
+		offset = min(end, begin+copyChunkSize)
 		if err := cmp.Or(c.ctx.Err(), seek(src, begin), seek(dst, begin)); err != nil {
 			return err
 		}
-		if _, err := io.CopyN(dst, src, at-begin); err != nil {
+		if _, err := io.CopyN(dst, src, offset-begin); err != nil {
 			return err
 		}
-		c.Bytes += at - begin
+		c.Bytes += offset - begin
 	}
 	return nil
 }

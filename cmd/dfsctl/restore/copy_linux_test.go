@@ -16,15 +16,15 @@ import (
 )
 
 // twoVersions returns an earlier and a present directory, and the options that restore the first over the second.
-func twoVersions(t *testing.T) (from, to string, o Options) {
-	o = Options{InPlace: true, Mount: t.TempDir()}
-	from, to = t.TempDir(), o.Mount+"/d"
+func twoVersions(t *testing.T) (from, to string, opts Options) {
+	opts = Options{InPlace: true, Mount: t.TempDir()}
+	from, to = t.TempDir(), opts.Mount+"/d"
 	for _, name := range []string{"/f", "/sub/g"} {
 		write(t, from+name, "then")
 		write(t, to+name, "now")
 	}
 	write(t, to+"/new/h", "now")
-	return from, to, o
+	return from, to, opts
 }
 
 // listing describes a tree, with its attributes and contents.
@@ -55,31 +55,31 @@ func wantListing(t *testing.T, top, text string) {
 }
 
 func TestBothVersionsOfATreeKeepTheirBytesAndRights(t *testing.T) {
-	from, to, o := twoVersions(t)
+	from, to, opts := twoVersions(t)
 	must(t, os.Chmod(from, 0o750), os.Chmod(to, 0o710), os.Chmod(from+"/f", 0o440), os.Link(from+"/f", from+"/sub/f"),
 		os.Symlink("sub", from+"/link"), syscall.Mkfifo(from+"/pipe", 0o600), os.Truncate(from+"/sub/g", 1<<20),
 		os.Chtimes(from+"/sub", time.Time{}, time.Unix(1e9, 0)))
 	_ = os.Chown(from+"/f", 7, 8) // only root can
 	then, now := listing(t, from), listing(t, to)
-	o.Progress = func(Result) {
+	opts.Progress = func(Result) {
 		stages, _ := filepath.Glob(to + "/" + stagePrefix + "*")
 		if info, err := os.Stat(stages[0]); err != nil || info.Mode().Perm() != 0o700 {
 			t.Errorf("the stage is not private: %v", err)
 		}
 	}
-	r, err := Run(t.Context(), from, to, o)
+	r, err := Run(t.Context(), from, to, opts)
 	must(t, err)
 	wantListing(t, to, then)
 	wantListing(t, r.Aside, now)
 }
 
 func TestRepeatedRestoresOverwriteNothing(t *testing.T) {
-	from, to, o := twoVersions(t)
+	from, to, opts := twoVersions(t)
 	for _, name := range []string{"/f", "/" + strings.Repeat("n", nameMax)} {
 		asides := map[string]string{}
 		for _, text := range []string{"first", "second"} {
 			write(t, to+name, text)
-			r, err := Run(t.Context(), from+"/f", to+name, o)
+			r, err := Run(t.Context(), from+"/f", to+name, opts)
 			must(t, err)
 			want(t, to+name, "then")
 			asides[text] = r.Aside
@@ -96,7 +96,7 @@ func TestAFailedRestoreChangesNothing(t *testing.T) {
 	for _, c := range []struct {
 		ctx   context.Context
 		below string
-		o     Options
+		opts  Options
 		want  error
 	}{
 		{interrupted, "", Options{InPlace: true, Progress: func(Result) { interrupt() }}, context.Canceled},
@@ -106,21 +106,21 @@ func TestAFailedRestoreChangesNothing(t *testing.T) {
 		{t.Context(), "", Options{InPlace: true, Excluded: []admin.Path{"."}}, ErrExcluded},
 		{t.Context(), "", Options{InPlace: true, Excluded: []admin.Path{"sub"}}, ErrExcluded},
 	} {
-		from, to, o := twoVersions(t)
-		c.o.Mount = o.Mount
-		before := listing(t, o.Mount)
-		if _, err := Run(c.ctx, from+c.below, to+c.below, c.o); !errors.Is(err, c.want) {
-			t.Errorf("%+v: %v, want %v", c.o, err, c.want)
+		from, to, opts := twoVersions(t)
+		c.opts.Mount = opts.Mount
+		before := listing(t, opts.Mount)
+		if _, err := Run(c.ctx, from+c.below, to+c.below, c.opts); !errors.Is(err, c.want) {
+			t.Errorf("%+v: %v, want %v", c.opts, err, c.want)
 		}
-		wantListing(t, o.Mount, before)
+		wantListing(t, opts.Mount, before)
 	}
 }
 
 func TestExcludedDirectoriesStayInPlace(t *testing.T) {
-	from, to, o := twoVersions(t)
+	from, to, opts := twoVersions(t)
 	write(t, to+"/sub/cache/f", "now")
-	o.Excluded = []admin.Path{"new", "sub/cache"}
-	r, err := Run(t.Context(), from, to, o)
+	opts.Excluded = []admin.Path{"new", "sub/cache"}
+	r, err := Run(t.Context(), from, to, opts)
 	must(t, err)
 	want(t, to+"/new/h", "now")
 	want(t, to+"/sub/cache/f", "now")
@@ -129,16 +129,16 @@ func TestExcludedDirectoriesStayInPlace(t *testing.T) {
 }
 
 func TestARemadeDirectoryIsAsPrivateAsItWas(t *testing.T) {
-	from, to, o := twoVersions(t)
+	from, to, opts := twoVersions(t)
 	must(t, os.Chmod(from+"/sub", 0o710), os.RemoveAll(to+"/sub"))
-	o.Depth = 1
-	_, err := Run(t.Context(), from+"/sub/g", to+"/sub/g", o)
+	opts.Depth = 1
+	_, err := Run(t.Context(), from+"/sub/g", to+"/sub/g", opts)
 	must(t, err)
 	wantListing(t, to+"/sub", listing(t, from+"/sub"))
 }
 
 func TestWithoutRoomOnlyEqualFilesAreSpared(t *testing.T) {
-	from, to, o := twoVersions(t)
+	from, to, opts := twoVersions(t)
 	for name, now := range map[string]string{"/equal": "then", "/edited": "them", "/opened": "then"} {
 		for path, text := range map[string]string{from + name: "then", to + name: now} {
 			write(t, path, text)
@@ -146,7 +146,7 @@ func TestWithoutRoomOnlyEqualFilesAreSpared(t *testing.T) {
 		}
 	}
 	must(t, os.Chmod(to+"/opened", 0o666))
-	c := &copier{Options: o, ctx: t.Context(), Result: Result{Sparing: true, Unset: map[string]int{}}}
+	c := &copier{Options: opts, ctx: t.Context(), Result: Result{Sparing: true, Unset: map[string]int{}}}
 	must(t, c.run(from, to))
 	wantListing(t, to, listing(t, from))
 	want(t, c.Aside+"/edited", "them")

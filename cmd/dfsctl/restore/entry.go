@@ -17,13 +17,13 @@ type openDir struct {
 
 // dirEntry is a name in a directory.
 type dirEntry struct {
-	in   *openDir
-	name string
+	parent *openDir
+	name   string
 }
 
 func (d *openDir) self() dirEntry { return dirEntry{d, "."} }
 
-func (e dirEntry) path() string { return filepath.Join(e.in.path, e.name) }
+func (e dirEntry) path() string { return filepath.Join(e.parent.path, e.name) }
 
 // wrapError returns err with the path of e, as people know it, or nil.
 func (e dirEntry) wrapError(err error) error {

@@ -18,15 +18,17 @@ import (
 
 const layoutXattr = meta.ReservedXattrs + "layout"
 
-// readOnlyThis opens a file that another user may have replaced by a link or a pipe.
-const readOnlyThis = os.O_RDONLY | unix.O_NOFOLLOW | unix.O_NONBLOCK
+// safeReadFlags opens a file that another user may have replaced by a link or a pipe.
+const safeReadFlags = os.O_RDONLY | unix.O_NOFOLLOW | unix.O_NONBLOCK
 
 type handle struct{ fd int }
 
 func (h *handle) Close() { unix.Close(h.fd) }
 
 // sysPath returns a path of e for system calls. It is short, and stays right whatever happens to the directories above.
-func (e dirEntry) sysPath() string { return "/proc/self/fd/" + strconv.Itoa(e.in.fd) + "/" + e.name }
+func (e dirEntry) sysPath() string {
+	return "/proc/self/fd/" + strconv.Itoa(e.parent.fd) + "/" + e.name
+}
 
 // openPath opens a directory, which need not be readable.
 func openPath(path string) (*openDir, error) {
@@ -39,7 +41,7 @@ func openPath(path string) (*openDir, error) {
 
 // open opens a directory that this user may list, and follows no symbolic link.
 func (e dirEntry) open() (*openDir, error) {
-	fd, err := unix.Openat(e.in.fd, e.name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	fd, err := unix.Openat(e.parent.fd, e.name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -51,21 +53,21 @@ func (e dirEntry) makePrivate() (*openDir, error) {
 	if isStage(e.name) {
 		return e.makeStage()
 	}
-	stage := dirEntry{e.in, stageName()} // in a shared folder, only such a name keeps the group out
+	stage := dirEntry{e.parent, stageName()} // in a shared folder, only such a name keeps the group out
 	d, err := stage.makeStage()
 	if err != nil {
 		return nil, err
 	}
 	if err := move(stage, e); err != nil {
 		d.Close()
-		return nil, errors.Join(err, unix.Unlinkat(e.in.fd, stage.name, unix.AT_REMOVEDIR))
+		return nil, errors.Join(err, unix.Unlinkat(e.parent.fd, stage.name, unix.AT_REMOVEDIR))
 	}
 	d.path = e.path()
 	return d, nil
 }
 
 func (e dirEntry) makeStage() (*openDir, error) {
-	if err := unix.Mkdirat(e.in.fd, e.name, 0o700); err != nil {
+	if err := unix.Mkdirat(e.parent.fd, e.name, 0o700); err != nil {
 		return nil, err
 	}
 	d, err := e.open()
@@ -82,7 +84,7 @@ func (e dirEntry) makeStage() (*openDir, error) {
 	}
 	if err != nil {
 		d.Close()
-		return nil, errors.Join(err, unix.Unlinkat(e.in.fd, e.name, unix.AT_REMOVEDIR))
+		return nil, errors.Join(err, unix.Unlinkat(e.parent.fd, e.name, unix.AT_REMOVEDIR))
 	}
 
 	for _, name := range []string{meta.DefaultACL, meta.AccessACL} {
@@ -94,14 +96,14 @@ func (e dirEntry) makeStage() (*openDir, error) {
 // move renames an entry, and replaces nothing.
 func move(from, to dirEntry) error {
 	rename := func() error {
-		err := unix.Renameat2(from.in.fd, from.name, to.in.fd, to.name, unix.RENAME_NOREPLACE)
+		err := unix.Renameat2(from.parent.fd, from.name, to.parent.fd, to.name, unix.RENAME_NOREPLACE)
 		if err != unix.EINVAL { // otherwise the file system does not know the flag
 			return err
 		}
 		if !isMissing(to.sysPath()) {
 			return unix.EEXIST
 		}
-		return unix.Renameat(from.in.fd, from.name, to.in.fd, to.name)
+		return unix.Renameat(from.parent.fd, from.name, to.parent.fd, to.name)
 	}
 
 	err := rename()
@@ -124,7 +126,7 @@ func move(from, to dirEntry) error {
 }
 
 func exchange(a, b dirEntry) error {
-	return unix.Renameat2(a.in.fd, a.name, b.in.fd, b.name, unix.RENAME_EXCHANGE)
+	return unix.Renameat2(a.parent.fd, a.name, b.parent.fd, b.name, unix.RENAME_EXCHANGE)
 }
 
 func attributesOf(e dirEntry) (a fileAttrs, err error) {
@@ -220,22 +222,24 @@ func nextData(f *os.File, from, size int64) (begin, end int64, err error) {
 }
 
 func makeNode(e dirEntry, a fileAttrs) error {
-	return unix.Mknodat(e.in.fd, e.name, a.mode&unix.S_IFMT|0o600, int(a.device))
+	return unix.Mknodat(e.parent.fd, e.name, a.mode&unix.S_IFMT|0o600, int(a.device))
 }
 
 func chown(e dirEntry, a fileAttrs) error {
-	err := unix.Fchownat(e.in.fd, e.name, a.uid, a.gid, unix.AT_SYMLINK_NOFOLLOW)
+	err := unix.Fchownat(e.parent.fd, e.name, a.uid, a.gid, unix.AT_SYMLINK_NOFOLLOW)
 	if err != nil {
-		_ = unix.Fchownat(e.in.fd, e.name, -1, a.gid, unix.AT_SYMLINK_NOFOLLOW) // members may set the group
+		_ = unix.Fchownat(e.parent.fd, e.name, -1, a.gid, unix.AT_SYMLINK_NOFOLLOW) // members may set the group
 	}
 	return err
 }
 
-func chmod(e dirEntry, a fileAttrs) error       { return unix.Fchmodat(e.in.fd, e.name, a.mode&0o7777, 0) }
+func chmod(e dirEntry, a fileAttrs) error {
+	return unix.Fchmodat(e.parent.fd, e.name, a.mode&0o7777, 0)
+}
 func setXattr(e dirEntry, x xattr) error        { return unix.Lsetxattr(e.sysPath(), x.name, x.value, 0) }
 func removeXattr(e dirEntry, name string) error { return unix.Lremovexattr(e.sysPath(), name) }
 
 func setTimes(e dirEntry, a fileAttrs) error {
 	times := []unix.Timespec{unix.NsecToTimespec(a.atime.UnixNano()), unix.NsecToTimespec(a.mtime.UnixNano())}
-	return unix.UtimesNanoAt(e.in.fd, e.name, times, unix.AT_SYMLINK_NOFOLLOW)
+	return unix.UtimesNanoAt(e.parent.fd, e.name, times, unix.AT_SYMLINK_NOFOLLOW)
 }

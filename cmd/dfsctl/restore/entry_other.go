@@ -12,7 +12,7 @@ import (
 
 // Other systems get the bytes, the permission bits and the time of the last change.
 
-const readOnlyThis = os.O_RDONLY
+const safeReadFlags = os.O_RDONLY
 
 type handle struct{}
 
@@ -40,7 +40,7 @@ func move(from, to dirEntry) error {
 }
 
 func exchange(a, b dirEntry) error {
-	between := dirEntry{a.in, a.name + "~"}
+	between := dirEntry{a.parent, a.name + "~"}
 	if err := move(a, between); err != nil {
 		return err
 	}

@@ -21,22 +21,22 @@ func (c *copier) isAboveExcluded(below string) bool {
 // leaveExcluded lets the excluded directories of a site stay. A directory above one stays as a whole if src, the
 // earlier version of the site, lacks it. Otherwise it becomes a site itself.
 func (c *copier) leaveExcluded(s *refillSite, src *openDir) error {
-	for _, name := range s.present {
-		below := path.Join(s.below, name)
+	for _, name := range s.presentNames {
+		below := path.Join(s.relPath, name)
 		present := dirEntry{s.openDir, name}
 		excluded := slices.Contains(c.Excluded, admin.Path(below))
 		if !excluded && !c.isAboveExcluded(below) {
 			continue
 		}
 
-		then, err := os.Lstat(dirEntry{src, name}.sysPath())
+		earlier, err := os.Lstat(dirEntry{src, name}.sysPath())
 		switch {
 		case errors.Is(err, os.ErrNotExist):
-			s.stay[name] = true
+			s.keepNames[name] = true
 			c.LeftAlone = append(c.LeftAlone, present.path())
 		case err != nil:
 			return dirEntry{src, name}.wrapError(err)
-		case excluded || !then.IsDir():
+		case excluded || !earlier.IsDir():
 			return present.wrapError(ErrExcluded)
 		}
 	}

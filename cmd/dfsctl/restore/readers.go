@@ -18,12 +18,12 @@ var ErrReaders = errors.New("more people could read it than before")
 // narrowToSourceReaders closes the copy of from, as far as the directory into is more open than the source's. Nobody
 // else can reach the copy yet. It judges by the rights that the copy really gets, since a shared folder overrules
 // modes.
-func (c *copier) narrowToSourceReaders(from, made dirEntry, into *openDir) error {
-	a, err := attributesOf(made)
+func (c *copier) narrowToSourceReaders(from, copied dirEntry, into *openDir) error {
+	a, err := attributesOf(copied)
 	if err != nil || a.Mode()&fs.ModeSymlink != 0 { // a link opens nothing
-		return made.wrapError(err)
+		return copied.wrapError(err)
 	}
-	was, err := c.exposureOf(from, from.in)
+	before, err := c.exposureOf(from, from.parent)
 	if err != nil {
 		return err
 	}
@@ -31,15 +31,15 @@ func (c *copier) narrowToSourceReaders(from, made dirEntry, into *openDir) error
 	for _, bits := range acl.Withdrawals {
 		if bits != 0 {
 			a.mode &^= bits
-			_ = chmod(made, a) // the result is checked
+			_ = chmod(copied, a) // the result is checked
 		}
-		now, err := c.exposureOf(made, into)
+		after, err := c.exposureOf(copied, into)
 		if err != nil {
 			return err
 		}
-		now.IsDir = a.IsDir()
-		if !now.WiderThan(was, uint32(os.Geteuid())) {
-			c.withdrawn = bits
+		after.IsDir = a.IsDir()
+		if !after.WiderThan(before, uint32(os.Geteuid())) {
+			c.withdrawnBits = bits
 			return nil
 		}
 	}
@@ -53,35 +53,35 @@ func (c *copier) narrowSite(s *refillSite, from dirEntry) error {
 	err := trial.withStage(s.openDir, func() error {
 		model := dirEntry{trial.stage, "model"}
 		if err := os.Mkdir(model.sysPath(), 0o700); err != nil {
-			return s.at.wrapError(err)
+			return s.location.wrapError(err)
 		}
-		if err := trial.applyAttrs(model, s.then); err != nil {
+		if err := trial.applyAttrs(model, s.earlierAttrs); err != nil {
 			return err
 		}
-		return trial.narrowToSourceReaders(from, model, s.at.in)
+		return trial.narrowToSourceReaders(from, model, s.location.parent)
 	})
 	if err != nil {
 		return err
 	}
-	c.withdrawn = trial.withdrawn
-	s.then = s.then.without(c.withdrawn)
+	c.withdrawnBits = trial.withdrawnBits
+	s.earlierAttrs = s.earlierAttrs.without(c.withdrawnBits)
 
-	_ = chmod(s.self(), s.was.without(0o077)) // only its owner can, and the result is checked
-	err = trial.narrowToSourceReaders(from, s.self(), s.at.in)
+	_ = chmod(s.self(), s.presentAttrs.without(0o077)) // only its owner can, and the result is checked
+	err = trial.narrowToSourceReaders(from, s.self(), s.location.parent)
 	if err != nil {
-		_ = chmod(s.self(), s.was)
+		_ = chmod(s.self(), s.presentAttrs)
 	}
 	return err
 }
 
 // checkNotShared refuses the copy of a private file or directory that a shared folder has opened to its group.
-func checkNotShared(from, made dirEntry, was fileAttrs) error {
+func checkNotShared(from, copied dirEntry, source fileAttrs) error {
 	const groupReads = 0o040
-	if was.mode&groupReads != 0 || was.mode&0o004 != 0 {
+	if source.mode&groupReads != 0 || source.mode&0o004 != 0 {
 		return nil
 	}
-	now, err := accessOf(made)
-	if err == nil && now.Mode&groupReads != 0 {
+	current, err := accessOf(copied)
+	if err == nil && current.Mode&groupReads != 0 {
 		err = ErrReaders
 	}
 	return from.wrapError(err)
@@ -105,12 +105,12 @@ func (a fileAttrs) without(bits uint32) fileAttrs {
 
 // exposureOf returns the exposure that e has in a directory. In the drive, the directories above the mount point do not
 // count, because other machines have other ones.
-func (c *copier) exposureOf(e dirEntry, in *openDir) (x acl.AccessPath, err error) {
+func (c *copier) exposureOf(e dirEntry, parent *openDir) (x acl.AccessPath, err error) {
 	x.File, err = accessOf(e)
 	if err != nil || runtime.GOOS != "linux" { // see accessOf
 		return x, e.wrapError(err)
 	}
-	path, err := filepath.EvalSymlinks(in.path)
+	path, err := filepath.EvalSymlinks(parent.path)
 	if err != nil {
 		return x, err
 	}

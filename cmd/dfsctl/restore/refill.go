@@ -19,15 +19,15 @@ import (
 // directories, because a directory cannot be moved across the border of a quota.
 type refillSite struct {
 	*openDir
-	at        dirEntry
-	below     string // its path from the target, with slashes
-	then, was fileAttrs
-	layout    []byte   // of the earlier version
-	present   []string // its names at the beginning
-	stay      map[string]bool
-	inner     []*refillSite
-	isInner   bool
-	linked    bool // copier.links has one of its files
+	location                   dirEntry
+	relPath                    string // its path from the target, with slashes
+	earlierAttrs, presentAttrs fileAttrs
+	layout                     []byte   // of the earlier version
+	presentNames               []string // its names at the beginning
+	keepNames                  map[string]bool
+	inner                      []*refillSite
+	isInner                    bool
+	linked                     bool // copier.links has one of its files
 
 	stage *openDir // for the earlier entries; nil: none is needed
 	aside *openDir // for the present entries; likewise
@@ -37,7 +37,7 @@ type refillSite struct {
 // refill gives the directory to the entries and attributes of from. The directory itself stays, because snapshots,
 // quotas and the working directories of programs belong to it. Nothing moves until all copies are made.
 func (c *copier) refill(from, to dirEntry) error {
-	top := &refillSite{at: to}
+	top := &refillSite{location: to}
 	defer top.closeAll()
 	err := c.prepare(top, from)
 	if err == nil && !c.InPlace {
@@ -79,35 +79,35 @@ func (s *refillSite) entryOf(d *openDir) dirEntry { return dirEntry{s.openDir, f
 
 func (s *refillSite) makePrivate(name string) (*openDir, error) {
 	d, err := dirEntry{s.openDir, name}.makePrivate()
-	writable := s.was
+	writable := s.presentAttrs
 	writable.mode |= 0o200
 	if s.isInner && errors.Is(err, fs.ErrPermission) && chmod(s.self(), writable) == nil {
 		if d, err = (dirEntry{s.openDir, name}).makePrivate(); err != nil {
-			err = errors.Join(err, chmod(s.self(), s.was))
+			err = errors.Join(err, chmod(s.self(), s.presentAttrs))
 		}
 	}
 	if err != nil {
 		return nil, &fs.PathError{Op: "write to", Path: s.path, Err: withoutPath(err)}
 	}
-	s.stay[name] = true
+	s.keepNames[name] = true
 	return d, nil
 }
 
 func (s *refillSite) open() (err error) {
-	s.openDir, err = s.at.open()
+	s.openDir, err = s.location.open()
 	if err == nil {
-		s.was, err = attributesOf(s.self())
+		s.presentAttrs, err = attributesOf(s.self())
 	}
-	s.stay = map[string]bool{}
+	s.keepNames = map[string]bool{}
 	if err == nil {
-		s.present, err = s.names()
+		s.presentNames, err = s.names()
 	}
-	return s.at.wrapError(err)
+	return s.location.wrapError(err)
 }
 
 // prepare does all work for a site that needs room.
 func (c *copier) prepare(s *refillSite, from dirEntry) (err error) {
-	s.then, err = attributesOf(from)
+	s.earlierAttrs, err = attributesOf(from)
 	if err != nil {
 		return c.readError(from, err)
 	}
@@ -121,11 +121,11 @@ func (c *copier) prepare(s *refillSite, from dirEntry) (err error) {
 		return err
 	}
 
-	for _, name := range c.Left.collect(s.path, s.present) {
-		s.stay[name] = isStage(name) || isMissing(dirEntry{src, name}.sysPath())
+	for _, name := range c.Left.collect(s.path, s.presentNames) {
+		s.keepNames[name] = isStage(name) || isMissing(dirEntry{src, name}.sysPath())
 	}
-	if len(s.present) > 0 && !c.InPlace {
-		return s.at.wrapError(fs.ErrExist)
+	if len(s.presentNames) > 0 && !c.InPlace {
+		return s.location.wrapError(fs.ErrExist)
 	}
 	if err := c.leaveExcluded(s, src); err != nil {
 		return err
@@ -137,7 +137,9 @@ func (c *copier) prepare(s *refillSite, from dirEntry) (err error) {
 	}); err != nil {
 		return err
 	}
-	if (s.isInner && !c.Sparing) || slices.ContainsFunc(s.present, func(name string) bool { return !s.stay[name] }) ||
+	if (s.isInner && !c.Sparing) || slices.ContainsFunc(s.presentNames, func(name string) bool {
+		return !s.keepNames[name]
+	}) ||
 		slices.ContainsFunc(s.inner, func(in *refillSite) bool { return in.aside != nil }) {
 		s.aside, err = s.makePrivate(asidePrefix + strings.ToLower(rand.Text()[:4]))
 	}
@@ -145,16 +147,16 @@ func (c *copier) prepare(s *refillSite, from dirEntry) (err error) {
 }
 
 func (c *copier) prepareEntry(s *refillSite, from dirEntry) (err error) {
-	if s.stay[from.name] { // the snapshot has caught the stage of another restore
+	if s.keepNames[from.name] { // the snapshot has caught the stage of another restore
 		return nil
 	}
 
 	to := dirEntry{s.openDir, from.name}
-	below := path.Join(s.below, from.name)
-	then, now, ok := c.bothVersions(from, to)
-	if c.isAboveExcluded(below) || (ok && then.IsDir() && now.IsDir() && (c.Sparing || c.isAnchored(now))) {
-		in := &refillSite{at: to, below: below, isInner: true}
-		s.stay[to.name] = true
+	below := path.Join(s.relPath, from.name)
+	earlier, present, ok := c.bothVersions(from, to)
+	if c.isAboveExcluded(below) || (ok && earlier.IsDir() && present.IsDir() && (c.Sparing || c.isAnchored(present))) {
+		in := &refillSite{location: to, relPath: below, isInner: true}
+		s.keepNames[to.name] = true
 		err := c.prepare(in, from)
 		if err == nil {
 			c.countFile()
@@ -165,9 +167,9 @@ func (c *copier) prepareEntry(s *refillSite, from dirEntry) (err error) {
 			s.inner = append(s.inner, in)
 		}
 		return err
-	} else if ok && c.spareIfUnchanged(from, to, then, now) {
-		s.stay[to.name] = true
-		s.linked = s.linked || then.links > 1
+	} else if ok && c.spareIfUnchanged(from, to, earlier, present) {
+		s.keepNames[to.name] = true
+		s.linked = s.linked || earlier.links > 1
 		return nil
 	}
 
@@ -184,13 +186,13 @@ func (c *copier) prepareEntry(s *refillSite, from dirEntry) (err error) {
 
 // isAnchored reports whether a present directory must stay. Where inode numbers are unknown, each one may be meant.
 func (c *copier) isAnchored(a fileAttrs) bool {
-	_, is := slices.BinarySearch(c.Anchored, a.ino)
-	return is || (a.ino == 0 && a.IsDir())
+	_, found := slices.BinarySearch(c.Anchored, a.ino)
+	return found || (a.ino == 0 && a.IsDir())
 }
 
 // isUntouched reports whether the restore has no further use for s.
 func (s *refillSite) isUntouched() bool {
-	return s.stage == nil && s.aside == nil && s.inner == nil && !s.linked && s.then.equal(s.was) &&
+	return s.stage == nil && s.aside == nil && s.inner == nil && !s.linked && s.earlierAttrs.equal(s.presentAttrs) &&
 		slices.Equal(s.layout, layoutOf(s.self()))
 }
 
@@ -207,7 +209,7 @@ func (s *refillSite) setAside() error {
 
 	names, err := s.names()
 	for _, name := range names {
-		if s.stay[name] {
+		if s.keepNames[name] {
 			continue
 		}
 		switch err := move(dirEntry{s.openDir, name}, dirEntry{s.aside, name}); {
@@ -217,7 +219,7 @@ func (s *refillSite) setAside() error {
 			return dirEntry{s.openDir, name}.wrapError(err)
 		}
 	}
-	return s.at.wrapError(err)
+	return s.location.wrapError(err)
 }
 
 // undo takes back prepare and setAside.
@@ -238,18 +240,18 @@ func (s *refillSite) undo() error {
 			err = errors.Join(err, discardStage(s.entryOf(s.stage), s.stage))
 		}
 
-		if s.was.mode&0o200 == 0 {
-			_ = chmod(s.self(), s.was) // only its owner can have changed it
+		if s.presentAttrs.mode&0o200 == 0 {
+			_ = chmod(s.self(), s.presentAttrs) // only its owner can have changed it
 		}
-		if names, _ := s.names(); slices.Equal(names, s.present) {
-			_ = setTimes(s.self(), s.was) // only its owner can
+		if names, _ := s.names(); slices.Equal(names, s.presentNames) {
+			_ = setTimes(s.self(), s.presentAttrs) // only its owner can
 		}
 		return err
 	})
 }
 
 // moveIn moves the entries of the stage into s. It goes on after an error, because s has lost its own entries.
-func (c *copier) moveIn(s *refillSite) (first error) {
+func (c *copier) moveIn(s *refillSite) (firstErr error) {
 	if s.stage == nil {
 		return nil
 	}
@@ -258,18 +260,18 @@ func (c *copier) moveIn(s *refillSite) (first error) {
 		return s.self().wrapError(err)
 	}
 	for _, name := range names {
-		made := dirEntry{s.stage, name}
-		place := dirEntry{s.openDir, name}
-		err := move(made, place)
+		staged := dirEntry{s.stage, name}
+		target := dirEntry{s.openDir, name}
+		err := move(staged, target)
 		if errors.Is(err, fs.ErrExist) { // a running program has created the name again
 			var aside string
-			if aside, err = swapIn(made, place); err == nil {
+			if aside, err = swapIn(staged, target); err == nil {
 				c.Displaced = append(c.Displaced, aside)
 			}
 		}
-		first = cmp.Or(first, place.wrapError(err))
+		firstErr = cmp.Or(firstErr, target.wrapError(err))
 	}
-	return first
+	return firstErr
 }
 
 // finish joins the present entries of all sites to one tree, and gives the sites their earlier attributes. That tree
@@ -283,22 +285,22 @@ func (c *copier) finish(s, outer *refillSite) (err error) {
 		err = errors.Join(err, discardStage(s.entryOf(s.stage), s.stage))
 	}
 	if s.aside != nil && outer != nil {
-		err = errors.Join(err, c.gatherAside(s, dirEntry{outer.aside, s.at.name}))
+		err = errors.Join(err, c.gatherAside(s, dirEntry{outer.aside, s.location.name}))
 	} else if s.aside != nil {
 		c.Aside = s.aside.path
-		if beside, err := moveAside(s.entryOf(s.aside), s.at); err == nil {
+		if beside, err := moveAside(s.entryOf(s.aside), s.location); err == nil {
 			c.Aside = beside.path()
 		}
-		err = errors.Join(err, c.applyAttrs(s.aside.self(), s.was))
+		err = errors.Join(err, c.applyAttrs(s.aside.self(), s.presentAttrs))
 	}
 
 	c.noteUnset("layouts", setLayout(s.self(), s.layout))
-	for _, x := range s.was.xattrs {
-		if !slices.ContainsFunc(s.then.xattrs, func(y xattr) bool { return x.name == y.name }) {
+	for _, x := range s.presentAttrs.xattrs {
+		if !slices.ContainsFunc(s.earlierAttrs.xattrs, func(y xattr) bool { return x.name == y.name }) {
 			c.noteUnset("extended attributes", removeXattr(s.self(), x.name))
 		}
 	}
-	return errors.Join(err, c.applyAttrs(s.self(), s.then))
+	return errors.Join(err, c.applyAttrs(s.self(), s.earlierAttrs))
 }
 
 // gatherAside moves the present entries of an inner site to those of the site around it, if they can get there.
@@ -306,7 +308,7 @@ func (c *copier) gatherAside(s *refillSite, to dirEntry) error {
 	from := s.entryOf(s.aside)
 	err := move(from, to)
 	if oserr.Is(err, syscall.EXDEV) && c.canLeaveQuota(s.aside) {
-		if crossErr := c.moveAcrossQuota(s.aside, to, s.was); oserr.Is(crossErr, syscall.EXDEV) {
+		if crossErr := c.moveAcrossQuota(s.aside, to, s.presentAttrs); oserr.Is(crossErr, syscall.EXDEV) {
 			_ = removeEmptied(to) // no file leaves a shared folder
 		} else if crossErr == nil && removeEmptied(from) == nil {
 			return nil
@@ -315,7 +317,7 @@ func (c *copier) gatherAside(s *refillSite, to dirEntry) error {
 	if err != nil {
 		c.AsideToo = append(c.AsideToo, from.path())
 	}
-	return c.applyAttrs(s.aside.self(), s.was)
+	return c.applyAttrs(s.aside.self(), s.presentAttrs)
 }
 
 // withOpenDir calls fn with the open directory e.
@@ -384,7 +386,7 @@ func removeEmptied(e dirEntry) error {
 		return syscall.Rmdir(e.sysPath())
 	}
 
-	staged := dirEntry{e.in, stageName()}
+	staged := dirEntry{e.parent, stageName()}
 	if err := move(e, staged); err != nil {
 		return err
 	}

@@ -74,15 +74,15 @@ type Result struct {
 }
 
 // Run copies from to the path to. Both are absolute. The error is fs.ErrExist if the target is in the way.
-func Run(ctx context.Context, from, to string, o Options) (Result, error) {
+func Run(ctx context.Context, from, to string, opts Options) (Result, error) {
 	attempt := func(sparing bool) (*copier, error) {
-		c := &copier{Options: o, ctx: ctx, links: map[uint64]dirEntry{}, spared: map[uint64]uint64{},
+		c := &copier{Options: opts, ctx: ctx, links: map[uint64]dirEntry{}, sparedInodes: map[uint64]uint64{},
 			Result: Result{Sparing: sparing, Unset: map[string]int{}}}
 		return c, c.run(from, to)
 	}
 
 	c, err := attempt(false)
-	if o.InPlace && !c.committed && oserr.Is(err, syscall.EDQUOT, syscall.ENOSPC) {
+	if opts.InPlace && !c.committed && oserr.Is(err, syscall.EDQUOT, syscall.ENOSPC) {
 		c, err = attempt(true)
 	}
 
@@ -92,13 +92,13 @@ func Run(ctx context.Context, from, to string, o Options) (Result, error) {
 	if err != nil && c.Aside != "" {
 		err = fmt.Errorf("%w; the version that was there is now %s", err, c.Aside)
 	}
-	c.Narrowed = c.withdrawn != 0
+	c.Narrowed = c.withdrawnBits != 0
 	return c.Result, err
 }
 
 func (c *copier) run(from, to string) error {
-	o := c.Options
-	if slices.Contains(o.Excluded, ".") {
+	opts := c.Options
+	if slices.Contains(opts.Excluded, ".") {
 		return &fs.PathError{Op: "restore", Path: to, Err: ErrExcluded}
 	}
 	source, err := os.Lstat(from)
@@ -107,7 +107,7 @@ func (c *copier) run(from, to string) error {
 	}
 
 	var only []string // the way from a missing directory down to the source
-	for o.InPlace && len(only) < o.Depth && isMissing(filepath.Dir(to)) {
+	for opts.InPlace && len(only) < opts.Depth && isMissing(filepath.Dir(to)) {
 		only = slices.Insert(only, 0, filepath.Base(from))
 		from, to = filepath.Dir(from), filepath.Dir(to)
 	}
@@ -117,67 +117,68 @@ func (c *copier) run(from, to string) error {
 		return err
 	}
 	defer src.Close()
-	dst, err := openParent(to, o)
+	dst, err := openParent(to, opts)
 	if err != nil {
 		return err
 	}
 	defer dst.Close()
 
-	a := dirEntry{src, filepath.Base(from)}
-	b := dirEntry{dst, filepath.Base(to)}
-	if at, err := attributesOf(dirEntry{src, filepath.Join(a.name, filepath.Join(only...))}); err == nil &&
-		at.ino != 0 &&
-		o.Ino != 0 && at.ino != o.Ino {
-		return a.wrapError(ErrHidden)
+	fromEntry := dirEntry{src, filepath.Base(from)}
+	toEntry := dirEntry{dst, filepath.Base(to)}
+	if attrs, err := attributesOf(dirEntry{src, filepath.Join(fromEntry.name, filepath.Join(only...))}); err == nil &&
+		attrs.ino != 0 &&
+		opts.Ino != 0 && attrs.ino != opts.Ino {
+		return fromEntry.wrapError(ErrHidden)
 	}
 
-	switch present, err := os.Lstat(b.sysPath()); {
+	switch present, err := os.Lstat(toEntry.sysPath()); {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
-		return b.wrapError(err)
+		return toEntry.wrapError(err)
 	case present.IsDir() && source.IsDir() && only == nil:
-		return c.refill(a, b)
-	case !o.InPlace:
-		return b.wrapError(fs.ErrExist)
-	case len(o.Excluded) > 0:
-		return b.wrapError(ErrExcluded)
+		return c.refill(fromEntry, toEntry)
+	case !opts.InPlace:
+		return toEntry.wrapError(fs.ErrExist)
+	case len(opts.Excluded) > 0:
+		return toEntry.wrapError(ErrExcluded)
 	}
 
-	if then, now, ok := c.bothVersions(a, b); ok && c.spareIfUnchanged(a, b, then, now) {
+	if earlier, current, ok := c.bothVersions(fromEntry, toEntry); ok &&
+		c.spareIfUnchanged(fromEntry, toEntry, earlier, current) {
 		return nil
 	}
 	c.Left.collectIn(dst.path)
 	return c.withStage(dst, func() error {
-		made := dirEntry{c.stage, b.name}
-		if err := c.copy(a, made, only); err != nil {
+		staged := dirEntry{c.stage, toEntry.name}
+		if err := c.copy(fromEntry, staged, only); err != nil {
 			return err
 		}
-		if !o.InPlace {
-			if err := c.narrowToSourceReaders(a, made, dst); err != nil {
+		if !opts.InPlace {
+			if err := c.narrowToSourceReaders(fromEntry, staged, dst); err != nil {
 				return err
 			}
 		}
 
 		c.committed = true
-		err := move(made, b)
-		if o.InPlace && errors.Is(err, fs.ErrExist) {
-			c.Aside, err = swapIn(made, b)
+		err := move(staged, toEntry)
+		if opts.InPlace && errors.Is(err, fs.ErrExist) {
+			c.Aside, err = swapIn(staged, toEntry)
 		}
-		return b.wrapError(err)
+		return toEntry.wrapError(err)
 	})
 }
 
 // openParent opens the directory of the target. In place, it makes the missing directories, which lie above the
 // snapshot, so that nothing is known of their attributes.
-func openParent(to string, o Options) (*openDir, error) {
+func openParent(to string, opts Options) (*openDir, error) {
 	const separator = string(filepath.Separator)
 	parent := filepath.Dir(to)
-	below, inside := strings.CutPrefix(parent+separator, strings.TrimSuffix(o.Mount, separator)+separator)
+	below, inside := strings.CutPrefix(parent+separator, strings.TrimSuffix(opts.Mount, separator)+separator)
 	if !inside {
 		return openPath(parent)
 	}
 
-	f, _, err := mounttab.OpenInDrive(o.Mount, filepath.ToSlash(below), o.InPlace)
+	f, _, err := mounttab.OpenInDrive(opts.Mount, filepath.ToSlash(below), opts.InPlace)
 	if oserr.Is(err, syscall.ENOTDIR) {
 		return nil, fmt.Errorf("%w; restore follows no symbolic link in the drive", err)
 	} else if err != nil {
@@ -197,11 +198,11 @@ func isMissing(path string) bool {
 }
 
 // withStage calls fn with a private directory inside in, and then removes that directory.
-func (c *copier) withStage(in *openDir, fn func() error) (err error) {
-	e := dirEntry{in, stageName()}
+func (c *copier) withStage(parent *openDir, fn func() error) (err error) {
+	e := dirEntry{parent, stageName()}
 	c.stage, err = e.makePrivate()
 	if err != nil {
-		return &fs.PathError{Op: "write to", Path: in.path, Err: withoutPath(err)}
+		return &fs.PathError{Op: "write to", Path: parent.path, Err: withoutPath(err)}
 	}
 	defer c.stage.Close()
 	return errors.Join(fn(), discardStage(e, c.stage))
@@ -219,14 +220,14 @@ func discardStage(e dirEntry, d *openDir) error {
 }
 
 // swapIn puts made into the place of present, and returns the new path of that one.
-func swapIn(made, present dirEntry) (string, error) {
-	aside, err := moveAside(made, present)
+func swapIn(staged, present dirEntry) (string, error) {
+	aside, err := moveAside(staged, present)
 	if err != nil {
 		return "", err
 	}
 	switch err := exchange(aside, present); {
 	case errors.Is(err, fs.ErrPermission):
-		return "", errors.Join(err, move(aside, made))
+		return "", errors.Join(err, move(aside, staged))
 	case err != nil: // the exchange may still happen, so either name may have the present version
 		return "", fmt.Errorf("%w; one of the two versions is %s", err, aside.path())
 	}
@@ -245,7 +246,7 @@ func moveAside(e, beside dirEntry) (aside dirEntry, err error) {
 		if len(stem)+len(suffix) > nameMax {
 			stem = strings.ToValidUTF8(stem[:nameMax-len(suffix)], "")
 		}
-		aside = dirEntry{beside.in, stem + suffix}
+		aside = dirEntry{beside.parent, stem + suffix}
 		if err = move(e, aside); !errors.Is(err, fs.ErrExist) {
 			break
 		}

@@ -8,15 +8,15 @@ import (
 )
 
 // bothVersions returns the attributes of an earlier and of a present entry. ok is false if the present one cannot stay.
-func (c *copier) bothVersions(from, to dirEntry) (then, now fileAttrs, ok bool) {
+func (c *copier) bothVersions(from, to dirEntry) (earlier, present fileAttrs, ok bool) {
 	if !c.Sparing && len(c.Anchored) == 0 {
-		return then, now, false
+		return earlier, present, false
 	}
-	now, err := attributesOf(to)
+	present, err := attributesOf(to)
 	if err == nil {
-		then, err = attributesOf(from)
+		earlier, err = attributesOf(from)
 	}
-	return then, now, err == nil
+	return earlier, present, err == nil
 }
 
 // equal compares the attributes that a restore sets, except for the atime.
@@ -28,25 +28,26 @@ func (a fileAttrs) equal(b fileAttrs) bool {
 }
 
 // spareIfUnchanged reports whether a present file stays in its place because it is unchanged, and then counts it.
-func (c *copier) spareIfUnchanged(from, to dirEntry, then, now fileAttrs) bool {
-	if !c.Sparing || then.IsDir() || !then.equal(now) || then.Size() != now.Size() {
+func (c *copier) spareIfUnchanged(from, to dirEntry, earlier, present fileAttrs) bool {
+	if !c.Sparing || earlier.IsDir() || !earlier.equal(present) || earlier.Size() != present.Size() {
 		return false
 	}
 
-	_, linked := c.links[then.ino]
-	if stands, spared := c.spared[now.ino]; linked || spared { // names must share a file exactly if they did before
-		if stands != then.ino {
+	_, linked := c.links[earlier.ino]
+	// names must share a file exactly if they did before
+	if sourceIno, spared := c.sparedInodes[present.ino]; linked || spared {
+		if sourceIno != earlier.ino {
 			return false
 		}
-	} else if !c.sameContents(from, to, then) {
+	} else if !c.sameContents(from, to, earlier) {
 		return false
 	}
 
-	if now.links > 1 {
-		c.spared[now.ino] = then.ino
+	if present.links > 1 {
+		c.sparedInodes[present.ino] = earlier.ino
 	}
-	if then.links > 1 && !linked {
-		c.links[then.ino] = to
+	if earlier.links > 1 && !linked {
+		c.links[earlier.ino] = to
 	}
 
 	c.Unchanged++
@@ -57,30 +58,30 @@ func (c *copier) spareIfUnchanged(from, to dirEntry, then, now fileAttrs) bool {
 // sameContents compares two files of one type and size. Times prove nothing, because programs can set them.
 func (c *copier) sameContents(from, to dirEntry, a fileAttrs) bool {
 	if a.Mode()&fs.ModeSymlink != 0 {
-		then, err := os.Readlink(from.sysPath())
-		now, _ := os.Readlink(to.sysPath())
-		return err == nil && then == now
+		earlier, err := os.Readlink(from.sysPath())
+		present, _ := os.Readlink(to.sysPath())
+		return err == nil && earlier == present
 	} else if !a.Mode().IsRegular() {
 		return true
 	}
 
-	then, err := os.Open(from.sysPath())
+	earlier, err := os.Open(from.sysPath())
 	if err != nil {
 		return false
 	}
-	defer then.Close()
-	now, err := os.OpenFile(to.sysPath(), readOnlyThis, 0)
+	defer earlier.Close()
+	present, err := os.OpenFile(to.sysPath(), safeReadFlags, 0)
 	if err != nil {
 		return false
 	}
-	defer now.Close()
+	defer present.Close()
 
 	size := a.Size()
 	step := min(size, 1<<20)
 	x, y := make([]byte, step), make([]byte, step)
 	for at := int64(0); at < size; at += step {
-		i, _ := then.ReadAt(x, at)
-		j, _ := now.ReadAt(y, at)
+		i, _ := earlier.ReadAt(x, at)
+		j, _ := present.ReadAt(y, at)
 		if int64(i) != min(step, size-at) || !bytes.Equal(x[:i], y[:j]) || c.ctx.Err() != nil {
 			return false
 		}

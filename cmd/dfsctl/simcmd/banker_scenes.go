@@ -61,7 +61,8 @@ func bankerScenes(f *animation, p banker.Problem) {
 		s := bankScene(f, b, nil)
 		s.Text = asOneLine(func(w io.Writer) { writeBankerStep(w, newBankerStep(step)) })
 		s.Row = row
-		s.Tone = cmp.Or(toneIf(step.Outcome == banker.Granted, good), toneIf(step.Outcome == banker.Waits, warn), bad)
+		s.Tone = cmp.Or(toneIf(step.Outcome == banker.Granted, toneGood),
+			toneIf(step.Outcome == banker.Waits, toneWarn), toneBad)
 		f.add(s)
 	}
 }
@@ -76,7 +77,7 @@ type finishTurn struct {
 // row is that of the request which is checked, or 0.
 func safetyScenes(f *animation, b *banker.Bank, text string, row int) labScene {
 	turns := []finishTurn{}
-	now := func(text string) labScene {
+	currentScene := func(text string) labScene {
 		s := bankScene(f, b, turns)
 		s.Text = text
 		s.Row = row
@@ -85,7 +86,7 @@ func safetyScenes(f *animation, b *banker.Bank, text string, row int) labScene {
 		}
 		return s
 	}
-	add := func(text string) { f.add(now(text)) }
+	add := func(text string) { f.add(currentScene(text)) }
 	add(text)
 
 	processes := b.Processes()
@@ -101,16 +102,16 @@ func safetyScenes(f *animation, b *banker.Bank, text string, row int) labScene {
 		work = slices.Clone(after)
 	})
 
-	s := now("safe: all can finish, in the order " + joinWithCommas(order))
-	s.Tone = good
+	s := currentScene("safe: all can finish, in the order " + joinWithCommas(order))
+	s.Tone = toneGood
 	switch {
 	case len(processes) == 0:
 		s.Text = "safe: nobody is registered"
 	case !safe:
 		s.Text = "unsafe: no other need fits into work " + formatVector(work)
-		s.Tone = bad
+		s.Tone = toneBad
 		for i, p := range processes {
-			s.Grid.Rows[i][3].Tone = toneIf(!slices.Contains(order, p.ID), bad)
+			s.Grid.Rows[i][3].Tone = toneIf(!slices.Contains(order, p.ID), toneBad)
 		}
 	}
 	return s
@@ -153,9 +154,9 @@ func turnMark(turns []finishTurn, id string) sceneLabel {
 	case i < 0:
 		return sceneLabel{}
 	case i == len(turns)-1:
-		return sceneLabel{Text: formatVector(turns[i].work), Tone: changed}
+		return sceneLabel{Text: formatVector(turns[i].work), Tone: toneChanged}
 	}
-	return sceneLabel{Text: formatVector(turns[i].work), Tone: good}
+	return sceneLabel{Text: formatVector(turns[i].work), Tone: toneGood}
 }
 
 // workQueues shows what is available, and the processes that have had their turn.
@@ -166,7 +167,7 @@ func workQueues(f *animation, available []int64, turns []finishTurn) []sceneQueu
 		work.Items = []sceneLabel{{Text: formatVector(available)}}
 	}
 	for _, t := range turns {
-		work.Items[0] = sceneLabel{Text: formatVector(t.work), Tone: changed}
+		work.Items[0] = sceneLabel{Text: formatVector(t.work), Tone: toneChanged}
 		finished.Items = append(finished.Items, f.colouredLabel(t.id))
 	}
 	return []sceneQueue{{"available", []sceneLabel{{Text: formatVector(available)}}}, work, finished}
@@ -183,13 +184,13 @@ func unitLanes(
 			if n := held[i][k]; n > 0 {
 				m := f.colouredLabel(id)
 				m.Note = fmt.Sprint(n)
-				m.Tone = toneIf(turnMark(turns, id).Text != "", faint)
+				m.Tone = toneIf(turnMark(turns, id).Text != "", toneFaint)
 				l.Pieces = append(l.Pieces, lanePiece{m, at, at + n})
 				at = at + n
 			}
 		}
 		if at < total[k] {
-			l.Pieces = append(l.Pieces, lanePiece{sceneLabel{"free", fmt.Sprint(total[k] - at), faint, 0}, at,
+			l.Pieces = append(l.Pieces, lanePiece{sceneLabel{"free", fmt.Sprint(total[k] - at), toneFaint, 0}, at,
 				total[k]})
 		}
 		lanes = append(lanes, l)

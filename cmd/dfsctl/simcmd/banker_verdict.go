@@ -18,7 +18,7 @@ func invalidStateSolution(p banker.Problem, b *banker.Bank) *solution {
 		if s := b.Do(p.Ops[i]); s.Err != nil {
 			doc.Steps = append(doc.Steps, newBankerStep(s))
 			if first.Row == 0 {
-				first = labScene{Row: i + 2, Tone: bad,
+				first = labScene{Row: i + 2, Tone: toneBad,
 					Text: fmt.Sprintf("no verdict: correct the row of %s: %s", s.Op.ID, doc.Steps[0].Reason)}
 			}
 		}

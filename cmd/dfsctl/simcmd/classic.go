@@ -18,12 +18,12 @@ import (
 // classicProblem is a classic problem of synchronization.
 type classicProblem struct {
 	name, actors string
-	n            int // number of actors without --actors
+	actorCount   int // number of actors without --actors
 	right, wrong string
-	stage        func(n int, wrong bool) *ipc.Stage
+	newStage     func(n int, wrong bool) *ipc.Stage
 }
 
-var classics = []classicProblem{
+var classicProblems = []classicProblem{
 	{"philosophers", "philosophers", 5, "the last one takes the right fork first", "all take the left fork first",
 		func(n int, wrong bool) *ipc.Stage { return ipc.Philosophers(n, 1, !wrong) }},
 	{"buffer", "makers for one consumer and two places", 2, "makers wait for a place, then for the lock",
@@ -48,7 +48,7 @@ const (
 
 func classicCmd() *cobra.Command {
 	var names []string
-	for _, p := range classics {
+	for _, p := range classicProblems {
 		names = append(names, p.name)
 	}
 
@@ -77,12 +77,12 @@ selects the scripts that can deadlock; they do so in some orders only.`,
 			return usageError(c, "unknown problem %s, want one of %s", args[0], strings.Join(names, ", "))
 		}
 
-		p := classics[i]
+		p := classicProblems[i]
 		if n, _ := f.GetInt("actors"); f.Changed("actors") {
 			if n < 1 || n > actorsMax {
 				return usageError(c, "--actors %d: 1 to %d", n, actorsMax)
 			}
-			p.n = n
+			p.actorCount = n
 		}
 
 		var random *rand.Rand
@@ -113,7 +113,7 @@ type classicMove struct {
 
 // play plays the problem to its end. If random is nil, the actors take turns.
 func (p classicProblem) play(wrong bool, random *rand.Rand) *solution {
-	s := p.stage(p.n, wrong)
+	s := p.newStage(p.actorCount, wrong)
 	o := s.Play(random, movesMax)
 	doc := classicResult{Schema: 1, Name: p.name, Wrong: wrong, Moves: []classicMove{}, Deadlocked: nonNil(o.Blocked)}
 	for _, m := range s.Moves {
@@ -155,7 +155,7 @@ func (p classicProblem) play(wrong bool, random *rand.Rand) *solution {
 
 // describe describes the actors and their script.
 func (p classicProblem) describe(wrong bool) string {
-	return fmt.Sprintf("%d %s: %s", p.n, p.actors, map[bool]string{false: p.right, true: p.wrong}[wrong])
+	return fmt.Sprintf("%d %s: %s", p.actorCount, p.actors, map[bool]string{false: p.right, true: p.wrong}[wrong])
 }
 
 func classicOutcome(d classicResult) string {

@@ -8,7 +8,7 @@ import (
 // classicScenes draws the last move of each actor, and the queue of everything that an actor ever waits for.
 func classicScenes(f *animation, problem string, d classicResult) {
 	var actors, wanted []string
-	for _, m := range d.Moves[:min(len(d.Moves), mostScenes)] {
+	for _, m := range d.Moves[:min(len(d.Moves), scenesMax)] {
 		actors = appendUnique(actors, m.Who)
 		if m.Blocked {
 			wanted = appendUnique(wanted, m.What)
@@ -24,14 +24,14 @@ func classicScenes(f *animation, problem string, d classicResult) {
 	for i, m := range d.Moves {
 		last[m.Who] = m.What
 		waiting := classicWaiting(d.Moves[:i+1])
-		s := labScene{Text: m.Who + " " + m.What + m.effect(), Tone: toneIf(m.Blocked, warn), Figures: problem,
+		s := labScene{Text: m.Who + " " + m.What + m.effect(), Tone: toneIf(m.Blocked, toneWarn), Figures: problem,
 			Grid: &sceneGrid{Heads: []string{"actor", "last move"}}}
 
 		for _, who := range actors {
-			move := sceneLabel{Text: last[who], Tone: toneIf(who == m.Who, changed)}
+			move := sceneLabel{Text: last[who], Tone: toneIf(who == m.Who, toneChanged)}
 			if slices.Contains(waiting, who) {
 				move.Note = "waits"
-				move.Tone = warn
+				move.Tone = toneWarn
 			}
 			s.Grid.Rows = append(s.Grid.Rows, []sceneLabel{f.colouredLabel(who), move})
 		}
@@ -43,9 +43,9 @@ func classicScenes(f *animation, problem string, d classicResult) {
 
 		if i == len(d.Moves)-1 {
 			s.Text = s.Text + "; " + classicOutcome(d)
-			s.Tone = good
+			s.Tone = toneGood
 			if len(d.Deadlocked) > 0 {
-				s.Tone = bad
+				s.Tone = toneBad
 			}
 		}
 		if !f.add(s) {

@@ -215,17 +215,17 @@ func runChase(g *waitfor.Graph, initiator string) (*chaseResult, error) {
 	return d, nil
 }
 
-// rules are the values of --prevent.
-var rules = map[string]func(a, b waitfor.Stamp) waitfor.Verdict{"wait-die": waitfor.WaitDie,
+// preventionRules are the values of --prevent.
+var preventionRules = map[string]func(a, b waitfor.Stamp) waitfor.Verdict{"wait-die": waitfor.WaitDie,
 	"wound-wait": waitfor.WoundWait}
 
 // runPrevention carries out the requests of g under a rule.
 func runPrevention(g *waitfor.Graph, rule string) (*preventionResult, error) {
-	if rules[rule] == nil {
+	if preventionRules[rule] == nil {
 		return nil, fmt.Errorf("--prevent %s: wait-die or wound-wait", rule)
 	}
 
-	p := g.Prevent(rules[rule])
+	p := g.Prevent(preventionRules[rule])
 	d := &preventionResult{Rule: rule, Meetings: []preventionDecision{}, RolledBack: nonNil(p.RolledBack)}
 	for _, m := range p.Meetings {
 		meeting := preventionDecision{Process: m.Process, Resource: m.Resource,

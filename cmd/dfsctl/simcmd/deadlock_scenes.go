@@ -55,7 +55,7 @@ func newGraphLayout(lines []trace.Line) (order graphLayout) {
 
 	var visit func(v graphVertex)
 	visit = func(v graphVertex) {
-		if len(order) > mostDrawn || slices.Contains(order, v) {
+		if len(order) > drawnItemsMax || slices.Contains(order, v) {
 			return
 		}
 		order = append(order, v)
@@ -78,10 +78,10 @@ func (l graphLayout) processes() graphLayout {
 func (l graphLayout) graph(name string, known func(graphVertex) bool, d deadlockResult) sceneGraph {
 	g := sceneGraph{Name: name, Edges: []graphEdge{}}
 	for _, v := range l {
-		n := graphNode{sceneLabel{Text: v.name, Tone: toneIf(!known(v), faint)}, v.resource}
+		n := graphNode{sceneLabel{Text: v.name, Tone: toneIf(!known(v), toneFaint)}, v.resource}
 		if !v.resource {
-			n.Tone = cmp.Or(toneIf(slices.Contains(d.Deadlocked, v.name), bad),
-				toneIf(slices.Contains(d.BlockedBehind, v.name), warn), n.Tone)
+			n.Tone = cmp.Or(toneIf(slices.Contains(d.Deadlocked, v.name), toneBad),
+				toneIf(slices.Contains(d.BlockedBehind, v.name), toneWarn), n.Tone)
 		}
 		g.Nodes = append(g.Nodes, n)
 	}
@@ -140,10 +140,10 @@ func graphScene(places graphLayout, g *waitfor.Graph, process, resource string) 
 	var edges, facts []graphEdge
 
 	for _, e := range g.Edges() {
-		t := toneIf(e.Over == resource && (e.From == process || e.To == process), changed)
+		t := toneIf(e.Over == resource && (e.From == process || e.To == process), toneChanged)
 		if slices.Contains(d.Deadlocked, e.From) && reaches(g.Edges(), e.To, e.From) {
-			t = bad
-			waits[[2]string{e.From, e.Over}], waits[[2]string{e.To, e.Over}] = bad, bad
+			t = toneBad
+			waits[[2]string{e.From, e.Over}], waits[[2]string{e.To, e.Over}] = toneBad, toneBad
 		}
 		edges = append(edges, graphEdge{sceneLabel{Text: e.Over, Tone: t},
 			slices.Index(circle, graphVertex{e.From, false}),
@@ -155,13 +155,13 @@ func graphScene(places graphLayout, g *waitfor.Graph, process, resource string) 
 		for k, resources := range [][]string{g.Held(p), g.Wanted(p)} {
 			for _, r := range resources {
 				known[graphVertex{r, true}] = true
-				t := cmp.Or(waits[[2]string{p, r}], toneIf(p == process && r == resource, changed))
+				t := cmp.Or(waits[[2]string{p, r}], toneIf(p == process && r == resource, toneChanged))
 				facts = append(facts, places.factEdge(p, []string{"holds", "wants"}[k], r, sceneLabel{Tone: t}))
 			}
 		}
 	}
 	isKnown := func(v graphVertex) bool { return known[v] }
-	s := labScene{Tone: toneIf(len(d.Deadlocked) > 0, bad), Figures: asOneLine(func(w io.Writer) {
+	s := labScene{Tone: toneIf(len(d.Deadlocked) > 0, toneBad), Figures: asOneLine(func(w io.Writer) {
 		writeDeadlockResult(w, d)
 	}),
 		Graphs: []sceneGraph{places.graph("resource allocation graph", isKnown, d),
@@ -193,9 +193,10 @@ func chaseScenes(f *animation, places graphLayout, g *waitfor.Graph, c *chaseRes
 		s.Text = fmt.Sprintf("%s sends the probe %s to %s", p.From, text, p.To)
 		s.Tone = ""
 		for i, e := range s.Graphs[1].Edges {
-			s.Graphs[1].Edges[i].Tone = toneIf(circle[e.From].name == p.From && circle[e.To].name == p.To, changed)
+			s.Graphs[1].Edges[i].Tone = toneIf(circle[e.From].name == p.From && circle[e.To].name == p.To, toneChanged)
 		}
-		s.Queues = []sceneQueue{{sent.Name, append(slices.Clone(sent.Items), sceneLabel{Text: text, Tone: changed})}}
+		s.Queues = []sceneQueue{{sent.Name, append(slices.Clone(sent.Items),
+			sceneLabel{Text: text, Tone: toneChanged})}}
 		sent.Items = append(sent.Items, sceneLabel{Text: text})
 		if !f.add(s) {
 			return
@@ -206,7 +207,7 @@ func chaseScenes(f *animation, places graphLayout, g *waitfor.Graph, c *chaseRes
 	s.Text = asOneLine(func(w io.Writer) {
 		writeChaseResult(w, &chaseResult{Initiator: c.Initiator, Declared: c.Declared})
 	})
-	s.Tone = toneIf(c.Declared, bad)
+	s.Tone = toneIf(c.Declared, toneBad)
 	s.Queues = []sceneQueue{sent}
 	f.add(s)
 }
@@ -231,12 +232,12 @@ func preventionScenes(f *animation, places graphLayout, lines []trace.Line, last
 	f.add(s)
 
 	i := 0
-	last.WatchPrevention(rules[d.Rule], func(m waitfor.Meeting, g *waitfor.Graph) bool {
+	last.WatchPrevention(preventionRules[d.Rule], func(m waitfor.Meeting, g *waitfor.Graph) bool {
 		s := graphScene(places, g, m.Process, m.Resource)
 		victim := map[waitfor.Verdict]string{waitfor.Die: m.Process, waitfor.Wound: m.Holder}[m.Verdict]
 		if victim != "" {
-			rolledBack.Items = append(rolledBack.Items, sceneLabel{Text: victim, Tone: warn})
-			s.Tone = warn
+			rolledBack.Items = append(rolledBack.Items, sceneLabel{Text: victim, Tone: toneWarn})
+			s.Tone = toneWarn
 		}
 		s.Text = d.Meetings[i].String()
 		s.Queues = []sceneQueue{age, rolledBack}

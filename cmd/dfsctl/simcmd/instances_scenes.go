@@ -19,11 +19,11 @@ func instancesScenes(f *animation, lines []trace.Line, last banker.Snapshot) {
 	}
 
 	for i, l := range lines {
-		now, err := snapshotAfter(lines, i)
+		snapshot, err := snapshotAfter(lines, i)
 		if err != nil || l.Words[1] == "has" {
 			continue
 		}
-		s := snapshotScene(f, places, now, deadlockResult{}, nil, l)
+		s := snapshotScene(f, places, snapshot, deadlockResult{}, nil, l)
 		s.Text = strings.Join(l.Words, " ")
 		s.Row = i + 1
 		if !f.add(s) {
@@ -50,52 +50,52 @@ func instancesScenes(f *animation, lines []trace.Line, last banker.Snapshot) {
 
 	s := snapshotScene(f, places, last, d, turns, trace.Line{})
 	s.Text = asOneLine(func(w io.Writer) { writeInstancesResult(w, d, finish) })
-	s.Tone = good
+	s.Tone = toneGood
 	if len(d.Deadlocked) > 0 {
-		s.Tone = bad
+		s.Tone = toneBad
 	}
 	f.add(s)
 }
 
 // snapshotScene draws a state. A process that has had its turn loses its edges, as in the reduction of a graph.
 func snapshotScene(
-	f *animation, places graphLayout, now banker.Snapshot, d deadlockResult, turns []finishTurn, line trace.Line,
+	f *animation, places graphLayout, snapshot banker.Snapshot, d deadlockResult, turns []finishTurn, line trace.Line,
 ) labScene {
 	g := places.graph("resource allocation graph", func(v graphVertex) bool {
 		if v.resource {
-			return slices.Contains(now.Resources, v.name)
+			return slices.Contains(snapshot.Resources, v.name)
 		}
-		return slices.ContainsFunc(now.Holders, func(h banker.Holder) bool { return h.ID == v.name })
+		return slices.ContainsFunc(snapshot.Holders, func(h banker.Holder) bool { return h.ID == v.name })
 	}, d)
-	for k, r := range now.Resources {
-		g.Nodes[slices.Index(places, graphVertex{r, true})].Note = fmt.Sprint(now.Total[k])
+	for k, r := range snapshot.Resources {
+		g.Nodes[slices.Index(places, graphVertex{r, true})].Note = fmt.Sprint(snapshot.Total[k])
 	}
 
-	types := " (" + strings.Join(now.Resources, " ") + ")"
+	types := " (" + strings.Join(snapshot.Resources, " ") + ")"
 	matrices := &sceneGrid{Heads: []string{"process", "allocation" + types, "request" + types, "work after it"}}
-	for _, h := range now.Holders {
+	for _, h := range snapshot.Holders {
 		row := []sceneLabel{f.colouredLabel(h.ID), {Text: formatVector(h.Allocated)},
-			{Text: formatVector(h.Request), Tone: toneIf(slices.Contains(d.Deadlocked, h.ID), bad)},
+			{Text: formatVector(h.Request), Tone: toneIf(slices.Contains(d.Deadlocked, h.ID), toneBad)},
 			turnMark(turns, h.ID)}
 		matrices.Rows = append(matrices.Rows, row)
 		if row[3].Text != "" {
-			g.Nodes[slices.Index(places, graphVertex{h.ID, false})].Tone = good
+			g.Nodes[slices.Index(places, graphVertex{h.ID, false})].Tone = toneGood
 			continue
 		}
 
 		for v, units := range [][]int64{h.Allocated, h.Request} {
 			verb := []string{"holds", "wants"}[v]
-			mine := h.ID == line.Word(0) && verb == line.Word(1)
-			if mine {
-				row[1+v].Tone = changed
+			isChanged := h.ID == line.Word(0) && verb == line.Word(1)
+			if isChanged {
+				row[1+v].Tone = toneChanged
 			}
 			for k, n := range units {
-				if r := now.Resources[k]; n > 0 {
-					m := sceneLabel{Text: fmt.Sprint(n), Tone: toneIf(mine && r == line.Word(2), changed)}
+				if r := snapshot.Resources[k]; n > 0 {
+					m := sceneLabel{Text: fmt.Sprint(n), Tone: toneIf(isChanged && r == line.Word(2), toneChanged)}
 					g.Edges = append(g.Edges, places.factEdge(h.ID, verb, r, m))
 				}
 			}
 		}
 	}
-	return labScene{Graphs: []sceneGraph{g}, Grid: matrices, Queues: workQueues(f, now.Available, turns)}
+	return labScene{Graphs: []sceneGraph{g}, Grid: matrices, Queues: workQueues(f, snapshot.Available, turns)}
 }

@@ -49,8 +49,8 @@ With --signal hoare the signalled process runs at once, and the signaller waits.
 	}
 }
 
-// ipcFlags are the objects for which a flag has a meaning.
-var ipcFlags = map[string][]string{
+// ipcFlagObjects are the objects for which a flag has a meaning.
+var ipcFlagObjects = map[string][]string{
 	"signal": {ipc.MonitorObject}, "messages": {ipc.POSIXObject}, "bytes": {ipc.POSIXObject, ipc.SystemVObject},
 }
 
@@ -184,15 +184,15 @@ func (r *ipcResult) setState(s ipc.State, signal string) {
 }
 
 // parseIPCOptions reads the flags.
-func parseIPCOptions(f *pflag.FlagSet) (o ipc.Options, signal string, err error) {
-	o.Object, _ = f.GetString("object")
-	if !slices.Contains(simChoices["object"], o.Object) {
-		return o, "", fmt.Errorf("unknown object %q, want one of %v", o.Object, simChoices["object"])
+func parseIPCOptions(f *pflag.FlagSet) (opts ipc.Options, signal string, err error) {
+	opts.Object, _ = f.GetString("object")
+	if !slices.Contains(simChoices["object"], opts.Object) {
+		return opts, "", fmt.Errorf("unknown object %q, want one of %v", opts.Object, simChoices["object"])
 	}
 
 	f.Visit(func(g *pflag.Flag) {
-		if owners, ok := ipcFlags[g.Name]; ok && !slices.Contains(owners, o.Object) {
-			err = cmp.Or(err, fmt.Errorf("--%s does not apply to %s", g.Name, o.Object))
+		if owners, ok := ipcFlagObjects[g.Name]; ok && !slices.Contains(owners, opts.Object) {
+			err = cmp.Or(err, fmt.Errorf("--%s does not apply to %s", g.Name, opts.Object))
 		}
 	})
 
@@ -200,36 +200,36 @@ func parseIPCOptions(f *pflag.FlagSet) (o ipc.Options, signal string, err error)
 	if !slices.Contains(simChoices["signal"], signal) {
 		err = cmp.Or(err, fmt.Errorf("--signal %s: mesa or hoare", signal))
 	}
-	o.Signal = map[string]ipc.Discipline{"mesa": ipc.Mesa, "hoare": ipc.Hoare}[signal]
+	opts.Signal = map[string]ipc.Discipline{"mesa": ipc.Mesa, "hoare": ipc.Hoare}[signal]
 
-	o.Messages, _ = f.GetInt("messages")
-	o.Bytes, _ = f.GetInt("bytes")
-	if (f.Changed("messages") && o.Messages < 1) || (f.Changed("bytes") && o.Bytes < 1) {
-		err = cmp.Or(err, fmt.Errorf("--messages %d and --bytes %d: at least 1", o.Messages, o.Bytes))
+	opts.Messages, _ = f.GetInt("messages")
+	opts.Bytes, _ = f.GetInt("bytes")
+	if (f.Changed("messages") && opts.Messages < 1) || (f.Changed("bytes") && opts.Bytes < 1) {
+		err = cmp.Or(err, fmt.Errorf("--messages %d and --bytes %d: at least 1", opts.Messages, opts.Bytes))
 	}
-	return o, signal, err
+	return opts, signal, err
 }
 
 func solveIPC(f *pflag.FlagSet, text string) (*solution, error) {
-	o, signal, err := parseIPCOptions(f)
+	opts, signal, err := parseIPCOptions(f)
 	if err != nil {
 		return nil, err
 	}
 
-	calls, err := ipc.ReadTrace(strings.NewReader(text), o.Object)
+	calls, err := ipc.ReadTrace(strings.NewReader(text), opts.Object)
 	if err != nil {
 		return nil, err
 	}
 
 	// play returns the document after the first n calls. It shows each the document after every single call.
 	play := func(n int, each func(ipcResult)) (ipcResult, error) {
-		doc := ipcResult{Schema: 1, Object: o.Object, Steps: []ipcStep{}}
-		object, err := ipc.NewObject(o)
+		doc := ipcResult{Schema: 1, Object: opts.Object, Steps: []ipcStep{}}
+		object, err := ipc.NewObject(opts)
 		if err != nil {
 			return doc, err
 		}
 		for _, c := range calls[:n] {
-			doc.Steps = append(doc.Steps, newIPCStep(o.Object, object.Do(c)))
+			doc.Steps = append(doc.Steps, newIPCStep(opts.Object, object.Do(c)))
 			if each != nil {
 				doc.setState(object.State(), signal)
 				each(doc)
@@ -254,22 +254,22 @@ func solveIPC(f *pflag.FlagSet, text string) (*solution, error) {
 
 	title := map[string]string{
 		ipc.MonitorObject: signal + " monitor", ipc.POSIXObject: "POSIX queue", ipc.SystemVObject: "System V queue",
-	}[o.Object]
+	}[opts.Object]
 	var outcomes []string
 	for _, s := range doc.Steps {
 		outcomes = append(outcomes, s.Outcome)
 	}
 
 	return &solution{
-		notes: callNotes(o.Object, calls),
+		notes: callNotes(opts.Object, calls),
 		doc:   doc,
 		text:  func(w io.Writer) { writeIPCResult(w, title, doc) },
 		chart: func(w io.Writer) {
 			writeColumns(w, append([][]string{{"CALL", "RESULT", "STATE"}}, rows(len(calls))...))
 		},
 		picture: func() *draw.Picture { return ipcPicture(title, doc, rows(100)) },
-		sheet:   func() *problemSheet { return ipcSheet(o.Object, calls) },
-		scenes:  func(f *animation) { ipcScenes(f, o, calls, title) },
+		sheet:   func() *problemSheet { return ipcSheet(opts.Object, calls) },
+		scenes:  func(f *animation) { ipcScenes(f, opts, calls, title) },
 		steps:   len(calls),
 		step: func(w io.Writer, i int) {
 			part, _ := play(i+1, nil) // it had no error above

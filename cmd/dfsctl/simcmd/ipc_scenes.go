@@ -48,16 +48,16 @@ func ipcSheet(object string, calls []ipc.Call) *problemSheet {
 }
 
 // ipcScenes draws the queues of the object before the first call and after each one.
-func ipcScenes(f *animation, o ipc.Options, calls []ipc.Call, title string) {
-	object, err := ipc.NewObject(o)
+func ipcScenes(f *animation, opts ipc.Options, calls []ipc.Call, title string) {
+	object, err := ipc.NewObject(opts)
 	if err != nil {
 		return
 	}
 
 	var processes, conditions []string
-	for _, c := range calls[:min(len(calls), mostScenes)] {
+	for _, c := range calls[:min(len(calls), scenesMax)] {
 		processes = appendUnique(processes, c.Who)
-		if o.Object == ipc.MonitorObject && c.Text != "" {
+		if opts.Object == ipc.MonitorObject && c.Text != "" {
 			conditions = appendUnique(conditions, c.Text)
 		}
 	}
@@ -72,9 +72,9 @@ func ipcScenes(f *animation, o ipc.Options, calls []ipc.Call, title string) {
 	received := f.newQueue("received")
 	queues := func() []sceneQueue {
 		state := object.State()
-		if o.Object == ipc.MonitorObject {
+		if opts.Object == ipc.MonitorObject {
 			all := []sceneQueue{f.newQueue("entry queue", state.Entry...), f.newQueue("inside", state.Inside)}
-			if o.Signal == ipc.Hoare {
+			if opts.Signal == ipc.Hoare {
 				all = append(all, f.newQueue("signallers", state.Urgent...))
 			}
 			for _, name := range conditions {
@@ -85,7 +85,7 @@ func ipcScenes(f *animation, o ipc.Options, calls []ipc.Call, title string) {
 
 		messages := f.newQueue("messages")
 		for _, m := range state.Messages {
-			messages.Items = append(messages.Items, newIPCMessage(o.Object, m).sceneLabel())
+			messages.Items = append(messages.Items, newIPCMessage(opts.Object, m).sceneLabel())
 		}
 		return []sceneQueue{f.newQueue("wait to send", state.Senders...), messages,
 			f.newQueue("wait to receive", state.Receivers...), received}
@@ -100,13 +100,13 @@ func ipcScenes(f *animation, o ipc.Options, calls []ipc.Call, title string) {
 
 	f.add(labScene{Text: title + ": before the first call", Queues: queues()})
 	for i, c := range calls {
-		step := newIPCStep(o.Object, object.Do(c))
+		step := newIPCStep(opts.Object, object.Do(c))
 		receive(step.Who, step.Message)
 		for _, w := range step.Woken {
 			receive(w.Who, w.Message)
 		}
 		if !f.add(labScene{Text: step.call + ": " + step.result(), Row: i + 1, Queues: queues(),
-			Tone: map[string]colourTone{"waits": warn, "error": bad}[step.Outcome]}) {
+			Tone: map[string]colourTone{"waits": toneWarn, "error": toneBad}[step.Outcome]}) {
 			return
 		}
 	}

@@ -84,26 +84,26 @@ type memFragmentation struct {
 	Free        int64   `json:"free"`
 }
 
-// memFlags lists the allocators that have a flag. For others the flag is a usage error.
-var memFlags = map[string][]alloc.Name{
-	"holes": fits, "align": fits, "header": fits,
-	"object": {slab}, "per-slab": {slab},
+// memFlagAllocators lists the allocators that have a flag. For others the flag is a usage error.
+var memFlagAllocators = map[string][]alloc.Name{
+	"holes": fitAllocators, "align": fitAllocators, "header": fitAllocators,
+	"object": {slabAllocator}, "per-slab": {slabAllocator},
 }
 
-var fits = []alloc.Name{alloc.First, alloc.Best, alloc.Worst, alloc.Next}
+var fitAllocators = []alloc.Name{alloc.First, alloc.Best, alloc.Worst, alloc.Next}
 
-const slab alloc.Name = "slab"
+const slabAllocator alloc.Name = "slab"
 
 // allocatorFactory returns a function that makes a new allocator as the flags describe it.
-func allocatorFactory(f *pflag.FlagSet) (fresh func() alloc.Allocator, title string, err error) {
+func allocatorFactory(f *pflag.FlagSet) (newAllocator func() alloc.Allocator, title string, err error) {
 	name, _ := f.GetString("fit")
 	fit := alloc.Name(name)
-	if known := append(slices.Clone(alloc.Names), slab); !slices.Contains(known, fit) {
+	if known := append(slices.Clone(alloc.Names), slabAllocator); !slices.Contains(known, fit) {
 		return nil, "", fmt.Errorf("unknown fit %q, want one of %v", name, known)
 	}
 
 	f.Visit(func(g *pflag.Flag) {
-		if owners, ok := memFlags[g.Name]; ok && !slices.Contains(owners, fit) {
+		if owners, ok := memFlagAllocators[g.Name]; ok && !slices.Contains(owners, fit) {
 			err = cmp.Or(err, fmt.Errorf("--%s does not apply to %s", g.Name, fit))
 		}
 	})
@@ -112,64 +112,64 @@ func allocatorFactory(f *pflag.FlagSet) (fresh func() alloc.Allocator, title str
 	}
 
 	size, _ := f.GetInt64("size")
-	made := func(build func() (alloc.Allocator, error), title string) (func() alloc.Allocator, string, error) {
+	factory := func(build func() (alloc.Allocator, error), title string) (func() alloc.Allocator, string, error) {
 		_, err := build()
 		return func() alloc.Allocator { a, _ := build(); return a }, title, err
 	}
 
 	switch fit {
 	case alloc.Buddy, alloc.TLSF:
-		return made(func() (alloc.Allocator, error) { return alloc.New(fit, size) }, name)
-	case slab:
+		return factory(func() (alloc.Allocator, error) { return alloc.New(fit, size) }, name)
+	case slabAllocator:
 		object, _ := f.GetInt64("object")
 		each, _ := f.GetInt("per-slab")
-		return made(func() (alloc.Allocator, error) { return alloc.NewSlab(size, object, each) },
+		return factory(func() (alloc.Allocator, error) { return alloc.NewSlab(size, object, each) },
 			fmt.Sprintf("slabs of %d objects of %d", each, object))
 	}
 
-	regions, o, err := parseRegions(f, size)
+	regions, opts, err := parseRegions(f, size)
 	if err != nil {
 		return nil, "", err
 	}
 
 	title = name + " fit"
-	if o.Align > 1 {
-		title += fmt.Sprintf(", aligned to %d", o.Align)
+	if opts.Align > 1 {
+		title += fmt.Sprintf(", aligned to %d", opts.Align)
 	}
-	if o.Header > 0 {
-		title += fmt.Sprintf(", headers of %d", o.Header)
+	if opts.Header > 0 {
+		title += fmt.Sprintf(", headers of %d", opts.Header)
 	}
-	return made(func() (alloc.Allocator, error) { return alloc.NewFit(fit, regions, o) }, title)
+	return factory(func() (alloc.Allocator, error) { return alloc.NewFit(fit, regions, opts) }, title)
 }
 
 // parseRegions reads the flags of the fits.
-func parseRegions(f *pflag.FlagSet, size int64) (regions []int64, o alloc.Options, err error) {
-	o.Align, _ = f.GetInt64("align")
-	o.Header, _ = f.GetInt64("header")
-	if o.Align < 1 {
-		return nil, o, fmt.Errorf("--align %d: a power of two", o.Align)
+func parseRegions(f *pflag.FlagSet, size int64) (regions []int64, opts alloc.Options, err error) {
+	opts.Align, _ = f.GetInt64("align")
+	opts.Header, _ = f.GetInt64("header")
+	if opts.Align < 1 {
+		return nil, opts, fmt.Errorf("--align %d: a power of two", opts.Align)
 	}
 
 	if !f.Changed("holes") {
-		return []int64{size}, o, nil
+		return []int64{size}, opts, nil
 	}
 	if f.Changed("size") {
-		return nil, o, fmt.Errorf("--size and --holes exclude each other")
+		return nil, opts, fmt.Errorf("--size and --holes exclude each other")
 	}
 
 	list, _ := f.GetString("holes")
 	for _, word := range holeSizes(list) {
 		n, err := strconv.ParseInt(trace.PlainSize(strings.TrimSpace(word)), 10, 64)
 		if err != nil {
-			return nil, o, fmt.Errorf("--holes %s: %q is not a whole number, or a size such as 212K", list, word)
+			return nil, opts, fmt.Errorf("--holes %s: %q is not a whole number, or a size such as 212K", list, word)
 		}
 		regions = append(regions, n)
 	}
-	return regions, o, nil
+	return regions, opts, nil
 }
 
 func solveMem(f *pflag.FlagSet, text string) (*solution, error) {
-	fresh, title, err := allocatorFactory(f)
+	newAllocator, title, err := allocatorFactory(f)
 	if err != nil {
 		return nil, err
 	}
@@ -186,7 +186,7 @@ func solveMem(f *pflag.FlagSet, text string) (*solution, error) {
 		return r
 	}
 
-	memory := fresh()
+	memory := newAllocator()
 	r := replay(memory)
 	name, _ := f.GetString("fit")
 	doc := memResult{Schema: 1, Fit: name}
@@ -216,16 +216,16 @@ func solveMem(f *pflag.FlagSet, text string) (*solution, error) {
 		notes:   append(notes, unitNotes(holes, text)...),
 		doc:     doc,
 		text:    func(w io.Writer) { writeMemResult(w, r, title, doc, fragmented) },
-		chart:   func(w io.Writer) { writeMemChart(w, replay(fresh()), ops) },
-		picture: func() *draw.Picture { return alloc.SVG(replay(fresh()), ops, title) },
+		chart:   func(w io.Writer) { writeMemChart(w, replay(newAllocator()), ops) },
+		picture: func() *draw.Picture { return alloc.SVG(replay(newAllocator()), ops, title) },
 		sheet:   func() *problemSheet { return memSheet(ops, unit) },
 		scenes: func(f *animation) {
 			f.LargestHole = unit.Text(st.LargestHole)
-			memScenes(f, replay(fresh()), ops, title)
+			memScenes(f, replay(newAllocator()), ops, title)
 		},
 		steps: len(ops),
 		step: func(w io.Writer, i int) {
-			r := replay(fresh())
+			r := replay(newAllocator())
 			var last alloc.Step
 			for _, op := range ops[:i+1] {
 				last = r.Do(op)

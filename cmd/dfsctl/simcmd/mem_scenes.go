@@ -32,11 +32,11 @@ func memScenes(f *animation, r *alloc.Replay, ops []alloc.Op, title string) {
 		s.Memory = &sceneLane{Name: name}
 		holes := f.newQueue("holes")
 		for _, b := range blocks {
-			m := sceneLabel{Text: size(b.Size), Tone: faint}
+			m := sceneLabel{Text: size(b.Size), Tone: toneFaint}
 			if b.Used {
 				m = f.colouredLabel(b.Name)
 				m.Note = size(b.Size)
-				m.Tone = toneIf(b.Name == touched, changed)
+				m.Tone = toneIf(b.Name == touched, toneChanged)
 				if b.Requested != b.Size {
 					m.Note = size(b.Requested) + " of " + size(b.Size)
 				}
@@ -70,7 +70,7 @@ func memScenes(f *animation, r *alloc.Replay, ops []alloc.Op, title string) {
 			name += " " + size(op.Size)
 		}
 		if step.Err != nil {
-			s.Tone = bad
+			s.Tone = toneBad
 			name = name + ": fails"
 			touched = ""
 		}

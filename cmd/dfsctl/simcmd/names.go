@@ -15,10 +15,10 @@ const lookalikesMax = 10
 
 // lookalikeNotes returns notes about names that differ only in case, encoding or a final full stop. The simulators keep
 // such names apart, since textbooks do use both "a" and "A".
-func lookalikeNotes[T any](kinds string, all []T, nameOf func(T) string) (notes []string) {
+func lookalikeNotes[T any](kinds string, items []T, nameOf func(T) string) (notes []string) {
 	seen := map[string]bool{}
 	first := map[string]string{}
-	for _, item := range all {
+	for _, item := range items {
 		name := nameOf(item)
 		if seen[name] || len(notes) == lookalikesMax {
 			continue
@@ -32,13 +32,14 @@ func lookalikeNotes[T any](kinds string, all []T, nameOf func(T) string) (notes 
 			continue
 		}
 
-		how := "case"
+		difference := "case"
 		if norm.NFKC.String(name) == norm.NFKC.String(other) {
-			how = "the encoding of their letters"
+			difference = "the encoding of their letters"
 		} else if strings.HasSuffix(name, ".") != strings.HasSuffix(other, ".") {
-			how = "a full stop"
+			difference = "a full stop"
 		}
-		notes = append(notes, fmt.Sprintf("%s and %s differ only in %s, and count as two %s", other, name, how, kinds))
+		notes = append(notes, fmt.Sprintf("%s and %s differ only in %s, and count as two %s", other, name, difference,
+			kinds))
 	}
 	return notes
 }

@@ -152,7 +152,7 @@ func replacePages(f *pflag.FlagSet, addresses []paging.Ref, labels paging.Labels
 	var tlbs [][]paging.Mapping // after each of the first accesses
 	if f.Changed("page-bytes") {
 		all, err := translateAddresses(f, r, addresses, &doc, func(s *paging.Space) {
-			if f.Changed("scenes") && f.Changed("tlb") && len(tlbs) < mostScenes {
+			if f.Changed("scenes") && f.Changed("tlb") && len(tlbs) < scenesMax {
 				tlbs = append(tlbs, s.TLB())
 			}
 		})
@@ -198,7 +198,7 @@ func pagesOf(f *pflag.FlagSet, addresses []paging.Ref) ([]paging.Ref, error) {
 
 // translateAddresses sends the addresses through TLB and tables, and adds the results to doc.
 func translateAddresses(f *pflag.FlagSet, r paging.Result, addresses []paging.Ref, doc *pagingResult,
-	see func(*paging.Space)) ([]paging.Translated, error) {
+	observe func(*paging.Space)) ([]paging.Translated, error) {
 	size, _ := f.GetInt64("page-bytes")
 	tlb, _ := f.GetInt("tlb")
 	levels, err := levelBits(f, r)
@@ -206,7 +206,7 @@ func translateAddresses(f *pflag.FlagSet, r paging.Result, addresses []paging.Re
 		return nil, err
 	}
 
-	all, space, err := r.WatchTranslation(addresses, size, levels, tlb, see)
+	all, space, err := r.WatchTranslation(addresses, size, levels, tlb, observe)
 	if err != nil {
 		return nil, err
 	}
@@ -234,11 +234,11 @@ func translateAddresses(f *pflag.FlagSet, r paging.Result, addresses []paging.Re
 func levelBits(f *pflag.FlagSet, r paging.Result) (levels []int, err error) {
 	list, _ := f.GetString("levels")
 	if list == "" {
-		most := 1
+		maxBits := 1
 		for _, s := range r.Steps {
-			most = max(most, bits.Len64(uint64(s.Page)))
+			maxBits = max(maxBits, bits.Len64(uint64(s.Page)))
 		}
-		return []int{most}, nil
+		return []int{maxBits}, nil
 	}
 	for word := range strings.SplitSeq(list, ",") {
 		n, err := strconv.Atoi(strings.TrimSpace(word))
@@ -382,10 +382,10 @@ func solveWorkingSet(f *pflag.FlagSet, refs []paging.Ref, labels paging.Labels) 
 // writeWorkingSetTable lists the set after each of the last references up to number n, the most recently used page
 // first.
 func writeWorkingSetTable(out io.Writer, refs []paging.Ref, labels paging.Labels, window, n int) {
-	const most = 40 // lines
+	const linesMax = 40 // lines
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(w, "PAGE\tSIZE\tSET")
-	for i := max(0, n-most); i < n; i++ {
+	for i := max(0, n-linesMax); i < n; i++ {
 		var set []int64
 		for k := i; k >= 0 && k > i-window; k-- {
 			if !slices.Contains(set, refs[k].Page) {

@@ -23,7 +23,7 @@ func pagingSheet(f *pflag.FlagSet, p paging.Problem) *problemSheet {
 	if f.Changed("page-bytes") {
 		s.Columns[0].Name = "addresses"
 	}
-	for _, r := range p.Refs[:min(len(p.Refs), mostRows+1)] {
+	for _, r := range p.Refs[:min(len(p.Refs), sheetRowsMax+1)] {
 		s.Rows = append(s.Rows, []string{formatReference(p.Labels.Text(r.Page), r.Write)})
 	}
 	return s
@@ -33,11 +33,11 @@ func pagingSheet(f *pflag.FlagSet, p paging.Problem) *problemSheet {
 // faults.
 func referenceScene(d pagingResult, i int, cells []sceneLabel, faults *int) labScene {
 	step := d.Steps[i]
-	s := labScene{Text: asOneLine(func(w io.Writer) { writePagingStep(w, step, d.Labels) }), Tone: good, Row: i + 1}
+	s := labScene{Text: asOneLine(func(w io.Writer) { writePagingStep(w, step, d.Labels) }), Tone: toneGood, Row: i + 1}
 	foot := sceneLabel{}
 	if step.Fault {
 		*faults++
-		s.Tone = bad
+		s.Tone = toneBad
 		foot = sceneLabel{Text: "F"}
 	}
 	s.Column = slices.Concat([]sceneLabel{{Text: formatReference(d.Labels.Text(step.Page), step.Write)}}, cells,
@@ -70,9 +70,9 @@ func pagingScenes(f *animation, refs []paging.Ref, d pagingResult, tlbs [][]pagi
 	faults := 0
 	_, _ = paging.Watch(refs, d.Frames, policy, func(step paging.Step, m paging.Memory) bool { // it had no error for d
 		cells := frameCells(policy, m, d.Labels, d.Frames)
-		cells[step.Frame].Tone = good
+		cells[step.Frame].Tone = toneGood
 		if step.Fault {
-			cells[step.Frame].Tone = bad
+			cells[step.Frame].Tone = toneBad
 		}
 
 		s := referenceScene(d, i, cells, &faults)
@@ -137,7 +137,7 @@ func tlbQueue(entries []paging.Mapping, page int64) sceneQueue {
 	for _, e := range entries {
 		q.Items = append(q.Items, sceneLabel{Text: fmt.Sprintf("page %d", e.Page),
 			Note: fmt.Sprintf("frame %d", e.Frame),
-			Tone: toneIf(e.Page == page, changed)})
+			Tone: toneIf(e.Page == page, toneChanged)})
 	}
 	return q
 }
@@ -153,15 +153,15 @@ func workingSetScenes(f *animation, steps []paging.WorkingSetStep, d pagingResul
 	faults := 0
 	for i, step := range steps {
 		set = slices.DeleteFunc(set, func(page int64) bool { return slices.Contains(step.Dropped, page) })
-		mine := good
+		pageTone := toneGood
 		if step.Fault {
 			set = append(set, step.Page)
-			mine = bad
+			pageTone = toneBad
 		}
 
 		cells := make([]sceneLabel, d.Frames)
 		for k, page := range set {
-			cells[k] = sceneLabel{Text: d.Labels.Text(page), Tone: toneIf(page == step.Page, mine)}
+			cells[k] = sceneLabel{Text: d.Labels.Text(page), Tone: toneIf(page == step.Page, pageTone)}
 		}
 
 		s := referenceScene(d, i, cells, &faults)

@@ -232,8 +232,8 @@ func readSteps(c *cobra.Command, f *pflag.FlagSet) (steps []redundancy.ScenarioE
 	return steps, nil
 }
 
-// eventsShown is how many events are printed; --json has more.
-const eventsShown = 30
+// eventsShownMax is how many events are printed; --json has more.
+const eventsShownMax = 30
 
 func writeRedundancyResult(w io.Writer, d redundancyResult) {
 	if d.Lost > 0 {
@@ -270,10 +270,10 @@ func writeRedundancyResult(w io.Writer, d redundancyResult) {
 		return
 	}
 	fmt.Fprintln(w, "\nAFTER\tWHAT")
-	for _, e := range d.Events[:min(len(d.Events), eventsShown)] {
+	for _, e := range d.Events[:min(len(d.Events), eventsShownMax)] {
 		fmt.Fprintf(w, "%s\t%s\n", formatDays(e.Seconds), e.Text)
 	}
-	if more := len(d.Events) - eventsShown; more > 0 {
+	if more := len(d.Events) - eventsShownMax; more > 0 {
 		fmt.Fprintf(w, "...\t%d more, with --json\n", more)
 	}
 }

@@ -19,9 +19,9 @@ func addScenesFlag(f *pflag.FlagSet) {
 
 // Limits of a film: its scenes and their bytes, and the processes, frames or blocks in one scene.
 const (
-	mostScenes    = 1000
-	mostFilmBytes = 4 << 20
-	mostDrawn     = 64
+	scenesMax         = 1000
+	animationBytesMax = 4 << 20
+	drawnItemsMax     = 64
 )
 
 // animation is the steps of a solution, as the lab draws them.
@@ -59,11 +59,11 @@ type labScene struct {
 type colourTone string
 
 const (
-	good    colourTone = "good"
-	warn    colourTone = "warn"
-	bad     colourTone = "bad"
-	changed colourTone = "changed" // by this step
-	faint   colourTone = "faint"
+	toneGood    colourTone = "good"
+	toneWarn    colourTone = "warn"
+	toneBad     colourTone = "bad"
+	toneChanged colourTone = "changed" // by this step
+	toneFaint   colourTone = "faint"
 )
 
 // sceneLabel is a word in a picture.
@@ -119,7 +119,7 @@ type graphEdge struct {
 func (a *animation) add(s labScene) bool {
 	b, _ := json.Marshal(s) // it has only strings and whole numbers
 	a.bytes += len(b)
-	if len(a.Scenes) == mostScenes || a.bytes > mostFilmBytes {
+	if len(a.Scenes) == scenesMax || a.bytes > animationBytesMax {
 		a.full = true
 		a.Cut = fmt.Sprintf("Only the first %d steps are drawn. The result is that of all steps.", len(a.Scenes))
 		return false
@@ -138,10 +138,10 @@ func (a *animation) labelEnds(l sceneLane, text func(int64) string) {
 
 // tooMany reports whether a scene would have too many things of a kind, and says so in the film.
 func (a *animation) tooMany(n int, what string) bool {
-	if n > mostDrawn {
-		a.Cut = fmt.Sprintf("Steps are drawn for up to %d %s, and this problem has more.", mostDrawn, what)
+	if n > drawnItemsMax {
+		a.Cut = fmt.Sprintf("Steps are drawn for up to %d %s, and this problem has more.", drawnItemsMax, what)
 	}
-	return n > mostDrawn
+	return n > drawnItemsMax
 }
 
 // colouredLabel returns a mark in the colour of a name. Each name keeps its colour.
@@ -176,8 +176,8 @@ type sheetColumn struct {
 	Unique  bool     `json:"unique,omitempty"`  // a copy of a row needs another value
 }
 
-// mostRows is the length of the longest sheet. Longer problems are edited as text.
-const mostRows = 200
+// sheetRowsMax is the length of the longest sheet. Longer problems are edited as text.
+const sheetRowsMax = 200
 
 // addLab adds the field "lab" to a document, if --scenes asks for it.
 func addLab(more map[string]any, flags *pflag.FlagSet, text string, s *solution) {
@@ -199,7 +199,7 @@ func addLab(more map[string]any, flags *pflag.FlagSet, text string, s *solution)
 
 	if s.sheet != nil {
 		lab.Sheet = s.sheet()
-		if len(lab.Sheet.Rows) > mostRows {
+		if len(lab.Sheet.Rows) > sheetRowsMax {
 			lab.Sheet = nil
 		}
 	}

@@ -52,7 +52,8 @@ func facts(s labScene) []string {
 	for _, g := range s.Graphs {
 		var edges []string
 		for _, e := range g.Edges {
-			edges = append(edges, g.Nodes[e.From].Text+">"+g.Nodes[e.To].Text+map[colourTone]string{bad: "!"}[e.Tone])
+			edges = append(edges,
+				g.Nodes[e.From].Text+">"+g.Nodes[e.To].Text+map[colourTone]string{toneBad: "!"}[e.Tone])
 		}
 		lines = append(lines, strings.TrimSpace(g.Name+": "+strings.Join(edges, " ")))
 	}
@@ -136,17 +137,17 @@ func TestAQuizHasNoScenes(t *testing.T) {
 
 func TestScenesOfLargeProblemsAreBounded(t *testing.T) {
 	var many strings.Builder
-	for i := range 2 * mostDrawn {
+	for i := range 2 * drawnItemsMax {
 		fmt.Fprintf(&many, "P%d 0 1\n", i)
 	}
 	for args, problem := range map[string]string{
 		"sched --discipline rr": "A 0 5000\nB 0 5000",
 		"sched":                 many.String(),
-		"paging":                strings.Repeat("1 2 3 4 ", mostScenes),
+		"paging":                strings.Repeat("1 2 3 4 ", scenesMax),
 	} {
 		doc := labOf(t, problem, append(strings.Fields(args), "--trace", "-")...)
-		if doc.Cut == "" || len(doc.Scenes) > mostScenes ||
-			(len(doc.Chart) > 0 && len(doc.Chart[0].Pieces) > mostScenes) {
+		if doc.Cut == "" || len(doc.Scenes) > scenesMax ||
+			(len(doc.Chart) > 0 && len(doc.Chart[0].Pieces) > scenesMax) {
 			t.Errorf("%s: %d scenes, %q", args, len(doc.Scenes), doc.Cut)
 		}
 	}

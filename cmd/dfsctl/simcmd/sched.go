@@ -19,8 +19,8 @@ import (
 	"dfs/osmodel/draw"
 )
 
-// schedFlags lists the disciplines that have a flag. For others the flag is a usage error.
-var schedFlags = map[string][]discipline.Name{
+// schedFlagDisciplines lists the disciplines that have a flag. For others the flag is a usage error.
+var schedFlagDisciplines = map[string][]discipline.Name{
 	"quantum": {discipline.RR, discipline.Priority, discipline.MLFQ, discipline.Lottery, discipline.Stride,
 		discipline.CFS, discipline.EEVDF},
 	"lower-first": {discipline.Priority}, "preemptive": {discipline.Priority}, "aging": {discipline.Priority},
@@ -118,47 +118,48 @@ func newSchedResult(n discipline.Name, r cpu.Result) schedResult {
 }
 
 // parseSchedOptions reads the flags.
-func parseSchedOptions(f *pflag.FlagSet, d cpu.Decimals) (o cpu.Options, err error) {
+func parseSchedOptions(f *pflag.FlagSet, d cpu.Decimals) (opts cpu.Options, err error) {
 	name, _ := f.GetString("discipline")
-	o.Name = discipline.Name(name)
-	o.Decimals = d
-	if !slices.Contains(discipline.Names, o.Name) {
-		return o, fmt.Errorf("unknown discipline %q, want one of %v", name, discipline.Names)
+	opts.Name = discipline.Name(name)
+	opts.Decimals = d
+	if !slices.Contains(discipline.Names, opts.Name) {
+		return opts, fmt.Errorf("unknown discipline %q, want one of %v", name, discipline.Names)
 	}
 
 	compare, _ := f.GetBool("compare")
 	f.Visit(func(g *pflag.Flag) {
-		if owners, ok := schedFlags[g.Name]; ok && !compare && !slices.Contains(owners, o.Name) {
-			err = cmp.Or(err, fmt.Errorf("--%s does not apply to %s", g.Name, o.Name))
+		if owners, ok := schedFlagDisciplines[g.Name]; ok && !compare && !slices.Contains(owners, opts.Name) {
+			err = cmp.Or(err, fmt.Errorf("--%s does not apply to %s", g.Name, opts.Name))
 		}
 	})
-	if f.Changed("seed") && (f.Changed("trace") || f.Changed("exercise")) && o.Name != discipline.Lottery && !compare {
-		err = cmp.Or(err, fmt.Errorf("--seed applies to a given problem only with lottery, not with %s", o.Name))
+	if f.Changed("seed") && (f.Changed("trace") || f.Changed("exercise")) && opts.Name != discipline.Lottery &&
+		!compare {
+		err = cmp.Or(err, fmt.Errorf("--seed applies to a given problem only with lottery, not with %s", opts.Name))
 	}
 
-	if (o.Name != discipline.Priority && o.Name != discipline.CFS) || f.Changed("quantum") {
-		o.Quantum = flagTicks(f, "quantum", d)
+	if (opts.Name != discipline.Priority && opts.Name != discipline.CFS) || f.Changed("quantum") {
+		opts.Quantum = flagTicks(f, "quantum", d)
 	}
-	o.LowerFirst, _ = f.GetBool("lower-first")
-	o.Preemptive, _ = f.GetBool("preemptive")
-	o.Aging = flagTicks(f, "aging", d)
-	o.Levels, _ = f.GetInt("levels")
-	if o.Levels < 1 {
-		err = cmp.Or(err, fmt.Errorf("--levels %d: at least 1", o.Levels))
+	opts.LowerFirst, _ = f.GetBool("lower-first")
+	opts.Preemptive, _ = f.GetBool("preemptive")
+	opts.Aging = flagTicks(f, "aging", d)
+	opts.Levels, _ = f.GetInt("levels")
+	if opts.Levels < 1 {
+		err = cmp.Or(err, fmt.Errorf("--levels %d: at least 1", opts.Levels))
 	}
 
-	o.Allotment = flagTicks(f, "allotment", d)
-	o.Boost = flagTicks(f, "boost", d)
-	o.Latency = flagTicks(f, "latency", d)
-	o.Granularity = flagTicks(f, "granularity", d)
-	o.Predict, _ = f.GetBool("predict")
-	o.SwitchCost = flagTicks(f, "switch-cost", d)
-	o.Seed, _ = f.GetUint64("seed")
-	o.Trace, _ = f.GetBool("step")
-	if o.Trace && compare {
+	opts.Allotment = flagTicks(f, "allotment", d)
+	opts.Boost = flagTicks(f, "boost", d)
+	opts.Latency = flagTicks(f, "latency", d)
+	opts.Granularity = flagTicks(f, "granularity", d)
+	opts.Predict, _ = f.GetBool("predict")
+	opts.SwitchCost = flagTicks(f, "switch-cost", d)
+	opts.Seed, _ = f.GetUint64("seed")
+	opts.Trace, _ = f.GetBool("step")
+	if opts.Trace && compare {
 		err = cmp.Or(err, fmt.Errorf("--step cannot be combined with --compare"))
 	}
-	return o, err
+	return opts, err
 }
 
 func solveSched(f *pflag.FlagSet, text string) (*solution, error) {
@@ -171,7 +172,7 @@ func solveSched(f *pflag.FlagSet, text string) (*solution, error) {
 		return nil, err
 	}
 
-	o, err := parseSchedOptions(f, p.Decimals)
+	opts, err := parseSchedOptions(f, p.Decimals)
 	if err != nil {
 		return nil, err
 	}
@@ -180,7 +181,7 @@ func solveSched(f *pflag.FlagSet, text string) (*solution, error) {
 	if compare, _ := f.GetBool("compare"); compare {
 		solve = compareSched
 	}
-	s, err := solve(p.Processes, o)
+	s, err := solve(p.Processes, opts)
 	if err != nil {
 		return nil, err
 	}
@@ -190,26 +191,26 @@ func solveSched(f *pflag.FlagSet, text string) (*solution, error) {
 }
 
 // solveOneDiscipline runs one discipline.
-func solveOneDiscipline(processes []cpu.Process, o cpu.Options) (*solution, error) {
-	r, err := cpu.Simulate(processes, o)
+func solveOneDiscipline(processes []cpu.Process, opts cpu.Options) (*solution, error) {
+	r, err := cpu.Simulate(processes, opts)
 	if err != nil {
 		return nil, err
 	}
 
-	title := schedTitle(o)
+	title := schedTitle(opts)
 	var waits []string
 	for _, p := range r.Processes {
-		waits = append(waits, o.Decimals.Text(p.Waiting))
+		waits = append(waits, opts.Decimals.Text(p.Waiting))
 	}
 
 	return &solution{
-		doc:     newSchedResult(o.Name, r),
+		doc:     newSchedResult(opts.Name, r),
 		text:    func(w io.Writer) { writeSchedResult(w, title, r) },
 		chart:   func(w io.Writer) { _ = r.WriteGantt(w, chartWidth) },
 		picture: func() *draw.Picture { return r.SVG(title) },
 		steps:   len(r.Steps),
 		step:    func(w io.Writer, i int) { writeSchedStep(w, r, i) },
-		scenes:  func(f *animation) { schedScenes(f, processes, o, r) },
+		scenes:  func(f *animation) { schedScenes(f, processes, opts, r) },
 		question: fmt.Sprintf("Discipline %s. How long does each process wait, in the order of the trace "+
 			"(or: what is the mean)?\n"+
 			"Answer with numbers, separated by commas.", title),
@@ -232,41 +233,41 @@ func sameNumber(a, b string) bool {
 }
 
 // schedTitle names the discipline with everything that decides the schedule, so that a quiz can be answered.
-func schedTitle(o cpu.Options) string {
-	title := string(o.Name)
+func schedTitle(opts cpu.Options) string {
+	title := string(opts.Name)
 	number := func(what string, n int64) {
 		if n > 0 {
-			title += fmt.Sprintf(", %s %s", what, o.Decimals.Text(n))
+			title += fmt.Sprintf(", %s %s", what, opts.Decimals.Text(n))
 		}
 	}
 
-	if slices.Contains(schedFlags["quantum"], o.Name) {
-		number("quantum", o.Quantum)
+	if slices.Contains(schedFlagDisciplines["quantum"], opts.Name) {
+		number("quantum", opts.Quantum)
 	}
-	switch o.Name {
+	switch opts.Name {
 	case discipline.Priority:
-		title += map[bool]string{false: ", higher number first", true: ", lower number first"}[o.LowerFirst]
-		if o.Preemptive {
+		title += map[bool]string{false: ", higher number first", true: ", lower number first"}[opts.LowerFirst]
+		if opts.Preemptive {
 			title += ", preemptive"
 		}
-		number("aging every", o.Aging)
+		number("aging every", opts.Aging)
 	case discipline.MLFQ:
-		title += fmt.Sprintf(", levels %d", o.Levels)
-		number("allotment", cmp.Or(o.Allotment, o.Quantum))
-		number("boost every", o.Boost)
+		title += fmt.Sprintf(", levels %d", opts.Levels)
+		number("allotment", cmp.Or(opts.Allotment, opts.Quantum))
+		number("boost every", opts.Boost)
 	case discipline.CFS:
-		if o.Quantum == 0 {
-			number("latency", o.Latency)
-			number("granularity", o.Granularity)
+		if opts.Quantum == 0 {
+			number("latency", opts.Latency)
+			number("granularity", opts.Granularity)
 		}
 	case discipline.Lottery:
-		title += fmt.Sprintf(", seed %d", o.Seed)
+		title += fmt.Sprintf(", seed %d", opts.Seed)
 	}
 
-	if o.Predict {
+	if opts.Predict {
 		title += ", bursts predicted"
 	}
-	number("switch cost", o.SwitchCost)
+	number("switch cost", opts.SwitchCost)
 	return title
 }
 
@@ -311,8 +312,8 @@ type Comparison struct {
 }
 
 // NewComparison returns the document of c. It fails if no discipline could run the processes.
-func NewComparison(c cpu.Comparison, o cpu.Options) (Comparison, error) {
-	doc := Comparison{Schema: 1, CPUs: max(o.CPUs, 1)}
+func NewComparison(c cpu.Comparison, opts cpu.Options) (Comparison, error) {
+	doc := Comparison{Schema: 1, CPUs: max(opts.CPUs, 1)}
 	if len(c.Entries) == 0 {
 		return doc, fmt.Errorf("no discipline can run this: %w", errors.Join(c.Skipped...))
 	}
@@ -323,15 +324,16 @@ func NewComparison(c cpu.Comparison, o cpu.Options) (Comparison, error) {
 }
 
 // DrawComparison returns the picture of c.
-func DrawComparison(c cpu.Comparison, o cpu.Options) *draw.Picture {
-	return c.SVG(fmt.Sprintf("every discipline, quantum %s where there is one", o.Decimals.Text(max(o.Quantum, 1))))
+func DrawComparison(c cpu.Comparison, opts cpu.Options) *draw.Picture {
+	return c.SVG(fmt.Sprintf("every discipline, quantum %s where there is one",
+		opts.Decimals.Text(max(opts.Quantum, 1))))
 }
 
 // compareSched runs every discipline for which the priorities of the trace are valid.
-func compareSched(processes []cpu.Process, o cpu.Options) (*solution, error) {
-	o.Quantum = cmp.Or(o.Quantum, int64(o.Decimals.Unit()))
-	c := cpu.Compare(processes, o)
-	doc, err := NewComparison(c, o)
+func compareSched(processes []cpu.Process, opts cpu.Options) (*solution, error) {
+	opts.Quantum = cmp.Or(opts.Quantum, int64(opts.Decimals.Unit()))
+	c := cpu.Compare(processes, opts)
+	doc, err := NewComparison(c, opts)
 	if err != nil {
 		return nil, err
 	}
@@ -342,8 +344,8 @@ func compareSched(processes []cpu.Process, o cpu.Options) (*solution, error) {
 		best = append(best, string(n))
 	}
 	of := ""
-	if o.CPUs > 0 {
-		of = fmt.Sprintf("%d processes on %d CPUs, ", len(processes), o.CPUs)
+	if opts.CPUs > 0 {
+		of = fmt.Sprintf("%d processes on %d CPUs, ", len(processes), opts.CPUs)
 	}
 
 	return &solution{
@@ -351,7 +353,7 @@ func compareSched(processes []cpu.Process, o cpu.Options) (*solution, error) {
 		text: func(w io.Writer) {
 			fmt.Fprintf(w, "least mean waiting: %.4g, by %s\n", waiting, strings.Join(best, ", "))
 			_ = c.WriteTable(w)
-			fmt.Fprintf(w, "%squantum %s where there is one\n", of, o.Decimals.Text(o.Quantum))
+			fmt.Fprintf(w, "%squantum %s where there is one\n", of, opts.Decimals.Text(opts.Quantum))
 			for _, err := range c.Skipped {
 				fmt.Fprintf(w, "not run: %v\n", err)
 			}
@@ -362,12 +364,14 @@ func compareSched(processes []cpu.Process, o cpu.Options) (*solution, error) {
 				_ = e.Result.WriteGantt(w, chartWidth)
 			}
 		},
-		picture:  func() *draw.Picture { return DrawComparison(c, o) },
+		picture:  func() *draw.Picture { return DrawComparison(c, opts) },
 		question: "Which discipline has the least mean waiting time?",
 		expected: strings.Join(best, " or "),
 		check: func(answer string) bool {
-			said := splitAnswer(strings.ToLower(answer))
-			return len(said) > 0 && !slices.ContainsFunc(said, func(n string) bool { return !slices.Contains(best, n) })
+			given := splitAnswer(strings.ToLower(answer))
+			return len(given) > 0 && !slices.ContainsFunc(given, func(n string) bool {
+				return !slices.Contains(best, n)
+			})
 		},
 	}, nil
 }

@@ -32,7 +32,7 @@ func schedSheet(problem cpu.Problem) *problemSheet {
 }
 
 // schedScenes draws each decision of the scheduler. r is the result of the same processes and options.
-func schedScenes(f *animation, processes []cpu.Process, o cpu.Options, r cpu.Result) {
+func schedScenes(f *animation, processes []cpu.Process, opts cpu.Options, r cpu.Result) {
 	if f.tooMany(len(processes), "processes") {
 		return
 	}
@@ -43,10 +43,10 @@ func schedScenes(f *animation, processes []cpu.Process, o cpu.Options, r cpu.Res
 	}
 
 	var last int64
-	_, _ = cpu.Watch(processes, o, func(m cpu.Moment) bool { // it had no error for r
-		f.Places[m.Time] = o.Decimals.Text(m.Time)
+	_, _ = cpu.Watch(processes, opts, func(m cpu.Moment) bool { // it had no error for r
+		f.Places[m.Time] = opts.Decimals.Text(m.Time)
 		s := labScene{Text: fmt.Sprintf("t = %s: %s", f.Places[m.Time], m.Event), Time: &m.Time,
-			Queues: schedQueues(f, processes, index, o, m), Grid: schedGrid(f, r, m)}
+			Queues: schedQueues(f, processes, index, opts, m), Grid: schedGrid(f, r, m)}
 		subject := strings.TrimPrefix(m.Event, "the slice of ")
 		for i, p := range processes { // the longest name wins: "A 2" before "A"
 			if strings.HasPrefix(subject, p.ID+" ") && (s.Row == 0 || len(p.ID) > len(processes[s.Row-1].ID)) {
@@ -59,13 +59,13 @@ func schedScenes(f *animation, processes []cpu.Process, o cpu.Options, r cpu.Res
 
 	f.Chart = schedChart(f, processes, r, last)
 	for _, l := range f.Chart {
-		f.labelEnds(l, o.Decimals.Text)
+		f.labelEnds(l, opts.Decimals.Text)
 	}
 }
 
 // showsStanding reports whether the standing of a process tells more than the rest of its burst.
-func showsStanding(o cpu.Options) bool {
-	return o.Predict || (o.Name != discipline.SJF && o.Name != discipline.SRTF)
+func showsStanding(opts cpu.Options) bool {
+	return opts.Predict || (opts.Name != discipline.SJF && opts.Name != discipline.SRTF)
 }
 
 func formatStanding(s discipline.Standing, d cpu.Decimals) string {
@@ -77,14 +77,14 @@ func formatStanding(s discipline.Standing, d cpu.Decimals) string {
 
 // schedQueues returns the CPU, the ready queue or one for each level, and the processes that wait for I/O.
 func schedQueues(
-	f *animation, processes []cpu.Process, index map[string]int, o cpu.Options, m cpu.Moment,
+	f *animation, processes []cpu.Process, index map[string]int, opts cpu.Options, m cpu.Moment,
 ) []sceneQueue {
 	item := func(id string) sceneLabel {
 		it := f.colouredLabel(id)
 		p := m.Processes[index[id]]
-		it.Note = o.Decimals.Text(p.Left) + " left"
-		if p.Measure != "" && p.Measure != "level" && showsStanding(o) {
-			it.Note = p.Measure + " " + formatStanding(p.Standing, o.Decimals)
+		it.Note = opts.Decimals.Text(p.Left) + " left"
+		if p.Measure != "" && p.Measure != "level" && showsStanding(opts) {
+			it.Note = p.Measure + " " + formatStanding(p.Standing, opts.Decimals)
 		}
 		return it
 	}
@@ -95,16 +95,16 @@ func schedQueues(
 	}
 
 	ready := []sceneQueue{f.newQueue("ready")}
-	if o.Name == discipline.MLFQ {
+	if opts.Name == discipline.MLFQ {
 		ready = nil
-		for level := range min(o.Levels, 8) {
+		for level := range min(opts.Levels, 8) {
 			ready = append(ready, f.newQueue(fmt.Sprintf("level %d", level)))
 		}
 	}
 
 	for _, id := range m.Ready {
 		level := 0
-		if o.Name == discipline.MLFQ {
+		if opts.Name == discipline.MLFQ {
 			level = int(m.Processes[index[id]].Value)
 		}
 		for len(ready) <= level {
@@ -132,8 +132,8 @@ func schedGrid(f *animation, r cpu.Result, m cpu.Moment) *sceneGrid {
 	for i, p := range m.Processes {
 		t := r.Processes[i]
 		state := sceneLabel{Text: string(p.State),
-			Tone: map[cpu.State]colourTone{cpu.Coming: faint, cpu.Running: changed,
-				cpu.InIO: warn, cpu.Done: good}[p.State]}
+			Tone: map[cpu.State]colourTone{cpu.Coming: toneFaint, cpu.Running: toneChanged,
+				cpu.InIO: toneWarn, cpu.Done: toneGood}[p.State]}
 		if p.Measure == "level" {
 			state.Note = "level " + formatStanding(p.Standing, r.Decimals)
 		}
@@ -149,7 +149,8 @@ func schedGrid(f *animation, r cpu.Result, m cpu.Moment) *sceneGrid {
 	return g
 }
 
-var pauses = map[cpu.Kind]sceneLabel{cpu.Idle: {Text: "idle", Tone: faint}, cpu.Switch: {Text: "switch", Tone: warn}}
+var pauseLabels = map[cpu.Kind]sceneLabel{cpu.Idle: {Text: "idle", Tone: toneFaint},
+	cpu.Switch: {Text: "switch", Tone: toneWarn}}
 
 // schedChart returns the Gantt chart until the time end, and a lane for the I/O of each process that has any.
 func schedChart(f *animation, processes []cpu.Process, r cpu.Result, end int64) []sceneLane {
@@ -158,7 +159,7 @@ func schedChart(f *animation, processes []cpu.Process, r cpu.Result, end int64) 
 			if s.Start >= end || (only != "" && s.ID != only) {
 				continue
 			}
-			m := pauses[s.Kind]
+			m := pauseLabels[s.Kind]
 			if s.ID != "" {
 				m = f.colouredLabel(s.ID)
 			}

@@ -15,7 +15,7 @@ import (
 var timeFlags = []string{"quantum", "aging", "allotment", "boost", "latency", "granularity", "switch-cost"}
 
 // flagDecimals checks the timeFlags, and returns the most decimal places among them.
-func flagDecimals(f *pflag.FlagSet) (most cpu.Decimals, err error) {
+func flagDecimals(f *pflag.FlagSet) (maxPlaces cpu.Decimals, err error) {
 	for _, name := range timeFlags {
 		t, _ := f.GetFloat64(name)
 		if t == 0 && (!f.Changed(name) || name == "switch-cost") {
@@ -26,9 +26,9 @@ func flagDecimals(f *pflag.FlagSet) (most cpu.Decimals, err error) {
 			return 0, fmt.Errorf("--%s %v: want a time above 0 and up to 10^12, with at most %d decimal places", name,
 				t, cpu.MaxDecimals)
 		}
-		most = max(most, cpu.Decimals(len(places)))
+		maxPlaces = max(maxPlaces, cpu.Decimals(len(places)))
 	}
-	return most, nil
+	return maxPlaces, nil
 }
 
 // flagTicks returns one of the timeFlags in ticks.

@@ -213,12 +213,12 @@ func readTraceFile(c *cobra.Command, name string) (string, error) {
 // discipline, fit or policy than the exercise. Most of the exercise's flags would then be invalid, so they are left
 // out.
 func applyExerciseFlags(f *pflag.FlagSet, words []string) error {
-	chooses := []string{"--discipline", "--fit", "--policy", "--object"}
-	other := false
+	algorithmFlags := []string{"--discipline", "--fit", "--policy", "--object"}
+	otherAlgorithm := false
 	for i, w := range words {
-		if slices.Contains(chooses, w) && f.Changed(w[2:]) {
-			mine, _ := f.GetString(w[2:])
-			other = i+1 < len(words) && mine != words[i+1]
+		if slices.Contains(algorithmFlags, w) && f.Changed(w[2:]) {
+			chosen, _ := f.GetString(w[2:])
+			otherAlgorithm = i+1 < len(words) && chosen != words[i+1]
 		}
 	}
 
@@ -231,7 +231,7 @@ func applyExerciseFlags(f *pflag.FlagSet, words []string) error {
 			i++
 			value = words[i]
 		}
-		if f.Changed(name[2:]) || (other && !slices.Contains(keep, name)) {
+		if f.Changed(name[2:]) || (otherAlgorithm && !slices.Contains(keep, name)) {
 			continue
 		}
 		// The working-set policy has no fixed number of frames.
@@ -282,10 +282,10 @@ func showSolution(c *cobra.Command, text string, s *solution) error {
 		return stepThrough(c.InOrStdin(), out, s)
 	}
 
-	made := f.Changed("seed") && !f.Changed("trace") && !f.Changed("exercise")
+	generated := f.Changed("seed") && !f.Changed("trace") && !f.Changed("exercise")
 	if cli.WantsJSON(c) {
 		more := map[string]any{}
-		if made {
+		if generated {
 			more["problem"] = text
 		}
 		if step {
@@ -295,7 +295,7 @@ func showSolution(c *cobra.Command, text string, s *solution) error {
 		return writeJSONWith(out, s.doc, more)
 	}
 
-	if made && !s.bare {
+	if generated && !s.bare {
 		fmt.Fprintf(out, "%s\n", text)
 	}
 	if gantt && !s.bare {

@@ -522,7 +522,7 @@ func TestSimBankerWithoutProcesses(t *testing.T) {
 }
 
 func TestSimClassicProblems(t *testing.T) {
-	for _, p := range classics {
+	for _, p := range classicProblems {
 		for _, args := range [][]string{{}, {"--seed", "3"}, {"--json"}, {"--step"}, {"--quiz"}} {
 			code, out, errs := sim(t, "\n\nb\n", append([]string{"classic", p.name}, args...)...)
 			if code != 0 || out == "" || errs != "" {

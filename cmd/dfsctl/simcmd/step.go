@@ -54,13 +54,13 @@ func stepThrough(in io.Reader, out io.Writer, s *solution) error {
 	return nil
 }
 
-// mostTexts bounds the texts of a document: a step of a long problem shows everything before it.
-const mostTexts = 1000
+// stepTextsMax bounds the texts of a document: a step of a long problem shows everything before it.
+const stepTextsMax = 1000
 
 // stepTexts returns the text of each step, of the first steps if there are very many.
 func stepTexts(s *solution) []string {
 	all := []string{}
-	for i := range min(s.steps, mostTexts) {
+	for i := range min(s.steps, stepTextsMax) {
 		var b strings.Builder
 		s.step(&b, i)
 		all = append(all, b.String())

@@ -198,19 +198,19 @@ func (a *addRun) preview(f keeper.Folder, missing string) (*synced.SyncPreview, 
 	}
 	defer os.Remove(empty)
 
-	o := f.Options()
+	opts := f.Options()
 	switch missing {
 	case f.Local:
-		o.Local = folder.Local(empty)
+		opts.Local = folder.Local(empty)
 	case f.Drive:
-		o.Drive = folder.Local(empty)
+		opts.Drive = folder.Local(empty)
 	}
-	return a.comparePair(o, (*synced.FolderPair).Preview)
+	return a.comparePair(opts, (*synced.FolderPair).Preview)
 }
 
-func (a *addRun) comparePair(o synced.Options,
+func (a *addRun) comparePair(opts synced.Options,
 	preview func(*synced.FolderPair, context.Context) (synced.SyncPreview, error)) (*synced.SyncPreview, error) {
-	pair, err := synced.New(o)
+	pair, err := synced.New(opts)
 	if err != nil {
 		return nil, err
 	}

@@ -55,11 +55,11 @@ func resolveFolder(local, drive string, mounts []mounttab.Mount, store keeper.Fo
 				"dfsctl status shows where the drive is mounted")
 	}
 
-	own := []string{resolveSymlinks(store.Dir())}
+	reserved := []string{resolveSymlinks(store.Dir())}
 	for _, m := range mounts {
-		own = append(own, m.Point, resolveSymlinks(m.Data))
+		reserved = append(reserved, m.Point, resolveSymlinks(m.Data))
 	}
-	for _, dir := range own {
+	for _, dir := range reserved {
 		if pathsOverlap(f.Local, dir) {
 			return f,
 				cli.Hint(fault.New(addOp, fault.Refused, "%s overlaps %s, which dfs itself uses", displayPath(f.Local),

@@ -24,7 +24,7 @@ func patternsFor(f keeper.Folder, given []string) (list []string) {
 		}
 		list = append(list, pattern)
 		whole := filepath.Clean(pattern)
-		if rest, is := strings.CutPrefix(pattern, "~/"); is {
+		if rest, ok := strings.CutPrefix(pattern, "~/"); ok {
 			whole = filepath.Join(os.Getenv("HOME"), rest)
 		}
 		if !filepath.IsAbs(whole) {
@@ -65,20 +65,20 @@ func (a *addRun) changePatterns(old keeper.Folder, ignore []string) (keeper.Fold
 		return old, err
 	}
 
-	plan, unknown := a.comparePair(f.Options(),
+	plan, previewErr := a.comparePair(f.Options(),
 		func(p *synced.FolderPair, ctx context.Context) (synced.SyncPreview, error) {
 			return p.PreviewChange(ctx, old.Ignore)
 		})
-	if unknown == nil {
+	if previewErr == nil {
 		a.doc.Plan = plan
-		a.doc.Readers, unknown = a.planAccess(f, "", 0, nil)
+		a.doc.Readers, previewErr = a.planAccess(f, "", 0, nil)
 	}
 
 	err := a.Context().Err()
 	if err == nil && !cli.WantsJSON(a.Command) {
 		err = cli.PrintResult(a.Command, nil, func(w io.Writer) {
-			printChange(w, f, dropped, plan, unknown)
-			if unknown == nil {
+			printChange(w, f, dropped, plan, previewErr)
+			if previewErr == nil {
 				a.doc.Readers.print(w)
 			}
 		})
@@ -87,7 +87,7 @@ func (a *addRun) changePatterns(old keeper.Folder, ignore []string) (keeper.Fold
 	if err != nil || a.dryRun {
 		return old, err
 	}
-	if len(dropped) > 0 && (unknown != nil || len(plan.Unignored) > 0) &&
+	if len(dropped) > 0 && (previewErr != nil || len(plan.Unignored) > 0) &&
 		!a.confirm("Let the files travel that were ignored so far?") {
 		return old, cmp.Or(a.Context().Err(), cli.Hint(fault.New(addOp, fault.Refused, "nothing was changed"),
 			"a new list replaces the old one, so repeat each --ignore that should stay"))
@@ -95,13 +95,13 @@ func (a *addRun) changePatterns(old keeper.Folder, ignore []string) (keeper.Fold
 	return f, a.store.Change(a.Context(), f)
 }
 
-func printChange(w io.Writer, f keeper.Folder, dropped []string, plan *synced.SyncPreview, unknown error) {
+func printChange(w io.Writer, f keeper.Folder, dropped []string, plan *synced.SyncPreview, previewErr error) {
 	fmt.Fprintf(w, "plan for %s <-> %s; the new list deletes nothing:\n", displayPath(f.Local), displayPath(f.Drive))
 	for _, pattern := range dropped {
 		fmt.Fprintf(w, "  no longer ignored:\t%s\n", cli.Printable(pattern))
 	}
-	if unknown != nil {
-		fmt.Fprintf(w, "  the files cannot be counted now: %s\n", fault.Text(unknown))
+	if previewErr != nil {
+		fmt.Fprintf(w, "  the files cannot be counted now: %s\n", fault.Text(previewErr))
 		return
 	}
 	printAmounts(w, plan)
@@ -110,8 +110,8 @@ func printChange(w io.Writer, f keeper.Folder, dropped []string, plan *synced.Sy
 }
 
 func (a *addRun) canPrompt() bool {
-	in, is := a.InOrStdin().(*os.File)
-	return !a.yes && !cli.WantsJSON(a.Command) && is && cli.IsTerminal(in)
+	in, ok := a.InOrStdin().(*os.File)
+	return !a.yes && !cli.WantsJSON(a.Command) && ok && cli.IsTerminal(in)
 }
 
 // confirm asks a person at a terminal. Scripts are not asked.

@@ -17,8 +17,8 @@ import (
 	"dfs/net/fault"
 )
 
-// namesShown limits each list of names for people.
-const namesShown = 20
+// namesShownMax limits each list of names for people.
+const namesShownMax = 20
 
 // printReports prints a report of each folder.
 func (c invocation) printReports(
@@ -79,7 +79,7 @@ func (c invocation) showProgress(ctx context.Context, f keeper.Folder) {
 
 	var began time.Time
 	var before int64 // bytes that were done then
-	for clock.Sleep(ctx, cli.ProgressEvery) {
+	for clock.Sleep(ctx, cli.ProgressInterval) {
 		r := c.store.Report(ctx, f)
 		if began.IsZero() || r.Total.Files == 0 || r.Done.Bytes < before {
 			began = time.Now()
@@ -144,10 +144,10 @@ func printOldVersions(w io.Writer, old synced.OldVersionsReport) {
 }
 
 // printStuck prints each reason and its cure once, after its files.
-func printStuck(w io.Writer, all []synced.StuckPath) {
+func printStuck(w io.Writer, stuck []synced.StuckPath) {
 	var kinds []synced.StuckPath
 	names := map[synced.StuckPath][]string{}
-	for _, s := range all {
+	for _, s := range stuck {
 		kind := synced.StuckPath{Reason: s.Reason, Cure: s.Cure, Skipped: s.Skipped}
 		names[kind] = append(names[kind], s.Path)
 		if len(names[kind]) == 1 {
@@ -166,10 +166,10 @@ func printStuck(w io.Writer, all []synced.StuckPath) {
 }
 
 func printNames(w io.Writer, label string, names []string) {
-	for _, name := range names[:min(len(names), namesShown)] {
+	for _, name := range names[:min(len(names), namesShownMax)] {
 		fmt.Fprintf(w, "  %s: %s\n", label, cli.Printable(name))
 	}
-	if more := len(names) - namesShown; more > 0 {
+	if more := len(names) - namesShownMax; more > 0 {
 		fmt.Fprintf(w, "  %s: --json lists %d more\n", label, more)
 	}
 }

@@ -21,8 +21,8 @@ import (
 	"dfs/net/fault"
 )
 
-// exposedWithin limits the wait of a list for the drive.
-const exposedWithin = 10 * time.Second
+// exposureCheckTimeout limits the wait of a list for the drive.
+const exposureCheckTimeout = 10 * time.Second
 
 // privacyCheck compares who can enter the two sides of a folder. Its paths are relative to the folder.
 type privacyCheck struct {
@@ -32,10 +32,10 @@ type privacyCheck struct {
 }
 
 func newPrivacyCheck(ctx context.Context, f keeper.Folder) (privacyCheck, error) {
-	mounts, unread := mounttab.Mounts()
+	mounts, mountsErr := mounttab.Mounts()
 	m, _, _ := mounttab.Containing(mounts, f.Drive)
 	shared, err := f.SharedFolders(ctx)
-	return privacyCheck{f, m.Point, shared}, cmp.Or(unread, err)
+	return privacyCheck{f, m.Point, shared}, cmp.Or(mountsErr, err)
 }
 
 func (p privacyCheck) localReaders(dir string) keeper.AllowedReaders {
@@ -60,23 +60,23 @@ func (p privacyCheck) canMakePrivate(dir string) bool {
 
 // exposedDirs returns those of the top folder and the inner ones that are private here, but not on the drive.
 func (p privacyCheck) exposedDirs(inner []string) (list []keeper.Exposure) {
-	again := "dfsctl sync add " + cli.ShellQuote(p.Local) + " " + cli.ShellQuote(p.Drive)
+	addCommand := "dfsctl sync add " + cli.ShellQuote(p.Local) + " " + cli.ShellQuote(p.Drive)
 	for _, dir := range append([]string{"."}, inner...) {
 		if (p.Open && dir == ".") || p.isShared(dir) || !p.localReaders(dir).Nobody {
 			continue
 		}
-		there := p.driveReaders(dir)
-		if _, err := os.Lstat(filepath.Join(p.Drive, dir)); err != nil || there.Nobody {
+		onDrive := p.driveReaders(dir)
+		if _, err := os.Lstat(filepath.Join(p.Drive, dir)); err != nil || onDrive.Nobody {
 			continue
 		}
 
-		cure := again + " --private closes it to all others; --private=false leaves it open"
+		cure := addCommand + " --private closes it to all others; --private=false leaves it open"
 		if !p.canMakePrivate(dir) {
-			cure = "sync with a folder that is yours alone; or to leave it open: " + again + " --private=false"
+			cure = "sync with a folder that is yours alone; or to leave it open: " + addCommand + " --private=false"
 		} else if dir != "." {
 			cure = "chmod go= on the drive closes such a folder; chmod go+rx on this machine leaves it open"
 		}
-		list = append(list, keeper.Exposure{Path: dir, Readers: there.String(), Cure: cure})
+		list = append(list, keeper.Exposure{Path: dir, Readers: onDrive.String(), Cure: cure})
 	}
 	return list
 }
@@ -87,7 +87,7 @@ func (c invocation) withExposed(f keeper.Folder, r keeper.Report) keeper.Report 
 		return r
 	}
 
-	ctx, cancel := context.WithTimeout(c.Context(), exposedWithin)
+	ctx, cancel := context.WithTimeout(c.Context(), exposureCheckTimeout)
 	defer cancel()
 	found := make(chan []keeper.Exposure, 1)
 	go func(inner, files []string) { // ends with the mount's answer, or with the process
@@ -109,8 +109,8 @@ func (c invocation) withExposed(f keeper.Folder, r keeper.Report) keeper.Report 
 }
 
 func printExposed(w io.Writer, f keeper.Folder, list []keeper.Exposure) {
-	more := len(list) - namesShown
-	list = list[:min(len(list), namesShown)]
+	more := len(list) - namesShownMax
+	list = list[:min(len(list), namesShownMax)]
 	for i, e := range list {
 		verb := "enter"
 		if e.File {
@@ -151,14 +151,14 @@ func (a *addRun) planAccess(f keeper.Folder, missing string, mode fs.FileMode, i
 	}
 
 	plan := &accessPlan{privacy: p}
-	here := p.localReaders(".")
-	there := p.driveReaders(".")
+	local := p.localReaders(".")
+	drive := p.driveReaders(".")
 	switch gid := inheritedGroup(filepath.Dir(missing), missing == f.Drive && p.isShared(".")); {
 	case missing == f.Local:
-		plan.mode = there.Narrow(mode, gid)
-		here = here.Behind(plan.mode, gid, false)
+		plan.mode = drive.Narrow(mode, gid)
+		local = local.Behind(plan.mode, gid, false)
 	case missing == f.Drive:
-		plan.mode = here.Narrow(mode, gid)
+		plan.mode = local.Narrow(mode, gid)
 		if a.private {
 			plan.mode &= 0o700
 		} else if f.Open {
@@ -167,17 +167,17 @@ func (a *addRun) planAccess(f keeper.Folder, missing string, mode fs.FileMode, i
 		if p.isShared(".") {
 			plan.mode |= 0o070
 		}
-		there = there.Behind(plan.mode, gid, false)
+		drive = drive.Behind(plan.mode, gid, false)
 	}
 
-	if a.private && !there.Nobody {
+	if a.private && !drive.Nobody {
 		plan.Close = []string{"."}
-		there.Nobody = true
+		drive.Nobody = true
 	} else {
 		plan.Exposed = p.exposedDirs(inner)
 	}
-	plan.Local = here.String()
-	plan.Drive = there.String()
+	plan.Local = local.String()
+	plan.Drive = drive.String()
 	return plan, nil
 }
 

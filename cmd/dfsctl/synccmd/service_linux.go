@@ -17,9 +17,9 @@ import (
 	"dfs/net/fault"
 )
 
-// unitText does not depend on the peer's service: the folders wait for the drive. It must not get RestrictSUIDSGID,
+// unitTemplate does not depend on the peer's service: the folders wait for the drive. It must not get RestrictSUIDSGID,
 // which blocks openat2.
-const unitText = `# Written by dfsctl sync add.
+const unitTemplate = `# Written by dfsctl sync add.
 [Unit]
 Description=Synced folders of dfs
 Documentation=man:dfsctl(1)
@@ -58,10 +58,10 @@ func ensureService(ctx context.Context, store keeper.FolderStore, install bool) 
 		return "", "No service was installed. " + byHand
 	}
 
-	known, err := s.Properties(ctx)
-	if pid := store.RunnerPID(); pid != 0 && strconv.Itoa(pid) != known["MainPID"] {
+	properties, err := s.Properties(ctx)
+	if pid := store.RunnerPID(); pid != 0 && strconv.Itoa(pid) != properties["MainPID"] {
 		return "", fmt.Sprintf("Process %d keeps both equal, but it is no service.\n%s", pid, byHand)
-	} else if err == nil && (pid == 0 || known["UnitFileState"] != "enabled") {
+	} else if err == nil && (pid == 0 || properties["UnitFileState"] != "enabled") {
 		err = installService(ctx, s, store)
 	}
 
@@ -88,9 +88,9 @@ func installedFor(s systemd.Service, store keeper.FolderStore) (file string, thi
 }
 
 func installService(ctx context.Context, s systemd.Service, store keeper.FolderStore) error {
-	program, unknown := os.Executable()
+	program, exeErr := os.Executable()
 	file, _, other, err := installedFor(s, store)
-	if err = cmp.Or(err, unknown); err != nil {
+	if err = cmp.Or(err, exeErr); err != nil {
 		return err
 	}
 	if other {
@@ -100,8 +100,8 @@ func installService(ctx context.Context, s systemd.Service, store keeper.FolderS
 	umask := unix.Umask(0o077)
 	unix.Umask(umask)
 	began := time.Now()
-	if err = s.Install(ctx, file, fmt.Sprintf(unitText, systemd.QuoteWord(program), storeLine(store), umask)); err !=
-		nil {
+	if err = s.Install(ctx, file, fmt.Sprintf(unitTemplate, systemd.QuoteWord(program), storeLine(store),
+		umask)); err != nil {
 		return cmp.Or(s.Reason(ctx, began), err)
 	}
 	return nil

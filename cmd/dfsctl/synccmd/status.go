@@ -26,21 +26,21 @@ func (s FolderOverview) Print(w io.Writer, now time.Time) {
 		fmt.Fprintf(w, "synced folders: %s (dfsctl sync list)\n", s.Problem)
 	}
 	for _, r := range s.Folders {
-		say := func(format string, args ...any) {
+		printLine := func(format string, args ...any) {
 			fmt.Fprintf(w, "synced folder %s %s (dfsctl sync list)\n", displayPath(r.Local),
 				fmt.Sprintf(format, args...))
 		}
 		if r.Reason != "" {
-			say("is %s: %s", r.State, r.Reason)
+			printLine("is %s: %s", r.State, r.Reason)
 		}
 		if n := len(r.Conflicts); n > 0 {
-			say("has %s, such as %s", cli.Count(n, "conflict"), cli.Printable(r.Conflicts[0]))
+			printLine("has %s, such as %s", cli.Count(n, "conflict"), cli.Printable(r.Conflicts[0]))
 		}
 		if r.StuckCount == 0 || len(r.Stuck) == 0 || r.State == synced.Offline {
 			continue
 		}
 		if oldest := r.Stuck[0]; now.Sub(oldest.Since) >= unsentAfter {
-			say("has %s; %s has waited for over an hour: %s", cli.Count(r.StuckCount, "unsent file"),
+			printLine("has %s; %s has waited for over an hour: %s", cli.Count(r.StuckCount, "unsent file"),
 				cli.Printable(oldest.Path), oldest.Reason)
 		}
 	}

@@ -76,7 +76,7 @@ func ReadOverview(ctx context.Context) (s FolderOverview) {
 
 // findFolder returns the folder that has dir as one of its sides.
 func (c invocation) findFolder(dir string) (keeper.Folder, error) {
-	folders, unread := c.store.Folders()
+	folders, readErr := c.store.Folders()
 	abs, err := filepath.Abs(dir)
 	// The second may wait for the drive.
 	for _, spelling := range []func(string) string{filepath.Clean, resolveSymlinks} {
@@ -86,7 +86,7 @@ func (c invocation) findFolder(dir string) (keeper.Folder, error) {
 			}
 		}
 	}
-	return keeper.Folder{}, cmp.Or(err, unread,
+	return keeper.Folder{}, cmp.Or(err, readErr,
 		cli.Hint(fault.New("sync", fault.NotExist, "%q is not a synced folder of this user", dir), "dfsctl sync list"))
 }
 
@@ -108,27 +108,27 @@ func listCmd(p ProgressFunc) *cobra.Command {
 	wait := c.Flags().Bool("wait", false, "compare all files now, and wait for the copies; exit code 6 unless equal")
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
 	c.RunE = withInvocation(p, func(c invocation, args []string) error {
-		patience, err := human.ParseDuration(*timeout)
+		waitLimit, err := human.ParseDuration(*timeout)
 		if err != nil {
 			return err
 		}
-		if patience > 0 {
-			ctx, cancel := context.WithTimeout(c.Context(), patience)
+		if waitLimit > 0 {
+			ctx, cancel := context.WithTimeout(c.Context(), waitLimit)
 			defer cancel()
 			c.SetContext(ctx)
 		}
 
-		folders, unread := c.store.Folders()
+		folders, readErr := c.store.Folders()
 		if len(args) == 1 {
 			f, err := c.findFolder(args[0])
 			if err != nil {
 				return err
 			}
 			folders = []keeper.Folder{f}
-			unread = nil
+			readErr = nil
 		}
 
-		return cmp.Or(unread, c.printReports(folders, *wait, func(f keeper.Folder) (keeper.Report, error) {
+		return cmp.Or(readErr, c.printReports(folders, *wait, func(f keeper.Folder) (keeper.Report, error) {
 			if *wait && c.store.IsKept(f) {
 				return c.settle(f, keeper.NoDecision)
 			}
@@ -147,8 +147,8 @@ func runCmd(p ProgressFunc) *cobra.Command {
 	once := c.Flags().Bool("once", false, "make them equal and end; exit code 6 if that is not possible")
 	c.RunE = withInvocation(p, func(c invocation, _ []string) error {
 		if *once {
-			folders, unread := c.store.Folders()
-			return cmp.Or(unread, c.settleAll(keeper.NoDecision, folders...))
+			folders, readErr := c.store.Folders()
+			return cmp.Or(readErr, c.settleAll(keeper.NoDecision, folders...))
 		}
 		log := cli.NewLog(slog.LevelInfo)
 		if cli.WantsJSON(c.Command) {
@@ -232,7 +232,7 @@ func (c invocation) remove(args []string) error {
 		}
 	})
 
-	if left, unread := c.store.Folders(); len(left) == 0 && unread == nil {
+	if left, readErr := c.store.Folders(); len(left) == 0 && readErr == nil {
 		err = cmp.Or(err, removeService(c.Context(), c.store))
 	}
 	return err

@@ -26,7 +26,7 @@ type batchConn struct {
 	batch *bufio.Writer // nil outside together
 }
 
-var batches = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, chunk+chunk/16) }}
+var batchPool = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, chunkSize+chunkSize/16) }}
 
 func (c *batchConn) Write(p []byte) (int, error) {
 	c.mu.Lock()
@@ -39,13 +39,13 @@ func (c *batchConn) Write(p []byte) (int, error) {
 
 // beginBatch collects the writes until send is called.
 func (c *batchConn) beginBatch() (send func() error) {
-	batch := batches.Get().(*bufio.Writer)
+	batch := batchPool.Get().(*bufio.Writer)
 	batch.Reset(c.Conn)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.batch = batch
 	return func() error {
-		defer batches.Put(batch)
+		defer batchPool.Put(batch)
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.batch = nil

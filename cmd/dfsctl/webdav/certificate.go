@@ -22,8 +22,8 @@ import (
 )
 
 const (
-	ownLasts    = 820 * 24 * time.Hour // Apple's devices refuse more than 825 days
-	renewBefore = 14 * 24 * time.Hour
+	ownCertLifetime = 820 * 24 * time.Hour // Apple's devices refuse more than 825 days
+	renewBefore     = 14 * 24 * time.Hour
 )
 
 // Certificate is the server's certificate, which follows its files.
@@ -34,10 +34,10 @@ type Certificate struct {
 	Now   func() time.Time
 	Log   *slog.Logger
 
-	current atomic.Pointer[tls.Certificate]
-	loading atomic.Bool // one handshake looks at the files, and the others go on
-	text    []byte      // of the files at the last look
-	failure string      // the last one that was logged
+	current     atomic.Pointer[tls.Certificate]
+	loading     atomic.Bool // one handshake looks at the files, and the others go on
+	text        []byte      // of the files at the last look
+	lastFailure string      // the last one that was logged
 }
 
 // Load reads the files, and returns the certificate's fingerprint. It must have succeeded before Config is used.
@@ -104,17 +104,17 @@ func (c *Certificate) read() error {
 // create writes the key and the certificate into File, so that they change in one step, and the public parts into
 // files beside it, for clients.
 func (c *Certificate) create() error {
-	made, err := certificate.New(c.Hosts(), c.Now(), c.Now().Add(ownLasts))
+	cert, err := certificate.New(c.Hosts(), c.Now(), c.Now().Add(ownCertLifetime))
 	if err != nil {
 		return err
 	}
-	key, err := x509.MarshalPKCS8PrivateKey(made.PrivateKey)
+	key, err := x509.MarshalPKCS8PrivateKey(cert.PrivateKey)
 	if err != nil {
 		return err
 	}
 
-	authority := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: made.Certificate[1]})
-	public := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: made.Certificate[0]}), authority...)
+	authority := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert.Certificate[1]})
+	public := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert.Certificate[0]}), authority...)
 	dir, name := filepath.Split(c.File)
 	if err := disk.Replace(dir, PublicFile, public); err != nil {
 		return err
@@ -141,9 +141,9 @@ func (c *Certificate) Config() *tls.Config {
 			if c.loading.CompareAndSwap(false, true) {
 				defer c.loading.Store(false)
 				if _, err := c.Load(); err == nil {
-					c.failure = ""
-				} else if c.failure != err.Error() {
-					c.failure = err.Error()
+					c.lastFailure = ""
+				} else if c.lastFailure != err.Error() {
+					c.lastFailure = err.Error()
 					c.Log.Warn("the earlier certificate stays in use", "error", err)
 				}
 			}

@@ -90,7 +90,7 @@ func TestFirstRequestsOnThePortForTLS(t *testing.T) {
 		own := &Certificate{File: file, KeyFile: file, Now: time.Now, Hosts: func() []string { return []string{"nas"} }}
 		_, err := own.Load()
 		f.must(err)
-		f.o.TLS = own.Config()
+		f.opts.TLS = own.Config()
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error)
 		go func() { ended <- f.Serve(ctx, l) }()

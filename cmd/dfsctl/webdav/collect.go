@@ -140,7 +140,7 @@ func (q *request) commitUpload(d *draftFile, m *meteredBody) (err error) {
 }
 
 func (q *request) charge(bytes int64) error {
-	err := access.AsProcess(func() error { return q.o.Table.Charge(q.row, bytes) })
+	err := access.AsProcess(func() error { return q.opts.Table.Charge(q.row, bytes) })
 	if errors.Is(err, fault.NotExist) {
 		return errNoLink
 	} else if err != nil {
@@ -157,11 +157,11 @@ func (q *request) publishUnderFreeName(d *draftFile) error {
 		if err := q.publishNew(d, name); !errors.Is(err, fs.ErrExist) || n > 2*numberedMax {
 			return err
 		}
-		mark := strconv.Itoa(n)
+		suffix := strconv.Itoa(n)
 		if n > numberedMax {
-			mark = rand.Text()[:8]
+			suffix = rand.Text()[:8]
 		}
-		name = fmt.Sprintf("%s (%s)%s", strings.TrimSuffix(q.name, extension), mark, extension)
+		name = fmt.Sprintf("%s (%s)%s", strings.TrimSuffix(q.name, extension), suffix, extension)
 	}
 }
 

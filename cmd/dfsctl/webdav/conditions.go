@@ -35,9 +35,9 @@ type ifCondition struct {
 func parseIf(text string) (lists []ifList, err error) {
 	bad := badRequest("the header If is malformed")
 	var list ifList
-	open := false
+	inList := false
 	not := false
-	enclosed := func(end string) (inner string, ok bool) {
+	cutEnclosed := func(end string) (inner string, ok bool) {
 		inner, text, ok = strings.Cut(text[1:], end)
 		return inner, ok && inner != ""
 	}
@@ -45,26 +45,26 @@ func parseIf(text string) (lists []ifList, err error) {
 	for text = strings.TrimSpace(text); text != ""; text = strings.TrimSpace(text) {
 		ok := true
 		switch c := (ifCondition{not: not}); {
-		case !open && text[0] == '<':
-			list.resource, ok = enclosed(">")
+		case !inList && text[0] == '<':
+			list.resource, ok = cutEnclosed(">")
 			ok = ok && strings.HasPrefix(strings.TrimSpace(text), "(")
-		case !open && text[0] == '(':
-			open = true
+		case !inList && text[0] == '(':
+			inList = true
 			text = text[1:]
 			list.conditions = nil
-		case open && text[0] == ')' && !not && len(list.conditions) > 0:
-			open = false
+		case inList && text[0] == ')' && !not && len(list.conditions) > 0:
+			inList = false
 			text = text[1:]
 			lists = append(lists, list)
-		case open && !not && len(text) >= 3 && strings.EqualFold(text[:3], "not"):
+		case inList && !not && len(text) >= 3 && strings.EqualFold(text[:3], "not"):
 			not = true
 			text = text[3:]
-		case open && text[0] == '<':
-			c.token, ok = enclosed(">")
+		case inList && text[0] == '<':
+			c.token, ok = cutEnclosed(">")
 			not = false
 			list.conditions = append(list.conditions, c)
-		case open && text[0] == '[':
-			c.etag, ok = enclosed("]")
+		case inList && text[0] == '[':
+			c.etag, ok = cutEnclosed("]")
 			not = false
 			list.conditions = append(list.conditions, c)
 		default:
@@ -75,7 +75,7 @@ func parseIf(text string) (lists []ifList, err error) {
 		}
 	}
 
-	if open {
+	if inList {
 		return nil, bad
 	}
 	return lists, nil
@@ -83,7 +83,7 @@ func parseIf(text string) (lists []ifList, err error) {
 
 // lockTokens returns the lock tokens that the client has shown.
 func (q *request) lockTokens() (all []string) {
-	for _, list := range q.ifs {
+	for _, list := range q.ifLists {
 		for _, c := range list.conditions {
 			if c.token != "" && !c.not {
 				all = append(all, c.token)
@@ -124,12 +124,12 @@ func (q *request) checkConditions(info fs.FileInfo) error {
 		return errCondition
 	}
 
-	for _, list := range q.ifs {
+	for _, list := range q.ifLists {
 		if holds, err := q.evalIfList(list, info); holds || err != nil {
 			return err
 		}
 	}
-	if len(q.ifs) > 0 {
+	if len(q.ifLists) > 0 {
 		return errCondition
 	}
 	return nil
@@ -170,7 +170,7 @@ func (q *request) evalIfList(list ifList, info fs.FileInfo) (bool, error) {
 
 	var locks []davLock
 	for _, name := range names {
-		locks = slices.Concat(locks, q.locksOn(name, q.o.Now()), q.locksOn(path.Dir(name), q.o.Now()))
+		locks = slices.Concat(locks, q.locksOn(name, q.opts.Now()), q.locksOn(path.Dir(name), q.opts.Now()))
 	}
 	for _, c := range list.conditions {
 		found := (c.token != "" && hasLockToken(locks, []string{c.token})) || (info != nil && c.etag == etag(info))
@@ -190,7 +190,7 @@ func (q *request) checkUnlocked(name string, entry bool) error {
 		names = append(q.locks.lockedNamesBelow(name), name, path.Dir(name))
 	}
 	for _, name := range names {
-		if locks := q.maskForeignTokens(q.locks.covering(name, q.o.Now())); len(locks) > 0 &&
+		if locks := q.maskForeignTokens(q.locks.covering(name, q.opts.Now())); len(locks) > 0 &&
 			!hasLockToken(locks, q.lockTokens()) {
 			return errLocked
 		}

@@ -26,7 +26,7 @@ func (q *request) copy() error {
 		return err
 	}
 
-	var put func(replace bool) error
+	var commit func(replace bool) error
 	if t.source.IsDir() {
 		staged, end, err := q.stage(to)
 		if err != nil {
@@ -36,7 +36,7 @@ func (q *request) copy() error {
 		if err := q.copyDir(q.name, staged, depth == infinity); err != nil {
 			return err
 		}
-		put = func(replace bool) error { return q.rename(staged, to, replace) }
+		commit = func(replace bool) error { return q.rename(staged, to, replace) }
 	} else {
 		d, err := q.newDraft(to, t.source.Mode().Perm())
 		if err != nil {
@@ -46,7 +46,7 @@ func (q *request) copy() error {
 		if err := q.copyContents(d.File, q.name); err != nil {
 			return err
 		}
-		put = func(replace bool) error { return q.publish(d, to, replace) }
+		commit = func(replace bool) error { return q.publish(d, to, replace) }
 	}
 
 	release, err := q.lockNames(to)
@@ -58,7 +58,7 @@ func (q *request) copy() error {
 	if t, err = q.checkTransfer(to); err != nil {
 		return err
 	}
-	if err = q.finishTransfer(t, put); err == nil {
+	if err = q.finishTransfer(t, commit); err == nil {
 		q.answerCreated(t.target != nil)
 	}
 	return err

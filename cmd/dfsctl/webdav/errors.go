@@ -85,7 +85,7 @@ func statusOf(err error) int {
 func (q *request) fail(err error) {
 	status := statusOf(err)
 	if status >= 500 && !q.w.broken && !errors.Is(err, context.Canceled) {
-		q.o.Log.Warn("request failed", "method", q.r.Method, "name", q.name, "error", err)
+		q.opts.Log.Warn("request failed", "method", q.r.Method, "name", q.name, "error", err)
 	}
 	// A Mac takes 409, and every 5xx but 507, for "no such file".
 	if q.w.begun || (q.isFromMac() && status >= 500 && status != http.StatusInsufficientStorage) {

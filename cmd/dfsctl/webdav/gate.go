@@ -18,44 +18,44 @@ import (
 // An address may try five wrong passwords, and then one a minute. All addresses that have never given the right one
 // may together try a hundred, and then six a minute.
 var (
-	ofOne       = guessLimit{burst: 5, every: time.Minute}
-	ofStrangers = guessLimit{burst: 100, every: 10 * time.Second}
+	perAddressLimit = guessLimit{burst: 5, interval: time.Minute}
+	strangersLimit  = guessLimit{burst: 100, interval: 10 * time.Second}
 )
 
 const sourcesMax = 4096
 
 // guessLimit limits wrong passwords. Its state is the time at which all earlier ones are forgiven.
 type guessLimit struct {
-	burst int
-	every time.Duration
+	burst    int
+	interval time.Duration
 }
 
 func (l guessLimit) waitTime(forgiven, now time.Time) time.Duration {
 	if !forgiven.After(now) {
 		return 0
 	}
-	return max(0, forgiven.Sub(now)-time.Duration(l.burst-1)*l.every)
+	return max(0, forgiven.Sub(now)-time.Duration(l.burst-1)*l.interval)
 }
 
 func (l guessLimit) charge(forgiven, now time.Time) time.Time {
 	if forgiven.Before(now) {
 		forgiven = now
 	}
-	return forgiven.Add(l.every)
+	return forgiven.Add(l.interval)
 }
 
 // authenticator checks passwords, and slows guessing.
 type authenticator struct {
-	mu        sync.Mutex
-	sum       [sha256.Size]byte // zero while the password is not known
-	sources   map[netip.Addr]clientRecord
-	strangers time.Time
+	mu                sync.Mutex
+	sum               [sha256.Size]byte // zero while the password is not known
+	sources           map[netip.Addr]clientRecord
+	strangersForgiven time.Time
 }
 
 type clientRecord struct {
-	forgiven time.Time
-	last     [4][sha256.Size]byte // of the last wrong passwords
-	known    bool                 // has given the right password
+	forgiven  time.Time
+	lastWrong [4][sha256.Size]byte // of the last wrong passwords
+	known     bool                 // has given the right password
 }
 
 func newAuthenticator(password string) *authenticator {
@@ -81,15 +81,15 @@ func (a *authenticator) needsPassword(from netip.Addr, password string, now time
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	s := a.sources[from]
-	return a.sum == [sha256.Size]byte{} && a.waitTime(s, now) == 0 && !slices.Contains(s.last[:], sum)
+	return a.sum == [sha256.Size]byte{} && a.waitTime(s, now) == 0 && !slices.Contains(s.lastWrong[:], sum)
 }
 
 // waitTime returns the time until a source may try again. The caller holds mu.
 func (a *authenticator) waitTime(s clientRecord, now time.Time) time.Duration {
 	if s.known {
-		return ofOne.waitTime(s.forgiven, now)
+		return perAddressLimit.waitTime(s.forgiven, now)
 	}
-	return max(ofOne.waitTime(s.forgiven, now), ofStrangers.waitTime(a.strangers, now))
+	return max(perAddressLimit.waitTime(s.forgiven, now), strangersLimit.waitTime(a.strangersForgiven, now))
 }
 
 // passwordDigest is the same for composed and decomposed accents, because devices differ in which they send.
@@ -115,14 +115,14 @@ func (a *authenticator) check(
 	case ofLogin || subtle.ConstantTimeCompare(sum[:], a.sum[:]) == 1:
 		ok = true
 		s.known = true
-	case slices.Contains(s.last[:], sum): // devices that repeat old passwords must not lock out their household
+	case slices.Contains(s.lastWrong[:], sum): // devices that repeat old passwords must not lock out their household
 		return false, false, 0
 	default:
-		copy(s.last[1:], s.last[:])
-		s.last[0] = sum
-		s.forgiven = ofOne.charge(s.forgiven, now)
+		copy(s.lastWrong[1:], s.lastWrong[:])
+		s.lastWrong[0] = sum
+		s.forgiven = perAddressLimit.charge(s.forgiven, now)
 		if !s.known {
-			a.strangers = ofStrangers.charge(a.strangers, now)
+			a.strangersForgiven = strangersLimit.charge(a.strangersForgiven, now)
 		}
 	}
 
@@ -130,7 +130,7 @@ func (a *authenticator) check(
 		maps.DeleteFunc(a.sources, func(_ netip.Addr, s clientRecord) bool {
 			return !s.known && s.forgiven.Before(now)
 		})
-		if len(a.sources) >= sourcesMax { // nearly all are known, because ofStrangers limits the others
+		if len(a.sources) >= sourcesMax { // nearly all are known, because strangersLimit limits the others
 			clear(a.sources)
 		}
 	}
@@ -154,9 +154,9 @@ func clientAddress(remote string) netip.Addr {
 func (q *request) authenticate() error {
 	// Clients first ask without a password, or as a guest with an empty one.
 	if name, password, _ := q.r.BasicAuth(); password != "" {
-		rows, err := q.o.Table.Grants()
+		rows, err := q.opts.Table.Grants()
 		row, ofLogin := rows.FindLogin(name, password)
-		ok, fresh, wait := q.gate.check(clientAddress(q.r.RemoteAddr), password, ofLogin, q.o.Now())
+		ok, fresh, wait := q.auth.check(clientAddress(q.r.RemoteAddr), password, ofLogin, q.opts.Now())
 		switch {
 		case ok && ofLogin:
 			return q.admit(row)
@@ -165,7 +165,7 @@ func (q *request) authenticate() error {
 		case err != nil && wait == 0: // not 401, after which devices forget their password
 			return q.unavailable(err)
 		case fresh:
-			q.o.Log.Warn("wrong password", "from", q.r.RemoteAddr)
+			q.opts.Log.Warn("wrong password", "from", q.r.RemoteAddr)
 		case wait > 0:
 			return q.tooManyAttempts(wait)
 		}

@@ -24,7 +24,7 @@ func TestGuessingIsSlowed(t *testing.T) {
 		f.ask(401, "OPTIONS /", "", basic(""))
 		f.ask(401, "PUT /a", "x", basic("guess of an old phone"))
 	}
-	for i := range ofOne.burst - 1 {
+	for i := range perAddressLimit.burst - 1 {
 		f.ask(200, "GET /", "") // does not forgive
 		f.ask(401, "GET /", "", basic(fmt.Sprint("guess ", i)))
 	}
@@ -63,7 +63,8 @@ func TestManyAddressesGuessNoFaster(t *testing.T) {
 		return tried
 	}
 	one, many := count("[2001:db8::%x]:1"), count("[2001:db8:1:%x::1]:1")
-	if ok, _, _ := g.check(phone, password, false, now); !ok || one != ofOne.burst || one+many != ofStrangers.burst {
+	if ok, _, _ := g.check(phone, password, false, now); !ok || one != perAddressLimit.burst ||
+		one+many != strangersLimit.burst {
 		t.Errorf("one network tried %d, and many %d; the known phone gets in: %v", one, many, ok)
 	}
 }
@@ -71,8 +72,8 @@ func TestManyAddressesGuessNoFaster(t *testing.T) {
 func TestCertificatesLastAndAreRenewed(t *testing.T) {
 	f := newFixture(t)
 	load := func(c *Certificate) *Certificate {
-		c.Now = f.o.Now
-		c.Log = f.o.Log
+		c.Now = f.opts.Now
+		c.Log = f.opts.Log
 		_, err := c.Load()
 		f.must(err)
 		return c
@@ -96,7 +97,7 @@ func TestCertificatesLastAndAreRenewed(t *testing.T) {
 	install(PublicFile, "given.crt")
 	install("private.pem", "given.key")
 	given := load(&Certificate{File: f.path("given.crt"), KeyFile: f.path("given.key")})
-	f.now = f.now.Add(ownLasts - renewBefore)
+	f.now = f.now.Add(ownCertLifetime - renewBefore)
 	if shown(own(f.dir)) != first {
 		t.Error("a restart has changed the certificate")
 	}

@@ -9,8 +9,9 @@ import (
 	"strings"
 )
 
-// harmless lists the types that browsers may show, because they carry no scripts. All other files are downloads.
-var harmless = []string{"image/png", "image/jpeg", "image/gif", "image/webp", "image/avif", "image/heic", "video/mp4",
+// inlineTypes lists the types that browsers may show, because they carry no scripts. All other files are downloads.
+var inlineTypes = []string{"image/png", "image/jpeg", "image/gif", "image/webp", "image/avif", "image/heic",
+	"video/mp4",
 	"video/webm", "video/quicktime", "audio/mpeg", "audio/mp4", "audio/ogg", "audio/wav", "audio/flac", "text/plain"}
 
 func (q *request) get() error {
@@ -27,19 +28,19 @@ func (q *request) get() error {
 		return q.servePage()
 	}
 
-	kind := mediaTypeOf(q.name)
-	how := "inline"
-	if !slices.Contains(harmless, kind) {
-		kind = "application/octet-stream"
-		how = "attachment"
-	} else if kind == "text/plain" {
-		kind += "; charset=utf-8"
+	contentType := mediaTypeOf(q.name)
+	disposition := "inline"
+	if !slices.Contains(inlineTypes, contentType) {
+		contentType = "application/octet-stream"
+		disposition = "attachment"
+	} else if contentType == "text/plain" {
+		contentType += "; charset=utf-8"
 	}
 
 	h := q.w.Header()
-	h.Set("Content-Type", kind)
+	h.Set("Content-Type", contentType)
 	h.Set("Content-Disposition",
-		how+"; filename*=UTF-8''"+strings.ReplaceAll(url.QueryEscape(path.Base(q.name)), "+", "%20"))
+		disposition+"; filename*=UTF-8''"+strings.ReplaceAll(url.QueryEscape(path.Base(q.name)), "+", "%20"))
 	// A browser's player fetches the file again, from the same origin. The sandbox still allows no script.
 	h.Set("Content-Security-Policy", "sandbox allow-same-origin allow-downloads; default-src 'none'; img-src 'self'; "+
 		"media-src 'self'; style-src 'unsafe-inline'; frame-ancestors 'none'")

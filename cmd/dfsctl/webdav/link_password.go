@@ -56,7 +56,7 @@ func (l *linkAuthenticators) forLink(link access.Credential, rows access.Grants)
 func (q *request) requirePassword(g *linkAuthenticator, link access.Credential, secret string) error {
 	try := func(password string) error { return q.tryPassword(g, link, secret, strings.TrimSpace(password)) }
 	if q.r.Method == http.MethodPost && q.r.Header.Get("Content-Type") == "application/x-www-form-urlencoded" &&
-		otherPages.Check(q.r) == nil {
+		crossOriginGuard.Check(q.r) == nil {
 		typed, _ := filepage.PostedPassword(q.r)
 		if err := try(typed); err != nil {
 			return q.servePasswordForm(statusOf(err), err.Error())
@@ -93,7 +93,7 @@ func (q *request) tryPassword(g *linkAuthenticator, link access.Credential, secr
 
 	g.turn <- struct{}{}
 	from := clientAddress(q.r.RemoteAddr)
-	now := q.o.Now()
+	now := q.opts.Now()
 	if g.needsPassword(from, password, now) && link.MatchesPassword(secret, password) {
 		g.setPassword(password)
 	}
@@ -106,7 +106,7 @@ func (q *request) tryPassword(g *linkAuthenticator, link access.Credential, secr
 	case wait > 0:
 		return q.tooManyAttempts(wait)
 	case fresh:
-		q.o.Log.Warn("wrong password", "from", q.r.RemoteAddr, "link", link.Name)
+		q.opts.Log.Warn("wrong password", "from", q.r.RemoteAddr, "link", link.Name)
 	}
 	return errWrongPassword
 }

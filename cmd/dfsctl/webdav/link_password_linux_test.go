@@ -38,7 +38,7 @@ func TestAPasswordGuardsEveryRouteOfItsLink(t *testing.T) {
 		}
 		link := f.protectedLink(kind, name)
 		lines := []string{"OPTIONS " + link, "GET " + link + filepage.Routes + "style.css/../file/a"}
-		for method := range ofWriters {
+		for method := range writerMethods {
 			lines = append(lines, method+" "+link+"a")
 		}
 		for _, pattern := range filepage.Patterns() {
@@ -62,7 +62,7 @@ func TestAPasswordGuardsEveryRouteOfItsLink(t *testing.T) {
 		}
 		ticket = "Cookie: " + ticketCookie + "=" + cookie.Value
 		f.ask(200, "GET "+link, "", basic(linkPassword))
-		f.Server = New(f.o)
+		f.Server = New(f.opts)
 		f.ask(200, "GET "+link, "", ticket)
 		f.ask(401, "GET /", "", ticket, basic(linkPassword))
 	}
@@ -73,14 +73,14 @@ func TestGuessingALinksPasswordLocksOnlyThatLink(t *testing.T) {
 	testenv.NeedAll(t, "it hashes many passwords")
 	f := newFixture(t)
 	link, other := f.protectedLink(access.Folder, "."), f.protectedLink(access.Folder, ".")
-	for i := range ofOne.burst {
+	for i := range perAddressLimit.burst {
 		f.ask(401, "GET "+link, "", basic(fmt.Sprint("guess", i)))
 	}
 	f.ask(429, "GET "+link, "", basic(linkPassword))
 	f.says(f.ask(429, "POST "+link, "password="+url.QueryEscape(linkPassword), asForm), "<form", "again in 60 s")
 	f.ask(200, "GET /", "")
 	f.ask(200, "GET "+other, "", basic(linkPassword))
-	f.now = f.now.Add(ofOne.every)
+	f.now = f.now.Add(perAddressLimit.interval)
 	f.ask(207, "PROPFIND "+link, "", basic(linkPassword), "Depth: 1")
 	if log := f.log.String(); strings.Contains(log, "guess") || strings.Contains(log, access.SecretOf(link)) {
 		t.Error(log)

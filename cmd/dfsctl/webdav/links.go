@@ -39,7 +39,7 @@ func (l visitorLinks) owns(r access.Credential) bool {
 
 // withTable calls fn with the server's rights.
 func (l visitorLinks) withTable(fn func(*access.GrantTable) error) error {
-	err := access.AsProcess(func() error { return fn(l.q.o.Table) })
+	err := access.AsProcess(func() error { return fn(l.q.opts.Table) })
 	if err != nil && !errors.Is(err, fault.Invalid) && !errors.Is(err, fault.Refused) {
 		return l.q.unavailable(err)
 	}
@@ -80,7 +80,7 @@ func (l visitorLinks) Add(name string, until time.Time, upload bool, password st
 			access.PasswordMax))
 	}
 
-	row := access.Credential{Path: admin.Path(path.Join(q.o.Path, q.fromTop(name))), Account: q.row.Account,
+	row := access.Credential{Path: admin.Path(path.Join(q.opts.Path, q.fromTop(name))), Account: q.row.Account,
 		Until: until.UTC()}
 	if q.isOwner() {
 		row.Account = access.CurrentAccount()
@@ -99,7 +99,7 @@ func (l visitorLinks) Add(name string, until time.Time, upload bool, password st
 	}
 
 	err = l.withTable(func(t *access.GrantTable) error {
-		id, secret, err := t.AddLink(row, q.row, password, q.o.Now())
+		id, secret, err := t.AddLink(row, q.row, password, q.opts.Now())
 		link.ID = id
 		link.URL = access.LinkPath(secret)
 		return err
@@ -110,14 +110,15 @@ func (l visitorLinks) Add(name string, until time.Time, upload bool, password st
 // isUsable reports whether a link may still open something. That of a folder does if the folder moves back.
 func (l visitorLinks) isUsable(r access.Credential) bool {
 	q := l.q
-	return !r.HasEnded(q.o.Now()) && (r.Kind != access.File || !IsObjectGone(q.root, path.Join(q.o.Path, q.dir), r))
+	return !r.HasEnded(q.opts.Now()) &&
+		(r.Kind != access.File || !IsObjectGone(q.root, path.Join(q.opts.Path, q.dir), r))
 }
 
 func (l visitorLinks) List() (links []filepage.ShareLink, err error) {
 	err = l.withTable(func(t *access.GrantTable) error {
 		rows, err := t.Grants()
 		for _, r := range rows.Where(l.owns) {
-			if name, ok := r.NameWithin(path.Join(l.q.o.Path, l.q.dir)); ok && l.isUsable(r) {
+			if name, ok := r.NameWithin(path.Join(l.q.opts.Path, l.q.dir)); ok && l.isUsable(r) {
 				links = append(links, filepage.ShareLink{ID: r.Name, Name: name, Until: r.Until,
 					Upload: r.Kind == access.Upload, Protected: r.IsProtected()})
 			}

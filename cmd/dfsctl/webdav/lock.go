@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	lockMax  = time.Hour // so long does the lock of a vanished client stay at most
-	ownerMax = 2 << 10
+	lockDurationMax  = time.Hour // so long does the lock of a vanished client stay at most
+	lockOwnerSizeMax = 2 << 10
 )
 
 // lockDuration returns how long a lock lasts for the header Timeout.
@@ -24,9 +24,9 @@ func lockDuration(header string) time.Duration {
 	first, _, _ := strings.Cut(strings.ToLower(header), ",")
 	seconds, err := strconv.ParseUint(strings.TrimPrefix(strings.TrimSpace(first), "second-"), 10, 32)
 	if err != nil || seconds == 0 {
-		return lockMax
+		return lockDurationMax
 	}
-	return min(time.Duration(seconds)*time.Second, lockMax)
+	return min(time.Duration(seconds)*time.Second, lockDurationMax)
 }
 
 func newLockToken() string {
@@ -37,21 +37,21 @@ func newLockToken() string {
 }
 
 func (q *request) lock() error {
-	asked, err := q.readXMLBody("lockinfo")
+	lockInfo, err := q.readXMLBody("lockinfo")
 	if err != nil {
 		return err
 	}
-	if asked == nil {
+	if lockInfo == nil {
 		return q.refreshLock()
 	}
 
 	depth := q.depth()
 	l := davLock{token: newLockToken(), name: q.fromTop(q.name), holder: q.row.Name, deep: depth == infinity,
-		owner: asked.child("owner").content(), shared: asked.child("lockscope").child("shared") != nil}
+		owner: lockInfo.child("owner").content(), shared: lockInfo.child("lockscope").child("shared") != nil}
 	switch {
 	case depth != "0" && depth != infinity:
 		return badRequest("a lock has the depth 0 or infinity")
-	case asked.child("locktype").child("write") == nil || len(l.owner) > ownerMax:
+	case lockInfo.child("locktype").child("write") == nil || len(l.owner) > lockOwnerSizeMax:
 		return badRequest("this is no write lock, or its owner is too long")
 	}
 
@@ -74,8 +74,8 @@ func (q *request) lock() error {
 		return err
 	}
 
-	now := q.o.Now()
-	l.ends = now.Add(lockDuration(q.r.Header.Get("Timeout")))
+	now := q.opts.Now()
+	l.expires = now.Add(lockDuration(q.r.Header.Get("Timeout")))
 	if err := q.locks.add(l, now); err != nil {
 		return err
 	}
@@ -133,10 +133,10 @@ func (q *request) createEmpty() error {
 }
 
 func (q *request) refreshLock() error {
-	now := q.o.Now()
+	now := q.opts.Now()
 	for _, l := range q.locksOn(q.name, now) {
 		if slices.Contains(q.lockTokens(), l.token) {
-			l.ends = now.Add(lockDuration(q.r.Header.Get("Timeout")))
+			l.expires = now.Add(lockDuration(q.r.Header.Get("Timeout")))
 			q.locks.renew(l)
 			return q.answerLock(http.StatusOK, l, now)
 		}
@@ -149,7 +149,7 @@ func (q *request) unlock() error {
 	if token == "" {
 		return badRequest("the header Lock-Token is missing")
 	}
-	for _, l := range q.locksOn(q.name, q.o.Now()) {
+	for _, l := range q.locksOn(q.name, q.opts.Now()) {
 		if l.token == token {
 			q.locks.remove(l)
 			q.w.WriteHeader(http.StatusNoContent)
@@ -185,5 +185,5 @@ func (q *request) describeLock(l davLock, now time.Time) string {
 	return fmt.Sprintf("<D:activelock><D:locktype><D:write/></D:locktype><D:lockscope><D:%s/></D:lockscope>"+
 		"<D:depth>%s</D:depth><D:owner>%s</D:owner><D:timeout>Second-%d</D:timeout>"+
 		"%s<D:lockroot><D:href>%s</D:href></D:lockroot></D:activelock>",
-		scope, depth, l.owner, l.ends.Sub(now)/time.Second, token, href(root, false))
+		scope, depth, l.owner, l.expires.Sub(now)/time.Second, token, href(root, false))
 }

@@ -18,7 +18,7 @@ type davLock struct {
 	holder       string // a login; "": the server's own password
 	owner        string // XML
 	deep, shared bool
-	ends         time.Time
+	expires      time.Time
 }
 
 func (l davLock) covers(name string) bool {
@@ -42,7 +42,7 @@ func (t *lockTable) covering(name string, now time.Time) (locks []davLock) {
 	defer t.mu.Unlock()
 	for at := name; ; at = path.Dir(at) {
 		for _, l := range t.byName[at] {
-			if l.covers(name) && l.ends.After(now) {
+			if l.covers(name) && l.expires.After(now) {
 				locks = append(locks, l)
 			}
 		}
@@ -71,7 +71,7 @@ func (t *lockTable) add(l davLock, now time.Time) error {
 
 	count := 0
 	for name := range t.byName {
-		t.deleteLocked(name, func(l davLock) bool { return !l.ends.After(now) })
+		t.deleteLocked(name, func(l davLock) bool { return !l.expires.After(now) })
 		for _, other := range t.byName[name] {
 			if other.holder == l.holder {
 				count++

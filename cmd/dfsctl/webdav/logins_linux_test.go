@@ -26,10 +26,10 @@ const (
 
 // table returns the server's table as another process has it.
 func (f *fixture) table() *access.GrantTable {
-	if f.o.Table == nil {
-		f.o.Path, f.o.Table = f.dir, &access.GrantTable{Dir: f.TempDir()}
+	if f.opts.Table == nil {
+		f.opts.Path, f.opts.Table = f.dir, &access.GrantTable{Dir: f.TempDir()}
 	}
-	return &access.GrantTable{Dir: f.o.Table.Dir}
+	return &access.GrantTable{Dir: f.opts.Table.Dir}
 }
 
 // login adds a login, and returns its header.
@@ -92,7 +92,7 @@ func TestAnUploadLinkKeepsToItsLimit(t *testing.T) {
 	f.send(400, put+"b", io.MultiReader(strings.NewReader(unit), iotest.ErrReader(io.ErrUnexpectedEOF)))
 	f.send(201, put+"b", during(strings.Repeat(unit, 3), func() { f.ask(413, put+"c", unit+unit) }))
 	f.must(os.Remove(f.path("b")))
-	f.Server = New(f.o)
+	f.Server = New(f.opts)
 	f.ask(413, put+"c", unit+"x")
 	f.ask(201, put+"c", unit)
 	f.ask(413, put+"d", "")
@@ -136,7 +136,7 @@ func TestRowsOpenNothingElse(t *testing.T) {
 	ann := f.login(access.Writer, "ann", ".", "")
 	link := f.link(access.Folder, ".", 0)
 	f.ask(200, "GET "+link, "", noPassword)
-	if len(f.gate.sources) > 0 {
+	if len(f.auth.sources) > 0 {
 		t.Error("a link has made its address known")
 	}
 	f.ask(200, "GET /.link/real", "")
@@ -144,14 +144,14 @@ func TestRowsOpenNothingElse(t *testing.T) {
 	f.ask(503, "GET /", "", f.login(access.Writer, "gone", ".", "no-such-account"))
 	f.ask(403, "GET /secret", "", f.login(access.Writer, "above", "..", ""))
 
-	f.o.ReadOnly = true
+	f.opts.ReadOnly = true
 	f.ask(403, "PUT /a", "x", ann)
 	f.ask(403, "PUT "+f.link(access.Upload, ".", 1<<20)+"a", "x")
 	f.ask(403, "POST /.dfs-page/links/?until=2999-01-01T00:00:00Z", "")
 	f.now = f.now.Add(time.Hour)
 	f.ask(410, "GET "+link, "")
 
-	f.must(os.WriteFile(filepath.Join(f.o.Table.Dir, "access.json"), []byte("{"), 0o600))
+	f.must(os.WriteFile(filepath.Join(f.opts.Table.Dir, "access.json"), []byte("{"), 0o600))
 	f.ask(503, "GET /", "", ann)
 	f.ask(200, "GET /", "")
 	if _, err := f.table().AddLogin(access.Credential{}); err == nil {
@@ -205,9 +205,9 @@ func TestTheSweepHasTheRightsOfTheAccount(t *testing.T) {
 	staged, _, err := q.stage("a")
 	f.must(err)
 	f.write(staged+"/roots", "kept")
-	New(f.o).sweepStaged()
+	New(f.opts).sweepStaged()
 	f.has(staged+"/roots", "kept")
 	f.must(os.Chown(f.path(staged), 1, 1))
-	New(f.o).sweepStaged()
+	New(f.opts).sweepStaged()
 	f.tree()
 }

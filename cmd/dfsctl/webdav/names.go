@@ -44,15 +44,15 @@ func (q *request) nameOfURL(text string) (string, error) {
 	return nameOfPath(u.Path)
 }
 
-// syntax escapes the characters that are legal in a path, but that XML or some clients take for syntax.
-var syntax = strings.NewReplacer("&", "%26", ";", "%3B", "+", "%2B")
+// hrefEscaper escapes the characters that are legal in a path, but that XML or some clients take for syntax.
+var hrefEscaper = strings.NewReplacer("&", "%26", ";", "%3B", "+", "%2B")
 
 // href returns the path of a name in URLs. It has no character with a meaning in XML.
 func href(name string, dir bool) string {
 	if name == "." {
 		return "/"
 	}
-	text := syntax.Replace((&url.URL{Path: "/" + name}).EscapedPath())
+	text := hrefEscaper.Replace((&url.URL{Path: "/" + name}).EscapedPath())
 	if dir {
 		text += "/"
 	}
@@ -78,7 +78,7 @@ func (q *request) lockNames(names ...string) (release func(), err error) {
 	for _, name := range names {
 		full = append(full, q.fromTop(name))
 	}
-	return q.turns.acquire(q.r.Context(), full...)
+	return q.nameLocks.acquire(q.r.Context(), full...)
 }
 
 // acquire waits until the names are free, and holds them until release is called.

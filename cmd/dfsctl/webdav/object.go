@@ -63,15 +63,15 @@ func hasIdentities(root *os.Root) bool {
 
 // bindLinks gives the links from before an update their present objects. After a failure the next call tries again.
 func (s *Server) bindLinks() {
-	rows, _ := s.o.Table.Grants()
+	rows, _ := s.opts.Table.Grants()
 	rows = rows.Where(func(r access.Credential) bool {
-		return r.Kind.IsLink() && r.Object == "" && !r.HasEnded(s.o.Now())
+		return r.Kind.IsLink() && r.Object == "" && !r.HasEnded(s.opts.Now())
 	})
 	if len(rows) == 0 {
 		return
 	}
 
-	top, err := s.o.Open()
+	top, err := s.opts.Open()
 	if err != nil {
 		return
 	}
@@ -82,7 +82,7 @@ func (s *Server) bindLinks() {
 
 	objects := map[string]string{}
 	for _, r := range rows {
-		if name, inside := r.NameWithin(s.o.Path); inside {
+		if name, inside := r.NameWithin(s.opts.Path); inside {
 			if object, _, err := objectAt(top, name); err == nil {
 				objects[r.Hash] = object
 			}
@@ -92,7 +92,7 @@ func (s *Server) bindLinks() {
 	if len(objects) == 0 {
 		return
 	}
-	if err := s.o.Table.BindObjects(objects, s.o.Now()); err != nil {
-		s.o.Log.Warn("cannot bind older links to their files", "error", err)
+	if err := s.opts.Table.BindObjects(objects, s.opts.Now()); err != nil {
+		s.opts.Log.Warn("cannot bind older links to their files", "error", err)
 	}
 }

@@ -58,7 +58,7 @@ func TestThePagesOfLinksListOnlySharedNames(t *testing.T) {
 func TestAReadOnlyPasswordOpensOnlyTheSnapshotsInItsDirectory(t *testing.T) {
 	f := newFixture(t)
 	f.write(".snapshots/s/a", "old")
-	f.o.ReadOnly = true
+	f.opts.ReadOnly = true
 	f.says(f.ask(200, "GET /.snapshots/s/", ""), `"/.snapshots/s/a"`)
 	f.says(f.ask(200, "GET /.dfs-page/file/.snapshots/s/a", ""), "old")
 	for _, route := range []string{"trash/", "versions/", "earlier/a?snapshot=s", "saves/a", "save/a?id=1.0"} {

@@ -23,11 +23,11 @@ type stagedRecords struct {
 	active sync.Map // the last elements of the names that requests still use
 }
 
-// stage returns a new staged name beside name. end removes what is left under it.
-func (q *request) stage(name string) (staged string, end func(), err error) {
+// stage returns a new staged name beside name. cleanup removes what is left under it.
+func (q *request) stage(name string) (staged string, cleanup func(), err error) {
 	base := cluster.UploadPrefix + rand.Text()
 	staged = path.Join(path.Dir(name), base)
-	end = func() {
+	cleanup = func() {
 		q.pending.clean(q.root, staged)
 		q.pending.active.Delete(base)
 	}
@@ -42,11 +42,11 @@ func (q *request) stage(name string) (staged string, end func(), err error) {
 		return os.WriteFile(filepath.Join(q.pending.dir, base), []byte(record), 0o600)
 	})
 	if err != nil {
-		end()
+		cleanup()
 		return "", nil, statusError{http.StatusInternalServerError,
 			"cannot write to the state directory: " + errorText(err)}
 	}
-	return staged, end, nil
+	return staged, cleanup, nil
 }
 
 // clean removes a staged name, and then its record. After an error the record stays for the next sweep.
@@ -73,7 +73,7 @@ func (s *Server) sweepStaged() {
 		fields := strings.Split(string(text), "\x00")
 		if path.Base(fields[len(fields)-1]) != record.Name() { // unfinished, so the name was never used
 			_ = os.Remove(file)
-		} else if top, err := s.o.Open(); err == nil {
+		} else if top, err := s.opts.Open(); err == nil {
 			s.pending.cleanRecorded(top, fields)
 			top.Close()
 		}

@@ -18,11 +18,12 @@ const infinity = "infinity"
 
 func (q *request) depth() string { return strings.ToLower(cmp.Or(q.r.Header.Get("Depth"), infinity)) }
 
-// usual lists the computed properties that a client gets without naming them.
-var usual = []string{"resourcetype", "displayname", "getcontentlength", "getcontenttype", "getlastmodified", "getetag",
+// defaultProperties lists the computed properties that a client gets without naming them.
+var defaultProperties = []string{"resourcetype", "displayname", "getcontentlength", "getcontenttype", "getlastmodified",
+	"getetag",
 	"supportedlock", "lockdiscovery"}
 
-const lockKinds = "<D:lockentry><D:lockscope><D:exclusive/></D:lockscope><D:locktype><D:write/></D:locktype>" +
+const supportedLockXML = "<D:lockentry><D:lockscope><D:exclusive/></D:lockscope><D:locktype><D:write/></D:locktype>" +
 	"</D:lockentry><D:lockentry><D:lockscope><D:shared/></D:lockscope><D:locktype><D:write/></D:locktype></D:lockentry>"
 
 // propfindQuery is what a PROPFIND asks for.
@@ -31,24 +32,25 @@ type propfindQuery struct {
 	names          []xml.Name // besides all
 }
 
-func parsePropfind(asked *xmlElement) (propfindQuery, error) {
-	f := propfindQuery{all: asked == nil || asked.child("allprop") != nil, namesOnly: asked.child("propname") != nil}
+func parsePropfind(propfind *xmlElement) (propfindQuery, error) {
+	f := propfindQuery{all: propfind == nil || propfind.child("allprop") != nil,
+		namesOnly: propfind.child("propname") != nil}
 	f.all = f.all || f.namesOnly
-	if !f.all && asked.child("prop") == nil {
+	if !f.all && propfind.child("prop") == nil {
 		return f, badRequest("the propfind asks for nothing")
 	}
-	for _, e := range cmp.Or(asked.child("prop"), asked.child("include")).elements() {
+	for _, e := range cmp.Or(propfind.child("prop"), propfind.child("include")).elements() {
 		f.names = append(f.names, e.name)
 	}
 	return f, nil
 }
 
 func (q *request) propfind() error {
-	asked, err := q.readXMLBody("propfind")
+	doc, err := q.readXMLBody("propfind")
 	if err != nil {
 		return err
 	}
-	f, err := parsePropfind(asked)
+	query, err := parsePropfind(doc)
 	if err != nil {
 		return err
 	}
@@ -72,7 +74,7 @@ func (q *request) propfind() error {
 	out := bufio.NewWriterSize(multistatusWriter{q.w}, 64<<10) // an early error still gets its own status
 	out.WriteString(xmlHead + `<D:multistatus xmlns:D="DAV:">`)
 	describe := func(e listEntry) error {
-		text, err := q.describeEntry(e, f)
+		text, err := q.describeEntry(e, query)
 		if err == nil {
 			_, err = out.WriteString(text)
 		}
@@ -95,16 +97,16 @@ type multistatusWriter struct{ w *deadlineWriter }
 
 func (m multistatusWriter) Write(p []byte) (int, error) {
 	if !m.w.begun {
-		m.w.Header().Set("Content-Type", xmlType)
+		m.w.Header().Set("Content-Type", xmlContentType)
 		m.w.WriteHeader(http.StatusMultiStatus)
 	}
 	return m.w.Write(p)
 }
 
 // describeEntry returns the part of the answer for one entry.
-func (q *request) describeEntry(e listEntry, f propfindQuery) (string, error) {
+func (q *request) describeEntry(e listEntry, wanted propfindQuery) (string, error) {
 	var stored []storedProperty
-	if f.all || slices.ContainsFunc(f.names, func(n xml.Name) bool { return n.Space != dav }) {
+	if wanted.all || slices.ContainsFunc(wanted.names, func(n xml.Name) bool { return n.Space != davNamespace }) {
 		var err error
 		if stored, err = q.storedProperties(e); err != nil {
 			return "", err
@@ -112,18 +114,18 @@ func (q *request) describeEntry(e listEntry, f propfindQuery) (string, error) {
 	}
 
 	var names []xml.Name
-	if f.all {
-		for _, local := range usual {
-			names = append(names, xml.Name{Space: dav, Local: local})
+	if wanted.all {
+		for _, local := range defaultProperties {
+			names = append(names, xml.Name{Space: davNamespace, Local: local})
 		}
 		for _, p := range stored {
 			names = append(names, p.name)
 		}
 	}
 
-	unasked := len(names)
-	for _, name := range f.names {
-		if !slices.Contains(names[:unasked], name) {
+	implicitCount := len(names)
+	for _, name := range wanted.names {
+		if !slices.Contains(names[:implicitCount], name) {
 			names = append(names, name)
 		}
 	}
@@ -132,7 +134,7 @@ func (q *request) describeEntry(e listEntry, f propfindQuery) (string, error) {
 	for i, name := range names {
 		text := ""
 		ok := false
-		if name.Space == dav {
+		if name.Space == davNamespace {
 			text, ok = q.computedProperty(name.Local, e)
 			text = formatTag(name, "", text)
 		} else if at := propertyIndex(stored, name); at >= 0 {
@@ -140,11 +142,11 @@ func (q *request) describeEntry(e listEntry, f propfindQuery) (string, error) {
 			ok = true
 		}
 		switch {
-		case ok && f.namesOnly:
+		case ok && wanted.namesOnly:
 			found.WriteString(formatTag(name, "", ""))
 		case ok:
 			found.WriteString(text)
-		case i >= unasked:
+		case i >= implicitCount:
 			absent.WriteString(formatTag(name, "", ""))
 		}
 	}
@@ -157,8 +159,8 @@ func (q *request) describeEntry(e listEntry, f propfindQuery) (string, error) {
 // storedProperties returns the stored properties of an entry. It has none if this user may not read it, or if it has
 // just gone.
 func (q *request) storedProperties(e listEntry) (stored []storedProperty, err error) {
-	now := q.o.Now()
-	if e.name != q.name && q.bare.has(e.info, now) {
+	now := q.opts.Now()
+	if e.name != q.name && q.noProperties.has(e.info, now) {
 		return nil, nil
 	}
 
@@ -177,7 +179,7 @@ func (q *request) storedProperties(e listEntry) (stored []storedProperty, err er
 		return nil, nil
 	}
 	if err == nil && len(text) == 0 {
-		q.bare.add(e.info, now)
+		q.noProperties.add(e.info, now)
 	}
 	return decodeProperties(text), err
 }
@@ -206,10 +208,10 @@ func (q *request) computedProperty(local string, e listEntry) (text string, ok b
 		return etag(e.info), !dir
 	case "supportedlock":
 		if q.canWrite() {
-			text = lockKinds
+			text = supportedLockXML
 		}
 	case "lockdiscovery":
-		now := q.o.Now()
+		now := q.opts.Now()
 		for _, l := range q.locksOn(e.name, now) {
 			text += q.describeLock(l, now)
 		}

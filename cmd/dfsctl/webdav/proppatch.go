@@ -24,27 +24,27 @@ type storedProperty struct {
 	xml  string
 }
 
-func propertyIndex(all []storedProperty, name xml.Name) int {
-	return slices.IndexFunc(all, func(p storedProperty) bool { return p.name == name })
+func propertyIndex(props []storedProperty, name xml.Name) int {
+	return slices.IndexFunc(props, func(p storedProperty) bool { return p.name == name })
 }
 
 // decodeProperties parses the attribute anew, because every user of the drive can write it. It ignores invalid text.
-func decodeProperties(text []byte) (all []storedProperty) {
+func decodeProperties(text []byte) (props []storedProperty) {
 	if len(text) == 0 {
 		return nil
 	}
 	top, _ := parseXML(text)
 	for _, e := range top.elements() {
-		if e.name.Space != dav {
-			all = append(all, storedProperty{e.name, e.String()})
+		if e.name.Space != davNamespace {
+			props = append(props, storedProperty{e.name, e.String()})
 		}
 	}
-	return all
+	return props
 }
 
-func encodeProperties(all []storedProperty) []byte {
+func encodeProperties(props []storedProperty) []byte {
 	text := []byte(`<D:prop xmlns:D="DAV:">`)
-	for _, p := range all {
+	for _, p := range props {
 		text = append(text, p.xml...)
 	}
 	return append(text, "</D:prop>"...)
@@ -52,7 +52,7 @@ func encodeProperties(all []storedProperty) []byte {
 
 // timeProperties are the properties with which Explorer and other clients set the time of a file.
 var timeProperties = []xml.Name{{Space: "urn:schemas-microsoft-com:", Local: "Win32LastModifiedTime"},
-	{Space: dav, Local: "getlastmodified"}, {Space: dav, Local: "lastmodified"}}
+	{Space: davNamespace, Local: "getlastmodified"}, {Space: davNamespace, Local: "lastmodified"}}
 
 // parseTime accepts a date as in HTTP, or seconds since 1970.
 func parseTime(text string) (time.Time, bool) {
@@ -75,8 +75,8 @@ type propertyPatch struct {
 // apply applies a propertyupdate in its order.
 func (p *propertyPatch) apply(update *xmlElement) {
 	for _, step := range update.elements() {
-		set := step.name == xml.Name{Space: dav, Local: "set"}
-		if !set && step.name != (xml.Name{Space: dav, Local: "remove"}) {
+		set := step.name == xml.Name{Space: davNamespace, Local: "set"}
+		if !set && step.name != (xml.Name{Space: davNamespace, Local: "remove"}) {
 			continue
 		}
 		for _, e := range step.child("prop").elements() {
@@ -84,7 +84,7 @@ func (p *propertyPatch) apply(update *xmlElement) {
 			switch {
 			case set && isTime && slices.Contains(timeProperties, e.name):
 				p.modified = &t
-			case e.name.Space == dav:
+			case e.name.Space == davNamespace:
 				p.refused += formatTag(e.name, "", "")
 				continue
 			default:
@@ -127,7 +127,7 @@ func (q *request) proppatch() error {
 		return err
 	}
 
-	defer q.bare.remove(info)
+	defer q.noProperties.remove(info)
 	p := propertyPatch{stored: decodeProperties(before)}
 	p.apply(update)
 	stats := propstat(http.StatusOK, p.accepted)
@@ -140,11 +140,11 @@ func (q *request) proppatch() error {
 	}
 
 	return q.answerXML(http.StatusMultiStatus, `<D:multistatus xmlns:D="DAV:"><D:response><D:href>`+
-		href(q.asked, info.IsDir())+"</D:href>"+stats+"</D:response></D:multistatus>")
+		href(q.clientName, info.IsDir())+"</D:href>"+stats+"</D:response></D:multistatus>")
 }
 
-func (q *request) storeProperties(f *os.File, p propertyPatch, had bool) error {
-	if text := encodeProperties(p.stored); had || len(p.stored) > 0 {
+func (q *request) storeProperties(f *os.File, p propertyPatch, hadProperties bool) error {
+	if text := encodeProperties(p.stored); hadProperties || len(p.stored) > 0 {
 		if len(text) > propertiesMax || len(decodeProperties(text)) != len(p.stored) {
 			return statusError{http.StatusInsufficientStorage, "the file has too many properties"}
 		}

@@ -16,8 +16,8 @@ import (
 // draftFile is a file that is being written. If possible it has no name, so that it vanishes with this process.
 type draftFile struct {
 	*os.File
-	staged string // its name, or ""
-	end    func() // removes that name
+	staged  string // its name, or ""
+	cleanup func() // removes that name
 }
 
 // newDraft creates a draft in the folder of name, so that it gets that folder's layout, quota, group and ACL.
@@ -34,13 +34,13 @@ func (q *request) newDraft(name string, perm fs.FileMode) (*draftFile, error) {
 		return d, err
 	}
 
-	d.staged, d.end, err = q.stage(name)
+	d.staged, d.cleanup, err = q.stage(name)
 	if err != nil {
 		return nil, err
 	}
 	d.File, err = q.root.OpenFile(d.staged, os.O_WRONLY|os.O_CREATE|os.O_EXCL, perm)
 	if err != nil {
-		d.end()
+		d.cleanup()
 	}
 	return d, err
 }
@@ -48,8 +48,8 @@ func (q *request) newDraft(name string, perm fs.FileMode) (*draftFile, error) {
 // discard closes the draft. It is gone unless it was published.
 func (d *draftFile) discard() {
 	d.Close() // Sync has reported the errors of a published draft
-	if d.end != nil {
-		d.end()
+	if d.cleanup != nil {
+		d.cleanup()
 	}
 }
 
@@ -75,7 +75,7 @@ func (q *request) publish(d *draftFile, name string, replace bool) error {
 		return syncOpen(dir)
 	}
 
-	d.staged, d.end, err = q.stage(name)
+	d.staged, d.cleanup, err = q.stage(name)
 	if err != nil { // a link cannot replace a name
 		return err
 	}

@@ -13,7 +13,7 @@ import (
 	"dfs/net/localrpc"
 )
 
-const plainMax = 64 << 10 // bytes that are read of a request without TLS
+const plainRequestMax = 64 << 10 // bytes that are read of a request without TLS
 
 // redirectConn lies beneath TLS, and sends a client that speaks plain HTTP to the same address with https.
 type redirectConn struct {
@@ -34,7 +34,7 @@ func (c *redirectConn) Read(p []byte) (int, error) {
 
 	_ = c.SetDeadline(time.Now().Add(localrpc.RequestTimeout)) // fails only without deadlines
 	whole := io.MultiReader(bytes.NewReader(p[:n]), c.Conn)
-	r, err := http.ReadRequest(bufio.NewReader(io.LimitReader(whole, plainMax)))
+	r, err := http.ReadRequest(bufio.NewReader(io.LimitReader(whole, plainRequestMax)))
 	if err != nil {
 		return 0, err
 	}

@@ -26,14 +26,14 @@ var (
 // resumableUpload is a file that may arrive in several requests. It outlives its draft, so that a repeated request gets
 // the first answer.
 type resumableUpload struct {
-	mu       clock.Mutex // not held while waiting for a client, whose connection may have died unnoticed
-	draft    *draftFile
-	meter    *meteredBody // of an upload link
-	received int64
-	sum      uint32 // CRC-32 of the received bytes
-	newest   int64  // the greatest ?since
-	ended    bool
-	failure  error
+	mu          clock.Mutex // not held while waiting for a client, whose connection may have died unnoticed
+	draft       *draftFile
+	meter       *meteredBody // of an upload link
+	received    int64
+	sum         uint32 // CRC-32 of the received bytes
+	newestSince int64  // the greatest ?since
+	ended       bool
+	failure     error
 }
 
 // release frees the draft, and its room in a link.
@@ -59,7 +59,7 @@ func (u *resumableUpload) end(failure error) {
 // uploadPart is the share of one request in an upload.
 type uploadPart struct {
 	*resumableUpload
-	at, since int64
+	offset, since int64
 }
 
 // runStep calls do unless the upload has ended. An error ends it, but while the drive is away it may begin again.
@@ -67,14 +67,14 @@ func (p *uploadPart) runStep(do func() error) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
-	if p.since < p.newest {
+	if p.since < p.newestSince {
 		return errTakenOver
 	}
 	if p.ended {
 		return p.failure
 	}
 
-	p.newest = p.since
+	p.newestSince = p.since
 	err := do()
 	switch {
 	case err == nil, errors.Is(err, errGap):
@@ -89,10 +89,10 @@ func (p *uploadPart) runStep(do func() error) error {
 // Write leaves out the bytes that another request has brought.
 func (p *uploadPart) Write(b []byte) (int, error) {
 	err := p.runStep(func() error {
-		if p.draft == nil || p.at > p.received {
+		if p.draft == nil || p.offset > p.received {
 			return errGap
 		}
-		fresh := b[min(p.received-p.at, int64(len(b))):]
+		fresh := b[min(p.received-p.offset, int64(len(b))):]
 		_, err := p.draft.Write(fresh)
 		p.received = p.received + int64(len(fresh))
 		p.sum = crc32.Update(p.sum, crc32.IEEETable, fresh)
@@ -101,7 +101,7 @@ func (p *uploadPart) Write(b []byte) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	p.at += int64(len(b))
+	p.offset += int64(len(b))
 	return len(b), nil
 }
 
@@ -111,20 +111,20 @@ func (p *uploadPart) Write(b []byte) (int, error) {
 func (q *request) resumeUpload() error {
 	query := q.r.URL.Query()
 	size, badSize := strconv.ParseInt(query.Get("size"), 10, 64)
-	at, badOffset := strconv.ParseInt(query.Get("at"), 10, 64)
-	if len(query.Get("upload")) < uploadIDMin || badSize != nil || badOffset != nil || at < 0 || at > size ||
-		q.r.ContentLength > size-at {
+	offset, badOffset := strconv.ParseInt(query.Get("at"), 10, 64)
+	if len(query.Get("upload")) < uploadIDMin || badSize != nil || badOffset != nil || offset < 0 || offset > size ||
+		q.r.ContentLength > size-offset {
 		return badRequest("an upload needs a random id, its size, and bytes within that size")
 	}
 	if err := q.requireWholeFile(); err != nil {
 		return err
 	}
 
-	key := sha256.Sum256(fmt.Appendf(nil, "%q %q %d", query.Get("upload"), q.asked, size))
-	u, leave := q.uploads.acquire(q.row.Hash, key, q.o.Now)
+	key := sha256.Sum256(fmt.Appendf(nil, "%q %q %d", query.Get("upload"), q.clientName, size))
+	u, leave := q.uploads.acquire(q.row.Hash, key, q.opts.Now)
 	defer leave()
 	since, _ := strconv.ParseInt(query.Get("since"), 10, 64)
-	p := &uploadPart{u, at, since}
+	p := &uploadPart{u, offset, since}
 	if query.Has("cancel") {
 		if err := p.runStep(func() error { return errCancelled }); err != nil {
 			q.w.WriteHeader(http.StatusNoContent)
@@ -134,7 +134,7 @@ func (q *request) resumeUpload() error {
 	if err := p.runStep(func() error { return q.beginUpload(u, size) }); err != nil {
 		return err
 	}
-	if _, err := copyInChunks(p, io.LimitReader(q.r.Body, size-at)); err != nil && !errors.Is(err, errGap) {
+	if _, err := copyInChunks(p, io.LimitReader(q.r.Body, size-offset)); err != nil && !errors.Is(err, errGap) {
 		return err
 	}
 

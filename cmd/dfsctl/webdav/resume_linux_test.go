@@ -70,7 +70,7 @@ func TestResumingAtAnUploadLink(t *testing.T) {
 	f.ask(204, piece(name, 2, size, 0)+"&cancel", "")
 	f.ask(410, piece(name, 2, size, 1), "x")
 	f.ask(202, piece(name, 4, size, 0), "x")
-	f.uploads.expire(f.now.Add(pausedLasts + time.Second))
+	f.uploads.expire(f.now.Add(pausedRetention + time.Second))
 	f.arrived("", piece(name, 4, size, 0))
 	f.ask(201, piece(name, 1, 3, 0), "new")
 	f.ask(403, piece(name+"/b", 5, 1, 0), "x")

@@ -13,7 +13,7 @@ func (q *request) pageScope() filepage.Scope {
 	if s.UploadOnly {
 		s.Room = q.row.Limit - q.budgets.usedBytes(q.row).Load()
 	}
-	if q.canWrite() && q.o.Table != nil {
+	if q.canWrite() && q.opts.Table != nil {
 		s.Links = visitorLinks{q}
 	}
 	return s

@@ -15,7 +15,7 @@ func (q *request) equatesSpellings() bool {
 // respell lets the request's name lead to its other spelling, unless that could mislead the client into deleting the
 // only file. DESIGN.md says how.
 func (q *request) respell() {
-	q.asked = q.name
+	q.clientName = q.name
 	if q.row.Kind == access.File || q.row.Kind == access.Upload {
 		return
 	}
@@ -26,8 +26,8 @@ func (q *request) respell() {
 
 // inClientSpelling returns the request's name, or one below it, in the client's spelling.
 func (q *request) inClientSpelling(name string) string {
-	if q.asked == q.name {
+	if q.clientName == q.name {
 		return name
 	}
-	return q.asked + name[len(q.name):]
+	return q.clientName + name[len(q.name):]
 }

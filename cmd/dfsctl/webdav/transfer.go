@@ -11,19 +11,19 @@ import (
 )
 
 const (
-	stallMax = 2 * time.Minute // a transfer ends if the client neither sends nor takes bytes for so long
-	chunk    = 256 << 10       // bytes of one call to the drive
+	idleTimeout = 2 * time.Minute // a transfer ends if the client neither sends nor takes bytes for so long
+	chunkSize   = 256 << 10       // bytes of one call to the drive
 )
 
-var chunks = sync.Pool{New: func() any { return new([chunk]byte) }}
+var chunkPool = sync.Pool{New: func() any { return new([chunkSize]byte) }}
 
 // copyInChunks copies in whole chunks, because each call to the drive costs a trip to the daemon.
 func copyInChunks(to io.Writer, from io.Reader) (total int64, err error) {
-	buffer := chunks.Get().(*[chunk]byte)
-	defer chunks.Put(buffer)
+	buffer := chunkPool.Get().(*[chunkSize]byte)
+	defer chunkPool.Put(buffer)
 	for err == nil {
 		filled := 0
-		for n := 0; filled < chunk && err == nil; filled += n { // io.ReadFull would hide a body that was cut off
+		for n := 0; filled < chunkSize && err == nil; filled += n { // io.ReadFull would hide a body that was cut off
 			n, err = from.Read(buffer[filled:])
 		}
 		if filled > 0 {
@@ -62,7 +62,7 @@ func (b *deadlineBody) Read(p []byte) (int, error) {
 	if b.ended { // net/http now watches the connection, and a deadline would cancel the request
 		return 0, io.EOF
 	}
-	_ = b.control.SetReadDeadline(time.Now().Add(stallMax))
+	_ = b.control.SetReadDeadline(time.Now().Add(idleTimeout))
 	n, err := b.ReadCloser.Read(p)
 	b.ended = err == io.EOF
 	if err != nil && !b.ended {
@@ -81,7 +81,7 @@ type deadlineWriter struct {
 }
 
 func (w *deadlineWriter) extendDeadline() {
-	_ = http.NewResponseController(w.ResponseWriter).SetWriteDeadline(time.Now().Add(stallMax))
+	_ = http.NewResponseController(w.ResponseWriter).SetWriteDeadline(time.Now().Add(idleTimeout))
 }
 
 func (w *deadlineWriter) Write(p []byte) (int, error) {

@@ -159,15 +159,15 @@ func (q *request) checkTransfer(to string) (t copyOrMove, err error) {
 		return t, err
 	}
 
-	into, err := q.liesBelow(to, t.source)
+	targetInSource, err := q.liesBelow(to, t.source)
 	if err != nil {
 		return t, asMissingParent(err)
 	}
-	over := false
+	sourceInTarget := false
 	if t.target != nil {
-		over, err = q.liesBelow(q.name, t.target)
-		if err == nil && !over && t.source.IsDir() { // the source may be a link to a folder in the target
-			over, err = q.liesBelow(q.name+"/.", t.target)
+		sourceInTarget, err = q.liesBelow(q.name, t.target)
+		if err == nil && !sourceInTarget && t.source.IsDir() { // the source may be a link to a folder in the target
+			sourceInTarget, err = q.liesBelow(q.name+"/.", t.target)
 		}
 		if err != nil {
 			return t, err
@@ -175,7 +175,7 @@ func (q *request) checkTransfer(to string) (t copyOrMove, err error) {
 	}
 
 	switch overwrite := strings.ToUpper(q.r.Header.Get("Overwrite")); {
-	case into || over || (t.target != nil && os.SameFile(t.source, t.target)):
+	case targetInSource || sourceInTarget || (t.target != nil && os.SameFile(t.source, t.target)):
 		return t, statusError{http.StatusForbidden, "source and destination are the same, or one contains the other"}
 	case overwrite != "" && overwrite != "T" && overwrite != "F":
 		return t, badRequest("the header Overwrite must be T or F")
@@ -198,7 +198,7 @@ func (q *request) liesBelow(name string, dir fs.FileInfo) (bool, error) {
 }
 
 // finishTransfer puts the source in its place with put.
-func (q *request) finishTransfer(t copyOrMove, put func(replace bool) error) error {
+func (q *request) finishTransfer(t copyOrMove, commit func(replace bool) error) error {
 	replace := t.target != nil
 	if t.removesTarget() {
 		if err := q.root.RemoveAll(t.to); err != nil {
@@ -207,7 +207,7 @@ func (q *request) finishTransfer(t copyOrMove, put func(replace bool) error) err
 		q.locks.removeTree(q.fromTop(t.to))
 		replace = false
 	}
-	err := put(replace)
+	err := commit(replace)
 	if errors.Is(err, fs.ErrExist) {
 		return statusError{http.StatusPreconditionFailed, "the destination exists"}
 	}
@@ -261,8 +261,8 @@ func (q *request) moveByCopy(t copyOrMove) error {
 		}
 		return q.finishTransfer(t, func(replace bool) error { return q.rename(staged, t.to, replace) })
 	})
-	if why, is := errors.AsType[carry.RefusalError](err); is {
-		q.o.Log.Warn("move failed", "name", q.name, "error", err) // many clients do not show the text of an answer
+	if why, ok := errors.AsType[carry.RefusalError](err); ok {
+		q.opts.Log.Warn("move failed", "name", q.name, "error", err) // many clients do not show the text of an answer
 		return statusError{http.StatusConflict, string(why)}
 	}
 	return err
@@ -279,8 +279,8 @@ func (q *request) moveByRename(t copyOrMove) error {
 	}
 	err := q.finishTransfer(t, func(replace bool) error { return q.rename(from, to, replace) })
 	if err != nil && from != q.name {
-		if back := q.rename(from, q.name, false); back != nil {
-			q.o.Log.Warn("cannot give a source its name back", "name", q.name, "now", from, "error", back)
+		if restoreErr := q.rename(from, q.name, false); restoreErr != nil {
+			q.opts.Log.Warn("cannot give a source its name back", "name", q.name, "now", from, "error", restoreErr)
 		}
 	}
 	return err

@@ -9,10 +9,10 @@ import (
 
 // Limits of each login and link, for uploads without a request under way. Those that have waited longest go first.
 const (
-	pausedMax   = 64 // each has an open file, and takes room in the drive
-	pausedLasts = time.Hour
-	endedMax    = 4096
-	endedLasts  = 7 * 24 * time.Hour // a phone may fall asleep just before its answer
+	pausedMax       = 64 // each has an open file, and takes room in the drive
+	pausedRetention = time.Hour
+	endedMax        = 4096
+	endedRetention  = 7 * 24 * time.Hour // a phone may fall asleep just before its answer
 )
 
 // uploadTable keeps uploads between their requests.
@@ -25,7 +25,7 @@ type uploadTableEntry struct {
 	resumableUpload // while it has no requests, the table's mutex guards it
 	key             [sha256.Size]byte
 	requests        int
-	used            time.Time
+	lastUsed        time.Time
 }
 
 // acquire finds or adds an upload. It stays at least until leave is called.
@@ -52,7 +52,7 @@ func (t *uploadTable) acquire(
 		at := now()
 		t.mu.Lock()
 		u.requests = u.requests - 1
-		u.used = at
+		u.lastUsed = at
 		t.byVisitor[visitor] = append(slices.DeleteFunc(t.byVisitor[visitor], same), u)
 		dropped := t.trim(visitor, at)
 		t.mu.Unlock()
@@ -82,16 +82,16 @@ func (t *uploadTable) trim(visitor string, now time.Time) (dropped []*uploadTabl
 		}
 
 		count := &paused
-		most := pausedMax
-		lasts := pausedLasts
+		limit := pausedMax
+		retention := pausedRetention
 		if u.ended {
 			count = &ended
-			most = endedMax
-			lasts = endedLasts
+			limit = endedMax
+			retention = endedRetention
 		}
 
 		*count++
-		if *count > most || now.Sub(u.used) > lasts {
+		if *count > limit || now.Sub(u.lastUsed) > retention {
 			dropped = append(dropped, u)
 			all = slices.Delete(all, i, i+1)
 		}

@@ -35,7 +35,7 @@ var (
 
 // unavailable logs an error whose text is not for clients.
 func (q *request) unavailable(err error) error {
-	q.o.Log.Warn("cannot use logins or links", "row", q.row.Name, "error", err)
+	q.opts.Log.Warn("cannot use logins or links", "row", q.row.Name, "error", err)
 	return statusError{http.StatusServiceUnavailable, "this does not work now; the server's log has the cause"}
 }
 
@@ -47,20 +47,20 @@ func (q *request) identify() error {
 	}
 
 	q.w.Header().Set("X-Robots-Tag", "noindex, nofollow")
-	rows, err := q.o.Table.Grants()
+	rows, err := q.opts.Table.Grants()
 	row, found := rows.FindLink(secret)
 	switch {
 	case err != nil:
 		return q.unavailable(err)
 	case !found:
 		return errNoLink
-	case row.HasEnded(q.o.Now()):
+	case row.HasEnded(q.opts.Now()):
 		return errEnded
 	}
 
 	q.prefix = strings.TrimSuffix(access.LinkPath(secret), "/")
 	if row.IsProtected() {
-		if err := q.requirePassword(q.ofLinks.forLink(row, rows), row, secret); err != nil {
+		if err := q.requirePassword(q.linkAuth.forLink(row, rows), row, secret); err != nil {
 			return err
 		}
 	}
@@ -69,7 +69,7 @@ func (q *request) identify() error {
 
 // admit makes a row the visitor. Its account is looked up each time, so that a change of its groups counts at once.
 func (q *request) admit(row access.Credential) (err error) {
-	dir, inside := row.NameWithin(q.o.Path)
+	dir, inside := row.NameWithin(q.opts.Path)
 	if !inside {
 		return statusError{http.StatusForbidden, "the server now serves another directory"}
 	}
@@ -89,7 +89,7 @@ func (q *request) admit(row access.Credential) (err error) {
 
 // runAsVisitor calls handle in the visitor's root, with the visitor's rights.
 func (q *request) runAsVisitor(handle func(*request) error) error {
-	top, err := q.o.Open()
+	top, err := q.opts.Open()
 	if err != nil {
 		return errRootUnavailable(err)
 	}
@@ -100,7 +100,7 @@ func (q *request) runAsVisitor(handle func(*request) error) error {
 	}
 
 	err = withRootAs(top, q.dir, q.account, func(root *os.Root) error {
-		if _, err := os.Stat(q.o.Path); err != nil { // the account must also get through the folders above
+		if _, err := os.Stat(q.opts.Path); err != nil { // the account must also get through the folders above
 			return errRootUnavailable(err)
 		}
 		q.root = root
@@ -110,7 +110,7 @@ func (q *request) runAsVisitor(handle func(*request) error) error {
 		return handle(q)
 	})
 
-	if q.root == nil && IsObjectGone(top, q.o.Path, q.row) {
+	if q.root == nil && IsObjectGone(top, q.opts.Path, q.row) {
 		return errEnded
 	}
 	return err
@@ -146,7 +146,7 @@ func withRootAs(top *os.Root, name string, account *access.Account, use func(*os
 
 // canWrite reports whether the visitor may use all methods.
 func (q *request) canWrite() bool {
-	return !q.o.ReadOnly && (q.isOwner() || q.row.Kind == access.Writer)
+	return !q.opts.ReadOnly && (q.isOwner() || q.row.Kind == access.Writer)
 }
 
 // canSeeHistory reports whether the visitor may open .snapshots.
@@ -154,7 +154,7 @@ func (q *request) canSeeHistory() bool { return q.isOwner() || q.canWrite() }
 
 func (q *request) title() string {
 	if q.isOwner() {
-		return q.o.Title
+		return q.opts.Title
 	}
 	return path.Base(string(q.row.Path))
 }

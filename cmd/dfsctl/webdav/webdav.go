@@ -30,10 +30,10 @@ import (
 )
 
 const (
-	connsMax   = 256
-	sweepEvery = 10 * time.Second
-	endWithin  = 5 * time.Second // for requests under way when the server ends
-	askWithin  = 2 * time.Minute // for a request: some clients first ask their user about the certificate
+	connsMax          = 256
+	sweepInterval     = 10 * time.Second
+	shutdownTimeout   = 5 * time.Second // for requests under way when the server ends
+	readHeaderTimeout = 2 * time.Minute // for a request: some clients first ask their user about the certificate
 )
 
 // Options describe a server.
@@ -52,34 +52,34 @@ type Options struct {
 
 // Server answers the requests for one directory.
 type Server struct {
-	o       Options
-	gate    *authenticator
-	ofLinks linkAuthenticators
-	locks   lockTable
-	turns   nameLocks
-	pending stagedRecords
-	bare    noPropertyCache
-	budgets uploadBudgets
-	uploads uploadTable
-	files   *filepage.Handler
+	opts         Options
+	auth         *authenticator
+	linkAuth     linkAuthenticators
+	locks        lockTable
+	nameLocks    nameLocks
+	pending      stagedRecords
+	noProperties noPropertyCache
+	budgets      uploadBudgets
+	uploads      uploadTable
+	files        *filepage.Handler
 }
 
 var _ http.Handler = (*Server)(nil)
 
 // New returns a server.
-func New(o Options) *Server {
-	return &Server{o: o, gate: newAuthenticator(o.Password), pending: stagedRecords{dir: o.Pending},
+func New(opts Options) *Server {
+	return &Server{opts: opts, auth: newAuthenticator(opts.Password), pending: stagedRecords{dir: opts.Pending},
 		files: filepage.New()}
 }
 
 // Serve answers on l until ctx ends.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	// Clients that do not trust the certificate would fill the error log. Only HTTP/1.1 is offered: see DESIGN.md.
-	server := &http.Server{Handler: s, ErrorLog: slog.NewLogLogger(s.o.Log.Handler(), slog.LevelDebug)}
+	server := &http.Server{Handler: s, ErrorLog: slog.NewLogLogger(s.opts.Log.Handler(), slog.LevelDebug)}
 	localrpc.LimitServerTo(server, connsMax)
-	server.ReadHeaderTimeout = askWithin
-	if s.o.TLS != nil {
-		l = tls.NewListener(batchListener{l}, s.o.TLS)
+	server.ReadHeaderTimeout = readHeaderTimeout
+	if s.opts.TLS != nil {
+		l = tls.NewListener(batchListener{l}, s.opts.TLS)
 		server.ConnContext = withBatchConn
 	}
 
@@ -88,16 +88,16 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	defer ending.Wait()
 	defer cancel()
 	go func() { // not awaited, because the drive may hang
-		for again := true; again; again = clock.Sleep(ctx, sweepEvery) {
+		for again := true; again; again = clock.Sleep(ctx, sweepInterval) {
 			s.bindLinks()
-			s.uploads.expire(s.o.Now())
+			s.uploads.expire(s.opts.Now())
 			s.sweepStaged()
 		}
 	}()
 
 	ending.Go(func() {
 		<-ctx.Done()
-		grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), endWithin)
+		grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 		defer cancel()
 		if server.Shutdown(grace) != nil {
 			server.Close()
@@ -114,12 +114,12 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 type request struct {
 	*Server
 	visitor
-	w     *deadlineWriter
-	r     *http.Request
-	root  *os.Root
-	name  string   // relative to root; "." is root itself
-	asked string   // name as the client has spelled it
-	ifs   []ifList // of the header If
+	w          *deadlineWriter
+	r          *http.Request
+	root       *os.Root
+	name       string   // relative to root; "." is root itself
+	clientName string   // name as the client has spelled it
+	ifLists    []ifList // of the header If
 }
 
 // isFromMac reports whether the client is the file system behind Finder.
@@ -129,14 +129,14 @@ func (q *request) isFromMac() bool { return strings.HasPrefix(q.r.UserAgent(), "
 type methodTable map[string]func(*request) error
 
 var (
-	ofWriters = methodTable{
+	writerMethods = methodTable{
 		"GET": (*request).get, "HEAD": (*request).get, "PROPFIND": (*request).propfind, "PUT": (*request).put,
 		"MKCOL": (*request).mkcol, "DELETE": (*request).delete, "COPY": (*request).copy, "MOVE": (*request).move,
 		"PROPPATCH": (*request).proppatch, "LOCK": (*request).lock, "UNLOCK": (*request).unlock,
 	}
-	ofReaders     = methodTable{"GET": (*request).get, "HEAD": (*request).get, "PROPFIND": (*request).propfind}
-	ofFileLinks   = methodTable{"GET": (*request).getFileLink, "HEAD": (*request).getFileLink}
-	ofUploadLinks = methodTable{"GET": (*request).getUploadLink, "HEAD": (*request).getUploadLink,
+	readerMethods     = methodTable{"GET": (*request).get, "HEAD": (*request).get, "PROPFIND": (*request).propfind}
+	fileLinkMethods   = methodTable{"GET": (*request).getFileLink, "HEAD": (*request).getFileLink}
+	uploadLinkMethods = methodTable{"GET": (*request).getUploadLink, "HEAD": (*request).getUploadLink,
 		"PUT": (*request).putAtUploadLink}
 )
 
@@ -145,17 +145,17 @@ func (q *request) permittedMethods() (m methodTable, why string) {
 	const readOnly = "this server is read-only"
 	switch kind := q.row.Kind; {
 	case q.canWrite():
-		return ofWriters, ""
-	case kind == access.Upload && q.o.ReadOnly:
+		return writerMethods, ""
+	case kind == access.Upload && q.opts.ReadOnly:
 		return nil, readOnly
 	case kind == access.Upload:
-		return ofUploadLinks, "this link only takes uploads"
+		return uploadLinkMethods, "this link only takes uploads"
 	case kind == access.File:
-		return ofFileLinks, "this link only gives one file"
-	case q.o.ReadOnly:
-		return ofReaders, readOnly
+		return fileLinkMethods, "this link only gives one file"
+	case q.opts.ReadOnly:
+		return readerMethods, readOnly
 	}
-	return ofReaders, "you may only read here"
+	return readerMethods, "you may only read here"
 }
 
 // ServeHTTP answers one request.
@@ -175,8 +175,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// otherPages refuses changes that another site asks a browser for. The browser would add the password.
-var otherPages http.CrossOriginProtection
+// crossOriginGuard refuses changes that another site asks a browser for. The browser would add the password.
+var crossOriginGuard http.CrossOriginProtection
 
 func (q *request) serve() (err error) {
 	if err := q.identify(); err != nil {
@@ -197,11 +197,11 @@ func (q *request) serve() (err error) {
 	switch {
 	case method == "OPTIONS":
 		handle = (*request).options
-	case ofWriters[method] == nil:
+	case writerMethods[method] == nil:
 		return statusError{http.StatusMethodNotAllowed, "this is no method of WebDAV"}
 	case handle == nil:
 		return statusError{http.StatusForbidden, why}
-	case otherPages.Check(q.r) != nil:
+	case crossOriginGuard.Check(q.r) != nil:
 		return statusError{http.StatusForbidden, "the request comes from another site"}
 	case resumes:
 		handle = (*request).resumeUpload
@@ -211,7 +211,7 @@ func (q *request) serve() (err error) {
 	if err != nil {
 		return err
 	}
-	q.ifs, err = parseIf(q.r.Header.Get("If"))
+	q.ifLists, err = parseIf(q.r.Header.Get("If"))
 	if err != nil {
 		return err
 	}

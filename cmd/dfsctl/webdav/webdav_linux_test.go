@@ -76,7 +76,7 @@ func (f *fixture) tree(want ...string) {
 		got = append(got, name)
 		return err
 	}))
-	if records, _ := os.ReadDir(f.o.Pending); !slices.Equal(got[1:], want) || len(records) > 0 {
+	if records, _ := os.ReadDir(f.opts.Pending); !slices.Equal(got[1:], want) || len(records) > 0 {
 		f.Errorf("the directory has %q, want %q; records: %v", got[1:], want, records)
 	}
 }
@@ -111,7 +111,7 @@ func (f *fixture) says(w *httptest.ResponseRecorder, texts ...string) {
 			f.Errorf("want %q in %s", text, w.Body)
 		}
 	}
-	if w.Header().Get("Content-Type") == xmlType {
+	if w.Header().Get("Content-Type") == xmlContentType {
 		if _, err := parseXML(w.Body.Bytes()); err != nil {
 			f.Errorf("%v: %s", err, w.Body)
 		}
@@ -130,7 +130,7 @@ func (r readerFunc) Read(p []byte) (int, error) { return r(p) }
 func TestAnUnfinishedUploadKeepsTheOldFile(t *testing.T) {
 	f := newFixture(t)
 	f.ask(201, "PUT /a", "old")
-	long := strings.Repeat("x", 2*chunk+1)
+	long := strings.Repeat("x", 2*chunkSize+1)
 	f.send(400, "PUT /a", io.MultiReader(during(long, func() { f.has("a", "old"); f.tree("a") }),
 		iotest.ErrReader(io.ErrUnexpectedEOF)))
 	f.send(400, "PUT /b", iotest.ErrReader(io.ErrUnexpectedEOF))
@@ -197,7 +197,7 @@ func TestSweepRemovesOnlyRecordedNames(t *testing.T) {
 	f := newFixture(t)
 	foreign := cluster.UploadPrefix + strings.Repeat("a", 26)
 	f.write(foreign, "of the dashboard")
-	root, err := f.o.Open()
+	root, err := f.opts.Open()
 	f.must(err)
 	defer root.Close()
 	staged, _, err := (&request{Server: f.Server, root: root}).stage("dir/a")
@@ -208,10 +208,10 @@ func TestSweepRemovesOnlyRecordedNames(t *testing.T) {
 	f.says(f.ask(207, "PROPFIND /", "", "Depth: 1"), "!"+cluster.UploadPrefix)
 	f.ask(403, "GET /"+foreign, "")
 
-	away := f.o
+	away := f.opts
 	away.Open = func() (*os.Root, error) { return nil, syscall.ENOTCONN }
 	New(away).sweepStaged()
-	New(f.o).sweepStaged()
+	New(f.opts).sweepStaged()
 	f.tree(foreign, "dir")
 }
 
@@ -385,7 +385,7 @@ func TestUsersFilesNeverRunAsScript(t *testing.T) {
 func TestReadOnlyAndMissingDrive(t *testing.T) {
 	f := newFixture(t)
 	f.write("a", "text")
-	f.o.ReadOnly = true
+	f.opts.ReadOnly = true
 	for _, method := range []string{"PUT", "MKCOL", "DELETE", "COPY", "MOVE", "PROPPATCH", "LOCK"} {
 		f.ask(403, method+" /a", "", "Destination: /b")
 	}
@@ -459,7 +459,7 @@ func FuzzRequest(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		_, _ = parseIf(text)
 		_, _ = parseTime(text)
-		if d := lockDuration(text); d <= 0 || d > lockMax {
+		if d := lockDuration(text); d <= 0 || d > lockDurationMax {
 			t.Errorf("a lock of %v", d)
 		}
 		if name, err := nameOfPath(text); err == nil && (!filepath.IsLocal(name) ||

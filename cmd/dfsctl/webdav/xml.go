@@ -14,14 +14,14 @@ import (
 )
 
 const (
-	dav      = "DAV:"
-	xmlSpace = "http://www.w3.org/XML/1998/namespace"
-	xmlType  = "application/xml; charset=utf-8"
-	xmlHead  = `<?xml version="1.0" encoding="utf-8"?>` + "\n"
+	davNamespace   = "DAV:"
+	xmlNamespace   = "http://www.w3.org/XML/1998/namespace"
+	xmlContentType = "application/xml; charset=utf-8"
+	xmlHead        = `<?xml version="1.0" encoding="utf-8"?>` + "\n"
 
-	documentMax = 128 << 10
-	elementsMax = 1024
-	spaceMax    = 512 // bytes in a namespace, which answers repeat for each element
+	documentMax      = 128 << 10
+	elementsMax      = 1024
+	namespaceSizeMax = 512 // bytes in a namespace, which answers repeat for each element
 )
 
 // xmlElement is an element of a request's XML, or a piece of text if it has no name.
@@ -109,7 +109,7 @@ func parseXML(text []byte) (*xmlElement, error) {
 func newElement(t xml.StartElement) (*xmlElement, bool) {
 	valid := func(n xml.Name) bool {
 		_, err := xml.NewDecoder(strings.NewReader("<" + n.Local + "/>")).Token()
-		return err == nil && !strings.Contains(n.Local, ":") && len(n.Space) <= spaceMax &&
+		return err == nil && !strings.Contains(n.Local, ":") && len(n.Space) <= namespaceSizeMax &&
 			n.Space != "xmlns" && n.Space != "http://www.w3.org/2000/xmlns/"
 	}
 	e := &xmlElement{name: t.Name}
@@ -125,13 +125,13 @@ func newElement(t xml.StartElement) (*xmlElement, bool) {
 			e.attrs = append(e.attrs, a)
 		}
 	}
-	return e, valid(t.Name) && t.Name.Space != xmlSpace
+	return e, valid(t.Name) && t.Name.Space != xmlNamespace
 }
 
 // child returns the first child with this name in DAV's namespace, or nil. Like the other methods, it accepts nil.
 func (e *xmlElement) child(local string) *xmlElement {
 	for _, c := range e.elements() {
-		if c.name == (xml.Name{Space: dav, Local: local}) {
+		if c.name == (xml.Name{Space: davNamespace, Local: local}) {
 			return c
 		}
 	}
@@ -168,7 +168,7 @@ func (e *xmlElement) String() string {
 		switch a.Name.Space {
 		case "":
 			attrs += " "
-		case xmlSpace:
+		case xmlNamespace:
 			attrs += " xml:"
 		default:
 			attrs += fmt.Sprintf(` xmlns:a%d="%s" a%[1]d:`, i, escapeXML(a.Name.Space))
@@ -184,7 +184,7 @@ func formatTag(name xml.Name, attrs, content string) string {
 	full := name.Local
 	switch name.Space {
 	case "":
-	case dav:
+	case davNamespace:
 		full = "D:" + full
 	default:
 		full = "x:" + full
@@ -213,14 +213,14 @@ func (q *request) readXMLBody(local string) (*xmlElement, error) {
 		return nil, statusError{http.StatusRequestEntityTooLarge, "the XML is too long"}
 	}
 	top, err := parseXML(text)
-	if top != nil && top.name != (xml.Name{Space: dav, Local: local}) {
+	if top != nil && top.name != (xml.Name{Space: davNamespace, Local: local}) {
 		return nil, badRequest("the body must be a " + local)
 	}
 	return top, err
 }
 
 func (q *request) answerXML(status int, text string) error {
-	q.w.Header().Set("Content-Type", xmlType)
+	q.w.Header().Set("Content-Type", xmlContentType)
 	q.w.WriteHeader(status)
 	_, err := io.WriteString(q.w, xmlHead+text)
 	return err

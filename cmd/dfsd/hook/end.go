@@ -30,19 +30,19 @@ const (
 	diskHung = "the disk of its data directory does not answer, and "
 )
 
-const probeWithin = 10 * time.Second // a disk that takes longer counts as hung
+const diskProbeTimeout = 10 * time.Second // a disk that takes longer counts as hung
 
 // probeDisk returns diskDead, diskHung or "".
 func probeDisk(data string) string {
 	dead := make(chan bool, 1)
 	go func() { dead <- peerdir.DiskIsDead(data) }() // owned by the process, because the disk may hang
 	select {
-	case is := <-dead:
-		if is {
+	case isDead := <-dead:
+		if isDead {
 			return diskDead
 		}
 		return ""
-	case <-time.After(probeWithin):
+	case <-time.After(diskProbeTimeout):
 		return diskHung
 	}
 }
@@ -55,14 +55,15 @@ func (h *Hook) NotifyEnded(ctx context.Context, code int, served bool) {
 }
 
 // notifyEnd calls the hook. A service manager repeats a failed start every few seconds, so a peer that has not served
-// is reported only once in loopCalm. A failed call does not count, because the network may be down during a boot.
+// is reported only once in crashResetAfter. A failed call does not count, because the network may be down during a
+// boot.
 func (h *Hook) notifyEnd(ctx context.Context, trouble, text string, served bool) {
-	note := h.endMarkerPath(trouble)
-	if info, err := os.Stat(note); !served && err == nil && time.Since(info.ModTime()).Abs() < loopCalm {
+	marker := h.endMarkerPath(trouble)
+	if info, err := os.Stat(marker); !served && err == nil && time.Since(info.ModTime()).Abs() < crashResetAfter {
 		return
 	}
-	if h.notifyFailure(ctx, trouble+text) && note != "" && makeMarkerDir(filepath.Dir(note)) == nil {
-		os.WriteFile(note, nil, 0o600) // otherwise the next start is reported too
+	if h.notifyFailure(ctx, trouble+text) && marker != "" && makeMarkerDir(filepath.Dir(marker)) == nil {
+		os.WriteFile(marker, nil, 0o600) // otherwise the next start is reported too
 	}
 }
 
@@ -94,7 +95,7 @@ func (h *Hook) endMarkerPath(trouble string) string {
 // WatchStart tells the hook of a start that hangs or fails before the supervisor runs. The first call of end gives the
 // result of the start.
 func WatchStart(c *cobra.Command, data string) (end func(error)) {
-	tell := func(ctx context.Context, trouble, text string) {
+	notify := func(ctx context.Context, trouble, text string) {
 		cfg := peerconf.HookSettings(data, trouble != diskHung, c.Flags(), os.LookupEnv)
 		New(cfg, cli.NewLog(slog.LevelWarn)).notifyEnd(ctx, trouble, text, false)
 	}
@@ -103,15 +104,15 @@ func WatchStart(c *cobra.Command, data string) (end func(error)) {
 	var watching sync.WaitGroup
 	watching.Go(func() {
 		if clock.Sleep(ctx, silentAfter) && probeDisk(data) == diskHung { // otherwise it waits for a passphrase
-			tell(ctx, diskHung, "it cannot start")
+			notify(ctx, diskHung, "it cannot start")
 		}
 	})
 
 	return func(err error) {
-		over := ctx.Err() != nil
+		alreadyEnded := ctx.Err() != nil
 		cancel()
 		watching.Wait()
-		if over || err == nil {
+		if alreadyEnded || err == nil {
 			return
 		}
 
@@ -119,6 +120,6 @@ func WatchStart(c *cobra.Command, data string) (end func(error)) {
 		if trouble == "" && (c.Name() == "join" || term.IsTerminal(int(os.Stderr.Fd())) || peerdir.IsRunning(data)) {
 			return // a person reads the error
 		}
-		tell(c.Context(), trouble, "it cannot start: "+admin.Printable(fault.WithoutAdvice(err).Error()))
+		notify(c.Context(), trouble, "it cannot start: "+admin.Printable(fault.WithoutAdvice(err).Error()))
 	}
 }

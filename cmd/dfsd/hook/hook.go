@@ -29,17 +29,17 @@ import (
 )
 
 const (
-	hookFile   = "hook.json"      // records the last event that the hook got, and the waiting ones
-	hookEvery  = 2 * time.Second  // time between two checks for events
-	hookWithin = 30 * time.Second // time limit for one call
-	hookTries  = 3
-	hookAgain  = 5 * time.Second // pause between two tries
-	hookSettle = 5 * time.Minute // see predates
+	hookFile       = "hook.json"      // records the last event that the hook got, and the waiting ones
+	pollInterval   = 2 * time.Second  // time between two checks for events
+	callTimeout    = 30 * time.Second // time limit for one call
+	callTries      = 3
+	callRetryDelay = 5 * time.Second // pause between two tries
+	settleTime     = 5 * time.Minute // see predates
 )
 
-// withinGrace lists the kinds of events that a closed laptop causes. They are not passed on: if its absence outlasts
+// transientKinds lists the kinds of events that a closed laptop causes. They are not passed on: if its absence outlasts
 // the grace time, "peer away" follows.
-var withinGrace = []string{"peer silent", "peer stopped", "peer back", "cut off", "connected", majorityAway}
+var transientKinds = []string{"peer silent", "peer stopped", "peer back", "cut off", "connected", majorityAway}
 
 // majorityAway is the kind of an event that gets no number while it holds, because the log has stopped.
 const majorityAway = "majority away"
@@ -47,20 +47,20 @@ const majorityAway = "majority away"
 // Hook passes the cluster's events to a program or a web address. It runs beside the daemon, which starts no programs,
 // and remembers across restarts which events it has passed on.
 type Hook struct {
-	target string // a command or an http address; "": there is no hook
-	name   string // of this peer; "": that of the machine
-	data   string
-	log    *slog.Logger
-	events func(ctx context.Context, after uint64) (admin.Events, error)
-	sent   func(ctx context.Context) (admin.SentAlerts, error)
-	grace  time.Duration // how long a majority must be away before the hook is called
-	again  time.Duration // pause between two tries
-	settle time.Duration // see predates
-	began  time.Time     // before the daemon's start
+	target          string // a command or an http address; "": there is no hook
+	name            string // of this peer; "": that of the machine
+	data            string
+	log             *slog.Logger
+	fetchEvents     func(ctx context.Context, after uint64) (admin.Events, error)
+	fetchSentAlerts func(ctx context.Context) (admin.SentAlerts, error)
+	grace           time.Duration // how long a majority must be away before the hook is called
+	retryDelay      time.Duration // pause between two tries
+	settle          time.Duration // see predates
+	began           time.Time     // before the daemon's start
 
 	outage  majorityOutage
-	waiting alertQueue
-	mark    atomic.Pointer[hookState] // holds even if hookFile cannot be written; nil before the first look
+	retries alertQueue
+	state   atomic.Pointer[hookState] // holds even if hookFile cannot be written; nil before the first look
 	looping atomic.Bool               // a crash loop is still to be reported
 
 	mu        sync.Mutex
@@ -73,14 +73,15 @@ type Hook struct {
 func New(cfg peerconf.Config, log *slog.Logger) *Hook {
 	client := admin.NewClient(cfg.Data)
 	return &Hook{target: cfg.OnEvent, name: cfg.Name, data: cfg.Data, log: log, began: time.Now(),
-		events: client.Events, sent: client.SentAlerts, grace: cfg.RepairAfter, again: hookAgain, settle: hookSettle}
+		fetchEvents: client.Events, fetchSentAlerts: client.SentAlerts, grace: cfg.RepairAfter,
+		retryDelay: callRetryDelay, settle: settleTime}
 }
 
 // majorityOutage is the newest loss of the majority that this peer has reported.
 type majorityOutage struct {
-	event time.Time // of its event
-	seen  time.Time // when the hook first saw that
-	told  bool
+	eventTime time.Time // of its event
+	firstSeen time.Time // when the hook first saw that
+	reported  bool
 }
 
 // hookState is the content of hookFile.
@@ -104,7 +105,7 @@ func (h *Hook) Run(ctx context.Context) {
 	watching.Go(func() { h.retryLoop(ctx) })
 	watching.Go(func() { h.watchDaemon(ctx) })
 
-	tick := time.NewTicker(hookEvery)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
 		if err := errors.Join(h.deliverNewEvents(ctx), h.saveAlerts()); err != nil && ctx.Err() == nil {
@@ -118,8 +119,8 @@ func (h *Hook) Run(ctx context.Context) {
 
 // deliverNewEvents passes on the events since the last check, except those from before the hook was set.
 func (h *Hook) deliverNewEvents(ctx context.Context) error {
-	mark, known := h.loadState()
-	doc, err := h.events(ctx, 0)
+	state, known := h.loadState()
+	doc, err := h.fetchEvents(ctx, 0)
 	if err != nil {
 		return err
 	}
@@ -128,14 +129,14 @@ func (h *Hook) deliverNewEvents(ctx context.Context) error {
 	// A peer lists its own events before the log numbers them, so they may precede others with lower numbers.
 	slices.SortStableFunc(doc.Events, func(a, b admin.Event) int { return cmp.Compare(a.Number, b.Number) })
 
-	next := mark
-	others := sync.OnceValue(func() []string { return h.awaitTurn(ctx) })
+	next := state
+	otherReceipts := sync.OnceValue(func() []string { return h.awaitTurn(ctx) })
 	for _, e := range doc.Events {
 		if e.Number <= next.Told {
 			continue
 		}
-		if known && !h.predates(e, mark) && !slices.Contains(withinGrace, e.Kind) && h.claim(e) {
-			h.notifyOnce(ctx, e, &next, others)
+		if known && !h.predates(e, state) && !slices.Contains(transientKinds, e.Kind) && h.claim(e) {
+			h.notifyOnce(ctx, e, &next, otherReceipts)
 			if ctx.Err() != nil {
 				return ctx.Err() // these events are passed on again after the next start
 			}
@@ -155,8 +156,8 @@ func (h *Hook) deliverNewEvents(ctx context.Context) error {
 
 // predates reports whether e happened before the hook was set. A peer that starts or joins learns the drive's earlier
 // events only after the first look. Times count only for a short while, so that a wrong clock cannot silence the hook.
-func (h *Hook) predates(e admin.Event, mark hookState) bool {
-	return e.Time.Before(mark.Set) && time.Since(mark.Set).Abs() < h.settle
+func (h *Hook) predates(e admin.Event, state hookState) bool {
+	return e.Time.Before(state.Set) && time.Since(state.Set).Abs() < h.settle
 }
 
 // checkOutage passes on this peer's event that most voters are away, once they have been for the grace time. Without
@@ -169,11 +170,11 @@ func (h *Hook) checkOutage(ctx context.Context, events []admin.Event, now time.T
 		if e.Kind != majorityAway {
 			continue
 		}
-		if !e.Time.Equal(h.outage.event) {
-			h.outage = majorityOutage{event: e.Time, seen: now}
+		if !e.Time.Equal(h.outage.eventTime) {
+			h.outage = majorityOutage{eventTime: e.Time, firstSeen: now}
 		}
-		if !h.outage.told && now.Sub(h.outage.seen) >= h.grace {
-			h.outage.told = true
+		if !h.outage.reported && now.Sub(h.outage.firstSeen) >= h.grace {
+			h.outage.reported = true
 			h.notify(ctx, e)
 		}
 		return
@@ -183,15 +184,15 @@ func (h *Hook) checkOutage(ctx context.Context, events []admin.Event, now time.T
 // loadState returns the mark, and takes up the waiting events of the last run. An unreadable file counts as none,
 // because it must not silence the hook.
 func (h *Hook) loadState() (m hookState, known bool) {
-	if kept := h.mark.Load(); kept != nil {
-		return *kept, true
+	if cached := h.state.Load(); cached != nil {
+		return *cached, true
 	}
 	if m, known = readStateFile(h.data); !known {
 		return m, false
 	}
-	h.mark.Store(&hookState{Told: m.Told, Set: m.Set, Receipts: m.Receipts})
+	h.state.Store(&hookState{Told: m.Told, Set: m.Set, Receipts: m.Receipts})
 	for _, a := range m.Waiting {
-		h.waiting.add(a)
+		h.retries.add(a)
 	}
 	return m, true
 }
@@ -206,8 +207,8 @@ func readStateFile(data string) (m hookState, known bool) {
 
 func (h *Hook) saveState(m hookState) error {
 	m.Schema = 1
-	m.Waiting = h.waiting.takeSnapshot()
-	h.mark.Store(&m)
+	m.Waiting = h.retries.takeSnapshot()
+	h.state.Store(&m)
 	text, err := json.Marshal(m)
 	if err != nil {
 		return err
@@ -219,7 +220,7 @@ func (h *Hook) saveState(m hookState) error {
 // warning or an error is left to retry.
 func (h *Hook) notify(ctx context.Context, e admin.Event) bool {
 	err := h.call(ctx, e, nil)
-	for try := 1; err != nil && try < hookTries && clock.Sleep(ctx, h.again); try++ {
+	for try := 1; err != nil && try < callTries && clock.Sleep(ctx, h.retryDelay); try++ {
 		err = h.call(ctx, e, nil)
 	}
 
@@ -228,9 +229,9 @@ func (h *Hook) notify(ctx context.Context, e admin.Event) bool {
 			"next", "dfsctl events test")
 	}
 
-	again := ctx.Err() != nil && e.Number != 0 // look passes it on after the next start
-	if err != nil && e.Severity != admin.SeverityInfo && !again {
-		h.waiting.add(pendingAlert{Event: e})
+	redelivered := ctx.Err() != nil && e.Number != 0 // look passes it on after the next start
+	if err != nil && e.Severity != admin.SeverityInfo && !redelivered {
+		h.retries.add(pendingAlert{Event: e})
 	}
 	return err == nil
 }
@@ -252,7 +253,7 @@ func (h *Hook) call(ctx context.Context, e admin.Event, out io.Writer) error {
 		return err
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, hookWithin)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 
 	if !strings.HasPrefix(h.target, "http://") && !strings.HasPrefix(h.target, "https://") {
@@ -279,13 +280,13 @@ func (h *Hook) call(ctx context.Context, e admin.Event, out io.Writer) error {
 		return err
 	}
 	r.Header.Set("Content-Type", "application/json")
-	answer, err := http.DefaultClient.Do(r)
+	resp, err := http.DefaultClient.Do(r)
 	if err != nil {
 		return cmp.Or(errors.Unwrap(err), err) // without the address, which may be a secret
 	}
-	answer.Body.Close()
-	if answer.StatusCode >= 300 {
-		return errors.New("the server answered " + answer.Status)
+	resp.Body.Close()
+	if resp.StatusCode >= 300 {
+		return errors.New("the server answered " + resp.Status)
 	}
 	return nil
 }

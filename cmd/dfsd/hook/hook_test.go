@@ -35,7 +35,7 @@ func TestHookGetsEachEventOnce(t *testing.T) {
 	var all []admin.Event
 	h := func() *Hook { // as after a restart
 		return &Hook{target: server.URL, log: slog.New(slog.DiscardHandler),
-			events: func(context.Context, uint64) (admin.Events, error) { return admin.Events{Events: all}, nil }}
+			fetchEvents: func(context.Context, uint64) (admin.Events, error) { return admin.Events{Events: all}, nil }}
 	}
 	data := t.TempDir()
 	look := func(want ...string) {
@@ -71,7 +71,7 @@ func listening(t *testing.T, events *[]admin.Event) (h *Hook, kinds func() []str
 	}))
 	t.Cleanup(server.Close)
 	h = &Hook{target: server.URL, data: t.TempDir(), log: slog.New(slog.DiscardHandler), grace: 10 * time.Minute,
-		events: func(context.Context, uint64) (admin.Events, error) { return admin.Events{Events: *events}, nil }}
+		fetchEvents: func(context.Context, uint64) (admin.Events, error) { return admin.Events{Events: *events}, nil }}
 	return h, func() []string {
 		mu.Lock()
 		defer mu.Unlock()
@@ -92,7 +92,7 @@ func TestANewHookSkipsThePastThatItsPeerLearnsLate(t *testing.T) {
 	}
 	yesterday := h.began.AddDate(0, 0, -1)
 	look()
-	h.mark.Store(nil) // as after a restart
+	h.state.Store(nil) // as after a restart
 	look(admin.Event{Number: 1, Kind: "old", Time: yesterday})
 	look(admin.Event{Number: 2, Kind: "old", Time: yesterday}, admin.Event{Number: 3, Kind: "start", Time: h.began})
 	h.settle = 0

@@ -17,17 +17,17 @@ import (
 // This file keeps several machines from sending one event to the same phone.
 
 const (
-	turn        = 10 * time.Second // a hook waits so long for each peer ahead of it
+	turnDelay   = 10 * time.Second // a hook waits so long for each peer ahead of it
 	turnsMax    = 3
 	receiptsMax = 1024 // as many events as the daemon lists
 )
 
 // The parts of a PostCommand. The settings of existing peers contain them.
 const (
-	beforeAddress = `curl -fsS -o /dev/null -w '%{http_code}' ` +
+	postCommandPrefix = `curl -fsS -o /dev/null -w '%{http_code}' ` +
 		`-H "Priority: $(case $DFS_EVENT_KIND:$DFS_EVENT_SEVERITY in ` +
 		`(*:error) echo high;; (test:*|*:warning) echo default;; (*) echo low;; esac)" --data-raw "$DFS_EVENT_TEXT" `
-	afterAddress = ` | grep -q '^2' || { echo 'the address has not accepted the alert' >&2; exit 1; }`
+	postCommandSuffix = ` | grep -q '^2' || { echo 'the address has not accepted the alert' >&2; exit 1; }`
 )
 
 var loopback = regexp.MustCompile(`(?i)(//|@)(localhost|127\.|\[::1\])`)
@@ -35,19 +35,19 @@ var loopback = regexp.MustCompile(`(?i)(//|@)(localhost|127\.|\[::1\])`)
 // PostCommand returns a hook that sends the plain text of an event, as ntfy expects it. Good news arrives
 // silently. The status is checked, because curl takes a redirect for a success.
 func PostCommand(address string) string {
-	return beforeAddress + cli.ShellQuote(address) + afterAddress
+	return postCommandPrefix + cli.ShellQuote(address) + postCommandSuffix
 }
 
 // hasSharedReceiver reports whether the hook is known to reach the same receiver from each machine.
 func (h *Hook) hasSharedReceiver() bool {
-	return strings.HasPrefix(h.target, beforeAddress) && strings.HasSuffix(h.target, afterAddress) &&
+	return strings.HasPrefix(h.target, postCommandPrefix) && strings.HasSuffix(h.target, postCommandSuffix) &&
 		!loopback.MatchString(h.target)
 }
 
 // Receipts returns the receipts of the last events that have reached the address of a peer's hook.
 func Receipts(data string) []string {
-	mark, _ := readStateFile(data)
-	return mark.Receipts
+	state, _ := readStateFile(data)
+	return state.Receipts
 }
 
 // receipt identifies a message and its address, and shows neither.
@@ -58,25 +58,25 @@ func (h *Hook) receipt(e admin.Event) string {
 
 // awaitTurn gives the peers ahead of this one time to send their events, and returns the receipts of all others.
 func (h *Hook) awaitTurn(ctx context.Context) []string {
-	sent, _ := h.sent(ctx) // after an error, an event may arrive twice
+	sent, _ := h.fetchSentAlerts(ctx) // after an error, an event may arrive twice
 	receipts := sent.Receipts
-	end := time.Now().Add(time.Duration(min(sent.Ahead, turnsMax)) * turn)
-	for time.Now().Before(end) && clock.Sleep(ctx, hookEvery) { // a peer may send, and go off before the end
-		sent, _ = h.sent(ctx)
+	end := time.Now().Add(time.Duration(min(sent.Ahead, turnsMax)) * turnDelay)
+	for time.Now().Before(end) && clock.Sleep(ctx, pollInterval) { // a peer may send, and go off before the end
+		sent, _ = h.fetchSentAlerts(ctx)
 		receipts = append(receipts, sent.Receipts...)
 	}
 	return receipts
 }
 
 // notifyOnce is tell, unless another peer has a receipt for e. It adds the receipt to mark if e has arrived either way.
-func (h *Hook) notifyOnce(ctx context.Context, e admin.Event, mark *hookState, others func() []string) {
+func (h *Hook) notifyOnce(ctx context.Context, e admin.Event, state *hookState, others func() []string) {
 	if !h.hasSharedReceiver() {
 		h.notify(ctx, e)
 		return
 	}
 	receipt := h.receipt(e)
 	if slices.Contains(others(), receipt) || (ctx.Err() == nil && h.notify(ctx, e)) {
-		all := append(mark.Receipts, receipt)
-		mark.Receipts = all[max(0, len(all)-receiptsMax):]
+		all := append(state.Receipts, receipt)
+		state.Receipts = all[max(0, len(all)-receiptsMax):]
 	}
 }

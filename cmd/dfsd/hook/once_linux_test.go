@@ -53,15 +53,15 @@ func passOneEvent(t *testing.T, targets []string) {
 	began := time.Now()
 	for ahead, target := range targets {
 		h := New(peerconf.Config{Data: t.TempDir(), OnEvent: target}, slog.New(slog.DiscardHandler))
-		h.again = 0
-		h.mark.Store(&hookState{})
-		h.events = func(context.Context, uint64) (admin.Events, error) {
+		h.retryDelay = 0
+		h.state.Store(&hookState{})
+		h.fetchEvents = func(context.Context, uint64) (admin.Events, error) {
 			return admin.Events{Events: []admin.Event{{Number: 1, Kind: "peer away"}}}, nil
 		}
-		h.sent = func(context.Context) (admin.SentAlerts, error) {
+		h.fetchSentAlerts = func(context.Context) (admin.SentAlerts, error) {
 			sent := admin.SentAlerts{Ahead: ahead}
 			for i, other := range hooks {
-				if i > 0 || time.Since(began) < turn/2 {
+				if i > 0 || time.Since(began) < turnDelay/2 {
 					sent.Receipts = append(sent.Receipts, Receipts(other.data)...)
 				}
 			}

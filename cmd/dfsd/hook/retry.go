@@ -14,10 +14,10 @@ import (
 // internet often comes back long after the peer.
 
 const (
-	retryFirst = 10 * time.Second // the pause doubles, and begins anew with each start
-	retryMost  = time.Hour
-	retriesMax = 32 // they take a day. A count leaves out the time for which the machine is off
-	alertsMax  = 100
+	retryDelayMin = 10 * time.Second // the pause doubles, and begins anew with each start
+	retryDelayMax = time.Hour
+	retriesMax    = 32 // they take a day. A count leaves out the time for which the machine is off
+	alertsMax     = 100
 )
 
 // pendingAlert is an event that waits for another call.
@@ -40,8 +40,8 @@ type alertQueue struct {
 func (q *alertQueue) add(a pendingAlert) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	a.pause = retryFirst
-	a.due = time.Now().Add(retryFirst)
+	a.pause = retryDelayMin
+	a.due = time.Now().Add(retryDelayMin)
 	q.list = append(q.list, &a)
 	q.unsaved = true
 	if len(q.list) > alertsMax {
@@ -63,7 +63,7 @@ func (q *alertQueue) recordAttempt(a *pendingAlert, arrived bool) (last bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	a.Retries = a.Retries + 1
-	a.pause = min(2*a.pause, retryMost)
+	a.pause = min(2*a.pause, retryDelayMax)
 	q.unsaved = true
 	a.due = time.Now().Add(a.pause)
 	if last = arrived || a.Retries >= retriesMax; last {
@@ -91,13 +91,13 @@ func (q *alertQueue) takeSnapshot() (all []pendingAlert) {
 
 // retryLoop repeats failed calls until ctx ends. It delays no new event, and never waits for the data directory.
 func (h *Hook) retryLoop(ctx context.Context) {
-	for clock.Sleep(ctx, hookEvery) {
-		for _, a := range h.waiting.dueAlerts() {
+	for clock.Sleep(ctx, pollInterval) {
+		for _, a := range h.retries.dueAlerts() {
 			err := h.call(ctx, a.Event, nil)
 			if err != nil && ctx.Err() != nil {
 				return
 			}
-			if h.waiting.recordAttempt(a, err == nil) && err != nil {
+			if h.retries.recordAttempt(a, err == nil) && err != nil {
 				h.log.Warn("an event has not reached the hook for a day, and is given up", "kind", a.Event.Kind,
 					"text", a.Event.Text, "err", err)
 			}
@@ -107,7 +107,7 @@ func (h *Hook) retryLoop(ctx context.Context) {
 
 // saveAlerts writes hookFile if the waiting events have changed.
 func (h *Hook) saveAlerts() error {
-	if mark := h.mark.Load(); mark != nil && h.waiting.hasUnsaved() {
+	if mark := h.state.Load(); mark != nil && h.retries.hasUnsaved() {
 		return h.saveState(*mark)
 	}
 	return nil

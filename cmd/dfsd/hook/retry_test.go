@@ -27,7 +27,7 @@ func TestAlertsWaitForTheInternet(t *testing.T) {
 		var events []admin.Event
 		runFor := func(d time.Duration, command string) string {
 			h := New(peerconf.Config{Data: data, OnEvent: command}, slog.New(slog.DiscardHandler))
-			h.events = func(context.Context, uint64) (admin.Events, error) {
+			h.fetchEvents = func(context.Context, uint64) (admin.Events, error) {
 				return admin.Events{Events: slices.Clone(events)}, nil
 			}
 			ctx, stop := context.WithTimeout(t.Context(), d)

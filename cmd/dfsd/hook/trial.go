@@ -35,8 +35,8 @@ func (h *Hook) callWithOutput(ctx context.Context, e admin.Event) error {
 type outputTail []byte
 
 func (o *outputTail) Write(p []byte) (int, error) {
-	const kept = 500
+	const tailMax = 500
 	all := append(*o, p...)
-	*o = all[max(0, len(all)-kept):]
+	*o = all[max(0, len(all)-tailMax):]
 	return len(p), nil
 }

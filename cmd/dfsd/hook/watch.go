@@ -19,11 +19,11 @@ import (
 const (
 	peerFailed = "peer failed" // the kind of the events that only this peer's hook gets
 
-	stuckAfter  = 10 * time.Second // an event about a disk waits so long for the log
-	silentAfter = 2 * time.Minute  // a daemon is reported if it does not answer for so long
-	openWithin  = 15 * time.Minute // likewise before its first answer, because it may be rebuilding its state
-	loopCrashes = 3                // so many crashes in a row are a loop
-	loopCalm    = time.Hour        // time without a crash that ends a row
+	stuckAfter         = 10 * time.Second // an event about a disk waits so long for the log
+	silentAfter        = 2 * time.Minute  // a daemon is reported if it does not answer for so long
+	firstAnswerTimeout = 15 * time.Minute // likewise before its first answer, because it may be rebuilding its state
+	loopCrashes        = 3                // so many crashes in a row are a loop
+	crashResetAfter    = time.Hour        // time without a crash that ends a row
 )
 
 // notifyFailure tells the hook of a failure of this peer, and reports whether that has succeeded.
@@ -41,7 +41,7 @@ func (h *Hook) peerName() string {
 func (h *Hook) RecordCrash() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if time.Since(h.lastCrash) > loopCalm {
+	if time.Since(h.lastCrash) > crashResetAfter {
 		h.crashes = 0
 	}
 	h.crashes = h.crashes + 1
@@ -54,16 +54,16 @@ func (h *Hook) RecordCrash() {
 // watchDaemon reports crash loops, a silent daemon and stuck events about disks, until ctx ends. It counts ticks
 // instead of reading the clock, so that a machine's sleep is no silence.
 func (h *Hook) watchDaemon(ctx context.Context) {
-	var asking sync.WaitGroup
-	defer asking.Wait()
+	var poller sync.WaitGroup
+	defer poller.Wait()
 	answers := make(chan []admin.Event)
-	asking.Go(func() { h.pollEvents(ctx, answers) }) // even the look-up of the socket can hang
+	poller.Go(func() { h.pollEvents(ctx, answers) }) // even the look-up of the socket can hang
 
-	tick := time.NewTicker(hookEvery)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 
 	var waiting map[int64]time.Duration
-	for silent, limit := time.Duration(0), openWithin; ; {
+	for silent, limit := time.Duration(0), firstAnswerTimeout; ; {
 		select {
 		case <-ctx.Done():
 			return
@@ -76,7 +76,7 @@ func (h *Hook) watchDaemon(ctx context.Context) {
 				h.notifyFailure(ctx, fmt.Sprintf("its daemon has crashed %d times, and is restarted again",
 					loopCrashes))
 			}
-			silent += hookEvery
+			silent += pollInterval
 			if silent == limit {
 				h.notifyFailure(ctx, fmt.Sprintf("its daemon has not answered for %.0f minutes", limit.Minutes()))
 			}
@@ -86,8 +86,8 @@ func (h *Hook) watchDaemon(ctx context.Context) {
 
 // pollEvents sends the daemon's events whenever it answers.
 func (h *Hook) pollEvents(ctx context.Context, answers chan<- []admin.Event) {
-	for clock.Sleep(ctx, hookEvery) {
-		if doc, err := h.events(ctx, 0); err == nil {
+	for clock.Sleep(ctx, pollInterval) {
+		if doc, err := h.fetchEvents(ctx, 0); err == nil {
 			select {
 			case answers <- doc.Events:
 			case <-ctx.Done():
@@ -102,13 +102,13 @@ func (h *Hook) notifyStuckEvents(
 	ctx context.Context, events []admin.Event, before map[int64]time.Duration,
 ) map[int64]time.Duration {
 	waiting := map[int64]time.Duration{}
-	mark := h.mark.Load()
+	state := h.state.Load()
 	for _, e := range events {
-		if e.Kind != "disk" || (e.Number != 0 && (mark == nil || e.Number <= mark.Told)) {
+		if e.Kind != "disk" || (e.Number != 0 && (state == nil || e.Number <= state.Told)) {
 			continue
 		}
 		at := e.Time.UnixNano()
-		waiting[at] = before[at] + hookEvery
+		waiting[at] = before[at] + pollInterval
 		if waiting[at] == stuckAfter && h.claim(e) {
 			h.notify(ctx, e)
 		}

@@ -24,7 +24,7 @@ func TestHookHearsOfFailuresWithoutTheLog(t *testing.T) {
 		out := filepath.Join(t.TempDir(), "out")
 		var doc atomic.Pointer[admin.Events] // nil: the daemon hangs
 		h := &Hook{target: `echo "$DFS_EVENT_TEXT" >> ` + out, data: t.TempDir(), log: slog.New(slog.DiscardHandler),
-			events: func(ctx context.Context, _ uint64) (admin.Events, error) {
+			fetchEvents: func(ctx context.Context, _ uint64) (admin.Events, error) {
 				if d := doc.Load(); d != nil {
 					return admin.Events{Events: slices.Clone(d.Events)}, nil
 				}
@@ -93,7 +93,7 @@ func TestFailedStartsAreReportedOnceAnHour(t *testing.T) {
 	expect(diskDead, false, 2)
 	expect(diskDead, false, 2)
 	expect("", true, 3)
-	if err := os.Chtimes(h.endMarkerPath(""), time.Time{}, time.Now().Add(-2*loopCalm)); err != nil {
+	if err := os.Chtimes(h.endMarkerPath(""), time.Time{}, time.Now().Add(-2*crashResetAfter)); err != nil {
 		t.Fatal(err)
 	}
 	expect("", false, 4)

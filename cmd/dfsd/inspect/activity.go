@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	sampleEvery = 5 * time.Second
-	hourStep    = 30 * time.Second
-	dayStep     = 5 * time.Minute
+	sampleInterval = 5 * time.Second
+	hourStep       = 30 * time.Second
+	dayStep        = 5 * time.Minute
 )
 
 // Activity implements admin.Node.
@@ -22,7 +22,7 @@ func (o *Observer) Activity(_ context.Context, day bool) (admin.Activity, error)
 
 // RecordActivity samples this peer's counters until ctx ends.
 func (o *Observer) RecordActivity(ctx context.Context) error {
-	for range clock.Ticks(ctx, sampleEvery) {
+	for range clock.Ticks(ctx, sampleInterval) {
 		if !o.Started.Load() {
 			continue
 		}
@@ -50,21 +50,21 @@ func (o *Observer) readCounters() activityCounters {
 }
 
 // addDelta adds the growth from was to now. A counter that has fallen adds nothing.
-func (c *activityCounters) addDelta(was, now activityCounters) {
-	c.read += now.read - min(was.read, now.read)
-	c.written += now.written - min(was.written, now.written)
-	c.sent += now.sent - min(was.sent, now.sent)
-	c.received += now.received - min(was.received, now.received)
-	c.operations += now.operations - min(was.operations, now.operations)
+func (c *activityCounters) addDelta(prev, now activityCounters) {
+	c.read += now.read - min(prev.read, now.read)
+	c.written += now.written - min(prev.written, now.written)
+	c.sent += now.sent - min(prev.sent, now.sent)
+	c.received += now.received - min(prev.received, now.received)
+	c.operations += now.operations - min(prev.operations, now.operations)
 }
 
 // activityHistory remembers the last hour and the last day in two rings of fixed size. The zero value is empty.
 type activityHistory struct {
-	mu      sync.Mutex
-	sampled time.Time
-	was     activityCounters
-	hour    [time.Hour / hourStep]activityBucket
-	day     [24 * time.Hour / dayStep]activityBucket
+	mu         sync.Mutex
+	lastSample time.Time
+	last       activityCounters
+	hour       [time.Hour / hourStep]activityBucket
+	day        [24 * time.Hour / dayStep]activityBucket
 }
 
 // activityBucket has the sums of the samples that began in one step of a ring.
@@ -86,10 +86,10 @@ func (a *activityHistory) add(now time.Time, c activityCounters, space admin.Spa
 
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	began := a.sampled
-	was := a.was
-	a.sampled = now
-	a.was = c
+	began := a.lastSample
+	prev := a.last
+	a.lastSample = now
+	a.last = c
 	passed := now.Sub(began)
 	if passed <= 0 || passed > hourStep {
 		return
@@ -103,7 +103,7 @@ func (a *activityHistory) add(now time.Time, c activityCounters, space admin.Spa
 		}
 		s.covered = s.covered + passed
 		s.space = space
-		s.sums.addDelta(was, c)
+		s.sums.addDelta(prev, c)
 	}
 }
 

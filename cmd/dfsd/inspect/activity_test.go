@@ -13,8 +13,8 @@ func TestActivity(t *testing.T) {
 	now := time.Date(2026, 3, 2, 10, 0, 0, 0, time.UTC)
 	work := func(d time.Duration, perSecond uint64) {
 		for end := now.Add(d); now.Before(end); {
-			now = now.Add(sampleEvery)
-			c.written += perSecond * uint64(sampleEvery/time.Second)
+			now = now.Add(sampleInterval)
+			c.written += perSecond * uint64(sampleInterval/time.Second)
 			a.add(now, c, admin.SpaceStatus{UsedBytes: int64(c.written)})
 		}
 	}

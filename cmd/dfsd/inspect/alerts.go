@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	KindReceipts   = wire.KindAdmin + 46 // asks a peer for the receipts of its hook; needs level.NoSurprises
-	receiptsWithin = 3 * time.Second     // time limit for a peer's answer
-	receiptsMax    = 64 << 10            // bytes of a message
+	KindReceipts    = wire.KindAdmin + 46 // asks a peer for the receipts of its hook; needs level.NoSurprises
+	receiptsTimeout = 3 * time.Second     // time limit for a peer's answer
+	receiptsMax     = 64 << 10            // bytes of a message
 )
 
 // receiptsMessage is the empty question, and the answer.
@@ -51,7 +51,7 @@ func (a *AlertReceipts) SentAlerts(ctx context.Context) (sent admin.SentAlerts, 
 		return sent, nil
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, a.Net.ScaleTimeout(receiptsWithin))
+	ctx, cancel := context.WithTimeout(ctx, a.Net.ScaleTimeout(receiptsTimeout))
 	defer cancel()
 
 	peers := peersByRank(a.Roster.View())

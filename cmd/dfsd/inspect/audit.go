@@ -22,10 +22,11 @@ import (
 )
 
 const (
-	actsMax    = 256              // acts waiting for the log of the cluster; further ones are in this daemon's log only
-	actsWithin = 10 * time.Second // time limit of one attempt
-	actsAgain  = time.Second      // pause after a failed one
-	actsTries  = 60
+	// acts waiting for the log of the cluster; further ones are in this daemon's log only
+	auditQueueMax   = 256
+	auditTimeout    = 10 * time.Second // time limit of one attempt
+	auditRetryDelay = time.Second      // pause after a failed one
+	auditTries      = 60
 )
 
 // Auditor records administrative acts: at once in the daemon's log, and then in that of the cluster.
@@ -39,14 +40,15 @@ type Auditor struct {
 
 // NewAuditor returns the auditor of the peer that has this roster.
 func NewAuditor(store *drive.MetaStore, members *roster.Roster, users *people.Map, log *slog.Logger) *Auditor {
-	return &Auditor{log: log, store: store, roster: members, users: users, queue: make(chan state.Notice, actsMax)}
+	return &Auditor{log: log, store: store, roster: members, users: users,
+		queue: make(chan state.Notice, auditQueueMax)}
 }
 
 // Record implements admin.Node.
 func (a *Auditor) Record(act admin.Act) {
 	act.Peer = a.roster.NameOf(a.roster.Self)
-	on, result := redactAct(act)
-	a.log.Info("audit", "who", act.Who, "what", act.What, "on", on, "result", result)
+	object, result := redactAct(act)
+	a.log.Info("audit", "who", act.Who, "what", act.What, "on", object, "result", result)
 	select {
 	case a.queue <- state.Notice{Time: time.Now().UnixNano(), Peer: a.roster.Self, Kind: state.Audit,
 		Text: encodeAct(act)}:
@@ -56,7 +58,7 @@ func (a *Auditor) Record(act admin.Act) {
 }
 
 // redactAct returns the object and the result of an act without names of files, because the log is not encrypted.
-func redactAct(act admin.Act) (on, result string) {
+func redactAct(act admin.Act) (object, result string) {
 	if !strings.HasPrefix(act.On, "/") {
 		return act.On, act.Result
 	}
@@ -73,7 +75,7 @@ func (a *Auditor) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case e := <-a.queue:
-			for try := 0; try < actsTries && !a.proposeNotice(ctx, e) && clock.Sleep(ctx, actsAgain); try++ {
+			for try := 0; try < auditTries && !a.proposeNotice(ctx, e) && clock.Sleep(ctx, auditRetryDelay); try++ {
 			}
 		}
 	}
@@ -83,7 +85,7 @@ func (a *Auditor) proposeNotice(ctx context.Context, e state.Notice) bool {
 	if a.store.Machine.Level() < level.Roles {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, actsWithin)
+	ctx, cancel := context.WithTimeout(ctx, auditTimeout)
 	defer cancel()
 	_, err := a.store.Propose(ctx, state.AddNotice{Notice: e})
 	return err == nil
@@ -91,16 +93,16 @@ func (a *Auditor) proposeNotice(ctx context.Context, e state.Notice) bool {
 
 // Audit implements admin.Node.
 func (a *Auditor) Audit(context.Context) (doc admin.Audit, err error) {
-	var all []state.Notice
+	var notices []state.Notice
 	err = a.store.ReadFacts(func(v state.View) (err error) {
-		all, err = v.Audit()
+		notices, err = v.Audit()
 		return err
 	})
 	doc.Acts = []admin.Act{}
-	for _, e := range all {
+	for _, e := range notices {
 		act := decodeAct(e.Text)
 		act.Time = time.Unix(0, e.Time).UTC()
-		if _, there := a.roster.Member(e.Peer); there || act.Peer == "" { // else it was removed
+		if _, found := a.roster.Member(e.Peer); found || act.Peer == "" { // else it was removed
 			act.Peer = a.roster.NameOf(e.Peer)
 		}
 		doc.Acts = append(doc.Acts, act)
@@ -137,9 +139,9 @@ func dirPath(v *meta.FullView, ino meta.Ino) string {
 }
 
 // Bytes of the fields in the text of a notice, which has 256 in all. The result also gets what the others leave.
-var actFields = []int{44, 72, 44, 60, 32}
+var actFieldSizes = []int{44, 72, 44, 60, 32}
 
-const actResult = 3 // index of the result
+const actResultIndex = 3 // index of the result
 
 // encodeAct joins the fields with tabs, which none of them contains.
 func encodeAct(a admin.Act) string {
@@ -147,29 +149,29 @@ func encodeAct(a admin.Act) string {
 	spare := 0
 	for i, f := range fields {
 		fields[i] = strings.ReplaceAll(f, "\t", " ")
-		if i != actResult {
-			fields[i] = truncateText(fields[i], actFields[i])
-			spare += actFields[i] - len(fields[i])
+		if i != actResultIndex {
+			fields[i] = truncateText(fields[i], actFieldSizes[i])
+			spare += actFieldSizes[i] - len(fields[i])
 		}
 	}
-	fields[actResult] = truncateText(fields[actResult], actFields[actResult]+spare)
+	fields[actResultIndex] = truncateText(fields[actResultIndex], actFieldSizes[actResultIndex]+spare)
 	return strings.Join(fields, "\t")
 }
 
 // truncateText returns at most so many bytes of s. It cuts between two words if the last one is not very long.
-func truncateText(s string, most int) string {
-	const more = "…"
-	if len(s) <= most {
+func truncateText(s string, limit int) string {
+	const ellipsis = "…"
+	if len(s) <= limit {
 		return s
 	}
-	cut := most - len(more)
+	cut := limit - len(ellipsis)
 	for cut > 0 && !utf8.RuneStart(s[cut]) {
 		cut--
 	}
 	if i := strings.LastIndexByte(s[:cut+1], ' '); i > cut/2 {
 		cut = i
 	}
-	return s[:cut] + more
+	return s[:cut] + ellipsis
 }
 
 // decodeAct is the inverse of encodeAct.

@@ -80,7 +80,7 @@ func (u driveUser) checkAccess(v *meta.FullView, n meta.Inode, want uint32, path
 }
 
 // list is v.List, or returns fault.Permission unless u may read and search the directory.
-func (u driveUser) list(v *meta.FullView, dir meta.Ino, after meta.DirCursor, most int) ([]meta.Dentry, error) {
+func (u driveUser) list(v *meta.FullView, dir meta.Ino, after meta.DirCursor, limit int) ([]meta.Dentry, error) {
 	d, err := v.Stat(dir)
 	if err == nil {
 		err = u.checkAccess(v, d, acl.MayRead|acl.MaySearch, ".")
@@ -88,7 +88,7 @@ func (u driveUser) list(v *meta.FullView, dir meta.Ino, after meta.DirCursor, mo
 	if err != nil {
 		return nil, err
 	}
-	return v.List(dir, after, most)
+	return v.List(dir, after, limit)
 }
 
 // checkOwner returns fault.Permission unless u is root or the owner of the thing with this name.
@@ -102,13 +102,13 @@ func (u driveUser) checkOwner(op, name string, owner uint32) error {
 // searchCheckedView is a view in which a user looks up names only in the directories that this user may search.
 type searchCheckedView struct {
 	*meta.FullView
-	who driveUser
+	user driveUser
 }
 
 func (s searchCheckedView) Lookup(dir meta.Ino, name string) (meta.Inode, error) {
 	d, err := s.Stat(dir)
 	if err == nil && d.Type == meta.Dir {
-		err = s.who.checkAccess(s.FullView, d, acl.MaySearch, name)
+		err = s.user.checkAccess(s.FullView, d, acl.MaySearch, name)
 	}
 	if err != nil {
 		return meta.Inode{}, err

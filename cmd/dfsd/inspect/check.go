@@ -53,7 +53,7 @@ func (in *Inspector) FsckParts(ctx context.Context, path string, quick bool, sen
 func (in *Inspector) markSafeExtents(
 	ctx context.Context, v *meta.FullView, w *admin.Where, layout placement.Layout, m extent.Map,
 ) {
-	ctx, cancel := context.WithTimeout(ctx, in.Net.ScaleTimeout(whereLogs))
+	ctx, cancel := context.WithTimeout(ctx, in.Net.ScaleTimeout(whereLogsTimeout))
 	defer cancel()
 	state := func(n, k int) *string { return &w.Extents[n].Replicas[k].State }
 	for n, why := range in.checker().UnsafeReasons(ctx, v, layout, m, state) {

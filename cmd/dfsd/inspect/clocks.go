@@ -17,18 +17,18 @@ import (
 )
 
 const (
-	KindClock   = wire.KindAdmin + 70 // asks a peer for its time; that peer needs level.WayBack
-	clockWithin = time.Second         // time limit for the answer; not stretched, because a status waits for it
-	clockAgain  = 5 * time.Second     // between two questions to one peer
+	KindClock          = wire.KindAdmin + 70 // asks a peer for its time; that peer needs level.WayBack
+	clockTimeout       = time.Second         // time limit for the answer; not stretched, because a status waits for it
+	clockQueryInterval = 5 * time.Second     // between two questions to one peer
 
-	readingLasts = 24 * time.Hour // the clock may have been set since
+	readingLifetime = 24 * time.Hour // the clock may have been set since
 
 	// A proposal can reach this peer long after it was stamped. But two proposals hardly have the same long delay. So
 	// stamps count only if two of them arrive stampsApart, and agree within stampsAgree.
 	stampsApart = 10 * time.Second
 	stampsAgree = 2 * time.Second
 
-	clocksNamed = 3 // peers in a note
+	clocksNamedMax = 3 // peers in a note
 )
 
 // clockMessage is the empty question, and the answer.
@@ -52,9 +52,9 @@ func (r clockReading) ahead(other clockReading) time.Duration {
 
 // peerClock is all that is known of one peer's clock. Zero values are unknown.
 type peerClock struct {
-	reading    clockReading
-	firstStamp clockReading  // of the latest stamps that agree
-	asked      time.Duration // clock.Boot
+	reading     clockReading
+	firstStamp  clockReading  // of the latest stamps that agree
+	lastQueried time.Duration // clock.Boot
 }
 
 // ClockMonitor compares the wall clocks of the peers, because each change gets its time from the peer that makes it. It
@@ -127,22 +127,22 @@ func (c *ClockMonitor) beginQuery(id cluster.PeerID) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	known := c.peerLocked(id)
-	if known.asked != 0 && clock.Boot()-known.asked < clockAgain {
+	if known.lastQueried != 0 && clock.Boot()-known.lastQueried < clockQueryInterval {
 		return false
 	}
-	known.asked = clock.Boot()
+	known.lastQueried = clock.Boot()
 	return true
 }
 
 func (c *ClockMonitor) queryPeer(ctx context.Context, id cluster.PeerID) {
-	ctx, cancel := context.WithTimeout(ctx, clockWithin)
+	ctx, cancel := context.WithTimeout(ctx, clockTimeout)
 	defer cancel()
 
 	var reply clockMessage
 	began := clock.Boot()
 	err := c.Net.Call(ctx, id, &clockMessage{}, &reply)
 	took := clock.Boot() - began
-	if err != nil || took > clockWithin { // the timer does not count a suspend
+	if err != nil || took > clockTimeout { // the timer does not count a suspend
 		return
 	}
 
@@ -162,7 +162,7 @@ func (c *ClockMonitor) offsets(v cluster.View) map[cluster.PeerID]time.Duration 
 		switch {
 		case v.Find(id) == nil:
 			delete(c.peers, id)
-		case id != v.Self && !known.reading.shown.IsZero() && own.taken-known.reading.taken < readingLasts:
+		case id != v.Self && !known.reading.shown.IsZero() && own.taken-known.reading.taken < readingLifetime:
 			offsets[id] = known.reading.ahead(own)
 		}
 	}
@@ -196,8 +196,8 @@ func describeClocks(v cluster.View, offsets map[cluster.PeerID]time.Duration) st
 	if len(wrong) > 1 && len(wrong) == len(offsets) && slices.Max(wrong) <= slices.Min(wrong)+clock.SkewMax {
 		return fmt.Sprintf("the clock of %s is %s those of the other peers", self.Name, offsetText(-wrong[0]))
 	}
-	if more := len(notes) - clocksNamed; more > 0 {
-		notes = append(notes[:clocksNamed], fmt.Sprintf("and %d more", more))
+	if more := len(notes) - clocksNamedMax; more > 0 {
+		notes = append(notes[:clocksNamedMax], fmt.Sprintf("and %d more", more))
 	}
 	return strings.Join(notes, "; ")
 }

@@ -45,7 +45,7 @@ func TestNoteAboutClocks(t *testing.T) {
 }
 
 func TestStampsShowTheClockOfAPeerThatCannotBeAsked(t *testing.T) {
-	clocktest.RunFor(t, 2*readingLasts, func(t *testing.T) {
+	clocktest.RunFor(t, 2*readingLifetime, func(t *testing.T) {
 		const slow = "the clock of b is 2h0m0s behind that of a"
 		v := viewOfClocks(2)
 		var ownOffset time.Duration
@@ -78,7 +78,7 @@ func TestStampsShowTheClockOfAPeerThatCannotBeAsked(t *testing.T) {
 		ownOffset = 0
 		time.Sleep(time.Hour)
 		expect("an hour later", slow)
-		time.Sleep(readingLasts)
+		time.Sleep(readingLifetime)
 		expect("a day later", "")
 
 		apply(0, -2*time.Hour)

@@ -13,9 +13,9 @@ import (
 
 // desktopsNote is zoneAdvice for the layout of the drive's top directory.
 func (o *Observer) desktopsNote(v cluster.View) string {
-	now := o.Store.FullView(0)
-	defer now.Close()
-	root, _ := now.Stat(meta.Root) // without a state, the layout is the default
+	image := o.Store.FullView(0)
+	defer image.Close()
+	root, _ := image.Stat(meta.Root) // without a state, the layout is the default
 	return zoneAdvice(v, root.Layout)
 }
 

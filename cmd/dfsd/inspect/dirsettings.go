@@ -69,37 +69,37 @@ func indexedSettings(v *meta.FullView, top meta.Ino) (map[meta.Ino]admin.DirSett
 		return nil, err
 	}
 
-	all := map[meta.Ino]admin.DirSettings{}
+	settings := map[meta.Ino]admin.DirSettings{}
 	for _, ino := range append(dirs, top) {
 		dir, err := v.Stat(ino)
 		if err != nil {
 			return nil, err
 		}
-		keep, from, err := v.TrashRule(dir)
+		retention, from, err := v.TrashRule(dir)
 		if err != nil {
 			return nil, err
 		}
 		if from == ino || (ino == top && from != 0) {
-			all[ino] = admin.DirSettings{Trash: trash.FormatRetention(keep)}
+			settings[ino] = admin.DirSettings{Trash: trash.FormatRetention(retention)}
 		}
 	}
 
 	for _, q := range quotas {
-		s := all[q.Dir]
+		s := settings[q.Dir]
 		s.Quota = admin.QuotaLimits{Bytes: quotaLimit(q.MaxBytes), Files: quotaLimit(q.MaxFiles)}
-		all[q.Dir] = s
+		settings[q.Dir] = s
 	}
 
-	for _, plan := range schedules {
-		s := all[plan.Dir]
-		s.Schedule = plan.Text()
-		all[plan.Dir] = s
+	for _, schedule := range schedules {
+		s := settings[schedule.Dir]
+		s.Schedule = schedule.Text()
+		settings[schedule.Dir] = s
 	}
 
 	for _, dir := range excluded {
-		s := all[dir]
+		s := settings[dir]
 		s.Excluded = true
-		all[dir] = s
+		settings[dir] = s
 	}
-	return all, nil
+	return settings, nil
 }

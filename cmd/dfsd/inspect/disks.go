@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	KindDisks   = wire.KindAdmin + 35 // asks a peer for its disks; needs level.Safety
-	disksWithin = 2 * time.Second     // time limit for a peer's answer
-	disksMax    = 1 << 20             // maximal size of an answer
+	KindDisks    = wire.KindAdmin + 35 // asks a peer for its disks; needs level.Safety
+	disksTimeout = 2 * time.Second     // time limit for a peer's answer
+	disksMax     = 1 << 20             // maximal size of an answer
 )
 
 // disksMessage is the question, which is empty, and the answer: a list of admin.Disk in JSON.
@@ -48,13 +48,13 @@ func DescribeDisk(i disks.DiskInfo) admin.Disk {
 		Copied: i.Copied}
 }
 
-func (o *Observer) localDisks() (all []admin.Disk) {
+func (o *Observer) localDisks() (list []admin.Disk) {
 	for _, i := range o.Upkeep.Blocks.Disks() {
 		d := DescribeDisk(i)
 		d.Verification = o.Upkeep.Verification(i.ID)
-		all = append(all, d)
+		list = append(list, d)
 	}
-	return all
+	return list
 }
 
 // diskTrouble names a disk that a member goes on without, or returns "".
@@ -69,14 +69,16 @@ func (o *Observer) diskTrouble(p cluster.Peer) string {
 }
 
 // Disks implements admin.Node.
-func (o *Observer) Disks(ctx context.Context, here bool) (admin.Disks, error) {
-	peers := slices.DeleteFunc(o.Roster.View().Peers, func(p cluster.Peer) bool { return here || p.ID == o.ID.ID() })
+func (o *Observer) Disks(ctx context.Context, localOnly bool) (admin.Disks, error) {
+	peers := slices.DeleteFunc(o.Roster.View().Peers, func(p cluster.Peer) bool {
+		return localOnly || p.ID == o.ID.ID()
+	})
 	all := make([]admin.PeerDisks, len(peers))
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, p := range peers {
-		asking.Go(func() { all[i] = o.queryPeerDisks(ctx, p) })
+		wg.Go(func() { all[i] = o.queryPeerDisks(ctx, p) })
 	}
-	asking.Wait()
+	wg.Wait()
 
 	self, _ := o.Roster.Member(o.ID.ID())
 	all = append(all, admin.PeerDisks{Peer: o.ID.ID().String(), Name: cmp.Or(self.Name, o.Name), Disks: o.localDisks()})
@@ -93,12 +95,12 @@ func (o *Observer) queryPeerDisks(ctx context.Context, p cluster.Peer) admin.Pee
 		return doc
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, o.Net.ScaleTimeout(disksWithin))
+	ctx, cancel := context.WithTimeout(ctx, o.Net.ScaleTimeout(disksTimeout))
 	defer cancel()
-	var said disksMessage
+	var reply disksMessage
 	var list []admin.Disk
-	if p.Seen == cluster.Dead || o.Net.Call(ctx, p.ID, &disksMessage{}, &said) != nil ||
-		json.Unmarshal(said.Doc, &list) != nil {
+	if p.Seen == cluster.Dead || o.Net.Call(ctx, p.ID, &disksMessage{}, &reply) != nil ||
+		json.Unmarshal(reply.Doc, &list) != nil {
 		doc.Unknown = "it does not answer"
 		return doc
 	}
@@ -116,7 +118,7 @@ func (o *Observer) queryPeerDisks(ctx context.Context, p cluster.Peer) admin.Pee
 }
 
 // AddDisk implements admin.Node.
-func (o *Observer) AddDisk(_ context.Context, ask admin.DiskAsk) (admin.Disk, error) {
+func (o *Observer) AddDisk(_ context.Context, req admin.DiskAsk) (admin.Disk, error) {
 	if o.Store.Machine.Level() < level.Safety {
 		return admin.Disk{}, fault.Advise(fault.New("disk add", fault.Refused, "all peers must be updated first: %s",
 			cmp.Or(o.Levels.HeldBack(), "the leader has not noticed that yet")), "install the newest dfs on every peer")
@@ -126,7 +128,7 @@ func (o *Observer) AddDisk(_ context.Context, ask admin.DiskAsk) (admin.Disk, er
 			"dfsd config set no-store false")
 	}
 
-	id, err := o.Upkeep.Blocks.Add(disks.DiskSpec{Path: ask.Path, Limit: ask.Bytes})
+	id, err := o.Upkeep.Blocks.Add(disks.DiskSpec{Path: req.Path, Limit: req.Bytes})
 	if err != nil {
 		return admin.Disk{}, err
 	}
@@ -140,10 +142,10 @@ func (o *Observer) RaiseCapacity(_ context.Context, bytes int64) error {
 }
 
 // RemoveDisk implements admin.Node.
-func (o *Observer) RemoveDisk(ctx context.Context, ask admin.DiskAsk) (admin.Disk, error) {
-	i, err := o.Upkeep.Blocks.Find(ask.Path)
+func (o *Observer) RemoveDisk(ctx context.Context, req admin.DiskAsk) (admin.Disk, error) {
+	i, err := o.Upkeep.Blocks.Find(req.Path)
 	if err == nil {
-		err = o.Upkeep.RemoveDisk(ctx, i, ask.ForceLost)
+		err = o.Upkeep.RemoveDisk(ctx, i, req.ForceLost)
 	}
 	if err != nil {
 		return admin.Disk{}, err
@@ -155,7 +157,7 @@ func (o *Observer) RemoveDisk(ctx context.Context, ask admin.DiskAsk) (admin.Dis
 }
 
 // diskMetrics returns the metrics of this peer's disks.
-func (o *Observer) diskMetrics() (all []admin.Metric) {
+func (o *Observer) diskMetrics() (metrics []admin.Metric) {
 	seen := map[string]bool{}
 	for _, d := range o.localDisks() {
 		if seen[d.Path] { // a series must be unique
@@ -167,7 +169,7 @@ func (o *Observer) diskMetrics() (all []admin.Metric) {
 		if d.Out() {
 			up = 0
 		}
-		all = append(all,
+		metrics = append(metrics,
 			admin.Metric{Name: "dfs_disk_up", Help: "1 if this peer uses the disk, 0 if it is missing or has failed.",
 				Labels: label, Value: up},
 			admin.Metric{Name: "dfs_disk_stored_bytes", Help: "Bytes of live blocks on the disk.", Labels: label,
@@ -175,5 +177,5 @@ func (o *Observer) diskMetrics() (all []admin.Metric) {
 			admin.Metric{Name: "dfs_disk_capacity_bytes", Help: "Bytes that the disk offers.", Labels: label,
 				Value: float64(d.CapacityBytes)})
 	}
-	return all
+	return metrics
 }

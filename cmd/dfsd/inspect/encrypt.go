@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	remainsReported = 10 * time.Second // within which all peers have reported whether they have plain data left
-	remainsGone     = 24 * time.Hour   // within which a peer that runs has removed it
+	plainReportDelay  = 10 * time.Second // within which all peers have reported whether they have plain data left
+	plainRemovalDelay = 24 * time.Hour   // within which a peer that runs has removed it
 )
 
 // Encrypter answers requests about the encryption of the cluster.
@@ -44,7 +44,7 @@ func (e *Encrypter) Encrypt(ctx context.Context, rotate bool) (admin.Encryption,
 			"install the newest dfs on every machine, then try again")
 	}
 
-	known, keys, err := e.Jobs.Encryption()
+	run, keys, err := e.Jobs.Encryption()
 	if err == nil {
 		_, err = e.Store.ProposeKeys(ctx, func(v state.View) (state.Fact, error) {
 			if all, err := v.DataKeys(); err != nil || (len(all) > 0 && !rotate) {
@@ -54,7 +54,7 @@ func (e *Encrypter) Encrypt(ctx context.Context, rotate bool) (admin.Encryption,
 		})
 	}
 
-	if err == nil && !known.IsRunning() && !(rotate && keys > 0) {
+	if err == nil && !run.IsRunning() && !(rotate && keys > 0) {
 		err = e.Jobs.BeginEncryption(ctx)
 	}
 	if err != nil {
@@ -66,26 +66,26 @@ func (e *Encrypter) Encrypt(ctx context.Context, rotate bool) (admin.Encryption,
 // Progress returns the progress according to the log.
 func (e *Encrypter) Progress() admin.Encryption {
 	s := admin.Encryption{Remains: []string{}}
-	known, keys, err := e.Jobs.Encryption()
+	run, keys, err := e.Jobs.Encryption()
 	if err != nil {
 		return s
 	}
 
 	s.DataKey = uint32(keys)
-	s.Running = known.IsRunning()
-	s.DoneBytes = known.Done
-	s.LeftBytes = max(0, known.Left)
-	s.Began = timeOrNil(known.Began)
-	s.Ended = timeOrNil(known.Ended)
-	s.Note = known.Note
-	if took := time.Since(time.Unix(0, known.Began)); known.IsRunning() && known.Done > 0 && took > 0 {
-		seconds := took.Seconds() / float64(known.Done) * float64(known.Left)
+	s.Running = run.IsRunning()
+	s.DoneBytes = run.Done
+	s.LeftBytes = max(0, run.Left)
+	s.Began = timeOrNil(run.Began)
+	s.Ended = timeOrNil(run.Ended)
+	s.Note = run.Note
+	if took := time.Since(time.Unix(0, run.Began)); run.IsRunning() && run.Done > 0 && took > 0 {
+		seconds := took.Seconds() / float64(run.Done) * float64(run.Left)
 		s.SecondsLeft = &seconds
-	} else if known.IsRunning() && known.Left > 0 && e.Rate > 0 {
-		seconds := float64(known.Left) / float64(e.Rate)
+	} else if run.IsRunning() && run.Left > 0 && e.Rate > 0 {
+		seconds := float64(run.Left) / float64(e.Rate)
 		s.SecondsLeft = &seconds
 	}
-	if known.Began == 0 {
+	if run.Began == 0 {
 		return s
 	}
 
@@ -99,7 +99,7 @@ func (e *Encrypter) Progress() admin.Encryption {
 		func(p, q cluster.Peer) int { return strings.Compare(p.Name, q.Name) })
 	for _, p := range peers {
 		away := absences[p.ID].Since
-		if !mayHavePlain(known, p.Secrecy, away, time.Now().UnixNano()) {
+		if !mayHavePlain(run, p.Secrecy, away, time.Now().UnixNano()) {
 			continue
 		}
 		s.Remains = append(s.Remains, p.Name)
@@ -119,7 +119,7 @@ func mayHavePlain(run state.EncryptionProgress, s cluster.Secrecy, away, now int
 	case s.Has(cluster.PlainLeft):
 		return true
 	case s.Has(cluster.SecrecyReported): // the report may be older than the run
-		return run.Done > 0 && run.Ended > 0 && now-run.Ended < int64(remainsReported)
+		return run.Done > 0 && run.Ended > 0 && now-run.Ended < int64(plainReportDelay)
 	}
-	return run.IsRunning() || cmp.Or(away, now)-run.Ended < int64(remainsGone)
+	return run.IsRunning() || cmp.Or(away, now)-run.Ended < int64(plainRemovalDelay)
 }

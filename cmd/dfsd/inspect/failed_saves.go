@@ -22,8 +22,8 @@ func (in *Inspector) describeHeld(
 	ctx context.Context, v *meta.FullView, held []trash.PathEntry,
 ) (admin.FailedSaves, error) {
 	files := map[meta.Ino]bool{}
-	for _, it := range held {
-		files[it.Successor] = true
+	for _, item := range held {
+		files[item.Successor] = true
 	}
 	saves, err := v.FailedSaves()
 	saves = slices.DeleteFunc(saves, func(s meta.FailedSave) bool { return !files[s.File.Ino] })
@@ -39,12 +39,12 @@ func describeFailedSaves(
 		if len(doc.Files) == admin.FailedSavesMax {
 			break
 		}
-		at := pathOrNumber(v, s.File.Ino)
+		path := pathOrNumber(v, s.File.Ino)
 		text := s.Texts[0]
-		was, readable := trash.HeldTextPath(ctx, v, who.Subject, text)
-		if who.mayKnow(v, s.File, at) || (readable && was == at) {
+		trashPath, readable := trash.HeldTextPath(ctx, v, who.Subject, text)
+		if who.mayKnow(v, s.File, path) || (readable && trashPath == path) {
 			doc.Files = append(doc.Files,
-				admin.FailedSave{Path: admin.Path(at), ID: trash.ID(text.Key), TrashPath: admin.Path(was),
+				admin.FailedSave{Path: admin.Path(path), ID: trash.ID(text.Key), TrashPath: admin.Path(trashPath),
 					HardLinked: s.File.Nlink > 1})
 		}
 	}

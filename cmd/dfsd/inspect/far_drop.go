@@ -16,8 +16,8 @@ import (
 const opDropState = "peer drop-state"
 
 // DropFarState implements admin.Node.
-func (s *Snapshotter) DropFarState(ctx context.Context, ask admin.DropStateAsk) (doc admin.StateDropped, err error) {
-	p, err := s.Roster.Find(opDropState, ask.Peer)
+func (s *Snapshotter) DropFarState(ctx context.Context, req admin.DropStateAsk) (doc admin.StateDropped, err error) {
+	p, err := s.Roster.Find(opDropState, req.Peer)
 	if err != nil {
 		return doc, err
 	}
@@ -37,11 +37,11 @@ func (s *Snapshotter) DropFarState(ctx context.Context, ask admin.DropStateAsk) 
 	case f.NewestOn(p.ID) == nil:
 		return doc, fault.Advise(fault.New(opDropState, fault.NotExist, "%s has no earlier state of the drive", p.Name),
 			"dfsctl status")
-	case risk != "" && !ask.Force:
+	case risk != "" && !req.Force:
 		return doc, fault.Advise(fault.New(opDropState, fault.Refused,
 			"%s, so the state on %s may have the only good version of some files", risk, p.Name),
 			"bring back the peers and disks at home, and run dfsctl fsck; or the same command with --yes --force")
-	case !ask.Yes:
+	case !req.Yes:
 		return doc, fault.Advise(fault.New(opDropState, fault.Refused, "this deletes the drive's state of %s from %s, "+
 			"for good; until the next has arrived, a loss of the home leaves no version of the files that wait",
 			doc.State.Local().Format("2006-01-02 15:04"), strings.Join(doc.Peers, " and ")),

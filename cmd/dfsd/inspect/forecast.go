@@ -16,16 +16,16 @@ import (
 
 // dataRisk says which data cannot be read now, and which would follow with the next failure.
 type dataRisk struct {
-	unreadable int64                              // bytes on dead peers only, and bytes in bad replicas only
-	damaged    bool                               // some of them are of the second kind
-	counting   bool                               // a peer that has found damage has more copies to check
-	stranded   bool                               // some data is only on peers that are dead, suspect or stalled
-	sole       map[cluster.PeerID]meta.DataAmount // data that depends on one peer
-	doubt      string                             // why the maps may name replicas that do not exist; "": they do not
+	unreadable  int64                              // bytes on dead peers only, and bytes in bad replicas only
+	damaged     bool                               // some of them are of the second kind
+	counting    bool                               // a peer that has found damage has more copies to check
+	stranded    bool                               // some data is only on peers that are dead, suspect or stalled
+	soleCopies  map[cluster.PeerID]meta.DataAmount // data that depends on one peer
+	uncertainty string                             // why the maps may name replicas that do not exist; "": they do not
 
 	// A peer lacks a disk whose copies the maps still count. They do not say which copies these are, so none of that
 	// peer's copies count here, and the amounts are upper bounds.
-	bounds bool
+	upperBounds bool
 }
 
 // assessDataRisk reads the histogram and the reports of the members in v.
@@ -41,7 +41,7 @@ func assessDataRisk(
 			continue
 		}
 		if h := hints[p.ID]; h.Surveying && h.DiskTrouble != "" {
-			e.bounds = true
+			e.upperBounds = true
 			lacking = p.Name
 			missed = missed + h.Unreadable
 			continue
@@ -53,17 +53,17 @@ func assessDataRisk(
 		e.unreadable += hints[p.ID].Unreadable
 		if h := hints[p.ID]; h.Bad > 0 {
 			e.counting = e.counting || (h.Damaged > 0 && h.Bad > h.Damaged)
-			e.doubt = p.Name + " has rotten or missing copies"
+			e.uncertainty = p.Name + " has rotten or missing copies"
 		}
 	}
 
-	if e.bounds {
-		e.doubt = lacking + " is without one of its disks"
+	if e.upperBounds {
+		e.uncertainty = lacking + " is without one of its disks"
 	}
-	if names := SurveyingPeers(members, hints); e.doubt == "" && len(names) > 0 {
-		e.doubt = names[0] + " has not checked its copies yet"
+	if names := SurveyingPeers(members, hints); e.uncertainty == "" && len(names) > 0 {
+		e.uncertainty = names[0] + " has not checked its copies yet"
 	}
-	e.doubt = cmp.Or(e.doubt, check.UnverifiedDisk(members, hints))
+	e.uncertainty = cmp.Or(e.uncertainty, check.UnverifiedDisk(members, hints))
 
 	v := s.FullView(0)
 	defer v.Close()
@@ -74,7 +74,7 @@ func assessDataRisk(
 
 	e.damaged = e.unreadable+missed > 0
 	e.stranded = x.Stranded.Blocks > 0
-	e.sole = x.Sole
+	e.soleCopies = x.Sole
 	e.unreadable += max(missed, x.Gone.Bytes())
 	return e, nil
 }
@@ -156,7 +156,7 @@ func (r dataRisk) headline() string {
 }
 
 func (r dataRisk) amountText(bytes int64) string {
-	if r.bounds {
+	if r.upperBounds {
 		return "up to " + cluster.FormatBytes(bytes)
 	}
 	return cluster.FormatBytes(bytes)
@@ -164,27 +164,27 @@ func (r dataRisk) amountText(bytes int64) string {
 
 // caveat says why a failure may cost more data than lost, as a clause of a sentence, or returns "".
 func (r dataRisk) caveat(v cluster.View, lost meta.DataAmount) (clause string) {
-	most := lost.Bytes()
+	largest := lost.Bytes()
 	for _, p := range v.Peers {
-		if only := r.sole[p.ID].Bytes(); only > most {
+		if only := r.soleCopies[p.ID].Bytes(); only > largest {
 			clause = fmt.Sprintf("; %s depends on %s alone", r.amountText(only), p.Name)
-			most = only
+			largest = only
 		}
 	}
 	switch {
-	case r.doubt == "":
+	case r.uncertainty == "":
 		return clause
-	case r.bounds && clause != "":
-		return clause + ": " + r.doubt
+	case r.upperBounds && clause != "":
+		return clause + ": " + r.uncertainty
 	}
-	return clause + "; more may be at risk: " + r.doubt
+	return clause + "; more may be at risk: " + r.uncertainty
 }
 
 // describeNextFailure describes in one sentence what the failure of another peer would cost. It names the peer whose
 // failure costs most.
 func (r dataRisk) describeNextFailure(v cluster.View) string {
 	voters := 0
-	there := 0
+	present := 0
 	too := ""
 	more := ""
 	for i := range v.Peers {
@@ -195,12 +195,12 @@ func (r dataRisk) describeNextFailure(v cluster.View) string {
 		if v.Peers[i].Voter {
 			voters++
 			if isServing(&v.Peers[i]) {
-				there++
+				present++
 			}
 		}
 	}
 
-	critical := there-1 < voters/2+1 // each present voter
+	critical := present-1 < voters/2+1 // each present voter
 	worst := ""
 	worstStops := false
 	lost := meta.DataAmount{}
@@ -210,7 +210,7 @@ func (r dataRisk) describeNextFailure(v cluster.View) string {
 			continue
 		}
 		stops := critical && p.Voter
-		only := r.sole[p.ID]
+		only := r.soleCopies[p.ID]
 		if (stops && !worstStops) || (stops == worstStops && only.Blocks > lost.Blocks) {
 			worst = p.Name
 			worstStops = stops
@@ -234,20 +234,20 @@ func (r dataRisk) describeNextFailure(v cluster.View) string {
 	case lost.Blocks > 0:
 		return fmt.Sprintf("if %s fails%s, %s cannot be read until a peer that has it is back",
 			worst, too, bytes) + caveat
-	case r.doubt != "":
-		return fmt.Sprintf("if one%s peer fails, some data may be unreadable: %s", more, r.doubt)
+	case r.uncertainty != "":
+		return fmt.Sprintf("if one%s peer fails, some data may be unreadable: %s", more, r.uncertainty)
 	case r.stranded:
 		return fmt.Sprintf("if one%s peer fails, the drive goes on, but some data is only on peers that do not answer",
 			more)
 	}
-	return fmt.Sprintf("if one%s peer fails, %s", more, noCost)
+	return fmt.Sprintf("if one%s peer fails, %s", more, noCostText)
 }
 
-const noCost = "the drive goes on and all data can be read"
+const noCostText = "the drive goes on and all data can be read"
 
 // withRelay corrects a result of describeNextFailure for a cluster in which only relay connects the other machines.
 func withRelay(cost, relay string) string {
-	if cost == "" || strings.HasSuffix(cost, noCost) {
+	if cost == "" || strings.HasSuffix(cost, noCostText) {
 		return fmt.Sprintf("if %s fails, the drive stops until it is back: the others reach each other only through it",
 			relay)
 	}

@@ -43,7 +43,7 @@ func TestTheCostOfTheNextFailure(t *testing.T) {
 		{"all are there", []cluster.Peer{peer("a", here, true), peer("b", here, true), peer("c", here, true)}, nil,
 			"if one peer fails, the drive goes on and all data can be read"},
 	} {
-		e := dataRisk{sole: c.sole}
+		e := dataRisk{soleCopies: c.sole}
 		if got := e.describeNextFailure(cluster.NewView(cluster.PeerID{'a'}, 1, c.peers)); got != c.want {
 			t.Errorf("%s: %q", c.name, got)
 		}

@@ -52,6 +52,6 @@ type Inspector struct {
 
 	watchedAt atomic.Pointer[time.Time] // when the latest passive Watch began
 
-	addingOnce sync.Once
-	adding     chan struct{} // has one token for each tree that Sizes adds up
+	sizeSlotsOnce sync.Once
+	sizeSlots     chan struct{} // has one token for each tree that Sizes adds up
 }

@@ -19,7 +19,7 @@ import (
 	"dfs/net/fault"
 )
 
-const relayouts = 64 // maximum of files whose layout changes at once
+const layoutChangesMax = 64 // maximum of files whose layout changes at once
 
 // ConvertLayout implements admin.Node.
 func (in *Inspector) ConvertLayout(ctx context.Context, path string) (admin.Conversion, error) {
@@ -29,8 +29,8 @@ func (in *Inspector) ConvertLayout(ctx context.Context, path string) (admin.Conv
 	}
 
 	files := []meta.Ino{} // nil would convert the whole drive
-	var set errgroup.Group
-	set.SetLimit(relayouts)
+	var changes errgroup.Group
+	changes.SetLimit(layoutChangesMax)
 	_, err = in.walkBelow(ctx, top, func(i meta.Inode, elsewhere bool) {
 		if i.Type == meta.File {
 			files = append(files, i.Ino)
@@ -41,10 +41,10 @@ func (in *Inspector) ConvertLayout(ctx context.Context, path string) (admin.Conv
 			want = i.Layout.MovedTo(top.Layout, true)
 		}
 		if i.Layout != want && (i.Type == meta.File || i.Type == meta.Dir) {
-			set.Go(func() error { return ignoreNotExist(in.changeLayout(ctx, i.Ino, want)) })
+			changes.Go(func() error { return ignoreNotExist(in.changeLayout(ctx, i.Ino, want)) })
 		}
 	})
-	if err = errors.Join(err, set.Wait()); err != nil {
+	if err = errors.Join(err, changes.Wait()); err != nil {
 		return admin.Conversion{}, err
 	}
 
@@ -93,7 +93,7 @@ func (in *Inspector) PlanLayout(ctx context.Context, path, text string) (admin.L
 	p.Layout = in.describeLayout(w)
 
 	var files []meta.Ino
-	shut, err := in.walkBelow(ctx, top, func(i meta.Inode, _ bool) {
+	unlisted, err := in.walkBelow(ctx, top, func(i meta.Inode, _ bool) {
 		if i.Type == meta.File {
 			files = append(files, i.Ino)
 		}
@@ -101,9 +101,9 @@ func (in *Inspector) PlanLayout(ctx context.Context, path, text string) (admin.L
 	if err != nil {
 		return p, err
 	}
-	if shut > 0 {
+	if unlisted > 0 {
 		p.Layout.Note = strings.TrimPrefix(fmt.Sprintf("%s; you may not list %d of the directories, so their "+
-			"contents are left out", p.Layout.Note, shut), "; ")
+			"contents are left out", p.Layout.Note, unlisted), "; ")
 	}
 
 	v, err := in.Store.NewestFullView()
@@ -178,27 +178,27 @@ func (in *Inspector) walkBelow(
 	ctx context.Context, top meta.Inode, fn func(i meta.Inode, elsewhere bool),
 ) (int, error) {
 	who := actorOf(ctx, in.IDs, in.Roster.Role())
-	shut := 0
+	unlisted := 0
 	linked := map[meta.Ino]meta.Inode{} // the files with several names; Nlink counts those that were not seen
 	for todo := []meta.Ino{top.Ino}; len(todo) > 0; todo = todo[1:] {
 		for after, more := meta.DirCursor(0), true; more; {
 			if err := ctx.Err(); err != nil {
-				return shut, fault.WrapKind("layout", fault.Canceled, err)
+				return unlisted, fault.WrapKind("layout", fault.Canceled, err)
 			}
 
 			v, err := in.Store.NewestFullView()
 			if err != nil {
-				return shut, err
+				return unlisted, err
 			}
 			list, err := who.list(v, todo[0], after, 256)
 			v.Close()
 			if errors.Is(err, fault.Permission) {
-				shut++
+				unlisted++
 				break
 			}
 			if err != nil {
 				if err = ignoreNotExist(err); err != nil {
-					return shut, err
+					return unlisted, err
 				}
 				break
 			}
@@ -226,7 +226,7 @@ func (in *Inspector) walkBelow(
 	for _, ino := range slices.Sorted(maps.Keys(linked)) {
 		fn(linked[ino], linked[ino].Nlink > 0)
 	}
-	return shut, nil
+	return unlisted, nil
 }
 
 // changeLayout changes the layout of a file or directory, but not its timestamps.

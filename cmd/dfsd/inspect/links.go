@@ -12,11 +12,11 @@ import (
 // describeLink describes for people how this peer reaches another one: the way, and the name of the relay if there is
 // one.
 func describeLink(net *peer.Net, members *roster.Roster, id cluster.PeerID) (link, relay string) {
-	way, by := net.ConnKindTo(id)
-	if way == peer.Relayed {
-		relay = members.NameOf(by)
+	kind, relayID := net.ConnKindTo(id)
+	if kind == peer.Relayed {
+		relay = members.NameOf(relayID)
 	}
-	return way.String(), relay
+	return kind.String(), relay
 }
 
 // soleRelay returns the name of the only machine that connects the others, or "" if the links of this peer do not show
@@ -54,24 +54,25 @@ func relayedFor(net *peer.Net, id cluster.PeerID) (bytes uint64, conns int) {
 }
 
 // relayMetrics returns the metrics of the traffic that this peer relays.
-func relayMetrics(net *peer.Net, members *roster.Roster) (all []admin.Metric) {
+func relayMetrics(net *peer.Net, members *roster.Roster) (metrics []admin.Metric) {
 	for _, r := range net.Relays() {
 		pair := []admin.MetricLabel{{Name: "a", Value: members.NameOf(r.A)}, {Name: "b", Value: members.NameOf(r.B)}}
-		all = append(all,
+		metrics = append(metrics,
 			admin.Metric{Name: "dfs_relayed_bytes_total", Help: "Bytes relayed between two peers.", Counter: true,
 				Labels: pair, Value: float64(r.Bytes)},
 			admin.Metric{Name: "dfs_relayed_connections", Help: "Connections between them that are relayed now.",
 				Labels: pair, Value: float64(r.Conns)})
 	}
-	return all
+	return metrics
 }
 
 // linkMetrics returns the metrics of the traffic between this peer and the others.
-func linkMetrics(net *peer.Net, members *roster.Roster) (all []admin.Metric) {
+func linkMetrics(net *peer.Net, members *roster.Roster) (metrics []admin.Metric) {
 	for _, f := range net.TrafficStats() {
 		label := peerLabels(f.Peer, members.NameOf(f.Peer))
 		count := func(name, help string, n uint64) {
-			all = append(all, admin.Metric{Name: name, Help: help, Counter: true, Labels: label, Value: float64(n)})
+			metrics = append(metrics, admin.Metric{Name: name, Help: help, Counter: true, Labels: label,
+				Value: float64(n)})
 		}
 		count("dfs_link_sent_bytes_total", "Bytes sent to the peer.", f.Sent)
 		count("dfs_link_received_bytes_total", "Bytes received from the peer.", f.Received)
@@ -79,8 +80,8 @@ func linkMetrics(net *peer.Net, members *roster.Roster) (all []admin.Metric) {
 		count("dfs_link_reconnects_total", "How often the link to the peer was opened again.", f.Reconnects)
 		count("dfs_peer_request_errors_total", "Requests for blocks that the peer did not answer in time.",
 			f.Unanswered)
-		all = append(all, admin.Metric{Name: "dfs_peer_request_seconds",
+		metrics = append(metrics, admin.Metric{Name: "dfs_peer_request_seconds",
 			Help: "Time until the peer answered a request for blocks.", Labels: label, Times: histogram(f.Blocks)})
 	}
-	return all
+	return metrics
 }

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	reservationLooks  = 5           // how often a mount is asked for the locks that it granted itself
-	reservationWithin = time.Second // time limit of its answer
+	reservationTries   = 5           // how often a mount is asked for the locks that it granted itself
+	reservationTimeout = time.Second // time limit of its answer
 )
 
 // silentSessions have not answered during one listing, and are not asked again.
@@ -106,14 +106,14 @@ func (in *Inspector) locksOf(
 func (in *Inspector) resolveReservations(
 	ctx context.Context, ino meta.Ino, t lock.Table, silent silentSessions,
 ) (lock.Table, error) {
-	for range reservationLooks {
-		at := slices.IndexFunc(t.Held, func(l lock.Lock) bool { return l.Owner.ID == lock.Reservation })
-		if at < 0 {
+	for range reservationTries {
+		i := slices.IndexFunc(t.Held, func(l lock.Lock) bool { return l.Owner.ID == lock.Reservation })
+		if i < 0 {
 			return t, nil
 		}
-		if session := t.Held[at].Owner.Session; session != in.Session.ID.Load() && !silent[session] {
-			short, cancel := context.WithTimeout(ctx, in.Net.ScaleTimeout(reservationWithin))
-			silent[session] = in.recallDelegation(short, meta.Inode{Ino: ino, DelegatedTo: session}) != nil
+		if session := t.Held[i].Owner.Session; session != in.Session.ID.Load() && !silent[session] {
+			recallCtx, cancel := context.WithTimeout(ctx, in.Net.ScaleTimeout(reservationTimeout))
+			silent[session] = in.recallDelegation(recallCtx, meta.Inode{Ino: ino, DelegatedTo: session}) != nil
 			cancel()
 		}
 		var err error

@@ -28,10 +28,10 @@ import (
 )
 
 const (
-	KindLogins   = wire.KindAdmin + 44 // exchanges the logins of two peers; needs level.Homes
-	loginsWithin = 3 * time.Second     // time limit for a peer's answer
-	loginsEvery  = time.Minute         // between two looks at this machine's accounts
-	loginsMax    = 512 << 10           // bytes of a message
+	KindLogins     = wire.KindAdmin + 44 // exchanges the logins of two peers; needs level.Homes
+	loginsTimeout  = 3 * time.Second     // time limit for a peer's answer
+	loginsInterval = time.Minute         // between two looks at this machine's accounts
+	loginsMax      = 512 << 10           // bytes of a message
 )
 
 // loginsDoc is all that a peer knows of its people. Versions up to 0.5.0 ignore the register.
@@ -72,20 +72,20 @@ type LoginExchange struct {
 	Everybody bool // other users than the daemon's can use this peer
 
 	known sync.Map // the people.Logins of each cluster.PeerID, also of this peer
-	told  sync.Map // the loginsDoc of this peer that each cluster.PeerID has
+	sent  sync.Map // the loginsDoc of this peer that each cluster.PeerID has
 
 	waited atomic.Bool // the peers that run have had time to answer
 }
 
 // Run keeps the other peers informed until ctx ends.
 func (l *LoginExchange) Run(ctx context.Context) error {
-	var taken conflictAlarm
-	for pause := time.Second; ; pause = min(2*pause, loginsEvery) {
-		l.waited.Store(pause == loginsEvery)
+	var conflicts conflictAlarm
+	for pause := time.Second; ; pause = min(2*pause, loginsInterval) {
+		l.waited.Store(pause == loginsInterval)
 		l.exchange(ctx, false)
 		self, _ := l.Roster.Member(l.Roster.Self)
-		if text := taken.dueEvent(l.compare(l.Roster.View()).Conflicts, self.Name, time.Now()); text != "" {
-			l.Events.Add(numberTaken, text)
+		if text := conflicts.dueEvent(l.compare(l.Roster.View()).Conflicts, self.Name, time.Now()); text != "" {
+			l.Events.Add(numberTakenEvent, text)
 		}
 		if !clock.Sleep(ctx, pause) {
 			return nil
@@ -131,19 +131,19 @@ func (l *LoginExchange) ServeLogins(
 }
 
 // exchange calls all peers, or only the living ones that lack this machine's present logins or register.
-func (l *LoginExchange) exchange(ctx context.Context, all bool) {
+func (l *LoginExchange) exchange(ctx context.Context, toAll bool) {
 	own := l.readOwn()
 	if l.Store.Machine.Level() < level.Homes {
 		return
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, l.Net.ScaleTimeout(loginsWithin))
+	ctx, cancel := context.WithTimeout(ctx, l.Net.ScaleTimeout(loginsTimeout))
 	defer cancel()
 
 	var calls sync.WaitGroup
 	for _, p := range l.Roster.View().Peers {
-		told, ok := l.told.Load(p.ID)
-		if p.ID == l.Roster.Self || (!all && (p.Seen == cluster.Dead || (ok && own.equal(told.(loginsDoc))))) {
+		sent, ok := l.sent.Load(p.ID)
+		if p.ID == l.Roster.Self || (!toAll && (p.Seen == cluster.Dead || (ok && own.equal(sent.(loginsDoc))))) {
 			continue
 		}
 		calls.Go(func() {
@@ -152,7 +152,7 @@ func (l *LoginExchange) exchange(ctx context.Context, all bool) {
 				return
 			}
 			if theirs, err := l.mergeReceived(p.ID, reply); err == nil {
-				l.told.Store(p.ID, loginsDoc{Logins: own.Logins, Register: own.Register.Merge(theirs.Register)})
+				l.sent.Store(p.ID, loginsDoc{Logins: own.Logins, Register: own.Register.Merge(theirs.Register)})
 			}
 		})
 	}
@@ -168,15 +168,15 @@ func peersByRank(v cluster.View) []cluster.Peer {
 }
 
 // knownMachines returns the peers whose logins are known, by rank, and the names of the others.
-func (l *LoginExchange) knownMachines(v cluster.View) (all []people.MachineLogins, unknown []string) {
+func (l *LoginExchange) knownMachines(v cluster.View) (machines []people.MachineLogins, unknown []string) {
 	for _, p := range peersByRank(v) {
 		if known, ok := l.known.Load(p.ID); ok {
-			all = append(all, people.MachineLogins{Name: p.Name, Logins: known.(people.Logins)})
+			machines = append(machines, people.MachineLogins{Name: p.Name, Logins: known.(people.Logins)})
 		} else {
 			unknown = append(unknown, p.Name)
 		}
 	}
-	return all, unknown
+	return machines, unknown
 }
 
 // compare uses the logins that are known.
@@ -214,8 +214,8 @@ func (l *LoginExchange) lockedOutNote() string {
 	defer v.Close()
 
 	me := admin.Caller{UID: uint32(os.Getuid()), Groups: []uint32{uint32(os.Getgid())}}
-	further, _ := os.Getgroups() // without them the note may be needless
-	for _, g := range further {
+	extraGroups, _ := os.Getgroups() // without them the note may be needless
+	for _, g := range extraGroups {
 		me.Groups = append(me.Groups, uint32(g))
 	}
 
@@ -252,8 +252,8 @@ func (l *LoginExchange) numberWithName(k people.Kind, number uint32) string {
 
 // statusNote returns the part of the status about a number that means two accounts, or "".
 func (l *LoginExchange) statusNote(v cluster.View) string {
-	if all := l.compare(v).Conflicts; len(all) > 0 && all[0].Shared {
-		return sharedNumberText(all[0])
+	if conflicts := l.compare(v).Conflicts; len(conflicts) > 0 && conflicts[0].Shared {
+		return sharedNumberText(conflicts[0])
 	}
 	return ""
 }

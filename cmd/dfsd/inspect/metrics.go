@@ -45,14 +45,14 @@ func (o *Observer) Metrics() []admin.Metric {
 	out = append(out, mountMetrics(o.Mounted.Figures())...)
 
 	if o.Mounted.FS != nil {
-		alone := o.Mounted.Delegations.Status()
+		delegations := o.Mounted.Delegations.Status()
 		out = append(out,
 			admin.Metric{Name: "dfs_dirty_bytes", Help: "Bytes written here and not yet placed.",
 				Value: float64(o.Mounted.FS.DirtyBytes())},
 			admin.Metric{Name: "dfs_delegated_inodes", Help: "Inodes this mount has to itself.",
-				Value: float64(alone.Held)},
+				Value: float64(delegations.Held)},
 			admin.Metric{Name: "dfs_delegated_queue", Help: "Changes made in them that are not in the log yet.",
-				Value: float64(alone.Queue)},
+				Value: float64(delegations.Queue)},
 			admin.Metric{Name: "dfs_journal_bytes", Help: "Size of the journal of those.",
 				Value: float64(o.Mounted.Journal.Size())})
 	}
@@ -84,10 +84,10 @@ func mountMetrics(f mount.Stats) []admin.Metric {
 		{Name: "dfs_mount_written_bytes_total", Help: "Bytes that programs have written to this mount.", Counter: true,
 			Value: float64(f.Wrote)},
 	}
-	for i, no := range mount.FailureErrnos {
+	for i, errno := range mount.FailureErrnos {
 		out = append(out, admin.Metric{Name: "dfs_mount_errors_total",
 			Help: "Requests of programs that failed because of the drive, not by their own fault.", Counter: true,
-			Labels: []admin.MetricLabel{{Name: "error", Value: errorName(no)}}, Value: float64(f.Failed[i])})
+			Labels: []admin.MetricLabel{{Name: "error", Value: errorName(errno)}}, Value: float64(f.Failed[i])})
 	}
 	for _, k := range f.Kinds {
 		out = append(out, admin.Metric{Name: "dfs_mount_request_seconds",
@@ -111,11 +111,11 @@ func histogram(f latency.Stats) *admin.DurationHistogram {
 }
 
 // errorName returns the name of an error as programs know it.
-func errorName(no syscall.Errno) string {
+func errorName(errno syscall.Errno) string {
 	names := map[syscall.Errno]string{syscall.EIO: "EIO", syscall.ENOSPC: "ENOSPC", syscall.EROFS: "EROFS",
 		syscall.ESTALE: "ESTALE"}
-	if name, ok := names[no]; ok {
+	if name, ok := names[errno]; ok {
 		return name
 	}
-	return strings.ToUpper(no.Error())
+	return strings.ToUpper(errno.Error())
 }

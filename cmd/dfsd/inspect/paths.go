@@ -26,20 +26,20 @@ import (
 // linksMax is the maximal number of symbolic links in one path.
 const linksMax = 40
 
-// askAgain is the pause before the state is checked again, after another mount was asked to end a delegation.
-const askAgain = 10 * time.Millisecond
+// recallRetryDelay is the pause before the state is checked again, after another mount was asked to end a delegation.
+const recallRetryDelay = 10 * time.Millisecond
 
-const catchUpWithin = 2 * time.Second
+const catchUpTimeout = 2 * time.Second
 
 // resolvePath finds the inode at the end of a path. It stops at an inode that is delegated to a mount, unless the given
 // function returns true for that inode.
-func resolvePath(v meta.View, path string, through func(meta.Inode) bool) (meta.Inode, error) {
-	at, err := v.Stat(meta.Root)
+func resolvePath(v meta.View, path string, passThrough func(meta.Inode) bool) (meta.Inode, error) {
+	root, err := v.Stat(meta.Root)
 	if err != nil {
-		return at, err
+		return root, err
 	}
 
-	trail := []meta.Inode{at}
+	trail := []meta.Inode{root}
 	rest := strings.Split(path, "/")
 	for links := 0; len(rest) > 0; {
 		name := rest[0]
@@ -58,7 +58,7 @@ func resolvePath(v meta.View, path string, through func(meta.Inode) bool) (meta.
 		if err != nil {
 			return next, pathError(path, name, err)
 		}
-		if next.DelegatedTo != 0 && !through(next) {
+		if next.DelegatedTo != 0 && !passThrough(next) {
 			return next, nil
 		}
 
@@ -138,7 +138,7 @@ func (in *Inspector) catchUp(ctx context.Context) {
 	if in.Store.Group.Status().Leader.IsZero() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, in.Net.ScaleTimeout(catchUpWithin))
+	ctx, cancel := context.WithTimeout(ctx, in.Net.ScaleTimeout(catchUpTimeout))
 	defer cancel()
 	_ = in.Store.Barrier(ctx)
 }
@@ -161,10 +161,10 @@ func (in *Inspector) recallDelegation(ctx context.Context, i meta.Inode) error {
 	if err := in.requireQuorum("ask another machine for its changes"); err != nil {
 		return err
 	}
-	one, cancel := progress.WithIdleTimeout(ctx, in.Net.ScaleTimeout(catchUpWithin))
+	recallCtx, cancel := progress.WithIdleTimeout(ctx, in.Net.ScaleTimeout(catchUpTimeout))
 	defer cancel()
-	_ = in.Recall(one, i.DelegatedTo, i.Ino) // the delegations of a dead mount end with its lease
-	if !clock.Sleep(ctx, askAgain) {
+	_ = in.Recall(recallCtx, i.DelegatedTo, i.Ino) // the delegations of a dead mount end with its lease
+	if !clock.Sleep(ctx, recallRetryDelay) {
 		return fault.WrapKind("look at inode", fault.Timeout, ctx.Err())
 	}
 	return nil
@@ -231,19 +231,19 @@ func (in *Inspector) describeLayout(w placement.Layout) admin.Layout {
 // layout is accepted anyway, because more members may join.
 func (in *Inspector) unfulfilledNote(w placement.Layout) string {
 	judge := placement.JudgeOf(in.Roster.View())
-	all := judge.MemberCount()
+	near := judge.MemberCount()
 	far := len(judge.FarMembers())
 	var notes []string
 	if in.staysNear(judge, w) {
 		notes = append(notes, "this layout keeps the data from peers with --copy-later")
 	}
-	if want := int(w.Copies); want > all+far {
+	if want := int(w.Copies); want > near+far {
 		notes = append(notes, fmt.Sprintf("%s can hold %d of %d copies: what is written stays degraded until more join",
-			peerCount(all+far), all+far, want))
+			peerCount(near+far), near+far, want))
 	}
-	if want := int(w.Data) + int(w.Parity); w.IsStriped() && want > all {
+	if want := int(w.Data) + int(w.Parity); w.IsStriped() && want > near {
 		notes = append(notes, fmt.Sprintf("%s cannot hold %d shards: what is written stays replicated until more join",
-			peerCount(all), want))
+			peerCount(near), want))
 	}
 	if want, zones := int(w.Zones), placement.JudgeOf(placement.TreatFarAsNear(in.Roster.View())).ZoneCount(); want >
 		zones {
@@ -277,7 +277,7 @@ func (in *Inspector) SetLayout(ctx context.Context, path, text string) (admin.La
 
 	var set meta.SetAttr
 	var rule *meta.SetTrash
-	var was placement.Redundancy
+	var oldRedundancy placement.Redundancy
 	rest := text
 	who := actorOf(ctx, in.IDs, in.Roster.Role())
 	err := in.withInodeAs(ctx, who, path, func(_ *meta.FullView, i meta.Inode) (err error) {
@@ -294,7 +294,7 @@ func (in *Inspector) SetLayout(ctx context.Context, path, text string) (admin.La
 		}
 
 		set = meta.SetAttr{Ino: i.Ino, Mask: meta.SetLayout, Time: meta.Time(time.Now().UnixNano())}
-		was = i.Layout.Redundancy()
+		oldRedundancy = i.Layout.Redundancy()
 		set.Layout = i.Layout
 		if rule, rest, err = trash.CutRule(i.Ino, text); err == nil && (rule == nil || rest != "") {
 			set.Layout, err = i.Layout.With(rest)
@@ -315,13 +315,13 @@ func (in *Inspector) SetLayout(ctx context.Context, path, text string) (admin.La
 	l := in.describeLayout(set.Layout)
 	v := in.Store.FullView(0)
 	defer v.Close()
-	if dir, gone := v.Stat(set.Ino); gone == nil {
+	if dir, statErr := v.Stat(set.Ino); statErr == nil {
 		err = addTrashRule(&l, v, dir)
 	}
 	if rule != nil && !strings.Contains(l.Text, "trash=") {
 		l.Text += ",trash=" + l.Trash
 	}
-	if was != set.Layout.Redundancy() && in.Machine.Level() < level.Relayouts {
+	if oldRedundancy != set.Layout.Redundancy() && in.Machine.Level() < level.Relayouts {
 		l.Note = strings.TrimPrefix(l.Note+
 			"; some peers run an older dfs: what is there already keeps its layout until "+
 			"dfsctl layout convert", "; ")
@@ -336,10 +336,11 @@ func (in *Inspector) Where(ctx context.Context, path string) (admin.Where, error
 
 // Limits of one page of Where.
 const (
-	wherePage  = 16 << 10               // extents
-	whereTries = 5                      // attempts to ask a peer
-	whereAgain = 200 * time.Millisecond // pause between them, because a broken link is being restored
-	whereLogs  = 5 * time.Second        // time limit for the logs of other peers, which have the bytes of tiny files
+	wherePage       = 16 << 10               // extents
+	whereTries      = 5                      // attempts to ask a peer
+	whereRetryDelay = 200 * time.Millisecond // pause between them, because a broken link is being restored
+	// time limit for the logs of other peers, which have the bytes of tiny files
+	whereLogsTimeout = 5 * time.Second
 )
 
 // peerQuery has the questions to one peer. The pieces of one extent share a question.
@@ -406,9 +407,9 @@ func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w 
 			w.Extents = append(w.Extents, x)
 		}
 
-		var asked sync.WaitGroup
+		var wg sync.WaitGroup
 		for p, a := range peers {
-			asked.Go(func() {
+			wg.Go(func() {
 				name := p.String()
 				for n, has := range in.examineExtents(ctx, p, a.extents) {
 					for _, piece := range a.pieces[a.extents[n]] {
@@ -417,7 +418,7 @@ func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w 
 				}
 			})
 		}
-		asked.Wait()
+		wg.Wait()
 		if err := ctx.Err(); err != nil {
 			return err
 		}
@@ -431,11 +432,11 @@ func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w 
 // examineExtents asks a store to check the blocks themselves, and repeats the request if a live peer was too busy to
 // answer. The result is nil for each extent about which a member has not answered.
 func (in *Inspector) examineExtents(ctx context.Context, p cluster.PeerID, ids []blockstore.ID) []*upkeep.ExamineReply {
-	all := make([]*upkeep.ExamineReply, len(ids))
+	results := make([]*upkeep.ExamineReply, len(ids))
 	for done, failures := 0, 0; done < len(ids) && ctx.Err() == nil; {
 		some, err := in.Upkeep.ExamineManyAt(ctx, p, ids[done:])
 		if err == nil {
-			done += copy(all[done:], some)
+			done += copy(results[done:], some)
 			failures = 0
 			continue
 		}
@@ -443,14 +444,14 @@ func (in *Inspector) examineExtents(ctx context.Context, p cluster.PeerID, ids [
 		if failures == whereTries || !in.mayBeAlive(p) {
 			break
 		}
-		clock.Sleep(ctx, whereAgain)
+		clock.Sleep(ctx, whereRetryDelay)
 	}
-	return all
+	return results
 }
 
 // inlineReplicas returns the replicas of a block that is in its inode: each member has one. Nobody relies on those of
 // optional members.
-func (in *Inspector) inlineReplicas() (all []admin.Replica) {
+func (in *Inspector) inlineReplicas() (replicas []admin.Replica) {
 	for _, p := range in.Roster.View().Peers {
 		if p.Optional() {
 			continue
@@ -459,9 +460,9 @@ func (in *Inspector) inlineReplicas() (all []admin.Replica) {
 		if p.Seen != cluster.Alive && p.Seen != cluster.Suspect {
 			r.State = check.Unreachable
 		}
-		all = append(all, r)
+		replicas = append(replicas, r)
 	}
-	return all
+	return replicas
 }
 
 // mayBeAlive reports whether a peer may be alive, as far as this one knows.

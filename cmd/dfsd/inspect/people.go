@@ -11,19 +11,19 @@ import (
 )
 
 const (
-	numberTaken = "number taken"   // the kind of the event
-	mapWithin   = 10 * time.Minute // time to translate the accounts of a machine that has joined
+	numberTakenEvent = "number taken"   // the kind of the event
+	mappingGrace     = 10 * time.Minute // time to translate the accounts of a machine that has joined
 )
 
 // updateRegister merges records into the register. An admin also adds the new accounts of all machines. But it first
 // waits for the eldest admin, whose numbers count: a newcomer until it has a register, and others for a moment.
-func (l *LoginExchange) updateRegister(heard people.NumberRegister) {
+func (l *LoginExchange) updateRegister(received people.NumberRegister) {
 	v := l.Roster.View()
 	machines, _ := l.knownMachines(v)
 	hasEldest := len(machines) > 0 && machines[0].Name == peersByRank(v)[0].Name
 	learns := l.Roster.Role() == cluster.Admin
 	_ = l.Register.Change(func(reg people.NumberRegister) (people.NumberRegister, error) { // the next call saves again
-		if reg = reg.Merge(heard); learns && (hasEldest || (len(reg) > 0 && l.waited.Load())) {
+		if reg = reg.Merge(received); learns && (hasEldest || (len(reg) > 0 && l.waited.Load())) {
 			reg = reg.Learn(machines, time.Now())
 		}
 		return reg, nil
@@ -32,8 +32,8 @@ func (l *LoginExchange) updateRegister(heard people.NumberRegister) {
 
 // conflictAlarm decides when to tell of accounts that have another person's number.
 type conflictAlarm struct {
-	since time.Time // of the present conflicts
-	told  []string
+	since    time.Time // of the present conflicts
+	reported []string
 }
 
 // dueEvent returns the text of an event about a peer, or "". One event stands for all conflicts that begin together.
@@ -47,8 +47,8 @@ func (a *conflictAlarm) dueEvent(conflicts []people.Conflict, peer string, now t
 		a.since = now
 	}
 	for _, c := range slices.Backward(conflicts) {
-		if !slices.Contains(a.told, c.Text) && (c.Former != "" || now.Sub(a.since) >= mapWithin) {
-			a.told = append(a.told, c.Text)
+		if !slices.Contains(a.reported, c.Text) && (c.Former != "" || now.Sub(a.since) >= mappingGrace) {
+			a.reported = append(a.reported, c.Text)
 			text = sharedNumberText(c)
 		}
 	}
@@ -78,11 +78,11 @@ func (l *LoginExchange) People(context.Context) (admin.People, error) {
 }
 
 // RememberPeople implements admin.Node.
-func (l *LoginExchange) RememberPeople(ctx context.Context, all []admin.Person) error {
+func (l *LoginExchange) RememberPeople(ctx context.Context, persons []admin.Person) error {
 	l.readOwn()
 	defer l.exchange(ctx, false)
 	return l.Register.Change(func(reg people.NumberRegister) (_ people.NumberRegister, err error) {
-		for _, p := range all {
+		for _, p := range persons {
 			if reg, err = reg.Add(p.Kind, p.Name, l.IDs.Of(p.Kind).Drive(p.Number), time.Now()); err != nil {
 				break
 			}

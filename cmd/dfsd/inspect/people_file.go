@@ -27,7 +27,7 @@ type RegisterFile struct {
 
 	newest atomic.Value // a people.NumberRegister; readers never wait for the disk
 
-	changing        sync.Mutex
+	changeMu        sync.Mutex
 	saved           people.NumberRegister
 	loaded, failing bool
 }
@@ -40,8 +40,8 @@ func (f *RegisterFile) Get() people.NumberRegister {
 
 // Change replaces the register, unless fn fails. If the disk fails, the change holds, and the next one saves it.
 func (f *RegisterFile) Change(fn func(people.NumberRegister) (people.NumberRegister, error)) error {
-	f.changing.Lock()
-	defer f.changing.Unlock()
+	f.changeMu.Lock()
+	defer f.changeMu.Unlock()
 	err := f.load()
 	reg, refused := fn(f.Get())
 	if refused != nil {

@@ -23,10 +23,10 @@ func TestTakenNumbersRingOnce(t *testing.T) {
 		rings bool
 	}{
 		{0, conflicts{{Shared: true, Peer: "b", Former: "carl"}, {Peer: "a", Former: "carl"}}, false},
-		{mapWithin, conflicts{joined}, false},
-		{mapWithin, conflicts{joined}, true},
+		{mappingGrace, conflicts{joined}, false},
+		{mappingGrace, conflicts{joined}, true},
 		{0, conflicts{joined, reused}, true},
-		{mapWithin, conflicts{joined, reused}, false},
+		{mappingGrace, conflicts{joined, reused}, false},
 		{0, nil, false},
 		{0, conflicts{reused}, true},
 	} {

@@ -56,7 +56,7 @@ func (l *LoginExchange) FindPerson(ctx context.Context, name string) (*mount.Dri
 
 // queryAdmins returns the answers of the other admins by rank, with nil for a missing one.
 func (l *LoginExchange) queryAdmins(ctx context.Context, name string) []*loginsDoc {
-	ctx, cancel := context.WithTimeout(ctx, l.Net.ScaleTimeout(loginsWithin))
+	ctx, cancel := context.WithTimeout(ctx, l.Net.ScaleTimeout(loginsTimeout))
 	defer cancel()
 	admins := slices.DeleteFunc(peersByRank(l.Roster.View()), func(p cluster.Peer) bool {
 		return p.Role != cluster.Admin || p.ID == l.Roster.Self
@@ -107,8 +107,8 @@ func (l *LoginExchange) localPerson(name string, own people.Logins) *mount.Drive
 	}
 
 	p := &mount.DriveUser{UID: r.Number}
-	further, _ := nss.GroupIDs(account) // the first group is enough for a mount
-	for _, text := range append([]string{account.Gid}, further...) {
+	extraGroups, _ := nss.GroupIDs(account) // the first group is enough for a mount
+	for _, text := range append([]string{account.Gid}, extraGroups...) {
 		if n, err := strconv.ParseUint(text, 10, 32); err == nil && n != 0 {
 			p.Groups = append(p.Groups, l.IDs.Groups.Drive(uint32(n)))
 		}

@@ -26,17 +26,17 @@ type Pinner struct {
 }
 
 // PinRights returns the rights of a pin's user.
-func (in *Inspector) PinRights(of pin.Pin) pin.Rights {
+func (in *Inspector) PinRights(owner pin.Pin) pin.Rights {
 	return pinRights{func() driveUser {
-		return newDriveUser(toDriveIDs(in.IDs, admin.Caller{UID: of.UID, Groups: of.Groups}), in.Roster.Role())
+		return newDriveUser(toDriveIDs(in.IDs, admin.Caller{UID: owner.UID, Groups: owner.Groups}), in.Roster.Role())
 	}}
 }
 
 // pinRights asks for the user each time, because the role of this peer may change.
 type pinRights struct{ who func() driveUser }
 
-func (r pinRights) Find(v *meta.FullView, at string) (meta.Inode, error) {
-	return resolveFollowing(v, r.who(), at)
+func (r pinRights) Find(v *meta.FullView, path string) (meta.Inode, error) {
+	return resolveFollowing(v, r.who(), path)
 }
 
 func (r pinRights) MayRead(v *meta.FullView, n meta.Inode) (bool, error) {
@@ -47,31 +47,31 @@ func (r pinRights) MayRead(v *meta.FullView, n meta.Inode) (bool, error) {
 }
 
 // Pin implements admin.Node.
-func (p *Pinner) Pin(ctx context.Context, ask admin.PinAsk) (admin.Pins, error) {
+func (p *Pinner) Pin(ctx context.Context, req admin.PinAsk) (admin.Pins, error) {
 	who := admin.CallerOf(ctx)
-	at := path.Join("/", string(ask.Path))
+	pinPath := path.Join("/", string(req.Path))
 	owner := !who.IsOrdinary()
 	match := func(q pin.Pin) bool {
-		return (ask.Path == "" || q.Path == at) && (q.UID == who.UID || (owner && ask.Do != admin.PinAdd))
+		return (req.Path == "" || q.Path == pinPath) && (q.UID == who.UID || (owner && req.Do != admin.PinAdd))
 	}
 
 	var err error
 	switch {
-	case ask.Do == admin.PinList:
-	case ask.Do == admin.PinCheck && owner:
+	case req.Do == admin.PinList:
+	case req.Do == admin.PinCheck && owner:
 		p.Cache.ReverifyAll()
-	case ask.Do == admin.PinCheck:
+	case req.Do == admin.PinCheck:
 		err = fault.Advise(fault.New("pin", fault.Permission, "a check reads the pins of all users"),
 			"the same command with sudo")
-	case ask.Do == admin.PinAdd && ask.Path != "":
-		err = p.add(ctx, pin.Pin{Path: at, UID: who.UID, Groups: who.Groups})
-	case ask.Do == admin.PinRemove && ask.Path != "":
+	case req.Do == admin.PinAdd && req.Path != "":
+		err = p.add(ctx, pin.Pin{Path: pinPath, UID: who.UID, Groups: who.Groups})
+	case req.Do == admin.PinRemove && req.Path != "":
 		var removed int
 		if removed, err = p.Pins.Remove(ctx, match); err == nil && removed == 0 {
-			err = fault.Advise(fault.New("pin", fault.NotExist, "you have no pin of %q", at), "dfsctl pin list")
+			err = fault.Advise(fault.New("pin", fault.NotExist, "you have no pin of %q", pinPath), "dfsctl pin list")
 		}
 	default:
-		err = fault.New("pin", fault.Invalid, "%q: list, or add or remove a path", ask.Do)
+		err = fault.New("pin", fault.Invalid, "%q: list, or add or remove a path", req.Do)
 	}
 	if err != nil {
 		return admin.Pins{}, err
@@ -102,12 +102,12 @@ func (p *Pinner) add(ctx context.Context, q pin.Pin) error {
 	return p.Pins.Add(ctx, q)
 }
 
-// pinCatchUp limits the wait for the other peers. Pins must be listed also if the network has just gone.
-const pinCatchUp = 10 * time.Second
+// pinCatchUpTimeout limits the wait for the other peers. Pins must be listed also if the network has just gone.
+const pinCatchUpTimeout = 10 * time.Second
 
 // catchUp waits until this peer has the changes that any mount has made so far. It returns a note if it may lack some.
 func (p *Pinner) catchUp(ctx context.Context) (note string) {
-	ctx, cancel := context.WithTimeout(ctx, pinCatchUp)
+	ctx, cancel := context.WithTimeout(ctx, pinCatchUpTimeout)
 	defer cancel()
 	if p.Mounted.Driver.Serves() {
 		if note, err := p.Files.collectChanges(ctx); err == nil {

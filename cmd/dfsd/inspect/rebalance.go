@@ -105,28 +105,28 @@ func (b *Balancer) preview(
 
 // Progress returns the progress of balancing according to the log.
 func (b *Balancer) Progress() (s admin.Balancing) {
-	known, err := b.Jobs.Balancing()
+	run, err := b.Jobs.Balancing()
 	s.State = admin.BalancingIdle
 	if err != nil {
 		return s
 	}
 
-	s.MovedBytes = known.Moved
-	s.LeftBytes = known.Left
-	s.Note = known.Note
-	s.Began = timeOrNil(known.Began)
-	s.Ended = timeOrNil(known.Ended)
+	s.MovedBytes = run.Moved
+	s.LeftBytes = run.Left
+	s.Note = run.Note
+	s.Began = timeOrNil(run.Began)
+	s.Ended = timeOrNil(run.Ended)
 	switch {
-	case known.Held:
+	case run.Held:
 		s.State = admin.BalancingStopped
 		s.LeftBytes = 0
-	case known.IsRunning() && b.Store.Safety().Repairable.Extents > 0:
+	case run.IsRunning() && b.Store.Safety().Repairable.Extents > 0:
 		s.State = admin.BalancingWaits
-	case known.IsRunning() || known.Wanted:
+	case run.IsRunning() || run.Wanted:
 		s.State = admin.BalancingRuns
 	}
-	if known.IsRunning() && !known.Held {
-		s.SecondsLeft = b.Jobs.SecondsToMove(known.Left)
+	if run.IsRunning() && !run.Held {
+		s.SecondsLeft = b.Jobs.SecondsToMove(run.Left)
 	}
 	return s
 }

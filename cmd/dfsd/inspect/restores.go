@@ -10,7 +10,7 @@ import (
 )
 
 // unfinishedRestores returns the restores of this peer whose marks still exist.
-func (o *Observer) unfinishedRestores(ctx context.Context) (all []admin.UnfinishedRestore) {
+func (o *Observer) unfinishedRestores(ctx context.Context) (restores []admin.UnfinishedRestore) {
 	v := o.Store.FullView(0)
 	defer v.Close()
 	for _, note := range backups.Restores(o.Data.Path) {
@@ -22,7 +22,7 @@ func (o *Observer) unfinishedRestores(ctx context.Context) (all []admin.Unfinish
 			r.Path = admin.Path(path.Dir(string(note.Mark)))
 			r.Command = note.Command
 		}
-		all = append(all, r)
+		restores = append(restores, r)
 	}
-	return all
+	return restores
 }

@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	KindScrub   = wire.KindAdmin + 10
-	scrubWithin = 5 * time.Second // time limit for a peer's answer
-	scrubMax    = 32 << 10        // maximal size of an answer
+	KindScrub    = wire.KindAdmin + 10
+	scrubTimeout = 5 * time.Second // time limit for a peer's answer
+	scrubMax     = 32 << 10        // maximal size of an answer
 )
 
 // scrubService describes this peer's replicas and its scrub in the documents of package admin.
@@ -55,12 +55,12 @@ func (s scrubService) serve(_ context.Context, _ cluster.PeerID, _ wire.Kind, bo
 
 // Scrub implements admin.Node.
 func (in *Inspector) Scrub(ctx context.Context, verb string) (admin.Scrub, error) {
-	here, err := scrubService{in.Upkeep}.scrubLocal(verb)
+	local, err := scrubService{in.Upkeep}.scrubLocal(verb)
 	if err != nil {
 		return admin.Scrub{}, err
 	}
 
-	out := admin.Scrub{Peers: []admin.ScrubPeer{here}}
+	out := admin.Scrub{Peers: []admin.ScrubPeer{local}}
 	var mu sync.Mutex // guards out
 	var wg sync.WaitGroup
 	for _, p := range in.Roster.View().Peers {
@@ -68,10 +68,10 @@ func (in *Inspector) Scrub(ctx context.Context, verb string) (admin.Scrub, error
 			continue
 		}
 		wg.Go(func() {
-			there := scrubService{in.Upkeep}.scrubRemote(ctx, p, verb)
+			remote := scrubService{in.Upkeep}.scrubRemote(ctx, p, verb)
 			mu.Lock()
 			defer mu.Unlock()
-			out.Peers = append(out.Peers, there)
+			out.Peers = append(out.Peers, remote)
 		})
 	}
 	wg.Wait()
@@ -80,13 +80,13 @@ func (in *Inspector) Scrub(ctx context.Context, verb string) (admin.Scrub, error
 }
 
 func (s scrubService) scrubRemote(ctx context.Context, p cluster.Peer, verb string) admin.ScrubPeer {
-	ctx, cancel := context.WithTimeout(ctx, scrubWithin)
+	ctx, cancel := context.WithTimeout(ctx, scrubTimeout)
 	defer cancel()
-	var said scrubResponse
+	var reply scrubResponse
 	var doc admin.ScrubPeer
-	err := s.Net.Call(ctx, p.ID, &scrubRequest{verb}, &said)
+	err := s.Net.Call(ctx, p.ID, &scrubRequest{verb}, &reply)
 	if err == nil {
-		err = json.Unmarshal(said.Doc, &doc)
+		err = json.Unmarshal(reply.Doc, &doc)
 	}
 	if err != nil {
 		doc = admin.ScrubPeer{State: "unreachable"}

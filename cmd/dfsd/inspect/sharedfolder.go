@@ -76,7 +76,7 @@ type shareOperation struct {
 }
 
 // Share implements admin.Node.
-func (in *Inspector) Share(ctx context.Context, path string, ask admin.ShareAsk) (admin.Sharing, error) {
+func (in *Inspector) Share(ctx context.Context, path string, req admin.ShareAsk) (admin.Sharing, error) {
 	if in.Machine.Level() < level.Programs {
 		return admin.Sharing{}, fault.Advise(fault.New("shared", fault.Unsupported,
 			"some peers run an older dfs, and all peers must be updated for shared folders"),
@@ -91,7 +91,7 @@ func (in *Inspector) Share(ctx context.Context, path string, ask admin.ShareAsk)
 
 	in.catchUp(ctx)
 	err := in.WithInode(ctx, path, func(v *meta.FullView, dir meta.Inode) error {
-		if err := s.prepare(v, dir, path, ask); err != nil {
+		if err := s.prepare(v, dir, path, req); err != nil {
 			return err
 		}
 		f, err := s.Survey(ctx, v, admin.SharingPaths)
@@ -102,7 +102,7 @@ func (in *Inspector) Share(ctx context.Context, path string, ask admin.ShareAsk)
 		s.doc.LinkedPaths = pathsOf(f.Linked)
 		return err
 	})
-	if err != nil || ask.DryRun || (s.doc.Private > 0 && !ask.Yes) {
+	if err != nil || req.DryRun || (s.doc.Private > 0 && !req.Yes) {
 		return s.doc, err
 	}
 
@@ -124,7 +124,7 @@ func pathsOf(s sharing.PathSample) []admin.Path {
 }
 
 // prepare checks that the request is possible for dir, and notes its aim.
-func (s *shareOperation) prepare(v *meta.FullView, dir meta.Inode, path string, ask admin.ShareAsk) error {
+func (s *shareOperation) prepare(v *meta.FullView, dir meta.Inode, path string, req admin.ShareAsk) error {
 	switch {
 	case dir.Type != meta.Dir:
 		return fault.New(path, fault.NotDir, "only a directory can be shared")
@@ -133,8 +133,8 @@ func (s *shareOperation) prepare(v *meta.FullView, dir meta.Inode, path string, 
 			"name a folder in the drive")
 	}
 
-	s.Top = meta.Inode{Ino: dir.Ino, Shared: dir.Ino, GID: s.in.IDs.Groups.Drive(ask.GID)}
-	if ask.Remove {
+	s.Top = meta.Inode{Ino: dir.Ino, Shared: dir.Ino, GID: s.in.IDs.Groups.Drive(req.GID)}
+	if req.Remove {
 		s.Top.Shared = 0
 		s.Top.GID = dir.GID
 	}
@@ -154,12 +154,12 @@ func (s *shareOperation) prepare(v *meta.FullView, dir meta.Inode, path string, 
 		case inside(s.doc.Path, f.Path):
 			return fault.Advise(fault.New("shared", fault.Refused, "%q is part of the shared folder %q", path, f.Path),
 				"move it out of that folder first")
-		case inside(f.Path, s.doc.Path) && !ask.Remove:
+		case inside(f.Path, s.doc.Path) && !req.Remove:
 			return fault.Advise(fault.New("shared", fault.Refused, "%q contains the shared folder %q", path, f.Path),
 				"dfsctl shared remove for that folder first")
 		}
 	}
-	if ask.Remove && s.doc.State == admin.FolderNone {
+	if req.Remove && s.doc.State == admin.FolderNone {
 		return fault.Advise(fault.New("shared", fault.NotExist, "%q is not a shared folder", path),
 			"dfsctl shared list")
 	}

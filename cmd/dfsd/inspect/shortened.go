@@ -12,7 +12,7 @@ import (
 	"dfs/fs/meta"
 )
 
-const shortenedNamed = 100 // files in a status
+const shortenedNamedMax = 100 // files in a status
 
 // shortenedStatus returns the files that have lost their ends. It is zero while the state cannot be read.
 func (o *Observer) shortenedStatus(ctx context.Context) admin.Shortened {
@@ -29,7 +29,7 @@ func describeShortened(v *meta.FullView, who driveUser, files []meta.Inode) (s a
 		s.Files = []admin.Path{}
 	}
 	for _, n := range files {
-		if len(s.Files) == shortenedNamed || (who.UID != 0 && who.UID != n.UID) {
+		if len(s.Files) == shortenedNamedMax || (who.UID != 0 && who.UID != n.UID) {
 			continue
 		}
 		if at := pathOrNumber(v, n.Ino); who.mayKnow(v, n, at) {
@@ -52,7 +52,7 @@ func (o *Observer) AcceptShortened(ctx context.Context, top string, yes bool) (d
 	}
 
 	var inos []meta.Ino
-	var seen uint64
+	var seenIndex uint64
 	doc.Files = []admin.Path{}
 	_, err = o.Snapshotter.withCatalog(ctx, op, driveUser{}, func(c *snapshotCatalog) error {
 		named, err := resolvePath(c.v, top, func(meta.Inode) bool { return true })
@@ -65,13 +65,13 @@ func (o *Observer) AcceptShortened(ctx context.Context, top string, yes bool) (d
 			}
 		}
 		doc.Count = len(inos)
-		seen = c.v.Index()
+		seenIndex = c.v.Index()
 		return cmp.Or(err, listErr)
 	})
 
 	for part := range slices.Chunk(inos, meta.ReportMax) {
 		if err == nil && yes {
-			_, err = o.Store.Apply(ctx, meta.NoteLostEnds{Inos: part, Accept: seen})
+			_, err = o.Store.Apply(ctx, meta.NoteLostEnds{Inos: part, Accept: seenIndex})
 		}
 	}
 	return doc, err

@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	sizesPage   = 4096    // names read at once
-	sizesBatch  = 1 << 20 // files whose inodes are read together, in the order of their numbers
-	sizesAtOnce = 2       // trees that are added up at a time; every user may ask for that
+	sizesPage        = 4096    // names read at once
+	sizesBatch       = 1 << 20 // files whose inodes are read together, in the order of their numbers
+	sizesParallelMax = 2       // trees that are added up at a time; every user may ask for that
 )
 
 // Sizes implements admin.Node. It ends no delegation.
@@ -28,10 +28,10 @@ func (in *Inspector) Sizes(ctx context.Context, at string, top int) (admin.Sizes
 	if err != nil {
 		return admin.Sizes{}, err
 	}
-	in.addingOnce.Do(func() { in.adding = make(chan struct{}, sizesAtOnce) })
+	in.sizeSlotsOnce.Do(func() { in.sizeSlots = make(chan struct{}, sizesParallelMax) })
 	select {
-	case in.adding <- struct{}{}:
-		defer func() { <-in.adding }()
+	case in.sizeSlots <- struct{}{}:
+		defer func() { <-in.sizeSlots }()
 	case <-ctx.Done():
 		return admin.Sizes{}, fault.WrapKind("du", fault.Canceled, ctx.Err())
 	}

@@ -39,12 +39,12 @@ func (s *Snapshotter) checkSupported(op string) error {
 }
 
 // requireLevel returns an error unless the cluster has a format level.
-func (s *Snapshotter) requireLevel(op string, least uint32, before string) error {
-	if s.Levels.Now.Level() >= least {
+func (s *Snapshotter) requireLevel(op string, minLevel uint32, feature string) error {
+	if s.Levels.Now.Level() >= minLevel {
 		return nil
 	}
 	why := cmp.Or(strings.TrimSpace(s.Levels.HeldBack()), "that changes in a moment")
-	err := fault.New(op, fault.Unsupported, "all peers must be updated before %s: %s", before, why)
+	err := fault.New(op, fault.Unsupported, "all peers must be updated before %s: %s", feature, why)
 	return fault.Advise(err, "install the newest dfs on every machine, then try again")
 }
 
@@ -93,12 +93,12 @@ func checkSnapshotName(op, name string) error {
 
 // checkForUser returns an error if an ordinary user cannot take a snapshot of this name.
 func (s *Snapshotter) checkForUser(op string, who driveUser, name string) error {
-	switch _, noTime := time.Parse(snapshot.NameFormat, name); {
+	switch _, parseErr := time.Parse(snapshot.NameFormat, name); {
 	case who.UID == 0:
 	case s.Levels.Now.Level() < level.Homes:
 		return fault.Advise(fault.New(op, fault.Permission, "users can take snapshots once all peers are updated"),
 			"the same command with sudo")
-	case noTime == nil || strings.HasPrefix(name, "backup-"):
+	case parseErr == nil || strings.HasPrefix(name, "backup-"):
 		return fault.Advise(fault.New(op, fault.Permission, "names like %q are for schedules and backups", name),
 			"another name, or none for the present time")
 	}
@@ -177,7 +177,7 @@ func (s *Snapshotter) DeleteSnapshots(ctx context.Context, dir string, names []s
 	doc admin.SnapshotsDeleted, err error,
 ) {
 	doc = admin.SnapshotsDeleted{Snapshots: []admin.Snapshot{}, DryRun: dryRun}
-	var doomed []meta.Snapshot
+	var toDelete []meta.Snapshot
 
 	_, err = s.withCatalog(ctx, "snapshot remove", actorOf(ctx, s.IDs, s.Roster.Role()),
 		func(c *snapshotCatalog) error {
@@ -190,8 +190,8 @@ func (s *Snapshotter) DeleteSnapshots(ctx context.Context, dir string, names []s
 				if err == nil {
 					err = c.who.checkOwner(c.op, name, one.Owner)
 				}
-				if err == nil && !slices.Contains(doomed, one.Snapshot) {
-					doomed = append(doomed, one.Snapshot)
+				if err == nil && !slices.Contains(toDelete, one.Snapshot) {
+					toDelete = append(toDelete, one.Snapshot)
 					doc.Snapshots = append(doc.Snapshots, one.doc)
 				}
 			}
@@ -199,13 +199,13 @@ func (s *Snapshotter) DeleteSnapshots(ctx context.Context, dir string, names []s
 			if err != nil || !dryRun {
 				return err
 			}
-			freed, inTrash, err := trash.FreedBy(ctx, c.v, doomed)
+			freed, inTrash, err := trash.FreedBy(ctx, c.v, toDelete)
 			doc.FreedBytes = &freed
 			doc.TrashBytes = inTrash
 			return err
 		})
 
-	for _, x := range doomed {
+	for _, x := range toDelete {
 		if err == nil && !dryRun {
 			err = ignoreNotExist(s.Taker.Remove(ctx, x, time.Now()))
 		}
@@ -216,11 +216,11 @@ func (s *Snapshotter) DeleteSnapshots(ctx context.Context, dir string, names []s
 // ScheduleSnapshots implements admin.Node.
 func (s *Snapshotter) ScheduleSnapshots(ctx context.Context, dir, text string) (doc admin.SnapshotSchedule, err error) {
 	const op = "snapshot schedule"
-	plan, err := meta.ParseSchedule(text)
+	schedule, err := meta.ParseSchedule(text)
 	if err != nil {
 		return doc, fault.Advise(err, "dfsctl snapshot schedule DIR hourly=24,daily=7, or off")
 	}
-	if err := s.requireLevel(op, level.OnlyCopy, "a schedule has when-full"); err != nil && plan.Yields {
+	if err := s.requireLevel(op, level.OnlyCopy, "a schedule has when-full"); err != nil && schedule.Yields {
 		return doc, err
 	}
 
@@ -228,14 +228,14 @@ func (s *Snapshotter) ScheduleSnapshots(ctx context.Context, dir, text string) (
 	_, err = s.withCatalog(ctx, op, driveUser{}, func(c *snapshotCatalog) error {
 		top, at, topErr := snapshotTop(op, c.v, c.who, dir)
 		if topErr == nil {
-			plan.Dir = top
-			plan.Path = at
-			plan.Time = meta.Time(time.Now().UnixNano())
-			ops = append(ops, plan)
+			schedule.Dir = top
+			schedule.Path = at
+			schedule.Time = meta.Time(time.Now().UnixNano())
+			ops = append(ops, schedule)
 		}
 
-		doc = admin.SnapshotSchedule{Dir: admin.Path(cmp.Or(at, path.Clean(dir))), Keep: plan.Text()}
-		if plan.Keep == (meta.SnapshotRetention{}) && topErr == nil {
+		doc = admin.SnapshotSchedule{Dir: admin.Path(cmp.Or(at, path.Clean(dir))), Keep: schedule.Text()}
+		if schedule.Keep == (meta.SnapshotRetention{}) && topErr == nil {
 			applying, _, err := c.applyingSchedules(at)
 			if err != nil {
 				return err
@@ -245,15 +245,15 @@ func (s *Snapshotter) ScheduleSnapshots(ctx context.Context, dir, text string) (
 
 		all, err := c.v.Schedules()
 		for _, old := range all { // a directory that was at this path has no further use for its schedule
-			place, err := c.locationOf(old.Dir, old.Path)
+			location, err := c.locationOf(old.Dir, old.Path)
 			if err != nil {
 				return err
 			}
-			if place.path == string(doc.Dir) && (place.gone || topErr != nil) {
+			if location.path == string(doc.Dir) && (location.gone || topErr != nil) {
 				ops = append(ops, meta.SnapshotSchedule{Dir: old.Dir})
 			}
 		}
-		if plan.Keep == (meta.SnapshotRetention{}) && len(ops) > 0 {
+		if schedule.Keep == (meta.SnapshotRetention{}) && len(ops) > 0 {
 			return err
 		}
 		return cmp.Or(topErr, err)

@@ -23,12 +23,12 @@ import (
 // A snapshot belongs to the present path of its directory. It is also found under the path that was recorded when it
 // was taken, because the directory may have been renamed or removed since.
 type snapshotCatalog struct {
-	op     string
-	v      *meta.FullView
-	who    driveUser
-	all    []catalogEntry // the oldest first
-	shut   []catalogEntry // those that the user took, and cannot reach any more
-	places map[meta.Ino]dirLocation
+	op          string
+	v           *meta.FullView
+	who         driveUser
+	visible     []catalogEntry // the oldest first
+	unreachable []catalogEntry // those that the user took, and cannot reach any more
+	locations   map[meta.Ino]dirLocation
 }
 
 // catalogEntry is a snapshot, and perhaps an inode in it.
@@ -42,30 +42,30 @@ type catalogEntry struct {
 
 // dirLocation is where a directory with snapshots or a schedule is.
 type dirLocation struct {
-	path string // the recorded one if it is gone
-	gone bool
-	seen bool // by the user
+	path    string // the recorded one if it is gone
+	gone    bool
+	visible bool // by the user
 }
 
 func newCatalog(op string, v *meta.FullView, who driveUser, users *people.Map) (*snapshotCatalog, error) {
-	c := &snapshotCatalog{op: op, v: v, who: who, places: map[meta.Ino]dirLocation{}}
+	c := &snapshotCatalog{op: op, v: v, who: who, locations: map[meta.Ino]dirLocation{}}
 	all, err := v.Snapshots()
 	for _, s := range all {
 		p, err := c.locationOf(s.Dir, s.Path)
 		if err != nil {
 			return nil, err
 		}
-		if !p.seen && s.Owner == who.UID { // its owner must be able to delete it, but need not learn where it is now
+		if !p.visible && s.Owner == who.UID { // its owner must be able to delete it, but need not learn where it is now
 			p.path = s.Path
 		}
-		if one := (catalogEntry{Snapshot: s, doc: describeSnapshot(s, p.path, p.gone, users)}); p.seen {
+		if one := (catalogEntry{Snapshot: s, doc: describeSnapshot(s, p.path, p.gone, users)}); p.visible {
 			one.doc.Excluded, err = c.excludedPaths(s)
 			if err != nil {
 				return nil, err
 			}
-			c.all = append(c.all, one)
+			c.visible = append(c.visible, one)
 		} else if s.Owner == who.UID {
-			c.shut = append(c.shut, one)
+			c.unreachable = append(c.unreachable, one)
 		}
 	}
 	return c, err
@@ -83,12 +83,12 @@ func describeSnapshot(s meta.Snapshot, dir string, gone bool, users *people.Map)
 
 // locationOf returns where a directory is that once had the recorded path.
 func (c *snapshotCatalog) locationOf(dir meta.Ino, recorded string) (p dirLocation, err error) {
-	p, known := c.places[dir]
+	p, known := c.locations[dir]
 	if !known {
 		if p, err = c.locate(dir); err != nil {
 			return p, err
 		}
-		c.places[dir] = p
+		c.locations[dir] = p
 	}
 	p.path = cmp.Or(p.path, recorded)
 	return p, nil
@@ -99,22 +99,22 @@ func (c *snapshotCatalog) locate(dir meta.Ino) (p dirLocation, err error) {
 	if err != nil {
 		return p, err
 	}
-	way := "/" + meta.RemovedSnapshotsName(dir)
+	route := "/" + meta.RemovedSnapshotsName(dir)
 	if !p.gone {
 		paths, err := c.v.Paths(dir)
 		if err != nil {
 			return p, err
 		}
 		p.path = paths[0]
-		way = paths[0]
+		route = paths[0]
 	}
-	p.seen = c.who.UID == 0
-	if p.seen || way == "" {
+	p.visible = c.who.UID == 0
+	if p.visible || route == "" {
 		return p, nil
 	}
-	n, err := c.descend(meta.Root, way)
+	n, err := c.descend(meta.Root, route)
 	if err == nil && n.Ino != 0 {
-		p.seen, err = c.who.canAccess(c.v, n, acl.MaySearch)
+		p.visible, err = c.who.canAccess(c.v, n, acl.MaySearch)
 	}
 	return p, err
 }
@@ -151,7 +151,7 @@ func relativePath(dir, at string) (string, bool) {
 
 // snapshotsWithPath returns the snapshots that have a clean path, with its inodes.
 func (c *snapshotCatalog) snapshotsWithPath(at string) (list []catalogEntry, err error) {
-	for _, f := range c.all {
+	for _, f := range c.visible {
 		for _, dir := range []string{string(f.doc.Dir), f.Path} {
 			var covers bool
 			f.below, covers = relativePath(dir, at)
@@ -175,7 +175,7 @@ func (c *snapshotCatalog) snapshotsWithPath(at string) (list []catalogEntry, err
 func (c *snapshotCatalog) snapshotsOfDir(dir string) ([]catalogEntry, error) {
 	dir = path.Clean(dir)
 	_, err := c.liveInode(dir)
-	return slices.DeleteFunc(slices.Concat(c.all, c.shut), func(f catalogEntry) bool {
+	return slices.DeleteFunc(slices.Concat(c.visible, c.unreachable), func(f catalogEntry) bool {
 		return string(f.doc.Dir) != dir
 	}), err
 }
@@ -211,7 +211,7 @@ func (c *snapshotCatalog) find(at, name string) (catalogEntry, error) {
 		return catalogEntry{}, err
 	}
 	if !slices.ContainsFunc(list, func(f catalogEntry) bool { return f.matches(name) }) {
-		for _, f := range c.all {
+		for _, f := range c.visible {
 			if isAtOrBelow(string(f.doc.Dir), at) && f.matches(name) {
 				return catalogEntry{}, fault.Advise(c.missingPathError(f, at, name), "dfsctl snapshot list PATH")
 			}

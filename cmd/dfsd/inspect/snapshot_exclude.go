@@ -79,8 +79,8 @@ func (c *snapshotCatalog) applyingSchedules(at string) (list []admin.SnapshotSch
 
 // isAtOrBelow reports whether a path is dir or lies below it.
 func isAtOrBelow(dir, at string) bool {
-	_, is := relativePath(dir, at)
-	return is
+	_, ok := relativePath(dir, at)
+	return ok
 }
 
 // exclusions returns the sorted paths of the excluded directories at, above and below a path.
@@ -148,13 +148,13 @@ func (c *snapshotCatalog) keptOnRestore(f catalogEntry, at string) (list []admin
 		if isAtOrBelow(dir, at) {
 			return []admin.Path{"."}, nil
 		}
-		if below, is := relativePath(at, dir); is {
+		if below, ok := relativePath(at, dir); ok {
 			list = append(list, admin.Path(below))
 		}
 	}
 
 	for _, dir := range f.doc.Excluded {
-		if below, is := relativePath("/"+f.below, "/"+string(dir)); is {
+		if below, ok := relativePath("/"+f.below, "/"+string(dir)); ok {
 			n, err := c.descend(meta.Root, path.Join(at, below))
 			if err != nil {
 				return nil, err

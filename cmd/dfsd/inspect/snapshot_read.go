@@ -29,7 +29,7 @@ func (s *Snapshotter) Snapshots(ctx context.Context, at string) (doc admin.Snaps
 
 func (c *snapshotCatalog) list(at string) (doc admin.Snapshots, err error) {
 	doc = admin.Snapshots{Path: admin.Path(at), Snapshots: []admin.Snapshot{}, Versions: []admin.Version{}}
-	now, err := c.liveInode(at)
+	live, err := c.liveInode(at)
 	if err != nil {
 		return doc, err
 	}
@@ -42,7 +42,7 @@ func (c *snapshotCatalog) list(at string) (doc admin.Snapshots, err error) {
 	for _, f := range having {
 		has[f.Number] = true
 	}
-	for _, f := range slices.Concat(c.shut, c.all) {
+	for _, f := range slices.Concat(c.unreachable, c.visible) {
 		if _, below := relativePath(at, string(f.doc.Dir)); below || has[f.Number] {
 			doc.Snapshots = append(doc.Snapshots, f.doc)
 		}
@@ -57,8 +57,8 @@ func (c *snapshotCatalog) list(at string) (doc admin.Snapshots, err error) {
 		return doc, err
 	}
 
-	newest := now
-	if now.Ino == 0 && len(having) > 0 {
+	newest := live
+	if live.Ino == 0 && len(having) > 0 {
 		newest = having[len(having)-1].inode
 	}
 	if newest.Ino == 0 && len(doc.Snapshots) == 0 &&
@@ -71,7 +71,7 @@ func (c *snapshotCatalog) list(at string) (doc admin.Snapshots, err error) {
 		return doc, nil
 	}
 
-	seen := []meta.Inode{now}
+	seen := []meta.Inode{live}
 	for _, f := range slices.Backward(having) {
 		if !slices.ContainsFunc(seen, func(n meta.Inode) bool { return snapshot.SameBytes(n, f.inode) }) {
 			seen = append(seen, f.inode)
@@ -92,7 +92,7 @@ func (c *snapshotCatalog) schedules(at string) ([]admin.SnapshotSchedule, error)
 			return nil, err
 		}
 		_, above := relativePath(p.path, at)
-		if _, below := relativePath(at, p.path); p.seen && (above || below) {
+		if _, below := relativePath(at, p.path); p.visible && (above || below) {
 			list = append(list, admin.SnapshotSchedule{Dir: admin.Path(p.path), Gone: p.gone, Keep: s.Text()})
 		}
 	}
@@ -158,13 +158,13 @@ func (c *snapshotCatalog) diff(
 		return doc, err
 	}
 
-	room := diffPage
+	budget := diffPage
 	run := snapshot.TreeComparison{View: c.v, Excluded: append(from.Excluded(), to.Excluded()...),
 		MayList: func(n meta.Inode) (bool, error) { return c.who.canAccess(c.v, n, mayList) },
 		Found: func(d snapshot.Difference) bool {
-			doc.More = room <= 0
+			doc.More = budget <= 0
 			if !doc.More {
-				room -= len(d.Path) + diffEntry
+				budget -= len(d.Path) + diffEntry
 				doc.Changes = append(doc.Changes,
 					admin.Difference{Change: d.Kind, Path: admin.Path(d.Path), Type: typeText[d.Type]})
 			}

@@ -13,9 +13,9 @@ func (o *Observer) spaceStatus() *admin.SpaceStatus {
 	v := o.Store.FullView(0)
 	defer v.Close()
 	root, err := v.Stat(meta.Root)
-	u, uerr := v.Usage()
-	t, terr := trash.SpareTrash(v)
-	if err != nil || uerr != nil || terr != nil {
+	u, usageErr := v.Usage()
+	t, trashErr := trash.SpareTrash(v)
+	if err != nil || usageErr != nil || trashErr != nil {
 		return nil
 	}
 	return &admin.SpaceStatus{

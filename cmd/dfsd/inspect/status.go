@@ -250,8 +250,8 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	if problem := o.Mounted.JournalProblem("this machine"); problem != "" {
 		degrade(problem)
 	}
-	if kept := o.Upkeep.Checkpoints.RollbackDir(); kept != "" {
-		degrade(o.Data.RollbackAdvice(kept))
+	if rolledBack := o.Upkeep.Checkpoints.RollbackDir(); rolledBack != "" {
+		degrade(o.Data.RollbackAdvice(rolledBack))
 	}
 
 	return s, o.addForecast(&s, v, hints)
@@ -259,18 +259,19 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 
 // meanwhileAdvice says how to get at the files if this peer does not serve because most voters are silent.
 func (o *Observer) meanwhileAdvice(v cluster.View) string {
-	all := 0
+	voterCount := 0
 	silent := 0
 	for _, p := range v.Peers {
 		if p.Voter {
-			all++
+			voterCount++
 			if p.ID != v.Self && (p.Seen != cluster.Alive || o.Net.IsSilent(p.ID)) {
 				silent++
 			}
 		}
 	}
 
-	if silent == 0 || all-silent > all/2 || o.Epochs.HeldBack() != "" || o.Members.ExplainRefusal() != "" {
+	if silent == 0 || voterCount-silent > voterCount/2 || o.Epochs.HeldBack() != "" ||
+		o.Members.ExplainRefusal() != "" {
 		return ""
 	}
 
@@ -278,7 +279,7 @@ func (o *Observer) meanwhileAdvice(v cluster.View) string {
 	if c := o.Mounted.Config; c.Mount != "" && drive.WhenCutOff(c.WhenCutOff) != coherence.Read {
 		ways = append(ways, "to read meanwhile the files that this peer can reach: dfsd config set when-cut-off read")
 	}
-	if self := v.Find(v.Self); (self != nil && self.CopyLater > 0) || (all < 3 && voters.HasSpare(v.Peers)) {
+	if self := v.Find(v.Self); (self != nil && self.CopyLater > 0) || (voterCount < 3 && voters.HasSpare(v.Peers)) {
 		ways = append(ways, "if the other machines are lost for good: dfsctl cluster recover")
 	}
 	return strings.Join(ways, "; ")
@@ -298,7 +299,7 @@ func (o *Observer) addForecast(s *admin.Status, v cluster.View, hints map[cluste
 	}
 
 	s.Cluster.NextFailure = e.describeNextFailure(v)
-	s.Repair.Uncounted = e.bounds
+	s.Repair.Uncounted = e.upperBounds
 	s.Self.IfStopped = o.describeStopCost(v, e)
 	relays := slices.ContainsFunc(o.Net.Relays(), func(r peer.RelayStats) bool { return r.Conns > 0 })
 	if relay := soleRelay(*s, relays); relay != "" {
@@ -340,7 +341,7 @@ func (o *Observer) PeerInfo(ctx context.Context, who string) (i admin.PeerInfo, 
 	if err != nil {
 		return i, err
 	}
-	all, _, err := o.Holdings.EffectOfRemoval(p.ID)
+	effect, _, err := o.Holdings.EffectOfRemoval(p.ID)
 	if err != nil {
 		return i, err
 	}
@@ -354,10 +355,10 @@ func (o *Observer) PeerInfo(ctx context.Context, who string) (i admin.PeerInfo, 
 		Leader:      p.ID == g.Leader,
 		Lease:       slices.Contains(g.Holders, p.ID),
 		RTTNS:       int64(o.Net.RTT(p.ID)),
-		HeldExtents: all.Held.Extents,
-		HeldBytes:   int64(all.Held.Blocks) * blockstore.Size,
-		OnlyExtents: all.Only.Extents,
-		OnlyBytes:   int64(all.Only.Blocks) * blockstore.Size,
+		HeldExtents: effect.Held.Extents,
+		HeldBytes:   int64(effect.Held.Blocks) * blockstore.Size,
+		OnlyExtents: effect.Only.Extents,
+		OnlyBytes:   int64(effect.Only.Blocks) * blockstore.Size,
 	}
 
 	i.Relayed, i.RelayedNow = relayedFor(o.Net, p.ID)

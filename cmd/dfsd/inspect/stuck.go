@@ -13,7 +13,7 @@ import (
 	"dfs/net/fault"
 )
 
-const stuckNamed = 100 // files in a status
+const stuckNamedMax = 100 // files in a status
 
 // stuckFiles are files whose bytes the drive does not take from this mount.
 type stuckFiles struct {
@@ -35,7 +35,7 @@ func localStuckFiles(store *drive.MetaStore, mount *vfs.FS, who driveUser, top s
 			continue
 		}
 		s.count++
-		if st, _ := v.Stat(f.Ino); len(s.paths) < stuckNamed && who.mayKnow(v, st, at) {
+		if st, _ := v.Stat(f.Ino); len(s.paths) < stuckNamedMax && who.mayKnow(v, st, at) {
 			s.paths = append(s.paths, at)
 		}
 		if !errors.Is(f.Err, fault.NoSpace) {

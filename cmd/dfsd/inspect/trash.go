@@ -55,20 +55,20 @@ func trashBytes(st meta.Inode) int64 {
 }
 
 // ListTrash implements admin.Node.
-func (in *Inspector) ListTrash(ctx context.Context, ask admin.TrashAsk) (l admin.TrashList, err error) {
-	l = admin.TrashList{Path: cleanPath(ask.Path), Entries: []admin.TrashEntry{}}
-	if ask.Limit <= 0 || ask.Limit > admin.TrashPage {
-		ask.Limit = admin.TrashPage
+func (in *Inspector) ListTrash(ctx context.Context, req admin.TrashAsk) (l admin.TrashList, err error) {
+	l = admin.TrashList{Path: cleanPath(req.Path), Entries: []admin.TrashEntry{}}
+	if req.Limit <= 0 || req.Limit > admin.TrashPage {
+		req.Limit = admin.TrashPage
 	}
 
-	before, err := trash.ParseID(ask.Before)
+	before, err := trash.ParseID(req.Before)
 	if err != nil {
 		return l, err
 	}
 
 	err = in.withTrash(ctx, func(v *meta.FullView, b *trash.UserView) error {
-		found, err := b.List(ctx, trash.ListQuery{Path: l.Path, Shallow: ask.Shallow, Before: before, Limit: ask.Limit,
-			Brief: ask.Brief})
+		found, err := b.List(ctx, trash.ListQuery{Path: l.Path, Shallow: req.Shallow, Before: before, Limit: req.Limit,
+			Brief: req.Brief})
 		if err != nil {
 			return err
 		}
@@ -81,21 +81,21 @@ func (in *Inspector) ListTrash(ctx context.Context, ask admin.TrashAsk) (l admin
 		}
 
 		counted := map[meta.Ino]bool{}
-		room := listBytes
-		for _, it := range found.Rows {
-			st, err := v.Stat(it.Ino)
-			room -= len(it.Path)
-			if err != nil || (room < 0 && len(l.Entries) > 0) {
+		budget := listBytesMax
+		for _, item := range found.Rows {
+			st, err := v.Stat(item.Ino)
+			budget -= len(item.Path)
+			if err != nil || (budget < 0 && len(l.Entries) > 0) {
 				l.More = true
 				return err
 			}
 
-			e := admin.TrashEntry{ID: trash.ID(it.Key), Path: it.Path, Type: typeText[it.Type], Size: st.Size,
-				UID: in.IDs.Users.Here(st.UID), Removed: timeOf(it.Time), Expires: timeOf(it.Expires()),
-				Replaced: it.Replaced(), Older: it.Older}
+			e := admin.TrashEntry{ID: trash.ID(item.Key), Path: item.Path, Type: typeText[item.Type], Size: st.Size,
+				UID: in.IDs.Users.Here(st.UID), Removed: timeOf(item.Time), Expires: timeOf(item.Expires()),
+				Replaced: item.Replaced(), Older: item.Older}
 			l.Entries = append(l.Entries, e)
-			if !counted[it.Ino] {
-				counted[it.Ino] = true
+			if !counted[item.Ino] {
+				counted[item.Ino] = true
 				l.Bytes = l.Bytes + trashBytes(st)
 			}
 		}
@@ -104,8 +104,8 @@ func (in *Inspector) ListTrash(ctx context.Context, ask admin.TrashAsk) (l admin
 	return l, err
 }
 
-// listBytes limits the paths in one list, so that it fits into an answer.
-const listBytes = 4 << 20
+// listBytesMax limits the paths in one list, so that it fits into an answer.
+const listBytesMax = 4 << 20
 
 // describeDirectory adds the rule of the listed directory. A path that is neither in the tree nor in the trash is an
 // error, because it is probably misspelled.
@@ -117,26 +117,26 @@ func (in *Inspector) describeDirectory(ctx context.Context, v *meta.FullView, l 
 	if err != nil || dir.Type != meta.Dir {
 		return nil
 	}
-	keep, _, err := v.TrashRule(dir)
-	least, lerr := v.LeastRetentionBelow(dir)
-	l.Keep = trash.FormatRetention(keep)
-	l.KeepLeast = trash.FormatRetention(least)
-	return errors.Join(err, lerr)
+	retention, _, err := v.TrashRule(dir)
+	shortest, belowErr := v.LeastRetentionBelow(dir)
+	l.Keep = trash.FormatRetention(retention)
+	l.KeepLeast = trash.FormatRetention(shortest)
+	return errors.Join(err, belowErr)
 }
 
 // RestoreTrash implements admin.Node.
-func (in *Inspector) RestoreTrash(ctx context.Context, ask admin.TrashAsk) (r admin.Restored, err error) {
-	what := trash.RestoreRequest{Path: cleanPath(ask.Path), ID: ask.ID, All: ask.All}
-	if ask.To != "" {
-		what.To = cleanPath(ask.To)
+func (in *Inspector) RestoreTrash(ctx context.Context, req admin.TrashAsk) (r admin.Restored, err error) {
+	query := trash.RestoreRequest{Path: cleanPath(req.Path), ID: req.ID, All: req.All}
+	if req.To != "" {
+		query.To = cleanPath(req.To)
 	}
-	if ask.Within > 0 {
-		what.Since = metaNow() - meta.Time(ask.Within)
+	if req.Within > 0 {
+		query.Since = metaNow() - meta.Time(req.Within)
 	}
 
 	var plan trash.RestorePlan
 	if err := in.withTrash(ctx, func(_ *meta.FullView, b *trash.UserView) (err error) {
-		plan, err = b.PlanRestore(ctx, what)
+		plan, err = b.PlanRestore(ctx, query)
 		return err
 	}); err != nil {
 		return r, err
@@ -276,8 +276,8 @@ func (in *Inspector) countRestored(r *admin.Restored, steps []trash.RestoreStep)
 }
 
 // EmptyTrash implements admin.Node.
-func (in *Inspector) EmptyTrash(ctx context.Context, ask admin.TrashAsk) (e admin.Emptied, err error) {
-	e.Path = cleanPath(ask.Path)
+func (in *Inspector) EmptyTrash(ctx context.Context, req admin.TrashAsk) (e admin.Emptied, err error) {
+	e.Path = cleanPath(req.Path)
 	var drop []meta.TrashEntry
 	err = in.withTrash(ctx, func(v *meta.FullView, b *trash.UserView) error {
 		plan, err := b.PlanEmpty(ctx, e.Path)
@@ -289,13 +289,13 @@ func (in *Inspector) EmptyTrash(ctx context.Context, ask admin.TrashAsk) (e admi
 		e.Held, err = in.describeHeld(ctx, v, plan.Held)
 
 		counted := map[meta.Ino]bool{}
-		afar := v.InFarStates()
+		inFarState := v.InFarStates()
 		for i := 0; i < len(drop) && err == nil; i++ {
 			var st meta.Inode
 			if st, err = v.Stat(drop[i].Ino); !counted[st.Ino] {
 				counted[st.Ino] = true
 				e.Bytes = e.Bytes + trashBytes(st)
-				if afar(st) {
+				if inFarState(st) {
 					e.FarBytes += trashBytes(st)
 				}
 			}
@@ -304,7 +304,7 @@ func (in *Inspector) EmptyTrash(ctx context.Context, ask admin.TrashAsk) (e admi
 	})
 
 	e.Entries = len(drop)
-	if err != nil || !ask.Yes {
+	if err != nil || !req.Yes {
 		return e, err
 	}
 	e.Done = true
@@ -316,9 +316,9 @@ func addTrashRule(l *admin.Layout, v *meta.FullView, dir meta.Inode) error {
 	if dir.Type != meta.Dir {
 		return nil
 	}
-	keep, from, err := v.TrashRule(dir)
-	l.Trash = trash.FormatRetention(keep)
-	if from > meta.Root || (from == meta.Root && keep != trash.DefaultRetention) {
+	retention, from, err := v.TrashRule(dir)
+	l.Trash = trash.FormatRetention(retention)
+	if from > meta.Root || (from == meta.Root && retention != trash.DefaultRetention) {
 		l.Text += ",trash=" + l.Trash
 	}
 	return err
@@ -341,11 +341,11 @@ func (o *Observer) trashStatus(members cluster.View) (s admin.TrashStatus) {
 	defer v.Close()
 	root, err := v.Stat(meta.Root)
 	t, terr := v.Trash()
-	keep, _, rerr := v.TrashRule(root)
+	retention, _, rerr := v.TrashRule(root)
 	if errors.Join(err, terr, rerr) != nil {
 		return s
 	}
-	s = admin.TrashStatus{Keep: trash.FormatRetention(keep), Entries: t.Entries, Bytes: o.Store.TrashSize.Bytes(t)}
+	s = admin.TrashStatus{Keep: trash.FormatRetention(retention), Entries: t.Entries, Bytes: o.Store.TrashSize.Bytes(t)}
 	s.LimitBytes = o.Store.TrashSize.Limit(members, v, root.Layout)
 	if t.OverLimitAt != 0 {
 		s.OverLimit = new(timeOf(t.OverLimitAt))

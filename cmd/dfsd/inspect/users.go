@@ -22,9 +22,9 @@ import (
 )
 
 const (
-	KindUsers   = wire.KindAdmin + 12
-	usersWithin = 2 * time.Second
-	usersMax    = 10_000 // maximum reported by one peer
+	KindUsers    = wire.KindAdmin + 12
+	usersTimeout = 2 * time.Second
+	usersMax     = 10_000 // maximum reported by one peer
 )
 
 // openersRequest asks a peer which programs of its mount have an inode open.
@@ -61,7 +61,7 @@ func (in *Inspector) ServeUsers(_ context.Context, _ cluster.PeerID, _ wire.Kind
 }
 
 // localOpeners returns the programs that have an inode open in this peer's mount.
-func (in *Inspector) localOpeners(ino meta.Ino) (all []admin.User) {
+func (in *Inspector) localOpeners(ino meta.Ino) (openers []admin.User) {
 	if in.FS == nil {
 		return nil
 	}
@@ -76,11 +76,11 @@ func (in *Inspector) localOpeners(ino meta.Ino) (all []admin.User) {
 		if name, err := os.ReadFile("/proc/" + strconv.FormatUint(uint64(o.PID), 10) + "/comm"); err == nil {
 			u.Program = strings.TrimSpace(string(name))
 		}
-		if len(all) < usersMax {
-			all = append(all, u)
+		if len(openers) < usersMax {
+			openers = append(openers, u)
 		}
 	}
-	return all
+	return openers
 }
 
 // Users implements admin.Node.
@@ -94,12 +94,12 @@ func (in *Inspector) Users(ctx context.Context, path string) (doc admin.Users, e
 		return doc, err
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, usersWithin)
+	ctx, cancel := context.WithTimeout(ctx, usersTimeout)
 	defer cancel()
 	var mu sync.Mutex
-	var asked sync.WaitGroup
+	var wg sync.WaitGroup
 	for _, p := range in.Roster.IDs() {
-		asked.Go(func() {
+		wg.Go(func() {
 			reply := openersResponse{}
 			var err error
 			if p == in.ID.ID() {
@@ -119,7 +119,7 @@ func (in *Inspector) Users(ctx context.Context, path string) (doc admin.Users, e
 			}
 		})
 	}
-	asked.Wait()
+	wg.Wait()
 
 	slices.Sort(doc.Silent)
 	slices.SortFunc(doc.Open, func(a,
@@ -162,10 +162,10 @@ func (in *Inspector) EvictSession(ctx context.Context, id string, yes bool) (s a
 // Sessions implements admin.Node.
 func (in *Inspector) Sessions(context.Context) (doc admin.Sessions, err error) {
 	doc.Sessions = []admin.Session{}
-	r, at := in.Machine.At(0) // all from one state
-	v := meta.NewView(r, at)
+	r, index := in.Machine.At(0) // all from one state
+	v := meta.NewView(r, index)
 	defer v.Close()
-	if at == 0 {
+	if index == 0 {
 		return doc, statelog.ErrFetching
 	}
 
@@ -183,12 +183,12 @@ func (in *Inspector) Sessions(context.Context) (doc admin.Sessions, err error) {
 			}
 		}
 
-		alone, aerr := v.DelegatedTo(s.ID, 0, math.MaxInt)
-		locks, lerr := v.LocksOf(s.ID)
-		if err := errors.Join(aerr, lerr); err != nil {
+		delegated, delegatedErr := v.DelegatedTo(s.ID, 0, math.MaxInt)
+		locks, locksErr := v.LocksOf(s.ID)
+		if err := errors.Join(delegatedErr, locksErr); err != nil {
 			return doc, fault.Wrap("sessions", err)
 		}
-		x.Alone = len(alone)
+		x.Alone = len(delegated)
 		x.Locks = locks
 		doc.Sessions = append(doc.Sessions, x)
 	}

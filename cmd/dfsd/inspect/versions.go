@@ -19,7 +19,7 @@ import (
 type historyFunc func(*versions.FileHistory) error
 
 // withHistory runs fn on the past of the drive as the caller sees it.
-func (in *Inspector) withHistory(ctx context.Context, ask admin.VersionAsk, fn historyFunc) error {
+func (in *Inspector) withHistory(ctx context.Context, req admin.VersionAsk, fn historyFunc) error {
 	if in.Machine.Level() < level.Safety {
 		return trash.UnsupportedError()
 	}
@@ -36,15 +36,15 @@ func (in *Inspector) withHistory(ctx context.Context, ask admin.VersionAsk, fn h
 	}
 
 	h := &versions.FileHistory{View: v, Who: who.Subject, GID: nobody, Read: in.FS.ReadStored}
-	h.Within = path.Dir(cleanPath(ask.Path))
-	if ask.Within != "" && isAtOrBelow(cleanPath(ask.Within), h.Within) {
-		h.Within = cleanPath(ask.Within)
+	h.Within = path.Dir(cleanPath(req.Path))
+	if req.Within != "" && isAtOrBelow(cleanPath(req.Within), h.Within) {
+		h.Within = cleanPath(req.Within)
 	}
 	if groups := toDriveIDs(in.IDs, admin.CallerOf(ctx)).Groups; len(groups) > 0 && who.In(groups[0]) {
 		h.GID = groups[0]
 	}
 
-	for _, s := range c.all {
+	for _, s := range c.visible {
 		for _, top := range slices.Compact([]string{string(s.doc.Dir), s.Path}) {
 			h.Snapshots = append(h.Snapshots, versions.Snapshot{Snapshot: s.Snapshot, Top: top})
 		}
@@ -53,14 +53,14 @@ func (in *Inspector) withHistory(ctx context.Context, ask admin.VersionAsk, fn h
 }
 
 // withFlushedHistory is withHistory in a state with all saves that any mount has answered.
-func (in *Inspector) withFlushedHistory(ctx context.Context, ask admin.VersionAsk, fn historyFunc) error {
+func (in *Inspector) withFlushedHistory(ctx context.Context, req admin.VersionAsk, fn historyFunc) error {
 	if err := in.requireQuorum("versions"); err != nil {
 		return err
 	}
 	if _, err := in.Flushes.FlushAll(ctx); err != nil {
 		return err
 	}
-	return in.withHistory(ctx, ask, fn)
+	return in.withHistory(ctx, req, fn)
 }
 
 var errNoMount = fault.Advise(fault.New("versions", fault.Unsupported, "the drive is not mounted here"),
@@ -79,16 +79,16 @@ func describeVersion(v versions.Version) admin.FileVersion {
 }
 
 // Versions implements admin.Node.
-func (in *Inspector) Versions(ctx context.Context, ask admin.VersionAsk) (admin.FileVersions, error) {
-	doc := admin.FileVersions{Path: admin.Path(cleanPath(ask.Path)), Versions: []admin.FileVersion{},
+func (in *Inspector) Versions(ctx context.Context, req admin.VersionAsk) (admin.FileVersions, error) {
+	doc := admin.FileVersions{Path: admin.Path(cleanPath(req.Path)), Versions: []admin.FileVersion{},
 		OldPeer: in.Machine.Level() < level.NoSurprises}
-	err := in.withFlushedHistory(ctx, ask, func(h *versions.FileHistory) error {
-		now, earlier, err := h.List(ctx, string(doc.Path))
+	err := in.withFlushedHistory(ctx, req, func(h *versions.FileHistory) error {
+		current, earlier, err := h.List(ctx, string(doc.Path))
 		if err != nil {
 			return err
 		}
-		if now.Ino != 0 {
-			doc.Present = new(describeVersion(now))
+		if current.Ino != 0 {
+			doc.Present = new(describeVersion(current))
 		}
 		doc.Total = len(earlier)
 		for _, v := range earlier[:min(len(earlier), admin.VersionsMax)] {
@@ -102,10 +102,10 @@ func (in *Inspector) Versions(ctx context.Context, ask admin.VersionAsk) (admin.
 }
 
 // Sources implements admin.Node.
-func (in *Inspector) Sources(ctx context.Context, ask admin.VersionAsk) (doc admin.Sources, err error) {
+func (in *Inspector) Sources(ctx context.Context, req admin.VersionAsk) (doc admin.Sources, err error) {
 	var s versions.RestoreSources
-	err = in.withFlushedHistory(ctx, ask, func(h *versions.FileHistory) (err error) {
-		s, err = h.Sources(ctx, cleanPath(ask.Path))
+	err = in.withFlushedHistory(ctx, req, func(h *versions.FileHistory) (err error) {
+		s, err = h.Sources(ctx, cleanPath(req.Path))
 		return err
 	})
 
@@ -136,33 +136,33 @@ func describeMove(m *versions.MovedError) *admin.Move {
 }
 
 // ReadVersion implements admin.Node.
-func (in *Inspector) ReadVersion(ctx context.Context, ask admin.VersionAsk) (part admin.VersionPart, err error) {
+func (in *Inspector) ReadVersion(ctx context.Context, req admin.VersionAsk) (part admin.VersionPart, err error) {
 	if in.FS == nil {
 		return part, errNoMount
 	}
-	if ask.Offset < 0 || ask.Length < 0 || ask.Length > admin.VersionPartMax {
-		return part, fault.New("versions", fault.Invalid, "%d bytes at %d", ask.Length, ask.Offset)
+	if req.Offset < 0 || req.Length < 0 || req.Length > admin.VersionPartMax {
+		return part, fault.New("versions", fault.Invalid, "%d bytes at %d", req.Length, req.Offset)
 	}
 	if err := in.Store.Barrier(ctx); err != nil { // the rights may just have changed
 		return part, err
 	}
 
 	var v versions.Version
-	err = in.withHistory(ctx, ask, func(h *versions.FileHistory) (err error) {
-		v, err = h.Find(ctx, cleanPath(ask.Path), ask.ID)
+	err = in.withHistory(ctx, req, func(h *versions.FileHistory) (err error) {
+		v, err = h.Find(ctx, cleanPath(req.Path), req.ID)
 		return err
 	})
 	if err != nil {
 		return part, err
 	}
 	part.FileVersion = describeVersion(v)
-	part.Bytes, err = in.FS.ReadStored(ctx, v.Inode, ask.Offset, int64(ask.Length))
+	part.Bytes, err = in.FS.ReadStored(ctx, v.Inode, req.Offset, int64(req.Length))
 	return part, err
 }
 
 // RestoreVersions implements admin.Node.
-func (in *Inspector) RestoreVersions(ctx context.Context, ask admin.VersionAsk) (none admin.VersionsRestored, _ error) {
-	plan, err := in.planRestore(ctx, ask)
+func (in *Inspector) RestoreVersions(ctx context.Context, req admin.VersionAsk) (none admin.VersionsRestored, _ error) {
+	plan, err := in.planRestore(ctx, req)
 	if err != nil {
 		return none, err
 	}
@@ -171,14 +171,14 @@ func (in *Inspector) RestoreVersions(ctx context.Context, ask admin.VersionAsk) 
 		return none, err
 	}
 
-	doc := admin.VersionsRestored{Path: admin.Path(cleanPath(ask.Path)), DryRun: ask.DryRun, Plan: plan.Digest(),
+	doc := admin.VersionsRestored{Path: admin.Path(cleanPath(req.Path)), DryRun: req.DryRun, Plan: plan.Digest(),
 		Began: timeOf(metaNow())}
-	if ask.Plan != "" && ask.Plan != doc.Plan {
+	if req.Plan != "" && req.Plan != doc.Plan {
 		return none, fault.Advise(fault.New("restore", fault.Conflict,
 			"files have changed since the plan was shown, so nothing was restored"), "the same command again")
 	}
 
-	if !ask.DryRun && len(plan.Steps) > 0 {
+	if !req.DryRun && len(plan.Steps) > 0 {
 		// While a program changes a directory, this mount takes its own ops there for those that its kernel knows.
 		defer in.Flushes.Mounted.Driver.ForgetAll()
 		err = r.Run(ctx, plan)
@@ -192,25 +192,25 @@ func (in *Inspector) RestoreVersions(ctx context.Context, ask admin.VersionAsk) 
 	return doc, nil
 }
 
-func (in *Inspector) planRestore(ctx context.Context, ask admin.VersionAsk) (plan *versions.RestorePlan, err error) {
+func (in *Inspector) planRestore(ctx context.Context, req admin.VersionAsk) (plan *versions.RestorePlan, err error) {
 	if in.FS == nil {
 		return nil, errNoMount
 	}
-	if !ask.Newest && (ask.ID == "") == ask.At.IsZero() {
+	if !req.Newest && (req.ID == "") == req.At.IsZero() {
 		return nil, fault.New("restore", fault.Invalid, "give either a time or an ID")
 	}
-	if ask.OnlyMissing && (ask.At.IsZero() || ask.To != "") {
+	if req.OnlyMissing && (req.At.IsZero() || req.To != "") {
 		return nil, fault.New("restore", fault.Invalid, "missing files need a time, and get their old paths")
 	}
 
-	what := versions.RestoreRequest{Path: cleanPath(ask.Path), ID: ask.ID, Newest: ask.Newest,
-		OnlyMissing: ask.OnlyMissing}
-	what.At = meta.TimeAt(ask.At.Unix(), int64(ask.At.Nanosecond()))
-	if ask.To != "" {
-		what.To = cleanPath(ask.To)
+	query := versions.RestoreRequest{Path: cleanPath(req.Path), ID: req.ID, Newest: req.Newest,
+		OnlyMissing: req.OnlyMissing}
+	query.At = meta.TimeAt(req.At.Unix(), int64(req.At.Nanosecond()))
+	if req.To != "" {
+		query.To = cleanPath(req.To)
 	}
-	err = in.withFlushedHistory(ctx, ask, func(h *versions.FileHistory) (err error) {
-		plan, err = h.PlanRestore(ctx, what)
+	err = in.withFlushedHistory(ctx, req, func(h *versions.FileHistory) (err error) {
+		plan, err = h.PlanRestore(ctx, query)
 		return err
 	})
 	return plan, err
@@ -297,12 +297,12 @@ func describePlan(doc *admin.VersionsRestored, plan *versions.RestorePlan) {
 	doc.Files = []admin.RestoredFile{}
 	doc.Skips = []admin.SkippedFile{}
 
-	room := listBytes
+	budget := listBytesMax
 	fits := func(i int, path string) bool {
 		if i < admin.VersionsMax {
-			room -= len(path)
+			budget -= len(path)
 		}
-		return i < admin.VersionsMax && room > 0
+		return i < admin.VersionsMax && budget > 0
 	}
 
 	for i, s := range skips {

@@ -33,11 +33,11 @@ func (o *Observer) describeStopCost(v cluster.View, e dataRisk) string {
 		return ""
 	}
 
-	all := 0
+	voterCount := 0
 	others := 0
 	for _, p := range v.Peers {
 		if p.Voter {
-			all++
+			voterCount++
 			if p.ID != v.Self && isServing(&p) {
 				others++
 			}
@@ -45,10 +45,10 @@ func (o *Observer) describeStopCost(v cluster.View, e dataRisk) string {
 	}
 
 	var costs []string
-	if self := v.Find(v.Self); self != nil && self.Voter && others <= all/2 && !o.Absences.HasHeir() {
+	if self := v.Find(v.Self); self != nil && self.Voter && others <= voterCount/2 && !o.Absences.HasHeir() {
 		costs = append(costs, "the drive stops on the other machines")
 	}
-	if only := e.sole[v.Self].Bytes(); only > 0 {
+	if only := e.soleCopies[v.Self].Bytes(); only > 0 {
 		costs = append(costs, e.amountText(only)+" cannot be read elsewhere")
 	}
 	if len(costs) == 0 {

@@ -26,14 +26,14 @@ var eventText = map[meta.EventKind]string{
 }
 
 // Watch implements admin.Node. It ends no delegation.
-func (in *Inspector) Watch(ctx context.Context, ask admin.WatchAsk) (doc admin.FileEvents, err error) {
+func (in *Inspector) Watch(ctx context.Context, req admin.WatchAsk) (doc admin.FileEvents, err error) {
 	who := in.callerOf(ctx)
-	if !ask.Again {
-		if ask, err = in.beginWatch(ctx, who, ask); err != nil {
+	if !req.Again {
+		if req, err = in.beginWatch(ctx, who, req); err != nil {
 			return doc, err
 		}
 	}
-	if ask.Passive {
+	if req.Passive {
 		in.watchedAt.Store(new(time.Now()))
 	}
 
@@ -42,14 +42,14 @@ func (in *Inspector) Watch(ctx context.Context, ask admin.WatchAsk) (doc admin.F
 		return doc, err
 	}
 	defer end()
-	wait, cancel := context.WithTimeout(ctx, min(ask.Wait, watchWaitMax))
+	wait, cancel := context.WithTimeout(ctx, min(req.Wait, watchWaitMax))
 	defer cancel()
 
-	doc = admin.FileEvents{Path: ask.Path, Next: ask.From}
+	doc = admin.FileEvents{Path: req.Path, Next: req.From}
 	defer func() { doc.Losses, _ = in.Store.Losses() }() // it is only a reason to ask for the status
 	for {
 		added := in.Store.Recent.Added()
-		err := in.nextEvents(ctx, watch.Filter{Path: string(ask.Path), May: who.hasRights}, &doc)
+		err := in.nextEvents(ctx, watch.Filter{Path: string(req.Path), May: who.hasRights}, &doc)
 		if err != nil || doc.Missed || len(doc.Events) > 0 {
 			return doc, statelog.CutOffCause(ctx, err)
 		}
@@ -67,46 +67,46 @@ func (in *Inspector) IsWatched() bool {
 }
 
 // beginWatch returns ask with the path that events have, and with its first index.
-func (in *Inspector) beginWatch(ctx context.Context, who driveUser, ask admin.WatchAsk) (admin.WatchAsk, error) {
+func (in *Inspector) beginWatch(ctx context.Context, who driveUser, req admin.WatchAsk) (admin.WatchAsk, error) {
 	if in.Machine.Level() < level.Safety {
-		return ask, fault.Advise(fault.New("watch", fault.Unsupported, "all peers must be updated first"),
+		return req, fault.Advise(fault.New("watch", fault.Unsupported, "all peers must be updated first"),
 			"install the newest dfs on every peer; dfsctl status shows their versions")
 	}
 	if _, err := in.collectChanges(ctx); err != nil {
-		return ask, err
+		return req, err
 	}
 
 	v, err := in.Store.NewestFullView()
 	if err != nil {
-		return ask, err
+		return req, err
 	}
 	defer v.Close()
 	if all, err := v.AllBacklinked(); err != nil {
-		return ask, err
+		return req, err
 	} else if !all {
-		return ask, fault.Advise(fault.New("watch", fault.Unsupported, "the names of older files are not indexed yet"),
+		return req, fault.Advise(fault.New("watch", fault.Unsupported, "the names of older files are not indexed yet"),
 			"the same command in a minute")
 	}
-	if ask.From > v.Index()+1 {
-		return ask, fault.New("watch", fault.Invalid, "the log has no index %d yet: it ends at %d", ask.From, v.Index())
+	if req.From > v.Index()+1 {
+		return req, fault.New("watch", fault.Invalid, "the log has no index %d yet: it ends at %d", req.From, v.Index())
 	}
 
-	at, err := watchedPath(v, who, string(ask.Path))
-	if errors.Is(err, fault.NotExist) && ask.From > 0 { // its removal may be among the events
-		at = path.Join("/", string(ask.Path))
+	at, err := watchedPath(v, who, string(req.Path))
+	if errors.Is(err, fault.NotExist) && req.From > 0 { // its removal may be among the events
+		at = path.Join("/", string(req.Path))
 		err = nil
 	}
-	ask.Path = admin.Path(at)
-	if ask.From == 0 {
-		ask.From = v.Index() + 1
+	req.Path = admin.Path(at)
+	if req.From == 0 {
+		req.From = v.Index() + 1
 	}
-	return ask, err
+	return req, err
 }
 
 // watchedPath returns a path without symbolic links, if the user may watch it.
-func watchedPath(v *meta.FullView, who driveUser, asked string) (string, error) {
-	inSnapshot := fault.New("watch", fault.Invalid, "%q is in a snapshot, which never changes", asked)
-	at := asked
+func watchedPath(v *meta.FullView, who driveUser, requested string) (string, error) {
+	inSnapshot := fault.New("watch", fault.Invalid, "%q is in a snapshot, which never changes", requested)
+	at := requested
 	for range linksMax + 1 {
 		n, err := resolveFollowing(v, who, at)
 		switch {
@@ -138,7 +138,7 @@ func watchedPath(v *meta.FullView, who driveUser, asked string) (string, error) 
 		}
 		at = dir + "/" + link.Target
 	}
-	return "", fault.New("watch", fault.Loop, "%q leads through more than %d symbolic links", asked, linksMax)
+	return "", fault.New("watch", fault.Loop, "%q leads through more than %d symbolic links", requested, linksMax)
 }
 
 // nextEvents adds the events from doc.Next on to doc, as soon as they are released.

@@ -21,9 +21,9 @@ import (
 )
 
 const (
-	KindWriters  = wire.KindAdmin + 57 // asks a peer which of some files it writes; needs level.Programs
-	writersMax   = 1 << 15             // more than fit into a question on the control socket
-	singlyAtOnce = 32                  // questions to an older peer
+	KindWriters      = wire.KindAdmin + 57 // asks a peer which of some files it writes; needs level.Programs
+	writersMax       = 1 << 15             // more than fit into a question on the control socket
+	singleQueriesMax = 32                  // questions to an older peer
 )
 
 // writersMessage has the files in question. In the answer it has those with a writer.
@@ -77,20 +77,20 @@ func (in *Inspector) Writers(ctx context.Context, paths []string) (_ []admin.Wri
 
 	who := in.callerOf(ctx)
 	answers := make([]admin.Writing, len(paths))
-	places := map[meta.Ino][]int{}
+	indexes := map[meta.Ino][]int{}
 	versions := map[meta.Ino]uint64{}
 	for i, path := range paths {
 		answers[i] = lookupAnswer(in.withInodeAs(ctx, who, path, func(v *meta.FullView, n meta.Inode) error {
 			err := who.checkAccess(v, n, acl.MayRead, path)
 			if err == nil {
-				places[n.Ino] = append(places[n.Ino], i)
+				indexes[n.Ino] = append(indexes[n.Ino], i)
 				versions[n.Ino] = n.DataGen
 			}
 			return err
 		}))
 	}
 
-	written, silent, err := in.writtenAnywhere(ctx, slices.Sorted(maps.Keys(places)))
+	written, silent, err := in.writtenAnywhere(ctx, slices.Sorted(maps.Keys(indexes)))
 	if err != nil {
 		return nil, err
 	}
@@ -106,7 +106,7 @@ func (in *Inspector) Writers(ctx context.Context, paths []string) (_ []admin.Wri
 		return nil, err
 	}
 
-	for ino, list := range places {
+	for ino, list := range indexes {
 		for _, i := range list {
 			if written[ino] {
 				answers[i].State = admin.WriterOpen
@@ -179,7 +179,7 @@ func (in *Inspector) writtenAnywhere(ctx context.Context, inos []meta.Ino) (
 func (in *Inspector) writtenOn(ctx context.Context, peers []cluster.PeerID, inos []meta.Ino) (
 	written map[meta.Ino]bool, silent []string, err error,
 ) {
-	here, _, err := in.writtenLocally(inos) // this mount shows its own unflushed bytes
+	local, _, err := in.writtenLocally(inos) // this mount shows its own unflushed bytes
 	if err != nil {
 		return nil, nil, err
 	}
@@ -193,7 +193,7 @@ func (in *Inspector) writtenOn(ctx context.Context, peers []cluster.PeerID, inos
 			written[ino] = true
 		}
 	}
-	found(here...)
+	found(local...)
 	peers = slices.DeleteFunc(peers, func(p cluster.PeerID) bool { return p == in.ID.ID() })
 	for i, err := range in.Flushes.ForEachPeer(ctx, peers, func(ctx context.Context, p cluster.PeerID) error {
 		if in.Machine.Level() < level.Programs {
@@ -221,7 +221,7 @@ func (in *Inspector) queryPerFile(
 	ctx context.Context, p cluster.PeerID, inos []meta.Ino, found func(...meta.Ino),
 ) error {
 	calls, untilFailure := errgroup.WithContext(ctx)
-	calls.SetLimit(singlyAtOnce)
+	calls.SetLimit(singleQueriesMax)
 	for _, ino := range inos {
 		calls.Go(func() error {
 			var reply openersResponse

@@ -116,18 +116,18 @@ func (a *announcer) announce(ctx context.Context) error {
 // announceProcessor records whether this machine lacks instructions for AES, so that writers know it also while the
 // machine is off. During an update it waits for the level.
 func (a *announcer) announceProcessor(ctx context.Context) error {
-	const again = 10 * time.Second
+	const retryDelay = 10 * time.Second
 	set := state.SetMember{ID: a.id.ID(), Mask: state.SetNoAES, NoAES: a.cfg.Machine.NoAES}
 	for {
 		if m, ok := a.roster.Member(set.ID); !ok || m.NoAES == set.NoAES {
 			return nil
 		}
 		if a.store.Machine.Level() >= level.Programs {
-			try, cancel := context.WithTimeout(ctx, again)
+			try, cancel := context.WithTimeout(ctx, retryDelay)
 			_, _ = a.store.Propose(try, set) // the roster shows the result
 			cancel()
 		}
-		if !clock.Sleep(ctx, again) {
+		if !clock.Sleep(ctx, retryDelay) {
 			return nil
 		}
 	}
@@ -155,11 +155,12 @@ func (a *announcer) retryOnTimeout(ctx context.Context, request func(context.Con
 			return err
 		}
 
-		if who := a.membership.Refusers(); len(who) > 0 {
+		if refusers := a.membership.Refusers(); len(refusers) > 0 {
 			if a.data.Departure() == datadir.Requested {
 				a.data.SetDeparture(datadir.Dismissed)
 			}
-			return fault.Advise(fault.New("start", fault.Refused, "%s", member.RefusedText(who, a.id.Name, time.Now())),
+			return fault.Advise(fault.New("start", fault.Refused, "%s",
+				member.RefusedText(refusers, a.id.Name, time.Now())),
 				"compare date -u here and there, set what is wrong and start again; if they agree: %s",
 				a.data.RejoinKeepingAdvice())
 		}
@@ -240,22 +241,22 @@ func (a *announcer) setLevelAndKey(ctx context.Context) error {
 // openSession opens the first session. It ends the session of the previous daemon, which may have been killed while the
 // clock was ahead.
 func (a *announcer) openSession(ctx context.Context) error {
-	i := a.store.Session
+	session := a.store.Session
 	for {
-		all, err := a.store.Sessions()
+		sessions, err := a.store.Sessions()
 		if err != nil && !errors.Is(err, statelog.ErrFetching) {
 			return err
 		}
 
-		i.Number = max(i.Number, uint64(time.Now().UnixNano()))
-		for _, s := range all {
+		session.Number = max(session.Number, uint64(time.Now().UnixNano()))
+		for _, s := range sessions {
 			if s.Peer == a.id.ID() {
-				i.Number = max(i.Number, s.Incarnation+1)
+				session.Number = max(session.Number, s.Incarnation+1)
 			}
 		}
 
 		err = a.retryOnTimeout(ctx, func(ctx context.Context) (err error) {
-			open := state.OpenSession{Peer: a.id.ID(), Incarnation: i.Number}
+			open := state.OpenSession{Peer: a.id.ID(), Incarnation: session.Number}
 			open.Inherits, err = a.mounted.InheritsLocks(ctx)
 			if err == nil {
 				_, err = a.store.Propose(ctx, open)

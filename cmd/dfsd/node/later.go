@@ -28,22 +28,22 @@ var (
 	_ pool.LoggedExtents  = lateBinding{}
 )
 
-// followLog adds the log's callbacks to o. Nearly every part proposes to the log, and some also follow it.
-func (l lateBinding) followLog(o raft.Options) raft.Options {
+// followLog adds the log's callbacks to opts. Nearly every part proposes to the log, and some also follow it.
+func (l lateBinding) followLog(opts raft.Options) raft.Options {
 	n := l.n
-	o.Ahead = func(id cluster.PeerID) bool { return n.epochs.Histories.Ahead(id) }
-	o.OnApplied = func(index uint64) { n.subscriber.OnApplied(index) }
-	o.OnPrepared = func(id uint64) { n.subscriber.OnPrepared(id) }
-	o.OnReset = func(index uint64) { n.subscriber.OnReset(index) }
-	o.OnUnprepared = func() { n.mounted.Driver.Unprepared() }
-	o.OnFetched = l.catchingUp
-	o.OnReleased = func(s lease.IndexSet) { n.mounted.Driver.Released(s); n.store.Releases.Set(s) }
-	o.OnLease = func(until time.Duration) { n.mounted.Driver.SetLease(until) }
-	o.OnLeader = func(term uint64, leading bool) { n.lead.onLeaderChange(term, leading) }
-	o.OnStandby = l.setStandby
-	o.OnLapse = func() { n.lead.onLeaseLapse() }
-	o.OnNote = func(from cluster.PeerID, note []byte) { n.lead.onReport(from, note) }
-	return o
+	opts.Ahead = func(id cluster.PeerID) bool { return n.epochs.Histories.Ahead(id) }
+	opts.OnApplied = func(index uint64) { n.subscriber.OnApplied(index) }
+	opts.OnPrepared = func(id uint64) { n.subscriber.OnPrepared(id) }
+	opts.OnReset = func(index uint64) { n.subscriber.OnReset(index) }
+	opts.OnUnprepared = func() { n.mounted.Driver.Unprepared() }
+	opts.OnFetched = l.catchingUp
+	opts.OnReleased = func(s lease.IndexSet) { n.mounted.Driver.Released(s); n.store.Releases.Set(s) }
+	opts.OnLease = func(until time.Duration) { n.mounted.Driver.SetLease(until) }
+	opts.OnLeader = func(term uint64, leading bool) { n.lead.onLeaderChange(term, leading) }
+	opts.OnStandby = l.setStandby
+	opts.OnLapse = func() { n.lead.onLeaseLapse() }
+	opts.OnNote = func(from cluster.PeerID, note []byte) { n.lead.onReport(from, note) }
+	return opts
 }
 
 // The saver of the checkpoint lies below the log. It announces snapshots, and uses the disks of the block store.
@@ -58,13 +58,13 @@ func (l lateBinding) burst() (began time.Time, open bool) {
 	return l.n.upkeep.Burst.State().Began, l.n.upkeep.Burst.IsOpen()
 }
 
-func (l lateBinding) checkpointDisks() (all []checkpoint.Disk) {
+func (l lateBinding) checkpointDisks() (list []checkpoint.Disk) {
 	if l.n.store.Machine.Level() >= level.Homes {
 		for _, d := range l.n.upkeep.Blocks.ExtraDisks() {
-			all = append(all, d)
+			list = append(list, d)
 		}
 	}
-	return all
+	return list
 }
 
 // The metadata store asks whether it must refuse a change, and what the user can do then.
@@ -110,8 +110,8 @@ func (l lateBinding) badReplica(p cluster.PeerID, s blockstore.Span, k fault.Kin
 	l.n.upkeep.OnBad(p, s, k)
 }
 
-func (l lateBinding) namedExtents(ctx context.Context, strays []pool.OrphanReplica) ([]bool, error) {
-	return l.n.upkeep.Named(ctx, strays)
+func (l lateBinding) namedExtents(ctx context.Context, orphans []pool.OrphanReplica) ([]bool, error) {
+	return l.n.upkeep.Named(ctx, orphans)
 }
 
 func (l lateBinding) intactBlocks(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error) {

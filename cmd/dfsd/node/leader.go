@@ -51,7 +51,7 @@ func (n *Node) newLeaderDuties(repairer *repair.Repairer) *leaderDuties {
 func (l *leaderDuties) run(ctx context.Context) error {
 	tick := clock.NewTicker(ctx, stage.CheckInterval)
 	defer tick.Stop()
-	looked := time.Now()
+	lastTick := time.Now()
 
 	for {
 		select {
@@ -64,17 +64,17 @@ func (l *leaderDuties) run(ctx context.Context) error {
 		case <-l.members.Absences.Moving:
 			l.moveVote(ctx)
 		case <-tick.C:
-			if time.Since(looked) > stage.StoppedAfter {
+			if time.Since(lastTick) > stage.StoppedAfter {
 				l.members.ResetAbsences() // this process was stopped and heard no session
 				l.mounts.ResetSilence()
 			}
-			looked = time.Now()
+			lastTick = time.Now()
 			if !l.leading.Load() {
 				l.members.Follow()
 				continue
 			}
 			l.runRound(ctx)
-			looked = time.Now()
+			lastTick = time.Now()
 		}
 	}
 }
@@ -82,18 +82,18 @@ func (l *leaderDuties) run(ctx context.Context) error {
 // onLeaseLapse is called when the lease of some mount has certainly ended.
 func (l *leaderDuties) onLeaseLapse() { clock.Wake(l.lapsed) }
 
-// roundWithin limits the short tasks.
-const roundWithin = 5 * time.Second
+// roundTimeout limits the short tasks.
+const roundTimeout = 5 * time.Second
 
 func (l *leaderDuties) moveVote(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, l.mounts.Stretch(roundWithin))
+	ctx, cancel := context.WithTimeout(ctx, l.mounts.Stretch(roundTimeout))
 	defer cancel()
 	l.members.MoveVote(ctx)
 }
 
 // runRound does the short tasks once.
 func (l *leaderDuties) runRound(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, l.mounts.Stretch(roundWithin))
+	ctx, cancel := context.WithTimeout(ctx, l.mounts.Stretch(roundTimeout))
 	defer cancel()
 	warn := func(what string, err error) {
 		if err != nil && ctx.Err() == nil {

@@ -129,14 +129,14 @@ type Config struct {
 
 // Node is one peer. Open creates it and Run runs it. The admin methods may be called after Open.
 type Node struct {
-	cfg     Config
-	given   int64 // cfg.Capacity before its default was filled in
-	log     *slog.Logger
-	data    *datadir.Dir
-	detach  func() // ends the use of Machine.Disks
-	id      *identity.Identity
-	ca      *identity.CA // authority of a cluster that this peer is about to create; otherwise nil
-	session statelog.Session
+	cfg           Config
+	givenCapacity int64 // cfg.Capacity before its default was filled in
+	log           *slog.Logger
+	data          *datadir.Dir
+	detach        func() // ends the use of Machine.Disks
+	id            *identity.Identity
+	ca            *identity.CA // authority of a cluster that this peer is about to create; otherwise nil
+	session       statelog.Session
 
 	// Others.
 	port          *peer.Listeners

@@ -87,7 +87,7 @@ func (n *Node) prepareData() (err error) {
 	if err := drive.CheckMountPoint(n.cfg.mountConfig()); err != nil {
 		return err
 	}
-	n.given = n.cfg.Capacity
+	n.givenCapacity = n.cfg.Capacity
 	if n.cfg.Capacity == 0 {
 		n.cfg.Capacity, err = n.data.DefaultCapacity()
 		if err != nil {
@@ -150,9 +150,9 @@ func (n *Node) abandon() error {
 		errs = append(errs, n.store.Group.Abandon())
 	}
 	if n.net != nil { // the listener ends with its Run
-		over, cancel := context.WithCancel(context.Background())
+		canceled, cancel := context.WithCancel(context.Background())
 		cancel()
-		errs = append(errs, n.net.Run(over))
+		errs = append(errs, n.net.Run(canceled))
 	}
 	errs = append(errs, n.close())
 	if n.early != nil {

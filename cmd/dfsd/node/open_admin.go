@@ -13,10 +13,10 @@ import (
 
 // openAdmin creates the parts that answer requests, and the host of the control plane.
 func (n *Node) openAdmin() (err error) {
-	at := roster.AddressBook{Own: n.location, Roster: n.roster, Net: n.net}
-	n.BeaconService = member.NewBeaconService(n.id, n.cfg.name(), at, n.cfg.Trackers, n.cfg.NoBeacon)
+	addresses := roster.AddressBook{Own: n.location, Roster: n.roster, Net: n.net}
+	n.BeaconService = member.NewBeaconService(n.id, n.cfg.name(), addresses, n.cfg.Trackers, n.cfg.NoBeacon)
 	n.Admitter = &member.Admitter{ID: n.id, State: n.store.Client, Roster: n.roster, Members: n.Membership,
-		Levels: n.levels, Net: n.net, Addresses: at}
+		Levels: n.levels, Net: n.net, Addresses: addresses}
 	n.MaintenanceService = &member.MaintenanceService{Members: n.Membership, Absences: n.absences,
 		Holdings: n.Membership.Holdings, Levels: n.store.Machine,
 		Copying: func() *float64 { _, left := n.repairs.Progress.Estimate(); return left }}
@@ -54,7 +54,7 @@ func (n *Node) openAdmin() (err error) {
 
 	n.Observer = &inspect.Observer{
 		Name: n.cfg.name(), ID: n.id, Data: n.data, Store: n.store, OwnLog: n.ownLog, Roster: n.roster,
-		Members: n.Membership, Net: n.net, Addresses: at, Levels: n.levels, Keys: n.keys, Pool: n.pool,
+		Members: n.Membership, Net: n.net, Addresses: addresses, Levels: n.levels, Keys: n.keys, Pool: n.pool,
 		Upkeep: n.upkeep, Mounted: n.mounted, Plane: n.plane, Snapshotter: n.Snapshotter, Pinner: n.Pinner,
 		Rewrites: n.rewrites, Balancer: n.Balancer, Holdings: n.Membership.Holdings, Absences: n.absences,
 		Repairs: n.repairs, Registry: n.Registry, Encrypter: n.Encrypter, Epochs: n.epochs, Started: &n.started,

@@ -50,16 +50,16 @@ func (n *Node) reachesDirectly(id cluster.PeerID) bool {
 
 // diskOptions configures the block store. The end of ctx stops a rebuild for which the opening waits.
 func (n *Node) diskOptions(ctx context.Context) disks.Options {
-	o := datadir.DiskOptions(n.data.Path, n.cfg.Mount)
-	o.Grace = cmp.Or(n.cfg.Grace.Vanished, absence.Default.Vanished)
-	o.Tell = func(text, path string) { n.events.Add("disk", text, "disk", path) }
-	o.BeforeAdd = func() error { return n.data.Identity().MarkNewer(n.id) }
+	opts := datadir.DiskOptions(n.data.Path, n.cfg.Mount)
+	opts.Grace = cmp.Or(n.cfg.Grace.Vanished, absence.Default.Vanished)
+	opts.Tell = func(text, path string) { n.events.Add("disk", text, "disk", path) }
+	opts.BeforeAdd = func() error { return n.data.Identity().MarkNewer(n.id) }
 
-	o.First = segment.Options{
+	opts.First = segment.Options{
 		Disk:     n.data.Stalls.Blocks,
 		Cluster:  n.id.Cluster,
 		Owner:    n.id.ID().String(),
-		Capacity: n.given,
+		Capacity: n.givenCapacity,
 		Free:     func() (int64, error) { return n.data.Free("blocks") },
 		Reserve:  datadir.DiskReserve,
 		Spare:    datadir.StateReserve,
@@ -68,24 +68,24 @@ func (n *Node) diskOptions(ctx context.Context) disks.Options {
 		Log:      n.log,
 	}
 
-	o.First.OnReplay = func(p segment.ReplayProgress) bool {
+	opts.First.OnReplay = func(p segment.ReplayProgress) bool {
 		if n.cfg.Opening != nil {
 			n.cfg.Opening("starting: the block index is being rebuilt: " + p.String())
 		}
 		return ctx.Err() == nil
 	}
-	return o
+	return opts
 }
 
 func (n *Node) newPool() *pool.Pool {
-	all := &storeResolver{later: lateBinding{n}, net: n.net, roster: n.roster,
+	resolver := &storeResolver{late: lateBinding{n}, net: n.net, roster: n.roster,
 		remotes: map[cluster.PeerID]blockstore.Store{}}
 	return pool.New(pool.Options{
 		Self:    n.id.ID(),
 		Keys:    n.keys,
 		Logged:  lateBinding{n},
 		View:    n.roster.View,
-		Store:   all.storeOf,
+		Store:   resolver.storeOf,
 		Named:   lateBinding{n}.namedExtents,
 		Intact:  lateBinding{n}.intactBlocks,
 		Ask:     lateBinding{n}.requestPull,
@@ -103,7 +103,7 @@ func (n *Node) newPool() *pool.Pool {
 
 // storeResolver finds the block store of each peer.
 type storeResolver struct {
-	later  lateBinding
+	late   lateBinding
 	net    *peer.Net
 	roster *roster.Roster
 
@@ -114,7 +114,7 @@ type storeResolver struct {
 // storeOf returns a peer's store, or nil if there is no such peer.
 func (s *storeResolver) storeOf(id cluster.PeerID) blockstore.Store {
 	if id == s.roster.Self {
-		return s.later.ownBlocks()
+		return s.late.ownBlocks()
 	}
 	if _, ok := s.roster.Member(id); !ok {
 		return nil
@@ -123,7 +123,7 @@ func (s *storeResolver) storeOf(id cluster.PeerID) blockstore.Store {
 	defer s.mu.Unlock()
 	r := s.remotes[id]
 	if r == nil {
-		r = remote.New(s.net, id, remote.Options{OnStart: func(start uint64) { s.later.storeStarted(id, start) }})
+		r = remote.New(s.net, id, remote.Options{OnStart: func(start uint64) { s.late.storeStarted(id, start) }})
 		s.remotes[id] = r
 	}
 	return r

@@ -93,8 +93,9 @@ func (n *Node) tryOpenState(mayBeEmpty bool) error {
 	return nil
 }
 
-// keptSegment is the size of the log's segments with Config.LogKeep, because the log is truncated by whole segments.
-const keptSegment = 256 << 10
+// smallSegmentBytes is the size of the log's segments with Config.LogKeep, because the log is truncated by whole
+// segments.
+const smallSegmentBytes = 256 << 10
 
 // openMachine opens the state, and checks it while it can still be replaced.
 func (n *Node) openMachine() (_ *state.Machine, err error) {
@@ -114,12 +115,12 @@ func (n *Node) openMachine() (_ *state.Machine, err error) {
 
 // logOptions returns the options that describe the files of the log.
 func (n *Node) logOptions() raft.Options {
-	o := raft.Options{Self: n.id.ID(), Cluster: n.id.Cluster.String(), Dir: n.data.PartPath("log"),
+	opts := raft.Options{Self: n.id.ID(), Cluster: n.id.Cluster.String(), Dir: n.data.PartPath("log"),
 		Cipher: n.data.Cipher}
 	if n.cfg.LogKeep > 0 {
-		o.SegmentBytes = keptSegment
+		opts.SegmentBytes = smallSegmentBytes
 	}
-	return o
+	return opts
 }
 
 // openGroup opens the log.
@@ -171,12 +172,13 @@ func (n *Node) openGroup(m *state.Machine) (*raft.Group, error) {
 	return group, nil
 }
 
-// farFrom is the round trip from which a shortcut for proposals saves more time than its two or three messages take.
-const farFrom = time.Millisecond
+// farDistanceMin is the round trip from which a shortcut for proposals saves more time than its two or three messages
+// take.
+const farDistanceMin = time.Millisecond
 
-// movedFrom is a smoothed round trip that load alone seldom causes. The distance of a machine that keeps its
-// connections while it travels needs hundreds of pings to reach farFrom.
-const movedFrom = 10 * time.Millisecond
+// movedRTTMin is a smoothed round trip that load alone seldom causes. The distance of a machine that keeps its
+// connections while it travels needs hundreds of pings to reach farDistanceMin.
+const movedRTTMin = 10 * time.Millisecond
 
 // linkDelays implements raft.DelaySource.
 type linkDelays struct {
@@ -190,7 +192,7 @@ func (d linkDelays) PassesMatches() bool { return d.levels.Level() >= level.Prog
 
 // isFar reports whether the proposals of a peer take shortcuts.
 func (d linkDelays) isFar(id cluster.PeerID) bool {
-	return d.levels.Level() >= level.Shortcuts && (d.Distance(id) >= farFrom || d.RTT(id) >= movedFrom)
+	return d.levels.Level() >= level.Shortcuts && (d.Distance(id) >= farDistanceMin || d.RTT(id) >= movedRTTMin)
 }
 
 // stateParts returns the parts of the state that follow the log, besides the facts.

@@ -63,9 +63,9 @@ func storesAlone(m *state.Machine, self cluster.PeerID) bool {
 
 // rebuildState replaces a state that cannot be used: from the checkpoint, or else with an empty one that the log or
 // another peer fills. The old state moves aside. If nothing can replace it, nothing is changed.
-func (n *Node) rebuildState(why error) error {
+func (n *Node) rebuildState(cause error) error {
 	if err := n.closeState(); err != nil {
-		return errors.Join(why, err)
+		return errors.Join(cause, err)
 	}
 
 	log, err := raft.SummarizeLog(n.logOptions())
@@ -92,18 +92,18 @@ func (n *Node) rebuildState(why error) error {
 	if wholeLog := log.First == 1 && log.Last > 0 && head.Index <= log.Last; unfit != nil && alone && !wholeLog {
 		return n.data.BeyondRepairError(
 			"the state cannot be used (%v), nor can its second copy (%v), and no other peer "+
-				"has the metadata", why, unfit)
+				"has the metadata", cause, unfit)
 	}
-	if why == errNoState && unfit != nil {
+	if cause == errNoState && unfit != nil {
 		return nil // as on a peer that has just joined
 	}
 
-	if why != errNoState {
+	if cause != errNoState {
 		aside, err := badger.PutAside(n.data.PartPath("state"))
 		if err != nil {
-			return errors.Join(why, err)
+			return errors.Join(cause, err)
 		}
-		n.log.Error("the state cannot be used; it was put aside and is rebuilt", "to", aside, "err", why)
+		n.log.Error("the state cannot be used; it was put aside and is rebuilt", "to", aside, "err", cause)
 		n.events.Add("state damaged", "it was put aside, and is rebuilt")
 	}
 

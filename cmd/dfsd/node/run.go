@@ -47,15 +47,15 @@ func (n *Node) runToEnd(ctx context.Context) error {
 		err = nil // it was stopped while it waited for the others
 	}
 
-	var strange *datadir.PartMismatchError
-	if err != nil && !errors.As(err, &strange) {
+	var misfit *datadir.PartMismatchError
+	if err != nil && !errors.As(err, &misfit) {
 		if gone := n.data.CheckInPlace(); gone != nil { // err only tells how the loss was noticed
 			n.log.Info("ended", "err", err)
 			err = gone
 		}
 	}
 
-	if errors.As(err, &strange) {
+	if errors.As(err, &misfit) {
 		// Open files cannot be flushed any more: closing them would take forever, and could damage newer data.
 		n.presence.Gossip.Close()
 		return err
@@ -142,12 +142,12 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	sidecar.Run("control plane", func(ctx context.Context) error { return n.plane.Run(ctx, n.cfg.Machine.ListenLocal) })
 
 	if n.mounted.FS != nil {
-		own := stage.New(ctx, fail) // needs the log
+		delegations := stage.New(ctx, fail) // needs the log
 		defer func() {
-			own.End()
+			delegations.End()
 			n.mounted.EndJournal()
 		}()
-		own.Run("delegations", n.mounted.Delegations.Run)
+		delegations.Run("delegations", n.mounted.Delegations.Run)
 
 		files := stage.New(ctx, fail)
 		defer files.End()                  // flushes all changes
@@ -193,15 +193,15 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 
 // These times count from the request to stop.
 const (
-	copiesAfter  = 3 * time.Second
-	copiesWithin = 6 * time.Second // leaves time for the closing, before the daemon is killed
+	finalCopiesDelay   = 3 * time.Second
+	finalCopiesTimeout = 6 * time.Second // leaves time for the closing, before the daemon is killed
 )
 
 // planCopies returns the last step of a clean stop. A stop that waits for absent voters may get there too late, so a
 // slow one also takes that step beside the others.
 func (n *Node) planCopies(stopped time.Time) (lastStep func()) {
 	done := make(chan struct{})
-	slow := time.AfterFunc(copiesAfter, func() {
+	slow := time.AfterFunc(finalCopiesDelay, func() {
 		defer close(done)
 		n.finishCopies(stopped)
 	})
@@ -209,7 +209,7 @@ func (n *Node) planCopies(stopped time.Time) (lastStep func()) {
 		if !slow.Stop() {
 			<-done
 		}
-		if time.Since(stopped) < copiesWithin {
+		if time.Since(stopped) < finalCopiesTimeout {
 			n.finishCopies(stopped)
 		}
 	}
@@ -220,7 +220,7 @@ func (n *Node) finishCopies(stopped time.Time) {
 	if len(n.upkeep.Blocks.ExtraDisks()) == 0 {
 		return
 	}
-	ctx, cancel := context.WithDeadline(context.Background(), stopped.Add(copiesWithin))
+	ctx, cancel := context.WithDeadline(context.Background(), stopped.Add(finalCopiesTimeout))
 	defer cancel()
 	_ = n.upkeep.Blocks.Sync(ctx) // the closing syncs again, and reports errors
 	n.checkpoints.FinishCopies(ctx)

@@ -12,20 +12,20 @@ import (
 )
 
 // DiskSettings returns the further disks of a configuration.
-func DiskSettings(cfg peerconf.Config) (all []disks.DiskSpec) {
+func DiskSettings(cfg peerconf.Config) (settings []disks.DiskSpec) {
 	for _, d := range cfg.DiskList() {
-		all = append(all, disks.DiskSpec{Path: d.Path, Limit: d.Bytes})
+		settings = append(settings, disks.DiskSpec{Path: d.Path, Limit: d.Bytes})
 	}
-	return all
+	return settings
 }
 
 // CheckNewDisks refuses the settings of disks that the peer does not have yet, and cannot use.
 func CheckNewDisks(cfg peerconf.Config) error {
-	o := datadir.DiskOptions(cfg.Data, cfg.Mount)
+	opts := datadir.DiskOptions(cfg.Data, cfg.Mount)
 	if _, err := disks.ListOffline(cfg.Data); err == nil && peerconf.NearestExisting(cfg.Data) != cfg.Data {
-		o.Data = peerconf.NearestExisting(cfg.Data) // the data directory will be on its file system
+		opts.Data = peerconf.NearestExisting(cfg.Data) // the data directory will be on its file system
 	}
-	return disks.Check(o, DiskSettings(cfg))
+	return disks.Check(opts, DiskSettings(cfg))
 }
 
 // DiskIsDead reports whether the file system of a directory has failed.

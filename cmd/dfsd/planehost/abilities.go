@@ -11,7 +11,7 @@ import (
 	"dfs/sched/plane"
 )
 
-const recordAgain = 2 * time.Second // pause after a SetAbilities that has failed
+const recordRetryDelay = 2 * time.Second // pause after a SetAbilities that has failed
 
 // noteAbilities wakes the recorder if the sidecar's runtimes have changed.
 func (p *Host) noteAbilities(w plane.Report) {
@@ -43,7 +43,7 @@ func (p *Host) recordAbilities(ctx context.Context) {
 		runtimes := p.reported.Load()
 		if err := p.proposeAbilities(ctx, runtimes); err != nil {
 			p.Log.Debug("cannot record which programs run here: trying again", "err", err)
-			clock.Sleep(ctx, recordAgain)
+			clock.Sleep(ctx, recordRetryDelay)
 		} else {
 			p.recorded.Store(runtimes)
 		}

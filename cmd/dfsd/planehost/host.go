@@ -33,13 +33,13 @@ import (
 )
 
 const (
-	ringEvery     = 250 * time.Millisecond // how often the leader looks for expired alarms
-	ringWithin    = 5 * time.Second        // time limit for proposing one Ring op
-	ringAtOnce    = 64                     // the most Ring ops that are proposed at a time
+	ringInterval  = 250 * time.Millisecond // how often the leader looks for expired alarms
+	ringTimeout   = 5 * time.Second        // time limit for proposing one Ring op
+	ringBatchMax  = 64                     // the most Ring ops that are proposed at a time
 	freshEnough   = time.Second            // if the local state may be older than this, Ask tries to catch up
-	freshWithin   = 100 * time.Millisecond // how long Ask tries that, if its caller accepts an old answer
-	planeConns    = 256
-	planePatience = 60 * time.Second // the longest wait for an op, or for catching up with the leader
+	freshTimeout  = 100 * time.Millisecond // how long Ask tries that, if its caller accepts an old answer
+	planeConnsMax = 256
+	planeTimeout  = 60 * time.Second // the longest wait for an op, or for catching up with the leader
 )
 
 // Host proposes the sidecar's ops, answers the sidecar's questions
@@ -57,15 +57,15 @@ type Host struct {
 
 	slowest func() time.Duration // the measured delay of the cluster
 
-	Worker workerReport
-	near   *control.Client // this machine's sidecar
+	Worker  workerReport
+	sidecar *control.Client // this machine's sidecar
 
 	reported, recorded atomic.Uint64 // this member's abilities: as the sidecar says, and as the state has them
 	unrecorded         chan struct{} // capacity 1: the two may differ
 
-	mu     sync.Mutex
-	alarms map[uint64]armedAlarm
-	fresh  time.Duration // when the local state was last known to be up to date, by clock.Boot
+	mu      sync.Mutex
+	alarms  map[uint64]armedAlarm
+	freshAt time.Duration // when the local state was last known to be up to date, by clock.Boot
 }
 
 // Deps are the parts of a peer that the control plane uses.
@@ -100,8 +100,8 @@ var (
 // New reads the current alarms from the state. It must be called before any log entry is applied, so that no
 // change of an alarm is missed.
 func New(parts Deps) (*Host, error) {
-	p := &Host{Deps: parts, local: plane.NewLocal(), near: control.NewClient(parts.Data.Path),
-		armed: make(chan struct{}, 1), unrecorded: make(chan struct{}, 1), fresh: clock.Boot(),
+	p := &Host{Deps: parts, local: plane.NewLocal(), sidecar: control.NewClient(parts.Data.Path),
+		armed: make(chan struct{}, 1), unrecorded: make(chan struct{}, 1), freshAt: clock.Boot(),
 		slowest: parts.Net.SlowestDelay}
 	return p, p.readAlarms()
 }
@@ -119,7 +119,7 @@ func (p *Host) Run(ctx context.Context, listen func(dir, name string) (net.Liste
 	}
 
 	s := &http.Server{Handler: link.Serve(p)}
-	localrpc.LimitServerTo(s, planeConns)
+	localrpc.LimitServerTo(s, planeConnsMax)
 	ended := make(chan error, 1)
 	go func() { ended <- s.Serve(l) }()
 
@@ -171,11 +171,11 @@ func (p *Host) Reset(uint64) {
 func (p *Host) readAlarms() error {
 	r, _ := p.State.Machine.At(0)
 	defer r.Close()
-	all, err := plane.NewView(r).Alarms()
+	alarms, err := plane.NewView(r).Alarms()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.alarms = map[uint64]armedAlarm{}
-	for _, x := range all {
+	for _, x := range alarms {
 		p.alarms[x.ID] = armedAlarm{x, clock.Boot()}
 		clock.Wake(p.armed)
 	}
@@ -191,9 +191,9 @@ func (p *Host) ringAlarms(ctx context.Context) {
 
 // ringWhileArmed returns when no alarm is left.
 func (p *Host) ringWhileArmed(ctx context.Context) {
-	looked := clock.Boot()
-	leadsSince := looked
-	for range clock.Ticks(ctx, ringEvery) {
+	lastTick := clock.Boot()
+	leadsSince := lastTick
+	for range clock.Ticks(ctx, ringInterval) {
 		p.mu.Lock()
 		none := len(p.alarms) == 0
 		p.mu.Unlock()
@@ -202,8 +202,8 @@ func (p *Host) ringWhileArmed(ctx context.Context) {
 		}
 
 		now := clock.Boot()
-		if !p.Leading.Load() || now-looked > stage.StoppedAfter {
-			looked = now
+		if !p.Leading.Load() || now-lastTick > stage.StoppedAfter {
+			lastTick = now
 			leadsSince = now
 			continue
 		}
@@ -211,7 +211,7 @@ func (p *Host) ringWhileArmed(ctx context.Context) {
 		var wg sync.WaitGroup
 		for _, a := range p.expiredAlarms(now, now-leadsSince) {
 			wg.Go(func() {
-				ctx, cancel := context.WithTimeout(ctx, ringWithin)
+				ctx, cancel := context.WithTimeout(ctx, ringTimeout)
 				defer cancel()
 				if _, err := p.Propose(ctx, &plane.Ring{ID: a.ID, Stamp: a.Stamp}); err != nil && ctx.Err() == nil {
 					p.Log.Warn("expired timer not processed", "err", err)
@@ -219,12 +219,12 @@ func (p *Host) ringWhileArmed(ctx context.Context) {
 			})
 		}
 		wg.Wait()
-		looked = clock.Boot()
+		lastTick = clock.Boot()
 	}
 }
 
-// expiredAlarms returns the alarms that have expired, at most ringAtOnce of them, in the order of their ids.
-func (p *Host) expiredAlarms(now, led time.Duration) (rings []plane.Alarm) {
+// expiredAlarms returns the alarms that have expired, at most ringBatchMax of them, in the order of their ids.
+func (p *Host) expiredAlarms(now, leadingFor time.Duration) (rings []plane.Alarm) {
 	var expired []armedAlarm
 	p.mu.Lock()
 	for _, id := range slices.Sorted(maps.Keys(p.alarms)) {
@@ -234,7 +234,7 @@ func (p *Host) expiredAlarms(now, led time.Duration) (rings []plane.Alarm) {
 	}
 	p.mu.Unlock()
 	for _, a := range expired {
-		if len(rings) < ringAtOnce && !p.awaitsRenewal(a, now, led) {
+		if len(rings) < ringBatchMax && !p.awaitsRenewal(a, now, leadingFor) {
 			rings = append(rings, a.Alarm)
 		}
 	}
@@ -256,7 +256,7 @@ func (p *Host) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
 		plane.Squash(op) // only an admin's tasks may run as root
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, planePatience)
+	ctx, cancel := context.WithTimeout(ctx, planeTimeout)
 	defer cancel()
 	body := plane.Encode(p.adaptToDelay(op))
 	for {
@@ -287,40 +287,40 @@ func (p *Host) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
 }
 
 // Ask implements link.Daemon.
-func (p *Host) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, time.Duration, error) {
+func (p *Host) Ask(ctx context.Context, req plane.Ask, fresh bool) (plane.Reply, time.Duration, error) {
 	var err error
 	if fresh {
 		err = p.catchUp(ctx)
 	} else if p.stateAge() > freshEnough {
-		short, cancel := context.WithTimeout(ctx, freshWithin)
-		_ = p.catchUp(short) // if this fails, the caller gets an older answer, and learns its age
+		catchUpCtx, cancel := context.WithTimeout(ctx, freshTimeout)
+		_ = p.catchUp(catchUpCtx) // if this fails, the caller gets an older answer, and learns its age
 		cancel()
 	}
 	if err != nil {
 		return plane.Reply{}, 0, err
 	}
 
-	if a.What == plane.AskInput {
-		in, err := p.describeInput(ctx, a.Name)
+	if req.What == plane.AskInput {
+		in, err := p.describeInput(ctx, req.Name)
 		return plane.Reply{Input: in}, 0, err
 	}
 
 	age := p.stateAge()
-	r, at := p.State.Machine.At(0)
+	r, index := p.State.Machine.At(0)
 	defer r.Close()
-	if at == 0 {
+	if index == 0 {
 		return plane.Reply{}, 0, statelog.ErrFetching
 	}
-	if a.What == plane.AskAbilities {
+	if req.What == plane.AskAbilities {
 		reply, err := p.abilities(plane.NewView(r))
 		return reply, age, err
 	}
 
-	reply, err := plane.NewView(r).Answer(a)
-	if err == nil && a.What == plane.AskGraph {
-		reply.Locks, err = p.fileLocks(r, at)
+	reply, err := plane.NewView(r).Answer(req)
+	if err == nil && req.What == plane.AskGraph {
+		reply.Locks, err = p.fileLocks(r, index)
 	}
-	if a.What == plane.AskWork {
+	if req.What == plane.AskWork {
 		reply.Reports = p.workerReports()
 	}
 	return reply, age, err
@@ -330,12 +330,12 @@ func (p *Host) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, t
 func (p *Host) stateAge() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return clock.Boot() - p.fresh
+	return clock.Boot() - p.freshAt
 }
 
 // catchUp waits until this peer has applied every log entry that was committed before the call.
 func (p *Host) catchUp(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, planePatience)
+	ctx, cancel := context.WithTimeout(ctx, planeTimeout)
 	defer cancel()
 	began := clock.Boot()
 	index, err := p.State.Group.ReadIndex(ctx)
@@ -347,7 +347,7 @@ func (p *Host) catchUp(ctx context.Context) error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.fresh = max(p.fresh, began)
+	p.freshAt = max(p.freshAt, began)
 	return nil
 }
 
@@ -388,8 +388,8 @@ func (p *Host) ProposeAt(ctx context.Context, peer string, op *plane.Commit) (pl
 }
 
 // AskAt implements link.Daemon.
-func (p *Host) AskAt(ctx context.Context, peer string, a plane.Ask) (plane.Reply, error) {
-	b, err := p.callLocal(ctx, peer, &localMessage{KindLocalAsk, plane.EncodeAsk(a)})
+func (p *Host) AskAt(ctx context.Context, peer string, req plane.Ask) (plane.Reply, error) {
+	b, err := p.callLocal(ctx, peer, &localMessage{KindLocalAsk, plane.EncodeAsk(req)})
 	if err != nil {
 		return plane.Reply{}, err
 	}
@@ -399,11 +399,11 @@ func (p *Host) AskAt(ctx context.Context, peer string, a plane.Ask) (plane.Reply
 func (p *Host) callLocal(ctx context.Context, peer string, m *localMessage) ([]byte, error) {
 	to := p.ID.ID()
 	if peer != "" {
-		who, err := p.Roster.Find("kv", peer)
+		member, err := p.Roster.Find("kv", peer)
 		if err != nil {
 			return nil, err
 		}
-		to = who.ID
+		to = member.ID
 	}
 	if to == p.ID.ID() {
 		return p.handleLocal(m.kind, m.body)

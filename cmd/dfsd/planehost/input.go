@@ -10,14 +10,14 @@ import (
 
 // Limits for examining one input. The result is only a hint.
 const (
-	inputNames   = 1_000
-	inputExtents = 10_000
+	inputNamesMax   = 1_000
+	inputExtentsMax = 10_000
 )
 
 // describeInput describes a path, so that a task can run near its data. It reads metadata, and asks no store.
 func (p *Host) describeInput(ctx context.Context, path string) (in plane.Input, err error) {
 	err = p.At(ctx, path, func(v *meta.FullView, i meta.Inode) error {
-		s := localityScan{v: v, held: map[cluster.PeerID]uint64{}, names: inputNames, extents: inputExtents}
+		s := localityScan{v: v, held: map[cluster.PeerID]uint64{}, names: inputNamesMax, extents: inputExtentsMax}
 		err := s.scan(i)
 		in = plane.Input{Ino: uint64(i.Ino), Written: i.DataGen, Dir: i.Type == meta.Dir, Blocks: s.blocks}
 		for id, blocks := range s.held {

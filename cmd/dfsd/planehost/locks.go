@@ -11,16 +11,16 @@ import (
 )
 
 const (
-	lockFiles = 1000   // maximum of files in the wait-for graph
-	lockEdges = 10_000 // maximum of edges
+	lockFilesMax = 1000   // maximum of files in the wait-for graph
+	lockEdgesMax = 10_000 // maximum of edges
 )
 
 // fileLocks returns the file locks for the wait-for graph, from the same state as its other parts. Each waiting request
 // points to the locks that block it. Processes have the same names as in the other parts, so that mixed cycles are
 // found.
-func (p *Host) fileLocks(r kv.Reader, at uint64) (locks []plane.Lock, err error) {
-	v := meta.NewView(r, at) // closed with r
-	inos, err := v.Locked(0, lockFiles)
+func (p *Host) fileLocks(r kv.Reader, index uint64) (locks []plane.Lock, err error) {
+	v := meta.NewView(r, index) // closed with r
+	inos, err := v.Locked(0, lockFilesMax)
 	if err != nil || len(inos) == 0 {
 		return nil, err
 	}
@@ -51,13 +51,13 @@ func (p *Host) fileLocks(r kv.Reader, at uint64) (locks []plane.Lock, err error)
 		for _, w := range t.Waits {
 			waiter := process(w.Owner.Session, w.PID)
 			for _, h := range t.Blockers(w.Lock) {
-				if len(locks) >= lockEdges {
+				if len(locks) >= lockEdgesMax {
 					return locks, nil
 				}
 				holder := process(h.Owner.Session, h.PID)
-				over := fmt.Sprintf("lock of inode %d, %s before %s", ino, holder, waiter)
-				locks = append(locks, plane.Lock{Process: holder, Resource: over},
-					plane.Lock{Process: waiter, Resource: over, Waits: true})
+				resource := fmt.Sprintf("lock of inode %d, %s before %s", ino, holder, waiter)
+				locks = append(locks, plane.Lock{Process: holder, Resource: resource},
+					plane.Lock{Process: waiter, Resource: resource, Waits: true})
 			}
 		}
 	}

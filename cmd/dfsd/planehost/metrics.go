@@ -7,14 +7,14 @@ import (
 	"dfs/sched/plane"
 )
 
-// mostQueues bounds the series of queues, which users name.
-const mostQueues = 100
+// queueSeriesMax bounds the series of queues, which users name.
+const queueSeriesMax = 100
 
 // Metrics tells what the control plane has to do. These numbers are the same on all peers.
 func (p *Host) Metrics() []admin.Metric {
-	r, at := p.State.Machine.At(0)
+	r, index := p.State.Machine.At(0)
 	defer r.Close()
-	if at == 0 { // there is no state yet
+	if index == 0 { // there is no state yet
 		return nil
 	}
 
@@ -37,7 +37,7 @@ func (p *Host) Metrics() []admin.Metric {
 	state("dfs_tasks_total", ended, "cancelled", true, s.Canceled)
 
 	queues, _ := v.Queues() // without them the rest still counts
-	for _, q := range queues[:min(len(queues), mostQueues)] {
+	for _, q := range queues[:min(len(queues), queueSeriesMax)] {
 		name := []admin.MetricLabel{{Name: "queue", Value: strings.ToValidUTF8(q.Name, "\uFFFD")}}
 		out = append(out,
 			admin.Metric{Name: "dfs_queue_ready_messages", Help: "Messages that wait for a receiver.", Labels: name,

@@ -8,13 +8,13 @@ import (
 	"dfs/sched/plane"
 )
 
-const excuseWithin = 2 * time.Second // the machine waits that long before it sleeps
+const excuseTimeout = 2 * time.Second // the machine waits that long before it sleeps
 
 var _ suspend.Sleeper = (*Host)(nil)
 
 // Sleep implements suspend.Sleeper. It tells the log that this peer's attempts are not about to be lost by a crash.
 func (p *Host) Sleep(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, excuseWithin)
+	ctx, cancel := context.WithTimeout(ctx, excuseTimeout)
 	defer cancel()
 	if err := p.excuseWorker(ctx); err != nil {
 		p.Log.Info("cannot announce the suspension: the running attempts count as lost", "err", err)

@@ -14,7 +14,7 @@ import (
 const (
 	shortestTTL = 6 * time.Second // of the sessions that machines renew
 	// No renewal succeeds without a leader. So a new leader, or one that was stopped, waits this long for them.
-	hearWithin = 3 * time.Second
+	renewalGrace = 3 * time.Second
 )
 
 // scaleTimeout lengthens a time of a session. These times are made for twice the usual delay.
@@ -51,6 +51,6 @@ func (p *Host) adaptToDelay(op plane.Op) plane.Op {
 // This peer has led without a pause for the time "led". Ending a session later is always safe.
 func (p *Host) awaitsRenewal(a armedAlarm, now, led time.Duration) bool {
 	overdue := now - a.since - time.Duration(a.After)
-	return (overdue < p.scaleTimeout(shortestTTL)-shortestTTL || led < p.scaleTimeout(hearWithin)) &&
+	return (overdue < p.scaleTimeout(shortestTTL)-shortestTTL || led < p.scaleTimeout(renewalGrace)) &&
 		p.isMachineSession(a.ID)
 }

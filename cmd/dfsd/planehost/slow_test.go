@@ -69,8 +69,8 @@ func TestLeaderAwaitsRenewalsOfMachines(t *testing.T) {
 		delay, now, led time.Duration
 		rings           int
 	}{
-		{"a", 0, shortestTTL, hearWithin, 1},
-		{"a", 0, time.Hour, hearWithin - 1, 0},
+		{"a", 0, shortestTTL, renewalGrace, 1},
+		{"a", 0, time.Hour, renewalGrace - 1, 0},
 		{"a", doubling, 2*shortestTTL - 1, time.Hour, 0},
 		{"a", doubling, 2 * shortestTTL, time.Hour, 1},
 		{"", doubling, shortestTTL, 0, 1},

@@ -46,14 +46,14 @@ func (p *Host) Remaining(ctx context.Context, w plane.Report) error {
 }
 
 // workerReports returns the last report of every member's sidecar, by name.
-func (p *Host) workerReports() (all []plane.Report) {
+func (p *Host) workerReports() (reports []plane.Report) {
 	hints := p.Roster.AllHints()
 	for _, m := range p.Roster.View().Peers {
 		w := hints[m.ID].Work
 		if m.ID == p.ID.ID() {
-			told := w.Busy // to the other peers, whose plans should agree with this peer's
+			gossiped := w.Busy // to the other peers, whose plans should agree with this peer's
 			w = p.Worker.Work()
-			w.Busy = told
+			w.Busy = gossiped
 		}
 		if m.State == cluster.Draining {
 			w.Room = 0
@@ -61,29 +61,29 @@ func (p *Host) workerReports() (all []plane.Report) {
 		if m.Role != cluster.Admin {
 			w.Runtimes |= plane.RootSquashed
 		}
-		all = append(all, plane.Report{Peer: m.Name, Available: m.Available() && m.State == cluster.Alive &&
+		reports = append(reports, plane.Report{Peer: m.Name, Available: m.Available() && m.State == cluster.Alive &&
 			w.Slots > 0 && m.Role <= cluster.User,
 			Slots: w.Slots, Capacity: w.Room, OtherLoad: w.Busy, Memory: w.Memory, Runtimes: w.Runtimes})
 	}
-	slices.SortFunc(all, func(a, b plane.Report) int { return cmp.Compare(a.Peer, b.Peer) })
-	return all
+	slices.SortFunc(reports, func(a, b plane.Report) int { return cmp.Compare(a.Peer, b.Peer) })
+	return reports
 }
 
 // Relay implements link.Daemon.
-func (p *Host) Relay(ctx context.Context, peer, verb string, ask []byte) ([]byte, error) {
+func (p *Host) Relay(ctx context.Context, peer, verb string, req []byte) ([]byte, error) {
 	to := p.ID.ID()
 	if peer != "" {
-		who, err := p.Roster.Find("relay", peer)
+		member, err := p.Roster.Find("relay", peer)
 		if err != nil {
 			return nil, err
 		}
-		to = who.ID
+		to = member.ID
 	}
 	if to == p.ID.ID() {
-		return p.callSidecar(ctx, verb, ask)
+		return p.callSidecar(ctx, verb, req)
 	}
 	reply := &localMessage{kind: KindRelay}
-	err := p.Net.Call(ctx, to, &localMessage{KindRelay, append(wire.AppendString(nil, verb), ask...)}, reply)
+	err := p.Net.Call(ctx, to, &localMessage{KindRelay, append(wire.AppendString(nil, verb), req...)}, reply)
 	return reply.body, err
 }
 
@@ -108,10 +108,10 @@ func (p *Host) ServeRelay(ctx context.Context, from cluster.PeerID, _ wire.Kind,
 // relayedVerb matches no path that leads to another verb. The sidecar would serve that as a request of its owner.
 var relayedVerb = regexp.MustCompile("^" + link.SidecarVerb + "[a-z-]+$")
 
-func (p *Host) callSidecar(ctx context.Context, verb string, ask []byte) (answer []byte, err error) {
+func (p *Host) callSidecar(ctx context.Context, verb string, req []byte) (answer []byte, err error) {
 	if !relayedVerb.MatchString(verb) {
 		return nil, fault.New("relay", fault.Refused, "%s is not for other peers", verb)
 	}
-	err = p.near.Ask(ctx, verb, json.RawMessage(ask), (*json.RawMessage)(&answer))
+	err = p.sidecar.Ask(ctx, verb, json.RawMessage(req), (*json.RawMessage)(&answer))
 	return answer, err
 }

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	answerMax   = 4096 // bytes; a terminal has no longer lines
-	interrupted = 130  // the exit code after Ctrl-C, as in shells
+	answerMax       = 4096 // bytes; a terminal has no longer lines
+	exitInterrupted = 130  // the exit code after Ctrl-C, as in shells
 )
 
 // dialogue takes answers from the flags, the terminal and the defaults, in this order.
@@ -64,7 +64,7 @@ func newDialogue(c *cobra.Command) (*dialogue, error) {
 		}
 	}
 
-	if d.flags[askJoin] == no && d.flags[askToken] != "" {
+	if d.flags[joinQuestion] == no && d.flags[tokenQuestion] != "" {
 		return nil, invalidError("--join no and --token-file exclude each other")
 	}
 	return d, nil
@@ -154,7 +154,7 @@ func (d *dialogue) readLine(question string) (string, error) {
 	case <-d.ctx.Done():
 	}
 	fmt.Fprintln(d.out)
-	return "", stoppedError("interrupted", interrupted)
+	return "", stoppedError("interrupted", exitInterrupted)
 }
 
 func stoppedError(why string, code int) error {
@@ -164,8 +164,8 @@ func stoppedError(why string, code int) error {
 func (d *dialogue) showPlan(steps []planStep, last bool) {
 	d.printLine("\nThe plan:")
 	for i, s := range steps {
-		if i == 0 || s.why != steps[i-1].why {
-			d.printLine("  # %s", s.why)
+		if i == 0 || s.reason != steps[i-1].reason {
+			d.printLine("  # %s", s.reason)
 		}
 		d.printLine("  %s", s)
 	}

@@ -67,7 +67,7 @@ func TestEnterContinuesAStoppedBackup(t *testing.T) {
 			s.backups = []admin.Backup{{BackupStatus: admin.BackupStatus{ID: "7", Peer: "server"}, Repository: "/usb"}}
 			s.restoreState = restoreState{backup.SomeFiles, func(string) (bool, error) { return true, nil }}
 			c.change(&s)
-			p, screen := play(t, s, map[*question]string{askJoin: joins, askKeep: "30"})
+			p, screen := play(t, s, map[*question]string{joinQuestion: joins, backupKeepQuestion: "30"})
 			if p.err != nil || fmt.Sprint(p.steps) != "["+c.want+"]" {
 				t.Errorf("%s, --join %q: want %q in\n%s", name, joins, c.want, screen)
 			}
@@ -87,7 +87,7 @@ func TestEnterGoesOnWithKeptData(t *testing.T) {
 		s.member = false
 		s.running = false
 		s.data = "nothing"
-		s.kept = strings.Fields(c.kept)
+		s.oldDataDirs = strings.Fields(c.kept)
 		p, screen := play(t, s, nil, strings.Fields(c.typed)...)
 		got := p.data
 		if p.creates {
@@ -141,9 +141,9 @@ func TestEnterAdoptsNoDataThatAUserMayHavePlanted(t *testing.T) {
 	s.member = false
 	s.running = false
 	s.data = ""
-	s.kept = []string{"/media/ann/stick"}
-	s.untrusted = s.kept
-	for _, typed := range []string{"", s.kept[0]} {
+	s.oldDataDirs = []string{"/media/ann/stick"}
+	s.untrusted = s.oldDataDirs
+	for _, typed := range []string{"", s.oldDataDirs[0]} {
 		if p, screen := play(t, s, nil, strings.Fields(typed)...); p.data != typed || p.creates {
 			t.Errorf("after %q:\n%s", typed, screen)
 		}
@@ -172,10 +172,10 @@ func TestOnlyANewDesktopIsAskedToStayReadable(t *testing.T) {
 		asks, sets bool
 	}{
 		{nil, false, false},
-		{flags{askJoin: yes}, true, false},
-		{flags{askJoin: yes, askKind: laptop}, false, false},
-		{flags{askJoin: yes, askKind: alwaysOn}, false, false},
-		{flags{askReadable: yes}, false, true},
+		{flags{joinQuestion: yes}, true, false},
+		{flags{joinQuestion: yes, kindQuestion: laptop}, false, false},
+		{flags{joinQuestion: yes, kindQuestion: alwaysOn}, false, false},
+		{flags{readableQuestion: yes}, false, true},
 	} {
 		_, screen := play(t, settled(), c.flags)
 		if strings.Contains(screen, question) != c.asks || strings.Contains(screen, "when-cut-off read") != c.sets {

@@ -12,14 +12,14 @@ import (
 	"dfs/net/clock"
 )
 
-// endWithin is the time that an interrupted command gets to clean up.
-const endWithin = 30 * time.Second
+// interruptTimeout is the time that an interrupted command gets to clean up.
+const interruptTimeout = 30 * time.Second
 
 // execute runs steps until one fails.
 func execute(ctx context.Context, d *dialogue, steps []planStep) error {
 	for i, s := range steps {
-		if i == 0 || s.why != steps[i-1].why {
-			d.printLine("\n# %s", s.why)
+		if i == 0 || s.reason != steps[i-1].reason {
+			d.printLine("\n# %s", s.reason)
 		}
 
 		d.printLine("$ %s", s)
@@ -27,19 +27,20 @@ func execute(ctx context.Context, d *dialogue, steps []planStep) error {
 		cmd.Stdout = d.out
 		cmd.Stderr = d.errOut
 		cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
-		cmd.WaitDelay = endWithin
+		cmd.WaitDelay = interruptTimeout
 		if s.secret != "" {
 			cmd.Stdin = strings.NewReader(s.secret + "\n")
-		} else if s.asks && d.isInteractive() {
+		} else if s.readsTerminal && d.isInteractive() {
 			cmd.Stdin = d.tty
 		}
-		if s.args[0] == "dfsctl" && !s.asks { // a backup names its drive, and restic's variables may be relative
+		// A backup names its drive, and restic's variables may be relative.
+		if s.args[0] == "dfsctl" && !s.readsTerminal {
 			cmd.Dir = "/" // inside another drive, dfsctl would choose that one
 		}
 
 		switch err := cmd.Run(); {
 		case err != nil && !clock.Sleep(ctx, time.Second): // Ctrl-C may have reached the command first
-			return stoppedError("interrupted", interrupted)
+			return stoppedError("interrupted", exitInterrupted)
 		case err != nil && !s.optional:
 			return fmt.Errorf("setup: stopped at \"%s\": %v", s, err)
 		}

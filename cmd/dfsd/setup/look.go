@@ -31,7 +31,7 @@ import (
 	"dfs/net/fault/oserr"
 )
 
-const readyWithin = time.Minute
+const readyTimeout = time.Minute
 
 // stateReader is the source of the state.
 type stateReader struct {
@@ -121,13 +121,13 @@ func (s *machineState) readDataDirectory() error {
 	}
 
 	s.removed = wasRemoved(s.data)
-	in, err := peerconf.ReadSources(s.data, new(pflag.FlagSet), os.LookupEnv)
+	sources, err := peerconf.ReadSources(s.data, new(pflag.FlagSet), os.LookupEnv)
 	if err != nil {
 		return err
 	}
 
 	s.settings = map[string]string{}
-	for name, v := range in.Values() {
+	for name, v := range sources.Values() {
 		s.settings[name] = v.Text
 		if v.Source == peerconf.FromVariable {
 			s.variables = append(s.variables, v.Where)
@@ -135,7 +135,7 @@ func (s *machineState) readDataDirectory() error {
 	}
 	slices.Sort(s.variables)
 
-	cfg, err := in.Config()
+	cfg, err := sources.Config()
 	if err != nil {
 		return err
 	}
@@ -168,7 +168,7 @@ func (s *machineState) freeMount() string {
 
 // readPeer completes the state of a peer that runs.
 func (s *machineState) readPeer(ctx context.Context) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*readyWithin)
+	ctx, cancel := context.WithTimeout(ctx, 2*readyTimeout)
 	defer cancel()
 	client := admin.NewClient(s.data)
 	if err := s.awaitDrive(ctx, client); err != nil {
@@ -276,7 +276,7 @@ func (s *machineState) readAccounts() (people.IDs, error) {
 }
 
 // parseAccounts completes logins from the texts of /etc/passwd and /etc/group.
-func parseAccounts(logins []people.Login, users, groups string) (all []localAccount, gids map[string]uint32) {
+func parseAccounts(logins []people.Login, users, groups string) (accounts []localAccount, gids map[string]uint32) {
 	gids, groupsOf := map[string]uint32{}, map[string][]uint32{}
 	for line := range strings.Lines(groups) {
 		if f := strings.Split(strings.TrimSpace(line), ":"); len(f) == 4 {
@@ -301,7 +301,7 @@ func parseAccounts(logins []people.Login, users, groups string) (all []localAcco
 		if alias := logins[i].Alias; strings.Trim(alias, ".") != "" {
 			a.folder = alias
 		}
-		all = append(all, a)
+		accounts = append(accounts, a)
 	}
-	return all, gids
+	return accounts, gids
 }

@@ -37,7 +37,7 @@ func TestMachinesAndTheirLoss(t *testing.T) {
 		s.running = false
 		s.lingers = true
 		s.data = "/var/lib/dfs"
-		s.places = []dataDirChoice{{s.data, 3e9}, {"/srv/disk/dfs-data", 40e9}}
+		s.dataDirChoices = []dataDirChoice{{s.data, 3e9}, {"/srv/disk/dfs-data", 40e9}}
 		s.checkData = func(string, bool) error { return nil }
 	}
 	stopped := func(s *machineState) {
@@ -88,7 +88,7 @@ func TestMachinesAndTheirLoss(t *testing.T) {
 		var out strings.Builder
 		d := &dialogue{ctx: t.Context(), out: &out, used: map[*question]bool{}}
 		if !s.member {
-			d.flags = map[*question]string{askToken: "SECRET"}
+			d.flags = map[*question]string{tokenQuestion: "SECRET"}
 		}
 		if c.typed != script {
 			d.tty = typing(t, strings.Split(c.typed, ","))

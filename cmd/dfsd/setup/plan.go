@@ -11,11 +11,11 @@ import (
 
 // planStep is one command of a plan.
 type planStep struct {
-	why      string
-	args     []string
-	secret   string // its standard input, which is never shown
-	asks     bool   // it may read the terminal
-	optional bool   // the plan goes on if it fails
+	reason        string
+	args          []string
+	secret        string // its standard input, which is never shown
+	readsTerminal bool   // it may read the terminal
+	optional      bool   // the plan goes on if it fails
 }
 
 func (s planStep) String() string {
@@ -51,9 +51,9 @@ type planner struct {
 	machineState
 	topics []func()
 
-	steps     []planStep
-	lookAgain bool  // the steps change the state on which the next topic depends
-	err       error // the first one; later questions are not asked
+	steps       []planStep
+	needsReread bool  // the steps change the state on which the next topic depends
+	err         error // the first one; later questions are not asked
 
 	creates, joins bool // in this run; otherwise all defaults are the present values
 	people         []localAccount
@@ -65,9 +65,9 @@ type planner struct {
 	rejoining      []string // the others that answer, during a recovery
 	answers        map[*question]string
 
-	movesOn  bool   // this run puts an old drive aside, and keeps its data directory
-	oldMount string // of that drive
-	token    string // with which this machine joins
+	switchesDrive bool   // this run puts an old drive aside, and keeps its data directory
+	oldMount      string // of that drive
+	token         string // with which this machine joins
 }
 
 func newPlanner(a answerer) *planner {
@@ -84,9 +84,9 @@ func (p *planner) isDone() bool { return len(p.topics) == 0 }
 func (p *planner) plan(s machineState) ([]planStep, error) {
 	p.machineState = s
 	p.steps = nil
-	p.lookAgain = false
+	p.needsReread = false
 	p.planStandstill()
-	for ; !p.isDone() && !p.lookAgain && p.err == nil; p.topics = p.topics[1:] {
+	for ; !p.isDone() && !p.needsReread && p.err == nil; p.topics = p.topics[1:] {
 		p.topics[0]()
 	}
 	return p.steps, p.err
@@ -124,11 +124,11 @@ func (p *planner) askYesNo(q *question, fallback, format string, args ...any) bo
 }
 
 // addStep appends a step, and returns it for further fields.
-func (p *planner) addStep(why string, args ...string) *planStep {
+func (p *planner) addStep(reason string, args ...string) *planStep {
 	if isOwnProgram(args[0]) {
 		args = slices.Concat(args, p.dataFlag)
 	}
-	p.steps = append(p.steps, planStep{why: why, args: args})
+	p.steps = append(p.steps, planStep{reason: reason, args: args})
 	return &p.steps[len(p.steps)-1]
 }
 

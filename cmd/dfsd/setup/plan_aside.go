@@ -14,15 +14,15 @@ import (
 )
 
 const (
-	aside       = "aside"
-	unsentShown = 20
+	asideAnswer    = "aside"
+	unsentShownMax = 20
 )
 
-// askAside has no flag, and takes no yes: only a person can know that a drive is over.
-var askAside = &question{parse: func(text string) (string, error) {
+// asideQuestion has no flag, and takes no yes: only a person can know that a drive is over.
+var asideQuestion = &question{parse: func(text string) (string, error) {
 	switch word := human.NormalizeWord(text); {
-	case word == aside:
-		return aside, nil
+	case word == asideAnswer:
+		return asideAnswer, nil
 	case word == keep, meansAnswer(text, no):
 		return keep, nil
 	}
@@ -51,7 +51,7 @@ func (p *planner) planStandstill() {
 	case stopped && p.hasForeignToken():
 		p.printLine("\nThe token is of another drive. This machine's own drive does not run.")
 		p.requireAside(errOtherDrive)
-	case p.recovery != nil && p.rejoin == nil && p.flagAnswer(askJoin) == yes:
+	case p.recovery != nil && p.rejoin == nil && p.flagAnswer(joinQuestion) == yes:
 		p.printLine("\nThis machine's drive has stopped. To recover it, run setup without --join.")
 		p.requireAside(fault.New("setup", fault.Refused, "this machine still belongs to a drive that has stopped"))
 	case p.recovery != nil:
@@ -62,7 +62,7 @@ func (p *planner) planStandstill() {
 var errOtherDrive = fault.New("setup", fault.Conflict, "this machine belongs to another drive than the token")
 
 func (p *planner) hasForeignToken() bool {
-	token, err := identity.ParseToken(p.flagAnswer(askToken))
+	token, err := identity.ParseToken(p.flagAnswer(tokenQuestion))
 	return err == nil && token.Cluster != p.cluster
 }
 
@@ -80,23 +80,23 @@ func (p *planner) offerAside() bool {
 	p.printLine("\nIf the old drive is over, setup can put it aside and join the new one. Nothing is deleted: this\n"+
 		"machine's data and settings move to %s.", path.Join(p.data, datadir.OldDrives))
 	if p.unsent != nil {
-		p.printLine("%s", p.unsent.Describe(unsentShown))
+		p.printLine("%s", p.unsent.Describe(unsentShownMax))
 	}
 	p.printLine("Setup then names the unsent files, and the command that copies them out.")
 	if !p.isInteractive() {
 		return false
 	}
 
-	text, _ := p.ask(prompt{askAside, "To put the old drive aside and join another one, type aside.\n" +
+	text, _ := p.ask(prompt{asideQuestion, "To put the old drive aside and join another one, type aside.\n" +
 		"What should happen to the old drive?", keep, nil})
-	if text != aside {
+	if text != asideAnswer {
 		return false
 	}
 
 	p.askForToken()
 	p.addStep("stop the peer, and put the old drive aside", "dfsd", "leave", "--put-aside", "--yes")
 	p.oldMount = cmp.Or(p.status.Self.Mount, p.mount)
-	p.movesOn = true
-	p.lookAgain = true
+	p.switchesDrive = true
+	p.needsReread = true
 	return true
 }

@@ -17,9 +17,9 @@ func TestOnlyTheTypedWordPutsADriveAside(t *testing.T) {
 	}{
 		"removed":        {func(s *machineState) { s.removed = true }, nil},
 		"without copies": {func(s *machineState) { stopped(s); s.status.Peers[1].NoStore = true }, nil},
-		"--join yes":     {stopped, map[*question]string{askJoin: yes}},
-		"another token":  {stopped, map[*question]string{askToken: token}},
-		"not running":    {func(s *machineState) { s.running = false }, map[*question]string{askToken: token}},
+		"--join yes":     {stopped, map[*question]string{joinQuestion: yes}},
+		"another token":  {stopped, map[*question]string{tokenQuestion: token}},
+		"not running":    {func(s *machineState) { s.running = false }, map[*question]string{tokenQuestion: token}},
 	} {
 		for typed, moves := range map[string]bool{"--yes": false, "": false, "yes": false, "Aside," + token: true} {
 			s := settled()

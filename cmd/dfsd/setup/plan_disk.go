@@ -25,8 +25,8 @@ type dataDirChoice struct {
 	free int64
 }
 
-// askDisk is not among the questions, because --data also selects an existing peer.
-var askDisk = &question{flag: "data", parse: func(text string) (string, error) {
+// diskQuestion is not among the questions, because --data also selects an existing peer.
+var diskQuestion = &question{flag: "data", parse: func(text string) (string, error) {
 	if !strings.HasPrefix(text, "/") && !strings.HasPrefix(text, "~") {
 		return "", invalidError("%q: write a whole path", text)
 	}
@@ -70,14 +70,16 @@ func isBelow(path, dir string) bool { return path == dir || mounttab.IsBelow(dir
 
 // readDataDirChoices lists the usual data directory, and one on each further disk that this user can write.
 func (s *machineState) readDataDirChoices() {
-	s.places = []dataDirChoice{{s.data, freeBytes(peerconf.NearestExisting(s.data))}}
+	s.dataDirChoices = []dataDirChoice{{s.data, freeBytes(peerconf.NearestExisting(s.data))}}
 	s.checkData = checkData
 	mounts, _ := mountinfo.Read(mountinfo.Self) // without the table there is nothing to offer
-	s.kept = findOldDataDirs(mounts, "/srv")
-	s.untrusted = slices.DeleteFunc(slices.Clone(s.kept), func(data string) bool { return !mayBePlanted(mounts, data) })
+	s.oldDataDirs = findOldDataDirs(mounts, "/srv")
+	s.untrusted = slices.DeleteFunc(slices.Clone(s.oldDataDirs), func(data string) bool {
+		return !mayBePlanted(mounts, data)
+	})
 	for _, point := range furtherDisks(mounts, peerconf.ResolveMountPoint(s.data)) {
 		if data := filepath.Join(point, dataFolder); peerconf.CheckData(data) == nil {
-			s.places = append(s.places, dataDirChoice{data, freeBytes(point)})
+			s.dataDirChoices = append(s.dataDirChoices, dataDirChoice{data, freeBytes(point)})
 		}
 	}
 }
@@ -99,25 +101,25 @@ func checkData(data string, typed bool) error {
 
 // chooseDisk asks for the data directory if there is a choice, or if the usual one is unfit.
 func (p *planner) chooseDisk() {
-	if !p.isInteractive() || len(p.places) == 0 {
+	if !p.isInteractive() || len(p.dataDirChoices) == 0 {
 		return
 	}
 
 	usual := p.data
 	text := "Setup formats nothing. The disk must be mounted at each start, as by /etc/fstab.\n"
-	if len(p.places) == 1 && p.checkData(usual, false) == nil {
+	if len(p.dataDirChoices) == 1 && p.checkData(usual, false) == nil {
 		return
 	}
-	for _, x := range p.places {
+	for _, x := range p.dataDirChoices {
 		text += fmt.Sprintf("  %s (%s free)\n", x.data, cluster.FormatBytes(x.free))
 		if err := p.checkData(x.data, false); err != nil { // it may have the drive that the user takes for lost
 			text += "    " + strings.TrimPrefix(fault.Text(err), "setup: ") + "\n"
 		}
 	}
 
-	p.ask(prompt{askDisk, text + "Where should this machine store the data?", usual, func(data string) error {
+	p.ask(prompt{diskQuestion, text + "Where should this machine store the data?", usual, func(data string) error {
 		p.data = data
-		if slices.ContainsFunc(p.places, func(x dataDirChoice) bool {
+		if slices.ContainsFunc(p.dataDirChoices, func(x dataDirChoice) bool {
 			return x.data == filepath.Join(data, dataFolder)
 		}) {
 			p.data = filepath.Join(data, dataFolder)

@@ -48,8 +48,8 @@ func (s machineState) currentKind() string {
 // chooseKind reports whether the answer was explicit. A script changes votes and storing only by its flags.
 func (p *planner) chooseKind(usual string) (explicit bool) {
 	p.kind = keep
-	if p.flagAnswer(askKind) != "" || p.isInteractive() {
-		p.kind, explicit = p.ask(prompt{askKind, "The machines that are always on keep the drive going for the " +
+	if p.flagAnswer(kindQuestion) != "" || p.isInteractive() {
+		p.kind, explicit = p.ask(prompt{kindQuestion, "The machines that are always on keep the drive going for the " +
 			"others.\nIs this machine always on, sometimes off, or a laptop?", usual, nil})
 	}
 	return explicit
@@ -88,7 +88,7 @@ func (p *planner) planKind() {
 	if !p.running || self.Far != nil {
 		return
 	}
-	if p.kind == "" && len(p.lost) > 0 && p.currentKind() != keep && p.flagAnswer(askKind) == "" {
+	if p.kind == "" && len(p.lost) > 0 && p.currentKind() != keep && p.flagAnswer(kindQuestion) == "" {
 		return
 	}
 	if (p.kind == "" && !p.chooseKind(p.currentKind())) || p.kind == keep {
@@ -104,7 +104,7 @@ func (p *planner) planKind() {
 		stores = !self.NoStore || self.Vote != yes
 	} else if p.kind == laptop {
 		stores = p.laptopStores()
-	} else if p.flagAnswer(askSpare) != no && (self.Vote == "spare" || len(p.otherPeers(countsAsVoter)) == 0) {
+	} else if p.flagAnswer(spareQuestion) != no && (self.Vote == "spare" || len(p.otherPeers(countsAsVoter)) == 0) {
 		vote = "spare"
 	}
 
@@ -133,12 +133,13 @@ func (p *planner) planKind() {
 // planWindows offers the setting inotify on the machines at which people sit.
 func (p *planner) planWindows() {
 	personal := (p.kind == sometimesOff || p.kind == laptop) && len(p.lost) == 0
-	if p.mount == "" || (!personal && p.flagAnswer(askWindows) == "") {
+	if p.mount == "" || (!personal && p.flagAnswer(windowsQuestion) == "") {
 		return
 	}
 	on := cmp.Or(p.settings["inotify"], off) != off
-	wanted := p.askYesNo(askWindows, switchText(on), "File managers can show the changes of other machines at once. "+
-		"The price is a slower \"git status\".\nShould open windows follow the other machines?")
+	wanted := p.askYesNo(windowsQuestion, switchText(on),
+		"File managers can show the changes of other machines at once. "+
+			"The price is a slower \"git status\".\nShould open windows follow the other machines?")
 	switch {
 	case wanted && !on:
 		p.addStep("let open windows follow the other machines", "dfsd", "config", "set", "inotify", "watched")
@@ -150,11 +151,11 @@ func (p *planner) planWindows() {
 // planReadable offers when-cut-off read to a new desktop with copies. During an outage, a lock can prevent that change.
 func (p *planner) planReadable() {
 	newDesktop := p.joins && p.kind == sometimesOff
-	if p.mount == "" || (!newDesktop && p.flagAnswer(askReadable) == "") {
+	if p.mount == "" || (!newDesktop && p.flagAnswer(readableQuestion) == "") {
 		return
 	}
 	on := p.settings["when-cut-off"] == "read"
-	wanted := p.askYesNo(askReadable, switchText(on),
+	wanted := p.askYesNo(readableQuestion, switchText(on),
 		"Without the server, this machine can still show its own copies, "+
 			"read-only.\nRecent files may then be outdated or missing.\n"+
 			"Should the drive stay readable while the server is off?")
@@ -173,13 +174,13 @@ func (p *planner) laptopStores() bool {
 	case others == 0:
 		return true
 	case others < max(usualCopies, p.status.Cluster.Copies):
-		return p.askYesNo(askStore, switchText(p.joins || !p.self().NoStore),
+		return p.askYesNo(storeQuestion, switchText(p.joins || !p.self().NoStore),
 			"Without this machine, files have fewer copies: only %d."+question, others)
 	case !p.self().NoStore:
-		return p.askYesNo(askStore, yes, "Without this machine, no folder can have more than %d copies or shards."+
+		return p.askYesNo(storeQuestion, yes, "Without this machine, no folder can have more than %d copies or shards."+
 			question, others)
 	}
-	return p.flagAnswer(askStore) == yes
+	return p.flagAnswer(storeQuestion) == yes
 }
 
 func storesAtOnce(x admin.PeerStatus) bool { return !x.NoStore && x.Far == nil }

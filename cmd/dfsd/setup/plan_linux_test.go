@@ -42,41 +42,42 @@ func TestPlans(t *testing.T) {
 		want   string // the commands, or the error
 	}{
 		"defaults change nothing": {},
-		"nor do present values":   {nil, flags{askSnapshots: yes, askKeep: "90", askAlert: "tell SECRET"}, ""},
-		"a new person": {nil, flags{askPeople: "Bob,bob"},
+		"nor do present values": {nil, flags{snapshotsQuestion: yes, backupKeepQuestion: "90",
+			alertQuestion: "tell SECRET"}, ""},
+		"a new person": {nil, flags{peopleQuestion: "Bob,bob"},
 			"gpasswd -a bob home; install -d -m 700 -o bob -g 100 /dfs/bob; " +
 				"runuser -u bob -- mkdir -m 700 /dfs/.Trash/1001"},
 		"a taken trash": {func(s *machineState) {
 			s.folders[".Trash/1000"] = folderInfo{uid: 1001}
-		}, flags{askPeople: "ann"},
+		}, flags{peopleQuestion: "ann"},
 			"install -d -m 700 -o ann -g 1000 /dfs/.Trash-1000"},
 		"a former member stays out": {func(s *machineState) { s.accounts[0].groups = nil }, nil, ""},
 		"a link is no folder": {func(s *machineState) { s.folders["ann"] = folderInfo{} },
-			flags{askPeople: "ann", askOwners: yes}, ""},
-		"no folders with wrong numbers": {swapped, flags{askPeople: "bob"}, ""},
-		"a map":                         {swapped, flags{askMap: yes}, "dfsd config set map-user ann=20000"},
-		"an alias": {swapped, flags{askMap: yes, askSame: yes},
+			flags{peopleQuestion: "ann", ownersQuestion: yes}, ""},
+		"no folders with wrong numbers": {swapped, flags{peopleQuestion: "bob"}, ""},
+		"a map":                         {swapped, flags{mapQuestion: yes}, "dfsd config set map-user ann=20000"},
+		"an alias": {swapped, flags{mapQuestion: yes, samePersonQuestion: yes},
 			"dfsd config set map-user ann=anna:1000"},
-		"joining needs an answer": {swapped, flags{askJoin: yes}, "error: --map-accounts is needed"},
-		"a taken number":          {noGroup, flags{askJoin: yes}, "groupadd -g 3001 home; gpasswd -a ann home"},
+		"joining needs an answer": {swapped, flags{joinQuestion: yes}, "error: --map-accounts is needed"},
+		"a taken number":          {noGroup, flags{joinQuestion: yes}, "groupadd -g 3001 home; gpasswd -a ann home"},
 		"another peer's group gives no rights here": {func(s *machineState) { s.shared.name = "sudo" },
-			flags{askJoin: yes}, ""},
-		"another time keeps the retention": {nil, flags{askAt: "04:00"},
+			flags{joinQuestion: yes}, ""},
+		"another time keeps the retention": {nil, flags{backupTimeQuestion: "04:00"},
 			"dfsctl backup run /dfs --to /usb --at 04:00 --keep 90"},
-		"a new backup removes nothing": {nil, flags{askBackup: "/my disk"},
+		"a new backup removes nothing": {nil, flags{backupQuestion: "/my disk"},
 			"dfsctl backup run /dfs --to '/my disk' --every 24h --at 03:00 --keep forever"},
 		"no restic": {func(s *machineState) {
 			s.missing = []string{"restic"}
-		}, flags{askBackup: "/b"}, "error: restic"},
-		"a new alert": {nil, flags{askAlert: "call SECRET"}, "dfsd config set on-event -; dfsctl events test"},
-		"switching off": {nil, flags{askSpare: no, askTasks: no, askAlert: none, askBackup: none},
+		}, flags{backupQuestion: "/b"}, "error: restic"},
+		"a new alert": {nil, flags{alertQuestion: "call SECRET"}, "dfsd config set on-event -; dfsctl events test"},
+		"switching off": {nil, flags{spareQuestion: no, tasksQuestion: no, alertQuestion: none, backupQuestion: none},
 			"dfsd config set vote auto; dfsd config unset task-group; dfsd config unset on-event"},
 		"a token": {func(s *machineState) {
 			s.member = false
 			s.running = false
 			s.lingers = true
 		},
-			flags{askToken: "SECRET"}, "dfsd service install - --mount /dfs"},
+			flags{tokenQuestion: "SECRET"}, "dfsd service install - --mount /dfs"},
 	} {
 		s := settled()
 		if c.change != nil {
@@ -103,7 +104,7 @@ func TestPlans(t *testing.T) {
 func TestPlansNameTheirCosts(t *testing.T) {
 	var out strings.Builder
 	s := settled()
-	d := &dialogue{out: &out, flags: map[*question]string{askKeep: "3"}, used: map[*question]bool{}}
+	d := &dialogue{out: &out, flags: map[*question]string{backupKeepQuestion: "3"}, used: map[*question]bool{}}
 	s.folders["ann"] = folderInfo{true, 1000, 1000, true}
 	steps, err := newPlanner(d).plan(s)
 	d.showPlan(steps, true)
@@ -129,7 +130,8 @@ func FuzzAnswers(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		for _, q := range []*question{askJoin, askPeople, askGroup, askSnapshots, askAlert, askAt, askKeep} {
+		for _, q := range []*question{joinQuestion, peopleQuestion, groupQuestion, snapshotsQuestion, alertQuestion,
+			backupTimeQuestion, backupKeepQuestion} {
 			if once, err := q.parse(text); err == nil {
 				if twice, err := q.parse(once); err != nil || twice != once {
 					t.Errorf("--%s %q is %q, and then %q, %v", q.flag, text, once, twice, err)

@@ -17,13 +17,13 @@ import (
 const (
 	compareAfter = 2 * time.Second  // setup waits so long for the drive before it compares the survivors
 	suspectAfter = 10 * time.Second // and so long before it offers a recovery
-	lookEvery    = 250 * time.Millisecond
+	pollInterval = 250 * time.Millisecond
 )
 
 // These questions have no flags: only a person can tell a dead machine from an unplugged one.
 var (
-	askLost      = &question{parse: func(text string) (string, error) { return text, nil }}
-	askLostFiles = &question{parse: parseSwitch}
+	lostQuestion      = &question{parse: func(text string) (string, error) { return text, nil }}
+	lostFilesQuestion = &question{parse: parseSwitch}
 )
 
 // awaitDrive reads the status once the drive works. It returns earlier, and sets s.recovery, if a person must decide on
@@ -64,7 +64,7 @@ func (s *machineState) awaitDrive(ctx context.Context, client *admin.Client) (er
 		}
 
 		failed := fault.KindOf(unready) != fault.Timeout && overdue && !follows
-		if failed || time.Since(began) > readyWithin || !clock.Sleep(ctx, lookEvery) {
+		if failed || time.Since(began) > readyTimeout || !clock.Sleep(ctx, pollInterval) {
 			return cli.Hint(unready, "%s; run setup again when the drive works", cmp.Or(next, "dfsctl status"))
 		}
 	}
@@ -167,7 +167,7 @@ func (p *planner) planRecovery() {
 	}
 
 	p.addStep("restart the drive from this machine", "dfsctl", "cluster", "recover", "--yes")
-	p.lookAgain = true
+	p.needsReread = true
 }
 
 // planAbsent finds a lost machine beside a drive that works, as with three voters or after an interrupted recovery.
@@ -197,7 +197,8 @@ func (p *planner) askGiveUp(name string) bool {
 	if !p.isInteractive() {
 		return false
 	}
-	text, typed := p.ask(prompt{askLost, "To give up " + name + ", type its name.\nWhich machine is lost for good?",
+	text, typed := p.ask(prompt{lostQuestion,
+		"To give up " + name + ", type its name.\nWhich machine is lost for good?",
 		none, func(text string) error {
 			if text != name && !meansAnswer(text, no) {
 				return invalidError("write %s, or none", name)
@@ -226,7 +227,7 @@ func (p *planner) planRemoval() {
 		for _, name := range r.Files {
 			p.printLine("  %s", cli.Printable(name))
 		}
-		if !p.askYesNo(askLostFiles, no,
+		if !p.askYesNo(lostFilesQuestion, no,
 			"They can return only from the lost disks, or a backup.\nGive these files up?") {
 			p.printLine("%s stays a member. To give the files up later: dfsctl peer remove %s --force-lost", r.Name,
 				r.Name)

@@ -15,10 +15,10 @@ import (
 // planUnfinishedJoin stops a service that still tries to join. Its success would outdate the next plan.
 func (p *planner) planUnfinishedJoin() {
 	if p.joining && p.enabled && !p.member {
-		p.steps = append(p.steps, planStep{why: "end the earlier attempt to join",
+		p.steps = append(p.steps, planStep{reason: "end the earlier attempt to join",
 			args: []string{"dfsd", "service", "remove"}}) // it takes no --data
 		p.joins = true
-		p.lookAgain = true
+		p.needsReread = true
 	}
 }
 
@@ -26,27 +26,27 @@ func (p *planner) planService() {
 	if p.member {
 		if !p.running {
 			p.installService("start the peer, now and with the machine", "")
-			p.lookAgain = true
+			p.needsReread = true
 		}
 		p.checkSameDrive()
 		return
 	}
 
-	p.joins = p.movesOn || p.flagAnswer(askToken) != "" || p.askYesNo(askJoin, switchText(p.joining),
+	p.joins = p.switchesDrive || p.flagAnswer(tokenQuestion) != "" || p.askYesNo(joinQuestion, switchText(p.joining),
 		"Begin on the machine that is always on: a drive of two machines works only while the first one runs.\n"+
 			"After a reinstall, first mount the disk with the old data; or name it: dfsd setup --data DIR\n"+
 			"Does the drive exist on another machine already?")
 	p.creates = !p.joins
-	p.lookAgain = p.joins
-	if p.joins && !p.movesOn {
+	p.needsReread = p.joins
+	if p.joins && !p.switchesDrive {
 		p.askForToken()
 	}
 
 	flags := p.kindFlags()
-	if !p.movesOn {
+	if !p.switchesDrive {
 		p.chooseDisk()
 	}
-	p.mount, _ = p.ask(prompt{askMount, "Where should the drive appear?", cmp.Or(p.oldMount, p.mount),
+	p.mount, _ = p.ask(prompt{mountQuestion, "Where should the drive appear?", cmp.Or(p.oldMount, p.mount),
 		func(point string) error { return p.checkMount(p.data, point) }})
 	flags = append([]string{"--mount", p.mount}, flags...)
 
@@ -62,29 +62,29 @@ func (p *planner) planService() {
 }
 
 func (p *planner) askForToken() {
-	p.answers[askJoin] = yes
-	p.token, _ = p.ask(prompt{askToken, "\"dfsctl token create\" on the other machine prints a new token.\n" +
+	p.answers[joinQuestion] = yes
+	p.token, _ = p.ask(prompt{tokenQuestion, "\"dfsctl token create\" on the other machine prints a new token.\n" +
 		"Which token did setup print there?", "", checkToken})
 }
 
-func (p *planner) installService(why, token string, args ...string) {
+func (p *planner) installService(reason, token string, args ...string) {
 	if !p.lingers && !p.member {
 		// Without a name, loginctl takes the owner of the session, who is somebody else after su or sudo.
 		p.addStep("keep the peer running when you log out", "loginctl", "enable-linger", p.user).optional = true
 	}
 	if len(p.variables) > 0 {
-		why += "; it also stores " + strings.Join(p.variables, ", ")
+		reason += "; it also stores " + strings.Join(p.variables, ", ")
 	}
-	p.addStep(why, slices.Concat([]string{"dfsd", "service", "install"}, args)...).secret = token
+	p.addStep(reason, slices.Concat([]string{"dfsd", "service", "install"}, args)...).secret = token
 }
 
 // checkSameDrive lets a member repeat the flags of its first run, and refuses those that it cannot fulfil.
 func (p *planner) checkSameDrive() {
-	p.joins = p.flagAnswer(askJoin) == yes || p.flagAnswer(askToken) != "" || p.joins
+	p.joins = p.flagAnswer(joinQuestion) == yes || p.flagAnswer(tokenQuestion) != "" || p.joins
 	if p.hasForeignToken() {
 		p.err = cli.Hint(errOtherDrive, "leave the token out, or see dfsd leave --help")
 	}
-	if point := p.flagAnswer(askMount); point != "" && point != p.mount {
+	if point := p.flagAnswer(mountQuestion); point != "" && point != p.mount {
 		p.err = cli.Hint(fault.New("setup", fault.Conflict, "it does not move an existing drive to %s", point),
 			"dfsd config set mount %s", cli.ShellQuote(point))
 	}
@@ -95,21 +95,21 @@ func (p *planner) planVote() {
 	i := slices.IndexFunc(p.status.Peers, func(x admin.PeerStatus) bool { return x.ID != p.status.Self.ID })
 	self := p.self()
 	spare := p.settings["vote"] == "spare"
-	if len(p.status.Peers) != 2 || self.Role != "admin" || (self.Voter && !spare) || p.flagAnswer(askSpare) == "" {
+	if len(p.status.Peers) != 2 || self.Role != "admin" || (self.Voter && !spare) || p.flagAnswer(spareQuestion) == "" {
 		return
 	}
 	other := p.status.Peers[i].Name
-	switch wanted := p.flagAnswer(askSpare) == yes; {
+	switch wanted := p.flagAnswer(spareQuestion) == yes; {
 	case wanted && !spare:
 		p.addStep("take the vote when "+other+" shuts down", "dfsd", "config", "set", "vote", "spare")
-	case spare && !wanted && (p.answers[askKind] == "" || p.kind == keep): // otherwise planKind has set the vote
+	case spare && !wanted && (p.answers[kindQuestion] == "" || p.kind == keep): // otherwise planKind has set the vote
 		p.addStep("no longer take the vote", "dfsd", "config", "set", "vote", "auto")
 	}
 }
 
 func (p *planner) planInvitation() {
 	usual := switchText(p.creates || len(p.lost) > 0)
-	if p.canAdminister() && !p.joins && p.askYesNo(askInvite, usual, "Will another machine join?") {
+	if p.canAdminister() && !p.joins && p.askYesNo(inviteQuestion, usual, "Will another machine join?") {
 		p.addStep("print a secret token for dfsd setup on that machine", "dfsctl", "token", "create", "--uses", "1")
 	}
 }

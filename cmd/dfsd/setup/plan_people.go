@@ -19,8 +19,8 @@ const (
 	conflictsShown = 4
 )
 
-// askMember has no flag of its own: a script names the person in --people.
-var askMember = &question{parse: parseSwitch}
+// memberQuestion has no flag of its own: a script names the person in --people.
+var memberQuestion = &question{parse: parseSwitch}
 
 // planNumbers translates this machine's accounts. It comes before planPeople, which needs their names on the drive,
 // and again after it, because a new group may not have got the drive's number.
@@ -37,14 +37,14 @@ func (p *planner) planNumbers() {
 		p.printLine("  %s", c.Text)
 	}
 	p.printLine("Files that these accounts have already stored on the drive keep their numbers, and may need a chown.")
-	p.unmapped = !p.askYesNo(askMap, p.usualTranslation(), "Translate this machine's numbers?")
+	p.unmapped = !p.askYesNo(mapQuestion, p.usualTranslation(), "Translate this machine's numbers?")
 	if p.unmapped {
 		return
 	}
 
 	args := []string{"dfsd", "config", "set"}
 	guess := fixes[0].If
-	same := guess != "" && p.askYesNo(askSame, no, "Is it true that %s?", guess)
+	same := guess != "" && p.askYesNo(samePersonQuestion, no, "Is it true that %s?", guess)
 	for _, f := range fixes {
 		if same && f.If == guess { // an answer about users says nothing of other groups
 			f.Value = f.Instead
@@ -53,11 +53,11 @@ func (p *planner) planNumbers() {
 	}
 
 	p.addStep("give this machine's accounts their numbers on the drive", args...)
-	p.lookAgain = true
+	p.needsReread = true
 }
 
-// usualTranslation returns the default of askMap. A person gets none if a number means two people, because then neither
-// answer is harmless.
+// usualTranslation returns the default of mapQuestion. A person gets none if a number means two people, because then
+// neither answer is harmless.
 func (p *planner) usualTranslation() string {
 	switch {
 	case p.joins:
@@ -79,19 +79,20 @@ func (p *planner) planPeople() {
 		return
 	}
 
-	var all, usual []string
+	var loginNames, defaults []string
 	for _, a := range p.accounts {
 		if a.canLogIn {
-			all = append(all, a.name)
+			loginNames = append(loginNames, a.name)
 		}
 		if (p.creates && a.canLogIn) || p.folders[a.folder].isDir {
-			usual = append(usual, a.name)
+			defaults = append(defaults, a.name)
 		}
 	}
 	list := func(names []string) string { return cmp.Or(strings.Join(names, ","), none) }
-	known := !slices.ContainsFunc(all, func(name string) bool { return !slices.Contains(usual, name) })
-	_, explicit := p.askUnlessKnown(known, prompt{askPeople,
-		"Accounts of this machine: " + list(all) + ".\nWho gets a private folder?", list(usual), p.choosePeople})
+	known := !slices.ContainsFunc(loginNames, func(name string) bool { return !slices.Contains(defaults, name) })
+	_, explicit := p.askUnlessKnown(known, prompt{peopleQuestion,
+		"Accounts of this machine: " + list(loginNames) + ".\nWho gets a private folder?", list(defaults),
+		p.choosePeople})
 	p.completes = explicit || p.creates || p.joins
 	if len(p.people) > 0 {
 		p.planGroup()
@@ -128,24 +129,24 @@ func (p *planner) choosePeople(names string) error {
 }
 
 func (p *planner) planGroup() {
-	usual := none
+	fallback := none
 	gid := uint32(usualGID)
 	if p.shared != nil {
 		gid = p.shared.gid
 		if p.shared.name != "" && p.checkGroup(p.shared.name) == nil {
-			usual = p.shared.name
+			fallback = p.shared.name
 		}
 	} else if p.creates && len(p.people) > 1 {
-		usual = usualGroup
+		fallback = usualGroup
 	}
 
-	name, explicit := p.askUnlessKnown(p.shared == nil || usual != none, prompt{askGroup,
-		"Which group of these people shares " + p.drivePath(sharedFolder) + "?", usual, p.checkGroup})
+	name, explicit := p.askUnlessKnown(p.shared == nil || fallback != none, prompt{groupQuestion,
+		"Which group of these people shares " + p.drivePath(sharedFolder) + "?", fallback, p.checkGroup})
 	if name == none && explicit && p.shared != nil {
 		p.printLine("The folder stays shared. \"dfsctl shared remove\" ends that.")
 	}
 
-	has, exists := p.findGroup(name)
+	actualGID, exists := p.findGroup(name)
 	p.completes = p.completes || explicit
 	if name == none || p.err != nil {
 		return
@@ -153,7 +154,7 @@ func (p *planner) planGroup() {
 
 	var newcomers []localAccount
 	for _, a := range p.people {
-		isMember := exists && slices.Contains(a.groups, has)
+		isMember := exists && slices.Contains(a.groups, actualGID)
 		if !isMember && (p.completes || p.askAdmit(a, name)) {
 			newcomers = append(newcomers, a)
 		}
@@ -166,11 +167,11 @@ func (p *planner) planGroup() {
 
 	p.group = name
 	if !exists {
-		for has = gid; p.isGIDTaken(has); {
-			has++
+		for actualGID = gid; p.isGIDTaken(actualGID); {
+			actualGID++
 		}
-		p.addStep("create the group", "groupadd", "-g", fmt.Sprint(has), name)
-		p.lookAgain = len(p.status.Peers) > 1 && (p.shared == nil || has != gid)
+		p.addStep("create the group", "groupadd", "-g", fmt.Sprint(actualGID), name)
+		p.needsReread = len(p.status.Peers) > 1 && (p.shared == nil || actualGID != gid)
 	}
 
 	for _, a := range newcomers {
@@ -190,7 +191,7 @@ func (p *planner) askAdmit(a localAccount, group string) bool {
 		p.printLine("%s To change that: dfsd setup --people %s", problem, a.name)
 		return false
 	}
-	return p.askYesNo(askMember, yes, "%s\nAdd %s to the group %s?", problem, a.name, group)
+	return p.askYesNo(memberQuestion, yes, "%s\nAdd %s to the group %s?", problem, a.name, group)
 }
 
 func (p *planner) isGIDTaken(gid uint32) bool {
@@ -224,7 +225,8 @@ func (p *planner) planFolders() {
 			p.addPrivateFolder("create the private folders", a, dir)
 		case !f.isDir:
 			p.printLine("%s is no folder, and stays as it is.", dir)
-		case f.uid != a.uid && p.askYesNo(askOwners, no, "%s belongs to user %d. Give it to %s?", dir, f.uid, a.name):
+		case f.uid != a.uid && p.askYesNo(ownersQuestion, no, "%s belongs to user %d. Give it to %s?", dir, f.uid,
+			a.name):
 			p.addStep("change the owner of the folder, but not of its files", "chown", "-h", a.name+":", dir)
 		}
 		if p.folders[a.folder].open {
@@ -238,8 +240,8 @@ func (p *planner) planFolders() {
 	}
 }
 
-func (p *planner) addPrivateFolder(why string, a localAccount, dir string) {
-	p.addStep(why, "install", "-d", "-m", "700", "-o", a.name, "-g", fmt.Sprint(a.gid), dir)
+func (p *planner) addPrivateFolder(reason string, a localAccount, dir string) {
+	p.addStep(reason, "install", "-d", "-m", "700", "-o", a.name, "-g", fmt.Sprint(a.gid), dir)
 }
 
 // planTrash reserves a trash for each person. Its name has this machine's number, which somebody else may have on
@@ -280,19 +282,20 @@ func (p *planner) planSharedFolder() {
 		p.addStep(why, "dfsctl", "shared", "add", dir, "--group", p.group)
 	case !f.isDir:
 		p.printLine("%s is no folder, and stays as it is.", dir)
-	case p.askYesNo(askShare, no, "%s exists. Open all its files to %s, also private ones?", dir, p.group):
+	case p.askYesNo(shareQuestion, no, "%s exists. Open all its files to %s, also private ones?", dir, p.group):
 		p.addStep(why, "dfsctl", "shared", "add", dir, "--group", p.group, "--yes")
 	}
 }
 
 func (p *planner) planTasks() {
-	if p.group == "" || p.unmapped || (len(p.lost) > 0 && p.flagAnswer(askTasks) == "") {
+	if p.group == "" || p.unmapped || (len(p.lost) > 0 && p.flagAnswer(tasksQuestion) == "") {
 		return
 	}
-	present := p.settings["task-group"]
+	current := p.settings["task-group"]
 	gid, exists := p.findGroup(p.group)
-	may := present == p.group || (exists && present == fmt.Sprint(gid))
-	switch wanted := p.askYesNo(askTasks, switchText(may), "May they run programs on the other machines, as tasks?"); {
+	may := current == p.group || (exists && current == fmt.Sprint(gid))
+	switch wanted := p.askYesNo(tasksQuestion, switchText(may),
+		"May they run programs on the other machines, as tasks?"); {
 	case wanted && !may:
 		p.addStep("let this group, and no other, run tasks", "dfsd", "config", "set", "task-group", p.group)
 	case may && !wanted:

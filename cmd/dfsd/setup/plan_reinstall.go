@@ -16,18 +16,18 @@ import (
 	"dfs/net/fault"
 )
 
-// askKept has no flag of its own: a script names the directory in --data.
-var askKept = &question{parse: func(text string) (string, error) {
+// keptDataQuestion has no flag of its own: a script names the directory in --data.
+var keptDataQuestion = &question{parse: func(text string) (string, error) {
 	if meansAnswer(text, no) {
 		return none, nil
 	}
-	return askDisk.parse(text)
+	return diskQuestion.parse(text)
 }}
 
 // findOldDataDirs returns the data directories that may have outlived an installation. It searches the top of each
 // local disk, and the further directories.
-func findOldDataDirs(mounts []mountinfo.Mount, further ...string) (kept []string) {
-	tops := further
+func findOldDataDirs(mounts []mountinfo.Mount, extraDirs ...string) (dirs []string) {
+	tops := extraDirs
 	foreign := map[string]bool{}
 	for _, m := range mounts {
 		foreign[m.Point] = !isLocalDisk(m) // a look at such a mount may hang
@@ -44,7 +44,7 @@ func findOldDataDirs(mounts []mountinfo.Mount, further ...string) (kept []string
 		info, err := os.Lstat(dir)
 		repeated := slices.ContainsFunc(seen, func(other os.FileInfo) bool { return os.SameFile(info, other) })
 		if err == nil && !repeated && isPrivate(info) && hasStoppedMember(dir) {
-			kept = append(kept, dir)
+			dirs = append(dirs, dir)
 			seen = append(seen, info)
 		}
 	}
@@ -55,7 +55,7 @@ func findOldDataDirs(mounts []mountinfo.Mount, further ...string) (kept []string
 			examine(filepath.Join(top, e.Name()))
 		}
 	}
-	return kept
+	return dirs
 }
 
 // isPrivate reports whether only this user can write a directory. The settings in a data directory name commands.
@@ -95,12 +95,12 @@ func wasRemoved(data string) bool {
 
 // planOldDataDir precedes the questions for a new peer, whose defaults would leave the old one's data behind.
 func (p *planner) planOldDataDir() {
-	if len(p.kept) == 0 || p.movesOn {
+	if len(p.oldDataDirs) == 0 || p.switchesDrive {
 		return
 	}
 
 	p.printLine("\nThis machine has the data of a drive already, as after a reinstall:")
-	for _, data := range p.kept {
+	for _, data := range p.oldDataDirs {
 		p.printLine("  %s", cli.Printable(data))
 		if slices.Contains(p.untrusted, data) {
 			p.printLine(
@@ -109,29 +109,30 @@ func (p *planner) planOldDataDir() {
 	}
 
 	if !p.isInteractive() {
-		if p.flagAnswer(askJoin) == "" && p.flagAnswer(askToken) == "" {
+		if p.flagAnswer(joinQuestion) == "" && p.flagAnswer(tokenQuestion) == "" {
 			p.err = cli.Hint(fault.New("setup", fault.Refused, "a new drive would lack these files"),
-				"add --data %s to go on with them, or --join no for a new drive", cli.ShellQuote(p.kept[0]))
+				"add --data %s to go on with them, or --join no for a new drive", cli.ShellQuote(p.oldDataDirs[0]))
 		}
 		return
 	}
 
-	usual := ""
-	if len(p.kept) == 1 && len(p.untrusted) == 0 { // of several, one may be an outdated copy
-		usual = p.kept[0]
+	fallback := ""
+	if len(p.oldDataDirs) == 1 && len(p.untrusted) == 0 { // of several, one may be an outdated copy
+		fallback = p.oldDataDirs[0]
 	}
-	data, _ := p.ask(prompt{askKept, "Answer none to begin anew, or if another machine runs with a copy of it.\n" +
-		"Which data should this machine go on with?", usual, p.checkOldDataDir})
+	data, _ := p.ask(prompt{keptDataQuestion,
+		"Answer none to begin anew, or if another machine runs with a copy of it.\n" +
+			"Which data should this machine go on with?", fallback, p.checkOldDataDir})
 	if p.err == nil && data != none {
 		p.data = data
-		p.lookAgain = true
+		p.needsReread = true
 	}
 }
 
 func (p *planner) checkOldDataDir(data string) error {
 	switch {
 	case data == none:
-	case !slices.Contains(p.kept, data):
+	case !slices.Contains(p.oldDataDirs, data):
 		return invalidError("write one of these directories, or none")
 	case isRemovableMount(filepath.Dir(data)):
 		return invalidError("this disk is absent until somebody logs in; mount it below /srv by /etc/fstab, and run " +

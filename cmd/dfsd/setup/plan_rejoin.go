@@ -15,8 +15,8 @@ import (
 	"dfs/net/fault"
 )
 
-// askRejoin has no flag, because the daemon makes each rejoin that needs no person.
-var askRejoin = &question{parse: parseSwitch}
+// rejoinQuestion has no flag, because the daemon makes each rejoin that needs no person.
+var rejoinQuestion = &question{parse: parseSwitch}
 
 // planRejoin precedes all topics on a survivor that does not rejoin by itself.
 func (p *planner) planRejoin() {
@@ -25,16 +25,16 @@ func (p *planner) planRejoin() {
 	p.printLine("\nThe drive was recovered, and goes on with %s.", by)
 	p.printLine("This machine has not rejoined it, because %s.", r.Obstacle)
 
-	usual := yes
+	fallback := yes
 	if r.Doubt != "" {
-		usual = no
+		fallback = no
 		if r.Doubt != r.Obstacle {
 			p.printLine("Also, %s.", r.Doubt)
 		}
 	}
 
 	if r.HasOwnChanges() || r.HasUnsent() {
-		usual = no
+		fallback = no
 		if r.Since != nil {
 			p.printLine("Its own changes begin at %s.", r.Since.Local().Format(time.DateTime))
 		}
@@ -51,18 +51,18 @@ func (p *planner) planRejoin() {
 	}
 
 	if p.status.Self.Ready {
-		usual = no
+		fallback = no
 		p.printLine("The old drive still works here. To keep that one, run \"dfsctl cluster rejoin --epoch %s\" on %s.",
 			r.Epoch, by)
 	}
 
-	if !p.isInteractive() || !p.askYesNo(askRejoin, usual, "Rejoin the drive?") {
+	if !p.isInteractive() || !p.askYesNo(rejoinQuestion, fallback, "Rejoin the drive?") {
 		p.err = cmp.Or(p.err, cli.Hint(fault.New("setup", fault.Refused, "this machine has not rejoined the drive"),
 			"run dfsd setup in a terminal, and answer yes; or dfsctl cluster rejoin --yes"))
 		return
 	}
 	p.addStep("use the recovered drive on this machine", "dfsctl", "cluster", "rejoin", "--yes")
-	p.lookAgain = true
+	p.needsReread = true
 }
 
 // awaitSurvivors gives the named machines some time to rejoin after a recovery, so that their copies count.
@@ -71,10 +71,10 @@ func (r stateReader) awaitSurvivors(ctx context.Context, d *dialogue, names []st
 		return
 	}
 	d.printLine("\nWaiting for %s to rejoin.", strings.Join(names, " and "))
-	ctx, cancel := context.WithTimeout(ctx, readyWithin)
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	client := admin.NewClient(r.data)
-	for len(names) > 0 && clock.Sleep(ctx, lookEvery) {
+	for len(names) > 0 && clock.Sleep(ctx, pollInterval) {
 		status, _ := client.Status(ctx) // the next look reports a lasting error
 		for _, x := range status.Peers {
 			if i := slices.Index(names, x.Name); i >= 0 && x.State == cluster.Alive.String() {

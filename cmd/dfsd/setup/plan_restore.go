@@ -10,7 +10,7 @@ import (
 	"dfs/net/fault"
 )
 
-var askRestore = &question{"restore", parseSwitch, "yes or no: restore the drive from the runs in --backup", false}
+var restoreQuestion = &question{"restore", parseSwitch, "yes or no: restore the drive from the runs in --backup", false}
 
 // restoreState is the part of the state that decides about a restore.
 type restoreState struct {
@@ -33,15 +33,15 @@ func (p *planner) planUnfinishedRestore() {
 		return
 	}
 	from := none
-	if p.flagAnswer(askRestore) != no {
-		from, _ = p.ask(prompt{askBackup, "A restore of the drive is incomplete.\n" +
+	if p.flagAnswer(restoreQuestion) != no {
+		from, _ = p.ask(prompt{backupQuestion, "A restore of the drive is incomplete.\n" +
 			"From which repository should it go on?", none, nil})
 	}
 	if from != none {
 		p.addRestore(from)
 		return
 	}
-	delete(p.answers, askBackup)
+	delete(p.answers, backupQuestion)
 	p.printLine("Setup leaves people, folders and backups alone until the restore is complete. Run it again then.")
 	p.topics = p.topics[:1]
 }
@@ -67,7 +67,7 @@ func (p *planner) missingFlag() []string {
 	if !p.hasLostMachine() {
 		return nil
 	}
-	switch answer := cmp.Or(p.answers[askRestore], p.flagAnswer(askRestore)); {
+	switch answer := cmp.Or(p.answers[restoreQuestion], p.flagAnswer(restoreQuestion)); {
 	case answer == no:
 		return []string{"--restore-missing=false"}
 	case answer == yes, !p.isInteractive():
@@ -79,11 +79,11 @@ func (p *planner) missingFlag() []string {
 // offerRestore reports whether the first backup to a repository must wait for a restore. It then plans the
 // restore, and makes backUp a later topic.
 func (p *planner) offerRestore(repository string, backUp func()) bool {
-	if p.err != nil || p.inUse == nil || p.answers[askRestore] == no || p.flagAnswer(askRestore) == no {
+	if p.err != nil || p.inUse == nil || p.answers[restoreQuestion] == no || p.flagAnswer(restoreQuestion) == no {
 		return false
 	}
 
-	wanted := p.flagAnswer(askRestore) == yes
+	wanted := p.flagAnswer(restoreQuestion) == yes
 	if p.content != backup.NoFiles && (p.hasLostMachine() || (len(p.backups) > 0 && !wanted)) {
 		return false // the run itself offers the files that the drive lacks
 	}
@@ -113,7 +113,7 @@ func (p *planner) offerRestore(repository string, backUp func()) bool {
 	if p.isInteractive() {
 		fallback = yes
 	}
-	if !p.askYesNo(askRestore, fallback, "%s\nThey stay in either case. Restore the drive from them?", text) {
+	if !p.askYesNo(restoreQuestion, fallback, "%s\nThey stay in either case. Restore the drive from them?", text) {
 		return false
 	}
 
@@ -129,11 +129,12 @@ func (p *planner) addRestore(from string) {
 			"run setup in a terminal, without --yes")
 	}
 	args := []string{"dfsctl", "backup", "restore", p.mount, "--from", from, "--confirm", "--replace-empty"}
-	if file := p.flagAnswer(askPassword); file != "" {
+	if file := p.flagAnswer(passwordQuestion); file != "" {
 		args = append(args, "--password-file", file)
 	}
 	p.addStep("restore files and settings in place of the empty folders, once you have confirmed their owners",
-		args...).asks = true
-	p.lookAgain = true
-	p.topics = slices.Insert(p.topics, 1, func() { p.answers[askRestore] = no }) // it is done, also for a resumed run
+		args...).readsTerminal = true
+	p.needsReread = true
+	// It is done, also for a resumed run.
+	p.topics = slices.Insert(p.topics, 1, func() { p.answers[restoreQuestion] = no })
 }

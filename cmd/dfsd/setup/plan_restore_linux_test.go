@@ -32,7 +32,8 @@ func TestScriptsDoNotBackUpBeforeARestoreIsDeclined(t *testing.T) {
 		s.backups = nil
 		s.restoreState = restoreState{c.content, func(string) (bool, error) { return c.used, c.err }}
 		steps, err := newPlanner(&dialogue{out: io.Discard, used: map[*question]bool{},
-			flags: map[*question]string{askBackup: "/old", askRestore: c.answer, askPeople: "bob"}}).plan(s)
+			flags: map[*question]string{backupQuestion: "/old", restoreQuestion: c.answer,
+				peopleQuestion: "bob"}}).plan(s)
 		got := fmt.Sprint(steps)
 		if err != nil {
 			got = err.Error()
@@ -50,7 +51,7 @@ func TestScriptsRestoreMissingFilesUnlessTheyDecline(t *testing.T) {
 		s.backups = nil
 		s.restoreState = restoreState{backup.SomeFiles, func(string) (bool, error) { return true, nil }}
 		steps, err := newPlanner(&dialogue{out: io.Discard, used: map[*question]bool{},
-			flags: map[*question]string{askBackup: "/old", askRestore: answer}}).plan(s)
+			flags: map[*question]string{backupQuestion: "/old", restoreQuestion: answer}}).plan(s)
 		if err != nil || !strings.HasSuffix(fmt.Sprint(steps), want) {
 			t.Errorf("--restore %q: %v, %v", answer, steps, err)
 		}

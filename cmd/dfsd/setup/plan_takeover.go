@@ -36,7 +36,7 @@ func (s machineState) stoppedBackups(lost ...string) []admin.Backup {
 }
 
 // describeStopped returns the text that offers a stopped backup, and whether Enter should continue it here.
-func (p *planner) describeStopped(b admin.Backup) (text string, usual bool) {
+func (p *planner) describeStopped(b admin.Backup) (text string, isDefault bool) {
 	to := string(b.Repository)
 	cause := b.Peer + " is away"
 	if p.isOrphanedBackup(b) {

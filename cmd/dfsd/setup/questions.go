@@ -31,7 +31,7 @@ const (
 	forever = "forever"
 	keep    = "keep" // the present alert, which is not shown; or the present vote and storing
 
-	usualSnapshots = "hourly=24,daily=7,monthly=12"
+	defaultSnapshots = "hourly=24,daily=7,monthly=12"
 )
 
 // question is answered by its flag, or at the terminal.
@@ -43,36 +43,46 @@ type question struct {
 }
 
 var (
-	askJoin  = &question{"join", parseSwitch, "yes: join the drive of another machine; no: create a drive", false}
-	askToken = &question{"token-file", parseToken, "join with the token in this file; - is standard input", true}
-	askMount = &question{"mount", parseMount, "where the drive appears", false}
-	askKind  = &question{"machine", parseKind, "its kind: always-on, sometimes-off, laptop or workstation", false}
-	askStore = &question{"store", parseSwitch, "yes or no: a laptop or workstation stores copies", false}
-	askSpare = &question{"spare", parseSwitch, "yes or no: take the vote while the only voter is shut down", false}
+	joinQuestion  = &question{"join", parseSwitch, "yes: join the drive of another machine; no: create a drive", false}
+	tokenQuestion = &question{"token-file", parseToken, "join with the token in this file; - is standard input", true}
+	mountQuestion = &question{"mount", parseMount, "where the drive appears", false}
+	kindQuestion  = &question{"machine", parseKind, "its kind: always-on, sometimes-off, laptop or workstation", false}
+	storeQuestion = &question{"store", parseSwitch, "yes or no: a laptop or workstation stores copies", false}
+	spareQuestion = &question{"spare", parseSwitch, "yes or no: take the vote while the only voter is shut down", false}
 
-	askWindows  = &question{"file-managers", parseSwitch, "yes or no: open windows follow the other machines", false}
-	askReadable = &question{"stay-readable", parseSwitch, "yes or no: read old copies while the server is off", false}
+	windowsQuestion = &question{"file-managers", parseSwitch, "yes or no: open windows follow the other machines",
+		false}
+	readableQuestion = &question{"stay-readable", parseSwitch, "yes or no: read old copies while the server is off",
+		false}
 
-	askPeople = &question{"people", parseNames, "the accounts that get a folder, with commas; or none", false}
-	askGroup  = &question{"group", parseGroup, "their group, which gets the shared folder; or none", false}
-	askMap    = &question{"map-accounts", parseSwitch, "yes or no: give accounts their numbers on the drive", false}
-	askSame   = &question{"same-person", parseSwitch, "yes or no: two names with one number are one person", false}
-	askOwners = &question{"change-owners", parseSwitch, "yes or no: give existing folders to their people", false}
-	askShare  = &question{"share-existing", parseSwitch, "yes or no: open an existing folder to the group", false}
-	askTasks  = &question{"tasks", parseSwitch, "yes or no: the members of the group may run tasks", false}
+	peopleQuestion = &question{"people", parseNames, "the accounts that get a folder, with commas; or none", false}
+	groupQuestion  = &question{"group", parseGroup, "their group, which gets the shared folder; or none", false}
+	mapQuestion    = &question{"map-accounts", parseSwitch, "yes or no: give accounts their numbers on the drive",
+		false}
+	samePersonQuestion = &question{"same-person", parseSwitch, "yes or no: two names with one number are one person",
+		false}
+	ownersQuestion = &question{"change-owners", parseSwitch, "yes or no: give existing folders to their people",
+		false}
+	shareQuestion = &question{"share-existing", parseSwitch, "yes or no: open an existing folder to the group",
+		false}
+	tasksQuestion = &question{"tasks", parseSwitch, "yes or no: the members of the group may run tasks", false}
 
-	askSnapshots = &question{"snapshots", parseSnapshots, "their schedule, such as hourly=24,daily=7; or off", false}
-	askAlert     = &question{"alert-file", parseAlert, "a file with the web address or the command for alerts", true}
-	askTest      = &question{"test-alert", parseSwitch, "yes or no: test the present alert", false}
-	askBackup    = &question{"backup", parseRepository, "the repository of a daily backup; or none", false}
-	askAt        = &question{"at", parseTimeOfDay, "the backup's time of day, such as 03:00", false}
-	askKeep      = &question{"keep", parseKeep, "the number of backups to keep; or forever", false}
-	askPassword  = &question{"password-file", parsePath, "a file with the password of the repository", false}
-	askInvite    = &question{"invite", parseSwitch, "yes or no: print a token for one more machine", false}
+	snapshotsQuestion = &question{"snapshots", parseSnapshots, "their schedule, such as hourly=24,daily=7; or off",
+		false}
+	alertQuestion = &question{"alert-file", parseAlert, "a file with the web address or the command for alerts",
+		true}
+	testAlertQuestion  = &question{"test-alert", parseSwitch, "yes or no: test the present alert", false}
+	backupQuestion     = &question{"backup", parseRepository, "the repository of a daily backup; or none", false}
+	backupTimeQuestion = &question{"at", parseTimeOfDay, "the backup's time of day, such as 03:00", false}
+	backupKeepQuestion = &question{"keep", parseKeep, "the number of backups to keep; or forever", false}
+	passwordQuestion   = &question{"password-file", parsePath, "a file with the password of the repository", false}
+	inviteQuestion     = &question{"invite", parseSwitch, "yes or no: print a token for one more machine", false}
 
-	questions = []*question{askJoin, askToken, askMount, askKind, askStore, askSpare, askPeople, askGroup, askMap,
-		askSame, askOwners, askShare, askTasks, askSnapshots, askAlert, askTest, askBackup, askAt, askKeep, askPassword,
-		askInvite, askRestore, askWindows, askReadable}
+	questions = []*question{joinQuestion, tokenQuestion, mountQuestion, kindQuestion, storeQuestion, spareQuestion,
+		peopleQuestion, groupQuestion, mapQuestion,
+		samePersonQuestion, ownersQuestion, shareQuestion, tasksQuestion, snapshotsQuestion, alertQuestion,
+		testAlertQuestion, backupQuestion, backupTimeQuestion, backupKeepQuestion, passwordQuestion,
+		inviteQuestion, restoreQuestion, windowsQuestion, readableQuestion}
 )
 
 func invalidError(format string, args ...any) error {

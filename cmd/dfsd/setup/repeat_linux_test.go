@@ -18,10 +18,10 @@ func TestOtherAnswersOnAMember(t *testing.T) {
 		want  string
 	}{
 		{nil, "[]"},
-		{flags{askRestore: yes}, restores}, // it was declined at first
-		{flags{askSpare: no}, "[dfsd config set vote auto]"},
-		{flags{askSpare: no, askKind: sometimesOff}, "[dfsd config set vote no]"},
-		{flags{askSpare: no, askKind: laptop}, "[dfsd config set vote no]"},
+		{flags{restoreQuestion: yes}, restores}, // it was declined at first
+		{flags{spareQuestion: no}, "[dfsd config set vote auto]"},
+		{flags{spareQuestion: no, kindQuestion: sometimesOff}, "[dfsd config set vote no]"},
+		{flags{spareQuestion: no, kindQuestion: laptop}, "[dfsd config set vote no]"},
 	} {
 		s := settled()
 		s.status.Peers[1].Vote = "spare"
@@ -52,7 +52,7 @@ func TestADiskWithAPeerIsPointedOut(t *testing.T) {
 	var out strings.Builder
 	p := newPlanner(&dialogue{ctx: t.Context(), out: &out, used: map[*question]bool{}, tty: typing(t, nil)})
 	p.data = "/var/lib/dfs"
-	p.places = []dataDirChoice{{"/var/lib/dfs", 3e9}, {"/srv/disk/dfs-data", 40e9}}
+	p.dataDirChoices = []dataDirChoice{{"/var/lib/dfs", 3e9}, {"/srv/disk/dfs-data", 40e9}}
 	p.checkData = func(data string, _ bool) error {
 		if data != "/var/lib/dfs" {
 			return invalidError("%s has a peer already", data)

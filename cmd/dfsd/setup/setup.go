@@ -45,7 +45,7 @@ runs the plan.`,
 	for _, q := range questions {
 		c.Flags().String(q.flag, "", q.usage)
 	}
-	human.TimeOfDay.OrOff(off).ApplyTo(c.Flags(), askAt.flag)
+	human.TimeOfDay.OrOff(off).ApplyTo(c.Flags(), backupTimeQuestion.flag)
 
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if runtime.GOOS != "linux" {

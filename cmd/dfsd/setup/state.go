@@ -22,9 +22,9 @@ type machineState struct {
 	dataFlag []string // names it for other commands; nil if they find it by themselves
 	mount    string   // the present mount point; before the first start, a free one
 
-	host   string          // the machine's name
-	places []dataDirChoice // for the data of a new peer, the usual one first; nil: the user has named one
-	kept   []string        // with places: the data directories of members that do not run
+	host           string          // the machine's name
+	dataDirChoices []dataDirChoice // for the data of a new peer, the usual one first; nil: the user has named one
+	oldDataDirs    []string        // with places: the data directories of members that do not run
 
 	untrusted []string // those of kept that another user may have planted
 

@@ -15,25 +15,25 @@ import (
 )
 
 const (
-	addressWithin = 3 * time.Minute // longer than systemd waits for a network
-	addressPoll   = 250 * time.Millisecond
+	addressTimeout      = 3 * time.Minute // longer than systemd waits for a network
+	addressPollInterval = 250 * time.Millisecond
 )
 
 // AwaitAddresses lets a service wait until the machine has the addresses that its settings name, because it starts
-// before the network is online. After addressWithin the start goes on, and reports the error. It returns false if ctx
+// before the network is online. After addressTimeout the start goes on, and reports the error. It returns false if ctx
 // has ended. Call it before New.
 func AwaitAddresses(ctx context.Context, cfg peerconf.Config, log *slog.Logger) bool {
 	m := notifySocket(os.Getenv("NOTIFY_SOCKET"))
 	if m == "" {
 		return true
 	}
-	waiting, cancel := context.WithTimeout(ctx, addressWithin)
+	waitCtx, cancel := context.WithTimeout(ctx, addressTimeout)
 	defer cancel()
-	if err := CheckAddresses(waiting, cfg); err != nil {
+	if err := CheckAddresses(waitCtx, cfg); err != nil {
 		log.Warn("waiting for the network", "err", err)
 		m.notify("STATUS=waiting for the network: " + fault.Text(err))
-		for err != nil && clock.Sleep(waiting, addressPoll) {
-			err = CheckAddresses(waiting, cfg)
+		for err != nil && clock.Sleep(waitCtx, addressPollInterval) {
+			err = CheckAddresses(waitCtx, cfg)
 		}
 	}
 	return ctx.Err() == nil

@@ -58,11 +58,11 @@ func (s *Supervisor) announce(ctx context.Context) {
 // know this peer by it.
 func (s *Supervisor) rememberStart(st admin.Status) {
 	if strings.HasSuffix(s.cfg.Listen, ":0") && st.Self.Listen != "" {
-		if s.keep == nil {
-			s.keep, _ = peerconf.RememberedFlags(s.cfg.Data) // the next start reports an error
+		if s.pendingFlags == nil {
+			s.pendingFlags, _ = peerconf.RememberedFlags(s.cfg.Data) // the next start reports an error
 		}
-		if s.keep != nil {
-			s.keep["listen"] = st.Self.Listen
+		if s.pendingFlags != nil {
+			s.pendingFlags["listen"] = st.Self.Listen
 		}
 		s.mu.Lock()
 		s.settings.Listen = st.Self.Listen
@@ -74,25 +74,25 @@ func (s *Supervisor) rememberStart(st admin.Status) {
 // AwaitReady polls the daemon's status until the daemon serves, and returns that status. Before each poll it calls
 // meanwhile, with true if the previous poll was answered. It prints to out how far the peer has caught up, and any
 // decision that the user must make first.
-func AwaitReady(ctx context.Context, client *admin.Client, out io.Writer, meanwhile func(answers bool)) (admin.Status,
+func AwaitReady(ctx context.Context, client *admin.Client, out io.Writer, beforePoll func(answers bool)) (admin.Status,
 	error) {
-	told := ""
+	printed := ""
 	answers := false
 	catchUp := catchUpPrinter{out: out}
-	tick := time.NewTicker(upsocket.ReadyPoll)
+	tick := time.NewTicker(upsocket.ReadyPollInterval)
 	defer tick.Stop()
 
 	for {
-		meanwhile(answers)
+		beforePoll(answers)
 		st, err := client.Status(ctx)
 		answers = err == nil
 		switch {
 		case err != nil:
 		case st.Self.Ready:
 			return st, nil
-		case st.Self.Next != "" && st.Self.Next != told:
-			told = st.Self.Next
-			fmt.Fprintf(out, "%s does not serve: %s\nnext: %s --data %s\n", st.Self.Name, st.Self.Reason, told,
+		case st.Self.Next != "" && st.Self.Next != printed:
+			printed = st.Self.Next
+			fmt.Fprintf(out, "%s does not serve: %s\nnext: %s --data %s\n", st.Self.Name, st.Self.Reason, printed,
 				client.Data())
 		default:
 			catchUp.update(st)

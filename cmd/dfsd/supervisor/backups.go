@@ -21,18 +21,18 @@ import (
 )
 
 const (
-	backupName      = "scheduled-backup"
-	backupsEvery    = 2 * time.Second // time between two checks of the schedules
-	backupsAtOnce   = 4
-	backupPauseMax  = time.Minute // between two starts of one backup, in case a run cannot even record its failure
-	backupAskWithin = 10 * time.Second
-	uncoverEvery    = 10 * time.Second
+	backupCommandName  = "scheduled-backup"
+	backupPollInterval = 2 * time.Second // time between two checks of the schedules
+	backupsParallelMax = 4
+	backupPauseMax     = time.Minute // between two starts of one backup, in case a run cannot even record its failure
+	backupQueryTimeout = 10 * time.Second
+	uncoverInterval    = 10 * time.Second
 )
 
 // BackupCommand makes one run of a schedule. It is a process of its own, because the supervisor must never wait for
 // the mount.
 func BackupCommand() *cobra.Command {
-	c := &cobra.Command{Use: backupName + " DATA ID", Short: "one run of a scheduled backup; dfsd up starts it",
+	c := &cobra.Command{Use: backupCommandName + " DATA ID", Short: "one run of a scheduled backup; dfsd up starts it",
 		Hidden: true, Args: cobra.ExactArgs(2)}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		ctx, stop := context.WithCancel(c.Context())
@@ -75,9 +75,9 @@ func (s *backupStarter) run(ctx context.Context) {
 	defer s.runs.Wait()
 	s.runs.Go(func() { s.uncoverVersions(ctx) })
 
-	turns := make(chan struct{}, backupsAtOnce)
+	slots := make(chan struct{}, backupsParallelMax)
 	repositories := map[admin.Path]*sync.Mutex{} // a run that removes old ones would fail the others
-	for clock.Sleep(ctx, backupsEvery) {
+	for clock.Sleep(ctx, backupPollInterval) {
 		s.reportUnfinished(ctx)
 		for _, b := range s.dueBackups(ctx) {
 			if _, busy := s.busy.LoadOrStore(b.ID, true); busy {
@@ -89,11 +89,11 @@ func (s *backupStarter) run(ctx context.Context) {
 			s.runs.Go(func() {
 				defer s.busy.Delete(b.ID)
 				repository.Lock()
-				turns <- struct{}{} // the other runs end with ctx
+				slots <- struct{}{} // the other runs end with ctx
 				pause := min(backupPauseMax, time.Duration(b.EverySeconds*float64(time.Second)))
 				next := time.Now().Add(pause)
 				s.runBackup(ctx, b.ID)
-				<-turns
+				<-slots
 				repository.Unlock()
 				clock.Sleep(ctx, time.Until(next))
 			})
@@ -102,14 +102,14 @@ func (s *backupStarter) run(ctx context.Context) {
 }
 
 func (s *backupStarter) reportUnfinished(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, backupAskWithin)
+	ctx, cancel := context.WithTimeout(ctx, backupQueryTimeout)
 	defer cancel()
 	backup.ReportUnfinished(ctx, s.client)
 }
 
 func (s *backupStarter) uncoverVersions(ctx context.Context) {
-	for done := 0; clock.Sleep(ctx, uncoverEvery); {
-		ctx, cancel := context.WithTimeout(ctx, backupAskWithin)
+	for done := 0; clock.Sleep(ctx, uncoverInterval); {
+		ctx, cancel := context.WithTimeout(ctx, backupQueryTimeout)
 		done = backup.UncoverVersions(ctx, s.client, done)
 		cancel()
 	}
@@ -120,7 +120,7 @@ func (s *backupStarter) dueBackups(ctx context.Context) (due []admin.Backup) {
 	if len(backups.ScheduledIDs(s.client.Data())) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, backupAskWithin)
+	ctx, cancel := context.WithTimeout(ctx, backupQueryTimeout)
 	defer cancel()
 	all, _ := s.client.Backups(ctx) // the daemon may be starting
 	for _, b := range all.Backups {
@@ -139,7 +139,8 @@ func (s *backupStarter) dueBackups(ctx context.Context) (due []admin.Backup) {
 }
 
 func (s *backupStarter) runBackup(ctx context.Context, id string) {
-	p := child.Process{Name: "backup", Path: s.self, Args: []string{backupName, s.client.Data(), id}, Out: os.Stderr}
+	p := child.Process{Name: "backup", Path: s.self, Args: []string{backupCommandName, s.client.Data(), id},
+		Out: os.Stderr}
 	if code, err := p.RunOnce(ctx); ctx.Err() == nil && (code != 0 || err != nil) {
 		s.log.Warn("a scheduled backup has failed", "backup", id, "code", code, "err", err,
 			"next", "dfsctl backup list")

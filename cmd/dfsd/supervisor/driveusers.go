@@ -8,25 +8,25 @@ import (
 	"dfs/cluster/admin"
 )
 
-// planeWithin is the time limit for the sidecar's end, before the daemon is told to end.
-const planeWithin = 4500 * time.Millisecond
+// sidecarStopTimeout is the time limit for the sidecar's end, before the daemon is told to end.
+const sidecarStopTimeout = 4500 * time.Millisecond
 
 // driveClients are the processes of a supervisor that use the drive: the sidecar and backups. They end before the
 // daemon.
 type driveClients struct {
 	s *Supervisor
 
-	mu    sync.Mutex
-	stop  context.CancelFunc
-	ended chan struct{}
-	over  bool // they are not started again
+	mu       sync.Mutex
+	stop     context.CancelFunc
+	ended    chan struct{}
+	finished bool // they are not started again
 }
 
 // start starts them, as soon as the earlier ones have ended.
 func (c *driveClients) start() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.over {
+	if c.finished {
 		return
 	}
 
@@ -47,7 +47,7 @@ func (c *driveClients) start() {
 		if cfg := s.daemonSettings(); cfg.Plane != "off" {
 			sidecar.Go(func() { s.sidecarProcess(cfg).Run(ctx, s.log) })
 		}
-		(&backupStarter{self: s.self, client: admin.NewClient(s.cfg.Data), log: s.log}).run(ctx)
+		(&backupStarter{self: s.executable, client: admin.NewClient(s.cfg.Data), log: s.log}).run(ctx)
 	}()
 }
 
@@ -55,7 +55,7 @@ func (c *driveClients) start() {
 func (c *driveClients) end(forGood bool) <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.over = c.over || forGood
+	c.finished = c.finished || forGood
 	c.stop()
 	return c.ended
 }

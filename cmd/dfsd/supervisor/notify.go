@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	startWithin = 15 * time.Second // the meaning of --cut-off-after 0
-	bootWithin  = 30 * time.Second // the longest that the boot, and so every login, waits for this peer
-	reportEvery = 2 * time.Second  // interval at which the status text is renewed
+	defaultStartTimeout = 15 * time.Second // the meaning of --cut-off-after 0
+	bootTimeout         = 30 * time.Second // the longest that the boot, and so every login, waits for this peer
+	statusInterval      = 2 * time.Second  // interval at which the status text is renewed
 )
 
 // notifySocket is the socket on which a service manager such as systemd receives messages from this process
@@ -31,28 +31,29 @@ func takeNotifySocket() notifySocket {
 
 func (s notifySocket) notify(state string) { systemd.Notify(string(s), state) }
 
-// BoundBoot reports the start as complete after bootWithin, whatever it waits for: a disk, a key, or the majority.
+// BoundBoot reports the start as complete after bootTimeout, whatever it waits for: a disk, a key, or the majority.
 func BoundBoot() (stop func() bool) {
 	m := notifySocket(os.Getenv("NOTIFY_SOCKET"))
-	return time.AfterFunc(bootWithin, func() { m.notify("READY=1") }).Stop
+	return time.AfterFunc(bootTimeout, func() { m.notify("READY=1") }).Stop
 }
 
 // reportStatus keeps the unit's status text up to date until ctx ends. It reports the start as complete when served is
 // closed, or at the latest after within. The machine's boot waits for that, and must end without a majority too.
 func (s notifySocket) reportStatus(
-	ctx context.Context, client *admin.Client, served <-chan struct{}, within time.Duration,
+	ctx context.Context, client *admin.Client, served <-chan struct{}, timeout time.Duration,
 ) {
 	if s == "" {
 		return
 	}
-	late := time.AfterFunc(cmp.Or(within, startWithin), func() { s.notify("READY=1") }) // even if the daemon hangs
-	defer late.Stop()
-	tick := time.NewTicker(reportEvery)
+	// even if the daemon hangs
+	readyTimer := time.AfterFunc(cmp.Or(timeout, defaultStartTimeout), func() { s.notify("READY=1") })
+	defer readyTimer.Stop()
+	tick := time.NewTicker(statusInterval)
 	defer tick.Stop()
 
-	told := "starting"
+	reported := "starting"
 	answered := false
-	s.notify("STATUS=" + told)
+	s.notify("STATUS=" + reported)
 	defer s.notify("STATUS=") // systemd would keep showing the last text
 
 	for {
@@ -66,10 +67,10 @@ func (s notifySocket) reportStatus(
 			ready = true
 		}
 
-		asking, cancel := context.WithTimeout(ctx, upsocket.AnswerWithin)
-		self, err := client.Serving(asking)
+		statusCtx, cancel := context.WithTimeout(ctx, upsocket.RequestTimeout)
+		self, err := client.Serving(statusCtx)
 		cancel()
-		text := told
+		text := reported
 		if err == nil {
 			text = StatusText(self)
 			answered = true
@@ -77,11 +78,11 @@ func (s notifySocket) reportStatus(
 			text = "the daemon does not answer"
 		}
 
-		if text != told && ctx.Err() == nil {
+		if text != reported && ctx.Err() == nil {
 			s.notify("STATUS=" + text)
-			told = text
+			reported = text
 		}
-		if ready && late.Stop() {
+		if ready && readyTimer.Stop() {
 			s.notify("READY=1")
 		}
 	}

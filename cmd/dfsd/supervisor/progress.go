@@ -15,7 +15,7 @@ import (
 // time from the mean speed since the start.
 func showCopyProgress(ctx context.Context, w io.Writer, client *admin.Client, total int64) {
 	started := time.Now()
-	tick := time.NewTicker(cli.ProgressEvery)
+	tick := time.NewTicker(cli.ProgressInterval)
 	defer tick.Stop()
 	for clock.Await(ctx, tick.C) {
 		st, err := client.Status(ctx)

@@ -12,7 +12,7 @@ import (
 	"dfs/net/fault"
 )
 
-// checkCanReload refuses a reload or a change of settings at the wrong time. The caller holds s.turn.
+// checkCanReload refuses a reload or a change of settings at the wrong time. The caller holds s.reloadMu.
 func (s *Supervisor) checkCanReload(ctx context.Context) error {
 	switch {
 	case ctx.Err() != nil || s.reloader.isDue():
@@ -26,7 +26,7 @@ func (s *Supervisor) checkCanReload(ctx context.Context) error {
 
 // servesSoon waits a moment for announce, because a script may see earlier that the daemon serves.
 func (s *Supervisor) servesSoon(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, upsocket.AnswerWithin)
+	ctx, cancel := context.WithTimeout(ctx, upsocket.RequestTimeout)
 	defer cancel()
 	clock.Await(ctx, s.served)
 	return s.ready.Load()
@@ -45,6 +45,6 @@ func (s *Supervisor) refusalError(err error) error {
 	case fault.Invalid:
 		next = "correct the setting, then dfsd reload"
 	}
-	return cli.Hint(fault.New("reload", fault.KindOf(err), "%s%s", why, upsocket.RunsOn), "%s",
+	return cli.Hint(fault.New("reload", fault.KindOf(err), "%s%s", why, upsocket.RunsOnSuffix), "%s",
 		cmp.Or(fault.NextStep(err), next))
 }

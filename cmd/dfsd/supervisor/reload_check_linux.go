@@ -24,8 +24,8 @@ import (
 )
 
 const (
-	checkName   = "check-reload"
-	checkWithin = 20 * time.Second
+	checkCommandName = "check-reload"
+	checkTimeout     = 20 * time.Second
 )
 
 // reloadCheckRequest is the question of `dfsd up` to the installed program, which may be another version.
@@ -43,14 +43,14 @@ type reloadVerdict struct {
 
 // check asks the installed program whether it could continue this peer.
 func (r *reloader) check(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, checkWithin)
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	question, err := json.Marshal(reloadCheckRequest{r.s.daemonSettings(), r.s.holder.Format(), drive.Protocol()})
 	if err != nil {
 		return err
 	}
 
-	cmd := exec.CommandContext(ctx, r.program(), append([]string{checkName}, r.flags...)...)
+	cmd := exec.CommandContext(ctx, r.program(), append([]string{checkCommandName}, r.flags...)...)
 	cmd.Stdin = bytes.NewReader(question)
 	answer, err := cmd.Output()
 
@@ -71,12 +71,12 @@ func (r *reloader) check(ctx context.Context) error {
 
 // ReloadCheckCommands returns the hidden commands by which the running version asks this one before a reload.
 func ReloadCheckCommands() []*cobra.Command {
-	c := &cobra.Command{Use: checkName, Short: "the first step of a reload; dfsd up starts it", Hidden: true}
+	c := &cobra.Command{Use: checkCommandName, Short: "the first step of a reload; dfsd up starts it", Hidden: true}
 	peerconf.AddFlags(c.Flags())
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		var running reloadCheckRequest
 		if err := json.NewDecoder(c.InOrStdin()).Decode(&running); err != nil {
-			return fault.WrapKind(checkName, fault.Invalid, err)
+			return fault.WrapKind(checkCommandName, fault.Invalid, err)
 		}
 		var v reloadVerdict
 		if err := running.evaluate(c); err != nil {

@@ -36,8 +36,8 @@ import (
 //  4. The daemon ends, and `dfsd up` executes the installed program, which keeps its process id and descriptors.
 //  5. That program starts a daemon, as after a crash. If the daemon refuses the settings, it gets the old ones.
 
-// batonVariable has the descriptor from which the next program reads its baton.
-const batonVariable = "DFS_BATON"
+// handoverVariable has the descriptor from which the next program reads its baton.
+const handoverVariable = "DFS_BATON"
 
 // reloadHandover is the state that `dfsd up` passes to the program that it becomes. That may be a later version.
 type reloadHandover struct {
@@ -60,10 +60,10 @@ type reloader struct {
 	flags []string       // the settings on the command line
 	from  reloadHandover // of the reload that has started this program; zero: none has
 
-	next      atomic.Pointer[upsocket.ReloadRequest]
-	edits     peerconf.FileEdits                    // that next puts into effect; written before next
-	failure   atomic.Pointer[upsocket.StartFailure] // of the last daemon that has reported one
-	retreated atomic.Pointer[error]                 // why the daemon runs with from.Config
+	next        atomic.Pointer[upsocket.ReloadRequest]
+	edits       peerconf.FileEdits                    // that next puts into effect; written before next
+	failure     atomic.Pointer[upsocket.StartFailure] // of the last daemon that has reported one
+	revertCause atomic.Pointer[error]                 // why the daemon runs with from.Config
 }
 
 func newReloader(s *Supervisor, c *cobra.Command) *reloader {
@@ -84,17 +84,17 @@ func newReloader(s *Supervisor, c *cobra.Command) *reloader {
 
 // addRoutes adds the verbs of a reload. ctx is that of the supervisor.
 func (r *reloader) addRoutes(ctx context.Context, mux *http.ServeMux) {
-	handle(mux, "reload", func(_ context.Context, ask upsocket.ReloadRequest) (upsocket.ReloadRequest, error) {
-		r.s.turn.Lock()
-		defer r.s.turn.Unlock()
+	handle(mux, "reload", func(_ context.Context, req upsocket.ReloadRequest) (upsocket.ReloadRequest, error) {
+		r.s.reloadMu.Lock()
+		defer r.s.reloadMu.Unlock()
 		err := r.s.checkCanReload(ctx)
 		if err == nil {
-			err = r.begin(ctx, ask, nil)
+			err = r.begin(ctx, req, nil)
 		}
 		if err != nil {
 			err = r.s.refusalError(err)
 		}
-		return ask, err
+		return req, err
 	})
 	handle(mux, "reloaded", r.awaitOutcome)
 	handle(mux, "failed", func(_ context.Context, f upsocket.StartFailure) (struct{}, error) {
@@ -103,10 +103,10 @@ func (r *reloader) addRoutes(ctx context.Context, mux *http.ServeMux) {
 	})
 }
 
-// begin takes the first three steps, and stops the supervisor. The caller holds s.turn.
-func (r *reloader) begin(ctx context.Context, ask upsocket.ReloadRequest, edits peerconf.FileEdits) error {
+// begin takes the first three steps, and stops the supervisor. The caller holds s.reloadMu.
+func (r *reloader) begin(ctx context.Context, req upsocket.ReloadRequest, edits peerconf.FileEdits) error {
 	s := r.s
-	users := r.s.users
+	users := r.s.clients
 	if err := r.check(ctx); err != nil {
 		return err
 	}
@@ -127,7 +127,7 @@ func (r *reloader) begin(ctx context.Context, ask upsocket.ReloadRequest, edits 
 	users.end(true)
 	s.log.Info("reloading")
 	r.edits = edits
-	r.next.Store(&ask)
+	r.next.Store(&req)
 	s.stop()
 	return nil
 }
@@ -138,10 +138,10 @@ func (r *reloader) isDue() bool { return r.next.Load() != nil }
 // execute replaces this program. All other processes of the peer have ended. It returns only after an error.
 func (r *reloader) execute() error {
 	s := r.s
-	b := reloadHandover{Reload: *r.next.Load(), Program: r.program(), Config: s.daemonSettings(), Key: s.lock,
+	b := reloadHandover{Reload: *r.next.Load(), Program: r.program(), Config: s.daemonSettings(), Key: s.lockKey,
 		Lock: int(s.dataLock.File().Fd()), Pin: s.pin,
 		Mount: s.holder.Release(), Values: s.valuesInEffect(), Edits: r.edits}
-	if s.reloaded && !s.ready.Load() && r.retreated.Load() == nil { // no daemon has accepted these settings yet
+	if s.reloaded && !s.ready.Load() && r.revertCause.Load() == nil { // no daemon has accepted these settings yet
 		b.Config = r.from.Config
 		b.Values = r.from.Values
 		b.Edits = append(r.from.Edits, r.edits...)
@@ -155,14 +155,14 @@ func (r *reloader) execute() error {
 func startedAs() string {
 	path, _ := exec.LookPath(os.Args[0])
 	named, err := os.Stat(path)
-	if self, serr := os.Stat("/proc/self/exe"); err != nil || serr != nil || !os.SameFile(named, self) {
+	if self, selfErr := os.Stat("/proc/self/exe"); err != nil || selfErr != nil || !os.SameFile(named, self) {
 		return ""
 	}
 	return path
 }
 
 // program returns the installed program.
-func (r *reloader) program() string { return cmp.Or(r.from.Program, r.path, r.s.self) }
+func (r *reloader) program() string { return cmp.Or(r.from.Program, r.path, r.s.executable) }
 
 func (r *reloader) execWithHandover(program string, b reloadHandover) error {
 	fd, err := unix.MemfdCreate("dfs-baton", 0)
@@ -172,14 +172,14 @@ func (r *reloader) execWithHandover(program string, b reloadHandover) error {
 	f := os.NewFile(uintptr(fd), "baton")
 	defer f.Close()
 	err = json.NewEncoder(f).Encode(b)
-	_, serr := f.Seek(0, 0)
-	if err := errors.Join(err, serr, b.setFlags(0)); err != nil {
+	_, seekErr := f.Seek(0, 0)
+	if err := errors.Join(err, seekErr, b.setFlags(0)); err != nil {
 		return err
 	}
 
-	env := append(os.Environ(), fmt.Sprint(batonVariable, "=", fd))
-	if r.s.manager != "" {
-		env = append(env, "NOTIFY_SOCKET="+string(r.s.manager))
+	env := append(os.Environ(), fmt.Sprint(handoverVariable, "=", fd))
+	if r.s.notifier != "" {
+		env = append(env, "NOTIFY_SOCKET="+string(r.s.notifier))
 	}
 	return syscall.Exec(program, append([]string{b.Program, "up"}, r.flags...), env)
 }
@@ -196,13 +196,13 @@ func (h *reloadHandover) setFlags(flags int) (err error) {
 
 // ContinueReload is `dfsd up` in a program that a reload has executed. It must not touch the mount, which nobody
 // serves.
-func ContinueReload(c *cobra.Command, store StoreFunc) (is bool, err error) {
-	fd, err := strconv.Atoi(os.Getenv(batonVariable))
+func ContinueReload(c *cobra.Command, store StoreFunc) (isReload bool, err error) {
+	fd, err := strconv.Atoi(os.Getenv(handoverVariable))
 	if err != nil {
 		return false, nil
 	}
 
-	os.Unsetenv(batonVariable)
+	os.Unsetenv(handoverVariable)
 	var b reloadHandover
 	f := os.NewFile(uintptr(fd), "baton")
 	if err := errors.Join(json.NewDecoder(f).Decode(&b), f.Close()); err != nil {
@@ -227,7 +227,7 @@ func ContinueReload(c *cobra.Command, store StoreFunc) (is bool, err error) {
 
 	s.dataLock = pidlock.HeldLock(os.NewFile(uintptr(b.Lock), peerconf.UpLock))
 	defer s.dataLock.Release()
-	s.lock = b.Key
+	s.lockKey = b.Key
 	s.reloaded = true
 	s.reloader.from = b
 	if b.Failure != "" {
@@ -245,20 +245,20 @@ func ContinueReload(c *cobra.Command, store StoreFunc) (is bool, err error) {
 
 // revertSettings gives the daemon the settings from before the reload, once. It reports whether it did.
 func (r *reloader) revertSettings() bool {
-	if !r.s.reloaded || r.retreated.Load() != nil {
+	if !r.s.reloaded || r.revertCause.Load() != nil {
 		return false
 	}
 	r.s.log.Error("the daemon has not started after the reload; it gets the old settings")
 	r.useOldSettings(*cmp.Or(r.failure.Load(),
 		&upsocket.StartFailure{Why: "the new daemon has failed, and logged why"}))
-	r.s.users.end(false) // the sidecar must have the daemon's maps of users
-	r.s.users.start()
+	r.s.clients.end(false) // the sidecar must have the daemon's maps of users
+	r.s.clients.start()
 	return true
 }
 
 func (r *reloader) useOldSettings(f upsocket.StartFailure) {
 	err := r.s.undoEdits(r.from.Edits, cli.Hint(fault.New("reload", fault.Invalid, "%s", f.Why), "%s", f.Next))
-	r.retreated.Store(&err)
+	r.revertCause.Store(&err)
 	r.s.mu.Lock()
 	defer r.s.mu.Unlock()
 	r.s.settings = r.from.Config
@@ -267,23 +267,23 @@ func (r *reloader) useOldSettings(f upsocket.StartFailure) {
 
 // awaitOutcome waits until the daemon serves after a reload, but not for a cluster that is out of reach.
 func (r *reloader) awaitOutcome(
-	ctx context.Context, ask upsocket.ReloadRequest,
-) (done upsocket.ReloadOutcome, err error) {
-	if next := r.next.Load(); !r.s.reloaded || (next != nil && *next == ask) {
-		return done, fault.New("reload", fault.NotExist, "the peer has not been reloaded")
+	ctx context.Context, req upsocket.ReloadRequest,
+) (outcome upsocket.ReloadOutcome, err error) {
+	if next := r.next.Load(); !r.s.reloaded || (next != nil && *next == req) {
+		return outcome, fault.New("reload", fault.NotExist, "the peer has not been reloaded")
 	}
 	select {
 	case <-r.s.served:
-	case <-time.After(startWithin):
+	case <-time.After(defaultStartTimeout):
 	case <-ctx.Done():
-		return done, fault.New("reload", fault.Unreachable, "the peer is stopping")
+		return outcome, fault.New("reload", fault.Unreachable, "the peer is stopping")
 	}
-	if why := r.retreated.Load(); why != nil {
+	if why := r.revertCause.Load(); why != nil {
 		err = r.s.refusalError(*why)
 	}
 	if r.s.holder.Dropped() {
 		what := "the peer has been reloaded"
-		if why := r.retreated.Load(); why != nil {
+		if why := r.revertCause.Load(); why != nil {
 			what = reloadCause(*why) + "; the peer has its old settings"
 		}
 		err = cli.Hint(fault.New("reload", fault.Other, "%s, but its mount has ended, and open files give errors",

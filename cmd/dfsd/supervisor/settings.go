@@ -38,70 +38,70 @@ func (s *Supervisor) howToSet(name, value string) string {
 }
 
 func (s *Supervisor) showSettings(context.Context, struct{}) (upsocket.Settings, error) {
-	in, err := s.sources()
-	return upsocket.DescribeSettings(s.valuesInEffect(), in, err), nil
+	sources, err := s.sources()
+	return upsocket.DescribeSettings(s.valuesInEffect(), sources, err), nil
 }
 
 // changeSettings stores a change and begins a reload. If that is refused, now or by the next daemon, `dfsd up` restores
 // the files, because the client may be gone by then.
 func (s *Supervisor) changeSettings(
-	ctx context.Context, ask upsocket.ChangeRequest,
-) (done upsocket.ChangeOutcome, err error) {
-	s.turn.Lock()
-	defer s.turn.Unlock()
+	ctx context.Context, req upsocket.ChangeRequest,
+) (outcome upsocket.ChangeOutcome, err error) {
+	s.reloadMu.Lock()
+	defer s.reloadMu.Unlock()
 	if err := s.checkCanReload(ctx); err != nil {
-		return done, s.refusalError(err)
+		return outcome, s.refusalError(err)
 	}
 
-	if err := checkNewName(ctx, s.cfg.Data, ask.Change.Set["name"]); err != nil {
-		return done, err
+	if err := checkNewName(ctx, s.cfg.Data, req.Change.Set["name"]); err != nil {
+		return outcome, err
 	}
 
-	in, err := s.sources()
+	sources, err := s.sources()
 	if err != nil {
-		return done, err
+		return outcome, err
 	}
 
-	done, edits, err := s.store(in, ask.Change)
-	onlyCapacity := slices.Equal(ask.Change.Names(), []string{"capacity"})
+	outcome, edits, err := s.store(sources, req.Change)
+	onlyCapacity := slices.Equal(req.Change.Names(), []string{"capacity"})
 	if onlyCapacity && errors.Is(err, fault.Refused) && s.hasStuckWrites(ctx) { // a flag overrides the setting
-		return done, cli.Hint(fault.New("config", fault.Refused, "%s; a stop would lose writes that wait for room",
+		return outcome, cli.Hint(fault.New("config", fault.Refused, "%s; a stop would lose writes that wait for room",
 			fault.Text(err)), "make room with a new directory, which may be on the same disk: dfsctl disk add DIR:SIZE")
 	}
-	differs := func(name string) bool { return done.Values[name].Text != s.valuesInEffect()[name].Text }
-	if err != nil || !slices.ContainsFunc(ask.Change.Names(), differs) {
-		return done, err
+	differs := func(name string) bool { return outcome.Values[name].Text != s.valuesInEffect()[name].Text }
+	if err != nil || !slices.ContainsFunc(req.Change.Names(), differs) {
+		return outcome, err
 	}
-	if onlyCapacity && s.hasStuckWrites(ctx) && s.raiseCapacity(ctx, in) == nil {
-		return done, nil
+	if onlyCapacity && s.hasStuckWrites(ctx) && s.raiseCapacity(ctx, sources) == nil {
+		return outcome, nil
 	}
 
-	switch err := s.reloader.begin(ctx, ask.Reload, edits); {
+	switch err := s.reloader.begin(ctx, req.Reload, edits); {
 	case errors.Is(err, fault.Unsupported):
-		done.Restart = reloadCause(err)
+		outcome.Restart = reloadCause(err)
 	case err != nil:
-		return done, s.refusalError(s.undoEdits(edits, err))
+		return outcome, s.refusalError(s.undoEdits(edits, err))
 	default:
-		done.Reloads = true
+		outcome.Reloads = true
 	}
-	return done, nil
+	return outcome, nil
 }
 
 // hasStuckWrites reports whether the daemon has bytes that the drive does not take. They prevent a reload.
 func (s *Supervisor) hasStuckWrites(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, upsocket.AnswerWithin)
+	ctx, cancel := context.WithTimeout(ctx, upsocket.RequestTimeout)
 	defer cancel()
 	st, err := admin.NewClient(s.cfg.Data).Status(ctx)
 	return err == nil && len(st.StuckFiles) > 0
 }
 
 // raiseCapacity gives the stored capacity to the running daemon, and to those that follow it after a crash.
-func (s *Supervisor) raiseCapacity(ctx context.Context, in *peerconf.SettingSources) error {
-	cfg, err := in.Config()
+func (s *Supervisor) raiseCapacity(ctx context.Context, sources *peerconf.SettingSources) error {
+	cfg, err := sources.Config()
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, upsocket.AnswerWithin)
+	ctx, cancel := context.WithTimeout(ctx, upsocket.RequestTimeout)
 	defer cancel()
 	if err := admin.NewClient(s.cfg.Data).RaiseCapacity(ctx, cfg.Capacity); err != nil {
 		return err
@@ -109,7 +109,7 @@ func (s *Supervisor) raiseCapacity(ctx context.Context, in *peerconf.SettingSour
 
 	values := map[string]peerconf.SettingValue{}
 	maps.Copy(values, s.valuesInEffect())
-	values["capacity"] = in.Values()["capacity"]
+	values["capacity"] = sources.Values()["capacity"]
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.settings.Capacity = cfg.Capacity
@@ -139,7 +139,7 @@ func checkNewName(ctx context.Context, data, name string) error {
 	if name == "" {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, upsocket.AnswerWithin)
+	ctx, cancel := context.WithTimeout(ctx, upsocket.RequestTimeout)
 	defer cancel()
 	st, _ := admin.NewClient(data).Status(ctx) // the number does no harm
 	for _, p := range st.Peers {

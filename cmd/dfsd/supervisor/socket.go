@@ -16,8 +16,8 @@ func (s *Supervisor) serveSocket(ctx, listening context.Context, h *hook.Hook) {
 	mux := http.NewServeMux()
 	handle(mux, "test", h.SendTest)
 	handle(mux, "config", s.showSettings)
-	handle(mux, "set", func(_ context.Context, ask upsocket.ChangeRequest) (upsocket.ChangeOutcome, error) {
-		return s.changeSettings(ctx, ask) // it goes on without the client
+	handle(mux, "set", func(_ context.Context, req upsocket.ChangeRequest) (upsocket.ChangeOutcome, error) {
+		return s.changeSettings(ctx, req) // it goes on without the client
 	})
 	s.reloader.addRoutes(ctx, mux)
 	server := &http.Server{Handler: mux, BaseContext: func(net.Listener) context.Context { return ctx }}
@@ -33,11 +33,11 @@ func (s *Supervisor) serveSocket(ctx, listening context.Context, h *hook.Hook) {
 
 func handle[Request, Doc any](mux *http.ServeMux, verb string, answer func(context.Context, Request) (Doc, error)) {
 	mux.HandleFunc("POST /v1/"+verb, func(w http.ResponseWriter, r *http.Request) {
-		var ask Request
+		var req Request
 		var doc Doc
-		_, err := localrpc.ReadRequest(w, r, verb, 32<<10, &ask)
+		_, err := localrpc.ReadRequest(w, r, verb, 32<<10, &req)
 		if err == nil {
-			doc, err = answer(r.Context(), ask)
+			doc, err = answer(r.Context(), req)
 		}
 		w.Header().Set("Connection", "close")
 		localrpc.WriteReply(w, doc, err)

@@ -31,14 +31,14 @@ type StartOptions struct {
 
 // Run runs the supervisor until the peer has ended. The flags of this start become the defaults of the
 // next start, unless the peer refused them or no peer was created.
-func (s *Supervisor) Run(ctx context.Context, with StartOptions) error {
-	s.dataLock = with.DataLock
-	s.lock = with.Key
-	s.fresh = with.Fresh
-	s.keep = with.Flags
-	s.token = with.Token
-	s.addrs = with.Addrs
-	s.joinWarning = with.JoinWarning
+func (s *Supervisor) Run(ctx context.Context, start StartOptions) error {
+	s.dataLock = start.DataLock
+	s.lockKey = start.Key
+	s.fresh = start.Fresh
+	s.pendingFlags = start.Flags
+	s.token = start.Token
+	s.addrs = start.Addrs
+	s.joinWarning = start.JoinWarning
 
 	data := s.cfg.Data
 	known := peerconf.IsKnownPeer(data)
@@ -79,7 +79,7 @@ func (s *Supervisor) findMembers(ctx context.Context) {
 	}
 	client := admin.NewClient(s.cfg.Data)
 	for !s.answered.Load() {
-		if !clock.Sleep(ctx, upsocket.ReadyPoll) {
+		if !clock.Sleep(ctx, upsocket.ReadyPollInterval) {
 			return
 		}
 	}

@@ -40,16 +40,16 @@ import (
 
 // Supervisor is `dfsd up`. It keeps the daemon and the sidecar running, and prints messages for people.
 type Supervisor struct {
-	cfg   peerconf.Config
-	token string
-	addrs []string    // where to look for members; from a token of the peer's own cluster
-	lock  keylock.Key // of the identity
-	log   *slog.Logger
-	self  string // this program
-	flags *pflag.FlagSet
-	keep  map[string]string // flags that are still to be stored
-	fresh bool              // no peer has lived here before
-	out   io.Writer
+	cfg          peerconf.Config
+	token        string
+	addrs        []string    // where to look for members; from a token of the peer's own cluster
+	lockKey      keylock.Key // of the identity
+	log          *slog.Logger
+	executable   string // this program
+	flags        *pflag.FlagSet
+	pendingFlags map[string]string // flags that are still to be stored
+	fresh        bool              // no peer has lived here before
+	out          io.Writer
 
 	store       StoreFunc
 	joinWarning func(ctx context.Context, data string) string
@@ -59,12 +59,12 @@ type Supervisor struct {
 	holder   *holder.Holder
 	reloader *reloader
 	reloaded bool // this program continues another one
-	users    *driveClients
+	clients  *driveClients
 	stop     func()     // ends run
-	turn     sync.Mutex // held during a request for a reload or a change of settings
+	reloadMu sync.Mutex // held during a request for a reload or a change of settings
 
-	manager notifySocket
-	served  chan struct{} // closed when ready is set
+	notifier notifySocket
+	served   chan struct{} // closed when ready is set
 
 	answered atomic.Bool // the daemon has answered since this start, so its settings are valid
 	ready    atomic.Bool // the daemon has served since this start
@@ -79,16 +79,16 @@ type Supervisor struct {
 
 // New returns a supervisor for the command c. It fails if the sidecar is missing.
 func New(c *cobra.Command, cfg peerconf.Config, store StoreFunc, log *slog.Logger) (*Supervisor, error) {
-	s := &Supervisor{cfg: cfg, store: store, log: log, manager: takeNotifySocket(), served: make(chan struct{}),
-		settings: cfg, out: c.OutOrStdout(), holder: holder.New(cmp.Or(cfg.CutOffAfter, startWithin), log)}
+	s := &Supervisor{cfg: cfg, store: store, log: log, notifier: takeNotifySocket(), served: make(chan struct{}),
+		settings: cfg, out: c.OutOrStdout(), holder: holder.New(cmp.Or(cfg.CutOffAfter, defaultStartTimeout), log)}
 	s.reloader = newReloader(s, c)
 	s.flags = c.Flags()
-	if in, err := s.sources(); err == nil { // the caller has handled errors when it read cfg
-		s.values = in.Values()
+	if sources, err := s.sources(); err == nil { // the caller has handled errors when it read cfg
+		s.values = sources.Values()
 	}
 
 	var err error
-	s.self, err = os.Executable()
+	s.executable, err = os.Executable()
 	if err != nil {
 		return nil, fault.WrapKind("start", fault.Other, err)
 	}
@@ -96,7 +96,7 @@ func New(c *cobra.Command, cfg peerconf.Config, store StoreFunc, log *slog.Logge
 	if cfg.Plane == "off" {
 		return s, nil
 	}
-	plane := SidecarBeside(s.self)
+	plane := SidecarBeside(s.executable)
 	if _, err := exec.LookPath(plane); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
 			err = fault.New("start", fault.NotExist, "there is no control plane at %s", plane)
@@ -117,31 +117,31 @@ func SidecarBeside(self string) string {
 }
 
 // run returns when all processes have ended. The sidecar and backups are told to end first, because they use the drive.
-func (s *Supervisor) run(wanted context.Context) error {
+func (s *Supervisor) run(parent context.Context) error {
 	h := hook.New(s.cfg, s.log)
-	ctx, stop := context.WithCancel(wanted)
+	ctx, stop := context.WithCancel(parent)
 	defer stop()
 	serving, release := context.WithCancel(context.WithoutCancel(ctx))
 	defer release()
 
 	users := &driveClients{s: s}
-	s.users = users
+	s.clients = users
 	s.stop = stop
 	users.start()
 
-	late, kill := context.WithCancel(context.WithoutCancel(ctx))
+	killCtx, kill := context.WithCancel(context.WithoutCancel(ctx))
 	defer kill()
 	defer context.AfterFunc(ctx, func() {
 		time.AfterFunc(child.KillAfter, kill)
 		select {
 		case <-users.end(true):
-		case <-time.After(planeWithin):
+		case <-time.After(sidecarStopTimeout):
 		}
 		release()
 	})()
 
 	var parts sync.WaitGroup
-	parts.Go(func() { s.manager.reportStatus(ctx, admin.NewClient(s.cfg.Data), s.served, s.cfg.CutOffAfter) })
+	parts.Go(func() { s.notifier.reportStatus(ctx, admin.NewClient(s.cfg.Data), s.served, s.cfg.CutOffAfter) })
 	parts.Go(func() { h.Run(ctx) })
 	parts.Go(func() { s.findMembers(ctx) })
 	parts.Go(func() { s.announce(ctx) })
@@ -149,10 +149,10 @@ func (s *Supervisor) run(wanted context.Context) error {
 	// Without the socket, `dfsd reload` would take a slow end of the daemon for a version that needs a restart.
 	listening, hangUp := context.WithCancel(context.WithoutCancel(ctx))
 	parts.Go(func() { s.serveSocket(ctx, listening, h) })
-	reloads := func() bool { return s.reloader.isDue() && wanted.Err() == nil }
+	reloads := func() bool { return s.reloader.isDue() && parent.Err() == nil }
 	context.AfterFunc(ctx, func() {
 		if !reloads() {
-			s.manager.notify("STOPPING=1")
+			s.notifier.notify("STOPPING=1")
 		}
 	})
 
@@ -160,7 +160,7 @@ func (s *Supervisor) run(wanted context.Context) error {
 	defer unpin()
 	s.pin = cmp.Or(s.pin, pin) // during a reload, dataLock has kept the disk mounted
 	daemon := s.daemonProcess()
-	daemon.Late = late
+	daemon.Late = killCtx
 	daemon.Crashed = h.RecordCrash
 	inherited := s.reloaded || (s.cfg.Mount != "" && mounttab.IsDead(s.cfg.Mount))
 	peerdir.RemoveStopReport(s.cfg.Data)
@@ -185,10 +185,10 @@ func (s *Supervisor) run(wanted context.Context) error {
 	}
 
 	s.holder.Drop()
-	var telling sync.WaitGroup // beside the rest, which may wait for the disk
-	defer telling.Wait()
+	var notifying sync.WaitGroup // beside the rest, which may wait for the disk
+	defer notifying.Wait()
 	if err != nil && (!s.fresh || s.answered.Load()) {
-		telling.Go(func() { h.NotifyEnded(wanted, cli.ExitCode(err), s.ready.Load()) })
+		notifying.Go(func() { h.NotifyEnded(parent, cli.ExitCode(err), s.ready.Load()) })
 	}
 
 	parts.Wait()
@@ -205,9 +205,10 @@ func (s *Supervisor) run(wanted context.Context) error {
 // daemonProcess describes the daemon's process. It is restarted whenever it ends, unless final says otherwise.
 func (s *Supervisor) daemonProcess() child.Process {
 	return child.Process{
-		Name: "daemon", Path: s.self, Args: []string{"serve", "--supervised", "--data", s.cfg.Data}, Out: os.Stderr,
+		Name: "daemon", Path: s.executable, Args: []string{"serve", "--supervised", "--data", s.cfg.Data},
+		Out: os.Stderr,
 		Stdin: func() []byte {
-			cfg := DaemonConfig{Config: s.daemonSettings(), Lock: s.lock, Pin: s.pin,
+			cfg := DaemonConfig{Config: s.daemonSettings(), Lock: s.lockKey, Pin: s.pin,
 				Existing: s.ready.Load() || s.reloaded}
 			if !peerdir.HasIdentity(s.cfg.Data) && !cfg.Existing {
 				cfg.Token = s.token
@@ -270,26 +271,26 @@ func (s *Supervisor) sidecarProcess(cfg peerconf.Config) child.Process {
 		args = append(args, "--weaker-sandbox")
 	}
 
-	var in func() []byte
-	if !s.lock.IsZero() {
+	var stdin func() []byte
+	if !s.lockKey.IsZero() {
 		args = append(args, "--locked")
-		in = func() []byte { return s.lock[:] }
+		stdin = func() []byte { return s.lockKey[:] }
 	}
 	return child.Process{
-		Name: "control plane", Path: SidecarBeside(s.self), Args: args, Stdin: in, Out: os.Stderr,
+		Name: "control plane", Path: SidecarBeside(s.executable), Args: args, Stdin: stdin, Out: os.Stderr,
 		Final: func(int) bool { return false }, // a usage error has the same exit code as a panic, so no code is final
 	}
 }
 
 // storeFlags stores the flags as the defaults of the next start.
 func (s *Supervisor) storeFlags() {
-	if s.keep == nil { // a second time would undo `dfsd config set`
+	if s.pendingFlags == nil { // a second time would undo `dfsd config set`
 		return
 	}
-	if err := peerconf.RememberFlags(s.cfg.Data, s.keep); err != nil {
+	if err := peerconf.RememberFlags(s.cfg.Data, s.pendingFlags); err != nil {
 		s.log.Warn("the flags could not be stored; the next start needs them again", "err", err)
 	} else {
-		s.keep = nil
+		s.pendingFlags = nil
 	}
 	if s.token != "" { // the peer is a member now
 		os.Remove(filepath.Join(s.cfg.Data, peerconf.TokenFile))

@@ -17,15 +17,15 @@ import (
 )
 
 // PutFile implements admin.Node. The bytes go into a draft beside the file, which is renamed after its sync.
-func (s *FileService) PutFile(ctx context.Context, ask admin.FileAsk, from admin.FileStream) error {
-	u := upload{ask: ask, user: s.userOf(ctx)}
-	u.user.Umask = uint32(ask.Umask.Perm())
-	parent, name := path.Split(path.Clean("/" + string(ask.Path)))
+func (s *FileService) PutFile(ctx context.Context, req admin.FileAsk, from admin.FileStream) error {
+	u := upload{req: req, user: s.userOf(ctx)}
+	u.user.Umask = uint32(req.Umask.Perm())
+	parent, name := path.Split(path.Clean("/" + string(req.Path)))
 	if name == "" {
-		return fault.New("path", fault.IsDir, "%q", ask.Path)
+		return fault.New("path", fault.IsDir, "%q", req.Path)
 	}
 
-	err := s.withTreeFor(ctx, ask, func(ctx context.Context, t requestFS) error {
+	err := s.withTreeFor(ctx, req, func(ctx context.Context, t requestFS) error {
 		defer context.AfterFunc(ctx, from.Interrupt)()
 		s.sweepDrafts(ctx, t.FS)
 		dir, err := t.resolvePath(ctx, parent, &u.user)
@@ -44,10 +44,10 @@ func (s *FileService) PutFile(ctx context.Context, ask admin.FileAsk, from admin
 		if err != nil {
 			return err
 		}
-		defer s.endDraft(t.life, t.FS, dir.Ino, u.draft)
+		defer s.endDraft(t.lifetime, t.FS, dir.Ino, u.draft)
 		return u.store(ctx, from)
 	})
-	return withPath(string(ask.Path), err)
+	return withPath(string(req.Path), err)
 }
 
 // userOf returns the sender of a request, with the numbers of the drive.
@@ -64,7 +64,7 @@ func (s *FileService) userOf(ctx context.Context) vfs.Caller {
 // upload is one call of PutFile.
 type upload struct {
 	requestFS
-	ask         admin.FileAsk
+	req         admin.FileAsk
 	user        vfs.Caller
 	dir         meta.Ino
 	name, draft string // in dir
@@ -83,16 +83,16 @@ func (u *upload) existingFile(ctx context.Context) (meta.Inode, error) {
 	if err != nil || e.Inode.Ino == 0 {
 		return e.Inode, err
 	}
-	err = checkRegularFile(string(u.ask.Path), e.Inode)
-	if err == nil && !u.ask.Replace {
-		err = fault.New("path", fault.Exist, "%q", u.ask.Path)
+	err = checkRegularFile(string(u.req.Path), e.Inode)
+	if err == nil && !u.req.Replace {
+		err = fault.New("path", fault.Exist, "%q", u.req.Path)
 	}
 	return e.Inode, err
 }
 
 func (u *upload) store(ctx context.Context, from io.Reader) error {
 	// If a client could interrupt this call, the draft might appear after its removal.
-	e, err := u.Mknod(u.life, u.user, u.dir, u.draft, meta.File, 0o600, 0, nil)
+	e, err := u.Mknod(u.lifetime, u.user, u.dir, u.draft, meta.File, 0o600, 0, nil)
 	if err != nil {
 		return err
 	}
@@ -126,8 +126,8 @@ func (u *upload) store(ctx context.Context, from io.Reader) error {
 }
 
 func (u *upload) receive(ctx context.Context, h vfs.Handle, from io.Reader) error {
-	if u.ask.Size >= pieceBytes { // bytes that cannot fit would push files out of the trash in vain
-		if err := u.Fallocate(ctx, h, vfs.Allocate, 0, u.ask.Size, true, false); err != nil {
+	if u.req.Size >= pieceBytes { // bytes that cannot fit would push files out of the trash in vain
+		if err := u.Fallocate(ctx, h, vfs.Allocate, 0, u.req.Size, true, false); err != nil {
 			return err
 		}
 	}
@@ -179,12 +179,12 @@ func (u *upload) publish(ctx context.Context, draft meta.Ino) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	return u.RenameAs(u.life, u.user, u.dir, u.draft, u.dir, u.name, flags) // endDraft must know the outcome
+	return u.RenameAs(u.lifetime, u.user, u.dir, u.draft, u.dir, u.name, flags) // endDraft must know the outcome
 }
 
 // newMode returns the mode of the source, without the rights that the directory's default ACL withholds.
 func (u *upload) newMode(ctx context.Context) (uint32, error) {
-	mode := uint32(u.ask.Mode.Perm())
+	mode := uint32(u.req.Mode.Perm())
 	names, err := u.Listxattr(ctx, u.user, u.dir)
 	if err != nil || !slices.Contains(names, meta.DefaultACL) {
 		return mode, err

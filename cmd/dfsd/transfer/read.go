@@ -18,10 +18,10 @@ const listPage = 1024 // entries that are read at once
 
 // GetFile implements admin.Node.
 func (s *FileService) GetFile(
-	ctx context.Context, ask admin.FileAsk, to admin.FileStream, found func(admin.FileEntry) error,
+	ctx context.Context, req admin.FileAsk, to admin.FileStream, found func(admin.FileEntry) error,
 ) error {
-	name := string(ask.Path)
-	return s.withTreeFor(ctx, ask, func(ctx context.Context, t requestFS) error {
+	name := string(req.Path)
+	return s.withTreeFor(ctx, req, func(ctx context.Context, t requestFS) error {
 		defer context.AfterFunc(ctx, to.Interrupt)()
 		st, err := t.resolvePath(ctx, name, nil)
 		if err != nil {

@@ -25,9 +25,9 @@ var errDenied = fault.Advise(fault.WrapKind("path", fault.Permission, fs.ErrPerm
 
 // withTreeFor is visit with the rights that ask names.
 func (s *FileService) withTreeFor(
-	request context.Context, ask admin.FileAsk, fn func(context.Context, requestFS) error,
+	request context.Context, req admin.FileAsk, fn func(context.Context, requestFS) error,
 ) error {
-	if !ask.CheckRights {
+	if !req.CheckRights {
 		return s.withTree(request, fn)
 	}
 	if s.drive.Config.Mount != "" { // the sidecar asks only while it sees no mount

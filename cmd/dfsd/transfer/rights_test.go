@@ -31,11 +31,11 @@ func bobsView(t *testing.T, dirMode, fileMode uint32) (requestFS, meta.Ino) {
 }
 
 func read(files requestFS, path string) error {
-	file, err := files.resolvePath(files.life, path, nil)
+	file, err := files.resolvePath(files.lifetime, path, nil)
 	if err != nil {
 		return err
 	}
-	open, err := files.openToRead(files.life, path, file)
+	open, err := files.openToRead(files.lifetime, path, file)
 	if err == nil {
 		files.Release(open.Handle)
 	}

@@ -26,17 +26,17 @@ const (
 
 // FileService stores and reads whole files for admin.Node.
 type FileService struct {
-	drive  *drive.Mount
-	slots  *semaphore.Weighted
-	life   context.Context
-	end    context.CancelCauseFunc
-	active sync.Map // the names of the drafts that requests use
+	drive    *drive.Mount
+	slots    *semaphore.Weighted
+	lifetime context.Context
+	cancel   context.CancelCauseFunc
+	active   sync.Map // the names of the drafts that requests use
 }
 
 // New returns the FileService of a peer.
 func New(d *drive.Mount) *FileService {
 	k := &FileService{drive: d, slots: semaphore.NewWeighted(requestsMax)}
-	k.life, k.end = context.WithCancelCause(context.Background())
+	k.lifetime, k.cancel = context.WithCancelCause(context.Background())
 	return k
 }
 
@@ -52,7 +52,7 @@ func (s *FileService) Run(ctx context.Context) error {
 		})
 	}
 	<-ctx.Done()
-	s.end(errNotServing)
+	s.cancel(errNotServing)
 	defer s.slots.Release(requestsMax)
 	return s.slots.Acquire(context.WithoutCancel(ctx), requestsMax)
 }
@@ -68,7 +68,7 @@ func (s *FileService) admit(ctx context.Context) error {
 	case mount != "":
 		err := fault.New("file", fault.Refused, "this peer's mount %s is not visible here", mount)
 		return fault.Advise(err, "the same command where it is mounted; or dfsctl status")
-	case !s.drive.Started.Load() || s.life.Err() != nil:
+	case !s.drive.Started.Load() || s.lifetime.Err() != nil:
 		return errNotServing
 	case role != cluster.Admin:
 		err := fault.New("file", fault.Permission,
@@ -87,10 +87,10 @@ func (s *FileService) withTree(request context.Context, fn func(context.Context,
 	if err := s.admit(request); err != nil {
 		return err
 	}
-	return s.drive.WithTempFS(s.life, func(life context.Context, files *vfs.FS) error {
+	return s.drive.WithTempFS(s.lifetime, func(life context.Context, files *vfs.FS) error {
 		ctx, cancel := context.WithCancel(life)
 		defer cancel()
 		defer context.AfterFunc(request, cancel)()
-		return fn(ctx, requestFS{FS: files, life: life})
+		return fn(ctx, requestFS{FS: files, lifetime: life})
 	})
 }

@@ -34,7 +34,7 @@ func must(t *testing.T, errs ...error) {
 // newTree returns the file system of a request, on an empty drive.
 func newTree(t *testing.T) (requestFS, *fstest.Drive) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	return requestFS{FS: d.Bare(vfs.Options{}), life: t.Context()}, d
+	return requestFS{FS: d.Bare(vfs.Options{}), lifetime: t.Context()}, d
 }
 
 // newKeeper returns the FileService of a serving peer. It has no cluster to visit.
@@ -49,7 +49,7 @@ func newKeeper(t *testing.T, role cluster.Role) *FileService {
 
 // uploadOf returns an upload of /f.
 func uploadOf(files requestFS, replace bool) *upload {
-	return &upload{requestFS: files, ask: admin.FileAsk{Mode: 0o644, Replace: replace}, dir: meta.Root, name: "f",
+	return &upload{requestFS: files, req: admin.FileAsk{Mode: 0o644, Replace: replace}, dir: meta.Root, name: "f",
 		draft: "upload"}
 }
 

@@ -17,13 +17,13 @@ const linksMax = 40
 // requestFS is the drive during one request.
 type requestFS struct {
 	*vfs.FS
-	life      context.Context // outlasts a client that has gone
+	lifetime  context.Context // outlasts a client that has gone
 	limitedTo *acl.Subject    // the user whose rights count; nil: the request may do everything
 }
 
 // resolvePath returns the inode at the end of path, and follows symbolic links within the drive. Other mounts first
 // send their changes of each inode on the way. Unless maker is nil, walk makes the missing directories for that user.
-func (f requestFS) resolvePath(ctx context.Context, path string, maker *vfs.Caller) (meta.Inode, error) {
+func (f requestFS) resolvePath(ctx context.Context, path string, creator *vfs.Caller) (meta.Inode, error) {
 	root, err := f.Getattr(ctx, meta.Root)
 	if err != nil {
 		return meta.Inode{}, err
@@ -47,7 +47,7 @@ func (f requestFS) resolvePath(ctx context.Context, path string, maker *vfs.Call
 			continue
 		}
 
-		next, err := f.resolveName(ctx, dir.Ino, name, maker)
+		next, err := f.resolveName(ctx, dir.Ino, name, creator)
 		switch {
 		case err != nil:
 			return next, err
@@ -70,18 +70,20 @@ func leavesDriveError(path string) error {
 }
 
 // resolveName is one step of walk. The inode of a missing name has the number 0.
-func (f requestFS) resolveName(ctx context.Context, dir meta.Ino, name string, maker *vfs.Caller) (meta.Inode, error) {
+func (f requestFS) resolveName(
+	ctx context.Context, dir meta.Ino, name string, creator *vfs.Caller,
+) (meta.Inode, error) {
 	if err := f.checkRights(ctx, dir, mayEnter); err != nil {
 		return meta.Inode{}, err
 	}
 	e, err := f.Lookup(ctx, dir, name, nil)
-	if err != nil || e.Inode.Ino != 0 || maker == nil {
+	if err != nil || e.Inode.Ino != 0 || creator == nil {
 		return e.Inode, err
 	}
 	if err := f.checkRights(ctx, dir, mayWrite|mayEnter); err != nil {
 		return meta.Inode{}, err
 	}
-	e, err = f.Mkdir(ctx, *maker, dir, name, 0o777, nil)
+	e, err = f.Mkdir(ctx, *creator, dir, name, 0o777, nil)
 	if errors.Is(err, fault.Exist) {
 		e, err = f.Lookup(ctx, dir, name, nil)
 	}

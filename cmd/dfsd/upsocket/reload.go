@@ -43,45 +43,46 @@ func Reload(ctx context.Context, out io.Writer, data string) error {
 	if runtime.GOOS != "linux" {
 		return NeedsRestartError(data, OnlyLinux)
 	}
-	ctx, cancel := context.WithTimeout(ctx, ReloadWithin)
+	ctx, cancel := context.WithTimeout(ctx, ReloadTimeout)
 	defer cancel()
 	if !IsListening(ctx, data) {
 		return NeedsRestartError(data, "the running version cannot reload")
 	}
-	ask := ReloadRequest{time.Now().UnixNano()}
-	if err := peerconf.UpClient(data).PostJSON(ctx, "reload", ask, nil); err != nil {
+	req := ReloadRequest{time.Now().UnixNano()}
+	if err := peerconf.UpClient(data).PostJSON(ctx, "reload", req, nil); err != nil {
 		return err
 	}
-	return AwaitReload(ctx, out, data, ask)
+	return AwaitReload(ctx, out, data, req)
 }
 
 // AwaitReload waits for the outcome of a reload that has begun.
-func AwaitReload(ctx context.Context, out io.Writer, data string, ask ReloadRequest) error {
-	var done ReloadOutcome
+func AwaitReload(ctx context.Context, out io.Writer, data string, req ReloadRequest) error {
+	var outcome ReloadOutcome
 	for {
-		err := peerconf.UpClient(data).PostJSON(ctx, "reloaded", ask, &done)
+		err := peerconf.UpClient(data).PostJSON(ctx, "reloaded", req, &outcome)
 		switch {
-		case err == nil && done.Serves:
-			fmt.Fprintf(out, "reloaded the peer in %s: dfs %s\n", cli.Printable(data), done.Version)
+		case err == nil && outcome.Serves:
+			fmt.Fprintf(out, "reloaded the peer in %s: dfs %s\n", cli.Printable(data), outcome.Version)
 			return nil
 		case err == nil:
 			fmt.Fprintf(out, "reloaded the peer in %s: dfs %s; it is not ready yet\nnext: dfsctl status\n",
-				cli.Printable(data), done.Version)
+				cli.Printable(data), outcome.Version)
 			return nil
 		case !peerdir.IsRunning(data):
 			return cli.Hint(fault.New("reload", fault.Other, "the peer was stopped or has failed; see its log"), "%s",
 				peerconf.StartCommand(data))
-		case !errors.Is(err, fault.NotExist) && !errors.Is(err, fault.Unreachable), !clock.Sleep(ctx, ReadyPoll):
+		case !errors.Is(err, fault.NotExist) && !errors.Is(err, fault.Unreachable),
+			!clock.Sleep(ctx, ReadyPollInterval):
 			return err
 		}
 	}
 }
 
-// RunsOn ends the text of each refusal.
-const RunsOn = "; the peer runs on as before"
+// RunsOnSuffix ends the text of each refusal.
+const RunsOnSuffix = "; the peer runs on as before"
 
 // NeedsRestartError returns the refusal of a reload whose job only a restart can do.
 func NeedsRestartError(data, why string) error {
-	return cli.Hint(fault.New("reload", fault.Refused, "%s%s", why, RunsOn),
+	return cli.Hint(fault.New("reload", fault.Refused, "%s%s", why, RunsOnSuffix),
 		"restart it, which ends open files: %s", peerdir.RemountHint(data))
 }

@@ -21,12 +21,12 @@ type Setting struct {
 }
 
 // DescribeSettings compares values with their sources. err is the error of reading those.
-func DescribeSettings(values map[string]peerconf.SettingValue, in *peerconf.SettingSources, err error) Settings {
+func DescribeSettings(values map[string]peerconf.SettingValue, sources *peerconf.SettingSources, err error) Settings {
 	doc := Settings{Schema: admin.Schema, Settings: map[string]Setting{}}
 	stored := values
 	if err == nil {
-		stored = in.Values()
-		_, err = in.Config()
+		stored = sources.Values()
+		_, err = sources.Config()
 	}
 	if err != nil {
 		doc.Problem = fault.Text(err)

@@ -13,9 +13,9 @@ import (
 
 // Times for those who wait for a peer.
 const (
-	ReadyPoll    = 50 * time.Millisecond // between two checks whether it is ready
-	AnswerWithin = 10 * time.Second      // limit for a simple request
-	ReloadWithin = 80 * time.Second      // limit for a whole reload
+	ReadyPollInterval = 50 * time.Millisecond // between two checks whether it is ready
+	RequestTimeout    = 10 * time.Second      // limit for a simple request
+	ReloadTimeout     = 80 * time.Second      // limit for a whole reload
 )
 
 // IsListening reports whether `dfsd up` has its socket. That is missing for a moment at the start, and in a reload.
@@ -26,7 +26,7 @@ func IsListening(ctx context.Context, data string) bool {
 		if c, err := localrpc.Dial(ctx, data, peerconf.UpSocket); err == nil {
 			return c.Close() == nil
 		}
-		if !clock.Sleep(ctx, ReadyPoll) {
+		if !clock.Sleep(ctx, ReadyPollInterval) {
 			return false
 		}
 	}

@@ -40,7 +40,7 @@ func hasPrefix(s string, prefixes []string) bool {
 
 // StorageEnv returns the variables that concern the repository. Those in env replace the stored ones. Paths become
 // absolute, because restic runs in the snapshot, where other users choose the names.
-func StorageEnv(stored, env []string) (all []string) {
+func StorageEnv(stored, env []string) (result []string) {
 	values := map[string]string{}
 	for _, v := range slices.Concat(stored, env) {
 		name, value, _ := strings.Cut(v, "=")
@@ -66,28 +66,28 @@ func StorageEnv(stored, env []string) (all []string) {
 
 	for name, value := range values {
 		if value != "" {
-			all = append(all, name+"="+value)
+			result = append(result, name+"="+value)
 		}
 	}
-	slices.Sort(all)
-	return all
+	slices.Sort(result)
+	return result
 }
 
 // inheritedEnv returns the other variables of this process that restic gets. It leaves out all that could make restic
 // look for programs or files in its current directory.
-func inheritedEnv(env []string) (all []string) {
+func inheritedEnv(env []string) (result []string) {
 	for _, v := range env {
 		switch name, value, _ := strings.Cut(v, "="); {
 		case hasPrefix(name, storagePrefixes):
 		case slices.Contains(searchPaths, name):
 			if value = onlyAbsolute(value); value != "" {
-				all = append(all, name+"="+value)
+				result = append(result, name+"="+value)
 			}
 		default:
-			all = append(all, v)
+			result = append(result, v)
 		}
 	}
-	return all
+	return result
 }
 
 func onlyAbsolute(list string) string {

@@ -17,18 +17,18 @@ import (
 func attributesOf(dir *os.File) (*dirAttributes, error) {
 	var st unix.Stat_t
 	// the kernel's limit for a list and for a value
-	at := mounttab.PathOfOpen(dir)
+	procPath := mounttab.PathOfOpen(dir)
 	buf := make([]byte, 64<<10)
-	n, err := unix.Listxattr(at, buf)
+	n, err := unix.Listxattr(procPath, buf)
 	if errors.Is(err, errors.ErrUnsupported) {
 		err = nil
 	}
-	err = errors.Join(err, unix.Stat(at, &st))
+	err = errors.Join(err, unix.Stat(procPath, &st))
 	a := &dirAttributes{Mode: st.Mode & 0o7777, UID: int(st.Uid), GID: int(st.Gid), Mtime: st.Mtim.Nano(),
 		Xattrs: map[string][]byte{}}
 	for name := range strings.SplitSeq(string(buf[:max(n, 0)]), "\x00") {
 		if err == nil && (meta.IsACL(name) || strings.HasPrefix(name, "user.")) {
-			n, err = unix.Getxattr(at, name, buf)
+			n, err = unix.Getxattr(procPath, name, buf)
 			a.Xattrs[name] = append([]byte{}, buf[:max(n, 0)]...)
 		}
 	}
@@ -37,10 +37,10 @@ func attributesOf(dir *os.File) (*dirAttributes, error) {
 
 // closeToOthers gives a directory to this user alone, and removes the ACL that new files would inherit.
 func closeToOthers(dir *os.File) error {
-	at := mounttab.PathOfOpen(dir)
-	err := unix.Chown(at, os.Geteuid(), -1)
+	procPath := mounttab.PathOfOpen(dir)
+	err := unix.Chown(procPath, os.Geteuid(), -1)
 	if err == nil {
-		err = unix.Chmod(at, 0o700)
+		err = unix.Chmod(procPath, 0o700)
 	}
 	if info, statErr := dir.Stat(); err == nil && statErr == nil && info.Mode()&0o070 != 0 {
 		return cli.Hint(fault.New(cli.Printable(dir.Name()), fault.Refused,
@@ -48,8 +48,8 @@ func closeToOthers(dir *os.File) error {
 			"restore into a new directory outside of it, or dfsctl shared remove first")
 	}
 	for _, name := range []string{meta.DefaultACL, meta.AccessACL} {
-		if _, none := unix.Getxattr(at, name, nil); err == nil && none == nil {
-			err = unix.Removexattr(at, name)
+		if _, getErr := unix.Getxattr(procPath, name, nil); err == nil && getErr == nil {
+			err = unix.Removexattr(procPath, name)
 		}
 	}
 	return cli.Hint(fault.WrapKind(cli.Printable(dir.Name()), fault.Permission, err), "give a directory of your own")
@@ -57,23 +57,23 @@ func closeToOthers(dir *os.File) error {
 
 // applyTo gives a directory the attributes. As in restic, only root restores the owner.
 func (a *dirAttributes) applyTo(dir *os.File) error {
-	at := mounttab.PathOfOpen(dir)
-	err := unix.Chown(at, a.UID, a.GID)
+	procPath := mounttab.PathOfOpen(dir)
+	err := unix.Chown(procPath, a.UID, a.GID)
 	if os.Geteuid() != 0 {
 		err = nil
-		if unix.Chown(at, -1, a.GID) != nil {
+		if unix.Chown(procPath, -1, a.GID) != nil {
 			a.Mode = forAnyGroup(a.Mode, a.Xattrs)
 		}
 	}
 	for _, acls := range []bool{false, true} { // an ACL may forbid further changes
 		for name, value := range a.Xattrs {
 			if err == nil && meta.IsACL(name) == acls {
-				err = unix.Setxattr(at, name, value, 0)
+				err = unix.Setxattr(procPath, name, value, 0)
 			}
 		}
 	}
 	if err != nil {
 		return err // the directory stays closed
 	}
-	return errors.Join(unix.Chmod(at, a.Mode), os.Chtimes(at, time.Time{}, time.Unix(0, a.Mtime)))
+	return errors.Join(unix.Chmod(procPath, a.Mode), os.Chtimes(procPath, time.Time{}, time.Unix(0, a.Mtime)))
 }

@@ -25,11 +25,11 @@ import (
 )
 
 const (
-	reportEvery  = 2 * time.Second // of progress
-	lockWithin   = time.Minute     // for the end of another run
-	appearWithin = 3 * time.Minute // for the network or the disk of a repository
-	appearEvery  = 5 * time.Second
-	reportWithin = time.Minute // of the result: the daemon may be restarting
+	reportInterval     = 2 * time.Second // of progress
+	lockTimeout        = time.Minute     // for the end of another run
+	appearTimeout      = 3 * time.Minute // for the network or the disk of a repository
+	appearPollInterval = 5 * time.Second
+	reportTimeout      = time.Minute // of the result: the daemon may be restarting
 )
 
 // Causes of failures. All users of all peers see them, so they name no file.
@@ -130,12 +130,12 @@ type backupRun struct {
 	recorded atomic.Bool // the cluster has a record of this backup
 	progress atomic.Pointer[admin.BackupProgress]
 
-	failedCheck bool // the last run has ended with causeCheck
-	patient     bool // the repository may need some time to appear
-	begins      bool // there was no schedule before this run
-	tool        *resticRunner
-	matched     map[string]bool // the readings of patterns that have matched in the survey
-	record      runRecord       // of this run, once it is complete
+	failedCheck  bool // the last run has ended with causeCheck
+	waitsForRepo bool // the repository may need some time to appear
+	newSchedule  bool // there was no schedule before this run
+	tool         *resticRunner
+	matched      map[string]bool // the readings of patterns that have matched in the survey
+	record       runRecord       // of this run, once it is complete
 }
 
 // ErrRunning is the error of a run while another one is in progress.
@@ -188,7 +188,7 @@ func Run(ctx context.Context, j Job) (_ Result, err error) {
 	r.recorded.Store(known)
 	r.result.EverySeconds = own.EverySeconds
 	r.failedCheck = own.Failures > 0 && own.Cause == causeCheck
-	r.patient = j.IfDue && own.Cause != causeOpen && own.Cause != causeMissing
+	r.waitsForRepo = j.IfDue && own.Cause != causeOpen && own.Cause != causeMissing
 	used := slices.ContainsFunc(all.Backups, func(b admin.Backup) bool {
 		return b.Here && Repository(b.Repository) == j.Repository
 	})
@@ -242,7 +242,7 @@ func (r *backupRun) lock(ctx context.Context) (unlock func(), err error) {
 	l, err := pidlock.Take(path)
 	if errors.Is(err, fault.Busy) && !r.IfDue {
 		r.Note("waiting for another run of this backup")
-		ctx, cancel := context.WithTimeout(ctx, lockWithin)
+		ctx, cancel := context.WithTimeout(ctx, lockTimeout)
 		defer cancel()
 		l, err = pidlock.TakeWithin(ctx, path)
 	}
@@ -264,7 +264,7 @@ func (r *backupRun) whileReporting(ctx context.Context, fn func(context.Context)
 	defer cancel(nil)
 	r.progress.Store(&admin.BackupProgress{})
 	reporter.Go(func() {
-		for ok := true; ok; ok = clock.Sleep(ctx, reportEvery) {
+		for ok := true; ok; ok = clock.Sleep(ctx, reportInterval) {
 			if r.recorded.Load() && r.reportProgress(ctx) {
 				cancel(errRemoved)
 			}
@@ -332,7 +332,7 @@ func (r *backupRun) backUp(ctx context.Context, used bool) error {
 	if err := r.scanSnapshot(ctx, snap, "/", owners); err != nil {
 		return err
 	}
-	settings, unread := r.readSettings(ctx, snap, owners) // an error must not keep the files from being saved
+	settings, settingsErr := r.readSettings(ctx, snap, owners) // an error must not keep the files from being saved
 
 	tool.exclude = excludeFlags(snap.dir.Name(), r.resticPatterns())
 	began := time.Now()
@@ -349,8 +349,8 @@ func (r *backupRun) backUp(ctx context.Context, used bool) error {
 		tool.markIncomplete(ctx, sum.Snapshot)
 		return err
 	}
-	if unread != nil {
-		return withCause(causeSettings, fault.Wrap(causeSettings, unread))
+	if settingsErr != nil {
+		return withCause(causeSettings, fault.Wrap(causeSettings, settingsErr))
 	}
 
 	settings.Snapshot = sum.Snapshot
@@ -388,12 +388,12 @@ func (r *backupRun) warnOfPasswordFile(ctx context.Context) {
 // awaitRepository is openRepository, but a scheduled run tries for a while. A missed one begins as soon as the machine
 // starts or wakes, when its network or disk may not be there yet.
 func (r *backupRun) awaitRepository(ctx context.Context, used bool) (*resticRunner, error) {
-	every := time.Duration(r.result.EverySeconds * float64(time.Second))
-	end := time.Now().Add(min(appearWithin, every))
+	interval := time.Duration(r.result.EverySeconds * float64(time.Second))
+	end := time.Now().Add(min(appearTimeout, interval))
 	for {
 		tool, err := r.openRepository(ctx, used)
 		absent := causeOf(err) == causeOpen || causeOf(err) == causeMissing
-		if !r.patient || !absent || time.Until(end) < appearEvery || !clock.Sleep(ctx, appearEvery) {
+		if !r.waitsForRepo || !absent || time.Until(end) < appearPollInterval || !clock.Sleep(ctx, appearPollInterval) {
 			return tool, err
 		}
 	}
@@ -427,7 +427,7 @@ func (r *backupRun) openRepository(ctx context.Context, used bool) (*resticRunne
 	}
 
 	// A known backup needs a separate test only before its secrets are stored, or to wait for the network.
-	if !missing && (!r.recorded.Load() || r.Every != nil || r.Create || (r.patient && !r.Repository.isLocal())) {
+	if !missing && (!r.recorded.Load() || r.Every != nil || r.Create || (r.waitsForRepo && !r.Repository.isLocal())) {
 		err = tool.open(ctx)
 		missing = mayCreate && !r.Repository.isLocal() && causeOf(err) == causeMissing
 	}
@@ -482,23 +482,23 @@ func (r *backupRun) finish(ctx context.Context, err error) error {
 		}
 	}
 
-	switch unheard := r.sendReport(ctx, report); {
-	case unheard == nil:
+	switch reportErr := r.sendReport(ctx, report); {
+	case reportErr == nil:
 		clearUnfinished(r.Client, r.result.ID)
 		return err
 	case err == nil:
-		return fault.Wrap("the backup is complete, but the cluster has not recorded it", unheard)
+		return fault.Wrap("the backup is complete, but the cluster has not recorded it", reportErr)
 	default:
-		r.Note("the cluster has not recorded this failure: " + fault.Text(unheard))
+		r.Note("the cluster has not recorded this failure: " + fault.Text(reportErr))
 		return err
 	}
 }
 
 // sendReport sends a result, and repeats that while the daemon is away.
 func (r *backupRun) sendReport(ctx context.Context, report admin.BackupReport) error {
-	ctx, cancel := context.WithTimeout(ctx, reportWithin)
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	for told := false; ; told = true {
+	for noted := false; ; noted = true {
 		err := r.Client.ReportBackup(ctx, report)
 		if err == nil || errors.Is(err, fault.Permission) {
 			return err
@@ -507,10 +507,10 @@ func (r *backupRun) sendReport(ctx context.Context, report admin.BackupReport) e
 			_ = DeleteSnapshots(ctx, r.Client, r.result.ID) // as in finish
 			return errRemoved
 		}
-		if !told {
+		if !noted {
 			r.Note("the peer has stopped or cannot reach the others; waiting a minute to tell it the result")
 		}
-		if !clock.Sleep(ctx, reportEvery) {
+		if !clock.Sleep(ctx, reportInterval) {
 			return err
 		}
 	}

@@ -104,8 +104,8 @@ var failures = []struct {
 
 func readAll(text string) *resticOutput {
 	out := &resticOutput{note: func(string) {}, progress: func(admin.BackupProgress) {},
-		hide: newSecretRedactor([]string{"AWS_SECRET_ACCESS_KEY=hush-hush"})}
-	for _, l := range []*lineWriter{{each: out.readMessage}, {each: out.readError}} {
+		redactor: newSecretRedactor([]string{"AWS_SECRET_ACCESS_KEY=hush-hush"})}
+	for _, l := range []*lineWriter{{onLine: out.readMessage}, {onLine: out.readError}} {
 		for piece := range slices.Chunk([]byte(text), 7) {
 			l.Write(piece)
 		}

@@ -66,7 +66,7 @@ func (s resticSnapshot) String() string {
 func (r *resticRunner) readJSON(ctx context.Context, doc any, args ...string) error {
 	var text bytes.Buffer
 	once := *r
-	once.raw = &text
+	once.rawStdout = &text
 	if _, err := once.call(ctx, nil, nil, append(args, "--no-lock", "--quiet", "--json")...); err != nil {
 		return err
 	}
@@ -76,17 +76,17 @@ func (r *resticRunner) readJSON(ctx context.Context, doc any, args ...string) er
 // settingsOf returns the settings that the run of files has stored. Otherwise it returns those of the same backup that
 // are nearest in time, or none.
 func (r *resticRunner) settingsOf(
-	ctx context.Context, all []resticSnapshot, files resticSnapshot,
+	ctx context.Context, snapshots []resticSnapshot, files resticSnapshot,
 ) (s savedSettings, sameRun bool, err error) {
-	all = slices.DeleteFunc(slices.Clone(all), func(s resticSnapshot) bool {
+	snapshots = slices.DeleteFunc(slices.Clone(snapshots), func(s resticSnapshot) bool {
 		return !s.hasTag(settingsTag) || s.backupID() != files.backupID()
 	})
-	slices.SortFunc(all, func(a, b resticSnapshot) int {
+	slices.SortFunc(snapshots, func(a, b resticSnapshot) int {
 		return cmp.Compare(a.Time.Sub(files.Time).Abs(), b.Time.Sub(files.Time).Abs())
 	})
 
-	const tried = 3 // the times are rounded, so another run may be nearer
-	for i, near := range all[:min(len(all), tried)] {
+	const triesMax = 3 // the times are rounded, so another run may be nearer
+	for i, near := range snapshots[:min(len(snapshots), triesMax)] {
 		var got savedSettings
 		if err := r.readJSON(ctx, &got, "dump", near.ID, "/"+settingsFile(files.backupID())); err != nil {
 			return s, false, err
@@ -105,18 +105,18 @@ func (r *resticRunner) settingsOf(
 }
 
 // readSources gives each snapshot the source that the newest run of its backup names. It skips the backup own.
-func (r *resticRunner) readSources(ctx context.Context, all []resticSnapshot, own string) {
-	slices.SortFunc(all, newestFirst)
+func (r *resticRunner) readSources(ctx context.Context, snapshots []resticSnapshot, own string) {
+	slices.SortFunc(snapshots, newestFirst)
 	sources := map[string]string{"": "", own: ""}
-	for _, s := range all {
+	for _, s := range snapshots {
 		if _, known := sources[s.backupID()]; !known && s.hasTag(settingsTag) {
 			var got savedSettings
 			_ = r.readJSON(ctx, &got, "dump", s.ID, "/"+settingsFile(s.backupID()))
 			sources[s.backupID()] = got.Source
 		}
 	}
-	for i, s := range all {
-		all[i].source = sources[s.backupID()]
+	for i, s := range snapshots {
+		snapshots[i].source = sources[s.backupID()]
 	}
 }
 

@@ -15,8 +15,8 @@ import (
 // restic trusts its index, so a run also succeeds on a repository that has lost data. Only a check finds that.
 
 const (
-	checkEvery  = 7 * 24 * time.Hour
-	checkWithin = 24 * time.Hour
+	checkInterval = 7 * 24 * time.Hour
+	checkTimeout  = 24 * time.Hour
 
 	checkedSuffix = ".checked" // of a file with the time of the last good check
 )
@@ -26,7 +26,7 @@ const (
 func (r *backupRun) checkIfDue(ctx context.Context, tool *resticRunner) error {
 	name := r.result.ID + checkedSuffix
 	last, err := os.Stat(filepath.Join(r.stateDir(), name))
-	recent := err == nil && time.Since(last.ModTime()).Abs() < checkEvery
+	recent := err == nil && time.Since(last.ModTime()).Abs() < checkInterval
 	if !r.failedCheck && (recent || r.result.EverySeconds == 0) {
 		return nil
 	}
@@ -43,7 +43,7 @@ func (r *backupRun) checkIfDue(ctx context.Context, tool *resticRunner) error {
 // check tests that the repository has all packs that its snapshots need. Its lock would fail other backups, so it is
 // taken only to confirm a failure, which another restic may have caused.
 func (r *resticRunner) check(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, checkWithin)
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	out, err := r.call(ctx, nil, nil, "check", "--no-lock")
 	if causeOf(err) == causeOther {

@@ -91,8 +91,8 @@ func matchesPattern(pattern, at string) bool {
 		parts := strings.Split(at, "/")
 		at = path.Join(parts[max(0, len(parts)-1-strings.Count(pattern, "/")):]...)
 	}
-	is, _ := path.Match(pattern, at) // planExclude has checked it
-	return is
+	ok, _ := path.Match(pattern, at) // planExclude has checked it
+	return ok
 }
 
 // isExcluded reports whether a path is sure to be left out, and notes the readings that match it.

@@ -23,8 +23,8 @@ var fullText = regexp.MustCompile(`(?i)no space left on device|quota exceeded|no
 
 // diskFullWatchdog ends a restic whose repository keeps refusing writes. Only one goroutine at a time may use it.
 type diskFullWatchdog struct {
-	after time.Duration
-	end   func()
+	timeout time.Duration
+	kill    func()
 
 	timer   *time.Timer
 	refusal string // the message that has started the timer; "": writes succeed
@@ -39,7 +39,7 @@ func (w *diskFullWatchdog) observe(text string) {
 		w.refusal = ""
 	case w.refusal == "" && fullText.MatchString(text):
 		w.refusal = text
-		w.timer = time.AfterFunc(w.after, w.end)
+		w.timer = time.AfterFunc(w.timeout, w.kill)
 	}
 }
 
@@ -61,14 +61,14 @@ func (r *backupRun) afterFullDisk(ctx context.Context, full error) error {
 
 // pruneLeftovers deletes the packs that no snapshot uses. It repacks nothing, because that needs room.
 func (r *backupRun) pruneLeftovers(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, checkWithin)
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	var all []resticSnapshot
-	if err := r.tool.readJSON(ctx, &all, "snapshots"); err != nil {
+	var snapshots []resticSnapshot
+	if err := r.tool.readJSON(ctx, &snapshots, "snapshots"); err != nil {
 		return err
 	}
-	r.tool.readSources(ctx, all, r.result.ID)
-	if slices.ContainsFunc(all, func(s resticSnapshot) bool {
+	r.tool.readSources(ctx, snapshots, r.result.ID)
+	if slices.ContainsFunc(snapshots, func(s resticSnapshot) bool {
 		return s.backupID() != r.result.ID && s.source != r.source()
 	}) {
 		return fault.New("prune", fault.Refused, "the repository also has other backups")

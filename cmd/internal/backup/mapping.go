@@ -10,17 +10,17 @@ import (
 )
 
 const (
-	firstUnused = 20000 // far from the numbers that new accounts get
-	unusedApart = 10    // useradd gives the next account the highest number plus one
+	firstUnusedID = 20000 // far from the numbers that new accounts get
+	unusedIDStep  = 10    // useradd gives the next account the highest number plus one
 )
 
 // Reasons for the number that an owner gets.
 const (
-	byName    = "name"
-	absent    = "absent"
-	ambiguous = "ambiguous"
-	nameless  = "nameless" // the number stays
-	taken     = "taken"    // it has no name in the backup, but one here
+	reasonByName    = "name"
+	reasonAbsent    = "absent"
+	reasonAmbiguous = "ambiguous"
+	reasonNameless  = "nameless" // the number stays
+	reasonTaken     = "taken"    // it has no name in the backup, but one here
 )
 
 // MappedOwner is the number that a user or group of a backup gets.
@@ -31,23 +31,23 @@ type MappedOwner struct {
 	To     uint32      `json:"to"`
 	Reason string      `json:"reason"`
 
-	remember string // the name under which the drive keeps an unused number
+	registerAs string // the name under which the drive keeps an unused number
 }
 
 // ownerMapping translates the numbers of a backup to those of this machine. Two owners never get one number.
 type ownerMapping struct {
 	saved, drive namedOwners
-	here         accountIndex
+	local        accountIndex
 	ownDrive     bool // the backup is one of this drive
 	rows         []MappedOwner
 	to           map[ownerID]uint32
-	given        map[ownerID]bool // the values of to
+	assigned     map[ownerID]bool // the values of to
 }
 
 // newOwnerMapping decides about the people of a backup, and about the other owners that it is known to have.
-func newOwnerMapping(saved namedOwners, owners []ownerID, here accountIndex, ownDrive bool) *ownerMapping {
-	m := &ownerMapping{saved: saved, drive: here.nameOwners(), here: here, ownDrive: ownDrive,
-		to: map[ownerID]uint32{}, given: map[ownerID]bool{}}
+func newOwnerMapping(saved namedOwners, owners []ownerID, local accountIndex, ownDrive bool) *ownerMapping {
+	m := &ownerMapping{saved: saved, drive: local.nameOwners(), local: local, ownDrive: ownDrive,
+		to: map[ownerID]uint32{}, assigned: map[ownerID]bool{}}
 
 	for _, p := range saved {
 		owners = append(owners, p.ownerID)
@@ -59,7 +59,7 @@ func newOwnerMapping(saved namedOwners, owners []ownerID, here accountIndex, own
 	if ownDrive {
 		m.keepNumbers(owners)
 	}
-	for _, early := range []string{byName, nameless} { // the unused numbers must avoid theirs
+	for _, early := range []string{reasonByName, reasonNameless} { // the unused numbers must avoid theirs
 		for _, o := range owners {
 			if m.isUndecided(o) {
 				if row := m.decide(o); row.Reason == early {
@@ -81,13 +81,13 @@ func (m *ownerMapping) keepNumbers(owners []ownerID) {
 	for _, find := range []func(ownerID) uint32{m.registeredNumber, m.unclaimedNumber} {
 		for _, o := range owners {
 			to := ownerID{o.Kind, find(o)}
-			if !m.isUndecided(o) || to.isFixed() || m.given[to] {
+			if !m.isUndecided(o) || to.isFixed() || m.assigned[to] {
 				continue
 			}
 			row := MappedOwner{Kind: o.Kind, Name: strings.Join(m.saved.names(o), ","), From: o.Number, To: to.Number,
-				Reason: byName}
+				Reason: reasonByName}
 			if row.Name == "" {
-				row.Reason = nameless
+				row.Reason = reasonNameless
 			}
 			m.add(row)
 		}
@@ -101,12 +101,12 @@ func (m *ownerMapping) registeredNumber(o ownerID) uint32 {
 	if len(names) == 0 {
 		return 0
 	}
-	here := m.drive.firstNumbers(o.Kind, names[0])
-	if slices.Contains(here, o.Number) {
+	local := m.drive.firstNumbers(o.Kind, names[0])
+	if slices.Contains(local, o.Number) {
 		return o.Number
 	}
-	if len(here) == 1 && len(m.saved.firstNumbers(o.Kind, names[0])) == 1 {
-		return here[0]
+	if len(local) == 1 && len(m.saved.firstNumbers(o.Kind, names[0])) == 1 {
+		return local[0]
 	}
 	return 0
 }
@@ -115,11 +115,11 @@ func (m *ownerMapping) registeredNumber(o ownerID) uint32 {
 // has the number any more, and the owner's account has a new one.
 func (m *ownerMapping) unclaimedNumber(o ownerID) uint32 {
 	then := m.saved.names(o)
-	now := m.here.names(o)
+	now := m.local.names(o)
 	if len(then) > 0 && len(now) > 0 && !slices.Contains(then, now[0]) {
 		return 0
 	}
-	if len(then) == 1 && len(now) == 0 && m.here.numberOf(o.Kind, then[0]) != 0 &&
+	if len(then) == 1 && len(now) == 0 && m.local.numberOf(o.Kind, then[0]) != 0 &&
 		len(m.saved.numbers(o.Kind, then[0])) == 1 {
 		return 0
 	}
@@ -135,7 +135,7 @@ func (m *ownerMapping) changesNumbers() bool {
 func (m *ownerMapping) add(row MappedOwner) {
 	m.rows = append(m.rows, row)
 	m.to[ownerID{row.Kind, row.From}] = row.To
-	m.given[ownerID{row.Kind, row.To}] = true
+	m.assigned[ownerID{row.Kind, row.To}] = true
 }
 
 // translate translates an owner. A new one adds a row. A nil mapping translates nothing.
@@ -146,7 +146,7 @@ func (m *ownerMapping) translate(o ownerID) uint32 {
 	if m.isUndecided(o) {
 		row := m.decide(o)
 		if row.To == 0 {
-			row.To = m.unusedNumber(o.Kind, row.remember)
+			row.To = m.unusedNumber(o.Kind, row.registerAs)
 		}
 		m.add(row)
 	}
@@ -156,62 +156,62 @@ func (m *ownerMapping) translate(o ownerID) uint32 {
 // decide returns the row of an owner. To is 0 if it needs an unused number.
 func (m *ownerMapping) decide(o ownerID) MappedOwner {
 	names := m.saved.names(o)
-	row := MappedOwner{Kind: o.Kind, Name: strings.Join(names, ","), From: o.Number, Reason: ambiguous}
+	row := MappedOwner{Kind: o.Kind, Name: strings.Join(names, ","), From: o.Number, Reason: reasonAmbiguous}
 	switch {
-	case len(names) == 0 && !m.given[o] && len(m.here.names(o)) == 0:
+	case len(names) == 0 && !m.assigned[o] && len(m.local.names(o)) == 0:
 		row.To = o.Number
-		row.Reason = nameless
+		row.Reason = reasonNameless
 	case len(names) == 0:
-		row.Reason = taken
+		row.Reason = reasonTaken
 	case len(names) == 1:
 		row.To, row.Reason = m.localNumber(namedOwner{o, names[0]})
 	}
-	if row.Reason == absent {
-		row.remember = row.Name
+	if row.Reason == reasonAbsent {
+		row.registerAs = row.Name
 	} else if row.To == 0 { // under a person's name, the number would make that name ambiguous for good
-		row.remember = fmt.Sprintf("%.50s-%d", cmp.Or(strings.Join(names, "-"), "unknown"), o.Number)
+		row.registerAs = fmt.Sprintf("%.50s-%d", cmp.Or(strings.Join(names, "-"), "unknown"), o.Number)
 	}
 	return row
 }
 
 // localNumber returns the number that a person has here, or 0.
 func (m *ownerMapping) localNumber(p namedOwner) (_ uint32, reason string) {
-	there := m.saved.numbers(p.Kind, p.Name)
-	here := m.drive.numbers(p.Kind, p.Name)
+	inBackup := m.saved.numbers(p.Kind, p.Name)
+	onDrive := m.drive.numbers(p.Kind, p.Name)
 	account := p.Name
-	for _, known := range m.here.drive {
+	for _, known := range m.local.drive {
 		if known.Kind == p.Kind && known.Name == p.Name {
 			account = cmp.Or(known.Account, account)
 		}
 	}
-	to := ownerID{p.Kind, m.here.numberOf(p.Kind, account)}
+	to := ownerID{p.Kind, m.local.numberOf(p.Kind, account)}
 	switch {
-	case len(there) > 1 && slices.Equal(there, here): // the backup's own drive
+	case len(inBackup) > 1 && slices.Equal(inBackup, onDrive): // the backup's own drive
 		to = p.ownerID
-	case len(there) > 1:
-		return 0, ambiguous
-	case to.Number == 0 && len(here) == 0:
-		return 0, absent
-	case to.Number == 0 && len(here) == 1:
-		to.Number = here[0]
+	case len(inBackup) > 1:
+		return 0, reasonAmbiguous
+	case to.Number == 0 && len(onDrive) == 0:
+		return 0, reasonAbsent
+	case to.Number == 0 && len(onDrive) == 1:
+		to.Number = onDrive[0]
 	}
-	if to.isFixed() || m.given[to] || len(m.here.names(to)) > 1 {
-		return 0, ambiguous
+	if to.isFixed() || m.assigned[to] || len(m.local.names(to)) > 1 {
+		return 0, reasonAmbiguous
 	}
-	return to.Number, byName
+	return to.Number, reasonByName
 }
 
 // unusedNumber returns a number that nobody else has. It prefers the one that an earlier restore has chosen for the
 // name.
 func (m *ownerMapping) unusedNumber(k people.Kind, name string) uint32 {
 	for _, n := range m.drive.numbers(k, name) {
-		if o := (ownerID{k, n}); !m.given[o] && len(m.here.names(o)) == 1 {
+		if o := (ownerID{k, n}); !m.assigned[o] && len(m.local.names(o)) == 1 {
 			return n
 		}
 	}
-	o := ownerID{k, firstUnused}
-	for m.given[o] || len(m.here.names(o)) > 0 || m.here.nameOf(o) != "" || m.hasOtherName(o.Number, name) {
-		o.Number += unusedApart
+	o := ownerID{k, firstUnusedID}
+	for m.assigned[o] || len(m.local.names(o)) > 0 || m.local.nameOf(o) != "" || m.hasOtherName(o.Number, name) {
+		o.Number += unusedIDStep
 	}
 	return o.Number
 }
@@ -221,6 +221,6 @@ func (m *ownerMapping) unusedNumber(k people.Kind, name string) uint32 {
 func (m *ownerMapping) hasOtherName(number uint32, name string) bool {
 	return slices.ContainsFunc(m.drive, func(p namedOwner) bool { return p.Number == number && p.Name != name }) ||
 		slices.ContainsFunc(m.rows, func(r MappedOwner) bool {
-			return r.To == number && cmp.Or(r.remember, r.Name) != name
+			return r.To == number && cmp.Or(r.registerAs, r.Name) != name
 		})
 }

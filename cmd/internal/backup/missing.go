@@ -65,13 +65,13 @@ type comparedFolder struct {
 // findMissing compares a run with the directory at top.
 func (r *resticRunner) findMissing(ctx context.Context, id, top string, d damagedFiles) (*missingFiles, error) {
 	c := dirComparison{damage: d}
-	failure := c.enter("/", top)
+	visitErr := c.enter("/", top)
 	err := r.list(ctx, func(e resticEntry) {
-		if failure == nil {
-			failure = c.visit(e)
+		if visitErr == nil {
+			visitErr = c.visit(e)
 		}
 	}, id)
-	return &c.missingFiles, errors.Join(failure, err)
+	return &c.missingFiles, errors.Join(visitErr, err)
 }
 
 func (c *dirComparison) enter(listed, at string) error {

@@ -15,10 +15,10 @@ import (
 
 // Bounds of what is kept of restic's output.
 const (
-	lineMax  = 1 << 20 // bytes; a message of progress has some paths
-	textMax  = 500     // bytes of one line for people
-	wordsMax = 4       // last lines of standard error
-	namesMax = 3       // unreadable files
+	lineMax        = 1 << 20 // bytes; a message of progress has some paths
+	textMax        = 500     // bytes of one line for people
+	stderrLinesMax = 4       // last lines of standard error
+	namesMax       = 3       // unreadable files
 )
 
 // retryText is in the message "REQUEST returned error, retrying after PAUSE: ERROR".
@@ -29,8 +29,8 @@ var stackLine = regexp.MustCompile(`^(github\.com/|golang\.org/|main\.|runtime\.
 
 // lineWriter is a writer that calls a function for each line. It cuts long ones.
 type lineWriter struct {
-	each func([]byte)
-	line []byte
+	onLine func([]byte)
+	line   []byte
 }
 
 func (l *lineWriter) Write(p []byte) (int, error) {
@@ -46,7 +46,7 @@ func (l *lineWriter) Write(p []byte) (int, error) {
 func (l *lineWriter) flush() {
 	// Some versions clear the line of a terminal even in a pipe.
 	if line := bytes.TrimSpace(bytes.ReplaceAll(l.line, []byte("\x1b[2K"), nil)); len(line) > 0 {
-		l.each(line)
+		l.onLine(line)
 	}
 	l.line = l.line[:0]
 }
@@ -86,15 +86,15 @@ type resticMessage struct {
 type resticOutput struct {
 	progress func(admin.BackupProgress) // may be nil
 	note     func(string)
-	hide     *strings.Replacer
+	redactor *strings.Replacer
 
 	summary resticSummary
 	full    diskFullWatchdog
 
-	mu     sync.Mutex // the callbacks run one at a time
-	words  []string
-	names  []string
-	unread int
+	mu          sync.Mutex // the callbacks run one at a time
+	lastLines   []string
+	unreadNames []string
+	unread      int
 }
 
 // readMessage takes a line of standard output.
@@ -128,8 +128,8 @@ func (o *resticOutput) readError(line []byte) {
 			return
 		}
 		o.unread++
-		if len(o.names) < namesMax {
-			o.names = append(o.names, o.clean(strings.TrimSuffix(m.Item+" ("+m.Error.Message+")", " ()")))
+		if len(o.unreadNames) < namesMax {
+			o.unreadNames = append(o.unreadNames, o.clean(strings.TrimSuffix(m.Item+" ("+m.Error.Message+")", " ()")))
 		}
 		return
 	case "exit_error":
@@ -141,20 +141,20 @@ func (o *resticOutput) readError(line []byte) {
 	if strings.Contains(text, retryText) {
 		o.note("restic: " + text)
 	}
-	if !stackLine.MatchString(text) && !slices.Contains(o.words, text) {
-		o.words = append(o.words[max(0, len(o.words)+1-wordsMax):], text)
+	if !stackLine.MatchString(text) && !slices.Contains(o.lastLines, text) {
+		o.lastLines = append(o.lastLines[max(0, len(o.lastLines)+1-stderrLinesMax):], text)
 	}
 }
 
 // clean returns text of restic without secrets and control characters.
 func (o *resticOutput) clean(text string) string {
-	text = o.hide.Replace(text)
+	text = o.redactor.Replace(text)
 	return admin.Printable(text[:min(len(text), textMax)])
 }
 
 // stderrTail returns the last messages on standard error.
 func (o *resticOutput) stderrTail() string {
-	return strings.TrimPrefix(strings.Join(o.words, " "), "Fatal: ")
+	return strings.TrimPrefix(strings.Join(o.lastLines, " "), "Fatal: ")
 }
 
 // unreadableText names some of the files that restic could not read; "": none.
@@ -162,8 +162,8 @@ func (o *resticOutput) unreadableText() string {
 	if o.unread == 0 {
 		return ""
 	}
-	text := fmt.Sprintf("%s could not be read: %s", cli.Count(o.unread, "file"), strings.Join(o.names, ", "))
-	if o.unread > len(o.names) {
+	text := fmt.Sprintf("%s could not be read: %s", cli.Count(o.unread, "file"), strings.Join(o.unreadNames, ", "))
+	if o.unread > len(o.unreadNames) {
 		text += ", ..."
 	}
 	return text

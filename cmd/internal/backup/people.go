@@ -37,8 +37,8 @@ type namedOwner struct {
 // namedOwners may have several names for a number, and several numbers for a name.
 type namedOwners []namedOwner
 
-func (all namedOwners) names(o ownerID) (names []string) {
-	for _, p := range all {
+func (list namedOwners) names(o ownerID) (names []string) {
+	for _, p := range list {
 		if p.ownerID == o {
 			names = append(names, p.Name)
 		}
@@ -46,8 +46,8 @@ func (all namedOwners) names(o ownerID) (names []string) {
 	return names
 }
 
-func (all namedOwners) numbers(k people.Kind, name string) (numbers []uint32) {
-	for _, p := range all {
+func (list namedOwners) numbers(k people.Kind, name string) (numbers []uint32) {
+	for _, p := range list {
 		if p.Kind == k && p.Name == name {
 			numbers = append(numbers, p.Number)
 		}
@@ -57,8 +57,8 @@ func (all namedOwners) numbers(k people.Kind, name string) (numbers []uint32) {
 }
 
 // firstNumbers returns those numbers of a name that have no other name before it. The drive's name comes first.
-func (all namedOwners) firstNumbers(k people.Kind, name string) []uint32 {
-	return slices.DeleteFunc(all.numbers(k, name), func(n uint32) bool { return all.names(ownerID{k, n})[0] != name })
+func (list namedOwners) firstNumbers(k people.Kind, name string) []uint32 {
+	return slices.DeleteFunc(list.numbers(k, name), func(n uint32) bool { return list.names(ownerID{k, n})[0] != name })
 }
 
 // accountIndex knows the people of a drive and the accounts of a machine.

@@ -151,7 +151,7 @@ func (r Repository) checkPresent() error {
 
 // checkLocal reports whether a local repository is missing and should be created. Without sure, it must not look as if
 // the disk for it were absent.
-func (r Repository) checkLocal(mayCreate, sure bool) (create bool, err error) {
+func (r Repository) checkLocal(mayCreate, forced bool) (create bool, err error) {
 	if !r.isLocal() {
 		return false, nil
 	}
@@ -169,7 +169,7 @@ func (r Repository) checkLocal(mayCreate, sure bool) (create bool, err error) {
 			"--to %s", Repository(filepath.Join(path, "dfs-backup"))))
 	}
 
-	if sure {
+	if forced {
 		return true, nil
 	}
 

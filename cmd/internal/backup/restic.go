@@ -22,10 +22,10 @@ import (
 )
 
 const (
-	openTries  = 3
-	openWithin = 2 * time.Minute
-	endWithin  = 3 * time.Second // between the interrupt, after which restic removes its lock, and the kill
-	stallMax   = 6 * time.Hour   // without progress; restic reports none while a slow link takes its last packs
+	openTries        = 3
+	openTimeout      = 2 * time.Minute
+	interruptTimeout = 3 * time.Second // between the interrupt, after which restic removes its lock, and the kill
+	stallMax         = 6 * time.Hour   // without progress; restic reports none while a slow link takes its last packs
 )
 
 // Exit codes of restic. Before 0.17, all but the first are 1.
@@ -54,10 +54,10 @@ type resticRunner struct {
 	fullMax    time.Duration
 	exclude    []string // flags for backUp
 
-	input []byte    // for standard input
-	raw   io.Writer // gets standard output, unless it is nil
+	input     []byte    // for standard input
+	rawStdout io.Writer // gets standard output, unless it is nil
 
-	beside func(context.Context, *os.Process) // runs until the process ends, and may pause it; may be nil
+	companion func(context.Context, *os.Process) // runs until the process ends, and may pause it; may be nil
 }
 
 // FindProgram returns the path of restic. It prefers the one that a schedule has stored, because a service may have
@@ -92,7 +92,7 @@ func newRestic(
 // open checks that the repository exists, and that the secrets are right. It does not wait for all retries, because
 // newer versions also repeat requests after a missing bucket or a wrong key.
 func (r *resticRunner) open(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, openWithin)
+	ctx, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
 	var retries []string
 	once := *r
@@ -164,7 +164,7 @@ func (r *resticRunner) markIncomplete(ctx context.Context, snapshot string) {
 	if snapshot == "" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), openWithin)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), openTimeout)
 	defer cancel()
 	if _, err := r.callLocking(ctx, nil, nil, "tag", "--add="+incompleteTag, "--", snapshot); err != nil {
 		r.note("the incomplete snapshot " + admin.Printable(snapshot) +
@@ -203,10 +203,10 @@ func (r *resticRunner) call(
 ) (*resticOutput, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	out := &resticOutput{progress: progress, note: r.note, hide: newSecretRedactor(r.env),
-		full: diskFullWatchdog{after: r.fullMax, end: cancel}}
-	stdout := &lineWriter{each: out.readMessage}
-	stderr := &lineWriter{each: out.readError}
+	out := &resticOutput{progress: progress, note: r.note, redactor: newSecretRedactor(r.env),
+		full: diskFullWatchdog{timeout: r.fullMax, kill: cancel}}
+	stdout := &lineWriter{onLine: out.readMessage}
+	stderr := &lineWriter{onLine: out.readError}
 
 	c := exec.CommandContext(ctx, r.access.Program, append(r.certificateFlags(), args...)...)
 	c.Env = slices.Clone(r.env)
@@ -215,16 +215,16 @@ func (r *resticRunner) call(
 	if r.input != nil {
 		c.Stdin = bytes.NewReader(r.input)
 	}
-	if r.raw != nil {
-		c.Stdout = r.raw
+	if r.rawStdout != nil {
+		c.Stdout = r.rawStdout
 	}
 	if dir != nil {
 		c.Dir = mounttab.PathOfOpen(dir)
 		c.Env = append(c.Env, "PWD="+dir.Name())
 	}
 
-	c.WaitDelay = endWithin
-	c.SysProcAttr = endWithParent(r.beside != nil)
+	c.WaitDelay = interruptTimeout
+	c.SysProcAttr = endWithParent(r.companion != nil)
 	if runtime.GOOS != "windows" {
 		c.Cancel = func() error { return c.Process.Signal(os.Interrupt) }
 	}
@@ -257,31 +257,31 @@ func (r *resticRunner) run(ctx context.Context, c *exec.Cmd) error {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	var beside sync.WaitGroup
-	defer beside.Wait()
+	var companion sync.WaitGroup
+	defer companion.Wait()
 	defer cancel()
-	if r.beside != nil {
-		beside.Go(func() { r.beside(ctx, c.Process) })
+	if r.companion != nil {
+		companion.Go(func() { r.companion(ctx, c.Process) })
 	}
 	return c.Wait()
 }
 
 // explainExit returns the error for an exit code and the last messages of restic.
-func (r *resticRunner) explainExit(code int, words string, out *resticOutput) error {
+func (r *resticRunner) explainExit(code int, stderr string, out *resticOutput) error {
 	has := func(texts ...string) bool {
-		return slices.ContainsFunc(texts, func(s string) bool { return strings.Contains(words, s) })
+		return slices.ContainsFunc(texts, func(s string) bool { return strings.Contains(stderr, s) })
 	}
 	because := func(cause string, kind fault.Kind, next string) error {
-		return withCause(cause, cli.Hint(fault.WrapKind("restic", kind, errors.New(words)), "%s", next))
+		return withCause(cause, cli.Hint(fault.WrapKind("restic", kind, errors.New(stderr)), "%s", next))
 	}
 
-	full := fullText.MatchString(words)
+	full := fullText.MatchString(stderr)
 	cache := envValue(r.env, "RESTIC_CACHE_DIR")
 	unopened := has("unable to open config file", "unable to open repository", "create repository at")
 	switch {
 	case code == exitIncomplete:
 		return withCause(causeIncomplete, cli.Hint(fault.WrapKind("the backup is incomplete", fault.Other,
-			errors.New(cmp.Or(out.unreadableText(), words))),
+			errors.New(cmp.Or(out.unreadableText(), stderr))),
 			"try again while all peers run, as a user who may read the files; "+
 				"replace or remove the damaged ones, which dfsctl fsck finds"))
 	case code == exitPassword || has("wrong password"):

@@ -188,15 +188,17 @@ func (r *restoreRun) findSnapshot(ctx context.Context) (tool *resticRunner, file
 		err = tool.open(ctx)
 	}
 
-	var all []resticSnapshot
+	var snapshots []resticSnapshot
 	if err == nil {
-		err = tool.readJSON(ctx, &all, "snapshots")
+		err = tool.readJSON(ctx, &snapshots, "snapshots")
 	}
 	if err == nil {
-		if slices.ContainsFunc(all, func(s resticSnapshot) bool { return s.backupID() != all[0].backupID() }) {
-			tool.readSources(ctx, all, "")
+		if slices.ContainsFunc(snapshots, func(s resticSnapshot) bool {
+			return s.backupID() != snapshots[0].backupID()
+		}) {
+			tool.readSources(ctx, snapshots, "")
 		}
-		files, err = r.chooseRun(ctx, all, func(s *resticSnapshot) { tool.measure(ctx, s) })
+		files, err = r.chooseRun(ctx, snapshots, func(s *resticSnapshot) { tool.measure(ctx, s) })
 	}
 	if err != nil {
 		return nil, files, err
@@ -205,13 +207,13 @@ func (r *restoreRun) findSnapshot(ctx context.Context) (tool *resticRunner, file
 	if r.MissingFrom == "" {
 		r.Note("restoring " + files.String() + ": " + files.Size.String())
 	}
-	for _, s := range all {
+	for _, s := range snapshots {
 		if s.hasTag(incompleteTag) && s.backupID() == files.backupID() && !s.Time.Before(files.Time) {
 			r.Note("the snapshot " + s.String() + " lacks the files that its run could not read")
 		}
 	}
 
-	r.savedSettings, r.sameRun, err = tool.settingsOf(ctx, all, files)
+	r.savedSettings, r.sameRun, err = tool.settingsOf(ctx, snapshots, files)
 	switch {
 	case err != nil:
 		err = cli.Hint(fault.Wrap("the settings of the backup cannot be read", fault.WithoutAdvice(err)),
@@ -368,19 +370,19 @@ func (r *restoreRun) copyFiles(ctx context.Context, tool *resticRunner, files re
 	defer reporter.Wait()
 	defer cancel()
 
-	var showing sync.Mutex
+	var outputMu sync.Mutex
 	tool.note = func(text string) {
-		showing.Lock()
-		defer showing.Unlock()
+		outputMu.Lock()
+		defer outputMu.Unlock()
 		r.Note(text)
 	}
 
 	reporter.Go(func() {
-		for clock.Sleep(ctx, reportEvery) {
+		for clock.Sleep(ctx, reportInterval) {
 			if st, err := r.Client.Status(ctx); err == nil && st.Self.WrittenBytes >= r.self.WrittenBytes {
-				showing.Lock()
+				outputMu.Lock()
 				r.Progress(int64(st.Self.WrittenBytes - r.self.WrittenBytes))
-				showing.Unlock()
+				outputMu.Unlock()
 			}
 		}
 	})
@@ -389,7 +391,7 @@ func (r *restoreRun) copyFiles(ctx context.Context, tool *resticRunner, files re
 		if r.resumed != "" {
 			r.makeRoom(ctx, tool.note)
 		}
-		tool.beside = func(ctx context.Context, p *os.Process) { r.convertInRounds(ctx, p, tool.note) }
+		tool.companion = func(ctx context.Context, p *os.Process) { r.convertInRounds(ctx, p, tool.note) }
 	}
 	if r.unreadable {
 		tool.note("only root may read some of the files, so restic does not read the result again to verify it")

@@ -55,7 +55,7 @@ func asListed(path string) string { return string([]rune(path)) }
 // list visits all entries of a snapshot, or those of some directories.
 func (r *resticRunner) list(ctx context.Context, visit func(resticEntry), id string, dirs ...string) error {
 	once := *r
-	once.raw = &lineWriter{each: func(line []byte) {
+	once.rawStdout = &lineWriter{onLine: func(line []byte) {
 		var e resticEntry
 		if json.Unmarshal(line, &e) == nil && e.Type != "" {
 			visit(e)
@@ -86,13 +86,13 @@ func (r *resticRunner) measure(ctx context.Context, s *resticSnapshot) {
 
 // candidateRuns returns the snapshots of files whose ids begin with id, or without one all complete runs. The newest is
 // the first.
-func candidateRuns(all []resticSnapshot, id string) []resticSnapshot {
-	all = slices.DeleteFunc(slices.Clone(all), func(s resticSnapshot) bool {
+func candidateRuns(snapshots []resticSnapshot, id string) []resticSnapshot {
+	snapshots = slices.DeleteFunc(slices.Clone(snapshots), func(s resticSnapshot) bool {
 		complete := s.hasTag("dfs") && !s.hasTag(incompleteTag)
 		return s.hasTag(settingsTag) || !strings.HasPrefix(s.ID, id) || (id == "" && !complete)
 	})
-	slices.SortFunc(all, newestFirst)
-	return all
+	slices.SortFunc(snapshots, newestFirst)
+	return snapshots
 }
 
 func newestFirst(a, b resticSnapshot) int { return b.Time.Compare(a.Time) }
@@ -160,10 +160,10 @@ func compareRuns(
 
 // chooseRun returns the run to restore. If that is in doubt, it lists runs, and asks or fails.
 func (r *restoreRun) chooseRun(
-	ctx context.Context, all []resticSnapshot, measure func(*resticSnapshot),
+	ctx context.Context, snapshots []resticSnapshot, measure func(*resticSnapshot),
 ) (resticSnapshot, error) {
 	id := cmp.Or(r.RestoreJob.Snapshot, r.resumed)
-	runs := candidateRuns(all, id)
+	runs := candidateRuns(snapshots, id)
 	if len(runs) == 0 {
 		return resticSnapshot{}, cli.Hint(fault.New(opRestore, fault.NotExist, "the repository has no %s",
 			cmp.Or(cli.Printable(id), "complete backup")), "--snapshot with an id that restic snapshots lists")
@@ -194,7 +194,7 @@ func (r *restoreRun) chooseRun(
 		if err != nil {
 			return resticSnapshot{}, err
 		}
-		if runs = candidateRuns(all, id); len(id) >= typedIDMin && len(runs) == 1 {
+		if runs = candidateRuns(snapshots, id); len(id) >= typedIDMin && len(runs) == 1 {
 			measure(&runs[0])
 			return runs[0], nil
 		}

@@ -27,8 +27,8 @@ If the restore no longer runs, repeat its command. Change nothing here until it 
 `
 
 const (
-	markEvery = 2 * time.Second
-	markAhead = 5 * time.Second // covers the writes between the last renewal and a kill
+	markRenewInterval = 2 * time.Second
+	markAhead         = 5 * time.Second // covers the writes between the last renewal and a kill
 )
 
 var markName = regexp.MustCompile(`^RESTORE-INCOMPLETE-([0-9a-f]{8})\.txt$`)
@@ -66,7 +66,7 @@ func withIncompleteMark(ctx context.Context, mark string, work func() error) err
 	ctx, cancel := context.WithCancel(ctx)
 	var renewing sync.WaitGroup
 	renewing.Go(func() {
-		for renew(markAhead); clock.Sleep(ctx, markEvery); renew(markAhead) {
+		for renew(markAhead); clock.Sleep(ctx, markRenewInterval); renew(markAhead) {
 		}
 	})
 

@@ -32,7 +32,7 @@ func (r *restoreRun) restoreMissing(ctx context.Context, tool *resticRunner, fil
 	if err != nil {
 		return err
 	}
-	if some, err := r.planMissing(ctx, tool, files, damaged); err != nil || !some {
+	if anyMissing, err := r.planMissing(ctx, tool, files, damaged); err != nil || !anyMissing {
 		return err
 	}
 	return r.restore(ctx, tool, files)
@@ -195,7 +195,7 @@ func reopenParents(target, listed string, reopened map[string]bool) error {
 	}
 	dirs, err := filepath.Glob(literalPattern(filepath.ToSlash(resolveLinks(target)) + parent))
 	for _, dir := range dirs {
-		if info, absent := os.Lstat(dir); absent == nil && info.IsDir() && resolveLinks(dir) == dir {
+		if info, statErr := os.Lstat(dir); statErr == nil && info.IsDir() && resolveLinks(dir) == dir {
 			err = errors.Join(err, dropDefaultACL(dir), os.Chmod(dir, info.Mode()|0o700))
 		}
 	}

@@ -46,12 +46,12 @@ func (r *restoreRun) planOwners(ctx context.Context, tool *resticRunner, files r
 	if r.People == nil {
 		return nil
 	}
-	here, err := readAccountIndex(ctx, r.Client)
+	local, err := readAccountIndex(ctx, r.Client)
 	if err != nil {
 		return err
 	}
 
-	m := newOwnerMapping(r.People, slices.Collect(maps.Keys(owners)), here, files.isOfDrive(r.drive, r.Source))
+	m := newOwnerMapping(r.People, slices.Collect(maps.Keys(owners)), local, files.isOfDrive(r.drive, r.Source))
 	for _, d := range r.Directories {
 		if d.SharedBy != nil {
 			*d.SharedBy = m.translate(ownerID{people.Group, *d.SharedBy})
@@ -93,8 +93,8 @@ func (r *restoreRun) restoreOwners(ctx context.Context) error {
 
 	var unused []admin.Person
 	for _, row := range m.rows {
-		if row.remember != "" {
-			unused = append(unused, admin.Person{Kind: row.Kind, Name: row.remember, Number: row.To})
+		if row.registerAs != "" {
+			unused = append(unused, admin.Person{Kind: row.Kind, Name: row.registerAs, Number: row.To})
 		}
 	}
 	if len(unused) == 0 {
@@ -144,13 +144,13 @@ func (m *ownerMapping) formatRows(rows []MappedOwner) string {
 	for _, row := range rows {
 		fmt.Fprintf(table, "\n  %s %s\t%d\t%d", row.Kind, cli.Printable(cmp.Or(row.Name, "?")), row.From, row.To)
 		switch {
-		case row.Reason == ambiguous:
+		case row.Reason == reasonAmbiguous:
 			fmt.Fprint(table, " (unused: the name is ambiguous)")
-		case row.Reason == taken:
+		case row.Reason == reasonTaken:
 			fmt.Fprint(table, " (unused: somebody here has the old number)")
-		case row.Reason == absent:
+		case row.Reason == reasonAbsent:
 			fmt.Fprint(table, " (unused: no account here)")
-		case m.here.nameOf(ownerID{row.Kind, row.To}) == "":
+		case m.local.nameOf(ownerID{row.Kind, row.To}) == "":
 			fmt.Fprint(table, " (no account here)")
 		}
 	}

@@ -25,7 +25,7 @@ func (r *restoreRun) keepChosenSettings(ctx context.Context) error {
 		return err
 	}
 
-	has := tree.Directories[0]
+	current := tree.Directories[0]
 	top := &r.Directories[0]
 	stays := func(name, present, standard, saved string) bool {
 		chosen := present != "" && present != standard
@@ -36,16 +36,16 @@ func (r *restoreRun) keepChosenSettings(ctx context.Context) error {
 		return chosen || present == saved
 	}
 
-	if stays("layout", has.Layout, placement.Layout{}.String(), top.Layout) {
+	if stays("layout", current.Layout, placement.Layout{}.String(), top.Layout) {
 		top.Layout = ""
 	}
-	if stays("trash time", has.Trash, trash.FormatRetention(trash.DefaultRetention), top.Trash) {
+	if stays("trash time", current.Trash, trash.FormatRetention(trash.DefaultRetention), top.Trash) {
 		top.Trash = ""
 	}
-	if stays("quota", has.Quota.String(), "", top.Quota.String()) {
+	if stays("quota", current.Quota.String(), "", top.Quota.String()) {
 		top.Quota = admin.QuotaLimits{}
 	}
-	if stays("schedule", has.Schedule, "", top.Schedule) {
+	if stays("schedule", current.Schedule, "", top.Schedule) {
 		top.Schedule = ""
 	}
 	return nil

@@ -15,11 +15,11 @@ import (
 // Files with parity are first stored as copies, which take up to twice the room of their stripes. So restic writes in
 // rounds, and pauses while each round is converted.
 const (
-	roundShare = 3       // a round is this part of the free space
-	roundMin   = 2 << 20 // a drive with smaller rounds is full
-	fastest    = 1 << 30 // bytes a second that restic may write
-	lookMin    = 10 * time.Millisecond
-	freedAfter = 3 * time.Second // the peers delete copies and report their room within this time
+	roundShare      = 3       // a round is this part of the free space
+	roundMin        = 2 << 20 // a drive with smaller rounds is full
+	writeRateMax    = 1 << 30 // bytes a second that restic may write
+	pollIntervalMin = 10 * time.Millisecond
+	freedAfter      = 3 * time.Second // the peers delete copies and report their room within this time
 )
 
 // hasStripedLayout reports whether a layout in the directory has parity, or may have.
@@ -60,7 +60,7 @@ func (r *restoreRun) awaitRound(ctx context.Context) bool {
 			return true
 		}
 		begin = written
-		wait = max(lookMin, time.Duration(float64(end-written)/fastest*float64(time.Second)))
+		wait = max(pollIntervalMin, time.Duration(float64(end-written)/writeRateMax*float64(time.Second)))
 	}
 	return false
 }

@@ -22,8 +22,8 @@ const (
 	// KeepMax is the largest retention.
 	KeepMax = 10_000
 
-	recordsMax   = 2 * KeepMax // older runs stay in the repository
-	forgetAtOnce = 100         // runs in one command line
+	recordsMax     = 2 * KeepMax // older runs stay in the repository
+	forgetBatchMax = 100         // runs in one command line
 
 	causeHalved = "the directory has lost half of its files or bytes"
 	causeKept   = "the repository refuses to remove runs"
@@ -55,22 +55,26 @@ func hasHalved(runs []runRecord) (found bool) {
 
 // surplusRuns returns the runs beyond the newest ones to keep, and the whole ids of their two snapshots. Only runs that
 // are complete in this repository count, because people remove runs by hand and take turns with several disks.
-func surplusRuns(runs []runRecord, all []resticSnapshot, backup string, keep int) (old []runRecord, ids []string) {
-	all = slices.DeleteFunc(slices.Clone(all), func(s resticSnapshot) bool { return s.backupID() != backup })
-	slices.SortFunc(all, func(a, b resticSnapshot) int { return strings.Compare(a.ID, b.ID) })
-	whole := func(prefix, tag string) string {
-		i, _ := slices.BinarySearchFunc(all, prefix, func(s resticSnapshot, p string) int {
+func surplusRuns(
+	runs []runRecord, snapshots []resticSnapshot, backup string, keep int,
+) (old []runRecord, ids []string) {
+	snapshots = slices.DeleteFunc(slices.Clone(snapshots), func(s resticSnapshot) bool {
+		return s.backupID() != backup
+	})
+	slices.SortFunc(snapshots, func(a, b resticSnapshot) int { return strings.Compare(a.ID, b.ID) })
+	fullID := func(prefix, tag string) string {
+		i, _ := slices.BinarySearchFunc(snapshots, prefix, func(s resticSnapshot, p string) int {
 			return strings.Compare(s.ID, p)
 		})
-		fits := func(i int) bool { return i < len(all) && strings.HasPrefix(all[i].ID, prefix) }
-		if prefix == "" || !fits(i) || fits(i+1) || !slices.Equal(all[i].Tags, []string{tag}) {
+		fits := func(i int) bool { return i < len(snapshots) && strings.HasPrefix(snapshots[i].ID, prefix) }
+		if prefix == "" || !fits(i) || fits(i+1) || !slices.Equal(snapshots[i].Tags, []string{tag}) {
 			return ""
 		}
-		return all[i].ID
+		return snapshots[i].ID
 	}
 	for _, r := range slices.Backward(runs) {
-		files := whole(r.Snapshot, "dfs")
-		settings := whole(r.Settings, settingsTag)
+		files := fullID(r.Snapshot, "dfs")
+		settings := fullID(r.Settings, settingsTag)
 		if files == "" || settings == "" {
 			continue
 		}
@@ -113,7 +117,7 @@ func (r *backupRun) applyRetention(ctx context.Context) error {
 // addRecord records this run if it belongs to the schedule, and returns all records.
 func (r *backupRun) addRecord() ([]runRecord, error) {
 	runs, err := r.loadRecords()
-	if err != nil || (!r.IfDue && !r.begins && !r.Resume) {
+	if err != nil || (!r.IfDue && !r.newSchedule && !r.Resume) {
 		return runs, err
 	}
 	runs = append(runs[max(0, len(runs)-recordsMax):], r.record)
@@ -122,14 +126,14 @@ func (r *backupRun) addRecord() ([]runRecord, error) {
 
 // removeOldRuns removes the runs beyond the retention.
 func (r *backupRun) removeOldRuns(ctx context.Context, runs []runRecord) error {
-	ctx, cancel := context.WithTimeout(ctx, checkWithin)
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	var all []resticSnapshot
-	if err := r.tool.readJSON(ctx, &all, "snapshots"); err != nil {
+	var snapshots []resticSnapshot
+	if err := r.tool.readJSON(ctx, &snapshots, "snapshots"); err != nil {
 		return err
 	}
 
-	old, ids := surplusRuns(runs, all, r.result.ID, r.result.Keep)
+	old, ids := surplusRuns(runs, snapshots, r.result.ID, r.result.Keep)
 	if len(old) == 0 {
 		return nil
 	}
@@ -156,7 +160,7 @@ func (r *backupRun) removeOldRuns(ctx context.Context, runs []runRecord) error {
 // storage refuses, restic ends with 0, 1 or 3, depending on its version.
 func (r *backupRun) forgetRuns(ctx context.Context, old []runRecord, ids []string) (gone []runRecord, err error) {
 	var out *resticOutput
-	for some := range slices.Chunk(ids, 2*forgetAtOnce) {
+	for some := range slices.Chunk(ids, 2*forgetBatchMax) {
 		if out, err = r.tool.callLocking(ctx, nil, nil, append([]string{"forget", "--"}, some...)...); err != nil {
 			break
 		}

@@ -58,7 +58,7 @@ func (r *backupRun) planSchedule(stored admin.Backup) error {
 	if r.Every == nil {
 		r.Every = new(time.Duration(stored.EverySeconds * float64(time.Second)))
 	}
-	r.begins = stored.EverySeconds == 0
+	r.newSchedule = stored.EverySeconds == 0
 	return backups.CheckRules(*rules, *r.Every)
 }
 

@@ -54,12 +54,12 @@ func (r *backupRun) offerMissing(ctx context.Context) error {
 		return err
 	}
 
-	var all []resticSnapshot
-	if err := tool.readJSON(ctx, &all, "snapshots"); err != nil {
+	var snapshots []resticSnapshot
+	if err := tool.readJSON(ctx, &snapshots, "snapshots"); err != nil {
 		return err
 	}
-	tool.readSources(ctx, all, "")
-	files, found := r.newestRun(all, records)
+	tool.readSources(ctx, snapshots, "")
+	files, found := r.newestRun(snapshots, records)
 	if !found {
 		return nil
 	}
@@ -70,9 +70,9 @@ func (r *backupRun) offerMissing(ctx context.Context) error {
 		return nil
 	}
 
-	back := newRestoreRun(RestoreJob{Client: r.Client, Dir: folder, MissingFrom: r.Dir,
+	restore := newRestoreRun(RestoreJob{Client: r.Client, Dir: folder, MissingFrom: r.Dir,
 		Repository: r.Repository, Progress: r.Restoring, Note: r.Note, Ask: r.Ask}, r.status)
-	back.savedSettings, back.sameRun, err = tool.settingsOf(ctx, all, files)
+	restore.savedSettings, restore.sameRun, err = tool.settingsOf(ctx, snapshots, files)
 	if err != nil {
 		return err
 	}
@@ -80,23 +80,23 @@ func (r *backupRun) offerMissing(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := back.checkTarget(); err != nil {
+	if err := restore.checkTarget(); err != nil {
 		return err
 	}
 
 	record, _ := Find(records, files.backupID())
-	good := back.sameRun && record.LastGood != nil && record.LastGood.Equal(back.Taken)
+	good := restore.sameRun && record.LastGood != nil && record.LastGood.Equal(restore.Taken)
 	newer := r.wasRecovered() && !good && !failedSince(record, files)
-	if !newer && !r.mayHaveLostFiles(ctx, files, damaged) && r.status.Shortened.Count == 0 && back.resumed == "" {
+	if !newer && !r.mayHaveLostFiles(ctx, files, damaged) && r.status.Shortened.Count == 0 && restore.resumed == "" {
 		return nil
 	}
 
 	if files.hasTag(incompleteTag) {
 		r.Note("The newest backup lacks the files that it could not read. An earlier one may have them.")
 	}
-	some, err := back.planMissing(ctx, &tool, files, damaged)
-	if some {
-		err = r.restoreIfAgreed(ctx, back, &tool, files)
+	anyMissing, err := restore.planMissing(ctx, &tool, files, damaged)
+	if anyMissing {
+		err = r.restoreIfAgreed(ctx, restore, &tool, files)
 	}
 	if err != nil {
 		return err
@@ -123,23 +123,23 @@ func (r *backupRun) mayHaveLostFiles(ctx context.Context, files resticSnapshot, 
 }
 
 func (r *backupRun) restoreIfAgreed(
-	ctx context.Context, back *restoreRun, tool *resticRunner, files resticSnapshot,
+	ctx context.Context, restore *restoreRun, tool *resticRunner, files resticSnapshot,
 ) (err error) {
 	agreed := r.RestoreMissing != nil
 	if !agreed && r.Ask != nil {
-		if agreed, err = back.askRestoreMissing(ctx); err != nil {
+		if agreed, err = restore.askRestoreMissing(ctx); err != nil {
 			return err
 		}
 	}
 	if !agreed {
-		r.Note("They stay in the backup. To get them: dfsctl " + back.commandLine(files))
+		r.Note("They stay in the backup. To get them: dfsctl " + restore.commandLine(files))
 		return nil
 	}
-	if err := back.restore(ctx, tool, files); err != nil {
+	if err := restore.restore(ctx, tool, files); err != nil {
 		return err
 	}
-	r.result.Restored = admin.Path(back.Dir)
-	r.Note(MissingText(back.missing.Files, back.target()))
+	r.result.Restored = admin.Path(restore.Dir)
+	r.Note(MissingText(restore.missing.Files, restore.target()))
 	return nil
 }
 
@@ -153,8 +153,8 @@ func MissingText(files int64, folder string) string {
 func (r *backupRun) wasRecovered() bool { return r.status.Cluster.Epoch != "0" }
 
 // newestRun returns the last run of this directory. An incomplete one counts only if it may be newer than the drive.
-func (r *backupRun) newestRun(all []resticSnapshot, records admin.Backups) (resticSnapshot, bool) {
-	runs := slices.DeleteFunc(slices.Clone(all), func(s resticSnapshot) bool {
+func (r *backupRun) newestRun(snapshots []resticSnapshot, records admin.Backups) (resticSnapshot, bool) {
+	runs := slices.DeleteFunc(slices.Clone(snapshots), func(s resticSnapshot) bool {
 		record, _ := Find(records, s.backupID())
 		ours := s.hasTag("dfs") && (s.source == r.source() || string(record.Path) == r.Dir)
 		return !ours || (s.hasTag(incompleteTag) && (!r.wasRecovered() || failedSince(record, s)))

@@ -28,19 +28,19 @@ func New(hosts []string, now, until time.Time) (tls.Certificate, error) {
 		return tls.Certificate{}, fault.WrapKind("certificate", fault.Other, err)
 	}
 
-	about := &x509.Certificate{
+	template := &x509.Certificate{
 		Subject: pkix.Name{CommonName: "dfs on " + hosts[0]}, NotBefore: now.Add(-time.Hour), NotAfter: until,
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	}
 	for _, host := range hosts {
 		if ip := net.ParseIP(host); ip != nil {
-			about.IPAddresses = append(about.IPAddresses, ip)
+			template.IPAddresses = append(template.IPAddresses, ip)
 		} else {
-			about.DNSNames = append(about.DNSNames, host)
+			template.DNSNames = append(template.DNSNames, host)
 		}
 	}
 
-	chain, err := signOnce(about, &key.PublicKey)
+	chain, err := signOnce(template, &key.PublicKey)
 	if err != nil {
 		return tls.Certificate{}, fault.WrapKind("certificate", fault.Other, err)
 	}
@@ -48,7 +48,7 @@ func New(hosts []string, now, until time.Time) (tls.Certificate, error) {
 }
 
 // signOnce returns the certificate, and that of its new authority.
-func signOnce(about *x509.Certificate, public *ecdsa.PublicKey) ([][]byte, error) {
+func signOnce(template *x509.Certificate, public *ecdsa.PublicKey) ([][]byte, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, err
@@ -57,7 +57,7 @@ func signOnce(about *x509.Certificate, public *ecdsa.PublicKey) ([][]byte, error
 	id := rand.Text()[:8] // clients may still have an earlier authority
 	authority := &x509.Certificate{
 		Subject: pkix.Name{CommonName: "dfs authority " + id}, SubjectKeyId: []byte(id),
-		NotBefore: about.NotBefore, NotAfter: about.NotAfter,
+		NotBefore: template.NotBefore, NotAfter: template.NotAfter,
 		KeyUsage: x509.KeyUsageCertSign, BasicConstraintsValid: true, IsCA: true, MaxPathLenZero: true,
 	}
 
@@ -65,7 +65,7 @@ func signOnce(about *x509.Certificate, public *ecdsa.PublicKey) ([][]byte, error
 	if err != nil {
 		return nil, err
 	}
-	leaf, err := x509.CreateCertificate(rand.Reader, about, authority, public, key)
+	leaf, err := x509.CreateCertificate(rand.Reader, template, authority, public, key)
 	return [][]byte{leaf, root}, err
 }
 

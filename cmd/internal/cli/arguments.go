@@ -58,8 +58,8 @@ func describeArgProblem(use string, args []string) string {
 	return "unexpected argument " + Printable(args[len(words)])
 }
 
-// commands lists the first words of the two programs that people type, because they mix them up.
-var commands = map[string][]string{
+// programCommands lists the first words of the two programs that people type, because they mix them up.
+var programCommands = map[string][]string{
 	"dfsd": {"up", "join", "lock", "leave", "salvage", "stop", "reload", "config", "service", "dev", "doctor",
 		"setup"},
 	"dfsctl": {"where", "stat", "layout", "lock", "lsof", "fsck", "du", "watch", "status", "wait", "events", "explain",
@@ -71,7 +71,7 @@ var commands = map[string][]string{
 
 // programOf returns the program that has a command, or "".
 func programOf(command string) string {
-	for program, words := range commands {
+	for program, words := range programCommands {
 		if slices.Contains(words, command) {
 			return program
 		}
@@ -82,7 +82,7 @@ func programOf(command string) string {
 // UnlistedCommands returns the commands of root that the other program would not recommend.
 func UnlistedCommands(root *cobra.Command) (missing []string) {
 	for _, c := range root.Commands() {
-		if c.IsAvailableCommand() && c.Name() != "version" && !slices.Contains(commands[root.Name()], c.Name()) {
+		if c.IsAvailableCommand() && c.Name() != "version" && !slices.Contains(programCommands[root.Name()], c.Name()) {
 			missing = append(missing, c.Name())
 		}
 	}
@@ -91,13 +91,13 @@ func UnlistedCommands(root *cobra.Command) (missing []string) {
 
 // subcommandNames lists the commands below c, for people.
 func subcommandNames(c *cobra.Command) string {
-	var all []string
+	var names []string
 	for _, sub := range c.Commands() {
 		if sub.IsAvailableCommand() && sub.Name() != "help" && sub.Name() != "completion" {
-			all = append(all, sub.Name())
+			names = append(names, sub.Name())
 		}
 	}
-	return strings.Join(all, ", ")
+	return strings.Join(names, ", ")
 }
 
 // AddSection adds commands to c that stand together in its help, below a title.

@@ -26,8 +26,8 @@ const (
 	Conflict = 7
 )
 
-// codes maps kinds of errors to exit codes. All other kinds are Failed.
-var codes = map[fault.Kind]int{
+// exitCodes maps kinds of errors to exit codes. All other kinds are Failed.
+var exitCodes = map[fault.Kind]int{
 	fault.Invalid:    Usage,
 	fault.NotExist:   NotFound,
 	fault.Permission: Refused,
@@ -79,7 +79,7 @@ func ExitCode(err error) int {
 	case errors.As(err, &c):
 		return int(c)
 	}
-	if code, ok := codes[fault.KindOf(err)]; ok {
+	if code, ok := exitCodes[fault.KindOf(err)]; ok {
 		return code
 	}
 	return Failed
@@ -130,7 +130,7 @@ func defaultNextStep(program string, err error) string {
 			return "look for errors of the disk (dmesg), then dfsd up; or join anew with another data directory"
 		}
 	}
-	return lastResort
+	return lastResortCommand
 }
 
 // Main runs root and returns the exit code. Errors that cobra finds (unknown command, unknown flag) are usage errors.
@@ -184,15 +184,15 @@ func avoidCircularHint(ran *cobra.Command, err error) error {
 	if command != ran.CommandPath() {
 		return err
 	}
-	if command == lastResort {
+	if command == lastResortCommand {
 		return Hint(err, "see the log of dfsd up")
 	}
-	return Hint(err, "%s", lastResort)
+	return Hint(err, "%s", lastResortCommand)
 }
 
-// lastResort is the command that finds out what is wrong. It advises only repairs, so following its advice never leads
-// back to it.
-const lastResort = "dfsd doctor"
+// lastResortCommand is the command that finds out what is wrong. It advises only repairs, so following its advice never
+// leads back to it.
+const lastResortCommand = "dfsd doctor"
 
 // AsUsage turns err into a usage error with the same text.
 func AsUsage(err error) error { return &usageError{err} }

@@ -18,8 +18,8 @@ func NewLog(level slog.Level) *slog.Logger {
 	return slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: level}))
 }
 
-// ProgressEvery is the time between two updates of a ProgressLine.
-const ProgressEvery = 500 * time.Millisecond
+// ProgressInterval is the time between two updates of a ProgressLine.
+const ProgressInterval = 500 * time.Millisecond
 
 const barWidth = 16
 

@@ -12,16 +12,16 @@ import (
 	"dfs/net/cluster"
 )
 
-const progressEvery = 3 * time.Second // time between two lines of WithProgress
+const progressLineInterval = 3 * time.Second // time between two lines of WithProgress
 
 // WithProgress runs work. Meanwhile it regularly prints the result of line, unless that is empty.
 func WithProgress(ctx context.Context, w io.Writer, line func(context.Context) string, work func() error) error {
 	ctx, cancel := context.WithCancel(ctx)
-	var telling sync.WaitGroup
-	defer telling.Wait()
+	var printer sync.WaitGroup
+	defer printer.Wait()
 	defer cancel()
-	telling.Go(func() {
-		for clock.Sleep(ctx, progressEvery) {
+	printer.Go(func() {
+		for clock.Sleep(ctx, progressLineInterval) {
 			if text := line(ctx); text != "" && ctx.Err() == nil {
 				fmt.Fprintln(w, text)
 			}

@@ -27,8 +27,8 @@ type ExitCodeDoc struct {
 	Meaning string `json:"meaning"`
 }
 
-// meanings has the exit codes that all programs share.
-var meanings = []ExitCodeDoc{
+// exitCodeDocs has the exit codes that all programs share.
+var exitCodeDocs = []ExitCodeDoc{
 	{OK, "ok"}, {Failed, "failed"}, {Usage, "usage"}, {NotFound, "not found"}, {Refused, "refused"},
 	{TimedOut, "timed out"}, {Degraded, "degraded"}, {Conflict, "conflict"},
 }
@@ -60,15 +60,15 @@ var ExampleSettings = func() string { return "" }
 func manualCommand() *cobra.Command {
 	c := &cobra.Command{Use: ManualName, Short: "print all commands, flags and exit codes", Hidden: true,
 		Args: cobra.NoArgs}
-	as := c.Flags().String("as", "json", "json, man1, man8, bash, zsh, fish, or toml")
-	c.RunE = func(c *cobra.Command, _ []string) error { return writeManual(c.OutOrStdout(), c.Root(), *as) }
+	format := c.Flags().String("as", "json", "json, man1, man8, bash, zsh, fish, or toml")
+	c.RunE = func(c *cobra.Command, _ []string) error { return writeManual(c.OutOrStdout(), c.Root(), *format) }
 	return c
 }
 
 // writeManual writes a program's help in the form that packages need.
-func writeManual(out io.Writer, root *cobra.Command, as string) (err error) {
-	m := Manual{Schema: 1, ExitCodes: meanings, Root: manualEntry(root)}
-	switch as {
+func writeManual(out io.Writer, root *cobra.Command, format string) (err error) {
+	m := Manual{Schema: 1, ExitCodes: exitCodeDocs, Root: manualEntry(root)}
+	switch format {
 	case "json":
 		return json.NewEncoder(out).Encode(m)
 	case "man1":
@@ -84,7 +84,7 @@ func writeManual(out io.Writer, root *cobra.Command, as string) (err error) {
 	case "toml":
 		_, err = io.WriteString(out, ExampleSettings())
 	default:
-		return fault.New(ManualName, fault.Invalid, "%q: json, man1, man8, bash, zsh, fish, or toml", as)
+		return fault.New(ManualName, fault.Invalid, "%q: json, man1, man8, bash, zsh, fish, or toml", format)
 	}
 	return err
 }

@@ -59,8 +59,8 @@ func findSubcommand(c *cobra.Command, name string) *cobra.Command {
 	return nil
 }
 
-// habits has first words that people know from other tools, and the way to do that with dfs.
-var habits = []struct{ words, next string }{
+// foreignCommands has first words that people know from other tools, and the way to do that with dfs.
+var foreignCommands = []struct{ words, next string }{
 	{"df free space usage capacity", "dfsctl status for the space of the peers, or df -h DIR for that of a directory"},
 	{"log logs journal", "dfsctl events; dfsctl task logs ID for a task; journalctl -u dfsd for the service"},
 	{"start init create new mount daemon", "dfsd up"},
@@ -92,7 +92,7 @@ var habits = []struct{ words, next string }{
 
 // foreignCommandHint returns the next step for a word of habits, or "".
 func foreignCommandHint(word string) string {
-	for _, h := range habits {
+	for _, h := range foreignCommands {
 		if slices.Contains(strings.Fields(h.words), word) {
 			return h.next
 		}
@@ -125,13 +125,13 @@ func findSynonym(noun *cobra.Command, word string) *cobra.Command {
 }
 
 // findWithoutNoun returns the commands that word names if the noun before it was left out.
-func findWithoutNoun(c *cobra.Command, word string) (all []*cobra.Command) {
+func findWithoutNoun(c *cobra.Command, word string) (matches []*cobra.Command) {
 	for _, noun := range c.Commands() {
 		if sub := findSubcommand(noun, word); sub != nil && noun.IsAvailableCommand() {
-			all = append(all, sub)
+			matches = append(matches, sub)
 		}
 	}
-	return all
+	return matches
 }
 
 // findMistyped returns the command of c that word is a slip or the beginning of, or nil. A word of one or two letters
@@ -140,7 +140,7 @@ func findMistyped(c *cobra.Command, word string) (best *cobra.Command) {
 	if len(word) < 3 || len(word) > 40 {
 		return nil
 	}
-	least := 0
+	bestDistance := 0
 	for _, sub := range c.Commands() {
 		name := sub.Name()
 		n := EditDistance(word, name)
@@ -149,9 +149,9 @@ func findMistyped(c *cobra.Command, word string) (best *cobra.Command) {
 		if !sub.IsAvailableCommand() || (!near && !strings.HasPrefix(name, word)) {
 			continue
 		}
-		if best == nil || n < least {
+		if best == nil || n < bestDistance {
 			best = sub
-			least = n
+			bestDistance = n
 		}
 	}
 	return best

@@ -27,22 +27,22 @@ var Version = version(commit, debug.ReadBuildInfo)
 func version(commit string, build func() (*debug.BuildInfo, bool)) string {
 	id, rest, _ := strings.Cut(commit, " ")
 	seconds, tag, _ := strings.Cut(rest, " ")
-	made, err := strconv.ParseInt(seconds, 10, 64)
-	when := time.Unix(made, 0)
+	unixTime, err := strconv.ParseInt(seconds, 10, 64)
+	when := time.Unix(unixTime, 0)
 
 	if err != nil { // a plain `go build` records the commit itself
 		info, ok := build()
 		if !ok {
 			return unreleased
 		}
-		noted := map[string]string{}
+		settings := map[string]string{}
 		for _, s := range info.Settings {
-			noted[s.Key] = s.Value
+			settings[s.Key] = s.Value
 		}
-		if when, err = time.Parse(time.RFC3339, noted["vcs.time"]); err != nil {
+		if when, err = time.Parse(time.RFC3339, settings["vcs.time"]); err != nil {
 			return unreleased
 		}
-		id = noted["vcs.revision"]
+		id = settings["vcs.revision"]
 		tag = ""
 	}
 

@@ -58,26 +58,27 @@ var ErrNoMount = fault.New("dashboard", fault.NotExist, "the drive is not mounte
 
 // Server serves the page. Its methods may be called concurrently.
 type Server struct {
-	o        Options
-	logins   *loginStore
-	feeds    *feedCache
-	commands chan struct{} // one token for each command that may run at once
-	files    *filepage.Handler
-	uploads  sync.RWMutex // each upload holds it for reading, so that Serve can wait for them
-	handler  http.Handler
+	opts         Options
+	logins       *loginStore
+	feeds        *feedCache
+	commandSlots chan struct{} // one token for each command that may run at once
+	files        *filepage.Handler
+	uploads      sync.RWMutex // each upload holds it for reading, so that Serve can wait for them
+	handler      http.Handler
 }
 
 // Limits of one server. A browser needs few of each; more is a page that went wrong.
 const (
-	mostCommands = 8
-	mostAnswer   = 16 << 20 // bytes that a command may print
-	mostAsked    = 4 << 20  // bytes of a request that is no file
-	askWithin    = 2 * time.Minute
+	commandsMax    = 8
+	outputMax      = 16 << 20 // bytes that a command may print
+	requestMax     = 4 << 20  // bytes of a request that is no file
+	commandTimeout = 2 * time.Minute
 )
 
 // New makes a server.
-func New(o Options) *Server {
-	s := &Server{o: o, logins: newLoginStore(), commands: make(chan struct{}, mostCommands), files: filepage.New()}
+func New(opts Options) *Server {
+	s := &Server{opts: opts, logins: newLoginStore(), commandSlots: make(chan struct{}, commandsMax),
+		files: filepage.New()}
 	s.feeds = newFeedCache(s)
 
 	mux := http.NewServeMux()
@@ -86,7 +87,7 @@ func New(o Options) *Server {
 	mux.Handle("POST /lab", s.requireSession(s.handleLab))
 	mux.Handle("POST /text", s.requireSession(handleText))
 
-	if o.Mount != nil {
+	if opts.Mount != nil {
 		mux.Handle("POST /run", s.requireSession(s.handleRun))
 		mux.Handle("GET /live", s.requireSession(s.feeds.serve))
 		mux.Handle("GET /follow", s.requireSession(s.handleFollow))
@@ -105,22 +106,22 @@ func New(o Options) *Server {
 	mux.Handle("GET /about", s.requireSession(s.handleAbout))
 	mux.Handle("GET /{file...}", s.requireSession(s.handlePage))
 
-	same := http.NewCrossOriginProtection()
-	s.handler = s.guard(same.Handler(mux))
+	sameOrigin := http.NewCrossOriginProtection()
+	s.handler = s.guard(sameOrigin.Handler(mux))
 	return s
 }
 
 // Serve answers on l until ctx ends. Open streams end at once.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	srv := &http.Server{
-		Handler: s.handler, TLSConfig: s.o.TLS, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
+		Handler: s.handler, TLSConfig: s.opts.TLS, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
 		MaxHeaderBytes: 64 << 10, BaseContext: func(net.Listener) context.Context { return ctx },
 		ErrorLog: log.New(io.Discard, "", 0), // clients that go away
 	}
 	stop := context.AfterFunc(ctx, func() { srv.Close() })
 	defer stop()
 	var err error
-	if s.o.TLS != nil {
+	if s.opts.TLS != nil {
 		err = srv.ServeTLS(l, "", "")
 	} else {
 		err = srv.Serve(l)
@@ -152,7 +153,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 		// With no-referrer, browsers send the password form with "Origin: null", which is refused below.
 		h.Set("Referrer-Policy", "same-origin")
 		h.Set("Cache-Control", "no-store")
-		if code, why := admin.CheckForeign(r, s.o.Host); code != 0 {
+		if code, why := admin.CheckForeign(r, s.opts.Host); code != 0 {
 			http.Error(w, why, code)
 			return
 		}
@@ -162,14 +163,14 @@ func (s *Server) guard(next http.Handler) http.Handler {
 
 // handleAbout tells the page which views it can show.
 func (s *Server) handleAbout(w http.ResponseWriter, _ *http.Request) {
-	if s.o.Mount == nil {
+	if s.opts.Mount == nil {
 		writeJSON(w, map[string]bool{"lab": true})
 		return
 	}
-	_, err := s.o.Mount()
-	about := map[string]any{"lab": false, "mounted": err == nil, "dev_peers": s.o.DevPeers}
-	if s.o.Sample != "" {
-		about["sample"] = escapePath(s.o.Sample)
+	_, err := s.opts.Mount()
+	about := map[string]any{"lab": false, "mounted": err == nil, "dev_peers": s.opts.DevPeers}
+	if s.opts.Sample != "" {
+		about["sample"] = escapePath(s.opts.Sample)
 	}
 	writeJSON(w, about)
 }

@@ -45,15 +45,15 @@ type page struct {
 	client *http.Client
 }
 
-func serve(t *testing.T, o Options) page {
+func serve(t *testing.T, opts Options) page {
 	p := page{T: t, drive: t.TempDir()}
-	if o.Command == nil {
-		o.Command = echo
+	if opts.Command == nil {
+		opts.Command = echo
 	}
-	if o.Mount == nil {
-		o.Mount = func() (string, error) { return p.drive, nil }
+	if opts.Mount == nil {
+		opts.Mount = func() (string, error) { return p.drive, nil }
 	}
-	p.s = New(o)
+	p.s = New(opts)
 	served := httptest.NewServer(p.s.handler)
 	t.Cleanup(served.Close)
 	p.url = served.URL
@@ -209,11 +209,11 @@ func TestOtherMachinesNeedThePassword(t *testing.T) {
 		t.Errorf("the password: %d", w.Code)
 	}
 	link = s.NewLoginLink()
-	for range mostMisses {
+	for range missesMax {
 		ask(http.MethodPost, link, "password=wrong", "")
 	}
 	if w := ask(http.MethodPost, link, "password=secret", ""); w.Code != http.StatusForbidden {
-		t.Errorf("after %d wrong passwords the link still works: %d", mostMisses, w.Code)
+		t.Errorf("after %d wrong passwords the link still works: %d", missesMax, w.Code)
 	}
 }
 

@@ -24,8 +24,8 @@ import (
 )
 
 const (
-	mostExtents = 4096 // of a dropped file, unless it has the largest unit; every peer keeps a record of each
-	largestUnit = blockstore.MaxBlocks * blockstore.Size
+	dropExtentsMax = 4096 // of a dropped file, unless it has the largest unit; every peer keeps a record of each
+	largestUnit    = blockstore.MaxBlocks * blockstore.Size
 )
 
 // handleDrop stores a file in a new private folder with the layout of ?policy, ?copies and ?unit. The header Drive-Path
@@ -49,8 +49,8 @@ func (s *Server) handleDrop(w http.ResponseWriter, r *http.Request, files FileTr
 	file := path.Join(dir, name)
 	_, err = s.runCommandAt(ctx, dir, "layout", "set", "{}", layout)
 	if err == nil {
-		ask := admin.FileAsk{Path: admin.Path(file), Mode: 0o600, Umask: 0o077, Size: r.ContentLength}
-		err = files.PutFile(ctx, ask, r.Body)
+		req := admin.FileAsk{Path: admin.Path(file), Mode: 0o600, Umask: 0o077, Size: r.ContentLength}
+		err = files.PutFile(ctx, req, r.Body)
 	}
 	if err != nil {
 		removeEmpty(ctx, files, dir)
@@ -69,8 +69,8 @@ func dropLayout(q url.Values, size int64) (string, error) {
 	switch {
 	case unitErr != nil || copiesErr != nil || strings.Contains(q.Get("policy"), "=") || size < 0:
 		return "", filepage.BadRequestError("a drop needs a policy, copies, a unit and a length")
-	case unit < largestUnit && size > unit*mostExtents:
-		return "", filepage.BadRequestError(fmt.Sprintf("that unit gives more than %d pieces", mostExtents))
+	case unit < largestUnit && size > unit*dropExtentsMax:
+		return "", filepage.BadRequestError(fmt.Sprintf("that unit gives more than %d pieces", dropExtentsMax))
 	}
 	return fmt.Sprintf("copies=%d,policy=%s,unit=%d", copies, q.Get("policy"), unit), nil
 }
@@ -82,7 +82,7 @@ func (s *Server) makeDropFolder(ctx context.Context, files FileTransfer) (string
 	if !errors.Is(err, fault.Permission) {
 		return dir, err
 	}
-	if me, unknown := user.Current(); unknown == nil {
+	if me, userErr := user.Current(); userErr == nil {
 		if own := path.Join("/", me.Username, dir); s.makePrivate(ctx, files, own) == nil {
 			return own, nil
 		}

@@ -48,8 +48,8 @@ func TestARefusedDropLeavesNothing(t *testing.T) {
 		size, code  int
 		names       int32
 	}{
-		{"a" + layout + "balanced", "0700", mostExtents, http.StatusCreated, 2},
-		{"a" + layout + "balanced", "0700", mostExtents + 1, http.StatusBadRequest, 0},
+		{"a" + layout + "balanced", "0700", dropExtentsMax, http.StatusCreated, 2},
+		{"a" + layout + "balanced", "0700", dropExtentsMax + 1, http.StatusBadRequest, 0},
 		{"a" + layout + "balanced", "2770", 1, http.StatusForbidden, 0},
 		{"a" + layout + "wrong", "0700", 1, http.StatusBadRequest, 0},
 		{"..%2Fa" + layout + "balanced", "0700", 1, http.StatusBadRequest, 0},

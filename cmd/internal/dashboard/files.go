@@ -19,7 +19,7 @@ import (
 
 // openDrive opens the mounted drive. No name leads out of it, also not by way of links.
 func (s *Server) openDrive() (*os.Root, error) {
-	point, err := s.o.Mount()
+	point, err := s.opts.Mount()
 	if err != nil {
 		return nil, err
 	}
@@ -35,7 +35,7 @@ func (s *Server) commandPath(link string) (string, error) {
 	if err != nil {
 		return "", fault.WrapKind("open "+link, fault.Invalid, err)
 	}
-	point, err := s.o.Mount()
+	point, err := s.opts.Mount()
 	if errors.Is(err, ErrNoMount) {
 		return path.Join("/", name), nil
 	}

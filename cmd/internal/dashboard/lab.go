@@ -50,7 +50,7 @@ var (
 )
 
 // args returns the arguments of the command, or an error text.
-func (r *labRequest) args() (args []string, wrong string) {
+func (r *labRequest) args() (args []string, problem string) {
 	if r.Kind == "list" {
 		return []string{"sim", "list"}, ""
 	}
@@ -93,7 +93,7 @@ func (r *labRequest) args() (args []string, wrong string) {
 
 // handleText answers with the text of a file from an editor or a spreadsheet, as the simulators read it.
 func handleText(w http.ResponseWriter, r *http.Request) {
-	t, err := trace.Text(http.MaxBytesReader(w, r.Body, mostAsked/2))
+	t, err := trace.Text(http.MaxBytesReader(w, r.Body, requestMax/2))
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return

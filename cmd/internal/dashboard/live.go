@@ -17,8 +17,8 @@ import (
 	"dfs/net/clock"
 )
 
-// shown lists the documents that a view can watch, with the command that prints each.
-var shown = map[string][]string{
+// documentCommands lists the documents that a view can watch, with the command that prints each.
+var documentCommands = map[string][]string{
 	"status":   {"status"},
 	"disks":    {"disk", "list"},
 	"hour":     {"activity"},
@@ -35,17 +35,17 @@ var shown = map[string][]string{
 	"graph":    {"deadlock", "graph"},
 }
 
-// directory is the document that changes with the names in a directory. No command prints it.
-const directory = "directory"
+// directoryDoc is the document that changes with the names in a directory. No command prints it.
+const directoryDoc = "directory"
 
 const (
-	freshFor    = time.Second
-	restFor     = 9                // times as long as a command took, so that a large cluster is asked less often
-	longestRest = 4 * time.Second  // a command is also slow while a machine fails, and then the page must keep up
-	silentAfter = 10 * time.Second // the page then says that the daemon does not answer
-	forgetAfter = time.Minute
-	beatEvery   = 15 * time.Second // keeps proxies from closing a stream without news
-	mostWatched = 20               // documents in one stream
+	freshFor          = time.Second
+	pauseFactor       = 9                // times as long as a command took, so that a large cluster is asked less often
+	pauseMax          = 4 * time.Second  // a command is also slow while a machine fails, and then the page must keep up
+	silentAfter       = 10 * time.Second // the page then says that the daemon does not answer
+	forgetAfter       = time.Minute
+	heartbeatInterval = 15 * time.Second // keeps proxies from closing a stream without news
+	watchedMax        = 20               // documents in one stream
 )
 
 // feedCache asks for each document at most once a second, however many pages watch it.
@@ -57,10 +57,10 @@ type feedCache struct {
 }
 
 // feedTopic is a document: its name, and for some of them a part to which it is limited.
-type feedTopic struct{ name, of string }
+type feedTopic struct{ name, filter string }
 
 type cachedFeed struct {
-	used time.Time // guarded by feedCache.mu
+	lastUsed time.Time // guarded by feedCache.mu
 
 	mu     sync.Mutex
 	next   time.Time // not asked again before
@@ -74,11 +74,11 @@ func newFeedCache(s *Server) *feedCache {
 
 // parseTopic reads a document as a page names it: NAME, keys:PREFIX or directory:PATH, the last written as in a link.
 func parseTopic(text string) (t feedTopic, ok bool) {
-	t.name, t.of, ok = strings.Cut(text, ":")
+	t.name, t.filter, ok = strings.Cut(text, ":")
 	if !ok {
-		return t, shown[t.name] != nil
+		return t, documentCommands[t.name] != nil
 	}
-	return t, t.name == "keys" || t.name == directory
+	return t, t.name == "keys" || t.name == directoryDoc
 }
 
 // feedFor returns the state of a document, and drops documents that no page shows any more.
@@ -86,13 +86,13 @@ func (f *feedCache) feedFor(t feedTopic) *cachedFeed {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	now := time.Now()
-	maps.DeleteFunc(f.docs, func(_ feedTopic, d *cachedFeed) bool { return now.Sub(d.used) > forgetAfter })
+	maps.DeleteFunc(f.docs, func(_ feedTopic, d *cachedFeed) bool { return now.Sub(d.lastUsed) > forgetAfter })
 	d := f.docs[t]
 	if d == nil {
 		d = &cachedFeed{}
 		f.docs[t] = d
 	}
-	d.used = now
+	d.lastUsed = now
 	return d
 }
 
@@ -119,17 +119,17 @@ func (f *feedCache) get(ctx context.Context, t feedTopic) (commandResult, uint64
 	took := time.Since(began)
 	d.answer = a
 	d.sum = maphash.String(f.seed, fmt.Sprint(a.Code, a.Out, a.Err))
-	d.next = began.Add(max(freshFor, took+min(restFor*took, longestRest)))
+	d.next = began.Add(max(freshFor, took+min(pauseFactor*took, pauseMax)))
 	return d.answer, d.sum
 }
 
 func (f *feedCache) fetch(ctx context.Context, t feedTopic) commandResult {
-	if t.name == directory {
-		return f.s.dirVersion(t.of)
+	if t.name == directoryDoc {
+		return f.s.dirVersion(t.filter)
 	}
-	args := append(slices.Clone(shown[t.name]), "--json")
-	if t.of != "" {
-		args = append(args, "--", t.of)
+	args := append(slices.Clone(documentCommands[t.name]), "--json")
+	if t.filter != "" {
+		args = append(args, "--", t.filter)
 	}
 	return f.s.runCommand(ctx, args, "")
 }
@@ -161,7 +161,7 @@ func (f *feedCache) serve(w http.ResponseWriter, r *http.Request) {
 	var topics []feedTopic
 	for _, text := range r.URL.Query()["doc"] {
 		t, ok := parseTopic(text)
-		if !ok || len(topics) == mostWatched {
+		if !ok || len(topics) == watchedMax {
 			http.Error(w, "no document "+text, http.StatusBadRequest)
 			return
 		}
@@ -178,7 +178,7 @@ func (f *feedCache) serve(w http.ResponseWriter, r *http.Request) {
 	}
 
 	out := newEventStream(w)
-	beat := time.NewTicker(beatEvery)
+	beat := time.NewTicker(heartbeatInterval)
 	defer beat.Stop()
 	for {
 		var err error
@@ -220,8 +220,8 @@ func (s *eventStream) send(event string, doc any) error {
 	return err
 }
 
-// followed lists the commands that print for as long as somebody looks.
-var followed = map[string][]string{
+// followCommands lists the commands that print for as long as somebody looks.
+var followCommands = map[string][]string{
 	"events": {"events", "--follow", "--json"},
 	"logs":   {"task", "logs", "--follow"},
 }
@@ -229,7 +229,7 @@ var followed = map[string][]string{
 // handleFollow sends the output of a command while it runs.
 func (s *Server) handleFollow(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
-	args := slices.Clone(followed[q.Get("what")])
+	args := slices.Clone(followCommands[q.Get("what")])
 	if args == nil {
 		http.Error(w, "nothing to follow", http.StatusBadRequest)
 		return
@@ -246,29 +246,29 @@ func (s *Server) handleFollow(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	printed := &streamWriter{out: out, stop: cancel}
-	errs := &limitedBuffer{most: 64 << 10}
+	errs := &limitedBuffer{limit: 64 << 10}
 	stderr := io.Writer(errs)
 	if q.Get("what") == "logs" { // the output of a task includes its standard error
 		stderr = printed
 	}
 
-	code := s.o.Command(ctx, args, strings.NewReader(""), printed, stderr)
-	_ = printed.send(len(printed.held))
+	code := s.opts.Command(ctx, args, strings.NewReader(""), printed, stderr)
+	_ = printed.send(len(printed.partial))
 	_ = out.send("end", commandResult{Code: code, Err: strings.TrimSpace(errs.String())})
 }
 
 // streamWriter sends each piece that a command prints. The command ends when nobody reads any more.
 type streamWriter struct {
-	out  *eventStream
-	stop func()
-	held []byte // the start of a character whose other bytes are in the next piece
+	out     *eventStream
+	stop    func()
+	partial []byte // the start of a character whose other bytes are in the next piece
 }
 
 func (w *streamWriter) Write(b []byte) (int, error) {
-	w.held = append(w.held, b...)
-	whole := len(w.held)
+	w.partial = append(w.partial, b...)
+	whole := len(w.partial)
 	for i := max(0, whole-utf8.UTFMax+1); i < whole; i++ {
-		if !utf8.FullRune(w.held[i:]) {
+		if !utf8.FullRune(w.partial[i:]) {
 			whole = i
 		}
 	}
@@ -284,7 +284,7 @@ func (w *streamWriter) send(n int) error {
 	if n == 0 {
 		return nil
 	}
-	text := strings.ToValidUTF8(string(w.held[:n]), "\uFFFD")
-	w.held = slices.Delete(w.held, 0, n)
+	text := strings.ToValidUTF8(string(w.partial[:n]), "\uFFFD")
+	w.partial = slices.Delete(w.partial, 0, n)
 	return w.out.send("out", text)
 }

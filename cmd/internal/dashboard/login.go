@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	linkLasts    = 10 * time.Minute
-	mostSessions = 100
-	mostMisses   = 20 // wrong passwords for one link
+	linkLifetime = 10 * time.Minute
+	sessionsMax  = 100
+	missesMax    = 20 // wrong passwords for one link
 )
 
 // loginStore has the one-time links that have not been used yet, and the sessions of the browsers that have used one.
@@ -27,8 +27,8 @@ type loginStore struct {
 }
 
 type loginLink struct {
-	ends   time.Time
-	misses int
+	expires time.Time
+	misses  int
 }
 
 func newLoginStore() *loginStore {
@@ -41,11 +41,11 @@ func (s *Server) NewLoginLink() string {
 	s.logins.mu.Lock()
 	defer s.logins.mu.Unlock()
 	for k, l := range s.logins.links {
-		if time.Now().After(l.ends) {
+		if time.Now().After(l.expires) {
 			delete(s.logins.links, k)
 		}
 	}
-	s.logins.links[sha256.Sum256([]byte(key))] = &loginLink{ends: time.Now().Add(linkLasts)}
+	s.logins.links[sha256.Sum256([]byte(key))] = &loginLink{expires: time.Now().Add(linkLifetime)}
 	return "/login/" + key
 }
 
@@ -56,20 +56,20 @@ func (d *loginStore) redeemLink(key, password, needed string) (secret string, kn
 	defer d.mu.Unlock()
 	k := sha256.Sum256([]byte(key))
 	l := d.links[k]
-	if l == nil || time.Now().After(l.ends) {
+	if l == nil || time.Now().After(l.expires) {
 		return "", false
 	}
 
 	if subtle.ConstantTimeCompare([]byte(password), []byte(needed)) != 1 && needed != "" {
 		l.misses++
-		if l.misses >= mostMisses {
+		if l.misses >= missesMax {
 			delete(d.links, k)
 		}
 		return "", true
 	}
 
 	delete(d.links, k)
-	if len(d.sessions) >= mostSessions {
+	if len(d.sessions) >= sessionsMax {
 		var oldest [32]byte
 		for id, since := range d.sessions {
 			if o, ok := d.sessions[oldest]; !ok || since.Before(o) {
@@ -135,7 +135,7 @@ func (s *Server) handleLogin(w http.ResponseWriter, r *http.Request) {
 	needed := ""
 	given := ""
 	if !admin.FromLoopback(r) {
-		needed = s.o.Password
+		needed = s.opts.Password
 		if needed == "" { // without a password there is no access from other machines
 			showLoginPage(w, http.StatusForbidden, loginPage{Title: "This page is for the machine itself",
 				Text: "Start dfsctl with --listen to open it from another machine."})
@@ -150,8 +150,8 @@ func (s *Server) handleLogin(w http.ResponseWriter, r *http.Request) {
 	}
 
 	secret, known := s.logins.redeemLink(r.PathValue("key"), given, needed)
-	if known && s.o.Entered != nil { // whoever has a link, so that strangers cannot cause many calls
-		s.o.Entered(r.Context(), r.RemoteAddr, secret != "")
+	if known && s.opts.Entered != nil { // whoever has a link, so that strangers cannot cause many calls
+		s.opts.Entered(r.Context(), r.RemoteAddr, secret != "")
 	}
 
 	switch {
@@ -178,7 +178,7 @@ func (s *Server) requireSession(next http.HandlerFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c, err := r.Cookie(cookieName(r))
 		switch {
-		case err == nil && s.logins.hasSession(c.Value), s.o.Mount == nil && admin.FromLoopback(r),
+		case err == nil && s.logins.hasSession(c.Value), s.opts.Mount == nil && admin.FromLoopback(r),
 			r.URL.Path == "/door.css":
 			next(w, r)
 		default:

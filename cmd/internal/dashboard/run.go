@@ -19,55 +19,56 @@ type commandResult struct {
 	Err  string `json:"err"`
 }
 
-// notHere lists the commands that a page cannot run: they need a terminal, never end, or would start another page.
-var notHere = []string{"dashboard", "lab", "completion", "top", "serve"}
+// blockedCommands lists the commands that a page cannot run: they need a terminal, never end, or would start another
+// page.
+var blockedCommands = []string{"dashboard", "lab", "completion", "top", "serve"}
 
 // handleRun runs a command of dfsctl for the page, with the rights of the user who started the server.
 func (s *Server) handleRun(w http.ResponseWriter, r *http.Request) {
-	var ask struct {
+	var req struct {
 		Args []string `json:"args"`
 		In   string   `json:"in"`
 		File *string  `json:"file"` // in the drive, written as in a link: stands for {} at the start of an argument
 	}
-	if !readJSON(w, r, &ask) {
+	if !readJSON(w, r, &req) {
 		return
 	}
 
-	if len(ask.Args) == 0 || slices.Contains(notHere, ask.Args[0]) {
+	if len(req.Args) == 0 || slices.Contains(blockedCommands, req.Args[0]) {
 		http.Error(w, "no command for this page", http.StatusBadRequest)
 		return
 	}
 
-	if ask.File != nil {
-		full, err := s.commandPath(*ask.File)
+	if req.File != nil {
+		full, err := s.commandPath(*req.File)
 		if err != nil {
 			filepage.WriteError(w, err)
 			return
 		}
-		for i, a := range ask.Args {
+		for i, a := range req.Args {
 			if rest, ok := strings.CutPrefix(a, "{}"); ok {
-				ask.Args[i] = full + rest
+				req.Args[i] = full + rest
 			}
 		}
 	}
 
-	ctx, cancel := context.WithTimeout(r.Context(), askWithin)
+	ctx, cancel := context.WithTimeout(r.Context(), commandTimeout)
 	defer cancel()
-	writeJSON(w, s.runCommand(ctx, ask.Args, ask.In))
+	writeJSON(w, s.runCommand(ctx, req.Args, req.In))
 }
 
 // runCommand runs a command. Only a few commands run at once, so do may have to wait.
 func (s *Server) runCommand(ctx context.Context, args []string, in string) commandResult {
 	select {
-	case s.commands <- struct{}{}:
-		defer func() { <-s.commands }()
+	case s.commandSlots <- struct{}{}:
+		defer func() { <-s.commandSlots }()
 	case <-ctx.Done():
 		return commandResult{Code: 1, Err: "too much to do at once"}
 	}
-	out := &limitedBuffer{most: mostAnswer}
-	errs := &limitedBuffer{most: 64 << 10}
-	code := s.o.Command(ctx, args, strings.NewReader(in), out, errs)
-	if out.cut {
+	out := &limitedBuffer{limit: outputMax}
+	errs := &limitedBuffer{limit: 64 << 10}
+	code := s.opts.Command(ctx, args, strings.NewReader(in), out, errs)
+	if out.truncated {
 		return commandResult{Code: 1, Err: "the answer is too long for this page; ask on the command line"}
 	}
 	return commandResult{Code: code, Out: out.String(), Err: strings.TrimSpace(errs.String())}
@@ -76,13 +77,13 @@ func (s *Server) runCommand(ctx context.Context, args []string, in string) comma
 // limitedBuffer keeps the first bytes that are written.
 type limitedBuffer struct {
 	bytes.Buffer
-	most int
-	cut  bool
+	limit     int
+	truncated bool
 }
 
 func (l *limitedBuffer) Write(p []byte) (int, error) {
-	if l.Len()+len(p) > l.most {
-		l.cut = true
+	if l.Len()+len(p) > l.limit {
+		l.truncated = true
 		return 0, errors.New("too long")
 	}
 	return l.Buffer.Write(p)
@@ -90,7 +91,7 @@ func (l *limitedBuffer) Write(p []byte) (int, error) {
 
 // readJSON decodes the body of a request, or answers why it cannot.
 func readJSON(w http.ResponseWriter, r *http.Request, into any) bool {
-	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, mostAsked))
+	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, requestMax))
 	d.DisallowUnknownFields()
 	if err := d.Decode(into); err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)

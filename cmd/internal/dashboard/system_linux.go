@@ -23,8 +23,8 @@ func renameNoReplace(root *os.Root, from, to string) error {
 }
 
 // copyOwner gives f the group and the owner of another file, as far as this user may.
-func copyOwner(f *os.File, of os.FileInfo) {
-	if st, ok := of.Sys().(*syscall.Stat_t); ok {
+func copyOwner(f *os.File, source os.FileInfo) {
+	if st, ok := source.Sys().(*syscall.Stat_t); ok {
 		_ = f.Chown(-1, int(st.Gid))
 		_ = f.Chown(int(st.Uid), -1)
 	}

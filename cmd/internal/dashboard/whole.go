@@ -14,7 +14,7 @@ import (
 // FileTransfer is the route of "dfsctl file", which carries whole files with or without a mount. Paths begin with a
 // slash.
 type FileTransfer interface {
-	PutFile(ctx context.Context, ask admin.FileAsk, src io.Reader) error
+	PutFile(ctx context.Context, req admin.FileAsk, src io.Reader) error
 	GetFile(ctx context.Context, path string, use func(admin.FileEntry, io.Reader) error) error
 	RemoveFile(ctx context.Context, path string) error
 	MakePrivateDir(ctx context.Context, path string) error
@@ -25,7 +25,7 @@ func (s *Server) withFiles(handle func(http.ResponseWriter, *http.Request, FileT
 	return s.requireSession(func(w http.ResponseWriter, r *http.Request) {
 		s.uploads.RLock()
 		defer s.uploads.RUnlock()
-		files, err := s.o.Files(r.Context())
+		files, err := s.opts.Files(r.Context())
 		if err == nil {
 			err = handle(w, r, files)
 		}
@@ -50,9 +50,10 @@ func getWhole(w http.ResponseWriter, r *http.Request, files FileTransfer) error 
 
 // putWhole stores a file, unless its name is taken.
 func (s *Server) putWhole(w http.ResponseWriter, r *http.Request, files FileTransfer) error {
-	ask := admin.FileAsk{Path: admin.Path(path.Join("/", requestPath(r))), Mode: 0o666 &^ s.o.Umask, Umask: s.o.Umask,
-		Size: max(r.ContentLength, 0)}
-	if err := files.PutFile(r.Context(), ask, r.Body); err != nil {
+	req := admin.FileAsk{Path: admin.Path(path.Join("/", requestPath(r))), Mode: 0o666 &^ s.opts.Umask,
+		Umask: s.opts.Umask,
+		Size:  max(r.ContentLength, 0)}
+	if err := files.PutFile(r.Context(), req, r.Body); err != nil {
 		return err
 	}
 	w.WriteHeader(http.StatusCreated)

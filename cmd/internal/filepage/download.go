@@ -17,8 +17,8 @@ import (
 	"dfs/net/fault"
 )
 
-// media has the types that browsers show by themselves and that cannot carry scripts.
-var media = map[string]string{
+// mediaTypes has the types that browsers show by themselves and that cannot carry scripts.
+var mediaTypes = map[string]string{
 	".jpg": "image/jpeg", ".jpeg": "image/jpeg", ".png": "image/png", ".gif": "image/gif", ".webp": "image/webp",
 	".bmp": "image/bmp", ".avif": "image/avif", ".heic": "image/heic", ".heif": "image/heif",
 	".mp4": "video/mp4", ".m4v": "video/mp4", ".mov": "video/quicktime", ".webm": "video/webm",
@@ -26,8 +26,8 @@ var media = map[string]string{
 	".wav": "audio/wav", ".flac": "audio/flac",
 }
 
-// texts lists the extensions of text files that not every machine knows as such.
-var texts = []string{"", ".txt", ".md", ".log", ".go", ".toml", ".json"}
+// textExtensions lists the extensions of text files that not every machine knows as such.
+var textExtensions = []string{"", ".txt", ".md", ".log", ".go", ".toml", ".json"}
 
 const plainText = "text/plain; charset=utf-8"
 
@@ -35,11 +35,11 @@ const plainText = "text/plain; charset=utf-8"
 func (s Scope) inlineType(name string) string {
 	ext := strings.ToLower(path.Ext(name))
 	kind := mime.TypeByExtension(ext)
-	if slices.Contains(texts, ext) ||
+	if slices.Contains(textExtensions, ext) ||
 		(strings.HasPrefix(kind, "text/") && (s.Dashboard || !strings.HasPrefix(kind, "text/html"))) {
 		return plainText
 	}
-	return media[ext]
+	return mediaTypes[ext]
 }
 
 var errNoFile = fault.New("download", fault.NotExist, "this is no file")
@@ -64,13 +64,14 @@ func (s Scope) openFile(name string) (*os.File, fs.FileInfo, error) {
 	return f, info, nil
 }
 
-// SetFileHeaders sets the headers for the bytes of a user. how is "inline" or "attachment".
-func SetFileHeaders(w http.ResponseWriter, kind, how, name string) {
+// SetFileHeaders sets the headers for the bytes of a user. disposition is "inline" or "attachment".
+func SetFileHeaders(w http.ResponseWriter, contentType, disposition, name string) {
 	h := w.Header()
 	h.Set("Content-Security-Policy",
 		"sandbox; default-src 'none'; img-src 'self'; media-src 'self'; style-src 'unsafe-inline'")
-	h.Set("Content-Type", kind)
-	h.Set("Content-Disposition", how+"; filename*=UTF-8''"+strings.ReplaceAll(url.QueryEscape(name), "+", "%20"))
+	h.Set("Content-Type", contentType)
+	h.Set("Content-Disposition",
+		disposition+"; filename*=UTF-8''"+strings.ReplaceAll(url.QueryEscape(name), "+", "%20"))
 }
 
 // download sends a file, or a part of one. With ?show it is shown in the browser, if it is of a kind without scripts.
@@ -81,12 +82,12 @@ func (pr *pageRequest) download() error {
 	}
 	defer f.Close()
 	kind := pr.inlineType(pr.name)
-	how := "inline"
+	disposition := "inline"
 	if kind == "" || !pr.r.URL.Query().Has("show") {
 		kind = "application/octet-stream"
-		how = "attachment"
+		disposition = "attachment"
 	}
-	SetFileHeaders(pr.w, kind, how, path.Base(pr.name))
+	SetFileHeaders(pr.w, kind, disposition, path.Base(pr.name))
 	http.ServeContent(pr.w, pr.r, "", info.ModTime(), f)
 	return nil
 }

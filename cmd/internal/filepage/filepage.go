@@ -35,17 +35,17 @@ var Assets embed.FS
 
 // Handler answers the requests of the page. Its methods may be called concurrently, and with different scopes.
 type Handler struct {
-	sorted     int // the most names of a directory that are sorted at once
-	looked     int // the most names at which a search looks
-	windows    windowCache
-	thumbnails *thumbnail.Generator
-	zips       chan struct{} // one token for each archive that is being sent
+	sortLimit   int // the most names of a directory that are sorted at once
+	searchLimit int // the most names at which a search looks
+	windows     windowCache
+	thumbnails  *thumbnail.Generator
+	zipSlots    chan struct{} // one token for each archive that is being sent
 }
 
 // New returns a handler.
 func New() *Handler {
-	return &Handler{sorted: mostSorted, looked: mostLooked, thumbnails: thumbnail.NewGenerator(),
-		zips: make(chan struct{}, mostZips)}
+	return &Handler{sortLimit: sortedMax, searchLimit: searchNamesMax, thumbnails: thumbnail.NewGenerator(),
+		zipSlots: make(chan struct{}, zipsMax)}
 }
 
 // pageRequest is one request within its scope.
@@ -92,7 +92,7 @@ func Patterns() (patterns []string) {
 // Owns reports whether the path of a URL is for Serve.
 func Owns(prefix, urlPath string) bool { return strings.HasPrefix(urlPath, prefix+Routes) }
 
-var otherPages http.CrossOriginProtection
+var crossOrigin http.CrossOriginProtection
 
 // Serve answers a request of the page.
 func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, s Scope) {
@@ -112,7 +112,7 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, s Scope) {
 		ServeAsset(w, r, first)
 	case !known, strings.ContainsRune(name, 0):
 		http.NotFound(w, r)
-	case otherPages.Check(r) != nil:
+	case crossOrigin.Check(r) != nil:
 		http.Error(w, "the request comes from another site", http.StatusForbidden)
 	case !route.allowed(s):
 		http.Error(w, "this login or link does not allow that", http.StatusForbidden)
@@ -175,11 +175,11 @@ func WriteError(w http.ResponseWriter, err error) {
 
 // errorText returns the text of err without the paths of this machine.
 func errorText(err error) string {
-	if at, ok := errors.AsType[*fs.PathError](err); ok {
-		return at.Err.Error()
+	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
+		return pathErr.Err.Error()
 	}
-	if at, ok := errors.AsType[*os.LinkError](err); ok {
-		return at.Err.Error()
+	if linkErr, ok := errors.AsType[*os.LinkError](err); ok {
+		return linkErr.Err.Error()
 	}
 	return err.Error()
 }

@@ -11,11 +11,11 @@ import (
 	"dfs/net/cluster"
 )
 
-// oneIndex is how many links a page has. wget counts each further page against its depth, so this must not shrink.
-const oneIndex = 1000
+// indexPageSize is how many links a page has. wget counts each further page against its depth, so this must not shrink.
+const indexPageSize = 1000
 
 // The scripts replace the content of main. The links are outside of noscript, which some parsers skip.
-var frame = template.Must(template.New("").Parse(`<!doctype html>
+var pageTemplate = template.Must(template.New("").Parse(`<!doctype html>
 <html lang="en" data-scope="{{.Scope}}">
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
@@ -75,7 +75,7 @@ func (h *Handler) ServePage(w http.ResponseWriter, r *http.Request, s Scope, dir
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Content-Security-Policy", Policy)
 	w.Header().Set("Cache-Control", "no-store")
-	_ = frame.Execute(w, parts)
+	_ = pageTemplate.Execute(w, parts)
 	return nil
 }
 
@@ -88,13 +88,13 @@ type dirIndex struct {
 type indexRow struct{ Name, Href, Size, Time string }
 
 func (pr *pageRequest) readIndex() (x dirIndex, err error) {
-	here, err := pr.openDir(pr.name)
+	dir, err := pr.openDir(pr.name)
 	if err != nil {
 		return x, err
 	}
-	defer here.Close()
+	defer dir.Close()
 	var l dirListing
-	err = pr.readPage(here, &l, oneIndex)
+	err = pr.readPage(dir, &l, indexPageSize)
 	for _, e := range l.Entries {
 		row := indexRow{Name: e.Name, Href: pr.href(e.Path), Time: e.Time.UTC().Format(time.RFC3339)}
 		if e.Dir {

@@ -88,7 +88,7 @@ type trashEntry struct {
 	Versions int `json:"versions,omitempty"` // of a file, for which it stands; 0 if it was not replaced but removed
 }
 
-const mostRemoved = 2000 // entries of the trash that are read at once
+const trashEntriesMax = 2000 // entries of the trash that are read at once
 
 // listTrash sends the newest removals below a directory, and the rules of its trash. With ?rules it sends only those.
 // With ?brief it only counts temporary files and older versions.
@@ -98,18 +98,18 @@ func (pr *pageRequest) listTrash() error {
 		return err
 	}
 
-	ask := admin.TrashAsk{Path: admin.Path(p.path), Limit: mostRemoved, Brief: pr.r.URL.Query().Has("brief")}
+	req := admin.TrashAsk{Path: admin.Path(p.path), Limit: trashEntriesMax, Brief: pr.r.URL.Query().Has("brief")}
 	if pr.r.URL.Query().Has("rules") {
-		ask.Limit = 1
-		ask.Shallow = true
+		req.Limit = 1
+		req.Shallow = true
 	}
 
-	l, err := p.client.ListTrash(pr.r.Context(), ask)
-	if err == nil && l.More && !ask.Shallow { // one large removal must not hide those of the directory itself
+	l, err := p.client.ListTrash(pr.r.Context(), req)
+	if err == nil && l.More && !req.Shallow { // one large removal must not hide those of the directory itself
 		var own admin.TrashList
-		ask.Shallow = true
-		ask.Before = l.Entries[len(l.Entries)-1].ID
-		own, err = p.client.ListTrash(pr.r.Context(), ask)
+		req.Shallow = true
+		req.Before = l.Entries[len(l.Entries)-1].ID
+		own, err = p.client.ListTrash(pr.r.Context(), req)
 		l.Entries = append(l.Entries, own.Entries...)
 	}
 
@@ -192,14 +192,14 @@ func (pr *pageRequest) restoreRemoved() error {
 		return err
 	}
 
-	ask := admin.TrashAsk{Path: admin.Path(p.path), ID: pr.query("id")}
-	ask.To, err = pr.targetPath(p)
+	req := admin.TrashAsk{Path: admin.Path(p.path), ID: pr.query("id")}
+	req.To, err = pr.targetPath(p)
 	if err != nil {
 		return err
 	}
 
-	r, err := p.client.RestoreTrash(pr.r.Context(), ask)
-	if errors.Is(err, fault.Permission) && ask.To != "" && pr.restoreSave() == nil { // a closed copy may be possible
+	r, err := p.client.RestoreTrash(pr.r.Context(), req)
+	if errors.Is(err, fault.Permission) && req.To != "" && pr.restoreSave() == nil { // a closed copy may be possible
 		return nil
 	}
 	if err != nil {
@@ -272,13 +272,13 @@ func (pr *pageRequest) sendFromSnapshot() error {
 	}
 
 	dir := string(v.At)
-	then := &pageRequest{Handler: pr.Handler, Scope: Scope{History: true}, w: pr.w, r: pr.r, name: "."}
-	send := then.list
+	past := &pageRequest{Handler: pr.Handler, Scope: Scope{History: true}, w: pr.w, r: pr.r, name: "."}
+	send := past.list
 	if v.Type != "directory" {
-		then.name = path.Base(dir)
-		then.File = path.Base(dir)
+		past.name = path.Base(dir)
+		past.File = path.Base(dir)
 		dir = path.Dir(dir)
-		send = then.download
+		send = past.download
 	}
 
 	f, _, err := mounttab.OpenInDrive(p.point, dir, false)
@@ -286,12 +286,12 @@ func (pr *pageRequest) sendFromSnapshot() error {
 		return err
 	}
 	defer f.Close()
-	then.Root, err = os.OpenRoot(mounttab.PathOfOpen(f))
+	past.Root, err = os.OpenRoot(mounttab.PathOfOpen(f))
 	if err != nil {
 		return err
 	}
-	defer then.Root.Close()
-	if err := then.admit(then.name); err != nil {
+	defer past.Root.Close()
+	if err := past.admit(past.name); err != nil {
 		return err
 	}
 	return send()

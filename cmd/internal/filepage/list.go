@@ -14,8 +14,8 @@ import (
 	"dfs/cmd/internal/cli"
 )
 
-// onePage is how many names of a directory are sent at once.
-const onePage = 500
+// pageSize is how many names of a directory are sent at once.
+const pageSize = 500
 
 // dirEntry is one name of a directory. Path is written for a link, so that names that are not UTF-8 survive.
 type dirEntry struct {
@@ -43,10 +43,10 @@ type dirListing struct {
 }
 
 // describeEntry returns the entry of a name whose directory is here. ok is false if the scope has no such name.
-func (s Scope) describeEntry(here *os.Root, name string) (e dirEntry, ok bool) {
+func (s Scope) describeEntry(parent *os.Root, name string) (e dirEntry, ok bool) {
 	base := path.Base(name)
 	e = dirEntry{Name: cli.Printable(base), Path: escapePath(name), Kind: "other"}
-	info, err := here.Lstat(base)
+	info, err := parent.Lstat(base)
 	if err != nil {
 		return e, !errors.Is(err, fs.ErrNotExist)
 	}
@@ -63,7 +63,7 @@ func (s Scope) describeEntry(here *os.Root, name string) (e dirEntry, ok bool) {
 	case info.Mode()&fs.ModeSymlink != 0:
 		e.Kind = "link"
 		if s.Dashboard {
-			target, _ := here.Readlink(base)
+			target, _ := parent.Readlink(base)
 			e.Target = cli.Printable(target)
 		}
 		if to, err := s.Root.Stat(name); err == nil && s.admit(name) == nil {
@@ -108,17 +108,17 @@ func (s Scope) openDir(name string) (*os.Root, error) {
 }
 
 // sendListing opens a directory, and answers with the document that fn makes of it.
-func (pr *pageRequest) sendListing(dir string, fn func(here *os.Root, l *dirListing) error) error {
-	here, err := pr.openDir(dir)
+func (pr *pageRequest) sendListing(dir string, fn func(parent *os.Root, l *dirListing) error) error {
+	parent, err := pr.openDir(dir)
 	if err != nil {
 		return err
 	}
-	defer here.Close()
+	defer parent.Close()
 	l := dirListing{Entries: []dirEntry{}}
 	if pr.Dashboard {
 		l.Full = filepath.Join(pr.Root.Name(), filepath.FromSlash(dir))
 	}
-	if err := fn(here, &l); err != nil {
+	if err := fn(parent, &l); err != nil {
 		return err
 	}
 	return pr.sendJSON(l)
@@ -126,24 +126,24 @@ func (pr *pageRequest) sendListing(dir string, fn func(here *os.Root, l *dirList
 
 // list sends one page of the names in a directory, in the order ?sort.
 func (pr *pageRequest) list() error {
-	return pr.sendListing(pr.name, func(here *os.Root, l *dirListing) error { return pr.readPage(here, l, onePage) })
+	return pr.sendListing(pr.name, func(dir *os.Root, l *dirListing) error { return pr.readPage(dir, l, pageSize) })
 }
 
 // readPage fills a listing with at most so many names behind ?after.
-func (pr *pageRequest) readPage(here *os.Root, l *dirListing, most int) error {
+func (pr *pageRequest) readPage(dir *os.Root, l *dirListing, limit int) error {
 	after := sortKey(pr.query("after"))
 	view := listView{pr.query("find"), sortOrder(pr.query("sort")), Scope{History: pr.History, Dashboard: pr.Dashboard}}
-	sorted, err := pr.windows.windowAfter(pr.r.Context(), here, view, after, pr.sorted)
+	sorted, err := pr.windows.windowAfter(pr.r.Context(), dir, view, after, pr.sortLimit)
 	if err != nil {
 		return err
 	}
-	ranks, more, _ := sorted.page(after, most)
+	ranks, more, _ := sorted.page(after, limit)
 	l.Total = sorted.total
 	if more {
 		l.More = "after=" + url.QueryEscape(string(ranks[len(ranks)-1]))
 	}
 	for _, r := range ranks {
-		if e, ok := pr.describeEntry(here, path.Join(pr.name, r.name())); ok {
+		if e, ok := pr.describeEntry(dir, path.Join(pr.name, r.name())); ok {
 			l.Entries = append(l.Entries, e)
 		}
 	}
@@ -152,8 +152,8 @@ func (pr *pageRequest) readPage(here *os.Root, l *dirListing, most int) error {
 
 // sendEntry sends a list that has only the entry of the request's path, or none.
 func (pr *pageRequest) sendEntry() error {
-	return pr.sendListing(path.Dir(pr.name), func(here *os.Root, l *dirListing) error {
-		if e, ok := pr.describeEntry(here, pr.name); ok {
+	return pr.sendListing(path.Dir(pr.name), func(parent *os.Root, l *dirListing) error {
+		if e, ok := pr.describeEntry(parent, pr.name); ok {
 			l.Entries = append(l.Entries, e)
 			l.Total = 1
 		}

@@ -101,10 +101,10 @@ func TestOrderOfNames(t *testing.T) {
 
 func TestALargeDirectoryIsSortedAcrossItsPages(t *testing.T) {
 	p := serve(t)
-	p.s.sorted = onePage + 20
+	p.s.sortLimit = pageSize + 20
 	p.create("z/")
 	want := []string{"z"}
-	for i := range 2*onePage + 100 {
+	for i := range 2*pageSize + 100 {
 		want = append(want, fmt.Sprint("IMG_", i))
 	}
 	p.create(want[1:]...)
@@ -148,15 +148,15 @@ func TestSearch(t *testing.T) {
 			t.Errorf("%s: %q, stopped: %v", query, got, l.Stopped)
 		}
 	}
-	p.s.looked = 3
+	p.s.searchLimit = 3
 	if l, got := p.listed("/search/?find=tax"); len(got) != 1 || !l.Stopped {
 		t.Errorf("with a limit: %q, stopped: %v", got, l.Stopped)
 	}
-	p.s.looked = mostLooked
-	for i := range onePage + 1 {
+	p.s.searchLimit = searchNamesMax
+	for i := range pageSize + 1 {
 		p.create(fmt.Sprint("many/n", i))
 	}
-	if l, got := p.listed("/search/many?find=n"); len(got) != onePage || !l.Stopped {
+	if l, got := p.listed("/search/many?find=n"); len(got) != pageSize || !l.Stopped {
 		t.Errorf("%d of too many names, stopped: %v", len(got), l.Stopped)
 	}
 }
@@ -180,7 +180,7 @@ func TestOnlyLinksToFilesOfTheDriveCanBeDownloaded(t *testing.T) {
 
 func TestALargeDirectoryComesInPages(t *testing.T) {
 	p := serve(t)
-	const n = 2*onePage + 100
+	const n = 2*pageSize + 100
 	for i := range n {
 		if err := os.WriteFile(filepath.Join(p.drive, fmt.Sprintf("f%04d+&\xff", i)), nil, 0o600); err != nil {
 			t.Fatal(err)
@@ -188,13 +188,13 @@ func TestALargeDirectoryComesInPages(t *testing.T) {
 	}
 	ask := func(query string) (l dirListing) {
 		_, text := p.ask(http.MethodGet, "/list/?"+query)
-		if err := json.Unmarshal([]byte(text), &l); err != nil || len(l.Entries) > onePage {
+		if err := json.Unmarshal([]byte(text), &l); err != nil || len(l.Entries) > pageSize {
 			t.Fatalf("%s: %d entries, %v", query, len(l.Entries), err)
 		}
 		return l
 	}
-	for _, most := range []int{mostSorted, onePage} { // the second is too small for the whole directory
-		p.s.sorted = most
+	for _, most := range []int{sortedMax, pageSize} { // the second is too small for the whole directory
+		p.s.sortLimit = most
 		var names []string
 		for more := ""; ; {
 			l := ask(more)
@@ -243,7 +243,7 @@ func TestADirectoryWithAMillionNames(t *testing.T) {
 	for more := ""; ; {
 		var l dirListing
 		_, text := p.ask(http.MethodGet, "/list/?"+more)
-		if err := json.Unmarshal([]byte(text), &l); err != nil || len(l.Entries) > onePage {
+		if err := json.Unmarshal([]byte(text), &l); err != nil || len(l.Entries) > pageSize {
 			t.Fatalf("%s: %d entries, %v", more, len(l.Entries), err)
 		}
 		if more == "" {

@@ -69,53 +69,53 @@ type listView struct {
 	scope Scope // only the fields that hide names
 }
 
-func (v listView) key(here *os.Root, name string, dir bool) sortKey {
+func (v listView) key(parent *os.Root, name string, dir bool) sortKey {
 	if v.order.isByName() {
 		return nameKey(name, dir)
 	}
 	e := dirEntry{Name: name, Dir: dir}
-	if info, err := here.Lstat(name); err == nil {
+	if info, err := parent.Lstat(name); err == nil {
 		e.Size = info.Size()
 		e.Time = info.ModTime()
 	}
 	return v.order.key(e)
 }
 
-// mostSorted is how many names of a directory are sorted at once. Memory does not grow beyond twice as many.
-const mostSorted = 20_000
+// sortedMax is how many names of a directory are sorted at once. Memory does not grow beyond twice as many.
+const sortedMax = 20_000
 
 // sortedWindow is a run of the sorted names in a directory that match a text.
 type sortedWindow struct {
-	dir   os.FileInfo // before it was read
-	view  listView
-	after sortKey
-	ranks []sortKey // the first ones behind after
-	more  bool      // others follow
-	total int       // all names that match
-	large bool      // the directory has more names than a window
-	ends  time.Time
+	dir     os.FileInfo // before it was read
+	view    listView
+	after   sortKey
+	keys    []sortKey // the first ones behind after
+	more    bool      // others follow
+	total   int       // all names that match
+	large   bool      // the directory has more names than a window
+	expires time.Time
 }
 
 // readWindow reads a whole directory, and keeps the first names of a view that rank behind after.
-func readWindow(ctx context.Context, here *os.Root, v listView, after sortKey, most int) (*sortedWindow, error) {
+func readWindow(ctx context.Context, root *os.Root, v listView, after sortKey, limit int) (*sortedWindow, error) {
 	w := &sortedWindow{view: v, after: after}
 	matches := newMatcher(v.find)
-	looked := 0
+	scanned := 0
 	cut := func() {
-		slices.Sort(w.ranks)
-		if len(w.ranks) > most {
-			w.ranks = w.ranks[:most]
+		slices.Sort(w.keys)
+		if len(w.keys) > limit {
+			w.keys = w.keys[:limit]
 			w.more = true
 		}
 	}
 
-	err := readNames(here, func(name string, dir bool) bool {
-		looked++
+	err := readNames(root, func(name string, dir bool) bool {
+		scanned++
 		if matches(name) && !v.scope.hides(name) {
 			w.total++
-			if r := v.key(here, name, dir); r > after && (!w.more || r < w.ranks[most-1]) {
-				w.ranks = append(w.ranks, r)
-				if len(w.ranks) == 2*most {
+			if r := v.key(root, name, dir); r > after && (!w.more || r < w.keys[limit-1]) {
+				w.keys = append(w.keys, r)
+				if len(w.keys) == 2*limit {
 					cut()
 				}
 			}
@@ -127,36 +127,36 @@ func readWindow(ctx context.Context, here *os.Root, v listView, after sortKey, m
 		err = ctx.Err()
 	}
 	cut()
-	w.large = looked > most
+	w.large = scanned > limit
 	return w, err
 }
 
 // page returns the first names behind after, and whether more follow. ok says that the window has them.
-func (w *sortedWindow) page(after sortKey, most int) (ranks []sortKey, more, ok bool) {
-	at, found := slices.BinarySearch(w.ranks, after)
+func (w *sortedWindow) page(after sortKey, limit int) (keys []sortKey, more, ok bool) {
+	start, found := slices.BinarySearch(w.keys, after)
 	if found {
-		at++
+		start++
 	}
-	end := min(at+most, len(w.ranks))
-	return w.ranks[at:end], w.more || end < len(w.ranks), after >= w.after && (at < end || !w.more)
+	end := min(start+limit, len(w.keys))
+	return w.keys[start:end], w.more || end < len(w.keys), after >= w.after && (start < end || !w.more)
 }
 
 const (
-	mostWindows = 4
-	windowLasts = time.Minute // at least; a change within the clock tick of the one before it may go unnoticed
+	windowsMax     = 4
+	windowLifetime = time.Minute // at least; a change within the clock tick of the one before it may go unnoticed
 )
 
 // windowCache keeps the newest windows of large directories, so that these are not read anew for each page.
 type windowCache struct {
-	mu   sync.Mutex
-	kept []*sortedWindow
+	mu     sync.Mutex
+	cached []*sortedWindow
 }
 
 // windowAfter returns a window that has the page behind after.
 func (c *windowCache) windowAfter(
-	ctx context.Context, here *os.Root, v listView, after sortKey, most int,
+	ctx context.Context, root *os.Root, v listView, after sortKey, limit int,
 ) (*sortedWindow, error) {
-	dir, err := here.Stat(".")
+	dir, err := root.Stat(".")
 	if err != nil {
 		return nil, err
 	}
@@ -164,15 +164,15 @@ func (c *windowCache) windowAfter(
 		return w, nil
 	}
 	began := time.Now()
-	w, err := readWindow(ctx, here, v, after, most)
+	w, err := readWindow(ctx, root, v, after, limit)
 	if err == nil && w.large {
 		w.dir = dir
-		w.ends = time.Now().Add(max(windowLasts, 20*time.Since(began)))
+		w.expires = time.Now().Add(max(windowLifetime, 20*time.Since(began)))
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.kept = append(c.kept, w)
-		if len(c.kept) > mostWindows {
-			c.kept = slices.Delete(c.kept, 0, 1)
+		c.cached = append(c.cached, w)
+		if len(c.cached) > windowsMax {
+			c.cached = slices.Delete(c.cached, 0, 1)
 		}
 	}
 	return w, err
@@ -181,10 +181,10 @@ func (c *windowCache) windowAfter(
 func (c *windowCache) find(dir os.FileInfo, v listView, after sortKey) *sortedWindow {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.kept = slices.DeleteFunc(c.kept, func(w *sortedWindow) bool {
-		return time.Now().After(w.ends) || (os.SameFile(w.dir, dir) && changeStamp(w.dir) != changeStamp(dir))
+	c.cached = slices.DeleteFunc(c.cached, func(w *sortedWindow) bool {
+		return time.Now().After(w.expires) || (os.SameFile(w.dir, dir) && changeStamp(w.dir) != changeStamp(dir))
 	})
-	for _, w := range c.kept {
+	for _, w := range c.cached {
 		if _, _, ok := w.page(after, 1); ok && w.view == v && os.SameFile(w.dir, dir) {
 			return w
 		}

@@ -36,12 +36,12 @@ func (pr *pageRequest) listSaves() error {
 }
 
 // locateSave returns the daemon, and the request for the version ?id of a file.
-func (pr *pageRequest) locateSave() (p driveLocation, ask admin.VersionAsk, err error) {
+func (pr *pageRequest) locateSave() (p driveLocation, req admin.VersionAsk, err error) {
 	if info, err := pr.Root.Lstat(pr.name); err == nil && info.IsDir() {
-		return p, ask, BadRequestError("only files have versions")
+		return p, req, BadRequestError("only files have versions")
 	}
 	if pr.query("id") == "" {
-		return p, ask, BadRequestError("the id of the version is missing")
+		return p, req, BadRequestError("the id of the version is missing")
 	}
 	p, err = pr.locate(false)
 	return p, p.versionRequest(pr.query("id")), err
@@ -49,11 +49,11 @@ func (pr *pageRequest) locateSave() (p driveLocation, ask admin.VersionAsk, err 
 
 // downloadSave sends the version ?id of a file, or a part of it.
 func (pr *pageRequest) downloadSave() error {
-	p, ask, err := pr.locateSave()
+	p, req, err := pr.locateSave()
 	if err != nil {
 		return err
 	}
-	contents, v, err := admin.OpenVersion(pr.r.Context(), p.client, ask)
+	contents, v, err := admin.OpenVersion(pr.r.Context(), p.client, req)
 	if err != nil {
 		return err
 	}
@@ -70,16 +70,16 @@ func (e irreplaceableError) Unwrap() error { return fs.ErrExist }
 
 // restoreSave gives a file the contents of its version ?id. With ?as they get that name, in the same directory.
 func (pr *pageRequest) restoreSave() error {
-	p, ask, err := pr.locateSave()
+	p, req, err := pr.locateSave()
 	if err != nil {
 		return err
 	}
-	ask.To, err = pr.targetPath(p)
+	req.To, err = pr.targetPath(p)
 	if err != nil {
 		return err
 	}
 
-	r, err := p.client.RestoreVersions(pr.r.Context(), ask)
+	r, err := p.client.RestoreVersions(pr.r.Context(), req)
 	switch {
 	case errors.Is(err, fault.Refused):
 		return irreplaceableError("Not restored: " + fault.Text(err) + ".")
@@ -90,7 +90,7 @@ func (pr *pageRequest) restoreSave() error {
 	}
 	base := func(p admin.Path) string { return cli.Printable(path.Base(string(p))) }
 	var o restoreOutcome
-	o.noteIf(len(r.Files) == 0, "%s has these contents already.", base(ask.Path))
+	o.noteIf(len(r.Files) == 0, "%s has these contents already.", base(req.Path))
 	for _, f := range r.Files {
 		o.noteIf(true, "Restored %s.", base(f.Path))
 		o.noteIf(f.Aside != "", "The version that was there is now %s.", base(f.Aside))

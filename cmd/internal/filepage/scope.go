@@ -103,7 +103,7 @@ func isHistory(base string) bool {
 // InHistory reports whether a resolved name leads through snapshots or rescued files.
 func InHistory(name string) bool { return slices.ContainsFunc(strings.Split(name, "/"), isHistory) }
 
-const mostLinks = 8 // symbolic links in one path, as in os.Root
+const symlinksMax = 8 // symbolic links in one path, as in os.Root
 
 var errLeadsOut = fmt.Errorf("a symbolic link leads out of the folder, or in a circle: %w", fs.ErrPermission)
 
@@ -134,7 +134,7 @@ func Resolve(root *os.Root, name string) (string, error) {
 		}
 		target = filepath.ToSlash(target)
 		links++
-		if links > mostLinks || path.IsAbs(target) || filepath.VolumeName(target) != "" {
+		if links > symlinksMax || path.IsAbs(target) || filepath.VolumeName(target) != "" {
 			return "", errLeadsOut
 		}
 		rest = append(strings.Split(target, "/"), rest...)

@@ -90,11 +90,11 @@ func TestArchives(t *testing.T) {
 	p := guest(t)
 	p.scope.ReadOnly = false
 	for address, want := range map[string]string{
-		"/zip/dir": leftOut + "=dir/twice: a symbolic link or a special file\r\n" +
+		"/zip/dir": omittedListName + "=dir/twice: a symbolic link or a special file\r\n" +
 			` dir/..%5Cc=dir/..\c dir/b=dir/b dir/to-a=a`,
 		"/zip/?only=empty&only=../dir/b&only=.snapshots": "top/dir/b=dir/b top/empty/=",
 		"/zip/?only=a&only=empty/x&only=./a&only=empty":  "top/a=a top/empty/=",
-		"/zip/?only=pipe": leftOut + "=top/pipe: a symbolic link or a special file\r\n",
+		"/zip/?only=pipe": omittedListName + "=top/pipe: a symbolic link or a special file\r\n",
 	} {
 		_, text := p.ask("GET", address)
 		z, err := zip.NewReader(strings.NewReader(text), int64(len(text)))
@@ -138,7 +138,7 @@ func TestOrdersByTimeAndSize(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	p.s.sorted = 2 // so that the list has two pages, and is kept
+	p.s.sortLimit = 2 // so that the list has two pages, and is kept
 	for sort, want := range map[string]string{"name": "z a bbb cc", "newest": "z cc a bbb", "oldest": "z bbb a cc",
 		"largest": "z bbb cc a"} {
 		l, first := p.listed("/list/?sort=" + sort)

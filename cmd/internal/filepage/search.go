@@ -14,9 +14,9 @@ import (
 
 // Limits of one search. It also ends when it has found one page of names.
 const (
-	mostLooked   = 500_000  // names
-	mostPending  = 16 << 20 // bytes in the paths of directories that wait
-	searchWithin = 10 * time.Second
+	searchNamesMax  = 500_000  // names
+	pendingBytesMax = 16 << 20 // bytes in the paths of directories that wait
+	searchTimeout   = 10 * time.Second
 )
 
 // newMatcher returns a function that reports whether a name has all words of a text in it, whatever their case and
@@ -37,10 +37,10 @@ func newMatcher(text string) func(name string) bool {
 
 // search sends the names in a directory and below it that match a text. It follows no links.
 func (pr *pageRequest) search() error {
-	ctx, cancel := context.WithTimeout(pr.r.Context(), searchWithin)
+	ctx, cancel := context.WithTimeout(pr.r.Context(), searchTimeout)
 	defer cancel()
 	return pr.sendListing(pr.name, func(_ *os.Root, l *dirListing) error {
-		f := nameSearch{Scope: pr.Scope, matches: newMatcher(pr.query("find")), left: pr.looked, l: l}
+		f := nameSearch{Scope: pr.Scope, matches: newMatcher(pr.query("find")), namesLeft: pr.searchLimit, listing: l}
 		err := f.walk(ctx, pr.name)
 		if o := sortOrder(pr.query("sort")); !o.isByName() {
 			slices.SortFunc(l.Entries, func(a, b dirEntry) int { return cmp.Compare(o.key(a), o.key(b)) })
@@ -52,11 +52,11 @@ func (pr *pageRequest) search() error {
 // nameSearch is one search. It looks at the nearest directories first.
 type nameSearch struct {
 	Scope
-	matches func(name string) bool
-	l       *dirListing
-	left    int      // names at which it may still look
-	pending []string // directories
-	bytes   int      // in pending
+	matches      func(name string) bool
+	listing      *dirListing
+	namesLeft    int      // names at which it may still look
+	pending      []string // directories
+	pendingBytes int      // in pending
 }
 
 func (s *nameSearch) walk(ctx context.Context, top string) error {
@@ -66,32 +66,32 @@ func (s *nameSearch) walk(ctx context.Context, top string) error {
 	for len(s.pending) > 0 && !s.shouldStop(ctx) {
 		dir := s.pending[0]
 		s.pending = s.pending[1:]
-		s.bytes = s.bytes - len(dir)
+		s.pendingBytes = s.pendingBytes - len(dir)
 		if err := s.searchDir(ctx, dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			s.l.Unread++
+			s.listing.Unread++
 		}
 	}
-	s.l.Total = len(s.l.Entries)
+	s.listing.Total = len(s.listing.Entries)
 	return nil
 }
 
 // shouldStop is called where there is more to look at, and reports whether a limit forbids that.
 func (s *nameSearch) shouldStop(ctx context.Context) bool {
-	s.l.Stopped = s.l.Stopped || s.left <= 0 || s.bytes > mostPending || ctx.Err() != nil
-	return s.l.Stopped
+	s.listing.Stopped = s.listing.Stopped || s.namesLeft <= 0 || s.pendingBytes > pendingBytesMax || ctx.Err() != nil
+	return s.listing.Stopped
 }
 
 // searchDir adds the matches in one directory, and notes its subdirectories.
 func (s *nameSearch) searchDir(ctx context.Context, dir string) error {
-	here, err := s.openDir(dir)
+	root, err := s.openDir(dir)
 	if err != nil {
 		return err
 	}
-	defer here.Close()
+	defer root.Close()
 
 	var found []sortKey
 	waited := len(s.pending)
-	err = readNames(here, func(name string, isDir bool) bool {
+	err = readNames(root, func(name string, isDir bool) bool {
 		if s.shouldStop(ctx) {
 			return false
 		}
@@ -99,15 +99,15 @@ func (s *nameSearch) searchDir(ctx context.Context, dir string) error {
 			return true
 		}
 
-		s.left--
+		s.namesLeft--
 		if isDir {
 			below := path.Join(dir, name)
 			s.pending = append(s.pending, below)
-			s.bytes = s.bytes + len(below)
+			s.pendingBytes = s.pendingBytes + len(below)
 		}
 		if s.matches(name) {
-			s.l.Stopped = len(s.l.Entries)+len(found) == onePage
-			if !s.l.Stopped {
+			s.listing.Stopped = len(s.listing.Entries)+len(found) == pageSize
+			if !s.listing.Stopped {
 				found = append(found, nameKey(name, isDir))
 			}
 		}
@@ -118,8 +118,8 @@ func (s *nameSearch) searchDir(ctx context.Context, dir string) error {
 	})
 	slices.Sort(found)
 	for _, r := range found {
-		if e, ok := s.describeEntry(here, path.Join(dir, r.name())); ok {
-			s.l.Entries = append(s.l.Entries, e)
+		if e, ok := s.describeEntry(root, path.Join(dir, r.name())); ok {
+			s.listing.Entries = append(s.listing.Entries, e)
 		}
 	}
 	return err

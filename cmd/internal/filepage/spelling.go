@@ -45,15 +45,15 @@ func spellingIn(root *os.Root, dir, base string) string {
 		return base
 	}
 
-	here, err := root.OpenRoot(dir + "/.")
+	parent, err := root.OpenRoot(dir + "/.")
 	if err != nil {
 		return base
 	}
-	defer here.Close()
+	defer parent.Close()
 
 	var found []string
 	composed := norm.NFC.String(base)
-	err = readNames(here, func(name string, _ bool) bool {
+	err = readNames(parent, func(name string, _ bool) bool {
 		if norm.NFC.String(name) == composed {
 			found = append(found, name)
 		}

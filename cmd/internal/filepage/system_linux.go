@@ -13,8 +13,8 @@ import (
 
 // readNames calls visit with the names in a directory, in the order in which it stores them, until visit returns false.
 // os.File.ReadDir would look each name up, because the directory is opened in a root.
-func readNames(in *os.Root, visit func(name string, dir bool) bool) error {
-	d, err := in.Open(".")
+func readNames(root *os.Root, visit func(name string, dir bool) bool) error {
+	d, err := root.Open(".")
 	if err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ func readNames(in *os.Root, visit func(name string, dir bool) bool) error {
 				continue
 			}
 			if kind == syscall.DT_UNKNOWN {
-				info, err := in.Lstat(name)
+				info, err := root.Lstat(name)
 				dir = err == nil && info.IsDir()
 			}
 			if !visit(name, dir) {
@@ -70,8 +70,8 @@ func pathOf(root *os.Root) (string, error) {
 	}
 	opened, err := d.Stat()
 	// If the account may not pass the directories above, the daemon refuses the path too.
-	if named, wrong := os.Lstat(name); err == nil && (wrong != nil || !os.SameFile(opened, named)) {
-		err = cmp.Or(wrong, os.ErrNotExist)
+	if named, statErr := os.Lstat(name); err == nil && (statErr != nil || !os.SameFile(opened, named)) {
+		err = cmp.Or(statErr, os.ErrNotExist)
 	}
 	return name, err
 }

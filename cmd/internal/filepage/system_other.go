@@ -9,15 +9,15 @@ import (
 )
 
 // readNames calls visit with the names in a directory until it returns false.
-func readNames(in *os.Root, visit func(name string, dir bool) bool) error {
-	d, err := in.Open(".")
+func readNames(root *os.Root, visit func(name string, dir bool) bool) error {
+	d, err := root.Open(".")
 	if err != nil {
 		return err
 	}
 	defer d.Close()
 	for {
-		some, err := d.ReadDir(4096)
-		for _, e := range some {
+		entries, err := d.ReadDir(4096)
+		for _, e := range entries {
 			if !visit(e.Name(), e.IsDir()) {
 				return nil
 			}

@@ -22,11 +22,11 @@ import (
 )
 
 const (
-	mostZips   = 8
-	mostZipped = 500_000   // names; the directory of an archive stays in memory until its end
-	mostPaths  = 128 << 20 // bytes in these names
-	zipChunk   = 256 << 10
-	leftOut    = "NOT IN THIS ARCHIVE.txt" // lies beside the folder, so no file of the user has its path
+	zipsMax         = 8
+	zipNamesMax     = 500_000   // names; the directory of an archive stays in memory until its end
+	zipPathBytesMax = 128 << 20 // bytes in these names
+	zipChunk        = 256 << 10
+	omittedListName = "NOT IN THIS ARCHIVE.txt" // lies beside the folder, so no file of the user has its path
 )
 
 var errSpecial = errors.New("a symbolic link or a special file")
@@ -34,11 +34,11 @@ var errSpecial = errors.New("a symbolic link or a special file")
 // sendZip sends a folder as an archive, or those of its paths that the parameters "only" name. It does not compress,
 // because most large files are compressed already.
 func (pr *pageRequest) sendZip() error {
-	here, err := pr.openDir(pr.name)
+	dir, err := pr.openDir(pr.name)
 	if err != nil {
 		return err
 	}
-	here.Close()
+	dir.Close()
 
 	var names []string
 	for _, only := range pr.r.URL.Query()["only"] {
@@ -50,8 +50,8 @@ func (pr *pageRequest) sendZip() error {
 	}
 
 	select {
-	case pr.zips <- struct{}{}:
-		defer func() { <-pr.zips }()
+	case pr.zipSlots <- struct{}{}:
+		defer func() { <-pr.zipSlots }()
 	default:
 		http.Error(pr.w, "too many folders are being downloaded; try again later", http.StatusTooManyRequests)
 		return nil
@@ -67,10 +67,10 @@ func (pr *pageRequest) sendZip() error {
 	}
 
 	out := bufio.NewWriterSize(pr.w, zipChunk)
-	a := zipStream{q: pr, to: zip.NewWriter(out), top: top, buffer: make([]byte, zipChunk)}
+	a := zipStream{q: pr, writer: zip.NewWriter(out), top: top, buffer: make([]byte, zipChunk)}
 	// Readers that stream cannot find the end of a stored file whose size follows it.
 	plain, _ := flate.NewWriter(nil, flate.NoCompression)
-	a.to.RegisterCompressor(zip.Deflate, func(w io.Writer) (io.WriteCloser, error) {
+	a.writer.RegisterCompressor(zip.Deflate, func(w io.Writer) (io.WriteCloser, error) {
 		plain.Reset(w)
 		return plain, nil
 	})
@@ -96,13 +96,13 @@ func outermost(names []string) (kept []string) {
 
 // zipStream is a zip file that is being sent.
 type zipStream struct {
-	q       *pageRequest
-	to      *zip.Writer
-	top     string // the name of the request's folder in it
-	buffer  []byte
-	count   int
-	paths   int             // bytes
-	missing strings.Builder // a line for each name that is left out
+	q         *pageRequest
+	writer    *zip.Writer
+	top       string // the name of the request's folder in it
+	buffer    []byte
+	count     int
+	pathBytes int             // bytes
+	missing   strings.Builder // a line for each name that is left out
 }
 
 func (s *zipStream) write(names []string) (err error) {
@@ -114,14 +114,14 @@ func (s *zipStream) write(names []string) (err error) {
 	}
 	if err == nil && s.missing.Len() > 0 {
 		var w io.Writer
-		if w, err = s.to.CreateHeader(&zip.FileHeader{Name: leftOut, Modified: time.Now()}); err == nil {
+		if w, err = s.writer.CreateHeader(&zip.FileHeader{Name: omittedListName, Modified: time.Now()}); err == nil {
 			_, err = io.WriteString(w, s.missing.String())
 		}
 	}
 	if err != nil {
 		return err
 	}
-	return s.to.Close()
+	return s.writer.Close()
 }
 
 // add adds a file or a tree. It notes the names that it may not read, and those that are no files.
@@ -131,8 +131,8 @@ func (s *zipStream) add(name string) error {
 	}
 
 	s.count = s.count + 1
-	s.paths = s.paths + len(name)
-	if s.count > mostZipped || s.paths > mostPaths {
+	s.pathBytes = s.pathBytes + len(name)
+	if s.count > zipNamesMax || s.pathBytes > zipPathBytesMax {
 		return errors.New("too many names")
 	}
 
@@ -147,14 +147,14 @@ func (s *zipStream) add(name string) error {
 	}
 
 	if err == nil && !info.Mode().IsRegular() {
-		to, wrong := s.q.Root.Stat(name)
-		wrong = cmp.Or(s.q.admit(name), wrong)
-		unlisted := errors.Is(wrong, fs.ErrPermission) || errors.Is(wrong, fs.ErrNotExist) ||
-			(wrong == nil && !to.IsDir() && !to.Mode().IsRegular())
+		target, statErr := s.q.Root.Stat(name)
+		statErr = cmp.Or(s.q.admit(name), statErr)
+		unlisted := errors.Is(statErr, fs.ErrPermission) || errors.Is(statErr, fs.ErrNotExist) ||
+			(statErr == nil && !target.IsDir() && !target.Mode().IsRegular())
 		if unlisted && s.q.ReadOnly { // a guest learns no names that the lists hide
 			return nil
 		}
-		if wrong != nil || !to.Mode().IsRegular() {
+		if statErr != nil || !target.Mode().IsRegular() {
 			err = errSpecial
 		}
 	}
@@ -170,13 +170,13 @@ func (s *zipStream) add(name string) error {
 }
 
 func (s *zipStream) addBelow(dir string) error {
-	here, err := s.q.openDir(dir)
+	root, err := s.q.openDir(dir)
 	if err != nil {
 		return err
 	}
-	defer here.Close()
+	defer root.Close()
 	var failed error
-	err = readNames(here, func(base string, _ bool) bool {
+	err = readNames(root, func(base string, _ bool) bool {
 		failed = s.add(path.Join(dir, base))
 		return failed == nil
 	})
@@ -215,13 +215,13 @@ func (s *zipStream) create(name string, info fs.FileInfo) (io.Writer, error) {
 		h.Method = zip.Deflate
 	}
 	if info.IsDir() || !needsZip64(info.Size()) {
-		return s.to.CreateHeader(h)
+		return s.writer.CreateHeader(h)
 	}
 	// This field tells readers that stream that the sizes after the file have 64 bits. Package zip writes it only into
 	// the directory at the end, which must not have it twice.
 	zip64 := [20]byte{0: 1, 2: 16} // its id, its length, and two sizes that are not known yet
 	h.Extra = zip64[:]
-	w, err := s.to.CreateHeader(h)
+	w, err := s.writer.CreateHeader(h)
 	h.Extra = h.Extra[len(zip64):]
 	return w, err
 }

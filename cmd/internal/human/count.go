@@ -7,8 +7,8 @@ import (
 )
 
 var (
-	grouped  = regexp.MustCompile(`^[1-9]\d{0,2}([,'’_\p{Zs}]\d{3})+$`)
-	nonDigit = regexp.MustCompile(`\D`)
+	groupedNumber = regexp.MustCompile(`^[1-9]\d{0,2}([,'’_\p{Zs}]\d{3})+$`)
+	nonDigit      = regexp.MustCompile(`\D`)
 
 	settingName = regexp.MustCompile(`^\w+=`)
 )
@@ -16,7 +16,7 @@ var (
 // StripSeparators returns a whole number such as "50,000" without its separators of thousands, and any other text
 // unchanged.
 func StripSeparators(number string) string {
-	if !grouped.MatchString(number) {
+	if !groupedNumber.MatchString(number) {
 		return number
 	}
 	return nonDigit.ReplaceAllString(number, "")

@@ -42,7 +42,7 @@ func exactTime(text string, now time.Time) (time.Time, bool) {
 		return now, true
 	}
 
-	if seconds, is := strings.CutPrefix(word, "@"); is {
+	if seconds, ok := strings.CutPrefix(word, "@"); ok {
 		since, err := time.ParseDuration(seconds + "s")
 		return time.Unix(0, 0).Add(since), err == nil
 	}

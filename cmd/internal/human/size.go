@@ -109,9 +109,9 @@ func FormatUsedOf(used, limit int64) string {
 // FormatUsed formats a usage in units of the same kind as its FormatLimit.
 func FormatUsed(used, limit int64) string {
 	text := cluster.FormatBytes(used)
-	most := FormatLimit(limit)
+	limitText := FormatLimit(limit)
 	for _, unit := range binaryUnits {
-		if strings.HasSuffix(most, "iB") && float64(used) >= bytesIn(unit) {
+		if strings.HasSuffix(limitText, "iB") && float64(used) >= bytesIn(unit) {
 			text = fmt.Sprintf("%.1f %s", float64(used)/bytesIn(unit), unit)
 		}
 	}

@@ -80,11 +80,11 @@ func Detach(point string) error {
 		return nil
 	}
 
-	out, failure := exec.Command("fusermount3", "-u", "-z", "--", point).CombinedOutput()
-	if failure == nil {
+	out, cmdErr := exec.Command("fusermount3", "-u", "-z", "--", point).CombinedOutput()
+	if cmdErr == nil {
 		return nil
 	}
 	// A user other than root always gets EPERM from the system call. Only fusermount3 knows the cause then.
-	cause := cmp.Or(strings.TrimSpace(string(out)), "fusermount3: "+failure.Error())
+	cause := cmp.Or(strings.TrimSpace(string(out)), "fusermount3: "+cmdErr.Error())
 	return fault.WrapKind("unmount "+point, fault.Other, fmt.Errorf("%w; %s", err, cause))
 }

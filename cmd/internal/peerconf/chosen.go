@@ -43,8 +43,8 @@ func ChooseMount(c *cobra.Command, m mounttab.Mount) {
 // ChosenData returns the data directory of the peer that the user or dfsctl has selected.
 func ChosenData(c *cobra.Command) (string, error) {
 	if ctx := c.Context(); ctx != nil && !IsPeerNamed(c) {
-		if made, ok := ctx.Value(choiceKey{}).(peerChoice); ok {
-			return made.find()
+		if chosen, ok := ctx.Value(choiceKey{}).(peerChoice); ok {
+			return chosen.find()
 		}
 	}
 	return ResolveData(c.Flags(), os.LookupEnv)

@@ -92,23 +92,23 @@ func (c *Config) capacityError(op string) error {
 
 // settingDef is one line of the table behind flags, variables, files and remembered settings.
 type settingDef struct {
-	name, text, usage string          // text is the default
-	flag              bool            // a switch
-	list              bool            // its flag may be repeated
-	kind              human.ValueKind // of its value, unless it is a switch
-	zero              string          // the meaning of 0, for answers
-	set               func(c *Config, text string) error
+	name, defaultText, usage string          // text is the default
+	isSwitch                 bool            // a switch
+	isList                   bool            // its flag may be repeated
+	kind                     human.ValueKind // of its value, unless it is a switch
+	zero                     string          // the meaning of 0, for answers
+	set                      func(c *Config, text string) error
 }
 
 // settings of `dfsd up` and `dfsd join`, besides --data.
 var settings = []settingDef{
 	{name: "mount", usage: "where to mount the drive (on Windows a letter: X:)",
 		set: func(c *Config, s string) error { c.Mount = s; return nil }},
-	{name: "no-mount", flag: true, usage: "mount nothing, only serve the others",
+	{name: "no-mount", isSwitch: true, usage: "mount nothing, only serve the others",
 		set: boolSetter(func(c *Config) *bool { return &c.NoMount })},
 	{name: "name", usage: "this peer's name (default: the host's)",
 		set: func(c *Config, s string) error { c.Name = s; return checkName(s) }},
-	{name: "listen", text: ":9001", usage: "HOST:PORT of peer transport and gossip",
+	{name: "listen", defaultText: ":9001", usage: "HOST:PORT of peer transport and gossip",
 		set: addressSetter(false, func(c *Config) *string { return &c.Listen })},
 	{name: "advertise", usage: "HOST or HOST:PORT where others reach this peer (default: all addresses of this " +
 		"machine)",
@@ -116,49 +116,49 @@ var settings = []settingDef{
 	{name: "tracker", usage: "HOST of a peer in another network, through which peers find each other; several with " +
 		"commas",
 		set: setTrackers},
-	{name: "no-beacon", flag: true, usage: "do not announce this peer on the local network, nor listen for others",
+	{name: "no-beacon", isSwitch: true, usage: "do not announce this peer on the local network, nor listen for others",
 		set: boolSetter(func(c *Config) *bool { return &c.NoBeacon })},
 	{name: "capacity", kind: human.Size.WithSynonyms("0", "auto"), zero: "the free space",
 		usage: "bytes this peer offers, such as 200G (default, or 0: what is free; for none use --no-store)",
 		set:   setCapacity},
 	{name: "disk", usage: "DIR or DIR:SIZE on a further disk that stores data; may be repeated", set: setDisks},
-	{name: "no-store", flag: true, usage: "hold no copies, so that this machine may come and go, like a laptop",
+	{name: "no-store", isSwitch: true, usage: "hold no copies, so that this machine may come and go, like a laptop",
 		set: boolSetter(func(c *Config) *bool { return &c.NoStore })},
-	{name: "cache", text: "0", kind: human.Size.OrOff("off"), zero: "off",
+	{name: "cache", defaultText: "0", kind: human.Size.OrOff("off"), zero: "off",
 		usage: "bytes of this disk for recently read and pinned files, such as 20G; 0: none",
 		set:   setCache},
 	{name: "zone", usage: "failure zone of this peer, such as a room or a site",
 		set: func(c *Config, s string) error { c.Zone = s; return nil }},
-	{name: "copy-later", text: "0", kind: human.Rate.OrOff("off"), zero: "off",
+	{name: "copy-later", defaultText: "0", kind: human.Rate.OrOff("off"), zero: "off",
 		set:   setCopyLater,
 		usage: "get copies in the background, at these bytes per second, such as 1M; for a peer in another building"},
-	{name: "vote", text: "auto", kind: human.Keyword.OrOff("no").OrOn("yes"),
+	{name: "vote", defaultText: "auto", kind: human.Keyword.OrOff("no").OrOn("yes"),
 		usage: "auto; yes: also with --no-store; spare: while the only voter is stopped or asleep; no: often off",
 		set:   func(c *Config, s string) (err error) { c.Vote, err = cluster.ParseVote(s); return err }},
-	{name: "copies", text: "0", kind: human.Keyword.WithSynonyms("0", "auto"),
+	{name: "copies", defaultText: "0", kind: human.Keyword.WithSynonyms("0", "auto"),
 		usage: "copies of each file (0: as many as peers, at most 2)", set: setCopies},
-	{name: "trash", text: trash.FormatRetention(trash.DefaultRetention), kind: human.Retention,
+	{name: "trash", defaultText: trash.FormatRetention(trash.DefaultRetention), kind: human.Retention,
 		usage: "how long a new cluster keeps removed files, or off",
 		set:   func(c *Config, s string) (err error) { c.Trash, err = trash.ParseRetention(s); return err }},
-	{name: "http", text: "127.0.0.1:7420", kind: human.TextOrOff,
+	{name: "http", defaultText: "127.0.0.1:7420", kind: human.TextOrOff,
 		usage: "HOST:PORT of status page and metrics, or off",
 		set:   addressSetter(true, func(c *Config) *string { return &c.HTTP })},
-	{name: "plane", text: "127.0.0.1:9000", kind: human.TextOrOff,
+	{name: "plane", defaultText: "127.0.0.1:9000", kind: human.TextOrOff,
 		usage: "HOST:PORT of the JSON protocol, or off for no control plane",
 		set:   addressSetter(true, func(c *Config) *string { return &c.Plane })},
-	{name: "plane-open", flag: true,
+	{name: "plane-open", isSwitch: true,
 		usage: "let programs use the JSON protocol without a token; only with a loopback address",
 		set:   boolSetter(func(c *Config) *bool { return &c.PlaneOpen })},
-	{name: "weaker-sandbox", flag: true,
+	{name: "weaker-sandbox", isSwitch: true,
 		usage: "run the programs of tasks even if this machine lacks control groups or Landlock",
 		set:   boolSetter(func(c *Config) *bool { return &c.Weaker })},
 	{name: "task-group", usage: "group whose members may run tasks with their own rights, or off; for root's peer",
 		set: setTaskGroup},
-	{name: "task-network", flag: true, usage: "let tasks of such members use this machine's network",
+	{name: "task-network", isSwitch: true, usage: "let tasks of such members use this machine's network",
 		set: boolSetter(func(c *Config) *bool { return &c.TaskNetwork })},
-	{name: "task-paths", list: true, kind: human.TextOrOff, set: setTaskPaths,
+	{name: "task-paths", isList: true, kind: human.TextOrOff, set: setTaskPaths,
 		usage: "further paths that tasks may read, such as /opt/conda, with commas, or off; not for root's tasks"},
-	{name: "allow-other", flag: true, usage: "let other users use the mount (the default for root)",
+	{name: "allow-other", isSwitch: true, usage: "let other users use the mount (the default for root)",
 		set: boolSetter(func(c *Config) *bool { return &c.AllowOther })},
 	{name: "mount-user", usage: "on Windows, the account or group that may use the drive beside administrators " +
 		"(default: who starts or installs dfsd)",
@@ -166,33 +166,33 @@ var settings = []settingDef{
 	{name: "mount-as", kind: human.TextOrOff, set: setMountAs,
 		usage: "on Windows, NAME or UID:GID,...: the person whose rights the drive has, or off"},
 	mapSetting(people.User), mapSetting(people.Group),
-	{name: "inotify", text: "off", kind: inotifyKind, set: setInotify,
+	{name: "inotify", defaultText: "off", kind: inotifyKind, set: setInotify,
 		usage: "tell file managers and media servers of other machines' changes: off, watched or all"},
-	{name: "when-cut-off", text: "fail", kind: human.Keyword,
+	{name: "when-cut-off", defaultText: "fail", kind: human.Keyword,
 		usage: "what file operations do while the cluster cannot be reached: wait, fail or read", set: setWhenCutOff},
-	{name: "cut-off-after", text: "15s", kind: human.Duration, zero: "15 seconds",
+	{name: "cut-off-after", defaultText: "15s", kind: human.Duration, zero: "15 seconds",
 		usage: "how long file operations wait for the cluster before --when-cut-off applies; 0 means 15s",
 		set:   setCutOffAfter},
-	{name: "repair-after", text: "10m", kind: human.Duration,
+	{name: "repair-after", defaultText: "10m", kind: human.Duration,
 		usage: "time after which the copies of a vanished peer are made on others; the leader's setting applies",
 		set:   durationSetter(func(c *Config) *time.Duration { return &c.RepairAfter })},
-	{name: "repair-after-stop", text: "24h", kind: human.Duration,
+	{name: "repair-after-stop", defaultText: "24h", kind: human.Duration,
 		usage: "the same for a peer that was stopped or is suspended",
 		set:   durationSetter(func(c *Config) *time.Duration { return &c.StoppedFor })},
-	{name: "repair-rate", text: "100M", kind: human.Rate.OrNoLimit("0"), zero: "no limit",
+	{name: "repair-rate", defaultText: "100M", kind: human.Rate.OrNoLimit("0"), zero: "no limit",
 		usage: "bytes per second for repair and for moving data; 0: no limit",
 		set:   setRate},
-	{name: "rebalance-after", text: "10m", kind: human.Duration,
+	{name: "rebalance-after", defaultText: "10m", kind: human.Duration,
 		usage: "time for which peers must be unequally full before data is moved; the leader's setting applies",
 		set:   durationSetter(func(c *Config) *time.Duration { return &c.BalanceIn })},
-	{name: "upkeep-hours", text: "2-5", kind: human.Hours,
+	{name: "upkeep-hours", defaultText: "2-5", kind: human.Hours,
 		usage: "local hours in which stored data is verified and swept; a machine that was off makes up for them",
 		set:   func(c *Config, s string) (err error) { c.UpkeepHours, err = clock.ParseHours(s); return err }},
 	{name: "on-event", usage: "command to run, or web address to call, for each event of the cluster, or off",
 		set: func(c *Config, s string) error { c.OnEvent = HookTarget(s); return nil }},
 	{name: "unlock-file", usage: "file that unlocks this peer's private key (dfsd lock)",
 		set: func(c *Config, s string) error { c.UnlockFile = s; return nil }},
-	{name: "log-level", text: "info", kind: human.Keyword.WithSynonyms("warn", "warning"),
+	{name: "log-level", defaultText: "info", kind: human.Keyword.WithSynonyms("warn", "warning"),
 		usage: "debug, info, warn or error",
 		set: func(c *Config, s string) error {
 			if err := c.LogLevel.UnmarshalText([]byte(s)); err != nil {
@@ -204,7 +204,7 @@ var settings = []settingDef{
 
 // normalize returns the plain spelling of a value.
 func (s settingDef) normalize(text string) string {
-	if s.flag {
+	if s.isSwitch {
 		return human.Switch.Normalize(text)
 	}
 	return s.kind.Normalize(text)
@@ -298,16 +298,16 @@ func AddFlags(f *pflag.FlagSet) {
 		"data", "", "directory of this peer's state (default: that of the service, or the user's; for root "+
 			"/var/lib/dfs, if it is there)")
 	for _, s := range settings {
-		if s.flag {
+		if s.isSwitch {
 			f.Bool(s.name, false, s.usage)
 			human.Switch.ApplyTo(f, s.name)
-		} else if s.list {
+		} else if s.isList {
 			f.Var(new(commaList), s.name, s.usage)
 			s.kind.ApplyTo(f, s.name)
 		} else if s.name == "disk" {
 			f.StringArray(s.name, nil, s.usage)
 		} else {
-			s.kind.Flag(f, s.name, s.text, s.usage)
+			s.kind.Flag(f, s.name, s.defaultText, s.usage)
 		}
 	}
 }
@@ -347,20 +347,20 @@ func ResolveData(f *pflag.FlagSet, env EnvLookup) (string, error) {
 // Resolve returns the configuration of the peer in data, and the settings to remember for later starts: those given by
 // flag or variable now, and earlier ones that these do not overrule.
 func Resolve(data string, f *pflag.FlagSet, env EnvLookup) (Config, map[string]string, error) {
-	in, err := ReadSources(data, f, env)
+	sources, err := ReadSources(data, f, env)
 	if err != nil {
 		return Config{Data: data}, nil, err
 	}
-	c, err := in.Config()
-	return c, in.toRemember(), err
+	c, err := sources.Config()
+	return c, sources.toRemember(), err
 }
 
 // Config checks the settings, and returns the configuration.
-func (in *SettingSources) Config() (c Config, err error) {
-	data := in.data
+func (src *SettingSources) Config() (c Config, err error) {
+	data := src.data
 	c.Data = data
 	for _, s := range settings {
-		v, from := in.value(s)
+		v, from := src.value(s)
 		if v.Text == "" {
 			continue
 		}
@@ -368,8 +368,8 @@ func (in *SettingSources) Config() (c Config, err error) {
 			return c, fault.Wrap(from, err)
 		}
 		// A peer that has run with such a capacity must still start. Its files may have had the setting all along.
-		if s.name == "capacity" && c.HasTinyCapacity() && v.Text != in.kept[s.name] &&
-			(in.given[s.name] != "" || !IsKnownPeer(data)) {
+		if s.name == "capacity" && c.HasTinyCapacity() && v.Text != src.stored[s.name] &&
+			(src.given[s.name] != "" || !IsKnownPeer(data)) {
 			return c, c.capacityError(from)
 		}
 	}
@@ -503,7 +503,7 @@ func parseTOML(path string, text []byte) (map[string]string, error) {
 		if name != "data" && !slices.ContainsFunc(settings, func(s settingDef) bool { return s.name == name }) {
 			return nil, fault.New("settings", fault.Invalid, "%s: there is no setting %q", path, name)
 		}
-		if array, is := v.([]any); is && name == "disk" {
+		if array, isArray := v.([]any); isArray && name == "disk" {
 			if lines, ok := listedDisks(array); ok {
 				v = lines
 			}

@@ -9,14 +9,14 @@ import (
 	"dfs/net/fault"
 )
 
-func addressSetter(off bool, field func(*Config) *string) func(*Config, string) error {
+func addressSetter(allowOff bool, field func(*Config) *string) func(*Config, string) error {
 	return func(c *Config, s string) error {
 		*field(c) = s
-		if off && s == "off" {
+		if allowOff && s == "off" {
 			return nil
 		}
 		_, port, err := net.SplitHostPort(s)
-		if n, perr := strconv.ParseUint(port, 10, 16); err != nil || perr != nil || n > 65535 {
+		if n, portErr := strconv.ParseUint(port, 10, 16); err != nil || portErr != nil || n > 65535 {
 			return fault.New("address", fault.Invalid, "%q: write HOST:PORT", s)
 		}
 		return nil
@@ -39,10 +39,10 @@ func checkAdvertised(s string) error {
 		host = strings.Trim(s, "[]")
 		port = "1"
 	}
-	ip, perr := netip.ParseAddr(host)
-	n, nerr := strconv.ParseUint(port, 10, 16)
-	if host == "" || (perr != nil && strings.ContainsAny(host, ":/ ,")) || (perr == nil && ip.IsUnspecified()) ||
-		nerr != nil || n == 0 {
+	ip, ipErr := netip.ParseAddr(host)
+	n, portErr := strconv.ParseUint(port, 10, 16)
+	if host == "" || (ipErr != nil && strings.ContainsAny(host, ":/ ,")) || (ipErr == nil && ip.IsUnspecified()) ||
+		portErr != nil || n == 0 {
 		return fault.New("advertise", fault.Invalid,
 			"%q: write HOST or HOST:PORT, as other machines would call this one", s)
 	}

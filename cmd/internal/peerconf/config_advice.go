@@ -60,7 +60,7 @@ func correctLine(line string) string {
 	switch {
 	case i < 0 && name != "data", value == "" && strings.Contains(line, "="), strings.HasPrefix(value, "#"):
 		return ""
-	case i >= 0 && settings[i].flag:
+	case i >= 0 && settings[i].isSwitch:
 		on, err := human.ParseSwitch(cmp.Or(value, "true"))
 		if err != nil {
 			return ""
@@ -96,42 +96,45 @@ const slowRate = 10_000
 
 // Warnings explains the settings that are valid, but probably do not mean what the user thinks. creates says that this
 // start creates the cluster. The warnings do not repeat OnEvent, which may contain a secret.
-func (c *Config) Warnings(creates bool) (all []string) {
+func (c *Config) Warnings(creates bool) (warnings []string) {
 	if c.RepairRate > 0 && c.RepairRate < slowRate {
-		all = append(all, fmt.Sprintf("--repair-rate means %s per second, so repair would hardly advance: "+
+		warnings = append(warnings, fmt.Sprintf("--repair-rate means %s per second, so repair would hardly advance: "+
 			"give it a unit, such as 50M", cli.Count(c.RepairRate, "byte")))
 	}
 	if creates && c.Trash > 0 && c.Trash < 3600 && c.Trash%60 == 0 {
-		all = append(all, fmt.Sprintf("--trash means %s; for months: dfsctl trash keep DIR %dmo",
+		warnings = append(warnings, fmt.Sprintf("--trash means %s; for months: dfsctl trash keep DIR %dmo",
 			clock.InWords(trash.FormatRetention(c.Trash)), c.Trash/60))
 	}
 
 	for _, k := range []people.Kind{people.User, people.Group} {
 		if err := ambiguousPair(k, *c.mapOf(k)); err != nil {
-			all = append(all, fault.Text(err)+"; "+fault.NextStep(err))
+			warnings = append(warnings, fault.Text(err)+"; "+fault.NextStep(err))
 		}
 	}
 
-	all = append(all, c.taskGroupWarnings()...)
-	all = append(all, c.taskPathWarnings()...)
+	warnings = append(warnings, c.taskGroupWarnings()...)
+	warnings = append(warnings, c.taskPathWarnings()...)
 	for _, s := range []struct{ name, text string }{
 		{"advertise", c.Advertise}, {"tracker", c.Trackers}, {"zone", c.Zone},
 	} {
 		if human.IsOff(s.text) {
-			all = append(all, fmt.Sprintf("--%s takes %q as a name; for none: dfsd config unset %[1]s", s.name, s.text))
+			warnings = append(warnings, fmt.Sprintf("--%s takes %q as a name; for none: dfsd config unset %[1]s",
+				s.name, s.text))
 		}
 	}
 
 	switch hook := strings.TrimSpace(c.OnEvent); {
 	case strings.HasPrefix(c.OnEvent, "http://"), strings.HasPrefix(c.OnEvent, "https://"):
 	case human.IsOff(hook), human.IsOn(hook):
-		all = append(all, "--on-event looks like a switch, but is run as a command: for no alerts write --on-event off")
+		warnings = append(warnings,
+			"--on-event looks like a switch, but is run as a command: for no alerts write --on-event off")
 	case mailAddress.MatchString(hook):
-		all = append(all, "--on-event looks like a mail address, but is run as a command, so no mail is sent: "+
-			"write --on-event 'mail -s dfs ADDRESS'")
+		warnings = append(warnings,
+			"--on-event looks like a mail address, but is run as a command, so no mail is sent: "+
+				"write --on-event 'mail -s dfs ADDRESS'")
 	case webAddress.MatchString(hook):
-		all = append(all, "--on-event looks like a web address, but is run as a command: "+
+		warnings = append(warnings, "--on-event looks like a web address, but is run as a command: "+
 			"begin it with https:// or http://")
 	}
-	return all
+	return warnings
 }

@@ -52,7 +52,7 @@ func ParseChange(args []string) (SettingsChange, error) {
 			return ch, err
 		}
 
-		if len(args) == 1 || (args[1] == "" && (s.text != "" || s.flag)) {
+		if len(args) == 1 || (args[1] == "" && (s.defaultText != "" || s.isSwitch)) {
 			return ch, cli.Hint(fault.New(s.name, fault.Invalid, "the value is missing"),
 				"add it; for the default: dfsd config unset %s", s.name)
 		}
@@ -62,7 +62,7 @@ func ParseChange(args []string) (SettingsChange, error) {
 		switch {
 		case !utf8.ValidString(text):
 			return ch, fault.New(s.name, fault.Invalid, "the value is not UTF-8")
-		case f.Changed(s.name) && !s.list && s.name != "disk":
+		case f.Changed(s.name) && !s.isList && s.name != "disk":
 			return ch, fault.New(s.name, fault.Invalid, "it takes only one value")
 		case f.Set(s.name, text) != nil: // only switches check their value here
 			return ch, human.SwitchError(s.name, text)
@@ -93,63 +93,63 @@ func SettingInWords(name, text string) string {
 //
 // A value goes into the peer's dfsd.toml if a dfsd.toml has the setting, and otherwise into flagsFile. The user's
 // dfsd.toml stays as it is, because other peers may read it.
-func (in *SettingSources) Apply(ch SettingsChange) (FileEdits, error) {
+func (src *SettingSources) Apply(ch SettingsChange) (FileEdits, error) {
 	replaceNamesByIDs(ch.Set)
 	for _, name := range ch.Names() {
-		if err := in.checkChange(name, ch); err != nil {
+		if err := src.checkChange(name, ch); err != nil {
 			return nil, err
 		}
 	}
 
-	file, err := newFileEdit(in.filePath)
+	file, err := newFileEdit(src.filePath)
 	if err != nil {
 		return nil, err
 	}
-	kept, err := newFileEdit(filepath.Join(in.data, flagsFile))
+	stored, err := newFileEdit(filepath.Join(src.data, flagsFile))
 	if err != nil {
 		return nil, err
 	}
 
-	delete(in.kept, supersededBy(ch.Set))
+	delete(src.stored, supersededBy(ch.Set))
 	for _, name := range ch.Names() {
 		text, set := ch.Set[name]
-		_, inFile := in.file[name]
-		_, inUser := in.user[name]
+		_, inFile := src.file[name]
+		_, inUser := src.user[name]
 		switch {
 		case !set:
-			delete(in.kept, name)
+			delete(src.stored, name)
 			file.New = replaceStatement(file.New, name, "")
-		case inFile && text == in.file[name]:
+		case inFile && text == src.file[name]:
 		case inFile || inUser:
 			file.New = replaceStatement(file.New, name, tomlStatement(name, text))
 			file.Private = file.Private || name == SecretSetting
 		default:
-			in.kept[name] = text
+			src.stored[name] = text
 		}
 	}
 
-	kept.Old = cmp.Or(kept.Old, "{}")
-	kept.New = flagsText(in.kept)
-	in.file, err = parseTOML(in.filePath, []byte(file.New))
-	return slices.DeleteFunc(FileEdits{file, kept}, func(e FileEdit) bool { return e.Old == e.New }), err
+	stored.Old = cmp.Or(stored.Old, "{}")
+	stored.New = flagsText(src.stored)
+	src.file, err = parseTOML(src.filePath, []byte(file.New))
+	return slices.DeleteFunc(FileEdits{file, stored}, func(e FileEdit) bool { return e.Old == e.New }), err
 }
 
 // checkChange checks one setting of a change by itself.
-func (in *SettingSources) checkChange(name string, ch SettingsChange) error {
+func (src *SettingSources) checkChange(name string, ch SettingsChange) error {
 	s, err := settingNamed(name)
 	if err != nil {
 		return err
 	}
 
 	text, set := ch.Set[name]
-	by := in.givenBy[name]
-	if set && by != "" && text == in.toRemember()[name] {
+	by := src.givenBy[name]
+	if set && by != "" && text == src.toRemember()[name] {
 		by = ""
-	} else if set && name == supersededBy(in.given) {
-		by = in.givenBy[map[string]string{"mount": "no-mount", "no-mount": "mount"}[name]]
+	} else if set && name == supersededBy(src.given) {
+		by = src.givenBy[map[string]string{"mount": "no-mount", "no-mount": "mount"}[name]]
 	}
 
-	switch now, _ := in.value(s); {
+	switch current, _ := src.value(s); {
 	case OnlyAtCreation(name):
 		return cli.Hint(fault.New(name, fault.Refused, "only the creation of a cluster reads this setting"), "%s",
 			creationOnly[name])
@@ -157,8 +157,8 @@ func (in *SettingSources) checkChange(name string, ch SettingsChange) error {
 		return cli.Hint(fault.New(name, fault.Refused, "the peer was started with %s, which overrides a stored value",
 			by),
 			"dfsd stop, this command again, and a start without %s", by)
-	case !set && now.Source == FromFile && now.Where != in.filePath:
-		return cli.Hint(fault.New(name, fault.Refused, "%s sets it for all peers of this user", now.Where),
+	case !set && current.Source == FromFile && current.Where != src.filePath:
+		return cli.Hint(fault.New(name, fault.Refused, "%s sets it for all peers of this user", current.Where),
 			"delete its line there, then dfsd reload")
 	case text == "":
 		return nil
@@ -166,7 +166,7 @@ func (in *SettingSources) checkChange(name string, ch SettingsChange) error {
 		return cli.Hint(fault.New(name, fault.Invalid, "the other peers need a fixed port"), "name one, such as :9001")
 	}
 
-	c := Config{Data: in.data}
+	c := Config{Data: src.data}
 	if err := s.set(&c, s.normalize(text)); err != nil {
 		if strings.HasPrefix(fault.Text(err), name+": ") {
 			return err
@@ -182,7 +182,7 @@ func (in *SettingSources) checkChange(name string, ch SettingsChange) error {
 // tomlStatement returns a setting as TOML.
 func tomlStatement(name, text string) string {
 	var value any = text
-	if s, _ := settingNamed(name); s.flag {
+	if s, _ := settingNamed(name); s.isSwitch {
 		value, _ = human.ParseSwitch(text) // checkChange has checked both
 	} else if name == "disk" {
 		value = strings.Split(text, "\n")
@@ -192,7 +192,7 @@ func tomlStatement(name, text string) string {
 }
 
 // replaceStatement replaces or adds the statement of a setting in valid TOML; "" deletes it. All comments stay.
-func replaceStatement(text, name, with string) string {
+func replaceStatement(text, name, replacement string) string {
 	start := 0
 	end := 0
 	for line := range strings.Lines(text) {
@@ -202,33 +202,33 @@ func replaceStatement(text, name, with string) string {
 			continue // the value has more lines
 		}
 		if _, found := parsed[name]; found {
-			if with = strings.TrimSpace(with + " " + commentsIn(text[start:end])); with != "" {
-				with += line[len(strings.TrimRight(line, "\r\n")):]
+			if replacement = strings.TrimSpace(replacement + " " + commentsIn(text[start:end])); replacement != "" {
+				replacement += line[len(strings.TrimRight(line, "\r\n")):]
 			}
-			return text[:start] + with + text[end:]
+			return text[:start] + replacement + text[end:]
 		}
 		start = end
 	}
 
-	if with == "" {
+	if replacement == "" {
 		return text
 	}
 	if text != "" && !strings.HasSuffix(text, "\n") {
 		text += "\n"
 	}
-	return text + with + "\n"
+	return text + replacement + "\n"
 }
 
 // commentsIn returns the comments of one statement. The parser tells them from a # in a string.
-func commentsIn(statement string) (all string) {
+func commentsIn(statement string) (comments string) {
 	for i := 0; i < len(statement); i++ {
 		if statement[i] == '#' && (isTOML(statement[:i]) || isTOML(statement[:i]+"]")) {
 			comment, _, _ := strings.Cut(statement[i:], "\n")
-			all = all + comment + "\n"
+			comments = comments + comment + "\n"
 			i = i + len(comment)
 		}
 	}
-	return all
+	return comments
 }
 
 // FileEdit replaces the text of a file with settings.
@@ -262,10 +262,10 @@ func (e FileEdit) write(text string) error {
 type FileEdits []FileEdit
 
 // Write writes the files. After an error it restores them.
-func (all FileEdits) Write() error {
-	for _, e := range all {
+func (edits FileEdits) Write() error {
+	for _, e := range edits {
 		if err := e.write(e.New); err != nil {
-			_ = all.Undo() // the first error says more
+			_ = edits.Undo() // the first error says more
 			return err
 		}
 	}
@@ -273,8 +273,8 @@ func (all FileEdits) Write() error {
 }
 
 // Undo restores the files, except those that somebody has changed since Do.
-func (all FileEdits) Undo() (err error) {
-	for _, e := range slices.Backward(all) {
+func (edits FileEdits) Undo() (err error) {
+	for _, e := range slices.Backward(edits) {
 		if now, _ := os.ReadFile(e.Path); string(now) == e.New {
 			err = errors.Join(err, e.write(e.Old))
 		} else {

@@ -13,8 +13,8 @@ func exampleSettings() string {
 	b.WriteString(
 		"# Settings of this machine's peer. Flags and DFS_* variables win over them. Remove a \"#\" to set one.\n")
 	for _, s := range settings {
-		value := fmt.Sprintf("%q", s.text)
-		if s.flag {
+		value := fmt.Sprintf("%q", s.defaultText)
+		if s.isSwitch {
 			value = "false"
 		}
 		fmt.Fprintf(&b, "\n# %s\n#%s = %s\n", s.usage, s.name, value)

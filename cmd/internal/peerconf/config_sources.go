@@ -31,37 +31,37 @@ type SettingValue struct {
 
 // SettingSources has the texts of a peer's settings, unchecked, from each place that may have some.
 type SettingSources struct {
-	data, filePath          string
-	given, file, user, kept map[string]string
-	givenBy                 map[string]string // flag or variable
+	data, filePath            string
+	given, file, user, stored map[string]string
+	givenBy                   map[string]string // flag or variable
 }
 
 // ReadSources reads the settings of the peer in data.
 func ReadSources(data string, f *pflag.FlagSet, env EnvLookup) (_ *SettingSources, err error) {
-	in := &SettingSources{data: data, filePath: filepath.Join(data, "dfsd.toml")}
-	in.user, err = readUserFile()
+	src := &SettingSources{data: data, filePath: filepath.Join(data, "dfsd.toml")}
+	src.user, err = readUserFile()
 	if err != nil {
 		return nil, err
 	}
 
-	in.file, err = readTOML(in.filePath)
-	if in.file == nil && err == nil && data == machineData { // the link went with the data of an earlier peer
-		in.file, err = readTOML(machineFile)
-		if in.file != nil {
-			in.filePath = machineFile
+	src.file, err = readTOML(src.filePath)
+	if src.file == nil && err == nil && data == machineData { // the link went with the data of an earlier peer
+		src.file, err = readTOML(machineFile)
+		if src.file != nil {
+			src.filePath = machineFile
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
 
-	in.kept, err = RememberedFlags(data)
+	src.stored, err = RememberedFlags(data)
 	if err != nil {
 		return nil, err
 	}
 
-	in.given = map[string]string{}
-	in.givenBy = map[string]string{}
+	src.given = map[string]string{}
+	src.givenBy = map[string]string{}
 	for _, s := range settings {
 		text, given := env(envName(s.name))
 		by := envName(s.name)
@@ -71,16 +71,16 @@ func ReadSources(data string, f *pflag.FlagSet, env EnvLookup) (_ *SettingSource
 			by = "--" + s.name
 		}
 		if given {
-			in.givenBy[s.name] = by
-			in.given[s.name], err = absolutePaths(s.name, s.normalize(text), f)
+			src.givenBy[s.name] = by
+			src.given[s.name], err = absolutePaths(s.name, s.normalize(text), f)
 			if err != nil {
 				return nil, fault.Wrap(by, err)
 			}
 		}
 	}
 
-	delete(in.kept, supersededBy(in.given))
-	return in, nil
+	delete(src.stored, supersededBy(src.given))
+	return src, nil
 }
 
 // absolutePaths makes the paths in the text of a flag or variable independent of the current directory.
@@ -110,34 +110,34 @@ func supersededBy(newer map[string]string) string {
 }
 
 // toRemember returns the settings to remember for later starts.
-func (in *SettingSources) toRemember() map[string]string {
-	keep := maps.Clone(in.kept)
-	maps.Copy(keep, in.given)
+func (src *SettingSources) toRemember() map[string]string {
+	keep := maps.Clone(src.stored)
+	maps.Copy(keep, src.given)
 	replaceNamesByIDs(keep)
 	return keep
 }
 
 // value returns the value that wins, and the name of its source in errors.
-func (in *SettingSources) value(s settingDef) (v SettingValue, from string) {
-	if text, ok := in.given[s.name]; ok {
-		if from = in.givenBy[s.name]; from == envName(s.name) {
+func (src *SettingSources) value(s settingDef) (v SettingValue, from string) {
+	if text, ok := src.given[s.name]; ok {
+		if from = src.givenBy[s.name]; from == envName(s.name) {
 			return SettingValue{text, FromVariable, from}, from
 		}
 		return SettingValue{text, FromFlag, from}, from
 	}
-	if text, ok := in.file[s.name]; ok {
-		return SettingValue{text, FromFile, in.filePath}, s.name + " in dfsd.toml"
+	if text, ok := src.file[s.name]; ok {
+		return SettingValue{text, FromFile, src.filePath}, s.name + " in dfsd.toml"
 	}
-	if text, ok := in.user[s.name]; ok {
+	if text, ok := src.user[s.name]; ok {
 		dir, _ := ConfigDir() // the file was read from there
 		return SettingValue{text, FromFile, filepath.Join(dir, "dfsd.toml")}, s.name + " in the user's dfsd.toml"
 	}
-	if text, ok := in.kept[s.name]; ok {
-		return SettingValue{text, FromStored, filepath.Join(in.data, flagsFile)}, s.name + " in " + flagsFile
+	if text, ok := src.stored[s.name]; ok {
+		return SettingValue{text, FromStored, filepath.Join(src.data, flagsFile)}, s.name + " in " + flagsFile
 	}
 
-	v = SettingValue{Text: s.text, Source: FromDefault}
-	if s.flag {
+	v = SettingValue{Text: s.defaultText, Source: FromDefault}
+	if s.isSwitch {
 		v.Text = strconv.FormatBool(s.name == "allow-other" && os.Geteuid() == 0)
 	} else if s.name == "name" {
 		v.Text = defaultName()
@@ -146,12 +146,12 @@ func (in *SettingSources) value(s settingDef) (v SettingValue, from string) {
 }
 
 // Values returns the value of each setting.
-func (in *SettingSources) Values() map[string]SettingValue {
-	all := map[string]SettingValue{}
+func (src *SettingSources) Values() map[string]SettingValue {
+	values := map[string]SettingValue{}
 	for _, s := range settings {
-		all[s.name], _ = in.value(s)
+		values[s.name], _ = src.value(s)
 	}
-	return all
+	return values
 }
 
 // CheckSettingName returns fault.Invalid unless a setting has this name.

@@ -14,9 +14,9 @@ import (
 // RunningPeers returns the data directories of the peers that run on this machine, as far as this user can see them:
 // those with a mount, those whose control socket is open, and the machine's own.
 func RunningPeers(mounts []mounttab.Mount) []string {
-	var all []string
+	var dirs []string
 	for _, m := range mounts {
-		all = append(all, m.Data)
+		dirs = append(dirs, m.Data)
 	}
 
 	var table []byte
@@ -25,21 +25,21 @@ func RunningPeers(mounts []mounttab.Mount) []string {
 	}
 	for _, path := range boundSockets(string(table)) {
 		if dir, name := filepath.Split(path); name == admin.SocketName && IsKnownPeer(dir) {
-			all = append(all, filepath.Clean(dir))
+			dirs = append(dirs, filepath.Clean(dir))
 		}
 	}
 
 	for _, data := range candidateDataDirs() {
 		if _, err := os.Stat(filepath.Join(data, admin.SocketName)); !isMissing(err) {
-			all = append(all, data)
+			dirs = append(dirs, data)
 		}
 	}
 	if _, err := os.Stat(admin.MachineSocket); err == nil {
-		all = append(all, admin.MachineData)
+		dirs = append(dirs, admin.MachineData)
 	}
 
-	slices.Sort(all)
-	return slices.Compact(all)
+	slices.Sort(dirs)
+	return slices.Compact(dirs)
 }
 
 // boundSockets returns the absolute paths of the listening sockets in a table in the format of /proc/net/unix.

@@ -43,14 +43,14 @@ func CheckData(data string) error {
 		return cli.Hint(fault.New(op, fault.Invalid, "%q is not UTF-8", data), "choose another --data")
 	}
 
-	at := NearestExisting(data)
-	if info, err := os.Stat(at); err == nil && !info.IsDir() {
-		return cli.Hint(fault.New(op, fault.Invalid, "%s is not a directory", at), "choose another --data")
+	existing := NearestExisting(data)
+	if info, err := os.Stat(existing); err == nil && !info.IsDir() {
+		return cli.Hint(fault.New(op, fault.Invalid, "%s is not a directory", existing), "choose another --data")
 	}
 
-	real, err := filepath.EvalSymlinks(at)
+	real, err := filepath.EvalSymlinks(existing)
 	if err != nil {
-		real = at
+		real = existing
 	}
 	mounts, err := mounttab.Mounts()
 	if err != nil {
@@ -62,8 +62,8 @@ func CheckData(data string) error {
 			"choose another --data, on a disk of this machine")
 	}
 
-	if err := checkWritable(at); err != nil {
-		return cli.Hint(err, "choose another --data, or make %s writable for this user", at)
+	if err := checkWritable(existing); err != nil {
+		return cli.Hint(err, "choose another --data, or make %s writable for this user", existing)
 	}
 	return nil
 }

@@ -28,7 +28,7 @@ func ParseDisk(text, base string) (d admin.DiskAsk, err error) {
 	if size != "" {
 		d.Bytes, err = human.ParseSize(size)
 		if err != nil {
-			if _, serr := os.Stat(text); serr != nil {
+			if _, statErr := os.Stat(text); statErr != nil {
 				return d, err
 			}
 			dir = text // its name has a colon
@@ -68,7 +68,7 @@ func splitDisk(text string, letters bool) (dir, size string) {
 
 // resolveDisks reads one disk a line, and returns them with absolute paths and sizes in bytes.
 func resolveDisks(lines, base string) (string, error) {
-	var paths, all []string
+	var paths, resolved []string
 	for line := range strings.SplitSeq(lines, "\n") {
 		if line == "" {
 			continue
@@ -78,16 +78,16 @@ func resolveDisks(lines, base string) (string, error) {
 			return "", err
 		}
 		text := fmt.Sprintf("%s:%d", d.Path, d.Bytes)
-		if slices.Contains(all, text) {
+		if slices.Contains(resolved, text) {
 			continue
 		}
 		if slices.Contains(paths, d.Path) {
 			return "", fault.New("disk", fault.Invalid, "%s is named twice, with different sizes", d.Path)
 		}
 		paths = append(paths, d.Path)
-		all = append(all, text)
+		resolved = append(resolved, text)
 	}
-	return strings.Join(all, "\n"), nil
+	return strings.Join(resolved, "\n"), nil
 }
 
 func setDisks(c *Config, lines string) (err error) {
@@ -129,11 +129,11 @@ func listedDisks(array []any) (lines string, ok bool) {
 }
 
 // DiskList returns the further disks.
-func (c *Config) DiskList() (all []admin.DiskAsk) {
+func (c *Config) DiskList() (list []admin.DiskAsk) {
 	for line := range strings.SplitSeq(c.Disks, "\n") {
 		if d, err := ParseDisk(line, ""); err == nil { // only the empty line fails
-			all = append(all, d)
+			list = append(list, d)
 		}
 	}
-	return all
+	return list
 }

@@ -10,7 +10,7 @@ import (
 
 // Drives lists our mounts on this machine. Windows has no table of them, so the daemons are asked.
 func Drives() ([]mounttab.Mount, error) {
-	var all []mounttab.Mount
+	var mounts []mounttab.Mount
 	for _, data := range candidateDataDirs() {
 		if !IsKnownPeer(data) {
 			continue
@@ -19,8 +19,8 @@ func Drives() ([]mounttab.Mount, error) {
 		st, err := admin.NewClient(data).Status(ctx)
 		cancel()
 		if err == nil && st.Self.Mount != "" {
-			all = append(all, mounttab.Mount{Point: mounttab.NormalizePath(st.Self.Mount), Data: data})
+			mounts = append(mounts, mounttab.Mount{Point: mounttab.NormalizePath(st.Self.Mount), Data: data})
 		}
 	}
-	return all, nil
+	return mounts, nil
 }

@@ -20,10 +20,10 @@ func HookTarget(text string) string {
 // HookSettings returns Data, Name and OnEvent for a start that has failed. Unlike Resolve, it skips the sources that it
 // cannot read. It looks into the data directory only if readData is set.
 func HookSettings(data string, readData bool, f *pflag.FlagSet, env EnvLookup) Config {
-	var file, old map[string]string
+	var file, stored map[string]string
 	if readData {
 		file, _ = readTOML(filepath.Join(data, "dfsd.toml"))
-		old, _ = RememberedFlags(data)
+		stored, _ = RememberedFlags(data)
 	}
 	if file == nil && data == machineData {
 		file, _ = readTOML(machineFile)
@@ -42,7 +42,7 @@ func HookSettings(data string, readData bool, f *pflag.FlagSet, env EnvLookup) C
 				return v
 			}
 		}
-		return old[name]
+		return stored[name]
 	}
 
 	return Config{Data: data, Name: value("name"), OnEvent: HookTarget(value("on-event"))}

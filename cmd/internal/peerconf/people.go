@@ -15,7 +15,7 @@ import (
 
 // mapSetting returns --map-user or --map-group.
 func mapSetting(k people.Kind) settingDef {
-	return settingDef{name: k.Setting(), list: true, kind: human.TextOrOff,
+	return settingDef{name: k.Setting(), isList: true, kind: human.TextOrOff,
 		usage: "HERE=DRIVE: give a " + string(k) + " of this machine another number on the drive, as in ann=1000; " +
 			"may be repeated",
 		set: func(c *Config, s string) error {
@@ -62,10 +62,10 @@ func (c *Config) mapOf(k people.Kind) *string {
 
 // replaceNamesByIDs replaces the names in the maps that are remembered. Otherwise the peer would not start again after
 // one of these accounts was deleted.
-func replaceNamesByIDs(keep map[string]string) {
+func replaceNamesByIDs(flags map[string]string) {
 	for _, k := range []people.Kind{people.User, people.Group} {
-		if m, _ := people.Parse(k, keep[k.Setting()]); m != nil { // the setting reports errors
-			keep[k.Setting()] = m.String()
+		if m, _ := people.Parse(k, flags[k.Setting()]); m != nil { // the setting reports errors
+			flags[k.Setting()] = m.String()
 		}
 	}
 }
@@ -83,18 +83,18 @@ func setTaskGroup(c *Config, s string) error {
 }
 
 // taskGroupWarnings says why the task-group lets nobody run tasks.
-func (c *Config) taskGroupWarnings() (all []string) {
+func (c *Config) taskGroupWarnings() (warnings []string) {
 	if c.TaskGroup == "" {
 		return nil
 	}
 	if _, err := nss.LookupGroup(c.TaskGroup); err != nil && strings.Trim(c.TaskGroup, "0123456789") != "" {
-		all = append(all,
+		warnings = append(warnings,
 			"--task-group: this machine has no group "+cli.ShellQuote(c.TaskGroup)+"; name another, or write off")
 	}
 	if os.Getuid() != 0 {
-		all = append(all, "--task-group has no effect: only a peer that root runs can act for other users")
+		warnings = append(warnings, "--task-group has no effect: only a peer that root runs can act for other users")
 	}
-	return all
+	return warnings
 }
 
 // commaList is the value of a flag that may be repeated.

@@ -58,7 +58,7 @@ func dataWithoutService() (string, error) {
 	if runtime.GOOS != "linux" || os.Geteuid() != 0 || (err == nil && IsKnownPeer(own)) {
 		return own, err
 	}
-	if info, serr := os.Stat(machineData); serr == nil && info.IsDir() {
+	if info, statErr := os.Stat(machineData); statErr == nil && info.IsDir() {
 		return machineData, nil
 	}
 	return own, err

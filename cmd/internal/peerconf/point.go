@@ -61,12 +61,12 @@ func CheckMount(data, point string, member bool) error {
 		return refuse(fault.New(op, fault.Conflict, "the drive would hide the data directory, %s", data))
 	}
 
-	full := mount.CheckPoint(point)
-	if !errors.Is(full, fault.NotEmpty) {
-		full = nil
+	notEmptyErr := mount.CheckPoint(point)
+	if !errors.Is(notEmptyErr, fault.NotEmpty) {
+		notEmptyErr = nil
 	}
 	used := member && wasMount(data, point)
-	if used && full == nil {
+	if used && notEmptyErr == nil {
 		return nil
 	}
 
@@ -76,10 +76,10 @@ func CheckMount(data, point string, member bool) error {
 		return refuse(fault.New(op, fault.Conflict, "%s lies in the data directory", point))
 	case err == nil && point == ResolveMountPoint(home):
 		return refuse(fault.New(op, fault.Conflict, "%s is the home directory", point))
-	case used, full == nil:
+	case used, notEmptyErr == nil:
 		return nil
 	}
-	return refuse(full)
+	return refuse(notEmptyErr)
 }
 
 // wasMount reports whether the last start of the peer in data mounted the drive at point. A start whose flags named no

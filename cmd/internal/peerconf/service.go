@@ -72,11 +72,11 @@ func LastError(program, log string) error {
 	why := ""
 	next := ""
 	for line := range strings.Lines(log) {
-		if said, ok := strings.CutPrefix(line, program+": "); ok {
-			why = strings.TrimSpace(said)
+		if text, ok := strings.CutPrefix(line, program+": "); ok {
+			why = strings.TrimSpace(text)
 			next = ""
-		} else if said, ok := strings.CutPrefix(line, "next: "); ok {
-			next = strings.TrimSpace(said)
+		} else if text, ok := strings.CutPrefix(line, "next: "); ok {
+			next = strings.TrimSpace(text)
 		}
 	}
 	if why == "" || next == "" {

@@ -21,7 +21,7 @@ func setTaskPaths(c *Config, list string) error {
 	if list == "off" {
 		return nil
 	}
-	var all []string
+	var paths []string
 	for text := range strings.SplitSeq(list, ",") {
 		path, err := expandHome(strings.TrimSpace(text))
 		if err != nil {
@@ -30,9 +30,9 @@ func setTaskPaths(c *Config, list string) error {
 		if !filepath.IsAbs(path) || strings.ContainsFunc(path, unicode.IsControl) {
 			return fault.New("task-paths", fault.Invalid, "%q: absolute paths with commas between them, or off", text)
 		}
-		all = append(all, filepath.Clean(path))
+		paths = append(paths, filepath.Clean(path))
 	}
-	c.TaskPaths = strings.Join(all, ",")
+	c.TaskPaths = strings.Join(paths, ",")
 	return nil
 }
 
@@ -84,7 +84,7 @@ var accountsFile = "/etc/passwd"
 // dfsDirsInHomes returns the wanted ones of the default directories of dfs that the machine's accounts have. Root's
 // peer runs tasks as these users, who may have keys of their own peers there. Other homes are not touched: they may
 // hang.
-func dfsDirsInHomes(wanted func(string) bool) (all []string) {
+func dfsDirsInHomes(wanted func(string) bool) (dirs []string) {
 	text, _ := os.ReadFile(accountsFile) // Windows has none
 	for line := range strings.Lines(string(text)) {
 		fields := strings.Split(line, ":")
@@ -94,17 +94,17 @@ func dfsDirsInHomes(wanted func(string) bool) (all []string) {
 		for _, below := range []string{".local/share", ".local/state", ".config"} {
 			if place := filepath.Join(fields[5], below, "dfs"); wanted(place) {
 				if _, err := os.Lstat(place); err == nil {
-					all = append(all, place)
+					dirs = append(dirs, place)
 				}
 			}
 		}
 	}
-	return all
+	return dirs
 }
 
 // ownPaths returns the places of dfs's data and settings, as they are named and where their links lead. Those of the
 // machine's peer count even if it has none, so /etc and /var/lib are never shown whole.
-func (c *Config) ownPaths() (all []string, err error) {
+func (c *Config) ownPaths() (paths []string, err error) {
 	config, _ := ConfigDir() // without a home there is none
 	data, _ := DataDir()
 	state, _ := userDir("XDG_STATE_HOME", ".local/state", "LOCALAPPDATA")
@@ -136,24 +136,24 @@ func (c *Config) ownPaths() (all []string, err error) {
 
 	for _, path := range named {
 		if path != "" {
-			all = append(all, path, ResolveMountPoint(path))
+			paths = append(paths, path, ResolveMountPoint(path))
 		}
 	}
-	return all, nil
+	return paths, nil
 }
 
 // taskPathWarnings says why tasks do not see some of TaskPaths.
-func (c *Config) taskPathWarnings() (all []string) {
+func (c *Config) taskPathWarnings() (warnings []string) {
 	shown, err := c.ShownToTasks()
 	if err != nil {
-		all = append(all, fault.Text(err)+"; "+fault.NextStep(err))
+		warnings = append(warnings, fault.Text(err)+"; "+fault.NextStep(err))
 	}
 	for path := range strings.SplitSeq(c.TaskPaths, ",") {
 		if real, ok := shown[path]; ok {
 			if _, err := os.Lstat(real); isMissing(err) {
-				all = append(all, "--task-paths: "+path+" does not exist; tasks see it once it does")
+				warnings = append(warnings, "--task-paths: "+path+" does not exist; tasks see it once it does")
 			}
 		}
 	}
-	return all
+	return warnings
 }

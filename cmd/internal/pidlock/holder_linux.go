@@ -24,11 +24,11 @@ func localPID(path string, pid int) int {
 		if len(f) < 6 || f[1] != "FLOCK" || !strings.HasSuffix(f[5], fmt.Sprintf(":%d", st.Ino)) {
 			continue
 		}
-		switch here, _ := strconv.Atoi(f[4]); {
-		case here == pid:
+		switch local, _ := strconv.Atoi(f[4]); {
+		case local == pid:
 			return pid
-		case here > 0 && namespacePID(here) == strconv.Itoa(pid):
-			found = here
+		case local > 0 && namespacePID(local) == strconv.Itoa(pid):
+			found = local
 		}
 	}
 	return found

@@ -36,16 +36,16 @@ func (s Service) Systemctl(ctx context.Context, args ...string) (string, error) 
 		args = append([]string{"--user"}, args...)
 	}
 
-	var said strings.Builder
+	var stderr strings.Builder
 	cmd := exec.CommandContext(ctx, "systemctl", args...)
-	cmd.Stderr = &said
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 
 	if errors.Is(err, exec.ErrNotFound) {
 		return "", s.MissingError("there is no systemctl")
 	}
 	if err != nil && verb == "show" { // systemctl accepts every unit name if there is a manager
-		why, _, _ := strings.Cut(strings.TrimSpace(said.String()), "\n")
+		why, _, _ := strings.Cut(strings.TrimSpace(stderr.String()), "\n")
 		if s.User { // as after su, which starts no manager for the user
 			return "", cli.Hint(fault.New("service", fault.Unsupported, "this user has no systemd: %s", why),
 				"the same command with sudo, for a service of the machine; or %s, which stays in the foreground",
@@ -55,7 +55,7 @@ func (s Service) Systemctl(ctx context.Context, args ...string) (string, error) 
 	}
 	if err != nil {
 		return strings.TrimSpace(string(out)), fault.New("systemctl "+strings.Join(args, " "), fault.Other, "%s",
-			strings.TrimSpace(said.String()+" "+err.Error()))
+			strings.TrimSpace(stderr.String()+" "+err.Error()))
 	}
 	return strings.TrimSpace(string(out)), nil
 }
@@ -110,12 +110,12 @@ func (s Service) Reason(ctx context.Context, since time.Time) error {
 // Properties returns what systemd knows of the service.
 func (s Service) Properties(ctx context.Context) (map[string]string, error) {
 	out, err := s.Systemctl(ctx, "show", s.Unit, "--property=LoadState,ActiveState,UnitFileState,MainPID,FragmentPath")
-	known := map[string]string{}
+	props := map[string]string{}
 	for line := range strings.Lines(out) {
 		name, value, _ := strings.Cut(strings.TrimSpace(line), "=")
-		known[name] = value
+		props[name] = value
 	}
-	return known, err
+	return props, err
 }
 
 // Install writes and enables a unit, and returns when its service is ready.

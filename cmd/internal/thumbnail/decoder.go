@@ -16,20 +16,20 @@ import (
 )
 
 const (
-	side       = 288    // pixels of a tile
-	mostBytes  = 13_000 // of a tile, so that a screen of them stays below a megabyte
-	mostRead   = 64 << 20
-	mostPixels = 120_000_000
-	mostMemory = 512 << 20
+	tileSide     = 288    // pixels of a tile
+	tileBytesMax = 13_000 // of a tile, so that a screen of them stays below a megabyte
+	readMax      = 64 << 20
+	pixelsMax    = 120_000_000
+	memoryMax    = 512 << 20
 
 	decoderName = "dfs-thumbnail" // the decoder's os.Args[0]
-	crashed     = 2               // the exit code of a Go program that panics, or gets no more memory
+	exitCrashed = 2               // the exit code of a Go program that panics, or gets no more memory
 )
 
 // decodeOptions is the argument of a decoder.
 type decodeOptions struct {
-	size   Size
-	turned bool // the picture is upright, whatever its EXIF data says
+	size      Size
+	isUpright bool // the picture is upright, whatever its EXIF data says
 }
 
 // Every program that can start a decoder must also be able to be one, so this is not left to its main function.
@@ -40,7 +40,7 @@ func init() {
 	var o decodeOptions
 	err := confine()
 	if err == nil && len(os.Args) > 1 { // a server from before an update gives none
-		_, err = fmt.Sscan(os.Args[1], &o.size, &o.turned)
+		_, err = fmt.Sscan(os.Args[1], &o.size, &o.isUpright)
 	}
 	if err == nil {
 		err = writeThumbnail(os.Stdout, bufio.NewReader(os.Stdin), o)
@@ -56,7 +56,7 @@ func init() {
 func writeThumbnail(to io.Writer, from io.Reader, o decodeOptions) error {
 	var photo bytes.Buffer
 	size, format, err := image.DecodeConfig(io.TeeReader(from, &photo))
-	if pixels := int64(size.Width) * int64(size.Height); err != nil || pixels <= 0 || pixels > mostPixels {
+	if pixels := int64(size.Width) * int64(size.Height); err != nil || pixels <= 0 || pixels > pixelsMax {
 		return nil
 	}
 
@@ -69,7 +69,7 @@ func writeThumbnail(to io.Writer, from io.Reader, o decodeOptions) error {
 	}
 
 	turn := 0
-	if !o.turned {
+	if !o.isUpright {
 		turn = exifOrientation(exifOf(format, photo.Bytes()))
 	}
 
@@ -85,7 +85,7 @@ func writeThumbnail(to io.Writer, from io.Reader, o decodeOptions) error {
 	return err
 }
 
-// encodeJPEG returns a JPEG of the first quality that keeps to mostBytes, or else of the last one.
+// encodeJPEG returns a JPEG of the first quality that keeps to tileBytesMax, or else of the last one.
 func encodeJPEG(picture image.Image, qualities ...int) ([]byte, error) {
 	var out bytes.Buffer
 	for _, quality := range qualities {
@@ -93,7 +93,7 @@ func encodeJPEG(picture image.Image, qualities ...int) ([]byte, error) {
 		if err := jpeg.Encode(&out, picture, &jpeg.Options{Quality: quality}); err != nil {
 			return nil, err
 		}
-		if out.Len() <= mostBytes {
+		if out.Len() <= tileBytesMax {
 			break
 		}
 	}
@@ -121,13 +121,13 @@ func scaleToTile(whole image.Image) *image.RGBA {
 	b := whole.Bounds()
 	n := min(b.Dx(), b.Dy())
 	middle := image.Rect(0, 0, n, n).Add(b.Min).Add(image.Pt(b.Dx()-n, b.Dy()-n).Div(2))
-	if n > 3*side {
-		sampled := image.NewRGBA(image.Rect(0, 0, 3*side, 3*side))
+	if n > 3*tileSide {
+		sampled := image.NewRGBA(image.Rect(0, 0, 3*tileSide, 3*tileSide))
 		draw.ApproxBiLinear.Scale(sampled, sampled.Rect, whole, middle, draw.Src, nil)
 		whole = sampled
 		middle = sampled.Rect
 	}
-	small := image.NewRGBA(image.Rect(0, 0, side, side))
+	small := image.NewRGBA(image.Rect(0, 0, tileSide, tileSide))
 	draw.Draw(small, small.Rect, image.White, image.Point{}, draw.Src)
 	draw.BiLinear.Scale(small, small.Rect, whole, middle, draw.Over, nil)
 	return small

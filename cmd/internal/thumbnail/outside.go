@@ -26,12 +26,12 @@ const (
 	videoStart = 8 << 20 // bytes of frames that a decoder gets; about a second of a phone's best video
 	// heifEdge fits a photo of 12 megapixels, which the decoder then shrinks. heif-thumbnailer would drop pixels.
 	heifEdge   = 4096
-	mostBoxes  = 16
+	boxesMax   = 16
 	retryAfter = time.Minute // for a program that could not be started
 )
 
-// mapTones are the filters that turn an HDR video into the colours of an ordinary screen. White has 203 cd/m².
-const mapTones = ",format=yuv444p10le,zscale=t=linear:npl=203,format=gbrpf32le,zscale=p=bt709," +
+// toneMapFilters are the filters that turn an HDR video into the colours of an ordinary screen. White has 203 cd/m².
+const toneMapFilters = ",format=yuv444p10le,zscale=t=linear:npl=203,format=gbrpf32le,zscale=p=bt709," +
 	"tonemap=mobius:desat=0:param=0.7,zscale=t=bt709"
 
 // isHDR reports whether a PNG of ffmpeg names the red of BT.2020, whose x is 0.708.
@@ -74,7 +74,7 @@ func (f mediaFormat) command(size Size, filters string) []string {
 	primary := "-p"
 	if size == Tile {
 		// takes the small picture within the file, if there is one
-		edge = 3 * side
+		edge = 3 * tileSide
 		primary = ""
 	}
 	if f == heif {
@@ -87,23 +87,23 @@ func (f mediaFormat) command(size Size, filters string) []string {
 }
 
 // byteRange is a range of a file.
-type byteRange struct{ at, length int64 }
+type byteRange struct{ offset, length int64 }
 
-// neededRanges returns the ranges that the first picture needs. Together they have at most mostRead bytes.
+// neededRanges returns the ranges that the first picture needs. Together they have at most readMax bytes.
 func (f mediaFormat) neededRanges(file *io.SectionReader) (spans []byteRange, err error) {
 	switch f {
 	case heif:
-		return []byteRange{{0, min(file.Size(), mostRead)}}, nil
+		return []byteRange{{0, min(file.Size(), readMax)}}, nil
 	case matroska:
 		return []byteRange{{0, min(file.Size(), videoStart)}}, nil
 	}
 
 	// The file is a row of boxes. Its index, "moov", may lie before or after its frames, "mdat".
 	seen := map[string]bool{}
-	room := int64(mostRead)
-	for at := int64(0); at < file.Size() && len(spans) < mostBoxes && !(seen["moov"] && seen["mdat"]); {
+	budget := int64(readMax)
+	for offset := int64(0); offset < file.Size() && len(spans) < boxesMax && !(seen["moov"] && seen["mdat"]); {
 		var head [16]byte
-		if _, err := file.ReadAt(head[:], at); err != nil && err != io.EOF {
+		if _, err := file.ReadAt(head[:], offset); err != nil && err != io.EOF {
 			return nil, err
 		}
 
@@ -112,18 +112,18 @@ func (f mediaFormat) neededRanges(file *io.SectionReader) (spans []byteRange, er
 		if length == 1 {
 			length = int64(binary.BigEndian.Uint64(head[8:]))
 		}
-		if length < 8 || length > file.Size()-at {
-			length = file.Size() - at
+		if length < 8 || length > file.Size()-offset {
+			length = file.Size() - offset
 		}
 
-		taken := min(length, room)
+		taken := min(length, budget)
 		if kind != "moov" {
 			taken = min(taken, videoStart)
 		}
-		spans = append(spans, byteRange{at, taken})
+		spans = append(spans, byteRange{offset, taken})
 		seen[kind] = true
-		at = at + length
-		room = room - taken
+		offset = offset + length
+		budget = budget - taken
 	}
 	return spans, nil
 }
@@ -146,7 +146,7 @@ func (g *Generator) decodeExternally(
 	picture, err := runSandboxed(ctx, argv, file, spans)
 	if f != heif && isHDR(picture) {
 		var mapped []byte
-		if mapped, err = runSandboxed(ctx, f.command(size, mapTones), file, spans); len(mapped) > 0 {
+		if mapped, err = runSandboxed(ctx, f.command(size, toneMapFilters), file, spans); len(mapped) > 0 {
 			picture = mapped // some builds of ffmpeg lack these filters
 		}
 	}
@@ -159,7 +159,7 @@ func (g *Generator) decodeExternally(
 	if !errors.Is(err, errCannotRun) {
 		return picture, err
 	}
-	if _, told := g.failed.Swap(argv[0], time.Now()); !told {
+	if _, reported := g.failed.Swap(argv[0], time.Now()); !reported {
 		slog.Warn("some photos or videos get only an icon", "error", err)
 	}
 	return nil, ErrNone

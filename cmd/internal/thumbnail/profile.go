@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	app2        = 0xe2
-	mostProfile = 60_000 // bytes; fits into one segment of a JPEG
+	app2       = 0xe2
+	profileMax = 60_000 // bytes; fits into one segment of a JPEG
 )
 
 var profileMark = []byte("ICC_PROFILE\x00\x01\x01") // part 1 of 1
@@ -24,13 +24,13 @@ func profileOf(format string, photo []byte) []byte {
 	case "png":
 		_, packed, _ := bytes.Cut(pngChunk(photo, "iCCP"), []byte{0, 0}) // after its name and method
 		if r, err := zlib.NewReader(bytes.NewReader(packed)); err == nil {
-			profile, _ = io.ReadAll(io.LimitReader(r, mostProfile)) // its length is checked below
+			profile, _ = io.ReadAll(io.LimitReader(r, profileMax)) // its length is checked below
 		}
 	}
 	if len(profile) < 20 || string(profile[16:20]) != "RGB " {
 		return nil
 	}
-	if length := binary.BigEndian.Uint32(profile); length <= uint32(min(len(profile), mostProfile)) {
+	if length := binary.BigEndian.Uint32(profile); length <= uint32(min(len(profile), profileMax)) {
 		return profile[:length]
 	}
 	return nil

@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	sandboxMemory = 768 << 20
-	sandboxTime   = time.Minute
-	notFound      = 127 // the exit code for a missing program
+	sandboxMemory  = 768 << 20
+	sandboxTimeout = time.Minute
+	exitNotFound   = 127 // the exit code for a missing program
 )
 
 // runSandboxed runs a program in the sandbox of tasks, without the drive and the network. Its only input is a copy of
@@ -28,25 +28,25 @@ func runSandboxed(ctx context.Context, argv []string, file *io.SectionReader, sp
 	}
 	defer input.Close()
 
-	output, theirs, err := os.Pipe()
+	output, writeEnd, err := os.Pipe()
 	if err != nil {
 		return nil, err
 	}
 	defer output.Close()
 
-	box, err := startSandbox(argv, input, theirs)
-	theirs.Close()
+	box, err := startSandbox(argv, input, writeEnd)
+	writeEnd.Close()
 	if err != nil {
 		return nil, err
 	}
 
-	limited, cancel := context.WithTimeout(ctx, sandboxTime)
+	limited, cancel := context.WithTimeout(ctx, sandboxTimeout)
 	defer cancel()
 	defer context.AfterFunc(limited, box.Kill)()
-	picture, err := io.ReadAll(io.LimitReader(output, mostRead))
+	picture, err := io.ReadAll(io.LimitReader(output, readMax))
 	output.Close() // a program that writes more fails
 	switch end := box.Wait(); {
-	case end.Refused != "" && end.Code == notFound:
+	case end.Refused != "" && end.Code == exitNotFound:
 		return nil, fmt.Errorf("%w: install %s", errCannotRun, argv[0])
 	case end.Refused != "":
 		return nil, fmt.Errorf("%w: %s", errCannotRun, end.Refused)
@@ -86,7 +86,8 @@ func sealedCopy(file *io.SectionReader, spans []byteRange) (*os.File, error) {
 	err = sealed.Truncate(file.Size())
 	for _, s := range spans {
 		if err == nil {
-			_, err = io.CopyBuffer(io.NewOffsetWriter(sealed, s.at), io.NewSectionReader(file, s.at, s.length), buffer)
+			_, err = io.CopyBuffer(io.NewOffsetWriter(sealed, s.offset), io.NewSectionReader(file, s.offset, s.length),
+				buffer)
 		}
 	}
 	if err == nil {

@@ -61,7 +61,7 @@ func TestPhotosAndVideosOfPhones(t *testing.T) {
 				want = "bdac"
 				whole = image.Pt(128, 256)
 			}
-			for size, pixels := range map[Size]image.Point{Tile: {side, side}, Preview(1): whole} {
+			for size, pixels := range map[Size]image.Point{Tile: {tileSide, tileSide}, Preview(1): whole} {
 				small, err := ofFile(t, m, name, size)
 				must(t, err)
 				shows(t, small, want, pixels)

@@ -35,8 +35,8 @@ func confine() error {
 	if err = cmp.Or(err, syscall.Getrlimit(syscall.RLIMIT_AS, &limit)); err != nil {
 		return err
 	}
-	most := min(limit.Cur, pages*uint64(os.Getpagesize())+mostMemory)
-	err = cmp.Or(syscall.Setrlimit(syscall.RLIMIT_AS, &syscall.Rlimit{Cur: most, Max: most}),
+	memoryLimit := min(limit.Cur, pages*uint64(os.Getpagesize())+memoryMax)
+	err = cmp.Or(syscall.Setrlimit(syscall.RLIMIT_AS, &syscall.Rlimit{Cur: memoryLimit, Max: memoryLimit}),
 		syscall.Setrlimit(syscall.RLIMIT_CORE, &syscall.Rlimit{}))
 	if err != nil || (os.Geteuid() != 0 && os.Getuid() != 0) {
 		return err

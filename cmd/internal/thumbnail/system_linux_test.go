@@ -29,7 +29,7 @@ func TestTheDecoderIsNotRoot(t *testing.T) {
 
 // Both pictures need more memory than a decoder gets. The larger one is refused before it asks for any.
 func TestLimitsOfPixelsAndMemory(t *testing.T) {
-	for n, want := range map[uint32]int{10_900: crashed, 11_000: 0} {
+	for n, want := range map[uint32]int{10_900: exitCrashed, 11_000: 0} {
 		size := binary.BigEndian.AppendUint32(nil, n)
 		photo := slices.Concat([]byte("\x89PNG\r\n\x1a\n"),
 			chunk("IHDR", slices.Concat(size, size, []byte{16, 6, 0, 0, 0})), chunk("IDAT", []byte{0x78, 0x9c}))

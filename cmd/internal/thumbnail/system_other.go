@@ -21,7 +21,7 @@ func versionOf(f *os.File, info fs.FileInfo) string {
 
 // confine refuses root. The limit of memory is only a goal here, so the limit of pixels has to do.
 func confine() error {
-	debug.SetMemoryLimit(mostMemory)
+	debug.SetMemoryLimit(memoryMax)
 	if os.Geteuid() == 0 {
 		return errors.New("root decodes no pictures")
 	}

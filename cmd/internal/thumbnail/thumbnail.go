@@ -19,10 +19,10 @@ import (
 )
 
 const (
-	mostDecoders = 2
-	keptTiles    = 64 << 20 // bytes
-	keptPreviews = 32 << 20
-	decodeWithin = 2 * time.Minute
+	decodersMax       = 2
+	tileCacheBytes    = 64 << 20 // bytes
+	previewCacheBytes = 32 << 20
+	decodeTimeout     = 2 * time.Minute
 )
 
 // Size is Tile, or the most pixels on the longer edge of a preview, which shows the whole picture.
@@ -33,8 +33,8 @@ const Tile Size = 0
 
 // Preview returns the size for a screen. There are only a few, so that similar screens share their previews.
 func Preview(pixels int) Size {
-	const step, most = 640, 3840
-	return Size((min(max(pixels, 1), most) + step - 1) / step * step)
+	const step, pixelsLimit = 640, 3840
+	return Size((min(max(pixels, 1), pixelsLimit) + step - 1) / step * step)
 }
 
 // ErrNone says that this machine has no decoder for a file, or that the file is damaged or exceeds a limit.
@@ -50,19 +50,19 @@ type Generator struct {
 
 // NewGenerator returns a Generator.
 func NewGenerator() *Generator {
-	return &Generator{decoders: make(chan struct{}, mostDecoders), tiles: newPictureCache(keptTiles),
-		previews: newPictureCache(keptPreviews)}
+	return &Generator{decoders: make(chan struct{}, decodersMax), tiles: newPictureCache(tileCacheBytes),
+		previews: newPictureCache(previewCacheBytes)}
 }
 
 // Thumbnail returns the thumbnail of a file as JPEG. The file is open for reading, and info describes it.
 func (g *Generator) Thumbnail(ctx context.Context, f *os.File, info fs.FileInfo, size Size) (small []byte, err error) {
 	key := fmt.Sprintln(size, versionOf(f, info))
-	kept := g.previews
+	store := g.previews
 	if size == Tile {
-		kept = g.tiles
+		store = g.tiles
 	}
 
-	small, known := kept.get(key)
+	small, known := store.get(key)
 	if !known {
 		select {
 		case g.decoders <- struct{}{}:
@@ -70,7 +70,7 @@ func (g *Generator) Thumbnail(ctx context.Context, f *os.File, info fs.FileInfo,
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
-		small, known = kept.get(key) // another request may have made it meanwhile
+		small, known = store.get(key) // another request may have made it meanwhile
 	}
 
 	if !known {
@@ -80,7 +80,7 @@ func (g *Generator) Thumbnail(ctx context.Context, f *os.File, info fs.FileInfo,
 		if err != nil {
 			return nil, err
 		}
-		kept.add(key, small)
+		store.add(key, small)
 	}
 
 	if len(small) == 0 {
@@ -92,11 +92,11 @@ func (g *Generator) Thumbnail(ctx context.Context, f *os.File, info fs.FileInfo,
 // render returns neither bytes nor an error for a file that can never have a thumbnail. It goes on without its
 // client: the page repeats a slow request, which would otherwise start again and never finish.
 func (g *Generator) render(ctx context.Context, file *io.SectionReader, size Size) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), decodeWithin)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), decodeTimeout)
 	defer cancel()
 	f, err := detectFormat(file)
 	switch {
-	case err != nil, file.Size() > mostRead && (f == "" || f == heif):
+	case err != nil, file.Size() > readMax && (f == "" || f == heif):
 		return nil, err
 	case f == "":
 		return decode(ctx, file, decodeOptions{size: size})
@@ -105,7 +105,7 @@ func (g *Generator) render(ctx context.Context, file *io.SectionReader, size Siz
 	if err != nil || len(picture) == 0 {
 		return nil, err
 	}
-	return decode(ctx, bytes.NewReader(picture), decodeOptions{size: size, turned: true})
+	return decode(ctx, bytes.NewReader(picture), decodeOptions{size: size, isUpright: true})
 }
 
 // decode runs this program as a decoder.
@@ -117,7 +117,7 @@ func decode(ctx context.Context, photo io.Reader, o decodeOptions) ([]byte, erro
 	c.Stdin = photo
 	small, err := c.Output()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		if exit.ExitCode() == crashed {
+		if exit.ExitCode() == exitCrashed {
 			return nil, nil
 		}
 		err = fmt.Errorf("the decoder of pictures has failed: %w %s", err, exit.Stderr)
@@ -128,8 +128,9 @@ func decode(ctx context.Context, photo io.Reader, o decodeOptions) ([]byte, erro
 func decoderCommand(ctx context.Context, o decodeOptions) (*exec.Cmd, error) {
 	program, err := executablePath()
 	c := exec.CommandContext(ctx, program)
-	c.Args = []string{decoderName, fmt.Sprint(o.size, o.turned)}
+	c.Args = []string{decoderName, fmt.Sprint(o.size, o.isUpright)}
 	// With cgo, glibc would reserve addresses for each thread. The race detector has its own exit code for no memory.
-	c.Env = []string{"GOMAXPROCS=1", "MALLOC_ARENA_MAX=1", fmt.Sprint("GORACE=atexit_sleep_ms=0 exitcode=", crashed)}
+	c.Env = []string{"GOMAXPROCS=1", "MALLOC_ARENA_MAX=1",
+		fmt.Sprint("GORACE=atexit_sleep_ms=0 exitcode=", exitCrashed)}
 	return c, err
 }

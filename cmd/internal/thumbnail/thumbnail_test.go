@@ -118,7 +118,7 @@ func TestOldThumbnailsGiveWay(t *testing.T) {
 	for _, key := range []string{"a", "b", "b", "c"} {
 		m.add(key, make([]byte, 1000))
 	}
-	if !slices.Equal(m.order, []string{"b", "c"}) || len(m.kept) != 2 {
+	if !slices.Equal(m.order, []string{"b", "c"}) || len(m.pictures) != 2 {
 		t.Errorf("kept %q", m.order)
 	}
 }
@@ -174,10 +174,10 @@ func FuzzContainers(f *testing.F) {
 		var end, sum int64
 		for _, s := range spans {
 			sum += s.length
-			if s.at < end || s.length < 0 || s.at+s.length > file.Size() || sum > mostRead {
+			if s.offset < end || s.length < 0 || s.offset+s.length > file.Size() || sum > readMax {
 				t.Fatal(spans)
 			}
-			end = s.at + s.length
+			end = s.offset + s.length
 		}
 	})
 }

@@ -17,15 +17,15 @@ import (
 )
 
 const (
-	reportWithin = 5 * time.Second
-	runnerWithin = 3 * time.Second // in which Run takes a folder up
-	stopWithin   = 30 * time.Second
-	askAgain     = 20 * time.Millisecond
+	reportTimeout    = 5 * time.Second
+	runnerPickupTime = 3 * time.Second // in which Run takes a folder up
+	stopTimeout      = 30 * time.Second
+	retryInterval    = 20 * time.Millisecond
 )
 
 // Report returns the present state of a folder. It touches neither side.
 func (s FolderStore) Report(ctx context.Context, f Folder) Report {
-	ctx, cancel := context.WithTimeout(ctx, reportWithin)
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	r, err := s.callSyncer(ctx, f, "report", NoDecision)
 	if err != nil {
@@ -59,8 +59,8 @@ func (s FolderStore) IsKept(f Folder) bool {
 // Settle returns when all earlier changes of both sides have travelled, or the report says why not. The decision
 // applies if the folder is paused. If no process keeps the folder, this one does meanwhile.
 func (s FolderStore) Settle(ctx context.Context, f Folder, d PauseDecision) (Report, error) {
-	var own sync.WaitGroup
-	defer own.Wait()
+	var ownSyncer sync.WaitGroup
+	defer ownSyncer.Wait()
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 
@@ -70,15 +70,15 @@ func (s FolderStore) Settle(ctx context.Context, f Folder, d PauseDecision) (Rep
 			return r, err
 		}
 
-		if !clock.Sleep(ctx, askAgain) {
+		if !clock.Sleep(ctx, retryInterval) {
 			return r, context.Cause(ctx)
 		}
-		if time.Since(began) < runnerWithin && s.RunnerPID() != 0 {
+		if time.Since(began) < runnerPickupTime && s.RunnerPID() != 0 {
 			continue
 		}
 
 		if lock, err := pidlock.Take(s.path(f.ID + lockExt)); err == nil {
-			own.Go(func() {
+			ownSyncer.Go(func() {
 				defer lock.Release()
 				stop(s.syncFolder(ctx, f.ID, "", slog.New(slog.DiscardHandler)))
 			})
@@ -144,12 +144,12 @@ func (s FolderStore) Remove(ctx context.Context, f Folder) (cleared bool, err er
 
 // takeOver stops the keeper of a folder, and returns its lock.
 func (s FolderStore) takeOver(ctx context.Context, f Folder) (*pidlock.Lock, error) {
-	ctx, cancel := context.WithTimeout(ctx, stopWithin)
+	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
 	for {
 		_, _ = s.callSyncer(ctx, f, "stop", NoDecision) // the lock shows whether it has ended
 		lock, err := pidlock.Take(s.path(f.ID + lockExt))
-		if !errors.Is(err, fault.Busy) || !clock.Sleep(ctx, askAgain) {
+		if !errors.Is(err, fault.Busy) || !clock.Sleep(ctx, retryInterval) {
 			return lock, cli.Hint(err, "it may wait for the drive: see dfsctl status, and try again")
 		}
 	}

@@ -22,10 +22,10 @@ import (
 )
 
 const (
-	statusWithin = 20 * time.Second
-	firstRetry   = 250 * time.Millisecond
-	offlinePoll  = 4 * time.Second
-	pollEvery    = time.Minute // between two scans where there are no events
+	statusTimeout       = 20 * time.Second
+	retryDelayMin       = 250 * time.Millisecond
+	offlinePollInterval = 4 * time.Second
+	pollInterval        = time.Minute // between two scans where there are no events
 )
 
 // daemonClient is the peer whose mount has a folder. That peer may stop and start at any time.
@@ -84,7 +84,7 @@ func (d *daemonClient) Era(ctx context.Context) (string, error) {
 		return "", err
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, statusWithin)
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	st, err := client.Status(ctx)
 	switch {
@@ -184,12 +184,12 @@ type changeListener interface {
 
 // follow passes the drive's events on until ctx ends. It reports the whole folder whenever events begin or end.
 func (d *daemonClient) follow(ctx context.Context, to changeListener) {
-	for delay := firstRetry; ; delay = min(2*delay, pollEvery) {
+	for delay := retryDelayMin; ; delay = min(2*delay, pollInterval) {
 		began := time.Now()
 		d.watch(ctx, to)
 		to.pathChanged(".") // that round finds and reports the cause
-		if d.awaitDrive(ctx) || time.Since(began) > pollEvery {
-			delay = firstRetry
+		if d.awaitDrive(ctx) || time.Since(began) > pollInterval {
+			delay = retryDelayMin
 		}
 		if !clock.Sleep(ctx, delay) {
 			return
@@ -199,9 +199,9 @@ func (d *daemonClient) follow(ctx context.Context, to changeListener) {
 
 // awaitDrive returns when the drive serves or ctx ends.
 func (d *daemonClient) awaitDrive(ctx context.Context) (wasOffline bool) {
-	for delay := firstRetry; ; delay = min(2*delay, offlinePoll) {
+	for delay := retryDelayMin; ; delay = min(2*delay, offlinePollInterval) {
 		if _, err := d.Era(ctx); err == nil || !clock.Sleep(ctx, delay) {
-			return delay > firstRetry
+			return delay > retryDelayMin
 		}
 	}
 }
@@ -217,20 +217,20 @@ func (d *daemonClient) watch(ctx context.Context, to changeListener) {
 	}
 
 	var losses uint64
-	for ask := (admin.WatchAsk{Path: admin.Path(top)}); ; {
-		doc, err := client.Watch(ctx, ask)
+	for req := (admin.WatchAsk{Path: admin.Path(top)}); ; {
+		doc, err := client.Watch(ctx, req)
 		if err != nil {
 			return
 		}
 
-		if doc.Missed || !ask.Again || doc.Losses != losses {
+		if doc.Missed || !req.Again || doc.Losses != losses {
 			to.pathChanged(".")
 		}
 		losses = doc.Losses
 		for _, e := range doc.Events {
 			forwardEvent(e, string(doc.Path), to)
 		}
-		ask = admin.WatchAsk{Path: doc.Path, From: doc.Next, Wait: time.Minute, Again: true, Passive: true}
+		req = admin.WatchAsk{Path: doc.Path, From: doc.Next, Wait: time.Minute, Again: true, Passive: true}
 	}
 }
 

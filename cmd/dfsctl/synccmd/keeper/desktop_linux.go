@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	notifications     = "org.freedesktop.Notifications"
-	notificationsPath = "/org/freedesktop/Notifications"
-	noticeWithin      = 5 * time.Second
+	notificationsService = "org.freedesktop.Notifications"
+	notificationsPath    = "/org/freedesktop/Notifications"
+	notifyTimeout        = 5 * time.Second
 )
 
 // sessionBus returns the address of the user's bus, or "". The library's own search would start a bus.
@@ -34,69 +34,70 @@ func sessionBus() string {
 
 // notifyDesktop shows each pause, new conflict and exposed file on the desktop, until ctx ends. The service may start
 // before the desktop, so a notice is tried again for as long as it is true.
-func (s *folderSyncer) notifyDesktop(ctx context.Context, bus string, told Report) {
-	told.Cause = "" // a pause is shown again after each login, like exposed files
-	for delay := firstRetry; bus != "" && clock.Await(ctx, s.reported); {
-		now := *s.saved.Load()
-		if now.State == synced.Offline {
-			now.Cause = told.Cause
-			now.Exposed = told.Exposed
+func (s *folderSyncer) notifyDesktop(ctx context.Context, bus string, notified Report) {
+	notified.Cause = "" // a pause is shown again after each login, like exposed files
+	for delay := retryDelayMin; bus != "" && clock.Await(ctx, s.reported); {
+		current := *s.saved.Load()
+		if current.State == synced.Offline {
+			current.Cause = notified.Cause
+			current.Exposed = notified.Exposed
 		} else {
-			now.Exposed = now.ExposedFiles(now.PrivateFiles)
+			current.Exposed = current.ExposedFiles(current.PrivateFiles)
 		}
-		if title, text := composeNotice(told, now); title == "" || sendNotification(ctx, bus, title, text) == nil {
-			told = now
-			delay = firstRetry
-		} else if delay = min(2*delay, pollEvery); clock.Sleep(ctx, delay) {
+		if title, text := composeNotice(notified, current); title == "" ||
+			sendNotification(ctx, bus, title, text) == nil {
+			notified = current
+			delay = retryDelayMin
+		} else if delay = min(2*delay, pollInterval); clock.Sleep(ctx, delay) {
 			clock.Wake(s.reported)
 		}
 	}
 }
 
 // composeNotice returns no title if a report has no news.
-func composeNotice(told, now Report) (title, text string) {
+func composeNotice(notified, current Report) (title, text string) {
 	known := map[string]bool{}
-	for _, name := range told.Conflicts {
+	for _, name := range notified.Conflicts {
 		known[name] = true
 	}
 	var fresh []string
-	for _, name := range now.Conflicts {
+	for _, name := range current.Conflicts {
 		if !known[name] {
 			fresh = append(fresh, name)
 		}
 	}
 
-	folder := cli.Printable(peerconf.AbbreviateHome(now.Local))
+	folder := cli.Printable(peerconf.AbbreviateHome(current.Local))
 	if len(fresh) > 0 {
 		title = fmt.Sprintf("%s has %s", folder, cli.Count(len(fresh), "new conflict"))
 		text = fmt.Sprintf("Compare %s with the file beside it. dfsctl sync list shows all conflicts.",
 			cli.Printable(fresh[0]))
 	}
 
-	if exposed := newlyExposed(told, now); len(exposed) > 0 {
+	if exposed := newlyExposed(notified, current); len(exposed) > 0 {
 		first := exposed[0]
 		title = fmt.Sprintf("Others can read %s of %s", cli.Count(len(exposed), "private file"), folder)
 		text = strings.TrimSpace(fmt.Sprintf("On the drive, %s can read %s. dfsctl sync list says what to do.\n%s",
 			first.Readers, cli.Printable(first.Path), text))
 	}
 
-	if now.State == synced.Paused && now.Cause != told.Cause {
+	if current.State == synced.Paused && current.Cause != notified.Cause {
 		title = folder + " is paused"
-		text = strings.TrimSpace(now.Reason + "\n" + now.Cure + "\n" + text)
+		text = strings.TrimSpace(current.Reason + "\n" + current.Cure + "\n" + text)
 	}
 	return title, text
 }
 
-func newlyExposed(told, now Report) []Exposure {
+func newlyExposed(notified, current Report) []Exposure {
 	known := map[string]bool{}
-	for _, e := range told.Exposed {
+	for _, e := range notified.Exposed {
 		known[e.Path] = true
 	}
-	return slices.DeleteFunc(slices.Clone(now.Exposed), func(e Exposure) bool { return known[e.Path] })
+	return slices.DeleteFunc(slices.Clone(current.Exposed), func(e Exposure) bool { return known[e.Path] })
 }
 
 func sendNotification(ctx context.Context, bus, title, text string) error {
-	ctx, cancel := context.WithTimeout(ctx, noticeWithin)
+	ctx, cancel := context.WithTimeout(ctx, notifyTimeout)
 	defer cancel()
 	conn, err := dbus.Connect(bus, dbus.WithContext(ctx))
 	if err != nil {
@@ -106,6 +107,7 @@ func sendNotification(ctx context.Context, bus, title, text string) error {
 
 	markup := strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;").Replace(text)
 	const replacesNone, neverExpires = uint32(0), int32(0)
-	return conn.Object(notifications, notificationsPath).CallWithContext(ctx, notifications+".Notify", 0, "dfs",
+	return conn.Object(notificationsService, notificationsPath).CallWithContext(ctx, notificationsService+".Notify", 0,
+		"dfs",
 		replacesNone, "dialog-warning", title, markup, []string{}, map[string]dbus.Variant{}, neverExpires).Err
 }

@@ -28,8 +28,8 @@ func TestDesktopHearsOfPausesAndNewConflicts(t *testing.T) {
 		}
 		heard <- title + ": " + text
 		return 1, nil
-	}}, notificationsPath, notifications)
-	if _, err := desktop.RequestName(notifications, 0); err != nil {
+	}}, notificationsPath, notificationsService)
+	if _, err := desktop.RequestName(notificationsService, 0); err != nil {
 		t.Fatal(err)
 	}
 

@@ -31,12 +31,12 @@ const (
 // treeWatcher reports the changes in a local tree. A directory is reported after it has got its watch, so no change
 // falls between the two. Directories for which the kernel has no watch left are reported at intervals.
 type treeWatcher struct {
-	root    string
-	ignores func(dir string) bool
-	to      changeListener
-	fd      int
-	events  *os.File // nil if the kernel has refused it
-	lacking atomic.Bool
+	root     string
+	ignores  func(dir string) bool
+	listener changeListener
+	fd       int
+	events   *os.File // nil if the kernel has refused it
+	atLimit  atomic.Bool
 
 	mu        sync.Mutex
 	dev, ino  uint64         // of the root; zero while it is missing
@@ -47,7 +47,7 @@ type treeWatcher struct {
 
 // newTreeWatcher returns a watch that begins with checkRoot.
 func newTreeWatcher(root string, ignores func(string) bool, to changeListener) *treeWatcher {
-	w := &treeWatcher{root: root, ignores: ignores, to: to, dirs: map[int]string{}, unwatched: map[string]bool{}}
+	w := &treeWatcher{root: root, ignores: ignores, listener: to, dirs: map[int]string{}, unwatched: map[string]bool{}}
 	var err error
 	w.fd, err = unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK)
 	if err == nil {
@@ -58,7 +58,7 @@ func newTreeWatcher(root string, ignores func(string) bool, to changeListener) *
 
 // limitNote tells people why changes are noticed late, or is empty.
 func (w *treeWatcher) limitNote() string {
-	if !w.lacking.Load() {
+	if !w.atLimit.Load() {
 		return ""
 	}
 	cure := "sudo sysctl fs.inotify.max_user_watches=1000000"
@@ -75,7 +75,7 @@ func (w *treeWatcher) run(ctx context.Context) {
 		reading.Go(func() { w.read(ctx) })
 	}
 
-	for clock.Sleep(ctx, pollEvery) {
+	for clock.Sleep(ctx, pollInterval) {
 		w.poll()
 	}
 
@@ -111,27 +111,27 @@ func (w *treeWatcher) handleEvent(wd int, mask uint32, name string) {
 	switch {
 	case mask&unix.IN_Q_OVERFLOW != 0: // not renew, whose own events could fill the queue again
 		w.watchTree(".")
-		w.to.pathChanged(".")
+		w.listener.pathChanged(".")
 	case !known:
 	case mask&unix.IN_IGNORED != 0:
 		delete(w.dirs, wd)
 	case mask&selfEvents != 0:
 		if dir == "." {
 			w.dev, w.ino = 0, 0
-			w.to.pathChanged(".")
+			w.listener.pathChanged(".")
 		}
 	case mask&unix.IN_ISDIR == 0 || mask&unix.IN_DELETE != 0:
-		w.to.pathChanged(name)
+		w.listener.pathChanged(name)
 	case mask&unix.IN_MOVE != 0: // also for the old name, which an exchange gives another directory
 		w.rewatchTree(name)
 	case mask&unix.IN_CREATE != 0:
 		w.watchTree(name)
-		w.to.pathChanged(name)
+		w.listener.pathChanged(name)
 	default:
 		if w.denied {
 			w.watchTree(name)
 		}
-		w.to.rightsChanged(name)
+		w.listener.rightsChanged(name)
 	}
 }
 
@@ -155,9 +155,9 @@ func (w *treeWatcher) poll() {
 	for _, dir := range slices.Collect(maps.Keys(w.unwatched)) {
 		delete(w.unwatched, dir)
 		w.watchTree(dir)
-		w.to.pathChanged(dir)
+		w.listener.pathChanged(dir)
 	}
-	w.lacking.Store(len(w.unwatched) > 0)
+	w.atLimit.Store(len(w.unwatched) > 0)
 }
 
 // rewatchTree replaces the watches of a tree, and reports it.
@@ -169,22 +169,22 @@ func (w *treeWatcher) rewatchTree(top string) {
 		}
 	}
 	w.watchTree(top)
-	w.to.pathChanged(top)
+	w.listener.pathChanged(top)
 }
 
 // watchTree watches a tree, without the file systems that are mounted in it.
 func (w *treeWatcher) watchTree(dir string) {
 	var st unix.Stat_t
-	whole := w.root + "/" + dir
-	if w.ignores(dir) || (unix.Lstat(whole, &st) == nil && uint64(st.Dev) != w.dev) {
+	fullPath := w.root + "/" + dir
+	if w.ignores(dir) || (unix.Lstat(fullPath, &st) == nil && uint64(st.Dev) != w.dev) {
 		return
 	}
 
 	var entries []os.DirEntry
-	wd, err := unix.InotifyAddWatch(w.fd, whole, watchMask)
+	wd, err := unix.InotifyAddWatch(w.fd, fullPath, watchMask)
 	if err == nil {
 		w.dirs[wd] = dir
-		entries, err = os.ReadDir(whole)
+		entries, err = os.ReadDir(fullPath)
 	}
 
 	switch {
@@ -194,7 +194,7 @@ func (w *treeWatcher) watchTree(dir string) {
 	default:
 		w.unwatched[dir] = true
 		if errors.Is(err, unix.ENOSPC) || w.events == nil {
-			w.lacking.Store(true)
+			w.atLimit.Store(true)
 		}
 	}
 

@@ -18,10 +18,10 @@ import (
 )
 
 const (
-	burstPause   = 100 * time.Millisecond // without events, which ends a burst
-	burstMax     = time.Second
-	settleRounds = 6               // so that a command ends although files keep changing
-	longRound    = 4 * time.Second // after which memory goes back to the system
+	burstPause      = 100 * time.Millisecond // without events, which ends a burst
+	burstMax        = time.Second
+	settleRoundsMax = 6               // so that a command ends although files keep changing
+	longRound       = 4 * time.Second // after which memory goes back to the system
 )
 
 // folderSyncer runs the rounds of one folder.
@@ -90,7 +90,7 @@ func (s *folderSyncer) rightsChanged(dir string) {
 }
 
 func (s *folderSyncer) loop(ctx context.Context) {
-	due := time.NewTimer(statusWithin) // the first scan should follow the beginning of the drive's events
+	due := time.NewTimer(statusTimeout) // the first scan should follow the beginning of the drive's events
 	defer due.Stop()
 	for {
 		select {
@@ -161,7 +161,7 @@ func (s *folderSyncer) settle(ctx context.Context, d PauseDecision) (r Report, e
 	if err := s.applyDecision(ctx, d); err != nil {
 		return r, err
 	}
-	for range settleRounds {
+	for range settleRoundsMax {
 		r = s.runRound(ctx)
 		next := time.Until(s.pair.Due())
 		if (r.State != synced.Copying && (r.State != synced.Waiting || next > burstMax)) || !clock.Sleep(ctx, next) {

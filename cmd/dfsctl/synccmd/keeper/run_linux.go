@@ -15,7 +15,7 @@ import (
 	"dfs/net/fault"
 )
 
-const lockAgain = 500 * time.Millisecond // while a command has a folder
+const lockRetryInterval = 500 * time.Millisecond // while a command has a folder
 
 // settingsListener is the listener for the store's directory.
 type settingsListener chan struct{}
@@ -34,9 +34,9 @@ func (s FolderStore) Run(ctx context.Context, log *slog.Logger, ready func()) er
 		return err
 	}
 
-	briefly, cancel := context.WithTimeout(ctx, time.Second) // Runner takes the lock for a moment
+	lockCtx, cancel := context.WithTimeout(ctx, time.Second) // Runner takes the lock for a moment
 	defer cancel()
-	lock, err := pidlock.TakeWithin(briefly, s.path(runLock))
+	lock, err := pidlock.TakeWithin(lockCtx, s.path(runLock))
 	if errors.Is(err, fault.Busy) {
 		return cli.Hint(fault.New("sync run", fault.Busy, "process %d keeps your folders already", s.RunnerPID()),
 			"dfsctl sync list")
@@ -45,11 +45,11 @@ func (s FolderStore) Run(ctx context.Context, log *slog.Logger, ready func()) er
 	}
 	defer lock.Release()
 
-	sign, err := pidlock.TakeWithin(ctx, s.path(notesLock))
+	versionLock, err := pidlock.TakeWithin(ctx, s.path(notesLock))
 	if err != nil {
 		return err
 	}
-	defer sign.Release()
+	defer versionLock.Release()
 	ready()
 
 	var parts sync.WaitGroup
@@ -68,7 +68,7 @@ func (s FolderStore) Run(ctx context.Context, log *slog.Logger, ready func()) er
 			log.Info("no folder is synced; waiting for dfsctl sync add")
 		}
 		for _, f := range folders {
-			if _, is := kept.LoadOrStore(f.ID, true); !is {
+			if _, running := kept.LoadOrStore(f.ID, true); !running {
 				parts.Go(func() {
 					defer kept.Delete(f.ID)
 					s.keepUntilRemoved(ctx, f, log)
@@ -90,10 +90,10 @@ func (s FolderStore) keepUntilRemoved(ctx context.Context, f Folder, log *slog.L
 			lock.Release()
 		}
 
-		pause = lockAgain
+		pause = lockRetryInterval
 		if err != nil && !errors.Is(err, fault.Busy) {
 			log.Error("cannot keep the folder", "folder", f.Local, "err", err)
-			pause = pollEvery
+			pause = pollInterval
 		}
 	}
 }

@@ -60,14 +60,14 @@ func (s FolderStore) Folders() (all []Folder, err error) {
 		return nil, nil
 	}
 	for _, e := range entries {
-		id, is := strings.CutSuffix(e.Name(), settingsExt)
-		if !is {
+		id, ok := strings.CutSuffix(e.Name(), settingsExt)
+		if !ok {
 			continue
 		}
-		if f, failed := s.loadFolder(id); failed == nil {
+		if f, loadErr := s.loadFolder(id); loadErr == nil {
 			all = append(all, f)
-		} else if !errors.Is(failed, fs.ErrNotExist) {
-			err = failed
+		} else if !errors.Is(loadErr, fs.ErrNotExist) {
+			err = loadErr
 		}
 	}
 	slices.SortFunc(all, func(a, b Folder) int { return cmp.Compare(a.Local, b.Local) })

@@ -68,21 +68,21 @@ func (c Credential) NameWithin(dir string) (name string, ok bool) {
 type Grants []Credential
 
 // FindLogin returns the login with this name and password. Phones capitalise names, so the case of the name is ignored.
-func (rows Grants) FindLogin(name, password string) (Credential, bool) {
-	r, ok := rows.findBySecret(password)
+func (grants Grants) FindLogin(name, password string) (Credential, bool) {
+	r, ok := grants.findBySecret(password)
 	return r, ok && r.Kind.IsLogin() && strings.EqualFold(r.Name, name)
 }
 
 // FindLink returns the link with this secret, even if it has ended or is IsProtected.
-func (rows Grants) FindLink(secret string) (Credential, bool) {
-	r, ok := rows.findBySecret(secret)
+func (grants Grants) FindLink(secret string) (Credential, bool) {
+	r, ok := grants.findBySecret(secret)
 	return r, ok && r.Kind.IsLink()
 }
 
-func (rows Grants) findBySecret(secret string) (Credential, bool) {
+func (grants Grants) findBySecret(secret string) (Credential, bool) {
 	sum := []byte(hashSecret(secret))
-	for _, r := range rows {
-		if ofSecret, _, _ := strings.Cut(r.Hash, ":"); subtle.ConstantTimeCompare(sum, []byte(ofSecret)) == 1 {
+	for _, r := range grants {
+		if secretHash, _, _ := strings.Cut(r.Hash, ":"); subtle.ConstantTimeCompare(sum, []byte(secretHash)) == 1 {
 			return r, true
 		}
 	}

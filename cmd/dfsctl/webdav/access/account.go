@@ -43,11 +43,11 @@ func Lookup(text string) (*Account, error) {
 		if err != nil {
 			return nil, fault.New("account", fault.NotExist, "%s", cli.Printable(text))
 		}
-		further, err := nss.GroupIDs(u)
+		extraGroups, err := nss.GroupIDs(u)
 		if err != nil {
 			return nil, fault.WrapKind("account", fault.Other, err)
 		}
-		words = append([]string{u.Uid, u.Gid}, further...)
+		words = append([]string{u.Uid, u.Gid}, extraGroups...)
 	}
 
 	var ids []int

@@ -23,7 +23,7 @@ const (
 	PasswordMax = 1024
 )
 
-const rounds = 600_000 // of PBKDF2; part of the format
+const pbkdf2Rounds = 600_000 // of PBKDF2; part of the format
 
 // CheckPassword refuses a password that is too short, or that cannot be typed.
 func CheckPassword(password string) error {
@@ -43,7 +43,7 @@ func normalizePassword(password string) string {
 
 // hashWithPassword is slow. It depends on the link's secret, so the table alone does not allow any guessing.
 func hashWithPassword(secret, salt, password string) (string, error) {
-	key, err := pbkdf2.Key(sha256.New, password, []byte(salt+secret), rounds, sha256.Size)
+	key, err := pbkdf2.Key(sha256.New, password, []byte(salt+secret), pbkdf2Rounds, sha256.Size)
 	return hashSecret(secret) + ":" + salt + ":" + hex.EncodeToString(key), err
 }
 

@@ -19,11 +19,11 @@ import (
 )
 
 const (
-	fileName   = "access.json"
-	schema     = 1
-	linksMax   = 1000                // of one maker
-	keepEnded  = 30 * 24 * time.Hour // so long, visitors are told that their link has ended
-	lockWithin = time.Minute
+	fileName       = "access.json"
+	schema         = 1
+	linksMax       = 1000                // of one maker
+	endedRetention = 30 * 24 * time.Hour // so long, visitors are told that their link has ended
+	lockTimeout    = time.Minute
 )
 
 // GrantTable is the file of rows in a state directory.
@@ -92,7 +92,7 @@ func readTable(name string) (*cachedTable, error) {
 
 // update changes the rows durably.
 func (t *GrantTable) update(change func(Grants) (Grants, error)) error {
-	ctx, cancel := context.WithTimeout(context.Background(), lockWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), lockTimeout)
 	defer cancel()
 	lock, err := pidlock.TakeWithin(ctx, filepath.Join(t.Dir, "access.lock"))
 	if err != nil {
@@ -151,7 +151,7 @@ func (t *GrantTable) AddLink(r, maker Credential, password string, now time.Time
 		if r.Maker != "" && !slices.ContainsFunc(rows, func(o Credential) bool { return o.Hash == maker.Hash }) {
 			return nil, fault.New("link", fault.Refused, "the login has been removed")
 		}
-		rows = slices.DeleteFunc(rows, func(o Credential) bool { return o.HasEnded(now.Add(-keepEnded)) })
+		rows = slices.DeleteFunc(rows, func(o Credential) bool { return o.HasEnded(now.Add(-endedRetention)) })
 		sibling := func(o Credential) bool { return o.Kind.IsLink() && o.Maker == r.Maker }
 		if len(rows.Where(sibling)) >= linksMax {
 			rows = slices.DeleteFunc(rows, func(o Credential) bool { return sibling(o) && o.HasEnded(now) })
@@ -164,17 +164,17 @@ func (t *GrantTable) AddLink(r, maker Credential, password string, now time.Time
 }
 
 // Where returns the rows that match.
-func (rows Grants) Where(match func(Credential) bool) Grants {
-	return slices.DeleteFunc(slices.Clone(rows), func(r Credential) bool { return !match(r) })
+func (grants Grants) Where(match func(Credential) bool) Grants {
+	return slices.DeleteFunc(slices.Clone(grants), func(r Credential) bool { return !match(r) })
 }
 
 // Remove removes the rows that match, and the links that such logins have made. It returns both.
 func (t *GrantTable) Remove(match func(Credential) bool) (removed Grants, err error) {
 	err = t.update(func(rows Grants) (Grants, error) {
 		matched := rows.Where(match)
-		goes := func(r Credential) bool { return match(r) || slices.ContainsFunc(matched, IsLoginNamed(r.Maker)) }
-		removed = rows.Where(goes)
-		return slices.DeleteFunc(rows, goes), nil
+		isRemoved := func(r Credential) bool { return match(r) || slices.ContainsFunc(matched, IsLoginNamed(r.Maker)) }
+		removed = rows.Where(isRemoved)
+		return slices.DeleteFunc(rows, isRemoved), nil
 	})
 	return removed, err
 }
@@ -183,11 +183,11 @@ func (t *GrantTable) Remove(match func(Credential) bool) (removed Grants, err er
 // has been removed.
 func (t *GrantTable) Charge(link Credential, bytes int64) error {
 	return t.update(func(rows Grants) (Grants, error) {
-		at := slices.IndexFunc(rows, func(r Credential) bool { return r.Hash == link.Hash })
-		if at < 0 {
+		i := slices.IndexFunc(rows, func(r Credential) bool { return r.Hash == link.Hash })
+		if i < 0 {
 			return nil, fault.New("link", fault.NotExist, "%s", link.Name)
 		}
-		rows[at].Used += bytes
+		rows[i].Used += bytes
 		return rows, nil
 	})
 }
