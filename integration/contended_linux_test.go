@@ -49,8 +49,8 @@ func churn(t *testing.T, writer, watcher *harness.Peer, prefix string, rounds in
 // much slower a change is than with one mount alone.
 func TestTwoMountsChangeOneDirectory(t *testing.T) {
 	harness.Together(t)
-	kernels(t, func(t *testing.T, o harness.Options) {
-		c := harness.Start(t, 2, o)
+	kernels(t, func(t *testing.T, opts harness.Options) {
+		c := harness.Start(t, 2, opts)
 		rounds := 30
 		if harness.Soak() {
 			rounds = 300

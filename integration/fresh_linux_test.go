@@ -22,7 +22,7 @@ import (
 )
 
 // kernels runs a test twice: as on this kernel, and as on kernels before 6.16.
-func kernels(t *testing.T, run func(t *testing.T, o harness.Options)) {
+func kernels(t *testing.T, run func(t *testing.T, opts harness.Options)) {
 	t.Run("this kernel", func(t *testing.T) { run(t, harness.Options{}) })
 	t.Run("old kernel", func(t *testing.T) { run(t, harness.Options{Env: oldKernel}) })
 }
@@ -38,8 +38,8 @@ func content(seed uint64, n int) []byte {
 // When a close has returned on one mount, a stat, a read and a listing on another mount show the new state.
 func TestFreshness(t *testing.T) {
 	harness.Together(t)
-	kernels(t, func(t *testing.T, o harness.Options) {
-		c := startPartlyWatched(t, o)
+	kernels(t, func(t *testing.T, opts harness.Options) {
+		c := startPartlyWatched(t, opts)
 		rounds := 1000
 		if harness.Soak() {
 			rounds = 10_000
@@ -260,8 +260,8 @@ func TestContention(t *testing.T) {
 // the few conflicts costs 0.3 s. The machine is under full load here, so the limit of a silent peer is added.
 const conflictStall = otherStall + time.Second
 
-func contend(t *testing.T, o harness.Options) {
-	c := startPartlyWatched(t, o)
+func contend(t *testing.T, opts harness.Options) {
+	c := startPartlyWatched(t, opts)
 	length := 4 * time.Second
 	if harness.Soak() {
 		length = 100 * time.Second

@@ -15,8 +15,8 @@ import (
 
 // A frozen mount also gives no stale answer on kernels that cannot expire names at once. No other programs run here.
 func TestFrozenMountGivesNoStaleAnswer(t *testing.T) {
-	test := func(t *testing.T, o harness.Options, rounds int) {
-		c := harness.Start(t, 3, o)
+	test := func(t *testing.T, opts harness.Options, rounds int) {
+		c := harness.Start(t, 3, opts)
 		for round := range rounds {
 			p := c.Peer(round%3 + 1)
 			m := newMemory(t, p, others(c, p)[0], leaderStall)
@@ -48,9 +48,9 @@ func TestFrozenMountExpiresOpenFiles(t *testing.T) {
 	t.Run("old files", func(t *testing.T) { freezeWithOpenFiles(t, harness.Options{Env: oldFiles}) })
 }
 
-func freezeWithOpenFiles(t *testing.T, o harness.Options) {
+func freezeWithOpenFiles(t *testing.T, opts harness.Options) {
 	harness.Together(t)
-	c := harness.Start(t, 3, o)
+	c := harness.Start(t, 3, opts)
 	frozen, writer := c.Peer(1), c.Peer(2)
 	if err := errors.Join(os.Mkdir(writer.Path("dir"), 0o755), put(writer.Path("file"), []byte("old"))); err != nil {
 		t.Fatal(err)

@@ -17,15 +17,15 @@ import (
 )
 
 // withInotify turns the setting on for all peers.
-func withInotify(o harness.Options) harness.Options {
-	o.Args = slices.Concat(o.Args, []string{"--inotify", "watched"})
-	return o
+func withInotify(opts harness.Options) harness.Options {
+	opts.Args = slices.Concat(opts.Args, []string{"--inotify", "watched"})
+	return opts
 }
 
 // startPartlyWatched starts three peers. The first has the shipped settings, and the other mounts are under a
 // recursive watch. The test fails if no change was repeated.
-func startPartlyWatched(t *testing.T, o harness.Options) *harness.Cluster {
-	c := harness.Start(t, 1, o)
+func startPartlyWatched(t *testing.T, opts harness.Options) *harness.Cluster {
+	c := harness.Start(t, 1, opts)
 	for range 2 {
 		harness.WatchTree(t, c.AddWithFlags("--inotify", "watched").Mount)
 	}

@@ -288,11 +288,11 @@ func TestLongNamesSaveRequests(t *testing.T) {
 // On old kernels each stat after 250 ms costs one request, also for old files. Only the directories cost some more.
 func TestNamesStayShortOnOldKernels(t *testing.T) {
 	harness.Together(t)
-	o := harness.Options{Env: oldFiles}
+	opts := harness.Options{Env: oldFiles}
 	if linuxFrom(t, 6, 16) {
-		o.Env = append(o.Env, oldKernel...)
+		opts.Env = append(opts.Env, oldKernel...)
 	}
-	p := harness.Start(t, 1, o).Peer(1)
+	p := harness.Start(t, 1, opts).Peer(1)
 	f := newCachedFolder(t, p, p, "dir")
 	fewest := f.requests(shortNamesEnd)
 	for range 9 {

@@ -32,8 +32,8 @@ func TestPushedPagesAreNeverStale(t *testing.T) {
 	if harness.Soak() {
 		long = time.Minute
 	}
-	kernels(t, func(t *testing.T, o harness.Options) {
-		c := startPartlyWatched(t, o)
+	kernels(t, func(t *testing.T, opts harness.Options) {
+		c := startPartlyWatched(t, opts)
 		name := "pages"
 		if err := os.WriteFile(c.Peer(1).Path(name), make([]byte, pages*page), 0o644); err != nil {
 			t.Fatal(err)

@@ -18,10 +18,10 @@ import (
 )
 
 // startResting starts peers whose mounts rest after a second.
-func startResting(t *testing.T, n int, o harness.Options) *harness.Cluster {
+func startResting(t *testing.T, n int, opts harness.Options) *harness.Cluster {
 	harness.NeedFUSE(t)
-	o.Env = append(o.Env, "DFS_REST_AFTER=1s")
-	return harness.Start(t, n, o)
+	opts.Env = append(opts.Env, "DFS_REST_AFTER=1s")
+	return harness.Start(t, n, opts)
 }
 
 // leaderKnows returns what the leader knows of p.
@@ -90,9 +90,9 @@ func changeWhileResting(t *testing.T, c *harness.Cluster, writer, reader *harnes
 // A leader, voters and a learner rest, each with a shell in one of its directories. They show every change afterwards.
 func TestRestingMountsShowNothingStale(t *testing.T) {
 	harness.Together(t)
-	kernels(t, func(t *testing.T, o harness.Options) {
+	kernels(t, func(t *testing.T, opts harness.Options) {
 		for _, freeze := range []bool{true, false}[:harness.Size(1, 2)] {
-			c := startResting(t, 4, o)
+			c := startResting(t, 4, opts)
 			for i, reader := range c.Peers() {
 				changeWhileResting(t, c, c.Peers()[(i+1)%4], reader, freeze)
 			}

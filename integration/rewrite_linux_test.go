@@ -22,8 +22,8 @@ func TestOneFileOnEveryMount(t *testing.T) {
 	if harness.Soak() {
 		long = time.Minute
 	}
-	kernels(t, func(t *testing.T, o harness.Options) {
-		c := harness.Start(t, 3, o)
+	kernels(t, func(t *testing.T, opts harness.Options) {
+		c := harness.Start(t, 3, opts)
 		t.Run("written anew", func(t *testing.T) { writeAnew(t, c, long) })
 		t.Run("written by two", func(t *testing.T) { writeByTwo(t, c, long/2) })
 		t.Run("followed", func(t *testing.T) { appendTo(t, c, long/2) })

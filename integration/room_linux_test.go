@@ -58,12 +58,12 @@ func compactedState(t *testing.T, p *harness.Peer) int64 {
 	t.Helper()
 	id, err := identity.Load(filepath.Join(p.Data, "identity"), time.Now)
 	must(t, err)
-	o := badger.Options{Key: new([32]byte(crypt.DatabaseKey(id.LocalKey()))), Encrypt: id.Encrypts.Load}
-	from, err := badger.Open(filepath.Join(p.Data, "state"), o)
+	opts := badger.Options{Key: new([32]byte(crypt.DatabaseKey(id.LocalKey()))), Encrypt: id.Encrypts.Load}
+	from, err := badger.Open(filepath.Join(p.Data, "state"), opts)
 	must(t, err)
 	defer from.Close()
 	dir := t.TempDir()
-	to, err := badger.Open(dir, o)
+	to, err := badger.Open(dir, opts)
 	must(t, err)
 	r := from.At(from.Newest())
 	defer r.Close()

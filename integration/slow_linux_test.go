@@ -28,7 +28,7 @@ func TestSlowIsNoError(t *testing.T) {
 	}
 	for _, test := range []struct {
 		name string
-		o    harness.Options
+		opts harness.Options
 		slow func(*harness.Cluster)
 	}{
 		{"a twentieth of a core", harness.Options{}, each(func(p *harness.Peer) func() { return p.Throttle(20) })},
@@ -42,8 +42,8 @@ func TestSlowIsNoError(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			harness.Together(t)
 			tree := mixedTree(t)
-			test.o.Copies = 2 // so some reads need another peer
-			c := harness.Start(t, 3, test.o)
+			test.opts.Copies = 2 // so some reads need another peer
+			c := harness.Start(t, 3, test.opts)
 			writer := others(c, c.Leader(t, c.Peer(1)))[0]
 			// The task outlasts several renewals of its session, and must not be started again.
 			runOnce := func() {

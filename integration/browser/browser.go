@@ -19,8 +19,8 @@ import (
 	"time"
 )
 
-// patience bounds every wait. It is long because a loaded machine is slow; no test measures speed with it.
-const patience = 90 * time.Second
+// waitTimeout bounds every wait. It is long because a loaded machine is slow; no test measures speed with it.
+const waitTimeout = 90 * time.Second
 
 // Browser is a running Chromium with one page.
 type Browser struct {
@@ -30,7 +30,7 @@ type Browser struct {
 	ended   chan struct{} // closed when Chromium has closed its pipe
 
 	mu      sync.Mutex
-	last    int
+	lastID  int
 	waiting map[int]chan protocolMessage
 	errors  []string // exceptions and console errors of the page
 }
@@ -79,8 +79,8 @@ func Open(t *testing.T) *Browser {
 	c.ExtraFiles = []*os.File{theirIn, theirOut} // descriptors 3 and 4
 	// Its helper processes inherit standard error. So Wait also waits for them, and none still writes into the
 	// directory when the test deletes it.
-	said := &strings.Builder{}
-	c.Stderr = said
+	stderr := &strings.Builder{}
+	c.Stderr = stderr
 	c.WaitDelay = 10 * time.Second
 	if err := c.Start(); err != nil {
 		t.Fatal(err)
@@ -93,9 +93,9 @@ func Open(t *testing.T) *Browser {
 	t.Cleanup(func() {
 		_ = b.tryCall("", "Browser.close", nil, nil) // it may end before it answers
 		to.Close()
-		defer time.AfterFunc(patience, func() { _ = c.Process.Kill() }).Stop()
+		defer time.AfterFunc(waitTimeout, func() { _ = c.Process.Kill() }).Stop()
 		if err := c.Wait(); err != nil && t.Failed() {
-			t.Logf("chromium: %v\n%s", err, said)
+			t.Logf("chromium: %v\n%s", err, stderr)
 		}
 		from.Close()
 		<-b.ended
@@ -159,14 +159,14 @@ func (b *Browser) tryCall(session, method string, params, into any) error {
 	}
 
 	b.mu.Lock()
-	b.last++
+	b.lastID++
 	c := make(chan protocolMessage, 1)
-	b.waiting[b.last] = c
-	ask := map[string]any{"id": b.last, "method": method, "params": params}
+	b.waiting[b.lastID] = c
+	req := map[string]any{"id": b.lastID, "method": method, "params": params}
 	if session != "" {
-		ask["sessionId"] = session
+		req["sessionId"] = session
 	}
-	text, err := json.Marshal(ask)
+	text, err := json.Marshal(req)
 	if err == nil {
 		_, err = b.to.Write(append(text, 0))
 	}
@@ -186,7 +186,7 @@ func (b *Browser) tryCall(session, method string, params, into any) error {
 		return json.Unmarshal(m.Result, into)
 	case <-b.ended:
 		return errors.New("chromium has ended")
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		return errors.New("no answer")
 	}
 }
@@ -233,7 +233,7 @@ func (b *Browser) eval(script string, into any) error {
 // Wait waits until an expression is true in the page. It asks again if one page has just replaced another.
 func (b *Browser) Wait(what, expression string) {
 	b.t.Helper()
-	for end := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); ; time.Sleep(50 * time.Millisecond) {
 		ok := false
 		err := b.eval("!!("+expression+")", &ok)
 		if ok {
@@ -245,7 +245,7 @@ func (b *Browser) Wait(what, expression string) {
 		if time.Now().After(end) {
 			text := ""
 			b.Eval("document.body.innerText", &text)
-			b.t.Fatalf("%s: not within %v; the page says:\n%s\n%s", what, patience, text,
+			b.t.Fatalf("%s: not within %v; the page says:\n%s\n%s", what, waitTimeout, text,
 				strings.Join(b.Errors(), "\n"))
 		}
 	}

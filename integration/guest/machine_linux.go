@@ -17,8 +17,8 @@ import (
 	"dfs/integration/harness"
 )
 
-// silentMax is how long the host waits for the guest. Commands have shorter limits, by the guest's clock.
-const silentMax = time.Hour
+// answerTimeout is how long the host waits for the guest. Commands have shorter limits, by the guest's clock.
+const answerTimeout = time.Hour
 
 // Machine is a guest. Its disk lasts from one boot to the next.
 type Machine struct {
@@ -106,7 +106,7 @@ func (m *Machine) Run(t testing.TB, within time.Duration, lines string) call.Res
 
 func (m *Machine) await(t testing.TB, what string) (result call.Result) {
 	t.Helper()
-	m.agent.SetReadDeadline(time.Now().Add(silentMax))
+	m.agent.SetReadDeadline(time.Now().Add(answerTimeout))
 	if err := m.in.Decode(&result); err != nil {
 		m.failUnresponsive(t, what, err)
 	}
@@ -125,7 +125,7 @@ func (m *Machine) ShutDown(t testing.TB) {
 	t.Helper()
 	const lines = "systemctl poweroff"
 	err := m.out.Encode(call.Command{Lines: lines, Within: time.Minute})
-	m.agent.SetReadDeadline(time.Now().Add(silentMax))
+	m.agent.SetReadDeadline(time.Now().Add(answerTimeout))
 	for result := (call.Result{}); err == nil; { // until qemu closes the socket
 		err = m.in.Decode(&result)
 		if result.Code > 0 {

@@ -43,11 +43,11 @@ type drive struct {
 }
 
 func newDrive(t *testing.T, ps programs, tr trouble) *drive {
-	var o harness.Options
+	var opts harness.Options
 	if tr.full {
-		o.Args = []string{"--capacity", "40M"}
+		opts.Args = []string{"--capacity", "40M"}
 	}
-	c := harness.Start(t, 2, o)
+	c := harness.Start(t, 2, opts)
 	return &drive{t: t, programs: ps, trouble: tr, voter: c.Peer(1), reader: c.Peer(2)}
 }
 

@@ -24,8 +24,8 @@ import (
 
 // Timeouts of the harness. They are generous, because the machine may be busy, and no test measures them.
 const (
-	exitWithin = 60 * time.Second // for a peer that ends by itself
-	endWithin  = 20 * time.Second
+	exitTimeout = 60 * time.Second // for a peer that ends by itself
+	stopTimeout = 20 * time.Second
 )
 
 // readyTimeout is longer in long runs: a new peer may have to fetch the metadata of five million files.
@@ -65,7 +65,7 @@ type Options struct {
 // Cluster is a cluster of real peers, numbered from 1.
 type Cluster struct {
 	t     testing.TB
-	o     Options
+	opts  Options
 	dir   string
 	net   *Net // nil: all peers listen on loopback
 	peers []*Peer
@@ -87,17 +87,17 @@ type Peer struct {
 }
 
 // Start runs a cluster of n peers and returns when it is healthy.
-func Start(t testing.TB, n int, o Options) *Cluster {
+func Start(t testing.TB, n int, opts Options) *Cluster {
 	t.Helper()
 	NeedFUSE(t)
-	c := &Cluster{t: t, o: o, dir: t.TempDir()}
-	if c.o.Data == "" {
-		c.o.Data = filepath.Join(c.dir, "data")
+	c := &Cluster{t: t, opts: opts, dir: t.TempDir()}
+	if c.opts.Data == "" {
+		c.opts.Data = filepath.Join(c.dir, "data")
 	}
-	if o.Net {
+	if opts.Net {
 		c.net = newNet(t)
-		c.net.far = o.Far
-		c.net.delays = o.Delay
+		c.net.far = opts.Far
+		c.net.delays = opts.Delay
 	}
 	t.Cleanup(c.cleanup)
 	for range n {
@@ -108,10 +108,10 @@ func Start(t testing.TB, n int, o Options) *Cluster {
 }
 
 func (c *Cluster) dataOf(n int) string {
-	if c.o.DataOf != nil {
-		return c.o.DataOf(n)
+	if c.opts.DataOf != nil {
+		return c.opts.DataOf(n)
 	}
-	return filepath.Join(c.o.Data, strconv.Itoa(n))
+	return filepath.Join(c.opts.Data, strconv.Itoa(n))
 }
 
 // Add starts one more peer and returns it when it serves. The first peer creates the cluster, and the others join.
@@ -127,15 +127,15 @@ func (c *Cluster) Add() *Peer {
 // AddWithFlags is Add with further flags for this peer.
 func (c *Cluster) AddWithFlags(flags ...string) *Peer {
 	c.t.Helper()
-	defer func(args []string) { c.o.Args = args }(c.o.Args)
-	c.o.Args = slices.Concat(c.o.Args, flags)
+	defer func(args []string) { c.opts.Args = args }(c.opts.Args)
+	c.opts.Args = slices.Concat(c.opts.Args, flags)
 	return c.Add()
 }
 
 // AddWith is Add with the given token. Without a token the peer creates the cluster.
 func (c *Cluster) AddWith(token string) *Peer {
 	c.t.Helper()
-	return c.AddFrom(token, c.o.From)
+	return c.AddFrom(token, c.opts.From)
 }
 
 // AddFrom is AddWith with programs from another directory, see Peer.From.
@@ -152,7 +152,7 @@ func (c *Cluster) AddFrom(token, dir string) *Peer {
 // AddWithoutWaiting is AddWith without waiting. A new peer may need others before it serves.
 func (c *Cluster) AddWithoutWaiting(token string) *Peer {
 	c.t.Helper()
-	return c.startPeer(token, c.o.From)
+	return c.startPeer(token, c.opts.From)
 }
 
 func (c *Cluster) startPeer(token, dir string) *Peer {
@@ -163,7 +163,7 @@ func (c *Cluster) startPeer(token, dir string) *Peer {
 	p.Admin = admin.NewClient(p.Data)
 
 	if c.net != nil {
-		p.listen = c.net.addHost(c.o.Behind[n])
+		p.listen = c.net.addHost(c.opts.Behind[n])
 	} else {
 		p.listen = porttest.Reserve(c.t) // the port stays the peer's while it is down
 	}
@@ -182,11 +182,11 @@ func (p *Peer) startFresh(token string) {
 
 	args = append(args, "--data", p.Data, "--mount", p.Mount, "--name", fmt.Sprintf("peer-%d", p.n), "--listen",
 		p.listen,
-		"--http", "127.0.0.1:0", "--plane", "127.0.0.1:0", "--copies", strconv.Itoa(p.c.o.Copies))
-	if zones := p.c.o.Zones; p.n <= len(zones) {
+		"--http", "127.0.0.1:0", "--plane", "127.0.0.1:0", "--copies", strconv.Itoa(p.c.opts.Copies))
+	if zones := p.c.opts.Zones; p.n <= len(zones) {
 		args = append(args, "--zone", zones[p.n-1])
 	}
-	p.start(token, append(args, p.c.o.Args...)...)
+	p.start(token, append(args, p.c.opts.Args...)...)
 }
 
 // Peer returns peer i, counted from 1.
@@ -205,8 +205,8 @@ func (p *Peer) start(token string, args ...string) {
 	defer log.Close()
 
 	cmd := exec.Command(p.program("dfsd"), args...)
-	cmd.Env = append(os.Environ(), p.c.o.Env...)
-	if p.c.o.NoTrash {
+	cmd.Env = append(os.Environ(), p.c.opts.Env...)
+	if p.c.opts.NoTrash {
 		cmd.Env = append(cmd.Env, "DFS_TRASH=off")
 	}
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(token+"\n"), log, log
@@ -315,7 +315,7 @@ func (p *Peer) owns(pid int) bool {
 
 // awaitExit waits until a killed process has released its files, and with them its locks, mounts and disk.
 func (p *Peer) awaitExit(pid int) {
-	end := time.Now().Add(endWithin)
+	end := time.Now().Add(stopTimeout)
 	for pid != 0 && isRunning(pid) && time.Now().Before(end) {
 		<-time.After(5 * time.Millisecond)
 	}
@@ -350,7 +350,7 @@ func (p *Peer) Terminate() (code int, took time.Duration) {
 	select {
 	case <-ended:
 		return cmd.ProcessState.ExitCode(), time.Since(started)
-	case <-time.After(endWithin):
+	case <-time.After(stopTimeout):
 		p.c.t.Fatalf("peer %d does not end", p.n)
 		return -1, 0
 	}
@@ -366,7 +366,7 @@ func (p *Peer) AwaitExit() (code int, took time.Duration) {
 	select {
 	case <-ended:
 		return cmd.ProcessState.ExitCode(), time.Since(started)
-	case <-time.After(exitWithin):
+	case <-time.After(exitTimeout):
 		p.c.t.Fatalf("peer %d does not end", p.n)
 		return -1, 0
 	}
@@ -464,12 +464,12 @@ func (c *Cluster) cleanup() {
 
 // logTail returns the last 16 KiB of a file.
 func logTail(path string) string {
-	const most = 16 << 10
+	const tailBytes = 16 << 10
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return err.Error()
 	}
-	return string(text[max(0, len(text)-most):])
+	return string(text[max(0, len(text)-tailBytes):])
 }
 
 // Status returns the peer's status report.

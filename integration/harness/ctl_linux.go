@@ -28,11 +28,11 @@ func (p *Peer) Ctl(args ...string) (string, int) {
 	return WithoutWaits(out.String()), code
 }
 
-var waits = regexp.MustCompile(`(?m)^dfsctl: task \d+ waits:\r?\n(  .*\n)*`)
+var waitNotice = regexp.MustCompile(`(?m)^dfsctl: task \d+ waits:\r?\n(  .*\n)*`)
 
 // WithoutWaits returns the output of dfsctl run without its explanation why the task waits, which depends on how busy
 // the machine is.
-func WithoutWaits(output string) string { return waits.ReplaceAllString(output, "") }
+func WithoutWaits(output string) string { return waitNotice.ReplaceAllString(output, "") }
 
 // CtlJSON runs dfsctl --json, decodes its output into doc, and returns its exit code.
 func (p *Peer) CtlJSON(doc any, args ...string) int {
@@ -54,7 +54,7 @@ func (p *Peer) ctl(stdout io.Writer, stderr *bytes.Buffer, args []string) int {
 	cmd := exec.CommandContext(ctx, p.program("dfsctl"), append([]string{"--data", p.Data}, args...)...)
 	cmd.Stdout = stdout
 	cmd.Stderr = stderr
-	cmd.WaitDelay = endWithin
+	cmd.WaitDelay = stopTimeout
 	cmd.Cancel = func() error {
 		err := cmd.Process.Signal(syscall.SIGQUIT)
 		for _, q := range p.c.peers {

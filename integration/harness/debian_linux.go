@@ -28,15 +28,15 @@ func CachedDir(t testing.TB, name, recipe string, build func(dir string)) string
 	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	making, err := os.MkdirTemp(filepath.Dir(dir), "making-")
+	staging, err := os.MkdirTemp(filepath.Dir(dir), "making-")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer os.RemoveAll(making)
+	defer os.RemoveAll(staging)
 
 	t.Logf("building %s, once", dir)
-	build(making)
-	if err := os.Rename(making, dir); err != nil && !os.IsExist(err) { // another run may have been faster
+	build(staging)
+	if err := os.Rename(staging, dir); err != nil && !os.IsExist(err) { // another run may have been faster
 		t.Fatal(err)
 	}
 	return dir

@@ -32,12 +32,12 @@ type frozenPeers struct {
 
 var frozen = frozenPeers{peers: map[*Peer]bool{}}
 
-func (f *frozenPeers) set(p *Peer, now bool) {
+func (f *frozenPeers) set(p *Peer, isFrozen bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch {
-	case f.peers[p] == now:
-	case now:
+	case f.peers[p] == isFrozen:
+	case isFrozen:
 		f.peers[p] = true
 		if len(f.peers) == 1 {
 			f.percent = debug.SetGCPercent(-1)

@@ -42,7 +42,7 @@ func (h Host) Shape(mbit int) {
 	n := h.net
 	n.t.Helper()
 	NeedProgram(n.t, "tc", "iproute2")
-	for device, s := range map[string]netNamespace{"eth0": n.outers[h.n-1], fmt.Sprint("p", h.n): n.middle} {
+	for device, s := range map[string]netNamespace{"eth0": n.uplinks[h.n-1], fmt.Sprint("p", h.n): n.switchNS} {
 		n.run(s, "tc", "qdisc", "replace", "dev", device, "root", "tbf", "rate", fmt.Sprint(mbit, "mbit"),
 			"burst", "75kb", "latency", "30ms")
 	}

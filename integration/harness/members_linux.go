@@ -87,7 +87,7 @@ func (p *Peer) WaitEnd() int {
 	p.mu.Unlock()
 	select {
 	case <-ended:
-	case <-time.After(exitWithin):
+	case <-time.After(exitTimeout):
 		p.c.t.Fatalf("peer %d does not end", p.n)
 	}
 	return cmd.ProcessState.ExitCode()

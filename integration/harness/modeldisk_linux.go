@@ -39,13 +39,13 @@ type ModelDisk struct {
 	*LoopDisk
 	model DiskModel
 
-	mu    sync.Mutex // held during a request
-	head  int64
-	free  time.Time // end of the last paced request
-	paced bool
-	began time.Time
-	trace io.Writer
-	work  DiskStats
+	mu     sync.Mutex // held during a request
+	head   int64
+	freeAt time.Time // end of the last paced request
+	paced  bool
+	began  time.Time
+	trace  io.Writer
+	work   DiskStats
 }
 
 // NewModelDisk creates and mounts a ModelDisk. It answers at once until Pace is called.
@@ -120,11 +120,11 @@ func (d *ModelDisk) serve(kind string, off, size int64) {
 	}
 
 	if d.paced {
-		if time.Since(d.free) > paceSlack {
-			d.free = time.Now()
+		if time.Since(d.freeAt) > paceSlack {
+			d.freeAt = time.Now()
 		}
-		d.free = d.free.Add(cost)
-		<-time.After(time.Until(d.free))
+		d.freeAt = d.freeAt.Add(cost)
+		<-time.After(time.Until(d.freeAt))
 	}
 }
 

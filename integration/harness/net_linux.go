@@ -23,10 +23,10 @@ const port = 9001
 // too, and can drop packets from one peer to another. None of them has a name, so they disappear with the test's
 // process, however it ends.
 type Net struct {
-	t      testing.TB
-	middle netNamespace   // the switch, with the ports p1, p2, ... for the peers
-	spaces []netNamespace // one for each peer
-	outers []netNamespace // for each peer, the one with the cable to the switch: its own, or that of its router
+	t        testing.TB
+	switchNS netNamespace   // the switch, with the ports p1, p2, ... for the peers
+	spaces   []netNamespace // one for each peer
+	uplinks  []netNamespace // for each peer, the one with the cable to the switch: its own, or that of its router
 
 	far      bool                  // the cables to the switch are long ones
 	delays   map[int]time.Duration // see Options.Delay
@@ -57,10 +57,10 @@ func newNet(t testing.TB) *Net {
 	t.Helper()
 	NeedNet(t)
 	n := &Net{t: t, lengths: map[int]*atomic.Int64{}}
-	n.middle = n.newNamespace()
-	n.run(n.middle, "ip", "link", "add", "switch", "type", "bridge")
-	n.run(n.middle, "ip", "link", "set", "switch", "up")
-	n.run(n.middle, "nft", `add table bridge cable
+	n.switchNS = n.newNamespace()
+	n.run(n.switchNS, "ip", "link", "add", "switch", "type", "bridge")
+	n.run(n.switchNS, "ip", "link", "set", "switch", "up")
+	n.run(n.switchNS, "nft", `add table bridge cable
 		add set bridge cable cut { type ifname . ifname; }
 		add chain bridge cable forward { type filter hook forward priority 0; }
 		add rule bridge cable forward iifname . oifname @cut drop`)
@@ -70,20 +70,20 @@ func newNet(t testing.TB) *Net {
 // newNamespace creates a network namespace.
 func (n *Net) newNamespace() netNamespace {
 	n.t.Helper()
-	var made netNamespace
+	var ns netNamespace
 	err := onThread(func() error {
 		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 			return err
 		}
 		f, err := os.Open("/proc/thread-self/ns/net")
-		made = netNamespace{f}
+		ns = netNamespace{f}
 		return err
 	})
 	if err != nil {
 		SkipOrFail(n.t, "no network namespaces here: "+err.Error())
 	}
-	n.t.Cleanup(func() { made.Close() })
-	return made
+	n.t.Cleanup(func() { ns.Close() })
+	return ns
 }
 
 // addHost creates the namespace and the cable of one more peer, and returns its address.
@@ -98,15 +98,15 @@ func (n *Net) addHost(behind DialBarrier) string {
 	if behind == NAT {
 		outer = n.newNamespace() // the router
 	}
-	n.outers = append(n.outers, outer)
+	n.uplinks = append(n.uplinks, outer)
 
 	addr := fmt.Sprintf("10.9.0.%d", i)
 	if n.far || n.delays[i] > 0 {
-		n.addDelayedCable(n.middle, cable, outer, "eth0", addr)
+		n.addDelayedCable(n.switchNS, cable, outer, "eth0", addr)
 	} else {
-		n.addCable(n.middle, cable, outer, "eth0", addr)
+		n.addCable(n.switchNS, cable, outer, "eth0", addr)
 	}
-	n.run(n.middle, "ip", "link", "set", cable, "master", "switch")
+	n.run(n.switchNS, "ip", "link", "set", cable, "master", "switch")
 
 	switch behind {
 	case Firewall:
@@ -182,13 +182,13 @@ func onThread(fn func() error) error {
 // CutOneWay drops packets from one peer to another.
 func (c *Cluster) CutOneWay(from, to int) {
 	c.t.Helper()
-	c.net.run(c.net.middle, "nft", "add", "element", "bridge", "cable", "cut", fmt.Sprintf("{ p%d . p%d }", from, to))
+	c.net.run(c.net.switchNS, "nft", "add", "element", "bridge", "cable", "cut", fmt.Sprintf("{ p%d . p%d }", from, to))
 }
 
 // Cut drops all packets between two peers.
 func (c *Cluster) Cut(a, b int) {
 	c.t.Helper()
-	c.net.run(c.net.middle, "nft", "add", "element", "bridge", "cable", "cut",
+	c.net.run(c.net.switchNS, "nft", "add", "element", "bridge", "cable", "cut",
 		fmt.Sprintf("{ p%d . p%d, p%d . p%d }", a, b, b, a))
 }
 
@@ -207,30 +207,30 @@ func (c *Cluster) Isolate(group ...int) {
 			}
 		}
 	}
-	c.net.run(c.net.middle, "nft", "add", "element", "bridge", "cable", "cut", "{ "+strings.Join(pairs, ", ")+" }")
+	c.net.run(c.net.switchNS, "nft", "add", "element", "bridge", "cable", "cut", "{ "+strings.Join(pairs, ", ")+" }")
 }
 
 // Heal ends all cuts.
 func (c *Cluster) Heal() {
 	c.t.Helper()
-	c.net.run(c.net.middle, "nft", "flush", "set", "bridge", "cable", "cut")
+	c.net.run(c.net.switchNS, "nft", "flush", "set", "bridge", "cable", "cut")
 }
 
 // Route makes the switch a router between networks, 10.7.N.0/24 each. Broadcasts end there if the peers are also cut
 // off from each other, see Isolate.
 func (c *Cluster) Route(networks ...int) {
 	c.t.Helper()
-	c.net.run(c.net.middle, "sysctl", "-qw", "net.ipv4.ip_forward=1", "net.ipv4.conf.all.send_redirects=0",
+	c.net.run(c.net.switchNS, "sysctl", "-qw", "net.ipv4.ip_forward=1", "net.ipv4.conf.all.send_redirects=0",
 		"net.ipv4.conf.switch.send_redirects=0")
 	for _, n := range networks {
-		c.net.run(c.net.middle, "ip", "addr", "add", fmt.Sprintf("10.7.%d.254/24", n), "dev", "switch")
+		c.net.run(c.net.switchNS, "ip", "addr", "add", fmt.Sprintf("10.7.%d.254/24", n), "dev", "switch")
 	}
 }
 
 // Renumber moves all machines and routers at the switch to the network 10.9.N.0/24.
 func (c *Cluster) Renumber(network int) {
 	c.t.Helper()
-	for i, s := range c.net.outers {
+	for i, s := range c.net.uplinks {
 		c.net.run(s, "ip", "-4", "addr", "flush", "dev", "eth0")
 		c.net.run(s, "ip", "addr", "add", fmt.Sprintf("10.9.%d.%d/24", network, i+1), "dev", "eth0")
 	}

@@ -67,7 +67,7 @@ func stopJustAfterLossOfVoter(t *testing.T, whenCutOff string) {
 		h.Must(<-written)
 		began := time.Now()
 		other.Stop()
-		if time.Since(began) > stopWithin/2 {
+		if time.Since(began) > stopTimeout/2 {
 			h.Failf("the stop took %v", time.Since(began))
 		}
 	})

@@ -27,7 +27,7 @@ type daemon struct {
 	killed  atomic.Bool
 	mayFail atomic.Bool // a disk has given it an error
 
-	door     sync.Mutex // orders new requests and the unmount
+	admitMu  sync.Mutex // orders new requests and the unmount
 	requests sync.WaitGroup
 }
 
@@ -59,8 +59,8 @@ func (d *daemon) Run(ctx context.Context) error {
 }
 
 func (d *daemon) Unmount() error {
-	d.door.Lock()
-	defer d.door.Unlock()
+	d.admitMu.Lock()
+	defer d.admitMu.Unlock()
 	d.unmount()
 	return nil
 }
@@ -74,7 +74,7 @@ func (d *daemon) serve(request func(context.Context) error) error {
 		return ErrOff
 	}
 	defer d.requests.Done()
-	ctx, cancel := context.WithTimeout(d.mounted, Patience)
+	ctx, cancel := context.WithTimeout(d.mounted, AwaitTimeout)
 	defer cancel()
 	if err := request(ctx); !d.killed.Load() {
 		return err
@@ -83,8 +83,8 @@ func (d *daemon) serve(request func(context.Context) error) error {
 }
 
 func (d *daemon) enter() bool {
-	d.door.Lock()
-	defer d.door.Unlock()
+	d.admitMu.Lock()
+	defer d.admitMu.Unlock()
 	if d.mounted.Err() != nil || d.killed.Load() || d.machine.programs.Frozen() {
 		return false
 	}

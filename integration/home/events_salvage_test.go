@@ -22,34 +22,34 @@ import (
 func salvageDrill(s *story) {
 	ordinaryDay(s)
 	s.settle()
-	o := salvage.Options{To: filepath.Join(s.dir, s.newName("salvaged")), Parts: node.StateParts()}
+	opts := salvage.Options{To: filepath.Join(s.dir, s.newName("salvaged")), Parts: node.StateParts()}
 	for _, m := range s.members { // the voter often goes first, and the others wait for it
 		m.Stop()
 	}
 	for _, m := range s.servers() {
-		o.Data = append(o.Data, filepath.Join(m.dir, "data"))
+		opts.Data = append(opts.Data, filepath.Join(m.dir, "data"))
 		if m.Disk > 0 {
-			o.Data = append(o.Data, m.furtherDiskDir())
-			o.MetadataFrom = pick(s.dice, o.MetadataFrom, m.furtherDiskDir(), m.furtherDiskDir())
+			opts.Data = append(opts.Data, m.furtherDiskDir())
+			opts.MetadataFrom = pick(s.dice, opts.MetadataFrom, m.furtherDiskDir(), m.furtherDiskDir())
 		}
 	}
-	s.Logf("salvage, with the metadata of %s", cmp.Or(o.MetadataFrom, "all"))
-	report, err := salvage.Run(context.Background(), o)
+	s.Logf("salvage, with the metadata of %s", cmp.Or(opts.MetadataFrom, "all"))
+	report, err := salvage.Run(context.Background(), opts)
 	s.Must(err)
 	// Without a log, unequal clocks and writes that a crash has cut off can cast doubt on a file. It must be whole.
 	for _, file := range report.Missing {
-		if o.MetadataFrom == "" || !strings.HasPrefix(file.Cause, "by the clocks") {
+		if opts.MetadataFrom == "" || !strings.HasPrefix(file.Cause, "by the clocks") {
 			s.Failf("salvage misses files: %+v", report)
 		}
-		s.Must(os.Rename(filepath.Join(o.To, file.Partial), o.To+file.Path))
+		s.Must(os.Rename(filepath.Join(opts.To, file.Partial), opts.To+file.Path))
 	}
 	for _, f := range s.folders() {
-		seen, err := readLocal(o.To + f.path)
+		seen, err := readLocal(opts.To + f.path)
 		if err = cmp.Or(err, seen.isOneOf(f.files)); err != nil {
 			s.Failf("salvage does not give %s: %v; %+v", f.path, err, report)
 		}
 	}
-	s.Must(os.RemoveAll(o.To))
+	s.Must(os.RemoveAll(opts.To))
 	s.startAll()
 }
 

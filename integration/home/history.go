@@ -55,11 +55,11 @@ func (h *history) logger(name string) *slog.Logger {
 		}
 		return a
 	}
-	o := &slog.HandlerOptions{ReplaceAttr: withoutTime}
+	opts := &slog.HandlerOptions{ReplaceAttr: withoutTime}
 	if *debugLog {
-		o.Level = slog.LevelDebug
+		opts.Level = slog.LevelDebug
 	}
-	return slog.New(slog.NewTextHandler(daemonLog{h, name}, o))
+	return slog.New(slog.NewTextHandler(daemonLog{h, name}, opts))
 }
 
 type daemonLog struct {
@@ -67,11 +67,11 @@ type daemonLog struct {
 	name string
 }
 
-// chatter matches the lines of gossip, and those with which peers repeat the events of others.
-var chatter = regexp.MustCompile(`^level=INFO msg=(gossip|event peer=)`)
+// noisyLines matches the lines of gossip, and those with which peers repeat the events of others.
+var noisyLines = regexp.MustCompile(`^level=INFO msg=(gossip|event peer=)`)
 
 func (l daemonLog) Write(line []byte) (int, error) {
-	if *debugLog || !chatter.Match(line) {
+	if *debugLog || !noisyLines.Match(line) {
 		l.Logf("        %s| %s", l.name, bytes.TrimSpace(bytes.TrimPrefix(line, []byte("level="))))
 	}
 	return len(line), nil

@@ -83,8 +83,8 @@ func (h *Home) Must(err error) {
 	}
 }
 
-// Patience is the time limit of everything that must happen. It is longer than the grace time of a vanished peer.
-const Patience = 15 * time.Minute
+// AwaitTimeout is the time limit of everything that must happen. It is longer than the grace time of a vanished peer.
+const AwaitTimeout = 15 * time.Minute
 
 // Await repeats try until it succeeds.
 func (h *Home) Await(what string, try func() error) {
@@ -95,7 +95,7 @@ func (h *Home) Await(what string, try func() error) {
 			return
 		case h.Failed():
 			runtime.Goexit()
-		case time.Since(began) > Patience:
+		case time.Since(began) > AwaitTimeout:
 			h.Failf("waited in vain until %s: %v", what, err)
 		}
 	}

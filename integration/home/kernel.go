@@ -51,10 +51,10 @@ func (k *kernel) Add(ino meta.Ino)      { k.count(ino, 1) }
 func (k *kernel) Drop(ino meta.Ino)     { k.count(ino, -1) }
 func (k *kernel) Has(ino meta.Ino) bool { return k.count(ino, 0) > 0 }
 
-func (k *kernel) count(ino meta.Ino, more int) int {
+func (k *kernel) count(ino meta.Ino, delta int) int {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.refs[ino] += more
+	k.refs[ino] += delta
 	if k.refs[ino] == 0 {
 		delete(k.refs, ino)
 	}
@@ -92,7 +92,7 @@ type cachedAnswer[V any] struct {
 	until time.Time
 }
 
-func (c *answerCache[K, V]) get(key K, ask func() (V, time.Duration, error)) (V, error) {
+func (c *answerCache[K, V]) get(key K, fetch func() (V, time.Duration, error)) (V, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if a := c.answers[key]; a != nil && time.Now().Before(a.until) {
@@ -106,7 +106,7 @@ func (c *answerCache[K, V]) get(key K, ask func() (V, time.Duration, error)) (V,
 	c.answers[key] = a
 
 	c.mu.Unlock()
-	value, valid, err := ask()
+	value, valid, err := fetch()
 	c.mu.Lock()
 	if err == nil {
 		*a = cachedAnswer[V]{value, time.Now().Add(valid)}

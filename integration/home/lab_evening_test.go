@@ -267,7 +267,7 @@ func TestLabGoesOffAndOn(t *testing.T) {
 		w.work(slices.Concat(late, unplugged), func() { together(stopped, (*Machine).Stop) })
 		w.work(late, func() {
 			l.CutPower(unplugged...)
-			time.Sleep(testenv.ByTier(0, 20*time.Second, Patience)) // the longest time lets them be declared dead
+			time.Sleep(testenv.ByTier(0, 20*time.Second, AwaitTimeout)) // the longest time lets them be declared dead
 		})
 		for _, m := range servers {
 			w.work(late, func() { l.CutPower(m) })

@@ -62,11 +62,11 @@ type Machine struct {
 	programs, loops clock.Freezer // frozen during a sleep
 	online          time.Time     // the end of the last waking
 
-	disks   *disktest.Driver
-	chance  *rand.Rand                    // for Luck
-	boots   atomic.Int64                  // power cuts so far
-	newest  atomic.Pointer[daemon]        // the last one that was started
-	flicker atomic.Pointer[briefPowerCut] // a power cut that is ending the newest daemon
+	disks    *disktest.Driver
+	chance   *rand.Rand                    // for Luck
+	boots    atomic.Int64                  // power cuts so far
+	newest   atomic.Pointer[daemon]        // the last one that was started
+	powerCut atomic.Pointer[briefPowerCut] // a power cut that is ending the newest daemon
 }
 
 // Add starts a new machine and waits until it serves. It joins with a token of sponsor, or creates the drive if that is
@@ -127,7 +127,7 @@ func (m *Machine) Start() {
 
 // awaitRestart reports whether another daemon follows one that has ended with err, and waits until its time has come.
 func (m *Machine) awaitRestart(ctx context.Context, err error) bool {
-	if f := m.flicker.Swap(nil); f != nil {
+	if f := m.powerCut.Swap(nil); f != nil {
 		m.prepareRestart(f.left)
 		return clock.Sleep(ctx, f.off)
 	}
@@ -183,8 +183,8 @@ func (m *Machine) Stop() {
 	m.halt()
 }
 
-// stopWithin is the time in which a daemon must end. A request for a recovery expires after it.
-const stopWithin = time.Minute
+// stopTimeout is the time in which a daemon must end. A request for a recovery expires after it.
+const stopTimeout = time.Minute
 
 func (m *Machine) halt() {
 	m.programs.Thaw()
@@ -192,7 +192,7 @@ func (m *Machine) halt() {
 	m.stop()
 	select {
 	case <-m.stopped:
-	case <-time.After(stopWithin):
+	case <-time.After(stopTimeout):
 		m.home.Failf("the daemon of %s does not end", m)
 	}
 }

@@ -80,7 +80,7 @@ func (m *Machine) CutPowerAt(due func(disk.Syscall) bool, off time.Duration) (di
 		failed = true
 		m.home.Logf("%s loses power before %s, with a luck of %v", m, m.describeCall(c), m.Luck)
 		m.isolate()
-		m.flicker.Store(&briefPowerCut{m.AfterPowerCut(m.Luck), off})
+		m.powerCut.Store(&briefPowerCut{m.AfterPowerCut(m.Luck), off})
 		d.end()
 	})
 	return func() bool { stop(); return failed }

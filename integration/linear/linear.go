@@ -75,35 +75,35 @@ type dirState [3]int64
 // step reports whether o can have this answer in state s, and returns the next state.
 func (s dirState) step(o Op) (bool, dirState) {
 	i := slices.Index(Names, o.Name)
-	there := s[i] != 0
-	was := s
+	exists := s[i] != 0
+	before := s
 
 	switch o.Do {
 	case Create:
-		if !there {
+		if !exists {
 			s[i] = int64(o.Ino)
 			if !o.known() {
 				s[i] = -int64(o.ID)
 			}
 		}
-		return !o.known() || o.There != there, s
+		return !o.known() || o.There != exists, s
 	case Unlink:
 		s[i] = 0
 	case Rename:
 		to := slices.Index(Names, o.To)
-		if there {
+		if exists {
 			s[i] = 0
-			s[to] = was[i]
+			s[to] = before[i]
 		}
 	case List:
-		return there == o.There, s
+		return exists == o.There, s
 	case Stat:
-		if there && o.There && s[i] < 0 && !slices.Contains(s[:], int64(o.Ino)) {
+		if exists && o.There && s[i] < 0 && !slices.Contains(s[:], int64(o.Ino)) {
 			s[i] = int64(o.Ino) // this stat reveals the inode
 		}
 		return s[i] == int64(o.Ino), s
 	}
-	return !o.known() || o.There == there, s
+	return !o.known() || o.There == exists, s
 }
 
 // stepLog is the same for the log.
@@ -136,24 +136,24 @@ func model[S comparable](init S, step func(S, Op) (bool, S)) porcupine.Model {
 
 // Check returns nil if one order explains the operations of all programs. programs has one list for each. For each
 // object the search takes at most the given time, and a search that did not finish is an error.
-func Check(within time.Duration, programs ...[]Op) error {
+func Check(timeout time.Duration, programs ...[]Op) error {
 	keys := map[string][]porcupine.Operation{}
 	for i, ops := range programs {
 		for _, o := range ops {
 			o.ID = o.ID*len(programs) + i // unique among all programs
-			back := int64(math.MaxInt64)
+			returned := int64(math.MaxInt64)
 			if o.known() {
-				back = o.Return
+				returned = o.Return
 			}
 			keys[o.object()] = append(keys[o.object()],
-				porcupine.Operation{ClientId: i, Input: o, Call: o.Call, Return: back})
+				porcupine.Operation{ClientId: i, Input: o, Call: o.Call, Return: returned})
 		}
 	}
 
 	var errs []error
 	for key, ops := range keys {
-		if r := porcupine.CheckOperationsTimeout(models[key], ops, within); r != porcupine.Ok {
-			_, info := porcupine.CheckOperationsVerbose(models[key], ops, within)
+		if r := porcupine.CheckOperationsTimeout(models[key], ops, timeout); r != porcupine.Ok {
+			_, info := porcupine.CheckOperationsVerbose(models[key], ops, timeout)
 			errs = append(errs, fmt.Errorf("%s: no order explains all answers (%s)\n%s", key, r,
 				describeFailure(ops, info)))
 		}
@@ -161,8 +161,8 @@ func Check(within time.Duration, programs ...[]Op) error {
 	return errors.Join(errs...)
 }
 
-// around is the number of operations that stuck prints on each side of the place where the search ended.
-const around = 12
+// contextOps is the number of operations that stuck prints on each side of the place where the search ended.
+const contextOps = 12
 
 // describeFailure describes the longest order that was found: its last operations, the first operations that do not fit
 // into it, and the other operations that were in progress.
@@ -183,12 +183,12 @@ func describeFailure(ops []porcupine.Operation, info porcupine.LinearizationInfo
 
 	var b strings.Builder
 	fmt.Fprintf(&b, "%d of %d operations have a place, these last:\n", len(longest), len(ops))
-	for _, o := range longest[max(0, len(longest)-around):] {
+	for _, o := range longest[max(0, len(longest)-contextOps):] {
 		fmt.Fprintf(&b, "\tprogram %d: %+v\n", o.ClientId, o.Input)
 	}
 
 	b.WriteString("these have none:\n")
-	next := min(len(rest), around)
+	next := min(len(rest), contextOps)
 	for _, o := range rest[:next] {
 		fmt.Fprintf(&b, "\tprogram %d: %+v\n", o.ClientId, o.Input)
 	}

@@ -43,7 +43,7 @@ type programSpec struct {
 	Seed    uint64
 }
 
-const orderVar = "LINEAR_PROGRAM"
+const specVar = "LINEAR_PROGRAM"
 
 // Start runs a program in dir. The caller's TestMain must call RunIfChild.
 func Start(dir string, clients int, seed uint64) (*Program, error) {
@@ -53,7 +53,7 @@ func Start(dir string, clients int, seed uint64) (*Program, error) {
 	}
 
 	cmd := exec.Command(os.Args[0])
-	cmd.Env = append(os.Environ(), orderVar+"="+string(arg))
+	cmd.Env = append(os.Environ(), specVar+"="+string(arg))
 	cmd.Stderr = os.Stderr
 	stop, err := cmd.StdinPipe()
 	if err != nil {
@@ -85,19 +85,19 @@ func (p *Program) Thaw() error { return p.cmd.Process.Signal(syscall.SIGCONT) }
 
 // End lets the program finish its current operations, and returns all its operations. If the program does not end in
 // time, End kills it and returns an error.
-func (p *Program) End(within time.Duration) ([]Op, error) {
+func (p *Program) End(timeout time.Duration) ([]Op, error) {
 	p.stop.Close()
-	late := time.AfterFunc(within, func() { p.cmd.Process.Kill() })
+	late := time.AfterFunc(timeout, func() { p.cmd.Process.Kill() })
 	err := <-p.errs
 	if !late.Stop() {
-		err = fmt.Errorf("a program does not end within %v: %w", within, err)
+		err = fmt.Errorf("a program does not end within %v: %w", timeout, err)
 	}
 	return <-p.done, err
 }
 
 // RunIfChild runs the program if Start started this process, and then exits.
 func RunIfChild() {
-	arg := os.Getenv(orderVar)
+	arg := os.Getenv(specVar)
 	if arg == "" {
 		return
 	}
@@ -116,8 +116,8 @@ func RunIfChild() {
 
 // worker runs the clients of a program.
 type worker struct {
-	dir  string
-	turn map[string]*sync.RWMutex // by object: one client changes it, or any number read it
+	dir   string
+	locks map[string]*sync.RWMutex // by object: one client changes it, or any number read it
 
 	mu  sync.Mutex
 	ops []Op
@@ -125,9 +125,9 @@ type worker struct {
 }
 
 func (w *worker) run(o programSpec) []Op {
-	w.turn = map[string]*sync.RWMutex{}
+	w.locks = map[string]*sync.RWMutex{}
 	for key := range models {
-		w.turn[key] = &sync.RWMutex{}
+		w.locks[key] = &sync.RWMutex{}
 	}
 
 	over := make(chan struct{})
@@ -181,7 +181,7 @@ func (w *worker) runRandomOp(r *rand.Rand) bool {
 	from := r.IntN(len(Names))
 	o := Op{Do: do, Name: Names[from], To: Names[(from+1+r.IntN(len(Names)-1))%len(Names)]}
 
-	turn := w.turn[o.object()]
+	turn := w.locks[o.object()]
 	switch do {
 	case Stat, List, Read, Size:
 		turn.RLock()

@@ -13,8 +13,8 @@ import (
 
 // testRunner builds and runs the tests of packages, with switches at their syncs.
 type testRunner struct {
-	dir   string          // has the overlay and the programs
-	sound map[string]bool // tests that have passed with all syncs
+	dir     string          // has the overlay and the programs
+	passing map[string]bool // tests that have passed with all syncs
 }
 
 func newTestRunner(dir string, files map[string][]byte) (*testRunner, error) {
@@ -74,11 +74,11 @@ func (t *testRunner) runWithoutSync(s syncSite, pkg, pattern string) (string, er
 	}
 
 	name := fmt.Sprintf("%s in %s", found[1], pkg)
-	if !t.sound[name] {
+	if !t.passing[name] {
 		if out, err := run("", fmt.Sprintf("^%s$", found[1])); err != nil {
 			return "", fmt.Errorf("%s also fails with the sync:\n%s", name, out)
 		}
-		t.sound[name] = true
+		t.passing[name] = true
 	}
 	return name, nil
 }

@@ -23,8 +23,8 @@ type fuzzPackage struct {
 }
 
 // step names one of the package's targets in the record.
-func (p *fuzzPackage) step(target string, o options) testKey {
-	return stepKey(fmt.Sprintf("fuzz %s.%s %s", p.pkg, target, o.fuzz))
+func (p *fuzzPackage) step(target string, opts options) testKey {
+	return stepKey(fmt.Sprintf("fuzz %s.%s %s", p.pkg, target, opts.fuzz))
 }
 
 type commandResult struct {
@@ -34,8 +34,8 @@ type commandResult struct {
 }
 
 // buildFuzzers builds a program in dir for each package with fuzz targets that the record lacks, beside the tests.
-func buildFuzzers(ctx, tests context.Context, o options, r *resumeLog, dir string) ([]*fuzzPackage, error) {
-	packages, err := fuzzTargets(ctx, o.packages)
+func buildFuzzers(ctx, tests context.Context, opts options, r *resumeLog, dir string) ([]*fuzzPackage, error) {
+	packages, err := fuzzTargets(ctx, opts.packages)
 	if err != nil {
 		return nil, err
 	}
@@ -44,7 +44,7 @@ func buildFuzzers(ctx, tests context.Context, o options, r *resumeLog, dir strin
 		return nil, fmt.Errorf("go env: %w", err)
 	}
 	for i, p := range packages {
-		p.targets = slices.DeleteFunc(p.targets, func(name string) bool { return r.has(p.step(name, o)) })
+		p.targets = slices.DeleteFunc(p.targets, func(name string) bool { return r.has(p.step(name, opts)) })
 		if len(p.targets) == 0 {
 			continue
 		}
@@ -56,9 +56,9 @@ func buildFuzzers(ctx, tests context.Context, o options, r *resumeLog, dir strin
 	return packages, nil
 }
 
-// runFuzzers runs every target for o.fuzz, and counts each as a test. A target uses one processor, so several packages
-// run at the same time. Tests that measure times must have ended.
-func runFuzzers(ctx context.Context, t *runTotals, o options, passed *resumeLog, packages []*fuzzPackage) {
+// runFuzzers runs every target for opts.fuzz, and counts each as a test. A target uses one processor, so several
+// packages run at the same time. Tests that measure times must have ended.
+func runFuzzers(ctx context.Context, t *runTotals, opts options, passed *resumeLog, packages []*fuzzPackage) {
 	slots := make(chan struct{}, runtime.NumCPU())
 	for _, p := range packages {
 		go func() {
@@ -67,7 +67,7 @@ func runFuzzers(ctx context.Context, t *runTotals, o options, passed *resumeLog,
 			name := "fuzz " + p.pkg
 			t.progress.begin(name)
 			defer t.progress.end(name)
-			p.run(ctx, o)
+			p.run(ctx, opts)
 		}()
 	}
 
@@ -81,24 +81,24 @@ func runFuzzers(ctx context.Context, t *runTotals, o options, passed *resumeLog,
 				t.fail("fuzz "+k.String(), string(r.out)+r.err.Error()+"\n")
 				continue
 			}
-			fmt.Fprintf(t.out, "ok   fuzz %s %s\n", k, o.fuzz)
+			fmt.Fprintf(t.out, "ok   fuzz %s %s\n", k, opts.fuzz)
 			t.pass()
 			if ctx.Err() == nil { // an interrupted target ends without an error
-				passed.add(p.step(name, o))
+				passed.add(p.step(name, opts))
 			}
 		}
 	}
 }
 
 // run runs the package's targets one after the other.
-func (p *fuzzPackage) run(ctx context.Context, o options) {
+func (p *fuzzPackage) run(ctx context.Context, opts options) {
 	for _, name := range p.targets {
 		if p.built.err != nil {
 			p.results <- commandResult{out: p.built.out, err: p.built.err}
 			continue
 		}
 		cmd := command(ctx, p.program, "-test.run", "^$", "-test.fuzz", "^"+name+"$",
-			"-test.fuzztime", o.fuzz.String(), "-test.parallel", "1", "-test.timeout", "10m",
+			"-test.fuzztime", opts.fuzz.String(), "-test.parallel", "1", "-test.timeout", "10m",
 			"-test.fuzzcachedir", p.corpus)
 		cmd.Dir = p.dir
 		out, err := cmd.CombinedOutput()

@@ -14,41 +14,45 @@ import (
 	"dfs/net/testenv"
 )
 
-// heavy is the package that tests whole clusters. It runs alone, because it would slow down other tests.
-const heavy = "dfs/integration"
+// clusterTestsPkg is the package that tests whole clusters. It runs alone, because it would slow down other tests.
+const clusterTestsPkg = "dfs/integration"
 
 // buildsPrograms reports whether the tests of a package may depend on sources that they do not import.
-func buildsPrograms(pkg string) bool { return strings.HasPrefix(pkg, heavy) && pkg != longest }
+func buildsPrograms(pkg string) bool {
+	return strings.HasPrefix(pkg, clusterTestsPkg) && pkg != longestPkg
+}
 
 // needsIdleCPU is a test that is skipped if anything runs beside it, also with a low priority.
-var needsIdleCPU = testKey{heavy, "TestTasksAvoidBusyPeers"}
+var needsIdleCPU = testKey{clusterTestsPkg, "TestTasksAvoidBusyPeers"}
 
-// longest starts first. Its tests run one at a time, and would otherwise leave a processor idle for minutes at the end.
-const longest = "dfs/integration/home"
+// longestPkg starts first. Its tests run one at a time, and would otherwise leave a processor idle for minutes at the
+// end.
+const longestPkg = "dfs/integration/home"
 
-// oneThread lists simulators that run one process at a time. The race detector would take minutes and find nothing.
-var oneThread = []string{"dfs/fs/coherence/sim", "dfs/fs/writeback/sim"}
+// singleThreadPkgs lists simulators that run one process at a time. The race detector would take minutes and find
+// nothing.
+var singleThreadPkgs = []string{"dfs/fs/coherence/sim", "dfs/fs/writeback/sim"}
 
 // oneThreadTests matches such simulators in other packages.
 const oneThreadTests = "TestSimulation.*"
 
 // mayUseCache reports whether Go may repeat the results of unchanged packages from its cache.
-func mayUseCache(o options) bool { return !testenv.All() && !o.ci && os.Getenv("DFS_SEED") == "" }
+func mayUseCache(opts options) bool { return !testenv.All() && !opts.ci && os.Getenv("DFS_SEED") == "" }
 
 // groupPackages returns the packages that match the patterns, in groups that run one after the other.
-func groupPackages(ctx context.Context, o options) [][]string {
-	out, err := command(ctx, "go", append([]string{"list"}, o.packages...)...).Output()
+func groupPackages(ctx context.Context, opts options) [][]string {
+	out, err := command(ctx, "go", append([]string{"list"}, opts.packages...)...).Output()
 	if err != nil {
-		return [][]string{o.packages} // go test reports the error
+		return [][]string{opts.packages} // go test reports the error
 	}
 	light, last := []string{}, []string{}
 	for _, p := range strings.Fields(string(out)) {
 		switch {
-		case p == heavy, mayUseCache(o) && buildsPrograms(p):
+		case p == clusterTestsPkg, mayUseCache(opts) && buildsPrograms(p):
 			last = append(last, p)
-		case p == longest:
+		case p == longestPkg:
 			light = slices.Insert(light, 0, p)
-		case !o.race || !slices.Contains(oneThread, p):
+		case !opts.race || !slices.Contains(singleThreadPkgs, p):
 			light = append(light, p)
 		}
 	}
@@ -66,36 +70,38 @@ func groupPackages(ctx context.Context, o options) [][]string {
 const leanTools = "env GOMAXPROCS=1 GOGC=off GOMEMLIMIT=768MiB"
 
 // runTests runs the tests of some packages with additional environment variables.
-func runTests(ctx context.Context, t *runTotals, o options, packages []string, env ...string) {
-	args := []string{"test", "-json", "-vet=off", "-timeout", o.timeout.String()}
-	if !mayUseCache(o) || o.stress > 0 || slices.ContainsFunc(packages, buildsPrograms) {
+func runTests(ctx context.Context, t *runTotals, opts options, packages []string, env ...string) {
+	args := []string{"test", "-json", "-vet=off", "-timeout", opts.timeout.String()}
+	if !mayUseCache(opts) || opts.stress > 0 || slices.ContainsFunc(packages, buildsPrograms) {
 		args = append(args, "-count=1")
 	}
 	if runtime.GOOS != "windows" {
 		args = append(args, "-toolexec", leanTools)
 	}
 
-	if o.race {
-		o.omit = append(slices.Clip(o.omit), oneThreadTests)
+	if opts.race {
+		opts.omit = append(slices.Clip(opts.omit), oneThreadTests)
 	}
-	if len(o.omit) > 0 {
-		args = append(args, "-skip", "^("+strings.Join(o.omit, "|")+")$")
+	if len(opts.omit) > 0 {
+		args = append(args, "-skip", "^("+strings.Join(opts.omit, "|")+")$")
 	}
-	if o.race {
+	if opts.race {
 		args = append(args, "-race")
 	} else { // the tests of many packages mostly wait; the race detector would need too much memory for this
 		args = append(args, "-p", strconv.Itoa(2*runtime.NumCPU()))
 	}
 
-	if o.parallel == 0 {
-		o.parallel = 2 * runtime.NumCPU()                // tests that allow it have clusters, which mostly wait
-		if o.race && !slices.Contains(packages, heavy) { // but not if the race detector slows their peers down
-			o.parallel = runtime.NumCPU()
+	if opts.parallel == 0 {
+		// tests that allow it have clusters, which mostly wait
+		opts.parallel = 2 * runtime.NumCPU()
+		// But not if the race detector slows their peers down.
+		if opts.race && !slices.Contains(packages, clusterTestsPkg) {
+			opts.parallel = runtime.NumCPU()
 		}
 	}
-	args = append(args, "-parallel", strconv.Itoa(o.parallel))
-	if o.run != "" {
-		args = append(args, "-run", o.run)
+	args = append(args, "-parallel", strconv.Itoa(opts.parallel))
+	if opts.run != "" {
+		args = append(args, "-run", opts.run)
 	}
 
 	ctx, abort := context.WithCancel(ctx)
@@ -116,14 +122,14 @@ func runTests(ctx context.Context, t *runTotals, o options, packages []string, e
 	failed := t.failed
 	quit := func(pkg string) { quitTests(ctx, cmd.Process.Pid, pkg) }
 	var watching sync.WaitGroup
-	watching.Go(func() { watchdog{o.stuck, quit, abort}.run(ctx, c) })
+	watching.Go(func() { watchdog{opts.stuck, quit, abort}.run(ctx, c) })
 	readErr := c.read(out)
 	err = cmd.Wait()
 	abort()
 	watching.Wait()
 
 	stage := "tests of packages"
-	if slices.Contains(packages, heavy) {
+	if slices.Contains(packages, clusterTestsPkg) {
 		stage = "tests of whole clusters"
 	}
 	t.costs.addStageTime(stage, processorTime(cmd))

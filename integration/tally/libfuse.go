@@ -29,9 +29,9 @@ func missingForLibfuse() string {
 }
 
 // testLibfuse runs the tests of that build, if the patterns include the package and no test was selected by name.
-func testLibfuse(ctx context.Context, t *runTotals, o options, r *resumeLog, packages []string) {
+func testLibfuse(ctx context.Context, t *runTotals, opts options, r *resumeLog, packages []string) {
 	step := testKey{windowsFront, "libfuse"}
-	if o.run != "" || !slices.Contains(packages, windowsFront) || r.has(step) {
+	if opts.run != "" || !slices.Contains(packages, windowsFront) || r.has(step) {
 		return
 	}
 	if !testenv.All() {
@@ -42,10 +42,10 @@ func testLibfuse(ctx context.Context, t *runTotals, o options, r *resumeLog, pac
 		t.skip(windowsFront+" through libfuse", missing)
 		return
 	}
-	o.run = libfuseTests
+	opts.run = libfuseTests
 	t.progress.expect(1)
 	failed := t.failed
-	runTests(ctx, t, o, []string{"-tags", libfuseTag, windowsFront}, libfuseEnv...)
+	runTests(ctx, t, opts, []string{"-tags", libfuseTag, windowsFront}, libfuseEnv...)
 	if t.failed == failed {
 		r.add(step)
 	}

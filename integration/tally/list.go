@@ -8,14 +8,14 @@ import (
 )
 
 // selectList restricts the run to the tests that a file such as core.txt lists.
-func (o *options) selectList(file string) error {
+func (opts *options) selectList(file string) error {
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return err
 	}
 
 	var names []string
-	o.packages = nil
+	opts.packages = nil
 	for line := range strings.Lines(string(text)) {
 		fields := strings.Fields(line)
 		if len(fields) == 0 || strings.HasPrefix(fields[0], "#") {
@@ -25,17 +25,17 @@ func (o *options) selectList(file string) error {
 			return fmt.Errorf("%s: want a package and a test in the line %q", file, line)
 		}
 		k := testKey{fields[0], fields[1]}
-		o.listed = append(o.listed, k)
+		opts.listed = append(opts.listed, k)
 		names = append(names, k.test)
-		if !slices.Contains(o.packages, k.pkg) {
-			o.packages = append(o.packages, k.pkg)
+		if !slices.Contains(opts.packages, k.pkg) {
+			opts.packages = append(opts.packages, k.pkg)
 		}
 	}
 
 	if len(names) == 0 {
 		return fmt.Errorf("%s lists no test", file)
 	}
-	o.run = "^(" + strings.Join(names, "|") + ")$"
+	opts.run = "^(" + strings.Join(names, "|") + ")$"
 	return nil
 }
 

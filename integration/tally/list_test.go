@@ -17,12 +17,12 @@ func TestListSelectsTestsAndMissesNone(t *testing.T) {
 }
 
 func TestCoreListsTestsThatExist(t *testing.T) {
-	var o options
-	if err := o.selectList("core.txt"); err != nil {
+	var opts options
+	if err := opts.selectList("core.txt"); err != nil {
 		t.Fatal(err)
 	}
 	sources := map[string]string{}
-	for _, pkg := range o.packages {
+	for _, pkg := range opts.packages {
 		files, _ := filepath.Glob(filepath.Join("../..", strings.TrimPrefix(pkg, "dfs/"), "*_test.go"))
 		for _, file := range files {
 			text, err := os.ReadFile(file)
@@ -32,7 +32,7 @@ func TestCoreListsTestsThatExist(t *testing.T) {
 			sources[pkg] += string(text)
 		}
 	}
-	for _, k := range o.listed {
+	for _, k := range opts.listed {
 		if !strings.Contains(sources[k.pkg], "func "+k.test+"(") {
 			t.Errorf("there is no %s", k)
 		}

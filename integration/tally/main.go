@@ -46,62 +46,62 @@ type options struct {
 }
 
 func main() {
-	var o options
-	flag.BoolVar(&o.check, "check", false, "also run gofmt, vet (Linux and Windows) and staticcheck")
-	flag.BoolVar(&o.race, "race", false, "with the race detector")
-	flag.StringVar(&o.run, "run", "", "only tests that match")
-	flag.StringVar(&o.resume, "resume", "", "record passed tests in this file, and skip them on an unchanged tree")
-	flag.BoolVar(&o.byPackage, "by-package", false,
+	var opts options
+	flag.BoolVar(&opts.check, "check", false, "also run gofmt, vet (Linux and Windows) and staticcheck")
+	flag.BoolVar(&opts.race, "race", false, "with the race detector")
+	flag.StringVar(&opts.run, "run", "", "only tests that match")
+	flag.StringVar(&opts.resume, "resume", "", "record passed tests in this file, and skip them on an unchanged tree")
+	flag.BoolVar(&opts.byPackage, "by-package", false,
 		"test one package at a time; with -resume, its results hold while its own sources are unchanged")
-	flag.DurationVar(&o.fuzz, "fuzz", 0, "also run every fuzz target for this long")
-	flag.DurationVar(&o.timeout, "timeout", 45*time.Minute, "after which the tests of one package count as hung")
-	flag.DurationVar(&o.stuck, "stuck", testenv.ByTier(stuckQuick, 0, 0), "after which one test fails; 0: no limit")
-	flag.DurationVar(&o.slow, "slow", 0, "print at once which tests passed after more than this")
-	flag.IntVar(&o.parallel, "parallel", 0,
+	flag.DurationVar(&opts.fuzz, "fuzz", 0, "also run every fuzz target for this long")
+	flag.DurationVar(&opts.timeout, "timeout", 45*time.Minute, "after which the tests of one package count as hung")
+	flag.DurationVar(&opts.stuck, "stuck", testenv.ByTier(stuckQuick, 0, 0), "after which one test fails; 0: no limit")
+	flag.DurationVar(&opts.slow, "slow", 0, "print at once which tests passed after more than this")
+	flag.IntVar(&opts.parallel, "parallel", 0,
 		"how many tests of one package that allow it run at once; 0: two for each processor")
-	flag.IntVar(&o.stress, "stress", 0, "run the tests so many times, under load and with pauses")
-	flag.DurationVar(&o.repeat, "repeat", 0, "repeat the tests on fake clocks for so much processor time")
+	flag.IntVar(&opts.stress, "stress", 0, "run the tests so many times, under load and with pauses")
+	flag.DurationVar(&opts.repeat, "repeat", 0, "repeat the tests on fake clocks for so much processor time")
 	list := flag.String("list", "", "run the tests that this file lists, instead of packages")
 	flag.Parse()
 
-	o.ci = os.Getenv("CI") == "true"
-	o.packages = flag.Args()
-	if len(o.packages) == 0 {
-		o.packages = []string{"./..."}
+	opts.ci = os.Getenv("CI") == "true"
+	opts.packages = flag.Args()
+	if len(opts.packages) == 0 {
+		opts.packages = []string{"./..."}
 	}
 	if *list != "" {
-		if err := o.selectList(*list); err != nil {
+		if err := opts.selectList(*list); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(2)
 		}
 	}
-	if o.run != "" && o.stuck == stuckQuick { // -run selects slow tests, too
-		o.stuck = 0
+	if opts.run != "" && opts.stuck == stuckQuick { // -run selects slow tests, too
+		opts.stuck = 0
 	}
 
-	setBuildFlags(o)
+	setBuildFlags(opts)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	os.Exit(run(ctx, o))
+	os.Exit(run(ctx, opts))
 }
 
-func run(ctx context.Context, o options) int {
-	p := newProgress(os.Stdout, isTerminal(os.Stdout) && !o.ci)
-	t := newTotals(p, o.ci)
-	t.slow = o.slow
+func run(ctx context.Context, opts options) int {
+	p := newProgress(os.Stdout, isTerminal(os.Stdout) && !opts.ci)
+	t := newTotals(p, opts.ci)
+	t.slow = opts.slow
 	t.progress = p
-	t.short = !testenv.All() && o.run == ""
+	t.short = !testenv.All() && opts.run == ""
 	var showing sync.WaitGroup
 	during, stop := context.WithCancel(ctx)
 	showing.Go(func() { p.run(during) })
 
 	switch {
-	case o.stress > 0:
-		runStressed(ctx, t, o)
-	case o.repeat > 0:
-		repeatTests(ctx, t, o)
+	case opts.stress > 0:
+		runStressed(ctx, t, opts)
+	case opts.repeat > 0:
+		repeatTests(ctx, t, opts)
 	default:
-		runAll(ctx, t, o)
+		runAll(ctx, t, opts)
 	}
 
 	stop()
@@ -111,17 +111,17 @@ func run(ctx context.Context, o options) int {
 }
 
 // runStressed goes on after a failure, because one long run should name all tests that fail by chance.
-func runStressed(ctx context.Context, t *runTotals, o options) {
+func runStressed(ctx context.Context, t *runTotals, opts options) {
 	during, stop := context.WithCancel(ctx)
 	ended := make(chan error, 1)
 	go func() {
 		ended <- stress(during)
 		stop()
 	}()
-	for round := 1; round <= o.stress && during.Err() == nil; round++ {
+	for round := 1; round <= opts.stress && during.Err() == nil; round++ {
 		before := t.failed
-		runAll(during, t, o)
-		fmt.Fprintf(t.out, "round %d of %d: %d failed\n", round, o.stress, t.failed-before)
+		runAll(during, t, opts)
+		fmt.Fprintf(t.out, "round %d of %d: %d failed\n", round, opts.stress, t.failed-before)
 	}
 	stop()
 	if err := <-ended; err != nil {
@@ -129,7 +129,7 @@ func runStressed(ctx context.Context, t *runTotals, o options) {
 	}
 }
 
-func runAll(ctx context.Context, t *runTotals, o options) {
+func runAll(ctx context.Context, t *runTotals, opts options) {
 	programs, err := os.MkdirTemp("", "dfs-fuzz-")
 	if err != nil {
 		t.fail("directory for fuzz programs", err.Error()+"\n")
@@ -137,8 +137,8 @@ func runAll(ctx context.Context, t *runTotals, o options) {
 	}
 	defer os.RemoveAll(programs)
 
-	groups := groupPackages(ctx, o)
-	r, err := openResumeLog(ctx, t, o, slices.Concat(groups...))
+	groups := groupPackages(ctx, opts)
+	r, err := openResumeLog(ctx, t, opts, slices.Concat(groups...))
 	if err != nil {
 		t.fail("resume", err.Error()+"\n")
 		return
@@ -150,11 +150,11 @@ func runAll(ctx context.Context, t *runTotals, o options) {
 	var meanwhile sync.WaitGroup
 	tests, endTests := context.WithCancel(ctx)
 	startChecks := sync.OnceFunc(func() {
-		if o.check {
+		if opts.check {
 			meanwhile.Go(func() { checks = runStaticChecks(ctx, tests, r) })
 		}
-		if o.fuzz > 0 {
-			meanwhile.Go(func() { targets, err = buildFuzzers(ctx, tests, o, r, programs) })
+		if opts.fuzz > 0 {
+			meanwhile.Go(func() { targets, err = buildFuzzers(ctx, tests, opts, r, programs) })
 		}
 	})
 
@@ -165,14 +165,14 @@ func runAll(ctx context.Context, t *runTotals, o options) {
 			startChecks()
 		}
 	}
-	if len(o.listed) > 0 && !slices.Contains(o.listed, needsIdleCPU) {
+	if len(opts.listed) > 0 && !slices.Contains(opts.listed, needsIdleCPU) {
 		startChecks()
 	}
 
 	t.progress.expect(len(slices.Concat(groups...)))
 	for _, packages := range groups {
-		testRemaining(ctx, t, o, r, packages)
-		testLibfuse(ctx, t, o, r, packages)
+		testRemaining(ctx, t, opts, r, packages)
+		testLibfuse(ctx, t, opts, r, packages)
 	}
 
 	endTests()
@@ -188,19 +188,19 @@ func runAll(ctx context.Context, t *runTotals, o options) {
 		t.fail("fuzz targets", err.Error()+"\n")
 	}
 
-	runFuzzers(ctx, t, o, r, targets)
+	runFuzzers(ctx, t, opts, r, targets)
 	if ctx.Err() != nil {
 		t.fail("interrupted", "")
 		return
 	}
-	t.failMissing(o.listed, ended)
+	t.failMissing(opts.listed, ended)
 }
 
 // setBuildFlags makes tests and checks compile packages with the flags of make build. Then the build cache serves all
 // of them from one compilation, which is faster without data for debuggers.
-func setBuildFlags(o options) {
+func setBuildFlags(opts options) {
 	os.Setenv("GOFLAGS", strings.TrimSpace(os.Getenv("GOFLAGS")+" -trimpath -gcflags=all=-dwarf=false"))
-	if !o.race { // the race detector needs cgo
+	if !opts.race { // the race detector needs cgo
 		os.Setenv("CGO_ENABLED", "0")
 	}
 }
@@ -208,8 +208,8 @@ func setBuildFlags(o options) {
 // lowGCEnv returns the environment that makes tests collect garbage less often. Most tests have small heaps, and
 // then take a quarter less processor time. Daemons of whole clusters keep their own settings, and the race detector and
 // long tests need their memory.
-func lowGCEnv(o options, packages []string) []string {
-	if o.race || slices.Contains(packages, heavy) || testenv.Soak() || os.Getenv("GOGC") != "" {
+func lowGCEnv(opts options, packages []string) []string {
+	if opts.race || slices.Contains(packages, clusterTestsPkg) || testenv.Soak() || os.Getenv("GOGC") != "" {
 		return nil
 	}
 	return []string{"GOGC=400"}

@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	redrawEvery = time.Second      // on a terminal
-	lineEvery   = 20 * time.Second // in a log
-	slowPackage = 15 * time.Second // a package that took longer gets a line of its own
+	redrawInterval  = time.Second      // on a terminal
+	logLineInterval = 20 * time.Second // in a log
+	slowPackage     = 15 * time.Second // a package that took longer gets a line of its own
 )
 
 // progressDisplay shows how far the run is. On a terminal it redraws one line, and in a log it adds a line now and
@@ -56,11 +56,11 @@ func (p *progressDisplay) Write(b []byte) (int, error) {
 
 // run shows the progress until ctx ends.
 func (p *progressDisplay) run(ctx context.Context) {
-	every := lineEvery
+	interval := logLineInterval
 	if p.terminal {
-		every = redrawEvery
+		interval = redrawInterval
 	}
-	tick := time.NewTicker(every)
+	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for {
 		select {

@@ -24,19 +24,19 @@ type resumeLog struct {
 // stepKey names a static check or a fuzz target.
 func stepKey(name string) testKey { return testKey{"step", name} }
 
-// openResumeLog reads the file o.resume. It returns nil if this run keeps no record.
-func openResumeLog(ctx context.Context, t *runTotals, o options, packages []string) (*resumeLog, error) {
-	if o.resume == "" || o.run != "" {
+// openResumeLog reads the file opts.resume. It returns nil if this run keeps no record.
+func openResumeLog(ctx context.Context, t *runTotals, opts options, packages []string) (*resumeLog, error) {
+	if opts.resume == "" || opts.run != "" {
 		return nil, nil
 	}
 
-	text, err := os.ReadFile(o.resume)
+	text, err := os.ReadFile(opts.resume)
 	if err != nil && !os.IsNotExist(err) {
 		return nil, err
 	}
 
-	r := &resumeLog{path: o.resume, sums: map[string]string{}, earlier: map[testKey]bool{}}
-	if o.byPackage {
+	r := &resumeLog{path: opts.resume, sums: map[string]string{}, earlier: map[testKey]bool{}}
+	if opts.byPackage {
 		for _, pkg := range packages {
 			r.sums[pkg], err = fingerprint(ctx, pkg)
 			if err != nil {
@@ -123,7 +123,7 @@ func (r *resumeLog) report(t *runTotals) {
 }
 
 // testRemaining runs those tests of some packages that the record lacks, and adds them as they pass.
-func testRemaining(ctx context.Context, t *runTotals, o options, r *resumeLog, packages []string) {
+func testRemaining(ctx context.Context, t *runTotals, opts options, r *resumeLog, packages []string) {
 	t.judged = func(k testKey, passed bool) {
 		if passed {
 			r.add(k)
@@ -135,20 +135,20 @@ func testRemaining(ctx context.Context, t *runTotals, o options, r *resumeLog, p
 
 	var together []string
 	for _, pkg := range packages {
-		alone := o
+		alone := opts
 		alone.omit = r.testsOf(pkg)
 		switch {
 		case ctx.Err() != nil:
 			return
 		case r.has(testKey{pkg: pkg}):
 			t.progress.observe(testEvent{Action: "skip", Package: pkg})
-		case o.byPackage, len(alone.omit) > 0: // other packages may have tests with the same names
-			runTests(ctx, t, alone, []string{pkg}, lowGCEnv(o, packages)...)
+		case opts.byPackage, len(alone.omit) > 0: // other packages may have tests with the same names
+			runTests(ctx, t, alone, []string{pkg}, lowGCEnv(opts, packages)...)
 		default:
 			together = append(together, pkg)
 		}
 	}
 	if len(together) > 0 {
-		runTests(ctx, t, o, together, lowGCEnv(o, packages)...)
+		runTests(ctx, t, opts, together, lowGCEnv(opts, packages)...)
 	}
 }

@@ -17,12 +17,12 @@ type module struct {
 	options options
 }
 
-func newModule(t *testing.T, o options) module {
+func newModule(t *testing.T, opts options) module {
 	testenv.NeedAll(t, "builds programs")
 	t.Chdir(t.TempDir())
-	o.timeout = time.Hour
-	o.packages = []string{"./..."}
-	m := module{t, o}
+	opts.timeout = time.Hour
+	opts.packages = []string{"./..."}
+	m := module{t, opts}
 	m.write("go.mod", "module m\n")
 	m.write("lib/lib.go", "package lib")
 	m.write("a/a_test.go", `package a; import ("testing"; _ "m/lib"); func TestBad(*testing.T) {}`)

@@ -12,21 +12,21 @@ import (
 
 // staticCheck is one static check. It passes if the command succeeds and, with silent, prints nothing.
 type staticCheck struct {
-	name   string
-	env    []string
-	silent bool
-	wants  func() string // returns what is missing for the check; nil: it needs nothing
-	args   []string
+	name         string
+	env          []string
+	silent       bool
+	missingTools func() string // returns what is missing for the check; nil: it needs nothing
+	args         []string
 }
 
-var steps = []staticCheck{
+var staticChecks = []staticCheck{
 	{name: "gofmt", silent: true, args: []string{"gofmt", "-l", "."}},
 	{name: "vet linux", args: []string{"go", "vet", "./..."}},
 	{name: "vet windows", env: []string{"GOOS=windows", "CGO_ENABLED=0"}, args: []string{"go", "vet", "./..."}},
-	{name: "vet libfuse", env: libfuseEnv, wants: missingForLibfuse,
+	{name: "vet libfuse", env: libfuseEnv, missingTools: missingForLibfuse,
 		args: []string{"go", "vet", "-tags", libfuseTag, windowsFront}},
 	{name: "staticcheck", args: []string{"go", "tool", "staticcheck", "./..."}},
-	{name: "staticcheck libfuse", env: libfuseEnv, wants: missingForLibfuse,
+	{name: "staticcheck libfuse", env: libfuseEnv, missingTools: missingForLibfuse,
 		args: []string{"go", "tool", "staticcheck", "-tags", libfuseTag, windowsFront}},
 }
 
@@ -39,13 +39,13 @@ type checkOutcome struct {
 
 // runStaticChecks runs the steps that the record lacks.
 func runStaticChecks(ctx, tests context.Context, r *resumeLog) (all []checkOutcome) {
-	for _, s := range steps {
+	for _, s := range staticChecks {
 		if r.has(stepKey(s.name)) {
 			continue
 		}
 		c := checkOutcome{staticCheck: s}
-		if s.wants != nil {
-			c.missing = s.wants()
+		if s.missingTools != nil {
+			c.missing = s.missingTools()
 		}
 		if c.missing == "" {
 			c.commandResult = runBesideTests(ctx, tests, s.env, s.args...)

@@ -12,9 +12,9 @@ import (
 const (
 	// stuckQuick is the limit of one test in the short tier. The timeout of go test cannot serve: it limits the sum of
 	// a package's tests, which a slow machine would exceed.
-	stuckQuick = 270 * time.Second
-	quitGrace  = 20 * time.Second // for a stuck test program to print its stacks and end
-	watchEvery = time.Second
+	stuckQuick    = 270 * time.Second
+	quitGrace     = 20 * time.Second // for a stuck test program to print its stacks and end
+	watchInterval = time.Second
 )
 
 // runningTests has the packages, tests and subtests that have begun and not ended.
@@ -76,7 +76,7 @@ type watchdog struct {
 // run fails each test that works for longer than the limit, until ctx ends. It counts ticks, so that the time of a
 // suspended run does not count.
 func (w watchdog) run(ctx context.Context, c *collector) {
-	for w.limit > 0 && clock.Sleep(ctx, watchEvery) {
+	for w.limit > 0 && clock.Sleep(ctx, watchInterval) {
 		stuck, overdue := c.advanceAges(w.limit)
 		for _, pkg := range stuck {
 			w.quit(pkg)
@@ -94,12 +94,12 @@ func (c *collector) advanceAges(limit time.Duration) (stuck []string, overdue bo
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for k, b := range c.unfinished.working() {
-		if b.age < limit && b.age+watchEvery >= limit {
+		if b.age < limit && b.age+watchInterval >= limit {
 			c.t.fail(k.String(), fmt.Sprintf("stuck: no end after %v; on a very slow machine, try STUCK=1h\n", limit))
 			c.broken[testKey{pkg: k.pkg}] = true
 			stuck = append(stuck, k.pkg)
 		}
-		b.age += watchEvery
+		b.age += watchInterval
 		overdue = overdue || b.age >= limit+quitGrace
 	}
 	return stuck, overdue

@@ -78,7 +78,7 @@ func (x *trio) ctl(p *harness.Peer, args ...string) string {
 
 func (x *trio) await(what string, holds func() bool) {
 	x.t.Helper()
-	for end := time.Now().Add(Within); !holds(); <-time.After(100 * time.Millisecond) {
+	for end := time.Now().Add(WaitTimeout); !holds(); <-time.After(100 * time.Millisecond) {
 		if time.Now().After(end) {
 			x.t.Fatalf("not reached: %s", what)
 		}
@@ -98,8 +98,8 @@ func (x *trio) windowsSeenBy(p *harness.Peer) admin.PeerStatus {
 
 func (x *trio) healthy() {
 	x.t.Helper()
-	x.windows.Must("wait", "healthy", "--timeout", Within.String())
-	x.ctl(x.writer, "wait", "healthy", "--timeout", Within.String())
+	x.windows.Must("wait", "healthy", "--timeout", WaitTimeout.String())
+	x.ctl(x.writer, "wait", "healthy", "--timeout", WaitTimeout.String())
 }
 
 func (x *trio) joins() {
@@ -151,7 +151,7 @@ func (x *trio) write(prefix string) {
 		x.check(os.WriteFile(x.writer.Path(name), data, 0o644))
 		x.files[name] = data
 	}
-	x.ctl(x.writer, "wait", "durable", x.writer.Mount, "--timeout", Within.String())
+	x.ctl(x.writer, "wait", "durable", x.writer.Mount, "--timeout", WaitTimeout.String())
 }
 
 // wantCopies checks that each extent of a file is on the writer and on the Windows peer, and nowhere else.
@@ -174,7 +174,7 @@ func (x *trio) wantCopies(name string) {
 }
 
 func (x *trio) storesCopies() {
-	x.ctl(x.writer, "peer", "drain", x.reader.Name(), "--wait", "--timeout", Within.String())
+	x.ctl(x.writer, "peer", "drain", x.reader.Name(), "--wait", "--timeout", WaitTimeout.String())
 	x.write("first")
 	for name := range x.files {
 		x.wantCopies(name)

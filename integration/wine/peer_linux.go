@@ -19,8 +19,8 @@ import (
 	"dfs/net/porttest"
 )
 
-// Within is how long the tests wait for anything. No test measures it.
-const Within = 3 * time.Minute
+// WaitTimeout is how long the tests wait for anything. No test measures it.
+const WaitTimeout = 3 * time.Minute
 
 // Machine is the Windows machine of the tests. Main sets it.
 var Machine *Prefix
@@ -101,14 +101,14 @@ func (p *Peer) Join(token string, flags ...string) {
 	args = append(args, "--data", Path(p.Data), "--name", p.Name, "--listen", porttest.Reserve(p.t),
 		"--http", "127.0.0.1:0", "--plane", "127.0.0.1:0")
 	p.start(token, append(args, flags...))
-	p.Must("wait", "ready", "--timeout", Within.String())
+	p.Must("wait", "ready", "--timeout", WaitTimeout.String())
 }
 
 // Restart starts a peer that has ended, and returns when it serves. The peer remembers its earlier flags.
 func (p *Peer) Restart(flags ...string) {
 	p.t.Helper()
 	p.start("", append([]string{"up", "--data", Path(p.Data)}, flags...))
-	p.Must("wait", "ready", "--timeout", Within.String())
+	p.Must("wait", "ready", "--timeout", WaitTimeout.String())
 }
 
 func (p *Peer) start(token string, args []string) {
@@ -181,7 +181,7 @@ func (p *Peer) Processes() []int { return harness.Processes(Path(p.Data)) }
 // Kill ends all processes of the peer at once.
 func (p *Peer) Kill() {
 	p.t.Helper()
-	for end := time.Now().Add(Within); ; <-time.After(10 * time.Millisecond) {
+	for end := time.Now().Add(WaitTimeout); ; <-time.After(10 * time.Millisecond) {
 		pids := p.Processes()
 		if len(pids) == 0 {
 			break
@@ -207,7 +207,7 @@ func (p *Peer) WaitEnd() {
 	}
 	select {
 	case <-p.ended:
-	case <-time.After(Within):
+	case <-time.After(WaitTimeout):
 		p.t.Fatalf("%s does not end", p.Name)
 	}
 }

@@ -40,7 +40,7 @@ func TestService(t *testing.T) {
 	service(3, "not installed", "status")
 	service(0, "runs as a service", "install", c.Peer(1).Token(), "--data", Path(w.Data), "--no-mount",
 		"--name", w.Name, "--listen", porttest.Reserve(t), "--http", "127.0.0.1:0", "--plane", "127.0.0.1:0")
-	w.Must("wait", "ready", "--timeout", Within.String())
+	w.Must("wait", "ready", "--timeout", WaitTimeout.String())
 	first := w.Status()
 	if len(first.Peers) != 2 {
 		t.Fatalf("the service has not joined: %+v", first.Peers)
@@ -68,9 +68,9 @@ func TestService(t *testing.T) {
 	defer taken.Close()
 	// After flags that install or the peer refuses, the service runs as before.
 	service(3, "knows no account", "install", "--data", Path(w.Data), "--mount-user", "no such user")
-	w.Must("wait", "ready", "--timeout", Within.String())
+	w.Must("wait", "ready", "--timeout", WaitTimeout.String())
 	service(1, "choose another", "install", "--data", Path(w.Data), "--listen", taken.Addr().String())
-	w.Must("wait", "ready", "--timeout", Within.String())
+	w.Must("wait", "ready", "--timeout", WaitTimeout.String())
 	if id := w.Status().Self.ID; id != first.Self.ID {
 		t.Errorf("the peer was %s, and is %s", first.Self.ID, id)
 	}

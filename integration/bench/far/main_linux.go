@@ -31,10 +31,10 @@ import (
 )
 
 const (
-	port        = 9001             // on which every peer listens
-	readyWithin = 60 * time.Second // for a peer to serve after its start
-	stopWithin  = 20 * time.Second // for a peer to flush its mount
-	peerNice    = -10              // other work on this machine must not look like distance
+	port         = 9001             // on which every peer listens
+	readyTimeout = 60 * time.Second // for a peer to serve after its start
+	stopTimeout  = 20 * time.Second // for a peer to flush its mount
+	peerNice     = -10              // other work on this machine must not look like distance
 )
 
 func main() {
@@ -140,17 +140,17 @@ func (c *cluster) add(ctx context.Context, i int) error {
 
 // awaitReady waits until peer i has made its control socket, and then until it serves.
 func (c *cluster) awaitReady(ctx context.Context, i int) error {
-	ctx, cancel := context.WithTimeout(ctx, readyWithin)
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
-	again := time.NewTicker(50 * time.Millisecond)
-	defer again.Stop()
+	retry := time.NewTicker(50 * time.Millisecond)
+	defer retry.Stop()
 	for {
-		err := c.admin(i).Wait(ctx, admin.WaitReady, "", readyWithin)
+		err := c.admin(i).Wait(ctx, admin.WaitReady, "", readyTimeout)
 		if err == nil {
 			return nil
 		}
 		select {
-		case <-again.C:
+		case <-retry.C:
 		case <-ctx.Done():
 			return errors.Join(err, ctx.Err())
 		}
@@ -159,7 +159,7 @@ func (c *cluster) awaitReady(ctx context.Context, i int) error {
 
 // stop ends all mounts while every peer still serves, then the peers.
 func (c *cluster) stop() {
-	ctx, cancel := context.WithTimeout(context.Background(), stopWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
 	defer cancel()
 	var work sync.WaitGroup
 	for i := range c.started {

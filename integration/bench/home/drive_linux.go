@@ -86,13 +86,13 @@ func (t *trial) start(machines ...*machine) mountedDrive {
 		return mountedDrive{t, machines, t.lackingChunks}
 	}
 
-	o := harness.Options{Net: true, From: t.programs(), Delay: delays(machines),
+	opts := harness.Options{Net: true, From: t.programs(), Delay: delays(machines),
 		DataOf: func(n int) string { return machines[n-1].dataDir(t) }}
 	if t.system == "dfs" {
-		o.Args = strings.Fields(*flags)
+		opts.Args = strings.Fields(*flags)
 	}
 
-	c := harness.Start(t, 0, o)
+	c := harness.Start(t, 0, opts)
 	for _, m := range machines {
 		if m.laptop {
 			m.flags = slices.Concat(m.flags, []string{"--no-store"})

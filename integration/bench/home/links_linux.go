@@ -20,13 +20,13 @@ type transferStats struct {
 }
 
 // measureTransfer measures work that moves so many useful bytes.
-func measureTransfer(h harness.Host, bytes float64, work func()) transferStats {
+func measureTransfer(h harness.Host, usefulBytes float64, work func()) transferStats {
 	sentBefore, receivedBefore := h.Traffic()
 	began := time.Now()
 	work()
-	rate := bytes / 1e6 / time.Since(began).Seconds()
+	rate := usefulBytes / 1e6 / time.Since(began).Seconds()
 	sent, received := h.Traffic()
-	return transferStats{rate, float64(sent-sentBefore) / bytes, float64(received-receivedBefore) / bytes}
+	return transferStats{rate, float64(sent-sentBefore) / usefulBytes, float64(received-receivedBefore) / usefulBytes}
 }
 
 // rawTCP measures one connection between two machines for about two seconds.

@@ -109,14 +109,14 @@ var syncRows = []benchmark{
 	{"sync-many", "one change among 200,000 synced files", copiers, syncedManyFiles},
 }
 
-// together lists rows that only count, or mostly wait. All trials of such a list run at once in each round.
-var together = [][]string{
+// concurrentRows lists rows that only count, or mostly wait. All trials of such a list run at once in each round.
+var concurrentRows = [][]string{
 	{"idle", "idle-open", "idle-log"}, {"commit", "aged", "fsck"}, {"sqlite", "save"}, {"small", "seek"},
 	{"sync-save", "sync-move", "sync-idle"}, {"commit-1", "commit-30", "save-1", "save-30"},
 }
 
-// rivals lists the programs that the other systems need, and their Debian packages.
-var rivals = []struct{ system, program, packages string }{
+// rivalPrograms lists the programs that the other systems need, and their Debian packages.
+var rivalPrograms = []struct{ system, program, packages string }{
 	{"moosefs", "mfsmaster", "moosefs-{master,chunkserver,client}"},
 	{"sshfs", "sshfs", "sshfs openssh-server"},
 	{"sshfs", "sshd", "openssh-server"},
@@ -135,7 +135,7 @@ func main() {
 			g := groups[name]
 			fmt.Fprintf(os.Stderr, "  %-10s the rows from %s to %s\n", name, g[0].name, g[len(g)-1].name)
 		}
-		for _, k := range kinds {
+		for _, k := range sizedRows {
 			fmt.Fprintf(os.Stderr, "  %-10s N %s; steps: %s\n", k.name+":N", k.about, strings.Join(k.steps, ","))
 		}
 	}
@@ -172,7 +172,7 @@ func compareSystems(ctx context.Context) (failures error) {
 	for s := range strings.SplitSeq(*systems, ",") {
 		wanted[s] = s != "base" || *base != ""
 	}
-	for _, r := range rivals {
+	for _, r := range rivalPrograms {
 		if _, err := exec.LookPath(r.program); err != nil && wanted[r.system] {
 			fmt.Printf("%s is left out: apt install %s\n", r.system, r.packages)
 			wanted[r.system] = false
@@ -222,7 +222,7 @@ func lacksFeature(dir string, r benchmark) bool {
 }
 
 func runTogether(a, b benchmark) bool {
-	return slices.ContainsFunc(together, func(names []string) bool {
+	return slices.ContainsFunc(concurrentRows, func(names []string) bool {
 		return slices.Contains(names, a.name) && slices.Contains(names, b.name)
 	})
 }

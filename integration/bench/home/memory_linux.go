@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	memoryLimit = 1 << 30 // of a peer
-	sampleEvery = 100 * time.Millisecond
-	clockTicks  = 100 // in a second, in /proc/PID/stat
+	memoryLimit    = 1 << 30 // of a peer
+	sampleInterval = 100 * time.Millisecond
+	clockTicks     = 100 // in a second, in /proc/PID/stat
 )
 
 // groupPrefix begins the paths of the control groups of the trial with this directory. They lie below the caller's
@@ -67,7 +67,7 @@ func (t *trial) limitMemory(m *machine) *usageMonitor {
 		t.Logf("no control group: the memory of %s is measured, but not limited", m.peer.Name())
 	}
 	go func() {
-		for range clock.Ticks(t.ctx, sampleEvery) {
+		for range clock.Ticks(t.ctx, sampleInterval) {
 			g.sample()
 		}
 	}()

@@ -117,14 +117,14 @@ func (p *syncPair) trafficMeter() func() float64 {
 }
 
 // largestProcessMiB returns the MiB of the laptop's largest process with one of the names, from a line of its status.
-func (p *syncPair) largestProcessMiB(label string, programs ...string) (most float64) {
+func (p *syncPair) largestProcessMiB(label string, programs ...string) (largest float64) {
 	for thread, kib := range p.readCounters(p.laptop, procCounter{"status", label}) {
 		if program, _ := os.Readlink(thread + "/exe"); slices.Contains(programs, filepath.Base(program)) {
-			most = max(most, kib/1024)
+			largest = max(largest, kib/1024)
 		}
 	}
-	if most == 0 {
+	if largest == 0 {
 		p.Fatalf("the laptop runs none of %q", programs)
 	}
-	return most
+	return largest
 }

@@ -40,16 +40,16 @@ func (t *trial) startInteractive(cmd *exec.Cmd) func(line, want string) {
 
 // sqliteSession is a connection to SQLite.
 type sqliteSession struct {
-	ask  func(line, want string)
+	send func(line, want string)
 	rows int
 }
 
 func (s *sqliteSession) commit() {
-	s.ask("insert into notes values (randomblob(200)); select changes();", "1")
+	s.send("insert into notes values (randomblob(200)); select changes();", "1")
 	s.rows++
 }
 
-func (s *sqliteSession) query() { s.ask("select count(*) from notes;", fmt.Sprint(s.rows)) }
+func (s *sqliteSession) query() { s.send("select count(*) from notes;", fmt.Sprint(s.rows)) }
 
 // withDatabase creates a database on one machine, uses it on another, and checks it on the first.
 func (t *trial) withDatabase(creator, user *machine, use func(*sqliteSession)) {
@@ -58,19 +58,19 @@ func (t *trial) withDatabase(creator, user *machine, use func(*sqliteSession)) {
 	var db sqliteSession
 	session := func(m *machine, work func()) {
 		t.withCleanups(func() {
-			db.ask = t.startInteractive(exec.Command("sqlite3", "-bail", filepath.Join(m.mount, "notes", "db")))
-			db.ask("pragma synchronous=full; pragma journal_mode=wal;", "wal")
+			db.send = t.startInteractive(exec.Command("sqlite3", "-bail", filepath.Join(m.mount, "notes", "db")))
+			db.send("pragma synchronous=full; pragma journal_mode=wal;", "wal")
 			work()
 			db.query()
 		})
 		time.Sleep(settleTime) // MooseFS caches attributes for a second
 	}
-	session(creator, func() { db.ask("create table notes (body); select 1;", "1") })
+	session(creator, func() { db.send("create table notes (body); select 1;", "1") })
 	session(user, func() {
 		db.commit() // creates the WAL
 		use(&db)
 	})
-	session(creator, func() { db.ask("pragma integrity_check;", "ok") })
+	session(creator, func() { db.send("pragma integrity_check;", "ok") })
 }
 
 func commitsOnServer(commits int, pause time.Duration) func(*trial) {

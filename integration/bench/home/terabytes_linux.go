@@ -34,8 +34,8 @@ const (
 	grace      = 3 * time.Second // instead of ten minutes
 )
 
-// kinds are the rows with a size, as in tiny:200000. Each fills one drive, which its steps share.
-var kinds = []struct {
+// sizedRows are the rows with a size, as in tiny:200000. Each fills one drive, which its steps share.
+var sizedRows = []struct {
 	name, about string
 	fill        func(*archiveDrive, int)
 	steps       []string
@@ -64,7 +64,7 @@ func sizedRow(name string) ([]benchmark, error) {
 		}
 	}
 
-	for _, k := range kinds {
+	for _, k := range sizedRows {
 		size, err := strconv.Atoi(strings.TrimPrefix(name, k.name+":"))
 		if err != nil || size < 16 || *diskCount < 1 {
 			continue
@@ -188,14 +188,14 @@ func (a *archiveDrive) up(m *machine, flags ...string) {
 }
 
 // settle waits until the log stands still and the peers are nearly idle, but no longer than most.
-func (a *archiveDrive) settle(most time.Duration) {
+func (a *archiveDrive) settle(maxWait time.Duration) {
 	state := func() (index uint64, seconds float64) {
 		for _, g := range a.gauges {
 			seconds += g.sample().seconds
 		}
 		return a.status().Cluster.Index, seconds
 	}
-	for end := time.Now().Add(min(most, *limit)); time.Now().Before(end); {
+	for end := time.Now().Add(min(maxWait, *limit)); time.Now().Before(end); {
 		index, seconds := state()
 		time.Sleep(settleTime)
 		if i, s := state(); i == index && s-seconds < settleTime.Seconds()/5 {
@@ -284,10 +284,10 @@ func (a *archiveDrive) flipBit(path string, share float64) {
 }
 
 func (a *archiveDrive) largestFile(paths []string) (path string) {
-	var most int64
+	var maxSize int64
 	for _, name := range paths {
-		if info, err := os.Stat(name); err == nil && info.Size() > most {
-			path, most = name, info.Size()
+		if info, err := os.Stat(name); err == nil && info.Size() > maxSize {
+			path, maxSize = name, info.Size()
 		}
 	}
 	if path == "" {

@@ -32,7 +32,7 @@ const (
 	pythons  = 300   // the same with python3
 	commands = 300   // number of commands at once
 	readers  = 16    // that wait for the results of many tasks
-	within   = 5 * time.Minute
+	timeout  = 5 * time.Minute
 )
 
 func exitOnError(err error) {
@@ -118,7 +118,7 @@ func main() {
 		exitOnError(fmt.Errorf("want a data directory"))
 	}
 
-	ctx, cancel := context.WithTimeout(context.Background(), within)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	c := control.NewClient(flag.Arg(0))
 	pids := flag.Args()[1:]

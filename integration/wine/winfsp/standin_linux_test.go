@@ -85,7 +85,7 @@ func (s standIn) must(err error) {
 
 func (s standIn) until(what string, done func() bool) {
 	s.t.Helper()
-	for end := time.Now().Add(wine.Within); !done(); <-time.After(20 * time.Millisecond) {
+	for end := time.Now().Add(wine.WaitTimeout); !done(); <-time.After(20 * time.Millisecond) {
 		if time.Now().After(end) {
 			s.t.Fatalf("waited in vain: %s", what)
 		}
@@ -117,7 +117,7 @@ func (s standIn) send(verb string, handle int, args ...any) func() (values []str
 	s.must(err)
 	c, err := net.Dial("tcp", "127.0.0.1:"+string(port))
 	s.must(err)
-	s.must(c.SetDeadline(time.Now().Add(wine.Within)))
+	s.must(c.SetDeadline(time.Now().Add(wine.WaitTimeout)))
 	line := fmt.Sprintf("%s\t%s\t%d", s.caller, verb, handle)
 	for _, a := range args {
 		line += fmt.Sprint("\t", a)

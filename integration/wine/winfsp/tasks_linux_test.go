@@ -21,7 +21,7 @@ func TestTasksUseTheDrive(t *testing.T) {
 	letter := filepath.Join(wine.Machine.Dir, "dosdevices", "x:")
 	s.must(os.Symlink(linux.Mount, letter))
 	defer os.Remove(letter)
-	w.Must("peer", "drain", linux.Name(), "--wait", "--timeout", wine.Within.String()) // it takes no tasks then
+	w.Must("peer", "drain", linux.Name(), "--wait", "--timeout", wine.WaitTimeout.String()) // it takes no tasks then
 
 	s.must(os.Mkdir(linux.Path("work"), 0o777))
 	s.must(os.WriteFile(linux.Path("work/in"), []byte("from Linux"), 0o644))
