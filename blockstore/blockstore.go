@@ -170,9 +170,9 @@ type Lister interface {
 	List(ctx context.Context, after ID, fn func(id ID, blocks uint32) bool) error
 }
 
-// OwnerReader is implemented by stores that can return an extent's note, for fs/repair.
+// OwnerReader is implemented by stores that can return an extent's owner, for fs/repair.
 type OwnerReader interface {
-	// OwnerOf returns the note an extent was put with and how many blocks it had then. It fails with fault.NotExist or
+	// OwnerOf returns the owner an extent was put with and how many blocks it had then. It fails with fault.NotExist or
 	// fault.Corrupt.
 	OwnerOf(ctx context.Context, id ID) (n ExtentOwner, blocks uint32, err error)
 }

@@ -9,7 +9,7 @@ const Borrows = 2
 
 type loanKey struct{}
 
-// WithLoan returns a context whose writes may use up to so many bytes of each peer's allowance. It needs
+// WithLoan returns a context whose writes may use up to the given bytes of each peer's allowance. It needs
 // level.Everyday.
 func WithLoan(ctx context.Context, bytes int64) context.Context {
 	return context.WithValue(ctx, loanKey{}, bytes)

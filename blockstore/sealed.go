@@ -48,7 +48,7 @@ func SumsOf(data []byte, n uint32, sealed bool) []Sum {
 	return sums
 }
 
-// isSealed reports whether n blocks in so many bytes are sealed. ok is false if they are neither sealed nor plain.
+// isSealed reports whether n blocks of the given length are sealed. ok is false if they are neither sealed nor plain.
 func isSealed(bytes int, n uint32) (sealed, ok bool) {
 	sealed = n > 0 && int64(bytes) == SealedBytes(n)
 	return sealed, sealed || int64(bytes) == int64(n)*Size
@@ -62,7 +62,7 @@ func (s Span) Runs(total uint32) Span {
 	return s
 }
 
-// IsSealed reports whether a Get of s into so many bytes asks for sealed blocks, which are longer.
+// IsSealed reports whether a Get of s into a buffer of the given length asks for sealed blocks, which are longer.
 func (s Span) IsSealed(bytes int) bool { return int64(bytes) != s.Bytes() }
 
 // CheckRead returns fault.Invalid unless a Get of s into p asks for what the extent has: whole runs if it is sealed.

@@ -89,7 +89,7 @@ func (c *Cache) trim() {
 }
 
 // reserve makes room for the blocks of s that are in no piece, and returns new pieces for them. The caller must write
-// each of them and call finish. It evicts extents up to the given rank.
+// each of them and call finishWrite. It evicts extents up to the given rank.
 func (c *Cache) reserve(s blockstore.Span, evict evictionRank) (fresh []*cachedSpan, err error) {
 	spare := c.opts.Spare()
 	c.mu.Lock()
@@ -154,7 +154,7 @@ func findGaps(pieces []*cachedSpan, s blockstore.Span) (list []blockstore.Span) 
 	return list
 }
 
-// finishWrite ends the writing of a piece from claim. After an error the piece is dropped. For checked see piece.
+// finishWrite ends the writing of a piece from reserve. After an error the piece is dropped. For checked see piece.
 func (c *Cache) finishWrite(p *cachedSpan, checked int64, err error) {
 	c.mu.Lock()
 	if err != nil {
@@ -171,7 +171,7 @@ func (c *Cache) finishWrite(p *cachedSpan, checked int64, err error) {
 	}
 }
 
-// evictLocked drops extents up to a rank until so many bytes are freed and so many more pieces fit. It returns their
+// evictLocked drops extents up to a rank until the given bytes are freed and the given pieces fit. It returns their
 // pieces, whose files the caller must remove.
 func (c *Cache) evictLocked(bytes int64, pieces int, upTo evictionRank) (victims []*cachedSpan) {
 	goal := c.bytes - max(0, bytes)

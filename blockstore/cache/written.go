@@ -11,8 +11,8 @@ import (
 
 const (
 	queueBytes   = 64 << 20    // memory for written blocks that wait for the disk
-	queuedMin    = 16 << 10    // a piece counts with at least so many bytes, which limits their number
-	queueTimeout = time.Second // a writer waits so long for a full queue
+	queuedMin    = 16 << 10    // a piece counts with at least this size, which limits their number
+	queueTimeout = time.Second // a writer waits this long for a full queue
 
 	// Written blocks wait for the hold of a pin within these limits. It never comes if their commit fails, or if they
 	// are overwritten at once.

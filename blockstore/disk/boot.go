@@ -11,7 +11,7 @@ type MountID string
 // crash.
 const UnknownMount MountID = ""
 
-// SameAs reports whether this is certainly the same mount as was, so that nothing written since is lost.
+// SameAs reports whether this is certainly the same mount as earlier, so that nothing written since is lost.
 func (m MountID) SameAs(earlier MountID) bool { return m != UnknownMount && m == earlier }
 
 // MountPin proves that a mount has lasted, on kernels that reuse the ids of mounts. While a process keeps a directory

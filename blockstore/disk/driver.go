@@ -75,7 +75,7 @@ func Attach(d Interceptor) (detach func()) {
 	}
 }
 
-// InterceptorOf returns the driver of a path, or nil.
+// InterceptorOf returns the interceptor of a path, or nil.
 func InterceptorOf(path string) Interceptor {
 	for _, d := range attached() {
 		if rest, ok := strings.CutPrefix(path, d.Root()); ok && (rest == "" || os.IsPathSeparator(rest[0])) {

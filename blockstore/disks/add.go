@@ -236,7 +236,7 @@ func (s *Store) add(setting DiskSpec) error {
 			setting.Path), "its size is set with dfsd config set capacity SIZE")
 	}
 
-	id, err := s.o.checkCandidate(setting.Path, s.Identity())
+	id, err := s.opts.checkCandidate(setting.Path, s.Identity())
 	if err != nil {
 		return err
 	}
@@ -262,7 +262,7 @@ func (s *Store) add(setting DiskSpec) error {
 				others = append(others, i.Path)
 			}
 		}
-		if err := s.o.checkShared(setting, others); err != nil {
+		if err := s.opts.checkShared(setting, others); err != nil {
 			return err
 		}
 		rand.Read(id.Store[:])
@@ -280,8 +280,8 @@ func (s *Store) addNewDisk(m *memberDisk, create bool) error {
 	}
 
 	s.detectChange(d, true)
-	if s.o.BeforeAdd != nil {
-		err = s.o.BeforeAdd()
+	if s.opts.BeforeAdd != nil {
+		err = s.opts.BeforeAdd()
 	}
 	if err == nil {
 		err = s.saveList(func(all []listEntry) []listEntry { return append(all, m.listEntry) })
@@ -300,13 +300,13 @@ func (s *Store) addNewDisk(m *memberDisk, create bool) error {
 	if !create {
 		m.missed.needsCatchUp.Store(true) // other disks may have got its extents meanwhile
 		clock.Wake(s.wakeMover)
-		s.o.OnChange(s.losses.Load())
+		s.opts.OnChange(s.losses.Load())
 	}
 	s.mu.Unlock()
 
 	clock.Wake(s.wakeRun)
 	s.log.Info("a disk was added", "dir", path)
-	s.o.Tell("disk "+path+" was added", path)
+	s.opts.Tell("disk "+path+" was added", path)
 	return nil
 }
 

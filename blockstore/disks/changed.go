@@ -48,7 +48,7 @@ func (m *changeMarker) isSet(home string) bool {
 	return m.unsaved || !errors.Is(err, fs.ErrNotExist)
 }
 
-// markChanged records a reason for judge, and reports whether that is durable. The disk must open all the same.
+// markChanged records a reason for detectChange, and reports whether that is durable. The disk must open all the same.
 func (s *Store) markChanged(m *memberDisk) bool {
 	err := m.changeMark.set(s.stateDir(m.id))
 	if err != nil {
@@ -82,15 +82,15 @@ func (s *Store) isLost(m *memberDisk) bool {
 }
 
 // detectChange decides whether a disk that was just opened may have changed. added says that a person has named it. Its
-// note is set already if it has needed a new index, or was lost before a restart.
+// marker is set already if it has needed a new index, or was lost before a restart.
 func (s *Store) detectChange(d *openDisk, added bool) {
 	home := s.stateDir(d.id)
 	known := s.knownMedium(d.memberDisk)
-	current := s.o.Medium(d.dir)
+	current := s.opts.Medium(d.dir)
 	marked := true
 	switch {
 	case d.Usage().Live == 0:
-		_ = s.clearChangeMark(d) // a note that stays costs only a scrub
+		_ = s.clearChangeMark(d) // a marker that stays costs only a scrub
 	case added, s.isLost(d.memberDisk), current.CountNewDevices(known) > 0, d.changeMark.isSet(home):
 		s.log.Info("a disk may have changed, and is unverified until a scrub has read it", "dir", d.dir)
 		d.changed.Store(true)
@@ -125,7 +125,7 @@ func saveMedium(home string, m disk.MediumID) error {
 
 // isCopied reports whether the store of m in path is on another file system than at its last opening.
 func (s *Store) isCopied(m *memberDisk, path string) bool {
-	return s.o.Medium(filepath.Join(path, Folder)).IsOtherFileSystem(s.knownMedium(m))
+	return s.opts.Medium(filepath.Join(path, Folder)).IsOtherFileSystem(s.knownMedium(m))
 }
 
 // MayHaveChanged reports whether a disk in use waits for OrderScrub.
@@ -153,7 +153,7 @@ func (s *Store) OrderScrub(order func() error) error {
 func (s *Store) clearChangeMark(d *openDisk) error {
 	d.changeMark.mu.Lock()
 	defer d.changeMark.mu.Unlock()
-	if clock.IsClosed(d.lost) { // the note may have a new reason
+	if clock.IsClosed(d.lost) { // the marker may have a new reason
 		return nil
 	}
 	d.changeMark.unsaved = false

@@ -13,7 +13,7 @@ import (
 
 // setMedium puts one disk of the rig on a medium. The others have no serial.
 func (r *rig) setMedium(path, serial, fileSystem string) {
-	r.opts.Medium = func(dir string) disk.MediumID {
+	r.o.Medium = func(dir string) disk.MediumID {
 		switch {
 		case filepath.Dir(dir) != path:
 			return disk.MediumID{}
@@ -22,7 +22,7 @@ func (r *rig) setMedium(path, serial, fileSystem string) {
 		}
 		return disk.MediumID{Devices: []disk.SerialNumbers{{Unit: serial}}, FileSystem: fileSystem}
 	}
-	r.Store.o.Medium = r.opts.Medium
+	r.Store.opts.Medium = r.o.Medium
 }
 
 // startOn starts the store with a disk on each of some devices in turn.
@@ -97,7 +97,7 @@ func TestWhichDisksMayHaveChanged(t *testing.T) {
 		}},
 		{"a hidden serial", false, func() { r.startOn(r.b, "", "A", "") }},
 		{"another serial", true, func() { r.startOn(r.b, "B") }},
-		{"a cloned data directory", true, func() { r.startOn(r.opts.Data, "C", "D") }},
+		{"a cloned data directory", true, func() { r.startOn(r.o.Data, "C", "D") }},
 		{"a restart after all that", false, r.reopen},
 	} {
 		c.play()

@@ -17,7 +17,7 @@
 //
 // # Locks
 //
-//	admin          one change of the list at a time
+//	listMu         one change of the list at a time
 //	  memberDisk.opMu  one opening, check or closing of a disk at a time
 //	    missedDeletes.mu, changeMarker.mu
 //	    mu         everything in memory; never held during disk calls
@@ -116,7 +116,7 @@ const (
 
 // Store is a blockstore.Store on all disks of a peer. Run must run for background work.
 type Store struct {
-	o     Options
+	opts  Options
 	log   *slog.Logger
 	first *memberDisk
 
@@ -129,7 +129,7 @@ type Store struct {
 	opened, closing atomic.Bool // Open has returned; Close was called
 
 	listMu       clock.Mutex
-	lastSettings []DiskSpec // the settings of the last start; guarded by admin
+	lastSettings []DiskSpec // the settings of the last start; guarded by listMu
 
 	mu      sync.Mutex
 	members []*memberDisk // the first disk, then the others in the order of the list
@@ -140,13 +140,13 @@ type memberDisk struct {
 	id         [16]byte
 	missed     *missedDeletes
 	changeMark changeMarker
-	wake       chan struct{} // makes its watcher look at once
+	wake       chan struct{} // makes its watcher check it at once
 	opMu       clock.Mutex
 
 	// Guarded by Store.mu.
 	listEntry
 	open              *openDisk // nil: its store is closed
-	state             DiskState // OK, Missing or Failed; "" before the first look
+	state             DiskState // OK, Missing or Failed; "" before the first check
 	problem           string
 	since             time.Time        // when it was lost
 	retryAt           time.Time        // the next attempt to open it
@@ -168,13 +168,13 @@ type openDisk struct {
 
 	lost          chan struct{} // closed when it is not used for writes any more
 	needsProbe    atomic.Bool   // a call has failed, and the disk needs a probe
-	checkSeq      atomic.Int64  // counts beginnings and ends of looks, so it is odd during one
-	stalledChecks atomic.Int32  // looks for which calls have waited without any progress of the disk
+	checkSeq      atomic.Int64  // counts beginnings and ends of checks, so it is odd during one
+	stalledChecks atomic.Int32  // checks for which calls have waited without any progress of the disk
 	overdue       atomic.Bool   // it has stood still for longer than waking explains
 	ackedMark     atomic.Uint64 // the store's Mark after the last change that has succeeded
 	usedAt        atomic.Int64  // the last read or write of blocks, in Unix nanoseconds
 	measured      atomic.Pointer[diskSpace]
-	stop          func() // ends the store's Run; nil: it does not run. Guarded by busy
+	stop          func() // ends the store's Run; nil: it does not run. Guarded by opMu
 
 	reclaimed atomic.Bool // see Returning
 	changed   atomic.Bool // see MayHaveChanged
@@ -199,7 +199,7 @@ const openTimeout = 20 * time.Second
 // Open opens the first store and the further disks of the list. Only the first store must succeed.
 func Open(opts Options) (*Store, error) {
 	opts = opts.withDefaults()
-	s := &Store{o: opts, log: opts.First.Log, wakeRun: make(chan struct{}, 1), wakeMover: make(chan struct{}, 1)}
+	s := &Store{opts: opts, log: opts.First.Log, wakeRun: make(chan struct{}, 1), wakeMover: make(chan struct{}, 1)}
 	l, err := readList(opts.Data)
 	if err != nil {
 		return nil, err
@@ -235,13 +235,13 @@ func Open(opts Options) (*Store, error) {
 }
 
 func (s *Store) openFirst() error {
-	dir := filepath.Join(s.o.Data, "blocks")
-	opts := s.o.First
-	opts.Capacity = s.initialCapacity(DiskSpec{s.o.Data, opts.Capacity})
+	dir := filepath.Join(s.opts.Data, "blocks")
+	opts := s.opts.First
+	opts.Capacity = s.initialCapacity(DiskSpec{s.opts.Data, opts.Capacity})
 
 	identified := func(id segment.Identity) *memberDisk {
 		if s.first == nil {
-			s.first = s.newMember(listEntry{Store: id.Store, DiskSpec: DiskSpec{s.o.Data, s.o.First.Capacity}})
+			s.first = s.newMember(listEntry{Store: id.Store, DiskSpec: DiskSpec{s.opts.Data, s.opts.First.Capacity}})
 		}
 		return s.first
 	}
@@ -270,7 +270,7 @@ func (s *Store) newMember(e listEntry) *memberDisk {
 }
 
 // stateDir returns the directory in which the data directory keeps what it knows of a disk.
-func (s *Store) stateDir(id storeID) string { return filepath.Join(s.o.Data, "disks", id.String()) }
+func (s *Store) stateDir(id storeID) string { return filepath.Join(s.opts.Data, "disks", id.String()) }
 
 // publishLocked makes calls use the members as they are now.
 func (s *Store) publishLocked() {
@@ -334,8 +334,8 @@ func (s *Store) IsAwaitingDisk() bool {
 
 // repairAtLocked returns the end of a disk's grace time, or zero if it has none now.
 func (s *Store) repairAtLocked(m *memberDisk) time.Time {
-	end := m.since.Add(s.o.Grace)
-	if m.state == OK || m.state == Failed || !s.o.Now().Before(end) {
+	end := m.since.Add(s.opts.Grace)
+	if m.state == OK || m.state == Failed || !s.opts.Now().Before(end) {
 		return time.Time{}
 	}
 	return end

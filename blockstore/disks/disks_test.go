@@ -25,7 +25,7 @@ const limit = 256 << 20
 type rig struct {
 	*Store
 	t       *testing.T
-	opts    Options
+	o       Options
 	b, c    string
 	unsound atomic.Bool
 	bad     atomic.Int64 // calls of OnBad
@@ -42,7 +42,7 @@ func must(t *testing.T, err error) {
 
 func newRig(t *testing.T) *rig {
 	r := &rig{t: t, b: t.TempDir(), c: t.TempDir()}
-	r.opts = Options{Data: t.TempDir(), Grace: time.Hour, Outdated: r.outdated,
+	r.o = Options{Data: t.TempDir(), Grace: time.Hour, Outdated: r.outdated,
 		First: segment.Options{Owner: "me", Capacity: limit, OnBad: func(blockstore.ID) { r.bad.Add(1) }},
 		Free:  func(string) (int64, error) { return 1 << 40, nil },
 		Now:   func() time.Time { return time.Now().Add(time.Duration(r.later.Load())) }}
@@ -65,7 +65,7 @@ func (r *rig) reopen() {
 		must(r.t, r.Close())
 	}
 	var err error
-	r.Store, err = Open(r.opts)
+	r.Store, err = Open(r.o)
 	must(r.t, err)
 }
 
@@ -285,7 +285,7 @@ func TestRefusedDirectories(t *testing.T) {
 		{r.b + "\x1b[2J", limit}:         fault.Invalid,
 	} {
 		_, err := r.Add(at)
-		if checked := Check(r.opts, []DiskSpec{at}); !errors.Is(err, want) || !errors.Is(checked, want) {
+		if checked := Check(r.o, []DiskSpec{at}); !errors.Is(err, want) || !errors.Is(checked, want) {
 			t.Errorf("%+v: %v and %v, want %v", at, err, checked, want)
 		}
 	}
@@ -297,8 +297,8 @@ func TestRefusedDirectories(t *testing.T) {
 func TestDisksOnOneFileSystemShareItsSpace(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.opts.Free = func(string) (int64, error) { return limit, nil }
-	r.opts.First.Free = func() (int64, error) { return limit, nil }
+	r.o.Free = func(string) (int64, error) { return limit, nil }
+	r.o.First.Free = func() (int64, error) { return limit, nil }
 	r.reopen()
 	if _, capacity, reserve := r.Measure(); capacity-reserve > limit || capacity-reserve < limit/2 {
 		t.Errorf("capacity %d, reserve %d, and %d are free", capacity, reserve, limit)
@@ -390,7 +390,7 @@ func TestRemoval(t *testing.T) {
 	if note, blocks, err := r.OwnerOf(ctx, list[0].id); err != nil || blocks != 20 || note.Session != 3 {
 		t.Errorf("the note of a moved extent: %+v, %d blocks, %v", note, blocks, err)
 	}
-	r.opts.First.Capacity = r.info(r.opts.Data).Stored + 1<<17
+	r.o.First.Capacity = r.info(r.o.Data).Stored + 1<<17
 	r.reopen()
 	if err := r.Remove(r.info(r.c).ID, false); !errors.Is(err, fault.NoSpace) || r.info(r.c).State != OK {
 		t.Errorf("without room: %v", err)

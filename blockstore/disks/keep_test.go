@@ -19,7 +19,7 @@ func TestNoDiskInsideAnother(t *testing.T) {
 	r := newRig(t)
 	inner := filepath.Join(r.b, Folder, "inner")
 	must(t, os.Mkdir(inner, 0o700))
-	for _, path := range []string{filepath.Dir(inner), inner, filepath.Join(r.opts.Data, "disks")} {
+	for _, path := range []string{filepath.Dir(inner), inner, filepath.Join(r.o.Data, "disks")} {
 		if _, err := r.Add(DiskSpec{path, limit}); !errors.Is(err, fault.Invalid) {
 			t.Errorf("adding %s: %v", path, err)
 		}

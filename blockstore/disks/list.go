@@ -117,7 +117,7 @@ func (s *Store) saveList(edit func([]listEntry) []listEntry) error {
 	}
 	text, err := json.MarshalIndent(l, "", "  ")
 	if err == nil {
-		err = disk.Replace(s.o.Data, ListFile, append(text, '\n'))
+		err = disk.Replace(s.opts.Data, ListFile, append(text, '\n'))
 	}
 	return disk.WrapError("save the list of disks", err)
 }

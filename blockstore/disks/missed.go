@@ -281,7 +281,7 @@ func (m *missedDeletes) cancel(id blockstore.ID, before func([]blockstore.Span) 
 	return m.cancelMany([]blockstore.ID{id}, before)
 }
 
-// cancelMany is keep for many extents, with one sync.
+// cancelMany is cancel for many extents, with one sync.
 func (m *missedDeletes) cancelMany(ids []blockstore.ID, before func([]blockstore.Span) error) error {
 	if !m.needsCatchUp.Load() {
 		return nil
@@ -338,7 +338,7 @@ func (m *missedDeletes) pending(
 	return left, next, err
 }
 
-// apply deletes the given spans, as far as they are among the deletes, and were not kept meanwhile.
+// apply deletes the given spans, as far as they are among the deletes, and were not canceled meanwhile.
 func (m *missedDeletes) apply(ctx context.Context, store *segment.Store, list []blockstore.Span) error {
 	for part := range slices.Chunk(list, listPageSize) {
 		if err := m.withFile(func(f disk.File) error {

@@ -41,14 +41,13 @@ func TestMissedDeletesComeInPages(t *testing.T) {
 	must(t, err)
 	must(t, os.WriteFile(filepath.Join(dir, freedFile), append([]byte("cut short"), freed...), 0o600))
 	must(t, os.WriteFile(filepath.Join(dir, keptFile), appendSpan(nil, blockstore.Span{Extent: onB[0].id}), 0o600))
-	r.opts.Outdated =
-		func(_ context.Context, list []blockstore.Span, drop func([]blockstore.Span) error) (bool, error) {
-			if len(list) > missedPage.Max() {
-				t.Errorf("%d spans at once", len(list))
-			}
-			must(t, r.CancelDeletes(t.Context(), onB[1].id, onB[5].id, onB[len(onB)-1].id))
-			return true, drop(list)
+	r.o.Outdated = func(_ context.Context, list []blockstore.Span, drop func([]blockstore.Span) error) (bool, error) {
+		if len(list) > missedPage.Max() {
+			t.Errorf("%d spans at once", len(list))
 		}
+		must(t, r.CancelDeletes(t.Context(), onB[1].id, onB[5].id, onB[len(onB)-1].id))
+		return true, drop(list)
+	}
 	r.reopen()
 	r.reopen()
 	r.runMoves(t.Context())
@@ -75,7 +74,7 @@ func TestReturningDiskDeletesLater(t *testing.T) {
 	r.loseDisk(r.openOf(r.memberAt(r.b)), Missing, "a test")
 	onB := r.lacking()
 	must(t, r.RecordAbsentDisks())
-	r.opts.Reclaims = true
+	r.o.Reclaims = true
 	r.reopen()
 	must(t, r.Delete(ctx, whole(onB[2]), whole(onB[1]), whole(onB[0])))
 	must(t, r.Put(ctx, onB[2]))
@@ -90,8 +89,8 @@ func TestLossOfADiskOutlastsARestart(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.fill()
-	r.opts.Reclaims = true
-	r.opts.Grace = time.Hour
+	r.o.Reclaims = true
+	r.o.Grace = time.Hour
 	r.reopen()
 	for _, state := range []DiskState{Failed, Missing} { // the second one is within its grace time
 		r.loseDisk(r.openOf(r.memberAt(r.c)), Missing, "a test") // its grace time does not cover the other disk

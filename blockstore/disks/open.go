@@ -33,11 +33,11 @@ func (s *Store) openAt(m *memberDisk, setting DiskSpec, create bool) (*openDisk,
 	d := &openDisk{memberDisk: m, dir: dir, watched: &disk.WatchedDir{Dir: disk.Dir(dir)},
 		fileSystem: disk.FileSystemOf(setting.Path), lost: make(chan struct{})}
 
-	opts := s.o.First
+	opts := s.opts.First
 	opts.Disk = d.watched
 	opts.Index = filepath.Join(home, "index")
-	opts.IndexFree = s.o.First.Free
-	opts.Free = func() (int64, error) { return s.o.Free(setting.Path) }
+	opts.IndexFree = s.opts.First.Free
+	opts.Free = func() (int64, error) { return s.opts.Free(setting.Path) }
 	opts.Log = s.log.With("disk", setting.Path)
 	opts.OnReplay = func(p segment.ReplayProgress) bool { return s.onReplay(m, p) }
 	opts.OnNewIndex = func(segment.Identity) { s.markChanged(m) }

@@ -15,13 +15,13 @@ type rebuildProgress struct {
 // onReplay is segment.Options.OnReplay for a further disk. The rebuild stops if the disk is no longer needed.
 func (s *Store) onReplay(m *memberDisk, p segment.ReplayProgress) bool {
 	s.mu.Lock()
-	m.rebuild = &rebuildProgress{p, s.o.Now()}
+	m.rebuild = &rebuildProgress{p, s.opts.Now()}
 	dropped := m.dropped
 	s.mu.Unlock()
 	if dropped || s.closing.Load() {
 		return false
 	}
-	if report := s.o.First.OnReplay; report != nil && !s.opened.Load() { // Open waits for this disk
+	if report := s.opts.First.OnReplay; report != nil && !s.opened.Load() { // Open waits for this disk
 		return report(p)
 	}
 	return true
@@ -29,7 +29,7 @@ func (s *Store) onReplay(m *memberDisk, p segment.ReplayProgress) bool {
 
 // isRebuildingLocked reports whether the index of a disk is being rebuilt. A disk that hangs meanwhile is missing.
 func (s *Store) isRebuildingLocked(m *memberDisk) bool {
-	return m.rebuild != nil && s.o.Now().Sub(m.rebuild.at) < loseAfterChecks*checkInterval
+	return m.rebuild != nil && s.opts.Now().Sub(m.rebuild.at) < loseAfterChecks*checkInterval
 }
 
 // Trouble is Describe for this disk, under a path that may be shortened.

@@ -54,7 +54,7 @@ func (s *Store) Remove(id string, force bool) error {
 		return nil
 	case i == 0:
 		return fault.Advise(fault.New(opRemove, fault.Refused, "%s is the data directory, which the peer needs",
-			s.o.Data), "to keep little data there: dfsd config set capacity SIZE; to move it: stop the peer, "+
+			s.opts.Data), "to keep little data there: dfsd config set capacity SIZE; to move it: stop the peer, "+
 			"copy it with cp -aT, then dfsd service install --data NEW, or dfsd up --data NEW")
 	}
 
@@ -93,10 +93,10 @@ func (s *Store) Remove(id string, force bool) error {
 }
 
 func (s *Store) expendable() int64 {
-	if s.o.Expendable == nil {
+	if s.opts.Expendable == nil {
 		return 0
 	}
-	return s.o.Expendable()
+	return s.opts.Expendable()
 }
 
 // RemovalNeedsRoom reports whether the removal of a disk waits for room on the others.
@@ -123,7 +123,7 @@ func (s *Store) dropMember(m *memberDisk, outcome string) {
 	d := m.open
 	path := m.Path
 	if d != nil && !clock.IsClosed(d.lost) { // it has come back just now
-		s.o.OnChange(s.losses.Add(1))
+		s.opts.OnChange(s.losses.Add(1))
 		close(d.lost)
 	}
 	s.publishLocked()
@@ -135,7 +135,7 @@ func (s *Store) dropMember(m *memberDisk, outcome string) {
 	})
 
 	s.log.Info("a disk "+outcome, "dir", path)
-	s.o.Tell("disk "+path+" "+outcome, path)
+	s.opts.Tell("disk "+path+" "+outcome, path)
 }
 
 // moveLoop empties the disks that are being removed, and tidies those that have come back. It is the only goroutine
@@ -203,7 +203,7 @@ func (s *Store) dropOutdated(ctx context.Context, d *openDisk) error {
 		if err != nil {
 			return err
 		}
-		pageDone, err := s.o.Outdated(ctx, pending, func(list []blockstore.Span) error {
+		pageDone, err := s.opts.Outdated(ctx, pending, func(list []blockstore.Span) error {
 			dropped = dropped || len(list) > 0
 			return s.writeToDisk(d, func() error { return d.missed.apply(ctx, d.Store, list) })
 		})
@@ -222,7 +222,7 @@ func (s *Store) dropOutdated(ctx context.Context, d *openDisk) error {
 	if !first && !done {
 		return nil
 	}
-	defer func() { s.o.OnChange(s.losses.Load()) }()
+	defer func() { s.opts.OnChange(s.losses.Load()) }()
 	_, err := s.moveAll(ctx, d, func() bool { return true }, func(id blockstore.ID) (*openDisk, error) {
 		return s.findOtherCopy(ctx, d, id)
 	})
@@ -329,10 +329,10 @@ func (s *Store) copyExtent(ctx context.Context, d *openDisk, id blockstore.ID, f
 	}
 
 	if len(c.Bad) > 0 {
-		if s.o.First.OnBad != nil {
-			s.o.First.OnBad(id)
+		if s.opts.First.OnBad != nil {
+			s.opts.First.OnBad(id)
 		}
-		lost := s.o.Lost != nil && len(c.Bad.Intersect(c.Live).Minus(s.o.Lost(id))) == 0
+		lost := s.opts.Lost != nil && len(c.Bad.Intersect(c.Live).Minus(s.opts.Lost(id))) == 0
 		d.needsProbe.Store(true)
 		if !force && !lost {
 			return nil, nil

@@ -28,7 +28,7 @@ func (s *Store) Returning() (end func()) {
 }
 
 func (s *Store) isReturning(d *openDisk) bool {
-	return s.o.Reclaims && d.missed.needsCatchUp.Load() && !d.reclaimed.Load()
+	return s.opts.Reclaims && d.missed.needsCatchUp.Load() && !d.reclaimed.Load()
 }
 
 // RecordAbsentDisks makes the disks that are out of use count as Returning when they are back, even after a restart

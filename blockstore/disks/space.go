@@ -33,7 +33,7 @@ func (s *Store) initialCapacity(at DiskSpec) int64 {
 	if at.Limit > 0 {
 		return at.Limit
 	}
-	free, _ := s.o.Free(at.Path) // measure tries again
+	free, _ := s.opts.Free(at.Path) // measure tries again
 	return DefaultOffer(free, 0)
 }
 
@@ -57,7 +57,7 @@ func (s *Store) measure(d *openDisk) {
 	s.mu.Unlock()
 	if limit > 0 {
 		d.SetCapacity(limit)
-	} else if free, err := s.o.Free(d.dir); err == nil {
+	} else if free, err := s.opts.Free(d.dir); err == nil {
 		d.SetCapacity(DefaultOffer(free, d.Usage().Disk))
 	}
 

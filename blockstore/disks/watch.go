@@ -19,15 +19,15 @@ import (
 
 const (
 	checkInterval = time.Second
-	// Looks for which a further disk does not answer, and makes no progress. A sleeping disk needs some to wake up.
+	// Checks for which a further disk does not answer, and makes no progress. A sleeping disk needs some to wake up.
 	avoidAfterChecks  = 2  // puts go to other disks
 	reportAfterChecks = 10 // it is reported
 	loseAfterChecks   = 60 // it is lost
 
-	asleepAfterChecks = 120 // a disk that has synced nothing for so many looks may be asleep
+	asleepAfterChecks = 120 // a disk that has synced nothing for this many checks may be asleep
 	wakeUpChecks      = 30  // replaces reportAfterChecks for such a disk
 
-	busyChecksMax = 600         // after so many without an answer, the progress of other requests is no excuse
+	busyChecksMax = 600         // after this many without an answer, the progress of other requests is no excuse
 	reopenDelay   = time.Minute // after an opening has failed
 )
 
@@ -79,10 +79,10 @@ type hangState struct {
 	checks     int
 	progress   uint64 // of the disk at the last count
 	synced     uint64 // its SyncedThrough
-	idleChecks int    // looks since that has changed
+	idleChecks int    // checks since that has changed
 }
 
-// loseHungDisks counts another look, and loses the disks that have stood still for loseAfterChecks. It counts instead
+// loseHungDisks counts another check, and loses the disks that have stood still for loseAfterChecks. It counts instead
 // of reading the clock, because this process may have been stopped meanwhile.
 func (s *Store) loseHungDisks(before map[*openDisk]hangState) map[*openDisk]hangState {
 	after := map[*openDisk]hangState{}
@@ -129,7 +129,7 @@ func (s *Store) AnyDiskHangs() bool {
 
 // followProgress reports the progress of a disk to ctx, until stop is called. A nil disk is the first one.
 func (s *Store) followProgress(ctx context.Context, d *openDisk) (stop func()) {
-	w, _ := s.o.First.Disk.(*disk.WatchedDir)
+	w, _ := s.opts.First.Disk.(*disk.WatchedDir)
 	if d != nil && d.watched != nil {
 		w = d.watched
 	}
@@ -139,7 +139,7 @@ func (s *Store) followProgress(ctx context.Context, d *openDisk) (stop func()) {
 	return progress.Follow(ctx, w.Progress)
 }
 
-// watchDisk looks at a disk regularly, and runs its store, until ctx ends or the disk is dropped.
+// watchDisk checks a disk regularly, and runs its store, until ctx ends or the disk is dropped.
 func (s *Store) watchDisk(ctx context.Context, m *memberDisk) {
 	done := make(chan struct{})
 	go func() {
@@ -284,13 +284,13 @@ func (s *Store) loseDisk(d *openDisk, state DiskState, problem string) {
 
 	d.state = state
 	d.problem = problem
-	d.since = s.o.Now()
+	d.since = s.opts.Now()
 	d.retryAt = time.Time{}
-	s.o.OnChange(s.losses.Add(1))
+	s.opts.OnChange(s.losses.Add(1))
 	d.missed.away.Store(true)
 	s.publishLocked()
 	close(d.lost)
-	s.o.OnChange(s.losses.Load())
+	s.opts.OnChange(s.losses.Load())
 	path := d.Path
 	s.mu.Unlock()
 
@@ -301,7 +301,7 @@ func (s *Store) loseDisk(d *openDisk, state DiskState, problem string) {
 func (s *Store) reportLost(path string, state DiskState, problem string) {
 	text := Describe(path, state) + ": " + problem
 	s.log.Error("a disk is out of use", "what", text)
-	s.o.Tell(text, path)
+	s.opts.Tell(text, path)
 }
 
 // Describe returns a sentence about a disk that is missing, has failed or hangs.
@@ -327,13 +327,13 @@ func (s *Store) tryOpen(m *memberDisk) {
 	if m.missingSinceStart {
 		oldState = ""
 	}
-	due := added || !s.o.Now().Before(m.retryAt)
+	due := added || !s.opts.Now().Before(m.retryAt)
 	m.reopen = false
 	s.mu.Unlock()
 
 	path, state, problem := s.locateDisk(m)
 	if path != "" && !starting && !added && s.isCopied(m, path) {
-		_ = m.changeMark.set(s.stateDir(m.id)) // for the next start; each look tries again
+		_ = m.changeMark.set(s.stateDir(m.id)) // for the next start; each check tries again
 		path = ""
 		state = Missing
 		problem = problemCopied
@@ -352,7 +352,7 @@ func (s *Store) tryOpen(m *memberDisk) {
 		} else if err != nil {
 			state = Failed
 			problem = rootCauseText(err)
-			retry = s.o.Now().Add(reopenDelay)
+			retry = s.opts.Now().Add(reopenDelay)
 		} else {
 			s.detectChange(d, added)
 		}
@@ -371,7 +371,7 @@ func (s *Store) tryOpen(m *memberDisk) {
 
 		setting.Path = m.Path
 		state = m.state
-		late := oldState == "" && state == Missing && s.o.Now().Sub(m.since).Abs() < min(MountTimeout, s.o.Grace)
+		late := oldState == "" && state == Missing && s.opts.Now().Sub(m.since).Abs() < min(MountTimeout, s.opts.Grace)
 		m.missingSinceStart = late
 		s.publishLocked()
 		s.mu.Unlock()
@@ -387,13 +387,13 @@ func (s *Store) tryOpen(m *memberDisk) {
 	m.problem = ""
 	m.missingSinceStart = false
 	s.publishLocked()
-	s.o.OnChange(s.losses.Load())
+	s.opts.OnChange(s.losses.Load())
 	s.mu.Unlock()
 
 	clock.Wake(s.wakeMover)
 	if oldState != "" {
 		s.log.Info("a disk is in use again", "dir", path)
-		s.o.Tell("disk "+path+" is in use again", path)
+		s.opts.Tell("disk "+path+" is in use again", path)
 	}
 }
 
@@ -436,7 +436,7 @@ func (s *Store) locateDisk(m *memberDisk) (path string, state DiskState, problem
 		return "", Missing, problemNotThere
 	case err != nil:
 		return "", Failed, rootCauseText(err)
-	case id.Owner != s.o.First.Owner:
+	case id.Owner != s.opts.First.Owner:
 		return "", Missing, "the disk of another peer is in its place"
 	}
 	return "", Missing, "another disk is in its place"

@@ -66,8 +66,8 @@ func (l Layout) Replicas() uint8 {
 	return l.Copies
 }
 
-// TargetCopies returns the number of replicas that an extent should have in a cluster of so many members. An explicit
-// number may exceed the members: the extent is then degraded until more join.
+// TargetCopies returns the number of replicas that an extent should have in a cluster with the given number of members.
+// An explicit number may exceed the members: the extent is then degraded until more join.
 func TargetCopies(l Layout, members int) int {
 	if n := l.Replicas(); n > 0 {
 		return int(n)

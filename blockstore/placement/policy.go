@@ -97,8 +97,8 @@ func (p *scoringPolicy) Pick(
 	return picked, why, nil
 }
 
-// pickLocal returns the index of this peer if the policy puts the first copy here and left contains this peer, or else
-// -1.
+// pickLocal returns the index of this peer if the policy puts the first copy here and eligible contains this peer, or
+// else -1.
 func (p *scoringPolicy) pickLocal(v *cluster.View, eligible []int, used []*cluster.Member) int {
 	if p.Name != LocalFirst || len(used) > 0 {
 		return -1
@@ -133,7 +133,7 @@ func (p *scoringPolicy) pickOfRandomFew(class []int, why Explanation) int {
 	return chosen
 }
 
-// bestClass returns the members of left that are in the best class, in a new slice.
+// bestClass returns the members of eligible that are in the best class, in a new slice.
 func bestClass(v *cluster.View, eligible []int, used []*cluster.Member, rule spreadRule) []int {
 	class := func(i int) int {
 		peer := &v.Peers[i]

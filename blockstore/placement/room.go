@@ -7,8 +7,8 @@ import (
 	"dfs/net/cluster"
 )
 
-// freeShareDivisor is the share of each peer, one part in so many, that data moved by the cluster itself leaves free: a
-// member that is away may come back, and programs go on writing.
+// freeShareDivisor is the share of each peer, as a divisor of its capacity, that data moved by the cluster itself
+// leaves free: a member that is away may come back, and programs go on writing.
 const freeShareDivisor = 10
 
 // KeepFree returns v with that share in the reserve of each peer.
@@ -30,7 +30,7 @@ type RepairNeed struct {
 	Crowded  bool             // it has all pieces, but too close together
 }
 
-// RepairNeedOf describes the repair of data with a goal, of which each of the peers has so many bytes.
+// RepairNeedOf describes the repair of data with a goal, of which each of the peers has the given bytes.
 func (j *SafetyJudge) RepairNeedOf(g RedundancyGoal, peers []cluster.PeerID, bytes int64) RepairNeed {
 	v := j.Verdict(g, peers)
 	m := RepairNeed{Bytes: bytes, From: peers, Pieces: v.Want - v.Have, Growth: 1}

@@ -23,7 +23,7 @@ const (
 	localWeight = 0.095
 )
 
-// scorer returns p's score function for v; lower is better. It computes the usual latency of v once.
+// scorer returns p's score function for v; lower is better. It computes the baseline latency of v once.
 func (p *scoringPolicy) scorer(v *cluster.View) func(*cluster.Peer) float64 {
 	baseline := baselineLatency(v)
 	switch p.Name {

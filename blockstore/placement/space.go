@@ -29,8 +29,8 @@ const NearlyFull = "its disk is nearly full"
 // Room returns how many more bytes p takes, according to its last report. It is negative if p has too many.
 func Room(p *cluster.Peer) int64 { return p.Capacity - p.Reserve - p.Stored }
 
-// LacksRoom reports whether p has reported that it has no room for so many bytes. A peer whose disk has failed reports
-// no room either, but it is not full: it is like a peer that is away.
+// LacksRoom reports whether p has reported that it has no room for the given bytes. A peer whose disk has failed
+// reports no room either, but it is not full: it is like a peer that is away.
 func LacksRoom(p *cluster.Peer, bytes int64) bool {
 	return Room(p) < bytes && (p.Trouble == "" || strings.HasPrefix(p.Trouble, NearlyFull))
 }
@@ -112,7 +112,7 @@ func takesNewExtents(p *cluster.Peer) bool {
 	return p.Available() && whyIneligible(p, 0, 1, nil) == "" && Room(p) > p.InFlight
 }
 
-// roomsOf returns the room of each peer that takes new extents, without so many bytes, in ascending order.
+// roomsOf returns the room of each peer that takes new extents, less the bytes in without, in ascending order.
 func roomsOf(v *cluster.View, without int64) (rooms []int64) {
 	for i := range v.Peers {
 		if p := &v.Peers[i]; takesNewExtents(p) {
@@ -123,7 +123,8 @@ func roomsOf(v *cluster.View, without int64) (rooms []int64) {
 	return rooms
 }
 
-// writableBytes returns how many bytes can be written with so many copies before a write finds the drive IsFull.
+// writableBytes returns how many bytes can be written with the given number of copies before a write finds the drive
+// IsFull.
 func writableBytes(v cluster.View, w Layout, copies int, grain int64) int64 {
 	rooms := roomsOf(&v, 0)
 	copies = min(copies, len(rooms))
@@ -131,7 +132,7 @@ func writableBytes(v cluster.View, w Layout, copies int, grain int64) int64 {
 		return 0
 	}
 
-	certain := rooms[len(rooms)-copies] // so many peers have room for each of these bytes, whichever are chosen
+	certain := rooms[len(rooms)-copies] // enough peers have room for each of these bytes, whichever are chosen
 	if copies == len(rooms) {
 		return certain
 	}
@@ -184,10 +185,10 @@ func isPartlyGrouped(v *cluster.View) bool {
 	return (1 < len(hosts) && len(hosts) < n) || (1 < len(zones) && len(zones) < n)
 }
 
-// forecastSteps is the number of parts in which forecast places the data.
+// forecastSteps is the number of parts in which simulateFill places the data.
 const forecastSteps = 64
 
-// simulateFill fills the peers of v as the policy of w would, with at most so many bytes, and returns how many have
+// simulateFill fills the peers of v as the policy of w would, with at most limit bytes, and returns how many have
 // fitted. Keeping copies apart matters more to a policy than using all room, and no formula says how much that leaves
 // unused. Real writes draw other random numbers, so the result is lowered by an eighth.
 func simulateFill(v cluster.View, w Layout, copies int, grain, limit int64) (placed int64) {

@@ -12,7 +12,7 @@ func (n PolicyName) ignoresCapacity() bool { return n == LeastStored || n == Low
 
 // largePeerThreshold returns the room from which a peer must get one of the n replicas of a new extent, or 0 if no peer
 // must. Such a peer has more room than the others can match. So each extent without a replica on it would shrink the
-// drive by more than its own size. eligible has the indexes of the eligible peers.
+// drive by more than its own size. The slice eligible has the indexes of the eligible peers.
 func (p *scoringPolicy) largePeerThreshold(v *cluster.View, eligible []int, n int, blocks uint32) int64 {
 	bytes := int64(blocks) * blockstore.Size
 	var sum, maxRoom int64

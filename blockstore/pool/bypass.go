@@ -15,9 +15,9 @@ import (
 
 const (
 	slowerFactor       = 8                // a factor
-	similarSizeFactor  = 4                // a put tells the time of puts that are up to so many times larger
-	sampleTTL          = 30 * time.Second // and for so long
-	bypassPenalty      = 30 * time.Second // a bypassed peer is the last choice for so long
+	similarSizeFactor  = 4                // a put tells the time of puts that are up to this many times larger
+	sampleTTL          = 30 * time.Second // and for this long
+	bypassPenalty      = 30 * time.Second // a bypassed peer is the last choice for this long
 	bypassPollInterval = 250 * time.Millisecond
 )
 
@@ -36,7 +36,7 @@ func (s *putSample) update(next putSample) {
 	}
 }
 
-// expectedTime returns the longest time that the sample suggests for a put of so many bytes, if it suggests any.
+// expectedTime returns the longest time that the sample suggests for a put of the given size, if it suggests any.
 func (s putSample) expectedTime(bytes int64, now time.Time) (time.Duration, bool) {
 	if s.bytes*similarSizeFactor < bytes || now.Sub(s.at) > sampleTTL {
 		return 0, false
@@ -44,7 +44,7 @@ func (s putSample) expectedTime(bytes int64, now time.Time) (time.Duration, bool
 	return time.Duration(float64(s.took) * max(1, float64(bytes)/float64(s.bytes))), true
 }
 
-// putUnlessSlow is put for drafts that can do without the peer. It gives up if the peer is gone. It returns
+// putUnlessSlow is putDrafts for drafts that can do without the peer. It gives up if the peer is gone. It returns
 // errBypassed if there are spares, and the put stands still or is much slower than a put to them would be.
 func (p *Pool) putUnlessSlow(
 	ctx context.Context, peer cluster.PeerID, store blockstore.Store, ds []*pendingExtent, withSync bool,

@@ -21,7 +21,7 @@ const (
 	// A holder is late if it gets the bytes later than a second put from here would have brought them.
 	lateSlack  = 10 * time.Millisecond  // so much later does not count
 	lateLimit  = 250 * time.Millisecond // so much later, the writer sends the bytes itself
-	lateInARow = 3                      // late puts after which a route rests
+	lateInARow = 3                      // late puts after which a route is backed off
 
 	routeBackoffFirst = time.Second // of a route that has failed; four times as long after each further failure
 	routeBackoffMax   = 5 * time.Minute

@@ -15,8 +15,8 @@ import (
 // slicesPerSecond is the number of reads into which a far peer divides its rate.
 const slicesPerSecond = 8
 
-// readCopy reads the extent of an order. A far peer reads its own copy in slices, at its rate. A whole extent would
-// fill its line for seconds, and delay the log, the pings, and everybody else who uses that line.
+// readCopy reads the extent of a copy request. A far peer reads its own copy in slices, at its rate. A whole extent
+// would fill its line for seconds, and delay the log, the pings, and everybody else who uses that line.
 func (p *Pool) readCopy(ctx context.Context, o CopyRequest, to cluster.PeerID, dst []byte) error {
 	v := p.opts.View()
 	if to != p.opts.Self || !v.Far(to) {

@@ -17,9 +17,9 @@ const (
 
 	discardInterval = time.Minute // discarded spans are collected for this time, and then checked together
 
-	latePutMax = 5 * time.Minute // the bytes of a bypassed put may still arrive for so long
+	latePutMax = 5 * time.Minute // the bytes of a bypassed put may still arrive for this long
 
-	recheckFirst = time.Minute // wait before a stray whose extent is in use is checked again; doubles
+	recheckFirst = time.Minute // wait before an orphan whose extent is in use is checked again; doubles
 	recheckMax   = time.Hour
 )
 
@@ -30,7 +30,7 @@ type OrphanReplica struct {
 	Note blockstore.ExtentOwner // the note that it was written with
 }
 
-// pendingDelete is a stray that is to be deleted.
+// pendingDelete is an orphaned replica that is to be deleted.
 type pendingDelete struct {
 	OrphanReplica
 	peer         cluster.PeerID
@@ -81,7 +81,7 @@ func (p *Pool) queueDelete(f pendingDelete) {
 	p.pendingDeletes = append(p.pendingDeletes, f)
 }
 
-// deleteDue deletes the strays that are due. A failed deletion is due again after twice the time.
+// deleteDue deletes the orphans that are due. A failed deletion is due again after twice the time.
 func (p *Pool) deleteDue(ctx context.Context) {
 	now := p.opts.Now()
 	due := map[cluster.PeerID][]pendingDelete{}
@@ -126,8 +126,8 @@ func (p *Pool) deleteOnPeer(ctx context.Context, peer cluster.PeerID, due []pend
 	}
 }
 
-// filterUnreferenced returns the strays whose extents are in no file's map. It queues the other strays for a later
-// check. With an error it returns all strays.
+// filterUnreferenced returns the orphans whose extents are in no file's map. It queues the others for a later check.
+// With an error it returns all of them.
 func (p *Pool) filterUnreferenced(
 	ctx context.Context, batch []pendingDelete, now time.Time,
 ) (free []pendingDelete, err error) {

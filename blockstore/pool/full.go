@@ -33,7 +33,7 @@ func (p *Pool) viewFor(ctx context.Context) cluster.View {
 	return placement.WithLoan(p.View(), blockstore.LoanOf(ctx))
 }
 
-// awaitRoom waits a moment if a peer has refused drafts of so many bytes although it reports room for them, or if they
+// awaitRoom waits a moment if a peer has refused drafts of the given size although it reports room for them, or if they
 // came before a peer's first report. It reports whether the drafts should be placed again.
 func (p *Pool) awaitRoom(ctx context.Context, drafts []*pendingExtent, bytes int64) bool {
 	v := p.viewFor(ctx)
@@ -72,7 +72,7 @@ func isUnreported(p *cluster.Peer) bool {
 	return starting && !p.NoStore && p.Stored == 0
 }
 
-// IsFull reports whether the peers' reports leave no room for the replicas of an extent of so many bytes. perhaps also
+// IsFull reports whether the peers' reports leave no room for the replicas of an extent of the given size. perhaps also
 // counts this pool's recent writes, which the reports may or may not include.
 func (p *Pool) IsFull(ctx context.Context, w placement.Layout, bytes int64) (certainly, perhaps bool) {
 	v := p.viewFor(ctx)
@@ -80,7 +80,7 @@ func (p *Pool) IsFull(ctx context.Context, w placement.Layout, bytes int64) (cer
 		placement.IsFull(&v, w, func(p *cluster.Peer) bool { return lacksRoom(p, bytes+p.InFlight) })
 }
 
-// IsScarce reports whether so many bytes cannot be promised: the drive is perhaps IsFull, if shared disks count once.
+// IsScarce reports whether the given bytes cannot be promised: the drive is perhaps IsFull, if shared disks count once.
 func (p *Pool) IsScarce(ctx context.Context, w placement.Layout, bytes int64) bool {
 	v := placement.WithSharedRoomDivided(p.viewFor(ctx))
 	return placement.IsFull(&v, w, func(p *cluster.Peer) bool { return lacksRoom(p, bytes+p.InFlight) })
@@ -103,8 +103,8 @@ func checkRoom(v *cluster.View, drafts []*pendingExtent, w placement.Layout) err
 	return nil
 }
 
-// trustReports lowers the bytes in flight in v, so that they alone make no peer too full for so many more bytes. They
-// are counted twice for a moment (see RecordReport). A peer that is really full refuses the put.
+// trustReports lowers the bytes in flight in v, so that they alone make no peer too full for the given further bytes.
+// They are counted twice for a moment (see RecordReport). A peer that is really full refuses the put.
 func trustReports(v *cluster.View, bytes int64) {
 	for i := range v.Peers {
 		p := &v.Peers[i]

@@ -13,7 +13,7 @@ import (
 
 const (
 	ewmaWeight      = 0.2              // weight of the latest measurement
-	doubleTimeBytes = 256 << 10        // a transfer of so many bytes is expected to take twice as long as an empty one
+	doubleTimeBytes = 256 << 10        // a transfer of this size is expected to take twice as long as an empty one
 	errorHalfLife   = 10 * time.Second // half-life of the error rate, so that a peer that was avoided is tried again
 	meanHalfLife    = 30 * time.Second // half-life of measured slowness, for the same reason
 	reportTimeout   = 5 * time.Second  // after this time without a report, a new report is assumed
@@ -156,7 +156,7 @@ func (g *peerGauge) errorRate(now time.Time) float64 {
 	return g.errors * math.Exp2(-now.Sub(g.errorsAt).Seconds()/errorHalfLife.Seconds())
 }
 
-// recordOutcome records the outcome of a request that moved so many bytes in d, for the average m.
+// recordOutcome records the outcome of a request that moved the given bytes in d, for the average m.
 func (g *peerGauge) recordOutcome(m *movingAverage, d time.Duration, bytes int64, err error, now time.Time) {
 	d = max(1, time.Duration(float64(d)/sizeFactor(bytes)))
 	bad := 0.0
@@ -179,7 +179,7 @@ func (g *peerGauge) recordOutcome(m *movingAverage, d time.Duration, bytes int64
 	g.errorsAt = now
 }
 
-// sizeFactor returns how many times longer a transfer of so many bytes takes than an empty one.
+// sizeFactor returns how many times longer a transfer of the given size takes than an empty one.
 func sizeFactor(bytes int64) float64 { return 1 + float64(bytes)/doubleTimeBytes }
 
 // isPeerFailure reports whether err indicates a problem of the peer. A full disk or a missing extent does not.

@@ -10,10 +10,10 @@ import (
 const (
 	rateBytesMin    = 512 << 10              // fewer may come in one burst, and tell nothing about the link
 	rateHalfLife    = 10 * time.Second       // half-life of the best rate, because a link may become slower
-	fullRateDivisor = 3                      // the link counts as full at one part in so many of that rate
-	flowBytes       = 512                    // more than pings and receipts between two looks
-	pauseLimit      = 500 * time.Millisecond // on a full link, a connection may pause for so long
-	queueLimit      = 32 << 20               // a get is stuck if its peer has sent so many other bytes
+	fullRateDivisor = 3                      // the link counts as full at that rate divided by this
+	flowBytes       = 512                    // more than pings and receipts between two checks
+	pauseLimit      = 500 * time.Millisecond // on a full link, a connection may pause for this long
+	queueLimit      = 32 << 20               // a get is stuck if its peer has sent this many other bytes
 )
 
 // inboundRate is the best recent rate at which answers have arrived, from all peers together. Guarded by Pool.mu.

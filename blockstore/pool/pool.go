@@ -73,13 +73,13 @@ type Options struct {
 	Answers func(cluster.PeerID) bool
 
 	// Delay returns how long a peer, which may be this one, often takes to answer a ping. The time limits below are
-	// stretched by it (latency.ScaleTimeout). nil: no peer is slow.
+	// lengthened by it (latency.ScaleTimeout). nil: no peer is slow.
 	Delay func(cluster.PeerID) time.Duration
 
-	// Named is called before the pool deletes strays: replicas that a failed put may have left on a peer. It reports
-	// for each stray whether a file's map refers to the stray's extent. It must use a state that is at least as new as
-	// the call. The pool keeps such a stray, because fs/repair may have chosen the same peer for a real replica of that
-	// extent. nil: always false.
+	// Named is called before the pool deletes orphans: replicas that a failed put may have left on a peer. It reports
+	// for each orphan whether a file's map refers to its extent. It must use a state that is at least as new as
+	// the call. The pool keeps such an orphan, because fs/repair may have chosen the same peer for a real replica of
+	// that extent. nil: always false.
 	Named func(ctx context.Context, strays []OrphanReplica) ([]bool, error)
 
 	// Ask tells another peer to fetch a replica directly from a peer that has one. The other peer does so with
@@ -194,7 +194,7 @@ func New(opts Options) *Pool {
 	}
 }
 
-// Plan returns the peers that an extent of so many blocks would be written to now, and the reasons.
+// Plan returns the peers that an extent of the given number of blocks would be written to now, and the reasons.
 func (p *Pool) Plan(w placement.Layout, blocks uint32) ([]cluster.PeerID, placement.Explanation, error) {
 	v := p.View()
 	p.markSlow(v)

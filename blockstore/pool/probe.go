@@ -17,7 +17,7 @@ const (
 	reprobeBytes  = 64 << 20 // bytes of large writes before a peer is probed again
 	probeInterval = time.Minute
 	probePeers    = 4         // at once, or one more than a write needs
-	probeTTL      = time.Hour // results are forgotten after so long without a large write
+	probeTTL      = time.Hour // results are forgotten after this time without a large write
 
 	probeTimeout = time.Second           // of one round
 	probeEnough  = 25 * time.Millisecond // a shorter round without a loser is repeated with more bytes
@@ -32,7 +32,7 @@ type probeState struct {
 	lastWrite time.Time     // the last of them
 }
 
-// compareLinks finds the peers with slow links before a write of so many bytes, if that is due.
+// compareLinks finds the peers with slow links before a write of the given size, if that is due.
 func (p *Pool) compareLinks(ctx context.Context, w placement.Layout, bytes int) {
 	if bytes < probeBytesMin || w.Policy == placement.LeastStored {
 		return
@@ -117,9 +117,9 @@ func (p *Pool) beginProbes(stores []*remote.Store, limit, bytes int) ([]*remote.
 	return stores, s.running
 }
 
-// raceProbes sends so many bytes to all stores at once. It returns the time in which the needed number of them had
-// answered, and which peers are slow. The winners may merely have had more of this peer's own link, so the others get
-// that time again, each. Without enough answers it returns nil.
+// raceProbes sends the given number of bytes to all stores at once. It returns the time in which the needed number of
+// them had answered, and which peers are slow. The winners may merely have had more of this peer's own link, so the
+// others get that time again, each. Without enough answers it returns nil.
 func raceProbes(
 	caller context.Context, stores []*remote.Store, need, bytes int,
 ) (slow map[cluster.PeerID]bool, took time.Duration) {

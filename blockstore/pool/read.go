@@ -56,7 +56,7 @@ func (p *Pool) readWhole(
 	return p.hedgedGet(ctx, fetch, peers, s, dst, causes)
 }
 
-// getResult is the result of one get in a race.
+// getResult is the result of one get in hedgedGet.
 type getResult struct {
 	err  error
 	into []byte

@@ -130,7 +130,7 @@ type replicaDecrypter struct {
 	done bool       // dst has the blocks of span
 }
 
-// get is a getter. If it sets d.done, it need not fill the buffer.
+// get is a getFunc. If it sets d.done, it need not fill the buffer.
 func (d *replicaDecrypter) get(store blockstore.Store, ctx context.Context, s blockstore.Span, into []byte) error {
 	lender, can := store.(blockstore.BlockLender)
 	if !can {
@@ -164,12 +164,12 @@ func (p *Pool) ReadStored(ctx context.Context, s blockstore.Span, l placement.Lo
 	return p.readReplicas(ctx, s, l, dst)
 }
 
-// readReplicas is ReadStored without a look for a logged extent.
+// readReplicas is ReadStored without a check for a logged extent.
 func (p *Pool) readReplicas(ctx context.Context, s blockstore.Span, l placement.Location, dst []byte) error {
 	return p.readStoredWith(ctx, s, l, dst, blockstore.Store.Get)
 }
 
-// readStoredWith uses the given getter for its first try with replicas.
+// readStoredWith uses the given getFunc for its first try with replicas.
 func (p *Pool) readStoredWith(
 	ctx context.Context, s blockstore.Span, l placement.Location, dst []byte, fetch getFunc,
 ) error {

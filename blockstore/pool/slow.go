@@ -9,7 +9,7 @@ import (
 	"dfs/net/progress"
 )
 
-// For so long a request may stand still while its peer answers pings.
+// For these times a request may stand still while its peer answers pings.
 const (
 	copyIdleTimeout   = 30 * time.Second // a put whose failure would leave a replica missing
 	lastResortTimeout = 90 * time.Second // a get, or a request whose failure would be a program's error
@@ -21,13 +21,12 @@ func (p *Pool) isSlow(peer cluster.PeerID) bool {
 	return p.opts.Delay(peer) > latency.Usual || p.opts.Loaded(peer)
 }
 
-// scaleTimeout stretches a time limit for a request to peer.
+// scaleTimeout lengthens a time limit for a request to peer.
 func (p *Pool) scaleTimeout(limit time.Duration, peer cluster.PeerID) time.Duration {
 	return latency.ScaleTimeout(limit, p.opts.Delay(peer))
 }
 
-// withIdleTimeout returns a context for a request to peer, which ends when the request has stood still for the
-// patience.
+// withIdleTimeout returns a context for a request to peer, which ends when the request has stood still for timeout.
 func (p *Pool) withIdleTimeout(
 	ctx context.Context, peer cluster.PeerID, timeout time.Duration,
 ) (context.Context, func()) {

@@ -352,7 +352,7 @@ func (p *Pool) rebuildShard(ctx context.Context, s blockstore.Span, l placement.
 	return nil
 }
 
-// gatherShards reads the blocks of s, which have so many bytes, from k of the other shards and returns them by shard
+// gatherShards reads the blocks of s, which have the given size, from k of the other shards and returns them by shard
 // number.
 func (p *Pool) gatherShards(
 	ctx context.Context, s blockstore.Span, l placement.Location, peers []cluster.PeerID, k, bytes int,

@@ -15,7 +15,7 @@ import (
 	"dfs/net/fault"
 )
 
-// pendingExtent is an extent that is being written. A peer is in at most one of the lists "have" and "failed".
+// pendingExtent is an extent that is being written. A peer is in at most one of the lists "acked" and "failed".
 //
 // A peer may have stored the extent although its answer never came. So the list "tried" has every peer that was sent
 // the extent, and the pool later deletes the extent from those that did not acknowledge it. A peer that answers
@@ -450,7 +450,7 @@ func isOnlyChoice(v cluster.View, peer cluster.PeerID, ds []*pendingExtent) bool
 	})
 }
 
-// putDrafts sends drafts to one peer. It fails if the request stands still for the patience.
+// putDrafts sends drafts to one peer. It fails if the request stands still for timeout.
 func (p *Pool) putDrafts(
 	ctx context.Context, peer cluster.PeerID, store blockstore.Store, ds []*pendingExtent, withSync bool,
 	timeout time.Duration,

@@ -58,7 +58,8 @@ func (c *Chain) Feed(ctx context.Context, i int) error {
 	return c.stores[0].sendParts(ctx, c.first, c.data, func(context.Context) (int, error) { n++; return n, nil })
 }
 
-// Put is Store.Put at store i, or PutSynced if hard is set, with the bytes that Feed brings. The store itself answers.
+// Put is Store.Put at store i, or PutSynced if withSync is set, with the bytes that Feed brings. The store itself
+// answers.
 func (c *Chain) Put(ctx context.Context, i int, withSync bool) error {
 	return c.stores[i].callAndReportStart(ctx, "remote put", &putPartsRequest{c.transferAt(i), withSync})
 }

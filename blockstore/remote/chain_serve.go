@@ -20,7 +20,7 @@ import (
 const (
 	arrivalsMax        = 64 // two requests wait for each, and must leave some of a connection's handlers to the parts
 	arrivalBytesMax    = 128 << 20
-	arrivalIdleTimeout = time.Minute // a transfer without a new part for so long is dropped
+	arrivalIdleTimeout = time.Minute // a transfer without a new part for this time is dropped
 )
 
 var errIndirect = fault.New("forward", fault.Refused, "no direct link to the next holder")

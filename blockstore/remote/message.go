@@ -32,7 +32,7 @@ const (
 	kindProbe    = wire.KindBlock + 15
 )
 
-// storedReply answers put and sync. start identifies the run of the store that answers.
+// storedReply answers putRequest and syncRequest. start identifies the run of the store that answers.
 type storedReply struct{ start uint64 }
 
 func (*storedReply) Kind() wire.Kind          { return kindStored }
@@ -175,7 +175,7 @@ func (m *getRequest) Decode(b []byte) error {
 	return nil
 }
 
-// blocksReply answers get with the bytes and the sums they were stored with.
+// blocksReply answers getRequest with the bytes and the sums they were stored with.
 type blocksReply struct {
 	sums  []blockstore.Sum
 	data  []byte
@@ -276,7 +276,7 @@ func (m *listRequest) Decode(b []byte) error {
 	return nil
 }
 
-// listReply answers list, in ID order.
+// listReply answers listRequest, in ID order.
 type listReply struct{ items []listedExtent }
 
 type listedExtent struct {

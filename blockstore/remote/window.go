@@ -5,7 +5,7 @@ import "time"
 const (
 	windowMin = 128 << 10
 	windowMax = 1 << 20
-	queueTime = 8 * time.Millisecond // parts may wait for so long, plus half a round trip
+	queueTime = 8 * time.Millisecond // parts may wait for this long, plus half a round trip
 )
 
 // sendWindow limits the unanswered bytes of one transfer, so that they fill the link but not its queue (see DESIGN.md

@@ -21,7 +21,7 @@ type pendingRecord struct {
 	set         blockset.Set // blocks it is about; nil: all
 	sums        []blockstore.Sum
 	data        []byte
-	next        *indexEntry // new entry of the extent; nil: none. append fills in its place
+	next        *indexEntry // new entry of the extent; nil: none. appendRecords fills in its place
 	prev        *indexEntry // previous entry; nil: none
 	syncFollows bool        // a sync follows
 }
@@ -33,7 +33,7 @@ func (s *Store) Put(ctx context.Context, extents ...blockstore.Extent) error {
 	return s.checkAndPut(ctx, extents, false)
 }
 
-// checkAndPut is Put; hard means that a sync follows.
+// checkAndPut is Put; syncFollows means that a sync follows.
 func (s *Store) checkAndPut(ctx context.Context, extents []blockstore.Extent, syncFollows bool) error {
 	if err := ctx.Err(); err != nil {
 		return fault.WrapKind("segment put", fault.Canceled, err)

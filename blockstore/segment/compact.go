@@ -259,7 +259,7 @@ func (s *Store) chooseVictim() *segmentFile {
 }
 
 // emptiestLocked returns the segment with the smallest live share, or nil. The share must be below the given one,
-// unless the segment is untidy or must be purged, and the live bytes at most most.
+// unless the segment is untidy or must be purged, and the live bytes at most liveMax.
 func (s *Store) emptiestLocked(share float64, liveMax int64) (best *segmentFile) {
 	var lowestShare float64
 	for _, seg := range s.segments {

@@ -9,7 +9,7 @@ const entriesMax = 16384
 // entryCache keeps the index entries of extents that were read lately. The store's mu guards it.
 type entryCache struct {
 	known      map[blockstore.ID]*indexEntry
-	generation uint64 // counts calls of set: an entry read from the index before such a call may be outdated
+	generation uint64 // counts calls of invalidate: an entry read from the index before such a call may be outdated
 }
 
 // invalidate removes the entry of id, because it has changed.
@@ -18,7 +18,7 @@ func (c *entryCache) invalidate(id blockstore.ID) {
 	delete(c.known, id)
 }
 
-// add stores the entry of id from the index, unless an entry has changed since moves was read.
+// add stores the entry of id from the index, unless an entry has changed since generation was read.
 func (c *entryCache) add(id blockstore.ID, e *indexEntry, generation uint64) {
 	if c.generation != generation {
 		return

@@ -29,7 +29,7 @@ const (
 
 func listName(n uint64) string { return strings.TrimSuffix(segmentName(n), segmentSuffix) + listSuffix }
 
-// listMax bounds the list of a segment with so many bytes. Records that need more lie too close to cost seeks.
+// listMax bounds the list of a segment of the given size. Records that need more lie too close to cost seeks.
 func listMax(bytes int64) int64 { return max(bytes/64, pageSize) }
 
 // recordListBuilder is the list of the records between two offsets of a segment.
@@ -38,7 +38,7 @@ type recordListBuilder struct {
 	records  []byte
 }
 
-// add appends a record, unless it leaves a gap or the list is full. The draft then never reaches the segment's end.
+// add appends a record, unless it leaves a gap or the list is full. The list then never reaches the segment's end.
 func (r *recordListBuilder) add(h *recordHeader, set blockset.Set, limit int64) {
 	if h.offset != r.to || int64(len(r.records)) > limit {
 		r.to = -1

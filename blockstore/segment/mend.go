@@ -80,7 +80,8 @@ func (e *indexEntry) liveAfterPatch(patch blockset.Set) blockset.Set {
 	return e.liveBlocks().Intersect(patch).Union(patch.Minus(e.heldBlocks()))
 }
 
-// newRecord returns a record about the blocks in set. It takes their bytes from p, and those that p lacks from own.
+// newRecord returns a record about the blocks in set. It takes their bytes from p, and those that p lacks from
+// existing.
 func newRecord(
 	p blockstore.RepairPatch, note blockstore.ExtentOwner, set blockset.Set, existing *examinedBlocks, prev *indexEntry,
 ) *pendingRecord {

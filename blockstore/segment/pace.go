@@ -12,14 +12,14 @@ const (
 	sliceFirst     = 1 << 20
 	sliceFast      = 6 << 20 // 500 MiB a second
 	sliceMax       = 16 << 20
-	bunchingFactor = 4                      // see learn
+	bunchingFactor = 4                      // see adjustSlice
 	noWait         = 500 * time.Microsecond // after a shorter wait, the disk had probably finished earlier
 )
 
 // writePacer keeps the queue of the disk short, because a sync of the log waits behind it, and all mounts wait for that
 // sync. Bulk records are written in slices, and a slow disk has two slices to write at most. appendMu guards it.
 type writePacer struct {
-	slice    int64           // bytes; see learn
+	slice    int64           // bytes; see adjustSlice
 	queue    []inFlightRange // oldest first
 	queued   int64           // their bytes
 	finished time.Time       // when a wait last saw a range finish

@@ -11,11 +11,11 @@ import (
 // shares the syncs that happen anyway: that of Run, and the one at the end of each segment.
 
 const (
-	// a stream has paused if no bulk record came for so many times the duration of the last sync
+	// a stream has paused if no bulk record came for this many times the duration of the last sync
 	lullFactor         = 10
 	lullMax            = 400 * time.Millisecond
 	streamPollInterval = 25 * time.Millisecond
-	postponeMax        = 5 // Run updates the index after so many times SyncEvery at the latest
+	postponeMax        = 5 // Run updates the index after this many times SyncEvery at the latest
 )
 
 // writeTimes has the times of recent writes and syncs. Store.mu guards it.

@@ -12,8 +12,8 @@ import (
 // record, which costs a seek unless the records are small.
 const (
 	persistCheckInterval = 10 * time.Second
-	persistIdleRecords   = 16   // a store at rest persists its index if it lacks so many records
-	persistBulkRecords   = 1000 // a busy store does so after so many large records
+	persistIdleRecords   = 16   // an idle store persists its index if it lacks this many records
+	persistBulkRecords   = 1000 // a busy store does so after this many large records
 )
 
 // persistLoop makes the index durable whenever that saves many seeks, until ctx ends.

@@ -63,7 +63,7 @@ func (s *Store) newReplayMeter(from streamPosition) *replayMeter {
 	return m
 }
 
-// advance notes that so many bytes are done. It returns ErrStopped if the replay must stop.
+// advance records the number of bytes that are done. It returns ErrStopped if the replay must stop.
 func (m *replayMeter) advance(done int64) error {
 	if time.Since(m.reportedAt) < reportInterval {
 		return nil

@@ -54,8 +54,8 @@ type recordHeader struct {
 }
 
 // writtenAt returns the place where a tombstone was first written. The tombstone affects only records before that
-// place, wherever compaction has copied it since. A copied tombstone stores the place in its note, which it does not
-// need otherwise.
+// place, wherever compaction has copied it since. A copied tombstone stores the place in its owner field, which it does
+// not need otherwise.
 func (h *recordHeader) writtenAt() recordAddr {
 	if h.owner.Session != 0 {
 		return recordAddr{h.owner.Session, h.owner.Off}
@@ -63,7 +63,7 @@ func (h *recordHeader) writtenAt() recordAddr {
 	return recordAddr{h.segment, h.offset}
 }
 
-// asOwner encodes a for the note of a copied tombstone.
+// asOwner encodes a for the owner field of a copied tombstone.
 func (a recordAddr) asOwner() blockstore.ExtentOwner {
 	return blockstore.ExtentOwner{Session: a.segment, Off: a.offset}
 }

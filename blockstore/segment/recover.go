@@ -400,7 +400,7 @@ func (s *Store) scan(
 }
 
 // readPages fills data. If it cannot read it as a whole, it reads page by page, and returns the blocks on pages that
-// passed allows it to skip.
+// skipPage allows it to skip.
 func readPages(
 	f disk.File, data []byte, off int64, sealed bool, skipPage func(error) error,
 ) (missing blockset.Set, err error) {
@@ -513,7 +513,7 @@ type fileWindow struct {
 	ahead            int // bytes to read beyond the requested ones; 0 means 4 KiB in all
 	offset           int64
 	buf              []byte
-	noReadAheadUntil int64 // end of a range with an unreadable page, in which window does not read ahead
+	noReadAheadUntil int64 // end of a range with an unreadable page, in which fileWindow does not read ahead
 }
 
 func (w *fileWindow) bytes(at, n int64) ([]byte, error) {

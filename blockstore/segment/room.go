@@ -31,7 +31,7 @@ func segmentBytes(wanted, capacity int64) int64 {
 	return wanted
 }
 
-// FilesFor returns the number of new segments for so many bytes, in a store with the given capacity.
+// FilesFor returns the number of new segments for the given bytes, in a store with the given capacity.
 func FilesFor(bytes, capacity int64) int64 { return bytes/segmentBytes(0, capacity) + 1 }
 
 // Measure returns the number and the bytes of the segments in dir, as far as it can list them.
@@ -123,7 +123,7 @@ func (s *Store) PredictGain(ctx context.Context, spans []blockstore.Span) (bytes
 	return bytes - bytes/64, useful, nil // as in Room
 }
 
-// reclaimableLocked returns the bytes that a full store frees in a segment of which so many are alive.
+// reclaimableLocked returns the bytes that a full store frees in a segment with the given live bytes.
 func (s *Store) reclaimableLocked(seg *segmentFile, live int64) int64 {
 	worth := float64(live) < liveShareEager*float64(seg.size)
 	if seg == s.active {

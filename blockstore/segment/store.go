@@ -225,8 +225,9 @@ type Store struct {
 	liveBytes    int64  // bytes of all live blocks
 	unsynced     int64  // bytes appended since the last sync began
 
-	partlyUnreadable []blockstore.ID  // extents with blocks that opening could not read
-	unlisted         segmentInventory // changes that the index's inventory lacks; used only by opening and by flush
+	partlyUnreadable []blockstore.ID // extents with blocks that opening could not read
+	// changes that the index's inventory lacks; used only by opening and by flushIndex
+	unlisted segmentInventory
 
 	syncing       chan struct{}  // closed when the current sync ends; nil: none
 	synced        uint64         // highest sequence number that is durable
@@ -237,7 +238,7 @@ type Store struct {
 	wakeCompactor chan struct{}  // wakes compaction
 }
 
-// segmentFile is one file of the stream. mu guards all fields except number, file, ahead and draft.
+// segmentFile is one file of the stream. mu guards all fields except number, file, prealloc and list.
 type segmentFile struct {
 	number   uint64
 	file     disk.File
@@ -245,10 +246,10 @@ type segmentFile struct {
 	live     int64               // bytes that its live blocks need, according to the index
 	refs     int                 // users of file, including the store
 	prealloc disk.PreallocWriter // guarded by appendMu
-	list     recordListBuilder   // of its list; guarded by appendMu until the segment ends
+	list     recordListBuilder   // of its records; guarded by appendMu until the segment ends
 	stuck    bool                // compaction could not read all of it: skip it until it has no live blocks
 	purge    bool                // compaction must remove it, because it has plain bytes of deleted extents
-	untidy   bool                // compact it although more than half of it is alive: see tidy
+	untidy   bool                // compact it although more than half of it is alive: see markUntidySegments
 	spent    bool                // it had no live blocks when it got stuck: skip it until the store is reopened
 	hidden   int64               // bytes from the first unreadable header on: the index may lack records among them
 	idle     chan struct{}       // closed by the last release while the segment is being retired; otherwise nil
@@ -430,7 +431,7 @@ func (s *Store) acquire(number uint64) *segmentFile {
 	return seg
 }
 
-// release releases a reference. The last one closes the file, or lets retire close it.
+// release releases a reference. The last one closes the file, or lets retireSegment close it.
 func (s *Store) release(seg *segmentFile) error {
 	s.mu.Lock()
 	seg.refs--

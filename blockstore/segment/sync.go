@@ -72,7 +72,7 @@ func (s *Store) syncThrough(ctx context.Context, target uint64, withIndex bool) 
 	return s.failed
 }
 
-// syncOnce makes everything appended so far durable. It syncs the file and then, if index is set, writes the index.
+// syncOnce makes everything appended so far durable. It syncs the file and then, if withIndex is set, writes the index.
 // After a failure of either the store stays read-only: the kernel may have dropped the pages, and a second sync would
 // succeed without them. But a write of the index that fails only for lack of space is tried again later. Nothing is
 // lost meanwhile: the stream has every change, and memory keeps those that the index lacks.

@@ -26,7 +26,7 @@ const (
 type readCounter struct {
 	mu    sync.Mutex
 	reads map[blockstore.ID]*list.Element
-	order *list.List // of *warmth, most recently read first
+	order *list.List // of *extentReads, most recently read first
 }
 
 type extentReads struct {

@@ -11,8 +11,8 @@ const (
 	writeBehindBytes = 64 << 20  // bytes of such records that stay in the page cache; older ones are dropped from it
 )
 
-// writeBulk is write for a chunk with a bulk record. The disk begins to write it at once, so that a sync has little
-// left to do. Only the disk of the data directory is paced, because further disks have no log.
+// writeBulk is writeAtEnd for a chunk with a bulk record. The disk begins to write it at once, so that a sync has
+// little left to do. Only the disk of the data directory is paced, because further disks have no log.
 func (s *Store) writeBulk(seg *segmentFile, at, size int64, parts [][]byte) error {
 	if f, can := seg.file.(disk.WritebackWaiter); can && s.opts.Index == "" {
 		return s.writePaced(f, at, size, parts)

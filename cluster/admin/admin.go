@@ -308,7 +308,7 @@ type Metric struct {
 type DurationHistogram struct {
 	Count uint64
 	Sum   float64            // seconds
-	Upto  map[float64]uint64 // how many took at most so many seconds
+	Upto  map[float64]uint64 // how many took at most the key's seconds
 }
 
 // MetricLabel qualifies a metric. Series with the same name have the same label names in the same order.

@@ -8,8 +8,8 @@ import (
 )
 
 // CheckForeign returns the HTTP status and the reason for which a request is refused, or 0. After DNS rebinding, a
-// browser sends a host name as Host, never an address. A page of another site sends its own Origin. The argument own is
-// the HOST or HOST:PORT that the server was told to listen on.
+// browser sends a host name as Host, never an address. A page of another site sends its own Origin. The argument
+// listenAddr is the HOST or HOST:PORT that the server was told to listen on.
 func CheckForeign(r *http.Request, listenAddr string) (code int, why string) {
 	switch {
 	case !isKnownHost(r.Host, listenAddr):

@@ -17,7 +17,7 @@ type FsckPart struct {
 	Total     int64 `json:"total_bytes"` // an estimate; 0 while it is unknown
 }
 
-// Add adds the next part to f, which then lists at most so many files.
+// Add adds the next part to f, which then lists at most limit files.
 func (f *Fsck) Add(p FsckPart, limit int) {
 	list := f.Damaged
 	found := p.Damaged

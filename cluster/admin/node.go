@@ -46,7 +46,7 @@ type Node interface {
 	// SetRole gives a member another role. It returns fault.NotExist, fault.Invalid, and fault.Refused for the last
 	// admin.
 	SetRole(ctx context.Context, ask PeerRole) (PeerRole, error)
-	// MaintainPeer has the copies of a member not be made elsewhere for so long, however long it is away.
+	// MaintainPeer has the copies of a member not be made elsewhere for the given time, however long it is away.
 	MaintainPeer(ctx context.Context, ask Maintenance) (Maintenance, error)
 	// DrainPeer has all that a member holds moved to others, and gives it nothing new. It returns at once.
 	DrainPeer(ctx context.Context, ask Drain) (Drain, error)

@@ -47,7 +47,7 @@ type PeerInfo struct {
 	RTTNS  int64    `json:"rtt_ns"`     // of a round trip from this peer; 0: unknown
 	// between it and others by the peer that was asked, since its start
 	Relayed     uint64 `json:"relayed_bytes"`
-	RelayedNow  int    `json:"relayed_connections,omitempty"` // that peer relays so many for it now
+	RelayedNow  int    `json:"relayed_connections,omitempty"` // that peer relays this many for it now
 	HeldExtents uint64 `json:"held_extents"`                  // replicas that the maps place on it
 	HeldBytes   int64  `json:"held_bytes"`
 	OnlyExtents uint64 `json:"only_extents"` // of those: extents that no other member has

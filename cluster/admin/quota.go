@@ -54,7 +54,7 @@ type DirQuota struct {
 // FullPercent is the share of a limit from which a quota counts as full. Writes fail before the last byte is used.
 const FullPercent = 95
 
-// FullQuotasText returns the line of the status about so many full quotas.
+// FullQuotasText returns the line of the status about n full quotas.
 func FullQuotasText(n int) string {
 	if n == 1 {
 		return "the quota of 1 directory is full or nearly full (dfsctl quota list)"

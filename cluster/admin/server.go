@@ -107,7 +107,7 @@ func (s *Server) Run(ctx context.Context, node Node) error {
 	return fault.Wrap("admin", <-s.served)
 }
 
-// serve begins to answer on all listeners, until end is called.
+// serve begins to answer on all listeners, until cancel is called.
 func (s *Server) serve() {
 	ctx, end := context.WithCancel(context.Background())
 	s.cancel = end

@@ -14,7 +14,7 @@ type UnsentFiles struct {
 	Open   []string `json:"open"`   // files whose last writes are only in memory, so that a stop loses them
 }
 
-// Describe returns lines for people, with at most so many of the Paths.
+// Describe returns lines for people, with at most limit of the Paths.
 func (u UnsentFiles) Describe(limit int) string {
 	var lines []string
 	list := func(head string, paths []string) {

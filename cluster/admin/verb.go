@@ -153,7 +153,7 @@ func (s *verbSpec[D]) call(ctx context.Context, c *Client, q requestBody) (doc D
 	return doc, err
 }
 
-// send is like ask, but decodes the answer into doc, unless doc is nil.
+// send is like call, but decodes the answer into doc, unless doc is nil.
 func (s *verbSpec[D]) send(ctx context.Context, c *Client, q requestBody, doc any) error {
 	err := c.rpc.PostJSON(ctx, s.name, q, doc)
 	if s.needsUpdate {

@@ -202,7 +202,7 @@ type versionReader struct {
 	ctx  context.Context
 	from VersionSource
 	req  VersionAsk
-	part []byte // at ask.Offset
+	part []byte // at req.Offset
 }
 
 func (r *versionReader) ReadAt(p []byte, off int64) (n int, err error) {

@@ -30,7 +30,7 @@ const (
 )
 
 const (
-	progressTTL    = 10 * time.Second // a run without a report for so long has died
+	progressTTL    = 10 * time.Second // a run without a report for this time has died
 	checkInterval  = 5 * time.Second
 	proposeTimeout = 30 * time.Second
 	// quietBelow is the shortest schedule whose good runs are all events. Shorter ones would flood the list.
@@ -94,7 +94,7 @@ func (reg *Registry) findRecord(id string) (state.Backup, error) {
 	return state.Backup{}, fault.Advise(fault.New("backup", fault.NotExist, "%q", id), "dfsctl backup list")
 }
 
-// ownRecord is record for the backups that this peer makes.
+// ownRecord is findRecord for the backups that this peer makes.
 func (reg *Registry) ownRecord(id string) (state.Backup, error) {
 	b, err := reg.findRecord(id)
 	if err == nil && b.Peer != reg.Self {

@@ -30,7 +30,7 @@ type Plan struct {
 type peerLoad struct {
 	takesPart       bool // it takes part in balancing
 	stored, goal    int64
-	capacity, limit int64   // maximum: it takes no more than this
+	capacity, limit int64   // it takes no more than limit
 	unseen          int64   // bytes on the peer whose extents the plan has not seen yet
 	credit          float64 // bytes that the peer should have given by now and has not
 	threshold       float64 // it gives an extent if credit is at least this share of the extent's size
@@ -104,7 +104,7 @@ func (p *Plan) setGoals(perPeerMax int64) {
 	}
 }
 
-// excess returns how far a peer with that many bytes is above its goal, as a share of its capacity.
+// excess returns how far a peer that holds stored bytes is above its goal, as a share of its capacity.
 func (l *peerLoad) excess(stored int64) float64 { return float64(stored-l.goal) / float64(l.capacity) }
 
 // Spread returns the difference in fill between the peers that are farthest above and farthest below their goals. If

@@ -57,7 +57,7 @@ type diskCopy struct {
 	index       uint64        // 0: there is none
 	lastAttempt time.Time     // when it was taken, or when the last attempt failed
 	used        bool          // the disk was opened or changed since then
-	mark        uint64        // at the last look
+	mark        uint64        // at the last check
 	markChanged time.Time     // when the mark last changed, or the disk was opened
 	burst       time.Time     // the beginning of the latest burst at the last attempt
 	err         error         // of the last attempt
@@ -95,7 +95,7 @@ func (sv *Saver) runCopies(ctx context.Context) {
 	}
 }
 
-// renewCopies writes the copies of an occasion. now has no monotonic reading, so that a suspension counts.
+// renewCopies writes the copies that mode selects. now has no monotonic reading, so that a suspension counts.
 func (sv *Saver) renewCopies(ctx context.Context, now time.Time, mode copyMode) {
 	if sv.opts.Disks == nil || (!sv.opts.Serves() && mode != copyAtStop) || sv.Applied() == 0 {
 		return

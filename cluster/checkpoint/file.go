@@ -196,8 +196,8 @@ func Verify(path string, cipher *crypt.LocalCipher) (Header, error) {
 	}
 }
 
-// writeTemp writes the chunks from next to tempName in dir, syncs them, and verifies them on the disk. It calls room
-// before it writes more bytes. After an error the file is gone.
+// writeTemp writes the chunks from next to tempName in dir, syncs them, and verifies them on the disk. It calls
+// checkRoom before it writes more bytes. After an error the file is gone.
 func writeTemp(
 	dir string, h Header, cipher *crypt.LocalCipher, next func() ([]byte, error), checkRoom func(int64) error,
 ) error {
@@ -281,7 +281,7 @@ func (w *frameWriter) writeFrame(payload []byte) error {
 	return nil
 }
 
-// promote makes the fresh file the checkpoint.
+// promote makes the temporary file the checkpoint.
 func promote(dir string) error {
 	if err := disk.Rename(filepath.Join(dir, tempName), Path(dir)); err != nil {
 		return disk.WrapError("checkpoint", err)

@@ -78,7 +78,7 @@ type Saver struct {
 	copies  diskCopySet
 
 	logEndAtOpen uint64 // the end of the log at Open
-	followed     uint64 // used only by Run: the index at the last look
+	followed     uint64 // used only by Run: the index at the last poll
 
 	mu clock.Mutex // held while files are read or written, and while the state is replaced
 }

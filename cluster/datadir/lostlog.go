@@ -48,7 +48,7 @@ func (d *Dir) writeLostLog(l lostLogRecord) error {
 	return disk.Replace(d.Path, LostFile, append(text, '\n'))
 }
 
-// ReadLostLog reads the reason why the log was lost. If the note cannot be read, it returns the zero value.
+// ReadLostLog reads the reason why the log was lost. If the record cannot be read, it returns the zero value.
 func (d *Dir) ReadLostLog() (l lostLogRecord) {
 	text, err := os.ReadFile(d.PartPath(LostFile))
 	if err != nil || json.Unmarshal(text, &l) != nil {

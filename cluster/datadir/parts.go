@@ -257,7 +257,7 @@ func (d *Dir) GuardParts(ctx context.Context) error {
 	}
 }
 
-// CheckInPlace returns a misfit if a part was deleted or replaced since the first check.
+// CheckInPlace returns a PartMismatchError if a part was deleted or replaced since the first check.
 func (d *Dir) CheckInPlace() error {
 	for _, part := range []string{partsFile, filepath.Join("log", "id"), filepath.Join("blocks", "ID"), "state",
 		"identity"} {

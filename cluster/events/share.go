@@ -116,8 +116,8 @@ func (b *Sharer) proposeEvent(ctx context.Context, e admin.Event) bool {
 	return err == nil
 }
 
-// readShared adds the logged events after the given number, and returns the number of the last one. It also prints the
-// events of other peers that are newer than the given time.
+// readShared adds the logged events whose numbers are above after, and returns the number of the last one. It also
+// prints the events of other peers that are newer than began.
 func (b *Sharer) readShared(after uint64, began time.Time) uint64 {
 	var notices []state.Notice
 	err := b.State.ReadFacts(func(v state.View) (err error) {

@@ -246,7 +246,7 @@ func (g *Gossip) Join(peers ...cluster.PeerID) int {
 	for i, id := range peers {
 		names[i] = joinName(id)
 	}
-	n, _ := list.Join(names) // rejoin retries peers that did not answer
+	n, _ := list.Join(names) // rejoinLoop retries peers that did not answer
 	return n
 }
 
@@ -295,7 +295,7 @@ func (g *Gossip) rejoinLoop(ctx context.Context) {
 	})
 }
 
-// joinsAtOnce is the number of members that rejoin first tries at once: a machine that is off takes two seconds.
+// joinsAtOnce is the number of members that rejoinLoop first tries at once: a machine that is off takes two seconds.
 const joinsAtOnce = 8
 
 func (g *Gossip) isMember(id cluster.PeerID) bool { return slices.Contains(g.opts.Members(), id) }

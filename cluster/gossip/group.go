@@ -12,14 +12,14 @@ import (
 	"dfs/net/fault"
 )
 
-// groupSession is one stay of this peer in memberlist's group. It lends the transport to one Memberlist, whose last
-// goroutines outlive it.
+// groupSession is one period of this peer's membership in memberlist's group. It lends the transport to one Memberlist,
+// whose last goroutines outlive it.
 type groupSession struct {
 	*transport
 	ended atomic.Bool
 }
 
-// Shutdown ends the stay, and leaves the socket open for the next one.
+// Shutdown ends the session, and leaves the socket open for the next one.
 func (s *groupSession) Shutdown() error {
 	s.ended.Store(true)
 	return nil

@@ -216,7 +216,7 @@ func (r Report) encodeWithin(limit int) []byte {
 	}
 }
 
-// decodeReport decodes the output of append. It returns fault.Invalid for negative numbers.
+// decodeReport decodes the output of appendTo. It returns fault.Invalid for negative numbers.
 func decodeReport(b []byte) (Report, error) {
 	// a zero byte decodes as zero in every encoding
 	r := wire.NewReader(append(slices.Clip(b), make([]byte, fieldsMax)...))

@@ -24,8 +24,8 @@ var harmlessMessages = []string{
 }
 
 // logWriter turns memberlist's log lines into records. Its errors mostly report failures of other peers, which are
-// normal here. So no record is above Info, at most logLines in logInterval are Info, and lines with one of usual are
-// Debug.
+// normal here. So no record is above Info, at most logLines in logInterval are Info, and lines with one of
+// harmlessMessages are Debug.
 type logWriter struct {
 	log *slog.Logger
 	now func() time.Time

@@ -19,7 +19,7 @@ const (
 	checkInGrace    = 3 * time.Second // after this further time, the other side calls
 	checkInTries    = 2               // the first may only find that an old connection is dead
 
-	starterTimeout = time.Second // Refresh waits so long for a peer that has just started
+	starterTimeout = time.Second // the time for which Refresh waits for a peer that has just started
 )
 
 // Kinds of the messages for Serve. They need level.Programs.

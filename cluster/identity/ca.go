@@ -166,9 +166,9 @@ func verifyLeaf(
 	return id, nil
 }
 
-// clampToValidity returns now, moved to the start or end of leaf's validity if it misses that by no more than skew. A
-// start that is the authority's may be missed by half of a certificate's life, because the founder's clock may have
-// been ahead, and no renewal changes that start.
+// clampToValidity returns now, moved to the start or end of leaf's validity if it misses that by no more than
+// clockSkewMax. A start that is the authority's may be missed by half of a certificate's life, because the founder's
+// clock may have been ahead, and no renewal changes that start.
 func clampToValidity(now time.Time, leaf, ca *x509.Certificate) time.Time {
 	early := clockSkewMax
 	if leaf.NotBefore.Equal(ca.NotBefore) {

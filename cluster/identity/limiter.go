@@ -13,7 +13,7 @@ type failureLimiter struct {
 	window time.Duration
 
 	mu       sync.Mutex
-	failures map[string][]time.Time // by address, oldest first, at most `most` each
+	failures map[string][]time.Time // by address, oldest first, at most limit each
 }
 
 const limiterAddrsMax = 1024

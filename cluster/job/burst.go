@@ -65,7 +65,7 @@ func (b *DailyBurst) Next() time.Time {
 	return next
 }
 
-// TimeToFinish returns the time until so much work is done, with the pauses between the bursts.
+// TimeToFinish returns the time until work of the given duration is done, with the pauses between the bursts.
 func (b *DailyBurst) TimeToFinish(work time.Duration) time.Duration {
 	left := b.TimeLeft()
 	if work <= left {

@@ -8,7 +8,7 @@ import (
 	"dfs/net/clock"
 )
 
-const throttleFactor = 9 // a walk rests for this multiple of the time that it has worked
+const throttleFactor = 9 // a walk pauses for this multiple of the time that it has worked
 
 // Throttle pauses after work that began at the given time, so that the work takes a tenth of a core. It returns the
 // error of ctx.
@@ -25,7 +25,7 @@ type RateLimiter struct {
 	next time.Time // when the next piece may begin
 }
 
-// Wait returns when a piece of work of so many bytes may begin.
+// Wait returns when a piece of work of the given size may begin.
 func (p *RateLimiter) Wait(ctx context.Context, bytes int64) error {
 	if p.Limit == 0 {
 		return nil

@@ -31,7 +31,7 @@ type Holder struct {
 	until        time.Duration
 	acked        IndexSet      // changes that the kernel has acknowledged
 	lostEnd      time.Duration // end of the lost lease: until then the kernel may answer from its caches
-	ackedAtLoss  IndexSet      // value of seen when the lease was lost; reports repeat it until the caches are dropped
+	ackedAtLoss  IndexSet      // value of acked when the lease was lost; reports repeat it until the caches are dropped
 	note         []byte        // for the next report
 	lastNote     []byte
 	released     IndexSet
@@ -43,7 +43,7 @@ type Holder struct {
 	mustReport              bool // likewise, even without a mount: the note has changed, for example
 	renewEarly              bool // the next report renews, although RenewInterval has not quite passed
 	abstains                bool // see Abstain
-	waking                  bool // this lease follows a rest
+	waking                  bool // this lease follows an idle period
 	batches                 bool // see WantBatches
 	standby, eager          bool // see SetStandby
 }
@@ -119,7 +119,7 @@ func (h *Holder) NextReport(now time.Duration) (HolderReport, bool) {
 	// The first grant is refused to a mount that has not caught up. A request waits for it, so ask after each step.
 	renew := h.renewEarly || now-h.lastRenewal >= h.reportInterval() || (h.IsWaking() && h.dirty)
 	resend := h.acked.Prefix > h.released.Prefix && now-h.lastReport >= ResendInterval
-	// A peer without a mount, or one that rests, delays no release. So it need not report its progress early.
+	// A peer without a mount, or an idle one, delays no release. So it need not report its progress early.
 	needsLease := h.mounted && h.state != Idle
 	hasNews := h.mustReport || (needsLease && (resend || h.dirty))
 	if !renew && !hasNews {
@@ -196,7 +196,7 @@ func (h *Holder) HandleRelease(r ReleaseNotice) { h.released = h.released.union(
 func (h *Holder) Released() IndexSet { return h.released }
 
 // SnapshotInstalled records that a snapshot at index replaced the state. Any object may have changed, so the holder
-// loses its lease. A mount that rests, or still waits for its first grant, also becomes Lost.
+// loses its lease. A mount that is idle, or still waits for its first grant, also becomes Lost.
 func (h *Holder) SnapshotInstalled(index uint64) {
 	if h.state == Held || (h.state != Lost && h.mounted) {
 		h.loseLease()

@@ -153,7 +153,7 @@ type HolderReport struct {
 	Holding bool     // the kernel may still answer from caches of this lease
 	Seen    IndexSet // changes that its kernel has acknowledged
 	Note    []byte   // extra data for the leader, which this package does not read; empty: no change
-	Batches bool     // the peer rests, and needs the log only in batches; only from level.Safety on
+	Batches bool     // the peer is idle, and needs the log only in batches; only from level.Safety on
 	Standby bool     // with Batches: it reports only every StandbyReportInterval; only from level.Programs on
 	Eager   bool     // with Standby: it still needs each change within IdleReportInterval
 }

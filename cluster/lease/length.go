@@ -14,7 +14,7 @@ const (
 	// does not know the limit yet assumes this one.
 	LengthMax = 18 * Length
 
-	lowerAfter = 10 * time.Second // the limit is lowered only so long after its last change, to keep the log quiet
+	lowerAfter = 10 * time.Second // the limit is lowered only this time after its last change, to keep the log quiet
 )
 
 // LengthFor returns the length of lease that a mount needs whose renewals meet this delay. A lease must outlast the two

@@ -2,7 +2,7 @@ package lease
 
 import "time"
 
-// The time between two reports of a peer that rests, and of one on standby.
+// The time between two reports of an idle peer, and of one on standby.
 const (
 	IdleReportInterval    = time.Second
 	StandbyReportInterval = 18 * time.Second
@@ -20,14 +20,14 @@ func (h *Holder) EnterIdle() {
 	clear(h.sent)
 }
 
-// AbortIdle ends a rest like the loss of a lease. Call it when this peer could not get a lease at once.
+// AbortIdle ends an idle period like the loss of a lease. Call it when this peer could not get a lease at once.
 func (h *Holder) AbortIdle() {
 	if h.state == Idle {
 		h.loseLease()
 	}
 }
 
-// IsWaking reports whether a rest has ended, and the first grant has not arrived yet.
+// IsWaking reports whether an idle period has ended, and the first grant has not arrived yet.
 func (h *Holder) IsWaking() bool { return h.waking && h.state == Joining }
 
 // WantBatches sets HolderReport.Batches. A change is reported at once.

@@ -78,7 +78,7 @@ const (
 	//   - Members can store nothing: NoStore in members, in SetMember and in join requests.
 	//   - A member that was declared dead may declare its return also if it is no admin.
 	//   - The op Lose of the control plane ends one attempt of a task.
-	//   - A resting peer asks for the log in batches (lease.HolderReport.Batches).
+	//   - An idle peer asks for the log in batches (lease.HolderReport.Batches).
 	//   - Slow mounts get longer leases (lease.Grant.Extra), and the log has a limit for them.
 	//   - The trash: the ops SetTrash, Restore, DropTrash and RequestRoom, Unlink.Unflushed, and their keys and fields.
 	//   - Rename can leave a whiteout, and members of the role User may create whiteouts.
@@ -92,7 +92,7 @@ const (
 	Safety uint32 = 18
 
 	// Homes adds rules that keep data safe on few machines, slow links and disks that come and go.
-	//   - The state keeps the chapters of its history (state.HistoryRange).
+	//   - The state keeps the history ranges of its history (state.HistoryRange).
 	//   - The op AddRemainsHolder, and the messages upkeep.KindStanding and KindAdopt. A leaving member reports a debt
 	//     until the remaining copies of its data are verified.
 	//   - Further disks have checkpoints.

@@ -174,7 +174,8 @@ func (a *AbsenceTracker) recordPlannedAbsence(ctx context.Context) (ok bool) {
 	return true
 }
 
-// setMaintenance keeps the copies of a member as they are for this time, even if the member is away. 0 ends that.
+// setMaintenance keeps the copies of a member as they are for the given duration, even if the member is away. 0 ends
+// that.
 func (a *AbsenceTracker) setMaintenance(ctx context.Context, p cluster.Peer, duration time.Duration) error {
 	next := state.Absence{Peer: p.ID}
 	if duration > 0 {

@@ -10,7 +10,7 @@ import (
 
 // memberWatch notices which members come and go. The leader tells everybody; the zero value is for a new leader.
 type memberWatch struct {
-	seen map[cluster.PeerID]memberState // nil before the first look
+	seen map[cluster.PeerID]memberState // nil before the first check
 }
 
 type memberState struct {
@@ -22,7 +22,7 @@ type memberState struct {
 // userEvent is an event for people.
 type userEvent struct{ kind, text string }
 
-// detectChanges returns what has happened since the last look, by the names of the members. The first look returns
+// detectChanges returns what has happened since the last call, by the names of the members. The first call returns
 // nothing: somebody else was the leader before.
 func (c *memberWatch) detectChanges(
 	members []cluster.Peer, away map[cluster.PeerID]state.Absence,

@@ -68,7 +68,7 @@ func (l *LeaderDuties) ResetAbsences() {
 	l.ledSince = time.Now()
 }
 
-// Follow takes the place of round while another peer leads. The next term then starts counting again.
+// Follow takes the place of RunRound while another peer leads. The next term then starts counting again.
 func (l *LeaderDuties) Follow() {
 	l.noLeaderSince = nil
 	l.Levels.Since = time.Time{}

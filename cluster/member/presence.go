@@ -265,8 +265,8 @@ func (p *PresenceReporter) updateRoster(own roster.PeerHints) {
 // fullBelow is the room below which a peer counts as full: the largest extent does not fit any more.
 const fullBelow = blockstore.MaxBlocks * blockstore.Size
 
-// isFull reports whether a peer that offers so many bytes counts as full with this much room. One that was full needs a
-// twentieth of its offer, so that a peer at the limit causes one event and not many.
+// isFull reports whether a peer with the given capacity and room counts as full. One that was full needs a
+// twentieth of its capacity, so that a peer at the limit causes one event and not many.
 func isFull(wasFull bool, room, capacity int64) bool {
 	if wasFull {
 		return room < fullBelow+capacity/20
@@ -274,7 +274,7 @@ func isFull(wasFull bool, room, capacity int64) bool {
 	return room < fullBelow
 }
 
-// votersNearlyFull reports whether so many voters have nearly full disks that the drive would stop without them.
+// votersNearlyFull reports whether the voters with enough room on their disks are no majority.
 func votersNearlyFull(voters []cluster.PeerID, free func(cluster.PeerID) int64) bool {
 	ample := 0
 	for _, id := range voters {

@@ -266,11 +266,11 @@ const leaveIdleTimeout = time.Minute
 
 // stallDetector detects work that makes no progress. Its zero value is ready to use.
 type stallDetector struct {
-	left  uint64 // at the last look; it may grow, as by a snapshot
+	left  uint64 // at the last check; it may grow, as by a snapshot
 	since time.Time
 }
 
-// isStalled reports whether the remaining amount has not decreased for patience. 0 means no limit.
+// isStalled reports whether the remaining amount has not decreased for timeout. 0 means no limit.
 func (s *stallDetector) isStalled(now time.Time, left uint64, timeout time.Duration) bool {
 	if s.since.IsZero() || left < s.left {
 		s.since = now
@@ -279,7 +279,7 @@ func (s *stallDetector) isStalled(now time.Time, left uint64, timeout time.Durat
 	return timeout > 0 && now.Sub(s.since) >= timeout
 }
 
-// isLeaveStalled reports whether nothing was done with the data of a leaving member for patience.
+// isLeaveStalled reports whether nothing was done with the data of a leaving member for timeout.
 func (mb *Membership) isLeaveStalled(
 	ctx context.Context, id cluster.PeerID, s *stallDetector, timeout time.Duration,
 ) bool {
@@ -299,7 +299,7 @@ func (mb *Membership) isLeaveStalled(
 }
 
 // retire declares a member Lost and returns when the leader has removed it. If ctx ends before that, or nothing was
-// copied for patience (0: no limit), the member stays.
+// copied for idleTimeout (0: no limit), the member stays.
 func (mb *Membership) retire(ctx context.Context, id cluster.PeerID, idleTimeout time.Duration) error {
 	if err := mb.refuseWithoutDisk(id); err != nil {
 		return err

@@ -22,7 +22,7 @@ const (
 	flushWeightMax = 512 << 20
 )
 
-// isFlushDue reports whether a state of that many bytes should be flushed, so that the log before it can be cut and
+// isFlushDue reports whether a state of the given size should be flushed, so that the log before it can be cut and
 // need not be replayed. The argument log is the weight of the entries since the last flush. The argument keep is
 // Options.Keep: a shorter log needs more frequent flushes.
 func isFlushDue(log, state int64, keep uint64) bool {

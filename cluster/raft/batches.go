@@ -10,7 +10,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// A learner that rests gets one heartbeat a second, and the log in batches: the leader joins its messages with entries
+// An idle learner gets one heartbeat a second, and the log in batches: the leader joins its messages with entries
 // into one delayed message (delayed.go). The consensus library does not know of that. To it the learner is merely slow.
 
 const (
@@ -30,7 +30,7 @@ const (
 type idlePeers struct {
 	byID        map[uint64]*idlePeer
 	urgent      uint64        // the newest entry that no peer may learn late
-	wakingUntil time.Duration // until this time a mount may be waiting for its first grant after a rest
+	wakingUntil time.Duration // until this time a mount may be waiting for its first grant after an idle period
 }
 
 // idlePeer is a peer whose last report asked for no lease.
@@ -45,10 +45,10 @@ type idlePeer struct {
 	standby, eager bool          // see lease.HolderReport
 	ackedUpTo      uint64        // it has reported on the entries up to this index
 	askedUpTo      uint64        // see RequestReports
-	askedAt        time.Duration // since then seen is below asked
+	askedAt        time.Duration // since then ackedUpTo is below askedUpTo
 }
 
-// recordIdleReport records at the leader whether a peer rests.
+// recordIdleReport records at the leader whether a peer is idle.
 func (c *Core) recordIdleReport(from cluster.PeerID, r lease.HolderReport) {
 	id := from.Raft()
 	s := c.idlePeers.byID[id]
@@ -76,8 +76,7 @@ func (c *Core) recordIdleReport(from cluster.PeerID, r lease.HolderReport) {
 	s.ackedUpTo = r.Seen.Prefix
 }
 
-// servePromptly makes the leader serve a resting peer like any other for a while, because that peer waits for
-// something.
+// servePromptly makes the leader serve an idle peer like any other for a while, because that peer waits for something.
 func (c *Core) servePromptly(id cluster.PeerID) {
 	if s := c.idlePeers.byID[id.Raft()]; s != nil && s.batches {
 		s.promptUntil = c.now + lease.IdleReportInterval

@@ -12,10 +12,10 @@ import (
 // A change takes the leader one round trip to the others, and any other peer one more to the leader. So the leadership
 // moves to the peer that proposes more than all others together.
 const (
-	busyInterval     = 5 * time.Second // proposals of so long are compared
+	busyInterval     = 5 * time.Second // the proposals of this interval are compared
 	busyProposalsMin = 20              // with fewer proposals in that time nobody is busy
 	busyFactor       = 2               // how many times the proposals of all others the busiest peer must make
-	// a peer keeps the leadership for so long, because each move stops the log for a moment
+	// a peer keeps the leadership for this time, because each move stops the log for a moment
 	busyTenureMin = time.Minute
 	busyLagMax    = 64 // maximum entries that the next leader may lack
 )
@@ -23,11 +23,11 @@ const (
 // busiestTracker decides when the leadership moves, and to whom. The zero value is ready for use.
 type busiestTracker struct {
 	term   uint64
-	since  time.Duration             // begin of the term, as far as look knows
-	counts map[cluster.PeerID]uint64 // proposals at the last look
+	since  time.Duration             // begin of the term, as far as pickLeader knows
+	counts map[cluster.PeerID]uint64 // proposals at the last check
 }
 
-// pickLeader compares the proposals since the last look. It returns the peer that should lead instead of this one. The
+// pickLeader compares the proposals since the last check. It returns the peer that should lead instead of this one. The
 // given function reports whether a peer is fit to lead.
 func (b *busiestTracker) pickLeader(
 	now time.Duration, st Status, mayLead func(cluster.PeerID) bool,

@@ -124,7 +124,7 @@ var sentToPeers = map[pb.MessageType]bool{
 }
 
 // groupConfig is the set of voters and learners as of one index. The consensus library knows peers only by number;
-// config also keeps their full identities.
+// groupConfig also keeps their full identities.
 type groupConfig struct {
 	state *pb.ConfState
 	peers []cluster.PeerID // sorted

@@ -160,7 +160,7 @@ type CoreOptions struct {
 
 	Stalls StallSource // nil: no stalled disk is known
 	Delays DelaySource // nil: no peer is slow
-	Rests  IdlePolicy  // nil: resting peers get the log like all others
+	Rests  IdlePolicy  // nil: idle peers get the log like all others
 }
 
 type proposalKey struct{ session, seq uint64 }

@@ -18,7 +18,7 @@ import (
 //
 // Delayed messages travel with the next urgent message to the same peer. So a stream of ops costs one message each way
 // per op. A peer with a waiting caller asks for its delayed messages with Hurry. While a peer waits for the release of
-// its own proposal, its messages are delayed by only shortDelay. Messages for a resting peer wait longer (batches.go).
+// its own proposal, its messages are delayed by only shortDelay. Messages for an idle peer wait longer (batches.go).
 const (
 	MaxDelay   = 20 * time.Millisecond
 	shortDelay = time.Millisecond
@@ -28,7 +28,7 @@ const (
 type delayedMessages struct {
 	to      cluster.PeerID
 	due     time.Duration
-	app     *pb.Message // MsgApp without entries, or a batch for a resting learner
+	app     *pb.Message // MsgApp without entries, or a batch for an idle learner
 	bytes   int         // of the entries in app
 	resp    *pb.Message // MsgAppResp that acknowledges nothing new
 	release *lease.ReleaseNotice

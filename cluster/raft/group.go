@@ -67,7 +67,7 @@ type Options struct {
 
 	Stalls StallSource // nil: no stalled disk is known
 	Delays DelaySource // nil: no peer is slow
-	Rests  IdlePolicy  // nil: resting peers get the log like all others
+	Rests  IdlePolicy  // nil: idle peers get the log like all others
 
 	// Hooks. All may be nil; OnPrepared and OnUnprepared go together.
 	//
@@ -132,7 +132,7 @@ type Group struct {
 	encrypted atomic.Bool // see Encrypted
 
 	tickInterval    atomic.Int64  // see Core.TickInterval
-	intervalChanged chan struct{} // one slot: pause has changed
+	intervalChanged chan struct{} // one slot: tickInterval has changed
 
 	// The following fields are only used in a turn. A turn passes the events in the inbox to the core. Only one turn
 	// runs at a time, on the goroutine that has posted an event.
@@ -296,7 +296,7 @@ func (g *Group) handleMessage(
 type proposalWaiter struct {
 	applied   chan ProposalOutcome // receives one outcome
 	released  chan struct{}        // closed on release
-	done      bool                 // applied has received its outcome; this field and gone are only used in a turn
+	done      bool                 // applied has received its outcome; this field and abandoned are only used in a turn
 	abandoned bool                 // the caller stopped waiting
 }
 

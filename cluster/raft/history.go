@@ -19,7 +19,7 @@ type MergedLog struct {
 	logs []*wal.ReadOnlyLog // the most recent first
 }
 
-// NewMergedLog returns the history in logs. It does not close them.
+// NewMergedLog returns the merged log of logs. It does not close them.
 func NewMergedLog(logs []*wal.ReadOnlyLog) MergedLog {
 	return MergedLog{slices.SortedStableFunc(slices.Values(logs), func(a, b *wal.ReadOnlyLog) int {
 		return cmp.Or(cmp.Compare(b.Last().Term, a.Last().Term), cmp.Compare(b.Last().Index, a.Last().Index))

@@ -59,7 +59,7 @@ func (q *eventQueue) stop() {
 	}
 }
 
-// runQueued runs the queued events. The caller holds mu, and work releases it.
+// runQueued runs the queued events. The caller holds mu, and runQueued releases it.
 func (q *eventQueue) runQueued() {
 	q.busy = true
 	defer func() {

@@ -20,7 +20,7 @@ type laggardTracker struct {
 	index     uint64           // of the entry that is measured
 	committed time.Duration    // its time
 	awaited   []cluster.PeerID // the mounts that still lack it
-	commit    uint64           // at the last look
+	commit    uint64           // at the last check
 	mounts    map[cluster.PeerID]ackLateness
 }
 
@@ -73,7 +73,7 @@ func (l *laggardTracker) record(id cluster.PeerID, now time.Duration) {
 	l.mounts[id] = m
 }
 
-// worstLaggard returns the one with the longest waits, or the zero id.
+// worstLaggard returns the laggard with the longest waits, or the zero id.
 func (c *Core) worstLaggard() (worst cluster.PeerID) {
 	all := c.laggards.mounts
 	for _, id := range c.conf.peers {

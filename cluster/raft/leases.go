@@ -25,7 +25,7 @@ func (c *Core) SendNote(now time.Duration, note []byte) {
 	c.updateHolder()
 }
 
-// Rejoin asks for a new lease after a rest, or after the old one was lost and every cache was dropped.
+// Rejoin asks for a new lease after an idle period, or after the old one was lost and every cache was dropped.
 func (c *Core) Rejoin(now time.Duration) {
 	c.now = now
 	c.holder.State(now)

@@ -316,7 +316,7 @@ func (g *Group) runEffects(e Effects) {
 	})
 }
 
-// send groups the letters by peer, and sends each group in one piece.
+// send groups the messages by peer, and sends each group in one piece.
 func (g *Group) send(outgoing []OutgoingMessage) {
 	for len(outgoing) > 0 {
 		to := outgoing[0].To

@@ -145,8 +145,8 @@ func SummarizeLog(opts Options) (LogSummary, error) {
 }
 
 // ReplayRemains applies to m the readable entries after its state of the corrupt log in dir, up to the first one that
-// is lost. Unless all is set, it stops at the last one that is known to be committed. It returns the index at which it
-// would have stopped if no entry were lost.
+// is lost. Unless uncommitted is set, it stops at the last one that is known to be committed. It returns the index at
+// which it would have stopped if no entry were lost.
 func ReplayRemains(dir string, cipher *crypt.LocalCipher, m Machine, uncommitted bool) (last uint64, err error) {
 	log, err := wal.OpenReadOnly(disk.ReadOnlyDir(dir), cipher)
 	if err != nil {

@@ -107,8 +107,8 @@ func (c *Core) advanceChange() {
 //
 // A leader never removes its own vote. It would step down before the remaining voters know that they may continue
 // without it. They would still need its vote in an election, and it would refuse because its log is longer. So if this
-// peer is to lose its vote, steps returns another voter as hand. That voter should take over the leadership, and then
-// remove this peer's vote.
+// peer is to lose its vote, nextConfSteps returns another voter as successor. That voter should take over the
+// leadership, and then remove this peer's vote.
 //
 // A leader also never creates a configuration whose majority is absent. No peer could change such a configuration
 // again.
@@ -334,7 +334,7 @@ type Status struct {
 // ReplicaProgress is the position of a replica's log, as known to the leader.
 type ReplicaProgress struct {
 	Match   uint64
-	Recent  bool   // it answered within the last election timeout, or the last seconds if it rests
+	Recent  bool   // it answered within the last election timeout, or the last seconds if it is idle
 	Unseen  uint64 // see lease.HolderTable.FirstUnseen
 	Rests   bool   // it reports regularly, but needs no lease
 	Batched bool   // it gets the log in batches

@@ -10,7 +10,7 @@ import (
 	"dfs/net/fault"
 )
 
-// conditionWaiter is a caller that waits for a condition. The group calls met after each turn (see Group).
+// conditionWaiter is a caller that waits for a condition. The group calls isMet after each turn (see Group).
 type conditionWaiter struct {
 	isMet     func() bool
 	abandoned bool

@@ -11,30 +11,30 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// This file has a peer's own side of a rest. batches.go has the leader's side, and DESIGN.md the reasons.
+// This file has a peer's own side of being idle. batches.go has the leader's side, and DESIGN.md the reasons.
 
 const (
-	// idleSilenceMax is the longest time for which a resting peer and the leader rely on each other without a message.
+	// idleSilenceMax is the longest time for which an idle peer and the leader rely on each other without a message.
 	idleSilenceMax = 4 * lease.IdleReportInterval
-	// dozeInterval is the time between the ticks of a resting voter, and between heartbeats while no mount has a lease.
+	// dozeInterval is the time between the ticks of an idle voter, and between heartbeats while no mount has a lease.
 	dozeInterval = 5 * Tick
 )
 
-// IdlePolicy tells how peers may rest. Its methods are called in turns, so they must not block.
+// IdlePolicy tells how peers may go idle. Its methods are called in turns, so they must not block.
 type IdlePolicy interface {
 	// Batches reports whether all members understand lease.HolderReport.Batches.
 	Batches() bool
-	// Urgent reports whether a resting peer must learn of a proposal at once.
+	// Urgent reports whether an idle peer must learn of a proposal at once.
 	Urgent(body []byte) bool
-	// Unmounted returns how long after its start a peer without a mount rests.
+	// Unmounted returns how long after its start a peer without a mount goes idle.
 	Unmounted() time.Duration
 	// Standby reports whether this peer may go on standby, and whether it sets lease.HolderReport.Eager then.
 	Standby() (may, eager bool)
-	// StandbyAfter returns how long a resting peer must have been without proposals and commands before its standby.
+	// StandbyAfter returns how long an idle peer must have been without proposals and commands before its standby.
 	StandbyAfter() time.Duration
 }
 
-// idleState is the part of a Core that lets this peer rest.
+// idleState is the part of a Core that lets this peer go idle.
 type idleState struct {
 	began       time.Duration // start of the Core
 	lastRelease time.Duration // when the leader last sent its released entries
@@ -59,7 +59,7 @@ func (c *Core) EnterIdle(now time.Duration) {
 }
 
 // AddWatchers adds n to the number of callers that need every entry at once. It reports whether this peer may lack
-// changes because it rests.
+// changes because it is idle.
 func (c *Core) AddWatchers(now time.Duration, n int) (wasIdle bool) {
 	c.now = now
 	c.idle.watchers += n
@@ -118,8 +118,8 @@ func (c *Core) isIdle() bool {
 	return c.opts.Rests != nil && c.now-c.idle.began >= c.opts.Rests.Unmounted() && !c.idle.resigned
 }
 
-// updateIdle ends a rest when this peer could not get a lease at once. The mount then asks for one, and so notices that
-// it is cut off as early as a mount in use.
+// updateIdle ends an idle period when this peer could not get a lease at once. The mount then asks for one, and so
+// notices that it is cut off as early as a mount in use.
 func (c *Core) updateIdle() {
 	idle := c.isIdle()
 	if idle && !c.isInTouch() {
@@ -149,8 +149,8 @@ func (g *Group) EnterIdle() {
 	_ = g.runInTurn(context.Background(), func() { g.core.EnterIdle(g.now) })
 }
 
-// FollowPromptly makes this peer get every entry at once, until end is called. If the peer has rested, FollowPromptly
-// first calls catchUp. If that fails, the rest ends.
+// FollowPromptly makes this peer get every entry at once, until end is called. If the peer was idle, FollowPromptly
+// first calls catchUp. If that fails, the idle period ends.
 func (g *Group) FollowPromptly(catchUp func() error) (end func()) {
 	if !g.looping.Load() {
 		return func() {}

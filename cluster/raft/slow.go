@@ -46,12 +46,12 @@ func (c *Core) measureDelay() {
 	}
 }
 
-// scaleTimeout stretches a time limit for work that needs the leader and a majority.
+// scaleTimeout scales a time limit for work that needs the leader and a majority.
 func (c *Core) scaleTimeout(limit time.Duration) time.Duration {
 	return latency.ScaleTimeout(limit, c.pace.delay)
 }
 
-// isResponsive reports whether the leader has heard from a follower within that follower's election timeout. A resting
+// isResponsive reports whether the leader has heard from a follower within that follower's election timeout. An idle
 // learner is asked seldom, and has longer.
 func (c *Core) isResponsive(id uint64) bool {
 	at, ok := c.lastAnswer[id]

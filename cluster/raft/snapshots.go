@@ -333,7 +333,7 @@ func (g *Group) pullFromAny(ctx context.Context, from []cluster.PeerID, minIndex
 	}
 }
 
-// pullSnapshot installs one peer's snapshot. The result broken means that the machine failed, not the peer.
+// pullSnapshot installs one peer's snapshot. The result machineFailed means that the machine failed, not the peer.
 func (g *Group) pullSnapshot(
 	ctx context.Context, from cluster.PeerID, minIndex uint64,
 ) (opened *snapshotOpenReply, machineFailed bool, err error) {

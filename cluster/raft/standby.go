@@ -8,7 +8,7 @@ import (
 	"dfs/net/cluster"
 )
 
-// Standby is the deepest rest, for a learner on which no data depends. Its reports, heartbeats and batches are
+// Standby is the deepest idle state, for a learner on which no data depends. Its reports, heartbeats and batches are
 // lease.StandbyReportInterval apart. DESIGN.md has the reasons.
 
 // idleSilenceLimit is idleSilenceMax for slow machines and links, and for a standby.
@@ -72,7 +72,7 @@ func (c *Core) logHasCopy() bool {
 	})
 }
 
-// RequestReports makes the leader serve the peers on standby like other resting peers, until they have reported on the
+// RequestReports makes the leader serve the peers on standby like other idle peers, until they have reported on the
 // entries up to index.
 func (c *Core) RequestReports(now time.Duration, index uint64) {
 	c.now = now

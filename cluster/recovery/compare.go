@@ -36,10 +36,10 @@ const (
 type ownHistory struct {
 	machine   *state.Machine
 	entryIDAt func(index uint64) raft.EntryID
-	// The chapters of committed entries that the state lacked at the start. After a power cut they may hold the whole
-	// difference, and other peers call before they are applied.
+	// The history ranges of committed entries that the state lacked at the start. After a power cut they may hold the
+	// whole difference, and other peers call before they are applied.
 	replay         []state.HistoryRange
-	replayComplete bool // replay has all chapters, because the state had none
+	replayComplete bool // replay has all history ranges, because the state had none
 }
 
 // addUnapplied adds the entries that unapplied lists to replay.
@@ -58,7 +58,7 @@ func (h *ownHistory) addUnapplied(unapplied func(func(uint64, []raft.Proposal)) 
 	})
 }
 
-// tip returns the newest chapter of the committed entries.
+// tip returns the newest history range of the committed entries.
 func (h *ownHistory) tip() (state.HistoryRange, error) {
 	r, _ := h.machine.At(0)
 	defer r.Close()
@@ -73,13 +73,13 @@ func (h *ownHistory) tipOf(v state.View) (state.HistoryRange, error) {
 	return tip, err
 }
 
-// logHasEnd reports whether the log has the last entry of a chapter.
+// logHasEnd reports whether the log has the last entry of a history range.
 func (h *ownHistory) logHasEnd(c state.HistoryRange) bool {
 	p := h.entryIDAt(c.Last)
 	return p.Index != 0 && p.Fingerprint == c.LastPrint
 }
 
-// compare returns the standing of the peer that sent g. It calls a history different only with proof.
+// compare returns the relation to the history of the peer that sent g. It calls a history different only with proof.
 func (h *ownHistory) compare(g historyGreeting) (historyRelation, error) {
 	if p := h.entryIDAt(g.end.Index); g.differs || (p.Index != 0 && p.Term == g.end.Term && p != g.end) {
 		return historyDiffers, nil // Raft replaces an uncommitted entry only if its term differs
@@ -98,13 +98,13 @@ func (h *ownHistory) compare(g historyGreeting) (historyRelation, error) {
 	case err != nil:
 		return historyAhead, err
 	case has || slices.ContainsFunc(h.replay, func(c state.HistoryRange) bool { return c.Continues(g.tip) }):
-	case applied == 0 && !h.replayComplete: // a snapshot is being installed, so chapters are missing
+	case applied == 0 && !h.replayComplete: // a snapshot is being installed, so history ranges are missing
 		return historyAhead, nil
 	default:
 		return historyDiffers, nil
 	}
 
-	// Only the log knows the inside of a chapter. It has no stale entry before one that is committed.
+	// Only the log knows the inside of a history range. It has no stale entry before one that is committed.
 	if h.logHasEnd(own) {
 		if p := h.entryIDAt(g.tip.Last); p.Index != 0 && p.Fingerprint != g.tip.LastPrint {
 			return historyDiffers, nil

@@ -7,8 +7,9 @@ import (
 	"dfs/cluster/state"
 )
 
-// downgradeGuard makes the first release refuse a data directory whose state has chapters. That release knows no
-// format levels. It would apply entries without adding them to the chapters, which gives the peer a different history.
+// downgradeGuard makes the first release refuse a data directory whose state has history ranges. That release knows no
+// format levels. It would apply entries without adding them to the history ranges, which gives the peer a different
+// history.
 type downgradeGuard struct {
 	e    *EpochManager
 	once sync.Once

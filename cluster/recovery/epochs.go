@@ -103,8 +103,8 @@ func FinishRequest(data *datadir.Dir, parts map[byte]state.Part, eventList *even
 	return err
 }
 
-// restartAfter stores a request with ask and ends this daemon. The supervisor starts the next one, which carries out
-// the request. Nothing is stored if this daemon cannot end yet.
+// restartAfter stores a request by calling store, and ends this daemon. The supervisor starts the next one, which
+// carries out the request. Nothing is stored if this daemon cannot end yet.
 func (e *EpochManager) restartAfter(store func() error) error {
 	if !e.Exit.CanQuit() {
 		return fault.New("recover", fault.Busy, "this peer is only just starting")

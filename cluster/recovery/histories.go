@@ -166,7 +166,7 @@ func (h *HistoryGuard) Ahead(id cluster.PeerID) bool {
 	return c.relation == historyDiffers || (c.relation == historyAhead && !h.own.logHasEnd(c.tip))
 }
 
-// peersWith returns the members of one standing.
+// peersWith returns the members whose histories have one relation to this peer's.
 func (h *HistoryGuard) peersWith(s historyRelation) map[cluster.PeerID]peerComparison {
 	h.mu.Lock()
 	all := maps.Clone(h.others)
@@ -230,8 +230,9 @@ func (h *HistoryGuard) compareAgain() (longer []cluster.PeerID) {
 	return longer
 }
 
-// beginHistoryRange begins a new chapter, and changes nothing else. A leader that was set back while it ran only seems
-// to be behind. The chapter gives the others their proof. A leader that was merely deposed cannot commit it.
+// beginHistoryRange begins a new history range, and changes nothing else. A leader that was set back while it ran only
+// seems to be behind. The history range gives the others their proof. A leader that was merely deposed cannot commit
+// it.
 func (h *HistoryGuard) beginHistoryRange(ctx context.Context) bool {
 	if h.e.State.Machine.Level() < level.Homes {
 		return false

@@ -344,9 +344,9 @@ func membersAndSessions(m *state.Machine) ([]cluster.Member, []state.Session, er
 }
 
 // promoteToAdmin makes this peer an admin if it is not one, because it will be the only voter, and voters must be
-// admins. The state accepts a change of roles only from an admin. So promote applies the change in a session of one of
-// the lost admins. startEpoch ends that session afterwards. The other survivors decide themselves whether they follow
-// the new epoch.
+// admins. The state accepts a change of roles only from an admin. So promoteToAdmin applies the change in a session of
+// one of the lost admins. startEpoch ends that session afterwards. The other survivors decide themselves whether they
+// follow the new epoch.
 func promoteToAdmin(m *state.Machine, self cluster.PeerID, from uint64) error {
 	members, sessions, err := membersAndSessions(m)
 	if err != nil {

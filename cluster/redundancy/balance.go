@@ -17,7 +17,7 @@ func (w *simulation) newPlan() *balance.Plan {
 	return balance.NewPlan(w.members, distinct)
 }
 
-// checkFills starts balancing if the peers have been unequally full for long enough. It schedules the next look only
+// checkFills starts balancing if the peers have been unequally full for long enough. It schedules the next check only
 // if that can matter.
 func (w *simulation) checkFills() {
 	p := w.newPlan()

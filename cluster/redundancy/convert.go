@@ -25,7 +25,7 @@ func (w *simulation) scheduleConvert(d time.Duration) {
 // next walk if some were too young, or could not be converted.
 func (w *simulation) convert() {
 	if int(w.Layout.Data)+int(w.Layout.Parity) > w.countingMembers() {
-		return // list schedules a walk once there are enough members
+		return // listRepairs schedules a walk once there are enough members
 	}
 
 	var collector striping.Collector[*extent]

@@ -70,7 +70,7 @@ type simulation struct {
 	converting bool // the next walk for stripes is scheduled
 
 	balanceTrigger balance.Trigger
-	checkScheduled bool // the next look at how full the peers are is scheduled
+	checkScheduled bool // the next check of how full the peers are is scheduled
 	plan           *balance.Plan
 	moves          []moveJob
 	walks          int

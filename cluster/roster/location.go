@@ -22,7 +22,7 @@ type OwnAddresses struct {
 	own    atomic.Pointer[[]netip.Addr]
 }
 
-// NewOwnAddresses returns the location of a peer that listens at listen. given is the value of --advertise, or "".
+// NewOwnAddresses returns the addresses of a peer that listens at listen. given is the value of --advertise, or "".
 func NewOwnAddresses(given, listen string, log *slog.Logger) *OwnAddresses {
 	l := &OwnAddresses{Given: given, Listen: listen, Log: log}
 	own := addr.Own()

@@ -68,7 +68,7 @@ type Roster struct {
 
 	hints   map[cluster.PeerID]PeerHints
 	leaving map[cluster.PeerID]int // removed members, with the ticks until their links are cut
-	// Members that only others know, see introduce, with the ticks until they are forgotten.
+	// Members that only others know, see Introduce, with the ticks until they are forgotten.
 	newcomers  map[cluster.PeerID]int
 	remembered []cluster.Member // see Remember
 }

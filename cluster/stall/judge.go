@@ -11,7 +11,7 @@
 //
 // The peer judges itself and reports the verdict by gossip. The others follow that report.
 //
-// Times are counted in looks, not read from a clock, so that a process that was stopped does not blame its disk.
+// Times are counted in polls, not read from a clock, so that a process that was stopped does not blame its disk.
 package stall
 
 import "time"
@@ -26,12 +26,12 @@ const (
 )
 
 const (
-	pollInterval = 250 * time.Millisecond // between two looks
+	pollInterval = 250 * time.Millisecond // between two polls
 	promptWithin = pollInterval           // a prompt disk answers a probe within this time
 
 	stalledPolls = 4    // age of a probe from which the disk may count as stalled
 	latePolls    = 20   // age from which it counts as late, whatever the other disks do
-	calmPolls    = 8    // the disk is well again after so many looks without a probe of the age stalledPolls
+	calmPolls    = 8    // the disk is well again after this number of polls without a probe of the age stalledPolls
 	busyPolls    = 2400 // age from which the progress of other requests is no excuse
 	// Successive rounds in which the other disks must be prompt. One round may fall into the moment at which a shared
 	// disk resumes.
@@ -43,10 +43,10 @@ type stallJudge struct {
 	verdict Verdict
 	busy    bool // probes are late, but the disk makes progress; the verdict is Well
 	behind  bool // it is busy, and the other disks are prompt
-	age     int  // looks for which the oldest probe has been waiting
+	age     int  // polls for which the oldest probe has been waiting
 	rounds  int  // successive rounds during that wait in which the other disks were prompt
 	shared  bool // the other disks were not prompt in the latest round of that wait
-	calm    int  // looks since a probe had the age stalledPolls
+	calm    int  // polls since a probe had the age stalledPolls
 }
 
 // update takes the age of the oldest probe, the age by which it is judged, and the part of that since the disk's last
@@ -90,8 +90,8 @@ func (j *stallJudge) shouldAskPeers() bool {
 	return j.verdict != Stalled && j.age > 0 && (j.age < latePolls || j.age%stalledPolls == 0)
 }
 
-// recordRound takes the result of a round: so many peers were asked, and so many of their disks were prompt. Half of
-// them are enough, because others may share this peer's disk.
+// recordRound takes the result of a round: the number of peers asked, and of their prompt disks. Half of them
+// are enough, because others may share this peer's disk.
 func (j *stallJudge) recordRound(asked, prompt int) {
 	if prompt > 0 && 2*prompt >= asked {
 		j.rounds++

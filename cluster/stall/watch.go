@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	probeAfter   = 100 * time.Millisecond // a write that has waited for so long causes a probe
+	probeAfter   = 100 * time.Millisecond // a write that has waited for this time causes a probe
 	askMax       = 4                      // peers asked in one round
-	roundTimeout = time.Second            // for a round; more than prompt, because peers may be far away
+	roundTimeout = time.Second            // for a round; more than promptWithin, because peers may be far away
 )
 
 // Disk is the disk of one part of the data directory.
@@ -127,7 +127,7 @@ func (m *DiskMonitor) Run(ctx context.Context) error {
 	}
 }
 
-// scaleTimeout stretches a time limit by the longest delay of this peer and the given ones.
+// scaleTimeout scales a time limit by the longest delay of this peer and the given ones.
 func (m *DiskMonitor) scaleTimeout(limit time.Duration, others ...cluster.PeerID) time.Duration {
 	if m.opts.Delay == nil {
 		return limit
@@ -226,10 +226,10 @@ type diskProber struct {
 	returned atomic.Int64  // number of finished jobs
 
 	// Used only by Run.
-	lastReturned  int64 // returned at the last look
+	lastReturned  int64 // returned at the last poll
 	age           int
-	sinceProgress int    // looks of age since the disk's last progress
-	progress      uint64 // at the last look
+	sinceProgress int    // polls of age since the disk's last progress
+	progress      uint64 // at the last poll
 }
 
 type probeJob struct {
@@ -261,7 +261,7 @@ func (p *diskProber) run(ctx context.Context) {
 	}
 }
 
-// poll begins the next job, and returns for how many looks no job has returned. With doubt the job is always a probe.
+// poll begins the next job, and returns for how many polls no job has returned. With doubt the job is always a probe.
 func (p *diskProber) poll(doubt bool) int {
 	p.age++
 	if n := p.returned.Load(); n != p.lastReturned {

@@ -11,20 +11,20 @@ import (
 	"dfs/net/wire"
 )
 
-// rangeDuration is the time after which an entry begins a new chapter. It is part of the format. A cluster that is
-// never idle stores 3 MB of chapters a year.
+// rangeDuration is the time after which an entry begins a new history range. It is part of the format. A cluster that
+// is never idle stores 3 MB of history ranges a year.
 const rangeDuration = 10 * time.Minute
 
-// HistoryRange is a run of entries with proposals. The state keeps all chapters, by which two peers can tell whether
-// they have applied the same entries, long after their logs were cut. Terms and indexes cannot tell that, because a
-// voter that was restored from a backup uses them again.
+// HistoryRange is a run of entries with proposals. The state keeps all history ranges, by which two peers can tell
+// whether they have applied the same entries, long after their logs were cut. Terms and indexes cannot tell that,
+// because a voter that was restored from a backup uses them again.
 //
-// The first chapter begins with the entry that sets level.Homes. A new one begins with each OpenSession or SetLevel,
-// and after rangeDuration. The newest chapter, the tip, identifies the whole history. The zero HistoryRange is the tip
-// of a state without chapters.
+// The first history range begins with the entry that sets level.Homes. A new one begins with each OpenSession or
+// SetLevel, and after rangeDuration. The newest history range, the tip, identifies the whole history. The zero
+// HistoryRange is the tip of a state without history ranges.
 type HistoryRange struct {
 	First, Last       uint64 // indexes
-	FirstSum, LastSum uint64 // of all entries from the first chapter up to these two
+	FirstSum, LastSum uint64 // of all entries from the first history range up to these two
 	LastPrint         uint64 // raft.Fingerprint of the last entry
 	Began, Ended      int64  // when the two entries were proposed, by their proposers' clocks
 }
@@ -67,13 +67,13 @@ func beginsHistory(p raft.Proposal) bool {
 	return err == nil && f.(SetLevel).Level >= level.Homes
 }
 
-// Continues reports whether r is the chapter tip, perhaps with further entries. If tip ends inside r, only the
+// Continues reports whether r is the history range tip, perhaps with further entries. If tip ends inside r, only the
 // beginnings can be compared.
 func (r HistoryRange) Continues(tip HistoryRange) bool {
 	return r == tip || (r.First == tip.First && r.FirstSum == tip.FirstSum && r.Last > tip.Last)
 }
 
-// Tip returns the newest chapter.
+// Tip returns the newest history range.
 func (v View) Tip() (HistoryRange, error) { return v.rangeAt(tipKey) }
 
 // Contains reports whether this state has the history that ends with another state's tip. If neither of two states
@@ -86,7 +86,7 @@ func (v View) Contains(tip HistoryRange) (bool, error) {
 	return err == nil && c.Continues(tip), err
 }
 
-// rangeAt returns the chapter under a key, or the zero HistoryRange.
+// rangeAt returns the history range under a key, or the zero HistoryRange.
 func (v View) rangeAt(key []byte) (c HistoryRange, err error) {
 	b, ok, err := v.r.Get(key)
 	if err != nil || !ok {
@@ -96,7 +96,7 @@ func (v View) rangeAt(key []byte) (c HistoryRange, err error) {
 	return c, wrapCorrupt("chapter", err)
 }
 
-// extendHistory adds the entry to the chapters.
+// extendHistory adds the entry to the history ranges.
 func (e *entryApplier) extendHistory(ps []raft.Proposal) error {
 	old, err := NewView(e.tx).Tip()
 	if err != nil || len(ps) == 0 {

@@ -14,7 +14,7 @@ type proposalTx struct {
 	below       Tx
 	writes      map[string][]byte // nil: deleted
 	keys        []string          // of writes
-	sortedCount int               // so many of the first keys are sorted
+	sortedCount int               // the number of keys at the start that are sorted
 	bytes       int
 	unlimited   bool // do not apply OpBytes and OpWrites, for the machine's own writes
 	storeErr    error
@@ -92,7 +92,7 @@ func (t *proposalTx) Scan(prefix, from []byte, fn func(key, value []byte) bool) 
 	own := t.keys[i:]
 	hasOwn := func() bool { return len(own) > 0 && strings.HasPrefix(own[0], begin) }
 	wantsMore := true
-	emit := func() { // passes on the first key of mine
+	emit := func() { // passes on the first key of own
 		if v := t.writes[own[0]]; v != nil {
 			wantsMore = fn([]byte(own[0]), v)
 		}

@@ -17,7 +17,7 @@ type CutOffGuard struct {
 
 	mu     sync.Mutex
 	reason error           // the error for refused changes
-	ctx    context.Context // canceled when look finds the peer cut off
+	ctx    context.Context // canceled when Check finds the peer cut off
 	cancel context.CancelCauseFunc
 }
 
@@ -41,7 +41,7 @@ func (c *CutOffGuard) Err() error {
 	return c.reason
 }
 
-// Check ends waiting changes if the peer is cut off. They and later ones fail with why.
+// Check ends waiting changes if the peer is cut off. They and later ones fail with reason.
 func (c *CutOffGuard) Check(reason error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -86,8 +86,8 @@ func (c *CutOffGuard) Context(ctx context.Context) (context.Context, func(), err
 // cutOffError is the cause of a context that ended because the peer was cut off.
 type cutOffError struct{ error }
 
-// CutOffCause returns the error of a change made under a context from within: err, or the reason if the peer was cut
-// off meanwhile.
+// CutOffCause returns the error of a change made under a context from CutOffGuard.Context: err, or the reason if the
+// peer was cut off meanwhile.
 func CutOffCause(ctx context.Context, err error) error {
 	if cutOff, ok := context.Cause(ctx).(cutOffError); ok && err != nil {
 		return cutOff.error

@@ -6,7 +6,7 @@ import (
 	"dfs/net/fault"
 )
 
-// refusalMemory is the time for which a refused op counts as waiting for room. The leader needs some looks to make it.
+// refusalMemory is the time for which a refused op counts as waiting for room. The leader needs some rounds to make it.
 const refusalMemory = 10 * time.Second
 
 // CheckRoom must be asked before an op that takes space permanently. It refuses while the disks of log and state are

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	SessionPoll = 20 * time.Millisecond // pause between two looks for a session
+	SessionPoll = 20 * time.Millisecond // pause between two checks for a session
 	// after this time, presence continues while the session is still being opened
 	OpenTimeout    = 5 * time.Second
 	OpenRetryDelay = 30 * time.Second

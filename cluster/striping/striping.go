@@ -39,7 +39,7 @@ func IsSparse(live uint32, data uint8, shard uint32) bool {
 	return uint64(live)*2 < uint64(data)*uint64(shard)
 }
 
-// ShardBlocks returns the number of blocks in a shard of a stripe with so many blocks of data.
+// ShardBlocks returns the number of blocks in a shard of a stripe with the given blocks of data.
 func ShardBlocks(blocks uint32, layout placement.Layout) uint32 {
 	return uint32((uint64(blocks) + uint64(layout.Data) - 1) / uint64(layout.Data))
 }
@@ -108,7 +108,7 @@ func (p *Collector[P]) Remaining(awaited bool) (list []PendingStripe[P]) {
 	return list
 }
 
-// PickPeers chooses a peer for each shard of a stripe, with so many blocks in a shard. If too few can take one, the
+// PickPeers chooses a peer for each shard of a stripe; blocks is the size of a shard. If too few can take one, the
 // error is fault.NoSpace, or fault.Unreachable if enough will be there once all members answer again. It also waits for
 // absent members without which the shards would be crowded. A member in maintenance counts as absent.
 func PickPeers(p placement.Policy, v cluster.View, layout placement.Layout, blocks uint32) ([]cluster.PeerID, error) {

@@ -24,7 +24,7 @@ const (
 	fallsAsleep = 0x4  // PBT_APMSUSPEND
 	hasWoken    = 0x12 // PBT_APMRESUMEAUTOMATIC, which comes after every suspension
 
-	sleepTimeout = 2 * time.Second // Windows waits that long for a program
+	sleepTimeout = 2 * time.Second // Windows waits this time for a program
 )
 
 var (

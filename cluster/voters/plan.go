@@ -27,7 +27,8 @@ const LagMax = 1000
 // A voter that is present normally keeps its vote, unless it is leaving the cluster. Missing voters are replaced by
 // live members that have caught up: those with the least crowding, and of them the oldest. The number of voters is
 // odd, or unchanged. It is never two: a voter that is lost, gone or absent for long keeps its place until another can
-// take it. If nothing else is to be done, one vote may move: by promote, or by swap if all voters are present.
+// take it. If nothing else is to be done, one vote may move: by moveVoteToYes, or by swapForSpread if all voters are
+// present.
 //
 // A majority of the new voters must be present. Otherwise the voters stay as they are, because the new configuration
 // could commit nothing, not even its own reversal. An empty result means that no change is possible yet.
@@ -101,8 +102,8 @@ func planVoters(
 }
 
 // neededStandIns returns the running voters that no longer count, such as those with --vote no, if a member with
-// --vote yes would get one of their votes while another voter is away. As in promote, they keep their votes meanwhile.
-// counted are the voters that count.
+// --vote yes would get one of their votes while another voter is away. As in moveVoteToYes, they keep their votes
+// meanwhile. counted are the voters that count.
 func neededStandIns(peers []cluster.Peer, st raft.Status, counted, able []cluster.PeerID) (ids []cluster.PeerID) {
 	newcomers := without(able, counted...)
 	claimsVote := func(p cluster.Peer) bool { return p.Vote == cluster.VoteYes && slices.Contains(newcomers, p.ID) }

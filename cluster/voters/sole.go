@@ -78,7 +78,7 @@ func (v *LeaderView) WhyWithheld() string {
 	return ""
 }
 
-// planSole is plan for a cluster that followsRanks.
+// planSole is planVoters for a cluster that followsRanks.
 func (v *LeaderView) planSole() (voters, learners []cluster.PeerID) {
 	holder := v.Log.Self
 	// The network may have gone just before the leader leaves. A move would then end half way, with two voters.

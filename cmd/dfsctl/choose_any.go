@@ -40,7 +40,7 @@ func isAmongCommands(c *cobra.Command, commands []string) bool {
 	return slices.ContainsFunc(commands, func(s string) bool { return strings.HasPrefix(path+" ", s+" ") })
 }
 
-// probeTimeout is how long fittest waits for each peer.
+// probeTimeout is how long bestPeerToAsk waits for each peer.
 const probeTimeout = time.Second
 
 // bestPeerToAsk returns the peer to ask among those of one cluster: the first that serves and is an admin, or else the

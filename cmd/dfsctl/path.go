@@ -153,7 +153,7 @@ func printLayout(w io.Writer, l admin.Layout) {
 	}
 }
 
-// printablePath returns a path in printable form. The field bytes, if set, has the exact name.
+// printablePath returns a path in printable form. If exactName is set, it replaces path.
 func printablePath(path string, exactName []byte) string {
 	if exactName != nil {
 		path = string(exactName)

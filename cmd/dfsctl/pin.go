@@ -152,7 +152,7 @@ func (x *app) sendToExistingPin(c *cobra.Command, action, arg string) (*admin.Cl
 const (
 	pinPollFirst  = 20 * time.Millisecond
 	pinPollMax    = time.Second
-	pinStuckAfter = 30 * time.Second // a command gives up on a pin that stays incomplete for so long
+	pinStuckAfter = 30 * time.Second // a command gives up on a pin that stays incomplete for this time
 )
 
 // awaitPins shows the progress until the pins of a path, or all, are complete. Then it prints them.

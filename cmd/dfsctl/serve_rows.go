@@ -37,7 +37,7 @@ type serverRecord struct {
 
 	Certificate    admin.Path `json:"certificate,omitempty"` // its file
 	OwnCertificate bool       `json:"own_certificate,omitempty"`
-	LinkPasswords  bool       `json:"link_passwords"` // false if an older version has written the note
+	LinkPasswords  bool       `json:"link_passwords"` // false if an older version has written the record
 }
 
 func (s *webdavServer) record(port string) serverRecord {

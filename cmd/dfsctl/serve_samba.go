@@ -101,7 +101,7 @@ func isClosedToOthers(point string) bool {
 type sambaShare struct {
 	name, path             string
 	users                  []string
-	readOnly, isMountPoint bool // top: path is the mount point
+	readOnly, isMountPoint bool // isMountPoint: path is the mount point
 	mapNames               bool
 	hasModule              bool // Samba has samba.Module
 }

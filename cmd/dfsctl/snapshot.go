@@ -44,7 +44,7 @@ func (p drivePath) localPath(path admin.Path) string {
 	return filepath.Join(p.mountPoint, filepath.FromSlash(string(path)))
 }
 
-// displayPath returns local for people.
+// displayPath returns localPath in printable form.
 func (p drivePath) displayPath(path admin.Path) string { return cli.Printable(p.localPath(path)) }
 
 // resolveDrivePath is resolvePath for a path of which several elements may be gone. A symbolic link at its end is

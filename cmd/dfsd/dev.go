@@ -147,7 +147,7 @@ func (d *devCluster) hasJoined(i int) bool {
 // isNewDrive reports whether this start creates the drive.
 func (d *devCluster) isNewDrive() bool { return !slices.ContainsFunc(d.peerNumbers(0), d.hasJoined) }
 
-// runStep runs one step of the start, and returns when the limit has passed or ctx has ended, at the latest. A step
+// runStep runs one step of the start, and returns when the timeout has passed or ctx has ended, at the latest. A step
 // that hangs in a system call is left behind, and ends with the process.
 func runStep(ctx context.Context, name string, timeout time.Duration, step func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)

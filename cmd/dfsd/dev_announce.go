@@ -86,7 +86,7 @@ func (d *devCluster) announce(ctx context.Context, n int, started time.Time, wit
 		d.commandName("dfsd"), d.displayDataDir(min(2, n)))
 }
 
-// peerStatus returns the status of peer i. It reports a peer that hangs; watch reports those that have ended.
+// peerStatus returns the status of peer i. It reports a peer that hangs; watchPeers reports those that have ended.
 func (d *devCluster) peerStatus(ctx context.Context, i int) (admin.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, devStepTimeout)
 	defer cancel()
@@ -159,7 +159,7 @@ func (d *devCluster) noteTrust(ctx context.Context) {
 	}
 }
 
-// nativeRuntime returns the ability to run commands.
+// nativeRuntime returns the status of the runtime that runs commands.
 func nativeRuntime(runtimes []runtimeStatus) runtimeStatus {
 	for _, a := range runtimes {
 		if a.Runtime == "native" {

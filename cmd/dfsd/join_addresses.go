@@ -59,7 +59,7 @@ func sendAddresses(c *cobra.Command, data string, addrs []string, settings map[s
 	return nil
 }
 
-// settingsDiffer reports whether keep has settings that before lacks. A port that was left to the kernel is no
+// settingsDiffer reports whether after has settings that before lacks. A port that was left to the kernel is no
 // difference.
 func settingsDiffer(before, after map[string]string) bool {
 	after = maps.Clone(after)

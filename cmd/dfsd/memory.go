@@ -34,7 +34,7 @@ func (h heapStats) headroom() int64 {
 	return min(h.live*heapGrowth/100, max(heapHeadroom, 2*h.scanned, h.live/4))
 }
 
-// gcPercent returns room as a GOGC.
+// gcPercent returns headroom as a GOGC.
 func (h heapStats) gcPercent() int {
 	if h.headroom() == h.live*heapGrowth/100 {
 		return heapGrowth

@@ -20,7 +20,7 @@ import (
 )
 
 // passphrasePrompter asks for passphrases on a terminal, which shows no typed character from the first question until
-// end. If standard input is no terminal, it reads lines from there.
+// restore. If standard input is no terminal, it reads lines from there.
 type passphrasePrompter struct {
 	ctx        context.Context
 	in         io.Reader

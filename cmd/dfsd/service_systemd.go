@@ -116,7 +116,7 @@ func keepsMount(properties map[string]string, data string) bool {
 }
 
 // startAndWait enables and starts the service, and returns when its peer serves or its process has ended. systemd's
-// start may be complete before that; then start tells out what the peer waits for.
+// start may be complete before that; then it prints to out what the peer waits for.
 func (s peerUnit) startAndWait(ctx context.Context, verb, data string, out io.Writer) (admin.Status, error) {
 	for _, args := range [][]string{{"daemon-reload"}, {"enable", unitName}, {verb, unitName}} {
 		if _, err := s.Systemctl(ctx, args...); err != nil {
@@ -195,7 +195,7 @@ func (s peerUnit) installUnit(dir, name, text string) error {
 	return fault.WrapKind("service", fault.Permission, err)
 }
 
-// removeOwnUnit deletes a unit that place has written, and no other.
+// removeOwnUnit deletes a unit that installUnits has written, and no other.
 func removeOwnUnit(path string) error {
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -208,7 +208,7 @@ func removeOwnUnit(path string) error {
 	return fault.WrapKind("service", fault.Permission, err)
 }
 
-// remove stops the service, and undoes place and "systemctl enable".
+// remove stops the service, and undoes installUnits and "systemctl enable".
 func (s peerUnit) remove(ctx context.Context) error {
 	if _, err := s.Systemctl(ctx, "disable", "--now", unitName); err != nil {
 		return cli.Hint(err, "%s", s.LogCommand())

@@ -111,7 +111,7 @@ func openServiceLog(args []string) *os.File {
 	return nowhere
 }
 
-// withService opens the service and calls do with it. Without rights the error says what is needed.
+// withService opens the service and calls fn with it. Without rights the error says what is needed.
 func withService(c *cobra.Command, fn func(m *mgr.Mgr, s *mgr.Service) error) error {
 	m, err := mgr.Connect()
 	if err != nil {

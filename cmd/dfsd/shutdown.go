@@ -49,7 +49,7 @@ func (s peerUnit) awaitOthers(ctx context.Context) {
 }
 
 func (s peerUnit) isStoppingOthers(ctx context.Context) bool {
-	for range 2 { // one look may fall between the end of a job and the beginning of the next
+	for range 2 { // one poll may fall between the end of a job and the beginning of the next
 		if jobs, err := s.Systemctl(ctx, "list-jobs", "--no-legend", "--full"); err == nil && othersAreEnding(jobs) {
 			return true
 		}

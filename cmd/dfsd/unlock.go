@@ -35,7 +35,7 @@ type unlockSecret struct {
 	source string // for messages
 }
 
-// unlockIdentity returns the key of the identity in cfg.Data, or zero if it is not locked. With asks it asks for a
+// unlockIdentity returns the key of the identity in cfg.Data, or zero if it is not locked. With prompt it asks for a
 // passphrase; otherwise it reads the key file, if there is one. The identity of a new peer is locked from the start if
 // either was given.
 func unlockIdentity(c *cobra.Command, cfg peerconf.Config, prompt, fresh bool) (k keylock.Key, err error) {

@@ -9,7 +9,7 @@ type RequiredRight struct {
 	Right uint32
 }
 
-// Equal reports whether two barriers have the same owner and rights.
+// Equal reports whether two required rights have the same owner and rights.
 func (r RequiredRight) Equal(other RequiredRight) bool {
 	return r.Right == other.Right && r.UID == other.UID && r.GID == other.GID && r.Mode == other.Mode &&
 		slices.Equal(r.List, other.List)

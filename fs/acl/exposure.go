@@ -14,7 +14,7 @@ type AccessPath struct {
 }
 
 // WiderThan reports whether somebody may read p's file who was shut out of an earlier one. The file must be as tight as
-// the earlier one, and some barrier as tight as each of its directories. Root, the earlier file's owner and the
+// the earlier one, and some required right as tight as each of its directories. Root, the earlier file's owner and the
 // restoring user do not count. A directory is read both by listing and by entering it.
 func (p AccessPath) WiderThan(earlier AccessPath, user uint32) bool {
 	return p.widerFor(MayRead, earlier, user) || (p.IsDir && p.widerFor(MaySearch, earlier, user))
@@ -39,7 +39,7 @@ func (p AccessPath) widerFor(right uint32, earlier AccessPath, user uint32) bool
 	return false
 }
 
-// requiredRights returns that of the file first.
+// requiredRights returns the file's right first.
 func (p AccessPath) requiredRights(right uint32) []RequiredRight {
 	list := []RequiredRight{{FilePerms: p.File, Right: right}}
 	for _, dir := range p.Way {

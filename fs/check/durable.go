@@ -48,7 +48,7 @@ func (c Checker) durableBy(
 	return judge(d, ctx, top)
 }
 
-// treeDurable is below with the far states, the snapshots and the trash.
+// treeDurable is durableBelow with the far states, the snapshots and the trash.
 func (d *durabilityCheck) treeDurable(ctx context.Context, top meta.Inode) (ok bool, err error) {
 	if ok, err = d.durableBelow(ctx, top); err != nil || !ok {
 		return false, err
@@ -84,7 +84,7 @@ type durabilityCheck struct {
 	missed         map[cluster.PeerID]*inoListCursor // files with commits that became stable while a member was away
 	safePlacements map[placementKey]bool             // at most placementsMax
 
-	namesOnTwo bool                              // two storing members are known to have the log up to v
+	namesOnTwo bool                              // two storing members are known to have the log up to view
 	namesOnFar bool                              // so are the far members
 	inlined    map[placement.RedundancyGoal]bool // goals that the peers with that log are known to meet
 	hasLog     map[cluster.PeerID]bool           // the answers of single peers about that log

@@ -12,8 +12,9 @@ import (
 // errNotDurable ends a scan.
 var errNotDurable = errors.New("not durable")
 
-// wholeDriveDurable is tree for the root. It judges the same inodes by the same rules, but reads them in the order in
-// which they are stored. The histogram would answer sooner, but it does not know the present layouts of the files.
+// wholeDriveDurable is treeDurable for the root. It judges the same inodes by the same rules, but reads them in the
+// order in which they are stored. The histogram would answer sooner, but it does not know the present layouts of the
+// files.
 func (d *durabilityCheck) wholeDriveDurable(ctx context.Context, root meta.Inode) (bool, error) {
 	trash, err := d.view.Trash()
 	if err != nil {

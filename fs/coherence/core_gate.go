@@ -11,11 +11,11 @@ import (
 // may wait in the daemon for a lease or a release. No notify and no expiry reaches those names meanwhile.
 //
 // But the kernel checks the mode of a directory before it uses a name in it. So if Core acknowledges a change without
-// its notify while there may be late names, it closes the directory's gate: the attributes are not cached, and a
+// its notify while there may be late names, it closes the directory's barrier: the attributes are not cached, and a
 // request for them waits until these names have timed out. The change or the lost lease has dropped the attributes.
 //
-// The gate waits only for look-ups and for time, and look-ups never wait at a gate. So it may hold up a program that
-// has locked the directory.
+// The barrier waits only for look-ups and for time, and look-ups never wait at a barrier. So it may hold up a program
+// that has locked the directory.
 
 // quietSweeps is how often Sweep must find no look-up in a directory until a listing counts as entered. Once is not
 // enough: after a freeze, Sweep may run before the daemon has read the look-up.
@@ -69,7 +69,7 @@ func (m *Core) EndLookup(dir meta.Ino, now func() time.Duration) {
 // closeBarrier must precede the acknowledgement of a change whose names the kernel has not dropped.
 func (d *dirState) closeBarrier() { d.closed = d.hasLateNames() }
 
-// IsBarrierClosed reports whether obj is the attributes of a directory whose gate is closed.
+// IsBarrierClosed reports whether obj is the attributes of a directory whose barrier is closed.
 func (m *Core) IsBarrierClosed(obj CachedObject) bool {
 	d := m.dirs[obj.ino]
 	return obj.kind == kindAttr && d != nil && d.closed

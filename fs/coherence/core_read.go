@@ -18,17 +18,17 @@ type ReadQuery struct {
 	seen      uint64 // programs may have seen the state at this log index, so the answer must not be older
 }
 
-// NewReadQuery returns a question about obj.
+// NewReadQuery returns a query about obj.
 func NewReadQuery(obj CachedObject) *ReadQuery {
 	return &ReadQuery{object: obj.changeKey(), continues: obj.kind == kindListRest, seen: obj.seen}
 }
 
-// fixWaitLimit decides for which changes a question may have to wait, and stores the index of the last one in q.since.
-// They are the changes that exist when the question is first asked. A later change was not complete when the request
+// fixWaitLimit decides for which changes a query may have to wait, and stores the index of the last one in q.waitUpTo.
+// They are the changes that exist when the query is first asked. A later change was not complete when the request
 // began, so the state before it is a valid answer. Without this limit, a request could wait for ever on an object that
 // changes all the time.
 //
-// Questions about a file's bytes or a single name have no such limit. They wait for the release of every change that
+// Queries about a file's bytes or a single name have no such limit. They wait for the release of every change that
 // this mount has acknowledged. For bytes that is necessary: old bytes would stay in the kernel's cache, because an
 // acknowledged change causes no further invalidation. For a name it costs little, because one name seldom changes.
 func (m *Core) fixWaitLimit(q *ReadQuery) {
@@ -58,10 +58,10 @@ func (m *Core) lastShown(ino meta.Ino) uint64 {
 	return 0
 }
 
-// Read answers a new question about one object.
+// Read answers a new query about one object.
 func (m *Core) Read(obj CachedObject) ReadDecision { return m.Answer(NewReadQuery(obj)) }
 
-// Answer decides how to answer a question. Call it only under a lease, because without a lease this replica may lack
+// Answer decides how to answer a query. Call it only under a lease, because without a lease this replica may lack
 // released changes.
 //
 // While a change of a file's bytes is not acknowledged, a read gets the old bytes. The kernel caches them, perhaps

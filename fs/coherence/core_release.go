@@ -6,7 +6,7 @@ import (
 	"dfs/cluster/lease"
 )
 
-// acknowledgeIfReady marks an op as acknowledged when its notifies are done and every earlier op on its objects is
+// acknowledgeIfReady marks a change as acknowledged when its notifies are done and every earlier op on its objects is
 // acknowledged. Then it checks the ops that waited for this one.
 func (m *Core) acknowledgeIfReady(o *pendingChange) {
 	if !o.acked {

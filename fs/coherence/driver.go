@@ -66,10 +66,10 @@ type Options struct {
 
 	Stretch func(time.Duration) time.Duration // lengthens a wait on slow machines and links; may be nil
 
-	// Rest gives up the lease, see driver_rest.go; nil: the mount never rests. After Rest has returned, Driver.SetLease
-	// must get no end of that lease any more.
+	// Rest gives up the lease, see driver_rest.go; nil: the mount never goes idle. After Rest has returned,
+	// Driver.SetLease must get no end of that lease any more.
 	Rest      func()
-	RestAfter time.Duration // time without requests before a rest, at least a second; default RestAfter
+	RestAfter time.Duration // time without requests before the mount goes idle, at least a second; default RestAfter
 	// Unused reports that no file is open or locked, and that the mount has no delegations. It is required with Rest.
 	Unused func(context.Context) bool
 }

@@ -12,10 +12,10 @@ type BarrierKernel interface{ UseBarriers(DirBarriers) }
 // DirBarriers is the driver, as far as a BarrierKernel kernel uses it.
 type DirBarriers interface {
 	// DirsUntil limits the validity of the attributes of directories. They end with the lease, so that no program
-	// passes a gate while a frozen daemon cannot close it.
+	// passes a barrier while a frozen daemon cannot close it.
 	DirsUntil() time.Duration
-	// InheritListings closes the gates of directories that an earlier daemon may have listed. Call it just before the
-	// first request is read.
+	// InheritListings closes the barriers of directories that an earlier daemon may have listed. Call it just before
+	// the first request is read.
 	InheritListings(dirs []meta.Ino)
 }
 

@@ -52,7 +52,7 @@ func (d *Driver) setLeaseLocked(until time.Duration) {
 	switch {
 	case until > 0 && d.early:
 	case until > 0 && (d.idling.phase == phaseIdle || d.idling.phase == phaseCalled):
-		// a late grant of the lease before the rest
+		// a late grant of the lease before the idle period
 	case until > 0 && d.servedStale && !d.mustDrop:
 		// The kernel may have cached pages that were read without a lease. Drop them first, and ignore this grant. The
 		// next renewal sets the lease.
@@ -126,8 +126,8 @@ func (d *Driver) dropUrgently() {
 	}
 }
 
-// forgetAttrs makes the kernel forget all attributes, and returns the inodes that the kernel knew. If epoch is true, it
-// also expires all names.
+// forgetAttrs makes the kernel forget all attributes, and returns the inodes that the kernel knew. If expireNames is
+// true, it also expires all names.
 func (d *Driver) forgetAttrs(k Kernel, expireNames bool) []meta.Ino {
 	if expireNames {
 		d.expireNames(k)

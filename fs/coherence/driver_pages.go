@@ -87,8 +87,8 @@ func (d *Driver) hasOldPages(obj CachedObject) bool {
 		})
 }
 
-// awaitCache makes a PageCheckRequest wait until the old pages of its open file are gone, or the gate of its directory
-// is open. Other requests must not wait: the drop and the gate may wait for them.
+// awaitCache makes a PageCheckRequest wait until the old pages of its open file are gone, or the barrier of its
+// directory is open. Other requests must not wait: the drop and the barrier may wait for them.
 func (d *Driver) awaitCache(ctx context.Context, obj CachedObject) error {
 	if request, ok := ctx.(PageCheckRequest); !ok || !request.ChecksPages() {
 		return nil

@@ -150,7 +150,7 @@ func (d *Driver) SkipLeaseWait(duration time.Duration) {
 // readWaitLeft is waitLeft for reads.
 func (d *Driver) readWaitLeft(now time.Duration) time.Duration {
 	if now < d.hastyUntil {
-		return d.lostAt - now // positive while a mount wakes from its rest
+		return d.lostAt - now // positive while a mount wakes from an idle period
 	}
 	return d.waitLeft(now)
 }

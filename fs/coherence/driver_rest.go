@@ -9,7 +9,7 @@ import (
 	"dfs/net/clock"
 )
 
-// Every change waits for every mount that has a lease. So a mount that nobody uses rests: it gives up its lease.
+// Every change waits for every mount that has a lease. So a mount that nobody uses goes idle: it gives up its lease.
 //
 // The mount first empties its kernel's cache, while it still has the lease and answers as usual. If a request arrives
 // meanwhile, the attempt ends, and that request has not waited. Otherwise the kernel has nothing left to answer from,
@@ -21,7 +21,7 @@ const IdleAfter = 5 * time.Minute
 // IdleAfterMin is the shortest Options.RestAfter by which all answers have timed out.
 const IdleAfterMin = max(GuardedValidity, lease.LengthMax) + deliveryTimeMax
 
-// idlePhase is a step on a mount's way to a rest and back.
+// idlePhase is a step on a mount's way to being idle and back.
 type idlePhase uint8
 
 const (
@@ -33,32 +33,32 @@ const (
 	phaseWaking // Run has asked for a lease
 )
 
-// idleState is the part of a Driver that lets an unused mount rest. The driver's mu guards it.
+// idleState is the part of a Driver that lets an unused mount go idle. The driver's mu guards it.
 type idleState struct {
 	phase idlePhase
 	used  bool          // there was a request after the time "since"
 	since time.Duration // the mount has been unused since about then
 
 	// A program can work on the cached pages of a mapped file without any request, and must fetch them again after each
-	// attempt to rest. So the wait of a mount with open files doubles whenever a request follows an attempt closely.
+	// attempt to go idle. So the wait of a mount with open files doubles whenever a request follows an attempt closely.
 	lastAttempt time.Duration // when the cache was last emptied while files were open; 0: a request has followed
 	doublings   int           // only Run uses it
 }
 
 const doublingsMax = 5 // see idleState.doublings
 
-// markUsed notes a request. It ends a rest. The caller holds mu.
+// markUsed notes a request. It ends an idle period. The caller holds mu.
 func (d *Driver) markUsed() {
 	d.idling.used = true
 	if d.idling.phase == phaseIdle {
 		d.endIdle(phaseCalled)
-		d.lostAt += d.opts.Stretch(lease.Length) // a mount in use would have had its lease for so long
+		d.lostAt += d.opts.Stretch(lease.Length) // a mount in use would have had its lease for that time
 		d.wakeRun()
 	}
 }
 
-// MarkUsed notes a use of the mount that reads no metadata. It ends a rest, and reports whether the lease is still
-// missing.
+// MarkUsed notes a use of the mount that reads no metadata. It ends an idle period, and reports whether the lease is
+// still missing.
 func (d *Driver) MarkUsed() (waking bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -66,16 +66,16 @@ func (d *Driver) MarkUsed() (waking bool) {
 	return d.idling.phase > phaseIdle
 }
 
-// Wake must precede a change, a sync or a lock through an open file. After a rest it waits for the lease. Without it,
-// the state may be old, and the kernel would not be told to drop written pages. The caller applies the rules for a
-// mount that is cut off.
+// Wake must precede a change, a sync or a lock through an open file. After an idle period it waits for the lease.
+// Without it, the state may be old, and the kernel would not be told to drop written pages. The caller applies the
+// rules for a mount that is cut off.
 func (d *Driver) Wake(ctx context.Context) {
 	if d.MarkUsed() {
 		_ = d.Ready(ctx)
 	}
 }
 
-// endIdle starts the wait for a lease, if the mount rests. The caller holds mu.
+// endIdle starts the wait for a lease, if the mount is idle. The caller holds mu.
 func (d *Driver) endIdle(next idlePhase) {
 	if d.idling.phase == phaseIdle {
 		d.lostAt = d.opts.Now()
@@ -84,7 +84,7 @@ func (d *Driver) endIdle(next idlePhase) {
 	d.idling.phase = next
 }
 
-// IsIdle reports whether the mount rests.
+// IsIdle reports whether the mount is idle.
 func (d *Driver) IsIdle() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -100,7 +100,7 @@ func (d *Driver) Serves() bool {
 		(d.idling.phase > phaseIdle && now < d.lostAt)
 }
 
-// IsWaking reports whether a request has ended a rest, and still waits for the lease.
+// IsWaking reports whether a request has ended an idle period, and still waits for the lease.
 func (d *Driver) IsWaking() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -186,7 +186,7 @@ func (d *Driver) emptyKernelCache(ctx context.Context, k Kernel) (done bool) {
 }
 
 // advanceIdlePhase gives up the lease or asks for a new one, if that is due. Only Run calls it, so these calls keep
-// their order. It reports whether the mount rests now.
+// their order. It reports whether the mount is idle now.
 func (d *Driver) advanceIdlePhase() (idle bool) {
 	d.mu.Lock()
 	r := &d.idling
@@ -223,7 +223,7 @@ func (d *Driver) advanceIdlePhase() (idle bool) {
 	return idle
 }
 
-// pausableTicker is the ticker of Run. It stands still while the mount rests.
+// pausableTicker is the ticker of Run. It stands still while the mount is idle.
 type pausableTicker struct {
 	*clock.Ticker
 	stopped bool

@@ -105,7 +105,7 @@ func (m *Manager) appendToJournal(q *queuedOp) (err error) {
 	return err
 }
 
-// inspectDecided is inspect, but first awaits the verdicts on op's inodes. The caller holds mu, which is unlocked
+// inspectDecided is inspectOp, but first awaits the verdicts on op's inodes. The caller holds mu, which is unlocked
 // during the wait.
 func (m *Manager) inspectDecided(ctx context.Context, op meta.Op) (touchedInodes, error) {
 	for {

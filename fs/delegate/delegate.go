@@ -165,25 +165,26 @@ type Manager struct {
 	// unsettled says why the sender has left a rescue to the next daemon. It must not send that batch again.
 	unsettled error
 
-	mu            sync.Mutex
-	session       uint64 // the current session; the journal and the batches always use the first one, Options.Session
-	replaying     bool   // an earlier daemon's journal is being replayed; nothing counts as delegated
-	delegations   map[meta.Ino]*delegation
-	lostFiles     map[meta.Ino]meta.LastKnownFile // of files whose delegations were taken away; see labels.go
-	busy          map[meta.Ino]int                // number of ops that go through the log, by inode
-	overlay       *meta.Overlay                   // writes of the ops that the log has not applied yet
-	lastWriteOf   map[string]uint64               // for each key of the overlay: number of the newest op that wrote it
-	lastOpOn      map[meta.Ino]uint64             // for each inode with unapplied ops: number of the newest one
-	queue         []queuedOp                      // ops that must be sent, in order
-	undecided     []undecidedOp                   // awaited ops that are not applied yet, in order
-	bytes         int                             // size of the ops that are not applied yet
-	fileBytes     int64                           // that these ops commit
-	lastOp        uint64                          // number of the newest op
-	applied       uint64                          // the log has applied all ops up to this number
-	outdatedUntil uint64                          // the overlay is outdated until this op is applied; see retreed
-	oldest        time.Time                       // time of the oldest op that is not applied yet
-	progress      clock.Signal                    // sent when the field "applied" has grown
-	waiters       map[*opWaiter]bool              // callers that wait for ops
+	mu          sync.Mutex
+	session     uint64 // the current session; the journal and the batches always use the first one, Options.Session
+	replaying   bool   // an earlier daemon's journal is being replayed; nothing counts as delegated
+	delegations map[meta.Ino]*delegation
+	lostFiles   map[meta.Ino]meta.LastKnownFile // of files whose delegations were taken away; see labels.go
+	busy        map[meta.Ino]int                // number of ops that go through the log, by inode
+	overlay     *meta.Overlay                   // writes of the ops that the log has not applied yet
+	lastWriteOf map[string]uint64               // for each key of the overlay: number of the newest op that wrote it
+	lastOpOn    map[meta.Ino]uint64             // for each inode with unapplied ops: number of the newest one
+	queue       []queuedOp                      // ops that must be sent, in order
+	undecided   []undecidedOp                   // awaited ops that are not applied yet, in order
+	bytes       int                             // size of the ops that are not applied yet
+	fileBytes   int64                           // that these ops commit
+	lastOp      uint64                          // number of the newest op
+	applied     uint64                          // the log has applied all ops up to this number
+	// the overlay is outdated until this op is applied; see noteQuotaChange
+	outdatedUntil uint64
+	oldest        time.Time          // time of the oldest op that is not applied yet
+	progress      clock.Signal       // sent when the field "applied" has grown
+	waiters       map[*opWaiter]bool // callers that wait for ops
 	ends          endTracker
 	slots         commitSlots
 	tries         uint64 // number of ops that were tried here

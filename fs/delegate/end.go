@@ -133,8 +133,8 @@ func (m *Manager) markRecalled(ino meta.Ino) (ours bool, err error) {
 
 // likelyNext returns the delegated inodes that the recalling mount will probably look at after ino. For a directory,
 // these are the inodes below it, nearest first. For a file, they are its siblings. If there was another recall a moment
-// ago, the other mount is probably walking through a tree. Then next adds inodes that were created at about the same
-// time as ino.
+// ago, the other mount is probably walking through a tree. Then likelyNext adds inodes that were created at about the
+// same time as ino.
 func (m *Manager) likelyNext(ino meta.Ino) []meta.Ino {
 	m.lock()
 	now := m.now()
@@ -225,8 +225,8 @@ func (m *Manager) isIdleDir(dir meta.Ino) bool {
 // returns fewer than meta.ListMax. It skips inodes that are in use, and checks that only after setting the mark, so
 // that no local op can start between the check and the mark.
 //
-// If applied is true, claimForEnding also skips inodes with queued ops. The goroutine of Run needs this: ending such a
-// delegation waits for the queued ops, and only that goroutine sends them.
+// If skipQueued is true, claimForEnding also skips inodes with queued ops. The goroutine of Run needs this: ending such
+// a delegation waits for the queued ops, and only that goroutine sends them.
 func (m *Manager) claimForEnding(inos []meta.Ino, skipQueued bool) (claimed []meta.Ino) {
 	m.lock()
 	for _, ino := range inos {

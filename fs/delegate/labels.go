@@ -12,10 +12,10 @@ import (
 )
 
 // While this mount is away, others may remove a file whose last bytes only this mount has. The state then no longer
-// says whose they are. So each file in a new directory has a label, which outlasts the loss of its delegation. A file
-// that this mount has removed itself has a label without a name, and its bytes are not rescued.
+// says whose they are. So each file in a new directory has a last known state, which outlasts the loss of its
+// delegation. A file that this mount has removed itself has such a state without a name, and its bytes are not rescued.
 
-// updateLastKnown updates the label of the file that op has changed to st. The caller holds mu.
+// updateLastKnown updates the last known state of the file that op has changed to st. The caller holds mu.
 func (m *Manager) updateLastKnown(op meta.Op, st *meta.Inode) {
 	h := m.delegations[st.Ino]
 	if h == nil || !h.newDir || st.Type != meta.File {
@@ -29,7 +29,7 @@ func (m *Manager) updateLastKnown(op meta.Op, st *meta.Inode) {
 	}
 }
 
-// updateLastKnownAfter updates the labels of all files of a local op. The caller holds mu.
+// updateLastKnownAfter updates the last known states of all files of a local op. The caller holds mu.
 func (m *Manager) updateLastKnownAfter(l *localOp) {
 	m.updateLastKnown(l.op, &l.result.Inode)
 	for _, ino := range l.orphaned { // a rename has replaced it
@@ -52,14 +52,14 @@ func nameGivenBy(op meta.Op) (meta.Ino, meta.NameInDir) {
 	return 0, meta.NameInDir{}
 }
 
-// keepLastKnown keeps the label of a delegation that is taken from this mount. The caller holds mu.
+// keepLastKnown keeps the last known state of a delegation that is taken from this mount. The caller holds mu.
 func (m *Manager) keepLastKnown(ino meta.Ino, h *delegation) {
 	if h.lastKnown.Name != "" {
 		m.lostFiles[ino] = h.lastKnown
 	}
 }
 
-// forgetLostFiles drops the labels of lost files whose changes have all reached the log.
+// forgetLostFiles drops the last known states of lost files whose changes have all reached the log.
 func (m *Manager) forgetLostFiles() {
 	m.lock()
 	inos := slices.Collect(maps.Keys(m.lostFiles))
@@ -102,8 +102,8 @@ func isNameless(v *meta.FullView, ino meta.Ino) bool {
 	return v.Index() > 0 && (errors.Is(err, fault.NotExist) || (err == nil && st.Nlink == 0))
 }
 
-// restoreLastKnown restores the labels of the files that a journal writes to. It may no longer have the creation of a
-// file. Such a file gets a name by its number, and the owner in the Options.
+// restoreLastKnown restores the last known states of the files that a journal writes to. It may no longer have the
+// creation of a file. Such a file gets a name by its number, and the owner in the Options.
 func (m *Manager) restoreLastKnown(left journal.Leftover, files FileReplayer, logged func(op uint64) bool) {
 	m.lock()
 	defer m.mu.Unlock()
@@ -114,7 +114,7 @@ func (m *Manager) placeholderLastKnown(ino meta.Ino) meta.LastKnownFile {
 	return meta.LastKnownFile{Name: fmt.Sprint("file-", ino), UID: m.opts.UID, GID: m.opts.GID, Size: meta.SizeMax}
 }
 
-// replayLastKnown applies the ops of a journal to labels, and deletes those of the files that they remove.
+// replayLastKnown applies the ops of a journal to lastKnownAttrs, and deletes those of the files that they remove.
 func (m *Manager) replayLastKnown(
 	lastKnown map[meta.Ino]meta.LastKnownFile, left journal.Leftover, files FileReplayer, logged func(op uint64) bool,
 ) {

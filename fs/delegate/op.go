@@ -110,7 +110,7 @@ func (m *Manager) applyOp(ctx context.Context, op meta.Op, below applyFunc) (met
 }
 
 // applyLocally tries and queues op. Usually it returns at once. It waits for the log beside a lock, in a directory that
-// existed before it was delegated (see mustLog), during WriteThrough, and without a lease (see record). The caller
+// existed before it was delegated (see mustLog), during WriteThrough, and without a lease (see journalOp). The caller
 // holds mu, which applyLocally unlocks.
 func (m *Manager) applyLocally(ctx context.Context, op meta.Op, t touchedInodes, besideLock bool) (meta.Result, error) {
 	l := localOp{queuedOp: queuedOp{op: op}}
@@ -463,7 +463,7 @@ func (m *Manager) staleAttrs(q *queuedOp) (stale []meta.Ino) {
 		case h == nil && q.isAwaited(): // the delegation has ended during the wait
 			stale = append(stale, ino)
 		case h != nil && h.cached && (h.typ == meta.Dir || !isKnownToKernel(q.op)):
-			h.cached = h.typ == meta.Dir // the kernel may keep a part of them, see invalidate
+			h.cached = h.typ == meta.Dir // the kernel may keep a part of them, see invalidateAttrs
 			stale = append(stale, ino)
 		}
 	}

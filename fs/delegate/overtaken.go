@@ -17,7 +17,8 @@ import (
 // A refused op counts as applied, so no daemon sends it again. Until its conflict copy has the bytes, another record
 // keeps it in the journal. These kinds exist since level.Homes.
 const (
-	kindOvertaken = 2 // a random number, then ops: the label of a file as a Create (level.Programs), and its commits
+	// a random number, then ops: the last known state of a file as a Create (level.Programs), and its commits
+	kindOvertaken = 2
 	kindCopied    = 3 // the number of a record of the other two kinds that is no longer needed
 	// a random number, then a record for which FileReplayer.Redo has reported a conflict (level.Programs)
 	kindOutdated = 4

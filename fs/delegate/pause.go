@@ -10,7 +10,7 @@ import (
 
 const (
 	bulkBytes   = 256 << 10 // an extent of this size suggests that large files are being copied
-	pauseFactor = 10        // a pause lasts so many times as long as the batch before it
+	pauseFactor = 10        // a pause lasts this multiple of the time of the batch before it
 )
 
 // pauseAfter returns how long later ops should wait after a batch that took the given time, unless a caller waits for

@@ -200,7 +200,7 @@ func (m *Manager) sendBatch(ctx context.Context, b meta.Batch) (failures []meta.
 	return failures, err
 }
 
-// nextBatch removes the next batch from the queue. The parameter most limits its ops. stopped says that an empty slot
+// nextBatch removes the next batch from the queue. It has at most limit ops. stopped says that an empty slot
 // is next.
 func (m *Manager) nextBatch(limit int) (b []queuedOp, stopped bool) {
 	m.lock()

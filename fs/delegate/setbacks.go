@@ -10,7 +10,7 @@ import (
 	"dfs/fs/meta"
 )
 
-// loggedOpsTest returns a test for whether r has an op of a journal without a setback, and the number of its last op
+// loggedOpsTest returns a test for whether r has an op of a journal that has not failed, and the number of its last op
 // there.
 func loggedOpsTest(r kv.Reader, session uint64) (logged func(op uint64) bool, upto uint64, err error) {
 	upto, err = meta.LastAppliedOp(r, session)
@@ -23,8 +23,8 @@ func loggedOpsTest(r kv.Reader, session uint64) (logged func(op uint64) bool, up
 	}, upto, err
 }
 
-// clearFailedOps removes the setbacks of a batch from the state, once their bytes are rescued or have records of their
-// own. After an error the ops must stay in the journal.
+// clearFailedOps removes the failed ops of a batch from the state, once their bytes are rescued or have records of
+// their own. After an error the ops must stay in the journal.
 func (m *Manager) clearFailedOps(ctx context.Context, session, upto uint64) error {
 	if ctx.Err() != nil || m.Level() < level.Programs { // the end of ctx may have cut the rescue short
 		return ctx.Err()
@@ -33,7 +33,7 @@ func (m *Manager) clearFailedOps(ctx context.Context, session, upto uint64) erro
 	return err
 }
 
-// copyFailedOps rescues the bytes of a batch that an earlier daemon has not settled. That daemon may have begun the
+// copyFailedOps rescues the bytes of a batch that an earlier daemon has not cleared. That daemon may have begun the
 // rescue, and no extent may be committed twice. So no op is carried out again, and all bytes are copied.
 func (a *redoBatch) copyFailedOps(ctx context.Context, left journal.Leftover) error {
 	r, _ := a.m.metadata.Newest()

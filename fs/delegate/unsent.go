@@ -17,7 +17,7 @@ type UnsentCounts struct {
 // Any reports whether there may be such records.
 func (u UnsentCounts) Any() bool { return u.Ops+u.Files > 0 || u.Unknown }
 
-// CountUnsent counts the records in lefts that the state r lacks. The arguments files and skip are those of Redo.
+// CountUnsent counts the records in leftovers that the state r lacks. The arguments files and skip are those of Redo.
 func CountUnsent(
 	r kv.Reader, leftovers []journal.Leftover, files FileReplayer, skip func(journal.Record) bool,
 ) (u UnsentCounts, err error) {

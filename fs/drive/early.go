@@ -20,7 +20,7 @@ import (
 // zero value refuses nothing. It is safe for concurrent use.
 type EarlyMount struct {
 	phase      atomic.Int32
-	unreplayed atomic.Bool   // see Redone
+	unreplayed atomic.Bool   // see Replayed
 	server     Front         // from the mount until Run; nil: there is no early mount
 	served     chan struct{} // closed by Serve
 }

@@ -14,8 +14,8 @@ type Kernel interface {
 	Mount(*vfs.FS) Front
 }
 
-// Front is a mount of this peer's operating system. mountFront and answer create it; they are in front_windows.go and
-// front_other.go.
+// Front is a mount of this peer's operating system. mountFront and connectFront create it; they are in front_windows.go
+// and front_other.go.
 type Front interface {
 	coherence.Kernel
 	Run(ctx context.Context) error // until ctx ends or somebody unmounts it
@@ -41,7 +41,7 @@ func (d *Mount) notify(cs []meta.Change) {
 	}
 }
 
-// attachFront lets d.fs answer the drive's mount.
+// attachFront lets d.FS answer the drive's mount.
 func (d *Mount) attachFront(ctx context.Context) (s Front, err error) {
 	if k := d.Config.Kernel; k != nil {
 		s = k.Mount(d.FS)

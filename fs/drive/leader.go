@@ -22,8 +22,8 @@ const (
 	SessionExpiry   = 10 * time.Minute // a session ends after this time of silence
 	lockExpiry      = 30 * time.Second // a silent session that has locks, or waits for some, ends earlier
 	contendedExpiry = 5 * time.Second  // and still earlier if others wait for its locks and its mount has no lease
-	// After settling commits, the leader pauses for so many times as long, up to settlePauseMax. Over long distances
-	// the op delays the changes of programs, and on a hard disk it interrupts their streams.
+	// After settling commits, the leader pauses for settlePauseFactor times as long, up to settlePauseMax. Over long
+	// distances the op delays the changes of programs, and on a hard disk it interrupts their streams.
 	settlePauseFactor = 20
 	settlePauseMax    = 2 * time.Second
 )

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	logStuckAfter   = 30 * time.Second       // a log that lacks entries and does not grow for so long has stalled
+	logStuckAfter   = 30 * time.Second       // a log that lacks entries and does not grow for this time has stalled
 	logPollMax      = 100 * time.Millisecond // longest pause between two looks at a peer that is awaited
 	logQueryTimeout = time.Second / 2        // time limit of the first question to a peer; it doubles when it passes
 )

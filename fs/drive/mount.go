@@ -1,12 +1,12 @@
 // Package drive connects the file system to a running peer.
 //
-//	Store       the metadata: views of the local state, and ops through the log
-//	Blocks      the data: the pool of all block stores
-//	LogCarrier     decides which synced writes travel in the log
-//	LogReplicaWaiter   waits until synced changes are in the log of a second peer
-//	Mount       the mount from its early beginning to its end, with its session and journal
-//	LogSubscriber  passes each log entry to the mount and the roster
-//	Recalls     asks other mounts to end their delegations
+//	MetaStore         the metadata: views of the local state, and ops through the log
+//	Blocks            the data: the pool of all block stores
+//	LogCarrier        decides which synced writes travel in the log
+//	LogReplicaWaiter  waits until synced changes are in the log of a second peer
+//	Mount             the mount from its early beginning to its end, with its session and journal
+//	LogSubscriber     passes each log entry to the mount and the roster
+//	Recaller          asks other mounts to end their delegations
 //	LeaderDuties      the leader's work: settles commits, ends the sessions of mounts that are gone
 package drive
 

@@ -30,7 +30,7 @@ type Recaller struct {
 }
 
 // Recall implements vfs.Options.Recall. It sends the request to the peer whose session has the delegation. If that peer
-// is silent, recall sends the request through a third peer, in case only the direct connection is broken.
+// is silent, Recall sends the request through a third peer, in case only the direct connection is broken.
 func (r *Recaller) Recall(ctx context.Context, session uint64, ino meta.Ino) error {
 	to, err := r.peerOfSession(session)
 	if err != nil {

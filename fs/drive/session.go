@@ -25,7 +25,7 @@ func (d *Mount) RenewSessionIfEnded(ctx context.Context, renewed func(session ui
 	if !d.Store.Session.Begun.Load() {
 		return nil
 	}
-	// otherwise the last daemon's journal must be replayed first
+	// Before the start, the last daemon's journal must be replayed first.
 	mayBeginJournal := d.Delegations != nil && d.Started.Load()
 	session := d.Store.Session
 	short, cancel := context.WithTimeout(ctx, statelog.OpenTimeout)

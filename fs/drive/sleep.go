@@ -21,7 +21,8 @@ const (
 	sleepReplyTimeout = time.Second     // then the limit for the replies to the requests that were ended
 	sleepPoll         = 20 * time.Millisecond
 
-	// Afterwards the machine may be frozen at any moment. New requests may wait so long, with a lease and without one.
+	// Afterwards the machine may be frozen at any moment. New requests may wait for these times, with a lease and
+	// without one.
 	leasedWait   = time.Second
 	unleasedWait = 100 * time.Millisecond
 

@@ -51,7 +51,7 @@ func (s *MetaStore) FullView(index uint64) *meta.FullView {
 }
 
 // NewestFullView returns the newest state. While this peer is still fetching the state from other peers, its own copy
-// is empty. newestView then returns fault.Busy, so that callers do not conclude that everything was deleted.
+// is empty. NewestFullView then returns fault.Busy, so that callers do not conclude that everything was deleted.
 func (s *MetaStore) NewestFullView() (*meta.FullView, error) {
 	v := s.FullView(0)
 	if v.Index() == 0 {

@@ -75,7 +75,7 @@ func (f *LogSubscriber) Prepared(e state.AppliedEntry) {
 	}
 }
 
-// Reset implements state.Subscriber. The group calls reset instead.
+// Reset implements state.Subscriber. The group calls OnReset instead.
 func (*LogSubscriber) Reset(uint64) {}
 
 // OnApplied is called after each entry, in order, also after entries without proposals.

@@ -21,7 +21,7 @@ const (
 
 // WithTempFS lends fn a file system on a peer without a mount. It shows all changes that have returned before the call.
 // It has no lease, so fn must create files with Mknod, which asks for no delegation, and an open file does not outlast
-// its last name. The context of fn also ends when the peer is cut off. Nothing of a visit runs after it.
+// its last name. The context of fn also ends when the peer is cut off. Nothing of this visit runs after it.
 func (d *Mount) WithTempFS(ctx context.Context, fn func(context.Context, *vfs.FS) error) error {
 	defer d.Attend(ctx)()
 	var running sync.WaitGroup

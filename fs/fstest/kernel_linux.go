@@ -338,7 +338,7 @@ func (d *descriptor) close() error {
 	return nil
 }
 
-// setCredentials changes the credentials of the calling thread to ids until back is called.
+// setCredentials changes the credentials of the calling thread to ids until restore is called.
 func setCredentials(ids []uint32) (restore func(), err error) {
 	if os.Getuid() != 0 {
 		return nil, unix.EPERM

@@ -9,20 +9,20 @@ import (
 
 // FailedOp is an op of a Batch that was refused, or a commit that went into a file without a name. Its mount must
 // rescue the bytes, but may die first or miss the answer. So from level.Programs on, the record of a journal ends with
-// the setbacks of its last batch. The next batch replaces them, and an empty one with the same Upto removes them.
+// the failed ops of its last batch. The next batch replaces them, and an empty one with the same Upto removes them.
 type FailedOp struct {
 	Op      uint64 // its number in the journal
 	Refused bool
 	Why     fault.Kind
 }
 
-// failedOpsOffset is the length of the record of a marked journal without setbacks.
+// failedOpsOffset is the length of the record of a marked journal without failed ops.
 const failedOpsOffset = uptoLen + len(cluster.PeerID{}) + 8 + 1
 
 // Err returns the error of a refused op.
 func (o FailedOp) Err() error { return fault.New("batch", o.Why, "op %d was refused earlier", o.Op) }
 
-// FailedOpsOf returns the setbacks that the state r has for the journal of session, in order.
+// FailedOpsOf returns the failed ops that the state r has for the journal of session, in order.
 func FailedOpsOf(r kv.Reader, session uint64) ([]FailedOp, error) {
 	b, _, err := r.Get(journalKey(session))
 	_, failedOps := splitFailedOps(b)
@@ -49,7 +49,7 @@ func appendFailedOps(head []byte, failedOps []FailedOp) []byte {
 	return b
 }
 
-// repeatedFailures returns the setbacks of ops that b repeats, and the failures among them.
+// repeatedFailures returns the earlier failed ops that b repeats, and the refusals among them.
 func (b Batch) repeatedFailures(earlier []FailedOp) (repeated []FailedOp, failed []BatchFailure) {
 	first := b.Upto - uint64(len(b.Ops)) + 1
 	for _, s := range earlier {

@@ -142,7 +142,7 @@ func (a *opApplier) cloneRecords(
 	return copies, nil
 }
 
-// addCopies adds the result of pieces to the map of dst.
+// addCopies adds the result of cloneRecords to the map of dst.
 func (a *opApplier) addCopies(dst *loadedInode, copies []mapRecord) error {
 	for _, rec := range copies {
 		if rec.Inline == "" {

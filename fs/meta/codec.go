@@ -13,7 +13,7 @@ import (
 // The encodings of stored and sent data. Stored values begin with a format number if they may grow.
 const inodeFormat = 1
 
-// appendInode appends n as results have it, and states before level.Inline. See encodeInode.
+// appendInode appends n as results have it, and states before level.Inline. See appendCompactInode.
 func appendInode(b []byte, n Inode) []byte {
 	b = append(b, inodeFormat, byte(n.Type))
 	for _, v := range [...]uint64{uint64(n.Ino), uint64(n.Mode), uint64(n.UID), uint64(n.GID),

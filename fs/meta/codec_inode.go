@@ -332,7 +332,7 @@ func readCompactInode(ino Ino, d *wire.Reader) (n Inode, err error) {
 	return n, d.Err()
 }
 
-// inodeEncoder selects the form in which an op stores inodes. The ops of a batch share one, because the level cannot
+// inodeEncoder selects the format in which an op stores inodes. The ops of a batch share one, because the level cannot
 // change between them.
 type inodeEncoder struct{ level uint32 } // 0: not read yet
 

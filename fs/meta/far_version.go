@@ -72,8 +72,7 @@ func (a *opApplier) markAsVersion(n *loadedInode, rec mapRecord, mark bool) erro
 	return a.addRecord(n, rec)
 }
 
-// clearVersionMarks takes the marks from as many records of an entry's file as are left, and reports whether some
-// remain.
+// clearVersionMarks takes the marks from up to budget records of an entry's file, and reports whether some remain.
 func (a *opApplier) clearVersionMarks(e TrashEntry, n *loadedInode, budget *int) (more bool, err error) {
 	if !e.IsVersion() {
 		return false, nil

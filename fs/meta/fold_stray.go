@@ -3,10 +3,10 @@ package meta
 import "dfs/net/frozen"
 
 // Releases up to 0.7.0 took their folds from the compiler. Built with Go 1.27, they stored a few names under other
-// keys. Such an entry is a stray. It stays in its place, to which backlinks and snapshots lead, until its name is
+// keys. Such an entry is misfolded. It stays in its place, to which backlinks and snapshots lead, until its name is
 // removed. DESIGN.md has the reasons.
 
-// findMisfolded returns the stray with a name, if there is one. For most names it reads nothing.
+// findMisfolded returns the misfolded entry with a name, if there is one. For most names it reads nothing.
 func findMisfolded(r stateReader, dir *Inode, name string) (e storedDentry, ok bool, err error) {
 	if !dir.folded || !frozen.FoldsDiffer(name) {
 		return storedDentry{}, false, nil
@@ -16,7 +16,7 @@ func findMisfolded(r stateReader, dir *Inode, name string) (e storedDentry, ok b
 
 func oldReleaseFold(name string) string { return foldBy(frozen.Fold17, name) }
 
-// reachableEntries is Entries without those that no look-up reaches, because a stray has the same name.
+// reachableEntries is Entries without those that no look-up reaches, because a misfolded entry has the same name.
 func (v *FullView) reachableEntries(dir *Inode, after DirCursor, limit int) ([]Dentry, error) {
 	list, err := v.Entries(dir.Ino, after, limit)
 	if err != nil {

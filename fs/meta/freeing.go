@@ -289,8 +289,8 @@ func (f *FreeingForecast) reduceMissing(bucket []byte, bytes int64) {
 	}
 }
 
-// Helps reports whether a file that was given to File has a part in the bytes that are freed on one of the peers, or,
-// if missing is set, in the decrease of Missing.
+// Helps reports whether a file that was given to DeleteFile has a part in the bytes that are freed on one of the peers,
+// or, if missing is set, in the decrease of Missing.
 func (f *FreeingForecast) Helps(n Inode, peers []cluster.PeerID, missing bool) (helps bool, err error) {
 	freed := func(bucket []byte, id blockstore.ID, p cluster.PeerID) {
 		_, lacks := f.missing[string(bucket)]

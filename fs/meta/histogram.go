@@ -155,7 +155,7 @@ func (c *counterDelta) add(rec mapRecord, n uint64) {
 	}
 }
 
-// addTo counts n times so many blocks in the bucket with that key.
+// addTo counts n extents of the given size in blocks in the bucket with that key.
 func (c *counterDelta) addTo(key []byte, n uint64, blocks uint32) {
 	if c.buckets == nil {
 		c.buckets = map[string]replicaBucket{}

@@ -208,7 +208,7 @@ func (r snapshotReader) Get(key []byte) (value []byte, found bool, err error) {
 	return r.r.Get(key)
 }
 
-// historyScanBatch is the number of versions that a scan of the past reads at once.
+// historyScanBatch is the number of versions that a scan of a snapshotReader reads at once.
 const historyScanBatch = 256
 
 // Scan reads the history in steps, and lays each step over the live keys of the same range.

@@ -119,7 +119,7 @@ func (v *FullView) CutFiles(unlisted []Ino) (files []Inode, _ error) {
 	return files, err
 }
 
-// UnlistedCuts returns the files with a lost end and without a key, among so many inodes after the given one. next is 0
+// UnlistedCuts returns the files with a lost end and without a key, among limit inodes after the given one. next is 0
 // at the end.
 func (v *FullView) UnlistedCuts(after Ino, limit int) (found []Ino, next Ino, err error) {
 	err = scan(v.r, keyPrefix('i'), inodeKey(after+1), func(k, b []byte) (bool, error) {

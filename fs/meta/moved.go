@@ -90,7 +90,8 @@ func (l *loadedInode) layoutAfterMove(dir placement.Layout, inherits bool) place
 // isHardLinked reports whether l is a file with several names.
 func (l *loadedInode) isHardLinked() bool { return l.Type == File && l.Nlink > 1 }
 
-// adoptLayout gives n the layout that it has after a move. If left is not nil, it may change so many extents at once.
+// adoptLayout gives n the layout that it has after a move. If budget is not nil, it may change up to budget extents at
+// once.
 func (a *opApplier) adoptLayout(n *loadedInode, next placement.Layout, budget *int) error {
 	old := n.Layout
 	if next == old {
@@ -134,8 +135,8 @@ func (a *opApplier) relayoutFile(ino Ino, n *loadedInode) (Result, error) {
 	return Result{More: more}, err
 }
 
-// raiseGoals makes the extents of n after off want what its layout asks for, unless they want more. It looks at so
-// many extents as are left, and lists n in the stages that remain.
+// raiseGoals makes the extents of n after off want what its layout asks for, unless they want more. It looks at up to
+// budget extents, and lists n in the stages that remain.
 func (a *opApplier) raiseGoals(n *loadedInode, off int64, budget *int) (more bool, err error) {
 	cs, err := loadTruncations(a.tx, &n.Inode)
 	if err != nil {

@@ -324,7 +324,7 @@ func (a *opApplier) addDirEntry(dir *loadedInode, e storedDentry, at Time) error
 	return a.writeDirEntry(dir, e, e.ino, at)
 }
 
-// writeDirEntry writes an entry. The parameter "previous" is the previous inode of the name, or the new one if the name
+// writeDirEntry writes an entry. The parameter previous is the previous inode of the name, or the new one if the name
 // is new. The caller has dropped the backlink of the previous inode.
 func (a *opApplier) writeDirEntry(dir *loadedInode, e storedDentry, previous Ino, at Time) error {
 	a.touchDir(dir, at)
@@ -387,7 +387,7 @@ func (a *opApplier) touchDir(dir *loadedInode, at Time) {
 	a.touch(dir)
 }
 
-// dropNameToTrash is unname for a name that the trash may keep.
+// dropNameToTrash is dropName for a name that the trash may keep.
 func (a *opApplier) dropNameToTrash(n, dir *loadedInode, e TrashEntry) error {
 	if err := a.putInTrash(n, dir, e); err != nil {
 		return err

@@ -90,13 +90,13 @@ type TouchedInodes struct {
 	Old    []NameInDir // the names that it removes or moves, and then the one that it replaces
 	Ending []Ino       // inodes whose delegation it ends
 
-	// A late op must not undo what other mounts have done to this inode since, see fence.
+	// A late op must not undo what other mounts have done to this inode since, see checkConflicts.
 	Overwrites Ino
 	AttrsOnly  bool // it sets attributes of that inode, and nothing else
 	At         Time // when that was requested
 }
 
-// opKind is a spec without its type.
+// opKind is an opSpec without its type.
 type opKind struct {
 	OpTraits
 	number byte

@@ -37,7 +37,7 @@ func (o *Overlay) edit() *treap.Editor {
 	return &o.writes
 }
 
-// Try is the function Try on r with the overlay, but only Keep adds the op's writes. The Change is valid until the
+// Try is the function TryOp on r with the overlay, but only Keep adds the op's writes. The Change is valid until the
 // next try.
 func (o *Overlay) Try(r kv.Reader, session, n uint64, op Op) (Result, *Change, error) {
 	o.base = WriteLayer{below: r, writes: o.writes.Peek().Edit()}

@@ -94,7 +94,7 @@ func (a *opApplier) validMerges(merges []ShadowMerge) ([]ShadowMerge, error) {
 	}), err
 }
 
-// mergeShadow carries out m for so many records as are left.
+// mergeShadow carries out m for up to budget records.
 func (a *opApplier) mergeShadow(m ShadowMerge, budget *int) (more bool, err error) {
 	if m.Into > m.Number {
 		return false, fault.New("prune", fault.Invalid, "snapshot %d is after %d", m.Into, m.Number)

@@ -113,7 +113,7 @@ func (a *opApplier) eachEnclosingTree(dir Ino, fn func(*loadedQuotaTree)) error 
 	return nil
 }
 
-// moveUsage replaces one portion by another.
+// moveUsage replaces one usage by another.
 func (a *opApplier) moveUsage(from, to quotaUsage) error {
 	if from == to {
 		return nil

@@ -38,7 +38,7 @@ var countNamelessOp = registerOp(opSpec[CountNameless]{
 	apply: withoutResult((*opApplier).countNameless),
 })
 
-// namelessUsage is the stored record of a NamelessFile file.
+// namelessUsage is the stored record of a NamelessFile.
 type namelessUsage struct {
 	session, exempt uint64
 	counted         quotaUsage

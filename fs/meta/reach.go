@@ -22,7 +22,7 @@ type dirInSnapshot struct {
 	dir      Ino
 }
 
-// membershipCacheMax bounds the answers that a reach remembers.
+// membershipCacheMax bounds the answers that a snapshotMembership remembers.
 const membershipCacheMax = 1 << 16
 
 func newSnapshotMembership(r stateReader, snapshots []Snapshot) *snapshotMembership {

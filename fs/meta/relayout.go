@@ -131,8 +131,8 @@ func (a *opApplier) relayout(op PropagateLayout) (Result, error) {
 	return a.endRelayout(op.Dir)
 }
 
-// followDirLayout gives an entry of dir that directory's redundancy, if its present one is in the list
-// "oldRedundancies". If dir was moved, the rules for moves apply first; see adopt for left.
+// followDirLayout gives an entry of dir that directory's redundancy, if its present one is in oldRedundancies. If dir
+// was moved, the rules for moves apply first; see adoptLayout for budget.
 func (a *opApplier) followDirLayout(
 	n, dir *loadedInode, oldRedundancies []placement.Redundancy, moved bool, budget *int,
 ) error {

@@ -98,7 +98,7 @@ func (a *opApplier) moveEntry(
 		return err
 	}
 	if target == nil {
-		// If both names have the same hash, leave may have made room before the place that was found.
+		// If both names have the same hash, removeDirEntry may have made room before the place that was found.
 		var err error
 		if newEntry, _, err = findDent(a.tx, &newDir.Inode, op.NewName); err != nil {
 			return err

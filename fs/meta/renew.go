@@ -13,7 +13,7 @@ type ReplaceShared struct {
 	Again bool
 }
 
-// addShared adds an extent to n's map, and counts it. If the flag "again" is set, another record must name all of it.
+// addShared adds an extent to n's map, and counts it. If again is set, another record must name all of it.
 func (a *opApplier) addShared(n *loadedInode, rec mapRecord, again bool) error {
 	if err := a.checkHasMember(rec.Location.Peers); err != nil {
 		return err

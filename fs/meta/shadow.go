@@ -137,7 +137,7 @@ func (a *opApplier) shadowIfSeen(n *loadedInode, rec mapRecord) (moved bool, err
 	return true, a.moveToShadow(n.Ino, a.history.era.newest, n.Layout, rec)
 }
 
-// shadowOrFree is shelter, and frees the blocks of a piece that no snapshot sees.
+// shadowOrFree is shadowIfSeen, and frees the blocks of a piece that no snapshot sees.
 func (a *opApplier) shadowOrFree(n *loadedInode, rec mapRecord) error {
 	if moved, err := a.shadowIfSeen(n, rec); err != nil || moved {
 		return err

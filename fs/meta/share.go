@@ -27,7 +27,7 @@ type refCounts []refCountRun
 // refsMax is the most records that may name one block.
 const refsMax = 1 << 20
 
-// push appends t, or merges it with an equal last tally.
+// push appends t, or merges it with an equal last run.
 func (c refCounts) push(t refCountRun) refCounts {
 	if t.first >= t.end || t.refs == 0 {
 		return c
@@ -201,7 +201,7 @@ func (a *opApplier) addRefs(s blockstore.Span, peers []cluster.PeerID) error {
 	return nil
 }
 
-// releaseRefs undoes hold. It frees the blocks on each peer that no record places there any more.
+// releaseRefs undoes addRefs. It frees the blocks on each peer that no record places there any more.
 func (a *opApplier) releaseRefs(s blockstore.Span, peers []cluster.PeerID) error {
 	var last blockset.Set
 	var freeOn []cluster.PeerID // the peers on which last is free

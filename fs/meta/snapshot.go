@@ -310,7 +310,7 @@ func (a *opApplier) removeFromSnapshotDir(shelf *loadedInode, s Snapshot, now Ti
 	return cmp.Or(a.deleteEntryKey(shelf, name), a.tx.Delete(snapshotKey(s.slot)))
 }
 
-// countInSnapshotDir updates the attributes of a shelf for an entry more (n is 1) or less (-1).
+// countInSnapshotDir updates the attributes of a snapshot directory for an entry more (n is 1) or less (-1).
 func (a *opApplier) countInSnapshotDir(shelf *loadedInode, e storedDentry, n int64, now Time) {
 	shelf.Size += n
 	shelf.Nlink = uint32(2 + shelf.Size)

@@ -24,7 +24,7 @@ func IsRemovedSnapshotsName(dir Ino, name string) bool {
 	return dir == Root && strings.HasPrefix(name, removedSnapshotsPrefix)
 }
 
-// closeIfRemoved closes a shelf to other users if its directory is removed, and moves it into the root.
+// closeIfRemoved closes a snapshot directory to other users if its directory is removed, and moves it into the root.
 func closeIfRemoved(r stateReader, shelf *Inode) error {
 	dir, _, err := getInode(r, shelf.Parent)
 	if err == nil && dir.Nlink == 0 {
@@ -34,7 +34,7 @@ func closeIfRemoved(r stateReader, shelf *Inode) error {
 	return err
 }
 
-// snapshotDirOfRemoved returns the shelf with a RemovedSnapshotsName, or fault.NotExist.
+// snapshotDirOfRemoved returns the snapshot directory with a RemovedSnapshotsName, or fault.NotExist.
 func (v *FullView) snapshotDirOfRemoved(name string) (Inode, error) {
 	dir, _ := strconv.ParseUint(strings.TrimPrefix(name, removedSnapshotsPrefix), 10, slotShift)
 	if RemovedSnapshotsName(Ino(dir)) == name {

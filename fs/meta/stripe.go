@@ -426,7 +426,7 @@ func (a *opApplier) moveShard(op MoveShard) error {
 	return nil
 }
 
-// stripeBucket counts the stripes of one shape on one set of peers, like bucket for replicas.
+// stripeBucket counts the stripes of one shape on one set of peers, like replicaBucket for replicas.
 type stripeBucket struct {
 	data, parity uint8
 	peers, far   []cluster.PeerID // sorted

@@ -246,7 +246,7 @@ func (t *TrashState) ruleFor(r stateReader, dir Inode) (trashRule, Ino, error) {
 type loadedTrashState struct {
 	before, current TrashState
 	loaded          bool
-	retentions      []TrashRetention // see prolonged
+	retentions      []TrashRetention // see findProlonged
 }
 
 // trashState returns the state of the trash. finish writes it if the caller has changed it.
@@ -333,7 +333,7 @@ func (a *opApplier) addTrashEntry(n *loadedInode, dir *Inode, e TrashEntry, rete
 	return a.storeTrashEntry(dir, e, n.Blocks)
 }
 
-// storeTrashEntry writes the keys of an entry of dir, whose inode has so many blocks.
+// storeTrashEntry writes the keys of an entry of dir, whose inode has the given number of blocks.
 func (a *opApplier) storeTrashEntry(dir *Inode, e TrashEntry, blocks uint64) error {
 	if dir.trash.longestRetention < e.Key.Keep {
 		if err := a.amendHiddenMarks(dir.Ino, func(d *Inode) { d.trash.longestRetention = e.Key.Keep }); err != nil {

@@ -187,7 +187,7 @@ func (v *FullView) extents(ino Ino, off, n int64, withFarOnly bool) (extent.Map,
 	return m, v.fillStripePeers(m)
 }
 
-// blocksScanMax limits the records that FullView.Blocks reads. So many records take 0.2 s, and describe a tebibyte if
+// blocksScanMax limits the records that FullView.Blocks reads. That many records take 0.2 s, and describe a tebibyte if
 // the extents have full size. For a file with more records, FullView.Blocks returns Inode.Blocks, which may be too
 // high.
 const blocksScanMax = 1 << 18

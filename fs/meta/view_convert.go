@@ -118,7 +118,7 @@ type conversionFinder struct {
 	file          Inode
 	truncations   pendingTruncations
 	goal          placement.RedundancyGoal // of its new records
-	unsyncedKnown bool                     // busy is known
+	unsyncedKnown bool                     // unsynced is known
 	unsynced      bool                     // the file has unsynced commits
 	found         ConversionWork
 	live          map[blockstore.ID]uint32 // see liveBlocks
@@ -152,7 +152,7 @@ func (u *conversionFinder) examineRecord(rec mapRecord) error {
 	}
 
 	want := u.file.Layout
-	// what becomes a stripe keeps the replicas that it has
+	// A piece that becomes a stripe keeps the replicas that it has.
 	miscounted := !want.IsStriped() && rec.goal != u.goal
 	fits, err := u.fitsLayout(rec)
 	if err != nil {

@@ -31,8 +31,8 @@ type RemovalEffect struct {
 	TooFew bool // the members that count are too few for the copies of some of the held data
 }
 
-// EffectOfRemoving returns the effect on the data of the peers in the list "gone" if only those in the list "stay" were
-// left. It reads the histogram, not the extents.
+// EffectOfRemoving returns the effect on the data of the peers in gone if only those in stay were left. It
+// reads the histogram, not the extents.
 func (v *FullView) EffectOfRemoving(gone, stay []cluster.PeerID) (p RemovalEffect, err error) {
 	stay = sortPeers(slices.Clone(stay))
 	j, err := v.Judge()

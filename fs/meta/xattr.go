@@ -192,7 +192,7 @@ func getXattr(r stateReader, n *Inode, name string) (value []byte, exists bool, 
 	return r.Get(xattrKey(n.Ino, name))
 }
 
-// putXattr stores an extended attribute. If it exists, the parameter "oldSize" is its old size.
+// putXattr stores an extended attribute. If it exists, oldSize is its old size.
 func (a *opApplier) putXattr(n *loadedInode, name string, value []byte, oldSize int, exists bool) error {
 	if !exists {
 		n.Xattrs += uint32(len(name) + 1)

@@ -18,9 +18,9 @@ const auditRetryPause = 500 * time.Millisecond // least pause before copies that
 type CopyAudit struct {
 	Gate *DropCheck
 	View func() (*meta.FullView, error)
-	// Find returns the releases after a place of the walk over all extents, as meta.FullView.Replicas does.
+	// Find returns the drop requests after a place of the walk over all extents, as meta.FullView.Replicas does.
 	Find func(*meta.FullView, meta.WalkPosition) (list []*DropRequest, next meta.WalkPosition, done bool, err error)
-	// Tries is how often a release may be refused before Run fails. 0 means no limit.
+	// Tries is how often a request may be refused before Run fails. 0 means no limit.
 	Tries int
 
 	mu       sync.Mutex
@@ -48,7 +48,7 @@ func (a *CopyAudit) updateProgress(change func(*AuditProgress)) {
 	a.progress.Total = max(a.progress.Total, a.progress.Bytes)
 }
 
-// Run returns nil once all releases have passed.
+// Run returns nil once all requests have passed.
 func (a *CopyAudit) Run(ctx context.Context) error {
 	err := a.walk(ctx, func(list []*DropRequest) error {
 		a.updateProgress(func(p *AuditProgress) {
@@ -68,7 +68,7 @@ func (a *CopyAudit) Run(ctx context.Context) error {
 	return err
 }
 
-// walk passes the releases to work, part by part. After an error it finds the same part again in a new view, because
+// walk passes the requests to work, part by part. After an error it finds the same part again in a new view, because
 // its files may have been deleted or repaired.
 func (a *CopyAudit) walk(ctx context.Context, work func([]*DropRequest) error) error {
 	var pos meta.WalkPosition
@@ -103,7 +103,7 @@ func (a *CopyAudit) findRequests(pos meta.WalkPosition) ([]*DropRequest, meta.Wa
 	return a.Find(v, pos)
 }
 
-// check checks the releases that have not passed yet, and returns a refusal. If there is none, it clears passed.
+// check checks the requests that have not passed yet, and returns a refusal. If there is none, it clears passed.
 func (a *CopyAudit) check(ctx context.Context, list []*DropRequest, passed map[string]bool) (refusal error) {
 	key := func(r *DropRequest) string { return fmt.Sprint(r.Extent.Span, r.Stay) }
 	list = slices.DeleteFunc(list, func(r *DropRequest) bool { return passed[key(r)] })

@@ -10,7 +10,8 @@ import (
 
 const (
 	batchPieces = 64 // of one file, in one op
-	// So many pieces are proposed at once, and share the syncs of the log. A lease waits until they are applied.
+	// At most inFlightPiecesMax pieces are proposed at once, and share the syncs of the log. A lease waits until they
+	// are applied.
 	inFlightPiecesMax = 256
 )
 

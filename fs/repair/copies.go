@@ -24,13 +24,13 @@ const (
 	copyBytesMax = 16 << 20  // maximum bytes of those copies
 
 	// Receivers read their copies by themselves, so a larger cluster repairs more at once.
-	peersPerWidth = 4 // so many peers allow another copyBytesMax
+	peersPerWidth = 4 // each group of peersPerWidth peers allows another copyBytesMax
 	widthMax      = 8 // the highest multiple of copyBytesMax
 )
 
 // RestoreCopies makes the missing copies of extents if a peer is available, and relieves crowded ones (spread.go). It
-// returns how many extents it has raised, and how many it could not. It walks over all extents once for each degree of
-// danger, the most endangered first. If another failure leaves extents in more danger meanwhile, it begins again.
+// returns how many extents it has restored, and how many it could not. It walks over all extents once for each degree
+// of danger, the most endangered first. If another failure leaves extents in more danger meanwhile, it begins again.
 // Pieces that must cross the line to a far peer come last.
 func (rp *Repairer) RestoreCopies(ctx context.Context) (restored, left int, err error) {
 	for again := true; again && err == nil; {
@@ -64,7 +64,7 @@ func (rp *Repairer) RestoreCopies(ctx context.Context) (restored, left int, err 
 // lossMargins returns how many more replicas or shards the extents below their target can lose, the lowest number
 // first.
 func (rp *Repairer) lossMargins() ([]int, error) {
-	v, err := rp.o.View()
+	v, err := rp.opts.View()
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +84,7 @@ type repairRound struct {
 	sendFar   bool // this walk carries such plans out
 }
 
-// walk raises the extents that can lose at most so many replicas or shards. It ends early if it sets r.worsened.
+// walk repairs the extents that can lose at most spare replicas or shards. It ends early if it sets r.worsened.
 func (r *repairRound) walk(ctx context.Context, spare int) (left int, err error) {
 	var pos meta.WalkPosition
 	for done := false; !done; {
@@ -123,9 +123,9 @@ func (r *repairRound) walk(ctx context.Context, spare int) (left int, err error)
 	return left, nil
 }
 
-// nextPlans returns the next extents with missing copies that survive the loss of at most so many replicas.
+// nextPlans returns the next extents with missing copies that survive the loss of at most spare replicas.
 func (rp *Repairer) nextPlans(pos meta.WalkPosition, spare int) ([]CopyPlan, meta.WalkPosition, bool, error) {
-	v, err := rp.o.View()
+	v, err := rp.opts.View()
 	if err != nil {
 		return nil, pos, false, err
 	}
@@ -156,7 +156,7 @@ func (rp *Repairer) plansFor(v *meta.FullView, below []meta.UnderReplicated) (_ 
 	}
 
 	var away []cluster.PeerID
-	members := rp.o.Members()
+	members := rp.opts.Members()
 	for i := range plans {
 		plans[i].hasDeadHolder = anyDead(&members, plans[i].Extent.Location.Peers)
 	}
@@ -178,8 +178,8 @@ func (rp *Repairer) plansFor(v *meta.FullView, below []meta.UnderReplicated) (_ 
 
 // RestoreBatch copies a batch of extents, syncs the peers that received copies, and commits the successful ones.
 func (rp *Repairer) RestoreBatch(ctx context.Context, plans []CopyPlan) (restored int) {
-	since := rp.o.Pool.RestartMark()
-	width := int64(min(max(len(rp.o.Members().Peers)/peersPerWidth, 1), widthMax))
+	since := rp.opts.Pool.RestartMark()
+	width := int64(min(max(len(rp.opts.Members().Peers)/peersPerWidth, 1), widthMax))
 	size := func(i int) int64 { return plans[i].Extent.Span.Bytes() / width }
 	var taken shardTargets
 
@@ -205,7 +205,7 @@ func (rp *Repairer) RestoreBatch(ctx context.Context, plans []CopyPlan) (restore
 		case p.Err == nil:
 			restored++
 		case !errors.Is(p.Err, fault.Conflict) && ctx.Err() == nil:
-			rp.o.Log.Debug("extent still has too few copies",
+			rp.opts.Log.Debug("extent still has too few copies",
 				"ino", p.Ino, "extent", p.Extent.Span.Extent, "err", p.Err)
 		}
 	}
@@ -230,7 +230,7 @@ func (rp *Repairer) copyReplicas(ctx context.Context, p *CopyPlan, taken *shardT
 		return rp.copyShard(ctx, p, taken)
 	}
 
-	v, err := rp.o.View()
+	v, err := rp.opts.View()
 	if err != nil {
 		return err
 	}
@@ -246,7 +246,7 @@ func (rp *Repairer) copyReplicas(ctx context.Context, p *CopyPlan, taken *shardT
 		return rp.rewritePiece(ctx, p, note, file)
 	}
 
-	if rp.o.Gate.isBeingReclaimed(ctx, p) {
+	if rp.opts.Gate.isBeingReclaimed(ctx, p) {
 		return fault.New("raise", fault.Conflict, "a returned disk has a copy")
 	}
 	if now, err := v.Extents(p.Ino, e.Off, 1); err == nil && len(now) == 1 &&
@@ -267,7 +267,7 @@ func (rp *Repairer) copyReplicas(ctx context.Context, p *CopyPlan, taken *shardT
 		return err
 	}
 	have := e.Location.Peers
-	policy := rp.o.Pick(file.Layout, e.Location.Peers)
+	policy := rp.opts.Pick(file.Layout, e.Location.Peers)
 	p.New = rp.sharingPeers(policy, p, shared)
 	missing := p.missingReplicas() - len(p.New)
 	whole := p.CoversExtent(shared)
@@ -294,7 +294,7 @@ func (rp *Repairer) copyReplicas(ctx context.Context, p *CopyPlan, taken *shardT
 		if err = rp.rate.Wait(ctx, e.Span.Bytes()); err != nil {
 			return err
 		}
-		if err = rp.o.Pool.Copy(ctx, e.Span, note, e.Location, to); err == nil {
+		if err = rp.opts.Pool.Copy(ctx, e.Span, note, e.Location, to); err == nil {
 			p.New = append(p.New, to)
 		}
 	}
@@ -312,7 +312,7 @@ func (rp *Repairer) copyReplicas(ctx context.Context, p *CopyPlan, taken *shardT
 // addNewHolders sets p.Next to the old extent with its new replicas.
 func (rp *Repairer) addNewHolders(p *CopyPlan) {
 	e := p.Extent
-	members := rp.o.Members()
+	members := rp.opts.Members()
 	e.Location.Peers = slices.DeleteFunc(slices.Concat(e.Location.Peers, p.New),
 		func(id cluster.PeerID) bool { return members.Find(id) == nil })
 	p.Next = []extent.Extent{e}
@@ -347,7 +347,7 @@ func (rp *Repairer) sharingPeers(policy placement.Policy, p *CopyPlan, shared []
 // rewritePiece writes a piece of an extent as new extents.
 func (rp *Repairer) rewritePiece(ctx context.Context, p *CopyPlan, note blockstore.ExtentOwner, file meta.Inode) error {
 	e := p.Extent
-	if placement.JudgeOf(rp.o.Members()).NeedsDrained(file.Layout, e.Location) {
+	if placement.JudgeOf(rp.opts.Members()).NeedsDrained(file.Layout, e.Location) {
 		return fault.New("raise", fault.Unreachable, "too few peers are left to replace the drained ones")
 	}
 
@@ -358,14 +358,14 @@ func (rp *Repairer) rewritePiece(ctx context.Context, p *CopyPlan, note blocksto
 		}
 	} else {
 		var err error
-		picked, _, err = rp.o.Pick(file.Layout, nil).Pick(rp.targetMembers(p), p.Want, e.Span.Count, nil)
+		picked, _, err = rp.opts.Pick(file.Layout, nil).Pick(rp.targetMembers(p), p.Want, e.Span.Count, nil)
 		if err != nil {
 			return err
 		}
 		if len(picked) <= p.Have {
 			return fault.New("raise", fault.NoSpace, "only %d peers can take a replica", len(picked))
 		}
-		p.far = placement.JudgeOf(rp.o.Members()).FarAmong(file.Layout.Goal(), e.Location.Far)
+		p.far = placement.JudgeOf(rp.opts.Members()).FarAmong(file.Layout.Goal(), e.Location.Far)
 		if p.Repairable {
 			err = rp.skipFarPeers(p, rp.targetMembers(p))
 		} else { // only its layout has changed
@@ -385,9 +385,9 @@ func (rp *Repairer) rewritePiece(ctx context.Context, p *CopyPlan, note blocksto
 
 	data := make([]byte, e.Span.Bytes())
 	var lost blockset.Set
-	err := rp.o.Pool.Read(ctx, e.Span, e.Location, data)
+	err := rp.opts.Pool.Read(ctx, e.Span, e.Location, data)
 	if rp.metDamage(e, err) && e.Location.IsStriped() {
-		lost, err = rp.o.Gate.readRemains(ctx, e, data)
+		lost, err = rp.opts.Gate.readRemains(ctx, e, data)
 	}
 	if err != nil {
 		return err
@@ -416,13 +416,13 @@ func (rp *Repairer) checkRewrite(p *CopyPlan, layout placement.Layout) error {
 	p.far = placement.JudgeOf(members).FarAmong(p.Goal, have)
 	if !p.latePeer.IsZero() {
 		p.far = append(p.far, p.latePeer)
-		picked, _, _ := rp.o.Pick(layout, nil).Pick(members, p.Want, blocks, nil)
+		picked, _, _ := rp.opts.Pick(layout, nil).Pick(members, p.Want, blocks, nil)
 		if !rp.isSafer(p, append(picked, p.far...)) {
 			return fault.New("raise", fault.Unreachable, "fewer peers are available than it has now")
 		}
 		return rp.checkFarRoom(p.far, blocks)
 	}
-	if _, _, err := rp.o.Pick(layout, have).Pick(members, 1, blocks, slices.Concat(have, p.useless)); err != nil {
+	if _, _, err := rp.opts.Pick(layout, have).Pick(members, 1, blocks, slices.Concat(have, p.useless)); err != nil {
 		return err // there are only the peers that have it
 	}
 	return rp.skipFarPeers(p, members)
@@ -445,9 +445,9 @@ func (rp *Repairer) skipFarPeers(p *CopyPlan, members cluster.View) error {
 func (rp *Repairer) writePart(
 	ctx context.Context, p *CopyPlan, data []byte, tail uint16, note blockstore.ExtentOwner, file meta.Inode,
 ) error {
-	write := rp.o.Pool.Write
+	write := rp.opts.Pool.Write
 	if p.hasDeadHolder {
-		write = rp.o.Pool.WriteKeepingFree
+		write = rp.opts.Pool.WriteKeepingFree
 	}
 
 	pieces, err := write(ctx, data, note, file.Layout)
@@ -471,9 +471,9 @@ func (rp *Repairer) writePart(
 // each free.
 func (rp *Repairer) targetMembers(p *CopyPlan) cluster.View {
 	if !p.hasDeadHolder {
-		return rp.o.Members()
+		return rp.opts.Members()
 	}
-	return placement.KeepFree(rp.o.Members())
+	return placement.KeepFree(rp.opts.Members())
 }
 
 // DrainedPeers returns the members that are being emptied, or are to stay empty.

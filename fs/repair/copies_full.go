@@ -22,8 +22,8 @@ type noRoomBackoff struct {
 	until time.Time
 }
 
-// restoreUnlessFull is raise, but repeats a useless walk only seldom, or when there is more room. A walk over 8 TB
-// takes minutes, and a home may wait days for its new disk.
+// restoreUnlessFull is restoreCopies, but repeats a useless walk only seldom, or when there is more room. A walk over 8
+// TB takes minutes, and a home may wait days for its new disk.
 func (j *Jobs) restoreUnlessFull(ctx context.Context) (restored, left int, err error) {
 	began := time.Now()
 	room, roomErr := j.rp.roomForCopies()
@@ -41,12 +41,12 @@ func (j *Jobs) restoreUnlessFull(ctx context.Context) (restored, left int, err e
 // roomForCopies returns the most room that a present peer has for any of the missing copies. It reads only the
 // histogram.
 func (rp *Repairer) roomForCopies() (largest int64, err error) {
-	v, err := rp.o.View()
+	v, err := rp.opts.View()
 	if err != nil {
 		return 0, err
 	}
 	defer v.Close()
-	members := rp.o.Members()
+	members := rp.opts.Members()
 	f, err := v.NewFreeingForecast(nil)
 	if err = cmp.Or(err, f.CountMissing(placement.JudgeOf(members))); err != nil {
 		return 0, err

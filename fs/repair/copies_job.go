@@ -35,7 +35,7 @@ func (j *Jobs) makeCopies(ctx context.Context) (job.StepResult, error) {
 	}
 
 	if restored > 0 || err != nil {
-		j.rp.o.Log.Info("made missing copies", "extents", restored, "left", left,
+		j.rp.opts.Log.Info("made missing copies", "extents", restored, "left", left,
 			"took", time.Since(began).Round(time.Millisecond), "err", err)
 	}
 
@@ -57,10 +57,10 @@ func (j *Jobs) makeCopies(ctx context.Context) (job.StepResult, error) {
 // copies on that store were not counted, even if the restart came long before them. Such a failure does not mean that
 // the repair is stuck.
 func (j *Jobs) restoreCopies(ctx context.Context) (restored, left int, err error) {
-	since := j.rp.o.Pool.RestartMark()
-	restarted := func(p cluster.Peer) bool { return j.rp.o.Pool.RestartedSince(p.ID, since) }
+	since := j.rp.opts.Pool.RestartMark()
+	restarted := func(p cluster.Peer) bool { return j.rp.opts.Pool.RestartedSince(p.ID, since) }
 	restored, left, err = j.rp.RestoreCopies(ctx)
-	if left == 0 || err != nil || !slices.ContainsFunc(j.rp.o.Members().Peers, restarted) {
+	if left == 0 || err != nil || !slices.ContainsFunc(j.rp.opts.Members().Peers, restarted) {
 		return restored, left, err
 	}
 	more, left, err := j.rp.RestoreCopies(ctx)
@@ -70,7 +70,7 @@ func (j *Jobs) restoreCopies(ctx context.Context) (restored, left int, err error
 // reportStuck records an event for a repair that cannot go on.
 func (j *Jobs) reportStuck() {
 	if below := j.c.Safety().Below.Bytes(); below > 0 {
-		j.rp.o.Log.Warn("the repair is stuck", "bytes", below)
+		j.rp.opts.Log.Warn("the repair is stuck", "bytes", below)
 		j.c.Event("repair stuck",
 			cluster.FormatBytes(below)+" cannot be copied: the other peers are too few, full or away")
 	}
@@ -85,7 +85,7 @@ func (j *Jobs) reportEnd(ctx context.Context) (job.StepResult, error) {
 	if n > 0 && j.c.Safety().Below.Extents > 0 {
 		j.reportStuck()
 	} else if n > 0 {
-		j.rp.o.Log.Info("the repair is done", "extents", n)
+		j.rp.opts.Log.Info("the repair is done", "extents", n)
 		j.c.Event("repair done", "all files have their copies again")
 		return job.Done, job.Count(ctx, nil)
 	}
@@ -96,10 +96,10 @@ func (j *Jobs) reportEnd(ctx context.Context) (job.StepResult, error) {
 // that a short absence has left missing are not worth an event. Every peer keeps track, because any may lead at the
 // end.
 type repairEpisode struct {
-	counted   map[cluster.PeerID]bool // members at the last look, and whether their replicas counted
+	counted   map[cluster.PeerID]bool // members at the last poll, and whether their replicas counted
 	running   bool
-	copied    int // extents that this peer has raised since no copy was missing
-	idleWalks int // walks in a row that raised nothing
+	copied    int // extents that this peer has restored since no copy was missing
+	idleWalks int // walks in a row that restored nothing
 }
 
 // stuckAfter is the number of useless walks after which a repair counts as stuck, and not only as disturbed.

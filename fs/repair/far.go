@@ -27,12 +27,12 @@ var errNeedsFarCopy = fault.New("raise", fault.Busy, "it must be sent to a far p
 // farLink limits the copies for one far peer.
 type farLink struct {
 	rate job.RateLimiter
-	// The bytes on their way are limited too, so that no queue grows if the line is slower than the rate.
+	// The bytes on their way are limited too, so that no queue grows if the link is slower than the rate.
 	window  int64
 	sending *semaphore.Weighted
 }
 
-// farLinks has the line of each far peer. The zero value is ready, and safe for concurrent use.
+// farLinks has the link of each far peer. The zero value is ready, and safe for concurrent use.
 type farLinks struct {
 	mu     sync.Mutex
 	byPeer map[cluster.PeerID]*farLink
@@ -54,7 +54,7 @@ func (f *farLinks) linkTo(p *cluster.Peer) *farLink {
 
 // sendToFar copies a whole extent to a far peer, at its rate.
 func (rp *Repairer) sendToFar(ctx context.Context, o pool.CopyRequest, to cluster.PeerID) error {
-	members := rp.o.Members()
+	members := rp.opts.Members()
 	p := members.Find(to)
 	if !placement.CanTake(p, o.Span.Count) {
 		return awayOrFullError(to)
@@ -69,17 +69,17 @@ func (rp *Repairer) sendToFar(ctx context.Context, o pool.CopyRequest, to cluste
 	if err := l.rate.Wait(ctx, o.Span.Bytes()); err != nil {
 		return err
 	}
-	return rp.o.Pool.Copy(ctx, o.Span, o.Note, o.From, to)
+	return rp.opts.Pool.Copy(ctx, o.Span, o.Note, o.From, to)
 }
 
 func awayOrFullError(id cluster.PeerID) error {
 	return fault.New("far copy", fault.Unreachable, "%s is away or full", id.Short())
 }
 
-// checkFarRoom returns an error unless each of the far peers can take so many blocks now.
+// checkFarRoom returns an error unless each of the far peers has room for blocks now.
 func (rp *Repairer) checkFarRoom(far []cluster.PeerID, blocks uint32) error {
 	for _, id := range far {
-		if members := rp.o.Members(); !placement.CanTake(members.Find(id), blocks) {
+		if members := rp.opts.Members(); !placement.CanTake(members.Find(id), blocks) {
 			return awayOrFullError(id)
 		}
 	}
@@ -92,7 +92,7 @@ func (rp *Repairer) FarHolders(layout placement.Layout, old extent.Map) ([]clust
 	for _, e := range old {
 		holders = append(append(holders, e.Location.Peers...), e.Location.Far...)
 	}
-	far := placement.JudgeOf(rp.o.Members()).FarAmong(layout.Goal(), holders)
+	far := placement.JudgeOf(rp.opts.Members()).FarAmong(layout.Goal(), holders)
 	return far, rp.checkFarRoom(far, uint32(old.Bytes()/blockstore.Size))
 }
 
@@ -104,7 +104,7 @@ func (rp *Repairer) CopyFar(
 	if len(far) == 0 {
 		return nil
 	}
-	since := rp.o.Pool.RestartMark()
+	since := rp.opts.Pool.RestartMark()
 	errs := make([]error, len(pieces))
 	ForEachSized(len(pieces), func(i int) int64 { return pieces[i].Span.Bytes() }, func(i int) {
 		x := &pieces[i]
@@ -119,13 +119,13 @@ func (rp *Repairer) CopyFar(
 	err := errors.Join(append(errs, rp.syncFar(ctx, far, since))...)
 	if err != nil {
 		for _, x := range pieces {
-			rp.o.Pool.DeleteLater(x.Span, x.Location.Peers...)
+			rp.opts.Pool.DeleteLater(x.Span, x.Location.Peers...)
 		}
 	}
 	return err
 }
 
-// copyLate is copy for the replica of the far peer p.late.
+// copyLate is copyReplicas for the replica of the far peer p.late.
 func (rp *Repairer) copyLate(
 	ctx context.Context, p *CopyPlan, note blockstore.ExtentOwner, file meta.Inode, shared []meta.PeerBlocks,
 ) error {
@@ -138,7 +138,7 @@ func (rp *Repairer) copyLate(
 		return fault.New("far copy", fault.Busy, "%s must first delete an earlier copy", p.latePeer.Short())
 	default:
 		err := rp.sendToFar(ctx, pool.CopyRequest{Span: e.Span, Note: note, From: e.Location}, p.latePeer)
-		if errors.Is(err, fault.Exist) { // see copy
+		if errors.Is(err, fault.Exist) { // see copyReplicas
 			return rp.rewritePiece(ctx, p, note, file)
 		} else if err != nil {
 			return err
@@ -152,7 +152,7 @@ func (rp *Repairer) copyLate(
 // StripeHolders returns the far peers that must get the stripe which replaces some pieces. It fails if one cannot take
 // it now.
 func (rp *Repairer) StripeHolders(layout placement.Layout, pieces []meta.ConvertiblePiece) ([]cluster.PeerID, error) {
-	v, err := rp.o.View()
+	v, err := rp.opts.View()
 	if err != nil {
 		return nil, err
 	}
@@ -171,7 +171,7 @@ func (rp *Repairer) StripeHolders(layout placement.Layout, pieces []meta.Convert
 func (rp *Repairer) SendStripe(
 	ctx context.Context, s *meta.Stripe, note blockstore.ExtentOwner, far ...cluster.PeerID,
 ) error {
-	since := rp.o.Pool.RestartMark()
+	since := rp.opts.Pool.RestartMark()
 	for _, id := range far {
 		for i := range int(s.Data) {
 			e := s.Shard(i)
@@ -194,7 +194,7 @@ func (rp *Repairer) syncFar(ctx context.Context, far []cluster.PeerID, since uin
 
 // copyStripe gives a far peer its copy of an existing stripe.
 func (rp *Repairer) copyStripe(ctx context.Context, id blockstore.ID, to cluster.PeerID) error {
-	v, err := rp.o.View()
+	v, err := rp.opts.View()
 	if err != nil {
 		return err
 	}
@@ -215,7 +215,7 @@ func (rp *Repairer) copyStripe(ctx context.Context, id blockstore.ID, to cluster
 	}
 	note := blockstore.ExtentOwner{Ino: uint64(meta.Striped), Time: time.Now().UnixNano()} // see copyShard
 	if err = rp.SendStripe(ctx, &s, note, to); err == nil {
-		_, err = rp.o.Propose(ctx, meta.AddFarShards{Stripe: id, Peer: to})
+		_, err = rp.opts.Propose(ctx, meta.AddFarShards{Stripe: id, Peer: to})
 	}
 	return err
 }

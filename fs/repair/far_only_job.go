@@ -52,7 +52,7 @@ func (rp *Repairer) keepFarOnly(ctx context.Context, changed *job.DirtySet[meta.
 // proposeFarOnly proposes the op for the records that find returns, unless the drive has never had a far state.
 func (rp *Repairer) proposeFarOnly(ctx context.Context, find func(*meta.FullView) ([]meta.WalkPosition, error)) error {
 	began := time.Now()
-	v, err := rp.o.View()
+	v, err := rp.opts.View()
 	if err != nil {
 		return err
 	}
@@ -74,6 +74,6 @@ func (rp *Repairer) proposeFarOnly(ctx context.Context, find func(*meta.FullView
 	if len(op.Leave)+len(op.Return) == 0 {
 		return job.Throttle(ctx, began)
 	}
-	_, err = rp.o.Propose(ctx, op)
+	_, err = rp.opts.Propose(ctx, op)
 	return err
 }

@@ -68,7 +68,7 @@ func (j *Jobs) renewFarStates(ctx context.Context) error {
 	}
 
 	_, err = j.c.Hold(ctx, func() error {
-		_, err := j.rp.o.Propose(ctx, meta.TakeFarState{Time: meta.Time(time.Now().UnixNano())})
+		_, err := j.rp.opts.Propose(ctx, meta.TakeFarState{Time: meta.Time(time.Now().UnixNano())})
 		return err
 	})
 	return err
@@ -76,7 +76,7 @@ func (j *Jobs) renewFarStates(ctx context.Context) error {
 
 // farStates returns the states, and those of them that people need now.
 func (j *Jobs) farStates(members cluster.View) (f meta.FarStates, offers []meta.FarState, err error) {
-	v, err := j.rp.o.View()
+	v, err := j.rp.opts.View()
 	if err != nil {
 		return f, nil, err
 	}
@@ -111,7 +111,7 @@ func obsoleteFarState(f meta.FarStates, members cluster.View) *meta.FarState {
 }
 
 func (j *Jobs) settleFarState(ctx context.Context, s *meta.FarState, step meta.FarStateStep) error {
-	_, err := j.rp.o.Propose(ctx, meta.AdvanceFarState{Number: s.Number, Step: step})
+	_, err := j.rp.opts.Propose(ctx, meta.AdvanceFarState{Number: s.Number, Step: step})
 	return err
 }
 
@@ -126,7 +126,7 @@ func (j *Jobs) publishFarState(ctx context.Context, s *meta.FarState) error {
 
 // awaitedState returns the number of the far state that a peer has yet to get, or 0.
 func (rp *Repairer) awaitedState(id cluster.PeerID) (uint64, error) {
-	v, err := rp.o.View()
+	v, err := rp.opts.View()
 	if err != nil {
 		return 0, err
 	}
@@ -140,7 +140,7 @@ func (rp *Repairer) awaitedState(id cluster.PeerID) (uint64, error) {
 
 // storedState returns the number of the newest far state if a peer has all its bytes, or else 0, as of a log index.
 func (rp *Repairer) storedState(id cluster.PeerID) (number, index uint64, err error) {
-	v, err := rp.o.View()
+	v, err := rp.opts.View()
 	if err != nil {
 		return 0, 0, err
 	}
@@ -172,7 +172,7 @@ func (j *Jobs) noteArrival(ctx context.Context, id cluster.PeerID) error {
 				return err
 			}
 		}
-		r, err := j.rp.o.Propose(ctx, meta.AdvanceFarState{Number: number, Step: step, Peer: id})
+		r, err := j.rp.opts.Propose(ctx, meta.AdvanceFarState{Number: number, Step: step, Peer: id})
 		if err != nil {
 			return err
 		}

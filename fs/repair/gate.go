@@ -52,7 +52,7 @@ type DropRequest struct {
 	Err    error            // why the copies must be kept; fault.Busy if a remaining copy is bad, and can be healed
 }
 
-// NewDropRequest returns the release of all holders of e but those that stay.
+// NewDropRequest returns the request to drop all holders of e but those that stay.
 func NewDropRequest(e extent.Extent, stay ...cluster.PeerID) *DropRequest {
 	return &DropRequest{Extent: e, Going: Without(e.Holders(), stay), Stay: stay}
 }
@@ -80,7 +80,7 @@ func (r *DropRequest) enoughStay() bool {
 	return slices.ContainsFunc(r.Stay, same) || len(r.Stay) >= max(1, int(r.Extent.Location.Data))
 }
 
-// Check makes the holders that stay verify and sync their copies, and sets Err of each release. It is nil if each of
+// Check makes the holders that stay verify and sync their copies, and sets Err of each request. It is nil if each of
 // them has all blocks, apart from those that are bad everywhere. Bad copies are reported to their peers, which heal
 // them from the copies that are to go, or report the damage.
 func (d *DropCheck) Check(ctx context.Context, list ...*DropRequest) {
@@ -244,7 +244,7 @@ func (d *DropCheck) confirmLoss(s blockstore.Span, bad blockset.Set, lost bool) 
 	return d.losses.confirm(s, bad.Len(), d.Confirm)
 }
 
-// dropBatchSize returns the number of releases for the next call of Check.
+// dropBatchSize returns the number of requests for the next call of Check.
 func dropBatchSize(list []*DropRequest) (n int) {
 	for bytes := int64(0); n < min(BatchExtents, len(list)) && bytes < BatchBytes; n++ {
 		bytes += list[n].Extent.Span.Bytes()

@@ -22,7 +22,7 @@ type suspectedLoss struct {
 // pass, so the first ones stay until then. Other work repeats its findings soon, and needs only the latest ones.
 type suspectedLosses struct {
 	first, latest map[blockstore.Span]suspectedLoss
-	admitted      time.Time // of the newest doubt in first
+	admitted      time.Time // of the newest loss in first
 }
 
 func (l *suspectedLosses) forget(s blockstore.Span) {
@@ -30,7 +30,7 @@ func (l *suspectedLosses) forget(s blockstore.Span) {
 	delete(l.latest, s)
 }
 
-// confirm records a finding, and reports whether the same one was made at least so long ago.
+// confirm records a finding, and reports whether the same one was made at least minAge ago.
 func (l *suspectedLosses) confirm(s blockstore.Span, blocks uint32, minAge time.Duration) bool {
 	found, known := l.first[s]
 	if !known {

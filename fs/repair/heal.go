@@ -25,7 +25,7 @@ var (
 )
 
 const (
-	// a rotten suspect stays in the table for so many tries, so that LostBlocks can answer
+	// a rotten suspect stays in the table for rottenTries tries, so that LostBlocks can answer
 	rottenTries    = 6
 	healBatch      = 64               // suspects checked with one view
 	healRetryFirst = time.Second      // wait after the first failed try; it doubles with each further one
@@ -159,7 +159,7 @@ func (h *Healer) RottenBlocks(id blockstore.ID) blockset.Set {
 	return nil
 }
 
-// LostBlocks returns the blocks of an extent that were bad everywhere at two tries, at least so far apart.
+// LostBlocks returns the blocks of an extent that were bad everywhere at two tries, at least minGap apart.
 func (h *Healer) LostBlocks(id blockstore.ID, minGap time.Duration) blockset.Set {
 	h.mu.Lock()
 	defer h.mu.Unlock()

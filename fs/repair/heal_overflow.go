@@ -24,7 +24,7 @@ type suspectOverflow struct {
 	marked  markFilter
 	count   badReplicaCounts
 	changed bool // a recount may find something that the last one has not found
-	tries   int  // recounts since the last news
+	tries   int  // recounts since the last change
 	ended   time.Time
 	took    time.Duration
 	walk    *recountWalk // nil between two recounts; only Run changes it
@@ -40,8 +40,8 @@ type recountWalk struct {
 	// Only Run uses these fields.
 	began, resume time.Time
 	pos           meta.WalkPosition
-	done          bool             // at is the end
-	queue         []*suspectExtent // the unchecked ones before at
+	done          bool             // pos is the end
+	queue         []*suspectExtent // the unchecked ones before pos
 	survey        bool             // it has left extents to the survey
 }
 
@@ -179,7 +179,7 @@ func (h *Healer) queueMarked(ctx context.Context, w *recountWalk) error {
 			queueIndex[s.id] = len(queue)
 			queue = append(queue, s)
 		} else if counted, err := isShared(v, found[i]); err == nil && !counted {
-			queue[at] = s // the better file, as in place
+			queue[at] = s // the better file, as in findFiles
 		}
 	}
 
@@ -256,7 +256,7 @@ func (h *Healer) markedSuspect(w *recountWalk, k meta.MapEntry) (s *suspectExten
 	return s, w.bad.isCounted(id)
 }
 
-// recordRecountOutcome is settle for a suspect of a recount.
+// recordRecountOutcome is recordOutcome for a suspect of a recount.
 func (h *Healer) recordRecountOutcome(w *recountWalk, s *suspectExtent, o healOutcome) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

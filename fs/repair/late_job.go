@@ -134,7 +134,7 @@ func (j *Jobs) dropLostVersions(ctx context.Context) error {
 	if j.c.Safety().Below.Extents == 0 {
 		return nil
 	}
-	v, err := j.rp.o.View()
+	v, err := j.rp.opts.View()
 	if err != nil {
 		return err
 	}
@@ -144,7 +144,7 @@ func (j *Jobs) dropLostVersions(ctx context.Context) error {
 		return err
 	}
 	j.c.Event("trash", "earlier versions of files are dropped, because only removed peers had them")
-	return trash.ProposeFunc(j.rp.o.Propose).Drop(ctx, lost, meta.Emptied, meta.Time(time.Now().UnixNano()))
+	return trash.ProposeFunc(j.rp.opts.Propose).Drop(ctx, lost, meta.Emptied, meta.Time(time.Now().UnixNano()))
 }
 
 // lateRound sends one batch to each far peer, so that the first terabyte for a new one holds no other up.
@@ -167,7 +167,7 @@ func (j *Jobs) lateRound(ctx context.Context) (more bool, err error) {
 			b.near = trash.NearVersionMarker{}
 		}
 
-		err = cmp.Or(err, b.near.Mark(ctx, j.rp.o.View, j.rp.o.Propose))
+		err = cmp.Or(err, b.near.Mark(ctx, j.rp.opts.View, j.rp.opts.Propose))
 		if b.pass != nil || time.Since(b.ended) >= latePause {
 			continues, failed := j.stepPeer(ctx, b, members.Find(id))
 			more = more || continues
@@ -254,7 +254,7 @@ type lateCopyPass struct {
 	failed      error // of the first extent that could not be copied
 	deferred    bool  // some extents were left for after the far state
 
-	everything bool // all records after at are still to be checked
+	everything bool // all records after pos are still to be checked
 	pos        meta.WalkPosition
 	places     []meta.WalkPosition    // further records to check
 	found      []meta.UnderReplicated // records that wait for their batch
@@ -291,7 +291,7 @@ func (l *lateCopyPass) step(ctx context.Context) error {
 
 // findWaiting checks the next records, and sets l.found.
 func (l *lateCopyPass) findWaiting() error {
-	v, err := l.o.View()
+	v, err := l.opts.View()
 	if err != nil {
 		return err
 	}
@@ -334,7 +334,7 @@ func (l *lateCopyPass) waitingAt(
 
 // copyBatch reads the records again, because the batches before may have taken hours.
 func (l *lateCopyPass) copyBatch(ctx context.Context, batch []meta.WalkPosition) error {
-	v, err := l.o.View()
+	v, err := l.opts.View()
 	if err != nil {
 		return err
 	}

@@ -140,13 +140,13 @@ func (j *Jobs) loggedJob() job.Job {
 func (rp *Repairer) ExcuseFormerPeers(ctx context.Context) error {
 	excused, err := rp.excusedExtents()
 	for p, ids := range excused {
-		err = errors.Join(err, confirmStored(ctx, rp.o.Propose, p, ids))
+		err = errors.Join(err, confirmStored(ctx, rp.opts.Propose, p, ids))
 	}
 	return err
 }
 
 func (rp *Repairer) excusedExtents() (map[cluster.PeerID][]blockstore.ID, error) {
-	v, err := rp.o.View()
+	v, err := rp.opts.View()
 	if err != nil {
 		return nil, err
 	}

@@ -15,7 +15,7 @@ const opInodesMax = 512 // inodes in one op
 
 var (
 	orphansMax = caps.New("orphans in a pass", 1<<14, 4) // rm -rf makes fewer between two passes
-	// The leader remembers the creation of so many inodes. The others wait for absent mounts.
+	// The leader remembers the creation of this number of inodes. The others wait for absent mounts.
 	creationsMax = caps.New("remembered creations", 1<<19, 4)
 )
 
@@ -41,7 +41,7 @@ func (rp *Repairer) ReapOrphans(
 	silent, ready := silentSessions(reports, sessions, absent, rp.orphansAt)
 	rp.noteSilentMounts(silent, reports)
 
-	v, err := rp.o.View()
+	v, err := rp.opts.View()
 	if err != nil {
 		return err
 	}
@@ -76,7 +76,7 @@ func (rp *Repairer) ReapOrphans(
 		rp.creations.prune(seen, len(absent) > 0) // of the files that were created during this pass
 	}
 
-	newer, err := rp.o.View()
+	newer, err := rp.opts.View()
 	if err != nil {
 		rp.unjudged.MarkAll()
 		return err
@@ -259,7 +259,7 @@ func (rp *Repairer) Applied(c *meta.Change) {
 	}
 }
 
-// prune forgets the births up to the index seen. If lookups follow, it prepares the others for them.
+// prune forgets the creations up to the index seen. If lookups follow, it prepares the others for them.
 func (l *creationLog) prune(seen uint64, lookups bool) {
 	l.mu.Lock()
 	l.recent = slices.DeleteFunc(l.recent, func(x inodeCreation) bool { return x.index <= seen })

@@ -33,7 +33,7 @@ type CopyPlan struct {
 	remains       bool // the new replica has only the readable blocks
 
 	latePeer cluster.PeerID   // if set, the plan only gives this far peer its replica
-	urgent   bool             // it fails with errNeedsFarCopy rather than wait for the line to a far peer
+	urgent   bool             // it fails with errNeedsFarCopy rather than wait for the link to a far peer
 	far      []cluster.PeerID // far peers that get the new extents too, if it is written anew
 
 	lost []extent.Extent // fill the gaps in Next, for the blocks that a stripe has lost
@@ -140,7 +140,7 @@ func (rp *Repairer) Discard(p *CopyPlan) {
 		return // the map may already name the extent with its new replica; if not, the sweep finds it
 	}
 	for _, e := range p.Next {
-		rp.o.Pool.DeleteLater(e.Span, e.Location.Peers...)
+		rp.opts.Pool.DeleteLater(e.Span, e.Location.Peers...)
 	}
 }
 
@@ -157,13 +157,13 @@ func (rp *Repairer) Sync(ctx context.Context, plans []CopyPlan, since uint64) ma
 	}
 
 	synced := map[cluster.PeerID]bool{}
-	for i, err := range rp.o.Pool.SyncEach(ctx, peers) {
-		synced[peers[i]] = err == nil && !rp.o.Pool.RestartedSince(peers[i], since)
+	for i, err := range rp.opts.Pool.SyncEach(ctx, peers) {
+		synced[peers[i]] = err == nil && !rp.opts.Pool.RestartedSince(peers[i], since)
 	}
 	return synced
 }
 
-// CheckDrops takes n plans through the Gate, except those that have failed. nth returns a plan and its releases.
+// CheckDrops takes n plans through the Gate, except those that have failed. nth returns a plan and its drop requests.
 // Extents that were written for a plan are verified, too. A plan that is refused gets its Err, and is discarded.
 func (rp *Repairer) CheckDrops(ctx context.Context, n int, nth func(int) (*CopyPlan, []*DropRequest)) {
 	var all []*DropRequest
@@ -187,7 +187,7 @@ func (rp *Repairer) CheckDrops(ctx context.Context, n int, nth func(int) (*CopyP
 	if len(all) == 0 {
 		return
 	}
-	rp.o.Gate.Check(ctx, all...)
+	rp.opts.Gate.Check(ctx, all...)
 	for i, p := range owners {
 		if p.Err == nil && all[i].Err != nil {
 			p.Err = all[i].Err
@@ -226,9 +226,9 @@ func (rp *Repairer) Replace(ctx context.Context, p *CopyPlan, op meta.Op) (err e
 	}
 
 	if p.Session == 0 {
-		_, err = rp.o.Propose(ctx, op)
+		_, err = rp.opts.Propose(ctx, op)
 	} else {
-		_, err = rp.o.ProposeUnder(ctx, p.Session, op)
+		_, err = rp.opts.ProposeUnder(ctx, p.Session, op)
 	}
 	if errors.Is(err, fault.Conflict) || errors.Is(err, fault.Stale) {
 		rp.Discard(p)
@@ -269,7 +269,7 @@ func Without(ids, known []cluster.PeerID) []cluster.PeerID {
 	return slices.DeleteFunc(slices.Clone(ids), func(id cluster.PeerID) bool { return slices.Contains(known, id) })
 }
 
-// ForEach runs fn(0) to fn(n-1), at most parallel at a time, and waits for all.
+// ForEach runs fn(0) to fn(n-1), at most parallelMax at a time, and waits for all.
 func ForEach(n int, fn func(i int)) {
 	slots := make(chan struct{}, parallelMax)
 	var wg sync.WaitGroup

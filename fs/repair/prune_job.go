@@ -36,12 +36,12 @@ func (j *Jobs) pruneJob() job.Job {
 }
 
 func (p *historyPruner) reset() {
-	*p = historyPruner{rp: p.rp, since: time.Now(), index: p.newestIndex(), layouts: p.rp.o.History.Layouts()}
+	*p = historyPruner{rp: p.rp, since: time.Now(), index: p.newestIndex(), layouts: p.rp.opts.History.Layouts()}
 }
 
 // newestIndex returns the index of the newest state, or 0.
 func (p *historyPruner) newestIndex() uint64 {
-	v, err := p.rp.o.View()
+	v, err := p.rp.opts.View()
 	if err != nil {
 		return 0
 	}
@@ -51,7 +51,7 @@ func (p *historyPruner) newestIndex() uint64 {
 
 func (p *historyPruner) step(ctx context.Context) (job.StepResult, error) {
 	began := time.Now()
-	history := p.rp.o.History
+	history := p.rp.opts.History
 	if age := began.Sub(p.since); (age > rejudgeInterval && history.Layouts() != p.layouts) ||
 		(age > job.FullWalkAfter && p.newestIndex() != p.index) {
 		p.reset()
@@ -76,7 +76,7 @@ func (p *historyPruner) step(ctx context.Context) (job.StepResult, error) {
 }
 
 func (p *historyPruner) isOutdated() bool {
-	v, err := p.rp.o.View()
+	v, err := p.rp.opts.View()
 	if err != nil {
 		return true // the pass reports the error
 	}
@@ -89,7 +89,7 @@ func (p *historyPruner) isOutdated() bool {
 func (rp *Repairer) Prune(ctx context.Context, p *meta.HistoryPruner) error {
 	for {
 		began := time.Now()
-		v, err := rp.o.View()
+		v, err := rp.opts.View()
 		if err != nil {
 			return err
 		}
@@ -100,7 +100,7 @@ func (rp *Repairer) Prune(ctx context.Context, p *meta.HistoryPruner) error {
 			err = job.Throttle(ctx, began)
 		}
 		for r := (meta.Result{More: !op.Empty()}); err == nil && r.More; {
-			r, err = rp.o.Propose(ctx, op)
+			r, err = rp.opts.Propose(ctx, op)
 		}
 		if err != nil || done {
 			return err

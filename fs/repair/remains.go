@@ -26,7 +26,7 @@ func (rp *Repairer) metDamage(e extent.Extent, err error) bool {
 	case errors.Is(err, fault.Damaged), errors.Is(err, fault.Corrupt):
 		return true
 	case errors.Is(err, fault.NotExist):
-		_, peers := withoutRemoved(e, rp.o.Members())
+		_, peers := withoutRemoved(e, rp.opts.Members())
 		return len(peers) < len(e.Location.Peers)
 	}
 	return false
@@ -41,20 +41,20 @@ func withoutRemoved(e extent.Extent, members cluster.View) (extent.Extent, []clu
 
 // copyRemains makes a peer store the readable blocks of p. It refuses if the others may only be out of reach.
 func (rp *Repairer) copyRemains(ctx context.Context, p *CopyPlan, to cluster.PeerID) error {
-	e, peers := withoutRemoved(p.Extent, rp.o.Members())
+	e, peers := withoutRemoved(p.Extent, rp.opts.Members())
 	held := slices.ContainsFunc(e.Holders(), func(id cluster.PeerID) bool { return !id.IsZero() })
 	if !held && len(peers) < max(1, int(e.Location.Data)) {
 		return fault.New("raise", fault.Damaged, "no member holds %v", e.Span.Extent)
 	}
-	if err := rp.o.Gate.checkAllDisks(ctx, peers); err != nil {
+	if err := rp.opts.Gate.checkAllDisks(ctx, peers); err != nil {
 		return err
 	}
-	return rp.o.Gate.Holders.Adopt(ctx, to, meta.MapEntry{Ino: p.Ino, Extent: p.Extent})
+	return rp.opts.Gate.Holders.Adopt(ctx, to, meta.MapEntry{Ino: p.Ino, Extent: p.Extent})
 }
 
 // restoreRemains gives a damaged piece one more replica.
 func (rp *Repairer) restoreRemains(ctx context.Context, p *CopyPlan) error {
-	v, err := rp.o.View()
+	v, err := rp.opts.View()
 	if err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ func (rp *Repairer) restoreRemains(ctx context.Context, p *CopyPlan) error {
 	}
 
 	have := p.Extent.Location.Peers
-	picked, _, err := rp.o.Pick(file.Layout, have).Pick(rp.targetMembers(p), 1, p.Extent.Span.Count,
+	picked, _, err := rp.opts.Pick(file.Layout, have).Pick(rp.targetMembers(p), 1, p.Extent.Span.Count,
 		slices.Concat(have, p.Dropping, p.useless))
 	if !p.latePeer.IsZero() {
 		picked = []cluster.PeerID{p.latePeer}

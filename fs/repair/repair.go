@@ -77,7 +77,7 @@ type Options struct {
 
 // Repairer runs the leader's passes. Two passes of one kind must not run at the same time.
 type Repairer struct {
-	o        Options
+	opts     Options
 	session  atomic.Uint64
 	rate     job.RateLimiter // of RestoreCopies
 	farLinks farLinks
@@ -93,7 +93,7 @@ type Repairer struct {
 // New returns a Repairer.
 func New(opts Options) *Repairer {
 	opts.Log = cmp.Or(opts.Log, slog.New(slog.DiscardHandler))
-	rp := &Repairer{o: opts, rate: job.RateLimiter{Limit: opts.Rate}}
+	rp := &Repairer{opts: opts, rate: job.RateLimiter{Limit: opts.Rate}}
 	rp.SetSession(opts.Session)
 	return rp
 }
@@ -109,11 +109,11 @@ func (rp *Repairer) Recall(ctx context.Context, file meta.Inode) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, recallTimeout)
 	defer cancel()
-	return rp.o.Recall(ctx, file.DelegatedTo, file.Ino)
+	return rp.opts.Recall(ctx, file.DelegatedTo, file.Ino)
 }
 
 // Options returns the options of rp.
-func (rp *Repairer) Options() Options { return rp.o }
+func (rp *Repairer) Options() Options { return rp.opts }
 
 // Session returns the present session of this peer.
 func (rp *Repairer) Session() uint64 { return rp.session.Load() }

@@ -12,10 +12,10 @@ const (
 
 	scrubRateMin   = 1 << 20          // lowest rate, in bytes a second
 	scrubRateFast  = 64 << 20         // rate for each disk of a requested pass, and of one that is far behind
-	scrubSeekBytes = 16 << 10         // in a normal pass, a smaller extent counts as so many bytes
+	scrubSeekBytes = 16 << 10         // in a normal pass, a smaller extent counts as this size
 	scrubPauseMin  = time.Second / 64 // shorter waits are inexact, so they are added up
 
-	scrubBusyRatio = 4 // on a disk in use, the pause after a read is so many times as long as the read
+	scrubBusyRatio = 4 // on a disk in use, the pause after a read is this multiple of the read's duration
 )
 
 // mustWait reports whether the pass has to wait for a person or for the next burst.

@@ -23,7 +23,7 @@ type PeerReport struct {
 // Settle proposes that commits are stable, as far as the peers have synced them, and removes the records of freed
 // blocks that they have deleted. It does not wait for peers in absent.
 func (rp *Repairer) Settle(ctx context.Context, reports []PeerReport, absent []cluster.PeerID) error {
-	v, err := rp.o.View()
+	v, err := rp.opts.View()
 	if err != nil {
 		return err
 	}
@@ -56,8 +56,8 @@ func (rp *Repairer) Settle(ctx context.Context, reports []PeerReport, absent []c
 	return rp.proposeAllUntilDone(ctx, ops)
 }
 
-// proposeAllUntilDone calls repeat for all ops at once, because a change of a program takes longer while earlier
-// entries are on their way.
+// proposeAllUntilDone calls proposeUntilDone for all ops at once, because a change of a program takes longer while
+// earlier entries are on their way.
 func (rp *Repairer) proposeAllUntilDone(ctx context.Context, ops []meta.Op) error {
 	errs := make([]error, len(ops))
 	var wg sync.WaitGroup
@@ -70,7 +70,7 @@ func (rp *Repairer) proposeAllUntilDone(ctx context.Context, ops []meta.Op) erro
 
 // EndDelegations ends the delegations of sessions whose mounts are gone, so that nobody waits for them.
 func (rp *Repairer) EndDelegations(ctx context.Context, sessions []uint64) error {
-	v, err := rp.o.View()
+	v, err := rp.opts.View()
 	if err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ const roundsMax = 64 // repetitions of one op in one pass
 // proposeUntilDone proposes a bounded op until it has no work left, or up to roundsMax times. The next pass continues.
 func (rp *Repairer) proposeUntilDone(ctx context.Context, op meta.Op) error {
 	for range roundsMax {
-		r, err := rp.o.Propose(ctx, op)
+		r, err := rp.opts.Propose(ctx, op)
 		if err != nil || !r.More {
 			return err
 		}

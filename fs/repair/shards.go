@@ -41,11 +41,11 @@ func (t *shardTargets) pick(
 // concurrent use.
 func (rp *Repairer) MoveShard(ctx context.Context, shard extent.Extent) error {
 	plans := []CopyPlan{{UnderReplicated: meta.UnderReplicated{Ino: meta.Striped, Extent: shard}}}
-	v, err := rp.o.View()
+	v, err := rp.opts.View()
 	if err != nil {
 		return err
 	}
-	for _, m := range rp.o.Members().Peers {
+	for _, m := range rp.opts.Members().Peers {
 		err = cmp.Or(err, FindDropping(v, m.ID, map[blockstore.ID][]*CopyPlan{shard.Span.Extent: {&plans[0]}}))
 	}
 	v.Close()
@@ -68,7 +68,7 @@ func (rp *Repairer) copyShard(ctx context.Context, p *CopyPlan, taken *shardTarg
 	shape := placement.Layout{Data: e.Location.Data, Parity: e.Location.Parity}
 	otherPeers := Without(e.Location.Peers, e.Holders())
 	to, err := taken.pick(placement.ShardOf(e.Span.Extent, 0), func(avoid []cluster.PeerID) (cluster.PeerID, error) {
-		policy := rp.o.Pick(shape, slices.Concat(otherPeers, avoid))
+		policy := rp.opts.Pick(shape, slices.Concat(otherPeers, avoid))
 		avoid = slices.Concat(avoid, e.Location.Peers, e.Location.Far, p.Dropping, p.useless)
 		picked, _, err := policy.Pick(members, 1, e.Span.Count, avoid)
 		if err != nil {
@@ -86,7 +86,7 @@ func (rp *Repairer) copyShard(ctx context.Context, p *CopyPlan, taken *shardTarg
 
 	// Without a session, so that the sweep deletes an uncommitted copy as soon as its stripe is gone.
 	note := blockstore.ExtentOwner{Ino: uint64(meta.Striped), Time: time.Now().UnixNano()}
-	if err = rp.o.Pool.Copy(ctx, e.Span, note, e.Location, to); rp.metDamage(e, err) {
+	if err = rp.opts.Pool.Copy(ctx, e.Span, note, e.Location, to); rp.metDamage(e, err) {
 		err = rp.copyRemains(ctx, p, to)
 	}
 	if err != nil {
@@ -99,6 +99,7 @@ func (rp *Repairer) copyShard(ctx context.Context, p *CopyPlan, taken *shardTarg
 
 // commitShard records the new peer of a shard. That frees the old copy.
 func (rp *Repairer) commitShard(ctx context.Context, p *CopyPlan) error {
-	_, err := rp.o.Propose(ctx, meta.MoveShard{Shard: p.Extent.Span.Extent, From: p.Extent.Holders()[0], To: p.New[0]})
+	_, err := rp.opts.Propose(ctx, meta.MoveShard{Shard: p.Extent.Span.Extent, From: p.Extent.Holders()[0],
+		To: p.New[0]})
 	return err
 }

@@ -14,11 +14,11 @@ import (
 func (j *Jobs) trashJob() job.Job {
 	began := time.Now()
 	purger := &trash.Purger{Running: func() time.Duration { return time.Since(began) },
-		View: j.rp.o.View, Members: j.c.Roster, Cramped: j.c.Cramped, Open: j.openFiles, Recall: j.rp.Recall,
+		View: j.rp.opts.View, Members: j.c.Roster, Cramped: j.c.Cramped, Open: j.openFiles, Recall: j.rp.Recall,
 		Propose: func(ctx context.Context, op meta.Op) (meta.Result, error) {
 			ctx, cancel := context.WithTimeout(ctx, reapTimeout)
 			defer cancel()
-			return j.rp.o.Propose(ctx, op)
+			return j.rp.opts.Propose(ctx, op)
 		},
 		Stuck: func() bool { return j.stuck.Load() && j.c.Safety().Repairable.Extents > 0 },
 		Event: j.c.Event, Now: time.Now, Changes: &j.Trash, Size: j.c.TrashSize, Gain: j.c.Gain}

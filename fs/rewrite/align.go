@@ -36,13 +36,13 @@ func (rw *Rewriter) AlignReplicas(ctx context.Context, mayContinue func() error)
 	}
 }
 
-// alignBatch is AlignReplicas for as many extents as models has room for.
+// alignBatch is AlignReplicas for as many extents as targets has room for.
 func (rw *Rewriter) alignBatch(
 	ctx context.Context, mayContinue func() error, targets map[blockstore.ID]targetReplicas,
 ) (
 	aligned, left int, err error,
 ) {
-	members := rw.opts.Members()
+	members := rw.o.Members()
 	if err := rw.forEachShared(ctx, mayContinue, func(v *meta.FullView, list []meta.MapEntry) error {
 		return findTargets(v, members, list, targets)
 	}); err != nil || len(targets) == 0 {
@@ -80,7 +80,7 @@ func (rw *Rewriter) forEachShared(
 		}
 
 		began := time.Now()
-		v, err := rw.opts.View()
+		v, err := rw.o.View()
 		if err != nil {
 			return err
 		}
@@ -162,7 +162,7 @@ func holdersOf(shared []meta.PeerBlocks, s blockstore.Span) (ids []cluster.PeerI
 	return ids
 }
 
-// planAlignments returns the changes that make the records in list name the replicas of their models.
+// planAlignments returns the changes that make the records in list name the replicas of their targets.
 func (rw *Rewriter) planAlignments(
 	v *meta.FullView, members cluster.View, list []meta.MapEntry, targets map[blockstore.ID]targetReplicas,
 ) (plans []repair.CopyPlan, err error) {
@@ -181,8 +181,7 @@ func (rw *Rewriter) planAlignments(
 			return nil, err
 		}
 		if len(have) < len(next) { // its layout asks for fewer
-			if next, err = placement.ChooseKeepers(rw.opts.Pick(file.Layout, nil), members, next,
-				len(have)); err != nil {
+			if next, err = placement.ChooseKeepers(rw.o.Pick(file.Layout, nil), members, next, len(have)); err != nil {
 				continue
 			}
 		}

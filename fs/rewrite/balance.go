@@ -72,7 +72,7 @@ func (s *SharedMoves) end(m *replicaMove) {
 // sharedMax is how many shared extents move before their other names must follow.
 var sharedMax = caps.New("shared extents that move", 1<<18, 3)
 
-// priorMove returns the move that another name of an extent has made, if kept can do the same.
+// priorMove returns the move that another name of an extent has made, if record can do the same.
 func (s *SharedMoves) priorMove(record meta.MapEntry) (from, to cluster.PeerID, ok bool) {
 	m := s.moved[record.Extent.Span.Extent]
 	if m == nil || record.Ino == meta.Striped {
@@ -107,7 +107,7 @@ func (m *replicaMove) peers() []cluster.PeerID {
 }
 
 // Balance walks over all extents once and moves what o.Plan says. A replica or shard is copied, and then passes
-// the gate. Then an op replaces the old peer with the new one in the map, and the old peer deletes its copy.
+// the drop check. Then an op replaces the old peer with the new one in the map, and the old peer deletes its copy.
 // So the number of copies never drops during a move.
 func (rw *Rewriter) Balance(ctx context.Context, o BalanceOptions) error {
 	var pos meta.WalkPosition
@@ -142,8 +142,8 @@ func (rw *Rewriter) Balance(ctx context.Context, o BalanceOptions) error {
 
 			n := 0
 			limit := int64(moveBytes)
-			if rw.opts.Rate > 0 {
-				limit = min(limit, rw.opts.Rate)
+			if rw.o.Rate > 0 {
+				limit = min(limit, rw.o.Rate)
 			}
 			for bytes := int64(0); n < len(moves) && bytes < limit; n++ {
 				bytes += moves[n].item.Bytes
@@ -165,7 +165,7 @@ func (rw *Rewriter) chooseMoves(
 	o BalanceOptions, pos meta.WalkPosition,
 ) (moves []*replicaMove, next meta.WalkPosition, done bool, err error) {
 	p := o.Plan
-	v, err := rw.opts.View()
+	v, err := rw.o.View()
 	if err != nil {
 		return nil, pos, false, err
 	}
@@ -309,7 +309,7 @@ func (rw *Rewriter) moveBatch(ctx context.Context, o BalanceOptions, moves []*re
 		}
 	})
 
-	members := rw.opts.Members()
+	members := rw.o.Members()
 	rw.repairer.CheckDrops(ctx, len(moves), func(i int) (*repair.CopyPlan, []*repair.DropRequest) {
 		m := moves[i]
 		if m.packed {
@@ -339,7 +339,7 @@ func (rw *Rewriter) moveBatch(ctx context.Context, o BalanceOptions, moves []*re
 
 		o.Plan.Undo(m.item, m.from, m.to)
 		if !errors.Is(m.Err, fault.Conflict) && ctx.Err() == nil {
-			rw.opts.Log.Debug("an extent was not moved", "extent", m.Extent.Span.Extent, "from", m.from.Short(), "to",
+			rw.o.Log.Debug("an extent was not moved", "extent", m.Extent.Span.Extent, "from", m.from.Short(), "to",
 				m.to.Short(), "err", m.Err)
 		}
 	}
@@ -350,7 +350,7 @@ func (rw *Rewriter) copyToNewPeer(ctx context.Context, m *replicaMove) error {
 	if err := rw.moveRate.Wait(ctx, m.item.Bytes); err != nil {
 		return err
 	}
-	members := rw.opts.Members()
+	members := rw.o.Members()
 	if p := members.Find(m.to); p == nil || p.State != cluster.Alive || !p.Available() || p.InMaintenance {
 		return fault.New("balance", fault.Unreachable, "%s takes nothing any more", m.to.Short())
 	}
@@ -358,7 +358,7 @@ func (rw *Rewriter) copyToNewPeer(ctx context.Context, m *replicaMove) error {
 		return rw.unpack(ctx, m)
 	}
 	note := blockstore.ExtentOwner{Ino: uint64(m.Ino), Off: m.Extent.Off, Time: time.Now().UnixNano()}
-	return rw.opts.Pool.Copy(ctx, m.Extent.Span, note, m.Extent.Location, m.to)
+	return rw.o.Pool.Copy(ctx, m.Extent.Span, note, m.Extent.Location, m.to)
 }
 
 // commitMove names the new peer instead of the old one.
@@ -369,11 +369,11 @@ func (rw *Rewriter) commitMove(ctx context.Context, m *replicaMove) error {
 			meta.ReplaceExtents{Ino: m.Ino, Old: []extent.Extent{e}, New: m.Next})
 	}
 	if m.Ino == meta.Striped {
-		_, err := rw.opts.Propose(ctx, meta.MoveShard{Shard: e.Span.Extent, From: m.from, To: m.to})
+		_, err := rw.o.Propose(ctx, meta.MoveShard{Shard: e.Span.Extent, From: m.from, To: m.to})
 		return err
 	}
 	next := e
 	next.Location.Peers = m.peers()
-	_, err := rw.opts.Propose(ctx, meta.ReplaceExtents{Ino: m.Ino, Old: []extent.Extent{e}, New: []extent.Extent{next}})
+	_, err := rw.o.Propose(ctx, meta.ReplaceExtents{Ino: m.Ino, Old: []extent.Extent{e}, New: []extent.Extent{next}})
 	return err
 }

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	balancePoll = time.Second // maximal time between two looks at how full the peers are
+	balancePoll = time.Second // maximal time between two checks of how full the peers are
 	// time after a walk in which all peers delete the moved data and report that
 	balanceSettle         = 10 * time.Second
 	balanceReportInterval = 5 * time.Second // time between two records of the progress in the log
@@ -91,7 +91,7 @@ func (b *balancer) recordRun(ctx context.Context, run state.BalanceStatus) error
 
 // BalancePlan creates a plan for the present state of the peers.
 func (j *Jobs) BalancePlan() (*balance.Plan, error) {
-	v, err := j.rw.opts.View()
+	v, err := j.rw.o.View()
 	if err != nil {
 		return nil, err
 	}
@@ -111,7 +111,7 @@ func (j *Jobs) Preview(ctx context.Context, plan *balance.Plan, fn func(from, to
 // Peers returns the members with the amounts that they report. Data on its way to a peer is not added, because it would
 // be counted twice for up to ten seconds after its arrival.
 func (j *Jobs) Peers() cluster.View {
-	v := j.rw.opts.Members()
+	v := j.rw.o.Members()
 	for i := range v.Peers {
 		v.Peers[i].InFlight = 0
 	}
@@ -136,7 +136,7 @@ func (b *balancer) isDue(known state.BalanceStatus) bool {
 
 // isSettled reports whether all members are present or declared dead, and no surplus replicas remain to be deleted.
 func (b *balancer) isSettled() bool {
-	members := b.rw.opts.Members()
+	members := b.rw.o.Members()
 	for _, p := range members.Peers {
 		if p.Seen == cluster.Dead && p.State != cluster.Dead && !p.NoStore && !members.Far(p.ID) {
 			return false
@@ -287,10 +287,10 @@ func (b *balancer) endRun(ctx context.Context, run state.BalanceStatus, spread f
 // the result.
 const steadyRun = 2 * balanceSettle
 
-// SecondsToMove returns how long it takes to move that many bytes. It uses the rate of this run or the last one, or
+// SecondsToMove returns how long it takes to move the given bytes. It uses the rate of this run or the last one, or
 // else the highest allowed rate. It returns nil if the time is unknown.
 func (j *Jobs) SecondsToMove(bytes int64) *float64 {
-	rate := float64(j.rw.opts.Rate)
+	rate := float64(j.rw.o.Rate)
 	if known, err := j.Balancing(); err == nil && known.Moved > 0 {
 		ended := cmp.Or(known.Ended, time.Now().UnixNano())
 		if took := time.Duration(ended - known.Began); took >= steadyRun || (known.IsRunning() && took > 0) {

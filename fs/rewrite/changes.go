@@ -10,7 +10,7 @@ import (
 )
 
 // A file's pack or stripe becomes sparse through changes of other files, and only a walk over everything finds it. Such
-// a walk is due when there are so few extents for each change of shared blocks.
+// a walk is due when there are at most extentsPerShare extents for each change of shared blocks.
 const extentsPerShare = 256
 
 // ChangedPlaces remembers where Defragment and Convert may find work, so that they need not walk over the whole drive.
@@ -66,7 +66,7 @@ func (c *ChangedPlaces) Reset(uint64) {
 	c.files.MarkAll()
 }
 
-// takeFiles begins a walk of Convert over a drive with so many extents. Its results are those of Take.
+// takeFiles begins a walk of Convert over a drive whose number of extents is given. Its results are those of Take.
 func (c *ChangedPlaces) takeFiles(extents uint64) (files []meta.Ino, everything bool) {
 	if n := c.shares.Load(); n > 0 && n*extentsPerShare >= extents {
 		c.files.MarkAll()

@@ -103,7 +103,7 @@ type conversionRun struct {
 
 func (c *conversionRun) convertAll(ctx context.Context) error {
 	changes := cmp.Or(c.o.Changes, new(ChangedPlaces))
-	v, err := c.Rewriter.opts.View()
+	v, err := c.Rewriter.o.View()
 	if err != nil {
 		return err
 	}
@@ -139,7 +139,7 @@ func (c *conversionRun) convertAll(ctx context.Context) error {
 
 func (c *conversionRun) convertFiles(ctx context.Context) error {
 	for _, ino := range c.o.Files {
-		v, err := c.Rewriter.opts.View()
+		v, err := c.Rewriter.o.View()
 		if err != nil {
 			return err
 		}
@@ -163,7 +163,7 @@ func (c *conversionRun) convertFiles(ctx context.Context) error {
 
 // thinFile gives up the surplus replicas of a file, and counts the missing ones, which the leader makes.
 func (c *conversionRun) thinFile(ctx context.Context, ino meta.Ino) error {
-	v, err := c.Rewriter.opts.View()
+	v, err := c.Rewriter.o.View()
 	if err != nil {
 		return err
 	}
@@ -175,7 +175,7 @@ func (c *conversionRun) thinFile(ctx context.Context, ino meta.Ino) error {
 	}
 
 	c.result.Lacking += lacking
-	members := c.Rewriter.opts.Members()
+	members := c.Rewriter.o.Members()
 	var plans []repair.CopyPlan
 	for _, s := range surplus {
 		plans = append(plans, c.planThinning(members, s, file))
@@ -190,7 +190,7 @@ func (c *conversionRun) convertFound(ctx context.Context, found meta.ConversionW
 	c.result.Plain = c.result.Plain || found.Plain
 
 	for spots := range slices.Chunk(found.Recount, meta.ListMax) {
-		_, err := c.Rewriter.opts.Propose(ctx, meta.UpdateReplicaGoals{Spots: spots})
+		_, err := c.Rewriter.o.Propose(ctx, meta.UpdateReplicaGoals{Spots: spots})
 		switch {
 		case err == nil:
 			c.result.Recount += len(spots)
@@ -276,7 +276,7 @@ func (c *conversionRun) addToStripe(ctx context.Context, list []meta.Convertible
 // replicate turns pieces of stripes into replicas.
 func (c *conversionRun) replicate(ctx context.Context, list []meta.ConvertiblePiece) error {
 	plans := make([]repair.CopyPlan, len(list))
-	view := c.Rewriter.opts.Members()
+	view := c.Rewriter.o.Members()
 	members := countNearMembers(&view)
 	for i, u := range list {
 		want := placement.TargetCopies(u.Layout, members)
@@ -342,7 +342,7 @@ func (rw *Rewriter) makeStripe(
 
 	session := rw.repairer.Session()
 	note := blockstore.ExtentOwner{Ino: uint64(meta.Striped), Session: session, Time: time.Now().UnixNano()}
-	s, err := rw.opts.Pool.WriteStripe(ctx, data, note, w, relieved...)
+	s, err := rw.o.Pool.WriteStripe(ctx, data, note, w, relieved...)
 	if err != nil {
 		return 0, err
 	}
@@ -404,7 +404,7 @@ func (rw *Rewriter) readPieces(
 		u := pieces[distinct[i]]
 		from := int64(places[i]) * blockstore.Size
 		dst := data[from : from+size(i)]
-		errs[i] = rw.opts.Pool.Read(ctx, u.Extent.Span, u.Extent.Location, dst)
+		errs[i] = rw.o.Pool.Read(ctx, u.Extent.Span, u.Extent.Location, dst)
 		if errs[i] != nil {
 			clear(dst)
 		} else if u.Extent.Tail != 0 && u.Names == 1 {
@@ -427,6 +427,6 @@ func (rw *Rewriter) readPieces(
 
 func (rw *Rewriter) forgetStripe(s *meta.Stripe) {
 	for i, p := range s.Peers {
-		rw.opts.Pool.DeleteLater(s.Shard(i).Span, append(slices.Clone(s.Far), p)...)
+		rw.o.Pool.DeleteLater(s.Shard(i).Span, append(slices.Clone(s.Far), p)...)
 	}
 }

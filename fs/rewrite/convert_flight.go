@@ -33,7 +33,7 @@ func (c *conversionRun) beginStripe(ctx context.Context, load striping.PendingSt
 		bytes: (int64(w.Data) + int64(w.Parity)) * int64(shard) * blockstore.Size}
 
 	// On a full drive, stripes could take the last room from each other, so that none succeeds.
-	_, tight := striping.PickPeers(c.Rewriter.opts.Pick(w, nil), c.Rewriter.opts.Members(), w, flightStripes*shard)
+	_, tight := striping.PickPeers(c.Rewriter.o.Pick(w, nil), c.Rewriter.o.Members(), w, flightStripes*shard)
 	serial := tight != nil || (c.o.Files == nil && c.courtesy.IsBusy())
 	beside := flightBytes - f.bytes
 	if serial {
@@ -70,7 +70,7 @@ func (c *conversionRun) beginStripe(ctx context.Context, load striping.PendingSt
 	return c.yield(ctx, began)
 }
 
-// awaitStripes waits until another stripe may begin, and those in flight have at most so many bytes.
+// awaitStripes waits until another stripe may begin, and those in flight have at most maxBytes.
 func (c *conversionRun) awaitStripes(ctx context.Context, maxBytes int64) (err error) {
 	for len(c.flights) == flightStripes || c.bytesInFlight > max(0, maxBytes) {
 		f := c.flights[0]

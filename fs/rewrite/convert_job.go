@@ -23,7 +23,7 @@ const (
 	convertTries      = 100         // attempts without progress after which the rest is left to the walk
 	packTries         = 5           // the same if only the packing of small files is left
 	// Data that is written after a request is left to the walk, or a busy directory would keep the request busy for
-	// ever. The clock of a writer may be ahead by so much.
+	// ever. The clock of a writer may be ahead by clockSkewMax.
 	clockSkewMax = time.Minute
 	requestQueue = 64 // maximal number of requests that wait or are remembered
 )

@@ -15,7 +15,7 @@ var errOvertaken = fault.New("convert", fault.Conflict, "another conversion has 
 
 // checkRivals fails if one of the pieces has gone into another stripe since it was found.
 func (rw *Rewriter) checkRivals(pieces []meta.ConvertiblePiece) error {
-	v, err := rw.opts.View()
+	v, err := rw.o.View()
 	if err != nil {
 		return err
 	}
@@ -42,7 +42,7 @@ func (rw *Rewriter) commitStripe(
 		rw.forgetStripe(&op.Stripe)
 		return err
 	}
-	_, err := rw.opts.ProposeUnder(ctx, session, op)
+	_, err := rw.o.ProposeUnder(ctx, session, op)
 	if errors.Is(err, fault.Conflict) || errors.Is(err, fault.Stale) || errors.Is(err, fault.Unsupported) {
 		rw.forgetStripe(&op.Stripe)
 	}

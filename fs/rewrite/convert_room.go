@@ -28,7 +28,7 @@ func (rw *Rewriter) findRoom(
 	load striping.PendingStripe[meta.ConvertiblePiece],
 ) (relieved []cluster.PeerID, err error) {
 	w := load.Layout
-	members := rw.opts.Members()
+	members := rw.o.Members()
 	shard := striping.ShardBlocks(load.Blocks, w)
 	freed := map[cluster.PeerID]uint32{}
 	for i, u := range load.Pieces {
@@ -48,7 +48,7 @@ func (rw *Rewriter) findRoom(
 	}
 
 	fits := func(peers []cluster.PeerID) error {
-		_, err := striping.PickPeers(rw.opts.Pick(w, nil), placement.AssumeRoomOn(members, peers), w, shard)
+		_, err := striping.PickPeers(rw.o.Pick(w, nil), placement.AssumeRoomOn(members, peers), w, shard)
 		return err
 	}
 	if err = fits(relieved); errors.Is(err, fault.NoSpace) {

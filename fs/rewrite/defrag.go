@@ -26,7 +26,7 @@ import (
 // per copy, and one op of some 70 KiB. The rate of rewriting is limited. The walk that finds windows uses a tenth of a
 // core.
 const (
-	fragmentsMin      = 64      // a window with at least so many pieces is rewritten when it is quiet
+	fragmentsMin      = 64      // a window with at least fragmentsMin pieces is rewritten when it is quiet
 	fragmentsMax      = 1024    // a window with more pieces is rewritten at once, even if it is being written to
 	defragGain        = 4       // the number of pieces must fall by this factor
 	opPiecesMax       = 1024    // maximum pieces in one op
@@ -38,8 +38,8 @@ const (
 const FragmentsMax = fragmentsMax
 
 // Defragment walks once over the parts of the drive that have changes, and rewrites windows with too many pieces: those
-// that were quiet for calm, and the worst ones at once. It returns the number of rewritten bytes, and whether it has
-// seen windows that are still too young. It rewrites at most rate bytes a second, including failed attempts.
+// that were quiet for quietPeriod, and the worst ones at once. It returns the number of rewritten bytes, and whether it
+// has seen windows that are still too young. It rewrites at most rate bytes a second, including failed attempts.
 func (rw *Rewriter) Defragment(
 	ctx context.Context, changes *ChangedPlaces, quietPeriod time.Duration, rate int64,
 ) (bytes int64, young bool, err error) {
@@ -72,7 +72,7 @@ func (rw *Rewriter) Defragment(
 				changes.windows.Add(fileWindow{c.Ino, c.Off})
 			}
 			if err != nil && ctx.Err() == nil {
-				rw.opts.Log.Debug("window not defragmented", "ino", c.Ino, "off", c.Off, "err", err)
+				rw.o.Log.Debug("window not defragmented", "ino", c.Ino, "off", c.Off, "err", err)
 			}
 			bytes += n
 			if !clock.Sleep(ctx, time.Duration(float64(tried)/float64(rate)*float64(time.Second))) {
@@ -114,7 +114,7 @@ func (rw *Rewriter) noteRestored(changes *ChangedPlaces) {
 }
 
 func (rw *Rewriter) stat(ino meta.Ino) (meta.Inode, error) {
-	v, err := rw.opts.View()
+	v, err := rw.o.View()
 	if err != nil {
 		return meta.Inode{}, err
 	}
@@ -177,7 +177,7 @@ func (rw *Rewriter) defragWindow(ctx context.Context, ino meta.Ino, off int64) (
 // findStretches returns the window at off, and its stretches that are worth rewriting. It leaves out stretches for
 // which there are too few peers, or too little room.
 func (rw *Rewriter) findStretches(ino meta.Ino, off int64) (w defragWindow, todo []defragStretch, err error) {
-	v, err := rw.opts.View()
+	v, err := rw.o.View()
 	if err != nil {
 		return w, nil, err
 	}
@@ -192,8 +192,8 @@ func (rw *Rewriter) findStretches(ino meta.Ino, off int64) (w defragWindow, todo
 	}
 
 	layout := w.file.Layout
-	policy := rw.opts.Pick(layout, nil)
-	members := placement.SpareMaintenance(rw.opts.Members())
+	policy := rw.o.Pick(layout, nil)
+	members := placement.SpareMaintenance(rw.o.Members())
 	for _, run := range w.stretchesBetween(cuts) {
 		s := defragStretch{old: run}
 		s.cost, err = w.costOf(v, run)
@@ -214,7 +214,7 @@ func (rw *Rewriter) findStretches(ino meta.Ino, off int64) (w defragWindow, todo
 // mayGain reports whether a window would be rewritten if no removal, far state, absent peer or lack of room prevented
 // that. A layout with a small unit keeps its windows fragmented for ever.
 func (rw *Rewriter) mayGain(ino meta.Ino, off int64) bool {
-	v, err := rw.opts.View()
+	v, err := rw.o.View()
 	if err != nil {
 		return true
 	}
@@ -226,7 +226,7 @@ func (rw *Rewriter) mayGain(ino meta.Ino, off int64) bool {
 // rewriteStretch rewrites one stretch.
 func (rw *Rewriter) rewriteStretch(ctx context.Context, file meta.Inode, s defragStretch) error {
 	old := s.old
-	before := rw.opts.Members()
+	before := rw.o.Members()
 	data := make([]byte, old.Bytes())
 	if err := rw.readAdjacent(ctx, old, data); err != nil {
 		return err
@@ -234,7 +234,7 @@ func (rw *Rewriter) rewriteStretch(ctx context.Context, file meta.Inode, s defra
 
 	note := blockstore.ExtentOwner{Ino: uint64(file.Ino), Off: old[0].Off, Session: rw.repairer.Session(),
 		Time: int64(file.Mtime)}
-	since := rw.opts.Pool.RestartMark()
+	since := rw.o.Pool.RestartMark()
 	pieces, err := rw.writeReplacement(ctx, old, data, note, file.Layout)
 	if err != nil {
 		return err
@@ -242,13 +242,13 @@ func (rw *Rewriter) rewriteStretch(ctx context.Context, file meta.Inode, s defra
 
 	var p repair.CopyPlan
 	p.AddWritten(note.Session, pieces, old[0].Off, old[len(old)-1].Tail)
-	members := rw.opts.Members()
+	members := rw.o.Members()
 	for _, x := range pieces {
 		if !mayReplace(members, file.Layout, old, x.Location.Peers) {
 			rw.repairer.Discard(&p)
 			return fault.New("defragment", fault.Unreachable, "fewer peers are available than it has now")
 		}
-		if !s.fits(before, x.Location.Peers) { // the pool may pick other peers than crowded has
+		if !s.fits(before, x.Location.Peers) { // the pool may pick other peers than findStretches has
 			rw.repairer.Discard(&p)
 			return fault.New("defragment", fault.NoSpace, "a peer has too little room to spare")
 		}
@@ -272,7 +272,7 @@ func (rw *Rewriter) writeReplacement(
 	if err != nil {
 		return nil, err
 	}
-	pieces, err := rw.opts.Pool.Write(ctx, data, note, w)
+	pieces, err := rw.o.Pool.Write(ctx, data, note, w)
 	if err != nil {
 		return nil, err
 	}
@@ -301,7 +301,7 @@ func (rw *Rewriter) readAdjacent(ctx context.Context, m extent.Map, data []byte)
 		}
 		e := m[i]
 		from := e.Off - m[0].Off
-		errs[i] = rw.opts.Pool.Read(ctx, e.Span, e.Location, data[from:from+e.Span.Bytes()])
+		errs[i] = rw.o.Pool.Read(ctx, e.Span, e.Location, data[from:from+e.Span.Bytes()])
 		if errs[i] != nil {
 			failed.Store(true)
 		}

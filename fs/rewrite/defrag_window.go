@@ -50,8 +50,8 @@ func (w *defragWindow) hasSeamAt(off int64) bool {
 }
 
 // stretches returns the runs of adjacent records in m that are worth rewriting. A run has no gap or tail inside and at
-// most opPiecesMax records, and its number of pieces must fall by the factor gain. Records that only a seam divides are
-// one piece, because a rewrite would leave them as they are.
+// most opPiecesMax records, and its number of pieces must fall by the factor defragGain. Records that only a seam
+// divides are one piece, because a rewrite would leave them as they are.
 func (w *defragWindow) stretches(m extent.Map) (list []extent.Map) {
 	unit := int64(w.file.Layout.Unit()) * blockstore.Size
 	for len(m) > 0 {
@@ -90,7 +90,7 @@ const (
 	costly                       // the old blocks stay
 )
 
-// costOf returns the price of a stretch. Its old blocks stay if clones name them, or if they are in one encrypted run
+// costOf returns the cost of a stretch. Its old blocks stay if clones name them, or if they are in one encrypted run
 // with blocks of a snapshot.
 func (w *defragWindow) costOf(v *meta.FullView, m extent.Map) (rewriteCost, error) {
 	if len(w.seams) == 0 {

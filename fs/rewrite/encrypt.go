@@ -57,7 +57,7 @@ func (rw *Rewriter) eachPlain(ctx context.Context, fn func([]meta.ConvertiblePie
 func (rw *Rewriter) Encrypt(ctx context.Context, o EncryptOptions) (done EncryptResult, err error) {
 	e := encryptionRun{Rewriter: rw, o: o, shared: map[blockstore.Span][]extent.Extent{}}
 	e.stripes = conversionRun{Rewriter: rw, o: ConvertOptions{Files: []meta.Ino{}}}
-	e.stripes.rate.Limit = rw.opts.Rate
+	e.stripes.rate.Limit = rw.o.Rate
 	if err = rw.eachPlain(ctx, func(list []meta.ConvertiblePiece) error {
 		return e.encryptPieces(ctx, list)
 	}); err == nil {
@@ -164,7 +164,7 @@ func (e *encryptionRun) encryptBatch(
 		all = append(all, r)
 	}
 
-	since := e.Rewriter.opts.Pool.RestartMark()
+	since := e.Rewriter.o.Pool.RestartMark()
 	size := func(i int) int64 { return all[i].Extent.Span.Bytes() }
 	repair.ForEachSized(len(all), size, func(i int) { all[i].Err = e.write(ctx, all[i]) })
 	var plans []repair.CopyPlan
@@ -216,7 +216,7 @@ func placeAt(list []extent.Extent, old extent.Extent) []extent.Extent {
 
 // write writes the new extents of a piece, unless another record has them already.
 func (e *encryptionRun) write(ctx context.Context, r *pieceEncryption) error {
-	v, err := e.Rewriter.opts.View()
+	v, err := e.Rewriter.o.View()
 	if err != nil {
 		return err
 	}
@@ -234,7 +234,7 @@ func (e *encryptionRun) write(ctx context.Context, r *pieceEncryption) error {
 		return err
 	}
 	data := make([]byte, old.Span.Bytes())
-	if err := e.Rewriter.opts.Pool.Read(ctx, old.Span, old.Location, data); err != nil {
+	if err := e.Rewriter.o.Pool.Read(ctx, old.Span, old.Location, data); err != nil {
 		return err
 	}
 
@@ -246,7 +246,7 @@ func (e *encryptionRun) write(ctx context.Context, r *pieceEncryption) error {
 	}
 
 	r.AddWritten(note.Session, pieces, old.Off, old.Tail)
-	members := e.Rewriter.opts.Members()
+	members := e.Rewriter.o.Members()
 	for _, x := range pieces {
 		if !mayReplace(members, file.Layout, extent.Map{old}, x.Location.Peers) || !x.Location.IsSealed() {
 			e.repairer.Discard(&r.CopyPlan)

@@ -22,8 +22,8 @@ type Options struct {
 	Propose  func(context.Context, state.Fact) ([]byte, error)
 	Requests func() uint64 // see job.Yielder
 
-	SurplusAfter time.Duration // everything must have been well for so long before surplus copies are deleted
-	BalanceAfter time.Duration // data moves once peers have been unevenly full for so long
+	SurplusAfter time.Duration // everything must have been well for this duration before surplus copies are deleted
+	BalanceAfter time.Duration // data moves once peers have been unevenly full for this duration
 	DefragAfter  time.Duration // time without writes after which a window is defragmented
 	ConvertAfter time.Duration // time without writes after which data is erasure-coded or packed
 }
@@ -47,7 +47,7 @@ type Jobs struct {
 // NewJobs returns the jobs of rw.
 func NewJobs(rw *Rewriter, opts Options) *Jobs {
 	rw.courtesy.Requests = opts.Requests
-	return &Jobs{rw: rw, opts: opts, log: rw.opts.Log, fragmented: make(chan fileWindow, fragmentedQueue),
+	return &Jobs{rw: rw, opts: opts, log: rw.o.Log, fragmented: make(chan fileWindow, fragmentedQueue),
 		requested: make(chan *convertRequest, requestQueue)}
 }
 

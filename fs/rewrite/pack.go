@@ -47,7 +47,7 @@ func peersKey(peers []cluster.PeerID) string {
 // addSmall collects the small pieces that were found in a view, and makes the packs that are full.
 func (c *conversionRun) addSmall(ctx context.Context, found meta.ConversionWork) error {
 	c.result.Unripe = c.result.Unripe || found.Unripe
-	judge := placement.JudgeOf(c.Rewriter.opts.Members())
+	judge := placement.JudgeOf(c.Rewriter.o.Members())
 	for _, s := range found.Small {
 		peers := s.Extent.Location.Peers
 		if len(peers) != judge.Target(s.Layout)+len(judge.FarFor(s.Layout.Goal())) {
@@ -77,7 +77,7 @@ func (c *conversionRun) addSmall(ctx context.Context, found meta.ConversionWork)
 	return nil
 }
 
-// pendingPackFor returns the load of some peers, with room for so many pieces in one place.
+// pendingPackFor returns the pending pack of some peers, with room in one place for the given number of pieces.
 func (c *conversionRun) pendingPackFor(ctx context.Context, key string, pieces int) (pack *pendingPack, err error) {
 	pack = c.packs[key]
 	switch {
@@ -123,7 +123,7 @@ func (c *conversionRun) packSmall(ctx context.Context, pack *pendingPack) error 
 	c.result.Packed += packed
 	c.result.Unripe = c.result.Unripe || packed < len(pack.pieces)
 	if err != nil && ctx.Err() == nil {
-		c.Rewriter.opts.Log.Debug("small files are not packed yet", "pieces", len(pack.pieces), "err", err)
+		c.Rewriter.o.Log.Debug("small files are not packed yet", "pieces", len(pack.pieces), "err", err)
 	}
 	return c.yield(ctx, began)
 }
@@ -150,11 +150,10 @@ func (rw *Rewriter) writePack(ctx context.Context, pack *pendingPack) (int, erro
 		return 0, err
 	}
 
-	r, err := rw.opts.ProposeUnder(ctx, note.Session,
+	r, err := rw.o.ProposeUnder(ctx, note.Session,
 		meta.PackSmallFiles{Span: x.Span, Location: x.Location, Pieces: pieces})
 	if errors.Is(err, fault.Conflict) || errors.Is(err, fault.Stale) || errors.Is(err, fault.Unsupported) {
-		// After other errors the outcome is unknown, and the sweep decides.
-		rw.opts.Pool.DeleteLater(x.Span, pack.peers...)
+		rw.o.Pool.DeleteLater(x.Span, pack.peers...) // after other errors the outcome is unknown, and the sweep decides
 	}
 	switch {
 	case err != nil:
@@ -167,7 +166,7 @@ func (rw *Rewriter) writePack(ctx context.Context, pack *pendingPack) (int, erro
 
 // countPacked returns how many of the pieces are in a pack.
 func (rw *Rewriter) countPacked(pack blockstore.ID, pieces []meta.PackedPiece) (n int, err error) {
-	v, err := rw.opts.View()
+	v, err := rw.o.View()
 	if err != nil {
 		return 0, err
 	}
@@ -182,9 +181,10 @@ func (rw *Rewriter) countPacked(pack blockstore.ID, pieces []meta.PackedPiece) (
 	return n, nil
 }
 
-// checkRoom returns an error unless each peer answers and may take so many blocks without using its reserve.
+// checkRoom returns an error unless each peer answers and may take the given number of blocks without using its
+// reserve.
 func (rw *Rewriter) checkRoom(peers []cluster.PeerID, blocks uint32) error {
-	view := placement.SpareMaintenance(placement.KeepFree(placement.TreatFarAsNear(rw.opts.Members())))
+	view := placement.SpareMaintenance(placement.KeepFree(placement.TreatFarAsNear(rw.o.Members())))
 	for _, id := range peers {
 		var others []cluster.PeerID
 		for _, p := range view.Peers {
@@ -192,7 +192,7 @@ func (rw *Rewriter) checkRoom(peers []cluster.PeerID, blocks uint32) error {
 				others = append(others, p.ID)
 			}
 		}
-		if _, _, err := rw.opts.Pick(placement.Layout{}, nil).Pick(view, 1, blocks, others); err != nil {
+		if _, _, err := rw.o.Pick(placement.Layout{}, nil).Pick(view, 1, blocks, others); err != nil {
 			return fault.Wrap("pack on "+id.Short(), err)
 		}
 	}
@@ -203,16 +203,16 @@ func (rw *Rewriter) checkRoom(peers []cluster.PeerID, blocks uint32) error {
 func (rw *Rewriter) writeAndVerify(
 	ctx context.Context, data []byte, note blockstore.ExtentOwner, peers []cluster.PeerID,
 ) (pool.WrittenExtent, error) {
-	far := placement.JudgeOf(rw.opts.Members()).FarAmong(placement.RedundancyGoal{}, peers)
+	far := placement.JudgeOf(rw.o.Members()).FarAmong(placement.RedundancyGoal{}, peers)
 	peers = repair.Without(peers, far)
-	x, err := rw.opts.Pool.WriteTo(ctx, data, note, peers)
+	x, err := rw.o.Pool.WriteTo(ctx, data, note, peers)
 	if err != nil {
 		return x, err
 	}
 
 	for _, id := range peers {
-		if err := rw.opts.Pool.Verify(ctx, x.Span, x.Location, id); err != nil {
-			rw.opts.Pool.DeleteLater(x.Span, peers...)
+		if err := rw.o.Pool.Verify(ctx, x.Span, x.Location, id); err != nil {
+			rw.o.Pool.DeleteLater(x.Span, peers...)
 			return x, err
 		}
 	}
@@ -230,7 +230,7 @@ func (rw *Rewriter) unpack(ctx context.Context, m *replicaMove) error {
 		return err
 	}
 	data := make([]byte, e.Span.Bytes())
-	if err := rw.opts.Pool.Read(ctx, e.Span, e.Location, data); err != nil {
+	if err := rw.o.Pool.Read(ctx, e.Span, e.Location, data); err != nil {
 		return err
 	}
 

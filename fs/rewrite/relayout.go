@@ -10,7 +10,7 @@ import (
 // then finds their data. It returns the number of finished directories.
 func (rw *Rewriter) Relayout(ctx context.Context) (dirs int, err error) {
 	for ctx.Err() == nil {
-		v, err := rw.opts.View()
+		v, err := rw.o.View()
 		if err != nil {
 			return dirs, err
 		}
@@ -19,7 +19,7 @@ func (rw *Rewriter) Relayout(ctx context.Context) (dirs int, err error) {
 		if err != nil || len(list) == 0 {
 			return dirs, err
 		}
-		res, err := rw.opts.Propose(ctx, meta.PropagateLayout{Dir: list[0]})
+		res, err := rw.o.Propose(ctx, meta.PropagateLayout{Dir: list[0]})
 		if err != nil {
 			return dirs, err
 		}

@@ -19,7 +19,7 @@ import (
 // remain as the layout asks for, all on members that are present, and have just verified them. It returns how many
 // extents it thinned.
 func (rw *Rewriter) DropSurplus(ctx context.Context) (thinned int, err error) {
-	return rw.dropSurplusWhere(ctx, rw.opts.Members, func(*cluster.View, meta.UnderReplicated, meta.Inode) bool {
+	return rw.dropSurplusWhere(ctx, rw.o.Members, func(*cluster.View, meta.UnderReplicated, meta.Inode) bool {
 		return true
 	})
 }
@@ -28,7 +28,7 @@ func (rw *Rewriter) DropSurplus(ctx context.Context) (thinned int, err error) {
 // member, and only if members without a problem keep as many replicas as the layout wants once the dead ones are back.
 func (rw *Rewriter) EmptyDrained(ctx context.Context) (thinned int, err error) {
 	reliable := func() cluster.View {
-		v := rw.opts.Members()
+		v := rw.o.Members()
 		v.Peers = slices.Clone(v.Peers)
 		for i := range v.Peers {
 			if hasTrouble(&v.Peers[i]) {
@@ -52,7 +52,7 @@ func (rw *Rewriter) dropSurplusWhere(
 ) (thinned int, err error) {
 	var pos meta.WalkPosition
 	for done := false; !done; {
-		v, err := rw.opts.View()
+		v, err := rw.o.View()
 		if err != nil {
 			return thinned, err
 		}
@@ -89,7 +89,7 @@ func (rw *Rewriter) dropSurplusWhere(
 // planThinning returns the plan that drops the surplus replicas of s.
 func (rw *Rewriter) planThinning(members cluster.View, s meta.UnderReplicated, file meta.Inode) repair.CopyPlan {
 	next := s.Extent
-	keep, err := placement.ChooseKeepers(rw.opts.Pick(file.Layout, nil), placement.WithoutFar(members),
+	keep, err := placement.ChooseKeepers(rw.o.Pick(file.Layout, nil), placement.WithoutFar(members),
 		next.Location.Peers, s.Want)
 	if err == nil {
 		next.Location.Peers, err = keptHolders(members, s.Goal, next.Location.Peers, keep)
@@ -97,14 +97,14 @@ func (rw *Rewriter) planThinning(members cluster.View, s meta.UnderReplicated, f
 	return repair.CopyPlan{UnderReplicated: s, Next: []extent.Extent{next}, Err: err}
 }
 
-// switchHolders commits plans that only change which of the existing replicas a record names, as far as the gate lets
-// them pass. It returns their number, and logs the others with the given text.
+// switchHolders commits plans that only change which of the existing replicas a record names, as far as the drop check
+// lets them pass. It returns their number, and logs the others with the given text.
 func (rw *Rewriter) switchHolders(ctx context.Context, plans []repair.CopyPlan, failure string) (switched int) {
 	for len(plans) > 0 && ctx.Err() == nil {
 		batch := plans[:repair.BatchSize(plans)]
 		plans = plans[len(batch):]
 
-		judge := placement.JudgeOf(rw.opts.Members())
+		judge := placement.JudgeOf(rw.o.Members())
 		rw.repairer.CheckDrops(ctx, len(batch), func(i int) (*repair.CopyPlan, []*repair.DropRequest) {
 			p := &batch[i]
 			if p.Err == nil {
@@ -128,7 +128,7 @@ func (rw *Rewriter) switchHolders(ctx context.Context, plans []repair.CopyPlan, 
 			case p.Err == nil:
 				switched++
 			case !errors.Is(p.Err, fault.Conflict) && ctx.Err() == nil:
-				rw.opts.Log.Debug(failure, "extent", p.Extent.Span.Extent, "err", p.Err)
+				rw.o.Log.Debug(failure, "extent", p.Extent.Span.Extent, "err", p.Err)
 			}
 		}
 	}

@@ -17,7 +17,7 @@ import (
 const (
 	surplusAfter    = time.Hour        // default of Options.SurplusAfter: a member that has returned may leave again
 	surplusInterval = 2 * time.Second  // a drained peer is emptied while its data is copied
-	eagerFor        = 20 * time.Second // so long at least, fruitless walks follow each other without a rest
+	eagerFor        = 20 * time.Second // for at least this time, fruitless walks follow each other without a rest
 )
 
 // surplusRemover is the memory of surplusJob.
@@ -94,7 +94,7 @@ func (s *surplusRemover) drainingPeers(members cluster.View) []cluster.PeerID {
 		return slices.DeleteFunc(ids, func(id cluster.PeerID) bool { return members.Find(id).NoStore })
 	}
 
-	v, err := s.rw.opts.View()
+	v, err := s.rw.o.View()
 	if err != nil {
 		return nil
 	}
@@ -109,7 +109,7 @@ func (s *surplusRemover) drainingPeers(members cluster.View) []cluster.PeerID {
 }
 
 func (j *Jobs) hasSurplus(drained []cluster.PeerID) (bool, error) {
-	v, err := j.rw.opts.View()
+	v, err := j.rw.o.View()
 	if err != nil {
 		return false, err
 	}
@@ -128,7 +128,7 @@ func (s *surplusRemover) emptyDrained(ctx context.Context, drained []cluster.Pee
 		return job.More
 	}
 
-	v, err := s.rw.opts.View()
+	v, err := s.rw.o.View()
 	if err != nil {
 		return job.More
 	}
@@ -145,8 +145,8 @@ func (s *surplusRemover) emptyDrained(ctx context.Context, drained []cluster.Pee
 	return s.recordWalk(n)
 }
 
-// recordWalk returns the result of a walk that has thinned so many extents. The first fruitless walks are repeated
-// soon, because the bad copies that the gate has found are being healed.
+// recordWalk returns the result of a walk that has thinned the given number of extents. The first fruitless walks are
+// repeated soon, because the bad copies that the drop check has found are being healed.
 func (s *surplusRemover) recordWalk(thinned int) job.StepResult {
 	s.idleWalks++
 	if thinned > 0 {

@@ -154,7 +154,7 @@ func (d *driveView) noteMapped(ino meta.Ino, e extent.Extent) {
 }
 
 // doubtReason returns the reason why a file whose extents can all be read may still lack bytes, or "". Call it after
-// mapped.
+// noteMapped.
 func (d *driveView) doubtReason(st meta.Inode) string {
 	if d.unflushed[st.Ino] == nil {
 		if _, changed := d.later[st.Ino]; changed {

@@ -57,7 +57,7 @@ type Range struct {
 // Whole reports whether nothing is missing, and nothing is in doubt.
 func (r Report) Whole() bool { return len(r.Missing) == 0 && len(r.Doubts) == 0 }
 
-// WriteList writes the doubts and the losses for people. It shows at most so many ranges of a file.
+// WriteList writes the doubts and the losses for people. It shows at most maxRanges ranges of a file.
 func (r Report) WriteList(w io.Writer, maxRanges int) {
 	for _, d := range r.Doubts {
 		fmt.Fprintln(w, "warning:", d)

@@ -53,7 +53,7 @@ func newTarget(path string, sources []string) (*targetDir, error) {
 		}
 	}
 
-	path, err := filepath.Abs(path) // as in inside
+	path, err := filepath.Abs(path) // as in isInside
 	if err != nil {
 		return nil, unusableTargetError(err)
 	}
@@ -102,7 +102,7 @@ func (t *targetDir) lastScratchPath() string {
 	return filepath.Join(t.path, scratchName, strconv.Itoa(t.count))
 }
 
-// checkSpace returns fault.NoSpace if the target is known to lack so many bytes.
+// checkSpace returns fault.NoSpace if the target is known to lack room for the given bytes.
 func (t *targetDir) checkSpace(bytes int64, what string) error {
 	if left, err := freeBytes(t.path); err == nil && left < bytes {
 		return fault.New(t.path, fault.NoSpace, "%d MB are free, and %s need at least %d MB", left/1e6, what,

@@ -76,7 +76,7 @@ func (c *FolderConversion) eachUnconverted(
 	return err
 }
 
-// Survey counts the inodes that Run would change or skip. Each PathSample gets at most so many paths.
+// Survey counts the inodes that Run would change or skip. Each PathSample gets at most maxPaths paths.
 func (c *FolderConversion) Survey(ctx context.Context, v *meta.FullView, maxPaths int) (f SurveyResult, err error) {
 	c.listed = map[meta.Ino]bool{}
 	err = c.eachUnconverted(ctx, v, func(d *descent.Walker, e meta.Dentry) error {

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// The steps of a batch share their syncs, their questions for writers, and their records in the base. A batch that is
+// The steps of a batch share their syncs, their queries for writers, and their records in the base. A batch that is
 // interrupted is copied again, so batches shrink while the link keeps failing.
 const (
 	batchFiles    = 1024

@@ -55,7 +55,7 @@ func (r *syncRound) examineStaged(list []*tempFile) {
 	})
 }
 
-// absentAsWait keeps a neighbour that has just vanished from being taken for an absent leftover.
+// absentAsWait keeps a neighbour that has just vanished from being taken for an absent temporary file.
 func absentAsWait(err error) error {
 	if isAbsent(err) {
 		return errWaitsForOther
@@ -85,7 +85,8 @@ func (r *syncRound) checkUnchanged(l *tempFile) error {
 	return nil
 }
 
-// clearTempFiles removes leftovers, or makes them conflict copies. Those that it cannot judge stay, and are stuck.
+// clearTempFiles removes temporary files, or makes them conflict copies. Those that it cannot judge stay, and are
+// stuck.
 func (r *syncRound) clearTempFiles(list []*tempFile) {
 	for list := range slices.Chunk(list, batchFiles) {
 		r.examineStaged(list)

@@ -12,7 +12,7 @@ var ErrLost = newReason("its contents are lost",
 
 const lossesMark = " losses "
 
-// Era returns the result of Tree.Era for a drive that has given up data so many times. Bases store this text.
+// Era returns the result of Tree.Era for a drive that has given up data as often as losses says. Bases store this text.
 func Era(cluster, epoch string, losses uint64) string {
 	era := cluster + "/" + epoch
 	if losses > 0 {

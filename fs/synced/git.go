@@ -50,7 +50,7 @@ func (r *syncRound) inInnerWorkTree(s pairSide, name string) bool {
 	return false
 }
 
-// anyGitPart is has for a git directory, without the work trees inside it.
+// anyGitPart is anyBelow for a git directory, without the work trees inside it.
 func (it *diffItem) anyGitPart(test func(*diffItem) bool) bool {
 	return test(it) ||
 		(it.held == nil && slices.ContainsFunc(it.children, func(k *diffItem) bool {

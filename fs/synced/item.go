@@ -47,7 +47,7 @@ func (it *diffItem) subtree() iter.Seq[*diffItem] {
 	return func(yield func(*diffItem) bool) { it.anyBelow(func(it *diffItem) bool { return !yield(it) }) }
 }
 
-// anyBelow reports whether an item of all passes the test.
+// anyBelow reports whether an item of subtree passes the test.
 func (it *diffItem) anyBelow(test func(*diffItem) bool) bool {
 	return test(it) || (it.held == nil && slices.ContainsFunc(it.children, func(k *diffItem) bool {
 		return k.anyBelow(test)

@@ -103,7 +103,7 @@ func cureOf(err error) string {
 	return ""
 }
 
-// The time between two tries doubles up to a limit, the patience.
+// The time between two tries doubles up to a limit.
 const (
 	firstRetry      = 500 * time.Millisecond
 	waitDelayMax    = time.Minute

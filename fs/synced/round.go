@@ -357,7 +357,7 @@ func (q *pathQueries) run(r *syncRound, call func(Tree, []string) []error) {
 	*q = pathQueries{}
 }
 
-// InParallel calls work for each number below n, in up to so many goroutines. One worker keeps the order.
+// InParallel calls work for each number below n, in up to workers goroutines. One worker keeps the order.
 func InParallel(workers, n int, work func(int)) {
 	var next atomic.Int64
 	worker := func() {

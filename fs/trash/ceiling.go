@@ -18,10 +18,10 @@ const ceilingAfter = 2 * reportedAfter
 
 // versionCeiling is the leader's memory of that limit.
 type versionCeiling struct {
-	next     time.Duration // of the next look, by the clock Running
-	exceeded int64         // the limit at the last look, if versions were due
+	next     time.Duration // of the next check, by the clock Running
+	exceeded int64         // the limit at the last check, if versions were due
 
-	// Nothing was due in a trash of so many blocks under this limit.
+	// Nothing was due in a trash of quietBlocks blocks under quietLimit.
 	quietBlocks uint64
 	quietLimit  int64
 }
@@ -44,7 +44,7 @@ func (s *SizeEstimator) space(
 func shareOfVersions(s placement.DriveSpace) int64 { return s.Total / versionShare }
 func limitOfVersions(s placement.DriveSpace) int64 { return max(s.Free/2, shareOfVersions(s)) }
 
-// enforceCeiling drops the versions that two looks in a row find beyond their limit, and reports whether there were
+// enforceCeiling drops the versions that two checks in a row find beyond their limit, and reports whether there were
 // any.
 func (pg *Purger) enforceCeiling(ctx context.Context, t meta.TrashState, now time.Time) (dropped bool, err error) {
 	c := &pg.ceiling
@@ -100,7 +100,7 @@ func (pg *Purger) versionsOverCeiling(
 	}
 
 	size := pg.Size
-	if err == nil && c.exceeded > 0 { // versions go after this look, so its limit must not come from an old count
+	if err == nil && c.exceeded > 0 { // versions go after this check, so its limit must not come from an old count
 		size, err = size.recounted(ctx, v)
 	}
 	if err == nil {

@@ -45,7 +45,7 @@ type evictionChooser struct {
 	// unmapped is room that no map shows: deletions that peers have not confirmed, or may not have reported.
 	unmapped    map[cluster.PeerID]int64
 	baseline    deletionOutcome                // if nothing more goes
-	bestOutcome map[trialScope]deletionOutcome // if all of the means are used
+	bestOutcome map[trialScope]deletionOutcome // if all of a scope is used
 }
 
 // evictionChoice is what goes early.

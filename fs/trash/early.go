@@ -20,7 +20,7 @@ const (
 	entryBytes   = 512 // of metadata, roughly
 
 	reportedAfter = 2 * time.Second // the peers have reported freed room, or a lost disk, after this time
-	pauseRatio    = 50              // the pause after a look in vain, as a multiple of its duration
+	pauseRatio    = 50              // the pause after a fruitless check, as a multiple of its duration
 )
 
 // evictEarly drops entries and expendable snapshots before their time if that is needed, and reports whether it has.
@@ -101,8 +101,8 @@ func (pg *Purger) reportShortage(t meta.TrashState, now time.Time, text string) 
 	}
 }
 
-// chooseEviction chooses for the first need that deletions can meet. The first look at a shortage only notes it,
-// because the reports of the peers may be outdated. fruitless says that another look will probably choose nothing
+// chooseEviction chooses for the first need that deletions can meet. The first check of a shortage only notes it,
+// because the reports of the peers may be outdated. fruitless says that another check will probably choose nothing
 // either.
 func (pg *Purger) chooseEviction(
 	ctx context.Context, c *evictionChooser, needs []roomNeed, t meta.TrashState,

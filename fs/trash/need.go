@@ -35,7 +35,7 @@ const (
 	streakMax                      = 8
 )
 
-// batchBytes returns the room that p makes after a streak of so many batches.
+// batchBytes returns the room that p makes after streak batches in a row.
 func batchBytes(p *cluster.Peer, streak int) int64 {
 	first := min(max(p.Capacity/firstBatchShare, extentBytes), firstBatchMax)
 	return min(first<<streak, max(p.Capacity/batchShare, 4*extentBytes), batchMax)

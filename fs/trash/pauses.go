@@ -58,7 +58,7 @@ func (pg *Purger) prolongEntries(ctx context.Context, due []meta.TrashEntry) err
 		var op meta.ProlongTrash
 		for _, e := range some {
 			op.Keys = append(op.Keys, e.Key)
-			pg.Changes.files.Add(e.Ino) // intruders remember their keys
+			pg.Changes.files.Add(e.Ino) // the written files remember their keys
 		}
 		if _, err := pg.Propose(ctx, op); err != nil {
 			return err

@@ -49,7 +49,7 @@ type purgerState struct {
 	written       writtenFiles
 	late          lateWriteFinder
 	knowsSeen     bool                     // the format level has meta.DropTrash.Seen
-	coming        map[cluster.PeerID]int64 // room that was being freed at the last look; nil: there was no shortage
+	coming        map[cluster.PeerID]int64 // room that was being freed at the last check; nil: there was no shortage
 	wantedAt      meta.Time                // of the last RequestRoom
 	streak        int                      // batches that were freed in a row
 	yields        map[cluster.PeerID]*deletionYield

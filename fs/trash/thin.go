@@ -10,7 +10,7 @@ import (
 
 const (
 	versionShare = 20      // versions are as good as removed files while they take at most this part of the drive
-	measuredMax  = 1 << 12 // so many of the largest versions are measured; the others count in full
+	measuredMax  = 1 << 12 // this number of the largest versions are measured; the others count in full
 )
 
 // rankedVersion is a version that may be thinned.
@@ -147,7 +147,7 @@ func rankVersions(list []rankedVersion) {
 	})
 }
 
-// excessVersions returns as many of the ranked versions as must go, so that the others weigh no more than most.
+// excessVersions returns as many of the ranked versions as must go, so that the others weigh no more than limit.
 func excessVersions(ranked []rankedVersion, limit int64) (due []entryRef) {
 	for total := weightOf(ranked); total > limit; ranked = ranked[1:] {
 		due = append(due, ranked[0].entryRef)
@@ -156,7 +156,7 @@ func excessVersions(ranked []rankedVersion, limit int64) (due []entryRef) {
 	return due
 }
 
-// rankedByBytes returns all versions. It may return none if they take at most so many bytes.
+// rankedByBytes returns all versions. It may return none if they take at most limit bytes.
 func (o *evictionOrder) rankedByBytes(ctx context.Context, limit int64, base baselineFunc) ([]rankedVersion, error) {
 	list, err := o.readVersions(ctx)
 	if err != nil || weightOf(list) <= limit {

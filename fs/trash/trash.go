@@ -1,10 +1,10 @@
 // Package trash decides what happens to the entries of the trash. fs/meta stores them, and carries out the ops.
 //
-//	Bin     the trash as one user sees it: paths, rights, and plans to restore or to empty
-//	Purger  the leader's work: expiry, and giving way when space is short, which scheduled snapshots do too
-//	Size    the space that the trash really takes
-//	RoomWaiter  lets a write wait while the trash gives way
-//	SpaceAlarm   tells people when they must make room
+//	UserView       the trash as one user sees it: paths, rights, and plans to restore or to empty
+//	Purger         the leader's work: expiry, and giving way when space is short, as scheduled snapshots do too
+//	SizeEstimator  the space that the trash really takes
+//	RoomWaiter     lets a write wait while the trash gives way
+//	SpaceAlarm     tells people when they must make room
 //
 // An entry names its directory by the inode number, so its path follows later renames of the directories above it.
 // DESIGN.md gives the reasons.

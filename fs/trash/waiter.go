@@ -21,8 +21,8 @@ const (
 	wantInterval = 2 * time.Second  // pause between two RequestRoom ops
 	refusedFor   = time.Minute      // after a wait in vain, like writes fail at once for this time
 
-	// The leader's denial counts if it has seen the state from so long after the last change of the supply. By then,
-	// mounts have reported the saves that were just closed.
+	// The leader's denial counts if it has seen the state from deniedAfter after the last change of the supply. By
+	// then, mounts have reported the saves that were just closed.
 	deniedAfter = time.Second
 	deniedFor   = 5 * time.Second // takes the place of refusedFor, because the supply does not show the end of a save
 )

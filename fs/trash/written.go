@@ -12,8 +12,8 @@ import (
 	"dfs/fs/meta"
 )
 
-// ChangedFiles remembers the files that may have become intruders since the last search: those that were written, and
-// those that only the trash keeps since then. It is safe for concurrent use.
+// ChangedFiles remembers the files that may belong to the writtenFiles since the last search: those that were written,
+// and those that only the trash keeps since then. It is safe for concurrent use.
 type ChangedFiles struct {
 	files   job.DirtySet[meta.Ino]
 	written job.DirtySet[meta.Ino] // since the last search for lateWriteFinder
@@ -64,7 +64,7 @@ type writtenFile struct {
 	entries []meta.TrashEntry // the oldest first
 }
 
-// openOrder returns the order of a trash with about so many entries. The caller must close its view.
+// openOrder returns the order of a trash with about the given number of entries. The caller must close its view.
 func (pg *Purger) openOrder(ctx context.Context, entries uint64) (*evictionOrder, error) {
 	s := &pg.written
 	changed, everything := pg.Changes.files.Take(cmp.Compare[meta.Ino])
@@ -90,7 +90,7 @@ func (pg *Purger) openOrder(ctx context.Context, entries uint64) (*evictionOrder
 	return &evictionOrder{v: v, first: s.largestFirst()}, nil
 }
 
-// judge notes whether a file is an intruder. entries are its newest ones, the oldest first.
+// judge notes whether a file was written after its removal. entries are its newest ones, the oldest first.
 func (f *writtenFiles) judge(st meta.Inode, entries []meta.TrashEntry) bool {
 	if st.DataGen <= f.staged.hiddenAt(entries[len(entries)-1]) {
 		delete(f.files, st.Ino)
@@ -113,7 +113,7 @@ func (f *writtenFiles) readAll(ctx context.Context, v *meta.FullView) error {
 	})
 }
 
-// readChanged judges the changed files, and the intruders that have lost entries.
+// readChanged judges the changed files, and the written files that have lost entries.
 func (f *writtenFiles) readChanged(ctx context.Context, v *meta.FullView, changed []meta.Ino) error {
 	for _, ino := range changed {
 		delete(f.files, ino)
@@ -137,7 +137,7 @@ func (f *writtenFiles) readChanged(ctx context.Context, v *meta.FullView, change
 
 // searchEntries judges files. The trash has no index by inode, so it reads the entries since the last search, and then
 // ever longer stretches of the log before them. It ends when it has the newest entry of each file, and all of each
-// intruder.
+// written file.
 func (f *writtenFiles) searchEntries(ctx context.Context, v *meta.FullView, sought map[meta.Ino]meta.Inode) error {
 	end := v.Index() + 1
 	for n := end - min(f.index, v.Index()); len(sought) > 0 && end > 0; n *= 2 {

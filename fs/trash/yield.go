@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	yieldNoise  = 32 << 20         // the log and other programs change a disk by so much all the time
+	yieldNoise  = 32 << 20         // the log and other programs change a disk by this much all the time
 	yieldLate   = 35 * time.Second // some file systems show freed space late
 	yieldWithin = 2 * time.Minute  // a later loss of capacity has another cause
 	barrenFor   = 24 * time.Hour   // then one more deletion is tried

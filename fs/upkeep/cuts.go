@@ -36,7 +36,7 @@ func (sm *StoreMaintainer) CutFiles(v *meta.FullView) ([]meta.Inode, error) {
 }
 
 // followOlderCuts finds these files, and enters them in the state once it can. A search reads all inodes, so it follows
-// only the event, which released versions share too, and which each start hears again.
+// only the event, which released versions share too, and which each start receives again.
 func (sm *StoreMaintainer) followOlderCuts(ctx context.Context) error {
 	c := &sm.olderCuts
 	recent := sm.Events.Since(c.lastEvent)

@@ -27,8 +27,8 @@ func (sm *StoreMaintainer) disksChanged(losses uint64) {
 	sm.changes.Add(1)
 }
 
-// workingRoom is the share of its capacity, one part in so many, that a peer makes free for repair by deleting outdated
-// copies. It is more than placement.KeepFree leaves unused.
+// workingRoom is the share of its capacity, one part in workingRoom, that a peer makes free for repair by deleting
+// outdated copies. It is more than placement.KeepFree leaves unused.
 const workingRoom = 8
 
 // pruneOutdated is the store's Outdated.
@@ -79,7 +79,7 @@ func (sm *StoreMaintainer) newReclaimer() repair.ReplicaReclaimer {
 		Propose: sm.Store.Apply}
 }
 
-// reclaimInterval is the time between two looks for data that no present peer is known to have.
+// reclaimInterval is the time between two checks for data that no present peer is known to have.
 const reclaimInterval = 5 * time.Second
 
 // runReclaimer runs the Reclaimer on a peer with further disks, whenever the unreadable data or the disks have changed.

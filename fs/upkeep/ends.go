@@ -14,7 +14,7 @@ import (
 
 const (
 	endsTimeout    = 10 * time.Second // the longest time for which lost ends delay a start
-	endsPauseRatio = 100              // a pass is followed by a pause so many times as long
+	endsPauseRatio = 100              // a pass is followed by a pause of this multiple of its duration
 	endsNamedMax   = 3                // files that an event names
 )
 

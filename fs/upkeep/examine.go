@@ -16,7 +16,7 @@ import (
 
 const (
 	KindExamine    = wire.KindAdmin + 9 // of Examine
-	examinePoll    = 10 * time.Second   // time between two looks whether a peer that has not answered still works
+	examinePoll    = 10 * time.Second   // time between two checks whether a peer that has not answered still works
 	examineTimeout = time.Hour          // without a deadline, the transport would apply its own, of a few seconds
 )
 

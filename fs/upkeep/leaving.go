@@ -72,7 +72,7 @@ func (sm *StoreMaintainer) auditLeaver(ctx context.Context, id cluster.PeerID) (
 	}
 }
 
-// dropRequests returns the releases of a peer's copies, for which the other holders that are present must answer.
+// dropRequests returns the requests to drop a peer's copies, for which the other holders that are present must answer.
 func (sm *StoreMaintainer) dropRequests(id cluster.PeerID, held []meta.MapEntry) (list []*repair.DropRequest) {
 	members := sm.Roster.View()
 	going := []cluster.PeerID{id}

@@ -24,7 +24,7 @@ const (
 	// well below the wait of drive.LogCarrier.Secure.
 	trickleInterval = 5 * time.Second
 	trickleAfter    = 3                         // confirmations in a row
-	trickleBlocks   = 1 << 20 / blockstore.Size // so many logged and freed blocks end the pause
+	trickleBlocks   = 1 << 20 / blockstore.Size // this number of logged and freed blocks end the pause
 
 	hurryTimeout = time.Second
 )

@@ -29,7 +29,7 @@ const (
 	sweepPauseMin   = 50 * time.Millisecond // minimal rest after each step of 1024 extents
 	sweepPauseMax   = 30 * time.Second      // maximal rest, because the sweep of a slow disk must end within days
 
-	ampleRoom = 16 << 30 // with so many free bytes, even a large store can wait for the next burst
+	ampleRoom = 16 << 30 // with this much free room, even a large store can wait for the next burst
 )
 
 // runSweeper deletes extents that were written to this peer's store and never committed. It looks soon after the start
@@ -121,11 +121,11 @@ func (sm *StoreMaintainer) awaitSweep(ctx context.Context, limit time.Duration) 
 }
 
 // sweepSchedule decides when a pass is worth its walk over all the extents. Nearly all orphans are those of ended
-// sessions, so two passes follow each change of the sessions. A daily pass finds the others, such as stray copies.
+// sessions, so two passes follow each change of the sessions. A daily pass finds the others, such as orphaned copies.
 type sweepSchedule struct {
-	sessions []uint64 // at the last look
+	sessions []uint64 // at the last check
 	owed     int      // passes
-	idle     int      // looks since the last pass
+	idle     int      // checks since the last pass
 	index    uint64   // of the state when passes were last owed
 }
 

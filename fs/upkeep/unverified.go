@@ -61,7 +61,7 @@ func (sm *StoreMaintainer) ScrubLeft() cluster.ScrubMinutesLeft {
 	return cluster.ScrubMinutesLeft(left/rate/60 + 1)
 }
 
-// scrubPace has the figures for ScrubLeft, which must not wait for a disk.
+// scrubPace has the numbers for ScrubLeft, which must not wait for a disk.
 type scrubPace struct {
 	passes atomic.Uint64 // of unverifiedFile
 	rate   atomic.Int64  // bytes a second of the fast pass; 0: not measured yet

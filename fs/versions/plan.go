@@ -213,7 +213,7 @@ func (pl *restorePlanner) planSingleFile(ctx context.Context, p pathHistory, v V
 	return pl.skip(p.path, err)
 }
 
-// resolveTarget checks and completes To, and returns the place that gets the version of p.
+// resolveTarget checks and completes To, and returns the path that gets the version of p.
 func (pl *restorePlanner) resolveTarget(p pathHistory) (pathHistory, error) {
 	if pl.To == "" {
 		return p, nil

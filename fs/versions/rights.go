@@ -24,7 +24,7 @@ func (h *FileHistory) hasRights(n meta.Inode, want uint32) (bool, error) {
 	return err == nil && f.May(h.Who, want), err
 }
 
-// requireRights is may with fault.Permission as the answer.
+// requireRights is hasRights with fault.Permission as the answer.
 func (h *FileHistory) requireRights(n meta.Inode, want uint32, path string) error {
 	ok, err := h.hasRights(n, want)
 	if err == nil && !ok {
@@ -51,8 +51,8 @@ func (h *FileHistory) mayRead(ctx context.Context, p pathHistory, v Version) (bo
 	return h.hasRights(p.now.Inode, acl.MayRead) // the trash does not know the documents of all backups
 }
 
-// chooseReadable is choose. For an entry of the trash that is closed to the user, it returns the same contents in a
-// snapshot, if the user may read them there.
+// chooseReadable is chooseVersion. For an entry of the trash that is closed to the user, it returns the same contents
+// in a snapshot, if the user may read them there.
 func (h *FileHistory) chooseReadable(ctx context.Context, p pathHistory, at meta.Time) (Version, error) {
 	v, err := h.chooseVersion(p, at)
 	if err != nil || v.Entry == nil || v.Type != meta.File {

@@ -279,8 +279,8 @@ func (u *trashedUnit) state() (none unitState) {
 	return state
 }
 
-// databaseAt returns the places of a database and of its journals, if a name of a missing directory had one. names are
-// the sorted names of that directory.
+// databaseAt returns the histories of a database and of its journals, if a name of a missing directory had one. names
+// are the sorted names of that directory.
 func (pl *restorePlanner) databaseAt(
 	ctx context.Context, dir pathHistory, name string, names []string,
 ) (files []pathHistory, _ error) {

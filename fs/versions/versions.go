@@ -1,7 +1,7 @@
 // Package versions finds the earlier contents of files in the trash and in snapshots, and brings them back.
 //
-//	History   the past of paths as one user sees it in one state: lists, and plans of restores
-//	Restorer  carries out a plan
+//	FileHistory  the past of paths as one user sees it in one state: lists, and plans of restores
+//	Restorer     carries out a plan
 //
 // The package stores nothing, and works on every drive that has a trash. DESIGN.md gives the reasons.
 package versions
@@ -35,7 +35,7 @@ type FileHistory struct {
 
 	bin     *trash.UserView
 	entries map[string]map[string][]pathTenure // by the path of their directory and by name, the oldest first
-	reached logPosition                        // at the time that load was given
+	reached logPosition                        // at the time that loadTrash was given
 }
 
 // Snapshot is a snapshot under one of the paths of its directory.
@@ -52,7 +52,7 @@ type Version struct {
 	Replaced meta.Time // of an entry: when it lost the path
 
 	dir     meta.Ino  // in which it lay
-	arrived meta.Time // see tenure
+	arrived meta.Time // see pathTenure
 }
 
 // ID returns the ID of its entry or its snapshot, or "" for the present file.
@@ -92,7 +92,7 @@ type pathHistory struct {
 	now       Version
 	trashed   []Version // by the trash, the oldest first
 	snapshots []Version // one for each snapshot that covers the path, the oldest first
-	seconds   []Version // the other one, where a snapshot has two; see follow
+	seconds   []Version // the other one, where a snapshot has two; see followMovedDir
 }
 
 // all returns the inodes of p, the present one first.
@@ -106,7 +106,7 @@ func (p pathHistory) had(t meta.InodeType) bool {
 	return slices.ContainsFunc(p.all(), func(v Version) bool { return v.Type == t })
 }
 
-// loadTrash reads the entries of the trash at a path, below it and on the way to it, and returns its place. Of the
+// loadTrash reads the entries of the trash at a path, below it and on the way to it, and returns its history. Of the
 // entries up to the given time, it keeps only the last of each name.
 func (h *FileHistory) loadTrash(ctx context.Context, at string, since meta.Time) (_ pathHistory, err error) {
 	h.bin, err = trash.Open(ctx, h.View, h.Who)
@@ -182,7 +182,7 @@ func (h *FileHistory) historyOf(at string) (p pathHistory, err error) {
 	return p, nil
 }
 
-// child returns the place of a name in a directory.
+// child returns the history of a name in a directory.
 func (h *FileHistory) child(dir pathHistory, name string) (p pathHistory, err error) {
 	p.path = path.Join(dir.path, name)
 	p.now, err = h.lookup(dir.now, name)

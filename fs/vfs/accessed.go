@@ -95,7 +95,7 @@ func (a *pendingAtimes) noteRead(st *meta.Inode) {
 	a.nonEmpty.Store(true)
 }
 
-// noteFileRead is like note, for a file whose attributes are st in the view with the given index.
+// noteFileRead is like noteRead, for a file whose attributes are st in the view with the given index.
 func (a *pendingAtimes) noteFileRead(n *node, st meta.Inode, viewIndex uint64) {
 	n.mu.Lock()
 	n.file.Stat(viewIndex, &st)
@@ -103,7 +103,8 @@ func (a *pendingAtimes) noteFileRead(n *node, st meta.Inode, viewIndex uint64) {
 	a.noteRead(&st)
 }
 
-// noteBufferRead is like note, for a file that was read from the buffer. It reads the state only once after each write.
+// noteBufferRead is like noteRead, for a file that was read from the buffer. It reads the state only once after each
+// write.
 func (a *pendingAtimes) noteBufferRead(n *node) {
 	n.mu.Lock()
 	written := n.file.LastWriteTime()

@@ -18,11 +18,11 @@ import (
 
 const (
 	stepBlocks    = 2048      // an extent is read ahead in steps of 1 MiB
-	provenBytes   = 256 << 10 // a reader that has read so much in sequence will go on
-	steadyBytes   = 1 << 20   // see steady; a kernel that may send large requests has done so after so many bytes
-	headerBytes   = 1 << 20   // media servers and file managers read so much of a large file, and then stop or seek
+	provenBytes   = 256 << 10 // a reader that has read this much in sequence will go on
+	steadyBytes   = 1 << 20   // see isSteady; a kernel that may send large requests has done so by then
+	headerBytes   = 1 << 20   // media servers and file managers read this much of a large file, and then stop or seek
 	headerAhead   = 2 << 20   // nothing after this part of a file is read ahead for such a program
-	seekProven    = 128 << 10 // a reader that goes on for so long after a seek...
+	seekProven    = 128 << 10 // a reader that reads this much after a seek...
 	seekAhead     = 640 << 10 // ...gets this part of its sequence in one short step
 	aheadMax      = 12 << 20  // limit on the distance to a sequential reader
 	lendMin       = 32 << 10  // smaller parts are copied, so a reply has far fewer than writev(2) takes
@@ -257,7 +257,7 @@ func (a *readAheadCache) fetchStep(e extent.Extent, s stepKey, span blockstore.S
 	return true
 }
 
-// isBusy reports whether no further step can begin, or so many bytes are being read.
+// isBusy reports whether no further step can begin, or at least maxBytes are being read.
 func (a *readAheadCache) isBusy(maxBytes int64) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

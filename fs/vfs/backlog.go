@@ -13,7 +13,7 @@ const (
 	backlogLate   = time.Second            // a flush that takes longer shows that the limit is too high
 	backlogFloor  = 256 << 10              // the limit while the rate is unknown, and the lowest one
 	backlogMax    = 48 << 20               // more would fill the buffers, and writes would flush one file at a time
-	backlogGrowth = 16                     // the limit is at most so many times the bytes that were measured
+	backlogGrowth = 16                     // the limit is at most this multiple of the bytes that were measured
 	backlogMemory = 10 * time.Second       // an older rate may be that of another network
 )
 
@@ -23,7 +23,7 @@ type flushBacklog struct {
 	mu       sync.Mutex
 	entries  []*backlogEntry         // in the order of their closes
 	newest   map[*node]*backlogEntry // of each file, until it ends
-	bytes    int64                   // of all debts
+	bytes    int64                   // of all entries
 	stored   int64                   // bytes that delayed flushes have stored so far
 	limit    int64
 	measured time.Time
@@ -37,7 +37,7 @@ type backlogEntry struct {
 	stored int64 // flushBacklog.stored at the close
 	ended  bool
 
-	// These are closed and stored of the oldest debt at the close, which may be this one.
+	// These are closed and stored of the oldest entry at the close, which may be this one.
 	oldestClosed time.Time
 	oldestStored int64
 }
@@ -112,14 +112,14 @@ func (b *flushBacklog) isHalfFull() bool {
 	return b.bytes > b.limit/2
 }
 
-// isOversized reports whether a file of so many bytes exceeds the limit by itself.
+// isOversized reports whether a file of the given size exceeds the limit by itself.
 func (b *flushBacklog) isOversized(bytes int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return bytes > b.limit
 }
 
-// shouldOvertake reports whether a file of so many bytes is small, and would queue behind an oversized one.
+// shouldOvertake reports whether a file of the given size is small, and would queue behind an oversized one.
 func (b *flushBacklog) shouldOvertake(bytes int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

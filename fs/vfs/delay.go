@@ -119,7 +119,7 @@ func (d *delayedFlushes) flushDue() {
 	}
 }
 
-// startWorker starts a worker if a flush is due, and the queue has more than so many files for each running one.
+// startWorker starts a worker if a flush is due, and the queue has more than filesPerWorker files for each running one.
 func (d *delayedFlushes) startWorker(filesPerWorker int) bool {
 	d.mu.Lock()
 	start := d.workers < delayWorkersMax && len(d.nodes) > d.workers*filesPerWorker && d.isDue(d.nodes[0], flushDelay)
@@ -172,7 +172,7 @@ func (d *delayedFlushes) runWorker() {
 	}
 }
 
-// takeBatch takes the worker's next files from the queue. If no file is due, the worker must end, and take
+// takeBatch takes the worker's next files from the queue. If no file is due, the worker must end, and takeBatch
 // lowers the number of workers.
 func (d *delayedFlushes) takeBatch() (files []closedFile) {
 	d.mu.Lock()

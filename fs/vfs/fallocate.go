@@ -20,8 +20,8 @@ const (
 	Zero                          // make it read as zeros; like Punch, it takes no space
 )
 
-// Fallocate is fallocate(2) on [off, off+size). The file grows to the end of the range if necessary. With keep, or with
-// Punch, its size stays the same. When it returns, every mount sees the change, unless the file is delegated.
+// Fallocate is fallocate(2) on [off, off+size). The file grows to the end of the range if necessary. With keepSize, or
+// with Punch, its size stays the same. When it returns, every mount sees the change, unless the file is delegated.
 //
 // Allocate only checks that the drive has room for the range now. It reserves no blocks, because every overwrite takes
 // new ones, and the range stays a hole.
@@ -110,8 +110,8 @@ func (f *FS) holeBytes(ctx context.Context, ino meta.Ino, off, end, enough int64
 	return need, nil
 }
 
-// growFile extends the file to at least end, unless keep is set, and updates its times. For a delegated file the change
-// waits for the next commit.
+// growFile extends the file to at least end, unless keepSize is set, and updates its times. For a delegated file the
+// change waits for the next commit.
 func (f *FS) growFile(ctx context.Context, h *openHandle, end int64, keepSize bool) error {
 	n := h.n
 	if err := f.modifyFile(ctx, h, func(at writeback.EventContext) bool {

@@ -20,7 +20,7 @@ const (
 // restarts at 0.
 type hotStepCounter[S comparable] struct {
 	reads map[S]*list.Element
-	order *list.List // of *warmth, most recently read first
+	order *list.List // of *readCount, most recently read first
 }
 
 type readCount[S comparable] struct {
@@ -56,8 +56,8 @@ func (h *hotStepCounter[S]) countRead(s S, threshold int) bool {
 	return true
 }
 
-// isSmallRead reports whether heat counts a read of n bytes. The kernel always reads whole pages, even if a program
-// asks for less.
+// isSmallRead reports whether hotStepCounter counts a read of n bytes. The kernel always reads whole pages, even if a
+// program asks for less.
 func (f *FS) isSmallRead(n int) bool { return n < smallReadBytes || n <= f.opts.PageBytes }
 
 // noteCacheMiss counts a read of n bytes at file offset off inside e that was not read ahead. If the step around it is

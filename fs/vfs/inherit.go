@@ -166,7 +166,7 @@ func (f *FS) awaitOldPages(ctx context.Context) error {
 // AllPagesDropped is OpenPagesDropped for all files. Until then, each open drops the pages of its file.
 func (f *FS) AllPagesDropped() { close(f.inherited.allPagesDropped) }
 
-// isPending reports whether a channel of the inheritance is still open.
+// isPending reports whether a channel of inheritedState is still open.
 func isPending(c chan struct{}) bool {
 	select {
 	case <-c:

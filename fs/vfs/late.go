@@ -16,7 +16,7 @@ import (
 // observedLogRange is the part (from, to] of the log whose writes the nodes know. A snapshot of the state ends it.
 type observedLogRange struct {
 	from atomic.Uint64
-	to   atomic.Uint64 // 0: nothing was heard yet
+	to   atomic.Uint64 // 0: no entry was observed yet
 }
 
 // Applied tells the FS of the changes of a log entry. Call it in log order, after the state and the Coherence have got
@@ -77,7 +77,7 @@ func (f *FS) appliedIndex() uint64 {
 }
 
 // writersOf describes the writes that have led to st. It also returns fault.Busy in the moment before the node has
-// heard of the last one.
+// learned of the last one.
 func (f *FS) writersOf(st meta.Inode) (writeback.WriterInfo, error) {
 	w := writeback.WriterInfo{Foreign: st.Writer != 0 && f.isForeignSession(st.Writer), HeardFrom: math.MaxUint64}
 	if to := f.observed.to.Load(); to != 0 {
@@ -92,7 +92,7 @@ func (f *FS) writersOf(st meta.Inode) (writeback.WriterInfo, error) {
 // observeInode shows the state st to n, and reports whether n has changes that belong in a conflict copy. They would
 // hide a part of the newer version, so nobody may read the file until they have left.
 func (f *FS) observeInode(n *node, st meta.Inode) (diverting bool) {
-	w, _ := f.writersOf(st) // n hears of the write before its next commit
+	w, _ := f.writersOf(st) // n learns of the write before its next commit
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.file.Observe(st, w)

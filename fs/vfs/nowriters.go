@@ -25,7 +25,7 @@ func (p *noWritersPromise) withTurn(ctx context.Context, fn func() error) error 
 	}
 }
 
-// PromiseNoWriters gives that promise, unless a file is open for writing or owes reports unlogged changes.
+// PromiseNoWriters gives that promise, unless a file is open for writing or hasUnlogged reports unlogged changes.
 func (f *FS) PromiseNoWriters(ctx context.Context, hasUnlogged func() bool) error {
 	p := &f.noWriters
 	return p.withTurn(ctx, func() error {

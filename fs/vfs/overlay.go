@@ -49,7 +49,7 @@ func (f *FS) overlayAttrs(ctx context.Context, a Attr, viewIndex uint64) (Attr, 
 	return a, nil
 }
 
-// tryOverlayAttrs is like overlay, but returns false instead of waiting.
+// tryOverlayAttrs is like overlayAttrs, but returns false instead of waiting.
 func (f *FS) tryOverlayAttrs(a Attr, viewIndex uint64) (result Attr, ok bool) {
 	if n := f.files.pinExisting(a.Inode.Ino); n != nil {
 		defer f.files.unpin(n)

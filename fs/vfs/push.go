@@ -167,12 +167,12 @@ type pushState struct {
 	active  int
 	done    chan struct{}      // closed when no push is in progress
 	ctx     context.Context    // ends when somebody waits for done
-	stop    context.CancelFunc // ends wanted
+	stop    context.CancelFunc // ends ctx
 	blocked int                // requests that are about to change the file
 }
 
 // beginPush registers a push of n. It returns false if pushes are blocked, and for pages also if programs here may
-// change the file or have uncommitted changes. endPush must follow. When wanted ends, the push must stop reading.
+// change the file or have uncommitted changes. endPush must follow. When pushCtx ends, the push must stop reading.
 func (n *node) beginPush(pages bool) (pushCtx context.Context, ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -80,7 +80,7 @@ func (a *quotaAccount) exceededQuota(quotas []meta.Quota, bytes int64) *meta.Quo
 	return nil
 }
 
-// addCharge charges a file for a write. The caller holds mu, and must call written afterwards.
+// addCharge charges a file for a write. The caller holds mu, and must call endWrite afterwards.
 func (a *quotaAccount) addCharge(ino meta.Ino, quotas []meta.Quota, bytes int64) {
 	file := a.files[ino]
 	if file == nil {

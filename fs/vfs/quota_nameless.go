@@ -57,8 +57,8 @@ func (a *quotaAccount) forgetNameless(ino meta.Ino) {
 	delete(a.nameless, ino)
 }
 
-// namelessUpdate returns what the log must learn. With again, that includes the counted files that were written since:
-// the mount that had asked first may have closed them.
+// namelessUpdate returns what the log must learn. With recount, that includes the counted files that were written
+// since: the mount that had asked first may have closed them.
 func (a *quotaAccount) namelessUpdate(recount bool) (op meta.CountNameless) {
 	a.mu.Lock()
 	files := slices.Collect(maps.Keys(a.nameless))
@@ -88,7 +88,7 @@ func (a *quotaAccount) namelessUpdate(recount bool) (op meta.CountNameless) {
 	return op
 }
 
-// countNameless tells the log the news. The caller has the turn to settle, and the log has all queued ops.
+// countNameless proposes the update. The caller has the turn to settle, and the log has all queued ops.
 func (a *quotaAccount) countNameless(ctx context.Context, update meta.CountNameless) error {
 	session := a.fs.session.Load()
 	for len(update.Open)+len(update.Closed) > 0 {

@@ -187,7 +187,7 @@ func (f *FS) overlayOf(
 	return overlay, err
 }
 
-// fillWithPriority is fill for the file st. It makes fetching ahead yield to the reads that programs wait for.
+// fillWithPriority is fillFromMap for the file st. It makes fetching ahead yield to the reads that programs wait for.
 func (f *FS) fillWithPriority(
 	ctx context.Context, h *openHandle, st *meta.Inode, m extent.Map, off int64, p []byte, loan *ReadLoan,
 ) error {

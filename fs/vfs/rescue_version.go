@@ -15,7 +15,7 @@ import (
 type rescuedBytes struct {
 	ino    meta.Ino
 	pieces []rescuedPiece // later ones replace earlier ones
-	size   int64          // the copy is at least so long
+	size   int64          // the copy is at least this long
 	mtime  meta.Time
 }
 
@@ -23,7 +23,7 @@ type rescuedPiece struct {
 	off, end int64
 	data     []byte // nil: the bytes are in the extent
 	extent   extent.Extent
-	padded   int64 // so many bytes before the end may be padding, until the piece has been read
+	padded   int64 // this number of bytes before the end may be padding, until the piece has been read
 	lost     bool  // its last read found that no peer has the extent
 }
 

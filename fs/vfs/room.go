@@ -15,7 +15,7 @@ import (
 // RoomChecker tells from the peers' reports whether they can store bytes. Peers that are away never make the drive
 // full. The room includes the loan of the context (blockstore.WithLoan).
 type RoomChecker interface {
-	// IsScarce reports whether the peers may be too full for so many more bytes. It does not wait.
+	// IsScarce reports whether the peers may be too full for the given further bytes. It does not wait.
 	IsScarce(ctx context.Context, w placement.Layout, bytes int64) bool
 	// AwaitReports waits a moment if recent writes, which the reports may still lack, decide whether they are.
 	AwaitReports(ctx context.Context, w placement.Layout, bytes int64)
@@ -97,7 +97,7 @@ func (f *FS) claimRoom(ctx context.Context, h *openHandle, off, size int64) (cla
 	return need, nil
 }
 
-// claimedBytes is accepted with the room of the writes that wait.
+// claimedBytes is acceptedBytes with the room of the writes that wait.
 func (f *FS) claimedBytes() int64 { return f.claims.waiting.Load() + f.acceptedBytes() }
 
 // grantIf claims room, and gives it up again unless fits returns true.

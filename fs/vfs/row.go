@@ -11,7 +11,7 @@ import (
 
 const (
 	rowGapMax   = 16 // files that are read one after the other are in a row if they are no further apart in some order
-	rowReachMax = 32 // so many files after the last one may be fetched
+	rowReachMax = 32 // this number of files after the last one may be fetched
 )
 
 // dirReadPredictor follows the reads of one directory's files, and predicts the next ones. Files are numbered by their
@@ -22,7 +22,7 @@ type dirReadPredictor struct {
 	last  meta.Ino // the file that was read last
 	reads int
 
-	inos   []meta.Ino // ascending; nil until the directory is listed
+	inos   []meta.Ino // ascending; nil until listDir has run
 	marks  []prefetchMark
 	orders [4]fileOrder
 	order  int // which of them the reader seems to follow

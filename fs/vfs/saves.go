@@ -124,7 +124,7 @@ type saveTable struct {
 
 	mu    sync.Mutex
 	files map[meta.Ino]*fileSave
-	last  time.Time // when due was last true
+	last  time.Time // when isDue was last true
 }
 
 func (t *saveTable) get(ino meta.Ino) *fileSave {

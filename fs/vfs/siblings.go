@@ -22,16 +22,17 @@ import (
 const (
 	siblingSizeMax = 256 << 10        // size of the largest file that is fetched ahead
 	siblingsBytes  = 4 << 20          // limit on the fetched bytes that wait for their reads
-	siblingsBusy   = 512 << 10        // no fetch begins while so many bytes are on their way
+	siblingsBusy   = 512 << 10        // no fetch begins while this number of bytes is on their way
 	siblingsIdle   = 10 * time.Second // after this time without reads, everything is forgotten
 
 	fetchCost   = 16 << 10  // credit for a file, besides its bytes
 	creditFirst = 128 << 10 // with more credit, the first read in a directory counts as a row
 	creditMax   = 1 << 20
 
-	predictorsMax  = 8       // directories that are followed
-	entriesMax     = 100_000 // larger directories are not listed
-	entriesPerRead = 512     // others are listed after a read for so many entries, which limits the wasted work
+	predictorsMax = 8       // directories that are followed
+	entriesMax    = 100_000 // larger directories are not listed
+	// others are listed after one read per this number of entries, which limits the wasted work
+	entriesPerRead = 512
 )
 
 // siblingPrefetcher fetches small files ahead.
@@ -42,9 +43,9 @@ type siblingPrefetcher struct {
 
 	mu         sync.Mutex
 	predictors []*dirReadPredictor // the most recently used one is last
-	order      int                 // with which a new row begins
+	order      int                 // with which a new predictor begins
 	credit     int64
-	idle       *time.Timer // nil before the first read, and after forget
+	idle       *time.Timer // nil before the first read, and after reset
 }
 
 // isRemote reports whether a read of e needs another peer.
@@ -146,8 +147,8 @@ func (s *siblingPrefetcher) addCredit(n int64) int64 {
 	return s.credit
 }
 
-// takePredictor returns the row of a directory, or nil if another read has it. proven says that recent fetches were
-// used.
+// takePredictor returns the predictor of a directory, or nil if another read has it. proven says that recent fetches
+// were used.
 func (s *siblingPrefetcher) takePredictor(dir meta.Ino) (r *dirReadPredictor, proven bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

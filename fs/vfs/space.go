@@ -95,7 +95,7 @@ type spaceShortage struct {
 	layouts sync.Map    // placement.Layout to bool
 }
 
-// checkSpace looks whether some peer is nearly full.
+// checkSpace checks whether some peer is nearly full.
 func (f *FS) checkSpace() {
 	f.shortage.layouts.Clear()
 	f.shortage.anyPeer.Store(f.isShortOfSpace(placement.Layout{Copies: math.MaxUint8}))

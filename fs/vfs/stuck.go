@@ -13,7 +13,7 @@ import (
 
 const (
 	probeInterval = time.Minute // pause between the retries of a flush while no room is in sight
-	stuckShare    = 3           // bytes without room may take so many times Options.DirtyBytes besides the buffers
+	stuckShare    = 3           // bytes without room may take this multiple of Options.DirtyBytes besides the buffers
 )
 
 // StuckFile is a file with stuck bytes.
@@ -88,7 +88,7 @@ func (f *FS) noteRemovedHere(ino meta.Ino) {
 	}
 }
 
-// discardAndGiveUp is discard, and then also gives up the file's delegation.
+// discardAndGiveUp is discardIfRemoved, and then also gives up the file's delegation.
 func (f *FS) discardAndGiveUp(n *node) bool {
 	discarded := f.discardIfRemoved(n)
 	if discarded && !f.inNewDir(n) && !f.inOldDir(n) {

@@ -36,8 +36,8 @@
 //     Such delayed flushes of many files share their requests to the peers (flushbatch.go).
 //
 // FS has the calls of the mount. Parts with a state of their own have their own types: openFileTable (nodes and
-// handles), charges (quotas), accessed (atimes), delayedFlushes, ahead and pushing. File locks are in package locking,
-// which changes buffers and handles only through locks_data.go.
+// handles), quotaAccount, pendingAtimes, delayedFlushes, readAheadCache and pagePusher. File locks are in package
+// locking, which changes buffers and handles only through locks_data.go.
 //
 // The tree shows the lock order, outer first; package locking adds its own mutexes to it. A turn is a channel with one
 // slot, so that a wait for it can be canceled. None named mu may be held during a call of meta.Store, BlockPool or
@@ -49,7 +49,7 @@
 //	      openFileTable.mu      tables of nodes and handles
 //	        node.mu         one file's state
 //	          readAheadCache.mu, delegationEndQueue.mu, pagePusher.mu, siblingPrefetcher.mu
-//	            pendingAtimes.mu, flushBacklog.mu, saveBursts.mu, quotaAccount.mu, ReadLoan.mu, saveTable.mu, taskGroup.mu, loss's mu
+//	            the mu of pendingAtimes, flushBacklog, saveBursts, quotaAccount, ReadLoan, saveTable, taskGroup, loss
 package vfs
 
 import (
@@ -136,7 +136,7 @@ type Coherence interface {
 	// LeaseNumber returns the number of the current lease. If the number has changed since an answer was read, the
 	// kernel must not cache that answer.
 	LeaseNumber() uint64
-	// Wake ends a rest of the mount. Requests through a handle call it, unless they begin with Read.
+	// Wake ends the idle state of the mount. Requests through a handle call it, unless they begin with Read.
 	Wake(ctx context.Context)
 	// AwaitFresh waits until this mount has a lease, and its kernel shows nothing that it has cached before that lease.
 	AwaitFresh(ctx context.Context) error
@@ -225,7 +225,7 @@ type FS struct {
 	dirty            atomic.Int64 // memory that the buffers of all files use, in bytes
 	stuck            atomic.Int64 // the part of it that the drive refuses (stuck.go)
 	roomless         atomic.Int64 // the part of that which waits for room
-	pendingCopies    sync.Map     // has the conflicts of copyFromMemory as keys
+	pendingCopies    sync.Map     // has the conflict copies of copyFromMemory as keys
 	spooling         atomic.Bool  // set by Resume: small writes are copied into the ledger
 	lastReadErrorLog atomic.Int64 // when a failed read was last logged
 	tasks            taskGroup
@@ -310,8 +310,8 @@ func (f *FS) withNewest(fn func(meta.View) error) error {
 // statePoll is the pause between checks whether the state has been fetched.
 const statePoll = 20 * time.Millisecond
 
-// awaitNewest is like newest, but waits while the state is being fetched. It does not wait for the lease, because that
-// could deadlock: getting the lease may need a kernel lock that the current request holds.
+// awaitNewest is like withNewest, but waits while the state is being fetched. It does not wait for the lease, because
+// that could deadlock: getting the lease may need a kernel lock that the current request holds.
 func (f *FS) awaitNewest(ctx context.Context, fn func(meta.View) error) error {
 	for {
 		err := f.withNewest(fn)

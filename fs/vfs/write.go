@@ -187,7 +187,7 @@ func (f *FS) writePart(ctx context.Context, h *openHandle, off int64, p []byte, 
 	return nil
 }
 
-// copyToBuffer is put without the checks for room.
+// copyToBuffer is writePart without the checks for room.
 func (f *FS) copyToBuffer(ctx context.Context, h *openHandle, off int64, p []byte) error {
 	n := h.n
 	applied := f.opts.Applied()

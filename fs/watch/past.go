@@ -99,7 +99,7 @@ type pathElem struct {
 // depthMax limits the directories above an event. Deeper ones count as outside of every watched path.
 const depthMax = 4096
 
-// pathTo returns the way from the root to e, or nil if there is none.
+// pathTo returns the path from the root to e, or nil if there is none.
 func (p *pastTree) pathTo(e meta.NameInDir) (elems []pathElem, err error) {
 	for e.Dir != 0 && len(elems) < depthMax {
 		dir, err := p.inode(e.Dir)

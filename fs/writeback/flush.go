@@ -85,8 +85,8 @@ type commitBase struct {
 	replaced extent.Map
 }
 
-// pendingCommit is an op that has been proposed but not answered, so its log index is unknown. The field "over" is the
-// index of the view on which the op builds. Views up to that index do not contain the op.
+// pendingCommit is an op that has been proposed but not answered, so its log index is unknown. The field "baseIndex" is
+// the index of the view on which the op builds. Views up to that index do not contain the op.
 type pendingCommit struct {
 	op          *meta.Commit
 	baseIndex   uint64

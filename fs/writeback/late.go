@@ -258,7 +258,7 @@ func (f *File) setYield(fl *Flush, op *meta.Commit) {
 	}
 }
 
-// setYieldAtOldLevel is yield for a log that can only compare the size and single blocks.
+// setYieldAtOldLevel is setYield for a log that can only compare the size and single blocks.
 func (f *File) setYieldAtOldLevel(fl *Flush, op *meta.Commit) {
 	switch st := fl.try.base.inode; {
 	case !fl.isLate() || !fl.try.first || op.Appends() || fl.committedTo > 0 || fl.end <= st.Size:

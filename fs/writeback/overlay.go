@@ -155,9 +155,9 @@ func (o ReadOverlay) CopyUncommitted(off int64, p []byte) {
 	}
 }
 
-// Overlay returns the overlay of [off, off+size) for the view with the index "viewIndex". st has the file's attributes
-// in that view. ok is false if an op of this mount is still unanswered, and it is uncertain whether the view contains
-// that op. The caller must then wait until a flush has made progress, and call Overlay again.
+// Overlay returns the overlay of [off, off+size) for the view with the index viewIndex. st has the file's attributes in
+// that view. ok is false if an op of this mount is still unanswered, and it is uncertain whether the view contains that
+// op. The caller must then wait until a flush has made progress, and call Overlay again.
 func (f *File) Overlay(viewIndex uint64, st meta.Inode, off, size int64) (overlay ReadOverlay, ok bool) {
 	if f.isAmbiguous(st.DataGen) {
 		return ReadOverlay{}, false
@@ -252,7 +252,7 @@ func (f *File) Read(off int64, p []byte) bool {
 	return n == len(p)
 }
 
-// Stat adds this mount's changes to st, which was read from the view with the index "viewIndex". It does not update
+// Stat adds this mount's changes to st, which was read from the view with the index viewIndex. It does not update
 // st.Blocks. It reports whether there were any changes.
 func (f *File) Stat(viewIndex uint64, st *meta.Inode) (changed bool) {
 	inView := *st
@@ -301,7 +301,7 @@ func applyAttrs(st *meta.Inode, a meta.SetAttr, written meta.Time) {
 	}
 }
 
-// WrittenBlocks returns the ranges that this mount has written and that the view with the index "viewIndex" lacks,
+// WrittenBlocks returns the ranges that this mount has written and that the view with the index viewIndex lacks,
 // rounded to whole blocks. st is the file in that view. The ranges are sorted and disjoint.
 func (f *File) WrittenBlocks(viewIndex uint64, st meta.Inode) []Range {
 	var list []Range

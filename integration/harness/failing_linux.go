@@ -28,7 +28,7 @@ var failingCalls = map[syscall.Errno][]uint32{
 type SyscallFaults struct {
 	errno syscall.Errno
 	match func(path string) bool
-	delay time.Duration // not 0: the calls do not fail, but begin so much later
+	delay time.Duration // not 0: the calls do not fail, but begin after this delay
 	skip  atomic.Int64
 	hits  atomic.Int64
 }

@@ -36,7 +36,7 @@ func (h Host) IP() string { return fmt.Sprint("10.9.0.", h.n) }
 // Do runs fn on the host. Sockets and processes that fn creates stay there.
 func (h Host) Do(fn func() error) error { return h.net.spaces[h.n-1].run(fn) }
 
-// Shape limits the cable to so many Mbit/s in each direction. Its queues are short, so that pings stay fast and a full
+// Shape limits the cable to mbit Mbit/s in each direction. Its queues are short, so that pings stay fast and a full
 // link loses packets.
 func (h Host) Shape(mbit int) {
 	n := h.net

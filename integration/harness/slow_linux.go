@@ -17,7 +17,7 @@ const (
 	cpuPeriod = 100 * time.Millisecond
 )
 
-// Throttle gives the peer's processes one part in so many of a core, until the returned function is called or the test
+// Throttle gives the peer's processes 1/parts of a core, until the returned function is called or the test
 // ends. Without the controller of cgroup v1 it stops them for the rest of the time, see Stutter.
 func (p *Peer) Throttle(parts int) (end func()) {
 	t := p.c.t
@@ -56,7 +56,7 @@ func (p *Peer) Throttle(parts int) (end func()) {
 	return end
 }
 
-// Stutter lets the peer's processes run for one part in so many of each period, and stops them for the rest. It ends
+// Stutter lets the peer's processes run for 1/parts of each period, and stops them for the rest. It ends
 // when the returned function is called or the test ends. Peers run at different moments of the period. The first
 // pause has begun when Stutter returns.
 func (p *Peer) Stutter(parts int, period time.Duration) (end func()) {

@@ -35,7 +35,7 @@ type Hardware struct {
 	Capacity int64 // offered in its data directory; 0: it runs with --no-store
 	Disk     int64 // offered on a further disk; 0: it has none
 	Link     memnet.Link
-	Skew     time.Duration // its clock is ahead by so much
+	Skew     time.Duration // how far its clock is ahead
 
 	Zone      string
 	CopyLater int64 // the rate of its --copy-later

@@ -161,7 +161,7 @@ func Check(timeout time.Duration, programs ...[]Op) error {
 	return errors.Join(errs...)
 }
 
-// contextOps is the number of operations that stuck prints on each side of the place where the search ended.
+// contextOps is the number of operations that describeFailure prints on each side of the place where the search ended.
 const contextOps = 12
 
 // describeFailure describes the longest order that was found: its last operations, the first operations that do not fit

@@ -59,8 +59,8 @@ func sinceBoot(now time.Time) time.Duration {
 	return boot
 }
 
-// extrapolate returns CLOCK_BOOTTIME when the monotonic clock and the wall clock have advanced by so much. It returns
-// false if they disagree, or if the anchor is older than a second.
+// extrapolate returns CLOCK_BOOTTIME when the monotonic clock and the wall clock have advanced by the given times. It
+// returns false if they disagree, or if the anchor is older than a second.
 func (a *bootAnchor) extrapolate(monotonic, wall time.Duration) (boot time.Duration, ok bool) {
 	return a.boot + monotonic, 0 <= monotonic && monotonic < time.Second && (wall-monotonic).Abs() < driftMax
 }

@@ -63,8 +63,8 @@ func (t *Ticker) SetIdle(idle bool) {
 	t.rearmLocked()
 }
 
-// SetPeriod changes the period, and ends a SetIdle. The next tick counts from the last one, so frequent changes cannot
-// put it off for ever.
+// SetPeriod changes the period, and ends SetIdle(true). The next tick counts from the last one, so frequent changes
+// cannot put it off for ever.
 func (t *Ticker) SetPeriod(period time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

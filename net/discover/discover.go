@@ -228,7 +228,7 @@ func (s *Service) readLoop(ctx context.Context, conn *net.UDPConn) {
 	}
 }
 
-// handlePacket handles one packet from source, and returns the beacons to pass on.
+// handlePacket processes one packet from source, and returns the beacons to pass on.
 func (s *Service) handlePacket(p []byte, source netip.AddrPort, now time.Time) []outgoingBeacon {
 	if !s.table.takeToken(now) {
 		s.dropped.Add(1)

@@ -25,7 +25,7 @@ const (
 	packetsPerSecond = 2000 // packets examined; more are dropped unread
 	membersMax       = 1024
 	strangersMax     = 256
-	// a peer that was not heard for so long is forgotten
+	// a peer that was not heard for this time is forgotten
 	forgetAfter = 30 * time.Second
 	// the same beacon is dropped if it arrives again sooner, by another way or interface
 	repeatAfter = time.Second
@@ -91,8 +91,8 @@ func (t *peerTable) add(h NearbyPeer) (fresh, moved bool) {
 	return true, !known || old.Proven != h.Proven || hasNewAddr(old.At, h.At)
 }
 
-// hasNewAddr reports whether now has an address that was does not have. Addresses of a link (fe80::1%eth0) do not
-// count: a beacon that arrives over IPv6 has them, and the same one over IPv4 does not.
+// hasNewAddr reports whether after has an address that before lacks. Addresses of a link (fe80::1%eth0) do not count: a
+// beacon that arrives over IPv6 has them, and the same one over IPv4 does not.
 func hasNewAddr(before, after []string) bool {
 	return slices.ContainsFunc(after, func(a string) bool {
 		return !strings.Contains(a, "%") && !slices.Contains(before, a)

@@ -20,7 +20,8 @@ const (
 // inheritOpenFlags opens a file for Inherit, even if this user may not read it.
 const inheritOpenFlags = unix.O_PATH
 
-// CheckRoom fails if so many bytes will not fit into a new file. They would push files out of the trash in vain.
+// CheckRoom fails if the given number of bytes will not fit into a new file. They would push files out of the trash in
+// vain.
 func CheckRoom(f *os.File, bytes int64) error {
 	if bytes < 1<<20 {
 		return nil // not worth a request

@@ -13,8 +13,8 @@ const (
 	// ScaleMax is the most by which ScaleTimeout multiplies a time limit.
 	ScaleMax = 10
 
-	windowSeconds  = 16              // a DelayEstimator remembers so many seconds with measurements
-	minOccurrences = 4               // a delay counts if it was reached in so many of them
+	windowSeconds  = 16              // a DelayEstimator remembers this number of seconds with measurements
+	minOccurrences = 4               // a delay counts if it was reached in this number of them
 	forgetAfter    = 3 * time.Minute // without measurements; longer than the stretched wait of a mount that is cut off
 )
 

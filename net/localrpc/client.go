@@ -53,7 +53,7 @@ func (c *Client) WithHeader(name, value string) *Client {
 	return &Client{c.opts, c.http, http.Header{name: {value}}}
 }
 
-// PostJSON posts ask as JSON to /v1/VERB. It decodes the answer into doc, unless doc is nil.
+// PostJSON posts request as JSON to /v1/VERB. It decodes the answer into reply, unless reply is nil.
 func (c *Client) PostJSON(ctx context.Context, verb string, request, reply any) error {
 	body, err := json.Marshal(request)
 	if err != nil {

@@ -8,15 +8,15 @@ import (
 	"time"
 )
 
-// Limits of every server in dfs: simultaneous connections, the time to send a question, and the idle time after it.
+// Limits of every server in dfs: simultaneous connections, the time to send a request, and the idle time after it.
 const (
 	connsMax       = 128
 	RequestTimeout = 5 * time.Second
 	idleMax        = 30 * time.Second
 )
 
-// LimitServer limits a server's connections, the time to send a question, and the idle time. When there are too many
-// connections, it closes the oldest one that is not being answered. A client with a question therefore gets through,
+// LimitServer limits a server's connections, the time to send a request, and the idle time. When there are too many
+// connections, it closes the oldest one that is not being answered. A client with a request therefore gets through,
 // however many idle connections there are. LimitServer also makes a panic in s.Handler end the process.
 func LimitServer(s *http.Server) { LimitServerTo(s, connsMax) }
 
@@ -30,7 +30,7 @@ func LimitServerTo(s *http.Server, conns int) {
 	s.MaxHeaderBytes = 16 << 10
 }
 
-// connLimiter holds the connections that are waiting for a question, oldest first, and the set of the other ones.
+// connLimiter holds the connections that are waiting for a request, oldest first, and the set of the other ones.
 type connLimiter struct {
 	max     int
 	mu      sync.Mutex
@@ -71,9 +71,9 @@ func (c *connLimiter) updateState(conn net.Conn, s http.ConnState) (evicted net.
 	return evicted
 }
 
-// LimitRequestTime wraps a handler of a server without a time limit for answers. The complete question must arrive
+// LimitRequestTime wraps a handler of a server without a time limit for answers. The complete request must arrive
 // within a few seconds, whatever its path. A handler that needs longer calls ClearDeadline once it has read the
-// question.
+// request.
 func LimitRequestTime(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		setRequestDeadline(w)
@@ -85,7 +85,7 @@ func setRequestDeadline(w http.ResponseWriter) {
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(RequestTimeout)) // fails only without deadlines
 }
 
-// ClearDeadline removes the time limit, because the question has been read.
+// ClearDeadline removes the time limit, because the request has been read.
 func ClearDeadline(w http.ResponseWriter) {
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
 }

@@ -13,8 +13,8 @@ import (
 	"dfs/net/fault"
 )
 
-// ReadRequest decodes the JSON body of r into ask, and reports whether more than white space follows. The body has at
-// most limit bytes, and must arrive within RequestTimeout. The answer may take any time. The parameter op begins the
+// ReadRequest decodes the JSON body of r into request, and reports whether more than white space follows. The body has
+// at most limit bytes, and must arrive within RequestTimeout. The answer may take any time. The parameter op begins the
 // errors.
 func ReadRequest(w http.ResponseWriter, r *http.Request, op string, limit int64, request any) (more bool, err error) {
 	setRequestDeadline(w)
@@ -37,7 +37,7 @@ func ReadRequest(w http.ResponseWriter, r *http.Request, op string, limit int64,
 	return len(bytes.TrimSpace(rest)) > 0, nil
 }
 
-// WriteReply sends doc as JSON, or a refusal if err is not nil.
+// WriteReply sends reply as JSON, or a refusal if err is not nil.
 func WriteReply(w http.ResponseWriter, reply any, err error) {
 	if err != nil {
 		WriteError(w, err)

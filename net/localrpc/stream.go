@@ -46,7 +46,7 @@ func (s *Stream) Interrupt() {
 	_ = c.SetWriteDeadline(time.Now().Add(time.Second))
 }
 
-// ServeStream decodes a question of at most limit bytes into ask, and then calls answer.
+// ServeStream decodes at most limit bytes into request, and then calls handle.
 func ServeStream(w http.ResponseWriter, r *http.Request, limit int64, request any, handle func(*Stream) error) {
 	c := http.NewResponseController(w)
 	_ = c.EnableFullDuplex() // HTTP/1 supports it
@@ -77,7 +77,7 @@ func ServeStream(w http.ResponseWriter, r *http.Request, limit int64, request an
 	}
 }
 
-// Stream posts ask as JSON to /v1/VERB, followed by more unless that is nil. The answer ends with io.EOF only if it
+// Stream posts request as JSON to /v1/VERB, followed by more unless that is nil. The answer ends with io.EOF only if it
 // is complete. The caller closes it, and ends a read of more that may still wait.
 func (c *Client) Stream(ctx context.Context, verb string, request any, more io.Reader) (io.ReadCloser, error) {
 	head, err := json.Marshal(request)

@@ -109,7 +109,7 @@ func (h *Host) transmit(to *Host, bytes int) time.Duration {
 	return max(h.link.reserve(&h.upBusyUntil, bytes), to.link.reserve(&to.downBusyUntil, bytes))
 }
 
-// Traffic returns the bytes that h has sent and received, with so many bytes of headers for each packet or write.
+// Traffic returns the bytes that h has sent and received, with headers bytes added for each packet or write.
 func (h *Host) Traffic(headers int) int {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()

@@ -14,7 +14,7 @@ import (
 
 const (
 	windowBytes  = 256 << 10 // written to a stream and not read yet; further writes wait
-	segmentBytes = 16 << 10  // streams take turns on a link after so many
+	segmentBytes = 16 << 10  // streams take turns on a link after this many bytes
 )
 
 type listener struct {
@@ -89,10 +89,10 @@ func (l *listener) Addr() net.Addr { return net.TCPAddrFromAddrPort(l.addr) }
 type oneWayStream struct {
 	from, to   *Host
 	buffer     bytes.Buffer
-	arrived    int    // so many bytes of the buffer can be read; the others are in transit
+	arrived    int    // this many bytes of the buffer can be read; the others are in transit
 	closing    func() // set by the writer's Close, and called when all bytes have arrived
 	err        error  // the stream has ended; the reader gets this after the bytes that have arrived
-	delivering bool   // carry runs
+	delivering bool   // deliver runs
 
 	readable, writable clock.Signal
 }

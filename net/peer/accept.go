@@ -117,8 +117,8 @@ func (n *Net) serveJoin(ctx context.Context, c *tls.Conn) {
 
 // registerAccepted registers an accepted connection. A control connection replaces the sender's earlier one: the
 // notices of that one are handled or dropped before the first notice of the new one is handled. Connections are
-// numbered in the order in which they were accepted, which is the order of the dials. So admit recognizes and refuses
-// an old connection whose handshake ends late.
+// numbered in the order in which they were accepted, which is the order of the dials. So registerAccepted recognizes
+// and refuses an old connection whose handshake ends late.
 func (n *Net) registerAccepted(c *conn) bool {
 	var replaced []*conn
 	n.mu.Lock()
@@ -157,7 +157,7 @@ func (n *Net) trackUnidentified(s *unidentifiedConn) {
 	evicted := n.unidentified.add(s)
 	n.mu.Unlock()
 	if evicted != nil {
-		evicted.conn.Close() // this also ends its welcome
+		evicted.conn.Close() // this also ends its serveAccepted
 	}
 }
 

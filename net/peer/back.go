@@ -18,16 +18,16 @@ import (
 // connection asks that peer, over an existing one, to dial once more. On the new TCP connection the roles are
 // swapped: the side that asked does the client's handshake, as if it had dialled.
 //
-// The first handshake of such a connection only passes the ticket that came with the question. No byte may follow the
+// The first handshake of such a connection only passes the ticket that came with the request. No byte may follow the
 // ticket before the side that asked begins the second handshake, because the first one's reader could swallow it.
 
 const (
 	kindDialBack = wire.KindLink + 4 // notice: dial the sender, and show this ticket. Older versions skip it
 
-	dialBacksMax = 64 // dials at once for peers that ask; further questions are dropped
+	dialBacksMax = 64 // dials at once for peers that ask; further requests are dropped
 )
 
-// dialTicket belongs to one question to dial.
+// dialTicket belongs to one request to dial.
 type dialTicket [16]byte
 
 // dialBackRequest is the content of the notice kindDialBack.

@@ -15,7 +15,7 @@ import (
 // this side goes on looking for a better way, and then replaces the connections of the link.
 
 const (
-	upgradePingsFirst = 50              // pings of a control link until the first look; twice as many until the next
+	upgradePingsFirst = 50              // pings of a control link until the first check; twice as many until the next
 	upgradePingsMax   = 1200            // no more than these
 	holdFirst         = 5 * time.Second // until new calls are first held back; twice as long until the next time
 	holdMax           = 5 * time.Minute // no longer than this
@@ -66,7 +66,7 @@ func (s *connSlot) upgradeWhenPossible(ctx context.Context, c *conn) {
 	s.peek()
 }
 
-// retire gives up a bulk connection of the given way or a worse one. Its calls finish, and new ones dial again.
+// retire gives up a bulk connection of the given kind or a worse one. Its calls finish, and new ones dial again.
 func (s *connSlot) retire(kind ConnKind) {
 	s.mu.Lock()
 	old := s.conn

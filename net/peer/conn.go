@@ -40,7 +40,7 @@ type conn struct {
 	out     chan *outgoingFrame
 	outRoom *semaphore.Weighted // bytes in out
 
-	writeMu sync.Mutex       // held while writing to tls; write holds it until its frames have been sent
+	writeMu sync.Mutex       // held while writing to tls; runWriter holds it until its frames have been sent
 	waiting atomic.Int64     // frames in out, or with the writer
 	pings   atomic.Int64     // dialled: pings sent
 	onPong  func(sent int64) // dialled: called with the time of a ping when its answer arrives
@@ -55,7 +55,7 @@ type conn struct {
 	prevNoticesDone <-chan struct{} // closed when the notices of the sender's previous connection are done; may be nil
 	noticesDone     chan struct{}
 
-	// Times that judge checks, by clock; 0 means none.
+	// Times that checkTimeouts checks, by clock; 0 means none.
 	readingSince atomic.Int64 // start of the frame being received
 	writingSince atomic.Int64 // start of the frame being sent
 	progressAt   atomic.Int64 // when bytes of a large payload were last sent
@@ -65,14 +65,14 @@ type conn struct {
 	lastPingRTT  atomic.Int64 // how long the last answer to a ping took
 	delay        atomic.Int64 // Net.Delay of the peer at the last tick
 
-	flow flowSample // used only by watch
+	flow flowSample // used only by watchConns
 
 	mu          sync.Mutex
 	lastID      uint64
 	calls       map[uint64]call               // dialled: calls that wait for answers; nil when closed
 	serving     map[uint64]context.CancelFunc // accepted: requests being handled
 	callers     int                           // dialled: calls that have not returned
-	retireCause error                         // see leave
+	retireCause error                         // see closeWhenIdle
 	held        chan struct{}                 // see holdCalls; nil if calls may begin
 }
 

@@ -25,12 +25,12 @@ func (l *link) delay() time.Duration {
 // SlowestDelay returns the longest Delay of all peers.
 func (n *Net) SlowestDelay() time.Duration { return time.Duration(n.slowest.Load()) }
 
-// ScaleTimeout stretches a time limit for work that may depend on any peer.
+// ScaleTimeout lengthens a time limit for work that may depend on any peer.
 func (n *Net) ScaleTimeout(limit time.Duration) time.Duration {
 	return latency.ScaleTimeout(limit, n.SlowestDelay())
 }
 
-// scaleTimeout stretches a time limit of a connection.
+// scaleTimeout lengthens a time limit of a connection.
 func (c *conn) scaleTimeout(limit time.Duration) time.Duration {
 	return latency.ScaleTimeout(limit, c.net.effectiveDelay(time.Duration(c.delay.Load())))
 }

@@ -27,7 +27,7 @@ const (
 	kindOtherEpoch = wire.KindLink + 3 // notice: the sender's epoch. Versions without epochs skip it
 
 	otherEpochLinger    = time.Second      // for the caller to read the notice
-	otherEpochRetention = 30 * time.Second // a peer that does not call or answer for so long is forgotten
+	otherEpochRetention = 30 * time.Second // a peer that does not call or answer for this time is forgotten
 	otherEpochBytes     = 64 << 10         // the most that is read from such a peer at a time
 )
 

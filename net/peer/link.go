@@ -19,12 +19,12 @@ import (
 	"dfs/net/wire"
 )
 
-// link holds the connections that this side dials to one peer: one pipe for control, and some for bulk.
+// link holds the connections that this side dials to one peer: one slot for control, and some for bulk.
 type link struct {
 	control      connSlot
 	bulk         [bulkConns]connSlot
-	express      connSlot      // a further bulk pipe; see link.expressConnFor
-	nextBulk     atomic.Uint32 // selects the next bulk pipe
+	express      connSlot      // a further bulk slot; see link.expressConnFor
+	nextBulk     atomic.Uint32 // selects the next bulk slot
 	rtt          atomic.Int64  // smoothed round-trip time in nanoseconds
 	minRTT       atomic.Int64  // see Net.Distance
 	pings        latency.DelayEstimator
@@ -45,7 +45,7 @@ type connSlot struct {
 	net     *Net
 	peer    cluster.PeerID
 	link    *link
-	control *connSlot // the control pipe of a bulk pipe, whose pings cover both; nil for the control pipe
+	control *connSlot // the control slot of a bulk slot, whose pings cover both; nil for the control slot
 
 	mu            sync.Mutex
 	conn          *conn          // the latest one; may have ended
@@ -114,7 +114,7 @@ func (n *Net) ConnKindTo(to cluster.PeerID) (w ConnKind, relay cluster.PeerID) {
 	return l.control.connKind()
 }
 
-// connKind is Net.ConnKindTo for the connection of one pipe.
+// connKind is Net.ConnKindTo for the connection of one slot.
 func (s *connSlot) connKind() (w ConnKind, relay cluster.PeerID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -175,7 +175,7 @@ func (n *Net) Links() []LinkState {
 	return states
 }
 
-// pickSlot returns the pipe for a call.
+// pickSlot returns the slot for a call.
 func (l *link) pickSlot(bulk bool) *connSlot {
 	if !bulk {
 		return &l.control
@@ -350,7 +350,7 @@ func (s *connSlot) connect(ctx context.Context, done chan struct{}) {
 
 	s.mu.Lock()
 	old := s.conn
-	live := old != nil && old.ctx.Err() == nil // see look: it stays unless the dial has succeeded
+	live := old != nil && old.ctx.Err() == nil // see connOrDial: it stays unless the dial has succeeded
 	if err == nil {
 		s.conn = c
 		s.failures = 0
@@ -458,7 +458,7 @@ func (s *connSlot) handshake(ctx context.Context) (*conn, error) {
 		s.link.external.Store(!isLoopback(c.wire))
 	}
 
-	c.greet() // before watch can ping
+	c.greet() // before watchConns can ping
 	if !s.net.addConn(c) {
 		l.raw().Close()
 		return nil, fault.New("dial", fault.Closed, "transport stopped")
@@ -466,7 +466,7 @@ func (s *connSlot) handshake(ctx context.Context) (*conn, error) {
 	return c, nil
 }
 
-// untilSilent returns a context for a bulk dial, which ends when the connection of the control pipe s falls silent.
+// untilSilent returns a context for a bulk dial, which ends when the connection of the control slot s falls silent.
 // The dial would hang, and hold up the calls that the next control connection could serve by another way.
 func (s *connSlot) untilSilent(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)

@@ -35,7 +35,7 @@ const (
 	congestedDelay  = 5 * latency.Usual
 )
 
-// flowSample is what watch knows of a connection from the last tick.
+// flowSample is what watchConns knows of a connection from the last tick.
 type flowSample struct {
 	received uint64
 	frame    int64 // conn.readingSince

@@ -27,7 +27,7 @@ import (
 // A single small call costs two system calls, one TLS record and two switches between goroutines in each direction.
 // Many calls at once cost less each, because a connection's writer flushes only when its queue is empty. A small
 // notice costs the sender one system call and no switch. It costs the receiver two system calls, and no switch if its
-// kind is HandleInline. Only TLS copies payloads.
+// kind is registered with HandleInline. Only TLS copies payloads.
 //
 // Locks, in order; none is held during network operations:
 //
@@ -63,7 +63,7 @@ type Net struct {
 	runStarted  chan struct{} // closed when Run starts
 
 	accepted     atomic.Uint64 // connections accepted so far; numbers them in order
-	checkedAt    atomic.Int64  // when watch last checked the connections; clock
+	checkedAt    atomic.Int64  // when watchConns last checked the connections; clock
 	slowest      atomic.Int64  // see SlowestDelay
 	crawledAt    atomic.Int64  // when a frame last crawled, see idCrawling; clock
 	pingQueuedAt atomic.Int64  // when a ping last waited behind bulk bytes; clock

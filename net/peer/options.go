@@ -59,10 +59,10 @@ type Options struct {
 	CallTimeout time.Duration // for calls and handlers without a deadline; default 5 s
 	Handshake   time.Duration // from connect to the first answer; default 5 s
 	Ping        time.Duration // between pings of a control link in use; default 100 ms
-	Quiet       time.Duration // a peer that does not answer a ping for so long is IsSilent; default 400 ms
-	Silence     time.Duration // a control link that does not answer a ping for so long is closed; default 1 s
-	FrameTime   time.Duration // a frame of which no byte moves for so long ends its connection; default 15 s
-	Idle        time.Duration // an accepted connection that receives no bytes for so long is closed; default 30 s
+	Quiet       time.Duration // a peer that does not answer a ping for this time is IsSilent; default 400 ms
+	Silence     time.Duration // a control link that does not answer a ping for this time is closed; default 1 s
+	FrameTime   time.Duration // a frame of which no byte moves for this time ends its connection; default 15 s
+	Idle        time.Duration // an accepted connection that receives no bytes for this time is closed; default 30 s
 	BackoffMin  time.Duration // after a failed dial; doubled after each further one; default 20 ms
 	BackoffMax  time.Duration // default 1 s
 	Handlers    int           // running at once for one connection; further requests are not read; default 256
@@ -86,7 +86,7 @@ const (
 	copyMax       = 16 << 10  // larger parts of a payload are written without a copy
 	stepBytes     = 256 << 10 // of a payload, after which its progress is noted
 	bufferBytes   = 32 << 10  // size of the read buffer and of the write buffer of a connection
-	bulkPingRatio = 50        // one ping of a bulk link in use for so many pings of a control link
+	bulkPingRatio = 50        // one ping of a bulk link in use for this many pings of a control link
 	reclaimTime   = 200 * time.Millisecond
 	redialWait    = 250 * time.Millisecond // longest wait of a call for a dial that follows a failed one
 	expressWait   = time.Second            // longest wait of a call for the dial of the express connection
@@ -132,7 +132,7 @@ func (opts Options) withDefaults() Options {
 	return opts
 }
 
-// backoff returns the time to wait after so many failed dials in a row.
+// backoff returns the time to wait after the given number of failed dials in a row.
 func (opts *Options) backoff(failures int) time.Duration {
 	d := opts.BackoffMin
 	for range min(failures-1, 30) {

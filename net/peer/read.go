@@ -127,8 +127,8 @@ func (c *conn) readNotice(frames *wire.FrameReader, h wire.Header) error {
 	return nil
 }
 
-// dispatchNotice handles a notice at once if its kind is prompt and no other notice waits. Otherwise it queues the
-// notice, or drops it when the queue is full.
+// dispatchNotice handles a notice at once if its kind is handled inline and no other notice waits. Otherwise it queues
+// the notice, or drops it when the queue is full.
 func (c *conn) dispatchNotice(n receivedNotice) {
 	if c.net.isInline(n.kind) && c.unhandled.Load() == 0 && c.prevNoticesHandled() {
 		c.net.handleNotice(c.ctx, c.peer, n)
@@ -213,7 +213,7 @@ func (c *conn) answerPing(id uint64) error {
 	return nil
 }
 
-// acquireHandlerSlot waits until another request of so many bytes may be handled. Meanwhile no frame is read, not even
+// acquireHandlerSlot waits until another request of the given size may be handled. Meanwhile no frame is read, not even
 // a ping, so it regularly tells the peer that this side is alive.
 func (c *conn) acquireHandlerSlot(bytes int64) error {
 	select {

@@ -6,16 +6,16 @@ import (
 	"dfs/net/latency"
 )
 
-// A link that carries nothing rests: it is pinged seldom. Otherwise the pings of an idle cluster would grow with the
+// A link that carries nothing is idle: it is pinged seldom. Otherwise the pings of an idle cluster would grow with the
 // square of its size. The first tick after a use pings the link, so a call finds a silent peer as early as on a link
 // that was pinged all the time.
 
 const (
-	initialPings = 30 // a new control link is pinged at so many ticks, which measures its round trip
-	idleTicks    = 5  // all resting control links of a peer together get one ping in so many ticks
+	initialPings = 30 // a new control link is pinged at this many ticks, which measures its round trip
+	idleTicks    = 5  // all idle control links of a peer together get one ping in this many ticks
 )
 
-// idlePingInterval returns the time between two pings of a resting connection, if this peer has so many links. The
+// idlePingInterval returns the time between two pings of an idle connection, given this peer's number of links. The
 // other side closes a connection that is silent for Options.Idle.
 func (opts *Options) idlePingInterval(bulk bool, links int) time.Duration {
 	longest := opts.Idle * 2 / 3

@@ -7,8 +7,8 @@ import (
 	"dfs/net/wire"
 )
 
-// callSelf is ask for a call to this peer itself, without a network. The message is still encoded, checked against its
-// limits and decoded, so that a call to self behaves like any other.
+// callSelf is roundTrip for a call to this peer itself, without a network. The message is still encoded, checked
+// against its limits and decoded, so that a call to self behaves like any other.
 func (n *Net) callSelf(ctx context.Context, req wire.Message) callResult {
 	if _, err := n.runContext(); err != nil {
 		return callResult{err: err}
@@ -32,7 +32,7 @@ func (n *Net) callSelf(ctx context.Context, req wire.Message) callResult {
 	return callResult{err: contextError(ctx)}
 }
 
-// serveSelfCall is serve for a call to self.
+// serveSelfCall is serveRequest for a call to self.
 func (n *Net) serveSelfCall(ctx context.Context, r receivedNotice) callResult {
 	runCtx, err := n.runContext()
 	if err != nil {

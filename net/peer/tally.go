@@ -41,7 +41,7 @@ func (c *peerCounters) recordRequest(took time.Duration, err error) {
 	}
 }
 
-// counterTable has a tally for each peer with which this one has had a connection. The zero value is ready.
+// counterTable has the counters for each peer with which this one has had a connection. The zero value is ready.
 type counterTable struct {
 	mu     sync.Mutex
 	byPeer map[cluster.PeerID]*peerCounters
@@ -74,7 +74,7 @@ func (t *counterTable) recheck(allowed func(cluster.PeerID) bool) {
 	}
 }
 
-// TrafficStats returns the figures of all peers, by id.
+// TrafficStats returns the statistics of all peers, by id.
 func (n *Net) TrafficStats() []TrafficStats {
 	n.counters.mu.Lock()
 	defer n.counters.mu.Unlock()

@@ -17,7 +17,7 @@ const (
 	relayConnsMax    = 256             // connections in all; more close the oldest one
 	relayRate        = 16 << 20        // bytes a second, each way, on one connection
 	relayBurst       = 1 << 20         // bytes that may pass at once after a pause
-	relayIdleTimeout = time.Minute     // a connection without bytes for so long is closed
+	relayIdleTimeout = time.Minute     // a connection without bytes for this time is closed
 	relayLinger      = 5 * time.Second // for the rest of the answer after one side has ended
 )
 
@@ -121,7 +121,7 @@ func (n *Net) Relays() []RelayStats {
 	return all
 }
 
-// addEnd adds the second end. It returns false if the passage was cut meanwhile.
+// addEnd adds the second end. It returns false if the connection was closed meanwhile.
 func (p *relayedConn) addEnd(end net.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

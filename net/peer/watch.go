@@ -38,7 +38,7 @@ func (n *Net) watchConns(ctx context.Context) {
 		last = now
 		n.checkedAt.Store(now)
 
-		pingAll := stopped || lost // the cause may have broken resting connections, too
+		pingAll := stopped || lost // the cause may have broken idle connections, too
 		lost = false
 		for _, c := range conns {
 			c.delay.Store(int64(n.Delay(c.peer)))
@@ -82,7 +82,7 @@ func (n *Net) IsUndialable() bool { return n.wasUndialable(n.clock()) }
 
 // IsSilent reports whether a peer has not answered a ping for longer than Options.Quiet, or cannot be reached at all. A
 // caller that can do without the peer need not wait for it. A wrong guess does no harm: the link is closed only after
-// Options.Silence. A peer that was never called is not silent, and one whose link rests may not be found silent yet.
+// Options.Silence. A peer that was never called is not silent, and one whose link is idle may not be found silent yet.
 func (n *Net) IsSilent(id cluster.PeerID) bool {
 	l := n.findLink(id)
 	if l == nil || id == n.self {
@@ -139,7 +139,8 @@ func (c *conn) ping() {
 	}
 }
 
-// resetSilence restarts the times that judge checks. The time of the ping stays, because its answer measures the delay.
+// resetSilence restarts the times that checkTimeouts checks. The time of the ping stays, because its answer measures
+// the delay.
 func (c *conn) resetSilence(now int64) {
 	for _, t := range []*atomic.Int64{&c.readingSince, &c.writingSince} {
 		if old := t.Load(); old != 0 {

@@ -63,7 +63,7 @@ func (c *monitoredConn) Read(p []byte) (n int, err error) {
 	return n, err
 }
 
-// countBytes counts bytes for the other peer's figures.
+// countBytes counts bytes for the other peer's statistics.
 func (c *monitoredConn) countBytes(n int, received bool) {
 	if c.counters == nil { // the handshake has no owner yet
 		return
@@ -130,7 +130,7 @@ func (c *monitoredConn) endSpill() bool {
 	return spilled
 }
 
-// canWriteNow reports whether now may be called.
+// canWriteNow reports whether withoutBlocking may be called.
 func (c *monitoredConn) canWriteNow() bool { return c.raw != nil }
 
 // withoutBlocking runs write, during which Write never waits. It reports whether bytes are left for drain.
@@ -143,7 +143,7 @@ func (c *monitoredConn) withoutBlocking(write func() error) (left bool, err erro
 	return len(c.unsent) > 0, err
 }
 
-// drain writes the bytes that now has left.
+// drain writes the bytes that withoutBlocking has left.
 func (c *monitoredConn) drain() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

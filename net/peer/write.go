@@ -22,7 +22,7 @@ type outgoingFrame struct {
 	lender  wire.PayloadLender // gets the payload back when it was written; nil: nobody does
 }
 
-// States of an outgoing frame. The side that changes the state from queued owns the payload.
+// States of an outgoing frame. The side that changes the state from frameQueued owns the payload.
 const (
 	frameQueued    int32 = iota
 	frameTaken           // by the writer
@@ -56,7 +56,7 @@ func (n *Net) encodeAfter(before *outgoingFrame, h wire.Header, m wire.Message) 
 	return o, nil
 }
 
-// send is post, but waits for room if necessary. It copies a small payload, because that costs less than waiting
+// send is trySend, but waits for room if necessary. It copies a small payload, because that costs less than waiting
 // until it is sent.
 func (c *conn) send(ctx context.Context, o *outgoingFrame) error {
 	if len(o.payload) > 0 && o.bytes <= promptMax {
@@ -117,7 +117,7 @@ func (c *conn) tryEnqueue(o *outgoingFrame) bool {
 	}
 }
 
-// trySend is offer, but writes a small frame itself if no frame waits before it, because a switch to the writer's
+// trySend is tryEnqueue, but writes a small frame itself if no frame waits before it, because a switch to the writer's
 // goroutine costs more than the write. It never waits: the writer sends the bytes that the system does not accept at
 // once.
 func (c *conn) trySend(o *outgoingFrame) bool {
@@ -144,7 +144,7 @@ func (c *conn) trySend(o *outgoingFrame) bool {
 	return true
 }
 
-// reclaimPayload returns once o's payload is no longer read. If the writer is sending the payload, reclaim waits for
+// reclaimPayload returns once o's payload is no longer read. If the writer is sending the payload, it waits for
 // reclaimTime, and then makes it write the rest into memory. The connection stays, because other calls need it.
 func (c *conn) reclaimPayload(o *outgoingFrame) {
 	if o.done == nil || o.state.CompareAndSwap(frameQueued, frameAbandoned) {
@@ -172,7 +172,7 @@ func (c *conn) runWriter() {
 			c.releaseFrame(o)
 		default:
 			// A sender may have checked ctx already and still add a frame to the queue. It finds room there, and no
-			// goroutine will read the frame. Only frames with payloads matter then, and reclaim handles those.
+			// goroutine will read the frame. Only frames with payloads matter then, and reclaimPayload handles those.
 			return
 		}
 	}

@@ -106,7 +106,7 @@ func WithIdleTimeout(ctx context.Context, timeout time.Duration) (context.Contex
 	return p, func() { stop(); cancel(nil) }
 }
 
-// idleTimeoutContext is the context of WithIdleTimeout. Value hides life, because derived contexts would attach
+// idleTimeoutContext is the context of WithIdleTimeout. Value hides inner, because derived contexts would attach
 // themselves to it, and end with context.Canceled. They use AfterFunc and Err instead.
 type idleTimeoutContext struct {
 	observedContext

@@ -1,9 +1,9 @@
 // Package simnet is a network in memory. Peers talk without sockets, over links that can be slow, lossy, cut in one
 // direction, or down.
 //
-// It has two forms. A RealTimeNet runs in real time and hands out Ports, which are peer.Transports, to test code that
-// uses a transport. A VirtualNet has no goroutine and no clock: a simulator sends into it, takes the next event out,
-// and sets its virtual time to that event. The same seed gives the same events.
+// It has two forms. A RealTimeNet runs in real time and hands out Endpoints, which are peer.Transports, to test code
+// that uses a transport. A VirtualNet has no goroutine and no clock: a simulator sends into it, takes the next event
+// out, and sets its virtual time to that event. The same seed gives the same events.
 //
 // Both keep the contract of net/peer: notices may be lost, but are never duplicated, and never overtake each other on
 // the way to the same peer. Messages are encoded and decoded in transit, so the two ends share no memory.

@@ -159,7 +159,7 @@ func OwnBytes(f *FieldCodec, v *[]byte, limit int) {
 	}
 }
 
-// List is a list of at most limit elements, each with the fields that one names. An empty list is read as nil.
+// List is a list of at most limit elements, each with the fields that element names. An empty list is read as nil.
 func List[T any](f *FieldCodec, v *[]T, limit int, element func(*T)) {
 	if f.in == nil {
 		f.out = AppendUint(f.out, uint64(len(*v)))

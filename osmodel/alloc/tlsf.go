@@ -83,7 +83,7 @@ func (t *tlsfAllocator) remove(p *linkedBlock) {
 	p.next = nil
 }
 
-// findFree returns a free piece from the lists at or above the class of size.
+// findFree returns a free block from the lists at or above the class of size.
 func (t *tlsfAllocator) findFree(size int64) *linkedBlock {
 	f, s := sizeClass(roundUp(size))
 	if row := t.secondLevel[f] >> s << s; row != 0 {
@@ -147,7 +147,7 @@ func (t *tlsfAllocator) Free(address int64) (int64, error) {
 	return b.Size, nil
 }
 
-// merge joins low and the piece right above it.
+// merge joins low and the block right above it.
 func (t *tlsfAllocator) merge(low, high *linkedBlock) {
 	delete(t.blocksAt, high.Start)
 	low.Size += high.Size

@@ -26,7 +26,7 @@ type simulator struct {
 
 // core is one CPU.
 type core struct {
-	running      int   // index in all, or -1
+	running      int   // index in tasks, or -1
 	sliceEnd     int64 // when the slice ends; 0: with the burst
 	last         int   // the process that ran before, or -1
 	number       int

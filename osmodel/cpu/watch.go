@@ -31,7 +31,7 @@ const (
 	Done    State = "done"
 )
 
-// Watch is like Simulate on one CPU. It also calls see at each Step, until see returns false.
+// Watch is like Simulate on one CPU. It also calls observe at each Step, until observe returns false.
 func Watch(processes []Process, opts Options, observe func(Moment) bool) (Result, error) {
 	if opts.CPUs > 1 {
 		return Result{}, errors.New("cpu: only one CPU can be watched")

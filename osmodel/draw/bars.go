@@ -25,7 +25,7 @@ func Bars(w io.Writer, bars []Bar, width int) error {
 	return BarsOnAxis(w, bars, width, func(at int64) string { return fmt.Sprint(at) })
 }
 
-// BarsOnAxis is like Bars. It writes the positions with place.
+// BarsOnAxis is like Bars. It writes the positions with formatPos.
 func BarsOnAxis(w io.Writer, bars []Bar, width int, formatPos func(int64) string) error {
 	if len(bars) == 0 {
 		return nil

@@ -37,7 +37,7 @@ func (r Result) Translate(addresses []Ref, pageBytes int64, levelBits []int, tlb
 	return r.WatchTranslation(addresses, pageBytes, levelBits, tlbSize, func(*Space) {})
 }
 
-// WatchTranslation is like Translate. It also calls see after each access.
+// WatchTranslation is like Translate. It also calls observe after each access.
 func (r Result) WatchTranslation(addresses []Ref, pageBytes int64, levelBits []int, tlbSize int,
 	observe func(*Space)) ([]Translated, *Space, error) {
 	s, err := NewSpace(bits.Len64(uint64(pageBytes))-1, levelBits, tlbSize)

@@ -93,7 +93,7 @@ func (r Result) HitRatio() float64 {
 // Simulate sends refs through frames under a policy.
 func Simulate(refs []Ref, frames int, n Name) (Result, error) { return Watch(refs, frames, n, nil) }
 
-// Watch is like Simulate. It also calls see after each reference, until see returns false.
+// Watch is like Simulate. It also calls observe after each reference, until observe returns false.
 func Watch(refs []Ref, frames int, n Name, observe func(Step, Memory) bool) (Result, error) {
 	if frames < 1 || frames > MaxFrames {
 		return Result{}, fmt.Errorf("paging: %d frames, want 1 to %d", frames, MaxFrames)

@@ -23,7 +23,8 @@ func (g *Graph) Prevent(rule func(requester, holder Stamp) Verdict) Prevention {
 	return g.WatchPrevention(rule, nil)
 }
 
-// WatchPrevention is like Prevent. It also calls see with each meeting and the graph after it, until see returns false.
+// WatchPrevention is like Prevent. It also calls observe with each meeting and the graph after it, until observe
+// returns false.
 func (g *Graph) WatchPrevention(
 	rule func(requester, holder Stamp) Verdict, observe func(Meeting, *Graph) bool,
 ) Prevention {
@@ -65,7 +66,7 @@ type preventionRun struct {
 	toRetry   []Edge // waits for a released resource that have yet to meet its new holder
 }
 
-// notifyObserver calls see with the last meeting. A process that was rolled back holds and wants nothing.
+// notifyObserver calls observe with the last meeting. A process that was rolled back holds and wants nothing.
 func (pr *preventionRun) notifyObserver() {
 	if pr.observe == nil {
 		return

@@ -24,8 +24,7 @@ var _ actRecorder = (*admin.Client)(nil)
 
 const recordTimeout = 2 * time.Second
 
-// record adds an act to the audit, also a refused one. The parameter "command" is the command, and "object" is its
-// object.
+// record adds an act to the audit, also a refused one. The act is a command on an object.
 func (a *auditLog) record(ctx context.Context, command, object string, result error) {
 	if a.acts == nil {
 		return

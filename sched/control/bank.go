@@ -148,8 +148,8 @@ func (b *bankHandler) awaitGrant(ctx context.Context, process string) error {
 	})
 }
 
-// cancelRequest cancels a request that failed with why. If no request waits any more it was granted, and cancelRequest
-// returns nil.
+// cancelRequest cancels a request that failed with cause. If no request waits any more it was granted, and
+// cancelRequest returns nil.
 func (b *bankHandler) cancelRequest(ctx context.Context, process string, cause error) error {
 	cancelCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()

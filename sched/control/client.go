@@ -21,8 +21,8 @@ type Client struct {
 	rpc *localrpc.Client
 }
 
-// dial connects to the sidecar's socket, or to that for members if data belongs to another user. A member cannot tell
-// a restarting sidecar from one without a task group, so wasMember remembers an earlier success.
+// dial connects to the sidecar's socket, or to that for members if dataDir belongs to another user. A member cannot
+// tell a restarting sidecar from one without a task group, so wasMember remembers an earlier success.
 func dial(ctx context.Context, dataDir string, wasMember *atomic.Bool) (net.Conn, error) {
 	c, err := localrpc.Dial(ctx, dataDir, SocketName)
 	if !errors.Is(err, fault.Permission) {
@@ -54,7 +54,7 @@ func NewClient(data string) *Client {
 	})}
 }
 
-// Ask sends the request verb, such as "task/info", and decodes the answer into doc. An error has the fault.Kind that
+// Ask sends the request verb, such as "task/info", and decodes the answer into answer. An error has the fault.Kind that
 // the sidecar gave it. After fault.Timeout or fault.Unreachable, the request may or may not have been carried out.
 func (c *Client) Ask(ctx context.Context, verb string, request, answer any) error {
 	return c.rpc.PostJSON(ctx, verb, request, answer)

@@ -9,19 +9,20 @@
 //
 //   - Waiting. A topic names a part of the state, such as one task. The daemon reports which topics have
 //     changed. So a request that waits for a task's end sleeps until that task's topic changes, and then reads the
-//     task again (type topics).
+//     task again (type topicWatcher).
 //   - Sessions. A client holds semaphore permits, received queue messages and resources under a session, which must
 //     be renewed regularly. If the client is a process on this machine, the Service renews the session while the
-//     process lives, and closes it when the process ends (type sessions). A restarted Service finds these sessions in
-//     the state and goes on renewing them.
+//     process lives, and closes it when the process ends (type sessionRenewer). A restarted Service finds these
+//     sessions in the state and goes on renewing them.
 //   - Retries. After a time-out, the Service does not know whether its op has reached the log. If applying the op twice
 //     is harmless, the Service proposes it again (stateClient.proposeUntilKnown).
 //
 // A verb is the name of a kind of request, such as "task/submit". Each group of verbs is served by one type. These
-// types are called keys, semaphores, queues, bank, memories, deadlocks, processes, schedule and quotas, and Service
-// assembles them. The verbs for tasks are divided among four more types. The type submitter creates tasks, the type
-// outputs returns their output, and the type feeder delivers their standard input. The type tasks does the rest, such
-// as listing and cancelling. The members of a task group reach some of these verbs on another socket (members.go).
+// types are called kvHandler, semaphoreHandler, queueHandler and so on, and Service
+// assembles them. The verbs for tasks are divided among four more types. The type taskSubmitter creates tasks, the type
+// outputHandler returns their output, and stdinFeeder delivers their standard input. The type taskHandler does the
+// rest, such as listing and cancelling. The members of a task group reach some of these verbs on another socket
+// (members.go).
 //
 // # The JSON protocol
 //
@@ -30,8 +31,9 @@
 // connection passes through these parts:
 //
 //   - gate_auth.go identifies the client by its TLS certificate or by its token.
-//   - The type inbox divides the bytes from the client into messages.
-//   - The type fields decodes the fields of a message. The files messages_*.go handle the messages, group by group.
+//   - The type messageReader divides the bytes from the client into messages.
+//   - The type messageFields decodes the fields of a message. The files messages_*.go handle the messages, group by
+//     group.
 //   - The type callerTable finds the message's caller. The caller will own the permits and other things that the
 //     message acquires. If the message has the field "process", the caller is the process with that name. Otherwise
 //     the connection itself is the caller.

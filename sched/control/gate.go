@@ -81,7 +81,7 @@ func (g *Gate) Serve(ctx context.Context, l net.Listener) error {
 
 		entry, evicted := table.add(conn)
 		if evicted != nil {
-			evicted.conn.Close() // this ends its talk
+			evicted.conn.Close() // this ends its serveConn
 		}
 		if entry == nil {
 			_ = writeAnswer(conn, errorAnswer(nil,
@@ -97,7 +97,7 @@ func (g *Gate) Serve(ctx context.Context, l net.Listener) error {
 	}
 }
 
-// serveConn answers the messages of one client in order. It calls known when the client has been admitted.
+// serveConn answers the messages of one client in order. It calls onAdmitted when the client has been admitted.
 func (g *Gate) serveConn(ctx context.Context, raw net.Conn, onAdmitted func()) {
 	ctx, cancel := context.WithCancel(withIdentity(ctx, protocolIdentity(g.dataDir)))
 	defer cancel()
@@ -182,7 +182,7 @@ func (g *Gate) answerUntilClosed(ctx context.Context, reader *messageReader, f *
 
 	answer, err := g.answer(ctx, f)
 	cancel()
-	reader.conn.SetReadDeadline(time.Now()) // ends gone
+	reader.conn.SetReadDeadline(time.Now()) // ends awaitClose
 	<-watchDone
 
 	// A client that closed only its sending half reads this. A proposal that is cancelled has timed out.

@@ -13,7 +13,7 @@ import (
 const showWaitingAfter = 50 * time.Millisecond
 
 // showWaiting is called before a call that may block. If the call takes longer than showWaitingAfter, the process table
-// shows the calling process as WAITING. Calling done shows the process as RUNNING again. The function find selects the
+// shows the calling process as WAITING. Calling done shows the process as RUNNING again. The function match selects the
 // process in the table; if it selects none, nothing happens.
 func (p *processHandler) showWaiting(ctx context.Context, match func(plane.Process) bool) (done func()) {
 	ctx, cancel := context.WithCancel(ctx)

@@ -18,8 +18,8 @@ type connEntry struct {
 	admitted bool // it was admitted
 }
 
-// add adds a connection and returns its entry as in. If another connection had to make room, enter returns that one
-// as out, and the caller must close it. Both results are nil if the table is full of admitted connections.
+// add adds a connection and returns its entry as added. If another connection had to make room, add returns that one
+// as evicted, and the caller must close it. Both results are nil if the table is full of admitted connections.
 func (c *connTable) add(conn net.Conn) (added, evicted *connEntry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -22,7 +22,7 @@ type messageFields struct {
 	onWritten func(ok bool) // set by an answer: called when it was written, or could not be
 }
 
-// field returns a field of type T. A field that is missing or null is an error only if need is true.
+// field returns a field of type T. A field that is missing or null is an error only if required is true.
 func field[T any](f *messageFields, name string, required bool) (v T) {
 	x, found := f.values[name]
 	if !found || x == nil {
@@ -69,7 +69,7 @@ func (f *messageFields) firstText(names ...string) string {
 	return f.text(names[0])
 }
 
-// choice returns a text that must be one of some, "" if it is missing.
+// choice returns a text that must be one of choices, "" if it is missing.
 func (f *messageFields) choice(name string, choices ...string) string {
 	v := field[string](f, name, false)
 	if v != "" && !slices.Contains(choices, v) {
@@ -78,7 +78,7 @@ func (f *messageFields) choice(name string, choices ...string) string {
 	return v
 }
 
-// boolean returns a boolean field, or usual if it is missing.
+// boolean returns a boolean field, or fallback if it is missing.
 func (f *messageFields) boolean(name string, fallback bool) bool {
 	if f.values[name] == nil {
 		return fallback
@@ -86,7 +86,7 @@ func (f *messageFields) boolean(name string, fallback bool) bool {
 	return field[bool](f, name, true)
 }
 
-// number returns a number, or usual if it is missing.
+// number returns a number, or fallback if it is missing.
 func (f *messageFields) number(name string, fallback float64) float64 {
 	text := field[json.Number](f, name, false)
 	if text == "" {
@@ -99,7 +99,7 @@ func (f *messageFields) number(name string, fallback float64) float64 {
 	return n
 }
 
-// unsigned returns a whole number from 0 on, or usual if it is missing.
+// unsigned returns a whole number from 0 on, or fallback if it is missing.
 func (f *messageFields) unsigned(name string, fallback uint64) uint64 {
 	n := f.integer(name, int64(fallback))
 	if n < 0 {
@@ -108,7 +108,7 @@ func (f *messageFields) unsigned(name string, fallback uint64) uint64 {
 	return uint64(n)
 }
 
-// integer returns a whole number, or usual if it is missing. Some languages write 1 as 1.0.
+// integer returns a whole number, or fallback if it is missing. Some languages write 1 as 1.0.
 func (f *messageFields) integer(name string, fallback int64) int64 {
 	text := field[json.Number](f, name, false)
 	if text == "" {

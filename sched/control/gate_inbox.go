@@ -185,7 +185,7 @@ var (
 	errTooLong  = errors.New("the object is too long")
 )
 
-// readObject reads a JSON object up to its closing brace, and at most limit bytes. It calls part whenever partBytes
+// readObject reads a JSON object up to its closing brace, and at most limit bytes. It calls onPart whenever partBytes
 // more are about to be read. The text between the braces may be invalid.
 func readObject(in io.ByteReader, limit int, onPart func()) (body []byte, err error) {
 	depth := 0
@@ -278,7 +278,8 @@ func parseObject(body []byte) map[string]any {
 
 // awaitClose waits until the client sends its next message or closes its connection, and reports whether it has closed
 // the connection. awaitClose also returns when ctx ends. A client that sends text may close only its sending half, and
-// still read the answers. To find out whether it does, gone writes a space now and then, which JSON parsers ignore.
+// still read the answers. To find out whether it does, awaitClose writes a space now and then, which JSON parsers
+// ignore.
 func (r *messageReader) awaitClose(ctx context.Context) bool {
 	if !r.plain {
 		_, err := r.in.Peek(1)

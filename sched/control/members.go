@@ -101,7 +101,7 @@ func isVisible(ctx context.Context, t *plane.Task) bool {
 }
 
 // memberState is a link.State in which a member cannot find the tasks of others by their ids. Lists of tasks stay
-// whole, because their readers need them to find the next page. These readers call visible.
+// whole, because their readers need them to find the next page. These readers call isVisible.
 type memberState struct{ link.State }
 
 // Ask implements link.State.

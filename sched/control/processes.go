@@ -65,7 +65,7 @@ type processHandler struct {
 	signals *signalSender
 }
 
-// taskWaiter waits until the state of a task is as wanted, and lists tasks. *tasks does.
+// taskWaiter waits until the state of a task is as wanted, and lists tasks. *taskHandler does.
 type taskWaiter interface {
 	awaitState(ctx context.Context, id uint64, wanted func(plane.TaskState) bool) (plane.Task, error)
 	forEachTask(ctx context.Context, from uint64, fn func(plane.Task)) error

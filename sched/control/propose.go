@@ -107,7 +107,7 @@ func withClientTimeout(ctx context.Context, d time.Duration) (context.Context, c
 	return context.WithCancel(ctx)
 }
 
-// withTimeoutOrDefault is like within, but 0 means opTimeout.
+// withTimeoutOrDefault is like withClientTimeout, but 0 means opTimeout.
 func withTimeoutOrDefault(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	if d <= 0 {
 		d = opTimeout

@@ -172,8 +172,8 @@ func (s *semaphoreHandler) awaitGrant(ctx context.Context, op *plane.Wait) (toke
 	return token, pending, err
 }
 
-// cancelWait cancels a wait that has failed with the error why. The wait may have been granted in the meantime. In that
-// case a client that is still connected gets the grant; otherwise the grant is given back.
+// cancelWait cancels a wait that has failed with the error cause. The wait may have been granted in the meantime. In
+// that case a client that is still connected gets the grant; otherwise the grant is given back.
 func (s *semaphoreHandler) cancelWait(ctx context.Context, op *plane.Wait, cause error) (uint64, error) {
 	cancelCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()

@@ -64,7 +64,7 @@ type outputHandler struct {
 	attempts localAttempts // nil: this peer runs no tasks
 }
 
-// taskFinder is the part of *tasks that outputs needs.
+// taskFinder is the part of *taskHandler that outputHandler needs.
 type taskFinder interface {
 	find(ctx context.Context, id string) (plane.Task, error)
 	describe(plane.Task) TaskInfo
@@ -123,7 +123,7 @@ func (o *outputHandler) nextOutput(ctx context.Context, req OutputAsk) (doc Outp
 
 			t = r.Tasks[0]
 			var retryIn time.Duration
-			// The transfer may outlast bound. The daemon ends it if no bytes move.
+			// The transfer may outlast waitCtx. The daemon ends it if no bytes move.
 			if doc, retryIn, err = o.fetch(ctx, t, req); retryIn == 0 || err != nil {
 				return doc.Task != nil || len(doc.Pieces) > 0, err
 			}

@@ -73,7 +73,7 @@ var tableSignals = []string{string(proc.Stop), string(proc.Cont), string(proc.Te
 var programSignals = []string{"INT", "HUP", "USR1", "USR2"}
 
 // signal sends a signal to a process, or to all members of a group. If the process is a task, TERM and the signals in
-// handled go to the real program. All other signals are applied by the process table.
+// programSignals go to the real program. All other signals are applied by the process table.
 func (p *processHandler) signal(ctx context.Context, a ProcessAsk, group bool) (ProcessDone, error) {
 	name := strings.TrimPrefix(strings.ToUpper(a.Signal), "SIG")
 	action := plane.ProcessSignal

@@ -95,7 +95,7 @@ func (f *stdinFeeder) feed(ctx context.Context, req FeedAsk) (doc Fed, err error
 				return t.State.Ended(), nil
 			}
 
-			// The transfer may outlast bound. The daemon ends it if no bytes move.
+			// The transfer may outlast waitCtx. The daemon ends it if no bytes move.
 			next, err := askRemote(ctx, f.log, t.Peer, "feed", remoteFeedRequest{t.ID, req.Food}, f.feedLocal)
 			switch fault.KindOf(err) {
 			case fault.NotExist, fault.Unreachable, fault.Timeout: // the task is starting, or its peer is not reachable

@@ -167,7 +167,7 @@ func (s *taskSubmitter) buildSpec(ctx context.Context, req TaskAsk, languages *l
 	return spec, nil
 }
 
-// printableName replaces unprintable characters in name by U+FFFD. If name is too long, printable keeps its end.
+// printableName replaces unprintable characters in name by U+FFFD. If name is too long, printableName keeps its end.
 func printableName(name string) string {
 	name = strings.Map(func(r rune) rune {
 		if frozen.IsPrint(r) {

@@ -175,9 +175,9 @@ func (t *taskHandler) wait(ctx context.Context, a TaskName) (TaskInfo, error) {
 
 // awaitEnded waits until a task has ended, and returns it. It reads the local replica, so that waiting clients cost the
 // cluster nothing. But a user may have run "dfsctl task retry" a moment ago, while the replica still shows the old
-// failure. So if the first read shows a failed or cancelled task, ended reads again with a quorum.
+// failure. So if the first read shows a failed or cancelled task, awaitEnded reads again with a quorum.
 func (t *taskHandler) awaitEnded(ctx context.Context, id uint64) (x plane.Task, err error) {
-	var firstErr error // error of the first read; after errors of later reads, ended keeps waiting
+	var firstErr error // error of the first read; after errors of later reads, awaitEnded keeps waiting
 	polled := false
 	err = t.topics.waitUntil(ctx, plane.TopicTask(id), func(ctx context.Context) (bool, error) {
 		r, _, err := t.log.Ask(ctx, plane.Ask{What: plane.AskTask, Number: id}, false)

@@ -69,7 +69,7 @@ func (t *topicWatcher) wakeLocked(topic string) {
 	}
 }
 
-// waitUntil calls look once and after every change of topic, until look is done or fails. It keeps waiting while the
+// waitUntil calls check once and after every change of topic, until check is done or fails. It keeps waiting while the
 // daemon cannot be reached. The error is of kind fault.Timeout if the time limit of ctx has passed.
 func (t *topicWatcher) waitUntil(
 	ctx context.Context, topic string, check func(context.Context) (done bool, err error),

@@ -43,7 +43,7 @@ func stripTextMark(b []byte) []byte {
 	return b
 }
 
-// decodeValue is the inverse of stored.
+// decodeValue is the inverse of encodeValue.
 func decodeValue(b []byte) any {
 	if text := stripTextMark(b); len(text) < len(b) || !json.Valid(b) {
 		return string(text)

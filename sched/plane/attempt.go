@@ -121,7 +121,7 @@ func (o *Finish) apply(m *stateMutator) (Result, error) {
 }
 
 // recordEnd stores the end of the attempt, and moves the task to its next state. It updates the counts of tasks in s,
-// which the caller must save. If record returns an error, it has changed nothing.
+// which the caller must save. If recordEnd returns an error, it has changed nothing.
 func (o *Finish) recordEnd(m *stateMutator, s *Schedule) error {
 	t, err := m.runningTask(o.ID, o.Token)
 	if err != nil {
@@ -203,7 +203,7 @@ func (m *stateMutator) onTaskAlarm(id uint64) {
 	}
 	s := m.loadSchedule()
 	if t.State.Ended() {
-		// So many tasks waited for this one (--after) that a single op could not handle them all. Handle the next ones.
+		// More tasks waited for this one (--after) than a single op could handle. Handle the next ones.
 		m.updateDependents(s, &t)
 	} else if t.Waits == ForBackoff { // the pause after a failed attempt is over
 		m.disarm(id)

@@ -40,7 +40,7 @@ type Op interface {
 }
 
 // opsByNumber has the ops by their number in the log: append only. New ops and new fields have a level method, see
-// leveled.
+// leveledOp.
 var opsByNumber = []func() Op{
 	1:  func() Op { return &Resume{} },
 	2:  func() Op { return &Open{} },

@@ -128,7 +128,7 @@ func SplitOptions(variables []string) (opts RunOptions, env []string) {
 	return opts, env
 }
 
-// parseIdentity parses UID:GID:GROUP:... If text is malformed, identity returns the user nobody.
+// parseIdentity parses UID:GID:GROUP:... If text is malformed, parseIdentity returns the user nobody.
 func parseIdentity(text string) *Identity {
 	var numbers []uint32
 	for f := range strings.SplitSeq(text, ":") {

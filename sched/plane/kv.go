@@ -8,7 +8,7 @@ import (
 	"dfs/osmodel/kv"
 )
 
-// kvEntry and event are the types of the model with an encoding.
+// kvEntry and kvEvent are the types of the model with an encoding.
 type (
 	kvEntry kv.Entry
 	kvEvent kv.Event

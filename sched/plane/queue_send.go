@@ -58,7 +58,7 @@ func (o *Send) apply(m *stateMutator) (Result, error) {
 	return Result{ID: msg.Number}, nil
 }
 
-// checkRoom returns an error if so many bytes and messages do not fit.
+// checkRoom returns an error if n messages of the given size do not fit.
 func (q *Queue) checkRoom(bytes, n int) error {
 	if q.Ending {
 		return fault.New("queue", fault.Conflict, "%s is being deleted", q.Name)

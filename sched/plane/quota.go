@@ -200,7 +200,7 @@ func (m *stateMutator) limitOf(a *Account, thing string) (Limit, bool) {
 	return a.Limit(thing, &anybody)
 }
 
-// chargeTasks counts tasks that a user submits at a peer. fault.Quota: one of the two may not submit so many.
+// chargeTasks counts tasks that a user submits at a peer. fault.Quota: the tasks exceed the quota of one of the two.
 func (m *stateMutator) chargeTasks(user, peer string, tasks uint64) error {
 	for _, name := range accountsOf(user, peer) {
 		a := m.account(name)

@@ -147,7 +147,7 @@ func (m *stateMutator) addOwned(id uint64, kind byte, name string) error {
 	return nil
 }
 
-// removeOwned is the opposite of own. Nothing happens if the session has ended, or does not hold this.
+// removeOwned is the opposite of addOwned. Nothing happens if the session has ended, or does not hold this.
 func (m *stateMutator) removeOwned(id uint64, kind byte, name string) {
 	k := key(keyOwned, id, kind, name)
 	_, ok, err := m.tx.Get(k)

@@ -111,7 +111,7 @@ func (t *Task) End() uint64 { return t.endSeq }
 // the first readyPerList tasks of each list.
 //
 // These first tasks may all be blocked by a lack of memory or of the bank's resources, while a later task could run. To
-// find such a task, set behind. Work then reads the whole lists, and returns from each list up to readyPerList tasks
+// find such a task, set scanAll. Work then reads the whole lists, and returns from each list up to readyPerList tasks
 // for each combination of memory, terminal and claims.
 func (v View) Work(scanAll bool) (all []Ready, more bool, err error) {
 	var from []byte

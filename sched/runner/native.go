@@ -203,7 +203,7 @@ func safeFileName(name string) string {
 	return name
 }
 
-// sandboxControl is a jail.Sandbox with the methods of body.
+// sandboxControl is a jail.Sandbox with the methods of processControl.
 type sandboxControl struct{ *jail.Sandbox }
 
 var _ processControl = sandboxControl{}

@@ -65,7 +65,7 @@ func (p *workerPool) run(ctx context.Context) {
 	}
 }
 
-// watchUsed reports whether a used worker is idle. If none is, give wakes run for the next one.
+// watchUsed reports whether a used worker is idle. If none is, put wakes run for the next one.
 func (p *workerPool) watchUsed() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -24,9 +24,9 @@ type Process struct {
 	done        chan struct{}
 	result      Outcome // valid once done is closed
 
-	changed chan struct{} // tells watch that frozen has changed
+	changed chan struct{} // tells watchLimits that frozen has changed
 
-	mu       sync.Mutex     // may be held during system calls on body, but never while waiting for the program
+	mu       sync.Mutex     // may be held during system calls on procs, but never while waiting for the program
 	procs    processControl // nil before its processes start and after they end
 	cpuSpent time.Duration
 	cause    Cause // why the attempt is being killed; Exited if it is not
@@ -67,7 +67,7 @@ func newProcess(ctx context.Context, j Job) *Process {
 	return p
 }
 
-// run calls begin, which runs the program. Meanwhile run enforces the time limits.
+// run calls runProgram, which runs the program. Meanwhile run enforces the time limits.
 func (p *Process) run(runProgram runFunc) Outcome {
 	stop := context.AfterFunc(p.ctx, func() { p.kill(Killed, "cancelled") })
 	watchDone := make(chan struct{})

@@ -17,7 +17,7 @@ type sandboxStdio struct {
 	copying sync.WaitGroup
 }
 
-// open creates the pipes of the program. If talks is true, it also creates a connection for calls.
+// open creates the pipes of the program. If usesProtocol is true, it also creates a connection for calls.
 func (s *sandboxStdio) open(usesProtocol bool) (jail.Pipes, *protocol.Conn, error) {
 	var p jail.Pipes
 	var conn *protocol.Conn

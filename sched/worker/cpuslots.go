@@ -83,8 +83,8 @@ func (ss *slotScheduler) notifyLocked() {
 // awaitSlot queues an attempt for a slot. It returns when the attempt may start, or when ctx has ended.
 //
 // This peer may have taken the task in advance, and the task before it may turn out to be long. Without time slices,
-// the new attempt would wait for that task's end, although another peer may be idle. So in that case join waits at most
-// giveBackAfter. Then it sets slotState.gaveUp, and the caller gives the task back to the cluster.
+// the new attempt would wait for that task's end, although another peer may be idle. So in that case awaitSlot waits at
+// most giveBackAfter. Then it sets slotState.gaveUp, and the caller gives the task back to the cluster.
 func (ss *slotScheduler) awaitSlot(ctx context.Context, id string, task plane.Task) (*slotState, error) {
 	state := &slotState{firstSlot: make(chan struct{}), done: make(chan struct{})}
 	ss.mu.Lock()

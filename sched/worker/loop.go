@@ -45,7 +45,7 @@ func (w *Worker) watchTasks(ctx context.Context) {
 	}
 }
 
-// workLoop is the work loop. It reports this peer's capacity every second, and rests while there are no tasks.
+// workLoop is the work loop. It reports this peer's capacity every second, and sleeps while there are no tasks.
 func (w *Worker) workLoop(ctx context.Context) {
 	for !w.closeOldSessions(ctx) {
 		if ctx.Err() != nil {
@@ -77,7 +77,7 @@ func (w *Worker) workUntilIdle(ctx context.Context) {
 			if w.idle && quietTicks >= idleAfterReports && w.opts.Rest != nil {
 				return
 			}
-			if w.clock()-began > reportInterval/2 { // before that, the meter still has the load from before the rest
+			if w.clock()-began > reportInterval/2 { // before that, the meter still has the load from before the sleep
 				w.reportCapacity(ctx)
 			}
 			if w.idle {

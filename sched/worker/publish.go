@@ -70,7 +70,7 @@ func makeAttemptDir(j *Job, mount string, token uint64) error {
 }
 
 // publishOutDir moves the files of a successful attempt into the output directory, and removes the files of a failed
-// attempt. If the session may have expired, publish moves nothing, because another peer may already run the task.
+// attempt. If the session may have expired, publishOutDir moves nothing, because another peer may already run the task.
 func (w *Worker) publishOutDir(ctx context.Context, a *localAttempt, j *Job, op *plane.Finish) {
 	if j.Out == "" {
 		return

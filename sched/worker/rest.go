@@ -34,5 +34,5 @@ func (w *Worker) sleepUntilChange(ctx context.Context) {
 
 	cancel()
 	<-restDone
-	w.meter.Restart() // the average of the whole rest says nothing about the present load
+	w.meter.Restart() // the average of the whole sleep says nothing about the present load
 }

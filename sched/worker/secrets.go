@@ -179,7 +179,7 @@ func (w *Worker) saveSecretCheckpoint(secretName string, op *plane.Keep) error {
 }
 
 // redact stores the result of a confidential attempt on this peer. It returns an op for the log that tells only whether
-// the attempt succeeded, and how long it ran. For other attempts private is "", and redact returns op unchanged.
+// the attempt succeeded, and how long it ran. For other attempts secretName is "", and redact returns op unchanged.
 func (w *Worker) redact(secretName string, op *plane.Finish) *plane.Finish {
 	if secretName == "" {
 		return op

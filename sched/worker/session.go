@@ -117,8 +117,8 @@ func (w *Worker) renew(ctx context.Context, id uint64) {
 	}
 }
 
-// proposeRenewal waits for one renewal, however slow, and restrains the attempts meanwhile. held is false if the
-// session must be given up.
+// proposeRenewal waits for one renewal, however slow, and meanwhile freezes or kills the attempts (enforceExpiry). held
+// is false if the session must be given up.
 func (w *Worker) proposeRenewal(ctx context.Context, id uint64) (res plane.Result, held bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

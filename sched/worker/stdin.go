@@ -93,7 +93,7 @@ func (f *Feed) Read(b []byte) (int, error) {
 }
 
 // appendChunk waits for room in the buffer, appends chunk, and returns the position of the next part. If ctx ends
-// first, take appends nothing.
+// first, it appends nothing.
 func (f *Feed) appendChunk(ctx context.Context, chunk StdinChunk) (next int64, err error) {
 	for {
 		f.mu.Lock()

@@ -125,7 +125,7 @@ func (f *dirtyFile) undo(in *os.File, luck SurvivalOdds) error {
 		}
 	}
 
-	sized := luck.prefix(len(f.writes)) // so many changes have reached the inode
+	sized := luck.prefix(len(f.writes)) // the number of changes that have reached the inode
 	if sized < len(f.writes) {
 		size = f.writes[sized].size
 	}

@@ -73,7 +73,7 @@ func (d *Driver) Before(h Hook) (remove func()) {
 	}
 }
 
-// Fill lets other programs take all but some bytes of the disk at dir. Files that outgrow the rest get ENOSPC.
+// Fill lets other programs take all but freeBytes of the disk at dir. Files that outgrow the rest get ENOSPC.
 func (d *Driver) Fill(dir string, freeBytes int64) (empty func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -43,7 +43,8 @@ func (s *Store) readerLocked(version uint64) *reader {
 	return &reader{store: s, gen: s.gen, version: version}
 }
 
-// view returns badger's transaction for the version. Most readers need none, because kv/gather answers their reads.
+// view returns badger's transaction for the version. Most readers need none, because kv/writebuffer answers their
+// reads.
 func (r *reader) view() *bdg.Txn {
 	if r.txn == nil {
 		r.txn = r.gen.db.NewTransactionAt(r.version, false)

@@ -13,13 +13,13 @@ type liveIterator struct {
 	r          *reader
 	it         *bdg.Iterator
 	prefix     []byte
-	positioned bool      // the iterator stands at the entry before at
+	positioned bool      // the iterator stands at the entry before nextKey
 	nextKey    []byte    // every key before it has been visited
 	gap        deadRange // the next one to skip, or the zero gap
 	dead       []byte    // first key of the current run of dead entries
 }
 
-// newIterator returns a walk that starts at from, which must have the prefix.
+// newIterator returns an iterator that starts at from, which must have the prefix.
 func (r *reader) newIterator(prefix, from []byte) (_ *liveIterator, err error) {
 	defer r.recoverMemtablePanic(&err)
 	return &liveIterator{
@@ -59,7 +59,8 @@ func (l *liveIterator) next() *bdg.Item {
 // step moves to the next entry, or past a gap.
 func (l *liveIterator) step() {
 	for l.gap.to != nil && bytes.Compare(l.gap.from, l.nextKey) <= 0 {
-		// If at is past the gap already, a compaction has dropped the gap's entries and the last step went beyond it.
+		// If nextKey is past the gap already, a compaction has dropped the gap's entries and the last step went beyond
+		// it.
 		skip := bytes.Compare(l.nextKey, l.gap.to) < 0
 		if skip {
 			l.nextKey = append(l.nextKey[:0], l.gap.to...)

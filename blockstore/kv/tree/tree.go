@@ -3,7 +3,7 @@
 //
 // It is a treap. The priority of a node is a hash of its key, with a new seed for each process. So the shape depends
 // only on the contents, no order of insertion is a bad one, and every operation takes O(log n) expected time. kv/mem
-// stores its versions in trees, and kv/gather, kv/badger and fs/meta store pending writes.
+// stores its versions in trees, and kv/writebuffer, kv/badger and fs/meta store pending writes.
 //
 // For pending writes of up to a thousand metadata keys, github.com/hashicorp/go-immutable-radix/v2 took 3 to 8 times as
 // long to write and twice as long to read, and 430 bytes per key instead of 80.

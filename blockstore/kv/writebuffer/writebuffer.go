@@ -24,8 +24,8 @@ import (
 
 // Options of a Store. The zero value works.
 type Options struct {
-	FlushVersions int // write below when so many transactions are below the floor; default 64
-	FlushBytes    int // or when their keys and values have so many bytes; default 256 KiB
+	FlushVersions int // write below when this many transactions are below the floor; default 64
+	FlushBytes    int // or when their keys and values have this many bytes; default 256 KiB
 	MaxVersions   int // maximum transactions buffered; default 1024
 	MaxBytes      int // maximum bytes buffered; default 2 MiB
 	LargeBytes    int // a larger transaction is not buffered; default 128 KiB
@@ -36,11 +36,11 @@ const keyCost = 64
 
 // Store is a kv.Store over another.
 type Store struct {
-	o     Options
+	opts  Options
 	below kv.Store
 
 	writeMu clock.Mutex // held while transactions are written below; lock it before mu
-	log     SourceLog   // guarded by writing
+	log     SourceLog   // guarded by writeMu
 
 	mu       sync.Mutex
 	newest   uint64
@@ -50,7 +50,7 @@ type Store struct {
 	drops    uint64        // how often transactions have left buffered
 	cache    *readCache    // values of the store below
 	closed   bool
-	failed   bool // the last write below failed; guarded by writing, like the next field
+	failed   bool // the last write below failed; guarded by writeMu, like the next field
 	flushed  int  // transactions written below; for tests
 }
 
@@ -63,7 +63,7 @@ var (
 type bufferedTxn struct {
 	version    uint64
 	writes     []keyValue // in the order they were written; the last pair of a key counts
-	cumulative tree.Tree  // the writes of this change and of all buffered ones before it; a nil value is a delete
+	cumulative tree.Tree  // the writes of this transaction and of all buffered ones before it; a nil value is a delete
 	bytes      int
 }
 
@@ -81,7 +81,8 @@ func New(below kv.Store, opts Options) *Store {
 	setDefault(&opts.MaxVersions, 1024)
 	setDefault(&opts.MaxBytes, 2<<20)
 	setDefault(&opts.LargeBytes, 128<<10)
-	return &Store{o: opts, below: below, log: syncedLog{}, newest: below.Newest(), cache: newReadCache(below.Newest())}
+	return &Store{opts: opts, below: below, log: syncedLog{}, newest: below.Newest(),
+		cache: newReadCache(below.Newest())}
 }
 
 // At implements kv.Store.
@@ -210,7 +211,7 @@ func (s *Store) commit(base, drops uint64, c bufferedTxn) error {
 		return fault.New("kv commit", fault.Invalid, "version %d after %d", c.version, newest)
 	}
 
-	large := c.bytes > s.o.LargeBytes
+	large := c.bytes > s.opts.LargeBytes
 	if failed || large {
 		if err := s.makeRoom(large); err != nil {
 			return err
@@ -261,14 +262,14 @@ func withWrites(below tree.Tree, writes []keyValue) tree.Tree {
 func (s *Store) makeRoom(all bool) error {
 	s.mu.Lock()
 	ready, sum := s.mergeableLocked()
-	full := len(s.buffered) >= s.o.MaxVersions || s.bytes >= s.o.MaxBytes
+	full := len(s.buffered) >= s.opts.MaxVersions || s.bytes >= s.opts.MaxBytes
 	s.mu.Unlock()
 	switch {
 	case all:
 		return s.flush(0)
 	case full:
-		return s.flush(s.o.MaxVersions / 2)
-	case ready >= s.o.FlushVersions || sum >= s.o.FlushBytes:
+		return s.flush(s.opts.MaxVersions / 2)
+	case ready >= s.opts.FlushVersions || sum >= s.opts.FlushBytes:
 		return s.writeMerged()
 	}
 	return nil
@@ -297,10 +298,10 @@ func (s *Store) flush(keep int) error {
 	s.mu.Unlock()
 
 	n := 0
-	// Call drop only once, because each call rebuilds the trees of all remaining transactions. This loop runs often
-	// while a log is replayed, because the floor does not move then.
+	// Call dropOldest only once, because each call rebuilds the trees of all remaining transactions. This loop runs
+	// often while a log is replayed, because the floor does not move then.
 	defer func() { s.dropOldest(n) }()
-	for n < len(buffered) && (len(buffered)-n > keep || bytes > s.o.MaxBytes/2) {
+	for n < len(buffered) && (len(buffered)-n > keep || bytes > s.opts.MaxBytes/2) {
 		if err := s.writeBelow(buffered[n].version, withWrites(tree.Tree{}, buffered[n].writes)); err != nil {
 			return err
 		}
@@ -315,7 +316,7 @@ func (s *Store) writeMerged() error {
 	for {
 		s.mu.Lock()
 		n, bytes := s.mergeableLocked()
-		for n > 1 && bytes > max(s.o.FlushBytes, s.o.LargeBytes)*2 {
+		for n > 1 && bytes > max(s.opts.FlushBytes, s.opts.LargeBytes)*2 {
 			n--
 			bytes -= s.buffered[n].bytes
 		}

@@ -16,15 +16,15 @@ import (
 // reopening is a kvtest.Reopener.
 type reopening struct {
 	*Store
-	dir  string
-	opts Options
+	dir string
+	o   Options
 }
 
 func (r reopening) Reopen(t *testing.T) kv.Store {
 	if err := r.Close(); err != nil {
 		t.Fatal(err)
 	}
-	return open(t, r.dir, r.opts)
+	return open(t, r.dir, r.o)
 }
 
 func open(t *testing.T, dir string, opts Options) reopening {

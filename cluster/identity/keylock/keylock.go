@@ -70,7 +70,7 @@ func (k Key) aead() cipher.AEAD {
 // UnlockMethod is a kind of secret that opens a slot. There is one slot for each.
 type UnlockMethod string
 
-// The ways. Their names are in files.
+// The methods. Their names are in files.
 const (
 	Passphrase UnlockMethod = "passphrase"
 	KeyFile    UnlockMethod = "key file"
@@ -136,7 +136,7 @@ func (s Slots) Encode() []byte {
 	return append(text, '\n')
 }
 
-// With returns the slots with one for a secret, which replaces an earlier one of the same way.
+// With returns the slots with one for a secret, which replaces an earlier one of the same method.
 func (s Slots) With(k Key, method UnlockMethod, secret []byte, cost Cost, now time.Time) Slots {
 	x := Slot{Way: method, Created: now.UTC().Truncate(time.Second), Salt: make([]byte, 16), Cost: cost}
 	rand.Read(x.Salt)
@@ -144,12 +144,12 @@ func (s Slots) With(k Key, method UnlockMethod, secret []byte, cost Cost, now ti
 	return Slots{List: append(s.Without(method).List, x)}
 }
 
-// Without returns the slots without those of a way.
+// Without returns the slots without those of a method.
 func (s Slots) Without(method UnlockMethod) Slots {
 	return Slots{List: slices.DeleteFunc(slices.Clone(s.List), func(x Slot) bool { return x.Way == method })}
 }
 
-// Methods returns the ways that open the slots.
+// Methods returns the methods that open the slots.
 func (s Slots) Methods() (list []UnlockMethod) {
 	for _, x := range s.List {
 		list = append(list, x.Way)

@@ -54,7 +54,7 @@ func (s sparkline) render(peak float64) string {
 	return string(row)
 }
 
-// writeScale explains the digits and the columns of curves.
+// writeScale explains the digits and the columns of sparklines.
 func writeScale(w io.Writer, what string, peak float64, width int, span int64) {
 	digit := "a digit is their number"
 	if peak > 9 {

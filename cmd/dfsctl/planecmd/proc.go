@@ -57,8 +57,7 @@ func parsePID(text string) (uint64, error) {
 	return n, nil
 }
 
-// newProcActionCmd makes a command for a process with up to maxArgs arguments. The function more reads those after the
-// first.
+// newProcActionCmd makes a command for a process with up to maxArgs arguments. parseRest reads those after the first.
 func newProcActionCmd(
 	use, short, verb string, maxArgs int, parseRest func(*control.ProcessAsk, []string) error,
 ) *cobra.Command {

@@ -6,7 +6,7 @@ import (
 	"syscall"
 )
 
-// notifyResize sends to its channel when the terminal changes its size, until forget is called.
+// notifyResize sends to its channel when the terminal changes its size, until stop is called.
 func notifyResize() (changed <-chan os.Signal, stop func()) {
 	ch := make(chan os.Signal, 1)
 	signal.Notify(ch, syscall.SIGWINCH)

@@ -106,7 +106,7 @@ func (x *Commands) setScript(c *cobra.Command, req *control.TaskAsk, file string
 }
 
 // pathOnDrive returns the path of a file relative to the root of the drive. It also stores this machine's mount point
-// in ask, so that the task finds the drive at the same path.
+// in req, so that the task finds the drive at the same path.
 func (x *Commands) pathOnDrive(c *cobra.Command, req *control.TaskAsk, name string) (string, error) {
 	abs, err := filepath.Abs(name)
 	if err != nil {

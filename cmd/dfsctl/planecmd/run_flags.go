@@ -22,7 +22,7 @@ import (
 	"dfs/sched/plane"
 )
 
-// taskFlags holds the flags that describe a task. Most flags set a field of ask directly. The paths of --out and
+// taskFlags holds the flags that describe a task. Most flags set a field of req directly. The paths of --out and
 // --input are first stored as typed; setPaths later translates them into paths on the drive.
 type taskFlags struct {
 	req     control.TaskAsk
@@ -107,8 +107,8 @@ func (f *taskFlags) register(c *cobra.Command) {
 }
 
 // addTextFlag adds a flag whose value must be parsed, such as a duration. If cobra parsed the value, a bad value would
-// give exit code 2, which the task's program may use too. So cobra stores only the string. The method request later
-// calls set to parse it, and a bad value gives exitRunFailed.
+// give exit code 2, which the task's program may use too. So cobra stores only the string. buildRequest later calls
+// set to parse it, and a bad value gives exitRunFailed.
 func (f *taskFlags) addTextFlag(s *pflag.FlagSet, name, defaultValue, usage string, set func(text string) error) {
 	text := s.String(name, defaultValue, usage)
 	f.parsers = append(f.parsers, func() error {
@@ -127,8 +127,8 @@ func parseInto[T any](to *T, parse func(string) (T, error)) func(string) error {
 	}
 }
 
-// buildRequest builds the request that submits the task. If command is true, args is a command line. Otherwise args[0]
-// is a program file, followed by its arguments.
+// buildRequest builds the request that submits the task. If isCommand is true, args is a command line. Otherwise
+// args[0] is a program file, followed by its arguments.
 func (f *taskFlags) buildRequest(x *Commands, c *cobra.Command, args []string,
 	isCommand bool) (req control.TaskAsk, err error) {
 	file := args[0]

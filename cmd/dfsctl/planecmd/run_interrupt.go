@@ -27,15 +27,15 @@ const (
 
 // interruptHandler cancels tasks when dfsctl gets Ctrl-C, SIGTERM or SIGHUP. The programs get time to clean up, and
 // dfsctl must keep showing their output meanwhile. Normally a signal cancels the command's context, and with it the
-// requests for output. So interrupt replaces that context by one that signals do not cancel. A second signal kills the
-// programs.
+// requests for output. So the handler replaces that context by one that signals do not cancel. A second signal kills
+// the programs.
 type interruptHandler struct {
 	parent    context.Context // ends with the first signal
 	ctx       context.Context
 	cancel    context.CancelFunc
 	stop      func() bool
 	requested chan struct{} // closed after the requests to cancel the tasks
-	err       error         // the error of these requests; valid once told is closed
+	err       error         // the error of these requests; valid once requested is closed
 }
 
 // watchOrCancel calls watch. If dfsctl gets a signal or watch fails, it cancels the tasks that ids then returns, so

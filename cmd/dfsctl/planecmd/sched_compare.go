@@ -212,7 +212,7 @@ func writeComparisonChart(w io.Writer, c cpu.Comparison, cpus, width int) {
 
 const comparisonRowsMax = 40
 
-// writeWaitingChart draws a curve of the waiting tasks for each discipline.
+// writeWaitingChart draws a sparkline of the waiting tasks for each discipline.
 func writeWaitingChart(w io.Writer, c cpu.Comparison, width int) {
 	var end int64
 	for _, e := range c.Entries {

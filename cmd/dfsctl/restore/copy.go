@@ -14,7 +14,7 @@ import (
 	"dfs/net/fault/oserr"
 )
 
-// copyChunkSize limits the bytes between two looks at the context.
+// copyChunkSize limits the bytes between two checks of the context.
 const copyChunkSize = 256 << 20
 
 // copier is one attempt of Run.

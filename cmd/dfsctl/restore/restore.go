@@ -197,7 +197,7 @@ func isMissing(path string) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// withStage calls fn with a private directory inside in, and then removes that directory.
+// withStage calls fn with a private directory inside parent, and then removes that directory.
 func (c *copier) withStage(parent *openDir, fn func() error) (err error) {
 	e := dirEntry{parent, stageName()}
 	c.stage, err = e.makePrivate()
@@ -219,7 +219,7 @@ func discardStage(e dirEntry, d *openDir) error {
 	return e.wrapError(os.Remove(e.sysPath()))
 }
 
-// swapIn puts made into the place of present, and returns the new path of that one.
+// swapIn puts staged into the place of present, and returns the new path of that one.
 func swapIn(staged, present dirEntry) (string, error) {
 	aside, err := moveAside(staged, present)
 	if err != nil {

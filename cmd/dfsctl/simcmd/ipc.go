@@ -221,7 +221,7 @@ func solveIPC(f *pflag.FlagSet, text string) (*solution, error) {
 		return nil, err
 	}
 
-	// play returns the document after the first n calls. It shows each the document after every single call.
+	// play returns the document after the first n calls. It calls each with the document after every call.
 	play := func(n int, each func(ipcResult)) (ipcResult, error) {
 		doc := ipcResult{Schema: 1, Object: opts.Object, Steps: []ipcStep{}}
 		object, err := ipc.NewObject(opts)

@@ -44,7 +44,7 @@ func lookalikeNotes[T any](kinds string, items []T, nameOf func(T) string) (note
 	return notes
 }
 
-// factNotes returns the lookalikes in a trace of sim deadlock.
+// factNotes returns notes about similar names in a trace of sim deadlock.
 func factNotes(lines []trace.Line) []string {
 	var processes, resources []string
 	for _, l := range lines {
@@ -59,7 +59,7 @@ func factNotes(lines []trace.Line) []string {
 	return slices.Concat(lookalikeNotes("processes", processes, itself), lookalikeNotes("resources", resources, itself))
 }
 
-// callNotes returns the lookalikes in a trace of sim ipc.
+// callNotes returns notes about similar names in a trace of sim ipc.
 func callNotes(object string, calls []ipc.Call) []string {
 	notes := lookalikeNotes("processes", calls, func(c ipc.Call) string { return c.Who })
 	if object != ipc.MonitorObject { // the texts are messages

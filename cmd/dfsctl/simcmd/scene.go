@@ -17,7 +17,7 @@ func addScenesFlag(f *pflag.FlagSet) {
 	_ = f.MarkHidden("scenes")
 }
 
-// Limits of a film: its scenes and their bytes, and the processes, frames or blocks in one scene.
+// Limits of an animation: its scenes and their bytes, and the processes, frames or blocks in one scene.
 const (
 	scenesMax         = 1000
 	animationBytesMax = 4 << 20
@@ -115,7 +115,7 @@ type graphEdge struct {
 	Dashed bool `json:"dashed,omitempty"` // a request
 }
 
-// add appends a scene. It returns false if the film is full.
+// add appends a scene. It returns false if the animation is full.
 func (a *animation) add(s labScene) bool {
 	b, _ := json.Marshal(s) // it has only strings and whole numbers
 	a.bytes += len(b)
@@ -136,7 +136,7 @@ func (a *animation) labelEnds(l sceneLane, text func(int64) string) {
 	}
 }
 
-// tooMany reports whether a scene would have too many things of a kind, and says so in the film.
+// tooMany reports whether a scene would have too many things of a kind, and says so in the animation.
 func (a *animation) tooMany(n int, what string) bool {
 	if n > drawnItemsMax {
 		a.Cut = fmt.Sprintf("Steps are drawn for up to %d %s, and this problem has more.", drawnItemsMax, what)
@@ -144,7 +144,7 @@ func (a *animation) tooMany(n int, what string) bool {
 	return n > drawnItemsMax
 }
 
-// colouredLabel returns a mark in the colour of a name. Each name keeps its colour.
+// colouredLabel returns a label in the colour of a name. Each name keeps its colour.
 func (a *animation) colouredLabel(name string) sceneLabel {
 	if a.hues[name] == 0 {
 		a.hues[name] = len(a.hues) + 1

@@ -23,7 +23,7 @@ func (l batchListener) Accept() (net.Conn, error) {
 type batchConn struct {
 	net.Conn
 	mu    sync.Mutex    // orders the writes, as the mutex of tls.Conn does
-	batch *bufio.Writer // nil outside together
+	batch *bufio.Writer // nil outside beginBatch
 }
 
 var batchPool = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, chunkSize+chunkSize/16) }}

@@ -35,8 +35,8 @@ type Certificate struct {
 	Log   *slog.Logger
 
 	current     atomic.Pointer[tls.Certificate]
-	loading     atomic.Bool // one handshake looks at the files, and the others go on
-	text        []byte      // of the files at the last look
+	loading     atomic.Bool // one handshake checks the files, and the others go on
+	text        []byte      // of the files when they were last read
 	lastFailure string      // the last one that was logged
 }
 

@@ -64,7 +64,7 @@ func newAuthenticator(password string) *authenticator {
 	return g
 }
 
-// newLockedAuthenticator returns a gate that refuses all passwords until it learns the right one.
+// newLockedAuthenticator returns an authenticator that refuses all passwords until it learns the right one.
 func newLockedAuthenticator() *authenticator {
 	return &authenticator{sources: map[netip.Addr]clientRecord{}}
 }
@@ -75,7 +75,7 @@ func (a *authenticator) setPassword(password string) {
 	a.sum = passwordDigest(password)
 }
 
-// needsPassword reports whether try would need the right password, which the gate has not learnt yet.
+// needsPassword reports whether check would need the right password, which is not known yet.
 func (a *authenticator) needsPassword(from netip.Addr, password string, now time.Time) bool {
 	sum := passwordDigest(password)
 	a.mu.Lock()

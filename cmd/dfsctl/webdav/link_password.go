@@ -21,8 +21,8 @@ var (
 	errWrongPassword = statusError{http.StatusForbidden, "that is not the password"}
 )
 
-// linkAuthenticators has a gate for each link with a password. So its visitors can lock out neither logins nor other
-// links.
+// linkAuthenticators has an authenticator for each link with a password. So its visitors can lock out neither logins
+// nor other links.
 type linkAuthenticators struct {
 	mu     sync.Mutex
 	byHash map[string]*linkAuthenticator
@@ -35,7 +35,7 @@ type linkAuthenticator struct {
 	turn chan struct{} // held during an attempt, so that parallel ones cannot start more slow hashes than the limit
 }
 
-// forLink returns the gate of a link, which is among rows.
+// forLink returns the authenticator of a link, which is among rows.
 func (l *linkAuthenticators) forLink(link access.Credential, rows access.Grants) *linkAuthenticator {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -69,7 +69,8 @@ func (q *request) forEachEntry(name string, visit func(listEntry) error) error {
 	return q.r.Context().Err()
 }
 
-// forEachVisible is each for the entries that clients see in the folder of the request. A link appears as its target.
+// forEachVisible is forEachEntry for the entries that clients see in the folder of the request. A link appears as its
+// target.
 func (q *request) forEachVisible(visit func(listEntry) error) error {
 	return q.forEachEntry(q.name, func(e listEntry) (err error) {
 		if e.info.Mode()&fs.ModeSymlink != 0 {

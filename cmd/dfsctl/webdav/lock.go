@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	lockDurationMax  = time.Hour // so long does the lock of a vanished client stay at most
+	lockDurationMax  = time.Hour // the longest time that the lock of a vanished client stays
 	lockOwnerSizeMax = 2 << 10
 )
 

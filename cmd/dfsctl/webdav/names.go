@@ -65,7 +65,7 @@ func isWithin(dir, name string) bool {
 	return dir == "." || (ok && (rest == "" || rest[0] == '/'))
 }
 
-// nameLocks lets changes take turns if their names are the same, or lie below each other.
+// nameLocks makes changes wait for each other if their names are the same, or lie below each other.
 type nameLocks struct {
 	mu    sync.Mutex
 	held  []string // at most two for each connection

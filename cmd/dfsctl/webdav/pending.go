@@ -14,7 +14,7 @@ import (
 )
 
 // stagedRecords records the staged names in the drive, as one local file for each. If the server or the daemon dies,
-// sweep removes exactly these names, and never one that another program still writes.
+// sweepStaged removes exactly these names, and never one that another program still writes.
 //
 // The record of a login or a link begins with its account and its root, each followed by a zero byte. The sweep acts as
 // that account, which could have given the staged name to a folder with other people's files.

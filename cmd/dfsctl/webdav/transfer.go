@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	idleTimeout = 2 * time.Minute // a transfer ends if the client neither sends nor takes bytes for so long
+	idleTimeout = 2 * time.Minute // a transfer ends if the client neither sends nor takes bytes for this time
 	chunkSize   = 256 << 10       // bytes of one call to the drive
 )
 

@@ -197,7 +197,7 @@ func (q *request) liesBelow(name string, dir fs.FileInfo) (bool, error) {
 	return false, err
 }
 
-// finishTransfer puts the source in its place with put.
+// finishTransfer puts the source in its place by calling commit.
 func (q *request) finishTransfer(t copyOrMove, commit func(replace bool) error) error {
 	replace := t.target != nil
 	if t.removesTarget() {

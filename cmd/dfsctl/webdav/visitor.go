@@ -39,7 +39,8 @@ func (q *request) unavailable(err error) error {
 	return statusError{http.StatusServiceUnavailable, "this does not work now; the server's log has the cause"}
 }
 
-// identify finds the visitor. Links pass by the gate: their secrets cannot be guessed, and earn an address no trust.
+// identify finds the visitor. Links bypass the authenticator: their secrets cannot be guessed, and earn an address no
+// trust.
 func (q *request) identify() error {
 	secret := access.SecretOf(q.r.URL.Path)
 	if secret == "" {
@@ -172,7 +173,8 @@ func (q *request) checkReachable(name string) error {
 	return err
 }
 
-// hides reports whether the visitor must not see a file. Unlike reach, it holds while symbolic links are changed.
+// hides reports whether the visitor must not see a file. Unlike checkReachable, it holds while symbolic links are
+// changed.
 func (q *request) hides(info fs.FileInfo) bool {
 	if q.file != "" {
 		if q.shared != nil && !os.SameFile(q.shared, info) {

@@ -6,8 +6,9 @@
 // The request of a login or a link has its own root, and its goroutine has the rights of the row's account. All other
 // goroutines have the rights of the server, so a handler must not leave its work on files to them.
 //
-// A change is answered when it is on disk. It holds its names (turns) while it checks its conditions and takes effect.
-// The mutex of an upload is taken before its turn. No other mutex of this package is held together with another one.
+// A change is answered when it is on disk. It holds its names (nameLocks) while it checks its conditions and takes
+// effect. The mutex of an upload is taken before its names. No other mutex of this package is held together with
+// another one.
 package webdav
 
 import (
@@ -44,7 +45,7 @@ type Options struct {
 	Table    *access.GrantTable       // nil: no logins and links
 	Password string
 	ReadOnly bool
-	Pending  string       // a local directory for this server alone, see pending
+	Pending  string       // a local directory for this server alone, see stagedRecords
 	TLS      *tls.Config  // nil: plain HTTP
 	Log      *slog.Logger // gets no passwords
 	Now      func() time.Time

@@ -67,7 +67,8 @@ func (h *Hook) notifyEnd(ctx context.Context, trouble, text string, served bool)
 	}
 }
 
-// makeMarkerDir creates the directory of a note. That of root is also the way of all users to the machine's socket.
+// makeMarkerDir creates the directory of a marker file. That of root is also the way of all users to the machine's
+// socket.
 func makeMarkerDir(dir string) error {
 	if dir == filepath.Dir(admin.MachineSocket) {
 		return disk.MkdirAllPublic(dir)

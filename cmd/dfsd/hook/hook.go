@@ -60,7 +60,7 @@ type Hook struct {
 
 	outage  majorityOutage
 	retries alertQueue
-	state   atomic.Pointer[hookState] // holds even if hookFile cannot be written; nil before the first look
+	state   atomic.Pointer[hookState] // holds even if hookFile cannot be written; nil before the first poll
 	looping atomic.Bool               // a crash loop is still to be reported
 
 	mu        sync.Mutex
@@ -155,7 +155,7 @@ func (h *Hook) deliverNewEvents(ctx context.Context) error {
 }
 
 // predates reports whether e happened before the hook was set. A peer that starts or joins learns the drive's earlier
-// events only after the first look. Times count only for a short while, so that a wrong clock cannot silence the hook.
+// events only after the first poll. Times count only for a short while, so that a wrong clock cannot silence the hook.
 func (h *Hook) predates(e admin.Event, state hookState) bool {
 	return e.Time.Before(state.Set) && time.Since(state.Set).Abs() < h.settle
 }
@@ -181,7 +181,7 @@ func (h *Hook) checkOutage(ctx context.Context, events []admin.Event, now time.T
 	}
 }
 
-// loadState returns the mark, and takes up the waiting events of the last run. An unreadable file counts as none,
+// loadState returns the state, and takes up the waiting events of the last run. An unreadable file counts as none,
 // because it must not silence the hook.
 func (h *Hook) loadState() (m hookState, known bool) {
 	if cached := h.state.Load(); cached != nil {
@@ -229,7 +229,7 @@ func (h *Hook) notify(ctx context.Context, e admin.Event) bool {
 			"next", "dfsctl events test")
 	}
 
-	redelivered := ctx.Err() != nil && e.Number != 0 // look passes it on after the next start
+	redelivered := ctx.Err() != nil && e.Number != 0 // deliverNewEvents passes it on after the next start
 	if err != nil && e.Severity != admin.SeverityInfo && !redelivered {
 		h.retries.add(pendingAlert{Event: e})
 	}

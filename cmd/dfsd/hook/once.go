@@ -17,7 +17,7 @@ import (
 // This file keeps several machines from sending one event to the same phone.
 
 const (
-	turnDelay   = 10 * time.Second // a hook waits so long for each peer ahead of it
+	turnDelay   = 10 * time.Second // how long a hook waits for each peer ahead of it
 	turnsMax    = 3
 	receiptsMax = 1024 // as many events as the daemon lists
 )
@@ -68,7 +68,8 @@ func (h *Hook) awaitTurn(ctx context.Context) []string {
 	return receipts
 }
 
-// notifyOnce is tell, unless another peer has a receipt for e. It adds the receipt to mark if e has arrived either way.
+// notifyOnce is notify, unless another peer has a receipt for e. It adds the receipt to state if e has arrived either
+// way.
 func (h *Hook) notifyOnce(ctx context.Context, e admin.Event, state *hookState, others func() []string) {
 	if !h.hasSharedReceiver() {
 		h.notify(ctx, e)

@@ -19,10 +19,10 @@ import (
 const (
 	peerFailed = "peer failed" // the kind of the events that only this peer's hook gets
 
-	stuckAfter         = 10 * time.Second // an event about a disk waits so long for the log
-	silentAfter        = 2 * time.Minute  // a daemon is reported if it does not answer for so long
+	stuckAfter         = 10 * time.Second // how long an event about a disk waits for the log
+	silentAfter        = 2 * time.Minute  // a daemon is reported if it does not answer for this time
 	firstAnswerTimeout = 15 * time.Minute // likewise before its first answer, because it may be rebuilding its state
-	loopCrashes        = 3                // so many crashes in a row are a loop
+	loopCrashes        = 3                // crashes in a row that count as a loop
 	crashResetAfter    = time.Hour        // time without a crash that ends a row
 )
 
@@ -96,8 +96,8 @@ func (h *Hook) pollEvents(ctx context.Context, answers chan<- []admin.Event) {
 	}
 }
 
-// notifyStuckEvents passes on the events about disks that look has not reached in time. It takes and returns how long
-// each has waited, by its time.
+// notifyStuckEvents passes on the events about disks that deliverNewEvents has not reached in time. It takes and
+// returns how long each has waited, by its time.
 func (h *Hook) notifyStuckEvents(
 	ctx context.Context, events []admin.Event, before map[int64]time.Duration,
 ) map[int64]time.Duration {
@@ -116,7 +116,8 @@ func (h *Hook) notifyStuckEvents(
 	return waiting
 }
 
-// claim reports whether the caller is the first to pass on e. Both look and watch pass on events about disks.
+// claim reports whether the caller is the first to pass on e. Both deliverNewEvents and watchDaemon pass on events
+// about disks.
 func (h *Hook) claim(e admin.Event) bool {
 	const remembered = 1024 // as many as the daemon lists
 	if e.Kind != "disk" {

@@ -49,7 +49,7 @@ func (o *Observer) readCounters() activityCounters {
 	return c
 }
 
-// addDelta adds the growth from was to now. A counter that has fallen adds nothing.
+// addDelta adds the growth from prev to now. A counter that has fallen adds nothing.
 func (c *activityCounters) addDelta(prev, now activityCounters) {
 	c.read += now.read - min(prev.read, now.read)
 	c.written += now.written - min(prev.written, now.written)

@@ -158,7 +158,7 @@ func encodeAct(a admin.Act) string {
 	return strings.Join(fields, "\t")
 }
 
-// truncateText returns at most so many bytes of s. It cuts between two words if the last one is not very long.
+// truncateText returns at most limit bytes of s. It cuts between two words if the last one is not very long.
 func truncateText(s string, limit int) string {
 	const ellipsis = "…"
 	if len(s) <= limit {

@@ -61,7 +61,7 @@ func (u driveUser) hasRights(f acl.FilePerms, want uint32) bool {
 	return u.UID == 0 || f.May(u.Subject, want)
 }
 
-// canAccess is has for an inode of v.
+// canAccess is hasRights for an inode of v.
 func (u driveUser) canAccess(v *meta.FullView, n meta.Inode, want uint32) (bool, error) {
 	if u.UID == 0 {
 		return true, nil

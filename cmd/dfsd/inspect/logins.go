@@ -30,7 +30,7 @@ import (
 const (
 	KindLogins     = wire.KindAdmin + 44 // exchanges the logins of two peers; needs level.Homes
 	loginsTimeout  = 3 * time.Second     // time limit for a peer's answer
-	loginsInterval = time.Minute         // between two looks at this machine's accounts
+	loginsInterval = time.Minute         // between two checks of this machine's accounts
 	loginsMax      = 512 << 10           // bytes of a message
 )
 

@@ -66,7 +66,7 @@ func (in *Inspector) IsWatched() bool {
 	return at != nil && time.Since(*at) < 2*watchWaitMax
 }
 
-// beginWatch returns ask with the path that events have, and with its first index.
+// beginWatch returns req with the path that events have, and with its first index.
 func (in *Inspector) beginWatch(ctx context.Context, who driveUser, req admin.WatchAsk) (admin.WatchAsk, error) {
 	if in.Machine.Level() < level.Safety {
 		return req, fault.Advise(fault.New("watch", fault.Unsupported, "all peers must be updated first"),

@@ -63,7 +63,7 @@ func (n *Node) identify(ctx context.Context) ([]cluster.Member, error) {
 		if err != nil {
 			return nil, err
 		}
-		n.id.Encrypts.Store(true) // see create
+		n.id.Encrypts.Store(true) // see createCluster
 		return nil, nil           // a peers file would be left over from an interrupted join
 	}
 

@@ -8,7 +8,7 @@
 //	gossip: hints of liveness and load
 //
 // Node opens, runs and closes the parts. Each part is complete when it is created, and gets only earlier parts. The
-// type later lists the calls in the other direction.
+// type lateBinding lists the calls in the other direction.
 //
 // Other packages do the work:
 //
@@ -77,7 +77,7 @@ type Config struct {
 	// Bytes offered to the cluster; 0: 90 % of the disk's free bytes and those that the peer already uses.
 	Capacity   int64
 	NoStore    bool             // hold no replicas
-	CopyLater  int64            // get replicas later, at so many bytes a second; 0: at once
+	CopyLater  int64            // get replicas later, at this rate in bytes a second; 0: at once
 	Vote       cluster.Vote     // see package voters
 	Disks      []disks.DiskSpec // further disks to add
 	Cache      int64            // limit of the cache for other peers' blocks; 0: there is none
@@ -105,7 +105,7 @@ type Config struct {
 	// Everything must have been well for this time before surplus copies are deleted; default 1 h.
 	SurplusAfter  time.Duration
 	RepairRate    int64         // bytes a second that repair copies, and that balancing moves; 0 no limit
-	BalanceAfter  time.Duration // data moves once peers have been unevenly full for so long; default 10 min
+	BalanceAfter  time.Duration // data moves once peers have been unevenly full for this time; default 10 min
 	VoterGrace    time.Duration // a voter that has been away for this time is replaced; default 5 min
 	SessionExpiry time.Duration // a daemon's session ends after this time of silence; default 10 min
 	RestAfter     time.Duration // a mount gives up its lease after this time without use; default 5 min
@@ -113,7 +113,7 @@ type Config struct {
 	LogKeep     uint64
 	Calm        time.Duration     // a window is defragmented after this time without writes; default 1 min
 	StripeAfter time.Duration     // data is erasure-coded after this time without writes; default 1 h
-	SweepEvery  time.Duration     // between two looks for orphaned extents; default 1 h (tests)
+	SweepEvery  time.Duration     // between two scans for orphaned extents; default 1 h (tests)
 	UpkeepHours clock.DailyWindow // of the daily scrub and sweep; zero: upkeep.DefaultHours
 	Existing    bool              // a peer has lived in Data before: do not create a new one there
 	BeginOld    bool              // a new cluster begins at the first format level, without encryption (tests)

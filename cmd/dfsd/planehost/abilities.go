@@ -30,7 +30,7 @@ func (p *Host) wakeRecorder() {
 }
 
 // recordAbilities keeps this member's abilities in the state, until ctx ends. If the level or the member's role does
-// not allow that yet, it looks again after each log entry.
+// not allow that yet, it checks again after each log entry.
 func (p *Host) recordAbilities(ctx context.Context) {
 	if p.NoSidecar { // no report will replace the abilities of an earlier start
 		p.recorded.Store(math.MaxUint64)

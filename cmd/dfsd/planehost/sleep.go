@@ -8,7 +8,7 @@ import (
 	"dfs/sched/plane"
 )
 
-const excuseTimeout = 2 * time.Second // the machine waits that long before it sleeps
+const excuseTimeout = 2 * time.Second // how long the machine waits before it sleeps
 
 var _ suspend.Sleeper = (*Host)(nil)
 

@@ -33,7 +33,8 @@ var diskQuestion = &question{flag: "data", parse: func(text string) (string, err
 	return parsePath(text)
 }}
 
-// furtherDisks returns one mount point for each local disk, except the disk of data. It leaves out passing ones.
+// furtherDisks returns one mount point for each local disk, except the disk of data. It leaves out those that a desktop
+// has mounted.
 func furtherDisks(mounts []mountinfo.Mount, data string) (points []string) {
 	seen := map[string]bool{mountOf(mounts, data).Device: true}
 	for _, m := range mounts {

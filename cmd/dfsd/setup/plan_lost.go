@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	compareAfter = 2 * time.Second  // setup waits so long for the drive before it compares the survivors
-	suspectAfter = 10 * time.Second // and so long before it offers a recovery
+	compareAfter = 2 * time.Second  // how long setup waits for the drive before it compares the survivors
+	suspectAfter = 10 * time.Second // and how long before it offers a recovery
 	pollInterval = 250 * time.Millisecond
 )
 

@@ -30,7 +30,7 @@ func findOldDataDirs(mounts []mountinfo.Mount, extraDirs ...string) (dirs []stri
 	tops := extraDirs
 	foreign := map[string]bool{}
 	for _, m := range mounts {
-		foreign[m.Point] = !isLocalDisk(m) // a look at such a mount may hang
+		foreign[m.Point] = !isLocalDisk(m) // access to such a mount may hang
 		if isLocalDisk(m) {
 			tops = append(tops, m.Point)
 		}

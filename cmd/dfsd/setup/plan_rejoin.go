@@ -75,7 +75,7 @@ func (r stateReader) awaitSurvivors(ctx context.Context, d *dialogue, names []st
 	defer cancel()
 	client := admin.NewClient(r.data)
 	for len(names) > 0 && clock.Sleep(ctx, pollInterval) {
-		status, _ := client.Status(ctx) // the next look reports a lasting error
+		status, _ := client.Status(ctx) // the next readState reports a lasting error
 		for _, x := range status.Peers {
 			if i := slices.Index(names, x.Name); i >= 0 && x.State == cluster.Alive.String() {
 				d.printLine("%s has rejoined.", x.Name)

@@ -1,8 +1,8 @@
 // Package setup is the command `dfsd setup`. It changes nothing itself, and only runs other commands that it has shown.
 //
-// A round has three parts: look reads the state, a planner turns the state and the answers into steps, and execute runs
-// them. The planner does no input or output. A new drive needs one round. A machine that joins needs more, because it
-// learns the drive's state only as a member. Nothing is stored between runs, so a run may end at any point.
+// A round has three parts: readState reads the state, a planner turns the state and the answers into steps, and execute
+// runs them. The planner does no input or output. A new drive needs one round. A machine that joins needs more, because
+// it learns the drive's state only as a member. Nothing is stored between runs, so a run may end at any point.
 package setup
 
 import (

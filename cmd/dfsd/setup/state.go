@@ -24,9 +24,9 @@ type machineState struct {
 
 	host           string          // the machine's name
 	dataDirChoices []dataDirChoice // for the data of a new peer, the usual one first; nil: the user has named one
-	oldDataDirs    []string        // with places: the data directories of members that do not run
+	oldDataDirs    []string        // with dataDirChoices: the data directories of members that do not run
 
-	untrusted []string // those of kept that another user may have planted
+	untrusted []string // those of oldDataDirs that another user may have planted
 
 	checkMount  func(data, point string) error // for a new peer
 	checkData   func(data string, typed bool) error

@@ -72,7 +72,7 @@ func (s *Supervisor) rememberStart(st admin.Status) {
 }
 
 // AwaitReady polls the daemon's status until the daemon serves, and returns that status. Before each poll it calls
-// meanwhile, with true if the previous poll was answered. It prints to out how far the peer has caught up, and any
+// beforePoll, with true if the previous poll was answered. It prints to out how far the peer has caught up, and any
 // decision that the user must make first.
 func AwaitReady(ctx context.Context, client *admin.Client, out io.Writer, beforePoll func(answers bool)) (admin.Status,
 	error) {

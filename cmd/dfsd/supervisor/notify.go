@@ -38,7 +38,7 @@ func BoundBoot() (stop func() bool) {
 }
 
 // reportStatus keeps the unit's status text up to date until ctx ends. It reports the start as complete when served is
-// closed, or at the latest after within. The machine's boot waits for that, and must end without a majority too.
+// closed, or at the latest after timeout. The machine's boot waits for that, and must end without a majority too.
 func (s notifySocket) reportStatus(
 	ctx context.Context, client *admin.Client, served <-chan struct{}, timeout time.Duration,
 ) {

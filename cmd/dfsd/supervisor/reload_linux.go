@@ -36,7 +36,7 @@ import (
 //  4. The daemon ends, and `dfsd up` executes the installed program, which keeps its process id and descriptors.
 //  5. That program starts a daemon, as after a crash. If the daemon refuses the settings, it gets the old ones.
 
-// handoverVariable has the descriptor from which the next program reads its baton.
+// handoverVariable has the descriptor from which the next program reads its reloadHandover.
 const handoverVariable = "DFS_BATON"
 
 // reloadHandover is the state that `dfsd up` passes to the program that it becomes. That may be a later version.

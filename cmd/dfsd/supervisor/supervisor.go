@@ -202,7 +202,7 @@ func (s *Supervisor) run(parent context.Context) error {
 	return err
 }
 
-// daemonProcess describes the daemon's process. It is restarted whenever it ends, unless final says otherwise.
+// daemonProcess describes the daemon's process. It is restarted whenever it ends, unless isFinalExit says otherwise.
 func (s *Supervisor) daemonProcess() child.Process {
 	return child.Process{
 		Name: "daemon", Path: s.executable, Args: []string{"serve", "--supervised", "--data", s.cfg.Data},

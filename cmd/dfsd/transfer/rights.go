@@ -23,7 +23,7 @@ const (
 var errDenied = fault.Advise(fault.WrapKind("path", fault.Permission, fs.ErrPermission),
 	"use a path for which the daemon's user has the right")
 
-// withTreeFor is visit with the rights that ask names.
+// withTreeFor is withTree with the rights that req names.
 func (s *FileService) withTreeFor(
 	request context.Context, req admin.FileAsk, fn func(context.Context, requestFS) error,
 ) error {

@@ -22,7 +22,7 @@ type requestFS struct {
 }
 
 // resolvePath returns the inode at the end of path, and follows symbolic links within the drive. Other mounts first
-// send their changes of each inode on the way. Unless maker is nil, walk makes the missing directories for that user.
+// send their changes of each inode on the way. Unless creator is nil, it makes the missing directories for that user.
 func (f requestFS) resolvePath(ctx context.Context, path string, creator *vfs.Caller) (meta.Inode, error) {
 	root, err := f.Getattr(ctx, meta.Root)
 	if err != nil {
@@ -69,7 +69,7 @@ func leavesDriveError(path string) error {
 	return fault.New("path", fault.Other, "%q has a symbolic link that leads out of the drive, or in a circle", path)
 }
 
-// resolveName is one step of walk. The inode of a missing name has the number 0.
+// resolveName is one step of resolvePath. The inode of a missing name has the number 0.
 func (f requestFS) resolveName(
 	ctx context.Context, dir meta.Ino, name string, creator *vfs.Caller,
 ) (meta.Inode, error) {

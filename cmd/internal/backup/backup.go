@@ -277,7 +277,7 @@ func (r *backupRun) whileReporting(ctx context.Context, fn func(context.Context)
 	return err
 }
 
-// reportProgress reports the progress, and returns whether the record is gone.
+// reportProgress reports the progress, and returns true if the record is gone.
 func (r *backupRun) reportProgress(ctx context.Context) bool {
 	err := r.Client.ReportBackup(ctx, admin.BackupReport{ID: r.result.ID, Progress: r.progress.Load()})
 	if !errors.Is(err, fault.NotExist) { // a missing socket has this kind, too

@@ -149,8 +149,8 @@ func (r Repository) checkPresent() error {
 	return err
 }
 
-// checkLocal reports whether a local repository is missing and should be created. Without sure, it must not look as if
-// the disk for it were absent.
+// checkLocal reports whether a local repository is missing and should be created. Without forced, it must not look as
+// if the disk for it were absent.
 func (r Repository) checkLocal(mayCreate, forced bool) (create bool, err error) {
 	if !r.isLocal() {
 		return false, nil

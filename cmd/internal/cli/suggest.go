@@ -90,7 +90,7 @@ var foreignCommands = []struct{ words, next string }{
 	{"ls cp mv rm mkdir cat copy", "use ls, cp and the like on the mount: it is a directory"},
 }
 
-// foreignCommandHint returns the next step for a word of habits, or "".
+// foreignCommandHint returns the next step for a word of foreignCommands, or "".
 func foreignCommandHint(word string) string {
 	for _, h := range foreignCommands {
 		if slices.Contains(strings.Fields(h.words), word) {

@@ -220,7 +220,7 @@ func (s *eventStream) send(event string, doc any) error {
 	return err
 }
 
-// followCommands lists the commands that print for as long as somebody looks.
+// followCommands lists the commands that print for as long as somebody watches.
 var followCommands = map[string][]string{
 	"events": {"events", "--follow", "--json"},
 	"logs":   {"task", "logs", "--follow"},

@@ -57,7 +57,7 @@ func (s *Server) handleRun(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, s.runCommand(ctx, req.Args, req.In))
 }
 
-// runCommand runs a command. Only a few commands run at once, so do may have to wait.
+// runCommand runs a command. Only a few commands run at once, so it may have to wait.
 func (s *Server) runCommand(ctx context.Context, args []string, in string) commandResult {
 	select {
 	case s.commandSlots <- struct{}{}:

@@ -42,7 +42,7 @@ type dirListing struct {
 	Unread  int  `json:"unread,omitempty"`  // directories that a search could not read
 }
 
-// describeEntry returns the entry of a name whose directory is here. ok is false if the scope has no such name.
+// describeEntry returns the entry of a name in the directory parent. ok is false if the scope has no such name.
 func (s Scope) describeEntry(parent *os.Root, name string) (e dirEntry, ok bool) {
 	base := path.Base(name)
 	e = dirEntry{Name: cli.Printable(base), Path: escapePath(name), Kind: "other"}
@@ -129,7 +129,7 @@ func (pr *pageRequest) list() error {
 	return pr.sendListing(pr.name, func(dir *os.Root, l *dirListing) error { return pr.readPage(dir, l, pageSize) })
 }
 
-// readPage fills a listing with at most so many names behind ?after.
+// readPage fills a listing with at most limit names behind ?after.
 func (pr *pageRequest) readPage(dir *os.Root, l *dirListing, limit int) error {
 	after := sortKey(pr.query("after"))
 	view := listView{pr.query("find"), sortOrder(pr.query("sort")), Scope{History: pr.History, Dashboard: pr.Dashboard}}

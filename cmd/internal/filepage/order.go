@@ -12,7 +12,7 @@ import (
 
 // sortKey is a name in a form that sorts as people expect: folders first, a Mac's "._" files last, letters whatever
 // their case and accents, and numbers by their value. The name itself follows the last zero byte, so that different
-// names have different ranks.
+// names have different keys.
 type sortKey string
 
 func nameKey(name string, dir bool) sortKey {
@@ -47,7 +47,7 @@ type sortOrder string
 
 func (o sortOrder) isByName() bool { return o != "newest" && o != "oldest" && o != "largest" }
 
-// key returns the rank in an order that is not by name. Folders stay first, and names decide between equals.
+// key returns the sort key in an order that is not by name. Folders stay first, and names decide between equals.
 func (o sortOrder) key(e dirEntry) sortKey {
 	key := uint64(e.Time.UnixMicro()) + 1<<63
 	switch {
@@ -96,7 +96,7 @@ type sortedWindow struct {
 	expires time.Time
 }
 
-// readWindow reads a whole directory, and keeps the first names of a view that rank behind after.
+// readWindow reads a whole directory, and keeps the first names of a view that sort behind after.
 func readWindow(ctx context.Context, root *os.Root, v listView, after sortKey, limit int) (*sortedWindow, error) {
 	w := &sortedWindow{view: v, after: after}
 	matches := newMatcher(v.find)

@@ -72,10 +72,10 @@ type Config struct {
 	Inotify     string              // off, watched, all
 	WhenCutOff  string              // wait, fail, read
 	CutOffAfter time.Duration       // how long an operation waits for the cluster before WhenCutOff applies
-	RepairAfter time.Duration       // a member that vanished is repaired around after so long
+	RepairAfter time.Duration       // a member that vanished is repaired around after this time
 	StoppedFor  time.Duration       // and one that was stopped or suspended
 	RepairRate  int64               // bytes a second that the leader has copied to repair or rebalance; 0: no limit
-	BalanceIn   time.Duration       // data moves once the peers have been unevenly full for so long
+	BalanceIn   time.Duration       // data moves once the peers have been unevenly full for this time
 	UpkeepHours clock.DailyWindow   // of the daily scrub and sweep
 	UnlockFile  string              // opens the locked identity; "" none
 	OnEvent     string              // a command or a web address that is told of the cluster's events; "" none
@@ -92,7 +92,7 @@ func (c *Config) capacityError(op string) error {
 
 // settingDef is one line of the table behind flags, variables, files and remembered settings.
 type settingDef struct {
-	name, defaultText, usage string          // text is the default
+	name, defaultText, usage string          // defaultText is the default
 	isSwitch                 bool            // a switch
 	isList                   bool            // its flag may be repeated
 	kind                     human.ValueKind // of its value, unless it is a switch

@@ -272,7 +272,7 @@ func (edits FileEdits) Write() error {
 	return nil
 }
 
-// Undo restores the files, except those that somebody has changed since Do.
+// Undo restores the files, except those that somebody has changed since Write.
 func (edits FileEdits) Undo() (err error) {
 	for _, e := range slices.Backward(edits) {
 		if now, _ := os.ReadFile(e.Path); string(now) == e.New {

@@ -48,7 +48,7 @@ func (c *Config) ShownToTasks() (shown map[string]string, refusal error) {
 	}
 	shown = map[string]string{}
 	for path := range strings.SplitSeq(c.TaskPaths, ",") {
-		err := checkTaskPath(path, own) // first, because a look into the drive may wait
+		err := checkTaskPath(path, own) // first, because access to the drive may wait
 		if err == nil {
 			real := filepath.Clean(ResolveMountPoint(path))
 			if err = checkTaskPath(real, own); err == nil {

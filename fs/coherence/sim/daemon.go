@@ -150,7 +150,7 @@ func (p *peer) replyValidity(obj coherence.CachedObject) time.Duration {
 // timeLeft converts a time to a validity. Call it as late as possible.
 func (p *peer) timeLeft(until time.Duration) time.Duration { return max(0, until-p.clock()) }
 
-// timeLeftInLease is left for an answer that was read under a lease, which may have ended since.
+// timeLeftInLease is formatTimeLeft for an answer that was read under a lease, which may have ended since.
 func (p *peer) timeLeftInLease(lease int, until time.Duration) time.Duration {
 	if p.leases != lease && p.s.opts.Break != OutlastLease {
 		return 0

@@ -22,7 +22,7 @@ type inbox struct {
 
 func (n *network) reaches(from, to int) bool { return !n.cut[directedLink{from, to}] }
 
-// send calls take at the other peer, or never.
+// send calls deliver at the other peer, or never.
 func (n *network) send(from, to int, deliver func()) {
 	w := directedLink{from, to}
 	if n.cut[w] {

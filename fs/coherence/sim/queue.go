@@ -133,7 +133,7 @@ type waiter struct {
 	woken bool
 }
 
-// wait suspends the running process until the gate opens.
+// wait suspends the running process until wakeAll is called for g.
 func (el *eventLoop) wait(g *waitQueue) {
 	g.waiting = append(g.waiting, &waiter{p: el.cur})
 	el.park()

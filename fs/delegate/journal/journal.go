@@ -51,7 +51,7 @@ const (
 	trimSize        = 256 << 10 // a longer file is truncated when it has no live records
 	defaultMax      = 256 << 20
 	sealedBoot      = 0       // in place of the boot's checksum: valid after any boot
-	smallRecordMax  = 64      // records of up to so many bytes may exceed Options.Max: they revoke others
+	smallRecordMax  = 64      // records up to this size may exceed Options.Max: they revoke others
 	bufferMax       = 1 << 20 // larger buffers are not kept
 	encryptedBit    = 1 << 7  // bit of a record's kind
 )

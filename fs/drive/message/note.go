@@ -20,7 +20,7 @@ type PeerReport struct {
 // HeldMax is the most files in Held. A mount with more files sets Many, and then no deleted file is removed.
 const HeldMax = 4096
 
-// Encode returns the note's bytes in a lease report.
+// Encode returns the report's bytes in a lease report.
 func (r PeerReport) Encode() []byte {
 	r.Held = r.Held[:min(len(r.Held), HeldMax)]
 	return wire.AppendFields(nil, r.fields)

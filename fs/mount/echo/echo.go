@@ -3,10 +3,10 @@
 // FUSE has no notify for events: the kernel reports only the calls that it has seen. So a process, dfs-echo, repeats
 // each change through the mount, and the daemon answers its requests without any effect (fuse/echo_linux.go).
 //
-//	Queue     the events from the log that wait for their turn
-//	Replayer  finds out which of them are watched, and turns these into steps
-//	HelperRunner    runs dfs-echo, gives it one Step at a time, and recognises its requests
-//	Main      is dfs-echo
+//	Queue         the events from the log that wait for their turn
+//	Replayer      finds out which of them are watched, and turns these into steps
+//	HelperRunner  runs dfs-echo, gives it one Step at a time, and recognises its requests
+//	Main          is dfs-echo
 //
 // An event is dropped rather than risk a change or a stale answer. DESIGN.md has the rules.
 package echo

@@ -7,7 +7,7 @@ import (
 	"dfs/fs/meta"
 )
 
-// An event waits so long for the programs in its directory.
+// These limit how long an event waits for the programs in its directory.
 const (
 	lateAfter   = 5 * time.Second  // until it counts as a gap
 	busyTimeout = 10 * time.Minute // until it is dropped

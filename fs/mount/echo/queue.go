@@ -64,7 +64,7 @@ type Queue struct {
 	names           map[meta.NameInDir]pendingName
 	added           int                    // events since the start
 	arrived         [floodEvents]time.Time // of the latest events, as a ring
-	lost            bool                   // events are missing since the last call of waiting
+	lost            bool                   // events are missing since the last call of pendingEvents
 }
 
 // NewQueue returns an empty Queue.
@@ -109,7 +109,7 @@ func (s *eventState) noteWrite(session uint64) {
 	s.wrote = true
 }
 
-// changeLocked returns the news of an inode, for the caller to add to.
+// changeLocked returns the event state of an inode, for the caller to add to.
 func (q *Queue) changeLocked(ino meta.Ino, typ meta.InodeType, index uint64, now time.Time) *eventState {
 	e := q.byInode[ino]
 	if e == nil {
@@ -241,7 +241,7 @@ func (q *Queue) floodEnd() time.Time {
 	return q.arrived[q.added%floodEvents].Add(floodWindow)
 }
 
-// finish removes an event, unless it has other news than the handled ones.
+// finish removes an event, unless its state differs from the handled one.
 func (q *Queue) finish(e *queuedEvent, handled eventState) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

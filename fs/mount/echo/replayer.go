@@ -18,7 +18,7 @@ const (
 	retryAfter       = 250 * time.Millisecond
 	triesMax         = 4
 	chunkSize        = 128 // events that share a question to their writer
-	floodTimeDivisor = 30  // during a flood, replays get one part in so many of the time
+	floodTimeDivisor = 30  // during a flood, replays get the time divided by this
 )
 
 // WatchedMount is the kernel's side of a Replayer.
@@ -75,7 +75,7 @@ type Replayer struct {
 	undecided map[meta.Ino]bool // directories whose new names this pass has left for a later one
 }
 
-// eventSnapshot is an event with its news at one moment.
+// eventSnapshot is an event with its state at one moment.
 type eventSnapshot struct {
 	*queuedEvent
 	eventState

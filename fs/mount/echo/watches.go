@@ -8,9 +8,10 @@ import (
 )
 
 const (
-	searchTimeDivisor = 50                     // searches get one part in so many of a processor's time
+	searchTimeDivisor = 50                     // searches get a processor's time divided by this
 	searchBurst       = 500 * time.Millisecond // of that time may be used at once
-	watchDelayMax     = 250 * time.Millisecond // a recursive watcher adds a new directory so soon after its CREATE
+	// a recursive watcher adds a new directory within this time after its CREATE
+	watchDelayMax = 250 * time.Millisecond
 )
 
 // watchStatus says what to do with an event. Of several, the largest counts.

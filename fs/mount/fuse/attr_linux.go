@@ -17,8 +17,8 @@ var typeBits = map[meta.InodeType]uint32{
 	meta.Socket: syscall.S_IFSOCK, meta.CharDev: syscall.S_IFCHR, meta.BlockDev: syscall.S_IFBLK,
 }
 
-// typeOf is the inverse of formats. It returns 0 for unknown bits. A mode without type bits means a regular file, as in
-// mknod(2).
+// typeOf is the inverse of typeBits. It returns 0 for unknown bits. A mode without type bits means a regular file, as
+// in mknod(2).
 func typeOf(mode uint32) meta.InodeType {
 	if mode&syscall.S_IFMT == 0 {
 		return meta.File
@@ -69,7 +69,7 @@ func splitTime(t meta.Time) (sec uint64, nsec uint32) {
 	return uint64(s), uint32(ns)
 }
 
-// joinTime is the inverse of split.
+// joinTime is the inverse of splitTime.
 func joinTime(sec uint64, nsec uint32) meta.Time { return meta.TimeAt(int64(sec), int64(nsec)) }
 
 // remaining returns how long the kernel may cache an answer that is valid until the given time. Call it last, just

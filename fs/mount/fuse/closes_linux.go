@@ -13,7 +13,7 @@ import (
 const (
 	closesPoll  = 200 * time.Microsecond
 	closesPause = 10 * time.Millisecond // replaces the look into the inboxes if there is no ledger
-	queuedMax   = 1024                  // after so many requests, a queue that is never empty counts as read
+	queuedMax   = 1024                  // after this number of requests, a queue that is never empty counts as read
 )
 
 // drainCloses waits until the RELEASE requests for ino that the kernel has queued so far are carried out. A worker may

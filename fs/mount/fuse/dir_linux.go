@@ -63,7 +63,7 @@ func (r *rawFS) ReadDirPlus(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEnt
 	})
 }
 
-// listCached is fill for a handle that may use the kernel's cache.
+// listCached is fillListing for a handle that may use the kernel's cache.
 func (r *rawFS) listCached(
 	ctx *requestCtx, in *fuse.ReadIn, entrySize int, plus bool, dot func(fuse.DirEntry) bool,
 	add func(fuse.DirEntry, *vfs.ListedEntry) bool,

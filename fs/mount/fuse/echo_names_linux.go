@@ -22,8 +22,9 @@ import (
 // running program's path from it. This file finds out whether any program depends on that entry.
 
 const (
-	enterDelayMax = 50 * time.Millisecond // a thread that gets a processor enters a directory so soon after its look-up
-	barredTimeout = time.Second           // the longest wait of a look-up for a step
+	// a thread that gets a processor enters a directory within this time after its look-up
+	enterDelayMax = 50 * time.Millisecond
+	barredTimeout = time.Second // the longest wait of a look-up for a step
 )
 
 // dirUseTracker tracks the use of directories, while events are on.

@@ -61,8 +61,8 @@ var (
 	requestBuffers = sync.Pool{New: func() any { return new(requestBuffer) }}
 )
 
-// requestBuffer has the memory for one request and its reply. Thousands of requests may wait at once, so an exchange
-// gives its large buffer back after it has read a small request.
+// requestBuffer has the memory for one request and its reply. Thousands of requests may wait at once, so a
+// requestBuffer gives its large buffer back after it has read a small request.
 type requestBuffer struct {
 	request           []byte
 	large             *[largeBytes]byte // the memory of request; nil if smallIn suffices

@@ -83,7 +83,7 @@ func (s *Server) quiesce(
 
 // haltState keeps the workers of a loop from reading.
 type haltState struct {
-	parked  atomic.Int32 // workers that wait for over
+	parked  atomic.Int32 // workers that wait for resumed
 	resumed chan struct{}
 }
 

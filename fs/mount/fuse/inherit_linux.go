@@ -102,7 +102,7 @@ func findPreviousMount(point string, opts Options) (p previousMount) {
 	return p
 }
 
-// close releases a predecessor that was not taken over.
+// close releases a previous mount that was not taken over.
 func (p previousMount) close() {
 	p.below.Close()
 	_ = unix.Munmap(p.memory) // fails if there is none

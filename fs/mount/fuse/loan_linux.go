@@ -14,7 +14,8 @@ import (
 // in the read-ahead cache. So rawFS.Read leaves them out of the buffer, and the exchange sends them from where they
 // are.
 
-// readLoans has a *loan for each READ that is between rawFS.Read and its reply. The key is the address of its buffer.
+// readLoans has a *readLoan for each READ that is between rawFS.Read and its reply. The key is the address of its
+// buffer.
 var readLoans sync.Map
 
 // readLoan has the bytes that are missing in the buffer of a READ.

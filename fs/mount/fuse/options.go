@@ -31,7 +31,7 @@ type Options struct {
 	Holder   *holder.DaemonLink // keeps the mount for the next daemon; nil: it ends with this one
 	Identity string             // of the drive; a mount of another one is not taken over
 
-	wrapConn func(kernelConn) kernelConn // replaces the mount's link in tests
+	wrapConn func(kernelConn) kernelConn // replaces the mount's kernelConn in tests
 }
 
 // kernelConn is the part of the mount's connection to the kernel that tests replace.

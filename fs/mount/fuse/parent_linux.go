@@ -47,7 +47,7 @@ func (t *dirReplyTracker) noteChange(thread uint32, now time.Time) (notify bool)
 	return t.notified
 }
 
-// withDirTracker calls f with the parent of a directory that the kernel knows.
+// withDirTracker calls f with the tracker of a directory that the kernel knows.
 func (r *kernelRefs) withDirTracker(dir meta.Ino, f func(p *dirReplyTracker)) {
 	s := &r.shards[dir%refShards]
 	s.mu.Lock()

@@ -50,7 +50,7 @@ type requestOrigin struct {
 }
 
 // workerScheduler decides how many workers read a mount's requests. The number of workers that are answering has no
-// limit here: there is one for each request in progress. workerScheduler does no I/O, and is safe for concurrent use.
+// limit here: there is one for each request in progress. The scheduler does no I/O, and is safe for concurrent use.
 type workerScheduler struct {
 	readersMax int  // maximum workers that wait for requests in parallel mode
 	mayPoll    bool // false on one processor, where polling would keep the program from running
@@ -68,7 +68,7 @@ type workerScheduler struct {
 	lastLockedDir uint64        // requestOrigin.lockedDir of the last request that had one
 	overloaded    bool          // in the last period
 
-	checking bool   // the timer will call check
+	checking bool   // the timer will call checkStall
 	requests uint64 // number of requests so far
 	checked  uint64 // value of requests at the last check
 
@@ -91,8 +91,8 @@ func (w *workerScheduler) streakOf(thread uint32) *quickStreak {
 	return s
 }
 
-// noteReceived notes that a worker has read a request. If another is true, the caller must start another worker. If
-// check is true, it must call check after stallCheckInterval.
+// noteReceived notes that a worker has read a request. If startWorker is true, the caller must start another worker. If
+// startTimer is true, it must call checkStall after stallCheckInterval.
 func (w *workerScheduler) noteReceived(from requestOrigin) (startWorker, startTimer bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -132,7 +132,7 @@ func (w *workerScheduler) count() int {
 	return w.workers
 }
 
-// checkStall detects a serial worker that is stuck in an answer. Its results are those of received.
+// checkStall detects a serial worker that is stuck in an answer. Its results are those of noteReceived.
 func (w *workerScheduler) checkStall() (startWorker, check bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -86,7 +86,7 @@ func (t *sizeTracker) noteReply(to requestStamp, now time.Time) bool {
 	return t.phase == sizeSettled && to.began.After(t.skippedAt)
 }
 
-// withSizeTracker calls f with the resize of ino, if others have changed the inode's bytes.
+// withSizeTracker calls f with the sizeTracker of ino, if others have changed the inode's bytes.
 func (r *kernelRefs) withSizeTracker(ino meta.Ino, f func(z *sizeTracker)) {
 	s := &r.shards[ino%refShards]
 	s.mu.Lock()
@@ -107,7 +107,7 @@ func (r *kernelRefs) markSizeSettled(ino meta.Ino) {
 	r.withSizeTracker(ino, func(z *sizeTracker) { z.phase = sizeSettled })
 }
 
-// attrValidity is like left, for the attributes in a reply. It returns 0 while the file is unsettled.
+// attrValidity is like remaining, for the attributes in a reply. It returns 0 while the file is unsettled.
 func (r *rawFS) attrValidity(to requestStamp, st *meta.Inode, until time.Duration) time.Duration {
 	left := r.remaining(until)
 	if st.Type == meta.Dir {

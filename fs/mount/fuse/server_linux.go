@@ -50,8 +50,8 @@ type Server struct {
 
 	mu       sync.Mutex
 	deviceFD int        // our own descriptor of the device; -1 after it was closed
-	file     *os.File   // owns dup
-	kernel   kernelConn // uses dup
+	file     *os.File   // owns deviceFD
+	kernel   kernelConn // uses deviceFD
 }
 
 var (

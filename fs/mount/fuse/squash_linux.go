@@ -105,7 +105,7 @@ func (c *accessChecker) statAccess(ino uint64) (meta.Inode, acl.FilePerms, fuse.
 	return i, acl.FilePerms{UID: i.UID, GID: i.GID, Mode: i.Mode, List: list}, toStatus(err)
 }
 
-// checkRights returns EACCES unless the user has these rights. A nil request may do everything.
+// checkRights returns EACCES unless the user has these rights. A nil checker may do everything.
 func (c *accessChecker) checkRights(ino uint64, want uint32) fuse.Status {
 	if c == nil {
 		return fuse.OK

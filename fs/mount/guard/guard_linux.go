@@ -26,7 +26,7 @@ const (
 	startTimeout   = 10 * time.Second       // until a new process must report that it works
 	pauseMin       = 100 * time.Millisecond // before another process is started; doubled each time
 	pauseMax       = time.Minute
-	stableAfter    = time.Minute // after a process has worked for so long, the next pause is pauseMin again
+	stableAfter    = time.Minute // after a process has worked for this time, the next pause is pauseMin again
 	lastMessageMax = 4096        // bytes of a process's last message
 )
 

@@ -30,8 +30,8 @@ const (
 )
 
 const (
-	wardOffset        = 8    // offset of the ward in the page: JSON, followed by zeros
-	listedOffset      = 8192 // offset of the mount.ListedDirSet; the ward's path has at most 4096 bytes
+	wardOffset        = 8    // offset of the guardedDaemon in the page: JSON, followed by zeros
+	listedOffset      = 8192 // offset of the mount.ListedDirSet; the mount's path has at most 4096 bytes
 	markedOffset      = listedOffset + 8*mount.ListedDirsMax
 	pageBytes         = markedOffset + 8*mount.MarkedFilesMax
 	detachedArg       = "--detached"           // argument of the second of the two processes that a start needs
@@ -77,7 +77,7 @@ func (d deviceConn) ExpireMarked() { _ = d.Device.ExpireMarked(d.marked) }
 
 func (d deviceConn) Abort() error { return mount.Abort(d.Point, d.Number) }
 
-// Nested answers false if the search takes so long that the names would expire too late.
+// Nested answers false if the search outlasts timeout, because the names would then expire too late.
 func (d deviceConn) Nested(timeout time.Duration) bool {
 	found := make(chan bool, 1)
 	go func() { found <- mount.NewNestedMountFinder(d.Point, d.Number).SearchThrottled().Any }() // ends with the search

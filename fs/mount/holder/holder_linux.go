@@ -14,7 +14,7 @@ import (
 	"dfs/net/fault"
 )
 
-// socketEnvVar tells a daemon the descriptor of its line.
+// socketEnvVar tells a daemon the descriptor of its control socket.
 const socketEnvVar = "DFS_HOLDER"
 
 // Holder holds the mount of one peer. It is safe for concurrent use.
@@ -31,12 +31,12 @@ type Holder struct {
 	daemon        *controlConn // nil unless the present daemon has said hello
 }
 
-// New returns a Holder. Programs wait for the next daemon for patience at most.
+// New returns a Holder. Programs wait for the next daemon for timeout at most.
 func New(timeout time.Duration, log *slog.Logger) *Holder {
 	return &Holder{timeout: timeout, log: log}
 }
 
-// Connect gives a daemon its line. The caller must call ended when cmd has ended or has failed to start.
+// Connect gives a daemon its control socket. The caller must call ended when cmd has ended or has failed to start.
 func (h *Holder) Connect(cmd *exec.Cmd) (ended func()) {
 	l, theirs, err := newPair()
 	if err != nil {

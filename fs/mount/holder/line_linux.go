@@ -116,7 +116,7 @@ func parseMountRights(rights []byte, ended bool) *HeldMount {
 	return nil
 }
 
-// send sends a message. After an error it closes the line, so that nobody waits for a reply.
+// send sends a message. After an error it closes the connection, so that nobody waits for a reply.
 func (c *controlConn) send(m message) {
 	var rights []byte
 	if m.mount != nil {

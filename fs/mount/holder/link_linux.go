@@ -12,7 +12,7 @@ import (
 const answerTimeout = 20 * time.Second
 
 // DaemonLink connects a daemon to its holder, for the life of the process. A nil DaemonLink is a holder that holds
-// nothing. If the holder ends, so does the daemon; so errors of the line are not reported.
+// nothing. If the holder ends, so does the daemon; so errors of the connection are not reported.
 type DaemonLink struct {
 	conn   *controlConn
 	daemon atomic.Pointer[Daemon]

@@ -148,7 +148,7 @@ type Ledger struct {
 	freeChunks []uint64
 }
 
-// SizeFor returns the size of a ledger with so many records. A large ledger uses a part of that for spools.
+// SizeFor returns the size of a ledger with the given number of records. A large ledger uses a part of that for spools.
 func SizeFor(records int) int {
 	return int(unsafe.Sizeof(header{})) + records*int(unsafe.Sizeof(Record{}))
 }

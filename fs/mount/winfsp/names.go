@@ -48,8 +48,8 @@ func fromWindows(shown string) (name string, ok bool) {
 	return name, escape(shown, false) == toWindows(name)
 }
 
-// escape replaces characters that Windows does not allow. If the flag "escapePrivate" is set, it also replaces
-// characters from U+F000 to U+F0FF.
+// escape replaces characters that Windows does not allow. If escapePrivate is set, it also replaces characters from
+// U+F000 to U+F0FF.
 func escape(s string, escapePrivate bool) string {
 	if isPlainName(s) {
 		return s

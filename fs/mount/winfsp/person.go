@@ -42,7 +42,7 @@ func (pf *pathFS) checkPerson(st *meta.Inode, need uint32) error {
 	return err
 }
 
-// checkPersonByIno is may for the number of an inode.
+// checkPersonByIno is checkPerson for the number of an inode.
 func (pf *pathFS) checkPersonByIno(ino meta.Ino, need uint32) error {
 	if pf.person == nil {
 		return nil

@@ -163,8 +163,8 @@ func (s *Server) Run(ctx context.Context) error {
 	return s.err
 }
 
-// unmountAndWait unmounts. Requests that wait for an unreachable cluster keep the mount up; leave cancels them after
-// unmountTimeout.
+// unmountAndWait unmounts. Requests that wait for an unreachable cluster keep the mount up; unmountAndWait cancels them
+// after unmountTimeout.
 func (s *Server) unmountAndWait() {
 	_ = s.Unmount()
 	timeout := time.NewTimer(unmountTimeout)

@@ -11,7 +11,7 @@ import (
 )
 
 // crashOnPanicHost ends the process when a request panics. cgofuse has no hook for that, and would answer EIO without a
-// word. So strict repeats every method of host.
+// word. So it repeats every method of cgofuseHost.
 type crashOnPanicHost struct {
 	*meteredHost
 	log *slog.Logger

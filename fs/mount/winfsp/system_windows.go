@@ -28,7 +28,8 @@ var operationContext = sync.OnceValue(func() uintptr {
 	return address
 })
 
-// currentRequest returns the request that the calling method of host answers. It must run on that method's goroutine.
+// currentRequest returns the request that the calling method of cgofuseHost answers. It must run on that method's
+// goroutine.
 func currentRequest() *driverRequest {
 	address, _, _ := syscall.SyscallN(operationContext())
 	// memory of WinFsp, which begins with a pointer to the request

@@ -33,7 +33,7 @@ type pathFS struct {
 	vacated recentMap[foldedName, vacatedName]
 	twins   sync.Map // see noteTwin; at most one foldedName for each pair of files, and never forgotten
 
-	mu     sync.Mutex           // taken before pathCache.mu
+	mu     sync.Mutex           // taken before paths.mu
 	opens  map[uint64]*openFile // by handle
 	byPath map[string][]*openFile
 }
@@ -57,7 +57,7 @@ type resolvedPath struct {
 	createErr     error      // why a file with this name cannot be created
 }
 
-// walk resolves a path. If the name does not exist, it returns the place for a new file. If a directory on the path
+// walk resolves a path. If the name does not exist, it returns the position of a new file. If a directory on the path
 // does not exist, it returns fault.NotExist; if it is not a directory, fault.NotDir.
 func (pf *pathFS) walk(path string) (resolvedPath, error) {
 	a, err := pf.fs.Getattr(pf.ctx, meta.Root)
@@ -127,7 +127,7 @@ func (pf *pathFS) shownName(name string) string {
 // findTries limits the look-ups of a name that is renamed all the time.
 const findTries = 8
 
-// findChild looks up the name of p. On Windows, if it does not exist as asked, find looks for another spelling.
+// findChild looks up the name of p. On Windows, if it does not exist as asked, findChild looks for another spelling.
 func (pf *pathFS) findChild(p *resolvedPath) error {
 	for range findTries {
 		e, err := pf.fs.Lookup(pf.ctx, p.dir.Ino, p.name, nil)

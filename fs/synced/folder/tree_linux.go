@@ -95,7 +95,7 @@ func (t *fsTree) withFD(op, name string, flags int, use func(fd int) error) erro
 	return pathError(op, name, use(fd))
 }
 
-// withFile is like with, and reports an error of the close. It does not wait for the writer of a pipe.
+// withFile is like withFD, and reports an error of the close. It does not wait for the writer of a pipe.
 func (t *fsTree) withFile(name string, flags int, use func(*os.File) error) error {
 	fd, err := t.open(name, flags|unix.O_NONBLOCK)
 	if err != nil {

@@ -27,7 +27,7 @@ func (m *Manager) DrainCloses(ctx context.Context, ino meta.Ino) {
 	}
 }
 
-// pendingUnlocksOf returns the ends of a file's pendingUnlocks.
+// pendingUnlocksOf returns the done channels of a file's pendingUnlocks.
 func (lr *lockRegistry) pendingUnlocksOf(ino meta.Ino) (signals []chan struct{}) {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()

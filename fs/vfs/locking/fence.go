@@ -21,7 +21,7 @@ import (
 type fenceSet struct {
 	manager *Manager
 	mount   *Mount
-	armed   atomic.Bool // there are stakes or fences
+	armed   atomic.Bool // there are candidates or fences
 
 	mu         sync.Mutex // taken last; it also guards the maps of each fence
 	candidates map[Handle]fenceCandidate
@@ -60,7 +60,7 @@ type fence struct {
 
 // Kinds of notes, which are the flags of ledger.FenceNote.
 const (
-	notedCandidate ledger.RecordFlags = iota + 1 // has the stake; only in the ledger
+	notedCandidate ledger.RecordFlags = iota + 1 // has the fenceCandidate; only in the ledger
 	notedSession                                 // a session of this mount
 	notedCreated                                 // a file that a covered process has created exclusively
 	notedChanged                                 // an inode that it has changed last; the value is its ctime afterwards
@@ -186,7 +186,7 @@ func (set *fenceSet) stopWriters(raised []*fence) {
 	}
 }
 
-// Unfence forgets the stake and the fence of a handle that has ended.
+// Unfence forgets the candidate and the fence of a handle that has ended.
 func (m *Manager) Unfence(id Handle) {
 	fc := &m.fences
 	if !fc.armed.Load() {

@@ -16,7 +16,7 @@ type ProcessInspector interface {
 }
 
 const (
-	coverCacheTTL = time.Second // a fence remembers for so long which threads it covers
+	coverCacheTTL = time.Second // a fence remembers which threads it covers for this time
 	ancestorsMax  = 256
 )
 

@@ -139,7 +139,7 @@ func (lr *lockRegistry) hasPresenceLock(ino meta.Ino) bool {
 	return lr.anyOwnerHolds(ino, meta.MayBePresenceLock)
 }
 
-// anyOwnerHolds reports whether some program of this mount has a fitting lock on a file.
+// anyOwnerHolds reports whether some program of this mount has a matching lock on a file.
 func (lr *lockRegistry) anyOwnerHolds(ino meta.Ino, match func(lock.Lock) bool) bool {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()

@@ -133,8 +133,8 @@ func (lr *lockRegistry) nextRequestID() uint64 {
 }
 
 // beginRequest registers a request for l through a handle. Until the request ends, its owner counts as one that may
-// have locks. If unlocks of the same owner are pending, begin returns no request, but a channel that is closed when
-// they have ended.
+// have locks. If unlocks of the same owner are pending, beginRequest returns no request, but a channel that is closed
+// when they have ended.
 func (lr *lockRegistry) beginRequest(
 	ino meta.Ino, id Handle, l lock.Lock, offline bool,
 ) (req *lockRequest, unlocksDone <-chan struct{}) {
@@ -380,7 +380,7 @@ func (lr *lockRegistry) restartRequest(req *lockRequest) {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
 	if lr.requests[req.id] == req {
-		delete(lr.requests, req.id) // so that grant does not find it
+		delete(lr.requests, req.id) // so that wakeGranted does not find it
 		close(req.granted)
 	}
 }

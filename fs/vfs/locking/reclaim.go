@@ -34,7 +34,7 @@ type unconfirmedLocks struct {
 	lockedOffline map[meta.Ino]uint64  // files that were locked while cut off, and the index of the state at that time
 	writers       map[Handle]*OpenFile // those that could write at the beginning; never changed
 	written       []meta.Ino           // their files
-	changes       int                  // counts the additions to ended and shown
+	changes       int                  // counts the additions to endedSessions and lockedOffline
 	decided       chan struct{}
 }
 

@@ -187,7 +187,7 @@ func (m *Manager) Recover(logged map[meta.Ino][]lock.Lock) (lost bool) {
 			delete(owners, h)
 			continue
 		}
-		// A call that has failed made a lock shared; see cancel.
+		// A call that has failed made a lock shared; see withdrawRequest.
 		if !coversLocks(owner.table.Held, logged[h.ino], true) {
 			m.data.FailHandles(slices.Collect(maps.Keys(owner.handles)))
 		}

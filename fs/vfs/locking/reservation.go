@@ -28,9 +28,9 @@ import (
 // Files in other directories have reservations with stricter rules (reservation_tied.go).
 
 const (
-	reservationIdleTTL = time.Second // an unused reservation ends after so long
+	reservationIdleTTL = time.Second // an unused reservation ends after this time
 	reservationsMax    = 1024        // maximum reservations: beyond that, locks are taken in the log
-	// after a program had to wait for a lock, or another mount wanted one, the file is not reserved for so long
+	// after a program had to wait for a lock, or another mount wanted one, the file is not reserved for this time
 	contentionBackoff = 10 * time.Second
 )
 
@@ -148,7 +148,7 @@ func (rt *reservationTable) getSettled(ctx context.Context, k reservationKey) (*
 }
 
 // beginReserve begins to make a reservation. The result is nil if there is one, or too many, or if the file is
-// contended. The caller must call end.
+// contended. The caller must call endChange.
 func (rt *reservationTable) beginReserve(k reservationKey, session uint64, tied bool) *reservation {
 	unprotected := rt.manager.unprotectedFiles(k.ino)
 	rt.mu.Lock()
@@ -164,7 +164,7 @@ func (rt *reservationTable) beginReserve(k reservationKey, session uint64, tied 
 }
 
 // beginReplace begins to replace a reservation. The result is nil if it has changed meanwhile. The caller must call
-// end.
+// endChange.
 func (rt *reservationTable) beginReplace(k reservationKey, x *reservation) *reservation {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
@@ -176,7 +176,8 @@ func (rt *reservationTable) beginReplace(k reservationKey, x *reservation) *rese
 	return x
 }
 
-// endChange ends a change that make or leave has begun. "exists" says whether the reservation exists afterwards.
+// endChange ends a change that beginReserve or beginReplace has begun. exists says whether the reservation exists
+// afterwards.
 func (rt *reservationTable) endChange(k reservationKey, x *reservation, exists bool, now time.Time) {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
@@ -485,7 +486,7 @@ func (rt *reservationTable) isObsolete(k reservationKey) bool {
 	return x.leaving || !delegated || (unused && x.Empty())
 }
 
-// expire replaces the reservations that are over.
+// expire replaces the reservations that are obsolete.
 func (rt *reservationTable) expire() {
 	if rt.mount.CutOff() != nil {
 		return

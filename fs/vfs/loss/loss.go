@@ -65,7 +65,7 @@ type HandleErrors struct {
 	pendingErr error // guarded by Tracker.mu
 }
 
-// New returns a book with the losses in l, which may be nil. A ledger ends with its peer, so store must remember the
+// New returns a Tracker with the losses in l, which may be nil. A ledger ends with its peer, so store must remember the
 // files whose next fsync fails. stored are those that it has from earlier.
 func New(l *ledger.Ledger, stored []uint64, store func(ino meta.Ino, unreported bool)) *Tracker {
 	b := &Tracker{ledger: l, persist: store, open: map[*HandleErrors]meta.Ino{},

@@ -31,7 +31,7 @@ type MountPair struct {
 	Refuse       atomic.Pointer[func() error] // its ops happen, and this is what is heard of them
 
 	Leaseless atomic.Bool  // B gets no lease
-	Skipped   atomic.Int64 // A's clock is so many nanoseconds ahead
+	Skipped   atomic.Int64 // nanoseconds by which A's clock is ahead
 }
 
 // SessionOfB is the session of MountPair.B.

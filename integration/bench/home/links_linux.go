@@ -19,7 +19,7 @@ type transferStats struct {
 	sent, received float64 // for each useful byte
 }
 
-// measureTransfer measures work that moves so many useful bytes.
+// measureTransfer measures work that moves usefulBytes.
 func measureTransfer(h harness.Host, usefulBytes float64, work func()) transferStats {
 	sentBefore, receivedBefore := h.Traffic()
 	began := time.Now()

@@ -25,7 +25,7 @@ func canSync(dir string) bool {
 	return strings.Contains(string(help), "dfsctl sync [command]")
 }
 
-// newPair prepares both machines. Nothing travels before begin.
+// newPair prepares both machines. Nothing travels before firstCopy.
 func (t *trial) newPair(mbit int) *syncPair {
 	p := &syncPair{trial: t, server: &machine{mbit: mbit}, laptop: &machine{mbit: mbit, laptop: true}}
 	switch all := []*machine{p.server, p.laptop}; t.system {

@@ -187,7 +187,7 @@ func (a *archiveDrive) up(m *machine, flags ...string) {
 	a.wait(m, "ready")
 }
 
-// settle waits until the log stands still and the peers are nearly idle, but no longer than most.
+// settle waits until the log stands still and the peers are nearly idle, but no longer than maxWait.
 func (a *archiveDrive) settle(maxWait time.Duration) {
 	state := func() (index uint64, seconds float64) {
 		for _, g := range a.gauges {

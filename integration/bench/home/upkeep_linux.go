@@ -33,7 +33,7 @@ func (t *trial) startFilled(s fileSet, layout string) (mountedDrive, *machine) {
 	return d, m
 }
 
-// manyExtents is filled with 4,800 extents.
+// manyExtents is startFilled with 4,800 extents.
 func (t *trial) manyExtents() (d mountedDrive, m *machine, s fileSet, extents float64) {
 	s = fileSet{"photos", scaled(300), 16 * extentSize}
 	d, m = t.startFilled(s, fmt.Sprint("unit=", extentSize))

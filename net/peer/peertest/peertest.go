@@ -523,7 +523,7 @@ func testPayloadIsReusable(t *testing.T, factory TransportFactory) {
 			p[j]++
 		}
 	}
-	// However a cancelled transfer ended, a later call must succeed within the suite's patience.
+	// However a cancelled transfer ended, a later call must succeed within waitTimeout.
 	for deadline := time.Now().Add(waitTimeout); ; {
 		if _, err := g.call(0, 1, "double", 1); err == nil || time.Now().After(deadline) {
 			if err != nil {

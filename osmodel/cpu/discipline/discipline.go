@@ -75,7 +75,7 @@ type policyRule interface {
 	// e became ready: for the first time, or again after a wait
 	join(e *queueEntry, others func(func(*queueEntry) bool), again bool)
 	charge(e *queueEntry, ticks int64) // e ran
-	// when preempts or advance may change although nothing happens; 0: never
+	// when shouldPreempt or advance may change although nothing happens; 0: never
 	nextChange(now int64, waiting []*queueEntry) int64
 	advance(now int64, everyone func(yield func(*queueEntry) bool)) // the time is now
 }

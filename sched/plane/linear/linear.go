@@ -36,7 +36,7 @@ type Workload struct {
 	after   func(*historyRun) // called when all clients have ended; may be nil
 }
 
-// Workloads has all kinds. They can run at the same time.
+// Workloads has all workloads. They can run at the same time.
 var Workloads = []Workload{Memory, Semaphores, Queues}
 
 // historyRun is the state that the clients of one history share.

@@ -86,7 +86,7 @@ type RootedPath struct {
 	Writable bool
 }
 
-// Find returns the place of name, or fs.ErrNotExist if it is in no bind. The innermost bind counts.
+// Find returns the location of name, or fs.ErrNotExist if it is in no bind. The innermost bind counts.
 func (t *BindTree) Find(name string) (RootedPath, error) {
 	if !path.IsAbs(name) {
 		name = path.Join(t.dir, name)

@@ -178,7 +178,7 @@ func (g *controlGroup) dirs() []string {
 	return slices.DeleteFunc([]string{g.unified, g.memory, g.pids}, func(d string) bool { return d == "" })
 }
 
-// openJoinFDs returns the descriptors by which a process begins in the group, or joins it: see request.
+// openJoinFDs returns the descriptors by which a process begins in the group, or joins it: see spawnRequest.
 func (g *controlGroup) openJoinFDs() (fds []int, err error) {
 	for _, dir := range g.dirs() {
 		name := dir + "/tasks"

@@ -13,7 +13,7 @@ import (
 	"dfs/net/fault"
 )
 
-// call is an allowed system call. With a mask, the masked argument must be one of values, or with not, none of them.
+// call is an allowed system call. With a mask, the masked argument must be one of values, or if negated, none of them.
 type call struct {
 	nr           uint32
 	arg          uint32
@@ -30,8 +30,8 @@ func (c call) isUnconditional() bool { return c.mask == 0 && !c.viaConnector }
 // syscallRange is a half-open range of numbers of calls.
 type syscallRange struct{ from, to uint32 }
 
-// joinRanges joins the plain calls that have consecutive numbers. The kernel compiles the filter anew for each sandbox
-// and tries it with every number, so a shorter filter saves time for each command.
+// joinRanges joins the unconditional calls that have consecutive numbers. The kernel compiles the filter anew for each
+// sandbox and tries it with every number, so a shorter filter saves time for each command.
 func joinRanges(calls []call) (ranges []syscallRange) {
 	var numbers []uint32
 	for _, c := range calls {
@@ -135,7 +135,7 @@ func assembleFilter(arch uint32, calls []call) ([]bpf.RawInstruction, error) {
 	return bpf.Assemble(p)
 }
 
-// kernelFilter is program for this machine, in the kernel's form.
+// kernelFilter is assembleFilter for this machine, in the kernel's form.
 func kernelFilter(calls []call) ([]unix.SockFilter, error) {
 	arch, ok := map[string]uint32{"amd64": unix.AUDIT_ARCH_X86_64, "arm64": unix.AUDIT_ARCH_AARCH64}[runtime.GOARCH]
 	if !ok {

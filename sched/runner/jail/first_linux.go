@@ -14,8 +14,9 @@ import (
 // Descriptors of process 1, after the three standard ones. Further descriptors from the runner follow.
 const (
 	talkInFD, talkOutFD = 3, 4 // the program gets them
-	runnerFD            = 5    // socket: hello and report go out; the script and then the numbers of signals come in
-	listenerFD          = 6    // gets the program's connect calls
+	// socket: helloMessage and exitReport go out; the script and then the numbers of signals come in
+	runnerFD   = 5
+	listenerFD = 6 // gets the program's connect calls
 )
 
 // helloMessage answers a request to the spawner. Its sender is process 1 if that was started, and otherwise the

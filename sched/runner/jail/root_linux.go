@@ -272,7 +272,7 @@ func (s *syscallScript) openDir(dir any, name string) stepRef {
 	return s.call(unix.SYS_OPENAT2, dir, name, s.putBytes(bytesOf(noLinks)), unix.SizeofOpenHow)
 }
 
-// describeBind is doing for the steps of a bind.
+// describeBind is describe for the steps of a bind.
 func (s *syscallScript) describeBind(b Bind, purpose string) {
 	s.explain = func(errno unix.Errno) error {
 		if errno == unix.ELOOP {
@@ -283,7 +283,7 @@ func (s *syscallScript) describeBind(b Bind, purpose string) {
 }
 
 // mountBind mounts a directory of the task in the new root. The mount point may lie inside another bind, where a user
-// could have put symbolic links. So bind follows none, and holds each directory of the path open until the mount.
+// could have put symbolic links. So mountBind follows none, and holds each directory of the path open until the mount.
 func (s *syscallScript) mountBind(t openBind, rules landlockRuleset) {
 	attributes := uint64(unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NODEV)
 	if !t.Writable {

@@ -138,7 +138,7 @@ type Conn struct {
 	lineMax int
 }
 
-// New makes an end that accepts lines of up to max bytes.
+// New makes an end that accepts lines of up to lineMax bytes.
 func New(r io.Reader, w io.Writer, lineMax int) *Conn {
 	return &Conn{r: bufio.NewReaderSize(r, 16<<10), w: w, lineMax: lineMax}
 }

@@ -176,7 +176,7 @@ func writerError(w admin.Writing) error {
 	return errors.New(w.Reason)
 }
 
-// changeListener hears where to look. Paths are relative to the folder.
+// changeListener is told which paths to check. Paths are relative to the folder.
 type changeListener interface {
 	pathChanged(path string)   // with all below it
 	rightsChanged(path string) // of a directory, or its other attributes

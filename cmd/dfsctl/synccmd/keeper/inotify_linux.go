@@ -109,7 +109,7 @@ func (w *treeWatcher) handleEvent(wd int, mask uint32, name string) {
 	name = path.Join(dir, name)
 
 	switch {
-	case mask&unix.IN_Q_OVERFLOW != 0: // not renew, whose own events could fill the queue again
+	case mask&unix.IN_Q_OVERFLOW != 0: // not rewatchTree, whose own events could fill the queue again
 		w.watchTree(".")
 		w.listener.pathChanged(".")
 	case !known:

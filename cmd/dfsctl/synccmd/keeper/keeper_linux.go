@@ -36,7 +36,7 @@ type folderSyncer struct {
 	saved  atomic.Pointer[Report] // as in the store
 	loaded atomic.Bool            // a round has succeeded, so the pair knows its conflicts
 
-	reported chan struct{} // wakes announce
+	reported chan struct{} // wakes notifyDesktop
 }
 
 var _ changeListener = (*folderSyncer)(nil)

@@ -58,7 +58,7 @@ func (s FolderStore) callSyncer(ctx context.Context, f Folder, verb string, d Pa
 	return r, err
 }
 
-// isNoSyncerError reports whether an error of ask means that no keeper runs.
+// isNoSyncerError reports whether an error of callSyncer means that no process syncs the folder.
 func isNoSyncerError(err error) bool {
 	return err != nil && (fault.KindOf(err) == fault.NotExist || fault.KindOf(err) == fault.Unreachable)
 }

@@ -1,7 +1,7 @@
 // Package access keeps the logins and links of one WebDAV server, and lends a goroutine the rights of their accounts.
 //
-// The rows are one file in the server's state directory. Commands and the server change it under a lock file, and the
-// server reads it again when it has changed. It has only the hashes of secrets.
+// The grants (logins and links) are one file in the server's state directory. Commands and the server change it under a
+// lock file, and the server reads it again when it has changed. It has only the hashes of secrets.
 package access
 
 import (
@@ -17,10 +17,10 @@ import (
 	"dfs/cluster/admin"
 )
 
-// GrantKind says what a row allows.
+// GrantKind says what a grant allows.
 type GrantKind string
 
-// The kinds of rows. All but the first two are links.
+// The kinds of grants. All but the first two are links.
 const (
 	Writer GrantKind = "read-write"
 	Reader GrantKind = "read-only"
@@ -29,10 +29,10 @@ const (
 	Upload GrantKind = "upload"
 )
 
-// IsLogin reports whether a row of this kind has a name and a password.
+// IsLogin reports whether a grant of this kind has a name and a password.
 func (k GrantKind) IsLogin() bool { return k == Writer || k == Reader }
 
-// IsLink reports whether a row of this kind has a secret address.
+// IsLink reports whether a grant of this kind has a secret address.
 func (k GrantKind) IsLink() bool { return k == Folder || k == File || k == Upload }
 
 // Sizes for upload links.

@@ -22,11 +22,11 @@ const (
 	fileName       = "access.json"
 	schema         = 1
 	linksMax       = 1000                // of one maker
-	endedRetention = 30 * 24 * time.Hour // so long, visitors are told that their link has ended
+	endedRetention = 30 * 24 * time.Hour // how long visitors are told that their link has ended
 	lockTimeout    = time.Minute
 )
 
-// GrantTable is the file of rows in a state directory.
+// GrantTable is the file of grants in a state directory.
 type GrantTable struct {
 	Dir  string
 	last atomic.Pointer[cachedTable]
@@ -44,7 +44,7 @@ type cachedTable struct {
 	file *os.File // stays open, so that no later version gets its inode number
 }
 
-// Grants returns the present rows, which the caller must not change. A nil GrantTable has none.
+// Grants returns the present grants, which the caller must not change. A nil GrantTable has none.
 func (t *GrantTable) Grants() (Grants, error) {
 	if t == nil {
 		return nil, nil
@@ -90,7 +90,7 @@ func readTable(name string) (*cachedTable, error) {
 	return &cachedTable{doc.Rows, info, f}, nil
 }
 
-// update changes the rows durably.
+// update changes the grants durably.
 func (t *GrantTable) update(change func(Grants) (Grants, error)) error {
 	ctx, cancel := context.WithTimeout(context.Background(), lockTimeout)
 	defer cancel()
@@ -163,12 +163,12 @@ func (t *GrantTable) AddLink(r, maker Credential, password string, now time.Time
 	})
 }
 
-// Where returns the rows that match.
+// Where returns the grants that match.
 func (grants Grants) Where(match func(Credential) bool) Grants {
 	return slices.DeleteFunc(slices.Clone(grants), func(r Credential) bool { return !match(r) })
 }
 
-// Remove removes the rows that match, and the links that such logins have made. It returns both.
+// Remove removes the grants that match, and the links that such logins have made. It returns both.
 func (t *GrantTable) Remove(match func(Credential) bool) (removed Grants, err error) {
 	err = t.update(func(rows Grants) (Grants, error) {
 		matched := rows.Where(match)
