@@ -9,8 +9,8 @@ import (
 
 // The kernel gives the number 0 to all callers outside the daemon's process namespace.
 const (
-	callersUnknownProblem = "this peer cannot see the programs outside its container: after a crash their locks may stay, " +
-		"and they cannot be killed while they wait for the drive"
+	callersUnknownProblem = "this peer cannot see the programs outside its container: " +
+		"after a crash their locks may stay, and they cannot be killed while they wait for the drive"
 	shareProcessesFix = "create the container with --pid host"
 )
 

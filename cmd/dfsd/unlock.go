@@ -128,7 +128,8 @@ func missingKeyFileHint(d identity.Dir, data string) string {
 }
 
 // startAnewHint is the way out if a locked peer is lost.
-const startAnewHint = "remove the peer (dfsctl peer remove, on another one), move its data directory away and join again"
+const startAnewHint = "remove the peer (dfsctl peer remove, on another one), " +
+	"move its data directory away and join again"
 
 func secretKindsText(slots keylock.Slots) string {
 	if ways := slots.Methods(); len(ways) == 1 {

@@ -15,7 +15,8 @@ import (
 // with a next step.
 func CheckReady() error {
 	const op, device = "mount", "/dev/fuse"
-	const loadAdvice = "modprobe fuse (in a container: start it with --device /dev/fuse --cap-add SYS_ADMIN), or --no-mount"
+	const loadAdvice = "modprobe fuse (in a container: start it with --device /dev/fuse --cap-add SYS_ADMIN), " +
+		"or --no-mount"
 
 	var st unix.Stat_t
 	err := unix.Stat(device, &st)

@@ -14,7 +14,7 @@ import (
 )
 
 // advisers are the functions whose text, the argument with this index, is a next step for the user.
-var advisers = map[string]int{"Advise": 1, "Hint": 1, "bad": 1}
+var advisers = map[string]int{"Advise": 1, "Hint": 1, "bad": 1, "failedCheck": 1}
 
 // advice returns the next steps in the programs' source by place, as far as they are literals or constants.
 func advice(t *testing.T) map[string][]string {
@@ -64,7 +64,7 @@ func advice(t *testing.T) map[string][]string {
 					all[f.Path] = append(all[f.Path], text)
 				}
 			case *ast.FuncDecl:
-				if n.Name.Name == "nextStep" || n.Name.Name == "startOver" {
+				if n.Name.Name == "defaultNextStep" {
 					ast.Inspect(n.Body, func(n ast.Node) bool {
 						if r, ok := n.(*ast.ReturnStmt); ok && len(r.Results) == 1 {
 							all[f.Path] = append(all[f.Path], literals(r.Results[0], lookup))

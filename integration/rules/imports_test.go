@@ -122,7 +122,7 @@ func TestLocksCannotReachBuffers(t *testing.T) {
 		checked++
 		for _, imp := range f.Imports {
 			if anyWithin(imp, []string{"dfs/fs/vfs", "dfs/fs/writeback"}) {
-				t.Errorf("%s imports %s; extend locking.Data or locking.Mount instead", f.Path, imp)
+				t.Errorf("%s imports %s; extend locking.WriteControl or locking.Mount instead", f.Path, imp)
 			}
 		}
 	}

@@ -23,12 +23,13 @@ var outsideTheFormat = []string{
 	"blockstore/disk", "cluster/people/nss", "net/addr/interfaces_linux.go",
 	// They read typed text, before there is an op.
 	"blockstore/placement/layout.go With", "cluster/people/map.go", "fs/meta/schedule.go ParseRetention",
-	"fs/meta/schedule.go ParseSchedule", "fs/meta/schedule.go whenFull", "net/clock/hours.go", "net/clock/parse.go",
+	"fs/meta/schedule.go ParseSchedule", "fs/meta/schedule.go whenFullPattern", "net/clock/hours.go",
+	"net/clock/parse.go",
 	// They read the simulators' input.
 	"osmodel/trace", "osmodel/alloc/replay.go", "osmodel/banker/replay.go", "osmodel/banker/table.go",
 	"osmodel/cpu/trace.go",
 	// They word messages for people.
-	"net/fault/text.go", "blockstore/kv/badger/tuning.go line",
+	"net/fault/text.go", "blockstore/kv/badger/tuning.go formatLine",
 }
 
 // compilerTables matches the names whose results may depend on the compiler's version of Unicode.

@@ -10,7 +10,7 @@ import (
 	"dfs/net/fault"
 )
 
-// Keys in badger are 'k' and the caller's key. Every commit also writes markKey, which has no value: it lets a
+// Keys in badger are 'k' and the caller's key. Every commit also writes versionKey, which has no value: it lets a
 // reopened store find its newest version even if that commit changed nothing or only deleted.
 const keyTag = 'k'
 

@@ -2,7 +2,7 @@
 // them until it is told to stop.
 //
 //	mount/fuse, winfsp ── vfs ──┬── delegate.Manager ──┬── coherence.Driver ── views of the local replica
-//	                            │                      └── log: raft.Group ── state.Machine ── meta.StatePart ── kv/badger
+//	                            │                      └── log: raft.Group ── state.Machine ── fs/meta ── kv/badger
 //	                            └── data: pool ──┬── disks ── segment (here)
 //	                                             └── remote (other peers)
 //	gossip: hints of liveness and load

@@ -227,7 +227,7 @@ func TestEchoChangesNothingWhenItsMountEnds(t *testing.T) {
 	r.must(r.Unmount())
 	until(t, "the daemon to notice the end of dfs-echo", func() bool {
 		stacks := make([]byte, 4<<20)
-		return !strings.Contains(string(stacks[:runtime.Stack(stacks, true)]), "(*Caller).launch")
+		return !strings.Contains(string(stacks[:runtime.Stack(stacks, true)]), "(*HelperRunner).launch")
 	})
 	proceed()
 	stop()

@@ -11,8 +11,8 @@ import (
 )
 
 // refusedAdvice says where to look when WinFsp refuses a mount.
-const refusedAdvice = "see the reason from WinFsp above, or for a service in the event log (Windows Logs, Application, " +
-	"source WinFsp); then dfsd doctor"
+const refusedAdvice = "see the reason from WinFsp above, or for a service in the event log " +
+	"(Windows Logs, Application, source WinFsp); then dfsd doctor"
 
 // operationContext is the address of the function that returns the current request. cgofuse has loaded its library.
 var operationContext = sync.OnceValue(func() uintptr {
