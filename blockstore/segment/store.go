@@ -233,7 +233,7 @@ type Store struct {
 	synced        uint64         // highest sequence number that is durable
 	safe          streamPosition // all records before this place are durable; its seq is not used
 	indexed       uint64         // highest sequence number in the index; never above synced
-	times         writeTimes     // see patient.go
+	times         writeTimes     // see deferred_sync.go
 	failed        error          // fault.ReadOnly after a failed sync; fault.Closed after Close
 	wakeCompactor chan struct{}  // wakes compaction
 }

@@ -12,7 +12,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsctl/synccmd"
-	"dfs/cmd/dfsctl/synccmd/keeper"
+	"dfs/cmd/dfsctl/synccmd/syncer"
 	"dfs/cmd/internal/cli"
 	"dfs/fs/synced"
 )
@@ -108,11 +108,11 @@ func TestBundleNamesNoFiles(t *testing.T) {
 	paths := []admin.Path{"/diary"}
 	details := map[string]string{"file": "/diary", "files": "/diary", "names": "/diary", "original": "/diary",
 		"extent": "c0ffee"}
-	folder := keeper.Report{Folder: keeper.Folder{Local: "/diary", Drive: "/diary"},
+	folder := syncer.Report{Folder: syncer.Folder{Local: "/diary", Drive: "/diary"},
 		PairReport: synced.PairReport{State: synced.Waiting, Reason: "diary",
 			Stuck: []synced.StuckPath{{Path: "diary"}}}}
 	for kept, doc := range map[string]any{
-		"waiting": synccmd.FolderOverview{Folders: []keeper.Report{folder}, Problem: "/diary"},
+		"waiting": synccmd.FolderOverview{Folders: []syncer.Report{folder}, Problem: "/diary"},
 		`"count":7`: admin.Status{StuckFiles: paths, Shortened: admin.Shortened{Count: 7, Files: paths},
 			HiddenFiles: []string{string(paths[0])}},
 		`"count":9`: admin.Status{FailedSaves: admin.FailedSaves{Count: 9,

@@ -66,7 +66,7 @@ type Options struct {
 
 	Stretch func(time.Duration) time.Duration // lengthens a wait on slow machines and links; may be nil
 
-	// Rest gives up the lease, see driver_rest.go; nil: the mount never goes idle. After Rest has returned,
+	// Rest gives up the lease, see driver_idle.go; nil: the mount never goes idle. After Rest has returned,
 	// Driver.SetLease must get no end of that lease any more.
 	Rest      func()
 	RestAfter time.Duration // time without requests before the mount goes idle, at least a second; default RestAfter

@@ -169,7 +169,7 @@ type Manager struct {
 	session     uint64 // the current session; the journal and the batches always use the first one, Options.Session
 	replaying   bool   // an earlier daemon's journal is being replayed; nothing counts as delegated
 	delegations map[meta.Ino]*delegation
-	lostFiles   map[meta.Ino]meta.LastKnownFile // of files whose delegations were taken away; see labels.go
+	lostFiles   map[meta.Ino]meta.LastKnownFile // of files whose delegations were taken away; see last_known.go
 	busy        map[meta.Ino]int                // number of ops that go through the log, by inode
 	overlay     *meta.Overlay                   // writes of the ops that the log has not applied yet
 	lastWriteOf map[string]uint64               // for each key of the overlay: number of the newest op that wrote it

@@ -166,7 +166,7 @@ type View interface {
 	// fewer than max entries mean the end; without "." and ".."
 	List(dir Ino, after DirCursor, max int) ([]Dentry, error)
 	// ListBare is List, but of each inode it may return no more than Inode.Bare. That saves a read for each entry.
-	// It lists a name only once, even if an earlier release has stored it twice (fold_stray.go).
+	// It lists a name only once, even if an earlier release has stored it twice (fold_misfolded.go).
 	ListBare(dir Ino, after DirCursor, max int) ([]Dentry, error)
 	StatEach(inos []Ino, fn func(i int, n Inode)) error // see FullView.StatEach
 	// Extents returns the pieces of the file's map that overlap [off, off+n), without clipping them to that range. If a

@@ -11,7 +11,7 @@
 // special code. If the answer to a Take op is lost, for example, the next step still finds the attempt in the state.
 //
 // While no task is ready and none runs here, the work loop sleeps, and the daemon keeps this peer's report up to date
-// (rest.go).
+// (idle.go).
 //
 // All attempts of a worker belong to one session (plane.Session), which the worker renews every second (session.go).
 // After six seconds without a renewal the session expires, and other peers may take its tasks. A task should never run

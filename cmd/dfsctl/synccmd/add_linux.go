@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
-	"dfs/cmd/dfsctl/synccmd/keeper"
+	"dfs/cmd/dfsctl/synccmd/syncer"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/mounttab"
 	"dfs/fs/synced"
@@ -31,7 +31,7 @@ type addRun struct {
 		Schema  int                 `json:"schema"`
 		Plan    *synced.SyncPreview `json:"plan,omitempty"` // absent if the folder keeps its settings
 		Readers *accessPlan         `json:"readers,omitempty"`
-		Folder  keeper.Report       `json:"folder,omitzero"`
+		Folder  syncer.Report       `json:"folder,omitzero"`
 		Service string              `json:"service,omitempty"`
 		Note    string              `json:"note,omitempty"` // for people: what keeps the folder equal
 	}
@@ -84,11 +84,11 @@ func (a *addRun) run(local, drive string) error {
 	a.doc.Service, a.doc.Note = ensureService(a.Context(), a.store, !a.noService)
 	if a.noWait {
 		a.doc.Folder = a.store.Report(a.Context(), f)
-		if a.doc.Folder.State == keeper.Stopped && a.store.IsKept(f) { // its keeper is starting
+		if a.doc.Folder.State == syncer.Stopped && a.store.IsKept(f) { // its syncer is starting
 			a.doc.Folder.PairReport = synced.PairReport{State: synced.Copying}
 		}
 	} else {
-		a.doc.Folder, err = a.settle(f, keeper.NoDecision)
+		a.doc.Folder, err = a.settle(f, syncer.NoDecision)
 		if err != nil {
 			return err
 		}
@@ -106,7 +106,7 @@ func (a *addRun) run(local, drive string) error {
 }
 
 // register checks the folders, shows the plan, and stores the settings.
-func (a *addRun) register(local, drive string) (f keeper.Folder, err error) {
+func (a *addRun) register(local, drive string) (f syncer.Folder, err error) {
 	mounts, err := mounttab.Mounts()
 	if err != nil {
 		return f, err
@@ -150,7 +150,7 @@ func (a *addRun) register(local, drive string) (f keeper.Folder, err error) {
 	return f, a.addNewFolder(f)
 }
 
-func (a *addRun) addNewFolder(f keeper.Folder) error {
+func (a *addRun) addNewFolder(f syncer.Folder) error {
 	if err := f.CheckDaemon(a.Context()); err != nil {
 		return err
 	}
@@ -191,7 +191,7 @@ func (a *addRun) addNewFolder(f keeper.Folder) error {
 }
 
 // preview lets an empty directory stand in for a missing folder.
-func (a *addRun) preview(f keeper.Folder, missing string) (*synced.SyncPreview, error) {
+func (a *addRun) preview(f syncer.Folder, missing string) (*synced.SyncPreview, error) {
 	empty, err := os.MkdirTemp(a.store.Dir(), "empty")
 	if err != nil {
 		return nil, err
@@ -222,7 +222,7 @@ func (a *addRun) comparePair(opts synced.Options,
 	return &plan, cmp.Or(err, a.Context().Err())
 }
 
-func printPlan(w io.Writer, f keeper.Folder, missing string, plan *synced.SyncPreview) {
+func printPlan(w io.Writer, f syncer.Folder, missing string, plan *synced.SyncPreview) {
 	fmt.Fprintf(w, "plan for %s <-> %s, which deletes nothing:\n", displayPath(f.Local), displayPath(f.Drive))
 	if missing != "" {
 		fmt.Fprintf(w, "  create:\t%s\n", displayPath(missing))

@@ -8,15 +8,15 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/cmd/dfsctl/synccmd/keeper"
+	"dfs/cmd/dfsctl/synccmd/syncer"
 	"dfs/cmd/internal/mounttab"
 	"dfs/net/fault"
 )
 
 // newHome returns a private home, with the open directories docs and dfs/docs, and a link to each.
-func newHome(t *testing.T) (home string, f keeper.Folder) {
+func newHome(t *testing.T) (home string, f syncer.Folder) {
 	home = resolveSymlinks(t.TempDir())
-	f = keeper.Folder{Local: home + "/docs", Drive: home + "/dfs/docs"}
+	f = syncer.Folder{Local: home + "/docs", Drive: home + "/dfs/docs"}
 	makeDirs(t, 0o700, home)
 	makeDirs(t, 0o755, f.Local, home+"/dfs", f.Drive)
 	if err := errors.Join(os.Symlink(f.Local, home+"/to-local"), os.Symlink(f.Drive, home+"/to-drive")); err != nil {
@@ -56,7 +56,7 @@ func TestALocalFolderLiesApartFromTheFilesOfDfs(t *testing.T) {
 		{"mnt", "dfs/docs", fault.Refused},
 		{"state", "dfs/docs", fault.Refused},
 	} {
-		_, err := resolveFolder(c.local, c.drive, mounts, keeper.FolderStore{StateHome: home + "/state"})
+		_, err := resolveFolder(c.local, c.drive, mounts, syncer.FolderStore{StateHome: home + "/state"})
 		if !errors.Is(err, c.want) {
 			t.Errorf("%q with %q: %v, want %v", c.local, c.drive, err, c.want)
 		}
@@ -64,10 +64,10 @@ func TestALocalFolderLiesApartFromTheFilesOfDfs(t *testing.T) {
 }
 
 func TestNoFileBelongsToTwoFolders(t *testing.T) {
-	first := keeper.Folder{Local: "/home/a", Drive: "/dfs/a"}
+	first := syncer.Folder{Local: "/home/a", Drive: "/dfs/a"}
 	for path, want := range map[string]error{"/ab": nil, "": fault.Conflict, "/a": fault.Conflict,
 		"/a/b": fault.Conflict} {
-		for _, f := range []keeper.Folder{{Local: "/home" + path, Drive: "/b"}, {Local: "/b", Drive: "/dfs" + path}} {
+		for _, f := range []syncer.Folder{{Local: "/home" + path, Drive: "/b"}, {Local: "/b", Drive: "/dfs" + path}} {
 			if err := checkOverlap(f, first); !errors.Is(err, want) {
 				t.Errorf("%s with %s: %v, want %v", f.Local, f.Drive, err, want)
 			}

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cmd/dfsctl/synccmd/keeper"
+	"dfs/cmd/dfsctl/synccmd/syncer"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/mounttab"
 	"dfs/cmd/internal/peerconf"
@@ -30,8 +30,8 @@ func resolveSymlinks(path string) string {
 }
 
 // resolveFolder returns the folder for the user's two paths, if each is in a place where it may be.
-func resolveFolder(local, drive string, mounts []mounttab.Mount, store keeper.FolderStore) (keeper.Folder, error) {
-	f := keeper.Folder{Local: local, Drive: drive}
+func resolveFolder(local, drive string, mounts []mounttab.Mount, store syncer.FolderStore) (syncer.Folder, error) {
+	f := syncer.Folder{Local: local, Drive: drive}
 	for _, path := range []*string{&f.Local, &f.Drive} {
 		abs, err := filepath.Abs(*path)
 		if abs = resolveSymlinks(abs); err != nil || *path == "" || !utf8.ValidString(abs) {
@@ -69,9 +69,9 @@ func resolveFolder(local, drive string, mounts []mounttab.Mount, store keeper.Fo
 	return f, nil
 }
 
-func pathsOverlap(a, b string) bool { return keeper.Within(a, b) || keeper.Within(b, a) }
+func pathsOverlap(a, b string) bool { return syncer.Within(a, b) || syncer.Within(b, a) }
 
-func checkOverlap(f, other keeper.Folder) error {
+func checkOverlap(f, other syncer.Folder) error {
 	if !pathsOverlap(f.Local, other.Local) && !pathsOverlap(f.Drive, other.Drive) {
 		return nil
 	}
@@ -81,7 +81,7 @@ func checkOverlap(f, other keeper.Folder) error {
 }
 
 // checkFolders fails unless the user can work in both folders. One may be missing; the mode is the other's.
-func checkFolders(f keeper.Folder) (missing string, mode fs.FileMode, err error) {
+func checkFolders(f syncer.Folder) (missing string, mode fs.FileMode, err error) {
 	for _, dir := range []string{f.Local, f.Drive} {
 		info, err := os.Stat(dir + "/")
 		switch {

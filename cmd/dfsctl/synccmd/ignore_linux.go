@@ -10,14 +10,14 @@ import (
 	"slices"
 	"strings"
 
-	"dfs/cmd/dfsctl/synccmd/keeper"
+	"dfs/cmd/dfsctl/synccmd/syncer"
 	"dfs/cmd/internal/cli"
 	"dfs/fs/synced"
 	"dfs/net/fault"
 )
 
 // patternsFor returns the list to store. A path that leads into the folder through ~ or a link gets its plain form too.
-func patternsFor(f keeper.Folder, given []string) (list []string) {
+func patternsFor(f syncer.Folder, given []string) (list []string) {
 	for _, pattern := range given {
 		if pattern == "" {
 			continue
@@ -38,12 +38,12 @@ func patternsFor(f keeper.Folder, given []string) (list []string) {
 	return list
 }
 
-func isInsideFolder(f keeper.Folder, path string) bool {
-	return keeper.Within(path, f.Local) || keeper.Within(path, f.Drive)
+func isInsideFolder(f syncer.Folder, path string) bool {
+	return syncer.Within(path, f.Local) || syncer.Within(path, f.Drive)
 }
 
 // checkRunner fails if a process of 0.5.0 would get a list by which it removes files, or uploads ignored ones.
-func (a *addRun) checkRunner(f keeper.Folder, dropped []string) error {
+func (a *addRun) checkRunner(f syncer.Folder, dropped []string) error {
 	newForm := func(pattern string) bool { return strings.Contains(pattern, "**") || isInsideFolder(f, pattern) }
 	if a.dryRun || (len(dropped) == 0 && !slices.ContainsFunc(f.Ignore, newForm)) || !a.store.RunnerIsOld() {
 		return nil
@@ -53,7 +53,7 @@ func (a *addRun) checkRunner(f keeper.Folder, dropped []string) error {
 }
 
 // changePatterns replaces the patterns of a folder. It needs the drive only for the plan.
-func (a *addRun) changePatterns(old keeper.Folder, ignore []string) (keeper.Folder, error) {
+func (a *addRun) changePatterns(old syncer.Folder, ignore []string) (syncer.Folder, error) {
 	if !a.Flags().Changed("ignore") || (slices.Equal(old.Ignore, ignore) && !a.dryRun) {
 		return old, nil
 	}
@@ -95,7 +95,7 @@ func (a *addRun) changePatterns(old keeper.Folder, ignore []string) (keeper.Fold
 	return f, a.store.Change(a.Context(), f)
 }
 
-func printChange(w io.Writer, f keeper.Folder, dropped []string, plan *synced.SyncPreview, previewErr error) {
+func printChange(w io.Writer, f syncer.Folder, dropped []string, plan *synced.SyncPreview, previewErr error) {
 	fmt.Fprintf(w, "plan for %s <-> %s; the new list deletes nothing:\n", displayPath(f.Local), displayPath(f.Drive))
 	for _, pattern := range dropped {
 		fmt.Fprintf(w, "  no longer ignored:\t%s\n", cli.Printable(pattern))

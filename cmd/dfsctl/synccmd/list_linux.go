@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
-	"dfs/cmd/dfsctl/synccmd/keeper"
+	"dfs/cmd/dfsctl/synccmd/syncer"
 	"dfs/cmd/internal/cli"
 	"dfs/fs/synced"
 	"dfs/net/clock"
@@ -22,9 +22,9 @@ const namesShownMax = 20
 
 // printReports prints a report of each folder.
 func (c invocation) printReports(
-	folders []keeper.Folder, mustBeEqual bool, report func(keeper.Folder) (keeper.Report, error),
+	folders []syncer.Folder, mustBeEqual bool, report func(syncer.Folder) (syncer.Report, error),
 ) error {
-	reports := []keeper.Report{}
+	reports := []syncer.Report{}
 	for _, f := range folders {
 		r, err := report(f)
 		if err != nil {
@@ -47,14 +47,14 @@ func (c invocation) printReports(
 	return err
 }
 
-func isUnequal(r keeper.Report) bool { return r.State != synced.Equal }
+func isUnequal(r syncer.Report) bool { return r.State != synced.Equal }
 
-func (c invocation) settleAll(d keeper.PauseDecision, folders ...keeper.Folder) error {
-	return c.printReports(folders, true, func(f keeper.Folder) (keeper.Report, error) { return c.settle(f, d) })
+func (c invocation) settleAll(d syncer.PauseDecision, folders ...syncer.Folder) error {
+	return c.printReports(folders, true, func(f syncer.Folder) (syncer.Report, error) { return c.settle(f, d) })
 }
 
 // settle is Store.Settle with a line of progress.
-func (c invocation) settle(f keeper.Folder, d keeper.PauseDecision) (keeper.Report, error) {
+func (c invocation) settle(f syncer.Folder, d syncer.PauseDecision) (syncer.Report, error) {
 	ctx, stop := context.WithCancel(c.Context())
 	var showing sync.WaitGroup
 	defer showing.Wait()
@@ -73,7 +73,7 @@ func (c invocation) settle(f keeper.Folder, d keeper.PauseDecision) (keeper.Repo
 		next)
 }
 
-func (c invocation) showProgress(ctx context.Context, f keeper.Folder) {
+func (c invocation) showProgress(ctx context.Context, f syncer.Folder) {
 	show, remove := c.progress(c.ErrOrStderr())
 	defer remove()
 
@@ -93,7 +93,7 @@ func (c invocation) showProgress(ctx context.Context, f keeper.Folder) {
 	}
 }
 
-func formatProgress(r keeper.Report) string {
+func formatProgress(r syncer.Report) string {
 	if r.Total.Files == 0 {
 		return "looking for changes"
 	}
@@ -101,7 +101,7 @@ func formatProgress(r keeper.Report) string {
 		cluster.FormatBytes(r.Done.Bytes), cluster.FormatBytes(r.Total.Bytes))
 }
 
-func printReport(w io.Writer, r keeper.Report) {
+func printReport(w io.Writer, r syncer.Report) {
 	detail := r.Reason
 	switch r.State {
 	case synced.Equal:

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cmd/dfsctl/synccmd/keeper"
+	"dfs/cmd/dfsctl/synccmd/syncer"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/mounttab"
 	"dfs/fs/synced"
@@ -26,28 +26,28 @@ const exposureCheckTimeout = 10 * time.Second
 
 // privacyCheck compares who can enter the two sides of a folder. Its paths are relative to the folder.
 type privacyCheck struct {
-	keeper.Folder
+	syncer.Folder
 	mount  string // the directories above it guard nothing, because other machines mount the drive elsewhere
 	shared []string
 }
 
-func newPrivacyCheck(ctx context.Context, f keeper.Folder) (privacyCheck, error) {
+func newPrivacyCheck(ctx context.Context, f syncer.Folder) (privacyCheck, error) {
 	mounts, mountsErr := mounttab.Mounts()
 	m, _, _ := mounttab.Containing(mounts, f.Drive)
 	shared, err := f.SharedFolders(ctx)
 	return privacyCheck{f, m.Point, shared}, cmp.Or(mountsErr, err)
 }
 
-func (p privacyCheck) localReaders(dir string) keeper.AllowedReaders {
-	return keeper.ReadersOf(filepath.Join(p.Local, dir), "/")
+func (p privacyCheck) localReaders(dir string) syncer.AllowedReaders {
+	return syncer.ReadersOf(filepath.Join(p.Local, dir), "/")
 }
 
-func (p privacyCheck) driveReaders(dir string) keeper.AllowedReaders {
-	return keeper.ReadersOf(filepath.Join(p.Drive, dir), p.mount)
+func (p privacyCheck) driveReaders(dir string) syncer.AllowedReaders {
+	return syncer.ReadersOf(filepath.Join(p.Drive, dir), p.mount)
 }
 
 func (p privacyCheck) isShared(dir string) bool {
-	return slices.ContainsFunc(p.shared, func(shared string) bool { return keeper.Within(dir, shared) })
+	return slices.ContainsFunc(p.shared, func(shared string) bool { return syncer.Within(dir, shared) })
 }
 
 // canMakePrivate reports whether a directory of the drive is the user's own, and has nothing to do with a shared
@@ -55,11 +55,11 @@ func (p privacyCheck) isShared(dir string) bool {
 func (p privacyCheck) canMakePrivate(dir string) bool {
 	var st unix.Stat_t
 	return unix.Lstat(filepath.Join(p.Drive, dir), &st) == nil && int(st.Uid) == os.Geteuid() && !p.isShared(dir) &&
-		!slices.ContainsFunc(p.shared, func(shared string) bool { return keeper.Within(shared, dir) })
+		!slices.ContainsFunc(p.shared, func(shared string) bool { return syncer.Within(shared, dir) })
 }
 
 // exposedDirs returns those of the top folder and the inner ones that are private here, but not on the drive.
-func (p privacyCheck) exposedDirs(inner []string) (list []keeper.Exposure) {
+func (p privacyCheck) exposedDirs(inner []string) (list []syncer.Exposure) {
 	addCommand := "dfsctl sync add " + cli.ShellQuote(p.Local) + " " + cli.ShellQuote(p.Drive)
 	for _, dir := range append([]string{"."}, inner...) {
 		if (p.Open && dir == ".") || p.isShared(dir) || !p.localReaders(dir).Nobody {
@@ -76,20 +76,20 @@ func (p privacyCheck) exposedDirs(inner []string) (list []keeper.Exposure) {
 		} else if dir != "." {
 			cure = "chmod go= on the drive closes such a folder; chmod go+rx on this machine leaves it open"
 		}
-		list = append(list, keeper.Exposure{Path: dir, Readers: onDrive.String(), Cure: cure})
+		list = append(list, syncer.Exposure{Path: dir, Readers: onDrive.String(), Cure: cure})
 	}
 	return list
 }
 
 // withExposed completes a report, unless the drive is out of reach.
-func (c invocation) withExposed(f keeper.Folder, r keeper.Report) keeper.Report {
+func (c invocation) withExposed(f syncer.Folder, r syncer.Report) syncer.Report {
 	if r.State == synced.Offline {
 		return r
 	}
 
 	ctx, cancel := context.WithTimeout(c.Context(), exposureCheckTimeout)
 	defer cancel()
-	found := make(chan []keeper.Exposure, 1)
+	found := make(chan []syncer.Exposure, 1)
 	go func(inner, files []string) { // ends with the mount's answer, or with the process
 		defer close(found)
 		if p, err := newPrivacyCheck(ctx, f); err == nil && f.CheckDaemon(ctx) == nil {
@@ -108,7 +108,7 @@ func (c invocation) withExposed(f keeper.Folder, r keeper.Report) keeper.Report 
 	return r
 }
 
-func printExposed(w io.Writer, f keeper.Folder, list []keeper.Exposure) {
+func printExposed(w io.Writer, f syncer.Folder, list []syncer.Exposure) {
 	more := len(list) - namesShownMax
 	list = list[:min(len(list), namesShownMax)]
 	for i, e := range list {
@@ -133,14 +133,14 @@ type accessPlan struct {
 	Local   string            `json:"local"` // for people, like Drive
 	Drive   string            `json:"drive"`
 	Close   []string          `json:"close,omitempty"` // the drive's directories that become private
-	Exposed []keeper.Exposure `json:"exposed,omitempty"`
+	Exposed []syncer.Exposure `json:"exposed,omitempty"`
 
 	privacy privacyCheck
 	mode    fs.FileMode // of the missing folder
 }
 
 // planAccess gets the missing folder with the other one's mode, and the inner directories that are private only here.
-func (a *addRun) planAccess(f keeper.Folder, missing string, mode fs.FileMode, inner []string) (*accessPlan, error) {
+func (a *addRun) planAccess(f syncer.Folder, missing string, mode fs.FileMode, inner []string) (*accessPlan, error) {
 	p, err := newPrivacyCheck(a.Context(), f)
 	if err != nil {
 		return nil, err
@@ -203,7 +203,7 @@ func (plan *accessPlan) print(w io.Writer) {
 func (a *addRun) closeFolders(plan *accessPlan) error {
 	p := plan.privacy
 	for _, e := range plan.Exposed {
-		covered := slices.ContainsFunc(plan.Close, func(dir string) bool { return keeper.Within(e.Path, dir) })
+		covered := slices.ContainsFunc(plan.Close, func(dir string) bool { return syncer.Within(e.Path, dir) })
 		if !covered && p.canMakePrivate(e.Path) && a.canPrompt() &&
 			a.confirm("Close "+displayPath(filepath.Join(p.Drive, e.Path))+" to all other users?") {
 			plan.Close = append(plan.Close, e.Path)
@@ -231,7 +231,7 @@ func (p privacyCheck) makePrivate(ctx context.Context, dir string) error {
 }
 
 // changeAccess applies --private to a folder that is synced already.
-func (a *addRun) changeAccess(f keeper.Folder, open bool) (_ keeper.Folder, err error) {
+func (a *addRun) changeAccess(f syncer.Folder, open bool) (_ syncer.Folder, err error) {
 	if !a.Flags().Changed("private") {
 		return f, nil
 	}

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cmd/dfsctl/synccmd/keeper"
+	"dfs/cmd/dfsctl/synccmd/syncer"
 	"dfs/cmd/internal/systemd"
 	"dfs/net/fault"
 )
@@ -46,12 +46,12 @@ func syncService() systemd.Service {
 }
 
 // storeLine is the line of the unit that leads to the store.
-func storeLine(store keeper.FolderStore) string {
+func storeLine(store syncer.FolderStore) string {
 	return "Environment=" + systemd.QuotePath("XDG_STATE_HOME="+store.StateHome)
 }
 
 // ensureService returns the unit that keeps the folders, if there is one, and says in words what the user can rely on.
-func ensureService(ctx context.Context, store keeper.FolderStore, install bool) (unit, note string) {
+func ensureService(ctx context.Context, store syncer.FolderStore, install bool) (unit, note string) {
 	const byHand = "Changes travel only while \"dfsctl sync run\" runs: add it to the programs that start at login."
 	s := syncService()
 	if !install {
@@ -76,7 +76,7 @@ func ensureService(ctx context.Context, store keeper.FolderStore, install bool) 
 }
 
 // installedFor returns the unit's file, and whether it exists for this store or for another one.
-func installedFor(s systemd.Service, store keeper.FolderStore) (file string, this, other bool, err error) {
+func installedFor(s systemd.Service, store syncer.FolderStore) (file string, this, other bool, err error) {
 	dir, err := s.UnitDir()
 	if err != nil {
 		return "", false, false, err
@@ -87,7 +87,7 @@ func installedFor(s systemd.Service, store keeper.FolderStore) (file string, thi
 	return file, this, len(text) > 0 && !this, nil
 }
 
-func installService(ctx context.Context, s systemd.Service, store keeper.FolderStore) error {
+func installService(ctx context.Context, s systemd.Service, store syncer.FolderStore) error {
 	program, exeErr := os.Executable()
 	file, _, other, err := installedFor(s, store)
 	if err = cmp.Or(err, exeErr); err != nil {
@@ -107,7 +107,7 @@ func installService(ctx context.Context, s systemd.Service, store keeper.FolderS
 	return nil
 }
 
-func removeService(ctx context.Context, store keeper.FolderStore) error {
+func removeService(ctx context.Context, store syncer.FolderStore) error {
 	if file, this, _, _ := installedFor(syncService(), store); this {
 		return syncService().Remove(ctx, file)
 	}

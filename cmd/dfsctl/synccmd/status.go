@@ -5,7 +5,7 @@ import (
 	"io"
 	"time"
 
-	"dfs/cmd/dfsctl/synccmd/keeper"
+	"dfs/cmd/dfsctl/synccmd/syncer"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/peerconf"
 	"dfs/fs/synced"
@@ -16,7 +16,7 @@ const unsentAfter = time.Hour
 
 // FolderOverview has the synced folders of the user who runs dfsctl status.
 type FolderOverview struct {
-	Folders []keeper.Report `json:"synced_folders,omitempty"`
+	Folders []syncer.Report `json:"synced_folders,omitempty"`
 	Problem string          `json:"synced_folders_problem,omitempty"` // for people: why some are not listed
 }
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cmd/dfsctl/synccmd/keeper"
+	"dfs/cmd/dfsctl/synccmd/syncer"
 	"dfs/fs/synced"
 )
 
@@ -18,7 +18,7 @@ func TestStatusNamesFilesThatStayUnsent(t *testing.T) {
 	}{{synced.Waiting, time.Minute, false}, {synced.Waiting, time.Hour, true}, {synced.Offline, time.Hour, false}} {
 		var out strings.Builder
 		r := synced.PairReport{State: c.state, StuckCount: 1, Stuck: []synced.StuckPath{{Path: "a\nb", Since: since}}}
-		FolderOverview{Folders: []keeper.Report{{PairReport: r}}}.Print(&out, since.Add(c.after))
+		FolderOverview{Folders: []syncer.Report{{PairReport: r}}}.Print(&out, since.Add(c.after))
 		if strings.Contains(out.String(), `1 unsent file; "a\nb"`) != c.named {
 			t.Errorf("%+v: %q", c, &out)
 		}

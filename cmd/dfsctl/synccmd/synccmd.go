@@ -1,4 +1,4 @@
-// Package synccmd has the commands of dfsctl sync, and the part of dfsctl status about synced folders. Package keeper
+// Package synccmd has the commands of dfsctl sync, and the part of dfsctl status about synced folders. Package syncer
 // runs the folders, and fs/synced decides what travels.
 package synccmd
 

@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
-	"dfs/cmd/dfsctl/synccmd/keeper"
+	"dfs/cmd/dfsctl/synccmd/syncer"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/human"
 	"dfs/cmd/internal/systemd"
@@ -29,13 +29,13 @@ func withSubcommands(c *cobra.Command, p ProgressFunc) *cobra.Command {
 // invocation is one run of a command.
 type invocation struct {
 	*cobra.Command
-	store    keeper.FolderStore
+	store    syncer.FolderStore
 	progress ProgressFunc
 }
 
 func withInvocation(p ProgressFunc, run func(c invocation, args []string) error) func(*cobra.Command, []string) error {
 	return func(c *cobra.Command, args []string) error {
-		store, err := keeper.UserStore()
+		store, err := syncer.UserStore()
 		if err != nil {
 			return err
 		}
@@ -45,7 +45,7 @@ func withInvocation(p ProgressFunc, run func(c invocation, args []string) error)
 
 // DrivePathOf returns the path in the mount that belongs to an absolute path in a synced folder of this user, or "".
 func DrivePathOf(local string) string {
-	store, err := keeper.UserStore()
+	store, err := syncer.UserStore()
 	if err != nil {
 		return ""
 	}
@@ -60,7 +60,7 @@ func DrivePathOf(local string) string {
 
 // ReadOverview returns the state of this user's folders.
 func ReadOverview(ctx context.Context) (s FolderOverview) {
-	store, err := keeper.UserStore()
+	store, err := syncer.UserStore()
 	if err != nil { // without a home there are none
 		return s
 	}
@@ -75,7 +75,7 @@ func ReadOverview(ctx context.Context) (s FolderOverview) {
 }
 
 // findFolder returns the folder that has dir as one of its sides.
-func (c invocation) findFolder(dir string) (keeper.Folder, error) {
+func (c invocation) findFolder(dir string) (syncer.Folder, error) {
 	folders, readErr := c.store.Folders()
 	abs, err := filepath.Abs(dir)
 	// The second may wait for the drive.
@@ -86,7 +86,7 @@ func (c invocation) findFolder(dir string) (keeper.Folder, error) {
 			}
 		}
 	}
-	return keeper.Folder{}, cmp.Or(err, readErr,
+	return syncer.Folder{}, cmp.Or(err, readErr,
 		cli.Hint(fault.New("sync", fault.NotExist, "%q is not a synced folder of this user", dir), "dfsctl sync list"))
 }
 
@@ -124,13 +124,13 @@ func listCmd(p ProgressFunc) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			folders = []keeper.Folder{f}
+			folders = []syncer.Folder{f}
 			readErr = nil
 		}
 
-		return cmp.Or(readErr, c.printReports(folders, *wait, func(f keeper.Folder) (keeper.Report, error) {
+		return cmp.Or(readErr, c.printReports(folders, *wait, func(f syncer.Folder) (syncer.Report, error) {
 			if *wait && c.store.IsKept(f) {
-				return c.settle(f, keeper.NoDecision)
+				return c.settle(f, syncer.NoDecision)
 			}
 			return c.store.Report(c.Context(), f), nil
 		}))
@@ -148,7 +148,7 @@ func runCmd(p ProgressFunc) *cobra.Command {
 	c.RunE = withInvocation(p, func(c invocation, _ []string) error {
 		if *once {
 			folders, readErr := c.store.Folders()
-			return cmp.Or(readErr, c.settleAll(keeper.NoDecision, folders...))
+			return cmp.Or(readErr, c.settleAll(syncer.NoDecision, folders...))
 		}
 		log := cli.NewLog(slog.LevelInfo)
 		if cli.WantsJSON(c.Command) {
@@ -182,9 +182,9 @@ be removed or emptied. dfsctl sync list says which. For a folder that is not pau
 			return err
 		}
 		if *remove {
-			return c.settleAll(keeper.Delete, f)
+			return c.settleAll(syncer.Delete, f)
 		}
-		return c.settleAll(keeper.Keep, f)
+		return c.settleAll(syncer.Keep, f)
 	})
 	return c
 }

@@ -1,4 +1,4 @@
-package keeper
+package syncer
 
 import (
 	"io/fs"

@@ -12,7 +12,7 @@ import (
 )
 
 // With Options.Rests the programs of a mount pause together, and the mount then rests as in the driver's
-// driver_rest.go. It does so after the shortest time that is safe, so that calls often arrive in the middle of it.
+// driver_idle.go. It does so after the shortest time that is safe, so that calls often arrive in the middle of it.
 
 // restAfter lets replies arrive, and the names of an old kernel time out.
 const restAfter = coherence.DeliverySlack + coherence.NameValidity

@@ -1,4 +1,4 @@
-package keeper
+package syncer
 
 import (
 	"context"
@@ -37,7 +37,7 @@ func (s FolderStore) Report(ctx context.Context, f Folder) Report {
 	return r
 }
 
-// lastReport describes a folder without a keeper.
+// lastReport describes a folder without a syncer.
 func (s FolderStore) lastReport(f Folder) (r Report) {
 	_ = s.read(f.ID+reportExt, &r) // the next round finds it all again
 	r.Folder = f
@@ -142,7 +142,7 @@ func (s FolderStore) Remove(ctx context.Context, f Folder) (cleared bool, err er
 	return err == nil && pair.Detach(ctx) == nil, nil
 }
 
-// takeOver stops the keeper of a folder, and returns its lock.
+// takeOver stops the syncer of a folder, and returns its lock.
 func (s FolderStore) takeOver(ctx context.Context, f Folder) (*pidlock.Lock, error) {
 	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()

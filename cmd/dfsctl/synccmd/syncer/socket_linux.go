@@ -1,4 +1,4 @@
-package keeper
+package syncer
 
 import (
 	"context"
@@ -50,7 +50,7 @@ func (s *folderSyncer) serve(ctx context.Context, stop func()) error {
 	return localrpc.Serve(ctx, []*http.Server{server}, []net.Listener{l})
 }
 
-// callSyncer sends one question to the keeper of a folder.
+// callSyncer sends one question to the syncer of a folder.
 func (s FolderStore) callSyncer(ctx context.Context, f Folder, verb string, d PauseDecision) (r Report, err error) {
 	client := localrpc.NewClient(localrpc.Options{Host: "sync", Server: "sync service", AnswerMax: 64 << 20,
 		Dial: func(ctx context.Context) (net.Conn, error) { return localrpc.Dial(ctx, s.Dir(), f.ID+socketExt) }})

@@ -1,4 +1,4 @@
-// Package keeper keeps a user's synced folders equal. It gives each synced.FolderPair its events, its timer and its
+// Package syncer keeps a user's synced folders equal. It gives each synced.FolderPair its events, its timer and its
 // daemon.
 //
 // The FolderStore is a directory with these files:
@@ -11,8 +11,8 @@
 //	notes.lock held by that process too, unless it is of 0.5.0
 //	edit.lock  held by a command that adds or removes a folder
 //
-// A command that finds no keeper starts one for its own duration. So commands work alike with and without a service.
+// A command that finds no syncer starts one for its own duration. So commands work alike with and without a service.
 //
-// Events only say where to look. Whenever some may be missing, the keeper scans. While nothing changes, it touches
+// Events only say where to look. Whenever some may be missing, the syncer scans. While nothing changes, it touches
 // neither folder, and asks the daemon only for events, in a way that lets the peer go on standby.
-package keeper
+package syncer
