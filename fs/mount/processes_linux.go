@@ -1,7 +1,6 @@
 package mount
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"dfs/cluster/mountinfo"
+	"dfs/net/procstat"
 )
 
 // HasOpen reports whether a thread has a descriptor of an inode of the mount. That is not known before Linux 5.14, for
@@ -65,12 +65,9 @@ func (ProcessInspector) Started(process uint32) time.Duration {
 }
 
 func readStartTime(process uint32) time.Duration {
-	const tick = 10 * time.Millisecond // USER_HZ
-	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", process))
-	fields := bytes.Fields(stat[bytes.LastIndexByte(stat, ')')+1:]) // from the third one on
-	if len(fields) < 20 {
+	stat, err := procstat.Read(int(process))
+	if err != nil {
 		return 0
 	}
-	ticks, _ := strconv.ParseInt(string(fields[19]), 10, 64)
-	return time.Duration(ticks) * tick
+	return time.Duration(stat.StartTicks) * procstat.Tick
 }

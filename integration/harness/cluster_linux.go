@@ -20,6 +20,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/net/porttest"
+	"dfs/net/procstat"
 )
 
 // Timeouts of the harness. They are generous, because the machine may be busy, and no test measures them.
@@ -324,12 +325,11 @@ func (p *Peer) awaitExit(pid int) {
 // isRunning reports whether a process exists and is not a zombie. A dying process first loses its command line. Its
 // first thread may already be a zombie while other threads still have files open.
 func isRunning(pid int) bool {
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	stat, err := procstat.Read(pid)
 	if err != nil {
 		return false
 	}
-	_, state, _ := bytes.Cut(stat, []byte(") "))
-	if len(state) > 0 && state[0] != 'Z' && state[0] != 'X' {
+	if !stat.HasEnded() {
 		return true
 	}
 	threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))

@@ -8,7 +8,8 @@ import (
 	"syscall"
 )
 
-// processStartStamp returns whether a process lives. On this system it cannot tell a later process with the same pid.
+// processStartStamp returns "there" for a living process, and otherwise "gone". On this system it cannot tell a later
+// process with the same pid.
 func processStartStamp(pid int) string {
 	p, err := os.FindProcess(pid)
 	if err != nil {

@@ -1,12 +1,8 @@
 package echo
 
 import (
-	"bytes"
 	"context"
-	"os"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,7 +11,7 @@ import (
 
 	"dfs/fs/mount/ledger"
 	"dfs/net/clock"
-	"dfs/net/fault"
+	"dfs/net/procstat"
 )
 
 // endPoll is the time between two checks of an inherited thread.
@@ -74,7 +70,7 @@ func (h *HelperThreads) list() []helperThread {
 }
 
 func (h *HelperThreads) add(id uint32) (helperThread, error) {
-	start, _, err := readThreadStat(id)
+	stat, err := procstat.Read(int(id))
 	if err != nil {
 		return helperThread{}, err
 	}
@@ -82,7 +78,7 @@ func (h *HelperThreads) add(id uint32) (helperThread, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.ledger.RequireEchoes(true)
-	t := helperThread{id, start, h.ledger.Add(ledger.Entry{Kind: ledger.Echo, PID: id, Count: start})}
+	t := helperThread{id, stat.StartTicks, h.ledger.Add(ledger.Entry{Kind: ledger.Echo, PID: id, Count: stat.StartTicks})}
 	all := append(slices.Clone(h.list()), t)
 	h.all.Store(&all)
 	return t, nil
@@ -104,20 +100,7 @@ func (h *HelperThreads) remove(t helperThread) {
 
 // hasEnded reports whether the thread has certainly ended.
 func (t helperThread) hasEnded() bool {
-	start, zombie, err := readThreadStat(t.id)
-	return (err == nil && (zombie || start != t.start)) || unix.Kill(int(t.id), 0) == unix.ESRCH
-}
-
-// readThreadStat reads the proc_pid_stat(5) of a thread.
-func readThreadStat(id uint32) (start uint64, zombie bool, err error) {
-	stat, err := os.ReadFile("/proc/" + strconv.Itoa(int(id)) + "/stat")
-	if err != nil {
-		return 0, false, err
-	}
-	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:])) // from the third one on
-	if len(fields) < 20 {
-		return 0, false, fault.New("thread", fault.Other, "%d has the status %q", id, stat)
-	}
-	start, err = strconv.ParseUint(fields[19], 10, 64)
-	return start, fields[0] == "Z", err
+	stat, err := procstat.Read(int(t.id))
+	endedOrReused := err == nil && (stat.State == procstat.Zombie || stat.StartTicks != t.start)
+	return endedOrReused || unix.Kill(int(t.id), 0) == unix.ESRCH
 }

@@ -16,6 +16,7 @@ import (
 
 	"dfs/fs/meta"
 	"dfs/net/clock"
+	"dfs/net/procstat"
 )
 
 // A request may wait for minutes while this peer is cut off, and even a killed program waits for the reply. So the
@@ -143,8 +144,7 @@ func isDying(pid uint32) bool {
 		return false
 	}
 
-	dir := "/proc/" + strconv.FormatUint(uint64(pid), 10)
-	status, err := os.ReadFile(dir + "/status")
+	status, err := os.ReadFile("/proc/" + strconv.FormatUint(uint64(pid), 10) + "/status")
 	if err != nil {
 		return false
 	}
@@ -156,8 +156,9 @@ func isDying(pid uint32) bool {
 
 	// Read stat only for an ending process. For a process in execve, that read blocks, and the execve may be waiting
 	// for this daemon.
-	stat, err := os.ReadFile(dir + "/stat")
-	return err == nil && endedBySignal(string(stat))
+	stat, err := procstat.Read(int(pid))
+	const signalBits = 0x7f
+	return err == nil && stat.ExitCode&signalBits != 0
 }
 
 // parseDyingStatus reads a proc_pid_status(5). killed means that a SIGKILL is pending. ending means that the thread has
@@ -183,15 +184,4 @@ func parseDyingStatus(text string) (killed, ending bool) {
 		}
 	}
 	return pending&(1<<(uint(unix.SIGKILL)-1)) != 0, !memory && !kernel && text != ""
-}
-
-// endedBySignal reads the exit code, the last field of a proc_pid_stat(5). It reports whether a signal ended the
-// process.
-func endedBySignal(stat string) bool {
-	f := strings.Fields(stat)
-	if len(f) < 52 {
-		return false
-	}
-	code, err := strconv.Atoi(f[len(f)-1])
-	return err == nil && code&0x7f != 0
 }

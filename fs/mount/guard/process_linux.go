@@ -9,8 +9,6 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -19,6 +17,7 @@ import (
 	"dfs/fs/coherence"
 	"dfs/fs/mount"
 	"dfs/net/fault"
+	"dfs/net/procstat"
 )
 
 // Descriptors of the guard process, after the usual three. The process uses these numbers and never makes an os.File of
@@ -221,18 +220,11 @@ func watch(lease *atomic.Int64, w guardedDaemon, life int, c fuseConn) error {
 // for a lock, and the holder of that lock may wait for the process. Until then its files stay open, and no other
 // process notices its end.
 func isDying(pid int) bool {
-	stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
+	stat, err := procstat.Read(pid)
 	if err != nil {
 		return false
 	}
-
-	// proc_pid_stat(5) counts the first of these fields as 3.
-	f := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
-	if len(f) < 29 {
-		return false
-	}
-	pending, _ := strconv.ParseUint(f[28], 10, 64)
-	return f[0] == "Z" || pending&(1<<(unix.SIGKILL-1)) != 0
+	return stat.State == procstat.Zombie || stat.Pending&(1<<(unix.SIGKILL-1)) != 0
 }
 
 func boottime() (time.Duration, error) {

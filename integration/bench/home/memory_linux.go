@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"dfs/net/clock"
+	"dfs/net/procstat"
 )
 
 const (
 	memoryLimit    = 1 << 30 // of a peer
 	sampleInterval = 100 * time.Millisecond
-	clockTicks     = 100 // in a second, in /proc/PID/stat
 )
 
 // groupPrefix begins the paths of the control groups of the trial with this directory. They lie below the caller's
@@ -52,14 +52,14 @@ type resourceUsage struct {
 type usageMonitor struct {
 	network, group string
 
-	mu    sync.Mutex
-	ticks map[string]float64 // by process
-	load  resourceUsage
+	mu         sync.Mutex
+	cpuSeconds map[string]float64 // by process
+	load       resourceUsage
 }
 
 // limitMemory limits the memory of a machine, with its page cache, if the kernel allows that.
 func (t *trial) limitMemory(m *machine) *usageMonitor {
-	g := &usageMonitor{network: t.networkOf(m), ticks: map[string]float64{}}
+	g := &usageMonitor{network: t.networkOf(m), cpuSeconds: map[string]float64{}}
 	if prefix := groupPrefix(os.TempDir()); prefix != "" && os.Mkdir(prefix+m.peer.Name(), 0o755) == nil {
 		g.group = prefix + m.peer.Name()
 		t.check(os.WriteFile(g.group+"/memory.limit_in_bytes", fmt.Append(nil, memoryLimit), 0))
@@ -86,21 +86,18 @@ func (m *usageMonitor) sample() resourceUsage {
 			continue
 		}
 
-		stat, _ := os.ReadFile(p + "/stat")
-		_, after, _ := strings.Cut(string(stat), ") ")
-		fields := strings.Fields(after)
-		if len(fields) < 13 {
+		pid, _ := strconv.Atoi(filepath.Base(p))
+		stat, err := procstat.Read(pid)
+		if err != nil {
 			continue // it has ended
 		}
 
-		if _, known := m.ticks[p]; !known && m.group != "" {
+		if _, known := m.cpuSeconds[p]; !known && m.group != "" {
 			_ = os.WriteFile(m.group+"/cgroup.procs", []byte(filepath.Base(p)), 0) // it may have ended
 		}
 
-		user, _ := strconv.ParseFloat(fields[11], 64)
-		system, _ := strconv.ParseFloat(fields[12], 64)
-		m.load.seconds += (user + system - m.ticks[p]) / clockTicks
-		m.ticks[p] = user + system
+		m.load.seconds += stat.CPU.Seconds() - m.cpuSeconds[p]
+		m.cpuSeconds[p] = stat.CPU.Seconds()
 		anonymous, _ := procCounter{"status", "RssAnon:"}.read(p)
 		resident, _ := procCounter{"status", "VmRSS:"}.read(p)
 		own = own + anonymous/1024

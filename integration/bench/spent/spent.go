@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
-)
 
-const tick = 10 * time.Millisecond // USER_HZ is 100 on every machine that dfs runs on
+	"dfs/net/procstat"
+)
 
 // WithDescendants returns the processor time of processes, of their descendants, and of those that have ended.
 func WithDescendants(pids []string) (sum time.Duration) {
@@ -19,19 +19,13 @@ func WithDescendants(pids []string) (sum time.Duration) {
 	for len(pids) > 0 {
 		pid := pids[len(pids)-1]
 		pids = pids[:len(pids)-1]
-		stat, err := os.ReadFile("/proc/" + pid + "/stat")
+		stat, err := readStat(pid)
 		if err != nil || seen[pid] {
 			continue
 		}
 
 		seen[pid] = true
-		_, after, _ := strings.Cut(string(stat), ") ")
-		if f := strings.Fields(after); len(f) > 14 {
-			for _, ticks := range f[11:15] { // of itself and of children that have ended, in user and system mode
-				n, _ := strconv.Atoi(ticks)
-				sum += time.Duration(n) * tick
-			}
-		}
+		sum += stat.CPU + stat.ChildCPU
 
 		threads, _ := filepath.Glob("/proc/" + pid + "/task/*/children")
 		for _, file := range threads {
@@ -45,14 +39,16 @@ func WithDescendants(pids []string) (sum time.Duration) {
 // WithoutDescendants returns the processor time of processes without their descendants. It never falls.
 func WithoutDescendants(pids []string) (sum time.Duration) {
 	for _, pid := range pids {
-		stat, _ := os.ReadFile("/proc/" + pid + "/stat")
-		_, after, _ := strings.Cut(string(stat), ") ")
-		if f := strings.Fields(after); len(f) > 12 {
-			for _, ticks := range f[11:13] {
-				n, _ := strconv.Atoi(ticks)
-				sum += time.Duration(n) * tick
-			}
-		}
+		stat, _ := readStat(pid)
+		sum += stat.CPU
 	}
 	return sum
+}
+
+func readStat(pid string) (procstat.Stat, error) {
+	n, err := strconv.Atoi(pid)
+	if err != nil {
+		return procstat.Stat{}, err
+	}
+	return procstat.Read(n)
 }

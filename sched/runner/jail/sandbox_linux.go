@@ -1,7 +1,6 @@
 package jail
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -21,6 +20,7 @@ import (
 
 	"dfs/cluster/mountinfo"
 	"dfs/net/fault"
+	"dfs/net/procstat"
 	"dfs/sched/runner/prereq"
 )
 
@@ -418,28 +418,13 @@ func processTree(pid int) []int {
 	return pids
 }
 
-// statFields returns the fields of proc_pid_stat(5) that follow the name, which may contain anything.
-func statFields(pid int) []string {
-	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	return strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:]))
-}
-
 func isRunning(pid int) bool {
-	f := statFields(pid)
-	return len(f) > 0 && f[0] == "R"
+	stat, err := procstat.Read(pid)
+	return err == nil && stat.State == procstat.Running
 }
 
-// processCPUTime returns the CPU time of a process and of its reaped children.
+// processCPUTime returns the CPU time of a process and of its reaped children, or 0 if the process is gone.
 func processCPUTime(pid int) time.Duration {
-	f := statFields(pid)
-	if len(f) < 15 {
-		return 0
-	}
-	const utime = 11 // index after the name; stime, cutime and cstime follow
-	sum := 0
-	for _, t := range f[utime : utime+4] {
-		n, _ := strconv.Atoi(t)
-		sum += n
-	}
-	return time.Duration(sum) * 10 * time.Millisecond
+	stat, _ := procstat.Read(pid)
+	return stat.CPU + stat.ChildCPU
 }
