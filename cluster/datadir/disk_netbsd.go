@@ -10,5 +10,5 @@ func freeSpace(dir string) (int64, error) {
 	var st unix.Statvfs_t
 	err := unix.Statvfs(dir, &st)
 	blocks := max(0, int64(st.Bavail)) // negative while the reserve of root is in use
-	return blocks * int64(st.Frsize), fault.Because("free space of "+dir, fault.Other, err)
+	return blocks * int64(st.Frsize), fault.WrapKind("free space of "+dir, fault.Other, err)
 }

@@ -10,5 +10,5 @@ func freeSpace(dir string) (int64, error) {
 	var st unix.Statfs_t
 	err := unix.Statfs(dir, &st)
 	blocks := max(0, int64(st.F_bavail)) // negative while the reserve of root is in use
-	return blocks * int64(st.F_bsize), fault.Because("free space of "+dir, fault.Other, err)
+	return blocks * int64(st.F_bsize), fault.WrapKind("free space of "+dir, fault.Other, err)
 }
