@@ -29,7 +29,8 @@ func (f file) ReadDirect(p []byte, off int64) bool {
 	defer unix.Close(fd)
 	b := bufpool.Get(len(p) + AlignSlack)
 	defer bufpool.Put(b)
-	data, err := []byte(nil), error(unix.EINVAL)
+	data := []byte(nil)
+	err = error(unix.EINVAL)
 	if len(p) < smallRead {
 		data, err = readAligned(fd, b, off, len(p), smallSector)
 	}

@@ -71,7 +71,8 @@ func (p *Pool) hedgedGet(
 	raceCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	answers := make(chan getResult, len(peers))
-	running, won := 0, []byte(nil)
+	running := 0
+	won := []byte(nil)
 	dstFree := true // no get is writing to dst
 
 	var releases []func()

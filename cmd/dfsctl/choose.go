@@ -97,7 +97,8 @@ func (x *app) findPeer(c *cobra.Command, args []string) (string, error) {
 		s.daemons = append(s.daemons, m.Data)
 	}
 	if x.daemons != nil {
-		s.daemons, s.service = x.daemons(s.mounts), peerconf.MachineServiceData()
+		s.daemons = x.daemons(s.mounts)
+		s.service = peerconf.MachineServiceData()
 	}
 
 	s.dir, _ = syscall.Getwd() // os.Getwd calls stat in the mount, and would wait for a daemon that hangs

@@ -32,7 +32,8 @@ func (p *HistoryPruner) Follow(h *HistoryWatcher) {
 	todo, everything := h.keys.Take(func(a, b string) int { // shadows first
 		return cmp.Or(cmp.Compare(b[1], a[1]), cmp.Compare(a, b))
 	})
-	p.todo, p.listed = todo, !everything && p.lastPass.index > 0
+	p.todo = todo
+	p.listed = !everything && p.lastPass.index > 0
 }
 
 // prunePass is the state in which a pass began.

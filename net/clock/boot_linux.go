@@ -52,7 +52,8 @@ func sinceBoot(now time.Time) time.Duration {
 		panic("CLOCK_BOOTTIME: " + err.Error()) // Linux has it since 2.6.39
 	}
 
-	boot, after := time.Duration(ts.Nano()), time.Now()
+	boot := time.Duration(ts.Nano())
+	after := time.Now()
 	if hasMonotonic(now) && after.Sub(now) < driftMax && after.Round(0).Sub(now.Round(0)).Abs() < driftMax {
 		lastAnchor.Store(&bootAnchor{boot, after}) // the thread was not interrupted between the readings
 	}

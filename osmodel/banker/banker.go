@@ -176,7 +176,8 @@ func (b *Bank) countOvertake(i int, want []int64, n int) {
 // grantIfSafe grants want to process i if the state stays safe.
 func (b *Bank) grantIfSafe(i int, want []int64) bool {
 	p := &b.processes[i]
-	available, allocated := b.available, p.Allocated
+	available := b.available
+	allocated := p.Allocated
 	b.available = minus(available, want)
 	p.Allocated = plus(allocated, want)
 	if _, safe := b.Safe(); safe {

@@ -240,7 +240,8 @@ func claimOf(l trace.Line, allocated []int64) ([]int64, error) {
 
 // parseVectorCell returns the vector in a column. It must be as long as like, unless like is nil.
 func parseVectorCell(l trace.Line, column int, like []int64) ([]int64, error) {
-	words, name := splitVector(l.Word(column)), processForm.Columns[column].Names[0]
+	words := splitVector(l.Word(column))
+	name := processForm.Columns[column].Names[0]
 	switch {
 	case len(words) == 0:
 		return nil, l.Errorf("%s is missing", name)

@@ -46,7 +46,8 @@ func Buffer(makers, goods, places int, wrong bool) *Stage {
 		s.Say("%s puts %d", who, produced)
 	})
 
-	first, second := s.waitLine(free, "a free place"), s.waitLine(lock, "the lock")
+	first := s.waitLine(free, "a free place")
+	second := s.waitLine(lock, "the lock")
 	if wrong {
 		first, second = second, first
 	}
@@ -126,7 +127,8 @@ func Barber(customers, chairs int, wrong bool) *Stage {
 	seated := 0
 	s := &Stage{}
 
-	first, second := s.waitLine(waiting, "a customer"), s.waitLine(lock, "the lock")
+	first := s.waitLine(waiting, "a customer")
+	second := s.waitLine(lock, "the lock")
 	if wrong {
 		first, second = second, first
 	}

@@ -68,7 +68,8 @@ func readLines(r io.Reader, object string) ([]trace.Line, error) {
 
 // rowArguments returns the words after the verb of a row.
 func rowArguments(header, l trace.Line, object string) ([]string, error) {
-	text, number := l.Word(textColumn), l.Word(numberColumn)
+	text := l.Word(textColumn)
+	number := l.Word(numberColumn)
 	words := []string{text, number}
 	switch verb := strings.TrimPrefix(l.Word(verbColumn), "try-"); verb {
 	case "receive":

@@ -308,7 +308,8 @@ func (l *Log) replay(seg *segment, records []locatedRecord) error {
 		l.slots = l.slots[:h.base.Index-l.base.Index]
 	}
 
-	l.hard, l.conf = h.hard, h.conf
+	l.hard = h.hard
+	l.conf = h.conf
 	for _, rec := range records[1:] {
 		if err := l.replayRecord(seg, rec); errors.Is(err, fault.Refused) {
 			return err // the log is sound, but this peer cannot read it

@@ -78,7 +78,8 @@ func (c *copier) sameContents(from, to dirEntry, a fileAttrs) bool {
 
 	size := a.Size()
 	step := min(size, 1<<20)
-	x, y := make([]byte, step), make([]byte, step)
+	x := make([]byte, step)
+	y := make([]byte, step)
 	for at := int64(0); at < size; at += step {
 		i, _ := earlier.ReadAt(x, at)
 		j, _ := present.ReadAt(y, at)

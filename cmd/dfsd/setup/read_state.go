@@ -277,7 +277,8 @@ func (s *machineState) readAccounts() (people.IDs, error) {
 
 // parseAccounts completes logins from the texts of /etc/passwd and /etc/group.
 func parseAccounts(logins []people.Login, users, groups string) (accounts []localAccount, gids map[string]uint32) {
-	gids, groupsOf := map[string]uint32{}, map[string][]uint32{}
+	gids = map[string]uint32{}
+	groupsOf := map[string][]uint32{}
 	for line := range strings.Lines(groups) {
 		if f := strings.Split(strings.TrimSpace(line), ":"); len(f) == 4 {
 			gid, _ := strconv.ParseUint(f[2], 10, 32) // 0 is never offered

@@ -119,7 +119,8 @@ func (r *restoreRun) translateFile(path string, f fileRights) error {
 	gid := f.gid
 	root := os.Geteuid() == 0
 	if root {
-		uid, gid = int(r.mapping.translate(userOf(uid))), int(r.mapping.translate(groupOf(gid)))
+		uid = int(r.mapping.translate(userOf(uid)))
+		gid = int(r.mapping.translate(groupOf(gid)))
 	} else if saved, ok := r.groups[asListed(path[len(r.target()):])]; ok && saved != unknownGroup {
 		gid = int(r.mapping.translate(groupOf(saved)))
 	} else {

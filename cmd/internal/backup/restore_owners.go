@@ -23,7 +23,8 @@ func (r *restoreRun) confirmOwners(ctx context.Context, tool *resticRunner, file
 	}
 	if !r.Empty || !r.sameRun {
 		add := func(e resticEntry) {
-			e.UID, e.GID = int(r.mapping.translate(userOf(e.UID))), int(r.mapping.translate(groupOf(e.GID)))
+			e.UID = int(r.mapping.translate(userOf(e.UID)))
+			e.GID = int(r.mapping.translate(groupOf(e.GID)))
 			top = append(top, e)
 		}
 		if err := tool.list(ctx, add, files.ID, "/"); err != nil && r.Confirm { // otherwise the restore reports it

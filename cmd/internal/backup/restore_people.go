@@ -32,7 +32,8 @@ func (r *restoreRun) planOwners(ctx context.Context, tool *resticRunner, files r
 	owners := map[ownerID]bool{}
 	// Damage must not stop a restore. The owners that this list lacks are added when their files are met.
 	_ = tool.list(ctx, func(e resticEntry) {
-		owners[userOf(e.UID)], owners[groupOf(e.GID)] = true, true
+		owners[userOf(e.UID)] = true
+		owners[groupOf(e.GID)] = true
 		if root {
 			return
 		}
@@ -58,7 +59,8 @@ func (r *restoreRun) planOwners(ctx context.Context, tool *resticRunner, files r
 		}
 	}
 	if top := r.Top; top != nil {
-		top.UID, top.GID = int(m.translate(userOf(top.UID))), int(m.translate(groupOf(top.GID)))
+		top.UID = int(m.translate(userOf(top.UID)))
+		top.GID = int(m.translate(groupOf(top.GID)))
 		changed, err := changedACLs(top.Xattrs, m.translate)
 		if err != nil {
 			return fault.WrapKind("the ACL of the top directory", fault.Invalid, err)

@@ -48,7 +48,8 @@ func hasHalved(runs []runRecord) (found bool) {
 			found = false
 		}
 		found = found || (files > 0 && r.Files <= files/2) || (bytes > 0 && r.Bytes <= bytes/2)
-		files, bytes = max(files, r.Files), max(bytes, r.Bytes)
+		files = max(files, r.Files)
+		bytes = max(bytes, r.Bytes)
 	}
 	return found
 }

@@ -98,7 +98,8 @@ func (pr *pageRequest) readIndex() (x dirIndex, err error) {
 	for _, e := range l.Entries {
 		row := indexRow{Name: e.Name, Href: pr.href(e.Path), Time: e.Time.UTC().Format(time.RFC3339)}
 		if e.Dir {
-			row.Name, row.Href = row.Name+"/", row.Href+"/"
+			row.Name = row.Name + "/"
+			row.Href = row.Href + "/"
 		} else {
 			row.Size = cluster.FormatBytes(e.Size)
 		}

@@ -34,7 +34,8 @@ func (pr *pageRequest) locate(follow bool) (p driveLocation, err error) {
 	dir := pr.name
 	base := ""
 	if !follow {
-		dir, base = path.Dir(pr.name), path.Base(pr.name)
+		dir = path.Dir(pr.name)
+		base = path.Base(pr.name)
 	}
 	if dir, err = Resolve(pr.Root, dir); err != nil {
 		return p, err

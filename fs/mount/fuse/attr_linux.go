@@ -177,8 +177,10 @@ func (r *rawFS) fillStatx(out *fuse.StatxOut, st *meta.Inode) {
 	out.Ino = a.Ino
 	out.Size = a.Size
 	out.Blocks = a.Blocks
-	out.Statx.Atime, out.Statx.Btime, out.Statx.Ctime, out.Statx.Mtime =
-		stamp(st.Atime), stamp(st.Btime), stamp(st.Ctime), stamp(st.Mtime)
+	out.Statx.Atime = stamp(st.Atime)
+	out.Statx.Btime = stamp(st.Btime)
+	out.Statx.Ctime = stamp(st.Ctime)
+	out.Statx.Mtime = stamp(st.Mtime)
 	out.RdevMajor = unix.Major(uint64(a.Rdev))
 	out.RdevMinor = unix.Minor(uint64(a.Rdev))
 }

@@ -136,7 +136,8 @@ func (r eevdfRule) pick(_ int64, waiting []*queueEntry) int {
 }
 
 func (r eevdfRule) hasEarlierDeadline(a, b *queueEntry) bool {
-	da, db := a.vruntime+virtualTime(a, r.request), b.vruntime+virtualTime(b, r.request)
+	da := a.vruntime + virtualTime(a, r.request)
+	db := b.vruntime + virtualTime(b, r.request)
 	if da != db {
 		return da < db
 	}
