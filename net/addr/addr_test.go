@@ -69,6 +69,7 @@ func TestAnAddressThatDoesNotAnswerCostsLittle(t *testing.T) {
 			time.Sleep(50 * time.Millisecond)
 			return addr, nil
 		}
+
 		for _, c := range []struct {
 			addrs, want string
 			takes       time.Duration
@@ -86,6 +87,7 @@ func TestAnAddressThatDoesNotAnswerCostsLittle(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			got, at, errs := First(ctx, strings.Fields(c.addrs), try, func(s string) { dropped = append(dropped, s) })
 			cancel()
+
 			if got != c.want || at != c.want || time.Since(start) != c.takes {
 				t.Errorf("%q: %q at %q after %v", c.addrs, got, at, time.Since(start))
 			}

@@ -56,6 +56,7 @@ func First[T any](
 				first, winner = r.value, addrs[r.i]
 				cancel()
 			default:
+				// Another address has won already.
 				drop(r.value)
 			}
 		case <-tick.C:

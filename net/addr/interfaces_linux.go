@@ -20,6 +20,7 @@ type interfaceDetails struct {
 func readDetails() interfaceDetails {
 	k := interfaceDetails{map[string]bool{}, map[netip.Addr]bool{}}
 	for _, f := range readFields("/proc/net/route") {
+		// A default route has a zero destination and a zero mask.
 		if len(f) > 7 && f[1] == "00000000" && f[7] == "00000000" {
 			k.defaults[f[0]] = true
 		}

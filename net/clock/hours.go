@@ -76,6 +76,8 @@ func ParseHours(text string) (DailyWindow, error) {
 	ends := append(fromTo.Split(text, 2), "")
 	from, okFrom := sinceMidnight(ends[0])
 	to, okTo := sinceMidnight(ends[1])
+
+	// An end before the start belongs to the next day.
 	if to < from {
 		to += Day
 	}

@@ -108,6 +108,8 @@ func (t *Ticker) tick() {
 	t.freezer.Wait()
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
+	// Stop was called after the timer had fired.
 	if t.timer == nil {
 		return
 	}

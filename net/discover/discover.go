@@ -254,6 +254,8 @@ func (s *Service) handlePacket(p []byte, source netip.AddrPort, now time.Time) [
 	fresh, moved := s.table.add(h)
 	if !fresh {
 		s.dropped.Add(1)
+
+		// A member that registers gets its answer even if its beacon has already arrived by another way.
 		if b.kind != kindRegister || !proven {
 			return nil
 		}
@@ -268,6 +270,7 @@ func (s *Service) handlePacket(p []byte, source netip.AddrPort, now time.Time) [
 		s.opts.OnPeer(h)
 	}
 
+	// A relayed beacon is not passed on again, and a service without a beacon of its own is no tracker.
 	if b.kind == kindRelayed || self.Peer.IsZero() {
 		return nil
 	}

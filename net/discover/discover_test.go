@@ -146,6 +146,7 @@ func TestPeersOfOneMachineHearEachOther(t *testing.T) {
 	}
 	port := uint16(probe.LocalAddr().(*net.UDPAddr).Port)
 	defer probe.Close()
+
 	ctx, cancel := context.WithCancel(t.Context())
 	type sighting struct{ by, of byte }
 	sightings := make(chan sighting, 1000)
@@ -173,6 +174,7 @@ func TestPeersOfOneMachineHearEachOther(t *testing.T) {
 			}
 		})
 	}
+
 	seen := map[sighting]bool{}
 	limit := time.After(20 * time.Second)
 	for len(seen) < 6 {
@@ -183,6 +185,7 @@ func TestPeersOfOneMachineHearEachOther(t *testing.T) {
 			t.Fatal("heard only", seen)
 		}
 	}
+
 	cancel()
 	wg.Wait()
 }

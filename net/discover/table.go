@@ -69,6 +69,7 @@ func (t *peerTable) add(h NearbyPeer) (fresh, moved bool) {
 		return false, false
 	}
 
+	// Members and strangers have separate limits, so forged beacons cannot keep a member out.
 	if !known {
 		limit := strangersMax
 		n := 0

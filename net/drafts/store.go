@@ -45,6 +45,7 @@ func Store(ctx context.Context, root *os.Root, name string, src io.Reader, opts 
 		return 0, err
 	}
 
+	// This first call refuses a name that cannot be used before any bytes are copied. publish checks again.
 	if _, err := d.applyPermissions(); err != nil {
 		return 0, err
 	}
@@ -91,6 +92,8 @@ func (d *draftFile) pickStagingName() {
 
 func (d *draftFile) create() (err error) {
 	perm := d.opts.Mode | 0o200 // setting attributes needs the right to write
+
+	// The draft stays private until it has inherited the rights of the file that it replaces.
 	if info, err := d.root.Lstat(d.name); err == nil && info.Mode().IsRegular() {
 		perm = 0o600
 	}
@@ -179,6 +182,8 @@ func (d *draftFile) publish() error {
 	}
 
 	d.file.Close() // Windows renames no open files
+
+	// Unlike a rename, a link fails if the name is taken.
 	if !d.opts.Replace {
 		err := d.root.Link(d.staged, d.name)
 		if err == nil || errors.Is(err, fs.ErrExist) {

@@ -16,6 +16,8 @@ type runeSet []rune
 
 func (s runeSet) has(r rune) bool {
 	passed, _ := slices.BinarySearch(s, r+1)
+
+	// r lies in a range if an odd number of bounds is at or below it.
 	return passed%2 == 1
 }
 

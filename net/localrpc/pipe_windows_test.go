@@ -86,6 +86,7 @@ func TestPipeIsOpenToItsUserAndAdministrators(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
+
 	accepted := make(chan net.Conn, 1)
 	go func() {
 		c, _ := l.Accept()
@@ -98,6 +99,7 @@ func TestPipeIsOpenToItsUserAndAdministrators(t *testing.T) {
 	defer c.Close()
 	served := <-accepted
 	defer served.Close()
+
 	me, err := user.Current()
 	if err != nil {
 		t.Fatal(err)
@@ -105,6 +107,7 @@ func TestPipeIsOpenToItsUserAndAdministrators(t *testing.T) {
 	if got := Account(WithAccount(t.Context(), served)); got != me.Username {
 		t.Errorf("the client is %q, want %q", got, me.Username)
 	}
+
 	sd, err := windows.GetSecurityInfo(windows.Handle(c.(interface{ Fd() uintptr }).Fd()), windows.SE_KERNEL_OBJECT,
 		windows.DACL_SECURITY_INFORMATION)
 	if err != nil {
@@ -114,6 +117,7 @@ func TestPipeIsOpenToItsUserAndAdministrators(t *testing.T) {
 	if err != nil || list == nil {
 		t.Fatalf("no access list: %v", err)
 	}
+
 	var got []string
 	for i := range uint32(list.AceCount) {
 		var entry *windows.ACCESS_ALLOWED_ACE

@@ -160,6 +160,7 @@ func (s *streamResponse) Read(p []byte) (int, error) {
 		return n, s.wrapError(err)
 	}
 
+	// The trailer is known only after the body has ended.
 	text := s.resp.Trailer.Get(refusalTrailer)
 	if text == "" {
 		return n, io.EOF

@@ -95,6 +95,7 @@ func (n *Net) serveAccepted(ctx context.Context, s *unidentifiedConn) {
 	}
 
 	if n.registerAccepted(c) {
+		// The peer has just proved to be up, so a dial to it need not wait out its backoff.
 		if l := n.findLink(id); l != nil {
 			l.control.resetBackoff()
 		}

@@ -124,6 +124,7 @@ func (n *Net) requestDialBack(ctx context.Context, to cluster.PeerID) (net.Conn,
 		}
 	}
 
+	// The connection arrived just as the wait ended, and nobody else will close it.
 	if !n.tickets.cancel(k) {
 		(<-arrived).Close()
 	}

@@ -75,6 +75,7 @@ func (l *link) roundTrip(ctx context.Context, req wire.Message, deadline time.Ti
 		defer l.requestBytes.Add(-w.AwaitedBytes())
 	}
 
+	// A retired connection refuses a call before it is sent, so the call can safely go to its successor.
 	for again := true; again; again = a.err == errConnRetired {
 		a = l.roundTripOnce(ctx, req, bulk, deadline)
 	}
@@ -137,6 +138,8 @@ func (n *Net) Send(to cluster.PeerID, ms ...wire.Message) {
 			n.opts.Log.Error("notice dropped", "peer", to.Short(), "err", err)
 			continue
 		}
+
+		// Send returns before the frame is written, so the frame needs its own copy of the payload.
 		if len(o.payload) > 0 {
 			o.payload = [][]byte{bytes.Join(o.payload, nil)}
 		}
@@ -215,6 +218,7 @@ func (c *conn) roundTrip(ctx context.Context, req wire.Message, deadline time.Ti
 	case <-ctx.Done():
 	}
 
+	// The caller has given up. The notice only saves the peer work, so it may be dropped.
 	if cancel, err := c.net.encode(wire.Header{Type: wire.Notice, Kind: kindCancel, ID: id}, nil); err == nil {
 		c.tryEnqueue(cancel)
 	}

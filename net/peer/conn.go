@@ -155,6 +155,8 @@ func (c *conn) run(ctx context.Context) {
 	calls := c.calls
 	c.calls = nil
 	c.mu.Unlock()
+
+	// The reader has ended, so these calls will get no answer.
 	for _, call := range calls {
 		call.done <- callResult{err: c.brokenCallError(cause)}
 	}

@@ -119,6 +119,8 @@ func (a *dialAttempt) run(ctx context.Context) (openedConn, error) {
 	wasIndirect := last > Direct
 	dialBackWait := dialBackDelay
 	relayWait := relayDelay
+
+	// A direct dial did not win last time, so it gets no head start.
 	if wasIndirect {
 		dialBackWait = 0
 	}
@@ -196,6 +198,7 @@ func (a *dialAttempt) start(ctx context.Context, w ConnKind) {
 		select {
 		case a.results <- dialResult{l, err}:
 		case <-ctx.Done():
+			// Another way has won, or the attempt was given up.
 			if err == nil {
 				l.raw().Close()
 			}

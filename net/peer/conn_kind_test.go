@@ -70,6 +70,7 @@ func TestPeersThatNobodyCanDialAreCalled(t *testing.T) {
 		})
 	}
 	run(t, all...)
+
 	for i, from := range all {
 		for k, to := range all {
 			if i == k {
@@ -82,6 +83,7 @@ func TestPeersThatNobodyCanDialAreCalled(t *testing.T) {
 			case i == 0:
 				want = Inbound
 			}
+
 			mustCall(t, from, to)
 			if got := <-froms; got != from.self {
 				t.Errorf("%d called %d, which saw %s", i, k, got.Short())
@@ -91,6 +93,7 @@ func TestPeersThatNobodyCanDialAreCalled(t *testing.T) {
 			}
 		}
 	}
+
 	if r := all[0].Relays(); len(r) != 1 || r[0].Bytes < 1000 || r[0].Conns != 2 {
 		t.Errorf("relayed: %+v", r)
 	}

@@ -21,6 +21,7 @@ func TestPeersOfTwoEpochsRefuseEachOther(t *testing.T) {
 	nets := newGroup(t, 4, func(i int, opts *Options) {
 		opts.Epoch = []cluster.Epoch{{}, later, later, cluster.Epoch{}.Next(9, 3, now)}[i]
 	})
+
 	handled := make(chan cluster.PeerID, 100)
 	for _, n := range nets {
 		n.Serve(wire.KindAdmin, wire.KindAdmin, func(_ context.Context, from cluster.PeerID, _ wire.Kind,
@@ -29,9 +30,11 @@ func TestPeersOfTwoEpochsRefuseEachOther(t *testing.T) {
 			return nil, nil
 		})
 	}
+
 	run(t, nets...)
 	mustCall(t, nets[1], nets[2])
 	<-handled
+
 	for _, from := range nets {
 		for _, to := range nets {
 			if from.opts.Epoch.Same(to.opts.Epoch) {
@@ -46,6 +49,7 @@ func TestPeersOfTwoEpochsRefuseEachOther(t *testing.T) {
 			}
 		}
 	}
+
 	for _, n := range nets {
 		all := n.OtherEpochPeers()
 		for _, other := range nets {
@@ -58,6 +62,7 @@ func TestPeersOfTwoEpochsRefuseEachOther(t *testing.T) {
 			}
 		}
 	}
+
 	if len(handled) > 0 {
 		t.Errorf("a request of %s got through", (<-handled).Short())
 	}

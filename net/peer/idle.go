@@ -35,6 +35,7 @@ func (c *conn) isPingDue(now int64, links int) bool {
 			(sinceLastPing >= bulkPingRatio*n.opts.Ping && c.hasPendingCalls())
 	}
 
+	// On standby a link is pinged only while a call waits, or to keep it open.
 	if c.pings.Load() >= initialPings && n.opts.Standby(c.peer) {
 		return l.activeCalls.Load() > 0 || sinceLastPing >= n.opts.idlePingInterval(true, links)
 	}

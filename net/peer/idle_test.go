@@ -68,17 +68,20 @@ func TestRestingLinkFindsAFrozenPeer(t *testing.T) {
 				for i := range 1000 { // the turn of each link comes after 50 s
 					a.link(cluster.PeerID{byte(i), byte(i >> 8)})
 				}
+
 				a.Serve(wire.KindAdmin, wire.KindAdmin, empty)
 				b.Serve(wire.KindAdmin, wire.KindAdmin, empty)
 				r := newRelay(t, b)
 				a.opts.Addrs = func(cluster.PeerID) []string { return []string{r.ln.Addr().String()} }
 				run(t, nets...)
+
 				mustCall(t, a, b)
 				mustCall(t, b, a)
 				c := a.link(b.self).control.peek()
 				eventually(t, "the link rests", func() bool {
 					return c.pingedAt.Load() == 0 && time.Duration(a.clock()-c.lastPingAt.Load()) > 10*a.opts.Ping
 				})
+
 				close(r.frozen)
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()

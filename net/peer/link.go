@@ -232,6 +232,7 @@ func payloadBytes(m wire.Message) (bytes int64) {
 // get returns a live connection. If necessary it waits for a dial, but only for a short time if the previous dial
 // failed or the old connection still lives. During a back-off it fails at once. After errConnRetired, ask again.
 func (s *connSlot) get(ctx context.Context) (*conn, error) {
+	// Only the control connection is pinged often, so a bulk connection is used only while that one lives.
 	if s.control != nil {
 		if _, err := s.control.get(ctx); err != nil {
 			return nil, err
@@ -399,6 +400,8 @@ func (s *connSlot) handleConnEnd(c *conn) {
 		s.backOff(context.Cause(c.ctx))
 	}
 	s.mu.Unlock()
+
+	// The pings of the control connection stand for the bulk connections, so these end too.
 	for _, q := range s.link.bulkSlots() {
 		q.closeConn(context.Cause(c.ctx))
 	}

@@ -65,6 +65,7 @@ func TestCancelledPayloadKeepsItsConnection(t *testing.T) {
 	const calls = 3 * bulkConns // more than the system buffers
 	b := &brake{}
 	nets := newGroup(t, 2, func(_ int, opts *Options) { opts.Record = b })
+
 	var arrived atomic.Int32
 	nets[1].Serve(wire.KindBlock, wire.KindBlock,
 		func(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
@@ -75,11 +76,13 @@ func TestCancelledPayloadKeepsItsConnection(t *testing.T) {
 			return nil, nil
 		})
 	run(t, nets...)
+
 	var conns []*conn
 	for _, p := range nets[0].link(nets[1].self).bulkSlots() {
 		eventually(t, "a bulk connection opens", func() bool { return p.peek() != nil })
 		conns = append(conns, p.peek())
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, calls)
 	for range calls {
@@ -91,12 +94,14 @@ func TestCancelledPayloadKeepsItsConnection(t *testing.T) {
 		}()
 	}
 	eventually(t, "the link is full", nets[0].isCongested)
+
 	cancel()
 	for range calls {
 		if err := <-done; !errors.Is(err, fault.Canceled) {
 			t.Error(err)
 		}
 	}
+
 	b.released.Store(true)
 	for _, c := range conns {
 		if a := c.roundTrip(t.Context(), blob{[]byte{1}}, time.Now().Add(patience)); a.err != nil {

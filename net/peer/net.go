@@ -206,6 +206,7 @@ func (n *Net) Run(ctx context.Context) error {
 	defer stop()
 	err := n.acceptLoop(ctx, ln)
 
+	// With ctx cleared, spawn starts no more goroutines, so the Wait below covers all of them.
 	n.mu.Lock()
 	n.ctx = nil
 	n.ended = true

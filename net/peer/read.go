@@ -130,6 +130,7 @@ func (c *conn) readNotice(frames *wire.FrameReader, h wire.Header) error {
 // dispatchNotice handles a notice at once if its kind is handled inline and no other notice waits. Otherwise it queues
 // the notice, or drops it when the queue is full.
 func (c *conn) dispatchNotice(n receivedNotice) {
+	// Handling it here while others wait would change the order of the sender's notices.
 	if c.net.isInline(n.kind) && c.unhandled.Load() == 0 && c.prevNoticesHandled() {
 		c.net.handleNotice(c.ctx, c.peer, n)
 		return

@@ -163,6 +163,8 @@ func (n *Net) dialPass(ctx context.Context, by, to cluster.PeerID, worst ConnKin
 	if _, err = l.tls.Write(to[:]); err == nil {
 		_, err = io.ReadFull(l.tls, answer)
 	}
+
+	// ctx has ended and closed the connection, whatever the answer was.
 	if !stop() {
 		return nil, contextError(ctx)
 	}

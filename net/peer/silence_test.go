@@ -76,6 +76,7 @@ func TestFrozenPeerIsDetected(t *testing.T) {
 				opts.Silence = 600 * time.Millisecond
 			}
 		})
+
 		block := func(ctx context.Context, _ cluster.PeerID, k wire.Kind, b wire.Body) (wire.Message, error) {
 			if len(b.Fields) > 0 || k == wire.KindBlock {
 				<-ctx.Done()
@@ -84,6 +85,7 @@ func TestFrozenPeerIsDetected(t *testing.T) {
 		}
 		nets[1].Serve(wire.KindAdmin, wire.KindAdmin, block)
 		nets[1].Serve(wire.KindBlock, wire.KindBlock, block)
+
 		r := newRelay(t, nets[1])
 		nets[0].opts.Addrs = func(cluster.PeerID) []string { return []string{r.ln.Addr().String()} }
 		run(t, nets...)
@@ -91,6 +93,7 @@ func TestFrozenPeerIsDetected(t *testing.T) {
 		if nets[0].RTT(nets[1].self) <= 0 {
 			t.Error("no round trip was measured")
 		}
+
 		done := make(chan error, 2)
 		for _, m := range []wire.Message{text("block"), ask(wire.KindBlock)} {
 			go func() {
@@ -100,6 +103,7 @@ func TestFrozenPeerIsDetected(t *testing.T) {
 			}()
 		}
 		eventually(t, "the calls arrive", func() bool { return serving(nets[1]) == 2 })
+
 		close(r.frozen)
 		for range 2 {
 			if err := <-done; !errors.Is(err, fault.Unreachable) || errors.Is(err, fault.Timeout) {
@@ -124,6 +128,7 @@ func TestBusyPeerIsNotDead(t *testing.T) {
 				opts.Silence = time.Second
 			}
 		})
+
 		release := make(chan struct{})
 		nets[1].Serve(wire.KindAdmin, wire.KindAdmin,
 			func(ctx context.Context, _ cluster.PeerID, _ wire.Kind, b wire.Body) (wire.Message, error) {
@@ -136,8 +141,10 @@ func TestBusyPeerIsNotDead(t *testing.T) {
 				}
 				return nil, nil
 			})
+
 		run(t, nets...)
 		mustCall(t, nets[0], nets[1])
+
 		done := make(chan error, 6)
 		for range 6 {
 			go func() {
@@ -147,6 +154,7 @@ func TestBusyPeerIsNotDead(t *testing.T) {
 			}()
 		}
 		eventually(t, "the handlers are busy", func() bool { return serving(nets[1]) == 2 })
+
 		began := nets[0].clock()
 		eventually(t, "the link has outlived the longest silence", func() bool {
 			if n := serving(nets[1]); n != 2 {
@@ -154,6 +162,7 @@ func TestBusyPeerIsNotDead(t *testing.T) {
 			}
 			return nets[0].clock()-began > int64(1100*time.Millisecond)
 		})
+
 		close(release)
 		for range 6 {
 			if err := <-done; err != nil {

@@ -87,6 +87,7 @@ func TestRecheckEndsLiveLinks(t *testing.T) {
 			opts.Allowed = func(id cluster.PeerID) bool { return !gone.Load() }
 		}
 	})
+
 	nets[1].Serve(wire.KindAdmin, wire.KindAdmin,
 		func(ctx context.Context, _ cluster.PeerID, _ wire.Kind, b wire.Body) (wire.Message, error) {
 			if len(b.Fields) > 0 {
@@ -94,6 +95,7 @@ func TestRecheckEndsLiveLinks(t *testing.T) {
 			}
 			return nil, nil
 		})
+
 	streams := make(chan net.Conn, 1)
 	nets[1].OnGossip(func(c net.Conn, _ cluster.PeerID) { streams <- c })
 	run(t, nets...)
@@ -104,6 +106,7 @@ func TestRecheckEndsLiveLinks(t *testing.T) {
 	}
 	defer stream.Close()
 	defer (<-streams).Close()
+
 	done := make(chan error, 1)
 	go func() {
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
@@ -111,6 +114,7 @@ func TestRecheckEndsLiveLinks(t *testing.T) {
 		done <- nets[0].Call(ctx, nets[1].self, text("block"), nil)
 	}()
 	eventually(t, "the call arrives", func() bool { return serving(nets[1]) == 1 })
+
 	gone.Store(true)
 	nets[1].Recheck()
 	if err := <-done; !errors.Is(err, fault.Unreachable) {
@@ -120,6 +124,7 @@ func TestRecheckEndsLiveLinks(t *testing.T) {
 		t.Errorf("next call: %v, want Unreachable", err)
 	}
 	mustClose(t, stream)
+
 	gone.Store(false)
 	mustCall(t, nets[0], nets[1])
 }

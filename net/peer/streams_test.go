@@ -67,22 +67,26 @@ func TestNoticesStayInOrderAcrossConnections(t *testing.T) {
 			mu.Unlock()
 			return nil, nil
 		})
+
 	run(t, nets[1])
 	notice := func(n uint64) []byte {
 		b, _, _ := wire.Encode(nil, wire.Header{Type: wire.Notice, Kind: wire.KindAdmin},
 			text(binary.BigEndian.AppendUint64(nil, n)), wire.Limit{Fields: 8})
 		return b
 	}
+
 	old := dialRaw(t, nets[0].opts.Identity, nets[1], protoControl)
 	for n := uint64(1); n <= 5; n++ {
 		old.Write(notice(n))
 	}
 	<-begun
 	ping(t, old) // the answer proves that all five have arrived
+
 	newer := dialRaw(t, nets[0].opts.Identity, nets[1], protoControl)
 	newer.Write(notice(6))
 	ping(t, newer)
 	mustClose(t, old)
+
 	close(first)
 	eventually(t, "the newest notice is handled", func() bool {
 		mu.Lock()

@@ -165,6 +165,8 @@ func (p *relayedConn) copy(to, from net.Conn) {
 		if err == nil {
 			continue
 		}
+
+		// After a clean end of one direction, the other may still carry an answer.
 		if c, ok := to.(*net.TCPConn); err == io.EOF && ok && c.CloseWrite() == nil {
 			time.AfterFunc(relayLinger, p.closeEnds)
 		} else {

@@ -66,6 +66,8 @@ func (t *counterTable) recheck(allowed func(cluster.PeerID) bool) {
 	t.mu.Lock()
 	ids := slices.Collect(maps.Keys(t.byPeer))
 	t.mu.Unlock()
+
+	// allowed is a callback, so it runs without the mutex.
 	ids = slices.DeleteFunc(ids, allowed)
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -63,6 +63,8 @@ func (s *connSlot) upgradeWhenPossible(ctx context.Context, c *conn) {
 	for _, q := range s.link.bulkSlots() {
 		q.retire(c.kind)
 	}
+
+	// This starts the dial of the new control connection.
 	s.peek()
 }
 

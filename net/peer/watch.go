@@ -58,6 +58,7 @@ func (n *Net) watchConns(ctx context.Context) {
 			}
 		}
 
+		// Members that cannot dial this peer need a link from it, over which they can ask it to dial.
 		if n.maybeUndialable(now) {
 			for _, id := range n.opts.Members() {
 				if id != n.self {

@@ -86,6 +86,8 @@ func (c *monitoredConn) Write(p []byte) (int, error) {
 	defer c.mu.Unlock()
 	if c.nonblocking.Load() {
 		n := 0
+
+		// Bytes that are still unsent must leave first, so new ones queue behind them.
 		if len(c.unsent) == 0 {
 			var err error
 			if n, err = writeNow(c.raw, p); err != nil {
@@ -101,6 +103,8 @@ func (c *monitoredConn) Write(p []byte) (int, error) {
 	if err == nil {
 		n, err = c.Conn.Write(p)
 	}
+
+	// TLS cannot go on after a failed write, so the interrupted write is reported as complete.
 	if c.spill.Load() && errors.Is(err, os.ErrDeadlineExceeded) {
 		c.unsent = append(c.unsent, p[n:]...)
 		return len(p), nil

@@ -126,6 +126,8 @@ func (c *conn) trySend(o *outgoingFrame) bool {
 		return c.tryEnqueue(o)
 	}
 	defer c.writeMu.Unlock()
+
+	// A frame may have been queued before the lock was taken, and must not be overtaken.
 	if c.waiting.Load() > 0 || c.ctx.Err() != nil {
 		return c.tryEnqueue(o)
 	}
@@ -220,6 +222,8 @@ func (c *conn) writeLoop(w *bufio.Writer) error {
 		if held == 1 {
 			c.writeMu.Lock() // until these frames are sent, so that no other frame overtakes them
 		}
+
+		// The caller has taken its payload back, so the frame is skipped.
 		if !o.state.CompareAndSwap(frameQueued, frameTaken) {
 			c.outRoom.Release(o.bytes)
 			continue

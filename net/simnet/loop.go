@@ -317,6 +317,7 @@ func (e *Endpoint) roundTrip(ctx context.Context, to cluster.PeerID, req wire.Me
 	case <-ctx.Done():
 		return callResult{err: ctx.Err()}
 	case a := <-answers:
+		// The answer takes the way back, and may be lost although the request was handled.
 		if _, delay, ok = e.net.route(to, e.id); !ok || dst.runContext() == nil {
 			return callResult{err: unreachableError(to)}
 		}

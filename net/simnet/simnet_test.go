@@ -67,6 +67,7 @@ func TestCallsAreAnswered(t *testing.T) {
 			return &number{2 * m.n}, nil
 		})
 	}
+
 	inLoop(t, double, func(l *simnet.RealTimeNet, ports map[cluster.PeerID]*simnet.Endpoint) {
 		ctx := context.Background()
 		l.SetConditions(simnet.LinkConditions{Min: time.Millisecond, Max: 3 * time.Millisecond})
@@ -77,6 +78,7 @@ func TestCallsAreAnswered(t *testing.T) {
 		if err := ports[a].Call(ctx, b, &number{13}, &reply); !errors.Is(err, fault.NoSpace) {
 			t.Fatal("an error keeps its kind:", err)
 		}
+
 		l.Cut(b, a)
 		if err := ports[a].Call(ctx, b, &number{1}, &reply); !errors.Is(err, fault.Unreachable) {
 			t.Fatal("the answer's way is cut:", err)
@@ -84,11 +86,13 @@ func TestCallsAreAnswered(t *testing.T) {
 		if err := ports[a].Call(ctx, c, &number{1}, &reply); err != nil {
 			t.Fatal("another link is not cut:", err)
 		}
+
 		l.Heal()
 		l.Isolate(b)
 		if err := ports[a].Call(ctx, b, &number{1}, &reply); !errors.Is(err, fault.Unreachable) {
 			t.Fatal(err)
 		}
+
 		l.Heal()
 		short, cancel := context.WithTimeout(ctx, time.Microsecond)
 		defer cancel()
@@ -116,6 +120,7 @@ func TestNoticesKeepTheirOrder(t *testing.T) {
 			return nil, nil
 		})
 	}
+
 	inLoop(t, note, func(l *simnet.RealTimeNet, ports map[cluster.PeerID]*simnet.Endpoint) {
 		l.SetConditions(simnet.LinkConditions{Max: 5 * time.Millisecond, Loss: 0.1})
 		for n := range uint64(500) {
@@ -123,6 +128,7 @@ func TestNoticesKeepTheirOrder(t *testing.T) {
 			ports[c].Send(b, &number{n})
 		}
 		time.Sleep(time.Second)
+
 		mu.Lock()
 		defer mu.Unlock()
 		for way, ns := range got {

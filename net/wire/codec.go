@@ -106,6 +106,8 @@ func (r *Reader) Bool() bool {
 func (r *Reader) Fixed(n int) []byte {
 	if n < 0 || len(r.b) < n {
 		r.fail("short")
+
+		// Callers convert the result to an array, which would panic for a short slice.
 		return make([]byte, min(max(n, 0), 64))
 	}
 	v := r.b[:n:n]

@@ -78,10 +78,12 @@ func TestFrameRoundTrip(t *testing.T) {
 		{wire.Header{Type: wire.Reply, Kind: wire.KindAdmin, ID: 9}, nil},
 		{wire.Header{Type: wire.Notice, Kind: wire.KindAdmin}, &note{}},
 	}
+
 	var stream []byte
 	for _, s := range sent {
 		stream = append(stream, encode(t, s.h, s.m)...)
 	}
+
 	for name, r := range map[string]io.Reader{
 		"whole": bytes.NewReader(stream), "halves": iotest.HalfReader(bytes.NewReader(stream)),
 	} {
@@ -94,6 +96,7 @@ func TestFrameRoundTrip(t *testing.T) {
 			if h.Type != s.h.Type || h.Kind != s.h.Kind || h.ID != s.h.ID || h.Wait != s.h.Wait {
 				t.Errorf("%s %d: header %+v, want %+v", name, i, h, s.h)
 			}
+
 			body, err := f.Body(h)
 			if err != nil {
 				t.Fatalf("%s %d: %v", name, i, err)
@@ -112,6 +115,7 @@ func TestFrameRoundTrip(t *testing.T) {
 				}
 			}
 		}
+
 		if _, err := f.Header(); err != io.EOF {
 			t.Errorf("%s: at the end: %v, want io.EOF", name, err)
 		}
@@ -258,6 +262,7 @@ func FuzzReader(f *testing.F) {
 				t.Fatal("more bytes came out than went in")
 			}
 		}
+
 		for _, op := range script[:min(len(script), 1000)] {
 			switch op % 10 {
 			case 0:
@@ -290,9 +295,11 @@ func FuzzReader(f *testing.F) {
 				take(len(r.Rest()))
 			}
 		}
+
 		if r.Done() == nil && r.Err() != nil {
 			t.Fatal("Done hides an error")
 		}
+
 		var m note
 		if m.Decode(b) == nil {
 			var again note
