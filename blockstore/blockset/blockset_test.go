@@ -51,6 +51,7 @@ func TestModel(t *testing.T) {
 				t.Fatalf("%v, %v: %v", a, b, c.got)
 			}
 		}
+
 		unit := 1 + rng.Uint32N(9)
 		whole := uint64(0)
 		for b := range uint32(limit) {
@@ -63,6 +64,7 @@ func TestModel(t *testing.T) {
 		if bits(a.RoundOut(unit, limit)) != whole {
 			t.Fatalf("%v in units of %d: %v", a, unit, a.RoundOut(unit, limit))
 		}
+
 		first := rng.Uint32N(limit)
 		r := Run{first, first + 1 + rng.Uint32N(limit-first)}
 		mask := bits(Set{r})
@@ -72,6 +74,7 @@ func TestModel(t *testing.T) {
 		if want := (Set)(a.Intersect(Of(0, first))).Len(); a.Rank(first) != want {
 			t.Fatalf("%v: rank of %d is %d, want %d", a, first, a.Rank(first), want)
 		}
+
 		rd := wire.NewReader(a.Append(nil))
 		back, err := Read(rd, limit)
 		if err != nil || rd.Done() != nil || bits(back) != bits(a) {

@@ -153,6 +153,8 @@ func (c *Cache) Read(s blockstore.Span, dst []byte) bool {
 	if present == s.Count && present > 0 && s.Bytes() < uncachedReadMin {
 		c.countReadLocked(pieces[0])
 	}
+
+	// Written extents keep their order, in which expireLocked finds the oldest.
 	if e := c.extents[s.Extent]; e != nil && e.lruElem != nil && e.rank != rankWritten {
 		c.tiers[e.rank].order.MoveToFront(e.lruElem)
 	}

@@ -195,9 +195,11 @@ func TestDamageIsAMissAndIsMended(t *testing.T) {
 			r.Hold(s.Extent)
 			must(t, r.keep(s))
 			r.add(other)
+
 			paths, _ := r.files()
 			must(t, harm(paths[0], paths[1]))
 			_ = os.Chtimes(paths[0], time.Time{}, time.Unix(5, 0)) // the clock of files may be coarse
+
 			switch finder {
 			case "read":
 				if r.has(s) {
@@ -214,6 +216,7 @@ func TestDamageIsAMissAndIsMended(t *testing.T) {
 			if r.sound(s) || (finder != "restart" && !clock.IsClosed(r.Unverified())) {
 				t.Errorf("%s, %s: it counts as sound, or nobody was told", name, finder)
 			}
+
 			must(t, r.keep(s))
 			if !r.sound(s) || !r.has(s) || r.fetched.Load() != 40 {
 				t.Errorf("%s, %s: not mended; %d blocks were fetched", name, finder, r.fetched.Load())

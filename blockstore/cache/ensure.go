@@ -56,6 +56,8 @@ func (c *Cache) Ensure(ctx context.Context, s blockstore.Span, fetch FetchFunc) 
 		fresh, err := c.reserve(s, evict)
 		for _, p := range fresh {
 			var checked int64
+
+			// After an error the remaining pieces are not fetched, but each still needs its finishWrite.
 			if err == nil {
 				checked, err = c.fetchPiece(ctx, p, fetch)
 			}
@@ -102,6 +104,8 @@ func (c *Cache) verifyPiece(ctx context.Context, p *cachedSpan) error {
 
 	data := bufpool.Get(int(p.span.Bytes()))
 	defer bufpool.Put(data)
+
+	// The time is read before the bytes, so that ReverifyChanged notices a write in between.
 	checked, err := c.modTime(p)
 	if err == nil {
 		err = c.syncPiece(p)
@@ -174,6 +178,8 @@ func (c *Cache) Sync(ctx context.Context) error {
 	}
 
 	err := disk.Dir(c.opts.Dir).Sync()
+
+	// It is unknown which names were lost, so no piece counts as sound any more.
 	if err != nil {
 		c.ReverifyAll()
 	}

@@ -94,6 +94,8 @@ func (c *Cache) reserve(s blockstore.Span, evict evictionRank) (fresh []*cachedS
 	spare := c.opts.Spare()
 	c.mu.Lock()
 	c.expireLocked()
+
+	// While the extent is busy, the eviction below cannot take its own pieces.
 	c.addBusyLocked(s.Extent, 1)
 
 	var need int64

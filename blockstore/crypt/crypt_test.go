@@ -136,9 +136,11 @@ func TestRing(t *testing.T) {
 		}
 		return out, fail
 	})
+
 	if n, _, err := r.Current(); n != 0 || err != nil {
 		t.Fatalf("a cluster without keys: %d, %v", n, err)
 	}
+
 	add := func(g uint32) {
 		mu.Lock()
 		keys[g] = Key{byte(g)}
@@ -157,17 +159,20 @@ func TestRing(t *testing.T) {
 		}
 		all.Wait()
 	}
+
 	if k, err := r.Key(2); err != nil || k != (Key{1}) {
 		t.Errorf("the first key: %v", err)
 	}
 	if _, err := r.Key(2 * 9); fault.KindOf(err) != fault.Refused {
 		t.Errorf("an unknown key: %v", err)
 	}
+
 	fail = errors.New("on purpose")
 	r.Invalidate()
 	if _, _, err := r.Current(); !errors.Is(err, fail) {
 		t.Errorf("keys that cannot be read: %v", err)
 	}
+
 	if fmt.Sprintf("%v %+v %#v %s", Key{}, Key{}, Key{}, Key{}) != "redacted redacted redacted redacted" {
 		t.Error("a key is printed")
 	}

@@ -58,6 +58,8 @@ func (r *KeyRing) Key(n KeyNumber) (Key, error) {
 	if ok {
 		return k, nil
 	}
+
+	// The extent may use a key that is newer than the last Invalidate.
 	if err := r.refresh(true); err != nil {
 		return Key{}, err
 	}

@@ -14,6 +14,7 @@ func TestAhead(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		var a PreallocWriter
 		var want []byte
 		grown := 0
@@ -24,6 +25,7 @@ func TestAhead(t *testing.T) {
 				t.Fatal(err)
 			}
 			want = append(want, rec...)
+
 			size, err := f.Size()
 			if err != nil {
 				t.Fatal(err)
@@ -35,6 +37,7 @@ func TestAhead(t *testing.T) {
 			if size > limit || size < int64(len(want)) {
 				t.Fatalf("%d bytes after %d of at most %d", size, len(want), limit)
 			}
+
 			got := make([]byte, size)
 			if _, err := f.ReadAt(got, 0); err != nil {
 				t.Fatal(err)
@@ -46,6 +49,7 @@ func TestAhead(t *testing.T) {
 		if grown != 2 {
 			t.Errorf("the file grew %d times", grown)
 		}
+
 		if err := a.Trim(f, int64(len(want))); err != nil {
 			t.Fatal(err)
 		}

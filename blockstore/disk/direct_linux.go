@@ -34,6 +34,8 @@ func (f file) ReadDirect(p []byte, off int64) bool {
 	if len(p) < smallRead {
 		data, err = readAligned(fd, b, off, len(p), smallSector)
 	}
+
+	// EINVAL means that the small alignment was not tried, or that the disk demands a larger one.
 	if err == unix.EINVAL {
 		data, err = readAligned(fd, b, off, len(p), sector)
 	}

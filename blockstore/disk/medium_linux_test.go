@@ -45,6 +45,7 @@ func TestSerialsInSysfs(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for device, want := range map[string][]SerialNumbers{
 		"sda/sda1":            {{Unit: "WD-123"}},
 		"dm-0":                {{Unit: "S4EW"}, {Unit: "WD-123"}},

@@ -40,6 +40,7 @@ func (w *WatchedDir) Progress() uint64 {
 	defer m.mu.Unlock()
 
 	if time.Since(m.sampledAt) >= sampleInterval {
+		// If the goroutine of the last sample still waits, the file system counts as frozen.
 		frozen := m.thawing.Swap(true)
 		if !frozen {
 			go func() { // nobody can wait for it, because the disk may never answer

@@ -275,6 +275,7 @@ func (s *Store) add(setting DiskSpec) error {
 func (s *Store) addNewDisk(m *memberDisk, create bool) error {
 	d, err := s.openAt(m, m.DiskSpec, create)
 	if err != nil {
+		// The error of the opening matters more than that of the cleanup.
 		_ = disk.RemoveAll(s.stateDir(m.id)) // it has only an index
 		return unusableError(m.Path, err)
 	}

@@ -98,6 +98,8 @@ func (s *Store) detectChange(d *openDisk, added bool) {
 	}
 
 	current = current.MergedWith(known)
+
+	// Without a durable marker the old medium stays on record, so that the next start notices the change again.
 	if !marked || reflect.DeepEqual(current, known) {
 		return
 	}

@@ -57,6 +57,7 @@ func TestWhichDisksMayHaveChanged(t *testing.T) {
 	r.fill()
 	home, firstHome := r.stateDir(r.memberAt(r.b).id), r.stateDir(r.first.id)
 	fail := func() { r.loseDisk(r.openOf(r.memberAt(r.b)), Failed, "a test") }
+
 	for _, c := range []struct {
 		name    string
 		changed bool

@@ -88,6 +88,7 @@ func (opts Options) withDefaults() Options {
 				return true, drop(all)
 			}
 	}
+
 	if opts.OnChange == nil {
 		opts.OnChange = func(uint64) {}
 	}

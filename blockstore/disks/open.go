@@ -51,6 +51,7 @@ func (s *Store) openAt(m *memberDisk, setting DiskSpec, create bool) (*openDisk,
 	}
 	opts.Store = m.id
 	if create {
+		// A new store draws its id from Rand, so this gives it the id that the list has.
 		opts.Store = storeID{}
 		opts.Rand = bytes.NewReader(m.id[:])
 		if err := disk.Mkdir(dir); err != nil {

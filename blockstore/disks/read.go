@@ -77,6 +77,8 @@ func (s *Store) readFromAny(ctx context.Context, id blockstore.ID, fn func(*segm
 		if worst != nil {
 			return worst
 		}
+
+		// If extents have moved meanwhile, this one may have gone to a disk that was asked earlier.
 		if s.moves.Load() == moves {
 			return fault.New("disks get", fault.NotExist, "%v", id)
 		}

@@ -287,6 +287,7 @@ func (s *Store) moveAll(
 			}
 		}
 
+		// After an error, the extents that were copied before it are still handed over.
 		for to, blocks := range moved {
 			if err := s.handOver(ctx, d, to, blocks); err != nil {
 				return left, err
@@ -391,6 +392,8 @@ func (s *Store) handOver(ctx context.Context, from, to *openDisk, blocks []block
 			return fault.New("disks move", fault.Corrupt, "the new copy of %v in %s is bad", b.Extent, to.dir)
 		}
 	}
+
+	// Readers see the count rise before the old copy goes, and then look again.
 	s.moves.Add(1)
 	return s.writeToDisk(from, func() error { return from.Delete(ctx, blocks...) })
 }
@@ -400,6 +403,8 @@ func (s *Store) finishRemoval(ctx context.Context, d *openDisk) error {
 	s.listMu.Lock()
 	defer s.listMu.Unlock()
 	s.mu.Lock()
+
+	// A sealed disk refuses new writes, so it stays empty after the check below.
 	d.sealed = d.Removal != nil && d.writers == 0 && d.Usage().Live == 0 && !clock.IsClosed(d.lost)
 	sealed := d.sealed
 	s.mu.Unlock()

@@ -97,6 +97,8 @@ func (s *Store) loseHungDisks(before map[*openDisk]hangState) map[*openDisk]hang
 
 		var stalled int32
 		waiting := max(d.watched.WriteWait(), d.watched.ReadWait())
+
+		// The disk does not answer if a call has waited for a whole interval, or the same check is still running.
 		if waiting >= checkInterval || (h.checkSeq%2 == 1 && h.checkSeq == before[d].checkSeq) {
 			h.checks = before[d].checks + 1
 			h.progress = d.watched.Progress()
@@ -371,6 +373,8 @@ func (s *Store) tryOpen(m *memberDisk) {
 
 		setting.Path = m.Path
 		state = m.state
+
+		// A disk that is missing right after the start may only be mounted late, so it is not reported yet.
 		late := oldState == "" && state == Missing && s.opts.Now().Sub(m.since).Abs() < min(MountTimeout, s.opts.Grace)
 		m.missingSinceStart = late
 		s.publishLocked()

@@ -118,6 +118,8 @@ func (s *Store) putFresh(ctx context.Context, extents []blockstore.Extent, put p
 	if !errors.Is(err, fault.NoSpace) || len(extents) == 1 {
 		return err
 	}
+
+	// No single disk has room for all of them, so each extent is placed by itself.
 	for i := range extents {
 		if err := s.put(ctx, extents[i:i+1], put); err != nil {
 			return err
@@ -257,6 +259,8 @@ func (s *Store) chooseDisk(id blockstore.ID, avoid []*openDisk) *openDisk {
 		if d.Removal != nil || slices.Contains(avoid, d) {
 			continue
 		}
+
+		// Each disk has a weight of at least 1, so that one is chosen even if none reports room.
 		total++
 		if d.watched == nil || d.watched.WriteWait() < 2*checkInterval {
 			total += float64(d.measured.Load().room)

@@ -56,6 +56,8 @@ func (c *Code) Rebuild(shards [][]byte, want int) ([]byte, error) {
 	}
 	required := make([]bool, len(shards))
 	required[want] = true
+
+	// The library fills in the slice that it gets, and the caller's must stay as it is.
 	work := make([][]byte, len(shards))
 	copy(work, shards)
 	work[want] = nil

@@ -73,6 +73,8 @@ func (s *Store) Mend(ctx context.Context, p blockstore.RepairPatch) error {
 	}
 
 	s.live -= e.liveBytes()
+
+	// The synced state shares these slices, so they must not change in place.
 	e.data = bytes.Clone(e.data)
 	e.sums = slices.Clone(e.sums)
 	at := 0

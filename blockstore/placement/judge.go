@@ -180,6 +180,8 @@ func (j *SafetyJudge) Verdict(g RedundancyGoal, peers []cluster.PeerID) Verdict 
 
 	s, candidates := j.spreadRuleFor(g)
 	set := s.leastCrowded(holders, v.Want)
+
+	// Each swap that would lower the crowding counts as one crowded piece.
 	for range v.Want {
 		index, to := s.bestSwap(set, candidates)
 		if to == nil {

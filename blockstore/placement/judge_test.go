@@ -82,18 +82,21 @@ func TestReliefEndsAtTheBestPlacement(t *testing.T) {
 			}
 			places = append(places, fmt.Sprintf("%d/%d", zone, host))
 		}
+
 		v := view(peersIn(strings.Join(places, " "))...)
 		n := 2 + r.IntN(len(places)-1)
 		w := Layout{Copies: uint8(n), Zones: uint8(r.IntN(4))}
 		if parity := 1 + r.IntN(2); n-parity >= 2 && r.IntN(2) == 0 {
 			w = Layout{Data: uint8(n - parity), Parity: uint8(parity)}
 		}
+
 		j := JudgeOf(v)
 		g := w.Options(nil).Goal
 		var on []cluster.PeerID
 		for _, i := range r.Perm(len(places))[:n] {
 			on = append(on, id(i+1))
 		}
+
 		for moves := 0; !j.Verdict(g, on).Safe(); moves++ {
 			from, to := j.FindUncrowdingMove(g, on)
 			if len(to) == 0 || moves > 4*n {
@@ -101,12 +104,14 @@ func TestReliefEndsAtTheBestPlacement(t *testing.T) {
 			}
 			on[slices.Index(on, from)] = to[r.IntN(len(to))]
 		}
+
 		if !nested {
 			continue
 		}
 		if picked := pick(t, New(w.Options(nil), r), v, n); !j.Verdict(g, picked).Safe() {
 			t.Fatalf("seed %d: %v in %v: the policy chose %v", seed, w, places, picked)
 		}
+
 		got := survives(v, g, on)
 		for set := range 1 << len(places) {
 			var other []cluster.PeerID

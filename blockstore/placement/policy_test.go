@@ -209,6 +209,7 @@ func TestPickProperties(t *testing.T) {
 			p.Latency = time.Duration(r.Int64N(int64(time.Second)))
 			peers = append(peers, p)
 		}
+
 		v := view(peers...)
 		n := 1 + r.IntN(4)
 		avoid := []cluster.PeerID{id(r.IntN(9))}
@@ -218,6 +219,7 @@ func TestPickProperties(t *testing.T) {
 		if !slices.Equal(got, again) {
 			t.Fatalf("seed %d: %v then %v", seed, got, again)
 		}
+
 		eligible := 0
 		for i, w := range why {
 			if w.Peer != v.Peers[i].ID || w.Chosen != slices.Contains(got, w.Peer) || (w.Chosen && w.Filter != "") {

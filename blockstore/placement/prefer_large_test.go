@@ -30,12 +30,14 @@ func TestPromisedSpaceCanBeWritten(t *testing.T) {
 			p.Slow = seed%2 == 1 && r.IntN(3) == 0
 			peers[i] = p
 		}
+
 		v := view(peers...)
 		w := Layout{Copies: uint8(1 + r.IntN(4)), Policy: PolicyNames[r.IntN(len(PolicyNames))],
 			Zones: uint8(r.IntN(4))}
 		if seed%5 == 0 {
 			w = w.As(Redundancy{Data: 2, Parity: uint8(1 + r.IntN(2))})
 		}
+
 		promised := SpaceOf(v, w).Writable / blockstore.Size * blockstore.Size
 		written := int64(0)
 		policy := New(Options{Name: w.Policy, Goal: w.Goal()}, r)
@@ -47,6 +49,7 @@ func TestPromisedSpaceCanBeWritten(t *testing.T) {
 			if IsFull(&v, w, func(p *cluster.Peer) bool { return LacksRoom(p, bytes) }) {
 				break
 			}
+
 			picked, _, err := policy.Pick(v, int(w.Replicas()), uint32(bytes/blockstore.Size), nil)
 			if err != nil || len(picked) < min(int(w.Replicas()), len(peers)) {
 				t.Fatalf("seed %d: the drive is not full, but %d peers take a copy: %v", seed, len(picked), err)
@@ -56,12 +59,14 @@ func TestPromisedSpaceCanBeWritten(t *testing.T) {
 			}
 			written += bytes
 		}
+
 		if written < promised {
 			t.Errorf("seed %d, %v: %d bytes were promised, and %d fitted", seed, w, promised, written)
 		}
 		promisedAll = promisedAll + promised
 		writtenAll = writtenAll + written
 	}
+
 	if promisedAll < writtenAll*3/4 {
 		t.Errorf("only %d of %d bytes were promised", promisedAll, writtenAll)
 	}

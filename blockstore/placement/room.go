@@ -57,6 +57,8 @@ func (j *SafetyJudge) RepairNeedOf(g RedundancyGoal, peers []cluster.PeerID, byt
 func SimulateRepair(v cluster.View, list []RepairNeed) (_ cluster.View, left []RepairNeed) {
 	v.Peers = slices.Clone(v.Peers)
 	choices := func(a, b RepairNeed) int { return (len(a.To) - a.Pieces) - (len(b.To) - b.Pieces) }
+
+	// Data with the fewest choices is placed first, before other data takes its room.
 	for _, m := range slices.SortedStableFunc(slices.Values(list), choices) {
 		if !m.place(&v) {
 			left = append(left, m)

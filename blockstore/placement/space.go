@@ -139,6 +139,8 @@ func writableBytes(v cluster.View, w Layout, copies int, grain int64) int64 {
 
 	rooms = roomsOf(&v, grain)
 	likely := bytesThatFit(rooms, copies)
+
+	// Such a policy loads the peers evenly, so the large rooms cannot make up for the small ones.
 	if w.Policy.ignoresCapacity() {
 		likely = min(likely, bytesThatFit(rooms[:len(rooms)-copies+1], 1)/int64(copies))
 	}

@@ -27,6 +27,7 @@ func TestDf(t *testing.T) {
 		p.InFlight = 5
 		p.Reserve = 10
 	}
+
 	for _, c := range []struct {
 		what        string
 		peers       []cluster.Peer

@@ -64,6 +64,8 @@ func (p *Pool) putUnlessSlow(
 	defer progress.Repeat(silentFirstCheck, func() time.Duration {
 		took := time.Since(began)
 		silent := p.opts.Silent(peer) && p.opts.Loaded(peer)
+
+		// Most puts end within PutTimeout, so spares are sought earlier only for a silent peer.
 		if took < p.opts.PutTimeout && !silent {
 			return silentPollInterval
 		}
@@ -109,6 +111,8 @@ func (p *Pool) decideBypass(
 		g := p.gaugeLocked(id)
 		expected, known := g.sample.expectedTime(bytes, now)
 		faster := stalled || (known && took > slowerFactor*expected) || (!known && anyFast)
+
+		// A spare that was lately bypassed itself is no gain, unless the peer does not answer at all.
 		if onlySilent || (faster && now.Sub(g.bypassedAt) >= bypassPenalty) {
 			p.gaugeLocked(peer).bypassedAt = now
 			return true
@@ -125,6 +129,7 @@ func (p *Pool) findSpares(
 	if w == nil || len(v.Peers) == 0 {
 		return nil
 	}
+
 	judge := placement.JudgeOf(v)
 	for _, d := range ds {
 		others := slices.DeleteFunc(slices.Concat(d.acked, d.chosen), func(id cluster.PeerID) bool {
@@ -132,15 +137,18 @@ func (p *Pool) findSpares(
 		})
 		slices.SortFunc(others, cluster.PeerID.Compare)
 		others = slices.Compact(others)
+
 		avoid := slices.Concat(d.acked, d.chosen, d.failed, d.bypassed)
 		picked, _, err := p.Policy(*w, others).Pick(v, 1, spanOf(d).Count, avoid)
 		if err != nil || slices.Contains(d.bypassed, peer) || !v.Find(picked[0]).Available() {
 			return nil
 		}
+		// A spare may be unsafe only if the slow peer would be unsafe too.
 		safeWith := func(id cluster.PeerID) bool { return judge.Verdict(w.Goal(), append(others, id)).Safe() }
 		if !safeWith(picked[0]) && safeWith(peer) {
 			return nil
 		}
+
 		if !slices.Contains(spares, picked[0]) {
 			spares = append(spares, picked[0])
 		}

@@ -87,6 +87,8 @@ func (p *Pool) buildChains(v cluster.View, byPeer map[cluster.PeerID][]*pendingE
 	}
 	slices.SortFunc(candidates, func(a, b chainCandidate) int { return chainOrder(self.Zone, a.Peer, b.Peer) })
 	hops := map[cluster.PeerID]*chainHop{}
+
+	// Each pass builds one chain. The candidates that do not fit into it are left for the next pass.
 	for len(candidates) > 1 {
 		last := candidates[0]
 		ds := byPeer[candidates[0].ID]
@@ -146,6 +148,7 @@ func (p *Pool) putInChain(
 ) error {
 	if h != nil {
 		err := p.putUnlessSlow(ctx, peer, h, ds, withSync, func() []cluster.PeerID {
+			// The holder waits for bytes from another one, so the delay is not its fault.
 			if h.needsForwarding() {
 				return nil
 			}
@@ -189,6 +192,7 @@ func (h *chainHop) put(caller context.Context, withSync bool) error {
 	cancel(err)
 	wg.Wait()
 
+	// A put that the caller gave up before the bytes arrived says nothing about the route.
 	if h.prev != nil && (h.arrived || caller.Err() == nil) {
 		h.recordRouteResult()
 	}

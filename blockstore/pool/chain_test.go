@@ -156,6 +156,7 @@ func TestChain(t *testing.T) {
 			if got := m.photo(t, 3); !slices.Equal(got, c.holders) || m.sent[0].Load()>>20 != c.sent {
 				t.Errorf("%s: replicas on %v, and %d bytes sent", name, got, m.sent[0].Load())
 			}
+
 			for _, i := range c.holders {
 				if m.Stats(m.ids[i]).Errors > 0 {
 					t.Errorf("%s: peer %d is blamed", name, i)

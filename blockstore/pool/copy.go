@@ -45,6 +45,8 @@ func (p *Pool) Copy(
 	}
 	if p.opts.Ask != nil && to != p.opts.Self && s.Bytes() >= pullBytesMin {
 		err := p.requestPull(ctx, to, o)
+
+		// A full store or a different extent with this ID would refuse the bytes from here too.
 		if err == nil || ctx.Err() != nil || errors.Is(err, fault.NoSpace) || errors.Is(err, fault.Exist) {
 			return fault.Wrap("pool copy", err)
 		}

@@ -55,6 +55,7 @@ func failingDisk(t *testing.T, failAt int64, errno error, forGood bool) int64 {
 		}
 		return nil
 	})
+
 	stores := map[cluster.PeerID]blockstore.Store{}
 	r := newRig(3, 1, func(opts *Options) {
 		opts.Store = func(id cluster.PeerID) blockstore.Store { return stores[id] }
@@ -66,11 +67,13 @@ func failingDisk(t *testing.T, failAt int64, errno error, forGood bool) int64 {
 		}
 		return s
 	}
+
 	index := mem.New()
 	stores[r.ids[0]] = open(bad, index)
 	stores[r.ids[1]] = open(disktest.NewMemory(), mem.New())
 	stores[r.ids[2]] = open(disktest.NewMemory(), mem.New())
 	armed.Store(true)
+
 	type written struct {
 		data   []byte
 		pieces []WrittenExtent
@@ -83,6 +86,7 @@ func failingDisk(t *testing.T, failAt int64, errno error, forGood bool) int64 {
 			t.Errorf("write %d: %v", i, err)
 			return 0
 		}
+
 		var layouts []placement.Location
 		for _, p := range pieces {
 			layouts = append(layouts, p.Location)
@@ -93,6 +97,7 @@ func failingDisk(t *testing.T, failAt int64, errno error, forGood bool) int64 {
 		}
 		all = append(all, written{data, pieces})
 	}
+
 	made := calls.Load()
 	armed.Store(false)
 	memory.Cut(nil)

@@ -26,6 +26,8 @@ func (p *Pool) readCopy(ctx context.Context, o CopyRequest, to cluster.PeerID, d
 	rate := v.Find(to).CopyLater
 	sealed := o.From.IsSealed()
 	blocks := uint32(min(rate/slicesPerSecond/blockstore.Size, blockstore.MaxBlocks))
+
+	// Sealed extents can be read only in whole runs.
 	blocks = max(1, blocks/blockstore.RunBlocks) * blockstore.RunBlocks
 
 	var due time.Time

@@ -150,6 +150,8 @@ func (p *Pool) filterUnreferenced(
 			free = append(free, f)
 			continue
 		}
+
+		// named has one entry for each orphan with an owner, in the order of batch.
 		isNamed := named[0]
 		named = named[1:]
 		if !isNamed {

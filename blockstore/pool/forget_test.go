@@ -68,6 +68,7 @@ func TestStrayThatBecameReplicaIsKept(t *testing.T) {
 				return slices.Repeat([]bool{named}, len(strays)), fail
 			}
 		})
+
 		down := true
 		r.stores[1].set(func(_ context.Context, op string) error {
 			if down {
@@ -78,15 +79,18 @@ func TestStrayThatBecameReplicaIsKept(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var run sync.WaitGroup
 		run.Go(func() { r.Run(ctx) })
+
 		note := blockstore.ExtentOwner{Ino: 7}
 		x, err := r.Write(ctx, blocks(8, 1), note, placement.Layout{Copies: 2})
 		if err != nil || !x[0].Degraded || !slices.Equal(x[0].Location.Peers, r.ids[:1]) {
 			t.Fatal(x, err)
 		}
+
 		down = false
 		if err := r.Copy(ctx, x[0].Span, note, x[0].Location, r.ids[1]); err != nil {
 			t.Fatal(err)
 		}
+
 		time.Sleep(20 * time.Minute)
 		mu.Lock()
 		if r.stores[1].len() != 1 {
@@ -95,6 +99,7 @@ func TestStrayThatBecameReplicaIsKept(t *testing.T) {
 		if asked < 3 || asked > 10 {
 			t.Errorf("asked %d times", asked)
 		}
+
 		named = false
 		fail = errors.New("lookup failed")
 		mu.Unlock()
@@ -102,6 +107,7 @@ func TestStrayThatBecameReplicaIsKept(t *testing.T) {
 		if r.stores[1].len() != 1 {
 			t.Error("deleted although the lookup failed")
 		}
+
 		mu.Lock()
 		fail = nil
 		mu.Unlock()
@@ -109,6 +115,7 @@ func TestStrayThatBecameReplicaIsKept(t *testing.T) {
 		if r.stores[1].len() != 0 || r.forgetting() != 0 {
 			t.Error("an extent that no map names is still there")
 		}
+
 		cancel()
 		run.Wait()
 	})

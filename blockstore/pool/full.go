@@ -45,6 +45,8 @@ func (p *Pool) awaitRoom(ctx context.Context, drafts []*pendingExtent, bytes int
 	if !slices.ContainsFunc(drafts, mayFitLater) || !clock.Sleep(ctx, roomPollInterval) {
 		return false
 	}
+
+	// The refusals are forgotten, so that the next round asks the same peers again.
 	for _, d := range drafts {
 		d.failed = nil
 		d.full = nil

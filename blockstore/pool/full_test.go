@@ -62,6 +62,7 @@ func TestStrictWriteOnFullPeers(t *testing.T) {
 					p.Trouble = "its block store has stopped"
 				}
 			}
+
 			x, err := r.WriteStrict(t.Context(), blocks(1, 1), blockstore.ExtentOwner{}, c.w)
 			if (c.copies == 0 && !errors.Is(err, fault.NoSpace)) ||
 				(c.copies > 0 && (err != nil || len(x[0].Location.Peers) != c.copies)) {

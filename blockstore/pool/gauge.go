@@ -90,6 +90,8 @@ func (p *Pool) View() cluster.View {
 	v.Peers = slices.Clone(v.Peers)
 	for i := range v.Peers {
 		peer := &v.Peers[i]
+
+		// Gossip lags behind. Where this peer's own link disagrees with it, the peer counts as suspect.
 		if (peer.Seen == cluster.Alive && p.opts.Silent(peer.ID)) ||
 			(peer.Seen == cluster.Dead && (p.opts.Answers(peer.ID) || p.opts.Loaded(peer.ID))) {
 			peer.Seen = cluster.Suspect
@@ -122,6 +124,7 @@ func (p *Pool) pruneGauges() {
 		return v.Find(r.from) == nil || v.Find(r.to) == nil
 	})
 	for id, g := range p.gauges {
+		// A request in progress still updates its gauge when it ends.
 		if v.Find(id) == nil && g.sending == 0 && g.reading == 0 {
 			delete(p.gauges, id)
 			delete(p.syncs, id)
@@ -158,6 +161,7 @@ func (g *peerGauge) errorRate(now time.Time) float64 {
 
 // recordOutcome records the outcome of a request that moved the given bytes in d, for the average m.
 func (g *peerGauge) recordOutcome(m *movingAverage, d time.Duration, bytes int64, err error, now time.Time) {
+	// The averages are for transfers of few bytes, so the share of the size is taken out.
 	d = max(1, time.Duration(float64(d)/sizeFactor(bytes)))
 	bad := 0.0
 	switch {

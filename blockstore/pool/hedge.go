@@ -58,6 +58,9 @@ func (w *inflowWatch) isQueued() bool {
 		w.seen = own
 		w.moved = now
 	}
+
+	// The link is not the cause if nothing arrives, if the peer sends only other answers, or if its connection has
+	// paused for too long.
 	if all-w.totalBytes < flowBytes || own-w.peerBytes > queueLimit ||
 		now.Sub(w.moved) > p.scaleTimeout(pauseLimit, w.peer) {
 		return false

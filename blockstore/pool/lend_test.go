@@ -49,11 +49,13 @@ func TestRotInLentBlocksIsReported(t *testing.T) {
 			for _, id := range r.ids {
 				stores[id] = &lender{Store: mem.New()}
 			}
+
 			data := blocks(20, 1)
 			pieces, err := r.Write(t.Context(), data, blockstore.ExtentOwner{}, placement.Layout{Copies: 3})
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			x := pieces[0]
 			got := make([]byte, len(data))
 			stores[r.ids[bad]].rot = rot
@@ -64,6 +66,7 @@ func TestRotInLentBlocksIsReported(t *testing.T) {
 				}
 				continue
 			}
+
 			if fault.KindOf(err) != fault.Damaged || len(reported) != 1 || reported[0] != r.ids[bad] {
 				t.Errorf("a rotten %s at peer %d: %v, reports: %v", name, bad, err, reported)
 			}

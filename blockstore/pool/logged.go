@@ -58,6 +58,7 @@ func (p *Pool) SealForLog(
 		return nil, WrittenExtent{}
 	}
 
+	// The mark must be set first, because the ID enters the encryption.
 	x.ID[loggedMarkIndex] = loggedMark
 	if sealer.sealAndSum(x) != nil {
 		return nil, WrittenExtent{}

@@ -39,18 +39,21 @@ func TestEncrypted(t *testing.T) {
 	for _, id := range r.ids {
 		stores[id] = mem.New()
 	}
+
 	marker := bytes.Repeat([]byte("a marker"), 1000)
 	data := append(marker, blocks(3, 1)...)[:len(marker)/512*512]
 	pieces, err := r.Write(t.Context(), data, blockstore.ExtentOwner{}, placement.Layout{Copies: 2})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	keys[2] = crypt.Key{2}
 	both.Invalidate()
 	if more, err := r.Write(t.Context(), data, blockstore.ExtentOwner{}, placement.Layout{Copies: 2}); err != nil ||
 		more[0].Location.Key/2 != 2 || !bytes.Equal(r.whole(t, more), data) {
 		t.Fatalf("with the next key: %+v, %v", more, err)
 	}
+
 	x := pieces[0]
 	stored := make([]byte, blockstore.SealedBytes(x.Span.Count))
 	for _, id := range x.Location.Peers {
@@ -58,6 +61,7 @@ func TestEncrypted(t *testing.T) {
 			t.Fatalf("a store has the marker, or: %v", err)
 		}
 	}
+
 	stored[700] ^= 1
 	first := x.Location.Peers[0]
 	if err := stores[first].Delete(t.Context(), x.Span); err != nil {
@@ -68,6 +72,7 @@ func TestEncrypted(t *testing.T) {
 	if err := stores[first].Put(t.Context(), forged); err != nil {
 		t.Fatal(err)
 	}
+
 	if !bytes.Equal(r.whole(t, pieces), data) {
 		t.Fatal("a forged replica was believed")
 	}
@@ -75,6 +80,7 @@ func TestEncrypted(t *testing.T) {
 		fault.Damaged {
 		t.Fatalf("only the forged replica is left: %v", err)
 	}
+
 	delete(keys, 1)
 	lost := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return keys, nil })
 	r.opts.Keys = lost
@@ -111,6 +117,7 @@ func TestOverRealStores(t *testing.T) {
 		for _, id := range r.ids {
 			stores[id] = mem.New()
 		}
+
 		data := blocks(1+rng.IntN(40), seed)
 		pieces, err := r.Write(t.Context(), data, blockstore.ExtentOwner{},
 			placement.Layout{Copies: 2, UnitBlocks: uint32(1 + rng.IntN(16))})
@@ -120,11 +127,13 @@ func TestOverRealStores(t *testing.T) {
 		if err := r.Sync(t.Context(), r.ids); err != nil {
 			t.Fatal(err)
 		}
+
 		for _, x := range pieces {
 			lost, kept := x.Location.Peers[seed%2], x.Location.Peers[1-seed%2]
 			if err := r.Delete(t.Context(), lost, x.Span); err != nil {
 				t.Fatal(err)
 			}
+
 			part := x.Span
 			part.First = rng.Uint32N(x.Span.Count)
 			part.Count = 1 + rng.Uint32N(x.Span.Count-part.First)
@@ -134,6 +143,7 @@ func TestOverRealStores(t *testing.T) {
 				!bytes.Equal(p, data[off:off+part.Bytes()]) {
 				t.Fatalf("seed %d: one replica lost: %v", seed, err)
 			}
+
 			if err := r.Copy(t.Context(), x.Span, blockstore.ExtentOwner{}, x.Location, lost); err != nil {
 				t.Fatalf("seed %d: copy: %v", seed, err)
 			}
@@ -144,6 +154,7 @@ func TestOverRealStores(t *testing.T) {
 		if !bytes.Equal(r.whole(t, pieces), data) {
 			t.Fatalf("seed %d: other bytes after the repair", seed)
 		}
+
 		x := pieces[0]
 		for _, id := range x.Location.Peers {
 			r.Delete(t.Context(), id, x.Span)

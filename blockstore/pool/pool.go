@@ -214,6 +214,7 @@ func (p *Pool) Delete(ctx context.Context, peer cluster.PeerID, s ...blockstore.
 
 // Policy returns the policy that chooses peers under the layout w. The given peers already have replicas of the extent.
 func (p *Pool) Policy(w placement.Layout, have []cluster.PeerID) placement.Policy {
+	// The policy is used without the mutex, so it gets a generator of its own.
 	p.mu.Lock()
 	rng := mathrand.New(mathrand.NewPCG(p.rng.Uint64(), p.rng.Uint64()))
 	p.mu.Unlock()

@@ -53,12 +53,14 @@ func (p *Pool) compareLinks(ctx context.Context, w placement.Layout, bytes int) 
 		}
 	}
 
+	// Every peer is needed anyway, so a comparison would change nothing.
 	if len(stores) <= need {
 		return
 	}
 
 	stores, running := p.beginProbes(stores, max(probePeers, need+1), bytes)
 	if stores == nil {
+		// Another write is comparing the links, and its result serves this one too.
 		if running != nil {
 			clock.Await(ctx, running)
 		}
@@ -102,6 +104,7 @@ func (p *Pool) beginProbes(stores []*remote.Store, limit, bytes int) ([]*remote.
 		return nil, s.running
 	}
 	probed := func(s *remote.Store) time.Time { return p.gaugeLocked(s.Peer()).probedAt }
+	// The peers that have waited longest for a probe come first.
 	slices.SortFunc(stores, func(a, b *remote.Store) int { return probed(a).Compare(probed(b)) })
 	if !probed(stores[0]).IsZero() && (s.written < reprobeBytes || now.Sub(s.began) < probeInterval) {
 		return nil, nil
@@ -136,6 +139,7 @@ func raceProbes(
 	results := make(chan probeResult, len(stores))
 	slow = map[cluster.PeerID]bool{}
 	for _, s := range stores {
+		// A peer counts as slow until it has answered.
 		slow[s.Peer()] = true
 		go func() { results <- probeResult{s.Peer(), s.Probe(ctx, bytes)} }() // ends with ctx, and borrows nothing
 	}

@@ -45,6 +45,8 @@ func (p *Pool) readWhole(
 ) error {
 	peers := p.sortForRead(from)
 	var causes []error
+
+	// The local replica is read without a hedge, which saves a goroutine and a timer.
 	if len(peers) > 0 && peers[0] == p.opts.Self {
 		err := p.getWith(ctx, fetch, p.opts.Self, s, dst)
 		if err == nil {
@@ -118,6 +120,7 @@ func (p *Pool) hedgedGet(
 	for startNext(); running > 0; {
 		select {
 		case <-hedge.C:
+			// A second request would only add to the queue of a full link.
 			if last.isQueued() {
 				hedge.Reset(hedgeMin)
 			} else {
@@ -188,6 +191,7 @@ func (p *Pool) getWith(ctx context.Context, fetch getFunc, peer cluster.PeerID, 
 
 // readError returns the error of a read for which all replicas failed.
 func readError(ctx context.Context, causes []error) error {
+	// The data counts as damaged only if every replica has answered that it is missing or corrupt.
 	kind := fault.Damaged
 	for _, err := range causes {
 		if !errors.Is(err, fault.NotExist) && !errors.Is(err, fault.Corrupt) {

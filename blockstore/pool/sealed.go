@@ -93,6 +93,7 @@ func (p *Pool) readSealed(ctx context.Context, s blockstore.Span, l placement.Lo
 		return err
 	}
 
+	// A sealed extent can be decrypted only in whole runs.
 	whole := l.StoredSpan(s)
 	sealed, release := borrowBuffer(blockstore.SealedBytes(whole.Count))
 	defer release()

@@ -105,6 +105,7 @@ func (p *Pool) putShards(
 	holders := make([]cluster.PeerID, len(shards)) // peers that certainly have their shard
 	var tried []cluster.PeerID
 	giveUp := func(err error) ([]cluster.PeerID, error) {
+		// A peer may have stored a shard although its put failed, so every peer that was tried gets a delete.
 		for i := range shards {
 			for _, peer := range tried {
 				p.queueOrphan(peer, s.span(i), shards[i].Note)
@@ -291,6 +292,8 @@ func (p *Pool) readDirect(
 	buildCtx, stop := context.WithCancel(ctx)
 	defer stop()
 	built := make(chan error, 1)
+
+	// The get may still write to dst, so the rebuild has a buffer of its own.
 	rebuilt := make([]byte, len(dst))
 	go func() { built <- p.rebuildShard(buildCtx, s, l, rebuilt) }()
 	select {
@@ -307,6 +310,8 @@ func (p *Pool) readDirect(
 		if berr != nil {
 			return true, lostShardError(ctx, berr, <-got)
 		}
+
+		// The get must have returned before dst is overwritten.
 		cancel()
 		<-got
 	}

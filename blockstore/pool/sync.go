@@ -169,6 +169,8 @@ func (p *Pool) syncOne(ctx context.Context, peer cluster.PeerID) error {
 
 	ctx, release := p.cancelWhenGone(ctx, peer)
 	defer release()
+
+	// The progress of the shared sync also counts as this caller's.
 	defer progress.Follow(ctx, g.moves.Load)()
 	return explainSilence(ctx, g.do(ctx, func() error {
 		// Other callers share this sync, so it must not end when the caller that runs it gives up.
@@ -204,6 +206,8 @@ func (g *syncGroup) do(ctx context.Context, run func() error) error {
 	if t == nil {
 		t = &syncRound{token: make(chan struct{}, 1), done: make(chan struct{})}
 		g.next = t
+
+		// No sync is running that could hand the token on.
 		if !g.running {
 			t.token <- struct{}{}
 		}
@@ -218,6 +222,7 @@ func (g *syncGroup) do(ctx context.Context, run func() error) error {
 	case <-t.token:
 	}
 
+	// From here on, new callers get a later round, because this sync may not cover their bytes.
 	g.mu.Lock()
 	g.running = true
 	g.next = nil

@@ -153,6 +153,8 @@ func (p *Pool) write(
 
 	p.compareLinks(ctx, w, bytes)
 	want, err := p.placeReplicas(ctx, drafts, w, m)
+
+	// A peer may report room that its compaction has yet to free, so a strict write tries again for a while.
 	for left := roomTimeout; left > 0 && m.strict && len(data) == 1 && errors.Is(err, fault.NoSpace) &&
 		p.awaitRoom(ctx, drafts, int64(bytes)); left -= roomPollInterval {
 		want, err = p.placeReplicas(ctx, drafts, w, m)
@@ -162,6 +164,7 @@ func (p *Pool) write(
 	i := 0
 	off := int64(0)
 	for _, d := range drafts {
+		// The extents are in the order of the buffers, and none spans two of them.
 		if off == int64(len(data[i])) {
 			i = i + 1
 			off = 0
@@ -237,6 +240,7 @@ func (p *Pool) placeReplicas(
 			}
 		}
 
+		// The limit is tested after the check of room, so that the refusals of the last round count too.
 		if try == p.opts.Tries {
 			break
 		}
@@ -269,6 +273,7 @@ func (p *Pool) placeReplicas(
 	if slices.ContainsFunc(causes, func(err error) bool { return errors.Is(err, fault.Exist) }) {
 		return want, fault.WrapKind("pool write", fault.Exist, errors.Join(causes...)) // an id was not unique
 	}
+	// One replica of each extent is enough. The caller marks the extents with too few as degraded.
 	if !slices.ContainsFunc(drafts, func(d *pendingExtent) bool { return len(d.acked) == 0 }) {
 		return want, nil
 	}
@@ -413,6 +418,8 @@ func (p *Pool) putAll(
 			if errors.Is(err, fault.NoSpace) {
 				d.full = append(d.full, peer)
 			}
+
+			// With fault.Exist the peer has another extent of this ID, which must not be deleted as an orphan.
 			if !errors.Is(err, fault.Exist) && !slices.Contains(d.tried, peer) {
 				d.tried = append(d.tried, peer)
 			}

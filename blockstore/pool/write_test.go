@@ -222,9 +222,11 @@ func TestStraggler(t *testing.T) {
 			}
 			return nil
 		})
+
 		ctx, cancel := context.WithCancel(t.Context())
 		var run sync.WaitGroup
 		run.Go(func() { r.Run(ctx) })
+
 		start := time.Now()
 		x, err := r.Write(ctx, blocks(8, 1), blockstore.ExtentOwner{}, placement.Layout{Copies: 3})
 		if err != nil || !x[0].Degraded || len(x[0].Location.Peers) != 2 ||
@@ -237,14 +239,17 @@ func TestStraggler(t *testing.T) {
 		if r.forgetting() != 1 {
 			t.Errorf("%d spans to forget", r.forgetting())
 		}
+
 		late.Wait()
 		if r.stores[1].len() != 1 {
 			t.Error("the late put did not arrive")
 		}
+
 		time.Sleep(10 * time.Second)
 		if r.stores[1].len() != 0 || r.forgetting() != 0 {
 			t.Error("the stray replica was not deleted")
 		}
+
 		cancel()
 		run.Wait()
 	})
@@ -393,6 +398,7 @@ func TestWriteProperties(t *testing.T) {
 				return nil
 			}
 		}
+
 		w := placement.Layout{Copies: uint8(1 + seed%3), UnitBlocks: uint32(1 + seed%4)}
 		data := blocks(1+int(seed%7), seed)
 		pieces, err := r.Write(t.Context(), data, blockstore.ExtentOwner{}, w)
@@ -400,6 +406,7 @@ func TestWriteProperties(t *testing.T) {
 		for _, f := range r.pendingDeletes {
 			forgetting[f.peer] = append(forgetting[f.peer], f.Span.Extent)
 		}
+
 		listed := map[cluster.PeerID][]blockstore.ID{}
 		off := int64(0)
 		for _, x := range pieces {
@@ -421,6 +428,7 @@ func TestWriteProperties(t *testing.T) {
 		if (err == nil && off != int64(len(data))) || (err != nil && pieces != nil) {
 			t.Fatalf("seed %d: %d of %d bytes, %v", seed, off, len(data), err)
 		}
+
 		for i, s := range r.stores {
 			for id := range s.extents {
 				if slices.Contains(listed[r.ids[i]], id) == slices.Contains(forgetting[r.ids[i]], id) {

@@ -79,6 +79,7 @@ func (s *Store) sendParts(
 			break
 		}
 
+		// Wait for room in the window, and also use every answer that has come already.
 		for ; open >= w.parts() || len(answers) > 0; open-- {
 			w.adjust(<-answers)
 		}

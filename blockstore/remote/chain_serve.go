@@ -146,6 +146,8 @@ func (s *chainServer) put(ctx context.Context, from cluster.PeerID, m *putPartsR
 	if uint32(blockstore.SumOf(body.Fields)) != a.sum {
 		return nil, fault.New("remote serve", fault.Corrupt, "a put has changed on its way")
 	}
+
+	// The assembled bytes are an ordinary put request.
 	return s.store(ctx, from, (&putRequest{withSync: m.withSync}).Kind(), body)
 }
 

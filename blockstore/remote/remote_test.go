@@ -233,10 +233,12 @@ func FuzzHandler(f *testing.F) {
 	}
 	f.Add(uint16(kindBlocks-wire.KindBlock), []byte{0}, []byte{})
 	f.Add(uint16(kindBlocks-wire.KindBlock), []byte{0x80, 0}, []byte{})
+
 	f.Fuzz(func(t *testing.T, kind uint16, fields, payload []byte) {
 		if len(payload) == 0 {
 			payload = nil // as travel gives it; DeepEqual tells the two apart
 		}
+
 		store := mem.New()
 		if err := store.Put(context.Background(), b); err != nil {
 			t.Fatal(err)
@@ -244,6 +246,7 @@ func FuzzHandler(f *testing.F) {
 		body := wire.Body{Fields: fields, Payload: payload}
 		k := wire.KindBlock + wire.Kind(kind)
 		_, _ = Handler(store)(context.Background(), cluster.PeerID{}, k, body)
+
 		for _, m := range []wire.Message{&putRequest{}, &putRequest{withSync: true}, &getRequest{}, &deleteRequest{},
 			&syncRequest{}, &listRequest{}, &listReply{},
 			&blocksReply{limit: 100}, &emptyReply{}} {
@@ -254,6 +257,7 @@ func FuzzHandler(f *testing.F) {
 			if err != nil {
 				continue
 			}
+
 			other := reflect.New(reflect.TypeOf(m).Elem()).Interface().(wire.Message)
 			switch x := other.(type) {
 			case *blocksReply:

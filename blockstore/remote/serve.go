@@ -65,6 +65,8 @@ func Handler(s blockstore.Store) peer.Handler {
 			if err := body.DecodeInto(&m); err != nil {
 				return nil, err
 			}
+
+			// The number is read after the sync, so that it shows a disk that was lost during the sync.
 			err := s.Sync(ctx)
 			return &storedReply{start()}, err
 		case kindProbe:

@@ -82,6 +82,7 @@ func (s *Store) put(ctx context.Context, extents []blockstore.Extent, syncFollow
 			continue
 		}
 
+		// The put may use the allowance only if all of its new extents borrow.
 		if s.opts.Lends && b.Note.Off&blockstore.Borrows != 0 {
 			b.Note.Off &^= blockstore.Borrows
 		} else {
@@ -218,6 +219,8 @@ func (s *Store) appendRecords(ctx context.Context, op string, records []pendingR
 // appendChunk writes the first few records with one write and returns their number.
 func (s *Store) appendChunk(op string, records []pendingRecord) (int, error) {
 	seg := s.active
+
+	// appendMu keeps other appends out, so size and seq stay valid after the unlock.
 	s.mu.Lock()
 	offset := seg.size
 	seq := s.seq
@@ -372,6 +375,8 @@ func (s *Store) nextSegmentAfter(number uint64) error {
 	if err != nil {
 		return disk.WrapError("segment create", err)
 	}
+
+	// The file's name must be durable before a record in it counts as synced.
 	if err := s.disk.Sync(); err != nil {
 		f.Close()
 		return s.fail(err)

@@ -56,6 +56,7 @@ func (s *Store) compactLoop(ctx context.Context) {
 			return
 		case <-s.wakeCompactor:
 		case <-s.opts.After(compactCheckInterval):
+			// No record came for a whole interval, so the store is at rest. It is tidied once for each such rest.
 			if s.Mark() == newest && newest != tidiedSeq {
 				tidying = true
 				if err := s.markUntidySegments(); err != nil {
@@ -150,6 +151,8 @@ func (s *Store) compact(ctx context.Context, pace func(context.Context, int64) e
 	}
 
 	s.reportUnread(victim)
+
+	// The moved records must be synced and in the index before the old ones are removed.
 	if err := s.checkpoint(ctx); err != nil {
 		s.release(victim)
 		return true, err
@@ -304,6 +307,8 @@ func (s *Store) copyNeeded(ctx context.Context, victim *segmentFile, r *scannedR
 	if r.kind == kindTombstone {
 		return s.copyTombstone(ctx, victim, r)
 	}
+
+	// A delete may change the extent while its blocks are read. appendMove then refuses, and the copy begins again.
 	for {
 		e, err := s.lookup(r.extent)
 		if err != nil || e == nil || e.segment != victim.number || e.offset != r.offset {

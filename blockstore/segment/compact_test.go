@@ -46,6 +46,7 @@ func TestCompactionUnderLoad(t *testing.T) {
 			}
 		}
 	})
+
 	var work sync.WaitGroup
 	seed := testenv.Seed(t)
 	for w := range 3 {
@@ -60,6 +61,7 @@ func TestCompactionUnderLoad(t *testing.T) {
 					return
 				}
 				mine[b.ID] = b
+
 				for id, old := range mine {
 					if err := s.Get(ctx, blockstore.Span{Extent: id, Count: uint32(len(old.Sums))},
 						p[:len(old.Data)]); err != nil ||
@@ -78,6 +80,7 @@ func TestCompactionUnderLoad(t *testing.T) {
 			}
 		})
 	}
+
 	work.Wait()
 	close(stop)
 	wg.Wait()
@@ -100,6 +103,7 @@ func TestCompactionFreesSpace(t *testing.T) {
 		}
 		ok(t, s.Delete(ctx, blockstore.Span{Extent: b.ID, Count: 200}))
 	}
+
 	half := kept[0]
 	ok(t, s.Delete(ctx, blockstore.Span{Extent: half.ID, First: 50, Count: 100}))
 	for {
@@ -109,6 +113,7 @@ func TestCompactionFreesSpace(t *testing.T) {
 			break
 		}
 	}
+
 	u := s.Usage()
 	var files int64
 	names, _ := filepath.Glob(filepath.Join(dir, "*"+segmentSuffix))
@@ -120,6 +125,7 @@ func TestCompactionFreesSpace(t *testing.T) {
 	if u.Disk != files || u.Disk > 4*u.Live {
 		t.Fatalf("usage %+v, files %d", u, files)
 	}
+
 	for _, b := range kept[1:] {
 		ok(t, s.Get(ctx, blockstore.Span{Extent: b.ID, Count: 200}, make([]byte, len(b.Data))))
 	}
@@ -265,18 +271,21 @@ func TestCompactionSkipsUnreadablePage(t *testing.T) {
 	var reported []blockstore.ID
 	s := open(t, "", Options{Disk: d, KV: mem.New(), SegmentBytes: 128 << 10,
 		OnBad: func(id blockstore.ID) { reported = append(reported, id) }})
+
 	var files []blockstore.Extent
 	for i := range uint64(60) { // two segments and a part of a third
 		b := storetest.Extent(i+1, 10)
 		ok(t, s.Put(ctx, b))
 		files = append(files, b)
 	}
+
 	const kept = 3 // extents before, on and after the page
 	for i, b := range files[:50] {
 		if i >= kept && (i < 30 || i >= 36) { // makes the first segment the emptiest
 			ok(t, s.Delete(ctx, all(b)))
 		}
 	}
+
 	e, err := s.lookup(files[1].ID)
 	ok(t, err)
 	d.from = e.offset &^ (pageSize - 1)
@@ -284,9 +293,11 @@ func TestCompactionSkipsUnreadablePage(t *testing.T) {
 	if e.offset+headerSize > d.to || e.segment != 1 {
 		t.Fatalf("the header at %d lies elsewhere", e.offset)
 	}
+
 	if _, err := s.Compact(ctx); fault.KindOf(err) != fault.Corrupt || !slices.Contains(reported, files[1].ID) {
 		t.Fatalf("%v, told %v", err, reported)
 	}
+
 	if did, err := s.Compact(ctx); !did || err != nil || exists(t, d, segmentName(2)) {
 		t.Fatalf("the next segment: %v, %v", did, err)
 	}
@@ -294,6 +305,7 @@ func TestCompactionSkipsUnreadablePage(t *testing.T) {
 	if e, err := s.lookup(files[2].ID); err != nil || e.segment == 1 {
 		t.Errorf("what lies behind the page was not moved: %+v, %v", e, err)
 	}
+
 	for _, b := range files[:kept] {
 		ok(t, s.Delete(ctx, all(b)))
 	}

@@ -139,6 +139,7 @@ func (o *oracle) step(rng *rand.Rand, s *Store, n int) error {
 		if len(o.ids) > 0 && rng.IntN(3) == 0 {
 			all = append(all, any())
 		}
+
 		for _, b := range all {
 			o.put(b, false)
 		}
@@ -147,6 +148,7 @@ func (o *oracle) step(rng *rand.Rand, s *Store, n int) error {
 		if hard {
 			put = s.PutSynced
 		}
+
 		err := put(ctx, all...)
 		if err == nil {
 			for _, b := range all {
@@ -168,6 +170,7 @@ func (o *oracle) step(rng *rand.Rand, s *Store, n int) error {
 			spans = append(spans, blockstore.Span{Extent: b.ID, First: uint32(first),
 				Count: uint32(1 + rng.IntN(len(b.Sums)))})
 		}
+
 		for _, x := range spans {
 			o.delete(x, false)
 		}
@@ -208,6 +211,7 @@ func TestPowerCut(t *testing.T) {
 		}
 		s, err := Open("", options())
 		ok(t, err)
+
 		for cut := range 4 {
 			d.offAt = d.calls + 1 + rng.IntN(250)
 			for n := 0; ; n++ {
@@ -215,6 +219,7 @@ func TestPowerCut(t *testing.T) {
 					break
 				}
 			}
+
 			for attempt := 0; ; attempt++ { // the power may fail during an opening too
 				if rng.IntN(4) == 0 {
 					d.kill()
@@ -233,11 +238,13 @@ func TestPowerCut(t *testing.T) {
 					t.Fatalf("round %d: open: %v", round, err)
 				}
 			}
+
 			d.offAt = 0
 			if d.off {
 				t.Fatal("an opening without power")
 			}
 			o.inspect(t, s, fmt.Sprintf("round %d, cut %d", round, cut))
+
 			counted := s.Usage().Live
 			var listed int64
 			ok(t, s.List(ctx, blockstore.ID{}, func(_ blockstore.ID, n uint32) bool {
@@ -265,6 +272,7 @@ func TestPowerCutWithUnreadablePage(t *testing.T) {
 		if round%3 > 0 { // with lists, an opening seldom reads the page
 			page.Disk = withoutLists(d)
 		}
+
 		options := func() Options {
 			return Options{Disk: page, KV: allVersions{index}, SegmentBytes: 24 << 10}
 		}
@@ -273,10 +281,12 @@ func TestPowerCutWithUnreadablePage(t *testing.T) {
 		d.offAt = d.calls + 50 + rng.IntN(250)
 		for n := 0; o.step(rng, s, round*1000+n) == nil; n++ {
 		}
+
 		back := func() {
 			d.cut()
 			index = index.CloneAt(rng.Uint64N(index.Newest() + 1))
 		}
+
 		back()
 		names, err := d.Names()
 		ok(t, err)
@@ -289,6 +299,7 @@ func TestPowerCutWithUnreadablePage(t *testing.T) {
 		if s, err = Open("", options()); err != nil {
 			t.Fatalf("round %d: open: %v", round, err)
 		}
+
 		right := func(b blockstore.Extent) bool {
 			found := true
 			for i := range b.Sums {
@@ -303,6 +314,7 @@ func TestPowerCutWithUnreadablePage(t *testing.T) {
 		for _, b := range o.extents {
 			right(b)
 		}
+
 		var later []blockstore.Extent
 		for i := range 10 {
 			b := storetest.RandomExtent(rng, 1<<60+uint64(i), 1+rng.IntN(12))
@@ -313,6 +325,7 @@ func TestPowerCutWithUnreadablePage(t *testing.T) {
 		if s.UnreadPages() > 0 {
 			unread++
 		}
+
 		back()
 		if s.UnreadPages() == 0 || rng.IntN(2) == 0 { // otherwise the page is still unreadable
 			page.name = ""
@@ -320,6 +333,7 @@ func TestPowerCutWithUnreadablePage(t *testing.T) {
 		if s, err = Open("", options()); err != nil {
 			t.Fatalf("round %d: open again: %v", round, err)
 		}
+
 		for _, b := range o.extents {
 			right(b)
 		}
@@ -329,6 +343,7 @@ func TestPowerCutWithUnreadablePage(t *testing.T) {
 			}
 		}
 	}
+
 	if unread < *rounds/4 {
 		t.Errorf("a page was not read in %d of %d rounds only", unread, *rounds*3)
 	}

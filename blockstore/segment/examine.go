@@ -95,6 +95,7 @@ func (s *Store) examine(
 		at += len(part)
 	}
 
+	// A sealed run can be decrypted only as a whole, so one bad block spoils it.
 	if e.sealed {
 		c.Bad = c.Bad.RoundOut(blockstore.RunBlocks, e.blocks)
 	}

@@ -31,6 +31,7 @@ func TestFullDisk(t *testing.T) {
 		all = append(all, storetest.Extent(i+1, 500))
 		ok(t, s.Put(ctx, all[i]))
 	}
+
 	free = 1 << 19
 	if err := s.Put(ctx, storetest.Extent(99, 1)); fault.KindOf(err) != fault.NoSpace {
 		t.Fatalf("a put on a full disk: %v", err)
@@ -39,11 +40,13 @@ func TestFullDisk(t *testing.T) {
 	if s.SyncedThrough() != s.Mark() || s.Failed() != nil {
 		t.Fatalf("synced through %d of %d, %v", s.SyncedThrough(), s.Mark(), s.Failed())
 	}
+
 	for _, b := range all[:15] {
 		ok(t, s.Delete(ctx, blockstore.Span{Extent: b.ID, Count: 500}))
 	}
 	ok(t, s.checkpoint(ctx))
 	ok(t, os.CopyFS(left, os.DirFS(dir)))
+
 	before := s.Usage().Disk
 	for {
 		did, err := s.Compact(ctx) // compacts only segments without live blocks, because there is no room to copy any
@@ -58,9 +61,11 @@ func TestFullDisk(t *testing.T) {
 	for _, b := range all[15:] {
 		ok(t, get(s, b))
 	}
+
 	free = 1 << 30
 	ok(t, s.Put(ctx, storetest.Extent(99, 1)))
 	ok(t, s.Sync(ctx))
+
 	found := open(t, left, Options{SegmentBytes: 1 << 20})
 	for i, b := range all {
 		if err := get(found, b); (err == nil) != (i >= 15) {

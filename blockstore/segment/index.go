@@ -253,6 +253,7 @@ func (s *Store) readPosition() (p streamPosition, victim uint64, err error) {
 
 // forEachEntry calls fn for every entry after the given id, in order. Entries in memory replace those in the index.
 func (s *Store) forEachEntry(after blockstore.ID, fn func(id blockstore.ID, e *indexEntry) bool) error {
+	// The reader is opened under mu, so that an entry which a flush is moving is in at least one of the two.
 	s.mu.Lock()
 	inMemory := maps.Clone(s.flushing)
 	maps.Copy(inMemory, s.pending)

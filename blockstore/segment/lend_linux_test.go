@@ -21,6 +21,7 @@ func TestLendLargeSpans(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
+
 	const blocks = 3003
 	b := blockstore.Extent{ID: blockstore.ID{1}, Data: make([]byte, blockstore.SealedBytes(blocks)), Key: 2}
 	rand.NewChaCha8([32]byte{}).Read(b.Data)
@@ -28,6 +29,7 @@ func TestLendLargeSpans(t *testing.T) {
 	if err := blockstore.PutSynced(t.Context(), s, b); err != nil {
 		t.Fatal(err)
 	}
+
 	f, err := os.OpenFile(filepath.Join(dir, segmentName(s.active.number)), os.O_RDWR, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -41,6 +43,7 @@ func TestLendLargeSpans(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	lend := func(first, count uint32) error {
 		p := make([]byte, blockstore.SealedBytes(count))
 		span := blockstore.Span{Extent: b.ID, First: first, Count: count}
@@ -52,6 +55,7 @@ func TestLendLargeSpans(t *testing.T) {
 			return err
 		})
 	}
+
 	for _, prepare := range []func(){func() {}, cool} {
 		for _, x := range [][2]uint32{{0, blocks}, {8, 512}, {1000, blocks - 1000}, {3000, 3}} {
 			prepare()
@@ -60,6 +64,7 @@ func TestLendLargeSpans(t *testing.T) {
 			}
 		}
 	}
+
 	if _, err := f.WriteAt([]byte("rotten"), 1<<20); err != nil {
 		t.Fatal(err)
 	}

@@ -39,6 +39,7 @@ func TestEveryFlippedBitIsMended(t *testing.T) {
 	d := disktest.NewMemory()
 	index := mem.New()
 	s := open(t, "", Options{Disk: d, KV: index, SegmentBytes: 1 << 20})
+
 	extents := map[blockstore.ID]blockstore.Extent{}
 	var ids []blockstore.ID
 	for i := range 40 {
@@ -47,6 +48,7 @@ func TestEveryFlippedBitIsMended(t *testing.T) {
 		extents[b.ID] = b
 		ids = append(ids, b.ID)
 	}
+
 	dead := map[blockstore.ID]blockset.Set{}
 	for _, id := range ids[:20] { // some extents have dead blocks
 		if n := uint32(len(extents[id].Sums)); n > 4 {
@@ -55,18 +57,21 @@ func TestEveryFlippedBitIsMended(t *testing.T) {
 			dead[id] = blockset.Of(first, 3)
 		}
 	}
+
 	for n := range flips {
 		id := ids[rng.IntN(len(ids))]
 		b := extents[id]
 		e, err := s.lookup(id)
 		ok(t, err)
 		wantBad := flip(t, rng, d, e)
+
 		c, err := s.Examine(ctx, id)
 		ok(t, err)
 		live := blockset.Of(0, uint32(len(b.Sums))).Minus(dead[id])
 		if !slices.Equal(c.Live, live) || !slices.Equal(c.Bad, wantBad) {
 			t.Fatalf("flip %d of %v: live %v, bad %v; want %v, %v", n, id, c.Live, c.Bad, live, wantBad)
 		}
+
 		ok(t, s.Mend(ctx, patchOf(b, c.Bad)))
 		whole := func(what string) {
 			t.Helper()
@@ -84,6 +89,7 @@ func TestEveryFlippedBitIsMended(t *testing.T) {
 			}
 		}
 		whole("mended")
+
 		if n%25 == 0 {
 			ok(t, s.Close())
 			if n%50 == 0 {
@@ -92,11 +98,13 @@ func TestEveryFlippedBitIsMended(t *testing.T) {
 			s = open(t, "", Options{Disk: d, KV: index, SegmentBytes: 1 << 20})
 			whole("after a restart")
 		}
+
 		for did := true; did && n%40 == 0; { // compaction frees space and loses no blocks
 			did, err = s.Compact(ctx)
 			ok(t, err)
 		}
 	}
+
 	for _, id := range ids {
 		if c, err := s.Examine(ctx, id); err != nil || len(c.Bad) > 0 || len(c.Live) == 0 {
 			t.Fatalf("%v in the end: %+v, %v", id, c, err)

@@ -34,6 +34,8 @@ func (s *Store) persistLoop(ctx context.Context) {
 		s.mu.Unlock()
 
 		unpersisted := indexed - persisted
+
+		// The store is idle if the index has not advanced since the last check.
 		if (indexed == seen && unpersisted >= persistIdleRecords) ||
 			(unpersisted >= persistBulkRecords && grown >= persistBulkRecords*bulkBytes) {
 			if err := index.Flush(ctx); err != nil { // the segments have every change

@@ -28,6 +28,7 @@ func TestPurge(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	compact := func() {
 		t.Helper()
 		for did := true; did; {
@@ -37,6 +38,7 @@ func TestPurge(t *testing.T) {
 			}
 		}
 	}
+
 	onDisk := func(b blockstore.Extent) (found bool) {
 		t.Helper()
 		files, err := filepath.Glob(filepath.Join(dir, "*"))
@@ -49,9 +51,11 @@ func TestPurge(t *testing.T) {
 		}
 		return found
 	}
+
 	if left, err := s.Purge(ctx); left == 0 || err != nil {
 		t.Fatalf("%d segments have plain extents, %v", left, err)
 	}
+
 	for _, b := range plain {
 		if err := s.Delete(ctx, blockstore.Span{Extent: b.ID, Count: 8}); err != nil {
 			t.Fatal(err)
@@ -61,6 +65,7 @@ func TestPurge(t *testing.T) {
 	if !onDisk(plain[0]) {
 		t.Fatal("compaction alone has removed it: this test shows nothing")
 	}
+
 	for round := 0; ; round++ {
 		left, err := s.Purge(ctx)
 		if err != nil || round > 5 {
@@ -71,6 +76,7 @@ func TestPurge(t *testing.T) {
 		}
 		compact()
 	}
+
 	for _, b := range plain {
 		if onDisk(b) {
 			t.Errorf("%v is still on the disk", b.ID)

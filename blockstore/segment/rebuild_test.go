@@ -100,6 +100,7 @@ func TestRebuildAndSalvageReadEachSegmentOnce(t *testing.T) {
 			}
 			return nil
 		})
+
 		fillSegments(t, d, 1, 50) // the second segment spans a restart
 		s := open(t, "", listOptions(d))
 		running, stop := context.WithCancel(ctx)
@@ -112,6 +113,7 @@ func TestRebuildAndSalvageReadEachSegmentOnce(t *testing.T) {
 		synctest.Wait()
 		stop()
 		synctest.Wait()
+
 		want := entriesOf(t, s)
 		reads := map[string]int{}
 		counted := onRead(d, func(name string) { reads[name]++ })
@@ -123,10 +125,12 @@ func TestRebuildAndSalvageReadEachSegmentOnce(t *testing.T) {
 			}
 			clear(reads)
 		}
+
 		if !maps.Equal(entriesOf(t, open(t, "", listOptions(counted))), want) {
 			t.Error("the rebuilt index differs")
 		}
 		once("the rebuild")
+
 		r := NewSalvageStore(mem.New())
 		found := 0
 		r.OnExtent = func(blockstore.ID, blockstore.ExtentOwner) { found++ }

@@ -61,6 +61,7 @@ func FuzzSegmentHeader(f *testing.F) {
 	} {
 		f.Add(c.h.encode(storeID, c.set, c.sums), true)
 	}
+
 	f.Fuzz(func(t *testing.T, b []byte, seal bool) {
 		b = bytes.Clone(b)
 		if seal && len(b) >= headerSize { // lets the fuzzer pass the sums
@@ -72,6 +73,7 @@ func FuzzSegmentHeader(f *testing.F) {
 			}
 			sealHead(b)
 		}
+
 		h, err := decodeHeader(storeID, b)
 		if err != nil {
 			return
@@ -80,6 +82,7 @@ func FuzzSegmentHeader(f *testing.F) {
 			h.dataOffset() > headerSize+8*runsMax+4*blockstore.MaxBlocks+alignment {
 			t.Fatalf("size %d, data at %d", h.size(), h.dataOffset())
 		}
+
 		if len(b) < headerSize+h.metaLen() {
 			return
 		}
@@ -90,6 +93,7 @@ func FuzzSegmentHeader(f *testing.F) {
 		if len(sums) != int(h.held) || set.Len() > h.blocks {
 			t.Fatalf("%d sums of %d blocks, %v of %d", len(sums), h.held, set, h.blocks)
 		}
+
 		again := h.encode(storeID, set, sums)
 		back, err := decodeHeader(storeID, again)
 		if err != nil || back != h {

@@ -91,6 +91,7 @@ func (s *Store) catchUp(from, reached streamPosition, victim uint64) error {
 		return err
 	}
 
+	// Recovery has changed something, or the index lags behind the stream.
 	if s.active != nil &&
 		(from != streamPosition{s.active.number, s.active.size, s.seq} || s.repairedTail || len(s.pending) > 0) {
 		if err := s.syncOnce(true); err != nil {
@@ -351,6 +352,8 @@ func (s *Store) scan(
 		if errors.Is(err, fault.Unsupported) {
 			return end, torn, err
 		}
+
+		// A header counts only at its own place, and only if the whole record is in the file.
 		if err != nil || h.segment != seg.number || h.offset != at || h.cluster != s.id.Cluster ||
 			at+h.size() > seg.size {
 			at += alignment
@@ -458,6 +461,8 @@ func (s *Store) applyRecord(r *scannedRecord) error {
 		}
 	case kindTombstone:
 		e, err := s.lookup(r.extent)
+
+		// A tombstone does not affect a record that was written after it.
 		if err != nil || e == nil || !(recordAddr{e.segment, e.offset}).isBefore(r.writtenAt()) {
 			return err
 		}

@@ -72,11 +72,13 @@ func TestInterruptedCompactionComesFirst(t *testing.T) {
 			index := mem.New()
 			opts := Options{Disk: m, KV: index, SegmentBytes: 16 << 10}
 			s := open(t, "", opts)
+
 			// The victim has few live blocks.
 			moved, stays, filler := storetest.Extent(1, 3), storetest.Extent(2, 10), storetest.Extent(3, 20)
 			ok(t, s.Put(ctx, moved, stays, filler))
 			ok(t, s.nextSegment())
 			ok(t, s.Delete(ctx, all(filler)))
+
 			stop := errors.New("stop")
 			if _, err := s.compact(ctx, func(context.Context, int64) error { return stop }); !errors.Is(err, stop) {
 				t.Fatal(err)
@@ -88,6 +90,7 @@ func TestInterruptedCompactionComesFirst(t *testing.T) {
 				opts.KV = index
 				s = open(t, "", opts)
 			}
+
 			ok(t, s.Delete(ctx, all(moved)))
 			// Two segments have no live blocks: the one with the moved extent and the one with its tombstone.
 			for range 2 {
@@ -98,6 +101,7 @@ func TestInterruptedCompactionComesFirst(t *testing.T) {
 					t.Fatal(did, err)
 				}
 			}
+
 			ok(t, s.Sync(ctx))
 			m.Cut(nil)
 			opts.KV = mem.New()
@@ -276,6 +280,7 @@ func TestSafe(t *testing.T) {
 		}
 		return nil
 	})
+
 	opts := Options{Disk: d, KV: mem.New(), SegmentBytes: 8 << 10}
 	s := open(t, "", opts)
 	safe := func(b blockstore.Extent) bool {
@@ -283,15 +288,18 @@ func TestSafe(t *testing.T) {
 		ok(t, err)
 		return live.Len() == uint32(len(b.Sums))
 	}
+
 	rolled, synced, later := storetest.Extent(1, 20), storetest.Extent(2, 2), storetest.Extent(3, 2)
 	ok(t, s.Put(ctx, rolled))
 	if safe(rolled) {
 		t.Error("nothing was synced")
 	}
+
 	ok(t, s.Put(ctx, synced)) // goes to the next segment
 	if !safe(rolled) || safe(synced) {
 		t.Error("a full segment was synced, and the next was not")
 	}
+
 	ok(t, s.Sync(ctx))
 	ok(t, s.Put(ctx, later))
 	check := func(when string) {
@@ -301,11 +309,13 @@ func TestSafe(t *testing.T) {
 		}
 	}
 	check("before a sync")
+
 	bad = true
 	if err := s.Sync(ctx); !errors.Is(err, fault.ReadOnly) {
 		t.Fatal(err)
 	}
 	check("after it failed")
+
 	bad = false
 	m.Cut(nil)
 	s = open(t, "", opts)

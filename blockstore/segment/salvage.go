@@ -141,6 +141,8 @@ func (s *SalvageStore) addSegment(
 		if stopped == nil {
 			break
 		}
+
+		// The scan gave up at too many unreadable pages, so the next one starts behind them.
 		skipped = stopped
 		start = pageEnd(end + unreadMax*pageSize)
 	}

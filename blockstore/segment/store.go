@@ -338,6 +338,8 @@ func (s *Store) open(dir string) (err error) {
 func (s *Store) openIndex(dir string) (kv.Store, error) {
 	storeOpts := s.opts
 	log := s.opts.Log
+
+	// An empty index beside existing segments must be rebuilt from them.
 	if files, _ := os.ReadDir(dir); len(files) == 0 && s.mayHaveSegments() {
 		storeOpts.OnNewIndex(s.id)
 	}

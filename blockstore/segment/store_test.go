@@ -59,6 +59,7 @@ func TestIdentity(t *testing.T) {
 	id := s.Identity()
 	ok(t, s.Put(ctx, storetest.Extent(1, 1)))
 	ok(t, s.Close())
+
 	for name, opts := range map[string]Options{
 		"another store":   {Store: [16]byte{9}},
 		"another cluster": {Cluster: [16]byte{2}},
@@ -67,6 +68,7 @@ func TestIdentity(t *testing.T) {
 			t.Errorf("%s: %v, want conflict", name, err)
 		}
 	}
+
 	missing := filepath.Join(dir, "missing")
 	if _, err := Open(missing, Options{Store: id.Store}); fault.KindOf(err) != fault.Conflict {
 		t.Errorf("missing directory: %v, want conflict", err)
@@ -77,14 +79,17 @@ func TestIdentity(t *testing.T) {
 	if _, err := Open(t.TempDir(), Options{Store: id.Store}); fault.KindOf(err) != fault.Conflict {
 		t.Errorf("empty directory: %v, want conflict", err)
 	}
+
 	again := open(t, dir, Options{Store: id.Store, Cluster: id.Cluster})
 	if again.Identity() != id {
 		t.Errorf("identity %v, was %v", again.Identity(), id)
 	}
 	ok(t, again.Close())
+
 	ok(t, os.Remove(filepath.Join(dir, idName)))
 	mended := open(t, dir, Options{Store: id.Store}) // reads the copy of the identity
 	ok(t, mended.Close())
+
 	for _, name := range idNames {
 		text, err := os.ReadFile(filepath.Join(dir, name))
 		ok(t, err)
@@ -101,6 +106,7 @@ func TestIdentity(t *testing.T) {
 			}
 		}
 	}
+
 	for _, name := range idNames {
 		ok(t, os.Remove(filepath.Join(dir, name)))
 	}
@@ -160,6 +166,7 @@ func TestRot(t *testing.T) {
 	f, err := os.OpenFile(filepath.Join(dir, segmentName(1)), os.O_RDWR, 0)
 	ok(t, err)
 	defer f.Close()
+
 	h := recordHeader{held: 4}
 	at := h.size()
 	for _, c := range []struct {
@@ -184,6 +191,7 @@ func TestRot(t *testing.T) {
 		if _, err := f.WriteAt(b[:], c.off); err != nil {
 			t.Fatal(err)
 		}
+
 		if err := s.Get(ctx, c.span, make([]byte, c.span.Bytes())); fault.KindOf(err) != fault.Corrupt {
 			t.Errorf("%s: %v, want corrupt", c.name, err)
 		}

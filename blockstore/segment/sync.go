@@ -41,6 +41,8 @@ func (s *Store) syncThrough(ctx context.Context, target uint64, withIndex bool) 
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
+	// A sync that is already running may have begun before target, so the condition is checked again after each one.
 	for s.failed == nil && (s.synced < target || (withIndex && s.indexed < target)) {
 		if s.syncing == nil {
 			done := make(chan struct{})
@@ -90,6 +92,8 @@ func (s *Store) syncOnce(withIndex bool) error {
 	to := streamPosition{seg.number, seg.size, s.seq}
 	victim := s.victim
 	dirty := s.synced < s.seq || s.repairedTail
+
+	// Lookups find these changes in flushing until the index has them.
 	if withIndex {
 		s.flushing = s.pending
 		s.pending = entryChanges{}
@@ -104,6 +108,7 @@ func (s *Store) syncOnce(withIndex bool) error {
 	}
 	took := time.Since(began)
 
+	// The index must not refer to bytes that the disk lacks, so it is written only after a good sync.
 	if err == nil && withIndex {
 		indexErr = s.flushIndex(s.flushing, to, victim)
 	}
@@ -158,6 +163,8 @@ func (s *Store) Safe(ctx context.Context, id blockstore.ID) (live blockset.Set, 
 func (s *Store) restoreUnflushed() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
+	// The changes in pending are newer, so they overwrite the others.
 	maps.Copy(s.flushing, s.pending)
 	s.pending = s.flushing
 	s.flushing = entryChanges{}

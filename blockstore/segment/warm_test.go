@@ -59,6 +59,7 @@ func TestReadAhead(t *testing.T) {
 			s.readAhead(<-s.hot)
 		}
 	}
+
 	large, small := storetest.Extent(1, 4096), storetest.Extent(2, 8)
 	ok(t, s.Put(ctx, large, small))
 	for i := range 8 {
@@ -70,18 +71,21 @@ func TestReadAhead(t *testing.T) {
 	if warmed != 0 {
 		t.Errorf("%d bytes for large reads, and for a small extent", warmed)
 	}
+
 	for i := range 3 * hotReads {
 		read(large, i*8, 8)
 	}
 	if warmed != int64(len(large.Data)) {
 		t.Errorf("%d bytes, want the extent's %d once", warmed, len(large.Data))
 	}
+
 	for i := range hotRepeatReads {
 		read(large, i*8, 8)
 	}
 	if warmed != 2*int64(len(large.Data)) {
 		t.Errorf("%d bytes, want the extent's %d once more, as it may have been forgotten", warmed, len(large.Data))
 	}
+
 	h := newReadCounter()
 	for i := range 10 * hotReads * (hotMax + 1) {
 		if n := i % (hotMax + 1); h.countRead(blockstore.ID{byte(n >> 8), byte(n)}) {

@@ -44,6 +44,7 @@ func TestContract(t *testing.T) {
 			if _, err := d.Lock(); !errors.Is(err, fault.Busy) {
 				t.Errorf("a second lock: %v", err)
 			}
+
 			if _, err := d.Open("f", false); !errors.Is(err, os.ErrNotExist) {
 				t.Errorf("open of an absent file: %v", err)
 			}
@@ -55,6 +56,7 @@ func TestContract(t *testing.T) {
 			if got := content(t, f); !bytes.Equal(got, want) {
 				t.Errorf("wrote %v, read %v", want, got)
 			}
+
 			ok(t, f.Truncate(7))
 			ok(t, f.Allocate(2000))
 			want = append(append([]byte{}, want[:7]...), make([]byte, 1993)...)
@@ -66,6 +68,7 @@ func TestContract(t *testing.T) {
 			if n, err := f.ReadAt(make([]byte, 10), 1995); n != 5 || err != io.EOF {
 				t.Errorf("a read across the end: %d, %v", n, err)
 			}
+
 			ok(t, f.Close())
 			again, err := d.Open("f", true)
 			ok(t, err)
@@ -73,16 +76,19 @@ func TestContract(t *testing.T) {
 				t.Errorf("opened again: %d bytes", len(got))
 			}
 			ok(t, again.Close())
+
 			ok(t, d.Sync())
 			names, err := d.Names()
 			ok(t, err)
 			if !slices.Contains(names, "f") {
 				t.Errorf("names %q", names)
 			}
+
 			ok(t, d.Remove("f"))
 			if err := d.Remove("f"); !errors.Is(err, os.ErrNotExist) {
 				t.Errorf("removed twice: %v", err)
 			}
+
 			ok(t, lock.Close())
 			lock, err = d.Lock()
 			ok(t, err)

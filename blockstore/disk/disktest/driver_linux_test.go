@@ -40,6 +40,7 @@ func TestDriverLeavesEveryPossibleOutcome(t *testing.T) {
 		defer m.Before(func(disk.Syscall) error { return syscall.EIO })()
 		f.Sync()
 	}
+
 	for want, change := range map[string]func(m Machine, f disk.File){
 		"[f=ab f=ab0 f=abd f=ac f=ac0 f=acd]": func(_ Machine, f disk.File) {
 			f.WriteAll(Sector, sectorsOf("cd"))
@@ -76,6 +77,7 @@ func TestDriverLeavesEveryPossibleOutcome(t *testing.T) {
 		if err = errors.Join(err, err2); err != nil {
 			t.Fatal(err)
 		}
+
 		change(m, f)
 		seen := map[string]bool{}
 		luck := SurvivalOdds{0.5, testenv.PCG(t, 1, 1)}

@@ -130,6 +130,8 @@ func (s *Store) open() error {
 	if err != nil {
 		return err
 	}
+
+	// BOOT still describes the previous run here. markOpen overwrites it, so it must come second.
 	if err := s.dropUnsynced(current); err != nil {
 		return err
 	}
@@ -400,6 +402,8 @@ func (s *Store) releaseLocked(gen *generation) error {
 	if gen.wiped {
 		return errors.Join(err, fault.Wrap("kv wipe", os.RemoveAll(gen.dir)))
 	}
+
+	// BOOT stays after a failure, so that the next opening treats this stop as unclean.
 	if err == nil && !failed {
 		err = s.markClosed()
 	}

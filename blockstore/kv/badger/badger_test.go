@@ -267,6 +267,7 @@ func TestDamage(t *testing.T) {
 	if len(tables) == 0 {
 		t.Fatal("no tables")
 	}
+
 	for _, where := range []string{"first block", "index", "missing", "manifest"} {
 		t.Run(where, func(t *testing.T) {
 			dir := mustCopy(t, dir)
@@ -275,6 +276,7 @@ func TestDamage(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			switch where {
 			case "first block":
 				b[100] ^= 1
@@ -290,10 +292,12 @@ func TestDamage(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			_, err = Open(dir, Options{})
 			if fault.KindOf(err) != fault.Corrupt {
 				t.Fatalf("%v, want corrupt", err)
 			}
+
 			before := imageOf(t, dir)
 			aside, err := PutAside(dir)
 			if err != nil || !maps.EqualFunc(imageOf(t, aside), before, bytes.Equal) {
@@ -328,10 +332,12 @@ func verify(t *testing.T, opts Options) {
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	s = open(t, dir, opts)
 	if err := s.Verify(); err != nil {
 		t.Fatal(err)
 	}
+
 	tables, _ := filepath.Glob(filepath.Join(dir, "*", "*.sst"))
 	f, err := os.OpenFile(tables[0], os.O_RDWR, 0)
 	if err != nil {
@@ -342,6 +348,7 @@ func verify(t *testing.T, opts Options) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for off := 0; off < len(was); off += 1 + min(len(was)/200, max(0, len(was)-off-100)) {
 		if _, err := f.WriteAt([]byte{^was[off]}, int64(off)); err != nil {
 			t.Fatal(err)
@@ -353,6 +360,7 @@ func verify(t *testing.T, opts Options) {
 			t.Fatal(err)
 		}
 	}
+
 	// This destroys the offsets in the table's index, which badger has mapped into memory.
 	if _, err := f.WriteAt(bytes.Repeat([]byte{0x7f}, len(was)), 0); err != nil {
 		t.Fatal(err)

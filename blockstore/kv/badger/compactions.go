@@ -116,6 +116,7 @@ func (c *compactionTracker) checkLocked() error {
 		return i >= 0
 	}
 
+	// A compaction that succeeded must have a record with as many tables as it has built.
 	c.done = slices.DeleteFunc(c.done, consumeRecord)
 	lost := len(c.done) > 0
 	if len(c.running) == 0 {

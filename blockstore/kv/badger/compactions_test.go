@@ -26,6 +26,7 @@ func TestCompactionThatLosesATableIsNoticed(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		for v := uint64(1); v <= 2; v++ {
 			x := s.Begin(v)
 			err := errors.Join(x.Set(fmt.Append(nil, v), nil), x.Commit(), s.Flush(t.Context()))
@@ -34,6 +35,7 @@ func TestCompactionThatLosesATableIsNoticed(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		tick := time.NewTicker(10 * time.Millisecond)
 		late := time.After(time.Minute)
 		defer tick.Stop()
@@ -44,12 +46,14 @@ func TestCompactionThatLosesATableIsNoticed(t *testing.T) {
 				t.Fatal("no compaction")
 			}
 		}
+
 		verified := s.Verify()
 		if blocked {
 			if err := s.awaitDurable(t.Context(), s.gen, 3); !errors.Is(err, errTableLost) {
 				t.Errorf("a flush that waits while the table is lost: %v", err)
 			}
 		}
+
 		r := s.At(2)
 		_, found, read := r.Get([]byte("1"))
 		r.Close()
@@ -58,6 +62,7 @@ func TestCompactionThatLosesATableIsNoticed(t *testing.T) {
 		if opened == nil {
 			s.Close()
 		}
+
 		for _, err := range []error{verified, read, opened} {
 			if (blocked && !errors.Is(err, fault.Corrupt)) || (!blocked && (err != nil || !found)) {
 				t.Errorf("blocked %v: verify %v; read %v, %v; open %v", blocked, verified, found, read, opened)

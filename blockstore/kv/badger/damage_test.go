@@ -197,6 +197,7 @@ func TestEveryByteIsVerified(t *testing.T) {
 		if opts.Key != nil {
 			tuning = withKey(tuning, *opts.Key)
 		}
+
 		write := func(name string, b []byte) {
 			f, err := os.OpenFile(filepath.Join(dir, filepath.Base(name)), os.O_WRONLY|os.O_CREATE, 0o600)
 			if err == nil {
@@ -209,6 +210,7 @@ func TestEveryByteIsVerified(t *testing.T) {
 		for name, b := range files {
 			write(name, b)
 		}
+
 		for _, name := range slices.Concat(files.named(".sst"), files.named("MANIFEST"), files.named("KEYREGISTRY")) {
 			whole := files[name]
 			first := 0
@@ -223,6 +225,7 @@ func TestEveryByteIsVerified(t *testing.T) {
 					if c, err := verifyClosed(tuning); err != nil || c.torn || bytes.Equal(content, whole) {
 						continue
 					}
+
 					// Damage to a compressed block may leave its content the same.
 					newest, err := reopen(t, t.TempDir(), files.with(name, content), opts)
 					if opts.Key == nil || newest != imageVersions || err != nil {

@@ -38,6 +38,7 @@ func TestSystemErrorIsNoDamage(t *testing.T) {
 		}
 		return
 	}
+
 	plainAndEncrypted(t, func(t *testing.T, opts Options) {
 		dir := filepath.Join(t.TempDir(), "store")
 		if _, err := reopen(t, dir, killedImage(t, opts), opts); err != nil {
@@ -49,6 +50,7 @@ func TestSystemErrorIsNoDamage(t *testing.T) {
 				t.Fatalf("after %s: version %d, %v", after, newest, err)
 			}
 		}
+
 		limited(t, syscall.RLIMIT_FSIZE, 100_000, func() {
 			_, err := Open(dir, opts)
 			if err == nil || errors.Is(err, fault.Corrupt) || !strings.Contains(err.Error(), syscall.EFBIG.Error()) {
@@ -56,6 +58,7 @@ func TestSystemErrorIsNoDamage(t *testing.T) {
 			}
 		})
 		whole("a failed opening")
+
 		s := open(t, dir, opts)
 		limited(t, syscall.RLIMIT_FSIZE, 100_000, func() {
 			if s.Wipe() == nil {

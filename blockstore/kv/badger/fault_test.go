@@ -39,6 +39,7 @@ func TestFlushFails(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(dir) // badger may still write there
+
 	opts := Options{MemtableBytes: 1 << 20, Boot: onBoot("one")}
 	s := open(t, dir, opts)
 	for i := range 100 { // block the names of badger's next tables
@@ -46,6 +47,7 @@ func TestFlushFails(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	var last uint64
 	for end := time.Now().Add(30 * time.Second); err == nil; last++ {
 		if time.Now().After(end) {
@@ -62,6 +64,7 @@ func TestFlushFails(t *testing.T) {
 	if fault.KindOf(err) != fault.ReadOnly {
 		t.Fatalf("%v, want read-only", err)
 	}
+
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}

@@ -236,6 +236,8 @@ func visibleVersions(key []byte, it *bdg.Iterator, floor uint64) (*pb.KVList, er
 			pair.Value = value
 		}
 		last := item.Version() <= floor
+
+		// No older version is copied, so a delete at or below the floor has nothing left to hide.
 		if !last || pair.Meta == nil {
 			list.Kv = append(list.Kv, pair)
 		}

@@ -155,6 +155,7 @@ func TestEncryptInUse(t *testing.T) {
 	opts := encrypting
 	opts.Encrypt = func() bool { return on }
 	s := open(t, dir, opts)
+
 	set := func(version uint64, key, value string) {
 		t.Helper()
 		x := s.Begin(version)
@@ -167,6 +168,7 @@ func TestEncryptInUse(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	set(1, "old", "first")
 	set(2, "old", "second")
 	set(3, "gone", "secret")
@@ -178,6 +180,7 @@ func TestEncryptInUse(t *testing.T) {
 	if err := s.Encrypt(); err != nil || !shows(t, dir, "secret") {
 		t.Fatalf("encrypted although that is not wanted: %v", err)
 	}
+
 	on = true
 	x := s.Begin(7)
 	x.Set([]byte("late"), []byte("third"))
@@ -191,6 +194,7 @@ func TestEncryptInUse(t *testing.T) {
 		t.Errorf("a reader from before: %q, %v, %v", v, ok, err)
 	}
 	early.Close()
+
 	for range 2 {
 		for version, want := range map[uint64]string{
 			3: "second secret", 4: "second", 5: "second secret", 6: "secret", 7: "secret third",
@@ -205,6 +209,7 @@ func TestEncryptInUse(t *testing.T) {
 				t.Errorf("version %d:%s, want %s", version, got, want)
 			}
 		}
+
 		if shows(t, dir, "secret") {
 			t.Error("the store shows its values")
 		}

@@ -21,6 +21,7 @@ func TestPatchOfACopy(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for _, encrypted := range []bool{false, true} {
 		opts := Options{Key: &key, Encrypt: func() bool { return encrypted }}
 		from := t.TempDir()
@@ -33,10 +34,12 @@ func TestPatchOfACopy(t *testing.T) {
 		check(x.Commit())
 		x.Close()
 		check(s.Close())
+
 		for _, sector := range []bool{false, true} {
 			dir := t.TempDir()
 			_, err := Copy(from, dir)
 			check(err)
+
 			tables, _ := filepath.Glob(filepath.Join(dir, "*", "*.sst"))
 			b, err := os.ReadFile(tables[0])
 			check(err)
@@ -48,10 +51,12 @@ func TestPatchOfACopy(t *testing.T) {
 			if _, err := Open(dir, opts); !errors.Is(err, fault.Corrupt) {
 				t.Fatalf("the damage is not found: %v", err)
 			}
+
 			gaps, err := Patch(dir, key)
 			check(err)
 			s, err := Open(dir, opts)
 			check(err)
+
 			r := s.At(1)
 			lost := 0
 			for i := range keys {

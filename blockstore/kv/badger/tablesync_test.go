@@ -50,6 +50,7 @@ func TestTablesAreSyncedBeforeTheyCount(t *testing.T) {
 		synced = append(synced, id)
 		return nil
 	})
+
 	dir := t.TempDir()
 	opts := Options{MemtableBytes: 1 << 20}
 	s := open(t, dir, opts)
@@ -63,6 +64,7 @@ func TestTablesAreSyncedBeforeTheyCount(t *testing.T) {
 			t.Fatalf("version %d: %v; durable is %d, and its table is synced: %v", v, err, s.Durable(), ok)
 		}
 	}
+
 	select {
 	case <-compacted:
 	case <-time.After(time.Minute):

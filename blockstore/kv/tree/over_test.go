@@ -43,6 +43,7 @@ func TestScanOverEqualsScanOfBoth(t *testing.T) {
 				both = both.Set(k, v)
 			}
 		}
+
 		prefix := key()[:rng.IntN(2)]
 		from := key()
 		most := 1 + rng.IntN(40)
@@ -56,6 +57,7 @@ func TestScanOverEqualsScanOfBoth(t *testing.T) {
 			}
 			return got
 		}
+
 		got := list(func(prefix, from []byte, fn func(key, value []byte) bool) error {
 			return over.ScanOver(scanner{Tree: below}, prefix, from, fn)
 		})

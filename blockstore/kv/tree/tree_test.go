@@ -28,6 +28,7 @@ func TestModel(t *testing.T) {
 		want []string
 	}
 	var olds []old
+
 	for i := range 5000 {
 		k := fmt.Sprint(rng.IntN(300))
 		if rng.IntN(3) == 0 {
@@ -41,6 +42,7 @@ func TestModel(t *testing.T) {
 		if i%50 == 0 {
 			olds = append(olds, old{tr, contents(tr, "")})
 		}
+
 		if v, ok := tr.Get([]byte(k)); ok != (model[k] != "") || string(v) != model[k] {
 			t.Fatalf("step %d: Get(%s) = %q, %v; want %q", i, k, v, ok, model[k])
 		}
@@ -48,6 +50,7 @@ func TestModel(t *testing.T) {
 			t.Fatalf("step %d: Len %d, want %d", i, tr.Len(), len(model))
 		}
 	}
+
 	var want []string
 	for _, k := range slices.Sorted(maps.Keys(model)) {
 		if k >= "2" {
@@ -57,6 +60,7 @@ func TestModel(t *testing.T) {
 	if got := contents(tr, "2"); !slices.Equal(got, want) {
 		t.Fatalf("from 2: %v, want %v", got, want)
 	}
+
 	var walked []string
 	for c := tr.From([]byte("2")); c.Valid(); c.Next() {
 		walked = append(walked, string(c.Key())+"="+string(c.Value()))
@@ -64,6 +68,7 @@ func TestModel(t *testing.T) {
 	if !slices.Equal(walked, want) {
 		t.Fatalf("cursor: %v, want %v", walked, want)
 	}
+
 	for i, o := range olds {
 		if !slices.Equal(contents(o.tree, ""), o.want) {
 			t.Fatalf("version %d has changed", i)

@@ -212,6 +212,8 @@ func (s *Store) commit(base, drops uint64, c bufferedTxn) error {
 	}
 
 	large := c.bytes > s.opts.LargeBytes
+
+	// A large transaction bypasses the buffer, so all earlier ones must be written below first.
 	if failed || large {
 		if err := s.makeRoom(large); err != nil {
 			return err
@@ -373,6 +375,8 @@ func (s *Store) dropOldest(n int) {
 
 	rest := make([]bufferedTxn, len(s.buffered)-n)
 	copy(rest, s.buffered[n:])
+
+	// The remaining trees still contain the dropped writes, so they are built again.
 	var cumulative tree.Tree
 	for i := range rest {
 		cumulative = withWrites(cumulative, rest[i].writes)

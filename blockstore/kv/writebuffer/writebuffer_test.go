@@ -77,6 +77,7 @@ func TestCrashLeavesOneWholeVersion(t *testing.T) {
 			FlushVersions: 1 + rng.IntN(9), FlushBytes: 1 + rng.IntN(2000),
 			MaxVersions: 10 + rng.IntN(20), MaxBytes: 4000, LargeBytes: 500,
 		})
+
 		states := model{0: {}}
 		now := map[string]string{}
 		type look struct {
@@ -85,12 +86,14 @@ func TestCrashLeavesOneWholeVersion(t *testing.T) {
 		}
 		var looks []look
 		floor := uint64(0)
+
 		for v := uint64(1); v < 200; v++ {
 			x := s.Begin(v)
 			next := map[string]string{}
 			for k, val := range now {
 				next[k] = val
 			}
+
 			for range rng.IntN(6) {
 				key := fmt.Sprint(rng.IntN(12))
 				if rng.IntN(3) == 0 {
@@ -105,6 +108,7 @@ func TestCrashLeavesOneWholeVersion(t *testing.T) {
 			if got := contents(t, x); fmt.Sprint(got) != fmt.Sprint(next) {
 				t.Fatalf("seed %d: the transaction of %d reads %q, want %q", seed, v, got, next)
 			}
+
 			if rng.IntN(8) == 0 {
 				x.Close()
 				states[v] = now
@@ -115,12 +119,14 @@ func TestCrashLeavesOneWholeVersion(t *testing.T) {
 			}
 			now = next
 			states[v] = now
+
 			at := below.Newest()
 			r := below.At(at)
 			if got := contents(t, r); fmt.Sprint(got) != fmt.Sprint(states[at]) {
 				t.Fatalf("seed %d: a crash at %d leaves %q as %d, want %q", seed, v, got, at, states[at])
 			}
 			r.Close()
+
 			if rng.IntN(3) == 0 {
 				at := floor + uint64(rng.IntN(int(v-floor)+1))
 				looks = append(looks, look{s.At(at), at})
@@ -129,6 +135,7 @@ func TestCrashLeavesOneWholeVersion(t *testing.T) {
 				floor += uint64(rng.IntN(int(v-floor) + 1))
 				s.SetFloor(floor)
 			}
+
 			if len(looks) > 3 || rng.IntN(9) == 0 {
 				for _, l := range looks {
 					if got := contents(t, l.r); fmt.Sprint(got) != fmt.Sprint(states[l.version]) {
