@@ -90,6 +90,8 @@ func (t *Tracker) Check(now time.Time, members []WatchedPeer, g GraceTimes) (fac
 				facts = append(facts, AbsenceFact(p.ID, since, false))
 			}
 		case p.State != cluster.Alive && p.State != cluster.Maintenance: // its replicas already do not count
+
+			// A start in the future came from a wrong clock, and would put off the repair until then.
 		case clock.IsFarAhead(time.Unix(0, p.Known.Since), now):
 			facts = append(facts, AbsenceFact(p.ID, since, p.Known.Planned))
 		case missed >= min(leaderWaitMin, g.Vanished) && !now.Before(g.Due(p.Known)):

@@ -21,12 +21,14 @@ func TestCallerHasAllGroups(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
+
 	var groups []int
 	var want []uint32
 	for g := range 100 { // more than the first buffer takes
 		groups = append(groups, 1000+g)
 		want = append(want, uint32(1000+g))
 	}
+
 	dialed := make(chan error)
 	go func() {
 		runtime.LockOSThread() // only this thread changes its groups, and it ends with the goroutine
@@ -44,6 +46,7 @@ func TestCallerHasAllGroups(t *testing.T) {
 	} else if err != nil {
 		t.Fatal(err)
 	}
+
 	c, err := l.Accept()
 	if err != nil {
 		t.Fatal(err)

@@ -84,6 +84,7 @@ func (c *Client) FsckParts(ctx context.Context, path string, quick bool, send fu
 	}
 	defer resp.Body.Close()
 
+	// An older daemon does not know this verb, but can answer in one piece.
 	if resp.StatusCode != http.StatusOK {
 		if err := localrpc.ReadError("fsck", resp); fault.KindOf(err) != fault.Unsupported {
 			return err

@@ -117,6 +117,8 @@ func checkAccess(w http.ResponseWriter, r *http.Request, node Node, user int) er
 	if err != nil {
 		return fault.WrapKind("control", fault.Invalid, err)
 	}
+
+	// The body is read here to find its path, and again by the handler.
 	r.Body = io.NopCloser(bytes.NewReader(body))
 	q, err := readRequestBody(w, r)
 	r.Body = io.NopCloser(bytes.NewReader(body))

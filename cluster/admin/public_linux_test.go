@@ -47,6 +47,7 @@ func TestPublicSocket(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(run)
+
 	data := t.TempDir()
 	public := filepath.Join(run, "dfs", admin.SocketName)
 	s, err := admin.NewServer(admin.Options{Data: data, Public: public})
@@ -60,9 +61,11 @@ func TestPublicSocket(t *testing.T) {
 		cancel()
 		<-ended
 	}()
+
 	if info, err := os.Stat(filepath.Join(data, admin.SocketName)); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("the data directory's own socket: %v, %v", info, err)
 	}
+
 	for _, c := range []struct {
 		user       int
 		path, want string
@@ -82,6 +85,7 @@ func TestPublicSocket(t *testing.T) {
 				return dialAs(c.user, public)
 			},
 		}}
+
 		answer, err := client.Post("http://dfs"+verb, "application/json", strings.NewReader(`{"path":"`+file+`"}`))
 		if err != nil {
 			t.Fatal(err)

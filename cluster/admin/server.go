@@ -84,6 +84,7 @@ func (s *Server) HTTP() string {
 
 // Close closes the listeners of a server that will not run. Waiting questions fail.
 func (s *Server) Close() {
+	// This keeps a later call from starting to serve, and waits for one that is starting.
 	s.serveOnce.Do(func() {})
 	if s.cancel != nil {
 		s.cancel()

@@ -15,6 +15,8 @@ func MergeWherePages(page func(from int64) (Where, error)) (Where, error) {
 		}
 		all.Extents = append(all.Extents, more.Extents...)
 		all.Unsafe = cmp.Or(all.Unsafe, more.Unsafe)
+
+		// A page that does not advance would be asked for again without end.
 		if more.Next <= all.Next {
 			more.Next = 0
 		}

@@ -182,6 +182,8 @@ func (reg *Registry) SetBackup(ctx context.Context, p admin.BackupPlan) (doc adm
 
 	reg.changeMu.Lock()
 	defer reg.changeMu.Unlock()
+
+	// The secret is saved before the record, so that a schedule never lacks its password.
 	if p.Every > 0 {
 		if err := reg.Secrets.save(id, p.Access); err != nil {
 			return doc, err
@@ -330,6 +332,8 @@ func (reg *Registry) eraseUnused(ctx context.Context) error {
 	reg.changeMu.Lock()
 	defer reg.changeMu.Unlock()
 	ids := ScheduledIDs(reg.Secrets.Data)
+
+	// An outdated state may lack a schedule that still exists, so nothing is erased until this peer serves.
 	if len(ids) == 0 || !reg.Serving() {
 		return nil
 	}

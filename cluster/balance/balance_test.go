@@ -220,10 +220,12 @@ func TestMovesEndInAnyCluster(t *testing.T) {
 			c.peers[i].Host = fmt.Sprint(rng.IntN(len(sizes)))
 			c.peers[i].Zone = fmt.Sprint(rng.IntN(3))
 		}
+
 		for range 100 + rng.IntN(400) {
 			at := rng.Perm(1 + rng.IntN(len(sizes)))
 			c.add(at[:min(len(at), 1+rng.IntN(3))]...)
 		}
+
 		worst := func() (n int) {
 			for _, holders := range c.extents {
 				for i, id := range holders {
@@ -236,6 +238,7 @@ func TestMovesEndInAnyCluster(t *testing.T) {
 			}
 			return n
 		}
+
 		before := worst()
 		moved := 0
 		for round := 0; ; round++ {
@@ -251,6 +254,7 @@ func TestMovesEndInAnyCluster(t *testing.T) {
 				t.Fatalf("seed %d: %d moves of %d extents, and no end", seed, moved, len(c.extents))
 			}
 		}
+
 		if after := worst(); after > before {
 			t.Errorf("seed %d: %d pairs of replicas share a host, were %d", seed, after, before)
 		}

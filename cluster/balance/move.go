@@ -31,6 +31,7 @@ func (p *Plan) Move(e Extent) (from, to cluster.PeerID, ok bool) {
 		}
 		l := &p.loads[i]
 		if surplus := l.stored - l.goal; surplus > 0 {
+			// The peer gives the same share of each extent that is still to come, which spreads the moves.
 			l.credit += float64(e.Bytes) * min(1, float64(surplus)/float64(max(1, l.unseen)))
 			if l.credit >= l.threshold*float64(e.Bytes) && (giver < 0 || l.credit > p.loads[giver].credit) {
 				giver = i

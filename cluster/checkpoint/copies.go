@@ -105,6 +105,7 @@ func (sv *Saver) renewCopies(ctx context.Context, now time.Time, mode copyMode) 
 	defer sv.copies.mu.Unlock()
 	disks := sv.opts.Disks()
 	maps.DeleteFunc(sv.copies.byDisk, func(d Disk, _ *diskCopy) bool { return !slices.Contains(disks, d) })
+	// All disks of a round share one new checkpoint, which is written only if one of them needs it.
 	renew := sync.OnceValue(func() error { return sv.renew(ctx, false) })
 	burst, open := sv.opts.Burst()
 	for _, d := range disks {
@@ -196,6 +197,7 @@ func (sv *Saver) findCopy(ctx context.Context, d Disk) (Header, error) {
 	var head Header
 	lost := sv.lostEntriesTest()
 	alone := sv.opts.Alone()
+
 	err := d.Use(ctx, func() error {
 		r, err := Open(Path(d.Dir()), sv.opts.Cipher)
 		if errors.Is(err, fault.NotExist) || errors.Is(err, fault.Corrupt) {
@@ -214,6 +216,7 @@ func (sv *Saver) findCopy(ctx context.Context, d Disk) (Header, error) {
 		}
 		return nil
 	})
+
 	if err != nil {
 		return Header{}, err
 	}

@@ -73,6 +73,7 @@ func TestCopiesAreHourlyInUseAndOtherwiseDaily(t *testing.T) {
 		if step.blocks {
 			d.mark++
 		}
+
 		now = now.Add(step.after)
 		d.uses = 0
 		d.room = 1 << 30
@@ -83,6 +84,7 @@ func TestCopiesAreHourlyInUseAndOtherwiseDaily(t *testing.T) {
 			burst = now
 		}
 		r.opts.Burst = func() (time.Time, bool) { return burst, step.open }
+
 		r.renewCopies(t.Context(), now, copyWhenDue)
 		head, err := Verify(Path(d.dir), r.opts.Cipher)
 		if err != nil || head.Index != step.want || !head.Encrypted || (d.uses > 0) != step.wakes ||

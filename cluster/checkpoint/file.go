@@ -217,6 +217,8 @@ func writeTempIn(
 	}
 	w := frameWriter{f: f, checkRoom: checkRoom}
 	err = disk.WrapError("checkpoint", errors.Join(w.writeAll(h, cipher, next), f.Close()))
+
+	// Only a file that can be read back may replace the old checkpoint.
 	if err == nil {
 		_, err = Verify(filepath.Join(dir, tempName), cipher)
 	}
@@ -255,6 +257,7 @@ func (w *frameWriter) writeAll(h Header, cipher *crypt.LocalCipher, next func() 
 		}
 	}
 
+	// The empty frame marks the end, so a reader notices a file that was cut short.
 	if err := w.writeFrame(nil); err != nil {
 		return err
 	}

@@ -245,6 +245,8 @@ func (sv *Saver) renew(ctx context.Context, requested bool) error {
 	}
 
 	var err error
+
+	// The damaged parts may go only once the state that replaces them is on the disk.
 	if replaces {
 		err = sv.Flush(ctx)
 	}
@@ -285,9 +287,12 @@ func (sv *Saver) writeCheckpoint(ctx context.Context) error {
 	}, sv.roomCheck(sv.opts.Spare))
 	s.Close()
 
+	// A checkpoint must not be ahead of the log on the disk.
 	if err == nil {
 		err = sv.opts.SyncLog(head.Index)
 	}
+
+	// A rotten state may still be readable, so the copy counts only if the state's files are sound.
 	if err == nil {
 		err = sv.opts.Verify()
 	}

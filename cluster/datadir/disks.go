@@ -22,6 +22,8 @@ func DiskOptions(data, mount string) disks.Options {
 		if err := allowDisk(dir, mounts, string(table)); err != nil { // before a look into the drive
 			return err
 		}
+
+		// A symbolic link may lead into a drive or an unmounted disk, so the real path is checked too.
 		if real, err := filepath.EvalSymlinks(dir); err == nil {
 			dir = real
 		}

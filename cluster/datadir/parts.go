@@ -228,6 +228,8 @@ func (d *Dir) RemoveUnfinishedPeer() error {
 	if err = errors.Join(err, kerr); err != nil {
 		return err
 	}
+
+	// Stored blocks, or the log of another key, show that these are not the remains of a creation.
 	if used || owner != cluster.IDOf(key.Public().(ed25519.PublicKey)) {
 		return newMismatchError("put it back; or mv "+d.Path+" "+d.Path+".old",
 			"%s holds the log of peer %s, but no identity", d.Path,

@@ -61,6 +61,8 @@ func (d *Dir) FreeForState() int64 {
 	if err != nil || lerr != nil {
 		return 0
 	}
+
+	// A full disk reports 1, because 0 means unknown.
 	return max(1, min(state, log))
 }
 

@@ -102,6 +102,7 @@ func (b *Sharer) Run(ctx context.Context) error {
 			seen = b.readShared(seen, began)
 		}
 
+		// An event that cannot be logged stays first in the queue, so the order is kept.
 		for len(waiting) > 0 && b.Levels.Level() >= level.Absences && b.proposeEvent(ctx, waiting[0]) {
 			waiting = waiting[1:]
 		}

@@ -42,6 +42,7 @@ func TestDriftWaits(t *testing.T) {
 			if (g.report == first) != c.waits {
 				t.Errorf("%s: the report is %+v", name, g.report)
 			}
+
 			time.Sleep(driftRounds * time.Second)
 			g.SetReport(next)
 			if g.report != next {

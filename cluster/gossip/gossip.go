@@ -176,6 +176,8 @@ func (g *Gossip) Run(ctx context.Context) error {
 		if err := g.stayInGroup(ctx, &wg); err != nil || !g.awaitStandby(ctx, false) {
 			return err
 		}
+
+		// Packets and streams that were queued during the standby are not for the next memberlist.
 		g.transport.drain()
 	}
 }
@@ -219,6 +221,8 @@ const driftRounds = 5
 func (g *Gossip) SetReport(r Report) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
+	// Other peers act on these fields, so a change is sent without waiting for the next tick.
 	if old := g.report; r.NoLeader != old.NoLeader || r.Stalled != old.Stalled || r.Unchecked() != old.Unchecked() ||
 		(r.Bad > 0) != (old.Bad > 0) || r.DiskTrouble != old.DiskTrouble || r.Unverified != old.Unverified {
 		clock.Wake(g.urgent)

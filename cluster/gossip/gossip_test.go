@@ -69,6 +69,7 @@ func (w *testCluster) start(i byte, change ...func(*Options)) *testPeer {
 	if err != nil {
 		w.t.Fatal(err)
 	}
+
 	opts := Options{
 		Self: id, Packets: packets, Key: key, Probe: 100 * time.Millisecond, Refresh: 100 * time.Millisecond,
 		Members: w.list,
@@ -93,6 +94,7 @@ func (w *testCluster) start(i byte, change ...func(*Options)) *testPeer {
 	for _, f := range change {
 		f(&opts)
 	}
+
 	g, err := New(opts)
 	if err != nil {
 		w.t.Fatal(err)
@@ -101,6 +103,7 @@ func (w *testCluster) start(i byte, change ...func(*Options)) *testPeer {
 	if err != nil {
 		w.t.Fatal(err)
 	}
+
 	g.SetReport(Report{Addr: g.Addr()})
 	w.mu.Lock()
 	w.streams[id] = streams.Addr().String()
@@ -108,6 +111,7 @@ func (w *testCluster) start(i byte, change ...func(*Options)) *testPeer {
 		w.book[id] = g.Addr()
 	}
 	w.mu.Unlock()
+
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -124,6 +128,7 @@ func (w *testCluster) start(i byte, change ...func(*Options)) *testPeer {
 			w.t.Error(err)
 		}
 	})
+
 	var once sync.Once
 	crash := func() {
 		w.mu.Lock()

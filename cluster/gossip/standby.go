@@ -166,6 +166,7 @@ func (g *Gossip) checkIn(ctx context.Context, id cluster.PeerID) {
 	}
 
 	g.editStatus(id, func(h *peerStatus) {
+		// A failure proves nothing if this peer stops, or if the other has answered in the meantime.
 		if ctx.Err() == nil && !h.answered.After(began) {
 			h.direct = false
 			h.standby = false

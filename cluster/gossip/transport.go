@@ -108,6 +108,8 @@ func (t *transport) accept(conn net.Conn) {
 	default:
 		conn.Close()
 	}
+
+	// Shutdown may have drained the queue before this stream entered it.
 	if t.closed() {
 		t.drain()
 	}
@@ -162,6 +164,8 @@ func (t *transport) WriteToAddress(b []byte, to memberlist.Address) (time.Time, 
 		if e == nil {
 			_, e = t.packets.WriteTo(b, net.UDPAddrFromAddrPort(addr))
 		}
+
+		// The send has succeeded if any one address took the packet.
 		if e == nil {
 			err = nil
 		} else if err != nil {

@@ -151,6 +151,7 @@ func (a *AdmissionServer) exchange(
 	usesLeft := 0
 	c.SetReadDeadline(time.Now().Add(a.opts.Patience))
 	if req, usesLeft, err = a.receiveRequest(c, from); err != nil {
+		// CutOff means that this member cannot decide, which is not the joiner's fault.
 		if !errors.Is(err, fault.CutOff) {
 			a.limiter.recordFailure(from, a.opts.Now())
 		}

@@ -202,6 +202,7 @@ func TestRenewReplacesTheCertificate(t *testing.T) {
 	if i.NeedsRenewal() {
 		t.Error("a new one is due")
 	}
+
 	c.set(noon.Add(-time.Hour))
 	if i.NeedsRenewal() {
 		t.Error("a new one is due that would not be valid sooner")
@@ -210,6 +211,7 @@ func TestRenewReplacesTheCertificate(t *testing.T) {
 	if err := i.Renew(from(t, ca, i.PublicKey(), noon.Add(time.Hour)).Raw); err != nil || !i.NeedsRenewal() {
 		t.Errorf("one that is not valid yet is kept: %v", err)
 	}
+
 	before := i.Certificate()
 	c.set(i.RenewAt())
 	if !i.NeedsRenewal() {
@@ -221,6 +223,7 @@ func TestRenewReplacesTheCertificate(t *testing.T) {
 	if i.Certificate() == before || !i.RenewAt().After(c.now()) {
 		t.Error("the old certificate stayed")
 	}
+
 	now := i.Certificate()
 	if err := i.Renew(issue(t, ca, public(newKey(t)), c.now()).Raw); !errors.Is(err, fault.Invalid) {
 		t.Errorf("another peer's: %v, want Invalid", err)
@@ -350,6 +353,7 @@ func TestSaveAndLoad(t *testing.T) {
 	if _, err := identity.Load(dir, nil); !errors.Is(err, fault.NotExist) {
 		t.Errorf("nothing there: %v, want NotExist", err)
 	}
+
 	key, err := identity.Key(dir)
 	if err != nil {
 		t.Fatal(err)
@@ -360,6 +364,7 @@ func TestSaveAndLoad(t *testing.T) {
 	if _, err := identity.Load(dir, nil); !errors.Is(err, fault.NotExist) {
 		t.Errorf("only a key: %v, want NotExist", err)
 	}
+
 	c := &clock{t: noon}
 	i, _, err := identity.Create(key, c.now)
 	if err != nil {
@@ -368,6 +373,7 @@ func TestSaveAndLoad(t *testing.T) {
 	if err := i.Save(dir); err != nil {
 		t.Fatal(err)
 	}
+
 	back, err := identity.Load(dir, c.now)
 	if err != nil {
 		t.Fatal(err)
@@ -379,6 +385,7 @@ func TestSaveAndLoad(t *testing.T) {
 	if _, err := back.Verify([]*x509.Certificate{i.Certificate().Leaf}); err != nil {
 		t.Error(err)
 	}
+
 	if back.Encrypts.Load() {
 		t.Error("a peer encrypts its data from the start")
 	}
@@ -389,6 +396,7 @@ func TestSaveAndLoad(t *testing.T) {
 	if back, err = identity.Load(dir, c.now); err != nil || !back.Encrypts.Load() {
 		t.Errorf("a peer forgot that it encrypts its data: %v", err)
 	}
+
 	if runtime.GOOS == "windows" {
 		return
 	}

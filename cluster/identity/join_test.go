@@ -411,6 +411,7 @@ func TestForeignServerLearnsNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer ln.Close()
+
 	type heard struct {
 		raw, plain bytes.Buffer
 		err        error
@@ -431,10 +432,12 @@ func TestForeignServerLearnsNothing(t *testing.T) {
 		_, h.err = io.Copy(&h.plain, s)
 		io.Copy(io.Discard, recorder{conn, &h.raw})
 	}()
+
 	token := c.token(-1, ln.Addr().String())
 	if _, _, err := c.join(t, token, newKey(t)); !errors.Is(err, fault.Conflict) {
 		t.Fatalf("%v, want Conflict", err)
 	}
+
 	h := <-done
 	if h.plain.Len() != 0 || h.err == nil {
 		t.Errorf("the foreign server read %d bytes after the handshake, %v", h.plain.Len(), h.err)

@@ -23,6 +23,7 @@ func TestIdentitiesCarryLinks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c.set(c.now().Add(366 * 24 * time.Hour))
 	cert, err := c.ca.Issue(c.PublicKey(), c.now())
 	if err != nil {
@@ -31,6 +32,7 @@ func TestIdentitiesCarryLinks(t *testing.T) {
 	if err := c.Renew(cert); err != nil {
 		t.Fatal(err)
 	}
+
 	joined, _, err := c.join(t, c.token(1), newKey(t))
 	if err != nil {
 		t.Fatal(err)
@@ -39,6 +41,7 @@ func TestIdentitiesCarryLinks(t *testing.T) {
 	if err := joined.Save(dir); err != nil {
 		t.Fatal(err)
 	}
+
 	loaded, err := identity.Load(dir, c.now)
 	if err != nil {
 		t.Fatal(err)
@@ -47,6 +50,7 @@ func TestIdentitiesCarryLinks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	stranger, _ := create(t, c.now)
 	for name, test := range map[string]struct {
 		who                   *identity.Identity
@@ -68,6 +72,7 @@ func TestIdentitiesCarryLinks(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
 		wg.Go(func() { n.Run(ctx) })
+
 		err := n.Call(ctx, c.ID(), ask{}, nil)
 		if want := fault.Unreachable; !test.in && !errors.Is(err, want) {
 			t.Errorf("%s: %v, want %v", name, err, want)
@@ -81,6 +86,7 @@ func TestIdentitiesCarryLinks(t *testing.T) {
 				t.Errorf("%s: %+v", name, l)
 			}
 		}
+
 		cancel()
 		wg.Wait()
 	}

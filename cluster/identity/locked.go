@@ -97,6 +97,8 @@ func (d Dir) Relock(on bool) error {
 
 	for _, name := range secretFiles {
 		raw, err := readFile(d.Path, name)
+
+		// An interrupted call may have converted this file already.
 		if errors.Is(err, fault.NotExist) || (err == nil && (lockedBytes(raw) != nil) == on) {
 			continue
 		}
@@ -134,6 +136,7 @@ func (d Dir) removeUnfinished() error {
 // replaceSecret writes a secret, and overwrites the earlier file, which would stay readable in the free blocks of the
 // disk. Some file systems and disks keep its blocks nevertheless.
 func (d Dir) replaceSecret(name string, plain []byte) error {
+	// The old file is opened first, because the save takes its name away.
 	var old disk.File
 	if runtime.GOOS != "windows" { // which does not rename over an open file
 		old, _ = disk.OpenFile(filepath.Join(d.Path, name), os.O_WRONLY)

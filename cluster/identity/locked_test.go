@@ -29,6 +29,7 @@ func TestInterruptedLock(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	read := func(d identity.Dir, name string) []byte {
 		t.Helper()
 		b, err := os.ReadFile(filepath.Join(d.Path, name))
@@ -38,6 +39,7 @@ func TestInterruptedLock(t *testing.T) {
 		return b
 	}
 	same := func(i *identity.Identity) bool { return i.Secret == c.Secret && i.ID() == c.ID() }
+
 	for mix := range 4 {
 		for _, on := range []bool{true, false} {
 			d := identity.Dir{Path: filepath.Join(t.TempDir(), "identity"), Lock: locked.Lock}
@@ -47,6 +49,7 @@ func TestInterruptedLock(t *testing.T) {
 			if err := os.Chmod(d.Path, 0o700); err != nil {
 				t.Fatal(err)
 			}
+
 			for i, name := range []string{"key.pem", "secret"} {
 				from := plain
 				if mix>>i&1 == 1 {
@@ -61,10 +64,12 @@ func TestInterruptedLock(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+
 			left := filepath.Join(d.Path, "key.pem.tmp1")
 			if err := os.WriteFile(left, read(plain, "key.pem"), 0o600); err != nil {
 				t.Fatal(err)
 			}
+
 			if i, err := d.Load(c.now); err != nil || !same(i) {
 				t.Fatalf("mix %d: the key does not open it: %v", mix, err)
 			}
@@ -75,6 +80,7 @@ func TestInterruptedLock(t *testing.T) {
 			if err := without.Save(c.Identity); errors.Is(err, fault.Refused) != (mix > 0) {
 				t.Errorf("mix %d is overwritten without the key: %v", mix, err)
 			}
+
 			if err := d.Relock(on); err != nil {
 				t.Fatalf("mix %d to %v: %v", mix, on, err)
 			}
@@ -85,6 +91,7 @@ func TestInterruptedLock(t *testing.T) {
 			if errors.Is(serr, fault.NotExist) == on {
 				t.Errorf("mix %d to %v: the slots: %v", mix, on, serr)
 			}
+
 			if i, err := d.Load(c.now); err != nil || !same(i) {
 				t.Errorf("mix %d to %v: %v", mix, on, err)
 			}

@@ -14,6 +14,7 @@ func TestBurstMakesUpForMissedHours(t *testing.T) {
 		return &DailyBurst{Hours: clock.DailyWindow{From: 2 * time.Hour, Length: 3 * time.Hour},
 			Now: func() time.Time { return now }}
 	}
+
 	b := start()
 	for _, x := range []struct {
 		why           string
@@ -35,6 +36,7 @@ func TestBurstMakesUpForMissedHours(t *testing.T) {
 			b = start()
 			b.Resume(saved)
 		}
+
 		var open []int
 		for minute := x.from * 60; minute <= x.to*60; minute++ {
 			now = time.Date(2025, 1, x.day, 0, minute, 0, 0, time.UTC)
@@ -46,6 +48,7 @@ func TestBurstMakesUpForMissedHours(t *testing.T) {
 			t.Errorf("%s: open for %d minutes, want the hours %v", x.why, minutes, x.want)
 		}
 	}
+
 	for work, want := range map[time.Duration]time.Duration{1: 3, 3: 5, 4: 27} { // from midnight
 		if got := b.TimeToFinish(work * time.Hour); got != want*time.Hour {
 			t.Errorf("%d hours of work need %v", work, got)

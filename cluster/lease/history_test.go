@@ -97,10 +97,12 @@ func (w *simulation) step() {
 	if w.long {
 		w.vary()
 	}
+
 	w.commit += uint64(w.rng.IntN(3))
 	if w.commit >= w.own {
 		tab.Committed(w.now, w.commit, w.own)
 	}
+
 	for i, h := range w.holders {
 		if h.State(w.now) == Lost && w.rng.IntN(4) == 0 {
 			w.seen[i] = NewIndexSet(w.commit, nil) // the caches are dropped
@@ -119,6 +121,7 @@ func (w *simulation) step() {
 			})
 		}
 	}
+
 	if n, wanted := tab.NextRound(w.now); wanted {
 		at := w.commit
 		w.later(func() {
@@ -127,6 +130,7 @@ func (w *simulation) step() {
 			}
 		})
 	}
+
 	for _, l := range tab.TakeGrants() {
 		h := w.holders[l.To[0]]
 		w.later(func() { h.HandleGrant(w.now, l.Grant) })
@@ -135,6 +139,7 @@ func (w *simulation) step() {
 	for _, h := range w.holders {
 		w.later(func() { h.HandleRelease(ReleaseNotice{released}) })
 	}
+
 	for range len(w.mail)*2/3 + 1 {
 		if len(w.mail) > 0 {
 			k := w.rng.IntN(len(w.mail))
@@ -143,6 +148,7 @@ func (w *simulation) step() {
 			fn()
 		}
 	}
+
 	tab.Tick(w.now)
 	for _, old := range w.past {
 		old.Tick(w.now)
@@ -172,6 +178,7 @@ func TestHistories(t *testing.T) {
 			w.stuck = append(w.stuck, false)
 		}
 		w.elect(false)
+
 		for k := range 600 {
 			w.step()
 			released, _ := w.tab.Released()
@@ -190,6 +197,7 @@ func TestHistories(t *testing.T) {
 				}
 			}
 		}
+
 		for range 3 { // every kernel is stuck for good: after one lease no change waits for them
 			w.now += LeaderWait(Length)
 			if w.long {
@@ -202,6 +210,7 @@ func TestHistories(t *testing.T) {
 			t.Fatalf("seed %d: %+v of %d is released", seed, r, w.commit)
 		}
 	}
+
 	if held < 5_000 {
 		t.Fatalf("leases were held in %d steps only", held)
 	}

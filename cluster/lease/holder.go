@@ -118,6 +118,8 @@ func (h *Holder) NextReport(now time.Duration) (HolderReport, bool) {
 
 	// The first grant is refused to a mount that has not caught up. A request waits for it, so ask after each step.
 	renew := h.renewEarly || now-h.lastRenewal >= h.reportInterval() || (h.IsWaking() && h.dirty)
+
+	// The report or the leader's release may have been lost.
 	resend := h.acked.Prefix > h.released.Prefix && now-h.lastReport >= ResendInterval
 	// A peer without a mount, or an idle one, delays no release. So it need not report its progress early.
 	needsLease := h.mounted && h.state != Idle
@@ -178,6 +180,8 @@ func (h *Holder) HandleGrant(now time.Duration, g Grant) {
 		return
 	}
 	delete(h.sent, g.Seq)
+
+	// The lease counts from the sending of the renewal, so it ends here before it ends at the leader.
 	if until := at + Length + g.Extra; until > max(h.until, now) {
 		h.until = until
 	}

@@ -287,6 +287,7 @@ func TestPreparedChangeIsReleasedOnCommit(t *testing.T) {
 	if _, ok := h.AnnouncePrepared(moment, 6, 2); ok {
 		t.Fatal("Prepared succeeds without a lease")
 	}
+
 	h.SetAcked(NewIndexSet(5, nil), nil)
 	r, _ := h.NextReport(moment)
 	h.HandleGrant(moment, Grant{Lease: 7, Seq: r.Seq})
@@ -295,6 +296,7 @@ func TestPreparedChangeIsReleasedOnCommit(t *testing.T) {
 	table.Committed(moment, 5, 5)
 	table.HandleReport(moment, a, r)
 	round, _ := table.NextRound(moment)
+
 	early := func(index uint64) {
 		e, ok := h.AnnouncePrepared(moment, index, 2)
 		if !ok || e != (PrepareAck{Lease: 7, Index: index, Term: 2}) {
@@ -302,21 +304,25 @@ func TestPreparedChangeIsReleasedOnCommit(t *testing.T) {
 		}
 		table.HandlePrepareAck(moment, a, e)
 	}
+
 	early(6)
 	table.RoundConfirmed(moment, round, 5)
 	table.Committed(moment, 6, 5)
 	if seen, _ := table.Released(); seen.Prefix != 5 {
 		t.Fatalf("Prepared of a holder without a grant counts: %+v", seen)
 	}
+
 	early(7)
 	if seen, _ := table.Released(); seen.Prefix != 6 {
 		t.Fatalf("released beyond what is committed: %+v", seen)
 	}
+
 	table.HandlePrepareAck(moment, a, PrepareAck{Lease: 6, Index: 9, Term: 2})
 	table.Committed(moment, 9, 5)
 	if seen, _ := table.Released(); seen.Prefix != 7 {
 		t.Fatalf("Prepared of an old lease counts: %+v", seen)
 	}
+
 	// The leader knows already: the holder repeats its report only if the release does not come.
 	h.SetAcked(NewIndexSet(7, nil), nil)
 	if r, due := h.NextReport(moment + 1); due {
@@ -325,6 +331,7 @@ func TestPreparedChangeIsReleasedOnCommit(t *testing.T) {
 	if _, due := h.NextReport(moment + ResendInterval); !due {
 		t.Fatal("no repeated report although the release did not come")
 	}
+
 	h.LeaderChanged()
 	if r, due := h.NextReport(moment + ResendInterval); !due || r.Seen.Prefix != 7 {
 		t.Fatalf("a new leader is told %+v", r)

@@ -299,6 +299,8 @@ func (t *HolderTable) RoundConfirmed(now time.Duration, number, index uint64) {
 	}
 
 	t.confirmedAt = max(t.confirmedAt, r.began)
+
+	// The confirmation may prove that leases are over, so the grants below carry the newest releases.
 	t.advance(now)
 
 	for from, a := range r.renewals {
@@ -412,6 +414,7 @@ func (t *HolderTable) advance(now time.Duration) {
 	}
 
 	if !t.ready {
+		// No lease of an earlier leader is unknown once all members have reported, or such leases have ended.
 		t.ready = t.termIndex > 0 && (len(t.unreported) == 0 || t.confirmedAt > t.holdOff)
 		if !t.ready {
 			return
@@ -424,6 +427,8 @@ func (t *HolderTable) advance(now time.Duration) {
 		sets = append(sets, h.acked)
 	}
 	next := NewIndexSet(max(minPrefix(sets, t.commit), t.released.Prefix), t.commonAbove(sets))
+
+	// A released change stays released, even if a new holder has not acknowledged it yet.
 	next = next.union(t.released)
 	if next.Prefix > t.released.Prefix || len(next.Above) != len(t.released.Above) {
 		t.released = next

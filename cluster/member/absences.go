@@ -88,6 +88,8 @@ func (a *AbsenceTracker) Run(ctx context.Context) error {
 		}
 
 		var facts []state.Fact
+
+		// The log says that this peer is away, but it serves and is not about to be suspended.
 		if own := known[a.Self]; own.Since != 0 && a.Started.Load() &&
 			clock.Boot() > time.Duration(a.asleepUntil.Load()) {
 			facts = append(facts, absence.AbsenceFact(a.Self, time.Time{}, false))
@@ -141,6 +143,7 @@ func (a *AbsenceTracker) otherMembers(known map[cluster.PeerID]state.Absence) (a
 	match := a.Group.Status().Match
 	for _, p := range a.Roster.View().Peers {
 		if p.ID != a.Self {
+			// A peer that answers Raft is present, even if gossip does not hear it.
 			present := p.Seen != cluster.Dead || match[p.ID].Recent
 			all = append(all, absence.WatchedPeer{ID: p.ID, State: p.State, There: present, Known: known[p.ID]})
 		}

@@ -20,6 +20,7 @@ func TestOlderDataKeysGetAWrappingKey(t *testing.T) {
 	must(t, err)
 	m, err := state.New(mem.New(), state.Options{})
 	must(t, err)
+
 	view := func() state.View {
 		r, _ := m.At(0)
 		t.Cleanup(func() { r.Close() })
@@ -40,6 +41,7 @@ func TestOlderDataKeysGetAWrappingKey(t *testing.T) {
 			t.Fatalf("%T is due, %v", f, err)
 		}
 	}
+
 	apply(state.OpenSession{Peer: id.ID()}, nil)
 	apply(state.Genesis{First: cluster.Member{ID: id.ID(), Key: id.PublicKey()}}, nil)
 	apply(state.SetLevel{Level: level.Wrapping - 1}, nil)
@@ -48,9 +50,11 @@ func TestOlderDataKeysGetAWrappingKey(t *testing.T) {
 	nothingIsDue()
 	before, err := keyring.DataKeys(id, view())
 	must(t, err)
+
 	apply(state.SetLevel{Level: level.Wrapping}, nil)
 	apply(dueKeysFact(id, view()))
 	nothingIsDue()
+
 	id.Secret = identity.NewSecret() // it opens nothing any more
 	if after, err := keyring.DataKeys(id, view()); err != nil || len(before) != 2 || !maps.Equal(before, after) {
 		t.Errorf("%d keys became %d other ones: %v", len(before), len(after), err)

@@ -160,6 +160,7 @@ func (p *PresenceReporter) countMisses() uint64 {
 	self := v.Find(v.Self)
 	return countMissed(v, func(id cluster.PeerID) bool {
 		if self != nil && self.Voter {
+			// An empty send opens the link, so that its silence is measured.
 			p.Net.Send(id)
 		}
 		return roster.LacksDirectLink(p.Net, id)

@@ -216,6 +216,8 @@ func (mb *Membership) Leave(ctx context.Context) error {
 	if err == nil {
 		err = mb.retire(ctx, mb.ID.ID(), leaveIdleTimeout)
 	}
+
+	// After a failure the peer stays a member, and its mount accepts changes again.
 	mb.leaving.Store(err == nil)
 
 	if err == nil {
@@ -444,6 +446,8 @@ func (l *LeaderDuties) finishedLeavers(now time.Time) (finished []cluster.Peer) 
 
 		acked := l.acked[p.ID]
 		hasUnsent := l.hasUnsent[p.ID]
+
+		// A dead member cannot report, so only the time counts for it.
 		if dead[i] {
 			acked = f.index
 			hasUnsent = false
@@ -469,6 +473,7 @@ func (l *LeaderDuties) RemoveLeavers(ctx context.Context) error {
 
 	st := l.State.Group.Status()
 	for _, p := range leavers {
+		// A member keeps its place until setVoters has taken its vote away.
 		if slices.Contains(st.Voters, p.ID) || st.Joint {
 			continue
 		}

@@ -110,6 +110,7 @@ func newNumberTable(k Kind, machines []MachineLogins, reg NumberRegister) *numbe
 	t.findConflicts(all)
 	t.addRegistered(reg, all)
 
+	// A person keeps the number of the earliest account, unless another person has it already.
 	for _, a := range all {
 		if t.number[a.person] == 0 && t.person[a.Drive] == "" {
 			t.number[a.person], t.person[a.Drive] = a.Drive, a.person

@@ -70,6 +70,8 @@ func (c *catchUpChooser) firstVisible(node *etcd.RawNode, m *pb.Message, applied
 	refused := m.GetReject()
 	if m.GetType() == pb.MsgAppResp && !refused {
 		c.match[id] = max(c.match[id], m.GetIndex())
+
+		// The follower has reached the snapshot's index, so the log need not be kept for it any more.
 		if m.GetIndex() >= c.sent[id] {
 			delete(c.sent, id)
 		}
@@ -87,6 +89,8 @@ func (c *catchUpChooser) firstVisible(node *etcd.RawNode, m *pb.Message, applied
 			pr = p
 		}
 	})
+
+	// The follower installs a snapshot or accepts entries, so there is nothing to choose.
 	if pr.State == tracker.StateSnapshot || (pr.State == tracker.StateReplicate && !refused) {
 		delete(c.owed, id)
 		return 0
@@ -97,6 +101,8 @@ func (c *catchUpChooser) firstVisible(node *etcd.RawNode, m *pb.Message, applied
 	}
 
 	next := pr.Next
+
+	// A refusal says where the follower's log may end, which can be far before the next probe.
 	if refused {
 		next = max(min(next, m.GetRejectHint()+1), pr.Match+1)
 	}

@@ -52,6 +52,8 @@ type idlePeer struct {
 func (c *Core) recordIdleReport(from cluster.PeerID, r lease.HolderReport) {
 	id := from.Raft()
 	s := c.idlePeers.byID[id]
+
+	// The peer no longer wants batches or has left its standby, so it gets all that was held for it.
 	if s != nil && ((s.batches && !r.Batches) || (s.standby && !r.Standby)) {
 		c.lastAnswer[id] = c.now // its last heartbeat may be old
 		c.out.Send = append(c.out.Send, c.takeDelayed(from, nil)...)
@@ -118,6 +120,8 @@ func (c *Core) recordUrgent(es []*pb.Entry) {
 		if e.GetType() == pb.EntryNormal {
 			ps, _ = readProposals(e.GetData())
 		}
+
+		// An entry without proposals is the log's own, such as a change of members, and is always urgent.
 		if len(ps) == 0 || slices.ContainsFunc(ps, urgent) {
 			c.idlePeers.urgent = e.GetIndex()
 		}
@@ -144,6 +148,7 @@ func (c *Core) sendToIdlePeer(to cluster.PeerID, m *pb.Message) (handled bool) {
 	case pb.MsgReadIndexResp:
 		s.readIndex = m.GetIndex()
 	case pb.MsgApp:
+		// The peer still lacks an urgent entry or one that its read needs, so this message must not wait.
 		owed := s.sentUpTo < max(c.idlePeers.urgent, s.readIndex)
 		s.sentUpTo = min(m.GetCommit(), m.GetIndex()+uint64(len(m.GetEntries())))
 		if owed {

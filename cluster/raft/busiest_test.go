@@ -41,6 +41,7 @@ func TestWhoShouldLead(t *testing.T) {
 				st.Proposed[id(byte(i+1))] = 1000 + times*n
 			}
 		}
+
 		for i := range byte(4) {
 			st.Match[id(i+1)] = ReplicaProgress{Match: 5000, Recent: true}
 		}
@@ -60,6 +61,7 @@ func TestWhoShouldLead(t *testing.T) {
 		if to, ok := b.pickLeader(time.Hour, st, may); ok {
 			t.Errorf("%s: %d leads at once", c.name, to[0])
 		}
+
 		counts(1)
 		if to, _ := b.pickLeader(time.Hour+c.after, st, may); to[0] != c.want {
 			t.Errorf("%s: %d should lead, not %d", c.name, to[0], c.want)

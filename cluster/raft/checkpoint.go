@@ -35,6 +35,8 @@ func (g *Group) holdForCheckpoint(c *compactionJob, plain bool) {
 	checkpointed := m.Checkpointed()
 	applied := g.o.Machine.Applied()
 	size := g.size.Load()
+
+	// With a size of 0 the checkpoint is due at the least weight, so the log stays short.
 	if g.o.DiskNearlyFull != nil && g.o.DiskNearlyFull() {
 		size = 0
 	}

@@ -199,6 +199,8 @@ func NewCore(opts CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 
 	start := log.Conf().Index
 	hard := log.Hard()
+
+	// The state and the configuration contain only committed entries, even if the stored index lags.
 	hard.Commit = min(max(hard.Commit, start, opts.Applied), log.Last())
 	v := &libraryStorage{log: log, conf: conf.state}
 	if hard != (wal.HardState{}) {
@@ -369,6 +371,8 @@ func (c *Core) forgetSilentLeader() {
 // notice.
 func (c *Core) Receive(now time.Duration, from cluster.PeerID, kind wire.Kind, body wire.Body) error {
 	c.now = now
+
+	// stepLibrary checks the library's messages itself, because the news of a later term must pass.
 	if kind != kindRaft && c.isShunned(from) {
 		return nil
 	}
@@ -533,6 +537,7 @@ func (c *Core) send(m *pb.Message) {
 		return
 	}
 
+	// A distant proposer may know of a commit before the library does, and a read must include it.
 	if m.GetType() == pb.MsgReadIndexResp {
 		m.Index = new(max(m.GetIndex(), c.shortcut.promised))
 	}
@@ -559,6 +564,8 @@ func (c *Core) Applied(now time.Duration, a *ApplyBatch) {
 	}
 
 	c.deliverResponses(a.responses)
+
+	// The change may have given this peer the vote that it lacked for a take-over.
 	if c.confIndex != confAt {
 		c.retryTakeOver()
 	}
@@ -582,6 +589,8 @@ func (c *Core) applyOne(e *Entry) {
 		if p.Session != c.opts.Session || i >= len(e.Results) {
 			continue
 		}
+
+		// A proposal that was withdrawn, or is in the log twice, is no longer in flight.
 		n, ok := c.findInFlight(p.Seq)
 		if !ok {
 			continue

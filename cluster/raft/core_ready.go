@@ -19,6 +19,7 @@ func (c *Core) Next() Effects {
 	c.startRounds()
 	c.exchangeLeases()
 
+	// These steps may give the library more work, so they repeat until it has none.
 	for c.node.HasReady() {
 		c.handleReady(c.node.Ready())
 		c.observeLeader()
@@ -57,6 +58,8 @@ func (c *Core) handleReady(rd etcd.Ready) {
 			c.send(m)
 		}
 	}
+
+	// A change of members is committed, and the leader tells nobody before that is on its disk.
 	if c.unsavedConfChanges.anyUpTo(c.hard.Commit) {
 		c.saveCommit()
 	}
@@ -88,6 +91,8 @@ func (c *Core) queueWrite(m *pb.Message) {
 		w.Batch.Hard = new(c.hard)
 		c.hardUnsaved = false
 	}
+
+	// No response waits for this write, so it needs no sync of its own.
 	w.Batch.Lazy = len(w.responses) == 0
 
 	if s := m.GetSnapshot(); !etcd.IsEmptySnap(s) {
@@ -136,6 +141,7 @@ func (c *Core) queueApply(m *pb.Message) {
 		}
 	}
 
+	// The prepared entry is committed now, so it is applied like any other.
 	if c.prepared != nil && c.prepared.Index <= c.handedToApply {
 		c.prepared = nil
 	}
@@ -173,6 +179,8 @@ func (c *Core) observeLeader() {
 	if !c.leading {
 		return
 	}
+
+	// The commit index is certain to be complete only once an entry of this term is committed.
 	if c.termIndex == 0 {
 		if t, err := c.log.Term(c.commit); err == nil && t == c.term {
 			c.termIndex = c.commit

@@ -26,6 +26,7 @@ func TestSnapshotOvertakesAChangeOfMembers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var applies []*ApplyBatch
 	receive := func(m *pb.Message) {
 		m.From = new(leader.Raft())
@@ -45,6 +46,7 @@ func TestSnapshotOvertakesAChangeOfMembers(t *testing.T) {
 			}
 		}
 	}
+
 	addsFirst, _ := Bootstrap(first)
 	receive(&pb.Message{Type: pb.MsgApp.Enum(), Commit: new(uint64(1)), Entries: []*pb.Entry{
 		{Index: new(uint64(1)), Term: new(uint64(1)), Type: pb.EntryConfChangeV2.Enum(), Data: addsFirst},
@@ -52,6 +54,7 @@ func TestSnapshotOvertakesAChangeOfMembers(t *testing.T) {
 	if len(applies) != 1 {
 		t.Fatalf("%d batches to apply", len(applies))
 	}
+
 	snapshot := func() *pb.Message {
 		state := &pb.ConfState{Voters: []uint64{leader.Raft()}, Learners: []uint64{self.Raft()}}
 		return &pb.Message{Type: pb.MsgSnap.Enum(), Snapshot: &pb.Snapshot{
@@ -59,6 +62,7 @@ func TestSnapshotOvertakesAChangeOfMembers(t *testing.T) {
 			Metadata: &pb.SnapshotMetadata{Index: new(uint64(10)), Term: new(uint64(2)), ConfState: state},
 		}}
 	}
+
 	receive(snapshot())
 	c.Applied(0, applies[0])
 	receive(snapshot()) // the leader repeats it
@@ -79,6 +83,7 @@ func TestLeaderOutwaitsPeersThatASnapshotHides(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	state := &pb.ConfState{Voters: []uint64{self.Raft()}}
 	err = c.stepLibrary(leader, &pb.Message{
 		Type: pb.MsgSnap.Enum(), From: new(leader.Raft()), To: new(self.Raft()), Term: new(uint64(2)),
@@ -90,6 +95,7 @@ func TestLeaderOutwaitsPeersThatASnapshotHides(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var now time.Duration
 	for ; !c.Released().Has(11); now += Tick { // the first entry of its own term
 		if now > 2*lease.LeaderWait(lease.LengthMax) {
@@ -107,6 +113,7 @@ func TestLeaderOutwaitsPeersThatASnapshotHides(t *testing.T) {
 			c.Applied(now, a)
 		}
 	}
+
 	if now < lease.LeaderWait(lease.LengthMax) {
 		t.Errorf("an entry was released after %v", now)
 	}

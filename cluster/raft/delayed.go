@@ -114,6 +114,8 @@ func (c *Core) delayIfNotUrgent(to cluster.PeerID, m *pb.Message) bool {
 		if len(m.GetEntries()) > 0 || !c.leading || c.isChangingMembers() {
 			return false
 		}
+
+		// The peer's kernel acknowledges only after it hears of the commit, so a delay would hold up the release.
 		if c.table.LacksAck(to, m.GetCommit()) && !(c.acksEarly[to] && c.soloEntry == m.GetCommit()) {
 			return false
 		}
@@ -124,6 +126,7 @@ func (c *Core) delayIfNotUrgent(to cluster.PeerID, m *pb.Message) bool {
 		}
 		w.app = m
 	case pb.MsgAppResp:
+		// The leader waits for a refusal or a new acknowledgement, so these go out at once.
 		if m.GetReject() || m.GetIndex() > c.ackedToLeader {
 			if !m.GetReject() {
 				c.ackedToLeader = m.GetIndex()

@@ -22,6 +22,7 @@ func TestLeadershipFollowsTheBusiestWriter(t *testing.T) {
 		const way = 10 * time.Millisecond
 		c.net.SetConditions(simnet.LinkConditions{Min: way, Max: way})
 		c.members(3)
+
 		ctx, cancel := context.WithCancel(t.Context())
 		var loops sync.WaitGroup
 		for _, r := range c.all {
@@ -33,6 +34,7 @@ func TestLeadershipFollowsTheBusiestWriter(t *testing.T) {
 		}
 		defer loops.Wait()
 		defer cancel()
+
 		proposed := 0
 		write := func(r *replica, long time.Duration) (each time.Duration) {
 			began := time.Now()
@@ -43,6 +45,7 @@ func TestLeadershipFollowsTheBusiestWriter(t *testing.T) {
 			}
 			return long / time.Duration(n)
 		}
+
 		first := c.leader()
 		others := slices.DeleteFunc(slices.Clone(c.all), func(r *replica) bool { return r == first })
 		busy, next := others[0], others[1]
@@ -50,6 +53,7 @@ func TestLeadershipFollowsTheBusiestWriter(t *testing.T) {
 		if c.leader() != first {
 			t.Error("the leadership moved within a minute")
 		}
+
 		write(busy, 50*time.Second)
 		if c.leader() != busy {
 			t.Fatal("the busiest writer does not lead")
@@ -58,6 +62,7 @@ func TestLeadershipFollowsTheBusiestWriter(t *testing.T) {
 		if near > far*6/10 {
 			t.Errorf("a proposal takes the leader %v, and took %v before", near, far)
 		}
+
 		began := time.Now()
 		for c.leader() == busy {
 			write(next, time.Second)
@@ -65,6 +70,7 @@ func TestLeadershipFollowsTheBusiestWriter(t *testing.T) {
 		if d := time.Since(began); d < 40*time.Second || d > 80*time.Second {
 			t.Errorf("the leadership moved again after %v", d)
 		}
+
 		if ops := c.agree(); len(ops) != proposed {
 			t.Errorf("%d ops of %d", len(ops), proposed)
 		}

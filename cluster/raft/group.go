@@ -242,6 +242,7 @@ func (g *Group) createCore() (err error) {
 		}
 	}
 
+	// Without a log or a state, Run first fetches a snapshot and creates the core then.
 	if g.o.Lost || g.lacksState() {
 		return nil
 	}
@@ -378,6 +379,7 @@ func (g *Group) propose(ctx context.Context, p proposeArgs) (uint64, []byte, err
 		}
 	}
 
+	// The slot comes first, so Core.Propose never finds its window full.
 	select {
 	case g.slots <- struct{}{}:
 	case <-ctx.Done():
@@ -394,6 +396,7 @@ func (g *Group) propose(ctx context.Context, p proposeArgs) (uint64, []byte, err
 			g.core.RenewSession(g.now, p.renew)
 		}
 
+		// The check runs in the turn, so the session cannot change between it and the proposal.
 		if p.session != 0 && p.session != g.core.opts.Session {
 			<-g.slots
 			w.done = true

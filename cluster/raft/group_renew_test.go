@@ -90,6 +90,7 @@ func TestRenew(t *testing.T) {
 		if _, _, err := r.ProposeApplied(t.Context(), r.session, []byte("in the old session")); err != nil {
 			t.Fatal(err)
 		}
+
 		c.net.Isolate(r.id)
 		lost := make(chan error, 2)
 		for _, under := range []uint64{0, r.session} {
@@ -99,6 +100,7 @@ func TestRenew(t *testing.T) {
 			}()
 		}
 		time.Sleep(time.Second)
+
 		renewed := make(chan error, 1)
 		go func() {
 			_, err := r.RenewSession(context.Background(), 4711, []byte("opened"))
@@ -112,12 +114,14 @@ func TestRenew(t *testing.T) {
 		if _, _, err := r.ProposeApplied(t.Context(), r.session, []byte("too late")); !errors.Is(err, fault.Ended) {
 			t.Error("a proposal bound to the old session:", err)
 		}
+
 		later := make(chan error, 1)
 		go func() {
 			_, _, err := r.ProposeApplied(context.Background(), 4711, []byte("in the new one"))
 			later <- err
 		}()
 		time.Sleep(time.Second)
+
 		c.net.Heal()
 		if err := errors.Join(<-renewed, <-later); err != nil {
 			t.Fatal(err)

@@ -194,6 +194,7 @@ func TestUnderLoad(t *testing.T) {
 		c := newPeers(t, 5)
 		c.net.SetConditions(simnet.LinkConditions{Min: time.Millisecond, Max: 4 * time.Millisecond, Loss: 0.01})
 		c.members(1)
+
 		pause := testenv.ByTier[time.Duration](40, 5, 5) * time.Millisecond
 		var mu sync.Mutex
 		var told []string
@@ -220,6 +221,7 @@ func TestUnderLoad(t *testing.T) {
 				})
 			}
 		}
+
 		for _, voters := range []int{3, 5, 3, 1, 3} {
 			c.members(voters)
 			c.all[4].kill(rand.New(rand.NewPCG(9, uint64(voters))))
@@ -229,6 +231,7 @@ func TestUnderLoad(t *testing.T) {
 		}
 		cancel()
 		wg.Wait()
+
 		ops := c.agree()
 		slices.Sort(ops)
 		if n := len(ops); len(slices.Compact(slices.Clone(ops))) != n || n < 500 {
@@ -325,6 +328,7 @@ func TestLeasesAndReleases(t *testing.T) {
 			}
 			r.start()
 		}
+
 		r0, r1 := c.all[0], c.all[1]
 		acked := func(r *replica, index uint64) {
 			r.KernelAcked(lease.NewIndexSet(index, nil))
@@ -335,12 +339,14 @@ func TestLeasesAndReleases(t *testing.T) {
 				t.Fatal("no lease: ", r.Status())
 			}
 		}
+
 		// Neither mount has acknowledged the op yet.
 		one, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
 		defer cancel()
 		if _, _, err := r1.Propose(one, []byte("a")); !errors.Is(err, fault.Timeout) {
 			t.Fatal("released before it was acknowledged:", err)
 		}
+
 		index, _, err := r1.ProposeApplied(context.Background(), 0, []byte("b"))
 		if err != nil {
 			t.Fatal(err)
@@ -350,6 +356,7 @@ func TestLeasesAndReleases(t *testing.T) {
 			_, _, err := r1.Propose(context.Background(), []byte("c"))
 			done <- err
 		}()
+
 		time.Sleep(100 * time.Millisecond)
 		acked(r0, index+1)
 		time.Sleep(100 * time.Millisecond)
@@ -358,6 +365,7 @@ func TestLeasesAndReleases(t *testing.T) {
 			t.Fatal("released before both had acknowledged it:", err)
 		default:
 		}
+
 		acked(r1, index+1)
 		if err := <-done; err != nil {
 			t.Fatal(err)
@@ -365,6 +373,7 @@ func TestLeasesAndReleases(t *testing.T) {
 		if n := <-notes; n != "note" {
 			t.Fatal(n)
 		}
+
 		// A disconnected mount loses its lease. Releases wait for it no longer than that.
 		c.net.Isolate(r1.id)
 		began := time.Now()
@@ -380,6 +389,7 @@ func TestLeasesAndReleases(t *testing.T) {
 		if d := time.Since(began); d < lease.Length-2*lease.RenewInterval || d > 2*lease.Length {
 			t.Errorf("a mount that was cut off was waited for %v", d)
 		}
+
 		var last time.Duration = 1
 		for len(held[1]) > 0 {
 			last = <-held[1]
@@ -387,6 +397,7 @@ func TestLeasesAndReleases(t *testing.T) {
 		if last != 0 || r1.Status().Lease != lease.Lost {
 			t.Error("it was not told that its lease is gone:", last, r1.Status().Lease)
 		}
+
 		c.net.Heal()
 		acked(r1, r1.Status().Applied)
 		r1.Rejoin()
@@ -455,17 +466,20 @@ func BenchmarkPropose(b *testing.B) {
 				c.all = append(c.all, r)
 				defer r.stop()
 			}
+
 			c.members(3)
 			l := c.leader()
 			body := make([]byte, 200)
 			b.ReportAllocs()
 			b.ResetTimer()
+
 			var wg sync.WaitGroup
 			left := make(chan struct{}, b.N)
 			for range b.N {
 				left <- struct{}{}
 			}
 			close(left)
+
 			for range at {
 				wg.Go(func() {
 					for range left {

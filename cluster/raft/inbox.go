@@ -34,6 +34,8 @@ func (q *eventQueue) add(fn func(), bounded bool) {
 	if !bounded || len(q.fns) < inboxMax {
 		q.fns = append(q.fns, fn)
 	}
+
+	// The working goroutine, or start, will run this event.
 	if !q.open || q.busy {
 		q.mu.Unlock()
 		return
@@ -71,6 +73,8 @@ func (q *eventQueue) runQueued() {
 		fns := q.fns
 		q.fns = nil
 		q.mu.Unlock()
+
+		// The deferred Lock keeps the cleanup above correct even if an event panics.
 		func() {
 			defer q.mu.Lock()
 			q.run(fns)

@@ -71,6 +71,7 @@ func (c *Core) emitWrite(w *LogWrite, voteChanged bool) {
 		s.settled = max(s.settled, c.unsavedConfChanges[n-1])
 	}
 
+	// A vote or a term is a promise to other peers, so it is always synced at once.
 	if !voteChanged && !w.Batch.Lazy && c.maySyncLater() {
 		w.Batch.SyncLater = true
 		s.handed++
@@ -122,10 +123,13 @@ func (c *Core) holdUntilSynced(m *pb.Message) bool {
 		return false
 	}
 
+	// The running sync covers the entries only if nothing was written since it began.
 	held := &s.afterNext
 	if s.begun == s.written {
 		held = &s.afterRunning
 	}
+
+	// An acknowledgement includes all earlier ones, so only the highest is kept.
 	if m.GetIndex() >= (*held).GetIndex() {
 		*held = m
 	}

@@ -68,18 +68,21 @@ func (c *Core) receiveLease(from cluster.PeerID, kind wire.Kind, body wire.Body)
 			return err
 		}
 		c.handleReport(from, m)
+
 	case lease.KindGrant:
 		var m lease.Grant
 		if err := body.DecodeInto(&m); err != nil {
 			return err
 		}
 		c.holder.HandleGrant(c.now, m)
+
 	case lease.KindPrepared:
 		var m lease.PrepareAck
 		if err := body.DecodeInto(&m); err != nil {
 			return err
 		}
 		c.peerAckedPrepared(from, m)
+
 	case lease.KindHurry:
 		var m lease.ReleaseRequest
 		if err := body.DecodeInto(&m); err != nil {
@@ -90,6 +93,7 @@ func (c *Core) receiveLease(from cluster.PeerID, kind wire.Kind, body wire.Body)
 		if c.leading {
 			c.hurried[from] = true
 		}
+
 	case lease.KindRelease:
 		var m lease.ReleaseNotice
 		if err := body.DecodeInto(&m); err != nil {
@@ -113,6 +117,8 @@ func (c *Core) handleReport(from cluster.PeerID, r lease.HolderReport) {
 	if len(r.Note) > 0 {
 		c.out.Reports = append(c.out.Reports, PeerNote{from, r.Note})
 	}
+
+	// A renewal is answered by a grant, which has the released entries. Other reports need their own answer.
 	if r.Seq == 0 && from != c.opts.Self {
 		released := c.collectReleased() // first, because it may send and remove the delayed messages for this peer
 		c.delayedFor(from).release = &lease.ReleaseNotice{Released: released}
@@ -149,6 +155,7 @@ func (c *Core) broadcastRelease(released lease.IndexSet) {
 // exchangeLeases sends this peer's report to the leader, if one is due. On the leader it also sends grants and
 // releases.
 func (c *Core) exchangeLeases() {
+	// State lets a lease expire that has run out.
 	c.holder.State(c.now)
 	c.updateIdle()
 
@@ -307,6 +314,8 @@ func (c *Core) roundConfirmed(ctx string, index uint64) {
 
 	r := c.rounds[n]
 	c.rounds = slices.Delete(c.rounds, n, n+1)
+
+	// A round of an earlier term belongs to a table that no longer exists.
 	if r.lease > 0 && c.leading && r.term == c.term {
 		c.table.RoundConfirmed(c.now, r.lease, index)
 	}

@@ -206,6 +206,7 @@ func (g *Group) runTurn(fns []func()) {
 		}
 	}()
 
+	// After a panic of the library its state is unknown, so no further event may run.
 	if g.failed {
 		return
 	}
@@ -214,6 +215,7 @@ func (g *Group) runTurn(fns []func()) {
 		fn()
 	}
 
+	// The library gives a transfer up after an election timeout, so a stopping leader begins it again.
 	if g.leaving && g.core.leading && !g.core.IsTransferring() {
 		_ = g.core.Transfer(g.now, cluster.PeerID{}) // to the voter with the longest log, if any answers
 	}
@@ -268,6 +270,8 @@ func (g *Group) runEffects(e Effects) {
 		w := g.waiters[out.Seq]
 		w.done = true
 		w.applied <- out
+
+		// Nobody will wait for the release of this proposal.
 		if w.abandoned || out.Ended {
 			delete(g.waiters, out.Seq)
 			g.core.Forget(out.Seq)
@@ -307,6 +311,7 @@ func (g *Group) runEffects(e Effects) {
 		clock.Wake(g.intervalChanged)
 	}
 
+	// Conditions are checked last, so their waiters see the results of the hooks.
 	g.watches = slices.DeleteFunc(g.watches, func(w *conditionWaiter) bool {
 		if !w.abandoned && !w.isMet() {
 			return false

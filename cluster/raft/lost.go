@@ -82,6 +82,8 @@ func (g *Group) readmitOnce(ctx context.Context) error {
 	defer cancel()
 	from := append([]cluster.PeerID{admission.Leader}, g.o.Members()...)
 	opened, err := g.pullFromAny(pullCtx, from, admission.Index)
+
+	// pullFromAny retries all errors of peers, so one before the timeout comes from this machine.
 	if err != nil && pullCtx.Err() == nil {
 		return localError{err}
 	}
@@ -93,6 +95,8 @@ func (g *Group) readmitOnce(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
+	// A snapshot from before the removal would give this peer its vote back without its promises.
 	if slices.Contains(conf.state.Voters, g.o.Self.Raft()) ||
 		slices.Contains(conf.state.VotersOutgoing, g.o.Self.Raft()) {
 		return fault.New("readmit", fault.Conflict, "the snapshot of entry %d counts this peer as a voter",

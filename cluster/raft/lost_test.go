@@ -70,11 +70,13 @@ func TestLostLog(t *testing.T) {
 			_ = c.leader().Transfer(t.Context(), a.id)
 			time.Sleep(time.Second)
 		}
+
 		a.mustPropose("before")
 		c.agree()
 		time.Sleep(time.Second) // all replicas learn that it is committed
 		behind.kill(nil)
 		a.mustPropose("acknowledged by two") // by a and b
+
 		b.stop()
 		a.kill(nil)
 		c.lose(b)
@@ -85,6 +87,7 @@ func TestLostLog(t *testing.T) {
 				t.Fatalf("%s has a leader: what was acknowledged is lost: %v", r.id.Short(), st)
 			}
 		}
+
 		a.start()
 		behind.mustPropose("goes on")
 		if ops := c.agree(); !slices.Equal(ops, []string{"before", "acknowledged by two", "goes on"}) {
@@ -93,6 +96,7 @@ func TestLostLog(t *testing.T) {
 		if b.opts.Lost {
 			t.Fatal("it was not admitted again")
 		}
+
 		c.members(3)
 		a.kill(nil)
 		b.mustPropose("it votes again")

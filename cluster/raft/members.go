@@ -72,6 +72,7 @@ func (c *Core) endChange(err error) {
 
 // advanceChange takes the next step towards the requested membership, if a step is possible.
 func (c *Core) advanceChange() {
+	// A joint configuration must end before the next step can be proposed.
 	if c.change == nil || !c.leading || len(c.conf.state.GetVotersOutgoing()) > 0 {
 		return
 	}
@@ -92,6 +93,8 @@ func (c *Core) advanceChange() {
 			Changes:    steps,
 			Context:    appendPeers(nil, sortedIDs(append(peers, c.change.learners...))),
 		}
+
+		// A single change is safe without joint consensus.
 		if len(steps) == 1 {
 			cc.Transition = pb.ConfChangeTransitionAuto.Enum()
 		}

@@ -330,12 +330,14 @@ func (r *replica) tryStart() error {
 			r.id.Short())
 	}
 	opts.OnReset = func(uint64) { r.resets++ }
+
 	g, err := raft.Open(opts)
 	if err != nil {
 		return err
 	}
 	r.Group = g
 	r.latest.Store(g)
+
 	ctx, cancel := context.WithCancel(context.Background())
 	netCtx, netCancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup

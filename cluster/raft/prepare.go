@@ -99,6 +99,8 @@ func (c *Core) prepareNext() {
 	c.prepareSeq++
 	c.prepared = &PrepareRequest{ID: c.prepareSeq, Index: e.GetIndex(), Term: e.GetTerm(), Proposals: ps}
 	c.preparedLogged = false
+
+	// The applier gets a copy, because turns go on changing c.prepared.
 	out := *c.prepared
 	c.out.Prepare = &out
 }

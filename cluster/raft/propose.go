@@ -79,8 +79,11 @@ func (c *Core) sendDue() {
 			continue
 		}
 
+		// Large bodies before this one need time on a thin link, and an early copy would only add to them.
 		p.resendAt = c.now + p.retry + min(time.Duration(queued/largeBytes)*time.Second, 2*retryMax)
 		p.retry = min(2*p.retry, c.scaleTimeout(retryMax))
+
+		// Proposals before the oldest one in flight have their answers, so the machine may forget them.
 		p.proposal.Low = c.inFlight[0].proposal.Seq
 
 		if len(due) == batchMax || size+len(p.proposal.Body) > batchBytesMax {

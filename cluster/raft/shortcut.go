@@ -107,6 +107,7 @@ func (c *Core) sendConditions() {
 			cond.holders = append(cond.holders, leaseHolder{h.Peer.Raft(), h.Lease})
 		}
 	}
+	// Once only the proposer is left to wait for, this message is the last. Otherwise only news is sent.
 	if cond.releases && !slices.ContainsFunc(cond.holders, func(h leaseHolder) bool { return h.peer != o.to.Raft() }) {
 		c.shortcut.offered = nil
 	} else if o.committed && (o.releases || !cond.releases) {
@@ -115,6 +116,8 @@ func (c *Core) sendConditions() {
 
 	o.committed = true
 	o.releases = cond.releases
+
+	// The proposer may now commit the entry before this leader does, so reads must include it.
 	c.shortcut.promised = o.index
 	c.out.Send = append(c.out.Send, OutgoingMessage{o.to, cond})
 }

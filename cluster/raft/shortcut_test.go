@@ -57,6 +57,7 @@ func TestShortcutsSaveTrips(t *testing.T) {
 				}
 				all.net.SetConditions(simnet.LinkConditions{Min: way, Max: way})
 				time.Sleep(10 * time.Second) // for a leader and leases
+
 				leader := all.leader()
 				followers := slices.DeleteFunc(slices.Clone(all.all), func(r *replica) bool { return r == leader })
 				r := followers[len(followers)-1]
@@ -67,6 +68,7 @@ func TestShortcutsSaveTrips(t *testing.T) {
 					}
 					applied := time.Since(began)
 					time.Sleep(time.Second)
+
 					began = time.Now()
 					r.mustPropose(fmt.Sprint("r", i))
 					if released := time.Since(began); applied/way != c.applied || released/way != c.released {
@@ -74,6 +76,7 @@ func TestShortcutsSaveTrips(t *testing.T) {
 					}
 					time.Sleep(time.Second)
 				}
+
 				if ops := all.agree(); len(ops) != 10 {
 					t.Errorf("ops: %q", ops)
 				}

@@ -49,6 +49,7 @@ func TestSimulationWithRests(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			s := newRestingSim(t, seed)
 			s.Rests.(*simRests).standby = true
+
 			var disturb func()
 			disturb = func() {
 				if s.Rand.IntN(10) == 0 {
@@ -73,10 +74,12 @@ func TestSimulationWithRests(t *testing.T) {
 					s.After(s.Between(0, 400*time.Millisecond), disturb)
 				}
 			}
+
 			s.After(0, disturb)
 			s.run()
 		})
 	}
+
 	if batched == 0 || standby == 0 {
 		t.Errorf("learners were found resting %d times, and on standby %d times", batched, standby)
 	}

@@ -26,11 +26,13 @@ func TestSimulationOfALostMajority(t *testing.T) {
 			s.After(0, s.Disturb)
 			s.After(time.Second, s.members)
 			s.RunUntil(*simFor / 4)
+
 			survivor := s.loseMajority()
 			if survivor == nil {
 				t.Skip("no replica had the whole state at that moment")
 			}
 			recovered++
+
 			s.RunUntil(*simFor / 2)
 			for _, r := range s.all {
 				if r != survivor {
@@ -38,6 +40,7 @@ func TestSimulationOfALostMajority(t *testing.T) {
 				}
 			}
 			s.RunUntil(*simFor * 3 / 4)
+
 			last := uint64(0)
 			for index, bodies := range s.History {
 				if index < raft.RecoveryIndexGap && bodies != "" {
@@ -47,6 +50,7 @@ func TestSimulationOfALostMajority(t *testing.T) {
 			if last > s.lostAt {
 				rivals++
 			}
+
 			for _, r := range s.all {
 				if r != survivor {
 					s.After(s.Between(0, 3*time.Second), r.rejoin)
@@ -56,6 +60,7 @@ func TestSimulationOfALostMajority(t *testing.T) {
 			s.calm()
 		})
 	}
+
 	t.Logf("%d recovered, %d times the old majority went on", recovered, rivals)
 	if *simRuns >= 12 && (recovered < *simRuns/2 || rivals == 0) {
 		t.Error("a state that must be reached was not")
@@ -75,6 +80,7 @@ func (s *sim) loseMajority() *simReplica {
 	for index := range s.History {
 		s.lostAt = max(s.lostAt, index)
 	}
+
 	for _, i := range s.Rand.Perm(len(s.all)) {
 		r := s.all[i]
 		log, err := r.OpenLog()
@@ -87,6 +93,7 @@ func (s *sim) loseMajority() *simReplica {
 			log.Close()
 			continue
 		}
+
 		if err := left.Replay(r.machine); err != nil {
 			s.failf("replica %d: %v", r.N, err)
 		}
@@ -101,6 +108,7 @@ func (s *sim) loseMajority() *simReplica {
 				delete(s.told, op) // the survivor never received it
 			}
 		}
+
 		at := wal.LogPosition{Index: last.Index + raft.RecoveryIndexGap, Term: term + 1}
 		r.machine.applied, r.machine.durable = at.Index, at.Index
 		r.kept = r.machine.clone()
@@ -110,6 +118,7 @@ func (s *sim) loseMajority() *simReplica {
 		if err := left.Close(); err != nil {
 			s.failf("replica %d: %v", r.N, err)
 		}
+
 		s.epoch++
 		r.Epoch = s.epoch
 		r.Start()

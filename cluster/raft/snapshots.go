@@ -244,6 +244,8 @@ func (g *Group) serveSnapshotOpen(ctx context.Context, from cluster.PeerID, body
 		case <-ctx.Done():
 			return nil, contextError("snapshot", ctx)
 		}
+
+		// Another peer may claim the new snapshot first, or it may be too old.
 		if e = g.served.claim(from, m.min, g.o.Now()); e == nil {
 			return nil, fault.New("snapshot", fault.NotExist, "of entry %d or later", m.min)
 		}
@@ -257,6 +259,8 @@ func (g *Group) serveSnapshotOpen(ctx context.Context, from cluster.PeerID, body
 		if err != nil {
 			return
 		}
+
+		// The core knows only its newest configuration, which must also be that of the snapshot.
 		if g.core.confIndex > e.index {
 			err = fault.New("snapshot", fault.Conflict, "the configuration changed since entry %d", e.index)
 			return
@@ -380,6 +384,8 @@ func (g *Group) pullSnapshot(
 		progress.Report(ctx)
 		return chunk.data, nil
 	})
+
+	// If no call has failed, the error is the machine's own, and another peer would not help.
 	if err != nil {
 		return nil, callErr == nil, err
 	}

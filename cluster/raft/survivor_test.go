@@ -27,6 +27,7 @@ func TestAloneAfterCompaction(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		b := wal.Batch{Hard: &wal.HardState{Term: 2}}
 		if c.base > 0 {
 			b.Base = &wal.LogPosition{Index: c.base, Term: 2}
@@ -42,6 +43,7 @@ func TestAloneAfterCompaction(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		entries, more, since := entriesBeyond(log, cluster.Epoch{Index: 5, Term: 2})
 		if entries != c.entries || more != c.more || since.IsZero() != (entries == 0) || (entries > 0 && !since.Equal(
 			time.Unix(0, 7))) {

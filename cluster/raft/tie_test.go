@@ -38,12 +38,14 @@ func TestOnlyOneOfTwoEqualPreCandidatesIsAnswered(t *testing.T) {
 			}
 			c.now += electionTicks * Tick
 		}
+
 		c.send(preVote(c.id, test.from.Raft(), 0))
 		c.now = c.now + test.after
 		c.out = Effects{}
 		if err := c.stepLibrary(test.from, preVote(test.from.Raft(), c.id, test.index)); err != nil {
 			t.Fatal(err)
 		}
+
 		first := c.Next()
 		for _, w := range first.Write {
 			c.Persisted(c.now, w)

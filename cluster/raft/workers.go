@@ -85,6 +85,8 @@ func (g *Group) writeLoop(ctx context.Context) error {
 				}
 				continue
 			}
+
+			// The log may record a snapshot only after the machine has it, and earlier writes must come first.
 			if job.write.Install != nil {
 				if err := flush(); err != nil {
 					return err
@@ -127,6 +129,8 @@ func (g *Group) runCompaction(c *compactionJob) error {
 	if err := g.log.Compact(c.to, c.conf); err != nil {
 		return err
 	}
+
+	// Plain data must go, and a full disk has no room for entries that only followers need.
 	if plain || (g.o.DiskNearlyFull != nil && g.o.DiskNearlyFull()) {
 		return g.log.Compact(c.toMax, c.conf)
 	}
@@ -199,6 +203,7 @@ func (g *Group) applyLoop(ctx context.Context) error {
 				}
 				job.open(s, max(through, s.Index()))
 			case job.install != nil:
+				// A prepared entry belongs to the state that the snapshot replaces.
 				g.unprepare()
 				err := g.fetchSnapshot(ctx, job.install)
 				if err == nil {

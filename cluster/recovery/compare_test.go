@@ -19,6 +19,7 @@ func historyOf(t *testing.T, text string, cut bool) (*ownHistory, historyGreetin
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	log := map[uint64]raft.EntryID{}
 	index := uint64(0)
 	var committed [][]raft.Proposal
@@ -32,6 +33,7 @@ func historyOf(t *testing.T, text string, cut bool) (*ownHistory, historyGreetin
 			} else if unicode.IsUpper(c) {
 				term++
 			}
+
 			if part > 0 || !cut {
 				log[index] = raft.EntryID{Index: index, Term: term, Fingerprint: raft.Fingerprint(ps)}
 			}
@@ -53,6 +55,7 @@ func historyOf(t *testing.T, text string, cut bool) (*ownHistory, historyGreetin
 	}); err != nil {
 		t.Fatal(err)
 	}
+
 	tip, err := h.tip()
 	if err != nil {
 		t.Fatal(err)

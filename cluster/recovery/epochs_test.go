@@ -27,6 +27,7 @@ func TestConditionsForARecovery(t *testing.T) {
 	held := func(w *surveyedMember) { w.held = true }
 	logless := func(w *surveyedMember) { w.logless = true }
 	led := func(w *surveyedMember) { w.leader = "x" }
+
 	for _, c := range []struct {
 		what          string
 		self          surveyedMember

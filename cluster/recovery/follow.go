@@ -20,6 +20,7 @@ const (
 // Follow rejoins a recovered drive as soon as that needs no decision of a person.
 func (e *EpochManager) Follow(ctx context.Context) error {
 	for clock.Await(ctx, e.outdated) {
+		// The second check gives members that were not heard at the first one the time to answer.
 		if _, ok := e.mayFollow(ctx); ok && clock.Sleep(ctx, confirmAfter) {
 			if to, ok := e.mayFollow(ctx); ok {
 				err := e.restartAfter(func() error {

@@ -222,6 +222,8 @@ func (h *HistoryGuard) compareAgain() (longer []cluster.PeerID) {
 			longer = append(longer, id)
 		}
 		h.mu.Lock()
+
+		// A new greeting may have replaced the old one while the mutex was free.
 		if h.others[id] == old {
 			h.others[id] = c
 		}

@@ -93,6 +93,8 @@ func (l *LogRepairer) HandleCorruption(m *state.Machine, cause error) error {
 	}
 
 	var need uint64
+
+	// The only voter has no other source, so its uncommitted entries count too.
 	if err == nil && alone {
 		need, err = raft.ReplayRemains(dir, l.Data.Cipher, m, true)
 	}

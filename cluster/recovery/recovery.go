@@ -137,6 +137,7 @@ func (p *StoppedPeer) Finish() (done bool, err error) {
 		return false, err
 	}
 
+	// Only a recovery that has not begun can be too old. One that has begun must be finished.
 	if req.From == 0 {
 		if err := req.checkCurrent(time.Now(), bootID()); err != nil {
 			return false, p.dropRequest(req, err)
@@ -262,6 +263,7 @@ func (p *StoppedPeer) advanceState(
 		return 0, err
 	}
 
+	// An interrupted start may have replayed the log already.
 	if m.Applied() < req.From {
 		err = s.Replay(m)
 	}

@@ -291,6 +291,7 @@ func TestInterruptedRejoin(t *testing.T) {
 		last := h.last()
 		aside, err := RequestRejoin(h.data, h.id.Epoch, to)
 		h.must(err)
+
 		lost := 0
 		r := Rejoiner{Data: h.data, Lock: lock, Log: slog.New(slog.DiscardHandler), Lost: func(error) error {
 			lost++
@@ -299,6 +300,7 @@ func TestInterruptedRejoin(t *testing.T) {
 			}
 			return nil
 		}}
+
 		for range fails {
 			if done, err := r.Finish(); done || !errors.Is(err, errCut) {
 				t.Fatal(done, err)
@@ -310,6 +312,7 @@ func TestInterruptedRejoin(t *testing.T) {
 		if done, err := r.Finish(); done || err != nil {
 			t.Fatal(done, err)
 		}
+
 		id, err := h.identity().Load(nil)
 		if err != nil || !id.Epoch.Same(to) || id.Epoch.Index != 7 || h.last() != 0 {
 			t.Fatalf("epoch %+v, log up to %d, %v", id.Epoch, h.last(), err)
@@ -317,6 +320,7 @@ func TestInterruptedRejoin(t *testing.T) {
 		if dirs := AsideDirs(h.data); len(dirs) != 1 || dirs[0] != aside {
 			t.Fatalf("%v, want %s", dirs, aside)
 		}
+
 		h.data = aside
 		if now := h.last(); now != last {
 			t.Fatalf("the log that was put aside ends at %d, and did at %d", now, last)

@@ -111,6 +111,8 @@ func (r *Rejoiner) Finish() (done bool, err error) {
 	}
 
 	aside := filepath.Join(r.Data, asideDir, req.Aside)
+
+	// If the identity has the new epoch already, an interrupted start has moved everything.
 	if req.Same || !id.Epoch.Same(req.To) {
 		if err := r.putAside(aside, id); err != nil {
 			return false, err

@@ -37,6 +37,7 @@ func play(t *testing.T, c Config) Result {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var full []cluster.PeerID // it was fuller than that before
 	events := 0
 	w.check = func() {
@@ -44,6 +45,7 @@ func play(t *testing.T, c Config) Result {
 		if events%8 != 0 {
 			return
 		}
+
 		held := map[cluster.PeerID]int64{}
 		for _, e := range w.extents {
 			for i, id := range e.location.Peers {
@@ -53,6 +55,7 @@ func play(t *testing.T, c Config) Result {
 				}
 			}
 		}
+
 		var now []cluster.PeerID
 		for _, p := range w.members.Peers {
 			if p.Stored != held[p.ID] {
@@ -66,6 +69,7 @@ func play(t *testing.T, c Config) Result {
 		}
 		full = now
 	}
+
 	if err := w.run(); err != nil {
 		t.Fatal(err)
 	}

@@ -160,6 +160,7 @@ func (w *simulation) applyEvent(s ScenarioEvent) {
 		w.logf("there is no p%d to %s", s.Peer, s.Verb)
 		return
 	}
+
 	switch s.Verb {
 	case Join:
 		w.join(s.Bytes)
@@ -182,6 +183,7 @@ func (w *simulation) applyEvent(s ScenarioEvent) {
 		w.logf("%s are deleted", formatSize(s.Bytes))
 		w.deleteOldest(s.Bytes)
 	}
+
 	w.membersChanged()
 }
 

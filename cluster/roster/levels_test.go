@@ -25,6 +25,7 @@ func TestTheLevelWaitsForAllMembers(t *testing.T) {
 	newest := heard(level.Newest)
 	away := newest
 	away.Seen = cluster.Dead
+
 	for name, test := range map[string]struct {
 		members []cluster.Member
 		hints   map[cluster.PeerID]PeerHints
@@ -48,9 +49,11 @@ func TestTheLevelWaitsForAllMembers(t *testing.T) {
 				now = atLevel(f.(state.SetLevel).Level)
 				return nil, nil
 			}
+
 			if got := l.HeldBack(); got != test.says {
 				t.Errorf("held back by %q, want %q", got, test.says)
 			}
+
 			start := time.Unix(1e9, 0)
 			for _, after := range []time.Duration{0, levelDelay - 1, levelDelay, 2 * levelDelay} {
 				if err := l.Raise(t.Context(), start.Add(after), propose); err != nil {

@@ -100,6 +100,8 @@ func New(self cluster.PeerID, known []cluster.Member) *Roster {
 func (r *Roster) SetMembers(index uint64, ms []cluster.Member) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
+	// All members count as leaving at first. The next loop takes out those that stay.
 	for id := range r.members {
 		r.leaving[id] = leavingTicks
 	}

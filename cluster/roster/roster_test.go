@@ -36,6 +36,7 @@ func TestTheRosterJoinsFactsAndHints(t *testing.T) {
 	if !r.IsMember(pid(9)) {
 		t.Error("a peer that knows nobody yet refuses those who know it")
 	}
+
 	r.SetMembers(7, []cluster.Member{
 		{ID: pid(1), Addr: "a:1", Capacity: 1000},
 		{ID: pid(2), Addr: "b:2", Capacity: 1000},
@@ -48,6 +49,7 @@ func TestTheRosterJoinsFactsAndHints(t *testing.T) {
 		pid(2): {Seen: cluster.Alive, Stored: 6, Capacity: 5000, Load: 2},
 		pid(9): {Seen: cluster.Alive},
 	})
+
 	v := r.View()
 	if len(v.Peers) != 3 || v.Index != 7 || v.Self != pid(1) {
 		t.Fatalf("%+v", v)
@@ -79,6 +81,7 @@ func TestTheRosterJoinsFactsAndHints(t *testing.T) {
 	if at(2) != "b:2" {
 		t.Errorf("%q", at(2))
 	}
+
 	r.SetMembers(8, []cluster.Member{{ID: pid(1)}, {ID: pid(2)}})
 	for range leavingTicks - 1 {
 		if r.Tick() || !r.IsMember(pid(3)) {

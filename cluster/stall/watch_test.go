@@ -154,6 +154,7 @@ func TestVerdicts(t *testing.T) {
 			}
 		}
 	}
+
 	for _, c := range []struct {
 		name  string
 		peers int

@@ -22,6 +22,8 @@ func (m *Machine) Apply(index uint64, ps []raft.Proposal) ([][]byte, error) {
 
 	p := m.prepared
 	m.prepared = nil
+
+	// A new leader has replaced the prepared entry.
 	if p != nil && !p.matches(index, ps) {
 		p.entry.tx.Close()
 		p = nil
@@ -171,12 +173,16 @@ func (e *entryApplier) applyProposal(n uint32, p raft.Proposal) ([]byte, error) 
 
 	e.stamp = ProposalStamp{Peer: c.Peer, Time: c.Time}
 	payload, changes, opErr := e.dispatch(o, c, p.Body)
+
+	// A part may have swallowed a failure of the store, so the transaction is asked, not the part.
 	if o.storeErr != nil {
 		return nil, o.storeErr
 	}
 	if !IsKnown(opErr) {
 		return nil, opErr
 	}
+
+	// The first proposal of an entry is exempt, so that a large one can be applied at all.
 	if opErr == nil && (e.writes+len(o.writes) > EntryWrites || e.bytes+o.bytes > EntryBytes) && n > 0 {
 		opErr = fault.New("apply", fault.Busy, "entry %d is full", e.index)
 	}
@@ -192,6 +198,8 @@ func (e *entryApplier) applyProposal(n uint32, p raft.Proposal) ([]byte, error) 
 	}
 
 	result := EncodeResult(payload, opErr)
+
+	// The result must be stored even if the op has reached its limits.
 	o.unlimited = true
 	if err := storeResult(o, p, result); err != nil {
 		return nil, err

@@ -126,6 +126,7 @@ func (a *factApplier) admit(f AdmitWithKey) ([]byte, error) {
 		return nil, err
 	}
 
+	// A member that asks again, as after a lost reply, uses no token.
 	if known && old.State != cluster.Lost {
 		f.Member.Zone = old.Zone
 		f.Member.Capacity = old.Capacity
@@ -325,6 +326,7 @@ func (a *factApplier) removeMember(f RemoveMember) error {
 		}
 	}
 
+	// The removed peer knows the newest data key.
 	if err := a.markDataKeyDue(); err != nil {
 		return err
 	}
@@ -380,6 +382,7 @@ func (a *factApplier) openSession(f OpenSession) error {
 		return fault.New("open session", fault.Exist, "%x", a.c.Session)
 	}
 
+	// A late repeat of its opening must not revive a session that has ended.
 	if ended, _, err := NewView(a.tx).SessionEnd(a.c.Session); err != nil {
 		return err
 	} else if ended != 0 || a.c.Session == 0 {

@@ -127,10 +127,12 @@ func TestAdmission(t *testing.T) {
 	l.ok(fact(1, 3, CreateToken{Token{ID: TokenID{1}, Uses: 2, Expiry: 2000}}),
 		fact(1, 4, CreateToken{Token{ID: TokenID{3}, Uses: 1}}),
 		fact(1, 5, CreateToken{Token{ID: TokenID{2}, Uses: 9, Expiry: 1000}}))
+
 	l.want([]string{"exists"}, fact(1, 6, CreateToken{Token{ID: TokenID{1}, Uses: 2}}))
 	l.want([]string{"does not exist", "refused", "invalid"}, fact(1, 7, AdmitMember{TokenID{9}, b}),
 		fact(1, 8, AdmitMember{TokenID{2}, b}),
 		fact(1, 9, AdmitMember{TokenID{1}, cluster.Member{ID: b.ID, Key: c.Key}}))
+
 	l.ok(fact(1, 10, AdmitMember{TokenID{1}, b}))
 	a := l.applied[len(l.applied)-1].Changes
 	if f := a[0].What.(*FactChanges); !f.Members || !f.Tokens || f.Admitted == nil || f.Admitted.ID != b.ID ||
@@ -140,11 +142,13 @@ func TestAdmission(t *testing.T) {
 	if e := a[1].What.(MembersChanged); a[1].Tag != TagMeta || len(e.Members) != 2 {
 		t.Fatalf("%+v", e)
 	}
+
 	b.Addr = "elsewhere:1"
 	l.ok(fact(1, 11, AdmitMember{TokenID{1}, b})) // the same machine again: only its address changes
 	l.ok(fact(1, 12, AdmitMember{TokenID{1}, c}))
 	l.want([]string{"refused"}, fact(1, 13, AdmitMember{TokenID{1}, d}))
 	l.ok(fact(1, 14, AdmitMember{TokenID{3}, d}))
+
 	all, err := l.view().Members()
 	if err != nil || len(all) != 4 {
 		t.Fatal(all, err)
@@ -161,6 +165,7 @@ func TestAdmission(t *testing.T) {
 	if got.Name != "peer-"+d.ID.Short() {
 		t.Fatalf("%+v", got)
 	}
+
 	l.want([]string{"ok", "does not exist"}, fact(1, 15, RevokeToken{TokenID{3}}), fact(1, 16, RevokeToken{TokenID{3}}))
 	tokens, err := l.view().Tokens()
 	if err != nil || len(tokens) != 2 || tokens[0].Uses != 0 || tokens[1].Uses != 9 {

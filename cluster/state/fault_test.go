@@ -65,6 +65,7 @@ func TestEveryStoreCallFails(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := dump(t, whole)
+
 	full := fault.WrapKind("kv commit", fault.NoSpace, syscall.ENOSPC)
 	for _, c := range []struct {
 		gathered, forGood bool
@@ -87,6 +88,7 @@ func TestEveryStoreCallFails(t *testing.T) {
 			if c.gathered {
 				s = writebuffer.New(s, writebuffer.Options{FlushVersions: 2, MaxVersions: 3})
 			}
+
 			if err := live(s); err != nil && (failed == "" || !errors.Is(err, c.err)) {
 				t.Fatalf("%s: %v", what, err)
 			}
@@ -96,6 +98,7 @@ func TestEveryStoreCallFails(t *testing.T) {
 			if got := dump(t, disk); !bytes.Equal(got, want) {
 				t.Fatalf("%s, a %s: the state is\n%s\nwant\n%s", what, failed, got, want)
 			}
+
 			if calls < at {
 				if at < 50 {
 					t.Errorf("%s: there are only %d", what, calls)

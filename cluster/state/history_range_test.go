@@ -27,13 +27,16 @@ func TestChaptersTellHistoriesApart(t *testing.T) {
 			default:
 				p = note(1, seq, 1, "sx")
 			}
+
 			now += int64(c)
 			p.Time = now
 			l.ok(p)
 		}
+
 		l.open()
 		return l.view()
 	}
+
 	for _, c := range []struct {
 		state, other string
 		want         bool

@@ -80,6 +80,7 @@ func TestFactsOfMembersWithoutTheRoleAdmin(t *testing.T) {
 		if f, is := x.f.(SetMember); is && f.State == cluster.Alive && f.Mask == SetState {
 			l.ok(fact(2, 2, SetMember{ID: self, Mask: SetState, State: cluster.Lost}))
 		}
+
 		if got := l.entry(fact(2, 3, x.f))[0]; got != x.want && (x.want != ok || got[:2] != ok) {
 			t.Errorf("%T%+v: %s, want %s", x.f, x.f, got, x.want)
 		}

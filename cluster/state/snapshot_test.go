@@ -33,6 +33,7 @@ func big(t *testing.T) (*log, [][]byte, uint64) {
 			t.Fatal(err)
 		}
 	}
+
 	l.index += 5
 	l.ok(note(1, 3, 1, "sx"))
 	s, err := l.m.Snapshot()
@@ -41,6 +42,7 @@ func big(t *testing.T) (*log, [][]byte, uint64) {
 	}
 	defer s.Close()
 	l.ok(note(1, 4, 1, "sy")) // the snapshot must not contain later entries
+
 	var chunks [][]byte
 	for {
 		b, err := s.Next()
@@ -199,6 +201,7 @@ func TestOverlayBehavesLikeMap(t *testing.T) {
 			want[string(k)] = fmt.Sprint(i)
 			_ = tx.Set(k, fmt.Append(nil, i))
 		}
+
 		o := newProposalTx(tx)
 		for i := range 12 {
 			k := key()
@@ -209,6 +212,7 @@ func TestOverlayBehavesLikeMap(t *testing.T) {
 				want[string(k)] = fmt.Sprint("o", i)
 				_ = o.Set(k, fmt.Append(nil, "o", i))
 			}
+
 			prefix, from := key()[:1+r.IntN(2)], key()
 			if r.IntN(2) == 0 {
 				from = nil
@@ -221,6 +225,7 @@ func TestOverlayBehavesLikeMap(t *testing.T) {
 			}); err != nil {
 				t.Fatal(err)
 			}
+
 			for k, v := range want {
 				if bytes.HasPrefix([]byte(k), prefix) && k >= string(from) {
 					exp = append(exp, k+"="+v)
@@ -230,15 +235,18 @@ func TestOverlayBehavesLikeMap(t *testing.T) {
 			if exp = exp[:min(len(exp), max(limit, 1))]; !slices.Equal(got, exp) {
 				t.Fatalf("round %d: scan of %q from %q: %q, want %q", round, prefix, from, got, exp)
 			}
+
 			v, ok, _ := o.Get(k)
 			if w, there := want[string(k)]; ok != there || string(v) != w {
 				t.Fatalf("get %q: %q %v", k, v, ok)
 			}
 		}
+
 		if err := o.flush(); err != nil {
 			t.Fatal(err)
 		}
 		_ = tx.Commit()
+
 		rd := kvs.At(1)
 		n := 0
 		_ = rd.Scan(nil, nil, func(k, v []byte) bool {

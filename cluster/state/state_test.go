@@ -271,6 +271,7 @@ func TestPreparedEntries(t *testing.T) {
 		{note(1, 5, 2, "scda")},
 		{note(1, 5, 2, "scda"), note(1, 6, 5, "sdga")},
 	}
+
 	for i, ps := range entries {
 		before := dump(t, with.kv)
 		for _, wrong := range entries {
@@ -286,9 +287,11 @@ func TestPreparedEntries(t *testing.T) {
 		if i == 1 {
 			with.m.Unprepare()
 		}
+
 		if with.m.Applied() != with.index || !bytes.Equal(dump(t, with.kv), before) {
 			t.Fatal("the prepared entry is visible")
 		}
+
 		foreseen := with.prepared[len(with.prepared)-1]
 		if got, want := with.entry(ps...), without.entry(ps...); !slices.Equal(got, want) {
 			t.Fatalf("%q, unprepared %q", got, want)
@@ -300,12 +303,14 @@ func TestPreparedEntries(t *testing.T) {
 			t.Fatalf("foreseen %+v, came to be %+v", foreseen, did)
 		}
 	}
+
 	if err := with.m.Prepare(with.index+1, entries[0]); err != nil {
 		t.Fatal(err)
 	}
 	if err := with.m.Prepare(with.index, entries[0]); !errors.Is(err, fault.Invalid) {
 		t.Fatal("an entry of the past was prepared:", err)
 	}
+
 	other := note(1, 7, 7, "sega")
 	if got, want := with.entry(other), without.entry(other); !slices.Equal(got, want) ||
 		!bytes.Equal(dump(t, with.kv), dump(t, without.kv)) {

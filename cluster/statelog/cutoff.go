@@ -69,6 +69,8 @@ func (c *CutOffGuard) Context(ctx context.Context) (context.Context, func(), err
 	}
 
 	c.mu.Lock()
+
+	// An earlier cut-off has ended the shared context, and the peer is in touch again.
 	if c.ctx.Err() != nil && !c.closed.Load() {
 		c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	}

@@ -51,6 +51,7 @@ func TestCollector(t *testing.T) {
 	layouts := []placement.Layout{
 		fourAndTwo, {Data: 4, Parity: 2, CommitClose: true}, {Data: 2, Parity: 1}, {Data: 30, Parity: 2},
 	}
+
 	var p Collector[int]
 	var loads []PendingStripe[int]
 	sizes, shapes := map[int]uint32{}, map[int]placement.Layout{}
@@ -67,6 +68,7 @@ func TestCollector(t *testing.T) {
 		}
 	}
 	loads = append(loads, p.Remaining(true)...)
+
 	seen := map[int]bool{}
 	for _, l := range loads {
 		blocks := uint32(0)
@@ -82,6 +84,7 @@ func TestCollector(t *testing.T) {
 			t.Fatalf("%d blocks in %d pieces for %v", blocks, len(l.Pieces), l.Layout)
 		}
 	}
+
 	if len(seen) != len(sizes) {
 		t.Errorf("%d of %d pieces", len(seen), len(sizes))
 	}

@@ -44,6 +44,7 @@ func TestMembersThatStoreNothing(t *testing.T) {
 			peers = append(peers, p)
 			st.Match[p.ID] = raft.ReplicaProgress{Recent: p.Seen == cluster.Alive}
 		}
+
 		if voters, _ := planVoters(peers, st, absent, nil); !SameSet(voters, pids(c.want...)) {
 			t.Errorf("%s: %v vote", c.name, voters)
 		}

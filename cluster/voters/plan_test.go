@@ -118,6 +118,7 @@ func TestChoiceOfVoters(t *testing.T) {
 			peers = append([]cluster.Peer{p}, peers...)
 			st.Match[pid(n)] = m
 		}
+
 		voters, learners := planVoters(peers, st, pids(c.away...), nil)
 		if !SameSet(voters, pids(c.want...)) {
 			t.Errorf("%s: %v vote", c.name, voters)
@@ -153,6 +154,7 @@ func TestPlansAreSound(t *testing.T) {
 			st.Match[p.ID] = raft.ReplicaProgress{Match: 5000, Recent: p.Seen == cluster.Alive}
 			peers = append(peers, p)
 		}
+
 		if n := len(st.Voters); n == 0 || n == 2 || st.Voters[0] != st.Self {
 			continue
 		}
@@ -169,6 +171,7 @@ func TestPlansAreSound(t *testing.T) {
 			peers[i].State != cluster.Lost && !slices.Contains(voters, st.Self) {
 			t.Fatalf("%015b: the leader is dropped: %v", bits, voters)
 		}
+
 		if again, _ := planVoters(peers,
 			raft.Status{Self: st.Self, Voters: voters, Learners: learners, Commit: st.Commit,
 				Match: st.Match}, nil, nil); len(voters) > 0 && !SameSet(again, voters) {

@@ -94,6 +94,7 @@ func failAt(n int, errno syscall.Errno) (done bool, err error) {
 		}
 		return nil
 	})
+
 	opts := Options{SegmentBytes: 1 << 10, CacheBytes: 1 << 9, Cipher: small.Cipher, Secret: 1}
 	l, err := Open(d, "me", opts)
 	var promised []Entry
@@ -114,6 +115,7 @@ func failAt(n int, errno syscall.Errno) (done bool, err error) {
 	if !errors.Is(err, errno) && err != nil {
 		return false, err
 	}
+
 	for again := range 3 { // the repaired log must be durable, too
 		m.Cut(nil)
 		if again == 2 {
@@ -126,6 +128,7 @@ func failAt(n int, errno syscall.Errno) (done bool, err error) {
 		if err := holds(l, promised, term); err != nil {
 			return false, err
 		}
+
 		next := Batch{Entries: entries(l.Last()+1, l.Last()+4, term+1), Hard: &HardState{Term: term + 1}}
 		if err := l.Save(next); err != nil {
 			return false, err

@@ -151,6 +151,7 @@ func (r *SalvageResult) addRecord(rec record, visit func(Entry)) {
 			r.Last = max(r.Last, h.base.Index)
 			r.updateConf(h.conf)
 		}
+
 	case kindEntry, kindEncrypted:
 		if e, err := readEntry(rec.payload); err == nil {
 			if rec.kind == kindEncrypted {
@@ -163,11 +164,13 @@ func (r *SalvageResult) addRecord(rec record, visit func(Entry)) {
 				r.Hole = false
 			}
 		}
+
 	case kindHard:
 		d := wire.NewReader(rec.payload)
 		if h := readHard(d); d.Done() == nil {
 			r.Term = max(r.Term, h.Term)
 		}
+
 	case kindConf:
 		d := wire.NewReader(rec.payload)
 		if c := readConf(d); d.Done() == nil {

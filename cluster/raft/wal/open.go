@@ -340,6 +340,7 @@ func (l *Log) replayRecord(seg *segment, rec locatedRecord) error {
 		seg.plain = seg.plain || l.isExposed(rec.kind, e)
 		data := append([]byte{}, e.Data...) // a copy, so that the whole segment does not stay in memory
 		l.push(entrySlot{term: e.Term, seg: seg, off: rec.off, kind: e.Kind, size: uint32(len(data)), data: data})
+
 	case kindHard:
 		r := wire.NewReader(rec.payload)
 		h := readHard(r)
@@ -347,6 +348,7 @@ func (l *Log) replayRecord(seg *segment, rec locatedRecord) error {
 			return err
 		}
 		l.hard = h
+
 	case kindConf:
 		r := wire.NewReader(rec.payload)
 		c := readConf(r)

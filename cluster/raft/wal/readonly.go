@@ -99,12 +99,14 @@ func (l *ReadOnlyLog) addRecord(seg *segment, rec record, off int64) {
 		if l.Last() != h.base {
 			l.known = append(l.known, entryPosition{LogPosition: h.base})
 		}
+
 	case kindEntry, kindEncrypted:
 		if e, err := readEntry(rec.payload); err == nil {
 			l.cutFrom(e.Index)
 			l.known = append(l.known, entryPosition{LogPosition{e.Index, e.Term}, seg, off, len(e.Data)})
 			l.Ragged = false
 		}
+
 	case kindHard:
 		d := wire.NewReader(rec.payload)
 		if h := readHard(d); d.Done() == nil {

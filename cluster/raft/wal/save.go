@@ -35,6 +35,7 @@ func (l *Log) save(batches []Batch) error {
 		late = late && b.SyncLater
 	}
 
+	// Lazy records stay in the buffer, and are written with the next batch that needs the disk.
 	if lazy {
 		return nil
 	}
@@ -102,6 +103,8 @@ func (l *Log) addEntries(entries []Entry) error {
 		if e.Index > next {
 			return fault.New("log save", fault.Invalid, "entry %d after %d", e.Index, next-1)
 		}
+
+		// A new leader replaces entries that were never committed.
 		if e.Index < next {
 			if err := l.replaceFrom(e.Index); err != nil {
 				return err
@@ -263,6 +266,8 @@ func (l *Log) reset(base LogPosition) error {
 		return err
 	}
 	old := l.segs
+
+	// The new segment is on the disk before the old ones go, so a crash always leaves a log.
 	if err := l.beginSegment(base, true, 0); err != nil {
 		return err
 	}

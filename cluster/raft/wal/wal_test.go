@@ -77,6 +77,7 @@ func TestReopen(t *testing.T) {
 			if got := contents(t, l); !same(got, want) {
 				t.Fatal("before reopening:", len(got))
 			}
+
 			if _, err := Open(d, "me", Options{}); !errors.Is(err, fault.Busy) {
 				t.Fatal("a second open:", err)
 			}
@@ -86,6 +87,7 @@ func TestReopen(t *testing.T) {
 			if _, err := Open(d, "you", Options{}); !errors.Is(err, fault.Conflict) {
 				t.Fatal("the log of another owner:", err)
 			}
+
 			l = mustOpen(t, d)
 			if got := contents(t, l); !same(got, want) {
 				t.Fatal("after reopening:", len(got))
@@ -93,12 +95,14 @@ func TestReopen(t *testing.T) {
 			if l.Hard() != (HardState{2, 9, 150}) || string(l.Conf().Data) != "conf" {
 				t.Fatal(l.Hard(), l.Conf())
 			}
+
 			if err := l.Compact(150, Conf{150, []byte("later")}); err != nil {
 				t.Fatal(err)
 			}
 			if l.First() == 1 || l.First() > 151 {
 				t.Fatal("first after compaction:", l.First())
 			}
+
 			first := l.First()
 			l.Close()
 			l = mustOpen(t, d)
@@ -106,6 +110,7 @@ func TestReopen(t *testing.T) {
 				string(l.Conf().Data) != "later" {
 				t.Fatal("after compaction:", l.First(), l.Last(), l.Conf())
 			}
+
 			mustSave(t, l, Batch{Base: &LogPosition{1000, 5}, Conf: &Conf{1000, []byte("snap")},
 				Entries: entries(1001, 1003, 5)})
 			l.Close()
@@ -144,12 +149,14 @@ func powerCuts(t *testing.T, seed uint64) error {
 		}
 		return nil
 	})
+
 	var base LogPosition
 	var log []Entry // confirmed entries
 	term := uint64(1)
 	hard := HardState{}
 	conf := Conf{}
 	var l *Log
+
 	for range 12 {
 		left = rng.IntN(60)
 		var err error
@@ -177,12 +184,14 @@ func powerCuts(t *testing.T, seed uint64) error {
 					return fmt.Errorf("hard %v, promised %v; conf %v, promised %v", l.Hard(), hard, l.Conf().Index,
 						conf.Index)
 				}
+
 				log = got
 				hard = l.Hard()
 				conf = l.Conf()
 				term = max(term, l.Hard().Term) + 1
 			}
 		}
+
 		for err == nil && left > -1 {
 			next := l.Last() + 1
 			var b Batch
@@ -210,6 +219,7 @@ func powerCuts(t *testing.T, seed uint64) error {
 					next = at.Index + 1
 				}
 			}
+
 			h := HardState{Term: term, Vote: rng.Uint64N(5)}
 			b.Hard = &h
 			b.Entries = entries(next, next+rng.Uint64N(20), term)
@@ -219,6 +229,7 @@ func powerCuts(t *testing.T, seed uint64) error {
 					log = slices.DeleteFunc(slices.Clone(log), func(e Entry) bool { return e.Index >= next })
 				}
 			}
+
 			if b.Base != nil {
 				err = l.Save(b)
 				if err != nil {
@@ -232,6 +243,7 @@ func powerCuts(t *testing.T, seed uint64) error {
 			} else if err = l.Save(b); err == nil {
 				log = append(log, b.Entries...)
 			}
+
 			if err == nil {
 				hard = h
 				if b.Conf != nil {
@@ -246,6 +258,7 @@ func powerCuts(t *testing.T, seed uint64) error {
 				}
 			}
 		}
+
 		if err != nil && !errors.Is(err, cut) {
 			return err
 		}
@@ -265,6 +278,7 @@ func TestDamageIsNoTornTail(t *testing.T) {
 	d := rebuilt(t)
 	want := entries(1, 150, 1)
 	names, _ := d.Names()
+
 	var refused, fine int
 	for _, name := range names {
 		f, err := d.Open(name, false)
@@ -279,6 +293,7 @@ func TestDamageIsNoTornTail(t *testing.T) {
 			if err != nil || left.Last < 148 || left.Term != 1 || (left.Last == 148 && !left.Hole) {
 				t.Fatalf("%s bit %d: %+v, %v", name, bit, left, err)
 			}
+
 			l, err := Open(d, "me", small)
 			if errors.Is(damaged, fault.Corrupt) != errors.Is(err, fault.Corrupt) {
 				t.Fatalf("%s bit %d: Verify says %v, Open %v", name, bit, damaged, err)
@@ -300,6 +315,7 @@ func TestDamageIsNoTornTail(t *testing.T) {
 			}
 		}
 	}
+
 	if refused == 0 || fine == 0 {
 		t.Fatal(refused, fine)
 	}
@@ -313,6 +329,7 @@ func TestMarkerDetectsDamage(t *testing.T) {
 		l := mustOpen(t, d)
 		mustSave(t, l, Batch{Entries: entries(1, 4, 1), Hard: &HardState{1, 1, 3}})
 		end := l.segs[0].end
+
 		for range 3 { // the first call is enough, and the others must do nothing
 			if !marked {
 				break
@@ -324,6 +341,7 @@ func TestMarkerDetectsDamage(t *testing.T) {
 		if grown := l.segs[0].end > end; grown != marked || l.segs[0].end > end+64 {
 			t.Fatalf("marked %v: %d, then %d", marked, end, l.segs[0].end)
 		}
+
 		d.Cut(nil) // killed
 		d.Flip(segmentName(1), end-9, 0)
 		l, err := Open(d, "me", small)
@@ -334,6 +352,7 @@ func TestMarkerDetectsDamage(t *testing.T) {
 			t.Fatalf("marked %v: %v", marked, err)
 		}
 	}
+
 	for seed := range uint64(100) {
 		d := disktest.NewMemory()
 		l := mustOpen(t, d)
@@ -345,6 +364,7 @@ func TestMarkerDetectsDamage(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		d.Cut(rand.New(rand.NewPCG(seed, 4)))
 		l, err := Open(d, "me", small)
 		if err != nil {

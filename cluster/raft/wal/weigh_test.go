@@ -13,6 +13,7 @@ func TestWeight(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	sizes := map[uint64]int{}
 	save := func(first, last uint64, size int) {
 		t.Helper()
@@ -24,6 +25,7 @@ func TestWeight(t *testing.T) {
 			}
 		}
 	}
+
 	check := func(when string) {
 		t.Helper()
 		const each = 10
@@ -44,15 +46,18 @@ func TestWeight(t *testing.T) {
 			t.Fatalf("%s: all weigh %d, want %d", when, got, want)
 		}
 	}
+
 	check("empty")
 	save(1, 60, 20)
 	check("grown")
 	save(41, 80, 30)
 	check("replaced")
+
 	if err := l.Compact(50, Conf{Index: 50}); err != nil || l.First() == 1 {
 		t.Fatal(l.First(), err)
 	}
 	check("cut")
+
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
