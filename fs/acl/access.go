@@ -49,5 +49,7 @@ func (f *FilePerms) May(u Subject, want uint32) bool {
 	if len(f.List) == 0 && u.In(f.GID) {
 		return has(f.Mode >> 3)
 	}
+
+	// A user in a listed group that lacks the right does not fall back on the bits for others.
 	return !member && has(f.Mode)
 }

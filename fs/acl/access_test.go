@@ -10,6 +10,7 @@ func TestAccessWithoutCapabilities(t *testing.T) {
 		{Other, 1, NoID}}
 	plain := FilePerms{UID: 1, GID: 10, Mode: 0o641}
 	listed := FilePerms{UID: 1, GID: 10, Mode: 0o761, List: list}
+
 	for _, x := range []struct {
 		file   FilePerms
 		uid    uint32

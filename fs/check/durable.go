@@ -248,6 +248,7 @@ func (d *durabilityCheck) extentDurable(ctx context.Context, i *meta.Inode, e ex
 		peers = wire.AppendBool(append(peers, id[:]...), has[k])
 	}
 
+	// Many extents share one placement, so a verdict of safe is remembered.
 	if !d.safePlacements[placementKey{i.Layout, e.Location.Data, e.Location.Parity, string(peers)}] {
 		answers := func(k int) bool {
 			p := d.members.Find(e.Location.Peers[k])

@@ -207,6 +207,7 @@ func (f *fsckRun) checkBatch(ctx context.Context) error {
 		f.planRebuild(ctx, p.Extent)
 	}
 
+	// The first answers have shown which shards lack blocks, so the other shards are asked in a second round.
 	f.awaitAnswers(ctx)
 	catchUp := sync.OnceFunc(func() {
 		if f.Store.Machine.Applied() != f.index { // the stores may have applied further changes

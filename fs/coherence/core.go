@@ -161,6 +161,7 @@ func (m *Core) Apply(cs ...meta.Change) {
 	}
 	m.applied = index
 
+	// The entry was prepared, so its notifies are queued already.
 	if o != nil {
 		m.prepared = nil
 		o.prepared = false
@@ -248,6 +249,8 @@ func (m *Core) addChange(o *pendingChange, c meta.Change) {
 	}
 
 	long := m.outdatesLongName(c)
+
+	// No other kernel has cached a delegated inode, unless it has a long name or was acquired just now.
 	if c.Local && !long && !m.isBeingAcquired(c.Attrs) {
 		if own {
 			m.addLocal(o, c)
@@ -261,6 +264,8 @@ func (m *Core) addChange(o *pendingChange, c meta.Change) {
 	content := map[meta.Ino]bool{}
 	for _, d := range c.Data {
 		o.objects = append(o.objects, Bytes(d.Ino))
+
+		// This kernel has its own writes in its pages, unless they were merged with those of another mount.
 		if !own || d.Merged {
 			content[d.Ino] = true
 			o.bytes = append(o.bytes, d.Ino)
@@ -270,6 +275,8 @@ func (m *Core) addChange(o *pendingChange, c meta.Change) {
 
 	for _, ino := range c.Attrs {
 		o.objects = append(o.objects, Attr(ino))
+
+		// InvalBytes drops the attributes too.
 		if !content[ino] {
 			m.queueNotify(o, Notify{Kind: InvalAttr, Ino: ino})
 		}

@@ -86,6 +86,7 @@ func (m *Core) Answer(q *ReadQuery) ReadDecision {
 			return ReadDecision{At: at}
 		}
 
+		// The change is not acknowledged, so no program may have seen it, and the state before it is the answer.
 		if !o.acked && i > q.seen {
 			return ReadDecision{At: i - 1}
 		}

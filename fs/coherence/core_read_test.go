@@ -33,11 +33,13 @@ func TestHolderNeverGoesBackBeforeItsChange(t *testing.T) {
 			first.Local = true
 			m.Apply(first, meta.Change{Index: 1, Session: other, Acquired: []meta.AcquiredInode{{Ino: 99, Dir: true}}})
 		}
+
 		own := writeAndCreate(2, me)
 		own.Local = tc.local
 		own.Batched = tc.batched
 		m.Apply(own, meta.Change{Index: 2, Session: other, Attrs: []meta.Ino{dirE},
 			Names: []meta.NameChange{{Dir: dirE, Name: "b"}}})
+
 		objects := []CachedObject{Attr(fileF), Bytes(fileF), Entry(dirD, "a"), List(dirD), ListRest(dirD, 0)}
 		for _, obj := range objects {
 			if d := m.Read(obj); d.At != 2 && (!d.Wait || obj == Bytes(fileF)) {
@@ -47,6 +49,7 @@ func TestHolderNeverGoesBackBeforeItsChange(t *testing.T) {
 		if d := m.Read(Entry(dirE, "b")); d != (ReadDecision{At: 1}) {
 			t.Errorf("%s: the other mount's name: %+v, want the old state", name, d)
 		}
+
 		finish(m)
 		m.Release(lease.NewIndexSet(2, nil))
 		for _, obj := range objects {

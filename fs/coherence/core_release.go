@@ -15,6 +15,8 @@ func (m *Core) acknowledgeIfReady(o *pendingChange) {
 		}
 		o.acked = true
 	}
+
+	// A prepared entry may still be replaced, so it enters the acknowledged set only when it is applied.
 	if o.prepared {
 		return
 	}

@@ -274,6 +274,7 @@ func (d *Driver) reportAcks() {
 	id := d.preparedID
 	d.mu.Unlock()
 
+	// The set only grows, so its prefix and its length show whether it has changed.
 	if acked.Prefix != d.reported.Prefix || len(acked.Above) != len(d.reported.Above) {
 		d.reported = acked
 		d.opts.Acked(acked)

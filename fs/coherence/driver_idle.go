@@ -148,6 +148,8 @@ func (d *Driver) watchUse(ctx context.Context, senders *sync.WaitGroup) {
 		if open {
 			r.lastAttempt = d.opts.Now()
 		}
+
+		// A failed attempt counts as use, so the next one waits for the full time.
 		r.used = r.used || !ok
 		if r.phase == phaseEmptying {
 			r.phase = phaseEmptied
@@ -212,6 +214,7 @@ func (d *Driver) advanceIdlePhase() (idle bool) {
 	idle = r.phase == phaseIdle
 	d.mu.Unlock()
 
+	// These hooks call into the log, so they run without mu.
 	switch {
 	case before == phaseCalled:
 		d.opts.Rejoin()

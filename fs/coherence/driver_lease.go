@@ -304,6 +304,7 @@ func (d *Driver) checkLease() {
 		d.loseLease()
 	}
 
+	// Time during which this process was stopped does not count towards being cut off.
 	if gap := now - d.lastTick; d.lastTick > 0 && gap > suspendGap {
 		d.lostAt += gap
 	}

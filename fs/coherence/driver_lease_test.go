@@ -175,6 +175,7 @@ func TestLostLeaseDropsEveryCache(t *testing.T) {
 			b.Applied(create(5, other, "a"))
 			synctest.Wait()
 			b.k.heard()
+
 			b.SetLease(0)
 			b.SetLease(0)
 			b.lease(time.Second) // a late grant: there may be no answer before the caches are dropped
@@ -184,6 +185,7 @@ func TestLostLeaseDropsEveryCache(t *testing.T) {
 			}
 			time.Sleep(slack - time.Millisecond)
 			synctest.Wait()
+
 			// Notifies that need no waiting are sent at once, in case this daemon was frozen with a reply in its hands.
 			told := b.k.heard()
 			for _, want := range []string{"attr 10", "attr 11"} {
@@ -198,6 +200,7 @@ func TestLostLeaseDropsEveryCache(t *testing.T) {
 			if _, held := b.LeaseUntil(); held {
 				t.Fatal("a lease counts before the caches are dropped")
 			}
+
 			time.Sleep(2 * pollInterval)
 			synctest.Wait()
 			told = b.k.heard()
@@ -212,10 +215,12 @@ func TestLostLeaseDropsEveryCache(t *testing.T) {
 			if acked := b.Acked(); acked.Prefix != 5 {
 				t.Errorf("acknowledged %+v", acked)
 			}
+
 			time.Sleep(time.Second)
 			if b.rejoins != 1 {
 				t.Errorf("%d rejoins", b.rejoins)
 			}
+
 			b.Released(lease.NewIndexSet(5, nil))
 			b.lease(time.Second)
 			if a := b.got(b.ask(Entry(dirD, "a"), 0)); a.index != 5 || a.valid == 0 {

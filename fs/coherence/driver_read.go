@@ -29,6 +29,8 @@ func (d *Driver) Read(
 		if stale {
 			return 0, err
 		}
+
+		// If the lease has ended during the read, the answer may be old, and the loop reads again.
 		if valid, ok := d.validityAfterRead(q.object, cache); ok {
 			if valid == 0 && err == nil {
 				err = d.awaitCache(ctx, obj)

@@ -64,6 +64,8 @@ func (d *Driver) Run(ctx context.Context) error {
 		tick.setPaused(ctx, d.advanceIdlePhase())
 		d.dropUrgently()
 		d.relieveGuard(&senders)
+
+		// The kernel has dropped everything, so the notifies of the lost lease are needless.
 		if d.dropCaches(&senders) {
 			jobs = nil
 			quick = nil

@@ -122,11 +122,13 @@ func TestPagesThatLandAfterTheLeaseAreNeverRead(t *testing.T) {
 			if !bare {
 				b.k.knows = []meta.Ino{fileF}
 			}
+
 			busy := make(chan struct{})
 			b.k.stuck["store 11 at 4096: page"] = busy
 			ended := make(chan error, 1)
 			go func() { ended <- b.Push(fileF, page) }()
 			synctest.Wait()
+
 			b.SetLease(0)
 			b.Applied(changed(5))
 			b.Released(lease.NewIndexSet(5, nil))
@@ -135,6 +137,7 @@ func TestPagesThatLandAfterTheLeaseAreNeverRead(t *testing.T) {
 			if b.rejoins != 1 {
 				t.Fatalf("rejoined %d times", b.rejoins)
 			}
+
 			b.lease(2 * time.Second)
 			if a := b.got(b.ask(Bytes(fileF), 0)); a.index != 5 {
 				t.Fatalf("the read: %+v", a)
@@ -144,6 +147,7 @@ func TestPagesThatLandAfterTheLeaseAreNeverRead(t *testing.T) {
 			if b.IsClean(Attr(fileF)) {
 				t.Error("clean")
 			}
+
 			b.k.heard()
 			close(busy)
 			if a := b.got(ch); a.index != 5 || b.got(b.ask(Attr(fileF), 0)).valid == 0 {

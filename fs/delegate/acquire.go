@@ -239,6 +239,7 @@ func (m *Manager) acquireAll(ctx context.Context, candidates []acquireCandidate)
 	m.mu.Unlock()
 	_, err := m.metadata.Apply(ctx, op) // returns when no other kernel has any of them in its caches
 
+	// An uninspected op in flight may change these inodes, so no local op may begin before all of them have returned.
 	for err == nil {
 		m.lock()
 		uninspected := m.acquiring.uninspected

@@ -66,6 +66,7 @@ func TestOldDirectoriesAreAcquired(t *testing.T) {
 		a, b := w.mounts[0], w.mounts[1]
 		d := old(t, a.log, 30)
 		tree := below{fstest.Paths(a.fs), "old"}
+
 		for i := range 4 {
 			must(t, tree.Remove(fmt.Sprint(i)))
 		}
@@ -73,6 +74,7 @@ func TestOldDirectoriesAreAcquired(t *testing.T) {
 		if !a.m.Delegated(d) {
 			t.Fatal("the directory is not delegated after some changes")
 		}
+
 		a.isolate(true) // its lease is valid for some seconds
 		began := time.Now()
 		for i := range 20 {
@@ -81,11 +83,13 @@ func TestOldDirectoriesAreAcquired(t *testing.T) {
 		if took := time.Since(began); took > 0 {
 			t.Errorf("the removals waited for %v", took)
 		}
+
 		short, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 		defer cancel()
 		if _, err := a.fs.Mkdir(short, vfs.Caller{}, d, "sub", 0o755, nil); !errors.Is(err, fault.Timeout) {
 			t.Errorf("mkdir returned before it was in the log: %v", err)
 		}
+
 		a.isolate(false)
 		if n, err := fstest.Paths(b.fs).List("old"); err != nil || len(n) != 7 {
 			t.Errorf("another mount sees %d entries, %v", len(n), err)
@@ -93,6 +97,7 @@ func TestOldDirectoriesAreAcquired(t *testing.T) {
 		if a.m.Delegated(d) {
 			t.Error("the directory is still delegated after another mount has looked")
 		}
+
 		for i := range 8 {
 			must(t, tree.Symlink("x", fmt.Sprint("s", i)))
 		}
@@ -100,6 +105,7 @@ func TestOldDirectoriesAreAcquired(t *testing.T) {
 		if a.m.Delegated(d) {
 			t.Error("the directory was acquired back at once")
 		}
+
 		time.Sleep(time.Minute)
 		for i := range 8 {
 			must(t, tree.Remove(fmt.Sprint("s", i)))
@@ -120,6 +126,7 @@ func TestAcquiredFilesThatOthersHaveOpen(t *testing.T) {
 		a, b := w.mounts[0], w.mounts[1]
 		d := old(t, a.log, 28)
 		ours, theirs := fstest.Paths(a.fs), fstest.Paths(b.fs)
+
 		write(t, theirs, "old/open", "bytes")
 		must(t, theirs.Link("old/open", "second"))
 		f, err := theirs.Open("old/open", fstest.Flags{Read: true, Write: true})
@@ -128,6 +135,7 @@ func TestAcquiredFilesThatOthersHaveOpen(t *testing.T) {
 		write(t, theirs, "old/written", "bytes")
 		g, err := theirs.Open("old/written", fstest.Flags{Write: true})
 		must(t, err)
+
 		removed := 0
 		acquire := func() {
 			time.Sleep(time.Minute)
@@ -140,6 +148,7 @@ func TestAcquiredFilesThatOthersHaveOpen(t *testing.T) {
 				t.Fatal("the directory or its file is not delegated")
 			}
 		}
+
 		acquire()
 		_, err = g.WriteAt([]byte("B"), 0)
 		must(t, err)
@@ -147,6 +156,7 @@ func TestAcquiredFilesThatOthersHaveOpen(t *testing.T) {
 		if got := text(t, ours, "old/written"); got != "Bytes" {
 			t.Errorf("bytes written through an open file: %q", got)
 		}
+
 		acquire()
 		must(t, ours.Remove("old/open"))
 		if st, err := b.fs.Getattr(t.Context(), ino); err != nil || st.Inode.Nlink != 1 {
@@ -156,6 +166,7 @@ func TestAcquiredFilesThatOthersHaveOpen(t *testing.T) {
 		if _, err := f.ReadAt(p, 0); err != nil || string(p) != "bytes" {
 			t.Errorf("%q, %v", p, err)
 		}
+
 		_, err = f.WriteAt([]byte("B"), 0)
 		must(t, err)
 		must(t, f.Close())
@@ -206,6 +217,7 @@ func playStorm(t *testing.T, seed uint64) {
 	w := newTown(t, seed, 3)
 	w.begin()
 	d := old(t, w.mounts[0].log, 0)
+
 	over := make(chan struct{})
 	var storm, running sync.WaitGroup
 	storm.Go(func() {
@@ -222,6 +234,7 @@ func playStorm(t *testing.T, seed uint64) {
 			w.forgetLooks()
 		}
 	})
+
 	for i, p := range w.mounts {
 		running.Go(func() { p.program(t.Context(), w.source(seed, i), d, 10) })
 	}
@@ -229,11 +242,13 @@ func playStorm(t *testing.T, seed uint64) {
 	close(over)
 	storm.Wait()
 	time.Sleep(10 * time.Second)
+
 	v, err := w.local.At(0)
 	must(t, err)
 	defer v.Close()
 	list, err := v.List(d, 0, 10)
 	must(t, err)
+
 	for i, p := range w.mounts {
 		if q := p.m.Status().Queue; q != 0 {
 			t.Errorf("mount %d: %d ops wait", i, q)

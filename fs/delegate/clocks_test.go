@@ -33,6 +33,7 @@ func lateChmods(t *testing.T, skew time.Duration, crash bool) {
 		write(t, tree, name, "old")
 	}
 	r.fs.FlushAll(ctx)
+
 	r.log.freeze()
 	written := inoOf(t, tree, "written")
 	now := meta.Time(time.Now().UnixNano())
@@ -42,6 +43,7 @@ func lateChmods(t *testing.T, skew time.Duration, crash bool) {
 	for _, name := range append(names, "dir") {
 		must(t, tree.Chmod(name, 0o640))
 	}
+
 	_, err = r.log.Local.Apply(ctx, meta.EndDelegation{Session: r.log.Session()})
 	must(t, err)
 	two, err := r.log.Local.Join(77, 1)
@@ -54,6 +56,7 @@ func lateChmods(t *testing.T, skew time.Duration, crash bool) {
 		must(t, err)
 	}
 	must(t, other.Rename("renamed", "moved"))
+
 	if crash {
 		next := r.successor(dir)
 		redo(t, next, next.undone)
@@ -63,6 +66,7 @@ func lateChmods(t *testing.T, skew time.Duration, crash bool) {
 		r.fs.FlushAll(ctx)
 		_ = r.m.WaitLogged(ctx) // it may report the refusals
 	}
+
 	for name, want := range map[string]uint32{
 		"dir": 0o700, "secret": 0o600, "written": 0o600, "moved": 0o640, "plain": 0o640,
 	} {

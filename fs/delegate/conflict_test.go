@@ -74,6 +74,7 @@ func TestOvertakenFileGetsAConflictCopy(t *testing.T) {
 				write(t, s, "f.txt", "")
 			}
 			s.files.FlushAll(t.Context())
+
 			s.log.freeze()
 			if named {
 				overwrite(t, s, "f.txt", older, 0)

@@ -288,6 +288,8 @@ func (m *Manager) Applied(c meta.Change) {
 	if len(c.Delegated)+len(c.Acquired)+len(c.Ended)+len(c.Gone)+len(c.Retreed)+len(c.Trashed) == 0 {
 		return
 	}
+
+	// The lists are used after this call has returned, so they are copied.
 	c = meta.Change{
 		Session: c.Session, Delegated: slices.Clone(c.Delegated), Acquired: slices.Clone(c.Acquired),
 		Ended: slices.Clone(c.Ended), Gone: slices.Clone(c.Gone), Retreed: slices.Clone(c.Retreed),

@@ -106,12 +106,14 @@ func TestEndOfADelegation(t *testing.T) {
 	if !r.m.Delegated(ino) {
 		t.Fatal("a new directory is not delegated")
 	}
+
 	if err := r.fs.AnswerRecall(t.Context(), ino); err != nil {
 		t.Fatal(err)
 	}
 	if r.m.Delegated(ino) {
 		t.Fatal("the directory is still delegated after GiveUp")
 	}
+
 	v, err := r.log.At(0)
 	if err != nil {
 		t.Fatal(err)
@@ -121,6 +123,7 @@ func TestEndOfADelegation(t *testing.T) {
 	if err != nil {
 		t.Fatal("the delegation ended before its ops were in the log:", err)
 	}
+
 	if err := r.fs.AnswerRecall(t.Context(), f.Ino); err != nil {
 		t.Fatal(err)
 	}
@@ -132,6 +135,7 @@ func TestEndOfADelegation(t *testing.T) {
 	if f, err = v2.Stat(f.Ino); err != nil || f.Size != 4 || f.DelegatedTo != 0 {
 		t.Fatalf("after GiveUp the file is %+v, %v", f, err)
 	}
+
 	before := r.log.throughLog
 	write(t, tree, "g", "more")
 	if r.log.throughLog == before {

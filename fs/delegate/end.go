@@ -274,6 +274,7 @@ func (m *Manager) endDelegations(ctx context.Context, inos []meta.Ino) error {
 	m.ends.end(inos)
 	m.mu.Unlock()
 
+	// The ends of all these inodes do not fit into one log entry, so each half goes alone.
 	if half := len(inos) / 2; half > 0 && errors.Is(err, fault.TooBig) {
 		return errors.Join(m.endDelegations(ctx, inos[:half]), m.endDelegations(ctx, inos[half:]))
 	}

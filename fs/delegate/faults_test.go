@@ -119,11 +119,13 @@ func TestSessionsOfOneDaemonAreOneMount(t *testing.T) {
 		if err := r.m.WaitLogged(t.Context()); err != nil {
 			t.Fatal(err)
 		}
+
 		r.log.hold(true)
 		overwrite(t, tree, "f", "ABCDE", 0)
 		r.fs.FlushAll(expired(t)) // the commit is queued
 		return r, tree
 	}
+
 	clocktest.Run(t, func(t *testing.T) { // the machine is suspended again
 		r, tree := begin(t, "")
 		defer r.stop()
@@ -136,6 +138,7 @@ func TestSessionsOfOneDaemonAreOneMount(t *testing.T) {
 			t.Errorf("f is %q", got)
 		}
 	})
+
 	clocktest.Run(t, func(t *testing.T) { // the daemon dies
 		dir := t.TempDir()
 		r, tree := begin(t, dir)
@@ -145,6 +148,7 @@ func TestSessionsOfOneDaemonAreOneMount(t *testing.T) {
 		r.log.mu.Lock()
 		r.log.dead = true
 		r.log.mu.Unlock()
+
 		third, err := r.log.Local.Join(3, 0)
 		if err != nil {
 			t.Fatal(err)
@@ -274,6 +278,7 @@ func TestInodeTouchedBeforeItsEnd(t *testing.T) {
 		t.Fatal(err)
 	}
 	l.Local = local
+
 	m = delegate.New(l, leased{coherencetest.SingleMount{Store: l}}, delegate.Options{
 		Session: l.Session(), DelegatedMax: 8,
 		InUse: func(i meta.Ino) bool {
@@ -290,6 +295,7 @@ func TestInodeTouchedBeforeItsEnd(t *testing.T) {
 		},
 	})
 	l.Machine().Subscribe(follow{m})
+
 	res, err := m.Apply(t.Context(), meta.Create{Dir: meta.Root, Name: "d", Type: meta.Dir, Delegate: true})
 	if err != nil {
 		t.Fatal(err)
@@ -298,6 +304,7 @@ func TestInodeTouchedBeforeItsEnd(t *testing.T) {
 	ended := make(chan struct{})
 	go func() { m.Run(ctx); close(ended) }()
 	defer func() { cancel(); <-ended }()
+
 	armed.Store(true)
 	for i := range 8 {
 		if _, err := m.Apply(t.Context(),
@@ -308,6 +315,7 @@ func TestInodeTouchedBeforeItsEnd(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	<-fired
 	within, cancel2 := context.WithTimeout(t.Context(), 4*time.Second)
 	defer cancel2()

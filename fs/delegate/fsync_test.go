@@ -23,6 +23,7 @@ func fsyncKeepsTheOrder(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	there := fstest.Paths(bare(r.log.Local, r.blocks, vfs.Options{}))
 	sync := func(text string) (throughLog, batches int) {
 		t.Helper()
@@ -30,12 +31,14 @@ func fsyncKeepsTheOrder(t *testing.T) {
 		throughLog = r.log.throughLog
 		batches = r.log.batches
 		r.log.mu.Unlock()
+
 		if _, err := f.WriteAt([]byte(text), 0); err != nil {
 			t.Fatal(err)
 		}
 		if err := f.Sync(); err != nil {
 			t.Fatal(err)
 		}
+
 		g, err := there.Open("own/f", fstest.Flags{Read: true})
 		if err != nil {
 			t.Fatal(err)
@@ -45,10 +48,12 @@ func fsyncKeepsTheOrder(t *testing.T) {
 		if _, err := g.ReadAt(got, 0); err != nil || string(got) != text {
 			t.Fatalf("the log has %q, %v after fsync of %q", got, err, text)
 		}
+
 		r.log.mu.Lock()
 		defer r.log.mu.Unlock()
 		return r.log.throughLog - throughLog, r.log.batches - batches
 	}
+
 	if err := f.Sync(); err != nil { // everything until now
 		t.Fatal(err)
 	}
@@ -57,6 +62,7 @@ func fsyncKeepsTheOrder(t *testing.T) {
 			t.Errorf("%s went in %d ops and %d batches", text, throughLog, batches)
 		}
 	}
+
 	write(t, tree, "before", "")
 	if throughLog, _ := sync("four..."); throughLog != 0 {
 		t.Errorf("a commit overtook an earlier op")

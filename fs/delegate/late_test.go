@@ -62,6 +62,7 @@ func TestLateBatchUndoesNoChanges(t *testing.T) {
 		write(t, tree, name, "old")
 	}
 	r.fs.FlushAll(t.Context())
+
 	r.log.freeze()
 	for _, err := range []error{
 		tree.Remove("removed"), tree.Rename("new", "replaced"), tree.Chmod("secret", 0o644), tree.Chmod("plain", 0o640),
@@ -70,6 +71,7 @@ func TestLateBatchUndoesNoChanges(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if _, err := r.log.Local.Apply(t.Context(), meta.EndDelegation{Session: r.log.Session()}); err != nil {
 		t.Fatal(err)
 	}
@@ -77,16 +79,19 @@ func TestLateBatchUndoesNoChanges(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	other := below{fstest.Paths(bare(two, r.blocks, vfs.Options{})), "own"}
 	overwrite(t, other, "removed", "new", 0)
 	overwrite(t, other, "replaced", "new", 0)
 	if err := other.Chmod("secret", 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	r.log.hold(false)
 	if err := r.m.WaitLogged(t.Context()); err == nil {
 		t.Error("no refusal was reported")
 	}
+
 	for _, name := range []string{"removed", "replaced"} {
 		if got := text(t, other, name); got != "new" {
 			t.Errorf("%s was written by another mount and is %q", name, got)
@@ -111,6 +116,7 @@ func TestAwaitedChangesFollowOtherMounts(t *testing.T) {
 	}
 	r.fs.FlushAll(t.Context())
 	must(t, r.m.WaitLogged(t.Context()))
+
 	r.log.freeze()
 	defer r.m.WriteThrough()()
 	changes := []func() error{
@@ -118,6 +124,7 @@ func TestAwaitedChangesFollowOtherMounts(t *testing.T) {
 		func() error { return tree.Remove("b/swapped") },
 		func() error { return tree.Remove("c/written") },
 	}
+
 	results := make(chan error)
 	for i, change := range changes {
 		go func() { results <- change() }()
@@ -125,15 +132,18 @@ func TestAwaitedChangesFollowOtherMounts(t *testing.T) {
 			time.Sleep(time.Millisecond)
 		}
 	}
+
 	_, err := r.log.Local.Apply(t.Context(), meta.EndDelegation{Session: r.log.Session()})
 	must(t, err)
 	two, err := r.log.Local.Join(77, 1)
 	must(t, err)
 	other := below{fstest.Paths(bare(two, r.blocks, vfs.Options{})), "own"}
+
 	write(t, other, "a/target", "theirs")
 	must(t, other.Remove("b/swapped"))
 	write(t, other, "b/swapped", "theirs")
 	overwrite(t, other, "c/written", "theirs", 0)
+
 	r.log.hold(false)
 	for range changes {
 		if err := <-results; err != nil {

@@ -202,22 +202,26 @@ func TestMovedAppendIsNoFailure(t *testing.T) {
 		l, m, own, _, tree := built(t, func(c leased) delegate.CoherenceDriver { return between{c, &gone} },
 			delegate.Options{Refused: refused}, 0)
 		fs = own
+
 		write(t, tree, "log", "a")
 		fs.FlushAll(t.Context())
 		if err := m.WaitLogged(t.Context()); err != nil {
 			t.Fatal(err)
 		}
+
 		i := inoOf(t, tree, "log")
 		f, err := tree.Open("log", fstest.Flags{Write: true, Append: true})
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		gone.Store(true)
 		l.hold(true)
 		if err := f.Append([]byte("b")); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(3 * time.Second) // the op is in flight
+
 		if _, err := l.Local.Apply(t.Context(), meta.EndDelegation{Session: l.Session()}); err != nil {
 			t.Fatal(err)
 		}
@@ -225,6 +229,7 @@ func TestMovedAppendIsNoFailure(t *testing.T) {
 		if _, err := l.Local.Apply(t.Context(), meta.SetAttr{Ino: i, Mask: meta.SetSize, Size: 2}); err != nil {
 			t.Fatal(err)
 		}
+
 		l.hold(false)
 		time.Sleep(3 * time.Second)
 		if err := f.Close(); err != nil {

@@ -58,6 +58,7 @@ func (m *Manager) applyOp(ctx context.Context, op meta.Op, below applyFunc) (met
 	}
 
 	for {
+		// These two checks call other packages, so they come before mu is locked.
 		admitted := m.metadata.Admit(op) == nil
 		locked := m.isBesideLock(op)
 		m.lock()
@@ -76,6 +77,7 @@ func (m *Manager) applyOp(ctx context.Context, op meta.Op, below applyFunc) (met
 			return m.commitDirectly(ctx, c, t, below) // unlocks
 		}
 
+		// The wait releases mu, so the op's inodes are inspected again afterwards.
 		if !admitted || !m.hasLease() || m.isQueueFull() || m.nextIno == m.endIno {
 			m.mu.Unlock()
 			if err := m.awaitLocalReady(ctx, op); err != nil {
@@ -126,6 +128,7 @@ func (m *Manager) applyLocally(ctx context.Context, op meta.Op, t touchedInodes,
 		w = m.beginWaitLocked(l.n, l.n)
 	}
 
+	// An awaited op has no effect before the log's verdict, so finishAwaited does this for it.
 	var stale []meta.Ino
 	if !l.isAwaited() {
 		m.updateLastKnownAfter(&l)
@@ -375,6 +378,8 @@ func (m *Manager) tryLocally(l *localOp, t touchedInodes) error {
 		o.NotLast = true
 		op = o
 	}
+
+	// A slot would put a later commit of the file before this op, which would change the result.
 	if !l.fills && !commutesWithCommit(op) {
 		m.freeSlots(t.inos...)
 	}
@@ -497,6 +502,7 @@ func (m *Manager) proposeThroughLog(
 	// for queued ops that its own placeholder holds back.
 	m.freeSlots(t.inos...)
 
+	// While the inodes are busy, no local op can overtake this one.
 	after := uint64(0)
 	for _, ino := range t.inos {
 		after = max(after, m.lastOpOn[ino])

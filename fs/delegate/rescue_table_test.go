@@ -60,6 +60,7 @@ func (m mishap) play(t *testing.T, crashAt int) (crashed bool) {
 		}
 		return nil
 	}
+
 	top := m.happen(t, r, refuse)
 	session := r.log.Session()
 	if m.cause == "power cut" {
@@ -68,9 +69,11 @@ func (m mishap) play(t *testing.T, crashAt int) (crashed bool) {
 		r.j.KeepForRescue()
 		must(t, r.j.Forget())
 	}
+
 	refuse(m.refusal)
 	remains := crashAfter(t, r, dir, crashAt)
 	r.fs.LoseDelegations()
+
 	work := func(d time.Duration) (owed bool) {
 		for {
 			var err error
@@ -88,9 +91,11 @@ func (m mishap) play(t *testing.T, crashAt int) (crashed bool) {
 			redo(t, r, r.undone)
 		}
 	}
+
 	if owed := work(m.lasts); !owed && len(m.copies(t, top)) == 0 {
 		t.Errorf("crash at %d: the bytes have no copy, and do not count as waiting", crashAt)
 	}
+
 	refuse(nil)
 	owed := work(40 * time.Second)
 	if copies := m.copies(t, top); owed || len(copies) != 1 {

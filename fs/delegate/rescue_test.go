@@ -46,6 +46,7 @@ func TestMovedFileOutlastsTheLossOfItsPlace(t *testing.T) {
 						s.files.FlushAll(t.Context())
 					}
 					must(t, s.m.WaitLogged(t.Context()))
+
 					s.log.freeze()
 					if unsent != "move" {
 						write(t, s, "tmp/f", late)
@@ -53,12 +54,14 @@ func TestMovedFileOutlastsTheLossOfItsPlace(t *testing.T) {
 					if unsent == "commit" {
 						s.queueCommits(t)
 					}
+
 					if move == "rename" {
 						must(t, s.Rename("tmp/f", "new/f"))
 					} else {
 						must(t, s.Link("tmp/f", "new/f"))
 						must(t, s.Remove("tmp/f"))
 					}
+
 					other := s.sleep(t, func(other fstest.Tree, _ meta.Store) {
 						if verb, name, _ := strings.Cut(deed, " "); verb == "take" {
 							write(t, other, name, "newer")

@@ -303,6 +303,7 @@ func (m *Manager) dropBatch(b []queuedOp, refused []refusedOp) {
 		m.bytes -= q.bytes
 		m.fileBytes -= committedBy(q.op)
 		for _, k := range q.keys {
+			// A later op that is still queued may have written the key again, and its value must stay in the overlay.
 			if m.lastWriteOf[k] <= last {
 				delete(m.lastWriteOf, k)
 				logged = append(logged, k)

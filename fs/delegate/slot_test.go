@@ -22,6 +22,7 @@ func TestNamesDoNotOutliveEarlierBytes(t *testing.T) {
 		tree := r.begun(t)
 		const files, size = 100, 1000
 		dir := inoOf(t, tree, ".")
+
 		seen := 0
 		r.log.mu.Lock()
 		r.log.most = 7
@@ -46,6 +47,7 @@ func TestNamesDoNotOutliveEarlierBytes(t *testing.T) {
 			}
 		}
 		r.log.mu.Unlock()
+
 		for i := range files {
 			name := fmt.Sprint("file", i)
 			write(t, tree, name, strings.Repeat("x", size))
@@ -62,6 +64,7 @@ func TestNamesDoNotOutliveEarlierBytes(t *testing.T) {
 				}
 			}
 		}
+
 		must(t, r.m.WaitLogged(t.Context()))
 		if seen < files {
 			t.Errorf("only %d names were seen", seen)
@@ -103,6 +106,7 @@ func TestRecallsBesidePlaces(t *testing.T) {
 			w.begin()
 			old(t, w.mounts[0].log, 0) // mounts answer after the first release
 			ours, theirs := fstest.Paths(w.mounts[0].fs), fstest.Paths(w.mounts[1].fs)
+
 			for round := range 10 {
 				dir := fmt.Sprint("new", round)
 				must(t, ours.Mkdir(dir))
@@ -123,6 +127,7 @@ func TestRecallsBesidePlaces(t *testing.T) {
 					}
 					w.nap(10 * time.Millisecond)
 				}
+
 				began := time.Now()
 				names, err := theirs.List(dir)
 				must(t, err)

@@ -69,6 +69,7 @@ func explain(programs [][]call) (stuck string) {
 		done  [4]int
 		state drive
 	}
+
 	seen := map[at]bool{}
 	for todo := []at{{}}; len(todo) > 0; {
 		now := todo[len(todo)-1]
@@ -85,6 +86,7 @@ func explain(programs [][]call) (stuck string) {
 		if !left {
 			return ""
 		}
+
 		if n := now.done[0] + now.done[1] + now.done[2]; n > longest {
 			longest = n
 			stuck = fmt.Sprint("names: ", now.state)
@@ -93,6 +95,7 @@ func explain(programs [][]call) (stuck string) {
 				stuck += fmt.Sprintf("\n%d: %+v | %+v", i, p[max(0, d-3):d], p[d:min(d+3, len(p))])
 			}
 		}
+
 		for i, p := range programs {
 			if now.done[i] == len(p) || p[now.done[i]].Call > first {
 				continue

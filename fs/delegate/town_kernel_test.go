@@ -143,11 +143,13 @@ func (k *kernel) do(ctx context.Context, dir meta.Ino, o *call) error {
 			return nil
 		}
 	}
+
 	defer k.lock(dir)()
 	ino, err := k.look(ctx, p)
 	if err != nil {
 		return err
 	}
+
 	o.There = ino != 0
 	switch {
 	case o.Do == statName:
@@ -157,6 +159,7 @@ func (k *kernel) do(ctx context.Context, dir meta.Ino, o *call) error {
 		if !o.There {
 			return nil
 		}
+
 		epoch := k.era()
 		e, opened, err := k.fs.Create(ctx, vfs.Caller{}, dir, o.Name, 0o644, vfs.OpenMode{Write: true, Excl: true}, k)
 		if errors.Is(err, fault.Exist) {
@@ -167,6 +170,7 @@ func (k *kernel) do(ctx context.Context, dir meta.Ino, o *call) error {
 		if err != nil {
 			return err
 		}
+
 		o.Ino = uint64(e.Inode.Ino)
 		k.land(p, e, epoch)
 		_, _ = k.fs.Write(ctx, opened.Handle, 0, make([]byte, 1000), false)
@@ -185,6 +189,7 @@ func (k *kernel) do(ctx context.Context, dir meta.Ino, o *call) error {
 		if _, err := k.look(ctx, to); err != nil {
 			return err
 		}
+
 		err := k.fs.Rename(ctx, dir, o.Name, dir, o.To, 0)
 		o.There = err == nil
 		if !o.There {
@@ -194,6 +199,7 @@ func (k *kernel) do(ctx context.Context, dir meta.Ino, o *call) error {
 			}
 			return nil
 		}
+
 		k.mu.Lock()
 		defer k.mu.Unlock()
 		k.names[to] = k.names[p]

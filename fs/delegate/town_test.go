@@ -189,6 +189,7 @@ func newTown(t *testing.T, seed uint64, mounts int) *town {
 	if seed%4 != 0 {
 		raise(t, local, level.Newest)
 	}
+
 	w := &town{t: t, r: rand.New(rand.NewPCG(seed, 1)), begun: time.Now(), local: local, changed: make(chan struct{})}
 	blocks := fstest.NewBlocks()
 	for i := range mounts {
@@ -201,6 +202,7 @@ func newTown(t *testing.T, seed uint64, mounts int) *town {
 			Acked:  func(lease.IndexSet) {},
 			Rejoin: func() {},
 		})
+
 		j, _, err := journal.Open(t.TempDir(), l.Session(), journal.Options{Boot: on("this")})
 		must(t, err)
 		p.m = delegate.New(p.log, p.driver, delegate.Options{
@@ -208,6 +210,7 @@ func newTown(t *testing.T, seed uint64, mounts int) *town {
 			InUse:       func(ino meta.Ino) bool { return p.fs.InUse(ino) },
 			FlushClosed: func() { p.fs.FlushClosed() },
 		})
+
 		opts := options(p.m, l.Session(), j)
 		if skew := time.Duration(l.Session()%3) * 5 * time.Second; seed%4 != 0 {
 			opts.Now = func() time.Time { return time.Now().Add(skew) }
@@ -215,6 +218,7 @@ func newTown(t *testing.T, seed uint64, mounts int) *town {
 		opts.Boot = w.now
 		opts.Recall = w.recall
 		fs := fstest.NewFS(l.Machine(), p.m, blocks, p.m, opts)
+
 		p.kernel = newKernel(w, fs)
 		switch seed % 4 {
 		case 0: // an old kernel
@@ -226,6 +230,7 @@ func newTown(t *testing.T, seed uint64, mounts int) *town {
 		}
 		w.mounts = append(w.mounts, p)
 	}
+
 	for _, p := range w.mounts {
 		local.Machine().Subscribe(tell{p})
 	}
@@ -268,6 +273,7 @@ func (w *town) lead(ctx context.Context) {
 				p.end = 0
 			}
 			w.mu.Unlock()
+
 			if over {
 				if _, err := p.log.Local.Apply(ctx, meta.EndDelegation{Session: uint64(100 + i)}); err != nil {
 					panic(err)
@@ -276,6 +282,7 @@ func (w *town) lead(ctx context.Context) {
 			if cut || over {
 				continue
 			}
+
 			if !holds { // it enters the wait set, and gets a lease when it has caught up
 				w.mu.Lock()
 				p.holds = true
@@ -285,11 +292,13 @@ func (w *town) lead(ctx context.Context) {
 			if p.driver.Acked().Prefix < w.index() && p.end == 0 {
 				continue
 			}
+
 			w.mu.Lock()
 			p.end = now + lease.Length
 			w.mu.Unlock()
 			p.driver.SetLease(now + lease.Length)
 		}
+
 		w.release()
 		for _, p := range w.mounts {
 			w.mu.Lock()

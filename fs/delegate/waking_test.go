@@ -19,6 +19,7 @@ func TestDelayedFlushKeepsNewerWrites(t *testing.T) {
 			r.begun(t)
 			fs := r.newFS() // without flushes in the background
 			tree := below{fstest.Paths(fs), "own"}
+
 			want := strings.Repeat("older", 400)
 			write(t, tree, "f", want)
 			ino := inoOf(t, tree, "f")
@@ -26,6 +27,7 @@ func TestDelayedFlushKeepsNewerWrites(t *testing.T) {
 			if !fs.Unflushed(ino) {
 				t.Fatal("the flush was not delayed")
 			}
+
 			_, err := r.log.Local.Apply(ctx, meta.EndDelegation{Session: r.log.Session()})
 			must(t, err)
 			two, err := r.log.Local.Join(77, 1)
@@ -45,6 +47,7 @@ func TestDelayedFlushKeepsNewerWrites(t *testing.T) {
 			if when == "before the flush" {
 				overwrite()
 			}
+
 			fs.LoseDelegations()
 			fs.FlushAll(ctx)
 			if got := text(t, other, "f"); got != want || fs.Unflushed(ino) {

@@ -46,16 +46,19 @@ func TestXattrsAreSetHere(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	own, err := r.fs.Mkdir(ctx, vfs.Caller{}, meta.Root, "own", 0o755, nil)
 	must(err)
 	_, err = r.fs.Mkdir(ctx, vfs.Caller{}, own.Inode.Ino, "first", 0o755, nil) // reserves inode numbers
 	must(err)
 	must(r.m.BeginJournal(ctx, r.log.Session()))
 	must(r.m.WaitLogged(ctx))
+
 	r.log.mu.Lock()
 	throughLog := r.log.throughLog
 	r.log.mu.Unlock()
 	r.log.freeze()
+
 	set := func(ino meta.Ino, name string, value []byte) {
 		t.Helper()
 		must(r.fs.Setxattr(ctx, vfs.Caller{}, ino, meta.SetXattr{Name: name, Value: value}))
@@ -66,6 +69,7 @@ func TestXattrsAreSetHere(t *testing.T) {
 	if f.Inode.Mode != 0o660 {
 		t.Errorf("created with mode %o", f.Inode.Mode)
 	}
+
 	set(f.Inode.Ino, "user.a", []byte("1"))
 	set(f.Inode.Ino, "user.b", []byte("2"))
 	must(r.fs.Removexattr(ctx, f.Inode.Ino, "user.b"))
@@ -75,12 +79,14 @@ func TestXattrsAreSetHere(t *testing.T) {
 	if len(want) != 2 {
 		t.Errorf("attributes %q", want)
 	}
+
 	r.log.mu.Lock()
 	if r.log.throughLog != throughLog {
 		t.Errorf("%d ops went to the log without a batch", r.log.throughLog-throughLog)
 	}
 	r.log.dead = true // with all ops that were not sent
 	r.log.mu.Unlock()
+
 	left := r.left(dir)
 	next := r.successor("")
 	redo(t, next, left)

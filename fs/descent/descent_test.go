@@ -15,6 +15,7 @@ func TestDescentOfADeepAndWideTree(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	create := func(op meta.Create) meta.Ino {
 		res, err := d.Apply(t.Context(), op)
 		if err != nil {
@@ -22,6 +23,7 @@ func TestDescentOfADeepAndWideTree(t *testing.T) {
 		}
 		return res.Inode.Ino
 	}
+
 	want := map[string]meta.Ino{"/top": meta.Root}
 	dir := meta.Root
 	at := "/top"
@@ -33,11 +35,13 @@ func TestDescentOfADeepAndWideTree(t *testing.T) {
 		at = at + "/d"
 		want[at] = dir
 	}
+
 	v, err := d.At(0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer v.Close()
+
 	walk := Walker{List: v.List}
 	got := map[string]meta.Ino{}
 	top := meta.Dentry{Name: "/top", Inode: meta.Inode{Ino: meta.Root, Type: meta.Dir}}

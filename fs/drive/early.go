@@ -117,6 +117,8 @@ func (d *Mount) BeginEarly(ctx context.Context, fail context.CancelCauseFunc) (*
 	var server Front
 	var err error
 	inherited := d.Early.ledger().Inherited()
+
+	// An inherited mount begins only after awaitInherited, so that its programs wait for the replay.
 	if !inherited {
 		if server, err = begin(); err != nil {
 			return p, err

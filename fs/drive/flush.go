@@ -58,9 +58,11 @@ func (f *ClusterFlusher) Hold(ctx context.Context, fn func() error) (missed []st
 		return nil, err
 	}
 
+	// The number 0 means that there is no hold.
 	hold := rand.Uint64() | 1
 	began := time.Now()
 	defer func() {
+		// A silent peer would only delay the return. Its hold ends by itself.
 		reachable := slices.DeleteFunc(peers, f.Net.IsSilent)
 		f.sendToAll(context.WithoutCancel(ctx), reachable, &message.FlushRequest{Hold: hold, End: true})
 	}()

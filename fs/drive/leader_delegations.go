@@ -88,6 +88,7 @@ func (l *LeaderDuties) noteLapses(lost []uint64) (begun, expired []uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
+	// The map is built anew, so a session that has its lease again gets a new grace next time.
 	lapses := map[uint64]leaseLapse{}
 	for _, id := range lost {
 		x, known := l.lapses[id]

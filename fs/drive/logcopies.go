@@ -71,9 +71,13 @@ func (l *LogReplicaWaiter) await(
 ) (bool, error) {
 	s := l.Log.Status()
 	have := []cluster.PeerID{s.Self}
+
+	// The entry is committed, so the only voter has it.
 	if len(s.Voters) == 1 && s.Voters[0] != s.Self {
 		have = append(have, s.Voters[0])
 	}
+
+	// A commit proves that some majority has the entry. If each majority is enough, no peer has to be asked.
 	if enough(have) || (!s.Joint && len(s.Voters)%2 == 1 && everyMajority(s.Self, s.Voters, enough)) {
 		return true, nil
 	}

@@ -54,6 +54,7 @@ func TestHowLongFsyncAwaitsTheSecondLog(t *testing.T) {
 			if !c.leaderless {
 				s.Leader = voter
 			}
+
 			members := cluster.NewView(laptop, 1, []cluster.Peer{{Member: cluster.Member{ID: voter}},
 				{Member: cluster.Member{ID: second}, Stalled: c.stalled},
 				{Member: cluster.Member{ID: laptop, NoStore: true}}})
@@ -70,6 +71,7 @@ func TestHowLongFsyncAwaitsTheSecondLog(t *testing.T) {
 					}
 					return nil
 				}}
+
 			for range 2 { // the second fsync does not wait again
 				err := l.SecureNames(t.Context(), 10, placement.Layout{Copies: c.copies})
 				if took := time.Since(began).Truncate(time.Second); took != c.want || !errors.Is(err, c.err) {

@@ -42,6 +42,8 @@ func (d *Mount) retryAcrossOutages(ctx context.Context, holders []cluster.PeerID
 		}
 
 		pause := restartPoll
+
+		// The time limits below count only from the return of a leader.
 		if d.waitsForLeader() {
 			began = clock.Boot()
 			pause = waitPoll

@@ -97,6 +97,8 @@ func (d *Mount) ServeRecall(ctx context.Context, _ cluster.PeerID, _ wire.Kind, 
 		if err != nil {
 			return nil, err
 		}
+
+		// A request is passed on only once, so it cannot circle.
 		if to != d.ID.ID() {
 			m.PassOn = false
 			return &message.RecallReply{}, d.Net.Call(ctx, to, &m, &message.RecallReply{})

@@ -55,12 +55,16 @@ func (d *Mount) RenewSessionIfEnded(ctx context.Context, renewed func(session ui
 			"another machine runs as this peer by now: the machine was cloned, or its data directory copied"),
 			"on the copy: %s", d.Data.RejoinAdvice())
 	}
+
+	// After the last request, this peer's state needs some time to show the new session.
 	if _, member := d.Roster.Member(d.ID.ID()); !member || time.Since(session.Asked) < statelog.OpenRetryDelay {
 		return nil
 	}
 
 	d.Log.Warn("the session ended during a long absence; a new one begins")
 	id := statelog.RandomSession()
+
+	// The incarnation must grow, even if the clock was set back.
 	session.Number = max(session.Number+1, uint64(time.Now().UnixNano()))
 	session.Asked = time.Now()
 	session.ID.Store(id)

@@ -139,6 +139,8 @@ func (d *Mount) endWaits(ctx context.Context, front waitEnder, flushed <-chan st
 	for last, released := began, false; clock.Sleep(ctx, sleepPoll); {
 		now := time.Now()
 		elapsed := now.Sub(began)
+
+		// The boot clock goes on during a suspension, and the monotonic clock does not.
 		if clock.Boot()-beganBoot-time.Since(began) > sleptMin || now.Sub(last) > frozenMin {
 			return
 		}

@@ -66,6 +66,7 @@ func TestMapIsAnArrayOfBlocks(t *testing.T) {
 	r := rand.New(rand.NewPCG(s, 1))
 	var m Map
 	f := make(model, fileBlocks)
+
 	for n := uint64(1); n < 4000; n++ {
 		switch r.IntN(4) {
 		case 0:
@@ -100,6 +101,7 @@ func TestMapIsAnArrayOfBlocks(t *testing.T) {
 			f.put(e)
 			m = next
 		}
+
 		if got := modelOf(t, m, fileBlocks); !slices.Equal(got, f) {
 			t.Fatalf("step %d: map shows\n%v\nwant\n%v", n, got, f)
 		}

@@ -182,6 +182,7 @@ func TestTableMatchesByteModel(t *testing.T) {
 				want = m.wake()
 				woken = tab.Release(l.Owner, l.Whole, l.From, l.End)
 			}
+
 			slices.Sort(want)
 			if got := idsOf(woken); !slices.Equal(got, want) {
 				t.Fatalf("woken %v, want %v", got, want)
@@ -192,6 +193,7 @@ func TestTableMatchesByteModel(t *testing.T) {
 			if !slices.EqualFunc(tab.Waits, m.waits, func(a, b Waiter) bool { return a == b }) {
 				t.Fatalf("waits\n%v, want\n%v", tab.Waits, m.waits)
 			}
+
 			again, err := Decode(tab.Append(nil))
 			if err != nil || !slices.Equal(again.Held, tab.Held) || !slices.Equal(again.Waits, tab.Waits) {
 				t.Fatalf("decoded %+v, %v", again, err)

@@ -53,6 +53,8 @@ func (a *opApplier) acquire(op AcquireDelegations) error {
 		if marks {
 			n.replay.holder = a.c.Session
 		}
+
+		// The new holder adopts the rights as they are now, so its own late ops do not yield to them.
 		if n.replay.rights != 0 {
 			n.replay.rights = a.c.Session
 		}

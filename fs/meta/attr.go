@@ -25,6 +25,7 @@ func (a *opApplier) setAttr(op SetAttr) error {
 
 // applyAttrs sets the attributes in op's mask, except the size, and everything that follows from them.
 func (a *opApplier) applyAttrs(n *loadedInode, op SetAttr) error {
+	// Attributes that only follow from a write do not make the session the inode's setter.
 	if op.Mask&^writeAttrsMask != 0 {
 		if err := a.markSetter(n, op.Mask&SetRights != 0); err != nil {
 			return err
@@ -37,6 +38,7 @@ func (a *opApplier) applyAttrs(n *loadedInode, op SetAttr) error {
 	a.touch(n)
 	a.change.NewLayout = a.change.NewLayout || op.Mask&SetLayout != 0
 
+	// The files below the directory still have the old redundancy.
 	if n.Type == Dir && n.Layout.Redundancy() != oldRedundancy {
 		if err := a.scheduleRelayout(n.Ino, oldRedundancy); err != nil {
 			return err
@@ -48,6 +50,7 @@ func (a *opApplier) applyAttrs(n *loadedInode, op SetAttr) error {
 		}
 	}
 
+	// As on Linux, a new owner or size removes the file's capabilities.
 	if op.Mask&(SetUID|SetGID|SetSize) != 0 {
 		if err := a.dropCapability(n); err != nil {
 			return err
@@ -163,6 +166,8 @@ func (a *opApplier) setAccessTimes(op SetAccessTimes) error {
 		if err != nil {
 			return err
 		}
+
+		// A file that is gone or delegated to another mount does not fail the rest of the list.
 		if n == nil || (n.DelegatedTo != 0 && n.DelegatedTo != a.c.Session) {
 			continue
 		}

@@ -81,6 +81,7 @@ func (l backlink) findDentry(r stateReader, ino Ino, all []backlink) (found stor
 		return found, err
 	}
 
+	// The first 12 bytes of the key end with the 16 bits of the cursor that a rough backlink has.
 	err = scan(r, key[:12:12], key, func(k, b []byte) (more bool, err error) {
 		e, err := decodeDent(DirCursor(uint64At(k, 10)), b)
 		if e.ino == ino && !slices.Contains(all, backlink{LiveIno(l.dir), e.cursor}) {
@@ -108,6 +109,8 @@ func backlinks(r stateReader, n *Inode) (list []backlink, complete bool, err err
 	if n.backlink != (backlink{}) {
 		list = append(list, n.backlink)
 	}
+
+	// Only further hard links have keys, so most inodes need no scan.
 	if len(list) < n.nameCount() {
 		err = r.Scan(backlinkPrefix(n.Ino), nil, func(k, _ []byte) bool {
 			list = append(list, backlink{Ino(uint64At(k, 10)), DirCursor(uint64At(k, 18))})
@@ -135,6 +138,8 @@ func (a *opApplier) addBacklink(n *loadedInode, l backlink) error {
 	if formatLevel, err := a.encoder.levelIn(a.tx); err != nil || formatLevel < level.Safety {
 		return err
 	}
+
+	// The inode has room for one backlink. Further ones get keys.
 	if n.backlink != (backlink{}) {
 		return a.tx.Set(backlinkKey(n.Ino, l), nil)
 	}

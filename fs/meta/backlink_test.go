@@ -19,10 +19,12 @@ func (w *world) compareNames(v *FullView) {
 			want[ino] = append(want[ino], NameInDir{dir, name})
 		}
 	}
+
 	all, err := v.AllBacklinked()
 	if err != nil {
 		w.t.Fatal(err)
 	}
+
 	keys := 0
 	for ino := range w.m.files {
 		got, complete, err := v.Names(ino)
@@ -38,6 +40,7 @@ func (w *world) compareNames(v *FullView) {
 		if w.stat(ino).backlink != (backlink{}) {
 			keys--
 		}
+
 		paths, err := v.Paths(ino)
 		if err != nil || (paths[0] == "") != (len(want[ino]) == 0 && ino != Root) {
 			w.t.Fatalf("inode %d with the names %v has the path %q (%v)", ino, want[ino], paths, err)
@@ -64,11 +67,13 @@ func TestOlderNamesGetBacklinks(t *testing.T) {
 		op := Create{Dir: late, Name: fmt.Sprint(i), Type: Symlink, Target: strings.Repeat("x", TargetMax)}
 		want[d.do(op).Inode.Ino] = op.Name
 	}
+
 	file := d.do(Create{Dir: late, Name: "file", Type: File}).Inode.Ino
 	for i := range DropMax {
 		d.do(Link{Ino: file, Dir: late, Name: fmt.Sprint("link", i)})
 	}
 	before := d.stat(file)
+
 	d.fact(state.SetLevel{Level: level.Safety})
 	if !d.do(AddBacklinks{}).More {
 		t.Fatal("one op did everything")
@@ -80,6 +85,7 @@ func TestOlderNamesGetBacklinks(t *testing.T) {
 	}
 	for d.do(AddBacklinks{}).More {
 	}
+
 	v := d.view()
 	defer v.Close()
 	if all, err := v.AllBacklinked(); err != nil || !all {
@@ -94,6 +100,7 @@ func TestOlderNamesGetBacklinks(t *testing.T) {
 			t.Fatalf("%q (%v), want %q", path, err, dir+name)
 		}
 	}
+
 	if names, complete, err := v.Names(file); err != nil || !complete || len(names) != DropMax+1 {
 		t.Fatalf("%d names, complete: %v, %v", len(names), complete, err)
 	}

@@ -47,7 +47,10 @@ func (a *opApplier) addBacklinks(AddBacklinks) (Result, error) {
 
 	var keys [][]byte
 	var inos []Ino
+
+	// The scan reads one key more than the op may handle. The next op begins at that key.
 	err = scan(a.tx, keyPrefix('d'), from, func(k, b []byte) (bool, error) {
+		// The inodes of the live drive sort first, so the walk ends at the first other slot.
 		if Ino(uint64At(k, 2)).slot() != liveSlot {
 			return false, nil
 		}

@@ -36,6 +36,8 @@ func TryOp(l *WriteLayer, session, n uint64, op Op) (Result, *Change, error) {
 // tryOp carries out op, and leaves only its writes in w.
 func (a *opApplier) tryOp(w *opWriteBuffer, session, n uint64, op Op) (Result, *Change, error) {
 	w.reset()
+
+	// The op has no log index yet, so it gets one that is later than every real index.
 	a.begin(w, state.ProposalContext{Index: 1<<62 + n, Session: session})
 	a.history.eraLoaded = true // as if there were no snapshots: only the log saves history
 	a.isTry = true
@@ -209,6 +211,8 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 		if err := writes.flush(); err != nil {
 			return nil, nil, err
 		}
+
+		// The commit has succeeded, but into a file without a name. Its mount must learn that, to rescue the bytes.
 		if c, isCommit := op.(Commit); isCommit && r.Inode.Ino == c.Ino && r.Inode.Nlink == 0 &&
 			r.Inode.DelegatedTo == 0 {
 			failedOps = append(failedOps, FailedOp{Op: n})
@@ -227,6 +231,7 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 		}
 	}
 
+	// A batch with Upto 0 ends the journal.
 	if b.Upto == 0 {
 		err = tx.Delete(key)
 	} else {
@@ -267,6 +272,7 @@ func (c conflictChecker) checkConflicts(r stateReader, op Op) (Op, error) {
 		return op, nil
 	}
 
+	// While the batch's mount has the delegation, no other mount can have changed the inode.
 	n, ok, err := getInode(r, ino)
 	if err != nil || !ok || n.DelegatedTo == c.journal || n.DelegatedTo == c.proposer {
 		return op, err

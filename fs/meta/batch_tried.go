@@ -115,6 +115,8 @@ func (c conflictChecker) admitOp(r stateReader, op Op) (Op, error) {
 		if err != nil {
 			return op, err
 		}
+
+		// Nobody has written to the inode since the try, or set its rights, so the sessions need not be read.
 		if !found || (n.DataGen <= t.Index && n.replay.rights == 0) {
 			continue
 		}

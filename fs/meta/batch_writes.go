@@ -63,6 +63,7 @@ func (w *opWriteBuffer) add(x keyWrite) error {
 		return x.applyTo(w.asLayer())
 	}
 
+	// The caller may reuse its key and value, so the list keeps copies.
 	start := len(w.bytes)
 	w.bytes = append(append(w.bytes, x.key...), x.value...)
 	x.key, x.value = w.bytes[start:start+len(x.key)], w.bytes[start+len(x.key):]
@@ -109,6 +110,7 @@ func (w *opWriteBuffer) each(fn func(key, value []byte, set bool)) {
 		w.layer.Writes().Each(fn)
 		return
 	}
+	// A WriteLayer returns its keys in order, and the list must do the same.
 	slices.SortFunc(w.list, func(a, b keyWrite) int { return bytes.Compare(a.key, b.key) })
 	for _, x := range w.list {
 		fn(x.key, x.value, x.set)

@@ -97,11 +97,13 @@ func BenchmarkScattered(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	ctx := context.Background()
 	r, err := l.Apply(ctx, Create{Dir: Root, Name: "f", Type: File, Mode: 0o644, Time: 1})
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	made := uint64(0)
 	commit := func(es ...extent.Extent) {
 		made++
@@ -116,9 +118,11 @@ func BenchmarkScattered(b *testing.B) {
 		}
 		s.SetFloor(l.Index())
 	}
+
 	for i := range int64(64) {
 		commit(extent.Extent{Off: i * window, Span: blockstore.Span{Count: blockstore.MaxBlocks}})
 	}
+
 	rng := rand.New(rand.NewPCG(1, 1))
 	b.ReportAllocs()
 	for b.Loop() {

@@ -47,6 +47,8 @@ func (c *HistogramCache) Applied(a state.AppliedEntry) {
 			c.lastBucketChange = a.Index
 		}
 	}
+
+	// A change of the members can alter the verdict on every bucket.
 	if c.lastIndex == 0 || len(c.changed) > changedBucketsMax || slices.ContainsFunc(a.Keys, state.IsMemberKey) {
 		c.invalidUpTo = a.Index
 		c.changed = nil
@@ -78,6 +80,8 @@ func (c *HistogramCache) Safety(v *FullView) (s SafetySummary, err error) {
 
 	same, err := c.isSafetyUnchanged(v)
 	s = c.safety
+
+	// Pending moves are not in the histogram, so they are read each time.
 	if err == nil && same {
 		s.Moving, err = v.HasPendingMoves()
 	} else if err == nil {
@@ -91,6 +95,7 @@ func (c *HistogramCache) Safety(v *FullView) (s SafetySummary, err error) {
 	c.safetyIndex = v.index
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	// The summary now includes these changes.
 	maps.DeleteFunc(c.changed, func(_ string, index uint64) bool { return index <= v.index })
 	s.Spares = slices.Clone(s.Spares)
 	return s, nil

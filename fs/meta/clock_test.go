@@ -24,6 +24,7 @@ func TestTimesFollowACorrectedClock(t *testing.T) {
 		d.fact(state.SetLevel{Level: c.level})
 		d.clock = int64(now)
 		wrong := now + Time(c.ahead)
+
 		for name, change := range map[string]func(Ino) Op{
 			"chmod":    func(i Ino) Op { return SetAttr{Ino: i, Mask: SetMode, Mode: 0o600, Time: now} },
 			"truncate": func(i Ino) Op { return SetAttr{Ino: i, Mask: SetSize, Size: 1, Time: now} },
@@ -40,6 +41,7 @@ func TestTimesFollowACorrectedClock(t *testing.T) {
 			ino := d.do(made).Inode.Ino
 			d.do(SetXattr{Ino: ino, Name: "user.a", Time: wrong})
 			d.do(change(ino))
+
 			got := d.stat(ino).Ctime
 			if name == "read" {
 				got = d.stat(ino).Atime

@@ -84,6 +84,8 @@ func checkClone(src, dst *loadedInode, op CloneRange) error {
 	if err := checkRange("clone", dst, op.DstOff, op.N); err != nil {
 		return err
 	}
+
+	// A range that ends inside a block still replaces that whole block.
 	distance := op.SrcOff - op.DstOff
 	switch {
 	case src == dst && max(distance, -distance) < extent.Ceil(op.N):
@@ -119,6 +121,7 @@ func (a *opApplier) cloneRecords(
 
 	end := op.SrcOff + op.N
 	for _, rec := range list {
+		// Inline bytes can only be the first block of a file.
 		if rec.Inline != "" && op.DstOff != 0 {
 			return nil, fault.New("clone", fault.Unsupported, "the first block of inode %d is in it", op.Src)
 		}
@@ -131,6 +134,8 @@ func (a *opApplier) cloneRecords(
 		}
 
 		c, _ := rec.Clip(op.SrcOff, end)
+
+		// If the range ends inside a block, the rest of that block must read as zeros in the copy.
 		if rest := uint16(end % blockstore.Size); rest != 0 && c.End() > end && (c.Tail == 0 || c.Tail > rest) {
 			c.Tail = rest
 		}
@@ -224,6 +229,7 @@ func (a *opApplier) retireClone(src, dst *loadedInode, copies []mapRecord, repla
 		}
 	}
 
+	// Data that a peer has missed while it was away counts as unsynced, too.
 	unsynced, err := a.isMissedByAny(LiveIno(src.Ino), peers)
 	if err == nil && !unsynced && len(copies) > 0 {
 		unsynced, err = isUnsynced(a.tx, LiveIno(src.Ino))

@@ -74,6 +74,7 @@ func (w *world) replace() {
 	if len(m) == 0 {
 		return
 	}
+
 	old := m[w.r.IntN(len(m))]
 	if old.Inline != "" {
 		next := w.extent(0, 1, 1)
@@ -81,6 +82,7 @@ func (w *world) replace() {
 		w.refuse(fault.Unsupported, ReplaceExtents{Ino: i, Old: []extent.Extent{next}, New: []extent.Extent{old}})
 		return
 	}
+
 	next := old
 	peers := old.Location.Peers
 	how := w.r.IntN(3)
@@ -108,6 +110,7 @@ func (w *world) replace() {
 		w.blocks[next.Span.Extent] = slices.Clone(w.blocks[old.Span.Extent][old.Span.First*512:][:old.Span.Bytes()])
 		w.notes[next.Span.Extent] = blockstore.ExtentOwner{Ino: uint64(i), Off: next.Off}
 	}
+
 	_, err := w.Apply(context.Background(), ReplaceExtents{Ino: i, Old: []extent.Extent{old},
 		New: []extent.Extent{next}})
 	if err == nil {
@@ -176,6 +179,7 @@ func TestTallies(t *testing.T) {
 					t.Fatalf("gone %v, want %v", gone, set)
 				}
 			}
+
 			var got [40]uint32
 			for i, x := range ts {
 				if x.first >= x.end || x.refs == 0 ||
@@ -189,6 +193,7 @@ func TestTallies(t *testing.T) {
 			if got != want {
 				t.Fatalf("%v, want %v", got, want)
 			}
+
 			again, err := decodeRefCounts(ts.encode())
 			if err != nil || !slices.Equal(again, ts) {
 				t.Fatalf("%v became %v, %v", ts, again, err)
@@ -259,6 +264,7 @@ func TestReplicasOfSharedExtents(t *testing.T) {
 	e := d.extent(0, 8, 2)
 	d.write(a, e)
 	d.do(CloneRange{Src: a, Dst: b, N: 8 * 512})
+
 	move := func(f Ino, peers ...cluster.PeerID) error {
 		old := d.extents(f)[0]
 		next := old
@@ -267,6 +273,7 @@ func TestReplicasOfSharedExtents(t *testing.T) {
 			ReplaceExtents{Ino: f, Old: []extent.Extent{old}, New: []extent.Extent{next}})
 		return err
 	}
+
 	p := e.Location.Peers[0]
 	q := e.Location.Peers[1]
 	r := withoutPeers(d.peers, e.Location.Peers)[0]
@@ -277,18 +284,21 @@ func TestReplicasOfSharedExtents(t *testing.T) {
 	if f := d.freedOn(); len(f) != 0 {
 		t.Fatalf("freed %v on a peer that b needs", f)
 	}
+
 	if err := move(b, q); err != nil {
 		t.Fatal(err)
 	}
 	if f := d.freedOn(); len(f) != 1 || f[p] != 8 {
 		t.Fatalf("freed %v", f)
 	}
+
 	if err := move(a, q, r, p); !errors.Is(err, fault.Conflict) {
 		t.Fatalf("a replica that is being deleted was used: %v", err)
 	}
 	if err := move(b, q, r); err != nil {
 		t.Fatal(err)
 	}
+
 	v := d.view()
 	defer v.Close()
 	list, err := v.Shared(e.Span.Extent)

@@ -24,6 +24,8 @@ func (a *opApplier) commit(op Commit) error {
 	if err != nil {
 		return err
 	}
+
+	// All conflicts are checked against the map before any record changes.
 	if err := a.checkYield(n, cs, op); err != nil {
 		return err
 	}
@@ -45,12 +47,16 @@ func (a *opApplier) commit(op Commit) error {
 	if err := a.retireReplaced(n, op, withoutReused(replaced, op.Extents)); err != nil {
 		return err
 	}
+
+	// A commit that overwrites the whole file ends an earlier loss of its end.
 	if err := a.settleLossIf(!op.Append && coverAll(op.Extents, n.Size), n); err != nil {
 		return err
 	}
 
 	grown := op.End > n.Size
 	n.Size = max(n.Size, op.End)
+
+	// A commit that only sets attributes or ends a delegation is no write.
 	if len(op.Extents) > 0 || grown {
 		a.noteWrite(n, op.Time, op.Append)
 		a.noteReplacedRanges(n, op.Ranges()...)
@@ -66,6 +72,8 @@ func (a *opApplier) commit(op Commit) error {
 	}
 
 	a.markRecord(n, op)
+
+	// Another session may have the delegation by now, and keeps it.
 	if op.EndDelegation && n.DelegatedTo != 0 && n.DelegatedTo == a.c.Session {
 		return a.undelegate(n)
 	}
@@ -156,6 +164,7 @@ func (a *opApplier) insertExtents(
 		from := list[0].Off
 		to := list[runLen-1].End()
 
+		// Both lists are sorted, so a record that ends before this run lies under no later run either.
 		for len(old) > 0 && old[0].End() <= from {
 			old = old[1:]
 		}
@@ -224,6 +233,8 @@ func recordsUnder(r stateReader, n *Inode, list []extent.Extent) (under []mapRec
 			}
 
 			gap := list[0].Off - rec.End()
+
+			// The mean size of the records so far estimates how many of them lie in the gap.
 			rescan = gap > 0 && (passed > 2*scanSkipMax || gap > scanSkipMax*(size/seen))
 			return !rescan
 		})
@@ -305,6 +316,7 @@ func (a *opApplier) retireReplaced(n *loadedInode, op Commit, replaced []FreedSp
 	var peers []cluster.PeerID
 	var last []cluster.PeerID
 	for _, e := range op.Extents {
+		// Neighbouring extents mostly have the same peers, so only changes are collected.
 		if !slices.Equal(last, e.Location.Peers) {
 			peers = append(peers, e.Location.Peers...)
 			last = e.Location.Peers
@@ -360,6 +372,8 @@ func unusedParts(f FreedSpan, list []extent.Extent) []FreedSpan {
 				rest = append(rest, unusedParts(FreedSpan{Span: s, Peers: f.Peers}, list[i+1:])...)
 			}
 		}
+
+		// The blocks that both use are freed only on the peers that the new record does not name.
 		if ps := withoutPeers(f.Peers, e.Location.Peers); len(ps) > 0 {
 			rest = append(rest, FreedSpan{
 				Span: blockstore.Span{Extent: f.Span.Extent, First: from, Count: to - from}, Peers: ps,

@@ -12,6 +12,8 @@ import (
 // CreateConflictCopy applies op under the first free name like "letter.conflict-1.txt", and returns that name.
 func CreateConflictCopy(op Create, apply func(Op) (Result, error)) (name string, r Result, err error) {
 	ext := path.Ext(op.Name)
+
+	// A name like ".profile" has no extension, and a very long one would leave no room for the stem.
 	if ext == op.Name || len(ext) > NameMax/2 {
 		ext = ""
 	}
@@ -21,6 +23,7 @@ func CreateConflictCopy(op Create, apply func(Op) (Result, error)) (name string,
 	for n := 1; ; n++ {
 		suffix := fmt.Sprintf(".conflict-%d%s", n, ext)
 		if room := NameMax - len(suffix); len(stem) > room {
+			// The cut may divide a character.
 			stem = strings.ToValidUTF8(stem[:room], "")
 		}
 		op.Name = stem + suffix

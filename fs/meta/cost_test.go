@@ -89,11 +89,13 @@ func tinyFiles(t *testing.T, s kv.Store, now uint32, n int) {
 	if _, err := l.Propose(state.Encode(state.SetLevel{Level: now})); err != nil {
 		t.Fatal(err)
 	}
+
 	ctx := context.Background()
 	first, err := l.Apply(ctx, ReserveInos{Count: uint64(n)})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r := rand.New(rand.NewPCG(1, 2))
 	data := make([]byte, 100)
 	b := Batch{For: l.Session()}
@@ -101,6 +103,7 @@ func tinyFiles(t *testing.T, s kv.Store, now uint32, n int) {
 		for k := range data {
 			data[k] = byte(r.Uint32())
 		}
+
 		clock = clock.Add(time.Duration(100_000 + r.IntN(100_000)))
 		made := Time(clock.UnixNano())
 		ino := first.Inode.Ino + Ino(i)
@@ -111,6 +114,7 @@ func tinyFiles(t *testing.T, s kv.Store, now uint32, n int) {
 			e = extent.Extent{Span: blockstore.Span{Extent: id, Count: 1},
 				Location: placement.Location{Data: 1, Peers: l.peers[:2], Key: 1, Blocks: 1}}
 		}
+
 		b.Ops = append(b.Ops, Create{Dir: Root, Name: fmt.Sprintf("file-%d", i), Type: File, Mode: 0o644, UID: 1000,
 			GID: 1000, Time: made, Delegate: true, Ino: ino},
 			Commit{Ino: ino, Extents: []extent.Extent{e}, End: 100, Mtime: made + 30_000, Time: made + 30_000,
@@ -133,11 +137,13 @@ func mapBytes(t *testing.T, s kv.Store, blocks uint32, n int) (bytes int) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx := context.Background()
 	r, err := l.Apply(ctx, Create{Dir: Root, Name: "f", Type: File, Mode: 0o644, Time: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ino := r.Inode.Ino
 	var id blockstore.ID
 	for at, size := 0, int64(0); at < n; {
@@ -158,6 +164,7 @@ func mapBytes(t *testing.T, s kv.Store, blocks uint32, n int) (bytes int) {
 			t.Fatal(err)
 		}
 	}
+
 	v := s.At(s.Newest())
 	defer v.Close()
 	if err := v.Scan(extentPrefix(ino), nil, func(k, b []byte) bool {

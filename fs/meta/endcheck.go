@@ -78,6 +78,7 @@ func getEndChecks(r stateReader, ino Ino) (EndCheckList, error) {
 	checks := make(EndCheckList, d.Count(endChecksMax))
 	for i := range checks {
 		c := readEndCheck(d)
+		// A removed peer will never report, so the check does not wait for it.
 		c.Waiting = slices.DeleteFunc(c.Waiting, func(p cluster.PeerID) bool { return !isMember(members, p) })
 		checks[i] = c
 	}

@@ -39,6 +39,8 @@ func (a *opApplier) endDelegation(op EndDelegation) (r Result, err error) {
 		}
 
 		bytes += inodeBytesApprox + len(n.Target) + len(n.Aside.Former.Name)
+
+		// Only the end of all delegations may stop early. A list is limited by ListMax.
 		if all && bytes > opBytesMax {
 			r.More = true
 			break
@@ -76,6 +78,8 @@ func (a *opApplier) reap(op ReapOrphans) (r Result, err error) {
 		if err != nil {
 			return Result{}, err
 		}
+
+		// The leader has made the list from an earlier state, so each inode is checked again.
 		if n == nil || !n.IsOrphan() || n.IsNewTmpfile() {
 			continue
 		}
@@ -241,6 +245,8 @@ func (a *opApplier) dropFreedOfNonMembers() error {
 		if err != nil || !found {
 			return a.deleteAll(keys, err)
 		}
+
+		// The lists of this member stay, so the next scan begins after its last possible key.
 		from = freedKey(next, ^uint64(0), ^uint32(0), ^uint16(0))
 	}
 }

@@ -143,6 +143,7 @@ func (h *history) op() Op {
 		return CloneRange{Src: h.ino(), Dst: h.ino(), SrcOff: 512 * h.r.Int64N(4),
 			DstOff: 512 * h.r.Int64N(12), N: 1 + h.r.Int64N(1500), Time: now}
 	}
+
 	op := Commit{Ino: h.ino(), Time: now, TruncGen: h.r.Uint64N(3), Synced: h.r.IntN(4) == 0}
 	at := h.r.Int64N(10)
 	for range 1 + h.r.IntN(3) {
@@ -194,6 +195,7 @@ func TestEqualEntriesMakeEqualStates(t *testing.T) {
 	for i, s := range stores {
 		machines[i] = machine(t, s)
 	}
+
 	const restarts, joins = 2, 3 // the machine that restarts, and the one that starts from a snapshot
 	h := newHistory(s)
 	ok := 0
@@ -210,6 +212,7 @@ func TestEqualEntriesMakeEqualStates(t *testing.T) {
 			}
 			snap.Close()
 		}
+
 		var want [][]byte
 		for i, m := range machines {
 			if i == joins && n < 300 {
@@ -236,6 +239,7 @@ func TestEqualEntriesMakeEqualStates(t *testing.T) {
 			}
 		}
 	}
+
 	want := dumpOf(t, stores[0])
 	for i, s := range stores[1:] {
 		if got := dumpOf(t, s); !bytes.Equal(got, want) {

@@ -60,6 +60,7 @@ func (a *opApplier) applyWithEvents(op Op) (Result, error) {
 		return k.apply(a, op)
 	}
 
+	// The op may change the rights, and the event needs the earlier ones.
 	var accessBefore *acl.FilePerms
 	target := k.touches(op).Overwrites
 	if target != 0 {

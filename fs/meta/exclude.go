@@ -128,6 +128,8 @@ func excludedDirsBelow(r stateReader, top Ino) (list excludedDirList, err error)
 		if err != nil {
 			return "", err
 		}
+
+		// A directory inside another excluded one is left out with that one.
 		if len(links) > 0 && !slices.ContainsFunc(links, inExcluded) {
 			list = list.with(excludedDir{dir, links[0]})
 		}

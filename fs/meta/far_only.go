@@ -60,6 +60,7 @@ func (a *opApplier) keepFarOnly(op KeepFarOnly) error {
 	if err != nil {
 		return err
 	}
+	// The plan holds only for the far states on which it was made.
 	if !slices.EqualFunc(f.List, op.States, func(s FarState, n uint64) bool { return s.Number == n }) {
 		return fault.New("far state", fault.Conflict, "the states have changed")
 	}
@@ -106,6 +107,8 @@ func (a *opApplier) makeFarOnly(n *loadedInode, rec mapRecord, j *placement.Safe
 	next.goal = farOnlyGoal
 	next.Location.Peers = far
 	gone := rec.toFreedSpan()
+
+	// A shared record gives up its references on all peers below, so the far peers get new ones first.
 	if rec.shared {
 		err = a.addRefs(rec.Span, far)
 	} else {
@@ -163,6 +166,8 @@ func (v *FullView) PlanFarOnly(places []WalkPosition) (op KeepFarOnly, err error
 	var seenBy uint64 // the newest listed snapshot that reads the shadow
 	for _, at := range places {
 		rec, found, err := getRecord(v.r, at.Ino, at.End)
+
+		// The places are in order, so each shadow's snapshots are looked up once.
 		if found && at.Ino != shadow {
 			var file Ino
 			if file, seenBy, err = v.fileOfShadow(at.Ino); err == nil {

@@ -121,6 +121,8 @@ func (a *opApplier) advanceFarState(f *FarStates, op AdvanceFarState) error {
 	case op.Step == FarArrived:
 		s.Holders = sortPeers(append(s.Holders, op.Peer))
 		s.Gapped = withoutPeers(s.Gapped, []cluster.PeerID{op.Peer})
+
+		// The older state is needed until each of its holders has the newer one without gaps.
 		if older := f.List[0]; i > 0 && len(withoutPeers(older.Holders, withoutPeers(s.Holders, s.Gapped))) == 0 {
 			return a.advanceFarState(f, AdvanceFarState{Number: older.Number, Step: FarObsolete})
 		}
@@ -135,6 +137,7 @@ func (a *opApplier) advanceFarState(f *FarStates, op AdvanceFarState) error {
 		err = fault.New("far state", fault.Invalid, "step %d", op.Step)
 	}
 
+	// Only the steps that end a far state come this far.
 	f.Current = f.Current && s != f.Newest()
 	f.List = slices.Delete(f.List, i, i+1)
 	return err
@@ -149,6 +152,8 @@ func (a *opApplier) publishFarState(s *FarState, snapshots []Snapshot) error {
 	if err != nil {
 		return err
 	}
+
+	// An ordinary snapshot may have that name already.
 	for s.Name = s.PublicName(); findSnapshot(snapshots, Root, s.Name) >= 0; {
 		s.Name += "+"
 	}

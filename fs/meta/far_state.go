@@ -134,6 +134,7 @@ func (f *FarStates) Unfinished() *FarState {
 // over all maps unless nothing waits for the peer. One view must serve the whole walk, because records move between
 // maps.
 func (v *FullView) HasFarState(id cluster.PeerID, s *FarState) (bool, error) {
+	// Bytes from before s must not wait for a sync, or have been missed by this peer.
 	if lowest, found, err := v.UnsyncedCommits(); err != nil || (found && lowest <= s.Index) {
 		return false, err
 	}

@@ -45,10 +45,12 @@ func TestTruncationIsImmediate(t *testing.T) {
 	if m := d.extents(f); len(m) != 100 || d.stat(f).Blocks != 100 {
 		t.Fatalf("%d extents are visible, %d blocks", len(m), d.stat(f).Blocks)
 	}
+
 	d.do(SetAttr{Ino: f, Mask: SetSize, Size: 5000 * 512})
 	if m := d.extents(f); len(m) != 100 {
 		t.Fatalf("%d extents came back", len(m))
 	}
+
 	fresh := []extent.Extent{d.extent(2000, 3, 1), d.extent(4998, 2, 1)}
 	d.write(f, fresh[:1]...)
 	d.do(SetAttr{Ino: f, Mask: SetSize, Size: 4999 * 512}) // truncates before the first truncation is trimmed
@@ -58,11 +60,13 @@ func TestTruncationIsImmediate(t *testing.T) {
 	if m := d.extents(f); !slices.EqualFunc(m, want, extent.Extent.Same) {
 		t.Fatalf("%d extents", len(m))
 	}
+
 	v := d.view()
 	if p, err := v.TrimPending(0, 9); err != nil || !slices.Equal(p, []Ino{f}) {
 		t.Fatal(p, err)
 	}
 	v.Close()
+
 	rounds := 1
 	for d.do(TrimTruncated{Ino: f}).More {
 		rounds++
@@ -70,6 +74,7 @@ func TestTruncationIsImmediate(t *testing.T) {
 	if m := d.extents(f); !slices.EqualFunc(m, want, extent.Extent.Same) || rounds < 3 {
 		t.Fatalf("%d extents after %d trims", len(m), rounds)
 	}
+
 	if n := d.stat(f); n.Blocks != 105 {
 		t.Fatalf("%d blocks", n.Blocks)
 	}
@@ -90,6 +95,7 @@ func TestBlocksOfATruncatedFile(t *testing.T) {
 	f := d.file("f")
 	const all = 2*doomScanMax + 4*DropMax
 	d.fill(f, all)
+
 	exact := func(want int64) {
 		t.Helper()
 		v := d.view()
@@ -102,20 +108,24 @@ func TestBlocksOfATruncatedFile(t *testing.T) {
 			t.Fatalf("%d blocks, want %d, %v", n, want, err)
 		}
 	}
+
 	size := int64(all / 2)
 	cut := func(to int64) {
 		t.Helper()
 		d.do(SetAttr{Ino: f, Mask: SetSize, Size: to * 512})
 	}
+
 	cut(size)
 	if !d.stat(f).blocksTooHigh {
 		t.Fatal("the truncation has counted the pieces, so the test proves nothing")
 	}
 	exact(size)
+
 	d.write(f, d.extent(size+5, 3, 1)) // overwrites a part that is left to TrimTruncated
 	exact(size + 3)
 	d.do(TrimTruncated{Ino: f})
 	exact(size + 3)
+
 	cut(size - 10)
 	exact(size - 10)
 	for d.do(TrimTruncated{Ino: f}).More {
@@ -124,6 +134,7 @@ func TestBlocksOfATruncatedFile(t *testing.T) {
 	if st := d.stat(f); st.blocksTooHigh || st.Blocks != uint64(size-10) {
 		t.Fatalf("in the end %d blocks, rough: %v", st.Blocks, st.blocksTooHigh)
 	}
+
 	cut(all)
 	d.write(f, d.extent(all-1, 1, 1))
 	exact(size - 9)
@@ -280,6 +291,7 @@ func TestStable(t *testing.T) {
 	d.write(f, d.extent(0, 4, 2))
 	at := d.write(f, d.extent(1, 1, 2)).Index
 	p := d.peers
+
 	free := func(op MarkStable) int {
 		t.Helper()
 		before := len(d.changes)
@@ -290,6 +302,7 @@ func TestStable(t *testing.T) {
 		}
 		return n
 	}
+
 	v := d.view()
 	if got, err := v.Unsynced(f); err != nil || len(got) != 2 {
 		t.Fatal(got, err)
@@ -298,6 +311,7 @@ func TestStable(t *testing.T) {
 		t.Fatal(low, any, err)
 	}
 	v.Close()
+
 	for what, op := range map[string]MarkStable{
 		"nobody":                   {},
 		"one of two":               {Marks: d.markAll(at, p[0])},
@@ -309,12 +323,14 @@ func TestStable(t *testing.T) {
 			t.Fatalf("freed after %s", what)
 		}
 	}
+
 	if n := free(MarkStable{Marks: d.markAll(at, p[0]), Absent: p[1:2]}); n != 1 {
 		t.Fatalf("%d freed", n)
 	}
 	if got := d.last().Freed[0]; got.Span.First != 1 || got.Span.Count != 1 || !slices.Equal(got.Peers, p[:2]) {
 		t.Fatalf("%+v", got)
 	}
+
 	v = d.view()
 	if got, _ := v.Unsynced(f); len(got) != 0 {
 		t.Fatal(got)
@@ -324,6 +340,7 @@ func TestStable(t *testing.T) {
 	if err != nil || len(list) != 1 || list[0].Index != d.last().Index {
 		t.Fatalf("%+v %v", list, err)
 	}
+
 	d.do(ConfirmFreed{Peer: p[1], Index: list[0].Index - 1})
 	d.do(ConfirmFreed{Peer: p[0], Index: list[0].Index})
 	v = d.view()
@@ -451,6 +468,7 @@ func TestReplace(t *testing.T) {
 	if u := d.below(); u.Extents != 1 || u.Blocks != 4 {
 		t.Fatalf("%+v", u)
 	}
+
 	more := e
 	more.Location.Peers = d.peers[:2]
 	before := d.stat(f)
@@ -461,23 +479,27 @@ func TestReplace(t *testing.T) {
 	if u := d.below(); u.Extents != 0 || u.Blocks != 0 {
 		t.Fatalf("%+v", u)
 	}
+
 	moved := e
 	moved.Location.Peers = d.peers[1:]
 	d.do(ReplaceExtents{Ino: f, Old: []extent.Extent{more}, New: []extent.Extent{moved}})
 	if c := d.last(); len(c.Freed) != 1 || !slices.Equal(c.Freed[0].Peers, d.peers[:1]) || c.Freed[0].Span != e.Span {
 		t.Fatalf("%+v", c)
 	}
+
 	d.refuse(fault.Conflict, ReplaceExtents{Ino: f, Old: []extent.Extent{more}, New: []extent.Extent{e}})
 	parts := []extent.Extent{d.extent(0, 1, 2), d.extent(1, 3, 2)}
 	d.do(ReplaceExtents{Ino: f, Old: []extent.Extent{moved}, New: parts})
 	whole := d.extent(0, 4, 2)
 	d.do(ReplaceExtents{Ino: f, Old: parts, New: []extent.Extent{whole}})
+
 	d.refuse(fault.Invalid, ReplaceExtents{Ino: f, Old: []extent.Extent{whole},
 		New: []extent.Extent{d.extent(0, 3, 1)}})
 	d.refuse(fault.Invalid, ReplaceExtents{Ino: f, Old: []extent.Extent{whole}})
 	half, _ := whole.Clip(0, 1024)
 	d.refuse(fault.Invalid, ReplaceExtents{Ino: f, Old: []extent.Extent{whole},
 		New: []extent.Extent{half, d.extent(2, 2, 1)}})
+
 	d.do(SetAttr{Ino: f, Mask: SetSize, Size: 1300})
 	cut := d.extents(f)[0]
 	tailless := d.extent(0, 3, 1)
@@ -494,6 +516,7 @@ func TestTargetsFollowTheMembers(t *testing.T) {
 	if u := d.below(); u.Extents != 0 {
 		t.Fatalf("one peer, one copy: %+v", u)
 	}
+
 	key := make([]byte, 32)
 	key[5] = 1
 	second := cluster.Member{ID: cluster.IDOf(key), Key: key}
@@ -505,6 +528,7 @@ func TestTargetsFollowTheMembers(t *testing.T) {
 	if u := d.below(); u.Extents != 1 || u.Blocks != 8 {
 		t.Fatalf("two peers, one copy: %+v", u)
 	}
+
 	v := d.view()
 	short, _, done, err := v.Repairs(WalkPosition{}, 100)
 	if err != nil || !done || len(short) != 1 || short[0].Want != 2 || short[0].Have != 1 || short[0].Ino != f {
@@ -515,6 +539,7 @@ func TestTargetsFollowTheMembers(t *testing.T) {
 	if err != nil || held[d.peers[0]] != 8 || len(held) != 1 {
 		t.Fatal(held, err)
 	}
+
 	e := d.extents(f)[0]
 	two := e
 	two.Location.Peers = []cluster.PeerID{e.Location.Peers[0], second.ID}
@@ -522,6 +547,7 @@ func TestTargetsFollowTheMembers(t *testing.T) {
 	if u := d.below(); u.Extents != 0 {
 		t.Fatalf("%+v", u)
 	}
+
 	d.do(Commit{Ino: f, Extents: []extent.Extent{d.extent(0, 8, 1)}, End: 1, Synced: true})
 	d.fact(state.SetMember{ID: second.ID, Mask: state.SetState, State: cluster.Lost})
 	if u := d.below(); u.Extents != 0 {

@@ -81,6 +81,7 @@ func TestNamesOfBothCompilersStayReachable(t *testing.T) {
 					file = d.filled(dir, strayName, 1)
 					s = d.snapshot(dir, strayName)
 				})
+
 				d.shows(dir, strayName, file)
 				change(d, dir, file)
 				d.prune()

@@ -90,6 +90,8 @@ func (v *FullView) FragmentedWindows(
 		finishWindow()
 		return list, last, true, nil
 	}
+
+	// The last window is incomplete, so the next call reads it from its start.
 	return list, windowStart, false, nil
 }
 

@@ -26,6 +26,7 @@ func TestFragmentedWindows(t *testing.T) {
 		}
 		return blocks
 	}
+
 	a := put("a", run(0, 10)...)
 	b := put("b", slices.Concat(run(0, 11), run(window, 3), run(2*window-40, 20), run(2*window, 12))...)
 	put("c", run(0, 10)...)
@@ -33,6 +34,7 @@ func TestFragmentedWindows(t *testing.T) {
 		{Ino: b, Off: 0, Pieces: 11}, {Ino: b, Off: WindowBytes, Pieces: 23},
 		{Ino: b, Off: 2 * WindowBytes, Pieces: 12},
 	}
+
 	v := d.view()
 	defer v.Close()
 	for _, examine := range []int{24, 25, 30, 47, 1000} {
@@ -54,6 +56,7 @@ func TestFragmentedWindows(t *testing.T) {
 			at = next
 			done = end
 		}
+
 		if !slices.Equal(got, want) {
 			t.Errorf("examine %d: %+v, want %+v (a is %d)", examine, got, want, a)
 		}

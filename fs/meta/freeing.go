@@ -271,6 +271,8 @@ func (f *FreeingForecast) releaseShard(shard blockstore.ID, blocks uint32) error
 		live = s.Live
 	}
 	f.liveBlocks[s.ID] = live - blocks
+
+	// The shards of a stripe are freed together, when its last block goes.
 	if blocks > 0 && live == blocks {
 		bytes := int64(s.Blocks) * blockstore.Size
 		for i, p := range s.Peers {

@@ -168,6 +168,7 @@ func (c *counterDelta) addTo(key []byte, n uint64, blocks uint32) {
 
 func (c *counterDelta) write(tx state.Tx) error {
 	for k, diff := range c.buckets {
+		// Additions and removals of one op may cancel out.
 		if diff.extents == 0 && diff.blocks == 0 {
 			continue
 		}
@@ -186,6 +187,7 @@ func (c *counterDelta) write(tx state.Tx) error {
 			}
 		}
 
+		// An empty bucket has no key, so the histogram has only the sets of peers in use.
 		if diff.extents == 0 {
 			err = tx.Delete(key)
 		} else {

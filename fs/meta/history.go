@@ -157,6 +157,8 @@ func (t *historyTx) saveOldValue(key []byte, deleting bool) error {
 // putVersion stores an encoded version.
 func (t *historyTx) putVersion(k, b []byte) error {
 	t.bytesWritten += keyBytes + len(k) + len(b)
+
+	// A version is longer than the value that it saves, so it may not fit into one value of the store.
 	if len(b) >= kv.MaxValue {
 		if err := t.Tx.Set(overflowKey(k), b[kv.MaxValue:]); err != nil {
 			return err
@@ -249,6 +251,8 @@ func (r snapshotReader) loadBatch(prefix, from []byte) (l *WriteLayer, next []by
 		if key == nil || !bytes.Equal(versionedKey, key[1:]) {
 			key = slices.Concat([]byte{tag}, versionedKey)
 			found = false
+
+			// A step ends only between two keys, never between the versions of one key.
 			if examined >= historyScanBatch {
 				next = key
 				return false, nil
@@ -256,6 +260,8 @@ func (r snapshotReader) loadBatch(prefix, from []byte) (l *WriteLayer, next []by
 		}
 
 		examined++
+
+		// A key's versions are in the order of their snapshots. Only the first one from r.number on counts.
 		if found || n < r.number {
 			return true, nil
 		}

@@ -202,6 +202,7 @@ func (a *opApplier) passIdentities(
 		}
 	}
 
+	// The old name is free now. An editor may be about to fill it with the new version.
 	if op.Flags != RenameExchange {
 		vacated := vacatedName{a.vacancyKey(old, op.UID), op.Time, oldIdentity, n.Ino}
 		oldDir.lineage.setVacancies(append(oldDir.lineage.recentVacancies(op.Time), vacated))

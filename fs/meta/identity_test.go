@@ -42,6 +42,7 @@ func TestIdentityOfAName(t *testing.T) {
 		before := d.stat(inos["f"])
 		now := Time(0)
 		uid := uint32(0)
+
 		for line := range strings.SplitSeq(script, ", ") {
 			w := append(strings.Fields(line), "", "")
 			move := Rename{OldDir: Root, OldName: w[1], NewDir: Root, NewName: w[2], UID: uid, Time: now}
@@ -66,6 +67,7 @@ func TestIdentityOfAName(t *testing.T) {
 				uid++
 			}
 		}
+
 		if after := d.stat(inos["f"]); bytes.Equal(after.Identity(&Inode{}), before.Identity(&Inode{})) != stays {
 			t.Errorf("%s: %v became %v", script, before.identity(), after.identity())
 		}

@@ -108,6 +108,7 @@ func (l *WriteLayer) Scan(prefix, from []byte, fn func(key, value []byte) bool) 
 		return more
 	})
 
+	// These writes sort after the last key below.
 	for err == nil && more && hasWrite() {
 		emit()
 	}

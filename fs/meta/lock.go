@@ -60,6 +60,7 @@ func (a *opApplier) lock(op Lock) (Result, error) {
 		return Result{}, fault.New("lock", fault.Invalid, "bytes [%d, %d), request %d", l.From, l.End, op.ID)
 	}
 
+	// The inode is loaded only to check that it exists.
 	if _, err := a.requireSource(op.Ino); err != nil {
 		return Result{}, err
 	}
@@ -93,6 +94,7 @@ func (a *opApplier) lock(op Lock) (Result, error) {
 		return Result{}, err
 	}
 
+	// A whole lock that the owner holds is released here, so others may be granted theirs even if this request waits.
 	ok, woken := t.LockOrQueue(w)
 	if ok {
 		t.locker = a.c.Session
@@ -286,6 +288,8 @@ func countByOwner(t *lock.Table) map[lock.Owner]ownerLockCount {
 // save writes the table, and the counts of its owners and their sessions. It adds woken to the Change.
 func (t *lockTable) save(woken []lock.Waiter) error {
 	a := t.a
+
+	// A table that is over the limit may still shrink.
 	if t.Len() > FileLocksMax && t.Len() > t.lenBefore {
 		return fault.New("lock", fault.TooManyLocks, "%d of inode %d", t.Len(), t.ino)
 	}
@@ -358,6 +362,8 @@ func (a *opApplier) adjustLockCount(session uint64, delta int64) error {
 
 	n := int64(had)
 	n += delta
+
+	// Only the proposer's own growth is refused, so an op never fails because of another session's count.
 	if n > SessionLocksMax && delta > 0 && session == a.c.Session {
 		return fault.New("lock", fault.TooManyLocks, "%d of session %x", n, session)
 	}

@@ -18,6 +18,7 @@ func TestPresenceLocksOfTwoSessionsConflict(t *testing.T) {
 		d := newDrive(t, 3)
 		d.fact(state.SetLevel{Level: now})
 		a, b := d.join(10, 1), d.join(20, 2)
+
 		for _, tc := range []struct {
 			name         string
 			held, wanted lock.Lock
@@ -42,6 +43,7 @@ func TestPresenceLocksOfTwoSessionsConflict(t *testing.T) {
 				}
 			}
 			a.unlock(f, 2, 0, lock.EndOfAll)
+
 			var want error
 			if tc.conflict && now == level.Programs {
 				want = fault.Locked

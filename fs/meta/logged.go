@@ -137,6 +137,8 @@ func (a *opApplier) confirmStored(op ConfirmStored) error {
 			return err
 		}
 		i := slices.Index(w.Waiting, op.Peer)
+
+		// The op is a repetition, or the extent was never meant for this peer.
 		if i < 0 {
 			continue
 		}

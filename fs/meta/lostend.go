@@ -81,6 +81,7 @@ func (a *opApplier) reportMissingEnd(op ReportMissingEnd) error {
 		}
 	}
 
+	// The last holder of a lost piece keeps waiting, so the check lasts until the file is cut or punched.
 	if op.Final {
 		c.Waiting = withoutPeers(c.Waiting, reporter)
 	}

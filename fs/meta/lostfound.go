@@ -74,6 +74,8 @@ func ensureLostFound(top Ino, file Create, s Store, apply func(Op) (Result, erro
 		if err != nil {
 			return 0, err
 		}
+
+		// A directory of that name that exists already is used only if it is as private as a new one.
 		st, err := v.Lookup(top, op.Name)
 		private := st.Mode&0o077 == 0 || (top != Root && st.Shared != 0 && st.Mode&0o007 == 0)
 		v.Close()

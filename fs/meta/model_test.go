@@ -84,6 +84,7 @@ func (m *model) apply(op Op) fault.Kind {
 		if _, ok := d.names[op.Name]; ok {
 			return fault.Exist
 		}
+
 		d.names[op.Name] = m.next
 		m.files[m.next] = &mfile{typ: op.Type, names: map[string]Ino{}, links: 1, parent: op.Dir, born: op.Time}
 		m.refill(NameInDir{op.Dir, op.Name}, m.next, op.Time)
@@ -96,6 +97,7 @@ func (m *model) apply(op Op) fault.Kind {
 		if f.typ == Dir {
 			return fault.IsDir
 		}
+
 		d, k := m.dir(op.Dir)
 		if k != 0 {
 			return k
@@ -103,6 +105,7 @@ func (m *model) apply(op Op) fault.Kind {
 		if _, ok := d.names[op.Name]; ok {
 			return fault.Exist
 		}
+
 		d.names[op.Name] = op.Ino
 		f.links++
 		m.refill(NameInDir{op.Dir, op.Name}, op.Ino, op.Time)
@@ -120,6 +123,7 @@ func (m *model) apply(op Op) fault.Kind {
 		case f.typ == Dir:
 			return fault.IsDir
 		}
+
 		if op.Mask&KeepOld != 0 {
 			m.overwrite(op.Ino, op.Time)
 		}
@@ -136,6 +140,7 @@ func (m *model) apply(op Op) fault.Kind {
 		if k := fault.KindOf(checkXattr(f.typ, op.Name)); k != 0 {
 			return k
 		}
+
 		_, there := f.xattrs[op.Name]
 		switch {
 		case there && op.Flags == XattrCreate:
@@ -275,6 +280,7 @@ func (m *model) rename(op Rename) fault.Kind {
 	if k != 0 {
 		return k
 	}
+
 	f := m.files[i]
 	j, there := nd.names[op.NewName]
 	switch {
@@ -289,6 +295,7 @@ func (m *model) rename(op Rename) fault.Kind {
 	case there && i == j:
 		return 0
 	}
+
 	f.parent = op.NewDir
 	if op.Flags == RenameExchange {
 		m.markRename(op, i, j)
@@ -297,6 +304,7 @@ func (m *model) rename(op Rename) fault.Kind {
 		nd.names[op.NewName] = i
 		return 0
 	}
+
 	if there {
 		t := m.files[j]
 		var k fault.Kind
@@ -313,6 +321,7 @@ func (m *model) rename(op Rename) fault.Kind {
 			return k
 		}
 	}
+
 	m.markRename(op, i, j)
 	if there {
 		m.unname(NameInDir{op.NewDir, op.NewName}, op.Time, f.typ == File)

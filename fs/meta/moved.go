@@ -62,6 +62,8 @@ func (a *opApplier) adaptMovedLayout(n, from, to *loadedInode) error {
 		if err != nil {
 			return err
 		}
+
+		// The inode may still have an earlier layout of its directory, if the last change has not reached it yet.
 		inherits = own == from.Layout.Redundancy() || slices.Contains(f.oldRedundancies, own)
 	}
 
@@ -130,6 +132,7 @@ func (a *opApplier) relayoutFile(ino Ino, n *loadedInode) (Result, error) {
 		return Result{}, err
 	}
 
+	// raiseGoals lists the file again if extents remain.
 	budget := DropMax
 	more, err := a.raiseGoals(n, wire.NewReader(b).Int(), &budget)
 	return Result{More: more}, err
@@ -163,6 +166,7 @@ func (a *opApplier) raiseGoals(n *loadedInode, off int64, budget *int) (more boo
 		}
 	}
 
+	// A stripe cannot get more parity in place, so the file is listed for a conversion.
 	if weak {
 		err = a.tx.Set(movedKey(MovedStripes, n.Ino), nil)
 	}

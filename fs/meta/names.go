@@ -84,12 +84,16 @@ func (a *opApplier) create(op Create) error {
 	if n.Type != CharDev && n.Type != BlockDev {
 		n.Rdev = 0
 	}
+
+	// As on Linux, a setgid directory passes on its group, and to subdirectories also the bit.
 	if dir.Mode&setgid != 0 {
 		n.GID = dir.GID
 		if n.Type == Dir {
 			n.Mode |= setgid
 		}
 	}
+
+	// A directory counts its own ".", and its ".." counts for the parent.
 	if n.Type == Dir {
 		n.Nlink = 2
 		n.Parent = dir.Ino
@@ -112,6 +116,7 @@ func (a *opApplier) create(op Create) error {
 		}
 	}
 
+	// A file without a name remembers its directory. That tells it from a file that has lost its last name.
 	if nameless {
 		n.Nlink = 0
 		n.Parent = dir.Ino
@@ -156,6 +161,7 @@ func (a *opApplier) reserveInos(op ReserveInos) (Result, error) {
 }
 
 func (a *opApplier) link(op Link) error {
+	// Of the inodes without a name, only a file that never had one still has a Parent. It may get its first name.
 	n, err := a.loadInode(op.Ino)
 	switch {
 	case err != nil:
@@ -185,6 +191,7 @@ func (a *opApplier) link(op Link) error {
 		return fault.New("link", fault.TooManyLinks, "%d", n.Nlink)
 	}
 
+	// The file gets its first name, and so is no orphan any more.
 	if n.Nlink == 0 {
 		n.Parent = 0
 		if err := a.tx.Delete(orphanKey(n.Ino)); err != nil {
@@ -230,6 +237,7 @@ func (a *opApplier) unlink(op Unlink) error {
 		return err
 	}
 
+	// A new file that has no committed bytes and has replaced no other leaves nothing worth keeping in the trash.
 	if op.Unflushed && n.DataGen == 0 && n.Nlink == 1 && n.trash.entries == 0 && !n.saves.replaces {
 		return a.dropName(n, op.Time)
 	}
@@ -361,6 +369,7 @@ func (a *opApplier) removeDirEntry(dir *loadedInode, e storedDentry, at Time) er
 
 // deleteEntryKey deletes the key of an entry, and the empty values before it that are no longer needed.
 func (a *opApplier) deleteEntryKey(dir *loadedInode, e storedDentry) error {
+	// A look-up stops at the first absent key, so an empty value must stay while a later name has the same hash.
 	if e.cursor&0xff != 0xff {
 		if _, more, err := a.tx.Get(dentKey(dir.Ino, e.cursor+1)); err != nil {
 			return err
@@ -369,6 +378,7 @@ func (a *opApplier) deleteEntryKey(dir *loadedInode, e storedDentry) error {
 		}
 	}
 
+	// This was the last key with its hash, so the empty values before it have no purpose any more.
 	for {
 		if err := a.tx.Delete(dentKey(dir.Ino, e.cursor)); err != nil || e.cursor&0xff == 0 {
 			return err

@@ -82,6 +82,7 @@ func TestRenameTable(t *testing.T) {
 				d.refuse(c.want, op)
 				return
 			}
+
 			d.do(op)
 			for _, w := range strings.Fields(c.after) {
 				path, of, there := strings.Cut(w, "=")
@@ -196,6 +197,7 @@ func TestListingSurvivesChange(t *testing.T) {
 				hashName = func(_ bool, name string) uint64 { return uint64(len(name)) << 60 }
 				defer func() { hashName = was }()
 			}
+
 			d := newDrive(t, 1)
 			r := rand.New(rand.NewPCG(1, 2))
 			dir := d.dir(Root, "dir")
@@ -205,6 +207,7 @@ func TestListingSurvivesChange(t *testing.T) {
 				names[name] = i%2 == 0
 				d.do(Create{Dir: dir, Name: name, Type: File})
 			}
+
 			seen := map[string]int{}
 			var after DirCursor
 			for n := 0; ; n++ {
@@ -224,6 +227,7 @@ func TestListingSurvivesChange(t *testing.T) {
 				if len(list) < 7 {
 					break
 				}
+
 				for range 5 {
 					name := fmt.Sprintf("%d", 101+2*r.IntN(60))
 					if _, err := d.walk("dir/" + name); err == nil {
@@ -233,11 +237,13 @@ func TestListingSurvivesChange(t *testing.T) {
 					}
 				}
 			}
+
 			for name, stays := range names {
 				if stays && seen[name] != 1 {
 					t.Errorf("%s seen %d times", name, seen[name])
 				}
 			}
+
 			v := d.view()
 			list, _ := v.List(dir, 0, 1000)
 			v.Close()

@@ -33,6 +33,7 @@ func every() []Op {
 	}
 	set := SetAttr{Ino: 3, Mask: 1<<11 - 1, Mode: 0o644, UID: 1, GID: 2, Size: 4, Atime: 5, Mtime: 6, Ctime: -7,
 		Layout: placement.Layout{Copies: 3}, Time: 8, Flags: Hidden, Btime: -9}
+
 	return []Op{
 		Create{Dir: 1, Name: "n", Type: CharDev, Mode: 0o7777, UID: 1, GID: 2, Rdev: 3, Target: "t", Time: -4,
 			Delegate: true},

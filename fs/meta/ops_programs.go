@@ -257,6 +257,8 @@ func commitFields(f *wire.FieldCodec, o *Commit) {
 	if !f.Reading() {
 		return
 	}
+
+	// The inline extent travels apart from the others, and is the first of the list.
 	o.Extents = placed
 	if inline != nil {
 		o.Extents = slices.Insert(placed, 0, *inline)

@@ -215,6 +215,8 @@ func (a *opApplier) restore(op RestoreFromTrash) (Result, error) {
 
 	bytes := 0
 	markBudget := DropMax
+
+	// The inode of the result only carries the counts; see Result.RestoreCounts.
 	result := Result{Inode: Inode{Ino: Root, Type: File}}
 	for _, r := range op.Names {
 		e, n, err := a.loadTrashEntry(r.Key)
@@ -230,6 +232,8 @@ func (a *opApplier) restore(op RestoreFromTrash) (Result, error) {
 			result.More = true
 			break
 		}
+
+		// A file loses its version marks before it gets a name, so that no snapshot sees a marked record.
 		result.More, err = a.clearVersionMarks(e, n, &markBudget)
 		if err != nil || result.More {
 			return result, err
@@ -381,6 +385,8 @@ func (a *opApplier) dropTrash(op DropTrash) (Result, error) {
 		if err != nil {
 			return Result{}, err
 		}
+
+		// The op skips an entry that is gone, was written after op.Seen, or has got a longer life since it expired.
 		if n == nil || (op.Seen != 0 && n.DataGen > op.Seen) || (op.Cause == Expired && e.Key != key) {
 			continue
 		}
@@ -442,6 +448,7 @@ func (a *opApplier) mayRestore(op RestoreFromTrash) (bool, error) {
 			continue
 		}
 
+		// In a sticky directory of root, no other user could have moved a file of root.
 		if e.DirUID == 0 && e.DirMode&acl.Sticky != 0 && n.UID == 0 {
 			return false, nil
 		}

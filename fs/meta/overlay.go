@@ -31,6 +31,7 @@ func (o *Overlay) View(r kv.Reader, index uint64) *FullView {
 
 // edit returns the writes for a change. Usually no view is open, and the change need not copy any node of the tree.
 func (o *Overlay) edit() *treap.Editor {
+	// Taking the tree freezes its nodes, so that open views do not see the change.
 	if o.views.Load() > 0 {
 		o.writes.Tree()
 	}

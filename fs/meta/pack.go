@@ -80,6 +80,8 @@ func (a *opApplier) packPiece(op PackSmallFiles, p PackedPiece) (packed bool, er
 	}
 
 	have := rec.Location.Peers
+
+	// Packing must not move a replica, and must not turn encrypted bytes into plain ones.
 	if rec.striped() || len(have) != len(op.Location.Peers) || len(withoutPeers(have, op.Location.Peers)) > 0 ||
 		(rec.Location.IsSealed() && !op.Location.IsSealed()) {
 		return false, nil

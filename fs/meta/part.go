@@ -177,6 +177,8 @@ func (a *opApplier) begin(tx state.Tx, c state.ProposalContext) {
 	if a.memory == nil {
 		a.memory = new(applierScratch)
 	}
+
+	// The slices of the previous op keep their memory, because a batch has many small ops.
 	*a = opApplier{
 		history: historyTx{Tx: tx, index: c.Index}, c: c, encoder: a.encoder, nodes: a.nodes[:0], memory: a.memory,
 		change: Change{
@@ -232,6 +234,8 @@ func (a *opApplier) writeInode(n *Inode) error {
 		return err
 	}
 	a.memory.pair = pair
+
+	// The key and the value share one buffer, which the next inode uses again.
 	return a.tx.Set(pair[:len(key):len(key)], pair[len(key):])
 }
 
@@ -275,6 +279,8 @@ func (a *opApplier) loadAnyInode(ino Ino) (*loadedInode, error) {
 	n.countedBefore = n.usage()
 	n.trashBlocksBefore = in.trashBlocks()
 	a.nodes = append(a.nodes, n)
+
+	// Other kernels may have cached such an inode, so the change is not local.
 	if (n.DelegatedTo == 0 || n.DelegatedTo != a.c.Session) && !ino.IsShadow() {
 		a.foreignInodes++
 	}

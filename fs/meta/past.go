@@ -94,6 +94,8 @@ func (sar *snapshotAwareReader) Get(key []byte) ([]byte, bool, error) {
 	if err != nil || !found {
 		return nil, false, err
 	}
+
+	// The history has the keys under their live inode numbers.
 	value, found, err := snapshotReader{sar.logged, s.Number}.Get(inSlot(key, liveSlot))
 	if err == nil {
 		value, err = s.shownValue(key, value)
@@ -127,6 +129,7 @@ func (sar *snapshotAwareReader) inode(ino Ino) (Inode, bool, error) {
 		return n, found, err
 	}
 
+	// The read above has left the inode's snapshot in the cache.
 	s := sar.last
 	if n.Type == Dir {
 		if s.Omits(LiveIno(ino)) {
@@ -191,6 +194,8 @@ func (sar *snapshotAwareReader) eachLiveRecord(n *Inode, off, end int64, fn func
 	if err != nil || !found {
 		return cmp.Or[error](err, fault.New("snapshot", fault.NotExist, "inode %d", n.Ino))
 	}
+
+	// The map of a file in a snapshot is spread over the live file and its shadows from that snapshot on.
 	maps, err := shadowsFrom(sar.logged, LiveIno(n.Ino), s.Number)
 	if err != nil {
 		return err
@@ -227,6 +232,7 @@ func mergeMaps(r stateReader, maps []Ino, snapshot uint64, off, end int64, fn fu
 				return err
 			}
 		}
+		// Records beyond upto wait for the next round, because another map may have earlier ones that are not read yet.
 		slices.SortFunc(list, func(x, y locatedRecord) int { return cmp.Compare(x.End(), y.End()) })
 		for _, o := range list {
 			if o.End() <= upto && !fn(o) {

@@ -54,6 +54,8 @@ var pruneOp = registerOp(opSpec[PruneHistory]{
 func (a *opApplier) prune(op PruneHistory) (Result, error) {
 	for _, k := range op.Versions {
 		k = append(keyPrefix('H'), k...)
+
+		// A version that fills a whole value goes on under a second key.
 		b, found, err := a.tx.Get(k)
 		if err == nil && len(b) == kv.MaxValue {
 			err = a.tx.Delete(overflowKey(k))
@@ -104,6 +106,7 @@ func (a *opApplier) mergeShadow(m ShadowMerge, budget *int) (more bool, err erro
 		return false, err
 	}
 
+	// The shadow's own snapshot still needs it, so only its layout changes.
 	if m.Into == m.Number {
 		s.Layout = m.Layout
 		s.dirty = true
@@ -120,6 +123,8 @@ func (a *opApplier) mergeShadow(m ShadowMerge, budget *int) (more bool, err erro
 		if err := a.dropRecord(s, rec); err != nil {
 			return false, err
 		}
+
+		// The older snapshot sees only the records that were born before it.
 		if rec.bornAfter < m.Into {
 			err = a.moveToShadow(m.File, m.Into, m.Layout, rec)
 		} else {

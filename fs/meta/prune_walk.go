@@ -61,6 +61,7 @@ func (p *HistoryPruner) Next(v *FullView) (op PruneHistory, done bool, err error
 		}
 	}
 
+	// History that a deleted snapshot has needed must be judged again.
 	gone := slices.DeleteFunc(slices.Clone(p.lastPass.snapshots), func(n uint64) bool {
 		_, stays := slices.BinarySearch(p.currentPass.snapshots, n)
 		return stays
@@ -90,6 +91,8 @@ func (p *HistoryPruner) Next(v *FullView) (op PruneHistory, done bool, err error
 func (p *HistoryPruner) Outdated(v *FullView) (bool, error) {
 	all, err := readSnapshots(v.r)
 	had := p.lastPass.snapshots
+
+	// Numbers only grow, so the old snapshots are all there exactly if the last of them is still in its place.
 	return len(had) > 0 && (len(all) < len(had) || all[len(had)-1].Number != had[len(had)-1]), err
 }
 

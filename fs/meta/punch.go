@@ -54,6 +54,7 @@ func (a *opApplier) punch(op PunchHole) (Result, error) {
 	if err := a.freeAllBlocks(gone); err != nil {
 		return Result{}, err
 	}
+	// Reads skip doomed records, so removing only those changes no bytes.
 	if slices.ContainsFunc(under, func(rec mapRecord) bool { return !cs.isDoomed(rec) }) {
 		a.noteWrite(n, op.Time, false)
 	}

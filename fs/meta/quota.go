@@ -144,6 +144,8 @@ func (a *opApplier) updateQuotaUsage() error {
 		if n.Tree == 0 && n.countedBefore.tree == 0 {
 			continue
 		}
+
+		// The file has lost one of several names, which may have been its only one in its tree.
 		if n.Type != Dir && 0 < n.Nlink && n.Nlink < n.nlinkBefore {
 			if err := a.chooseTreeOfLinked(n, 0); err != nil {
 				return err
@@ -198,6 +200,8 @@ func (a *opApplier) checkQuotas(op Op) error {
 			return fault.New("change", fault.Quota, "directory %d may hold %d bytes", q.Dir, q.MaxBytes)
 		case moreFiles && q.MaxFiles != NoLimit && q.Files > q.MaxFiles:
 			return fault.New("change", fault.Quota, "directory %d may hold %d files", q.Dir, q.MaxFiles)
+
+			// The mount needs no count if the op takes nothing that this tree limits.
 		case !t.hasLimit() || (!moreBytes && !moreFiles) || (isCreate && q.MaxFiles == NoLimit):
 			continue
 		case isCreate:

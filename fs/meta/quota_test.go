@@ -247,6 +247,7 @@ func (d *drive) recount(limited map[Ino]bool) {
 			}
 		}
 	}
+
 	want := map[Ino]Quota{}
 	for ino, n := range s.inodes {
 		dirs := s.in[ino]
@@ -257,6 +258,7 @@ func (d *drive) recount(limited map[Ino]bool) {
 		if i < 0 || (n.Tree == 0 && slices.ContainsFunc(dirs, func(dir Ino) bool { return above(dir)[0] != 0 })) {
 			d.t.Fatalf("inode %d counts for %d, and has names in %v; quotas: %v", ino, n.Tree, dirs, limited)
 		}
+
 		for _, top := range above(dirs[i]) {
 			q := want[top]
 			if top != ino {
@@ -267,6 +269,7 @@ func (d *drive) recount(limited map[Ino]bool) {
 		}
 	}
 	delete(want, 0)
+
 	got := d.quotas()
 	for _, q := range got {
 		if w, ok := want[q.Dir]; !ok || q.Bytes != w.Bytes || q.Files != w.Files {
@@ -286,6 +289,7 @@ func (d *drive) randomQuotaOp(r *rand.Rand, s survey) Op {
 	if n < 25 || len(s.entries) == 0 {
 		return Create{Dir: dir, Name: name, Type: []InodeType{File, Dir}[r.IntN(2)]}
 	}
+
 	i := r.IntN(len(s.entries))
 	e := s.entries[i]
 	ino := s.inos[i]
@@ -319,6 +323,7 @@ func (d *drive) randomQuotaOp(r *rand.Rand, s survey) Op {
 	case n < 94:
 		return SetQuota{Dir: max(Root, s.inodes[ino].Tree), MaxBytes: NoLimit, MaxFiles: NoLimit}
 	}
+
 	if list := d.uncounted(); len(list) > 0 {
 		dir = list[r.IntN(len(list))]
 	}
@@ -334,6 +339,7 @@ func TestQuotasAgreeWithARecount(t *testing.T) {
 			d := newQuotaDrive(t)
 			r := rand.New(rand.NewPCG(seed, i))
 			limited := map[Ino]bool{}
+
 			for step := range 500 {
 				op := d.randomQuotaOp(r, d.survey())
 				var err error
@@ -344,6 +350,7 @@ func TestQuotasAgreeWithARecount(t *testing.T) {
 				} else if _, err = d.Apply(context.Background(), op); errors.Is(err, fault.Corrupt) {
 					t.Fatal(err)
 				}
+
 				if q, ok := op.(SetQuota); ok && err == nil {
 					limited[q.Dir] = q.MaxBytes != NoLimit
 				}
@@ -354,11 +361,13 @@ func TestQuotasAgreeWithARecount(t *testing.T) {
 					d.recount(limited)
 				}
 			}
+
 			for _, q := range d.quotas() {
 				d.do(SetQuota{Dir: q.Dir, MaxBytes: NoLimit, MaxFiles: NoLimit})
 			}
 			d.endWalks()
 			d.recount(nil)
+
 			v := d.view()
 			defer v.Close()
 			orphans, _ := v.Orphans(0, ListMax)

@@ -76,6 +76,7 @@ func (a *opApplier) setQuota(op SetQuota) error {
 		t.maxFiles = op.MaxFiles
 	}
 
+	// If only the numbers of the limits change, all inodes stay in their trees.
 	if t.hasLimit() == t.before.hasLimit() {
 		return nil
 	}
@@ -146,6 +147,8 @@ func (a *opApplier) setTree(n *loadedInode, next Ino) error {
 	if n.DelegatedTo != 0 && n.nlinkBefore > 0 {
 		a.change.Retreed = append(a.change.Retreed, n.Ino)
 	}
+
+	// The entries of a directory get the number later, from a walk.
 	if n.Type != Dir || n.Size == 0 {
 		return nil
 	}
@@ -170,6 +173,7 @@ func (a *opApplier) chooseTreeOfLinked(n *loadedInode, namedIn Ino) error {
 		}
 	}
 
+	// If some names are unknown, one of them may still be in the file's present tree.
 	if namedIn != 0 {
 		dirs = append(dirs, namedIn)
 	} else if len(dirs) < n.nameCount() {
@@ -205,6 +209,8 @@ func (a *opApplier) nestTree(top *loadedInode, outer Ino) error {
 		if _, listed, err := a.tx.Get(treeWalkKey(top.Ino)); err != nil || listed {
 			return err
 		}
+
+		// The cursor is beyond all entries, so the walk goes straight to its end.
 		return a.tx.Set(treeWalkKey(top.Ino), wire.AppendUint(nil, 1<<62))
 	}
 

@@ -103,6 +103,8 @@ func probeDent(r stateReader, dir Ino, first DirCursor, name string) (e storedDe
 		if e, err = decodeDent(at, b); err != nil {
 			return storedDentry{}, false, err
 		}
+
+		// A new name takes the first place of a removed one, but the search must go on: the name may come later.
 		if e.ino == 0 && free == 0 {
 			free = at
 		}

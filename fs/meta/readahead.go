@@ -80,6 +80,7 @@ func (b Batch) subjects() []Ino {
 
 // load reads the keys, which are sorted and have the prefix. It gives up if they are too far apart.
 func (t *prefetchTx) load(prefix []byte, keys [][]byte) error {
+	// Each decided key earns credit, and each key of the scan costs one. So a scan through sparse keys ends early.
 	credit := prefetchKeysMin
 	stopped := false
 	err := t.Tx.Scan(prefix, keys[0], func(k, v []byte) bool {

@@ -29,6 +29,7 @@ func TestReadAheadChangesNoAnswer(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for _, c := range []struct {
 		stored, wanted int // of 1,000 keys
 		cheap          bool
@@ -41,10 +42,12 @@ func TestReadAheadChangesNoAnswer(t *testing.T) {
 		for _, i := range rng.Perm(1000)[:c.wanted] {
 			keys = append(keys, inodeKey(Ino(i)))
 		}
+
 		below := &countedGets{Tx: plain}
 		a := newOpApplier(below, state.ProposalContext{})
 		check(a.prefetch(keyPrefix('i'), keys))
 		tx := a.history.Tx
+
 		compare := func() {
 			for _, k := range keys {
 				got, there, err := tx.Get(k)
@@ -57,6 +60,7 @@ func TestReadAheadChangesNoAnswer(t *testing.T) {
 		if c.cheap != (below.gets == 0) {
 			t.Errorf("%+v: %d single reads", c, below.gets)
 		}
+
 		for i, k := range keys {
 			if i%2 == 0 {
 				check(tx.Set(k, []byte("new")))

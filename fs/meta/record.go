@@ -193,6 +193,8 @@ func (a *opApplier) freeSpan(s blockstore.Span, peers []cluster.PeerID) {
 	a.pendingBytes += len(peers) * spanBytes
 	for _, p := range peers {
 		list := a.freed[p]
+
+		// Adjacent spans of one extent are joined, which keeps the stored list short.
 		if i := len(list) - 1; i >= 0 && list[i].Extent == s.Extent && list[i].First+list[i].Count == s.First {
 			list[i].Count += s.Count
 			continue

@@ -70,6 +70,7 @@ func (a *opApplier) scheduleRelayout(dir Ino, old placement.Redundancy) error {
 		return err
 	}
 
+	// The walk starts again, because the entries that have followed already now have an old redundancy, too.
 	f.after = 0
 	if !slices.Contains(f.oldRedundancies, old) {
 		f.oldRedundancies = append(f.oldRedundancies, old)
@@ -199,6 +200,7 @@ func (a *opApplier) spreadToParent(n *loadedInode) (*loadedInode, error) {
 		return nil, nil
 	}
 
+	// The layouts pass from the root downwards, as they would in the walk.
 	for i := len(above) - 1; i > 0; i-- {
 		dir := above[i]
 		entry := above[i-1]

@@ -27,6 +27,7 @@ func (a *opApplier) rename(op Rename) error {
 		return err
 	}
 
+	// A rename that was answered earlier must replace exactly the inode that its mount saw under the new name.
 	if (op.Over != 0 && op.Over != Nothing && (!exists || newEntry.ino != op.Over)) || (op.Over == Nothing && exists) {
 		return fault.New("rename", fault.Conflict, "%q has another inode now", op.NewName)
 	}
@@ -111,6 +112,8 @@ func (a *opApplier) moveEntry(
 	if target != nil {
 		previous = target.Ino
 		a.addEvent(EventReplace, target, NameInDir{newDir.Ino, newEntry.name}, NameInDir{})
+
+		// The ".." of the replaced directory no longer counts for its parent.
 		if target.Type == Dir {
 			newDir.Nlink--
 		}
@@ -192,6 +195,7 @@ func (a *opApplier) checkNoLoop(n, dir *loadedInode) error {
 		return nil
 	}
 
+	// Ancestors are only read. Loading them into the op would make it use inodes that it does not change.
 	ancestor := dir.Inode
 	for range depthMax {
 		if ancestor.Ino == n.Ino {

@@ -31,6 +31,8 @@ func (a *opApplier) replaceExtents(op ReplaceExtents, add func(*loadedInode, map
 	if !sameCover(op.Old, op.New) {
 		return fault.New("replace", fault.Invalid, "new records cover other bytes")
 	}
+
+	// A delegated file may get other peers for its extents, but no other extents.
 	if n.DelegatedTo != 0 && !extent.Map(op.Old).SameSpans(op.New) {
 		return fault.New("replace", fault.Conflict,
 			"inode %d is delegated to a mount, which may have written to these blocks", n.Ino)
@@ -75,6 +77,7 @@ func (a *opApplier) replaceExtents(op ReplaceExtents, add func(*loadedInode, map
 
 	seams := recordAgeComparer{r: a.tx, inShadow: n.Ino.IsShadow()}
 	for _, e := range op.New {
+		// Find the first old record that ends after the start of e.
 		i, _ := slices.BinarySearchFunc(old, e.Off+1, func(rec mapRecord, off int64) int {
 			if rec.End() < off {
 				return -1

@@ -125,6 +125,7 @@ func (m *replayMarks) changedBy(session uint64) {
 
 // markSetter notes that the op sets attributes of n.
 func (a *opApplier) markSetter(n *loadedInode, rights bool) error {
+	// While its creator has the delegation, no other mount knows the inode, so it needs no marks.
 	marks, err := a.usesReplayMarks()
 	if creator := n.DelegatedTo == a.c.Session && n.replay.holder == 0; marks && !creator {
 		if rights {

@@ -89,6 +89,7 @@ func (a *opApplier) nonRootMay(ino Ino, want uint32) (bool, error) {
 		return err == nil, err
 	}
 
+	// The inode belongs to root, so only the rights of others, of its group or of an ACL entry can permit the op.
 	if n.Mode&want == want || (n.GID != 0 && n.Mode>>3&want == want) {
 		return true, nil
 	}
@@ -123,6 +124,8 @@ func (a *opApplier) mayRemoveName(dir Ino, name string) (bool, error) {
 	if ok, err := a.nonRootMay(dir, acl.MayWrite|acl.MaySearch); err != nil || !ok {
 		return ok, err
 	}
+
+	// Only a sticky directory of root limits the removal further, to names whose inodes do not belong to root.
 	d, err := a.loadInode(dir)
 	if err != nil || d == nil || d.Type != Dir || d.UID != 0 || d.Mode&acl.Sticky == 0 {
 		return err == nil, err

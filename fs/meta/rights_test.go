@@ -77,6 +77,7 @@ func TestWhatRolesMayChange(t *testing.T) {
 	held := func(write bool) Lock {
 		return Lock{Ino: i["root/f"], ID: 1, Lock: lock.Lock{Owner: lock.Owner{ID: 1}, Write: write, End: 9}}
 	}
+
 	const no, ok = fault.Permission, fault.Kind(0)
 	for _, x := range []struct {
 		what string
@@ -129,6 +130,7 @@ func TestWhatRolesMayChange(t *testing.T) {
 			if l, is := x.op.(Lock); is && !l.Lock.Write {
 				want = ok
 			}
+
 			g := newGuarded(t)
 			op := x.op
 			if e, is := op.(EndDelegation); is && x.want == ok && role != cluster.Admin {
@@ -136,10 +138,12 @@ func TestWhatRolesMayChange(t *testing.T) {
 				want = ok
 				op = e
 			}
+
 			_, err := g.roles[role].Apply(context.Background(), op)
 			if (want == ok && err != nil) || (want != ok && !errors.Is(err, want)) {
 				t.Errorf("%s by %v: %v, want %v", x.what, role, err, want)
 			}
+
 			if role == cluster.Admin { // in a batch the answer is the same
 				continue
 			}

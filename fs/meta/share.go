@@ -182,6 +182,8 @@ func (a *opApplier) addRefs(s blockstore.Span, peers []cluster.PeerID) error {
 	if err != nil {
 		return err
 	}
+
+	// isShared uses newestShared to skip its read for younger extents.
 	if !slices.Equal(peers, noPeer) && bytes.Compare(s.Extent[:], c.newestShared[:]) > 0 {
 		c.newestShared = s.Extent
 	}
@@ -225,6 +227,8 @@ func (a *opApplier) releaseRefs(s blockstore.Span, peers []cluster.PeerID) error
 		var gone blockset.Set
 		h.counts, gone = h.counts.dropRef(s.First, s.First+s.Count)
 		h.changed = true
+
+		// Peers on which the same blocks become free are freed together.
 		if !equalRuns(gone, last) {
 			if err := free(); err != nil {
 				return err
@@ -336,6 +340,7 @@ func (a *opApplier) isUnshared(id blockstore.ID, list []*peerRefCounts) (bool, e
 		return false, nil
 	}
 
+	// Peers that this op has not loaded may still have counts.
 	unshared := true
 	err := a.tx.Scan(sharePrefix(id), nil, func(k, b []byte) bool {
 		known := false

@@ -337,6 +337,7 @@ func (a *opApplier) dropSnapshot(op DropSnapshot) error {
 		return err
 	}
 
+	// The directory of snapshots exists only while it lists one.
 	shelf.gone = shelf.Size == 0
 	if shelf.gone {
 		a.change.Names = append(a.change.Names, NameChange{Dir: op.Dir, Name: SnapshotsName, Child: shelf.Ino})
@@ -350,6 +351,8 @@ func (a *opApplier) leaveEra(dropped Snapshot, snapshots []Snapshot) error {
 	if err != nil {
 		return err
 	}
+
+	// The list is in ascending order, so the last remaining snapshot is the newest.
 	e.newest = 0
 	for _, s := range snapshots {
 		if s.Number != dropped.Number {

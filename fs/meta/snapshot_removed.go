@@ -37,6 +37,8 @@ func closeIfRemoved(r stateReader, shelf *Inode) error {
 // snapshotDirOfRemoved returns the snapshot directory with a RemovedSnapshotsName, or fault.NotExist.
 func (v *FullView) snapshotDirOfRemoved(name string) (Inode, error) {
 	dir, _ := strconv.ParseUint(strings.TrimPrefix(name, removedSnapshotsPrefix), 10, slotShift)
+
+	// The comparison refuses a name that is no number, and other spellings of the number.
 	if RemovedSnapshotsName(Ino(dir)) == name {
 		if n, found, err := v.r.inode(snapshotDirSlot.inoOf(Ino(dir))); err != nil || (found && n.Parent != Ino(dir)) {
 			return n, err

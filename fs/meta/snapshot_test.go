@@ -78,6 +78,7 @@ func TestSnapshotsAreReadOnlyAndUnlisted(t *testing.T) {
 	old := s.slot.inoOf(f)
 	shelf := snapshotDirSlot.inoOf(dir)
 	d.write(f, d.extent(0, 2, 2))
+
 	v := d.view()
 	defer v.Close()
 	shadow := must(v.Shadows(f))[0]
@@ -93,6 +94,7 @@ func TestSnapshotsAreReadOnlyAndUnlisted(t *testing.T) {
 	} {
 		d.refuse(fault.ReadOnly, op)
 	}
+
 	if list := must(v.List(dir, 0, 9)); len(list) != 1 || must(v.Lookup(dir, SnapshotsName)).Ino != shelf {
 		t.Errorf("the directory lists %v", list)
 	}
@@ -104,6 +106,7 @@ func TestSnapshotsAreReadOnlyAndUnlisted(t *testing.T) {
 	if got := must(v.Path(shadow)); got != "/.snapshots/s/f" {
 		t.Errorf("the shadow has the path %q", got)
 	}
+
 	real := d.dir(dir, SnapshotsName)
 	now := d.view()
 	defer now.Close()
@@ -182,12 +185,14 @@ func TestReapingFitsWithASnapshot(t *testing.T) {
 		inos = append(inos, d.file(fmt.Sprint(i)))
 		d.write(inos[i], d.extent(0, 1, 4), d.extent(1, 1, 4))
 	}
+
 	value := bytes.Repeat([]byte("value..!"), XattrValueMax/8)
 	for _, ino := range inos[:3] {
 		for i := range XattrSumMax / XattrValueMax {
 			d.do(SetXattr{Ino: ino, Name: fmt.Sprint("user.", i), Value: value[:len(value)-i]})
 		}
 	}
+
 	s := d.snapshot(Root, "s")
 	for i := range inos {
 		d.do(Unlink{Dir: Root, Name: fmt.Sprint(i)})
@@ -195,6 +200,7 @@ func TestReapingFitsWithASnapshot(t *testing.T) {
 	for d.do(ReapOrphans{Inos: inos}).More {
 	}
 	d.prune()
+
 	v := d.view()
 	defer v.Close()
 	for i := range XattrSumMax / XattrValueMax {
@@ -203,6 +209,7 @@ func TestReapingFitsWithASnapshot(t *testing.T) {
 			t.Errorf("attribute %d has %d bytes", i, len(got))
 		}
 	}
+
 	var names []Dentry
 	for page := must(v.List(s.Root(), 0, 300)); len(page) > 0; {
 		names = append(names, page...)
@@ -211,6 +218,7 @@ func TestReapingFitsWithASnapshot(t *testing.T) {
 	if held := must(v.BytesHeldBy([]Snapshot{s})); len(names) != ListMax || held != ListMax*1024 {
 		t.Errorf("the snapshot has %d names, and holds %d bytes", len(names), held)
 	}
+
 	d.do(DropSnapshot{Dir: Root, Name: "s"})
 	d.prune()
 	if d.keysUnder('H')+d.keysUnder('Y')+d.keysUnder('x') > 0 {

@@ -150,6 +150,7 @@ func (a *opApplier) markStable(op MarkStable) (Result, error) {
 		return Result{}, err
 	}
 
+	// An op of an older version must do exactly what it did then, or replicas of the state would differ.
 	room := stableBytesMax
 	if op.legacyLimit {
 		room = math.MaxInt
@@ -170,6 +171,8 @@ func (a *opApplier) markStable(op MarkStable) (Result, error) {
 	}
 
 	keys, err := caughtUpKeys(a.tx, marks, members, DropMax)
+
+	// If no commit was synced, a repetition would read the same records again and change nothing.
 	return Result{More: (more && len(synced) > 0) || len(keys) == DropMax}, a.deleteAll(keys, err)
 }
 

@@ -226,6 +226,7 @@ func (a *opApplier) writeStripes() error {
 			continue
 		}
 
+		// The stripe leaves the bucket of its old peers before it enters that of the new ones.
 		if s.stored != nil {
 			a.counts.addStripe(s.stored, ^uint64(0))
 		}
@@ -315,6 +316,8 @@ func checkPacked(pieces []PackedPiece, room uint64) error {
 	end := uint64(0)
 	for i, p := range pieces {
 		m := extent.Map{{Off: p.Off, Span: p.Span, Tail: p.Tail}}
+
+		// Records that share their blocks may also share their place.
 		again := i > 0 && pieces[i-1].At == p.At && pieces[i-1].Span == p.Span
 		if m.Check() != nil || (uint64(p.At) < end && !again) {
 			return fault.New("pack", fault.Invalid, "piece %d of %v", i, p.Span.Extent)
@@ -358,6 +361,8 @@ func (a *opApplier) stripePiece(s *loadedStripe, p PackedPiece, leftOut []cluste
 	if err != nil || n == nil {
 		return err
 	}
+
+	// A far peer that has the piece, and gets no copy of the stripe, would lose its bytes.
 	if have, err := a.wholeCopies(rec); err != nil || len(withoutPeers(have, leftOut)) < len(have) {
 		return err
 	}

@@ -37,17 +37,20 @@ func (w *world) pack() {
 	if len(data) == 0 {
 		return
 	}
+
 	w.ids++
 	shard := uint32((len(data)/512 + 1) / 2)
 	id := blockstore.ID{0xee, byte(w.ids >> 8), byte(w.ids)}
 	op.Stripe = Stripe{ID: id, Data: 2, Parity: 1, Blocks: shard, Peers: slices.Clone(w.peers[:3])}
 	w.r.Shuffle(3, func(i, j int) { op.Stripe.Peers[i], op.Stripe.Peers[j] = op.Stripe.Peers[j], op.Stripe.Peers[i] })
 	data = append(data, make([]byte, 2*int(shard)*512-len(data))...)
+
 	if _, err := w.Apply(context.Background(), op); errors.Is(err, fault.Conflict) {
 		return // most of the files are delegated or unsynced
 	} else if err != nil {
 		w.t.Fatal(err)
 	}
+
 	for i := range 3 {
 		e := op.Stripe.Shard(i)
 		if i < 2 {
@@ -148,6 +151,7 @@ func TestFilesShareAStripe(t *testing.T) {
 	if err != nil || !ok || got.Live != 4 || !slices.Equal(got.Peers, s.Peers) {
 		t.Fatalf("%+v %v %v", got, ok, err)
 	}
+
 	for _, i := range []Ino{a, b} {
 		m, err := v.Extents(i, 0, 1<<20)
 		if err != nil || len(m) == 0 {
@@ -161,11 +165,13 @@ func TestFilesShareAStripe(t *testing.T) {
 		}
 	}
 	v.Close()
+
 	// When the last block is released, every shard is freed on its peer, including parity.
 	d.do(SetAttr{Ino: a, Mask: SetSize, Time: 6})
 	if f := d.last().Freed; len(f) != 0 {
 		t.Fatalf("freed %+v while another file has a part of the stripe", f)
 	}
+
 	d.do(SetAttr{Ino: b, Mask: SetSize, Time: 7})
 	var freed []cluster.PeerID
 	for _, f := range d.last().Freed {
@@ -177,6 +183,7 @@ func TestFilesShareAStripe(t *testing.T) {
 	if len(freed) != 3 {
 		t.Errorf("freed on %v", freed)
 	}
+
 	for k := range d.dump() {
 		if strings.IndexByte("ejs", k[1]) >= 0 {
 			t.Errorf("%q is left", k)

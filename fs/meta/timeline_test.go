@@ -286,6 +286,7 @@ func (w *timeline) rewrite() {
 	if w.stat(ino).DelegatedTo != 0 {
 		return
 	}
+
 	m = m[w.r.IntN(len(m)):]
 	var data []byte
 	var pieces []PackedPiece
@@ -297,6 +298,7 @@ func (w *timeline) rewrite() {
 		pieces = append(pieces, PackedPiece{ino, e.Off, e.Span, e.Tail, uint32(len(data) / 512)})
 		data = append(data, w.blocks[e.Span.Extent][e.Span.First*512:][:e.Span.Bytes()]...)
 	}
+
 	next := w.extent(m[0].Off/512, uint32(len(data)/512), 2)
 	next.Tail = m[len(m)-1].Tail
 	if w.r.IntN(3) > 0 {
@@ -304,6 +306,7 @@ func (w *timeline) rewrite() {
 		w.store(ino, next, data)
 		return
 	}
+
 	s := Stripe{ID: blockstore.ID{0xee, byte(w.ids >> 8), byte(w.ids)}, Data: 2, Parity: 1,
 		Blocks: (next.Span.Count + 1) / 2, Peers: w.peers[:3]}
 	if _, err := w.Apply(context.Background(), MakeStripe{s, pieces}); errors.Is(err, fault.Conflict) {
@@ -311,6 +314,7 @@ func (w *timeline) rewrite() {
 	} else if err != nil {
 		w.t.Fatal(err)
 	}
+
 	data = append(data, make([]byte, 512)...)
 	for i := range 3 {
 		e := s.Shard(i)
@@ -418,6 +422,7 @@ func (w *timeline) checkNothingIsKept() {
 		}
 	}
 	w.pruneAll()
+
 	type place struct {
 		file Ino
 		off  int64
@@ -438,6 +443,7 @@ func (w *timeline) checkNothingIsKept() {
 			}
 		}
 	}
+
 	if len(w.copies) == 0 {
 		return
 	}
@@ -446,6 +452,7 @@ func (w *timeline) checkNothingIsKept() {
 	oldest := w.copies[0]
 	held := must(v.BytesHeldBy([]Snapshot{oldest.Snapshot}))
 	v.Close()
+
 	w.do(DropSnapshot{Dir: oldest.Dir, Name: oldest.Name})
 	w.copies = w.copies[1:]
 	w.pruneAll()

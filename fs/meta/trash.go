@@ -272,6 +272,7 @@ func (a *opApplier) writeTrash() error {
 		}
 	}
 
+	// Most ops leave the trash alone, and need no write.
 	if a.trash.current == a.trash.before {
 		return nil
 	}
@@ -317,6 +318,7 @@ func (a *opApplier) addTrashEntry(n *loadedInode, dir *Inode, e TrashEntry, rete
 		return err
 	}
 
+	// The entry counts as a version only if a save has replaced the file, and nothing else keeps its inode.
 	e.indexed = formatLevel >= level.Everyday && e.Successor != 0 && !e.byRestore && n.Nlink <= 1 &&
 		n.trash.entries == 0
 	n.trash.entries++
@@ -335,6 +337,7 @@ func (a *opApplier) addTrashEntry(n *loadedInode, dir *Inode, e TrashEntry, rete
 
 // storeTrashEntry writes the keys of an entry of dir, whose inode has the given number of blocks.
 func (a *opApplier) storeTrashEntry(dir *Inode, e TrashEntry, blocks uint64) error {
+	// The directory must stay in the trash as long as its names do, so it remembers their longest retention.
 	if dir.trash.longestRetention < e.Key.Keep {
 		if err := a.amendHiddenMarks(dir.Ino, func(d *Inode) { d.trash.longestRetention = e.Key.Keep }); err != nil {
 			return err

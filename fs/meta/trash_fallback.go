@@ -127,6 +127,7 @@ func (a *opApplier) beginSave(n *loadedInode, op SetAttr, version TrashKey) erro
 		return err
 	}
 
+	// After a failed or empty save, the old fallback still has the last whole text, so it stays.
 	retry := f != nil && (f.ServesNextSave(&n.Inode) || (op.Mask&SavingAgain != 0 && f.Peer == a.c.Peer))
 	switch {
 	case retry:
@@ -204,6 +205,7 @@ func levelOfEndSaves(o EndSaves) uint32 {
 }
 
 func (a *opApplier) settleFallback(s EndedSave, op EndSaves) error {
+	// The report is outdated if another save has begun since, or if the save has ended already.
 	f, err := getFallback(a.tx, s.File)
 	if err != nil || f == nil || f.State != SaveRuns || f.Peer != a.c.Peer || f.Index > op.Seen {
 		return err

@@ -69,6 +69,7 @@ func (v *FullView) EachVersion(fn func(TrashVersion) (more bool, err error)) err
 			return fn(TrashVersion{key, ino, Ino(uint64At(b, 8)), bytes, Time(uint64At(b, 24))})
 		}
 
+		// The entry is from an earlier level, whose index lacks some fields.
 		e, _, entryErr := getTrashEntry(v.r, key)
 		n, _, err := getInode(v.r, ino)
 		if err = cmp.Or(err, entryErr); err != nil {

@@ -180,6 +180,8 @@ func (d droppedNamesByDir) add(a *opApplier, e TrashEntry, n *Inode) (bytes int,
 	}
 
 	before := len(d[e.Dir])
+
+	// An orphaned directory cannot be restored, so nobody needs its losses.
 	if before == 0 {
 		if dir, err := a.peekInode(e.Dir); err != nil || dir.IsOrphan() {
 			return 0, err

@@ -68,6 +68,8 @@ func (a *opApplier) prolong(e *TrashEntry) (bool, error) {
 	if err := a.moveFallback(*e, retention); err != nil {
 		return false, err
 	}
+
+	// The retention is part of the entry's keys, so the entry is deleted and stored again.
 	if err := a.deleteTrashEntry(*e); err != nil {
 		return false, err
 	}

@@ -122,6 +122,7 @@ func (a *opApplier) clonableRecords(n *loadedInode) (list []locatedRecord, ok bo
 	}
 
 	keys := 0
+	// The clone may add a reference for each of its records, and addRefs must not refuse one.
 	nearLimit := func(t refCountRun) bool { return t.refs > refsMax-CloneMax }
 	for _, rec := range list {
 		if rec.hasNoHolder() {

@@ -88,6 +88,8 @@ func (a *opApplier) truncateRecords(n *loadedInode, size int64, limit int) (drop
 	}
 
 	n.TruncGen++
+
+	// The inline record stays in its old generation, which is stored as a distance from TruncGen.
 	if n.inline != "" {
 		n.inlineAge++
 	}
@@ -295,6 +297,8 @@ func (a *opApplier) dropDoomedBatch(n *loadedInode) error {
 	if more {
 		return a.tx.Set(cutKey(n.Ino, 0), wire.AppendInt(nil, at))
 	}
+
+	// The scan has reached the end of the map, so no truncation has doomed records left.
 	n.pendingCuts = 0
 	n.blocksTooHigh = false
 	n.dirty = true

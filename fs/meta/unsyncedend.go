@@ -68,6 +68,7 @@ func unsyncedEnd(r stateReader, n *Inode, limit int) (end []unsyncedAppend, err 
 	from := n.Size
 	other := false
 	for _, g := range slices.Backward(all) {
+		// A live record between two of these commits is from a stable one, so the unsynced end begins after it.
 		if gap := extent.Ceil(g.to); err == nil && gap < from {
 			err = scanRecords(r, n, gap, func(rec mapRecord) bool {
 				other = rec.Off < from && !cs.isDoomed(rec)

@@ -85,6 +85,8 @@ func (v *FullView) lookupWith(dir Ino, name string, find dentryFinder) (Inode, s
 	if err != nil {
 		return Inode{}, "", err
 	}
+
+	// No entry has the name, but it may be that of the hidden directory of snapshots.
 	if !ok {
 		n, err := v.snapshotDirOf(dir, name)
 		if err != nil {
@@ -170,6 +172,8 @@ func (v *FullView) extents(ino Ino, off, n int64, withFarOnly bool) (extent.Map,
 	}
 
 	end := off + n
+
+	// The sum has overflowed.
 	if end < off {
 		end = SizeMax
 	}

@@ -72,5 +72,7 @@ func (v *FullView) eachMapOf(page []Inode, inode func(*Inode) error, piece func(
 	if err != nil {
 		return err
 	}
+
+	// Inodes without records come up in no key of the scan.
 	return advance(last)
 }

@@ -72,6 +72,8 @@ func (v *FullView) EffectOfRemoving(gone, stay []cluster.PeerID) (p RemovalEffec
 				leaving++
 			}
 		}
+
+		// If the remaining shards are too few, a leaving far copy takes all data shards with it.
 		if leaving == 0 && !b.isReadableFrom(stay) && len(withoutPeers(b.far, gone)) < len(b.far) {
 			leaving = int(b.data)
 		}

@@ -93,6 +93,8 @@ func (v *FullView) eachRecord(after WalkPosition, examine int, fn func(Ino, mapR
 ) {
 	next = after
 	done = true
+
+	// The walk has passed the maps of all files, and is among the stripes.
 	if after.Stripe != (blockstore.ID{}) {
 		return examine, next, true, nil
 	}

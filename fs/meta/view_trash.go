@@ -37,6 +37,7 @@ func (v *FullView) RetentionOf(file Inode) (TrashRetention, error) {
 func (v *FullView) TrashRetentions() ([]TrashRetention, error) { return trashRetentions(v.r) }
 
 func trashRetentions(r stateReader) (retentions []TrashRetention, err error) {
+	// Each round reads one key, and then jumps over the other entries with the same retention.
 	for next, more := TrashRetention(0), true; more && err == nil; {
 		more = false
 		err = r.Scan(keyPrefix('T'), TrashKey{Keep: next}.encode(), func(k, _ []byte) bool {

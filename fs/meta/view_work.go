@@ -46,6 +46,7 @@ func (v *FullView) DelegationHolders() ([]uint64, error) {
 
 // sessionsUnder returns the sessions that have keys with a prefix. first returns the lowest key of a session.
 func (v *FullView) sessionsUnder(prefix []byte, first func(uint64) []byte) (sessions []uint64, err error) {
+	// Each round reads one key, and then jumps over the other keys of that session.
 	for from, more := first(0), true; more && err == nil; {
 		more = false
 		err = v.r.Scan(prefix, from, func(k, _ []byte) bool {

@@ -171,6 +171,7 @@ func (w *world) step() {
 	default:
 		w.do(EndDelegation{Session: w.Session()})
 	}
+
 	w.track()
 }
 
@@ -232,6 +233,7 @@ func (w *world) write() {
 	if f.typ != File {
 		return
 	}
+
 	off := w.r.IntN(36 * 512)
 	if w.r.IntN(3) == 0 {
 		off &^= 511
@@ -244,6 +246,7 @@ func (w *world) write() {
 	for k := range bytes {
 		bytes[k] = byte(1 + w.r.IntN(255))
 	}
+
 	first, end := int64(off)&^511, extent.Ceil(int64(off+n))
 	buf := w.read(i, first, end-first)
 	v := w.view()
@@ -257,9 +260,11 @@ func (w *world) write() {
 		}
 		edges = append(edges, e)
 	}
+
 	f.data = resize(f.data, max(len(f.data), off+n))
 	copy(f.data[off:], bytes)
 	copy(buf[off-int(first):], bytes)
+
 	var list []extent.Extent
 	if tiny := len(f.data) <= extent.InlineMax; tiny {
 		list = []extent.Extent{extent.NewInline(w.r.Uint32(), string(buf[:len(f.data)]))}
@@ -272,6 +277,7 @@ func (w *world) write() {
 		list = append(list, e)
 		at = e.End()
 	}
+
 	op := Commit{Ino: i, Edges: edges, TruncGen: f.gen, Extents: list, End: int64(off + n), Time: Time(w.clock),
 		Synced: w.r.IntN(3) == 0, EndDelegation: w.r.IntN(2) == 0}
 	w.do(op)
@@ -346,6 +352,7 @@ func (w *world) compare() {
 	defer v.Close()
 	w.compareNames(v)
 	w.compareTrash(v)
+
 	var blocks, extents uint64
 	for i, f := range w.m.files {
 		n, err := v.Stat(i)
@@ -360,6 +367,7 @@ func (w *world) compare() {
 			w.compareDir(v, i, n, f)
 			continue
 		}
+
 		if int(n.Nlink) != f.links {
 			w.t.Fatalf("inode %d: %d links, want %d", i, n.Nlink, f.links)
 		}
@@ -376,6 +384,7 @@ func (w *world) compare() {
 				}
 			}
 		}
+
 		m, _ := v.Extents(i, 0, SizeMax)
 		if uint64(m.Bytes()/512) != n.Blocks {
 			w.t.Fatalf("inode %d says %d blocks and holds %d", i, n.Blocks, m.Bytes()/512)
@@ -386,15 +395,18 @@ func (w *world) compare() {
 		blocks += n.Blocks
 		extents += uint64(len(m))
 	}
+
 	for _, i := range must(v.AllShadows(0, 1<<20)) {
 		m := w.extents(i)
 		blocks = blocks + uint64(m.Bytes()/512)
 		extents = extents + uint64(len(m))
 	}
+
 	u, err := v.Usage()
 	if err != nil || u.Inodes != uint64(len(w.m.files)) || u.Blocks != blocks || u.Extents != extents {
 		w.t.Fatalf("usage %+v %v, want %d inodes %d blocks %d extents", u, err, len(w.m.files), blocks, extents)
 	}
+
 	short, _, done, err := v.Repairs(WalkPosition{}, 1<<20)
 	var below uint64
 	for _, s := range short {
@@ -475,9 +487,11 @@ func (w *world) settle() {
 		w.both(ReapOrphans{Inos: orphans})
 		w.track()
 	}
+
 	w.do(MarkStable{Marks: w.markAll(w.Index(), w.peers...)})
 	w.track()
 	w.compare()
+
 	for _, p := range w.peers {
 		v := w.view()
 		list, err := v.FreedFor(p, 0, 1<<20)
@@ -495,12 +509,14 @@ func (w *world) settle() {
 		for w.do(ConfirmFreed{Peer: p, Index: w.Index()}).More {
 		}
 	}
+
 	w.do(EndDelegation{Session: w.Session()})
 	for k := range w.dump() {
 		if strings.IndexByte("otgvwf", k[1]) >= 0 || (k[1] == 's' && !w.isNamed(k)) {
 			w.t.Fatalf("%q is left", k)
 		}
 	}
+
 	named := map[held]bool{}
 	for i, f := range w.m.files {
 		if f.typ != File {

@@ -116,6 +116,8 @@ func (a *opApplier) setXattr(op SetXattr) error {
 			return err
 		}
 	}
+
+	// The mode says all that this ACL says, so the ACL is not stored.
 	if value == nil && op.Name == AccessACL {
 		return a.dropXattr(n, op.Name, len(old), exists)
 	}
@@ -289,6 +291,8 @@ func (a *opApplier) inheritACL(dir, n *loadedInode, mode uint32) error {
 	if dir.Shared != 0 {
 		list = list.ForGroup()
 	}
+
+	// With a default ACL, the umask does not apply, so the mode is that of the request.
 	access, perm := list.Inherit(mode)
 	n.Mode = n.Mode&^0o777 | perm
 	if !access.IsTrivial() {

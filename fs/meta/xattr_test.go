@@ -61,6 +61,7 @@ func TestXattrTable(t *testing.T) {
 		ino[typ] = d.do(op).Inode.Ino
 	}
 	d.do(SetXattr{Ino: ino[File], Name: "user.there", Value: []byte("x")})
+
 	for _, c := range []struct {
 		typ   InodeType
 		name  string
@@ -112,6 +113,7 @@ func TestXattrTable(t *testing.T) {
 			}
 			continue
 		}
+
 		d.do(op)
 		if got := d.xattr(op.Ino, c.name); got != c.value {
 			t.Errorf("%v %q: %d bytes", c.typ, c.name, len(got))
@@ -120,11 +122,13 @@ func TestXattrTable(t *testing.T) {
 			t.Errorf("%v %q: names %q, change %+v", c.typ, c.name, d.xattrs(op.Ino), d.last())
 		}
 	}
+
 	d.refuse(fault.Stale, SetXattr{Ino: 999, Name: "user.a"})
 	d.refuse(fault.Stale, RemoveXattr{Ino: 999, Name: "user.a"})
 	d.refuse(fault.NotExist, RemoveXattr{Ino: ino[File], Name: "user.never"})
 	d.refuse(fault.Unsupported, RemoveXattr{Ino: ino[File], Name: "nowhere.a"})
 	d.do(RemoveXattr{Ino: ino[File], Name: AccessACL}) // removing an ACL that does not exist is no error
+
 	for _, name := range d.xattrs(ino[File]) {
 		d.do(RemoveXattr{Ino: ino[File], Name: name, Time: 10})
 	}
@@ -225,6 +229,7 @@ func TestDefaultACLs(t *testing.T) {
 	if n := d.stat(dir); n.Mode&0o777 != 0o755 {
 		t.Fatalf("a default ACL changed the mode to %o", n.Mode)
 	}
+
 	n := 0
 	create := func(op Create) Inode {
 		t.Helper()
@@ -234,11 +239,13 @@ func TestDefaultACLs(t *testing.T) {
 		op.Umask = 0o77
 		return d.do(op).Inode
 	}
+
 	f := create(Create{Type: File, Mode: 0o4664})
 	if f.Mode != 0o4660 || d.xattr(f.Ino, AccessACL) != string(list(6, 6, 5, 6, 0).Append(nil)) ||
 		d.xattr(f.Ino, DefaultACL) != "none" {
 		t.Errorf("a file: %o, %q", f.Mode, d.xattrs(f.Ino))
 	}
+
 	sub := create(Create{Type: Dir, Mode: 0o777})
 	if sub.Mode != 0o770 || d.xattr(sub.Ino, AccessACL) != string(def.Append(nil)) ||
 		d.xattr(sub.Ino, DefaultACL) != string(def.Append(nil)) {
@@ -251,10 +258,12 @@ func TestDefaultACLs(t *testing.T) {
 	if l := create(Create{Type: Symlink, Target: "t", Mode: 0o777}); l.Xattrs != 0 {
 		t.Errorf("a symlink: %o, %q", l.Mode, d.xattrs(l.Ino))
 	}
+
 	d.do(SetXattr{Ino: dir, Name: DefaultACL, Value: plainList(7, 5, 5).Append(nil)})
 	if f := create(Create{Type: File, Mode: 0o666}); f.Mode != 0o644 || f.Xattrs != 0 {
 		t.Errorf("by a default ACL that is a mode: %o, %q", f.Mode, d.xattrs(f.Ino))
 	}
+
 	d.do(RemoveXattr{Ino: dir, Name: DefaultACL})
 	if f := create(Create{Type: File, Mode: 0o666}); f.Mode != 0o600 || f.Xattrs != 0 {
 		t.Errorf("by the umask: %o, %q", f.Mode, d.xattrs(f.Ino))

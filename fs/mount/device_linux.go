@@ -134,6 +134,8 @@ func unmount(point string, force bool) error {
 		_ = unix.Unmount(point, unix.UMOUNT_NOFOLLOW|unix.MNT_FORCE)
 		err = unix.Unmount(point, unix.UMOUNT_NOFOLLOW|unix.MNT_DETACH)
 	}
+
+	// EINVAL means that nothing is mounted there any more.
 	if err != nil && !errors.Is(err, unix.EINVAL) {
 		return fault.WrapKind("unmount "+point, kindOf(err), err)
 	}

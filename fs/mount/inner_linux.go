@@ -62,6 +62,8 @@ func (f *NestedMountFinder) cachedSearch(costFactor, ageMin, ageMax time.Duratio
 
 func (f *NestedMountFinder) search() NestedMounts {
 	processes, err := os.ReadDir("/proc")
+
+	// If /proc cannot be read, the safe answer is that there is such a mount.
 	found := NestedMounts{Any: err != nil, Names: map[string]bool{}, Bound: map[string]bool{}}
 	seen := map[string]bool{}
 	for _, p := range processes {

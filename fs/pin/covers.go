@@ -60,6 +60,7 @@ func (set *Set) Covers(view func() (meta.View, error), ino meta.Ino) (covered, f
 		}
 	}
 
+	// If the search was cut short, the file counts as covered.
 	return covered || !complete || left == 0, fits
 }
 

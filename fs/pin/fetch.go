@@ -137,6 +137,8 @@ func (set *Set) fetch(ctx context.Context, attempts []*fetchAttempt) {
 		for from := int64(0); from >= 0 && ctx.Err() == nil; {
 			m, next, err := set.extents(t.ino, from)
 			from = next
+
+			// A file that was deleted meanwhile needs no blocks.
 			if !errors.Is(err, fault.NotExist) {
 				fail(err)
 			}

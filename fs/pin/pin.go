@@ -274,12 +274,14 @@ func (set *Set) updateTrees() (more bool, err error) {
 	}
 	set.publishIndex()
 
+	// Files that found no room get another attempt once a hold has ended.
 	if set.noRoom && set.freed {
 		set.noRoom = false
 		set.forgetFailures()
 	}
 	set.freed = false
 
+	// Eviction may begin only now that all pinned extents are held.
 	if !more && !set.scanned {
 		set.scanned = true
 		set.opts.Cache.BeginEvicting()

@@ -233,6 +233,7 @@ func TestPinFollowsRandomChanges(t *testing.T) {
 				meta.SetAttr{Ino: file(), Mask: meta.SetMode, Mode: []uint32{0o644, 0o644, 0o600}[rnd.IntN(3)]},
 				r.write(file(), 512*rnd.Int64N(4)),
 			}
+
 			op := ops[rnd.IntN(len(ops))]
 			res, err := r.Apply(t.Context(), op)
 			if c, ok := op.(meta.Create); ok && err == nil && c.Type == meta.Dir {
@@ -245,12 +246,14 @@ func TestPinFollowsRandomChanges(t *testing.T) {
 			t.Fatalf("%+v", s)
 		}
 	}
+
 	r.do(meta.Rename{OldDir: meta.Root, OldName: "top", NewDir: meta.Root, NewName: "gone"})
 	r.expect("a renamed root", Missing)
 	r.stop() // a fetch holds its extent until it ends, even if no file has that extent any more
 	if held := r.opts.Cache.Usage().Held; held != 0 || r.inodes != 0 {
 		t.Errorf("%d bytes and %d inodes are left", held, r.inodes)
 	}
+
 	r.start()
 	r.do(meta.Rename{OldDir: meta.Root, OldName: "gone", NewDir: meta.Root, NewName: "top"})
 	r.offline.Store(true)

@@ -45,6 +45,7 @@ func (set *Set) shareRoom() {
 			continue
 		}
 
+		// Pins inside this one have been counted already.
 		need := t.need
 		for _, inner := range fitting {
 			if inner.isWithin(t) {
@@ -81,6 +82,8 @@ func (t *pinnedTree) setFits(fits bool) {
 	if fits == t.fits {
 		return
 	}
+
+	// The new holds come before the release, so that no extent is evicted in between.
 	for _, n := range t.nodes {
 		t.hold(n.spans, fits)
 		t.release(n.spans)

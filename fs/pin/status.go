@@ -52,6 +52,8 @@ func (set *Set) List(ctx context.Context, match func(Pin) bool) (list []Status, 
 		}
 		return set.loadErr
 	})
+
+	// A pin may be called cached only once its blocks and the state would survive a power cut.
 	for _, s := range list {
 		if err == nil && s.IsCached() {
 			return list, cmp.Or(set.opts.Cache.Sync(ctx), set.opts.SaveState(ctx))

@@ -200,6 +200,7 @@ func storedExtents(v *meta.FullView, ino meta.Ino, from int64) (m extent.Map, ne
 
 // replaceNode makes n equal to now, and adds the inodes that have lost a name to unnamed.
 func (t *pinnedTree) replaceNode(ino meta.Ino, n *treeNode, fresh treeNode, unnamed []meta.Ino) []meta.Ino {
+	// Both lists of children are sorted, so one pass finds the new and the lost names.
 	oldChildren := n.children
 	for _, child := range fresh.children {
 		for len(oldChildren) > 0 && oldChildren[0] < child {
@@ -217,6 +218,8 @@ func (t *pinnedTree) replaceNode(ino meta.Ino, n *treeNode, fresh treeNode, unna
 	fresh.names = n.names
 	fresh.wanted = n.wanted
 	*n = fresh
+
+	// The new spans are held before the old ones are released, so that extents in both stay in the cache.
 	if !slices.Equal(old, n.spans) {
 		t.hold(n.spans, t.fits)
 		t.release(old)

@@ -128,6 +128,7 @@ func TestAlignBesideOtherChanges(t *testing.T) {
 		if len(spoiled) == 4 {
 			return
 		}
+
 		spoiled[o.Ino] = true
 		if len(spoiled)%2 == 0 {
 			delete(ends, o.Ino)
@@ -135,6 +136,7 @@ func TestAlignBesideOtherChanges(t *testing.T) {
 			r.mustWrite(o.Ino, 0, contents[i])
 			return
 		}
+
 		// The twin leaves the replica that this file is about to name, which is freed.
 		ends[o.Ino], ends[twin] = o.Old[0].Location.Peers, o.Old[0].Location.Peers
 		e := r.extents(twin)[0]
@@ -142,15 +144,18 @@ func TestAlignBesideOtherChanges(t *testing.T) {
 		next.Location.Peers = slices.Clone(o.Old[0].Location.Peers)
 		r.do(meta.ReplaceExtents{Ino: twin, Old: []extent.Extent{e}, New: []extent.Extent{next}})
 	})
+
 	_, left, err := r.AlignReplicas(ctx, always)
 	if err != nil || left != 4 || len(spoiled) != 4 {
 		t.Errorf("%d left after %d changes, %v", left, len(spoiled), err)
 	}
+
 	r.before = nil
 	r.quiet()
 	if _, left, err = r.AlignReplicas(ctx, always); err != nil || left != 0 {
 		t.Errorf("%d left, %v", left, err)
 	}
+
 	r.quiet()
 	for i, ino := range inos {
 		r.same(ino, contents[i])
@@ -174,10 +179,12 @@ func TestAlignFilesWithDifferentCounts(t *testing.T) {
 			r.do(meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: placement.Layout{Copies: 3}})
 		}
 	}
+
 	if _, err := r.Convert(ctx, rewrite.ConvertOptions{Before: time.Now().Add(time.Hour), Rate: 1 << 40}); err != nil {
 		t.Fatal(err)
 	}
 	r.quiet()
+
 	for i := 1; i < len(inos); i += 2 { // move a replica to the only peer without one
 		e := r.extents(inos[i])[0]
 		next := e
@@ -189,14 +196,17 @@ func TestAlignFilesWithDifferentCounts(t *testing.T) {
 		next.Location.Peers = []cluster.PeerID{e.Location.Peers[0], to}
 		r.do(meta.ReplaceExtents{Ino: inos[i], Old: []extent.Extent{e}, New: []extent.Extent{next}})
 	}
+
 	r.quiet()
 	if r.total() != 480 {
 		t.Fatalf("%v blocks", r.spread())
 	}
+
 	if _, left, err := r.AlignReplicas(ctx, always); left != 0 || err != nil {
 		t.Errorf("%d left, %v", left, err)
 	}
 	r.quiet()
+
 	for i, ino := range inos {
 		r.same(ino, contents[i])
 		if n := len(r.extents(ino)[0].Location.Peers); n != 3-i%2 {

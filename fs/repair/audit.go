@@ -50,6 +50,7 @@ func (a *CopyAudit) updateProgress(change func(*AuditProgress)) {
 
 // Run returns nil once all requests have passed.
 func (a *CopyAudit) Run(ctx context.Context) error {
+	// The first walk only adds up the bytes, for the progress.
 	err := a.walk(ctx, func(list []*DropRequest) error {
 		a.updateProgress(func(p *AuditProgress) {
 			for _, r := range list {

@@ -185,6 +185,7 @@ func TestAMoveThatFailsLosesNothing(t *testing.T) {
 				r.mustWrite(ino, 0, data[ino])
 			}
 			r.settle()
+
 			to := r.join()
 			spoiled := false
 			r.before = oneAtATime(func(op meta.Op) {
@@ -196,10 +197,12 @@ func TestAMoveThatFailsLosesNothing(t *testing.T) {
 					}
 				}
 			})
+
 			r.balanceOnce(100)
 			if !spoiled {
 				t.Fatal("nothing was to move")
 			}
+
 			r.before = nil
 			r.setAway(false, to)
 			r.quiet()

@@ -36,6 +36,8 @@ func proposeInBatches(pieces []meta.MapEntry, propose func([]meta.MapEntry) erro
 
 		ops.Go(func() {
 			err := propose(part)
+
+			// One changed piece makes the log refuse the whole batch, so the others get an op each.
 			singly := len(part) > 1 && (errors.Is(err, fault.Conflict) || errors.Is(err, fault.TooBig))
 			for i := range part {
 				results[i] = err

@@ -79,6 +79,7 @@ func TestCensusReadsOnlyAfterChangesThatMatter(t *testing.T) {
 	var c meta.HistogramCache
 	r.machine.Subscribe(&c)
 	there := r.ids
+
 	ask := func(what string, wantSafety, wantExposure bool) {
 		t.Helper()
 		var scans int
@@ -90,12 +91,14 @@ func TestCensusReadsOnlyAfterChangesThatMatter(t *testing.T) {
 		if bySafety > 0 != wantSafety || scans > bySafety != wantExposure {
 			t.Errorf("%s: %d scans for the safety, %d for the exposure", what, bySafety, scans-bySafety)
 		}
+
 		want, _ := v.Safety()
 		fresh, _ := new(meta.HistogramCache).Exposure(v, there, r.ids)
 		if err != nil || eerr != nil || !reflect.DeepEqual(got, want) || !reflect.DeepEqual(e, fresh) {
 			t.Errorf("%s: %+v, %+v, want %+v, %+v (%v, %v)", what, got, e, want, fresh, err, eerr)
 		}
 	}
+
 	ino := r.file("f", everywhere)
 	ask("first", true, true)
 	ask("again", false, false)
@@ -105,6 +108,7 @@ func TestCensusReadsOnlyAfterChangesThatMatter(t *testing.T) {
 	ask("safe data", false, true)
 	there = []cluster.PeerID{r.ids[0]}
 	ask("silent peers", false, true)
+
 	r.setAway(true, r.ids[2])
 	r.mustWrite(ino, 1<<20, blocks(4, 2))
 	ask("a missing copy", true, true)
@@ -112,6 +116,7 @@ func TestCensusReadsOnlyAfterChangesThatMatter(t *testing.T) {
 	r.settle()
 	r.raise()
 	ask("repair", true, true)
+
 	r.drain(r.ids[2])
 	ask("a drained member", true, true)
 	c.Reset(r.now() + 1)
@@ -167,10 +172,12 @@ func TestWaitingOrphansAreNotReadAgain(t *testing.T) {
 	for i := range waiting {
 		r.file(fmt.Sprint(i), two)
 	}
+
 	unseen := r.now() + 1
 	for i := range waiting {
 		r.do(meta.Unlink{Dir: meta.Root, Name: fmt.Sprint(i)})
 	}
+
 	var reads int
 	opts := r.Options()
 	opts.View = func() (*meta.FullView, error) { return metatest.CountingView(r.machine, &reads), nil }
@@ -181,10 +188,12 @@ func TestWaitingOrphansAreNotReadAgain(t *testing.T) {
 		}
 		return r.propose(ctx, op)
 	}
+
 	k := repair.New(opts)
 	r.machine.Subscribe(repair.OrphanSubscriber{Repairer: k, Leading: func() bool { return true }})
 	absent := []repair.AbsentSession{{Session: 7, Unseen: unseen}}
 	away := repair.PeerReport{Session: 7, Acked: unseen - 1}
+
 	passes := func(what string, left int, held ...meta.Ino) {
 		t.Helper()
 		for range 3 {
@@ -197,17 +206,20 @@ func TestWaitingOrphansAreNotReadAgain(t *testing.T) {
 			t.Fatalf("%s: %d orphans are left, want %d", what, n, left)
 		}
 	}
+
 	young := func() meta.Ino { // the absent mount cannot know it
 		ino := r.file("young", two)
 		k.Applied(&meta.Change{Index: r.now(), Session: 1, Delegated: []meta.Ino{ino}})
 		r.do(meta.Unlink{Dir: meta.Root, Name: "young"})
 		return ino
 	}
+
 	passes("at first", waiting)
 	reads = 0
 	young()
 	passes("a closed file", waiting)
 	passes("an open file", waiting+1, young())
+
 	failure = errors.New("no quorum")
 	passes("the Reap fails", waiting+1)
 	failure = nil
@@ -215,6 +227,7 @@ func TestWaitingOrphansAreNotReadAgain(t *testing.T) {
 	if reads > waiting/10 {
 		t.Errorf("%d keys were read", reads)
 	}
+
 	absent = nil
 	away.Acked = math.MaxUint64
 	passes("the mount is back", 0)

@@ -150,6 +150,8 @@ func (c *HoldingChecker) takePending() (list []meta.MapEntry) {
 	waits := c.waitsForDisk()
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
+	// The wait for the disk is over, so a new survey must deal with the extents that were spared.
 	if c.spared && !waits {
 		c.spared = false
 		c.surveyWanted = true

@@ -142,11 +142,13 @@ func TestConversionThatFails(t *testing.T) {
 			inos, want := r.tree(5)
 			r.settle()
 			time.Sleep(2 * time.Millisecond)
+
 			breaks(r)
 			done, err := r.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Files: inos})
 			if done.Stripes != 0 || done.Left == 0 {
 				t.Fatalf("%+v %v", done, err)
 			}
+
 			r.before = nil
 			r.session = 1
 			r.setAway(false, r.ids...)

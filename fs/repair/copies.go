@@ -40,6 +40,8 @@ func (rp *Repairer) RestoreCopies(ctx context.Context) (restored, left int, err 
 		}
 
 		r := repairRound{Repairer: rp, startMargins: spares}
+
+		// The most endangered extents get walks of their own. The last walk takes all that are left.
 		for i := 0; i < len(spares)-1 && !r.worsened && err == nil; i++ {
 			_, err = r.walk(ctx, spares[i])
 		}
@@ -271,6 +273,8 @@ func (rp *Repairer) copyReplicas(ctx context.Context, p *CopyPlan, taken *shardT
 	p.New = rp.sharingPeers(policy, p, shared)
 	missing := p.missingReplicas() - len(p.New)
 	whole := p.CoversExtent(shared)
+
+	// A store accepts only whole extents, so a piece of one is written as a new extent.
 	if !whole && len(p.New) == 0 {
 		return rp.rewritePiece(ctx, p, note, file)
 	}
@@ -386,6 +390,8 @@ func (rp *Repairer) rewritePiece(ctx context.Context, p *CopyPlan, note blocksto
 	data := make([]byte, e.Span.Bytes())
 	var lost blockset.Set
 	err := rp.opts.Pool.Read(ctx, e.Span, e.Location, data)
+
+	// If a stripe has lost blocks for good, its other blocks are still saved.
 	if rp.metDamage(e, err) && e.Location.IsStriped() {
 		lost, err = rp.opts.Gate.readRemains(ctx, e, data)
 	}

@@ -32,6 +32,8 @@ func (j *Jobs) restoreUnlessFull(ctx context.Context) (restored, left int, err e
 	}
 	restored, left, err = j.restoreCopies(ctx)
 	j.noRoom = (noRoomBackoff{})
+
+	// The walk was useless if it made no copy, and no peer has room for a full extent.
 	if restored == 0 && cmp.Or(roomErr, err) == nil && room < blockstore.MaxBlocks*blockstore.Size {
 		j.noRoom = noRoomBackoff{room, time.Now().Add(min(fullPauseRatio*time.Since(began), fullPauseMax))}
 	}

@@ -100,6 +100,7 @@ func (d *DropCheck) Check(ctx context.Context, list ...*DropRequest) {
 	}
 
 	for i, err := range d.Pool.SyncEach(ctx, peers) {
+		// A peer that has restarted since the verification may have lost unsynced copies.
 		if err == nil && !d.Pool.RestartedSince(peers[i], since) {
 			continue
 		}
@@ -189,6 +190,8 @@ func (c *dropCheckRound) checkRequest(ctx context.Context, r *DropRequest) error
 	if len(r.Going) == 0 { // new extents replace others that could be read
 		return unhealed
 	}
+
+	// Blocks that no copy has are lost anyway, so they must not keep the other copies for ever.
 	lost, err := c.isBadEverywhere(ctx, r, bad)
 	if c.confirmLoss(r.Extent.Span, bad, lost) {
 		return nil

@@ -113,6 +113,7 @@ func TestDamagedPackLeavesADrainedPeer(t *testing.T) {
 		if err != nil || done.Packed != 64 {
 			t.Fatalf("%+v, %v", done, err)
 		}
+
 		pack := r.extents(s.inos()[0])[0].Span.Extent
 		r.stores[0].Rot(pack, 40)
 		r.stores[0].Rot(pack, 140)
@@ -129,11 +130,13 @@ func TestDamagedPackLeavesADrainedPeer(t *testing.T) {
 			}
 			return blocks
 		}
+
 		before := readable()
 		r.join()
 		r.claims[1].Elsewhere = func(ctx context.Context, e extent.Extent) bool { // as the daemon asks about suspects
 			return r.pool.Verify(ctx, e.Span, e.Location, r.ids[0]) == nil
 		}
+
 		r.declare(r.ids[0], cluster.Draining)
 		r.quiet()
 		if _, err := r.DropSurplus(ctx); err != nil {
@@ -168,6 +171,7 @@ func TestOutdatedCopiesGoOnlyIfRepairNeedsTheirRoom(t *testing.T) {
 		r := newRig(t, 2)
 		ino := r.file("f", two)
 		r.mustWrite(ino, 0, blocks(100, 1))
+
 		e := r.extents(ino)[0]
 		next := e
 		next.Location.Peers = r.ids[:1]
@@ -175,15 +179,18 @@ func TestOutdatedCopiesGoOnlyIfRepairNeedsTheirRoom(t *testing.T) {
 		r.drops[1].Store = blockmem.New() // the disk misses the delete
 		r.settle()
 		r.settle()
+
 		r.setAway(c.away, r.ids[0])
 		if c.rot {
 			r.stores[0].Rot(e.Span.Extent, 2)
 		}
+
 		o := repair.OutdatedCopyPruner{Gate: r.gate(), Latest: func(context.Context) (*meta.FullView, error) {
 			return r.newest()
 		},
 			ReplicaReclaimer: repair.ReplicaReclaimer{Self: r.ids[1], Members: r.view, Propose: r.propose,
 				Store: returned{indexed{Store: r.stores[1]}, r.stores[1]}}}
+
 		drops := 0
 		_, err := o.Prune(ctx, []blockstore.Span{e.Span}, c.needed, func(list []blockstore.Span) error {
 			drops += len(list)
@@ -240,6 +247,7 @@ func TestDamagedStripeBecomesReplicas(t *testing.T) {
 		r.mustWrite(ino, 0, data)
 		r.convert(ino)
 		r.quiet()
+
 		e := r.extents(ino)[0]
 		for shard, rotten := range [][]uint32{{0, 200, 300, 511}, {0, 200, 400}, {511}} {
 			store := r.stores[slices.Index(r.ids, e.Location.Peers[shard])]
@@ -247,6 +255,7 @@ func TestDamagedStripeBecomesReplicas(t *testing.T) {
 				store.Rot(placement.ShardOf(e.Span.Extent, shard), block)
 			}
 		}
+
 		before := r.unreadable(ino, data)
 		r.declare(r.ids[2], cluster.Draining)
 		for name, change := range map[string]func(*repair.DropCheck){
@@ -262,6 +271,7 @@ func TestDamagedStripeBecomesReplicas(t *testing.T) {
 			}
 			r.setAway(false, r.ids[2])
 		}
+
 		for _, c := range r.claims {
 			c.Elsewhere = func(ctx context.Context, e extent.Extent) bool {
 				return r.pool.Read(ctx, e.Span, e.Location, make([]byte, e.Span.Bytes())) == nil

@@ -114,6 +114,7 @@ func (c *FileEndChecker) proposePlanned(
 	}
 	f.v.Close()
 
+	// The mount that holds the delegation must give it up before an op may change the file.
 	if err == nil && f.st.DelegatedTo != 0 && slices.ContainsFunc(ops, changesFile) {
 		err = c.Recall(ctx, f.st.DelegatedTo, ino)
 	}
@@ -183,6 +184,7 @@ type endFindings struct {
 func (c *FileEndChecker) checkPieces(
 	ctx context.Context, f checkedFile, check meta.UnsyncedEndCheck,
 ) (found endFindings, _ error) {
+	// A disk may leave during the look-ups, so Whole is asked before and after them.
 	wasWhole := c.Whole()
 	pieces, more, err := f.v.CheckedPieces(f.st.Ino, check)
 	if err != nil {

@@ -181,6 +181,8 @@ func (h *Healer) addSuspect(s *suspectExtent) {
 	}
 
 	n := len(h.suspects)
+
+	// Missing extents may come in millions, so they leave room in the table for other reports.
 	if suspectsMax.Full(n) || (s.missing && (unhealedMax.Full(n) || h.overflow.marked.isCounted(s.id))) {
 		h.spillLocked(s)
 		return
@@ -453,6 +455,7 @@ func (h *Healer) recordOutcome(s *suspectExtent, o healOutcome, err error) {
 		h.Log.Debug("a replica is not healed yet", "extent", s.id, "tries", s.tries, "err", err)
 	}
 
+	// A suspect that stays bad makes room for new reports. The recounts keep trying to heal it.
 	if (!s.rotten || s.tries > rottenTries) && unhealedMax.Full(len(h.suspects)-1) {
 		delete(h.suspects, s.id)
 		h.spillLocked(s)

@@ -75,6 +75,8 @@ func (h *Healer) healSuspect(
 
 	if len(got.set) > 0 {
 		merr := h.Store.Mend(ctx, got.patch(s, pieces, c))
+
+		// This store takes no more bytes. Its replica is given up only if the others have every block.
 		switch fault.KindOf(merr) {
 		case fault.NoSpace, fault.ReadOnly:
 			if merr != nil && len(gone) == 0 && err == nil {

@@ -280,6 +280,7 @@ func TestHealingOverManyHistories(t *testing.T) {
 			inos = append(inos, ino)
 			r.mustWrite(ino, 0, want[ino])
 		}
+
 		wards := []*ward{newWard(r, 0), newWard(r, 1), newWard(r, 2)}
 		for range 60 {
 			ino := inos[rng.IntN(len(inos))]
@@ -304,9 +305,11 @@ func TestHealingOverManyHistories(t *testing.T) {
 			}
 			wards[peer].rest(time.Minute) // before the other replica is healed
 		}
+
 		for _, ino := range inos {
 			r.same(ino, want[ino])
 		}
+
 		r.quiet()
 		for _, w := range wards {
 			w.rest(time.Hour)

@@ -46,6 +46,7 @@ func TestBackgroundWorkCoversRemovedFiles(t *testing.T) {
 					return map[bool]map[uint32]crypt.Key{true: {1: {1}}}[x.sealed.Load()], nil
 				})
 				x.yesterday = newYesterday(newRigWith(t, 3, x.ring))
+
 				const files = 44
 				for i := range files {
 					switch name := fmt.Sprint(i); {
@@ -57,6 +58,7 @@ func TestBackgroundWorkCoversRemovedFiles(t *testing.T) {
 						x.set(name, twoAndOne, 0, blocks(520, byte(i)))
 					}
 				}
+
 				release := x.emptyTrash
 				if holder == "trash" {
 					x.startTrash()
@@ -64,6 +66,7 @@ func TestBackgroundWorkCoversRemovedFiles(t *testing.T) {
 					inos := x.take("s")
 					release = func() { x.drop("s", inos) }
 				}
+
 				for i := range files {
 					x.unlink(fmt.Sprint(i))
 				}
@@ -71,11 +74,13 @@ func TestBackgroundWorkCoversRemovedFiles(t *testing.T) {
 				if len(x.want) != files {
 					t.Fatalf("%d files are held", len(x.want))
 				}
+
 				x.converted()
 				x.encrypted()
 				x.scrubbed()
 				x.rebalanced()
 				x.drainedAndRepaired()
+
 				release()
 				x.check()
 				if x.total() != 0 {

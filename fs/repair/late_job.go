@@ -161,6 +161,8 @@ func (j *Jobs) lateRound(ctx context.Context) (more bool, err error) {
 	j.Late.keepOnly(far)
 	for _, id := range far {
 		b := j.Late.forPeer(id)
+
+		// The number of members decides which data needs a far copy, so all records are checked again.
 		if b.awaited != awaited {
 			b.awaited = awaited
 			b.records.MarkAll()
@@ -228,6 +230,8 @@ func (b *farBacklog) advance(ctx context.Context, j *Jobs, to *cluster.Peer) err
 
 	l := b.pass
 	l.to = to
+
+	// The pass has taken the changed records, so after an error the next one must check all.
 	if err := cmp.Or(l.step(ctx), ctx.Err()); err != nil {
 		b.pass = nil
 		b.records.MarkAll()

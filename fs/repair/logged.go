@@ -50,6 +50,7 @@ func (s *LoggedExtentStorer) StorePending(ctx context.Context) (deletable uint64
 	}
 	v.Close()
 
+	// An extent is confirmed only when it is on disk, because the state then drops its bytes.
 	if len(ids) > 0 {
 		var syncErr error
 		ids, syncErr = s.sync(ctx, ids)

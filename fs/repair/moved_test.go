@@ -25,6 +25,7 @@ func TestDataFollowsAMove(t *testing.T) {
 			create := func(dir meta.Ino, name string, typ meta.InodeType) meta.Ino {
 				return r.do(meta.Create{Dir: dir, Name: name, Type: typ}).Inode.Ino
 			}
+
 			from, to := create(meta.Root, "from", meta.Dir), create(meta.Root, "to", meta.Dir)
 			for dir, text := range map[meta.Ino]string{from: c.from, to: c.to} {
 				w, err := placement.ParseLayout(text)
@@ -33,6 +34,7 @@ func TestDataFollowsAMove(t *testing.T) {
 				}
 				r.do(meta.SetAttr{Ino: dir, Mask: meta.SetLayout, Layout: w})
 			}
+
 			deep := create(create(from, "d", meta.Dir), "deep", meta.Dir)
 			inos := []meta.Ino{create(from, "f", meta.File), create(deep, "g", meta.File)}
 			want := map[meta.Ino][]byte{}
@@ -41,9 +43,11 @@ func TestDataFollowsAMove(t *testing.T) {
 				r.mustWrite(ino, 0, want[ino])
 			}
 			r.convert(inos...)
+
 			for _, name := range []string{"f", "d"} {
 				r.do(meta.Rename{OldDir: from, OldName: name, NewDir: to, NewName: name})
 			}
+
 			survives := func() int {
 				least := placement.MaxCopies
 				for _, ino := range inos {
@@ -53,6 +57,7 @@ func TestDataFollowsAMove(t *testing.T) {
 				}
 				return least
 			}
+
 			seemsDone := func() bool {
 				v := r.image()
 				defer v.Close()
@@ -62,6 +67,7 @@ func TestDataFollowsAMove(t *testing.T) {
 				}
 				return !moving && r.below() == 0
 			}
+
 			for _, step := range []func() error{
 				func() error { return r.FollowMoves(ctx) },
 				func() error { return r.ConvertMoved(ctx, 1<<40) },
@@ -74,6 +80,7 @@ func TestDataFollowsAMove(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+
 			if !seemsDone() || survives() != c.survives {
 				t.Fatalf("done: %v; the files survive %d failures", seemsDone(), survives())
 			}

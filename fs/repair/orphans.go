@@ -76,6 +76,7 @@ func (rp *Repairer) ReapOrphans(
 		rp.creations.prune(seen, len(absent) > 0) // of the files that were created during this pass
 	}
 
+	// The next orphans are noted in a view from after the deletions above.
 	newer, err := rp.opts.View()
 	if err != nil {
 		rp.unjudged.MarkAll()

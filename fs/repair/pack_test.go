@@ -117,6 +117,7 @@ func TestSmallFilesArePacked(t *testing.T) {
 		s.put(large, 0, blocks(meta.SmallBlocks+1, 1))
 		s.put(single, 0, blocks(1, 2))
 		s.quiet()
+
 		before := map[meta.Ino]blockstore.ID{}
 		peers := map[meta.Ino]string{}
 		for ino := range s.want {
@@ -124,6 +125,7 @@ func TestSmallFilesArePacked(t *testing.T) {
 			before[ino] = e.Span.Extent
 			peers[ino] = fmt.Sprint(e.Location.Peers)
 		}
+
 		packed := s.walk()
 		moved := 0
 		packs := map[blockstore.ID]bool{}
@@ -140,20 +142,24 @@ func TestSmallFilesArePacked(t *testing.T) {
 				t.Errorf("inode %d was packed", ino)
 			}
 		}
+
 		if packed != moved || packed < 120 || len(packs) > 3 { // a pair of peers may have too few files
 			t.Errorf("%d pieces are said to be packed, %d are in %d packs", packed, moved, len(packs))
 		}
 		if s.extents(first)[0].Span != s.extents(clone)[0].Span {
 			t.Error("the clone shares nothing any more")
 		}
+
 		if n := s.walk(); n != 0 {
 			t.Errorf("the next walk packs %d pieces", n)
 		}
+
 		s.endSession()
 		if n := s.sweepAll(); n != 0 {
 			t.Errorf("%d extents were swept", n)
 		}
 		s.check()
+
 		for _, ino := range s.inos() {
 			s.unlink(ino)
 		}
@@ -321,12 +327,14 @@ func playSmall(s *small, rng *rand.Rand) {
 			}
 		}
 	}
+
 	packed := s.walk()
 	for range 12 {
 		s.setAway(rng.IntN(4) == 0, s.ids[1+rng.IntN(len(s.ids)-1)])
 		for range 12 {
 			change()
 		}
+
 		var once sync.Once
 		s.before = func(op meta.Op) {
 			if _, is := op.(meta.PackSmallFiles); is {
@@ -341,6 +349,7 @@ func playSmall(s *small, rng *rand.Rand) {
 		if err != nil {
 			s.t.Fatal(err)
 		}
+
 		s.before = nil
 		s.setAway(false, s.ids...)
 		s.quiet()
@@ -355,6 +364,7 @@ func playSmall(s *small, rng *rand.Rand) {
 		}
 		s.sameAll(s.want)
 	}
+
 	s.quiet()
 	s.endSession()
 	s.sweepAll()

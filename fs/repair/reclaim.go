@@ -54,6 +54,7 @@ func (r *ReplicaReclaimer) Pass(ctx context.Context) (reclaimed, later int, err 
 		}
 
 		later += len(plans)
+		// This peer must first delete its freed parts of these extents, which would take the reclaimed blocks too.
 		plans = slices.DeleteFunc(plans, func(p *CopyPlan) bool { return len(p.Dropping) > 0 })
 		if err = r.reclaim(ctx, plans); err != nil {
 			break

@@ -38,6 +38,7 @@ func TestReturnedDiskHasTheLastCopy(t *testing.T) {
 		r.mustWrite(ino, 0, data)
 		r.mustWrite(lost, 0, blocks(3, 2))
 		r.quiet()
+
 		store := &returning{Store: r.stores[0]}
 		store.Lose(r.extents(lost)[0].Span.Extent)
 		r.drops[0].Store = store
@@ -47,6 +48,7 @@ func TestReturnedDiskHasTheLastCopy(t *testing.T) {
 		if n := r.claimed(0); n != 2 {
 			t.Fatalf("%d replicas were given up", n)
 		}
+
 		r.claims[0].Live = live
 		x := repair.ReplicaReclaimer{Self: r.ids[0], View: r.newest, Members: r.view, Store: store, Propose: r.propose}
 		pass := func(when string, want, wantLater int) {
@@ -56,12 +58,14 @@ func TestReturnedDiskHasTheLastCopy(t *testing.T) {
 				t.Fatalf("%s: %d reclaimed, %d kept, %d for later, %v", when, n, store.kept, later, err)
 			}
 		}
+
 		pass("while the other peer is there", 0, 1)
 		r.setAway(true, r.ids[1])
 		if removed {
 			r.remove(r.ids[1])
 		}
 		pass("before the delete is confirmed", 0, 1)
+
 		r.settle()
 		r.settle()
 		if r.below() == 0 {

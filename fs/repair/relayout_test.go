@@ -32,6 +32,7 @@ func TestDataFollowsTheLayout(t *testing.T) {
 	r.fact(state.SetLevel{Level: level.Relayouts})
 	dir := r.do(meta.Create{Dir: meta.Root, Name: "dir", Type: meta.Dir, Mode: 0o755}).Inode.Ino
 	sub := r.do(meta.Create{Dir: dir, Name: "sub", Type: meta.Dir, Mode: 0o755}).Inode.Ino
+
 	var inos []meta.Ino
 	want := map[meta.Ino][]byte{}
 	for i := range 20 {
@@ -40,6 +41,7 @@ func TestDataFollowsTheLayout(t *testing.T) {
 		want[ino] = blocks(1+i*i%40, byte(i))
 		r.mustWrite(ino, 0, want[ino])
 	}
+
 	for _, text := range []string{"ec=2+1", "ec=4+2", "copies=2", "copies=3", "copies=1", "ec=3+2", "copies=auto"} {
 		w, err := placement.ParseLayout(text)
 		if err != nil {
@@ -49,6 +51,7 @@ func TestDataFollowsTheLayout(t *testing.T) {
 		if _, err := r.Relayout(ctx); err != nil {
 			t.Fatal(err)
 		}
+
 		r.convert(inos...)
 		if _, left := r.raise(); left > 0 {
 			t.Fatalf("%s: %d extents lack replicas", text, left)
@@ -57,6 +60,7 @@ func TestDataFollowsTheLayout(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.quiet()
+
 		copies := placement.TargetCopies(w, 6)
 		if w.IsStriped() {
 			copies = 0
@@ -71,6 +75,7 @@ func TestDataFollowsTheLayout(t *testing.T) {
 				}
 			}
 		}
+
 		if n := r.below(); n > 0 {
 			t.Fatalf("%s: %d are below their target", text, n)
 		}
@@ -86,6 +91,7 @@ func TestClonesShareAStripe(t *testing.T) {
 	a := r.file("a", twoAndOne)
 	r.mustWrite(a, 0, data)
 	r.settle()
+
 	inos := []meta.Ino{a}
 	want := map[meta.Ino][]byte{a: data}
 	for i := range 3 {
@@ -98,12 +104,14 @@ func TestClonesShareAStripe(t *testing.T) {
 		inos = append(inos, ino)
 		want[ino] = data[:n]
 	}
+
 	r.convert(inos[:2]...)
 	for _, ino := range inos {
 		if r.extents(ino)[0].Location.IsStriped() {
 			t.Fatal("a part of the files was converted, and would take more space than before")
 		}
 	}
+
 	r.convert(inos...)
 	r.quiet()
 	first := r.extents(a)[0].Span
@@ -112,6 +120,7 @@ func TestClonesShareAStripe(t *testing.T) {
 			t.Fatalf("inode %d names %v, the first file %v", ino, e.Span, first)
 		}
 	}
+
 	held := uint32(0)
 	for i := range r.ids {
 		for _, n := range r.held(i) {
@@ -123,10 +132,12 @@ func TestClonesShareAStripe(t *testing.T) {
 	}
 	r.sameAll(want)
 	r.exact(inos...)
+
 	r.do(meta.Unlink{Dir: meta.Root, Name: "a"})
 	r.quiet()
 	delete(want, a)
 	r.sameAll(want)
+
 	r.mustWrite(inos[1], 0, blocks(1, 9))
 	want[inos[1]] = append(blocks(1, 9), data[blockstore.Size:]...)
 	r.sameAll(want)

@@ -158,6 +158,8 @@ func (d *DropCheck) readRemains(ctx context.Context, e extent.Extent, data []byt
 	if err = d.checkAllDisks(ctx, peers); err == nil {
 		lost, err = d.readAroundDamage(ctx, e, data)
 	}
+
+	// A disk may have left during the read. Its blocks would then only seem lost.
 	if err == nil {
 		err = d.checkAllDisks(ctx, peers)
 	}

@@ -69,6 +69,7 @@ func TestScrubFindsAllThatIsBad(t *testing.T) {
 		r.mustWrite(ino, 0, blocks(400, 1))
 		other := r.file("g", placement.Layout{Copies: 1})
 		r.mustWrite(other, 0, blocks(16, 2))
+
 		var want []blockstore.ID
 		for i, e := range r.extents(ino) {
 			switch {
@@ -82,6 +83,7 @@ func TestScrubFindsAllThatIsBad(t *testing.T) {
 				r.stores[1].Rot(e.Span.Extent, e.Span.First) // on another peer
 			}
 		}
+
 		x := newScrubbed(r, repair.ScrubState{Began: time.Now()})
 		x.run(func() {
 			time.Sleep(time.Hour)
@@ -91,6 +93,7 @@ func TestScrubFindsAllThatIsBad(t *testing.T) {
 			x.Start()
 			time.Sleep(time.Minute)
 		})
+
 		got := x.list()
 		slices.SortFunc(got, func(a, b blockstore.ID) int { return slices.Compare(a[:], b[:]) })
 		slices.SortFunc(want, func(a, b blockstore.ID) int { return slices.Compare(a[:], b[:]) })

@@ -200,12 +200,14 @@ func TestOrphanIsReapedWhenNobodyHasItOpen(t *testing.T) {
 	r.mustWrite(ino, 0, blocks(2, 1))
 	r.settle()
 	r.do(meta.Unlink{Dir: meta.Root, Name: "f"})
+
 	there := func() bool {
 		v := r.image()
 		defer v.Close()
 		_, err := v.Stat(ino)
 		return err == nil
 	}
+
 	sessions := []uint64{1, 2}
 	bury := func(words ...repair.PeerReport) {
 		t.Helper()
@@ -213,6 +215,7 @@ func TestOrphanIsReapedWhenNobodyHasItOpen(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	seen := r.now()
 	bury() // sees the orphan
 	one := repair.PeerReport{Session: 1, Acked: seen + 9}
@@ -228,10 +231,12 @@ func TestOrphanIsReapedWhenNobodyHasItOpen(t *testing.T) {
 			t.Fatal("reaped although " + c.name)
 		}
 	}
+
 	bury(one, repair.PeerReport{Session: 2, Acked: seen, Held: []meta.Ino{ino}})
 	if !there() {
 		t.Fatal("reaped although it is open")
 	}
+
 	for range 2 { // seen again, then reaped
 		bury(one, repair.PeerReport{Session: 2, Acked: r.now()})
 	}

@@ -177,6 +177,7 @@ func TestBackgroundWorkKeepsSnapshotsAndTrash(t *testing.T) {
 	rng := testenv.Rand(t)
 	y.startTrash()
 	snapshots := map[string][]meta.Ino{}
+
 	for step := range testenv.ByTier(150, 300, 300) {
 		i := rng.IntN(6)
 		name := fmt.Sprint("f", i)
@@ -223,6 +224,7 @@ func TestBackgroundWorkKeepsSnapshotsAndTrash(t *testing.T) {
 			y.check()
 		}
 	}
+
 	for name, inos := range snapshots {
 		y.drop(name, inos)
 		y.check()

@@ -73,6 +73,7 @@ func (s *OrphanSweeper) Pass(ctx context.Context) (swept int, err error) {
 		s.State.Missing = map[uint64]bool{}
 	}
 
+	// A pass that was interrupted keeps its position. Any other end begins a new one.
 	defer func() {
 		if ctx.Err() == nil && !errors.Is(err, fault.Busy) {
 			s.State = SweepState{Ended: time.Now().UTC(), Over: s.State.Missing}
@@ -179,6 +180,8 @@ func (s *OrphanSweeper) deleteOrphans(ctx context.Context, list []pool.OrphanRep
 	if err != nil || len(orphans) == 0 {
 		return 0, err
 	}
+
+	// A reader of an older state may still need these extents.
 	if err := s.Released(ctx, index); err != nil {
 		return 0, err
 	}
@@ -194,6 +197,8 @@ func (s *OrphanSweeper) orphansOf(v *meta.FullView, sessions []uint64, list []po
 		if x.Note.Ino == 0 || slices.Contains(sessions, x.Note.Session) {
 			continue
 		}
+
+		// The session may be about to begin, so it counts as ended only in the next pass.
 		s.State.Missing[x.Note.Session] = true
 		if s.State.Over[x.Note.Session] {
 			ended = append(ended, x)

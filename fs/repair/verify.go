@@ -101,6 +101,7 @@ func (s *StartupVerifier) findMissing(
 		return nil, after, err
 	}
 
+	// Each list is complete only up to its own last file, so the merged one is cut to the same length.
 	inos = append(inos, missed...)
 	slices.Sort(inos)
 	inos = slices.Compact(inos)

@@ -27,6 +27,7 @@ func TestSharedExtentsAreAlignedOnceForEachCause(t *testing.T) {
 			return found, 0, may()
 		},
 	}
+
 	now := time.Unix(1, 0)
 	expect := func(what string, after time.Duration, want int) {
 		t.Helper()
@@ -36,10 +37,12 @@ func TestSharedExtentsAreAlignedOnceForEachCause(t *testing.T) {
 			t.Fatalf("%s: %d walks, want %d", what, walks, want)
 		}
 	}
+
 	expect("a new leader", 0, 1)
 	expect("nothing has changed", 10*time.Hour, 1)
 	run.Began = 5
 	expect("data moves", time.Hour, 1)
+
 	run.Ended = 6
 	found = 3
 	expect("a run has ended", time.Second, 2)
@@ -47,6 +50,7 @@ func TestSharedExtentsAreAlignedOnceForEachCause(t *testing.T) {
 	expect("some were aligned just now", time.Second, 2)
 	expect("it looks again", time.Hour, 3)
 	expect("all are aligned", time.Hour, 3)
+
 	a.reset()
 	during = func() { well = false }
 	expect("a peer goes away", time.Second, 4)

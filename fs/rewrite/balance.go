@@ -224,6 +224,7 @@ func (rw *Rewriter) chooseMoves(
 		return nil, pos, false, err
 	}
 
+	// A peer that must still delete parts of an extent would delete its new copy too.
 	moves = slices.DeleteFunc(moves, func(m *replicaMove) bool {
 		cancelled := !m.follows && !m.packed && slices.Contains(m.Dropping, m.to)
 		if cancelled {
@@ -309,6 +310,7 @@ func (rw *Rewriter) moveBatch(ctx context.Context, o BalanceOptions, moves []*re
 		}
 	})
 
+	// The old copy may go only when the remaining ones, including the new one, have been verified.
 	members := rw.o.Members()
 	rw.repairer.CheckDrops(ctx, len(moves), func(i int) (*repair.CopyPlan, []*repair.DropRequest) {
 		m := moves[i]

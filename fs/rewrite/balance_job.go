@@ -164,6 +164,7 @@ func (b *balancer) beginRun(ctx context.Context) error {
 
 // continueRun does the next walk of a run, or ends the run.
 func (b *balancer) continueRun(ctx context.Context, run state.BalanceStatus) error {
+	// The next plan needs the peers' reports of the last walk, but waits at most balanceSettle for them.
 	if since := time.Since(b.walkEnded); b.walks > 0 && since < balanceSettle &&
 		(since < b.startAfter || !b.amountsAreCurrent()) {
 		return nil

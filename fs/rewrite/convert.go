@@ -127,6 +127,7 @@ func (c *conversionRun) convertAll(ctx context.Context) error {
 			return c.convertFound(ctx, found)
 		})
 
+	// The walk has taken the changed files, so after an error they are noted again.
 	if err != nil && everything {
 		changes.files.MarkAll()
 	} else if err != nil {
@@ -228,6 +229,7 @@ func (c *conversionRun) convertFound(ctx context.Context, found meta.ConversionW
 // collectSharers returns u and all other pieces that name the same blocks, once all of them were seen. Then they can
 // name the same blocks of a stripe. If they have different layouts, they are not converted.
 func (c *conversionRun) collectSharers(u meta.ConvertiblePiece) []meta.ConvertiblePiece {
+	// The table is full. The last quarter of its spans is left to the next walk.
 	if c.shared[u.Extent.Span] == nil && c.covers(u.Extent.Span) && sharedPiecesMax.Full(len(c.shared)) {
 		later := slices.SortedFunc(maps.Keys(c.shared), compareSpans)[len(c.shared)*3/4:]
 		for _, s := range later {
@@ -333,6 +335,8 @@ func (rw *Rewriter) makeStripe(
 	shardBlocks := striping.ShardBlocks(load.Blocks, w)
 	data := make([]byte, int64(w.Data)*int64(shardBlocks)*blockstore.Size)
 	op := meta.MakeStripe{Pieces: rw.readPieces(ctx, pieces, data)}
+
+	// Reading took time, so another conversion may have taken the pieces. That is cheaper to find before the write.
 	if err := rw.checkRivals(pieces); err != nil {
 		return 0, err
 	}

@@ -36,6 +36,7 @@ func (rw *Rewriter) checkRivals(pieces []meta.ConvertiblePiece) error {
 func (rw *Rewriter) commitStripe(
 	ctx context.Context, session uint64, op meta.MakeStripe, pieces []meta.ConvertiblePiece,
 ) error {
+	// The check and the op share a lock, so that two conversions of this peer cannot both pass.
 	rw.committing.Lock()
 	defer rw.committing.Unlock()
 	if err := rw.checkRivals(pieces); err != nil {

@@ -51,6 +51,8 @@ func (rw *Rewriter) findRoom(
 		_, err := striping.PickPeers(rw.o.Pick(w, nil), placement.AssumeRoomOn(members, peers), w, shard)
 		return err
 	}
+
+	// If there are too few peers even with room on all, that is the error. Otherwise another stripe may fit.
 	if err = fits(relieved); errors.Is(err, fault.NoSpace) {
 		err = cmp.Or[error](fits(all), errNoRoom)
 	}

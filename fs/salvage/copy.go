@@ -167,6 +167,8 @@ func (c *treeCopier) stage(ctx context.Context, a fileAttributes) (s *stagedFile
 	if s.loss.Cause == "" {
 		s.loss.Cause = c.drive.doubtful[a.Ino]
 	}
+
+	// A file of which every byte is lost gets no partial copy.
 	if err == nil && (len(s.loss.Ranges) == 0 || c.report.Bytes > before) {
 		return s, c.target.setAttributes(attrTarget{path: s.path}, a)
 	}

@@ -89,6 +89,8 @@ func (d *driveView) forEachEntry(
 			if after, err = e.Cursor, cmp.Or(err, ctx.Err()); err != nil {
 				break
 			}
+
+			// Old entries in a gap may form a cycle, so each directory is entered only once.
 			if e.Inode.Type == meta.Dir && d.seen[e.Inode.Ino] {
 				continue
 			}

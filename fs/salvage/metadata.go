@@ -169,6 +169,8 @@ func (r *salvageRun) metadataOf(ctx context.Context, sources []*sourceDir) (best
 			best, m = m, best
 		}
 		m.close()
+
+		// A whole state that has reached the end of sound logs cannot be beaten.
 		if best != nil && best.gaps == nil && sound && best.machine.Applied() == history.Last() {
 			break
 		}

@@ -84,6 +84,7 @@ func (t *Taker) take(
 			return err
 		})
 
+		// Default names have a resolution of one second, so the next second gives a free one.
 		if unnamed && errors.Is(err, fault.Exist) && try < nameTries {
 			clock.Sleep(ctx, time.Second-time.Duration(op.Time)%time.Second)
 			continue

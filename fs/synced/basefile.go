@@ -160,6 +160,7 @@ func readBase(file io.Reader) (*baseState, error) {
 
 // appendChanges makes changes durable, and then applies them.
 func (b *baseState) appendChanges(t Tree, serial uint64, changes []baseChange) error {
+	// A torn file cannot be appended to, and one that is mostly history is compacted.
 	if b.file.torn || b.file.changes > 3*b.nodes+4*batchFiles {
 		if err := b.rewrite(t); err != nil && b.file.torn { // a full disk may still have room for one record
 			return err

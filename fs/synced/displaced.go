@@ -134,6 +134,8 @@ func (r *syncRound) makeConflictCopyAfter(
 	_, _, err := meta.CreateConflictCopy(meta.Create{Name: path.Base(of)}, func(op meta.Op) (meta.Result, error) {
 		name := join(path.Dir(of), op.(meta.Create).Name)
 		other, err := r.stat(s.other(), name)
+
+		// The name must be free on the other side and in the base too, or the copy would meet a conflict of its own.
 		if _, intended := r.base.intents[name]; other.Kind != Absent || r.base.find(name) != absentNode || intended {
 			return meta.Result{}, fault.Exist
 		}

@@ -79,6 +79,7 @@ func hashIndex(b []byte) (d fileHash, ok bool) {
 		return d, false
 	}
 
+	// The index does not name its hash function. A repository with SHA-256 is known by the checksum at the end.
 	idBytes := sha1.Size
 	if end := len(b) - sha256.Size; end >= headBytes && sha256.Sum256(b[:end]) == fileHash(b[end:]) {
 		idBytes = sha256.Size

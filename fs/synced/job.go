@@ -45,6 +45,7 @@ func newJob(r *syncRound, s planStep) *stepJob {
 		c.from = s.from.path()
 		c.baseEntry = s.from.base.baseEntry
 	}
+
 	j.change = c
 	if s.op == remove {
 		j.err = s.item.checkSuccessor()
@@ -88,6 +89,7 @@ func (j *stepJob) prepare() error {
 		return nil
 	}
 
+	// Only largeAtOnce large files are copied at a time.
 	if source.Size >= largeBytes {
 		j.r.large <- struct{}{}
 		defer func() { <-j.r.large }()
@@ -115,6 +117,7 @@ func (j *stepJob) prepare() error {
 		return err
 	}
 
+	// The copy reads one byte beyond the expected size, so a source that has grown shows in the draft's size too.
 	draft, err := j.tree().Stat(j.draft)
 	if err == nil && draft.Size != source.Size {
 		return onSide(j.source(), errChanged)

@@ -60,6 +60,7 @@ func (p *FolderPair) saveNotes(t Tree) error {
 		return nil
 	}
 
+	// After an error the text of the file is unknown, so the next call must write it again.
 	p.notes.stored = ""
 	err := cmp.Or(ignoreAbsent(t.Unlink(draft)),
 		t.Create(draft, FileInfo{Kind: File, Perm: 0o600, Mtime: p.opts.Now().UnixNano()}, "", strings.NewReader(text)),

@@ -101,6 +101,7 @@ func (s *oldVersionSweep) sweepDir(day, of string, expired bool) error {
 }
 
 func (s *oldVersionSweep) sweepFile(v oldVersion, expired bool) (err error) {
+	// A touch changes the stamp too, so the hash decides whether the bytes have changed.
 	changed := stampOf(v.info) != v.stamp
 	if changed && v.tag != "" {
 		hash, err := s.hashFile(local, v.file, v.of)

@@ -129,6 +129,8 @@ func (p *planner) decide(it *diffItem, repo *gitRepo) {
 			p.decide(kid, repo)
 		}
 	}
+
+	// A directory is removed after its entries, and only if none of them is held.
 	if s.op == removeDir && !it.anyBelow((*diffItem).isHeld) {
 		p.add(s)
 	}
@@ -145,6 +147,8 @@ func (p *planner) choose(it *diffItem) (stepOp, pairSide) {
 		return chooseAttrs(it)
 	}
 	target := local
+
+	// A change wins over a removal. If both sides have changed and still have the item, it is a conflict.
 	switch changedHere, changedThere := p.hasChanges(it, local), p.hasChanges(it, drive); {
 	case !changedThere, changedHere && it.now[drive].Kind == Absent:
 		target = drive

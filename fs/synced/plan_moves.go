@@ -44,6 +44,7 @@ func (p *planner) findMoves(top *diffItem, unmovable map[string]bool) {
 		}
 	})
 
+	// Directories come first, because their moves take their files along.
 	for _, s := range append(dirs, files...) {
 		p.considerMove(s)
 	}

@@ -66,6 +66,8 @@ func (r *syncRound) guardRemovals(p *syncPlan) {
 	isMajority := func(lost, files int) bool { return files >= guardedFilesMin && 2*lost > files }
 	r.notes.Paused = r.notes.Paused || isMajority(lost, r.base.files) ||
 		(lost > 0 && isMajority(k.lost-k.added, k.files))
+
+		// While removals keep coming, they are put off, because together they may still turn out to be a majority.
 	more := len(k.gone) - k.added - before
 	k.growing = !r.notes.Paused && k.files >= guardedFilesMin && more > 0 &&
 		(k.growing || more >= guardedFilesMin || r.hasNewHints())

@@ -58,6 +58,8 @@ func (r *syncRound) passOnModes(top *diffItem) {
 			}
 		}
 	})
+
+	// The pause lets a later write get another ctime than the chmod has set.
 	if len(items) > 0 {
 		r.opts.Sleep(r.ctx, stampTime)
 	}

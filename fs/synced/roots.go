@@ -73,6 +73,7 @@ func (r *syncRound) loadBase() error {
 		r.base.file.ino = info.Ino
 	}
 
+	// A damaged base is replaced by an empty one, provided that the drive's folder still has this pair's marker.
 	if !errors.Is(err, errDamaged) {
 		return err
 	}

@@ -104,6 +104,7 @@ func (r *syncRound) pass(h *pathHints, unsettled map[string]error) error {
 		return err
 	}
 
+	// The base has changed, so this scan is outdated, and the next pass repeats it.
 	if spared := r.spareUnignored(top); len(spared) > 0 {
 		r.revisit(".")
 		return r.saveInBatches(spared)

@@ -61,6 +61,8 @@ func (s *diffScanner) scanDir(dir *diffItem, path string, h *pathHints) error {
 		} else {
 			h.child(name).widen()
 		}
+
+		// Only differences stay in memory, with the directories above them.
 		if it.held != nil || len(it.children) > 0 || !it.isUntouched() {
 			dir.children = append(dir.children, it)
 		}

@@ -27,6 +27,7 @@ func (r *syncRound) settleIntents() (unsettled map[string]error, err error) {
 	var settled []baseChange
 	anyAgreed := false
 	for i, c := range changes {
+		// A change is settled only if that of its parent directory is.
 		if errs[i] == nil {
 			errs[i] = unsettled[path.Dir(c.path)]
 		}

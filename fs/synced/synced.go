@@ -112,6 +112,7 @@ func (p *FolderPair) Hint(name string) bool {
 		name = path.Dir(name)
 	}
 
+	// An ignored file matters only if it has kept its directory from being removed.
 	if p.Ignores(name) {
 		if name = path.Dir(name); !errors.Is(p.problems[name].err, errNotEmpty) {
 			return false

@@ -306,6 +306,7 @@ func (c *evictionChooser) spareAmong(
 	}
 
 	list := ofKind(true)
+	// The searches are run for their effect: each success of enough replaces t by a trial with fewer snapshots.
 	sort.Search(len(list), func(n int) bool { return enough(list[:n]) })
 
 	tried := map[meta.Ino]bool{}
@@ -330,6 +331,8 @@ func (c *evictionChooser) helpfulEntries(t *evictionTrial) (due []meta.TrashEntr
 	}
 
 	var needy []cluster.PeerID
+
+	// A peer needs room if the goal is missed without the bytes that are freed on it.
 	for _, p := range c.members.Peers {
 		o.freed[p.ID] = c.baseline.freed[p.ID]
 		if !t.goal(o) {

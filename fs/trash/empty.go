@@ -44,6 +44,8 @@ func (v *UserView) PlanEmpty(ctx context.Context, path string) (plan EmptyPlan, 
 		if owned {
 			plan.Held = append(plan.Held, it)
 		}
+
+		// An entry that stays needs all removed directories above it.
 		for dir := it.Dir; dir != 0 && !needed[dir]; dir = v.removed[dir].Dir {
 			needed[dir] = true
 		}

@@ -184,6 +184,7 @@ func TestSearchesFindAllIntruders(t *testing.T) {
 		r.make(0, 0o644, "/empty")
 		r.remove("/empty")
 	}
+
 	names := map[meta.Ino][]string{}
 	files := []meta.Ino{}
 	for i := range 1000 {
@@ -194,6 +195,7 @@ func TestSearchesFindAllIntruders(t *testing.T) {
 			names[r.stat(name).Ino] = []string{name}
 			continue
 		}
+
 		ino := files[max(0, len(files)-1-rng.IntN(6))]
 		var entry *meta.TrashEntry
 		r.must(oldestFirst(t.Context(), r.view(), 0, func(e meta.TrashEntry) (bool, error) {
@@ -202,6 +204,7 @@ func TestSearchesFindAllIntruders(t *testing.T) {
 			}
 			return true, nil
 		}))
+
 		switch n := rng.IntN(16); {
 		case n < 3:
 			r.grow(ino, 1)
@@ -218,6 +221,7 @@ func TestSearchesFindAllIntruders(t *testing.T) {
 		case n == 13 && entry != nil:
 			r.do(meta.DropTrash{Keys: []meta.TrashKey{entry.Key}})
 		}
+
 		if rng.IntN(3) > 0 {
 			continue
 		}

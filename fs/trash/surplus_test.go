@@ -29,6 +29,7 @@ func TestSnapshotsBeyondAQuotaGoBeforeTheTrashOfOthers(t *testing.T) {
 			r.must(err)
 			r.do(meta.SetTrash{Dir: r.stat("/ann").Ino, Keep: keep})
 			r.do(meta.SetQuota{Dir: r.stat("/ann").Ino, MaxBytes: c.quota * mib, MaxFiles: meta.NoLimit})
+
 			r.make(1000, 0o755, "/ann/d/")
 			for _, film := range []string{"1", "2", "3"} {
 				r.fill("/ann/d/"+film, 10)
@@ -38,9 +39,11 @@ func TestSnapshotsBeyondAQuotaGoBeforeTheTrashOfOthers(t *testing.T) {
 			if c.removed {
 				r.remove("/ann/d")
 			}
+
 			r.reap()
 			r.lack(c.lack)
 			r.leaves(c.trash)
+
 			all, err := r.view().Snapshots()
 			got := ""
 			for _, s := range all {

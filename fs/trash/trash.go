@@ -120,6 +120,7 @@ func oldestFirst(
 		read(meta.TrashKey{Keep: keeps[i], Index: max(from, 1) - 1, Op: math.MaxUint32})
 	}
 
+	// Each retention has a list of its own, so the lists are merged by their keys.
 	for err == nil && len(queues) > 0 {
 		first := 0
 		for i, q := range queues {

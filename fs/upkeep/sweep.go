@@ -43,6 +43,7 @@ func (sm *StoreMaintainer) runSweeper(ctx context.Context) error {
 	notBefore := sm.resumeSweep(interval)
 
 	for clock.Await(ctx, next.C) {
+		// The sweep deletes by the maps, so it must not trust a state that has rotted.
 		if err := sm.VerifyMaps(ctx); err != nil {
 			next.Reset(interval) // after damage the daemon ends
 			continue

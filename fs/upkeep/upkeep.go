@@ -202,12 +202,16 @@ func (sm *StoreMaintainer) run(ctx context.Context) error {
 		}
 
 		_, answering := roster.Others(new(sm.Roster.View()), sm.ID.ID())
+
+		// A peer that has come back may have the blocks that the healer lacks.
 		if len(answering) > present {
 			sm.Healer.Retry()
 		}
 		present = len(answering)
 
 		deletable := sm.storeLogged(ctx)
+
+		// The index is taken before the check, so that the sync reports only commits whose extents were checked.
 		at := sm.Store.Applied.Index()
 		if verified && sm.checkHoldings(ctx) {
 			sm.Checked(ctx)

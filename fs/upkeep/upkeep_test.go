@@ -25,6 +25,7 @@ func TestElsewhere(t *testing.T) {
 		}
 		peers = append(peers, p)
 	}
+
 	asked := map[cluster.PeerID]int{}
 	is := newElsewhereCheck(cluster.NewView(id(self), 1, peers),
 		func(_ context.Context, p cluster.PeerID, m ExamineRequest) (*ExamineReply, error) {
@@ -39,6 +40,7 @@ func TestElsewhere(t *testing.T) {
 			}
 			return &ExamineReply{Live: blockset.Of(0, 9)}, nil
 		})
+
 	for _, c := range []struct {
 		on   []byte
 		want bool
@@ -56,6 +58,7 @@ func TestElsewhere(t *testing.T) {
 			t.Errorf("on %v: %v", c.on, got)
 		}
 	}
+
 	if asked[id(self)]+asked[id(off)]+asked[id(9)] > 0 || asked[id(silent)] != 1 {
 		t.Errorf("asked %v", asked)
 	}

@@ -30,9 +30,12 @@ func (h *FileHistory) chooseVersion(p pathHistory, at meta.Time) (none Version, 
 		}
 	}
 
+	// A file whose ctime is not after the time has not changed since, so it is the exact version.
 	if next == p.now && next.Ino != 0 && next.Ctime <= at {
 		return next, nil
 	}
+
+	// The same holds for a file in a later snapshot.
 	for _, v := range p.snapshots {
 		if v.Ino != 0 && v.Ctime <= at && at < v.Snapshot.Time {
 			return v, nil

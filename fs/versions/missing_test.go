@@ -61,6 +61,7 @@ func TestAUnitHasOneSourceAndOneMoment(t *testing.T) {
 		otherTime := " " + unit.top + ":other-time"
 		skipped := "/p " + unit.top + ":" + unit.cause
 		lacking := map[string]string{"git": skipped, "database": skipped + " /p:dropped"}[unit.cause]
+
 		for story, want := range map[string]string{
 			"then rm":                       fromTrash,
 			"snapshot write then rm":        fromTrash,
@@ -77,6 +78,7 @@ func TestAUnitHasOneSourceAndOneMoment(t *testing.T) {
 				s := newSchool(t)
 				ask := RestoreRequest{Path: "/p"}
 				s.tree(unit.tree)
+
 				for event := range strings.FieldsSeq(story) {
 					switch event {
 					case "then":
@@ -96,6 +98,7 @@ func TestAUnitHasOneSourceAndOneMoment(t *testing.T) {
 						s.removeTree(rest)
 					}
 				}
+
 				s.plans(teacher, ask, want)
 			})
 		}

@@ -322,6 +322,8 @@ func (pl *restorePlanner) planPresentFolder(
 		if err := pl.skip(path.Join(dir.path, name), pl.planName(ctx, dir, name)); err != nil {
 			return err
 		}
+
+		// Any change inside a unit undoes its steps, and the unit is named as a whole.
 		if unit != "" && pl.plan.size() > before.size() {
 			pl.plan = before
 			return pl.skip(dir.path, unit)

@@ -53,6 +53,7 @@ func TestAStateFromBeforeTheTimeIsNamed(t *testing.T) {
 			s := newSchool(t)
 			ask := RestoreRequest{Path: "/f"}
 			s.tree("/f")
+
 			for i, event := range strings.Fields(story) {
 				switch event {
 				case "then":
@@ -73,6 +74,7 @@ func TestAStateFromBeforeTheTimeIsNamed(t *testing.T) {
 					s.restore(s.plans(teacher, ask, named), func(meta.Op) {})
 				}
 			}
+
 			s.plans(teacher, ask, want)
 		})
 	}

@@ -309,6 +309,8 @@ func (r *Restorer) restoreFile(ctx context.Context, s *RestoreStep) error {
 		if err != nil {
 			return err
 		}
+
+		// Once the draft is whole, the ops that name it must finish even if the user has left.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), namingTimeout)
 		defer cancel()
 		return r.linkDraft(ctx, s, draft.Ino)
@@ -340,6 +342,7 @@ func (r *Restorer) replace(ctx context.Context, s *RestoreStep, draft meta.Ino) 
 		})
 	}
 
+	// The draft first gets a second name in the directory, so that one rename can put it in place.
 	if _, err := r.apply(ctx, meta.Link{Ino: draft, Dir: dir, Name: via, Time: r.Now()}, dir); err != nil {
 		return err
 	}

@@ -145,6 +145,7 @@ func (a *pendingAtimes) send() {
 	defer a.mu.Unlock()
 	for _, op := range ops {
 		for i, ino := range op.Inos {
+			// A reader with an older view would miss a time that leaves the table, so the count makes it read again.
 			if a.times[ino] == op.Times[i] {
 				a.fs.merged.increment(ino)
 				delete(a.times, ino)

@@ -27,6 +27,7 @@ func TestReadsMarkAccess(t *testing.T) {
 	if err := d.FS.Flush(bg, o.Handle); err != nil {
 		t.Fatal(err)
 	}
+
 	stat := func(fs *vfs.FS) meta.Inode {
 		e, err := fs.Lookup(bg, meta.Root, "f", nil)
 		if err != nil {
@@ -40,6 +41,7 @@ func TestReadsMarkAccess(t *testing.T) {
 		}
 		return stat(d.FS)
 	}
+
 	before := stat(d.FS)
 	first := read()
 	if first.Atime <= before.Mtime || first.Ctime != before.Ctime || first.Mtime != before.Mtime {
@@ -48,6 +50,7 @@ func TestReadsMarkAccess(t *testing.T) {
 	if again := read(); again.Atime != first.Atime {
 		t.Fatalf("read again: %d, was %d", again.Atime, first.Atime)
 	}
+
 	d.FS.FlushAll(bg)
 	if there := stat(other); there.Atime != first.Atime || there.Ctime != first.Ctime {
 		t.Fatalf("elsewhere: %+v, want %+v", there, first)
@@ -55,6 +58,7 @@ func TestReadsMarkAccess(t *testing.T) {
 	if again := read(); again.Atime != first.Atime {
 		t.Fatalf("read again: %d, was %d", again.Atime, first.Atime)
 	}
+
 	set, err := d.FS.Setattr(bg, first.Ino, meta.SetAttr{Mask: meta.SetAtime, Atime: -5, Time: first.Ctime + 1})
 	if err != nil || set.Inode.Atime != -5 {
 		t.Fatalf("%+v, %v", set, err)

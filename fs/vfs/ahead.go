@@ -69,6 +69,7 @@ func (s *readSequence) noteRead(off int64, n int) int64 {
 		return 0
 	}
 
+	// After a seek, a reader that has read enough gets one short step.
 	if passed := s.next - s.start; s.start > 0 && passed < seekAhead && s.length >= max(seekProven, passed/2) {
 		s.until = s.start + seekAhead
 		return s.until - end
@@ -79,6 +80,8 @@ func (s *readSequence) noteRead(off int64, n int) int64 {
 	}
 
 	s.until = s.next + min(2*s.length, s.pace.distance())
+
+	// The program may still want only the file's header.
 	if s.next-s.start <= headerBytes+2*s.largest {
 		s.until = min(s.until, headerAhead)
 	}
@@ -223,6 +226,7 @@ func (a *readAheadCache) fetchStep(e extent.Extent, s stepKey, span blockstore.S
 		return false
 	}
 
+	// The step starts with two users: the cache, and the goroutine that fetches it.
 	x := &fetchedStep{stepKey: s, span: span, left: span.Bytes(), users: 2, done: make(chan struct{})}
 	started := a.tasks.start(func() {
 		ctx, cancel := progress.WithIdleTimeout(context.Background(), aheadTimeout)
@@ -290,6 +294,7 @@ func (a *readAheadCache) shrinkLocked(limit int64) {
 }
 
 func (a *readAheadCache) dropLocked(x *fetchedStep) {
+	// The step may have been dropped already, and another one fetched under its key.
 	el := a.steps[x.stepKey]
 	if el == nil || el.Value != x {
 		return
@@ -354,6 +359,8 @@ func (a *readAheadCache) read(
 
 		data := x.data[pos+int64(got)-int64(x.span.First)*blockstore.Size:]
 		data = data[:min(len(data), len(p)-got)]
+
+		// Only bytes before the extent's valid end are lent, because the caller clears the rest in p.
 		if at := off + int64(got); loan != nil && len(data) >= lendMin && at+int64(len(data)) <= e.ValidEnd() {
 			loan.add(a, x, at, data)
 		} else {
@@ -383,6 +390,8 @@ func (a *readAheadCache) noteConsumed(x *fetchedStep, n int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	x.left -= int64(n)
+
+	// A step that was read in full is unlikely to be needed again.
 	if x.left <= 0 {
 		a.dropLocked(x)
 	}

@@ -34,6 +34,7 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs KernelRefs, onView fun
 	}
 
 	for {
+		// Step 2 below: the wait for the release happens while the inode is not in refs.
 		if waits == 1 {
 			if _, err := f.coh.Read(ctx, obj, func(meta.View) error { return nil }); err != nil {
 				return Attr{}, err
@@ -79,6 +80,8 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs KernelRefs, onView fun
 			continue
 		}
 
+		// A peer that is cut off and read-only cannot recall a delegation. It answers from its own state, without
+		// caching.
 		if err == nil && (!f.delegatedElsewhere(st) || errors.Is(f.opts.CutOff(), fault.ReadOnly)) {
 			if f.delegatedElsewhere(st) {
 				until = 0
@@ -88,6 +91,7 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs KernelRefs, onView fun
 				return a, nil
 			}
 
+			// After a merge, neither the view nor the overlay may have had a commit, so the loop reads again.
 			dropRef(refs, ino)
 			if err != nil {
 				return Attr{}, err
@@ -192,6 +196,7 @@ func (f *FS) setattr(ctx context.Context, ino meta.Ino, h *openHandle, s meta.Se
 	}
 
 	if s.Mask&meta.SetSize != 0 {
+		// A push that has read the file before the change would give the kernel its old size or pages.
 		end, err := n.blockPushes(ctx)
 		if err != nil {
 			return Attr{}, err
@@ -388,6 +393,8 @@ func (f *FS) localAttrs(ctx context.Context, n *node) (st meta.Inode, err error)
 		n.mu.Lock()
 		n.file.Stat(viewIndex, &st)
 		n.mu.Unlock()
+
+		// If the count has changed, a commit has left the overlay meanwhile, and the view may lack it.
 		if mergeCount == f.merged.count(n.ino) {
 			return st, nil
 		}

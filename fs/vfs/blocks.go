@@ -27,6 +27,7 @@ func (f *FS) countBlocks(v meta.View, st meta.Inode) (uint64, error) {
 
 	blocks := int64(committed)
 	for len(written) > 0 {
+		// Written ranges within one window's length share a read of the map.
 		k := 1
 		for k < len(written) && written[k].End-written[0].Off <= writeback.WindowBytes {
 			k++

@@ -46,20 +46,24 @@ func TestBlocksAreCountedOnce(t *testing.T) {
 		if seed%2 == 0 { // it is not delegated
 			must(t, fs.AnswerRecall(bg, ino))
 		}
+
 		_, src := create(t, fs, "src") // 150 blocks, a hole of 100, 150 blocks
 		for _, at := range []int64{0, 250 * 512} {
 			_, err := fs.Write(bg, src, at, make([]byte, 150*512), false)
 			must(t, err)
 		}
+
 		o, err := fs.Open(bg, ino, vfs.OpenMode{Write: true, Append: true})
 		must(t, err)
 		want := blocked{blocks: map[int64]bool{}}
 		var did []string
+
 		for range 40 {
 			off, n := r.Int64N(12000), 1+r.Int64N(3000)
 			if r.IntN(3) == 0 {
 				off, n = off&^511, (n+511)&^511
 			}
+
 			what := ops[r.IntN(len(ops))]
 			switch what {
 			case "truncate":
@@ -93,6 +97,7 @@ func TestBlocksAreCountedOnce(t *testing.T) {
 			}
 			must(t, err)
 			did = append(did, fmt.Sprintf("%s %d+%d", what, off, n))
+
 			a, err := fs.Getattr(bg, ino)
 			must(t, err)
 			if last := want.size / 512; what == "truncate" && want.blocks[last] &&
@@ -104,6 +109,7 @@ func TestBlocksAreCountedOnce(t *testing.T) {
 					a.Inode.Size, len(want.blocks), want.size, slices.Sorted(maps.Keys(want.blocks)), did)
 			}
 		}
+
 		must(t, fs.Flush(bg, h))
 		if a, err := other.Getattr(bg, ino); err != nil || a.Inode.Blocks != uint64(len(want.blocks)) {
 			t.Fatalf("seed %d: %d blocks on another mount, want %d, %v", seed, a.Inode.Blocks, len(want.blocks), err)

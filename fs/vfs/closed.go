@@ -36,6 +36,7 @@ func (f *FS) LogClosed(ctx context.Context) error {
 		f.files.unpin(n)
 	}
 
+	// The flushes above may only have queued their commits, so the wait is repeated.
 	return cmp.Or(err, ctx.Err(), f.delegations.WaitLogged(ctx))
 }
 

@@ -83,6 +83,7 @@ func (f *FS) rescueIfRemoved(ctx context.Context, run *flushRun, answer writebac
 	switch {
 	case err == nil:
 	case !gone:
+		// The commit has succeeded, so the flush will drop its bytes. The copy keeps them until a retry succeeds.
 		run.rescued = true
 		run.copied = true
 		f.copyFromMemory(c)
@@ -242,6 +243,7 @@ func (f *FS) makeConflictCopy(ctx context.Context, c *conflictCopy) (err error) 
 	ctx, cancel := progress.WithIdleTimeout(ctx, f.opts.Stretch(f.opts.FlushTimeout))
 	defer cancel()
 
+	// An earlier try or flush may have made the copy. It gets the bytes, unless it has been removed since.
 	if c.copy != 0 && !f.lostLastName(c.copy) {
 		err = f.storeRescuedBytes(ctx, c.copy, &c.rescuedBytes)
 	} else {
@@ -311,6 +313,8 @@ func (f *FS) beginCopyBeside(ctx context.Context, c *conflictCopy, st, dir meta.
 	if len(c.pieces) == 0 {
 		return nil
 	}
+
+	// If the earlier daemon has committed exactly these bytes, there is no conflict, and no copy is needed.
 	if c.replayed && !c.grows {
 		if has, err := f.containsBytes(ctx, c.ino, &c.rescuedBytes); err != nil ||
 			(has && !c.anyLost() && st.Size == c.end()) {

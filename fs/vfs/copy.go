@@ -108,6 +108,7 @@ func (c *rangeCopy) copy(ctx context.Context, fromOff, toOff, size int64) (int64
 		return 0, err
 	}
 
+	// The same offset within a block is required below, so head also aligns the destination.
 	head := extent.Ceil(fromOff) - fromOff
 	sameLayout, err := c.haveSameLayout(ctx)
 	if err != nil {
@@ -233,6 +234,8 @@ func (c *rangeCopy) nextCloneOp(ctx context.Context, fromOff, toOff, size int64)
 		}
 
 		op.N = min(size, src.Size-fromOff)
+
+		// A partial last block would replace bytes of dst after the range.
 		if dst.Size > toOff+op.N {
 			op.N = extent.Floor(op.N)
 		}
@@ -262,6 +265,8 @@ func cloneableBytes(v meta.View, op meta.CloneRange) (size int64, err error) {
 		}
 
 		extents += len(src) + len(dst)
+
+		// Over the limit, the op ends before this step. If it is the first step, it is halved until it fits.
 		if extents > cloneExtentsMax && size > 0 {
 			break
 		} else if extents > cloneExtentsMax && step > blockstore.Size {

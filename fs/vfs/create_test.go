@@ -32,6 +32,7 @@ func TestCreateWhereAnotherWasQuicker(t *testing.T) {
 		e, o, err := d.FS.Create(bg, c.by, meta.Root, name, c.perm, update, nil)
 		must(t, err)
 		d.FS.Release(o.Handle)
+
 		got, _, err := d.FS.Create(bg, alice, meta.Root, name, 0o644, c.mode, refs)
 		if !errors.Is(err, c.want) || (err == nil && got.Inode.Ino != e.Inode.Ino) {
 			t.Errorf("%s: %v", name, err)
@@ -40,6 +41,7 @@ func TestCreateWhereAnotherWasQuicker(t *testing.T) {
 			t.Errorf("%s: %d references", name, refs[e.Inode.Ino])
 		}
 	}
+
 	_, err := d.FS.Mknod(bg, alice, meta.Root, "fifo", meta.Fifo, 0o600, 0, nil)
 	must(t, err)
 	_, err = d.FS.Symlink(bg, alice, meta.Root, "link", "hers", nil)

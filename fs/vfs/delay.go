@@ -91,6 +91,7 @@ func (d *delayedFlushes) add(n *node) bool {
 		d.flushDue()
 	}
 
+	// The delegation may have ended since the first check. Then the caller must flush after all.
 	return d.fs.inNewDir(n)
 }
 
@@ -161,6 +162,8 @@ func (d *delayedFlushes) runWorker() {
 		for _, c := range files {
 			d.fs.delegations.FreeSlot(c.ino, c.slot)
 			c.mu.Lock()
+
+			// Bytes that were not stored must not count in the measured rate.
 			if c.file.Failing() {
 				d.backlog.resize(c.node, 0)
 			}

@@ -105,6 +105,8 @@ func (r *delegationRecaller) recall(ctx context.Context, f *FS, st meta.Inode) e
 	tryCtx, cancel := progress.WithIdleTimeout(progress.Observe(ctx, func() { progressed.Store(true) }), idleTimeout)
 	defer cancel()
 	err := f.opts.Recall(tryCtx, st.DelegatedTo, st.Ino)
+
+	// The time limit counts from the holder's last progress, so that a long flush does not fail the recall.
 	if progressed.Load() {
 		r.since = f.opts.Boot()
 	}
@@ -169,6 +171,7 @@ func (f *FS) flushAndEndDelegation(ctx context.Context, n *node) (ended bool, er
 			}
 		}
 
+		// A write may have arrived during the flush. The delegation ends only if there is none under the node's lock.
 		f.lockNode(n)
 		ended = delegated && !n.file.Delegated()
 		done := !n.file.Delegated() || !n.file.Unflushed()
@@ -273,6 +276,7 @@ func (f *FS) sendDelegationEnds() {
 		}
 	}
 
+	// The nodes stay pinned until the op has ended.
 	for _, n := range nodes {
 		f.files.unpin(n)
 	}

@@ -159,6 +159,8 @@ func (f *FS) addAttributes(dir *meta.Inode, entries []ListedEntry, until time.Du
 		l.EntryUntil = until
 		l.AttrUntil = min(l.AttrUntil, until)
 		l.Full = l.Full && ok
+
+		// The kernel takes no reference for an entry without attributes.
 		if !l.Full {
 			dropRef(refs, l.Inode.Ino)
 			l.Entry = Entry{Inode: l.Inode.Bare()}
@@ -172,6 +174,8 @@ func statListed(v meta.View, dir *meta.Inode, entries []ListedEntry, fn func(*Li
 	if err != nil {
 		return err
 	}
+
+	// If the directory is unchanged, every name still has its inode, and the look-ups can be skipped.
 	if now.Changed == dir.Changed && !dir.Ino.InSnapshot() {
 		return statAll(v, entries, fn)
 	}

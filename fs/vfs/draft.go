@@ -28,6 +28,7 @@ func (f *FS) CreateDraft(
 		return err
 	}
 
+	// If the blocks cannot be shared, the bytes are copied.
 	err = f.cloneWhole(ctx, src, draft.Ino)
 	if errors.Is(err, fault.Unsupported) || errors.Is(err, fault.TooManyLinks) {
 		err = f.copyWhole(ctx, src, draft.Ino)
@@ -39,6 +40,8 @@ func (f *FS) CreateDraft(
 	if err := f.syncCommitted(ctx, draft.Ino); err != nil {
 		return err
 	}
+
+	// The copy took several steps, and src may have changed between them.
 	if err := f.checkUnchanged(ctx, src); err != nil {
 		return err
 	}

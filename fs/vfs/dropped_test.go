@@ -60,9 +60,11 @@ func TestDroppedBytesBreakHandlesAndFailTheNextFsync(t *testing.T) {
 		idle, err := m.A.Open(bg, ino, update)
 		must(t, err)
 		put(t, m.A, h, 0, "dropped")
+
 		drop(m, ino, h)
 		isKind(t, fsyncAnew(t, m.A, ino), fault.Ended)
 		must(t, fsyncAnew(t, m.A, ino))
+
 		for _, h := range []vfs.Handle{h, idle.Handle, h, idle.Handle} {
 			_, err := m.A.Write(bg, h, 0, []byte("x"), false)
 			isKind(t, err, fault.Ended)

@@ -61,6 +61,8 @@ func (f *FS) Fallocate(
 			f.noteWrite(ctx, h, err)
 			return err
 		}
+
+		// A save may borrow the room of the file's old contents, so it passes even on a full drive.
 		if err := f.checkRoom(ctx, n.ino, off, off+size); err != nil && !h.save.Load().oldSizeCovers(off+size) {
 			f.noteWrite(ctx, h, err)
 			return err

@@ -22,6 +22,8 @@ type flushOptions struct {
 // the background.
 func (f *FS) flushNode(ctx context.Context, n *node, opts flushOptions) error {
 	flushCtx := context.WithoutCancel(ctx)
+
+	// A context that cannot end needs no goroutine.
 	if ctx.Done() == nil {
 		return f.flushNow(flushCtx, n, opts)
 	}
@@ -54,6 +56,7 @@ func (f *FS) flushNow(ctx context.Context, n *node, opts flushOptions) error {
 		}
 	}
 
+	// One flush may take only a part of the changes.
 	for more := true; more; {
 		if err := n.takeTurn(ctx); err != nil {
 			return err
@@ -66,6 +69,8 @@ func (f *FS) flushNow(ctx context.Context, n *node, opts flushOptions) error {
 		n.endTurn()
 
 		var err error
+
+		// Even with nothing left to take, the flush of another caller may still be storing this file's bytes.
 		if fl != nil {
 			err = f.runFlush(ctx, n, fl)
 		} else if last != nil {
@@ -190,6 +195,8 @@ func (f *FS) makeBufferRoom(ctx context.Context, n *node, bytes int64) error {
 		if err != nil {
 			return err
 		}
+
+		// A flush of another caller may have made room, so the write fails only if the buffers have not shrunk.
 		if !found && f.bufferedBytes() >= before {
 			return fault.New("vfs write", fault.NoSpace, "memory is full: %d bytes wait, because flushes fail: %v",
 				before, f.lastFailure())

@@ -288,6 +288,7 @@ func TestARefusedOpLetsReadersGoOn(t *testing.T) {
 		put(t, m.B, h, 0, strings.Repeat("0", 1024))
 		m.B.FlushAll(bg)
 		put(t, m.B, h, 0, "b") // a part of a block
+
 		proposed, goOn, slow := make(chan struct{}), make(chan struct{}), make(chan struct{})
 		first := true
 		m.Hold = func(op meta.Op) {
@@ -297,9 +298,11 @@ func TestARefusedOpLetsReadersGoOn(t *testing.T) {
 				<-goOn
 			}
 		}
+
 		flushed, read := make(chan error, 1), make(chan error, 2)
 		go func() { flushed <- m.B.Flush(bg, h) }()
 		<-proposed
+
 		o, err := m.A.Open(bg, ino, update)
 		must(t, err)
 		put(t, m.A, o.Handle, 1, "a")
@@ -311,6 +314,7 @@ func TestARefusedOpLetsReadersGoOn(t *testing.T) {
 		close(goOn)
 		synctest.Wait() // the next try places its bytes
 		go look()
+
 		for i := range 2 {
 			select {
 			case <-read:
@@ -318,6 +322,7 @@ func TestARefusedOpLetsReadersGoOn(t *testing.T) {
 				t.Errorf("%d of 2 reads are answered: the earlier one still waits", i)
 			}
 		}
+
 		close(slow)
 		must(t, <-flushed)
 	})

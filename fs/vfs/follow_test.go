@@ -20,6 +20,7 @@ func TestAFollowedLogHasNoZeros(t *testing.T) {
 	text := make([]byte, 9<<20)
 	rand.NewChaCha8([32]byte{1}).Read(text)
 	ino, h := create(t, writer, "log")
+
 	seen := int64(0)
 	look := func(when string) {
 		a, err := d.FS.Getattr(bg, ino)
@@ -27,6 +28,7 @@ func TestAFollowedLogHasNoZeros(t *testing.T) {
 			t.Errorf("%s: %v", when, err)
 			return
 		}
+
 		got := make([]byte, len(text))
 		o, err := d.FS.Open(bg, ino, vfs.OpenMode{Read: true})
 		if err != nil {
@@ -38,6 +40,7 @@ func TestAFollowedLogHasNoZeros(t *testing.T) {
 		if err != nil || int64(n) != a.Inode.Size || !bytes.Equal(got[:n], text[:n]) {
 			t.Errorf("%s: read %d bytes of %d, or others than were written, %v", when, n, a.Inode.Size, err)
 		}
+
 		if a.Inode.Size < seen {
 			t.Errorf("%s: %d bytes after %d", when, a.Inode.Size, seen)
 		}

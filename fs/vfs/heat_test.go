@@ -19,6 +19,7 @@ func TestScatteredReadsFetchHotSteps(t *testing.T) {
 	data := make([]byte, size)
 	src := rand.NewChaCha8([32]byte{1})
 	src.Read(data)
+
 	for _, c := range []struct {
 		name         string
 		self         bool
@@ -39,10 +40,12 @@ func TestScatteredReadsFetchHotSteps(t *testing.T) {
 			}
 			return nil
 		}
+
 		ino, h := create(t, d.FS, "f")
 		_, err := d.FS.Write(bg, h, 0, data, false)
 		must(t, err)
 		must(t, d.FS.Flush(bg, h))
+
 		opts := vfs.Options{Self: cluster.PeerID{99}}
 		if c.self {
 			opts.Self = d.Blocks.Peer
@@ -51,6 +54,7 @@ func TestScatteredReadsFetchHotSteps(t *testing.T) {
 		running(t, fs)
 		open, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
 		must(t, err)
+
 		p := make([]byte, chunk)
 		for c.large > 0 && large.Load() == 0 { // until Run has begun
 			_, err := fs.Read(bg, open.Handle, size-chunk, p)
@@ -60,6 +64,7 @@ func TestScatteredReadsFetchHotSteps(t *testing.T) {
 			c.small = c.small - 16
 			c.large = c.large - 1
 		}
+
 		small.Store(0)
 		large.Store(0)
 		reads := int64(0)
@@ -71,6 +76,7 @@ func TestScatteredReadsFetchHotSteps(t *testing.T) {
 			}
 			reads++
 		}
+
 		if c.small == 0 {
 			c.small = reads
 		}

@@ -82,6 +82,7 @@ func (f *FS) restoreFromLedger() {
 	l := f.opts.Ledger
 	f.inherited.lost, f.inherited.late = lostFiles(l)
 	if l.Inherited() {
+		// The kernel still uses the handles of the last daemon, so new ones must get other numbers.
 		f.files.last = Handle(l.FirstNumber())
 		f.inherited.openPagesDropped = make(chan struct{})
 		f.inherited.allPagesDropped = make(chan struct{})

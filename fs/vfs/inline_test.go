@@ -17,6 +17,7 @@ func always() bool { return true }
 func TestTinyFilesLiveInTheirInodes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{Inline: always})
 	ino, h := create(t, d.FS, "f")
+
 	expect := func(what, want string, puts int) {
 		t.Helper()
 		before, reads := d.Blocks.Counts()
@@ -33,26 +34,31 @@ func TestTinyFilesLiveInTheirInodes(t *testing.T) {
 			t.Errorf("%s: the map is %v", what, m)
 		}
 	}
+
 	size := func(n int64) {
 		t.Helper()
 		_, err := d.FS.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetSize, Size: n})
 		must(t, err)
 	}
+
 	put(t, d.FS, h, 0, "hello")
 	expect("a tiny file", "hello", 0)
 	put(t, d.FS, h, 1, "EL")
 	expect("written in the middle", "hELlo", 0)
 	put(t, d.FS, h, 8, "!")
 	expect("with a gap", "hELlo\x00\x00\x00!", 0)
+
 	size(3)
 	expect("truncated", "hEL", 0)
 	size(1000)
 	expect("extended by a hole", "hEL"+strings.Repeat("\x00", 997), 0)
+
 	size(5)
 	put(t, d.FS, h, 5, strings.Repeat("x", 251))
 	expect("256 bytes", "hEL\x00\x00"+strings.Repeat("x", 251), 0)
 	put(t, d.FS, h, 256, "y")
 	expect("257 bytes", "hEL\x00\x00"+strings.Repeat("x", 251)+"y", 1)
+
 	size(0)
 	put(t, d.FS, h, 0, "new")
 	expect("written again", "new", 0)

@@ -52,6 +52,7 @@ func (f *FS) noteForeignWrites(cs []meta.Change) {
 		}
 	}
 
+	// The first entry after a start or a snapshot begins a new range.
 	if f.observed.to.Load() == 0 {
 		f.observed.from.Store(index - 1)
 	}
@@ -113,6 +114,7 @@ func (f *FS) divertLateChanges(c *conflictCopy, end int64) {
 	}
 	defer f.files.unpin(n)
 
+	// The file's late changes wait until the copy has been made, because they go into the same copy.
 	copied := make(chan struct{})
 	done := c.done
 	to := &writeback.ConflictCopy{After: copied}
@@ -144,6 +146,8 @@ func (f *FS) divertToCopy(ctx context.Context, n *node, a writeback.DivertChange
 	c.grows = a.More
 
 	err := f.makeConflictCopy(ctx, c)
+
+	// The copy may exist even after an error, and a retry must add to it.
 	a.To.Ino = c.copy
 	if err != nil {
 		return writeback.ActionStopped{Err: err}

@@ -75,6 +75,7 @@ func TestLateBytes(t *testing.T) {
 		r.B.Reset()
 		r.Deaf.Store(false)
 	}
+
 	for name, story := range map[string]func(*testing.T, rivals){
 		"without trouble the last flush wins": func(t *testing.T, r rivals) {
 			put(t, r.B, r.hb, 0, "bb")
@@ -168,10 +169,12 @@ func TestLateBytes(t *testing.T) {
 			must(t, errorOf(r.MetaA.Apply(bg, meta.SetQuota{Dir: dir.Inode.Ino, MaxBytes: meta.NoLimit, MaxFiles: 2})))
 			must(t, r.A.Rename(bg, meta.Root, "f", dir.Inode.Ino, "f", 0))
 			must(t, errorOf(r.MetaA.Apply(bg, meta.SetQuota{Dir: dir.Inode.Ino, MaxBytes: meta.NoLimit, MaxFiles: 1})))
+
 			put(t, r.B, r.hb, 0, "bb")
 			r.failFlush()
 			r.save(0, "a")
 			r.B.FlushAll(bg)
+
 			st, err := fstest.Paths(r.A).Stat("lost+found-0/f")
 			must(t, err)
 			if content(t, r.A, meta.Ino(st.Ino)) != "bb" || content(t, r.B, r.ino) != "a..." {

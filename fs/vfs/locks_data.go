@@ -57,6 +57,7 @@ func (d lockDataHandler) DropUnclosed(ino meta.Ino) {
 		return
 	}
 
+	// Bytes of an earlier, successful close must not be dropped, so such a file's changes go into a conflict copy.
 	hasClosed := n.file.Recorded()
 	if hasClosed {
 		n.file.MarkOvertaken()

@@ -270,6 +270,7 @@ func TestAWaitForFlushesIsOne(t *testing.T) {
 		ino, h := create(t, d.FS, "f")
 		put(t, d.FS, h, 0, "committed")
 		must(t, d.FS.Flush(bg, h))
+
 		slow := make(chan struct{})
 		d.Blocks.OnWrite = func(p []byte) error {
 			if p[0] == 'b' {
@@ -278,16 +279,19 @@ func TestAWaitForFlushesIsOne(t *testing.T) {
 			<-slow
 			return nil
 		}
+
 		part := func(c string) <-chan error {
 			put(t, d.FS, h, 0, strings.Repeat(c, 512))
 			done := begin(func() error { return d.FS.Flush(bg, h) })
 			synctest.Wait()
 			return done
 		}
+
 		first, second := part("a"), part("b")
 		if err := <-second; !errors.Is(err, fault.NoSpace) {
 			t.Fatal(err)
 		}
+
 		looks := 0
 		ctx := watched{bg, func() {
 			looks++
@@ -299,12 +303,14 @@ func TestAWaitForFlushesIsOne(t *testing.T) {
 			_, err := d.FS.Setattr(ctx, ino, meta.SetAttr{Mask: meta.SetSize, Size: 1, Time: 1})
 			return err
 		})
+
 		synctest.Wait()
 		if looks >= 100 {
 			t.Error("it looks again and again")
 		} else {
 			close(slow)
 		}
+
 		must(t, <-first)
 		must(t, <-done)
 	})
@@ -362,9 +368,11 @@ func TestAppendUnderWayWhenTheLeaseIsLost(t *testing.T) {
 			_, err := d.FS.Setattr(bg, meta.Root,
 				meta.SetAttr{Mask: meta.SetLayout, Layout: placement.Layout{Copies: 1, UnitBlocks: of.unit}})
 			must(t, err)
+
 			other := d.Join(vfs.Options{})
 			e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
 			must(t, err)
+
 			var lost atomic.Bool
 			d.Blocks.OnWrite = func([]byte) error {
 				if !lost.CompareAndSwap(false, true) {
@@ -373,9 +381,11 @@ func TestAppendUnderWayWhenTheLeaseIsLost(t *testing.T) {
 				overtaken(t, d, other, e.Inode.Ino)
 				return nil
 			}
+
 			mine := strings.Repeat("one ", of.size/4)
 			put(t, d.FS, o.Handle, 0, mine)
 			must(t, d.FS.Flush(bg, o.Handle))
+
 			all := make([]byte, len(mine)+100)
 			r, err := other.Open(bg, e.Inode.Ino, vfs.OpenMode{Read: true})
 			must(t, err)
@@ -400,6 +410,7 @@ func TestFailedAppendWhenTheLeaseIsLost(t *testing.T) {
 			other := d.Join(vfs.Options{})
 			e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
 			must(t, err)
+
 			lose := func() {
 				d.Blocks.OnWrite = nil
 				overtaken(t, d, other, e.Inode.Ino)
@@ -411,6 +422,7 @@ func TestFailedAppendWhenTheLeaseIsLost(t *testing.T) {
 				}
 				return fault.NoSpace
 			}
+
 			put(t, d.FS, o.Handle, 0, "one ")
 			if err := d.FS.Fsync(bg, o.Handle); !errors.Is(err, fault.NoSpace) {
 				t.Fatal(err)
@@ -419,6 +431,7 @@ func TestFailedAppendWhenTheLeaseIsLost(t *testing.T) {
 				lose()
 			}
 			synctest.Wait()
+
 			// The flush that the lost lease started may have failed behind the first one, after the fsync had returned.
 			// The old handle would report that, too.
 			o, err = d.FS.Open(bg, e.Inode.Ino, appending)

@@ -119,6 +119,7 @@ func (f *FS) Create(
 	defer f.endOpen(m)
 
 	for try := 0; ; try++ {
+		// Another mount may recall the new file before the op returns its inode number.
 		f.delegationEnds.beginCreate()
 		res, err := f.locks.ApplyCreate(ctx, m.Excl, meta.Create{
 			Dir: dir, Name: name, Type: meta.File, Mode: perm, UID: c.UID, GID: c.GID, Umask: c.Umask,
@@ -176,6 +177,8 @@ func (f *FS) openNew(st meta.Inode, name string, m OpenMode, refs KernelRefs) Op
 
 	recalled := f.delegationEnds.endCreate(st.Ino)
 	n.mu.Lock()
+
+	// If a recall has overtaken the answer, the delegation in st has already ended.
 	if st.DelegatedTo != 0 && st.DelegatedTo == f.session.Load() && !recalled {
 		n.file.Delegate(0)
 	}
@@ -215,6 +218,7 @@ func (f *FS) openExisting(
 		return Entry{}, OpenResult{}, err
 	}
 
+	// As in lookup, a new lease means that a change of the name may have been missed.
 	if f.coh.LeaseNumber() != lease {
 		e.EntryUntil = 0
 	}
@@ -334,6 +338,7 @@ func (f *FS) Unlink(ctx context.Context, dir meta.Ino, name string) (err error) 
 
 // Rmdir removes an empty directory. It may fail with fault.NotExist, NotDir or NotEmpty.
 func (f *FS) Rmdir(ctx context.Context, dir meta.Ino, name string) error {
+	// The kernel has also locked the directory that is removed, so Hold needs its inode. The op reports errors.
 	var st meta.Inode
 	_ = f.awaitNewest(ctx, func(v meta.View) (err error) {
 		st, err = v.Lookup(dir, name)
@@ -416,6 +421,8 @@ func (f *FS) rename(ctx context.Context, op meta.Rename) error {
 	f.removals.Add(1)
 	defer f.removals.Add(-1)
 	_, err := f.locks.Apply(ctx, op)
+
+	// The rename has removed the last name of the target, unless both names are of one file or were exchanged.
 	if err == nil && target.Nlink == 1 && target.Ino != source.Ino && op.Flags&meta.RenameExchange == 0 {
 		f.noteRemovedHere(target.Ino)
 	}

@@ -65,6 +65,8 @@ func (s *readSequence) notePushed(n int64) {
 func (pp *pagePusher) pushStep(h *openHandle, e extent.Extent, x *fetchedStep) {
 	page := int64(pp.fs.opts.PageBytes)
 	off := e.Off + int64(x.span.First-e.Span.First)*blockstore.Size
+
+	// The range has whole pages only, and leaves out the step's first page.
 	from, to := (off/page+1)*page, min(off+x.span.Bytes(), e.ValidEnd())/page*page
 	if to-from < smallReadBytes {
 		return
@@ -97,6 +99,7 @@ func (pp *pagePusher) stillMapsTo(ctx context.Context, n *node, e extent.Extent,
 		return err
 	})
 
+	// One piece must still cover the whole range.
 	if err != nil || len(m) != 1 || st.Size < to || m[0].Off > from || m[0].ValidEnd() < to {
 		return false, err
 	}

@@ -109,6 +109,7 @@ func TestNarrowReaderGetsItsPagesPushed(t *testing.T) {
 			s.t.Errorf("%d requests, want %d; pushed at %v", requests, want, slices.Sorted(maps.Keys(pushed)))
 		}
 	})
+
 	for name, c := range map[string]struct {
 		m         vfs.OpenMode
 		n, stride int
@@ -124,6 +125,7 @@ func TestNarrowReaderGetsItsPagesPushed(t *testing.T) {
 			}
 		})
 	}
+
 	// The steps were read before these changes, and their pushes begin after them.
 	for name, change := range map[string]func(s *streamed, h vfs.Handle) error{
 		"overwritten": func(s *streamed, h vfs.Handle) error {
@@ -140,10 +142,12 @@ func TestNarrowReaderGetsItsPagesPushed(t *testing.T) {
 		stream(t, name, func(s *streamed) {
 			s.k.begin = make(chan struct{})
 			s.read(reading, narrow, narrow, 3<<19)
+
 			o, err := s.writer.Open(bg, s.ino, vfs.OpenMode{Write: true})
 			must(s.t, err)
 			must(s.t, change(s, o.Handle))
 			must(s.t, s.writer.Flush(bg, o.Handle))
+
 			close(s.k.begin)
 			synctest.Wait()
 			pushed := s.k.taken()

@@ -154,6 +154,8 @@ func (n *node) waitUntil(ctx context.Context, cond func() bool) error {
 			n.mu.Unlock()
 			return nil
 		}
+
+		// The channel is taken under the lock, so that no signal after the check is missed.
 		progressed := n.progress.C()
 		n.mu.Unlock()
 		if err := await(ctx, progressed); err != nil {
@@ -214,6 +216,7 @@ func (n *node) takeTurnAndDrain(ctx context.Context) error {
 		return err
 	}
 
+	// A flush that waits for later ones would wait in vain while the caller holds the turn.
 	n.mu.Lock()
 	n.hurryLocked()
 	n.mu.Unlock()

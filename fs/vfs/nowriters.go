@@ -57,6 +57,7 @@ func (f *FS) beginOpen(ctx context.Context, m OpenMode) error {
 
 	f.coh.Wake(ctx)
 	err := p.withTurn(ctx, func() (err error) {
+		// Another open may have taken the promise back while this one waited for the turn.
 		if p.given.Load() {
 			err = f.opts.SetNoWriters(ctx, false)
 			p.given.Store(err != nil)

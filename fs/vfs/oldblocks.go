@@ -114,6 +114,8 @@ func (f *FS) readOldBlock(ctx context.Context, ino meta.Ino, b writeback.Partial
 		}); err != nil && !errors.Is(err, fault.NotExist) {
 			return err
 		}
+
+		// If the map still names the missing block, one more read decides whether it is lost.
 		if now.Span != b.Span || !slices.Equal(now.Location.Peers, b.Location.Peers) {
 			return fault.WrapKind("vfs read", fault.Conflict, err)
 		}

@@ -104,6 +104,8 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m OpenMode) (OpenResult, er
 	if err == nil && m.Write {
 		err = f.locks.CheckOpen(ctx, ino)
 	}
+
+	// Late changes that another mount has overtaken must leave for their conflict copy before the file is used.
 	if err == nil && (m.Write || n.hasUnflushed()) && f.observeInode(n, a.Inode) {
 		err = f.flushNode(ctx, n, flushOptions{skipRelease: true})
 		if m.Write && n.isStuck() { // the program may be about to empty the file
@@ -233,6 +235,7 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 		return report(f.delayed.awaitBacklog(ctx, n))
 	}
 
+	// A reader's close has nothing to add if the file is clean, and must not fail for another program's stuck bytes.
 	clean := !n.hasUnflushed()
 	if !h.mode.Write && (clean || n.isStuck()) {
 		return nil
@@ -350,6 +353,7 @@ func (f *FS) Release(id Handle) {
 		}
 	}
 
+	// FS.delegations ends the delegations in delegated directories. Any other one ends with the last flush.
 	newDir := f.inNewDir(n)
 	oldDir := f.inOldDir(n)
 	n.mu.Lock()

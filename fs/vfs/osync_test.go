@@ -31,6 +31,7 @@ func TestChangesWithOSyncLeaveNothingToAPowerCut(t *testing.T) {
 	fallocate := func(what vfs.FallocateMode) change {
 		return func(f *vfs.FS, h vfs.Handle) error { return f.Fallocate(bg, h, what, size/2, size, false, false) }
 	}
+
 	for name, change := range map[string]change{
 		"write": write, "copy": copyRange(100), "share blocks": copyRange(size),
 		"allocate": fallocate(vfs.Allocate), "punch": fallocate(vfs.Punch), "zero": fallocate(vfs.Zero),
@@ -42,11 +43,13 @@ func TestChangesWithOSyncLeaveNothingToAPowerCut(t *testing.T) {
 				return nil
 			},
 		})
+
 		ino, h := create(t, d.FS, "f")
 		put(t, d.FS, h, 0, strings.Repeat("x", size))
 		must(t, d.FS.Fsync(bg, h))
 		o, err := d.FS.Open(bg, ino, vfs.OpenMode{Read: true, Write: true, Sync: true})
 		must(t, err)
+
 		before := d.Meta.Index()
 		must(t, change(d.FS, o.Handle))
 		if d.FS.Unflushed(ino) {

@@ -95,6 +95,8 @@ func (pp *pagePusher) push(s fileStretch) {
 	defer pp.putBuffer(buf)
 	pp.pushWith(s.ino, func(ctx context.Context, n *node) (int64, []byte, error) {
 		h := newFileHandle(n, OpenMode{Read: true, NoAtime: true})
+
+		// No offset is near this one, so the read does not count as sequential and starts no read-ahead.
 		h.seq.next = math.MinInt64 / 2
 		got, err := pp.fs.readMapped(ctx, h, s.n*pushBytes, buf, nil)
 		return s.n * pushBytes, buf[:got-got%pp.fs.opts.PageBytes], err

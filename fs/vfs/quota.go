@@ -146,6 +146,7 @@ func (a *quotaAccount) checkQuotas(
 			return 0, err
 		}
 
+		// A write is refused only after settling, because the charges overestimate the usage.
 		a.mu.Lock()
 		stale := seen != a.settled.Load() // the usage may lack bytes that are no longer charged
 		over := a.exceededQuota(quotas, need)
@@ -167,6 +168,7 @@ func (a *quotaAccount) checkQuotas(
 			}
 			crowdedTries++
 		case !exact:
+			// So far the whole range was counted, but only its holes need room.
 			if need, err = a.fs.holeBytes(ctx, n.ino, from, end, 0); err != nil || need == 0 {
 				return 0, err // an overwrite needs no room
 			}
@@ -206,6 +208,8 @@ func (a *quotaAccount) byteQuotas(ctx context.Context, n *node) (quotas []meta.Q
 	unlogged := a.unlogged.Load()
 	index := a.fs.opts.Applied()
 	known := n.quotas.Load()
+
+	// The cached quotas hold until the log advances, or a file without a name changes the usage.
 	if known != nil && known.index == index && (known.unlogged == unlogged || len(known.list) == 0) {
 		return known.list, nil
 	}
@@ -285,6 +289,8 @@ func (a *quotaAccount) settle(ctx context.Context, flush func(*fileCharge) bool)
 		if r.flush && n.hasUnflushed() {
 			flushErr = cmp.Or(flushErr, a.fs.flushNode(ctx, n, flushOptions{skipRelease: true}))
 		}
+
+		// Bytes that are still uncommitted stay charged.
 		refunds[i].bytes -= min(r.bytes, a.pendingGrowth(n))
 		a.fs.files.unpin(n)
 	}
@@ -333,6 +339,8 @@ func (a *quotaAccount) pendingGrowth(n *node) (bytes int64) {
 		bytes = int64(withPending-committed) * blockstore.Size
 		return err
 	})
+
+	// In doubt the file keeps its whole charge.
 	if err != nil || merges != a.fs.merged.count(n.ino) {
 		return math.MaxInt64
 	}

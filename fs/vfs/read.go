@@ -112,10 +112,13 @@ func (f *FS) readMapped(ctx context.Context, h *openHandle, off int64, p []byte,
 		if mergeCount != f.merged.count(n.ino) {
 			continue // read a newer view
 		}
+
+		// The overlay has changes that were overtaken or lost. They must not be mixed with the file's newer bytes.
 		if overlay.End > 0 && (f.observeInode(n, st) || h.loss.Broken()) {
 			return 0, loss.LostBytesError(n.ino)
 		}
 
+		// With an unchanged map, another try would ask the same silent peers.
 		mayBeHealed := errors.Is(unreachable, fault.Corrupt) || errors.Is(unreachable, fault.NotExist)
 		if unreachable != nil && !mayBeHealed && len(m) > 0 && slices.EqualFunc(m, lastMap, extent.Extent.Same) {
 			f.logReadError(ctx, n, unreachable)
@@ -123,6 +126,8 @@ func (f *FS) readMapped(ctx context.Context, h *openHandle, off int64, p []byte,
 		}
 
 		got := int(max(0, min(max(st.Size, overlay.End)-off, int64(len(p)))))
+
+		// An earlier try may have left parts in the loan.
 		loan.Return()
 		if !overlay.Empty() || st.Size < off+int64(got) {
 			loan = nil // some of the map's bytes are replaced below
@@ -144,12 +149,14 @@ func (f *FS) readMapped(ctx context.Context, h *openHandle, off int64, p []byte,
 			return got, nil
 		}
 
+		// A change that this mount has not applied yet may name another replica.
 		if errors.Is(err, fault.Unreachable) && unreachable == nil && f.opts.CatchUp(ctx) == nil {
 			lastMap = m
 			unreachable = err
 			continue
 		}
 
+		// A missing extent may have been replaced since the view. If the new map has the same spans, it is really lost.
 		gone := errors.Is(err, fault.NotExist) || errors.Is(err, fault.Damaged)
 		if !gone || try >= rereadsMax || (try > 0 && m.SameSpans(lastMap)) {
 			f.logReadError(ctx, n, err)
@@ -222,6 +229,7 @@ func (f *FS) fillFromMap(ctx context.Context, h *openHandle, m extent.Map, off i
 	}
 
 	for _, e := range m {
+		// Pieces after the range are in the map only for the read-ahead.
 		if e.Off >= end {
 			if aheadFull {
 				break

@@ -27,6 +27,7 @@ func TestWrittenToAPeerThatIsRemoved(t *testing.T) {
 				h = a.Handle
 			}
 			put(t, d.FS, h, 0, "precious")
+
 			member := d.Blocks.Peer
 			d.Blocks.Peer = cluster.PeerID{9}
 			writes := 0
@@ -37,6 +38,7 @@ func TestWrittenToAPeerThatIsRemoved(t *testing.T) {
 				}
 				return nil
 			}
+
 			must(t, end(d.FS, h))
 			v, err := d.Meta.At(0)
 			must(t, err)

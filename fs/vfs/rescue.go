@@ -64,6 +64,7 @@ func (f *FS) rescueAs(ctx context.Context, r *rescueCopy, file meta.Create) erro
 		return fault.Exist
 	}
 
+	// The file may be the copy of an earlier try, which is recognised by its bytes.
 	has, err := f.containsBytes(ctx, st.Ino, &r.rescuedBytes)
 	if err != nil {
 		return err
@@ -122,6 +123,7 @@ func (f *FS) storeRescuedBytes(ctx context.Context, ino meta.Ino, v *rescuedByte
 		}
 	}
 
+	// The copy keeps its full length even if its last bytes are missing.
 	if v.completeUpTo() < v.end() {
 		at := f.lockNode(n)
 		n.file.Grow(at, v.end(), false)

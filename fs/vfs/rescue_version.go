@@ -67,6 +67,8 @@ func (f *FS) readPiece(ctx context.Context, ino meta.Ino, p *rescuedPiece) ([]by
 
 	data := make([]byte, p.end-p.off)
 	err := f.readExtent(ctx, ino, p.extent, p.off, data)
+
+	// A missing extent counts as lost only if its peers have all their disks.
 	if isGoneForGood(err) && f.opts.DiskAway(p.extent.Location) {
 		return nil, fault.New("vfs rescue", fault.Unreachable, "a disk that may have the bytes is away")
 	}
@@ -79,6 +81,7 @@ func (f *FS) readPiece(ctx context.Context, ino meta.Ino, p *rescuedPiece) ([]by
 		return nil, err
 	}
 
+	// Zeros at the end of the part that may be padding count as padding.
 	certain := int64(len(data)) - p.padded
 	data = data[:certain+int64(len(bytes.TrimRight(data[certain:], "\x00")))]
 	p.end = p.off + int64(len(data))

@@ -51,6 +51,8 @@ func (f *FS) acceptedBytes() int64 { return f.claims.granted.Load() + f.dirty.Lo
 // take the result off roomClaims.granted once the bytes are in the buffer.
 func (f *FS) claimRoom(ctx context.Context, h *openHandle, off, size int64) (claimed int64, err error) {
 	n := h.n
+
+	// The check is skipped unless some peer is nearly full, or the drive has refused this file before.
 	refused := n.waitsForRoom()
 	if !refused && !f.shortage.anyPeer.Load() {
 		return 0, nil
@@ -121,6 +123,8 @@ func (f *FS) awaitRoom(ctx context.Context, n *node, layout placement.Layout, ne
 	for {
 		turn := c.turns.Load()
 		unbuffered := c.granted.Load()
+
+		// Once the accepted bytes are stored, the peers' reports show the true room.
 		if n.hasUnflushed() {
 			if err := f.flushNode(flushCtx, n, flushOptions{skipRelease: true}); err != nil {
 				return err
@@ -134,6 +138,7 @@ func (f *FS) awaitRoom(ctx context.Context, n *node, layout placement.Layout, ne
 		}
 
 		fits := func() bool {
+			// While room is scarce, only one of the waiting writes may pass in each turn.
 			if f.opts.Room.IsScarce(ctx, layout, f.acceptedBytes()) {
 				return unbuffered == 0 && c.turns.CompareAndSwap(turn, turn+1)
 			}

@@ -153,6 +153,8 @@ func (f *FS) stepFlush(run *flushRun, answer writeback.ActionResult) {
 	_, waited := run.next.(writeback.AwaitFlush)
 	run.next = n.file.Step(at, run.flush, answer)
 	_, ended := run.next.(writeback.EndFlush)
+
+	// The spool must lose the writes that are committed now, and learn the offsets that appends have got.
 	if p, _ := run.next.(writeback.ProposeCommit); ok || ended || (p.Op.Append && n.file.Appending()) {
 		f.renewSpool(n)
 	}
@@ -283,6 +285,8 @@ func (f *FS) proposeCommit(ctx context.Context, ino meta.Ino, a writeback.Propos
 	}
 	var r writeback.ProposeResult
 	r.Result, r.Err = f.proposer.ApplyUnder(ctx, a.Session, a.Op)
+
+	// An op without a log index was applied locally, in a delegated directory, so new views have it at once.
 	r.Visible = r.Result.Index == 0
 	r.Gone = errors.Is(r.Err, fault.Stale) && f.isGone(ino)
 	return r

@@ -205,6 +205,7 @@ func (f *FS) beginSave(ctx context.Context, n *node, h *openHandle) (mask uint32
 	st, fallback, err := f.fallbackOf(n.ino)
 	oldSize := min(st.Size, int64(st.Blocks)*blockstore.Size)
 	switch {
+	// The current contents are no good text to go back to, so the new save continues the previous one.
 	case last != nil && (st.Size == 0 || last.failed.Load() || n.isStuck()):
 		oldSize = last.oldSize.Load()
 		if last.logged {
@@ -369,6 +370,7 @@ func (f *FS) endSaves() {
 	}
 
 	seen := f.opts.Applied() // first, so that a save which the next line misses has a later index
+	// A file whose next save has begun meanwhile must keep its fallback.
 	ended = slices.DeleteFunc(ended, func(e meta.EndedSave) bool { return f.saves.get(e.File) != all[e.File] })
 	for part := range slices.Chunk(ended, meta.EndSavesMax) {
 		op := meta.EndSaves{Saves: part, Seen: seen, Time: f.now()}
@@ -400,6 +402,8 @@ func (f *FS) inheritSave(old *meta.SaveFallback) {
 	}
 	s := &fileSave{logged: true}
 	s.oldSize.Store(old.OldSize())
+
+	// The last daemon may have refused writes of this save.
 	s.doubtful.Store(true)
 	if !f.saves.replace(old.File, nil, s) {
 		return

@@ -30,6 +30,7 @@ func TestLoseDelegations(t *testing.T) {
 	run.Go(func() { _ = d.FS.Run(ctx) })
 	defer run.Wait()
 	defer cancel()
+
 	other := d.Join(vfs.Options{})
 	ino, _ := create(t, d.FS, "f")
 	chmod := func(mode uint32) {
@@ -43,6 +44,7 @@ func TestLoseDelegations(t *testing.T) {
 		must(t, err)
 		return a.Inode.Mode & 0o777
 	}
+
 	chmod(0o600)
 	if _, err := d.Meta.Apply(bg, meta.EndDelegation{Session: d.Meta.Session()}); err != nil {
 		t.Fatal(err)
@@ -50,6 +52,7 @@ func TestLoseDelegations(t *testing.T) {
 	if got := mode(); got != 0o644 {
 		t.Fatalf("mode %o: it was not kept back, so this shows nothing", got)
 	}
+
 	d.FS.LoseDelegations()
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
@@ -60,6 +63,7 @@ func TestLoseDelegations(t *testing.T) {
 			t.Fatal("what was kept back is not handed in")
 		}
 	}
+
 	chmod(0o640)
 	if got := mode(); got != 0o640 {
 		t.Fatalf("mode %o: still kept back", got)
@@ -113,12 +117,14 @@ func TestNothingIsChangedUnderLostLocks(t *testing.T) {
 			s.fs = d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{
 				Proposer: s, CloneMin: blockstore.Size,
 			})
+
 			ino, h := create(t, s.fs, "f")
 			_, other := create(t, s.fs, "other")
 			for h, text := range map[vfs.Handle]string{h: "a", other: "b"} {
 				put(t, s.fs, h, 0, strings.Repeat(text, size))
 				must(t, s.fs.Fsync(bg, h))
 			}
+
 			must(t, s.fs.AnswerRecall(bg, ino)) // its delegation would have ended with the lease
 			must(t, s.fs.Locks().Lock(bg, h, excl(1), false, nil))
 			s.ended = d.Meta.Session()
@@ -126,6 +132,7 @@ func TestNothingIsChangedUnderLostLocks(t *testing.T) {
 			if got := content(t, s.fs, ino); got != strings.Repeat("a", size) {
 				t.Fatalf("%d bytes: %.20q", len(got), got)
 			}
+
 			o, err := s.fs.Open(bg, ino, update) // anew
 			must(t, err)
 			s.ended, s.next = s.next, s.next+1 // a session without locks

@@ -26,6 +26,7 @@ func TestStreamSharesCommits(t *testing.T) {
 			}
 		}
 		running(t, d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: s}, vfs.Options{Proposer: s}))
+
 		ino, h := create(t, d.FS, "film")
 		must(t, d.FS.AnswerRecall(bg, ino)) // otherwise commits would also wait in the queue of ops
 		var want strings.Builder
@@ -38,6 +39,7 @@ func TestStreamSharesCommits(t *testing.T) {
 			}
 			synctest.Wait()
 		}
+
 		committed := func() int64 {
 			t.Helper()
 			v, err := d.Meta.At(0)
@@ -48,25 +50,30 @@ func TestStreamSharesCommits(t *testing.T) {
 			}
 			return commits.Load()
 		}
+
 		first := committed()
 		began := time.Now()
 		write(36)
 		if string(whole(t, d.FS, ino, want.Len())) != want.String() {
 			t.Error("the writer reads other bytes")
 		}
+
 		must(t, d.FS.Fsync(bg, h))
 		if n := committed() - first; n != 2 {
 			t.Errorf("%d commits for nine windows", n)
 		}
+
 		write(4)
 		must(t, d.FS.Flush(bg, h))
 		committed()
+
 		write(4)
 		_, err := d.FS.Setattr(bg, ino, meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: int64(want.Len())})
 		must(t, err)
 		if waited := time.Since(began); waited > 0 {
 			t.Errorf("the calls waited for %v", waited)
 		}
+
 		write(8)
 		time.Sleep(time.Second)
 		synctest.Wait()

@@ -88,6 +88,8 @@ func (s *siblingPrefetcher) prefetchAfter(v meta.View, st *meta.Inode, fetched b
 	}
 	r.last = st.Ino
 	r.reads++
+
+	// One read is no row yet, unless recent fetches have paid off.
 	if before == 0 && !proven {
 		return nil
 	}

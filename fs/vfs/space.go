@@ -98,6 +98,8 @@ type spaceShortage struct {
 // checkSpace checks whether some peer is nearly full.
 func (f *FS) checkSpace() {
 	f.shortage.layouts.Clear()
+
+	// A layout with a copy on every peer is short of space as soon as one peer is.
 	f.shortage.anyPeer.Store(f.isShortOfSpace(placement.Layout{Copies: math.MaxUint8}))
 }
 
@@ -135,6 +137,7 @@ func (f *FS) storePayload(
 	stored, firstErr := f.blocks.Write(ctx, data, note, layout, a.Hard)
 	err := firstErr
 	for a.Promised && errors.Is(err, fault.NoSpace) && layout.Replicas() != 1 {
+		// The spread over zones is given up first, and then one copy at a time.
 		if layout.Zones > 1 {
 			layout.Zones = 0
 		} else {

@@ -149,6 +149,7 @@ func (f *FS) repeatSpool(ctx context.Context, ino meta.Ino, spool []byte) error 
 		return err
 	})
 
+	// The writes are overtaken if another mount has written the file since the spool began.
 	overtaken := st.DataGen > since && st.Writer != 0 && st.Writer != session && f.isForeignSession(st.Writer)
 	f.observeInode(n, st)
 	for h := newFileHandle(n, OpenMode{}); err == nil && len(spool) >= pairBytes; {

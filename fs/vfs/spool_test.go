@@ -44,6 +44,7 @@ func TestWritesAreRepeatedOnce(t *testing.T) {
 	rng := testenv.PCG(t, 1, 1)
 	crashes := 0
 	losses := 0
+
 	round := func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		memory := make([]byte, 2<<20)
@@ -54,10 +55,12 @@ func TestWritesAreRepeatedOnce(t *testing.T) {
 			d.FS = d.BareOn(store, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Ledger: l})
 			must(t, d.FS.Resume(bg))
 		}
+
 		start()
 		ino, h := create(t, d.FS, "f")
 		var want []byte
 		resize := func(size int) { want = append(want, make([]byte, size)...)[:size] }
+
 		for step := 0; step < 40 && l.Valid(); step++ {
 			off := rng.IntN(30000)
 			text := strings.Repeat(string(rune('A'+step)), 1+rng.IntN(1<<rng.IntN(18)))
@@ -98,6 +101,7 @@ func TestWritesAreRepeatedOnce(t *testing.T) {
 			}
 		}
 	}
+
 	for range testenv.ByTier(12, 200, 5000) {
 		clocktest.Run(t, round) // ends the round's drive and timers, which hold its memory
 	}

@@ -141,6 +141,8 @@ func (f *FS) dropIfClosed(n *node) bool {
 	defer f.files.mu.Unlock()
 	f.lockNode(n)
 	defer f.unlockNode(n)
+
+	// Any further pin is a handle or a request that may still need the bytes.
 	if n.refs > 1 || !n.file.Discard() {
 		return false
 	}

@@ -133,9 +133,12 @@ func (f *FS) syncCommitted(ctx context.Context, ino meta.Ino) error {
 		err = f.verifyExtentsExist(ctx, st, failed)
 	}
 
+	// One op may do only a part of the work, so it is repeated while the result asks for more.
 	for r := (meta.Result{More: end != meta.EndFirm}); r.More && err == nil; {
 		r, err = f.proposer.ApplyUnreleased(ctx, meta.RecordFsync{Ino: ino, Size: st.Size})
 	}
+
+	// A file that was deleted meanwhile has nothing left to sync.
 	if errors.Is(err, fault.NotExist) && f.isGone(ino) {
 		return nil
 	}
@@ -182,6 +185,7 @@ func (f *FS) verifyExtentExists(ctx context.Context, ino meta.Ino, e extent.Exte
 		return readErr
 	}
 
+	// The extent is missing. That is damage only if the file still needs it from these peers.
 	return f.awaitNewest(ctx, func(v meta.View) error {
 		m, err := v.Extents(ino, e.Off, blockstore.Size)
 		now, _ := blockAt(m, e.Off)

@@ -250,6 +250,7 @@ func TestInodeWithAFormerNameIsNotCached(t *testing.T) {
 			meta.Unlink{Dir: meta.Root, Name: "former", Time: 2},
 		}
 	}
+
 	file := func(fs *vfs.FS, refs vfs.KernelRefs) (vfs.Entry, error) {
 		e, _, err := fs.Create(bg, vfs.Caller{}, meta.Root, "new", 0o644, vfs.OpenMode{Write: true}, refs)
 		return e, err
@@ -257,6 +258,7 @@ func TestInodeWithAFormerNameIsNotCached(t *testing.T) {
 	directory := func(fs *vfs.FS, refs vfs.KernelRefs) (vfs.Entry, error) {
 		return fs.Mkdir(bg, vfs.Caller{}, meta.Root, "new", 0o755, refs)
 	}
+
 	for what, race := range map[string]struct {
 		create func(*vfs.FS, vfs.KernelRefs) (vfs.Entry, error)
 		others func(meta.Ino) []meta.Op
@@ -279,6 +281,7 @@ func TestInodeWithAFormerNameIsNotCached(t *testing.T) {
 				}
 			}
 		}
+
 		e, err := race.create(under(d, c), refs)
 		must(t, err)
 		if e.EntryUntil == 0 || e.AttrUntil != 0 {

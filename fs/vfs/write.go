@@ -56,6 +56,7 @@ func (f *FS) WriteMapped(ctx context.Context, id Handle, off int64, p []byte, ki
 		return n, err
 	}
 
+	// The kernel drops the unwritten pages, so the loss must be reported here.
 	h, _ := f.files.handle(id)
 	if h != nil && h.n != nil && (!h.loss.Broken() || slices.Contains(f.files.openForWriting(), h.n.ino)) {
 		f.reportDropped(h.n.ino, fmt.Sprintf("mapped pages cannot be written (%v)", fault.KindOf(err)))
@@ -144,6 +145,7 @@ func (f *FS) checkAndWrite(
 		}
 
 		if err := f.writePart(ctx, h, partOff, part, mapped); err != nil {
+			// Like write(2), a call that has written some bytes returns their number and no error.
 			if done > 0 {
 				return done, nil
 			}

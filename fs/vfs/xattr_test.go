@@ -123,11 +123,13 @@ func TestXattrsOfANewFile(t *testing.T) {
 			o := open(t, d.FS)
 			c.do(o)
 			o.want("open", c.mode, c.want)
+
 			if err := o.fs.Flush(context.Background(), o.h); err != nil {
 				t.Fatal(err)
 			}
 			o.fs.Release(o.h)
 			o.want("closed", c.mode, c.want)
+
 			o.fs = d.Join(vfs.Options{})
 			o.want("elsewhere", c.mode, c.want)
 		})
@@ -149,6 +151,7 @@ func TestXattrErrors(t *testing.T) {
 		_, err := d.FS.Getxattr(ctx, ino, name)
 		return err
 	}
+
 	_, listErr := d.FS.Listxattr(ctx, vfs.Caller{}, 999)
 	for what, c := range map[string]struct {
 		err  error

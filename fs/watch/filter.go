@@ -83,6 +83,7 @@ func (p *pageBuilder) visiblePath(e meta.NameInDir) (path string, depth int, err
 	elems, err := p.past.pathTo(e)
 	var b strings.Builder
 	for i, elem := range elems {
+		// Down to Path the user needs only to search a directory. From there on, the user must be able to list it.
 		want := uint32(acl.MayRead | acl.MaySearch)
 		if i < len(p.top) {
 			want = acl.MaySearch

@@ -58,6 +58,7 @@ func (b *writeBuffer) writeWindow(w, off int64, p []byte) {
 	}
 
 	runs := b.windows[w]
+	// Find the first run that p overlaps or continues. Extending it keeps sequential writes in one run.
 	i := sort.Search(len(runs), func(i int) bool { return runs[i].end() >= off })
 	if i < len(runs) && runs[i].off <= off {
 		r := &runs[i]

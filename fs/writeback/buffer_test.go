@@ -16,6 +16,7 @@ func TestBufferModel(t *testing.T) {
 		base := int64(WindowBytes - 4096)
 		var d writeBuffer
 		model, is := make([]byte, size), make([]bool, size)
+
 		for step := range 300 {
 			off := base + r.Int64N(8000)
 			switch r.IntN(12) {
@@ -42,6 +43,7 @@ func TestBufferModel(t *testing.T) {
 				}
 				d.truncate(size)
 			}
+
 			checkBuffer(t, &d, model, is, base)
 			if t.Failed() {
 				t.Fatalf("seed %d, step %d", seed, step)

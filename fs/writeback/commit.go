@@ -23,6 +23,8 @@ func (f *File) propose(ev EventContext, fl *Flush) FlushAction {
 	extents := 0
 	for p.chunks < len(t.chunks) {
 		next := len(t.chunks[p.chunks].extents)
+
+		// An op takes at least one chunk. An appended tail is never divided, because its bytes must stay together.
 		if p.chunks > 0 && len(fl.tail) == 0 && extents+next > t.extentLimit {
 			break
 		}
@@ -38,6 +40,8 @@ func (f *File) propose(ev EventContext, fl *Flush) FlushAction {
 	}
 
 	t.proposal = p
+
+	// The op may be applied even if its answer is lost, so its size counts from now on.
 	f.maxLogSize = max(f.maxLogSize, p.op.End)
 	return ProposeCommit{*p.op, t.base.session}
 }

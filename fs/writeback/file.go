@@ -238,6 +238,7 @@ func (f *File) KillPriv(ev EventContext) {
 
 // touch updates the file's mtime after a write.
 func (f *File) touch(ev EventContext) {
+	// Each write advances the mtime, even if the clock has not moved.
 	f.buffered.mtime = max(ev.time(), f.buffered.mtime+1)
 	f.buffered.attrs.Mask &^= meta.SetMtime // this write is newer than an mtime that was set before
 	f.buffered.leading = f.buffered.attrs
@@ -344,6 +345,7 @@ func (f *File) CanEmptyUnflushed() (cutTail int, ok bool) {
 // new size cuts off no committed bytes. Otherwise Truncate returns false. The caller must then propose an op that sets
 // the size, and report the result by calling Truncated or TruncateFailed.
 func (f *File) Truncate(ev EventContext, size int64) bool {
+	// maxLogSize includes unanswered ops. If one of them may reach beyond the new size, only the log can cut the file.
 	f.resizing = !f.delegated || f.maxLogSize > size
 	if f.resizing {
 		return false

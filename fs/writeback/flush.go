@@ -166,6 +166,8 @@ func (f *File) TakeFlush(opts FlushOptions) *Flush {
 	}
 
 	fl := &Flush{syncRequested: opts.Sync, sharesSync: opts.Together}
+
+	// The tail is older than the other bytes, and needs a commit of its own. The rest stays for the next flush.
 	if len(c.tail) > 0 && (!c.bytes.empty() || c.extend > 0) {
 		fl.changeSet = changeSet{
 			tail: c.tail, unknown: c.unknown, mtime: c.mtime, changeAge: c.changeAge, closeAcked: c.closeAcked,
@@ -198,6 +200,7 @@ func (f *File) TakeFlush(opts FlushOptions) *Flush {
 // limit maxBytes, TakeFullWindow flushes the whole buffer. It returns nil if there is nothing to flush, or if enough
 // flushes are in progress.
 func (f *File) TakeFullWindow(maxBytes int64) *Flush {
+	// After a failure, older changes wait for their retry, and a window must not pass them.
 	if f.failures > 0 || len(f.retries) > 0 {
 		return nil
 	}
@@ -253,6 +256,8 @@ func (c *changeSet) takeLeadingAttrs(rest *changeSet) {
 
 func (f *File) startFlush(fl *Flush) *Flush {
 	fl.end = max(fl.extend, fl.bytes.end())
+
+	// The earlier flushes are committed first, so the file will have grown by their bytes.
 	fl.expectedSize = f.committedSize
 	for _, earlier := range f.flushes {
 		fl.expectedSize = max(fl.expectedSize, earlier.end)
@@ -353,6 +358,7 @@ func (f *File) requeueFailed() {
 		return
 	}
 
+	// The failed changes are the oldest, so the buffer is built anew in order: failed, waiting, newer.
 	newer := f.buffered
 	failed := f.flushes
 	f.buffered = changeSet{}

@@ -106,6 +106,7 @@ func (f *File) joinFlushes(fl, next *Flush) {
 	next.shared = next.shared || fl.shared
 	next.gatherUntil = fl.gatherUntil
 
+	// Flushes that waited for fl must now wait for the flush that has its bytes.
 	for _, later := range f.flushes {
 		if later.after == fl {
 			later.after = next

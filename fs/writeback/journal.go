@@ -120,6 +120,8 @@ func (f *File) renewRecord(ev EventContext) {
 	if last == 0 {
 		return
 	}
+
+	// The new record is written before the old one is revoked, so a crash in between loses nothing.
 	if f.Pending() {
 		f.recorded = false
 		if !f.prepareRecord(ev) {

@@ -107,6 +107,8 @@ func (c *changeSet) overlaps(ranges ...Range) (found bool) {
 			c.bytes.forEachIn(r.Off, r.End, check)
 			continue
 		}
+
+		// A long range may span far more windows than the buffer has, so go through those of the buffer.
 		for w := range c.bytes.windows {
 			c.bytes.forEachIn(max(r.Off, w*WindowBytes), min(r.End, (w+1)*WindowBytes), check)
 		}

@@ -187,6 +187,7 @@ func (f *File) Overlay(viewIndex uint64, st meta.Inode, off, size int64) (overla
 		})
 	}
 
+	// Later writes change the buffer in place, so the reader gets a copy of these bytes.
 	for _, c := range f.pendingChanges() {
 		c.bytes.forEachIn(off, off+size, func(r byteRun) {
 			overlay.uncommitted = append(overlay.uncommitted, byteRun{r.off, slices.Clone(r.data)})

@@ -169,9 +169,12 @@ func (x *flushPart) preparePartials(size int64) (toFetch []PartialBlock) {
 		x.edges = append(x.edges, meta.PartialBlock{Off: off, Span: e.Span})
 		x.oldBlocks[i] = state
 
+		// The old bytes are not needed for a hole, nor if the flush overwrites all valid bytes of the block.
 		if e.Span.Count == 0 || x.covers(off, state.validEnd) {
 			continue
 		}
+
+		// An earlier try has read this block, and it has not changed since.
 		if i < len(prevBlocks) && prevBlocks[i].read && prevBlocks[i].equal(state) && prevBytes[off] != nil {
 			x.oldBytes[off] = prevBytes[off]
 			continue

@@ -227,6 +227,8 @@ func (f *File) nextAction(ev EventContext, fl *Flush) FlushAction {
 	if fl.lostErr != nil {
 		return f.endFlush(fl, fl.lostErr, false)
 	}
+
+	// An ended flush stays in the list only if it has failed. Commits keep their order, so this one fails with it.
 	if previous != nil && previous.ended {
 		return f.endFlush(fl, previous.err, false)
 	}
@@ -234,6 +236,7 @@ func (f *File) nextAction(ev EventContext, fl *Flush) FlushAction {
 		return f.endFlush(fl, nil, false)
 	}
 
+	// An unanswered commit is resolved first: if it was applied, its bytes are already in the file.
 	if fl.unknown == nil && (fl.conflictCopy != nil || f.hasConflict()) {
 		switch {
 		case previous != nil:
@@ -244,6 +247,7 @@ func (f *File) nextAction(ev EventContext, fl *Flush) FlushAction {
 		return f.divertAction(fl)
 	}
 
+	// A tail, a retry, or a copy of old bytes needs the state after the earlier flushes, so it waits for them.
 	if !t.hasBase {
 		switch {
 		case previous != nil && (len(fl.tail) > 0 || t.retries > 0 || slices.Contains(f.flushes, fl.after)):
@@ -291,6 +295,7 @@ func (f *File) nextAction(ev EventContext, fl *Flush) FlushAction {
 		fl.synced = fl.syncRequested
 	}
 
+	// Flushes store their bytes in parallel, but commit in order.
 	if previous != nil {
 		return AwaitFlush{}
 	}

@@ -57,18 +57,21 @@ func TestSim(t *testing.T) {
 			cached := 0
 			long := 0
 			failed := 0
+
 			for i := range n {
 				opts := w.opts
 				opts.Seed = *seed + uint64(i)
 				if *runs == 1 {
 					opts.Trace = func(line string) { t.Log(line) }
 				}
+
 				r := Run(opts)
 				calls = calls + r.Calls
 				shown = shown + r.Shown
 				losses = losses + r.Losses
 				cached += r.Cached
 				long += r.Long
+
 				if len(r.Faults) > 0 {
 					t.Errorf("seed %d: %v\n\tgo test ./fs/coherence/sim -run Sim$/%s$ -sim.seed=%d -sim.runs=1 -v",
 						opts.Seed, r.Faults[0], w.name, opts.Seed)
@@ -83,6 +86,7 @@ func TestSim(t *testing.T) {
 					}
 				}
 			}
+
 			if w.opts.Listings && cached == 0 {
 				t.Error("no listing came from a cache")
 			}

@@ -39,6 +39,8 @@ func (j *Journal) Dropped(booted time.Time) (inos []uint64, err error) {
 		if !isMark || err != nil {
 			continue
 		}
+
+		// A mark whose age is unknown, or that cannot be removed, still counts.
 		if info, err := e.Info(); err != nil || !info.ModTime().Before(booted) || j.MarkDropped(ino, false) != nil {
 			inos = append(inos, ino)
 		}

@@ -153,6 +153,8 @@ func Open(dir string, session uint64, opts Options) (*Journal, []Leftover, error
 
 		fileSession, boot, records, ok := parseFile(b)
 		valid := ok && (boot == sealedBoot || (j.boot != disk.UnknownMount && boot == bootSum(j.boot)))
+
+		// A kill leaves at most a part of a header or of one record. Anything longer that cannot be read is damage.
 		if (!ok && len(bytes.TrimRight(b, "\x00")) > fileHeaderLen) || (valid && endsInDamage(b, records)) {
 			j.damaged = append(j.damaged, filepath.Base(path))
 		} else {
@@ -163,6 +165,7 @@ func Open(dir string, session uint64, opts Options) (*Journal, []Leftover, error
 			continue
 		}
 
+		// The file waits for a rescue, unless the loop below finds that its session has no gaps.
 		if slices.Contains(j.oldPaths, path) {
 			j.unsealed[path] = fileSession
 		}
@@ -388,6 +391,8 @@ func kindOf(err error) fault.Kind {
 func (j *Journal) currentFile() (*journalFile, error) {
 	if k := len(j.files); k > 0 {
 		f := j.files[k-1]
+
+		// A single file is never deleted, so it is truncated to get its space back.
 		if k == 1 && f.live == 0 && !j.sealed && f.size > min(trimSize, j.opts.Max/2) {
 			if err := j.clearFile(f); err != nil {
 				return nil, err

@@ -23,6 +23,7 @@ type inodeChange struct {
 func (r *Replayer) replayChanges(ctx context.Context, items []eventSnapshot) {
 	written := map[Writer][]inodeChange{}
 	for _, it := range items {
+		// The watcher must hear of the file's name before it hears of its bytes.
 		if r.Queue.awaitsName(it.ino) {
 			r.schedulePass(2 * passIntervalMin)
 			continue

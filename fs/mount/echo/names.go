@@ -87,6 +87,7 @@ func (r *Replayer) replayName(ctx context.Context, it eventSnapshot) (err error)
 		}
 	}
 
+	// A rename that is no longer true is repeated as a removal and a creation, as far as each of them still is.
 	if it.from.Dir != 0 {
 		if err = r.repeat(ctx, Remove, it.queuedEvent, it.from, meta.NameInDir{}, 0); needsTouch(err) {
 			return r.replaceWithAttrib(ctx, it)

@@ -124,6 +124,8 @@ func (q *Queue) changeLocked(ino meta.Ino, typ meta.InodeType, index uint64, now
 
 func (q *Queue) appendLocked(e *queuedEvent) {
 	clock.Wake(q.wake)
+
+	// The ring keeps the times of the last floodEvents arrivals, so its oldest one tells whether there is a flood.
 	q.arrived[q.added%floodEvents] = time.Now()
 	q.added++
 	if len(q.events) >= queueMax {

@@ -259,6 +259,8 @@ func (r *Replayer) resolvePaths(places ...*StepLocation) error {
 // reportGap gives ATTRIB to the watched directories.
 func (r *Replayer) reportGap(ctx context.Context) {
 	r.watches.search()
+
+	// Only a search from after the loss finds all watchers that have missed events.
 	if r.watches.searchedAt.Before(r.gapSince) {
 		r.schedulePass(retryAfter)
 		return

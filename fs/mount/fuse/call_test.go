@@ -84,6 +84,7 @@ func TestCtrlC(t *testing.T) {
 			return nil
 		}
 	})
+
 	// Its write waits when it closes the file.
 	start := func(script string) (*exec.Cmd, chan error) {
 		cmd := exec.Command("sh", "-c", script, "sh", filepath.Join(s.Point(), "f"))
@@ -94,6 +95,7 @@ func TestCtrlC(t *testing.T) {
 		go func() { ended <- cmd.Wait() }()
 		return cmd, ended
 	}
+
 	killed, ended := start(`exec cp /proc/self/stat "$1"`)
 	<-asked
 	killed.Process.Signal(syscall.SIGINT)
@@ -101,12 +103,14 @@ func TestCtrlC(t *testing.T) {
 	if st := killed.ProcessState.Sys().(syscall.WaitStatus); !st.Signaled() {
 		t.Errorf("interrupted: %v", killed.ProcessState)
 	}
+
 	waits, ended := start(`trap : INT; echo hello >"$1"x`)
 	<-asked
 	waits.Process.Signal(syscall.SIGINT)
 	if !waitsOn(t, s, waits.Process.Pid) {
 		t.Error("with a handler: close returned before the bytes were written")
 	}
+
 	release()
 	if err := <-ended; err != nil {
 		t.Errorf("with a handler: %v", err)

@@ -86,6 +86,8 @@ func (r *rawFS) listCached(
 	st := r.fillListing(ctx, in, entrySize, plus,
 		func(e fuse.DirEntry) bool { return sent(e, dot(e)) },
 		func(e fuse.DirEntry, x *vfs.ListedEntry) bool { return sent(e, add(e, x)) })
+
+	// A reply without entries is the end of the listing.
 	if st.Ok() && l.next == in.Offset {
 		return r.status(r.endListing(l, meta.Ino(in.NodeId)))
 	}

@@ -92,6 +92,7 @@ func killStuck(t *testing.T, old bool) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
 	t.Cleanup(func() {
@@ -102,11 +103,13 @@ func killStuck(t *testing.T, old bool) {
 	for at, _ := mount.TopMountAt(point); at == nil; at, _ = mount.TopMountAt(point) {
 		time.Sleep(time.Millisecond)
 	}
+
 	made := make(chan error, 1)
 	go func() { made <- exec.Command("mkdir", filepath.Join(point, "d")).Run() }()
 	for !stuck(cmd.Process.Pid) {
 		time.Sleep(time.Millisecond)
 	}
+
 	if err := cmd.Process.Kill(); err != nil {
 		t.Fatal(err)
 	}
@@ -122,6 +125,7 @@ func killStuck(t *testing.T, old bool) {
 			t.Fatal("the killed daemon does not end")
 		}
 	}
+
 	os.Stat(filepath.Join(point, "d")) // waits until the guard has closed the device, too
 	if _, err := os.Stat(filepath.Join(point, "d")); !errors.Is(err, unix.ENOTCONN) {
 		t.Errorf("the mount returns %v", err)

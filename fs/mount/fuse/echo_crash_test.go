@@ -162,6 +162,7 @@ func (l echoLife) endWithin(r *echoRig, step echo.Step) {
 		}
 		return r.intercept(x)
 	})
+
 	ctx, cancel := context.WithCancel(r.t.Context())
 	defer cancel()
 	result, handedOver := make(chan error, 1), make(chan error, 1)
@@ -176,6 +177,7 @@ func (l echoLife) endWithin(r *echoRig, step echo.Step) {
 			fmt.Print(beyondLine)
 		}
 	}
+
 	if l.End == reloaded {
 		go func() { handedOver <- r.HandOver(ctx, func(context.Context) error { return nil }) }()
 	} else {
@@ -189,6 +191,7 @@ func (l echoLife) endWithin(r *echoRig, step echo.Step) {
 		begin()
 		until(r.t, "the next request", func() bool { return r.loop.hasPending() || len(result) > 0 })
 	}
+
 	check()
 	if l.End != reloaded {
 		r.must(unix.Kill(os.Getpid(), unix.SIGKILL))

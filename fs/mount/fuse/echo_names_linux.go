@@ -53,6 +53,7 @@ func (r *rawFS) lookupName(ctx *requestCtx, name meta.NameInDir) (vfs.Entry, err
 			return e, nil
 		}
 
+		// A step is about to drop this name from the kernel, so the look-up waits for it and starts again.
 		r.refs.Drop(e.Inode.Ino)
 		select {
 		case <-t.Ended:

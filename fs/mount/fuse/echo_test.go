@@ -306,6 +306,7 @@ func TestEchoShowsNoGhostToOtherPrograms(t *testing.T) {
 	r.queue("d/dir")
 	program := r.step(echo.Close, "", "d/dir/program")
 	program.Insist = true
+
 	ctx, stop := context.WithCancel(t.Context())
 	var programs sync.WaitGroup
 	defer programs.Wait()
@@ -331,6 +332,7 @@ func TestEchoShowsNoGhostToOtherPrograms(t *testing.T) {
 	starts := loop(r.path("d/dir")+"\n", func() (any, error) {
 		return exec.Command("sh", "-c", `cd "$0" && exec ./program`, r.path("d/dir")).CombinedOutput()
 	})
+
 	defer r.unchanged()()
 	for i := 0; ctx.Err() == nil && (i < testenv.ByTier(4, 10, 300) || starts.Load() < 10); i++ {
 		for _, c := range echoCalls {

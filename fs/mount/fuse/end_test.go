@@ -94,6 +94,7 @@ func TestCleanStopExpiresNamesFirst(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	d.FS = d.BareOn(d.Meta, d.Blocks, keeps{coherencetest.SingleMount{Store: d.Meta}}, vfs.Options{})
 	writeFile(t, d.FS, "f", "x")
+
 	var s *Server
 	answer := func() (entry, attr time.Duration) {
 		var e fuse.EntryOut
@@ -105,6 +106,7 @@ func TestCleanStopExpiresNamesFirst(t *testing.T) {
 		}
 		return e.EntryTimeout(), max(e.AttrTimeout(), a.Timeout())
 	}
+
 	var expired atomic.Int32
 	s, err := Mount(t.Context(), point, d.FS, Options{wrapConn: func(l kernelConn) kernelConn {
 		return strict{l, func() {
@@ -117,10 +119,12 @@ func TestCleanStopExpiresNamesFirst(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 2)
 	go func() { ended <- d.FS.Run(ctx) }()
 	go func() { ended <- s.Run(ctx) }()
+
 	look := insider(t, s)
 	if err := look("f"); err != nil {
 		t.Error(err)
@@ -128,6 +132,7 @@ func TestCleanStopExpiresNamesFirst(t *testing.T) {
 	if entry, attr := answer(); entry == 0 || attr == 0 {
 		t.Errorf("valid for %v and %v before the end", entry, attr)
 	}
+
 	cancel()
 	for range 2 {
 		if err := <-ended; err != nil {

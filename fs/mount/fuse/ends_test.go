@@ -27,6 +27,7 @@ func TestNoZerosBeyondTheNewEnd(t *testing.T) {
 				st.keeps = keeps{coherencetest.SingleMount{Store: d.Meta}}
 				d.FS = d.BareOn(d.Meta, d.Blocks, st, vfs.Options{})
 			})
+
 			other := d.Bare(vfs.Options{})
 			ino := writeFile(t, other, "f", strings.Repeat("old", 1000))
 			f, err := os.Open(filepath.Join(s.Point(), "f"))
@@ -34,6 +35,7 @@ func TestNoZerosBeyondTheNewEnd(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer f.Close()
+
 			if err := s.InvalInode(ino, 0, 0); err != nil {
 				t.Fatal(err)
 			}
@@ -41,10 +43,12 @@ func TestNoZerosBeyondTheNewEnd(t *testing.T) {
 			if fi, err := f.Stat(); err != nil || fi.Size() != 3000 {
 				t.Fatal(fi, err)
 			}
+
 			if err := fstest.Paths(other).Truncate("f", 0); err != nil {
 				t.Fatal(err)
 			}
 			other.FlushAll(context.Background())
+
 			st.obj <- coherence.Bytes(ino)
 			got, told := make(chan string, 1), make(chan error, 1)
 			go func() {

@@ -61,11 +61,13 @@ func TestRequestsWhoseLossEndsTheMount(t *testing.T) {
 		}
 		defer device.Close()
 		defer kernel.Close()
+
 		memory, request := make([]byte, ledger.SizeFor(100)), make([]byte, 80)
 		l := ledger.New(memory, ledger.MountTerms{})
 		l.BeginReading()
 		binary.NativeEndian.PutUint32(request[4:], c.op)
 		binary.NativeEndian.PutUint32(request[60:], c.flags)
+
 		open := make([]requestBuffer, c.open)
 		for i := range open {
 			kernel.Write(request)
@@ -76,6 +78,7 @@ func TestRequestsWhoseLossEndsTheMount(t *testing.T) {
 		for i := 0; c.done && i < len(open); i++ {
 			open[i].dropRequest()
 		}
+
 		ledger.Open(memory) // by a daemon that dies at once
 		l = ledger.Open(memory)
 		recordUndoneInboxes(l)

@@ -87,6 +87,7 @@ func (r *requestBuffer) read(device int, l *ledger.Ledger) error {
 		n, err = readThrough(device, inbox, b[:])
 	}
 
+	// The kernel would not repeat these requests after a crash, so they stay in the ledger until they are carried out.
 	if err == nil && (isClose(b[:]) || isMappedWrite(b[:]) || isUnlock(b[:])) {
 		r.ledger = l
 		r.inboxLoan = loan

@@ -22,6 +22,7 @@ func TestHandlesOutliveTheKernelsCache(t *testing.T) {
 	if err := os.WriteFile(path, []byte("hello"), 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	handle, _, err := unix.NameToHandleAt(unix.AT_FDCWD, path, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -30,6 +31,7 @@ func TestHandlesOutliveTheKernelsCache(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	at, err := unix.Open(s.Point(), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -40,6 +42,7 @@ func TestHandlesOutliveTheKernelsCache(t *testing.T) {
 			t.Skip("the kernel's caches cannot be dropped: ", err)
 		}
 	}
+
 	forget()
 	fd, err := unix.OpenByHandleAt(at, handle, unix.O_RDONLY|unix.O_CLOEXEC)
 	if err != nil {
@@ -50,6 +53,7 @@ func TestHandlesOutliveTheKernelsCache(t *testing.T) {
 		t.Errorf("%q %v", b[:n], err)
 	}
 	unix.Close(fd)
+
 	forget()
 	if fd, err = unix.OpenByHandleAt(at, ofDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC); err != nil {
 		t.Fatalf("a directory that is there: %v", err)
@@ -59,6 +63,7 @@ func TestHandlesOutliveTheKernelsCache(t *testing.T) {
 		t.Errorf("the directory is at %q, not %q: %v", where, dir, err)
 	}
 	unix.Close(fd)
+
 	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
 	}

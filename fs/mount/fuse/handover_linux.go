@@ -62,6 +62,9 @@ func (s *Server) quiesce(
 	if !waitUntil(func() bool {
 		s.failReplays()
 		workers := s.loop.workers.count()
+
+		// Each worker must be parked or wait for a lock. The second count detects a worker that started or ended
+		// meanwhile.
 		return int(h.parked.Load())+s.raw.fs.Locks().Waiters() == workers && s.loop.workers.count() == workers
 	}) {
 		return fault.New("mount", fault.Busy, "calls of programs are still waiting for the drive")

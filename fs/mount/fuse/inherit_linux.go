@@ -153,6 +153,8 @@ func (s *Server) inherit(l *ledger.Ledger) error {
 	}
 
 	terms := l.Terms()
+
+	// The kernel sends INIT only once, so this daemon answers the stored request and compares the result.
 	if reply, err := s.initialize(terms.Init); err != nil || !s.cloned ||
 		s.termsSum(terms.Init[:], reply) != terms.Sum {
 		return errors.Join(err, errors.New("the mount or its options have changed"))
@@ -161,6 +163,8 @@ func (s *Server) inherit(l *ledger.Ledger) error {
 	s.useLedger(l)
 	s.raw.refs.inherit()
 	s.raw.overlays.inherit(&s.raw.refs)
+
+	// Other mounts may have renamed any file between the two daemons.
 	s.Moved(0)
 	if clock.Boot() < l.NamesUntil() || l.Any(ledger.Mark) {
 		s.expireInherited()

@@ -214,6 +214,7 @@ func TestInvalidateNames(t *testing.T) {
 		_, err := os.Stat(filepath.Join(s.Point(), name))
 		return err == nil
 	}
+
 	if exists("f") {
 		t.Fatal("the file exists too early")
 	}
@@ -221,18 +222,21 @@ func TestInvalidateNames(t *testing.T) {
 	if exists("f") {
 		t.Fatal("the kernel did not cache the absence")
 	}
+
 	if err := s.InvalEntry(meta.Root, "f"); err != nil {
 		t.Fatal(err)
 	}
 	if !exists("f") {
 		t.Fatal("the name is still absent after the notify")
 	}
+
 	if err := s.InvalEntry(meta.Root, "never seen"); err != nil {
 		t.Fatalf("unknown name: %v", err)
 	}
 	if err := s.InvalEntry(meta.Root, meta.Nameless); err != nil { // see coherence.InvalNames
 		t.Error(err)
 	}
+
 	if !s.CanExpire() {
 		t.Skip("the rest needs Linux 6.16")
 	}
@@ -242,6 +246,7 @@ func TestInvalidateNames(t *testing.T) {
 	if !exists("f") {
 		t.Fatal("the kernel did not cache the name")
 	}
+
 	if err := s.ExpireNames(); err != nil {
 		t.Fatal(err)
 	}
@@ -344,6 +349,7 @@ func TestDeadMount(t *testing.T) {
 	if dead, err := mount.IsDead(s.Point(), Subtype); dead || err != nil {
 		t.Fatalf("a living mount: %v, %v", dead, err)
 	}
+
 	point := t.TempDir()
 	attach := func(attach func(string, mount.AttachOptions) (int, error)) {
 		t.Helper()
@@ -358,6 +364,7 @@ func TestDeadMount(t *testing.T) {
 	}
 	attach(mount.Attach)
 	t.Cleanup(func() { _ = mount.Detach(point, true) })
+
 	stop := make(chan struct{})
 	var looks sync.WaitGroup
 	saw := false
@@ -371,6 +378,7 @@ func TestDeadMount(t *testing.T) {
 			saw = os.Symlink("anywhere", filepath.Join(point, "beneath")) == nil
 		}
 	})
+
 	var landed string
 	replace := func(point string, opts mount.AttachOptions) (fd int, err error) {
 		fd, below, err := mount.Replace(point, nil, opts)
@@ -381,12 +389,14 @@ func TestDeadMount(t *testing.T) {
 	for range 100 {
 		attach(replace)
 	}
+
 	close(stop)
 	looks.Wait()
 	attach(replace) // the call may have ended after the last one
 	if (saw && os.Geteuid() == 0) || saw != (len(landed) > 0) {
 		t.Errorf("a program saw the directory below the mount: %v; reported: %q", saw, landed)
 	}
+
 	table, err := mount.Table()
 	if err != nil {
 		t.Fatal(err)

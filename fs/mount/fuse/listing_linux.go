@@ -126,6 +126,8 @@ func (l *cachedListing) noteSent(e fuse.DirEntry) {
 		return
 	}
 	page := os.Getpagesize()
+
+	// The kernel pads each entry to a multiple of 8 bytes.
 	size := (direntBytes + len(e.Name) + 7) &^ 7
 	if left := page - l.bytes%page; size > left {
 		l.bytes += left
@@ -144,6 +146,7 @@ func (l *cachedListing) noteSentFile(longUntil time.Duration) {
 // endListing must precede an empty reply, after which the kernel uses its cache. Only this handle locks the cached
 // pages, so the notify cannot block.
 func (r *rawFS) endListing(l *cachedListing, dir meta.Ino) error {
+	// A cache of unknown size may also end at the end of a page, which triggers the kernel's fault.
 	if l.End() || l.bytes < 0 || l.bytes%os.Getpagesize() == 0 {
 		return r.forgetPages(dir)
 	}

@@ -138,6 +138,7 @@ func lockStep(fds map[string]int, w []string) string {
 				map[int16]string{unix.F_RDLCK: "r", unix.F_WRLCK: "w"}[l.Type], l.Start, l.Len, l.Pid)
 		}
 	}
+
 	if err != nil {
 		return unix.ErrnoName(err.(syscall.Errno))
 	}
@@ -184,6 +185,7 @@ func TestLocksOfPrograms(t *testing.T) {
 		}
 		return a, b, c
 	}
+
 	t.Run("posix", func(t *testing.T) {
 		a, b, _ := three(t, "posix")
 		a.do("ok", "posix f w 0 10")
@@ -200,6 +202,7 @@ func TestLocksOfPrograms(t *testing.T) {
 		a.end() // exit(2) closes its files
 		b.do("ok", "get f w 0 0")
 	})
+
 	t.Run("close", func(t *testing.T) {
 		a, b, _ := three(t, "close")
 		a.do("ok", "open g close r")
@@ -213,6 +216,7 @@ func TestLocksOfPrograms(t *testing.T) {
 		a.do("ok", "close g")
 		b.do("ok", "posix f w 0 10 wait")
 	})
+
 	t.Run("fork", func(t *testing.T) {
 		a, b, _ := three(t, "fork")
 		a.do("ok", "posix f w 0 10")
@@ -221,6 +225,7 @@ func TestLocksOfPrograms(t *testing.T) {
 		a.do("ok", "close f") // though the child still has it open
 		b.do("ok", "posix f w 0 10")
 	})
+
 	t.Run("ofd", func(t *testing.T) {
 		a, b, _ := three(t, "ofd")
 		a.do("ok", "open g ofd rw")
@@ -235,6 +240,7 @@ func TestLocksOfPrograms(t *testing.T) {
 			t.Fatal(got)
 		}
 	})
+
 	t.Run("flock", func(t *testing.T) {
 		a, b, c := three(t, "flock")
 		a.do("ok", "flock f r")
@@ -251,6 +257,7 @@ func TestLocksOfPrograms(t *testing.T) {
 		c.end()
 		a.do("ok", "flock f w wait")
 	})
+
 	t.Run("wait", func(t *testing.T) {
 		a, b, c := three(t, "wait")
 		a.do("ok", "posix f w 0 10")
@@ -268,6 +275,7 @@ func TestLocksOfPrograms(t *testing.T) {
 			t.Fatal(got)
 		}
 	})
+
 	t.Run("interrupt", func(t *testing.T) {
 		a, _, _ := three(t, "interrupt")
 		a.do("ok", "flock f w")
@@ -281,6 +289,7 @@ func TestLocksOfPrograms(t *testing.T) {
 			t.Fatalf("%d requests still wait", n)
 		}
 	})
+
 	t.Run("deadlock", func(t *testing.T) {
 		a, b, _ := three(t, "deadlock")
 		a.do("ok", "posix f w 0 1")
@@ -292,6 +301,7 @@ func TestLocksOfPrograms(t *testing.T) {
 			t.Fatal(got)
 		}
 	})
+
 	t.Run("bounds", func(t *testing.T) {
 		testenv.NeedAll(t, "it takes all locks that a file may have")
 		a, _, _ := three(t, "bounds")

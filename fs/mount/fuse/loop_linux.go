@@ -97,6 +97,8 @@ func (l *requestLoop) runWorker() {
 
 		from := x.origin()
 		opcode := requestAs[fuse.InHeader](x).Opcode
+
+		// Another worker must start before the answer, which may wait for a long time.
 		l.startAsNeeded(l.workers.noteReceived(from))
 		began := time.Now()
 		if err := l.answer(x); err != nil {

@@ -60,11 +60,13 @@ func TestNamesChangedByAKilledProgram(t *testing.T) {
 	store := unreleased{m, make(chan meta.Op, 1)}
 	fs := fstest.NewFS(m.Machine(), store, fstest.NewBlocks(), keeping{coherencetest.SingleMount{Store: m}},
 		vfs.Options{Session: m.Session()})
+
 	point := t.TempDir()
 	s, err := Mount(context.Background(), point, fs, Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- s.Run(ctx) }()
@@ -77,6 +79,7 @@ func TestNamesChangedByAKilledProgram(t *testing.T) {
 			t.Errorf("still mounted: %+v", at)
 		}
 	})
+
 	there := func(name string) bool {
 		_, err := os.Stat(filepath.Join(point, name))
 		return err == nil
@@ -97,6 +100,7 @@ func TestNamesChangedByAKilledProgram(t *testing.T) {
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
+
 		over := make(chan error, 1)
 		go func() { over <- cmd.Wait() }()
 		select {
@@ -104,6 +108,7 @@ func TestNamesChangedByAKilledProgram(t *testing.T) {
 		case err := <-over:
 			t.Fatalf("%v changed nothing: %v", c.args, err)
 		}
+
 		if err := cmd.Process.Kill(); err != nil {
 			t.Fatal(err)
 		}

@@ -65,6 +65,8 @@ func (s *Server) InvalAttrNow(ino meta.Ino) bool {
 	}
 
 	counted := s.raw.refs.isExpected(ino)
+
+	// ENOENT for a counted inode means that a reply with it is still on its way, so the work is not done.
 	switch err := s.notifier.invalInode(ino, -1, 0); err {
 	case unix.ENOENT:
 		return !counted

@@ -223,6 +223,8 @@ func (r *rawFS) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut
 	if s.Mask&meta.SetSize != 0 {
 		r.fs.PagesDiscarded(ctx.node, a.Inode.Size, meta.SizeMax)
 	}
+
+	// An invalidation may overtake this reply, and the kernel would cache its attributes nevertheless.
 	a.Until = 0
 	r.fillAttrOut(ctx.requestStamp, out, &a)
 	return fuse.OK
@@ -338,6 +340,8 @@ func (r *rawFS) StatFs(_ <-chan struct{}, h *fuse.InHeader, out *fuse.StatfsOut)
 func (r *rawFS) Lseek(_ <-chan struct{}, in *fuse.LseekIn, out *fuse.LseekOut) fuse.Status {
 	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
+
+	// The value 4 is SEEK_HOLE.
 	off, err := r.fs.Seek(ctx, vfs.Handle(in.Fh), int64(in.Offset), in.Whence == 4)
 	if fault.KindOf(err) == fault.NotExist {
 		return fuse.Status(syscall.ENXIO)

@@ -136,6 +136,8 @@ func (w *workerScheduler) count() int {
 func (w *workerScheduler) checkStall() (startWorker, check bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
+	// A new request has been read since the last check, so the worker is not stuck.
 	if w.checked != w.requests {
 		w.checked = w.requests
 		return false, true

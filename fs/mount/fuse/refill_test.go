@@ -66,6 +66,7 @@ func TestMapShowsAWriteWhosePagesWereRefilled(t *testing.T) {
 					},
 				})
 			})
+
 			f, err := os.Create(filepath.Join(s.Point(), "data"))
 			if err != nil {
 				t.Fatal(err)
@@ -74,6 +75,7 @@ func TestMapShowsAWriteWhosePagesWereRefilled(t *testing.T) {
 			if _, err := f.WriteString(strings.Repeat("o", 3*page)); err != nil {
 				t.Fatal(err)
 			}
+
 			const count = `m[:].count(b"n"), m[:].count(b"!")`
 			eval := mapFile(t, f.Name())
 			eval(count) // caches the pages, so that the write locks none
@@ -86,6 +88,7 @@ func TestMapShowsAWriteWhosePagesWereRefilled(t *testing.T) {
 				}
 				eval(fmt.Sprintf(`m.write(b"!" * %d)`, c.marks))
 			}
+
 			duringWrite.Store(&refill)
 			if _, err := f.WriteAt([]byte(strings.Repeat("n", c.bytes)), int64(c.off)); err != nil {
 				t.Fatal(err)

@@ -28,6 +28,7 @@ func TestMountBeforeItsFileSystem(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	killed := exec.Command("stat", point)
 	if err := killed.Start(); err != nil {
 		t.Fatal(err)
@@ -38,6 +39,7 @@ func TestMountBeforeItsFileSystem(t *testing.T) {
 	if took := time.Since(began); took >= patience {
 		t.Logf("slow machine: a program ended after %v", took)
 	}
+
 	for i := range 1000 {
 		if err := os.Mkdir(filepath.Join(point, "d"), 0o755); !errors.Is(err, unix.EIO) {
 			t.Fatalf("request %d: %v", i, err)
@@ -46,6 +48,7 @@ func TestMountBeforeItsFileSystem(t *testing.T) {
 			t.Errorf("refused after %v", took)
 		}
 	}
+
 	d := fstest.NewDrive(t, vfs.Options{})
 	s.Use(d.FS)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -57,6 +60,7 @@ func TestMountBeforeItsFileSystem(t *testing.T) {
 			t.Error(err)
 		}
 	}()
+
 	for { // the last refusal may still be in flight
 		err := os.Mkdir(filepath.Join(point, "d"), 0o755)
 		if err == nil {

@@ -214,6 +214,7 @@ func do(dir, what, name string, args []string) string {
 			strings.Count(arg(0), "x")*unix.X_OK)
 		return answer("", unix.Access(path, mode))
 	}
+
 	return doXattr(path, what, arg)
 }
 
@@ -249,6 +250,7 @@ func doXattr(path, what string, arg func(int) string) string {
 		if arg(0) != "" {
 			return answer("", unix.Setxattr(path, name, readACL(arg(0)).Append(nil), 0))
 		}
+
 		n, err := unix.Getxattr(path, name, value)
 		if err != nil {
 			return answer("", err)
@@ -256,6 +258,7 @@ func doXattr(path, what string, arg func(int) string) string {
 		list, err := acl.Parse(value[:n])
 		return answer(textOf(list), err)
 	}
+
 	return "no such step"
 }
 

@@ -165,6 +165,8 @@ func (s *Server) closeUnused() {
 func (s *Server) openLoop() error {
 	device, err := mount.Device(s.deviceFD).Clone()
 	s.cloned = err == nil
+
+	// Without a clone the mount works, but cannot outlive this daemon.
 	if !s.cloned {
 		if device, err = unix.FcntlInt(uintptr(s.deviceFD), unix.F_DUPFD_CLOEXEC, 0); err != nil {
 			return err
@@ -300,6 +302,7 @@ func (l fuseLogWriter) Write(p []byte) (int, error) {
 func (s *Server) Run(ctx context.Context) error {
 	s.refuser.end()
 
+	// The watchers must outlast ctx, because requests are answered until the unmount has finished.
 	watchCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var watchers sync.WaitGroup
 	if s.raw.ledger.Inherited() {
@@ -458,6 +461,7 @@ func (s *Server) forgetNames() {
 }
 
 func (s *Server) unmount(force bool) error {
+	// Somebody else may have unmounted the drive, and mounted another file system there.
 	entry, err := mount.TopMountAt(s.point)
 	if err != nil || entry == nil || entry.Device != s.device {
 		return err

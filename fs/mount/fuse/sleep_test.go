@@ -43,6 +43,7 @@ func TestEndWaitsSparesPageFaults(t *testing.T) {
 	if _, err := exec.LookPath("python3"); err != nil {
 		t.Skip("there is no python3")
 	}
+
 	m, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{UID: fstest.Me.UID})
 	if err != nil {
 		t.Fatal(err)
@@ -53,11 +54,13 @@ func TestEndWaitsSparesPageFaults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)
 	running.Go(func() { _ = s.Run(t.Context()) })
 	back := sync.OnceFunc(func() { close(blocks.back) })
 	defer back()
+
 	start := func(name, use string) chan error {
 		ended := make(chan error, 1)
 		cmd := exec.Command("python3", "-c", `import mmap, os, sys
@@ -67,6 +70,7 @@ os.fsync(f)
 os.posix_fadvise(f, 0, 0, os.POSIX_FADV_DONTNEED)
 `+use, filepath.Join(s.Point(), name))
 		cmd.Stderr = os.Stderr
+
 		before := s.raw.calls.all()
 		go func() { ended <- cmd.Run() }()
 		until(t, "the read", func() bool {
@@ -76,6 +80,7 @@ os.posix_fadvise(f, 0, 0, os.POSIX_FADV_DONTNEED)
 		})
 		return ended
 	}
+
 	mapped := start("mapped", "assert mmap.mmap(f, 0)[0] == 120")
 	read := start("read", "try: os.pread(f, 1, 0); sys.exit(1)\nexcept OSError as e: assert e.errno == 5")
 	until(t, "the end of the read", func() bool { s.EndWaits(time.Now()); return len(read) > 0 })

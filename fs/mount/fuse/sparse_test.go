@@ -39,12 +39,14 @@ func TestCpReadsAndWritesNoBlocks(t *testing.T) {
 	if err != nil {
 		t.Skip("needs cp, of coreutils 9 or newer")
 	}
+
 	s, d := mounted(t, Options{})
 	size := testenv.ByTier[int64](32<<20, 256<<20, 256<<20)
 	f, err := os.Create(filepath.Join(s.Point(), "a"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	piece := fstest.Bytes(1, 4<<20)
 	for off := int64(0); off < size; off += int64(len(piece)) {
 		if _, err := f.WriteAt(piece, off); err != nil {
@@ -54,6 +56,7 @@ func TestCpReadsAndWritesNoBlocks(t *testing.T) {
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	writes, reads := d.Blocks.Counts()
 	out, err := exec.Command(cp, "--reflink=auto",
 		filepath.Join(s.Point(), "a"), filepath.Join(s.Point(), "b")).CombinedOutput()
@@ -63,10 +66,12 @@ func TestCpReadsAndWritesNoBlocks(t *testing.T) {
 	if w, r := d.Blocks.Counts(); w != writes || r != reads {
 		t.Errorf("cp made %d writes and %d reads of blocks", w-writes, r-reads)
 	}
+
 	var st unix.Stat_t
 	if err := unix.Stat(filepath.Join(s.Point(), "b"), &st); err != nil || st.Size != size || st.Blocks != size/512 {
 		t.Errorf("%d bytes in %d blocks, %v", st.Size, st.Blocks, err)
 	}
+
 	got := make([]byte, len(piece))
 	b, err := os.Open(filepath.Join(s.Point(), "b"))
 	if err != nil {

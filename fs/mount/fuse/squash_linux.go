@@ -363,6 +363,8 @@ func (c *accessChecker) checkSetAttr(in *fuse.SetAttrIn) fuse.Status {
 	}
 
 	owner := i.UID == c.subject.UID
+
+	// An open handle has had its rights checked at the open.
 	if _, open := in.GetFh(); in.Valid&fuse.FATTR_SIZE != 0 && !open && !f.May(c.subject, mayWrite) {
 		return fuse.EACCES
 	}
@@ -428,6 +430,7 @@ func (s *rootSquashFS) GetXAttr(c <-chan struct{}, h *fuse.InHeader, name string
 }
 
 func (s *rootSquashFS) ListXAttr(c <-chan struct{}, h *fuse.InHeader, dest []byte) (uint32, fuse.Status) {
+	// The list needs no rights, but newChecker makes root nobody in the request.
 	s.newChecker(h).end()
 	return s.rawFS.ListXAttr(c, h, dest)
 }

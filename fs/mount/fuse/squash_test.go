@@ -17,6 +17,7 @@ func TestRootIsNobody(t *testing.T) {
 	var on atomic.Bool
 	srv, _ := mounted(t, Options{AllowOther: true, Squash: on.Load})
 	reachable(t, srv.Point())
+
 	script(`
 		root umask 0
 		root mkdir home 700
@@ -32,6 +33,7 @@ func TestRootIsNobody(t *testing.T) {
 		alice create tmp/open 644
 		alice set tmp/open user.a 1
 	`).play(t, srv.Point())
+
 	on.Store(true)
 	script(`
 		root umask 0
@@ -75,6 +77,7 @@ func TestRootIsNobody(t *testing.T) {
 		alice write home/f
 		alice unlink tmp/hers
 	`).play(t, srv.Point())
+
 	device := users["root"].as(0, func() string {
 		return answer("", unix.Mknod(srv.Point()+"/open/null", unix.S_IFCHR|0o666, int(unix.Mkdev(1, 3))))
 	})

@@ -55,18 +55,21 @@ func TestXattrSizes(t *testing.T) {
 	if err := os.WriteFile(path, nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	no := func(what string, err, want error) {
 		t.Helper()
 		if !errors.Is(err, want) {
 			t.Errorf("%s: %v, want %v", what, err, want)
 		}
 	}
+
 	big := bytes.Repeat([]byte("x"), meta.XattrValueMax)
 	no("a value of 64 KiB", unix.Setxattr(path, "user.big", big, 0), nil)
 	no("a larger value", unix.Setxattr(path, "user.bigger", append(big, 1), 0), unix.E2BIG)
 	no("a name of 255 bytes", unix.Setxattr(path, "user."+strings.Repeat("n", 250), nil, 0), nil)
 	no("a longer name", unix.Setxattr(path, "user."+strings.Repeat("n", 251), nil, 0), unix.ERANGE)
 	no("no name", unix.Setxattr(path, "", nil, 0), unix.ERANGE)
+
 	buf := make([]byte, meta.XattrValueMax)
 	if n, err := unix.Getxattr(path, "user.big", buf); n != len(big) || !bytes.Equal(buf, big) {
 		t.Errorf("read back: %d, %v", n, err)
@@ -76,6 +79,7 @@ func TestXattrSizes(t *testing.T) {
 	}
 	_, err := unix.Getxattr(path, "user.big", buf[:100])
 	no("a buffer too small", err, unix.ERANGE)
+
 	if n, err := unix.Listxattr(path, nil); n != 256+9 || err != nil {
 		t.Errorf("size of the list: %d, %v", n, err)
 	}
@@ -84,6 +88,7 @@ func TestXattrSizes(t *testing.T) {
 	if n, err := unix.Getxattr(path, "user."+strings.Repeat("n", 250), nil); n != 0 || err != nil {
 		t.Errorf("an empty value: %d, %v", n, err)
 	}
+
 	full := error(nil)
 	for i := 0; full == nil; i++ {
 		full = unix.Setxattr(path, fmt.Sprintf("user.%d", i), big, 0)
@@ -98,6 +103,7 @@ func TestLayoutXattr(t *testing.T) {
 	if err := errors.Join(os.Mkdir(dir, 0o777), os.Chmod(dir, 0o777), os.WriteFile(dir+"/f", nil, 0o644)); err != nil {
 		t.Fatal(err)
 	}
+
 	get := func() string {
 		buf := make([]byte, 200)
 		n, err := unix.Getxattr(dir, "user.dfs.layout", buf)
@@ -106,6 +112,7 @@ func TestLayoutXattr(t *testing.T) {
 		}
 		return string(buf[:n])
 	}
+
 	if got := get(); got != "copies=auto,policy=balanced,unit=4M" {
 		t.Errorf("by default: %q", got)
 	}
@@ -115,6 +122,7 @@ func TestLayoutXattr(t *testing.T) {
 	if got := get(); got != "copies=3,policy=balanced,unit=64K" {
 		t.Errorf("after it was set: %q", got)
 	}
+
 	st, err := os.Stat(dir)
 	if err != nil {
 		t.Fatal(err)
@@ -126,12 +134,14 @@ func TestLayoutXattr(t *testing.T) {
 	if n, err := unix.Listxattr(dir, nil); n != 0 || err != nil {
 		t.Errorf("the layout is listed: %d, %v", n, err)
 	}
+
 	if err := unix.Setxattr(dir, "user.dfs.layout", []byte("ec=4+2"), 0); err != nil {
 		t.Fatal(err)
 	}
 	if got := get(); got != "ec=4+2,policy=balanced,unit=64K" {
 		t.Errorf("after erasure coding was set: %q", got)
 	}
+
 	for what, c := range map[string]struct {
 		err  error
 		want error
@@ -145,6 +155,7 @@ func TestLayoutXattr(t *testing.T) {
 			t.Errorf("%s: %v, want %v", what, c.err, c.want)
 		}
 	}
+
 	testenv.Need(t, testenv.OtherUsers)
 	reachable(t, s.Point())
 	script("alice set d user.dfs.layout copies=1 -> EPERM").play(t, s.Point())
@@ -212,12 +223,14 @@ func TestXattrRequests(t *testing.T) {
 	s, _ := cached(t, Options{
 		Debug: true, Log: slog.New(slog.NewTextHandler(c, &slog.HandlerOptions{Level: slog.LevelDebug})),
 	})
+
 	path := filepath.Join(s.Point(), "f")
 	f, err := os.Create(path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	c.take()
 	for range 100 {
 		if _, err := f.WriteAt([]byte("x"), 0); err != nil {
@@ -227,6 +240,7 @@ func TestXattrRequests(t *testing.T) {
 	if n := c.take(); n["GETXATTR"] > 1 || n["WRITE"] != 100 {
 		t.Errorf("writing: %v", n)
 	}
+
 	for range 100 {
 		if err := errors.Join(unix.Access(path, unix.R_OK), f.Chmod(0o600), f.Chmod(0o644)); err != nil {
 			t.Fatal(err)
@@ -235,11 +249,13 @@ func TestXattrRequests(t *testing.T) {
 	if n := c.take(); n["GETXATTR"]+n["LISTXATTR"]+n["SETXATTR"] > 0 {
 		t.Errorf("requests of access and chmod: %v", n)
 	}
+
 	acl := func() {
 		if _, err := unix.Getxattr(path, "system.posix_acl_access", nil); err != unix.ENODATA {
 			t.Fatal(err)
 		}
 	}
+
 	os.Stat(path)
 	acl()
 	c.take()

@@ -183,6 +183,8 @@ func watch(lease *atomic.Int64, w guardedDaemon, life int, c fuseConn) error {
 		if killedAt == 0 && isDying(w.PID) {
 			killedAt = now
 		}
+
+		// A held mount must survive for the next daemon, so a dying daemon first gets time to end by itself.
 		stuck := killedAt != 0 && (!w.Held || now-killedAt >= stuckAfter)
 		if w.Names && (expire || stuck) {
 			if err := c.ExpireNames(); errors.Is(err, mount.ErrEnded) {

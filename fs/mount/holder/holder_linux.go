@@ -45,6 +45,7 @@ func (h *Holder) Connect(cmd *exec.Cmd) (ended func()) {
 		return func() {}
 	}
 
+	// The child's descriptors for ExtraFiles begin after the three standard ones.
 	cmd.Env = append(cmd.Environ(), fmt.Sprint(socketEnvVar, "=", 3+len(cmd.ExtraFiles)))
 	cmd.ExtraFiles = append(cmd.ExtraFiles, theirs)
 	var running sync.WaitGroup
@@ -119,6 +120,8 @@ func (h *Holder) awaitDaemonLocked() {
 	since := h.unservedSince
 	time.AfterFunc(h.timeout-time.Since(since), func() {
 		h.mu.Lock()
+
+		// If unservedSince has changed, a daemon has served meanwhile, and this timer is outdated.
 		timedOut := h.mount != nil && !h.taken && h.unservedSince.Equal(since)
 		if timedOut {
 			h.dropLocked()

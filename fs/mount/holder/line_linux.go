@@ -100,6 +100,8 @@ func parseMountRights(rights []byte, ended bool) *HeldMount {
 
 	fds, _ := unix.ParseUnixRights(&all[0])
 	fields := fds
+
+	// An ended mount has no device, so its first descriptor is that of the ledger.
 	if ended {
 		fields = append([]int{0}, fds...)
 	}

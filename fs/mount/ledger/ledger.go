@@ -191,6 +191,8 @@ func Open(memory []byte) *Ledger {
 
 	l.earlierDaemons.Add(1)
 	l.findFreeChunks()
+
+	// Free records have the kind 0.
 	for r := range l.All(0) {
 		l.free = append(l.free, r)
 	}

@@ -61,6 +61,8 @@ func (l *Ledger) Append(s *Spool, ino uint64, p []byte) bool {
 
 		r := s.parts[len(s.parts)-1]
 		n := copy(l.chunkOf(r)[off:], p)
+
+		// The count follows the copy, so a crash never leaves counted bytes that were not written.
 		r.SetCount(uint64(off + n))
 		s.bytes = s.bytes + n
 		p = p[n:]

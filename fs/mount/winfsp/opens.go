@@ -106,6 +106,7 @@ func (pf *pathFS) resolveOpenFile(path string) (p resolvedPath, moved bool, err 
 	}
 
 	f := open[0]
+	// If several files were opened under this path, nothing tells which one the request means.
 	if slices.ContainsFunc(open, func(g openFile) bool { return g.ino != f.ino }) {
 		return resolvedPath{}, false, fault.New("walk", fault.Stale, "several files were opened as %s", path)
 	}

@@ -121,11 +121,13 @@ func answersOf(t *testing.T, point string, d *fstest.Drive, asAnn bool) (answers
 		naming(owned(bob, bob, 0o777), acl.User, ann, 0), naming(owned(bob, bob, 0o705), acl.User, ann, 7),
 		naming(owned(bob, bob, 0o770), acl.Group, family, 7), naming(owned(bob, family, 0o770), acl.Group, guests, 7),
 	}
+
 	var pairs [][2]acl.FilePerms // a directory, and its entries
 	for _, r := range rights {
 		pairs = append(pairs, [2]acl.FilePerms{r, rights[0]}, [2]acl.FilePerms{rights[0], r},
 			[2]acl.FilePerms{rights[1], r})
 	}
+
 	f := forest{newPathFS(context.Background(), d.FS, false), t}
 	f.plant("/own", meta.Dir, owned(ann, ann, 0o700))
 	for i, pair := range pairs {
@@ -140,10 +142,12 @@ func answersOf(t *testing.T, point string, d *fstest.Drive, asAnn bool) (answers
 		if list := pair[0].List; list != nil {
 			f.setList(dir, meta.DefaultACL, list)
 		}
+
 		note := func(call string, answer any) {
 			answers = append(answers, fmt.Sprintf("%s %o in %o: %s: %v", dir, pair[1].Mode, pair[0].Mode, call, answer))
 		}
 		f.ok("become the user", inThread(point, asAnn, func() { tryEverything(dir[1:], note) }))
+
 		left := map[string]acl.FilePerms{}
 		for _, name := range f.names(dir) {
 			left[name] = f.rights(dir + "/" + name)

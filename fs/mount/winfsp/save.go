@@ -187,6 +187,8 @@ func (pf *pathFS) renameKeepingRights(from, to resolvedPath, rename func() error
 		return err
 	}
 
+	// The file keeps its rights if there are none to inherit, or if they were changed. A file from another directory
+	// also keeps them if the new ones could add readers.
 	if wanted == nil || !sameRights(present, first.rights) ||
 		(first.usualIn != to.dir.Ino && !sameRights(present, *wanted) && mayAddReaders(present, *wanted)) {
 		return rename()

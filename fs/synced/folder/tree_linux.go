@@ -195,6 +195,7 @@ func (t *fsTree) Read(name string, use func(io.Reader) error) error {
 		return err
 	}
 
+	// open takes a symbolic link for an absent name, so the name may still be a link.
 	return t.withParent("readlink", name, func(dir int, base string) error {
 		target := make([]byte, unix.PathMax)
 		n, err := unix.Readlinkat(dir, base, target)

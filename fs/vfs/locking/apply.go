@@ -68,6 +68,7 @@ func (m *Manager) applyEdit(
 			return meta.Result{}, refusal
 		}
 
+		// The op can succeed only in the session of the locks, so a success proves that they lasted until now.
 		began := fences.now()
 		if res, err = m.mount.ApplyUnder(ctx, session, op); err == nil {
 			fences.confirm(began)

@@ -53,6 +53,8 @@ func (m *Manager) CheckRead(ctx context.Context, h *OpenFile, st *meta.Inode) er
 	if m.unconfirmed.Load() != nil {
 		m.mu.Lock()
 		u := m.unconfirmed.Load()
+
+		// Bytes that are newer than an unconfirmed lock may be those of its next holder.
 		mustWait := u != nil && len(m.files[st.Ino]) > 0 && st.DataGen > u.lockedOffline[st.Ino] &&
 			(len(u.endedSessions) > 0 || u.lockedOffline[st.Ino] > 0)
 		m.mu.Unlock()

@@ -30,9 +30,12 @@ func (m *Manager) blockersOffline(ino meta.Ino, l lock.Lock) (list []lock.Lock, 
 		return err
 	})
 
+	// The log may lack or still have locks of this mount, so the registry's take their place.
 	t.Held = slices.DeleteFunc(t.Held, func(l lock.Lock) bool {
 		return m.mount.OwnSession(l.Owner.Session)
 	})
+
+	// A process number means nothing on another machine.
 	for i := range t.Held {
 		t.Held[i].PID = 0
 	}

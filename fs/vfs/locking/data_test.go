@@ -107,6 +107,7 @@ func TestClosedBytesSurviveALaterLock(t *testing.T) {
 			if !d.FS.Unflushed(ino) {
 				t.Fatal("the flush was not delayed")
 			}
+
 			tc.lockAndEnd(t)
 			d.FS.FlushAll(bg)
 			if got := content(t, d.FS, ino); got != essay {
@@ -126,6 +127,7 @@ func TestClosedBytesOfANewDataFileSurvive(t *testing.T) {
 			d.Blocks.OnWrite = nil
 		},
 	}
+
 	for _, tc := range []struct {
 		name     string
 		unclosed string       // written after the close
@@ -144,22 +146,26 @@ func TestClosedBytesOfANewDataFileSurvive(t *testing.T) {
 				must(t, err)
 				_, shared := createInNewDir(t, d, "db-shm")
 				must(t, d.FS.Locks().Lock(bg, shared, presence(shar(1)), false, nil))
+
 				ino, log := createInNewDir(t, d, "db-wal")
 				put(t, d.FS, log, 0, essay)
 				must(t, d.FS.Flush(bg, log))
 				if !d.FS.Unflushed(ino) {
 					t.Fatal("the flush was not delayed")
 				}
+
 				if tc.unclosed != "" {
 					put(t, d.FS, log, int64(len(essay)), tc.unclosed)
 				}
 				if tc.then.Mask != 0 {
 					must(t, errorOf(d.FS.Fsetattr(bg, log, tc.then)))
 				}
+
 				end(t, d, shared)
 				if tc.unclosed != "" && d.FS.Fsync(bg, log) == nil {
 					t.Error("fsync confirms bytes that the file does not get")
 				}
+
 				d.FS.FlushAll(bg)
 				keeper, err := d.FS.Lookup(bg, dir.Inode.Ino, tc.keeper, nil)
 				must(t, err)

@@ -35,6 +35,7 @@ func (m *Manager) LockedIn(dir meta.Ino) bool {
 		return false
 	}
 
+	// The state is read without the mutex. The mark tells storeDirs whether the result is still valid.
 	d.mu.Lock()
 	stale := maps.Clone(d.stale)
 	d.mu.Unlock()

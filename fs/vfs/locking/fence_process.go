@@ -72,6 +72,7 @@ func (set *fenceSet) coveringProcess(f *fence, thread uint32, useCache bool) (co
 		thread = p.Parent
 	}
 
+	// All threads on the way up have the same answer.
 	set.mu.Lock()
 	defer set.mu.Unlock()
 	for _, thread := range visited {

@@ -92,9 +92,11 @@ func TestLocksReturnInGroups(t *testing.T) {
 		lost, second := m.lockAs(loser, m.db, "lock"), m.lockAs(other, m.sub, "lock")
 		tc.also()
 		must(t, m.write(second))
+
 		m.overtake(m.db, "lock")
 		files := m.A.Locks().Reclaim(bg).Files
 		isKind(t, m.write(lost), fault.Ended)
+
 		for what, harmed := range map[string]bool{
 			"named":   slices.Contains(files, second.ino),
 			"dropped": m.A.Fsync(other, second.h) != nil || content(t, m.B, second.ino) != "mined",

@@ -267,6 +267,8 @@ func (m *Manager) decideRequest(
 ) (res meta.Result, decidedHere bool, err error) {
 	rs := &m.reservations
 	kind := reservationKey{req.ino, req.lock.Whole}
+
+	// A reservation may begin between tryLock and the proposal. The request then goes round again.
 	for {
 		if decidedHere, err = rs.tryLock(ctx, req, wait); !decidedHere && wait {
 			err = rs.beforeQueue(ctx, req)
@@ -281,6 +283,7 @@ func (m *Manager) decideRequest(
 
 // proposeLock sends a request to the log.
 func (m *Manager) proposeLock(ctx context.Context, req *lockRequest, wait bool) (meta.Result, error) {
+	// Remember the owner's locks on these bytes, so that withdrawRequest can leave them in place.
 	if req.hadLocks && !req.lock.Whole {
 		t, err := m.Table(req.ino)
 		if err != nil {
@@ -296,6 +299,8 @@ func (m *Manager) proposeLock(ctx context.Context, req *lockRequest, wait bool) 
 	if errors.Is(err, fault.Conflict) {
 		return res, errRetryLock
 	}
+
+	// The outcome is unknown, so the log may have granted the lock.
 	if err != nil && !isRefusal(err) {
 		m.withdrawRequest(req)
 	}

@@ -354,6 +354,7 @@ func TestRandomLocks(t *testing.T) {
 	ino, a, b := m.OpenOnBoth(t, "f")
 	m.A.Release(a)
 	m.B.Release(b)
+
 	const slots = 6
 	var writers, readers [slots]atomic.Int32
 	seed := testenv.Seed(t)
@@ -364,6 +365,7 @@ func TestRandomLocks(t *testing.T) {
 			return err
 		}
 		defer fs.Release(o.Handle)
+
 		for range 150 {
 			l := lock.Lock{Owner: lock.Owner{ID: id}, Write: r.IntN(2) == 0, From: r.Uint64N(slots)}
 			l.End = l.From + 1 + r.Uint64N(slots-l.From)
@@ -379,6 +381,7 @@ func TestRandomLocks(t *testing.T) {
 			if err != nil {
 				return err
 			}
+
 			for i := l.From; i < l.End; i++ {
 				if (l.Write && writers[i].Add(1) > 1) || (l.Write && readers[i].Load() > 0) || (!l.Write &&
 					writers[i].Load() > 0) {
@@ -388,6 +391,7 @@ func TestRandomLocks(t *testing.T) {
 				}
 			}
 			runtime.Gosched()
+
 			for i := l.From; i < l.End; i++ {
 				if l.Write {
 					writers[i].Add(-1)
@@ -395,6 +399,7 @@ func TestRandomLocks(t *testing.T) {
 					readers[i].Add(-1)
 				}
 			}
+
 			if r.IntN(4) == 0 {
 				err = fs.Locks().UnlockOnClose(bg, o.Handle, id)
 			} else {
@@ -404,10 +409,12 @@ func TestRandomLocks(t *testing.T) {
 				return err
 			}
 		}
+
 		// for Release to give up
 		l := lock.Lock{Owner: lock.Owner{ID: id}, From: 100 + id, End: 101 + id}
 		return fs.Locks().Lock(bg, o.Handle, l, false, nil)
 	}
+
 	var all []<-chan error
 	for id := range uint64(8) {
 		fs := m.A
@@ -421,6 +428,7 @@ func TestRandomLocks(t *testing.T) {
 			t.Error(err)
 		}
 	}
+
 	if tab := m.LockTable(t, ino); !tab.Empty() {
 		t.Errorf("%+v", tab)
 	}

@@ -206,6 +206,8 @@ func (lr *lockRegistry) endRequest(req *lockRequest, granted bool) bool {
 	defer lr.mu.Unlock()
 	delete(lr.requests, req.id)
 	key := ownerKey{req.lock.Owner.ID, req.lock.Whole}
+
+	// restartRequestsLocked has already reset the owner's count of requests, and may have removed the owner.
 	if req.sessionNumber != lr.sessionCount {
 		return false
 	}

@@ -204,6 +204,7 @@ func (m *Manager) Reclaim(ctx context.Context) Revocation {
 		m.mount.Log.Info("regained the locks of this machine's programs", "files", len(attempt.Files))
 	}
 
+	// If a session has ended or a file was locked offline meanwhile, this attempt has not covered that.
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if u := m.unconfirmed.Load(); u != nil && u.changes == attempt.changes {
@@ -376,6 +377,7 @@ func (m *Manager) revoke(selected func(meta.Ino) bool, since uint64) {
 	}
 	m.mu.Unlock()
 
+	// FailHandles and DropUnclosed must be called without the mutex; see WriteControl.
 	for _, handles := range failing {
 		m.data.FailHandles(handles)
 	}

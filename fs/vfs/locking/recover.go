@@ -84,6 +84,7 @@ func (lr *lockRegistry) recordOwner(ino meta.Ino, owner *ownerState) {
 		owner.records[l] = r
 	}
 
+	// Old records go only after the new ones are written, so the ledger never has fewer locks than the program.
 	for _, r := range old {
 		lr.ledger.Remove(r)
 	}

@@ -287,6 +287,7 @@ func (rt *reservationTable) tryLock(ctx context.Context, req *lockRequest, wait 
 		rt.markContended(k)
 	}
 
+	// The log must decide, so it needs the locks that were granted here.
 	err = rt.handOver(ctx, k)
 	return err != nil, err
 }
@@ -321,6 +322,8 @@ func (rt *reservationTable) reserveUnlocked(ctx context.Context, k reservationKe
 	}
 
 	_, err = rt.mount.ApplyUnder(ctx, req.sessionID, meta.Lock{Ino: k.ino, Lock: l, ID: rt.manager.nextRequestID()})
+
+	// The outcome is unknown, so the log may have the reservation.
 	if err != nil && !isRefusal(err) {
 		rt.manager.queueUnlock(unreserveOp(k))
 	}

@@ -70,11 +70,13 @@ func TestTiedReservationsAgainstOneTable(t *testing.T) {
 				time.Sleep(11 * time.Second)
 			}
 			m.Tying.Store(r.IntN(30) > 0)
+
 			fs, h := []*vfs.FS{m.A, m.B}[side], []vfs.Handle{a, b}[side]
 			l := part(1+r.Uint64N(2), r.Uint64N(20), 0)
 			l.End = l.From + 1 + r.Uint64N(6)
 			l.Write = r.IntN(3) > 0
 			l.Owner.Session = uint64(side)
+
 			switch r.IntN(6) {
 			case 0, 1:
 				if r.IntN(4) > 0 {
@@ -95,6 +97,7 @@ func TestTiedReservationsAgainstOneTable(t *testing.T) {
 					t.Fatalf("step %d: %+v: %v; the model has %+v", step, l, err, model)
 				}
 			}
+
 			if model.Empty() != emptyTable(m, t, ino) {
 				t.Fatalf("step %d: the log has %+v, and the model %+v", step, m.LockTable(t, ino), model)
 			}
@@ -102,6 +105,7 @@ func TestTiedReservationsAgainstOneTable(t *testing.T) {
 				reserved++
 			}
 		}
+
 		if reserved == 0 {
 			t.Error("the file was never reserved")
 		}

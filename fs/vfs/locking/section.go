@@ -117,6 +117,7 @@ func (m *Manager) leaveSection(ctx context.Context, ino meta.Ino, o ownerKey, fr
 	}
 
 	s.holders.add(m.mount.Process(ctx, s.holders[0]))
+	// Under a reservation no other mount can get the lock, so the flush can wait until the reservation ends.
 	if m.reservations.updateIfGranting(reservationKey{ino, o.whole}, func(x *reservation) { x.unflushed.include(s) }) {
 		return nil
 	}

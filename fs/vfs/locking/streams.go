@@ -39,6 +39,7 @@ func (m *Manager) BufferResized(ino meta.Ino, before, after int64) {
 
 	m.streams.mu.Lock()
 	defer m.streams.mu.Unlock()
+	// Owners and reservations share the old set, so it must not change.
 	files := slices.DeleteFunc(slices.Clone(m.streams.files), func(other meta.Ino) bool { return other == ino })
 	if isStream {
 		files = append(files, ino)

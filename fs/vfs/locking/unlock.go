@@ -63,6 +63,7 @@ func (m *Manager) unlock(ctx context.Context, ino meta.Ino, owner ownerKey, from
 		return flushErr
 	}
 
+	// A later flush would write these bytes over those of the lock's next holder.
 	if flushErr != nil && m.ownerHolds(ino, owner, isExclusive) {
 		m.data.DropUnclosed(ino)
 	}

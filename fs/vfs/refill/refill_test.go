@@ -21,6 +21,7 @@ func TestWriteDropsRefilledPages(t *testing.T) {
 	}
 	readElsewhere := func(f *FileTracker) { f.BeginRead(other, pageBytes, page)() }
 	slowRead := func(f *FileTracker) { f.BeginRead(other, 0, page) }
+
 	type steps []func(*FileTracker)
 	small := WriteRequest{Thread: writer, Off: 16, Data: make([]byte, 8)}
 	itsBytes := []byteRange{{16, 24}}
@@ -73,6 +74,7 @@ func TestWriteDropsRefilledPages(t *testing.T) {
 				drops = append(drops, byteRange{off, off + bytes})
 				return nil
 			}
+
 			began := time.Now()
 			for _, step := range c.before {
 				step(&f)
@@ -83,6 +85,7 @@ func TestWriteDropsRefilledPages(t *testing.T) {
 			}
 			end(len(c.write.Data))
 			f.BeginWrite(t.Context(), c.write, drop)(len(c.write.Data)) // a second write has nothing to drop
+
 			if waits := time.Since(began); !slices.Equal(drops, c.drops) || waits != c.waits {
 				t.Errorf("%s: dropped %v in %v, want %v in %v", name, drops, waits, c.drops, c.waits)
 			}

@@ -78,6 +78,7 @@ func TestSim(t *testing.T) {
 			if !k.opts.Raft {
 				t.Parallel()
 			}
+
 			n := histories(k.opts)
 			var sum Report
 			failed := 0
@@ -87,6 +88,7 @@ func TestSim(t *testing.T) {
 				if *runs == 1 {
 					opts.Trace = func(line string) { t.Log(line) }
 				}
+
 				r := run(t, opts)
 				sum.Commits = sum.Commits + r.Commits
 				sum.Reads = sum.Reads + r.Reads
@@ -100,6 +102,7 @@ func TestSim(t *testing.T) {
 				sum.Conflicts = sum.Conflicts + r.Conflicts
 				sum.Truncations = sum.Truncations + r.Truncations
 				sum.Raft.Add(r.Raft)
+
 				if r.Fault != "" {
 					t.Errorf("seed %d: %s\n\tgo test ./fs/writeback/sim -run TestSim/%s$ -sim.seed=%d -sim.runs=1 -v",
 						opts.Seed, r.Fault, k.name, opts.Seed)
@@ -112,6 +115,7 @@ func TestSim(t *testing.T) {
 					t.Fatalf("seed %d: two runs of the same seed differ", opts.Seed)
 				}
 			}
+
 			if k.opts.Tiny && n > 1 && sum.Inline < n {
 				t.Errorf("the file was in its inode only %d times", sum.Inline)
 			}
@@ -127,6 +131,7 @@ func TestSim(t *testing.T) {
 			if k.opts.Logs && sum.Logged < n {
 				t.Errorf("only %d commits carried an extent", sum.Logged)
 			}
+
 			t.Logf("%d histories: %d commits, %d states compared, %d crashes, %d ends lost", n, sum.Commits, sum.Reads,
 				sum.Crashes, sum.Shortened)
 			if k.opts.Raft {
