@@ -16,6 +16,7 @@ func TestErrorsAreDefined(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	all := map[Name]Allocator{"slab": slabs}
 	for _, n := range Names {
 		all[n], err = New(n, 64)
@@ -23,6 +24,7 @@ func TestErrorsAreDefined(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for n, a := range all {
 		for _, c := range []struct {
 			size int64
@@ -32,6 +34,7 @@ func TestErrorsAreDefined(t *testing.T) {
 				t.Errorf("%s: %d: %v", n, c.size, err)
 			}
 		}
+
 		g, err := a.Allocate(8)
 		if err != nil {
 			t.Fatal(n, err)
@@ -41,6 +44,7 @@ func TestErrorsAreDefined(t *testing.T) {
 				t.Errorf("%s: free %d: %v", n, bad, err)
 			}
 		}
+
 		if size, err := a.Free(g.Address); err != nil || size != 8 {
 			t.Errorf("%s: %d, %v", n, size, err)
 		}
@@ -48,6 +52,7 @@ func TestErrorsAreDefined(t *testing.T) {
 			t.Errorf("%s: twice: %v", n, err)
 		}
 	}
+
 	for _, size := range []int64{0, -1, MaxSize + 1} {
 		if _, err := New(First, size); err == nil {
 			t.Errorf("a memory of %d", size)
@@ -93,6 +98,7 @@ func TestSlabLists(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	lists := func(want ...int) {
 		t.Helper()
 		f, p, e := s.Lists()
@@ -100,6 +106,7 @@ func TestSlabLists(t *testing.T) {
 			t.Errorf("full, partial, empty: %v, want %v", got, want)
 		}
 	}
+
 	var at []int64
 	for range 9 {
 		g, err := s.Allocate(7)
@@ -109,12 +116,14 @@ func TestSlabLists(t *testing.T) {
 		at = append(at, g.Address)
 	}
 	lists(3, 0, 0)
+
 	if _, err := s.Allocate(7); !errors.Is(err, ErrNoSpace) {
 		t.Error(err) // ten units are left, and a slab needs thirty
 	}
 	if m := Measure(s.Blocks()); m.Free != 10 || m.Holes != 1 || m.Internal != 0.3 {
 		t.Errorf("%+v", m)
 	}
+
 	for _, a := range at[:4] {
 		if _, err := s.Free(a); err != nil {
 			t.Fatal(err)
@@ -124,6 +133,7 @@ func TestSlabLists(t *testing.T) {
 	if g, err := s.Allocate(10); err != nil || g.Address != 30 {
 		t.Errorf("not from the partial slab: %+v, %v", g, err)
 	}
+
 	if n := s.Reap(); n != 1 {
 		t.Errorf("reaped %d", n)
 	}

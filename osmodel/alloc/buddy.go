@@ -45,6 +45,8 @@ func (b *buddySystem) Allocate(size int64) (Grant, error) {
 
 	g := Grant{Address: b.free[k][0], Hole: 1 << k, Block: 1 << order}
 	b.free[k] = b.free[k][1:]
+
+	// Each split keeps the lower half for the request, and frees the upper half.
 	for k > order {
 		k--
 		g.Splits = append(g.Splits, 1<<k)

@@ -129,6 +129,8 @@ func (f *Fit) Free(address int64) (int64, error) {
 	i, _ := slices.BinarySearchFunc(f.holes, hole.Start, func(h Block, at int64) int {
 		return int(min(1, max(-1, h.Start-at)))
 	})
+
+	// The new hole replaces holes[low:high], the neighbours that it touches.
 	low := i
 	high := i
 	if i > 0 && f.holes[i-1].End() == hole.Start {

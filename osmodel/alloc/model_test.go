@@ -87,6 +87,7 @@ func TestAgainstAByteMap(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		var model bytemap
 		var limit int64
 		for i, g := range regions {
@@ -99,6 +100,7 @@ func TestAgainstAByteMap(t *testing.T) {
 		if n == Buddy {
 			limit = 1 << (bits.Len64(uint64(size)) - 1)
 		}
+
 		blocks := map[int64]Grant{}
 		var order []int64
 		var rover int64
@@ -124,6 +126,7 @@ func TestAgainstAByteMap(t *testing.T) {
 					}
 					continue
 				}
+
 				if !model.fill(g.Address, g.Block, k) || g.Block < want || g.Hole < g.Block {
 					t.Fatalf("seed %d: %s %d: %+v overlaps", s, n, want, g)
 				}
@@ -138,6 +141,7 @@ func TestAgainstAByteMap(t *testing.T) {
 						t.Fatalf("seed %d: %s %d: %+v, the model wants %v", s, n, want, g, place)
 					}
 				}
+
 				rover = g.Address + g.Block
 				blocks[g.Address] = g
 				order = append(order, g.Address)
@@ -149,6 +153,7 @@ func TestAgainstAByteMap(t *testing.T) {
 				if err != nil || size != blocks[at].Block {
 					t.Fatalf("seed %d: free %d: %d, %v", s, at, size, err)
 				}
+
 				model.fill(at, size, 0)
 				delete(blocks, at)
 				if _, err := a.Free(at); !errors.Is(err, ErrDoubleFree) {
@@ -157,6 +162,7 @@ func TestAgainstAByteMap(t *testing.T) {
 			}
 			compare(t, s, n, a, model)
 		}
+
 		for _, at := range order {
 			if _, err := a.Free(at); err != nil {
 				t.Fatal(err)
@@ -229,6 +235,7 @@ func TestAlignmentAndHeaders(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		held := map[int64]int64{}
 		for range 60 {
 			if size := 1 + r.Int64N(20); r.IntN(3) > 0 {
@@ -247,6 +254,7 @@ func TestAlignmentAndHeaders(t *testing.T) {
 					break
 				}
 			}
+
 			if r.IntN(10) == 0 {
 				for _, m := range f.Compact() {
 					if m.To >= m.From || m.To%opts.Align != 0 {
@@ -256,6 +264,7 @@ func TestAlignmentAndHeaders(t *testing.T) {
 					delete(held, m.From)
 				}
 			}
+
 			var end int64
 			for i, b := range f.Blocks() {
 				if i > 0 && b.Start != end && b.Start != end+1 {

@@ -247,6 +247,8 @@ func (r *Replay) Do(op Op) Step {
 		}
 
 		s.Moves = f.Compact()
+
+		// A block may move to the old address of another, so all old addresses are removed first.
 		moved := map[int64]string{}
 		for _, m := range s.Moves {
 			moved[m.To] = r.owner[m.From]

@@ -86,6 +86,8 @@ func (t *tlsfAllocator) remove(p *linkedBlock) {
 // findFree returns a free block from the lists at or above the class of size.
 func (t *tlsfAllocator) findFree(size int64) *linkedBlock {
 	f, s := sizeClass(roundUp(size))
+
+	// The two shifts clear the bits of the lists whose blocks may be too small.
 	if row := t.secondLevel[f] >> s << s; row != 0 {
 		return t.lists[f][bits.TrailingZeros16(row)]
 	}

@@ -166,6 +166,7 @@ func (b *Bank) mustQueue(i, n int) bool {
 
 // countOvertake counts a grant to a process that held nothing, against the first n waiting requests.
 func (b *Bank) countOvertake(i int, want []int64, n int) {
+	// The grant is already in Allocated, so the two are equal only if the process held nothing before.
 	if slices.Equal(b.processes[i].Allocated, want) {
 		for k := range n {
 			b.waiting[k].Overtaken++

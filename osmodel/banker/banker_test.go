@@ -80,12 +80,14 @@ func TestSafeStaysSafe(t *testing.T) {
 		if _, ok := b.Safe(); !ok {
 			continue
 		}
+
 		for range 60 {
 			p := b.processes[r.IntN(len(b.processes))]
 			amount := make([]int64, len(b.total))
 			for k := range amount {
 				amount[k] = r.Int64N(5)
 			}
+
 			var err error
 			if r.IntN(2) == 0 {
 				_, err = b.Request(p.ID, amount)
@@ -95,6 +97,7 @@ func TestSafeStaysSafe(t *testing.T) {
 			if err != nil && !errors.Is(err, ErrNeed) && !errors.Is(err, ErrNotHeld) && !errors.Is(err, ErrWaiting) {
 				t.Fatalf("seed %d: %v", s, err)
 			}
+
 			held := slices.Clone(b.available)
 			for _, p := range b.processes {
 				addInto(held, p.Allocated)
@@ -106,6 +109,7 @@ func TestSafeStaysSafe(t *testing.T) {
 				t.Fatalf("seed %d: safe %v, held %v of %v", s, ok, held, b.total)
 			}
 		}
+
 		for len(b.processes) > 0 { // all processes exit: no request may wait for ever
 			order, _ := b.Safe()
 			if _, err := b.Exit(order[0]); err != nil {

@@ -258,6 +258,8 @@ func (m *simulator) runCore(c *core, ticks int64) {
 		return
 	}
 	t := &m.tasks[c.running]
+
+	// The response time ends with the first tick on a CPU, which is later than the dispatch if a switch costs time.
 	if !t.started {
 		t.started = true
 		m.outcome.Processes[c.running].Response = m.now - t.Arrival

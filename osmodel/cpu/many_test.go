@@ -32,11 +32,13 @@ func TestEveryScheduleOfManyCPUs(t *testing.T) {
 		for i := range ps {
 			ps[i].Bursts = ps[i].Bursts[:1]
 		}
+
 		opts.Name = d.Names[r.IntN(len(d.Names))]
 		got, err := Simulate(ps, opts)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		end := got.Gantt[0].Start + got.Makespan
 		runs := make([]map[string]bool, end)
 		covered := make([]int, end)
@@ -52,6 +54,7 @@ func TestEveryScheduleOfManyCPUs(t *testing.T) {
 				runs[tick][g.ID] = g.Kind == Run
 			}
 		}
+
 		for tick := got.Gantt[0].Start; tick < end; tick++ {
 			there := 0
 			running := 0

@@ -24,6 +24,7 @@ func byTicks(ps []Process, opts d.Options) (waits []int64, chart []int) {
 		used, ran, slice  int64 // ticks of the allotment and of the slice; the slice as it began
 		done              bool
 	}
+
 	st := make([]state, len(ps))
 	var ready []int
 	left := len(ps)
@@ -31,6 +32,7 @@ func byTicks(ps []Process, opts d.Options) (waits []int64, chart []int) {
 	for i, p := range ps {
 		st[i].rest, st[i].wake = p.Bursts[0], p.Arrival
 	}
+
 	quantum := max(opts.Quantum, 1)
 	allotment := opts.Allotment
 	if allotment == 0 {
@@ -40,12 +42,14 @@ func byTicks(ps []Process, opts d.Options) (waits []int64, chart []int) {
 	if levels == 0 {
 		levels = 3
 	}
+
 	base := func(i int) int64 {
 		if opts.LowerFirst {
 			return -int64(ps[i].Priority)
 		}
 		return int64(ps[i].Priority)
 	}
+
 	better := func(now int64, a, b int) bool { // a runs before b; the search goes from the front of ready
 		tie := ps[a].Arrival < ps[b].Arrival || (ps[a].Arrival == ps[b].Arrival && a < b)
 		switch opts.Name {
@@ -63,6 +67,7 @@ func byTicks(ps []Process, opts d.Options) (waits []int64, chart []int) {
 		}
 		return false
 	}
+
 	first := func(now int64) int {
 		best := 0
 		for k := range ready {
@@ -72,6 +77,7 @@ func byTicks(ps []Process, opts d.Options) (waits []int64, chart []int) {
 		}
 		return best
 	}
+
 	waits = make([]int64, len(ps))
 	for now := int64(0); left > 0; now++ {
 		if opts.Name == d.MLFQ && opts.Boost > 0 && now > 0 && now%opts.Boost == 0 {
@@ -79,12 +85,14 @@ func byTicks(ps []Process, opts d.Options) (waits []int64, chart []int) {
 				st[i].level, st[i].used = 0, 0
 			}
 		}
+
 		for i := range ps {
 			if !st[i].done && st[i].wake == now && i != running {
 				st[i].since = now
 				ready = append(ready, i)
 			}
 		}
+
 		if running >= 0 {
 			s := &st[running]
 			expired := false
@@ -94,6 +102,7 @@ func byTicks(ps []Process, opts d.Options) (waits []int64, chart []int) {
 			case opts.Name == d.MLFQ:
 				expired = s.ran >= s.slice
 			}
+
 			give := expired
 			if !give && s.rest > 0 && len(ready) > 0 {
 				b := ready[first(now)]
@@ -110,6 +119,7 @@ func byTicks(ps []Process, opts d.Options) (waits []int64, chart []int) {
 					give = st[b].level < s.level
 				}
 			}
+
 			switch {
 			case s.rest == 0 && s.burst == len(ps[running].Bursts)-1:
 				s.done = true
@@ -130,6 +140,7 @@ func byTicks(ps []Process, opts d.Options) (waits []int64, chart []int) {
 				running = -1
 			}
 		}
+
 		if running < 0 && len(ready) > 0 {
 			k := first(now)
 			running = ready[k]
@@ -142,6 +153,7 @@ func byTicks(ps []Process, opts d.Options) (waits []int64, chart []int) {
 				s.raised = (now - s.since) / opts.Aging
 			}
 		}
+
 		if left > 0 {
 			chart = append(chart, running)
 		}
@@ -220,9 +232,11 @@ func TestEverySchedule(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		fail := func(what string) {
 			t.Fatalf("seed %d: %s\n%+v cost %d\n%+v\n%s", s, what, opts, cost, ps, got.chart())
 		}
+
 		var cpu, busy, idle, switching int64
 		ran := map[string]int64{}
 		for i, g := range got.Gantt {
@@ -240,6 +254,7 @@ func TestEverySchedule(t *testing.T) {
 				fail("the chart has a gap, or slices that touch")
 			}
 		}
+
 		for i, p := range ps {
 			var want int64
 			for k, b := range p.Bursts {
@@ -253,6 +268,7 @@ func TestEverySchedule(t *testing.T) {
 				fail("the measures of " + p.ID)
 			}
 		}
+
 		if cpu != busy || busy != got.Busy || busy+idle+switching != got.Makespan ||
 			switching != int64(got.Switches)*cost {
 			fail("the sums")

@@ -95,8 +95,10 @@ func Generate(kind string, seed uint64) string {
 			fmt.Fprintf(&b, "P%d %d %d %d\n", i+1, at, 1+r.IntN(10), 1+r.IntN(5))
 			at += r.IntN(4)
 		}
+
 	case "mem":
 		generateMemory(&b, r)
+
 	case "paging":
 		pages := 4 + r.IntN(4)
 		for i := range 16 {
@@ -106,10 +108,13 @@ func Generate(kind string, seed uint64) string {
 			fmt.Fprint(&b, r.IntN(pages))
 		}
 		b.WriteByte('\n')
+
 	case "banker":
 		generateBanker(&b, r)
+
 	case "deadlock":
 		generateDeadlock(&b, r)
+
 	case "ipc-monitor":
 		generateMonitor(&b, r)
 	case "ipc-posix", "ipc-sysv":

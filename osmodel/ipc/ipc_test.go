@@ -165,6 +165,7 @@ func TestSemaphoreInvariant(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		posts := 0
 		done := 0
 		var order []string
@@ -203,12 +204,14 @@ func TestSemaphoreInvariant(t *testing.T) {
 					order = slices.Delete(order, k, k+1)
 				}
 			}
+
 			if v := sem.Value(); v != initial+posts-done || v < 0 || (v > 0 && len(order) > 0) ||
 				!slices.Equal(sem.Waiting(), order) {
 				t.Fatalf("seed %d: value %d = %d + %d - %d, waiting %v", s, v, initial, posts, done, order)
 			}
 		}
 	}
+
 	full, _ := NewSemaphore(1, 1)
 	_, err := full.Post()
 	wantError(t, err, ErrOverflow)
@@ -224,12 +227,14 @@ func TestSemaphoreSets(t *testing.T) {
 	if _, err := s.SetValue(0, 1); err != nil {
 		t.Fatal(err)
 	}
+
 	both := []SetOp{{0, -1, true}, {1, -1, true}}
 	if blocked, _, err := s.Op("a", both, false); !blocked || err != nil || s.Values()[0] != 1 {
 		t.Errorf("a part of the vector happened: %v %v %v", blocked, err, s.Values())
 	}
 	_, _, err = s.Op("b", both, true)
 	wantError(t, err, ErrAgain)
+
 	if blocked, _, err := s.Op("z", []SetOp{{1, 0, false}, {0, 0, false}}, false); !blocked || err != nil {
 		t.Error(blocked, err)
 	}
@@ -237,10 +242,12 @@ func TestSemaphoreSets(t *testing.T) {
 	if err != nil || !slices.Equal(wokenNames(wakes), []string{"a", "z"}) { // a takes both, then z finds two zeros
 		t.Errorf("%v %v", wakes, err)
 	}
+
 	s.Exit("a") // this undoes its operations
 	if !slices.Equal(s.Values(), []int{1, 1}) {
 		t.Error(s.Values())
 	}
+
 	if _, _, err := s.Op("c", both, false); err != nil {
 		t.Fatal(err)
 	}
@@ -251,10 +258,12 @@ func TestSemaphoreSets(t *testing.T) {
 	if !slices.Equal(s.Values(), []int{5, 1}) {
 		t.Error(s.Values())
 	}
+
 	_, _, err = s.Op("c", []SetOp{{0, MaxSetValue, false}}, false)
 	wantError(t, err, ErrOverflow)
 	_, _, err = s.Op("c", []SetOp{{2, 1, false}}, false)
 	wantError(t, err, ErrInvalid)
+
 	if blocked, _, _ := s.Op("d", []SetOp{{0, -9, false}}, false); !blocked {
 		t.Error("not blocked")
 	}

@@ -56,6 +56,8 @@ func (l *RWLock) acquire(who string, want lockMode) (blocked bool, err error) {
 	case want != modeUpgrade && l.holds(who):
 		return false, ErrDeadlock
 	}
+
+	// The caller joins the queue even if the lock is free, so that the preference decides in one place.
 	l.waiting = append(l.waiting, waiter[lockMode]{who, want})
 	return !slices.Contains(wokenNames(l.grantWaiting()), who), nil
 }

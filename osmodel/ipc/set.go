@@ -34,6 +34,7 @@ func (s *Set) Values() []int { return slices.Clone(s.values) }
 
 // tryApply carries out the whole vector if it can be done now.
 func (s *Set) tryApply(who string, ops []SetOp) (bool, error) {
+	// The operations work on a copy, so that a vector that blocks or overflows changes nothing.
 	next := slices.Clone(s.values)
 	for _, op := range ops {
 		switch {
@@ -94,6 +95,8 @@ func (s *Set) serveWaiting() (wakes []Wake) {
 		}
 		wakes = append(wakes, Wake{Who: w.who, Err: err})
 		s.waiting = slices.Delete(s.waiting, i, i+1)
+
+		// The values have changed, so an earlier vector may be possible now.
 		i = -1
 	}
 	return wakes

@@ -131,6 +131,7 @@ func TestAgainstAMap(t *testing.T) {
 	s := NewStore(Options{History: 100_000})
 	model := map[string]string{}
 	played := map[string]string{}
+
 	for range 2000 {
 		k, v := fmt.Sprint(rng.IntN(8)), fmt.Sprint(rng.IntN(4))
 		old, there := model[k]
@@ -152,6 +153,7 @@ func TestAgainstAMap(t *testing.T) {
 			}
 		}
 	}
+
 	events, err := s.Since(1, 100_000)
 	if err != nil {
 		t.Fatal(err)
@@ -163,6 +165,7 @@ func TestAgainstAMap(t *testing.T) {
 			played[e.Key] = string(e.Value)
 		}
 	}
+
 	got := map[string]string{}
 	for _, e := range s.List("", "", 100) {
 		got[e.Key] = string(e.Value)

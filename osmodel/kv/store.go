@@ -88,6 +88,8 @@ func (s *Store) Commit(t Txn) (Outcome, error) {
 	before := maps.Clone(s.entries)
 	size := s.bytes
 	o := Run(s, t, s.revision+1)
+
+	// A transaction is refused only if it makes the store grow beyond a limit. It is then rolled back.
 	if len(s.entries) > max(s.opts.Keys, len(before)) || s.bytes > max(s.opts.Bytes, size) {
 		s.entries = before
 		s.bytes = size

@@ -34,6 +34,7 @@ func slow(rs []Ref, frames int, n Name) (count int, evicted []int64) {
 			uses[f]++
 			continue
 		}
+
 		count++
 		if len(mem) < frames {
 			mem = append(mem, r.Page)
@@ -41,6 +42,7 @@ func slow(rs []Ref, frames int, n Name) (count int, evicted []int64) {
 			uses = append(uses, 1)
 			continue
 		}
+
 		lastUse := func(page int64) int {
 			for k := i - 1; k >= 0; k-- {
 				if rs[k].Page == page {
@@ -57,6 +59,7 @@ func slow(rs []Ref, frames int, n Name) (count int, evicted []int64) {
 			}
 			return math.MaxInt
 		}
+
 		for k := range mem {
 			better := false
 			switch n {
@@ -74,6 +77,7 @@ func slow(rs []Ref, frames int, n Name) (count int, evicted []int64) {
 				f = k
 			}
 		}
+
 		evicted = append(evicted, mem[f])
 		mem[f] = r.Page
 		came[f] = i
@@ -227,6 +231,7 @@ func TestTranslationInLevels(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		model := map[int64]int64{}
 		pages := int64(1) << space.pageBits()
 		for range 300 {
@@ -260,10 +265,12 @@ func TestTranslationInLevels(t *testing.T) {
 					}
 				}
 			}
+
 			if len(space.tlb) > space.tlbSize {
 				t.Fatal("the TLB grows")
 			}
 		}
+
 		if _, err := space.Translate(pages << space.offsetBits); !errors.Is(err, ErrAddress) {
 			t.Fatal(err)
 		}
@@ -300,6 +307,7 @@ func TestTranslationsFollowThePolicy(t *testing.T) {
 		for i := range addresses {
 			addresses[i] = Ref{r.Int64N(160), r.IntN(3) == 0}
 		}
+
 		pages, err := Pages(addresses, 16)
 		if err != nil {
 			t.Fatal(err)
@@ -308,11 +316,13 @@ func TestTranslationsFollowThePolicy(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		tlb := r.IntN(4)
 		all, space, err := res.Translate(addresses, 16, []int{2, 2}, tlb)
 		if err != nil || space.Tables() > 4 {
 			t.Fatal(err, space.Tables())
 		}
+
 		var want float64
 		for i, a := range all {
 			if a.Physical != int64(a.Frame)*16+a.Logical%16 || (a.TLBHit && (a.Fault || tlb == 0 || a.Accesses != 1)) {
@@ -327,11 +337,13 @@ func TestTranslationsFollowThePolicy(t *testing.T) {
 			t.Fatalf("seed %d: mean %v", s, got)
 		}
 	}
+
 	for _, size := range []int64{0, -4, 3} {
 		if _, err := Pages(nil, size); err == nil {
 			t.Errorf("pages of %d bytes", size)
 		}
 	}
+
 	res, _ := Simulate(refs(9), 1, FIFO)
 	if _, _, err := res.Translate([]Ref{{Page: 9 * 16}}, 16, []int{3}, 0); !errors.Is(err, ErrAddress) {
 		t.Error(err)

@@ -139,6 +139,7 @@ func (s *Space) Translate(logical int64) (Walk, error) {
 	w := Walk{Page: logical >> s.offsetBits, Offset: logical & (1<<s.offsetBits - 1)}
 	for i, e := range s.tlb {
 		if e.page == w.Page {
+			// A hit makes the entry the most recently used one.
 			s.tlb = append(append(s.tlb[:i], s.tlb[i+1:]...), e)
 			w.TLBHit = true
 			w.Accesses = 1

@@ -313,6 +313,7 @@ func (t *Table) Terminate(pid PID) ([]PID, error) {
 	var ended []PID
 	var endSubtree func(p *Process)
 	endSubtree = func(p *Process) {
+		// The list is copied, because a child that ends may change the children of its parent.
 		for _, id := range slices.Clone(p.Children) {
 			endSubtree(t.procs[id])
 		}
@@ -356,6 +357,7 @@ func (t *Table) RemoveNode(node string) ([]PID, error) {
 		p.Pending = nil
 	}
 
+	// Reaping needs a second pass, because only now are all parents on this node marked as ended.
 	for _, id := range gone {
 		p := t.procs[id]
 		if parent := t.procs[p.Parent]; parent == nil || !parent.Alive() || t.isInit(parent) {

@@ -285,6 +285,7 @@ func TestRandomHistoriesKeepTheTreeConsistent(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		for range 300 {
 			ids := w.sortedPIDs()
 			id := ids[r.IntN(len(ids))]
@@ -313,6 +314,7 @@ func TestRandomHistoriesKeepTheTreeConsistent(t *testing.T) {
 					_, _ = w.AddNode(node)
 				}
 			}
+
 			if err := w.check(); err != nil {
 				t.Fatalf("seed %d: %v", s, err)
 			}

@@ -138,6 +138,9 @@ func (ci columnIndex) parseHeader(top rawRow, below []rawRow, sep rune) (best he
 			h.sep = s
 			h.indent = indent
 			h.literal = h.literal && !strings.ContainsFunc(text, unicode.IsDigit)
+
+			// A header with all required columns wins, then the one with more columns, then the one closest to the
+			// rows' width.
 			if !ok || cmp.Or(min(h.confidence(), 1)-min(best.confidence(), 1), h.columnCount()-best.columnCount(),
 				fit(h)-fit(best)) > 0 {
 				best = h

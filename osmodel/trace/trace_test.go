@@ -56,6 +56,7 @@ func TestNumbersAndNames(t *testing.T) {
 			t.Errorf("%s: %q, want %q", c.word, got, c.want)
 		}
 	}
+
 	for word, good := range map[string]bool{"P1": true, "größer": true, "a\x00": false, "\xff": false,
 		strings.Repeat("x", 65): false} {
 		if _, err := l.Name(word, "process"); (err == nil) != good {

@@ -50,6 +50,7 @@ func tarjan(n int, out [][]int) (group []int) {
 	var stack []int
 	next := 1
 	groups := 0
+
 	var visit func(int)
 	visit = func(v int) {
 		index[v] = next
@@ -57,6 +58,7 @@ func tarjan(n int, out [][]int) (group []int) {
 		on[v] = true
 		next++
 		stack = append(stack, v)
+
 		for _, w := range out[v] {
 			if index[w] == 0 {
 				visit(w)
@@ -65,6 +67,7 @@ func tarjan(n int, out [][]int) (group []int) {
 				low[v] = min(low[v], index[w])
 			}
 		}
+
 		if low[v] == index[v] {
 			for {
 				w := stack[len(stack)-1]
@@ -78,6 +81,7 @@ func tarjan(n int, out [][]int) (group []int) {
 			groups++
 		}
 	}
+
 	for v := range n {
 		if index[v] == 0 {
 			visit(v)
@@ -108,6 +112,7 @@ func TestCyclesAgainstTarjan(t *testing.T) {
 		for _, g := range group {
 			size[g]++
 		}
+
 		var want []string
 		stuck := make([]bool, len(processes))
 		for i := range processes {
@@ -116,6 +121,7 @@ func TestCyclesAgainstTarjan(t *testing.T) {
 				stuck[i] = true
 			}
 		}
+
 		var behind []string
 		for range processes { // until nothing changes
 			for i := range processes {
@@ -129,10 +135,12 @@ func TestCyclesAgainstTarjan(t *testing.T) {
 				behind = append(behind, id)
 			}
 		}
+
 		got := Analyse(processes, edges)
 		if !slices.Equal(got.Deadlocked, want) || !slices.Equal(got.BlockedBehind, behind) {
 			t.Fatalf("seed %d: %v: %+v, want %v and %v", s, edges, got, want, behind)
 		}
+
 		for _, c := range got.Cycles {
 			for i, id := range c {
 				next := c[(i+1)%len(c)]
@@ -193,6 +201,7 @@ func TestPreventionClosesNoCycle(t *testing.T) {
 			for i := range stamps {
 				stamps[i] = Stamp{r.Uint64N(4), fmt.Sprint(i)}
 			}
+
 			rollback := func(p int) {
 				for res, h := range holder {
 					if h == p {
@@ -201,6 +210,7 @@ func TestPreventionClosesNoCycle(t *testing.T) {
 				}
 				delete(waits, p)
 			}
+
 			for range 100 {
 				p, res := r.IntN(n), r.IntN(5)
 				if _, waiting := waits[p]; waiting {
@@ -222,6 +232,7 @@ func TestPreventionClosesNoCycle(t *testing.T) {
 						holder[res] = p
 					}
 				}
+
 				// A new holder of a resource is a new meeting for the requests that wait for it.
 				for q, res := range waits {
 					h, held := holder[res]
@@ -236,6 +247,7 @@ func TestPreventionClosesNoCycle(t *testing.T) {
 						delete(waits, q)
 					}
 				}
+
 				var ps []string
 				var edges []Edge
 				for i := range n {
@@ -252,6 +264,7 @@ func TestPreventionClosesNoCycle(t *testing.T) {
 			}
 		}
 	}
+
 	old, young := Stamp{1, "a"}, Stamp{1, "b"}
 	if WaitDie(old, young) != Wait || WaitDie(young, old) != Die || WoundWait(old, young) != Wound ||
 		WoundWait(young, old) != Wait {
@@ -274,6 +287,7 @@ func TestPreventedGraphs(t *testing.T) {
 		for range r.IntN(3 * n) {
 			g.Wants(fmt.Sprint("P", r.IntN(n)), fmt.Sprint("R", r.IntN(n+2)))
 		}
+
 		ps := g.Processes()
 		for _, rule := range []func(a, b Stamp) Verdict{WaitDie, WoundWait} {
 			p := g.Prevent(rule)
@@ -293,6 +307,7 @@ func TestPreventedGraphs(t *testing.T) {
 			}
 		}
 	}
+
 	g := read(t, "A holds R\nB holds S\nA wants S\nB wants R")
 	if p := g.Prevent(WaitDie); !slices.Equal(p.RolledBack, []string{"B"}) ||
 		!slices.Equal(p.Meetings, []Meeting{{"A", "S", "B", Wait}, {"B", "R", "A", Die}, {"A", "S", "", ""}}) {

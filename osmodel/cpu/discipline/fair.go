@@ -39,6 +39,8 @@ const vUnit = 1 << 15
 // virtualTime converts ticks of real time to the virtual time of an item. It passes more slowly for heavier items.
 func virtualTime(e *queueEntry, ticks int64) int64 {
 	w := Weight(e.Priority)
+
+	// Quotient and remainder are scaled separately, so that the product does not overflow.
 	return ticks/w*1024*vUnit + ticks%w*1024*vUnit/w
 }
 
