@@ -49,6 +49,7 @@ func Candidates(reply plane.Reply) (peers []Candidate) {
 	}
 
 	for _, report := range reply.Reports {
+		// With time slices several tasks share a CPU, so the peer has room for more tasks than it has slots.
 		if reply.Schedule.TimeSliced() {
 			report.Capacity = tasksPerSlot * report.Slots
 		}

@@ -62,6 +62,8 @@ func (qs *fairQueues) next(fits func(plane.Ready) bool) *plane.Ready {
 		}
 	}
 
+	// The discipline decides between members and other owners: the others win if their task comes before that of any
+	// member.
 	if q := &qs.others; qs.skipToFitting(q, fits) && q.waiting[0] < earliest {
 		first = q
 	}

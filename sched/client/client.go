@@ -94,6 +94,7 @@ func (c *Client) Ask(ctx context.Context, kind string, f Fields, answer any) err
 		return ctx.Err()
 	}
 
+	// The cluster accepts a large message only after it has seen the token.
 	if len(text) > preLoginBytesMax && !c.loggedIn {
 		login, err := c.encodeMessage("GET_MEM", Fields{"key": "login"}) // any small message shows the token
 		if err == nil {

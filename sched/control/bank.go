@@ -131,6 +131,8 @@ func (b *bankHandler) request(ctx context.Context, req BankAsk) (BankDone, error
 	if err == nil || (!outcomeUnknown(err) && fault.KindOf(err) != fault.Canceled) {
 		return doc, err
 	}
+
+	// The request may still wait in the log, where it would later be granted to nobody.
 	return doc, b.cancelRequest(ctx, req.Process, err)
 }
 

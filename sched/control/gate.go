@@ -65,6 +65,7 @@ func (g *Gate) Serve(ctx context.Context, l net.Listener) error {
 	stop := context.AfterFunc(ctx, func() { l.Close() })
 	defer stop()
 
+	// Deferred calls run in reverse order, so the cancellation ends the connections before the wait for them.
 	var conns sync.WaitGroup
 	defer conns.Wait()
 	defer cancel()
@@ -206,6 +207,8 @@ func (g *Gate) answer(ctx context.Context, f *messageFields) (map[string]any, er
 		return nil, g.unknownTypeError(f)
 	}
 	answer, err := handler(ctx, f)
+
+	// A handler may go on with a bad field. The error about the field is the one that helps the client.
 	if f.err != nil {
 		err = f.err
 	}

@@ -160,11 +160,13 @@ func TestWhoMayAsk(t *testing.T) {
 	members = []cluster.PeerID{d.self.ID(), member}
 	_, removed := certificate(t, d.ca)
 	_, foreign := certificate(t, newDoor(t, nil).ca)
+
 	text, err := os.ReadFile(filepath.Join(d.dataDir, tokenFileName))
 	if err != nil {
 		t.Fatal(err)
 	}
 	token := strings.TrimSpace(string(text))
+
 	plainly := func() net.Conn {
 		conn, err := net.Dial("tcp", d.addr)
 		if err != nil {
@@ -173,6 +175,7 @@ func TestWhoMayAsk(t *testing.T) {
 		t.Cleanup(func() { conn.Close() })
 		return conn
 	}
+
 	for _, c := range []struct {
 		who   string
 		conn  net.Conn

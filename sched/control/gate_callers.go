@@ -127,6 +127,8 @@ func (v *callerTable) findNamedSession(ctx context.Context, name string) (uint64
 		if s.Home != namedHome || s.Owner != name {
 			continue
 		}
+
+		// The session may have expired since the read. Only a renewal proves that it lives.
 		res, err := v.log.Propose(ctx, &plane.Renew{Sessions: []uint64{s.ID}})
 		if err != nil || len(res.Gone) == 0 {
 			return s.ID, err

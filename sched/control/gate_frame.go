@@ -12,6 +12,8 @@ import (
 // writeAnswer writes an answer: a frame, or a line to a client that sends plain text.
 func writeAnswer(conn net.Conn, answer map[string]any, plain bool) error {
 	var text bytes.Buffer
+
+	// Leave room for the length, which is known only after the encoding.
 	if !plain {
 		text.Write(make([]byte, 4))
 	}

@@ -131,6 +131,8 @@ func (k *kvHandler) watch(ctx context.Context, q KVAsk) (doc Entries, err error)
 					doc.Entries = append(doc.Entries, x)
 				}
 			}
+
+			// Changes of other keys also advance the position, so that they are not read again.
 			next = r.Events[len(r.Events)-1].Modified + 1
 			if len(doc.Entries) > 0 {
 				return true, nil

@@ -59,6 +59,8 @@ func (m memoryMessages) allocate(ctx context.Context, f *messageFields) (map[str
 	}
 
 	res, err := m.place(ctx, op)
+
+	// Another client may create the memory at the same time, so fault.Exist is no error.
 	if fault.KindOf(err) == fault.NotExist {
 		if _, err = m.log.propose(ctx, create); err == nil || fault.KindOf(err) == fault.Exist {
 			res, err = m.place(ctx, op)

@@ -63,6 +63,7 @@ func (p presenceMessages) updateLoad(ctx context.Context, f *messageFields) (map
 			report = old
 		}
 
+		// Another update may come between the read and the write. The condition then fails, and the loop reads again.
 		unchanged := kv.Condition{Key: presencePrefix + name, Field: kv.Modified, Number: before.Modified}
 		stored, err := p.storePresence(ctx, name, report, unchanged)
 		if stored || err != nil {
@@ -74,6 +75,7 @@ func (p presenceMessages) updateLoad(ctx context.Context, f *messageFields) (map
 // storePresence stores a program's report about itself if the conditions hold. It reports whether they did.
 func (p presenceMessages) storePresence(ctx context.Context, name string, report map[string]any,
 	conditions ...kv.Condition) (bool, error) {
+	// All clients can read the entry, so it must not have the token.
 	report = maps.Clone(report)
 	delete(report, "token")
 	delete(report, "request_id")

@@ -122,6 +122,7 @@ func (q queueMessages) receive(ctx context.Context, f *messageFields) (map[strin
 		}
 	}
 
+	// The first try does not wait, so a caller that finds a message needs no subscription.
 	a := QueueAsk{Name: name, Timeout: -1}
 	if f.conn.subscribed[caller+"\x00"+name] {
 		a.session, _ = f.conn.session(ctx, caller) // an error: it hears no broadcasts this time

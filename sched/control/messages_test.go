@@ -140,17 +140,20 @@ func TestTasksByClientNames(t *testing.T) {
 		t.Helper()
 		return must[map[string]any](t)(g.answer(t.Context(), owned(heardBy(g, text), own)))
 	}
+
 	ann, bob := map[string]string{}, map[string]string{}
 	submit := func(own map[string]string, more string) string {
 		t.Helper()
 		return ask(own, `{"type": "CPU_TASK", "program": "x", "wait": false`+more+`}`)["id"].(string)
 	}
+
 	first := submit(ann, `, "task_id": "job"`)
 	second := submit(bob, `, "task_id": "job"`)
 	third := submit(nil, `, "task_id": 7, "client": "carl"`)
 	fourth := submit(nil, ``)
 	secret := submit(nil, `, "task_id": "program"`) // its name is the usual one, so it has none
 	clash := submit(ann, `, "task_id": "`+third+`"`)
+
 	for _, x := range []struct {
 		own        map[string]string
 		text, want string
@@ -165,6 +168,7 @@ func TestTasksByClientNames(t *testing.T) {
 			t.Errorf("%s is %v, want %s", x.text, got, x.want)
 		}
 	}
+
 	for text, want := range map[string]fault.Kind{
 		`"task_id": "` + third + `"`: fault.Conflict, `"task_id": 70000`: fault.NotExist,
 		`"task_id": "program"`: fault.NotExist, `"task_id": []`: fault.Invalid,

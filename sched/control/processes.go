@@ -142,6 +142,8 @@ func (p *processHandler) wait(ctx context.Context, a ProcessAsk) (doc ProcessDon
 	proposed := false
 	err = p.topics.waitUntil(waitCtx, plane.TopicProcesses, func(ctx context.Context) (bool, error) {
 		r, _, err := p.log.Ask(ctx, plane.Ask{What: plane.AskProcesses}, false)
+
+		// After the first op, another is worth proposing only if the table shows that the wait would end.
 		if err != nil || (proposed && !waitWouldEnd(r.Processes, a)) {
 			return false, err
 		}

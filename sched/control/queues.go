@@ -153,6 +153,7 @@ func (q *queueHandler) receive(ctx context.Context, req QueueAsk) (Message, erro
 		}
 	}
 
+	// Try once before waiting, because a message is often there already.
 	res, err := q.log.propose(ctx, op)
 	if err == nil && res.Outcome == plane.Empty && req.Timeout >= 0 {
 		waitCtx, cancel := withClientTimeout(ctx, req.Timeout)

@@ -12,6 +12,7 @@ import (
 func TestCommandsGoToPeersThatRunThem(t *testing.T) {
 	c := linktest.New(t)
 	windows, linux := c.Peer("windows"), c.Peer("linux")
+
 	runtime := func(a TaskAsk) string {
 		t.Helper()
 		s := serve(t, windows)
@@ -21,6 +22,7 @@ func TestCommandsGoToPeersThatRunThem(t *testing.T) {
 		}
 		return op.Tasks[0].Runtime
 	}
+
 	tell := func(p *linktest.Peer, runtimes ...string) {
 		t.Helper()
 		w := plane.Report{Slots: 1, Capacity: 1, Runtimes: plane.RuntimesOf(runtimes...)}
@@ -28,20 +30,24 @@ func TestCommandsGoToPeersThatRunThem(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	command := TaskAsk{Command: []string{"true"}}
 	tell(windows, "auto", "starlark", "wasm")
 	if got := runtime(command); got != "auto" {
 		t.Errorf("no peer runs commands, and a command waits for %s instead of being refused", got)
 	}
+
 	command.Runtime = "native"
 	if got := runtime(command); got != "auto" {
 		t.Errorf("the same with --runtime native: %s", got)
 	}
 	command.Runtime = ""
+
 	python := TaskAsk{Program: []byte("x = 1"), Runtime: "native"}
 	if _, err := serve(t, windows).submitter.submit(t.Context(), python); fault.KindOf(err) != fault.Unsupported {
 		t.Errorf("a program waits for a runtime that no peer has: %v", err)
 	}
+
 	tell(linux, "auto", "starlark", "wasm", "native", "python3")
 	for _, x := range []struct {
 		ask  TaskAsk

@@ -104,6 +104,8 @@ func (s *semaphoreHandler) wait(ctx context.Context, req SemaphoreAsk) (Grant, e
 	defer cancel()
 	var pending bool
 	grant.Token, pending, err = s.awaitGrant(waitCtx, op)
+
+	// The wait may still be in the log, and would then be granted to nobody.
 	if ctx.Err() != nil || (err != nil && (pending || outcomeUnknown(err) || fault.KindOf(err) == fault.Canceled)) {
 		grant.Token, err = s.cancelWait(ctx, op, err)
 	}
@@ -111,6 +113,8 @@ func (s *semaphoreHandler) wait(ctx context.Context, req SemaphoreAsk) (Grant, e
 	if err == nil && req.Consume {
 		err = s.consume(ctx, op, grant.Token)
 	}
+
+	// A session that nobody renews was opened for this wait alone, and now holds nothing.
 	if (err != nil || req.Consume) && !renewed {
 		s.log.cleanUp(&plane.Close{Session: id})
 	}

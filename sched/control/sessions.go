@@ -137,6 +137,8 @@ func (s *sessionRenewer) sessionFor(ctx context.Context, h Hold) (id uint64, ren
 	s.mu.Lock()
 	id, ok := s.byHome[home]
 	s.mu.Unlock()
+
+	// The session may have expired while this peer was cut off, so ask before it is used again.
 	if ok {
 		if _, _, err := s.log.Ask(ctx, plane.Ask{What: plane.AskSession, Number: id}, true); err == nil {
 			return id, true, nil

@@ -68,6 +68,7 @@ func cacheKey(req TaskAsk, options plane.RunOptions, inputs []plane.Input) ([]by
 
 // digest returns the SHA-256 of parts and their lengths.
 func digest(parts ...string) (sum [sha256.Size]byte) {
+	// The lengths keep ("ab", "c") and ("a", "bc") apart.
 	h := sha256.New()
 	for _, p := range parts {
 		h.Write(binary.AppendUvarint(nil, uint64(len(p))))

@@ -19,6 +19,7 @@ func TestSameResultDigest(t *testing.T) {
 		change(&a)
 		return a
 	}
+
 	digests := [][]byte{must[[]byte](t)(cacheKey(plain, plane.RunOptions{As: &plane.Identity{UID: 1000}}, nil))}
 	for _, x := range []struct {
 		ask    TaskAsk
@@ -47,6 +48,7 @@ func TestSameResultDigest(t *testing.T) {
 		}
 		digests = append(digests, d)
 	}
+
 	for _, runs := range []func(*TaskAsk){
 		func(a *TaskAsk) { a.Cached = &no }, func(a *TaskAsk) { a.Function = "" },
 		func(a *TaskAsk) { a.Runtime = "native" },
@@ -59,6 +61,7 @@ func TestSameResultDigest(t *testing.T) {
 			t.Errorf("%+v: %x %v", with(runs), d, err)
 		}
 	}
+
 	for _, refused := range []func(*TaskAsk){
 		func(a *TaskAsk) { a.Network = true }, func(a *TaskAsk) { a.Dir = "/d" },
 		func(a *TaskAsk) { a.Inputs = []string{"/dir"} },

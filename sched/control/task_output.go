@@ -133,6 +133,7 @@ func (o *outputHandler) nextOutput(ctx context.Context, req OutputAsk) (doc Outp
 		}
 	})
 
+	// A wait without new output is no error. The client asks again.
 	if fault.KindOf(err) == fault.Timeout {
 		err = nil
 	}

@@ -20,9 +20,11 @@ func TestEveryReasonIsNamed(t *testing.T) {
 		plane.Report{Capacity: 1, Memory: 1 << 40, Runtimes: plane.RuntimesOf("wasm") | plane.Unmounted}) != nil {
 		t.Fatal("peers cannot announce their capacity")
 	}
+
 	do(t, a, &plane.SetResource{Name: "gpu", Total: 2})
 	do(t, a, &plane.SetResource{Name: "licence", Total: 1})
 	session := do(t, a, &plane.Open{TTL: int64(plane.TTLMax)}).ID
+
 	submit := func(o plane.Submit, specs ...plane.Spec) uint64 {
 		for i := range specs {
 			specs[i].Name, specs[i].Runtime, specs[i].Home, specs[i].Command = "x", "wasm", "host-a", []string{"x"}
@@ -33,10 +35,12 @@ func TestEveryReasonIsNamed(t *testing.T) {
 	take := func(id uint64) uint64 {
 		return do(t, a, &plane.Take{Session: session, Peer: "host-a", IDs: []uint64{id}, Why: []string{""}}).Tokens[0]
 	}
+
 	all := []plane.Amount{{Resource: "gpu", N: 2}, {Resource: "licence", N: 1}}
 	holder := submit(plane.Submit{}, plane.Spec{Claims: all})
 	take(holder)
 	tired := submit(plane.Submit{}, plane.Spec{Retries: 1, Claims: all[:1]})
+
 	for _, x := range []struct {
 		id   uint64
 		want []string

@@ -88,6 +88,7 @@ func (t *taskHandler) tasksByIDs(ctx context.Context, texts []string, fresh bool
 
 // awaitAnyEnded serves "task/ended". It waits a short time for the end of any of the tasks.
 func (t *taskHandler) awaitAnyEnded(ctx context.Context, a TaskSet) (Ended, error) {
+	// Subscribe before the first read, so that no end between the read and the wait is missed.
 	changed, unsubscribe := t.topics.subscribe(plane.TopicTasks)
 	defer unsubscribe()
 	waitCtx, cancel := context.WithTimeout(ctx, endedWaitMax)

@@ -72,6 +72,7 @@ func (t *taskHandler) stats(ctx context.Context, _ struct{}) (TaskStats, error) 
 	}
 
 	for _, ended := range r.Tasks {
+		// A task that never ran would distort the averages.
 		if ended.Attempt == 0 || ended.ResultFrom != 0 {
 			continue
 		}

@@ -109,6 +109,7 @@ func (f *stdinFeeder) feed(ctx context.Context, req FeedAsk) (doc Fed, err error
 		}
 	})
 
+	// A wait without progress is no error. The client sends the part again.
 	if fault.KindOf(err) == fault.Timeout {
 		err = nil
 	}

@@ -74,6 +74,7 @@ func (t *topicWatcher) wakeLocked(topic string) {
 func (t *topicWatcher) waitUntil(
 	ctx context.Context, topic string, check func(context.Context) (done bool, err error),
 ) error {
+	// Subscribe before the first check, so that a change between the check and the wait is not missed.
 	changed, unsubscribe := t.subscribe(topic)
 	defer unsubscribe()
 	for {

@@ -17,6 +17,7 @@ func TestValuesKeepTheirType(t *testing.T) {
 		t.Helper()
 		return string(compactJSON(must[map[string]any](t)(g.answer(t.Context(), heardBy(g, text)))))
 	}
+
 	says(`{"type": "CREATE_QUEUE", "name": "q"}`)
 	for _, v := range []string{
 		`"90210"`, `"null"`, `"1e8"`, `"true"`, `""`, `" 5 "`, `"\"5\""`, `"{\"a\": 1}"`, `"hello"`,
@@ -28,10 +29,12 @@ func TestValuesKeepTheirType(t *testing.T) {
 		if got := says(`{"type": "GET_MEM", "key": "k"}`); !strings.Contains(got, `"value":`+v+`}`) {
 			t.Errorf("set %s, got %s", v, got)
 		}
+
 		says(`{"type": "SEND_MESSAGE", "queue": "q", "message": ` + v + `}`)
 		if got := says(`{"type": "RECEIVE_MESSAGE", "queue": "q"}`); !strings.Contains(got, `"message":`+v+`,`) {
 			t.Errorf("sent %s, got %s", v, got)
 		}
+
 		// Everything else sees the text itself.
 		var text string
 		if json.Unmarshal([]byte(v), &text) != nil || v == "null" {
@@ -41,6 +44,7 @@ func TestValuesKeepTheirType(t *testing.T) {
 		if got := string(doc.Entries[0].Raw()); got != text {
 			t.Errorf("set %s, dfsctl kv get shows %q", v, got)
 		}
+
 		swap := KVTxn{
 			If:   []KVIf{{Key: "k", Value: []byte(text)}},
 			Then: []KVStep{{Do: "set", Key: "k", Value: []byte("new")}},

@@ -88,6 +88,7 @@ func (q *readCoalescer) run(ctx context.Context, topic string, a plane.Ask, x, p
 		<-previous.ended
 	}
 
+	// The mutex orders this against ask: a call either joins before the read begins, or starts the next one.
 	q.mu.Lock()
 	close(x.begun)
 	q.mu.Unlock()

@@ -129,6 +129,8 @@ func (o *Finish) recordEnd(m *stateMutator, s *Schedule) error {
 	}
 
 	t.Ending = o.Ending
+
+	// All peers can read the state, so it keeps neither the result nor the error of a confidential task.
 	if t.Private != "" {
 		t.Result = nil
 		t.Error = ""
@@ -328,6 +330,7 @@ func (o *Move) apply(m *stateMutator) (Result, error) {
 			"%d has read some of its standard input, which another would lack", o.ID)
 	}
 
+	// OnlyPeer is part of a ready task's key, so the task must leave the index before that changes.
 	if t.State == TaskPending && t.Waits == ForPeer {
 		m.removeReady(&t)
 		t.OnlyPeer = o.Peer

@@ -196,6 +196,8 @@ func (o *Register) apply(m *stateMutator) (Result, error) {
 
 	b.Processes = append(b.Processes, Banker{Name: o.Name, Session: o.Session, Claim: claim,
 		Allocated: make([]int64, len(claim))})
+
+	// The model checks the new claim. An error undoes the whole op, including addOwned.
 	if _, err := b.Model(); err != nil {
 		return Result{}, bankError(o.Name, err)
 	}

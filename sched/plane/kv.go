@@ -140,6 +140,8 @@ func (o *Commit) apply(m *stateMutator) (Result, error) {
 	if err := m.checkMemory(accountsBefore); err != nil {
 		return Result{}, err
 	}
+
+	// A memory that is above a limit may still shrink or stay as it is.
 	if c.Keys > KeysMax && c.Keys > before.Keys {
 		return Result{}, limitError("kv", KeysMax, "keys")
 	}

@@ -228,6 +228,8 @@ func (o *Ring) apply(m *stateMutator) (Result, error) {
 	if !m.load(key(keyAlarm, o.ID), &a) || a.Stamp != o.Stamp {
 		return Result{}, nil
 	}
+
+	// Sessions and tasks draw their ids from one counter, so at most one of the two calls finds something.
 	if a.Queue != "" {
 		m.requeueMessage(a.Queue, a.ID)
 	} else {

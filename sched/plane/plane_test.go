@@ -25,6 +25,7 @@ func TestSessionsEndWithWhatTheyHave(t *testing.T) {
 	w.ok(&CreateQueue{Name: "q"})
 	w.ok(&SetResource{Name: "cpu", Total: 4})
 	empty := w.dump()
+
 	s := w.session("one")
 	w.ok(&Commit{Txn: kv.Txn{Then: []kv.Step{{Do: kv.Set, Key: "mine", Lease: s}}}})
 	w.ok(&Wait{Name: "s", Session: s, Ask: 1, Permits: 1})
@@ -39,12 +40,14 @@ func TestSessionsEndWithWhatTheyHave(t *testing.T) {
 	if ss, _ := w.view().Session(s); ss.Owned != 6 {
 		t.Fatalf("%+v", ss)
 	}
+
 	stale := w.alarms[s]
 	w.ok(&Renew{Sessions: []uint64{s}})
 	w.ok(&Ring{ID: s, Stamp: stale.Stamp})
 	if _, err := w.view().Session(s); err != nil {
 		t.Fatal("an alarm that was set anew rang: ", err)
 	}
+
 	w.ring(s)
 	if w.get("mine") != "-" {
 		t.Fatal("its key is left")
@@ -59,6 +62,7 @@ func TestSessionsEndWithWhatTheyHave(t *testing.T) {
 	if b, _ := w.view().Bank(); len(b.Processes) != 0 {
 		t.Fatalf("%+v", b)
 	}
+
 	r := w.ok(&Receive{Name: "q"})
 	w.ok(&Settle{Name: "q", Receipt: r.ID})
 	if r := w.ok(&Renew{Sessions: []uint64{s}}); len(r.Gone) != 1 {
@@ -68,6 +72,7 @@ func TestSessionsEndWithWhatTheyHave(t *testing.T) {
 	if len(w.alarms) != 0 {
 		t.Fatalf("alarms are left: %v", w.alarms)
 	}
+
 	// Except for counters, the history and the numbers of the queue, everything is as before.
 	if n, before := bytes.Count(w.dump(), []byte("\n")), bytes.Count(empty, []byte("\n")); n != before+2 {
 		t.Fatalf("%d records, %d before:\n%s", n, before, w.dump())
@@ -283,6 +288,7 @@ func TestTheGraphIsTheModel(t *testing.T) {
 			free[r] = rng.Int64N(2)
 			g.Resource(fmt.Sprint("r", r), free[r])
 		}
+
 		holders := make([]banker.Holder, 5)
 		for p := range holders {
 			h := &holders[p]
@@ -298,6 +304,7 @@ func TestTheGraphIsTheModel(t *testing.T) {
 				}
 			}
 		}
+
 		want, _ := banker.Detect(free, holders)
 		stuck, _ := g.findStuck()
 		got := g.namesOf(stuck)
@@ -305,6 +312,7 @@ func TestTheGraphIsTheModel(t *testing.T) {
 		if !slices.Equal(got, want) {
 			t.Fatalf("%v, want %v", got, want)
 		}
+
 		d := g.Check()
 		for _, p := range d.Deadlocked {
 			if !slices.Contains(want, p) {
@@ -318,6 +326,7 @@ func TestTheGraphIsTheModel(t *testing.T) {
 			}
 		}
 	}
+
 	if found == 0 {
 		t.Fatal("nothing was ever deadlocked")
 	}

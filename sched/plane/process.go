@@ -103,6 +103,7 @@ func (m *stateMutator) saveProcesses(ps *processTable) {
 		delete(ps.stored, p.PID)
 	}
 
+	// The loop above has removed all processes that still exist, so the table has dropped the remaining ones.
 	for pid := range ps.stored { // in any order: each has a key of its own
 		m.delete(key(keyProcess, uint64(pid)))
 	}

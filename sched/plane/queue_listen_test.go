@@ -23,35 +23,42 @@ func TestWaitingForNamedSenders(t *testing.T) {
 	w.ok(&CreateQueue{Name: "answers"})
 	w.ok(&CreateSemaphore{Name: "s", Permits: 1})
 	client, server := w.session("client"), w.session("server")
+
 	held := w.ok(&Wait{Name: "s", Session: client, Ask: 1, Permits: 1})
 	w.ok(&Listen{Name: "answers", Session: client, Ask: 2, From: []string{"server"}})
 	if d := w.deadlock(); len(d.Deadlocked) > 0 {
 		t.Fatalf("the server can still answer: %+v", d)
 	}
+
 	w.fails(fault.Refused, &Wait{Name: "s", Session: server, Ask: 1, Permits: 1, Avoid: true})
 	w.ok(&Wait{Name: "s", Session: server, Ask: 1, Permits: 1})
 	third := w.session("third")
 	w.ok(&Wait{Name: "s", Session: third, Ask: 1, Permits: 1})
+
 	d := w.deadlock()
 	slices.Sort(d.Deadlocked)
 	if !slices.Equal(d.Deadlocked, []string{"client", "server"}) || !slices.Equal(d.BlockedBehind, []string{"third"}) ||
 		!slices.Equal(d.Victims, []string{"server"}) {
 		t.Fatalf("%+v", d)
 	}
+
 	r, _ := w.view().Answer(Ask{What: AskGraph})
 	if dot := r.Graph().DOT(); !strings.Contains(dot, `"r:message of queue answers for client" -> "p:server"`) {
 		t.Error(dot)
 	}
+
 	// One more possible sender that does not wait is enough.
 	w.ok(&Listen{Name: "answers", Session: client, Ask: 3, From: []string{"server", "deputy"}})
 	if d := w.deadlock(); len(d.Deadlocked) > 0 {
 		t.Fatalf("the deputy can answer: %+v", d)
 	}
+
 	w.ok(&Listen{Name: "answers", Session: client, Ask: 4, From: []string{"server"}})
 	w.ok(&Send{Name: "answers", Body: []byte("from nobody we know")})
 	if d := w.deadlock(); len(d.Deadlocked) > 0 {
 		t.Fatalf("there is a message: %+v", d)
 	}
+
 	w.ok(&Receive{Name: "answers", Session: client})
 	w.ok(&Signal{Name: "s", Token: held.ID})
 	if r, _ := w.view().Answer(Ask{What: AskGraph}); len(r.Listeners) > 0 {

@@ -40,6 +40,7 @@ func randomOp(rng *rand.Rand, w *world) Op {
 		}
 		return sessions[rng.IntN(len(sessions))].ID
 	}
+
 	alarm := func() (a Alarm) {
 		all, _ := w.view().Alarms()
 		if len(all) > 0 {
@@ -47,6 +48,7 @@ func randomOp(rng *rand.Rand, w *world) Op {
 		}
 		return a
 	}
+
 	token := func() uint64 {
 		s, _ := w.view().Semaphore(name())
 		if len(s.Holders) == 0 {
@@ -55,6 +57,7 @@ func randomOp(rng *rand.Rand, w *world) Op {
 		return s.Holders[rng.IntN(len(s.Holders))].Token
 	}
 	amounts := func() []Amount { return []Amount{{name(), rng.Int64N(4)}, {name(), rng.Int64N(3)}} }
+
 	n := rng.Uint64N(3)
 	a := alarm()
 	ops := []Op{
@@ -98,6 +101,7 @@ func checkCounts(t *testing.T, w *world) {
 	sems, _ := v.Semaphores()
 	queues, _ := v.Queues()
 	arenas, _ := v.Arenas()
+
 	bytes := 0
 	for _, e := range entries {
 		bytes += len(e.Key) + len(e.Value)
@@ -108,6 +112,7 @@ func checkCounts(t *testing.T, w *world) {
 	if fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("counted %v, there are %v", got, want)
 	}
+
 	flying := 0
 	for _, q := range queues {
 		ready, _ := v.Ready(q, 1<<20)
@@ -122,6 +127,7 @@ func checkCounts(t *testing.T, w *world) {
 			t.Errorf("%s: counted %d and %d, there are %d and %d", q.Name, q.Ready, q.InFlight, len(ready), len(fly))
 		}
 	}
+
 	alarms, _ := v.Alarms()
 	if len(alarms) != flying+len(sessions) || len(alarms) != len(w.alarms) {
 		t.Errorf("%d alarms, %d told, %d sessions and %d messages in flight", len(alarms), len(w.alarms), len(sessions),

@@ -182,6 +182,7 @@ func (o *SetDiscipline) apply(m *stateMutator) (Result, error) {
 		next.Aging = max(o.Aging, 0)
 	}
 
+	// Ready tasks can be indexed under two orders at most, so an unfinished reordering ends before the next begins.
 	changed := next.Discipline != s.Discipline || next.Quantum != s.Quantum || next.Aging != s.Aging
 	if changed && s.oldest == s.order {
 		s.Discipline = next.Discipline

@@ -157,6 +157,7 @@ func (o *Wait) apply(m *stateMutator) (Result, error) {
 		return Result{}, err
 	}
 
+	// A repetition after a lost answer finds its own grant, or its place in the queue.
 	if i := findClaimant(s.Holders, o.Session, o.Ask); i >= 0 {
 		return Result{ID: s.Holders[i].Token}, nil
 	}
@@ -198,6 +199,7 @@ func (o *Wait) apply(m *stateMutator) (Result, error) {
 		return Result{ID: s.Holders[i].Token}, nil
 	}
 
+	// The cycle is visible only once the wait is stored. The error then undoes the whole op.
 	if o.Avoid {
 		if cycle := m.cycleOf(o.Session); len(cycle) > 0 {
 			return Result{}, deadlockError(cycle)

@@ -201,6 +201,7 @@ func (m *stateMutator) endSession(id uint64) {
 		}
 	}
 
+	// loseTask reads the excuse, so it is deleted only now.
 	if m.isExcused(id) {
 		m.delete(key(keyExcused, id))
 	}

@@ -21,6 +21,7 @@ func TestFinishAll(t *testing.T) {
 		next := program("next")
 		next.After = []uint64{first}
 		w.submit(next)
+
 		ids := []uint64{late, first, first + 1, first + 2}
 		tokens := w.ok(&Take{Session: s, Peer: "host-a", IDs: ids, Why: make([]string, 4)}).Tokens
 		ends := []Finish{*ended(late, tokens[0]+100, 0), *ended(first, tokens[1], 0), *ended(first+1, tokens[2], 3),
@@ -35,6 +36,7 @@ func TestFinishAll(t *testing.T) {
 				w.ok(&ends[i+1])
 			}
 		}
+
 		tasks, err := w.view().Tasks(0, 10)
 		if err != nil {
 			t.Fatal(err)
@@ -42,6 +44,7 @@ func TestFinishAll(t *testing.T) {
 		for _, x := range tasks {
 			after[i] = append(after[i], []any{x.ID, x.State, x.Waits, x.Failures, x.Ending})
 		}
+
 		table, err := w.view().Processes()
 		if err != nil {
 			t.Fatal(err)
@@ -52,6 +55,7 @@ func TestFinishAll(t *testing.T) {
 		}
 		after[i] = append(after[i], table, schedule)
 	}
+
 	if !reflect.DeepEqual(after[0], after[1]) {
 		t.Errorf("one by one:\n%+v\ntogether:\n%+v", after[0], after[1])
 	}

@@ -143,6 +143,7 @@ func (m *stateMutator) pruneEnded(s *Schedule) {
 			continue
 		}
 
+		// The batch's last task is forgotten, so its program and its idempotency key go too.
 		m.delete(key(keyBatch, b.First))
 		m.delete(key(keyProgram, b.First))
 		if b.Key != "" {

@@ -48,6 +48,7 @@ func TestResultsAreUsedAgain(t *testing.T) {
 	w := newWorld(t)
 	s := w.session("host-a")
 	w.ok(&SetResults{Most: 2, Fresh: 40_000}) // each op takes 1,000 ns
+
 	same := func(digest string) Spec {
 		spec := program("sq.py")
 		spec.Same = []byte(digest)
@@ -60,6 +61,7 @@ func TestResultsAreUsedAgain(t *testing.T) {
 		w.ok(done)
 		return id
 	}
+
 	runs := func(spec Spec) uint64 {
 		t.Helper()
 		id := w.submit(spec)
@@ -68,6 +70,7 @@ func TestResultsAreUsedAgain(t *testing.T) {
 		}
 		return id
 	}
+
 	run(runs(same("a")), 1, true) // a failure has no result
 	run(runs(same("a")), 0, false)
 	certain := same("b")
@@ -75,6 +78,7 @@ func TestResultsAreUsedAgain(t *testing.T) {
 	b := run(runs(certain), 0, false)
 	a := run(runs(same("a")), 0, true)
 	runs(same("b")) // a task without TrustCache does not rely on the word of another submitter
+
 	first := w.submit(same("a"), same("c"), certain)
 	for i, of := range []uint64{a, 0, b} {
 		if x := w.task(first + uint64(i)); x.ResultFrom != of || x.State.Ended() != (of > 0) || (of > 0 &&
@@ -82,12 +86,14 @@ func TestResultsAreUsedAgain(t *testing.T) {
 			t.Fatalf("%+v", x)
 		}
 	}
+
 	run(first+1, 0, true) // of three results the oldest is forgotten
 	run(runs(certain), 0, false)
 	for range 40 {
 		w.ok(&Renew{Sessions: []uint64{s}})
 	}
 	run(runs(same("c")), 0, true)
+
 	w.ok(&SetResults{})
 	runs(same("c"))
 	if x, _ := w.view().Schedule(); x.Hits != 2 || x.Misses != 8 || x.cached != 0 {

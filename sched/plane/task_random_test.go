@@ -28,12 +28,14 @@ func playTasks(t *testing.T, r *rand.Rand) {
 	for range 3 {
 		sessions = append(sessions, w.session("peer"))
 	}
+
 	lose := func(id uint64) {
 		if token := tokens[id]; token != 0 {
 			old[token] = id
 			delete(tokens, id)
 		}
 	}
+
 	step := func(submits bool) {
 		switch n := r.IntN(12); {
 		case n < 2 && submits:
@@ -88,6 +90,7 @@ func playTasks(t *testing.T, r *rand.Rand) {
 				}
 			}
 		}
+
 		if len(old) > 0 {
 			token := any(slices.Sorted(maps.Keys(old)))
 			w.fails(fault.Stale, ended(old[token], token, 0))
@@ -96,6 +99,7 @@ func playTasks(t *testing.T, r *rand.Rand) {
 			w.tasksHold(tokens)
 		}
 	}
+
 	for range 300 {
 		step(true)
 	}
@@ -105,6 +109,7 @@ func playTasks(t *testing.T, r *rand.Rand) {
 		}
 		step(false)
 	}
+
 	w.tasksHold(tokens)
 	all, _ := w.view().Tasks(0, noLimit)
 	for _, x := range all {

@@ -364,6 +364,7 @@ func (w *world) tasksHold(tokens map[uint64]uint64) {
 	}
 	ready, _, _ := v.Work(false)
 	attempts, _ := v.Attempts()
+
 	var pending, running, kept, takeable uint64
 	for _, t := range all {
 		switch {
@@ -385,6 +386,7 @@ func (w *world) tasksHold(tokens map[uint64]uint64) {
 			kept++
 		}
 	}
+
 	if s.Pending != pending || s.Running != running || s.Remembered != kept || uint64(len(ready)) != takeable ||
 		uint64(len(attempts)) != running {
 		w.t.Fatalf("%+v: %d pending, %d running, %d kept, %d takeable", s, pending, running, kept, takeable)

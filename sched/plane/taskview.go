@@ -156,6 +156,8 @@ func (v View) Work(scanAll bool) (all []Ready, more bool, err error) {
 		if listPrefix == nil {
 			break
 		}
+
+		// Continue with the next list: this key comes after all keys of the present one.
 		from = append(listPrefix[:len(listPrefix)-1], nameEnd+1)
 	}
 	slices.SortFunc(all, func(a, b Ready) int { return bytes.Compare(a.sortKey, b.sortKey) })

@@ -16,6 +16,7 @@ func TestNothingSurvivesWithoutNamespaces(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.bare = true
+
 	const program = `#!/bin/sh
 		test "$PWD $TMPDIR $(stat -c %a . ..|xargs)" = "$HOME $HOME 700 700" || echo shared
 		mkdir -p a/b; chmod 0 a
@@ -43,6 +44,7 @@ func TestNothingSurvivesWithoutNamespaces(t *testing.T) {
 			stdout.Close()
 			input.Close()
 		}()
+
 		line, _ := bufio.NewReader(output).ReadString('\n')
 		output.Close()
 		existing := func() (n int) {
@@ -53,6 +55,7 @@ func TestNothingSurvivesWithoutNamespaces(t *testing.T) {
 			}
 			return n
 		}
+
 		before := existing()
 		end(p, input)
 		if out := p.Wait(); before != 4 || existing() != 0 {

@@ -116,6 +116,8 @@ func startWorker(binary string) (*workerProcess, error) {
 	w.cmd.Stderr = w.stderr
 
 	w.limits, err = jail.StartWorker(w.cmd)
+
+	// The worker has its own copies of these ends. Ours must be closed, or its death would not end the reads.
 	inside.Close()
 	outside.Close()
 	if err != nil {

@@ -57,6 +57,7 @@ func TestProgramsOfOtherUsers(t *testing.T) {
 	r := sandboxed(t)
 	testenv.Need(t, testenv.OtherUsers)
 	defer unix.Umask(unix.Umask(0o022))
+
 	home := t.TempDir()
 	drive := filepath.Join(home, "dfs")
 	for _, err := range []error{os.Chmod(home, 0o700), os.Mkdir(drive, 0o755),
@@ -69,6 +70,7 @@ func TestProgramsOfOtherUsers(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	ann := &Identity{UID: 1234, GID: 1234, Groups: []uint32{77, 1234}}
 	bind := Bind{Host: drive, Inside: "/root/dfs", Writable: true}
 	const script = "id -u; id -G; cat team; cat secret || echo >/dev/stderr refused; echo x >new || echo refused; " +
@@ -88,6 +90,7 @@ func TestProgramsOfOtherUsers(t *testing.T) {
 			t.Errorf("%v, %v", i, err)
 		}
 	}
+
 	for _, runtime := range []string{Starlark, Native} {
 		for _, file := range []string{"secret", "new"} {
 			out := run(t, r, Job{Runtime: runtime, Code: Code{Program: []byte("files.append('" + file + "', 'x')")},
@@ -96,6 +99,7 @@ func TestProgramsOfOtherUsers(t *testing.T) {
 				t.Errorf("%s changed %s: %+v", runtime, file, out)
 			}
 		}
+
 		out := run(t, r, Job{Runtime: runtime,
 			Code: Code{Program: []byte("files.write('ann/" + runtime + "', files.read('team'))")},
 			View: View{Binds: []Bind{bind}, As: ann}})
@@ -115,11 +119,13 @@ func TestSocketsWithinATask(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer outside.Close()
+
 	service, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer service.Close()
+
 	program := `import os, socket, threading, multiprocessing
 def serve(s):
     c, _ = s.accept()
@@ -154,6 +160,7 @@ def main(port):
     return [ask(socket.AF_UNIX, "/tmp/s"), ask(socket.AF_UNIX, "inside"), ask(socket.AF_UNIX, "\0abstract"),
         ask(socket.AF_INET, ("127.0.0.1", 0)), shared, refused("outside"), refused("/d/outside"),
         unreachable(port)]`
+
 	out := run(t, r, Job{Runtime: Native,
 		Code: Code{Program: []byte(program), Function: "main",
 			Args: fmt.Appendf(nil, "[%d]", service.Addr().(*net.TCPAddr).Port)},
@@ -227,6 +234,7 @@ func TestEscapes(t *testing.T) {
 		again(t, nil, unix.CLONE_NEWNS|unix.CLONE_NEWPID|unix.CLONE_NEWNET|unix.CLONE_NEWIPC)
 		return
 	}
+
 	if here, _ := os.Readlink("/proc/self/ns/mnt"); here == os.Getenv("DFS_OUTER_MOUNTS") {
 		t.Fatal("not in a mount namespace of its own")
 	}
@@ -240,10 +248,12 @@ func TestEscapes(t *testing.T) {
 	if err := os.WriteFile("/proc/sys/kernel/ns_last_pid", []byte("5000"), 0); err != nil {
 		t.Fatal(err)
 	}
+
 	victim := exec.Command("sleep", "3600")
 	if err := victim.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	r := sandboxed(t)
 	out := run(t, r, Job{Runtime: Native, Code: Code{Program: probes, Function: "main"},
 		View: View{Env: []string{"VICTIM=" + strconv.Itoa(victim.Process.Pid)}}})
@@ -251,6 +261,7 @@ func TestEscapes(t *testing.T) {
 	if err := json.Unmarshal(out.Result, &got); err != nil {
 		t.Fatalf("%v %+v", err, out)
 	}
+
 	allowed := map[string][]string{
 		"fill /tmp": {"ENOSPC"}, "other processes": {"got []"}, "open files": {"EMFILE"},
 		"the machine's pages": {"got b''", "EACCES", "ENOENT"},
@@ -267,6 +278,7 @@ func TestEscapes(t *testing.T) {
 	if len(got) < 30 {
 		t.Errorf("only %d probes", len(got))
 	}
+
 	victim.Process.Signal(unix.SIGTERM)
 	victim.Wait()
 	if victim.ProcessState.Sys().(syscall.WaitStatus).Signal() != unix.SIGTERM {
@@ -283,6 +295,7 @@ func TestOrdinaryUser(t *testing.T) {
 		again(t, &syscall.Credential{Uid: nobody, Gid: nobody}, 0)
 		return
 	}
+
 	j := Job{Command: []string{"sh", "-c", "id -u; touch /usr/x"}}
 	if missing := r.missingReason(Native); missing != "" {
 		if !strings.Contains(missing, "dfsd ") {
@@ -294,11 +307,13 @@ func TestOrdinaryUser(t *testing.T) {
 		}
 		j.Weaker = true
 	}
+
 	var text buffer
 	j.Stdout = &text
 	if out := run(t, r, j); out.ExitCode != 1 || text.String() != fmt.Sprintln(os.Getuid()) {
 		t.Errorf("%+v %q", out, text.String())
 	}
+
 	j = Job{Runtime: Native, Code: Code{Program: []byte("x = bytearray(1 << 30)")},
 		Limits: Limits{Memory: 128 << 20}, Weaker: true}
 	if out := run(t, r, j); out.Cause != OutOfMemory {
@@ -307,6 +322,7 @@ func TestOrdinaryUser(t *testing.T) {
 	if out := run(t, r, Job{Runtime: Starlark, Code: Code{Program: []byte("exit(3)")}}); out.ExitCode != 3 {
 		t.Errorf("%+v", out)
 	}
+
 	p := begin(t, r, Job{Command: []string{"sh", "-c", "sh -c 'while :; do :; done' & while :; do :; done"},
 		Weaker: true})
 	await(t, "work", func() bool { return p.CPU() > 50*time.Millisecond })

@@ -136,6 +136,8 @@ func (j Job) withDefaults(defaults Limits) (Job, error) {
 	j.Limits = j.Limits.withDefaults(defaults.withDefaults(DefaultLimits))
 	l := j.Limits
 	j.Grace = firstNonZero(j.Grace, defaultGrace)
+
+	// Only root can run a program as another user, and for user 0 it needs no change.
 	if os.Getuid() != 0 || (j.As != nil && j.As.UID == 0) {
 		j.As = nil
 	}

@@ -103,6 +103,8 @@ func (p *workerPool) take(k workerKey) (*workerProcess, error) {
 
 func (p *workerPool) pickOrStart(k workerKey) (*workerProcess, error) {
 	p.mu.Lock()
+
+	// A used worker with the same key is preferred to an unused one, which any program can take.
 	best := -1
 	for i, w := range p.idle {
 		if (w.tasks > 0 && w.key == k) || (w.tasks == 0 && (best < 0 || p.idle[best].tasks == 0)) {
@@ -121,6 +123,7 @@ func (p *workerPool) pickOrStart(k workerKey) (*workerProcess, error) {
 		return w, nil
 	}
 
+	// An unused worker is taken or was missing, so run must start another in advance.
 	clock.Wake(p.wake)
 	if w == nil {
 		var err error

@@ -324,6 +324,8 @@ func checkLimits(l Limits, ran, cpu time.Duration, frozen bool) (time.Duration, 
 	case ran >= l.Time:
 		return 0, TimedOut
 	}
+
+	// The limit of CPU time cannot be reached sooner than with all CPUs busy.
 	return min(l.Time-ran, max(cpuCheckMin, (l.CPU-cpu)/time.Duration(runtime.NumCPU()))), Exited
 }
 

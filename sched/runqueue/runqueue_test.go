@@ -82,12 +82,14 @@ func drive(t *testing.T, opts discipline.Options, ps []cpu.Process) (chart []str
 	done := 0
 	running := ""
 	end := time.Time{}
+
 	for now := int64(0); ; now++ {
 		c.now = start.Add(time.Duration(now) * time.Millisecond)
 		if running != "" {
 			left[running]--
 			q.Charge(running, time.Millisecond)
 		}
+
 		for _, p := range ps {
 			if p.Arrival == now {
 				left[p.ID] = p.Bursts[0]
@@ -95,6 +97,7 @@ func drive(t *testing.T, opts discipline.Options, ps []cpu.Process) (chart []str
 					Estimate: time.Duration(p.Bursts[0]) * time.Millisecond})
 			}
 		}
+
 		switch {
 		case running == "":
 		case left[running] == 0:
@@ -108,6 +111,7 @@ func drive(t *testing.T, opts discipline.Options, ps []cpu.Process) (chart []str
 			q.Return(running)
 			running = ""
 		}
+
 		if running == "" {
 			id, slice, ok := q.Pop()
 			running = id
@@ -224,10 +228,12 @@ func TestManyWorkers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	const tasks, turns, workers = 50, 20, 8
 	for i := range tasks {
 		push(t, q, Task{ID: strconv.Itoa(i)})
 	}
+
 	var mu sync.Mutex
 	busy, had := map[string]bool{}, map[string]int{}
 	take := func(id string) { // one turn of a task
@@ -245,6 +251,7 @@ func TestManyWorkers(t *testing.T) {
 		had[id]++
 		return had[id] == turns
 	}
+
 	var all sync.WaitGroup
 	for range workers {
 		all.Go(func() {
@@ -264,6 +271,7 @@ func TestManyWorkers(t *testing.T) {
 		})
 	}
 	all.Wait()
+
 	for i := range tasks {
 		if n := had[strconv.Itoa(i)]; n != turns {
 			t.Errorf("task %d had %d turns", i, n)

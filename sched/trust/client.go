@@ -48,6 +48,8 @@ func (c *Client) Grant(ctx context.Context, submit func() ([]Mark, error)) error
 		return err
 	}
 	defer x.close()
+
+	// A peer may take a task before its mark is granted. The announcement makes that peer's question wait.
 	if _, err := x.send(verbAnnounce); err != nil {
 		return err
 	}

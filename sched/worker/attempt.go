@@ -44,6 +44,7 @@ func (w *Worker) reconcile(ctx context.Context, listed []plane.Attempt, upToDate
 	defer w.mu.Unlock()
 	isListed := map[uint64]bool{}
 	for _, a := range listed {
+		// Attempts of an earlier session are not started: closing that session gives their tasks back.
 		if a.Session != w.session || w.session == 0 {
 			continue
 		}
@@ -137,6 +138,7 @@ func (w *Worker) runAttempt(ctx context.Context, a *localAttempt) *plane.Finish 
 		return w.redact(secretName, markRefused(op, err))
 	}
 
+	// The log has the drive's numbers of users and groups, which may differ from this machine's.
 	options, env := job.Task.RunOptions()
 	options.As = options.As.Renumbered(w.opts.IDs.Users.Here, w.opts.IDs.Groups.Here)
 	job.Task.Env = options.Variables(env)
@@ -192,6 +194,8 @@ func (w *Worker) runAttempt(ctx context.Context, a *localAttempt) *plane.Finish 
 	w.mu.Unlock()
 
 	op.Ending = p.Wait()
+
+	// Another peer may have the runtime that is missing here. A confidential task can run only on this peer.
 	if x, ok := p.(RuntimeReporter); ok && x.LackedRuntime() && secretName == "" &&
 		w.missingRuntime.recordFirst(a.ID, w.clock()) {
 		return &plane.Finish{ID: a.ID, Token: a.Token, GiveBack: true}
@@ -204,6 +208,8 @@ func (w *Worker) runAttempt(ctx context.Context, a *localAttempt) *plane.Finish 
 		op.Error = "some of its output was not stored: " + fault.Text(err)
 	}
 	op.Ran = int64(w.clock() - startedAt)
+
+	// A terminal occupies no slot, so its duration says nothing about how many tasks to take in advance.
 	if !a.Terminal {
 		w.recordDuration(time.Duration(op.Ran))
 	}
@@ -255,6 +261,8 @@ func truncate(s string, limit int) string { return s[:min(len(s), limit)] }
 // op has an old fencing token, because the state no longer lists this attempt. The attempt's result is then discarded.
 func (w *Worker) reportFinish(ctx context.Context, op *plane.Finish) {
 	op.Error = truncate(op.Error, plane.ErrorMax)
+
+	// The log would refuse such an op every time, so the attempt fails instead.
 	if len(op.Result) > plane.ResultMax {
 		op.Result = nil
 		op.Cause = "too much output"

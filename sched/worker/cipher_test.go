@@ -29,6 +29,7 @@ func TestTasksAreEncrypted(t *testing.T) {
 		t.Cleanup(w.outputs.empty.close)
 		return w
 	}
+
 	w := open(cipher)
 	var names []string
 	for task, text := range []string{"an old text", "a new text"} {
@@ -38,6 +39,7 @@ func TestTasksAreEncrypted(t *testing.T) {
 		if err := o.Close(); err != nil {
 			t.Fatal(err)
 		}
+
 		name, err := w.SaveSecret(Secret{Spec: plane.Spec{Command: []string{text}}, Program: []byte(text)})
 		if err != nil {
 			t.Fatal(err)
@@ -45,6 +47,7 @@ func TestTasksAreEncrypted(t *testing.T) {
 		names = append(names, name)
 		cipher.Enable()
 	}
+
 	old := 0
 	found := false
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
@@ -61,6 +64,7 @@ func TestTasksAreEncrypted(t *testing.T) {
 	if err != nil || found || old != 2 {
 		t.Errorf("the new text is on the disk: %v; the old one is in %d files, %v", found, old, err)
 	}
+
 	w = open(crypt.NewLocalCipher(crypt.Key{1})) // after a restart
 	for task, text := range []string{"an old text", "a new text"} {
 		ps, next, _, err := w.Read(t.Context(), uint64(task), 1, 0)
@@ -75,6 +79,7 @@ func TestTasksAreEncrypted(t *testing.T) {
 			t.Errorf("%s: %+v, %v", text, s, err)
 		}
 	}
+
 	w = open(crypt.NewLocalCipher(crypt.Key{2}))
 	if _, _, _, err := w.Read(t.Context(), 1, 1, 0); !errors.Is(err, fault.Corrupt) {
 		t.Errorf("output, with another key: %v", err)

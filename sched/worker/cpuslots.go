@@ -117,6 +117,7 @@ func (ss *slotScheduler) awaitSlot(ctx context.Context, id string, task plane.Ta
 	case <-giveUpTimer.C:
 	}
 
+	// With time slices every attempt gets a turn, however long the others run, so it keeps waiting.
 	if !timeSliced && state.giveUp() {
 		return state, nil
 	}
@@ -246,6 +247,7 @@ func (ss *slotScheduler) awaitTurnEnd(ctx context.Context, id string, state *slo
 	}
 
 	for {
+		// The channel is taken before the check, so that an arrival between the two is not missed.
 		ss.mu.Lock()
 		changed := ss.changed.C()
 		ss.mu.Unlock()

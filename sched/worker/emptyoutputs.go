@@ -58,6 +58,8 @@ func (l *emptyOutputList) add(name string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.rememberLocked(name)
+
+	// The file also has the names that were dropped from memory. A rewrite already includes the new name.
 	if l.lines >= 2*l.limit && l.rewriteLocked() == nil {
 		return
 	}

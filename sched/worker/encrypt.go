@@ -99,6 +99,7 @@ func (o *outputStore) encryptFile(name string, cipher *crypt.LocalCipher) (runni
 	}
 	defer old.Close()
 
+	// An empty or encrypted file needs nothing. convertedMark has the bit encryptedFlag, too.
 	if first, err := firstByte(old); err != nil || first == 0 || first&encryptedFlag != 0 {
 		return false, err
 	}

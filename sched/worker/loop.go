@@ -47,6 +47,8 @@ func (w *Worker) watchTasks(ctx context.Context) {
 
 // workLoop is the work loop. It reports this peer's capacity every second, and sleeps while there are no tasks.
 func (w *Worker) workLoop(ctx context.Context) {
+	// The programs of an earlier sidecar died with it. Closing its session frees their tasks without waiting for the
+	// expiry.
 	for !w.closeOldSessions(ctx) {
 		if ctx.Err() != nil {
 			return
@@ -270,6 +272,7 @@ func (w *Worker) tasksToTake(r plane.Reply, self string) (mine []assign.Assignme
 		}
 		waiting[c.Task] = since
 
+		// The peers step in one after the other, so that they do not all propose a Take op for the same task.
 		delay := takeTimeout + time.Duration(assign.FallbackRank(self, peers, c.Task))*fallbackInterval
 		switch left := delay - (now - since); {
 		case left > 0:
@@ -283,6 +286,7 @@ func (w *Worker) tasksToTake(r plane.Reply, self string) (mine []assign.Assignme
 		}
 	}
 
+	// Replacing the map forgets the tasks that are no longer planned for another peer.
 	w.plannedSince = waiting
 	if nextCheck > 0 {
 		w.requestStepIn(nextCheck)

@@ -241,6 +241,7 @@ func (w *Worker) Read(ctx context.Context, task, attempt uint64, from int64) (pi
 		live := w.outputs.live[name]
 		w.outputs.mu.Unlock()
 
+		// The channel is taken before the file is read, so that a write between the two is not missed.
 		var more <-chan struct{}
 		if live != nil {
 			live.mu.Lock()

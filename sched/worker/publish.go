@@ -86,6 +86,8 @@ func (w *Worker) publishOutDir(ctx context.Context, a *localAttempt, j *Job, op 
 			})
 		}
 	}
+
+	// The failure is not the program's, so the task may be tried again.
 	if err != nil {
 		markRefused(op, fault.Wrap("publish "+j.Task.Out, err))
 		op.NoRetry = false

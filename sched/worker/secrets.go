@@ -155,6 +155,7 @@ func (w *Worker) loadSecret(j *Job) error {
 		return err
 	}
 
+	// These two fields come from the log, and must survive the replacement of the spec.
 	private := j.Task.Private
 	home := j.Task.Home
 	j.Task.Spec = s.Spec

@@ -43,6 +43,7 @@ func (w *Worker) ensureSession(ctx context.Context, self string) (uint64, error)
 		return 0, fault.New("task take", fault.Unreachable, "the cluster does not answer")
 	}
 
+	// The session's time counts from before the proposal, so it ends here no later than in the cluster.
 	began := w.clock()
 	home := plane.WorkerHome(self)
 	res, err := w.opts.Daemon.Propose(ctx, &plane.Open{TTL: int64(sessionTTL), Owner: home, Home: home})
@@ -210,6 +211,7 @@ func (w *Worker) noteRenewal(id uint64, began, ttl time.Duration) (safe bool) {
 func (w *Worker) setDeadlineLocked() {
 	for _, a := range w.attempts {
 		if a.launched && a.Session == w.session && !a.isDone() {
+			// The duration is at least 1, because 0 would remove the deadline.
 			w.opts.Deadline(max(w.renewedAt+sessionTTL+w.extraTTL-killMargin-w.clock(), 1))
 			return
 		}

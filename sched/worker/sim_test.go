@@ -444,6 +444,7 @@ func play(t *testing.T, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 0))
 	l := newLab(t, 3)
 	submitted := map[uint64]plane.Spec{}
+
 	for range 40 {
 		switch h := l.hosts[r.IntN(3)]; r.IntN(8) {
 		case 0:
@@ -466,6 +467,7 @@ func play(t *testing.T, seed uint64) {
 		}
 		time.Sleep(time.Duration(r.IntN(2_000)) * time.Millisecond)
 	}
+
 	for id, s := range submitted {
 		x := l.wait(id)
 		want := plane.TaskDone

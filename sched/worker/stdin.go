@@ -122,6 +122,8 @@ func (f *Feed) appendChunkLocked(chunk StdinChunk) (int64, error) {
 	if chunk.From > f.next {
 		return f.next, fault.New("task input", fault.Invalid, "it goes on at %d, not at %d", f.next, chunk.From)
 	}
+
+	// A part that is sent again after a lost answer repeats bytes that are already here.
 	if known := f.next - chunk.From; known < int64(len(chunk.Data)) {
 		f.data = append(f.data, chunk.Data[known:]...)
 		f.next = chunk.From + int64(len(chunk.Data))

@@ -56,12 +56,16 @@ func onOwnThread(fn func() error) error {
 
 func switchThread(id *plane.Identity) error {
 	groups := append([]uint32{id.GID}, id.Groups...)
+
+	// Raw system calls change only this thread, while the wrappers of package syscall may change all threads.
 	_, _, errno := unix.RawSyscall(unix.SYS_SETGROUPS, uintptr(len(groups)), uintptr(unsafe.Pointer(&groups[0])), 0)
 	if errno != 0 {
 		return errno
 	}
 	unix.RawSyscall(unix.SYS_SETFSGID, uintptr(id.GID), 0, 0)
 	unix.RawSyscall(unix.SYS_SETFSUID, uintptr(id.UID), 0, 0)
+
+	// setfsuid reports no error. It returns the previous value, so a second call shows whether the first one worked.
 	if current, _, _ := unix.RawSyscall(unix.SYS_SETFSUID, uintptr(id.UID), 0, 0); uint32(current) != id.UID {
 		return unix.EPERM
 	}

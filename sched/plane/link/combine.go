@@ -66,6 +66,7 @@ type opCombiner struct {
 }
 
 func (c *opCombiner) propose(ctx context.Context, op plane.Op) (plane.Result, error) {
+	// An invalid op would make the log refuse all ops that are combined with it.
 	if err := plane.Check(op); err != nil {
 		return plane.Result{}, err
 	}

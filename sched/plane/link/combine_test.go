@@ -58,6 +58,7 @@ func TestCombineOps(t *testing.T) {
 			clocktest.Run(t, func(t *testing.T) {
 				s := &slow{Daemon: linktest.New(t).Peer("host-a"), old: old}
 				log := link.CombineOps(s)
+
 				const n = 20
 				propose := func(op func(i int) plane.Op) (rs [n]plane.Result, errs [n]error) {
 					var all sync.WaitGroup
@@ -70,6 +71,7 @@ func TestCombineOps(t *testing.T) {
 					all.Wait()
 					return rs, errs
 				}
+
 				tasks, errs := propose(func(i int) plane.Op {
 					op := job("a")
 					if i == 5 {
@@ -77,6 +79,7 @@ func TestCombineOps(t *testing.T) {
 					}
 					return op
 				})
+
 				var ids []uint64
 				for i, r := range tasks {
 					if i == 5 {
@@ -90,6 +93,7 @@ func TestCombineOps(t *testing.T) {
 					}
 					ids = append(ids, r.ID)
 				}
+
 				session, err := log.Propose(t.Context(), &plane.Open{TTL: int64(time.Minute)})
 				if err != nil {
 					t.Fatal(err)
@@ -99,11 +103,13 @@ func TestCombineOps(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
+
 				before := s.count()
 				_, errs = propose(func(i int) plane.Op { // the last one is too late
 					i = min(i, len(ids)-1)
 					return &plane.Finish{ID: ids[i], Token: taken.Tokens[i], Ending: plane.Ending{Cause: plane.Exited}}
 				})
+
 				late := 0
 				for _, err := range errs {
 					if fault.KindOf(err) == fault.Stale {
@@ -115,6 +121,7 @@ func TestCombineOps(t *testing.T) {
 				if got := s.count() - before; late == 0 || (!old && got != 2) || (old && got < n) {
 					t.Errorf("%d late ends, %d proposals", late, got)
 				}
+
 				for _, id := range ids {
 					r, _, err := log.Ask(t.Context(), plane.Ask{What: plane.AskTask, Number: id}, false)
 					if err != nil || r.Tasks[0].State != plane.TaskDone {

@@ -69,6 +69,8 @@ func (c *Cipher) Local(ctx context.Context) (*crypt.LocalCipher, error) {
 	ctx, cancel := context.WithTimeout(ctx, keyFetchTimeout)
 	defer cancel()
 	k, err := c.r.fetchLocalKey(ctx)
+
+	// Without a cipher there is nothing to fall back on, so wait for a daemon that is restarting.
 	for local == nil && errors.Is(err, fault.Unreachable) && ctx.Err() == nil {
 		clock.Sleep(ctx, keyRetryDelay)
 		k, err = c.r.fetchLocalKey(ctx)

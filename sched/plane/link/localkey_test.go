@@ -37,6 +37,7 @@ func TestTheDaemonHasTheKey(t *testing.T) {
 			ended := make(chan struct{})
 			go func() { defer close(ended); s.Serve(l) }()
 			defer func() { s.Close(); <-ended }()
+
 			cipher := Dial(dir).Cipher()
 			local, err := cipher.Local(t.Context())
 			if err != nil || local.Enabled() != c.on {
@@ -48,10 +49,12 @@ func TestTheDaemonHasTheKey(t *testing.T) {
 				}
 				return
 			}
+
 			sealed := crypt.NewLocalCipher(crypt.Key{7}).Seal(nil, []byte("text"), nil)
 			if b, err := local.Open(nil, sealed, nil); err != nil || string(b) != "text" {
 				t.Errorf("another key: %v", err)
 			}
+
 			s.Close()
 			if again, err := cipher.Local(t.Context()); err != nil || again != local {
 				t.Errorf("after the end of the daemon: %v", err)

@@ -38,6 +38,7 @@ func TestSettle(t *testing.T) {
 	if err := unix.Access(filepath.Join(top, "cgroup.procs"), unix.W_OK); err != nil {
 		testenv.Lacks(t, testenv.UnifiedGroups, err)
 	}
+
 	group := filepath.Join(top, fmt.Sprintf("dfs-test.%d", os.Getpid()))
 	if err := os.Mkdir(group, 0o755); err != nil {
 		testenv.Lacks(t, testenv.UnifiedGroups, err)
@@ -52,6 +53,7 @@ func TestSettle(t *testing.T) {
 		}
 		t.Error("the group is still there")
 	})
+
 	start := func() (finish func() string) {
 		cmd := exec.Command("/proc/self/exe")
 		cmd.Env = append(os.Environ(), settles+"=1")
@@ -73,6 +75,7 @@ func TestSettle(t *testing.T) {
 			return strings.TrimSpace(out.String())
 		}
 	}
+
 	first, second := start(), start()
 	if got := first(); got != filepath.Base(group) {
 		t.Errorf("with company it is in %s", got)

@@ -25,6 +25,8 @@ func Main() int {
 		}
 
 		tree, err := files.Open(string(m.Run.Dir), m.Run.Binds)
+
+		// Confinement lasts for good. The pool gives a used worker only programs with the same binds, user and memory.
 		if err == nil && !confined {
 			err = jail.Confine(m.Run.Binds, m.Run.Memory, m.Run.As, m.Run.Umask)
 			confined = err == nil

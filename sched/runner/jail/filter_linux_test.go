@@ -61,6 +61,7 @@ func TestFilterOfEveryNumber(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		want := map[int]uint32{unix.SYS_CLONE3: absent}
 		args := map[int][3]uint64{}
 		for _, c := range calls {
@@ -83,6 +84,7 @@ func TestFilterOfEveryNumber(t *testing.T) {
 				args[nr] = forbidden
 			}
 		}
+
 		for nr := range 2 * firstUnknownCall {
 			verdict, listed := want[nr]
 			if !listed {

@@ -45,9 +45,11 @@ func TestRemedies(t *testing.T) {
 		}
 		return files
 	}
+
 	noble := map[string]string{release: "6.8.0-31-generic\n", osRelease: "ID=ubuntu\nVERSION_ID=\"24.04\"\n",
 		restricted: "1\n", label: "unconfined\n", controllers: "cpuset cpu io memory hugetlb pids rdma misc\n"}
 	profiled := map[string]string{release: "6.8.0-31-generic\n", restricted: "1\n", label: "dfsplane (unconfined)\n"}
+
 	for _, c := range []struct {
 		name    string
 		machine fake

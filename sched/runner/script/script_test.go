@@ -29,6 +29,7 @@ func TestRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer tree.Close()
+
 	for _, c := range []struct {
 		program, result, err string // err is a part of the error
 		end                  protocol.EndReason
@@ -74,6 +75,7 @@ func TestRun(t *testing.T) {
 			t.Errorf("%s: %d bytes of traceback", c.program, len(d.Err))
 		}
 	}
+
 	if _, err := os.Stat(dir + "/log"); err == nil {
 		t.Error("the log was not removed")
 	}
