@@ -116,6 +116,7 @@ func printBackupStatus(ctx context.Context, w io.Writer, client *admin.Client, s
 		return
 	}
 
+	// Other users are refused the details, and get the lines without directories.
 	details, _ := client.Backups(ctx)
 	for _, s := range statuses {
 		subject := s.ID
@@ -153,6 +154,8 @@ made the backup is gone.`,
 
 	c.RunE = func(c *cobra.Command, args []string) error {
 		client, dir, err := x.resolvePath(c, args[0])
+
+		// The argument may be an id instead of a path in a mount. Then the selected peer is asked.
 		if err != nil || (!x.pathInMount && !filepath.IsAbs(args[0])) {
 			if client, err = x.client(c); err != nil {
 				return err

@@ -51,6 +51,9 @@ before you send it. If the daemon does not answer, the archive has the versions 
 		ctx, cancel := context.WithTimeout(c.Context(), bundlePartTimeout)
 		defer cancel()
 		st, statusErr := client.Status(ctx)
+
+		// A daemon that does not answer is a reason to make an archive, so only a missing peer or Ctrl-C ends the
+		// command.
 		if statusErr != nil && (peerconf.HasNoPeer(client.Data()) || c.Context().Err() != nil) {
 			return hintIfNotRunning(client, statusErr)
 		}

@@ -172,6 +172,8 @@ remove refuses that if some data has no other good copy. Nothing on such a disk 
 		}
 		req.ForceLost = *force
 		d, err := beginDiskRemoval(ctx, client, req, c.ErrOrStderr())
+
+		// If no disk has that directory, an argument of hexadecimal digits is tried as an id.
 		if fault.KindOf(err) == fault.NotExist && strings.Trim(args[0], "0123456789abcdefABCDEF") == "" {
 			req.Path = strings.ToLower(args[0])
 			d, err = beginDiskRemoval(ctx, client, req, c.ErrOrStderr())
@@ -239,6 +241,8 @@ func followDiskRemoval(ctx context.Context, client *admin.Client, d admin.Disk, 
 
 		own := doc.Peers[0].Disks
 		i := slices.IndexFunc(own, func(now admin.Disk) bool { return now.ID == d.ID })
+
+		// A disk that is no longer listed has been removed.
 		if i < 0 {
 			return admin.Disk{Schema: d.Schema, ID: d.ID, Path: d.Path, State: admin.DiskRemoved,
 				MovedBytes: d.MovedBytes + d.StoredBytes}, nil

@@ -31,6 +31,8 @@ counts once. Directories that you may not list are left out.`,
 
 		arg := append(args, ".")[0]
 		client, dir, err := x.resolvePath(c, arg)
+
+		// If the current directory is in no mount, the command describes the whole drive.
 		if len(args) == 0 && fault.KindOf(err) == fault.NotExist {
 			dir = "/"
 			client, err = x.client(c)

@@ -67,11 +67,13 @@ func TestStatus(t *testing.T) {
 	if code != 0 || !strings.HasPrefix(out, "amber-otter is healthy\n") || errs != "" {
 		t.Errorf("%d %q %q", code, out, errs)
 	}
+
 	code, out, _ = b.ctl(t, "status", "--data", b.data, "--json")
 	var st admin.Status
 	if err := json.Unmarshal([]byte(out), &st); err != nil || code != 0 || st.Schema != 1 {
 		t.Errorf("%d %v %s", code, err, out)
 	}
+
 	b.fake.Change(func(s *admin.Status) {
 		s.Cluster.Health = admin.Degraded
 		s.Cluster.Reason = "host-b is away"
@@ -81,6 +83,7 @@ func TestStatus(t *testing.T) {
 		errs != "" {
 		t.Errorf("degraded: %d %v %s %s", code, err, out, errs)
 	}
+
 	b.fake.Change(func(s *admin.Status) {
 		s.Cluster.Health = admin.Healthy
 		s.Cluster.Reason = ""
@@ -91,6 +94,7 @@ func TestStatus(t *testing.T) {
 		!strings.Contains(out, "\nformat level 1: host-b runs an older dfs\n") {
 		t.Errorf("held back: %d %q %q", code, out, errs)
 	}
+
 	b.fake.Change(func(s *admin.Status) {
 		s.Cluster.DataKey = 1
 		s.Peers = []admin.PeerStatus{{Name: "a", PrivateKey: admin.KeyPlain}, {Name: "b", PrivateKey: admin.KeyLocked},

@@ -175,6 +175,7 @@ func (x *app) awaitPins(
 			return cmp.Or(x.showPins(c, doc, nil), err)
 		}
 
+		// Progress appears only once the polls have slowed down, so a short wait prints none.
 		if pause == pinPollMax {
 			line.show(formatPinProgress(atStart, sumOfPins(doc), time.Since(began)))
 		}

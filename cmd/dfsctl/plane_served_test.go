@@ -165,6 +165,7 @@ func TestQueues(t *testing.T) {
 	s.want(0, "created dead\n", "queue", "create", "dead")
 	s.want(0, "created q\n", "queue", "create", "q", "--tries", "2", "--dead", "dead", "--max", "3")
 	s.want(cli.TimedOut, "", "queue", "receive", "q", "--timeout", "0")
+
 	s.want(0, "sent as message ", "queue", "send", "q", "one", "--key", "k1")
 	s.want(0, "was sent before, as message ", "queue", "send", "q", "one", "--key", "k1")
 	s.want(0, "q has 1 messages ready, 0 in flight\n", "queue", "peek", "q")
@@ -177,10 +178,12 @@ func TestQueues(t *testing.T) {
 	s.want(0, "extended\n", "queue", "extend", "q", receipt())
 	s.want(0, "given back\n", "queue", "back", "q", receipt())
 	s.want(cli.Conflict, "", "queue", "ack", "q", receipt())
+
 	if code, out, _ := s.ctl("queue", "receive", "q", "--", "sh", "-c", "cat; exit 3"); code != 3 || out != "one" {
 		t.Errorf("%d %q", code, out)
 	}
 	s.want(0, "one\n", "queue", "receive", "dead", "--ack") // the second delivery has failed
+
 	for _, text := range []string{"a", "b", "c"} {
 		s.want(0, "", "queue", "send", "q", text)
 	}
@@ -188,6 +191,7 @@ func TestQueues(t *testing.T) {
 	for _, text := range []string{"a", "b", "c"} {
 		s.want(0, text+"\n", "queue", "receive", "q", "--ack")
 	}
+
 	got := make(chan string)
 	go func() {
 		_, out, errs := s.ctl("queue", "receive", "q", "--timeout", "20s", "--ack")
@@ -201,15 +205,18 @@ func TestQueues(t *testing.T) {
 		_, out, _ := s.ctl("queue", "list", "--json")
 		return strings.Contains(out, `"subscribers":1`)
 	})
+
 	s.want(0, "sent 1 copies\n", "queue", "broadcast", "q", "all")
 	s.want(0, "sent 1 copies\n", "queue", "broadcast", "q", "again")
 	if out := <-got; out != "all\nagain\n" {
 		t.Errorf("%q", out)
 	}
+
 	s.want(0, "", "queue", "send", "q", "late")
 	if out := <-got; out != "late\n" {
 		t.Errorf("%q", out)
 	}
+
 	// A message that is not acknowledged in time goes to another receiver.
 	s.want(0, "", "queue", "send", "q", "slow")
 	began := time.Now()
@@ -218,6 +225,7 @@ func TestQueues(t *testing.T) {
 	if took := time.Since(began); took < time.Second {
 		t.Errorf("the message came back after %v", took)
 	}
+
 	s.want(cli.TimedOut, "", "queue", "receive", "q", "--timeout", "0")
 	s.want(cli.Conflict, "", "queue", "delete", "q")
 	s.want(0, "deleted q\n", "queue", "delete", "q", "--force")

@@ -54,10 +54,12 @@ func newSlowSidecar(t *testing.T, verb string) sidecar {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	l, err := localrpc.Listen(s.data, control.SocketName)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -65,6 +67,7 @@ func newSlowSidecar(t *testing.T, verb string) sidecar {
 			t.Error(err)
 		}
 	})
+
 	service := control.New(link.Dial(s.data), nil)
 	programs, err := runner.New(runner.Options{})
 	if err != nil {
@@ -73,6 +76,7 @@ func newSlowSidecar(t *testing.T, verb string) sidecar {
 	tasks := worker.New(worker.Options{Daemon: link.Dial(s.data), Launcher: launch.New(programs, service),
 		Dir: filepath.Join(s.data, "tasks")})
 	service.Work(tasks)
+
 	mux := http.NewServeMux()
 	service.Register(mux)
 	srv := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -81,6 +85,7 @@ func newSlowSidecar(t *testing.T, verb string) sidecar {
 		}
 		localrpc.LimitRequestTime(mux).ServeHTTP(w, r)
 	})}
+
 	for _, run := range []func(context.Context) error{service.Run, tasks.Run, programs.Run} {
 		wg.Go(func() {
 			if err := run(ctx); err != nil {

@@ -113,6 +113,7 @@ func parseDirLimits(text string) (l admin.QuotaLimits, err error) {
 			return l, human.FractionError("quota", part)
 		}
 
+		// The value is bad, the name is unknown, or the limit is named for the second time.
 		if err != nil || limit == nil || *limit != nil {
 			return l, fault.New("quota", fault.Invalid,
 				"%q: for a directory write bytes=100G,files=50000 or bytes=none; name each limit once", part)

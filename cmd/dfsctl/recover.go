@@ -113,6 +113,8 @@ func isFullMember(st admin.Status) bool {
 
 func printRecovery(w io.Writer, r admin.Recovery) {
 	different := strings.Join(r.Different, ", ")
+
+	// Peers with a different history get a line of their own, so they are not listed as unreachable too.
 	r.Unreachable = slices.DeleteFunc(slices.Clone(r.Unreachable),
 		func(name string) bool { return slices.Contains(r.Different, name) })
 

@@ -47,6 +47,7 @@ def main():
             print(i)
 `)
 	const needsMore = "MiB of memory free, the task may need 104857600\n"
+
 	for _, x := range []struct {
 		name string
 		code int
@@ -69,9 +70,11 @@ def main():
 		} else {
 			until(t, a.errs.shows(needsMore))
 		}
+
 		x.end(a)
 		io.Copy(io.Discard, a.out) // an error: it is closed
 		a.Wait()
+
 		said := noPython.ReplaceAllString(a.errs.text.String(), "")
 		if x.args == nil {
 			said = withoutMachineNotes(said, began)

@@ -123,6 +123,7 @@ func (d *servedDir) open() (*os.Root, error) {
 		return nil, err
 	}
 
+	// If the mount has changed meanwhile, the open may have reached the local directory beneath it.
 	if after := d.currentMount(); after == nil || *after != *before {
 		root.Close()
 		return nil, errNotMounted

@@ -112,10 +112,12 @@ func TestWebDAVService(t *testing.T) {
 	t.Cleanup(func() { systemd.MachineUnits = machine })
 	t.Setenv("XDG_CONFIG_HOME", tools)
 	t.Setenv("PATH", tools+":"+os.Getenv("PATH"))
+
 	dir := filepath.Join(b.mnt, "a 100% $x\nUser=b")
 	succeed(t, os.Mkdir(dir, 0o755), os.WriteFile(filepath.Join(tools, "systemctl"), []byte(`#!/bin/sh
 		case "$*" in *restart*) ! grep -q 127.0.0.1:1 "$XDG_CONFIG_HOME"/systemd/user/*;; esac`), 0o755),
 		os.WriteFile(filepath.Join(tools, "journalctl"), []byte("#!/bin/sh\necho 'dfsctl: in use\nnext: x'"), 0o755))
+
 	run := func(code int, says string, flags ...string) (unit, out string) {
 		t.Helper()
 		out = b.expect(t, code, says, append([]string{"serve", "webdav", dir}, flags...)...)
@@ -126,11 +128,13 @@ func TestWebDAVService(t *testing.T) {
 		}
 		return unit, out
 	}
+
 	run(cli.NotFound, "has none", "--uninstall")
 	run(cli.Usage, "fixed port", "--install", "--listen", "127.0.0.1:0")
 	if unit, _ := run(cli.Failed, "in use", "--install", "--listen", "127.0.0.1:1"); unit != "" {
 		t.Errorf("a failed service stays: %s", unit)
 	}
+
 	unit, out := run(cli.OK, "https://127.0.0.1:7422/", "--install", "--listen", "127.0.0.1", "--read-only")
 	files, _ := filepath.Glob(filepath.Join(tools, "dfs", "webdav", "*", "password"))
 	if len(files) != 1 {
@@ -141,9 +145,11 @@ func TestWebDAVService(t *testing.T) {
 		!strings.Contains(unit, `/a 100%% $$x\x0aUser=b" --listen 127.0.0.1:7422 --state /`) {
 		t.Errorf("%v\n%s%s", err, unit, out)
 	}
+
 	if after, _ := run(cli.Failed, "in use", "--install", "--listen", "127.0.0.1:1"); after != unit {
 		t.Errorf("the earlier service is not back: %s", after)
 	}
+
 	succeed(t, os.Remove(dir))
 	if unit, _ := run(cli.OK, "no longer served", "--uninstall"); unit != "" {
 		t.Errorf("the service stays: %s", unit)

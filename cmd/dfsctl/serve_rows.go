@@ -148,6 +148,7 @@ func serverFor(c *cobra.Command, row access.Credential) (knownServer, error) {
 				"start it without --read-only")
 		}
 	}
+	// The longest path belongs to the nearest server above the row's path.
 	slices.SortFunc(all, func(a, b knownServer) int { return len(b.Path) - len(a.Path) })
 	at := slices.IndexFunc(all, knownServer.isRunning)
 	if at < 0 {

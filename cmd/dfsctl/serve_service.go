@@ -89,6 +89,8 @@ func (s *webdavServer) install(c *cobra.Command) error {
 	if err != nil {
 		return err
 	}
+
+	// The service's own process may hold the lock, because the installation replaces it.
 	if pid := pidlock.Holder(s.lockFile()); pid != 0 && strconv.Itoa(pid) != properties["MainPID"] {
 		return s.errAlreadyServed()
 	}

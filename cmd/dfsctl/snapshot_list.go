@@ -122,6 +122,8 @@ func (x *app) snapshotDiffCmd() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
+			// Text is printed page by page, while JSON needs all changes in one document.
 			if !x.json {
 				printDifferences(c.OutOrStdout(), page, after == nil)
 			} else if after == nil {

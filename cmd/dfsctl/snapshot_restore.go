@@ -87,6 +87,7 @@ With --skip-damaged, the same goes for files whose bytes are lost.` + addsNoRead
 			return err
 		}
 
+		// The check comes before the restore, because afterwards the path exists in any case.
 		_, statErr := os.Lstat(p.localPath(admin.Path(p.path)))
 		doc, err := restoreVersion(c, p, v, *to, *skipDamaged)
 		if err != nil {

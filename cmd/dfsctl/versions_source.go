@@ -55,6 +55,7 @@ func (r restoreRun) restoreMissing(s admin.Sources) error {
 		}
 	}
 
+	// If the user lacks the rights for the entry in the trash, a snapshot may still have a readable copy.
 	if s.Trash != nil {
 		if err := r.restoreFromTrash(s); s.Snapshot == nil || !errors.Is(err, fault.Permission) {
 			return err

@@ -115,6 +115,8 @@ func waitFor(ctx context.Context, client *admin.Client, state, path string, time
 		if err == nil {
 			asked := time.Now()
 			err = client.Wait(answerCtx, state, path, left)
+
+			// A timeout that comes before the time is over is not the end of this wait, so the request is repeated.
 			restarts := fault.KindOf(err) == fault.Timeout && (left == 0 || time.Since(asked) < left)
 			if fault.KindOf(err) != fault.Unreachable && !restarts {
 				return err

@@ -89,6 +89,8 @@ func (w *watchRun) run(c *cobra.Command) error {
 		w.req = admin.WatchAsk{Path: doc.Path, From: doc.Next, Wait: watchRequestWait, Again: true}
 		for _, e := range doc.Events {
 			printFileEvent(c, out, e)
+
+			// Without a limit the count goes below zero, and never reaches it again.
 			w.count--
 			if w.count == 0 {
 				return out.Flush()

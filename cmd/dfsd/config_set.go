@@ -76,6 +76,8 @@ func changeConfig(c *cobra.Command, ch peerconf.SettingsChange) error {
 	defer cancel()
 	req := upsocket.ChangeRequest{Reload: upsocket.ReloadRequest{ID: time.Now().UnixNano()}, Change: ch}
 	var outcome upsocket.ChangeOutcome
+
+	// A running peer stores the change itself, because only it knows its flags and variables.
 	if answers {
 		err = peerconf.UpClient(data).PostJSON(ctx, "set", req, &outcome)
 	} else {

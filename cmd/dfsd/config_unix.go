@@ -36,6 +36,7 @@ func becomeOwner(data string) error {
 		}
 	}
 
+	// The user changes last, because only root may change the groups.
 	return fault.WrapKind("config", fault.Permission, errors.Join(os.Setenv("HOME", home),
 		os.Unsetenv("XDG_CONFIG_HOME"), syscall.Setgroups(groups), syscall.Setgid(group), syscall.Setuid(int(st.Uid))))
 }

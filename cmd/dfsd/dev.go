@@ -238,6 +238,7 @@ func (d *devCluster) startPeers(ctx, peersCtx context.Context, n int) error {
 			"%s lock --data %s --remove", d.commandName("dfsd"), d.displayDataDir(1))
 	}
 
+	// All existing peers start before the first wait, because none of them serves without a majority.
 	for _, i := range known {
 		if err := d.startPeer(peersCtx, i, ""); err != nil {
 			return err
@@ -252,6 +253,8 @@ func (d *devCluster) startPeers(ctx, peersCtx context.Context, n int) error {
 
 	for _, i := range fresh {
 		token := ""
+
+		// The first peer of a new drive creates the cluster. Every other new peer joins with a token.
 		if len(known) > 0 || i != fresh[0] {
 			from := 1
 			if len(known) > 0 {
@@ -490,6 +493,7 @@ func (d *devCluster) detachMounts() {
 
 // stopPeer ends the processes that run on data, however they were started.
 func stopPeer(data string) error {
+	// The supervisor ends first, so that it cannot restart the daemon.
 	for _, lock := range []string{peerconf.UpLock, peerdir.ServeLock} {
 		path := filepath.Join(data, lock)
 		pid := pidlock.HolderToSignal(path)

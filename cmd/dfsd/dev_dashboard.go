@@ -54,6 +54,7 @@ func (d *devCluster) serveDashboard(ctx context.Context, i int, atTerminal bool)
 		fmt.Fprintf(d.out, "See the dashboard: %s\n", links.Text())
 		return true
 	}
+	// Closing the pipe ends the wait for a first link that does not come.
 	timeout := time.AfterFunc(devDashboardTimeout, func() { output.Close() })
 	defer timeout.Stop()
 	serves := printLink()

@@ -92,6 +92,8 @@ func (d *devCluster) clearMountPoint(i int) error {
 	}
 
 	point := d.realMountDir(i)
+
+	// Several dead mounts may be stacked on one point.
 	for mounttab.IsDead(point) {
 		if err := mounttab.Detach(point); err != nil {
 			return err

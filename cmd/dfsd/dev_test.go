@@ -167,11 +167,13 @@ func TestTheRelayMayNotLeave(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- server.Run(ctx, f) }()
 	defer func() { cancel(); <-ended }()
 	client := admin.NewClient(data)
+
 	for _, c := range []struct {
 		links   []string
 		refused bool
@@ -187,6 +189,7 @@ func TestTheRelayMayNotLeave(t *testing.T) {
 					State: "alive", Link: link})
 			}
 		})
+
 		st, err := client.Status(t.Context())
 		if err != nil {
 			t.Fatal(err)
@@ -195,6 +198,7 @@ func TestTheRelayMayNotLeave(t *testing.T) {
 			t.Errorf("%v: %v", c.links, err)
 		}
 	}
+
 	leave := rootCommand()
 	leave.SetArgs([]string{"leave", "--data", data})
 	var errs strings.Builder

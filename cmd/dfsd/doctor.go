@@ -183,6 +183,7 @@ func examinePeer(ctx context.Context, cfg peerconf.Config) []checkResult {
 		}
 	}
 
+	// A running peer holds its own ports, so only those of a stopped peer are tried.
 	if running {
 		return append(results, examineRunning(ctx, cfg.Data)...)
 	}

@@ -44,6 +44,8 @@ func putAside(c *cobra.Command, data string, yes bool) error {
 
 	peerdir.DetachOwnMounts(data, point, cli.NewLog(slog.LevelWarn))
 	keepNames := []string{peerconf.UpLock, peerconf.ServiceLog, "lost+found"}
+
+	// A mount point inside the data directory stays where it is.
 	if inner, ok := strings.CutPrefix(point, data+string(filepath.Separator)); ok {
 		top, _, _ := strings.Cut(inner, string(filepath.Separator))
 		keepNames = append(keepNames, top)

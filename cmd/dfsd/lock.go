@@ -230,6 +230,8 @@ func (l *keyLockChange) setSecret(file string, only bool) (err error) {
 		slots = keylock.Slots{}
 	}
 	slots = slots.With(l.dir.Lock, s.kind, s.text, keyLockCost, time.Now())
+
+	// The slots are saved first: files that are encrypted with an unsaved key could never be opened.
 	if err := l.dir.SaveSlots(slots); err != nil {
 		return err
 	}
@@ -300,6 +302,7 @@ func (l *keyLockChange) rememberKeyFile(file string) error {
 		return err
 	}
 
+	// The environment and dfsd.toml override the remembered flags, and may still name another key file.
 	effective, _, err := peerconf.Resolve(l.data, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
 	if err == nil && effective.UnlockFile != file {
 		fmt.Fprintf(l.c.OutOrStdout(), "change %s in dfsd.toml or in the environment, which say %s\n", name,

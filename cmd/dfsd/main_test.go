@@ -85,6 +85,7 @@ func newFake(ctx context.Context, cfg supervisor.DaemonConfig, log *slog.Logger)
 			return nil, err
 		}
 	}
+
 	switch {
 	case err == nil:
 	case cfg.Token == "wrong":
@@ -109,6 +110,7 @@ func newFake(ctx context.Context, cfg supervisor.DaemonConfig, log *slog.Logger)
 			return nil, err
 		}
 	}
+
 	f := admintest.New(cfg.Data, cfg.Mount)
 	f.Change(func(s *admin.Status) {
 		s.Self.Name = cfg.Name
@@ -125,6 +127,7 @@ func newFake(ctx context.Context, cfg supervisor.DaemonConfig, log *slog.Logger)
 			s.Peers = append(s.Peers, other)
 		}
 	})
+
 	if cfg.Token == "waits" {
 		return &waitingDaemon{fakeDaemon: fakeDaemon{f}, asked: filepath.Join(cfg.Data, askedTwice)}, nil
 	}

@@ -73,6 +73,7 @@ func boundHeap(ctx context.Context, env peerconf.EnvLookup) {
 
 // afterCollections calls fn after each garbage collection, until ctx ends.
 func afterCollections(ctx context.Context, fn func()) {
+	// The object is unreachable at once, so the next collection runs its cleanup.
 	runtime.AddCleanup(new(*byte), func(struct{}) {
 		if ctx.Err() == nil {
 			afterCollections(ctx, fn)

@@ -65,6 +65,8 @@ func installService(c *cobra.Command, token string) error {
 
 	began := time.Now()
 	verb := "restart"
+
+	// A reload keeps the mount, so it is tried before a restart.
 	if keepsMount(props, data) {
 		if err := upsocket.Reload(c.Context(), io.Discard, data); err == nil {
 			verb = "start"
@@ -146,6 +148,8 @@ func (s peerUnit) startAndWait(ctx context.Context, verb, data string, out io.Wr
 		}
 		mainPID = cmp.Or(mainPID, props["MainPID"])
 		state := props["ActiveState"]
+
+		// Another main process means that the peer has ended and systemd has started it again.
 		if state != "deactivating" && (state != "active" || props["MainPID"] != mainPID) {
 			return st, fault.New("service", fault.Other, "the peer ended before it served")
 		}

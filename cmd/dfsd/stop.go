@@ -47,6 +47,7 @@ stop fails if writes are lost, such as those to a file that was still open while
 			return cli.Hint(fault.New("stop", fault.NotExist, "no peer runs in %s", data), findPeersHint)
 		}
 
+		// Only the running daemon knows the cost, so it is asked before the stop.
 		cost := costOfStop(c.Context(), data)
 		if err := stopPeer(data); err != nil {
 			return err

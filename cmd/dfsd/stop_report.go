@@ -31,6 +31,7 @@ func startStopReports(ctx context.Context, d Daemon, data string, log *slog.Logg
 		case <-running.Done():
 		}
 
+		// Interim reports tell how far the stop came if the process is killed before its end.
 		for clock.Sleep(running, stopReportInterval) {
 			_ = peerdir.StopReport(d.Remainder()).Save(data)
 		}

@@ -91,6 +91,8 @@ func runUp(c *cobra.Command, token string) (err error) {
 	}
 
 	addrs := tokenAddresses(data, token)
+
+	// A member that joins its own cluster again only takes the addresses from the token.
 	if len(addrs) > 0 && peerdir.HasIdentity(data) {
 		if peerdir.IsRunning(data) {
 			return sendAddresses(c, data, addrs, remembered)

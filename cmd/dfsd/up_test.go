@@ -253,6 +253,7 @@ func TestErrorsAtTheStart(t *testing.T) {
 		!strings.Contains(r.err.String(), "next: dfsd join TOKEN --mount ~/dfs\n") {
 		t.Errorf("up with a token: %s", &r.err)
 	}
+
 	if r := start(t, dir, "", "status"); r.end(t) != cli.Usage ||
 		!strings.Contains(r.err.String(), "next: dfsctl status\n") {
 		t.Errorf("a command of dfsctl: %s", &r.err)
@@ -260,12 +261,14 @@ func TestErrorsAtTheStart(t *testing.T) {
 	if missing := cli.UnlistedCommands(rootCommand()); len(missing) > 0 {
 		t.Errorf("dfsctl does not know that dfsd has %v", missing)
 	}
+
 	if r := start(t, dir, "", "up", "--nonsense"); r.end(t) != cli.Usage {
 		t.Errorf("unknown flag: %s", &r.err)
 	}
 	if r := start(t, dir, "", "service", "repair"); r.end(t) != cli.Usage {
 		t.Errorf("unknown command: %s", &r.err)
 	}
+
 	if err := os.Remove(filepath.Join(dir, "dfsplane")); err != nil {
 		t.Fatal(err)
 	}
@@ -274,8 +277,10 @@ func TestErrorsAtTheStart(t *testing.T) {
 		!strings.Contains(r.err.String(), "--plane off") {
 		t.Errorf("no sidecar: %s", &r.err)
 	}
+
 	r := start(t, dir, "", args("up", data, "--plane", "off")...)
 	eventually(t, "a start without the sidecar", func() bool { return r.stdout() != "" })
+
 	// The status page's port is taken.
 	st, err := admin.NewClient(data).Status(t.Context())
 	if err != nil {

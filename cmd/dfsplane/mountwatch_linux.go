@@ -21,6 +21,7 @@ func watchMount(ctx context.Context, _ func() string, changed func()) error {
 		return err
 	}
 	defer unix.Close(end[0])
+	// Closing the pipe wakes the poll, which knows no context.
 	context.AfterFunc(ctx, func() { unix.Close(end[1]) })
 	for {
 		unix.Poll([]unix.PollFd{{Fd: int32(table), Events: unix.POLLPRI}, {Fd: int32(end[0])}}, -1)

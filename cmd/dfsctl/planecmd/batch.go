@@ -201,6 +201,8 @@ func forEachJSONObject(text []byte, fn func(json.RawMessage) error) error {
 			err = fn(object)
 		}
 
+		// Only mistakes in the JSON or in a task's description get the number of the line. Other errors keep their
+		// kind.
 		if specErr := taskSpecError(""); err != nil && (object == nil || errors.As(err, &specErr)) {
 			return fault.New("task batch", fault.Invalid, "line %d: %v", lineNumber, err)
 		}

@@ -196,11 +196,15 @@ func (e *eachRun) submitAll(b *batchWatcher, i *interruptHandler, jobs int) (ref
 
 	for next := 0; ; {
 		room := window - len(b.openIDs())
+
+		// Without --jobs, the window is refilled only when it is half empty, so that tasks go in few large batches.
 		worthIt := (room > 0 && jobs > 0) || room > window/2
 		if worthIt && next < len(e.inputs) && refusal == nil && !e.closed && b.counts["cancelled"] == 0 {
 			from := next
 			next = min(next+room, len(e.inputs))
 			refusal = b.add(func() ([]string, error) { return e.submit(b.client, i, from, next) })
+
+			// The new request is in place before the earlier one ends, so the tasks are watched at every moment.
 			earlier := detach
 			detach = attachTasks(e.c, b.openIDs())
 			earlier()

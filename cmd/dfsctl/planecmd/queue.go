@@ -171,6 +171,8 @@ in the check; the message then belongs to the process, and is given back when th
 		if err != nil {
 			return err
 		}
+
+		// In the request, 0 would mean for ever, so an explicit --timeout 0 is sent as a negative time.
 		if *timeout != "" && req.Timeout == 0 {
 			req.Timeout = -1
 		}

@@ -123,6 +123,8 @@ func (a *inputSender) send(ctx context.Context, id string) {
 		if !a.feed(ctx, &req) {
 			return
 		}
+
+		// The task has accepted only a part, so the rest is sent before more input is read.
 		if len(req.Data) > 0 {
 			continue
 		}

@@ -89,6 +89,7 @@ func followTasks(c *cobra.Command, ids []string, printResults bool,
 		}
 		return nil
 	})
+
 	if signalled {
 		code = exitCancelled
 	}
@@ -138,6 +139,9 @@ func (v *outputViewer) streamFrom(c *cobra.Command, req control.OutputAsk) (_ co
 	for {
 		ctx := c.Context()
 		cancel := func() {}
+
+		// The first request gets a time limit, because it would otherwise wait in silence for a task that does not
+		// start.
 		if v.explainAfter > 0 {
 			ctx, cancel = context.WithTimeout(ctx, v.explainAfter)
 			v.explainAfter = 0

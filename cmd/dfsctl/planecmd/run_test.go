@@ -75,10 +75,12 @@ func TestDirectoryOfABatch(t *testing.T) {
 	c := &cobra.Command{}
 	c.SetContext(t.Context())
 	c.Flags().String("data", "", "")
+
 	b, err := x.readBatch(c, strings.NewReader(`{"command": ["true"]}`+"\n"+`{"command": ["true"], "cached": true}`))
 	if err != nil || len(b.Tasks) != 2 || b.Tasks[0].Dir != "/" || b.Tasks[1].Dir != "" {
 		t.Errorf("%+v, %v", b, err)
 	}
+
 	other := t.TempDir() // another peer of this machine gets the task
 	c.Flags().Set("data", other)
 	its := identity.NewClusterID()
@@ -95,12 +97,14 @@ func TestDirectoryOfABatch(t *testing.T) {
 			t.Errorf("the same cluster %v: %+v, %v", cluster == its, b, err)
 		}
 	}
+
 	program := script(t, "x = 1\n")
 	line := fmt.Sprintf("{%q: %q}\n", "file", program)
 	b, err = x.readBatch(c, strings.NewReader(line+line))
 	if err != nil || len(b.Tasks) != 2 || b.Tasks[1].Program != nil || string(b.Programs[program]) != "x = 1\n" {
 		t.Errorf("a program is not sent once: %+v, %v", b, err)
 	}
+
 	if _, err = x.readBatch(c,
 		strings.NewReader(`{"command": ["true"], "patience": "5s"}`)); cli.ExitCode(err) != cli.Usage {
 		t.Errorf("a field that nobody knows: %v", err)

@@ -227,6 +227,8 @@ func writeWaitingChart(w io.Writer, c cpu.Comparison, width int) {
 		for _, p := range e.Result.Processes {
 			curves[i].add(p.Completion-p.Turnaround-first, p.Completion-first, 1)
 		}
+
+		// A task waits from its arrival to its completion, except while it runs.
 		for _, s := range e.Result.Gantt {
 			if s.Kind == cpu.Run {
 				curves[i].add(s.Start-first, s.End-first, -1)

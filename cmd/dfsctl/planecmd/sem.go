@@ -167,6 +167,8 @@ Only "sem signal --add" adds a new one. No grant is left, so there is no token.`
 
 		err = runCommand(c, command, nil, fmt.Sprintf("DFS_TOKEN=%d", g.Token),
 			processVariable+"="+g.Process)
+
+		// The permit goes back even after Ctrl-C, and whether or not the command has succeeded.
 		_, serr := callPlaneUncancelled[control.SemaphoreInfo](c, "sem/signal",
 			control.SemaphoreAsk{Name: req.Name, Token: g.Token})
 		if serr != nil && err == nil {

@@ -196,6 +196,8 @@ func (c *copier) copyFile(from, to dirEntry, size int64) (err error) {
 		if err != nil {
 			return err
 		}
+
+		// The rest of the file is a hole, which only the size creates.
 		if begin >= size {
 			return dst.Truncate(size)
 		}

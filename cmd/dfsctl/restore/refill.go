@@ -137,6 +137,9 @@ func (c *copier) prepare(s *refillSite, from dirEntry) (err error) {
 	}); err != nil {
 		return err
 	}
+
+	// The site needs a directory for its present entries if any of them must go, or if an inner site will hand in its
+	// own.
 	if (s.isInner && !c.Sparing) || slices.ContainsFunc(s.presentNames, func(name string) bool {
 		return !s.keepNames[name]
 	}) ||
@@ -154,6 +157,9 @@ func (c *copier) prepareEntry(s *refillSite, from dirEntry) (err error) {
 	to := dirEntry{s.openDir, from.name}
 	below := path.Join(s.relPath, from.name)
 	earlier, present, ok := c.bothVersions(from, to)
+
+	// A directory becomes a site of its own if it must stay: for its settings, for an excluded one below it, or to save
+	// room.
 	if c.isAboveExcluded(below) || (ok && earlier.IsDir() && present.IsDir() && (c.Sparing || c.isAnchored(present))) {
 		in := &refillSite{location: to, relPath: below, isInner: true}
 		s.keepNames[to.name] = true

@@ -82,6 +82,8 @@ func Run(ctx context.Context, from, to string, opts Options) (Result, error) {
 	}
 
 	c, err := attempt(false)
+
+	// A second attempt is safe only while no copy has taken its place.
 	if opts.InPlace && !c.committed && oserr.Is(err, syscall.EDQUOT, syscall.ENOSPC) {
 		c, err = attempt(true)
 	}

@@ -48,6 +48,8 @@ func bankerScenes(f *animation, p banker.Problem) {
 	for i := first; i < len(p.Ops) && !f.full && !f.tooMany(len(b.Processes()), "processes"); i++ {
 		op := p.Ops[i]
 		row := i + 2
+
+		// The copy is made before the operation, because a denied request leaves no trace in the bank.
 		tried := b.Pretend(op.ID, op.Amount)
 		step := b.Do(op)
 		if op.Verb == "request" && (step.Outcome == banker.Granted || step.Outcome == banker.Denied) {

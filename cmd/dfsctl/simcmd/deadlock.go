@@ -120,6 +120,8 @@ func solveDeadlock(f *pflag.FlagSet, text string) (*solution, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	// A count or a line with "has" means resources with several instances, which need the matrix method.
 	if slices.ContainsFunc(lines, func(l trace.Line) bool {
 		return len(l.Words) == 4 || (len(l.Words) > 1 && l.Words[1] == "has")
 	}) {

@@ -113,6 +113,7 @@ func allocatorFactory(f *pflag.FlagSet) (newAllocator func() alloc.Allocator, ti
 
 	size, _ := f.GetInt64("size")
 	factory := func(build func() (alloc.Allocator, error), title string) (func() alloc.Allocator, string, error) {
+		// The first build only checks the flags, so that the later ones cannot fail.
 		_, err := build()
 		return func() alloc.Allocator { a, _ := build(); return a }, title, err
 	}

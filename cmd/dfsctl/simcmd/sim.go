@@ -321,6 +321,8 @@ func writeJSONWith(w io.Writer, doc any, more map[string]any) error {
 		if err != nil {
 			return err
 		}
+
+		// Each field replaces the closing brace of the object, and brings a new one.
 		b = append(fmt.Appendf(b[:len(b)-1], ",%q:", name), append(value, '}')...)
 	}
 	_, err = fmt.Fprintf(w, "%s\n", b)

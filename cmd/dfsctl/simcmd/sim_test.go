@@ -345,6 +345,7 @@ func TestSimQuiz(t *testing.T) {
 	if !strings.Contains(out, "P1 0 24") || !strings.Contains(out, "--answer") || strings.Contains(out, "6,4,7") {
 		t.Error(out)
 	}
+
 	for _, c := range []struct {
 		args  []string
 		right bool
@@ -368,11 +369,13 @@ func TestSimQuiz(t *testing.T) {
 		if code != 0 || strings.HasPrefix(out, "right") != c.right || strings.HasPrefix(out, "wrong") == c.right {
 			t.Errorf("%v: %d %s %s", c.args, code, out, errs)
 		}
+
 		_, out, _ = sim(t, "", append(append([]string{}, c.args...), "--json")...)
 		if strings.Contains(out, `"correct":true`) != c.right {
 			t.Errorf("%v: %s", c.args, out)
 		}
 	}
+
 	// Any safe sequence is right, since they are not unique.
 	for answer, right := range map[string]string{"P1,P3,P4,P2,P0": "true", "P1,P3,P4,P0,P2": "true",
 		"P0,P1,P2,P3,P4": "false", "unsafe": "false"} {

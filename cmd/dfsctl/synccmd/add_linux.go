@@ -132,6 +132,8 @@ func (a *addRun) register(local, drive string) (f syncer.Folder, err error) {
 	if err != nil {
 		return f, err
 	}
+
+	// Adding the same two folders again changes their settings.
 	for _, other := range others {
 		if other.Local == f.Local && other.Drive == f.Drive {
 			if other, err = a.changeAccess(other, f.Open); err != nil {

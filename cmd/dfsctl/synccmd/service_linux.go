@@ -97,6 +97,7 @@ func installService(ctx context.Context, s systemd.Service, store syncer.FolderS
 		return fmt.Errorf("%s is for another XDG_STATE_HOME", file)
 	}
 
+	// The umask can be read only by setting it, so it is put back at once.
 	umask := unix.Umask(0o077)
 	unix.Umask(umask)
 	began := time.Now()

@@ -217,6 +217,8 @@ func (c invocation) remove(args []string) error {
 	}
 
 	state := filepath.Join(f.Local, synced.StateDir)
+
+	// Remove deletes only an empty directory, so this error means that earlier versions are left in it.
 	hasOld := errors.Is(os.Remove(state), fs.ErrExist)
 	doc := map[string]any{"schema": admin.Schema, "folder": last, "cleared": cleared}
 	err = cli.PrintResult(c.Command, doc, func(w io.Writer) {

@@ -82,6 +82,7 @@ func TestCertificatesLastAndAreRenewed(t *testing.T) {
 		file := filepath.Join(dir, "private.pem")
 		return load(&Certificate{File: file, KeyFile: file, Hosts: func() []string { return []string{"nas"} }})
 	}
+
 	shown := func(c *Certificate) string {
 		pair, err := c.Config().GetCertificate(&tls.ClientHelloInfo{})
 		f.must(err)
@@ -92,25 +93,30 @@ func TestCertificatesLastAndAreRenewed(t *testing.T) {
 		f.must(err)
 		f.write(to, string(text))
 	}
+
 	c := own(f.dir)
 	first := shown(c)
 	install(PublicFile, "given.crt")
 	install("private.pem", "given.key")
 	given := load(&Certificate{File: f.path("given.crt"), KeyFile: f.path("given.key")})
+
 	f.now = f.now.Add(ownCertLifetime - renewBefore)
 	if shown(own(f.dir)) != first {
 		t.Error("a restart has changed the certificate")
 	}
+
 	f.now = f.now.Add(time.Second)
 	second := shown(c)
 	if second == first || shown(own(f.dir)) != second {
 		t.Error("the certificate was not renewed once")
 	}
+
 	install(PublicFile, "given.crt")
 	shown(given) // the failure is logged once
 	if shown(given) != first || strings.Count(f.log.String(), "stays in use") != 1 {
 		t.Errorf("half a renewal: %s", &f.log)
 	}
+
 	install("private.pem", "given.key")
 	if shown(given) != second {
 		t.Error("the given certificate was not read again")

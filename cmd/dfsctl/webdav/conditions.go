@@ -124,6 +124,7 @@ func (q *request) checkConditions(info fs.FileInfo) error {
 		return errCondition
 	}
 
+	// The header If is met as soon as one of its lists holds.
 	for _, list := range q.ifLists {
 		if holds, err := q.evalIfList(list, info); holds || err != nil {
 			return err

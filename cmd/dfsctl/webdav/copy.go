@@ -55,6 +55,7 @@ func (q *request) copy() error {
 	}
 	defer release()
 
+	// The names were not held during the copy, so the conditions are checked again.
 	if t, err = q.checkTransfer(to); err != nil {
 		return err
 	}

@@ -36,6 +36,7 @@ func TestAPasswordGuardsEveryRouteOfItsLink(t *testing.T) {
 		if kind != access.Folder && !testenv.All() {
 			continue // passwords are slow
 		}
+
 		link := f.protectedLink(kind, name)
 		lines := []string{"OPTIONS " + link, "GET " + link + filepage.Routes + "style.css/../file/a"}
 		for method := range writerMethods {
@@ -44,22 +45,26 @@ func TestAPasswordGuardsEveryRouteOfItsLink(t *testing.T) {
 		for _, pattern := range filepage.Patterns() {
 			lines = append(lines, strings.Replace(pattern, " /", " "+link+filepage.Routes, 1)+"a")
 		}
+
 		f.says(f.ask(403, "GET "+link, "", "Accept: text/html"), "<form", "!party", "!alert")
 		f.ask(200, "GET "+link+filepage.Routes+"style.css", "")
 		f.says(f.ask(403, "POST "+link, "password=", asForm), "<form", "not the password")
 		typed := "password=" + url.QueryEscape("gru\u0308ne Wiese ")
 		f.ask(403, "POST "+link, typed, asForm, "Sec-Fetch-Site: cross-site")
 		w := f.ask(303, "POST "+link+"a?b", typed, asForm)
+
 		for _, line := range lines {
 			f.ask(401, line, "", noPassword)
 			f.ask(401, line, "", ticket) // and with the server's own password
 			f.ask(403, line, "", "Sec-Fetch-Site: same-origin")
 		}
+
 		cookie, err := http.ParseSetCookie(w.Header().Get("Set-Cookie"))
 		f.must(err)
 		if !cookie.HttpOnly || cookie.Path+"/" != link || w.Header().Get("Location") != link+"a?b" {
 			t.Error(w.Header())
 		}
+
 		ticket = "Cookie: " + ticketCookie + "=" + cookie.Value
 		f.ask(200, "GET "+link, "", basic(linkPassword))
 		f.Server = New(f.opts)

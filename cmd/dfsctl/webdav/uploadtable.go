@@ -76,6 +76,8 @@ func (t *uploadTable) trim(visitor string, now time.Time) (dropped []*uploadTabl
 	all := t.byVisitor[visitor]
 	paused := 0
 	ended := 0
+
+	// The most recently used uploads come first, so the limits drop those that have waited longest.
 	for i, u := range slices.Backward(all) {
 		if u.requests > 0 {
 			continue

@@ -135,6 +135,8 @@ func (h *Hook) deliverNewEvents(ctx context.Context) error {
 		if e.Number <= next.Told {
 			continue
 		}
+
+		// Without a saved state, the hook was only just set, so all listed events are old.
 		if known && !h.predates(e, state) && !slices.Contains(transientKinds, e.Kind) && h.claim(e) {
 			h.notifyOnce(ctx, e, &next, otherReceipts)
 			if ctx.Err() != nil {

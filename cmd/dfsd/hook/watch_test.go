@@ -31,6 +31,7 @@ func TestHookHearsOfFailuresWithoutTheLog(t *testing.T) {
 				<-ctx.Done()
 				return admin.Events{}, ctx.Err()
 			}}
+
 		expect := func(calls int, text string) {
 			t.Helper()
 			time.Sleep(3 * silentAfter)
@@ -39,19 +40,23 @@ func TestHookHearsOfFailuresWithoutTheLog(t *testing.T) {
 				t.Fatalf("want %d calls and %q, got:\n%s", calls, text, got)
 			}
 		}
+
 		e := admin.Event{Kind: "disk", Text: "it hangs", Time: time.Now()}
 		doc.Store(&admin.Events{Events: []admin.Event{e}})
 		go h.Run(t.Context())
 		expect(1, e.Text)
+
 		e.Number = 1
 		doc.Store(&admin.Events{Events: []admin.Event{e}})
 		h.RecordCrash()
 		expect(1, e.Text)
+
 		for range 2 {
 			h.RecordCrash()
 			h.RecordCrash()
 			expect(2, "has crashed")
 		}
+
 		doc.Store(nil)
 		expect(3, "has not answered")
 	})

@@ -98,6 +98,8 @@ func (a *activityHistory) add(now time.Time, c activityCounters, space admin.Spa
 	for length, ring := range map[time.Duration][]activityBucket{hourStep: a.hour[:], dayStep: a.day[:]} {
 		start := began.Truncate(length)
 		s := bucketAt(ring, length, start)
+
+		// The bucket may still hold a step from the ring's previous round.
 		if !s.start.Equal(start) {
 			*s = activityBucket{start: start}
 		}

@@ -21,6 +21,7 @@ func TestZoneAdvice(t *testing.T) {
 		"witness": {Vote: cluster.VoteYes, NoStore: true},
 		"far":     {CopyLater: 1},
 	}
+
 	for _, c := range []struct {
 		members string // KIND or KIND/ZONE
 		layout  placement.Layout
@@ -49,6 +50,7 @@ func TestZoneAdvice(t *testing.T) {
 			m.ID, m.Name, m.Zone = cluster.PeerID{byte(i + 1)}, fmt.Sprint("m", i+1), zone
 			v.Peers = append(v.Peers, cluster.Peer{Member: m})
 		}
+
 		advice := zoneAdvice(v, c.layout)
 		_, command, _ := strings.Cut(advice, "run on ")
 		if strings.Replace(command, ": dfsd config set zone", "", 1) != c.want {

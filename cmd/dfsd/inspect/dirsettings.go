@@ -41,6 +41,8 @@ func (in *Inspector) TreeSettings(ctx context.Context, path string, onlyTop bool
 
 			s := own[dir.Ino]
 			depth := d.Depth()
+
+			// A layout is listed only where it differs from that of the parent.
 			if above = append(above[:depth], dir.Layout); depth == 0 || above[depth-1] != dir.Layout {
 				s.Layout = dir.Layout.String()
 			}

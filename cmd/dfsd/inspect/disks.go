@@ -105,6 +105,7 @@ func (o *Observer) queryPeerDisks(ctx context.Context, p cluster.Peer) admin.Pee
 		return doc
 	}
 
+	// The texts come from another machine, and end up on a terminal.
 	for _, d := range list {
 		for _, text := range []*string{&d.ID, &d.Path, &d.State, &d.Problem, &d.Shares} {
 			*text = admin.Printable(*text)

@@ -15,6 +15,7 @@ func TestTheCostOfTheNextFailure(t *testing.T) {
 	stalled := peer("c", here, true)
 	stalled.Stalled = true
 	gigabyte := meta.DataAmount{Extents: 500, Blocks: 2_000_000}
+
 	for _, c := range []struct {
 		name  string
 		peers []cluster.Peer

@@ -223,6 +223,7 @@ func (in *Inspector) walkBelow(
 		}
 	}
 
+	// Files with several names come last: only now is it known whether all their names lie below top.
 	for _, ino := range slices.Sorted(maps.Keys(linked)) {
 		fn(linked[ino], linked[ino].Nlink > 0)
 	}

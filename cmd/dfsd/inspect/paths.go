@@ -62,6 +62,7 @@ func resolvePath(v meta.View, path string, passThrough func(meta.Inode) bool) (m
 			return next, nil
 		}
 
+		// A symbolic link at the end of the path is returned, not followed.
 		if next.Type != meta.Symlink || len(rest) == 0 {
 			trail = append(trail, next)
 			continue
@@ -117,6 +118,7 @@ func (in *Inspector) withInodeAs(
 		}
 		v.Close()
 
+		// Another machine may just have created the name, so the lookup is repeated once after catching up.
 		if errors.Is(err, fault.NotExist) && !caughtUp {
 			in.catchUp(ctx)
 			caughtUp = true

@@ -16,6 +16,7 @@ func TestWalk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	make := func(dir meta.Ino, name string, typ meta.InodeType, target string) meta.Ino {
 		t.Helper()
 		r, err := l.Apply(t.Context(), meta.Create{Dir: dir, Name: name, Type: typ, Mode: 0o755, Target: target})
@@ -24,6 +25,7 @@ func TestWalk(t *testing.T) {
 		}
 		return r.Inode.Ino
 	}
+
 	a := make(meta.Root, "a", meta.Dir, "")
 	b := make(a, "b", meta.Dir, "")
 	f := make(b, "f", meta.File, "")
@@ -33,11 +35,13 @@ func TestWalk(t *testing.T) {
 	make(meta.Root, "above", meta.Symlink, "../../a")
 	make(meta.Root, "ping", meta.Symlink, "pong/x")
 	make(meta.Root, "pong", meta.Symlink, "ping/x")
+
 	v, err := l.At(0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer v.Close()
+
 	for _, c := range []struct {
 		path string
 		want meta.Ino

@@ -33,6 +33,7 @@ func (l *LoginExchange) FindPerson(ctx context.Context, name string) (*mount.Dri
 		}
 	}
 
+	// The answers are saved if they are conclusive: they name groups, or every admin has answered.
 	if len(p.Groups) > 0 || !slices.Contains(answers, nil) {
 		text, _ := json.Marshal(p) // numbers cannot fail
 		if err := disk.Replace(f.Dir, personFile, f.Cipher.Seal(nil, text, []byte(personFile))); err != nil {

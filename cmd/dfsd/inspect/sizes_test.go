@@ -69,6 +69,7 @@ func TestSizes(t *testing.T) {
 		d.file(many, fmt.Sprint(i), 10)
 		d.file(blind, fmt.Sprint(i), 1)
 	}
+
 	d.file(d.dir(group, "open", 0o755, 0), "f", 7)
 	d.do(meta.Link{Ino: d.file(listed, "f", 100), Dir: listed, Name: "again"})
 	d.do(meta.SetXattr{Ino: listed, Name: meta.AccessACL, Value: acl.ACL{{Tag: acl.UserObj, Perm: 7},
@@ -76,10 +77,12 @@ func TestSizes(t *testing.T) {
 		{Tag: acl.Other}}.Append(nil)})
 	d.do(meta.Create{Dir: meta.Root, Name: "link", Type: meta.Symlink, Target: "top/many"})
 	d.do(meta.Create{Dir: meta.Root, Name: "to file", Type: meta.Symlink, Target: "link/3"})
+
 	holes := d.dir(meta.Root, "holes", 0o755, 0)
 	for i := range 130 {
 		d.file(holes, fmt.Sprint(i), meta.SizeMax)
 	}
+
 	d.do(meta.TakeSnapshot{Dir: top, Name: "s", Path: "/top"})
 	v := meta.NewView(d.Machine().At(0))
 	defer v.Close()
@@ -89,12 +92,14 @@ func TestSizes(t *testing.T) {
 	if _, err := watchedPath(v, driveUser{}, "/top/.snapshots"); !errors.Is(err, fault.Invalid) {
 		t.Errorf("watch of the snapshots: %v", err)
 	}
+
 	ann := newDriveUser(admin.Caller{UID: 1000, Groups: []uint32{1000, 50}}, cluster.Admin)
 	bob := newDriveUser(admin.Caller{UID: 1001}, cluster.Admin)
 	squashed := newDriveUser(admin.Caller{Groups: []uint32{0, 50}}, cluster.User)
 	size := func(bytes, files, dirs, unlisted int64) admin.Size {
 		return admin.Size{Bytes: bytes, Used: 512 * files, Files: files, Directories: dirs, Unlisted: unlisted}
 	}
+
 	for i, c := range []struct {
 		who   driveUser
 		path  string
@@ -127,6 +132,7 @@ func TestSizes(t *testing.T) {
 			t.Errorf("case %d: watch: %v, want %v", i, err, c.kind)
 		}
 	}
+
 	for path, want := range map[string]string{"/link": "/top/many", "/to file": "/top/many/3", "/": "/",
 		"/top/acl/again": "/top/acl/again"} {
 		if got, err := watchedPath(v, driveUser{}, path); err != nil || got != want {

@@ -71,6 +71,7 @@ func (c *snapshotCatalog) list(at string) (doc admin.Snapshots, err error) {
 		return doc, nil
 	}
 
+	// Only snapshots whose bytes differ from the live file and from all newer snapshots count as versions.
 	seen := []meta.Inode{live}
 	for _, f := range slices.Backward(having) {
 		if !slices.ContainsFunc(seen, func(n meta.Inode) bool { return snapshot.SameBytes(n, f.inode) }) {

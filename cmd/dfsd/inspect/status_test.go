@@ -25,6 +25,7 @@ func TestHealth(t *testing.T) {
 		}
 		return s
 	}
+
 	for _, c := range []struct {
 		name           string
 		peers          []cluster.Peer

@@ -94,6 +94,8 @@ func (in *Inspector) ListTrash(ctx context.Context, req admin.TrashAsk) (l admin
 				UID: in.IDs.Users.Here(st.UID), Removed: timeOf(item.Time), Expires: timeOf(item.Expires()),
 				Replaced: item.Replaced(), Older: item.Older}
 			l.Entries = append(l.Entries, e)
+
+			// A file with several removed names takes its space only once.
 			if !counted[item.Ino] {
 				counted[item.Ino] = true
 				l.Bytes = l.Bytes + trashBytes(st)

@@ -48,6 +48,7 @@ func (in *Inspector) Watch(ctx context.Context, req admin.WatchAsk) (doc admin.F
 	doc = admin.FileEvents{Path: req.Path, Next: req.From}
 	defer func() { doc.Losses, _ = in.Store.Losses() }() // it is only a reason to ask for the status
 	for {
+		// The channel is taken before the events are read, so that one which arrives in between ends the wait.
 		added := in.Store.Recent.Added()
 		err := in.nextEvents(ctx, watch.Filter{Path: string(req.Path), May: who.hasRights}, &doc)
 		if err != nil || doc.Missed || len(doc.Events) > 0 {

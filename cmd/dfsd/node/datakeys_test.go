@@ -32,6 +32,7 @@ func TestRetiredKeysOpenNothing(t *testing.T) {
 		a := up(t, filepath.Join(dir, "a"))
 		b := up(t, filepath.Join(dir, "b"), a.token())
 		a.write("f", content(7))
+
 		retired := []identity.Secret{a.id.Secret}
 		check := func(x *live, want uint32) {
 			t.Helper()
@@ -51,11 +52,13 @@ func TestRetiredKeysOpenNothing(t *testing.T) {
 			x.until("it reads the old file", func() bool { return x.holds("/f", content(7)) })
 		}
 		check(b, 1)
+
 		b.stop()
 		_, err := a.Encrypt(t.Context(), true)
 		must(t, err)
 		b = up(t, b.data)
 		check(b, 2)
+
 		b.stop()
 		a.until("b is removed", func() bool {
 			r, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "b", Yes: true})
@@ -65,6 +68,7 @@ func TestRetiredKeysOpenNothing(t *testing.T) {
 		if a.store.ReadFacts(func(v state.View) error { _, err := keyring.DataKeys(b.id, v); return err }) == nil {
 			t.Error("the removed peer's identity opens the data keys")
 		}
+
 		check(up(t, filepath.Join(dir, "c"), a.token()), 3)
 	})
 }

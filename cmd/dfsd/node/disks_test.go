@@ -91,6 +91,7 @@ func TestLateDiskRaisesNoAlarm(t *testing.T) {
 		a := up(t, filepath.Join(dir, "a"), withDisk)
 		a.write("f", content(20))
 		a.until("all is on disk", a.durable)
+
 		store, away := filepath.Join(disk, disks.Folder), filepath.Join(dir, "away")
 		startWithoutDisk := func() {
 			a.stop()
@@ -101,6 +102,7 @@ func TestLateDiskRaisesNoAlarm(t *testing.T) {
 				return s.Repair.UnreadableBytes > 0
 			})
 		}
+
 		alarms := func() (all string) {
 			for _, e := range a.events.Since(0).Events {
 				if e.Severity != admin.SeverityInfo {
@@ -109,6 +111,7 @@ func TestLateDiskRaisesNoAlarm(t *testing.T) {
 			}
 			return all
 		}
+
 		startWithoutDisk()
 		time.Sleep(time.Minute)
 		must(t, os.Rename(away, store))
@@ -116,6 +119,7 @@ func TestLateDiskRaisesNoAlarm(t *testing.T) {
 		if alarms() != "" {
 			t.Fatal(alarms())
 		}
+
 		startWithoutDisk()
 		a.until("it reports the disk and its data", func() bool {
 			return strings.Contains(alarms(), disk+" is missing") && strings.Contains(alarms(), "replica damaged")

@@ -40,6 +40,7 @@ func TestOlderFilesAreEncrypted(t *testing.T) {
 		a.writePlain("old", secret)
 		a.write("new", content(300)) // most of the segment stays alive
 		a.until("it is on disk", a.durable)
+
 		onDisk := func() (found bool) {
 			files, err := filepath.Glob(filepath.Join(data, "blocks", "*"))
 			must(t, err)
@@ -52,10 +53,12 @@ func TestOlderFilesAreEncrypted(t *testing.T) {
 		if !onDisk() {
 			t.Fatal("the old file is not plain: this test shows nothing")
 		}
+
 		e, err := a.Encrypt(t.Context(), false)
 		if err != nil || !e.Running || e.DataKey != 1 {
 			t.Fatalf("%+v, %v", e, err)
 		}
+
 		a.stop()
 		a = up(t, data)
 		a.until("the run has ended", func() bool { return !a.Encrypter.Progress().Running })
@@ -70,9 +73,11 @@ func TestOlderFilesAreEncrypted(t *testing.T) {
 		if !a.holds("/old", secret) || !a.holds("/new", content(300)) {
 			t.Error("the files have other bytes")
 		}
+
 		if e, err = a.Encrypt(t.Context(), true); err != nil || e.Running || e.DataKey != 2 {
 			t.Errorf("another key: %+v, %v", e, err)
 		}
+
 		began := time.Now()
 		a.rewrites.FoundPlain(t.Context())
 		if e := a.Encrypter.Progress(); e.Began.Before(began.Add(-time.Second)) {

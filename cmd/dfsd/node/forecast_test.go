@@ -23,10 +23,12 @@ func TestACopyOnASilentPeerIsUnreachable(t *testing.T) {
 			_, err := a.Where(t.Context(), "/alone")
 			return err == nil && a.durable() && a.healthy()
 		})
+
 		if s, err := a.Status(t.Context()); err != nil || s.Cluster.NextFailure == "" ||
 			strings.Contains(s.Cluster.NextFailure, " too") {
 			t.Errorf("before any failure: %q, %v", s.Cluster.NextFailure, err)
 		}
+
 		c.stop()
 		a.until("it is seen as dead", a.sees(c, cluster.Dead))
 		states := map[string]int{}
@@ -45,6 +47,7 @@ func TestACopyOnASilentPeerIsUnreachable(t *testing.T) {
 		if states["unreachable"] == 0 || states["ok"] == 0 {
 			t.Errorf("%v", states)
 		}
+
 		for name, readable := range map[string]bool{"/f": true, "/alone": false} {
 			w, err := a.Where(t.Context(), name)
 			must(t, err)
@@ -53,6 +56,7 @@ func TestACopyOnASilentPeerIsUnreachable(t *testing.T) {
 				t.Errorf("%s: durable is %v, and where says %q: %v", name, durable, w.Unsafe, err)
 			}
 		}
+
 		for _, x := range []*live{a, b} {
 			s, err := x.Status(t.Context())
 			if err != nil || s.Cluster.Health != admin.Degraded ||

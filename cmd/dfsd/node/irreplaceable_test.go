@@ -36,6 +36,7 @@ func TestOnlyPossibleRepairsArePromised(t *testing.T) {
 					up(t, filepath.Join(dir, "c"), a.token(), impatient, c.third)
 				}
 				a.until("all is well", a.healthy)
+
 				b.stop()
 				a.until("the grace time is over", func() bool { return a.told("peer away", "b has been away") > 0 })
 				possible := c.problem == ""

@@ -74,6 +74,8 @@ func (l *leaderDuties) run(ctx context.Context) error {
 				continue
 			}
 			l.runRound(ctx)
+
+			// The round's own duration must not look like a stop of this process.
 			lastTick = time.Now()
 		}
 	}

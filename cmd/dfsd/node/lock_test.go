@@ -24,6 +24,7 @@ func TestLocksOfTwoPeers(t *testing.T) {
 			x := lock.Lock{Owner: lock.Owner{ID: 1}, PID: 7, Write: true, From: 10, End: 20}
 			return l.store.ApplyUnreleased(t.Context(), meta.Lock{Ino: ino, Lock: x, Wait: wait, ID: id})
 		}
+
 		if _, err := ask(b, 1, false); err != nil {
 			t.Fatal(err)
 		}
@@ -33,6 +34,7 @@ func TestLocksOfTwoPeers(t *testing.T) {
 		if r, err := ask(a, 2, true); err != nil || !r.More {
 			t.Fatal(r, err)
 		}
+
 		of := func(l *live) admin.Lock {
 			return admin.Lock{Kind: admin.LockRange, Mode: admin.LockExcl, Offset: 10, Length: 10,
 				Peer:    l.id.ID().String(),
@@ -49,6 +51,7 @@ func TestLocksOfTwoPeers(t *testing.T) {
 		if _, err := a.Locks(t.Context(), "/"); !errors.Is(err, fault.IsDir) {
 			t.Fatal(err)
 		}
+
 		b.stop()
 		a.until("the lock is its own", func() bool {
 			doc, err := a.Locks(t.Context(), "/f")

@@ -20,6 +20,7 @@ func BenchmarkPlane(b *testing.B) {
 		all = append(all, up(b, filepath.Join(dir, name), first.token()))
 	}
 	first.until("three vote", func() bool { return first.voters() == 3 })
+
 	var logs []link.Daemon
 	var sessions []uint64
 	for _, l := range all {
@@ -27,6 +28,7 @@ func BenchmarkPlane(b *testing.B) {
 		sessions = append(sessions, l.planeOp(&plane.Open{TTL: int64(time.Hour)}).ID)
 	}
 	first.planeOp(&plane.CreateSemaphore{Name: "s", Permits: 1000})
+
 	run := func(name string, clients int, op func(n, i int) error) {
 		b.Run(fmt.Sprintf("%s/clients=%d", name, clients), func(b *testing.B) {
 			b.ReportAllocs()
@@ -43,6 +45,7 @@ func BenchmarkPlane(b *testing.B) {
 			b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "ops/s")
 		})
 	}
+
 	for _, clients := range []int{2, 64} {
 		run("set", clients, func(n, i int) error {
 			_, err := logs[n%3].Propose(b.Context(), setKey(fmt.Sprint("k", n, i%100), "value"))

@@ -89,6 +89,7 @@ func (n *Node) rebuildState(cause error) error {
 			head.Index, log.First, log.Last)
 	}
 
+	// Without a checkpoint and without other peers, only a log that still begins at entry 1 can rebuild the state.
 	if wholeLog := log.First == 1 && log.Last > 0 && head.Index <= log.Last; unfit != nil && alone && !wholeLog {
 		return n.data.BeyondRepairError(
 			"the state cannot be used (%v), nor can its second copy (%v), and no other peer "+

@@ -87,6 +87,7 @@ func TestSinglePeerHasTwoCopiesOfItsMetadata(t *testing.T) {
 		data := t.TempDir()
 		a := up(t, data, shortLog)
 		a.cutLog()
+
 		for i, harm := range []func(){
 			func() { flip(t, data, tables) },
 			func() { must(t, os.RemoveAll(filepath.Join(data, "state"))) },
@@ -98,6 +99,7 @@ func TestSinglePeerHasTwoCopiesOfItsMetadata(t *testing.T) {
 			a.stop()
 			harm()
 			a = up(t, data, shortLog)
+
 			for j := range i + 1 {
 				if !a.holds(fmt.Sprint("/", j), content(j+1)) {
 					t.Fatalf("after harm %d, file %d is lost", i, j)
@@ -111,6 +113,7 @@ func TestSinglePeerHasTwoCopiesOfItsMetadata(t *testing.T) {
 				t.Fatalf("after harm %d, damage is left: %v", i, err)
 			}
 		}
+
 		a.stop()
 		flip(t, data, tables)
 		flip(t, data, "checkpoint/state")
@@ -122,6 +125,7 @@ func TestSinglePeerHasTwoCopiesOfItsMetadata(t *testing.T) {
 		if !maps.Equal(before, metadataFiles(t, data)) {
 			t.Fatal("the refusal has changed files")
 		}
+
 		flip(t, data, "checkpoint/state")
 		if !up(t, data).has("/4") {
 			t.Fatal("a file is lost")

@@ -66,6 +66,8 @@ func (n *Node) runToEnd(ctx context.Context) error {
 func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error) {
 	lastStep := func() {}
 	defer func() { lastStep() }()
+
+	// The stages end in the reverse order of their start, so each outlives those that need it.
 	guard := stage.New(ctx, fail)
 	defer guard.End()
 	guard.Run("data directory", n.data.GuardParts)

@@ -23,6 +23,7 @@ func TestUsersAndSessions(t *testing.T) {
 			len(doc.Open)+len(doc.Silent) != 0 {
 			t.Errorf("%+v, %v", doc, err)
 		}
+
 		doc, err := a.Sessions(t.Context())
 		if err != nil || len(doc.Sessions) != 2 {
 			t.Fatalf("%+v, %v", doc, err)
@@ -32,6 +33,7 @@ func TestUsersAndSessions(t *testing.T) {
 				t.Errorf("%+v", s)
 			}
 		}
+
 		old := inspect.SessionText(b.session.ID.Load())
 		if _, err := a.EvictSession(t.Context(), old, false); !errors.Is(err, fault.Refused) {
 			t.Errorf("the session of a peer that is alive: %v", err)
@@ -41,6 +43,7 @@ func TestUsersAndSessions(t *testing.T) {
 				t.Errorf("%q: %v", id, err)
 			}
 		}
+
 		if s, err := a.EvictSession(t.Context(), old[:len(old)-1], true); err != nil || s.ID != old ||
 			s.Peer != b.id.ID().String() {
 			t.Errorf("%+v, %v", s, err)
@@ -51,6 +54,7 @@ func TestUsersAndSessions(t *testing.T) {
 				!slices.ContainsFunc(doc.Sessions, func(s admin.Session) bool { return s.ID == old })
 		})
 		b.write("g", make([]byte, 512))
+
 		b.stop()
 		if doc, err := a.Users(t.Context(), "/f"); err != nil ||
 			!slices.Equal(doc.Silent, []string{b.id.ID().String()}) {

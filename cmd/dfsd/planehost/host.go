@@ -202,6 +202,8 @@ func (p *Host) ringWhileArmed(ctx context.Context) {
 		}
 
 		now := clock.Boot()
+
+		// A follower, or a process that was stopped, has received no renewals. Its time as the leader starts anew.
 		if !p.Leading.Load() || now-lastTick > stage.StoppedAfter {
 			lastTick = now
 			leadsSince = now
@@ -321,6 +323,7 @@ func (p *Host) Ask(ctx context.Context, req plane.Ask, fresh bool) (plane.Reply,
 		reply.Locks, err = p.fileLocks(r, index)
 	}
 	if req.What == plane.AskWork {
+		// Reports travel by gossip, so the state does not have them.
 		reply.Reports = p.workerReports()
 	}
 	return reply, age, err

@@ -114,6 +114,7 @@ func (d *dialogue) answer(p prompt) (text string, explicit bool, err error) {
 		line += "[" + p.fallback + "] "
 	}
 
+	// After a wrong answer, only the last line of the question is repeated.
 	for ; ; line = line[strings.LastIndex(line, "\n")+1:] {
 		typed, err := d.readLine(line)
 		if err != nil {

@@ -36,6 +36,7 @@ func TestPlans(t *testing.T) {
 			{Peer: "desktop", Setting: "map-user", Value: "ann=20000", If: "ann is anna", Instead: "ann=anna:1000"}}
 	}
 	noGroup := func(s *machineState) { s.groups = map[string]uint32{"other": 3000} }
+
 	for name, c := range map[string]struct {
 		change func(*machineState)
 		flags  flags
@@ -84,12 +85,14 @@ func TestPlans(t *testing.T) {
 			c.change(&s)
 		}
 		checkEnter(t, name, s)
+
 		p := newPlanner(&dialogue{out: io.Discard, flags: c.flags, used: map[*question]bool{}})
 		steps, err := p.plan(s)
 		var commands []string
 		for _, s := range steps {
 			commands = append(commands, s.String())
 		}
+
 		got := strings.Join(commands, "; ")
 		if cause, fails := strings.CutPrefix(c.want, "error: "); fails != (err != nil) ||
 			(fails && !strings.Contains(err.Error(), cause)) || (!fails && got != c.want) {

@@ -49,6 +49,7 @@ func TestPlansOfSurvivors(t *testing.T) {
 			p.planRemoval()
 		}
 	}
+
 	for name, c := range map[string]struct {
 		topic              func(*planner)
 		typed, want, never string
@@ -74,6 +75,7 @@ func TestPlansOfSurvivors(t *testing.T) {
 		for _, s := range p.steps {
 			person.printLine("$ %s", s)
 		}
+
 		got := person.screen.String() + fault.NextStep(p.err)
 		if !strings.Contains(got, c.want) || strings.Contains(got, c.never) {
 			t.Errorf("%s: want %q without %q in:\n%s", name, c.want, c.never, got)

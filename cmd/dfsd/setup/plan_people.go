@@ -167,6 +167,7 @@ func (p *planner) planGroup() {
 
 	p.group = name
 	if !exists {
+		// The wanted number may be taken on this machine or on the drive, so the next free one is used.
 		for actualGID = gid; p.isGIDTaken(actualGID); {
 			actualGID++
 		}

@@ -88,6 +88,8 @@ func (s *backupStarter) run(ctx context.Context) {
 			repositories[b.Repository] = repository
 			s.runs.Go(func() {
 				defer s.busy.Delete(b.ID)
+
+				// The repository is locked before a slot is taken, so that a waiting run holds no slot.
 				repository.Lock()
 				slots <- struct{}{} // the other runs end with ctx
 				pause := min(backupPauseMax, time.Duration(b.EverySeconds*float64(time.Second)))

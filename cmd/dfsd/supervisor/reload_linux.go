@@ -114,6 +114,7 @@ func (r *reloader) begin(ctx context.Context, req upsocket.ReloadRequest, edits 
 		return err
 	}
 
+	// If the reload is refused from here on, the clients run again. After their final end, start does nothing.
 	defer users.start()
 	select {
 	case <-users.end(false):
@@ -147,6 +148,8 @@ func (r *reloader) execute() error {
 		b.Edits = append(r.from.Edits, r.edits...)
 	}
 	defer b.Mount.Close()
+
+	// A successful exec does not return. After a failure this program executes itself again, and passes the reason on.
 	b.Failure = r.execWithHandover(b.Program, b).Error()
 	return fault.WrapKind("reload", fault.Other, r.execWithHandover("/proc/self/exe", b))
 }

@@ -131,6 +131,8 @@ func (s *Supervisor) run(parent context.Context) error {
 
 	killCtx, kill := context.WithCancel(context.WithoutCancel(ctx))
 	defer kill()
+
+	// A stop ends the clients before the daemon, because they use the drive.
 	defer context.AfterFunc(ctx, func() {
 		time.AfterFunc(child.KillAfter, kill)
 		select {
@@ -179,6 +181,8 @@ func (s *Supervisor) run(parent context.Context) error {
 	hangUp()
 	if reloads() {
 		parts.Wait()
+
+		// A request to stop may have arrived during the wait, and it wins over the reload.
 		if reloads() {
 			err = s.reloader.execute()
 		}

@@ -117,6 +117,7 @@ func (u *upload) store(ctx context.Context, from io.Reader) error {
 		return err
 	}
 
+	// The new name is durable only after a sync of its directory.
 	dir, err := u.Opendir(ctx, u.dir)
 	if err != nil {
 		return err

@@ -53,6 +53,8 @@ func (s *FileService) Run(ctx context.Context) error {
 	}
 	<-ctx.Done()
 	s.cancel(errNotServing)
+
+	// Whoever holds all slots knows that no request is running any more.
 	defer s.slots.Release(requestsMax)
 	return s.slots.Acquire(context.WithoutCancel(ctx), requestsMax)
 }

@@ -84,6 +84,8 @@ func (f requestFS) resolveName(
 		return meta.Inode{}, err
 	}
 	e, err = f.Mkdir(ctx, *creator, dir, name, 0o777, nil)
+
+	// Another writer may have created the directory since the lookup.
 	if errors.Is(err, fault.Exist) {
 		e, err = f.Lookup(ctx, dir, name, nil)
 	}

@@ -58,6 +58,8 @@ func Reload(ctx context.Context, out io.Writer, data string) error {
 // AwaitReload waits for the outcome of a reload that has begun.
 func AwaitReload(ctx context.Context, out io.Writer, data string, req ReloadRequest) error {
 	var outcome ReloadOutcome
+
+	// The socket is missing for a moment, and the old program still answers that it has not been reloaded.
 	for {
 		err := peerconf.UpClient(data).PostJSON(ctx, "reloaded", req, &outcome)
 		switch {

@@ -293,6 +293,8 @@ func (r *backupRun) backUp(ctx context.Context, used bool) error {
 	if err := r.checkDir(); err != nil {
 		return withCause(causeSnapshot, err)
 	}
+
+	// A directory in or below an incomplete restore may have files that only look complete.
 	for dir, below := r.Dir, ""; dir != below; dir, below = filepath.Dir(dir), dir {
 		if at := filepath.Join(r.status.Self.Mount, dir); ContentOf(at) == Unfinished {
 			return restoringError(at)

@@ -184,6 +184,7 @@ func (m *ownerMapping) localNumber(p namedOwner) (_ uint32, reason string) {
 			account = cmp.Or(known.Account, account)
 		}
 	}
+
 	to := ownerID{p.Kind, m.local.numberOf(p.Kind, account)}
 	switch {
 	case len(inBackup) > 1 && slices.Equal(inBackup, onDrive): // the backup's own drive
@@ -195,6 +196,7 @@ func (m *ownerMapping) localNumber(p namedOwner) (_ uint32, reason string) {
 	case to.Number == 0 && len(onDrive) == 1:
 		to.Number = onDrive[0]
 	}
+
 	if to.isFixed() || m.assigned[to] || len(m.local.names(to)) > 1 {
 		return 0, reasonAmbiguous
 	}

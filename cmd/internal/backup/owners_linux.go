@@ -134,6 +134,8 @@ func (r *restoreRun) translateFile(path string, f fileRights) error {
 			maps.Copy(f.xattrs, set)
 			set, mode, err = f.xattrs, forAnyGroup(mode, f.xattrs), os.Lchown(path, uid, os.Getegid())
 		}
+
+		// chown clears the setuid and setgid bits, so the mode is set again.
 		if err == nil && f.Mode()&fs.ModeSymlink == 0 && (mode != before || mode&(unix.S_ISUID|unix.S_ISGID) != 0) {
 			err = unix.Chmod(path, mode)
 		}

@@ -132,6 +132,8 @@ func (r *resticRunner) backUp(
 	var last admin.BackupProgress
 	watch := func(p admin.BackupProgress) {
 		progress(p)
+
+		// The estimate changes even while nothing moves, so it does not count as progress.
 		p.SecondsLeft = 0
 		if p != last {
 			last = p

@@ -108,6 +108,8 @@ func sampleRuns(runs []resticSnapshot, measure func(*resticSnapshot)) (some []re
 	for last, i := -1, 0; last < i; {
 		if larger(i) && !lost {
 			lost = true
+
+			// A binary search finds the last run before the loss.
 			for after, before := last, i; before-after > 1; {
 				if middle := (after + before) / 2; larger(middle) {
 					before = middle

@@ -63,6 +63,7 @@ func surplusRuns(
 		return s.backupID() != backup
 	})
 	slices.SortFunc(snapshots, func(a, b resticSnapshot) int { return strings.Compare(a.ID, b.ID) })
+
 	fullID := func(prefix, tag string) string {
 		i, _ := slices.BinarySearchFunc(snapshots, prefix, func(s resticSnapshot, p string) int {
 			return strings.Compare(s.ID, p)
@@ -73,6 +74,7 @@ func surplusRuns(
 		}
 		return snapshots[i].ID
 	}
+
 	for _, r := range slices.Backward(runs) {
 		files := fullID(r.Snapshot, "dfs")
 		settings := fullID(r.Settings, settingsTag)
@@ -95,6 +97,7 @@ func (r *backupRun) applyRetention(ctx context.Context) error {
 	if r.result.Keep == 0 || r.result.Paused != "" {
 		return nil
 	}
+
 	report := admin.BackupReport{ID: r.result.ID, Retention: true}
 	if hasHalved(append(slices.Clip(runs), r.record)) {
 		r.result.Paused = causeHalved
@@ -102,6 +105,7 @@ func (r *backupRun) applyRetention(ctx context.Context) error {
 	} else if err == nil {
 		err = r.whileReporting(ctx, func(ctx context.Context) error { return r.removeOldRuns(ctx, runs) })
 	}
+
 	switch {
 	case err == errRemoved || ctx.Err() != nil:
 		return nil
@@ -166,6 +170,7 @@ func (r *backupRun) forgetRuns(ctx context.Context, old []runRecord, ids []strin
 			break
 		}
 	}
+
 	var left []resticSnapshot
 	if err := r.tool.readJSON(ctx, &left, "snapshots"); err != nil {
 		return nil, err
@@ -173,6 +178,7 @@ func (r *backupRun) forgetRuns(ctx context.Context, old []runRecord, ids []strin
 	gone = slices.DeleteFunc(slices.Clone(old), func(run runRecord) bool {
 		return slices.ContainsFunc(left, func(s resticSnapshot) bool { return strings.HasPrefix(s.ID, run.Snapshot) })
 	})
+
 	switch {
 	case len(gone) == len(old):
 		return gone, nil

@@ -57,6 +57,7 @@ func (s *Server) handleMove(w http.ResponseWriter, r *http.Request) {
 			return err
 		}
 
+		// A rename cannot cross the border of a quota or of a shared folder, so the tree is copied.
 		staged := path.Join(path.Dir(to), cluster.UploadPrefix+rand.Text())
 		defer root.RemoveAll(staged)
 		err = carry.Move(r.Context(), root, from, staged, func() error {

@@ -55,6 +55,7 @@ func TestMoveAndDelete(t *testing.T) {
 	p.link(outside.drive, "dir/out")
 	p.link(filepath.Join("..", "a"), "dir/relative")
 	p.link(filepath.Join(p.drive, "a"), "dir/absolute")
+
 	const post, del = http.MethodPost, http.MethodDelete
 	for _, c := range []struct {
 		method, address string
@@ -86,6 +87,7 @@ func TestMoveAndDelete(t *testing.T) {
 			t.Errorf("%s %s: %d %s, want %d", c.method, c.address, code, text, c.want)
 		}
 	}
+
 	if left := p.listed("/search/"); !slices.Equal(left, []string{"empty", "empty/c+"}) {
 		t.Errorf("left: %q", left)
 	}

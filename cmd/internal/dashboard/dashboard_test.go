@@ -227,16 +227,19 @@ func TestFiles(t *testing.T) {
 	if got, err := os.ReadFile(filepath.Join(p.drive, odd)); err != nil || string(got) != "hello" {
 		t.Errorf("%q %v", got, err)
 	}
+
 	if code, _ := p.ask(http.MethodPut, at, "other"); code != http.StatusConflict {
 		t.Errorf("an upload over a file: %d", code)
 	}
 	if code, _ := p.ask(http.MethodPut, at+"?replace", "other"); code != http.StatusCreated {
 		t.Errorf("a replacement: %d", code)
 	}
+
 	if code, text := p.ask(http.MethodGet, at, "", "Range", "bytes=1-2"); code != http.StatusPartialContent ||
 		text != "th" {
 		t.Errorf("a part: %d %q", code, text)
 	}
+
 	res, err := p.client.Get(p.url + at + "?show")
 	if err != nil {
 		t.Fatal(err)
@@ -246,9 +249,11 @@ func TestFiles(t *testing.T) {
 		!strings.HasPrefix(res.Header.Get("Content-Security-Policy"), "sandbox;") {
 		t.Errorf("a page of a user is shown as %s, %v", kind, res.Header)
 	}
+
 	if names, err := os.ReadDir(p.drive); err != nil || len(names) != 1 {
 		t.Errorf("uploads left something behind: %v %v", names, err)
 	}
+
 	if code, _ := p.ask(http.MethodPost, "/folder/new", ""); code != http.StatusCreated {
 		t.Errorf("a folder: %d", code)
 	}

@@ -99,6 +99,8 @@ func (f *feedCache) feedFor(t feedTopic) *cachedFeed {
 // get returns the newest document and a number that changes with it.
 func (f *feedCache) get(ctx context.Context, t feedTopic) (commandResult, uint64) {
 	d := f.feedFor(t)
+
+	// The mutex stays locked during the command, so that other pages wait for its result instead of running it too.
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	began := time.Now()

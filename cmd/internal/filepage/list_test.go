@@ -238,6 +238,7 @@ func TestADirectoryWithAMillionNames(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	seen := make(map[string]bool, n)
 	began := time.Now()
 	for more := ""; ; {
@@ -256,6 +257,7 @@ func TestADirectoryWithAMillionNames(t *testing.T) {
 			break
 		}
 	}
+
 	if len(seen) != n {
 		t.Errorf("%d names of %d", len(seen), n)
 	}

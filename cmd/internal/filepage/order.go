@@ -113,6 +113,8 @@ func readWindow(ctx context.Context, root *os.Root, v listView, after sortKey, l
 		scanned++
 		if matches(name) && !v.scope.hides(name) {
 			w.total++
+
+			// Once the window has been trimmed, a key behind its last one cannot belong to it.
 			if r := v.key(root, name, dir); r > after && (!w.more || r < w.keys[limit-1]) {
 				w.keys = append(w.keys, r)
 				if len(w.keys) == 2*limit {

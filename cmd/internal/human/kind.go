@@ -221,11 +221,13 @@ func JoinUnits(root *cobra.Command, args []string) []string {
 			number = args[i+1]
 			unit = i + 2
 		}
+
 		if isFlag && !assigned && KindOf(c.Flag(name)).name == Moment.name { // it may have any number of words
 			value, rest := Moment.CutValue(args[i+1:])
 			args = slices.Concat(args[:i+1], []string{value}, rest)
 			continue
 		}
+
 		if !isFlag || unit == len(args) || !KindOf(c.Flag(name)).isUnitOf(args[unit], number) {
 			continue
 		}

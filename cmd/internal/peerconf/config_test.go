@@ -204,6 +204,7 @@ func TestHomeInPaths(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	mount := func(args []string, vars ...string) string {
 		t.Helper()
 		c, _, err := Resolve(data, flags(t, args...), env(vars...))
@@ -212,6 +213,7 @@ func TestHomeInPaths(t *testing.T) {
 		}
 		return c.Mount
 	}
+
 	dfs := ResolveMountPoint(filepath.Join(home, "dfs"))
 	if got := mount([]string{"--mount=~/dfs"}); got != dfs {
 		t.Errorf("flag: %s", got)
@@ -225,10 +227,12 @@ func TestHomeInPaths(t *testing.T) {
 	if got := mount([]string{"--mount=/a/~/b~"}); got != "/a/~/b~" {
 		t.Errorf("~ as a name: %s", got)
 	}
+
 	write(t, filepath.Join(data, "dfsd.toml"), `mount = "~/dfs"`)
 	if got := mount(nil); got != dfs {
 		t.Errorf("file: %s", got)
 	}
+
 	write(t, filepath.Join(user, "dfsd.toml"), `data = "~/peer"`)
 	for _, c := range []struct {
 		args []string
@@ -238,6 +242,7 @@ func TestHomeInPaths(t *testing.T) {
 			t.Errorf("data with %v: %s, %v", c.args, got, err)
 		}
 	}
+
 	f := pflag.NewFlagSet("", pflag.ContinueOnError)
 	dir := PathFlag(f, "dir", "run", "")
 	if err := f.Parse([]string{"--dir=~/peer"}); err != nil || *dir != data {

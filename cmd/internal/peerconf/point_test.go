@@ -16,11 +16,13 @@ func TestCheckMount(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("a mount point must not exist there")
 	}
+
 	data := ResolveMountPoint(place(t))
 	home := filepath.Dir(data)
 	write(t, filepath.Join(data, "identity", "key"), "")
 	write(t, filepath.Join(home, "letters", "a"), "")
 	write(t, filepath.Join(home, "dfs", "written while it was not mounted"), "")
+
 	for _, c := range []struct {
 		point  string
 		member bool // the last mount was ~/dfs
@@ -49,10 +51,12 @@ func TestCheckMount(t *testing.T) {
 			t.Errorf("%s, member %v: %v, next: %s", c.point, c.member, err, fault.NextStep(err))
 		}
 	}
+
 	elsewhere := t.TempDir()
 	if err := CheckMount(elsewhere, home, false); !errors.Is(err, fault.Conflict) {
 		t.Errorf("the home directory: %v", err)
 	}
+
 	// Earlier versions let a peer mount its drive in its data directory.
 	inside := filepath.Join(data, "drive")
 	if err := RememberFlags(data, map[string]string{"mount": inside}); err != nil {

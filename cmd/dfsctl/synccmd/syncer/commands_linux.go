@@ -73,6 +73,8 @@ func (s FolderStore) Settle(ctx context.Context, f Folder, d PauseDecision) (Rep
 		if !clock.Sleep(ctx, retryInterval) {
 			return r, context.Cause(ctx)
 		}
+
+		// A running service gets time to take the folder up, before this process starts a syncer of its own.
 		if time.Since(began) < runnerPickupTime && s.RunnerPID() != 0 {
 			continue
 		}

@@ -223,6 +223,7 @@ func (d *daemonClient) watch(ctx context.Context, to changeListener) {
 			return
 		}
 
+		// At the start, and after missed events or a loss, single paths do not tell what has changed.
 		if doc.Missed || !req.Again || doc.Losses != losses {
 			to.pathChanged(".")
 		}

@@ -204,6 +204,8 @@ func (s *folderSyncer) report() Report {
 	for i := range r.PrivateFiles {
 		r.PrivateFiles[i] = forJSON(r.PrivateFiles[i])
 	}
+
+	// Before its first successful round the pair knows no conflicts, so the saved ones are shown.
 	if !s.loaded.Load() {
 		r.Conflicts = s.saved.Load().Conflicts
 	}
@@ -221,6 +223,8 @@ func forJSON(name string) string {
 // saveReport logs and stores the problems of a report if they have changed. Ordinary rounds write nothing.
 func (s *folderSyncer) saveReport(r Report) {
 	defer clock.Wake(s.reported)
+
+	// Progress is left out, so that ordinary rounds give equal reports.
 	r.Files = 0
 	r.Done = synced.FileCount{}
 	r.Total = synced.FileCount{}

@@ -148,11 +148,14 @@ func (t *GrantTable) AddLink(r, maker Credential, password string, now time.Time
 	r.Name = randomText(8)
 	r.Maker = maker.Name
 	return r.Name, secret, t.update(func(rows Grants) (Grants, error) {
+		// The login may have been removed since it was authenticated, and its links must not outlive it.
 		if r.Maker != "" && !slices.ContainsFunc(rows, func(o Credential) bool { return o.Hash == maker.Hash }) {
 			return nil, fault.New("link", fault.Refused, "the login has been removed")
 		}
 		rows = slices.DeleteFunc(rows, func(o Credential) bool { return o.HasEnded(now.Add(-endedRetention)) })
 		sibling := func(o Credential) bool { return o.Kind.IsLink() && o.Maker == r.Maker }
+
+		// At the limit, the maker's ended links make room before their retention is over.
 		if len(rows.Where(sibling)) >= linksMax {
 			rows = slices.DeleteFunc(rows, func(o Credential) bool { return sibling(o) && o.HasEnded(now) })
 		}
