@@ -287,10 +287,12 @@ func startS3(t *testing.T) (address string, keys []string) {
 	if err != nil {
 		t.Skip("weed is missing: install seaweedfs from conda-forge")
 	}
+
 	dir := t.TempDir()
 	config := filepath.Join(dir, "s3.json")
 	must(t, os.WriteFile(config, []byte(`{"identities": [{"name": "dfs", "actions": ["Admin", "Read", "Write", "List"],
 		"credentials": [{"accessKey": "the-key-id", "secretKey": "the-secret-key"}]}]}`), 0o600))
+
 	args := []string{"server", "-dir=" + dir, "-master.telemetry=false",
 		"-master.volumeSizeLimitMB=64", "-volume.max=32", "-s3", "-s3.config=" + config, "-s3.port.iceberg=0"}
 	for _, server := range []string{"master", "volume", "filer", "s3"} {
@@ -306,6 +308,7 @@ func startS3(t *testing.T) (address string, keys []string) {
 	}
 	host, _, _ := net.SplitHostPort(address)
 	args = append(args, "-ip="+host, "-ip.bind="+host)
+
 	var log bytes.Buffer
 	cmd := exec.CommandContext(t.Context(), weed, args...)
 	cmd.Dir = dir
@@ -318,6 +321,7 @@ func startS3(t *testing.T) (address string, keys []string) {
 			t.Log(log.String())
 		}
 	})
+
 	until(t, "the S3 server listens", func() bool {
 		conn, err := net.Dial("tcp", address)
 		return err == nil && conn.Close() == nil

@@ -43,6 +43,7 @@ func (m mistake) run(t *testing.T) {
 		args = append([]string{"unshare", "--mount", "--propagation", "private", "sh", "-c", script, "sh", dir},
 			args...)
 	}
+
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
@@ -56,6 +57,7 @@ func (m mistake) run(t *testing.T) {
 	if ctx.Err() != nil {
 		t.Fatalf("it did not end by itself; it printed %s", out)
 	}
+
 	text := string(out)
 	if code := cmd.ProcessState.ExitCode(); code != m.code {
 		t.Errorf("exit code %d, want %d", code, m.code)
@@ -64,6 +66,7 @@ func (m mistake) run(t *testing.T) {
 	if !strings.Contains(said, m.says) || !strings.Contains(next, m.next) || strings.Count(text, "\nnext: ") != 1 {
 		t.Errorf("want %q and, as the next step, %q", m.says, m.next)
 	}
+
 	if left := harness.Mounts(dir); len(left) > 0 {
 		t.Errorf("mounts left: %v", left)
 	}
@@ -306,6 +309,7 @@ func TestMountPointIsCreated(t *testing.T) {
 	if err := os.Symlink("real", filepath.Join(dir, "link")); err != nil {
 		t.Fatal(err)
 	}
+
 	data, mnt := filepath.Join(dir, "data"), filepath.Join(dir, "link", "new", "mnt")
 	cmd := exec.Command(harness.Program("dfsd"), "up", "--data", data, "--mount", mnt, "--listen", "127.0.0.1:0",
 		"--http", "off", "--plane", "off")
@@ -318,12 +322,14 @@ func TestMountPointIsCreated(t *testing.T) {
 		}
 	})
 	defer cmd.Process.Kill()
+
 	if err := admin.NewClient(data).Wait(t.Context(), admin.WaitReady, "", time.Minute); err != nil {
 		if out, err := exec.Command(harness.Program("dfsctl"), "wait", "ready", "--data",
 			data).CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
 	}
+
 	if err := os.WriteFile(filepath.Join(mnt, "file"), []byte("x"), 0o644); err != nil {
 		t.Error(err)
 	}
@@ -331,6 +337,7 @@ func TestMountPointIsCreated(t *testing.T) {
 		filepath.Join(mnt, "file")).CombinedOutput(); err != nil {
 		t.Errorf("where, by the linked path: %v: %s", err, out)
 	}
+
 	cmd.Process.Signal(unix.SIGTERM)
 	if err := cmd.Wait(); err != nil {
 		t.Error(err)
@@ -400,10 +407,12 @@ func TestNames(t *testing.T) {
 		if got, err := os.ReadFile(q.Path(name)); err != nil || string(got) != name {
 			t.Errorf("%q elsewhere: %q, %v", name, got, err)
 		}
+
 		list, err := os.ReadDir(q.Mount)
 		if err != nil || len(list) != 1 || list[0].Name() != name {
 			t.Errorf("%q is listed as %q, %v", name, list, err)
 		}
+
 		var st admin.FileStat
 		if code := p.CtlJSON(&st, "stat", path); code != 0 || st.Size != int64(len(name)) {
 			t.Errorf("stat of %q: exit code %d, %+v", name, code, st)
@@ -414,6 +423,7 @@ func TestNames(t *testing.T) {
 			strings.ContainsRune(out, 0x1b) {
 			t.Errorf("where of %q: exit code %d, %q", name, code, out)
 		}
+
 		for i, err := range []error{
 			os.Rename(path, p.Path("x")), os.Rename(p.Path("x"), path), os.Remove(q.Path(name)),
 			os.Mkdir(path, 0o755), os.Remove(path), os.Symlink("x", path), os.Remove(q.Path(name)),
@@ -423,6 +433,7 @@ func TestNames(t *testing.T) {
 			}
 		}
 	}
+
 	tooLong := p.Path(strings.Repeat("a", 256))
 	if err := os.WriteFile(p.Path("file"), nil, 0o644); err != nil {
 		t.Fatal(err)
@@ -438,6 +449,7 @@ func TestNames(t *testing.T) {
 			t.Errorf("%s of 256 bytes: %v, want ENAMETOOLONG", what, err)
 		}
 	}
+
 	if out, code := p.Ctl("stat", "/"+strings.Repeat("a", 256)); code != 3 && code != 2 {
 		t.Errorf("dfsctl stat of 256 bytes: exit code %d, %s", code, out)
 	}

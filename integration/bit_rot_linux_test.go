@@ -178,6 +178,7 @@ func TestFlippedBlocksAreRepaired(t *testing.T) {
 	c.WaitHealthy()
 	ctlOK(t, p, "wait", "durable", p.Path("d")) // small files reach the stores after their fsync
 	encrypted(t, c, want)
+
 	flips := 0
 	for name := range want {
 		w, err := p.Admin.Where(t.Context(), "/"+name)
@@ -202,9 +203,11 @@ func TestFlippedBlocksAreRepaired(t *testing.T) {
 	if flips < len(want) {
 		t.Fatalf("%d flips", flips)
 	}
+
 	identical(t, c, want)
 	healed(t, p, want)
 	identical(t, c, want)
+
 	found := 0
 	done := 0
 	for _, q := range c.Peers() {
@@ -249,6 +252,7 @@ func TestScrubRepairsFlippedBits(t *testing.T) {
 	want := files(t, p, "d", 40, 300_000)
 	c.WaitHealthy()
 	ctlOK(t, p, "wait", "durable", p.Path("d"))
+
 	flips := 300
 	if harness.Soak() {
 		flips = 5000
@@ -263,10 +267,12 @@ func TestScrubRepairsFlippedBits(t *testing.T) {
 			flipAt(t, s, rng.Int64N(info.Size()), uint(rng.IntN(8)))
 		}
 	}
+
 	bad := states(t, p, want)
 	if bad["rotten"] == 0 || len(bad) != 2 {
 		t.Fatalf("%d flips: %v", flips, bad)
 	}
+
 	h := total(scrub(t, p))
 	if n := states(t, p, want); len(n) != 1 || n["ok"] == 0 {
 		t.Fatalf("after the scrub: %v", n)
@@ -277,6 +283,7 @@ func TestScrubRepairsFlippedBits(t *testing.T) {
 	if n := strings.Count(logOf(t, p), "replica: rotten"); n != int(h.Rotten) {
 		t.Errorf("%d lines in the log for %d replicas", n, h.Rotten)
 	}
+
 	var ev admin.Events
 	p.CtlJSON(&ev, "events")
 	found := 0
@@ -288,10 +295,12 @@ func TestScrubRepairsFlippedBits(t *testing.T) {
 	if found != int(h.Rotten) {
 		t.Errorf("%d events for %d replicas", found, h.Rotten)
 	}
+
 	if st := p.Status(); st.Repair.Here.Healed != h.Healed || st.Repair.BadReplicas != 0 ||
 		st.Cluster.Health != admin.Healthy {
 		t.Errorf("%+v, %s %s", st.Repair, st.Cluster.Health, st.Cluster.Reason)
 	}
+
 	identical(t, c, want)
 	if again := total(scrub(t, p)); again.Rotten != h.Rotten {
 		t.Errorf("a second scrub found more: %+v", again)
@@ -363,6 +372,7 @@ func TestPeerSurvivesRotInAnyFile(t *testing.T) {
 	c.WaitHealthy()
 	ctlOK(t, c.Peer(1), "wait", "durable", c.Peer(1).Path("d"))
 	rng := testenv.PCG(t, 3, 4)
+
 	cases := []struct {
 		name, folder, pattern string
 		flips                 int
@@ -380,6 +390,7 @@ func TestPeerSurvivesRotInAnyFile(t *testing.T) {
 		{"the list of parts", ".", "parts.json", 3, false},
 		{"the progress of the scrub", ".", "scrub.json", 3, false},
 	}
+
 	for i, x := range cases {
 		p := c.Peer(i%3 + 1) // in turn, so that the leader is among them
 		if x.killed {
@@ -387,6 +398,7 @@ func TestPeerSurvivesRotInAnyFile(t *testing.T) {
 		} else {
 			p.Terminate()
 		}
+
 		rotten := below(t, p, x.folder, x.pattern)
 		if len(rotten) == 0 {
 			t.Fatalf("%s: no files", x.name)
@@ -394,6 +406,7 @@ func TestPeerSurvivesRotInAnyFile(t *testing.T) {
 		for _, path := range rotten {
 			rot(t, rng, path, x.flips)
 		}
+
 		p.Up()
 		p.WaitReady()
 		identical(t, c, want)
@@ -404,6 +417,7 @@ func TestPeerSurvivesRotInAnyFile(t *testing.T) {
 		c.WaitHealthy()
 		t.Logf("%s of peer %d: fine at %s", x.name, i%3+1, time.Now().Format(time.TimeOnly))
 	}
+
 	identical(t, c, want)
 	said := 0
 	for _, p := range c.Peers() {
@@ -422,6 +436,7 @@ func TestRottenIndexIsRebuilt(t *testing.T) {
 	want := files(t, c.Peer(1), "d", 24, 200_000)
 	c.WaitHealthy()
 	ctlOK(t, c.Peer(1), "wait", "durable", c.Peer(1).Path("d"))
+
 	rng := testenv.PCG(t, 5, 6)
 	for i, x := range []struct{ what, folder, pattern string }{
 		{"the replicated state", "state", "*.sst"}, {"the block index", "blocks/index", "*.sst"},
@@ -431,6 +446,7 @@ func TestRottenIndexIsRebuilt(t *testing.T) {
 		p.Terminate() // a stop writes the tables
 		p.Restart()
 		c.WaitHealthy()
+
 		before := p.Daemon()
 		rotten := below(t, p, x.folder, x.pattern)
 		if len(rotten) == 0 {
@@ -443,6 +459,7 @@ func TestRottenIndexIsRebuilt(t *testing.T) {
 				rot(t, rng, path, 20)
 			}
 		}
+
 		p.Ctl("scrub", "start") // the daemon may end before it answers
 		eventually(t, "the daemon to start again because of "+x.what, func() error {
 			if now := p.Daemon(); now == before || now == 0 {
@@ -450,6 +467,7 @@ func TestRottenIndexIsRebuilt(t *testing.T) {
 			}
 			return nil
 		})
+
 		p.WaitReady()
 		if said := logOf(t, p); !strings.Contains(said, "the daemon restarts to rebuild it") ||
 			!strings.Contains(said, x.what) {

@@ -192,6 +192,7 @@ func TestHolesTakeNoSpace(t *testing.T) {
 	p, q := c.Peer(1), c.Peer(2)
 	dir := lab(t, p)
 	path := filepath.Join(dir, "sparse")
+
 	const long = 1 << 40
 	before := p.Status()
 	f, err := os.Create(path)
@@ -209,10 +210,12 @@ func TestHolesTakeNoSpace(t *testing.T) {
 	if err := errors.Join(f.Sync(), f.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	var st unix.Stat_t
 	if err := unix.Stat(q.Path("lab", "sparse"), &st); err != nil || st.Size != long || st.Blocks != 3 {
 		t.Fatalf("%d bytes in %d blocks, %v", st.Size, st.Blocks, err)
 	}
+
 	g, err := os.Open(q.Path("lab", "sparse"))
 	if err != nil {
 		t.Fatal(err)
@@ -231,11 +234,13 @@ func TestHolesTakeNoSpace(t *testing.T) {
 			t.Errorf("at %d: %d bytes, %v", at, n, err)
 		}
 	}
+
 	for _, whence := range []int{unix.SEEK_DATA, unix.SEEK_HOLE} {
 		if _, err := g.Seek(-1, whence); !errors.Is(err, unix.ENXIO) {
 			t.Errorf("seek %d from before the beginning: %v", whence, err)
 		}
 	}
+
 	var data []int64
 	for at := int64(0); at < long; {
 		from, err := g.Seek(at, unix.SEEK_DATA)
@@ -254,9 +259,11 @@ func TestHolesTakeNoSpace(t *testing.T) {
 	if want := []int64{0, 512, long / 2, long/2 + 512, long - 512, long}; !slices.Equal(data, want) {
 		t.Errorf("data at %v, want %v", data, want)
 	}
+
 	if now := p.Status(); stored(now)-stored(before) > 64<<10 {
 		t.Errorf("%d bytes are stored for it", stored(now)-stored(before))
 	}
+
 	// Each of these changes needs one or two ops.
 	index := p.Status().Cluster.Index
 	if err := errors.Join(os.Truncate(path, long/2), os.Truncate(path, 0), os.Remove(path)); err != nil {

@@ -127,11 +127,13 @@ func TestDiskFilledAtOnce(t *testing.T) {
 		harness.SkipOrFail(t, "cannot mount a tmpfs: "+err.Error())
 	}
 	t.Cleanup(func() { unix.Unmount(disk, unix.MNT_DETACH) })
+
 	c := harness.Start(t, 1, harness.Options{Data: disk})
 	p := c.Peer(1)
 	if err := put(p.Path("f"), content(1, mib)); err != nil {
 		t.Fatal(err)
 	}
+
 	for i := range 60 { // the state's next table is larger than the files that an ending daemon deletes
 		name := p.Path(fmt.Sprint(i))
 		if err := errors.Join(put(name, nil),
@@ -139,6 +141,7 @@ func TestDiskFilledAtOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	before := p.Daemon()
 	if err := writeSynced(p.Path("last"), nil); err != nil {
 		t.Fatal(err)
@@ -147,6 +150,7 @@ func TestDiskFilledAtOnce(t *testing.T) {
 		used, _ := df(t, disk)
 		return unix.Mount("tmpfs", disk, "tmpfs", unix.MS_REMOUNT, fmt.Sprint("size=", used))
 	})
+
 	eventually(t, "the end of the daemon", func() error {
 		os.Chmod(p.Path("f"), 0o600)
 		if p.Daemon() == before {
@@ -154,6 +158,7 @@ func TestDiskFilledAtOnce(t *testing.T) {
 		}
 		return nil
 	})
+
 	if err := unix.Mount("tmpfs", disk, "tmpfs", unix.MS_REMOUNT, "size=600m"); err != nil {
 		t.Fatal(err)
 	}

@@ -43,6 +43,7 @@ func TestConflictsLeaveWorkingDirectoriesAlone(t *testing.T) {
 	c := harness.Start(t, 2, harness.Options{})
 	must(t, os.MkdirAll(c.Peer(1).Path("repo", "sub"), 0o755))
 	must(t, os.Mkdir(c.Peer(1).Path("busy"), 0o755))
+
 	y := pythonIn(t, c.Peer(1).Path("repo", "sub"))
 	y.Must(t, `import threading, time
 here, failed = os.getcwd(), 0
@@ -55,6 +56,7 @@ def ask():
         except OSError: failed += 1
         time.sleep(.0005)
 for loop in walk, ask: threading.Thread(target=loop, daemon=True).start()`)
+
 	// A late or lost lease still breaks getcwd, and a busy machine has some. Only the daemon's log excuses a round.
 	const aftermath = 2 * time.Second // names are dropped once more, a second after a loss
 	var lapses int
@@ -67,6 +69,7 @@ for loop in walk, ask: threading.Thread(target=loop, daemon=True).start()`)
 			lapsed = time.Now()
 		}
 	}
+
 	readLog()
 	for clean, round := 0, 1; clean < 3; round++ {
 		began := time.Now()
@@ -78,6 +81,7 @@ for loop in walk, ask: threading.Thread(target=loop, daemon=True).start()`)
 			}
 			return err
 		})
+
 		failed := y.Must(t, "failed")
 		readLog()
 		switch {

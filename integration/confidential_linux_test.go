@@ -122,6 +122,7 @@ func TestConfidentialDataIsNotSent(t *testing.T) {
 			t.Fatal(err)
 		}
 		token = made.Text
+
 		sidecar := exec.Command(harness.Program("dfsplane"), "--data", data, "--listen", "off")
 		sidecar.Stderr = t.Output()
 		if err := sidecar.Start(); err != nil {
@@ -131,12 +132,14 @@ func TestConfidentialDataIsNotSent(t *testing.T) {
 			sidecar.Process.Kill()
 			sidecar.Wait()
 		})
+
 		ctls = append(ctls, func(args ...string) (string, int) {
 			cmd := exec.Command(harness.Program("dfsctl"), append(args, "--data", data)...)
 			out, _ := cmd.CombinedOutput() // the exit code tells
 			return string(out), cmd.ProcessState.ExitCode()
 		})
 	}
+
 	for _, ctl := range ctls {
 		eventually(t, "its sidecar answers", func() error {
 			if out, code := ctl("task", "list"); code != 0 {
@@ -145,6 +148,7 @@ func TestConfidentialDataIsNotSent(t *testing.T) {
 			return nil
 		})
 	}
+
 	runMarked(t, ctls[1], "known-to-all")
 	for _, id := range runMarked(t, ctls[1], "known-to-one", "--confidential") {
 		for _, ctl := range ctls {
@@ -152,6 +156,7 @@ func TestConfidentialDataIsNotSent(t *testing.T) {
 			ctl("task", "info", id)
 		}
 	}
+
 	for _, kind := range []string{"out-", "kept-", "arg-", ""} {
 		if !w.contains(kind + "known-to-all") {
 			t.Errorf("%sknown-to-all was never sent: the search proves nothing", kind)

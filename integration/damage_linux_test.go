@@ -181,6 +181,7 @@ func (x *patient) suffer(p *harness.Peer, rng *rand.Rand, kind fileKind, h injur
 	t := x.t
 	alone := len(x.Peers()) == 1
 	x.write(p)
+
 	// After a kill, the end of a single peer's log is the only copy of the last second.
 	onlyCopy := alone && kind.pattern == "log/*.log" && h.damage != nil
 	killed := kind.killed || (rng.IntN(3) == 0 && !kind.stopped && (!onlyCopy || h.name == "bit"))
@@ -193,6 +194,7 @@ func (x *patient) suffer(p *harness.Peer, rng *rand.Rand, kind fileKind, h injur
 	} else {
 		p.Terminate()
 	}
+
 	before := len(logOf(t, p))
 	said := func() string { return logOf(t, p)[before:] }
 	if h.damage == nil {
@@ -200,6 +202,7 @@ func (x *patient) suffer(p *harness.Peer, rng *rand.Rand, kind fileKind, h injur
 			ok, _ := filepath.Match(filepath.Join(p.Data, kind.pattern), path)
 			return ok
 		})
+
 		served := x.serves(p)
 		// If badger cannot open DISCARD, it prints the cause and ends the process itself.
 		advised := strings.Contains(said(), "next: ") || strings.HasSuffix(kind.pattern, "DISCARD")
@@ -209,6 +212,7 @@ func (x *patient) suffer(p *harness.Peer, rng *rand.Rand, kind fileKind, h injur
 			t.Errorf("the refusal lacks the cause or a next step:\n%s", said())
 		}
 		t.Logf("killed %v, %d calls failed, served %v", killed, failing.Hits(), served)
+
 		p.Restart()
 		damaged := strings.Contains(said(), "put aside") || strings.Contains(said(), "has rotted")
 		// A write that fails in badger's background work can really damage the state.
@@ -220,6 +224,7 @@ func (x *patient) suffer(p *harness.Peer, rng *rand.Rand, kind fileKind, h injur
 		x.read(p, false)
 		return
 	}
+
 	path, undo := x.damage(p, rng, kind.pattern, h, share)
 	p.Up()
 	served := x.serves(p)
@@ -233,12 +238,14 @@ func (x *patient) suffer(p *harness.Peer, rng *rand.Rand, kind fileKind, h injur
 		undo()
 		p.Restart()
 	}
+
 	x.read(p, alone && kind.pattern == segmentFiles)
 	if served && kind.unique {
 		p.Terminate()
 		undo()
 		p.Restart()
 	}
+
 	scrub(t, p) // replaces what is still damaged
 	for _, part := range []string{"state", "log", "blocks/index"} {
 		if left, _ := filepath.Glob(filepath.Join(p.Data, part, "damaged-*")); len(left) > 0 {

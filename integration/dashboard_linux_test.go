@@ -230,6 +230,7 @@ func TestLabInTheBrowser(t *testing.T) {
 	b := browser.Open(t)
 	b.SetViewport(1280, 900, false)
 	link := openPage(t, "lab")()
+
 	for _, c := range []struct{ at, want string }{
 		{"sched?exercise=sched-rr", "mean waiting 5.67"},
 		{"sched?exercise=sched-sjf&compare=1", "srtf"},
@@ -246,12 +247,14 @@ func TestLabInTheBrowser(t *testing.T) {
 		name, _, _ := strings.Cut(c.at, "?")
 		pictures(b, "lab-"+name)
 	}
+
 	b.Eval(`{
 		const form = document.querySelector('input[name=answer]').form
 		form.elements.answer.value = '-1'
 		form.requestSubmit()
 	}`, nil)
 	b.Wait("a wrong answer", says("Wrong: it is"))
+
 	b.Navigate(link + "#/lab/sched?trace=A%200%205")
 	b.Wait("a problem of one's own", "document.querySelector('textarea')?.value === 'A 0 5'")
 	b.Eval(`{
@@ -264,6 +267,7 @@ func TestLabInTheBrowser(t *testing.T) {
 	}`, nil)
 	b.Wait("a file that was opened", "document.querySelector('textarea').value === 'id;arrival;burst\\nB;0;7\\n'")
 	b.Wait("its answer", says("turnaround 7.00"))
+
 	everyStepIsDrawn(t, b)
 	theTableIsEdited(b)
 	lateAnswers(t, b)

@@ -39,6 +39,7 @@ func large(streams *atomic.Int64) http.Handler {
 		return doc{"from": from, "to": gone.Truncate(step), "step_seconds": step.Seconds(),
 			"steps": slices.Delete(steps, n/3, n/2)}
 	}
+
 	docs := map[string]doc{
 		"status": {"cluster": doc{"name": "amber-otter", "health": "degraded", "reason": "peer-7 is away", "copies": 2},
 			"self": doc{"name": "peer-0", "ready": true, "mount": "/mnt", "read_bytes": 1, "written_bytes": 1},
@@ -92,6 +93,7 @@ func large(streams *atomic.Int64) http.Handler {
 		"deadlock":  {"deadlocked": []string{}, "victims": []string{}},
 		"directory": {},
 	}
+
 	mux := http.NewServeMux()
 	mux.Handle("/", http.FileServer(http.Dir("../cmd/internal/dashboard/page")))
 	shared, _ := os.ReadDir("../cmd/internal/filepage/page")
@@ -101,6 +103,7 @@ func large(streams *atomic.Int64) http.Handler {
 	mux.HandleFunc("/about", func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprint(w, `{"lab":false,"mounted":true}`)
 	})
+
 	mux.HandleFunc("/live", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "text/event-stream")
 		for _, name := range r.URL.Query()["doc"] {
@@ -114,6 +117,7 @@ func large(streams *atomic.Int64) http.Handler {
 		defer streams.Add(-1)
 		<-r.Context().Done()
 	})
+
 	mux.HandleFunc("/follow", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/event-stream")
 	})
@@ -140,6 +144,7 @@ func TestDashboardOnALargeCluster(t *testing.T) {
 		served.Close()
 	}()
 	b.SetViewport(1280, 900, false)
+
 	for _, c := range []struct {
 		view, says string
 		most       int // elements in the page
@@ -159,6 +164,7 @@ func TestDashboardOnALargeCluster(t *testing.T) {
 			t.Errorf("%q has %d elements, more than %d", c.view, elements, c.most)
 		}
 	}
+
 	b.Wait("an older version", "document.querySelector('[data-key=id-8] .version.warn')")
 	b.Eval("location.hash = '#/?last=day'", nil)
 	b.Wait("a repair that has ended", says("The copies on peer-7 are out of reach")+
@@ -167,16 +173,19 @@ func TestDashboardOnALargeCluster(t *testing.T) {
 		document.querySelectorAll('.graph .gap').length === 4 &&
 		[...document.querySelectorAll('.graph .curve')].every(c => c.getAttribute('d').split('M').length === 3)`)
 	pictures(b, "large-day")
+
 	// The status is sent once here. Views that watch nothing else must still have it.
 	b.Eval("location.hash = '#/events'", nil)
 	b.Wait("events", says("Who came and went"))
 	b.Eval("location.hash = '#/machines'", nil)
 	b.Wait("machines after events", says("Join another machine"))
+
 	b.Eval("location.hash = '#/jobs'", nil)
 	b.Wait("running tasks first", "document.querySelector('main tbody tr')?.innerText.startsWith('997')")
 	press(b, "Show more")
 	b.Wait("more of the tasks",
 		"document.querySelectorAll('main section')[0].querySelectorAll('tbody tr').length === 221")
+
 	// A browser opens six connections to one server for all tabs together, so hidden ones close theirs.
 	for _, hidden := range []bool{true, false} {
 		b.Eval(fmt.Sprintf(`Object.defineProperty(document, 'hidden', { value: %v, configurable: true })
@@ -188,6 +197,7 @@ func TestDashboardOnALargeCluster(t *testing.T) {
 			}
 		}
 	}
+
 	b.Eval("document.querySelector('.skip').click()", nil)
 	b.Wait("the way to the content", "location.hash === '#/jobs' && document.activeElement.id === 'main'")
 	for _, e := range b.Errors() {

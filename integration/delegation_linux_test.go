@@ -45,6 +45,7 @@ func (w *worker) step() func(dir string) error {
 		data[i] = byte(w.r.Uint32())
 	}
 	w.newest = fresh
+
 	kind := w.r.IntN(11)
 	if len(w.names) == 0 {
 		kind = 0
@@ -54,6 +55,7 @@ func (w *worker) step() func(dir string) error {
 	if len(w.names) > 0 {
 		name = w.names[at]
 	}
+
 	switch kind {
 	default:
 		w.names = append(w.names, fresh)

@@ -26,6 +26,7 @@ func TestStalledDiskIsAvoided(t *testing.T) {
 	c := harness.Start(t, 3, harness.Options{
 		DataOf: func(n int) string { return filepath.Join(disks[n-1].Dir, "data") },
 	})
+
 	for _, role := range []string{"leader", "follower"} {
 		i := slices.Index(c.Peers(), c.Leader(t, c.Peer(1)))
 		if role == "follower" {
@@ -34,6 +35,7 @@ func TestStalledDiskIsAvoided(t *testing.T) {
 		sick := c.Peers()[i]
 		well := slices.Delete(slices.Clone(c.Peers()), i, i+1)
 		id := sick.Status().Self.ID
+
 		l := newLoad(t)
 		l.tag = role
 		l.pace = 30 * time.Millisecond
@@ -44,6 +46,7 @@ func TestStalledDiskIsAvoided(t *testing.T) {
 		}
 		end := l.start(well...)
 		t.Cleanup(func() { end() })
+
 		thaw := disks[i].Freeze(t)
 		began := time.Now()
 		for _, p := range append(well, sick) {
@@ -54,6 +57,7 @@ func TestStalledDiskIsAvoided(t *testing.T) {
 			})
 		}
 		told := time.Since(began)
+
 		during := &stalls{worst: map[string]time.Duration{}}
 		for n := range 8 {
 			f, err := os.OpenFile(well[n%2].Path(l.name(n)), os.O_RDWR, 0)
@@ -68,6 +72,7 @@ func TestStalledDiskIsAvoided(t *testing.T) {
 				t.Error(err)
 			}
 		}
+
 		all := end()
 		t.Logf("%s: all peers told of it after %v; %v; afterwards %v", role, told, all, during)
 		for _, s := range []*stalls{all, during} {
@@ -77,6 +82,7 @@ func TestStalledDiskIsAvoided(t *testing.T) {
 				}
 			}
 		}
+
 		thaw()
 		c.WaitHealthy()
 		for _, n := range l.files {

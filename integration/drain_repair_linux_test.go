@@ -54,12 +54,14 @@ func TestLeaveWithAStripeBeyondItsParity(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{Args: []string{"--plane", "off"}})
 	p := c.Peer(1)
+
 	data := content(1, 1<<20)
 	must(t, os.Mkdir(p.Path("tree"), 0o755))
 	ctlOK(t, p, "layout", "set", p.Path("tree"), "ec=2+1")
 	must(t, writeSynced(p.Path("tree", "lost"), data))
 	ctlOK(t, p, "layout", "convert", "--wait", p.Path("tree"))
 	ctlOK(t, p, "snapshot", "create", p.Mount, "before")
+
 	w, err := p.Admin.Where(t.Context(), "/tree/lost")
 	must(t, err)
 	for _, e := range w.Extents {
@@ -69,6 +71,7 @@ func TestLeaveWithAStripeBeyondItsParity(t *testing.T) {
 			}
 		}
 	}
+
 	for _, goer := range []*harness.Peer{c.Peer(3), c.Peer(2)} {
 		out, code := goer.Dfsd("leave")
 		goer.Forget()
@@ -76,6 +79,7 @@ func TestLeaveWithAStripeBeyondItsParity(t *testing.T) {
 			t.Fatalf("leave (%d):\n%s", code, out)
 		}
 	}
+
 	p.Terminate() // empties the kernel's cache
 	p.Restart()
 	for _, path := range []string{p.Path("tree", "lost"), p.Path(".snapshots", "before", "tree", "lost")} {
@@ -95,6 +99,7 @@ func TestLeaveWithAStripeBeyondItsParity(t *testing.T) {
 			t.Errorf("%s: %d reads fail, want 2", path, lost)
 		}
 	}
+
 	if out, code := p.Ctl("fsck"); code == 0 || !strings.Contains(out, "tree/lost") {
 		t.Errorf("fsck (%d):\n%s", code, out)
 	}
@@ -109,6 +114,7 @@ func TestDiskReturnsToAWellFilledDrive(t *testing.T) {
 	disk := t.TempDir()
 	ctlOK(t, p, "disk", "add", disk+":64M")
 	ctlOK(t, c.Peer(2), "disk", "add", t.TempDir()+":64M")
+
 	edited, removed := map[string][]byte{}, map[string][]byte{}
 	for i := range 44 {
 		name := fmt.Sprint("f", i)
@@ -125,11 +131,13 @@ func TestDiskReturnsToAWellFilledDrive(t *testing.T) {
 		_, err = f.WriteAt(data[500_000:500_001], 500_000)
 		must(t, errors.Join(err, f.Close()))
 	}
+
 	ctlOK(t, p, "snapshot", "create", p.Mount, "before")
 	for name := range removed {
 		must(t, os.Truncate(p.Path(name), 0))
 	}
 	c.WaitHealthy()
+
 	below := func(what string, ok func(bytes int64) bool) {
 		eventually(t, what, func() error {
 			if st := p.Status(); !ok(st.Repair.BytesBelowTarget) {
@@ -138,6 +146,7 @@ func TestDiskReturnsToAWellFilledDrive(t *testing.T) {
 			return nil
 		})
 	}
+
 	store := filepath.Join(disk, disks.Folder)
 	must(t, os.Rename(store, store+".away"))
 	below("the disk's copies to be given up", func(n int64) bool { return n > 28<<20 })
@@ -147,9 +156,11 @@ func TestDiskReturnsToAWellFilledDrive(t *testing.T) {
 		}
 		return nil
 	})
+
 	must(t, os.Rename(store+".away", store))
 	below("all copies", func(n int64) bool { return n == 0 })
 	eventually(t, "a write", func() error { return writeSynced(p.Path("new"), content(99, 8<<20)) })
+
 	c.Peer(2).Terminate()
 	p.Terminate() // empties the kernel's cache
 	p.Restart()
@@ -204,15 +215,18 @@ func restoreWithFreedBlocks(t *testing.T, newLeader bool) {
 			return nil
 		})
 	}
+
 	data := content(1, 1<<20)
 	for _, name := range []string{"kept", "cut", "deleted"} {
 		must(t, writeSynced(writer.Path(name), data))
 	}
 	stores(3 << 20)
+
 	p.Terminate()
 	backup := filepath.Join(t.TempDir(), "backup")
 	harness.Shell(t, "/", `cp -a "$0" "$1"`, p.Data, backup)
 	p.Restart()
+
 	must(t, errors.Join(os.Truncate(writer.Path("cut"), 1<<19), os.Remove(writer.Path("deleted"))))
 	ctlOK(t, writer, "trash", "empty", writer.Mount, "--yes")
 	stores(3 << 19)
@@ -220,12 +234,14 @@ func restoreWithFreedBlocks(t *testing.T, newLeader bool) {
 		must(t, os.WriteFile(writer.Path(name), data, 0o644))
 		ctlOK(t, writer, "wait", "durable", writer.Mount)
 	}
+
 	p.Terminate()
 	harness.Shell(t, "/", `rm -r "$0" && cp -a "$1" "$0"`, p.Data, backup)
 	if newLeader {
 		c.Peer(1).Kill()
 		c.Peer(1).Restart()
 	}
+
 	p.Up()
 	eventually(t, "the restored peer", func() error { // its daemon may start twice
 		if out, code := p.Ctl("wait", "ready", "--timeout", "10s"); code != 0 {
@@ -233,6 +249,7 @@ func restoreWithFreedBlocks(t *testing.T, newLeader bool) {
 		}
 		return nil
 	})
+
 	c.WaitHealthy()
 	stores(7 << 19)
 	ctlOK(t, p, "fsck")

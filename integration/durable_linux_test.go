@@ -75,6 +75,7 @@ func TestSyncedNamesSurviveTheOnlyVoter(t *testing.T) {
 				writer = c.AddWithFlags("--no-store")
 			}
 			must(t, writeSynced(writer.Path("old"), tiny))
+
 			stop(t, second)
 			var slow atomic.Bool
 			second.UpDelaying(time.Second/2, func(path string) bool {
@@ -84,9 +85,11 @@ func TestSyncedNamesSurviveTheOnlyVoter(t *testing.T) {
 			second.WaitReady()
 			c.WaitHealthy()
 			awaitRest(t, c, second)
+
 			slow.Store(true)
 			promise(t, writer)
 			c.KillAll()
+
 			second.Up()
 			recoverAlone(t, second)
 			allReadable(t, second, map[string][]byte{"new": tiny}, "after the recovery")

@@ -320,21 +320,25 @@ func TestStallsAreShortWhenAPeerFails(t *testing.T) {
 		if harness.Soak() && what == frozen {
 			away = time.Minute
 		}
+
 		rest := others(c, victim)
 		var m *memory
 		if !strings.HasSuffix(what, "killed") { // the mount of a killed peer only returns errors
 			m = newMemory(t, victim, rest[0], promise)
 		}
+
 		end := l.start(rest...)
 		after(time.Second)
 		if m != nil {
 			m.learn()
 		}
+
 		fall(victim)
 		if m != nil {
 			m.change()
 		}
 		after(away)
+
 		s := end()
 		t.Logf("%s: %v", what, s)
 		for kind, d := range s.worst {
@@ -342,6 +346,7 @@ func TestStallsAreShortWhenAPeerFails(t *testing.T) {
 				t.Errorf("%s: one %s took %v", what, kind, d)
 			}
 		}
+
 		rise(victim)
 		if m != nil {
 			m.end()

@@ -65,6 +65,7 @@ func TestWaitingCallConfirmsNothingWithoutItsLock(t *testing.T) {
 	c := harness.Start(t, 1, harness.Options{Net: true, Args: patientCalls})
 	server := c.Peer(1)
 	laptop := c.AddWithFlags("--no-store")
+
 	cases := []struct{ dir, locked, call, rival string }{
 		{"closed", "lock", "close", "cp log ../seen"},        // first, because an fsync bypasses an empty queue
 		{"old", "lock", "fsync", "cp log ../seen && rm log"}, // as LevelDB does
@@ -73,12 +74,14 @@ func TestWaitingCallConfirmsNothingWithoutItsLock(t *testing.T) {
 		{"itself", "log", "fsync", "cp log ../seen"},
 		{"undisturbed", "lock", "fsync", ""},
 	}
+
 	harness.Shell(t, server.Mount, "mkdir old old-closed")
 	jobs := map[string]*harness.Python{}
 	for _, x := range cases {
 		jobs[x.dir] = jobIn(t, laptop.Mount)
 		jobs[x.dir].Must(t, "from concurrent.futures import ThreadPoolExecutor")
 	}
+
 	for _, x := range cases {
 		jobs[x.dir].Must(t, fmt.Sprintf(`os.makedirs(%[1]q, exist_ok=True); os.chdir(%[1]q); lock(%[2]q)
 for i in range(40): open(str(i), "w").close() # an old directory becomes delegated
@@ -87,10 +90,12 @@ f = os.open("log", os.O_RDWR|os.O_CREAT); put(f)`, x.dir, x.locked))
 	for _, job := range jobs {
 		job.Must(t, `os.pwrite(f, b"record", 4)`)
 	}
+
 	c.Cut(1, 2)
 	for _, x := range cases {
 		jobs[x.dir].Must(t, fmt.Sprintf("call = ThreadPoolExecutor().submit(os.%s, f)", x.call))
 	}
+
 	wants := map[string]string{}
 	for _, x := range cases {
 		if x.rival == "" {
@@ -104,6 +109,7 @@ f = os.open("log", os.O_RDWR|os.O_CREAT); put(f)`, x.dir, x.locked))
 			wants[x.dir] = "5" // EIO
 		}
 	}
+
 	c.Heal()
 	t.Logf("%d of %d cases are judged", len(wants), len(cases))
 	for dir, want := range wants {
@@ -121,6 +127,7 @@ func lockThroughSamba(t *testing.T, p *harness.Peer, name string) (finish func(c
 	share, _ := p.Ctl("serve", "samba", p.Mount, "--print", "--user", "nobody", "--name", "all")
 	// smbclient can lock only with the first version of the protocol.
 	client := serveSamba(t, dir, "server min protocol = NT1\nclient min protocol = NT1\n"+share)("all", "-m", "NT1")
+
 	cmd := exec.CommandContext(t.Context(), "stdbuf", append([]string{"-oL"}, client.Args...)...)
 	in, err := cmd.StdinPipe()
 	must(t, err)
@@ -129,6 +136,7 @@ func lockThroughSamba(t *testing.T, p *harness.Peer, name string) (finish func(c
 	cmd.Dir = dir
 	cmd.Stderr = cmd.Stdout
 	must(t, cmd.Start())
+
 	out := bufio.NewReader(pipe)
 	ask := func(command, before string) string {
 		for fmt.Fprintln(in, command); ; {
@@ -140,12 +148,14 @@ func lockThroughSamba(t *testing.T, p *harness.Peer, name string) (finish func(c
 			}
 		}
 	}
+
 	ask("posix", "capabilities")
 	fmt.Fprintln(in, "lock", ask("open "+name, "fnum"), "w 0 1")
 	until(t, "smbd has the lock", func() bool {
 		doc, err := p.Admin.Locks(t.Context(), "/"+name)
 		return err == nil && len(doc.Files) == 1
 	})
+
 	return func(commands string) string {
 		fmt.Fprintln(in, commands)
 		in.Close()

@@ -46,6 +46,7 @@ func TestFreshness(t *testing.T) {
 		} else if testing.Short() { // in an emulated machine
 			rounds = 120
 		}
+
 		stale := 0
 		complain := func(round int, format string, args ...any) {
 			stale++
@@ -53,6 +54,7 @@ func TestFreshness(t *testing.T) {
 				t.Errorf("round %d: %s", round, fmt.Sprintf(format, args...))
 			}
 		}
+
 		names := []string{}
 		for i := range rounds {
 			w, r := c.Peer(i%3+1), c.Peer((i+1+i/3%2)%3+1)
@@ -64,12 +66,14 @@ func TestFreshness(t *testing.T) {
 			if !slices.Contains(names, name) {
 				names = append(names, name)
 			}
+
 			if info, err := os.Stat(r.Path(name)); err != nil || info.Size() != int64(len(want)) {
 				complain(i, "stat: %v, want %d bytes, %v", info, len(want), err)
 			}
 			if got, err := os.ReadFile(r.Path(name)); err != nil || !bytes.Equal(got, want) {
 				complain(i, "read %d bytes that differ from the %d written, %v", len(got), len(want), err)
 			}
+
 			switch i % 10 {
 			case 4: // removed for all mounts
 				if err := os.Remove(w.Path(name)); err != nil {
@@ -125,6 +129,7 @@ func TestFreshness(t *testing.T) {
 					complain(i, "after %s:\n%s\nwant\n%s\nbefore\n%s", k.name, got, want, before)
 				}
 			}
+
 			entries, err := os.ReadDir(r.Path())
 			if err != nil {
 				t.Fatal(err)
@@ -138,6 +143,7 @@ func TestFreshness(t *testing.T) {
 				complain(i, "listed %v, want %v", listed, names)
 			}
 		}
+
 		if stale > 0 {
 			t.Errorf("%d stale answers in %d rounds", stale, rounds)
 		}
@@ -266,11 +272,13 @@ func contend(t *testing.T, opts harness.Options) {
 	if harness.Soak() {
 		length = 100 * time.Second
 	}
+
 	ctx, cancel := context.WithTimeout(t.Context(), length)
 	defer cancel()
 	if err := os.Mkdir(c.Peer(1).Path("busy"), 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	s := &stalls{worst: map[string]time.Duration{}}
 	var holders atomic.Int32
 	var steps [2]int
@@ -295,6 +303,7 @@ func contend(t *testing.T, opts harness.Options) {
 		})
 	}
 	work.Wait()
+
 	t.Logf("%v steps in %v; %v", steps, length, s)
 	if few, many := min(steps[0], steps[1]), max(steps[0], steps[1]); few == 0 || many > 10*few {
 		t.Errorf("the mounts made %v steps: that is no fair progress", steps)
@@ -304,6 +313,7 @@ func contend(t *testing.T, opts harness.Options) {
 			t.Errorf("one %s took %v", kind, d)
 		}
 	}
+
 	if left, err := os.ReadDir(c.Peer(3).Path("busy")); err != nil || (len(left) > 0 && !t.Failed()) {
 		t.Errorf("left over: %v, %v", left, err)
 	}

@@ -55,6 +55,7 @@ func freezeWithOpenFiles(t *testing.T, opts harness.Options) {
 	if err := errors.Join(os.Mkdir(writer.Path("dir"), 0o755), put(writer.Path("file"), []byte("old"))); err != nil {
 		t.Fatal(err)
 	}
+
 	names := []string{"file", "dir"}
 	var open []*os.File
 	for _, name := range names {
@@ -68,11 +69,13 @@ func freezeWithOpenFiles(t *testing.T, opts harness.Options) {
 		}
 		open = append(open, f)
 	}
+
 	frozen.FreezeDaemon()
 	if err := errors.Join(put(writer.Path("file"), []byte("newer")), put(writer.Path("dir", "name"), nil)); err != nil {
 		t.Error(err)
 	}
 	after(openStale)
+
 	var looks sync.WaitGroup
 	for i, f := range open {
 		looks.Go(func() {
@@ -88,6 +91,7 @@ func freezeWithOpenFiles(t *testing.T, opts harness.Options) {
 			}
 		})
 	}
+
 	after(time.Second) // the calls wait meanwhile
 	frozen.Thaw()
 	looks.Wait()

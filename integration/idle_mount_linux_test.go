@@ -139,6 +139,7 @@ func idleWithOpenFiles(t *testing.T, c *harness.Cluster, laptop *harness.Peer, s
 		_, err = f.WriteString(text)
 		must(t, errors.Join(err, f.Close(), os.Chtimes(f.Name(), time.Unix(1e9, 0), time.Unix(1e9, 0))))
 	}
+
 	overwrite("open", "old")
 	overwrite("mapped", "old...")
 	program := exec.Command(harness.NeedProgram(t, "python3", "python3"), "-uc", `import mmap, os, sys
@@ -152,6 +153,7 @@ while input() == "": print((m[:] + os.pread(f, 3, 0)).decode(), end="")`, laptop
 	must(t, err)
 	must(t, program.Start())
 	defer func() { _, _ = in.Close(), program.Wait() }()
+
 	shows := func(want string) {
 		t.Helper()
 		got := make([]byte, len(want))
@@ -161,12 +163,14 @@ while input() == "": print((m[:] + os.pread(f, 3, 0)).decode(), end="")`, laptop
 			t.Fatalf("%q instead of %q: %v", got, want, err)
 		}
 	}
+
 	shows("oldownold")
 	awaitRest(t, c, laptop)
 	if standby {
 		until(t, "it is on standby", func() bool { return leaderKnows(t, c, laptop).Batched })
 	}
 	mustRead(t, server.Path("mapped"), []byte("oldown"))
+
 	overwrite("open", "new")
 	overwrite("mapped", "new")
 	until(t, "it takes a task", func() bool { // at the latest when the servers are full

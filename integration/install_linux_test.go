@@ -61,6 +61,7 @@ func TestInstallation(t *testing.T) {
 	testenv.Need(t, testenv.Mounts)
 	harness.NeedFUSE(t)
 	root := harness.DebianRoot(t, "fuse3", "mount", "systemd", "dbus")
+
 	work := t.TempDir()
 	made, dist := filepath.Join(work, "made"), filepath.Join(work, "dist")
 	harness.Shell(t, work, `git clone -q "$0" clone && make -C clone install PREFIX=/usr DESTDIR="$1"`,
@@ -69,6 +70,7 @@ func TestInstallation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	inRoot := func(t *testing.T, script string, given ...string) {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 		defer cancel()
@@ -95,6 +97,7 @@ func TestInstallation(t *testing.T) {
 		})
 		return
 	}
+
 	harness.Shell(t, work, `make -C clone package ARCHES="$(go env GOARCH)" && mv clone/dist "$0" &&
 		cp "$0"/*.deb dfs.deb`, dist)
 	t.Run("package", func(t *testing.T) { inRoot(t, "package.sh", dist) })

@@ -17,6 +17,7 @@ func TestKeysAreRotatedWhilePeersDie(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{Copies: 4, Args: []string{"--cut-off-after", "5s"}})
 	first, away := c.Peer(1), c.Peer(3)
+
 	ctx, cancel := context.WithCancel(t.Context())
 	var rotating sync.WaitGroup
 	stop := func() { cancel(); rotating.Wait() }
@@ -28,6 +29,7 @@ func TestKeysAreRotatedWhilePeersDie(t *testing.T) {
 			}
 		})
 	}
+
 	files := uint64(0)
 	write := func() {
 		from := first.Status().Cluster.DataKey
@@ -40,6 +42,7 @@ func TestKeysAreRotatedWhilePeersDie(t *testing.T) {
 		must(t, f.Close())
 		files++
 	}
+
 	read := func(p *harness.Peer) {
 		t.Helper()
 		for i := range files {
@@ -48,6 +51,7 @@ func TestKeysAreRotatedWhilePeersDie(t *testing.T) {
 			}
 		}
 	}
+
 	write()
 	away.Kill()
 	for i := range harness.Size(2, 4) {
@@ -58,9 +62,11 @@ func TestKeysAreRotatedWhilePeersDie(t *testing.T) {
 	}
 	away.Restart()
 	read(away)
+
 	joined := c.Add()
 	write()
 	read(joined)
+
 	c.KillAll()
 	c.RestartAll()
 	write()
@@ -69,6 +75,7 @@ func TestKeysAreRotatedWhilePeersDie(t *testing.T) {
 	for _, p := range others(c, joined) {
 		read(p)
 	}
+
 	before := first.Status().Cluster.DataKey
 	lost := others(c, joined)
 	until(t, "the survivor has all keys", func() bool { return joined.Status().Cluster.DataKey >= before })

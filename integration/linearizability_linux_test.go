@@ -53,6 +53,7 @@ func oneHistory(t *testing.T, c *harness.Cluster, r *rand.Rand, mounts int) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	rel := dir[len(c.Peer(1).Mount):]
 	programs := map[int]*linear.Program{} // by peer, from 0
 	for _, i := range r.Perm(3)[:mounts] {
@@ -62,11 +63,13 @@ func oneHistory(t *testing.T, c *harness.Cluster, r *rand.Rand, mounts int) {
 		}
 	}
 	t.Logf("programs on %d mounts", mounts)
+
 	must := func(err error) {
 		if err != nil {
 			t.Error(err)
 		}
 	}
+
 	for _, harm := range r.Perm(3) {
 		after(time.Second)
 		victim := r.IntN(3)
@@ -98,6 +101,7 @@ func oneHistory(t *testing.T, c *harness.Cluster, r *rand.Rand, mounts int) {
 			c.Heal()
 		}
 	}
+
 	after(time.Second)
 	var histories [][]linear.Op
 	known := 0
@@ -111,6 +115,7 @@ func oneHistory(t *testing.T, c *harness.Cluster, r *rand.Rand, mounts int) {
 			}
 		}
 	}
+
 	t.Logf("%d operations", known)
 	if known < 100 {
 		t.Error("too few to say anything")
@@ -129,6 +134,7 @@ func TestRefusedCreateSeesTheName(t *testing.T) {
 			t.Error(err)
 		}
 	}
+
 	var others sync.WaitGroup
 	defer others.Wait()
 	ctx, stop := context.WithCancel(t.Context())
@@ -148,11 +154,13 @@ func TestRefusedCreateSeesTheName(t *testing.T) {
 			}
 		})
 	}
+
 	for round := range harness.Size(40, 400) {
 		dir := fmt.Sprint(round)
 		must(os.Mkdir(c.Peer(1).Path(dir), 0o755))
 		_, err := os.ReadDir(c.Peer(2).Path(dir)) // ends the delegation
 		must(err)
+
 		var both sync.WaitGroup
 		for i := range 2 {
 			both.Go(func() {

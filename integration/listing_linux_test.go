@@ -90,6 +90,7 @@ func TestOpenDirectoryOfASilentDaemonShowsNoOldNames(t *testing.T) {
 		held, err := os.Open(q.Path(how))
 		b.must(err)
 		defer held.Close()
+
 		list := func() []string {
 			_, _ = held.Seek(0, io.SeekStart)
 			names, _ := held.Readdirnames(0)
@@ -99,6 +100,7 @@ func TestOpenDirectoryOfASilentDaemonShowsNoOldNames(t *testing.T) {
 		list()
 		before, err := held.Stat()
 		b.must(err)
+
 		want := []string{"new"}
 		if how == "frozen" {
 			q.FreezeDaemon()
@@ -107,6 +109,7 @@ func TestOpenDirectoryOfASilentDaemonShowsNoOldNames(t *testing.T) {
 			want = nil
 		}
 		b.must(os.Rename(p.Path(how, "old"), p.Path(how, "new")))
+
 		got := make(chan []string)
 		go func() { got <- list() }()
 		// New kernels drop a listing when the names expire. Older ones wait only because they need the attributes.
@@ -119,6 +122,7 @@ func TestOpenDirectoryOfASilentDaemonShowsNoOldNames(t *testing.T) {
 			after(time.Second) // the listing waits meanwhile
 			q.Thaw()
 		}
+
 		if names := <-got; !slices.Equal(names, want) {
 			t.Errorf("%s: the listing is %q, want %q", how, names, want)
 		}

@@ -34,12 +34,14 @@ func TestLocksEndWithTheLastClose(t *testing.T) {
 			must(t, err)
 			return fd
 		}
+
 		func() {
 			syscall.ForkLock.RLock() // a child would share the descriptors
 			defer syscall.ForkLock.RUnlock()
 			holder := open(1)
 			defer func() { unix.Close(holder) }()
 			must(t, try(holder))
+
 			const rounds = 40
 			var refused [2]int
 			for i := range 2 * rounds {
@@ -50,6 +52,7 @@ func TestLocksEndWithTheLastClose(t *testing.T) {
 				if i < 4 && try(next) != unix.EAGAIN {
 					t.Errorf("%s: the lock has ended before the last close", name)
 				}
+
 				must(t, unix.Close(last))
 				holder = next
 				if err = try(next); err != nil {
@@ -60,6 +63,7 @@ func TestLocksEndWithTheLastClose(t *testing.T) {
 				}
 				must(t, err)
 			}
+
 			if refused != [2]int{} {
 				t.Errorf("%s: of %d tries each, %d were refused on the same machine, and %d on the other", name, rounds,
 					refused[0], refused[1])

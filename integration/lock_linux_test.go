@@ -106,12 +106,14 @@ func growUnderLocks(t *testing.T, mounts []string) {
 	if err := os.WriteFile(mounts[0]+"/grows", nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	grow := func(path string) error {
 		f, err := os.OpenFile(path, os.O_RDWR, 0)
 		if err != nil {
 			return err
 		}
 		defer f.Close()
+
 		fd := int(f.Fd())
 		b := make([]byte, 4*rounds)
 		for range rounds {
@@ -128,6 +130,7 @@ func growUnderLocks(t *testing.T, mounts []string) {
 		}
 		return nil
 	}
+
 	ended := make(chan error, 2)
 	for _, m := range mounts[:2] {
 		go func() { ended <- grow(m + "/grows") }()
@@ -138,6 +141,7 @@ func growUnderLocks(t *testing.T, mounts []string) {
 			break
 		}
 	}
+
 	if err := errors.Join(<-ended, <-ended); err != nil {
 		t.Fatal(err)
 	}

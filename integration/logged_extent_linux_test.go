@@ -18,6 +18,7 @@ func TestLoggedWritesSurvive(t *testing.T) {
 	harness.NeedFUSE(t)
 	d := harness.NewLoopDisk(t, "ext4", 4<<30)
 	c := harness.Start(t, 3, harness.Options{Data: filepath.Join(d.Dir, "peers")})
+
 	const page, pages = 4096, 50
 	for round := range harness.Size(2, 4) {
 		p := c.Peer(round%3 + 1)
@@ -27,6 +28,7 @@ func TestLoggedWritesSurvive(t *testing.T) {
 		want := make([]byte, page*pages)
 		f, err := os.Create(p.Path(name))
 		must(t, errors.Join(err, f.Truncate(int64(len(want)))))
+
 		change := func(i int) {
 			off := i * 7919 * 101 % (len(want) - 2*page)
 			data := content(uint64(round*1000+i), 300+i*997%(2*page-300))
@@ -37,12 +39,14 @@ func TestLoggedWritesSurvive(t *testing.T) {
 		for i := range 100 {
 			change(i)
 		}
+
 		ctlOK(t, p, "snapshot", "create", p.Path(dir), "before")
 		before := append([]byte(nil), want...)
 		for i := range 100 {
 			change(100 + i)
 			mustRead(t, c.Peer((round+1)%3+1).Path(name), want)
 		}
+
 		if round%2 == 1 {
 			d.Cut(t)
 		}
@@ -51,6 +55,7 @@ func TestLoggedWritesSurvive(t *testing.T) {
 		if round%2 == 1 {
 			d.Replug(t)
 		}
+
 		w := &wreck{T: t}
 		for _, p := range c.Peers() {
 			w.data = append(w.data, p.Data)
@@ -58,11 +63,13 @@ func TestLoggedWritesSurvive(t *testing.T) {
 		to := filepath.Join(t.TempDir(), "saved")
 		w.run(0, append(w.data, "--only", "/"+dir, "--to", to)...)
 		mustRead(t, filepath.Join(to, "db"), want)
+
 		c.RestartAll()
 		for _, p := range c.Peers() {
 			mustRead(t, p.Path(name), want)
 			mustRead(t, p.Path(dir, ".snapshots", "before", "db"), before)
 		}
+
 		ctlOK(t, p, "wait", "durable", p.Path(dir))
 		var doc admin.Fsck
 		p.CtlJSON(&doc, "fsck", p.Mount)

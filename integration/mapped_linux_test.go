@@ -124,6 +124,7 @@ func TestMappedDatabaseBesideAFailedDescriptor(t *testing.T) {
 import mmap, threading
 f = open("db-shm", "r+b"); m = mmap.mmap(f.fileno(), 0); m.flush()`)
 	harness.ReadTree(t, voter.Mount) // ends the delegations, whose unsent changes could end the mount
+
 	until(t, "a crash interrupts an unlock", func() bool {
 		failed.Must(t, "fcntl.lockf(f, fcntl.LOCK_SH, 1, 999)")
 		voter.Freeze()
@@ -136,6 +137,7 @@ u = threading.Thread(target=fcntl.lockf, args=(f, fcntl.LOCK_UN, 1, 999)); u.sta
 		_, err := failed.Run("u.join(); fcntl.lockf(f, fcntl.LOCK_SH, 1, 999)")
 		return err != nil
 	})
+
 	writer.Must(t, "add(2)")
 	confirmed := "1, 2"
 	try := func(y *harness.Python, before string, row int) {
@@ -143,10 +145,12 @@ u = threading.Thread(target=fcntl.lockf, args=(f, fcntl.LOCK_UN, 1, 999)); u.sta
 			confirmed += fmt.Sprint(", ", row)
 		}
 	}
+
 	p.Crash() // the next daemon makes the kernel write and drop its pages
 	p.WaitReady()
 	try(newcomer, "db = connect(); ", 3)
 	try(writer, "", 4)
+
 	for _, y := range []*harness.Python{writer, idle, failed, newcomer} {
 		y.Kill()
 	}

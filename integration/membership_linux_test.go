@@ -29,6 +29,7 @@ func TestMembershipChangesUnderLoad(t *testing.T) {
 	l := newLoad(t)
 	l.pace = 30 * time.Millisecond // all data must be copied several times
 	end := l.start(c.Peer(1))
+
 	voters := func(members int) {
 		t.Helper()
 		c.WaitHealthy()
@@ -38,23 +39,28 @@ func TestMembershipChangesUnderLoad(t *testing.T) {
 				st.Peers)
 		}
 	}
+
 	for n := 2; n <= 5; n++ {
 		c.Add()
 		voters(n)
 	}
 	t.Log(end())
+
 	last, dead := c.Peer(2), c.Peer(3)
 	end = l.start(last)
 	c.Peer(1).Leave()
 	voters(4)
+
 	dead.Kill()
 	remove(t, last, "peer-3")
 	dead.Forget()
 	voters(3)
+
 	c.Peer(5).Leave()
 	voters(2)
 	c.Peer(4).Leave()
 	voters(1)
+
 	t.Log(end())
 	l.same([]*harness.Peer{last})
 	for _, p := range c.Peers() { // no map placed a replica on a peer that did not have it
@@ -62,6 +68,7 @@ func TestMembershipChangesUnderLoad(t *testing.T) {
 			t.Errorf("%s lacked %d replicas that the maps placed on it", p.Name(), n)
 		}
 	}
+
 	if t.Failed() {
 		return
 	}

@@ -80,6 +80,7 @@ func TestMountWhileWaitingForPeers(t *testing.T) {
 	c := harness.Start(t, 3, harness.Options{Args: []string{"--cut-off-after", "2s"}})
 	p := c.Peer(3)
 	others := []*harness.Peer{c.Peer(1), c.Peer(2)}
+
 	old := content(1, 100_000)
 	if out, code := p.Ctl("layout", "set", p.Mount, "copies=3"); code != 0 {
 		t.Fatal(out)
@@ -87,6 +88,7 @@ func TestMountWhileWaitingForPeers(t *testing.T) {
 	if err := os.WriteFile(p.Path("old"), old, 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	hidden := beneath(t, p)
 	stop := func() {
 		t.Helper()
@@ -99,6 +101,7 @@ func TestMountWhileWaitingForPeers(t *testing.T) {
 			t.Errorf("still mounted: %v", left)
 		}
 	}
+
 	for _, mode := range []string{"fail", "wait", "read"} {
 		stop()
 		p.Up("--when-cut-off", mode)
@@ -106,6 +109,7 @@ func TestMountWhileWaitingForPeers(t *testing.T) {
 		if st := p.Status(); st.Self.Ready || !strings.HasPrefix(st.Self.Reason, "starting") {
 			t.Errorf("%s: ready %v, %q", mode, st.Self.Ready, st.Self.Reason)
 		}
+
 		var waiting chan error
 		switch mode {
 		case "fail":
@@ -118,6 +122,7 @@ func TestMountWhileWaitingForPeers(t *testing.T) {
 		if names := hidden(); len(names) > 0 {
 			t.Errorf("%s: beneath the mount there is %q", mode, names)
 		}
+
 		before := mountedAs(t, p)
 		for _, q := range others {
 			q.Up()
@@ -128,6 +133,7 @@ func TestMountWhileWaitingForPeers(t *testing.T) {
 				t.Errorf("what waited: %v", err)
 			}
 		}
+
 		name := "new-" + mode
 		if err := os.WriteFile(p.Path(name), old, 0o644); err != nil {
 			t.Errorf("%s: the same mount, served: %v", mode, err)
@@ -221,6 +227,7 @@ func TestStopWhileWaitingForPeers(t *testing.T) {
 	voter, p := c.Peer(1), c.Peer(2)
 	p.Terminate()
 	voter.Terminate()
+
 	p.Up()
 	mounted(t, p)
 	hidden := beneath(t, p)
@@ -240,6 +247,7 @@ func TestStopWhileWaitingForPeers(t *testing.T) {
 	if now := p.Daemon(); now == first || now == 0 {
 		t.Errorf("the daemon is %d, and was %d", now, first)
 	}
+
 	later := write("after")
 	if code, took := p.Terminate(); code != 0 || took > 10*time.Second {
 		t.Errorf("exit code %d after %v", code, took)
@@ -247,6 +255,7 @@ func TestStopWhileWaitingForPeers(t *testing.T) {
 	if <-waiting == nil || <-later == nil {
 		t.Error("a write into the mount of a peer that waited succeeded")
 	}
+
 	if left := harness.Mounts(p.Mount); len(left) > 0 {
 		t.Errorf("still mounted: %v", left)
 	}
@@ -297,6 +306,7 @@ func TestCrashedDaemonKeepsItsMount(t *testing.T) {
 	c := harness.Start(t, 1, harness.Options{})
 	p := c.Peer(1)
 	hidden := beneath(t, p)
+
 	stop := make(chan struct{})
 	var writers sync.WaitGroup
 	for w := range 2 {
@@ -311,6 +321,7 @@ func TestCrashedDaemonKeepsItsMount(t *testing.T) {
 			}
 		})
 	}
+
 	parts := filepath.Join(p.Data, "parts.json")
 	crash := func(daemon int) error { return syscall.Kill(daemon, syscall.SIGKILL) }
 	fail := func(int) error { return os.Rename(parts, parts+".away") } // the daemon notices that its data is incomplete
@@ -326,6 +337,7 @@ func TestCrashedDaemonKeepsItsMount(t *testing.T) {
 			t.Errorf("%d mounts lie on each other", n)
 		}
 	}
+
 	close(stop)
 	if !within(20*time.Second, writers.Wait) {
 		t.Error("the writers hang")

@@ -139,6 +139,7 @@ func TestRoomOfSmallFiles(t *testing.T) {
 			}
 			_, err := os.ReadDir(c.Peer(2).Path("d")) // that ends the delegation
 			must(t, err)
+
 			each := func() (bytes int64) {
 				for _, p := range c.Peers() {
 					for _, s := range segments(t, p) {
@@ -147,11 +148,13 @@ func TestRoomOfSmallFiles(t *testing.T) {
 				}
 				return bytes / files
 			}
+
 			before := each()
 			var doc admin.Conversion
 			if code := c.Peer(1).CtlJSON(&doc, "layout", "convert", "--wait", dir); code != 0 || doc.Packed < files-3 {
 				t.Fatalf("exit code %d: %+v", code, doc)
 			}
+
 			// A store looks for dead bytes once it has been at rest for a minute or two.
 			for end := time.Now().Add(5 * time.Minute); each() > most; <-time.After(time.Second) {
 				if time.Now().After(end) {

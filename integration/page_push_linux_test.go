@@ -32,16 +32,19 @@ func TestPushedPagesAreNeverStale(t *testing.T) {
 	if harness.Soak() {
 		long = time.Minute
 	}
+
 	kernels(t, func(t *testing.T, opts harness.Options) {
 		c := startPartlyWatched(t, opts)
 		name := "pages"
 		if err := os.WriteFile(c.Peer(1).Path(name), make([]byte, pages*page), 0o644); err != nil {
 			t.Fatal(err)
 		}
+
 		var committed [pages]atomic.Uint64
 		var reads, writes atomic.Int64
 		end := time.Now().Add(long)
 		var work sync.WaitGroup
+
 		writer := func() {
 			var f *os.File
 			defer func() { f.Close() }()
@@ -55,6 +58,7 @@ func TestPushedPagesAreNeverStale(t *testing.T) {
 						return
 					}
 				}
+
 				at := random.IntN(pages)
 				for i := 0; i < page; i += 8 {
 					binary.NativeEndian.PutUint64(buf[i:], n)
@@ -71,6 +75,7 @@ func TestPushedPagesAreNeverStale(t *testing.T) {
 				writes.Add(1)
 			}
 		}
+
 		reader := func(p *harness.Peer, anew bool) {
 			f, err := os.Open(p.Path(name))
 			if err != nil {
@@ -78,6 +83,7 @@ func TestPushedPagesAreNeverStale(t *testing.T) {
 				return
 			}
 			defer func() { f.Close() }()
+
 			buf := make([]byte, page)
 			for i := 0; time.Now().Before(end) && !t.Failed(); i++ {
 				if i%500 == 499 { // drop the cache, so that reads reach the daemon again
@@ -93,6 +99,7 @@ func TestPushedPagesAreNeverStale(t *testing.T) {
 						}
 					}
 				}
+
 				at := random.IntN(pages)
 				least := committed[at].Load()
 				if _, err := f.ReadAt(buf, int64(at)*page); err != nil {
@@ -108,6 +115,7 @@ func TestPushedPagesAreNeverStale(t *testing.T) {
 				reads.Add(1)
 			}
 		}
+
 		work.Go(writer)
 		work.Go(func() { reader(c.Peer(2), false) })
 		work.Go(func() { reader(c.Peer(2), true) })

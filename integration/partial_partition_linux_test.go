@@ -71,17 +71,20 @@ func TestPartialPartitions(t *testing.T) {
 			promise = leaderStall
 		}
 		t.Logf("%s: peers %d and %d; %d hears both", c.name, c.a, c.b, c.bridge)
+
 		began := time.Now()
 		l := newLoad(t)
 		l.tag = fmt.Sprintf("%d-", n)
 		l.pace = 50 * time.Millisecond
 		end := l.start(s.Peers()...)
 		after(500 * time.Millisecond)
+
 		c.relayed = s.anyRelayed()
 		c.drop(s, c.a, c.b)
 		s.across(c)
 		s.behind(c)
 		after(2 * time.Second)
+
 		worst := end()
 		if who := s.leader(); who != c.bridge {
 			t.Errorf("%s: peer %d leads", c.name, who)
@@ -92,6 +95,7 @@ func TestPartialPartitions(t *testing.T) {
 				t.Errorf("%s: some %s took %v, promised within %v", c.name, kind, d, promise)
 			}
 		}
+
 		for i, p := range s.Peers() {
 			st := p.Status()
 			if !st.Self.Ready {
@@ -103,10 +107,12 @@ func TestPartialPartitions(t *testing.T) {
 				}
 			}
 		}
+
 		cutFor := time.Since(began)
 		s.Heal()
 		s.WaitHealthy()
 		l.same(s.Peers())
+
 		looked := 0
 		for name := range l.files {
 			s.copiesOf(name, 2)
@@ -115,6 +121,7 @@ func TestPartialPartitions(t *testing.T) {
 			}
 			looked++
 		}
+
 		for name := range l.files {
 			if err := os.Remove(s.Peer(c.b).Path(name)); err != nil {
 				t.Errorf("%s: %v", c.name, err)
@@ -123,6 +130,7 @@ func TestPartialPartitions(t *testing.T) {
 		s.healed()
 		t.Logf("cut for %v, all in %v", cutFor, time.Since(began))
 	}
+
 	rest := s.others(s.leader())
 	s.outOfReach(rest[0], rest[1])
 }

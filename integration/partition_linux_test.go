@@ -111,6 +111,7 @@ func TestMinorityFails(t *testing.T) {
 			}
 		}
 	}
+
 	for n, c := range []struct {
 		name string
 		who  func() int
@@ -126,10 +127,12 @@ func TestMinorityFails(t *testing.T) {
 		if n >= 4 && !harness.Soak() {
 			break
 		}
+
 		i := c.who()
 		t.Logf("%s: peer %d", c.name, i)
 		s.mustWrite(i, fmt.Sprintf("before-%d", n), 5*time.Second)
 		c.cut(i)
+
 		failed := make(chan struct{})
 		go func() {
 			defer close(failed)
@@ -143,6 +146,7 @@ func TestMinorityFails(t *testing.T) {
 				t.Errorf("%s: a read of the minority says %v", c.name, err)
 			}
 		}()
+
 		for _, k := range s.others(i) {
 			s.mustWrite(k, fmt.Sprintf("meanwhile-%d-%d", n, k), 5*time.Second)
 		}
@@ -164,12 +168,14 @@ func TestMinorityWaits(t *testing.T) {
 	if err := os.WriteFile(src, data, 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	// Separate directories: in one, the kernel makes the second program wait for the first, uninterruptibly.
 	for _, dir := range []string{"a", "b"} {
 		if err := os.Mkdir(s.Peer(1).Path(dir), 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	cp := func(name string) (*exec.Cmd, chan error) {
 		cmd := exec.Command("cp", src, s.Peer(3).Path(name))
 		if err := cmd.Start(); err != nil {
@@ -179,6 +185,7 @@ func TestMinorityWaits(t *testing.T) {
 		go func() { ended <- cmd.Wait() }()
 		return cmd, ended
 	}
+
 	s.Isolate(3)
 	_, patient := cp("a/patient")
 	killed, interrupted := cp("b/interrupted")
@@ -193,6 +200,7 @@ func TestMinorityWaits(t *testing.T) {
 	if st := s.Peer(3).Status(); !strings.HasSuffix(st.Self.Reason, "operations wait") {
 		t.Errorf("status says %q", st.Self.Reason)
 	}
+
 	killed.Process.Signal(syscall.SIGINT)
 	select {
 	case <-interrupted:
@@ -202,6 +210,7 @@ func TestMinorityWaits(t *testing.T) {
 	case <-time.After(5 * time.Second):
 		t.Error("a copy that waits takes no notice of Ctrl-C")
 	}
+
 	s.mustWrite(1, "meanwhile", 5*time.Second)
 	s.Heal()
 	if err := <-patient; err != nil {

@@ -136,6 +136,7 @@ func TestFilesSavedJustBeforeTheTrain(t *testing.T) {
 	c := harness.Start(t, 1, harness.Options{})
 	server := c.Peer(1)
 	laptop := c.AddWithFlags("--no-store", "--cache", "16 MiB", "--when-cut-off", "read")
+
 	harness.Shell(t, server.Mount, `mkdir top films keys other; echo > top/old; echo > keys/file
 		for i in $(seq 18); do head -c 1M /dev/urandom > films/$i; done`)
 	for _, path := range []string{"top", "keys/file", "films"} {
@@ -144,6 +145,7 @@ func TestFilesSavedJustBeforeTheTrain(t *testing.T) {
 			t.Fatalf("pin add %s: exit code %d, %s", path, code, out)
 		}
 	}
+
 	want := map[string][]byte{}
 	save := func(name string, size, flags int) {
 		want[name] = content(uint64(size), size)
@@ -152,6 +154,7 @@ func TestFilesSavedJustBeforeTheTrain(t *testing.T) {
 		_, err = f.Write(want[name])
 		must(t, errors.Join(err, f.Close()))
 	}
+
 	save("top/old", 5<<20+7, os.O_TRUNC)
 	save("keys/new", 70_000, 0)
 	must(t, os.WriteFile(laptop.Path("other", "bulk"), content(1, 17<<20), 0o644))
@@ -159,11 +162,13 @@ func TestFilesSavedJustBeforeTheTrain(t *testing.T) {
 	save("top/new/a", 3000, 0)
 	save("top/new/b", 4000, 0)
 	save("top/synced", 5000, os.O_SYNC)
+
 	must(t, os.Rename(laptop.Path("keys", "new"), laptop.Path("keys", "file")))
 	want["keys/file"] = want["keys/new"]
 	delete(want, "keys/new")
 	must(t, os.Mkdir(laptop.Path("top", "new", "last"), 0o755))
 	save("top/new/last/c", 6000, 0) // its close does not wait for the server
+
 	server.Kill()
 	until(t, "the laptop is cut off", func() bool { return laptop.CountInLog("cut off from the cluster") > 0 })
 	for name, data := range want {

@@ -24,6 +24,7 @@ func TestFsyncSurvivesAPowerCut(t *testing.T) {
 	if harness.Soak() {
 		cuts = 50
 	}
+
 	want := map[string][]byte{}
 	for cut := range cuts {
 		for k := range 20 {
@@ -38,10 +39,12 @@ func TestFsyncSurvivesAPowerCut(t *testing.T) {
 			}
 			want[name] = data
 		}
+
 		d.Cut(t)
 		c.KillAll()
 		d.Replug(t)
 		c.RestartAll()
+
 		lost := 0
 		for name, data := range want {
 			if got, err := os.ReadFile(c.Peer(cut%3 + 1).Path(name)); err != nil || !bytes.Equal(got, data) {

@@ -75,12 +75,14 @@ func TestAlertsAndBoard(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c := harness.Start(t, 2, harness.Options{})
 	p := c.Peer(1)
 	writeIn(t, p.Path("a"), []byte("hello"), 5)
 	if out, code := p.Ctl("queue", "create", "mail"); code != 0 {
 		t.Fatal(out)
 	}
+
 	peer := p.Status().Self.HTTP
 	at := prometheus(t, peer, alerts)
 	for end := time.Now().Add(90 * time.Second); ; time.Sleep(200 * time.Millisecond) {
@@ -91,6 +93,7 @@ func TestAlertsAndBoard(t *testing.T) {
 			t.Fatal("prometheus has read nothing")
 		}
 	}
+
 	res, err := http.Get("http://" + peer + "/metrics")
 	if err != nil {
 		t.Fatal(err)
@@ -100,6 +103,7 @@ func TestAlertsAndBoard(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var expressions []string
 	text, err := os.ReadFile(alerts)
 	if err != nil {
@@ -110,6 +114,7 @@ func TestAlertsAndBoard(t *testing.T) {
 			expressions = append(expressions, expression)
 		}
 	}
+
 	var board struct {
 		Panels []struct{ Targets []struct{ Expr string } }
 	}
@@ -125,6 +130,7 @@ func TestAlertsAndBoard(t *testing.T) {
 			expressions = append(expressions, target.Expr)
 		}
 	}
+
 	if len(expressions) < 15 {
 		t.Fatalf("only %d expressions", len(expressions))
 	}
@@ -138,6 +144,7 @@ func TestAlertsAndBoard(t *testing.T) {
 			}
 		}
 	}
+
 	for line := range strings.Lines(string(served)) {
 		if strings.Contains(line, `peer="`) && !strings.Contains(line, `peer_id="`) {
 			t.Errorf("this series cannot be joined: %s", line)
@@ -148,6 +155,7 @@ func TestAlertsAndBoard(t *testing.T) {
 			t.Errorf("%d peers join by %s %s", n, label, problem)
 		}
 	}
+
 	if n, problem := query(t, at, "ALERTS"); n != 0 || problem != "" {
 		t.Errorf("%d alerts on a healthy cluster %s", n, problem)
 	}
@@ -160,6 +168,7 @@ func TestAlertsFire(t *testing.T) {
 	if err != nil {
 		t.Skip("promtool is missing: apt install prometheus")
 	}
+
 	alerts, err := filepath.Abs("../.package/alerts.yaml")
 	if err != nil {
 		t.Fatal(err)
@@ -168,6 +177,7 @@ func TestAlertsFire(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	trouble := map[string]struct{ every, late, series string }{ // all is well for an hour, or a thousand
 		"DfsDaemonIsDown": {"1m", "120m", `up{instance="a"}: 1x60 0x600
 up{instance="no dfs"}: 0x660
@@ -184,11 +194,13 @@ dfs_peer_capacity_bytes{instance="a",name="b"}: 100x660`},
 		"DfsScrubIsLate":     {"1h", "1500h", `dfs_scrub_last_end_timestamp_seconds{instance="a"}: 3600x1600`},
 		"DfsCertificateEnds": {"1h", "1500h", `dfs_certificate_end_timestamp_seconds{instance="a"}: 5400000x1600`},
 	}
+
 	const firing = `count by (alertname) (ALERTS{alertstate="firing"})`
 	files := map[string]*strings.Builder{"1m": {}, "1h": {}} // by the time between two samples
 	for every, file := range files {
 		fmt.Fprintf(file, "rule_files: [%q]\nevaluation_interval: %s\ntests:\n", alerts, every)
 	}
+
 	for line := range strings.Lines(string(text)) {
 		name, ok := strings.CutPrefix(strings.TrimSpace(line), "- alert: ")
 		if !ok {
@@ -199,6 +211,7 @@ dfs_peer_capacity_bytes{instance="a",name="b"}: 100x660`},
 			t.Errorf("nobody has seen %s fire", name)
 			continue
 		}
+
 		file := files[is.every]
 		fmt.Fprintf(file, "  - interval: %s\n    input_series:\n", is.every)
 		for one := range strings.Lines(is.series) {
@@ -211,6 +224,7 @@ dfs_peer_capacity_bytes{instance="a",name="b"}: 100x660`},
       - {expr: '%s', eval_time: %s, exp_samples: [{labels: '{alertname="%s"}', value: 1}]}
 `, firing, early, firing, is.late, name)
 	}
+
 	args := []string{"test", "rules"}
 	for every, text := range files {
 		file := filepath.Join(t.TempDir(), every+".yaml")

@@ -145,6 +145,7 @@ func TestKillsDuringARecovery(t *testing.T) {
 	lost.Kill()
 	lost.Forget()
 	w.fail()
+
 	asked := make(chan struct{})
 	go func() {
 		defer close(asked)
@@ -156,6 +157,7 @@ func TestKillsDuringARecovery(t *testing.T) {
 	until(t, "the daemon has noted the wish", func() bool { _, err := os.Stat(wish); return err == nil })
 	left.Kill()
 	<-asked
+
 	rng := testenv.PCG(t, 1, 1)
 	kills := 0
 	for ; kills < 100; kills++ {
@@ -169,6 +171,7 @@ func TestKillsDuringARecovery(t *testing.T) {
 		<-after.C
 		left.Kill()
 	}
+
 	left.Restart()
 	st := left.Status()
 	t.Logf("%d kills, then epoch %s", kills, st.Cluster.Epoch)

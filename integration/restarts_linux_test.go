@@ -115,6 +115,7 @@ func TestKillsAndReloadsUnderLoad(t *testing.T) {
 	if os.Geteuid() != 0 {
 		harness.SkipOrFail(t, "needs root, for a bind mount")
 	}
+
 	c := harness.Start(t, 3, harness.Options{Args: patientCalls})
 	one, two := c.Peer(1), c.Peer(2)
 	pythonIn(t, one.Mount).Must(t, `
@@ -122,12 +123,14 @@ for name, mode in ("shared.db", "delete"), ("wal1.db", "wal"), ("wal2.db", "wal"
     db = sqlite3.connect(name); db.executescript("pragma journal_mode=%s; create table t(word)" % mode); db.close()
 for name in "log", "mapped": os.close(rw(name))
 os.truncate("mapped", 8<<20); os.mkdir("volume")`)
+
 	programs := []*steady{
 		{peer: one, file: "shared.db", steps: databaseSteps}, {peer: two, file: "shared.db", steps: databaseSteps},
 		{peer: one, file: "wal1.db", steps: databaseSteps}, {peer: two, file: "wal2.db", steps: databaseSteps},
 		{peer: one, file: "log", steps: appendSteps}, {peer: two, file: "log", steps: appendSteps},
 		{peer: one, file: "mapped", steps: mapSteps}, {peer: two, file: "volume", steps: containerSteps},
 	}
+
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -135,6 +138,7 @@ os.truncate("mapped", 8<<20); os.mkdir("volume")`)
 	for _, s := range programs {
 		running.Go(func() { s.run(ctx, t) })
 	}
+
 	allWork := func() {
 		for _, s := range programs {
 			from := s.done.Load()
@@ -143,6 +147,7 @@ os.truncate("mapped", 8<<20); os.mkdir("volume")`)
 		}
 	}
 	allWork()
+
 	rng := testenv.PCG(t, 1, 1)
 	kills := 0
 	for round := 0; round < harness.Size(6, 200) && !t.Failed(); round++ {
@@ -152,6 +157,7 @@ os.truncate("mapped", 8<<20); os.mkdir("volume")`)
 			p = c.Peer(1 + round%2)
 			kill = round < 2
 		}
+
 		if kill {
 			for _, s := range programs {
 				s.mayFail.Store(s.peer == p)
@@ -164,6 +170,7 @@ os.truncate("mapped", 8<<20); os.mkdir("volume")`)
 		p.WaitReady()
 		allWork()
 	}
+
 	stop()
 	running.Wait()
 	reader := pythonIn(t, c.Peer(3).Mount)
@@ -171,6 +178,7 @@ os.truncate("mapped", 8<<20); os.mkdir("volume")`)
 	for _, s := range programs {
 		s.check(t, reader)
 	}
+
 	for _, p := range c.Peers() {
 		replaced += p.CountInLog("replacing the mount") - p.CountInLog("were lost with that daemon") -
 			p.CountInLog("programs have lost their file locks")

@@ -46,6 +46,7 @@ func serveSamba(t *testing.T, dir, shares string) (client func(share string, arg
 	config := harness.ConfigureSamba(t, dir, "nobody", "change notify = no\n"+shares)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
+
 	var all sync.WaitGroup
 	all.Go(func() {
 		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
@@ -55,6 +56,7 @@ func serveSamba(t *testing.T, dir, shares string) (client func(share string, arg
 				t.Error(err)
 				continue
 			}
+
 			cmd := exec.Command(smbd, "--configfile", config, "--log-basename", dir, "--no-process-group")
 			cmd.Stdin = socket
 			cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -71,6 +73,7 @@ func serveSamba(t *testing.T, dir, shares string) (client func(share string, arg
 			})
 		}
 	})
+
 	t.Cleanup(func() {
 		l.Close()
 		all.Wait()
@@ -78,6 +81,7 @@ func serveSamba(t *testing.T, dir, shares string) (client func(share string, arg
 			t.Logf("smbd: %s", log)
 		}
 	})
+
 	return func(share string, args ...string) *exec.Cmd {
 		cmd := exec.Command(smbclient, "//127.0.0.1/"+share, "--configfile", config, "--user", "nobody%secret",
 			"--port", fmt.Sprint(l.Addr().(*net.TCPAddr).Port))

@@ -38,6 +38,7 @@ func writeAnew(t *testing.T, c *harness.Cluster, long time.Duration) {
 	write := func(n int) error {
 		return os.WriteFile(c.Peer(1).Path("f"), bytes.Repeat([]byte{byte(1 + n%255)}, size-n%100), 0o644)
 	}
+
 	err := write(0)
 	for n := 2; n <= 3 && err == nil; n++ {
 		_, err = os.ReadFile(c.Peer(n).Path("f"))
@@ -45,6 +46,7 @@ func writeAnew(t *testing.T, c *harness.Cluster, long time.Duration) {
 	if err = errors.Join(err, write(1)); err != nil {
 		t.Fatal(err)
 	}
+
 	var work sync.WaitGroup
 	var reads atomic.Int64
 	end := time.Now().Add(long)
@@ -64,6 +66,7 @@ func writeAnew(t *testing.T, c *harness.Cluster, long time.Duration) {
 			}
 		})
 	}
+
 	writes := 2
 	for ; time.Now().Before(end); writes++ {
 		if err := write(writes); err != nil {
@@ -120,6 +123,7 @@ func follow(path string, text []byte, length *atomic.Int64) error {
 		return err
 	}
 	defer f.Close()
+
 	pace := time.NewTicker(time.Millisecond)
 	defer pace.Stop()
 	buf := make([]byte, 100_000)
@@ -133,6 +137,7 @@ func follow(path string, text []byte, length *atomic.Int64) error {
 			return fmt.Errorf("%d bytes at %d are not what was appended; %d are zeros", n, at,
 				bytes.Count(buf[:n], []byte{0}))
 		}
+
 		at += int64(n)
 		info, err := f.Stat()
 		if err != nil {
@@ -145,6 +150,7 @@ func follow(path string, text []byte, length *atomic.Int64) error {
 		if n > 0 {
 			last = time.Now()
 		}
+
 		switch all := length.Load(); {
 		case at == all:
 			return nil

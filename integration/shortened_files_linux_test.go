@@ -22,6 +22,7 @@ func TestStatusNamesShortenedFiles(t *testing.T) {
 		harness.Options{Data: filepath.Join(d.Dir, "peers"), From: harness.Releases[old].Programs(t)})
 	b := bin{c, t}
 	p := c.Peer(1)
+
 	var lost []string
 	for cut := 0; len(lost) < 4; cut++ { // by chance the peers may have synced just before a cut
 		if cut == 10 {
@@ -31,11 +32,13 @@ func TestStatusNamesShortenedFiles(t *testing.T) {
 		for k := range 8 {
 			b.must(put(p.Path(name(k)), content(1, 64<<10)))
 		}
+
 		d.Cut(t)
 		c.KillAll()
 		d.Replug(t)
 		c.RestartAll()
 		c.WaitHealthy()
+
 		for k := range 8 {
 			got, err := os.ReadFile(p.Path(name(k)))
 			b.must(err)
@@ -44,6 +47,7 @@ func TestStatusNamesShortenedFiles(t *testing.T) {
 			}
 		}
 	}
+
 	update := func(p *harness.Peer) {
 		p.Terminate()
 		p.From = harness.Program("")
@@ -57,14 +61,17 @@ func TestStatusNamesShortenedFiles(t *testing.T) {
 				func(got admin.Path, name string) bool { return string(got) == "/"+name })
 		})
 	}
+
 	update(p)
 	names(p, lost)
 	b.ctl(1, 0, "  "+p.Path(lost[0])+"\n", "status")
+
 	update(c.Peer(2))
 	until(t, "the level rises", func() bool { return p.Status().Cluster.FormatLevel >= level.OnlyCopy })
 	b.must(put(p.Path(lost[0]), content(1, 64<<10)), os.Remove(p.Path(lost[1])))
 	b.ctl(1, 0, "accepted 1 shortened file\n", "repair", "accept", p.Path(lost[2]))
 	b.ctl(1, 0, p.Path(lost[3]), "repair", "accept", "--dry-run", p.Mount)
+
 	names(c.Peer(2), lost[3:])
 	b.ctl(1, 0, p.Path(lost[3]), "repair", "accept", p.Mount)
 	names(c.Peer(2), nil)

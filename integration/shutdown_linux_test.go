@@ -26,6 +26,7 @@ func TestTermWhileBusy(t *testing.T) {
 	c := harness.Start(t, 3, harness.Options{})
 	busy, other := c.Peer(1), c.Peer(2)
 	drive := device(t, busy.Mount)
+
 	var mu sync.Mutex
 	closed := map[string][]byte{}
 	enough := make(chan struct{})
@@ -45,6 +46,7 @@ func TestTermWhileBusy(t *testing.T) {
 			}
 		}
 	})
+
 	<-enough
 	code, took := busy.Terminate()
 	writer.Wait()
@@ -54,6 +56,7 @@ func TestTermWhileBusy(t *testing.T) {
 	if left := harness.Mounts(busy.Mount); len(left) > 0 {
 		t.Errorf("still mounted: %v", left)
 	}
+
 	lost := 0
 	for name, want := range closed {
 		if got, err := os.ReadFile(other.Path(name)); err != nil || !bytes.Equal(got, want) {
@@ -66,6 +69,7 @@ func TestTermWhileBusy(t *testing.T) {
 	if lost > 0 {
 		t.Errorf("%d of %d files lost", lost, len(closed))
 	}
+
 	// The mount point is an ordinary directory again. The writer may have created one file in it.
 	os.RemoveAll(busy.Mount)
 	busy.Restart()
@@ -190,6 +194,7 @@ func TestUnkillableDaemonIsReplaced(t *testing.T) {
 	if _, err := os.ReadDir(p.Path("d")); err != nil {
 		t.Fatal(err)
 	}
+
 	first := p.Daemon()
 	var work sync.WaitGroup
 	defer work.Wait()
@@ -200,6 +205,7 @@ func TestUnkillableDaemonIsReplaced(t *testing.T) {
 			work.Go(func() { _ = os.Mkdir(p.Path("d", fmt.Sprint("here", try, i)), 0o755) })
 			work.Go(func() { _ = os.Mkdir(other.Path("d", fmt.Sprint("there", try, i)), 0o755) })
 		}
+
 		for end := time.Now().Add(time.Second); time.Now().Before(end) && !isInvalidating(first); {
 			time.Sleep(time.Millisecond)
 		}
@@ -211,6 +217,7 @@ func TestUnkillableDaemonIsReplaced(t *testing.T) {
 			t.Fatal("the kernel never waits")
 		}
 	}
+
 	if err := syscall.Kill(first, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
@@ -222,6 +229,7 @@ func TestUnkillableDaemonIsReplaced(t *testing.T) {
 			t.Fatal("no other daemon")
 		}
 	}
+
 	p.WaitReady()
 	if _, err := os.ReadDir(p.Path("d")); err != nil {
 		t.Error(err)
@@ -245,6 +253,7 @@ func isInvalidating(pid int) bool {
 func TestDevLeavesNothing(t *testing.T) {
 	harness.Together(t)
 	harness.NeedFUSE(t)
+
 	dir := filepath.Join(t.TempDir(), "run")
 	dev := exec.Command(harness.Program("dfsd"), "dev", "--peers", "3", "--dir", dir)
 	out := &lines{found: make(chan struct{}), want: "Ctrl-C"}
@@ -254,6 +263,7 @@ func TestDevLeavesNothing(t *testing.T) {
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- dev.Wait() }()
+
 	t.Cleanup(func() {
 		dev.Process.Kill()
 		for _, pid := range harness.Processes(dir) {
@@ -266,11 +276,13 @@ func TestDevLeavesNothing(t *testing.T) {
 			t.Log(out.String())
 		}
 	})
+
 	select {
 	case <-out.found:
 	case err := <-ended:
 		t.Fatalf("it ended: %v\n%s", err, out.String())
 	}
+
 	mnt := func(i int, elem ...string) string {
 		return filepath.Join(append([]string{dir, fmt.Sprint(i), "mnt"}, elem...)...)
 	}
@@ -280,6 +292,7 @@ func TestDevLeavesNothing(t *testing.T) {
 	if got, err := os.ReadFile(mnt(3, "a")); err != nil || string(got) != "x" {
 		t.Fatalf("%q, %v", got, err)
 	}
+
 	// All processes of peer 2 are killed, and its dead mount stays.
 	data := filepath.Join(dir, "2", "data")
 	for _, pid := range harness.Processes(data) {
@@ -288,6 +301,7 @@ func TestDevLeavesNothing(t *testing.T) {
 	if err := os.WriteFile(mnt(3, "b"), []byte("y"), 0o644); err != nil {
 		t.Errorf("with a peer away: %v", err)
 	}
+
 	dev.Process.Signal(syscall.SIGINT)
 	if err := <-ended; err != nil {
 		t.Errorf("dev: %v", err)

@@ -26,6 +26,7 @@ func TestSlowIsNoError(t *testing.T) {
 			}
 		}
 	}
+
 	for _, test := range []struct {
 		name string
 		opts harness.Options
@@ -45,12 +46,14 @@ func TestSlowIsNoError(t *testing.T) {
 			test.opts.Copies = 2 // so some reads need another peer
 			c := harness.Start(t, 3, test.opts)
 			writer := others(c, c.Leader(t, c.Peer(1)))[0]
+
 			// The task outlasts several renewals of its session, and must not be started again.
 			runOnce := func() {
 				if out, code := writer.Ctl("run", "--at-most-once", "--", "sleep", "15"); code != 0 {
 					t.Errorf("a task ended with %d: %s", code, out)
 				}
 			}
+
 			defer logTroubles(t, c)
 			var early sync.WaitGroup
 			defer early.Wait()
@@ -64,6 +67,7 @@ func TestSlowIsNoError(t *testing.T) {
 					}
 				})
 			}
+
 			test.slow(c)
 			began := time.Now()
 			if out, err := exec.Command("cp", "-r", tree, writer.Path("tree")).CombinedOutput(); err != nil {
@@ -73,6 +77,7 @@ func TestSlowIsNoError(t *testing.T) {
 				t.Fatalf("sync: %v\n%s", err, out)
 			}
 			t.Logf("copied after %v", time.Since(began).Round(time.Second))
+
 			for _, p := range others(c, writer) {
 				harness.WantSameTree(t, p.Mount, harness.ReadTree(t, p.Path("tree")), harness.ReadTree(t, tree))
 				if err := errors.Join(put(p.Path("note"), content(1, 5000)), os.Remove(p.Path("note"))); err != nil {

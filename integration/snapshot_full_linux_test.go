@@ -29,6 +29,7 @@ func TestSnapshotsOnFullDisks(t *testing.T) {
 		})
 		return p.Path(dir + "/.snapshots/" + list[0].Name())
 	}
+
 	alerted := func(text string) {
 		until(t, "an event says: "+text, func() bool {
 			out, _ := c.Peer(2).Ctl("events")
@@ -36,11 +37,13 @@ func TestSnapshotsOnFullDisks(t *testing.T) {
 				text+"; next: delete files, then dfsctl trash empty, then dfsctl snapshot remove")
 		})
 	}
+
 	b.must(os.Mkdir(p.Path("photos"), 0o755), os.Mkdir(p.Path("letters"), 0o755))
 	for i := range photos {
 		b.save(photo(i), content(uint64(i), 4*mib))
 	}
 	good := scheduled("photos")
+
 	leaveFree(256*mib + 54*mib + 60*mib) // for the log, for compaction, for data
 	var err error
 	for i := 0; i < photos && err == nil; i++ {
@@ -50,12 +53,14 @@ func TestSnapshotsOnFullDisks(t *testing.T) {
 		t.Fatalf("the overwrites end with %v", err)
 	}
 	alerted("once it is full")
+
 	leaveFree(150 * mib)
 	alerted("no room for new names")
 	scheduled("letters")
 	for i := range photos {
 		b.has(fmt.Sprint(good, "/", i), content(uint64(i), 4*mib))
 	}
+
 	b.ctl(1, 0, "deleted 1 snapshot", "snapshot", "remove", p.Path("photos"), good)
 	eventually(t, "a new name", func() error { return os.Mkdir(p.Path("new"), 0o755) })
 }

@@ -60,6 +60,7 @@ func snapshotOfAllMounts(t *testing.T, c *harness.Cluster) {
 	for i, p := range c.Peers() {
 		must(t, os.Mkdir(p.Path("ring", fmt.Sprint(i)), 0o755))
 	}
+
 	ctx, stop := context.WithCancel(t.Context())
 	var writer sync.WaitGroup
 	defer writer.Wait()
@@ -74,6 +75,7 @@ func snapshotOfAllMounts(t *testing.T, c *harness.Cluster) {
 			closed.Add(1)
 		}
 	})
+
 	rounds := 3
 	if harness.Soak() {
 		rounds = 30
@@ -91,11 +93,13 @@ func snapshotOfAllMounts(t *testing.T, c *harness.Cluster) {
 			before[string(s.At)] = int(had)
 		}
 	}
+
 	stop()
 	writer.Wait()
 	if len(before) == 0 {
 		t.Fatal("no snapshot has reached all mounts")
 	}
+
 	for at, had := range before {
 		files, err := filepath.Glob(c.Peer(2).Path(at, "*", "*"))
 		if err != nil || len(files) < had {
@@ -162,6 +166,7 @@ func snapshotOfSQLite(t *testing.T, c *harness.Cluster) {
 	if harness.Soak() {
 		rounds = 5
 	}
+
 	for _, mode := range []string{"delete", "wal"} {
 		dir := "sqlite-" + mode
 		must(t, os.Mkdir(p.Path(dir), 0o755))
@@ -170,6 +175,7 @@ func snapshotOfSQLite(t *testing.T, c *harness.Cluster) {
 		must(t, err)
 		out, err := cmd.StdoutPipe()
 		must(t, errors.Join(err, cmd.Start()))
+
 		var told atomic.Int64
 		var work sync.WaitGroup
 		work.Go(func() {
@@ -188,12 +194,14 @@ func snapshotOfSQLite(t *testing.T, c *harness.Cluster) {
 				}
 			}
 		})
+
 		end := sync.OnceFunc(func() {
 			_ = cmd.Process.Kill()
 			work.Wait()
 			_ = cmd.Wait()
 		})
 		defer end()
+
 		var before []int64
 		for round := range rounds {
 			had := told.Load()
@@ -202,6 +210,7 @@ func snapshotOfSQLite(t *testing.T, c *harness.Cluster) {
 			takeSnapshot(t, q, dir, fmt.Sprint(round))
 		}
 		end()
+
 		for round, had := range before {
 			to := q.Path(fmt.Sprint(dir, "-", round))
 			mustCtl(t, q, "snapshot", "restore", q.Path(dir), fmt.Sprint(round), "--to", to)
@@ -252,6 +261,7 @@ func snapshotOutlivesFaults(t *testing.T, c *harness.Cluster) {
 	const size = 6 << 20
 	p := c.Leader(t, c.Peer(1))
 	q := others(c, p)[0]
+
 	must(t, os.Mkdir(p.Path("held"), 0o755))
 	must(t, os.WriteFile(p.Path("held", "f"), content(1, size), 0o644))
 	s := takeSnapshot(t, p, "held", "s")
@@ -260,11 +270,13 @@ func snapshotOutlivesFaults(t *testing.T, c *harness.Cluster) {
 		c.KillAll()
 		c.RestartAll()
 	}
+
 	q.Kill()
 	mustRead(t, p.Path(string(s.At), "f"), content(1, size))
 	if without := takeSnapshot(t, p, "held", "without"); !slices.Contains(without.Missed, q.Name()) {
 		t.Errorf("%+v does not say that %s is missing", without, q.Name())
 	}
+
 	snapshotSays(t, p, 0, "would free 6.3 MB", "delete", p.Path("held"), "s", "--dry-run")
 	snapshotSays(t, p, 0, "would free 0 B", "delete", p.Path("held"), "without", "--dry-run")
 	until(t, "status counts the bytes", func() bool {
@@ -274,6 +286,7 @@ func snapshotOutlivesFaults(t *testing.T, c *harness.Cluster) {
 	if n := p.Metric("dfs_snapshots"); n < 2 {
 		t.Errorf("the metric counts %v snapshots", n)
 	}
+
 	stored := func() (bytes float64) {
 		for _, x := range others(c, q) {
 			bytes += x.Metric("dfs_store_live_bytes")
@@ -283,6 +296,7 @@ func snapshotOutlivesFaults(t *testing.T, c *harness.Cluster) {
 	if out, code := p.Ctl("trash", "empty", p.Path("held", "f"), "--yes"); code != 0 { // a version has the bytes too
 		t.Fatal(out)
 	}
+
 	before := stored()
 	snapshotSays(t, p, 0, "deleted 2 snapshots", "delete", p.Path("held"), p.Path(string(s.At))+"/", "without")
 	if _, err := os.Stat(p.Path("held", ".snapshots")); !errors.Is(err, os.ErrNotExist) {

@@ -164,12 +164,14 @@ func snapshotsOfAnotherUser(t *testing.T, c *harness.Cluster) {
 		mkdir -p home/mine/shut home/theirs closed/open gone; echo 1 > home/mine/f; chown -R 65534:65534 home/mine
 		touch home/mine/roots home/theirs/hidden gone/f; chmod 600 home/mine/roots; chmod 700 home/theirs closed
 		chmod 555 home/mine/shut`, harness.Program("dfsctl"), program)
+
 	takeSnapshot(t, p, "home", "s")
 	takeSnapshot(t, p, "closed/open", "secret")
 	takeSnapshot(t, p, "gone", "secret")
 	harness.Shell(t, p.Mount, "echo 2 > home/mine/f; rm -r home/theirs/hidden gone; chmod 755 home/theirs")
 	stray, err := p.Admin.FindInSnapshot(t.Context(), "/gone/f", "secret")
 	must(t, err)
+
 	as := func(name string, args ...string) (string, int) {
 		cmd := exec.Command(name, args...)
 		cmd.Dir = p.Mount
@@ -181,6 +183,7 @@ func snapshotsOfAnotherUser(t *testing.T, c *harness.Cluster) {
 	if out, _ := as("cat", p.Path(string(stray.At))); !strings.Contains(out, "Permission denied") {
 		t.Errorf("the user reads the snapshot of a removed directory: %s", out)
 	}
+
 	for _, try := range []struct {
 		args string
 		code int
@@ -204,6 +207,7 @@ func snapshotsOfAnotherUser(t *testing.T, c *harness.Cluster) {
 			t.Errorf("snapshot %s: exit code %d:\n%s", try.args, code, out)
 		}
 	}
+
 	if out := harness.Shell(t, p.Path("home", "mine"), "cat f before-restore-*/f; ls -A | wc -l"); out != "1\n2\n3\n" {
 		t.Errorf("after the user's restore:\n%s", out)
 	}

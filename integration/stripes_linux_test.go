@@ -218,12 +218,14 @@ func TestConversionWhilePeersDie(t *testing.T) {
 		t.Fatal(err)
 	}
 	x.must(1, "layout", "set", c.Peer(1).Path("tree"), "ec=2+1")
+
 	long := 20 * time.Second
 	if harness.Soak() {
 		long = 5 * time.Minute
 	}
 	r := testenv.PCG(t, 1, 2)
 	kills := 0
+
 	for end, n := time.Now().Add(long), 0; time.Now().Before(end); n++ {
 		victim := 2 + r.IntN(3)
 		c.Peer(victim).Kill()
@@ -237,6 +239,7 @@ func TestConversionWhilePeersDie(t *testing.T) {
 		}
 		c.Peer(victim).Restart()
 	}
+
 	c.WaitHealthy()
 	in, all := x.striped(1)
 	t.Logf("%d kills; %d of %d extents lie in stripes", kills, in, all)
@@ -244,6 +247,7 @@ func TestConversionWhilePeersDie(t *testing.T) {
 		t.Error("nothing was converted meanwhile")
 	}
 	x.same(1, 2, 3, 4)
+
 	x.must(1, "layout", "convert", "--wait", c.Peer(1).Path("tree"))
 	for n := 2; n <= 4; n++ {
 		c.Peer(n).Kill()

@@ -192,11 +192,13 @@ func testBatch(t *testing.T, c *harness.Cluster) {
 	if err := os.WriteFile(file, lines.Bytes(), 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	out, code := c.Peer(2).Ctl("task", "batch", file)
 	ids := strings.Fields(out)
 	if code != 0 || len(ids) != tasks {
 		t.Fatalf("%d, %d ids: %.200s", code, len(ids), out)
 	}
+
 	results, ran := map[string]any{}, map[string]int{}
 	var ended []task
 	for want := 100; want <= tasks; want += 100 { // a slow machine needs longer, but it makes progress
@@ -211,6 +213,7 @@ func testBatch(t *testing.T, c *harness.Cluster) {
 			return nil
 		})
 	}
+
 	for _, x := range ended {
 		results[x.ID] = x.Result
 		ran[x.Peer]++
@@ -223,6 +226,7 @@ func testBatch(t *testing.T, c *harness.Cluster) {
 			t.Fatalf("task %s of %d is %v", id, i, results[id])
 		}
 	}
+
 	t.Log("tasks by peer: ", ran)
 	if len(ran) != len(c.Peers()) {
 		t.Errorf("only %v took part", ran)
@@ -249,10 +253,12 @@ func testTurns(t *testing.T, c *harness.Cluster) {
 		t.Fatal(out)
 	}
 	defer p.Ctl("sched", "discipline", "set", "priority")
+
 	program := filepath.Join(t.TempDir(), "spin.py")
 	if err := os.WriteFile(program, []byte(spin), 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	starts := 4 * time.Second
 	lasts := 4 * time.Second
 	uneven := 1.5
@@ -261,6 +267,7 @@ func testTurns(t *testing.T, c *harness.Cluster) {
 		lasts = 30 * time.Second
 		uneven = 1.3
 	}
+
 	eventually(t, "tasks that begin in time share the CPUs evenly", func() error {
 		begins := time.Now().Add(starts)
 		args := fmt.Sprintf("[%d, %d]", begins.Unix(), begins.Add(lasts).Unix())
@@ -269,6 +276,7 @@ func testTurns(t *testing.T, c *harness.Cluster) {
 			ids = append(ids, begin(p, "--confidential", "--runtime", "native", "--function", "main", "--args", args,
 				program))
 		}
+
 		least := math.Inf(1)
 		most := 0.0
 		for _, id := range ids {

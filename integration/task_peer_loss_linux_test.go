@@ -54,6 +54,7 @@ func outlive(t *testing.T, c *harness.Cluster, dir string, victim *harness.Peer,
 		ids = append(ids, begin(survivor, "--out", survivor.Path(dir, fmt.Sprint(i)), "--", "sh", "-c",
 			`until [ -e "$0" ]; do sleep 0.2; done; echo whole > $DFS_OUT/file`, gate))
 	}
+
 	ran := map[string]string{}
 	eventually(t, "the victim runs one", func() error {
 		ran = map[string]string{}
@@ -73,6 +74,7 @@ func outlive(t *testing.T, c *harness.Cluster, dir string, victim *harness.Peer,
 		}
 		return nil
 	})
+
 	kill(victim)
 	died := time.Now()
 	must(t, os.WriteFile(gate, nil, 0o644))
@@ -90,6 +92,7 @@ func outlive(t *testing.T, c *harness.Cluster, dir string, victim *harness.Peer,
 		}
 	}
 	t.Logf("%s: what it ran began again after %v", dir, time.Since(died).Round(100*time.Millisecond))
+
 	for _, id := range ids {
 		var x task
 		survivor.CtlJSON(&x, "task", "wait", id, "--timeout", "60s")
@@ -101,6 +104,7 @@ func outlive(t *testing.T, c *harness.Cluster, dir string, victim *harness.Peer,
 			t.Logf("%s: task %s of %s began again, too", dir, id, ran[id])
 		}
 	}
+
 	entries, err := os.ReadDir(survivor.Path(dir))
 	if err != nil || len(entries) != tasks {
 		t.Errorf("%s has %v: %v", dir, entries, err)
@@ -110,6 +114,7 @@ func outlive(t *testing.T, c *harness.Cluster, dir string, victim *harness.Peer,
 			t.Errorf("%s: %q %v", dir, b, err)
 		}
 	}
+
 	if victim.Daemon() == 0 {
 		victim.Restart()
 	}

@@ -253,6 +253,7 @@ func TestTreeFromALaptopSurvivesEitherServer(t *testing.T) {
 			laptop := c.AddWithFlags("--no-store")
 			c.WaitHealthy()
 			laptop.Shape(100)
+
 			dirs := realTree(t)
 			for i, dir := range dirs {
 				began := time.Now()
@@ -263,6 +264,7 @@ func TestTreeFromALaptopSurvivesEitherServer(t *testing.T) {
 				t.Fatal(out)
 			}
 			mustNotLog(t, c, "the peer did not answer in time")
+
 			lost, left := c.Peer(1), c.Peer(2)
 			if (c.Leader(t, laptop) == lost) != (role == "voter") {
 				lost, left = left, lost
@@ -270,6 +272,7 @@ func TestTreeFromALaptopSurvivesEitherServer(t *testing.T) {
 			lost.Kill()
 			lost.Forget()
 			must(t, os.RemoveAll(lost.Data))
+
 			if role == "voter" {
 				recoverAlone(t, left)
 				eventually(t, "the laptop rejoins", func() error {
@@ -279,6 +282,7 @@ func TestTreeFromALaptopSurvivesEitherServer(t *testing.T) {
 					return nil
 				})
 			}
+
 			remove(t, left, lost.Name())
 			c.WaitHealthy()
 			for i, dir := range dirs {

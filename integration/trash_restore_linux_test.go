@@ -47,6 +47,7 @@ func TestTrashRestoresAStateThatExisted(t *testing.T) {
 	for _, program := range []string{"sqlite3", "git", "python3"} {
 		harness.NeedProgram(t, program, program)
 	}
+
 	c := harness.Start(t, 2, harness.Options{})
 	runRestores(t, c.Peer(2),
 		"journal", `mkdir d; rows delete; rm -r d; says 0 '' trash restore d; is "$(ls d) $(count)" 'db 2'`,

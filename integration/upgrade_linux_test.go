@@ -33,6 +33,7 @@ func upgradeOnePeerAtATime(t *testing.T, r *harness.Release) {
 	if hasTrash {
 		wantKeep = "7d"
 	}
+
 	busy := func(what string, during func(), peers ...*harness.Peer) {
 		t.Helper()
 		end := l.start(peers...)
@@ -41,6 +42,7 @@ func upgradeOnePeerAtATime(t *testing.T, r *harness.Release) {
 		after(time.Second)
 		t.Logf("%s: %v; %d tasks", what, end(), endTasks())
 	}
+
 	for i, p := range c.Peers() {
 		busy(p.Name()+" is updated", func() {
 			if code, took := p.Terminate(); code != 0 {
@@ -52,10 +54,12 @@ func upgradeOnePeerAtATime(t *testing.T, r *harness.Release) {
 		if t.Failed() {
 			return
 		}
+
 		busy("all work", func() {}, c.Peers()...)
 		if i == 2 {
 			break
 		}
+
 		for _, q := range c.Peers()[:i+1] {
 			until(t, q.Name()+" says who holds the format level back", func() bool {
 				return strings.Contains(q.Status().Cluster.FormatReason, "peer-3 runs an older dfs")
@@ -63,6 +67,7 @@ func upgradeOnePeerAtATime(t *testing.T, r *harness.Release) {
 			if n := q.Status().Cluster.FormatLevel; n != r.Level {
 				t.Errorf("%s: format level %d", q.Name(), n)
 			}
+
 			for _, args := range [][]string{
 				{"trash", "list"}, {"layout", "set", q.Mount, "trash=7d"},
 				{"quota", "set", q.Mount, "files=10000000"},
@@ -78,6 +83,7 @@ func upgradeOnePeerAtATime(t *testing.T, r *harness.Release) {
 			snapshotsAreRefused(t, p)
 		}
 	}
+
 	for _, p := range c.Peers() {
 		until(t, "the new format level begins", func() bool { return p.Status().Cluster.FormatLevel == level.Newest })
 		if why := p.Status().Cluster.FormatReason; why != "" {
@@ -87,6 +93,7 @@ func upgradeOnePeerAtATime(t *testing.T, r *harness.Release) {
 			t.Errorf("the update has set the trash to %s", keep)
 		}
 	}
+
 	c.WaitHealthy()
 	busy("at the new level", func() { takeSnapshot(t, c.Peer(1), "") }, c.Peers()...)
 	l.same(c.Peers())

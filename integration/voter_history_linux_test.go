@@ -110,11 +110,13 @@ func TestRestoredVoterHasADifferentHistory(t *testing.T) {
 			harness.Together(t)
 			c := harness.Start(t, 2, harness.Options{})
 			voter, other := c.Peer(1), c.Peer(2)
+
 			restore := backUpPeers(t, c, voter)
 			x.sides[1].write(t, other)
 			restore(x.stop)
 			voter.Restart()
 			x.sides[0].write(t, voter)
+
 			other.Up()
 			for _, p := range c.Peers() {
 				awaitDifference(t, p, "recover")
@@ -125,19 +127,23 @@ func TestRestoredVoterHasADifferentHistory(t *testing.T) {
 					t.Errorf("%s accepts a change", p.Name())
 				}
 			}
+
 			if out, code := other.Ctl("cluster", "rejoin", "--yes"); code != 4 || !strings.Contains(out, "recover") {
 				t.Errorf("rejoin before a side is chosen: %d %s", code, out)
 			}
+
 			for i, p := range c.Peers() {
 				p.Terminate()
 				saved := t.TempDir()
 				harness.Shell(t, saved, fmt.Sprintf("%q salvage %q --to .", harness.Program("dfsd"), p.Data))
 				x.sides[i].aloneIn(t, saved)
 			}
+
 			for _, p := range c.Peers() { // the voter remembers the difference while the other is off
 				p.Up()
 				awaitDifference(t, p, "recover")
 			}
+
 			clusterCommand(t, c.Peers()[x.chosen], "recover")
 			clusterCommand(t, c.Peers()[1-x.chosen], "rejoin")
 			c.WaitHealthy()
@@ -190,16 +196,19 @@ func TestDifferentHistoryOfAMinority(t *testing.T) {
 					t.Fatal(out)
 				}
 			}
+
 			restore := backUpPeers(t, c, restored...)
 			series{"tax", 10}.write(t, first)
 			restore(stopPeer)
 			for _, p := range restored {
 				p.Up()
 			}
+
 			first.WaitReady()
 			daemon := first.Daemon()
 			last.Up()
 			awaitDifference(t, last, "rejoin")
+
 			photos := series{"photo", 5}
 			photos.write(t, first)
 			until(t, "the others name the way out", func() bool {
@@ -209,6 +218,7 @@ func TestDifferentHistoryOfAMinority(t *testing.T) {
 				return slices.ContainsFunc(first.Status().Peers,
 					func(p admin.PeerStatus) bool { return p.State == "dead" })
 			})
+
 			clusterCommand(t, last, "rejoin")
 			c.WaitHealthy()
 			photos.aloneIn(t, last.Mount)

@@ -35,6 +35,7 @@ func writeAround(t *testing.T, p *harness.Peer, prefix string, steps ...func()) 
 			if failure = errors.Join(failure, f.Close()); failure != nil {
 				return
 			}
+
 			select {
 			case <-stop:
 				return
@@ -43,6 +44,7 @@ func writeAround(t *testing.T, p *harness.Peer, prefix string, steps ...func()) 
 			}
 		}
 	}()
+
 	defer func() {
 		for close(stop); ; {
 			if _, open := <-wrote; !open {
@@ -51,6 +53,7 @@ func writeAround(t *testing.T, p *harness.Peer, prefix string, steps ...func()) 
 		}
 		must(t, failure)
 	}()
+
 	<-wrote
 	for _, step := range steps {
 		step()
@@ -58,6 +61,7 @@ func writeAround(t *testing.T, p *harness.Peer, prefix string, steps ...func()) 
 			<-wrote
 		}
 	}
+
 	return func(on *harness.Peer) {
 		t.Helper()
 		for i := range count + 1 {

@@ -233,6 +233,7 @@ func TestWebDAVClients(t *testing.T) {
 		must(t, os.MkdirAll(p.Path(name), 0o755))
 		return startWebDAV(t, p.Path(name), t.TempDir(), flags...)
 	}
+
 	t.Run("litmus", func(t *testing.T) {
 		litmus := harness.NeedProgram(t, "litmus", "litmus")
 		for _, flags := range [][]string{nil, {"--no-tls"}} { // it leaves out a test with TLS
@@ -245,6 +246,7 @@ func TestWebDAVClients(t *testing.T) {
 		}
 	})
 	t.Run("rclone", func(t *testing.T) { webdavWithRclone(t, serve(t, "rclone"), c.Peer(3).Path("rclone")) })
+
 	t.Run("tags", func(t *testing.T) {
 		s := serve(t, "tags")
 		file := c.Peer(3).Path("tags", "a")
@@ -261,6 +263,7 @@ func TestWebDAVClients(t *testing.T) {
 		harness.Shell(t, "/", `printf two >"$0" && touch -d @5 "$0"`, file)
 		s.ask(412, "PUT", "a", nil, "If-Match: "+tag)
 	})
+
 	t.Run("quota", func(t *testing.T) {
 		s := serve(t, "quota")
 		if out, code := p.Ctl("quota", "set", p.Path("quota"), "bytes=1M"); code != 0 {
@@ -272,6 +275,7 @@ func TestWebDAVClients(t *testing.T) {
 			t.Errorf("%d bytes", len(got))
 		}
 	})
+
 	t.Run("one of two servers wins", func(t *testing.T) {
 		servers := []*davServer{serve(t, "race"), startWebDAV(t, c.Peer(2).Path("race"), t.TempDir())}
 		servers[0].ask(201, "PUT", "a", nil)
@@ -281,6 +285,7 @@ func TestWebDAVClients(t *testing.T) {
 		if got := servers[1].ask(207, "PROPFIND", "", nil, "Depth: 1"); !bytes.Contains(got, []byte(">red<")) {
 			t.Errorf("stale properties: %s", got)
 		}
+
 		for round := range 8 {
 			_, h, _ := servers[0].send("HEAD", "a", nil)
 			var all sync.WaitGroup

@@ -57,6 +57,7 @@ func writeBack(t *testing.T, c *harness.Cluster) {
 			if err := os.WriteFile(r.Path(name), []byte(strings.Repeat("old ", 3000)), 0o644); err != nil {
 				t.Fatal(err)
 			}
+
 			f, m := mapped(t, w.Path(name), os.O_RDWR|x.flags)
 			g, seen := mapped(t, r.Path(name), os.O_RDWR)
 			for n := range 10 {
@@ -77,6 +78,7 @@ func writeBack(t *testing.T, c *harness.Cluster) {
 					}
 					return nil
 				}
+
 				if err := x.write(f, m, text); err != nil {
 					t.Fatal(err)
 				}
@@ -86,6 +88,7 @@ func writeBack(t *testing.T, c *harness.Cluster) {
 					}
 					continue
 				}
+
 				began := time.Now()
 				eventually(t, "what was left alone is written back", func() error {
 					asked := time.Since(began) // a slow read is no late write

@@ -57,11 +57,13 @@ func TestXattrsAndACLsAreFresh(t *testing.T) {
 	if harness.Soak() {
 		rounds = 3000
 	}
+
 	for _, p := range c.Peers() {
 		if err := os.Mkdir(p.Path(p.Name()), 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	buf := make([]byte, 1<<16)
 	get := func(p *harness.Peer, name, attr string) string {
 		n, err := unix.Getxattr(p.Path(name), attr, buf)
@@ -70,6 +72,7 @@ func TestXattrsAndACLsAreFresh(t *testing.T) {
 		}
 		return string(buf[:n])
 	}
+
 	for i := range rounds {
 		w, r := c.Peer(i%3+1), c.Peer((i+1+i/3%2)%3+1)
 		name := "shared"
@@ -79,6 +82,7 @@ func TestXattrsAndACLsAreFresh(t *testing.T) {
 		if err := os.WriteFile(w.Path(name), []byte("x"), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		value := fmt.Sprint("round ", i)
 		if err := unix.Setxattr(w.Path(name), "user.round", []byte(value), 0); err != nil {
 			t.Fatal(err)
@@ -86,6 +90,7 @@ func TestXattrsAndACLsAreFresh(t *testing.T) {
 		if got := get(r, name, "user.round"); got != value {
 			t.Errorf("round %d: the attribute is %q on %s", i, got, r.Name())
 		}
+
 		for _, perm := range []uint16{4, 0, 6} { // only the ACL changes, not the mode
 			if err := unix.Setxattr(w.Path(name), access, aclFor(perm), 0); err != nil {
 				t.Fatal(err)
@@ -97,12 +102,14 @@ func TestXattrsAndACLsAreFresh(t *testing.T) {
 				t.Errorf("round %d: %s has the ACL %x", i, r.Name(), got)
 			}
 		}
+
 		if err := unix.Removexattr(r.Path(name), "user.round"); err != nil {
 			t.Fatal(err)
 		}
 		if got := get(w, name, "user.round"); got != unix.ENODATA.Error() {
 			t.Errorf("round %d: removed on %s, and %q on %s", i, r.Name(), got, w.Name())
 		}
+
 		if err := unix.Removexattr(r.Path(name), access); err != nil {
 			t.Fatal(err)
 		}

@@ -96,6 +96,7 @@ func collect(typ types.Type, named map[types.Object]bool) {
 		for arg := range typ.TypeArgs().Types() {
 			collect(arg, named)
 		}
+
 		object := typ.Obj()
 		if object.Pkg() == nil || !ours(object.Pkg().Path()) || named[object] {
 			return
@@ -104,6 +105,7 @@ func collect(typ types.Type, named map[types.Object]bool) {
 		if !released(object.Pkg().Path()) {
 			return
 		}
+
 		collect(typ.Underlying(), named)
 		for m := range typ.Methods() {
 			if m.Exported() {

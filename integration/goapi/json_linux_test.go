@@ -125,12 +125,14 @@ func offerOf(t *testing.T, files fs.FS) offer {
 		if err != nil || path.Ext(name) != ".go" || strings.HasSuffix(name, "_test.go") {
 			return err
 		}
+
 		text, err := fs.ReadFile(files, name)
 		must(t, err)
 		fset := token.NewFileSet()
 		pkg := cmp.Or(renamed[path.Dir(name)], path.Dir(name))
 		f, err := parser.ParseFile(fset, path.Base(name), text, parser.SkipObjectResolution)
 		must(t, err)
+
 		ast.PreorderStack(f, nil, func(n ast.Node, above []ast.Node) bool {
 			if s, ok := n.(*ast.StructType); ok {
 				name := fset.Position(s.Pos()).String()

@@ -58,6 +58,7 @@ func load(t *testing.T, files fs.FS) *tree {
 	tr := &tree{fset: token.NewFileSet(), syntax: map[string][]*ast.File{}, checked: map[string]*types.Package{}}
 	builder := build.Default
 	builder.OpenFile = func(name string) (io.ReadCloser, error) { return files.Open(name) }
+
 	outside := map[string]bool{}
 	var parse func(pkg string)
 	parse = func(pkg string) {
@@ -68,6 +69,7 @@ func load(t *testing.T, files fs.FS) *tree {
 		if tr.syntax[pkg] != nil {
 			return
 		}
+
 		names, err := fs.Glob(files, strings.TrimPrefix(pkg, "dfs/")+"/*.go")
 		must(t, err)
 		for _, name := range names {
@@ -76,6 +78,7 @@ func load(t *testing.T, files fs.FS) *tree {
 			if !match || strings.HasSuffix(name, "_test.go") {
 				continue
 			}
+
 			text, err := fs.ReadFile(files, name)
 			must(t, err)
 			f, err := parser.ParseFile(tr.fset, name, text, parser.SkipObjectResolution)
@@ -86,6 +89,7 @@ func load(t *testing.T, files fs.FS) *tree {
 			}
 		}
 	}
+
 	for _, top := range []string{"osmodel", "sched"} {
 		must(t, fs.WalkDir(files, top, func(dir string, d fs.DirEntry, err error) error {
 			if err == nil && d.IsDir() && released("dfs/"+dir) {
@@ -97,6 +101,7 @@ func load(t *testing.T, files fs.FS) *tree {
 	for dir := range moved {
 		parse("dfs/" + dir)
 	}
+
 	tr.outside = compiled(t, tr.fset, slices.Sorted(maps.Keys(outside)))
 	for pkg := range tr.syntax {
 		_, err := tr.Import(pkg)

@@ -20,6 +20,7 @@ func TestSmallSavesOvertakeLargeFiles(t *testing.T) {
 		runFarCase(t, tc.servers, func(c *farCase) {
 			laptop := c.join(slowLaptop)
 			c.awaitHealth()
+
 			photo := c.dice.bytes(tc.size)
 			var copies sync.WaitGroup
 			var copied atomic.Bool
@@ -29,18 +30,21 @@ func TestSmallSavesOvertakeLargeFiles(t *testing.T) {
 				})
 				copied.Store(true)
 			}
+
 			c.Must(laptop.Use(func(d Mount) error {
 				c.Must(cmp.Or(d.Mkdir("/photos"), d.Mkdir("/letters")))
 				c.closeFile(d, "/letters/before", 3000)
 				for i := range tc.photos {
 					copies.Go(func() { copyPhoto(i) })
 				}
+
 				time.Sleep(time.Second)
 				for i, size := range []int{3000, 3000, 100_000} {
 					began := time.Now()
 					c.closeFile(d, fmt.Sprint("/letters/", i), size)
 					t.Logf("%+v: %d bytes took %v", tc, size, time.Since(began))
 				}
+
 				c.closeFile(d, "/in an old folder", 50_000)
 				time.Sleep(time.Second)
 				if copied.Load() {
@@ -48,6 +52,7 @@ func TestSmallSavesOvertakeLargeFiles(t *testing.T) {
 				}
 				return nil
 			}))
+
 			c.CutPower(laptop)
 			copies.Wait()
 			c.checkSaved(c.a)

@@ -40,6 +40,7 @@ func TestFsckTellsAllOfALoss(t *testing.T) {
 			}
 			return err
 		}))
+
 		m.UnplugDisk()
 		time.Sleep(noticedWithin)
 		want := map[string]int{}
@@ -52,6 +53,7 @@ func TestFsckTellsAllOfALoss(t *testing.T) {
 		}
 		h.Must(unless(len(want) > 2)) // by chance, the first disk takes one file in seventeen
 		h.Must(m.Use(func(d Mount) error { return cmp.Or(d.Unlink(path(0)), d.Unlink(path(1)), d.SyncDir("/1")) }))
+
 		for _, tiny := range []bool{false, true} {
 			var all admin.Fsck
 			var last admin.FsckPart
@@ -62,6 +64,7 @@ func TestFsckTellsAllOfALoss(t *testing.T) {
 					return nil
 				})
 			}))
+
 			got := map[string]int{}
 			for _, f := range all.Damaged {
 				got[f.Path] = len(f.Ranges)
@@ -110,11 +113,13 @@ func TestDurableScanAgreesWithWalk(t *testing.T) {
 			}
 			return err
 		})
+
 		answers := map[bool]int{}
 		compare := func() {
 			time.Sleep(pick(c.dice, 0, 0, 3*time.Second))
 			answers[scanAndWalk(pick(c.dice, c.members...))]++
 		}
+
 		for range testenv.ByTier(30, 60, 300) {
 			dir := c.newName("/d")
 			f := dir + "/f"
@@ -123,6 +128,7 @@ func TestDurableScanAgreesWithWalk(t *testing.T) {
 			c.Must(giveLayout(c.a, dir, pick(c.dice, "copies=1", "copies=2", "copies=3", "copies=3")))
 			use(func(d Mount) error { return d.SaveFile(f, c.dice.bytes(pick(c.dice, 0, 100, kiB, 40*kiB))) })
 			compare()
+
 			c.Must(giveLayout(c.a, dir, pick(c.dice, "copies=2", "copies=3")))
 			compare()
 			if snapshot {
@@ -136,6 +142,7 @@ func TestDurableScanAgreesWithWalk(t *testing.T) {
 			compare()
 			emptyTrash(c.a, dir)
 			compare()
+
 			if snapshot {
 				ask(c.a, func(ctx context.Context, n *node.Node) (admin.SnapshotsDeleted, error) {
 					return n.DeleteSnapshots(ctx, dir, []string{"s"}, false)
@@ -143,6 +150,7 @@ func TestDurableScanAgreesWithWalk(t *testing.T) {
 			}
 			c.Await("the drive is durable", func() error { return unless(scanAndWalk(c.a)) })
 		}
+
 		t.Log(answers)
 		if answers[true] == 0 || answers[false] == 0 {
 			t.Fail()

@@ -80,6 +80,7 @@ func TestDurableAwaitsTheJournalOfAReturnedWriter(t *testing.T) {
 					}
 					return nil
 				}))
+
 				if name != "cut" {
 					b.Crash()
 				}
@@ -89,6 +90,7 @@ func TestDurableAwaitsTheJournalOfAReturnedWriter(t *testing.T) {
 						return n.Durable(ctx, "/new")
 					})))
 				}
+
 				b.Move(0)
 				if name == "crash, no mount" {
 					c.wantUnsafeWithoutMount(b)
@@ -99,6 +101,7 @@ func TestDurableAwaitsTheJournalOfAReturnedWriter(t *testing.T) {
 				if name == "crash, asked there" {
 					asker = b
 				}
+
 				for end := time.Now().Add(time.Minute); !durable(asker, "/new"); time.Sleep(5 * time.Millisecond) {
 					if time.Now().After(end) {
 						c.Failf("the files never become durable")

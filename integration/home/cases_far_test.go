@@ -128,6 +128,7 @@ func farPeerDelaysNobody(c *farCase) {
 	far := c.join(farAway)
 	c.until("the far mount rests", func() bool { s, _ := far.Status(); return s.Self.Resting })
 	time.Sleep(time.Second)
+
 	work := func(m *Machine, copies int) {
 		for _, size := range []int{100, 8 * kiB, 64 * kiB} {
 			path := c.newName("/note")
@@ -141,12 +142,14 @@ func farPeerDelaysNobody(c *farCase) {
 			}
 		}
 	}
+
 	for _, m := range c.allBut(far) {
 		work(m, c.copies())
 	}
 	if p := peerStatus(laptop, far); p.Voter || p.Far.BehindBytes == 0 || durable(laptop, "/film") {
 		c.Failf("the far peer votes, or seems to have the film: %+v", p)
 	}
+
 	for peerStatus(c.a, far).Far.BehindBytes > 0 {
 		before := traffic(far, "received")
 		time.Sleep(time.Second)
@@ -158,11 +161,13 @@ func farPeerDelaysNobody(c *farCase) {
 	if n := traffic(far, "received"); n < 16*miB || n > 18*miB {
 		c.Failf("the far peer has received %d bytes in all", n)
 	}
+
 	before := traffic(far, "sent")
 	c.checkSaved(laptop)
 	if traffic(far, "sent")-before >= 64*kiB {
 		c.Failf("the laptop has read from the far peer")
 	}
+
 	if len(c.servers()) == 2 {
 		c.members[1].Stop()
 		time.Sleep(10 * time.Second)
@@ -182,6 +187,7 @@ func TestDurableStaysOnFarPeer(t *testing.T) {
 		}
 		night(c.story)
 		c.awaitHealth()
+
 		const smallFiles = 64
 		for i := range smallFiles {
 			c.save(c.a, fmt.Sprint("/small", i), kiB)
@@ -191,18 +197,21 @@ func TestDurableStaysOnFarPeer(t *testing.T) {
 			c.save(c.members[i%3], path, 300*kiB)
 			c.scatter(path, 1)
 		}
+
 		far := c.join(farAway)
 		c.save(c.a, "/tiny", 100)
 		c.save(far, "/visit", 100*kiB)
 		if n := c.holders("/visit"); n != 3 {
 			c.Failf("the far peer has written %d copies", n)
 		}
+
 		c.save(c.a, "/database", miB)
 		c.awaitHealth()
 		c.Must(c.a.Use(func(d Mount) error { return d.CopyFile("/visit", "/clone") }))
 		c.saved["/clone"] = c.saved["/visit"]
 		c.scatter("/database", 60)
 		c.awaitHealth()
+
 		staysUntil := func(what string, is func() bool) {
 			for began := time.Now(); !is(); time.Sleep(time.Second / 2) {
 				if n := peerStatus(c.a, far).Far.BehindBytes; n > 0 || time.Since(began) > 3*time.Minute {
@@ -210,6 +219,7 @@ func TestDurableStaysOnFarPeer(t *testing.T) {
 				}
 			}
 		}
+
 		if len(extentsOf(c.a, "/database")) == 1 {
 			c.Failf("the database was defragmented too early for this test")
 		}
@@ -221,11 +231,13 @@ func TestDurableStaysOnFarPeer(t *testing.T) {
 			}
 			return len(ids) < smallFiles
 		})
+
 		dead := c.members[2]
 		dead.Crash()
 		c.members = c.allBut(dead)
 		c.removePeer(admin.RemoveAsk{Peer: dead.Name})
 		staysUntil("the repair", func() bool { return c.a.Healthy() == nil && durable(c.a, "/") })
+
 		c.burn()
 		c.checkSaved(far)
 	})
@@ -271,6 +283,7 @@ func TestLeaderBecomesFarAndNearAgain(t *testing.T) {
 	runFarCase(t, 3, func(c *farCase) {
 		far := c.a
 		c.a = c.members[1]
+
 		setLayout := func(text string) {
 			ask(c.a, func(ctx context.Context, n *node.Node) (admin.Conversion, error) {
 				if _, err := n.SetLayout(ctx, "/scratch", text); err != nil {
@@ -279,6 +292,7 @@ func TestLeaderBecomesFarAndNearAgain(t *testing.T) {
 				return n.ConvertLayout(ctx, "/scratch")
 			})
 		}
+
 		restart := func(rate int64) {
 			far.Zone = farAway.Zone
 			far.CopyLater = rate
@@ -292,6 +306,7 @@ func TestLeaderBecomesFarAndNearAgain(t *testing.T) {
 		setLayout("copies=1,policy=local-first")
 		c.save(far, "/scratch/file", 100*kiB)
 		c.save(far, "/letter", 200*kiB)
+
 		restart(miB)
 		c.until("the single copy has moved", func() bool { return c.holders("/scratch/file") == 1 })
 		p := peerStatus(c.a, far)
@@ -299,8 +314,10 @@ func TestLeaderBecomesFarAndNearAgain(t *testing.T) {
 			extentsOf(c.a, "/scratch/file")[0].Replicas[0].Peer == p.ID {
 			c.Failf("%+v with %+v, and %d copies", p, p.Far, c.holders("/letter"))
 		}
+
 		setLayout("copies=2")
 		c.until("the new layout is met", func() bool { return c.holders("/scratch/file") == 3 })
+
 		restart(0)
 		c.until("the third copy is gone", func() bool { return c.holders("/letter") == 2 })
 		if p := peerStatus(c.a, far); !p.Voter || p.Far != nil {

@@ -43,6 +43,7 @@ func TestClosedBytesOutlastTheirRemoval(t *testing.T) {
 		lost := fmt.Sprint("/lost+found-", user.UID)
 		c.Must(c.a.Use(func(d Mount) error { return d.Mkdir(lost) })) // others can read this one
 		lost += "-2"
+
 		for i := range 8 {
 			crashes, queued, trashed := i&1 > 0, i&2 > 0, i&4 > 0
 			dir := fmt.Sprintf("/crashes %v, queued %v, trashed %v", crashes, queued, trashed)
@@ -54,6 +55,7 @@ func TestClosedBytesOutlastTheirRemoval(t *testing.T) {
 				want[path.Base(at(name))] = append(make([]byte, off), data...)
 				return func(f File) error { return f.WriteAt(data, off) }
 			}
+
 			c.awaitHealth()
 			c.Must(laptop.Use(func(d Mount) error {
 				c.Must(cmp.Or(d.Mkdir(dir), d.SaveFile(at("known"), nil), d.SaveFile(at("scrap"), nil),
@@ -66,6 +68,7 @@ func TestClosedBytesOutlastTheirRemoval(t *testing.T) {
 					d.Edit(at("scrap"), scrap), d.Unlink(at("scrap")),
 					d.Create(at("draft"), write("new", 0, 3*kiB)), d.Rename(at("draft"), at("new"), 0))
 			}))
+
 			if queued {
 				time.Sleep(300 * time.Millisecond)
 			}
@@ -79,11 +82,13 @@ func TestClosedBytesOutlastTheirRemoval(t *testing.T) {
 			if !trashed {
 				emptyTrash(c.a, "/")
 			}
+
 			time.Sleep(time.Minute)
 			laptop.Move(0)
 			back()
 			c.awaitHealth()
 			time.Sleep(10 * time.Second)
+
 			events := lateFiles(laptop)
 			c.Must(c.a.Use(func(d Mount) error {
 				if st, err := d.Stat(lost); err != nil || st.Mode != 0o700 || st.UID != user.UID {
@@ -102,6 +107,7 @@ func TestClosedBytesOutlastTheirRemoval(t *testing.T) {
 					return cmp.Or(err, d.Unlink(p))
 				})
 			}))
+
 			for name := range want {
 				c.Failf("%s: the bytes of %s have no name", dir, name)
 			}
@@ -128,6 +134,7 @@ func TestUnflushedBytesOutlastTheirFile(t *testing.T) {
 							if name != "/temporary" {
 								c.Must(other.Unlink(name))
 							}
+
 							emptyTrash(c.a, "/")
 							time.Sleep(drive.SessionExpiry + time.Minute)
 							wake()
@@ -144,9 +151,11 @@ func TestUnflushedBytesOutlastTheirFile(t *testing.T) {
 					})
 				})
 			})
+
 			if err == nil {
 				c.Failf("the close of %s has succeeded", name)
 			}
+
 			kept := fmt.Sprint("/lost+found-", user.UID, name)
 			c.Must(c.a.Use(func(d Mount) error {
 				got, err := d.ReadFile(kept)

@@ -63,6 +63,7 @@ func TestLocksReturnAllOrNone(t *testing.T) {
 		{"an open file is changed", "third", 40 * time.Second, overwrite, "old", "new"},
 		{"evicted", "", time.Second, nil, "old", "own"},
 	}
+
 	runFarCase(t, 1, func(c *farCase) {
 		laptop := c.join(Hardware{Link: server.Link})
 		for _, tc := range cases {
@@ -70,6 +71,7 @@ func TestLocksReturnAllOrNone(t *testing.T) {
 			for _, file := range []string{"first", "second", "third", "other"} {
 				c.Must(c.a.Use(func(d Mount) error { return d.SaveFile(path(file), []byte("old")) }))
 			}
+
 			nap := func() {
 				defer laptop.Sleep(false, 2*time.Second)()
 				time.Sleep(tc.after)
@@ -81,6 +83,7 @@ func TestLocksReturnAllOrNone(t *testing.T) {
 				time.Sleep(10 * time.Second)
 				c.wantLocks(tc.name+", asleep", 0)
 			}
+
 			program := func(first, second, third File) error {
 				own := []byte("own")
 				c.Must(cmp.Or(first.Lock(), second.Lock(), first.WriteAt(own, 0), third.WriteAt(own, 0)))
@@ -98,6 +101,7 @@ func TestLocksReturnAllOrNone(t *testing.T) {
 				c.wantLocks(tc.name, 2)
 				return nil
 			}
+
 			err := laptop.Use(func(d Mount) error {
 				return d.Edit(path("first"), func(first File) error {
 					return d.Edit(path("second"), func(second File) error {
@@ -108,6 +112,7 @@ func TestLocksReturnAllOrNone(t *testing.T) {
 			if (tc.first == "own" && err != nil) || (tc.first != "own" && !errors.Is(err, fault.Ended)) {
 				c.Failf("%s: the program ends with %v", tc.name, err)
 			}
+
 			c.saved = map[string][]byte{path("first"): []byte(tc.first), path("third"): []byte(tc.third)}
 			if tc.third == "new" {
 				c.saved[path("third.conflict-1")] = []byte("own")
@@ -149,12 +154,14 @@ func TestSharedLocksWhileCutOff(t *testing.T) {
 			cfg.Cache = 64 << 20
 		}
 		laptop.Start()
+
 		for i, meanwhile := range []func(Mount, string) error{nil, overwrite, lockBriefly} {
 			path := fmt.Sprint("/f", i)
 			c.awaitHealth()
 			c.save(c.a, path, 10)
 			c.checkSaved(laptop)
 			clear(c.saved)
+
 			last := path + ".d/last"
 			c.saved[last] = c.dice.bytes(5 * kiB)
 			c.Must(laptop.Use(func(d Mount) error { // its flush is delayed, and the network goes first
@@ -162,6 +169,7 @@ func TestSharedLocksWhileCutOff(t *testing.T) {
 					return cmp.Or(d.SyncDir(path+".d"), f.WriteAt(c.saved[last], 0))
 				}))
 			}))
+
 			laptop.Move(memnet.Unplugged)
 			time.Sleep(40 * time.Second)
 			err := laptop.Use(func(d Mount) error {
@@ -169,12 +177,14 @@ func TestSharedLocksWhileCutOff(t *testing.T) {
 					if err := f.Lock(); !errors.Is(err, fault.ReadOnly) {
 						c.Failf("an exclusive lock: %v", err)
 					}
+
 					c.Must(cmp.Or(d.Open(path, File.LockShared), f.LockShared()))
 					_, err := f.ReadAll()
 					c.Must(err)
 					if meanwhile != nil {
 						c.Must(c.a.Use(func(d Mount) error { return meanwhile(d, path) }))
 					}
+
 					c.Must(d.Open(last, func(saved File) error {
 						defer time.Sleep(30 * time.Second)
 						defer laptop.Move(0)
@@ -186,6 +196,7 @@ func TestSharedLocksWhileCutOff(t *testing.T) {
 					return err
 				})
 			})
+
 			if (meanwhile == nil && err != nil) || (meanwhile != nil && !errors.Is(err, fault.Ended)) {
 				c.Failf("case %d: the reader ends with %v", i, err)
 			}

@@ -109,6 +109,7 @@ func TestPowerCutLeavesOldOrNewBytes(t *testing.T) {
 				a, b := serversOnOneFuse(h)
 				h.Must(b.Use(func(d Mount) error { return d.SaveFile(file, oldBytes(c.old)) }))
 				h.Must(b.Use(c.change))
+
 				h.CutPower(a, b)
 				powerReturns(h, a, b)
 				a.mustHave(file, c.want)
@@ -231,6 +232,7 @@ func TestLostEndOfAFileInUse(t *testing.T) {
 	old := oldBytes(n)
 	hole := make([]byte, n)
 	appends := func(d Mount) error { return d.Edit(file, writes(2*n, n)) }
+
 	for name, c := range map[string]struct {
 		use  func(Mount) error
 		away time.Duration
@@ -254,12 +256,14 @@ func TestLostEndOfAFileInUse(t *testing.T) {
 				appendAndLosePower(a, a, b)
 				a.Configure = func(c *node.Config) { c.Grace = absence.GraceTimes{Vanished: time.Minute} }
 				powerReturns(h, a)
+
 				ask(a, func(ctx context.Context, n *node.Node) (any, error) {
 					return n.CreateSnapshot(ctx, "/", "hourly", false)
 				})
 				h.Must(a.Use(c.use))
 				time.Sleep(c.away)
 				a.mustFailToRead("/.snapshots/hourly/file")
+
 				powerReturns(h, b)
 				for _, m := range []*Machine{b, a} {
 					m.mustHave(file, c.want)

@@ -35,6 +35,7 @@ func TestFailedDraftYieldsToANewerVersion(t *testing.T) {
 			draft := c.dice.bytes(size)
 			newer := c.dice.bytes(size)
 			c.Must(c.a.Use(func(d Mount) error { return d.SaveFile(name, []byte("old")) }))
+
 			if laptop.Use(func(d Mount) error {
 				return d.open(name, vfs.OpenMode{Write: true, Trunc: true}, func(f File) error {
 					laptop.Move(1)
@@ -43,14 +44,17 @@ func TestFailedDraftYieldsToANewerVersion(t *testing.T) {
 			}) == nil {
 				c.Failf("%s was saved without a link", name)
 			}
+
 			c.Must(c.a.Use(func(d Mount) error {
 				return d.open(name, vfs.OpenMode{Write: true, Trunc: true}, func(f File) error {
 					return cmp.Or(f.WriteAt(newer, 0), f.Sync())
 				})
 			}))
+
 			laptop.Move(0)
 			c.awaitHealth()
 			time.Sleep(20 * time.Second)
+
 			c.wantFile(c.a, name, newer)
 			c.wantFile(laptop, name, newer)
 			c.wantFile(c.a, name+".conflict-1", draft)
@@ -58,6 +62,7 @@ func TestFailedDraftYieldsToANewerVersion(t *testing.T) {
 			if _, told := lateFiles(laptop)[name+".conflict-1"]; !told {
 				c.Failf("no event names the copy of %s", name)
 			}
+
 			for _, fails := range []bool{true, false} {
 				if err := laptop.Use(func(d Mount) error { return d.Edit(name, File.Sync) }); (err != nil) != fails {
 					c.Failf("fsync of %s: %v; want an error: %v", name, err, fails)
@@ -72,6 +77,7 @@ func TestUnflushedBytesAfterAnAbsence(t *testing.T) {
 	at := func(off int, text string) func(File) error {
 		return func(f File) error { return f.WriteAt([]byte(text), off) }
 	}
+
 	const end = int(vfs.AtEnd)
 	cases := []struct {
 		name           string
@@ -87,6 +93,7 @@ func TestUnflushedBytesAfterAnAbsence(t *testing.T) {
 		{"/cut", at(0, "LL"), func(f File) error { return f.m.Truncate("/cut", 4) }, "....", []byte("LL")},
 		{"/rotated", at(end, "LL"), func(f File) error { return f.m.Truncate("/rotated", 1) }, ".", []byte("LL")},
 	}
+
 	for _, away := range []struct {
 		length time.Duration
 		sleeps bool
@@ -104,6 +111,7 @@ func TestUnflushedBytesAfterAnAbsence(t *testing.T) {
 					} else {
 						laptop.Move(1)
 					}
+
 					over := time.After(away.length)
 					for _, k := range cases {
 						c.Must(c.a.Use(func(d Mount) error { return d.Edit(k.name, k.server) }))
@@ -114,6 +122,7 @@ func TestUnflushedBytesAfterAnAbsence(t *testing.T) {
 					time.Sleep(20 * time.Second)
 					return nil
 				}
+
 				for _, k := range cases {
 					c.Must(c.a.Use(func(d Mount) error { return d.SaveFile(k.name, []byte("........")) }))
 					inner := story
@@ -132,6 +141,7 @@ func TestUnflushedBytesAfterAnAbsence(t *testing.T) {
 						return nil
 					}
 				}
+
 				c.Must(laptop.Use(story))
 				for _, k := range cases {
 					c.wantFile(c.a, k.name, []byte(k.want))

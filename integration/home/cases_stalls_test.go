@@ -49,6 +49,7 @@ func TestStalledDiskIsAvoided(t *testing.T) {
 			}
 			return nil
 		})
+
 		for _, leads := range []bool{true, false} {
 			awaitAllHealthy(h)
 			i := slices.IndexFunc(all, func(m *Machine) bool {
@@ -58,6 +59,7 @@ func TestStalledDiskIsAvoided(t *testing.T) {
 			sick := all[i]
 			well := slices.Delete(slices.Clone(all), i, i+1)
 			saved.save(sick, 100*kiB)
+
 			answer := sick.SystemDisk().Hang()
 			defer answer()
 			for n := range 8 {
@@ -67,6 +69,7 @@ func TestStalledDiskIsAvoided(t *testing.T) {
 					h.Failf("a program has waited for %v", time.Since(began))
 				}
 			}
+
 			for _, m := range all {
 				h.Await(m.Name+" reports the disk", func() error {
 					c := mustStatus(m).Cluster
@@ -78,6 +81,7 @@ func TestStalledDiskIsAvoided(t *testing.T) {
 				})
 			}
 			h.Must(readBack(well[0], saved.soFar()))
+
 			answer()
 			awaitAllHealthy(h)
 			h.Must(readBack(sick, saved.soFar()))
@@ -152,10 +156,12 @@ func TestFurtherDisksSleepAndWake(t *testing.T) {
 		awaitAllHealthy(h)
 		saved.save(laptop, miB)
 		old := saved.soFar()
+
 		time.Sleep(150 * time.Second)
 		for m, motor := range servers {
 			m.FurtherDisk().OnRequest(motor.request)
 		}
+
 		laptop.Stop()
 		laptop.Start()
 		awaitAllHealthy(h)
@@ -164,12 +170,14 @@ func TestFurtherDisksSleepAndWake(t *testing.T) {
 				h.Failf("the laptop has woken the disk of %s", m)
 			}
 		}
+
 		var programs sync.WaitGroup
 		for _, m := range h.machines {
 			programs.Go(func() { saved.save(m, miB) })
 			programs.Go(func() { h.Must(readBack(m, old)) })
 		}
 		programs.Wait()
+
 		for m, motor := range servers {
 			if read, written := motor.read.Load(), motor.written.Load(); read == 0 || written < 3*miB {
 				h.Failf("the disk of %s was left out: it has read %d bytes, and written %d", m, read, written)
@@ -180,6 +188,7 @@ func TestFurtherDisksSleepAndWake(t *testing.T) {
 				h.Failf("%s has %+v", f.path, e)
 			}
 		}
+
 		var log strings.Builder
 		h.print(&log)
 		if strings.Contains(log.String(), "put failed") || strings.Contains(log.String(), "out of use") {

@@ -253,6 +253,7 @@ func TestWhichOpenFilesPreventRest(t *testing.T) {
 				}
 			}
 		}
+
 		c.Must(c.laptop.Use(func(d Mount) error {
 			return cmp.Or(d.Mkdir("/new"), d.Create("/new/locked", func(f File) error {
 				c.Must(f.Lock())
@@ -269,10 +270,12 @@ func TestWhichOpenFilesPreventRest(t *testing.T) {
 				return nil
 			}))
 		}))
+
 		c.withFile(func(f File) {
 			c.Must(f.LockShared())
 			staysAwake("a lock")
 		})
+
 		text := string(c.dice.bytes(100 * kiB))
 		c.Must(c.a.Use(func(d Mount) error { return d.Unlink("/file") }))
 		c.put("/file", text)

@@ -79,6 +79,7 @@ func TestQuestionsEndWhileCutOff(t *testing.T) {
 		c.useDatabase("/d")
 		c.a.Crash()
 		time.Sleep(time.Minute)
+
 		c.Must(laptop.Ctl(func(ctx context.Context, n *node.Node) error {
 			ctx, cancel := context.WithTimeout(ctx, time.Minute)
 			defer cancel()
@@ -90,11 +91,13 @@ func TestQuestionsEndWhileCutOff(t *testing.T) {
 				}
 				began = time.Now()
 			}
+
 			all, err := n.Locks(ctx, "")
 			ended("lock list", err)
 			if len(all.Files) != 1 {
 				t.Errorf("locked files: %+v", all)
 			}
+
 			ended("lock list PATH", errorOf(n.Locks(ctx, "/d/db")))
 			ended("stat", errorOf(n.Stat(ctx, "/d/db")))
 			ended("where", errorOf(n.Where(ctx, "/d/db")))
@@ -104,6 +107,7 @@ func TestQuestionsEndWhileCutOff(t *testing.T) {
 			ended("fsck", errorOf(n.Fsck(ctx, "/d", true)))
 			ended("du", errorOf(n.Sizes(ctx, "/d", 1)))
 			ended("trash list", errorOf(n.ListTrash(ctx, admin.TrashAsk{Path: "/d"})))
+
 			if ok, err := n.Durable(ctx, "/d"); ok || err != nil {
 				t.Errorf("wait durable does not wait for the server: %v, %v", ok, err)
 			}

@@ -249,12 +249,14 @@ func TestPowerCutAfterAPromise(t *testing.T) {
 				laptop := h.Add(Hardware{Link: server.Link}, a)
 				f := savedFile{"/closed", newDice(1).bytes(100 * kiB)}
 				awaitAllHealthy(h)
+
 				end := a.FurtherDisk().Slow(3 * time.Second) // or a regular sync could come first
 				h.Must(laptop.Use(func(d Mount) error {
 					return d.Create(f.path, func(file File) error { return file.WriteAt(f.data, 0) })
 				}))
 				promise(laptop, f.path)
 				end()
+
 				h.CutPower(laptop, a)
 				a.Start()
 				h.Await("it serves", a.Ready)

@@ -21,6 +21,7 @@ func TestWitnessStoresTwoCopiesAfterBothServersReturn(t *testing.T) {
 		b := h.Add(server, a)
 		witness := h.Add(Hardware{Link: server.Link, Vote: cluster.VoteYes}, a)
 		h.Await("the drive is healthy", witness.Healthy)
+
 		letter := make([]byte, 100_000)
 		var opened, writers sync.WaitGroup
 		var dead atomic.Bool
@@ -39,19 +40,23 @@ func TestWitnessStoresTwoCopiesAfterBothServersReturn(t *testing.T) {
 			})
 		}
 		opened.Wait()
+
 		h.CutPower(a, b)
 		time.Sleep(time.Second)
 		dead.Store(true)
 		a.Start()
 		writers.Wait()
 		h.Await("the witness serves", witness.Ready)
+
 		for i := range 5 {
 			h.Must(witness.Use(func(d Mount) error { return d.SaveFile(fmt.Sprint("/early", i), letter) }))
 		}
+
 		b.Start()
 		for _, m := range []*Machine{a, b, witness} {
 			h.Await("the drive is healthy", m.Healthy)
 		}
+
 		for i := range 10 {
 			name := fmt.Sprint("/", i)
 			h.Must(witness.Use(func(d Mount) error { return d.SaveFile(name, letter) }))

@@ -26,6 +26,7 @@ func lidCloses(s *story) {
 	alone := s.votesAlone(m)
 	text := s.dice.bytes(5 * kiB)
 	s.Must(other.Use(func(d Mount) error { return cmp.Or(d.Mkdir(dir), d.SaveFile(dir+"/page", text)) }))
+
 	checkPage := func(page File) error {
 		seen, err := page.ReadAll()
 		if err == nil && !bytes.Equal(seen, text) {
@@ -33,6 +34,7 @@ func lidCloses(s *story) {
 		}
 		return err
 	}
+
 	nap := func() {
 		s.weather.trouble()
 		defer s.suspend(m)()
@@ -48,6 +50,7 @@ func lidCloses(s *story) {
 		})
 		s.Await(other.Name+" has counted", func() error { return p.count(other, nil) })
 	}
+
 	s.Must(p.session(m, s.album, true, func(e editor) error {
 		data := e.content()
 		return e.drive.Open(dir+"/page", func(page File) error {
@@ -65,6 +68,7 @@ func lidCloses(s *story) {
 			})
 		})
 	}))
+
 	s.awaitHealth()
 	s.discard(dir)
 }

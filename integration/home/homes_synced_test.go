@@ -175,6 +175,7 @@ func (s *story) checkFoldersSync() {
 	if len(s.desks.laptops) == 0 {
 		return
 	}
+
 	united := false
 	var agreed documents
 	for _, l := range s.desks.laptops {
@@ -183,6 +184,7 @@ func (s *story) checkFoldersSync() {
 			l.restart()
 		}
 	}
+
 	s.Await("further rounds change nothing", func() (err error) {
 		for _, l := range s.desks.laptops {
 			err = cmp.Or(err, l.round())
@@ -198,6 +200,7 @@ func (s *story) checkFoldersSync() {
 		}
 		return cmp.Or(err, unless(before != nil && maps.Equal(before, agreed)))
 	})
+
 	for _, l := range s.desks.laptops {
 		if local := l.documents(); !maps.Equal(local, agreed) {
 			s.Failf("%s's folder is called equal, but has:%v\nand the drive:%v", l.name, local, agreed)
@@ -208,12 +211,14 @@ func (s *story) checkFoldersSync() {
 			s.Failf("only %s has changed her directory, to:%v\nbut it has:%v", l.name, l.own, own)
 		}
 	}
+
 	all := strings.Join(slices.Collect(maps.Values(agreed)), "")
 	for line, wanted := range s.desks.wanted.Range {
 		if wanted.(bool) && !strings.Contains(all, line.(string)) {
 			s.Failf("%s was saved, and is in no document:%v", strings.Fields(line.(string)), agreed)
 		}
 	}
+
 	s.desks.wentBack = false
 	s.awaitHealth()
 }

@@ -29,6 +29,7 @@ func advice(t *testing.T) map[string][]string {
 			t.Fatal(err)
 		}
 	}
+
 	constants := map[string]string{} // by directory and name
 	for _, f := range files {
 		ast.Inspect(f.Syntax, func(n ast.Node) bool {
@@ -40,6 +41,7 @@ func advice(t *testing.T) map[string][]string {
 			return true
 		})
 	}
+
 	all := map[string][]string{}
 	for _, f := range files {
 		if f.Test || strings.HasPrefix(f.Dir, "integration") {
@@ -56,6 +58,7 @@ func advice(t *testing.T) map[string][]string {
 				case *ast.SelectorExpr:
 					name = fun.Sel.Name
 				}
+
 				if i, ok := advisers[name]; ok && len(n.Args) > i {
 					text := literals(n.Args[i], lookup)
 					if text == "%s" && len(n.Args) > i+1 {

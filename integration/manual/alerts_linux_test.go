@@ -57,6 +57,7 @@ func takeMail(conn net.Conn, got chan<- string) {
 func TestAlertsByMailAndNtfy(t *testing.T) {
 	harness.NeedProgram(t, "curl", "curl")
 	harness.Together(t)
+
 	got := make(chan string, 100)
 	dir := t.TempDir()
 	ntfy := httptest.NewTLSServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -64,6 +65,7 @@ func TestAlertsByMailAndNtfy(t *testing.T) {
 		got <- r.Header.Get("Priority") + "|" + r.Header.Get("Title") + "|" + string(text)
 	}))
 	defer ntfy.Close()
+
 	smtp, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: ntfy.TLS.Certificates})
 	if err != nil {
 		t.Fatal(err)
@@ -74,6 +76,7 @@ func TestAlertsByMailAndNtfy(t *testing.T) {
 			takeMail(conn, got)
 		}
 	}()
+
 	script := filepath.Join(dir, "alert")
 	login := filepath.Join(dir, "login")
 	trusted := filepath.Join(dir, "trusted")
@@ -81,6 +84,7 @@ func TestAlertsByMailAndNtfy(t *testing.T) {
 		"/etc/dfs/mail-login", login)
 	p := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off", "--on-event",
 		`[ "$DFS_EVENT_KIND" != test ] || no_proxy='*' CURL_CA_BUNDLE=` + trusted + " sh " + script}}).Peer(1)
+
 	const text = "|peer-1: this is a test of the alert"
 	for _, step := range []struct{ script, severity, password, arrives, failure string }{
 		{"ntfy", "error", "", "high|peer-1: test" + text, ""},
@@ -99,6 +103,7 @@ func TestAlertsByMailAndNtfy(t *testing.T) {
 				0o600)); err != nil {
 			t.Fatal(err)
 		}
+
 		out, code := p.Ctl("events", "test", "--severity", step.severity)
 		arrived := ""
 		if len(got) > 0 {

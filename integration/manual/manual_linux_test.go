@@ -107,10 +107,12 @@ func TestNamesOnPagesExist(t *testing.T) {
 			source.Write(f.Source)
 		}
 	}
+
 	makefile, err := os.ReadFile(filepath.Join(root(t), "Makefile"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	variable := regexp.MustCompile(`\bDFS_[A-Z_]*[A-Z]\b`)
 	target := regexp.MustCompile(`^(?:\$ )?make ([a-z]+)`)
 	for _, p := range pages(t) {
@@ -122,11 +124,13 @@ func TestNamesOnPagesExist(t *testing.T) {
 				t.Errorf("%s: there is no make %s", p.name, m[1])
 			}
 		}
+
 		for _, m := range exitCode.FindAllStringSubmatch(p.text, -1) {
 			if !n.codes[m[1]] {
 				t.Errorf("%s: no program has exit code %s", p.name, m[1])
 			}
 		}
+
 		for _, v := range variable.FindAllString(p.text, -1) {
 			setting := strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(v, "DFS_"), "_", "-"))
 			if !n.flags[setting] && !strings.Contains(source.String(), v) {

@@ -104,11 +104,13 @@ func (n names) check(c command, words []string) (faults []string) {
 				}
 				return append(faults, fmt.Sprintf("%s has no command %s", c.Path, end))
 			}
+
 			own := c.Flags
 			c = c.Commands[i]
 			flags = slices.DeleteFunc(flags, func(f option) bool { return slices.Contains(own, f) })
 			flags = slices.Concat(flags, c.Flags, c.Global)
 		}
+
 		if end != word && strings.ContainsAny(word[len(end):], `;)`) {
 			return faults
 		}

@@ -33,6 +33,7 @@ func TestReadme(t *testing.T) {
 				strings.Contains(said, "note: your own tasks run") != (who.contained || who.uid != 0) {
 				t.Error("the announcement is for another sandbox")
 			}
+
 			otherForm := "dfsctl file "
 			if who.fuse == "" {
 				otherForm = "/mnt"
@@ -40,6 +41,7 @@ func TestReadme(t *testing.T) {
 			if strings.Contains(said, otherForm) || strings.Contains(said, withoutMounts) != (who.fuse == "") {
 				t.Error("the announcement is for another machine")
 			}
+
 			openDashboard(t, said)
 			checkSample(t, said)
 			exports := ""
@@ -48,11 +50,13 @@ func TestReadme(t *testing.T) {
 					exports = c.play(b, exports)
 				}
 			}
+
 			if who.fuse != "" {
 				harness.NeedProgram(t, "inotifywait", "inotify-tools")
 				c.run(`inotifywait -t 60 -e create run/2/mnt &
 					while kill -0 $!; do mktemp -p run/1/mnt; sleep 0.5; done; wait $!`)
 			}
+
 			stop()
 			c.run("! ls -d run/*/mnt")
 		})

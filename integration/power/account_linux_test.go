@@ -80,6 +80,7 @@ func (a *account) hear(line string) (ready bool, err error) {
 		}
 		return n
 	}
+
 	switch w[0] {
 	case "absent":
 		delete(a.found, w[1])

@@ -65,6 +65,7 @@ func work(dir string, round uint64, layout placement.Layout, readOnly bool) erro
 	if err != nil {
 		return err
 	}
+
 	if err := s.verify(ctx); err != nil {
 		return fmt.Errorf("verify: %w", err)
 	}
@@ -75,10 +76,12 @@ func work(dir string, round uint64, layout placement.Layout, readOnly bool) erro
 			}
 		}
 	}
+
 	l.say("ready")
 	if readOnly {
 		return nil
 	}
+
 	witness, err := os.Create(filepath.Join(dir, "witness"))
 	if err == nil {
 		_, err = witness.WriteString("power")
@@ -86,6 +89,7 @@ func work(dir string, round uint64, layout placement.Layout, readOnly bool) erro
 	if err != nil {
 		return err
 	}
+
 	go s.chores(ctx, l)
 	for w := range workers {
 		go func() {
@@ -110,6 +114,7 @@ func (s *stack) describe(ctx context.Context, l *lines, name string) error {
 		l.say("absent %s", name)
 		return nil
 	}
+
 	o, err := s.fs.Open(ctx, e.Inode.Ino, vfs.OpenMode{Read: true})
 	if err != nil {
 		return fmt.Errorf("open %s: %w", name, err)
@@ -117,6 +122,7 @@ func (s *stack) describe(ctx context.Context, l *lines, name string) error {
 	defer s.fs.Release(o.Handle)
 	blocks := uint64(e.Inode.Size) / blockBytes
 	l.say("present %s %d", name, blocks)
+
 	p := make([]byte, blockBytes)
 	last := ""
 	first := uint64(0)
@@ -135,6 +141,7 @@ func (s *stack) describe(ctx context.Context, l *lines, name string) error {
 				}
 			}
 		}
+
 		if what != last {
 			if last != "" {
 				l.say("holds %s %d %d %s", name, first, at-first, last)

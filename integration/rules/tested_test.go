@@ -84,6 +84,7 @@ func TestUntestedPackagesAreFound(t *testing.T) {
 			"large/a.go":         "\n",
 			"large/b.go":         strings.Repeat("\n", untestedLinesMax-2),
 		}
+
 		sources[c.file] = c.text
 		for file, text := range sources {
 			file = filepath.Join(root, file)
@@ -94,6 +95,7 @@ func TestUntestedPackagesAreFound(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		files, err := ParseTree(root)
 		if err != nil {
 			t.Fatal(err)

@@ -48,6 +48,7 @@ func playAtDesk(t *testing.T, person bool) {
 		flags = append(flags, "--mount-as", fmt.Sprintf("%d:%d,%d", teamOwner, teamGroup, family))
 		access = desk.accessOfPerson
 	}
+
 	wine.Program(t, "dfsd") // build before the cluster runs
 	c := harness.Start(t, 2, harness.Options{Copies: 2})
 	d := desk{windows: wine.NewPeer(t, "windows"), linux: c.Peers(), person: person}
@@ -56,6 +57,7 @@ func playAtDesk(t *testing.T, person bool) {
 	d.windows.Join(c.Peer(1).Token(), flags...)
 	d.must(os.Mkdir(d.at("Team"), 0o755))
 	d.must(os.Chown(d.at("Team"), teamOwner, teamGroup))
+
 	for _, play := range []struct {
 		name string
 		run  func(desk)
