@@ -299,23 +299,23 @@ func (m *Manager) makeRoom(ctx context.Context) {
 
 // leastRecentlyUsed returns the inodes whose delegations makeRoom ends.
 func (m *Manager) leastRecentlyUsed() []meta.Ino {
-	type held struct {
+	type lastUse struct {
 		ino meta.Ino
 		at  time.Duration
 	}
 
-	var all []held
+	var all []lastUse
 	m.lock()
 	excess := len(m.delegations) - m.opts.DelegatedMax/4*3
 	if excess > 0 {
 		for ino, h := range m.delegations {
 			if !h.ending {
-				all = append(all, held{ino, h.lastUsed})
+				all = append(all, lastUse{ino, h.lastUsed})
 			}
 		}
 	}
 	m.mu.Unlock()
-	slices.SortFunc(all, func(a, b held) int { return cmp.Compare(a.at, b.at) })
+	slices.SortFunc(all, func(a, b lastUse) int { return cmp.Compare(a.at, b.at) })
 	inos := make([]meta.Ino, min(max(0, excess), len(all)))
 	for i := range inos {
 		inos[i] = all[i].ino
