@@ -44,7 +44,7 @@ func (s putSample) expectedTime(bytes int64, now time.Time) (time.Duration, bool
 	return time.Duration(float64(s.took) * max(1, float64(bytes)/float64(s.bytes))), true
 }
 
-// putUnlessSlow is putDrafts for drafts that can do without the peer. It gives up if the peer is gone. It returns
+// putUnlessSlow is putBatch for drafts that can do without the peer. It gives up if the peer is gone. It returns
 // errBypassed if there are spares, and the put stands still or is much slower than a put to them would be.
 func (p *Pool) putUnlessSlow(
 	ctx context.Context, peer cluster.PeerID, store blockstore.Store, ds []*pendingExtent, withSync bool,
@@ -79,7 +79,7 @@ func (p *Pool) putUnlessSlow(
 
 	ctx, release := p.cancelWhenGone(ctx, peer)
 	defer release()
-	err := p.putDrafts(ctx, peer, store, ds, withSync, copyIdleTimeout)
+	err := p.putBatch(ctx, peer, store, ds, withSync, copyIdleTimeout)
 	if fault.KindOf(err) == fault.Canceled && context.Cause(ctx) == errBypassed {
 		return errBypassed
 	}

@@ -394,7 +394,7 @@ func (p *Pool) putAll(
 	putOne := func(peer cluster.PeerID, ds []*pendingExtent) {
 		var err error
 		if onlyChoice[peer] && hops[peer] == nil {
-			err = p.putDrafts(ctx, peer, p.opts.Store(peer), ds, withSync, lastResortTimeout)
+			err = p.putBatch(ctx, peer, p.opts.Store(peer), ds, withSync, lastResortTimeout)
 		} else {
 			spares := func() []cluster.PeerID {
 				mu.Lock()
@@ -457,8 +457,8 @@ func isOnlyChoice(v cluster.View, peer cluster.PeerID, ds []*pendingExtent) bool
 	})
 }
 
-// putDrafts sends drafts to one peer. It fails if the request stands still for timeout.
-func (p *Pool) putDrafts(
+// putBatch sends drafts to one peer. It fails if the request stands still for timeout.
+func (p *Pool) putBatch(
 	ctx context.Context, peer cluster.PeerID, store blockstore.Store, ds []*pendingExtent, withSync bool,
 	timeout time.Duration,
 ) error {
