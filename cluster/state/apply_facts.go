@@ -73,9 +73,9 @@ func (a *factApplier) apply(f Fact) ([]byte, error) {
 	case RemoveMember:
 		return nil, a.removeMember(f)
 	case CreateToken:
-		return nil, a.tokenCreate(f)
+		return nil, a.createToken(f)
 	case RevokeToken:
-		return nil, a.tokenRevoke(f)
+		return nil, a.revokeToken(f)
 	case OpenSession:
 		return nil, a.openSession(f)
 	case EndSession:
@@ -334,7 +334,7 @@ func (a *factApplier) removeMember(f RemoveMember) error {
 	return err
 }
 
-func (a *factApplier) tokenCreate(f CreateToken) error {
+func (a *factApplier) createToken(f CreateToken) error {
 	v := View{r: a.tx}
 	all, err := v.Tokens()
 	if err != nil {
@@ -363,7 +363,7 @@ func (a *factApplier) tokenCreate(f CreateToken) error {
 	return a.tx.Set(tokenKey(f.Token.ID), wire.AppendFields(nil, f.fields))
 }
 
-func (a *factApplier) tokenRevoke(f RevokeToken) error {
+func (a *factApplier) revokeToken(f RevokeToken) error {
 	if _, ok, err := a.tx.Get(tokenKey(f.ID)); err != nil {
 		return err
 	} else if !ok {
