@@ -74,7 +74,7 @@ type Core struct {
 	out         []Notify
 
 	marks       *LongNameMarks
-	requested   map[meta.Ino][]meta.NameChange // by directory, with the marked file of each name; see Request
+	requested   map[meta.Ino][]meta.NameChange // by directory, with the marked file of each name; see BeginNameChange
 	nameChanges atomic.Uint64
 }
 

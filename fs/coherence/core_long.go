@@ -7,7 +7,7 @@ import (
 	"dfs/fs/meta"
 )
 
-// UseMarks makes Core keep its marks in a table that the kernel's side shares. Call it before Lengthen.
+// UseMarks makes Core keep its marks in a table that the kernel's side shares. Call it before GrantLongName.
 func (m *Core) UseMarks(marks *LongNameMarks) { m.marks = marks }
 
 // NameChanges returns a number that grows with each change of any name. Unlike the other methods, it may be called
@@ -46,7 +46,8 @@ func (m *Core) markedBeforeRequest(name meta.NameChange) meta.Ino {
 
 func sameName(a, b meta.NameChange) bool { return a.Dir == b.Dir && a.Name == b.Name }
 
-// EndNameChange undoes Request. It counts as a change, because under a delegation the log has the change only later.
+// EndNameChange undoes BeginNameChange. It counts as a change, because under a delegation the log has the change only
+// later.
 func (m *Core) EndNameChange(names ...meta.NameInDir) {
 	m.nameChanges.Add(1)
 	for _, name := range names {

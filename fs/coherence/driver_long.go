@@ -25,11 +25,12 @@ type PruningKernel interface {
 
 // LongNameGranter is the driver, as far as a PruningKernel uses it.
 type LongNameGranter interface {
-	// NameChanges, Lengthen, Request and Replied are like the methods of Core. Lengthen also needs MayGrantLongName.
+	// NameChanges, GrantLongName, BeginNameChange and EndNameChange are like the methods of Core. Lengthen also needs
+	// MayGrantLongName.
 	NameChanges() uint64
-	Lengthen(ino meta.Ino, name meta.NameInDir, changes uint64) bool
-	Request(names ...meta.NameInDir)
-	Replied(names ...meta.NameInDir)
+	GrantLongName(ino meta.Ino, name meta.NameInDir, changes uint64) bool
+	BeginNameChange(names ...meta.NameInDir)
+	EndNameChange(names ...meta.NameInDir)
 	// MayGrantLongName reports whether a guard would end a long validity that is given now, when the lease ends.
 	MayGrantLongName() bool
 }
@@ -40,8 +41,8 @@ const EvictTimeout = 60 * time.Millisecond
 // NameChanges implements LongNameGranter.
 func (d *Driver) NameChanges() uint64 { return d.core.NameChanges() }
 
-// Lengthen implements LongNameGranter.
-func (d *Driver) Lengthen(ino meta.Ino, name meta.NameInDir, changes uint64) bool {
+// GrantLongName implements LongNameGranter.
+func (d *Driver) GrantLongName(ino meta.Ino, name meta.NameInDir, changes uint64) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.markUsed()
@@ -60,15 +61,15 @@ func (d *Driver) mayGrantLongName(now time.Duration) bool {
 	return d.guarded && d.canExpire && d.leaseHeld && d.leaseEnd-now > GuardMargin
 }
 
-// Request implements LongNameGranter.
-func (d *Driver) Request(names ...meta.NameInDir) {
+// BeginNameChange implements LongNameGranter.
+func (d *Driver) BeginNameChange(names ...meta.NameInDir) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.core.BeginNameChange(names...)
 }
 
-// Replied implements LongNameGranter.
-func (d *Driver) Replied(names ...meta.NameInDir) {
+// EndNameChange implements LongNameGranter.
+func (d *Driver) EndNameChange(names ...meta.NameInDir) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.core.EndNameChange(names...)

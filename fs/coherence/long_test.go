@@ -114,7 +114,7 @@ func withLongName(t *testing.T, test func(*bench, *pruner, *guard)) {
 		g.working.Store(true)
 		b.Attach(p, true, g)
 		b.lease(24 * time.Hour)
-		if !b.Lengthen(fileF, nameA, b.NameChanges()) {
+		if !b.GrantLongName(fileF, nameA, b.NameChanges()) {
 			t.Fatal("the name stays short")
 		}
 		test(b, p, g)
@@ -135,7 +135,7 @@ func TestLongNamesNeedAGuardThatCanExpireThem(t *testing.T) {
 		withLongName(t, func(b *bench, _ *pruner, g *guard) {
 			spoil(b, g)
 			idleFor(time.Second)
-			if b.Lengthen(fileF, nameA, b.NameChanges()) {
+			if b.GrantLongName(fileF, nameA, b.NameChanges()) {
 				t.Errorf("a name became long %s", what)
 			}
 		})

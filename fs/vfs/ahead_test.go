@@ -49,7 +49,7 @@ func newLab(t *testing.T, extents int, aheadBytes int64) *lab {
 	l.f.opts.Self[0] = 9
 	l.f.ahead = newReadAheadCache(&l.peers, aheadBytes, &l.f.tasks)
 	l.f.siblings.cache = newReadAheadCache(&l.peers, siblingsBytes, &l.f.tasks)
-	l.f.files = newOpenFiles(l.f)
+	l.f.files = newOpenFileTable(l.f)
 	l.f.pusher.fs = l.f
 	l.h = &openHandle{n: l.f.files.pin(7)}
 	for i := range extents {

@@ -18,7 +18,7 @@ type openFileTable struct {
 	last    Handle
 }
 
-func newOpenFiles(f *FS) openFileTable {
+func newOpenFileTable(f *FS) openFileTable {
 	return openFileTable{fs: f, nodes: map[meta.Ino]*node{}, handles: map[Handle]*openHandle{}}
 }
 

@@ -52,7 +52,7 @@ type fileCharge struct {
 	writing int64 // the part of bytes that is not in the file's buffer yet
 }
 
-func newCharges(f *FS) quotaAccount {
+func newQuotaAccount(f *FS) quotaAccount {
 	return quotaAccount{fs: f, turn: make(chan struct{}, 1), files: map[meta.Ino]*fileCharge{},
 		dirs:     map[meta.Ino]int64{},
 		nameless: map[meta.Ino]*namelessFile{}}

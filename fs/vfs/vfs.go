@@ -270,8 +270,8 @@ func New(store MetaStore, blocks BlockPool, coh Coherence, opts Options) *FS {
 	f.atimes.fs = f
 	f.delayed.fs = f
 	f.pusher.fs = f
-	f.files = newOpenFiles(f)
-	f.charges = newCharges(f)
+	f.files = newOpenFileTable(f)
+	f.charges = newQuotaAccount(f)
 
 	f.sessions.Store(opts.Session, nil)
 	f.session.Store(opts.Session)

@@ -68,7 +68,7 @@ func (r *rawFS) tryLongName(name meta.NameInDir, e *vfs.Entry, changes uint64, u
 	if r.longNames == nil || !r.isQuiet(&e.Inode) || user.isPrivateDir(uint64(name.Dir)) {
 		return false
 	}
-	return r.remaining(e.EntryUntil) > 0 && r.longNames.Lengthen(e.Inode.Ino, name, changes)
+	return r.remaining(e.EntryUntil) > 0 && r.longNames.GrantLongName(e.Inode.Ino, name, changes)
 }
 
 // longUntil returns the end of the validity of a file's long name, or 0.
@@ -96,8 +96,8 @@ func (r *rawFS) beginNameChange(names ...meta.NameInDir) (end func()) {
 	if r.longNames == nil {
 		return func() {}
 	}
-	r.longNames.Request(names...)
-	return func() { r.longNames.Replied(names...) }
+	r.longNames.BeginNameChange(names...)
+	return func() { r.longNames.EndNameChange(names...) }
 }
 
 // hideLongNames ends the long names in a directory that a squashed root may no longer enter. It must precede each reply

@@ -85,9 +85,9 @@ func New(mount Mount, data WriteControl, opts Options) *Manager {
 		opts.MayReserve = func() bool { return false }
 	}
 
-	m := &Manager{lockRegistry: newLocks(), opts: opts, mount: mount, data: data}
+	m := &Manager{lockRegistry: newLockRegistry(), opts: opts, mount: mount, data: data}
 	m.ledger = mount.Ledger
-	m.reservations = newReservations(m)
+	m.reservations = newReservationTable(m)
 	m.fences = fenceSet{manager: m, mount: &m.mount, candidates: map[Handle]fenceCandidate{}}
 	m.readLedger()
 	return m

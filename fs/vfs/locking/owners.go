@@ -103,7 +103,7 @@ type lockRequest struct {
 	reservation *reservation // under which it was granted; nil: the log has granted it
 }
 
-func newLocks() lockRegistry {
+func newLockRegistry() lockRegistry {
 	return lockRegistry{
 		sendLock: make(chan struct{}, 1),
 		dirs:     newLockedDirs(),

@@ -70,7 +70,7 @@ type reservationTable struct {
 	sent      clock.Signal                 // the last of them for some file has returned
 }
 
-func newReservations(m *Manager) reservationTable {
+func newReservationTable(m *Manager) reservationTable {
 	return reservationTable{manager: m, mount: &m.mount, byKey: map[reservationKey]*reservation{},
 		contended: map[reservationKey]time.Time{}, sending: map[reservationKey]int{}}
 }
