@@ -212,7 +212,7 @@ func (r *historyRun) useQueue(c *testClient) {
 		r.mu.Lock()
 		r.unknown[session.ID] = unknownReceive{c.name, call}
 		r.mu.Unlock()
-		c.name = r.newName()
+		c.name = r.newClientID()
 		return
 	case err != nil:
 		r.t.Error(err)

@@ -76,7 +76,7 @@ func (w Workload) Run(ctx context.Context, t testing.TB, peers []PlanePeer, seed
 	var wg sync.WaitGroup
 	for i := range w.clients {
 		wg.Go(func() {
-			c := &testClient{name: r.newName(), rng: rand.New(rand.NewPCG(seed, uint64(i)))}
+			c := &testClient{name: r.newClientID(), rng: rand.New(rand.NewPCG(seed, uint64(i)))}
 			for ctx.Err() == nil {
 				time.Sleep(time.Duration(c.rng.IntN(200)) * time.Millisecond)
 				c.peer = peers[c.rng.IntN(len(peers))]
@@ -112,7 +112,7 @@ func (w Workload) Check(t testing.TB, ops []porcupine.Operation) {
 	}
 }
 
-func (r *historyRun) newName() int {
+func (r *historyRun) newClientID() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.clientCount++
@@ -136,7 +136,7 @@ func (r *historyRun) add(client int, in any, call time.Time, out any) {
 // still waiting, so the caller continues with another name.
 func (r *historyRun) addUnknown(c *testClient, in any, call time.Time, out any) {
 	r.addOperation(c.name, in, call, out, math.MaxInt64)
-	c.name = r.newName()
+	c.name = r.newClientID()
 }
 
 func (r *historyRun) addOperation(client int, in any, call time.Time, out any, returnedAt int64) {

@@ -194,8 +194,8 @@ func (s *syscallScript) execute(argv, env []string) {
 	s.fail(unix.ENOENT)
 }
 
-// toEnd explains a report of process 1. reasons are those of its script.
-func (r *exitReport) toEnd(reasons []func(unix.Errno) error) ExitInfo {
+// toExitInfo explains a report of process 1. reasons are those of its script.
+func (r *exitReport) toExitInfo(reasons []func(unix.Errno) error) ExitInfo {
 	if r.errno == 0 {
 		return ExitInfo{Code: int(r.code), LeftFiles: r.leftFiles, HadScratch: true, ScratchFull: r.scratchFull}
 	}

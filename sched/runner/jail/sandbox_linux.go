@@ -277,7 +277,7 @@ func (b *Sandbox) wait(s *Spec, reasons []func(unix.Errno) error) {
 	state, err := b.pid1.Wait()
 	b.end.Code = -1 // without a report it was killed
 	if r, ok := b.readReport(!errors.Is(err, unix.ECHILD)); ok {
-		b.end = r.toEnd(reasons)
+		b.end = r.toExitInfo(reasons)
 	}
 
 	b.CPU()
