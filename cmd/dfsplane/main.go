@@ -203,7 +203,7 @@ func run(ctx context.Context, c sidecarSettings) error {
 	work := worker.New(worker.Options{
 		Daemon: link.CombineOps(link.Dial(data)), Launcher: launcher, Trust: registry,
 		Dir: filepath.Join(data, "tasks"), Mount: mount, Gate: server.Addr, Logger: logger, IDs: c.ids,
-		Cipher: link.Dial(data).Cipher().Local, Deadline: deadline, Rest: link.Dial(data).Remaining,
+		Cipher: link.Dial(data).Cipher().Local, Deadline: deadline, Rest: link.Dial(data).ReportWhileIdle,
 		WholeSandbox: wholeSandbox, MemberNetwork: c.taskNetwork,
 	})
 

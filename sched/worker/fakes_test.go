@@ -184,7 +184,7 @@ type host struct {
 func (h *host) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	begun := time.Now()
-	opts := Options{Daemon: h.log, Launcher: h.m, Dir: h.dir, Slots: 2, Rest: h.log.Remaining,
+	opts := Options{Daemon: h.log, Launcher: h.m, Dir: h.dir, Slots: 2, Rest: h.log.ReportWhileIdle,
 		Mount: func() string { return h.mount }}
 	if h.options != nil {
 		h.options(&opts)

@@ -58,8 +58,8 @@ type Options struct {
 	// Deadline kills all programs after a time, without the help of this process. Each call replaces the last one, and
 	// 0 means never. It must not block, and may be nil.
 	Deadline func(time.Duration)
-	// Rest is link.Rester.Remaining. If it is set, the worker sleeps while there are no tasks, and its owner must call
-	// Changed.
+	// Rest is link.Rester.ReportWhileIdle. If it is set, the worker sleeps while there are no tasks, and its owner must
+	// call Changed.
 	Rest func(context.Context, plane.Report) error
 }
 

@@ -39,8 +39,8 @@ func (p *Host) ReportCapacity(_ context.Context, w plane.Report) error {
 	return nil
 }
 
-// Remaining implements link.Rester.
-func (p *Host) Remaining(ctx context.Context, w plane.Report) error {
+// ReportWhileIdle implements link.Rester.
+func (p *Host) ReportWhileIdle(ctx context.Context, w plane.Report) error {
 	p.noteAbilities(w)
 	return p.Worker.Rest(ctx, w, &p.hub)
 }

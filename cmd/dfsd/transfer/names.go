@@ -39,7 +39,7 @@ func (s *FileService) changeName(
 	if name == "" {
 		return fault.New("path", fault.Refused, "%q is the whole drive", file)
 	}
-	err := s.withTree(ctx, func(ctx context.Context, t requestFS) error {
+	err := s.withRequestFS(ctx, func(ctx context.Context, t requestFS) error {
 		dir, err := t.resolvePath(ctx, parent, nil)
 		if err != nil {
 			return err

@@ -25,7 +25,7 @@ func (s *FileService) PutFile(ctx context.Context, req admin.FileAsk, from admin
 		return fault.New("path", fault.IsDir, "%q", req.Path)
 	}
 
-	err := s.withTreeFor(ctx, req, func(ctx context.Context, t requestFS) error {
+	err := s.withCheckedFS(ctx, req, func(ctx context.Context, t requestFS) error {
 		defer context.AfterFunc(ctx, from.Interrupt)()
 		s.sweepDrafts(ctx, t.FS)
 		dir, err := t.resolvePath(ctx, parent, &u.user)

@@ -21,7 +21,7 @@ func (s *FileService) GetFile(
 	ctx context.Context, req admin.FileAsk, to admin.FileStream, found func(admin.FileEntry) error,
 ) error {
 	name := string(req.Path)
-	return s.withTreeFor(ctx, req, func(ctx context.Context, t requestFS) error {
+	return s.withCheckedFS(ctx, req, func(ctx context.Context, t requestFS) error {
 		defer context.AfterFunc(ctx, to.Interrupt)()
 		st, err := t.resolvePath(ctx, name, nil)
 		if err != nil {
@@ -83,7 +83,7 @@ func (f requestFS) readPiece(ctx context.Context, ino meta.Ino, h vfs.Handle, of
 
 // ListFiles implements admin.Node.
 func (s *FileService) ListFiles(ctx context.Context, name string) (entries []admin.FileEntry, err error) {
-	err = s.withTree(ctx, func(ctx context.Context, t requestFS) error {
+	err = s.withRequestFS(ctx, func(ctx context.Context, t requestFS) error {
 		st, err := t.resolvePath(ctx, name, nil)
 		if err != nil {
 			return err

@@ -23,18 +23,18 @@ const (
 var errDenied = fault.Advise(fault.WrapKind("path", fault.Permission, fs.ErrPermission),
 	"use a path for which the daemon's user has the right")
 
-// withTreeFor is withTree with the rights that req names.
-func (s *FileService) withTreeFor(
+// withCheckedFS is withRequestFS with the rights that req names.
+func (s *FileService) withCheckedFS(
 	request context.Context, req admin.FileAsk, fn func(context.Context, requestFS) error,
 ) error {
 	if !req.CheckRights {
-		return s.withTree(request, fn)
+		return s.withRequestFS(request, fn)
 	}
 	if s.drive.Config.Mount != "" { // the sidecar asks only while it sees no mount
 		return errNotServing
 	}
 
-	return s.withTree(request, func(ctx context.Context, t requestFS) error {
+	return s.withRequestFS(request, func(ctx context.Context, t requestFS) error {
 		t.limitedTo = s.subjectOf(request)
 		return fn(ctx, t)
 	})

@@ -80,8 +80,8 @@ func (s *FileService) admit(ctx context.Context) error {
 	return nil
 }
 
-// withTree runs fn for a request. The context of fn ends with the request or the visit.
-func (s *FileService) withTree(request context.Context, fn func(context.Context, requestFS) error) error {
+// withRequestFS runs fn for a request. The context of fn ends with the request or the visit.
+func (s *FileService) withRequestFS(request context.Context, fn func(context.Context, requestFS) error) error {
 	if err := s.slots.Acquire(request, 1); err != nil {
 		return fault.WrapKind("file", fault.KindOfContext(request), err)
 	}

@@ -13,16 +13,16 @@ import (
 
 // Rester is a Daemon that lets a sidecar without tasks sleep.
 type Rester interface {
-	// Remaining is ReportCapacity for as long as the call lasts. Meanwhile the daemon measures the load and the free
-	// memory itself. Remaining returns when ctx ends, the connection breaks, or tasks may have changed. The last makes
-	// the report of a hung sidecar expire as soon as it matters.
-	Remaining(ctx context.Context, w plane.Report) error
+	// ReportWhileIdle is ReportCapacity for as long as the call lasts. Meanwhile the daemon measures the load and the
+	// free memory itself. ReportWhileIdle returns when ctx ends, the connection breaks, or tasks may have changed. The
+	// last makes the report of a hung sidecar expire as soon as it matters.
+	ReportWhileIdle(ctx context.Context, w plane.Report) error
 }
 
 var _ Rester = (*Remote)(nil)
 
-// Remaining implements Rester. A daemon of an earlier version answers with an error at once.
-func (r *Remote) Remaining(ctx context.Context, w plane.Report) error {
+// ReportWhileIdle implements Rester. A daemon of an earlier version answers with an error at once.
+func (r *Remote) ReportWhileIdle(ctx context.Context, w plane.Report) error {
 	_, _, err := r.post(ctx, "/rest", plane.EncodeReport(w))
 	return err
 }
@@ -44,7 +44,7 @@ func (l *LastReport) Set(w plane.Report) {
 	l.reportedAt = clock.Boot()
 }
 
-// Rest implements Rester.Remaining for a daemon whose changes come from hub.
+// Rest implements Rester.ReportWhileIdle for a daemon whose changes come from hub.
 func (l *LastReport) Rest(ctx context.Context, w plane.Report, hub *Hub) error {
 	l.mu.Lock()
 	l.report = w

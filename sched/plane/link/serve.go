@@ -76,7 +76,7 @@ func Serve(daemon Daemon) http.Handler {
 			if err != nil {
 				return nil, err
 			}
-			return nil, rester.Remaining(r.Context(), w)
+			return nil, rester.ReportWhileIdle(r.Context(), w)
 		})
 	}
 

@@ -279,8 +279,8 @@ func (p *Peer) ReportCapacity(_ context.Context, w plane.Report) error {
 	return nil
 }
 
-// Remaining implements link.Rester. It returns only when ctx ends.
-func (p *Peer) Remaining(ctx context.Context, w plane.Report) error {
+// ReportWhileIdle implements link.Rester. It returns only when ctx ends.
+func (p *Peer) ReportWhileIdle(ctx context.Context, w plane.Report) error {
 	set := func(rests bool) {
 		p.c.mu.Lock()
 		defer p.c.mu.Unlock()
