@@ -18,17 +18,17 @@ type interfaceDetails struct {
 }
 
 func readDetails() interfaceDetails {
-	k := interfaceDetails{map[string]bool{}, map[netip.Addr]bool{}}
+	details := interfaceDetails{map[string]bool{}, map[netip.Addr]bool{}}
 	for _, f := range readFields("/proc/net/route") {
 		// A default route has a zero destination and a zero mask.
 		if len(f) > 7 && f[1] == "00000000" && f[7] == "00000000" {
-			k.defaults[f[0]] = true
+			details.defaults[f[0]] = true
 		}
 	}
 
 	for _, f := range readFields("/proc/net/ipv6_route") {
 		if len(f) > 9 && f[1] == "00" && strings.Trim(f[0], "0") == "" && f[9] != "lo" {
-			k.defaults[f[9]] = true
+			details.defaults[f[9]] = true
 		}
 	}
 
@@ -41,11 +41,11 @@ func readDetails() interfaceDetails {
 		flags, ferr := strconv.ParseUint(f[4], 16, 32)
 		const unstable = unix.IFA_F_TEMPORARY | unix.IFA_F_DEPRECATED | unix.IFA_F_TENTATIVE | unix.IFA_F_DADFAILED
 		if err == nil && ferr == nil && ok && flags&unstable != 0 {
-			k.unstable[ip] = true
+			details.unstable[ip] = true
 		}
 	}
 
-	return k
+	return details
 }
 
 // readFields returns the words of each line of a file.
@@ -60,11 +60,11 @@ func readFields(path string) (rows [][]string) {
 	return rows
 }
 
-func (k interfaceDetails) isDefault(name string) bool { return k.defaults[name] }
+func (d interfaceDetails) isDefault(name string) bool { return d.defaults[name] }
 
-func (k interfaceDetails) isBridge(name string) bool {
+func (d interfaceDetails) isBridge(name string) bool {
 	_, err := os.Stat(filepath.Join("/sys/class/net", name, "bridge"))
 	return err == nil
 }
 
-func (k interfaceDetails) isUnstable(ip netip.Addr) bool { return k.unstable[ip] }
+func (d interfaceDetails) isUnstable(ip netip.Addr) bool { return d.unstable[ip] }

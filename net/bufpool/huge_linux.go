@@ -57,8 +57,8 @@ func getHuge(n int) *hugeBuffer {
 
 	h := &hugeBuffer{mapping[-uintptr(unsafe.Pointer(&mapping[0]))%hugeBytes:][:hugeBytes:hugeBytes]}
 	_ = unix.Madvise(h.bytes, unix.MADV_HUGEPAGE) // a kernel without huge pages gives small ones
-	runtime.AddCleanup(h, func(all []byte) {
-		_ = unix.Munmap(all) // it cannot fail for a whole mapping
+	runtime.AddCleanup(h, func(mapping []byte) {
+		_ = unix.Munmap(mapping) // it cannot fail for a whole mapping
 		hugeMapped.Add(-1)
 	}, mapping)
 	return h

@@ -43,20 +43,20 @@ const (
 	ageMax = 15 * time.Minute
 )
 
-func (b Beacon) appendTo(p, key []byte) []byte {
-	start := len(p)
-	p = append(append(p, magic...), b.kind)
-	p = append(append(p, b.Cluster[:]...), b.Peer[:]...)
-	p = wire.AppendString(p, b.Name[:min(len(b.Name), nameMax)])
-	p = wire.AppendString(p, b.PeerName[:min(len(b.PeerName), nameMax)])
-	p = wire.AppendUint(p, uint64(b.Port))
+func (b Beacon) appendTo(packet, key []byte) []byte {
+	start := len(packet)
+	packet = append(append(packet, magic...), b.kind)
+	packet = append(append(packet, b.Cluster[:]...), b.Peer[:]...)
+	packet = wire.AppendString(packet, b.Name[:min(len(b.Name), nameMax)])
+	packet = wire.AppendString(packet, b.PeerName[:min(len(b.PeerName), nameMax)])
+	packet = wire.AppendUint(packet, uint64(b.Port))
 	addrs := b.Addrs[:min(len(b.Addrs), addr.Max)]
-	p = wire.AppendUint(p, uint64(len(addrs)))
+	packet = wire.AppendUint(packet, uint64(len(addrs)))
 	for _, a := range addrs {
-		p = wire.AppendUint(wire.AppendBytes(p, a.Addr().AsSlice()), uint64(a.Port()))
+		packet = wire.AppendUint(wire.AppendBytes(packet, a.Addr().AsSlice()), uint64(a.Port()))
 	}
-	p = wire.AppendInt(p, b.Sent.Unix())
-	return append(p, computeProof(p[start:], key)...)
+	packet = wire.AppendInt(packet, b.Sent.Unix())
+	return append(packet, computeProof(packet[start:], key)...)
 }
 
 func computeProof(text, key []byte) []byte {
@@ -67,12 +67,12 @@ func computeProof(text, key []byte) []byte {
 
 // decode reads a packet. proven reports whether a holder of key has made it lately. It returns fault.Invalid unless the
 // packet is a whole beacon.
-func decode(p, key []byte, now time.Time) (b Beacon, proven bool, err error) {
-	if len(p) < len(magic)+proofSize || len(p) > packetMax || string(p[:len(magic)]) != magic {
+func decode(packet, key []byte, now time.Time) (b Beacon, proven bool, err error) {
+	if len(packet) < len(magic)+proofSize || len(packet) > packetMax || string(packet[:len(magic)]) != magic {
 		return b, false, fault.New("beacon", fault.Invalid, "not a beacon")
 	}
 
-	text, proof := p[:len(p)-proofSize], p[len(p)-proofSize:]
+	text, proof := packet[:len(packet)-proofSize], packet[len(packet)-proofSize:]
 	r := wire.NewReader(text[len(magic):])
 	b.kind = r.Byte()
 	b.Cluster = [16]byte(r.Fixed(16))

@@ -229,14 +229,14 @@ func (s *Service) readLoop(ctx context.Context, conn *net.UDPConn) {
 }
 
 // handlePacket processes one packet from source, and returns the beacons to pass on.
-func (s *Service) handlePacket(p []byte, source netip.AddrPort, now time.Time) []outgoingBeacon {
+func (s *Service) handlePacket(packet []byte, source netip.AddrPort, now time.Time) []outgoingBeacon {
 	if !s.table.takeToken(now) {
 		s.dropped.Add(1)
 		return nil
 	}
 
-	b, proven, err := decode(p, s.opts.Key, now)
-	if err != nil || (b.kind == kindRelayed && !proven) {
+	beacon, proven, err := decode(packet, s.opts.Key, now)
+	if err != nil || (beacon.kind == kindRelayed && !proven) {
 		s.dropped.Add(1)
 		return nil
 	}
@@ -245,18 +245,19 @@ func (s *Service) handlePacket(p []byte, source netip.AddrPort, now time.Time) [
 	if s.opts.Beacon != nil {
 		self = s.opts.Beacon()
 	}
-	if b.Peer == self.Peer {
+	if beacon.Peer == self.Peer {
 		s.own.Add(1)
 		return nil
 	}
 
-	h := NearbyPeer{Beacon: b, At: b.addresses(source.Addr()), Proven: proven, When: now, from: source.String()}
-	fresh, moved := s.table.add(h)
+	sender := NearbyPeer{Beacon: beacon, At: beacon.addresses(source.Addr()), Proven: proven, When: now,
+		from: source.String()}
+	fresh, moved := s.table.add(sender)
 	if !fresh {
 		s.dropped.Add(1)
 
 		// A member that registers gets its answer even if its beacon has already arrived by another way.
-		if b.kind != kindRegister || !proven {
+		if beacon.kind != kindRegister || !proven {
 			return nil
 		}
 	} else {
@@ -267,14 +268,14 @@ func (s *Service) handlePacket(p []byte, source netip.AddrPort, now time.Time) [
 		return nil
 	}
 	if fresh {
-		s.opts.OnPeer(h)
+		s.opts.OnPeer(sender)
 	}
 
 	// A relayed beacon is not passed on again, and a service without a beacon of its own is no tracker.
-	if b.kind == kindRelayed || self.Peer.IsZero() {
+	if beacon.kind == kindRelayed || self.Peer.IsZero() {
 		return nil
 	}
 	me := NearbyPeer{Beacon: self, At: self.addresses(netip.Addr{}), Proven: true, When: now}
 	me.Sent = now
-	return s.tracker.handleBeacon(h, source, moved, append(s.table.recent(now), me))
+	return s.tracker.handleBeacon(sender, source, moved, append(s.table.recent(now), me))
 }

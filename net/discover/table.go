@@ -53,43 +53,43 @@ func (t *peerTable) takeToken(now time.Time) bool {
 }
 
 // add notes a beacon. It reports whether that is no repetition, and whether the peer is new or has moved.
-func (t *peerTable) add(h NearbyPeer) (fresh, moved bool) {
+func (t *peerTable) add(peer NearbyPeer) (fresh, moved bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.peers == nil {
 		t.peers = map[cluster.PeerID]NearbyPeer{}
 	}
 
-	old, known := t.peers[h.Peer]
+	old, known := t.peers[peer.Peer]
 	switch {
-	case known && old.Proven && !h.Proven:
+	case known && old.Proven && !peer.Proven:
 		return false, false // a stranger uses a member's id
-	case known && old.Proven == h.Proven && h.When.Sub(old.When) < repeatAfter &&
-		(old.from != h.from || !hasNewAddr(old.At, h.At)):
+	case known && old.Proven == peer.Proven && peer.When.Sub(old.When) < repeatAfter &&
+		(old.from != peer.from || !hasNewAddr(old.At, peer.At)):
 		return false, false
 	}
 
 	// Members and strangers have separate limits, so forged beacons cannot keep a member out.
 	if !known {
 		limit := strangersMax
-		n := 0
-		if h.Proven {
+		count := 0
+		if peer.Proven {
 			limit = membersMax
 		}
-		for id, o := range t.peers {
-			if h.When.Sub(o.When) > forgetAfter {
+		for id, other := range t.peers {
+			if peer.When.Sub(other.When) > forgetAfter {
 				delete(t.peers, id)
-			} else if o.Proven == h.Proven {
-				n++
+			} else if other.Proven == peer.Proven {
+				count++
 			}
 		}
-		if n >= limit {
+		if count >= limit {
 			return false, false
 		}
 	}
 
-	t.peers[h.Peer] = h
-	return true, !known || old.Proven != h.Proven || hasNewAddr(old.At, h.At)
+	t.peers[peer.Peer] = peer
+	return true, !known || old.Proven != peer.Proven || hasNewAddr(old.At, peer.At)
 }
 
 // hasNewAddr reports whether after has an address that before lacks. Addresses of a link (fe80::1%eth0) do not count: a
@@ -105,9 +105,9 @@ func (t *peerTable) recent(now time.Time) []NearbyPeer {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var peers []NearbyPeer
-	for _, h := range t.peers {
-		if now.Sub(h.When) <= forgetAfter {
-			peers = append(peers, h)
+	for _, peer := range t.peers {
+		if now.Sub(peer.When) <= forgetAfter {
+			peers = append(peers, peer)
 		}
 	}
 	slices.SortFunc(peers, func(a, b NearbyPeer) int {

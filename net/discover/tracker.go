@@ -31,10 +31,10 @@ type outgoingBeacon struct {
 	beacon Beacon
 }
 
-// handleBeacon returns what to send after a proven beacon h arrived from a socket. moved says that its peer is new or
-// has other addresses, and known are all members that were heard lately, this one included.
+// handleBeacon returns what to send after a proven beacon sender arrived from a socket. moved says that its peer is new
+// or has other addresses, and known are all members that were heard lately, this one included.
 func (t *tracker) handleBeacon(
-	h NearbyPeer, from netip.AddrPort, moved bool, known []NearbyPeer,
+	sender NearbyPeer, from netip.AddrPort, moved bool, known []NearbyPeer,
 ) (out []outgoingBeacon) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -43,44 +43,44 @@ func (t *tracker) handleBeacon(
 	}
 
 	for id, r := range t.members {
-		if h.When.Sub(r.when) > forgetAfter {
+		if sender.When.Sub(r.when) > forgetAfter {
 			delete(t.members, id)
 		}
 	}
 
 	if moved {
 		for id, r := range t.members {
-			if id != h.Peer {
-				out = append(out, outgoingBeacon{r.from, relayedBeacon(h)})
+			if id != sender.Peer {
+				out = append(out, outgoingBeacon{r.from, relayedBeacon(sender)})
 			}
 		}
 	}
 
-	if h.kind != kindRegister {
+	if sender.kind != kindRegister {
 		return out
 	}
-	n := beaconsPerAnswer
-	if _, old := t.members[h.Peer]; !old || moved {
-		n = len(known)
+	count := beaconsPerAnswer
+	if _, old := t.members[sender.Peer]; !old || moved {
+		count = len(known)
 	}
-	t.members[h.Peer] = registration{from, h.When}
+	t.members[sender.Peer] = registration{from, sender.When}
 
-	for i := range min(n, len(known)) {
-		if k := known[(t.next+i)%len(known)]; k.Peer != h.Peer && k.Proven {
+	for i := range min(count, len(known)) {
+		if k := known[(t.next+i)%len(known)]; k.Peer != sender.Peer && k.Proven {
 			out = append(out, outgoingBeacon{from, relayedBeacon(k)})
 		}
 	}
-	t.next += n
+	t.next += count
 	return out
 }
 
-// relayedBeacon returns the beacon of h for members in other networks.
-func relayedBeacon(h NearbyPeer) Beacon {
-	b := h.Beacon
+// relayedBeacon returns the beacon of peer for members in other networks.
+func relayedBeacon(peer NearbyPeer) Beacon {
+	b := peer.Beacon
 	b.kind = kindRelayed
 	b.Port = 0
 	b.Addrs = nil
-	for _, a := range addr.Merge(h.At) {
+	for _, a := range addr.Merge(peer.At) {
 		if at, err := netip.ParseAddrPort(a); err == nil && at.Addr().Zone() == "" { // a zone means this machine's link
 			b.Addrs = append(b.Addrs, at)
 		}

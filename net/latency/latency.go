@@ -36,11 +36,11 @@ type Stats struct {
 
 // Stats returns the counts until now.
 func (h *Histogram) Stats() Stats {
-	f := Stats{Spent: time.Duration(h.spent.Load())}
+	stats := Stats{Spent: time.Duration(h.spent.Load())}
 	for i := range h.buckets {
-		f.Slots[i] = h.buckets[i].Load()
+		stats.Slots[i] = h.buckets[i].Load()
 	}
-	return f
+	return stats
 }
 
 // Count returns the number of requests.

@@ -28,31 +28,31 @@ func WriteError(w http.ResponseWriter, err error) {
 }
 
 func newErrorResponse(err error) errorResponse {
-	f := errorResponse{Kind: fault.KindOf(err), Detail: err.Error(), Next: fault.NextStep(err)}
+	resp := errorResponse{Kind: fault.KindOf(err), Detail: err.Error(), Next: fault.NextStep(err)}
 	err = fault.WithoutAdvice(err)
 	if e, ok := err.(*fault.Error); ok {
-		f.Op = e.Op
-		f.Detail = e.Detail
+		resp.Op = e.Op
+		resp.Detail = e.Detail
 		if e.Err != nil {
-			if f.Detail != "" {
-				f.Detail += ": "
+			if resp.Detail != "" {
+				resp.Detail += ": "
 			}
-			f.Detail += e.Err.Error()
+			resp.Detail += e.Err.Error()
 		}
 	}
 	// The client appends the kind to the detail again, as fault.Error does.
-	f.Detail = strings.TrimSuffix(strings.TrimSuffix(f.Detail, f.Kind.String()), ": ")
-	return f
+	resp.Detail = strings.TrimSuffix(strings.TrimSuffix(resp.Detail, resp.Kind.String()), ": ")
+	return resp
 }
 
 // ReadError returns the error in an answer with a status other than 200. The argument op names the operation if the
 // answer does not.
 func ReadError(op string, resp *http.Response) error {
-	var f errorResponse
-	if err := json.NewDecoder(io.LimitReader(resp.Body, refusalMax)).Decode(&f); err != nil {
+	var refusal errorResponse
+	if err := json.NewDecoder(io.LimitReader(resp.Body, refusalMax)).Decode(&refusal); err != nil {
 		return fault.New(op, fault.Other, "the daemon answered %s", resp.Status)
 	}
-	return f.asError(op)
+	return refusal.asError(op)
 }
 
 func (r errorResponse) asError(op string) error {

@@ -165,9 +165,10 @@ func (s *streamResponse) Read(p []byte) (int, error) {
 	if text == "" {
 		return n, io.EOF
 	}
-	var f errorResponse
-	if err := json.NewDecoder(base64.NewDecoder(base64.StdEncoding, strings.NewReader(text))).Decode(&f); err != nil {
+	var refusal errorResponse
+	if err := json.NewDecoder(base64.NewDecoder(base64.StdEncoding, strings.NewReader(text))).Decode(&refusal); err !=
+		nil {
 		return n, s.wrapError(err)
 	}
-	return n, f.asError(s.op)
+	return n, refusal.asError(s.op)
 }

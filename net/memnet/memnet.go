@@ -137,14 +137,14 @@ func (n *Network) find(ip netip.Addr) *Host {
 
 // bind parses an address of this host, and chooses a port for port 0.
 func (h *Host) bind(addr string) (netip.AddrPort, error) {
-	at, err := netip.ParseAddrPort(addr)
+	local, err := netip.ParseAddrPort(addr)
 	switch {
-	case err != nil || at.Addr() != h.ip:
-		return at, syscall.EADDRNOTAVAIL
-	case at.Port() == 0:
+	case err != nil || local.Addr() != h.ip:
+		return local, syscall.EADDRNOTAVAIL
+	case local.Port() == 0:
 		return h.nextEphemeralAddr(), nil
 	}
-	return at, nil
+	return local, nil
 }
 
 func (h *Host) nextEphemeralAddr() netip.AddrPort {
@@ -178,7 +178,7 @@ func isExpired(deadline time.Time) bool { return !deadline.IsZero() && time.Unti
 
 // Dial connects to a listener, which takes a round trip.
 func (h *Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	at, err := netip.ParseAddrPort(addr)
+	remote, err := netip.ParseAddrPort(addr)
 	if err != nil {
 		return nil, err
 	}
@@ -186,7 +186,7 @@ func (h *Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	n := h.net
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	to := n.find(at.Addr())
+	to := n.find(remote.Addr())
 	if to != nil {
 		trip := 2 * h.delay(to)
 		n.withoutLock(func() { clock.Sleep(ctx, trip) })
@@ -197,11 +197,11 @@ func (h *Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 		n.withoutLock(func() { clock.Await(ctx, moved) })
 	}
 
-	if err = ctx.Err(); err == nil && to.listeners[at.Port()] == nil {
+	if err = ctx.Err(); err == nil && to.listeners[remote.Port()] == nil {
 		err = syscall.ECONNREFUSED
 	}
 	if err != nil {
-		return nil, &net.OpError{Op: "dial", Net: "tcp", Addr: net.TCPAddrFromAddrPort(at), Err: err}
+		return nil, &net.OpError{Op: "dial", Net: "tcp", Addr: net.TCPAddrFromAddrPort(remote), Err: err}
 	}
-	return to.listeners[at.Port()].connect(h), nil
+	return to.listeners[remote.Port()].connect(h), nil
 }

@@ -28,21 +28,21 @@ func (n *Net) acceptLoop(ctx context.Context, ln net.Listener) error {
 			continue
 		}
 
-		s := &unidentifiedConn{conn: raw, host: hostOf(raw.RemoteAddr()), number: n.accepted.Add(1)}
-		n.trackUnidentified(s)
-		if !n.spawn(func() { n.serveAccepted(ctx, s) }) {
-			n.untrackUnidentified(s)
+		pending := &unidentifiedConn{conn: raw, host: hostOf(raw.RemoteAddr()), number: n.accepted.Add(1)}
+		n.trackUnidentified(pending)
+		if !n.spawn(func() { n.serveAccepted(ctx, pending) }) {
+			n.untrackUnidentified(pending)
 			raw.Close()
 		}
 	}
 }
 
 // serveAccepted does the handshake and then starts the protocol that the caller chose.
-func (n *Net) serveAccepted(ctx context.Context, s *unidentifiedConn) {
-	defer n.untrackUnidentified(s)
-	raw := s.conn
-	w := n.newMonitoredConn(raw)
-	secure := tls.Server(w, n.server)
+func (n *Net) serveAccepted(ctx context.Context, pending *unidentifiedConn) {
+	defer n.untrackUnidentified(pending)
+	raw := pending.conn
+	monitored := n.newMonitoredConn(raw)
+	secure := tls.Server(monitored, n.server)
 	hctx, cancel := context.WithTimeout(ctx, n.ScaleTimeout(n.opts.Handshake))
 	err := secure.HandshakeContext(hctx)
 	cancel()
@@ -67,14 +67,14 @@ func (n *Net) serveAccepted(ctx context.Context, s *unidentifiedConn) {
 		raw.Close()
 		return
 	}
-	n.untrackUnidentified(s)
+	n.untrackUnidentified(pending)
 
 	switch state.NegotiatedProtocol {
 	case protoForEpoch(protoDialBack, n.opts.Epoch):
 		n.acceptDialBack(secure, raw)
 		return
 	case protoForEpoch(protoPass, n.opts.Epoch):
-		n.servePass(ctx, secure, s, id)
+		n.servePass(ctx, secure, pending, id)
 		return
 	case protoForEpoch(protoGossip, n.opts.Epoch):
 		s, err := n.newStream(secure, id)
@@ -86,9 +86,9 @@ func (n *Net) serveAccepted(ctx context.Context, s *unidentifiedConn) {
 		return
 	}
 
-	c := newConn(n, secure, w, id, state.NegotiatedProtocol == protoForEpoch(protoBulk, n.opts.Epoch), false)
-	c.number = s.number
-	c.kind = s.connKind(id)
+	c := newConn(n, secure, monitored, id, state.NegotiatedProtocol == protoForEpoch(protoBulk, n.opts.Epoch), false)
+	c.number = pending.number
+	c.kind = pending.connKind(id)
 	c.wire.relayed = c.kind == Relayed
 	if c.kind == Direct {
 		n.wasDialled.Store(true)
@@ -139,8 +139,8 @@ func (n *Net) registerAccepted(c *conn) bool {
 	if ok {
 		n.conns[c] = struct{}{}
 		n.inbound[c.peer] = append(n.inbound[c.peer], c)
-		if all := n.inbound[c.peer]; len(all) > connsPerPeer {
-			replaced = append(replaced, all[:len(all)-connsPerPeer]...)
+		if conns := n.inbound[c.peer]; len(conns) > connsPerPeer {
+			replaced = append(replaced, conns[:len(conns)-connsPerPeer]...)
 		}
 	}
 	n.mu.Unlock()

@@ -46,36 +46,36 @@ type ticketTable struct {
 
 // issue returns a new ticket, and the channel that gets its connection.
 func (t *ticketTable) issue() (dialTicket, <-chan net.Conn) {
-	var k dialTicket
-	rand.Read(k[:])
+	var ticket dialTicket
+	rand.Read(ticket[:])
 	c := make(chan net.Conn, 1)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.waiting == nil {
 		t.waiting = map[dialTicket]chan net.Conn{}
 	}
-	t.waiting[k] = c
-	return k, c
+	t.waiting[ticket] = c
+	return ticket, c
 }
 
 // redeem passes the connection for a ticket on. It returns false if nobody waits for it.
-func (t *ticketTable) redeem(k dialTicket, raw net.Conn) bool {
+func (t *ticketTable) redeem(ticket dialTicket, raw net.Conn) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	c, ok := t.waiting[k]
+	c, ok := t.waiting[ticket]
 	if ok {
-		delete(t.waiting, k)
+		delete(t.waiting, ticket)
 		c <- raw // has room for the only connection
 	}
 	return ok
 }
 
 // cancel ends a ticket. It reports whether no connection has come for it.
-func (t *ticketTable) cancel(k dialTicket) bool {
+func (t *ticketTable) cancel(ticket dialTicket) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	_, open := t.waiting[k]
-	delete(t.waiting, k)
+	_, open := t.waiting[ticket]
+	delete(t.waiting, ticket)
 	return open
 }
 
@@ -107,9 +107,9 @@ func (n *Net) requestDialBack(ctx context.Context, to cluster.PeerID) (net.Conn,
 		return nil, fault.New("ask to dial", fault.Unreachable, "%s has no link to this peer", to.Short())
 	}
 
-	k, arrived := n.tickets.issue()
-	o, err := n.encode(wire.Header{Type: wire.Notice, Kind: kindDialBack}, &dialBackRequest{k})
-	if err == nil && !c.tryEnqueue(o) {
+	ticket, arrived := n.tickets.issue()
+	frame, err := n.encode(wire.Header{Type: wire.Notice, Kind: kindDialBack}, &dialBackRequest{ticket})
+	if err == nil && !c.tryEnqueue(frame) {
 		err = fault.New("ask to dial", fault.Busy, "the link of %s is busy", to.Short())
 	}
 
@@ -125,7 +125,7 @@ func (n *Net) requestDialBack(ctx context.Context, to cluster.PeerID) (net.Conn,
 	}
 
 	// The connection arrived just as the wait ended, and nobody else will close it.
-	if !n.tickets.cancel(k) {
+	if !n.tickets.cancel(ticket) {
 		(<-arrived).Close()
 	}
 	return nil, err
@@ -133,17 +133,17 @@ func (n *Net) requestDialBack(ctx context.Context, to cluster.PeerID) (net.Conn,
 
 // acceptDialBack passes a connection that this peer asked for to the call that waits for it.
 func (n *Net) acceptDialBack(c *tls.Conn, raw net.Conn) {
-	var k dialTicket
+	var ticket dialTicket
 	c.SetDeadline(time.Now().Add(n.ScaleTimeout(n.opts.Handshake)))
-	_, err := io.ReadFull(c, k[:])
+	_, err := io.ReadFull(c, ticket[:])
 	c.SetDeadline(time.Time{})
-	if err != nil || !n.tickets.redeem(k, raw) {
+	if err != nil || !n.tickets.redeem(ticket, raw) {
 		raw.Close()
 	}
 }
 
 // handleDialBack dials the peer at the other end of c, which asked for it, and serves the connection.
-func (n *Net) handleDialBack(c *conn, m dialBackRequest) {
+func (n *Net) handleDialBack(c *conn, req dialBackRequest) {
 	ctx, err := n.runContext()
 	if err != nil || c.kind != Direct {
 		return
@@ -151,21 +151,21 @@ func (n *Net) handleDialBack(c *conn, m dialBackRequest) {
 
 	// The peer may give this attempt up, and carry notices on a newer connection. The order of numbers is that of the
 	// dials, so this one is numbered before the peer can use it.
-	s := &unidentifiedConn{number: n.accepted.Add(1), via: c.peer}
+	pending := &unidentifiedConn{number: n.accepted.Add(1), via: c.peer}
 	if n.dialBacks.Add(1) > dialBacksMax {
 		n.dialBacks.Add(-1)
 		return
 	}
 
 	ok := n.spawn(func() {
-		err := n.dialBack(ctx, s, c.wire.RemoteAddr().String(), m.dialTicket)
+		err := n.dialBack(ctx, pending, c.wire.RemoteAddr().String(), req.dialTicket)
 		n.dialBacks.Add(-1)
 		if err != nil {
 			n.opts.Log.Debug("cannot dial a peer that asked for it", "peer", c.peer.Short(), "err", err)
 			return
 		}
-		n.trackUnidentified(s)
-		n.serveAccepted(ctx, s)
+		n.trackUnidentified(pending)
+		n.serveAccepted(ctx, pending)
 	})
 	if !ok {
 		n.dialBacks.Add(-1)
@@ -173,7 +173,7 @@ func (n *Net) handleDialBack(c *conn, m dialBackRequest) {
 }
 
 // dialBack opens the connection of s and shows the ticket.
-func (n *Net) dialBack(ctx context.Context, s *unidentifiedConn, addr string, k dialTicket) error {
+func (n *Net) dialBack(ctx context.Context, pending *unidentifiedConn, addr string, ticket dialTicket) error {
 	ctx, cancel := context.WithTimeout(ctx, n.ScaleTimeout(n.opts.Handshake))
 	defer cancel()
 	raw, err := n.opts.Network.Dial(ctx, addr)
@@ -181,15 +181,15 @@ func (n *Net) dialBack(ctx context.Context, s *unidentifiedConn, addr string, k 
 		return err
 	}
 
-	c := tls.Client(raw, n.clientTLS(protoForEpoch(protoDialBack, n.opts.Epoch), s.via))
+	c := tls.Client(raw, n.clientTLS(protoForEpoch(protoDialBack, n.opts.Epoch), pending.via))
 	if err = c.HandshakeContext(ctx); err == nil {
-		_, err = c.Write(k[:])
+		_, err = c.Write(ticket[:])
 	}
 	if err != nil {
 		raw.Close()
 		return err
 	}
-	s.conn = raw
-	s.host = hostOf(raw.RemoteAddr())
+	pending.conn = raw
+	pending.host = hostOf(raw.RemoteAddr())
 	return nil
 }

@@ -41,26 +41,26 @@ func (n *Net) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Messa
 		return contextError(ctx)
 	}
 
-	var a callResult
+	var result callResult
 	if to == n.self {
-		a = n.callSelf(ctx, req)
+		result = n.callSelf(ctx, req)
 	} else {
-		a = n.link(to).roundTrip(ctx, req, deadline)
+		result = n.link(to).roundTrip(ctx, req, deadline)
 	}
 
 	switch {
-	case a.err != nil:
-		return a.err
+	case result.err != nil:
+		return result.err
 	case reply == nil:
 		return nil
-	case a.kind != reply.Kind():
-		return fault.New("call", fault.Invalid, "answer of kind %v where %v was expected", a.kind, reply.Kind())
+	case result.kind != reply.Kind():
+		return fault.New("call", fault.Invalid, "answer of kind %v where %v was expected", result.kind, reply.Kind())
 	}
-	return a.body.DecodeInto(reply)
+	return result.body.DecodeInto(reply)
 }
 
 // roundTrip sends a request on one of the connections and waits for the answer.
-func (l *link) roundTrip(ctx context.Context, req wire.Message, deadline time.Time) (a callResult) {
+func (l *link) roundTrip(ctx context.Context, req wire.Message, deadline time.Time) (result callResult) {
 	bulk := isBulk(req)
 	began := time.Now()
 	l.used.Store(true)
@@ -76,13 +76,13 @@ func (l *link) roundTrip(ctx context.Context, req wire.Message, deadline time.Ti
 	}
 
 	// A retired connection refuses a call before it is sent, so the call can safely go to its successor.
-	for again := true; again; again = a.err == errConnRetired {
-		a = l.roundTripOnce(ctx, req, bulk, deadline)
+	for again := true; again; again = result.err == errConnRetired {
+		result = l.roundTripOnce(ctx, req, bulk, deadline)
 	}
 	if bulk {
-		l.control.net.counters.forPeer(l.control.peer).recordRequest(time.Since(began), a.err)
+		l.control.net.counters.forPeer(l.control.peer).recordRequest(time.Since(began), result.err)
 	}
-	return a
+	return result
 }
 
 func (l *link) roundTripOnce(ctx context.Context, req wire.Message, bulk bool, deadline time.Time) callResult {
@@ -106,16 +106,16 @@ func (l *link) roundTripOnce(ctx context.Context, req wire.Message, bulk bool, d
 
 // Send sends notices on the control connection, at once if no frame waits before them. It drops them when the
 // connection's queue is full, or when there is no connection yet; it starts a dial then.
-func (n *Net) Send(to cluster.PeerID, ms ...wire.Message) {
+func (n *Net) Send(to cluster.PeerID, msgs ...wire.Message) {
 	if to == n.self {
-		for _, m := range ms {
+		for _, m := range msgs {
 			n.sendSelf(wire.Header{Type: wire.Notice, Kind: m.Kind()}, m)
 		}
 		return
 	}
 
 	l := n.link(to)
-	if len(ms) > 0 {
+	if len(msgs) > 0 {
 		l.used.Store(true)
 	}
 	c := l.control.peek()
@@ -131,20 +131,20 @@ func (n *Net) Send(to cluster.PeerID, ms ...wire.Message) {
 		batch = nil
 	}
 
-	for _, m := range ms {
+	for _, m := range msgs {
 		h := wire.Header{Type: wire.Notice, Kind: m.Kind()}
-		o, err := n.encodeAfter(batch, h, m)
+		frame, err := n.encodeAfter(batch, h, m)
 		if err != nil {
 			n.opts.Log.Error("notice dropped", "peer", to.Short(), "err", err)
 			continue
 		}
 
 		// Send returns before the frame is written, so the frame needs its own copy of the payload.
-		if len(o.payload) > 0 {
-			o.payload = [][]byte{bytes.Join(o.payload, nil)}
+		if len(frame.payload) > 0 {
+			frame.payload = [][]byte{bytes.Join(frame.payload, nil)}
 		}
-		batch = o
-		if len(o.payload) > 0 || o.bytes > promptMax {
+		batch = frame
+		if len(frame.payload) > 0 || frame.bytes > promptMax {
 			flush()
 		}
 	}
@@ -198,23 +198,24 @@ func (c *conn) roundTrip(ctx context.Context, req wire.Message, deadline time.Ti
 	}
 	defer c.endCall(id)
 
-	o, err := c.net.encode(wire.Header{Type: wire.Request, Kind: req.Kind(), ID: id, Wait: millisUntil(deadline)}, req)
+	frame, err := c.net.encode(wire.Header{Type: wire.Request, Kind: req.Kind(), ID: id, Wait: millisUntil(deadline)},
+		req)
 	if err == nil {
-		c.link.requestBytes.Add(o.bytes)
-		defer c.link.requestBytes.Add(-o.bytes)
-		err = c.send(ctx, o)
+		c.link.requestBytes.Add(frame.bytes)
+		defer c.link.requestBytes.Add(-frame.bytes)
+		err = c.send(ctx, frame)
 	}
 	if err != nil {
 		return callResult{err: err}
 	}
 
 	select {
-	case a := <-done:
-		c.reclaimPayload(o)
-		if a.err == nil && c.bulk {
+	case result := <-done:
+		c.reclaimPayload(frame)
+		if result.err == nil && c.bulk {
 			progress.Report(ctx)
 		}
-		return a
+		return result
 	case <-ctx.Done():
 	}
 
@@ -222,7 +223,7 @@ func (c *conn) roundTrip(ctx context.Context, req wire.Message, deadline time.Ti
 	if cancel, err := c.net.encode(wire.Header{Type: wire.Notice, Kind: kindCancel, ID: id}, nil); err == nil {
 		c.tryEnqueue(cancel)
 	}
-	c.reclaimPayload(o)
+	c.reclaimPayload(frame)
 	return callResult{err: contextError(ctx)}
 }
 

@@ -97,9 +97,9 @@ type receivedNotice struct {
 
 func (n receivedNotice) bytes() int64 { return int64(len(n.body.Fields) + len(n.body.Payload)) }
 
-func newConn(n *Net, t *tls.Conn, w *monitoredConn, peer cluster.PeerID, bulk, dialled bool) *conn {
+func newConn(n *Net, secure *tls.Conn, monitored *monitoredConn, peer cluster.PeerID, bulk, dialled bool) *conn {
 	c := &conn{
-		net: n, tls: t, wire: w, peer: peer, bulk: bulk, dialled: dialled,
+		net: n, tls: secure, wire: monitored, peer: peer, bulk: bulk, dialled: dialled,
 		out: make(chan *outgoingFrame, outFrames), outRoom: semaphore.NewWeighted(outBytes),
 		noticesDone: make(chan struct{}),
 	}
@@ -113,7 +113,7 @@ func newConn(n *Net, t *tls.Conn, w *monitoredConn, peer cluster.PeerID, bulk, d
 		c.noticeRoom = semaphore.NewWeighted(noticeBytes)
 		c.serving = map[uint64]context.CancelFunc{}
 	}
-	w.counters = n.counters.forPeer(peer)
+	monitored.counters = n.counters.forPeer(peer)
 	c.ctx, c.end = context.WithCancelCause(context.Background())
 	return c
 }

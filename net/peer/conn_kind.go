@@ -51,13 +51,13 @@ type connKindCache struct {
 	last map[cluster.PeerID]ConnKind
 }
 
-func (c *connKindCache) record(to cluster.PeerID, w ConnKind) {
+func (c *connKindCache) record(to cluster.PeerID, kind ConnKind) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.last == nil {
 		c.last = map[cluster.PeerID]ConnKind{}
 	}
-	c.last[to] = w
+	c.last[to] = kind
 }
 
 // lastKind returns the last way to a peer; 0 if it was never reached.
@@ -101,21 +101,21 @@ type dialResult struct {
 
 // openConn opens a connection to a peer for one protocol, by the first of the ways from best to worst that leads there.
 func (n *Net) openConn(ctx context.Context, to cluster.PeerID, proto string, best, worst ConnKind) (openedConn, error) {
-	o := &dialAttempt{net: n, to: to, best: best, worst: worst, accepted: make(chan struct{}, 1),
+	attempt := &dialAttempt{net: n, to: to, best: best, worst: worst, accepted: make(chan struct{}, 1),
 		results: make(chan dialResult)}
-	o.config = firstHandshakeOnly(n.clientTLS(protoForEpoch(proto, n.opts.Epoch), to))
-	defer o.wg.Wait()
+	attempt.config = firstHandshakeOnly(n.clientTLS(protoForEpoch(proto, n.opts.Epoch), to))
+	defer attempt.wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	l, err := o.run(ctx)
+	opened, err := attempt.run(ctx)
 	if err == nil {
-		n.paths.record(to, l.kind)
+		n.lastKinds.record(to, opened.kind)
 	}
-	return l, err
+	return opened, err
 }
 
 func (a *dialAttempt) run(ctx context.Context) (openedConn, error) {
-	last := a.net.paths.lastKind(a.to)
+	last := a.net.lastKinds.lastKind(a.to)
 	wasIndirect := last > Direct
 	dialBackWait := dialBackDelay
 	relayWait := relayDelay
@@ -128,10 +128,10 @@ func (a *dialAttempt) run(ctx context.Context) (openedConn, error) {
 		relayWait = knownRelayDelay
 	}
 
-	back := time.NewTimer(dialBackWait)
-	relay := time.NewTimer(relayWait)
-	defer back.Stop()
-	defer relay.Stop()
+	dialBackTimer := time.NewTimer(dialBackWait)
+	relayTimer := time.NewTimer(relayWait)
+	defer dialBackTimer.Stop()
+	defer relayTimer.Stop()
 
 	inbound := a.net.inboundSignal()
 	a.start(ctx, a.best)
@@ -144,29 +144,29 @@ func (a *dialAttempt) run(ctx context.Context) (openedConn, error) {
 			return openedConn{}, a.bestError()
 		case <-a.accepted:
 			if !wasIndirect { // one of the two machines is busy: the other ways would not be faster
-				back.Reset(answerTimeout)
-				relay.Reset(answerTimeout)
+				dialBackTimer.Reset(answerTimeout)
+				relayTimer.Reset(answerTimeout)
 			}
 		case <-inbound:
 			inbound = a.net.inboundSignal()
 			if a.net.inboundControl(a.to) != nil {
 				a.start(ctx, Inbound)
 			}
-		case <-back.C:
+		case <-dialBackTimer.C:
 			a.start(ctx, Inbound)
-		case <-relay.C:
+		case <-relayTimer.C:
 			a.start(ctx, Relayed)
-		case e := <-a.results:
-			if e.err == nil {
-				return e.openedConn, nil
+		case result := <-a.results:
+			if result.err == nil {
+				return result.openedConn, nil
 			}
-			a.running[e.kind] = false
-			a.errs[e.kind] = e.err
+			a.running[result.kind] = false
+			a.errs[result.kind] = result.err
 			if !a.startNext(ctx) && a.best != Relayed { // with only this way, a relay is known to exist: search again
 				return openedConn{}, a.bestError()
 			}
-			if e.kind == Relayed {
-				relay.Reset(relayRetryDelay)
+			if result.kind == Relayed {
+				relayTimer.Reset(relayRetryDelay)
 			}
 		}
 	}
@@ -174,12 +174,12 @@ func (a *dialAttempt) run(ctx context.Context) (openedConn, error) {
 
 // startNext begins the next way if every better one has failed. It returns false when all have failed.
 func (a *dialAttempt) startNext(ctx context.Context) bool {
-	for w := a.best; w <= a.worst; w++ {
-		if a.running[w] {
+	for kind := a.best; kind <= a.worst; kind++ {
+		if a.running[kind] {
 			return true
 		}
-		if a.errs[w] == nil {
-			a.start(ctx, w)
+		if a.errs[kind] == nil {
+			a.start(ctx, kind)
 			return true
 		}
 	}
@@ -187,41 +187,41 @@ func (a *dialAttempt) startNext(ctx context.Context) bool {
 }
 
 // start tries one way, unless it is being tried or not allowed.
-func (a *dialAttempt) start(ctx context.Context, w ConnKind) {
-	if a.running[w] || w < a.best || w > a.worst {
+func (a *dialAttempt) start(ctx context.Context, kind ConnKind) {
+	if a.running[kind] || kind < a.best || kind > a.worst {
 		return
 	}
-	a.running[w] = true
+	a.running[kind] = true
 	a.wg.Go(func() {
-		l, err := a.dialBy(ctx, w)
-		l.kind = w
+		opened, err := a.dialBy(ctx, kind)
+		opened.kind = kind
 		select {
-		case a.results <- dialResult{l, err}:
+		case a.results <- dialResult{opened, err}:
 		case <-ctx.Done():
 			// Another way has won, or the attempt was given up.
 			if err == nil {
-				l.raw().Close()
+				opened.raw().Close()
 			}
 		}
 	})
 }
 
-func (a *dialAttempt) dialBy(ctx context.Context, w ConnKind) (l openedConn, err error) {
+func (a *dialAttempt) dialBy(ctx context.Context, kind ConnKind) (opened openedConn, err error) {
 	var raw net.Conn
-	switch w {
+	switch kind {
 	case Direct:
-		l.tls, l.wire, err = a.net.dial(ctx, a.net.addrs(a.to), a.config, a.to, a.accepted)
-		return l, err
+		opened.tls, opened.wire, err = a.net.dial(ctx, a.net.addrs(a.to), a.config, a.to, a.accepted)
+		return opened, err
 	case Inbound:
 		raw, err = a.net.requestDialBack(ctx, a.to)
 	case Relayed:
-		raw, l.relay, err = a.net.dialViaRelay(ctx, a.to)
+		raw, opened.relay, err = a.net.dialViaRelay(ctx, a.to)
 	}
 	if err != nil {
-		return l, err
+		return opened, err
 	}
-	l.tls, l.wire, err = a.net.clientHandshake(ctx, raw, a.config)
-	return l, err
+	opened.tls, opened.wire, err = a.net.clientHandshake(ctx, raw, a.config)
+	return opened, err
 }
 
 // bestError returns the error that explains most.
@@ -250,11 +250,11 @@ func firstHandshakeOnly(c *tls.Config) *tls.Config {
 func (n *Net) clientHandshake(
 	ctx context.Context, raw net.Conn, config *tls.Config,
 ) (*tls.Conn, *monitoredConn, error) {
-	w := n.newMonitoredConn(raw)
-	secure := tls.Client(w, config)
+	monitored := n.newMonitoredConn(raw)
+	secure := tls.Client(monitored, config)
 	if err := secure.HandshakeContext(ctx); err != nil {
 		raw.Close()
 		return nil, nil, err
 	}
-	return secure, w, nil
+	return secure, monitored, nil
 }

@@ -49,6 +49,6 @@ func (n *Net) measureDelays(now int64, late time.Duration) {
 
 // IsSlow reports whether the link to a peer is up, but has an unusual Delay or may be full.
 func (n *Net) IsSlow(id cluster.PeerID) bool {
-	way, _ := n.ConnKindTo(id)
-	return (way != 0 && n.Delay(id) > latency.Usual) || n.IsLoaded(id)
+	kind, _ := n.ConnKindTo(id)
+	return (kind != 0 && n.Delay(id) > latency.Usual) || n.IsLoaded(id)
 }

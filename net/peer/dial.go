@@ -48,7 +48,7 @@ func (n *Net) dial(ctx context.Context, addrs []string, config *tls.Config, want
 	if len(addrs) == 0 {
 		return nil, nil, fault.New("dial", fault.Unreachable, "no address is known")
 	}
-	c, at, errs := addr.First(ctx, addrs, func(ctx context.Context, at string) (c securedConn, err error) {
+	c, address, errs := addr.First(ctx, addrs, func(ctx context.Context, at string) (c securedConn, err error) {
 		raw, err := n.opts.Network.Dial(ctx, at)
 		if err != nil {
 			return c, err
@@ -57,11 +57,11 @@ func (n *Net) dial(ctx context.Context, addrs []string, config *tls.Config, want
 		c.tls, c.wire, err = n.clientHandshake(ctx, raw, config)
 		return c, err
 	}, func(c securedConn) { c.wire.Conn.Close() })
-	if at == "" {
+	if address == "" {
 		return nil, nil, mostInformative(errs)
 	}
 	if l := n.findLink(want); l != nil {
-		l.lastAddr.Store(at)
+		l.lastAddr.Store(address)
 	}
 	return c.tls, c.wire, nil
 }
@@ -83,9 +83,9 @@ func (n *Net) DialledAddr(id cluster.PeerID) string {
 	if l == nil {
 		return ""
 	}
-	if w, _ := n.ConnKindTo(id); w != Direct {
+	if kind, _ := n.ConnKindTo(id); kind != Direct {
 		return ""
 	}
-	at, _ := l.lastAddr.Load().(string)
-	return at
+	address, _ := l.lastAddr.Load().(string)
+	return address
 }

@@ -107,18 +107,18 @@ func (a *otherEpochPeers) forget(id cluster.PeerID) {
 
 // OtherEpochPeers returns the peers of other epochs that called or answered within the last half minute, by id.
 func (n *Net) OtherEpochPeers() []OtherEpochPeer {
-	a := &n.otherEpochs
-	a.mu.Lock()
-	defer a.mu.Unlock()
+	peers := &n.otherEpochs
+	peers.mu.Lock()
+	defer peers.mu.Unlock()
 	var out []OtherEpochPeer
-	for id, p := range a.byID {
+	for id, p := range peers.byID {
 		if time.Since(p.Heard) > otherEpochRetention {
-			delete(a.byID, id)
+			delete(peers.byID, id)
 			continue
 		}
 		out = append(out, p)
 	}
-	slices.SortFunc(out, func(x, y OtherEpochPeer) int { return x.Peer.Compare(y.Peer) })
+	slices.SortFunc(out, func(a, b OtherEpochPeer) int { return a.Peer.Compare(b.Peer) })
 	return out
 }
 

@@ -27,11 +27,11 @@ type gossipStream struct {
 func (n *Net) DialGossip(ctx context.Context, to cluster.PeerID) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, n.ScaleTimeout(n.opts.Handshake))
 	defer cancel()
-	l, err := n.openConn(ctx, to, protoGossip, Direct, Relayed)
+	opened, err := n.openConn(ctx, to, protoGossip, Direct, Relayed)
 	if err != nil {
 		return nil, fault.WrapKind("dial gossip", fault.Unreachable, err)
 	}
-	return n.openStream(l.tls, to)
+	return n.openStream(opened.tls, to)
 }
 
 // openStream is newStream for a stream that this side has dialled. It closes c after an error.

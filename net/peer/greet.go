@@ -46,12 +46,12 @@ func (c *conn) greet() {
 }
 
 func (c *conn) postGreeting(g greeting) {
-	o, err := c.net.encode(wire.Header{Type: wire.Notice, Kind: kindGreeting}, &g)
+	frame, err := c.net.encode(wire.Header{Type: wire.Notice, Kind: kindGreeting}, &g)
 	if err != nil {
 		c.close(err)
 		return
 	}
-	c.trySend(o) // a new connection has room for it
+	c.trySend(frame) // a new connection has room for it
 }
 
 // handleGreeting handles the notice kindGreeting. An error ends the connection.
@@ -66,9 +66,9 @@ func (c *conn) handleGreeting(g greeting) error {
 	}
 
 	c.net.mu.Lock()
-	all := slices.Collect(maps.Keys(c.net.conns))
+	conns := slices.Collect(maps.Keys(c.net.conns))
 	c.net.mu.Unlock()
-	for _, other := range all {
+	for _, other := range conns {
 		if other.peer == c.peer && other != c && other.approved.Load() { // the others get their own answers
 			other.close(err)
 		}

@@ -65,8 +65,8 @@ func (n *Net) link(to cluster.PeerID) *link {
 	if l == nil {
 		l = &link{}
 		l.control = connSlot{net: n, peer: to, link: l}
-		for _, p := range l.bulkSlots() {
-			*p = connSlot{net: n, peer: to, link: l, control: &l.control}
+		for _, slot := range l.bulkSlots() {
+			*slot = connSlot{net: n, peer: to, link: l, control: &l.control}
 		}
 		n.links[to] = l
 	}
@@ -106,7 +106,7 @@ func isCertDateError(err error) bool {
 }
 
 // ConnKindTo returns how a peer is reached, and the relay if there is one; 0 without a link.
-func (n *Net) ConnKindTo(to cluster.PeerID) (w ConnKind, relay cluster.PeerID) {
+func (n *Net) ConnKindTo(to cluster.PeerID) (kind ConnKind, relay cluster.PeerID) {
 	l := n.findLink(to)
 	if l == nil {
 		return 0, relay
@@ -115,7 +115,7 @@ func (n *Net) ConnKindTo(to cluster.PeerID) (w ConnKind, relay cluster.PeerID) {
 }
 
 // connKind is Net.ConnKindTo for the connection of one slot.
-func (s *connSlot) connKind() (w ConnKind, relay cluster.PeerID) {
+func (s *connSlot) connKind() (kind ConnKind, relay cluster.PeerID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.conn == nil || s.conn.ctx.Err() != nil {
@@ -133,8 +133,8 @@ func (n *Net) BrokeWithin(to cluster.PeerID, within time.Duration) bool {
 
 // IsRelayed reports whether a peer is reached by way of a third one.
 func (n *Net) IsRelayed(to cluster.PeerID) bool {
-	w, _ := n.ConnKindTo(to)
-	return w == Relayed
+	kind, _ := n.ConnKindTo(to)
+	return kind == Relayed
 }
 
 // IsExternal reports whether a peer is reached over a network, and not by loopback. Before the first connection, its
@@ -158,15 +158,15 @@ func isLoopback(c net.Conn) bool {
 // Links returns the state of every link that was ever needed, by id.
 func (n *Net) Links() []LinkState {
 	n.mu.Lock()
-	all := slices.Collect(maps.Values(n.links))
+	links := slices.Collect(maps.Values(n.links))
 	n.mu.Unlock()
-	states := make([]LinkState, 0, len(all))
-	for _, l := range all {
-		p := &l.control
-		p.mu.Lock()
-		s := LinkState{Peer: p.peer, RTT: time.Duration(l.rtt.Load()), Fails: p.failures, Err: p.lastErr}
-		s.Up = p.conn != nil && p.conn.ctx.Err() == nil
-		p.mu.Unlock()
+	states := make([]LinkState, 0, len(links))
+	for _, l := range links {
+		slot := &l.control
+		slot.mu.Lock()
+		s := LinkState{Peer: slot.peer, RTT: time.Duration(l.rtt.Load()), Fails: slot.failures, Err: slot.lastErr}
+		s.Up = slot.conn != nil && slot.conn.ctx.Err() == nil
+		slot.mu.Unlock()
 		s.Refused = !s.Up && isCertRefused(s.Err)
 		s.BadCertDates = !s.Up && isCertDateError(s.Err)
 		states = append(states, s)
@@ -402,8 +402,8 @@ func (s *connSlot) handleConnEnd(c *conn) {
 	s.mu.Unlock()
 
 	// The pings of the control connection stand for the bulk connections, so these end too.
-	for _, q := range s.link.bulkSlots() {
-		q.closeConn(context.Cause(c.ctx))
+	for _, slot := range s.link.bulkSlots() {
+		slot.closeConn(context.Cause(c.ctx))
 	}
 	if s.control == nil {
 		s.net.closeRetiredConns(s.peer)
@@ -437,22 +437,22 @@ func (s *connSlot) handshake(ctx context.Context) (*conn, error) {
 		var cancel context.CancelFunc
 		ctx, cancel = s.control.untilSilent(ctx)
 		defer cancel()
-		way, _ := s.control.connKind()
+		kind, _ := s.control.connKind()
 		proto = protoBulk
-		worst = max(way, Inbound)
-		if way == Relayed { // pings through a relay would not notice the death of a direct connection
+		worst = max(kind, Inbound)
+		if kind == Relayed { // pings through a relay would not notice the death of a direct connection
 			best = Relayed
 		}
 	}
 
-	l, err := s.net.openConn(ctx, s.peer, proto, best, worst)
+	opened, err := s.net.openConn(ctx, s.peer, proto, best, worst)
 	if err != nil {
 		return nil, err
 	}
 
-	c := newConn(s.net, l.tls, l.wire, s.peer, s.control != nil, true)
-	c.kind = l.kind
-	c.relay = l.relay
+	c := newConn(s.net, opened.tls, opened.wire, s.peer, s.control != nil, true)
+	c.kind = opened.kind
+	c.relay = opened.relay
 	c.link = s.link
 	c.wire.relayed = c.kind == Relayed
 	if c.bulk {
@@ -463,7 +463,7 @@ func (s *connSlot) handshake(ctx context.Context) (*conn, error) {
 
 	c.greet() // before watchConns can ping
 	if !s.net.addConn(c) {
-		l.raw().Close()
+		opened.raw().Close()
 		return nil, fault.New("dial", fault.Closed, "transport stopped")
 	}
 	return c, nil

@@ -46,41 +46,41 @@ type flowSample struct {
 // watchFlow is called at each tick. It sends a receipt if bytes have arrived, and reports progress to the calls. Small
 // frames do not count on a control connection, which always has some.
 func (c *conn) watchFlow() {
-	f := &c.flow
+	flow := &c.flow
 	received := c.wire.received.Load()
 	frame := c.readingSince.Load()
-	same := frame != 0 && frame == f.frame
+	same := frame != 0 && frame == flow.frame
 	// The parts of a large put follow each other without a gap, and count as one frame.
-	parts := c.bulk && frame != 0 && f.frame != 0 && received-f.received < crawlBytes
+	parts := c.bulk && frame != 0 && flow.frame != 0 && received-flow.received < crawlBytes
 	if !same && !parts {
-		f.ticks = 0
+		flow.ticks = 0
 	}
 
-	if received-f.received >= arrivingBytes && (c.bulk || same) {
+	if received-flow.received >= arrivingBytes && (c.bulk || same) {
 		id := uint64(idArriving)
-		f.ticks++
-		if f.ticks >= crawlTicks {
+		flow.ticks++
+		if flow.ticks >= crawlTicks {
 			id = idCrawling
 		}
 		c.recordFlow(id)
 		c.sendReceipt(id)
 	}
 
-	if !c.bulk && received-f.received >= streamBytes {
+	if !c.bulk && received-flow.received >= streamBytes {
 		c.wire.counters.streamed.Store(c.net.clock())
 	}
-	f.received = received
-	f.frame = frame
+	flow.received = received
+	flow.frame = frame
 	if c.pingIsQueued() {
 		c.net.pingQueuedAt.Store(c.net.clock())
 	}
 
 	moved := c.lastMoved()
-	if moved == f.moved {
+	if moved == flow.moved {
 		return
 	}
 
-	f.moved = moved
+	flow.moved = moved
 	var waiting []context.Context
 	c.mu.Lock()
 	for _, call := range c.calls {
@@ -133,8 +133,8 @@ func (c *conn) sendReceipt(id uint64) {
 	if len(c.out) > outFrames/4 {
 		return
 	}
-	if o, err := c.net.encode(wire.Header{Type: wire.Notice, Kind: kindBusy, ID: id}, nil); err == nil {
-		c.trySend(o)
+	if frame, err := c.net.encode(wire.Header{Type: wire.Notice, Kind: kindBusy, ID: id}, nil); err == nil {
+		c.trySend(frame)
 	}
 }
 
@@ -180,8 +180,8 @@ func (n *Net) IsLoaded(id cluster.PeerID) bool {
 	if l == nil || !l.isLoaded() {
 		return false
 	}
-	way, _ := l.control.connKind()
-	return way != 0
+	kind, _ := l.control.connKind()
+	return kind != 0
 }
 
 // IsStreaming reports whether a peer has just sent many bytes of messages, so that its next ones may wait behind
@@ -203,9 +203,9 @@ func (n *Net) effectiveDelay(delay time.Duration) time.Duration {
 func (n *Net) TransferCount() uint64 { return n.transfers.Load() }
 
 // FetchedBytes returns how many bytes of answers have arrived on bulk connections, from one peer and from all.
-func (n *Net) FetchedBytes(id cluster.PeerID) (own, all uint64) {
+func (n *Net) FetchedBytes(id cluster.PeerID) (fromPeer, total uint64) {
 	if l := n.findLink(id); l != nil {
-		own = l.fetched.Load()
+		fromPeer = l.fetched.Load()
 	}
-	return own, n.fetched.Load()
+	return fromPeer, n.fetched.Load()
 }

@@ -44,7 +44,7 @@ type Net struct {
 
 	// Set before Run, only read afterwards.
 	routes       []handlerRoute
-	promptRoutes []handlerRoute
+	inlineRoutes []handlerRoute
 	onJoin       func(context.Context, *tls.Conn)
 	onGossip     func(net.Conn, cluster.PeerID)
 	onPacket     func(cluster.PeerID, []byte)
@@ -53,9 +53,9 @@ type Net struct {
 	onOtherEpoch func(greeting []byte) (answer []byte)
 
 	otherEpochs otherEpochPeers
-	paths       connKindCache
+	lastKinds   connKindCache
 	tickets     ticketTable
-	traffic     relayTable
+	relays      relayTable
 	counters    counterTable
 	pauses      latency.DelayEstimator // of this process
 	server      *tls.Config
@@ -91,8 +91,8 @@ type Net struct {
 var _ Transport = (*Net)(nil)
 
 type handlerRoute struct {
-	lo, hi wire.Kind
-	h      Handler
+	lo, hi  wire.Kind
+	handler Handler
 }
 
 // New returns a Net that is not yet listening.
@@ -132,11 +132,11 @@ func (n *Net) Serve(lo, hi wire.Kind, h Handler) {
 // HandleInline makes the goroutine that reads notices of kinds lo..hi also handle them. Their handlers must take only
 // microseconds, because the connection is not read meanwhile. Call it before Run.
 func (n *Net) HandleInline(lo, hi wire.Kind) {
-	n.promptRoutes = append(n.promptRoutes, handlerRoute{lo: lo, hi: hi})
+	n.inlineRoutes = append(n.inlineRoutes, handlerRoute{lo: lo, hi: hi})
 }
 
 func (n *Net) isInline(k wire.Kind) bool {
-	return slices.ContainsFunc(n.promptRoutes, func(r handlerRoute) bool { return r.lo <= k && k <= r.hi })
+	return slices.ContainsFunc(n.inlineRoutes, func(r handlerRoute) bool { return r.lo <= k && k <= r.hi })
 }
 
 // OnJoin passes the connections of peers that want to become members to f, which may use them until it returns or ctx
@@ -244,7 +244,7 @@ func (n *Net) runContext() (context.Context, error) {
 func (n *Net) handler(k wire.Kind) Handler {
 	for _, r := range n.routes {
 		if r.lo <= k && k <= r.hi {
-			return r.h
+			return r.handler
 		}
 	}
 	return nil
@@ -271,7 +271,7 @@ func (n *Net) Recheck() {
 		}
 	}
 
-	n.traffic.recheck(n.opts.Allowed)
+	n.relays.recheck(n.opts.Allowed)
 	n.counters.recheck(n.opts.Allowed)
 }
 

@@ -21,7 +21,7 @@ func (n *Net) OnPacket(f func(from cluster.PeerID, packet []byte)) { n.onPacket 
 // SendPacket sends a gossip packet over the link to a peer that this one cannot dial. The packet may be lost. For other
 // peers it does nothing and returns false: UDP reaches them.
 func (n *Net) SendPacket(to cluster.PeerID, b []byte) bool {
-	if to == n.self || n.paths.lastKind(to) <= Direct {
+	if to == n.self || n.lastKinds.lastKind(to) <= Direct {
 		return false
 	}
 	p := gossipPacket(b)

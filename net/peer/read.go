@@ -63,13 +63,13 @@ func (c *conn) readAnswer(frames *wire.FrameReader, h wire.Header) error {
 		return err
 	}
 
-	a := callResult{kind: h.Kind, body: body}
+	result := callResult{kind: h.Kind, body: body}
 	if h.Type == wire.Failure {
-		var f wire.ErrorReply
-		if err := f.Decode(body.Fields); err != nil {
+		var failure wire.ErrorReply
+		if err := failure.Decode(body.Fields); err != nil {
 			return err
 		}
-		a.err = f.Err
+		result.err = failure.Err
 	}
 
 	if h.Kind == kindPing {
@@ -85,7 +85,7 @@ func (c *conn) readAnswer(frames *wire.FrameReader, h wire.Header) error {
 	delete(c.calls, h.ID)
 	c.mu.Unlock()
 	if ok {
-		call.done <- a // never blocks: it has room for one answer and gets only one
+		call.done <- result // never blocks: it has room for one answer and gets only one
 	}
 	return nil
 }
@@ -129,24 +129,24 @@ func (c *conn) readNotice(frames *wire.FrameReader, h wire.Header) error {
 
 // dispatchNotice handles a notice at once if its kind is handled inline and no other notice waits. Otherwise it queues
 // the notice, or drops it when the queue is full.
-func (c *conn) dispatchNotice(n receivedNotice) {
+func (c *conn) dispatchNotice(notice receivedNotice) {
 	// Handling it here while others wait would change the order of the sender's notices.
-	if c.net.isInline(n.kind) && c.unhandled.Load() == 0 && c.prevNoticesHandled() {
-		c.net.handleNotice(c.ctx, c.peer, n)
+	if c.net.isInline(notice.kind) && c.unhandled.Load() == 0 && c.prevNoticesHandled() {
+		c.net.handleNotice(c.ctx, c.peer, notice)
 		return
 	}
-	if !c.noticeRoom.TryAcquire(n.bytes()) {
-		c.net.opts.Log.Debug("notice dropped", "peer", c.peer.Short(), "kind", n.kind)
+	if !c.noticeRoom.TryAcquire(notice.bytes()) {
+		c.net.opts.Log.Debug("notice dropped", "peer", c.peer.Short(), "kind", notice.kind)
 		return
 	}
 
 	c.unhandled.Add(1)
 	select {
-	case c.notices <- n:
+	case c.notices <- notice:
 	default:
 		c.unhandled.Add(-1)
-		c.noticeRoom.Release(n.bytes())
-		c.net.opts.Log.Debug("notice dropped", "peer", c.peer.Short(), "kind", n.kind)
+		c.noticeRoom.Release(notice.bytes())
+		c.net.opts.Log.Debug("notice dropped", "peer", c.peer.Short(), "kind", notice.kind)
 	}
 }
 
@@ -164,10 +164,10 @@ func (c *conn) handleNotices() {
 		select {
 		case <-c.ctx.Done():
 			return
-		case n := <-c.notices:
-			c.net.handleNotice(c.ctx, c.peer, n)
+		case notice := <-c.notices:
+			c.net.handleNotice(c.ctx, c.peer, notice)
 			c.unhandled.Add(-1)
-			c.noticeRoom.Release(n.bytes())
+			c.noticeRoom.Release(notice.bytes())
 		}
 	}
 }
@@ -200,16 +200,16 @@ func (c *conn) readRequest(frames *wire.FrameReader, h wire.Header) error {
 
 // answerPing answers a ping. One answer may wait for room without the reader, which has receipts to read meanwhile.
 func (c *conn) answerPing(id uint64) error {
-	o, err := c.net.encode(wire.Header{Type: wire.Reply, Kind: kindPing, ID: id}, nil)
-	if err != nil || c.trySend(o) {
+	pong, err := c.net.encode(wire.Header{Type: wire.Reply, Kind: kindPing, ID: id}, nil)
+	if err != nil || c.trySend(pong) {
 		return err
 	}
 	if c.pongWaits.Swap(true) {
-		return c.enqueue(c.ctx, o)
+		return c.enqueue(c.ctx, pong)
 	}
 	c.net.spawn(func() {
 		defer c.pongWaits.Store(false)
-		_ = c.enqueue(c.ctx, o) // fails only with the connection
+		_ = c.enqueue(c.ctx, pong) // fails only with the connection
 	})
 	return nil
 }
@@ -252,8 +252,8 @@ func (c *conn) acquireHandlerSlot(bytes int64) error {
 			c.readingSince.Store(c.net.clock())
 			return err
 		case <-tick.C:
-			if o, err := c.net.encode(wire.Header{Type: wire.Notice, Kind: kindBusy}, nil); err == nil {
-				c.tryEnqueue(o)
+			if frame, err := c.net.encode(wire.Header{Type: wire.Notice, Kind: kindBusy}, nil); err == nil {
+				c.tryEnqueue(frame)
 			}
 		}
 	}
@@ -279,9 +279,9 @@ func (c *conn) serveRequest(h wire.Header, body wire.Body, bytes int64) {
 	delete(c.serving, h.ID)
 	c.mu.Unlock()
 
-	o, err := c.net.encodeAnswer(h, reply, err)
+	answer, err := c.net.encodeAnswer(h, reply, err)
 	if err == nil {
-		err = c.send(c.ctx, o)
+		err = c.send(c.ctx, answer)
 	}
 	if err != nil && c.ctx.Err() == nil {
 		c.close(err)
@@ -295,10 +295,10 @@ func (n *Net) encodeAnswer(h wire.Header, reply wire.Message, err error) (*outgo
 		if reply != nil {
 			kind = reply.Kind()
 		}
-		var o *outgoingFrame
-		if o, err = n.encode(wire.Header{Type: wire.Reply, Kind: kind, ID: h.ID}, reply); err == nil {
-			o.lender, _ = reply.(wire.PayloadLender)
-			return o, nil
+		var frame *outgoingFrame
+		if frame, err = n.encode(wire.Header{Type: wire.Reply, Kind: kind, ID: h.ID}, reply); err == nil {
+			frame.lender, _ = reply.(wire.PayloadLender)
+			return frame, nil
 		}
 	}
 	return n.encode(wire.Header{Type: wire.Failure, Kind: h.Kind, ID: h.ID}, &wire.ErrorReply{For: h.Kind, Err: err})

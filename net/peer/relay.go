@@ -92,12 +92,12 @@ func (n *Net) dialViaRelay(ctx context.Context, to cluster.PeerID) (net.Conn, cl
 		if i == 0 && len(relays) > 1 { // a relay that hangs must leave time for the next
 			attemptCtx, cancel = context.WithTimeout(ctx, n.ScaleTimeout(answerTimeout))
 		}
-		raw, e := n.dialPass(attemptCtx, relay, to, Inbound)
+		raw, dialErr := n.dialPass(attemptCtx, relay, to, Inbound)
 		cancel()
-		if e == nil {
+		if dialErr == nil {
 			return raw, relay, nil
 		}
-		err = fault.New("relay", fault.Unreachable, "%s: %v", relay.Short(), e)
+		err = fault.New("relay", fault.Unreachable, "%s: %v", relay.Short(), dialErr)
 	}
 	return nil, cluster.PeerID{}, err
 }
@@ -130,13 +130,13 @@ func (n *Net) relaysTo(ctx context.Context, to cluster.PeerID) []cluster.PeerID 
 	var wg sync.WaitGroup
 	for i := range candidates {
 		wg.Go(func() {
-			var m relayAnswer
-			a := candidates[i].conn.roundTrip(ctx, &relayQuery{to}, deadline)
-			if a.err == nil {
-				a.err = a.body.DecodeInto(&m)
+			var answer relayAnswer
+			result := candidates[i].conn.roundTrip(ctx, &relayQuery{to}, deadline)
+			if result.err == nil {
+				result.err = result.body.DecodeInto(&answer)
 			}
-			candidates[i].rtt += m.rtt
-			if a.err != nil || !m.linked {
+			candidates[i].rtt += answer.rtt
+			if result.err != nil || !answer.linked {
 				candidates[i].conn = nil
 			}
 		})
@@ -153,15 +153,15 @@ func (n *Net) relaysTo(ctx context.Context, to cluster.PeerID) []cluster.PeerID 
 
 // dialPass returns a TCP connection that by serves itself, or passes on to another member. It reaches by without a
 // relay.
-func (n *Net) dialPass(ctx context.Context, by, to cluster.PeerID, worst ConnKind) (net.Conn, error) {
-	l, err := n.openConn(ctx, by, protoPass, Direct, worst)
+func (n *Net) dialPass(ctx context.Context, server, to cluster.PeerID, worst ConnKind) (net.Conn, error) {
+	opened, err := n.openConn(ctx, server, protoPass, Direct, worst)
 	if err != nil {
 		return nil, err
 	}
-	stop := context.AfterFunc(ctx, func() { l.raw().Close() })
+	stop := context.AfterFunc(ctx, func() { opened.raw().Close() })
 	answer := make([]byte, 1)
-	if _, err = l.tls.Write(to[:]); err == nil {
-		_, err = io.ReadFull(l.tls, answer)
+	if _, err = opened.tls.Write(to[:]); err == nil {
+		_, err = io.ReadFull(opened.tls, answer)
 	}
 
 	// ctx has ended and closed the connection, whatever the answer was.
@@ -170,13 +170,13 @@ func (n *Net) dialPass(ctx context.Context, by, to cluster.PeerID, worst ConnKin
 	}
 
 	if err == nil && answer[0] != passAccepted {
-		err = fault.New("pass", fault.Unreachable, "%s cannot reach %s", by.Short(), to.Short())
+		err = fault.New("pass", fault.Unreachable, "%s cannot reach %s", server.Short(), to.Short())
 	}
 	if err != nil {
-		l.raw().Close()
+		opened.raw().Close()
 		return nil, err
 	}
-	return l.raw(), nil
+	return opened.raw(), nil
 }
 
 // Answers to a request for protoPass.
@@ -186,14 +186,14 @@ const (
 )
 
 // servePass serves a connection for protoPass that another member has opened.
-func (n *Net) servePass(ctx context.Context, c *tls.Conn, s *unidentifiedConn, from cluster.PeerID) {
+func (n *Net) servePass(ctx context.Context, c *tls.Conn, pending *unidentifiedConn, from cluster.PeerID) {
 	var to cluster.PeerID
 	c.SetDeadline(time.Now().Add(n.ScaleTimeout(n.opts.Handshake)))
 	_, err := io.ReadFull(c, to[:])
 	if err == nil && to == n.self {
 		if _, err = c.Write([]byte{passAccepted}); err == nil {
 			c.SetDeadline(time.Time{})
-			inner := &unidentifiedConn{conn: s.conn, host: s.host, number: s.number, via: from}
+			inner := &unidentifiedConn{conn: pending.conn, host: pending.host, number: pending.number, via: from}
 			n.trackUnidentified(inner)
 			n.serveAccepted(ctx, inner)
 			return
@@ -201,25 +201,25 @@ func (n *Net) servePass(ctx context.Context, c *tls.Conn, s *unidentifiedConn, f
 	}
 
 	if err == nil {
-		err = n.relayConn(ctx, c, s.conn, from, to)
+		err = n.relayConn(ctx, c, pending.conn, from, to)
 	}
 	if err != nil {
 		n.opts.Log.Debug("nothing relayed", "from", from.Short(), "to", to.Short(), "err", err)
 	}
-	s.conn.Close()
+	pending.conn.Close()
 }
 
 // relayConn connects from, at the other end of c, with another member until one of them ends the connection.
 func (n *Net) relayConn(ctx context.Context, c *tls.Conn, raw net.Conn, from, to cluster.PeerID) error {
-	t := n.traffic.register(from, to, raw)
-	defer t.unregister()
+	relayed := n.relays.register(from, to, raw)
+	defer relayed.unregister()
 	target, err := n.dialRelayTarget(ctx, to)
 	if err != nil {
 		c.Write([]byte{passRefused})
 		return err
 	}
 	defer target.Close()
-	if !t.addEnd(target) {
+	if !relayed.addEnd(target) {
 		return fault.New("relay", fault.Busy, "too many connections")
 	}
 
@@ -229,10 +229,10 @@ func (n *Net) relayConn(ctx context.Context, c *tls.Conn, raw net.Conn, from, to
 	c.SetDeadline(time.Time{})
 	n.opts.Log.Debug("relaying", "from", from.Short(), "to", to.Short())
 
-	defer context.AfterFunc(ctx, t.closeEnds)()
+	defer context.AfterFunc(ctx, relayed.closeEnds)()
 	var wg sync.WaitGroup
-	wg.Go(func() { t.copy(target, raw) })
-	wg.Go(func() { t.copy(raw, target) })
+	wg.Go(func() { relayed.copy(target, raw) })
+	wg.Go(func() { relayed.copy(raw, target) })
 	wg.Wait()
 	return nil
 }

@@ -13,14 +13,14 @@ func (n *Net) callSelf(ctx context.Context, req wire.Message) callResult {
 	if _, err := n.runContext(); err != nil {
 		return callResult{err: err}
 	}
-	o, err := n.encode(wire.Header{Type: wire.Request, Kind: req.Kind()}, req)
+	frame, err := n.encode(wire.Header{Type: wire.Request, Kind: req.Kind()}, req)
 	if err != nil {
 		return callResult{err: err}
 	}
 
-	r := o.asReceived(req.Kind())
+	received := frame.asReceived(req.Kind())
 	done := make(chan callResult, 1)
-	if !n.spawn(func() { done <- n.serveSelfCall(ctx, r) }) {
+	if !n.spawn(func() { done <- n.serveSelfCall(ctx, received) }) {
 		_, err := n.runContext()
 		return callResult{err: err}
 	}
@@ -33,7 +33,7 @@ func (n *Net) callSelf(ctx context.Context, req wire.Message) callResult {
 }
 
 // serveSelfCall is serveRequest for a call to self.
-func (n *Net) serveSelfCall(ctx context.Context, r receivedNotice) callResult {
+func (n *Net) serveSelfCall(ctx context.Context, req receivedNotice) callResult {
 	runCtx, err := n.runContext()
 	if err != nil {
 		return callResult{err: err}
@@ -43,38 +43,38 @@ func (n *Net) serveSelfCall(ctx context.Context, r receivedNotice) callResult {
 	stop := context.AfterFunc(runCtx, cancel)
 	defer stop()
 
-	reply, err := n.handle(ctx, n.self, r)
-	o, err := n.encodeAnswer(wire.Header{Kind: r.kind}, reply, err)
+	reply, err := n.handle(ctx, n.self, req)
+	answer, err := n.encodeAnswer(wire.Header{Kind: req.kind}, reply, err)
 	if err != nil {
 		return callResult{err: err}
 	}
 
-	if o.header.Type == wire.Failure {
-		var f wire.ErrorReply
-		if err := f.Decode(o.frame[wire.HeaderBytes:]); err != nil {
+	if answer.header.Type == wire.Failure {
+		var failure wire.ErrorReply
+		if err := failure.Decode(answer.encoded[wire.HeaderBytes:]); err != nil {
 			return callResult{err: err}
 		}
-		return callResult{err: f.Err}
+		return callResult{err: failure.Err}
 	}
-	a := o.asReceived(o.header.Kind)
-	return callResult{kind: a.kind, body: a.body}
+	received := answer.asReceived(answer.header.Kind)
+	return callResult{kind: received.kind, body: received.body}
 }
 
 // asReceived returns the message as another peer would receive it, with a copy of the payload.
 func (o *outgoingFrame) asReceived(kind wire.Kind) receivedNotice {
 	return receivedNotice{kind: kind,
-		body: wire.Body{Fields: o.frame[wire.HeaderBytes:], Payload: bytes.Join(o.payload, nil)}}
+		body: wire.Body{Fields: o.encoded[wire.HeaderBytes:], Payload: bytes.Join(o.payload, nil)}}
 }
 
 // sendSelf queues a notice to self, or drops it when the queue is full.
 func (n *Net) sendSelf(h wire.Header, m wire.Message) {
-	o, err := n.encode(h, m)
+	frame, err := n.encode(h, m)
 	if err != nil {
 		n.opts.Log.Error("notice dropped", "err", err)
 		return
 	}
 	select {
-	case n.toSelf <- o.asReceived(h.Kind):
+	case n.toSelf <- frame.asReceived(h.Kind):
 	default:
 		n.opts.Log.Debug("notice dropped", "kind", h.Kind)
 	}

@@ -55,20 +55,20 @@ func pairOf(a, b cluster.PeerID) [2]cluster.PeerID {
 
 // register registers a connection between two peers, and closes an older one if there are too many.
 func (t *relayTable) register(a, b cluster.PeerID, end net.Conn) *relayedConn {
-	p := &relayedConn{table: t, pair: pairOf(a, b), ends: []net.Conn{end}}
+	conn := &relayedConn{table: t, pair: pairOf(a, b), ends: []net.Conn{end}}
 	t.mu.Lock()
 	if t.pairs == nil {
 		t.pairs = map[[2]cluster.PeerID]*atomic.Uint64{}
 	}
-	if t.pairs[p.pair] == nil {
-		t.pairs[p.pair] = new(atomic.Uint64)
+	if t.pairs[conn.pair] == nil {
+		t.pairs[conn.pair] = new(atomic.Uint64)
 	}
-	p.bytes = t.pairs[p.pair]
-	t.conns = append(t.conns, p)
+	conn.bytes = t.pairs[conn.pair]
+	t.conns = append(t.conns, conn)
 
 	var evicted *relayedConn
-	if t.count(p.pair) > relayPerPairMax {
-		evicted = t.conns[slices.IndexFunc(t.conns, func(o *relayedConn) bool { return o.pair == p.pair })]
+	if t.count(conn.pair) > relayPerPairMax {
+		evicted = t.conns[slices.IndexFunc(t.conns, func(o *relayedConn) bool { return o.pair == conn.pair })]
 	} else if len(t.conns) > relayConnsMax {
 		evicted = t.conns[0]
 	}
@@ -77,7 +77,7 @@ func (t *relayTable) register(a, b cluster.PeerID, end net.Conn) *relayedConn {
 	if evicted != nil {
 		evicted.closeEnds()
 	}
-	return p
+	return conn
 }
 
 func (t *relayTable) count(pair [2]cluster.PeerID) (n int) { // with mu held
@@ -103,22 +103,22 @@ func (t *relayTable) recheck(allowed func(cluster.PeerID) bool) {
 
 // Relays returns the relayed traffic for each pair of peers. It leaves out pairs that it has never connected.
 func (n *Net) Relays() []RelayStats {
-	t := &n.traffic
+	t := &n.relays
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	all := make([]RelayStats, 0, len(t.pairs))
+	stats := make([]RelayStats, 0, len(t.pairs))
 	for pair, bytes := range t.pairs {
 		if sum := bytes.Load(); sum > 0 {
-			all = append(all, RelayStats{A: pair[0], B: pair[1], Conns: t.count(pair), Bytes: sum})
+			stats = append(stats, RelayStats{A: pair[0], B: pair[1], Conns: t.count(pair), Bytes: sum})
 		}
 	}
-	slices.SortFunc(all, func(x, y RelayStats) int {
+	slices.SortFunc(stats, func(x, y RelayStats) int {
 		if c := x.A.Compare(y.A); c != 0 {
 			return c
 		}
 		return x.B.Compare(y.B)
 	})
-	return all
+	return stats
 }
 
 // addEnd adds the second end. It returns false if the connection was closed meanwhile.

@@ -81,10 +81,11 @@ func (n *Net) TrafficStats() []TrafficStats {
 	n.counters.mu.Lock()
 	defer n.counters.mu.Unlock()
 	out := make([]TrafficStats, 0, len(n.counters.byPeer))
-	for id, t := range n.counters.byPeer {
+	for id, counters := range n.counters.byPeer {
 		out = append(out, TrafficStats{
-			Peer: id, Sent: t.sent.Load(), Received: t.received.Load(), Relayed: t.relayed.Load(),
-			Reconnects: max(t.opened.Load(), 1) - 1, Blocks: t.blocks.Stats(), Unanswered: t.unanswered.Load(),
+			Peer: id, Sent: counters.sent.Load(), Received: counters.received.Load(), Relayed: counters.relayed.Load(),
+			Reconnects: max(counters.opened.Load(), 1) - 1, Blocks: counters.blocks.Stats(),
+			Unanswered: counters.unanswered.Load(),
 		})
 	}
 	slices.SortFunc(out, func(a, b TrafficStats) int { return a.Peer.Compare(b.Peer) })

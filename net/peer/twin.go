@@ -28,15 +28,15 @@ func (n *Net) FindTwin(ctx context.Context, addrs []string) string {
 	}
 
 	deadline := time.Now().Add(twinTimeout)
-	_, at, _ := addr.First(ctx, addrs, func(ctx context.Context, at string) (none struct{}, err error) {
-		short, cancel := context.WithDeadline(ctx, deadline)
+	_, address, _ := addr.First(ctx, addrs, func(ctx context.Context, at string) (none struct{}, err error) {
+		dialCtx, cancel := context.WithDeadline(ctx, deadline)
 		defer cancel()
-		raw, err := n.opts.Network.Dial(short, at)
+		raw, err := n.opts.Network.Dial(dialCtx, at)
 		if err != nil {
 			return none, err
 		}
 		defer raw.Close()
 		return none, tls.Client(raw, config).HandshakeContext(ctx)
 	}, func(struct{}) {})
-	return at
+	return address
 }

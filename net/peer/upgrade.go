@@ -60,8 +60,8 @@ func (s *connSlot) upgradeWhenPossible(ctx context.Context, c *conn) {
 		c.holdCalls(c.scaleTimeout(s.net.opts.Quiet / 4)) // far less than a lease
 	}
 
-	for _, q := range s.link.bulkSlots() {
-		q.retire(c.kind)
+	for _, slot := range s.link.bulkSlots() {
+		slot.retire(c.kind)
 	}
 
 	// This starts the dial of the new control connection.
@@ -93,11 +93,11 @@ func (s *connSlot) isReachable(ctx context.Context, worst ConnKind) bool {
 	return true
 }
 
-func (l *link) bulkSlots() (all []*connSlot) {
+func (l *link) bulkSlots() (slots []*connSlot) {
 	for i := range l.bulk {
-		all = append(all, &l.bulk[i])
+		slots = append(slots, &l.bulk[i])
 	}
-	return append(all, &l.express)
+	return append(slots, &l.express)
 }
 
 // closeWhenIdle makes the connection close at the first moment without a call. It needs no time limit: each call has
@@ -112,13 +112,13 @@ func (c *conn) closeWhenIdle(cause error) {
 // covers them any more, so their calls would wait for Options.FrameTime.
 func (n *Net) closeRetiredConns(id cluster.PeerID) {
 	n.mu.Lock()
-	all := slices.Collect(maps.Keys(n.conns))
+	conns := slices.Collect(maps.Keys(n.conns))
 	n.mu.Unlock()
-	for _, c := range all {
+	for _, c := range conns {
 		c.mu.Lock()
-		leaving := c.retireCause != nil
+		retired := c.retireCause != nil
 		c.mu.Unlock()
-		if leaving && c.bulk && (c.peer == id || c.relay == id) {
+		if retired && c.bulk && (c.peer == id || c.relay == id) {
 			c.close(errStranded)
 		}
 	}

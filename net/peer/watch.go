@@ -90,19 +90,19 @@ func (n *Net) IsSilent(id cluster.PeerID) bool {
 		return false
 	}
 
-	p := &l.control
-	p.mu.Lock()
-	c := p.conn
-	fails := p.failures
+	slot := &l.control
+	slot.mu.Lock()
+	c := slot.conn
+	fails := slot.failures
 	now := n.clock()
-	slow := p.dialDone != nil &&
-		time.Duration(now-p.dialStartedAt) > latency.ScaleTimeout(n.opts.Quiet, n.effectiveDelay(l.delay()))
-	p.mu.Unlock()
+	slow := slot.dialDone != nil &&
+		time.Duration(now-slot.dialStartedAt) > latency.ScaleTimeout(n.opts.Quiet, n.effectiveDelay(l.delay()))
+	slot.mu.Unlock()
 	// This process was stopped, not the peer.
 	stopped := time.Duration(now-n.checkedAt.Load()) > n.opts.Quiet/2+n.opts.Ping
 
 	if c == nil || c.ctx.Err() != nil {
-		p.peek() // dial again, or the peer would count as silent until the next call
+		slot.peek() // dial again, or the peer would count as silent until the next call
 		return fails > 0 || (slow && !stopped)
 	}
 	if stopped {
@@ -135,8 +135,8 @@ func (c *conn) ping() {
 	}
 	c.lastPingAt.Store(now)
 	c.pings.Add(1)
-	if o, err := c.net.encode(wire.Header{Type: wire.Request, Kind: kindPing}, nil); err == nil {
-		c.trySend(o) // a ping that does not fit into the queue counts as unanswered
+	if frame, err := c.net.encode(wire.Header{Type: wire.Request, Kind: kindPing}, nil); err == nil {
+		c.trySend(frame) // a ping that does not fit into the queue counts as unanswered
 	}
 }
 

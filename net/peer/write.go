@@ -14,7 +14,7 @@ import (
 // outgoingFrame is one frame to be sent on a connection.
 type outgoingFrame struct {
 	header  wire.Header
-	frame   []byte // header and fields
+	encoded []byte // header and fields
 	payload [][]byte
 	bytes   int64
 	state   atomic.Int32
@@ -36,56 +36,56 @@ func (n *Net) encode(h wire.Header, m wire.Message) (*outgoingFrame, error) {
 
 // encodeAfter appends a frame to those in before, which must have no payload or be nil.
 func (n *Net) encodeAfter(before *outgoingFrame, h wire.Header, m wire.Message) (*outgoingFrame, error) {
-	o := before
-	if o == nil {
-		o = &outgoingFrame{header: h, frame: make([]byte, 0, 192)}
+	out := before
+	if out == nil {
+		out = &outgoingFrame{header: h, encoded: make([]byte, 0, 192)}
 	}
-	frame, payload, err := wire.Encode(o.frame, h, m, n.opts.Limits.For(h.Type, h.Kind))
+	frame, payload, err := wire.Encode(out.encoded, h, m, n.opts.Limits.For(h.Type, h.Kind))
 	if err != nil {
 		return nil, err
 	}
-	o.frame = frame
-	o.payload = payload
-	o.bytes = int64(len(frame))
+	out.encoded = frame
+	out.payload = payload
+	out.bytes = int64(len(frame))
 	for _, p := range payload {
-		o.bytes += int64(len(p))
+		out.bytes += int64(len(p))
 	}
 	if len(payload) > 0 {
-		o.done = make(chan struct{})
+		out.done = make(chan struct{})
 	}
-	return o, nil
+	return out, nil
 }
 
 // send is trySend, but waits for room if necessary. It copies a small payload, because that costs less than waiting
 // until it is sent.
-func (c *conn) send(ctx context.Context, o *outgoingFrame) error {
-	if len(o.payload) > 0 && o.bytes <= promptMax {
-		o.frame = slices.Concat(append([][]byte{o.frame}, o.payload...)...)
-		o.payload = nil
-		o.done = nil
+func (c *conn) send(ctx context.Context, frame *outgoingFrame) error {
+	if len(frame.payload) > 0 && frame.bytes <= promptMax {
+		frame.encoded = slices.Concat(append([][]byte{frame.encoded}, frame.payload...)...)
+		frame.payload = nil
+		frame.done = nil
 	}
-	if c.trySend(o) {
+	if c.trySend(frame) {
 		return nil
 	}
-	return c.enqueue(ctx, o)
+	return c.enqueue(ctx, frame)
 }
 
-// enqueue passes o to the writer. It waits for room until ctx or the connection ends.
-func (c *conn) enqueue(ctx context.Context, o *outgoingFrame) error {
-	if c.outRoom.TryAcquire(o.bytes) || c.waitForRoom(ctx, o.bytes) {
+// enqueue passes frame to the writer. It waits for room until ctx or the connection ends.
+func (c *conn) enqueue(ctx context.Context, frame *outgoingFrame) error {
+	if c.outRoom.TryAcquire(frame.bytes) || c.waitForRoom(ctx, frame.bytes) {
 		select {
 		case <-c.ctx.Done():
 		default:
 			c.waiting.Add(1)
 			select {
-			case c.out <- o:
+			case c.out <- frame:
 				return nil
 			case <-c.ctx.Done():
 			case <-ctx.Done():
 			}
 			c.waiting.Add(-1)
 		}
-		c.outRoom.Release(o.bytes)
+		c.outRoom.Release(frame.bytes)
 	}
 	if c.ctx.Err() != nil {
 		return c.brokenCallError(context.Cause(c.ctx))
@@ -102,17 +102,17 @@ func (c *conn) waitForRoom(ctx context.Context, bytes int64) bool {
 }
 
 // tryEnqueue is enqueue without waiting. It reports whether there was room.
-func (c *conn) tryEnqueue(o *outgoingFrame) bool {
-	if c.ctx.Err() != nil || !c.outRoom.TryAcquire(o.bytes) {
+func (c *conn) tryEnqueue(frame *outgoingFrame) bool {
+	if c.ctx.Err() != nil || !c.outRoom.TryAcquire(frame.bytes) {
 		return false
 	}
 	c.waiting.Add(1)
 	select {
-	case c.out <- o:
+	case c.out <- frame:
 		return true
 	default:
 		c.waiting.Add(-1)
-		c.outRoom.Release(o.bytes)
+		c.outRoom.Release(frame.bytes)
 		return false
 	}
 }
@@ -120,20 +120,20 @@ func (c *conn) tryEnqueue(o *outgoingFrame) bool {
 // trySend is tryEnqueue, but writes a small frame itself if no frame waits before it, because a switch to the writer's
 // goroutine costs more than the write. It never waits: the writer sends the bytes that the system does not accept at
 // once.
-func (c *conn) trySend(o *outgoingFrame) bool {
-	if o.bytes > promptMax || len(o.payload) > 0 || !c.wire.canWriteNow() || c.waiting.Load() > 0 ||
+func (c *conn) trySend(frame *outgoingFrame) bool {
+	if frame.bytes > promptMax || len(frame.payload) > 0 || !c.wire.canWriteNow() || c.waiting.Load() > 0 ||
 		!c.writeMu.TryLock() {
-		return c.tryEnqueue(o)
+		return c.tryEnqueue(frame)
 	}
 	defer c.writeMu.Unlock()
 
 	// A frame may have been queued before the lock was taken, and must not be overtaken.
 	if c.waiting.Load() > 0 || c.ctx.Err() != nil {
-		return c.tryEnqueue(o)
+		return c.tryEnqueue(frame)
 	}
 
 	left, err := c.wire.withoutBlocking(func() error {
-		_, err := c.tls.Write(o.frame)
+		_, err := c.tls.Write(frame.encoded)
 		return err
 	})
 	if err != nil {
@@ -146,21 +146,21 @@ func (c *conn) trySend(o *outgoingFrame) bool {
 	return true
 }
 
-// reclaimPayload returns once o's payload is no longer read. If the writer is sending the payload, it waits for
+// reclaimPayload returns once frame's payload is no longer read. If the writer is sending the payload, it waits for
 // reclaimTime, and then makes it write the rest into memory. The connection stays, because other calls need it.
-func (c *conn) reclaimPayload(o *outgoingFrame) {
-	if o.done == nil || o.state.CompareAndSwap(frameQueued, frameAbandoned) {
+func (c *conn) reclaimPayload(frame *outgoingFrame) {
+	if frame.done == nil || frame.state.CompareAndSwap(frameQueued, frameAbandoned) {
 		return
 	}
 	timer := time.NewTimer(reclaimTime)
 	defer timer.Stop()
 	select {
-	case <-o.done:
+	case <-frame.done:
 		return
 	case <-timer.C:
 	}
-	c.wire.spillUntil(o.done)
-	<-o.done
+	c.wire.spillUntil(frame.done)
+	<-frame.done
 }
 
 // runWriter sends queued frames until the connection ends. It flushes when the queue is empty.
@@ -196,9 +196,9 @@ func (c *conn) writeLoop(w *bufio.Writer) error {
 	}
 
 	for {
-		var o *outgoingFrame
+		var frame *outgoingFrame
 		select {
-		case o = <-c.out:
+		case frame = <-c.out:
 		default:
 			// A yield lets other senders share the flush: a third more small calls a second.
 			runtime.Gosched()
@@ -212,7 +212,7 @@ func (c *conn) writeLoop(w *bufio.Writer) error {
 				c.writeMu.Unlock()
 			}
 			select {
-			case o = <-c.out:
+			case frame = <-c.out:
 			case <-c.ctx.Done():
 				return context.Cause(c.ctx)
 			}
@@ -224,15 +224,15 @@ func (c *conn) writeLoop(w *bufio.Writer) error {
 		}
 
 		// The caller has taken its payload back, so the frame is skipped.
-		if !o.state.CompareAndSwap(frameQueued, frameTaken) {
-			c.outRoom.Release(o.bytes)
+		if !frame.state.CompareAndSwap(frameQueued, frameTaken) {
+			c.outRoom.Release(frame.bytes)
 			continue
 		}
 
 		c.writingSince.Store(c.net.clock())
-		err := c.writeFrame(w, o)
-		c.releaseFrame(o)
-		if err == nil && o.done != nil && c.wire.endSpill() {
+		err := c.writeFrame(w, frame)
+		c.releaseFrame(frame)
+		if err == nil && frame.done != nil && c.wire.endSpill() {
 			err = c.wire.drain() // before the next frame, which could be spilled too
 		}
 		if err != nil {
@@ -241,11 +241,11 @@ func (c *conn) writeLoop(w *bufio.Writer) error {
 	}
 }
 
-func (c *conn) writeFrame(w *bufio.Writer, o *outgoingFrame) error {
-	if _, err := w.Write(o.frame); err != nil {
+func (c *conn) writeFrame(w *bufio.Writer, frame *outgoingFrame) error {
+	if _, err := w.Write(frame.encoded); err != nil {
 		return err
 	}
-	for _, p := range o.payload {
+	for _, p := range frame.payload {
 		if len(p) <= copyMax {
 			if _, err := w.Write(p); err != nil {
 				return err
@@ -266,13 +266,13 @@ func (c *conn) writeFrame(w *bufio.Writer, o *outgoingFrame) error {
 	return nil
 }
 
-// releaseFrame releases o's room and payload.
-func (c *conn) releaseFrame(o *outgoingFrame) {
-	c.outRoom.Release(o.bytes)
-	if o.done != nil {
-		close(o.done)
+// releaseFrame releases frame's room and payload.
+func (c *conn) releaseFrame(frame *outgoingFrame) {
+	c.outRoom.Release(frame.bytes)
+	if frame.done != nil {
+		close(frame.done)
 	}
-	if o.lender != nil {
-		o.lender.Sent()
+	if frame.lender != nil {
+		frame.lender.Sent()
 	}
 }

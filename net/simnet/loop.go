@@ -39,18 +39,18 @@ func NewRealTimeNet(seed uint64) *RealTimeNet {
 // Port returns a new transport for the peer. It replaces an earlier port of the same peer, which receives no more
 // messages.
 func (n *RealTimeNet) Port(id cluster.PeerID) *Endpoint {
-	p := &Endpoint{net: n, id: id, inbox: map[cluster.PeerID]chan queuedNotice{}, started: make(chan struct{})}
+	endpoint := &Endpoint{net: n, id: id, inbox: map[cluster.PeerID]chan queuedNotice{}, started: make(chan struct{})}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.ports[id] = p
-	return p
+	n.ports[id] = endpoint
+	return endpoint
 }
 
 // SetConditions changes how all links treat messages from now on.
-func (n *RealTimeNet) SetConditions(w LinkConditions) {
+func (n *RealTimeNet) SetConditions(conditions LinkConditions) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.conditions = w
+	n.conditions = conditions
 }
 
 // Cut drops every message from one peer to another, until Heal.
@@ -106,7 +106,7 @@ type handlerRoute struct {
 }
 
 type queuedNotice struct {
-	at   time.Time
+	due  time.Time
 	kind wire.Kind
 	body wire.Body
 }
@@ -182,8 +182,8 @@ func (e *Endpoint) handler(kind wire.Kind) peer.Handler {
 }
 
 // Send implements peer.Transport.
-func (e *Endpoint) Send(to cluster.PeerID, ms ...wire.Message) {
-	for _, m := range ms {
+func (e *Endpoint) Send(to cluster.PeerID, msgs ...wire.Message) {
+	for _, m := range msgs {
 		e.send(to, m)
 	}
 }
@@ -235,7 +235,7 @@ func (e *Endpoint) deliverNotices(ctx context.Context, from cluster.PeerID, queu
 		case <-ctx.Done():
 			return
 		case n := <-queue:
-			if !clock.Sleep(ctx, time.Until(n.at)) {
+			if !clock.Sleep(ctx, time.Until(n.due)) {
 				return
 			}
 			if handle := e.handler(n.kind); handle != nil {
@@ -270,20 +270,20 @@ func (e *Endpoint) Call(ctx context.Context, to cluster.PeerID, req, reply wire.
 	}
 	defer context.AfterFunc(runCtx, cancel)()
 
-	a := e.roundTrip(calling, to, req)
+	result := e.roundTrip(calling, to, req)
 	switch {
 	case ctx.Err() != nil:
 		return contextError(ctx)
 	case calling.Err() != nil: // this port was stopped
 		return unreachableError(to)
-	case a.err != nil:
-		return a.err
+	case result.err != nil:
+		return result.err
 	case reply == nil:
 		return nil
-	case a.kind != reply.Kind():
-		return fault.New(op, fault.Invalid, "answer of kind %v where %v was expected", a.kind, reply.Kind())
+	case result.kind != reply.Kind():
+		return fault.New(op, fault.Invalid, "answer of kind %v where %v was expected", result.kind, reply.Kind())
 	}
-	return a.body.DecodeInto(reply)
+	return result.body.DecodeInto(reply)
 }
 
 // roundTrip delivers a request and returns the answer.
@@ -316,13 +316,13 @@ func (e *Endpoint) roundTrip(ctx context.Context, to cluster.PeerID, req wire.Me
 	select {
 	case <-ctx.Done():
 		return callResult{err: ctx.Err()}
-	case a := <-answers:
+	case result := <-answers:
 		// The answer takes the way back, and may be lost although the request was handled.
 		if _, delay, ok = e.net.route(to, e.id); !ok || dst.runContext() == nil {
 			return callResult{err: unreachableError(to)}
 		}
 		clock.Sleep(ctx, delay)
-		return a
+		return result
 	}
 }
 

@@ -34,7 +34,7 @@ func NewVirtualNet(rng *rand.Rand) *VirtualNet {
 }
 
 // SetConditions sets how all links treat notices from now on.
-func (n *VirtualNet) SetConditions(w LinkConditions) { n.conditions = w }
+func (n *VirtualNet) SetConditions(conditions LinkConditions) { n.conditions = conditions }
 
 // Cut drops every notice from one peer to another, including those in flight, until Heal.
 func (n *VirtualNet) Cut(from, to cluster.PeerID) { n.links.cut[direction{from, to}] = true }

@@ -24,11 +24,11 @@ type LinkConditions struct {
 }
 
 // delay draws the delay of one message.
-func (w LinkConditions) delay(rng *rand.Rand) time.Duration {
-	if w.Max <= w.Min {
-		return w.Min
+func (c LinkConditions) delay(rng *rand.Rand) time.Duration {
+	if c.Max <= c.Min {
+		return c.Min
 	}
-	return w.Min + time.Duration(rng.Int64N(int64(w.Max-w.Min)))
+	return c.Min + time.Duration(rng.Int64N(int64(c.Max-c.Min)))
 }
 
 // direction is one direction of a link.

@@ -33,28 +33,28 @@ func AppendString(b []byte, s string) []byte { return append(AppendUint(b, uint6
 // Reader decodes the output of the Append functions. After the first failure all reads return zero values, and Err
 // and Done return that failure. A Reader never allocates more than the length of its input justifies.
 type Reader struct {
-	b   []byte
-	err error
+	unread []byte
+	err    error
 }
 
 // NewReader returns a Reader of b. Slices it returns alias b.
-func NewReader(b []byte) *Reader { return &Reader{b: b} }
+func NewReader(b []byte) *Reader { return &Reader{unread: b} }
 
 func (r *Reader) fail(problem string) {
 	if r.err == nil {
 		r.err = fault.New("decode", fault.Invalid, "%s", problem)
 	}
-	r.b = nil
+	r.unread = nil
 }
 
 // Uint reads an unsigned varint.
 func (r *Reader) Uint() uint64 {
-	v, n := binary.Uvarint(r.b)
+	v, n := binary.Uvarint(r.unread)
 	if n <= 0 {
 		r.fail("varint")
 		return 0
 	}
-	r.b = r.b[n:]
+	r.unread = r.unread[n:]
 	return v
 }
 
@@ -70,23 +70,23 @@ func (r *Reader) Uint32() uint32 {
 
 // Int reads a zig-zag varint.
 func (r *Reader) Int() int64 {
-	v, n := binary.Varint(r.b)
+	v, n := binary.Varint(r.unread)
 	if n <= 0 {
 		r.fail("varint")
 		return 0
 	}
-	r.b = r.b[n:]
+	r.unread = r.unread[n:]
 	return v
 }
 
 // Byte reads one byte.
 func (r *Reader) Byte() byte {
-	if len(r.b) == 0 {
+	if len(r.unread) == 0 {
 		r.fail("short")
 		return 0
 	}
-	v := r.b[0]
-	r.b = r.b[1:]
+	v := r.unread[0]
+	r.unread = r.unread[1:]
 	return v
 }
 
@@ -104,26 +104,26 @@ func (r *Reader) Bool() bool {
 
 // Fixed reads n bytes. The slice aliases the input.
 func (r *Reader) Fixed(n int) []byte {
-	if n < 0 || len(r.b) < n {
+	if n < 0 || len(r.unread) < n {
 		r.fail("short")
 
 		// Callers convert the result to an array, which would panic for a short slice.
 		return make([]byte, min(max(n, 0), 64))
 	}
-	v := r.b[:n:n]
-	r.b = r.b[n:]
+	v := r.unread[:n:n]
+	r.unread = r.unread[n:]
 	return v
 }
 
 // Bytes reads a byte string of at most limit bytes. The slice aliases the input.
 func (r *Reader) Bytes(limit int) []byte {
 	n := r.Uint()
-	if n > uint64(limit) || n > uint64(len(r.b)) {
+	if n > uint64(limit) || n > uint64(len(r.unread)) {
 		r.fail("byte string too long")
 		return nil
 	}
-	v := r.b[:n:n]
-	r.b = r.b[n:]
+	v := r.unread[:n:n]
+	r.unread = r.unread[n:]
 	return v
 }
 
@@ -133,7 +133,7 @@ func (r *Reader) String(limit int) string { return string(r.Bytes(limit)) }
 // Count reads the length of a list whose elements take at least one byte each, at most limit.
 func (r *Reader) Count(limit int) int {
 	n := r.Uint()
-	if n > uint64(limit) || n > uint64(len(r.b)) {
+	if n > uint64(limit) || n > uint64(len(r.unread)) {
 		r.fail("list too long")
 		return 0
 	}
@@ -142,20 +142,20 @@ func (r *Reader) Count(limit int) int {
 
 // Rest returns all unread bytes. The slice aliases the input.
 func (r *Reader) Rest() []byte {
-	v := r.b
-	r.b = nil
+	v := r.unread
+	r.unread = nil
 	return v
 }
 
 // Len returns the number of unread bytes.
-func (r *Reader) Len() int { return len(r.b) }
+func (r *Reader) Len() int { return len(r.unread) }
 
 // Err returns the first failure.
 func (r *Reader) Err() error { return r.err }
 
 // Done returns the first failure, or an error if bytes are left over.
 func (r *Reader) Done() error {
-	if r.err == nil && len(r.b) != 0 {
+	if r.err == nil && len(r.unread) != 0 {
 		r.fail("trailing bytes")
 	}
 	return r.err

@@ -37,7 +37,7 @@ func (f *FieldCodec) Reading() bool { return f.in != nil }
 func (f *FieldCodec) Fail(err error) {
 	if err != nil && f.in != nil && f.in.err == nil {
 		f.in.err = err
-		f.in.b = nil
+		f.in.unread = nil
 	}
 }
 
